@@ -9,16 +9,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Action is what a client wants to do with a topic.
+// Action is the operation that a client wants to perform on a topic.
 type Action byte
 
-// The actions.
+// The values of Action.
 const (
 	ActionPublish Action = iota + 1
 	ActionSubscribe
 )
 
-// String gives "publish" or "subscribe".
+// String returns "publish" or "subscribe".
 func (a Action) String() string {
 	if a == ActionSubscribe {
 		return "subscribe"
@@ -26,17 +26,18 @@ func (a Action) String() string {
 	return "publish"
 }
 
-// Verdict is the answer of one link of a chain.
+// Verdict is the result of one authenticator or authorizer. These form chains, which are evaluated in order until one
+// entry returns Allow or Deny.
 type Verdict byte
 
-// The verdicts.
+// The values of Verdict.
 const (
-	Ignore Verdict = iota // ask the next
+	Ignore Verdict = iota // no decision; the next entry of the chain is tried
 	Allow
 	Deny
 )
 
-// String gives "ignore", "allow" or "deny".
+// String returns "ignore", "allow" or "deny".
 func (v Verdict) String() string {
 	switch v {
 	case Allow:
@@ -47,12 +48,12 @@ func (v Verdict) String() string {
 	return "ignore"
 }
 
-// ConnectRequest is what a client says of itself.
+// ConnectRequest holds the credentials and connection details of a client that is logging in.
 type ConnectRequest struct {
 	ClientID    string
 	Username    string
 	HasUsername bool
-	Password    []byte // valid during the call only; nil without one
+	Password    []byte // valid only during the call; nil if the client sent none
 	Peer        netip.AddrPort
 	Local       netip.AddrPort
 	ProtoVer    packet.Version
@@ -64,58 +65,62 @@ type ConnectRequest struct {
 	Zone        string
 }
 
-// Decision is the answer of an Authenticator.
+// Decision is the result of an Authenticator. Apart from Code and Why, the fields after Result apply only to Allow.
 type Decision struct {
-	Result    Verdict // Ignore asks the next; where none decides, Settings.AllowAnonymous does
-	Superuser bool    // with Allow: no access rule is asked
-	// Code is the reason with Deny; 0 stands for NotAuthorized.
+	Result    Verdict // if every authenticator returns Ignore, Settings.AllowAnonymous decides
+	Superuser bool    // exempts the client from all access rules
+	// Code is the reason code for Deny. Zero means NotAuthorized.
 	Code packet.ReasonCode
-	// IDOnly says with Allow that the client has proven its client id and not its user name.
+	// IDOnly means that the authenticator verified the client ID but not the username.
 	IDOnly   bool
-	ClientID string // with Allow: replaces the client id unless empty
-	Username string // with Allow: replaces the user name unless empty
-	// ExactUsername and ExactClientID say with Allow that the authenticator compared the name byte for byte, or did not
-	// look at it. Otherwise it may have accepted another spelling, as many databases do, and deny rules and bans apply
-	// to all spellings of the name (ignoring case, accents, blanks and width).
+	ClientID string // if not empty, replaces the client ID
+	Username string // if not empty, replaces the username
+	// ExactUsername and ExactClientID mean that the authenticator compared the name byte for byte, or did not use it.
+	// Otherwise it may have accepted another spelling, as many databases do, so deny rules and bans are applied to all
+	// spellings of the name (ignoring case, accents, blanks and width).
 	ExactUsername, ExactClientID bool
-	// Rules come with Allow from who has decided, as the claims of a token do: they are asked before all others. nil:
-	// none.
+	// Rules are optional access rules that come with the login, such as those in a token's claims. They are checked
+	// before all other rules.
 	Rules Authorizer
-	// Until is with Allow when the connection ends, unless a re-authentication gives it more time; the session stays.
-	// Zero: it does not.
+	// Until, if not zero, is when the login expires. The client is then disconnected, unless it has re-authenticated.
+	// Its session is not affected.
 	Until time.Time
-	// Attributes are what else is known of the client, for access rules and hooks; nil: nothing.
+	// Attributes are optional facts about the client, for use by access rules and hooks.
 	Attributes *Attributes
-	// Why says to operators what it was decided by: "the token has expired". It has no secrets, and clients do not see
-	// it. "" says nothing.
+	// Why optionally explains the decision to operators, for example "the token has expired". It is not sent to the
+	// client, and must not contain secrets.
 	Why string
 }
 
-// Folds returns ClientInfo.FoldUsername and FoldClientID of a client that is let in with d.
+// Folds returns the values of ClientInfo.FoldUsername and ClientInfo.FoldClientID for a client accepted with d.
 func (d Decision) Folds() (username, clientID bool) {
 	return d.Result == Allow && !d.ExactUsername, d.Result == Allow && !d.ExactClientID
 }
 
-// An Authenticator decides whether a client may connect. It is called without locks, from several goroutines.
+// An Authenticator decides whether a client may connect. It is called concurrently, with no engine lock held. It must
+// not block unless it implements Blocking.
 type Authenticator interface {
 	Authenticate(ctx context.Context, r *ConnectRequest) Decision
 }
 
-// Blocking marks an Authenticator or an AuthMethod that may block, such as one that asks a database. It is then called
-// on other goroutines while the connection waits, for as many clients at a time as AuthLimits say. The context ends
-// with the connection, and when the time for the answer is over; the client is refused then (0x88), whatever the answer
-// is, but its place is free only when the call returns.
+// Blocking is implemented by an Authenticator or AuthMethod that may block, for example to query a database. If
+// Blocking returns true, the engine suspends the connection and makes the call on another goroutine, within the bounds
+// of AuthLimits.
+//
+// The call's context is canceled when the connection ends or AuthLimits.Timeout expires. After a timeout the client is
+// refused with reason code 0x88, whatever the call returns. The call counts against AuthLimits.Concurrent until it
+// returns.
 type Blocking interface{ Blocking() bool }
 
-// An Authorizer decides whether a client may publish to a topic or subscribe to a filter. It is called without locks,
-// from several goroutines, and must not block. The engine caches the answers for each connection. Who has to ask
-// somebody else is a RuleSource or a TopicSource.
+// An Authorizer decides whether a client may publish to a topic or subscribe to a filter. It is called concurrently,
+// with no engine lock held, and must not block. The engine caches the results for each connection. To query an external
+// server, implement RuleSource or TopicSource instead.
 type Authorizer interface {
 	Authorize(c *ClientInfo, action Action, topic string) Verdict
 }
 
-// ErrUnreachable marks the error of a RuleSource or TopicSource whose server could not be reached or did not answer.
-// Every other error means that the server answered with an error, or with something unusable.
+// ErrUnreachable marks an error from a RuleSource or TopicSource whose server could not be reached or did not respond.
+// Any other error means that the server returned an error or an unusable response.
 var ErrUnreachable = errors.New("server unreachable")
 
 // Unreachable returns an error with the text of err that matches both err and ErrUnreachable. It returns nil for nil.
@@ -130,66 +135,66 @@ type unreachableError struct{ error }
 
 func (u unreachableError) Unwrap() []error { return []error{u.error, ErrUnreachable} }
 
-// A RuleSource fetches the access rules of a client from elsewhere, such as a database. The rules decide about all
-// topics of the connection until Settings.ACLCache.TTL expires, and are fetched again when the client next needs them.
-// The client waits meanwhile.
+// A RuleSource fetches all access rules of a client from an external server, such as a database. The connection is
+// suspended during the call. The rules apply to the connection until Settings.ACLCache.TTL expires, and are fetched
+// again when the client next needs them.
 //
-// An error leaves the authorization unknown, which is neither Allow nor Deny. The engine asks again until
+// After an error the authorization is unknown, which is neither Allow nor Deny. The engine retries until
 // AuthLimits.Timeout has passed, and then fails the packet without acknowledging it as a success.
 type RuleSource interface {
-	// FetchRules returns the rules of c, or nil if there are none: then the next link decides, as where rules say
-	// Ignore. It may block until ctx ends. While it returns ErrUnreachable, the rules that it returned earlier for the
-	// connection stay in force.
+	// FetchRules returns the rules for c. If it returns nil, or the rules return Ignore, the next entry of the chain is
+	// tried. It may block until ctx is done. While it returns ErrUnreachable, the rules that it returned earlier for
+	// the connection stay in force.
 	FetchRules(ctx context.Context, c *ClientInfo) (Authorizer, error)
-	// OnFailure returns Deny to fail closed, or Ignore to let the next link decide while the server is unreachable.
-	// Ignore applies only to ErrUnreachable and to a call that outlasts AuthLimits.Timeout.
+	// OnFailure returns Deny to fail closed, or Ignore to skip the source while its server is unreachable. Ignore
+	// applies only to ErrUnreachable and to a call that exceeds AuthLimits.Timeout.
 	OnFailure() Verdict
 }
 
-// A TopicSource asks about each topic elsewhere, such as at a web service. The client waits meanwhile, and the decision
-// is cached (Settings.ACLCache). Errors are handled like those of a RuleSource.
+// A TopicSource queries an external server, such as a web service, for each topic. The connection is suspended during
+// the call, and the result is cached according to Settings.ACLCache. Errors are handled as for a RuleSource.
 type TopicSource interface {
-	// AskTopic may block until ctx ends. With an error, the verdict is not used.
+	// AskTopic returns the verdict for one action on one topic. It may block until ctx is done. The verdict is not used
+	// if the error is not nil.
 	AskTopic(ctx context.Context, c *ClientInfo, action Action, topic string) (Verdict, error)
-	// OnFailure is as for a RuleSource.
+	// OnFailure has the same meaning as RuleSource.OnFailure.
 	OnFailure() Verdict
 }
 
-// Selective is a RuleSource or TopicSource that has nothing to say about some clients, and knows which without asking
-// anybody: those without a user name, say. They do not wait for it. Concerns must not block.
+// Selective is implemented by a RuleSource or TopicSource that applies only to some clients, such as those with a
+// username. The source is skipped for a client if Concerns returns false. Concerns must not block.
 type Selective interface{ Concerns(c *ClientInfo) bool }
 
-// An AuthMethod is a method of enhanced authentication of MQTT 5.0.
+// An AuthMethod implements a method of MQTT 5 enhanced authentication.
 type AuthMethod interface {
-	// Begin starts an exchange for a client that named the method.
+	// Begin starts an exchange with a client that requested the method.
 	Begin(r *ConnectRequest) AuthExchange
 }
 
-// AuthExchange is the broker's side of one exchange, used by one goroutine at a time.
+// AuthExchange is the broker's side of one enhanced authentication exchange. It is used by one goroutine at a time.
 type AuthExchange interface {
-	// Step takes what the client sent, nil where it sent no authentication data, and gives the next step.
+	// Step processes the client's authentication data, which is nil if the client sent none.
 	Step(ctx context.Context, data []byte) AuthStep
 }
 
-// A ScreenedExchange is an AuthExchange of a method that is Blocking, and knows some steps without asking anybody.
+// A ScreenedExchange is an AuthExchange of a Blocking method that can complete some steps without blocking.
 type ScreenedExchange interface {
 	AuthExchange
-	// Screen is called before Step, and must not block. Step is called, with the same data, only where the step is not
-	// known.
+	// Screen is called before each Step, and must not block. If known is false, Step is called with the same data.
 	Screen(data []byte) (step AuthStep, known bool)
 }
 
-// AuthStep is the outcome of one step of an exchange.
+// AuthStep is the result of one step of an exchange.
 type AuthStep struct {
-	// Code is ContinueAuthentication to send Data and wait for the next step, Success to let the client in, or a
-	// failure.
+	// Code is ContinueAuthentication to send Data and wait for the client's response, Success to accept the client, or
+	// a failure code to refuse it.
 	Code packet.ReasonCode
-	Data []byte // authentication data of AUTH or CONNACK
-	// Decision has the attributes that a Success grants: Superuser, ClientID, Username, Rules, Until, Attributes. In a
-	// re-authentication only the last three count, and replace what it had.
+	Data []byte // authentication data for the AUTH or CONNACK packet
+	// Decision holds what a Success grants: Superuser, ClientID, Username, Rules, Until and Attributes. A
+	// re-authentication uses only Rules, Until and Attributes, which replace the previous values.
 	Decision Decision
 }
 
-// RefuseClients has every client that connects from now on refused with a reason, whatever it says of itself; with
-// Success they are let in again. Those that are connected stay.
+// RefuseClients makes the engine refuse all new clients with the given reason code, regardless of their credentials.
+// Passing packet.Success accepts clients again. Connected clients are not affected.
 func (e *Engine) RefuseClients(code packet.ReasonCode) { e.refusal.Store(uint32(code)) }

@@ -9,10 +9,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// aclKey is what a decision is about.
+// aclKey identifies a cached decision.
 type aclKey struct {
 	topic  string
-	hash   uint32 // of topic
+	hash   uint32 // hash of topic
 	action Action
 }
 
@@ -20,33 +20,34 @@ func newACLKey(topic string, action Action) aclKey {
 	return aclKey{topic, uint32(maphash.String(topicSeed, topic)), action}
 }
 
-// aclCache holds decisions of the access rules for one connection: a list, which is small for clients with few topics,
-// and an index of it once it is long. It is empty while there are no decisions.
+// aclCache caches the access control decisions of one connection. It is a list, which is compact for the many clients
+// that use few topics, and gains a map index when it grows.
 type aclCache struct {
 	mu   sync.Mutex
 	list []aclEntry
-	// hashes are those of the list while there is no index. They lie together, in two lines of the processor's cache:
-	// who publishes to many topics looks through all of them in vain each time (BenchmarkDecisions).
+	// hashes holds the hash of each list entry while there is no index. A client that publishes to many topics scans
+	// all of them for every message, so they are packed into two CPU cache lines (BenchmarkDecisions).
 	hashes []uint32
-	index  map[aclKey]int32 // nil while the list has at most fewDecisions
-	next   int              // of a full list, the entry that goes next: the oldest
-	epoch  uint64           // of the engine when the entries were made
+	index  map[aclKey]int32 // nil while the list has at most maxUnindexed entries
+	next   int              // index of the oldest entry, which is evicted next when the list is full
+	epoch  uint64           // value of Engine.aclEpoch for which the entries are valid
 
-	access atomic.Pointer[clientAccess] // of sources; nil: nothing
+	access atomic.Pointer[clientAccess] // data from the login and from ACL sources; nil if there is none
 }
 
 type aclEntry struct {
 	aclKey
 	allow bool
-	until int64 // ns since the epoch: it holds before that
+	until int64 // instant at which the entry expires
 }
 
 const fewDecisions = 32
 
-// longDecision is the longest topic, bytes, whose decision is remembered: a client chooses how long its topics are.
+// maxCachedTopicLen is the length in bytes of the longest topic whose decision is cached. It bounds the memory that a
+// client can occupy.
 const longDecision = 4096
 
-// find gives the entry of key, or nil. mu is held.
+// find returns the entry for key, or nil. a.mu is held.
 func (a *aclCache) find(key aclKey) *aclEntry {
 	if a.index != nil {
 		if i, ok := a.index[key]; ok {
@@ -62,13 +63,13 @@ func (a *aclCache) find(key aclKey) *aclEntry {
 	return nil
 }
 
-// put adds an entry or renews it; of more than size the oldest goes. mu is held.
+// put adds or replaces an entry. If the cache already has size entries, it evicts the oldest. a.mu is held.
 func (a *aclCache) put(en aclEntry, size int) {
 	if old := a.find(en.aclKey); old != nil {
 		*old = en
 		return
 	}
-	if len(a.list) > size { // the size has become smaller
+	if len(a.list) > size { // the configured size was reduced
 		a.empty()
 	}
 	i := len(a.list)
@@ -98,24 +99,25 @@ func (a *aclCache) put(en aclEntry, size int) {
 	}
 }
 
-// forget makes the decision about key be asked anew. mu is held.
+// forget expires the entry for key. a.mu is held.
 func (a *aclCache) forget(key aclKey) {
 	if en := a.find(key); en != nil {
 		en.until = 0
 	}
 }
 
-// empty forgets everything. mu is held.
+// empty removes all entries. a.mu is held.
 func (a *aclCache) empty() { a.list, a.hashes, a.index, a.next = nil, nil, nil, 0 }
 
-// accessEntry is one link of the chain of access rules.
+// accessEntry is an entry of the authorization chain: either an Authorizer or an ACL source.
 type accessEntry struct {
 	Authorizer         // nil for a source
 	source     *source // nil for an Authorizer
 }
 
-// allowed asks whether the client may do that: superuser, zone, cache, chain, ACLNoMatch. Where a source has to be
-// asked first, or has failed, it says no, and b.unknown is the question.
+// allowed reports whether the client may perform the action on the topic. It checks the superuser flag, the zone's
+// EnableACL, the cache, the chain and Settings.ACLNoMatch, in that order. If an ACL source has to be queried first or
+// has failed, allowed returns false and sets b.unknown to the lookup.
 func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 	e := b.e
 	if c.superuser || !c.zone.load().EnableACL {
@@ -147,7 +149,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 		}
 		cache.mu.Unlock()
 	}
-	if b.described != c { // BenchmarkManyTopics: who publishes to many topics is asked about each
+	if b.described != c { // reused, because a client with many topics misses the cache each time (BenchmarkManyTopics)
 		c.describeTo(&b.info)
 		b.described = c
 	}
@@ -166,7 +168,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 	return allow
 }
 
-// end is when a decision of now is over.
+// end returns the instant at which a decision made at now expires.
 func (c *ACLCache) end(now int64) int64 {
 	if c.TTL == 0 {
 		return math.MaxInt64
@@ -174,7 +176,7 @@ func (c *ACLCache) end(now int64) int64 {
 	return now + int64(c.TTL)
 }
 
-// cacheOf gives the cache in p, which it makes if there is none.
+// cacheOf returns the cache in p, creating it if necessary.
 func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 	if p.Load() == nil {
 		p.CompareAndSwap(nil, new(aclCache))
@@ -182,8 +184,8 @@ func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 	return p.Load()
 }
 
-// walk asks the chain about c, whose cache is in p. The answer holds before until. q is a question that has to be
-// answered first.
+// evaluateChain checks the login's rules and then the chain for client c, whose cache is in p. The result is valid
+// until the returned instant. If q is not nil, there is no result yet, and that lookup has to complete first.
 func (e *Engine) walk(links []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
 	allow bool, until int64, q *aclLookup) {
 	until = math.MaxInt64
@@ -209,8 +211,8 @@ func (e *Engine) walk(links []chainEntry[accessEntry], p *atomic.Pointer[aclCach
 	return v == Allow, until, nil
 }
 
-// permitted is allowed for somebody who need not be connected any more, without a cache of decisions. p has what
-// sources have said.
+// permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses p
+// only for the login's rules and the results of ACL sources.
 func (e *Engine) permitted(c *ClientInfo, p *atomic.Pointer[aclCache], action Action, topic string, now int64) (
 	allow bool, q *aclLookup) {
 	if c.Superuser {
@@ -223,13 +225,13 @@ func (e *Engine) permitted(c *ClientInfo, p *atomic.Pointer[aclCache], action Ac
 	return allow, q
 }
 
-// Authorized asks the access rules about a topic that a plugin puts in the place of the one that the client named
-// (rewrite, delayed publish): superuser, zone, cache, chain and ACLNoMatch, as for a packet of the client. A filter may
-// have the prefixes of a shared or local subscription, which the rules do not see.
+// Authorized reports whether client c may perform the action on the topic, using the same checks as for the client's
+// own packets. It is for plugins that replace the topic that a client sent, such as topic rewriting and delayed
+// publishing. The prefix of a shared or local subscription is removed from a filter before the check.
 //
-// It does not wait. Where a source has to be asked first it says no; if that was to a Publish or Subscribe hook, which
-// refuses with NotAuthorized then, the source is asked and the hook called once more. Others use WhenAuthorized. If
-// hooks ran on a goroutine where they could wait, each message would go there and back.
+// Authorized never blocks, because hooks run on the driver's goroutine. It returns false if a RuleSource or TopicSource
+// has to be queried first. If the caller is a Publish or Subscribe hook and then returns NotAuthorized, the engine
+// queries the source and calls the hook again. Other callers should use WhenAuthorized.
 func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 	if action == ActionSubscribe {
 		topic = bareFilter(topic)
@@ -237,7 +239,7 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 	b := e.borrowBatch()
 	defer b.release()
 	conn := e.connOf(c.ClientID)
-	// After a takeover by another user, the will of one and the packets of the other have the same client ID.
+	// After a takeover by another user, the old user's will and the new user's packets have the same client ID.
 	if w := e.willsInProgress.of(c.ClientID); w != nil && (conn == nil || conn.username != c.Username || conn.username == w.info.Username) {
 		allow, q := e.permitted(w.info, &w.acl, action, topic, b.now)
 		if q != nil {
@@ -258,7 +260,7 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 	return allow
 }
 
-// bareFilter takes the prefixes of a shared or local subscription off.
+// bareFilter removes the prefixes of a shared or local subscription from a filter.
 func bareFilter(s string) string {
 	if _, filter, _, ok := topic.ParseShare(s); ok {
 		s = filter
@@ -267,7 +269,8 @@ func bareFilter(s string) string {
 	return s
 }
 
-// AddAuthorizer adds a link to the chain of authorizers, in the same order, and empties the caches of decisions.
+// AddAuthorizer adds a to the authorization chain and clears all cached decisions. The chain is ordered as described
+// for AddAuthenticator. Calling remove takes a out of the chain again.
 func (e *Engine) AddAuthorizer(name string, sequence int, a Authorizer) (remove func()) {
 	undo := e.authorizers.add(name, sequence, accessEntry{Authorizer: a})
 	e.CleanACLAll()
@@ -277,8 +280,8 @@ func (e *Engine) AddAuthorizer(name string, sequence int, a Authorizer) (remove 
 	}
 }
 
-// CleanACL forgets the cached decisions of a connected client for exactly that topic, and the rules that sources have
-// given for it. ErrNotFound without such a client.
+// CleanACL clears a connected client's cached decisions for exactly the given topic, and the rules that sources have
+// returned for the client. It returns ErrNotFound if the client is not connected.
 func (e *Engine) CleanACL(id, topic string) error {
 	c := e.connOf(id)
 	if c == nil {
@@ -296,5 +299,5 @@ func (e *Engine) CleanACL(id, topic string) error {
 	return nil
 }
 
-// CleanACLAll forgets all cached decisions, and what sources have said.
+// CleanACLAll clears the cached decisions and the results of ACL sources for all clients.
 func (e *Engine) CleanACLAll() { e.aclEpoch.Add(1) }

@@ -10,44 +10,44 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// What happens when a source of access rules fails. The authorization is then unknown, which is not a denial:
+// This file handles the failure of an ACL source. The authorization is then unknown, which is not a denial:
 //
-//  1. While the server is unreachable, the rules that it gave earlier stay in force. Without such rules, a source
-//     whose OnFailure is Ignore is skipped.
-//  2. Otherwise the packet waits, and the source is asked again until AuthLimits.Timeout has passed. The pauses take
-//     no place at its desk, so a client whose query always fails does not hold up others.
-//  3. Then the packet fails, and nothing is cached.
+//  1. While the server is unreachable, the rules that it returned earlier stay in force. If there are none, a source
+//     whose OnFailure returns Ignore is skipped.
+//  2. Otherwise the packet waits, and the lookup is retried until AuthLimits.Timeout has passed. A lookup does not
+//     occupy the auth pool between attempts, so a client whose query always fails does not delay others.
+//  3. After that the packet fails, and nothing is cached.
 
 // unknownCode tells an MQTT 5 client that its authorization is unknown. PUBACK and SUBACK have no code for an
 // unavailable server. This one is also sent for a full store, and bridges and gateways retry after it.
 const unknownCode = packet.QuotaExceeded
 
-// unknownText is the text of the events that such a failure causes.
+// unknownText explains such a failure in the client event log.
 const unknownText = "the access rules could not be fetched"
 
 const (
-	// firstPause and longestPause bound the pause between two attempts, which doubles.
+	// minBackoff and maxBackoff bound the delay between two attempts, which doubles each time.
 	firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
-	// failureHold is how long the outcome of a failure applies: earlier rules or a skipped source need no new
-	// attempt, and after a packet has failed, the packets behind it get one attempt each instead of the whole wait.
+	// failureHold is how long the outcome of a failure applies. During that time, earlier rules are used or the source
+	// is skipped without a new attempt. If a packet has failed, each following packet gets only one attempt.
 	failureHold = 5 * time.Second
-	// timeoutHold is how long packets fail without any attempt after one has timed out.
+	// timeoutHold is how long packets fail without any attempt after a lookup has timed out.
 	timeoutHold = time.Second
 )
 
 var (
 	errTimedOut = Unreachable(errCallTimeout)
-	// errNotAttempted says that the question found no place at the desk, or that the source was removed. Clients can
-	// cause the former, so it never skips a source.
+	// errNotAttempted means that the auth pool was overloaded or the source was removed. Clients can cause an overload,
+	// so this error never makes a source fail open.
 	errNotAttempted = errors.New("the source could not be asked")
 )
 
 // outage records that a packet has failed because of a source.
 type outage struct {
 	source   *source
-	at       int64 // ns since the epoch
+	at       int64 // instant of the failure
 	timedOut bool
-	// While inHand, the packet in hand fails for key, or for every topic if the source is a RuleSource.
+	// While current is set, the packet being handled fails for key, or for every topic if the source is a RuleSource.
 	inHand bool
 	key    aclKey
 }
@@ -63,7 +63,7 @@ func (s *source) failsOpen(err error) bool {
 	return s.topics.OnFailure() == Ignore
 }
 
-// recentOutage adjusts a new question to a recent outage of its source. The mu of the cache is held.
+// recentOutage limits the attempts of a new lookup if its source failed recently. The cache's mu is held.
 func (h *clientAccess) recentOutage(q *aclLookup, now int64) {
 	for _, o := range h.outages {
 		if o.source != q.source {
@@ -75,14 +75,13 @@ func (h *clientAccess) recentOutage(q *aclLookup, now int64) {
 	}
 }
 
-// noteFailure handles a failed attempt for the client whose cache is in p. It reports whether to ask again, after
-// q.pause.
+// noteFailure handles a failed attempt for the client whose cache is in p. It reports whether to retry after q.backoff.
 func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error) (again bool) {
 	s, e := q.source, b.e
-	if s.gone.Load() { // the remaining links decide
+	if s.gone.Load() { // the rest of the chain decides
 		return false
 	}
-	if err != errTimedOut && err != errNotAttempted { // the desk reports those
+	if err != errTimedOut && err != errNotAttempted { // the auth pool reports these two
 		b.counts[AccessError]++
 		if suppressed, ok := mayLog(&s.failures, b.now); ok {
 			e.log.Error("access rules could not be fetched", "source", s.pool.name, "clientid", q.client.ClientID,
@@ -98,7 +97,7 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 	defer a.mu.Unlock()
 	version := h.version(e)
 	i := slices.IndexFunc(h.rules, func(r fetchedRules) bool { return r.source == s && r.known })
-	// Rules that an operator has cleared do not come back, unless the alternative is to skip the source.
+	// Rules that an operator has cleared are not reused, unless the alternative is to skip the source.
 	earlier := i >= 0 && (open || h.rules[i].version == version) && (err == errNotAttempted || errors.Is(err, ErrUnreachable))
 	switch {
 	case earlier:
@@ -114,12 +113,12 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 		q.pause = min(max(2*q.pause, firstPause), longestPause, left)
 		return true
 	default:
-		if i >= 0 && !mayOpen { // what the server could not answer may have been their revocation
+		if i >= 0 && !mayOpen { // the rules may have been revoked during the outage
 			h.rules = slices.Delete(h.rules, i, i+1)
 		}
 		o := outage{source: s, at: b.now, timedOut: err == errTimedOut, inHand: true, key: q.key}
 		if j := slices.IndexFunc(h.outages, func(o outage) bool { return o.source == s }); j >= 0 && q.once && !o.timedOut {
-			o.at = h.outages[j].at // so that packets wait again when the hold is over
+			o.at = h.outages[j].at // do not extend failureHold, so that packets get full retries again after it
 		}
 		h.endOutage(s)
 		h.outages = append(h.outages, o)
@@ -127,12 +126,12 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 	return false
 }
 
-// endOutage forgets the outage of s, and those of removed sources. The mu of the cache is held.
+// endOutage deletes the outage records of s and of removed sources. The cache's mu is held.
 func (h *clientAccess) endOutage(s *source) {
 	h.outages = slices.DeleteFunc(h.outages, func(o outage) bool { return o.source == s || o.source.gone.Load() })
 }
 
-// countUnknown counts and logs a packet or will that has failed because q got no answer.
+// countUnknown counts and logs a packet or will that failed because lookup q produced no result.
 func (b *Batch) countUnknown(q *aclLookup, outcome string) {
 	b.counts[AccessUnknown]++
 	if suppressed, ok := mayLog(&q.source.unknowns, b.now); ok {
@@ -141,7 +140,7 @@ func (b *Batch) countUnknown(q *aclLookup, outcome string) {
 	}
 }
 
-// dropUnknown counts a message that nobody will send again.
+// dropUnknown reports the loss of a QoS 0 message or will whose authorization is unknown.
 func (b *Batch) dropUnknown(m *Message) {
 	b.counts[MessagesDropped]++
 	for _, h := range b.e.hooks.Load().dropped {
@@ -149,8 +148,8 @@ func (b *Batch) dropUnknown(m *Message) {
 	}
 }
 
-// failPublish answers the message in hand, whose authorization is unknown because b.unknown has failed. An MQTT 3.x
-// acknowledgement cannot report that, so such a client is disconnected and sends the message again.
+// failPublish rejects the current message because the lookup in b.unknown has failed. An MQTT 3.x acknowledgement
+// cannot report a failure, so such a client is disconnected and will send the message again.
 func (c *Conn) failPublish(b *Batch, p *packet.Publish) Next {
 	q := b.unknown
 	b.unknown = nil

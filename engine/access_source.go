@@ -12,35 +12,37 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// source is a link of the chain of access rules that has to ask somebody else.
+// source is an entry of the authorization chain that queries an external server: a RuleSource or a TopicSource.
 //
-// Rules are fetched when a client needs them first, and not at its login. After a restart 100 000 clients come back
-// with their sessions: most of them only listen, and superusers need no rules, so the database has half of the work,
-// and none that a refused login would waste; while it is away clients connect all the same. The price is the time of
-// one answer at the first SUBSCRIBE or PUBLISH. Rules are fetched again in the same way, so an idle client costs
-// nothing. Sources are asked one after the other, as mostly the first one decides.
+// Rules are fetched when a client first needs them, not at login. Many clients that reconnect after a restart only
+// receive messages, and superusers need no rules, so this spares the database many queries. It also lets clients
+// connect while the database is unreachable. The cost is one round trip at the first SUBSCRIBE or PUBLISH. Expired
+// rules are fetched again in the same way, so an idle client costs nothing. Sources are queried sequentially, because
+// the first one usually decides.
 //
-// The packet in hand is handled again with the answer, which holds for that packet whatever the time is by then: so it
-// comes to an end also where nothing is cached. What lies behind it waits, and order stays. access_failure.go has what
-// happens without an answer.
+// The connection is suspended during a lookup, which preserves the order of its packets. The packet that caused the
+// lookup is then handled again. The result applies to that packet even if it has already expired, which guarantees
+// progress when caching is disabled. See access_failure.go for lookups that fail.
 type source struct {
-	rules     RuleSource  // one of the two
-	topics    TopicSource // or nil
-	selective Selective   // nil: it is asked about every client
+	rules     RuleSource // exactly one of rules and topics is set
+	topics    TopicSource
+	selective Selective // nil if the source applies to all clients
 	pool      *authPool
 	gone      atomic.Bool
 	failures  loglimit.Limiter
 	unknowns  loglimit.Limiter
 }
 
-// AddRuleSource adds a link to the chain of access rules, in the order of AddAuthorizer, and empties the caches of
-// decisions. It may be Limited, and Selective. When it is removed the contexts of its questions end, and those who wait
-// are held against the other links.
+// AddRuleSource adds s to the authorization chain and clears all cached decisions. The chain is ordered as described
+// for AddAuthenticator. s may also implement Limited and Selective.
+//
+// Calling remove cancels the source's running calls. Clients that were waiting for it are checked against the rest of
+// the chain.
 func (e *Engine) AddRuleSource(name string, sequence int, s RuleSource) (remove func()) {
 	return e.addSource(name, sequence, &source{rules: s}, s)
 }
 
-// AddTopicSource is AddRuleSource for a TopicSource.
+// AddTopicSource is like AddRuleSource, but for a TopicSource.
 func (e *Engine) AddTopicSource(name string, sequence int, s TopicSource) (remove func()) {
 	return e.addSource(name, sequence, &source{topics: s}, s)
 }
@@ -59,7 +61,7 @@ func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove 
 	}
 }
 
-// AccessWaits is AuthWaits for the sources of access rules.
+// AccessWaits is like AuthWaits, but for each RuleSource and TopicSource.
 func (e *Engine) AccessWaits() []AuthWait {
 	var desks []*authPool
 	for _, l := range e.authorizers.get() {
@@ -70,28 +72,30 @@ func (e *Engine) AccessWaits() []AuthWait {
 	return e.waits(desks)
 }
 
-// clientAccess is what sources have said about one client. The mu of its cache guards it.
+// clientAccess holds what the login and the ACL sources have returned for one client. It is guarded by the mu of the
+// aclCache that points to it.
 type clientAccess struct {
-	loginRules Authorizer // that came with the login, as the next two; nil: none
+	loginRules Authorizer // Decision.Rules of the login; may be nil
 	attributes *Attributes
-	lease      *lease // nil: the login holds for good
+	lease      *lease // nil if the login does not expire
 	rules      []fetchedRules
-	answers    []cachedVerdict // about topics of the packet in hand: the cache of decisions has what came of older ones
+	answers    []cachedVerdict // TopicSource results for the current packet; older results are in the decision cache
 	outages    []outage        // at most one for each source
-	cleaned    uint64          // times that CleanACL was called
+	cleaned    uint64          // number of CleanACL calls for this client
 	pending    *aclLookup
 }
 
-// fetchedRules is the rules that a source has given.
+// fetchedRules is the result of a RuleSource for one client.
 type fetchedRules struct {
 	source  *source
-	rules   Authorizer // nil: it has none for the client
-	known   bool       // it has answered; otherwise it is skipped because it fails open
-	version uint64     // see heard.version
-	until   int64      // ns since the epoch
-	inHand  bool       // the packet in hand has waited for them and goes by them, whatever the time is
+	rules   Authorizer // nil if the source has no rules for the client
+	known   bool       // false if the source failed and is being skipped (fail open)
+	version uint64     // see clientAccess.version
+	until   int64      // instant at which the rules expire
+	inHand  bool       // the current packet waited for these rules, and uses them even if they have expired
 }
 
+// cachedVerdict is the result of a TopicSource for one action and topic.
 type cachedVerdict struct {
 	source  *source
 	key     aclKey
@@ -99,10 +103,10 @@ type cachedVerdict struct {
 	until   int64
 }
 
-// version changes whenever what sources have said is to be forgotten.
+// version returns a number that changes whenever the results of ACL sources are invalidated.
 func (h *clientAccess) version(e *Engine) uint64 { return e.aclEpoch.Load() + h.cleaned }
 
-// ensureAccess gives the heard of a.
+// ensureAccess returns the clientAccess of a, creating it if necessary.
 func (a *aclCache) ensureAccess() *clientAccess {
 	if a.access.Load() == nil {
 		a.access.CompareAndSwap(nil, new(clientAccess))
@@ -110,7 +114,7 @@ func (a *aclCache) ensureAccess() *clientAccess {
 	return a.access.Load()
 }
 
-// accessOf is what is in p, or nil.
+// accessOf returns the cache in p and its clientAccess. Either may be nil.
 func accessOf(p *atomic.Pointer[aclCache]) (*aclCache, *clientAccess) {
 	if a := p.Load(); a != nil {
 		return a, a.access.Load()
@@ -118,7 +122,7 @@ func accessOf(p *atomic.Pointer[aclCache]) (*aclCache, *clientAccess) {
 	return nil, nil
 }
 
-// granted asks the rules that came with the login.
+// granted evaluates the rules that came with the login.
 func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
 	a.mu.Lock()
 	rights := a.access.Load().loginRules
@@ -129,8 +133,8 @@ func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
 	return rights.Authorize(c, key.action, key.topic)
 }
 
-// known gives what s has said about c, whose cache is in p. It holds before until. q is the question if s has to be
-// asked.
+// cachedResult returns the verdict of s for client c, whose cache is in p, and the instant at which it expires. If s
+// has to be queried first, it returns the lookup in q instead.
 func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
 	v Verdict, until int64, q *aclLookup) {
 	if s.selective != nil && !s.selective.Concerns(c) {
@@ -162,18 +166,18 @@ func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, n
 	return Ignore, 0, q
 }
 
-// aclLookup is what a source has to be asked about a client.
+// aclLookup is one query to an ACL source, with its retry state.
 type aclLookup struct {
 	source  *source
 	client  ClientInfo
 	key     aclKey
-	version uint64 // of heard, when it was asked
+	version uint64 // clientAccess.version when the lookup was created
 
-	since    int64         // when the wait began, ns since the epoch
-	pause    time.Duration // before the next attempt; 0 before the first
-	once     bool          // a failed attempt is not repeated
-	timedOut bool          // the last attempt outlasted AuthLimits.Timeout
-	failed   bool          // it is not to be asked: the authorization is unknown
+	since    int64         // instant at which the lookup was created
+	pause    time.Duration // delay before the next attempt; 0 for the first
+	once     bool          // do not retry after a failure
+	timedOut bool          // the last attempt exceeded AuthLimits.Timeout
+	failed   bool          // make no attempt; the authorization is unknown
 }
 
 type lookupResult struct {
@@ -182,7 +186,7 @@ type lookupResult struct {
 	err     error
 }
 
-// withoutReply stands for an answer that did not come.
+// withoutReply returns the result of an attempt that timed out or was never made.
 func (q *aclLookup) withoutReply() lookupResult {
 	if q.timedOut {
 		return lookupResult{err: errTimedOut}
@@ -190,7 +194,7 @@ func (q *aclLookup) withoutReply() lookupResult {
 	return lookupResult{err: errNotAttempted}
 }
 
-// call may block until ctx ends.
+// call queries the source. It may block until ctx is done.
 func (q *aclLookup) call(ctx context.Context) (r lookupResult) {
 	if s := q.source; s.rules != nil {
 		r.rules, r.err = s.rules.FetchRules(ctx, &q.client)
@@ -200,7 +204,7 @@ func (q *aclLookup) call(ctx context.Context) (r lookupResult) {
 	return r
 }
 
-// record keeps a reply in p. It reports whether the source is to be asked again.
+// record stores the result of an attempt in the cache in p. It reports whether the lookup should be retried.
 func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult) (again bool) {
 	if q.timedOut = false; r.err != nil {
 		return q.noteFailure(b, p, r.err)
@@ -220,20 +224,20 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 		h.storeAnswer(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, inHand: true})
 		return false
 	}
-	if q.version != h.version(e) { // somebody wants it asked anew
+	if q.version != h.version(e) { // the cache was cleared during the call
 		until = now
 	}
 	h.answers = append(h.answers, cachedVerdict{s, q.key, r.verdict, until})
 	return false
 }
 
-// storeAnswer replaces the rules of a source. The mu of the cache is held.
+// storeAnswer replaces the cached rules of a source. The cache's mu is held.
 func (h *clientAccess) storeAnswer(r fetchedRules) {
 	h.rules = slices.DeleteFunc(h.rules, func(old fetchedRules) bool { return old.source == r.source || old.source.gone.Load() })
 	h.rules = append(h.rules, r)
 }
 
-// forgetAnswers drops the answers about single topics, which are searched one by one.
+// forgetAnswers drops the TopicSource results. They are searched linearly, so they must not accumulate.
 func forgetAnswers(p *atomic.Pointer[aclCache]) {
 	if a, h := accessOf(p); h != nil {
 		a.mu.Lock()
@@ -242,7 +246,7 @@ func forgetAnswers(p *atomic.Pointer[aclCache]) {
 	}
 }
 
-// handled ends what holds for the packet in hand alone.
+// finishPacket discards the lookup results and failures that apply only to the current packet.
 func handled(p *atomic.Pointer[aclCache]) {
 	a, h := accessOf(p)
 	if h == nil {
@@ -259,7 +263,7 @@ func handled(p *atomic.Pointer[aclCache]) {
 	}
 }
 
-// markPending notes a question that a hook had. Who has called the hook sees to it that it is asked.
+// markPending records a lookup that a hook needed in Engine.Authorized. The caller of the hook then starts it.
 func (q *aclLookup) markPending(p *atomic.Pointer[aclCache]) {
 	a := cacheOf(p)
 	h := a.ensureAccess()
@@ -268,7 +272,7 @@ func (q *aclLookup) markPending(p *atomic.Pointer[aclCache]) {
 	a.mu.Unlock()
 }
 
-// pendingLookup takes the question that a hook had, or nil.
+// pendingLookup removes and returns the lookup that markPending recorded, or nil.
 func pendingLookup(p *atomic.Pointer[aclCache]) (q *aclLookup) {
 	a, h := accessOf(p)
 	if h == nil {
@@ -280,15 +284,15 @@ func pendingLookup(p *atomic.Pointer[aclCache]) (q *aclLookup) {
 	return q
 }
 
-// aclLookupPending reports whether a hook has refused only because a source has to be asked first; b.unknown is the question
-// then.
+// aclLookupPending reports whether a hook refused only because an ACL source has to be queried first. If so, it sets
+// b.unknown to the lookup.
 func (c *Conn) aclLookupPending(b *Batch) bool {
 	b.unknown = pendingLookup(&c.acl)
 	return b.unknown != nil
 }
 
-// startLookup has the connection wait for the answer to b.unknown, and then go on with then, which handles the packet in
-// hand once more.
+// startLookup suspends the connection until the lookup in b.unknown has completed or finally failed. It then calls
+// then, which handles the current packet again.
 func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 	q := b.unknown
 	b.unknown = nil
@@ -300,7 +304,7 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 			if c.ended.Load() {
 				return Stop
 			}
-			if r.err != nil && b.e.closing.Load() { // its source is not to blame, and the client can come again
+			if r.err != nil && b.e.closing.Load() { // a shutdown is not a failure of the source; the client can reconnect
 				return c.refuseWork(b)
 			}
 			if q.record(b, &c.acl, r) {
@@ -310,7 +314,7 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 			b.staged = 0
 			next := then(b)
 			c.sendAnswers(b)
-			if next != Hold { // else there is one more question
+			if next != Hold { // Hold means that the packet needs another lookup
 				handled(&c.acl)
 			}
 			return next
@@ -325,9 +329,9 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 	return Hold
 }
 
-// postpone has the message in hand, to the topic name, wait for the answer to b.unknown. next is the hook that goes on
-// with it then. Its identifier is free meanwhile: a client that comes back before, and sends it again, is not told that
-// the broker has it.
+// postponePublish suspends the current message, whose topic is name, until the lookup in b.unknown completes. next is
+// the index of the Publish hook at which to continue. A QoS 2 packet ID is released meanwhile, so that a client that
+// reconnects and resends the message is not told that the broker already has it.
 func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next {
 	if p.QoS == 2 {
 		s := c.session
@@ -341,7 +345,7 @@ func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next
 		return c.failPublish(b, p)
 	}
 	in, m, hooks := *p, b.msg.Clone(), b.e.hooks.Load()
-	in.Topic, in.Payload, in.Properties = nil, nil, nil // they lie in the read buffer
+	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
 	return c.startLookup(b, func(b *Batch) Next {
 		if in.QoS == 2 {
 			c.publishing.Store(true)
@@ -356,14 +360,15 @@ func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next
 	})
 }
 
-// subscribeProgress is how far the hooks have come with a subscription when one of them had a question.
+// subscribeProgress records the Subscribe hook at which to continue after a lookup.
 type subscribeProgress struct {
 	hooks *hookSet
 	next  int
 	sub   Subscription
 }
 
-// postponeSubscribe is postpone for a SUBSCRIBE, of which x is done. Its filters lie where they may stay.
+// postponeSubscribe is like postponePublish, but for a SUBSCRIBE whose progress is x. The filters in p must not point
+// into scratch memory.
 func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Next {
 	staged := b.staged
 	return c.startLookup(b, func(b *Batch) Next {
@@ -372,11 +377,11 @@ func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Ne
 	})
 }
 
-// willsInProgress is the wills that are being published, by client id, while there are rules: hooks ask about clients that
-// have gone.
+// willsInProgress holds the wills that are passing through the Publish hooks, by client ID. It lets Engine.Authorized
+// find the access rules of a client that has already disconnected.
 type willsInProgress struct {
 	n  atomic.Int32
-	mu sync.Mutex // a leaf
+	mu sync.Mutex // no other lock is taken under it
 	m  map[string]*will
 }
 
@@ -389,7 +394,7 @@ func (p *willsInProgress) of(id string) *will {
 	return p.m[id]
 }
 
-// add says that w is being published until done is called.
+// add registers w until done is called.
 func (p *willsInProgress) add(id string, w *will) (done func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -408,8 +413,8 @@ func (p *willsInProgress) add(id string, w *will) (done func()) {
 	}
 }
 
-// lookUpForWill has w wait for the answer to q, or drops it if q has failed. It reports whether w is done with. What the store
-// has of it stays until then.
+// lookUpForWill starts lookup q and publishes w afterwards, or drops w if q has already failed. It reports whether w
+// was dropped. A will that is persisted with its session stays in the store until the lookup is complete.
 func (e *Engine) lookUpForWill(b *Batch, s *Session, w *will, q *aclLookup) (done bool) {
 	if q.failed {
 		b.countUnknown(q, "will dropped")
@@ -424,7 +429,7 @@ func (e *Engine) lookUpForWill(b *Batch, s *Session, w *will, q *aclLookup) (don
 	return false
 }
 
-// runDetached has q answered without a connection that waits for it, notes the outcome in p, and calls then.
+// runDetached performs q without suspending a connection. It stores the outcome in the cache in p and then calls then.
 func (q *aclLookup) runDetached(b *Batch, p *atomic.Pointer[aclCache], then func(*Batch)) {
 	goOn := func(b *Batch, r lookupResult) Next {
 		if q.record(b, p, r) {
@@ -435,7 +440,7 @@ func (q *aclLookup) runDetached(b *Batch, p *atomic.Pointer[aclCache], then func
 		return Stop
 	}
 	unasked := func(b *Batch) Next { return goOn(b, q.withoutReply()) }
-	if b.e.closing.Load() { // nobody is asked any more
+	if b.e.closing.Load() { // no new calls start during a shutdown
 		unasked(b)
 		return
 	}
@@ -447,14 +452,15 @@ func (q *aclLookup) runDetached(b *Batch, p *atomic.Pointer[aclCache], then func
 	})
 }
 
-// WhenAuthorized is Authorized for who can wait: then is called once with the answer, before it returns if that is
-// known, and otherwise on another goroutine when the sources have been asked. An unknown authorization is not allowed.
+// WhenAuthorized is like Authorized, but waits for ACL sources. It calls then exactly once: before returning if no
+// source has to be queried, and otherwise later, on another goroutine. If a source fails and the authorization is
+// unknown, allowed is false.
 func (e *Engine) WhenAuthorized(c *ClientInfo, action Action, topic string, then func(allowed bool)) {
 	e.CheckAccess(c, action, topic, func(code packet.ReasonCode) { then(code == packet.Success) })
 }
 
-// CheckAccess is WhenAuthorized with the code that an MQTT 5 client would get: Success, NotAuthorized, or QuotaExceeded
-// if the authorization is unknown and the client should try again later.
+// CheckAccess is like WhenAuthorized, but reports the reason code that an MQTT 5 client would get: Success,
+// NotAuthorized, or QuotaExceeded if the authorization is unknown and the client should try again later.
 func (e *Engine) CheckAccess(c *ClientInfo, action Action, topic string, then func(packet.ReasonCode)) {
 	who := *c
 	if action == ActionSubscribe {
@@ -463,7 +469,7 @@ func (e *Engine) CheckAccess(c *ClientInfo, action Action, topic string, then fu
 	e.checkAccess(&who, new(atomic.Pointer[aclCache]), action, topic, then)
 }
 
-// checkAccess is CheckAccess. own has what sources have said about a client that is not connected.
+// checkAccess implements CheckAccess. cache collects the results of ACL sources if the client is not connected.
 func (e *Engine) checkAccess(
 	c *ClientInfo, own *atomic.Pointer[aclCache], action Action, topic string, then func(packet.ReasonCode)) {
 	b := e.borrowBatch()
@@ -493,23 +499,23 @@ func (e *Engine) checkAccess(
 	then(code)
 }
 
-// AccessStep is what one link of the chain of access rules has said.
+// AccessStep is the result of one entry of the authorization chain, as reported by ExplainAccess.
 type AccessStep struct {
-	Name    string // of the link; "" for the rules that came with the login, and at the end for ACLNoMatch
+	Name    string // name of the entry; empty for the login's rules (first step) and ACLNoMatch (last step)
 	Verdict Verdict
 	Took    time.Duration
-	Err     error  // of a source; Verdict is Ignore if it fails open, and otherwise Deny
-	Rule    string // that decides, where the link can say so
+	Err     error  // error from a source; Verdict is then Ignore if the source fails open, and otherwise Deny
+	Rule    string // the deciding rule, if the entry is a RuleNamer
 }
 
-// A RuleNamer is an Authorizer that can say by which of its rules it decides.
+// A RuleNamer is an Authorizer that can report which of its rules decides a request.
 type RuleNamer interface {
 	RuleFor(c *ClientInfo, action Action, topic string) string
 }
 
-// ExplainAccess asks the chain of access rules as for a packet of c, but every source anew, and says what each link has
-// answered up to the one that decides. It may block until ctx ends. There are no steps where no rule is asked: a
-// superuser, or a zone without them.
+// ExplainAccess evaluates the authorization chain as for a packet from c, bypassing all caches. It returns one step for
+// each entry up to the one that decides. There are no steps for a superuser or in a zone with access rules disabled. It
+// may block until ctx is done.
 func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action, topic string) (
 	allowed bool, steps []AccessStep) {
 	if action == ActionSubscribe {
@@ -555,7 +561,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 	return v == Allow, steps
 }
 
-// evaluate asks s now.
+// evaluate queries s directly, without its auth pool or a cache.
 func (s *source) evaluate(ctx context.Context, c *ClientInfo, key aclKey) (Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.pool.limits().Timeout)
 	defer cancel()

@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// known reports whether u is one of the uses of a certificate.
+// valid reports whether u is one of the PeerCertUse constants.
 func (u PeerCertUse) known() bool {
 	switch u {
 	case PeerCertNone, PeerCertCommonName, PeerCertSubject, PeerCertWhole:
@@ -16,7 +16,7 @@ func (u PeerCertUse) known() bool {
 	return false
 }
 
-// name is the user name that a certificate gives; "" if it gives none. cert may be nil.
+// name returns the username that u selects from cert, or "" if there is none. cert may be nil.
 func (u PeerCertUse) name(cert *PeerCert) string {
 	if cert == nil {
 		return ""
@@ -32,9 +32,9 @@ func (u PeerCertUse) name(cert *PeerCert) string {
 	return ""
 }
 
-// missingNameLog tells the operator of clients that were refused because nothing proves their user name: one line in a while
-// for each listener. It is an error, for mostly all clients of the listener are refused, and the reason lies in its
-// configuration or that of the balancer.
+// missingNameLog logs the clients of one listener that are refused because neither a certificate nor an authenticator
+// verifies their username. It is rate-limited. It logs at error level because the cause is usually the configuration of
+// the listener or load balancer, and affects all clients.
 type missingNameLog struct{ lines loglimit.Limiter }
 
 func (n *missingNameLog) log(c *Conn, now int64) {
@@ -52,7 +52,7 @@ func (n *missingNameLog) log(c *Conn, now int64) {
 		"listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer, loglimit.Key, suppressed)
 }
 
-// refuseMissingCertName refuses a client whose user name nothing proves, and tells the operator.
+// refuseMissingCertName refuses and logs a client whose username is not verified.
 func (c *Conn) refuseMissingCertName(b *Batch) Next {
 	c.l.missingName.log(c, b.now)
 	return c.refuse(b, packet.NotAuthorized)

@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// authMethods are the methods of enhanced authentication by name.
+// authMethods holds the enhanced authentication methods by name.
 type authMethods struct {
 	mu sync.RWMutex
 	m  map[string]*authMethod
@@ -15,10 +15,11 @@ type authMethods struct {
 
 type authMethod struct {
 	AuthMethod
-	pool *authPool // where its clients wait; nil: it does not block
+	pool *authPool // nil unless the method is Blocking
 }
 
-// AddAuthMethod adds a method of enhanced authentication, or puts it in the place of one with that name.
+// AddAuthMethod registers an MQTT 5 enhanced authentication method, replacing any method with the same name. Calling
+// remove unregisters it.
 func (e *Engine) AddAuthMethod(name string, m AuthMethod) (remove func()) {
 	added := &authMethod{m, e.authPoolIfBlocking(name, m)}
 	e.methods.mu.Lock()
@@ -46,7 +47,7 @@ func (e *Engine) method(name string) (*authMethod, bool) {
 	return m, ok
 }
 
-// beginAuth starts the exchange that a CONNECT asks for [MQTT-4.12.0-1].
+// beginAuth starts the enhanced authentication that a CONNECT requests [MQTT-4.12.0-1].
 func (c *Conn) beginAuth(b *Batch, hs *handshake) Next {
 	m, ok := b.e.method(hs.connect.AuthMethod)
 	if !ok {
@@ -56,7 +57,7 @@ func (c *Conn) beginAuth(b *Batch, hs *handshake) Next {
 	return c.stepAuth(b, hs, m.pool, hs.connect.AuthData)
 }
 
-// stepAuth gives the exchange what the client sent and goes on with the outcome.
+// stepAuth passes the client's authentication data to the exchange, in pool d if the method is Blocking.
 func (c *Conn) stepAuth(b *Batch, hs *handshake, d *authPool, data []byte) Next {
 	if d == nil {
 		return c.stepped(b, hs, hs.exchange.Step(b.e.ctx, data))
@@ -76,7 +77,7 @@ func (c *Conn) stepAuth(b *Batch, hs *handshake, d *authPool, data []byte) Next 
 	})
 }
 
-// stepped goes on after a step of an exchange.
+// applyAuthStep acts on the result of a step: it sends a challenge, or completes the login or re-authentication.
 func (c *Conn) stepped(b *Batch, hs *handshake, step AuthStep) Next {
 	first := c.session == nil
 	switch {
@@ -103,7 +104,8 @@ func (c *Conn) stepped(b *Batch, hs *handshake, step AuthStep) Next {
 	return c.sendAuth(b, packet.Auth{Code: packet.Success, Method: c.method, Data: step.Data})
 }
 
-// sendAuth sends a step of an exchange. A client whose limit leaves no room for it is refused [MQTT-3.1.2-24].
+// sendAuth sends an AUTH packet. It closes the connection instead if the packet exceeds the client's Maximum Packet
+// Size [MQTT-3.1.2-24].
 func (c *Conn) sendAuth(b *Batch, a packet.Auth) Next {
 	p := a.Append(nil, c.version)
 	switch {
@@ -119,7 +121,7 @@ func (c *Conn) sendAuth(b *Batch, a packet.Auth) Next {
 	return ReadOn
 }
 
-// handleAuth handles AUTH: the next step of an exchange, or the start of a re-authentication [MQTT-4.12.1-1].
+// handleAuth handles an AUTH packet, which continues an exchange or starts a re-authentication [MQTT-4.12.1-1].
 func (c *Conn) handleAuth(b *Batch, flags byte, body []byte) Next {
 	b.counts[PacketsAuth]++
 	b.counts[AuthReceived]++

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// LoginStep is what one link of the chain of authenticators has said.
+// LoginStep is the result of one authenticator, as reported by ExplainLogin.
 type LoginStep struct {
-	Name     string // of the link; "" at the end for AllowAnonymous
+	Name     string // name of the authenticator; empty for the final AllowAnonymous step
 	Decision Decision
 	Took     time.Duration
 }
 
-// ExplainLogin asks the chain of authenticators about a client that does not connect, and says what each link has
-// answered up to the one that decides. It may block until ctx ends. Nobody waits for it: it takes no place of those
-// that AuthLimits count.
+// ExplainLogin evaluates the authenticator chain for r without connecting a client. It returns one step for each
+// authenticator up to the one that decides. It may block until ctx is done. Its calls do not count against
+// AuthLimits.Concurrent.
 func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decision, steps []LoginStep) {
 	for _, l := range e.authenticators.get() {
 		began := e.now()
@@ -35,7 +35,7 @@ func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decisio
 	return d, append(steps, LoginStep{Decision: d})
 }
 
-// evaluate asks l now.
+// evaluate calls the authenticator directly, without queuing in its auth pool.
 func (l authEntry) evaluate(ctx context.Context, r *ConnectRequest) Decision {
 	if l.screener != nil {
 		if d, known := l.screener.Screen(r); known {

@@ -7,11 +7,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Attributes are what a login has said of a client beside its name, such as the claims of a token. They do not change.
-// A nil *Attributes has none.
+// Attributes are facts about a client that its authenticator provides, such as the claims of a token. They are
+// immutable. A nil *Attributes is valid and empty.
 type Attributes struct{ m map[string]string }
 
-// NewAttributes gives the attributes in m, nil if there are none.
+// NewAttributes returns Attributes with a copy of m, or nil if m is empty.
 func NewAttributes(m map[string]string) *Attributes {
 	if len(m) == 0 {
 		return nil
@@ -19,7 +19,7 @@ func NewAttributes(m map[string]string) *Attributes {
 	return &Attributes{maps.Clone(m)}
 }
 
-// Get gives the value of one attribute.
+// Get returns the value of an attribute and whether it exists.
 func (a *Attributes) Get(name string) (value string, ok bool) {
 	if a == nil {
 		return "", false
@@ -28,12 +28,12 @@ func (a *Attributes) Get(name string) (value string, ok bool) {
 	return value, ok
 }
 
-// lease ends the connection of a client whose login holds for some time only. Few clients have such a login, so its
-// timer is beside the access rules that came with it, and not in every connection.
+// lease disconnects a client when its login expires; see Decision.Until. Few clients have one, so it is stored in
+// clientAccess rather than in every Conn.
 type lease struct {
 	c     *Conn
-	until int64 // instant
-	wall  int64 // the same as a wall time; after a clock step the earlier of the two applies
+	until int64 // instant of expiry
+	wall  int64 // wall time of expiry; after a clock step the earlier of the two applies
 	timer timer
 }
 
@@ -45,10 +45,10 @@ func (x *lease) fire(b *Batch) {
 	x.c.end(b, ending{reason: ReasonLoginExpired, code: packet.MaximumConnectTime})
 }
 
-// never is a time that no connection lives to see. Later ones could overflow an instant.
+// farFuture is the time from which a login counts as never expiring. Later times could overflow an instant.
 var never = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// grant gives the client what its login has brought, and takes back what the one before had.
+// applyLogin gives the connection the rules, attributes and expiry of d, replacing those of any earlier login.
 func (c *Conn) grant(d Decision) {
 	timed := !d.Until.IsZero() && d.Until.Before(never)
 	if _, h := accessOf(&c.acl); h == nil && d.Rules == nil && d.Attributes == nil && !timed {
@@ -70,12 +70,12 @@ func (c *Conn) grant(d Decision) {
 	if old != nil {
 		c.l.e.wheel.Stop(&old.timer)
 	}
-	if c.ended.Load() { // maybe before there was a lease that its end could end
+	if c.ended.Load() { // end may have run before there was a lease to stop
 		c.endLease()
 	}
 }
 
-// endLease ends the lease of a connection that has ended.
+// endLease stops the lease timer of a connection that has ended.
 func (c *Conn) endLease() {
 	a, h := accessOf(&c.acl)
 	if h == nil {
@@ -103,7 +103,7 @@ func (c *Conn) recheckLease(b *Batch) {
 	}
 }
 
-// attributes are what the login has said of the client.
+// attributes returns the attributes from the client's login, or nil.
 func (c *Conn) attributes() *Attributes {
 	a, h := accessOf(&c.acl)
 	if h == nil {

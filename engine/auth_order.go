@@ -7,18 +7,18 @@ import (
 	"sync/atomic"
 )
 
-// chain is who is asked, one after the other: a list that is read often and changed seldom.
+// chain is an ordered list of authenticators or authorizers. It is copied on write, so readers take no lock.
 type chain[T any] struct {
-	links atomic.Pointer[[]chainEntry[T]] // as they are asked; never changed in place
+	links atomic.Pointer[[]chainEntry[T]] // in evaluation order; never modified in place
 
 	mu    sync.Mutex
-	next  int      // under mu
-	order []string // under mu: the names that have a place of their own, first asked first
+	next  int      // number of the last entry added; guarded by mu
+	order []string // explicit order by name, from SetAuthOrder; guarded by mu
 }
 
 type chainEntry[T any] struct {
 	name             string
-	sequence, number int // of equal sequences the highest number is asked first
+	sequence, number int // higher values come first; number breaks ties, in favor of the newest entry
 	value            T
 }
 
@@ -29,7 +29,7 @@ func (c *chain[T]) get() []chainEntry[T] {
 	return nil
 }
 
-// add puts v at its place until remove is called.
+// add inserts v into the chain and returns a function that removes it.
 func (c *chain[T]) add(name string, sequence int, v T) (remove func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -43,7 +43,7 @@ func (c *chain[T]) add(name string, sequence int, v T) (remove func()) {
 	}
 }
 
-// arrange gives names a place of their own. It reports whether that was another one before.
+// setOrder sets the explicit order and reports whether it changed.
 func (c *chain[T]) arrange(names []string) (changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,7 +55,7 @@ func (c *chain[T]) arrange(names []string) (changed bool) {
 	return true
 }
 
-// put has links asked from now on. c.mu is held, as for place.
+// store sorts entries and makes them the current chain. c.mu is held.
 func (c *chain[T]) put(links []chainEntry[T]) {
 	slices.SortFunc(links, func(a, b chainEntry[T]) int {
 		aSequence, aRank := c.place(a)
@@ -65,7 +65,7 @@ func (c *chain[T]) put(links []chainEntry[T]) {
 	c.links.Store(&links)
 }
 
-// place gives the sequence number of l, and its rank among equal ones.
+// sortKey returns the effective sequence number of l and its rank in the explicit order. c.mu is held.
 func (c *chain[T]) place(l chainEntry[T]) (sequence, rank int) {
 	if i := slices.Index(c.order, l.name); i >= 0 {
 		return 0, i + 1
@@ -73,16 +73,18 @@ func (c *chain[T]) place(l chainEntry[T]) (sequence, rank int) {
 	return l.sequence, 0
 }
 
-// authEntry is one authenticator of the chain.
+// authEntry is an entry of the authenticator chain.
 type authEntry struct {
 	a        Authenticator
-	pool     *authPool // where its clients wait; nil: it does not block
-	screener Screener  // nil: it is none
+	pool     *authPool // nil unless a is Blocking
+	screener Screener  // nil unless a is a Screener
 }
 
-// AddAuthenticator adds a link to the chain of authenticators. Higher sequence numbers are asked first, of equal ones
-// the latest, unless SetAuthOrder says otherwise. When one that is Blocking is removed, the clients that wait for it
-// are refused (0x88), and the contexts of those that it is asked about end.
+// AddAuthenticator adds a to the authenticator chain. Authenticators with higher sequence numbers are called first, and
+// among equal numbers the one added last. SetAuthOrder takes precedence over this order.
+//
+// Calling remove takes a out of the chain. If a is Blocking, its running calls are canceled, and the clients that were
+// waiting for it are refused with reason code 0x88.
 func (e *Engine) AddAuthenticator(name string, sequence int, a Authenticator) (remove func()) {
 	l := authEntry{a: a, pool: e.authPoolIfBlocking(name, a)}
 	l.screener, _ = a.(Screener)
@@ -95,9 +97,9 @@ func (e *Engine) AddAuthenticator(name string, sequence int, a Authenticator) (r
 	}
 }
 
-// SetAuthOrder has the authenticators and authorizers of these names asked in this order, now and when they are added
-// later, whatever their sequence numbers. Those of other names are asked before all of them, or after if their sequence
-// number is below 0. Without names the sequence numbers hold for all again.
+// SetAuthOrder makes the named authenticators and authorizers run in the given order, regardless of their sequence
+// numbers. It also applies to those added later. Entries that are not named run before the named ones, or after them if
+// their sequence number is negative. Calling it without names restores the order by sequence number.
 func (e *Engine) SetAuthOrder(names ...string) {
 	e.authenticators.arrange(names)
 	if e.authorizers.arrange(names) {
@@ -105,7 +107,7 @@ func (e *Engine) SetAuthOrder(names ...string) {
 	}
 }
 
-// AuthOrder gives the names of the authenticators, first asked first.
+// AuthOrder returns the names of the authenticators in the order in which they are called.
 func (e *Engine) AuthOrder() []string {
 	var names []string
 	for _, l := range e.authenticators.get() {

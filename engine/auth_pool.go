@@ -13,39 +13,39 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// AuthLimits bound how many clients an authenticator or a method that is Blocking is asked about, and how long they
-// wait. A value of 0 is that of the settings, and there that of DefaultAuthLimits.
+// AuthLimits bounds the concurrency, queue length and waiting times of one Blocking authenticator, Blocking method or
+// ACL source. A zero field takes its value from Settings.AuthLimits, or else from DefaultAuthLimits.
 type AuthLimits struct {
-	Concurrent   int           // clients that it is asked about at a time
-	Queue        int           // further clients that wait for their turn
-	QueueTimeout time.Duration // longest wait for the turn
-	// Timeout is the longest wait for the answer, from then on. With one time for both, when more come than are
-	// answered, everybody would come to the front with nothing left for the answer.
+	Concurrent   int           // maximum number of concurrent calls
+	Queue        int           // maximum number of clients waiting for a call to start
+	QueueTimeout time.Duration // maximum time that a client waits in the queue
+	// Timeout is the maximum duration of a call. It is separate from QueueTimeout because, with a single deadline,
+	// clients would reach the front of an overloaded queue with no time left for their call.
 	Timeout time.Duration
-	// TimeoutKey is the configuration key of Timeout, for the log; "": auth.timeout.
+	// TimeoutKey names the configuration key for Timeout in log messages. The default is auth.timeout.
 	TimeoutKey string
 }
 
-// DefaultAuthLimits gives the shipped limits, made for a fleet of 50 000 that comes back at once. 64 at a time are 12
-// 800 logins a second with answers of 5 ms, 1280 with 50 ms: all are in after 4 or 39 s. The queue has room for twice
-// the fleet, at less than 1 KB each. Client libraries mostly give up after 30 s, so a minute is for those that do not.
-// 10 s are far above any healthy answer.
+// DefaultAuthLimits returns the default limits, which are sized for 50,000 clients that reconnect at once. With 64
+// concurrent calls, they all log in within 4 s if a call takes 5 ms, or within 39 s if it takes 50 ms. The queue holds
+// twice that many clients. Most client libraries give up after 30 s, so the queue timeout affects only those that do
+// not. The call timeout is far above the latency of a healthy backend.
 func DefaultAuthLimits() AuthLimits {
 	return AuthLimits{Concurrent: 64, Queue: 100_000, QueueTimeout: time.Minute,
 		Timeout: 10 * time.Second, TimeoutKey: "auth.timeout"}
 }
 
-// Limited is an authenticator or a method that is Blocking and has limits of its own, such as the size of its pool.
-// They may change at any time; AuthLimits must not block.
+// Limited is implemented by a Blocking authenticator, Blocking method or ACL source that has its own limits, for
+// example to match its connection pool. The limits may change at any time. AuthLimits must not block.
 type Limited interface{ AuthLimits() AuthLimits }
 
-// A Screener is an Authenticator that is Blocking and knows of some clients without asking anybody: those without a
-// password, say. Screen is called first, and must not block. Only clients that are not known wait for Authenticate.
+// A Screener is a Blocking Authenticator that can decide some logins without blocking, such as those without a
+// password. Screen is called first and must not block. Authenticate is called only if known is false.
 type Screener interface {
 	Screen(r *ConnectRequest) (d Decision, known bool)
 }
 
-// or fills what is 0 with what l2 has.
+// or returns l with its zero fields taken from l2.
 func (l AuthLimits) or(l2 AuthLimits) AuthLimits {
 	return AuthLimits{
 		Concurrent: cmp.Or(l.Concurrent, l2.Concurrent), Queue: cmp.Or(l.Queue, l2.Queue),
@@ -54,14 +54,14 @@ func (l AuthLimits) or(l2 AuthLimits) AuthLimits {
 	}
 }
 
-// AuthWait is how many clients wait for the authenticators and methods of a name that are Blocking.
+// AuthWait reports the load on the Blocking authenticators and methods that have the same name.
 type AuthWait struct {
 	Name   string
-	Asked  int // clients that it is asked about, and calls that still run though their client is refused or gone
-	Queued int // clients that wait for their turn
+	Asked  int // calls in progress, including those whose client has timed out or disconnected
+	Queued int // clients in the queue
 }
 
-// AuthWaits tells how many clients wait for whom, by name.
+// AuthWaits returns the current load on each Blocking authenticator and method, sorted by name.
 func (e *Engine) AuthWaits() []AuthWait {
 	var desks []*authPool
 	for _, l := range e.authenticators.get() {
@@ -75,7 +75,7 @@ func (e *Engine) AuthWaits() []AuthWait {
 	return e.waits(desks)
 }
 
-// waits adds up desks by name.
+// sumWaits adds up the load of the pools by name. It skips nil pools.
 func (e *Engine) waits(desks []*authPool) (out []AuthWait) {
 	e.suspended.mu.Lock()
 	defer e.suspended.mu.Unlock()
@@ -101,30 +101,30 @@ func (l AuthLimits) validate() error {
 	return nil
 }
 
-// authPool is where clients wait for one authenticator or method that is Blocking, or for one source of access rules. Each
-// has its own, so a slow one delays nobody who has not to ask it: the connection walks the chain of authenticators,
-// stops at the link that may block, and goes on behind it, maybe at another desk. Bans and RefuseClients are asked
-// again when it has waited. A goroutine that is done with a client goes on with the next in the queue; one whose call
-// does not heed its context keeps its place, so their number stays bounded.
+// authPool runs the blocking calls of one authenticator, auth method or ACL source, with bounded concurrency and a
+// bounded queue. Each backend has its own pool, so a slow backend delays only the clients that need it. A worker that
+// finishes a call takes the next client from the queue. A call that ignores its context keeps its worker, so the number
+// of goroutines stays bounded.
 //
-// Who is refused here was not judged, so neither the next link nor AllowAnonymous is asked, even if the authenticator
-// says Ignore when its context ends. e.halts.mu guards what is below it.
+// The pool fails closed. If a login cannot be queued or times out, the client is refused, and neither the next
+// authenticator nor AllowAnonymous is tried. This holds even if the authenticator returns Ignore on cancellation.
 type authPool struct {
 	e      *Engine
 	name   string
-	access bool    // it is one of access rules
-	own    Limited // nil: it has no limits of its own
+	access bool    // the backend is an ACL source
+	own    Limited // nil unless the backend has its own limits
 	lines  [numOverloadReasons]loglimit.Limiter
-	ctx    context.Context // ends when it is taken away, and with the engine
+	ctx    context.Context // canceled when the backend is removed or the engine closes
 	cancel context.CancelFunc
 
-	busy    int // goroutines, each with one client
+	// The remaining fields are guarded by e.suspended.mu.
+	busy    int // running workers, each with one call
 	waiting int // clients in the queue
 	queue   list.List[*suspension]
 	closed  bool
 }
 
-// authPoolIfBlocking gives the desk of a, nil if it does not block.
+// authPoolIfBlocking returns a new pool for a, or nil if a is not Blocking.
 func (e *Engine) authPoolIfBlocking(name string, a any) *authPool {
 	if bl, ok := a.(Blocking); !ok || !bl.Blocking() {
 		return nil
@@ -132,7 +132,7 @@ func (e *Engine) authPoolIfBlocking(name string, a any) *authPool {
 	return e.newAuthPool(name, a)
 }
 
-// newAuthPool gives the desk of a, which blocks.
+// newAuthPool returns a new pool for backend a.
 func (e *Engine) newAuthPool(name string, a any) *authPool {
 	d := &authPool{e: e, name: name}
 	d.own, _ = a.(Limited)
@@ -148,7 +148,7 @@ func (d *authPool) limits() AuthLimits {
 	return l
 }
 
-// overloadReason says why a client is refused that should have been asked about.
+// overloadReason is the reason why a pool produced no result for a client.
 type overloadReason int
 
 const (
@@ -160,8 +160,8 @@ const (
 
 var errCallTimeout = errors.New("no answer within the time")
 
-// submit has q wait for its turn, and work done then, with a context that ends with the connection, or when the time is
-// over.
+// submit schedules work for q. A retried ACL lookup first waits for its backoff. The context passed to work is canceled
+// when the connection ends or the call times out.
 func (d *authPool) submit(b *Batch, q *suspension, work func(context.Context) func(*Batch) Next) Next {
 	if q.lookup == nil || q.lookup.pause == 0 {
 		return d.enqueue(b, q, work)
@@ -173,7 +173,8 @@ func (d *authPool) submit(b *Batch, q *suspension, work func(context.Context) fu
 	return Hold
 }
 
-// enqueue is enter without the pause that precedes a repeated question.
+// enqueue adds q to the queue and starts a worker if the limit allows. If the queue is full or the pool is closed, it
+// refuses the client or runs the fallback.
 func (d *authPool) enqueue(b *Batch, q *suspension, work func(context.Context) func(*Batch) Next) Next {
 	l, p := d.limits(), &d.e.suspended
 	p.mu.Lock()
@@ -187,7 +188,8 @@ func (d *authPool) enqueue(b *Batch, q *suspension, work func(context.Context) f
 		if q.fallback == nil {
 			return q.c.unavailable(b)
 		}
-		// its driver has others to serve, and much more may lie behind it
+		// Use another goroutine, because the connection may have a lot of buffered input and the driver has other
+		// connections to serve.
 		if !d.e.workers.start(func() { q.resume(q.fallback) }) {
 			return q.abortOnClose(b)
 		}
@@ -208,7 +210,7 @@ func (d *authPool) enqueue(b *Batch, q *suspension, work func(context.Context) f
 	return Hold
 }
 
-// start has a goroutine ask about q, for which busy has its place already.
+// start starts a worker for q. The caller has already counted it in d.busy.
 func (d *authPool) start(q *suspension) {
 	if d.e.workers.start(func() { d.serve(q) }) {
 		return
@@ -224,7 +226,7 @@ func (d *authPool) start(q *suspension) {
 	}
 }
 
-// abortOnClose ends the wait of q while the engine closes.
+// abortOnClose ends the wait of q because the engine is closing.
 func (q *suspension) abortOnClose(b *Batch) Next {
 	if q.c == nil {
 		return q.fallback(b)
@@ -232,7 +234,8 @@ func (q *suspension) abortOnClose(b *Batch) Next {
 	return q.c.refuseWork(b)
 }
 
-// serve asks about q and then about those who wait, one after the other.
+// serve is the worker loop. It makes the call for q and continues its connection, and then does the same for each
+// queued client.
 func (d *authPool) serve(q *suspension) {
 	for ; q != nil; q = d.next() {
 		var then func(*Batch) Next
@@ -240,7 +243,7 @@ func (d *authPool) serve(q *suspension) {
 			then = q.work(q.ctx)
 		}
 		switch answered, valid := q.finishCall(); {
-		case !answered: // the client has left, or was refused meanwhile
+		case !answered: // the client has disconnected or timed out
 		case valid:
 			q.resume(then)
 		case q.fallback != nil:
@@ -251,7 +254,7 @@ func (d *authPool) serve(q *suspension) {
 	}
 }
 
-// next gives the client whose turn it is; nil: the goroutine is not needed any more.
+// next dequeues the next client for a worker. It returns nil if the worker should exit.
 func (d *authPool) next() *suspension {
 	l, now, p := d.limits(), d.e.time(), &d.e.suspended
 	p.mu.Lock()
@@ -261,7 +264,7 @@ func (d *authPool) next() *suspension {
 		return nil
 	}
 	q := d.pop(now, l)
-	var more *suspension // the limit was raised
+	var more *suspension // for an additional worker, if the limit was raised
 	if !d.queue.Empty() && d.busy < l.Concurrent {
 		d.busy++
 		more = d.pop(now, l)
@@ -273,19 +276,19 @@ func (d *authPool) next() *suspension {
 	return q
 }
 
-// push puts q at the end of the queue. e.halts.mu is held, as for the next two.
+// push appends q to the queue. e.suspended.mu is held.
 func (d *authPool) push(q *suspension) {
 	d.queue.Push(&q.place, q)
 	d.waiting++
 }
 
-// unlink takes q out of the queue.
+// unlink removes q from the queue. e.suspended.mu is held.
 func (d *authPool) unlink(q *suspension) {
 	d.queue.Remove(&q.place)
 	d.waiting--
 }
 
-// pop begins the turn of the first in the queue.
+// pop dequeues the first client and starts its call timeout. e.suspended.mu is held.
 func (d *authPool) pop(now int64, l AuthLimits) *suspension {
 	q := d.queue.First()
 	d.unlink(q)
@@ -295,8 +298,8 @@ func (d *authPool) pop(now int64, l AuthLimits) *suspension {
 	return q
 }
 
-// close refuses all who wait: another may decide about them when they come again, but not nobody. It is called when the
-// authenticator is taken away.
+// close is called when the backend is removed. It cancels running calls and ends the wait of every queued client.
+// Logins are refused rather than passed down the chain, where they might be accepted as anonymous.
 func (d *authPool) close() {
 	p := &d.e.suspended
 	var list []*suspension
@@ -319,7 +322,7 @@ func (d *authPool) close() {
 	}
 }
 
-// reportOverload counts a client that could not be asked about, and tells the operator.
+// reportOverload counts and logs a call that was not made or that timed out.
 func (d *authPool) reportOverload(b *Batch, q *suspension, why overloadReason) {
 	l := d.limits()
 	count, key, text := AuthTimeout, "auth.queue_timeout", "its turn has not come within the time"
@@ -343,18 +346,18 @@ func (d *authPool) reportOverload(b *Batch, q *suspension, why overloadReason) {
 		d.e.log.Error("access rules of a client are not known: their source is too slow: "+text,
 			"source", d.name, "key", key, "clientid", q.c.clientID(),
 			"peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
-	default: // nobody else decides about it, and it is not let in as anonymous
+	default:
 		d.e.log.Error("client refused: an authenticator is too slow: "+text, "authenticator", d.name, "key", key,
 			"clientid", q.c.clientID(), "peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
 	}
 }
 
-// unavailable ends a connection because nobody can say whether its client may connect, or stay.
+// refuseUnavailable ends a connection whose login or re-authentication could not be checked.
 func (c *Conn) unavailable(b *Batch) Next {
 	if c.session == nil {
 		return c.refuse(b, packet.ServerUnavailable)
 	}
 	c.hs = nil
-	c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy}) // DISCONNECT has no 0x88
+	c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy}) // 0x88 is not valid in DISCONNECT
 	return Stop
 }

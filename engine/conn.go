@@ -9,79 +9,81 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Conn is the state machine of one connection. Feed, Writable and Closed of one Conn are called one at a time; anything
-// else that happens to it may happen meanwhile on other goroutines.
+// Conn is the MQTT state machine of one connection. The driver must serialize its calls to Feed, Writable and Closed.
+// Deliveries, timers and takeovers act on the connection concurrently, from other goroutines.
 type Conn struct {
 	l    *Listener
 	t    Transport
 	info ConnInfo
 	zone *zoneRef
 
-	// Known from CONNECT on. They are written before the session can be found and not changed afterwards.
-	session      *Session // guarded by sessions.mu until then
+	// These fields are set while CONNECT is handled, before other goroutines can find the connection through its
+	// session. They are constant afterwards, unless noted.
+	session      *Session // guarded by sessions.mu until it is set
 	version      packet.Version
 	cleanStart   bool
 	bridge       bool
-	link         *linkConn // of another node; nil for clients
+	link         *linkConn // set if the peer is another node; nil for clients
 	superuser    bool
-	problemInfo  bool   // reason strings and user properties are welcome everywhere [MQTT-3.1.2-29]
-	shaped       bool   // frames for this client are encoded for it alone: mountpoint or aliases
+	problemInfo  bool   // the client accepts reason strings and user properties in all packets [MQTT-3.1.2-29]
+	shaped       bool   // a mountpoint or topic aliases prevent sharing encoded PUBLISH packets with other clients
 	keepAlive    uint16 // seconds; SetKeepAlive changes it with mu held
-	receiveMax   uint16 // QoS>0 deliveries that may be open
+	receiveMax   uint16 // the client's Receive Maximum: the limit on unacknowledged QoS 1 and 2 deliveries
 	aliasMaxOut  uint16
 	aliasMaxIn   uint16
-	announced    uint16 // receive maximum that CONNACK stated
-	maxPacket    uint32 // bytes of a packet to the client; 0: no limit
+	announced    uint16 // the broker's Receive Maximum, as sent in CONNACK
+	maxPacket    uint32 // the client's Maximum Packet Size; 0 means no limit
 	connectedAt  int64
 	number       int64 // see ClientInfo.Connection
 	username     string
 	hasUsername  bool
 	foldUsername bool // see ClientInfo.FoldUsername
 	foldClientID bool
-	mounted      int // levels that the mountpoint adds
+	mounted      int // number of topic levels that the mountpoint adds
 	mountpoint   string
-	method       string // of enhanced authentication
+	method       string // enhanced authentication method, if any
 	will         *will  // guarded by mu
 
 	ended      atomic.Bool  // end was called
-	publishing atomic.Bool  // a publication of QoS 2 is in progress
-	suspended  atomic.Bool  // it is in Engine.halts
-	lastSeen   atomic.Int64 // when a packet came last, ns since the epoch
+	publishing atomic.Bool  // a QoS 2 PUBLISH is being handled
+	suspended  atomic.Bool  // the connection is in Engine.suspended
+	lastSeen   atomic.Int64 // instant at which the last packet arrived
 	timer      timer
-	aliasIn    map[uint16]string        // topic aliases of the client; used by Feed only
-	acl        atomic.Pointer[aclCache] // nil until used
-	limits     *connLimits              // nil without limits
-	hs         *handshake               // CONNECT or re-authentication in progress
-	tail       []byte                   // input that is no whole packet yet, or that waits for a handshake; nil mostly
+	aliasIn    map[uint16]string        // topic aliases set by the client; used only while parsing input
+	acl        atomic.Pointer[aclCache] // nil until first used
+	limits     *connLimits              // nil if no rate limit applies
+	hs         *handshake               // set during CONNECT, a re-authentication or a blocking call
+	tail       []byte                   // unparsed input: a partial packet, or packets held up by a suspension
 
 	received struct{ bytes, packets, messages atomic.Int64 }
 
 	mu             sync.Mutex
-	out            *output           // nil while nothing waits
-	wait           *deferred         // what the store has to commit first; nil mostly
-	aliasOut       map[string]uint16 // topic aliases of the broker
-	expiry         uint32            // session expiry interval, seconds
-	writing        bool              // somebody is in Transport.Write
-	blocked        bool              // the carrier is full
-	room           bool              // Writable was called since Write began
-	touched        bool              // some Batch will flush it
-	dead           bool              // output is thrown away
-	closing        bool              // Transport.Close follows the output
-	held           bool              // Feed answered Hold because output waits
-	wantsRoom      bool              // the session has something that did not fit the output
-	ready          bool              // CONNACK 0x00 went out: deliveries may follow
-	connectedFired bool              // ClientConnected was called
-	gone           bool              // the carrier has ended
+	out            *output           // output buffer; nil when empty
+	wait           *deferred         // packets that wait for a store commit; usually nil
+	aliasOut       map[string]uint16 // topic aliases set by the broker
+	expiry         uint32            // session expiry interval in seconds
+	writing        bool              // a goroutine is in Transport.Write
+	blocked        bool              // the transport is full
+	room           bool              // Writable was called since the current Write began
+	touched        bool              // a Batch has the connection on its list to flush
+	dead           bool              // output is discarded
+	closing        bool              // the next flush closes the transport
+	held           bool              // Feed returned Hold because the output is over its limit
+	wantsRoom      bool              // the session has deliveries that did not fit into the output
+	ready          bool              // a successful CONNACK is in the output, so deliveries may follow
+	connectedFired bool              // the ClientConnected hooks were called
+	gone           bool              // the driver has called Closed
 	endReason      string
 	record         connRecord
 	marked         marked
 	sent           struct {
 		bytes, packets, messages int64
-		delivered                int64 // messages, without repeats
+		delivered                int64 // messages, not counting retransmissions
 	}
 }
 
-// fire is called by the wheel: idle timeout, keep alive, and the end of a rate hold.
+// fire handles the connection's single timer. It ends a rate limit hold, writes a pending connection record, and
+// enforces the idle timeout before CONNACK and the keep-alive after it.
 func (c *Conn) fire(b *Batch) {
 	if c.ended.Load() {
 		return
@@ -89,8 +91,8 @@ func (c *Conn) fire(b *Batch) {
 	c.mu.Lock()
 	connected, held, since, lim := c.ready, c.held, c.connectedAt, c.limits
 	recordDue := c.record.number == recordPending
-	var patience int64 // 0: for ever
-	if connected {     // before that CONNECT may set the keep alive
+	var patience int64 // 0 means no keep-alive
+	if connected {     // until then, another goroutine may be setting c.keepAlive
 		patience = c.keepAliveTimeout()
 	}
 	c.mu.Unlock()
@@ -106,7 +108,7 @@ func (c *Conn) fire(b *Batch) {
 	if recordDue {
 		c.putRecord(b)
 	}
-	if c.suspended.Load() { // it is we who let it wait, and not for ever
+	if c.suspended.Load() { // the broker is the cause of the silence, and the wait has its own timeout
 		b.e.wheel.Set(&c.timer, b.now+int64(suspendedCheckInterval))
 		return
 	}
@@ -127,7 +129,7 @@ func (c *Conn) fire(b *Batch) {
 		return
 	}
 	due := last + patience
-	if held && b.now >= due { // it is we who do not read
+	if held && b.now >= due { // the broker is not reading, so the client is not to blame
 		due = b.now + patience
 	}
 	if b.now < due {
@@ -138,13 +140,13 @@ func (c *Conn) fire(b *Batch) {
 	c.end(b, ending{reason: ReasonKeepAlive, code: packet.KeepAliveTimeout})
 }
 
-// keepAliveTimeout is how long the client may be silent, ns.
+// keepAliveTimeout returns how long the client may be silent, in nanoseconds.
 func (c *Conn) keepAliveTimeout() int64 {
 	backoff := c.zone.load().KeepAliveBackoff
 	return int64(2 * backoff * float64(c.keepAlive) * float64(time.Second))
 }
 
-// Info describes the client; ok is false while it is not let in.
+// Info describes the client. ok is false before the connection is accepted and after it has ended.
 func (c *Conn) Info() (info ClientInfo, ok bool) {
 	c.mu.Lock()
 	ok = c.ready
@@ -155,8 +157,8 @@ func (c *Conn) Info() (info ClientInfo, ok bool) {
 	return info, ok
 }
 
-// SetKeepAlive changes the keep alive, seconds, 0 for none, which begins anew. It is for drivers whose clients may do
-// so, is called as Feed is, and does nothing to a client that is not let in.
+// SetKeepAlive changes the keep-alive interval and restarts it; 0 disables it. It is for gateways whose protocol lets a
+// client do this. It must be serialized with Feed, and has no effect unless the connection has been accepted.
 func (c *Conn) SetKeepAlive(seconds uint16) {
 	now := c.l.e.time()
 	c.mu.Lock()
@@ -171,14 +173,15 @@ func (c *Conn) SetKeepAlive(seconds uint16) {
 	}
 }
 
-// Do calls f with a Batch and flushes it: for drivers that have none of their own.
+// Do calls f with a temporary Batch and then flushes the Batch. It is for drivers that have no Batch of their own.
 func (c *Conn) Do(f func(b *Batch)) {
 	b := c.l.e.borrowBatch()
 	defer b.release()
 	f(b)
 }
 
-// Feed takes bytes that arrived. p may be reused when it returns.
+// Feed processes bytes received from the client and tells the driver whether to continue reading. Any output is written
+// when b is flushed. The caller may reuse p after Feed returns.
 func (c *Conn) Feed(b *Batch, p []byte) Next {
 	b.begin()
 	if c.ended.Load() {
@@ -224,7 +227,7 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 	packets, messages := b.counts[PacketsReceived], b.counts[MessagesReceived]
 	next := c.parse(b, p)
 	messages = b.counts[MessagesReceived] - messages
-	// parts of a packet are no sign of life [MQTT-3.1.2-24] [MQTT-3.1.2-22]
+	// Only a complete packet resets the keep-alive [MQTT-3.1.2-24] [MQTT-3.1.2-22].
 	if n := b.counts[PacketsReceived] - packets; n != 0 {
 		c.lastSeen.Store(b.now)
 		c.received.packets.Add(n)
@@ -236,8 +239,8 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 	return next
 }
 
-// overfull reports whether so much output waits for the client that nothing more is read from it, and sees to it that
-// reading goes on later.
+// holdIfOutputFull reports whether the pending output exceeds its limit, so that reading must stop. Conn.flush resumes
+// reading once the output has drained.
 func (c *Conn) overfull(b *Batch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -248,7 +251,7 @@ func (c *Conn) overfull(b *Batch) bool {
 	if size <= b.e.settings.Load().maxOutput() || c.dead {
 		return false
 	}
-	if !c.blocked && c.out != nil { // the carrier was not asked yet
+	if !c.blocked && c.out != nil { // no write has been attempted yet
 		c.touch(b)
 	}
 	c.held = true
@@ -256,7 +259,7 @@ func (c *Conn) overfull(b *Batch) bool {
 	return true
 }
 
-// parse handles the packets in p, after what was left of the input before, and keeps what is left of p.
+// parse handles the complete packets in c.tail followed by p, and leaves the remaining input in c.tail.
 func (c *Conn) parse(b *Batch, p []byte) Next {
 	b.prefetchInflight(c.version, p)
 	next := c.packets(b, p)
@@ -264,7 +267,7 @@ func (c *Conn) parse(b *Batch, p []byte) Next {
 	return next
 }
 
-// packets is parse without the answers of all packets.
+// parsePackets does the work of parse, but may leave acknowledgements in b.acks.
 func (c *Conn) packets(b *Batch, p []byte) Next {
 	for len(c.tail) > 0 {
 		h, n, next := c.frame(b, c.tail)
@@ -274,7 +277,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 			return c.throttle(b, p)
 		case next != ReadOn:
 			return next
-		case n == 0: // not even the fixed header
+		case n == 0: // the fixed header is incomplete
 			if len(p) == 0 {
 				return ReadOn
 			}
@@ -293,7 +296,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		c.tail = nil
 		next = c.packet(b, h, tail[n:size])
 		if next != ReadOn {
-			if next == Hold { // what follows waits for the handshake
+			if next == Hold { // the rest of the input waits for the blocking call
 				c.tail = append(append([]byte(nil), tail[size:]...), p...)
 				return c.startBlocking(b)
 			}
@@ -338,7 +341,8 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 	return ReadOn
 }
 
-// frame gives the fixed header of the packet at the start of p and its length, 0 if p ends within it.
+// parseHeader parses and checks the fixed header at the start of p. n is the length of the header, or 0 if it is
+// incomplete.
 func (c *Conn) frame(b *Batch, p []byte) (h packet.Header, n int, next Next) {
 	if c.version == 0 && packet.Type(p[0]>>4) != packet.TypeConnect { // [MQTT-3.1.0-1]
 		c.end(b, ending{reason: ReasonProtocol})
@@ -361,7 +365,7 @@ func (c *Conn) frame(b *Batch, p []byte) (h packet.Header, n int, next Next) {
 	return h, n, ReadOn
 }
 
-// packet handles one whole packet.
+// handlePacket handles one complete packet and then calls the hooks for the events that it caused.
 func (c *Conn) packet(b *Batch, h packet.Header, body []byte) Next {
 	if c.ended.Load() {
 		return Stop
@@ -375,6 +379,7 @@ func (c *Conn) packet(b *Batch, h packet.Header, body []byte) Next {
 	return next
 }
 
+// dispatch calls the handler for the packet's type.
 func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 	if c.session == nil {
 		return c.dispatchEarly(b, h, body)
@@ -420,8 +425,8 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 	return c.fail(b, packet.ProtocolError)
 }
 
-// fail ends the connection for a packet that the standards forbid: with DISCONNECT and the reason in 5.0
-// [MQTT-4.13.1-1], without a word before [MQTT-4.8.0-1].
+// fail closes the connection after a protocol violation. An MQTT 5 client first gets a DISCONNECT with the reason code
+// [MQTT-4.13.1-1]; older versions have no such packet [MQTT-4.8.0-1].
 func (c *Conn) fail(b *Batch, err error) Next {
 	code := packet.CodeOf(err)
 	reason := ReasonProtocol

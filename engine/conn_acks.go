@@ -20,8 +20,8 @@ func (c *Conn) handleAck(b *Batch, h packet.Header, body []byte) Next {
 	return ReadOn
 }
 
-// plainAcks handles the acknowledgements at the start of p that consist of an identifier, and gives what is behind
-// them. They come many at a time, so they share a lock (BenchmarkPairs).
+// plainAcks handles the acknowledgements at the start of p that contain only a packet ID, and returns the rest of p.
+// They tend to arrive in runs, so one acquisition of the session's lock covers them all (BenchmarkPairs).
 func (c *Conn) plainAcks(b *Batch, p []byte) []byte {
 	kind, id := packet.PlainAck(p)
 	if id == 0 || c.session == nil || c.ended.Load() {
@@ -43,7 +43,7 @@ func (c *Conn) plainAcks(b *Batch, p []byte) []byte {
 	return p
 }
 
-// takeAck handles one acknowledgement. The mu of the session is held.
+// applyAck handles one acknowledgement. The session's mu is held.
 func (c *Conn) takeAck(b *Batch, kind packet.Type, id uint16, code packet.ReasonCode) {
 	b.counts[received(kind)]++
 	c.traceIn(b, kind, id, code)
@@ -71,18 +71,19 @@ func (c *Conn) takeAck(b *Batch, kind packet.Type, id uint16, code packet.Reason
 	}
 }
 
-// continueDelivery sends what has waited for acknowledgements. The mu of the session is held.
+// continueDelivery sends the messages that were waiting for room in the in-flight window. The session's mu is held.
 func (c *Conn) continueDelivery(b *Batch) {
 	if s := c.session; s.queue.n > 0 || s.unsent > 0 || !s.feeds.Empty() {
 		s.pumpLocked(b, c)
 	}
 }
 
-// received is the metric of an acknowledgement.
+// received returns the metric that counts received acknowledgements of type t.
 func received(t packet.Type) Metric {
 	return map4(t, PacketsPubackReceived, PacketsPubrecReceived, PacketsPubrelReceived, PacketsPubcompReceived)
 }
 
+// metricForAck selects the metric for PUBACK, PUBREC, PUBREL or PUBCOMP.
 func map4(t packet.Type, ack, rec, rel, comp Metric) Metric {
 	switch t {
 	case packet.TypePuback:
@@ -95,7 +96,8 @@ func map4(t packet.Type, ack, rec, rel, comp Metric) Metric {
 	return comp
 }
 
-// acknowledge ends a delivery in the given state [MQTT-4.3.2-3] [MQTT-4.4.0-2]. s.mu is held.
+// acknowledge completes the delivery with the given packet ID, and reports whether there was one in the given state
+// [MQTT-4.3.2-3] [MQTT-4.4.0-2]. s.mu is held.
 func (s *Session) acknowledge(b *Batch, state uint8, id uint16) bool {
 	p := s.window.find(id)
 	if p == nil || p.state != state {
@@ -119,7 +121,8 @@ func (s *Session) noteAcked(b *Batch, m *refMessage, given granted) {
 	}
 }
 
-// takePubrec handles a PUBREC: the message is the client's, PUBREL follows [MQTT-4.3.3-4] [MQTT-4.3.3-6]. s.mu is held.
+// handlePubrec releases the message, which the client now owns, and sends PUBREL [MQTT-4.3.3-4] [MQTT-4.3.3-6]. It
+// reports whether the packet ID was known. s.mu is held.
 func (s *Session) takePubrec(b *Batch, c *Conn, id uint16, answer packet.ReasonCode) bool {
 	p := s.window.find(id)
 	known := p != nil && (p.state == slotWaitRec || p.state == slotWaitComp)
@@ -151,7 +154,8 @@ func (s *Session) takePubrec(b *Batch, c *Conn, id uint16, answer packet.ReasonC
 	return known
 }
 
-// takePubrel handles a PUBREL: the identifier is free again [MQTT-4.3.3-11] [MQTT-4.3.3-12]. s.mu is held.
+// handlePubrel frees the packet ID of a QoS 2 message from the client and sends PUBCOMP [MQTT-4.3.3-11]
+// [MQTT-4.3.3-12]. It reports whether the packet ID was known. s.mu is held.
 func (s *Session) takePubrel(b *Batch, c *Conn, id uint16) bool {
 	known := s.rel.Remove(id)
 	if d := s.persisted.Load(); d != nil && known {
@@ -166,7 +170,7 @@ func (s *Session) takePubrel(b *Batch, c *Conn, id uint16) bool {
 	return known
 }
 
-// takePubcomp handles a PUBCOMP [MQTT-4.3.3-5]. s.mu is held.
+// takePubcomp completes a QoS 2 delivery [MQTT-4.3.3-5]. It reports whether the packet ID was known. s.mu is held.
 func (s *Session) takePubcomp(b *Batch, id uint16) bool {
 	p := s.window.find(id)
 	if p == nil || p.state != slotWaitComp {

@@ -1,8 +1,8 @@
 package engine
 
-// alias gives the topic alias for a topic that goes to the client, 0 for none, and whether the client knows it already.
-// The first topics get one and keep it until the connection ends [MQTT-3.1.2-26] [MQTT-3.1.2-27] [MQTT-3.3.2-7]
-// [MQTT-3.3.2-11]. c.mu is held.
+// alias returns the topic alias for an outgoing message, or 0 for none, and whether the client already knows it.
+// Aliases are assigned to the first topics that are sent, and are never reassigned during the connection
+// [MQTT-3.1.2-26] [MQTT-3.1.2-27] [MQTT-3.3.2-7] [MQTT-3.3.2-11]. c.mu is held.
 func (c *Conn) alias(topic string) (alias uint16, known bool) {
 	if c.aliasMaxOut == 0 {
 		return 0, false

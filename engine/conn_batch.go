@@ -8,79 +8,83 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Batch is the scratch of one driver goroutine, which alone may use it: counters, touched connections and caches of one
-// round of input. Drivers with a goroutine for each connection share a few from a pool: a Batch that was flushed
-// belongs to nobody.
+// Batch collects the effects of one round of input, so that each connection is written once per round. A driver passes
+// the same Batch to Conn.Feed for every connection that has input, and then calls Flush to end the round. A Batch also
+// holds counters, caches and scratch buffers.
+//
+// A Batch must be used by one goroutine at a time. After Flush it may be passed to another goroutine, so a driver with
+// one goroutine per connection can keep a few in a pool.
 type Batch struct {
 	e       *Engine
 	shard   *counterShard     // where Flush adds counts
-	counts  [NumMetrics]int64 // of this round
-	swept   uint32            // Engine.sweeps when sweep ran last
-	now     int64             // ns since the epoch, read once a round; 0 between rounds
-	touched []*Conn           // have output that this Batch will write
-	urgent  []*Conn           // of these, those that have much
-	feeds   sessionQueue      // can take more retained messages
-	vec     [][]byte          // what Transport.Write gets
-	staged  Position          // what the answers to the packet in hand wait for
-	wanted  Position          // what this round waits for
+	counts  [NumMetrics]int64 // counted in this round
+	swept   uint32            // value of Engine.sweeps at the last sweep
+	now     int64             // instant at which the round began; 0 between rounds
+	touched []*Conn           // connections with output that this Batch will write
+	urgent  []*Conn           // touched connections with enough output to be written early
+	feeds   sessionQueue      // sessions that are ready for more retained messages
+	vec     [][]byte          // scratch: argument of Transport.Write
+	staged  Position          // store position that the response to the current packet waits for
+	wanted  Position          // highest store position that anything in this round waits for
 
-	topics      *topicCache    // nil until used
-	cacheMisses int            // topics that the read in hand had and the cache had not
-	lookAhead   bool           // there were many in the last one: foresee pays
-	ahead       []*filterNode  // scratch of foresee
-	sum         int            // of what foresee and its like have read, so that the compiler keeps that
-	recent      *topicEntry    // of topics, used last
-	crossing    *topicCache    // the same for messages of other nodes
-	peer        string         // node that the message in hand has come from; "" for this one
-	publishLock *publishLock   // that publications of QoS 1 and 2 hold
-	share       string         // name of the shared subscription that a message of another node is for; "" for none
-	one         [1]*shareGroup // scratch of crossed
-	feed        *retainedFeed  // whose retained message is being delivered; nil for other messages
-	nodes       []*filterNode  // scratch of match
+	topics      *topicCache    // match results by topic; nil until first used
+	cacheMisses int            // misses of that cache during the current read
+	lookAhead   bool           // the previous read had enough misses for prefetchRoutes to pay off
+	ahead       []*filterNode  // scratch for prefetchRoutes
+	sum         int            // sink for prefetched values, so that the compiler keeps the loads
+	recent      *topicEntry    // most recently used entry of topics
+	crossing    *topicCache    // like topics, for messages from other nodes
+	peer        string         // node that forwarded the current message; empty if it is local
+	publishLock *publishLock   // held while a QoS 1 or 2 message is routed in a cluster
+	share       string         // shared subscription that a forwarded message is for, if any
+	one         [1]*shareGroup // scratch: the group of that subscription
+	feed        *retainedFeed  // source of the retained message being delivered, if any
+	nodes       []*filterNode  // scratch for matching
 	seen        map[*Session]int32
-	mostSeen    int    // that it has held
+	mostSeen    int    // largest size that seen has reached
 	name        []byte // scratch: a topic name
-	alias       []byte // scratch: the topic of an alias
+	alias       []byte // scratch: the topic that an alias stands for
 
-	in     packet.Publish // decoded
+	in     packet.Publish // the current incoming PUBLISH
 	ack    packet.Ack
-	out    packet.Publish    // encoded for one receiver
-	origin packet.Properties // scratch: the properties of a message to another node
-	msg    Message           // the message in hand, for hooks
-	info   ClientInfo        // of described
-	fanout fanout            // of the publication in hand
-	fed    fanout            // of what a queue or the retainer gives out
+	out    packet.Publish    // scratch: a PUBLISH for one subscriber
+	origin packet.Properties // scratch: the properties of a message for another node
+	msg    Message           // the current message, as hooks see it
+	info   ClientInfo        // describes the connection in described
+	fanout fanout            // delivery state of the current message
+	fed    fanout            // delivery state of a queued or retained message
 	bytes  []byte            // scratch: one encoded packet
 	events []event
 
-	described *Conn      // that the access rules were asked about last in this round
-	unknown   *aclLookup // that allowed has no answer to; nil otherwise
+	described *Conn      // connection whose access was last checked in this round
+	unknown   *aclLookup // set when Conn.allowed needs a lookup before it can decide
 
-	answers   []byte // acknowledgements for the connection in hand that wait for nothing, see answer
-	answered  int    // how many
-	answering *Conn  // that connection, while there are some
-	spares    spares // messages to use again
-	unsampled int64  // messages until the next sample of busy topics
-	weight    int64  // how many the sample stands for
+	answers   []byte // encoded acknowledgements that need no commit; see Conn.answer
+	answered  int    // number of packets in acks
+	answering *Conn  // connection that acks belongs to; nil if acks is empty
+	spares    spares // free list of messages
+	unsampled int64  // messages to skip before the next sample for the busiest topics
+	weight    int64  // number of messages that the sample represents
 
 	delivery StoredDelivery // scratch
-	lines    []traceLine    // of traces
+	lines    []traceLine    // pending trace output
 	rand     *rand.Rand
 }
 
-// NewBatch makes the scratch of one driver goroutine.
+// NewBatch returns a Batch for use by one driver goroutine.
 func (e *Engine) NewBatch() *Batch {
 	shard := &e.counters[e.batchCount.Add(1)%counterShards]
 	return &Batch{e: e, shard: shard, publishLock: &e.moves.locks[e.batchCount.Load()%publishLocks], seen: map[*Session]int32{}}
 }
 
-// borrowBatch gives a Batch for work outside of drivers; giveBack flushes it.
+// borrowBatch returns a pooled Batch for work outside a driver. The caller must call release.
 func (e *Engine) borrowBatch() *Batch {
 	b := e.batches.Get().(*Batch)
 	b.begin()
 	return b
 }
 
+// release flushes a borrowed Batch and returns it to the pool.
 func (b *Batch) release() {
 	b.Flush()
 	b.e.batches.Put(b)
@@ -93,8 +97,8 @@ func (b *Batch) begin() {
 	}
 }
 
-// Flush publishes the counters and writes every connection that has output since the last Flush once. Retained messages
-// that are left go out from Run.
+// Flush ends the round. It calls pending hooks, writes each connection that has new output, and publishes the counters.
+// Retained messages that remain to be delivered are left to Engine.Run.
 func (b *Batch) Flush() {
 	b.finish()
 	for b.feeds.len() > 0 {
@@ -102,10 +106,11 @@ func (b *Batch) Flush() {
 	}
 }
 
-// FlushRound is Flush for a driver that, as long as it answers more, looks for input without waiting and calls it
-// again: each time one chunk of the retained messages that are left goes out, behind what came for others. If Run sent
-// them for such drivers too, it would keep Go's scheduler on one processor from looking at the network for 10 ms at a
-// time.
+// FlushRound is Flush for an event loop. It also delivers one chunk of pending retained messages, after all other
+// output. While it returns true, the driver must poll for input without blocking and call it again.
+//
+// Leaving those messages to Engine.Run, as Flush does, would keep the Go scheduler on a single CPU from polling the
+// network for 10 ms at a time.
 func (b *Batch) FlushRound() (more bool) {
 	b.finish()
 	if b.feeds.len() > 0 {
@@ -116,10 +121,10 @@ func (b *Batch) FlushRound() (more bool) {
 	return b.feeds.len() > 0
 }
 
-// sessionQueue is sessions, first in, first out.
+// sessionQueue is a FIFO queue of sessions.
 type sessionQueue struct {
 	list []*Session
-	head int // the first
+	head int // index of the first element
 }
 
 func (q *sessionQueue) len() int { return len(q.list) - q.head }
@@ -133,7 +138,7 @@ func (q *sessionQueue) push(s *Session) {
 	q.list = append(q.list, s)
 }
 
-// pop takes the first one; there is one.
+// pop removes and returns the first session. The queue must not be empty.
 func (q *sessionQueue) pop() *Session {
 	s := q.list[q.head]
 	q.list[q.head] = nil
@@ -163,17 +168,18 @@ func (b *Batch) finish() {
 	b.now, b.described = 0, nil
 }
 
-// want has the store commit what this round waits for.
+// want asks the store to commit everything that this round waits for.
 func (b *Batch) want() {
 	store := b.e.durable.store
 	store.Want(b.wanted)
-	if store.Committed() >= b.wanted { // answerCommitted may have been before there was something to answer
+	if store.Committed() >= b.wanted { // releaseCommitted may have run before the waiters were registered
 		b.e.Progress()
 	}
 	b.wanted = 0
 }
 
-// manyTouched is how many connections may have output before the round ends: each of them borrows memory for it.
+// manyTouched is the number of connections with pending output at which they are written before the round ends, because
+// each one holds a buffer.
 const manyTouched = 16 << 10
 
 // writeTouched writes every connection that has output. No lock is held.
@@ -186,11 +192,10 @@ func (b *Batch) writeTouched() {
 	b.touched, b.urgent = b.touched[:0], b.urgent[:0]
 }
 
-// sweepInterval is how often a Batch that is in use forgets match results that are out of date, and so the sessions in
-// them.
+// sweepInterval is how often an active Batch drops stale match results, which would keep ended sessions in memory.
 const sweepInterval = int64(10 * time.Second)
 
-// sweep forgets match results that are out of date.
+// sweep drops stale match results and releases scratch memory.
 func (b *Batch) sweep() {
 	now := b.e.router.generation.Load()
 	b.topics.sweep(now)
@@ -202,7 +207,7 @@ func (b *Batch) sweep() {
 	b.spares = spares{}
 }
 
-// flushUrgent writes the connections with much output before the round ends. No lock is held.
+// flushUrgent writes the connections that have a lot of output, without ending the round. No lock is held.
 func (b *Batch) flushUrgent() {
 	for i := 0; i < len(b.urgent); i++ {
 		b.urgent[i].flush(b)
@@ -211,7 +216,7 @@ func (b *Batch) flushUrgent() {
 	b.urgent = b.urgent[:0]
 }
 
-// publishCounts adds the counters of the round to the engine's.
+// publishCounts adds the round's counters to the engine's metrics.
 func (b *Batch) publishCounts() {
 	shard := b.shard
 	for i, n := range b.counts {
@@ -229,13 +234,13 @@ func (b *Batch) random() uint32 {
 	return b.rand.Uint32()
 }
 
-// event is something that happened while a lock was held and is told to hooks without one.
+// event is recorded while a lock is held, and passed to the hooks after the lock is released.
 type event struct {
 	kind   eventKind
 	s      *Session
-	m      *refMessage // held
-	slot   slot        // of evRedispatch
-	reason string      // of evDropped; summary of evQueueAlarm
+	m      *refMessage // the event holds a reference
+	slot   slot        // for evRedispatch
+	reason string      // drop reason for evDropped; summary for evQueueAlarm
 	alarm  bool
 	granted
 }
@@ -250,12 +255,12 @@ const (
 	evRedispatch
 )
 
-// fireHooks tells what has happened. No lock is held.
+// fireHooks writes pending traces and calls the hooks for the recorded events. No lock is held.
 func (b *Batch) fireHooks() {
 	if len(b.lines) > 0 {
 		b.writeTraces()
 	}
-	for i := 0; i < len(b.events); i++ { // hooks may add to it
+	for i := 0; i < len(b.events); i++ { // hooks may append events
 		ev := b.events[i]
 		b.events[i] = event{}
 		switch ev.kind {
@@ -283,7 +288,7 @@ func (b *Batch) fireHooks() {
 	b.events = b.events[:0]
 }
 
-// dropped counts a delivery that will not be and notes it for the hooks. m is held by the caller and stays so.
+// dropped counts a dropped delivery and records it for the hooks. The caller keeps its reference to m.
 func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 	switch reason {
 	case DropExpired:

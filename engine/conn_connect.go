@@ -12,31 +12,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// handshake is what a connection needs from CONNECT to CONNACK, or in a re-authentication, and not afterwards.
+// handshake holds the state that a connection needs only between CONNECT and CONNACK, or during a re-authentication. An
+// established connection also uses one temporarily, to pass a blocking call to startBlocking.
 type handshake struct {
 	connect         packet.Connect
 	req             ConnectRequest
-	assigned        bool // the broker made the client id up
-	certNameMissing bool // the user name should be that of a certificate, but there is none
-	certName        bool // the user name is that of a verified certificate
+	assigned        bool // the broker generated the client ID
+	certNameMissing bool // the listener takes usernames from certificates, but this client has no such name
+	certName        bool // the username comes from a verified certificate
 	exchange        AuthExchange
-	data            []byte // authentication data of a CONNACK
-	why             string // it is refused, for operators
-	// work is what handOver was given, until it is started, and desk where it waits for its turn; nil: it does not.
+	data            []byte // authentication data for the CONNACK
+	why             string // reason for a refusal, shown to operators
+	// The next four fields describe a blocking call until startBlocking starts it.
 	work      func(context.Context) func(*Batch) Next
-	fallback  func(*Batch) Next // what follows if nobody can be asked; nil: the client is refused
-	pool      *authPool
-	lookup    *aclLookup // that work asks, if desk is that of a source
-	recheck   *recheck   // of the session of another user; nil mostly
-	waited    bool       // for a desk, maybe long
-	announced bool       // another node was told that the session is here
-	claim     Fence      // that the registry has to be told about; zero: none
-	// Of a Handover: the subscriptions here are not all that the client had, and what it is owed a PUBREL for.
+	fallback  func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
+	pool      *authPool         // runs work; if nil, work gets its own goroutine
+	lookup    *aclLookup        // the ACL lookup that work performs, if any
+	recheck   *recheck          // set when the client resumes another user's session
+	waited    bool              // the client has waited in an auth pool, possibly for long
+	announced bool              // another node was told that the session is here
+	claim     Fence             // registry claim that still has to be settled; zero if none
+	// These come from a Handover. resubscribe means that some of the client's subscriptions were not imported, and
+	// releases lists the packet IDs for which the client still expects a PUBREL.
 	resubscribe bool
 	releases    []uint16
 }
 
-// dispatchEarly handles a packet before CONNACK.
+// dispatchHandshake handles a packet that arrives before the connection has a session.
 func (c *Conn) dispatchEarly(b *Batch, h packet.Header, body []byte) Next {
 	switch {
 	case h.Type == packet.TypeConnect && c.hs == nil:
@@ -52,7 +54,7 @@ func (c *Conn) dispatchEarly(b *Batch, h packet.Header, body []byte) Next {
 	return c.fail(b, packet.ProtocolError)
 }
 
-// handleConnect handles the first packet.
+// handleConnect decodes and validates a CONNECT packet, and starts authentication.
 func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	hs := &handshake{}
 	p := &hs.connect
@@ -60,12 +62,13 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	p.Lenient = c.zone.load().Lenient
 	err := p.Decode(0, flags, body)
 	c.version = p.Version
-	if p.Version == 0 && bytes.HasPrefix(body, []byte("\x00\x04MQTT")) { // level 0
+	if p.Version == 0 && bytes.HasPrefix(body, []byte("\x00\x04MQTT")) { // protocol level 0
 		c.version = packet.V311
 	}
 	z := c.zone.load()
 	if err != nil {
-		// 5.0: CONNACK with the reason; 3.x: only a level that is not served is told [MQTT-3.1.4-1] [MQTT-3.1.2-2].
+		// MQTT 5 gets a CONNACK with the reason. MQTT 3.x gets one only for an unsupported protocol level
+		// [MQTT-3.1.4-1] [MQTT-3.1.2-2].
 		if p.Version == packet.V5 || packet.CodeOf(err) == packet.UnsupportedProtocolVersion && c.version != 0 {
 			c.hs = hs
 			hs.fill(c)
@@ -102,12 +105,14 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	return c.authenticate(b, hs, b.e.authenticators.get())
 }
 
+// banned reports whether the client's ID, username or address is banned.
 func (c *Conn) banned(hs *handshake) bool {
 	check := c.l.e.banCheck.Load()
 	return check != nil && c.zone.load().EnableBan && (*check)(hs.req.ClientID, hs.req.Username, c.info.Peer.Addr().Unmap())
 }
 
-// bannedFolded reports whether another spelling of a name is banned that the login of the client accepts.
+// bannedFolded reports whether a ban matches another spelling of the client's username or ID. It checks only names that
+// the authenticator may have compared loosely; see Decision.ExactUsername.
 func (c *Conn) bannedFolded(hs *handshake) bool {
 	check := c.l.e.foldedBanCheck.Load()
 	if check == nil || !c.zone.load().EnableBan {
@@ -123,8 +128,8 @@ func (c *Conn) bannedFolded(hs *handshake) bool {
 	return (clientID != "" || username != "") && (*check)(clientID, username)
 }
 
-// cutBridge clears the upper bit of the protocol level, by which bridges of mosquitto say what they are. body is copied
-// then.
+// cutBridge detects a Mosquitto bridge, which sets the high bit of the protocol level. For a bridge, it returns a copy
+// of body with that bit cleared.
 func cutBridge(body []byte) (cleared []byte, bridge bool) {
 	for _, name := range []string{"\x00\x04MQTT", "\x00\x06MQIsdp"} {
 		if len(body) > len(name) && string(body[:len(name)]) == name && body[len(name)]&0x80 != 0 {
@@ -136,7 +141,7 @@ func cutBridge(body []byte) (cleared []byte, bridge bool) {
 	return body, false
 }
 
-// fill takes over what others may keep; the packet lies in the read buffer.
+// fillRequest builds hs.req from the CONNECT packet. It copies the password, which points into the read buffer.
 func (hs *handshake) fill(c *Conn) {
 	p := &hs.connect
 	hs.req = ConnectRequest{
@@ -149,7 +154,7 @@ func (hs *handshake) fill(c *Conn) {
 	}
 	o := c.l.options()
 	use := o.PeerCertAsUsername
-	if use == PeerCertNone && o.PeerCertLogin { // or any certificate would log in as any user
+	if use == PeerCertNone && o.PeerCertLogin { // otherwise any certificate could log in as any user
 		use = PeerCertCommonName
 	}
 	if name := use.name(c.info.PeerCert); name != "" {
@@ -159,11 +164,11 @@ func (hs *handshake) fill(c *Conn) {
 	}
 }
 
-// checkConnect holds a well-formed CONNECT against the rules and limits of the zone.
+// checkConnect validates a well-formed CONNECT against the zone's limits, and assigns a client ID if necessary.
 func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 	p, r := &hs.connect, &hs.req
 	if z.UseUsernameAsID && r.HasUsername && r.Username != "" {
-		if r.ClientID = r.Username; !packet.ValidString([]byte(r.ClientID)) { // a whole certificate
+		if r.ClientID = r.Username; !packet.ValidString([]byte(r.ClientID)) { // the username may be a DER certificate
 			return packet.ClientIdentifierNotValid
 		}
 	}
@@ -182,12 +187,12 @@ func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 	return z.checkWill(p.Will)
 }
 
-// nameFits holds a topic name or filter against the limits of length and levels.
+// nameFits reports whether a topic name or filter is within the zone's limits on length and levels.
 func (z *Zone) nameFits(s string) bool {
 	return (z.MaxTopicLen == 0 || len(s) <= z.MaxTopicLen) && (z.MaxTopicLevels == 0 || levels(s) <= z.MaxTopicLevels)
 }
 
-// newClientID makes up a client id of 20 characters that nobody uses.
+// newClientID returns a random client ID of 20 characters.
 func newClientID() string {
 	var raw [10]byte
 	hi, lo := rand.Uint64(), rand.Uint64()
@@ -200,8 +205,8 @@ func newClientID() string {
 	return "auto" + strings.ToLower(base32.StdEncoding.EncodeToString(raw[:]))
 }
 
-// authenticate asks the links of chain, one after the other, until one decides. The connection waits at those that may
-// block.
+// authenticate calls the authenticators in chain in order, until one allows or denies the client. The connection is
+// suspended while a Blocking authenticator runs.
 func (c *Conn) authenticate(b *Batch, hs *handshake, chain []chainEntry[authEntry]) Next {
 	for i := range chain {
 		var d Decision
@@ -223,7 +228,7 @@ func (c *Conn) authenticate(b *Batch, hs *handshake, chain []chainEntry[authEntr
 	return c.applyDecision(b, hs, Decision{})
 }
 
-// authenticateBlocking has the client wait until l can be asked about it; then comes the rest of the chain.
+// authenticateBlocking calls l in its auth pool. If l ignores the client, authentication continues with rest.
 func (c *Conn) authenticateBlocking(hs *handshake, l *authEntry, rest []chainEntry[authEntry]) Next {
 	return c.runBlocking(l.pool, func(ctx context.Context) func(*Batch) Next {
 		d := l.a.Authenticate(ctx, &hs.req)
@@ -236,11 +241,13 @@ func (c *Conn) authenticateBlocking(hs *handshake, l *authEntry, rest []chainEnt
 	})
 }
 
-// runBlocking runs work, which may block, on another goroutine while the connection waits, and then what work returned and
-// the input that has come meanwhile. With a desk it waits there for its turn, and the context of work ends with the
-// connection.
+// runBlocking arranges for work, which may block, to run on another goroutine while the connection is suspended. The
+// function that work returns then continues the connection, followed by any input that arrived meanwhile. If d is not
+// nil, work runs in that pool and its context is canceled when the connection ends.
+//
+// The caller must return the result, Hold, to the parser, which then calls startBlocking.
 func (c *Conn) runBlocking(d *authPool, work func(context.Context) func(*Batch) Next) Next {
-	if p := &c.hs.connect; p.Will != nil { // it lies in the read buffer
+	if p := &c.hs.connect; p.Will != nil { // the will points into the read buffer
 		w := *p.Will
 		w.Payload, w.Properties = bytes.Clone(w.Payload), bytes.Clone(w.Properties)
 		p.Will = &w
@@ -249,7 +256,8 @@ func (c *Conn) runBlocking(d *authPool, work func(context.Context) func(*Batch) 
 	return Hold
 }
 
-// startBlocking starts what handOver was given, once the input behind the packet in hand is in c.tail.
+// startBlocking suspends the connection and starts the call in c.hs.work. The input that follows the current packet
+// must already be in c.tail.
 func (c *Conn) startBlocking(b *Batch) Next {
 	e, work, d := b.e, c.hs.work, c.hs.pool
 	reading := d != nil && len(c.tail) == 0
@@ -263,7 +271,7 @@ func (c *Conn) startBlocking(b *Batch) Next {
 	} else if !e.workers.start(func() { c.resume(work(e.ctx)) }) {
 		next = c.refuseWork(b)
 	}
-	if c.ended.Load() { // maybe before there was a halt that its end could end
+	if c.ended.Load() { // end may have run before there was a suspension to remove
 		e.suspended.remove(c)
 	}
 	if next == Hold && reading && !again {
@@ -272,7 +280,7 @@ func (c *Conn) startBlocking(b *Batch) Next {
 	return next
 }
 
-// applyDecision goes on after the chain has decided.
+// applyDecision admits or refuses the client according to the result of the authenticator chain.
 func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 	switch d.Result {
 	case Deny:
@@ -302,7 +310,7 @@ func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 	return c.admit(b, hs, d)
 }
 
-// refuse answers CONNECT with a failure and closes [MQTT-3.2.2-5] [MQTT-3.2.2-7].
+// refuse sends a CONNACK with a failure code and closes the connection [MQTT-3.2.2-5] [MQTT-3.2.2-7].
 func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 	ack := packet.Connack{Code: code}
 	if p := ack.Append(nil, c.version); len(p) > 0 && (c.hs == nil || c.hs.connect.MaximumPacketSize == 0 || len(p) <= int(c.hs.connect.MaximumPacketSize)) {
@@ -352,10 +360,11 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 	return Stop
 }
 
-// admit prepares the connection of a client that may come in. In a cluster its identifier is claimed first.
+// admit configures the connection of an authenticated client from its CONNECT, its zone and d, and then goes on to find
+// its session.
 func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	e, z, p, r := b.e, c.zone.load(), &hs.connect, &hs.req
-	if hs.waited { // what its CONNECT was held against may have changed since
+	if hs.waited { // the client may have been banned, or logins disabled, during the wait
 		if code := packet.ReasonCode(e.refusal.Load()); code != packet.Success {
 			return c.refuse(b, code)
 		}
@@ -383,7 +392,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	c.username, c.hasUsername = r.Username, r.HasUsername
 	c.grant(d)
 	c.keepAlive = p.KeepAlive
-	if z.ServerKeepAlive > 0 && p.Version == packet.V5 { // [MQTT-3.2.2-21]; 3.x cannot be told
+	if z.ServerKeepAlive > 0 && p.Version == packet.V5 { // [MQTT-3.2.2-21]; an MQTT 3.x CONNACK cannot carry it
 		c.keepAlive = z.ServerKeepAlive
 	}
 	c.receiveMax, c.maxPacket = p.ReceiveMaximum, p.MaximumPacketSize
@@ -407,7 +416,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	c.connectedAt, c.will = b.now, w
 	c.limits = newLimits(c.l.options(), z)
 	c.mu.Unlock()
-	if c.maxPacket > 0 { // it may leave no room for the answer [MQTT-3.1.2-24]
+	if c.maxPacket > 0 { // the CONNACK itself may exceed the client's limit [MQTT-3.1.2-24]
 		if ack := c.connack(hs, z, false); c.tooLarge(ack.Append(nil, c.version)) {
 			return c.refuse(b, packet.PacketTooLarge)
 		}
@@ -422,7 +431,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	return c.findSession(b, hs)
 }
 
-// findSession goes on with a client that is admitted.
+// findSession opens the session of an admitted client. In a cluster, it first claims the client ID in the registry.
 func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 	if c.ofClient() && b.e.homes.registry.Load() != nil {
 		return c.claimHome(b, hs)
@@ -430,12 +439,13 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 	return c.openSession(b, hs)
 }
 
-// openSession lets the client in: session, CONNACK, hooks, and what its session has for it.
+// openSession completes the login. It creates or resumes the session, ends the previous connection, sends CONNACK,
+// calls the hooks and starts delivering queued messages.
 func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	e, z := b.e, c.zone.load()
 	o, code := e.open(b, c, hs)
 	if o.otherUser != nil {
-		if hs.recheck == nil { // it may take long, and the client may leave meanwhile: the claim is made again afterwards
+		if hs.recheck == nil { // release the claim during the recheck, which can be slow; it is made again afterwards
 			c.settle(b, hs, false)
 			hs.claim = Fence{}
 			return c.recheckSession(b, hs, o.otherUser)
@@ -454,7 +464,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	}
 	c.hs = nil
 	s := c.session
-	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // so that it subscribes
+	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // Session Present = 0 makes the client subscribe again
 		o.present = false
 	}
 	if !o.imported || !o.present {
@@ -498,7 +508,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	return ReadOn
 }
 
-// fireSessionHooks calls the hooks of a session that a client has got.
+// fireSessionHooks calls the SessionCreated or SessionResumed hooks.
 func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 	hooks := e.hooks.Load()
 	told := hooks.sessionCreated
@@ -513,15 +523,15 @@ func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 	}
 }
 
-// sendConnack queues CONNACK 0x00 [MQTT-3.1.4-4] [MQTT-3.1.4-5] [MQTT-3.2.0-1]; deliveries may follow it. What it says
-// of the session has to be stored first, unless the store cannot: the session was there before, and its client may take
-// what it has. c.mu is held.
+// sendConnack queues a successful CONNACK [MQTT-3.1.4-4] [MQTT-3.1.4-5] [MQTT-3.2.0-1], after which deliveries may
+// follow. The CONNACK waits until the session's changes are committed. It does not wait while the store is failing, so
+// that a client can still resume an existing session and drain its queue. c.mu is held.
 func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 	w := wait{at: b.staged, kind: packet.TypeConnack}
 	if store := b.e.durable.store; store != nil && store.Err() != nil {
 		w.at = 0
 	}
-	if c.link != nil { // the other end has no use for a CONNACK: any packet stands for it
+	if c.link != nil { // another node accepts any packet in place of a CONNACK
 		c.queueWait(b, w, (*packet.Pingreq)(nil).Append(nil, c.version))
 		return
 	}
@@ -535,7 +545,7 @@ func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 	c.traceOut(b, packet.TypeConnack, 0, packet.Success)
 }
 
-// connack is the answer to a client that is let in.
+// connack builds the CONNACK for an accepted client.
 func (c *Conn) connack(hs *handshake, z *Zone, present bool) packet.Connack {
 	p := &hs.connect
 	ack := packet.Connack{SessionPresent: present} // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
@@ -566,7 +576,7 @@ func (c *Conn) connack(hs *handshake, z *Zone, present bool) packet.Connack {
 	return ack
 }
 
-// responseTopic is what the response topics of a client begin with; "" if a client id has no place in a topic name.
+// responseTopic returns the prefix for a client's response topics, or "" if its ID is not valid in a topic name.
 func responseTopic(clientID string) string {
 	if name := "response/" + clientID + "/"; topic.ValidName(name) {
 		return name
@@ -574,8 +584,8 @@ func responseTopic(clientID string) string {
 	return ""
 }
 
-// announcedSize is the Maximum Packet Size that CONNACK states, 0 for none. The largest packet is some bytes larger
-// than the largest remaining length, but there are clients that take no larger number than that (Paho Go).
+// announcedSize returns the Maximum Packet Size to send in CONNACK, or 0 to omit it. The value is capped at the largest
+// remaining length, although a packet can be a few bytes larger, because some clients (Paho Go) reject a higher value.
 func (z *Zone) announcedSize() uint32 {
 	if z.MaxPacketSize >= packet.MaxPacket {
 		return 0
@@ -583,10 +593,11 @@ func (z *Zone) announcedSize() uint32 {
 	return uint32(min(z.MaxPacketSize, packet.MaxRemaining))
 }
 
-// tooLarge tells whether a packet is larger than the client takes [MQTT-3.1.2-24].
+// tooLarge reports whether p exceeds the client's Maximum Packet Size [MQTT-3.1.2-24].
 func (c *Conn) tooLarge(p []byte) bool { return c.maxPacket > 0 && len(p) > int(c.maxPacket) }
 
-// receiveMaximum is what CONNACK announces: how many QoS>0 publications of the client may be open.
+// receiveMaximum returns the Receive Maximum to send in CONNACK: the number of unacknowledged QoS 1 and 2 messages that
+// a client may have.
 func (z *Zone) receiveMaximum() uint16 {
 	switch {
 	case z.ReceiveMaximum > 0:
@@ -597,7 +608,7 @@ func (z *Zone) receiveMaximum() uint16 {
 	return packet.DefaultReceiveMaximum
 }
 
-// sessionExpiry is how long the session lives after its connection, seconds.
+// sessionExpiry returns how many seconds the session outlives its connection.
 func (c *Conn) sessionExpiry(p *packet.Connect, z *Zone) uint32 {
 	if p.Version == packet.V5 {
 		return capExpiry(p.SessionExpiry, z)
@@ -608,7 +619,7 @@ func (c *Conn) sessionExpiry(p *packet.Connect, z *Zone) uint32 {
 	return capExpiry(packet.SessionNeverExpires, z)
 }
 
-// capExpiry applies the limit of the zone.
+// capExpiry limits a session expiry interval to the zone's maximum.
 func capExpiry(seconds uint32, z *Zone) uint32 {
 	if z.SessionExpiry <= 0 {
 		return seconds

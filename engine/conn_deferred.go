@@ -7,39 +7,40 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// deferred is the output of a connection that waits for the store: acknowledgements, in their order, and what may not
-// overtake them [MQTT-4.6.0-2] [MQTT-4.6.0-3]. Connections have one only while something waits. It is guarded by
-// Conn.mu.
+// deferred queues the outgoing packets that wait for a store commit: acknowledgements, in order, and the packets that
+// must not overtake them [MQTT-4.6.0-2] [MQTT-4.6.0-3]. A connection has one only while a packet is waiting. It is
+// guarded by Conn.mu.
 type deferred struct {
 	buf  []byte // encoded packets
 	list []wait
-	head int // first of list that waits
-	off  int // of its packet in buf
+	head int // index in list of the first waiting packet
+	off  int // offset of that packet in buf
 }
 
-// wait is one packet that may go out when the store has committed what it acknowledges, and for SUBACK when the other
-// nodes know of it.
+// wait describes one deferred packet. The packet is sent when the store has committed position at. A SUBACK also waits
+// until the other nodes know the new routes.
 type wait struct {
 	at   Position
-	know uint64            // version of the routes that other nodes have to know
-	end  int               // of the packet in buf
-	kind packet.Type       // PUBACK, PUBREC: may become refusals; CONNACK, SUBACK: deliveries follow; 0: others
-	code packet.ReasonCode // of a refusal
+	know uint64            // route version that the other nodes must have acknowledged
+	end  int               // offset in buf at which the packet ends
+	kind packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries; may be 0 otherwise
+	code packet.ReasonCode // set if the message is rejected
 	id   uint16
-	m    *refMessage // of a PUBREC; held. nil: the publication cannot be taken back
+	m    *refMessage // for a PUBREC, a reference to the message if it can still be revoked
 }
 
-// queueAt is queue for a packet that has to wait until the store has committed at. c.mu is held.
+// queueAt queues a packet that must wait until the store has committed position at. c.mu is held.
 func (c *Conn) queueAt(b *Batch, at Position, p []byte) { c.queueWait(b, wait{at: at}, p) }
 
-// sendAt is queueAt without c.mu.
+// sendAt locks c.mu and queues a packet as queueAt does.
 func (c *Conn) sendAt(b *Batch, at Position, p []byte) {
 	c.mu.Lock()
 	c.queueWait(b, wait{at: at}, p)
 	c.mu.Unlock()
 }
 
-// queueWait queues p, or has it wait as w says. c.mu is held.
+// queueWait appends p to the output. It defers p instead if the conditions in w are not yet met or earlier packets are
+// still deferred. c.mu is held.
 func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	if c.dead {
 		return
@@ -57,7 +58,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 		du.mu.Unlock()
 	}
 	b.wanted = max(b.wanted, w.at)
-	// answerCommitted may have been before there was something to answer
+	// releaseCommitted may have run before this packet was registered.
 	if w.know != 0 && b.e.links.knownByAll.Load() >= w.know {
 		b.e.Progress()
 	}
@@ -70,8 +71,9 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	q.list = append(q.list, w)
 }
 
-// answer sends an acknowledgement of w.kind for w.id to the client whose input is in hand. What waits for nothing goes
-// into the output with the others of that input, under one lock (BenchmarkPairs). No lock but Session.mu is held.
+// answer sends the acknowledgement described by w to the client whose input is being parsed. Acknowledgements that need
+// no commit are collected in b.acks and queued together, under one lock (BenchmarkPairs). No lock other than Session.mu
+// is held.
 func (c *Conn) answer(b *Batch, w wait, code packet.ReasonCode) {
 	c.traceOut(b, w.kind, w.id, code)
 	if w.at == 0 && (b.answering == nil || b.answering == c) {
@@ -87,7 +89,7 @@ func (c *Conn) answer(b *Batch, w wait, code packet.ReasonCode) {
 	c.mu.Unlock()
 }
 
-// sendAnswers queues what answer has left, before anything else is sent to c.
+// flushAcks queues the acknowledgements that answer has collected. It must be called before any other response to c.
 func (c *Conn) sendAnswers(b *Batch) {
 	if b.answering == c {
 		c.mu.Lock()
@@ -96,7 +98,7 @@ func (c *Conn) sendAnswers(b *Batch) {
 	}
 }
 
-// queueAnswers is sendAnswers with c.mu held.
+// queueAcks does the work of flushAcks. c.mu is held.
 func (c *Conn) queueAnswers(b *Batch) {
 	if b.answering != c {
 		return
@@ -113,17 +115,17 @@ func (c *Conn) queueAnswers(b *Batch) {
 	b.answering, b.answers, b.answered = nil, b.answers[:0], 0
 }
 
-// afterSend does what follows a packet. c.mu is held.
+// afterSend marks the connection as ready once its CONNACK is in the output. c.mu is held.
 func (c *Conn) afterSend(kind packet.Type) {
 	if kind == packet.TypeConnack && !c.ended.Load() {
 		c.ready = true
-		if c.link != nil { // its node is asked about the routes
+		if c.link != nil { // the other node now needs this node's routes
 			c.l.e.links.pending.Store(true)
 		}
 	}
 }
 
-// size is how many bytes wait.
+// size returns the number of deferred bytes. q may be nil.
 func (q *deferred) size() int {
 	if q == nil {
 		return 0
@@ -131,14 +133,14 @@ func (q *deferred) size() int {
 	return len(q.buf) - q.off
 }
 
-// trim is compact once that forgets at least half.
+// trim compacts q if that frees at least half of it.
 func (q *deferred) trim() {
 	if 2*q.head >= len(q.list) && 2*q.off >= len(q.buf) {
 		q.compact()
 	}
 }
 
-// compact forgets what does not wait any more: under load there is always something that does.
+// compact discards the packets that have been sent. It is needed because the queue never becomes empty under load.
 func (q *deferred) compact() {
 	q.buf = q.buf[:copy(q.buf, q.buf[q.off:])]
 	q.list = q.list[:copy(q.list, q.list[q.head:])]
@@ -148,12 +150,13 @@ func (q *deferred) compact() {
 	q.head, q.off = 0, 0
 }
 
-// refuse takes out the acknowledgements of publications that could not be stored up to that Position. What cannot be
-// refused goes on waiting; of each kind the order stays [MQTT-4.6.0-2] [MQTT-4.6.0-3].
+// refuse removes and returns the acknowledgements for messages that the store failed to write, up to the given
+// position. Packets that cannot become rejections stay queued. The order within each packet type is preserved
+// [MQTT-4.6.0-2] [MQTT-4.6.0-3].
 func (q *deferred) refuse(refused Position) (out []wait) {
 	q.compact()
 	list, size, from := q.list[:0], 0, 0
-	waits := false // a PUBREC that cannot be refused
+	waits := false // an earlier PUBREC stays queued, so later ones must stay too
 	for _, w := range q.list {
 		p := q.buf[from:w.end]
 		from = w.end
@@ -171,7 +174,7 @@ func (q *deferred) refuse(refused Position) (out []wait) {
 	return out
 }
 
-// drop gives up what waits. c.mu of its connection is held.
+// drop releases the messages that the deferred packets refer to. The connection's mu is held.
 func (q *deferred) drop() {
 	for i := q.head; i < len(q.list); i++ {
 		if m := q.list[i].m; m != nil {
@@ -180,8 +183,8 @@ func (q *deferred) drop() {
 	}
 }
 
-// releaseCommitted sends what the store has committed, refuses what it has not been able to write, and goes on with the
-// deliveries that have waited.
+// releaseCommitted acts on the store's progress. It sends the deferred packets whose data is committed, rejects the
+// messages that the store failed to write, and resumes the deliveries and callers that were waiting.
 func (e *Engine) releaseCommitted() {
 	du := &e.durable
 	if du.store == nil {
@@ -193,7 +196,7 @@ func (e *Engine) releaseCommitted() {
 	conns, sessions, callers := du.pending, du.blocked, du.callers
 	du.pending, du.blocked, du.callers = nil, nil, nil
 	du.mu.Unlock()
-	refused := du.store.Refused() // first: what is committed meanwhile is not refused
+	refused := du.store.Refused() // read first, so that a commit between the two reads takes precedence
 	committed := du.store.Committed()
 	b := e.borrowBatch()
 	var later []*Conn
@@ -238,7 +241,8 @@ func (e *Engine) releaseCommitted() {
 	}
 }
 
-// releaseDeferred sends what may go out. It reports whether more waits. No lock but durability.answering is held.
+// releaseDeferred sends the deferred packets that are ready, and reports whether any remain. No lock other than
+// durability.answering is held.
 func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool) {
 	c.mu.Lock()
 	q := c.wait
@@ -274,7 +278,8 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	var refusals []wait
 	if refused > committed {
 		refusals = q.refuse(refused)
-		// it is cut off and sends all again: what stayed would be before the rest
+		// An MQTT 3.x client is disconnected and resends all unacknowledged messages. Revoke the later ones as well, or
+		// they would be delivered before the rejected ones.
 		if len(refusals) > 0 && c.version != packet.V5 {
 			refusals = append(refusals, q.refuse(math.MaxUint64)...)
 		}
@@ -298,11 +303,12 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	return more
 }
 
-// refuseStored answers publications that could not be stored: with 0x97 in 5.0; a 3.x client, which has no such answer,
-// and a node are cut off and keep what was not acknowledged. It reports whether the connection goes on.
+// rejectUnstored rejects messages that could not be stored. An MQTT 5 client gets reason code 0x97. An MQTT 3.x client
+// or another node is disconnected instead, and keeps its unacknowledged messages. rejectUnstored reports whether the
+// connection is still open.
 func (c *Conn) refuseStored(b *Batch, list []wait) bool {
 	for i, w := range list {
-		if w.m != nil && !w.m.decide(commitRevoked) { // the store could write it after all, and somebody has it
+		if w.m != nil && !w.m.decide(commitRevoked) { // the write succeeded after all, and a subscriber has the message
 			w.m.unref()
 			continue
 		}
@@ -334,15 +340,15 @@ func (c *Conn) refuseStored(b *Batch, list []wait) bool {
 	return true
 }
 
-// caller waits for a position.
+// caller is a goroutine that waits in Engine.await.
 type caller struct {
 	at   Position
-	done chan error // of capacity 1
+	done chan error // has capacity 1
 }
 
-// PublishStored is Publish, and waits until what the message has changed is committed. It must not be called by hooks.
-// The error is also packet.QuotaExceeded when the store cannot keep the message, or ctx.Err(), after which it may have
-// been kept.
+// PublishStored is like Publish, but waits until the store has committed the message. It must not be called from a
+// hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
+// or ctx.Err(), in which case the message may or may not have been persisted.
 func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, err error) {
 	b := e.borrowBatch()
 	b.staged = 0
@@ -357,7 +363,7 @@ func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, er
 	return matched, e.await(ctx, at)
 }
 
-// await waits until the store has committed at.
+// await blocks until the store has committed position at.
 func (e *Engine) await(ctx context.Context, at Position) error {
 	du := &e.durable
 	if at <= du.store.Committed() {
@@ -368,7 +374,7 @@ func (e *Engine) await(ctx context.Context, at Position) error {
 	du.callers = append(du.callers, w)
 	du.mu.Unlock()
 	du.store.Want(at)
-	e.Progress() // it may have been committed before it was in the list
+	e.Progress() // the commit may have happened before w was registered
 	select {
 	case err := <-w.done:
 		return err
@@ -377,10 +383,10 @@ func (e *Engine) await(ctx context.Context, at Position) error {
 	}
 }
 
-// Progress is what the store calls when it has moved on.
+// Progress notifies the engine that the store has committed or refused more records. It does not block.
 func (e *Engine) Progress() {
 	select {
 	case e.durable.progress <- struct{}{}:
-	default: // answerCommitted has it still to come
+	default: // a notification is already pending
 	}
 }

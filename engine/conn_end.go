@@ -4,19 +4,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// ending says how a connection ends.
+// ending describes why and how a connection ends.
 type ending struct {
 	reason     string
-	code       packet.ReasonCode // of DISCONNECT in 5.0; Success: none is sent
-	text       string            // reason string
-	clientCode packet.ReasonCode // of the client, in its DISCONNECT
-	detail     string            // for the log of clients: what the client or the system says of it
-	noWill     bool              // the client said so [MQTT-3.14.4-3]
-	endSession bool              // whatever its expiry
+	code       packet.ReasonCode // sent in an MQTT 5 DISCONNECT; Success means that none is sent
+	text       string            // reason string of that DISCONNECT
+	clientCode packet.ReasonCode // reason code of the client's DISCONNECT
+	detail     string            // explanation for the client event log
+	noWill     bool              // the client disconnected normally, which discards its will [MQTT-3.14.4-3]
+	endSession bool              // end the session regardless of its expiry interval
 }
 
-// end ends the connection: there is one way out for all reasons, and it may be taken from any goroutine. When it
-// returns the client is out of the tables, its will is published and the hooks were called.
+// end closes the connection, whatever the reason. It may be called from any goroutine, and only the first call has an
+// effect. That call detaches the session, publishes the will and calls the hooks.
 func (c *Conn) end(b *Batch, x ending) {
 	if !c.ended.CompareAndSwap(false, true) {
 		return
@@ -51,7 +51,7 @@ func (c *Conn) end(b *Batch, x ending) {
 		}
 	}
 	c.ready, c.closing, c.held, c.wantsRoom = false, true, false, false
-	if c.wait != nil { // what was not acknowledged is repeated on the next connection
+	if c.wait != nil { // unacknowledged packets are sent again on the next connection
 		c.wait.drop()
 		c.wait = nil
 	}
@@ -59,7 +59,7 @@ func (c *Conn) end(b *Batch, x ending) {
 	told := c.connectedFired
 	c.aliasOut = nil
 	c.mu.Unlock()
-	c.flush(b) // and close [MQTT-3.14.4-2] [MQTT-4.13.2-1]
+	c.flush(b) // also closes the transport [MQTT-3.14.4-2] [MQTT-4.13.2-1]
 	if c.link != nil {
 		e.dropLinkConn(c)
 	}
@@ -94,7 +94,8 @@ func (c *Conn) fireDisconnected(x ending) {
 	}
 }
 
-// fireConnected calls the hooks of a new connection, and those of its end if that was quicker.
+// fireConnected calls the ClientConnected hooks. If the connection has already ended, it also calls the
+// ClientDisconnected hooks, which end leaves to it so that the two events stay in order.
 func (c *Conn) fireConnected() {
 	e := c.l.e
 	c.fireEvent(ClientEvent{Kind: ClientCame})
@@ -113,8 +114,8 @@ func (c *Conn) fireConnected() {
 	}
 }
 
-// Closed says that the carrier has ended: err is nil after an orderly end of the stream. It is called once; nothing
-// else is called afterwards.
+// Closed tells the engine that the transport is closed. err is nil after a normal end of stream. The driver calls it
+// exactly once, and calls no other method afterwards.
 func (c *Conn) Closed(b *Batch, err error) {
 	b.begin()
 	c.mu.Lock()
@@ -126,8 +127,9 @@ func (c *Conn) Closed(b *Batch, err error) {
 	c.end(b, ending{reason: ReasonClosed, detail: describeLoss(err)})
 }
 
-// End ends the connection for what a gateway has found in its own protocol. reason is counted and given to hooks like
-// the Reason constants, and is one of a few words; words are for the log of clients.
+// End closes the connection on behalf of a gateway, for a reason specific to its protocol. Like the Reason constants,
+// reason is counted and passed to hooks, so it must come from a small fixed set. detail is free text for the client
+// event log.
 func (c *Conn) End(reason, words string) {
 	c.Do(func(b *Batch) {
 		b.begin()

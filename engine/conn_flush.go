@@ -1,10 +1,10 @@
 package engine
 
-// earlyFlush is the output of one connection, bytes, that is written before the round ends, so that a round over many
-// publishers does not fill the output of a subscriber that keeps up.
+// earlyFlush is the output size, in bytes, at which a connection is written before the round ends. Without it, a round
+// with many publishers could overflow the output of a subscriber that is keeping up.
 const earlyFlush = 128 << 10
 
-// touch remembers that c has output for the Flush of b. c.mu is held.
+// touch adds c to the connections that b will flush. c.mu is held.
 func (c *Conn) touch(b *Batch) {
 	if !c.touched {
 		c.touched = true
@@ -12,14 +12,14 @@ func (c *Conn) touch(b *Batch) {
 	}
 }
 
-// send queues an encoded packet that is not dropped at any limit: whoever asks for more such packets than it takes
-// is not read any more. It goes behind what waits for the store.
+// send queues an encoded packet behind any packets that wait for a store commit. The packet is never dropped: if the
+// client does not read its responses, the broker stops reading its requests.
 func (c *Conn) send(b *Batch, p []byte) { c.sendAt(b, 0, p) }
 
-// queue puts an encoded packet into the output. c.mu is held.
+// queue appends an encoded packet to the output. c.mu is held.
 func (c *Conn) queue(b *Batch, p []byte) { c.queueMany(b, p, 1) }
 
-// queueMany is queue for n packets. c.mu is held.
+// queueMany appends p, which contains n encoded packets, to the output. c.mu is held.
 func (c *Conn) queueMany(b *Batch, p []byte, n int) {
 	if c.dead {
 		return
@@ -35,7 +35,9 @@ func (c *Conn) queueMany(b *Batch, p []byte, n int) {
 	c.touch(b)
 }
 
-// flush writes what waits, unless somebody else does or the carrier is full. No lock is held.
+// flush writes the pending output, unless the transport is full or another goroutine is writing, which then writes this
+// output too. Afterwards it closes a connection that has ended, or resumes reading and deliveries if there is room. No
+// lock is held.
 func (c *Conn) flush(b *Batch) {
 	c.mu.Lock()
 	c.touched = false
@@ -62,7 +64,7 @@ func (c *Conn) flush(b *Batch) {
 		case err != nil: // the driver will call Closed
 			c.dead = true
 		case n < size:
-			c.blocked = !c.room // Writable may have come before Write returned
+			c.blocked = !c.room // Writable may have been called before Write returned
 		}
 	}
 	if c.out != nil && (c.out.size == 0 || c.dead || c.closing) {
@@ -99,14 +101,14 @@ func (c *Conn) flush(b *Batch) {
 	}
 }
 
-// stuck reports whether the carrier is full.
+// stuck reports whether the transport is full.
 func (c *Conn) stuck() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.blocked
 }
 
-// Writable says that the carrier can take output again after a short Write.
+// Writable tells the engine that the transport has room again after a short Write.
 func (c *Conn) Writable(b *Batch) {
 	b.begin()
 	c.mu.Lock()

@@ -2,9 +2,10 @@ package engine
 
 import "github.com/lacewing-mqtt/lacewing/engine/packet"
 
-// What Zone.Lenient lets devices of 3.x get away with; see packet.Connect.Lenient for what they may send in CONNECT.
+// This file has the workarounds for nonconforming devices. See packet.Connect.Lenient for those that apply to CONNECT.
 
-// decodeLenient decodes a PUBLISH again that was refused, and takes the packet identifier 0.
+// decodeLenient retries a PUBLISH that failed to decode, this time allowing packet ID 0. It applies only to MQTT 3.x
+// clients in a zone with Zone.Lenient set, and reports whether the packet is now valid.
 func (c *Conn) decodeLenient(p *packet.Publish, flags byte, body []byte) bool {
 	if c.version == packet.V5 || !c.zone.load().Lenient {
 		return false
@@ -15,7 +16,7 @@ func (c *Conn) decodeLenient(p *packet.Publish, flags byte, body []byte) bool {
 	return err == nil
 }
 
-// refusedLogin is the reason that a client is told whose login is refused.
+// refusedLoginCode returns the reason code to send for a failed login, which Zone.RefusedLogin can override.
 func (c *Conn) refusedLogin(code packet.ReasonCode) packet.ReasonCode {
 	if as := c.zone.load().RefusedLogin; as != packet.Success && (code == packet.BadUserNameOrPassword || code == packet.NotAuthorized) {
 		return as

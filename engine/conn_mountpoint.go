@@ -6,8 +6,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// mount gives the client its mountpoint. A code other than Success refuses it: a name in the mountpoint would be a
-// wildcard, and the client would have the topics of others.
+// mount sets the client's mountpoint by filling its client ID and username into the configured template. It returns a
+// failure code if one of them would act as a wildcard, which would expose the topics of other clients.
 func (c *Conn) mount(b *Batch, z *Zone, r *ConnectRequest) packet.ReasonCode {
 	text := c.l.mountpoint(z)
 	if text == "" {
@@ -15,7 +15,7 @@ func (c *Conn) mount(b *Batch, z *Zone, r *ConnectRequest) packet.ReasonCode {
 	}
 	o := topic.Owner{ClientID: r.ClientID, Username: r.Username}
 	if !r.HasUsername || r.Username == "" {
-		o.Username = "%u" // those without a user name have a place in common, as in EMQ
+		o.Username = "%u" // clients without a username share one mountpoint, as in EMQ
 	}
 	place, ok := topic.Fill(nil, text, o, topic.Mounting)
 	if ok {

@@ -6,12 +6,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// manyFilters is how many filters of one packet, or of a session that ends, the driver of a connection goes through
-// itself: some milliseconds. For more of them there is a goroutine, so that the other connections of the driver do not
-// wait.
+// manyFilters is the largest number of topic filters, in one packet or one ending session, that is processed on the
+// driver's goroutine. That takes a few milliseconds. Larger sets get their own goroutine, so that they do not delay the
+// driver's other connections.
 const manyFilters = 1000
 
-// offload has work, which handles the packet in hand, done on a goroutine of its own. The connection is not read
+// offload arranges for work to finish handling the current packet on a separate goroutine. The connection is not read
 // meanwhile.
 func (c *Conn) offload(work func(*Batch) Next) Next {
 	hs := c.hs
@@ -28,7 +28,7 @@ func (c *Conn) offload(work func(*Batch) Next) Next {
 	return Hold
 }
 
-// refuseWork ends a connection whose work cannot be started any more.
+// refuseShuttingDown ends a connection whose blocking call cannot start because the engine is closing.
 func (c *Conn) refuseWork(b *Batch) Next {
 	if c.session == nil {
 		return c.refuse(b, packet.ServerShuttingDown)

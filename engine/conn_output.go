@@ -6,18 +6,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
 )
 
-// output holds the bytes that wait for the carrier of one connection. Connections have one only while something waits.
-// It is guarded by Conn.mu.
+// output buffers the bytes to be written to one connection, as a list of segments for Transport.Write. A connection has
+// one only while output is pending. It is guarded by Conn.mu.
 type output struct {
-	bufs   [][]byte // segments in order; the first is cut as it is written
-	owners []owner  // of the same length
-	head   int      // first segment that is not written
-	own    int      // the last segment that is no message: there may be room behind it
-	size   int      // bytes
+	bufs   [][]byte // segments in order; the one at head shrinks as it is written
+	owners []owner  // owners[i] owns the memory of bufs[i]
+	head   int      // index of the first segment that is not fully written
+	own    int      // index of the last segment that is not a message payload; it may have spare capacity
+	size   int      // unwritten bytes
 	inline [outputInline]byte
 }
 
-// owner says what a segment is part of: a chunk of the pool, a large buffer, a message, or none of these.
+// owner identifies what to release once a segment is written: a pooled chunk, a message, a large buffer, or nothing.
 type owner struct {
 	chunk *chunk
 	m     *refMessage
@@ -30,11 +30,10 @@ const (
 	outputInline = 2 << 10
 	outputChunk  = 16 << 10
 
-	// Payload sizes in bytes from which on outputs refer to a message: to one that is kept anyway, to a copy that
-	// serves several receivers, and to a copy that is made for one. A reference costs two more segments, each of them
-	// cold memory to the system call that writes it. CPU of the broker, copied over referred (mqload over loopback,
-	// medians of 9 to 15 rounds in turn): kept 0.86 at 1 KB, 0.89 to 1.07 at 2 KB, 1.03 to 1.34 from 3 KB on; fan-out
-	// of QoS 0 to twenty 0.97 at 2 KB and 1.14 at 4 KB; to one receiver 0.82 at 8 KB and 1.13 at 64 KB.
+	// Payloads of at least these sizes, in bytes, are referenced instead of copied into the output. referKept applies
+	// to a message that is retained in memory anyway, referSeveral to a copy shared by several subscribers, and
+	// referAlone to a copy made for one. A reference adds two segments, which are cache misses for the write system
+	// call, so it pays off only for large payloads. The values are the break-even points measured with tools/mqload.
 	referKept    = 2 << 10
 	referSeveral = 4 << 10
 	referAlone   = 8 << 10
@@ -52,7 +51,7 @@ func newOutput() *output {
 	return o
 }
 
-// reserve gives n contiguous bytes at the end.
+// reserve appends n contiguous bytes to the output and returns them for the caller to fill.
 func (o *output) reserve(n int) []byte {
 	o.size += n
 	own := o.own
@@ -61,7 +60,7 @@ func (o *output) reserve(n int) []byte {
 			o.bufs[own] = p[:len(p)+n]
 			return o.bufs[own][len(p):]
 		}
-		// Behind messages: what comes last in a chunk gives it back.
+		// Use the rest of the chunk after a referenced payload. The last segment in a chunk owns the chunk.
 		w := o.owners[own]
 		o.owners[own] = owner{}
 		o.add(p[len(p):len(p)+n], w)
@@ -76,8 +75,8 @@ func (o *output) reserve(n int) []byte {
 	return o.bufs[o.own]
 }
 
-// add puts a segment at the end. The list forgets what was written when that is most of it: the output of a slow client
-// may never become empty.
+// add appends a segment. It compacts the list when most of it has been written, because the output of a slow client may
+// never become empty.
 func (o *output) add(p []byte, w owner) {
 	if o.head >= 64 && o.head > len(o.bufs)/2 {
 		n := copy(o.bufs, o.bufs[o.head:])
@@ -91,24 +90,24 @@ func (o *output) add(p []byte, w owner) {
 	o.owners = append(o.owners, w)
 }
 
-// write copies p to the end and gives the copy.
+// write appends a copy of p and returns the copy.
 func (o *output) write(p []byte) []byte {
 	d := o.reserve(len(p))
 	copy(d, p)
 	return d
 }
 
-// refer puts the payload of m at the end without copying it and holds m.
+// refer appends the payload of m without copying it, and takes a reference to m.
 func (o *output) refer(m *refMessage) {
 	if len(m.Payload) == 0 {
 		return
 	}
 	n := len(m.Payload)
-	o.add(m.Payload[:n:n], owner{m: m.ref()}) // there is no room behind it
+	o.add(m.Payload[:n:n], owner{m: m.ref()}) // no spare capacity, so that reserve cannot write into the message
 	o.size += n
 }
 
-// consume drops the first n bytes, which the carrier has taken.
+// consume discards the first n bytes, which the transport has accepted.
 func (o *output) consume(n int) {
 	o.size -= n
 	for o.head < len(o.bufs) {
@@ -141,7 +140,7 @@ func (o *output) drop(i int) {
 	}
 }
 
-// free gives everything back to the pools. o must not be used any more.
+// free returns o and its buffers to their pools. o must not be used afterwards.
 func (o *output) free() {
 	for i := o.head; i < len(o.bufs); i++ {
 		o.drop(i)
@@ -153,6 +152,7 @@ func (o *output) free() {
 	outputPool.Put(o)
 }
 
-// admits reports whether a QoS 0 message of the given size may be added. A client that keeps up gets a message of any
-// size, or one above the limit could never be delivered behind a SUBACK. The threshold matches Conn.hasRoom.
+// admits reports whether a QoS 0 message of the given size may be added. A client that is keeping up may receive a
+// message of any size; otherwise a retained message above the limit could never follow a SUBACK. The threshold matches
+// Conn.hasRoom.
 func (o *output) admits(size, limit int) bool { return o.size+size <= limit || o.size <= limit/4 }

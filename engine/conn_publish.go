@@ -5,10 +5,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// handlePublish handles a PUBLISH of the client. Topic and payload stay where they lie in the read buffer until a
-// session or the retainer wants to keep them.
+// handlePublish handles a PUBLISH from a client or another node. The payload stays in the read buffer, and is copied
+// only if a session or the retainer needs to keep it.
 func (c *Conn) handlePublish(b *Batch, flags byte, body []byte) Next {
-	if packet.QoS(flags>>1&3) == 2 { // whoever takes the session over waits for it
+	if packet.QoS(flags>>1&3) == 2 { // a connection that takes over the session checks this; see recordQoS2
 		c.publishing.Store(true)
 		defer c.publishing.Store(false)
 	}
@@ -18,7 +18,7 @@ func (c *Conn) handlePublish(b *Batch, flags byte, body []byte) Next {
 	return c.handleClientPublish(b, flags, body)
 }
 
-// handleClientPublish is handlePublish for what a client publishes.
+// handleClientPublish decodes a client's PUBLISH into b.msg, validates it against the zone's limits, and routes it.
 func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
 	if err := p.Decode(c.version, flags, body); err != nil && !c.decodeLenient(p, flags, body) {
@@ -55,7 +55,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	}
 	s := c.session
 	m := &b.msg
-	*m = Message{} // BenchmarkForward: a literal with all fields is made elsewhere and copied
+	*m = Message{} // a composite literal with all fields would be built separately and copied (BenchmarkForward)
 	m.Topic, m.Payload, m.QoS, m.Retain, m.Dup = en.topic, p.Payload, p.QoS, p.Retain, p.Dup
 	m.From, m.Username, m.HasUsername = s.clientID, c.username, c.hasUsername
 	b.setReceived(m)
@@ -72,7 +72,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	return c.authorizeAndRoute(b, p, z, en, 0)
 }
 
-// checkPublish refuses publications of kinds that the zone does not have.
+// checkPublish returns a failure code if the zone does not support the QoS or the retain flag.
 func (z *Zone) checkPublish(qos packet.QoS, retain bool) packet.ReasonCode {
 	if qos > z.MaxQoS { // [MQTT-3.2.2-11]
 		return packet.QoSNotSupported
@@ -83,8 +83,9 @@ func (z *Zone) checkPublish(qos packet.QoS, retain bool) packet.ReasonCode {
 	return packet.Success
 }
 
-// authorizeAndRoute publishes the message in hand, which p has brought and en is the topic of, if the access rules and the hooks
-// from the first-th on let it.
+// authorizeAndRoute publishes b.msg if the access rules and the Publish hooks allow it. p is the packet that carried
+// the message, and en is the cache entry for its topic. first is the index of the first hook to call, which is nonzero
+// when the message continues after an ACL lookup.
 func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first int) Next {
 	m := &b.msg
 	if p.QoS == 2 {
@@ -121,8 +122,8 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 	return c.publishAndAck(b, p, en)
 }
 
-// publishUpgraded publishes a message of QoS 0 that a hook has given a higher one. Its publisher cannot be refused, so
-// where it cannot be kept it goes as it came.
+// publishUpgraded publishes a QoS 0 message whose QoS a hook has raised. Its publisher cannot be sent a rejection, so
+// the message falls back to QoS 0 if it would exceed a limit.
 func (b *Batch) publishUpgraded(m *Message, en *topicEntry) {
 	if b.exceededLimit(m, en, nil) != "" {
 		m.QoS = 0
@@ -132,8 +133,9 @@ func (b *Batch) publishUpgraded(m *Message, en *topicEntry) {
 	}
 }
 
-// runPublishHooks asks the Publish hooks from the first-th on. They may give the message another topic, whose entry is
-// returned; nil says that one of them has decided, and next what the driver does then.
+// runPublishHooks calls the Publish hooks, starting at index first, and returns the entry for the message's topic,
+// which a hook may have changed. It returns nil if the message was rejected, postponed or consumed by a hook; next is
+// then the result for the driver.
 func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, gates []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
 	m := &b.msg
 	m.Inside = c.l.outbox != nil
@@ -163,7 +165,7 @@ func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, gate
 	return en, ReadOn
 }
 
-// publishAndAck publishes the message in hand with QoS 1 or 2, and acknowledges it.
+// publishAndAck publishes b.msg, which arrived with QoS 1 or 2, and acknowledges it.
 func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	m := &b.msg
 	publisher := c.qos2Session(p)
@@ -175,7 +177,7 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if n == 0 {
 		code = packet.NoMatchingSubscribers
 	}
-	if c.version != packet.V5 && publisher != nil { // sends it again under an identifier that its session knows
+	if c.version != packet.V5 && publisher != nil { // not revocable: the client would resend it under a known packet ID
 		c.acknowledge(b, p, code, nil)
 	} else {
 		c.acknowledge(b, p, code, sh)
@@ -186,7 +188,8 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	return ReadOn
 }
 
-// qos2Session gives the session that p's identifier is to be stored for: that of a QoS 2 publication, if it is durable.
+// qos2Session returns the session for which p's packet ID must be persisted. It returns nil unless p has QoS 2 and the
+// session is persistent.
 func (c *Conn) qos2Session(p *packet.Publish) *Session {
 	if p.QoS == 2 && c.session.persisted.Load() != nil {
 		return c.session
@@ -194,7 +197,7 @@ func (c *Conn) qos2Session(p *packet.Publish) *Session {
 	return nil
 }
 
-// closeHandled stores the identifier of a QoS 2 publication that a hook has taken over.
+// persistHandledQoS2 persists the packet ID of a QoS 2 message that a hook has consumed.
 func (b *Batch) closeHandled(c *Conn, p *packet.Publish) {
 	if s := c.qos2Session(p); s != nil {
 		b.fanout.stored = false
@@ -202,8 +205,9 @@ func (b *Batch) closeHandled(c *Conn, p *packet.Publish) {
 	}
 }
 
-// rejectName answers a publication whose topic is beyond the limits of the zone. 3.x has no answer for it, and what is
-// acknowledged is delivered: such a client is cut off, as for any other topic name that is not valid.
+// rejectTopic rejects a message whose topic exceeds the zone's limits. MQTT 3.x has no negative acknowledgement, and a
+// positive one would promise delivery. A 3.x client that uses QoS 1 or 2 is therefore disconnected, as for any other
+// invalid topic name.
 func (c *Conn) rejectName(b *Batch, p *packet.Publish) Next {
 	if p.QoS == 0 || c.version == packet.V5 {
 		return c.reject(b, p, packet.TopicNameInvalid)
@@ -212,8 +216,8 @@ func (c *Conn) rejectName(b *Batch, p *packet.Publish) Next {
 	return c.fail(b, packet.TopicNameInvalid)
 }
 
-// exceededLimit returns the limit that prevents the broker from accepting m, if any. publisher is as for
-// closePublication.
+// exceededLimit returns the limit that prevents the broker from accepting m, if any. publisher is the result of
+// qos2Session.
 func (b *Batch) exceededLimit(m *Message, en *topicEntry, publisher *Session) limit {
 	switch {
 	case b.cannotPersist(m, en, publisher):
@@ -242,7 +246,8 @@ func (c *Conn) rejectAtLimit(b *Batch, p *packet.Publish, l limit) Next {
 	return Stop
 }
 
-// resolveAlias applies the rules of 5.0: topic alias, subscription identifiers.
+// resolveAlias records or resolves the topic alias of an MQTT 5 PUBLISH. It also rejects subscription identifiers,
+// which only a server may send.
 func (c *Conn) resolveAlias(b *Batch, p *packet.Publish, z *Zone) packet.ReasonCode {
 	if len(p.SubscriptionIDs) > 0 { // [MQTT-3.3.4-6]
 		return packet.ProtocolError
@@ -274,9 +279,11 @@ func (c *Conn) resolveAlias(b *Batch, p *packet.Publish, z *Zone) packet.ReasonC
 	return packet.Success
 }
 
-// recordQoS2 notes the identifier of a QoS 2 publication until its PUBREL. known says that it is noted already: the packet is
-// a repeat and its message was taken before [MQTT-4.3.3-10]. ServerBusy says that this may still be in progress on the
-// connection before: what the client sends next would overtake it, and to wait would keep others from being served.
+// recordQoS2 records the packet ID of a QoS 2 message until its PUBREL arrives. known is true if the packet is a
+// retransmission of a message that was already accepted [MQTT-4.3.3-10].
+//
+// The code is ServerBusy if the session's previous connection may still be routing that message. Continuing would let
+// the client's next message overtake it, and waiting would block the driver's other connections.
 func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
 	s := c.session
 	s.mu.Lock()
@@ -291,8 +298,9 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 		b.staged = max(b.staged, s.storedTo())
 		return true, packet.Success
 	}
-	// What the session has left over from before is no part of what was announced [MQTT-3.3.4-7]. 3.x cannot be told of
-	// a limit, and not to read on would be to wait for ever: the PUBRELs that make room lie behind.
+	// Packet IDs left over from earlier connections do not count against the Receive Maximum [MQTT-3.3.4-7]. MQTT 3.x
+	// has no limit: the client cannot be told of one, and pausing reads would deadlock, because the PUBRELs that free
+	// packet IDs come later in the stream.
 	if c.version == packet.V5 && s.rel.Here() >= int(c.announced) {
 		b.counts[MessagesQoS2Dropped]++
 		return false, packet.ReceiveMaximumExceeded
@@ -305,8 +313,8 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 	return false, packet.Success
 }
 
-// acknowledge answers a publication by its QoS [MQTT-3.3.4-1]: once the message is where it has to be. m is the message
-// of a QoS 2 publication that can be taken back if it cannot be stored.
+// acknowledge sends the PUBACK or PUBREC for p [MQTT-3.3.4-1] once the store has committed b.staged. m, if not nil, is
+// a QoS 2 message that can be revoked if the commit fails.
 func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, m *refMessage) {
 	w := wait{at: b.staged, id: p.PacketID, m: m}
 	switch p.QoS {
@@ -318,7 +326,7 @@ func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, 
 	case 2:
 		w.kind = packet.TypePubrec // [MQTT-4.3.3-8]
 		b.counts[PacketsPubrecSent]++
-		if code.Failed() && c.version == packet.V5 { // [MQTT-4.3.3-9]; a 3.x client goes on with PUBREL
+		if code.Failed() && c.version == packet.V5 { // [MQTT-4.3.3-9]; an MQTT 3.x client still sends PUBREL
 			s := c.session
 			s.mu.Lock()
 			s.rel.Remove(p.PacketID)
@@ -328,8 +336,9 @@ func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, 
 	c.answer(b, w, code)
 }
 
-// reject answers a publication that is not taken: with the code in 5.0, with a plain acknowledgement in 3.x, which has
-// no other [MQTT-3.3.5-2]; then the deny action is applied.
+// reject drops a message that the broker does not accept. An MQTT 5 client gets the code, and an MQTT 3.x client gets a
+// normal acknowledgement, because it has no negative one [MQTT-3.3.5-2]. If the message is not authorized and the deny
+// action is DenyDisconnect, the client is disconnected instead.
 func (c *Conn) reject(b *Batch, p *packet.Publish, code packet.ReasonCode) Next {
 	return c.rejectBecause(b, p, code, "")
 }

@@ -9,50 +9,54 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// suspensions are the connections that have another goroutine work for them, or wait for one: see Conn.handOver.
+// suspensions tracks the suspended connections. A connection is suspended while it waits for a blocking call (see
+// Conn.runBlocking) or for its publish rate limit. Its input is buffered meanwhile, and the goroutine that ends the
+// wait continues to parse it.
 //
-// A client that waits at a desk is still read until it says something: with TCP nobody would hear otherwise that it has
-// gone, and the database would be asked about it. An end or DISCONNECT takes it out of the queue, or ends the context
-// of the question. What else it says is kept, and served even if it has gone then: devices send CONNECT, PUBLISH and an
-// end in one go.
+// A connection that waits in an auth pool is still read until more input arrives. Otherwise a closed TCP connection
+// would go unnoticed, and the backend would be queried for a client that has left. End of stream or DISCONNECT removes
+// the client from the queue or cancels its call. Any other input is buffered and handled even if the client then closes
+// the connection, because some devices send CONNECT and PUBLISH and close without waiting.
 type suspensions struct {
-	mu sync.Mutex // a leaf but for wheel.mu; guards what all of them have
+	mu sync.Mutex // guards the map and every suspension and authPool; only wheel.mu may be taken under it
 	of map[*Conn]*suspension
 }
 
-// suspension is a connection while it waits.
+// suspension is the state of one suspended connection, or of an ACL lookup that has no connection.
 type suspension struct {
-	c    *Conn  // nil: no connection waits, but a will or a plugin
-	in   []byte // input that has come meanwhile
-	held bool   // the driver was told to read nothing more
+	c    *Conn  // nil for a lookup on behalf of a will or a plugin
+	in   []byte // input that arrived during the suspension
+	held bool   // the driver was told to stop reading
 
-	// Of those that wait at a desk.
+	// The remaining fields are used only in an auth pool.
 	pool     *authPool
 	work     func(context.Context) func(*Batch) Next
-	fallback func(*Batch) Next // what follows without an answer; nil: the client is refused
-	lookup   *aclLookup        // nil unless the desk is that of a source
+	fallback func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
+	lookup   *aclLookup        // set if the pool belongs to an ACL source
 	state    waitState
-	due      int64 // when the client is refused, ns since the epoch
+	due      int64 // instant at which the current state times out
 	timer    timer
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	place    list.Node[*suspension] // in the queue of the desk
+	place    list.Node[*suspension] // entry in the pool's queue
 }
 
-// suspendedCheckInterval is the time between two looks at a connection that waits.
+// suspendedCheckInterval is how often the timer of a suspended connection fires, so that its idle and keep-alive checks
+// continue after the suspension.
 const suspendedCheckInterval = 10 * time.Second
 
-// waitState says how far it is with a client that waits for an authenticator.
+// waitState is the progress of a suspension through an auth pool.
 type waitState byte
 
 const (
-	waitDone   waitState = iota // or there was none: whoever has set it goes on with the connection
-	waitQueued                  // in the queue
-	waitRunning
-	waitBackoff // between two attempts of a question
+	waitDone    waitState = iota // not waiting; the goroutine that sets this state continues the connection
+	waitQueued                   // in the pool's queue
+	waitRunning                  // the call is in progress
+	waitBackoff                  // between two attempts of an ACL lookup
 )
 
-// suspend notes that c waits from now on. reading says that the driver reads on.
+// suspend marks c as suspended. reading means that the driver continues to read. again reports whether c was already
+// suspended, in which case its suspension is reused.
 func (p *suspensions) suspend(c *Conn, reading bool) (q *suspension, again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,7 +73,8 @@ func (p *suspensions) suspend(c *Conn, reading bool) (q *suspension, again bool)
 	return q, false
 }
 
-// endWait ends the turn of q: nobody else goes on with its connection. e.halts.mu is held.
+// endWait takes q out of its pool and cancels its call. The caller becomes responsible for continuing the connection.
+// e.suspended.mu is held.
 func (q *suspension) endWait() {
 	if q.state == waitQueued {
 		q.pool.unlink(q)
@@ -82,7 +87,8 @@ func (q *suspension) endWait() {
 	}
 }
 
-// finishCall ends the turn of q unless that was done already. valid says that the answer came in time.
+// finishCall ends the wait after q's call has returned. first is false if a timeout or a disconnect had already ended
+// it. valid reports whether the call returned before its context was canceled.
 func (q *suspension) finishCall() (first, valid bool) {
 	p := &q.pool.e.suspended
 	p.mu.Lock()
@@ -95,7 +101,7 @@ func (q *suspension) finishCall() (first, valid bool) {
 	return true, valid
 }
 
-// fire is called by the wheel when the time may be over.
+// fire handles the timer of q: it retries a lookup after its backoff, or times out a queued or running call.
 func (q *suspension) fire(b *Batch) {
 	p := &b.e.suspended
 	p.mu.Lock()
@@ -128,7 +134,7 @@ func (q *suspension) fire(b *Batch) {
 	q.giveUp(b)
 }
 
-// giveUp goes on without an answer. Nobody else goes on with its connection.
+// runFallback continues without a result. The caller has ended the wait.
 func (q *suspension) giveUp(b *Batch) {
 	if q.fallback == nil {
 		q.c.unavailable(b)
@@ -137,7 +143,7 @@ func (q *suspension) giveUp(b *Batch) {
 	}
 }
 
-// resume does what follows the wait.
+// resume calls then and, if q has a connection, continues with its buffered input.
 func (q *suspension) resume(then func(*Batch) Next) {
 	if q.c != nil {
 		q.c.resume(then)
@@ -148,7 +154,7 @@ func (q *suspension) resume(then func(*Batch) Next) {
 	b.release()
 }
 
-// remove forgets a connection that has ended. What it waited for is not asked any more.
+// remove drops the suspension of a connection that has ended, and cancels its call.
 func (p *suspensions) remove(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,9 +166,10 @@ func (p *suspensions) remove(c *Conn) {
 	}
 }
 
-// takeInput gives the input that has come meanwhile. Without any the halt is over, and the driver goes on.
+// takeInput returns the input that was buffered during the suspension. If there is none, it ends the suspension and
+// tells the driver to read again.
 func (p *suspensions) takeInput(c *Conn, now int64) (in []byte, over bool) {
-	c.lastSeen.Store(now) // nobody can blame it for silence
+	c.lastSeen.Store(now) // time spent suspended does not count against the keep-alive
 	c.mu.Lock()
 	if !c.ready {
 		c.connectedAt = now
@@ -188,7 +195,7 @@ func (p *suspensions) takeInput(c *Conn, now int64) (in []byte, over bool) {
 	return nil, true
 }
 
-// bufferInput takes input of a connection that waits. It reports false if it does not wait any more.
+// bufferInput buffers the input of a suspended connection. It returns false if the suspension has already ended.
 func (c *Conn) bufferInput(b *Batch, in []byte) (Next, bool) {
 	p := &b.e.suspended
 	p.mu.Lock()
@@ -216,7 +223,8 @@ func (c *Conn) bufferInput(b *Batch, in []byte) (Next, bool) {
 	return ReadOn, true
 }
 
-// resume goes on with a connection that has waited, and with the input that has come meanwhile.
+// resume continues a suspended connection on the calling goroutine. It calls then and parses the buffered input, until
+// the input is exhausted, the connection is suspended again, or it ends.
 func (c *Conn) resume(then func(*Batch) Next) {
 	e := c.l.e
 	b := e.borrowBatch()

@@ -14,59 +14,61 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// The errors of Listener.Accept.
+// Errors returned by Listener.Accept.
 var (
 	ErrListenerFull = errors.New("listener has its maximum of connections")
 	ErrAcceptRate   = errors.New("listener accepts too many connections a second")
 	ErrClosed       = errors.New("engine is closed")
 )
 
-// PeerCertUse says which part of a client certificate becomes the user name.
+// PeerCertUse selects the part of a client certificate that becomes the username.
 type PeerCertUse string
 
-// The uses of a client certificate.
+// The values of PeerCertUse.
 const (
 	PeerCertNone       PeerCertUse = ""
 	PeerCertCommonName PeerCertUse = "cn"
 	PeerCertSubject    PeerCertUse = "dn"
-	PeerCertWhole      PeerCertUse = "crt" // all of it, DER: no text
+	PeerCertWhole      PeerCertUse = "crt" // the whole certificate in DER encoding, which is not valid text
 )
 
-// ListenerOptions describe the engine's side of one listening address.
+// ListenerOptions configures a Listener.
 type ListenerOptions struct {
-	Name           string // "external", "internal", ...; with Protocol unique
+	Name           string // such as "external"; unique among the listeners of one Protocol
 	Protocol       string // "mqtt:tcp", "mqtt:ssl", "mqtt:ws", "mqtt:wss"
-	ProtoName      string // what its clients speak, as ClientInfo.ProtoName shows it; "": as their CONNECT says
-	Address        string // as shown, such as "0.0.0.0:1883"
-	Acceptors      int    // shown, and for the driver
-	MaxConnections int    // 0: no limit
-	MaxConnRate    int    // connections a second; 0: no limit
-	Zone           string // "": "external"
-	Mountpoint     string // overrides that of the zone
-	// ByteLimit and MessageLimit bound what one connection may send. At them it is not read for a while.
+	ProtoName      string // value of ClientInfo.ProtoName for its clients; if empty, taken from CONNECT
+	Address        string // for display only, such as "0.0.0.0:1883"
+	Acceptors      int    // for display and for the driver; the engine does not use it
+	MaxConnections int    // 0 means no limit
+	MaxConnRate    int    // connections per second; 0 means no limit
+	Zone           string // if empty, DefaultZoneName
+	Mountpoint     string // takes precedence over the zone's mountpoint
+	// ByteLimit and MessageLimit limit the rate at which each connection may send. A connection that exceeds a limit is
+	// not read until it is within the limit again.
 	ByteLimit    RateLimit
 	MessageLimit RateLimit
-	// PeerCertAsUsername has the user name come from the client's certificate. A client without one is let in only if
-	// an authenticator allows it.
+	// PeerCertAsUsername takes the username from the client's certificate. A client whose certificate provides no name
+	// is accepted only if an authenticator verifies its username.
 	PeerCertAsUsername PeerCertUse
-	// PeerCertLogin lets in a client whose verified certificate gives its username, without asking the authenticators.
-	// The username is the common name unless PeerCertAsUsername says otherwise.
+	// PeerCertLogin accepts a client whose verified certificate provides a username, without calling the
+	// authenticators. The username is the common name unless PeerCertAsUsername selects another part.
 	PeerCertLogin bool
 }
 
-// ListenerInfo describes a listener and what it has.
+// ListenerInfo is a snapshot of a listener's options and counters.
 type ListenerInfo struct {
 	ListenerOptions
 	CurrentConnections int
 	Accepted           int64
-	Refused            int64            // by MaxConnections and MaxConnRate
+	Refused            int64            // connections refused because of MaxConnections or MaxConnRate
 	ShutdownCount      map[string]int64 // ended and refused connections by reason; see the Reason constants
 }
 
-// Listener is the engine's side of one listening address: limits and counters.
+// Listener holds the limits and counters of one listening address. It does no I/O: a driver accepts the network
+// connections and calls Accept for each one.
 type Listener struct {
 	e        *Engine
-	outbox   *Outbox // whose client connects here; nil mostly
+	outbox   *Outbox // set if this is the private listener of an outbox
 	opts     atomic.Pointer[listenerState]
 	current  atomic.Int64
 	accepted atomic.Int64
@@ -75,7 +77,7 @@ type Listener struct {
 
 	mu          sync.Mutex
 	shutdown    map[string]int64
-	rate        tokenbucket.Bucket // of MaxConnRate
+	rate        tokenbucket.Bucket // enforces MaxConnRate
 	missingName missingNameLog
 }
 
@@ -84,7 +86,8 @@ type listenerState struct {
 	zone *zoneRef
 }
 
-// AddListener adds a listener; ErrExists if there is one with that protocol and name.
+// AddListener adds a listener. The error matches ErrExists if a listener with the same protocol and name exists, and
+// ErrBadSetting if an option is invalid.
 func (e *Engine) AddListener(o ListenerOptions) (*Listener, error) {
 	e.listeners.mu.Lock()
 	defer e.listeners.mu.Unlock()
@@ -105,13 +108,13 @@ func (e *Engine) AddListener(o ListenerOptions) (*Listener, error) {
 
 type listenerKey struct{ protocol, name string }
 
-// listenerTable is all listeners.
+// listenerTable holds the engine's listeners.
 type listenerTable struct {
 	mu sync.Mutex
 	m  map[listenerKey]*Listener
 }
 
-// set checks and takes over options.
+// set validates and applies the options.
 func (l *Listener) set(o ListenerOptions) error {
 	if o.Zone == "" {
 		o.Zone = DefaultZoneName
@@ -131,7 +134,7 @@ func (l *Listener) set(o ListenerOptions) error {
 	return nil
 }
 
-// Remove takes the listener out of the lists and refuses further connections; those it has stay.
+// Remove unregisters the listener and makes it refuse new connections. Existing connections stay open.
 func (l *Listener) Remove() {
 	l.removed.Store(true)
 	o := l.options()
@@ -143,7 +146,7 @@ func (l *Listener) Remove() {
 	}
 }
 
-// Info describes the listener.
+// Info returns the listener's options and counters.
 func (l *Listener) Info() ListenerInfo {
 	l.mu.Lock()
 	shutdown := maps.Clone(l.shutdown)
@@ -154,7 +157,8 @@ func (l *Listener) Info() ListenerInfo {
 	}
 }
 
-// Configure changes limits and zone for further connections. Name and protocol cannot change.
+// Configure replaces the listener's options. A new zone and new rate limits apply only to new connections. The name and
+// protocol cannot change.
 func (l *Listener) Configure(o ListenerOptions) error {
 	now := l.options()
 	if o.Name != now.Name || o.Protocol != now.Protocol {
@@ -163,8 +167,9 @@ func (l *Listener) Configure(o ListenerOptions) error {
 	return l.set(o)
 }
 
-// Pace takes the place of one connection in MaxConnRate, or says how long to wait for it. A driver that asks before it
-// takes a connection from the system, and says so in ConnInfo.Paced, lets the peers wait that Accept would refuse.
+// Pace reserves one connection under MaxConnRate and returns 0, or returns how long to wait before trying again. A
+// driver can call it before accepting a socket, and then set ConnInfo.Paced. Clients over the rate then wait in the
+// kernel's backlog instead of being refused by Accept.
 func (l *Listener) Pace() (wait time.Duration) {
 	limit := RateLimit{Rate: float64(l.options().MaxConnRate)}
 	if limit.Rate == 0 {
@@ -179,7 +184,7 @@ func (l *Listener) Pace() (wait time.Duration) {
 	return l.rate.Wait(limit, 1)
 }
 
-// Accept makes the state machine of a new connection. The error says why the driver has to close the carrier instead.
+// Accept returns the Conn for a new connection. If it returns an error, the driver must close the connection.
 func (l *Listener) Accept(info ConnInfo, t Transport) (*Conn, error) {
 	e := l.e
 	if e.closing.Load() || l.removed.Load() {
@@ -211,7 +216,7 @@ func (l *Listener) Accept(info ConnInfo, t Transport) (*Conn, error) {
 	return c, nil
 }
 
-// count notes the end of a connection.
+// count records that a connection has ended.
 func (l *Listener) count(reason string) {
 	l.current.Add(-1)
 	l.mu.Lock()
@@ -219,7 +224,7 @@ func (l *Listener) count(reason string) {
 	l.mu.Unlock()
 }
 
-// refuse notes a connection that was not let in.
+// refuse records that Accept refused a connection.
 func (l *Listener) refuse(reason string) {
 	l.refused.Add(1)
 	l.mu.Lock()
@@ -231,7 +236,7 @@ func (l *Listener) options() *ListenerOptions { return &l.opts.Load().ListenerOp
 
 func (l *Listener) name() string { return l.options().Name }
 
-// protoName is the protocol that a client of version v speaks.
+// protoName returns the protocol name to report for a client with protocol version v.
 func (o *ListenerOptions) protoName(v packet.Version) string {
 	switch {
 	case o.ProtoName != "":
@@ -249,7 +254,7 @@ func (l *Listener) mountpoint(z *Zone) string {
 	return z.Mountpoint
 }
 
-// Listeners describes the listeners in the order of protocol, address and name.
+// Listeners describes all listeners, sorted by protocol, address and name.
 func (e *Engine) Listeners() []ListenerInfo {
 	e.listeners.mu.Lock()
 	all := slices.Collect(maps.Values(e.listeners.m))

@@ -13,15 +13,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// A client can resume the session of another user by naming its client ID. Before it gets the session, each
-// subscription and each undelivered message is checked against its own access rules and mountpoint, and what it may not
-// have is removed. The checks can wait for sources, so they run on a copy of the filters and topics. Until they are
-// complete, the session and its connection are untouched.
+// A client can resume another user's session by connecting with the same client ID. Before it gets the session, every
+// subscription and undelivered message is rechecked against the new client's access rules and mountpoint, and whatever
+// the client may not receive is removed. The recheck can wait for ACL sources, so it works on a copy of the filters and
+// topics. The session and its current connection are not changed until the recheck is complete.
 
-// Claimant is a client that asks for the session of a client ID.
+// Claimant identifies a client that wants to resume or replace the session of a client ID.
 type Claimant struct {
 	Username string
-	// SameUserOnly is Zone.RejectOtherUser of its zone.
+	// SameUserOnly is the Zone.RejectOtherUser setting of the client's zone.
 	SameUserOnly bool
 }
 
@@ -29,17 +29,17 @@ func (c *Conn) claimant() *Claimant {
 	return &Claimant{Username: c.username, SameUserOnly: c.zone.load().RejectOtherUser}
 }
 
-// sameUser compares two usernames. One that is a whole certificate is not text, and comes from another node with U+FFFD
-// in place of each invalid byte.
+// sameUser reports whether two usernames are equal. A username that is a DER certificate is not valid UTF-8, and
+// arrives from another node with U+FFFD in place of each invalid byte.
 func sameUser(a, b string) bool {
 	return a == b || utf8.ValidString(a) != utf8.ValidString(b) && slices.Equal([]rune(a), []rune(b))
 }
 
-// rejects reports whether the claimant may neither resume nor replace s. The zone of either side can say so; otherwise
-// a listener of another zone would be a way around it. sessions.mu is held.
+// rejects reports whether the claimant may neither resume nor replace s. RejectOtherUser applies if it is set in the
+// zone of either the session or the claimant, so that a listener in another zone cannot bypass it. sessions.mu is held.
 func (s *Session) rejects(who *Claimant, now int64) bool {
 	if who == nil || sameUser(s.username, who.Username) || !who.SameUserOnly && !s.policy().RejectOtherUser ||
-		s.isImportedOnly() && !s.hasUsername { // the other broker did not say whose it is
+		s.isImportedOnly() && !s.hasUsername { // imported from a broker that did not record the username
 		return false
 	}
 	s.mu.Lock()
@@ -47,7 +47,7 @@ func (s *Session) rejects(who *Claimant, now int64) bool {
 	return !s.dead && (s.expireAt == 0 || now < s.expireAt)
 }
 
-// rejects is Session.rejects for the session that a client ID has on this node, if any.
+// rejects calls Session.rejects for the local session with the given client ID, if there is one.
 func (e *Engine) rejects(clientID string, who *Claimant) bool {
 	e.sessions.mu.RLock()
 	defer e.sessions.mu.RUnlock()
@@ -66,15 +66,15 @@ func (c *Conn) refuseOtherUser(b *Batch, hs *handshake) Next {
 	return c.refuse(b, packet.NotAuthorized)
 }
 
-// recheck is the check of another user's session for one client.
+// recheck is the state of checking another user's session against one client's access rules.
 type recheck struct {
 	client  ClientInfo
 	pending []string        // filters and topics that are still to be checked
-	allowed map[string]bool // the checked ones
-	cleared *Session        // has nothing left that the client may not have
+	allowed map[string]bool // results by filter or topic
+	cleared *Session        // the session from which everything denied has been removed
 }
 
-// recheckSession checks the content of s for the client, and then looks for its session again.
+// recheckSession checks the content of s against the client's access rules, and then calls findSession again.
 func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 	r := &recheck{client: c.describeAdmitted(hs), allowed: map[string]bool{}}
 	hs.recheck = r
@@ -86,7 +86,7 @@ func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 		return c.checkPending(b, hs)
 	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
-		// The queue of a session that has just moved here follows it from the other node.
+		// If the session has just moved here, wait for its queue to arrive from the other node.
 		ctx, cancel := context.WithTimeout(ctx, moveWait)
 		defer cancel()
 		for s.moving.Load() != nil && pause(ctx) == nil {
@@ -121,7 +121,8 @@ func (u *sub) bare() string {
 	return filter
 }
 
-// checkPending asks the access rules about the pending names of the recheck.
+// checkPending checks the remaining filters and topics of the recheck. It suspends the connection whenever an ACL
+// source has to be queried.
 func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 	r := hs.recheck
 	for ; len(r.pending) > 0; r.pending = r.pending[1:] {
@@ -148,14 +149,14 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 	return c.findSession(b, hs)
 }
 
-// screen keeps out the messages that were matched with a subscription before a recheck removed it, and that another
-// goroutine delivers only afterwards.
+// screen blocks messages that matched a subscription before a recheck removed it, but that another goroutine delivers
+// only afterwards.
 type screen struct {
-	generation uint64   // of the router: what was matched since is up to date
-	filters    []string // of the subscriptions that were kept
+	generation uint64   // router generation after the removal; later matches need no screening
+	filters    []string // filters of the remaining subscriptions
 }
 
-// screens reports whether the message of k must not be delivered to s.
+// screens reports whether the screen of s blocks the message in k.
 func (s *Session) screens(k *fanout) bool {
 	x := s.screen.Load()
 	return x != nil && k.generation < x.generation && !x.covers(k.m.Topic)
@@ -165,11 +166,11 @@ func (x *screen) covers(name string) bool {
 	return slices.ContainsFunc(x.filters, func(filter string) bool { return topic.Match(filter, name) })
 }
 
-// openRechecked is Engine.open for a client whose recheck is complete, and s, which is the session of another user.
+// openRechecked removes what the completed recheck denied from s, another user's session, and then calls Engine.open.
 // The removals are staged before the new username, so a crash cannot leave the new user with the old content.
 func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult, code packet.ReasonCode) {
 	e, r := b.e, hs.recheck
-	s.subMu.Lock() // until the connection of the other user can no longer subscribe
+	s.subMu.Lock() // held until the other user's connection can no longer subscribe
 	kept := &screen{generation: math.MaxUint64}
 	var removed []*sub
 	for _, u := range s.subs.all() {
@@ -194,13 +195,13 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	}
 	messages := s.removeMessages(b, func(name string) bool {
 		allow, checked := r.allowed[name]
-		return !allow && (checked || !kept.covers(name)) // one that came during the check goes by its subscription
+		return !allow && (checked || !kept.covers(name)) // a message that arrived during the recheck needs an allowed filter
 	})
 	r.cleared = s
 	o, code = e.open(b, c, hs)
 	s.subMu.Unlock()
 
-	if o.otherUser != nil { // yet another session has taken its place
+	if o.otherUser != nil { // another session has replaced s meanwhile
 		o, code = openResult{}, packet.ServerUnavailable
 	}
 	e.indexSubs(s)
@@ -220,8 +221,8 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	return o, code
 }
 
-// awaitsMessages reports whether unchecked messages may still come by way of the node that s has moved from: the rest of
-// its queue, or, if subscriptions are to be removed, messages for those.
+// awaitsMessages reports whether unchecked messages may still arrive through the session's previous home node. These
+// are the rest of its queue and, if removing is set, messages for the subscriptions that are about to be removed.
 func (s *Session) awaitsMessages(removing bool) bool {
 	mv := s.moving.Load()
 	if mv == nil {
@@ -230,8 +231,8 @@ func (s *Session) awaitsMessages(removing bool) bool {
 	return removing || mv.out != nil || mv.in.drained.Load()&mv.in.bitOf(mv.in.from) == 0
 }
 
-// removeMessages removes the queued and in-flight messages whose topic is denied, and returns their number. Those of a
-// share group go to another member.
+// removeMessages removes the queued and in-flight messages whose topic is denied, and returns their number. Messages
+// from a shared subscription are passed to another member.
 func (s *Session) removeMessages(b *Batch, denied func(topic string) bool) int {
 	var gone []slot
 	s.mu.Lock()
@@ -270,7 +271,7 @@ func (s *Session) removeMessages(b *Batch, denied func(topic string) bool) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, sl := range gone {
-		if s.endDelivery(b, sl.seq, sl.m); s.dead && sl.seq != 0 { // terminate did not see it
+		if s.endDelivery(b, sl.seq, sl.m); s.dead && sl.seq != 0 { // terminate could not account for this delivery
 			b.e.durable.live.Add(-sizeDelivery)
 			b.e.durable.dropUse(sl.m)
 		}

@@ -4,52 +4,54 @@ import (
 	"net/netip"
 )
 
-// Transport is the carrier of one connection, implemented by a driver. All methods may be called from any goroutine,
-// also from within Feed, Writable and Flush, and never block.
+// Transport is the byte stream of one connection. It is implemented by a driver, the code that does the network I/O and
+// passes input to a Conn. Its methods must not block. They may be called from any goroutine, including from within
+// Conn.Feed, Conn.Writable and Batch.Flush.
 type Transport interface {
-	// Write offers output and returns how many bytes the carrier took. After a short count without an error the carrier
-	// is full: the driver calls Conn.Writable when it can take more. After an error the carrier is dead: the driver
-	// calls Conn.Closed. The core serialises the calls for one connection. Neither bufs nor what is in it may be kept.
+	// Write writes as much of bufs as it can and returns the number of bytes accepted. A short count without an error
+	// means that the transport is full, and the driver must call Conn.Writable when it has room again. After an error,
+	// the driver must call Conn.Closed. The engine serializes the calls for one connection. Write must not retain bufs
+	// or its contents.
 	Write(bufs [][]byte) (n int, err error)
-	// Resume undoes a Hold that Feed answered: the driver reads on. It may come before Feed has returned that Hold.
+	// Resume tells the driver to read again after Feed has returned Hold. It may be called before that Feed returns.
 	Resume()
-	// Close closes the carrier once the kernel has what Write took. The driver then calls Conn.Closed once. Calls after
-	// the first do nothing.
+	// Close closes the connection once the data accepted by Write has reached the kernel. The driver then calls
+	// Conn.Closed once. Repeated calls to Close do nothing.
 	Close()
 }
 
-// KeepAliver is a Transport that can find out by itself that the peer is gone, as TCP does with keep-alive probes. It
-// is asked to for clients without a keep-alive of MQTT, of which nobody would hear otherwise.
+// KeepAliver is a Transport that can detect a dead peer by itself, as TCP does with keep-alive probes. The engine calls
+// KeepAlive for clients that have disabled the MQTT keep-alive.
 type KeepAliver interface {
 	Transport
 	KeepAlive()
 }
 
-// Next is what a driver does after Feed.
+// Next tells a driver what to do after Conn.Feed returns.
 type Next int
 
-// The answers of Feed.
+// The results of Conn.Feed.
 const (
-	ReadOn Next = iota // read on
-	Hold               // read nothing until Transport.Resume
-	Stop               // read nothing any more; the core has closed the Transport or is about to
+	ReadOn Next = iota // continue reading
+	Hold               // stop reading until Transport.Resume is called
+	Stop               // stop reading for good; the engine has closed the Transport or is about to
 
-	listen   // within the engine: ReadOn, but the connection is not the caller's any more
-	overRate // within the engine: the next packet has to wait for the publish rate limit
+	listen   // internal: the driver continues reading, but another goroutine now owns the connection
+	overRate // internal: the next packet has to wait for the publish rate limit
 )
 
-// ConnInfo is what a driver knows of a connection before its first byte.
+// ConnInfo describes a connection before its first MQTT byte is read.
 type ConnInfo struct {
-	Peer      netip.AddrPort // real peer, from the PROXY protocol or a header of an HTTP proxy where they are believed
+	Peer      netip.AddrPort // client address, taken from the PROXY protocol or an HTTP proxy header if those are trusted
 	Local     netip.AddrPort
-	PeerCert  *PeerCert // nil without a verified client certificate, here or in the PROXY protocol
+	PeerCert  *PeerCert // verified client certificate, from TLS or the PROXY protocol; nil if there is none
 	WebSocket bool
-	Paced     bool // Listener.Pace has let it come
+	Paced     bool // Listener.Pace has already counted the connection against MaxConnRate
 }
 
-// PeerCert is what the engine needs of a verified client certificate.
+// PeerCert holds the parts of a verified client certificate that the engine uses.
 type PeerCert struct {
 	CommonName string
-	Subject    string // distinguished name; the common name where a balancer tells no more
-	DER        string // the certificate, as bytes; "" where a balancer does not tell it
+	Subject    string // distinguished name, or the common name if a load balancer forwards only that
+	DER        string // raw certificate; empty if a load balancer does not forward it
 }

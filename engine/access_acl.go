@@ -41,11 +41,11 @@ type aclEntry struct {
 	until int64 // instant at which the entry expires
 }
 
-const fewDecisions = 32
+const maxUnindexed = 32
 
 // maxCachedTopicLen is the length in bytes of the longest topic whose decision is cached. It bounds the memory that a
 // client can occupy.
-const longDecision = 4096
+const maxCachedTopicLen = 4096
 
 // find returns the entry for key, or nil. a.mu is held.
 func (a *aclCache) find(key aclKey) *aclEntry {
@@ -88,7 +88,7 @@ func (a *aclCache) put(en aclEntry, size int) {
 		a.index[en.aclKey] = int32(i)
 	case i < len(a.hashes):
 		a.hashes[i] = en.hash
-	case i < fewDecisions:
+	case i < maxUnindexed:
 		a.hashes = append(a.hashes, en.hash)
 	default:
 		a.hashes = nil
@@ -123,10 +123,10 @@ func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 	if c.superuser || !c.zone.load().EnableACL {
 		return true
 	}
-	links := e.authorizers.get()
+	entries := e.authorizers.get()
 	settings := e.settings.Load()
 	cache := c.acl.Load()
-	if len(links) == 0 && cache == nil {
+	if len(entries) == 0 && cache == nil {
 		return settings.ACLNoMatch == Allow
 	}
 	cfg := &settings.ACLCache
@@ -153,12 +153,12 @@ func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 		c.describeTo(&b.info)
 		b.described = c
 	}
-	allow, until, q := e.walk(links, &c.acl, &b.info, key, b.now)
+	allow, until, q := e.evaluateChain(entries, &c.acl, &b.info, key, b.now)
 	if q != nil {
 		b.unknown = q
 		return false
 	}
-	if cached && len(topic) <= longDecision {
+	if cached && len(topic) <= maxCachedTopicLen {
 		cache.mu.Lock()
 		if cache.epoch == epoch {
 			cache.put(aclEntry{key, allow, min(until, cfg.end(b.now))}, cfg.Size)
@@ -186,21 +186,21 @@ func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 
 // evaluateChain checks the login's rules and then the chain for client c, whose cache is in p. The result is valid
 // until the returned instant. If q is not nil, there is no result yet, and that lookup has to complete first.
-func (e *Engine) walk(links []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
+func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
 	allow bool, until int64, q *aclLookup) {
 	until = math.MaxInt64
 	v := Ignore
 	if cache := p.Load(); cache != nil && cache.access.Load() != nil {
 		v = cache.granted(c, key)
 	}
-	for i := 0; i < len(links) && v == Ignore; i++ {
-		l := &links[i].value
+	for i := 0; i < len(entries) && v == Ignore; i++ {
+		l := &entries[i].value
 		if l.source == nil {
 			v = l.Authorize(c, key.action, key.topic)
 			continue
 		}
 		var end int64
-		if v, end, q = l.source.known(p, c, key, now); q != nil {
+		if v, end, q = l.source.cachedResult(p, c, key, now); q != nil {
 			return false, 0, q
 		}
 		until = min(until, end)
@@ -221,7 +221,7 @@ func (e *Engine) permitted(c *ClientInfo, p *atomic.Pointer[aclCache], action Ac
 	if z, ok := e.Zone(c.Zone); ok && !z.EnableACL {
 		return true, nil
 	}
-	allow, _, q = e.walk(e.authorizers.get(), p, c, newACLKey(topic, action), now)
+	allow, _, q = e.evaluateChain(e.authorizers.get(), p, c, newACLKey(topic, action), now)
 	return allow, q
 }
 
@@ -255,8 +255,8 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 		}
 		return allow
 	}
-	var nothing atomic.Pointer[aclCache]
-	allow, _ := e.permitted(c, &nothing, action, topic, b.now)
+	var noCache atomic.Pointer[aclCache]
+	allow, _ := e.permitted(c, &noCache, action, topic, b.now)
 	return allow
 }
 

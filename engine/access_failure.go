@@ -27,7 +27,7 @@ const unknownText = "the access rules could not be fetched"
 
 const (
 	// minBackoff and maxBackoff bound the delay between two attempts, which doubles each time.
-	firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
+	minBackoff, maxBackoff = 100 * time.Millisecond, 2 * time.Second
 	// failureHold is how long the outcome of a failure applies. During that time, earlier rules are used or the source
 	// is skipped without a new attempt. If a packet has failed, each following packet gets only one attempt.
 	failureHold = 5 * time.Second
@@ -48,8 +48,8 @@ type outage struct {
 	at       int64 // instant of the failure
 	timedOut bool
 	// While current is set, the packet being handled fails for key, or for every topic if the source is a RuleSource.
-	inHand bool
-	key    aclKey
+	current bool
+	key     aclKey
 }
 
 // failsOpen reports whether s is skipped after err.
@@ -70,7 +70,7 @@ func (h *clientAccess) recentOutage(q *aclLookup, now int64) {
 			continue
 		}
 		age := time.Duration(now - o.at)
-		q.failed = o.inHand && (q.source.rules != nil || o.key == q.key) || o.timedOut && age < timeoutHold
+		q.failed = o.current && (q.source.rules != nil || o.key == q.key) || o.timedOut && age < timeoutHold
 		q.once = age < failureHold
 	}
 }
@@ -78,7 +78,7 @@ func (h *clientAccess) recentOutage(q *aclLookup, now int64) {
 // noteFailure handles a failed attempt for the client whose cache is in p. It reports whether to retry after q.backoff.
 func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error) (again bool) {
 	s, e := q.source, b.e
-	if s.gone.Load() { // the rest of the chain decides
+	if s.removed.Load() { // the rest of the chain decides
 		return false
 	}
 	if err != errTimedOut && err != errNotAttempted { // the auth pool reports these two
@@ -102,21 +102,21 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 	switch {
 	case earlier:
 		r := &h.rules[i]
-		r.version, r.until, r.inHand = version, until, true
+		r.version, r.until, r.current = version, until, true
 	case open && s.rules != nil:
 		b.counts[AccessFailOpen]++
-		h.storeAnswer(fetchedRules{source: s, version: version, until: until, inHand: true})
+		h.storeAnswer(fetchedRules{source: s, version: version, until: until, current: true})
 	case open:
 		b.counts[AccessFailOpen]++
 		h.answers = append(h.answers, cachedVerdict{s, q.key, Ignore, until})
 	case left > 0 && !q.once && !e.closing.Load():
-		q.pause = min(max(2*q.pause, firstPause), longestPause, left)
+		q.backoff = min(max(2*q.backoff, minBackoff), maxBackoff, left)
 		return true
 	default:
 		if i >= 0 && !mayOpen { // the rules may have been revoked during the outage
 			h.rules = slices.Delete(h.rules, i, i+1)
 		}
-		o := outage{source: s, at: b.now, timedOut: err == errTimedOut, inHand: true, key: q.key}
+		o := outage{source: s, at: b.now, timedOut: err == errTimedOut, current: true, key: q.key}
 		if j := slices.IndexFunc(h.outages, func(o outage) bool { return o.source == s }); j >= 0 && q.once && !o.timedOut {
 			o.at = h.outages[j].at // do not extend failureHold, so that packets get full retries again after it
 		}
@@ -128,7 +128,7 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 
 // endOutage deletes the outage records of s and of removed sources. The cache's mu is held.
 func (h *clientAccess) endOutage(s *source) {
-	h.outages = slices.DeleteFunc(h.outages, func(o outage) bool { return o.source == s || o.source.gone.Load() })
+	h.outages = slices.DeleteFunc(h.outages, func(o outage) bool { return o.source == s || o.source.removed.Load() })
 }
 
 // countUnknown counts and logs a packet or will that failed because lookup q produced no result.

@@ -28,7 +28,7 @@ type source struct {
 	topics    TopicSource
 	selective Selective // nil if the source applies to all clients
 	pool      *authPool
-	gone      atomic.Bool
+	removed   atomic.Bool
 	failures  loglimit.Limiter
 	unknowns  loglimit.Limiter
 }
@@ -56,20 +56,20 @@ func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove 
 	return func() {
 		undo()
 		e.CleanACLAll()
-		s.gone.Store(true)
+		s.removed.Store(true)
 		s.pool.close()
 	}
 }
 
 // AccessWaits is like AuthWaits, but for each RuleSource and TopicSource.
 func (e *Engine) AccessWaits() []AuthWait {
-	var desks []*authPool
+	var pools []*authPool
 	for _, l := range e.authorizers.get() {
 		if s := l.value.source; s != nil {
-			desks = append(desks, s.pool)
+			pools = append(pools, s.pool)
 		}
 	}
-	return e.waits(desks)
+	return e.sumWaits(pools)
 }
 
 // clientAccess holds what the login and the ACL sources have returned for one client. It is guarded by the mu of the
@@ -92,7 +92,7 @@ type fetchedRules struct {
 	known   bool       // false if the source failed and is being skipped (fail open)
 	version uint64     // see clientAccess.version
 	until   int64      // instant at which the rules expire
-	inHand  bool       // the current packet waited for these rules, and uses them even if they have expired
+	current bool       // the current packet waited for these rules, and uses them even if they have expired
 }
 
 // cachedVerdict is the result of a TopicSource for one action and topic.
@@ -125,17 +125,17 @@ func accessOf(p *atomic.Pointer[aclCache]) (*aclCache, *clientAccess) {
 // granted evaluates the rules that came with the login.
 func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
 	a.mu.Lock()
-	rights := a.access.Load().loginRules
+	rules := a.access.Load().loginRules
 	a.mu.Unlock()
-	if rights == nil {
+	if rules == nil {
 		return Ignore
 	}
-	return rights.Authorize(c, key.action, key.topic)
+	return rules.Authorize(c, key.action, key.topic)
 }
 
 // cachedResult returns the verdict of s for client c, whose cache is in p, and the instant at which it expires. If s
 // has to be queried first, it returns the lookup in q instead.
-func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
+func (s *source) cachedResult(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
 	v Verdict, until int64, q *aclLookup) {
 	if s.selective != nil && !s.selective.Concerns(c) {
 		return Ignore, math.MaxInt64, nil
@@ -145,7 +145,7 @@ func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, n
 	a.mu.Lock()
 	version := h.version(s.pool.e)
 	for _, r := range h.rules {
-		if r.source != s || !r.inHand && (now >= r.until || r.version != version) {
+		if r.source != s || !r.current && (now >= r.until || r.version != version) {
 			continue
 		}
 		a.mu.Unlock()
@@ -174,7 +174,7 @@ type aclLookup struct {
 	version uint64 // clientAccess.version when the lookup was created
 
 	since    int64         // instant at which the lookup was created
-	pause    time.Duration // delay before the next attempt; 0 for the first
+	backoff  time.Duration // delay before the next attempt; 0 for the first
 	once     bool          // do not retry after a failure
 	timedOut bool          // the last attempt exceeded AuthLimits.Timeout
 	failed   bool          // make no attempt; the authorization is unknown
@@ -221,7 +221,7 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 	defer a.mu.Unlock()
 	h.endOutage(s)
 	if s.rules != nil {
-		h.storeAnswer(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, inHand: true})
+		h.storeAnswer(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, current: true})
 		return false
 	}
 	if q.version != h.version(e) { // the cache was cleared during the call
@@ -233,7 +233,7 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 
 // storeAnswer replaces the cached rules of a source. The cache's mu is held.
 func (h *clientAccess) storeAnswer(r fetchedRules) {
-	h.rules = slices.DeleteFunc(h.rules, func(old fetchedRules) bool { return old.source == r.source || old.source.gone.Load() })
+	h.rules = slices.DeleteFunc(h.rules, func(old fetchedRules) bool { return old.source == r.source || old.source.removed.Load() })
 	h.rules = append(h.rules, r)
 }
 
@@ -247,7 +247,7 @@ func forgetAnswers(p *atomic.Pointer[aclCache]) {
 }
 
 // finishPacket discards the lookup results and failures that apply only to the current packet.
-func handled(p *atomic.Pointer[aclCache]) {
+func finishPacket(p *atomic.Pointer[aclCache]) {
 	a, h := accessOf(p)
 	if h == nil {
 		return
@@ -256,10 +256,10 @@ func handled(p *atomic.Pointer[aclCache]) {
 	defer a.mu.Unlock()
 	h.answers = nil
 	for i := range h.rules {
-		h.rules[i].inHand = false
+		h.rules[i].current = false
 	}
 	for i := range h.outages {
-		h.outages[i].inHand = false
+		h.outages[i].current = false
 	}
 }
 
@@ -296,16 +296,16 @@ func (c *Conn) aclLookupPending(b *Batch) bool {
 func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 	q := b.unknown
 	b.unknown = nil
-	c.sendAnswers(b)
+	c.flushAcks(b)
 	hs := c.hs
-	goOn := func(r lookupResult) func(*Batch) Next {
+	proceed := func(r lookupResult) func(*Batch) Next {
 		return func(b *Batch) Next {
 			c.hs = hs
 			if c.ended.Load() {
 				return Stop
 			}
 			if r.err != nil && b.e.closing.Load() { // a shutdown is not a failure of the source; the client can reconnect
-				return c.refuseWork(b)
+				return c.refuseShuttingDown(b)
 			}
 			if q.record(b, &c.acl, r) {
 				b.unknown = q
@@ -313,9 +313,9 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 			}
 			b.staged = 0
 			next := then(b)
-			c.sendAnswers(b)
+			c.flushAcks(b)
 			if next != Hold { // Hold means that the packet needs another lookup
-				handled(&c.acl)
+				finishPacket(&c.acl)
 			}
 			return next
 		}
@@ -324,15 +324,15 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 		c.hs = &handshake{}
 	}
 	c.hs.pool, c.hs.lookup = q.source.pool, q
-	c.hs.work = func(ctx context.Context) func(*Batch) Next { return goOn(q.call(ctx)) }
-	c.hs.fallback = func(b *Batch) Next { return goOn(q.withoutReply())(b) }
+	c.hs.work = func(ctx context.Context) func(*Batch) Next { return proceed(q.call(ctx)) }
+	c.hs.fallback = func(b *Batch) Next { return proceed(q.withoutReply())(b) }
 	return Hold
 }
 
 // postponePublish suspends the current message, whose topic is name, until the lookup in b.unknown completes. next is
 // the index of the Publish hook at which to continue. A QoS 2 packet ID is released meanwhile, so that a client that
 // reconnects and resends the message is not told that the broker already has it.
-func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next {
+func (c *Conn) postponePublish(b *Batch, p *packet.Publish, name string, next int) Next {
 	if p.QoS == 2 {
 		s := c.session
 		s.mu.Lock()
@@ -431,7 +431,7 @@ func (e *Engine) lookUpForWill(b *Batch, s *Session, w *will, q *aclLookup) (don
 
 // runDetached performs q without suspending a connection. It stores the outcome in the cache in p and then calls then.
 func (q *aclLookup) runDetached(b *Batch, p *atomic.Pointer[aclCache], then func(*Batch)) {
-	goOn := func(b *Batch, r lookupResult) Next {
+	proceed := func(b *Batch, r lookupResult) Next {
 		if q.record(b, p, r) {
 			q.runDetached(b, p, then)
 		} else {
@@ -439,16 +439,16 @@ func (q *aclLookup) runDetached(b *Batch, p *atomic.Pointer[aclCache], then func
 		}
 		return Stop
 	}
-	unasked := func(b *Batch) Next { return goOn(b, q.withoutReply()) }
+	fallback := func(b *Batch) Next { return proceed(b, q.withoutReply()) }
 	if b.e.closing.Load() { // no new calls start during a shutdown
-		unasked(b)
+		fallback(b)
 		return
 	}
-	h := &suspension{fallback: unasked, lookup: q}
+	h := &suspension{fallback: fallback, lookup: q}
 	h.timer.Owner = h
 	q.source.pool.submit(b, h, func(ctx context.Context) func(*Batch) Next {
 		r := q.call(ctx)
-		return func(b *Batch) Next { return goOn(b, r) }
+		return func(b *Batch) Next { return proceed(b, r) }
 	})
 }
 
@@ -462,26 +462,26 @@ func (e *Engine) WhenAuthorized(c *ClientInfo, action Action, topic string, then
 // CheckAccess is like WhenAuthorized, but reports the reason code that an MQTT 5 client would get: Success,
 // NotAuthorized, or QuotaExceeded if the authorization is unknown and the client should try again later.
 func (e *Engine) CheckAccess(c *ClientInfo, action Action, topic string, then func(packet.ReasonCode)) {
-	who := *c
+	client := *c
 	if action == ActionSubscribe {
 		topic = bareFilter(topic)
 	}
-	e.checkAccess(&who, new(atomic.Pointer[aclCache]), action, topic, then)
+	e.checkAccess(&client, new(atomic.Pointer[aclCache]), action, topic, then)
 }
 
 // checkAccess implements CheckAccess. cache collects the results of ACL sources if the client is not connected.
 func (e *Engine) checkAccess(
-	c *ClientInfo, own *atomic.Pointer[aclCache], action Action, topic string, then func(packet.ReasonCode)) {
+	c *ClientInfo, cache *atomic.Pointer[aclCache], action Action, topic string, then func(packet.ReasonCode)) {
 	b := e.borrowBatch()
 	defer b.release()
 	var allowed bool
 	var q *aclLookup
 	if conn := e.connOf(c.ClientID); conn != nil {
-		own = &conn.acl
+		cache = &conn.acl
 		allowed = conn.allowed(b, action, topic)
 		q, b.unknown = b.unknown, nil
 	} else {
-		allowed, q = e.permitted(c, own, action, topic, b.now)
+		allowed, q = e.permitted(c, cache, action, topic, b.now)
 	}
 	code := packet.NotAuthorized
 	switch {
@@ -492,10 +492,10 @@ func (e *Engine) checkAccess(
 		b.countUnknown(q, "request refused")
 		code = unknownCode
 	default:
-		q.runDetached(b, own, func(*Batch) { e.checkAccess(c, own, action, topic, then) })
+		q.runDetached(b, cache, func(*Batch) { e.checkAccess(c, cache, action, topic, then) })
 		return
 	}
-	handled(own)
+	finishPacket(cache)
 	then(code)
 }
 
@@ -528,14 +528,14 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		return true, nil
 	}
 	key := newACLKey(topic, action)
-	say := func(name string, v Verdict, began time.Time, err error) bool {
+	addStep := func(name string, v Verdict, began time.Time, err error) bool {
 		steps = append(steps, AccessStep{Name: name, Verdict: v, Took: e.now().Sub(began), Err: err})
 		return v != Ignore
 	}
 	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
 		if a, h := accessOf(&conn.acl); h != nil {
 			if v := a.granted(c, key); v != Ignore {
-				say("", v, e.now(), nil)
+				addStep("", v, e.now(), nil)
 				return v == Allow, steps
 			}
 		}
@@ -549,7 +549,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		} else if s.selective == nil || s.selective.Concerns(c) {
 			v, err = s.evaluate(ctx, c, key)
 		}
-		if say(l.name, v, began, err) {
+		if addStep(l.name, v, began, err) {
 			if r, ok := l.value.Authorizer.(RuleNamer); ok {
 				steps[len(steps)-1].Rule = r.RuleFor(c, action, topic)
 			}
@@ -557,7 +557,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		}
 	}
 	v := e.settings.Load().ACLNoMatch
-	say("", v, e.now(), nil)
+	addStep("", v, e.now(), nil)
 	return v == Allow, steps
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // valid reports whether u is one of the PeerCertUse constants.
-func (u PeerCertUse) known() bool {
+func (u PeerCertUse) valid() bool {
 	switch u {
 	case PeerCertNone, PeerCertCommonName, PeerCertSubject, PeerCertWhole:
 		return true
@@ -35,10 +35,10 @@ func (u PeerCertUse) name(cert *PeerCert) string {
 // missingNameLog logs the clients of one listener that are refused because neither a certificate nor an authenticator
 // verifies their username. It is rate-limited. It logs at error level because the cause is usually the configuration of
 // the listener or load balancer, and affects all clients.
-type missingNameLog struct{ lines loglimit.Limiter }
+type missingNameLog struct{ limiter loglimit.Limiter }
 
 func (n *missingNameLog) log(c *Conn, now int64) {
-	suppressed, ok := mayLog(&n.lines, now)
+	suppressed, ok := mayLog(&n.limiter, now)
 	if !ok {
 		return
 	}

@@ -60,11 +60,11 @@ func (c *Conn) beginAuth(b *Batch, hs *handshake) Next {
 // stepAuth passes the client's authentication data to the exchange, in pool d if the method is Blocking.
 func (c *Conn) stepAuth(b *Batch, hs *handshake, d *authPool, data []byte) Next {
 	if d == nil {
-		return c.stepped(b, hs, hs.exchange.Step(b.e.ctx, data))
+		return c.applyAuthStep(b, hs, hs.exchange.Step(b.e.ctx, data))
 	}
 	if x, ok := hs.exchange.(ScreenedExchange); ok {
 		if step, known := x.Screen(data); known {
-			return c.stepped(b, hs, step)
+			return c.applyAuthStep(b, hs, step)
 		}
 	}
 	if data != nil {
@@ -73,12 +73,12 @@ func (c *Conn) stepAuth(b *Batch, hs *handshake, d *authPool, data []byte) Next 
 	exchange := hs.exchange
 	return c.runBlocking(d, func(ctx context.Context) func(*Batch) Next {
 		step := exchange.Step(ctx, data)
-		return func(b *Batch) Next { return c.stepped(b, hs, step) }
+		return func(b *Batch) Next { return c.applyAuthStep(b, hs, step) }
 	})
 }
 
 // applyAuthStep acts on the result of a step: it sends a challenge, or completes the login or re-authentication.
-func (c *Conn) stepped(b *Batch, hs *handshake, step AuthStep) Next {
+func (c *Conn) applyAuthStep(b *Batch, hs *handshake, step AuthStep) Next {
 	first := c.session == nil
 	switch {
 	case step.Code == packet.ContinueAuthentication: // [MQTT-4.12.0-2]
@@ -99,7 +99,7 @@ func (c *Conn) stepped(b *Batch, hs *handshake, step AuthStep) Next {
 		return c.admit(b, hs, step.Decision)
 	}
 	c.hs = nil
-	c.grant(step.Decision)
+	c.applyLogin(step.Decision)
 	b.described = nil
 	return c.sendAuth(b, packet.Auth{Code: packet.Success, Method: c.method, Data: step.Data})
 }

@@ -46,11 +46,11 @@ func (x *lease) fire(b *Batch) {
 }
 
 // farFuture is the time from which a login counts as never expiring. Later times could overflow an instant.
-var never = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
+var farFuture = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // applyLogin gives the connection the rules, attributes and expiry of d, replacing those of any earlier login.
-func (c *Conn) grant(d Decision) {
-	timed := !d.Until.IsZero() && d.Until.Before(never)
+func (c *Conn) applyLogin(d Decision) {
+	timed := !d.Until.IsZero() && d.Until.Before(farFuture)
 	if _, h := accessOf(&c.acl); h == nil && d.Rules == nil && d.Attributes == nil && !timed {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 
 // chain is an ordered list of authenticators or authorizers. It is copied on write, so readers take no lock.
 type chain[T any] struct {
-	links atomic.Pointer[[]chainEntry[T]] // in evaluation order; never modified in place
+	entries atomic.Pointer[[]chainEntry[T]] // in evaluation order; never modified in place
 
 	mu    sync.Mutex
 	next  int      // number of the last entry added; guarded by mu
@@ -23,7 +23,7 @@ type chainEntry[T any] struct {
 }
 
 func (c *chain[T]) get() []chainEntry[T] {
-	if p := c.links.Load(); p != nil {
+	if p := c.entries.Load(); p != nil {
 		return *p
 	}
 	return nil
@@ -35,38 +35,38 @@ func (c *chain[T]) add(name string, sequence int, v T) (remove func()) {
 	defer c.mu.Unlock()
 	c.next++
 	number := c.next
-	c.put(append(slices.Clone(c.get()), chainEntry[T]{name, sequence, number, v}))
+	c.store(append(slices.Clone(c.get()), chainEntry[T]{name, sequence, number, v}))
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.put(slices.DeleteFunc(slices.Clone(c.get()), func(l chainEntry[T]) bool { return l.number == number }))
+		c.store(slices.DeleteFunc(slices.Clone(c.get()), func(l chainEntry[T]) bool { return l.number == number }))
 	}
 }
 
 // setOrder sets the explicit order and reports whether it changed.
-func (c *chain[T]) arrange(names []string) (changed bool) {
+func (c *chain[T]) setOrder(names []string) (changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if slices.Equal(names, c.order) {
 		return false
 	}
 	c.order = slices.Clone(names)
-	c.put(slices.Clone(c.get()))
+	c.store(slices.Clone(c.get()))
 	return true
 }
 
 // store sorts entries and makes them the current chain. c.mu is held.
-func (c *chain[T]) put(links []chainEntry[T]) {
-	slices.SortFunc(links, func(a, b chainEntry[T]) int {
-		aSequence, aRank := c.place(a)
-		bSequence, bRank := c.place(b)
+func (c *chain[T]) store(entries []chainEntry[T]) {
+	slices.SortFunc(entries, func(a, b chainEntry[T]) int {
+		aSequence, aRank := c.sortKey(a)
+		bSequence, bRank := c.sortKey(b)
 		return cmp.Or(cmp.Compare(bSequence, aSequence), cmp.Compare(aRank, bRank), cmp.Compare(b.number, a.number))
 	})
-	c.links.Store(&links)
+	c.entries.Store(&entries)
 }
 
 // sortKey returns the effective sequence number of l and its rank in the explicit order. c.mu is held.
-func (c *chain[T]) place(l chainEntry[T]) (sequence, rank int) {
+func (c *chain[T]) sortKey(l chainEntry[T]) (sequence, rank int) {
 	if i := slices.Index(c.order, l.name); i >= 0 {
 		return 0, i + 1
 	}
@@ -101,8 +101,8 @@ func (e *Engine) AddAuthenticator(name string, sequence int, a Authenticator) (r
 // numbers. It also applies to those added later. Entries that are not named run before the named ones, or after them if
 // their sequence number is negative. Calling it without names restores the order by sequence number.
 func (e *Engine) SetAuthOrder(names ...string) {
-	e.authenticators.arrange(names)
-	if e.authorizers.arrange(names) {
+	e.authenticators.setOrder(names)
+	if e.authorizers.setOrder(names) {
 		e.CleanACLAll()
 	}
 }

@@ -63,23 +63,23 @@ type AuthWait struct {
 
 // AuthWaits returns the current load on each Blocking authenticator and method, sorted by name.
 func (e *Engine) AuthWaits() []AuthWait {
-	var desks []*authPool
+	var pools []*authPool
 	for _, l := range e.authenticators.get() {
-		desks = append(desks, l.value.pool)
+		pools = append(pools, l.value.pool)
 	}
 	e.methods.mu.RLock()
 	for _, m := range e.methods.m {
-		desks = append(desks, m.pool)
+		pools = append(pools, m.pool)
 	}
 	e.methods.mu.RUnlock()
-	return e.waits(desks)
+	return e.sumWaits(pools)
 }
 
 // sumWaits adds up the load of the pools by name. It skips nil pools.
-func (e *Engine) waits(desks []*authPool) (out []AuthWait) {
+func (e *Engine) sumWaits(pools []*authPool) (out []AuthWait) {
 	e.suspended.mu.Lock()
 	defer e.suspended.mu.Unlock()
-	for _, d := range desks {
+	for _, d := range pools {
 		if d == nil {
 			continue
 		}
@@ -109,13 +109,13 @@ func (l AuthLimits) validate() error {
 // The pool fails closed. If a login cannot be queued or times out, the client is refused, and neither the next
 // authenticator nor AllowAnonymous is tried. This holds even if the authenticator returns Ignore on cancellation.
 type authPool struct {
-	e      *Engine
-	name   string
-	access bool    // the backend is an ACL source
-	own    Limited // nil unless the backend has its own limits
-	lines  [numOverloadReasons]loglimit.Limiter
-	ctx    context.Context // canceled when the backend is removed or the engine closes
-	cancel context.CancelFunc
+	e         *Engine
+	name      string
+	access    bool    // the backend is an ACL source
+	limited   Limited // nil unless the backend has its own limits
+	logLimits [numOverloadReasons]loglimit.Limiter
+	ctx       context.Context // canceled when the backend is removed or the engine closes
+	cancel    context.CancelFunc
 
 	// The remaining fields are guarded by e.suspended.mu.
 	busy    int // running workers, each with one call
@@ -135,15 +135,15 @@ func (e *Engine) authPoolIfBlocking(name string, a any) *authPool {
 // newAuthPool returns a new pool for backend a.
 func (e *Engine) newAuthPool(name string, a any) *authPool {
 	d := &authPool{e: e, name: name}
-	d.own, _ = a.(Limited)
+	d.limited, _ = a.(Limited)
 	d.ctx, d.cancel = context.WithCancel(e.ctx)
 	return d
 }
 
 func (d *authPool) limits() AuthLimits {
 	l := d.e.settings.Load().AuthLimits.or(DefaultAuthLimits())
-	if d.own != nil {
-		l = d.own.AuthLimits().or(l)
+	if d.limited != nil {
+		l = d.limited.AuthLimits().or(l)
 	}
 	return l
 }
@@ -163,12 +163,12 @@ var errCallTimeout = errors.New("no answer within the time")
 // submit schedules work for q. A retried ACL lookup first waits for its backoff. The context passed to work is canceled
 // when the connection ends or the call times out.
 func (d *authPool) submit(b *Batch, q *suspension, work func(context.Context) func(*Batch) Next) Next {
-	if q.lookup == nil || q.lookup.pause == 0 {
+	if q.lookup == nil || q.lookup.backoff == 0 {
 		return d.enqueue(b, q, work)
 	}
 	d.e.suspended.mu.Lock()
 	defer d.e.suspended.mu.Unlock()
-	q.pool, q.work, q.state, q.due = d, work, waitBackoff, b.now+int64(q.lookup.pause)
+	q.pool, q.work, q.state, q.due = d, work, waitBackoff, b.now+int64(q.lookup.backoff)
 	d.e.wheel.Set(&q.timer, q.due)
 	return Hold
 }
@@ -186,7 +186,7 @@ func (d *authPool) enqueue(b *Batch, q *suspension, work func(context.Context) f
 			d.reportOverload(b, q, queueFull)
 		}
 		if q.fallback == nil {
-			return q.c.unavailable(b)
+			return q.c.refuseUnavailable(b)
 		}
 		// Use another goroutine, because the connection may have a lot of buffered input and the driver has other
 		// connections to serve.
@@ -231,7 +231,7 @@ func (q *suspension) abortOnClose(b *Batch) Next {
 	if q.c == nil {
 		return q.fallback(b)
 	}
-	return q.c.refuseWork(b)
+	return q.c.refuseShuttingDown(b)
 }
 
 // serve is the worker loop. It makes the call for q and continues its connection, and then does the same for each
@@ -242,14 +242,14 @@ func (d *authPool) serve(q *suspension) {
 		if q.ctx.Err() == nil {
 			then = q.work(q.ctx)
 		}
-		switch answered, valid := q.finishCall(); {
-		case !answered: // the client has disconnected or timed out
+		switch first, valid := q.finishCall(); {
+		case !first: // the client has disconnected or timed out
 		case valid:
 			q.resume(then)
 		case q.fallback != nil:
 			q.resume(q.fallback)
 		default:
-			q.resume(q.c.unavailable)
+			q.resume(q.c.refuseUnavailable)
 		}
 	}
 }
@@ -278,13 +278,13 @@ func (d *authPool) next() *suspension {
 
 // push appends q to the queue. e.suspended.mu is held.
 func (d *authPool) push(q *suspension) {
-	d.queue.Push(&q.place, q)
+	d.queue.Push(&q.node, q)
 	d.waiting++
 }
 
 // unlink removes q from the queue. e.suspended.mu is held.
 func (d *authPool) unlink(q *suspension) {
-	d.queue.Remove(&q.place)
+	d.queue.Remove(&q.node)
 	d.waiting--
 }
 
@@ -312,11 +312,11 @@ func (d *authPool) close() {
 	p.mu.Unlock()
 	d.cancel()
 	for len(list) > 0 {
-		some := list[:min(len(list), 1000)]
-		list = list[len(some):]
+		chunk := list[:min(len(list), 1000)]
+		list = list[len(chunk):]
 		b := d.e.borrowBatch()
-		for _, q := range some {
-			q.giveUp(b)
+		for _, q := range chunk {
+			q.runFallback(b)
 		}
 		b.release()
 	}
@@ -336,7 +336,7 @@ func (d *authPool) reportOverload(b *Batch, q *suspension, why overloadReason) {
 		count += AccessQueueFull - AuthQueueFull
 	}
 	b.counts[count]++
-	suppressed, ok := mayLog(&d.lines[why], b.now)
+	suppressed, ok := mayLog(&d.logLimits[why], b.now)
 	switch {
 	case !ok:
 	case q.c == nil:
@@ -353,7 +353,7 @@ func (d *authPool) reportOverload(b *Batch, q *suspension, why overloadReason) {
 }
 
 // refuseUnavailable ends a connection whose login or re-authentication could not be checked.
-func (c *Conn) unavailable(b *Batch) Next {
+func (c *Conn) refuseUnavailable(b *Batch) Next {
 	if c.session == nil {
 		return c.refuse(b, packet.ServerUnavailable)
 	}

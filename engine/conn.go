@@ -64,7 +64,7 @@ type Conn struct {
 	expiry         uint32            // session expiry interval in seconds
 	writing        bool              // a goroutine is in Transport.Write
 	blocked        bool              // the transport is full
-	room           bool              // Writable was called since the current Write began
+	gotWritable    bool              // Writable was called since the current Write began
 	touched        bool              // a Batch has the connection on its list to flush
 	dead           bool              // output is discarded
 	closing        bool              // the next flush closes the transport
@@ -91,9 +91,9 @@ func (c *Conn) fire(b *Batch) {
 	c.mu.Lock()
 	connected, held, since, lim := c.ready, c.held, c.connectedAt, c.limits
 	recordDue := c.record.number == recordPending
-	var patience int64 // 0 means no keep-alive
-	if connected {     // until then, another goroutine may be setting c.keepAlive
-		patience = c.keepAliveTimeout()
+	var timeout int64 // 0 means no keep-alive
+	if connected {    // until then, another goroutine may be setting c.keepAlive
+		timeout = c.keepAliveTimeout()
 	}
 	c.mu.Unlock()
 	if lim != nil {
@@ -125,12 +125,12 @@ func (c *Conn) fire(b *Batch) {
 		c.end(b, ending{reason: ReasonIdle})
 		return
 	}
-	if patience == 0 {
+	if timeout == 0 {
 		return
 	}
-	due := last + patience
+	due := last + timeout
 	if held && b.now >= due { // the broker is not reading, so the client is not to blame
-		due = b.now + patience
+		due = b.now + timeout
 	}
 	if b.now < due {
 		b.e.wheel.Set(&c.timer, due)
@@ -190,7 +190,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 	b.counts[BytesReceived] += int64(len(p))
 	c.received.bytes.Add(int64(len(p)))
 	if c.suspended.Load() {
-		if next, waits := c.bufferInput(b, p); waits {
+		if next, buffered := c.bufferInput(b, p); buffered {
 			return next
 		}
 	}
@@ -202,7 +202,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 		limits.chargeBytes(b.now, len(p))
 	}
 	next := c.read(b, p)
-	if next == listen {
+	if next == readOnSuspended {
 		return ReadOn
 	}
 	if next != ReadOn {
@@ -216,7 +216,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 			return c.holdUntil(b, c.limits.bytesPaid)
 		}
 	}
-	if c.overfull(b) {
+	if c.holdIfOutputFull(b) {
 		return Hold
 	}
 	return ReadOn
@@ -241,7 +241,7 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 
 // holdIfOutputFull reports whether the pending output exceeds its limit, so that reading must stop. Conn.flush resumes
 // reading once the output has drained.
-func (c *Conn) overfull(b *Batch) bool {
+func (c *Conn) holdIfOutputFull(b *Batch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	size := c.wait.size()
@@ -262,15 +262,15 @@ func (c *Conn) overfull(b *Batch) bool {
 // parse handles the complete packets in c.tail followed by p, and leaves the remaining input in c.tail.
 func (c *Conn) parse(b *Batch, p []byte) Next {
 	b.prefetchInflight(c.version, p)
-	next := c.packets(b, p)
-	c.sendAnswers(b)
+	next := c.parsePackets(b, p)
+	c.flushAcks(b)
 	return next
 }
 
 // parsePackets does the work of parse, but may leave acknowledgements in b.acks.
-func (c *Conn) packets(b *Batch, p []byte) Next {
+func (c *Conn) parsePackets(b *Batch, p []byte) Next {
 	for len(c.tail) > 0 {
-		h, n, next := c.frame(b, c.tail)
+		h, n, next := c.parseHeader(b, c.tail)
 		size := n + h.Remaining
 		switch {
 		case next == overRate:
@@ -294,7 +294,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		}
 		tail := c.tail
 		c.tail = nil
-		next = c.packet(b, h, tail[n:size])
+		next = c.handlePacket(b, h, tail[n:size])
 		if next != ReadOn {
 			if next == Hold { // the rest of the input waits for the blocking call
 				c.tail = append(append([]byte(nil), tail[size:]...), p...)
@@ -309,15 +309,15 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		}
 	}
 	ahead := b.lookAhead && c.link == nil && c.mountpoint == ""
-	for foreseen := 0; len(p) > 0; foreseen-- {
+	for prefetched := 0; len(p) > 0; prefetched-- {
 		if p = c.plainAcks(b, p); len(p) == 0 {
 			break
 		}
-		if ahead && foreseen <= 0 {
+		if ahead && prefetched <= 0 {
 			b.prefetchRoutes(c.version, p)
-			foreseen = maxPrefetch
+			prefetched = maxPrefetch
 		}
-		h, n, next := c.frame(b, p)
+		h, n, next := c.parseHeader(b, p)
 		if next != ReadOn {
 			if next == overRate {
 				return c.throttle(b, p)
@@ -329,7 +329,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 			c.tail = bufpool.Append(nil, p, size)
 			return ReadOn
 		}
-		if next := c.packet(b, h, p[n:size]); next != ReadOn {
+		if next := c.handlePacket(b, h, p[n:size]); next != ReadOn {
 			if next == Hold {
 				c.tail = append([]byte(nil), p[size:]...)
 				return c.startBlocking(b)
@@ -343,7 +343,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 
 // parseHeader parses and checks the fixed header at the start of p. n is the length of the header, or 0 if it is
 // incomplete.
-func (c *Conn) frame(b *Batch, p []byte) (h packet.Header, n int, next Next) {
+func (c *Conn) parseHeader(b *Batch, p []byte) (h packet.Header, n int, next Next) {
 	if c.version == 0 && packet.Type(p[0]>>4) != packet.TypeConnect { // [MQTT-3.1.0-1]
 		c.end(b, ending{reason: ReasonProtocol})
 		return h, 0, Stop
@@ -366,7 +366,7 @@ func (c *Conn) frame(b *Batch, p []byte) (h packet.Header, n int, next Next) {
 }
 
 // handlePacket handles one complete packet and then calls the hooks for the events that it caused.
-func (c *Conn) packet(b *Batch, h packet.Header, body []byte) Next {
+func (c *Conn) handlePacket(b *Batch, h packet.Header, body []byte) Next {
 	if c.ended.Load() {
 		return Stop
 	}
@@ -382,7 +382,7 @@ func (c *Conn) packet(b *Batch, h packet.Header, body []byte) Next {
 // dispatch calls the handler for the packet's type.
 func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 	if c.session == nil {
-		return c.dispatchEarly(b, h, body)
+		return c.dispatchHandshake(b, h, body)
 	}
 	switch h.Type {
 	case packet.TypePublish:
@@ -393,7 +393,7 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 	case packet.TypePuback, packet.TypePubrec, packet.TypePubrel, packet.TypePubcomp:
 		return c.handleAck(b, h, body)
 	}
-	c.sendAnswers(b)
+	c.flushAcks(b)
 	switch h.Type {
 	case packet.TypeSubscribe:
 		return c.handleSubscribe(b, h.Flags, body)
@@ -440,11 +440,11 @@ func (c *Conn) fail(b *Batch, err error) Next {
 		return c.refuse(b, code)
 	}
 	b.e.log.Debug("bad packet", "clientid", c.clientID(), "peer", c.info.Peer, "listener", c.l.name(), "err", err)
-	words := err.Error()
-	if words == code.String() {
-		words = ""
+	detail := err.Error()
+	if detail == code.String() {
+		detail = ""
 	}
-	c.end(b, ending{reason: reason, code: code, detail: words})
+	c.end(b, ending{reason: reason, code: code, detail: detail})
 	return Stop
 }
 

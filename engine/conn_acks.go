@@ -14,7 +14,7 @@ func (c *Conn) handleAck(b *Batch, h packet.Header, body []byte) Next {
 	}
 	s := c.session
 	s.mu.Lock()
-	c.takeAck(b, h.Type, a.PacketID, a.Code)
+	c.applyAck(b, h.Type, a.PacketID, a.Code)
 	c.continueDelivery(b)
 	s.mu.Unlock()
 	return ReadOn
@@ -32,7 +32,7 @@ func (c *Conn) plainAcks(b *Batch, p []byte) []byte {
 	b.prefetchAcked(&s.window, len(p)/4)
 	for ; id != 0; kind, id = packet.PlainAck(p) {
 		b.counts[PacketsReceived]++
-		c.takeAck(b, kind, id, packet.Success)
+		c.applyAck(b, kind, id, packet.Success)
 		p = p[4:]
 	}
 	c.continueDelivery(b)
@@ -44,7 +44,7 @@ func (c *Conn) plainAcks(b *Batch, p []byte) []byte {
 }
 
 // applyAck handles one acknowledgement. The session's mu is held.
-func (c *Conn) takeAck(b *Batch, kind packet.Type, id uint16, code packet.ReasonCode) {
+func (c *Conn) applyAck(b *Batch, kind packet.Type, id uint16, code packet.ReasonCode) {
 	b.counts[received(kind)]++
 	c.traceIn(b, kind, id, code)
 	s := c.session
@@ -59,15 +59,15 @@ func (c *Conn) takeAck(b *Batch, kind packet.Type, id uint16, code packet.Reason
 		case packet.TypePuback:
 			known = s.acknowledge(b, slotWaitAck, id)
 		case packet.TypePubrec:
-			known = s.takePubrec(b, c, id, code)
+			known = s.handlePubrec(b, c, id, code)
 		case packet.TypePubrel:
-			known = s.takePubrel(b, c, id)
+			known = s.handlePubrel(b, c, id)
 		case packet.TypePubcomp:
 			known = s.takePubcomp(b, id)
 		}
 	}
 	if !known {
-		b.counts[map4(kind, PacketsPubackMissed, PacketsPubrecMissed, PacketsPubrelMissed, PacketsPubcompMissed)]++
+		b.counts[metricForAck(kind, PacketsPubackMissed, PacketsPubrecMissed, PacketsPubrelMissed, PacketsPubcompMissed)]++
 	}
 }
 
@@ -80,11 +80,11 @@ func (c *Conn) continueDelivery(b *Batch) {
 
 // received returns the metric that counts received acknowledgements of type t.
 func received(t packet.Type) Metric {
-	return map4(t, PacketsPubackReceived, PacketsPubrecReceived, PacketsPubrelReceived, PacketsPubcompReceived)
+	return metricForAck(t, PacketsPubackReceived, PacketsPubrecReceived, PacketsPubrelReceived, PacketsPubcompReceived)
 }
 
 // metricForAck selects the metric for PUBACK, PUBREC, PUBREL or PUBCOMP.
-func map4(t packet.Type, ack, rec, rel, comp Metric) Metric {
+func metricForAck(t packet.Type, ack, rec, rel, comp Metric) Metric {
 	switch t {
 	case packet.TypePuback:
 		return ack
@@ -123,7 +123,7 @@ func (s *Session) noteAcked(b *Batch, m *refMessage, given granted) {
 
 // handlePubrec releases the message, which the client now owns, and sends PUBREL [MQTT-4.3.3-4] [MQTT-4.3.3-6]. It
 // reports whether the packet ID was known. s.mu is held.
-func (s *Session) takePubrec(b *Batch, c *Conn, id uint16, answer packet.ReasonCode) bool {
+func (s *Session) handlePubrec(b *Batch, c *Conn, id uint16, answer packet.ReasonCode) bool {
 	p := s.window.find(id)
 	known := p != nil && (p.state == slotWaitRec || p.state == slotWaitComp)
 	code := packet.Success
@@ -156,7 +156,7 @@ func (s *Session) takePubrec(b *Batch, c *Conn, id uint16, answer packet.ReasonC
 
 // handlePubrel frees the packet ID of a QoS 2 message from the client and sends PUBCOMP [MQTT-4.3.3-11]
 // [MQTT-4.3.3-12]. It reports whether the packet ID was known. s.mu is held.
-func (s *Session) takePubrel(b *Batch, c *Conn, id uint16) bool {
+func (s *Session) handlePubrel(b *Batch, c *Conn, id uint16) bool {
 	known := s.rel.Remove(id)
 	if d := s.persisted.Load(); d != nil && known {
 		d.last = b.stage(b.e.durable.store.EndRelease(d.number, id))

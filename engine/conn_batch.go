@@ -59,9 +59,9 @@ type Batch struct {
 	described *Conn      // connection whose access was last checked in this round
 	unknown   *aclLookup // set when Conn.allowed needs a lookup before it can decide
 
-	answers   []byte // encoded acknowledgements that need no commit; see Conn.answer
-	answered  int    // number of packets in acks
-	answering *Conn  // connection that acks belongs to; nil if acks is empty
+	acks      []byte // encoded acknowledgements that need no commit; see Conn.answer
+	ackCount  int    // number of packets in acks
+	ackConn   *Conn  // connection that acks belongs to; nil if acks is empty
 	spares    spares // free list of messages
 	unsampled int64  // messages to skip before the next sample for the busiest topics
 	weight    int64  // number of messages that the sample represents

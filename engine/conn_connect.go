@@ -39,7 +39,7 @@ type handshake struct {
 }
 
 // dispatchHandshake handles a packet that arrives before the connection has a session.
-func (c *Conn) dispatchEarly(b *Batch, h packet.Header, body []byte) Next {
+func (c *Conn) dispatchHandshake(b *Batch, h packet.Header, body []byte) Next {
 	switch {
 	case h.Type == packet.TypeConnect && c.hs == nil:
 		b.counts[PacketsConnect]++
@@ -71,7 +71,7 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 		// [MQTT-3.1.4-1] [MQTT-3.1.2-2].
 		if p.Version == packet.V5 || packet.CodeOf(err) == packet.UnsupportedProtocolVersion && c.version != 0 {
 			c.hs = hs
-			hs.fill(c)
+			hs.fillRequest(c)
 			return c.refuse(b, packet.CodeOf(err))
 		}
 		b.e.log.Debug("bad CONNECT", "peer", c.info.Peer, "listener", c.l.name(), "err", err)
@@ -79,7 +79,7 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 		return Stop
 	}
 	c.hs = hs
-	hs.fill(c)
+	hs.fillRequest(c)
 	if !c.ofClient() {
 		return c.admit(b, hs, Decision{})
 	}
@@ -142,7 +142,7 @@ func cutBridge(body []byte) (cleared []byte, bridge bool) {
 }
 
 // fillRequest builds hs.req from the CONNECT packet. It copies the password, which points into the read buffer.
-func (hs *handshake) fill(c *Conn) {
+func (hs *handshake) fillRequest(c *Conn) {
 	p := &hs.connect
 	hs.req = ConnectRequest{
 		ClientID: p.ClientID, Username: p.Username, HasUsername: p.HasUsername,
@@ -269,13 +269,13 @@ func (c *Conn) startBlocking(b *Batch) Next {
 		c.hs.waited = true
 		next = d.submit(b, q, work)
 	} else if !e.workers.start(func() { c.resume(work(e.ctx)) }) {
-		next = c.refuseWork(b)
+		next = c.refuseShuttingDown(b)
 	}
 	if c.ended.Load() { // end may have run before there was a suspension to remove
 		e.suspended.remove(c)
 	}
 	if next == Hold && reading && !again {
-		return listen
+		return readOnSuspended
 	}
 	return next
 }
@@ -288,7 +288,7 @@ func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 			d.Code = packet.NotAuthorized
 		}
 		hs.why = d.Why
-		return c.refuse(b, c.refusedLogin(d.Code))
+		return c.refuse(b, c.refusedLoginCode(d.Code))
 	case Allow:
 		if hs.certNameMissing && d.IDOnly && d.Username == "" {
 			return c.refuseMissingCertName(b)
@@ -303,7 +303,7 @@ func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 		}
 		if !anonymous {
 			hs.why = "no authenticator knows the client"
-			return c.refuse(b, c.refusedLogin(packet.NotAuthorized))
+			return c.refuse(b, c.refusedLoginCode(packet.NotAuthorized))
 		}
 		b.counts[AuthAnonymous]++
 	}
@@ -390,7 +390,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	c.cleanStart, c.superuser, c.method = p.CleanStart, d.Superuser, p.AuthMethod
 	c.username, c.hasUsername = r.Username, r.HasUsername
-	c.grant(d)
+	c.applyLogin(d)
 	c.keepAlive = p.KeepAlive
 	if z.ServerKeepAlive > 0 && p.Version == packet.V5 { // [MQTT-3.2.2-21]; an MQTT 3.x CONNACK cannot carry it
 		c.keepAlive = z.ServerKeepAlive
@@ -511,13 +511,13 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 // fireSessionHooks calls the SessionCreated or SessionResumed hooks.
 func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 	hooks := e.hooks.Load()
-	told := hooks.sessionCreated
+	callbacks := hooks.sessionCreated
 	if resumed {
-		told = hooks.sessionResumed
+		callbacks = hooks.sessionResumed
 	}
-	if len(told) > 0 {
+	if len(callbacks) > 0 {
 		info := s.describe()
-		for _, h := range told {
+		for _, h := range callbacks {
 			h(info)
 		}
 	}

@@ -76,43 +76,43 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 // is held.
 func (c *Conn) answer(b *Batch, w wait, code packet.ReasonCode) {
 	c.traceOut(b, w.kind, w.id, code)
-	if w.at == 0 && (b.answering == nil || b.answering == c) {
-		b.answering = c
-		b.answers = packet.AppendAck(b.answers, c.version, w.kind, w.id, code)
-		b.answered++
+	if w.at == 0 && (b.ackConn == nil || b.ackConn == c) {
+		b.ackConn = c
+		b.acks = packet.AppendAck(b.acks, c.version, w.kind, w.id, code)
+		b.ackCount++
 		return
 	}
 	b.bytes = packet.AppendAck(b.bytes[:0], c.version, w.kind, w.id, code)
 	c.mu.Lock()
-	c.queueAnswers(b)
+	c.queueAcks(b)
 	c.queueWait(b, w, b.bytes)
 	c.mu.Unlock()
 }
 
 // flushAcks queues the acknowledgements that answer has collected. It must be called before any other response to c.
-func (c *Conn) sendAnswers(b *Batch) {
-	if b.answering == c {
+func (c *Conn) flushAcks(b *Batch) {
+	if b.ackConn == c {
 		c.mu.Lock()
-		c.queueAnswers(b)
+		c.queueAcks(b)
 		c.mu.Unlock()
 	}
 }
 
 // queueAcks does the work of flushAcks. c.mu is held.
-func (c *Conn) queueAnswers(b *Batch) {
-	if b.answering != c {
+func (c *Conn) queueAcks(b *Batch) {
+	if b.ackConn != c {
 		return
 	}
 	if c.wait == nil {
-		c.queueMany(b, b.answers, b.answered)
+		c.queueMany(b, b.acks, b.ackCount)
 	} else {
-		for p := b.answers; len(p) > 0; {
+		for p := b.acks; len(p) > 0; {
 			size := 2 + int(p[1])
 			c.queueWait(b, wait{kind: packet.Type(p[0] >> 4), id: uint16(p[2])<<8 | uint16(p[3])}, p[:size])
 			p = p[size:]
 		}
 	}
-	b.answering, b.answers, b.answered = nil, b.answers[:0], 0
+	b.ackConn, b.acks, b.ackCount = nil, b.acks[:0], 0
 }
 
 // afterSend marks the connection as ready once its CONNACK is in the output. c.mu is held.
@@ -156,15 +156,15 @@ func (q *deferred) compact() {
 func (q *deferred) refuse(refused Position) (out []wait) {
 	q.compact()
 	list, size, from := q.list[:0], 0, 0
-	waits := false // an earlier PUBREC stays queued, so later ones must stay too
+	pubrecQueued := false // an earlier PUBREC stays queued, so later ones must stay too
 	for _, w := range q.list {
 		p := q.buf[from:w.end]
 		from = w.end
-		if w.at != 0 && w.at <= refused && (w.kind == packet.TypePuback || w.kind == packet.TypePubrec && w.m != nil && !waits) {
+		if w.at != 0 && w.at <= refused && (w.kind == packet.TypePuback || w.kind == packet.TypePubrec && w.m != nil && !pubrecQueued) {
 			out = append(out, w)
 			continue
 		}
-		waits = waits || w.kind == packet.TypePubrec
+		pubrecQueued = pubrecQueued || w.kind == packet.TypePubrec
 		size += copy(q.buf[size:], p)
 		w.end = size
 		list = append(list, w)
@@ -291,7 +291,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 		c.wait = nil
 	}
 	c.mu.Unlock()
-	if len(refusals) > 0 && !c.refuseStored(b, refusals) {
+	if len(refusals) > 0 && !c.rejectUnstored(b, refusals) {
 		return false
 	}
 	if pump || subscribed {
@@ -306,7 +306,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 // rejectUnstored rejects messages that could not be stored. An MQTT 5 client gets reason code 0x97. An MQTT 3.x client
 // or another node is disconnected instead, and keeps its unacknowledged messages. rejectUnstored reports whether the
 // connection is still open.
-func (c *Conn) refuseStored(b *Batch, list []wait) bool {
+func (c *Conn) rejectUnstored(b *Batch, list []wait) bool {
 	for i, w := range list {
 		if w.m != nil && !w.m.decide(commitRevoked) { // the write succeeded after all, and a subscriber has the message
 			w.m.unref()

@@ -33,10 +33,10 @@ func (c *Conn) end(b *Batch, x ending) {
 	c.mu.Lock()
 	hadWill := c.will != nil
 	c.mu.Unlock()
-	s, mine, over, w := e.leave(b, c, x)
+	s, owned, sessionEnded, w := e.leave(b, c, x)
 
 	c.mu.Lock()
-	c.queueAnswers(b)
+	c.queueAcks(b)
 	if c.ready && c.version == packet.V5 && x.code != packet.Success { // [MQTT-3.14.0-1] [MQTT-4.13.1-1]
 		d := packet.Disconnect{Code: x.code, Reason: x.text} // [MQTT-3.14.2-2]
 		p := d.Append(nil, c.version)
@@ -56,7 +56,7 @@ func (c *Conn) end(b *Batch, x ending) {
 		c.wait = nil
 	}
 	c.endReason = x.reason
-	told := c.connectedFired
+	connectedFired := c.connectedFired
 	c.aliasOut = nil
 	c.mu.Unlock()
 	c.flush(b) // also closes the transport [MQTT-3.14.4-2] [MQTT-4.13.2-1]
@@ -64,21 +64,21 @@ func (c *Conn) end(b *Batch, x ending) {
 		e.dropLinkConn(c)
 	}
 
-	if mine && !over {
+	if owned && !sessionEnded {
 		e.router.updateMemberships(s)
 	}
 	c.l.count(x.reason)
-	if w != nil && e.publishWill(b, s, w) && mine && !over {
+	if w != nil && e.publishWill(b, s, w) && owned && !sessionEnded {
 		e.restage(b, s)
 	}
-	if hadWill && mine && !over {
+	if hadWill && owned && !sessionEnded {
 		e.renewPresence(s)
 	}
-	if told {
+	if connectedFired {
 		c.fireDisconnected(x)
 	}
 	c.endRecord(b, hadWill)
-	if over && mine {
+	if sessionEnded && owned {
 		e.terminate(b, s, x.reason)
 	}
 	b.fireHooks()
@@ -130,10 +130,10 @@ func (c *Conn) Closed(b *Batch, err error) {
 // End closes the connection on behalf of a gateway, for a reason specific to its protocol. Like the Reason constants,
 // reason is counted and passed to hooks, so it must come from a small fixed set. detail is free text for the client
 // event log.
-func (c *Conn) End(reason, words string) {
+func (c *Conn) End(reason, detail string) {
 	c.Do(func(b *Batch) {
 		b.begin()
-		c.end(b, ending{reason: reason, detail: words})
+		c.end(b, ending{reason: reason, detail: detail})
 	})
 }
 

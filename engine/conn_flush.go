@@ -46,7 +46,7 @@ func (c *Conn) flush(b *Batch) {
 		return
 	}
 	for c.out != nil && c.out.size > 0 && !c.dead && !c.blocked {
-		c.writing, c.room = true, false
+		c.writing, c.gotWritable = true, false
 		vec := append(b.vec[:0], c.out.bufs[c.out.head:]...)
 		size := c.out.size
 		c.mu.Unlock()
@@ -64,7 +64,7 @@ func (c *Conn) flush(b *Batch) {
 		case err != nil: // the driver will call Closed
 			c.dead = true
 		case n < size:
-			c.blocked = !c.room // Writable may have been called before Write returned
+			c.blocked = !c.gotWritable // Writable may have been called before Write returned
 		}
 	}
 	if c.out != nil && (c.out.size == 0 || c.dead || c.closing) {
@@ -82,8 +82,8 @@ func (c *Conn) flush(b *Batch) {
 		size = c.out.size
 	}
 	limit := b.e.settings.Load().maxOutput()
-	waits := c.wait.size()
-	resume := c.held && size+waits <= limit/2
+	deferredSize := c.wait.size()
+	resume := c.held && size+deferredSize <= limit/2
 	if resume {
 		c.held = false
 	}
@@ -112,7 +112,7 @@ func (c *Conn) stuck() bool {
 func (c *Conn) Writable(b *Batch) {
 	b.begin()
 	c.mu.Lock()
-	c.blocked, c.room = false, true
+	c.blocked, c.gotWritable = false, true
 	c.touch(b)
 	c.mu.Unlock()
 }

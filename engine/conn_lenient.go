@@ -17,7 +17,7 @@ func (c *Conn) decodeLenient(p *packet.Publish, flags byte, body []byte) bool {
 }
 
 // refusedLoginCode returns the reason code to send for a failed login, which Zone.RefusedLogin can override.
-func (c *Conn) refusedLogin(code packet.ReasonCode) packet.ReasonCode {
+func (c *Conn) refusedLoginCode(code packet.ReasonCode) packet.ReasonCode {
 	if as := c.zone.load().RefusedLogin; as != packet.Success && (code == packet.BadUserNameOrPassword || code == packet.NotAuthorized) {
 		return as
 	}

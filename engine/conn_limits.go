@@ -58,7 +58,7 @@ func (c *Conn) holdUntil(b *Batch, until int64) Next {
 func (c *Conn) throttle(b *Batch, rest []byte) Next {
 	l := c.limits
 	c.tail = append(c.tail, rest...)
-	c.sendAnswers(b) // before the timer can continue on another goroutine
+	c.flushAcks(b) // before the timer can continue on another goroutine
 	b.e.suspended.suspend(c, false)
 	if c.ended.Load() { // it may have ended before it was suspended
 		b.e.suspended.remove(c)

@@ -9,27 +9,27 @@ import (
 // mount sets the client's mountpoint by filling its client ID and username into the configured template. It returns a
 // failure code if one of them would act as a wildcard, which would expose the topics of other clients.
 func (c *Conn) mount(b *Batch, z *Zone, r *ConnectRequest) packet.ReasonCode {
-	text := c.l.mountpoint(z)
-	if text == "" {
+	template := c.l.mountpoint(z)
+	if template == "" {
 		return packet.Success
 	}
 	o := topic.Owner{ClientID: r.ClientID, Username: r.Username}
 	if !r.HasUsername || r.Username == "" {
 		o.Username = "%u" // clients without a username share one mountpoint, as in EMQ
 	}
-	place, ok := topic.Fill(nil, text, o, topic.Mounting)
+	filled, ok := topic.Fill(nil, template, o, topic.Mounting)
 	if ok {
-		c.mountpoint = string(place)
+		c.mountpoint = string(filled)
 		c.mounted = levels(c.mountpoint) - 1
 		return packet.Success
 	}
 	code := packet.ClientIdentifierNotValid
-	if _, ok := topic.Fill(nil, text, topic.Owner{ClientID: "id", Username: o.Username}, topic.Mounting); !ok {
+	if _, ok := topic.Fill(nil, template, topic.Owner{ClientID: "id", Username: o.Username}, topic.Mounting); !ok {
 		code = packet.BadUserNameOrPassword
 	}
 	if suppressed, ok := mayLog(&b.e.misnamed, b.now); ok {
 		b.e.log.Warn("client refused: its name has +, # or a leading $ and cannot be part of the mountpoint", "clientid", r.ClientID,
-			"username", r.Username, "peer", c.info.Peer, "listener", c.l.name(), "mountpoint", text, loglimit.Key, suppressed)
+			"username", r.Username, "peer", c.info.Peer, "listener", c.l.name(), "mountpoint", template, loglimit.Key, suppressed)
 	}
 	return code
 }

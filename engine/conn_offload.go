@@ -29,7 +29,7 @@ func (c *Conn) offload(work func(*Batch) Next) Next {
 }
 
 // refuseShuttingDown ends a connection whose blocking call cannot start because the engine is closing.
-func (c *Conn) refuseWork(b *Batch) Next {
+func (c *Conn) refuseShuttingDown(b *Batch) Next {
 	if c.session == nil {
 		return c.refuse(b, packet.ServerShuttingDown)
 	}

@@ -39,7 +39,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	}
 	if z.MaxTopicLen > 0 && len(p.Topic) > z.MaxTopicLen {
 		b.msg = Message{}
-		return c.rejectName(b, p)
+		return c.rejectTopic(b, p)
 	}
 	name := p.Topic
 	if c.mountpoint != "" {
@@ -64,7 +64,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 		c.tracePublish(b, m, false, p.QoS, p.Retain, p.Dup, p.PacketID)
 	}
 	if z.MaxTopicLevels > 0 && levels(en.topic)-c.mounted > z.MaxTopicLevels {
-		return c.rejectName(b, p)
+		return c.rejectTopic(b, p)
 	}
 	if z.StrictMode && p.CheckPayload() != nil {
 		return c.reject(b, p, packet.PayloadFormatInvalid)
@@ -100,14 +100,14 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 	}
 	if !c.allowed(b, ActionPublish, en.topic) {
 		if b.unknown != nil {
-			return c.postpone(b, p, en.topic, first)
+			return c.postponePublish(b, p, en.topic, first)
 		}
 		b.counts[PublishAuthError]++
 		return c.reject(b, p, packet.NotAuthorized)
 	}
-	if gates := b.e.hooks.Load().publish; len(gates) > first {
+	if hooks := b.e.hooks.Load().publish; len(hooks) > first {
 		var next Next
-		if en, next = c.runPublishHooks(b, p, en, gates, first); en == nil {
+		if en, next = c.runPublishHooks(b, p, en, hooks, first); en == nil {
 			return next
 		}
 	}
@@ -128,22 +128,22 @@ func (b *Batch) publishUpgraded(m *Message, en *topicEntry) {
 	if b.exceededLimit(m, en, nil) != "" {
 		m.QoS = 0
 	}
-	if _, back := b.publish(m, en, nil, 0); back != nil {
-		back.unref()
+	if _, revocable := b.publish(m, en, nil, 0); revocable != nil {
+		revocable.unref()
 	}
 }
 
 // runPublishHooks calls the Publish hooks, starting at index first, and returns the entry for the message's topic,
 // which a hook may have changed. It returns nil if the message was rejected, postponed or consumed by a hook; next is
 // then the result for the driver.
-func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, gates []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
+func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, hooks []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
 	m := &b.msg
 	m.Inside = c.l.outbox != nil
-	handled, code, n := callPublishHooks(gates[first:], m)
+	handled, code, n := callPublishHooks(hooks[first:], m)
 	switch {
 	case code.Failed():
 		if code == packet.NotAuthorized && c.aclLookupPending(b) {
-			return nil, c.postpone(b, p, en.topic, first+n)
+			return nil, c.postponePublish(b, p, en.topic, first+n)
 		}
 		if l := m.exceeded(); l != "" && p.QoS > 0 {
 			return nil, c.rejectAtLimit(b, p, l)
@@ -151,7 +151,7 @@ func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, gate
 		return nil, c.reject(b, p, code)
 	case handled:
 		b.stage(m.staged)
-		b.closeHandled(c, p)
+		b.persistHandledQoS2(c, p)
 		c.acknowledge(b, p, code, nil)
 		return nil, ReadOn
 	case m.Topic != en.topic:
@@ -173,17 +173,17 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 		return c.rejectAtLimit(b, p, l)
 	}
 	code := packet.Success
-	n, sh := b.publish(m, en, publisher, p.PacketID)
+	n, revocable := b.publish(m, en, publisher, p.PacketID)
 	if n == 0 {
 		code = packet.NoMatchingSubscribers
 	}
 	if c.version != packet.V5 && publisher != nil { // not revocable: the client would resend it under a known packet ID
 		c.acknowledge(b, p, code, nil)
 	} else {
-		c.acknowledge(b, p, code, sh)
+		c.acknowledge(b, p, code, revocable)
 	}
-	if sh != nil {
-		sh.unref()
+	if revocable != nil {
+		revocable.unref()
 	}
 	return ReadOn
 }
@@ -198,7 +198,7 @@ func (c *Conn) qos2Session(p *packet.Publish) *Session {
 }
 
 // persistHandledQoS2 persists the packet ID of a QoS 2 message that a hook has consumed.
-func (b *Batch) closeHandled(c *Conn, p *packet.Publish) {
+func (b *Batch) persistHandledQoS2(c *Conn, p *packet.Publish) {
 	if s := c.qos2Session(p); s != nil {
 		b.fanout.stored = false
 		b.fanout.closePublication(b, s, p.PacketID)
@@ -208,7 +208,7 @@ func (b *Batch) closeHandled(c *Conn, p *packet.Publish) {
 // rejectTopic rejects a message whose topic exceeds the zone's limits. MQTT 3.x has no negative acknowledgement, and a
 // positive one would promise delivery. A 3.x client that uses QoS 1 or 2 is therefore disconnected, as for any other
 // invalid topic name.
-func (c *Conn) rejectName(b *Batch, p *packet.Publish) Next {
+func (c *Conn) rejectTopic(b *Batch, p *packet.Publish) Next {
 	if p.QoS == 0 || c.version == packet.V5 {
 		return c.reject(b, p, packet.TopicNameInvalid)
 	}

@@ -38,7 +38,7 @@ type suspension struct {
 	timer    timer
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	place    list.Node[*suspension] // entry in the pool's queue
+	node     list.Node[*suspension] // entry in the pool's queue
 }
 
 // suspendedCheckInterval is how often the timer of a suspended connection fires, so that its idle and keep-alive checks
@@ -131,13 +131,13 @@ func (q *suspension) fire(b *Batch) {
 	q.endWait()
 	p.mu.Unlock()
 	q.pool.reportOverload(b, q, why)
-	q.giveUp(b)
+	q.runFallback(b)
 }
 
 // runFallback continues without a result. The caller has ended the wait.
-func (q *suspension) giveUp(b *Batch) {
+func (q *suspension) runFallback(b *Batch) {
 	if q.fallback == nil {
-		q.c.unavailable(b)
+		q.c.refuseUnavailable(b)
 	} else {
 		q.resume(q.fallback)
 	}

@@ -125,7 +125,7 @@ func (l *Listener) set(o ListenerOptions) error {
 		return fmt.Errorf("listener %s %s: %w: zone %q does not exist", o.Protocol, o.Name, ErrBadSetting, o.Zone)
 	case o.MaxConnections < 0 || o.MaxConnRate < 0 || o.ByteLimit.Rate < 0 || o.ByteLimit.Burst < 0 || o.MessageLimit.Rate < 0 || o.MessageLimit.Burst < 0:
 		return fmt.Errorf("listener %s %s: %w: a limit is negative", o.Protocol, o.Name, ErrBadSetting)
-	case !o.PeerCertAsUsername.known():
+	case !o.PeerCertAsUsername.valid():
 		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername is unknown", o.Protocol, o.Name, ErrBadSetting)
 	case strings.ContainsAny(o.Mountpoint, "+#\x00"):
 		return fmt.Errorf("listener %s %s: %w: mountpoint has a wildcard", o.Protocol, o.Name, ErrBadSetting)

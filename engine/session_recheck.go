@@ -37,8 +37,8 @@ func sameUser(a, b string) bool {
 
 // rejects reports whether the claimant may neither resume nor replace s. RejectOtherUser applies if it is set in the
 // zone of either the session or the claimant, so that a listener in another zone cannot bypass it. sessions.mu is held.
-func (s *Session) rejects(who *Claimant, now int64) bool {
-	if who == nil || sameUser(s.username, who.Username) || !who.SameUserOnly && !s.policy().RejectOtherUser ||
+func (s *Session) rejects(claimant *Claimant, now int64) bool {
+	if claimant == nil || sameUser(s.username, claimant.Username) || !claimant.SameUserOnly && !s.policy().RejectOtherUser ||
 		s.isImportedOnly() && !s.hasUsername { // imported from a broker that did not record the username
 		return false
 	}
@@ -48,11 +48,11 @@ func (s *Session) rejects(who *Claimant, now int64) bool {
 }
 
 // rejects calls Session.rejects for the local session with the given client ID, if there is one.
-func (e *Engine) rejects(clientID string, who *Claimant) bool {
+func (e *Engine) rejects(clientID string, claimant *Claimant) bool {
 	e.sessions.mu.RLock()
 	defer e.sessions.mu.RUnlock()
 	s, _ := e.sessions.tree.Get(clientID)
-	return s != nil && s.ofClient() && s.rejects(who, e.time())
+	return s != nil && s.ofClient() && s.rejects(claimant, e.time())
 }
 
 // refuseOtherUser refuses a client whose client ID is in use by another user.
@@ -145,7 +145,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 			return c.startLookup(b, func(b *Batch) Next { return c.checkPending(b, hs) })
 		}
 	}
-	handled(&c.acl)
+	finishPacket(&c.acl)
 	return c.findSession(b, hs)
 }
 
@@ -234,14 +234,14 @@ func (s *Session) awaitsMessages(removing bool) bool {
 // removeMessages removes the queued and in-flight messages whose topic is denied, and returns their number. Messages
 // from a shared subscription are passed to another member.
 func (s *Session) removeMessages(b *Batch, denied func(topic string) bool) int {
-	var gone []slot
+	var removed []slot
 	s.mu.Lock()
 	for i := range s.window.n {
 		if p := s.window.at(i); p.m != nil && denied(p.m.Topic) {
-			gone = append(gone, *p)
+			removed = append(removed, *p)
 		}
 	}
-	for _, sl := range gone {
+	for _, sl := range removed {
 		if sl.flags&slotOpen == 0 && s.unsent > 0 {
 			s.unsent--
 		}
@@ -251,7 +251,7 @@ func (s *Session) removeMessages(b *Batch, denied func(topic string) bool) int {
 		if !denied(p.m.Topic) {
 			return false
 		}
-		if gone = append(gone, *p); p.qos == 0 {
+		if removed = append(removed, *p); p.qos == 0 {
 			s.queued0.Add(-1)
 		}
 		return true
@@ -259,7 +259,7 @@ func (s *Session) removeMessages(b *Batch, denied func(topic string) bool) int {
 	s.clearQueueAlarm(b, s.policy())
 	s.mu.Unlock()
 
-	for _, sl := range gone {
+	for _, sl := range removed {
 		begun := sl.qos == 2 && sl.flags&slotSent != 0 // [MQTT-4.8.2-5]
 		if sl.group != nil && sl.qos > 0 && sl.group.control == "" && !begun {
 			b.redispatch(s, sl, DropDenied)
@@ -270,12 +270,12 @@ func (s *Session) removeMessages(b *Batch, denied func(topic string) bool) int {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, sl := range gone {
+	for _, sl := range removed {
 		if s.endDelivery(b, sl.seq, sl.m); s.dead && sl.seq != 0 { // terminate could not account for this delivery
 			b.e.durable.live.Add(-sizeDelivery)
 			b.e.durable.dropUse(sl.m)
 		}
 		sl.m.unref()
 	}
-	return len(gone)
+	return len(removed)
 }

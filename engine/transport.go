@@ -36,8 +36,8 @@ const (
 	Hold               // stop reading until Transport.Resume is called
 	Stop               // stop reading for good; the engine has closed the Transport or is about to
 
-	listen   // internal: the driver continues reading, but another goroutine now owns the connection
-	overRate // internal: the next packet has to wait for the publish rate limit
+	readOnSuspended // internal: the driver continues reading, but another goroutine now owns the connection
+	overRate        // internal: the next packet has to wait for the publish rate limit
 )
 
 // ConnInfo describes a connection before its first MQTT byte is read.

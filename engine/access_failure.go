@@ -39,7 +39,7 @@ var (
 	errTimedOut = Unreachable(errCallTimeout)
 	// errNotAttempted means that the auth pool was overloaded or the source was removed. Clients can cause an overload,
 	// so this error never makes a source fail open.
-	errNotAttempted = errors.New("the source could not be asked")
+	errNotAttempted = errors.New("the ACL source was overloaded or removed")
 )
 
 // outage records that a packet has failed because of a source.

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"fmt"
-
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -43,13 +41,13 @@ func (n *missingNameLog) log(c *Conn, now int64) {
 		return
 	}
 	o := c.l.options()
-	why := fmt.Sprintf("its certificate has no %s", o.PeerCertAsUsername)
+	why := "the client certificate has no " + string(o.PeerCertAsUsername)
 	if c.info.PeerCert == nil {
-		why = "there is no verified certificate, neither of the connection nor in a PROXY protocol header"
+		why = "no verified client certificate in the TLS handshake or the PROXY protocol header"
 	}
-	c.l.e.log.Error("client refused: peer_cert_as_username is set, and nothing proves its user name: "+
-		"no authentication has accepted a password, and "+why,
-		"listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer, loglimit.Key, suppressed)
+	c.l.e.log.Error("client refused: peer_cert_as_username is set, but no certificate or password verifies the username",
+		"reason", why, "listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer,
+		loglimit.Key, suppressed)
 }
 
 // refuseMissingCertName refuses and logs a client whose username is not verified.

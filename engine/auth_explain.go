@@ -28,7 +28,7 @@ func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decisio
 	if z, ok := e.Zone(r.Zone); ok && z.AllowAnonymous != nil {
 		anonymous = *z.AllowAnonymous
 	}
-	d = Decision{Result: Deny, Why: "no authenticator knows the client"}
+	d = Decision{Result: Deny, Why: "no authenticator recognized the client"}
 	if anonymous {
 		d.Result, d.ExactUsername, d.ExactClientID = Allow, true, true
 	}

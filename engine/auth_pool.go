@@ -96,7 +96,7 @@ func (e *Engine) sumWaits(pools []*authPool) (out []AuthWait) {
 
 func (l AuthLimits) validate() error {
 	if l.Concurrent < 0 || l.Queue < 0 || l.QueueTimeout < 0 || l.Timeout < 0 {
-		return fmt.Errorf("%w: AuthLimits has a negative value", ErrBadSetting)
+		return fmt.Errorf("%w: AuthLimits values must not be negative", ErrBadSetting)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ const (
 	numOverloadReasons
 )
 
-var errCallTimeout = errors.New("no answer within the time")
+var errCallTimeout = errors.New("request timed out")
 
 // submit schedules work for q. A retried ACL lookup first waits for its backoff. The context passed to work is canceled
 // when the connection ends or the call times out.
@@ -325,12 +325,12 @@ func (d *authPool) close() {
 // reportOverload counts and logs a call that was not made or that timed out.
 func (d *authPool) reportOverload(b *Batch, q *suspension, why overloadReason) {
 	l := d.limits()
-	count, key, text := AuthTimeout, "auth.queue_timeout", "its turn has not come within the time"
+	count, key, reason := AuthTimeout, "auth.queue_timeout", "timed out in the queue"
 	switch why {
 	case queueFull:
-		count, key, text = AuthQueueFull, "auth.max_queue_len", "too many wait"
+		count, key, reason = AuthQueueFull, "auth.max_queue_len", "queue is full"
 	case callTimeout:
-		key, text = l.TimeoutKey, "there was no answer within the time"
+		key, reason = l.TimeoutKey, "request timed out"
 	}
 	if d.access {
 		count += AccessQueueFull - AuthQueueFull
@@ -340,15 +340,16 @@ func (d *authPool) reportOverload(b *Batch, q *suspension, why overloadReason) {
 	switch {
 	case !ok:
 	case q.c == nil:
-		d.e.log.Error("access rules for a will or a plugin are not known: their source is too slow: "+text,
+		d.e.log.Error("access rules for a will or plugin could not be fetched: source is too slow", "reason", reason,
 			"source", d.name, "key", key, loglimit.Key, suppressed)
 	case d.access:
-		d.e.log.Error("access rules of a client are not known: their source is too slow: "+text,
+		d.e.log.Error("access rules could not be fetched: source is too slow", "reason", reason,
 			"source", d.name, "key", key, "clientid", q.c.clientID(),
 			"peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
 	default:
-		d.e.log.Error("client refused: an authenticator is too slow: "+text, "authenticator", d.name, "key", key,
-			"clientid", q.c.clientID(), "peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
+		d.e.log.Error("client refused: authenticator is too slow", "reason", reason,
+			"authenticator", d.name, "key", key, "clientid", q.c.clientID(),
+			"peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
 	}
 }
 

@@ -160,7 +160,7 @@ func TestAuthQueue(t *testing.T) {
 		if n := w.e.Metrics()[AuthQueueFull]; n != 2 {
 			t.Errorf("counted: got %d, want 2", n)
 		}
-		if s := log.String(); strings.Count(s, "too many wait") != 1 ||
+		if s := log.String(); strings.Count(s, "queue is full") != 1 ||
 			!strings.Contains(s, "authenticator=mysql key=auth.max_queue_len clientid=f") {
 			t.Errorf("log: got %s", s)
 		}

@@ -439,7 +439,7 @@ func (c *Conn) fail(b *Batch, err error) Next {
 	if c.session == nil && c.hs != nil && c.version == packet.V5 {
 		return c.refuse(b, code)
 	}
-	b.e.log.Debug("bad packet", "clientid", c.clientID(), "peer", c.info.Peer, "listener", c.l.name(), "err", err)
+	b.e.log.Debug("invalid packet", "clientid", c.clientID(), "peer", c.info.Peer, "listener", c.l.name(), "err", err)
 	detail := err.Error()
 	if detail == code.String() {
 		detail = ""

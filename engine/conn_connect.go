@@ -74,7 +74,7 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 			hs.fillRequest(c)
 			return c.refuse(b, packet.CodeOf(err))
 		}
-		b.e.log.Debug("bad CONNECT", "peer", c.info.Peer, "listener", c.l.name(), "err", err)
+		b.e.log.Debug("invalid CONNECT packet", "peer", c.info.Peer, "listener", c.l.name(), "err", err)
 		c.end(b, ending{reason: ReasonProtocol})
 		return Stop
 	}
@@ -302,7 +302,7 @@ func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 			anonymous = *z.AllowAnonymous
 		}
 		if !anonymous {
-			hs.why = "no authenticator knows the client"
+			hs.why = "no authenticator recognized the client, and anonymous clients are not allowed"
 			return c.refuse(b, c.refusedLoginCode(packet.NotAuthorized))
 		}
 		b.counts[AuthAnonymous]++
@@ -356,7 +356,7 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 	if hs != nil {
 		why = hs.why
 	}
-	b.e.log.Debug("client refused", "clientid", c.clientID(), "peer", c.info.Peer, "listener", c.l.name(), "err", code, "why", why)
+	b.e.log.Debug("client refused", "clientid", c.clientID(), "peer", c.info.Peer, "listener", c.l.name(), "err", code, "reason", why)
 	return Stop
 }
 

@@ -14,7 +14,7 @@ import (
 type connLimits struct {
 	bytes, messages, publish                 RateLimit
 	byteTokens, messageTokens, publishTokens tokenbucket.Bucket
-	bytesPaid                                int64        // the instant at which the debt of bytes ends
+	bytesPaid                                int64        // instant at which the byte debt is paid off
 	until                                    atomic.Int64 // nothing is read before this instant; 0 if there is no hold
 	throttled                                atomic.Bool  // input waits in Conn.tail until then
 }
@@ -41,7 +41,8 @@ func (l *connLimits) messageDelay(now int64) int64 {
 	return max(tokenDelay(l.messageTokens, l.messages, now), tokenDelay(l.publishTokens, l.publish, now))
 }
 
-// tokenDelay returns when a copy of a bucket has a token. A bucket whose burst is below one only has to be full.
+// tokenDelay returns the time until the bucket has a token, without spending one: bucket is a copy. A bucket whose
+// burst is below one only has to be full.
 func tokenDelay(bucket tokenbucket.Bucket, limit RateLimit, now int64) int64 {
 	return bucket.Spend(now, limit, min(1, cmp.Or(limit.Burst, limit.Rate)))
 }
@@ -68,7 +69,8 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 	return c.holdUntil(b, max(l.bytesPaid, b.now+l.messageDelay(b.now)))
 }
 
-// endHold continues with a connection whose rate limit allows it again.
+// endHold ends a rate limit hold. The buffered input of a throttled connection is parsed here, on the timer's
+// goroutine.
 func (c *Conn) endHold(b *Batch, l *connLimits) {
 	l.until.Store(0)
 	c.lastSeen.Store(b.now) // the client was not read, so it was not silent

@@ -10,7 +10,7 @@ import (
 // lostConnections are the clients that were connected when the previous process crashed, until they are reported.
 type lostConnections struct {
 	unreported atomic.Bool // ReportLostConnections has work to do
-	mu         sync.Mutex  // a leaf but for the store's mutex
+	mu         sync.Mutex  // only the store's mutex may be taken under it
 	list       []*lostConnection
 }
 

@@ -28,8 +28,9 @@ func (c *Conn) mount(b *Batch, z *Zone, r *ConnectRequest) packet.ReasonCode {
 		code = packet.BadUserNameOrPassword
 	}
 	if suppressed, ok := mayLog(&b.e.misnamed, b.now); ok {
-		b.e.log.Warn("client refused: its name has +, # or a leading $ and cannot be part of the mountpoint", "clientid", r.ClientID,
-			"username", r.Username, "peer", c.info.Peer, "listener", c.l.name(), "mountpoint", template, loglimit.Key, suppressed)
+		b.e.log.Warn("client refused: a client ID or username in a mountpoint must not contain + or # or begin with $",
+			"clientid", r.ClientID, "username", r.Username, "peer", c.info.Peer, "listener", c.l.name(),
+			"mountpoint", template, loglimit.Key, suppressed)
 	}
 	return code
 }

@@ -16,8 +16,8 @@ import (
 
 // Errors returned by Listener.Accept.
 var (
-	ErrListenerFull = errors.New("listener has its maximum of connections")
-	ErrAcceptRate   = errors.New("listener accepts too many connections a second")
+	ErrListenerFull = errors.New("listener has reached its connection limit")
+	ErrAcceptRate   = errors.New("listener has reached its connection rate limit")
 	ErrClosed       = errors.New("engine is closed")
 )
 
@@ -124,11 +124,12 @@ func (l *Listener) set(o ListenerOptions) error {
 	case z == nil:
 		return fmt.Errorf("listener %s %s: %w: zone %q does not exist", o.Protocol, o.Name, ErrBadSetting, o.Zone)
 	case o.MaxConnections < 0 || o.MaxConnRate < 0 || o.ByteLimit.Rate < 0 || o.ByteLimit.Burst < 0 || o.MessageLimit.Rate < 0 || o.MessageLimit.Burst < 0:
-		return fmt.Errorf("listener %s %s: %w: a limit is negative", o.Protocol, o.Name, ErrBadSetting)
+		return fmt.Errorf("listener %s %s: %w: limits must not be negative", o.Protocol, o.Name, ErrBadSetting)
 	case !o.PeerCertAsUsername.valid():
-		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername is unknown", o.Protocol, o.Name, ErrBadSetting)
+		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername must be cn, dn, crt or empty, not %q",
+			o.Protocol, o.Name, ErrBadSetting, o.PeerCertAsUsername)
 	case strings.ContainsAny(o.Mountpoint, "+#\x00"):
-		return fmt.Errorf("listener %s %s: %w: mountpoint has a wildcard", o.Protocol, o.Name, ErrBadSetting)
+		return fmt.Errorf("listener %s %s: %w: mountpoint must not contain +, # or NUL", o.Protocol, o.Name, ErrBadSetting)
 	}
 	l.opts.Store(&listenerState{o, z})
 	return nil

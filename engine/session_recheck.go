@@ -59,10 +59,10 @@ func (e *Engine) rejects(clientID string, claimant *Claimant) bool {
 func (c *Conn) refuseOtherUser(b *Batch, hs *handshake) Next {
 	b.counts[SessionsOtherUser]++
 	if suppressed, ok := mayLog(&b.e.otherUsers, b.now); ok {
-		b.e.log.Warn("client refused: its client ID has a session of another user", "clientid", hs.req.ClientID,
+		b.e.log.Warn("client refused: the client ID belongs to another user's session", "clientid", hs.req.ClientID,
 			"username", c.username, "peer", c.info.Peer, "listener", c.l.name(), loglimit.Key, suppressed)
 	}
-	hs.why = "its client ID has a session of another user"
+	hs.why = "the client ID belongs to another user's session"
 	return c.refuse(b, packet.NotAuthorized)
 }
 
@@ -138,7 +138,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 			forgetAnswers(&c.acl)
 		case q.failed:
 			b.countUnknown(q, "client refused")
-			hs.why = "it resumes the session of another user, and " + unknownText
+			hs.why = "the client tried to resume another user's session, and " + unknownText
 			return c.refuse(b, packet.ServerUnavailable)
 		default:
 			b.unknown = q
@@ -182,7 +182,7 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	}
 	if s.closed || s.awaitsMessages(len(removed) > 0) {
 		s.subMu.Unlock()
-		hs.why = "it resumes the session of another user, which is still moving between nodes"
+		hs.why = "the client tried to resume another user's session, which is still moving between nodes"
 		return openResult{}, packet.ServerUnavailable
 	}
 	if len(removed) > 0 {
@@ -214,8 +214,9 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	b.fireHooks()
 	if len(removed)+messages > 0 {
 		if suppressed, ok := mayLog(&e.rechecks, b.now); ok {
-			e.log.Warn("session resumed by another user: removed what its access rules do not allow", "clientid", s.clientID,
-				"username", c.username, "peer", c.info.Peer, "subscriptions", len(removed), "messages", messages, loglimit.Key, suppressed)
+			e.log.Warn("session resumed by another user: removed unauthorized subscriptions and messages",
+				"clientid", s.clientID, "username", c.username, "peer", c.info.Peer,
+				"subscriptions", len(removed), "messages", messages, loglimit.Key, suppressed)
 		}
 	}
 	return o, code

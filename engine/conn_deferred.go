@@ -275,6 +275,10 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 		c.queueMany(b, q.buf[from:q.off], packets)
 	}
 	pump := c.ready && !ready
+	if pump && c.keepAlive > 0 { // if the timer fired during the wait, it was set again only for the idle timeout
+		c.lastSeen.Store(b.now)
+		b.e.wheel.Set(&c.timer, b.now+c.keepAliveTimeout())
+	}
 	var refusals []wait
 	if refused > committed {
 		refusals = q.refuse(refused)

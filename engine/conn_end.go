@@ -28,7 +28,7 @@ func (c *Conn) end(b *Batch, x ending) {
 		e.suspended.remove(c)
 	}
 	if !x.noWill {
-		c.recordWillAuthor(e)
+		c.captureWillAuthor(e)
 	}
 	c.mu.Lock()
 	hadWill := c.will != nil
@@ -82,6 +82,37 @@ func (c *Conn) end(b *Batch, x ending) {
 		e.terminate(b, s, x.reason)
 	}
 	b.fireHooks()
+}
+
+// captureWillAuthor attaches the client's identity and cached rules to its will, so that publishWill can authorize it.
+// A will is published as soon as its connection has a session, even if the CONNACK is still waiting for a commit.
+// c.ended is set.
+func (c *Conn) captureWillAuthor(e *Engine) {
+	c.mu.Lock()
+	w, hasSession := c.will, c.ready
+	c.mu.Unlock()
+	if w == nil {
+		return
+	}
+	if !hasSession { // Engine.open checks c.ended under this lock, so the answer is final
+		e.sessions.mu.RLock()
+		hasSession = c.session != nil
+		e.sessions.mu.RUnlock()
+	}
+	if !hasSession {
+		return
+	}
+	a, h := accessOf(&c.acl)
+	if h != nil {
+		w.acl.Store(a)
+		a.mu.Lock()
+		h.outages = nil // the will gets its own full set of retries
+		a.mu.Unlock()
+	}
+	if h != nil || e.hasAccessRules() {
+		info := c.describe()
+		w.info = &info
+	}
 }
 
 func (c *Conn) fireDisconnected(x ending) {

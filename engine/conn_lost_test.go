@@ -121,3 +121,51 @@ func TestLostConnectionIsNotReportedAfterAReconnect(t *testing.T) {
 		t.Errorf("events %q, want %q", got, want)
 	}
 }
+
+// denyTopic is an Authorizer that denies one topic.
+type denyTopic string
+
+func (d denyTopic) Authorize(_ *engine.ClientInfo, _ engine.Action, topic string) engine.Verdict {
+	if topic == string(d) {
+		return engine.Deny
+	}
+	return engine.Allow
+}
+
+func TestWillIsAuthorizedIfTheConnectionEndsBeforeTheConnack(t *testing.T) {
+	for name, session := range map[string]func(*packet.Connect){"clean": clean, "persistent": func(*packet.Connect) {}} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.e.AddAuthorizer("test", 0, denyTopic("status/denied"))
+			for _, id := range []string{"denied", "allowed"} {
+				c := w.connect(packet.V5, id, session, withWill)
+				c.want() // the CONNACK waits for the commit
+				c.hangUp()
+				w.commit()
+				if published := w.e.RetainedOf("status/"+id) != nil; published != (id == "allowed") {
+					t.Errorf("will of %q: published is %v", id, published)
+				}
+			}
+		})
+	}
+}
+
+// The connection's timer can fire while the CONNACK waits for a commit, and then knows only the idle timeout.
+func TestKeepAliveAppliesAfterASlowCommit(t *testing.T) {
+	w := newWorld(t)
+	z, _ := w.e.Zone("external")
+	z.IdleTimeout = 0
+	if err := w.e.SetZone("external", z); err != nil {
+		t.Fatal(err)
+	}
+	c := w.connect(packet.V311, "c", clean, withWill, func(c *packet.Connect) { c.KeepAlive = 2 })
+	w.pass(5 * time.Second)
+	w.commit()
+	c.want("CONNACK 0x0 false")
+	if w.pass(2 * time.Second); c.closed {
+		t.Error("the wait for the CONNACK counted against the keep-alive")
+	}
+	if w.pass(time.Minute); !c.closed {
+		t.Error("the silent client is still connected")
+	}
+}

@@ -65,8 +65,9 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 		b.e.suspended.remove(c)
 		return Stop
 	}
-	l.throttled.Store(true)
-	return c.holdUntil(b, max(l.bytesPaid, b.now+l.messageDelay(b.now)))
+	until := max(l.bytesPaid, b.now+l.messageDelay(b.now))
+	l.throttled.Store(true) // from here on, the buckets belong to the timer's goroutine
+	return c.holdUntil(b, until)
 }
 
 // endHold ends a rate limit hold. The buffered input of a throttled connection is parsed here, on the timer's

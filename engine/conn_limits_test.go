@@ -2,11 +2,16 @@ package engine
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestPacketSizes(t *testing.T) {
@@ -211,4 +216,62 @@ func TestPublishLimitHoldsWithinOneRead(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestByteLimitCountsInputReadDuringALookup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		o := *w.l.options()
+		o.ByteLimit = RateLimit{Rate: 1000}
+		if err := w.l.Configure(o); err != nil {
+			t.Fatal(err)
+		}
+		acl := &oracle{failure: Deny}
+		w.e.AddRuleSource("db", 0, ruleOracle{acl})
+		p := w.connect(packet.V311, "p")
+		p.say(pub("t", "", 0, 0))
+		p.say(pub("t", strings.Repeat("x", 5000), 0, 0))
+		acl.expect(t, "p", except(""))
+		if next := p.raw(nil); next != Hold { // what a driver does after Resume
+			t.Errorf("got %v, want Hold", next)
+		}
+	})
+}
+
+// The driver and the timer's goroutine take turns parsing. This test is mainly for the race detector.
+func TestThrottledInputStaysInOrder(t *testing.T) {
+	const reads, perRead = 20, 7
+	w := newWorld(t, zone(func(z *Zone) { z.PublishLimit = RateLimit{Rate: 20, Burst: 3} }))
+	s := w.connect(packet.V311, "s")
+	s.subscribe("t", 0)
+	p := w.connect(packet.V311, "p")
+	var stop atomic.Bool
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for !stop.Load() {
+			w.pass(100 * time.Millisecond)
+			runtime.Gosched()
+		}
+	})
+	defer wg.Wait()
+	defer stop.Store(true)
+	holds := 0
+	for i := range reads {
+		var burst []packet.Packet
+		for j := range perRead {
+			burst = append(burst, pub("t", fmt.Sprint(i*perRead+j), 0, 0))
+		}
+		for next := p.say(burst...); next == Hold; next = p.raw(nil) {
+			holds++
+			testkit.Eventually(t, "reading resumes", func() bool {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				return p.resumed == holds
+			})
+		}
+	}
+	for i := range reads * perRead {
+		s.expect("t", fmt.Sprint(i), 0)
+	}
+	s.silent()
 }

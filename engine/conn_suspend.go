@@ -246,6 +246,9 @@ func (c *Conn) resume(then func(*Batch) Next) {
 			return
 		}
 		b = e.borrowBatch()
+		if c.limits != nil { // Feed buffered these bytes without charging them
+			c.limits.chargeBytes(b.now, len(in))
+		}
 		next = c.read(b, in)
 	}
 }

@@ -105,10 +105,10 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 		r.version, r.until, r.current = version, until, true
 	case open && s.rules != nil:
 		b.counts[AccessFailOpen]++
-		h.storeAnswer(fetchedRules{source: s, version: version, until: until, current: true})
+		h.storeRules(fetchedRules{source: s, version: version, until: until, current: true})
 	case open:
 		b.counts[AccessFailOpen]++
-		h.answers = append(h.answers, cachedVerdict{s, q.key, Ignore, until})
+		h.verdicts = append(h.verdicts, cachedVerdict{s, q.key, Ignore, until})
 	case left > 0 && !q.once && !e.closing.Load():
 		q.backoff = min(max(2*q.backoff, minBackoff), maxBackoff, left)
 		return true

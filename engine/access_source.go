@@ -79,7 +79,7 @@ type clientAccess struct {
 	attributes *Attributes
 	lease      *lease // nil if the login does not expire
 	rules      []fetchedRules
-	answers    []cachedVerdict // TopicSource results for the current packet; older results are in the decision cache
+	verdicts   []cachedVerdict // TopicSource results for the current packet; older results are in the decision cache
 	outages    []outage        // at most one for each source
 	cleaned    uint64          // number of CleanACL calls for this client
 	pending    *aclLookup
@@ -154,7 +154,7 @@ func (s *source) cachedResult(p *atomic.Pointer[aclCache], c *ClientInfo, key ac
 		}
 		return v, r.until, nil
 	}
-	for _, r := range h.answers {
+	for _, r := range h.verdicts {
 		if r.source == s && r.key == key {
 			a.mu.Unlock()
 			return r.verdict, r.until, nil
@@ -221,27 +221,27 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 	defer a.mu.Unlock()
 	h.endOutage(s)
 	if s.rules != nil {
-		h.storeAnswer(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, current: true})
+		h.storeRules(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, current: true})
 		return false
 	}
 	if q.version != h.version(e) { // the cache was cleared during the call
 		until = now
 	}
-	h.answers = append(h.answers, cachedVerdict{s, q.key, r.verdict, until})
+	h.verdicts = append(h.verdicts, cachedVerdict{s, q.key, r.verdict, until})
 	return false
 }
 
-// storeAnswer replaces the cached rules of a source. The cache's mu is held.
-func (h *clientAccess) storeAnswer(r fetchedRules) {
+// storeRules replaces the cached rules of a source. The cache's mu is held.
+func (h *clientAccess) storeRules(r fetchedRules) {
 	h.rules = slices.DeleteFunc(h.rules, func(old fetchedRules) bool { return old.source == r.source || old.source.removed.Load() })
 	h.rules = append(h.rules, r)
 }
 
-// forgetAnswers drops the TopicSource results. They are searched linearly, so they must not accumulate.
-func forgetAnswers(p *atomic.Pointer[aclCache]) {
+// forgetVerdicts drops the TopicSource results. They are searched linearly, so they must not accumulate.
+func forgetVerdicts(p *atomic.Pointer[aclCache]) {
 	if a, h := accessOf(p); h != nil {
 		a.mu.Lock()
-		h.answers = nil
+		h.verdicts = nil
 		a.mu.Unlock()
 	}
 }
@@ -254,7 +254,7 @@ func finishPacket(p *atomic.Pointer[aclCache]) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	h.answers = nil
+	h.verdicts = nil
 	for i := range h.rules {
 		h.rules[i].current = false
 	}
@@ -367,8 +367,8 @@ type subscribeProgress struct {
 	sub   Subscription
 }
 
-// postponeSubscribe is like postponePublish, but for a SUBSCRIBE whose progress is x. The filters in p must not point
-// into scratch memory.
+// postponeSubscribe is like postponePublish, but for a SUBSCRIBE whose progress is x. Decoding has already copied
+// its filters out of the read buffer.
 func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Next {
 	staged := b.staged
 	return c.startLookup(b, func(b *Batch) Next {

@@ -23,7 +23,7 @@ type wait struct {
 	at   Position
 	know uint64            // route version that the other nodes must have acknowledged
 	end  int               // offset in buf at which the packet ends
-	kind packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries; may be 0 otherwise
+	kind packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries
 	code packet.ReasonCode // set if the message is rejected
 	id   uint16
 	m    *refMessage // for a PUBREC, a reference to the message if it can still be revoked

@@ -85,7 +85,7 @@ func (c *Conn) end(b *Batch, x ending) {
 }
 
 // captureWillAuthor attaches the client's identity and cached rules to its will, so that publishWill can authorize it.
-// A will is published as soon as its connection has a session, even if the CONNACK is still waiting for a commit.
+// A will is in effect once its connection has a session, even while the CONNACK is still waiting for a commit.
 // c.ended is set.
 func (c *Conn) captureWillAuthor(e *Engine) {
 	c.mu.Lock()

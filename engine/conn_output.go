@@ -31,9 +31,9 @@ const (
 	outputChunk  = 16 << 10
 
 	// Payloads of at least these sizes, in bytes, are referenced instead of copied into the output. referKept applies
-	// to a message that is retained in memory anyway, referSeveral to a copy shared by several subscribers, and
+	// to a message that is held in memory anyway, referSeveral to a copy shared by several subscribers, and
 	// referAlone to a copy made for one. A reference adds two segments, which are cache misses for the write system
-	// call, so it pays off only for large payloads. The values are the break-even points measured with tools/mqload.
+	// call, so it pays off only for large payloads. The values are near the break-even points measured with tools/mqload.
 	referKept    = 2 << 10
 	referSeveral = 4 << 10
 	referAlone   = 8 << 10

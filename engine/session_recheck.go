@@ -135,7 +135,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 		switch {
 		case q == nil:
 			r.allowed[name] = allow
-			forgetAnswers(&c.acl)
+			forgetVerdicts(&c.acl)
 		case q.failed:
 			b.countUnknown(q, "client refused")
 			hs.why = "the client tried to resume another user's session, and " + unknownText

@@ -40,7 +40,7 @@ func manual(w *bytes.Buffer, root *cobra.Command) {
 The configuration file that the packages install. To list all keys, run lacewing config reference.
 .TP
 .I /var/lib/lacewing
-The data directory. It also holds the control socket that lacewing ctl connects to.
+The data directory. It also holds the control socket, which the ctl command uses.
 .SH OTHER NAMES
 When it is invoked as
 .BR emqx_ctl ", " emqttd_ctl " or " emq_ctl

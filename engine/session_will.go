@@ -84,7 +84,7 @@ func (c *Conn) SetWill(w *packet.Will) error {
 		next.local = c.loginDenies(next, c.describe)
 	}
 	c.mu.Lock()
-	if !ready || !c.ready {
+	if !ready || !c.ready || c.ended.Load() { // Conn.end would publish the new will without its author
 		c.mu.Unlock()
 		return packet.ProtocolError
 	}
@@ -96,27 +96,6 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	})
 	e.renewPresence(c.session)
 	return nil
-}
-
-// recordWillAuthor saves the client's identity in its will if access rules will need it.
-func (c *Conn) recordWillAuthor(e *Engine) {
-	c.mu.Lock()
-	w, ready := c.will, c.ready
-	c.mu.Unlock()
-	if w == nil || !ready {
-		return
-	}
-	a, h := accessOf(&c.acl)
-	if h != nil {
-		w.acl.Store(a)
-		a.mu.Lock()
-		h.outages = nil // the will gets its own timeout for fetching rules
-		a.mu.Unlock()
-	}
-	if h != nil || e.hasAccessRules() {
-		info := c.describe()
-		w.info = &info
-	}
 }
 
 // hasAccessRules reports whether a will has to be checked against access rules.

@@ -225,7 +225,10 @@ func (s *sock) compute(h *handshake, d *Driver) {
 	d.compute <- struct{}{}
 	_, more := h.step()
 	<-d.compute
-	s.sendControl(nil)
+	// The loop sends the alert of a failed handshake. If the peer got it earlier and closed, the log would blame EOF.
+	if more || h.err == nil {
+		s.sendControl(nil)
+	}
 	h.mu.Lock()
 	abandoned := h.abandoned
 	if more && !h.fed && !abandoned {

@@ -136,7 +136,7 @@ func TestFilters(t *testing.T) {
 	r.Engine.AddAuthorizer("rules", 0, rules{})
 	var made string
 	r.Engine.AddHooks("test", engine.Hooks{
-		SessionSubscribed: func(_ string, s engine.Subscription) { made = s.Name() },
+		Subscribed: func(_ engine.ClientName, s engine.Subscription, _ bool) { made = s.Name() },
 	})
 	c := r.Connect(plugintest.Anonymous("c"))
 	want := func(filter, becomes string) {
@@ -164,7 +164,7 @@ func TestFilters(t *testing.T) {
 func TestReloadMissesNothing(t *testing.T) {
 	r := start(t, files{"a.lua": publishing(`mine = (mine or "") .. topic return topic, payload .. mine, qos, retain`)})
 	var right atomic.Int64
-	r.Engine.AddHooks("test", engine.Hooks{Dropped: func(_ string, m *engine.Message, _ string) {
+	r.Engine.AddHooks("test", engine.Hooks{DroppedFor: func(_ engine.ClientName, m *engine.Message, _ string) {
 		if string(m.Payload) == m.Topic {
 			right.Add(1)
 		}

@@ -156,10 +156,11 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			s.Filter = to
 			return packet.Success
 		},
-		Unsubscribe: func(c *engine.ClientInfo, filter *string) {
-			if to, ok := m.rewrite(*filter, owner(c)); ok && topic.ValidFilter(to) {
-				*filter = to
+		Unsubscribing: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
+			if to, ok := m.rewrite(s.Filter, owner(c)); ok && topic.ValidFilter(to) {
+				s.Filter = to
 			}
+			return packet.Success
 		},
 	}
 }

@@ -32,11 +32,13 @@ groups:
           description: Settings, users and bans cannot be changed. Check that a quorum of nodes is running and connected.
 
       - alert: LacewingSessionsLost
-        expr: lacewing_alarms{name="sessions_lost"} > 0
+        expr: >-
+          sum without (name, severity) (lacewing_alarms{name="sessions_lost"}) > 0
+          or increase(lacewing_messages_lost_total[10m]) > 0
         labels: {severity: critical}
         annotations:
           summary: Lacewing node {{ $labels.instance }} has given up persistent sessions
-          description: Their home node stayed down for longer than cluster.takeover.wait_home, and their queued messages are lost.
+          description: Their home node stayed down for longer than cluster.takeover.wait_home, or was removed. Their messages are lost.
 
   - name: lacewing-messages
     rules:

@@ -205,7 +205,7 @@ export default async function ({ page, step, same, go, button, link, row, text, 
 	await step('Webhooks & bridges: a bridge says why it does not connect, is stopped, purged and started', async () => {
 		await link('Webhooks & bridges').click()
 		const bridge = (state) => region('Webhooks & bridges').getByRole('row').filter({ hasText: 'cloud' }).filter({ hasText: state }).first()
-		await region('Recent errors').getByText('bridge.cloud.address is not').first().waitFor()
+		await region('Recent errors').getByText('bridge.cloud.address must be').first().waitFor()
 		await bridge('Unreachable').getByRole('button', { name: 'Stop' }).click()
 		await answer('Stop')
 		await text('Stopped cloud.').waitFor()
@@ -227,7 +227,7 @@ export default async function ({ page, step, same, go, button, link, row, text, 
 
 	await step('Settings: a value is found, refused and changed', async () => {
 		await link('Settings').click()
-		await page.getByRole('searchbox').fill('largest packet')
+		await page.getByRole('searchbox').fill('packet from a client')
 		await button('mqtt.max_packet_size').click()
 		await page.getByRole('textbox', { name: 'mqtt.max_packet_size' }).fill('lots')
 		await button('Set on all nodes').click()

@@ -14,9 +14,9 @@ export function subjects({ kind, client_id, username, topic, name, node }: Alert
 }
 
 /** Returns the description of an alert in the user's language, or the API's English text if there is no translation. */
-export function sentence({ kind, name = '', figures, message }: Alert): string {
+export function sentence({ kind, name = '', severity, figures, message }: Alert): string {
 	if (kind === 'alarm' && Object.hasOwn(t.now.alarms, name)) return t.now.alarms[name]!
-	return t.now.sentences[kind]?.(figures) ?? message
+	return t.now.sentences[kind]?.(figures, severity === 'critical') ?? message
 }
 
 /** Returns the link to the view where the alert can be investigated or fixed. */

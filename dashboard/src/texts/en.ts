@@ -79,7 +79,7 @@ const en = {
 		out: 'messages out/s',
 		subscriptions: 'subscriptions',
 		/** The API describes each alert in English. Other languages build a sentence from the alert's kind and values. */
-		sentences: {} as Partial<Record<Schemas['Trouble']['kind'], (values: Record<string, number | undefined>) => string>>,
+		sentences: {} as Partial<Record<Schemas['Trouble']['kind'], (values: Record<string, number | undefined>, critical: boolean) => string>>,
 		/** Likewise for alerts that come from an alarm, by the alarm's ID. */
 		alarms: {} as Record<string, string>,
 		next: {
@@ -477,7 +477,7 @@ const en = {
 		on: 'Loaded',
 		off: 'Not loaded',
 		some: (n: string, all: string) => `Loaded on ${n} of ${all} nodes`,
-		lacks: (what: string, time: string) => `${what} has been unavailable for ${time}.`,
+		problem: (title: string, time: string) => `${title} (for ${time}).`,
 		load: 'Load',
 		unload: 'Unload',
 		load_title: (name: string) => `Load ${name} on all nodes?`,
@@ -566,7 +566,7 @@ const en = {
 			dropped: 'Dropped messages/s',
 			expired: 'Expired messages/s',
 			queued: 'Queued messages',
-			connects: 'New connections/s',
+			connects: 'Connection attempts/s',
 			refused_logins: 'Rejected logins/s',
 			refused_topics: 'ACL denials/s',
 			processor: 'CPU',

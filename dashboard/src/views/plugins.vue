@@ -56,7 +56,7 @@ const columns: Column<Row>[] = [
 			<h1><a :href="to('plugins')">{{ t.menu.plugins }}</a> <span class="quiet">/</span> <Name :text="route.id" whole /></h1>
 			<span v-if="chosen" class="quiet">{{ chosen.description }}</span>
 		</div>
-		<p v-for="need in chosen?.away" :key="need.what" class="critical">■ {{ p.lacks(need.what, since(need.since)) }} {{ need.why }}</p>
+		<p v-for="need in chosen?.away" :key="need.what" class="critical">■ {{ p.problem(need.title ?? need.what, since(need.since)) }} {{ need.why }}</p>
 		<PluginSettings :plugin="route.id" />
 	</template>
 	<template v-else>
@@ -69,7 +69,7 @@ const columns: Column<Row>[] = [
 				<span v-else class="quiet">○ {{ p.off }}</span>
 			</template>
 			<template #health="{ row }">
-				<span v-for="need in row.away" :key="need.what" class="critical">■ {{ p.lacks(need.what, since(need.since)) }} <span class="quiet">{{ need.why }}</span></span>
+				<span v-for="need in row.away" :key="need.what" class="critical">■ {{ p.problem(need.title ?? need.what, since(need.since)) }} <span class="quiet">{{ need.why }}</span></span>
 			</template>
 			<template #do="{ row }">
 				<button v-if="row.off.length" type="button" class="plain" @click="turn(row, true)">{{ p.load }} …</button>

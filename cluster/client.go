@@ -21,15 +21,15 @@ var ErrUnavailable = errors.New("not now")
 // ErrRefused is what will not be done.
 var ErrRefused = errors.New("refused")
 
-// maxPeerAnswer bounds what is read of another node's answer.
-const maxPeerAnswer = 16 << 20
+// maxPeerResponse bounds what is read of another node's answer.
+const maxPeerResponse = 16 << 20
 
-// where are the addresses at which a node may be: the one it was last seen to
+// addressesOf are the addresses at which a node may be: the one it was last seen to
 // name, and the one of the address book.
-func (c *Cluster) where(id string) []string {
+func (c *Cluster) addressesOf(id string) []string {
 	var out []string
 	c.mu.Lock()
-	if a := c.hints[id]; a != "" {
+	if a := c.addressHints[id]; a != "" {
 		out = append(out, a)
 	}
 	c.mu.Unlock()
@@ -41,31 +41,31 @@ func (c *Cluster) where(id string) []string {
 	return out
 }
 
-// maxHints bounds the addresses that are remembered.
-const maxHints = 1024
+// maxAddressHints bounds the addresses that are remembered.
+const maxAddressHints = 1024
 
-// heard remembers where a node says it is. It has proven the cookie; whether it
+// rememberAddress remembers where a node says it is. It has proven the cookie; whether it
 // is there shows when it is dialed.
-func (c *Cluster) heard(h Hello) {
+func (c *Cluster) rememberAddress(h Hello) {
 	if h.ID == "" || h.ID == c.self || h.Address == "" {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.hints) >= maxHints {
-		clear(c.hints)
+	if len(c.addressHints) >= maxAddressHints {
+		clear(c.addressHints)
 	}
-	c.hints[h.ID] = h.Address
+	c.addressHints[h.ID] = h.Address
 }
 
 // dialNode connects to a node and to no other that has its address by now.
 func (c *Cluster) dialNode(ctx context.Context, id string, p Purpose) (net.Conn, error) {
 	errs := []error{fmt.Errorf("node %s", c.nameOf(id))}
-	for _, address := range c.where(id) {
+	for _, address := range c.addressesOf(id) {
 		conn, peer, err := c.mux.dial(ctx, address, p)
 		if err == nil && peer.ID != id {
 			conn.Close() // it is somebody else's
-			c.heard(peer)
+			c.rememberAddress(peer)
 			err = fmt.Errorf("%s is node %s now", address, peer.Node)
 		}
 		if err == nil {
@@ -76,11 +76,11 @@ func (c *Cluster) dialNode(ctx context.Context, id string, p Purpose) (net.Conn,
 	if len(errs) == 1 {
 		errs = append(errs, errors.New("no address is known"))
 	}
-	return nil, oneLine(errs)
+	return nil, joinErrors(errs)
 }
 
-// oneLine joins errors with colons.
-func oneLine(errs []error) error {
+// joinErrors joins errors with colons.
+func joinErrors(errs []error) error {
 	err := errs[0]
 	for _, e := range errs[1:] {
 		err = fmt.Errorf("%w: %w", err, e)
@@ -116,7 +116,7 @@ func (c *Cluster) call(id string, out any, f func(*api.APIClient) (*http.Respons
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	defer resp.Body.Close() // all of it was read, or it is of no use
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerAnswer))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponse))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -167,14 +167,14 @@ func (c *Cluster) readIndex(ctx context.Context, leader string) (uint64, error) 
 	return uint64(i.Index), storeErr(err)
 }
 
-func (c *Cluster) stateOf(ctx context.Context, id string) (api.PeerState, error) {
+func (c *Cluster) fetchState(ctx context.Context, id string) (api.PeerState, error) {
 	var s api.PeerState
 	err := c.call(id, &s, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerState(ctx) })
 	return s, err
 }
 
-// find asks who is at an address.
-func (c *Cluster) find(ctx context.Context, address string) (api.PeerState, error) {
+// probe asks who is at an address.
+func (c *Cluster) probe(ctx context.Context, address string) (api.PeerState, error) {
 	conn, peer, err := c.mux.dial(ctx, address, API)
 	if err != nil {
 		return api.PeerState{}, err
@@ -184,6 +184,6 @@ func (c *Cluster) find(ctx context.Context, address string) (api.PeerState, erro
 		return api.PeerState{Id: c.self, Name: c.o.Node}, nil
 	}
 	peer.Address = address // it may name one that is good for others only
-	c.heard(peer)
-	return c.stateOf(ctx, peer.ID)
+	c.rememberAddress(peer)
+	return c.fetchState(ctx, peer.ID)
 }

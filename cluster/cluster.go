@@ -70,41 +70,41 @@ type Options struct {
 // Cluster is a node's part in a cluster. Its methods may be called from any
 // goroutine.
 type Cluster struct {
-	o        Options
-	log      *slog.Logger
-	self     string // identity of this node
-	address  string // that others are told
-	mux      *mux
-	http     *http.Transport
-	server   *http.Server
-	incoming *queue // connections of the node API
-	store    atomic.Pointer[raftstore.Store]
-	alarms   atomic.Pointer[engine.Alarms]
-	refused  refusals
-	boot     string      // names this process
-	ready    atomic.Bool // see Ready
-	left     atomic.Bool // it has left its cluster, and was not started again since
-	back     atomic.Bool // it was started again after that and is not in a cluster yet
-	followed atomic.Bool // this process has had a leader
+	o         Options
+	log       *slog.Logger
+	self      string // identity of this node
+	address   string // that others are told
+	mux       *mux
+	http      *http.Transport
+	server    *http.Server
+	incoming  *connQueue // connections of the node API
+	store     atomic.Pointer[raftstore.Store]
+	alarms    atomic.Pointer[engine.Alarms]
+	refused   refusals
+	boot      string      // names this process
+	ready     atomic.Bool // see Ready
+	left      atomic.Bool // it has left its cluster, and was not started again since
+	rejoining atomic.Bool // it was started again after that and is not in a cluster yet
+	hadLeader atomic.Bool // this process has had a leader
 
-	mu      sync.Mutex
-	raft    *layer               // guarded by mu: of the present run of raft
-	hints   map[string]string    // guarded by mu: identity to address, as nodes said themselves
-	peers   map[string]*peer     // guarded by mu: the other members by identity
-	note    string               // guarded by mu: what discovery waits for
-	roll    string               // guarded by mu: see PeerState.Roll
-	outcast time.Time            // guarded by mu: since when members say that this node is none; zero when it is one
-	started time.Time            // guarded by mu: when the node became ready; until then, when it began to start
-	lease   lease                // guarded by mu: see marks.go
-	orphans map[string]time.Time // of the leader's round: rows of the book without a member
-	led     time.Time            // of the leader's round: since when it leads; zero when it does not
+	mu           sync.Mutex
+	raft         *raftLayer           // guarded by mu: of the present run of raft
+	addressHints map[string]string    // guarded by mu: identity to address, as nodes said themselves
+	peers        map[string]*peer     // guarded by mu: the other members by identity
+	note         string               // guarded by mu: what discovery waits for
+	roster       string               // guarded by mu: see PeerState.Roll
+	removedSince time.Time            // guarded by mu: since when members say that this node is none; zero when it is one
+	started      time.Time            // guarded by mu: when the node became ready; until then, when it began to start
+	lease        lease                // guarded by mu: see marks.go
+	orphans      map[string]time.Time // of the leader's round: rows of the book without a member
+	leaderSince  time.Time            // of the leader's round: since when it leads; zero when it does not
 
-	changing   sync.Mutex // held while this node changes its own membership or, leading, that of others
-	background sync.WaitGroup
-	stop       context.CancelFunc
-	ctx        context.Context
-	closeOnce  sync.Once
-	closeErr   error
+	membershipMu sync.Mutex // held while this node changes its own membership or, leading, that of others
+	background   sync.WaitGroup
+	stop         context.CancelFunc
+	ctx          context.Context
+	closeOnce    sync.Once
+	closeErr     error
 }
 
 // Listen opens the cluster port. Nobody is let in before [Cluster.Network] was
@@ -123,14 +123,14 @@ func Listen(o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{o: o, log: o.Logger, hints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
+	c := &Cluster{o: o, log: o.Logger, addressHints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
 	alias := ""
 	if o.Discovery == DNS {
 		alias = o.DNSName
 	}
-	c.mux = newMux(socket, o.TLS, alias, o.Cookie, c.report)
+	c.mux = newMux(socket, o.TLS, alias, o.Cookie, c.reportRefusal)
 	c.http = &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			id, _, err := net.SplitHostPort(addr)
@@ -165,9 +165,9 @@ func (c *Cluster) Self() string { return c.self }
 // Network implements raftstore.Options.Network: it lets connections in.
 func (c *Cluster) Network(self string) (raftstore.Network, error) {
 	c.self = self
-	c.incoming = newQueue(fixedAddr(self))
+	c.incoming = newConnQueue(fixedAddr(self))
 	c.mux.handle(Raft, func(conn net.Conn, from Hello) {
-		c.heard(from)
+		c.rememberAddress(from)
 		c.mu.Lock()
 		l := c.raft
 		c.mu.Unlock()
@@ -175,7 +175,7 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 			conn.Close() // raft is being restarted: it dials again
 			return
 		}
-		l.give(conn)
+		l.push(conn)
 	})
 	c.mux.start(Hello{Cluster: c.o.Cluster, ID: self, Node: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level})
 	return network{c}, nil
@@ -200,8 +200,8 @@ func (c *Cluster) ServeAPI(h http.Handler) {
 		}
 	})
 	c.mux.handle(API, func(conn net.Conn, from Hello) {
-		c.heard(from)
-		c.incoming.give(&peerConn{conn, from})
+		c.rememberAddress(from)
+		c.incoming.push(&peerConn{conn, from})
 	})
 }
 
@@ -220,10 +220,10 @@ func (c *Cluster) SetAlarms(a *engine.Alarms) { c.alarms.Store(a) }
 // Start looks after the membership of this node from now on.
 func (c *Cluster) Start(s *raftstore.Store) {
 	c.store.Store(s)
-	c.comeBack(s)
-	c.background.Go(func() { c.tend(c.ctx) })
-	c.background.Go(func() { c.watch(c.ctx) })
-	c.background.Go(func() { c.keepMarks(c.ctx) })
+	c.prepareRejoin(s)
+	c.background.Go(func() { c.reconcileLoop(c.ctx) })
+	c.background.Go(func() { c.heartbeatLoop(c.ctx) })
+	c.background.Go(func() { c.livenessLoop(c.ctx) })
 }
 
 // Close ends the port and what goes on behind it. The store is closed after it:
@@ -266,7 +266,7 @@ type peerConn struct {
 	from Hello
 }
 
-// own is this node's row of the address book.
-func (c *Cluster) own() raftstore.Member {
+// ownRecord is this node's row of the address book.
+func (c *Cluster) ownRecord() raftstore.Member {
 	return raftstore.Member{ID: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level}
 }

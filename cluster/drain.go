@@ -155,7 +155,7 @@ func (d *Drain) allLinksUp() bool {
 			return false
 		}
 	}
-	return len(peers) > 0 && d.c.MarksHold()
+	return len(peers) > 0 && d.c.HasLiveness()
 }
 
 // isForwarding reports whether messages are still passing through this node on their way to others.
@@ -226,7 +226,7 @@ type disconnectFunc func(ctx context.Context, from string) (clientIDs []string, 
 
 // moveSessions goes through all sessions once, and returns how many the other nodes adopted and the first failure.
 func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (moved int, failure error) {
-	if !d.c.MarksHold() { // only in the first moments of a cluster
+	if !d.c.HasLiveness() { // only in the first moments of a cluster
 		return 0, errors.New("the leader has not yet recorded which nodes are up")
 	}
 	for from := ""; ctx.Err() == nil; {

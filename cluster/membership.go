@@ -16,28 +16,28 @@ import (
 )
 
 const (
-	tendEvery  = 250 * time.Millisecond
-	saidEvery  = 15 * time.Second // between two lines about the same wait
-	orphanKept = 30 * time.Second // a row of the book without a member
-	maxLag     = 1000             // entries that a node may be behind to get a vote
+	reconcileInterval = 250 * time.Millisecond
+	waitLogInterval   = 15 * time.Second // between two lines about the same wait
+	orphanTimeout     = 30 * time.Second // a row of the book without a member
+	maxLag            = 1000             // entries that a node may be behind to get a vote
 )
 
-// tend looks after the membership of this node, and leading after that of all.
-func (c *Cluster) tend(ctx context.Context) {
-	tick := time.NewTicker(tendEvery)
+// reconcileLoop looks after the membership of this node, and leading after that of all.
+func (c *Cluster) reconcileLoop(ctx context.Context) {
+	tick := time.NewTicker(reconcileInterval)
 	defer tick.Stop()
 	said, saidAt := "", time.Time{}
 	leaderless := time.Now()
-	var plaint plaint
+	var failures failureLog
 	for {
-		note, err := c.round(ctx)
+		note, err := c.reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
 			note = strings.TrimPrefix(note+": "+err.Error(), ": ")
 		}
 		c.mu.Lock()
 		c.note = note
 		c.mu.Unlock()
-		if plaint.isNew(note, time.Now()) {
+		if failures.isNew(note, time.Now()) {
 			what := "the cluster does not form: "
 			if c.store.Load().IsMember() {
 				what = "the cluster does not work: "
@@ -45,14 +45,14 @@ func (c *Cluster) tend(ctx context.Context) {
 			c.log.Error(what + note)
 			said, saidAt = note, time.Now()
 		}
-		if note != "" && (note != said || time.Since(saidAt) > saidEvery) {
+		if note != "" && (note != said || time.Since(saidAt) > waitLogInterval) {
 			c.log.Info("cluster: " + note)
 			said, saidAt = note, time.Now()
 		}
 		if c.store.Load().HasLeader() {
-			c.followed.Store(true)
+			c.hadLeader.Store(true)
 			leaderless = time.Time{}
-			c.clear(alarmNoLeader)
+			c.clearAlarm(alarmNoLeader)
 		} else if leaderless.IsZero() {
 			leaderless = time.Now()
 		} else if time.Since(leaderless) > downAfter*c.o.Beat {
@@ -66,92 +66,92 @@ func (c *Cluster) tend(ctx context.Context) {
 	}
 }
 
-// round does what is to be done now. The note is what the node waits for.
-func (c *Cluster) round(ctx context.Context) (note string, err error) {
-	if !c.changing.TryLock() {
+// reconcile does what is to be done now. The note is what the node waits for.
+func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
+	if !c.membershipMu.TryLock() {
 		return "", nil // somebody is at it
 	}
-	defer c.changing.Unlock()
+	defer c.membershipMu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s := c.store.Load()
 	switch {
-	case !s.IsMember() && c.marked(joiningFile):
-		return c.goOnJoining(ctx)
+	case !s.IsMember() && c.hasMarker(joiningFile):
+		return c.resumeJoin(ctx)
 	case !s.IsMember() && c.o.Discovery != Manual && !c.left.Load():
 		return c.discover(ctx)
 	case !s.IsMember():
 		return "this node is in no cluster", nil
-	case !s.HasLeader() && c.back.Load() && c.isOutcast():
+	case !s.HasLeader() && c.rejoining.Load() && c.isRemoved():
 		return "", s.Forget(false) // it was taken out, as it had asked, and ended before it knew
 	case !s.HasLeader():
-		return c.leaderless(ctx), nil
+		return c.diagnoseNoLeader(ctx), nil
 	}
-	if err := c.unmark(joiningFile); err != nil {
+	if err := c.removeMarker(joiningFile); err != nil {
 		return "", err
 	}
-	if c.back.Load() {
-		if err := c.unmark(leftFile); err != nil {
+	if c.rejoining.Load() {
+		if err := c.removeMarker(leftFile); err != nil {
 			return "", err
 		}
-		c.back.Store(false)
+		c.rejoining.Store(false)
 	}
-	if err := c.keepRow(ctx); err != nil {
+	if err := c.updateOwnRecord(ctx); err != nil {
 		return "the address book", err
 	}
 	if !s.Leads() {
-		c.led = time.Time{}
+		c.leaderSince = time.Time{}
 		return "", nil
 	}
-	if c.led.IsZero() {
-		c.led = time.Now()
+	if c.leaderSince.IsZero() {
+		c.leaderSince = time.Now()
 	}
-	if err := c.lead(ctx); err != nil {
+	if err := c.reconcileMembers(ctx); err != nil {
 		return "looking after the members", err
 	}
 	return "", nil
 }
 
-// leaderless finds nodes that have moved while nobody could tell, and says which members do not answer.
-func (c *Cluster) leaderless(ctx context.Context) string {
-	if addresses, err := c.lookFor(ctx); err == nil && len(addresses) > 0 {
-		c.look(ctx, addresses)
+// diagnoseNoLeader finds nodes that have moved while nobody could tell, and says which members do not answer.
+func (c *Cluster) diagnoseNoLeader(ctx context.Context) string {
+	if addresses, err := c.discoveryAddresses(ctx); err == nil && len(addresses) > 0 {
+		c.probeAll(ctx, addresses)
 	}
-	var silent []silence
+	var failed []unreachable
 	c.mu.Lock()
 	for _, p := range c.peers {
-		if p.fault != "" && c.isDown(p, time.Now()) {
-			silent = append(silent, silence{p.name, strings.TrimPrefix(p.fault, "node "+p.name+": ")})
+		if p.lastError != "" && c.isDown(p, time.Now()) {
+			failed = append(failed, unreachable{p.name, strings.TrimPrefix(p.lastError, "node "+p.name+": ")})
 		}
 	}
 	c.mu.Unlock()
-	if len(silent) == 0 {
+	if len(failed) == 0 {
 		return "there is no leader"
 	}
-	slices.SortFunc(silent, func(a, b silence) int { return strings.Compare(a.address, b.address) })
-	return "there is no leader, and no answer from " + listed(silent)
+	slices.SortFunc(failed, func(a, b unreachable) int { return strings.Compare(a.address, b.address) })
+	return "there is no leader, and no answer from " + formatUnreachable(failed)
 }
 
-// keepRow writes this node's row of the address book when it is not what it
+// updateOwnRecord writes this node's row of the address book when it is not what it
 // should be: the node is new, has moved, or is of another release.
-func (c *Cluster) keepRow(ctx context.Context) error {
+func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	s := c.store.Load()
-	row, there := s.Book(c.self)
-	want := c.own()
+	row, exists := s.Book(c.self)
+	want := c.ownRecord()
 	want.Joined = row.Joined
-	if there && row == want {
+	if exists && row == want {
 		return nil
 	}
-	err := s.PutMember(ctx, c.own(), true)
+	err := s.PutMember(ctx, c.ownRecord(), true)
 	if errors.Is(err, raftstore.ErrExists) {
 		return fmt.Errorf("another node is called %s", c.o.Node)
 	}
 	return err
 }
 
-// lead gives votes while there are fewer than five, takes out members that have
+// reconcileMembers gives votes while there are fewer than five, takes out members that have
 // been down for too long, and forgets rows that are nobody's.
-func (c *Cluster) lead(ctx context.Context) error {
+func (c *Cluster) reconcileMembers(ctx context.Context) error {
 	s := c.store.Load()
 	members := s.Members()
 	voters, is := 0, map[string]bool{}
@@ -169,8 +169,8 @@ func (c *Cluster) lead(ctx context.Context) error {
 		return s.Promote(m.ID) // one at a time
 	}
 	for _, m := range members {
-		if silent := c.silent(m.ID); c.o.Autoclean > 0 && !m.Voter && silent > c.o.Autoclean {
-			c.log.Warn("node is taken out: it has been down for longer than cluster.autoclean", "peer_node", m.Name, "id", m.ID, "down", silent.Round(time.Second))
+		if down := c.downtime(m.ID); c.o.Autoclean > 0 && !m.Voter && down > c.o.Autoclean {
+			c.log.Warn("node is taken out: it has been down for longer than cluster.autoclean", "peer_node", m.Name, "id", m.ID, "down", down.Round(time.Second))
 			return s.RemoveMember(ctx, m.ID)
 		}
 	}
@@ -182,7 +182,7 @@ func (c *Cluster) lead(ctx context.Context) error {
 		if c.orphans[m.ID].IsZero() {
 			c.orphans[m.ID] = time.Now()
 		}
-		if time.Since(c.orphans[m.ID]) > orphanKept {
+		if time.Since(c.orphans[m.ID]) > orphanTimeout {
 			delete(c.orphans, m.ID)
 			return s.DropRow(ctx, m.ID)
 		}
@@ -190,15 +190,15 @@ func (c *Cluster) lead(ctx context.Context) error {
 	return nil
 }
 
-// silent is how long this node, which leads, has not heard of a member. The time before it led does not count: it may not have looked.
-func (c *Cluster) silent(id string) time.Duration {
+// downtime is how long this node, which leads, has not heard of a member. The time before it led does not count: it may not have looked.
+func (c *Cluster) downtime(id string) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peers[id]
 	if id == c.self || p == nil || !c.isDown(p, time.Now()) {
 		return 0
 	}
-	return min(time.Since(p.heard), time.Since(c.led))
+	return min(time.Since(p.lastSeen), time.Since(c.leaderSince))
 }
 
 // caughtUp reports whether a member follows closely.
@@ -212,17 +212,17 @@ func (c *Cluster) caughtUp(id string) bool {
 	return p != nil && p.state.Member && p.state.Applied+maxLag >= int64(c.store.Load().AppliedIndex())
 }
 
-// admission asks a member to take this node in.
-func (c *Cluster) admission(ctx context.Context, member string, check bool) error {
-	o := c.own()
+// requestAdmission asks a member to take this node in.
+func (c *Cluster) requestAdmission(ctx context.Context, member string, check bool) error {
+	o := c.ownRecord()
 	return c.call(member, nil, func(cl *api.APIClient) (*http.Response, error) {
 		return cl.PeerAdmit(ctx, api.PeerAdmission{Id: o.ID, Name: o.Name, Address: o.Address, Version: o.Version, Level: o.Level, Check: &check})
 	})
 }
 
-// Admit takes a node in, here or at the leader. Errors: ErrRefused,
+// AddMember takes a node in, here or at the leader. Errors: ErrRefused,
 // ErrUnavailable.
-func (c *Cluster) Admit(ctx context.Context, m raftstore.Member, check bool) error {
+func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool) error {
 	s := c.store.Load()
 	if s == nil {
 		return fmt.Errorf("%w: the node is starting", ErrUnavailable)
@@ -236,8 +236,8 @@ func (c *Cluster) Admit(ctx context.Context, m raftstore.Member, check bool) err
 			return cl.PeerAdmit(ctx, api.PeerAdmission{Id: m.ID, Name: m.Name, Address: m.Address, Version: m.Version, Level: m.Level, Check: &check})
 		})
 	}
-	c.changing.Lock()
-	defer c.changing.Unlock()
+	c.membershipMu.Lock()
+	defer c.membershipMu.Unlock()
 	// The others will dial it there: an address that is good for itself alone would
 	// make a member that is down from the first day.
 	conn, peer, err := c.mux.dial(ctx, m.Address, API)
@@ -267,13 +267,13 @@ func (c *Cluster) Admit(ctx context.Context, m raftstore.Member, check bool) err
 		return nil
 	}
 	if err := s.AddMember(ctx, m, replaces); err != nil {
-		return admitErr(err)
+		return membershipErr(err)
 	}
 	c.log.Info("node is a member", "peer_node", m.Name, "address", m.Address)
 	return nil
 }
 
-func admitErr(err error) error {
+func membershipErr(err error) error {
 	if errors.Is(err, raftstore.ErrNoLeader) || errors.Is(err, raftstore.ErrNotLeader) || errors.Is(err, raftstore.ErrClosed) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -283,8 +283,8 @@ func admitErr(err error) error {
 	return fmt.Errorf("%w: %w", ErrRefused, err)
 }
 
-// Dismiss takes a node out, here or at the leader.
-func (c *Cluster) Dismiss(ctx context.Context, id string) error {
+// RemoveMember takes a node out, here or at the leader.
+func (c *Cluster) RemoveMember(ctx context.Context, id string) error {
 	s := c.store.Load()
 	if s == nil {
 		return fmt.Errorf("%w: the node is starting", ErrUnavailable)
@@ -293,10 +293,10 @@ func (c *Cluster) Dismiss(ctx context.Context, id string) error {
 		if id == c.self {
 			return fmt.Errorf("%w: the node leads", ErrUnavailable)
 		}
-		c.changing.Lock()
-		defer c.changing.Unlock()
+		c.membershipMu.Lock()
+		defer c.membershipMu.Unlock()
 		if err := s.RemoveMember(ctx, id); err != nil {
-			return admitErr(err)
+			return membershipErr(err)
 		}
 		return nil
 	}
@@ -307,11 +307,11 @@ func (c *Cluster) Dismiss(ctx context.Context, id string) error {
 	return c.call(leader, nil, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerDismiss(ctx, id) })
 }
 
-// patience is how long a change of membership is tried.
-const patience = 30 * time.Second
+// changeTimeout is how long a change of membership is tried.
+const changeTimeout = 30 * time.Second
 
-// again calls f until it is done, refused, or ctx is over.
-func again(ctx context.Context, f func() error) error {
+// retryUnavailable calls f until it is done, refused, or ctx is over.
+func retryUnavailable(ctx context.Context, f func() error) error {
 	for {
 		err := f()
 		if err == nil || !errors.Is(err, ErrUnavailable) {
@@ -328,49 +328,49 @@ func again(ctx context.Context, f func() error) error {
 // Join makes this node a member of the cluster of another, named as a seed. What
 // is stored here is given up; when somebody has stored it, force has to say so.
 func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	c.changing.Lock()
-	defer c.changing.Unlock()
+	c.membershipMu.Lock()
+	defer c.membershipMu.Unlock()
 	s := c.store.Load()
-	if len(c.others()) > 0 && !c.isOutcast() {
+	if len(c.otherMembers()) > 0 && !c.isRemoved() {
 		return fmt.Errorf("%w: the node is in a cluster with others; it has to leave that first", ErrRefused)
 	}
-	there, err := c.find(ctx, addressOf(target))
+	remote, err := c.probe(ctx, addressOf(target))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %s: %w", ErrRefused, target, err)
-	case there.Id == c.self:
+	case remote.Id == c.self:
 		return fmt.Errorf("%w: %s is this node", ErrRefused, target)
-	case !there.Member:
-		return fmt.Errorf("%w: node %s is in no cluster", ErrRefused, there.Name)
+	case !remote.Member:
+		return fmt.Errorf("%w: node %s is in no cluster", ErrRefused, remote.Name)
 	}
-	if err := again(ctx, func() error { return c.admission(ctx, there.Id, true) }); err != nil {
+	if err := retryUnavailable(ctx, func() error { return c.requestAdmission(ctx, remote.Id, true) }); err != nil {
 		return err
 	}
-	if s.HasOwn() && !force && !c.isOutcast() {
+	if s.HasOwn() && !force && !c.isRemoved() {
 		return fmt.Errorf("%w: the node has users, applications, bans or configuration of its own, which it gives up with --force (force: true)", ErrRefused)
 	}
-	if err := errors.Join(c.mark(joiningFile, target), c.unmark(leftFile)); err != nil {
+	if err := errors.Join(c.writeMarker(joiningFile, target), c.removeMarker(leftFile)); err != nil {
 		return err
 	}
 	if err := s.Forget(false); err != nil {
 		return err
 	}
-	err = again(ctx, func() error { return c.admission(ctx, there.Id, false) })
+	err = retryUnavailable(ctx, func() error { return c.requestAdmission(ctx, remote.Id, false) })
 	if err == nil {
 		err = c.awaitMembership(ctx)
 	}
 	if err != nil && !s.IsMember() {
 		// It is alone as before, without what it had.
-		return errors.Join(err, c.unmark(joiningFile), s.Forget(true))
+		return errors.Join(err, c.removeMarker(joiningFile), s.Forget(true))
 	}
 	c.left.Store(false)
-	c.back.Store(false)
+	c.rejoining.Store(false)
 	c.mu.Lock()
-	c.outcast = time.Time{}
+	c.removedSince = time.Time{}
 	c.mu.Unlock()
-	return errors.Join(err, c.unmark(joiningFile))
+	return errors.Join(err, c.removeMarker(joiningFile))
 }
 
 func (c *Cluster) awaitMembership(ctx context.Context) error {
@@ -385,16 +385,16 @@ func (c *Cluster) awaitMembership(ctx context.Context) error {
 	return nil
 }
 
-// goOnJoining goes on with what a restart has interrupted.
-func (c *Cluster) goOnJoining(ctx context.Context) (string, error) {
+// resumeJoin goes on with what a restart has interrupted.
+func (c *Cluster) resumeJoin(ctx context.Context) (string, error) {
 	b, err := os.ReadFile(filepath.Join(c.o.Dir, joiningFile))
 	if err != nil {
 		return "", err
 	}
 	target := strings.TrimSpace(string(b))
-	there, err := c.find(ctx, addressOf(target))
+	remote, err := c.probe(ctx, addressOf(target))
 	if err == nil {
-		err = c.admission(ctx, there.Id, false)
+		err = c.requestAdmission(ctx, remote.Id, false)
 	}
 	return "joining the cluster of " + target, err
 }
@@ -402,24 +402,24 @@ func (c *Cluster) goOnJoining(ctx context.Context) (string, error) {
 // Leave takes this node out of its cluster; it is a cluster of one then, with
 // empty metadata, and not fit for clients until it is started again.
 func (c *Cluster) Leave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	s := c.store.Load()
-	if len(c.others()) == 0 {
+	if len(c.otherMembers()) == 0 {
 		return fmt.Errorf("%w: the node is alone", ErrRefused)
 	}
-	if err := c.mark(leftFile, ""); err != nil {
+	if err := c.writeMarker(leftFile, ""); err != nil {
 		return err
 	}
 	c.left.Store(true)
-	err := again(ctx, func() error {
+	err := retryUnavailable(ctx, func() error {
 		if s.Leads() {
 			if err := s.HandOver(); err != nil {
 				return fmt.Errorf("%w: nobody takes over: %w", ErrUnavailable, err)
 			}
 			return fmt.Errorf("%w: the next leader is not known yet", ErrUnavailable)
 		}
-		err := c.Dismiss(ctx, c.self)
+		err := c.RemoveMember(ctx, c.self)
 		if errors.Is(err, raftstore.ErrNotFound) {
 			return nil
 		}
@@ -427,21 +427,21 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	})
 	if err != nil {
 		c.left.Store(false)
-		return errors.Join(err, c.unmark(leftFile))
+		return errors.Join(err, c.removeMarker(leftFile))
 	}
-	c.changing.Lock()
-	defer c.changing.Unlock()
+	c.membershipMu.Lock()
+	defer c.membershipMu.Unlock()
 	return s.Forget(true)
 }
 
-// comeBack prepares a node that has left its cluster, and was started again, to be let in by those that discovery finds. What somebody has stored
+// prepareRejoin prepares a node that has left its cluster, and was started again, to be let in by those that discovery finds. What somebody has stored
 // here since is not given up for that.
-func (c *Cluster) comeBack(s *raftstore.Store) {
-	if c.o.Discovery == Manual || !c.marked(leftFile) {
+func (c *Cluster) prepareRejoin(s *raftstore.Store) {
+	if c.o.Discovery == Manual || !c.hasMarker(leftFile) {
 		return
 	}
-	if s.IsMember() && len(c.others()) == 0 {
-		err := s.AwaitLeader(c.ctx, patience)
+	if s.IsMember() && len(c.otherMembers()) == 0 {
+		err := s.AwaitLeader(c.ctx, changeTimeout)
 		if err == nil && s.HasOwn() {
 			c.left.Store(true)
 			c.log.Error("this node has left its cluster, and has users, applications, bans or configuration of its own since: it stays alone, and is not ready, " +
@@ -457,7 +457,7 @@ func (c *Cluster) comeBack(s *raftstore.Store) {
 			return
 		}
 	}
-	c.back.Store(true)
+	c.rejoining.Store(true)
 }
 
 // Fit says why this node is no place for clients: they would be alone there. Without a leader it is one, if it has had one: a process that has never
@@ -469,11 +469,11 @@ func (c *Cluster) Fit() error {
 		return errors.New("the node is starting")
 	case c.left.Load():
 		return errors.New("the node has left its cluster: it asks to be let in again when it is started again")
-	case c.isOutcast():
+	case c.isRemoved():
 		return errors.New("the node was taken out of its cluster")
 	case !s.IsMember():
 		return errors.New("the node is in no cluster yet")
-	case !c.followed.Load() && !s.HasLeader():
+	case !c.hadLeader.Load() && !s.HasLeader():
 		return errors.New("the node has not found the leader of its cluster yet")
 	}
 	return nil
@@ -482,7 +482,7 @@ func (c *Cluster) Fit() error {
 // ForceLeave takes a member out that is dead. Errors: raftstore.ErrNotFound,
 // ErrRefused (it runs), ErrUnavailable.
 func (c *Cluster) ForceLeave(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	for _, m := range c.store.Load().Members() {
 		switch {
@@ -492,7 +492,7 @@ func (c *Cluster) ForceLeave(ctx context.Context, name string) error {
 		case c.isAlive(m.ID):
 			return fmt.Errorf("%w: node %s runs; it is to leave by itself", ErrRefused, name)
 		default:
-			return again(ctx, func() error { return c.Dismiss(ctx, m.ID) })
+			return retryUnavailable(ctx, func() error { return c.RemoveMember(ctx, m.ID) })
 		}
 	}
 	return raftstore.ErrNotFound
@@ -501,8 +501,8 @@ func (c *Cluster) ForceLeave(ctx context.Context, name string) error {
 // Recover makes a cluster of this node alone, with what it has. It is refused
 // while there is a leader.
 func (c *Cluster) Recover(ctx context.Context) error {
-	c.changing.Lock()
-	defer c.changing.Unlock()
+	c.membershipMu.Lock()
+	defer c.membershipMu.Unlock()
 	s := c.store.Load()
 	switch {
 	case s.HasLeader():
@@ -524,10 +524,10 @@ func (c *Cluster) Recover(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cluster) isOutcast() bool {
+func (c *Cluster) isRemoved() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.outcast.IsZero() && time.Since(c.outcast) > removedAfter
+	return !c.removedSince.IsZero() && time.Since(c.removedSince) > removedAfter
 }
 
 // Status is the cluster as this node sees it.
@@ -541,9 +541,9 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 		State: api.Member, Members: []api.ClusterMember{},
 	}
 	switch {
-	case c.isOutcast():
+	case c.isRemoved():
 		out.State = api.Removed
-	case !s.IsMember() && c.marked(joiningFile):
+	case !s.IsMember() && c.hasMarker(joiningFile):
 		out.State = api.Joining
 	case !s.IsMember():
 		out.State = api.Waiting
@@ -560,7 +560,7 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 	}
 	for _, m := range s.Members() {
 		if m.ID == c.self && m.Name == "" { // its first words in the log are not applied yet
-			me := c.own()
+			me := c.ownRecord()
 			me.Voter, me.Leader = m.Voter, m.Leader
 			m = me
 		}

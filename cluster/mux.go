@@ -12,14 +12,14 @@ import (
 
 // Limits of the cluster port.
 const (
-	maxHalfOpen  = 64   // connections that have not proven themselves yet
-	maxConns     = 4096 // connections altogether
-	proofTimeout = 5 * time.Second
-	dialTimeout  = 3 * time.Second
+	maxHalfOpen      = 64   // connections that have not proven themselves yet
+	maxConns         = 4096 // connections altogether
+	handshakeTimeout = 5 * time.Second
+	dialTimeout      = 3 * time.Second
 )
 
-// owner takes the connections of a purpose.
-type owner func(net.Conn, Hello)
+// connHandler takes the connections of a purpose.
+type connHandler func(net.Conn, Hello)
 
 // mux is the cluster port: one listener, whose connections go to the owner of
 // their purpose once they have proven that they know the cookie.
@@ -30,15 +30,15 @@ type mux struct {
 	cookie []byte
 	report func(remote string, err error) // of what was refused
 
-	mu      sync.Mutex
-	own     Hello              // guarded by mu
-	owners  map[Purpose]owner  // guarded by mu
-	conns   map[*conn]struct{} // guarded by mu: all that are open, dialed or accepted
-	closed  bool               // guarded by mu
-	half    chan struct{}      // a place for each half-open connection
-	serving sync.WaitGroup     // the accept loop and half-open connections
-	begun   context.CancelFunc // ends dials; nil before start
-	ctx     context.Context
+	mu       sync.Mutex
+	own      Hello                   // guarded by mu
+	handlers map[Purpose]connHandler // guarded by mu
+	conns    map[*conn]struct{}      // guarded by mu: all that are open, dialed or accepted
+	closed   bool                    // guarded by mu
+	halfOpen chan struct{}           // a place for each half-open connection
+	serving  sync.WaitGroup          // the accept loop and half-open connections
+	cancel   context.CancelFunc      // ends dials; nil before start
+	ctx      context.Context
 }
 
 // conn is a connection of the mux, which closes it at its end at the latest.
@@ -62,10 +62,10 @@ func (c *conn) Close() error {
 
 func newMux(socket net.Listener, t func() *tls.Config, alias string, cookie []byte, report func(string, error)) *mux {
 	m := &mux{
-		socket: socket, tls: t, alias: alias, cookie: cookie, report: report, owners: map[Purpose]owner{}, conns: map[*conn]struct{}{},
-		half: make(chan struct{}, maxHalfOpen),
+		socket: socket, tls: t, alias: alias, cookie: cookie, report: report, handlers: map[Purpose]connHandler{}, conns: map[*conn]struct{}{},
+		halfOpen: make(chan struct{}, maxHalfOpen),
 	}
-	m.ctx, m.begun = context.WithCancel(context.Background())
+	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
 
@@ -78,20 +78,20 @@ func (m *mux) start(own Hello) {
 }
 
 // handle gives the connections of a purpose to f; nil refuses them.
-func (m *mux) handle(p Purpose, f owner) {
+func (m *mux) handle(p Purpose, f connHandler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f == nil {
-		delete(m.owners, p)
+		delete(m.handlers, p)
 		return
 	}
-	m.owners[p] = f
+	m.handlers[p] = f
 }
 
-func (m *mux) ownerOf(p Purpose) owner {
+func (m *mux) handlerFor(p Purpose) connHandler {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.owners[p]
+	return m.handlers[p]
 }
 
 func (m *mux) hello(p Purpose) Hello {
@@ -117,10 +117,10 @@ func (m *mux) accept() {
 			continue
 		}
 		select {
-		case m.half <- struct{}{}:
+		case m.halfOpen <- struct{}{}:
 			m.serving.Go(func() {
-				defer func() { <-m.half }()
-				m.admit(raw)
+				defer func() { <-m.halfOpen }()
+				m.authenticate(raw)
 			})
 		default:
 			raw.Close() // who proves nothing has no claim to an answer
@@ -129,8 +129,8 @@ func (m *mux) accept() {
 	}
 }
 
-// admit hears a connection out and hands it to its owner.
-func (m *mux) admit(raw net.Conn) {
+// authenticate hears a connection out and hands it to its owner.
+func (m *mux) authenticate(raw net.Conn) {
 	remote := raw.RemoteAddr().String()
 	if m.tls != nil {
 		raw = tls.Server(raw, m.tls())
@@ -140,9 +140,9 @@ func (m *mux) admit(raw net.Conn) {
 		raw.Close() // nothing was promised
 		return
 	}
-	peer, err := receive(raw, m.cookie, m.hello(""), func(p Purpose) bool { return m.ownerOf(p) != nil }, proofTimeout)
+	peer, err := acceptHandshake(raw, m.cookie, m.hello(""), func(p Purpose) bool { return m.handlerFor(p) != nil }, handshakeTimeout)
 	if err == nil {
-		if f := m.ownerOf(peer.Purpose); f != nil {
+		if f := m.handlerFor(peer.Purpose); f != nil {
 			f(c, peer)
 			return
 		}
@@ -179,17 +179,17 @@ func (m *mux) dial(ctx context.Context, address string, p Purpose) (net.Conn, He
 		return nil, Hello{}, err
 	}
 	if m.tls != nil {
-		raw = m.secured(raw, m.tls(), address)
+		raw = m.clientTLS(raw, m.tls(), address)
 	}
 	c, err := m.track(raw)
 	if err != nil {
 		return nil, Hello{}, errors.Join(err, raw.Close())
 	}
-	patience := proofTimeout
+	timeout := handshakeTimeout
 	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, time.Until(deadline))
+		timeout = min(timeout, time.Until(deadline))
 	}
-	peer, err := greet(raw, m.cookie, m.hello(p), patience)
+	peer, err := dialHandshake(raw, m.cookie, m.hello(p), timeout)
 	if err == nil {
 		err = m.checkName(raw, address, peer)
 	}
@@ -213,7 +213,7 @@ func (m *mux) close() error {
 		open = append(open, c)
 	}
 	m.mu.Unlock()
-	m.begun()
+	m.cancel()
 	err := m.socket.Close()
 	for _, c := range open {
 		c.Close() // whatever they were about is over

@@ -14,21 +14,21 @@ func (fixedAddr) Network() string { return "cluster" }
 // String implements [net.Addr].
 func (a fixedAddr) String() string { return string(a) }
 
-// queue is a [net.Listener] of connections that were accepted elsewhere. It
+// connQueue is a [net.Listener] of connections that were accepted elsewhere. It
 // holds none: who gives waits until somebody takes.
-type queue struct {
+type connQueue struct {
 	addr fixedAddr
 	in   chan net.Conn
 	done chan struct{}
 	once sync.Once
 }
 
-func newQueue(addr fixedAddr) *queue {
-	return &queue{addr: addr, in: make(chan net.Conn), done: make(chan struct{})}
+func newConnQueue(addr fixedAddr) *connQueue {
+	return &connQueue{addr: addr, in: make(chan net.Conn), done: make(chan struct{})}
 }
 
-// give hands a connection over, or closes it when nobody will take it any more.
-func (q *queue) give(conn net.Conn) {
+// push hands a connection over, or closes it when nobody will take it any more.
+func (q *connQueue) push(conn net.Conn) {
 	select {
 	case q.in <- conn:
 	case <-q.done:
@@ -37,7 +37,7 @@ func (q *queue) give(conn net.Conn) {
 }
 
 // Accept implements [net.Listener].
-func (q *queue) Accept() (net.Conn, error) {
+func (q *connQueue) Accept() (net.Conn, error) {
 	select {
 	case conn := <-q.in:
 		return conn, nil
@@ -47,10 +47,10 @@ func (q *queue) Accept() (net.Conn, error) {
 }
 
 // Close implements [net.Listener].
-func (q *queue) Close() error {
+func (q *connQueue) Close() error {
 	q.once.Do(func() { close(q.done) })
 	return nil
 }
 
 // Addr implements [net.Listener].
-func (q *queue) Addr() net.Addr { return q.addr }
+func (q *connQueue) Addr() net.Addr { return q.addr }

@@ -12,9 +12,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// raftPatience bounds one call of raft; for snapshots raft takes more by their
+// raftTimeout bounds one call of raft; for snapshots raft takes more by their
 // size.
-const raftPatience = 5 * time.Second
+const raftTimeout = 5 * time.Second
 
 // network is how raftstore reaches the other nodes.
 type network struct{ c *Cluster }
@@ -24,13 +24,13 @@ func (n network) Secret() []byte { return n.c.o.Cookie }
 
 // Transport implements [raftstore.Network].
 func (n network) Transport(log hclog.Logger) (raftstore.Transport, error) {
-	l := &layer{queue: newQueue(fixedAddr(n.c.self)), c: n.c, open: map[net.Conn]struct{}{}, waiting: map[raft.ServerAddress]int{}}
+	l := &raftLayer{connQueue: newConnQueue(fixedAddr(n.c.self)), c: n.c, open: map[net.Conn]struct{}{}, redialing: map[raft.ServerAddress]int{}}
 	l.ctx, l.stop = context.WithCancel(n.c.ctx)
 	n.c.mu.Lock()
 	n.c.raft = l
 	n.c.mu.Unlock()
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: l, MaxPool: raftstore.PooledConns, Timeout: raftPatience, Logger: log, MsgpackUseNewTimeFormat: true,
+		Stream: l, MaxPool: raftstore.PooledConns, Timeout: raftTimeout, Logger: log, MsgpackUseNewTimeFormat: true,
 	}), nil
 }
 
@@ -44,75 +44,75 @@ func (n network) ReadIndex(ctx context.Context, leader string) (uint64, error) {
 	return n.c.readIndex(ctx, leader)
 }
 
-// layer carries raft for one run of it. The addresses that it dials are
+// raftLayer carries raft for one run of it. The addresses that it dials are
 // identities: the address book says where they are.
-type layer struct {
-	*queue
+type raftLayer struct {
+	*connQueue
 	c    *Cluster
 	ctx  context.Context // ends with the layer
 	stop context.CancelFunc
 
-	mu      sync.Mutex
-	open    map[net.Conn]struct{}      // guarded by mu
-	closed  bool                       // guarded by mu
-	waiting map[raft.ServerAddress]int // guarded by mu: calls that wait for a node to come back
+	mu        sync.Mutex
+	open      map[net.Conn]struct{}      // guarded by mu
+	closed    bool                       // guarded by mu
+	redialing map[raft.ServerAddress]int // guarded by mu: calls that wait for a node to come back
 }
 
 const (
-	waitEvery = 200 * time.Millisecond
-	waitMost  = 10 * time.Minute
-	maxWaits  = 8 // for one node; further calls fail at once
+	redialInterval = 200 * time.Millisecond
+	redialTimeout  = 10 * time.Minute
+	maxRedials     = 8 // for one node; further calls fail at once
 )
 
 // Dial implements [raft.StreamLayer]. It waits for a node that is down: told of
 // a failure, raft would wait longer from time to time, at last ten seconds, and a
 // node that is back would be that much behind without a need.
-func (l *layer) Dial(id raft.ServerAddress, patience time.Duration) (net.Conn, error) {
-	conn, err := l.try(id, patience)
-	if err == nil || !l.wait(id, 1) {
+func (l *raftLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	conn, err := l.dialOnce(id, timeout)
+	if err == nil || !l.countRedial(id, 1) {
 		return conn, err
 	}
-	defer l.wait(id, -1)
-	for end := time.Now().Add(waitMost); time.Now().Before(end); {
+	defer l.countRedial(id, -1)
+	for end := time.Now().Add(redialTimeout); time.Now().Before(end); {
 		select {
 		case <-l.ctx.Done():
 			return nil, err
-		case <-time.After(waitEvery):
+		case <-time.After(redialInterval):
 		}
-		if conn, err = l.try(id, patience); err == nil {
+		if conn, err = l.dialOnce(id, timeout); err == nil {
 			return conn, nil
 		}
 	}
 	return nil, err
 }
 
-func (l *layer) try(id raft.ServerAddress, patience time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(l.ctx, patience)
+func (l *raftLayer) dialOnce(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	return l.c.dialNode(ctx, string(id), Raft)
 }
 
-// wait counts a call that begins or ends to wait; false when there are enough.
-func (l *layer) wait(id raft.ServerAddress, n int) bool {
+// countRedial counts a call that begins or ends to wait; false when there are enough.
+func (l *raftLayer) countRedial(id raft.ServerAddress, n int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiting[id]+n > maxWaits {
+	if l.redialing[id]+n > maxRedials {
 		return false
 	}
-	l.waiting[id] += n
-	if l.waiting[id] == 0 {
-		delete(l.waiting, id)
+	l.redialing[id] += n
+	if l.redialing[id] == 0 {
+		delete(l.redialing, id)
 	}
 	return true
 }
 
 // Accept implements [net.Listener].
-func (l *layer) Accept() (net.Conn, error) {
-	conn, err := l.queue.Accept()
+func (l *raftLayer) Accept() (net.Conn, error) {
+	conn, err := l.connQueue.Accept()
 	if err != nil {
 		return nil, err
 	}
-	t := &layerConn{Conn: conn, l: l}
+	t := &raftConn{Conn: conn, l: l}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -125,7 +125,7 @@ func (l *layer) Accept() (net.Conn, error) {
 
 // Close ends the connections that were accepted too: raft reads from them
 // without a deadline, and would not stop.
-func (l *layer) Close() error {
+func (l *raftLayer) Close() error {
 	l.stop()
 	l.mu.Lock()
 	l.closed = true
@@ -135,16 +135,16 @@ func (l *layer) Close() error {
 	for conn := range open {
 		conn.Close() // raft is over
 	}
-	return l.queue.Close()
+	return l.connQueue.Close()
 }
 
-type layerConn struct {
+type raftConn struct {
 	net.Conn
-	l *layer
+	l *raftLayer
 }
 
 // Close implements [net.Conn].
-func (t *layerConn) Close() error {
+func (t *raftConn) Close() error {
 	t.l.mu.Lock()
 	delete(t.l.open, t)
 	t.l.mu.Unlock()
@@ -153,5 +153,5 @@ func (t *layerConn) Close() error {
 
 var (
 	_ raftstore.Network = network{}
-	_ raft.StreamLayer  = (*layer)(nil)
+	_ raft.StreamLayer  = (*raftLayer)(nil)
 )

@@ -24,17 +24,17 @@ const (
 )
 
 const (
-	claimLapse     = 15 * time.Second // an unsettled claim is over
-	shardWait      = 2 * time.Second  // for what other nodes know of a shard that is new here
-	homeCallWait   = 2 * time.Second  // for the answer to one call
-	claimsPerCall  = 256
-	reportsPerCall = 1024
-	rowsPerPage    = 2000
-	scanPerPage    = 100_000 // sessions that are looked at for a page
-	bytesPerCall   = 4 << 20 // of wills in one call
-	maxKeptWill    = 4 << 20 // a larger will dies with its node
-	maxOutbox      = 1 << 20 // reports that wait for one node
-	memberCheck    = 30 * time.Second
+	claimExpiry         = 15 * time.Second // an unsettled claim is over
+	shardWait           = 2 * time.Second  // for what other nodes know of a shard that is new here
+	registryCallTimeout = 2 * time.Second  // for the answer to one call
+	claimsPerCall       = 256
+	reportsPerCall      = 1024
+	rowsPerPage         = 2000
+	scanPerPage         = 100_000 // sessions that are looked at for a page
+	bytesPerCall        = 4 << 20 // of wills in one call
+	maxReplicatedWill   = 4 << 20 // a larger will dies with its node
+	maxOutbox           = 1 << 20 // reports that wait for one node
+	memberCheckInterval = 30 * time.Second
 )
 
 // Sessions is what the registry asks of the engine of its node.
@@ -55,7 +55,7 @@ type Sessions interface {
 // HomeCalls reaches the registries of other nodes, known by their identities. The Serve methods of [Registry] are the other end.
 type HomeCalls interface {
 	Claim(ctx context.Context, node string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error)
-	Report(ctx context.Context, node string, epoch uint64, again bool, reports []HomeReport) error
+	Report(ctx context.Context, node string, epoch uint64, resync bool, reports []HomeReport) error
 	Pull(ctx context.Context, node string, epoch uint64, shards ShardSet, from string) (HomePage, error)
 	BeginMove(ctx context.Context, node string, r engine.MoveRequest) (engine.MoveState, error)
 	CommitMove(ctx context.Context, node string, r engine.MoveCommit) (engine.MoveResult, error)
@@ -99,15 +99,15 @@ type ReportKind string
 
 // The kinds of reports: to owner and keeper, and below from them.
 const (
-	Coming ReportKind = "coming" // the client is about to be let in, and leaves this will; from level 3 on
-	Have   ReportKind = "have"   // the client is here
-	Gone   ReportKind = "gone"   // its session has ended
-	Left   ReportKind = "left"   // the claim came to nothing
-	Lost   ReportKind = "lost"   // a client of another node: of one that is down, from who has kept it so far, or of one that it has just moved to
+	ReportConnecting ReportKind = "coming" // the client is about to be let in, and leaves this will; from level 3 on
+	ReportPresent    ReportKind = "have"   // the client is here
+	ReportEnded      ReportKind = "gone"   // its session has ended
+	ReportAbandoned  ReportKind = "left"   // the claim came to nothing
+	ReportRelocated  ReportKind = "lost"   // a client of another node: of one that is down, from who has kept it so far, or of one that it has just moved to
 
-	Discard ReportKind = "discard" // the session is elsewhere since
-	Publish ReportKind = "publish" // the will that it had before a restart is to be published
-	Drop    ReportKind = "drop"    // that will is not
+	OrderDiscard     ReportKind = "discard" // the session is elsewhere since
+	OrderPublishWill ReportKind = "publish" // the will that it had before a restart is to be published
+	OrderDropWill    ReportKind = "drop"    // that will is not
 )
 
 // HomePage is a part of the clients of a node.
@@ -132,18 +132,18 @@ type HomeRow struct {
 	Held     bool // see Sessions.ClaimsFrom
 }
 
-// comingLevel is the feature level from which on all members know Coming.
-const comingLevel = 3
+// connectingLevel is the feature level from which on all members know Coming.
+const connectingLevel = 3
 
 // RegistryOptions say what a registry stands on. All but Logger and Now are needed.
 type RegistryOptions struct {
 	Self, Boot string // identity of the node and name of its process
 	Sessions   Sessions
 	Calls      HomeCalls
-	Marks      func() raftstore.Marks
+	Liveness   func() raftstore.Marks
 	Changed    func() <-chan struct{} // closed at the next change of Marks; taken before Marks is called
-	Leased     func(epoch uint64) bool
-	Alone      func() bool
+	HoldsLease func(epoch uint64) bool
+	QuorumLost func() bool
 	Members    func() []string // identities of the nodes that are in the cluster
 	Level      func() int      // of the features that all of them know
 	Minority   string          // RefusePersistent, RefuseAll or AllowAll
@@ -164,10 +164,10 @@ type Registry struct {
 	tokens atomic.Uint64
 	stats  homeCounters
 
-	turning sync.Mutex // held while the view changes
-	mu      sync.Mutex
-	boxes   map[string]*homeBox // guarded by mu: by node
-	pulls   map[string]*homePull
+	viewMu   sync.Mutex // held while the view changes
+	mu       sync.Mutex
+	outboxes map[string]*outbox // guarded by mu: by node
+	pulls    map[string]*homePull
 
 	background sync.WaitGroup
 	ctx        context.Context
@@ -184,13 +184,13 @@ func NewRegistry(o RegistryOptions) *Registry {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	r := &Registry{o: o, log: o.Logger, now: o.Now, boxes: map[string]*homeBox{}, pulls: map[string]*homePull{}}
+	r := &Registry{o: o, log: o.Logger, now: o.Now, outboxes: map[string]*outbox{}, pulls: map[string]*homePull{}}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.clock.Start(r.now())
 	changed := o.Changed()
-	r.turn(o.Marks())
-	r.background.Go(func() { r.follow(changed) })
-	r.background.Go(r.runWills)
+	r.applyLiveness(o.Liveness())
+	r.background.Go(func() { r.followLiveness(changed) })
+	r.background.Go(r.willLoop)
 	return r
 }
 
@@ -215,8 +215,8 @@ func (r *Registry) Flush(ctx context.Context) {
 	}
 }
 
-// follow keeps the view up with the marks.
-func (r *Registry) follow(changed <-chan struct{}) {
+// followLiveness keeps the view up with the marks.
+func (r *Registry) followLiveness(changed <-chan struct{}) {
 	for {
 		select {
 		case <-r.ctx.Done():
@@ -224,7 +224,7 @@ func (r *Registry) follow(changed <-chan struct{}) {
 		case <-changed:
 		}
 		changed = r.o.Changed()
-		r.turn(r.o.Marks())
+		r.applyLiveness(r.o.Liveness())
 	}
 }
 
@@ -242,19 +242,19 @@ func (r *Registry) Self() string { return r.o.Self }
 // Claim implements [engine.Homes].
 func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (engine.Claim, error) {
 	token := r.o.Boot + "." + strconv.FormatUint(r.tokens.Add(1), 36)
-	var why error // of the last try
+	var lastErr error // of the last try
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		v := r.view.Load()
 		if v.epoch == 0 {
 			return engine.Claim{}, nil
 		}
-		if !r.o.Leased(v.epoch) && r.o.Alone() {
-			return r.claimAlone(durable)
+		if !r.o.HoldsLease(v.epoch) && r.o.QuorumLost() {
+			return r.claimWithoutQuorum(durable)
 		}
 		err := errNotUp
 		if v.up[r.o.Self].Boot == r.o.Boot {
 			var g HomeGrant
-			g, err = r.ask(ctx, v, HomeClaim{clientID, token})
+			g, err = r.askOwner(ctx, v, HomeClaim{clientID, token})
 			switch {
 			case err != nil:
 			case g.State == Granted:
@@ -266,13 +266,13 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 				err = errNotOwner
 			}
 		}
-		if why == nil || !errors.Is(err, ctx.Err()) { // one that the caller's end has cut short says nothing
-			why = err
+		if lastErr == nil || !errors.Is(err, ctx.Err()) { // one that the caller's end has cut short says nothing
+			lastErr = err
 		}
 		select {
 		case <-ctx.Done():
 			r.stats.refused.Add(1)
-			return engine.Claim{}, fmt.Errorf("%w: %w", ctx.Err(), why)
+			return engine.Claim{}, fmt.Errorf("%w: %w", ctx.Err(), lastErr)
 		case <-r.ctx.Done():
 			return engine.Claim{}, r.ctx.Err()
 		case <-time.After(pause):
@@ -280,8 +280,8 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 	}
 }
 
-// claimAlone is the answer of a node that has no majority.
-func (r *Registry) claimAlone(durable bool) (engine.Claim, error) {
+// claimWithoutQuorum is the answer of a node that has no majority.
+func (r *Registry) claimWithoutQuorum(durable bool) (engine.Claim, error) {
 	if r.o.Minority == RefuseAll || durable && r.o.Minority != AllowAll {
 		r.stats.refused.Add(1)
 		return engine.Claim{}, errMinority
@@ -290,38 +290,38 @@ func (r *Registry) claimAlone(durable bool) (engine.Claim, error) {
 	return engine.Claim{}, nil
 }
 
-// ask asks the owner for a client.
-func (r *Registry) ask(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
+// askOwner asks the owner for a client.
+func (r *Registry) askOwner(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
 	owner := v.owner(shardOf(c.ClientID))
 	if owner == r.o.Self {
-		if !r.o.Leased(v.epoch) {
+		if !r.o.HoldsLease(v.epoch) {
 			return HomeGrant{}, errNoLease
 		}
 		return r.grant(v, owner, c), nil
 	}
-	return r.box(owner).claim(ctx, v, c)
+	return r.outboxFor(owner).claim(ctx, v, c)
 }
 
 // Announce implements [engine.Homes].
 func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence, p engine.Presence) {
-	p = r.kept(clientID, p)
-	rep := HomeReport{Kind: Coming, ClientID: clientID, Fence: f, Presence: p}
+	p = r.limitPresence(clientID, p)
+	rep := HomeReport{Kind: ReportConnecting, ClientID: clientID, Fence: f, Presence: p}
 	if p.Will == nil {
-		rep.Kind = Have
-	} else if r.o.Level() < comingLevel {
+		rep.Kind = ReportPresent
+	} else if r.o.Level() < connectingLevel {
 		return
 	}
 	for ctx.Err() == nil {
 		v := r.view.Load()
 		n := shardOf(clientID)
-		to := v.keeper(n, r.o.Self) // who has it from then on if this node dies
+		to := v.backupOwner(n, r.o.Self) // who has it from then on if this node dies
 		if to == "" || v.up[r.o.Self].Boot != r.o.Boot {
 			return
 		}
 		if p.Will == nil && to == v.owner(n) {
 			return // the owner remembers the claim if this node dies before it is settled
 		}
-		if b := r.box(to); b.put(rep, v.epoch) && b.await(ctx, rep) && r.view.Load() == v {
+		if b := r.outboxFor(to); b.put(rep, v.epoch) && b.await(ctx, rep) && r.view.Load() == v {
 			return
 		}
 	}
@@ -330,35 +330,35 @@ func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence
 // Settle implements [engine.Homes].
 func (r *Registry) Settle(clientID string, f engine.Fence, taken bool, p engine.Presence) {
 	if taken {
-		r.tell(HomeReport{Kind: Have, ClientID: clientID, Fence: f, Presence: r.kept(clientID, p)})
+		r.sendReport(HomeReport{Kind: ReportPresent, ClientID: clientID, Fence: f, Presence: r.limitPresence(clientID, p)})
 		return
 	}
-	r.tell(HomeReport{Kind: Left, ClientID: clientID, Fence: f})
+	r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: clientID, Fence: f})
 }
 
 // Renew implements [engine.Homes].
 func (r *Registry) Renew(clientID string, f engine.Fence, p engine.Presence) {
-	r.tell(HomeReport{Kind: Have, ClientID: clientID, Fence: f, Presence: r.kept(clientID, p)})
+	r.sendReport(HomeReport{Kind: ReportPresent, ClientID: clientID, Fence: f, Presence: r.limitPresence(clientID, p)})
 }
 
 // Forget implements [engine.Homes].
 func (r *Registry) Forget(clientID string, f engine.Fence) {
-	r.tell(HomeReport{Kind: Gone, ClientID: clientID, Fence: f})
+	r.sendReport(HomeReport{Kind: ReportEnded, ClientID: clientID, Fence: f})
 }
 
 // Moved implements [engine.Homes].
 func (r *Registry) Moved(clientID string, f engine.Fence, to string) {
-	p := HomeReport{Kind: Lost, ClientID: clientID, Fence: f, Home: to}
-	if life, up := r.view.Load().lives[to]; up {
-		p.Since, p.Boot = life.Value().since, life.Value().boot
+	p := HomeReport{Kind: ReportRelocated, ClientID: clientID, Fence: f, Home: to}
+	if inc, up := r.view.Load().incarnations[to]; up {
+		p.Since, p.Boot = inc.Value().since, inc.Value().boot
 	}
-	r.tell(p)
+	r.sendReport(p)
 }
 
-// kept is what other nodes are told of a presence.
-func (r *Registry) kept(clientID string, p engine.Presence) engine.Presence {
-	if p.Will != nil && willSize(p.Will) > maxKeptWill {
-		r.stats.willsLeft.Add(1)
+// limitPresence is what other nodes are told of a presence.
+func (r *Registry) limitPresence(clientID string, p engine.Presence) engine.Presence {
+	if p.Will != nil && willSize(p.Will) > maxReplicatedWill {
+		r.stats.largeWills.Add(1)
 		r.log.Debug("will is too large to be kept by another node", "clientid", clientID)
 		return engine.Presence{Transient: p.Transient}
 	}
@@ -382,8 +382,8 @@ func (r *Registry) CommitMove(ctx context.Context, node string, m engine.MoveCom
 	return r.o.Calls.CommitMove(ctx, node, m)
 }
 
-// tell brings a report of this node to those that have to know it.
-func (r *Registry) tell(p HomeReport) {
+// sendReport brings a report of this node to those that have to know it.
+func (r *Registry) sendReport(p HomeReport) {
 	for {
 		v := r.view.Load()
 		if v.up[r.o.Self].Boot != r.o.Boot {
@@ -392,43 +392,43 @@ func (r *Registry) tell(p HomeReport) {
 		n := shardOf(p.ClientID)
 		to := v.owner(n)
 		if to == r.o.Self {
-			r.note(r.o.Self, p)
-			if to = v.keeper(n, r.o.Self); p.Kind == Lost {
+			r.applyReport(r.o.Self, p)
+			if to = v.backupOwner(n, r.o.Self); p.Kind == ReportRelocated {
 				to = ""
 			}
 		}
-		if (to == "" || r.box(to).put(p, v.epoch)) && r.view.Load() == v {
+		if (to == "" || r.outboxFor(to).put(p, v.epoch)) && r.view.Load() == v {
 			return
 		} // else it has gone where nobody wants it any more, maybe
 	}
 }
 
-// order tells a node what to do with a session.
-func (r *Registry) order(node string, kind ReportKind, clientID string, f engine.Fence) {
+// sendOrder tells a node what to do with a session.
+func (r *Registry) sendOrder(node string, kind ReportKind, clientID string, f engine.Fence) {
 	p := HomeReport{Kind: kind, ClientID: clientID, Fence: f}
-	if kind == Discard {
+	if kind == OrderDiscard {
 		r.stats.discards.Add(1)
 	}
-	r.box(node).put(p, math.MaxUint64) // for this node too: a shard may be locked now
+	r.outboxFor(node).put(p, math.MaxUint64) // for this node too: a shard may be locked now
 }
 
-// obey does what an owner or keeper asks of this node.
-func (r *Registry) obey(p HomeReport) {
+// applyOrder does what an owner or keeper asks of this node.
+func (r *Registry) applyOrder(p HomeReport) {
 	switch p.Kind {
-	case Discard:
+	case OrderDiscard:
 		if r.o.Sessions.Discard(p.ClientID, p.Fence) {
 			r.stats.discarded.Add(1)
 			r.log.Info("session discarded: the client is at home elsewhere since", "clientid", p.ClientID)
 		}
-	case Publish, Drop:
-		r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == Publish)
+	case OrderPublishWill, OrderDropWill:
+		r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == OrderPublishWill)
 	}
 }
 
 // ServeReports notes what another node says.
-func (r *Registry) ServeReports(from string, epoch uint64, again bool, reports []HomeReport) error {
+func (r *Registry) ServeReports(from string, epoch uint64, resync bool, reports []HomeReport) error {
 	v := r.view.Load()
-	if err := v.admits(from, epoch); err != nil {
+	if err := v.checkCaller(from, epoch); err != nil {
 		return err
 	}
 	if len(reports) > reportsPerCall {
@@ -436,13 +436,13 @@ func (r *Registry) ServeReports(from string, epoch uint64, again bool, reports [
 	}
 	for _, p := range reports {
 		switch p.Kind {
-		case Coming, Have, Gone, Left, Lost:
-			r.note(from, p)
-		case Discard, Publish, Drop:
-			r.obey(p)
+		case ReportConnecting, ReportPresent, ReportEnded, ReportAbandoned, ReportRelocated:
+			r.applyReport(from, p)
+		case OrderDiscard, OrderPublishWill, OrderDropWill:
+			r.applyOrder(p)
 		}
 	}
-	if again {
+	if resync {
 		r.pullAgain(from)
 	}
 	return nil
@@ -450,9 +450,9 @@ func (r *Registry) ServeReports(from string, epoch uint64, again bool, reports [
 
 // homeCounters count since the start.
 type homeCounters struct {
-	claims, refused, alone, granted, busy      atomic.Int64
-	published, discards, discarded, willsLeft  atomic.Int64
-	pulled, overflows, lapsed, failedCalls, ok atomic.Int64
+	claims, refused, alone, granted, busy               atomic.Int64
+	published, discards, discarded, largeWills          atomic.Int64
+	pulled, overflows, lapsed, failedCalls, reportsSent atomic.Int64
 }
 
 // HomeStats are the figures of a registry.
@@ -465,13 +465,13 @@ type HomeStats struct {
 	Unready   int64 // shards for which other nodes have not told what they know
 	Unsure    int64 // shards owned here of which a member may have clients that nobody knows: it has been down since before they came here
 
-	Claims, Refused, Alone  int64 // of clients of this node: granted, refused, served without a majority
-	Granted, Busy, Lapsed   int64 // as owner
-	Published               int64 // wills of clients of other nodes
-	Discards, Discarded     int64 // sessions that others were told to give up, and those given up here
-	Pulled                  int64 // clients that other nodes were asked for
-	Overflows, LargeWills   int64 // outboxes given up for a new pull; wills that are kept by nobody
-	FailedCalls, DoneReport int64
+	Claims, Refused, Alone   int64 // of clients of this node: granted, refused, served without a majority
+	Granted, Busy, Lapsed    int64 // as owner
+	Published                int64 // wills of clients of other nodes
+	Discards, Discarded      int64 // sessions that others were told to give up, and those given up here
+	Pulled                   int64 // clients that other nodes were asked for
+	Overflows, LargeWills    int64 // outboxes given up for a new pull; wills that are kept by nobody
+	FailedCalls, ReportsSent int64
 }
 
 // Stats returns the figures.
@@ -480,7 +480,7 @@ func (r *Registry) Stats() HomeStats {
 	s := HomeStats{
 		Epoch: r.view.Load().epoch, Claims: c.claims.Load(), Refused: c.refused.Load(), Alone: c.alone.Load(), Granted: c.granted.Load(),
 		Busy: c.busy.Load(), Lapsed: c.lapsed.Load(), Published: c.published.Load(), Discards: c.discards.Load(), Discarded: c.discarded.Load(),
-		Pulled: c.pulled.Load(), Overflows: c.overflows.Load(), LargeWills: c.willsLeft.Load(), FailedCalls: c.failedCalls.Load(), DoneReport: c.ok.Load(),
+		Pulled: c.pulled.Load(), Overflows: c.overflows.Load(), LargeWills: c.largeWills.Load(), FailedCalls: c.failedCalls.Load(), ReportsSent: c.reportsSent.Load(),
 	}
 	for n := range r.shards {
 		sh := &r.shards[n]
@@ -488,7 +488,7 @@ func (r *Registry) Stats() HomeStats {
 		s.Entries += int64(len(sh.entries))
 		s.Unsettled += int64(len(sh.claims))
 		s.Waiting += int64(len(sh.wills))
-		if len(sh.waits) > 0 {
+		if len(sh.awaiting) > 0 {
 			s.Unready++
 		}
 		if len(sh.unsure) > 0 {
@@ -498,8 +498,8 @@ func (r *Registry) Stats() HomeStats {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, b := range r.boxes {
-		s.Outbox += int64(b.waiting())
+	for _, b := range r.outboxes {
+		s.Outbox += int64(b.pending())
 	}
 	return s
 }

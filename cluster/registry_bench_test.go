@@ -24,7 +24,7 @@ func BenchmarkRegistryEntry(b *testing.B) {
 			id := fmt.Sprintf("device-%016d", i) // with the identifier, of 23 characters
 			if n[0].reg.view.Load().owner(shardOf(id)) == "a" {
 				own++
-				n[0].reg.note("b", HomeReport{Kind: Have, ClientID: id, Fence: engine.Fence{Epoch: 1, Count: uint64(i)}})
+				n[0].reg.applyReport("b", HomeReport{Kind: ReportPresent, ClientID: id, Fence: engine.Fence{Epoch: 1, Count: uint64(i)}})
 			}
 		}
 		runtime.GC()

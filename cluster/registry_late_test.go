@@ -65,10 +65,10 @@ func TestLateReportBesidePull(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.settled(n...)
-	late := HomeReport{Kind: Gone, ClientID: id, Fence: engine.Fence{Epoch: had.Fence.Epoch, Count: had.Fence.Count - 1}}
+	late := HomeReport{Kind: ReportEnded, ClientID: id, Fence: engine.Fence{Epoch: had.Fence.Epoch, Count: had.Fence.Count - 1}}
 	h.pulled.Store(new(func(by, of string, _ uint64) {
 		if by == next.id && of == home.id {
-			next.reg.note(home.id, late)
+			next.reg.applyReport(home.id, late)
 		}
 	}))
 	h.kill(n[1])
@@ -101,7 +101,7 @@ func TestPullWaitsForShards(t *testing.T) {
 	before := <-asked
 
 	h.markAndHold(slow, other)
-	for enough := time.After(5 * homePause); ; {
+	for enough := time.After(5 * retryPause); ; {
 		select {
 		case epoch := <-asked:
 			if epoch != before {
@@ -122,10 +122,10 @@ func TestEndedSessionStaysEnded(t *testing.T) {
 	home.take(id, engine.Fence{Epoch: 1, Count: 1})
 	goOn := h.markAndHold(home, next)
 	home.end(id)
-	h.poll("the end is reported", func() bool { return home.reg.box(next.id).waiting() == 0 })
+	h.poll("the end is reported", func() bool { return home.reg.outboxFor(next.id).pending() == 0 })
 	h.settled(next)
 	goOn()
-	home.reg.turnedView()
+	home.reg.appliedView()
 	h.settled(home, next)
 	if got := next.reg.Stats().Entries; got != 0 {
 		t.Errorf("the owner knows %d clients, want none", got)

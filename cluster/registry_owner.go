@@ -40,8 +40,8 @@ const fnvStart = 14695981039346656037
 
 func shardOf(clientID string) int { return int(mix(fnv(fnvStart, clientID)) % shardCount) }
 
-// homeLife is one life of a node. What was told in one that is over is of a node that is down, even if it runs again.
-type homeLife struct {
+// incarnation is one life of a node. What was told in one that is over is of a node that is down, even if it runs again.
+type incarnation struct {
 	node  string
 	since uint64
 	boot  string
@@ -49,17 +49,17 @@ type homeLife struct {
 
 // homeView is who is up, and what follows from it. It never changes.
 type homeView struct {
-	epoch uint64
-	up    map[string]raftstore.Life
-	lives map[string]unique.Handle[homeLife]
-	top   [shardCount][2]string // the owner of each shard, and who would be it without that; "" for none
-	over  chan struct{}         // closed when there is a later view
+	epoch        uint64
+	up           map[string]raftstore.Life
+	incarnations map[string]unique.Handle[incarnation]
+	top          [shardCount][2]string // the owner of each shard, and who would be it without that; "" for none
+	superseded   chan struct{}         // closed when there is a later view
 }
 
 func newHomeView(m raftstore.Marks) *homeView {
-	v := &homeView{epoch: m.Epoch, up: m.Up, lives: make(map[string]unique.Handle[homeLife], len(m.Up)), over: make(chan struct{})}
+	v := &homeView{epoch: m.Epoch, up: m.Up, incarnations: make(map[string]unique.Handle[incarnation], len(m.Up)), superseded: make(chan struct{})}
 	for id, l := range m.Up {
-		v.lives[id] = unique.Make(homeLife{id, l.Since, l.Boot})
+		v.incarnations[id] = unique.Make(incarnation{id, l.Since, l.Boot})
 	}
 	for n := range v.top {
 		var best [2]uint64
@@ -88,20 +88,20 @@ func Owner(clientID string, nodes ...string) string {
 	return newHomeView(raftstore.Marks{Up: up}).owner(shardOf(clientID))
 }
 
-// keeper is who has to know a client of a node besides that node: the owner of the shard, or who would be it without the node.
-func (v *homeView) keeper(n int, home string) string {
+// backupOwner is who has to know a client of a node besides that node: the owner of the shard, or who would be it without the node.
+func (v *homeView) backupOwner(n int, home string) string {
 	if v.top[n][0] != home {
 		return v.top[n][0]
 	}
 	return v.top[n][1]
 }
 
-func (v *homeView) isUp(h unique.Handle[homeLife]) bool {
-	return v.lives[h.Value().node] == h
+func (v *homeView) isUp(h unique.Handle[incarnation]) bool {
+	return v.incarnations[h.Value().node] == h
 }
 
-// admits reports whether a node may call for something of an epoch.
-func (v *homeView) admits(from string, epoch uint64) error {
+// checkCaller reports whether a node may call for something of an epoch.
+func (v *homeView) checkCaller(from string, epoch uint64) error {
 	if _, up := v.up[from]; !up || v.epoch != epoch {
 		return fmt.Errorf("%w: the marks here are of epoch %d", ErrUnavailable, v.epoch)
 	}
@@ -110,27 +110,27 @@ func (v *homeView) admits(from string, epoch uint64) error {
 
 // homeShard is what this node knows of a shard: as its owner of all clients, as keeper of those of the owner.
 type homeShard struct {
-	mu      sync.Mutex
-	turned  uint64 // epoch that it is made ready for
-	entries map[string]homeEntry
-	claims  map[string]*homeClaim  // not settled
-	wills   map[string]*homeWill   // that this node publishes
-	coming  map[string]*homeWill   // of clients that are about to be let in
-	waits   map[string]bool        // nodes that have not told what they know
-	fresh   bool                   // the shard is new here: nothing is granted while it waits
-	until   time.Time              // for how long
-	unsure  map[string]bool        // members that have not told what they have since the shard came here, down or not
-	due     atomic.Int64           // when to look at wills, ns since the epoch; 0: never
-	touched map[string]homeTouched // by node that is asked for its clients
+	mu         sync.Mutex
+	epoch      uint64 // epoch that it is made ready for
+	entries    map[string]homeEntry
+	claims     map[string]*homeClaim      // not settled
+	wills      map[string]*homeWill       // that this node publishes
+	connecting map[string]*homeWill       // of clients that are about to be let in
+	awaiting   map[string]bool            // nodes that have not told what they know
+	fresh      bool                       // the shard is new here: nothing is granted while it waits
+	until      time.Time                  // for how long
+	unsure     map[string]bool            // members that have not told what they have since the shard came here, down or not
+	due        atomic.Int64               // when to look at wills, ns since the epoch; 0: never
+	reported   map[string]reportedClients // by node that is asked for its clients
 }
 
-// homeTouched are the clients that a node has reported while a page of it was on its way, with the greatest fence of each.
-type homeTouched map[string]engine.Fence
+// reportedClients are the clients that a node has reported while a page of it was on its way, with the greatest fence of each.
+type reportedClients map[string]engine.Fence
 
 // homeEntry is the place of a client.
 type homeEntry struct {
 	fence engine.Fence
-	home  unique.Handle[homeLife]
+	home  unique.Handle[incarnation]
 	will  *homeWill // nil: it has none
 	// transient says that the session ends with its connection. When its node is down, there is nothing to wait for.
 	transient bool
@@ -141,7 +141,7 @@ type homeWill struct {
 	w     engine.StoredWill
 	at    int64        // when it is due, on Registry.clock; 0 while its client is connected
 	fence engine.Fence // of the session
-	home  unique.Handle[homeLife]
+	home  unique.Handle[incarnation]
 	// unreported says that the client was connected when its node went down, and that this is still to be reported.
 	unreported bool
 }
@@ -154,7 +154,7 @@ type homeClaim struct {
 }
 
 // newWill returns the will in p, or nil. Its deadline comes from another node's clock, so it is limited to the delay.
-func (r *Registry) newWill(p engine.Presence, f engine.Fence, home unique.Handle[homeLife]) *homeWill {
+func (r *Registry) newWill(p engine.Presence, f engine.Fence, home unique.Handle[incarnation]) *homeWill {
 	if p.Will == nil {
 		return nil
 	}
@@ -167,7 +167,7 @@ func (r *Registry) newWill(p engine.Presence, f engine.Fence, home unique.Handle
 }
 
 // newEntry returns the entry of a client that a node has reported.
-func (r *Registry) newEntry(p engine.Presence, f engine.Fence, home unique.Handle[homeLife]) homeEntry {
+func (r *Registry) newEntry(p engine.Presence, f engine.Fence, home unique.Handle[incarnation]) homeEntry {
 	return homeEntry{fence: f, home: home, will: r.newWill(p, f, home), transient: p.Transient}
 }
 
@@ -189,13 +189,13 @@ func (r *Registry) nextFence(epoch uint64, held engine.Fence) engine.Fence {
 // ServeClaims answers the claims of another node.
 func (r *Registry) ServeClaims(from string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
 	v := r.view.Load()
-	if err := v.admits(from, epoch); err != nil {
+	if err := v.checkCaller(from, epoch); err != nil {
 		return nil, err
 	}
 	if len(claims) > claimsPerCall {
 		return nil, fmt.Errorf("%w: more than %d claims", ErrRefused, claimsPerCall)
 	}
-	if !r.o.Leased(v.epoch) {
+	if !r.o.HoldsLease(v.epoch) {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, errNoLease)
 	}
 	out := make([]HomeGrant, len(claims))
@@ -211,7 +211,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	sh := &r.shards[n]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if v.owner(n) != r.o.Self || sh.turned != v.epoch || r.view.Load() != v {
+	if v.owner(n) != r.o.Self || sh.epoch != v.epoch || r.view.Load() != v {
 		return HomeGrant{State: Refused}
 	}
 	now := r.now()
@@ -228,7 +228,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	}
 	e, known := sh.entries[c.ClientID]
 	lost := known && !v.isUp(e.home)
-	if len(sh.waits) > 0 && now.Before(sh.until) && (sh.fresh || lost && sh.waits[e.home.Value().node]) {
+	if len(sh.awaiting) > 0 && now.Before(sh.until) && (sh.fresh || lost && sh.awaiting[e.home.Value().node]) {
 		r.stats.busy.Add(1)
 		return HomeGrant{State: Busy}
 	}
@@ -249,35 +249,35 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	if sh.claims == nil {
 		sh.claims = map[string]*homeClaim{}
 	}
-	sh.claims[c.ClientID] = &homeClaim{from, c.Token, g, now.Add(claimLapse)}
+	sh.claims[c.ClientID] = &homeClaim{from, c.Token, g, now.Add(claimExpiry)}
 	r.stats.granted.Add(1)
 	return g
 }
 
-// note takes a report about a client, as owner or keeper.
-func (r *Registry) note(from string, p HomeReport) {
+// applyReport takes a report about a client, as owner or keeper.
+func (r *Registry) applyReport(from string, p HomeReport) {
 	n := shardOf(p.ClientID)
 	sh := &r.shards[n]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	v := r.view.Load()
-	if p.Kind == Lost {
-		r.noteLost(v, n, sh, from, p)
+	if p.Kind == ReportRelocated {
+		r.applyRelocated(v, n, sh, from, p)
 		return
 	}
-	life, up := v.lives[from]
-	if !up || v.owner(n) != r.o.Self && v.keeper(n, from) != r.o.Self {
+	inc, up := v.incarnations[from]
+	if !up || v.owner(n) != r.o.Self && v.backupOwner(n, from) != r.o.Self {
 		return
 	}
-	if p.Kind == Coming {
-		r.noteComing(sh, life, p)
+	if p.Kind == ReportConnecting {
+		r.applyConnecting(sh, inc, p)
 		return
 	}
-	if t := sh.touched[from]; t != nil && p.Kind != Left && !p.Fence.Before(t[p.ClientID]) {
+	if t := sh.reported[from]; t != nil && p.Kind != ReportAbandoned && !p.Fence.Before(t[p.ClientID]) {
 		t[p.ClientID] = p.Fence
 	}
-	if w := sh.coming[p.ClientID]; w != nil && !p.Fence.Before(w.fence) {
-		delete(sh.coming, p.ClientID)
+	if w := sh.connecting[p.ClientID]; w != nil && !p.Fence.Before(w.fence) {
+		delete(sh.connecting, p.ClientID)
 	}
 	claim := sh.claims[p.ClientID]
 	if claim != nil && (claim.node != from || claim.grant.Fence != p.Fence) {
@@ -288,48 +288,48 @@ func (r *Registry) note(from string, p HomeReport) {
 	}
 	e, known := sh.entries[p.ClientID]
 	switch p.Kind {
-	case Gone:
+	case ReportEnded:
 		if known && e.home.Value().node == from && !p.Fence.Before(e.fence) {
 			delete(sh.entries, p.ClientID)
 		}
-	case Have:
+	case ReportPresent:
 		holder := ""
 		if known {
 			holder = e.home.Value().node
 		}
 		if known && p.Fence.Before(e.fence) {
 			if holder != from {
-				r.order(from, Discard, p.ClientID, e.fence)
+				r.sendOrder(from, OrderDiscard, p.ClientID, e.fence)
 			}
 			return
 		}
 		// The claimer has moved the session that it was told of, unless its holder was down; not one that the holder has made since.
-		told := claim != nil && claim.grant.Holder == holder && claim.grant.Held == e.fence && !claim.grant.Lost
-		if known && holder != from && !told && v.up[holder].Since > 0 {
-			r.order(holder, Discard, p.ClientID, p.Fence)
+		moved := claim != nil && claim.grant.Holder == holder && claim.grant.Held == e.fence && !claim.grant.Lost
+		if known && holder != from && !moved && v.up[holder].Since > 0 {
+			r.sendOrder(holder, OrderDiscard, p.ClientID, p.Fence)
 		}
-		sh.put(p.ClientID, r.newEntry(p.Presence, p.Fence, life))
+		sh.put(p.ClientID, r.newEntry(p.Presence, p.Fence, inc))
 		if w := sh.wills[p.ClientID]; w != nil && w.fence.Before(p.Fence) { // its client is back
 			delete(sh.wills, p.ClientID)
 		}
 	}
 }
 
-// noteComing keeps the will of a client until it is let in, or is not.
-func (r *Registry) noteComing(sh *homeShard, life unique.Handle[homeLife], p HomeReport) {
+// applyConnecting keeps the will of a client until it is let in, or is not.
+func (r *Registry) applyConnecting(sh *homeShard, inc unique.Handle[incarnation], p HomeReport) {
 	e, known := sh.entries[p.ClientID]
-	if w := sh.coming[p.ClientID]; w != nil && p.Fence.Before(w.fence) || known && !e.fence.Before(p.Fence) {
+	if w := sh.connecting[p.ClientID]; w != nil && p.Fence.Before(w.fence) || known && !e.fence.Before(p.Fence) {
 		return // it is late
 	}
-	if sh.coming == nil {
-		sh.coming = map[string]*homeWill{}
+	if sh.connecting == nil {
+		sh.connecting = map[string]*homeWill{}
 	}
-	sh.coming[p.ClientID] = r.newWill(p.Presence, p.Fence, life)
+	sh.connecting[p.ClientID] = r.newWill(p.Presence, p.Fence, inc)
 }
 
-// noteLost takes over the client of a node from who has kept it, or had it.
-func (r *Registry) noteLost(v *homeView, n int, sh *homeShard, from string, p HomeReport) {
-	home := unique.Make(homeLife{p.Home, p.Since, p.Boot})
+// applyRelocated takes over the client of a node from who has kept it, or had it.
+func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string, p HomeReport) {
+	home := unique.Make(incarnation{p.Home, p.Since, p.Boot})
 	if v.owner(n) != r.o.Self {
 		return
 	}
@@ -341,11 +341,11 @@ func (r *Registry) noteLost(v *homeView, n int, sh *homeShard, from string, p Ho
 		return // repeated, and published meanwhile
 	case known && e.fence.Before(p.Fence) && e.home.Value().node == from && v.isUp(home): // the node that had it says where it has gone
 		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home})
-	case !known && (v.up[p.Home].Since == 0 || sh.waits[p.Home] && !v.isUp(home)): // else it has told itself what it has
+	case !known && (v.up[p.Home].Since == 0 || sh.awaiting[p.Home] && !v.isUp(home)): // else it has told itself what it has
 		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home, transient: p.Presence.Transient})
 	}
 	if w := r.newWill(p.Presence, p.Fence, home); w != nil {
-		r.adopt(sh, p.ClientID, w)
+		r.scheduleWill(sh, p.ClientID, w)
 	}
 }
 
@@ -356,8 +356,8 @@ func (sh *homeShard) put(clientID string, e homeEntry) {
 	sh.entries[clientID] = e
 }
 
-// adopt has this node publish a will when it is due.
-func (r *Registry) adopt(sh *homeShard, clientID string, w *homeWill) {
+// scheduleWill has this node publish a will when it is due.
+func (r *Registry) scheduleWill(sh *homeShard, clientID string, w *homeWill) {
 	next := w.at
 	if w.at == 0 {
 		next, w.unreported = r.instant(), true
@@ -372,10 +372,10 @@ func (r *Registry) adopt(sh *homeShard, clientID string, w *homeWill) {
 	}
 }
 
-// turn goes over to the marks of another epoch.
-func (r *Registry) turn(m raftstore.Marks) {
-	r.turning.Lock()
-	defer r.turning.Unlock()
+// applyLiveness goes over to the marks of another epoch.
+func (r *Registry) applyLiveness(m raftstore.Marks) {
+	r.viewMu.Lock()
+	defer r.viewMu.Unlock()
 	old, v := r.view.Load(), newHomeView(m)
 	if old == nil {
 		old = newHomeView(raftstore.Marks{})
@@ -383,34 +383,34 @@ func (r *Registry) turn(m raftstore.Marks) {
 		return
 	}
 	r.view.Store(v)
-	close(old.over)
+	close(old.superseded)
 	if v.epoch == 0 || v.epoch <= old.epoch { // the node has left a cluster: nothing of it holds
-		r.forgetAll()
+		r.reset()
 	}
 	if v.epoch == 0 {
 		return
 	}
 	members := r.o.Members()
-	left := map[string]bool{}
+	removed := map[string]bool{}
 	for node := range old.up {
 		_, up := v.up[node]
-		left[node] = !up && !slices.Contains(members, node)
+		removed[node] = !up && !slices.Contains(members, node)
 	}
-	var move []HomeReport // what the new owners have to know
+	var handOff []HomeReport // what the new owners have to know
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		move = r.turnShard(old, v, n, sh, left, members, move)
-		sh.turned = v.epoch
+		handOff = r.updateShard(old, v, n, sh, removed, members, handOff)
+		sh.epoch = v.epoch
 		sh.mu.Unlock()
 	}
 	r.mu.Lock()
-	for _, b := range r.boxes {
-		move = append(move, b.take(v)...)
+	for _, b := range r.outboxes {
+		handOff = append(handOff, b.reroute(v)...)
 	}
 	r.mu.Unlock()
-	for _, p := range move {
-		r.tell(p)
+	for _, p := range handOff {
+		r.sendReport(p)
 	}
 	for node := range v.up {
 		r.startPull(node)
@@ -420,48 +420,48 @@ func (r *Registry) turn(m raftstore.Marks) {
 	}
 }
 
-// forgetAll forgets everything.
-func (r *Registry) forgetAll() {
+// reset forgets everything.
+func (r *Registry) reset() {
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		sh.entries, sh.claims, sh.wills, sh.coming, sh.waits, sh.unsure, sh.fresh = nil, nil, nil, nil, nil, nil, false
+		sh.entries, sh.claims, sh.wills, sh.connecting, sh.awaiting, sh.unsure, sh.fresh = nil, nil, nil, nil, nil, nil, false
 		sh.due.Store(0)
 		sh.mu.Unlock()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, b := range r.boxes {
+	for _, b := range r.outboxes {
 		b.clear()
 	}
 }
 
-// turnShard makes a shard ready for a view. It appends what has to go to the owner. The nodes that are left are no members any more.
-func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[string]bool, members []string, move []HomeReport) []HomeReport {
+// updateShard makes a shard ready for a view. It appends what has to go to the owner. The nodes that are left are no members any more.
+func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed map[string]bool, members []string, handOff []HomeReport) []HomeReport {
 	self := r.o.Self
 	// A node that was down, or has missed marks, does not know what became of its shards meanwhile.
-	on := v.epoch == old.epoch+1 && v.up[self] == old.up[self]
-	owns, owned := v.owner(n) == self, on && old.owner(n) == self
-	keeps := v.top[n][1] == self
-	keptOf := v.owner(n) // whose clients it keeps then
+	consecutive := v.epoch == old.epoch+1 && v.up[self] == old.up[self]
+	owns, owned := v.owner(n) == self, consecutive && old.owner(n) == self
+	backsUp := v.top[n][1] == self
+	owner := v.owner(n) // whose clients it keeps then
 	now := r.now()
-	for id, w := range sh.coming {
+	for id, w := range sh.connecting {
 		e, known := sh.entries[id]
 		switch {
-		case v.isUp(w.home) && (owns || keeps) && v.keeper(n, w.home.Value().node) == self:
+		case v.isUp(w.home) && (owns || backsUp) && v.backupOwner(n, w.home.Value().node) == self:
 			continue
-		case !v.isUp(w.home) && on && !left[w.home.Value().node] && (!known || e.fence.Before(w.fence)): // its CONNECT may have been acknowledged
+		case !v.isUp(w.home) && consecutive && !removed[w.home.Value().node] && (!known || e.fence.Before(w.fence)): // its CONNECT may have been acknowledged
 			sh.put(id, homeEntry{fence: w.fence, home: w.home, will: w})
 		}
-		delete(sh.coming, id)
+		delete(sh.connecting, id)
 	}
 	for id, c := range sh.claims {
 		if !owns || v.up[c.node] != old.up[c.node] {
 			delete(sh.claims, id)
 			// Who died with a claim that was not settled may have the session, and had no time to say so.
-			if life, was := old.lives[c.node]; owns && on && was {
+			if inc, was := old.incarnations[c.node]; owns && consecutive && was {
 				if e, known := sh.entries[id]; !known {
-					sh.put(id, homeEntry{fence: c.grant.Fence, home: life})
+					sh.put(id, homeEntry{fence: c.grant.Fence, home: inc})
 				} else if e.transient && e.fence.Before(c.grant.Fence) { // the new session may be persistent
 					e.transient = false
 					sh.put(id, e)
@@ -472,7 +472,7 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 	for id, e := range sh.entries {
 		home := e.home.Value()
 		up := v.isUp(e.home)
-		if left[home.node] { // it goes on with its clients elsewhere, wills included
+		if removed[home.node] { // it goes on with its clients elsewhere, wills included
 			delete(sh.entries, id)
 			continue
 		}
@@ -480,23 +480,23 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 			w := e.will
 			e.will = nil
 			sh.entries[id] = e
-			r.adopt(sh, id, w)
+			r.scheduleWill(sh, id, w)
 		}
 		switch {
-		case up && !on:
+		case up && !consecutive:
 			delete(sh.entries, id) // it is asked for again
-		case owns || keeps && home.node == keptOf:
+		case owns || backsUp && home.node == owner:
 		case up:
 			delete(sh.entries, id)
 		default:
-			p := HomeReport{Kind: Lost, ClientID: id, Fence: e.fence, Home: home.node, Since: home.since, Boot: home.boot}
+			p := HomeReport{Kind: ReportRelocated, ClientID: id, Fence: e.fence, Home: home.node, Since: home.since, Boot: home.boot}
 			p.Presence.Transient = e.transient
 			// With its will, in one report: the owner could not tell a will that follows from one that it has published.
 			if w := sh.wills[id]; w != nil && w.home == e.home && w.at > r.instant() {
 				p.Presence.Will, p.Presence.WillAt = &w.w, r.clock.Wall(w.at)
 				delete(sh.wills, id)
 			}
-			move = append(move, p)
+			handOff = append(handOff, p)
 			delete(sh.entries, id)
 		}
 	}
@@ -504,7 +504,7 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 		for id, w := range sh.wills {
 			if w.at > r.instant() {
 				l := w.home.Value()
-				move = append(move, HomeReport{Kind: Lost, ClientID: id, Fence: w.fence, Presence: engine.Presence{Will: &w.w, WillAt: r.clock.Wall(w.at)}, Home: l.node, Since: l.since, Boot: l.boot})
+				handOff = append(handOff, HomeReport{Kind: ReportRelocated, ClientID: id, Fence: w.fence, Presence: engine.Presence{Will: &w.w, WillAt: r.clock.Wall(w.at)}, Home: l.node, Since: l.since, Boot: l.boot})
 				delete(sh.wills, id)
 			}
 		}
@@ -514,12 +514,12 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 	case owns && !owned:
 		// As the backup owner, this node already knows all clients of the previous owner.
 		known := ""
-		if on && old.top[n][1] == self && !sh.waits[old.owner(n)] {
+		if consecutive && old.top[n][1] == self && !sh.awaiting[old.owner(n)] {
 			known = old.owner(n)
 		}
-		sh.fresh, sh.until, sh.waits = true, now.Add(shardWait), map[string]bool{}
+		sh.fresh, sh.until, sh.awaiting = true, now.Add(shardWait), map[string]bool{}
 		for node := range v.up {
-			sh.waits[node] = true
+			sh.awaiting[node] = true
 		}
 		sh.unsure = make(map[string]bool, len(members))
 		for _, node := range members {
@@ -527,38 +527,38 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 				sh.unsure[node] = true
 			}
 		}
-	case owns, keeps:
+	case owns, backsUp:
 		if !owns {
 			sh.unsure = nil
 		}
-		again := keeps && (!on || old.top[n][1] != self || old.owner(n) != keptOf)
-		for node := range sh.waits {
-			if _, up := v.up[node]; !up || keeps && node != keptOf {
-				delete(sh.waits, node)
+		resync := backsUp && (!consecutive || old.top[n][1] != self || old.owner(n) != owner)
+		for node := range sh.awaiting {
+			if _, up := v.up[node]; !up || backsUp && node != owner {
+				delete(sh.awaiting, node)
 			}
 		}
 		for node, l := range v.up {
-			if (owns || node == keptOf) && (again || old.up[node] != l) {
-				if sh.waits == nil {
-					sh.waits = map[string]bool{}
+			if (owns || node == owner) && (resync || old.up[node] != l) {
+				if sh.awaiting == nil {
+					sh.awaiting = map[string]bool{}
 				}
-				sh.waits[node], sh.until = true, now.Add(shardWait)
+				sh.awaiting[node], sh.until = true, now.Add(shardWait)
 			}
 		}
-		sh.fresh = sh.fresh && owns && len(sh.waits) > 0
+		sh.fresh = sh.fresh && owns && len(sh.awaiting) > 0
 	default:
-		sh.waits, sh.unsure, sh.fresh = nil, nil, false
+		sh.awaiting, sh.unsure, sh.fresh = nil, nil, false
 	}
-	for node := range left {
-		if left[node] {
+	for node := range removed {
+		if removed[node] {
 			delete(sh.unsure, node)
 		}
 	}
-	return move
+	return handOff
 }
 
-// runWills publishes wills when they are due, and forgets clients of nodes that are no members any more.
-func (r *Registry) runWills() {
+// willLoop publishes wills when they are due, and forgets clients of nodes that are no members any more.
+func (r *Registry) willLoop() {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	checked := r.now()
@@ -569,18 +569,18 @@ func (r *Registry) runWills() {
 		case <-tick.C:
 		}
 		r.clock.Observe(r.now())
-		r.publishDue()
-		if now := r.now(); now.Sub(checked) > memberCheck {
+		r.publishDueWills()
+		if now := r.now(); now.Sub(checked) > memberCheckInterval {
 			checked = now
-			r.forgetLeft()
+			r.forgetRemovedNodes()
 		}
 	}
 }
 
-// willPatience is how long a will waits for a claim of its client to be settled.
-const willPatience = 500 * time.Millisecond
+// willClaimWait is how long a will waits for a claim of its client to be settled.
+const willClaimWait = 500 * time.Millisecond
 
-func (r *Registry) publishDue() {
+func (r *Registry) publishDueWills() {
 	count := 0
 	for n := range r.shards {
 		sh := &r.shards[n]
@@ -594,7 +594,7 @@ func (r *Registry) publishDue() {
 		for id, w := range sh.wills {
 			claimed := sh.claims[id] != nil
 			if w.at <= now && claimed {
-				w.at = now + int64(willPatience)
+				w.at = now + int64(willClaimWait)
 			}
 			if w.unreported && !claimed {
 				w.unreported, disconnected[id] = false, w
@@ -606,7 +606,7 @@ func (r *Registry) publishDue() {
 			}
 			at := w.at
 			if w.unreported {
-				at = min(at, now+int64(willPatience))
+				at = min(at, now+int64(willClaimWait))
 			}
 			if next == 0 || at < next {
 				next = at
@@ -628,21 +628,21 @@ func (r *Registry) publishDue() {
 	}
 }
 
-// forgetLeft drops the clients of nodes that have left the cluster for good.
-func (r *Registry) forgetLeft() {
+// forgetRemovedNodes drops the clients of nodes that have left the cluster for good.
+func (r *Registry) forgetRemovedNodes() {
 	v := r.view.Load()
 	members := r.o.Members()
-	hasLeft := func(node string) bool { return !slices.Contains(members, node) }
+	isRemoved := func(node string) bool { return !slices.Contains(members, node) }
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
 		for id, e := range sh.entries {
-			if !v.isUp(e.home) && hasLeft(e.home.Value().node) {
+			if !v.isUp(e.home) && isRemoved(e.home.Value().node) {
 				delete(sh.entries, id)
 			}
 		}
 		for node := range sh.unsure {
-			if hasLeft(node) {
+			if isRemoved(node) {
 				delete(sh.unsure, node)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-const homePause = 50 * time.Millisecond // before a call to another registry is tried again
+const retryPause = 50 * time.Millisecond // before a call to another registry is tried again
 
 // homePull asks one node for its clients, as long as shards wait for that.
 type homePull struct{ more bool }
@@ -35,15 +35,15 @@ func (r *Registry) startPull(node string) {
 func (r *Registry) pullAgain(node string) {
 	v := r.view.Load()
 	for n := range r.shards {
-		if v.owner(n) != r.o.Self && v.keeper(n, node) != r.o.Self {
+		if v.owner(n) != r.o.Self && v.backupOwner(n, node) != r.o.Self {
 			continue
 		}
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		if sh.waits == nil {
-			sh.waits = map[string]bool{}
+		if sh.awaiting == nil {
+			sh.awaiting = map[string]bool{}
 		}
-		sh.waits[node] = true
+		sh.awaiting[node] = true
 		sh.mu.Unlock()
 	}
 	r.startPull(node)
@@ -51,10 +51,10 @@ func (r *Registry) pullAgain(node string) {
 
 func (r *Registry) pull(node string, p *homePull) {
 	for {
-		v := r.turnedView()
+		v := r.appliedView()
 		_, up := v.up[node]
-		want, any := r.wanted(node)
-		if !up || !any {
+		want, found := r.pendingShards(node)
+		if !up || !found {
 			r.mu.Lock()
 			done := !p.more || r.ctx.Err() != nil
 			if done {
@@ -69,13 +69,13 @@ func (r *Registry) pull(node string, p *homePull) {
 		}
 		err := r.pullPages(v, node, want)
 		if err == nil {
-			r.pulledAll(v, node, want)
+			r.finishPull(v, node, want)
 			continue
 		}
 		r.log.Debug("clients of a node are not known yet", "id", node, "err", err)
 		select {
 		case <-r.ctx.Done():
-		case <-time.After(homePause):
+		case <-time.After(retryPause):
 		}
 		if r.ctx.Err() != nil {
 			r.mu.Lock()
@@ -86,32 +86,32 @@ func (r *Registry) pull(node string, p *homePull) {
 	}
 }
 
-// turnedView gives a view that all shards are ready for. A shard that is not yet may still forget what it is told.
-func (r *Registry) turnedView() *homeView {
-	r.turning.Lock()
-	defer r.turning.Unlock()
+// appliedView gives a view that all shards are ready for. A shard that is not yet may still forget what it is told.
+func (r *Registry) appliedView() *homeView {
+	r.viewMu.Lock()
+	defer r.viewMu.Unlock()
 	return r.view.Load()
 }
 
-// wanted are the shards that wait for a node.
-func (r *Registry) wanted(node string) (want ShardSet, any bool) {
+// pendingShards are the shards that wait for a node.
+func (r *Registry) pendingShards(node string) (want ShardSet, found bool) {
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		if sh.waits[node] {
+		if sh.awaiting[node] {
 			want.add(n)
-			any = true
+			found = true
 		}
 		sh.mu.Unlock()
 	}
-	return want, any
+	return want, found
 }
 
 // pullPages takes over what a node has of some shards.
 func (r *Registry) pullPages(v *homeView, node string, want ShardSet) error {
 	for from := ""; ; {
-		r.touch(node, &want, true)
-		page, err := r.page(v, node, want, from)
+		r.trackReports(node, &want, true)
+		page, err := r.fetchPage(v, node, want, from)
 		if err == nil && r.view.Load() != v {
 			err = fmt.Errorf("%w: other marks hold by now", ErrUnavailable)
 		}
@@ -124,7 +124,7 @@ func (r *Registry) pullPages(v *homeView, node string, want ShardSet) error {
 			}
 			r.stats.pulled.Add(int64(len(page.Rows)))
 		}
-		r.touch(node, &want, false)
+		r.trackReports(node, &want, false)
 		if err != nil {
 			return err
 		}
@@ -134,17 +134,17 @@ func (r *Registry) pullPages(v *homeView, node string, want ShardSet) error {
 	}
 }
 
-func (r *Registry) page(v *homeView, node string, want ShardSet, from string) (HomePage, error) {
+func (r *Registry) fetchPage(v *homeView, node string, want ShardSet, from string) (HomePage, error) {
 	if node == r.o.Self {
 		return r.ServePull(node, v.epoch, want, from)
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, 5*homeCallWait)
+	ctx, cancel := context.WithTimeout(r.ctx, 5*registryCallTimeout)
 	defer cancel()
 	return r.o.Calls.Pull(ctx, node, v.epoch, want, from)
 }
 
-// touch begins or ends to note who is reported by a node while a page is on its way: that is newer than the page.
-func (r *Registry) touch(node string, want *ShardSet, begin bool) {
+// trackReports begins or ends to note who is reported by a node while a page is on its way: that is newer than the page.
+func (r *Registry) trackReports(node string, want *ShardSet, begin bool) {
 	for n := range r.shards {
 		if !want.has(n) {
 			continue
@@ -152,37 +152,37 @@ func (r *Registry) touch(node string, want *ShardSet, begin bool) {
 		sh := &r.shards[n]
 		sh.mu.Lock()
 		if begin {
-			if sh.touched == nil {
-				sh.touched = map[string]homeTouched{}
+			if sh.reported == nil {
+				sh.reported = map[string]reportedClients{}
 			}
-			sh.touched[node] = homeTouched{}
-		} else if delete(sh.touched, node); len(sh.touched) == 0 {
-			sh.touched = nil
+			sh.reported[node] = reportedClients{}
+		} else if delete(sh.reported, node); len(sh.reported) == 0 {
+			sh.reported = nil
 		}
 		sh.mu.Unlock()
 	}
 }
 
-// pulledAll notes that everything is known that a node had. What it had in a life before and has no more is gone.
-func (r *Registry) pulledAll(v *homeView, node string, want ShardSet) {
-	life := v.lives[node]
+// finishPull notes that everything is known that a node had. What it had in a life before and has no more is gone.
+func (r *Registry) finishPull(v *homeView, node string, want ShardSet) {
+	inc := v.incarnations[node]
 	for n := range r.shards {
 		if !want.has(n) {
 			continue
 		}
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		if r.view.Load() == v && sh.turned == v.epoch {
+		if r.view.Load() == v && sh.epoch == v.epoch {
 			for id, e := range sh.entries {
-				if e.home != life && e.home.Value().node == node {
+				if e.home != inc && e.home.Value().node == node {
 					delete(sh.entries, id)
 				}
 			}
 			if delete(sh.unsure, node); len(sh.unsure) == 0 {
 				sh.unsure = nil
 			}
-			if delete(sh.waits, node); len(sh.waits) == 0 {
-				sh.waits, sh.fresh = nil, false
+			if delete(sh.awaiting, node); len(sh.awaiting) == 0 {
+				sh.awaiting, sh.fresh = nil, false
 			}
 		}
 		sh.mu.Unlock()
@@ -195,38 +195,38 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 	sh := &r.shards[n]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	decides := v.keeper(n, node) == r.o.Self
+	decides := v.backupOwner(n, node) == r.o.Self
 	if !decides && v.owner(n) != r.o.Self || r.view.Load() != v {
 		return
 	}
-	if f, told := sh.touched[node][row.ClientID]; told && !f.Before(row.Fence) { // else the report was late, of an earlier session
+	if f, reported := sh.reported[node][row.ClientID]; reported && !f.Before(row.Fence) { // else the report was late, of an earlier session
 		return
 	}
-	life := v.lives[node]
+	inc := v.incarnations[node]
 	e, known := sh.entries[row.ClientID]
-	if row.Held && (decides || v.keeper(n, node) == "") {
+	if row.Held && (decides || v.backupOwner(n, node) == "") {
 		// Who knew the client in a life of its node that is over has taken its will over.
 		switch same := known && !e.fence.Before(row.Fence) && e.home.Value().node == node; {
 		case !same:
-			r.order(node, Publish, row.ClientID, row.Fence)
-		case e.home != life:
-			r.order(node, Drop, row.ClientID, row.Fence)
+			r.sendOrder(node, OrderPublishWill, row.ClientID, row.Fence)
+		case e.home != inc:
+			r.sendOrder(node, OrderDropWill, row.ClientID, row.Fence)
 		}
 	}
-	if w := sh.wills[row.ClientID]; w != nil && (w.fence.Before(row.Fence) || w.fence == row.Fence && w.home.Value().boot == life.Value().boot) {
+	if w := sh.wills[row.ClientID]; w != nil && (w.fence.Before(row.Fence) || w.fence == row.Fence && w.home.Value().boot == inc.Value().boot) {
 		delete(sh.wills, row.ClientID) // its client is there, or its node was only away
 	}
-	mine := r.newEntry(row.Presence, row.Fence, life)
+	mine := r.newEntry(row.Presence, row.Fence, inc)
 	switch {
 	case !known:
 		sh.put(row.ClientID, mine)
 	case e.home.Value().node == node:
-		if e.home != life || !row.Fence.Before(e.fence) { // a node that has died may not have kept the last claim of its client
+		if e.home != inc || !row.Fence.Before(e.fence) { // a node that has died may not have kept the last claim of its client
 			sh.put(row.ClientID, mine)
 		}
 	case e.fence.Before(row.Fence):
 		if _, up := v.up[e.home.Value().node]; up {
-			r.order(e.home.Value().node, Discard, row.ClientID, row.Fence)
+			r.sendOrder(e.home.Value().node, OrderDiscard, row.ClientID, row.Fence)
 		}
 		sh.put(row.ClientID, mine)
 	default:
@@ -234,7 +234,7 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 		if f == row.Fence { // both were served without a claim
 			f = engine.Fence{Epoch: f.Epoch, Count: f.Count + 1}
 		}
-		r.order(node, Discard, row.ClientID, f)
+		r.sendOrder(node, OrderDiscard, row.ClientID, f)
 	}
 }
 
@@ -245,26 +245,26 @@ func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 	sh := &r.shards[n]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if _, told := sh.touched[node][m.ClientID]; told || v.owner(n) != r.o.Self || r.view.Load() != v || m.To == node {
+	if _, reported := sh.reported[node][m.ClientID]; reported || v.owner(n) != r.o.Self || r.view.Load() != v || m.To == node {
 		return
 	}
 	if e, known := sh.entries[m.ClientID]; known {
-		newer := e.fence.Before(m.Fence) || e.fence == m.Fence && e.home != v.lives[node] // what it had in a life before, it does not know
+		newer := e.fence.Before(m.Fence) || e.fence == m.Fence && e.home != v.incarnations[node] // what it had in a life before, it does not know
 		if e.home.Value().node != node || !newer {
 			return // of another node the entry is as new, or it tells itself
 		}
 	}
-	life, up := v.lives[m.To]
+	inc, up := v.incarnations[m.To]
 	if !up {
-		life = unique.Make(homeLife{node: m.To})
+		inc = unique.Make(incarnation{node: m.To})
 	}
-	sh.put(m.ClientID, homeEntry{fence: m.Fence, home: life})
+	sh.put(m.ClientID, homeEntry{fence: m.Fence, home: inc})
 }
 
 // ServePull gives a page of the clients of this node.
 func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin string) (HomePage, error) {
 	v := r.view.Load()
-	if err := v.admits(from, epoch); err != nil {
+	if err := v.checkCaller(from, epoch); err != nil {
 		return HomePage{}, err
 	}
 	if l := v.up[r.o.Self]; l.Boot != r.o.Boot {
@@ -289,7 +289,7 @@ func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin str
 			return false
 		}
 		if want.has(shardOf(id)) {
-			presence = r.kept(id, presence)
+			presence = r.limitPresence(id, presence)
 			bytes += len(id) + willSize(presence.Will)
 			p.Rows = append(p.Rows, HomeRow{id, f, presence, held})
 		}

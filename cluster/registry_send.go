@@ -9,64 +9,64 @@ import (
 	"time"
 )
 
-// homeBox is what is on its way to one node: claims in calls one after the other, each with what has come meanwhile, and reports until
+// outbox is what is on its way to one node: claims in calls one after the other, each with what has come meanwhile, and reports until
 // they are taken.
-type homeBox struct {
+type outbox struct {
 	r    *Registry
 	node string
 
 	mu      sync.Mutex
 	reports map[reportKey]HomeReport // guarded by mu: the last one for a client
-	again   bool                     // guarded by mu: reports were lost
+	resync  bool                     // guarded by mu: reports were lost
 	epoch   uint64                   // guarded by mu: that it was last looked through for
-	claims  []*claimWait             // guarded by mu
-	took    chan struct{}            // guarded by mu: closed when reports were taken
+	claims  []*pendingClaim          // guarded by mu
+	changed chan struct{}            // guarded by mu: closed when reports were taken
 
-	report, ask chan struct{} // wake the two senders
+	wakeReports, wakeClaims chan struct{} // wake the two senders
 }
 
 // reportKey tells apart what does not supersede each other.
 type reportKey struct {
 	clientID string
-	about    byte
+	class    byte
 }
 
 func keyOf(p HomeReport) reportKey {
 	switch p.Kind {
-	case Coming:
+	case ReportConnecting:
 		return reportKey{p.ClientID, 'c'}
-	case Left:
+	case ReportAbandoned:
 		return reportKey{p.ClientID, 'l'}
-	case Lost:
+	case ReportRelocated:
 		return reportKey{p.ClientID, 'o'}
-	case Discard:
+	case OrderDiscard:
 		return reportKey{p.ClientID, 'd'}
-	case Publish, Drop:
+	case OrderPublishWill, OrderDropWill:
 		return reportKey{p.ClientID, 'w'}
 	}
 	return reportKey{p.ClientID, 'h'}
 }
 
-// claimWait is a claim that waits for its answer.
-type claimWait struct {
-	c     HomeClaim
-	ctx   context.Context
-	done  chan struct{}
-	grant HomeGrant
-	err   error
-	over  bool // guarded by homeBox.mu: it was answered
-	left  bool // guarded by homeBox.mu: nobody waits for it any more
+// pendingClaim is a claim that waits for its answer.
+type pendingClaim struct {
+	c         HomeClaim
+	ctx       context.Context
+	done      chan struct{}
+	grant     HomeGrant
+	err       error
+	answered  bool // guarded by homeBox.mu: it was answered
+	abandoned bool // guarded by homeBox.mu: nobody waits for it any more
 }
 
-// box gives the box of a node.
-func (r *Registry) box(node string) *homeBox {
+// outboxFor gives the box of a node.
+func (r *Registry) outboxFor(node string) *outbox {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	b := r.boxes[node]
+	b := r.outboxes[node]
 	if b == nil {
-		b = &homeBox{r: r, node: node, reports: map[reportKey]HomeReport{}, report: make(chan struct{}, 1), ask: make(chan struct{}, 1), took: make(chan struct{})}
+		b = &outbox{r: r, node: node, reports: map[reportKey]HomeReport{}, wakeReports: make(chan struct{}, 1), wakeClaims: make(chan struct{}, 1), changed: make(chan struct{})}
 		b.epoch = r.view.Load().epoch
-		r.boxes[node] = b
+		r.outboxes[node] = b
 		if r.ctx.Err() == nil {
 			r.background.Go(b.sendReports)
 			r.background.Go(b.sendClaims)
@@ -84,32 +84,32 @@ func wake(c chan struct{}) {
 
 // put adds a report. What a later claim has brought stays. It reports false when the node was chosen by marks of an epoch that is over: a
 // report that stayed here could go out again after later ones.
-func (b *homeBox) put(p HomeReport, epoch uint64) bool {
+func (b *outbox) put(p HomeReport, epoch uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if epoch < b.epoch {
 		return false
 	}
 	k := keyOf(p)
-	if was, there := b.reports[k]; there && (p.Fence.Before(was.Fence) || p.Fence == was.Fence && was.Kind == Gone) {
+	if was, exists := b.reports[k]; exists && (p.Fence.Before(was.Fence) || p.Fence == was.Fence && was.Kind == ReportEnded) {
 		return true // what has ended does not begin again with the same fence
-	} else if !there && len(b.reports) >= maxOutbox {
+	} else if !exists && len(b.reports) >= maxOutbox {
 		b.r.stats.overflows.Add(1)
 		b.r.log.Warn("too many reports wait for a node: it asks for everything instead", "id", b.node, "reports", len(b.reports))
 		clear(b.reports)
-		b.tell()
-		b.again = true
+		b.notify()
+		b.resync = true
 	}
 	b.reports[k] = p
-	wake(b.report)
+	wake(b.wakeReports)
 	return true
 }
 
 // await waits until a report was taken, or is not to be sent any more; else, when ctx ends, it is taken back.
-func (b *homeBox) await(ctx context.Context, p HomeReport) bool {
+func (b *outbox) await(ctx context.Context, p HomeReport) bool {
 	for k := keyOf(p); ; {
 		b.mu.Lock()
-		waits, took := b.reports[k] == p, b.took
+		waits, changed := b.reports[k] == p, b.changed
 		if waits && ctx.Err() != nil {
 			delete(b.reports, k)
 		}
@@ -118,27 +118,27 @@ func (b *homeBox) await(ctx context.Context, p HomeReport) bool {
 			return !waits
 		}
 		select {
-		case <-took:
+		case <-changed:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// take takes out what may have to go elsewhere under a view, and drops what a node that is down would be told.
-func (b *homeBox) take(v *homeView) (out []HomeReport) {
+// reroute takes out what may have to go elsewhere under a view, and drops what a node that is down would be told.
+func (b *outbox) reroute(v *homeView) (out []HomeReport) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.epoch = v.epoch
 	_, up := v.up[b.node]
-	b.tell()
+	b.notify()
 	for k, p := range b.reports {
 		switch p.Kind {
-		case Coming: // who waits for it says it again
-		case Have: // another keeper asks for it; said again, it could come after the end of the session
-			if v.up[b.r.o.Self].Boot == b.r.o.Boot && v.keeper(shardOf(p.ClientID), b.r.o.Self) == b.node {
+		case ReportConnecting: // who waits for it says it again
+		case ReportPresent: // another keeper asks for it; said again, it could come after the end of the session
+			if v.up[b.r.o.Self].Boot == b.r.o.Boot && v.backupOwner(shardOf(p.ClientID), b.r.o.Self) == b.node {
 				continue
 			}
-		case Gone, Left, Lost:
+		case ReportEnded, ReportAbandoned, ReportRelocated:
 			out = append(out, p)
 		default:
 			if up {
@@ -147,98 +147,98 @@ func (b *homeBox) take(v *homeView) (out []HomeReport) {
 		}
 		delete(b.reports, k)
 	}
-	b.again = b.again && up
+	b.resync = b.resync && up
 	return out
 }
 
-// tell wakes who awaits a report. b.mu is held.
-func (b *homeBox) tell() {
-	close(b.took)
-	b.took = make(chan struct{})
+// notify wakes who awaits a report. b.mu is held.
+func (b *outbox) notify() {
+	close(b.changed)
+	b.changed = make(chan struct{})
 }
 
 // clear forgets all reports.
-func (b *homeBox) clear() {
+func (b *outbox) clear() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	clear(b.reports)
-	b.tell()
-	b.again, b.epoch = false, 0
+	b.notify()
+	b.resync, b.epoch = false, 0
 }
 
-func (b *homeBox) waiting() int {
+func (b *outbox) pending() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.reports)
 }
 
-// part is what goes with the next call.
-func (b *homeBox) part() (some map[reportKey]HomeReport, again bool) {
+// nextBatch is what goes with the next call.
+func (b *outbox) nextBatch() (batch map[reportKey]HomeReport, resync bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	some = make(map[reportKey]HomeReport, min(len(b.reports), reportsPerCall))
+	batch = make(map[reportKey]HomeReport, min(len(b.reports), reportsPerCall))
 	bytes := 0
 	for k, p := range b.reports {
-		if len(some) == reportsPerCall || bytes > bytesPerCall {
+		if len(batch) == reportsPerCall || bytes > bytesPerCall {
 			break
 		}
-		some[k] = p
+		batch[k] = p
 		bytes += willSize(p.Presence.Will)
 	}
-	return some, b.again
+	return batch, b.resync
 }
 
-// taken forgets reports, except those that a later one has superseded.
-func (b *homeBox) taken(some map[reportKey]HomeReport, again bool) {
+// acknowledge forgets reports, except those that a later one has superseded.
+func (b *outbox) acknowledge(batch map[reportKey]HomeReport, resync bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for k, p := range some {
+	for k, p := range batch {
 		if b.reports[k] == p {
 			delete(b.reports, k)
 		}
 	}
-	b.again = b.again && !again
-	b.tell()
-	if len(b.reports) == 0 && !b.again {
+	b.resync = b.resync && !resync
+	b.notify()
+	if len(b.reports) == 0 && !b.resync {
 		b.reports = map[reportKey]HomeReport{} // one that was large stays so
 		return
 	}
-	wake(b.report)
+	wake(b.wakeReports)
 }
 
-func (b *homeBox) sendReports() {
+func (b *outbox) sendReports() {
 	r := b.r
 	for {
 		select {
 		case <-r.ctx.Done():
 			return
-		case <-b.report:
+		case <-b.wakeReports:
 		}
-		some, again := b.part()
-		if len(some) == 0 && !again {
+		batch, resync := b.nextBatch()
+		if len(batch) == 0 && !resync {
 			continue
 		}
-		list := make([]HomeReport, 0, len(some))
-		for _, p := range some {
+		list := make([]HomeReport, 0, len(batch))
+		for _, p := range batch {
 			list = append(list, p)
 		}
 		if b.node == r.o.Self {
 			for _, p := range list {
-				r.obey(p)
+				r.applyOrder(p)
 			}
-			b.taken(some, again)
+			b.acknowledge(batch, resync)
 			continue
 		}
 		v := r.view.Load()
 		err := errNotUp
 		if _, up := v.up[b.node]; up {
-			ctx, cancel := context.WithTimeout(r.ctx, homeCallWait)
-			err = r.o.Calls.Report(ctx, b.node, v.epoch, again, list)
+			ctx, cancel := context.WithTimeout(r.ctx, registryCallTimeout)
+			err = r.o.Calls.Report(ctx, b.node, v.epoch, resync, list)
 			cancel()
 		}
 		if err == nil {
-			r.stats.ok.Add(int64(len(list)))
-			b.taken(some, again)
+			r.stats.reportsSent.Add(int64(len(list)))
+			b.acknowledge(batch, resync)
 			continue
 		}
 		r.stats.failedCalls.Add(1)
@@ -246,19 +246,19 @@ func (b *homeBox) sendReports() {
 		select {
 		case <-r.ctx.Done():
 			return
-		case <-time.After(homePause):
+		case <-time.After(retryPause):
 		}
-		wake(b.report)
+		wake(b.wakeReports)
 	}
 }
 
 // claim has the node, which is the owner in v, asked for a client. It does not wait for its answer any more once another is.
-func (b *homeBox) claim(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
-	w := &claimWait{c: c, ctx: ctx, done: make(chan struct{})}
+func (b *outbox) claim(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
+	w := &pendingClaim{c: c, ctx: ctx, done: make(chan struct{})}
 	b.mu.Lock()
 	b.claims = append(b.claims, w)
 	b.mu.Unlock()
-	wake(b.ask)
+	wake(b.wakeClaims)
 	for asked := true; asked; {
 		select {
 		case <-w.done:
@@ -267,39 +267,39 @@ func (b *homeBox) claim(ctx context.Context, v *homeView, c HomeClaim) (HomeGran
 			asked = false
 		case <-b.r.ctx.Done():
 			asked = false
-		case <-v.over:
+		case <-v.superseded:
 			v = b.r.view.Load()
 			asked = v.owner(shardOf(c.ClientID)) == b.node
 		}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if w.over {
+	if w.answered {
 		return w.grant, w.err
 	}
-	w.left = true
+	w.abandoned = true
 	return HomeGrant{}, cmp.Or(errors.Join(ctx.Err(), b.r.ctx.Err()), errNotOwner)
 }
 
-func (b *homeBox) sendClaims() {
+func (b *outbox) sendClaims() {
 	r := b.r
 	for {
 		select {
 		case <-r.ctx.Done():
 			return
-		case <-b.ask:
+		case <-b.wakeClaims:
 		}
 		b.mu.Lock()
-		some := b.claims[:min(len(b.claims), claimsPerCall)]
-		if b.claims = b.claims[len(some):]; len(b.claims) > 0 {
-			wake(b.ask)
+		batch := b.claims[:min(len(b.claims), claimsPerCall)]
+		if b.claims = b.claims[len(batch):]; len(b.claims) > 0 {
+			wake(b.wakeClaims)
 		} else {
 			b.claims = nil
 		}
 		b.mu.Unlock()
-		live := make([]*claimWait, 0, len(some))
-		claims := make([]HomeClaim, 0, len(some))
-		for _, w := range some {
+		live := make([]*pendingClaim, 0, len(batch))
+		claims := make([]HomeClaim, 0, len(batch))
+		for _, w := range batch {
 			if w.ctx.Err() == nil {
 				live, claims = append(live, w), append(claims, w.c)
 			}
@@ -307,7 +307,7 @@ func (b *homeBox) sendClaims() {
 		if len(live) == 0 {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(r.ctx, homeCallWait)
+		ctx, cancel := context.WithTimeout(r.ctx, registryCallTimeout)
 		grants, err := r.o.Calls.Claim(ctx, b.node, r.view.Load().epoch, claims)
 		cancel()
 		if err == nil && len(grants) != len(claims) {
@@ -321,12 +321,12 @@ func (b *homeBox) sendClaims() {
 			if w.err = err; err == nil {
 				w.grant = grants[i]
 			}
-			w.over = true
-			lost := w.left && w.grant.State == Granted
+			w.answered = true
+			orphaned := w.abandoned && w.grant.State == Granted
 			close(w.done)
 			b.mu.Unlock()
-			if lost {
-				r.tell(HomeReport{Kind: Left, ClientID: w.c.ClientID, Fence: w.grant.Fence})
+			if orphaned {
+				r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: w.c.ClientID, Fence: w.grant.Fence})
 			}
 		}
 	}

@@ -104,7 +104,7 @@ func (h *hall) open(id string, before *room) *room {
 	}
 	m.reg = NewRegistry(RegistryOptions{
 		Self: id, Boot: boot, Sessions: m, Calls: wires{h, id},
-		Marks: func() raftstore.Marks {
+		Liveness: func() raftstore.Marks {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			if f, is := h.frozen[id]; is {
@@ -117,13 +117,13 @@ func (h *hall) open(id string, before *room) *room {
 			defer h.mu.Unlock()
 			return h.changed
 		},
-		Leased: func(epoch uint64) bool {
+		HoldsLease: func(epoch uint64) bool {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			_, frozen := h.frozen[id]
 			return m.lease.Load() && !frozen && h.marks.Epoch == epoch
 		},
-		Alone: m.alone.Load,
+		QuorumLost: m.alone.Load,
 		Members: func() (all []string) {
 			if f := h.turning.Load(); f != nil {
 				(*f)(id)
@@ -137,7 +137,7 @@ func (h *hall) open(id string, before *room) *room {
 			}
 			return all
 		},
-		Level:    func() int { return comingLevel },
+		Level:    func() int { return connectingLevel },
 		Minority: RefusePersistent,
 		Now:      func() time.Time { return time.Now().Add(time.Duration(h.skew.Load())) },
 	})
@@ -459,7 +459,7 @@ func within(t testing.TB) context.Context {
 func ownedBy(r *Registry, owner, next string) string {
 	for i := 0; ; i++ {
 		id := fmt.Sprint("client", i)
-		if v := r.view.Load(); v.owner(shardOf(id)) == owner && (next == "" || v.keeper(shardOf(id), owner) == next) {
+		if v := r.view.Load(); v.owner(shardOf(id)) == owner && (next == "" || v.backupOwner(shardOf(id), owner) == next) {
 			return id
 		}
 	}
@@ -564,7 +564,7 @@ func TestLapse(t *testing.T) {
 	if !errors.Is(err, errBusy) {
 		t.Fatalf("a claim while another is not settled: got %+v, %v", c, err)
 	}
-	h.skew.Store(int64(claimLapse))
+	h.skew.Store(int64(claimExpiry))
 	second, err := n[1].connect(ctx, id, true, nil)
 	if err != nil || !first.Fence.Before(second.Fence) {
 		t.Fatalf("after the lapse: got %+v, %v", second, err)
@@ -738,7 +738,7 @@ func TestUnsureLeaves(t *testing.T) {
 	h.mu.Lock()
 	h.gone["c"] = true
 	h.mu.Unlock()
-	a.reg.forgetLeft()
+	a.reg.forgetRemovedNodes()
 	if s := a.reg.Stats(); s.Unsure > 0 {
 		t.Errorf("%d shards are unsure of a node that is no member", s.Unsure)
 	}
@@ -1328,19 +1328,19 @@ func TestOverflow(t *testing.T) {
 	h.mu.Lock()
 	h.cut[[2]string{"a", "c"}] = true
 	h.mu.Unlock()
-	b := n[0].reg.box("c")
+	b := n[0].reg.outboxFor("c")
 	n[0].mu.Lock()
 	n[0].sessions[id] = &fakeSession{f: engine.Fence{Epoch: 1, Count: 5}}
 	n[0].mu.Unlock()
 	n[0].reg.Renew(id, engine.Fence{Epoch: 1, Count: 5}, engine.Presence{})
 	b.mu.Lock()
 	clear(b.reports)
-	b.again = true
+	b.resync = true
 	b.mu.Unlock()
 	h.mu.Lock()
 	h.cut[[2]string{"a", "c"}] = false
 	h.mu.Unlock()
-	wake(b.report)
+	wake(b.wakeReports)
 	h.poll("the owner knows the client", func() bool {
 		c, err := n[1].reg.Claim(ctx, id, true)
 		if err != nil {

@@ -52,8 +52,8 @@ func grantOut(g HomeGrant) api.PeerHomeGrant {
 	return row
 }
 
-// AnswerClaims is ServeClaims in the words of the node API.
-func (r *Registry) AnswerClaims(from string, b api.PeerHomeClaims) (api.PeerHomeGrants, error) {
+// HandleClaims is ServeClaims in the words of the node API.
+func (r *Registry) HandleClaims(from string, b api.PeerHomeClaims) (api.PeerHomeGrants, error) {
 	claims := make([]HomeClaim, len(b.Claims))
 	for i, c := range b.Claims {
 		claims[i] = HomeClaim{c.ClientId, c.Token}
@@ -67,8 +67,8 @@ func (r *Registry) AnswerClaims(from string, b api.PeerHomeClaims) (api.PeerHome
 }
 
 // Report implements HomeCalls.
-func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, again bool, reports []HomeReport) error {
-	body := api.PeerHomeReports{Epoch: int64(epoch), Again: again, Reports: make([]api.PeerHomeReport, len(reports))}
+func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, resync bool, reports []HomeReport) error {
+	body := api.PeerHomeReports{Epoch: int64(epoch), Again: resync, Reports: make([]api.PeerHomeReport, len(reports))}
 	for i, p := range reports {
 		body.Reports[i] = reportOut(p)
 	}
@@ -89,8 +89,8 @@ func reportIn(p api.PeerHomeReport) HomeReport {
 	}
 }
 
-// AnswerReports is ServeReports in the words of the node API.
-func (r *Registry) AnswerReports(from string, b api.PeerHomeReports) error {
+// HandleReports is ServeReports in the words of the node API.
+func (r *Registry) HandleReports(from string, b api.PeerHomeReports) error {
 	reports := make([]HomeReport, len(b.Reports))
 	for i, p := range b.Reports {
 		reports[i] = reportIn(p)
@@ -127,8 +127,8 @@ func rowOut(row HomeRow) api.PeerHomeRow {
 	}
 }
 
-// AnswerPull is ServePull in the words of the node API.
-func (r *Registry) AnswerPull(from string, b api.PeerHomePull) (api.PeerHomePage, error) {
+// HandlePull is ServePull in the words of the node API.
+func (r *Registry) HandlePull(from string, b api.PeerHomePull) (api.PeerHomePage, error) {
 	var shards ShardSet
 	if len(b.Shards) != len(shards) {
 		return api.PeerHomePage{}, fmt.Errorf("%w: shards of %d bytes", ErrUnavailable, len(b.Shards))

@@ -64,7 +64,7 @@ func TestHomesOnTheWire(t *testing.T) {
 	if got := moveResultIn(carried(t, MoveResultOut(r))); !reflect.DeepEqual(got, r) {
 		t.Errorf("result: got %+v, want %+v", got, r)
 	}
-	p := HomeReport{Kind: Lost, ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Home: "n", Since: 6, Boot: "b"}
+	p := HomeReport{Kind: ReportRelocated, ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Home: "n", Since: 6, Boot: "b"}
 	if got := reportIn(carried(t, reportOut(p))); !reflect.DeepEqual(got, p) {
 		t.Errorf("report: got %+v, want %+v", got, p)
 	}

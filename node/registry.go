@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	homesLook  = 200 * time.Millisecond // how often it is looked whether the registry holds
-	homesFlush = 2 * time.Second        // for what other nodes have to know of clients when this one stops
+	registryPollInterval = 200 * time.Millisecond // how often it is looked whether the registry holds
+	registryFlushTimeout = 2 * time.Second        // for what other nodes have to know of clients when this one stops
 )
 
 // startHomes makes the node's part in the registry of clients. It holds from the first connection on, where it held before a restart.
@@ -23,24 +23,24 @@ func (n *Node) startHomes() {
 		return
 	}
 	n.registry = cluster.NewRegistry(cluster.RegistryOptions{
-		Self: n.meta.NodeID(), Boot: n.cluster.Boot(), Sessions: n.engine, Calls: n.cluster.HomeCalls(),
-		Marks:   func() raftstore.Marks { return n.meta.View().Marks() },
-		Changed: func() <-chan struct{} { return n.meta.Watch(raftstore.MarksTable) },
-		Leased:  n.cluster.Leased, Alone: n.cluster.Alone,
+		Self: n.meta.NodeID(), Boot: n.cluster.BootID(), Sessions: n.engine, Calls: n.cluster.HomeCalls(),
+		Liveness:   func() raftstore.Marks { return n.meta.View().Marks() },
+		Changed:    func() <-chan struct{} { return n.meta.Watch(raftstore.MarksTable) },
+		HoldsLease: n.cluster.HoldsLease, QuorumLost: n.cluster.Alone,
 		Members:  n.cluster.MemberIDs,
 		Level:    func() int { return n.meta.FeatureLevel() },
 		Minority: cfg.String("cluster.minority.connect"), Logger: n.log,
 	})
-	if n.cluster.MarksHold() {
+	if n.cluster.HasLiveness() {
 		n.engine.SetHomes(n.registry)
 	}
 }
 
 // followHomes has the engine ask the registry while there are other members that know it.
 func (n *Node) followHomes(ctx context.Context) {
-	tick := time.NewTicker(homesLook)
+	tick := time.NewTicker(registryPollInterval)
 	defer tick.Stop()
-	for hold := n.setHomes(ctx, false); ; hold = n.setHomes(ctx, hold) {
+	for hold := n.updateRegistryUse(ctx, false); ; hold = n.updateRegistryUse(ctx, hold) {
 		select {
 		case <-ctx.Done():
 			return
@@ -50,16 +50,16 @@ func (n *Node) followHomes(ctx context.Context) {
 	}
 }
 
-// setHomes puts the registry into effect, or out of it, and reports which. Without it nobody else publishes wills of clients here.
-func (n *Node) setHomes(ctx context.Context, held bool) bool {
-	holds := n.cluster.MarksHold()
+// updateRegistryUse puts the registry into effect, or out of it, and reports which. Without it nobody else publishes wills of clients here.
+func (n *Node) updateRegistryUse(ctx context.Context, held bool) bool {
+	holds := n.cluster.HasLiveness()
 	switch {
 	case holds && !held:
 		n.engine.SetHomes(n.registry)
 	case !holds && held:
 		n.engine.SetHomes(nil)
 	}
-	if !holds && n.engine.HoldsWills() && n.meta.IsMember() && (len(n.meta.Members()) == 1 || n.meta.Sync(ctx) && !n.cluster.MarksHold()) {
+	if !holds && n.engine.HoldsWills() && n.meta.IsMember() && (len(n.meta.Members()) == 1 || n.meta.Sync(ctx) && !n.cluster.HasLiveness()) {
 		n.engine.ReleaseWills(true)
 	}
 	return holds
@@ -70,7 +70,7 @@ func (n *Node) stopHomes(ctx context.Context) {
 	if n.registry == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, homesFlush)
+	ctx, cancel := context.WithTimeout(ctx, registryFlushTimeout)
 	defer cancel()
 	n.registry.Flush(ctx)
 }
@@ -81,7 +81,7 @@ func (n *Node) homesFigures() []impl.Figure {
 		return nil
 	}
 	s := n.registry.Stats()
-	arriving, remnants := n.engine.Moves()
+	arriving, leaving := n.engine.Moves()
 	gauge := func(name, help string, v int64) impl.Figure {
 		return impl.Figure{Name: "lacewing_registry_" + name, Help: help, Value: float64(v)}
 	}
@@ -112,12 +112,12 @@ func (n *Node) homesFigures() []impl.Figure {
 		counter("overflows", "Outboxes given up for a new look at everything.", s.Overflows),
 		counter("failed_calls", "Calls to other registries that failed.", s.FailedCalls),
 		gauge("sessions_arriving", "Sessions that have moved here while messages still come by way of their old node.", int64(arriving)),
-		gauge("sessions_leaving", "Sessions that have moved away while messages for them still come by way of here.", int64(remnants)),
+		gauge("sessions_leaving", "Sessions that have moved away while messages for them still come by way of here.", int64(leaving)),
 		counter("homes_lost", "Clients that got a new session because their node was down.", n.engine.LostHomes()),
 	}
 }
 
-var errNoHomes = errors.New("the node does not serve clients yet")
+var errNotServing = errors.New("the node does not serve clients yet")
 
 // homes is the registry, once everything listens.
 func (n *Node) homes() (*cluster.Registry, error) {
@@ -125,6 +125,6 @@ func (n *Node) homes() (*cluster.Registry, error) {
 	case <-n.opened:
 		return n.registry, nil
 	default:
-		return nil, errNoHomes
+		return nil, errNotServing
 	}
 }

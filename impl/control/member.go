@@ -27,7 +27,7 @@ func (h *handlers) PeerState(ctx context.Context, _ api.PeerStateRequestObject) 
 func (h *handlers) PeerAdmit(ctx context.Context, request api.PeerAdmitRequestObject) (api.PeerAdmitResponseObject, error) {
 	b := request.Body
 	m := raftstore.Member{ID: b.Id, Name: b.Name, Address: b.Address, Version: b.Version, Level: b.Level}
-	err := h.o.Cluster().Admit(ctx, m, b.Check != nil && *b.Check)
+	err := h.o.Cluster().AddMember(ctx, m, b.Check != nil && *b.Check)
 	if err == nil {
 		return api.PeerAdmit204Response{}, nil
 	}
@@ -39,7 +39,7 @@ func (h *handlers) PeerAdmit(ctx context.Context, request api.PeerAdmitRequestOb
 
 // PeerDismiss implements peer_dismiss.
 func (h *handlers) PeerDismiss(ctx context.Context, request api.PeerDismissRequestObject) (api.PeerDismissResponseObject, error) {
-	err := h.o.Cluster().Dismiss(ctx, request.Id)
+	err := h.o.Cluster().RemoveMember(ctx, request.Id)
 	if err == nil {
 		return api.PeerDismiss204Response{}, nil
 	}
@@ -78,8 +78,8 @@ func (h *handlers) PeerReadIndex(ctx context.Context, _ api.PeerReadIndexRequest
 	return api.PeerReadIndex200JSONResponse{Index: int64(i)}, nil
 }
 
-// notYet has another member come again.
-func notYet(err error) api.UnavailableJSONResponse {
+// unavailable has another member come again.
+func unavailable(err error) api.UnavailableJSONResponse {
 	return api.UnavailableJSONResponse{Message: err.Error()}
 }
 
@@ -88,11 +88,11 @@ func (h *handlers) PeerHomesClaim(ctx context.Context, request api.PeerHomesClai
 	from, _ := cluster.PeerOf(ctx)
 	r, err := h.o.Homes()
 	if err != nil {
-		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
-	out, err := r.AnswerClaims(from.ID, *request.Body)
+	out, err := r.HandleClaims(from.ID, *request.Body)
 	if err != nil {
-		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	return api.PeerHomesClaim200JSONResponse(out), nil
 }
@@ -102,10 +102,10 @@ func (h *handlers) PeerHomesReport(ctx context.Context, request api.PeerHomesRep
 	from, _ := cluster.PeerOf(ctx)
 	r, err := h.o.Homes()
 	if err == nil {
-		err = r.AnswerReports(from.ID, *request.Body)
+		err = r.HandleReports(from.ID, *request.Body)
 	}
 	if err != nil {
-		return api.PeerHomesReport503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerHomesReport503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	return api.PeerHomesReport204Response{}, nil
 }
@@ -115,11 +115,11 @@ func (h *handlers) PeerHomesPull(ctx context.Context, request api.PeerHomesPullR
 	from, _ := cluster.PeerOf(ctx)
 	r, err := h.o.Homes()
 	if err != nil {
-		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
-	out, err := r.AnswerPull(from.ID, *request.Body)
+	out, err := r.HandlePull(from.ID, *request.Body)
 	if err != nil {
-		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	return api.PeerHomesPull200JSONResponse(out), nil
 }
@@ -133,7 +133,7 @@ func (h *handlers) PeerMoveBegin(ctx context.Context, request api.PeerMoveBeginR
 		s, err = h.o.Engine().BeginMove(ctx, cluster.MoveRequestIn(from.ID, *request.Body))
 	}
 	if err != nil {
-		return api.PeerMoveBegin503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerMoveBegin503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	return api.PeerMoveBegin200JSONResponse(cluster.MoveStateOut(s)), nil
 }
@@ -147,26 +147,26 @@ func (h *handlers) PeerMoveCommit(ctx context.Context, request api.PeerMoveCommi
 		s, err = h.o.Engine().CommitMove(ctx, cluster.MoveCommitIn(from.ID, *request.Body))
 	}
 	if err != nil {
-		return api.PeerMoveCommit503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerMoveCommit503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	return api.PeerMoveCommit200JSONResponse(cluster.MoveResultOut(s)), nil
 }
 
-// adoptWidth is how many sessions are taken over side by side.
-const adoptWidth = 32
+// adoptConcurrency is how many sessions are taken over side by side.
+const adoptConcurrency = 32
 
 // PeerMoveAdopt implements peer_move_adopt.
 func (h *handlers) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptRequestObject) (api.PeerMoveAdoptResponseObject, error) {
 	from, _ := cluster.PeerOf(ctx)
 	if _, err := h.o.Homes(); err != nil {
-		return api.PeerMoveAdopt503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+		return api.PeerMoveAdopt503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	clients := request.Body.Clients
 	failed := make([]bool, len(clients))
 	var all sync.WaitGroup
-	for k := range min(adoptWidth, len(clients)) {
+	for k := range min(adoptConcurrency, len(clients)) {
 		all.Go(func() {
-			for i := k; i < len(clients) && ctx.Err() == nil; i += adoptWidth {
+			for i := k; i < len(clients) && ctx.Err() == nil; i += adoptConcurrency {
 				if err := h.o.Engine().Adopt(ctx, clients[i], from.ID); err != nil {
 					h.o.Logger.Debug("session is not taken", "clientid", clients[i], "err", err)
 					failed[i] = true

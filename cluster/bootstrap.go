@@ -25,19 +25,19 @@ const (
 	joiningFile = "joining" // it has given its metadata up to join the node that the file names
 )
 
-func (c *Cluster) marked(name string) bool {
+func (c *Cluster) hasMarker(name string) bool {
 	_, err := os.Stat(filepath.Join(c.o.Dir, name))
 	return err == nil
 }
 
-func (c *Cluster) mark(name, text string) error {
+func (c *Cluster) writeMarker(name, text string) error {
 	if err := os.WriteFile(filepath.Join(c.o.Dir, name), []byte(text+"\n"), 0o600); err != nil {
 		return fmt.Errorf("write the data directory: %w", err)
 	}
 	return nil
 }
 
-func (c *Cluster) unmark(name string) error {
+func (c *Cluster) removeMarker(name string) error {
 	if err := os.Remove(filepath.Join(c.o.Dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("write the data directory: %w", err)
 	}
@@ -82,8 +82,8 @@ func seedName(seed string) string {
 	return name + "@" + host
 }
 
-// lookFor are the addresses where other nodes may be.
-func (c *Cluster) lookFor(ctx context.Context) ([]string, error) {
+// discoveryAddresses are the addresses where other nodes may be.
+func (c *Cluster) discoveryAddresses(ctx context.Context) ([]string, error) {
 	var out []string
 	switch c.o.Discovery {
 	case Static:
@@ -119,40 +119,40 @@ func (c *Cluster) lookFor(ctx context.Context) ([]string, error) {
 	return slices.Compact(out), nil
 }
 
-// maxLook bounds how many addresses are asked: a node may have two.
-const maxLook = 128
+// maxProbes bounds how many addresses are asked: a node may have two.
+const maxProbes = 128
 
-// look asks who is there, all addresses at the same time. A node is found once, however many addresses it has, and none of them is silent then.
-func (c *Cluster) look(ctx context.Context, addresses []string) (found []api.PeerState, silent []silence) {
-	if len(addresses) > maxLook {
-		addresses = addresses[:maxLook]
+// probeAll asks who is there, all addresses at the same time. A node is found once, however many addresses it has, and none of them is silent then.
+func (c *Cluster) probeAll(ctx context.Context, addresses []string) (found []api.PeerState, failed []unreachable) {
+	if len(addresses) > maxProbes {
+		addresses = addresses[:maxProbes]
 	}
-	asking, cancel := context.WithTimeout(ctx, 2*time.Second)
+	probeCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	states, errs := make([]api.PeerState, len(addresses)), make([]error, len(addresses))
 	var wg sync.WaitGroup
 	for i, a := range addresses {
-		wg.Go(func() { states[i], errs[i] = c.find(asking, a) })
+		wg.Go(func() { states[i], errs[i] = c.probe(probeCtx, a) })
 	}
 	wg.Wait()
 	for i, s := range states {
 		switch {
 		case errs[i] != nil:
 			if _, is := errors.AsType[*RefusedError](errs[i]); is {
-				c.report(addresses[i], errs[i])
+				c.reportRefusal(addresses[i], errs[i])
 			}
-			silent = append(silent, silence{addresses[i], why(errs[i])})
+			failed = append(failed, unreachable{addresses[i], describeError(errs[i])})
 		case s.Id != c.self && !slices.ContainsFunc(found, func(o api.PeerState) bool { return o.Id == s.Id }):
 			found = append(found, s)
 		}
 	}
-	return found, c.strangers(ctx, found, silent)
+	return found, c.omitKnownAddresses(ctx, found, failed)
 }
 
-// strangers are the silent addresses that belong to none of the nodes that were found: one may listen at some of its addresses only.
-func (c *Cluster) strangers(ctx context.Context, found []api.PeerState, silent []silence) []silence {
-	if len(silent) == 0 || c.o.Discovery != DNS {
-		return silent
+// omitKnownAddresses are the silent addresses that belong to none of the nodes that were found: one may listen at some of its addresses only.
+func (c *Cluster) omitKnownAddresses(ctx context.Context, found []api.PeerState, failed []unreachable) []unreachable {
+	if len(failed) == 0 || c.o.Discovery != DNS {
+		return failed
 	}
 	var mutex sync.Mutex
 	theirs := map[string]bool{}
@@ -177,18 +177,18 @@ func (c *Cluster) strangers(ctx context.Context, found []api.PeerState, silent [
 		}
 	}
 	wg.Wait()
-	return slices.DeleteFunc(silent, func(s silence) bool { return theirs[s.address] })
+	return slices.DeleteFunc(failed, func(s unreachable) bool { return theirs[s.address] })
 }
 
 // discover is one try of a node that has no cluster: it joins the one that it
 // finds, or has a part in forming the first.
 func (c *Cluster) discover(ctx context.Context) (note string, err error) {
-	addresses, err := c.lookFor(ctx)
+	addresses, err := c.discoveryAddresses(ctx)
 	if err != nil {
-		return "the name of the cluster does not resolve: " + why(err), nil
+		return "the name of the cluster does not resolve: " + describeError(err), nil
 	}
-	found, silent := c.look(ctx, addresses)
-	c.setRoll(c.rollOf(found))
+	found, failed := c.probeAll(ctx, addresses)
+	c.setRoster(c.hashRoster(found))
 	var members []api.PeerState
 	leaders := map[string]bool{}
 	for _, s := range found {
@@ -205,24 +205,24 @@ func (c *Cluster) discover(ctx context.Context) (note string, err error) {
 	case len(leaders) == 1:
 		for _, s := range members {
 			if s.Leader != nil {
-				return "joining the cluster of " + s.Name, c.admission(ctx, s.Id, false)
+				return "joining the cluster of " + s.Name, c.requestAdmission(ctx, s.Id, false)
 			}
 		}
 	case len(members) > 0:
 		return "the cluster of " + members[0].Name + " has no leader", nil
-	case c.back.Load():
+	case c.rejoining.Load():
 		note := "this node has left its cluster, and finds no member of it"
-		if len(silent) > 0 {
-			note += ": no answer from " + listed(silent)
+		if len(failed) > 0 {
+			note += ": no answer from " + formatUnreachable(failed)
 		}
 		return note, nil
 	}
-	return c.formWith(found, silent)
+	return c.bootstrap(found, failed)
 }
 
-// rollOf is with whom this node would form a cluster, as a hash; "" when nobody
+// hashRoster is with whom this node would form a cluster, as a hash; "" when nobody
 // or when they are not complete.
-func (c *Cluster) rollOf(found []api.PeerState) string {
+func (c *Cluster) hashRoster(found []api.PeerState) string {
 	var names []string
 	switch c.o.Discovery {
 	case Static:
@@ -233,7 +233,7 @@ func (c *Cluster) rollOf(found []api.PeerState) string {
 			return ""
 		}
 	case DNS:
-		if names = c.first(found); names == nil {
+		if names = c.foundingNames(found); names == nil {
 			return ""
 		}
 	}
@@ -242,9 +242,9 @@ func (c *Cluster) rollOf(found []api.PeerState) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// first are the names of the nodes that form the first cluster when DNS finds them: the least ones, as many as are expected; nil while there are
+// foundingNames are the names of the nodes that form the first cluster when DNS finds them: the least ones, as many as are expected; nil while there are
 // not enough.
-func (c *Cluster) first(found []api.PeerState) []string {
+func (c *Cluster) foundingNames(found []api.PeerState) []string {
 	names := []string{c.o.Node}
 	for _, s := range found {
 		names = append(names, s.Name)
@@ -256,35 +256,35 @@ func (c *Cluster) first(found []api.PeerState) []string {
 	return names[:c.o.Expect]
 }
 
-func (c *Cluster) setRoll(r string) {
+func (c *Cluster) setRoster(r string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.roll = r
+	c.roster = r
 }
 
-// formWith forms the first cluster if this is the node to do it: all that belong
+// bootstrap forms the first cluster if this is the node to do it: all that belong
 // to it are there, have nothing of another, and agree on who they are; then the
 // one of the least name does. A node that is missing keeps the others waiting:
 // it may have the data.
-func (c *Cluster) formWith(found []api.PeerState, silent []silence) (string, error) {
+func (c *Cluster) bootstrap(found []api.PeerState, failed []unreachable) (string, error) {
 	store := c.store.Load()
-	own := c.rollOf(found)
+	own := c.hashRoster(found)
 	if own == "" {
 		if c.o.Discovery == Static {
 			return "this node is not one of the seeds, and none of them is in a cluster", nil
 		}
 		note := fmt.Sprintf("found %d of %d nodes", len(found)+1, c.o.Expect)
-		if len(silent) > 0 {
-			note += ", no answer from " + listed(silent)
+		if len(failed) > 0 {
+			note += ", no answer from " + formatUnreachable(failed)
 		}
 		return note, nil
 	}
 	var first []string // nil: all that were found
 	if c.o.Discovery == DNS {
-		first = c.first(found)
+		first = c.foundingNames(found)
 	}
 	names := map[string]bool{c.o.Node: true}
-	least, members := c.o.Node, []raftstore.Member{c.own()}
+	lowest, members := c.o.Node, []raftstore.Member{c.ownRecord()}
 	for _, s := range found {
 		switch {
 		case !s.Empty:
@@ -297,13 +297,13 @@ func (c *Cluster) formWith(found []api.PeerState, silent []silence) (string, err
 			return "node " + s.Name + " waits for other nodes than this one", nil
 		}
 		names[s.Name] = true
-		least = min(least, s.Name)
+		lowest = min(lowest, s.Name)
 		if first == nil || slices.Contains(first, s.Name) {
 			members = append(members, raftstore.Member{ID: s.Id, Name: s.Name})
 		}
 	}
-	if len(silent) > 0 {
-		return "waiting for " + listed(silent), nil
+	if len(failed) > 0 {
+		return "waiting for " + formatUnreachable(failed), nil
 	}
 	if c.o.Discovery == Static {
 		for _, s := range c.o.Seeds {
@@ -312,8 +312,8 @@ func (c *Cluster) formWith(found []api.PeerState, silent []silence) (string, err
 			}
 		}
 	}
-	if !store.IsEmpty() || least != c.o.Node {
-		return "waiting for node " + least + " to form the cluster", nil
+	if !store.IsEmpty() || lowest != c.o.Node {
+		return "waiting for node " + lowest + " to form the cluster", nil
 	}
 	slices.SortFunc(members, func(a, b raftstore.Member) int { return strings.Compare(a.Name, b.Name) })
 	if err := store.Form(members); err != nil {

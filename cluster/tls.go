@@ -9,10 +9,10 @@ import (
 	"net/netip"
 )
 
-// secured begins TLS with who answers at an address. Whoever is dialed by a name shows a certificate for it, or for the name that leads to all
+// clientTLS begins TLS with who answers at an address. Whoever is dialed by a name shows a certificate for it, or for the name that leads to all
 // nodes. An address that discovery has found says nothing about who is there: its certificate comes from the authorities of the cluster, and is
 // held against the name of the node once that is known, see checkName.
-func (m *mux) secured(raw net.Conn, t *tls.Config, address string) net.Conn {
+func (m *mux) clientTLS(raw net.Conn, t *tls.Config, address string) net.Conn {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		host = address
@@ -31,7 +31,7 @@ func (m *mux) secured(raw net.Conn, t *tls.Config, address string) net.Conn {
 		if isIP(host) {
 			return nil
 		}
-		return certifies(s.PeerCertificates[0], host, m.alias)
+		return verifyHostnames(s.PeerCertificates[0], host, m.alias)
 	}
 	return tls.Client(raw, t)
 }
@@ -47,11 +47,11 @@ func (m *mux) checkName(conn net.Conn, address string, peer Hello) error {
 	if err != nil {
 		named = ""
 	}
-	return certifies(t.ConnectionState().PeerCertificates[0], hostOf(peer.Node), named, host, m.alias)
+	return verifyHostnames(t.ConnectionState().PeerCertificates[0], hostOf(peer.Node), named, host, m.alias)
 }
 
-// certifies reports whether a certificate is good for one of the names. The error is about the first.
-func certifies(c *x509.Certificate, names ...string) error {
+// verifyHostnames reports whether a certificate is good for one of the names. The error is about the first.
+func verifyHostnames(c *x509.Certificate, names ...string) error {
 	var first error
 	for _, name := range names {
 		if name == "" {

@@ -15,8 +15,8 @@ type lease struct {
 	epoch uint64 // of the marks that the leader had: an older one is worth nothing
 }
 
-// lent notes what the leader has said about this node in an answer to a question of that time.
-func (c *Cluster) lent(asked time.Time, heard time.Duration, epoch uint64) {
+// renewLease notes what the leader has said about this node in an answer to a question of that time.
+func (c *Cluster) renewLease(asked time.Time, heard time.Duration, epoch uint64) {
 	until := asked.Add(downAfter*c.o.Beat - heard - c.o.Beat/4) // clocks do not run alike
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -26,8 +26,8 @@ func (c *Cluster) lent(asked time.Time, heard time.Duration, epoch uint64) {
 	c.lease.epoch = max(c.lease.epoch, epoch)
 }
 
-// Leased reports whether this node is up in the marks of an epoch, and no later ones can hold anywhere.
-func (c *Cluster) Leased(epoch uint64) bool {
+// HoldsLease reports whether this node is up in the marks of an epoch, and no later ones can hold anywhere.
+func (c *Cluster) HoldsLease(epoch uint64) bool {
 	s := c.store.Load()
 	if s == nil {
 		return false
@@ -40,8 +40,8 @@ func (c *Cluster) Leased(epoch uint64) bool {
 	return epoch >= c.lease.epoch && time.Now().Before(c.lease.until)
 }
 
-// formTime is what the nodes of a cluster that start together are given to find each other: their clients wait for it.
-const formTime = 10 * time.Second
+// bootstrapGrace is what the nodes of a cluster that start together are given to find each other: their clients wait for it.
+const bootstrapGrace = 10 * time.Second
 
 // Alone reports whether the node has been without a majority for longer than a change of the leader takes, or the start of a cluster.
 func (c *Cluster) Alone() bool {
@@ -50,15 +50,15 @@ func (c *Cluster) Alone() bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	patience := downAfter * c.o.Beat
+	timeout := downAfter * c.o.Beat
 	if !c.lease.until.After(c.started) { // no leader has given its word since, and none does for a node that is not ready
-		return time.Since(c.started) > max(patience, formTime)
+		return time.Since(c.started) > max(timeout, bootstrapGrace)
 	}
-	return time.Since(c.lease.until) > patience
+	return time.Since(c.lease.until) > timeout
 }
 
-// MarksHold reports whether there are other members, and marks that they go by.
-func (c *Cluster) MarksHold() bool {
+// HasLiveness reports whether there are other members, and marks that they go by.
+func (c *Cluster) HasLiveness() bool {
 	s := c.store.Load()
 	return s != nil && s.View().Marks().Epoch > 0 && len(s.Members()) > 1
 }
@@ -72,11 +72,11 @@ func (c *Cluster) Ready(is bool) {
 	}
 }
 
-// Boot names this process.
-func (c *Cluster) Boot() string { return c.boot }
+// BootID names this process.
+func (c *Cluster) BootID() string { return c.boot }
 
-// keepMarks has the leader write who is up.
-func (c *Cluster) keepMarks(ctx context.Context) {
+// livenessLoop has the leader write who is up.
+func (c *Cluster) livenessLoop(ctx context.Context) {
 	tick := time.NewTicker(max(c.o.Beat/4, 50*time.Millisecond))
 	defer tick.Stop()
 	term, since := uint64(0), time.Time{}
@@ -98,15 +98,15 @@ func (c *Cluster) keepMarks(ctx context.Context) {
 		if t := s.Term(); t != term {
 			term, since = t, now
 		}
-		if err := c.writeMarks(ctx, s, now.Sub(since) > downAfter*c.o.Beat); err != nil && ctx.Err() == nil {
+		if err := c.writeLiveness(ctx, s, now.Sub(since) > downAfter*c.o.Beat); err != nil && ctx.Err() == nil {
 			c.log.Debug("marks are not written", "err", err)
 		}
 	}
 }
 
-// writeMarks writes the marks if they are not what this node sees. down allows to mark nodes down: what a leader before has promised them has
+// writeLiveness writes the marks if they are not what this node sees. down allows to mark nodes down: what a leader before has promised them has
 // to be over.
-func (c *Cluster) writeMarks(ctx context.Context, s *raftstore.Store, down bool) error {
+func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMarkDown bool) error {
 	members := s.Members()
 	was := s.View().Marks()
 	if was.Epoch == 0 && (len(members) < 2 || s.FeatureLevel() < raftstore.MarksLevel) {
@@ -121,9 +121,9 @@ func (c *Cluster) writeMarks(ctx context.Context, s *raftstore.Store, down bool)
 		switch p := c.peers[m.ID]; {
 		case m.ID == c.self && c.ready.Load():
 			up[m.ID] = c.boot
-		case p != nil && p.boot != "" && now.Sub(p.ready) <= downAfter*c.o.Beat:
+		case p != nil && p.boot != "" && now.Sub(p.lastReady) <= downAfter*c.o.Beat:
 			up[m.ID] = p.boot
-		case marked && !down:
+		case marked && !mayMarkDown:
 			up[m.ID] = before.Boot
 		}
 	}

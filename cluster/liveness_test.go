@@ -30,7 +30,7 @@ func TestAlone(t *testing.T) {
 // The leader's word counts from when it has seen a node ready, so after a long start it has run out already.
 func TestNotAloneAfterALongStart(t *testing.T) {
 	c := &Cluster{o: Options{Beat: time.Second}, started: time.Now().Add(-time.Minute)}
-	c.lent(time.Now(), 50*time.Second, 1)
+	c.renewLease(time.Now(), 50*time.Second, 1)
 	c.Ready(true)
 	if c.Alone() {
 		t.Error("a node that has just heard the leader refuses its first clients")

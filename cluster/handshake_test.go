@@ -54,7 +54,7 @@ func TestProof(t *testing.T) {
 		purpose Purpose
 		want    Verdict
 	}{
-		{name: "the same", cookie: "secret", purpose: Raft, want: welcome},
+		{name: "the same", cookie: "secret", purpose: Raft, want: accepted},
 		{name: "another cookie", cookie: "Secret", purpose: Raft, want: wrongCookie},
 		{name: "a longer cookie", cookie: "secret1", purpose: Raft, want: wrongCookie},
 		{name: "another cluster", cookie: "secret", purpose: Raft, want: wrongCluster, change: func(h *Hello) { h.Cluster = "d" }},
@@ -69,7 +69,7 @@ func TestProof(t *testing.T) {
 			}
 			b, _ := port(t, own, tc.cookie, nil)
 			conn, peer, err := b.dial(t.Context(), a.socket.Addr().String(), tc.purpose)
-			if tc.want == welcome {
+			if tc.want == accepted {
 				if err != nil || peer.Node != "a" {
 					t.Fatalf("got %v, %+v", err, peer)
 				}
@@ -126,7 +126,7 @@ func TestTranscript(t *testing.T) {
 	own := hello("b")
 	own.Purpose = Raft
 	w := dialRaw(t, a)
-	if _, err := greet(w, []byte(cookie), own, 5*time.Second); err != nil {
+	if _, err := dialHandshake(w, []byte(cookie), own, 5*time.Second); err != nil {
 		t.Fatal(err)
 	}
 	if bytes.Contains(append(w.sent.Bytes(), w.got.Bytes()...), []byte(cookie)) {
@@ -140,7 +140,7 @@ func TestTranscript(t *testing.T) {
 	if _, err := io.Copy(io.Discard, again); err != nil { // until it is closed
 		t.Fatal(err)
 	}
-	if got := again.got.Bytes(); len(got) != openingSize+1 || Verdict(got[openingSize]) != wrongCookie {
+	if got := again.got.Bytes(); len(got) != preambleSize+1 || Verdict(got[preambleSize]) != wrongCookie {
 		t.Errorf("a recorded greeting: answered %q", got)
 	}
 	expect := func(what string) {
@@ -150,15 +150,15 @@ func TestTranscript(t *testing.T) {
 			if err == nil {
 				t.Errorf("%s: no error", what)
 			}
-		case <-time.After(2 * proofTimeout):
+		case <-time.After(2 * handshakeTimeout):
 			t.Errorf("%s: nothing was reported", what)
 		}
 	}
 	expect("a recorded greeting")
 	for what, text := range map[string]string{
 		"HTTP":               "GET / HTTP/1.1\r\nHost: x\r\n\r\nand enough for an opening",
-		"a hello too long":   string(newOpening()) + "\xff\xff" + strings.Repeat("x", 5000),
-		"a hello that is no": string(newOpening()) + "\x00\x02[]" + strings.Repeat("x", 32),
+		"a hello too long":   string(newPreamble()) + "\xff\xff" + strings.Repeat("x", 5000),
+		"a hello that is no": string(newPreamble()) + "\x00\x02[]" + strings.Repeat("x", 32),
 	} {
 		c := dialRaw(t, a)
 		c.Write([]byte(text))
@@ -169,11 +169,11 @@ func TestTranscript(t *testing.T) {
 // TestListenerProves answers a dialer without knowing the cookie: it is refused.
 func TestListenerProves(t *testing.T) {
 	own := hello("b")
-	for _, verdict := range []Verdict{welcome, wrongCluster} {
+	for _, verdict := range []Verdict{accepted, wrongCluster} {
 		here, there := net.Pipe()
 		go func() {
-			theirs, _ := readOpening(there)
-			mine := newOpening()
+			theirs, _ := readPreamble(there)
+			mine := newPreamble()
 			there.Write(mine)
 			raw, _, _ := readHello(there)
 			proof := make([]byte, 32)
@@ -185,7 +185,7 @@ func TestListenerProves(t *testing.T) {
 			_, _ = theirs, raw
 			there.Close()
 		}()
-		_, err := greet(here, []byte("secret"), own, 5*time.Second)
+		_, err := dialHandshake(here, []byte("secret"), own, 5*time.Second)
 		if r, ok := errors.AsType[*RefusedError](err); !ok || r.Verdict != wrongCookie || !r.Here {
 			t.Errorf("got %v", err)
 		}
@@ -203,7 +203,7 @@ func TestHalfOpen(t *testing.T) {
 	}
 	closed := 0
 	for _, c := range open {
-		c.SetReadDeadline(time.Now().Add(2 * proofTimeout))
+		c.SetReadDeadline(time.Now().Add(2 * handshakeTimeout))
 		if _, err := c.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatal("a silent connection stays open")
 		}
@@ -362,12 +362,12 @@ func TestAddressOf(t *testing.T) {
 
 func FuzzReceive(f *testing.F) {
 	f.Add([]byte("x"))
-	f.Add(append(newOpening(), 0, 2, '{', '}'))
+	f.Add(append(newPreamble(), 0, 2, '{', '}'))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		here, there := net.Pipe()
 		done := make(chan error, 1)
 		go func() {
-			_, err := receive(there, []byte("secret"), hello("a"), func(Purpose) bool { return true }, time.Second)
+			_, err := acceptHandshake(there, []byte("secret"), hello("a"), func(Purpose) bool { return true }, time.Second)
 			there.Close()
 			done <- err
 		}()

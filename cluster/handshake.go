@@ -31,10 +31,10 @@ import (
 // poses as a node gets one HMAC, of no use against 16 bytes or more.
 // After it the connection belongs to the purpose that the dialer's hello names.
 const (
-	opening      = "LACEWING"
+	magic        = "LACEWING"
 	protoVersion = 1
 	nonceSize    = 32
-	openingSize  = len(opening) + 1 + nonceSize
+	preambleSize = len(magic) + 1 + nonceSize
 	maxHello     = 4096
 )
 
@@ -72,12 +72,12 @@ type Verdict byte
 
 // The verdicts. Numbers are never reused.
 const (
-	welcome      Verdict = 0
+	accepted     Verdict = 0
 	wrongCookie  Verdict = 1
 	wrongCluster Verdict = 2
 	wrongVersion Verdict = 3
 	noService    Verdict = 4
-	isBusy       Verdict = 5
+	tooBusy      Verdict = 5
 )
 
 // String is the reason in words for an operator.
@@ -91,7 +91,7 @@ func (v Verdict) String() string {
 		return "the releases do not understand each other"
 	case noService:
 		return "it does not serve this yet"
-	case isBusy:
+	case tooBusy:
 		return "it has too many connections"
 	}
 	return fmt.Sprintf("for reason %d", byte(v))
@@ -112,29 +112,29 @@ func (e *RefusedError) Error() string {
 	return "refused: " + e.Verdict.String()
 }
 
-// errNoise is a connection that does not speak this protocol: a port scan, a
+// errWrongProtocol is a connection that does not speak this protocol: a port scan, a
 // health check.
-var errNoise = errors.New("it does not speak the protocol of the cluster port")
+var errWrongProtocol = errors.New("it does not speak the protocol of the cluster port")
 
-func newOpening() []byte {
-	b := append([]byte(opening), protoVersion)
+func newPreamble() []byte {
+	b := append([]byte(magic), protoVersion)
 	nonce := make([]byte, nonceSize)
 	rand.Read(nonce) // never fails: crypto/rand ends the program instead
 	return append(b, nonce...)
 }
 
-func readOpening(r io.Reader) ([]byte, error) {
-	b := make([]byte, openingSize)
+func readPreamble(r io.Reader) ([]byte, error) {
+	b := make([]byte, preambleSize)
 	if _, err := io.ReadFull(r, b); err != nil {
-		return nil, fmt.Errorf("%w: %w", errNoise, err)
+		return nil, fmt.Errorf("%w: %w", errWrongProtocol, err)
 	}
-	if string(b[:len(opening)]) != opening {
-		return nil, errNoise
+	if string(b[:len(magic)]) != magic {
+		return nil, errWrongProtocol
 	}
 	return b, nil
 }
 
-func versionOf(opened []byte) byte { return opened[len(opening)] }
+func versionOf(preamble []byte) byte { return preamble[len(magic)] }
 
 // proof is the HMAC of a side over parts, each with its length.
 func proof(cookie []byte, side string, parts ...[]byte) []byte {
@@ -146,9 +146,9 @@ func proof(cookie []byte, side string, parts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// tied is what ties a proof to the TLS session beneath, so that nobody can pass
+// channelBinding is what ties a proof to the TLS session beneath, so that nobody can pass
 // it on between two sessions.
-func tied(conn net.Conn) ([]byte, error) {
+func channelBinding(conn net.Conn) ([]byte, error) {
 	t, ok := conn.(*tls.Conn)
 	if !ok {
 		return nil, nil
@@ -186,9 +186,9 @@ func readHello(r io.Reader) (raw []byte, h Hello, err error) {
 	return raw, h, json.Unmarshal(raw, &h)
 }
 
-// prepare gives a new connection its deadline, ends the TLS handshake where there is one, and gives what ties the proof to it.
-func prepare(conn net.Conn, patience time.Duration) (tie []byte, err error) {
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+// beginHandshake gives a new connection its deadline, ends the TLS handshake where there is one, and gives what ties the proof to it.
+func beginHandshake(conn net.Conn, timeout time.Duration) (binding []byte, err error) {
+	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
 	}
 	if t, ok := conn.(*tls.Conn); ok {
@@ -196,20 +196,20 @@ func prepare(conn net.Conn, patience time.Duration) (tie []byte, err error) {
 			return nil, err
 		}
 	}
-	return tied(conn)
+	return channelBinding(conn)
 }
 
-// greet is the dialer's side. The connection is not closed on errors.
-func greet(conn net.Conn, cookie []byte, own Hello, patience time.Duration) (Hello, error) {
-	tie, err := prepare(conn, patience)
+// dialHandshake is the dialer's side. The connection is not closed on errors.
+func dialHandshake(conn net.Conn, cookie []byte, own Hello, timeout time.Duration) (Hello, error) {
+	binding, err := beginHandshake(conn, timeout)
 	if err != nil {
 		return Hello{}, err
 	}
-	mine := newOpening()
+	mine := newPreamble()
 	if _, err := conn.Write(mine); err != nil {
 		return Hello{}, err
 	}
-	theirs, err := readOpening(conn)
+	theirs, err := readPreamble(conn)
 	if err != nil {
 		return Hello{}, err
 	}
@@ -221,7 +221,7 @@ func greet(conn net.Conn, cookie []byte, own Hello, patience time.Duration) (Hel
 	if err != nil {
 		return Hello{}, err
 	}
-	dialerProof := proof(cookie, "dialer", mine, theirs, tie, ownRaw)
+	dialerProof := proof(cookie, "dialer", mine, theirs, binding, ownRaw)
 	out.Write(dialerProof)
 	if _, err := out.WriteTo(conn); err != nil {
 		return Hello{}, err
@@ -230,7 +230,7 @@ func greet(conn net.Conn, cookie []byte, own Hello, patience time.Duration) (Hel
 	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
 		return Hello{}, err
 	}
-	if v := Verdict(verdict[0]); v == wrongCookie || v == isBusy { // nobody can prove it
+	if v := Verdict(verdict[0]); v == wrongCookie || v == tooBusy { // nobody can prove it
 		return Hello{}, &RefusedError{Verdict: v}
 	}
 	raw, peer, err := readHello(conn)
@@ -241,40 +241,40 @@ func greet(conn net.Conn, cookie []byte, own Hello, patience time.Duration) (Hel
 	if _, err := io.ReadFull(conn, got); err != nil {
 		return Hello{}, err
 	}
-	if !hmac.Equal(got, proof(cookie, "listener", mine, theirs, tie, ownRaw, dialerProof, verdict[:], raw)) {
+	if !hmac.Equal(got, proof(cookie, "listener", mine, theirs, binding, ownRaw, dialerProof, verdict[:], raw)) {
 		return Hello{}, &RefusedError{Verdict: wrongCookie, Here: true}
 	}
-	if v := Verdict(verdict[0]); v != welcome {
+	if v := Verdict(verdict[0]); v != accepted {
 		return peer, &RefusedError{Verdict: v, Peer: peer}
 	}
-	if v := judge(own, peer); v != welcome {
+	if v := checkCompatible(own, peer); v != accepted {
 		return peer, &RefusedError{Verdict: v, Peer: peer, Here: true}
 	}
 	return peer, conn.SetDeadline(time.Time{})
 }
 
-// judge says whether a node talks to another.
-func judge(own, peer Hello) Verdict {
+// checkCompatible says whether a node talks to another.
+func checkCompatible(own, peer Hello) Verdict {
 	switch {
 	case peer.Cluster != own.Cluster:
 		return wrongCluster
 	case peer.Level < MinLevel:
 		return wrongVersion
 	}
-	return welcome
+	return accepted
 }
 
-// receive is the listener's side. serves says whether a purpose is served.
-func receive(conn net.Conn, cookie []byte, own Hello, serves func(Purpose) bool, patience time.Duration) (Hello, error) {
-	tie, err := prepare(conn, patience)
+// acceptHandshake is the listener's side. serves says whether a purpose is served.
+func acceptHandshake(conn net.Conn, cookie []byte, own Hello, serves func(Purpose) bool, timeout time.Duration) (Hello, error) {
+	binding, err := beginHandshake(conn, timeout)
 	if err != nil {
 		return Hello{}, err
 	}
-	theirs, err := readOpening(conn)
+	theirs, err := readPreamble(conn)
 	if err != nil {
 		return Hello{}, err
 	}
-	mine := newOpening()
+	mine := newPreamble()
 	if _, err := conn.Write(mine); err != nil {
 		return Hello{}, err
 	}
@@ -289,12 +289,12 @@ func receive(conn net.Conn, cookie []byte, own Hello, serves func(Purpose) bool,
 	if _, err := io.ReadFull(conn, got); err != nil {
 		return Hello{}, err
 	}
-	if !hmac.Equal(got, proof(cookie, "dialer", theirs, mine, tie, peerRaw)) {
+	if !hmac.Equal(got, proof(cookie, "dialer", theirs, mine, binding, peerRaw)) {
 		_, err := conn.Write([]byte{byte(wrongCookie)})
 		return Hello{}, errors.Join(&RefusedError{Verdict: wrongCookie, Here: true}, err)
 	}
-	v := judge(own, peer)
-	if v == welcome && !serves(peer.Purpose) {
+	v := checkCompatible(own, peer)
+	if v == accepted && !serves(peer.Purpose) {
 		v = noService
 	}
 	out := bytes.NewBuffer([]byte{byte(v)})
@@ -302,11 +302,11 @@ func receive(conn net.Conn, cookie []byte, own Hello, serves func(Purpose) bool,
 	if err != nil {
 		return Hello{}, err
 	}
-	out.Write(proof(cookie, "listener", theirs, mine, tie, peerRaw, got, []byte{byte(v)}, ownRaw))
+	out.Write(proof(cookie, "listener", theirs, mine, binding, peerRaw, got, []byte{byte(v)}, ownRaw))
 	if _, err := out.WriteTo(conn); err != nil {
 		return Hello{}, err
 	}
-	if v != welcome {
+	if v != accepted {
 		return peer, &RefusedError{Verdict: v, Peer: peer, Here: true}
 	}
 	return peer, conn.SetDeadline(time.Time{})

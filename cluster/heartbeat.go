@@ -17,28 +17,28 @@ const downAfter = 3
 // peer is what this node knows about another member.
 type peer struct {
 	name       string
-	heard      time.Time // when it last answered; at first when it was first looked for
+	lastSeen   time.Time // when it last answered; at first when it was first looked for
 	state      api.PeerState
-	asking     bool
+	polling    bool
 	loggedDown bool      // the log says that it is down
 	boot       string    // of its process, as it said last
-	ready      time.Time // when it said so; at first as heard
-	fault      string    // why it has not answered the last time; "" when it has
+	lastReady  time.Time // when it said so; at first as heard
+	lastError  string    // why it has not answered the last time; "" when it has
 }
 
-// watch asks every other member how it is, beat by beat.
-func (c *Cluster) watch(ctx context.Context) {
+// heartbeatLoop asks every other member how it is, beat by beat.
+func (c *Cluster) heartbeatLoop(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	tick := time.NewTicker(c.o.Beat)
 	defer tick.Stop()
 	for {
-		for _, m := range c.others() {
-			if c.begin(m) {
-				calls.Go(func() { c.askState(ctx, m) })
+		for _, m := range c.otherMembers() {
+			if c.beginPoll(m) {
+				calls.Go(func() { c.poll(ctx, m) })
 			}
 		}
-		c.judgePeers()
+		c.updateAlarms()
 		select {
 		case <-ctx.Done():
 			return
@@ -47,8 +47,8 @@ func (c *Cluster) watch(ctx context.Context) {
 	}
 }
 
-// others are the other members.
-func (c *Cluster) others() []raftstore.Member {
+// otherMembers are the other members.
+func (c *Cluster) otherMembers() []raftstore.Member {
 	var out []raftstore.Member
 	for _, m := range c.store.Load().Members() {
 		if m.ID != c.self {
@@ -58,30 +58,30 @@ func (c *Cluster) others() []raftstore.Member {
 	return out
 }
 
-// begin reports whether a member is to be asked: not while it owes an answer.
-func (c *Cluster) begin(m raftstore.Member) bool {
+// beginPoll reports whether a member is to be asked: not while it owes an answer.
+func (c *Cluster) beginPoll(m raftstore.Member) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peers[m.ID]
 	if p == nil {
-		p = &peer{heard: time.Now(), ready: time.Now()}
+		p = &peer{lastSeen: time.Now(), lastReady: time.Now()}
 		c.peers[m.ID] = p
 	}
 	p.name = m.Name
-	if p.asking {
+	if p.polling {
 		return false
 	}
-	p.asking = true
+	p.polling = true
 	return true
 }
 
-func (c *Cluster) askState(ctx context.Context, m raftstore.Member) {
+func (c *Cluster) poll(ctx context.Context, m raftstore.Member) {
 	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Beat)
 	defer cancel()
 	asked := time.Now()
-	s, err := c.stateOf(ctx, m.ID)
+	s, err := c.fetchState(ctx, m.ID)
 	if err == nil && s.HeardMs != nil && s.Marks != nil && s.Leader != nil && *s.Leader == m.ID {
-		c.lent(asked, time.Duration(*s.HeardMs)*time.Millisecond, uint64(*s.Marks))
+		c.renewLease(asked, time.Duration(*s.HeardMs)*time.Millisecond, uint64(*s.Marks))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,56 +89,56 @@ func (c *Cluster) askState(ctx context.Context, m raftstore.Member) {
 	if p == nil {
 		return // it was removed meanwhile
 	}
-	p.asking = false
+	p.polling = false
 	if err != nil {
-		p.fault = why(err)
+		p.lastError = describeError(err)
 		return
 	}
-	p.heard, p.state, p.fault = time.Now(), s, ""
+	p.lastSeen, p.state, p.lastError = time.Now(), s, ""
 	if s.Boot != nil {
 		if p.boot != "" && p.boot != *s.Boot {
 			c.log.Warn("node has restarted", "peer_node", p.name, "version", s.Version)
 		}
-		p.boot, p.ready = *s.Boot, p.heard
+		p.boot, p.lastReady = *s.Boot, p.lastSeen
 	}
 	switch {
 	case s.You || s.Leader == nil:
-		c.outcast = time.Time{}
-	case c.outcast.IsZero():
-		c.outcast = time.Now()
+		c.removedSince = time.Time{}
+	case c.removedSince.IsZero():
+		c.removedSince = time.Now()
 	}
 }
 
-// judgePeers raises and clears the alarms of members that are down, and forgets
+// updateAlarms raises and clears the alarms of members that are down, and forgets
 // those that are none any more.
-func (c *Cluster) judgePeers() {
+func (c *Cluster) updateAlarms() {
 	now := time.Now()
 	members := map[string]bool{}
-	for _, m := range c.others() {
+	for _, m := range c.otherMembers() {
 		members[m.ID] = true
 	}
-	type verdict struct {
+	type status struct {
 		name  string
 		down  bool
 		since time.Time
 	}
-	var all []verdict
+	var all []status
 	c.mu.Lock()
 	for id, p := range c.peers {
 		down := members[id] && c.isDown(p, now)
-		all = append(all, verdict{p.name, down, p.heard})
+		all = append(all, status{p.name, down, p.lastSeen})
 		if members[id] && p.name != "" && down != p.loggedDown {
 			if p.loggedDown = down; down {
-				c.log.Warn("node is down", "peer_node", p.name, "err", p.fault)
+				c.log.Warn("node is down", "peer_node", p.name, "err", p.lastError)
 			} else {
 				c.log.Warn("node is up again", "peer_node", p.name)
 			}
 		}
-		if !members[id] && !p.asking {
+		if !members[id] && !p.polling {
 			delete(c.peers, id)
 		}
 	}
-	removed := !c.outcast.IsZero() && now.Sub(c.outcast) > removedAfter
+	removed := !c.removedSince.IsZero() && now.Sub(c.removedSince) > removedAfter
 	c.mu.Unlock()
 	for _, v := range all {
 		if v.name == "" {
@@ -150,15 +150,15 @@ func (c *Cluster) judgePeers() {
 				Summary: "since " + v.since.Format(time.RFC3339), Logged: true,
 			})
 		} else {
-			c.clear(alarmDown + v.name)
+			c.clearAlarm(alarmDown + v.name)
 		}
 	}
 	if removed {
-		c.raise(alarmOutcast, "critical", "this node was taken out of its cluster", "join it again with: lacewing ctl cluster join NAME")
+		c.raise(alarmRemoved, "critical", "this node was taken out of its cluster", "join it again with: lacewing ctl cluster join NAME")
 	} else {
-		c.clear(alarmOutcast)
+		c.clearAlarm(alarmRemoved)
 	}
-	c.calm(now)
+	c.expireRefusalAlarm(now)
 }
 
 // removedAfter is how long members have to say that this node is none.
@@ -166,7 +166,7 @@ const removedAfter = 5 * time.Second
 
 // isDown is called with mu held.
 func (c *Cluster) isDown(p *peer, now time.Time) bool {
-	return now.Sub(p.heard) > downAfter*c.o.Beat
+	return now.Sub(p.lastSeen) > downAfter*c.o.Beat
 }
 
 // Peer is another member as this node sees it.
@@ -178,7 +178,7 @@ type Peer struct {
 
 // Peers returns the other members by name.
 func (c *Cluster) Peers() []Peer {
-	others := c.others()
+	others := c.otherMembers()
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -189,7 +189,7 @@ func (c *Cluster) Peers() []Peer {
 		}
 		p := Peer{Member: m}
 		if known := c.peers[m.ID]; known != nil {
-			p.Down, p.Since = c.isDown(known, now), known.heard
+			p.Down, p.Since = c.isDown(known, now), known.lastSeen
 		}
 		out = append(out, p)
 	}
@@ -205,31 +205,31 @@ func (c *Cluster) isAlive(id string) bool {
 }
 
 // State is what this node answers to the others.
-func (c *Cluster) State(asker string) (api.PeerState, error) {
+func (c *Cluster) State(caller string) (api.PeerState, error) {
 	s := c.store.Load()
 	if s == nil {
 		return api.PeerState{}, fmt.Errorf("%w: the node is starting", ErrUnavailable)
 	}
 	out := api.PeerState{
 		Id: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level,
-		Member: s.IsMember(), Empty: s.IsEmpty() && !c.back.Load(), Applied: int64(s.AppliedIndex()),
+		Member: s.IsMember(), Empty: s.IsEmpty() && !c.rejoining.Load(), Applied: int64(s.AppliedIndex()),
 	}
 	if l := s.Leader(); l != "" {
 		out.Leader = &l
 	}
 	for _, m := range s.Members() {
-		out.You = out.You || m.ID == asker
+		out.You = out.You || m.ID == caller
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out.Roll = c.roll
+	out.Roll = c.roster
 	if c.ready.Load() {
 		out.Boot = &c.boot
 	}
 	epoch := int64(s.View().Marks().Epoch)
 	out.Marks = &epoch
-	if p := c.peers[asker]; p != nil {
-		ms := time.Since(p.ready).Milliseconds() + 1
+	if p := c.peers[caller]; p != nil {
+		ms := time.Since(p.lastReady).Milliseconds() + 1
 		out.HeardMs = &ms
 	}
 	return out, nil

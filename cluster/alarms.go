@@ -14,12 +14,12 @@ const (
 	alarmRefused  = "cluster_refused"   // somebody was refused, or refuses this node
 	alarmNoLeader = "cluster_no_leader" // metadata cannot be written
 	alarmDown     = "node_down."        // and the name of a member
-	alarmOutcast  = "cluster_removed"   // this node was taken out of its cluster
+	alarmRemoved  = "cluster_removed"   // this node was taken out of its cluster
 )
 
 const (
-	refusedEvery = 10 * time.Second // between two lines about the same reason
-	refusedKept  = 5 * time.Minute  // without another one until the alarm is cleared
+	refusalLogInterval = 10 * time.Second // between two lines about the same reason
+	refusalAlarmTime   = 5 * time.Minute  // without another one until the alarm is cleared
 )
 
 // refusals bounds what is said about refused connections: strangers make them.
@@ -30,9 +30,9 @@ type refusals struct {
 	more map[string]int       // guarded by mu: by reason, since it was said
 }
 
-// report says that a connection from or to somebody was refused. What does not
+// reportRefusal says that a connection from or to somebody was refused. What does not
 // speak the protocol is a port scan or a health check, and no alarm.
-func (c *Cluster) report(remote string, err error) {
+func (c *Cluster) reportRefusal(remote string, err error) {
 	r, refused := errors.AsType[*RefusedError](err)
 	if refused && r.Verdict == noService {
 		return // it starts, or the other one does
@@ -49,7 +49,7 @@ func (c *Cluster) report(remote string, err error) {
 	if refused {
 		c.refused.last = now
 	}
-	say := now.Sub(c.refused.said[reason]) >= refusedEvery
+	say := now.Sub(c.refused.said[reason]) >= refusalLogInterval
 	more := c.refused.more[reason]
 	if say {
 		c.refused.said[reason], c.refused.more[reason] = now, 0
@@ -67,16 +67,16 @@ func (c *Cluster) report(remote string, err error) {
 	}
 }
 
-// calm clears the alarm when nobody was refused for long.
-func (c *Cluster) calm(now time.Time) {
+// expireRefusalAlarm clears the alarm when nobody was refused for long.
+func (c *Cluster) expireRefusalAlarm(now time.Time) {
 	c.refused.mu.Lock()
-	quiet := !c.refused.last.IsZero() && now.Sub(c.refused.last) > refusedKept
+	quiet := !c.refused.last.IsZero() && now.Sub(c.refused.last) > refusalAlarmTime
 	if quiet {
 		c.refused.last = time.Time{}
 	}
 	c.refused.mu.Unlock()
 	if quiet {
-		c.clear(alarmRefused)
+		c.clearAlarm(alarmRefused)
 	}
 }
 
@@ -90,7 +90,7 @@ func (c *Cluster) raiseAlarm(alarm engine.Alarm) {
 	}
 }
 
-func (c *Cluster) clear(id string) {
+func (c *Cluster) clearAlarm(id string) {
 	if a := c.alarms.Load(); a != nil {
 		a.Clear(id)
 	}

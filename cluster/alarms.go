@@ -7,67 +7,55 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// The alarms of this package.
+// Alarm IDs.
 const (
-	alarmRefused  = "cluster_refused"   // somebody was refused, or refuses this node
-	alarmNoLeader = "cluster_no_leader" // metadata cannot be written
-	alarmDown     = "node_down."        // and the name of a member
-	alarmRemoved  = "cluster_removed"   // this node was taken out of its cluster
+	alarmRefused  = "cluster_refused" // this node rejected another node, or was rejected by one
+	alarmNoLeader = "cluster_no_leader"
+	alarmDown     = "node_down."      // followed by the member's name
+	alarmRemoved  = "cluster_removed" // this node was removed from its cluster
 )
 
 const (
-	refusalLogInterval = 10 * time.Second // between two lines about the same reason
-	refusalAlarmTime   = 5 * time.Minute  // without another one until the alarm is cleared
+	refusalLogInterval = 10 * time.Second // between log lines with the same reason
+	refusalAlarmTime   = 5 * time.Minute  // how long the alarm stays raised after the last rejection
 )
 
-// refusals bounds what is said about refused connections: strangers make them.
+// refusals rate-limits the logging of failed handshakes, which anyone who can reach the port can cause.
 type refusals struct {
+	verdictLog [256]loglimit.Limiter // by Verdict
+	failureLog loglimit.Limiter      // for failures without a verdict
+
 	mu   sync.Mutex
-	last time.Time            // guarded by mu
-	said map[string]time.Time // guarded by mu: by reason
-	more map[string]int       // guarded by mu: by reason, since it was said
+	last time.Time // guarded by mu: the last rejection, or zero if the alarm is not raised
 }
 
-// reportRefusal says that a connection from or to somebody was refused. What does not
-// speak the protocol is a port scan or a health check, and no alarm.
+// reportRefusal logs a failed handshake in either direction, and raises an alarm if one side rejected the other. Other
+// failures are usually port scans or health checks, so they are logged at debug level only.
 func (c *Cluster) reportRefusal(remote string, err error) {
 	r, refused := errors.AsType[*RefusedError](err)
-	if refused && r.Verdict == noService {
-		return // it starts, or the other one does
+	if !refused {
+		if suppressed, ok := c.refused.failureLog.Allow(refusalLogInterval); ok {
+			c.log.Debug("cluster handshake failed", "peer", remote, "err", err, loglimit.Key, suppressed)
+		}
+		return
 	}
-	reason := "connection to the cluster port failed"
-	if refused {
-		reason = "node refused: " + r.Verdict.String()
+	if r.Verdict == noService {
+		return // one of the two nodes is still starting
 	}
-	now := time.Now()
 	c.refused.mu.Lock()
-	if c.refused.said == nil {
-		c.refused.said, c.refused.more = map[string]time.Time{}, map[string]int{}
-	}
-	if refused {
-		c.refused.last = now
-	}
-	say := now.Sub(c.refused.said[reason]) >= refusalLogInterval
-	more := c.refused.more[reason]
-	if say {
-		c.refused.said[reason], c.refused.more[reason] = now, 0
-	} else {
-		c.refused.more[reason]++
-	}
+	c.refused.last = time.Now()
 	c.refused.mu.Unlock()
-	if say && refused {
-		c.log.Warn(reason, "peer", remote, "peer_node", r.Peer.Node, "peer_cluster", r.Peer.Cluster, "more", more)
-	} else if say {
-		c.log.Debug(reason, "peer", remote, "err", err, "more", more)
+	if suppressed, ok := c.refused.verdictLog[r.Verdict].Allow(refusalLogInterval); ok {
+		c.log.Warn("cluster connection rejected", "reason", r.Verdict.String(), "peer", remote, "peer_node", r.Peer.Node,
+			"peer_cluster", r.Peer.Cluster, loglimit.Key, suppressed)
 	}
-	if refused {
-		c.raise(alarmRefused, "warning", "a node is refused on the cluster port", fmt.Sprintf("%s: %s", remote, r.Verdict))
-	}
+	c.raise(alarmRefused, "warning", "A cluster connection was rejected", fmt.Sprintf("The handshake with %s failed: %s.", remote, r.Verdict))
 }
 
-// expireRefusalAlarm clears the alarm when nobody was refused for long.
+// expireRefusalAlarm clears the alarm once there has been no rejection for refusalAlarmTime.
 func (c *Cluster) expireRefusalAlarm(now time.Time) {
 	c.refused.mu.Lock()
 	quiet := !c.refused.last.IsZero() && now.Sub(c.refused.last) > refusalAlarmTime

@@ -19,10 +19,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Files in the data directory that say what this node was told.
+// Marker files in the data directory, which carry a membership change across a restart.
 const (
-	leftFile    = "left"    // it has left: it asks to be let in at its next start, and forms no cluster
-	joiningFile = "joining" // it has given its metadata up to join the node that the file names
+	leftFile    = "left"    // the node has left; at its next start it asks to rejoin, and never forms a cluster
+	joiningFile = "joining" // the node has deleted its metadata in order to join the node named in the file
 )
 
 func (c *Cluster) hasMarker(name string) bool {
@@ -32,33 +32,32 @@ func (c *Cluster) hasMarker(name string) bool {
 
 func (c *Cluster) writeMarker(name, text string) error {
 	if err := os.WriteFile(filepath.Join(c.o.Dir, name), []byte(text+"\n"), 0o600); err != nil {
-		return fmt.Errorf("write the data directory: %w", err)
+		return fmt.Errorf("update the data directory: %w", err)
 	}
 	return nil
 }
 
 func (c *Cluster) removeMarker(name string) error {
 	if err := os.Remove(filepath.Join(c.o.Dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("write the data directory: %w", err)
+		return fmt.Errorf("update the data directory: %w", err)
 	}
 	return nil
 }
 
-// Waits reports whether a node with nothing on disk is to wait for others, and
-// not to be a cluster of one: see raftstore.Options.Wait.
+// Waits reports whether a node without metadata must wait for other nodes instead of forming a single-node cluster. See
+// raftstore.Options.Wait.
 func Waits(discovery, dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, joiningFile))
 	return err == nil || discovery != Manual
 }
 
-// hostOf is the host of a node's name.
+// hostOf returns the host part of a node name.
 func hostOf(node string) string {
 	_, host, _ := strings.Cut(node, "@")
 	return host
 }
 
-// addressOf is where the node of a seed or a name is: name@host, name@host:port or
-// host:port.
+// addressOf returns the cluster address for name@host, name@host:port or host:port.
 func addressOf(seed string) string {
 	host := seed
 	if _, after, is := strings.Cut(seed, "@"); is {
@@ -70,7 +69,7 @@ func addressOf(seed string) string {
 	return net.JoinHostPort(strings.Trim(host, "[]"), DefaultPort)
 }
 
-// seedName is the node's name in a seed.
+// seedName returns the node name in a seed, without the port.
 func seedName(seed string) string {
 	name, host, is := strings.Cut(seed, "@")
 	if !is {
@@ -82,7 +81,7 @@ func seedName(seed string) string {
 	return name + "@" + host
 }
 
-// discoveryAddresses are the addresses where other nodes may be.
+// discoveryAddresses returns the addresses at which other nodes may be listening.
 func (c *Cluster) discoveryAddresses(ctx context.Context) ([]string, error) {
 	var out []string
 	switch c.o.Discovery {
@@ -119,10 +118,10 @@ func (c *Cluster) discoveryAddresses(ctx context.Context) ([]string, error) {
 	return slices.Compact(out), nil
 }
 
-// maxProbes bounds how many addresses are asked: a node may have two.
+// maxProbes limits the addresses of one discovery round. It allows two for each member.
 const maxProbes = 128
 
-// probeAll asks who is there, all addresses at the same time. A node is found once, however many addresses it has, and none of them is silent then.
+// probeAll probes the addresses concurrently. It returns each responding node once, and the addresses that failed.
 func (c *Cluster) probeAll(ctx context.Context, addresses []string) (found []api.PeerState, failed []unreachable) {
 	if len(addresses) > maxProbes {
 		addresses = addresses[:maxProbes]
@@ -149,7 +148,8 @@ func (c *Cluster) probeAll(ctx context.Context, addresses []string) (found []api
 	return found, c.omitKnownAddresses(ctx, found, failed)
 }
 
-// omitKnownAddresses are the silent addresses that belong to none of the nodes that were found: one may listen at some of its addresses only.
+// omitKnownAddresses removes the failed addresses that belong to this node or to a node that was found. DNS may return
+// addresses on which a node does not listen, such as its IPv6 address.
 func (c *Cluster) omitKnownAddresses(ctx context.Context, found []api.PeerState, failed []unreachable) []unreachable {
 	if len(failed) == 0 || c.o.Discovery != DNS {
 		return failed
@@ -166,7 +166,7 @@ func (c *Cluster) omitKnownAddresses(ctx context.Context, found []api.PeerState,
 			wg.Go(func() {
 				addresses, err := net.DefaultResolver.LookupHost(ctx, host)
 				if err != nil {
-					return // then it has the addresses that have answered
+					return // its failed addresses stay in the list
 				}
 				mutex.Lock()
 				defer mutex.Unlock()
@@ -180,12 +180,12 @@ func (c *Cluster) omitKnownAddresses(ctx context.Context, found []api.PeerState,
 	return slices.DeleteFunc(failed, func(s unreachable) bool { return theirs[s.address] })
 }
 
-// discover is one try of a node that has no cluster: it joins the one that it
-// finds, or has a part in forming the first.
+// discover makes one attempt to join an existing cluster or to form a new one. The note says what the node is waiting
+// for.
 func (c *Cluster) discover(ctx context.Context) (note string, err error) {
 	addresses, err := c.discoveryAddresses(ctx)
 	if err != nil {
-		return "the name of the cluster does not resolve: " + describeError(err), nil
+		return "cannot resolve cluster.dns.name: " + describeError(err), nil
 	}
 	found, failed := c.probeAll(ctx, addresses)
 	c.setRoster(c.hashRoster(found))
@@ -201,7 +201,7 @@ func (c *Cluster) discover(ctx context.Context) (note string, err error) {
 	}
 	switch {
 	case len(leaders) > 1:
-		return "the nodes that were found are in clusters of their own, or choose a leader", nil
+		return "the discovered nodes report different leaders: they are in separate clusters, or an election is in progress", nil
 	case len(leaders) == 1:
 		for _, s := range members {
 			if s.Leader != nil {
@@ -211,17 +211,17 @@ func (c *Cluster) discover(ctx context.Context) (note string, err error) {
 	case len(members) > 0:
 		return "the cluster of " + members[0].Name + " has no leader", nil
 	case c.rejoining.Load():
-		note := "this node has left its cluster, and finds no member of it"
+		note := "this node has left its cluster and cannot find a member to rejoin"
 		if len(failed) > 0 {
-			note += ": no answer from " + formatUnreachable(failed)
+			note += ": cannot reach " + formatUnreachable(failed)
 		}
 		return note, nil
 	}
 	return c.bootstrap(found, failed)
 }
 
-// hashRoster is with whom this node would form a cluster, as a hash; "" when nobody
-// or when they are not complete.
+// hashRoster returns a hash of the names of the founding nodes, which lets nodes check that they agree on them. It
+// returns "" if this node is not a seed, or if DNS discovery has not found enough nodes.
 func (c *Cluster) hashRoster(found []api.PeerState) string {
 	var names []string
 	switch c.o.Discovery {
@@ -242,8 +242,8 @@ func (c *Cluster) hashRoster(found []api.PeerState) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// foundingNames are the names of the nodes that form the first cluster when DNS finds them: the least ones, as many as are expected; nil while there are
-// not enough.
+// foundingNames returns the founding nodes for DNS discovery: the first Options.Expect names in sort order. It returns
+// nil until that many nodes have been found.
 func (c *Cluster) foundingNames(found []api.PeerState) []string {
 	names := []string{c.o.Node}
 	for _, s := range found {
@@ -262,24 +262,23 @@ func (c *Cluster) setRoster(r string) {
 	c.roster = r
 }
 
-// bootstrap forms the first cluster if this is the node to do it: all that belong
-// to it are there, have nothing of another, and agree on who they are; then the
-// one of the least name does. A node that is missing keeps the others waiting:
-// it may have the data.
+// bootstrap forms a new cluster once all founding nodes are reachable, have no metadata and agree on the roster. Only
+// the node with the lowest name does so. An unreachable node blocks this, because it may hold the data of an existing
+// cluster.
 func (c *Cluster) bootstrap(found []api.PeerState, failed []unreachable) (string, error) {
 	store := c.store.Load()
 	own := c.hashRoster(found)
 	if own == "" {
 		if c.o.Discovery == Static {
-			return "this node is not one of the seeds, and none of them is in a cluster", nil
+			return "this node is not in cluster.static.seeds, and the seeds have not formed a cluster yet", nil
 		}
 		note := fmt.Sprintf("found %d of %d nodes", len(found)+1, c.o.Expect)
 		if len(failed) > 0 {
-			note += ", no answer from " + formatUnreachable(failed)
+			note += "; cannot reach " + formatUnreachable(failed)
 		}
 		return note, nil
 	}
-	var first []string // nil: all that were found
+	var first []string // nil means all discovered nodes
 	if c.o.Discovery == DNS {
 		first = c.foundingNames(found)
 	}
@@ -288,13 +287,13 @@ func (c *Cluster) bootstrap(found []api.PeerState, failed []unreachable) (string
 	for _, s := range found {
 		switch {
 		case !s.Empty:
-			return "node " + s.Name + " was in a cluster that is not there", nil
+			return "node " + s.Name + " has data from an earlier cluster, but no member of that cluster was found", nil
 		case names[s.Name]:
-			return "two nodes are called " + s.Name, nil
+			return "two nodes have the name " + s.Name, nil
 		case s.Roll == "":
-			return "node " + s.Name + " has not found the others yet", nil
+			return "node " + s.Name + " has not discovered all founding nodes yet", nil
 		case s.Roll != own:
-			return "node " + s.Name + " waits for other nodes than this one", nil
+			return "node " + s.Name + " expects a different set of founding nodes", nil
 		}
 		names[s.Name] = true
 		lowest = min(lowest, s.Name)
@@ -308,7 +307,7 @@ func (c *Cluster) bootstrap(found []api.PeerState, failed []unreachable) (string
 	if c.o.Discovery == Static {
 		for _, s := range c.o.Seeds {
 			if !names[seedName(s)] {
-				return "waiting for " + seedName(s) + ", another node has its address", nil
+				return "waiting for " + seedName(s) + ": a node with a different name responds at its address", nil
 			}
 		}
 	}
@@ -320,5 +319,5 @@ func (c *Cluster) bootstrap(found []api.PeerState, failed []unreachable) (string
 		return "", err
 	}
 	c.log.Info("cluster formed", "members", len(members))
-	return "", nil // nothing is waited for, and a leader gets the time of a start
+	return "", nil // the empty note restarts the grace period for the first election
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// ErrUnavailable is what another node, or this one later, can do.
-var ErrUnavailable = errors.New("not now")
+// ErrUnavailable means that an operation may succeed later or on another node.
+var ErrUnavailable = errors.New("temporarily unavailable")
 
-// ErrRefused is what will not be done.
+// ErrRefused means that an operation was rejected, and that retrying will not help.
 var ErrRefused = errors.New("refused")
 
-// maxPeerResponse bounds what is read of another node's answer.
+// maxPeerResponse limits the size of a response from another node.
 const maxPeerResponse = 16 << 20
 
-// addressesOf are the addresses at which a node may be: the one it was last seen to
-// name, and the one of the address book.
+// addressesOf returns the addresses to try for a node: first the one from its latest handshake, then the one in its
+// member record.
 func (c *Cluster) addressesOf(id string) []string {
 	var out []string
 	c.mu.Lock()
@@ -41,11 +41,10 @@ func (c *Cluster) addressesOf(id string) []string {
 	return out
 }
 
-// maxAddressHints bounds the addresses that are remembered.
+// maxAddressHints limits the size of Cluster.addressHints.
 const maxAddressHints = 1024
 
-// rememberAddress remembers where a node says it is. It has proven the cookie; whether it
-// is there shows when it is dialed.
+// rememberAddress records the address that an authenticated node advertised. dialNode verifies it when it is used.
 func (c *Cluster) rememberAddress(h Hello) {
 	if h.ID == "" || h.ID == c.self || h.Address == "" {
 		return
@@ -58,15 +57,15 @@ func (c *Cluster) rememberAddress(h Hello) {
 	c.addressHints[h.ID] = h.Address
 }
 
-// dialNode connects to a node and to no other that has its address by now.
+// dialNode connects to the node with the given ID. It skips an address that now belongs to another node.
 func (c *Cluster) dialNode(ctx context.Context, id string, p Purpose) (net.Conn, error) {
 	errs := []error{fmt.Errorf("node %s", c.nameOf(id))}
 	for _, address := range c.addressesOf(id) {
 		conn, peer, err := c.mux.dial(ctx, address, p)
 		if err == nil && peer.ID != id {
-			conn.Close() // it is somebody else's
+			conn.Close()
 			c.rememberAddress(peer)
-			err = fmt.Errorf("%s is node %s now", address, peer.Node)
+			err = fmt.Errorf("address %s now belongs to node %s", address, peer.Node)
 		}
 		if err == nil {
 			return conn, nil
@@ -74,12 +73,12 @@ func (c *Cluster) dialNode(ctx context.Context, id string, p Purpose) (net.Conn,
 		errs = append(errs, err)
 	}
 	if len(errs) == 1 {
-		errs = append(errs, errors.New("no address is known"))
+		errs = append(errs, errors.New("its address is unknown"))
 	}
 	return nil, joinErrors(errs)
 }
 
-// joinErrors joins errors with colons.
+// joinErrors is like errors.Join, but keeps the message on one line.
 func joinErrors(errs []error) error {
 	err := errs[0]
 	for _, e := range errs[1:] {
@@ -88,7 +87,7 @@ func joinErrors(errs []error) error {
 	return err
 }
 
-// nameOf is the name of a node, or its identity where the name is not known.
+// nameOf returns the name of a node, or its ID if the name is unknown.
 func (c *Cluster) nameOf(id string) string {
 	if s := c.store.Load(); s != nil {
 		if m, ok := s.Book(id); ok {
@@ -98,14 +97,14 @@ func (c *Cluster) nameOf(id string) string {
 	return id
 }
 
-// Client is the node API of another node. Its calls end with their context, and
-// fail at once when the node is known to be nowhere.
+// Client returns a client for the node API of another node. Calls have no timeout other than their context. They fail
+// at once if no address of the node is known.
 func (c *Cluster) Client(id string) (*api.APIClient, error) {
 	return api.NewClient("http://"+id+APIPath, api.WithHTTPClient(&http.Client{Transport: c.http}))
 }
 
-// call makes a call and decodes its answer into out, which may be nil. A node
-// that cannot be reached is ErrUnavailable.
+// call sends a request to a node and decodes the response into out, which may be nil. It returns ErrUnavailable if the
+// node is unreachable.
 func (c *Cluster) call(id string, out any, f func(*api.APIClient) (*http.Response, error)) error {
 	client, err := c.Client(id)
 	if err != nil {
@@ -115,7 +114,7 @@ func (c *Cluster) call(id string, out any, f func(*api.APIClient) (*http.Respons
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	defer resp.Body.Close() // all of it was read, or it is of no use
+	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponse))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -125,7 +124,7 @@ func (c *Cluster) call(id string, out any, f func(*api.APIClient) (*http.Respons
 			return nil
 		}
 		if err := json.Unmarshal(body, out); err != nil {
-			return fmt.Errorf("answer of node %s: %w", c.nameOf(id), err)
+			return fmt.Errorf("decode the response of node %s: %w", c.nameOf(id), err)
 		}
 		return nil
 	}
@@ -142,7 +141,7 @@ func (c *Cluster) call(id string, out any, f func(*api.APIClient) (*http.Respons
 	return fmt.Errorf("%w: %s", ErrRefused, failure.Message)
 }
 
-// storeErr says in the words of the store what a call to the leader came to.
+// storeErr converts the error of a call to the leader into the corresponding raftstore error.
 func storeErr(err error) error {
 	switch {
 	case errors.Is(err, ErrUnavailable):
@@ -173,17 +172,17 @@ func (c *Cluster) fetchState(ctx context.Context, id string) (api.PeerState, err
 	return s, err
 }
 
-// probe asks who is at an address.
+// probe returns the state of whichever node listens at an address.
 func (c *Cluster) probe(ctx context.Context, address string) (api.PeerState, error) {
 	conn, peer, err := c.mux.dial(ctx, address, API)
 	if err != nil {
 		return api.PeerState{}, err
 	}
-	conn.Close() // the call makes one that can be used again
+	conn.Close() // only the handshake was needed; fetchState uses a pooled connection
 	if peer.ID == c.self {
 		return api.PeerState{Id: c.self, Name: c.o.Node}, nil
 	}
-	peer.Address = address // it may name one that is good for others only
+	peer.Address = address // the advertised address may not be reachable from here
 	c.rememberAddress(peer)
 	return c.fetchState(ctx, peer.ID)
 }

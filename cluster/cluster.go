@@ -1,12 +1,12 @@
-// Package cluster makes one cluster of nodes: the port between them, who is a
-// member and where, who is down, and the way of the metadata to the leader.
+// Package cluster connects nodes into a cluster. It provides the cluster port, discovery and membership, failure
+// detection, the links that carry messages between nodes, and the registry that records which node has each client's
+// session.
 //
-// One port carries all that nodes say to each other. A connection proves first
-// that it knows the cookie and then belongs to one of three speakers: raft, the
-// node API, or MQTT links. Raft's configuration in [raftstore] is the only truth
-// about membership; this package finds addresses, forms the first cluster, and
-// has the leader take nodes in and out. That a node is silent changes nothing
-// about who is a member.
+// All traffic between nodes uses one port. A connection first proves that it knows the cluster's shared secret, the
+// cookie. It is then passed to Raft, the node API or an MQTT link.
+//
+// The Raft configuration in [raftstore] defines who is a member. A node that stops responding is marked down, but
+// remains a member. DESIGN.md describes the protocols.
 package cluster
 
 import (
@@ -26,80 +26,77 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// DefaultPort is that of the cluster port.
+// DefaultPort is the default TCP port for traffic between nodes.
 const DefaultPort = "5370"
 
-// APIPath is where the node API is on the cluster port.
+// APIPath is the path prefix of the node API on the cluster port.
 const APIPath = "/api/node"
 
-// How a node finds others.
+// Discovery modes.
 const (
-	Manual = "manual" // it is told to join
-	Static = "static" // a list of names
-	DNS    = "dns"    // a name that resolves to all of them
+	Manual = "manual" // an operator runs the join command
+	Static = "static" // a configured list of nodes
+	DNS    = "dns"    // a DNS name that resolves to all nodes
 )
 
-// Options say what a node is to its cluster. Cluster, Node, Listen, Dir and
-// Cookie are needed.
+// Options configure a node's cluster membership. Cluster, Node, Listen, Dir and Cookie are required.
 type Options struct {
 	Cluster string // name of the cluster
 	Node    string // name of the node, name@host
-	Version string // release
-	// Listen is the address of the cluster port, host:port. Others are told the
-	// same, with the host of Node where this one is every address.
+	Version string // Lacewing version
+	// Listen is the host:port of the cluster port. It is also the advertised address, except that a wildcard host is
+	// replaced by the host part of Node.
 	Listen string
 	// Dir is the data directory.
 	Dir    string
 	Cookie []byte
-	TLS    func() *tls.Config // for both directions, asked for each connection; nil is plain
+	TLS    func() *tls.Config // called for each connection in either direction; nil disables TLS
 
 	Discovery string   // Manual, Static or DNS
-	Seeds     []string // of Static: name@host or name@host:port, all of the first cluster
-	DNSName   string   // of DNS
-	DNSType   string   // "a" (default port) or "srv"
-	Expect    int      // of DNS: how many nodes form the first cluster
+	Seeds     []string // Static: the founding nodes, as name@host or name@host:port
+	DNSName   string   // DNS: the name to resolve
+	DNSType   string   // DNS: "a" (nodes use the same port as this one) or "srv"
+	Expect    int      // DNS: the number of founding nodes
 
-	// Autoclean is how long a member without a vote may be down before it is taken out; 0 is never.
+	// Autoclean is how long a non-voting member may be down before it is removed. Zero means forever.
 	Autoclean time.Duration
-	// Beat is how often members are asked how they are; 0 is 1 s. One that has not
-	// answered for three of them is down.
+	// Beat is the heartbeat interval, 1 s by default. A member that has not responded for three intervals is down.
 	Beat   time.Duration
-	Logger *slog.Logger // nil: nothing is logged
+	Logger *slog.Logger // nil disables logging
 }
 
-// Cluster is a node's part in a cluster. Its methods may be called from any
-// goroutine.
+// Cluster is this node's view of its cluster and its connections to the other nodes. It is safe for concurrent use.
 type Cluster struct {
 	o         Options
 	log       *slog.Logger
-	self      string // identity of this node
-	address   string // that others are told
+	self      string // this node's ID
+	address   string // the advertised address of the cluster port
 	mux       *mux
 	http      *http.Transport
 	server    *http.Server
-	incoming  *connQueue // connections of the node API
+	incoming  *connQueue // incoming connections for the node API
 	store     atomic.Pointer[raftstore.Store]
 	alarms    atomic.Pointer[engine.Alarms]
 	refused   refusals
-	boot      string      // names this process
+	boot      string      // see BootID
 	ready     atomic.Bool // see Ready
-	left      atomic.Bool // it has left its cluster, and was not started again since
-	rejoining atomic.Bool // it was started again after that and is not in a cluster yet
-	hadLeader atomic.Bool // this process has had a leader
+	left      atomic.Bool // the node has left its cluster and has not been restarted since
+	rejoining atomic.Bool // the node was restarted after leaving and has not rejoined yet
+	hadLeader atomic.Bool // this process has seen a leader
 
 	mu           sync.Mutex
-	raft         *raftLayer           // guarded by mu: of the present run of raft
-	addressHints map[string]string    // guarded by mu: identity to address, as nodes said themselves
-	peers        map[string]*peer     // guarded by mu: the other members by identity
-	note         string               // guarded by mu: what discovery waits for
-	roster       string               // guarded by mu: see PeerState.Roll
-	removedSince time.Time            // guarded by mu: since when members say that this node is none; zero when it is one
-	started      time.Time            // guarded by mu: when the node became ready; until then, when it began to start
-	lease        lease                // guarded by mu: see marks.go
-	orphans      map[string]time.Time // of the leader's round: rows of the book without a member
-	leaderSince  time.Time            // of the leader's round: since when it leads; zero when it does not
+	raft         *raftLayer           // guarded by mu: the transport of the running Raft instance
+	addressHints map[string]string    // guarded by mu: by node ID, the address from its latest handshake
+	peers        map[string]*peer     // guarded by mu: the other members, by ID
+	note         string               // guarded by mu: what the reconcile loop is waiting for
+	roster       string               // guarded by mu: see hashRoster
+	removedSince time.Time            // guarded by mu: since when other nodes deny that this node is a member, or zero
+	started      time.Time            // guarded by mu: when the node became ready or, before that, when it started
+	lease        lease                // guarded by mu
+	orphans      map[string]time.Time // reconcile loop only: member records without a Raft member, and since when
+	leaderSince  time.Time            // reconcile loop only: zero unless this node is the leader
 
-	membershipMu sync.Mutex // held while this node changes its own membership or, leading, that of others
+	membershipMu sync.Mutex // serializes membership changes; held across network calls
 	background   sync.WaitGroup
 	stop         context.CancelFunc
 	ctx          context.Context
@@ -107,8 +104,7 @@ type Cluster struct {
 	closeErr     error
 }
 
-// Listen opens the cluster port. Nobody is let in before [Cluster.Network] was
-// called, which raftstore does.
+// Listen opens the cluster port. Connections are accepted only after raftstore has called [Cluster.Network].
 func Listen(o Options) (*Cluster, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -144,7 +140,7 @@ func Listen(o Options) (*Cluster, error) {
 	return c, nil
 }
 
-// advertised is the address that other nodes are told.
+// advertised returns the address at which other nodes should connect to this one.
 func advertised(bound net.Addr, node string) string {
 	host, port, err := net.SplitHostPort(bound.String())
 	if err != nil {
@@ -156,13 +152,13 @@ func advertised(bound net.Addr, node string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// Addr is the address of the cluster port as bound.
+// Addr returns the address that the cluster port is bound to.
 func (c *Cluster) Addr() string { return c.mux.socket.Addr().String() }
 
-// Self is the identity of this node.
+// Self returns this node's ID.
 func (c *Cluster) Self() string { return c.self }
 
-// Network implements raftstore.Options.Network: it lets connections in.
+// Network implements raftstore.Options.Network. It starts accepting connections.
 func (c *Cluster) Network(self string) (raftstore.Network, error) {
 	c.self = self
 	c.incoming = newConnQueue(fixedAddr(self))
@@ -172,7 +168,7 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 		l := c.raft
 		c.mu.Unlock()
 		if l == nil {
-			conn.Close() // raft is being restarted: it dials again
+			conn.Close() // Raft is restarting; the peer will redial
 			return
 		}
 		l.push(conn)
@@ -181,8 +177,7 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 	return network{c}, nil
 }
 
-// ServeAPI serves the node API on the cluster port. [PeerOf] tells the handler
-// who asks.
+// ServeAPI serves the node API on the cluster port. The handler can identify the calling node with [PeerOf].
 func (c *Cluster) ServeAPI(h http.Handler) {
 	c.server = &http.Server{
 		Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
@@ -196,7 +191,7 @@ func (c *Cluster) ServeAPI(h http.Handler) {
 	}
 	c.background.Go(func() {
 		if err := c.server.Serve(c.incoming); err != nil && !errors.Is(err, http.ErrServerClosed) && c.ctx.Err() == nil {
-			c.log.Error("the node API stopped on the cluster port", "err", err)
+			c.log.Error("node API server on the cluster port failed", "err", err)
 		}
 	})
 	c.mux.handle(API, func(conn net.Conn, from Hello) {
@@ -205,19 +200,18 @@ func (c *Cluster) ServeAPI(h http.Handler) {
 	})
 }
 
-// Handle gives the connections of a purpose to f, which owns and closes them.
+// Handle passes incoming connections with the given purpose to f, which must close them.
 func (c *Cluster) Handle(p Purpose, f func(net.Conn, Hello)) { c.mux.handle(p, f) }
 
-// Dial connects to a node by its identity. The connection is closed with the
-// cluster at the latest.
+// Dial connects to the node with the given ID. Close closes the connection if it is still open.
 func (c *Cluster) Dial(ctx context.Context, id string, p Purpose) (net.Conn, error) {
 	return c.dialNode(ctx, id, p)
 }
 
-// SetAlarms says where alarms go.
+// SetAlarms sets where the cluster raises its alarms.
 func (c *Cluster) SetAlarms(a *engine.Alarms) { c.alarms.Store(a) }
 
-// Start looks after the membership of this node from now on.
+// Start begins discovery, heartbeats and membership maintenance in the background.
 func (c *Cluster) Start(s *raftstore.Store) {
 	c.store.Store(s)
 	c.prepareRejoin(s)
@@ -226,8 +220,8 @@ func (c *Cluster) Start(s *raftstore.Store) {
 	c.background.Go(func() { c.livenessLoop(c.ctx) })
 }
 
-// Close ends the port and what goes on behind it. The store is closed after it:
-// raft does not stop while its connections are open.
+// Close closes the cluster port and all connections, and stops the background work. Call it before closing the store,
+// because Raft does not stop while its connections are open.
 func (c *Cluster) Close() error {
 	c.closeOnce.Do(func() {
 		c.stop()
@@ -253,20 +247,19 @@ func (c *Cluster) Close() error {
 
 type peerKey struct{}
 
-// PeerOf returns the node that asks, for requests that came over the cluster
-// port.
+// PeerOf returns the calling node of a request that arrived on the cluster port.
 func PeerOf(ctx context.Context) (Hello, bool) {
 	h, ok := ctx.Value(peerKey{}).(Hello)
 	return h, ok
 }
 
-// peerConn is a connection with who is at its other end.
+// peerConn is a connection together with the identity of the remote node.
 type peerConn struct {
 	net.Conn
 	from Hello
 }
 
-// ownRecord is this node's row of the address book.
+// ownRecord returns the member record that this node should have in the metadata.
 func (c *Cluster) ownRecord() raftstore.Member {
 	return raftstore.Member{ID: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level}
 }

@@ -14,17 +14,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
-// cookieFile is the file, in the data directory, of the cookie of a node that was
-// given none.
+// cookieFile is the file in the data directory that holds the generated cookie.
 const cookieFile = "cookie"
 
-// ErrNoCookie is a cluster port that others can reach without a configured
-// cookie.
-var ErrNoCookie = errors.New("a cluster port off loopback needs a cookie")
+// ErrNoCookie means that the cluster port is reachable from other machines but no cookie is configured.
+var ErrNoCookie = errors.New("a cookie is required unless the cluster port listens on loopback")
 
-// Cookie returns the configured cookie, or for an address on loopback the one of
-// the data directory, which is made when it is not there. ErrNoCookie for
-// another address without a configured one.
+// Cookie returns the cluster's shared secret. If none is configured and listen is a loopback address, it reads the
+// cookie from the data directory, generating it on first use. For any other address it returns [ErrNoCookie].
 func Cookie(configured, dir, listen string) ([]byte, error) {
 	if configured != "" {
 		return []byte(configured), nil
@@ -41,7 +38,7 @@ func Cookie(configured, dir, listen string) ([]byte, error) {
 		return nil, fmt.Errorf("read the cookie: %w", err)
 	}
 	random := make([]byte, 32)
-	rand.Read(random) // never fails: crypto/rand ends the program instead
+	rand.Read(random) // never fails
 	cookie := hex.EncodeToString(random)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("write the cookie: %w", err)
@@ -52,8 +49,7 @@ func Cookie(configured, dir, listen string) ([]byte, error) {
 	return []byte(cookie), nil
 }
 
-// onLoopback reports whether an address to listen on can be reached from this
-// machine alone.
+// onLoopback reports whether a listen address is reachable only from this machine.
 func onLoopback(listen string) bool {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {

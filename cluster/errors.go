@@ -12,33 +12,35 @@ import (
 	"time"
 )
 
-// netErrorPrefix is what the errors of a connection begin with. Its ports are others each time, so that one reason would look like many.
+// netErrorPrefix matches the start of a network error. It contains an ephemeral port, which would make repeats of one
+// error look different.
 var netErrorPrefix = regexp.MustCompile(`\b(dial|read|write) (tcp|udp)\S* \S+: (connect: |read: |write: )?`)
 
-// describeError is an error of a call to another node, or to the name server, in a few words that are the same each time.
+// describeError returns a short description of a failed call or DNS lookup. The text is the same for repeats of the
+// same failure, so it can be used to deduplicate log lines.
 func describeError(err error) string {
 	if r, is := errors.AsType[*RefusedError](err); is {
 		return r.Error()
 	}
 	if u, is := errors.AsType[*url.Error](err); is {
-		err = u.Err // the call does not matter
+		err = u.Err // omit the method and URL
 	}
 	if d, is := errors.AsType[*net.DNSError](err); is && d.IsTimeout {
-		return "lookup " + d.Name + ": the name server does not answer"
+		return "lookup " + d.Name + ": the DNS server is not responding"
 	}
 	if n, is := errors.AsType[net.Error](err); errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || is && n.Timeout() {
-		return "no answer"
+		return "timeout"
 	}
 	return strings.Join(strings.Fields(netErrorPrefix.ReplaceAllString(err.Error(), "")), " ")
 }
 
-// unreachable is an address where no node has answered.
+// unreachable is an address or node that did not respond, with the reason.
 type unreachable struct{ address, reason string }
 
-// maxListed bounds how many addresses a line names.
+// maxListed limits the addresses in one message.
 const maxListed = 5
 
-// formatUnreachable names addresses with what is wrong there.
+// formatUnreachable lists addresses with their errors.
 func formatUnreachable(failed []unreachable) string {
 	var out []string
 	for i, s := range failed {
@@ -51,17 +53,17 @@ func formatUnreachable(failed []unreachable) string {
 	return strings.Join(out, ", ")
 }
 
-// maxFailureReasons bounds how many reasons are told while one wait lasts.
+// maxFailureReasons limits the distinct reasons that are logged during one outage.
 const maxFailureReasons = 8
 
-// failureLog is what an operator is told, whatever the level of the log, when a node gets no cluster or no leader: each reason once, after the time
-// that nodes which start together take.
+// failureLog decides when to log an error because the node has no cluster or no leader. Each distinct reason is logged
+// once per outage, and none during bootstrapGrace.
 type failureLog struct {
-	since  time.Time // zero while all is well
+	since  time.Time // start of the outage, or zero
 	logged map[string]bool
 }
 
-// isNew reports whether a reason is to be told.
+// isNew reports whether to log a reason now. An empty reason ends the outage.
 func (p *failureLog) isNew(reason string, now time.Time) bool {
 	switch {
 	case reason == "":

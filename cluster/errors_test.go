@@ -51,12 +51,12 @@ func TestDescribeError(t *testing.T) {
 	here, there := &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 40001}, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 2), Port: 5370}
 	for want, err := range map[string]error{
 		"connection refused": &net.OpError{Op: "dial", Net: "tcp", Addr: there, Err: errors.New("connection refused")},
-		"it does not speak the protocol of the cluster port: reset": fmt.Errorf("%w: %w", errWrongProtocol, &net.OpError{Op: "read", Net: "tcp", Source: here, Addr: there, Err: errors.New("reset")}),
-		"node n2: connection refused":                               fmt.Errorf("%w: %w", ErrUnavailable, &url.Error{Op: "Get", URL: "http://x", Err: errors.New("node n2: dial tcp 10.0.0.2:5370: connect: connection refused")}),
-		"no answer":                                                 fmt.Errorf("%w: %w", ErrUnavailable, context.DeadlineExceeded),
-		"refused: the cookies differ":                               fmt.Errorf("x: %w", &RefusedError{Verdict: wrongCookie}),
-		"remote error: tls: bad certificate":                        &net.OpError{Op: "remote error", Err: tls.AlertError(42)},
-		"lookup n: the name server does not answer":                 &net.DNSError{Name: "n", Err: "read udp 10.0.0.1:40002->10.0.0.2:53: i/o timeout", IsTimeout: true},
+		"the peer does not speak the cluster protocol: reset": fmt.Errorf("%w: %w", errWrongProtocol, &net.OpError{Op: "read", Net: "tcp", Source: here, Addr: there, Err: errors.New("reset")}),
+		"node n2: connection refused":                         fmt.Errorf("%w: %w", ErrUnavailable, &url.Error{Op: "Get", URL: "http://x", Err: errors.New("node n2: dial tcp 10.0.0.2:5370: connect: connection refused")}),
+		"timeout":                                             fmt.Errorf("%w: %w", ErrUnavailable, context.DeadlineExceeded),
+		"rejected by the remote node: the cookies differ":     fmt.Errorf("x: %w", &RefusedError{Verdict: wrongCookie}),
+		"remote error: tls: bad certificate":                  &net.OpError{Op: "remote error", Err: tls.AlertError(42)},
+		"lookup n: the DNS server is not responding":          &net.DNSError{Name: "n", Err: "read udp 10.0.0.1:40002->10.0.0.2:53: i/o timeout", IsTimeout: true},
 	} {
 		if got := describeError(err); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -41,7 +41,7 @@ func TestFit(t *testing.T) {
 	f := newFleet(t, 3, nil)
 	a, b, c := f.boxes[0], f.boxes[1], f.boxes[2]
 	f.start(a)
-	f.fit(a, "in no cluster yet", "in no cluster yet")
+	f.fit(a, "not joined a cluster yet", "not joined a cluster yet")
 	f.start(b, c)
 	f.agree(3, f.boxes...)
 	f.addUser(a, "kept")
@@ -61,13 +61,13 @@ func TestFit(t *testing.T) {
 	testkit.Within(f.t, 20*time.Second, "they say that they find no member", func() bool {
 		for _, o := range []*box{b, c} {
 			text := o.log.String()
-			if !strings.Contains(text, "has left its cluster, and finds no member of it: no answer from "+a.settings["cluster.listen"]) {
+			if !strings.Contains(text, "has left its cluster and cannot find a member to rejoin: cannot reach "+a.settings["cluster.listen"]) {
 				return false
 			}
 		}
 		return true
 	})
-	f.fit(b, "in no cluster yet", "in no cluster yet")
+	f.fit(b, "not joined a cluster yet", "not joined a cluster yet")
 	f.start(a)
 	f.agree(3, f.boxes...)
 	if !b.hasUser("kept") || !c.hasUser("kept") {
@@ -78,7 +78,7 @@ func TestFit(t *testing.T) {
 	f.kill(c)
 	f.fit(a, "ok", "no leader")
 	testkit.Within(f.t, 40*time.Second, "it says who does not answer", func() bool {
-		return strings.Count(a.log.String(), "level=ERROR msg=\"the cluster does not work: there is no leader, and no answer from "+b.name+" (connection refused), "+c.name+" (connection refused)") == 1
+		return strings.Count(a.log.String(), "level=ERROR msg=\"cluster is unavailable\" node="+a.name+" reason=\"the cluster has no leader; cannot reach"+b.name+" (connection refused), "+c.name+" (connection refused)") == 1
 	})
 	f.kill(a)
 	f.start(a)

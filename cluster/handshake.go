@@ -15,21 +15,19 @@ import (
 	"time"
 )
 
-// A connection to the cluster port begins so, inside TLS when there is TLS:
+// Every connection to the cluster port starts with this handshake, inside TLS if TLS is enabled:
 //
-//	dialer    "LACEWING", version byte, 32 random bytes
-//	listener  "LACEWING", version byte, 32 random bytes
+//	dialer    preamble: "LACEWING", version byte, 32 random bytes
+//	listener  preamble: "LACEWING", version byte, 32 random bytes
 //	dialer    hello, proof
 //	listener  verdict byte, hello, proof
 //
-// A hello is a length of two bytes and JSON. A proof is an HMAC-SHA256 under the
-// cookie over the side, both openings, what ties it to the TLS session, the
-// dialer's hello, and for the listener's also the verdict, its own hello and
-// the dialer's proof: nothing said before a proof can be changed by somebody in
-// between, and no proof can be used twice or by the other side. The dialer proves
-// first, so that a stranger who dials gets nothing to guess the cookie with; who
-// poses as a node gets one HMAC, of no use against 16 bytes or more.
-// After it the connection belongs to the purpose that the dialer's hello names.
+// A hello is a two-byte length followed by JSON. A proof is an HMAC-SHA256 keyed with the cookie. It covers the
+// sender's role, both preambles, the TLS channel binding and the dialer's hello. The listener's proof also covers the
+// dialer's proof, the verdict and the listener's hello. A handshake therefore cannot be altered, replayed or reflected.
+//
+// The dialer sends its proof first, so an unauthenticated dialer gets nothing with which to guess the cookie. A fake
+// listener gets one HMAC, which is useless against a random cookie of 16 bytes or more.
 const (
 	magic        = "LACEWING"
 	protoVersion = 1
@@ -38,39 +36,38 @@ const (
 	maxHello     = 4096
 )
 
-// Purpose says who owns a connection.
+// Purpose selects the protocol that a connection carries after the handshake.
 type Purpose string
 
 // The purposes.
 const (
-	Raft Purpose = "raft" // raft's own protocol
+	Raft Purpose = "raft" // Raft RPCs
 	API  Purpose = "api"  // HTTP: the node API
 	Link Purpose = "link" // MQTT
 )
 
-// Level is that of the features this release knows; a node refuses to talk to
-// one below MinLevel. Level 1 knows no marks: with such a member a cluster has no
-// registry, and one that has marks takes none in.
+// Level is the feature level of this release. Nodes below MinLevel are rejected. Level 1 has no liveness table, so a
+// cluster with such a member runs without the registry, and a cluster that has the table does not admit one.
 const (
 	Level    = 6
 	MinLevel = 1
 )
 
-// Hello is what the nodes tell each other at the start of a connection.
+// Hello identifies a node in the handshake.
 type Hello struct {
 	Cluster string  `json:"cluster"` // name of the cluster
-	ID      string  `json:"id"`      // identity of the node
-	Node    string  `json:"node"`    // its name
-	Address string  `json:"address"` // of its cluster port
-	Version string  `json:"version"` // release
+	ID      string  `json:"id"`      // node ID
+	Node    string  `json:"node"`    // node name
+	Address string  `json:"address"` // advertised address of the cluster port
+	Version string  `json:"version"` // Lacewing version
 	Level   int     `json:"level"`
-	Purpose Purpose `json:"purpose,omitempty"` // of the dialer
+	Purpose Purpose `json:"purpose,omitempty"` // set by the dialer only
 }
 
-// Verdict is what the listener says to a dialer.
+// Verdict is the listener's decision about a connection.
 type Verdict byte
 
-// The verdicts. Numbers are never reused.
+// These values are part of the wire format and must never be reused.
 const (
 	accepted     Verdict = 0
 	wrongCookie  Verdict = 1
@@ -80,46 +77,45 @@ const (
 	tooBusy      Verdict = 5
 )
 
-// String is the reason in words for an operator.
+// String describes the reason for a rejection.
 func (v Verdict) String() string {
 	switch v {
 	case wrongCookie:
 		return "the cookies differ"
 	case wrongCluster:
-		return "the names of the clusters differ"
+		return "the cluster names differ"
 	case wrongVersion:
-		return "the releases do not understand each other"
+		return "the Lacewing versions are incompatible"
 	case noService:
-		return "it does not serve this yet"
+		return "the node is not ready for this kind of connection"
 	case tooBusy:
-		return "it has too many connections"
+		return "the node has too many connections"
 	}
-	return fmt.Sprintf("for reason %d", byte(v))
+	return fmt.Sprintf("unknown reason %d", byte(v))
 }
 
-// RefusedError is a connection that one of the sides refused.
+// RefusedError means that one side rejected the handshake.
 type RefusedError struct {
 	Verdict Verdict
-	Peer    Hello // as far as it was told
-	Here    bool  // this node refused the other one's answer
+	Peer    Hello // empty if the handshake failed before the peer was authenticated
+	Here    bool  // this node rejected the peer, and not the other way around
 }
 
-// Error returns one line.
+// Error implements the error interface.
 func (e *RefusedError) Error() string {
 	if e.Here {
-		return "the node that answers is refused: " + e.Verdict.String()
+		return "this node rejected the remote node: " + e.Verdict.String()
 	}
-	return "refused: " + e.Verdict.String()
+	return "rejected by the remote node: " + e.Verdict.String()
 }
 
-// errWrongProtocol is a connection that does not speak this protocol: a port scan, a
-// health check.
-var errWrongProtocol = errors.New("it does not speak the protocol of the cluster port")
+// errWrongProtocol usually means a port scan or a health check.
+var errWrongProtocol = errors.New("the peer does not speak the cluster protocol")
 
 func newPreamble() []byte {
 	b := append([]byte(magic), protoVersion)
 	nonce := make([]byte, nonceSize)
-	rand.Read(nonce) // never fails: crypto/rand ends the program instead
+	rand.Read(nonce) // never fails
 	return append(b, nonce...)
 }
 
@@ -136,7 +132,7 @@ func readPreamble(r io.Reader) ([]byte, error) {
 
 func versionOf(preamble []byte) byte { return preamble[len(magic)] }
 
-// proof is the HMAC of a side over parts, each with its length.
+// proof returns the HMAC of one side over the length-prefixed parts.
 func proof(cookie []byte, side string, parts ...[]byte) []byte {
 	h := hmac.New(sha256.New, cookie)
 	for _, p := range append([][]byte{[]byte("lacewing cluster " + side)}, parts...) {
@@ -146,8 +142,8 @@ func proof(cookie []byte, side string, parts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// channelBinding is what ties a proof to the TLS session beneath, so that nobody can pass
-// it on between two sessions.
+// channelBinding returns keying material that is unique to the TLS session, or nil without TLS. Including it in a proof
+// prevents relaying the proof to another session.
 func channelBinding(conn net.Conn) ([]byte, error) {
 	t, ok := conn.(*tls.Conn)
 	if !ok {
@@ -163,7 +159,7 @@ func writeHello(b *bytes.Buffer, h Hello) ([]byte, error) {
 		return nil, err
 	}
 	if len(j) > maxHello {
-		return nil, fmt.Errorf("hello of %d bytes", len(j))
+		return nil, fmt.Errorf("the hello is too large (%d bytes)", len(j))
 	}
 	b.Write(binary.BigEndian.AppendUint16(nil, uint16(len(j)))) // never fails
 	b.Write(j)
@@ -177,7 +173,7 @@ func readHello(r io.Reader) (raw []byte, h Hello, err error) {
 	}
 	n := binary.BigEndian.Uint16(size[:])
 	if n > maxHello {
-		return nil, h, fmt.Errorf("hello of %d bytes", n)
+		return nil, h, fmt.Errorf("the hello is too large (%d bytes)", n)
 	}
 	raw = make([]byte, n)
 	if _, err := io.ReadFull(r, raw); err != nil {
@@ -186,7 +182,7 @@ func readHello(r io.Reader) (raw []byte, h Hello, err error) {
 	return raw, h, json.Unmarshal(raw, &h)
 }
 
-// beginHandshake gives a new connection its deadline, ends the TLS handshake where there is one, and gives what ties the proof to it.
+// beginHandshake sets the deadline, completes the TLS handshake if there is one, and returns the channel binding.
 func beginHandshake(conn net.Conn, timeout time.Duration) (binding []byte, err error) {
 	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
@@ -199,7 +195,7 @@ func beginHandshake(conn net.Conn, timeout time.Duration) (binding []byte, err e
 	return channelBinding(conn)
 }
 
-// dialHandshake is the dialer's side. The connection is not closed on errors.
+// dialHandshake runs the dialer's side of the handshake. It does not close the connection on failure.
 func dialHandshake(conn net.Conn, cookie []byte, own Hello, timeout time.Duration) (Hello, error) {
 	binding, err := beginHandshake(conn, timeout)
 	if err != nil {
@@ -230,7 +226,7 @@ func dialHandshake(conn net.Conn, cookie []byte, own Hello, timeout time.Duratio
 	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
 		return Hello{}, err
 	}
-	if v := Verdict(verdict[0]); v == wrongCookie || v == tooBusy { // nobody can prove it
+	if v := Verdict(verdict[0]); v == wrongCookie || v == tooBusy { // these verdicts are sent without a proof
 		return Hello{}, &RefusedError{Verdict: v}
 	}
 	raw, peer, err := readHello(conn)
@@ -253,7 +249,7 @@ func dialHandshake(conn net.Conn, cookie []byte, own Hello, timeout time.Duratio
 	return peer, conn.SetDeadline(time.Time{})
 }
 
-// checkCompatible says whether a node talks to another.
+// checkCompatible checks that two nodes belong to the same cluster and have compatible versions.
 func checkCompatible(own, peer Hello) Verdict {
 	switch {
 	case peer.Cluster != own.Cluster:
@@ -264,7 +260,7 @@ func checkCompatible(own, peer Hello) Verdict {
 	return accepted
 }
 
-// acceptHandshake is the listener's side. serves says whether a purpose is served.
+// acceptHandshake runs the listener's side of the handshake. serves reports whether a purpose has a handler.
 func acceptHandshake(conn net.Conn, cookie []byte, own Hello, serves func(Purpose) bool, timeout time.Duration) (Hello, error) {
 	binding, err := beginHandshake(conn, timeout)
 	if err != nil {

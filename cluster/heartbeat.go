@@ -11,22 +11,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// downAfter is how many beats a member may be silent.
+// downAfter is the number of heartbeat intervals without a response after which a member is down.
 const downAfter = 3
 
-// peer is what this node knows about another member.
+// peer is the heartbeat state of another member.
 type peer struct {
 	name       string
-	lastSeen   time.Time // when it last answered; at first when it was first looked for
+	lastSeen   time.Time // time of the last response or, before the first one, of the first request
 	state      api.PeerState
 	polling    bool
-	loggedDown bool      // the log says that it is down
-	boot       string    // of its process, as it said last
-	lastReady  time.Time // when it said so; at first as heard
-	lastError  string    // why it has not answered the last time; "" when it has
+	loggedDown bool      // "node is down" has been logged for the current outage
+	boot       string    // the boot ID that the node last reported
+	lastReady  time.Time // when it last reported a boot ID, which only a ready node does; starts like lastSeen
+	lastError  string    // why the last heartbeat failed, or ""
 }
 
-// heartbeatLoop asks every other member how it is, beat by beat.
+// heartbeatLoop polls the state of every other member once per interval.
 func (c *Cluster) heartbeatLoop(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -47,7 +47,7 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 	}
 }
 
-// otherMembers are the other members.
+// otherMembers returns all members except this node.
 func (c *Cluster) otherMembers() []raftstore.Member {
 	var out []raftstore.Member
 	for _, m := range c.store.Load().Members() {
@@ -58,7 +58,7 @@ func (c *Cluster) otherMembers() []raftstore.Member {
 	return out
 }
 
-// beginPoll reports whether a member is to be asked: not while it owes an answer.
+// beginPoll reports whether to poll a member now. Only one request per member is in flight.
 func (c *Cluster) beginPoll(m raftstore.Member) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,8 +109,8 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member) {
 	}
 }
 
-// updateAlarms raises and clears the alarms of members that are down, and forgets
-// those that are none any more.
+// updateAlarms logs and raises alarms for members that are down, forgets removed members, and clears alarms that no
+// longer apply.
 func (c *Cluster) updateAlarms() {
 	now := time.Now()
 	members := map[string]bool{}
@@ -146,25 +146,25 @@ func (c *Cluster) updateAlarms() {
 		}
 		if v.down {
 			c.raiseAlarm(engine.Alarm{
-				ID: alarmDown + v.name, Severity: "error", Title: "node " + v.name + " is down",
-				Summary: "since " + v.since.Format(time.RFC3339), Logged: true,
+				ID: alarmDown + v.name, Severity: "error", Title: "Node " + v.name + " is down",
+				Summary: "The node has not responded since " + v.since.Format(time.RFC3339) + ".", Logged: true,
 			})
 		} else {
 			c.clearAlarm(alarmDown + v.name)
 		}
 	}
 	if removed {
-		c.raise(alarmRemoved, "critical", "this node was taken out of its cluster", "join it again with: lacewing ctl cluster join NAME")
+		c.raise(alarmRemoved, "critical", "This node was removed from its cluster", "To rejoin, run: lacewing ctl cluster join NAME")
 	} else {
 		c.clearAlarm(alarmRemoved)
 	}
 	c.expireRefusalAlarm(now)
 }
 
-// removedAfter is how long members have to say that this node is none.
+// removedAfter is how long other nodes must deny this node's membership before it considers itself removed.
 const removedAfter = 5 * time.Second
 
-// isDown is called with mu held.
+// isDown reports whether a member has missed too many heartbeats. The caller holds c.mu.
 func (c *Cluster) isDown(p *peer, now time.Time) bool {
 	return now.Sub(p.lastSeen) > downAfter*c.o.Beat
 }
@@ -173,10 +173,10 @@ func (c *Cluster) isDown(p *peer, now time.Time) bool {
 type Peer struct {
 	raftstore.Member
 	Down  bool
-	Since time.Time // when it was last heard of
+	Since time.Time // time of the last response
 }
 
-// Peers returns the other members by name.
+// Peers returns the other members, sorted by name.
 func (c *Cluster) Peers() []Peer {
 	others := c.otherMembers()
 	now := time.Now()
@@ -185,7 +185,7 @@ func (c *Cluster) Peers() []Peer {
 	out := make([]Peer, 0, len(others))
 	for _, m := range others {
 		if m.Name == "" {
-			continue // its row is on the way
+			continue // its member record has not been replicated yet
 		}
 		p := Peer{Member: m}
 		if known := c.peers[m.ID]; known != nil {
@@ -196,7 +196,7 @@ func (c *Cluster) Peers() []Peer {
 	return out
 }
 
-// isAlive reports whether a member has answered lately.
+// isAlive reports whether a member has responded recently. Unlike !isDown, it requires at least one response.
 func (c *Cluster) isAlive(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,7 +204,7 @@ func (c *Cluster) isAlive(id string) bool {
 	return p != nil && p.state.Id != "" && !c.isDown(p, time.Now())
 }
 
-// State is what this node answers to the others.
+// State returns the response to a heartbeat or probe from the node with the ID caller.
 func (c *Cluster) State(caller string) (api.PeerState, error) {
 	s := c.store.Load()
 	if s == nil {

@@ -9,15 +9,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// lease is the word of the leader that this node is not marked down before a time.
+// A lease is the leader's promise not to mark this node down before a given time.
 type lease struct {
 	until time.Time
-	epoch uint64 // of the marks that the leader had: an older one is worth nothing
+	epoch uint64 // the leader's liveness epoch; the lease is not valid for earlier epochs
 }
 
-// renewLease notes what the leader has said about this node in an answer to a question of that time.
+// renewLease extends the lease after a heartbeat to the leader. asked is when the request was sent, and heard is how
+// long before its response the leader had last seen this node ready.
 func (c *Cluster) renewLease(asked time.Time, heard time.Duration, epoch uint64) {
-	until := asked.Add(downAfter*c.o.Beat - heard - c.o.Beat/4) // clocks do not run alike
+	until := asked.Add(downAfter*c.o.Beat - heard - c.o.Beat/4) // a quarter interval allows for clock drift
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if until.After(c.lease.until) {
@@ -26,7 +27,8 @@ func (c *Cluster) renewLease(asked time.Time, heard time.Duration, epoch uint64)
 	c.lease.epoch = max(c.lease.epoch, epoch)
 }
 
-// HoldsLease reports whether this node is up in the marks of an epoch, and no later ones can hold anywhere.
+// HoldsLease reports whether this node may act on the liveness table of the given epoch: the table is current, and the
+// leader cannot have marked this node down yet.
 func (c *Cluster) HoldsLease(epoch uint64) bool {
 	s := c.store.Load()
 	if s == nil {
@@ -40,30 +42,31 @@ func (c *Cluster) HoldsLease(epoch uint64) bool {
 	return epoch >= c.lease.epoch && time.Now().Before(c.lease.until)
 }
 
-// bootstrapGrace is what the nodes of a cluster that start together are given to find each other: their clients wait for it.
+// bootstrapGrace is how long nodes that start together may take to elect a leader. Clients wait during this time
+// instead of being rejected.
 const bootstrapGrace = 10 * time.Second
 
-// Alone reports whether the node has been without a majority for longer than a change of the leader takes, or the start of a cluster.
+// Alone reports whether this node has been without a quorum for longer than an election or a cluster start takes.
 func (c *Cluster) Alone() bool {
-	if s := c.store.Load(); s != nil && s.Leads() { // raft has it step down without a majority; keepMarks may wait for the disk
+	if s := c.store.Load(); s != nil && s.Leads() { // a leader without a quorum steps down; its lease may be stale if the disk is slow
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	timeout := downAfter * c.o.Beat
-	if !c.lease.until.After(c.started) { // no leader has given its word since, and none does for a node that is not ready
+	if !c.lease.until.After(c.started) { // no lease has been granted since the node became ready
 		return time.Since(c.started) > max(timeout, bootstrapGrace)
 	}
 	return time.Since(c.lease.until) > timeout
 }
 
-// HasLiveness reports whether there are other members, and marks that they go by.
+// HasLiveness reports whether the cluster has more than one member and a liveness table. The registry needs both.
 func (c *Cluster) HasLiveness() bool {
 	s := c.store.Load()
 	return s != nil && s.View().Marks().Epoch > 0 && len(s.Members()) > 1
 }
 
-// Ready says whether the node takes part in what goes on between members that are up: the registry of clients.
+// Ready sets whether this node can take part in the registry. The leader marks only ready nodes up.
 func (c *Cluster) Ready(is bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,10 +75,10 @@ func (c *Cluster) Ready(is bool) {
 	}
 }
 
-// BootID names this process.
+// BootID returns a random ID that identifies this process.
 func (c *Cluster) BootID() string { return c.boot }
 
-// livenessLoop has the leader write who is up.
+// livenessLoop keeps the liveness table current while this node is the leader.
 func (c *Cluster) livenessLoop(ctx context.Context) {
 	tick := time.NewTicker(max(c.o.Beat/4, 50*time.Millisecond))
 	defer tick.Stop()
@@ -99,18 +102,18 @@ func (c *Cluster) livenessLoop(ctx context.Context) {
 			term, since = t, now
 		}
 		if err := c.writeLiveness(ctx, s, now.Sub(since) > downAfter*c.o.Beat); err != nil && ctx.Err() == nil {
-			c.log.Debug("marks are not written", "err", err)
+			c.log.Debug("cannot update the liveness table", "err", err)
 		}
 	}
 }
 
-// writeLiveness writes the marks if they are not what this node sees. down allows to mark nodes down: what a leader before has promised them has
-// to be over.
+// writeLiveness writes a new liveness table if the current one differs from what the heartbeats show. mayMarkDown must
+// be false until all leases that the previous leader granted have expired.
 func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMarkDown bool) error {
 	members := s.Members()
 	was := s.View().Marks()
 	if was.Epoch == 0 && (len(members) < 2 || s.FeatureLevel() < raftstore.MarksLevel) {
-		return nil // from the first ones on no node is let in that does not know them
+		return nil // the first table needs support on all members; older nodes cannot join afterwards
 	}
 	up, names := map[string]string{}, map[string]string{}
 	now := time.Now()
@@ -139,7 +142,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 	defer cancel()
 	err := s.PutMarks(ctx, was.Epoch, up)
 	if errors.Is(err, raftstore.ErrExists) {
-		return nil // this node has not seen the last ones yet
+		return nil // this node has not applied the latest table yet
 	}
 	if err != nil {
 		return fmt.Errorf("epoch %d: %w", was.Epoch+1, err)

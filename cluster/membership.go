@@ -12,21 +12,22 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 const (
 	reconcileInterval = 250 * time.Millisecond
-	waitLogInterval   = 15 * time.Second // between two lines about the same wait
-	orphanTimeout     = 30 * time.Second // a row of the book without a member
-	maxLag            = 1000             // entries that a node may be behind to get a vote
+	waitLogInterval   = 15 * time.Second // between log lines with the same reason
+	orphanTimeout     = 30 * time.Second // until a member record without a Raft member is deleted
+	maxLag            = 1000             // log entries that a node may be behind and still become a voter
 )
 
-// reconcileLoop looks after the membership of this node, and leading after that of all.
+// reconcileLoop calls reconcile periodically, logs what the node is waiting for, and maintains the no-leader alarm.
 func (c *Cluster) reconcileLoop(ctx context.Context) {
 	tick := time.NewTicker(reconcileInterval)
 	defer tick.Stop()
-	said, saidAt := "", time.Time{}
+	lastNote, noteLog := "", new(loglimit.Limiter)
 	leaderless := time.Now()
 	var failures failureLog
 	for {
@@ -37,17 +38,19 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 		c.mu.Lock()
 		c.note = note
 		c.mu.Unlock()
-		if failures.isNew(note, time.Now()) {
-			what := "the cluster does not form: "
-			if c.store.Load().IsMember() {
-				what = "the cluster does not work: "
-			}
-			c.log.Error(what + note)
-			said, saidAt = note, time.Now()
+		if note != "" && note != lastNote { // only repeats are rate-limited
+			lastNote, noteLog = note, new(loglimit.Limiter)
 		}
-		if note != "" && (note != said || time.Since(saidAt) > waitLogInterval) {
-			c.log.Info("cluster: " + note)
-			said, saidAt = note, time.Now()
+		if failures.isNew(note, time.Now()) {
+			message := "cannot form or join a cluster"
+			if c.store.Load().IsMember() {
+				message = "cluster is unavailable"
+			}
+			c.log.Error(message, "reason", note)
+		} else if note != "" {
+			if _, ok := noteLog.Allow(waitLogInterval); ok {
+				c.log.Info("waiting for the cluster", "reason", note)
+			}
 		}
 		if c.store.Load().HasLeader() {
 			c.hadLeader.Store(true)
@@ -56,7 +59,8 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 		} else if leaderless.IsZero() {
 			leaderless = time.Now()
 		} else if time.Since(leaderless) > downAfter*c.o.Beat {
-			c.raise(alarmNoLeader, "critical", "the cluster has no leader", "metadata cannot be written, and what is shown may be old")
+			c.raise(alarmNoLeader, "critical", "The cluster has no leader",
+				"Metadata cannot be changed, and reads may be stale. Check that a quorum of the nodes is running and connected.")
 		}
 		select {
 		case <-ctx.Done():
@@ -66,10 +70,11 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 	}
 }
 
-// reconcile does what is to be done now. The note is what the node waits for.
+// reconcile takes the next step toward a working membership: joining or forming a cluster, updating this node's record
+// and, on the leader, maintaining the other members. The note says what the node is waiting for.
 func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	if !c.membershipMu.TryLock() {
-		return "", nil // somebody is at it
+		return "", nil // a join, leave or admission is in progress
 	}
 	defer c.membershipMu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -81,9 +86,9 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	case !s.IsMember() && c.o.Discovery != Manual && !c.left.Load():
 		return c.discover(ctx)
 	case !s.IsMember():
-		return "this node is in no cluster", nil
+		return "this node is not a member of a cluster", nil
 	case !s.HasLeader() && c.rejoining.Load() && c.isRemoved():
-		return "", s.Forget(false) // it was taken out, as it had asked, and ended before it knew
+		return "", s.Forget(false) // the node left, but stopped before it had deleted its metadata
 	case !s.HasLeader():
 		return c.diagnoseNoLeader(ctx), nil
 	}
@@ -97,7 +102,7 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 		c.rejoining.Store(false)
 	}
 	if err := c.updateOwnRecord(ctx); err != nil {
-		return "the address book", err
+		return "updating this node's member record", err
 	}
 	if !s.Leads() {
 		c.leaderSince = time.Time{}
@@ -107,12 +112,13 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 		c.leaderSince = time.Now()
 	}
 	if err := c.reconcileMembers(ctx); err != nil {
-		return "looking after the members", err
+		return "updating the cluster's membership", err
 	}
 	return "", nil
 }
 
-// diagnoseNoLeader finds nodes that have moved while nobody could tell, and says which members do not answer.
+// diagnoseNoLeader returns a note that names the unreachable members. It also runs discovery, because the members'
+// addresses may have changed, and their records cannot be updated without a leader.
 func (c *Cluster) diagnoseNoLeader(ctx context.Context) string {
 	if addresses, err := c.discoveryAddresses(ctx); err == nil && len(addresses) > 0 {
 		c.probeAll(ctx, addresses)
@@ -126,14 +132,13 @@ func (c *Cluster) diagnoseNoLeader(ctx context.Context) string {
 	}
 	c.mu.Unlock()
 	if len(failed) == 0 {
-		return "there is no leader"
+		return "the cluster has no leader"
 	}
 	slices.SortFunc(failed, func(a, b unreachable) int { return strings.Compare(a.address, b.address) })
-	return "there is no leader, and no answer from " + formatUnreachable(failed)
+	return "the cluster has no leader; cannot reach " + formatUnreachable(failed)
 }
 
-// updateOwnRecord writes this node's row of the address book when it is not what it
-// should be: the node is new, has moved, or is of another release.
+// updateOwnRecord writes this node's member record if it is missing or has an outdated address or version.
 func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	s := c.store.Load()
 	row, exists := s.Book(c.self)
@@ -144,13 +149,13 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	}
 	err := s.PutMember(ctx, c.ownRecord(), true)
 	if errors.Is(err, raftstore.ErrExists) {
-		return fmt.Errorf("another node is called %s", c.o.Node)
+		return fmt.Errorf("another member already has the name %s", c.o.Node)
 	}
 	return err
 }
 
-// reconcileMembers gives votes while there are fewer than five, takes out members that have
-// been down for too long, and forgets rows that are nobody's.
+// reconcileMembers runs on the leader and makes at most one change per call. It promotes members until there are
+// raftstore.MaxVoters voters, removes non-voters that have been down for too long, and deletes orphaned member records.
 func (c *Cluster) reconcileMembers(ctx context.Context) error {
 	s := c.store.Load()
 	members := s.Members()
@@ -165,12 +170,12 @@ func (c *Cluster) reconcileMembers(ctx context.Context) error {
 		if m.Voter || voters >= raftstore.MaxVoters || !c.caughtUp(m.ID) {
 			continue
 		}
-		c.log.Info("node gets a vote", "peer_node", m.Name)
-		return s.Promote(m.ID) // one at a time
+		c.log.Info("promoting node to voter", "peer_node", m.Name)
+		return s.Promote(m.ID)
 	}
 	for _, m := range members {
 		if down := c.downtime(m.ID); c.o.Autoclean > 0 && !m.Voter && down > c.o.Autoclean {
-			c.log.Warn("node is taken out: it has been down for longer than cluster.autoclean", "peer_node", m.Name, "id", m.ID, "down", down.Round(time.Second))
+			c.log.Warn("removing node that has been down for longer than cluster.autoclean", "peer_node", m.Name, "id", m.ID, "down", down.Round(time.Second))
 			return s.RemoveMember(ctx, m.ID)
 		}
 	}
@@ -190,7 +195,7 @@ func (c *Cluster) reconcileMembers(ctx context.Context) error {
 	return nil
 }
 
-// downtime is how long this node, which leads, has not heard of a member. The time before it led does not count: it may not have looked.
+// downtime returns how long a member has been down, counted at most from when this node became the leader.
 func (c *Cluster) downtime(id string) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,7 +206,7 @@ func (c *Cluster) downtime(id string) time.Duration {
 	return min(time.Since(p.lastSeen), time.Since(c.leaderSince))
 }
 
-// caughtUp reports whether a member follows closely.
+// caughtUp reports whether a member is up and has applied nearly all of the Raft log.
 func (c *Cluster) caughtUp(id string) bool {
 	if !c.isAlive(id) {
 		return false
@@ -212,7 +217,8 @@ func (c *Cluster) caughtUp(id string) bool {
 	return p != nil && p.state.Member && p.state.Applied+maxLag >= int64(c.store.Load().AppliedIndex())
 }
 
-// requestAdmission asks a member to take this node in.
+// requestAdmission asks a member to add this node to its cluster. With check set, it only asks whether that would
+// succeed.
 func (c *Cluster) requestAdmission(ctx context.Context, member string, check bool) error {
 	o := c.ownRecord()
 	return c.call(member, nil, func(cl *api.APIClient) (*http.Response, error) {
@@ -220,8 +226,8 @@ func (c *Cluster) requestAdmission(ctx context.Context, member string, check boo
 	})
 }
 
-// AddMember takes a node in, here or at the leader. Errors: ErrRefused,
-// ErrUnavailable.
+// AddMember adds a node to the cluster, forwarding the request to the leader if necessary. With check set, it only
+// validates the request. Errors match [ErrRefused] or [ErrUnavailable].
 func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool) error {
 	s := c.store.Load()
 	if s == nil {
@@ -230,7 +236,7 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 	if !s.Leads() {
 		leader := s.Leader()
 		if leader == "" || leader == c.self {
-			return fmt.Errorf("%w: there is no leader", ErrUnavailable)
+			return fmt.Errorf("%w: the cluster has no leader", ErrUnavailable)
 		}
 		return c.call(leader, nil, func(cl *api.APIClient) (*http.Response, error) {
 			return cl.PeerAdmit(ctx, api.PeerAdmission{Id: m.ID, Name: m.Name, Address: m.Address, Version: m.Version, Level: m.Level, Check: &check})
@@ -238,15 +244,14 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 	}
 	c.membershipMu.Lock()
 	defer c.membershipMu.Unlock()
-	// The others will dial it there: an address that is good for itself alone would
-	// make a member that is down from the first day.
+	// Verify the advertised address. A node that the others cannot reach would be down from the start.
 	conn, peer, err := c.mux.dial(ctx, m.Address, API)
 	if err != nil {
 		return fmt.Errorf("%w: node %s cannot be reached at %s: %w", ErrRefused, m.Name, m.Address, err)
 	}
-	conn.Close() // it was only to see
+	conn.Close() // only the handshake was needed
 	if peer.ID != m.ID {
-		return fmt.Errorf("%w: at %s is node %s and not %s", ErrRefused, m.Address, peer.Node, m.Name)
+		return fmt.Errorf("%w: address %s belongs to node %s, not to %s", ErrRefused, m.Address, peer.Node, m.Name)
 	}
 	replaces := ""
 	for _, o := range s.BookRows() {
@@ -254,14 +259,14 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 			continue
 		}
 		if o.ID == c.self || c.isAlive(o.ID) {
-			return fmt.Errorf("%w: a node called %s runs at %s", ErrRefused, m.Name, o.Address)
+			return fmt.Errorf("%w: a node named %s is already running at %s", ErrRefused, m.Name, o.Address)
 		}
-		// The node has lost its disk: what was at its name and is gone will not come
-		// back beside it.
+		// A node with a new ID and the name of a member that is down has lost its data directory. It replaces that
+		// member.
 		replaces = o.ID
 	}
 	if m.Level < s.LogLevel() {
-		return fmt.Errorf("%w: node %s is of a release that does not know what this cluster has in its log already", ErrRefused, m.Name)
+		return fmt.Errorf("%w: node %s is too old for the features that this cluster uses; upgrade it first", ErrRefused, m.Name)
 	}
 	if check {
 		return nil
@@ -269,7 +274,7 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 	if err := s.AddMember(ctx, m, replaces); err != nil {
 		return membershipErr(err)
 	}
-	c.log.Info("node is a member", "peer_node", m.Name, "address", m.Address)
+	c.log.Info("node joined the cluster", "peer_node", m.Name, "address", m.Address)
 	return nil
 }
 
@@ -283,7 +288,7 @@ func membershipErr(err error) error {
 	return fmt.Errorf("%w: %w", ErrRefused, err)
 }
 
-// RemoveMember takes a node out, here or at the leader.
+// RemoveMember removes a node from the cluster, forwarding the request to the leader if necessary.
 func (c *Cluster) RemoveMember(ctx context.Context, id string) error {
 	s := c.store.Load()
 	if s == nil {
@@ -291,7 +296,7 @@ func (c *Cluster) RemoveMember(ctx context.Context, id string) error {
 	}
 	if s.Leads() {
 		if id == c.self {
-			return fmt.Errorf("%w: the node leads", ErrUnavailable)
+			return fmt.Errorf("%w: the leader cannot remove itself before it has transferred leadership", ErrUnavailable)
 		}
 		c.membershipMu.Lock()
 		defer c.membershipMu.Unlock()
@@ -302,15 +307,15 @@ func (c *Cluster) RemoveMember(ctx context.Context, id string) error {
 	}
 	leader := s.Leader()
 	if leader == "" {
-		return fmt.Errorf("%w: there is no leader", ErrUnavailable)
+		return fmt.Errorf("%w: the cluster has no leader", ErrUnavailable)
 	}
 	return c.call(leader, nil, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerDismiss(ctx, id) })
 }
 
-// changeTimeout is how long a change of membership is tried.
+// changeTimeout limits a join, leave or forced removal, including retries.
 const changeTimeout = 30 * time.Second
 
-// retryUnavailable calls f until it is done, refused, or ctx is over.
+// retryUnavailable calls f until it returns something other than ErrUnavailable, or ctx ends.
 func retryUnavailable(ctx context.Context, f func() error) error {
 	for {
 		err := f()
@@ -325,8 +330,8 @@ func retryUnavailable(ctx context.Context, f func() error) error {
 	}
 }
 
-// Join makes this node a member of the cluster of another, named as a seed. What
-// is stored here is given up; when somebody has stored it, force has to say so.
+// Join makes this node a member of the cluster of target, which has the form of a seed. The node's own metadata is
+// deleted. If that includes data that an operator has stored, force must be set.
 func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -334,7 +339,7 @@ func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 	defer c.membershipMu.Unlock()
 	s := c.store.Load()
 	if len(c.otherMembers()) > 0 && !c.isRemoved() {
-		return fmt.Errorf("%w: the node is in a cluster with others; it has to leave that first", ErrRefused)
+		return fmt.Errorf("%w: this node is already in a cluster with other nodes; leave that cluster first", ErrRefused)
 	}
 	remote, err := c.probe(ctx, addressOf(target))
 	switch {
@@ -343,13 +348,13 @@ func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 	case remote.Id == c.self:
 		return fmt.Errorf("%w: %s is this node", ErrRefused, target)
 	case !remote.Member:
-		return fmt.Errorf("%w: node %s is in no cluster", ErrRefused, remote.Name)
+		return fmt.Errorf("%w: node %s is not a member of a cluster", ErrRefused, remote.Name)
 	}
 	if err := retryUnavailable(ctx, func() error { return c.requestAdmission(ctx, remote.Id, true) }); err != nil {
 		return err
 	}
 	if s.HasOwn() && !force && !c.isRemoved() {
-		return fmt.Errorf("%w: the node has users, applications, bans or configuration of its own, which it gives up with --force (force: true)", ErrRefused)
+		return fmt.Errorf("%w: joining deletes this node's users, API keys, bans and runtime configuration; confirm with --force (force: true)", ErrRefused)
 	}
 	if err := errors.Join(c.writeMarker(joiningFile, target), c.removeMarker(leftFile)); err != nil {
 		return err
@@ -362,7 +367,7 @@ func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 		err = c.awaitMembership(ctx)
 	}
 	if err != nil && !s.IsMember() {
-		// It is alone as before, without what it had.
+		// Fall back to a single-node cluster. The old metadata is already gone.
 		return errors.Join(err, c.removeMarker(joiningFile), s.Forget(true))
 	}
 	c.left.Store(false)
@@ -378,14 +383,14 @@ func (c *Cluster) awaitMembership(ctx context.Context) error {
 	for !s.IsMember() || !s.Sync(ctx) {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the node was taken in, and no leader has told it yet", ErrUnavailable)
+			return fmt.Errorf("%w: this node was added to the cluster but has not heard from the leader yet", ErrUnavailable)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	return nil
 }
 
-// resumeJoin goes on with what a restart has interrupted.
+// resumeJoin continues a join that a restart interrupted.
 func (c *Cluster) resumeJoin(ctx context.Context) (string, error) {
 	b, err := os.ReadFile(filepath.Join(c.o.Dir, joiningFile))
 	if err != nil {
@@ -399,14 +404,14 @@ func (c *Cluster) resumeJoin(ctx context.Context) (string, error) {
 	return "joining the cluster of " + target, err
 }
 
-// Leave takes this node out of its cluster; it is a cluster of one then, with
-// empty metadata, and not fit for clients until it is started again.
+// Leave removes this node from its cluster. It becomes a single-node cluster with empty metadata. With static or DNS
+// discovery, it is not ready for clients until it has been restarted and has rejoined.
 func (c *Cluster) Leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	s := c.store.Load()
 	if len(c.otherMembers()) == 0 {
-		return fmt.Errorf("%w: the node is alone", ErrRefused)
+		return fmt.Errorf("%w: this node is the only member of its cluster", ErrRefused)
 	}
 	if err := c.writeMarker(leftFile, ""); err != nil {
 		return err
@@ -415,9 +420,9 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	err := retryUnavailable(ctx, func() error {
 		if s.Leads() {
 			if err := s.HandOver(); err != nil {
-				return fmt.Errorf("%w: nobody takes over: %w", ErrUnavailable, err)
+				return fmt.Errorf("%w: leadership transfer failed: %w", ErrUnavailable, err)
 			}
-			return fmt.Errorf("%w: the next leader is not known yet", ErrUnavailable)
+			return fmt.Errorf("%w: the new leader is not known yet", ErrUnavailable)
 		}
 		err := c.RemoveMember(ctx, c.self)
 		if errors.Is(err, raftstore.ErrNotFound) {
@@ -434,8 +439,8 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	return s.Forget(true)
 }
 
-// prepareRejoin prepares a node that has left its cluster, and was started again, to be let in by those that discovery finds. What somebody has stored
-// here since is not given up for that.
+// prepareRejoin runs at startup. If the node had left its cluster, it deletes the node's single-node cluster so that
+// discovery can rejoin. It does not do so if an operator has stored data on the node in the meantime.
 func (c *Cluster) prepareRejoin(s *raftstore.Store) {
 	if c.o.Discovery == Manual || !c.hasMarker(leftFile) {
 		return
@@ -444,8 +449,8 @@ func (c *Cluster) prepareRejoin(s *raftstore.Store) {
 		err := s.AwaitLeader(c.ctx, changeTimeout)
 		if err == nil && s.HasOwn() {
 			c.left.Store(true)
-			c.log.Error("this node has left its cluster, and has users, applications, bans or configuration of its own since: it stays alone, and is not ready, " +
-				"until it gives them up (lacewing ctl cluster join --force NAME) or has cluster.discovery = manual")
+			c.log.Error("not rejoining the cluster: this node has stored its own users, API keys, bans or configuration since it left",
+				"hint", "the node is not ready until you delete them with lacewing ctl cluster join --force NAME, or set cluster.discovery = manual")
 			return
 		}
 		if err == nil {
@@ -453,34 +458,34 @@ func (c *Cluster) prepareRejoin(s *raftstore.Store) {
 		}
 		if err != nil {
 			c.left.Store(true)
-			c.log.Error("this node has left its cluster and cannot ask to be let in again", "err", err)
+			c.log.Error("cannot prepare to rejoin the cluster", "err", err)
 			return
 		}
 	}
 	c.rejoining.Store(true)
 }
 
-// Fit says why this node is no place for clients: they would be alone there. Without a leader it is one, if it has had one: a process that has never
-// found its cluster may never do so.
+// Fit returns an error if the node should not get clients because they would be isolated from the cluster. Losing the
+// leader is not such an error. Never having seen one is, because the node may be misconfigured.
 func (c *Cluster) Fit() error {
 	s := c.store.Load()
 	switch {
 	case s == nil:
 		return errors.New("the node is starting")
 	case c.left.Load():
-		return errors.New("the node has left its cluster: it asks to be let in again when it is started again")
+		return errors.New("the node has left its cluster; restart it to rejoin")
 	case c.isRemoved():
-		return errors.New("the node was taken out of its cluster")
+		return errors.New("the node was removed from its cluster")
 	case !s.IsMember():
-		return errors.New("the node is in no cluster yet")
+		return errors.New("the node has not joined a cluster yet")
 	case !c.hadLeader.Load() && !s.HasLeader():
 		return errors.New("the node has not found the leader of its cluster yet")
 	}
 	return nil
 }
 
-// ForceLeave takes a member out that is dead. Errors: raftstore.ErrNotFound,
-// ErrRefused (it runs), ErrUnavailable.
+// ForceLeave removes a member that is down, given its name or ID. Errors match raftstore.ErrNotFound, [ErrRefused] if
+// the member is running, or [ErrUnavailable].
 func (c *Cluster) ForceLeave(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -488,9 +493,9 @@ func (c *Cluster) ForceLeave(ctx context.Context, name string) error {
 		switch {
 		case m.Name != name && m.ID != name:
 		case m.ID == c.self:
-			return fmt.Errorf("%w: a node leaves by itself", ErrRefused)
+			return fmt.Errorf("%w: a node cannot force-remove itself; use lacewing ctl cluster leave", ErrRefused)
 		case c.isAlive(m.ID):
-			return fmt.Errorf("%w: node %s runs; it is to leave by itself", ErrRefused, name)
+			return fmt.Errorf("%w: node %s is running; run lacewing ctl cluster leave on that node instead", ErrRefused, name)
 		default:
 			return retryUnavailable(ctx, func() error { return c.RemoveMember(ctx, m.ID) })
 		}
@@ -498,22 +503,22 @@ func (c *Cluster) ForceLeave(ctx context.Context, name string) error {
 	return raftstore.ErrNotFound
 }
 
-// Recover makes a cluster of this node alone, with what it has. It is refused
-// while there is a leader.
+// Recover turns this node into a single-node cluster with its current metadata, after the quorum was lost for good. It
+// is refused while the cluster has a leader.
 func (c *Cluster) Recover(ctx context.Context) error {
 	c.membershipMu.Lock()
 	defer c.membershipMu.Unlock()
 	s := c.store.Load()
 	switch {
 	case s.HasLeader():
-		return fmt.Errorf("%w: the cluster has a leader", ErrRefused)
+		return fmt.Errorf("%w: the cluster has a leader, so it does not need recovery", ErrRefused)
 	case s.IsEmpty():
-		return fmt.Errorf("%w: there is nothing to recover", ErrRefused)
+		return fmt.Errorf("%w: this node has no metadata to recover", ErrRefused)
 	}
 	if err := s.Recover(); err != nil {
 		return err
 	}
-	c.log.Warn("the cluster was recovered: this node is its only member now")
+	c.log.Warn("cluster recovered: this node is now its only member")
 	for _, m := range s.BookRows() {
 		if m.ID != c.self {
 			if err := s.DropRow(ctx, m.ID); err != nil {
@@ -530,7 +535,7 @@ func (c *Cluster) isRemoved() bool {
 	return !c.removedSince.IsZero() && time.Since(c.removedSince) > removedAfter
 }
 
-// Status is the cluster as this node sees it.
+// Status returns the state of the cluster as this node sees it.
 func (c *Cluster) Status() (api.ClusterStatus, error) {
 	s := c.store.Load()
 	if s == nil {
@@ -559,7 +564,7 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 		down[p.ID] = p
 	}
 	for _, m := range s.Members() {
-		if m.ID == c.self && m.Name == "" { // its first words in the log are not applied yet
+		if m.ID == c.self && m.Name == "" { // this node's record has not been applied yet
 			me := c.ownRecord()
 			me.Voter, me.Leader = m.Voter, m.Leader
 			m = me

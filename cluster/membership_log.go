@@ -8,8 +8,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// memberLog logs changes of the cluster's membership as this node sees them. They are warnings
-// so that the default log level shows them. A member that is down is an alarm instead.
+// memberLog logs changes of the cluster's membership as this node sees them. They are warnings so that the default log
+// level shows them. Outages are logged by updateAlarms.
 type memberLog struct {
 	log   *slog.Logger
 	known map[string]raftstore.Member // by ID; nil before the first update

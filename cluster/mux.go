@@ -12,36 +12,35 @@ import (
 
 // Limits of the cluster port.
 const (
-	maxHalfOpen      = 64   // connections that have not proven themselves yet
-	maxConns         = 4096 // connections altogether
+	maxHalfOpen      = 64   // connections whose handshake has not finished
+	maxConns         = 4096 // all connections
 	handshakeTimeout = 5 * time.Second
 	dialTimeout      = 3 * time.Second
 )
 
-// connHandler takes the connections of a purpose.
+// A connHandler takes ownership of an authenticated connection.
 type connHandler func(net.Conn, Hello)
 
-// mux is the cluster port: one listener, whose connections go to the owner of
-// their purpose once they have proven that they know the cookie.
+// mux is the cluster port. It authenticates each incoming connection and passes it to the handler for its purpose.
 type mux struct {
 	socket net.Listener
-	tls    func() *tls.Config // asked for each connection; nil: plain
-	alias  string             // a name that certificates may have in place of the node's; "" for none
+	tls    func() *tls.Config // called for each connection; nil disables TLS
+	alias  string             // the DNS discovery name, which a certificate may have instead of the node's name
 	cookie []byte
-	report func(remote string, err error) // of what was refused
+	report func(remote string, err error) // called for each failed incoming connection
 
 	mu       sync.Mutex
 	own      Hello                   // guarded by mu
 	handlers map[Purpose]connHandler // guarded by mu
-	conns    map[*conn]struct{}      // guarded by mu: all that are open, dialed or accepted
+	conns    map[*conn]struct{}      // guarded by mu: all open connections, incoming and outgoing
 	closed   bool                    // guarded by mu
-	halfOpen chan struct{}           // a place for each half-open connection
-	serving  sync.WaitGroup          // the accept loop and half-open connections
-	cancel   context.CancelFunc      // ends dials; nil before start
+	halfOpen chan struct{}           // semaphore for handshakes in progress
+	serving  sync.WaitGroup          // the accept loop and the handshakes
+	cancel   context.CancelFunc      // cancels ctx, which aborts dials
 	ctx      context.Context
 }
 
-// conn is a connection of the mux, which closes it at its end at the latest.
+// conn is a connection that the mux tracks, so that closing the mux closes it.
 type conn struct {
 	net.Conn
 	m    *mux
@@ -69,7 +68,7 @@ func newMux(socket net.Listener, t func() *tls.Config, alias string, cookie []by
 	return m
 }
 
-// start lets connections in.
+// start begins accepting connections.
 func (m *mux) start(own Hello) {
 	m.mu.Lock()
 	m.own = own
@@ -77,7 +76,7 @@ func (m *mux) start(own Hello) {
 	m.serving.Go(m.accept)
 }
 
-// handle gives the connections of a purpose to f; nil refuses them.
+// handle sets the handler for a purpose. A nil handler rejects such connections.
 func (m *mux) handle(p Purpose, f connHandler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -112,7 +111,7 @@ func (m *mux) accept() {
 			select {
 			case <-m.ctx.Done():
 				return
-			case <-time.After(50 * time.Millisecond): // no descriptors: some will be free
+			case <-time.After(50 * time.Millisecond): // probably out of file descriptors
 			}
 			continue
 		}
@@ -123,13 +122,13 @@ func (m *mux) accept() {
 				m.authenticate(raw)
 			})
 		default:
-			raw.Close() // who proves nothing has no claim to an answer
-			m.report(raw.RemoteAddr().String(), errors.New("too many connections that have not proven themselves"))
+			raw.Close()
+			m.report(raw.RemoteAddr().String(), errors.New("too many unauthenticated connections"))
 		}
 	}
 }
 
-// authenticate hears a connection out and hands it to its owner.
+// authenticate runs the handshake of an incoming connection and passes it to its handler.
 func (m *mux) authenticate(raw net.Conn) {
 	remote := raw.RemoteAddr().String()
 	if m.tls != nil {
@@ -137,7 +136,7 @@ func (m *mux) authenticate(raw net.Conn) {
 	}
 	c, err := m.track(raw)
 	if err != nil {
-		raw.Close() // nothing was promised
+		raw.Close()
 		return
 	}
 	peer, err := acceptHandshake(raw, m.cookie, m.hello(""), func(p Purpose) bool { return m.handlerFor(p) != nil }, handshakeTimeout)
@@ -148,7 +147,7 @@ func (m *mux) authenticate(raw net.Conn) {
 		}
 		err = &RefusedError{Verdict: noService, Peer: peer, Here: true}
 	}
-	c.Close() // the error before matters
+	c.Close()
 	if m.ctx.Err() == nil {
 		m.report(remote, err)
 	}
@@ -161,14 +160,14 @@ func (m *mux) track(raw net.Conn) (*conn, error) {
 		return nil, net.ErrClosed
 	}
 	if len(m.conns) >= maxConns {
-		return nil, fmt.Errorf("more than %d connections", maxConns)
+		return nil, fmt.Errorf("the cluster port has reached its limit of %d connections", maxConns)
 	}
 	c := &conn{Conn: raw, m: m}
 	m.conns[c] = struct{}{}
 	return c, nil
 }
 
-// dial connects to the cluster port at an address and returns who answers.
+// dial connects to the cluster port at an address and returns the hello of the node there.
 func (m *mux) dial(ctx context.Context, address string, p Purpose) (net.Conn, Hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -194,13 +193,13 @@ func (m *mux) dial(ctx context.Context, address string, p Purpose) (net.Conn, He
 		err = m.checkName(raw, address, peer)
 	}
 	if err != nil {
-		c.Close() // the error before matters
+		c.Close()
 		return nil, peer, err
 	}
 	return c, peer, nil
 }
 
-// close ends the port and everything that came or went through it.
+// close closes the listener and all connections.
 func (m *mux) close() error {
 	m.mu.Lock()
 	if m.closed {
@@ -216,7 +215,7 @@ func (m *mux) close() error {
 	m.cancel()
 	err := m.socket.Close()
 	for _, c := range open {
-		c.Close() // whatever they were about is over
+		c.Close()
 	}
 	m.serving.Wait()
 	return err

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// fixedAddr is the address of what has no socket of its own.
+// fixedAddr is the address of a listener that has no socket.
 type fixedAddr string
 
 // Network implements [net.Addr].
@@ -14,8 +14,7 @@ func (fixedAddr) Network() string { return "cluster" }
 // String implements [net.Addr].
 func (a fixedAddr) String() string { return string(a) }
 
-// connQueue is a [net.Listener] of connections that were accepted elsewhere. It
-// holds none: who gives waits until somebody takes.
+// connQueue is a [net.Listener] for connections that the mux has already accepted. It is unbuffered.
 type connQueue struct {
 	addr fixedAddr
 	in   chan net.Conn
@@ -27,12 +26,12 @@ func newConnQueue(addr fixedAddr) *connQueue {
 	return &connQueue{addr: addr, in: make(chan net.Conn), done: make(chan struct{})}
 }
 
-// push hands a connection over, or closes it when nobody will take it any more.
+// push blocks until Accept takes the connection. It closes the connection if the queue is closed.
 func (q *connQueue) push(conn net.Conn) {
 	select {
 	case q.in <- conn:
 	case <-q.done:
-		conn.Close() // it was not promised anything
+		conn.Close()
 	}
 }
 

@@ -12,11 +12,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// raftTimeout bounds one call of raft; for snapshots raft takes more by their
-// size.
+// raftTimeout limits one Raft RPC. Raft extends it for snapshots according to their size.
 const raftTimeout = 5 * time.Second
 
-// network is how raftstore reaches the other nodes.
+// network connects raftstore to the other nodes.
 type network struct{ c *Cluster }
 
 // Secret implements [raftstore.Network].
@@ -44,29 +43,27 @@ func (n network) ReadIndex(ctx context.Context, leader string) (uint64, error) {
 	return n.c.readIndex(ctx, leader)
 }
 
-// raftLayer carries raft for one run of it. The addresses that it dials are
-// identities: the address book says where they are.
+// raftLayer is the stream layer of one Raft instance. Raft's server addresses are node IDs, which dialNode resolves.
 type raftLayer struct {
 	*connQueue
 	c    *Cluster
-	ctx  context.Context // ends with the layer
+	ctx  context.Context // canceled by Close
 	stop context.CancelFunc
 
 	mu        sync.Mutex
 	open      map[net.Conn]struct{}      // guarded by mu
 	closed    bool                       // guarded by mu
-	redialing map[raft.ServerAddress]int // guarded by mu: calls that wait for a node to come back
+	redialing map[raft.ServerAddress]int // guarded by mu: the number of Dial calls that are retrying, by node
 }
 
 const (
 	redialInterval = 200 * time.Millisecond
 	redialTimeout  = 10 * time.Minute
-	maxRedials     = 8 // for one node; further calls fail at once
+	maxRedials     = 8 // per node; further calls fail at once
 )
 
-// Dial implements [raft.StreamLayer]. It waits for a node that is down: told of
-// a failure, raft would wait longer from time to time, at last ten seconds, and a
-// node that is back would be that much behind without a need.
+// Dial implements [raft.StreamLayer]. It keeps retrying while a node is down. If it returned the error, Raft would back
+// off for up to ten seconds, which would delay the node's catch-up when it returns.
 func (l *raftLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	conn, err := l.dialOnce(id, timeout)
 	if err == nil || !l.countRedial(id, 1) {
@@ -92,7 +89,7 @@ func (l *raftLayer) dialOnce(id raft.ServerAddress, timeout time.Duration) (net.
 	return l.c.dialNode(ctx, string(id), Raft)
 }
 
-// countRedial counts a call that begins or ends to wait; false when there are enough.
+// countRedial adds n to the number of calls that are retrying a node. It returns false if that would exceed maxRedials.
 func (l *raftLayer) countRedial(id raft.ServerAddress, n int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,15 +113,14 @@ func (l *raftLayer) Accept() (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		conn.Close() // with all the others
+		conn.Close()
 		return nil, net.ErrClosed
 	}
 	l.open[t] = struct{}{}
 	return t, nil
 }
 
-// Close ends the connections that were accepted too: raft reads from them
-// without a deadline, and would not stop.
+// Close also closes the accepted connections, because Raft reads from them without a deadline and would not stop.
 func (l *raftLayer) Close() error {
 	l.stop()
 	l.mu.Lock()
@@ -133,7 +129,7 @@ func (l *raftLayer) Close() error {
 	l.open = map[net.Conn]struct{}{}
 	l.mu.Unlock()
 	for conn := range open {
-		conn.Close() // raft is over
+		conn.Close()
 	}
 	return l.connQueue.Close()
 }

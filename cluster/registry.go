@@ -16,43 +16,45 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// What becomes of clients that connect to a node without a majority.
+// Values of cluster.minority.connect, which decides about clients that connect to a node without a quorum.
 const (
-	RefusePersistent = "refuse_persistent" // those that ask for a session that stays
+	RefusePersistent = "refuse_persistent" // reject only clients that request a persistent session
 	RefuseAll        = "refuse_all"
 	AllowAll         = "allow"
 )
 
 const (
-	claimExpiry         = 15 * time.Second // an unsettled claim is over
-	shardWait           = 2 * time.Second  // for what other nodes know of a shard that is new here
-	registryCallTimeout = 2 * time.Second  // for the answer to one call
+	claimExpiry         = 15 * time.Second // until an unsettled claim is dropped
+	shardWait           = 2 * time.Second  // how long claims wait for a newly owned shard to be loaded
+	registryCallTimeout = 2 * time.Second
 	claimsPerCall       = 256
 	reportsPerCall      = 1024
 	rowsPerPage         = 2000
-	scanPerPage         = 100_000 // sessions that are looked at for a page
-	bytesPerCall        = 4 << 20 // of wills in one call
-	maxReplicatedWill   = 4 << 20 // a larger will dies with its node
-	maxOutbox           = 1 << 20 // reports that wait for one node
+	scanPerPage         = 100_000 // sessions examined for one page
+	bytesPerCall        = 4 << 20 // total size of the wills in one call
+	maxReplicatedWill   = 4 << 20 // a larger will is lost if its node fails
+	maxOutbox           = 1 << 20 // queued reports per node
 	memberCheckInterval = 30 * time.Second
 )
 
-// Sessions is what the registry asks of the engine of its node.
+// Sessions is the part of the local engine that the registry uses.
 type Sessions interface {
-	// ClaimsFrom calls yield for every session from a client id on, in order, until that says false. held: it had a will before a restart and
-	// waits for ReleaseWill.
+	// ClaimsFrom calls yield for each session in client ID order, starting at from, until yield returns false. held
+	// means that the session had a will before a restart, which is now waiting for ReleaseWill.
 	ClaimsFrom(from string, yield func(clientID string, f engine.Fence, p engine.Presence, held bool) bool)
-	// MovedFrom calls yield for every client from a client id on, in order, that another node knows more of: see [engine.Engine.MovedFrom].
+	// MovedFrom is like ClaimsFrom, for sessions that are moving or have moved between this node and another. See
+	// [engine.Engine.MovedFrom].
 	MovedFrom(from string, yield func(clientID string, f engine.Fence, node string) bool)
 	Discard(clientID string, f engine.Fence) bool
 	PublishWill(clientID string, w engine.StoredWill)
 	// ReportDisconnected reports that a client with a will lost its connection because its node is down.
 	ReportDisconnected(clientID string, f engine.Fence, w engine.StoredWill)
-	// ReleaseWill publishes the held will of a session when it is due, or forgets it.
+	// ReleaseWill publishes the held will of a session when it is due, or drops it.
 	ReleaseWill(clientID string, f engine.Fence, publish bool)
 }
 
-// HomeCalls reaches the registries of other nodes, known by their identities. The Serve methods of [Registry] are the other end.
+// HomeCalls is the RPC client for the registries of other nodes, which are addressed by ID. The Serve methods of
+// [Registry] are the server side.
 type HomeCalls interface {
 	Claim(ctx context.Context, node string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error)
 	Report(ctx context.Context, node string, epoch uint64, resync bool, reports []HomeReport) error
@@ -61,70 +63,70 @@ type HomeCalls interface {
 	CommitMove(ctx context.Context, node string, r engine.MoveCommit) (engine.MoveResult, error)
 }
 
-// HomeClaim asks for a client identifier. Who repeats a claim repeats its token.
+// HomeClaim asks a shard's owner to make the calling node the home of a client. A retry has the same token.
 type HomeClaim struct{ ClientID, Token string }
 
-// HomeGrant is what a claim came to.
+// HomeGrant is the response to a claim.
 type HomeGrant struct {
 	State  GrantState
 	Fence  engine.Fence
 	Holder string // see engine.Claim
 	Held   engine.Fence
-	Lost   bool // with Held zero: the owner does not know whether Holder, a member that has not told, has a session
+	Lost   bool // Holder is down; if Held is zero, it is unknown whether Holder has a session
 }
 
-// GrantState says whether a claim was granted.
+// GrantState is the outcome of a claim.
 type GrantState string
 
-// The states of a claim.
+// The outcomes of a claim.
 const (
 	Granted GrantState = "granted"
-	Busy    GrantState = "busy"    // another claim is not settled, or the shard is not ready
-	Refused GrantState = "refused" // this node is not the owner
+	Busy    GrantState = "busy"    // another claim is unsettled, or the shard is not ready
+	Refused GrantState = "refused" // the called node does not own the shard
 )
 
-// HomeReport tells another node what has become of a client.
+// HomeReport tells another node about a change to a client's session, or orders it to act on one.
 type HomeReport struct {
 	Kind     ReportKind
 	ClientID string
 	Fence    engine.Fence
-	Presence engine.Presence // of Have and Lost
-	Home     string          // of Lost
-	Since    uint64          // of Lost
-	Boot     string          // of Lost
+	Presence engine.Presence // ReportConnecting, ReportPresent, ReportRelocated
+	Home     string          // ReportRelocated: the ID of the home node
+	Since    uint64          // ReportRelocated: the home node's incarnation
+	Boot     string          // ReportRelocated: the home node's incarnation
 }
 
-// ReportKind is what a report says.
+// ReportKind is the type of a report. Its values are part of the wire format.
 type ReportKind string
 
-// The kinds of reports: to owner and keeper, and below from them.
+// Reports go to a shard's owner or backup owner. Orders go from there to a client's home node.
 const (
-	ReportConnecting ReportKind = "coming" // the client is about to be let in, and leaves this will; from level 3 on
-	ReportPresent    ReportKind = "have"   // the client is here
-	ReportEnded      ReportKind = "gone"   // its session has ended
-	ReportAbandoned  ReportKind = "left"   // the claim came to nothing
-	ReportRelocated  ReportKind = "lost"   // a client of another node: of one that is down, from who has kept it so far, or of one that it has just moved to
+	ReportConnecting ReportKind = "coming" // a client with this will is about to be accepted; needs connectingLevel
+	ReportPresent    ReportKind = "have"   // the session is on the reporting node
+	ReportEnded      ReportKind = "gone"   // the session has ended
+	ReportAbandoned  ReportKind = "left"   // the claim was not used
+	ReportRelocated  ReportKind = "lost"   // the session is on a third node, which is down or has just adopted it
 
-	OrderDiscard     ReportKind = "discard" // the session is elsewhere since
-	OrderPublishWill ReportKind = "publish" // the will that it had before a restart is to be published
-	OrderDropWill    ReportKind = "drop"    // that will is not
+	OrderDiscard     ReportKind = "discard" // discard the session, because a newer one exists elsewhere
+	OrderPublishWill ReportKind = "publish" // publish the will that has been held since a restart
+	OrderDropWill    ReportKind = "drop"    // drop that will
 )
 
-// HomePage is a part of the clients of a node.
+// HomePage is one page of a node's clients.
 type HomePage struct {
 	Rows  []HomeRow
 	Moved []HomeMoved
-	Next  string // where the next page begins; "" at the end
+	Next  string // the first client ID of the next page, or "" on the last page
 }
 
-// HomeMoved is a client that another node than the one that is asked knows more of: its session has moved there, or was to come from there.
+// HomeMoved is a session that is moving or has moved between the reporting node and another node.
 type HomeMoved struct {
 	ClientID string
-	Fence    engine.Fence // of the claim that it moved under
-	To       string       // identity of the other node
+	Fence    engine.Fence // of the claim that started the move
+	To       string       // ID of the other node
 }
 
-// HomeRow is a client of a node.
+// HomeRow is one session in a HomePage.
 type HomeRow struct {
 	ClientID string
 	Fence    engine.Fence
@@ -132,41 +134,44 @@ type HomeRow struct {
 	Held     bool // see Sessions.ClaimsFrom
 }
 
-// connectingLevel is the feature level from which on all members know Coming.
+// connectingLevel is the feature level from which all members understand ReportConnecting.
 const connectingLevel = 3
 
-// RegistryOptions say what a registry stands on. All but Logger and Now are needed.
+// RegistryOptions are the dependencies of a registry. All except Logger and Now are required.
 type RegistryOptions struct {
-	Self, Boot string // identity of the node and name of its process
+	Self, Boot string // the node's ID and boot ID
 	Sessions   Sessions
 	Calls      HomeCalls
 	Liveness   func() raftstore.Marks
-	Changed    func() <-chan struct{} // closed at the next change of Marks; taken before Marks is called
+	Changed    func() <-chan struct{} // returns a channel that is closed when Liveness next changes
 	HoldsLease func(epoch uint64) bool
 	QuorumLost func() bool
-	Members    func() []string // identities of the nodes that are in the cluster
-	Level      func() int      // of the features that all of them know
+	Members    func() []string // the IDs of all members
+	Level      func() int      // the feature level that all members support
 	Minority   string          // RefusePersistent, RefuseAll or AllowAll
 	Logger     *slog.Logger
 	Now        func() time.Time
 }
 
-// Registry is a node's part in the registry of clients: see DESIGN.md. It implements [engine.Homes]. Its methods may be called from any
-// goroutine.
+// Registry is this node's part of the distributed client registry, which records the home node of every client and so
+// ensures that a client ID has only one session in the cluster. Client IDs are hashed into shards. Each shard has an
+// owner, which grants claims, and a backup owner, which tracks the owner's own clients. See DESIGN.md.
+//
+// Registry implements [engine.Homes] and is safe for concurrent use.
 type Registry struct {
 	o      RegistryOptions
 	log    *slog.Logger
 	now    func() time.Time
-	clock  steady.Clock // the timeline of wills
+	clock  steady.Clock // for will deadlines
 	view   atomic.Pointer[homeView]
 	shards [shardCount]homeShard
-	fences atomic.Uint64 // the last count given
+	fences atomic.Uint64 // the Count of the last fence issued
 	tokens atomic.Uint64
 	stats  homeCounters
 
-	viewMu   sync.Mutex // held while the view changes
+	viewMu   sync.Mutex // held while a new view is applied to the shards
 	mu       sync.Mutex
-	outboxes map[string]*outbox // guarded by mu: by node
+	outboxes map[string]*outbox // guarded by mu: by node ID
 	pulls    map[string]*homePull
 
 	background sync.WaitGroup
@@ -176,7 +181,7 @@ type Registry struct {
 
 var _ engine.Homes = (*Registry)(nil)
 
-// NewRegistry makes the registry of a node. It works until Close.
+// NewRegistry starts a registry, which runs until Close.
 func NewRegistry(o RegistryOptions) *Registry {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -194,7 +199,7 @@ func NewRegistry(o RegistryOptions) *Registry {
 	return r
 }
 
-// Close ends what goes on in the background.
+// Close stops the background work and waits for it.
 func (r *Registry) Close() {
 	r.mu.Lock()
 	r.stop()
@@ -202,7 +207,7 @@ func (r *Registry) Close() {
 	r.background.Wait()
 }
 
-// Flush waits until the other nodes know what they were told, or ctx ends.
+// Flush waits until all queued reports have been delivered, or ctx ends.
 func (r *Registry) Flush(ctx context.Context) {
 	for r.Stats().Outbox > 0 {
 		select {
@@ -215,7 +220,7 @@ func (r *Registry) Flush(ctx context.Context) {
 	}
 }
 
-// followLiveness keeps the view up with the marks.
+// followLiveness applies each new liveness table.
 func (r *Registry) followLiveness(changed <-chan struct{}) {
 	for {
 		select {
@@ -229,11 +234,11 @@ func (r *Registry) followLiveness(changed <-chan struct{}) {
 }
 
 var (
-	errMinority = errors.New("this node has no majority")
+	errMinority = errors.New("this node cannot reach a quorum")
 	errNotUp    = errors.New("this node is not marked up yet")
-	errBusy     = errors.New("another connection of the client is being made, or its shard is not ready")
-	errNotOwner = errors.New("another node is the owner")
-	errNoLease  = errors.New("the owner is not sure of its part")
+	errBusy     = errors.New("another claim for the client is in progress, or its shard is not ready")
+	errNotOwner = errors.New("the shard is owned by another node")
+	errNoLease  = errors.New("the shard's owner has no lease from the leader")
 )
 
 // Self implements [engine.Homes].
@@ -242,7 +247,7 @@ func (r *Registry) Self() string { return r.o.Self }
 // Claim implements [engine.Homes].
 func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (engine.Claim, error) {
 	token := r.o.Boot + "." + strconv.FormatUint(r.tokens.Add(1), 36)
-	var lastErr error // of the last try
+	var lastErr error
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		v := r.view.Load()
 		if v.epoch == 0 {
@@ -266,7 +271,7 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 				err = errNotOwner
 			}
 		}
-		if lastErr == nil || !errors.Is(err, ctx.Err()) { // one that the caller's end has cut short says nothing
+		if lastErr == nil || !errors.Is(err, ctx.Err()) { // prefer a real failure to the caller's timeout
 			lastErr = err
 		}
 		select {
@@ -280,7 +285,7 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 	}
 }
 
-// claimWithoutQuorum is the answer of a node that has no majority.
+// claimWithoutQuorum applies the minority policy. An accepted client gets the zero fence.
 func (r *Registry) claimWithoutQuorum(durable bool) (engine.Claim, error) {
 	if r.o.Minority == RefuseAll || durable && r.o.Minority != AllowAll {
 		r.stats.refused.Add(1)
@@ -290,7 +295,7 @@ func (r *Registry) claimWithoutQuorum(durable bool) (engine.Claim, error) {
 	return engine.Claim{}, nil
 }
 
-// askOwner asks the owner for a client.
+// askOwner sends a claim to the owner of the client's shard, which may be this node.
 func (r *Registry) askOwner(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
 	owner := v.owner(shardOf(c.ClientID))
 	if owner == r.o.Self {
@@ -314,7 +319,7 @@ func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence
 	for ctx.Err() == nil {
 		v := r.view.Load()
 		n := shardOf(clientID)
-		to := v.backupOwner(n, r.o.Self) // who has it from then on if this node dies
+		to := v.backupOwner(n, r.o.Self) // the node that owns the shard if this one fails
 		if to == "" || v.up[r.o.Self].Boot != r.o.Boot {
 			return
 		}
@@ -355,11 +360,11 @@ func (r *Registry) Moved(clientID string, f engine.Fence, to string) {
 	r.sendReport(p)
 }
 
-// limitPresence is what other nodes are told of a presence.
+// limitPresence removes a will that is too large to replicate.
 func (r *Registry) limitPresence(clientID string, p engine.Presence) engine.Presence {
 	if p.Will != nil && willSize(p.Will) > maxReplicatedWill {
 		r.stats.largeWills.Add(1)
-		r.log.Debug("will is too large to be kept by another node", "clientid", clientID)
+		r.log.Debug("will is too large to replicate to another node", "clientid", clientID)
 		return engine.Presence{Transient: p.Transient}
 	}
 	return p
@@ -382,12 +387,13 @@ func (r *Registry) CommitMove(ctx context.Context, node string, m engine.MoveCom
 	return r.o.Calls.CommitMove(ctx, node, m)
 }
 
-// sendReport brings a report of this node to those that have to know it.
+// sendReport queues a report for the shard's owner. If that is this node, it applies the report and queues it for the
+// backup owner.
 func (r *Registry) sendReport(p HomeReport) {
 	for {
 		v := r.view.Load()
 		if v.up[r.o.Self].Boot != r.o.Boot {
-			return // they ask for everything once it is up
+			return // the owners pull all sessions once this node is marked up
 		}
 		n := shardOf(p.ClientID)
 		to := v.owner(n)
@@ -399,33 +405,34 @@ func (r *Registry) sendReport(p HomeReport) {
 		}
 		if (to == "" || r.outboxFor(to).put(p, v.epoch)) && r.view.Load() == v {
 			return
-		} // else it has gone where nobody wants it any more, maybe
+		} // otherwise the view has changed, and the report may have gone to the wrong node
 	}
 }
 
-// sendOrder tells a node what to do with a session.
+// sendOrder queues an order for a client's home node.
 func (r *Registry) sendOrder(node string, kind ReportKind, clientID string, f engine.Fence) {
 	p := HomeReport{Kind: kind, ClientID: clientID, Fence: f}
 	if kind == OrderDiscard {
 		r.stats.discards.Add(1)
 	}
-	r.outboxFor(node).put(p, math.MaxUint64) // for this node too: a shard may be locked now
+	r.outboxFor(node).put(p, math.MaxUint64) // queued even for this node, because the caller may hold a shard lock
 }
 
-// applyOrder does what an owner or keeper asks of this node.
+// applyOrder carries out an order from an owner or backup owner.
 func (r *Registry) applyOrder(p HomeReport) {
 	switch p.Kind {
 	case OrderDiscard:
 		if r.o.Sessions.Discard(p.ClientID, p.Fence) {
 			r.stats.discarded.Add(1)
-			r.log.Info("session discarded: the client is at home elsewhere since", "clientid", p.ClientID)
+			r.log.Info("session discarded: the client has a newer session on another node", "clientid", p.ClientID)
 		}
 	case OrderPublishWill, OrderDropWill:
 		r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == OrderPublishWill)
 	}
 }
 
-// ServeReports notes what another node says.
+// ServeReports applies a batch of reports from another node. resync means that the sender has dropped reports, so all
+// of its sessions must be pulled again.
 func (r *Registry) ServeReports(from string, epoch uint64, resync bool, reports []HomeReport) error {
 	v := r.view.Load()
 	if err := v.checkCaller(from, epoch); err != nil {
@@ -448,33 +455,33 @@ func (r *Registry) ServeReports(from string, epoch uint64, resync bool, reports 
 	return nil
 }
 
-// homeCounters count since the start.
+// homeCounters back the counters in HomeStats.
 type homeCounters struct {
 	claims, refused, alone, granted, busy               atomic.Int64
 	published, discards, discarded, largeWills          atomic.Int64
 	pulled, overflows, lapsed, failedCalls, reportsSent atomic.Int64
 }
 
-// HomeStats are the figures of a registry.
+// HomeStats are the metrics of a registry: gauges first, then counters.
 type HomeStats struct {
 	Epoch     uint64
-	Entries   int64 // clients whose place this node knows for others
-	Unsettled int64 // claims
-	Waiting   int64 // wills of clients of nodes that are down, not due yet
-	Outbox    int64 // reports on their way
-	Unready   int64 // shards for which other nodes have not told what they know
-	Unsure    int64 // shards owned here of which a member may have clients that nobody knows: it has been down since before they came here
+	Entries   int64 // clients tracked as owner or backup owner
+	Unsettled int64 // claims that were granted but not settled
+	Waiting   int64 // pending wills of clients whose node is down
+	Outbox    int64 // queued reports
+	Unready   int64 // shards that are still being pulled from other nodes
+	Unsure    int64 // owned shards for which some member has not reported its clients
 
-	Claims, Refused, Alone   int64 // of clients of this node: granted, refused, served without a majority
-	Granted, Busy, Lapsed    int64 // as owner
-	Published                int64 // wills of clients of other nodes
-	Discards, Discarded      int64 // sessions that others were told to give up, and those given up here
-	Pulled                   int64 // clients that other nodes were asked for
-	Overflows, LargeWills    int64 // outboxes given up for a new pull; wills that are kept by nobody
+	Claims, Refused, Alone   int64 // claims for local clients: granted, failed, and accepted without a quorum
+	Granted, Busy, Lapsed    int64 // claims handled as owner: granted, told to retry, and expired
+	Published                int64 // wills published for clients of other nodes
+	Discards, Discarded      int64 // discard orders sent, and local sessions discarded
+	Pulled                   int64 // sessions received in pulls
+	Overflows, LargeWills    int64 // outbox overflows, and wills too large to replicate
 	FailedCalls, ReportsSent int64
 }
 
-// Stats returns the figures.
+// Stats returns the current metrics.
 func (r *Registry) Stats() HomeStats {
 	c := &r.stats
 	s := HomeStats{

@@ -13,16 +13,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// shardCount is how many parts the client identifiers are divided into.
+// shardCount is the number of shards into which client IDs are hashed.
 const shardCount = 1024
 
-// ShardSet is a bit for each shard.
+// ShardSet is a bit set of shards.
 type ShardSet [shardCount / 8]byte
 
 func (s *ShardSet) add(n int)      { s[n/8] |= 1 << (n % 8) }
 func (s *ShardSet) has(n int) bool { return s[n/8]&(1<<(n%8)) != 0 }
 
-// fnv is FNV-1a with the bits mixed once more: all nodes have to come to the same.
+// fnv continues an FNV-1a hash. All nodes must compute the same shards and owners, so fnv and mix must never change.
 func fnv(h uint64, text string) uint64 {
 	for i := range len(text) {
 		h = (h ^ uint64(text[i])) * 1099511628211
@@ -40,20 +40,21 @@ const fnvStart = 14695981039346656037
 
 func shardOf(clientID string) int { return int(mix(fnv(fnvStart, clientID)) % shardCount) }
 
-// incarnation is one life of a node. What was told in one that is over is of a node that is down, even if it runs again.
+// An incarnation is one period in which a node is marked up. It ends when the node restarts or is marked down. An entry
+// from an earlier incarnation counts as being on a node that is down, until that node reports the session again.
 type incarnation struct {
 	node  string
 	since uint64
 	boot  string
 }
 
-// homeView is who is up, and what follows from it. It never changes.
+// homeView is an immutable snapshot of the liveness table, with the shard assignment that follows from it.
 type homeView struct {
 	epoch        uint64
 	up           map[string]raftstore.Life
 	incarnations map[string]unique.Handle[incarnation]
-	top          [shardCount][2]string // the owner of each shard, and who would be it without that; "" for none
-	superseded   chan struct{}         // closed when there is a later view
+	top          [shardCount][2]string // each shard's owner and the next node in line, or ""
+	superseded   chan struct{}         // closed when a newer view replaces this one
 }
 
 func newHomeView(m raftstore.Marks) *homeView {
@@ -65,7 +66,7 @@ func newHomeView(m raftstore.Marks) *homeView {
 		var best [2]uint64
 		top := &v.top[n]
 		for id := range m.Up {
-			// Rendezvous: a node that goes leaves its shards to the next one of each, and nothing else moves.
+			// With rendezvous hashing, losing a node moves only that node's shards, each to the next in line.
 			switch w := mix(fnv(fnvStart, id) + uint64(n)*0x9e3779b97f4a7c15); {
 			case top[0] == "" || w > best[0] || w == best[0] && id > top[0]:
 				best, *top = [2]uint64{w, best[0]}, [2]string{id, top[0]}
@@ -79,7 +80,7 @@ func newHomeView(m raftstore.Marks) *homeView {
 
 func (v *homeView) owner(n int) string { return v.top[n][0] }
 
-// Owner gives which of these nodes, by identity, decides where a client is when all of them are up and no other is.
+// Owner returns the ID of the node that owns a client's shard when exactly the given nodes are up.
 func Owner(clientID string, nodes ...string) string {
 	up := map[string]raftstore.Life{}
 	for _, id := range nodes {
@@ -88,7 +89,8 @@ func Owner(clientID string, nodes ...string) string {
 	return newHomeView(raftstore.Marks{Up: up}).owner(shardOf(clientID))
 }
 
-// backupOwner is who has to know a client of a node besides that node: the owner of the shard, or who would be it without the node.
+// backupOwner returns the node that owns shard n if home fails, and that must therefore know home's clients in it. This
+// is the current owner, unless home is the owner itself.
 func (v *homeView) backupOwner(n int, home string) string {
 	if v.top[n][0] != home {
 		return v.top[n][0]
@@ -100,43 +102,44 @@ func (v *homeView) isUp(h unique.Handle[incarnation]) bool {
 	return v.incarnations[h.Value().node] == h
 }
 
-// checkCaller reports whether a node may call for something of an epoch.
+// checkCaller returns an error unless the calling node is marked up and has the same epoch as this view.
 func (v *homeView) checkCaller(from string, epoch uint64) error {
 	if _, up := v.up[from]; !up || v.epoch != epoch {
-		return fmt.Errorf("%w: the marks here are of epoch %d", ErrUnavailable, v.epoch)
+		return fmt.Errorf("%w: the caller is marked down or is not at liveness epoch %d", ErrUnavailable, v.epoch)
 	}
 	return nil
 }
 
-// homeShard is what this node knows of a shard: as its owner of all clients, as keeper of those of the owner.
+// homeShard is this node's state for one shard. The owner tracks all of the shard's clients. The backup owner tracks
+// only the clients whose home is the owner.
 type homeShard struct {
 	mu         sync.Mutex
-	epoch      uint64 // epoch that it is made ready for
+	epoch      uint64 // the last epoch that updateShard has applied
 	entries    map[string]homeEntry
-	claims     map[string]*homeClaim      // not settled
-	wills      map[string]*homeWill       // that this node publishes
-	connecting map[string]*homeWill       // of clients that are about to be let in
-	awaiting   map[string]bool            // nodes that have not told what they know
-	fresh      bool                       // the shard is new here: nothing is granted while it waits
-	until      time.Time                  // for how long
-	unsure     map[string]bool            // members that have not told what they have since the shard came here, down or not
-	due        atomic.Int64               // when to look at wills, ns since the epoch; 0: never
-	reported   map[string]reportedClients // by node that is asked for its clients
+	claims     map[string]*homeClaim      // granted but not settled
+	wills      map[string]*homeWill       // wills that this node will publish for failed nodes
+	connecting map[string]*homeWill       // announced wills of clients that are still connecting
+	awaiting   map[string]bool            // running nodes whose sessions still have to be pulled
+	fresh      bool                       // the shard is newly owned, so claims wait for the pulls
+	until      time.Time                  // when claims stop waiting for the pulls
+	unsure     map[string]bool            // members, up or down, that may have sessions that this node does not know
+	due        atomic.Int64               // when to check the wills next, on Registry.clock; 0 means never
+	reported   map[string]reportedClients // by node ID, while a page is being pulled from that node
 }
 
-// reportedClients are the clients that a node has reported while a page of it was on its way, with the greatest fence of each.
+// reportedClients holds the highest fence of each client that a node reported while one of its pages was in flight.
 type reportedClients map[string]engine.Fence
 
-// homeEntry is the place of a client.
+// homeEntry records the home node of a client.
 type homeEntry struct {
 	fence engine.Fence
 	home  unique.Handle[incarnation]
-	will  *homeWill // nil: it has none
+	will  *homeWill // nil if the client has no will
 	// transient says that the session ends with its connection. When its node is down, there is nothing to wait for.
 	transient bool
 }
 
-// homeWill is a will that this node keeps for another one.
+// homeWill is a copy of a will, which this node publishes if the client's home node fails.
 type homeWill struct {
 	w     engine.StoredWill
 	at    int64        // when it is due, on Registry.clock; 0 while its client is connected
@@ -146,7 +149,7 @@ type homeWill struct {
 	unreported bool
 }
 
-// homeClaim is a claim that is not settled.
+// homeClaim is a claim that was granted but has not been settled.
 type homeClaim struct {
 	node, token string
 	grant       HomeGrant
@@ -174,8 +177,9 @@ func (r *Registry) newEntry(p engine.Presence, f engine.Fence, home unique.Handl
 // instant returns the current time on r.clock.
 func (r *Registry) instant() int64 { return r.clock.Instant(r.now()) }
 
-// nextFence gives fences in order, after a restart too. The counts alone number the connections of a client in
-// microseconds, so each is that much above held, which the clock of another owner may have given.
+// nextFence returns a fence higher than all that this node has issued, even before a restart. The count alone, in
+// microseconds, also numbers a client's connections. It therefore has to be at least a microsecond above held, which an
+// owner with a faster clock may have issued.
 func (r *Registry) nextFence(epoch uint64, held engine.Fence) engine.Fence {
 	for {
 		was := r.fences.Load()
@@ -186,7 +190,7 @@ func (r *Registry) nextFence(epoch uint64, held engine.Fence) engine.Fence {
 	}
 }
 
-// ServeClaims answers the claims of another node.
+// ServeClaims decides a batch of claims from another node.
 func (r *Registry) ServeClaims(from string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
 	v := r.view.Load()
 	if err := v.checkCaller(from, epoch); err != nil {
@@ -205,7 +209,7 @@ func (r *Registry) ServeClaims(from string, epoch uint64, claims []HomeClaim) ([
 	return out, nil
 }
 
-// grant answers a claim as the owner.
+// grant decides a claim as the shard's owner.
 func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	n := shardOf(c.ClientID)
 	sh := &r.shards[n]
@@ -240,7 +244,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	case known:
 		g.Holder, g.Held, g.Lost = e.home.Value().node, e.fence, lost
 	case !known:
-		for node := range sh.unsure { // the first by name: a claim that is repeated hears the same
+		for node := range sh.unsure { // pick the lowest ID, so that retries get the same answer
 			if node != from && (g.Holder == "" || node < g.Holder) {
 				g.Holder, g.Lost = node, true
 			}
@@ -254,7 +258,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	return g
 }
 
-// applyReport takes a report about a client, as owner or keeper.
+// applyReport updates a shard from a report, as its owner or backup owner.
 func (r *Registry) applyReport(from string, p HomeReport) {
 	n := shardOf(p.ClientID)
 	sh := &r.shards[n]
@@ -303,23 +307,24 @@ func (r *Registry) applyReport(from string, p HomeReport) {
 			}
 			return
 		}
-		// The claimer has moved the session that it was told of, unless its holder was down; not one that the holder has made since.
+		// The previous home needs no discard order if the claiming node has moved that very session. It does need one
+		// if it was down at the time of the claim, or has created another session since.
 		moved := claim != nil && claim.grant.Holder == holder && claim.grant.Held == e.fence && !claim.grant.Lost
 		if known && holder != from && !moved && v.up[holder].Since > 0 {
 			r.sendOrder(holder, OrderDiscard, p.ClientID, p.Fence)
 		}
 		sh.put(p.ClientID, r.newEntry(p.Presence, p.Fence, inc))
-		if w := sh.wills[p.ClientID]; w != nil && w.fence.Before(p.Fence) { // its client is back
+		if w := sh.wills[p.ClientID]; w != nil && w.fence.Before(p.Fence) { // the client has reconnected
 			delete(sh.wills, p.ClientID)
 		}
 	}
 }
 
-// applyConnecting keeps the will of a client until it is let in, or is not.
+// applyConnecting stores the announced will of a client until its claim is settled.
 func (r *Registry) applyConnecting(sh *homeShard, inc unique.Handle[incarnation], p HomeReport) {
 	e, known := sh.entries[p.ClientID]
 	if w := sh.connecting[p.ClientID]; w != nil && p.Fence.Before(w.fence) || known && !e.fence.Before(p.Fence) {
-		return // it is late
+		return // the report is outdated
 	}
 	if sh.connecting == nil {
 		sh.connecting = map[string]*homeWill{}
@@ -327,7 +332,8 @@ func (r *Registry) applyConnecting(sh *homeShard, inc unique.Handle[incarnation]
 	sh.connecting[p.ClientID] = r.newWill(p.Presence, p.Fence, inc)
 }
 
-// applyRelocated takes over the client of a node from who has kept it, or had it.
+// applyRelocated handles a report that a session is on a third node. It comes from the previous owner of the shard if
+// that node is down, or from the previous home after a move.
 func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string, p HomeReport) {
 	home := unique.Make(incarnation{p.Home, p.Since, p.Boot})
 	if v.owner(n) != r.o.Self {
@@ -336,12 +342,12 @@ func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string
 	e, known := sh.entries[p.ClientID]
 	switch {
 	case known && p.Fence.Before(e.fence):
-		return // it is at home elsewhere since
+		return // a newer session exists
 	case known && e.home == home && p.Fence == e.fence && p.Presence.Will != nil && sh.wills[p.ClientID] == nil && e.will == nil:
-		return // repeated, and published meanwhile
-	case known && e.fence.Before(p.Fence) && e.home.Value().node == from && v.isUp(home): // the node that had it says where it has gone
+		return // a duplicate whose will has already been published
+	case known && e.fence.Before(p.Fence) && e.home.Value().node == from && v.isUp(home): // the previous home reports a move
 		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home})
-	case !known && (v.up[p.Home].Since == 0 || sh.awaiting[p.Home] && !v.isUp(home)): // else it has told itself what it has
+	case !known && (v.up[p.Home].Since == 0 || sh.awaiting[p.Home] && !v.isUp(home)): // otherwise the home node has already reported its sessions
 		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home, transient: p.Presence.Transient})
 	}
 	if w := r.newWill(p.Presence, p.Fence, home); w != nil {
@@ -356,7 +362,7 @@ func (sh *homeShard) put(clientID string, e homeEntry) {
 	sh.entries[clientID] = e
 }
 
-// scheduleWill has this node publish a will when it is due.
+// scheduleWill makes this node responsible for publishing a will when it is due. The caller holds sh.mu.
 func (r *Registry) scheduleWill(sh *homeShard, clientID string, w *homeWill) {
 	next := w.at
 	if w.at == 0 {
@@ -372,7 +378,7 @@ func (r *Registry) scheduleWill(sh *homeShard, clientID string, w *homeWill) {
 	}
 }
 
-// applyLiveness goes over to the marks of another epoch.
+// applyLiveness switches to a new liveness table: it updates all shards, reroutes queued reports and starts the pulls.
 func (r *Registry) applyLiveness(m raftstore.Marks) {
 	r.viewMu.Lock()
 	defer r.viewMu.Unlock()
@@ -384,7 +390,7 @@ func (r *Registry) applyLiveness(m raftstore.Marks) {
 	}
 	r.view.Store(v)
 	close(old.superseded)
-	if v.epoch == 0 || v.epoch <= old.epoch { // the node has left a cluster: nothing of it holds
+	if v.epoch == 0 || v.epoch <= old.epoch { // the node has left its cluster, so all state is obsolete
 		r.reset()
 	}
 	if v.epoch == 0 {
@@ -396,7 +402,7 @@ func (r *Registry) applyLiveness(m raftstore.Marks) {
 		_, up := v.up[node]
 		removed[node] = !up && !slices.Contains(members, node)
 	}
-	var handOff []HomeReport // what the new owners have to know
+	var handOff []HomeReport // reports for the new owners
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
@@ -416,11 +422,11 @@ func (r *Registry) applyLiveness(m raftstore.Marks) {
 		r.startPull(node)
 	}
 	if old.epoch > 0 {
-		r.log.Info("clients have other owners", "epoch", v.epoch, "up", len(v.up))
+		r.log.Info("registry shards reassigned", "epoch", v.epoch, "up", len(v.up))
 	}
 }
 
-// reset forgets everything.
+// reset clears all shards and outboxes.
 func (r *Registry) reset() {
 	for n := range r.shards {
 		sh := &r.shards[n]
@@ -436,21 +442,22 @@ func (r *Registry) reset() {
 	}
 }
 
-// updateShard makes a shard ready for a view. It appends what has to go to the owner. The nodes that are left are no members any more.
+// updateShard moves shard n from the view old to v. It appends the reports for the shard's new owner to handOff.
+// removed holds the nodes that are no longer members. The caller holds sh.mu.
 func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed map[string]bool, members []string, handOff []HomeReport) []HomeReport {
 	self := r.o.Self
-	// A node that was down, or has missed marks, does not know what became of its shards meanwhile.
+	// If this node was down or has skipped an epoch, its entries may be outdated.
 	consecutive := v.epoch == old.epoch+1 && v.up[self] == old.up[self]
 	owns, owned := v.owner(n) == self, consecutive && old.owner(n) == self
 	backsUp := v.top[n][1] == self
-	owner := v.owner(n) // whose clients it keeps then
+	owner := v.owner(n) // the backup owner tracks this node's clients
 	now := r.now()
 	for id, w := range sh.connecting {
 		e, known := sh.entries[id]
 		switch {
 		case v.isUp(w.home) && (owns || backsUp) && v.backupOwner(n, w.home.Value().node) == self:
 			continue
-		case !v.isUp(w.home) && consecutive && !removed[w.home.Value().node] && (!known || e.fence.Before(w.fence)): // its CONNECT may have been acknowledged
+		case !v.isUp(w.home) && consecutive && !removed[w.home.Value().node] && (!known || e.fence.Before(w.fence)): // the client may have received its CONNACK
 			sh.put(id, homeEntry{fence: w.fence, home: w.home, will: w})
 		}
 		delete(sh.connecting, id)
@@ -458,7 +465,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	for id, c := range sh.claims {
 		if !owns || v.up[c.node] != old.up[c.node] {
 			delete(sh.claims, id)
-			// Who died with a claim that was not settled may have the session, and had no time to say so.
+			// A node that failed with an unsettled claim may have the session without having reported it.
 			if inc, was := old.incarnations[c.node]; owns && consecutive && was {
 				if e, known := sh.entries[id]; !known {
 					sh.put(id, homeEntry{fence: c.grant.Fence, home: inc})
@@ -472,7 +479,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	for id, e := range sh.entries {
 		home := e.home.Value()
 		up := v.isUp(e.home)
-		if removed[home.node] { // it goes on with its clients elsewhere, wills included
+		if removed[home.node] { // a removed node is responsible for its own clients and their wills
 			delete(sh.entries, id)
 			continue
 		}
@@ -484,14 +491,15 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 		}
 		switch {
 		case up && !consecutive:
-			delete(sh.entries, id) // it is asked for again
+			delete(sh.entries, id) // it will be pulled again
 		case owns || backsUp && home.node == owner:
 		case up:
 			delete(sh.entries, id)
 		default:
 			p := HomeReport{Kind: ReportRelocated, ClientID: id, Fence: e.fence, Home: home.node, Since: home.since, Boot: home.boot}
 			p.Presence.Transient = e.transient
-			// With its will, in one report: the owner could not tell a will that follows from one that it has published.
+			// Send the will in the same report. The owner could not tell a separate one from a duplicate of a will that
+			// it has published.
 			if w := sh.wills[id]; w != nil && w.home == e.home && w.at > r.instant() {
 				p.Presence.Will, p.Presence.WillAt = &w.w, r.clock.Wall(w.at)
 				delete(sh.wills, id)
@@ -509,7 +517,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 			}
 		}
 	}
-	// Whom to ask.
+	// Decide which nodes to pull sessions from.
 	switch {
 	case owns && !owned:
 		// As the backup owner, this node already knows all clients of the previous owner.
@@ -557,7 +565,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	return handOff
 }
 
-// willLoop publishes wills when they are due, and forgets clients of nodes that are no members any more.
+// willLoop publishes wills when they are due, and periodically forgets the clients of removed nodes.
 func (r *Registry) willLoop() {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -577,7 +585,7 @@ func (r *Registry) willLoop() {
 	}
 }
 
-// willClaimWait is how long a will waits for a claim of its client to be settled.
+// willClaimWait is how long a due will is postponed while its client has an unsettled claim.
 const willClaimWait = 500 * time.Millisecond
 
 func (r *Registry) publishDueWills() {
@@ -624,11 +632,11 @@ func (r *Registry) publishDueWills() {
 		}
 	}
 	if count > 0 {
-		r.log.Info("wills of clients of nodes that are down published", "wills", count)
+		r.log.Info("published wills for clients of failed nodes", "wills", count)
 	}
 }
 
-// forgetRemovedNodes drops the clients of nodes that have left the cluster for good.
+// forgetRemovedNodes drops the entries of nodes that are no longer members.
 func (r *Registry) forgetRemovedNodes() {
 	v := r.view.Load()
 	members := r.o.Members()

@@ -10,12 +10,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-const retryPause = 50 * time.Millisecond // before a call to another registry is tried again
+const retryPause = 50 * time.Millisecond // between retries of a call to another registry
 
-// homePull asks one node for its clients, as long as shards wait for that.
+// homePull is a running pull, which loads one node's sessions into the shards that are awaiting them. more is set when
+// further shards may have started to wait.
 type homePull struct{ more bool }
 
-// startPull sees to it that a node is asked for the shards that wait for it.
+// startPull starts a pull from a node, or makes the running one check for more work.
 func (r *Registry) startPull(node string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -31,7 +32,7 @@ func (r *Registry) startPull(node string) {
 	r.background.Go(func() { r.pull(node, p) })
 }
 
-// pullAgain asks a node for all of its clients once more.
+// pullAgain pulls a node's sessions again for all shards that track them.
 func (r *Registry) pullAgain(node string) {
 	v := r.view.Load()
 	for n := range r.shards {
@@ -72,7 +73,7 @@ func (r *Registry) pull(node string, p *homePull) {
 			r.finishPull(v, node, want)
 			continue
 		}
-		r.log.Debug("clients of a node are not known yet", "id", node, "err", err)
+		r.log.Debug("cannot pull sessions from node", "id", node, "err", err)
 		select {
 		case <-r.ctx.Done():
 		case <-time.After(retryPause):
@@ -86,14 +87,15 @@ func (r *Registry) pull(node string, p *homePull) {
 	}
 }
 
-// appliedView gives a view that all shards are ready for. A shard that is not yet may still forget what it is told.
+// appliedView returns the current view once it has been applied to all shards. Until then, updateShard could delete
+// what a pull adds.
 func (r *Registry) appliedView() *homeView {
 	r.viewMu.Lock()
 	defer r.viewMu.Unlock()
 	return r.view.Load()
 }
 
-// pendingShards are the shards that wait for a node.
+// pendingShards returns the shards that are awaiting a node's sessions.
 func (r *Registry) pendingShards(node string) (want ShardSet, found bool) {
 	for n := range r.shards {
 		sh := &r.shards[n]
@@ -107,13 +109,13 @@ func (r *Registry) pendingShards(node string) (want ShardSet, found bool) {
 	return want, found
 }
 
-// pullPages takes over what a node has of some shards.
+// pullPages merges all of a node's sessions in the wanted shards.
 func (r *Registry) pullPages(v *homeView, node string, want ShardSet) error {
 	for from := ""; ; {
 		r.trackReports(node, &want, true)
 		page, err := r.fetchPage(v, node, want, from)
 		if err == nil && r.view.Load() != v {
-			err = fmt.Errorf("%w: other marks hold by now", ErrUnavailable)
+			err = fmt.Errorf("%w: the liveness table changed during the pull", ErrUnavailable)
 		}
 		if err == nil {
 			for _, row := range page.Rows {
@@ -143,7 +145,8 @@ func (r *Registry) fetchPage(v *homeView, node string, want ShardSet, from strin
 	return r.o.Calls.Pull(ctx, node, v.epoch, want, from)
 }
 
-// trackReports begins or ends to note who is reported by a node while a page is on its way: that is newer than the page.
+// trackReports starts or stops recording which clients a node reports while a page is in flight. Such a report may be
+// newer than the page.
 func (r *Registry) trackReports(node string, want *ShardSet, begin bool) {
 	for n := range r.shards {
 		if !want.has(n) {
@@ -163,7 +166,8 @@ func (r *Registry) trackReports(node string, want *ShardSet, begin bool) {
 	}
 }
 
-// finishPull notes that everything is known that a node had. What it had in a life before and has no more is gone.
+// finishPull marks the shards as complete for a node. It deletes the entries from the node's earlier incarnations,
+// which the node no longer has.
 func (r *Registry) finishPull(v *homeView, node string, want ShardSet) {
 	inc := v.incarnations[node]
 	for n := range r.shards {
@@ -189,7 +193,8 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet) {
 	}
 }
 
-// merge takes over a client of a node. Of two nodes that have it, the one of the lesser fence is told to give it up.
+// merge adds a pulled session to its shard. If two nodes have a session for the client, the node with the lower fence
+// is ordered to discard it.
 func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 	n := shardOf(row.ClientID)
 	sh := &r.shards[n]
@@ -199,13 +204,14 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 	if !decides && v.owner(n) != r.o.Self || r.view.Load() != v {
 		return
 	}
-	if f, reported := sh.reported[node][row.ClientID]; reported && !f.Before(row.Fence) { // else the report was late, of an earlier session
+	if f, reported := sh.reported[node][row.ClientID]; reported && !f.Before(row.Fence) { // a newer report has overtaken this page
 		return
 	}
 	inc := v.incarnations[node]
 	e, known := sh.entries[row.ClientID]
 	if row.Held && (decides || v.backupOwner(n, node) == "") {
-		// Who knew the client in a life of its node that is over has taken its will over.
+		// If this node has an entry from the home's earlier incarnation, it has already taken over the will, so the
+		// home must drop its copy. Without an entry, the home must publish the will itself.
 		switch same := known && !e.fence.Before(row.Fence) && e.home.Value().node == node; {
 		case !same:
 			r.sendOrder(node, OrderPublishWill, row.ClientID, row.Fence)
@@ -214,14 +220,14 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 		}
 	}
 	if w := sh.wills[row.ClientID]; w != nil && (w.fence.Before(row.Fence) || w.fence == row.Fence && w.home.Value().boot == inc.Value().boot) {
-		delete(sh.wills, row.ClientID) // its client is there, or its node was only away
+		delete(sh.wills, row.ClientID) // the client has reconnected, or its node was only unreachable
 	}
 	mine := r.newEntry(row.Presence, row.Fence, inc)
 	switch {
 	case !known:
 		sh.put(row.ClientID, mine)
 	case e.home.Value().node == node:
-		if e.home != inc || !row.Fence.Before(e.fence) { // a node that has died may not have kept the last claim of its client
+		if e.home != inc || !row.Fence.Before(e.fence) { // a node that crashed may not have persisted the latest fence
 			sh.put(row.ClientID, mine)
 		}
 	case e.fence.Before(row.Fence):
@@ -231,15 +237,15 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 		sh.put(row.ClientID, mine)
 	default:
 		f := e.fence
-		if f == row.Fence { // both were served without a claim
+		if f == row.Fence { // both sessions were accepted without a quorum
 			f = engine.Fence{Epoch: f.Epoch, Count: f.Count + 1}
 		}
 		r.sendOrder(node, OrderDiscard, row.ClientID, f)
 	}
 }
 
-// mergeMoved notes which other node knows more of a client of a node. Its session has gone there, and that node may have died before it has told; or
-// it was to come from there, and the node has died before it knew whether it had it.
+// mergeMoved points a client's entry to the other node of a move. Either the session has moved to that node, which may
+// have failed before reporting it, or it was moving from there when the pulled node failed.
 func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 	n := shardOf(m.ClientID)
 	sh := &r.shards[n]
@@ -249,9 +255,9 @@ func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 		return
 	}
 	if e, known := sh.entries[m.ClientID]; known {
-		newer := e.fence.Before(m.Fence) || e.fence == m.Fence && e.home != v.incarnations[node] // what it had in a life before, it does not know
+		newer := e.fence.Before(m.Fence) || e.fence == m.Fence && e.home != v.incarnations[node] // an entry from an earlier incarnation predates the move
 		if e.home.Value().node != node || !newer {
-			return // of another node the entry is as new, or it tells itself
+			return // the entry is at least as recent, or its own home will update it
 		}
 	}
 	inc, up := v.incarnations[m.To]
@@ -261,7 +267,7 @@ func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 	sh.put(m.ClientID, homeEntry{fence: m.Fence, home: inc})
 }
 
-// ServePull gives a page of the clients of this node.
+// ServePull returns a page of this node's sessions in the wanted shards, starting at the client ID begin.
 func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin string) (HomePage, error) {
 	v := r.view.Load()
 	if err := v.checkCaller(from, epoch); err != nil {
@@ -271,7 +277,7 @@ func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin str
 		return HomePage{}, fmt.Errorf("%w: %w", ErrUnavailable, errNotUp)
 	}
 	var p HomePage
-	end := "" // of the page, as far as the moved ones decide it
+	end := "" // set if the page is cut short by the number of moves
 	r.o.Sessions.MovedFrom(begin, func(id string, f engine.Fence, to string) bool {
 		if len(p.Moved) >= rowsPerPage {
 			end = id

@@ -9,23 +9,23 @@ import (
 	"time"
 )
 
-// outbox is what is on its way to one node: claims in calls one after the other, each with what has come meanwhile, and reports until
-// they are taken.
+// An outbox queues the claims and reports for one node. Each of the two has one call in flight at a time, which carries
+// whatever has accumulated. Reports are retried until the node acknowledges them.
 type outbox struct {
 	r    *Registry
 	node string
 
 	mu      sync.Mutex
-	reports map[reportKey]HomeReport // guarded by mu: the last one for a client
-	resync  bool                     // guarded by mu: reports were lost
-	epoch   uint64                   // guarded by mu: that it was last looked through for
+	reports map[reportKey]HomeReport // guarded by mu: only the latest of each class for a client
+	resync  bool                     // guarded by mu: reports were dropped, so the node must pull again
+	epoch   uint64                   // guarded by mu: the epoch of the last reroute
 	claims  []*pendingClaim          // guarded by mu
-	changed chan struct{}            // guarded by mu: closed when reports were taken
+	changed chan struct{}            // guarded by mu: closed and replaced when reports are removed
 
-	wakeReports, wakeClaims chan struct{} // wake the two senders
+	wakeReports, wakeClaims chan struct{} // wake sendReports and sendClaims
 }
 
-// reportKey tells apart what does not supersede each other.
+// reportKey identifies the reports that replace each other in an outbox.
 type reportKey struct {
 	clientID string
 	class    byte
@@ -47,18 +47,18 @@ func keyOf(p HomeReport) reportKey {
 	return reportKey{p.ClientID, 'h'}
 }
 
-// pendingClaim is a claim that waits for its answer.
+// pendingClaim is a claim that is waiting for the owner's response.
 type pendingClaim struct {
 	c         HomeClaim
 	ctx       context.Context
 	done      chan struct{}
 	grant     HomeGrant
 	err       error
-	answered  bool // guarded by homeBox.mu: it was answered
-	abandoned bool // guarded by homeBox.mu: nobody waits for it any more
+	answered  bool // guarded by outbox.mu
+	abandoned bool // guarded by outbox.mu: the caller has stopped waiting
 }
 
-// outboxFor gives the box of a node.
+// outboxFor returns the outbox for a node, creating it on first use.
 func (r *Registry) outboxFor(node string) *outbox {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,12 +78,12 @@ func (r *Registry) outboxFor(node string) *outbox {
 func wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // it is awake
+	default: // a wakeup is already pending
 	}
 }
 
-// put adds a report. What a later claim has brought stays. It reports false when the node was chosen by marks of an epoch that is over: a
-// report that stayed here could go out again after later ones.
+// put queues a report, unless one with a higher fence is queued. It returns false if the caller chose this node in an
+// epoch that has ended. Queuing the report then could deliver it after newer ones.
 func (b *outbox) put(p HomeReport, epoch uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -92,10 +92,10 @@ func (b *outbox) put(p HomeReport, epoch uint64) bool {
 	}
 	k := keyOf(p)
 	if was, exists := b.reports[k]; exists && (p.Fence.Before(was.Fence) || p.Fence == was.Fence && was.Kind == ReportEnded) {
-		return true // what has ended does not begin again with the same fence
+		return true // an ended session cannot return with the same fence
 	} else if !exists && len(b.reports) >= maxOutbox {
 		b.r.stats.overflows.Add(1)
-		b.r.log.Warn("too many reports wait for a node: it asks for everything instead", "id", b.node, "reports", len(b.reports))
+		b.r.log.Warn("registry outbox overflowed: the node will pull all sessions again", "id", b.node, "reports", len(b.reports))
 		clear(b.reports)
 		b.notify()
 		b.resync = true
@@ -105,7 +105,8 @@ func (b *outbox) put(p HomeReport, epoch uint64) bool {
 	return true
 }
 
-// await waits until a report was taken, or is not to be sent any more; else, when ctx ends, it is taken back.
+// await waits until a report has left the outbox, and reports whether it has. If ctx ends first, the report is
+// withdrawn.
 func (b *outbox) await(ctx context.Context, p HomeReport) bool {
 	for k := keyOf(p); ; {
 		b.mu.Lock()
@@ -124,7 +125,8 @@ func (b *outbox) await(ctx context.Context, p HomeReport) bool {
 	}
 }
 
-// reroute takes out what may have to go elsewhere under a view, and drops what a node that is down would be told.
+// reroute adapts the outbox to a new view. It returns the reports that must be sent again, possibly to another node,
+// and drops those that are obsolete.
 func (b *outbox) reroute(v *homeView) (out []HomeReport) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -133,8 +135,8 @@ func (b *outbox) reroute(v *homeView) (out []HomeReport) {
 	b.notify()
 	for k, p := range b.reports {
 		switch p.Kind {
-		case ReportConnecting: // who waits for it says it again
-		case ReportPresent: // another keeper asks for it; said again, it could come after the end of the session
+		case ReportConnecting: // Announce sends it again
+		case ReportPresent: // a new backup owner pulls it; resending could overtake the session's end
 			if v.up[b.r.o.Self].Boot == b.r.o.Boot && v.backupOwner(shardOf(p.ClientID), b.r.o.Self) == b.node {
 				continue
 			}
@@ -151,13 +153,13 @@ func (b *outbox) reroute(v *homeView) (out []HomeReport) {
 	return out
 }
 
-// notify wakes who awaits a report. b.mu is held.
+// notify wakes the callers of await. The caller holds b.mu.
 func (b *outbox) notify() {
 	close(b.changed)
 	b.changed = make(chan struct{})
 }
 
-// clear forgets all reports.
+// clear drops all queued reports.
 func (b *outbox) clear() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -172,7 +174,7 @@ func (b *outbox) pending() int {
 	return len(b.reports)
 }
 
-// nextBatch is what goes with the next call.
+// nextBatch returns the reports for the next call, without removing them.
 func (b *outbox) nextBatch() (batch map[reportKey]HomeReport, resync bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -188,7 +190,7 @@ func (b *outbox) nextBatch() (batch map[reportKey]HomeReport, resync bool) {
 	return batch, b.resync
 }
 
-// acknowledge forgets reports, except those that a later one has superseded.
+// acknowledge removes delivered reports, except those that were replaced in the meantime.
 func (b *outbox) acknowledge(batch map[reportKey]HomeReport, resync bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -200,7 +202,7 @@ func (b *outbox) acknowledge(batch map[reportKey]HomeReport, resync bool) {
 	b.resync = b.resync && !resync
 	b.notify()
 	if len(b.reports) == 0 && !b.resync {
-		b.reports = map[reportKey]HomeReport{} // one that was large stays so
+		b.reports = map[reportKey]HomeReport{} // release the memory of a large map
 		return
 	}
 	wake(b.wakeReports)
@@ -242,7 +244,7 @@ func (b *outbox) sendReports() {
 			continue
 		}
 		r.stats.failedCalls.Add(1)
-		r.log.Debug("reports are not taken", "id", b.node, "err", err)
+		r.log.Debug("cannot deliver registry reports", "id", b.node, "err", err)
 		select {
 		case <-r.ctx.Done():
 			return
@@ -252,7 +254,7 @@ func (b *outbox) sendReports() {
 	}
 }
 
-// claim has the node, which is the owner in v, asked for a client. It does not wait for its answer any more once another is.
+// claim sends a claim to this outbox's node, which owns the shard in v. It stops waiting if the owner changes.
 func (b *outbox) claim(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
 	w := &pendingClaim{c: c, ctx: ctx, done: make(chan struct{})}
 	b.mu.Lock()
@@ -311,7 +313,7 @@ func (b *outbox) sendClaims() {
 		grants, err := r.o.Calls.Claim(ctx, b.node, r.view.Load().epoch, claims)
 		cancel()
 		if err == nil && len(grants) != len(claims) {
-			err = fmt.Errorf("%d answers to %d claims", len(grants), len(claims))
+			err = fmt.Errorf("the owner returned %d results for %d claims", len(grants), len(claims))
 		}
 		if err != nil {
 			r.stats.failedCalls.Add(1)

@@ -11,10 +11,10 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// homeCalls are the calls of the node API that registries make to each other.
+// homeCalls implements HomeCalls with the node API.
 type homeCalls struct{ c *Cluster }
 
-// HomeCalls reaches the registries of the other members.
+// HomeCalls returns the RPC client for the registries of the other members.
 func (c *Cluster) HomeCalls() HomeCalls { return homeCalls{c} }
 
 // Claim implements HomeCalls.
@@ -52,7 +52,7 @@ func grantOut(g HomeGrant) api.PeerHomeGrant {
 	return row
 }
 
-// HandleClaims is ServeClaims in the words of the node API.
+// HandleClaims is ServeClaims for the types of the node API.
 func (r *Registry) HandleClaims(from string, b api.PeerHomeClaims) (api.PeerHomeGrants, error) {
 	claims := make([]HomeClaim, len(b.Claims))
 	for i, c := range b.Claims {
@@ -89,7 +89,7 @@ func reportIn(p api.PeerHomeReport) HomeReport {
 	}
 }
 
-// HandleReports is ServeReports in the words of the node API.
+// HandleReports is ServeReports for the types of the node API.
 func (r *Registry) HandleReports(from string, b api.PeerHomeReports) error {
 	reports := make([]HomeReport, len(b.Reports))
 	for i, p := range b.Reports {
@@ -127,11 +127,11 @@ func rowOut(row HomeRow) api.PeerHomeRow {
 	}
 }
 
-// HandlePull is ServePull in the words of the node API.
+// HandlePull is ServePull for the types of the node API.
 func (r *Registry) HandlePull(from string, b api.PeerHomePull) (api.PeerHomePage, error) {
 	var shards ShardSet
 	if len(b.Shards) != len(shards) {
-		return api.PeerHomePage{}, fmt.Errorf("%w: shards of %d bytes", ErrUnavailable, len(b.Shards))
+		return api.PeerHomePage{}, fmt.Errorf("%w: the shard set has an invalid size of %d bytes", ErrUnavailable, len(b.Shards))
 	}
 	copy(shards[:], b.Shards)
 	p, err := r.ServePull(from, uint64(b.Epoch), shards, b.From)
@@ -176,7 +176,7 @@ func moveStateIn(a api.PeerMoveState) engine.MoveState {
 	return s
 }
 
-// MoveRequestIn is the request of a node of the node API.
+// MoveRequestIn converts a node API request from the node with the ID from.
 func MoveRequestIn(from string, b api.PeerMoveRequest) engine.MoveRequest {
 	r := engine.MoveRequest{ClientID: b.ClientId, Fence: fenceIn(b.Fence), To: from, End: b.End}
 	if name, ok := textIn(b.Username); ok {
@@ -185,7 +185,7 @@ func MoveRequestIn(from string, b api.PeerMoveRequest) engine.MoveRequest {
 	return r
 }
 
-// MoveStateOut is the answer to it.
+// MoveStateOut converts a session's state to a node API response.
 func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	a := api.PeerMoveState{
 		Found: s.Found, Rejected: s.Rejected, Moved: s.Moved, Username: textOut(s.Username, s.HasUsername), CleanStart: s.CleanStart, CreatedAt: s.CreatedAt,
@@ -203,7 +203,7 @@ func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	return a
 }
 
-// Adopt has another node take the sessions of clients from this one. It gives those that it could not take now.
+// Adopt asks another node to take over the given sessions from this node. It returns those that were not moved.
 func (c *Cluster) Adopt(ctx context.Context, node string, clients []string) (left []string, err error) {
 	body := api.PeerAdoption{Clients: clients}
 	var a api.PeerAdopted
@@ -223,12 +223,12 @@ func moveResultIn(a api.PeerMoveResult) engine.MoveResult {
 	return engine.MoveResult{Done: a.Done, Except: a.Except}
 }
 
-// MoveCommitIn is the request of a node of the node API.
+// MoveCommitIn converts a node API request from the node with the ID from.
 func MoveCommitIn(from string, b api.PeerMoveCommit) engine.MoveCommit {
 	return engine.MoveCommit{ClientID: b.ClientId, Fence: fenceIn(b.Fence), To: from, Token: b.Token, Nodes: b.Nodes}
 }
 
-// MoveResultOut is the answer to it.
+// MoveResultOut converts the result of a commit to a node API response.
 func MoveResultOut(m engine.MoveResult) api.PeerMoveResult {
 	return api.PeerMoveResult{Done: m.Done, Except: m.Except}
 }
@@ -308,7 +308,7 @@ func willIn(w *api.PeerWill) *engine.StoredWill {
 	return out
 }
 
-// addrIn reads an address; one that is none was none on the node either.
+// addrIn parses an address. It returns the zero value for a client that had none, such as an in-process client.
 func addrIn(s string) netip.AddrPort {
 	a, _ := netip.ParseAddrPort(s)
 	return a

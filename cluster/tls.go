@@ -9,9 +9,9 @@ import (
 	"net/netip"
 )
 
-// clientTLS begins TLS with who answers at an address. Whoever is dialed by a name shows a certificate for it, or for the name that leads to all
-// nodes. An address that discovery has found says nothing about who is there: its certificate comes from the authorities of the cluster, and is
-// held against the name of the node once that is known, see checkName.
+// clientTLS wraps an outgoing connection in TLS. The peer's certificate must be signed by the cluster's CA. If address
+// has a host name, the certificate must be valid for that name or for the DNS discovery name. An IP address does not
+// identify a node, so in that case checkName verifies the name after the handshake.
 func (m *mux) clientTLS(raw net.Conn, t *tls.Config, address string) net.Conn {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -19,7 +19,7 @@ func (m *mux) clientTLS(raw net.Conn, t *tls.Config, address string) net.Conn {
 	}
 	t = t.Clone()
 	t.ServerName = host
-	t.InsecureSkipVerify = true // VerifyConnection does it, with the names that are good here
+	t.InsecureSkipVerify = true // VerifyConnection below replaces the default verification
 	t.VerifyConnection = func(s tls.ConnectionState) error {
 		o := x509.VerifyOptions{Roots: t.RootCAs, Intermediates: x509.NewCertPool()}
 		for _, c := range s.PeerCertificates[1:] {
@@ -36,7 +36,7 @@ func (m *mux) clientTLS(raw net.Conn, t *tls.Config, address string) net.Conn {
 	return tls.Client(raw, t)
 }
 
-// checkName refuses a node that was dialed by its address and shows the certificate of another.
+// checkName verifies that a node that was dialed by IP address has a certificate for the identity in its hello.
 func (m *mux) checkName(conn net.Conn, address string, peer Hello) error {
 	t, secure := conn.(*tls.Conn)
 	host, _, err := net.SplitHostPort(address)
@@ -50,7 +50,7 @@ func (m *mux) checkName(conn net.Conn, address string, peer Hello) error {
 	return verifyHostnames(t.ConnectionState().PeerCertificates[0], hostOf(peer.Node), named, host, m.alias)
 }
 
-// verifyHostnames reports whether a certificate is good for one of the names. The error is about the first.
+// verifyHostnames returns nil if a certificate is valid for any of the names, and otherwise the error for the first.
 func verifyHostnames(c *x509.Certificate, names ...string) error {
 	var first error
 	for _, name := range names {
@@ -68,7 +68,7 @@ func verifyHostnames(c *x509.Certificate, names ...string) error {
 	if first == nil {
 		first = errors.New("the node has no name")
 	}
-	return fmt.Errorf("the certificate of the node is not for it: %w", first)
+	return fmt.Errorf("the node's certificate does not match its name: %w", first)
 }
 
 func isIP(host string) bool {

@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	registryPollInterval = 200 * time.Millisecond // how often it is looked whether the registry holds
-	registryFlushTimeout = 2 * time.Second        // for what other nodes have to know of clients when this one stops
+	registryPollInterval = 200 * time.Millisecond // between checks whether the registry is needed
+	registryFlushTimeout = 2 * time.Second        // for delivering queued reports at shutdown
 )
 
-// startHomes makes the node's part in the registry of clients. It holds from the first connection on, where it held before a restart.
+// startHomes starts the client registry. If the node was in a cluster before it restarted, the registry applies from
+// the first connection on.
 func (n *Node) startHomes() {
 	cfg := n.Config()
 	n.engine.SetWaitHome(cfg.Duration("cluster.takeover.wait_home"))
@@ -36,36 +37,37 @@ func (n *Node) startHomes() {
 	}
 }
 
-// followHomes has the engine ask the registry while there are other members that know it.
+// followHomes enables the registry while the cluster has other members and a liveness table, and disables it otherwise.
 func (n *Node) followHomes(ctx context.Context) {
 	tick := time.NewTicker(registryPollInterval)
 	defer tick.Stop()
-	for hold := n.updateRegistryUse(ctx, false); ; hold = n.updateRegistryUse(ctx, hold) {
+	for enabled := n.updateRegistryUse(ctx, false); ; enabled = n.updateRegistryUse(ctx, enabled) {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-n.meta.Watch(raftstore.MarksTable): // the first marks: a client that comes before is in no registry
+		case <-n.meta.Watch(raftstore.MarksTable): // react at once, because earlier clients are not registered
 		}
 	}
 }
 
-// updateRegistryUse puts the registry into effect, or out of it, and reports which. Without it nobody else publishes wills of clients here.
-func (n *Node) updateRegistryUse(ctx context.Context, held bool) bool {
-	holds := n.cluster.HasLiveness()
+// updateRegistryUse enables or disables the registry and reports whether it is enabled. Without the registry, no other
+// node can have published the wills that are held since a restart, so they are released here.
+func (n *Node) updateRegistryUse(ctx context.Context, wasEnabled bool) bool {
+	enabled := n.cluster.HasLiveness()
 	switch {
-	case holds && !held:
+	case enabled && !wasEnabled:
 		n.engine.SetHomes(n.registry)
-	case !holds && held:
+	case !enabled && wasEnabled:
 		n.engine.SetHomes(nil)
 	}
-	if !holds && n.engine.HoldsWills() && n.meta.IsMember() && (len(n.meta.Members()) == 1 || n.meta.Sync(ctx) && !n.cluster.HasLiveness()) {
+	if !enabled && n.engine.HoldsWills() && n.meta.IsMember() && (len(n.meta.Members()) == 1 || n.meta.Sync(ctx) && !n.cluster.HasLiveness()) {
 		n.engine.ReleaseWills(true)
 	}
-	return holds
+	return enabled
 }
 
-// stopHomes tells the other nodes what they do not know yet of clients here.
+// stopHomes delivers the registry's queued reports before the node stops.
 func (n *Node) stopHomes(ctx context.Context) {
 	if n.registry == nil {
 		return
@@ -75,7 +77,7 @@ func (n *Node) stopHomes(ctx context.Context) {
 	n.registry.Flush(ctx)
 }
 
-// homesFigures are those of the registry in /metrics.
+// homesFigures returns the registry's Prometheus metrics.
 func (n *Node) homesFigures() []impl.Figure {
 	if n.registry == nil {
 		return nil
@@ -91,35 +93,35 @@ func (n *Node) homesFigures() []impl.Figure {
 		return f
 	}
 	return []impl.Figure{
-		gauge("epoch", "Epoch of the marks that say which nodes are up.", int64(s.Epoch)),
-		gauge("entries", "Clients whose node is known here, as owner or keeper.", s.Entries),
-		gauge("unsettled", "Claims that are not settled.", s.Unsettled),
-		gauge("outbox", "Reports on their way to other nodes.", s.Outbox),
-		gauge("unready_shards", "Shards of which other nodes have not told what they know.", s.Unready),
-		gauge("unsure_shards", "Shards owned here of which a member that is down may have clients that nobody knows.", s.Unsure),
-		gauge("wills_waiting", "Wills of clients of nodes that are down, not due yet.", s.Waiting),
-		counter("claims", "Clients of this node that were registered.", s.Claims),
-		counter("claims_refused", "Clients of this node that could not be registered.", s.Refused),
-		counter("claims_alone", "Clients that were served without a majority.", s.Alone),
-		counter("grants", "Claims granted as owner.", s.Granted),
-		counter("grants_busy", "Claims that had to come again.", s.Busy),
-		counter("grants_lapsed", "Claims that were never settled.", s.Lapsed),
-		counter("wills_published", "Wills published for clients of nodes that are down.", s.Published),
-		counter("wills_too_large", "Wills that no other node keeps.", s.LargeWills),
-		counter("discards_sent", "Sessions that other nodes were told to give up.", s.Discards),
-		counter("discarded", "Sessions given up because their client is elsewhere.", s.Discarded),
-		counter("pulled", "Clients taken over from other nodes after a change of owners.", s.Pulled),
-		counter("overflows", "Outboxes given up for a new look at everything.", s.Overflows),
-		counter("failed_calls", "Calls to other registries that failed.", s.FailedCalls),
-		gauge("sessions_arriving", "Sessions that have moved here while messages still come by way of their old node.", int64(arriving)),
-		gauge("sessions_leaving", "Sessions that have moved away while messages for them still come by way of here.", int64(leaving)),
-		counter("homes_lost", "Clients that got a new session because their node was down.", n.engine.LostHomes()),
+		gauge("epoch", "Epoch of the liveness table, which records which nodes are up.", int64(s.Epoch)),
+		gauge("entries", "Clients whose home node this node tracks as a shard's owner or backup owner.", s.Entries),
+		gauge("unsettled", "Claims that this node has granted and that are not settled yet.", s.Unsettled),
+		gauge("outbox", "Registry reports queued for other nodes.", s.Outbox),
+		gauge("unready_shards", "Shards that are still loading sessions from other nodes.", s.Unready),
+		gauge("unsure_shards", "Shards owned by this node for which some member has not reported its sessions, usually because it is down.", s.Unsure),
+		gauge("wills_waiting", "Pending wills of clients whose node is down.", s.Waiting),
+		counter("claims", "Claims granted for clients of this node.", s.Claims),
+		counter("claims_refused", "Claims for clients of this node that failed or timed out.", s.Refused),
+		counter("claims_alone", "Clients accepted without a claim because this node had no quorum.", s.Alone),
+		counter("grants", "Claims that this node granted as a shard's owner.", s.Granted),
+		counter("grants_busy", "Claims that this node asked to retry because the client ID or its shard was busy.", s.Busy),
+		counter("grants_lapsed", "Granted claims that expired without being settled.", s.Lapsed),
+		counter("wills_published", "Wills published for clients whose node is down.", s.Published),
+		counter("wills_too_large", "Wills that were too large to replicate to another node.", s.LargeWills),
+		counter("discards_sent", "Orders sent to discard an outdated session.", s.Discards),
+		counter("discarded", "Sessions discarded because the client has a newer session on another node.", s.Discarded),
+		counter("pulled", "Registry entries loaded from home nodes after shards were reassigned.", s.Pulled),
+		counter("overflows", "Times a report queue overflowed, which forces a full resynchronization.", s.Overflows),
+		counter("failed_calls", "Failed registry calls to other nodes.", s.FailedCalls),
+		gauge("sessions_arriving", "Sessions that have moved to this node and still receive messages through their previous node.", int64(arriving)),
+		gauge("sessions_leaving", "Sessions that have moved away and for which this node still forwards messages.", int64(leaving)),
+		counter("homes_lost", "Clients that got an empty session because their home node was down.", n.engine.LostHomes()),
 	}
 }
 
-var errNotServing = errors.New("the node does not serve clients yet")
+var errNotServing = errors.New("the node is not serving clients yet")
 
-// homes is the registry, once everything listens.
+// homes returns the registry, or an error until the MQTT listeners are open.
 func (n *Node) homes() (*cluster.Registry, error) {
 	select {
 	case <-n.opened:

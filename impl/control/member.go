@@ -49,7 +49,7 @@ func (h *handlers) PeerDismiss(ctx context.Context, request api.PeerDismissReque
 	return api.PeerDismiss503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse(refusedBy(err))}, nil
 }
 
-// maxCommand bounds a command that another node sends: more than any has.
+// maxCommand limits the size of a forwarded metadata command. It is larger than any valid command.
 const maxCommand = 128 << 20
 
 // PeerCommand implements peer_command.
@@ -78,7 +78,7 @@ func (h *handlers) PeerReadIndex(ctx context.Context, _ api.PeerReadIndexRequest
 	return api.PeerReadIndex200JSONResponse{Index: int64(i)}, nil
 }
 
-// unavailable has another member come again.
+// unavailable returns a 503 body, which makes the calling node retry.
 func unavailable(err error) api.UnavailableJSONResponse {
 	return api.UnavailableJSONResponse{Message: err.Error()}
 }
@@ -152,7 +152,7 @@ func (h *handlers) PeerMoveCommit(ctx context.Context, request api.PeerMoveCommi
 	return api.PeerMoveCommit200JSONResponse(cluster.MoveResultOut(s)), nil
 }
 
-// adoptConcurrency is how many sessions are taken over side by side.
+// adoptConcurrency is the number of sessions that one request adopts in parallel.
 const adoptConcurrency = 32
 
 // PeerMoveAdopt implements peer_move_adopt.
@@ -163,18 +163,18 @@ func (h *handlers) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptR
 	}
 	clients := request.Body.Clients
 	failed := make([]bool, len(clients))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for k := range min(adoptConcurrency, len(clients)) {
-		all.Go(func() {
+		wg.Go(func() {
 			for i := k; i < len(clients) && ctx.Err() == nil; i += adoptConcurrency {
 				if err := h.o.Engine().Adopt(ctx, clients[i], from.ID); err != nil {
-					h.o.Logger.Debug("session is not taken", "clientid", clients[i], "err", err)
+					h.o.Logger.Debug("cannot adopt session", "clientid", clients[i], "err", err)
 					failed[i] = true
 				}
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	left := []string{}
 	for i, id := range clients {
 		if failed[i] {

@@ -1,11 +1,12 @@
-# Build: a static binary, no cgo. Run: the binary, a CA bundle, an unprivileged user and its data directory.
+# The first stage builds a static binary. The image contains only that binary, a CA bundle and an empty data directory.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o /out/lacewing . && mkdir -p /out/data
-# What compose files name in EMQ's images: their data folder is the volume, and health checks call their command.
+# Compose files written for EMQ's images mount EMQ's data directory and call its ctl command in health checks.
+# These symbolic links keep such files working.
 RUN for home in emqx emqttd; do mkdir -p /out/root/opt/$home/etc /out/root/opt/$home/bin && ln -s /data /out/root/opt/$home/data || exit; done && \
     ln -s /lacewing /out/root/opt/emqx/bin/emqx_ctl && ln -s /lacewing /out/root/opt/emqttd/bin/emqttd_ctl && mkdir -p /out/root/usr/local/bin && \
     ln -s /lacewing /out/root/usr/local/bin/emqx_ctl && ln -s /lacewing /out/root/usr/local/bin/emqttd_ctl
@@ -13,11 +14,11 @@ RUN for home in emqx emqttd; do mkdir -p /out/root/opt/$home/etc /out/root/opt/$
 FROM scratch
 COPY --from=build /out/lacewing /lacewing
 COPY --from=build /out/root/ /
-# Key sets, web hooks, bridges and databases are verified against the system's CAs unless a cacertfile is set.
+# JWKS endpoints, web hooks, bridges and databases are verified against these CAs unless a cacertfile is set.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY LICENSE NOTICE /
-# The group is that of EMQ's images, so that volumes of theirs can be written.
+# EMQ's images use the group 1000, so this user can write to their volumes.
 USER 65532:1000
 VOLUME /data
 # MQTT, MQTT over TLS, WebSocket, secure WebSocket, API, dashboard, cluster

@@ -65,7 +65,7 @@ repeat:
 check:
 	.ci/run
 
-# build makes the static binary as a release has it, and type-checks it for other systems.
+# build builds the static binary as for a release, and type-checks it for other systems.
 build:
 	CGO_ENABLED=0 go build -trimpath -o bin/lacewing .
 	go build -C tools/gen -o ../../bin/crosscheck ./crosscheck
@@ -97,7 +97,7 @@ api-compat:
 api-baseline:
 	for name in v2 v3 v3-code lacewing node; do gzip -9nc openapi/$$name.yaml >tools/apicompat/released/$$name.yaml.gz || exit; done
 
-# vuln names the modules with known vulnerabilities, where the database of them can be had.
+# vuln lists the modules with known vulnerabilities, if the vulnerability database is reachable.
 vuln:
 	tools/vuln.sh
 
@@ -106,16 +106,16 @@ FUZZTIME ?= 10s
 fuzz:
 	tools/fuzz.sh $(FUZZTIME)
 
-# conformance prints what the suites cover: statements of MQTT, documented examples, clients of others.
+# conformance runs the black-box suites and prints their coverage of MQTT statements, API examples and third-party clients.
 conformance: setup
 	go test -tags integration -v -count=1 -timeout 30m ./conformance/... | grep -v -e '^=== ' -e '^ *--- PASS' -e '^time='
 
-# cluster starts three nodes on this machine to try things out. CLUSTER_FLAGS are those of lacewing ctl dev cluster.
+# cluster starts a local three-node cluster. CLUSTER_FLAGS are passed to "lacewing ctl dev cluster".
 .PHONY: cluster
 cluster:
 	go run . ctl dev cluster $(CLUSTER_FLAGS)
 
-# soak kills the broker and the nodes of clusters some hundred times, starts it with a million messages, and proves that the suites find faults.
+# soak runs hundreds of crashes of single nodes and clusters, a restart with a million messages, and the mutation tests.
 soak:
 	conformance/soak.sh
 
@@ -123,11 +123,11 @@ soak:
 dist:
 	tools/dist.sh
 
-# licences prints the licences of all linked modules.
+# licences prints the licenses of all linked modules.
 licences:
 	tools/licences.sh
 
-# gen writes everything that is derived from the OpenAPI documents.
+# gen regenerates everything that is derived from the OpenAPI documents.
 gen:
 	go run ./tools/dialect
 	$(TOOL) oapi-codegen -config openapi/codegen-v2.yaml openapi/v2.yaml
@@ -135,7 +135,7 @@ gen:
 	$(TOOL) oapi-codegen -config openapi/codegen-lacewing.yaml openapi/lacewing.yaml
 	$(TOOL) oapi-codegen -config openapi/codegen-node.yaml openapi/node.yaml
 
-# gen-check regenerates and fails when what is derived differs from what is committed.
+# gen-check fails if the committed generated files are out of date.
 gen-check:
 	tools/unchanged.sh '$(MAKE) gen' openapi gen
 
@@ -162,7 +162,7 @@ sdk-typescript: tools/sdk/node_modules/.setup-stamp
 sdk-python: tools/sdk/node_modules/.setup-stamp
 	tools/sdk/build.sh python
 
-# publish-sdk-LANGUAGE builds it and sends it to the address TO.
+# publish-sdk-LANGUAGE builds one package and uploads it to the address in TO.
 publish-sdk-go: sdk-go
 	@tools/sdk/publish.sh go '$(TO)'
 publish-sdk-typescript: sdk-typescript
@@ -172,45 +172,48 @@ publish-sdk-python: sdk-python
 
 .PHONY: console console-check
 
-# console builds the pages of the dashboard listener into dashboard/dist, which is committed.
+# console builds the web console into dashboard/dist, which is committed.
 console: dashboard/node_modules/.setup-stamp
 	npm --prefix dashboard run build
 
 dashboard/node_modules/.setup-stamp: dashboard/package-lock.json
 	npm ci --prefix dashboard && cp $< $@
 
-# console-check builds them again and fails when they differ from what is committed.
+# console-check fails if the committed console is out of date.
 console-check:
 	tools/unchanged.sh '$(MAKE) console' dashboard/dist
 
 .PHONY: bench bench-peers
 
-# bench runs the Go benchmarks with their allocations. BENCH chooses among them.
+# bench runs the engine's Go benchmarks and reports allocations. BENCH is a pattern that selects them.
 BENCH ?= .
 bench:
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./engine/...
 
-# bench-durable measures what a kept acknowledgement costs, beside a bare loop on the same disk. BENCH_FLAGS are those of tools/durable.
+# bench-durable compares the cost of a persisted acknowledgment with a plain write-and-sync loop on the same disk.
+# BENCH_FLAGS are passed to tools/durable.
 .PHONY: bench-durable
 bench-durable:
 	go run ./tools/durable $(BENCH_FLAGS)
 
-# bench-cluster measures what being several nodes costs: detection, election, forwarding, joining, memory, pages. BENCH_FLAGS are those of tools/clusterbench.
+# bench-cluster measures failure detection, elections, forwarding, joining, memory and paging in a cluster.
+# BENCH_FLAGS are passed to tools/clusterbench.
 .PHONY: bench-cluster
 bench-cluster:
 	go run ./tools/clusterbench $(BENCH_FLAGS)
 
-# bench-api measures the management API: pages, look-ups and publications with up to a million rows, and what listing costs those who publish.
+# bench-api measures the management API with up to a million rows, and how much listing slows down publishers.
 .PHONY: bench-api
 bench-api:
 	go test -run '^$$' -bench '^Benchmark(API|PublishWhileListing)$$' -benchtime 300ms -timeout 20m ./impl
 
-# bench-peers measures brokers that run already, round by round: PEERS="name=host:port:pid ...". BENCH_FLAGS are those of
-# tools/mqload/sidebyside.sh: rounds, seconds, scenarios.
+# bench-peers compares running brokers in alternating rounds: PEERS="name=host:port:pid ...".
+# BENCH_FLAGS (rounds, seconds, scenarios) are passed to tools/mqload/sidebyside.sh.
 bench-peers:
 	tools/mqload/sidebyside.sh $(BENCH_FLAGS) $(PEERS)
 
-# bench-core measures the core scenarios and prints markdown tables, the first of PEERS beside each other one. It takes some 4 minutes for each broker.
+# bench-core runs the core scenarios and prints Markdown tables that compare the first of PEERS with each of the others.
+# It takes about 4 minutes per broker.
 .PHONY: bench-core
 bench-core:
 	tools/mqload/core.sh $(BENCH_FLAGS) $(PEERS)

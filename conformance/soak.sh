@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# The long runs of the suites that try the broker by force, and the proof that they find faults. Every number may be set by the environment;
-# an argument chooses one of them: durability, cluster or bridge. Busy loops run beside them, LACEWING_SOAK_BUSY of them, as other programs do where a broker runs: promises
-# that hold only on a quiet machine are found so.
+# Runs the long versions of the fault-injection suites, and the mutation tests that show that they can fail.
+# Usage: soak.sh [durability] [cluster] [bridge]. The LACEWING_* variables below override the sizes.
+# LACEWING_SOAK_BUSY busy loops run alongside, to expose guarantees that hold only on an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,7 +12,7 @@ for ((i = 0; i < ${LACEWING_SOAK_BUSY:-$((2 * $(nproc)))}; i++)); do
 	busy+=($!)
 done
 
-# Many kills, many losses of power, a million queued messages.
+# Repeated crashes and power losses, and a million queued messages.
 durability() {
 	LACEWING_DURABILITY_CYCLES=${LACEWING_DURABILITY_CYCLES:-200} \
 	LACEWING_DURABILITY_ROUNDS=${LACEWING_DURABILITY_ROUNDS:-20} \
@@ -21,13 +21,13 @@ durability() {
 	env -u LACEWING_DURABILITY_CYCLES -u LACEWING_DURABILITY_ROUNDS -u LACEWING_DURABILITY_SESSIONS go run ./conformance/durability/mutants
 }
 
-# Every fault some times over, five nodes, all orders of a start, clocks, snapshots.
+# Several rounds of every fault, five nodes, every start order, clock steps and snapshots.
 cluster() {
 	LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | grep -v '^=== '
 	env -u LACEWING_CLUSTER_ROUNDS go run ./conformance/cluster/mutants
 }
 
-# 100,000 messages each way through a bridge, with 24 faults on the way, and a migration of 10,000 sessions.
+# 100,000 messages in each direction through a bridge with 24 injected faults, and a migration of 10,000 sessions.
 bridge() {
 	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^Test(NoneLostNoneDoubled|MoveUnderTraffic)$' ./conformance/connectors | grep -v '^=== '
 }

@@ -1,4 +1,4 @@
-// Package packaging holds the files from which release packages are made (systemd unit, nfpm
-// configuration, maintainer scripts), manifests for Kubernetes and compose, the Helm chart, the Grafana
-// boards, and the tests that prove what they contain and that nodes with these settings form a cluster.
+// Package packaging contains the sources of the release packages (systemd unit, nfpm configuration and maintainer
+// scripts), the Kubernetes and Compose manifests, the Helm chart, and the Grafana dashboards. Its tests check the
+// contents of the packages, and that nodes with the manifests' settings form a cluster.
 package packaging

@@ -161,9 +161,9 @@ func TestChartRefuses(t *testing.T) {
 		"tls: {verifyClients: true}":                        "needs tls.secret",
 		"extraPorts: [{name: mqtt, port: 1}]":               "the name mqtt is taken",
 		"extraPorts: [{name: more, port: 1883}]":            "are both 1883/TCP",
-		"external: {ports: [cluster]}":                      "no port is called cluster",
+		"external: {ports: [cluster]}":                      "no port is named cluster",
 		"routes: {tls: {mqtts: {parentRefs: [{name: a}]}}}": "hostnames",
-		"routes: {tcp: {coap: {parentRefs: [{name: a}]}}}":  "no TCP port is called coap",
+		"routes: {tcp: {coap: {parentRefs: [{name: a}]}}}":  "no TCP port is named coap",
 	} {
 		if out, err := template(t, "lacewing", values).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s: got %v, %.300s; want a refusal with %q", values, err, out, want)

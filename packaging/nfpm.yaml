@@ -7,8 +7,8 @@ section: net
 priority: optional
 maintainer: The Lacewing Authors
 description: |
-  MQTT broker (3.1, 3.1.1, 5.0) whose management API is its specification.
-  Answers the REST API v2 of EMQ 2.x and v3 of EMQ X 3.0. One static binary.
+  MQTT broker for MQTT 3.1, 3.1.1 and 5.0 in one static binary.
+  It implements the REST APIs of EMQ 2.x (v2) and EMQ X 3.0 (v3).
 license: Apache-2.0
 contents:
   - src: ${BIN}

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Makes the account that the node runs as, before the configuration is unpacked, which its group may read. Releases up to 0.1.0 ran as a
-# dynamic user of the same name: while such a node runs, systemd says that there is an account, and there is none.
+# Creates the service account before the configuration is unpacked, because that file belongs to its group.
+# Releases up to 0.1.0 ran as a dynamic user of the same name. The variable below hides that user from getent.
 set -e
 export SYSTEMD_NSS_DYNAMIC_BYPASS=1
 if ! command -v useradd >/dev/null; then
-	echo "lacewing: there is no useradd: make the system account lacewing, with a group of its own" >&2
+	echo "lacewing: useradd was not found; create the system user and group lacewing manually" >&2
 	exit 0
 fi
 getent group lacewing >/dev/null || groupadd --system lacewing

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stops the node and takes the links away when the package is removed ("remove" from dpkg, 0 from rpm), not when it is upgraded.
+# Stops the service and deletes the EMQ command links on removal ("remove" from dpkg, 0 from rpm), but not on upgrade.
 set -e
 case "$1" in
 remove | 0)

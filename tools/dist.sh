@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the release packages into dist/ (or $OUT): a tar.gz for each system, deb and rpm for Linux, the files of packaging/assets.sh, checksums.
-# TARGETS may narrow the list, e.g. TARGETS="linux/amd64".
+# Builds the release into dist/ (or $OUT): a tar.gz archive for each platform, deb and rpm packages for Linux, the files
+# from packaging/assets.sh, and checksums. Set TARGETS to build fewer platforms, for example TARGETS="linux/amd64".
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$(cat VERSION)
@@ -10,7 +10,8 @@ rm -rf "$out"
 mkdir -p "$out/stage"
 out=$(cd "$out" && pwd)
 tools/licences.sh >"$out/stage/THIRD-PARTY-LICENCES"
-# It prints what is made from the commands and keys themselves; built as the packages are, so that nothing is compiled twice.
+# A host binary generates the example configuration, man page and completions. It uses the release flags in order to
+# share the build cache.
 CGO_ENABLED=0 go build -trimpath -o "$out/stage/host" .
 "$out/stage/host" config example >"$out/stage/lacewing.conf"
 "$out/stage/host" manual | gzip -9n >"$out/stage/lacewing.1.gz"
@@ -18,7 +19,7 @@ for shell in bash zsh fish; do
 	"$out/stage/host" completion "$shell" >"$out/stage/completion.$shell"
 done
 gzip -9nc CHANGELOG.md >"$out/stage/changelog.gz"
-# README.md, the manual, and the files that they link to, where their links look for them.
+# Copy README.md, the manual and every file that they link to, preserving relative paths.
 mkdir "$out/stage/doc"
 for page in README.md docs/*.md; do
 	echo "$page"
@@ -28,7 +29,7 @@ for page in README.md docs/*.md; do
 done | sort -u | while read -r file; do
 	[ ! -e "$file" ] || cp -r --parents "$file" "$out/stage/doc/"
 done
-chmod 640 "$out/stage/lacewing.conf" # it is to hold secrets
+chmod 640 "$out/stage/lacewing.conf" # it will contain secrets
 go build -C tools/gen -o "$out/stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
 for target in $targets; do
 	os=${target%/*} arch=${target#*/} label=$arch

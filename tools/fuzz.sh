@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every fuzz target of the module for a while, one after the other. Argument: time for each, such as 10s.
+# Runs each fuzz target in turn. The argument is the time per target, such as 10s.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 grep -rlE '^func Fuzz' --include='*_test.go' . | sort | while read -r file; do

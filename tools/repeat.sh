@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Repeats each test of the given packages on its own under the race detector, for about $1 seconds a test and once at least.
-# A fault that shows in one run of a hundred passes ten runs of the whole suite; most tests take milliseconds and show it here.
-# RUN chooses tests by a pattern. What failed is printed whole, and the script goes on.
+# Repeats each test of the given packages under the race detector for about $1 seconds, and at least once.
+# Most tests take milliseconds, so this finds rare failures that a few runs of the whole suite would miss.
+# RUN is a pattern that selects tests. The script prints the output of each failure and continues.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 budget=$(($1 * 1000000)) # µs
@@ -11,7 +11,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 now() { echo "${EPOCHREALTIME/[.,]/}"; }
 
-# repeat runs a test in series that grow, on one processor and on several.
+# repeat runs one test in growing batches, alternating the number of CPUs.
 repeat() {
 	local begun took count=1 runs=0 cpus=(2 4 1) series=0
 	begun=$(now)

@@ -1,13 +1,14 @@
-# Three nodes on one machine:
+# A three-node cluster on one machine. Start it with:
 #
 #   LACEWING_COOKIE=$(openssl rand -hex 32) LACEWING_PASSWORD=$(openssl rand -hex 16) docker compose up
 #
-# with the same values each time; a file .env beside this one can hold them. The ports are those of make cluster, on loopback alone.
+# Use the same values at every start, for example by storing them in a .env file next to this one.
+# The ports are published on loopback only, and match those that "make cluster" uses.
 name: lacewing
 
 x-node: &node
   image: lacewing:0.1.0
-  pull_policy: never # n1 builds it, once for all
+  pull_policy: never # n1 builds the image for all nodes
   restart: unless-stopped
   stop_grace_period: 60s # longer than node.shutdown_timeout
   read_only: true
@@ -15,8 +16,8 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
 
 x-environment: &environment
-  LACEWING_NODE__COOKIE: ${LACEWING_COOKIE:?set it to a secret of the cluster's nodes}
-  LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD: ${LACEWING_PASSWORD:?set it to the first password of the user admin}
+  LACEWING_NODE__COOKIE: ${LACEWING_COOKIE:?set it to a random secret that the nodes share}
+  LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD: ${LACEWING_PASSWORD:?set it to the initial password of the admin user}
   LACEWING_CLUSTER__LISTEN: "5370"
   LACEWING_CLUSTER__DISCOVERY: static
   LACEWING_CLUSTER__STATIC__SEEDS: lacewing@n1,lacewing@n2,lacewing@n3

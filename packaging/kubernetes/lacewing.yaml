@@ -1,18 +1,21 @@
-# A cluster of three nodes. It needs the image (docker build -t lacewing:0.1.0 . at the top of the tree, and a registry that the
-# cluster can pull from) and a secret:
+# A three-node cluster. Build the image in the repository root (docker build -t lacewing:0.1.0 .), push it to a
+# registry that Kubernetes can pull from, and set "image" below. Then run:
 #
 #   kubectl create secret generic lacewing --from-literal=cookie="$(openssl rand -hex 32)" --from-literal=password="$(openssl rand -hex 16)"
 #   kubectl apply -f lacewing.yaml
 #
-# cookie is what the nodes prove to each other, password that of the first admin user. Nodes find each other by the name of the headless
-# service; who they are is on their disk, so pods may get other addresses and start in any order. More nodes: raise replicas, they
-# join by themselves. Fewer: have the node with the highest number leave, which gives its sessions to the others, and take it away then:
+# The cookie is the secret with which nodes authenticate each other. The password is the initial one of the admin user.
+# Nodes discover each other through the headless Service. A node's identity is stored on its volume, so pods can
+# change addresses and start in any order.
+#
+# To scale up, raise replicas. The new nodes join automatically. To scale down, first make the node with the highest
+# number leave, which moves its sessions to the other nodes:
 #
 #   kubectl exec lacewing-3 -- /lacewing ctl cluster leave
 #   kubectl scale statefulset lacewing --replicas=3
 #
-# One that was taken away without it stays a member that is down, and counts for the majority. No volume is deleted by scaling: with
-# --replicas=0 the cluster sleeps, and a node that has left and comes back is let in again.
+# A node that is scaled away without leaving remains a member, and still counts when the quorum is calculated.
+# Scaling never deletes a volume: --replicas=0 suspends the cluster, and a node that has left rejoins when it returns.
 apiVersion: v1
 kind: Service
 metadata:
@@ -46,7 +49,7 @@ metadata:
   name: lacewing
   labels: {app.kubernetes.io/name: lacewing}
 spec:
-  maxUnavailable: 1 # the others are a majority
+  maxUnavailable: 1 # preserves the quorum
   selector:
     matchLabels: {app.kubernetes.io/name: lacewing}
 ---
@@ -58,7 +61,7 @@ metadata:
 spec:
   serviceName: lacewing-nodes
   replicas: 3
-  podManagementPolicy: Parallel # none is ready before they have formed the cluster
+  podManagementPolicy: Parallel # no pod is ready until the cluster has formed
   minReadySeconds: 10 # lets a restarted node connect to the others, so that the next one can hand its sessions over
   persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   selector:
@@ -96,7 +99,7 @@ spec:
             - {name: LACEWING_CLUSTER__LISTEN, value: "5370"}
             - {name: LACEWING_CLUSTER__DISCOVERY, value: dns}
             - {name: LACEWING_CLUSTER__DNS__NAME, value: lacewing-nodes}
-            - {name: LACEWING_CLUSTER__DNS__EXPECT, value: "3"} # that form the first cluster; it stays when there are more
+            - {name: LACEWING_CLUSTER__DNS__EXPECT, value: "3"} # founding nodes; leave unchanged when scaling up
           ports:
             - {name: mqtt, containerPort: 1883}
             - {name: mqtts, containerPort: 8883}
@@ -105,7 +108,7 @@ spec:
             - {name: api, containerPort: 8080}
             - {name: dashboard, containerPort: 18083}
             - {name: cluster, containerPort: 5370}
-          startupProbe: # a large store may take its time
+          startupProbe: # loading a large store can take minutes
             httpGet: {path: /livez, port: api}
             periodSeconds: 2
             failureThreshold: 300
@@ -113,7 +116,7 @@ spec:
             httpGet: {path: /livez, port: api}
             periodSeconds: 10
             timeoutSeconds: 5
-          readinessProbe: # for clients, who are served without a majority too; /readyz/changes says whether metadata can be changed
+          readinessProbe: # passes without a quorum; /readyz/changes also requires writable metadata
             httpGet: {path: /readyz, port: api}
             periodSeconds: 5
           resources:
@@ -130,4 +133,4 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 10Gi} # store.max_bytes is 8GB
+          requests: {storage: 10Gi} # more than store.max_bytes (8GB)

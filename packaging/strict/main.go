@@ -1,6 +1,6 @@
-// Command strict reads a Kubernetes manifest or a compose file as their published types say, refuses what these do not know, and prints
-// it as JSON: the objects of the manifest in a list, the compose project as one. It is a module of its own so that what it needs is no
-// part of the broker.
+// Command strict decodes a Kubernetes manifest or a Compose file with the official Go types, rejects unknown fields,
+// and prints the result as JSON: a list of objects for a manifest, and one object for a Compose project. It is a
+// separate module so that its dependencies stay out of the broker.
 package main
 
 import (

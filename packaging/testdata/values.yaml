@@ -1,4 +1,4 @@
-# Every value of the chart, other than its default.
+# Sets every value of the chart to something other than its default.
 image: {repository: own/lacewing, tag: next, pullPolicy: Always, pullSecrets: [pull]}
 replicas: 7
 existingSecret: mqtt

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: lacewing
-description: A cluster of the MQTT broker Lacewing
+description: A cluster of Lacewing MQTT brokers
 type: application
 version: 0.1.0
 appVersion: 0.1.0

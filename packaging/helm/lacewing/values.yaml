@@ -1,45 +1,45 @@
 image:
-  # Where you have pushed the image.
+  # Repository to which you pushed the image.
   repository: lacewing
-  # Empty is the version of the chart.
+  # Image tag. If empty, the chart's app version is used.
   tag: ""
-  # When the image is pulled.
+  # Image pull policy.
   pullPolicy: IfNotPresent
-  # Names of Secrets for the registry.
+  # Names of Secrets with registry credentials.
   pullSecrets: []
 
-# Nodes. Have a node leave the cluster before you take it away.
+# Number of nodes. Make a node leave the cluster before you scale it away.
 replicas: 3
-# Secret with `cookie` and `password`. Empty makes one with random values.
+# Existing Secret with the keys `cookie` and `password`. If empty, the chart generates one.
 existingSecret: ""
-# Any key of the broker, by its dotted name. A change restarts the nodes one by one.
+# Broker configuration, by dotted key. A change triggers a rolling restart.
 config: {}
-# Keys whose values are in Secrets: `KEY: {name, key}`.
+# Configuration keys whose values come from Secrets: `KEY: {name, key}`.
 secretConfig: {}
-# Texts by file name, mounted in `/etc/lacewing/files`. A change restarts the nodes.
+# File contents by name, mounted in `/etc/lacewing/files`. A change triggers a rolling restart.
 files: {}
 
 tls:
-  # Secret with `tls.crt` and `tls.key` for `mqtts` and `wss`. Empty is self-signed.
+  # Secret with `tls.crt` and `tls.key` for `mqtts` and `wss`. If empty, nodes use self-signed certificates.
   secret: ""
-  # Demand on those two ports a certificate signed by `ca.crt` of that Secret.
+  # Require client certificates signed by that Secret's `ca.crt` on `mqtts` and `wss`.
   verifyClients: false
   # Secret with `tls.crt`, `tls.key` and `ca.crt` for TLS between nodes.
   clusterSecret: ""
 
-# Ports of gateways and further listeners: `{name, port, protocol}`, TCP unless UDP is named.
+# Ports of gateways and additional listeners: `{name, port, protocol}`. The default protocol is TCP.
 extraPorts: []
 
 external:
-  # Names of the ports that a second Service offers outside. Empty makes none.
+  # Names of the ports to expose through an external Service. If empty, that Service is not created.
   ports: []
-  # Type of that Service.
+  # Type of the external Service.
   type: LoadBalancer
-  # `Local` keeps the addresses of clients, for bans and access rules.
+  # `Local` preserves client IP addresses, which bans and access rules use.
   trafficPolicy: Local
-  # Address ranges that the balancer lets in. Empty is all.
+  # Address ranges that the load balancer accepts. If empty, all addresses are accepted.
   sourceRanges: []
-  # Annotations of that Service.
+  # Annotations of the external Service.
   annotations: {}
 
 routes:
@@ -49,30 +49,30 @@ routes:
   tcp: {}
 
 storage:
-  # Volume of each node, fixed at installation. Keep it above `store.max_bytes` (8GB).
+  # Size of each node's volume, fixed at installation. It must exceed `store.max_bytes` (8GB).
   size: 10Gi
-  # Its StorageClass. Empty is the default one.
+  # StorageClass of the volumes. If empty, the default class is used.
   className: ""
 
-# Resources of each node.
+# Resource requests and limits of each node.
 resources: {requests: {cpu: 500m, memory: 256Mi}}
-# Keep it above `node.shutdown_timeout`.
+# Time allowed for a graceful shutdown. It must exceed `node.shutdown_timeout`.
 terminationGracePeriodSeconds: 60
-# Set the ids to `null` where the platform chooses them.
+# Pod security context. Set the user and group IDs to `null` if the platform assigns them.
 podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
-# Annotations of the pods.
+# Pod annotations.
 podAnnotations: {}
-# Further labels of the pods.
+# Additional pod labels.
 podLabels: {}
-# Label of machines over which the pods are spread.
+# Kubernetes node label across which the pods are spread.
 topologyKey: kubernetes.io/hostname
-# As in a pod.
+# Pod node selector.
 nodeSelector: {}
-# As in a pod.
+# Pod affinity rules.
 affinity: {}
-# As in a pod.
+# Pod tolerations.
 tolerations: []
-# Further volumes, such as the certificate of a database.
+# Additional volumes, for example with a database's CA certificate.
 extraVolumes: []
-# Where they are mounted.
+# Mounts for the additional volumes.
 extraVolumeMounts: []

@@ -1,4 +1,4 @@
-{{/* A value as the broker reads it. Helm has made false of off, and would print a million as 1e+06. */}}
+{{/* Formats a value for the broker. Helm parses off as false, and would print a million as 1e+06. */}}
 {{- define "lacewing.text" -}}
 {{- if kindIs "bool" . }}{{ ternary "on" "off" . }}
 {{- else if kindIs "string" . }}{{ . }}
@@ -7,7 +7,7 @@
 {{- end }}
 {{- end }}
 
-{{/* The keys that the chart sets, each with the source of its variable. */}}
+{{/* The keys that the chart sets, each with the source of its environment variable. */}}
 {{- define "lacewing.ownConfig" -}}
 {{- $nodes := print (include "lacewing.name" .) "-nodes" }}
 {{- $secret := include "lacewing.secret" . | quote }}
@@ -18,7 +18,7 @@ dashboard.default_user.password: {valueFrom: {secretKeyRef: {name: {{ $secret }}
 cluster.listen: {value: "5370"}
 cluster.discovery: {value: dns}
 cluster.dns.name: {value: {{ $nodes }}}
-{{- /* More than half, so that two first clusters cannot form. */}}
+{{- /* More than half of the replicas, so that two separate clusters cannot form. */}}
 cluster.dns.expect: {value: "{{ max (min .Values.replicas 3) (add1 (div .Values.replicas 2)) }}"}
 {{- if .Values.tls.secret }}
 {{- range list "listener.ssl.external" "listener.wss.external" }}
@@ -44,7 +44,7 @@ cluster.tls.cacertfile: {value: /etc/lacewing/cluster-tls/ca.crt}
 {{- $keys := include "lacewing.ownConfig" . | fromYaml }}
 {{- range $key, $value := .Values.config }}
   {{- if hasKey $keys $key }}{{ fail (printf "config: %s is set by the chart" $key) }}{{ end }}
-  {{- /* Kubernetes expands $(NAME), and makes $ of $$. */}}
+  {{- /* Kubernetes expands $(NAME), and turns $$ into $. */}}
   {{- $_ := set $keys $key (dict "value" (include "lacewing.text" $value | replace "$" "$$")) }}
 {{- end }}
 {{- range $key, $ref := .Values.secretConfig }}

@@ -1,4 +1,4 @@
-{{/* Short enough for the suffixes of Services and of a StatefulSet's revisions. */}}
+{{/* The name is truncated to leave room for the suffixes of Services and StatefulSet revisions. */}}
 {{- define "lacewing.name" -}}
 {{- $name := ternary .Release.Name (print .Release.Name "-lacewing") (contains "lacewing" .Release.Name) }}
 {{- $name | trunc 52 | trimSuffix "-" }}
@@ -13,7 +13,7 @@ app.kubernetes.io/name: lacewing
 app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end }}
 
-{{/* Takes the context and a suffix of the name. */}}
+{{/* Object metadata. Takes a list of the root context and a name suffix. */}}
 {{- define "lacewing.metadata" -}}
 {{- $root := first . -}}
 name: {{ include "lacewing.name" $root }}{{ last . }}
@@ -24,7 +24,7 @@ labels:
   app.kubernetes.io/managed-by: {{ $root.Release.Service }}
 {{- end }}
 
-{{/* The ports for clients by name, as YAML: the listeners where config has put them, and extraPorts. */}}
+{{/* The client ports by name, as YAML: the built-in listeners at their configured ports, and extraPorts. */}}
 {{- define "lacewing.ports" -}}
 {{- $listeners := dict
   "mqtt" (list "listener.tcp.external" 1883)
@@ -54,7 +54,7 @@ labels:
 {{- toYaml $ports }}
 {{- end }}
 
-{{/* What the Services for clients share. Takes the context and names of ports. */}}
+{{/* The common spec of the client Services. Takes a list of the root context and the port names. */}}
 {{- define "lacewing.serviceSpec" -}}
 {{- $ports := include "lacewing.ports" (first .) | fromYaml }}
 {{- $affinity := "None" -}}
@@ -62,7 +62,7 @@ selector:
   {{- include "lacewing.selector" (first .) | nindent 2 }}
 ports:
   {{- range last . }}
-  {{- $p := get $ports . | required (printf "external.ports: no port is called %s" .) }}
+  {{- $p := get $ports . | required (printf "external.ports: no port is named %s" .) }}
   {{- if eq $p.protocol "UDP" }}{{ $affinity = "ClientIP" }}{{ end }}
   - {name: {{ quote . }}, port: {{ $p.port }}, targetPort: {{ quote . }}, protocol: {{ $p.protocol }}}
   {{- end }}

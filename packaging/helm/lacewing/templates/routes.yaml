@@ -1,7 +1,7 @@
 {{- $ports := include "lacewing.ports" . | fromYaml }}
 {{- range $kind, $routes := .Values.routes }}
 {{- range $name, $route := $routes }}
-{{- if ne (dig $name "protocol" "" $ports) "TCP" }}{{ fail (printf "routes.%s: no TCP port is called %s" $kind $name) }}{{ end }}
+{{- if ne (dig $name "protocol" "" $ports) "TCP" }}{{ fail (printf "routes.%s: no TCP port is named %s" $kind $name) }}{{ end }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: {{ upper $kind }}Route

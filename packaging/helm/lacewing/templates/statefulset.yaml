@@ -11,7 +11,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
-  podManagementPolicy: Parallel # none is ready before they have formed the cluster
+  podManagementPolicy: Parallel # no pod is ready until the cluster has formed
   minReadySeconds: 10 # lets a restarted node connect to the others, so that the next one can hand its sessions over
   persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   selector:
@@ -57,7 +57,7 @@ spec:
             {{- range $port, $p := include "lacewing.ports" . | fromYaml }}
             - {name: {{ quote $port }}, containerPort: {{ $p.port }}, protocol: {{ $p.protocol }}}
             {{- end }}
-          startupProbe: # a large store may take its time
+          startupProbe: # loading a large store can take minutes
             httpGet: {path: /livez, port: api}
             periodSeconds: 2
             failureThreshold: 300
@@ -65,7 +65,7 @@ spec:
             httpGet: {path: /livez, port: api}
             periodSeconds: 10
             timeoutSeconds: 5
-          readinessProbe: # for clients, who are served without a majority too
+          readinessProbe: # passes without a quorum, because clients are still served
             httpGet: {path: /readyz, port: api}
             periodSeconds: 5
           resources: {{ toJson .Values.resources }}

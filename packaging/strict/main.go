@@ -46,7 +46,7 @@ func main() {
 	}
 }
 
-// kinds are the types of the objects that a manifest may hold.
+// kinds are the object types that a manifest may contain.
 var kinds = map[string]func() any{
 	"v1 Service":                    func() any { return new(core.Service) },
 	"v1 ConfigMap":                  func() any { return new(core.ConfigMap) },
@@ -88,7 +88,7 @@ func manifest(path string) (objects []any, err error) {
 	}
 }
 
-// project reads a compose file with the variables of this process.
+// project loads a Compose file, substituting the environment variables of this process.
 func project(path string) (any, error) {
 	o, err := cli.NewProjectOptions([]string{path}, cli.WithOsEnv)
 	if err != nil {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,23 +130,52 @@ func (d *Drain) run(ctx context.Context) {
 // that they can resume at once instead of waiting for this node. Offline sessions stay, because nobody waits for them.
 // So does any session that has not moved when ctx ends. The engine accepts no clients afterwards.
 //
-// It does nothing unless all other nodes are up, because a move cannot complete without them.
+// A move cannot complete without all other nodes, so the handover is skipped or ends early if one of them is down.
 func (d *Drain) HandOver(ctx context.Context) {
 	if !d.allLinksUp() {
+		if len(d.c.Peers()) > 0 {
+			d.c.log.Info("sessions are not handed over, because another node is unreachable")
+		}
 		return
 	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watcher.Go(func() {
+		if pollWhile(ctx, d.allLinksUp) == nil {
+			cancel(errors.New("another node has become unreachable"))
+		}
+	})
+
 	began := time.Now()
 	d.engine.Drain(true)
 	moved, err := d.moveSessions(ctx, d.engine.DisconnectForShutdown)
-	// A moved session holds back new messages until those that were routed through this node have arrived.
-	for moved > 0 && d.isForwarding() && d.allLinksUp() && ctx.Err() == nil {
-		time.Sleep(10 * time.Millisecond)
-	}
 	if err != nil {
-		d.c.log.Warn("some sessions were not handed over; their clients can resume them when this node is back", "moved", moved, "err", err)
-	} else if moved > 0 {
+		d.c.log.Warn("some sessions were not handed over; their clients can resume them when this node is back",
+			"moved", moved, "err", cmp.Or(context.Cause(ctx), err))
+	}
+	if moved == 0 {
+		return
+	}
+	// A moved session holds back new messages until those that were routed through this node have arrived.
+	if cause := pollWhile(ctx, d.isForwarding); cause != nil {
+		d.c.log.Warn("forwarding to other nodes has not finished; moved sessions may get no messages until this node is back", "err", cause)
+	} else if err == nil {
 		d.c.log.Info("sessions handed over", "moved", moved, "took", time.Since(began).Round(time.Millisecond))
 	}
+}
+
+// pollWhile waits until cond is false. If ctx ends first, it returns the cause.
+func pollWhile(ctx context.Context, cond func() bool) error {
+	for cond() {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	return nil
 }
 
 func (d *Drain) allLinksUp() bool {

@@ -80,6 +80,76 @@ func TestRollingRestart(t *testing.T) {
 	}
 }
 
+// TestAllNodesStopAtOnce sends SIGTERM to all nodes together, so that each tries to hand its sessions to nodes that are
+// stopping too.
+func TestAllNodesStopAtOnce(t *testing.T) {
+	key, value, _ := strings.Cut(strings.TrimSpace(manualBlock(t, "ini")), " = ")
+	f := newFleet(t, 3, map[string]string{key: value})
+	for _, b := range f.boxes {
+		b.settings["management.listener.http"] = fmt.Sprint(b.host, ":", testkit.Port(t))
+	}
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+	load := startLoad(t, f.startBalancer("haproxy"))
+	for range 3 {
+		var wg sync.WaitGroup
+		for _, b := range f.boxes {
+			wg.Go(func() { f.stop(b) })
+		}
+		wg.Wait()
+		f.start(f.boxes...)
+		f.agree(3, f.boxes...)
+		load.awaitDelivery()
+	}
+	load.check()
+	for _, b := range f.boxes {
+		wantNoHandoverTimeout(t, b)
+	}
+}
+
+// TestHandoverEndsWhenANodeFails stops a node just after another one has frozen, before that has been detected.
+func TestHandoverEndsWhenANodeFails(t *testing.T) {
+	f := newFleet(t, 3, nil)
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+	f.registered(f.boxes...)
+	stopping, frozen := f.boxes[0], f.boxes[2]
+	persistent := func(m *packet.Connect) { m.CleanStart, m.SessionExpiry = false, 3600 }
+	connect := func(b *box, i int) (c *testclient.Conn) {
+		testkit.Retry(t, func() (err error) {
+			c, err = b.knock(fmt.Sprint("device", i), persistent)
+			return err
+		})
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+	const clients = 8
+	for i := range clients {
+		connect(stopping, i)
+	}
+	f.pause(frozen)
+	f.stop(stopping)
+	wantNoHandoverTimeout(t, stopping)
+
+	testkit.Must(t, frozen.process.Resume())
+	f.start(stopping)
+	f.agree(3, f.boxes...)
+	for i := range clients {
+		if !connect(f.boxes[1], i).Ack.SessionPresent {
+			t.Errorf("device%d lost its session", i)
+		}
+	}
+}
+
+func wantNoHandoverTimeout(t *testing.T, b *box) {
+	t.Helper()
+	for line := range strings.Lines(b.log.String()) {
+		if strings.Contains(line, "this node is back") && strings.Contains(line, context.DeadlineExceeded.Error()) {
+			t.Errorf("%s waited for the whole handover timeout: %s", b.name, line)
+		}
+	}
+}
+
 // manualBlock returns the code block of the given language in the manual's page on load balancers.
 func manualBlock(t *testing.T, language string) string {
 	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", "load-balancers.md"))

@@ -78,7 +78,7 @@ func TestFit(t *testing.T) {
 	f.kill(c)
 	f.fit(a, "ok", "no leader")
 	testkit.Within(f.t, 40*time.Second, "it says who does not answer", func() bool {
-		return strings.Count(a.log.String(), "level=ERROR msg=\"cluster is unavailable\" node="+a.name+" reason=\"the cluster has no leader; cannot reach"+b.name+" (connection refused), "+c.name+" (connection refused)") == 1
+		return strings.Count(a.log.String(), "level=ERROR msg=\"cluster is unavailable\" node="+a.name+" reason=\"the cluster has no leader; cannot reach "+b.name+" (connection refused), "+c.name+" (connection refused)") == 1
 	})
 	f.kill(a)
 	f.start(a)

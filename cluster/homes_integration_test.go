@@ -230,7 +230,7 @@ func TestClientsOfAKilledNode(t *testing.T) {
 	awaitEvent := func(id string) {
 		testkit.Eventually(t, id+" is reported as disconnected", func() bool {
 			a, err := other.call("GET", "/api/lacewing/v1/events?client_id="+id, nil)
-			return err == nil && strings.Contains(a.body, "node_down")
+			return err == nil && strings.Contains(a.body, "node went down")
 		})
 	}
 	awaitEvent("will")

@@ -95,10 +95,13 @@ func cluster(t *testing.T) []*node.Node {
 // connect has a client come that reads nothing but what it needs for its subscriptions.
 func connect(t *testing.T, n *node.Node, h load.Hello, filters ...string) *load.Conn {
 	t.Helper()
-	c, _, err := load.Connect(n.Addr("mqtt:tcp external"), 4, h)
-	if err != nil {
-		t.Fatalf("%s: %v", h.ID, err)
-	}
+	var c *load.Conn
+	testkit.Retry(t, func() (err error) { // a cluster that has just formed may ask a client to retry
+		if c, _, err = load.Connect(n.Addr("mqtt:tcp external"), 4, h); err != nil {
+			return fmt.Errorf("%s: %w", h.ID, err)
+		}
+		return nil
+	})
 	t.Cleanup(func() { c.Close() })
 	for _, f := range filters {
 		if err := c.Subscribe(f, 1); err != nil {

@@ -42,7 +42,7 @@ var mutations = []mutants.Mutation{
 		Test: "TestFaults",
 	}, {
 		Name: "the liveness table is written too early",
-		File: "cluster/marks.go",
+		File: "cluster/liveness.go",
 		Old:  "s.FeatureLevel() < raftstore.MarksLevel",
 		New:  "s.FeatureLevel() < 0",
 		Test: "TestUpgrade",
@@ -57,7 +57,7 @@ var mutations = []mutants.Mutation{
 	{
 		Name: "wills held after a restart are dropped",
 		File: "cluster/registry.go",
-		Old:  "r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == Publish)",
+		Old:  "r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == OrderPublishWill)",
 		New:  "r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, false)",
 		Test: "TestFaults",
 	},

@@ -450,7 +450,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	consecutive := v.epoch == old.epoch+1 && v.up[self] == old.up[self]
 	owns, owned := v.owner(n) == self, consecutive && old.owner(n) == self
 	backsUp := v.top[n][1] == self
-	owner := v.owner(n) // the backup owner tracks this node's clients
+	owner := v.owner(n)
 	now := r.now()
 	for id, w := range sh.connecting {
 		e, known := sh.entries[id]

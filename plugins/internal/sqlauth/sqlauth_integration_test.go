@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -48,12 +49,14 @@ func (k kind) manual(t testing.TB, s *servertest.Server) {
 // settings are those of the manual, with the address of a server.
 func (k kind) settings(t testing.TB, addr string, more ...string) []string {
 	t.Helper()
-	set := plugintest.Manual(t, "MySQL").Settings
-	for _, one := range append([]string{"server=" + addr}, more...) {
-		set = append(set, "auth.mysql."+one)
+	set, prefix := plugintest.Manual(t, k.heading).Settings, "auth."+k.name+"."
+	for _, key := range k.descriptor.Keys { // the address is replaced below, which would hide a wrong port
+		if key.Name == prefix+"server" && !slices.Contains(set, key.Name+"="+key.Default) {
+			t.Fatalf("the manual does not set %s to the usual address, %s", key.Name, key.Default)
+		}
 	}
-	for i := range set {
-		set[i] = strings.Replace(set[i], "auth.mysql.", "auth."+k.name+".", 1)
+	for _, one := range append([]string{"server=" + addr}, more...) {
+		set = append(set, prefix+one)
 	}
 	return append(set, "mqtt.allow_anonymous=false", "mqtt.acl_nomatch=deny")
 }

@@ -36,9 +36,9 @@ var layers = []struct {
 // exceptions lists the allowed imports that do not go to a lower layer. "x/..." matches
 // the packages below x.
 var exceptions = map[string][]string{
-	"ctl":                     {"ctl/ask"},
-	"ctl/legacy":              {"ctl", "ctl/ask"},
-	"migrate":                 {"migrate/...", "ctl", "ctl/ask"},
+	"ctl":                     {"ctl/apiclient"},
+	"ctl/legacy":              {"ctl", "ctl/apiclient"},
+	"migrate":                 {"migrate/...", "ctl", "ctl/apiclient"},
 	"migrate/...":             {"migrate/..."},
 	"impl":                    {"impl/v2", "impl/v3", "impl/lacewing"},
 	"impl/lacewing":           {"openapi"},

@@ -34,7 +34,7 @@ func (c *Cluster) addressesOf(id string) []string {
 	}
 	c.mu.Unlock()
 	if s := c.store.Load(); s != nil {
-		if m, ok := s.Book(id); ok && !slices.Contains(out, m.Address) {
+		if m, ok := s.MemberRecord(id); ok && !slices.Contains(out, m.Address) {
 			out = append(out, m.Address)
 		}
 	}
@@ -90,7 +90,7 @@ func joinErrors(errs []error) error {
 // nameOf returns the name of a node, or its ID if the name is unknown.
 func (c *Cluster) nameOf(id string) string {
 	if s := c.store.Load(); s != nil {
-		if m, ok := s.Book(id); ok {
+		if m, ok := s.MemberRecord(id); ok {
 			return m.Name
 		}
 	}

@@ -226,7 +226,7 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	if c.ready.Load() {
 		out.Boot = &c.boot
 	}
-	epoch := int64(s.View().Marks().Epoch)
+	epoch := int64(s.View().Liveness().Epoch)
 	out.Marks = &epoch
 	if p := c.peers[caller]; p != nil {
 		ms := time.Since(p.lastReady).Milliseconds() + 1

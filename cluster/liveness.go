@@ -35,7 +35,7 @@ func (c *Cluster) HoldsLease(epoch uint64) bool {
 		return false
 	}
 	if s.Leads() {
-		return s.View().Marks().Epoch == epoch
+		return s.View().Liveness().Epoch == epoch
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +63,7 @@ func (c *Cluster) Alone() bool {
 // HasLiveness reports whether the cluster has more than one member and a liveness table. The registry needs both.
 func (c *Cluster) HasLiveness() bool {
 	s := c.store.Load()
-	return s != nil && s.View().Marks().Epoch > 0 && len(s.Members()) > 1
+	return s != nil && s.View().Liveness().Epoch > 0 && len(s.Members()) > 1
 }
 
 // Ready sets whether this node can take part in the registry. The leader marks only ready nodes up.
@@ -111,8 +111,8 @@ func (c *Cluster) livenessLoop(ctx context.Context) {
 // be false until all leases that the previous leader granted have expired.
 func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMarkDown bool) error {
 	members := s.Members()
-	was := s.View().Marks()
-	if was.Epoch == 0 && (len(members) < 2 || s.FeatureLevel() < raftstore.MarksLevel) {
+	was := s.View().Liveness()
+	if was.Epoch == 0 && (len(members) < 2 || s.FeatureLevel() < raftstore.LivenessLevel) {
 		return nil // the first table needs support on all members; older nodes cannot join afterwards
 	}
 	up, names := map[string]string{}, map[string]string{}
@@ -140,7 +140,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	err := s.PutMarks(ctx, was.Epoch, up)
+	err := s.PutLiveness(ctx, was.Epoch, up)
 	if errors.Is(err, raftstore.ErrExists) {
 		return nil // this node has not applied the latest table yet
 	}

@@ -141,7 +141,7 @@ func (c *Cluster) diagnoseNoLeader(ctx context.Context) string {
 // updateOwnRecord writes this node's member record if it is missing or has an outdated address or version.
 func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	s := c.store.Load()
-	row, exists := s.Book(c.self)
+	row, exists := s.MemberRecord(c.self)
 	want := c.ownRecord()
 	want.Joined = row.Joined
 	if exists && row == want {
@@ -179,7 +179,7 @@ func (c *Cluster) reconcileMembers(ctx context.Context) error {
 			return s.RemoveMember(ctx, m.ID)
 		}
 	}
-	for _, m := range s.BookRows() {
+	for _, m := range s.MemberRecords() {
 		if is[m.ID] {
 			delete(c.orphans, m.ID)
 			continue
@@ -254,7 +254,7 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 		return fmt.Errorf("%w: address %s belongs to node %s, not to %s", ErrRefused, m.Address, peer.Node, m.Name)
 	}
 	replaces := ""
-	for _, o := range s.BookRows() {
+	for _, o := range s.MemberRecords() {
 		if o.Name != m.Name || o.ID == m.ID {
 			continue
 		}
@@ -519,7 +519,7 @@ func (c *Cluster) Recover(ctx context.Context) error {
 		return err
 	}
 	c.log.Warn("cluster recovered: this node is now its only member")
-	for _, m := range s.BookRows() {
+	for _, m := range s.MemberRecords() {
 		if m.ID != c.self {
 			if err := s.DropRow(ctx, m.ID); err != nil {
 				return err

@@ -142,7 +142,7 @@ type RegistryOptions struct {
 	Self, Boot string // the node's ID and boot ID
 	Sessions   Sessions
 	Calls      HomeCalls
-	Liveness   func() raftstore.Marks
+	Liveness   func() raftstore.Liveness
 	Changed    func() <-chan struct{} // returns a channel that is closed when Liveness next changes
 	HoldsLease func(epoch uint64) bool
 	QuorumLost func() bool

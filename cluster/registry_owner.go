@@ -51,13 +51,13 @@ type incarnation struct {
 // homeView is an immutable snapshot of the liveness table, with the shard assignment that follows from it.
 type homeView struct {
 	epoch        uint64
-	up           map[string]raftstore.Life
+	up           map[string]raftstore.Incarnation
 	incarnations map[string]unique.Handle[incarnation]
 	top          [shardCount][2]string // each shard's owner and the next node in line, or ""
 	superseded   chan struct{}         // closed when a newer view replaces this one
 }
 
-func newHomeView(m raftstore.Marks) *homeView {
+func newHomeView(m raftstore.Liveness) *homeView {
 	v := &homeView{epoch: m.Epoch, up: m.Up, incarnations: make(map[string]unique.Handle[incarnation], len(m.Up)), superseded: make(chan struct{})}
 	for id, l := range m.Up {
 		v.incarnations[id] = unique.Make(incarnation{id, l.Since, l.Boot})
@@ -82,11 +82,11 @@ func (v *homeView) owner(n int) string { return v.top[n][0] }
 
 // Owner returns the ID of the node that owns a client's shard when exactly the given nodes are up.
 func Owner(clientID string, nodes ...string) string {
-	up := map[string]raftstore.Life{}
+	up := map[string]raftstore.Incarnation{}
 	for _, id := range nodes {
-		up[id] = raftstore.Life{}
+		up[id] = raftstore.Incarnation{}
 	}
-	return newHomeView(raftstore.Marks{Up: up}).owner(shardOf(clientID))
+	return newHomeView(raftstore.Liveness{Up: up}).owner(shardOf(clientID))
 }
 
 // backupOwner returns the node that owns shard n if home fails, and that must therefore know home's clients in it. This
@@ -379,12 +379,12 @@ func (r *Registry) scheduleWill(sh *homeShard, clientID string, w *homeWill) {
 }
 
 // applyLiveness switches to a new liveness table: it updates all shards, reroutes queued reports and starts the pulls.
-func (r *Registry) applyLiveness(m raftstore.Marks) {
+func (r *Registry) applyLiveness(m raftstore.Liveness) {
 	r.viewMu.Lock()
 	defer r.viewMu.Unlock()
 	old, v := r.view.Load(), newHomeView(m)
 	if old == nil {
-		old = newHomeView(raftstore.Marks{})
+		old = newHomeView(raftstore.Liveness{})
 	} else if v.epoch == old.epoch && maps.Equal(v.up, old.up) {
 		return
 	}

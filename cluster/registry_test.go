@@ -24,11 +24,11 @@ type hall struct {
 	skew  atomic.Int64 // of all clocks, ns
 
 	mu      sync.Mutex
-	marks   raftstore.Marks            // guarded by mu
-	changed chan struct{}              // guarded by mu
-	rooms   map[string]*room           // guarded by mu
-	cut     map[[2]string]bool         // guarded by mu: who does not reach whom
-	frozen  map[string]raftstore.Marks // guarded by mu: nodes that see no later marks
+	marks   raftstore.Liveness            // guarded by mu
+	changed chan struct{}                 // guarded by mu
+	rooms   map[string]*room              // guarded by mu
+	cut     map[[2]string]bool            // guarded by mu: who does not reach whom
+	frozen  map[string]raftstore.Liveness // guarded by mu: nodes that see no later marks
 	boots   int
 	gone    map[string]bool // guarded by mu: nodes that have left
 	silent  chan string     // nil: every node answers; else who is asked for a claim says so there, and never answers
@@ -81,7 +81,7 @@ type fakeSession struct {
 }
 
 func newHall(t testing.TB) *hall {
-	return &hall{t: t, changed: make(chan struct{}), rooms: map[string]*room{}, cut: map[[2]string]bool{}, frozen: map[string]raftstore.Marks{}, gone: map[string]bool{}, members: map[string]bool{}}
+	return &hall{t: t, changed: make(chan struct{}), rooms: map[string]*room{}, cut: map[[2]string]bool{}, frozen: map[string]raftstore.Liveness{}, gone: map[string]bool{}, members: map[string]bool{}}
 }
 
 // open starts a node, with the durable sessions of one before it.
@@ -104,7 +104,7 @@ func (h *hall) open(id string, before *room) *room {
 	}
 	m.reg = NewRegistry(RegistryOptions{
 		Self: id, Boot: boot, Sessions: m, Calls: wires{h, id},
-		Liveness: func() raftstore.Marks {
+		Liveness: func() raftstore.Liveness {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			if f, is := h.frozen[id]; is {
@@ -152,11 +152,11 @@ func (h *hall) open(id string, before *room) *room {
 func (h *hall) mark(up ...*room) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	next := raftstore.Marks{Epoch: h.marks.Epoch + 1, Up: map[string]raftstore.Life{}}
+	next := raftstore.Liveness{Epoch: h.marks.Epoch + 1, Up: map[string]raftstore.Incarnation{}}
 	for _, m := range up {
 		l, was := h.marks.Up[m.id]
 		if !was || l.Boot != m.reg.o.Boot {
-			l = raftstore.Life{Since: next.Epoch, Boot: m.reg.o.Boot}
+			l = raftstore.Incarnation{Since: next.Epoch, Boot: m.reg.o.Boot}
 		}
 		next.Up[m.id] = l
 	}
@@ -1186,7 +1186,7 @@ func TestLeft(t *testing.T) {
 	h.settled(n...)
 	h.mu.Lock()
 	h.gone["c"] = true
-	h.frozen["c"] = raftstore.Marks{}
+	h.frozen["c"] = raftstore.Liveness{}
 	h.mu.Unlock()
 	h.mark(n[0], n[1])
 	h.settled(n[0], n[1])

@@ -10,9 +10,9 @@ import (
 	"github.com/oapi-codegen/nullable"
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 func (s *session) adminsCommand() *cobra.Command {
@@ -30,7 +30,7 @@ func (s *session) adminsCommand() *cobra.Command {
 		if u.Password, err = passwordArg(cmd, args, kind); err != nil {
 			return err
 		}
-		if err := ask.Do(s.V3.CreateUser(cmd.Context(), u)); err != nil {
+		if err := apiclient.Do(s.V3.CreateUser(cmd.Context(), u)); err != nil {
 			return explain(kind, args[0], err)
 		}
 		return s.report(cmd, "added admin user %s", args[0])
@@ -38,7 +38,7 @@ func (s *session) adminsCommand() *cobra.Command {
 	add.Flags().StringVar(&tags, "tags", "", "free `TEXT` to show with the user; it does not limit permissions")
 	return group("admins", "Manage the admin users of the console and the APIs",
 		leaf("list", "List admin users", func(cmd *cobra.Command, _ []string) error {
-			a, err := ask.Fetch[[]v3.UserRow](s.V3.ListUsers(cmd.Context()))
+			a, err := apiclient.Fetch[[]v3.UserRow](s.V3.ListUsers(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -56,13 +56,13 @@ func (s *session) adminsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := ask.Do(s.Control.SetPassword(cmd.Context(), args[0], nodeapi.NewPassword{Password: password})); err != nil {
+			if err := apiclient.Do(s.Control.SetPassword(cmd.Context(), args[0], nodeapi.NewPassword{Password: password})); err != nil {
 				return err
 			}
 			return s.report(cmd, "changed the password of admin user %s", args[0])
 		}),
 		withAliases(leaf("delete <username>", "Delete an admin user", func(cmd *cobra.Command, args []string) error {
-			if err := ask.Do(s.V3.DeleteUser(cmd.Context(), args[0])); err != nil {
+			if err := apiclient.Do(s.V3.DeleteUser(cmd.Context(), args[0])); err != nil {
 				return explain(kind, args[0], err)
 			}
 			return s.report(cmd, "deleted admin user %s", args[0])
@@ -75,7 +75,7 @@ const apiKey = "API key"
 func (s *session) apiKeysCommand() *cobra.Command {
 	return withAliases(group("apikeys", "Manage API keys, which EMQ calls applications",
 		leaf("list", "List API keys", func(cmd *cobra.Command, _ []string) error {
-			a, err := ask.Fetch[[]v3.AppRow](s.V3.ListApps(cmd.Context()))
+			a, err := apiclient.Fetch[[]v3.AppRow](s.V3.ListApps(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -100,7 +100,7 @@ func (s *session) apiKeysCommand() *cobra.Command {
 		}), "lookup"),
 		leaf("update <id> <true|false>", "Enable (true) or disable (false) an API key", s.apiKeysUpdate),
 		withAliases(leaf("delete <id>", "Delete an API key", func(cmd *cobra.Command, args []string) error {
-			if err := ask.Do(s.V3.DelApp(cmd.Context(), args[0])); err != nil {
+			if err := apiclient.Do(s.V3.DelApp(cmd.Context(), args[0])); err != nil {
 				return explain(apiKey, args[0], err)
 			}
 			return s.report(cmd, "deleted API key %s", args[0])
@@ -127,7 +127,7 @@ func (s *session) apiKeysAdd() *cobra.Command {
 			}
 			app.Secret = &secret
 		}
-		a, err := ask.Fetch[v3.AppSecret](s.V3.AddApp(cmd.Context(), app))
+		a, err := apiclient.Fetch[v3.AppSecret](s.V3.AddApp(cmd.Context(), app))
 		switch {
 		case err != nil:
 			return explain(apiKey, args[0], err)
@@ -164,7 +164,7 @@ func (s *session) apiKeysUpdate(cmd *cobra.Command, args []string) error {
 	if at, ok := fields["expired"].(float64); ok {
 		change.Expired = nullable.NewNullableWithValue(int64(at))
 	}
-	if err := ask.Do(s.V3.UpdateApp(cmd.Context(), args[0], change)); err != nil {
+	if err := apiclient.Do(s.V3.UpdateApp(cmd.Context(), args[0], change)); err != nil {
 		return explain(apiKey, args[0], err)
 	}
 	if enabled {
@@ -175,7 +175,7 @@ func (s *session) apiKeysUpdate(cmd *cobra.Command, args []string) error {
 
 // lookupAPIKey returns the fields of an API key, both decoded and as JSON.
 func (s *session) lookupAPIKey(ctx context.Context, id string) (fields map[string]any, raw []byte, err error) {
-	a, err := ask.Fetch[any](s.V3.LookupApp(ctx, id))
+	a, err := apiclient.Fetch[any](s.V3.LookupApp(ctx, id))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -238,12 +238,12 @@ func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
 			if err != nil {
 				return err
 			}
-			return finish(cmd, args[0], done, ask.Do(call(cmd.Context(), args[0], password)))
+			return finish(cmd, args[0], done, apiclient.Do(call(cmd.Context(), args[0], password)))
 		})
 	}
 	return []*cobra.Command{
 		leaf("list", "List "+api.kind+"s", func(cmd *cobra.Command, _ []string) error {
-			a, err := ask.Fetch[[]string](api.list(cmd.Context()))
+			a, err := apiclient.Fetch[[]string](api.list(cmd.Context()))
 			if err != nil {
 				return requirePlugin(api.plugin, err)
 			}
@@ -258,7 +258,7 @@ func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
 		setPassword("add", "Add a "+api.kind+" with a password", "added", api.add),
 		withAliases(setPassword("update", "Change the password of a "+api.kind, "changed the password of", api.update), "passwd"),
 		withAliases(leaf("delete "+api.arg, "Delete a "+api.kind, func(cmd *cobra.Command, args []string) error {
-			return finish(cmd, args[0], "deleted", ask.Do(api.remove(cmd.Context(), args[0])))
+			return finish(cmd, args[0], "deleted", apiclient.Do(api.remove(cmd.Context(), args[0])))
 		}), "del"),
 	}
 }

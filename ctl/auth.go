@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
@@ -29,7 +29,7 @@ func (s *session) authCommand() *cobra.Command {
 			}
 			in.Password = &password
 		}
-		a, err := ask.Fetch[nodeapi.LoginTested](s.Control.TestLogin(cmd.Context(), in))
+		a, err := apiclient.Fetch[nodeapi.LoginTested](s.Control.TestLogin(cmd.Context(), in))
 		if err != nil {
 			return err
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/oapi-codegen/nullable"
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 func (s *session) bannedCommand() *cobra.Command {
@@ -27,7 +27,7 @@ func (s *session) bannedCommand() *cobra.Command {
 			}
 			ban.Until = nullable.NewNullableWithValue(at)
 		}
-		if err := ask.Do(s.V3.CreateBanned(cmd.Context(), ban)); err != nil {
+		if err := apiclient.Do(s.V3.CreateBanned(cmd.Context(), ban)); err != nil {
 			return err
 		}
 		return s.report(cmd, "banned %s %s", args[0], args[1])
@@ -41,7 +41,7 @@ func (s *session) bannedCommand() *cobra.Command {
 		limitFlag(leaf("list", "List bans", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no bans", "TYPE", "VALUE", "EXPIRES", "BY", "REASON", "DESCRIPTION")
 			return printPages(s, p, limit, func(page, size int) ([]v3.BannedRow, int, error) {
-				a, err := ask.Fetch[v3.BannedPage](s.V3.ListBanned(cmd.Context(), &v3.ListBannedParams{Page: &page, Limit: &size}))
+				a, err := apiclient.Fetch[v3.BannedPage](s.V3.ListBanned(cmd.Context(), &v3.ListBannedParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, func(r v3.BannedRow) error {
 				return p.row(r, r.As, r.Who, formatExpiry(r.Until), text(r.By), text(r.Reason), text(r.Desc))
@@ -54,7 +54,7 @@ func (s *session) bannedCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := ask.Do(s.V3.DeleteBanned(cmd.Context(), args[1], &v3.DeleteBannedParams{As: &as}, v3.BanKindBody{})); err != nil {
+			if err := apiclient.Do(s.V3.DeleteBanned(cmd.Context(), args[1], &v3.DeleteBannedParams{As: &as}, v3.BanKindBody{})); err != nil {
 				return err
 			}
 			if !was {
@@ -68,7 +68,7 @@ func (s *session) bannedCommand() *cobra.Command {
 // isBanned reports whether a ban exists. The API has no lookup, and deleting a missing ban succeeds.
 func (s *session) isBanned(ctx context.Context, as v3.BanKind, who string) (bool, error) {
 	for page, size, seen := 1, pageSize, 0; ; page++ {
-		a, err := ask.Fetch[v3.BannedPage](s.V3.ListBanned(ctx, &v3.ListBannedParams{Page: &page, Limit: &size}))
+		a, err := apiclient.Fetch[v3.BannedPage](s.V3.ListBanned(ctx, &v3.ListBannedParams{Page: &page, Limit: &size}))
 		if err != nil {
 			return false, err
 		}

@@ -14,15 +14,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 func (s *session) statusCommand() *cobra.Command {
 	return leaf("status", "Show whether the node is running, and its listeners", func(cmd *cobra.Command, _ []string) error {
-		st, err := ask.Fetch[nodeapi.NodeStatus](s.Control.NodeStatus(cmd.Context()))
+		st, err := apiclient.Fetch[nodeapi.NodeStatus](s.Control.NodeStatus(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (s *session) brokerCommand() *cobra.Command {
 }
 
 func (s *session) brokers(cmd *cobra.Command) error {
-	rows, err := ask.Fetch[[]map[string]any](s.V3.ListBrokers(cmd.Context()))
+	rows, err := apiclient.Fetch[[]map[string]any](s.V3.ListBrokers(cmd.Context()))
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (s *session) brokers(cmd *cobra.Command) error {
 // printNumbers returns a function that prints a response of named numbers, sorted by name.
 func (s *session) printNumbers(cmd *cobra.Command) func(*http.Response, error) error {
 	return func(resp *http.Response, err error) error {
-		m, err := ask.Fetch[map[string]json.Number](resp, err)
+		m, err := apiclient.Fetch[map[string]json.Number](resp, err)
 		if err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func limitFlag(c *cobra.Command, limit *int) *cobra.Command {
 
 func (s *session) listenersCommand() *cobra.Command {
 	c := leaf("listeners", "List open listeners, or stop and restart them", func(cmd *cobra.Command, _ []string) error {
-		all, err := ask.Fetch[[]v3.NodeListeners](s.V3.ListListeners(cmd.Context()))
+		all, err := apiclient.Fetch[[]v3.NodeListeners](s.V3.ListListeners(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -181,9 +181,9 @@ func (s *session) listenersCommand() *cobra.Command {
 	stop := leaf("stop <protocol> <address>", "Stop accepting connections on an MQTT listener", func(cmd *cobra.Command, args []string) (err error) {
 		name, flag := args[0]+" "+args[1], ""
 		if node == "" {
-			err = ask.Do(s.Control.StopListener(cmd.Context(), name))
+			err = apiclient.Do(s.Control.StopListener(cmd.Context(), name))
 		} else {
-			err, flag = ask.Do(s.Own.StopListener(cmd.Context(), node, name)), " --node "+node
+			err, flag = apiclient.Do(s.Lacewing.StopListener(cmd.Context(), node, name)), " --node "+node
 		}
 		if err != nil {
 			return err
@@ -193,9 +193,9 @@ func (s *session) listenersCommand() *cobra.Command {
 	restart := leaf("restart <protocol> <address>", "Restart an MQTT listener with its configured settings", func(cmd *cobra.Command, args []string) (err error) {
 		name := args[0] + " " + args[1]
 		if node == "" {
-			err = ask.Do(s.Control.RestartListener(cmd.Context(), name))
+			err = apiclient.Do(s.Control.RestartListener(cmd.Context(), name))
 		} else {
-			err = ask.Do(s.Own.RestartListener(cmd.Context(), node, name))
+			err = apiclient.Do(s.Lacewing.RestartListener(cmd.Context(), node, name))
 		}
 		if err != nil {
 			return err
@@ -210,7 +210,7 @@ func (s *session) listenersCommand() *cobra.Command {
 }
 
 func (s *session) configuredListeners(cmd *cobra.Command, _ []string) error {
-	all, err := ask.Fetch[lacewing.Listeners](s.Own.ListListeners(cmd.Context()))
+	all, err := apiclient.Fetch[lacewing.Listeners](s.Lacewing.ListListeners(cmd.Context()))
 	if err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func (s *session) configuredListeners(cmd *cobra.Command, _ []string) error {
 
 func (s *session) alarmsCommand() *cobra.Command {
 	return leaf("alarms", "List active alarms", func(cmd *cobra.Command, _ []string) error {
-		all, err := ask.Fetch[[]v3.NodeAlarms](s.V3.ListAllAlarms(cmd.Context()))
+		all, err := apiclient.Fetch[[]v3.NodeAlarms](s.V3.ListAllAlarms(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -250,7 +250,7 @@ func (s *session) publishCommand() *cobra.Command {
 		if len(args) > 1 {
 			payload = args[1]
 		}
-		if err := ask.Do(s.V3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from})); err != nil {
+		if err := apiclient.Do(s.V3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from})); err != nil {
 			return err
 		}
 		return s.report(cmd, "published to %s", args[0])

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 func (s *session) clientsCommand() *cobra.Command {
@@ -22,12 +22,12 @@ func (s *session) clientsCommand() *cobra.Command {
 		limitFlag(leaf("list", "List connected clients", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no clients are connected", head...)
 			return printPages(s, p, limit, func(page, size int) ([]v3.ConnectionRow, int, error) {
-				a, err := ask.Fetch[v3.ConnectionPage](s.V3.ListConnections(cmd.Context(), &v3.ListConnectionsParams{Page: &page, Limit: &size}))
+				a, err := apiclient.Fetch[v3.ConnectionPage](s.V3.ListConnections(cmd.Context(), &v3.ListConnectionsParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, show(p))
 		}), &limit),
 		leaf("show <clientid>", "Show the connection of a client", func(cmd *cobra.Command, args []string) error {
-			a, err := ask.Fetch[[]v3.ConnectionRow](s.V3.LookupConnections(cmd.Context(), args[0]))
+			a, err := apiclient.Fetch[[]v3.ConnectionRow](s.V3.LookupConnections(cmd.Context(), args[0]))
 			return s.printSingleRow(cmd, a.Raw, len(a.Value), err, fmt.Sprintf("client %q is not connected", args[0]))
 		}),
 		s.clientsKick(), s.clientsSearch(), s.clientsAbout(), s.clientsQueue(), s.clientsWatch(), s.clientsBan(),
@@ -60,7 +60,7 @@ func (s *session) sessionsCommand() *cobra.Command {
 			}
 			p := s.table(cmd, "no sessions", "CLIENT", "CLEAN", "CREATED", "EXPIRY", "SUBSCRIPTIONS", "INFLIGHT", "QUEUE", "DROPPED", "DELIVERED", "NODE")
 			return printPages(s, p, limit, func(page, size int) ([]v3.SessionRow, int, error) {
-				a, err := ask.Fetch[v3.SessionPage](s.V3.ListSessions(cmd.Context(), &v3.ListSessionsParams{Page: &page, Limit: &size}))
+				a, err := apiclient.Fetch[v3.SessionPage](s.V3.ListSessions(cmd.Context(), &v3.ListSessionsParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, func(r v3.SessionRow) error {
 				if len(args) > 0 && r.CleanStart != (args[0] == "transient") {
@@ -71,7 +71,7 @@ func (s *session) sessionsCommand() *cobra.Command {
 			})
 		}), &limit),
 		leaf("show <clientid>", "Show the session of a client", func(cmd *cobra.Command, args []string) error {
-			a, err := ask.Fetch[[]v3.SessionRow](s.V3.LookupSession(cmd.Context(), args[0]))
+			a, err := apiclient.Fetch[[]v3.SessionRow](s.V3.LookupSession(cmd.Context(), args[0]))
 			return s.printSingleRow(cmd, a.Raw, len(a.Value), err, fmt.Sprintf("client %q has no session", args[0]))
 		}),
 		s.sessionsDelete(),
@@ -91,7 +91,7 @@ func (s *session) subscriptionsCommand() *cobra.Command {
 				return fmt.Errorf("invalid QoS %q; use 0, 1 or 2", args[2])
 			}
 		}
-		if err := ask.Do(s.V3.MqttSubscribe(cmd.Context(), v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})); err != nil {
+		if err := apiclient.Do(s.V3.MqttSubscribe(cmd.Context(), v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})); err != nil {
 			return err
 		}
 		return s.report(cmd, "subscribed %s to %s", args[0], args[1])
@@ -100,12 +100,12 @@ func (s *session) subscriptionsCommand() *cobra.Command {
 		limitFlag(leaf("list", "List subscriptions", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no subscriptions", head...)
 			return printPages(s, p, limit, func(page, size int) ([]v3.SubscriptionRow, int, error) {
-				a, err := ask.Fetch[v3.SubscriptionPage](s.V3.ListSubscriptions(cmd.Context(), &v3.ListSubscriptionsParams{Page: &page, Limit: &size}))
+				a, err := apiclient.Fetch[v3.SubscriptionPage](s.V3.ListSubscriptions(cmd.Context(), &v3.ListSubscriptionsParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, row(p))
 		}), &limit),
 		leaf("show <clientid>", "List the subscriptions of a client", func(cmd *cobra.Command, args []string) error {
-			a, err := ask.Fetch[[]v3.SubscriptionRow](s.V3.LookupClientSubscriptions(cmd.Context(), args[0]))
+			a, err := apiclient.Fetch[[]v3.SubscriptionRow](s.V3.LookupClientSubscriptions(cmd.Context(), args[0]))
 			if err != nil {
 				return err
 			}
@@ -119,7 +119,7 @@ func (s *session) subscriptionsCommand() *cobra.Command {
 		}),
 		add,
 		withAliases(leaf("delete <clientid> <topic>", "Unsubscribe a client from a topic filter", func(cmd *cobra.Command, args []string) error {
-			if err := ask.Do(s.V3.MqttUnsubscribe(cmd.Context(), v3.UnsubscribeBody{ClientId: args[0], Topic: args[1]})); err != nil {
+			if err := apiclient.Do(s.V3.MqttUnsubscribe(cmd.Context(), v3.UnsubscribeBody{ClientId: args[0], Topic: args[1]})); err != nil {
 				return err
 			}
 			return s.report(cmd, "unsubscribed %s from %s", args[0], args[1])
@@ -138,12 +138,12 @@ func (s *session) routesCommand(name string) *cobra.Command {
 		limitFlag(leaf("list", "List the topic filters that have subscribers", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no routes", "TOPIC", "NODE")
 			return printPages(s, p, limit, func(page, size int) ([]v3.RouteRow, int, error) {
-				a, err := ask.Fetch[v3.RoutePage](s.V3.ListRoutes(cmd.Context(), &v3.ListRoutesParams{Page: &page, Limit: &size}))
+				a, err := apiclient.Fetch[v3.RoutePage](s.V3.ListRoutes(cmd.Context(), &v3.ListRoutesParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, row(p))
 		}), &limit),
 		leaf("show <topic>", "Show the nodes that have subscribers for a topic filter", func(cmd *cobra.Command, args []string) error {
-			a, err := ask.Fetch[[]v3.RouteRow](s.V3.LookupRoutes(cmd.Context(), args[0]))
+			a, err := apiclient.Fetch[[]v3.RouteRow](s.V3.LookupRoutes(cmd.Context(), args[0]))
 			if err != nil {
 				return err
 			}

@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 func (s *session) clusterCommand() *cobra.Command {
 	var force, forceRecover, now, stop bool
 	join := leaf("join <node>", "Join this node to another node's cluster", func(cmd *cobra.Command, args []string) error {
-		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterJoin(cmd.Context(), nodeapi.ClusterJoin{Node: args[0], Force: &force}))
+		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterJoin(cmd.Context(), nodeapi.ClusterJoin{Node: args[0], Force: &force}))
 		if err != nil {
 			return err
 		}
@@ -23,7 +23,7 @@ func (s *session) clusterCommand() *cobra.Command {
 	})
 	join.Flags().BoolVar(&force, "force", false, "discard this node's users, API keys, bans and runtime configuration changes")
 	recoverAlone := leaf("recover", "Make this node a single-node cluster after the quorum is permanently lost", func(cmd *cobra.Command, _ []string) error {
-		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Force: forceRecover}))
+		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Force: forceRecover}))
 		if err != nil {
 			return err
 		}
@@ -36,7 +36,7 @@ func (s *session) clusterCommand() *cobra.Command {
 				return err
 			}
 		}
-		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterLeave(cmd.Context(), nodeapi.ClusterLeave{Now: &now}))
+		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterLeave(cmd.Context(), nodeapi.ClusterLeave{Now: &now}))
 		if err != nil {
 			return err
 		}
@@ -45,7 +45,7 @@ func (s *session) clusterCommand() *cobra.Command {
 	leave.Flags().BoolVar(&now, "now", false, "leave without draining; the sessions and messages on this node are lost to the cluster")
 	drain := leaf("drain", "Move this node's sessions to other nodes and stop accepting clients", func(cmd *cobra.Command, _ []string) error {
 		if stop {
-			a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(cmd.Context()))
+			a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -63,7 +63,7 @@ func (s *session) clusterCommand() *cobra.Command {
 		drain,
 		leave,
 		leaf("force-leave <node>", "Remove a node that is permanently down from the cluster", func(cmd *cobra.Command, args []string) error {
-			if err := ask.Do(s.Control.ClusterForceLeave(cmd.Context(), args[0])); err != nil {
+			if err := apiclient.Do(s.Control.ClusterForceLeave(cmd.Context(), args[0])); err != nil {
 				return err
 			}
 			return s.report(cmd, "removed %s from the cluster", args[0])
@@ -79,18 +79,18 @@ const drainStallTimeout = 60 * time.Second
 // drain is interrupted or stalls, the node accepts clients again.
 func (s *session) drain(cmd *cobra.Command) (err error) {
 	ctx := cmd.Context()
-	if _, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrain(ctx)); err != nil {
+	if _, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrain(ctx)); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			_, failed := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(context.WithoutCancel(ctx)))
+			_, failed := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(context.WithoutCancel(ctx)))
 			err = errors.Join(err, failed)
 		}
 	}()
 	lastLine, least, lastProgress := "", -1, time.Now()
 	for {
-		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
+		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
 		d := a.Value.Drain
 		switch {
 		case err != nil:
@@ -130,7 +130,7 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 }
 
 func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
-	a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(cmd.Context()))
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(cmd.Context()))
 	if err != nil {
 		return err
 	}

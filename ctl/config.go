@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -26,7 +26,7 @@ func (s *session) configCommand() *cobra.Command {
 func (s *session) configList() *cobra.Command {
 	var all bool
 	c := leaf("list [prefix]", "List keys with their current values and sources", func(cmd *cobra.Command, args []string) error {
-		a, err := ask.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+		a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -54,7 +54,7 @@ func (s *session) configList() *cobra.Command {
 }
 
 func (s *session) configGet(cmd *cobra.Command, args []string) error {
-	a, err := ask.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+	a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (s *session) configSet(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := ask.Do(s.V3.UpdateConfig(cmd.Context(), key.App, v3.ConfigChange{Key: name, Value: value})); err != nil {
+	if err := apiclient.Do(s.V3.UpdateConfig(cmd.Context(), key.App, v3.ConfigChange{Key: name, Value: value})); err != nil {
 		return fmt.Errorf("cannot set %s: %w", name, err)
 	}
 	if key.Type == config.SecretT {

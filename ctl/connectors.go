@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -23,7 +23,7 @@ func (s *session) bridgesCommand() *cobra.Command {
 					return fmt.Errorf("invalid QoS %q; use 0, 1 or 2", args[2])
 				}
 			}
-			if err := ask.Do(s.Own.ActOnConnector(cmd.Context(), lacewing.KindBridge, args[0], a)); err != nil {
+			if err := apiclient.Do(s.Lacewing.ActOnConnector(cmd.Context(), lacewing.KindBridge, args[0], a)); err != nil {
 				return err
 			}
 			return s.report(cmd, "bridge %s: %s", args[0], done)
@@ -48,7 +48,7 @@ func (s *session) bridgesCommand() *cobra.Command {
 func (s *session) webhookCommand() *cobra.Command {
 	act := func(use string, verb lacewing.ConnectorVerb, short, done string) *cobra.Command {
 		return leaf(use, short, func(cmd *cobra.Command, _ []string) error {
-			err := ask.Do(s.Own.ActOnConnector(cmd.Context(), lacewing.KindWebHook, "web_hook", lacewing.ConnectorAction{Action: verb}))
+			err := apiclient.Do(s.Lacewing.ActOnConnector(cmd.Context(), lacewing.KindWebHook, "web_hook", lacewing.ConnectorAction{Action: verb}))
 			if err != nil {
 				return requirePlugin("emqx_web_hook", err)
 			}

@@ -16,14 +16,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
 func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) error {
-	a, err := ask.Fetch[nodeapi.Reloaded](s.Control.Reload(cmd.Context(), &nodeapi.ReloadParams{What: &what}))
+	a, err := apiclient.Fetch[nodeapi.Reloaded](s.Control.Reload(cmd.Context(), &nodeapi.ReloadParams{What: &what}))
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (s *session) aclCommand() *cobra.Command {
 			return s.reload(cmd, nodeapi.Acl)
 		}),
 		withAliases(leaf("delete-cached <clientid> <topic>", "Delete a client's cached ACL decision for a topic", func(cmd *cobra.Command, args []string) error {
-			if err := ask.Do(s.V3.CleanAclCache(cmd.Context(), args[0], args[1])); err != nil {
+			if err := apiclient.Do(s.V3.CleanAclCache(cmd.Context(), args[0], args[1])); err != nil {
 				return explain("client", args[0], err)
 			}
 			return s.report(cmd, "deleted the cached ACL decision of client %s for topic %s", args[0], args[1])
@@ -67,7 +67,7 @@ func (s *session) reloadCommand() *cobra.Command {
 func (s *session) logCommand() *cobra.Command {
 	level := leaf("level [level]", "Show or set the log level", func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			a, err := ask.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+			a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -80,7 +80,7 @@ func (s *session) logCommand() *cobra.Command {
 			return errors.New("the node did not report the key log.level")
 		}
 		return s.withNodeName(cmd.Context(), func(name string) error {
-			if err := ask.Do(s.V3.UpdateNodeConfig(cmd.Context(), name, "emqx", v3.ConfigChange{Key: "log.level", Value: args[0]})); err != nil {
+			if err := apiclient.Do(s.V3.UpdateNodeConfig(cmd.Context(), name, "emqx", v3.ConfigChange{Key: "log.level", Value: args[0]})); err != nil {
 				return fmt.Errorf("cannot set the log level to %s: %w", args[0], err)
 			}
 			return s.report(cmd, "set the log level to %s", args[0])
@@ -102,7 +102,7 @@ func (s *session) traceCommand() *cobra.Command {
 			if into != "" {
 				return s.traceInto(ctx, cmd.OutOrStdout(), p, into)
 			}
-			lines, err := ask.Stream(s.Control.Trace(ctx, p))
+			lines, err := apiclient.Stream(s.Control.Trace(ctx, p))
 			if err != nil {
 				return err
 			}
@@ -187,7 +187,7 @@ func (s *session) vmCommand() *cobra.Command {
 	seconds, debug := 10, 0
 	var file string
 	profile := leaf("profile <cpu|heap|allocs|goroutine|block|mutex|threadcreate>", "Save a Go runtime profile of the node", func(cmd *cobra.Command, args []string) error {
-		body, err := ask.Stream(s.Control.VmProfile(cmd.Context(), nodeapi.VmProfileParamsName(args[0]), &nodeapi.VmProfileParams{Seconds: &seconds, Debug: &debug}))
+		body, err := apiclient.Stream(s.Control.VmProfile(cmd.Context(), nodeapi.VmProfileParamsName(args[0]), &nodeapi.VmProfileParams{Seconds: &seconds, Debug: &debug}))
 		if err != nil {
 			return err
 		}
@@ -212,7 +212,7 @@ func (s *session) vmCommand() *cobra.Command {
 		if len(args) > 0 {
 			return s.vmParts(cmd, args[0])
 		}
-		a, err := ask.Fetch[nodeapi.VM](s.Control.Vm(cmd.Context()))
+		a, err := apiclient.Fetch[nodeapi.VM](s.Control.Vm(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -238,7 +238,7 @@ func (s *session) vmCommand() *cobra.Command {
 		return p.end()
 	})
 	c.AddCommand(profile, leaf("gc", "Run the garbage collector now", func(cmd *cobra.Command, _ []string) error {
-		a, err := ask.Fetch[nodeapi.Collected](s.Control.VmCollect(cmd.Context()))
+		a, err := apiclient.Fetch[nodeapi.Collected](s.Control.VmCollect(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -252,7 +252,7 @@ func secondsToDuration(s float64) time.Duration { return time.Duration(s * float
 func (s *session) retainerCommand() *cobra.Command {
 	var limit int
 	get := func(ctx context.Context, offset, size int) (nodeapi.RetainedPage, error) {
-		a, err := ask.Fetch[nodeapi.RetainedPage](s.Control.ListRetained(ctx, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
+		a, err := apiclient.Fetch[nodeapi.RetainedPage](s.Control.ListRetained(ctx, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
 		return a.Value, err
 	}
 	// The earlier spelling is not a plain alias, because it deletes everything when the filter is omitted.
@@ -290,7 +290,7 @@ func (s *session) deleteRetained(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		filter = args[0]
 	}
-	a, err := ask.Fetch[nodeapi.Counted](s.Control.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: filter}))
+	a, err := apiclient.Fetch[nodeapi.Counted](s.Control.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: filter}))
 	if err != nil {
 		return err
 	}
@@ -299,7 +299,7 @@ func (s *session) deleteRetained(cmd *cobra.Command, args []string) error {
 
 func (s *session) backupCommand() *cobra.Command {
 	return leaf("backup <file>", "Back up the cluster's metadata to a file", func(cmd *cobra.Command, args []string) error {
-		body, err := ask.Stream(s.Control.Backup(cmd.Context()))
+		body, err := apiclient.Stream(s.Control.Backup(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -318,7 +318,7 @@ func (s *session) restoreCommand() *cobra.Command {
 			return fmt.Errorf("cannot read the backup: %w", err)
 		}
 		defer f.Close() // opened for reading only
-		if err := ask.Do(s.Control.RestoreWithBody(cmd.Context(), "application/octet-stream", f)); err != nil {
+		if err := apiclient.Do(s.Control.RestoreWithBody(cmd.Context(), "application/octet-stream", f)); err != nil {
 			return cmp.Or(s.notLeaderError(cmd.Context()), err)
 		}
 		return s.report(cmd, "restored the metadata from %s", args[0])
@@ -327,7 +327,7 @@ func (s *session) restoreCommand() *cobra.Command {
 
 // notLeaderError returns an error that names the leader if this node is a follower, and nil otherwise.
 func (s *session) notLeaderError(ctx context.Context) error {
-	a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
 	if st := a.Value; err == nil && st.Leader != nil && *st.Leader != st.Node {
 		return fmt.Errorf("only the cluster's leader can restore a backup; run this command on %s", clean(*st.Leader))
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 )
 
 // helpOnly is the annotation of commands that only print help and so need no node.
@@ -26,11 +26,11 @@ const offline = "offline"
 
 // session holds the flags and the API client for one run of the command.
 type session struct {
-	where    ask.Where
+	where    apiclient.Target
 	json     bool
 	terminal bool // standard output is a terminal
 
-	*ask.Node
+	*apiclient.Node
 }
 
 // Command returns the ctl command with all its subcommands.
@@ -91,7 +91,7 @@ variable LACEWING_PASSWORD, or from a prompt.`,
 func (s *session) promptForAdminPassword(cmd *cobra.Command) error {
 	w := &s.where
 	_, interactive := terminalOf(cmd.InOrStdin())
-	if !interactive || w.URL == "" || w.User == "" || strings.Contains(w.User, ":") || os.Getenv(ask.PasswordVariable) != "" {
+	if !interactive || w.URL == "" || w.User == "" || strings.Contains(w.User, ":") || os.Getenv(apiclient.PasswordVariable) != "" {
 		return nil
 	}
 	password, err := readSecret(cmd, fmt.Sprintf("password for admin user %q", w.User))

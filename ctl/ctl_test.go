@@ -117,7 +117,7 @@ func TestCommands(t *testing.T) {
 				{args: "broker", want: "emqx@127.0.0.1  Running"},
 				{args: "cluster status", want: "member, leader emqx@127.0.0.1"},
 				{args: "cluster leave", fail: "not in a cluster"},
-				{args: "cluster leave --now", fail: "the node is alone"},
+				{args: "cluster leave --now", fail: "the only member of its cluster"},
 				{args: "cluster drain", fail: "not in a cluster"},
 				{args: "cluster drain --stop", want: "is accepting clients"},
 				{args: "cluster join 127.0.0.1:1", fail: "connection refused"},

@@ -23,7 +23,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
@@ -361,7 +361,7 @@ func (d *devCluster) awaitCluster(ctx context.Context) error {
 	defer tick.Stop()
 	late := time.After(devTimeout)
 	for _, n := range d.nodes {
-		s := &session{where: ask.Where{DataDir: n.dir, NoWait: true}}
+		s := &session{where: apiclient.Target{DataDir: n.dir, NoWait: true}}
 		for why := "the node is not responding"; why != ""; {
 			select {
 			case <-ctx.Done():
@@ -385,7 +385,7 @@ func (d *devCluster) awaitCluster(ctx context.Context) error {
 func (d *devCluster) notReadyReason(ctx context.Context, s *session) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
 	if err != nil {
 		return err.Error()
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -26,7 +26,7 @@ func (s *session) explainCommand() *cobra.Command {
 		if q.Publisher == nil && q.Receiver == nil {
 			return errors.New("give the publisher with --from, the receiver with --to, or both")
 		}
-		a, err := ask.Fetch[api.Explanation](s.Own.Explain(cmd.Context(), q))
+		a, err := apiclient.Fetch[api.Explanation](s.Lacewing.Explain(cmd.Context(), q))
 		if err != nil {
 			return err
 		}

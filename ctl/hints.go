@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
@@ -42,7 +42,7 @@ func helpCommand(top *cobra.Command) *cobra.Command {
 
 // explain turns the terse refusals of EMQ's API, such as "existed", into a sentence about the named object.
 func explain(kind, name string, err error) error {
-	switch r := ask.Refused(err); {
+	switch r := apiclient.Refused(err); {
 	case r == nil:
 	case r.AlreadyExists():
 		return fmt.Errorf("%s %q already exists", kind, name)
@@ -54,7 +54,7 @@ func explain(kind, name string, err error) error {
 
 // requirePlugin explains status 404 from a plugin's API, whose routes exist only while the plugin is loaded.
 func requirePlugin(plugin string, err error) error {
-	if r := ask.Refused(err); r != nil && r.Status == http.StatusNotFound {
+	if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound {
 		return fmt.Errorf("the plugin %s is not loaded; load it with: lacewing ctl plugins load %s", plugin, plugin)
 	}
 	return err
@@ -62,9 +62,9 @@ func requirePlugin(plugin string, err error) error {
 
 // pluginError explains why a command for a plugin failed. A plugin that EMQ documents may not be part of this build.
 func (s *session) pluginError(ctx context.Context, name string, err error) error {
-	if r := ask.Refused(err); r != nil {
-		all, listed := ask.Fetch[nodeapi.PluginList](s.Control.ListPlugins(ctx))
-		if listed == nil && !ask.HasPlugin(all.Value, name) {
+	if r := apiclient.Refused(err); r != nil {
+		all, listed := apiclient.Fetch[nodeapi.PluginList](s.Control.ListPlugins(ctx))
+		if listed == nil && !apiclient.HasPlugin(all.Value, name) {
 			return fmt.Errorf("plugin %s is not built into this node; to see the available plugins, run: lacewing ctl plugins list", name)
 		}
 	}

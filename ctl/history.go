@@ -10,7 +10,7 @@ import (
 	"github.com/oapi-codegen/nullable"
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -31,7 +31,7 @@ func (s *session) historyCommand() *cobra.Command {
 			names := strings.Split(args[0], ",")
 			p.Figures = &names
 		}
-		a, err := ask.Fetch[api.History](s.Own.GetHistory(cmd.Context(), &p))
+		a, err := apiclient.Fetch[api.History](s.Lacewing.GetHistory(cmd.Context(), &p))
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
@@ -13,7 +13,7 @@ func (s *session) luahookCommand() *cobra.Command {
 	act := func(action nodeapi.ScriptAction, short, done string) *cobra.Command {
 		return leaf(string(action)+" <script>", short, func(cmd *cobra.Command, args []string) error {
 			params := &nodeapi.SwitchScriptParams{Script: args[0]}
-			if err := ask.Do(s.Control.SwitchScript(cmd.Context(), action, params)); err != nil {
+			if err := apiclient.Do(s.Control.SwitchScript(cmd.Context(), action, params)); err != nil {
 				return err
 			}
 			return s.report(cmd, "%s script %s", done, args[0])
@@ -30,7 +30,7 @@ func (s *session) luahookCommand() *cobra.Command {
 }
 
 func (s *session) listScripts(cmd *cobra.Command, _ []string) error {
-	a, err := ask.Fetch[[]nodeapi.Script](s.Control.ListScripts(cmd.Context()))
+	a, err := apiclient.Fetch[[]nodeapi.Script](s.Control.ListScripts(cmd.Context()))
 	if err != nil {
 		return err
 	}

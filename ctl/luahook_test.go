@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
@@ -39,12 +39,12 @@ func TestLuahook(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", c[0], got, c[1])
 		}
 	}
-	api, err := ask.Where{DataDir: dataDir(n)}.Connect()
+	api, err := apiclient.Target{DataDir: dataDir(n)}.Connect()
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = ask.Do(api.Control.SwitchScript(t.Context(), "erase", &nodeapi.SwitchScriptParams{Script: "a"}))
-	if r := ask.Refused(err); r == nil || r.Status != http.StatusBadRequest {
+	err = apiclient.Do(api.Control.SwitchScript(t.Context(), "erase", &nodeapi.SwitchScriptParams{Script: "a"}))
+	if r := apiclient.Refused(err); r == nil || r.Status != http.StatusBadRequest {
 		t.Errorf("an action that there is not: got %v, want status 400", err)
 	}
 }

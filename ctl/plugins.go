@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -27,7 +27,7 @@ func (s *session) pluginsCommand() *cobra.Command {
 	}
 	return group("plugins", "Manage the plugins of a node",
 		leaf("list", "List plugins", func(cmd *cobra.Command, _ []string) error {
-			st, err := ask.Fetch[nodeapi.PluginList](s.Control.ListPlugins(cmd.Context()))
+			st, err := apiclient.Fetch[nodeapi.PluginList](s.Control.ListPlugins(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -53,17 +53,17 @@ func (s *session) pluginsCommand() *cobra.Command {
 			return p.end()
 		}),
 		act("load <plugin>", "Load a plugin", "loaded", func(cmd *cobra.Command, nodeName, name string) error {
-			return ask.Do(s.V3.LoadPlugin(cmd.Context(), nodeName, name))
+			return apiclient.Do(s.V3.LoadPlugin(cmd.Context(), nodeName, name))
 		}),
 		act("unload <plugin>", "Unload a plugin", "unloaded", func(cmd *cobra.Command, nodeName, name string) error {
-			return ask.Do(s.V3.UnloadPlugin(cmd.Context(), nodeName, name))
+			return apiclient.Do(s.V3.UnloadPlugin(cmd.Context(), nodeName, name))
 		}),
 		act("reload <plugin>", "Restart a plugin", "reloaded", func(cmd *cobra.Command, _, name string) error {
-			return ask.Do(s.Control.ReloadPlugin(cmd.Context(), name))
+			return apiclient.Do(s.Control.ReloadPlugin(cmd.Context(), name))
 		}),
 		leaf("config <plugin> [key=value,...]", "Show or change the configuration of a plugin", func(cmd *cobra.Command, args []string) error {
 			return s.withNodeName(cmd.Context(), func(nodeName string) error {
-				a, err := ask.Fetch[[]v3.PluginConfigEntry](s.V3.GetPluginConfigs(cmd.Context(), nodeName, args[0]))
+				a, err := apiclient.Fetch[[]v3.PluginConfigEntry](s.V3.GetPluginConfigs(cmd.Context(), nodeName, args[0]))
 				if err != nil {
 					return s.pluginError(cmd.Context(), args[0], err)
 				}
@@ -89,7 +89,7 @@ func (s *session) pluginsCommand() *cobra.Command {
 					}
 					set[key] = value
 				}
-				if err := ask.Do(s.V3.UpdatePluginConfigs(cmd.Context(), nodeName, args[0], set)); err != nil {
+				if err := apiclient.Do(s.V3.UpdatePluginConfigs(cmd.Context(), nodeName, args[0], set)); err != nil {
 					return fmt.Errorf("plugin %s: %w", args[0], err)
 				}
 				return s.report(cmd, "updated the configuration of plugin %s", args[0])

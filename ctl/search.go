@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -54,7 +54,7 @@ func (s *session) clientsSearch() *cobra.Command {
 			p := s.table(cmd, "no clients match", "CLIENT", "USER", "ADDRESS", "ONLINE", "SINCE", "SUBSCRIPTIONS", "QUEUE", "DROPPED", "NODE")
 			return printCursorPages(p, limit, func(cursor *string, size int) ([]lacewing.Client, *string, error) {
 				in.Cursor, in.Limit = cursor, &size
-				a, err := ask.Fetch[lacewing.Clients](s.Own.SearchClients(cmd.Context(), in))
+				a, err := apiclient.Fetch[lacewing.Clients](s.Lacewing.SearchClients(cmd.Context(), in))
 				return a.Value.Items, a.Value.Next, err
 			}, func(r lacewing.Client) error {
 				since := "-"
@@ -72,7 +72,7 @@ func (s *session) clientsSearch() *cobra.Command {
 
 func (s *session) clientsAbout() *cobra.Command {
 	return leaf("about <clientid>", "Show all details of a connected or offline client", func(cmd *cobra.Command, args []string) error {
-		a, err := ask.Fetch[map[string]any](s.Own.GetClient(cmd.Context(), args[0]))
+		a, err := apiclient.Fetch[map[string]any](s.Lacewing.GetClient(cmd.Context(), args[0]))
 		if err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (s *session) clientsAbout() *cobra.Command {
 func (s *session) clientsQueue() *cobra.Command {
 	limit := 20
 	c := leaf("queue <clientid>", "Show the first queued messages of a client", func(cmd *cobra.Command, args []string) error {
-		a, err := ask.Fetch[lacewing.Queue](s.Own.GetClientQueue(cmd.Context(), args[0], &lacewing.GetClientQueueParams{Limit: &limit}))
+		a, err := apiclient.Fetch[lacewing.Queue](s.Lacewing.GetClientQueue(cmd.Context(), args[0], &lacewing.GetClientQueueParams{Limit: &limit}))
 		if err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (s *session) applyToClients(cmd *cobra.Command, m *clientSelection, args []
 		a.Q, a.Expected = &m.matching, m.expect
 		if m.expect < 0 {
 			one := 1
-			found, err := ask.Fetch[lacewing.Clients](s.Own.SearchClients(cmd.Context(), &lacewing.SearchClientsParams{Q: a.Q, State: a.State, Limit: &one}))
+			found, err := apiclient.Fetch[lacewing.Clients](s.Lacewing.SearchClients(cmd.Context(), &lacewing.SearchClientsParams{Q: a.Q, State: a.State, Limit: &one}))
 			if err != nil {
 				return err
 			}
@@ -146,7 +146,7 @@ func (s *session) applyToClients(cmd *cobra.Command, m *clientSelection, args []
 			}
 		}
 	}
-	out, err := ask.Fetch[lacewing.ClientActionDone](s.Own.ActOnClients(cmd.Context(), a))
+	out, err := apiclient.Fetch[lacewing.ClientActionDone](s.Lacewing.ActOnClients(cmd.Context(), a))
 	if err != nil {
 		return err
 	}
@@ -183,8 +183,8 @@ func (s *session) clientsKick() *cobra.Command {
 	var m clientSelection
 	c := leaf("kick <clientid>", "Disconnect a client", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			if err := ask.Do(s.V3.KickoutConnection(cmd.Context(), args[0])); err != nil {
-				if r := ask.Refused(err); r != nil && r.NotFound() {
+			if err := apiclient.Do(s.V3.KickoutConnection(cmd.Context(), args[0])); err != nil {
+				if r := apiclient.Refused(err); r != nil && r.NotFound() {
 					return fmt.Errorf("client %q is not connected", args[0])
 				}
 				return fmt.Errorf("cannot disconnect client %q: %w", args[0], err)
@@ -216,7 +216,7 @@ func (s *session) sessionsDelete() *cobra.Command {
 	var m clientSelection
 	c := leaf("delete <clientid>", "Delete a session with its subscriptions and queued messages", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			if err := ask.Do(s.Control.DropSession(cmd.Context(), args[0])); err != nil {
+			if err := apiclient.Do(s.Control.DropSession(cmd.Context(), args[0])); err != nil {
 				return err
 			}
 			return s.report(cmd, "deleted the session of client %s", args[0])
@@ -238,7 +238,7 @@ func (s *session) subscriptionsSearch() *cobra.Command {
 		p := s.table(cmd, "no subscriptions match", "CLIENT", "FILTER", "QOS", "ONLINE", "NODE")
 		return printCursorPages(p, limit, func(cursor *string, size int) ([]lacewing.Subscription, *string, error) {
 			in.Cursor, in.Limit = cursor, &size
-			a, err := ask.Fetch[lacewing.Subscriptions](s.Own.SearchSubscriptions(cmd.Context(), in))
+			a, err := apiclient.Fetch[lacewing.Subscriptions](s.Lacewing.SearchSubscriptions(cmd.Context(), in))
 			return a.Value.Items, a.Value.Next, err
 		}, func(r lacewing.Subscription) error { return p.row(r, r.ClientId, r.Filter, r.Qos, r.Connected, r.Node) })
 	})
@@ -256,7 +256,7 @@ func (s *session) eventsCommand() *cobra.Command {
 		if len(args) > 0 {
 			in.ClientId = &args[0]
 		}
-		a, err := ask.Fetch[lacewing.Events](s.Own.ListEvents(cmd.Context(), in))
+		a, err := apiclient.Fetch[lacewing.Events](s.Lacewing.ListEvents(cmd.Context(), in))
 		if err != nil {
 			return err
 		}

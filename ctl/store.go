@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -31,7 +31,7 @@ func (s *session) storeCommand() *cobra.Command {
 }
 
 func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
-	a, err := ask.Fetch[nodeapi.StoreStatus](s.Control.StoreStatus(cmd.Context()))
+	a, err := apiclient.Fetch[nodeapi.StoreStatus](s.Control.StoreStatus(cmd.Context()))
 	if err != nil {
 		return err
 	}

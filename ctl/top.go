@@ -7,13 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
 func (s *session) alertsCommand() *cobra.Command {
 	return withAliases(leaf("alerts", "List the cluster's current problems, most severe first", func(cmd *cobra.Command, _ []string) error {
-		a, err := ask.Fetch[lacewing.Troubles](s.Own.ListTroubles(cmd.Context()))
+		a, err := apiclient.Fetch[lacewing.Troubles](s.Lacewing.ListTroubles(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (s *session) topCommand() *cobra.Command {
 		if !metric.Valid() {
 			return fmt.Errorf("unknown metric %q; use queue, age, dropped, ack_time, in, out or reconnects", by)
 		}
-		a, err := ask.Fetch[lacewing.Clients](s.Own.TopClients(cmd.Context(), &lacewing.TopClientsParams{By: &metric, Limit: &limit, Node: optional[string](node)}))
+		a, err := apiclient.Fetch[lacewing.Clients](s.Lacewing.TopClients(cmd.Context(), &lacewing.TopClientsParams{By: &metric, Limit: &limit, Node: optional[string](node)}))
 		if err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (s *session) topicsCommand() *cobra.Command {
 		if bytes {
 			by = lacewing.TopTopicsParamsByBytes
 		}
-		a, err := ask.Fetch[lacewing.BusyTopics](s.Own.TopTopics(cmd.Context(), &lacewing.TopTopicsParams{By: &by, Limit: &limit}))
+		a, err := apiclient.Fetch[lacewing.BusyTopics](s.Lacewing.TopTopics(cmd.Context(), &lacewing.TopTopicsParams{By: &by, Limit: &limit}))
 		if err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (s *session) topicsCommand() *cobra.Command {
 				size = min(size, maxRows-n)
 			}
 			params.Limit = &size
-			a, err := ask.Fetch[lacewing.TopicLevels](s.Own.BrowseTopics(cmd.Context(), &params))
+			a, err := apiclient.Fetch[lacewing.TopicLevels](s.Lacewing.BrowseTopics(cmd.Context(), &params))
 			if err != nil {
 				return err
 			}
@@ -167,7 +167,7 @@ func (s *session) topicsCommand() *cobra.Command {
 
 	groups := leaf("groups", "List shared subscription groups, longest queue first", func(cmd *cobra.Command, _ []string) error {
 		maxRows := 1000
-		a, err := ask.Fetch[lacewing.Groups](s.Own.ListGroups(cmd.Context(), &lacewing.ListGroupsParams{Limit: &maxRows}))
+		a, err := apiclient.Fetch[lacewing.Groups](s.Lacewing.ListGroups(cmd.Context(), &lacewing.ListGroupsParams{Limit: &maxRows}))
 		if err != nil {
 			return err
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
@@ -79,7 +79,7 @@ func (s *session) startBackgroundTrace(kind, target, file string, seconds int) e
 		"trace", kind, "--into=" + file, "--seconds=" + strconv.Itoa(seconds), "--", target,
 	}}
 	if given { // other users can read a process's arguments
-		c.Env = append(c.Env, ask.PasswordVariable+"="+password)
+		c.Env = append(c.Env, apiclient.PasswordVariable+"="+password)
 	}
 	detach(c)
 	r, w, err := os.Pipe()
@@ -112,7 +112,7 @@ func (s *session) traceInto(ctx context.Context, out io.Writer, p *nodeapi.Trace
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	p.File = &file
-	lines, err := ask.Stream(s.Control.Trace(ctx, p))
+	lines, err := apiclient.Stream(s.Control.Trace(ctx, p))
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (b *limitedWriter) Write(p []byte) (int, error) {
 
 func (s *session) traceList() *cobra.Command {
 	return leaf("list", "List the traces that are writing to files", func(cmd *cobra.Command, _ []string) error {
-		a, err := ask.Fetch[[]nodeapi.RunningTrace](s.Control.ListTraces(cmd.Context()))
+		a, err := apiclient.Fetch[[]nodeapi.RunningTrace](s.Control.ListTraces(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -169,7 +169,7 @@ func (s *session) traceStop() *cobra.Command {
 		default:
 			return fmt.Errorf("unknown trace type %q; use client or topic", args[0])
 		}
-		if err := ask.Do(s.Control.StopTraces(cmd.Context(), &p)); err != nil {
+		if err := apiclient.Do(s.Control.StopTraces(cmd.Context(), &p)); err != nil {
 			return err
 		}
 		return s.report(cmd, "stopped tracing %s %s", args[0], args[1])

@@ -131,9 +131,3 @@ func (l *limitedListener) Close() error {
 }
 
 var _ net.Listener = (*limitedListener)(nil)
-
-// Gate is the former name of [ConnLimiter].
-type Gate = ConnLimiter
-
-// NewGate is the former name of [NewConnLimiter].
-func NewGate(max int) *ConnLimiter { return NewConnLimiter(max) }

@@ -92,8 +92,8 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 	if st, err := c.s.o.Admin.Storage(ctx); err == nil {
 		c.store(ch, st)
 	}
-	if c.s.o.Figures != nil {
-		for _, f := range c.s.o.Figures() {
+	if c.s.o.Metrics != nil {
+		for _, f := range c.s.o.Metrics() {
 			kind := prometheus.GaugeValue
 			if f.Counter {
 				kind = prometheus.CounterValue
@@ -263,6 +263,3 @@ func flag(b bool) float64 {
 }
 
 var _ prometheus.Collector = (*brokerCollector)(nil)
-
-// Figure is the former name of [Metric].
-type Figure = Metric

@@ -89,8 +89,8 @@ type Options struct {
 	MQTT http.Handler
 	// Processor returns the CPU usage since its last call, from 0 to 1, and whether it is known. It may be nil.
 	Processor func() (share float64, known bool)
-	// Figures returns additional Prometheus metrics of this node. It may be nil.
-	Figures func() []Metric
+	// Metrics returns additional Prometheus metrics of this node. It may be nil.
+	Metrics func() []Metric
 }
 
 // Server handles the HTTP requests of one node. It is safe for concurrent use.

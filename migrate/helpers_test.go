@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -48,7 +48,7 @@ func restart(t *testing.T, n *node.Node) *node.Node {
 
 func dirOf(n *node.Node) string { return n.Config().String("node.data_dir") }
 
-func at(n *node.Node) *options { return &options{where: ask.Where{DataDir: dirOf(n)}} }
+func at(n *node.Node) *options { return &options{where: apiclient.Target{DataDir: dirOf(n)}} }
 
 func tryImport(t testing.TB, o *options, inv *inventory.Inventory) (*report, error) {
 	client, state, err := o.connect(t.Context())

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 )
 
 const migrateHelp = `Migrate from EMQ, EMQX or mosquitto.
@@ -47,7 +47,7 @@ a SOURCE, it also counts the sessions and connections that remain on the old bro
 
 // options holds the command-line flags.
 type options struct {
-	where         ask.Where
+	where         apiclient.Target
 	with          []string
 	json          bool
 	queues, again bool

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
@@ -51,7 +51,7 @@ func (o *options) connect(ctx context.Context) (*api.APIClient, api.ImportStatus
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	state, err := ask.Fetch[api.ImportStatus](n.Control.ImportStatus(ctx))
+	state, err := apiclient.Fetch[api.ImportStatus](n.Control.ImportStatus(ctx))
 	return n.Control, state.Value, err
 }
 
@@ -96,7 +96,7 @@ func (m *importer) importSetup(ctx context.Context, check bool) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	inv := m.inv
-	notes, err := ask.Fetch[api.ImportNotes](m.node.ImportSetup(ctx, api.ImportSetup{
+	notes, err := apiclient.Fetch[api.ImportNotes](m.node.ImportSetup(ctx, api.ImportSetup{
 		Check: check, Settings: inv.Settings, Files: inv.Files, Rules: inv.Rules, FirstRules: inv.FirstRules, Plugins: inv.Plugins,
 	}))
 	if err == nil && !check {
@@ -158,7 +158,7 @@ func (m *importer) send(ctx context.Context, parts []part) error {
 				size += p.add(&b, i)
 			}
 			call, cancel := context.WithTimeout(ctx, callTimeout)
-			tallies, err := ask.Fetch[api.ImportTallies](m.node.ImportBatch(call, b))
+			tallies, err := apiclient.Fetch[api.ImportTallies](m.node.ImportBatch(call, b))
 			cancel()
 			if err != nil {
 				return fmt.Errorf("import %s: %w", p.kind, err)

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -88,13 +88,13 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 	testkit.Must(t, err)
 	defer taken.Close()
 	inv.Settings["listener.tcp.busy"] = taken.Addr().String()
-	overHTTP := &options{where: ask.Where{URL: "http://" + n.Addr("http dashboard"), User: "admin:public"}}
+	overHTTP := &options{where: apiclient.Target{URL: "http://" + n.Addr("http dashboard"), User: "admin:public"}}
 	says(t, textOf(mustImport(t, overHTTP, inv)), "settings 4 3 1 0 0", "queued 4 4 0 0 0", "admins 2 2 0 0 0",
 		"listener.tcp.external: the node has its own value", "restart the node")
 	checkSecured(t, n)
 	for _, who := range []string{"admin:public", "app:s"} {
 		overHTTP.where.User = who
-		if _, err := tryImport(t, overHTTP, fleet(t)); ask.Refused(err) == nil {
+		if _, err := tryImport(t, overHTTP, fleet(t)); apiclient.Refused(err) == nil {
 			t.Errorf("as %s: %v", who, err)
 		}
 	}
@@ -254,7 +254,7 @@ func TestCluster(t *testing.T) {
 	for _, n := range nodes {
 		testkit.Eventually(t, "the cluster is whole", func() bool {
 			_, err := device(t, n, "at "+n.Name(), "", "")
-			return err == nil && len(n.Store().View().Marks().Up) == 3
+			return err == nil && len(n.Store().View().Liveness().Up) == 3
 		})
 	}
 	run := func(n *node.Node) { // on a busy machine a node may be silent for a moment

@@ -50,7 +50,7 @@ func newMesh(t *testing.T) *mesh {
 		t.FailNow()
 	}
 	for _, n := range c.nodes {
-		testkit.Eventually(t, "all are marked up", func() bool { return len(n.Store().View().Marks().Up) == 3 })
+		testkit.Eventually(t, "all are marked up", func() bool { return len(n.Store().View().Liveness().Up) == 3 })
 	}
 	c.linked(0, 1, 2)
 	return c

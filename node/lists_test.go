@@ -53,7 +53,7 @@ func threeNodes(t *testing.T) []*node.Node {
 				}
 			}
 			users, err2 := n.Service().Users(t.Context())
-			return err == nil && err2 == nil && running == 3 && len(users) == 1 && len(n.Store().View().Marks().Up) == 3
+			return err == nil && err2 == nil && running == 3 && len(users) == 1 && len(n.Store().View().Liveness().Up) == 3
 		})
 	}
 	return nodes

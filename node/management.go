@@ -54,7 +54,7 @@ func (n *Node) startManagement() error {
 		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
 		Private:     map[string]http.Handler{ControlPath + "/": m.nodeAPI}, Lacewing: lacewingAPI,
 		Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
-		Sync: n.meta.Sync, Processor: cpu, Figures: n.metrics,
+		Sync: n.meta.Sync, Processor: cpu, Metrics: n.metrics,
 	})
 	if err != nil {
 		return err

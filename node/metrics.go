@@ -11,8 +11,8 @@ import (
 )
 
 // metrics returns the Prometheus metrics that the EMQ APIs have no place for.
-func (n *Node) metrics() []impl.Figure {
-	return slices.Concat(n.homesFigures(), n.listeners.Metrics(), n.authMetrics(), n.engineMetrics(), n.pluginMetrics(), n.connectorMetrics(), []impl.Figure{{
+func (n *Node) metrics() []impl.Metric {
+	return slices.Concat(n.homesFigures(), n.listeners.Metrics(), n.authMetrics(), n.engineMetrics(), n.pluginMetrics(), n.connectorMetrics(), []impl.Metric{{
 		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
 		Counter: true, Value: float64(n.logging.dropped()),
 	}, {
@@ -47,35 +47,35 @@ var engineCounters = []struct {
 }
 
 // authMetrics returns the load on each external authenticator and source of access rules.
-func (n *Node) authMetrics() (out []impl.Figure) {
+func (n *Node) authMetrics() (out []impl.Metric) {
 	for _, w := range n.engine.AuthWaits() {
 		labels := map[string]string{"authenticator": w.Name}
 		out = append(out,
-			impl.Figure{Name: "lacewing_auth_asked", Help: "Logins that the authenticator is currently checking.", Labels: labels, Value: float64(w.Asked)},
-			impl.Figure{Name: "lacewing_auth_queued", Help: "Logins that are queued for the authenticator.", Labels: labels, Value: float64(w.Queued)})
+			impl.Metric{Name: "lacewing_auth_asked", Help: "Logins that the authenticator is currently checking.", Labels: labels, Value: float64(w.Asked)},
+			impl.Metric{Name: "lacewing_auth_queued", Help: "Logins that are queued for the authenticator.", Labels: labels, Value: float64(w.Queued)})
 	}
 	for _, w := range n.engine.AccessWaits() {
 		labels := map[string]string{"source": w.Name}
 		out = append(out,
-			impl.Figure{Name: "lacewing_access_asked", Help: "Clients whose access rules are currently being fetched from the source.", Labels: labels, Value: float64(w.Asked)},
-			impl.Figure{Name: "lacewing_access_queued", Help: "Clients that are queued for the source of access rules.", Labels: labels, Value: float64(w.Queued)})
+			impl.Metric{Name: "lacewing_access_asked", Help: "Clients whose access rules are currently being fetched from the source.", Labels: labels, Value: float64(w.Asked)},
+			impl.Metric{Name: "lacewing_access_queued", Help: "Clients that are queued for the source of access rules.", Labels: labels, Value: float64(w.Queued)})
 	}
 	return out
 }
 
-func (n *Node) engineMetrics() (out []impl.Figure) {
+func (n *Node) engineMetrics() (out []impl.Metric) {
 	values := n.engine.Metrics()
 	for _, c := range engineCounters {
-		out = append(out, impl.Figure{Name: "lacewing_" + c.name + "_total", Help: c.help, Counter: true, Value: float64(values[c.metric])})
+		out = append(out, impl.Metric{Name: "lacewing_" + c.name + "_total", Help: c.help, Counter: true, Value: float64(values[c.metric])})
 	}
 	return out
 }
 
 // pluginMetrics reports whether plugins can reach what they depend on.
-func (n *Node) pluginMetrics() (out []impl.Figure) {
+func (n *Node) pluginMetrics() (out []impl.Metric) {
 	for _, p := range n.plugins.List() {
 		if p.Health || len(p.Away) > 0 {
-			out = append(out, impl.Figure{
+			out = append(out, impl.Metric{
 				Name: "lacewing_plugin_away", Help: "Servers and other dependencies of the plugin that are unavailable. A plugin that failed to start counts as one.",
 				Labels: map[string]string{"plugin": p.Name}, Value: float64(len(p.Away)),
 			})
@@ -85,10 +85,10 @@ func (n *Node) pluginMetrics() (out []impl.Figure) {
 }
 
 // connectorMetrics returns the metrics of web hooks and bridges.
-func (n *Node) connectorMetrics() (out []impl.Figure) {
+func (n *Node) connectorMetrics() (out []impl.Metric) {
 	for _, c := range n.plugins.Connectors() {
 		add := func(name, help string, counter bool, v int64) {
-			out = append(out, impl.Figure{
+			out = append(out, impl.Metric{
 				Name: "lacewing_connector_" + name, Help: help, Counter: counter, Value: float64(v),
 				Labels: map[string]string{"kind": c.Kind, "name": c.Name},
 			})

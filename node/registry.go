@@ -25,8 +25,8 @@ func (n *Node) startHomes() {
 	}
 	n.registry = cluster.NewRegistry(cluster.RegistryOptions{
 		Self: n.meta.NodeID(), Boot: n.cluster.BootID(), Sessions: n.engine, Calls: n.cluster.HomeCalls(),
-		Liveness:   func() raftstore.Marks { return n.meta.View().Marks() },
-		Changed:    func() <-chan struct{} { return n.meta.Watch(raftstore.MarksTable) },
+		Liveness:   func() raftstore.Liveness { return n.meta.View().Liveness() },
+		Changed:    func() <-chan struct{} { return n.meta.Watch(raftstore.LivenessTable) },
 		HoldsLease: n.cluster.HoldsLease, QuorumLost: n.cluster.Alone,
 		Members:  n.cluster.MemberIDs,
 		Level:    func() int { return n.meta.FeatureLevel() },
@@ -46,7 +46,7 @@ func (n *Node) followHomes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-n.meta.Watch(raftstore.MarksTable): // react at once, because earlier clients are not registered
+		case <-n.meta.Watch(raftstore.LivenessTable): // react at once, because earlier clients are not registered
 		}
 	}
 }
@@ -78,21 +78,21 @@ func (n *Node) stopHomes(ctx context.Context) {
 }
 
 // homesFigures returns the registry's Prometheus metrics.
-func (n *Node) homesFigures() []impl.Figure {
+func (n *Node) homesFigures() []impl.Metric {
 	if n.registry == nil {
 		return nil
 	}
 	s := n.registry.Stats()
 	arriving, leaving := n.engine.Moves()
-	gauge := func(name, help string, v int64) impl.Figure {
-		return impl.Figure{Name: "lacewing_registry_" + name, Help: help, Value: float64(v)}
+	gauge := func(name, help string, v int64) impl.Metric {
+		return impl.Metric{Name: "lacewing_registry_" + name, Help: help, Value: float64(v)}
 	}
-	counter := func(name, help string, v int64) impl.Figure {
+	counter := func(name, help string, v int64) impl.Metric {
 		f := gauge(name+"_total", help, v)
 		f.Counter = true
 		return f
 	}
-	return []impl.Figure{
+	return []impl.Metric{
 		gauge("epoch", "Epoch of the liveness table, which records which nodes are up.", int64(s.Epoch)),
 		gauge("entries", "Clients whose home node this node tracks as a shard's owner or backup owner.", s.Entries),
 		gauge("unsettled", "Claims that this node has granted and that are not settled yet.", s.Unsettled),

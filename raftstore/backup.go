@@ -15,7 +15,7 @@ func (s *Store) Backup(w io.Writer) error {
 	out := newStreamWriter(w)
 	out.record(recBackup, backupRecord{Node: s.NodeID(), SealKey: s.dir.seal.Load().key, Time: time.Now().Unix()})
 	st := *s.fsm.view()
-	st.members, st.key, st.marks = tree[Member]{}, clusterKey{}, Marks{} // these describe the cluster, not its data
+	st.members, st.key, st.marks = tree[Member]{}, clusterKey{}, Liveness{} // these describe the cluster, not its data
 	st.recent, st.recentAge = tree[request]{}, tree[string]{}
 	st.write(out)
 	if err := out.end(); err != nil {

@@ -55,9 +55,9 @@ const (
 
 // The feature levels that log entries can require; see [Store.LogLevel].
 const (
-	MarksLevel  = 2
-	datedLevel  = 5
-	importLevel = 6
+	LivenessLevel = 2
+	datedLevel    = 5
+	importLevel   = 6
 )
 
 // The command bodies.

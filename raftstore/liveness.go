@@ -5,15 +5,15 @@ import (
 	"maps"
 )
 
-// Marks is the replicated record of which members are up. The leader writes it. Each write starts a new epoch, for
+// Liveness is the replicated record of which members are up. The leader writes it. Each write starts a new epoch, for
 // which the shards of the client registry are assigned again.
-type Marks struct {
-	Epoch uint64          `json:"epoch"` // number of writes; 0 before the first
-	Up    map[string]Life `json:"up"`    // by node ID; never modified in place
+type Liveness struct {
+	Epoch uint64                 `json:"epoch"` // number of writes; 0 before the first
+	Up    map[string]Incarnation `json:"up"`    // by node ID; never modified in place
 }
 
-// Life is one incarnation of a node: a period in which the same process was continuously up.
-type Life struct {
+// Incarnation is one incarnation of a node: a period in which the same process was continuously up.
+type Incarnation struct {
 	Since uint64 `json:"since"` // the epoch in which it was marked up
 	Boot  string `json:"boot"`  // identifies the process
 }
@@ -23,12 +23,12 @@ type putMarks struct {
 	Up   map[string]string `json:"up"`   // boot ID by node ID
 }
 
-// Marks returns the liveness record. The caller must not modify its map.
-func (v View) Marks() Marks { return v.s.marks }
+// Liveness returns the liveness record. The caller must not modify its map.
+func (v View) Liveness() Liveness { return v.s.marks }
 
-// PutMarks marks the given nodes as up and all others as down. up maps node IDs to boot IDs, and from is the epoch that
+// PutLiveness marks the given nodes as up and all others as down. up maps node IDs to boot IDs, and from is the epoch that
 // the caller has seen. Error: [ErrExists] if the epoch has changed.
-func (s *Store) PutMarks(ctx context.Context, from uint64, up map[string]string) error {
+func (s *Store) PutLiveness(ctx context.Context, from uint64, up map[string]string) error {
 	if len(up) > maxMembers {
 		return invalid("more than %d nodes", maxMembers)
 	}
@@ -45,14 +45,14 @@ func (s *state) putMarks(c *putMarks) (outcome, changes) {
 	if c.From != s.marks.Epoch {
 		return exists, 0
 	}
-	next := Marks{Epoch: c.From + 1, Up: make(map[string]Life, len(c.Up))}
+	next := Liveness{Epoch: c.From + 1, Up: make(map[string]Incarnation, len(c.Up))}
 	for id, boot := range c.Up {
 		life, was := s.marks.Up[id]
 		if !was || life.Boot != boot {
-			life = Life{Since: next.Epoch, Boot: boot}
+			life = Incarnation{Since: next.Epoch, Boot: boot}
 		}
 		next.Up[id] = life
 	}
 	s.marks = next
-	return done, changed(MarksTable)
+	return done, changed(LivenessTable)
 }

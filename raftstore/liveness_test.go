@@ -14,20 +14,20 @@ func TestMarks(t *testing.T) {
 		from uint64
 		up   map[string]string
 		err  error
-		want map[string]Life
+		want map[string]Incarnation
 	}{
-		{0, map[string]string{"a": "1", "b": "1"}, nil, map[string]Life{"a": {1, "1"}, "b": {1, "1"}}},
-		{0, map[string]string{"a": "1"}, ErrExists, map[string]Life{"a": {1, "1"}, "b": {1, "1"}}},
-		{1, map[string]string{"a": "1"}, nil, map[string]Life{"a": {1, "1"}}},
-		{2, map[string]string{"a": "1", "b": "1"}, nil, map[string]Life{"a": {1, "1"}, "b": {3, "1"}}},
-		{3, map[string]string{"a": "2", "b": "1"}, nil, map[string]Life{"a": {4, "2"}, "b": {3, "1"}}},
-		{4, map[string]string{"": "2"}, ErrInvalid, map[string]Life{"a": {4, "2"}, "b": {3, "1"}}},
+		{0, map[string]string{"a": "1", "b": "1"}, nil, map[string]Incarnation{"a": {1, "1"}, "b": {1, "1"}}},
+		{0, map[string]string{"a": "1"}, ErrExists, map[string]Incarnation{"a": {1, "1"}, "b": {1, "1"}}},
+		{1, map[string]string{"a": "1"}, nil, map[string]Incarnation{"a": {1, "1"}}},
+		{2, map[string]string{"a": "1", "b": "1"}, nil, map[string]Incarnation{"a": {1, "1"}, "b": {3, "1"}}},
+		{3, map[string]string{"a": "2", "b": "1"}, nil, map[string]Incarnation{"a": {4, "2"}, "b": {3, "1"}}},
+		{4, map[string]string{"": "2"}, ErrInvalid, map[string]Incarnation{"a": {4, "2"}, "b": {3, "1"}}},
 	} {
-		watch := s.Watch(MarksTable)
-		if err := s.PutMarks(ctx, step.from, step.up); !errors.Is(err, step.err) {
+		watch := s.Watch(LivenessTable)
+		if err := s.PutLiveness(ctx, step.from, step.up); !errors.Is(err, step.err) {
 			t.Fatalf("step %d: got %v, want %v", i, err, step.err)
 		}
-		if got := s.View().Marks().Up; !maps.Equal(got, step.want) {
+		if got := s.View().Liveness().Up; !maps.Equal(got, step.want) {
 			t.Fatalf("step %d: got %v, want %v", i, got, step.want)
 		}
 		select {
@@ -42,7 +42,7 @@ func TestMarks(t *testing.T) {
 		}
 	}
 	s = reopen(t, s)
-	if got := s.View().Marks(); got.Epoch != 4 || got.Up["a"] != (Life{4, "2"}) {
+	if got := s.View().Liveness(); got.Epoch != 4 || got.Up["a"] != (Incarnation{4, "2"}) {
 		t.Errorf("after a restart: got %v", got)
 	}
 }

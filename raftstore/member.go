@@ -84,7 +84,7 @@ func (s *Store) LogLevel() int {
 	case s.fsm.view().marks.Epoch == 0:
 		return 0
 	case s.FeatureLevel() < datedLevel:
-		return MarksLevel
+		return LivenessLevel
 	}
 	return datedLevel
 }
@@ -92,11 +92,11 @@ func (s *Store) LogLevel() int {
 // IsMember reports whether this node belongs to a cluster, which may be a cluster of one.
 func (s *Store) IsMember() bool { return s.isServer(s.NodeID()) }
 
-// Book returns a node's row of the member table, whether or not the node is in raft's configuration.
-func (s *Store) Book(id string) (Member, bool) { return s.fsm.view().members.get(id) }
+// MemberRecord returns a node's row of the member table, whether or not the node is in raft's configuration.
+func (s *Store) MemberRecord(id string) (Member, bool) { return s.fsm.view().members.get(id) }
 
-// BookRows returns all rows of the member table, ordered by ID.
-func (s *Store) BookRows() []Member { return all(s.fsm.view().members) }
+// MemberRecords returns all rows of the member table, ordered by ID.
+func (s *Store) MemberRecords() []Member { return all(s.fsm.view().members) }
 
 // IsEmpty reports whether this node has no raft state on disk.
 func (s *Store) IsEmpty() bool {
@@ -174,7 +174,7 @@ func (s *Store) AddMember(ctx context.Context, m Member, replaces string) error 
 			return err
 		}
 	}
-	for _, o := range s.BookRows() {
+	for _, o := range s.MemberRecords() {
 		if o.Name == m.Name && o.ID != m.ID && o.ID != replaces {
 			return ErrExists
 		}
@@ -211,7 +211,7 @@ func (s *Store) Promote(id string) error {
 // RemoveMember removes another node from the cluster, with its configuration and plugin rows. This node must be the
 // leader. Errors: [ErrNotLeader], [ErrNoLeader], [ErrNotFound].
 func (s *Store) RemoveMember(ctx context.Context, id string) error {
-	_, known := s.Book(id)
+	_, known := s.MemberRecord(id)
 	if !known && !s.isServer(id) {
 		return ErrNotFound
 	}

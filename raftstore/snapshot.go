@@ -225,7 +225,7 @@ func (s *state) read(t record, j []byte) error {
 	case recClusterKey:
 		return readInto(j, func(k clusterKey) { s.key = k })
 	case recMarks:
-		return readInto(j, func(m Marks) { s.marks = m })
+		return readInto(j, func(m Liveness) { s.marks = m })
 	case recRequest:
 		return readInto(j, func(r requestRecord) {
 			s.recent = s.recent.put(string(r.ID), request{r.Age, r.Outcome})

@@ -21,8 +21,8 @@ const (
 	PluginStates
 	PluginConfigs
 	Credentials
-	Members    // the member table; see [Store.Members]
-	MarksTable // see [Store.PutMarks]
+	Members       // the member table; see [Store.Members]
+	LivenessTable // see [Store.PutLiveness]
 	sealKeys
 	tableCount
 )
@@ -102,7 +102,7 @@ type state struct {
 	credSpellings tree[string] // by kind, prepared name and name, where the two differ: the name
 	members       tree[Member] // by node ID
 	key           clusterKey
-	marks         Marks
+	marks         Liveness
 	recent        tree[request] // by request ID: the outcome, for retries
 	recentAge     tree[string]  // by age: request id
 	clock         uint64        // counts requests; the age of the next one

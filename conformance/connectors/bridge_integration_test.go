@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -158,7 +158,7 @@ func TestMoves(t *testing.T) {
 	heir.awaitEmpty()
 	heir.act(api.ActionStop, "")
 	clients[1].Say("up/x", 2, numbers(0, 20)...)
-	testkit.Must(t, ask.Do(heir.API.Own.DrainNode(t.Context(), heir.Name())))
+	testkit.Must(t, apiclient.Do(heir.API.Lacewing.DrainNode(t.Context(), heir.Name())))
 	heir.awaitEmpty() // a node that is drained hands the bridge over, with its queue
 	runner.act(api.ActionStart, "")
 	there.Want("up/x", 2, numbers(0, 20)...)

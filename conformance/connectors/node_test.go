@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -39,7 +39,7 @@ func cluster(t testing.TB, each ...[]string) (nodes []*broker) {
 // row is what the API says of the first connector of this node.
 func (b *broker) row() api.Connector {
 	b.t.Helper()
-	all, err := ask.Fetch[api.Connectors](b.API.Own.ListConnectors(b.t.Context()))
+	all, err := apiclient.Fetch[api.Connectors](b.API.Lacewing.ListConnectors(b.t.Context()))
 	testkit.Must(b.t, err)
 	for _, c := range all.Value.Items {
 		if c.Node == b.Name() {
@@ -75,7 +75,7 @@ func (b *broker) awaitAlarm(prefix string) {
 func (b *broker) act(verb api.ConnectorVerb, topic string) {
 	b.t.Helper()
 	c := b.row()
-	testkit.Must(b.t, ask.Do(b.API.Own.ActOnConnector(b.t.Context(), c.Kind, c.Name, api.ConnectorAction{Action: verb, Topic: &topic})))
+	testkit.Must(b.t, apiclient.Do(b.API.Lacewing.ActOnConnector(b.t.Context(), c.Kind, c.Name, api.ConnectorAction{Action: verb, Topic: &topic})))
 }
 
 // numbers are the texts from first up to end.

@@ -83,7 +83,7 @@ func cluster(t *testing.T) []*node.Node {
 				}
 			}
 			// Until all nodes are marked up, a client whose session another node may have is refused.
-			if err == nil && (running != len(nodes) || len(n.Store().View().Marks().Up) != len(nodes)) {
+			if err == nil && (running != len(nodes) || len(n.Store().View().Liveness().Up) != len(nodes)) {
 				return fmt.Errorf("%s sees %d of %d nodes", n.Name(), running, len(nodes))
 			}
 			return err

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -70,20 +70,20 @@ func TestSNIsListedAndKicked(t *testing.T) {
 	d.want("PUBACK", "\x0dup\x00\x01\x00")
 	c.Want("up", 1, "hello")
 
-	clients, err := ask.Fetch[lacewing.Clients](b.API.Own.SearchClients(t.Context(), &lacewing.SearchClientsParams{}))
+	clients, err := apiclient.Fetch[lacewing.Clients](b.API.Lacewing.SearchClients(t.Context(), &lacewing.SearchClientsParams{}))
 	testkit.Must(t, err)
 	if !slices.ContainsFunc(clients.Value.Items, func(c lacewing.Client) bool {
 		return c.ClientId == "sensor" && c.Protocol != nil && *c.Protocol == "MQTT-SN"
 	}) {
 		t.Errorf("got %+v, want sensor with MQTT-SN", clients.Value)
 	}
-	listeners, err := ask.Fetch[[]v3.NodeListeners](b.API.V3.ListListeners(t.Context()))
+	listeners, err := apiclient.Fetch[[]v3.NodeListeners](b.API.V3.ListListeners(t.Context()))
 	testkit.Must(t, err)
 	if !slices.ContainsFunc(listeners.Value[0].Listeners, func(l v3.ListenerRow) bool { return l.Protocol == "mqtt:sn" && l.CurrentConns == 1 }) {
 		t.Errorf("got %+v, want mqtt:sn with one connection", listeners.Value)
 	}
 
-	testkit.Must(t, ask.Do(b.API.V3.KickoutConnection(t.Context(), "sensor")))
+	testkit.Must(t, apiclient.Do(b.API.V3.KickoutConnection(t.Context(), "sensor")))
 	d.want("DISCONNECT", "\x18")
 }
 

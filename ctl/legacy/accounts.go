@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 // ok prints EMQ's success message.
@@ -37,13 +37,13 @@ type plugin struct {
 
 func (c *call) pluginRows() ([]plugin, error) {
 	if c.release == emq2 {
-		a, err := ask.Fetch[[]plugin](c.V2.ListNodePlugins(c, c.self))
+		a, err := apiclient.Fetch[[]plugin](c.V2.ListNodePlugins(c, c.self))
 		for i := range a.Value { // the documented v2 API reports version 2.3
 			_, a.Value[i].Version, _ = c.product()
 		}
 		return a.Value, err
 	}
-	a, err := ask.Fetch[[]plugin](c.V3.ListNodePlugins(c, c.self))
+	a, err := apiclient.Fetch[[]plugin](c.V3.ListNodePlugins(c, c.self))
 	return a.Value, err
 }
 
@@ -71,7 +71,7 @@ func (c *call) printPluginError(doing string, err error, unknown string) error {
 }
 
 func (c *call) load(args []string) error {
-	if err := ask.Do(c.V3.LoadPlugin(c, c.self, args[0])); err != nil {
+	if err := apiclient.Do(c.V3.LoadPlugin(c, c.self, args[0])); err != nil {
 		return c.printPluginError("load", err, "not_found")
 	}
 	c.printf("Start apps: [%s]\nPlugin %s loaded successfully.\n", atom(args[0]), args[0])
@@ -79,7 +79,7 @@ func (c *call) load(args []string) error {
 }
 
 func (c *call) unload(args []string) error {
-	if err := ask.Do(c.V3.UnloadPlugin(c, c.self, args[0])); err != nil {
+	if err := apiclient.Do(c.V3.UnloadPlugin(c, c.self, args[0])); err != nil {
 		return c.printPluginError("unload", err, "not_started")
 	}
 	c.printf("Plugin %s unloaded successfully.\n", args[0])
@@ -87,7 +87,7 @@ func (c *call) unload(args []string) error {
 }
 
 func (c *call) reload(args []string) error {
-	if err := ask.Do(c.Control.ReloadPlugin(c, args[0])); err != nil {
+	if err := apiclient.Do(c.Control.ReloadPlugin(c, args[0])); err != nil {
 		return c.printPluginError("reload", err, "not_started")
 	}
 	c.printf("Plugin %s reloaded successfully.\n", args[0])
@@ -95,7 +95,7 @@ func (c *call) reload(args []string) error {
 }
 
 func (c *call) names(resp *http.Response, err error) error {
-	a, err := ask.Fetch[[]string](resp, err)
+	a, err := apiclient.Fetch[[]string](resp, err)
 	for _, n := range a.Value {
 		c.printf("%s\n", sanitize(n))
 	}
@@ -105,20 +105,20 @@ func (c *call) names(resp *http.Response, err error) error {
 func (c *call) users([]string) error { return c.names(c.V3.ListUsername(c)) }
 
 func (c *call) addUser(args []string) error {
-	return c.done(ask.Do(c.V3.AddUsername(c, v3.UsernameCredentials{Username: args[0], Password: args[1]})), "{error,%s}")
+	return c.done(apiclient.Do(c.V3.AddUsername(c, v3.UsernameCredentials{Username: args[0], Password: args[1]})), "{error,%s}")
 }
 
 func (c *call) delUser(args []string) error {
-	return c.done(ask.Do(c.V3.DeleteUsername(c, args[0])), "ok")
+	return c.done(apiclient.Do(c.V3.DeleteUsername(c, args[0])), "ok")
 }
 
 func (c *call) clientids([]string) error { return c.names(c.V3.ListClientid(c)) }
 
 // addClientid adds a client ID, or replaces its password if it exists.
 func (c *call) addClientid(args []string) error {
-	err := ask.Do(c.V3.AddClientid(c, v3.ClientidCredentials{Clientid: args[0], Password: args[1]}))
+	err := apiclient.Do(c.V3.AddClientid(c, v3.ClientidCredentials{Clientid: args[0], Password: args[1]}))
 	if why, _ := refusalMessage(err); strings.Contains(why, "existed") {
-		err = ask.Do(c.V3.UpdateClientid(c, args[0], v3.PasswordChange{Password: args[1]}))
+		err = apiclient.Do(c.V3.UpdateClientid(c, args[0], v3.PasswordChange{Password: args[1]}))
 	}
 	why, other := refusalMessage(err)
 	switch {
@@ -133,7 +133,7 @@ func (c *call) addClientid(args []string) error {
 }
 
 func (c *call) delClientid(args []string) error {
-	return c.done(ask.Do(c.V3.DeleteClientid(c, args[0])), "ok")
+	return c.done(apiclient.Do(c.V3.DeleteClientid(c, args[0])), "ok")
 }
 
 func (c *call) addAdmin(args []string) error {
@@ -141,14 +141,16 @@ func (c *call) addAdmin(args []string) error {
 	if len(args) > 2 {
 		u.Tags = &args[2]
 	}
-	return c.done(ask.Do(c.V3.CreateUser(c, u)), `Error: "%s"`)
+	return c.done(apiclient.Do(c.V3.CreateUser(c, u)), `Error: "%s"`)
 }
 
 func (c *call) passwd(args []string) error {
-	return c.admin(ask.Do(c.Control.SetPassword(c, args[0], nodeapi.NewPassword{Password: args[1]})))
+	return c.admin(apiclient.Do(c.Control.SetPassword(c, args[0], nodeapi.NewPassword{Password: args[1]})))
 }
 
-func (c *call) delAdmin(args []string) error { return c.admin(ask.Do(c.V3.DeleteUser(c, args[0]))) }
+func (c *call) delAdmin(args []string) error {
+	return c.admin(apiclient.Do(c.V3.DeleteUser(c, args[0])))
+}
 
 // admin prints the result of a change to an admin user. A missing user has a special message.
 func (c *call) admin(err error) error {
@@ -161,14 +163,14 @@ func (c *call) admin(err error) error {
 
 // lookup returns an API key, or nil if it does not exist.
 func (c *call) lookup(id string) (*v3.AppDetail, error) {
-	a, err := ask.Fetch[any](c.V3.LookupApp(c, id))
+	a, err := apiclient.Fetch[any](c.V3.LookupApp(c, id))
 	if _, err := refusalMessage(err); err != nil {
 		return nil, err
 	}
 	if m, ok := a.Value.(map[string]any); !ok || m["app_id"] == nil {
 		return nil, nil
 	}
-	d, err := ask.Fetch[v3.AppDetail](c.V3.LookupApp(c, id))
+	d, err := apiclient.Fetch[v3.AppDetail](c.V3.LookupApp(c, id))
 	return &d.Value, err
 }
 
@@ -184,7 +186,7 @@ func appFields(d *v3.AppDetail) []string {
 }
 
 func (c *call) apps([]string) error {
-	a, err := ask.Fetch[[]v3.AppRow](c.V3.ListApps(c))
+	a, err := apiclient.Fetch[[]v3.AppRow](c.V3.ListApps(c))
 	if err != nil {
 		return err
 	}
@@ -213,7 +215,7 @@ func (c *call) app(args []string) error {
 
 func (c *call) addApp(args []string) error {
 	on, desc := true, "Application user"
-	a, err := ask.Fetch[v3.AppSecret](c.V3.AddApp(c, v3.NewApp{AppId: args[0], Name: &args[1], Desc: &desc, Status: &on}))
+	a, err := apiclient.Fetch[v3.AppSecret](c.V3.AddApp(c, v3.NewApp{AppId: args[0], Name: &args[1], Desc: &desc, Status: &on}))
 	if err != nil {
 		return c.done(err, "Error: %s")
 	}
@@ -240,12 +242,14 @@ func (c *call) updateApp(args []string) error {
 	return nil
 }
 
-func (c *call) delApp(args []string) error { return c.done(ask.Do(c.V3.DelApp(c, args[0])), "ok") }
+func (c *call) delApp(args []string) error {
+	return c.done(apiclient.Do(c.V3.DelApp(c, args[0])), "ok")
+}
 
 // eachRetained calls show for each retained message and returns their number. With a size of 1, it only counts them.
 func (c *call) eachRetained(size int, show func(nodeapi.RetainedMessage)) (total int, err error) {
 	for offset := 0; ; offset += size {
-		a, err := ask.Fetch[nodeapi.RetainedPage](c.Control.ListRetained(c, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
+		a, err := apiclient.Fetch[nodeapi.RetainedPage](c.Control.ListRetained(c, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
 		if err != nil || show == nil {
 			return a.Value.Total, err
 		}
@@ -272,7 +276,7 @@ func (c *call) retainedTopics([]string) error {
 }
 
 func (c *call) cleanRetained([]string) error {
-	a, err := ask.Fetch[nodeapi.Counted](c.Control.CleanRetained(c, &nodeapi.CleanRetainedParams{Filter: "#"}))
+	a, err := apiclient.Fetch[nodeapi.Counted](c.Control.CleanRetained(c, &nodeapi.CleanRetainedParams{Filter: "#"}))
 	if err == nil {
 		c.printf("Cleaned %d retained messages\n", a.Value.Count)
 	}

@@ -3,7 +3,7 @@ package legacy
 import (
 	"strconv"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -74,7 +74,7 @@ func changeBridge(verb lacewing.ConnectorVerb, what string) func(*call, []string
 				return err
 			}
 		}
-		if err := ask.Do(c.Own.ActOnConnector(c, lacewing.KindBridge, args[0], a)); err != nil {
+		if err := apiclient.Do(c.Lacewing.ActOnConnector(c, lacewing.KindBridge, args[0], a)); err != nil {
 			return err
 		}
 		c.printf("%s successfully.\n", what)

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 // pageSize is the number of rows requested at a time.
@@ -19,7 +19,7 @@ const pageSize = 1000
 // forEachRow calls show for each row of a paged list. get fetches one page.
 func forEachRow[Row any](get func(page, size *int) (*http.Response, error), show func(Row)) error {
 	for page, size, seen := 1, pageSize, 0; ; page++ {
-		a, err := ask.Fetch[struct {
+		a, err := apiclient.Fetch[struct {
 			Items []Row
 			Meta  struct{ Count int }
 		}](get(&page, &size))
@@ -68,7 +68,7 @@ func (c *call) clients([]string) error {
 }
 
 func (c *call) client(args []string) error {
-	a, err := ask.Fetch[[]v3.ConnectionRow](c.V3.LookupNodeConnections(c, c.self, args[0]))
+	a, err := apiclient.Fetch[[]v3.ConnectionRow](c.V3.LookupNodeConnections(c, c.self, args[0]))
 	if err != nil || len(a.Value) == 0 {
 		return c.notFoundUnlessFailed(err)
 	}
@@ -85,7 +85,7 @@ func (c *call) notFoundUnlessFailed(err error) error {
 }
 
 func (c *call) kick(args []string) error {
-	if err := ask.Do(c.V3.KickoutConnection(c, args[0])); err != nil {
+	if err := apiclient.Do(c.V3.KickoutConnection(c, args[0])); err != nil {
 		return c.notFoundUnlessFailed(err)
 	}
 	return nil
@@ -118,7 +118,7 @@ func (c *call) sessionsOf(clean bool) error {
 }
 
 func (c *call) session(args []string) error {
-	a, err := ask.Fetch[[]v3.SessionRow](c.V3.LookupNodeSession(c, c.self, args[0]))
+	a, err := apiclient.Fetch[[]v3.SessionRow](c.V3.LookupNodeSession(c, c.self, args[0]))
 	if err != nil || len(a.Value) == 0 {
 		return c.notFoundUnlessFailed(err)
 	}
@@ -137,7 +137,7 @@ func (c *call) printRoute(r v3.RouteRow) { c.printf("%s -> %s\n", sanitize(r.Top
 func (c *call) routes([]string) error { return c.eachRoute(c.printRoute) }
 
 func (c *call) routesOf(filter string) ([]v3.RouteRow, error) {
-	a, err := ask.Fetch[[]v3.RouteRow](c.V3.LookupRoutes(c, filter))
+	a, err := apiclient.Fetch[[]v3.RouteRow](c.V3.LookupRoutes(c, filter))
 	_, err = refusalMessage(err)
 	return a.Value, err
 }
@@ -193,7 +193,7 @@ func (c *call) subscriptions([]string) error {
 }
 
 func (c *call) subscriptionsOf(args []string) error {
-	a, err := ask.Fetch[[]v3.SubscriptionRow](c.V3.LookupClientSubscriptionsWithNode(c, c.self, args[0]))
+	a, err := apiclient.Fetch[[]v3.SubscriptionRow](c.V3.LookupClientSubscriptionsWithNode(c, c.self, args[0]))
 	if err != nil || len(a.Value) == 0 {
 		return c.notFoundUnlessFailed(err)
 	}
@@ -212,11 +212,11 @@ func (c *call) subscribe(args []string) error {
 		c.printf("QoS should be 0, 1, 2\n")
 		return nil
 	}
-	return c.printSessionResult(ask.Do(c.V3.MqttSubscribe(c, v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})))
+	return c.printSessionResult(apiclient.Do(c.V3.MqttSubscribe(c, v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})))
 }
 
 func (c *call) unsubscribe(args []string) error {
-	return c.printSessionResult(ask.Do(c.V3.MqttUnsubscribe(c, v3.UnsubscribeBody{ClientId: args[0], Topic: args[1]})))
+	return c.printSessionResult(apiclient.Do(c.V3.MqttUnsubscribe(c, v3.UnsubscribeBody{ClientId: args[0], Topic: args[1]})))
 }
 
 // noSession is the API's error code for a session that does not exist.
@@ -224,7 +224,7 @@ const noSession = 112
 
 // printSessionResult prints the result of a change to a session.
 func (c *call) printSessionResult(err error) error {
-	r := ask.Refused(err)
+	r := apiclient.Refused(err)
 	switch {
 	case err == nil:
 		c.printf("ok\n")

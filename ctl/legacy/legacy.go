@@ -14,7 +14,7 @@ import (
 	"unicode"
 
 	"github.com/lacewing-mqtt/lacewing/ctl"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
@@ -34,7 +34,7 @@ func Is(path string) bool { return names[filepath.Base(path)] != 0 }
 // call holds the state of one run.
 type call struct {
 	context.Context
-	*ask.Node
+	*apiclient.Node
 	release release
 	words   []string // the arguments, without the program name
 	self    string   // name of the node
@@ -62,14 +62,14 @@ var plugins = map[string]string{
 func Run(args []string, stdout, stderr io.Writer) int {
 	name, args := filepath.Base(args[0]), args[1:]
 	c := &call{Context: context.Background(), release: names[name], words: args}
-	n, err := ask.Where{}.Connect()
+	n, err := apiclient.Target{}.Connect()
 	if err == nil {
 		c.Node = n
 		c.self, err = n.Name(c)
 	}
 	if err != nil {
 		self := "emqx@127.0.0.1"
-		if cfg, err := (ask.Where{}).Config(); err == nil {
+		if cfg, err := (apiclient.Target{}).Config(); err == nil {
 			self = cfg.String("node.name")
 		}
 		fmt.Fprintf(stderr, "Node %s not responding to pings.\n%s: %v\n", atom(self), name, err)
@@ -86,7 +86,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 }
 
 func (c *call) dispatch(name string, args []string) (exit int) {
-	loaded, err := ask.Fetch[nodeapi.PluginList](c.Control.ListPlugins(c))
+	loaded, err := apiclient.Fetch[nodeapi.PluginList](c.Control.ListPlugins(c))
 	if err != nil {
 		return c.printRPCError(err)
 	}
@@ -188,7 +188,7 @@ func (c *call) ctl(args ...string) error {
 
 // refusalMessage returns the node's message if err is a refusal. Any other error is returned as other.
 func refusalMessage(err error) (words string, other error) {
-	if r := ask.Refused(err); r != nil {
+	if r := apiclient.Refused(err); r != nil {
 		return r.Message, nil
 	}
 	return "", err

@@ -4,12 +4,12 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 func (c *call) scripts([]string) error {
-	a, err := ask.Fetch[[]nodeapi.Script](c.Control.ListScripts(c))
+	a, err := apiclient.Fetch[[]nodeapi.Script](c.Control.ListScripts(c))
 	if err != nil {
 		return err
 	}
@@ -23,8 +23,8 @@ func (c *call) scripts([]string) error {
 func (c *call) switchScript(args []string) error {
 	word, result := c.words[1], "successfully"
 	action := nodeapi.ScriptAction(word)
-	if err := ask.Do(c.Control.SwitchScript(c, action, &nodeapi.SwitchScriptParams{Script: args[0]})); err != nil {
-		r := ask.Refused(err)
+	if err := apiclient.Do(c.Control.SwitchScript(c, action, &nodeapi.SwitchScriptParams{Script: args[0]})); err != nil {
+		r := apiclient.Refused(err)
 		if r == nil {
 			return err
 		}

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/ctl"
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 // product returns the application name, version and description that the emulated release prints.
@@ -31,7 +31,7 @@ func (c *call) status([]string) error {
 }
 
 func (c *call) broker([]string) error {
-	a, err := ask.Fetch[struct{ Uptime, Datetime string }](c.V3.GetBroker(c, c.self))
+	a, err := apiclient.Fetch[struct{ Uptime, Datetime string }](c.V3.GetBroker(c, c.self))
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (c *call) broker([]string) error {
 }
 
 func (c *call) stats([]string) error {
-	a, err := ask.Fetch[map[string]json.Number](c.V3.LookupNodeStats(c, c.self))
+	a, err := apiclient.Fetch[map[string]json.Number](c.V3.LookupNodeStats(c, c.self))
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ packets/pubrel/missed packets/pubrel/received packets/pubrel/sent packets/receiv
 packets/unsubscribe`
 
 func (c *call) metrics([]string) error {
-	a, err := ask.Fetch[map[string]json.Number](c.V3.ListNodeMetrics(c, c.self))
+	a, err := apiclient.Fetch[map[string]json.Number](c.V3.ListNodeMetrics(c, c.self))
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (c *call) vm([]string) error {
 }
 
 func (c *call) listeners([]string) error {
-	all, err := ask.Fetch[[]v3.NodeListeners](c.V3.ListListeners(c))
+	all, err := apiclient.Fetch[[]v3.NodeListeners](c.V3.ListListeners(c))
 	if err != nil {
 		return err
 	}
@@ -175,11 +175,11 @@ func fullName(protocol string) string {
 }
 
 func (c *call) stopListener(args []string) error {
-	return c.listener("Stop", "stop", args, ask.Do(c.Control.StopListener(c, args[0]+" "+args[1])))
+	return c.listener("Stop", "stop", args, apiclient.Do(c.Control.StopListener(c, args[0]+" "+args[1])))
 }
 
 func (c *call) restartListener(args []string) error {
-	return c.listener("Restart", "restart", args, ask.Do(c.Control.RestartListener(c, args[0]+" "+args[1])))
+	return c.listener("Restart", "restart", args, apiclient.Do(c.Control.RestartListener(c, args[0]+" "+args[1])))
 }
 
 func (c *call) listener(done, undone string, args []string, err error) error {
@@ -191,7 +191,7 @@ func (c *call) listener(done, undone string, args []string, err error) error {
 	if other != nil {
 		return other
 	}
-	if ask.Refused(err).Status == http.StatusNotFound {
+	if apiclient.Refused(err).Status == http.StatusNotFound {
 		why = "not_found"
 	}
 	c.printf("Failed to %s %s listener on %s, error:%s\n", undone, sanitize(fullName(args[0])), sanitize(args[1]), sanitize(why))
@@ -199,7 +199,7 @@ func (c *call) listener(done, undone string, args []string, err error) error {
 }
 
 func (c *call) clusterStatus([]string) error {
-	a, err := ask.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
 	if _, err := refusalMessage(err); err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func (c *call) join(args []string) error {
 		c.printf("Ignore.\n")
 		return nil
 	}
-	a, err := ask.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
 	if _, err := refusalMessage(err); err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (c *call) join(args []string) error {
 }
 
 func (c *call) leave([]string) error {
-	a, err := ask.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
 	if _, err := refusalMessage(err); err != nil {
 		return err
 	}
@@ -268,8 +268,8 @@ func (c *call) leave([]string) error {
 }
 
 func (c *call) forceLeave(args []string) error {
-	err := ask.Do(c.Control.ClusterForceLeave(c, args[0]))
-	if r := ask.Refused(err); r != nil && r.Status == 404 {
+	err := apiclient.Do(c.Control.ClusterForceLeave(c, args[0]))
+	if r := apiclient.Refused(err); r != nil && r.Status == 404 {
 		err = errors.New("node_not_in_cluster")
 	}
 	return c.clusterDone("Remove the node from cluster successfully.", "Failed to remove the node from cluster", err)
@@ -277,7 +277,7 @@ func (c *call) forceLeave(args []string) error {
 
 func (c *call) acl([]string) error {
 	what := []nodeapi.ReloadParamsWhat{nodeapi.Acl}
-	err := ask.Do(c.Control.Reload(c, &nodeapi.ReloadParams{What: &what}))
+	err := apiclient.Do(c.Control.Reload(c, &nodeapi.ReloadParams{What: &what}))
 	why, other := refusalMessage(err)
 	switch {
 	case other != nil:
@@ -291,7 +291,7 @@ func (c *call) acl([]string) error {
 }
 
 func (c *call) values() (map[string]string, error) {
-	a, err := ask.Fetch[[]nodeapi.EffectiveConfig](c.Control.EffectiveConfigs(c))
+	a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](c.Control.EffectiveConfigs(c))
 	m := map[string]string{}
 	for _, r := range a.Value {
 		m[r.Key] = r.Value
@@ -338,7 +338,7 @@ func (c *call) setHandler(args []string) error {
 }
 
 func (c *call) traces([]string) error {
-	a, err := ask.Fetch[[]nodeapi.RunningTrace](c.Control.ListTraces(c))
+	a, err := apiclient.Fetch[[]nodeapi.RunningTrace](c.Control.ListTraces(c))
 	for _, t := range a.Value {
 		kind, of := "client_id", t.ClientId
 		if of == "" {
@@ -380,7 +380,7 @@ func traceStop(kind, shown string) func(*call, []string) error {
 	return func(c *call, args []string) error {
 		err := c.ctl("trace", "stop", kind, "--", args[0])
 		switch {
-		case err != nil && ask.Refused(err) == nil:
+		case err != nil && apiclient.Refused(err) == nil:
 			return err
 		case err != nil && c.release == emq2:
 			c.printf("stop tracing %s %s error: not_found.\n", shown, sanitize(args[0]))

@@ -76,7 +76,7 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 
 // upNodes returns the IDs of the members that are up, in the same order on every node.
 func upNodes(store *raftstore.Store, members []raftstore.Member) (ids []string) {
-	marks := store.View().Marks()
+	marks := store.View().Liveness()
 	for _, m := range members {
 		if _, up := marks.Up[m.ID]; up || len(members) == 1 {
 			ids = append(ids, m.ID)

@@ -43,7 +43,7 @@ var mutations = []mutants.Mutation{
 	}, {
 		Name: "the liveness table is written too early",
 		File: "cluster/liveness.go",
-		Old:  "s.FeatureLevel() < raftstore.MarksLevel",
+		Old:  "s.FeatureLevel() < raftstore.LivenessLevel",
 		New:  "s.FeatureLevel() < 0",
 		Test: "TestUpgrade",
 	},

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -23,7 +23,7 @@ type Broker struct {
 	*node.Node
 	t        testing.TB
 	Settings map[string]string
-	API      *ask.Node
+	API      *apiclient.Node
 }
 
 // Prepare makes a broker of settings, key=value, and does not start it.
@@ -58,7 +58,7 @@ func Start(t testing.TB, settings ...string) *Broker {
 // Start starts the node with the data that it has.
 func (b *Broker) Start() (err error) {
 	if b.Node, err = node.Start(b.t.Context(), node.Options{Settings: b.Settings, Output: b.t.Output()}); err == nil {
-		b.API, err = ask.Where{DataDir: b.Settings["node.data_dir"]}.Connect()
+		b.API, err = apiclient.Target{DataDir: b.Settings["node.data_dir"]}.Connect()
 	}
 	return err
 }
@@ -105,7 +105,7 @@ func Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
 					up++
 				}
 			}
-			return up == len(nodes) && len(b.Store().View().Marks().Up) == len(nodes)
+			return up == len(nodes) && len(b.Store().View().Liveness().Up) == len(nodes)
 		})
 	}
 	return nodes

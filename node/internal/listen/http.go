@@ -51,7 +51,7 @@ type httpListener struct {
 	bound   net.Addr
 	socket  net.Listener  // below TLS
 	cert    *certs.Bundle // nil without TLS
-	limiter *impl.Gate
+	limiter *impl.ConnLimiter
 	server  *http.Server
 	done    chan struct{} // closed when the server has stopped accepting
 }
@@ -76,7 +76,7 @@ func (s httpSpec) equal(o httpSpec) bool {
 
 // ServeControl serves handler on the control socket, and removes the socket's file at path when the set closes it.
 func (s *Set) ServeControl(socket net.Listener, path string, handler http.Handler) {
-	l := &httpListener{name: "control socket", path: path, socket: socket, bound: socket.Addr(), limiter: impl.NewGate(0)}
+	l := &httpListener{name: "control socket", path: path, socket: socket, bound: socket.Addr(), limiter: impl.NewConnLimiter(0)}
 	s.http.serve(l, socket, handler)
 }
 
@@ -140,7 +140,7 @@ func (h *httpServers) list(plugin string) []*httpListener {
 func (h *httpServers) listen(s httpSpec) (*httpListener, error) { return h.listenAt(s.address, s) }
 
 func (h *httpServers) listenAt(at string, s httpSpec) (*httpListener, error) {
-	l := &httpListener{name: s.scheme + " " + s.plugin, spec: s, limiter: impl.NewGate(s.max)}
+	l := &httpListener{name: s.scheme + " " + s.plugin, spec: s, limiter: impl.NewConnLimiter(s.max)}
 	network, address, err := transport.ParseAddress(at)
 	if err != nil {
 		return nil, &startup.Error{What: "listener " + l.name, Err: err, Code: startup.ExitConfig}

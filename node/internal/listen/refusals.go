@@ -63,13 +63,13 @@ func (s *Set) forwarding(name, key string, w *config.WebSocket) websocket.Forwar
 }
 
 // Metrics returns the Prometheus metrics of the MQTT and gateway listeners.
-func (s *Set) Metrics() (out []impl.Figure) {
+func (s *Set) Metrics() (out []impl.Metric) {
 	add := func(listener, name, help, reason string, v int64) {
 		labels := map[string]string{"listener": listener}
 		if reason != "" {
 			labels["reason"] = reason
 		}
-		out = append(out, impl.Figure{
+		out = append(out, impl.Metric{
 			Name: "lacewing_listener_" + name, Help: help, Labels: labels, Counter: strings.HasSuffix(name, "_total"), Value: float64(v),
 		})
 	}

@@ -1,4 +1,4 @@
-package ask
+package apiclient
 
 import (
 	"net"
@@ -37,12 +37,12 @@ func TestNodeOfPackages(t *testing.T) {
 	if err := os.WriteFile(file, []byte("mqtt.allow_anonymous = true\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := Where{}.socket()
+	_, err := Target{}.socket()
 	if want := filepath.Join(here, "data") + " or " + there; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("no node: got %v, want it to name %s", err, want)
 	}
 	answering(t, there)
-	for _, w := range []Where{{}, {File: file}} {
+	for _, w := range []Target{{}, {File: file}} {
 		if got, err := w.socket(); err != nil || filepath.Dir(got) != there {
 			t.Errorf("%+v: got %s %v, want the node in %s", w, got, err, there)
 		}
@@ -60,11 +60,11 @@ func TestNodeOfPackages(t *testing.T) {
 	if err := os.Rename(l.Addr().String(), filepath.Join("data", node.ControlSocket)); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := (Where{}).socket(); err != nil || filepath.Dir(got) != there {
+	if got, err := (Target{}).socket(); err != nil || filepath.Dir(got) != there {
 		t.Errorf("beside a socket that was left: got %s %v, want the node in %s", got, err, there)
 	}
 	t.Setenv("LACEWING_NODE__DATA_DIR", "data")
-	if got, err := (Where{}).socket(); err == nil || !strings.Contains(err.Error(), "was killed") {
+	if got, err := (Target{}).socket(); err == nil || !strings.Contains(err.Error(), "was killed") {
 		t.Errorf("a directory that is named: got %s %v, want only that one", got, err)
 	}
 }

@@ -1,4 +1,4 @@
-package ask
+package apiclient
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 // Connectors returns the connectors of one kind, with a row for each node.
 func (n *Node) Connectors(ctx context.Context, kind lacewing.ConnectorKind) ([]lacewing.Connector, error) {
-	all, err := Fetch[lacewing.Connectors](n.Own.ListConnectors(ctx))
+	all, err := Fetch[lacewing.Connectors](n.Lacewing.ListConnectors(ctx))
 	return slices.DeleteFunc(all.Value.Items, func(c lacewing.Connector) bool { return c.Kind != kind }), err
 }
 
@@ -46,7 +46,7 @@ const bridgeConnectWait = 35 * time.Second
 
 // StartBridge starts a bridge and returns its row when the first connection attempt has finished.
 func (n *Node) StartBridge(ctx context.Context, name string) (c lacewing.Connector, err error) {
-	err = Do(n.Own.ActOnConnector(ctx, lacewing.KindBridge, name, lacewing.ConnectorAction{Action: lacewing.ActionStart}))
+	err = Do(n.Lacewing.ActOnConnector(ctx, lacewing.KindBridge, name, lacewing.ConnectorAction{Action: lacewing.ActionStart}))
 	for end := time.Now().Add(bridgeConnectWait); err == nil && time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if c, err = n.Bridge(ctx, name); c.State != lacewing.ConnectorConnecting && c.State != lacewing.ConnectorStandby {
 			break

@@ -1,6 +1,6 @@
-// Package ask is the API client of the command-line tools. It locates a running node and calls its management APIs,
+// Package apiclient is the API client of the command-line tools. It locates a running node and calls its management APIs,
 // either through the control socket in the node's data directory or over HTTP.
-package ask
+package apiclient
 
 import (
 	"context"
@@ -22,8 +22,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v2"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	v2 "github.com/lacewing-mqtt/lacewing/gen/v2"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	own "github.com/lacewing-mqtt/lacewing/impl/lacewing"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -35,9 +35,9 @@ const PasswordVariable = "LACEWING_PASSWORD"
 // cannot be found in a configuration file.
 var packageDataDir = "/var/lib/lacewing"
 
-// Where selects a node. The zero value selects the local node, whose data directory is taken from the environment, or
+// Target selects a node. The zero value selects the local node, whose data directory is taken from the environment, or
 // else is ./data or the directory that the packages use.
-type Where struct {
+type Target struct {
 	DataDir string
 	File    string // configuration file that sets the data directory
 	URL     string // URL of the dashboard listener; takes precedence over DataDir and File
@@ -46,7 +46,7 @@ type Where struct {
 }
 
 // Flags defines the command-line flags that set w.
-func (w *Where) Flags(f *pflag.FlagSet) {
+func (w *Target) Flags(f *pflag.FlagSet) {
 	f.StringVarP(&w.DataDir, "data-dir", "d", "", "data directory (`DIR`) of the node")
 	f.StringVarP(&w.File, "config", "c", "", "configuration `FILE` that sets the node's data directory")
 	f.StringVar(&w.URL, "url", "", "connect over HTTP to the node's dashboard listener at this `URL`")
@@ -55,10 +55,10 @@ func (w *Where) Flags(f *pflag.FlagSet) {
 
 // Node calls the APIs of one node.
 type Node struct {
-	V2      *v2.APIClient
-	V3      *v3.APIClient
-	Control *nodeapi.APIClient
-	Own     *lacewing.APIClient // the Lacewing API
+	V2       *v2.APIClient
+	V3       *v3.APIClient
+	Control  *nodeapi.APIClient
+	Lacewing *lacewing.APIClient // the Lacewing API
 
 	name        string
 	invalidText error // see CheckText
@@ -89,7 +89,7 @@ func (n *Node) Name(ctx context.Context) (string, error) {
 
 // Connect locates the node and creates the API clients. It waits briefly for a local node that is starting. With a
 // URL, no connection is made until the first request.
-func (w Where) Connect() (*Node, error) {
+func (w Target) Connect() (*Node, error) {
 	transport := &http.Transport{}
 	httpClient := &http.Client{Transport: retryWhileStarting{transport}}
 	base, authorize := "http://node", func(*http.Request) {}
@@ -125,7 +125,7 @@ func (w Where) Connect() (*Node, error) {
 	n.V3, err1 = v3.NewClient(base+"/api/v3", v3.WithHTTPClient(httpClient), v3.WithRequestEditorFn(edit))
 	n.Control, err2 = nodeapi.NewClient(base+node.ControlPath, nodeapi.WithHTTPClient(httpClient), nodeapi.WithRequestEditorFn(edit))
 	n.V2, err3 = v2.NewClient(base+"/api/v2", v2.WithHTTPClient(httpClient), v2.WithRequestEditorFn(edit))
-	n.Own, err4 = lacewing.NewClient(base+own.Path, lacewing.WithHTTPClient(httpClient), lacewing.WithRequestEditorFn(edit))
+	n.Lacewing, err4 = lacewing.NewClient(base+own.Path, lacewing.WithHTTPClient(httpClient), lacewing.WithRequestEditorFn(edit))
 	return n, errors.Join(err1, err2, err3, err4)
 }
 
@@ -139,7 +139,7 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 }
 
 // dirs returns the candidate data directories, most likely first.
-func (w Where) dirs() ([]string, error) {
+func (w Target) dirs() ([]string, error) {
 	if w.DataDir != "" {
 		return []string{w.DataDir}, nil
 	}
@@ -155,12 +155,12 @@ func (w Where) dirs() ([]string, error) {
 }
 
 // Config returns the configuration that a node started in this environment would have.
-func (w Where) Config() (*config.Config, error) {
+func (w Target) Config() (*config.Config, error) {
 	return config.Load(node.Table(), config.LoadOptions{File: w.File, Environ: os.Environ()})
 }
 
 // Dir returns the data directory, for commands that work on the files of a stopped node.
-func (w Where) Dir() (string, error) {
+func (w Target) Dir() (string, error) {
 	dirs, err := w.dirs()
 	if err != nil {
 		return "", err
@@ -174,7 +174,7 @@ func (w Where) Dir() (string, error) {
 }
 
 // socket returns the path of the control socket. It waits briefly for a node that is starting.
-func (w Where) socket() (string, error) {
+func (w Target) socket() (string, error) {
 	dirs, err := w.dirs()
 	if err != nil {
 		return "", err

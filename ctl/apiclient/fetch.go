@@ -1,4 +1,4 @@
-package ask
+package apiclient
 
 import (
 	"bytes"
@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// Answer is a successful response, both decoded and as JSON.
-type Answer[T any] struct {
+// Response is a successful response, both decoded and as JSON.
+type Response[T any] struct {
 	Value T
 	Raw   json.RawMessage
 }
@@ -24,8 +24,8 @@ const maxResponse = 1 << 30
 
 // Fetch decodes the result of a call to a generated client. If the node refused the request, the error is a
 // [*Refusal].
-func Fetch[T any](resp *http.Response, err error) (Answer[T], error) {
-	var out Answer[T]
+func Fetch[T any](resp *http.Response, err error) (Response[T], error) {
+	var out Response[T]
 	body, err := read(resp, err)
 	if err != nil {
 		return out, err

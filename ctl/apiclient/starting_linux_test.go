@@ -1,4 +1,4 @@
-package ask
+package apiclient
 
 import (
 	"errors"
@@ -46,14 +46,14 @@ func TestWaitForControlSocket(t *testing.T) {
 				opening := time.AfterFunc(c.opens, func() { os.Rename(short, filepath.Join(dir, node.ControlSocket)) })
 				defer opening.Stop()
 				began := time.Now()
-				_, err := Where{DataDir: dir}.socket()
+				_, err := Target{DataDir: dir}.socket()
 				if (err == nil) != (c.wantErr == "") || !strings.Contains(fmt.Sprint(err), c.wantErr) || time.Since(began) > c.maxWait {
 					t.Errorf("got %v after %v, want %q within %v", err, time.Since(began), c.wantErr, c.maxWait)
 				}
 			})
 		})
 	}
-	if _, err := (Where{DataDir: t.TempDir(), NoWait: true}).socket(); !errors.Is(err, errNoNode) {
+	if _, err := (Target{DataDir: t.TempDir(), NoWait: true}).socket(); !errors.Is(err, errNoNode) {
 		t.Errorf("NoWait: got %v", err)
 	}
 }

@@ -44,9 +44,9 @@ func (c *Cluster) removeMarker(name string) error {
 	return nil
 }
 
-// Waits reports whether a node without metadata must wait for other nodes instead of forming a single-node cluster. See
+// WaitsForPeers reports whether a node without metadata must wait for other nodes instead of forming a single-node cluster. See
 // raftstore.Options.Wait.
-func Waits(discovery, dir string) bool {
+func WaitsForPeers(discovery, dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, joiningFile))
 	return err == nil || discovery != Manual
 }

@@ -60,9 +60,9 @@ type Options struct {
 
 	// Autoclean is how long a non-voting member may be down before it is removed. Zero means forever.
 	Autoclean time.Duration
-	// Beat is the heartbeat interval, 1 s by default. A member that has not responded for three intervals is down.
-	Beat   time.Duration
-	Logger *slog.Logger // nil disables logging
+	// Heartbeat is the heartbeat interval, 1 s by default. A member that has not responded for three intervals is down.
+	Heartbeat time.Duration
+	Logger    *slog.Logger // nil disables logging
 }
 
 // Cluster is this node's view of its cluster and its connections to the other nodes. It is safe for concurrent use.
@@ -109,8 +109,8 @@ func Listen(o Options) (*Cluster, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Beat <= 0 {
-		o.Beat = time.Second
+	if o.Heartbeat <= 0 {
+		o.Heartbeat = time.Second
 	}
 	if o.Discovery == "" {
 		o.Discovery = Manual

@@ -30,7 +30,7 @@ type peer struct {
 func (c *Cluster) heartbeatLoop(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	tick := time.NewTicker(c.o.Beat)
+	tick := time.NewTicker(c.o.Heartbeat)
 	defer tick.Stop()
 	for {
 		for _, m := range c.otherMembers() {
@@ -76,7 +76,7 @@ func (c *Cluster) beginPoll(m raftstore.Member) bool {
 }
 
 func (c *Cluster) poll(ctx context.Context, m raftstore.Member) {
-	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Beat)
+	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
 	defer cancel()
 	asked := time.Now()
 	s, err := c.fetchState(ctx, m.ID)
@@ -166,7 +166,7 @@ const removedAfter = 5 * time.Second
 
 // isDown reports whether a member has missed too many heartbeats. The caller holds c.mu.
 func (c *Cluster) isDown(p *peer, now time.Time) bool {
-	return now.Sub(p.lastSeen) > downAfter*c.o.Beat
+	return now.Sub(p.lastSeen) > downAfter*c.o.Heartbeat
 }
 
 // Peer is another member as this node sees it.

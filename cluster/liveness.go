@@ -18,7 +18,7 @@ type lease struct {
 // renewLease extends the lease after a heartbeat to the leader. asked is when the request was sent, and heard is how
 // long before its response the leader had last seen this node ready.
 func (c *Cluster) renewLease(asked time.Time, heard time.Duration, epoch uint64) {
-	until := asked.Add(downAfter*c.o.Beat - heard - c.o.Beat/4) // a quarter interval allows for clock drift
+	until := asked.Add(downAfter*c.o.Heartbeat - heard - c.o.Heartbeat/4) // a quarter interval allows for clock drift
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if until.After(c.lease.until) {
@@ -46,14 +46,14 @@ func (c *Cluster) HoldsLease(epoch uint64) bool {
 // instead of being rejected.
 const bootstrapGrace = 10 * time.Second
 
-// Alone reports whether this node has been without a quorum for longer than an election or a cluster start takes.
-func (c *Cluster) Alone() bool {
+// QuorumLost reports whether this node has been without a quorum for longer than an election or a cluster start takes.
+func (c *Cluster) QuorumLost() bool {
 	if s := c.store.Load(); s != nil && s.Leads() { // a leader without a quorum steps down; its lease may be stale if the disk is slow
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	timeout := downAfter * c.o.Beat
+	timeout := downAfter * c.o.Heartbeat
 	if !c.lease.until.After(c.started) { // no lease has been granted since the node became ready
 		return time.Since(c.started) > max(timeout, bootstrapGrace)
 	}
@@ -66,8 +66,8 @@ func (c *Cluster) HasLiveness() bool {
 	return s != nil && s.View().Liveness().Epoch > 0 && len(s.Members()) > 1
 }
 
-// Ready sets whether this node can take part in the registry. The leader marks only ready nodes up.
-func (c *Cluster) Ready(is bool) {
+// SetReady sets whether this node can take part in the registry. The leader marks only ready nodes up.
+func (c *Cluster) SetReady(is bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if was := c.ready.Swap(is); is && !was {
@@ -80,7 +80,7 @@ func (c *Cluster) BootID() string { return c.boot }
 
 // livenessLoop keeps the liveness table current while this node is the leader.
 func (c *Cluster) livenessLoop(ctx context.Context) {
-	tick := time.NewTicker(max(c.o.Beat/4, 50*time.Millisecond))
+	tick := time.NewTicker(max(c.o.Heartbeat/4, 50*time.Millisecond))
 	defer tick.Stop()
 	term, since := uint64(0), time.Time{}
 	for {
@@ -101,7 +101,7 @@ func (c *Cluster) livenessLoop(ctx context.Context) {
 		if t := s.Term(); t != term {
 			term, since = t, now
 		}
-		if err := c.writeLiveness(ctx, s, now.Sub(since) > downAfter*c.o.Beat); err != nil && ctx.Err() == nil {
+		if err := c.writeLiveness(ctx, s, now.Sub(since) > downAfter*c.o.Heartbeat); err != nil && ctx.Err() == nil {
 			c.log.Debug("cannot update the liveness table", "err", err)
 		}
 	}
@@ -124,7 +124,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 		switch p := c.peers[m.ID]; {
 		case m.ID == c.self && c.ready.Load():
 			up[m.ID] = c.boot
-		case p != nil && p.boot != "" && now.Sub(p.lastReady) <= downAfter*c.o.Beat:
+		case p != nil && p.boot != "" && now.Sub(p.lastReady) <= downAfter*c.o.Heartbeat:
 			up[m.ID] = p.boot
 		case marked && !mayMarkDown:
 			up[m.ID] = before.Boot

@@ -19,9 +19,9 @@ func TestAlone(t *testing.T) {
 		{"minority", time.Minute, 4 * time.Second, true},
 		{"minority soon after the start", 6 * time.Second, 4 * time.Second, true},
 	} {
-		c := &Cluster{o: Options{Beat: time.Second}, started: now.Add(-tc.started)}
+		c := &Cluster{o: Options{Heartbeat: time.Second}, started: now.Add(-tc.started)}
 		c.lease.until = now.Add(-tc.lease)
-		if got := c.Alone(); got != tc.want {
+		if got := c.QuorumLost(); got != tc.want {
 			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
 		}
 	}
@@ -29,10 +29,10 @@ func TestAlone(t *testing.T) {
 
 // The leader's word counts from when it has seen a node ready, so after a long start it has run out already.
 func TestNotAloneAfterALongStart(t *testing.T) {
-	c := &Cluster{o: Options{Beat: time.Second}, started: time.Now().Add(-time.Minute)}
+	c := &Cluster{o: Options{Heartbeat: time.Second}, started: time.Now().Add(-time.Minute)}
 	c.renewLease(time.Now(), 50*time.Second, 1)
-	c.Ready(true)
-	if c.Alone() {
+	c.SetReady(true)
+	if c.QuorumLost() {
 		t.Error("a node that has just heard the leader refuses its first clients")
 	}
 }

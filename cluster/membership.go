@@ -58,7 +58,7 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 			c.clearAlarm(alarmNoLeader)
 		} else if leaderless.IsZero() {
 			leaderless = time.Now()
-		} else if time.Since(leaderless) > downAfter*c.o.Beat {
+		} else if time.Since(leaderless) > downAfter*c.o.Heartbeat {
 			c.raise(alarmNoLeader, "critical", "The cluster has no leader",
 				"Metadata cannot be changed, and reads may be stale. Check that a quorum of the nodes is running and connected.")
 		}
@@ -465,9 +465,9 @@ func (c *Cluster) prepareRejoin(s *raftstore.Store) {
 	c.rejoining.Store(true)
 }
 
-// Fit returns an error if the node should not get clients because they would be isolated from the cluster. Losing the
+// CheckMembership returns an error if the node should not get clients because they would be isolated from the cluster. Losing the
 // leader is not such an error. Never having seen one is, because the node may be misconfigured.
-func (c *Cluster) Fit() error {
+func (c *Cluster) CheckMembership() error {
 	s := c.store.Load()
 	switch {
 	case s == nil:

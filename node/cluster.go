@@ -26,7 +26,7 @@ func (n *Node) metadataOptions() raftstore.Options {
 	if cfg.String("cluster.listen") == "off" {
 		return o
 	}
-	o.Wait = cluster.Waits(cfg.String("cluster.discovery"), n.data.path)
+	o.Wait = cluster.WaitsForPeers(cfg.String("cluster.discovery"), n.data.path)
 	o.Network = func(self string) (raftstore.Network, error) {
 		if err := n.openCluster(cfg); err != nil {
 			return nil, err
@@ -73,7 +73,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Listen: listen, Dir: n.data.path, Cookie: cookie, TLS: tlsConfig,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
-		Autoclean: cfg.Duration("cluster.autoclean"), Beat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
+		Autoclean: cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
 	})
 	if err != nil {
 		return startup.ListenError("cluster", listen, err)

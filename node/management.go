@@ -88,7 +88,7 @@ func (n *Node) checkReady() error {
 	if n.drain != nil && n.drain.Status() != nil {
 		return errors.New("the node is draining and does not accept clients")
 	}
-	if n.cluster != nil && n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.Alone() {
+	if n.cluster != nil && n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.QuorumLost() {
 		return errors.New("the cluster has no leader, so clients are rejected (cluster.minority.connect = refuse_all)")
 	}
 	return nil
@@ -110,5 +110,5 @@ func (n *Node) checkRunning() error {
 	if err := n.checkServing(); err != nil || n.cluster == nil {
 		return err
 	}
-	return n.cluster.Fit()
+	return n.cluster.CheckMembership()
 }

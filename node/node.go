@@ -176,7 +176,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	}
 	if n.cluster != nil {
 		close(n.opened)
-		n.cluster.Ready(true)
+		n.cluster.SetReady(true)
 	}
 	if err := n.listeners.Serve(); err != nil {
 		return err
@@ -191,7 +191,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.background.Go(func() { n.followMetadata(background) })
 	if n.cluster != nil {
 		n.background.Go(func() { n.links.Run(background) })
-		n.background.Go(func() { n.followHomes(background) })
+		n.background.Go(func() { n.followRegistry(background) })
 	}
 	return nil
 }
@@ -237,7 +237,7 @@ func (n *Node) startEngine() error {
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}
 	n.engine.SetLinkQueue(cfg.Bytes("cluster.link.max_queue_bytes"))
-	n.startHomes()
+	n.startRegistry()
 	n.engine.SetSubackWait(cfg.Duration("cluster.link.suback_wait"))
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
@@ -344,7 +344,7 @@ func (n *Node) close(ctx context.Context) error {
 			err = nil
 		}
 		try("engine", err)
-		n.stopHomes(ctx)
+		n.flushRegistry(ctx)
 	}
 	if n.plugins != nil {
 		try("plugins", n.plugins.Close(ctx))

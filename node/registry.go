@@ -15,9 +15,9 @@ const (
 	registryFlushTimeout = 2 * time.Second        // for delivering queued reports at shutdown
 )
 
-// startHomes starts the client registry. If the node was in a cluster before it restarted, the registry applies from
+// startRegistry starts the client registry. If the node was in a cluster before it restarted, the registry applies from
 // the first connection on.
-func (n *Node) startHomes() {
+func (n *Node) startRegistry() {
 	cfg := n.Config()
 	n.engine.SetWaitHome(cfg.Duration("cluster.takeover.wait_home"))
 	if n.cluster == nil {
@@ -27,7 +27,7 @@ func (n *Node) startHomes() {
 		Self: n.meta.NodeID(), Boot: n.cluster.BootID(), Sessions: n.engine, Calls: n.cluster.HomeCalls(),
 		Liveness:   func() raftstore.Liveness { return n.meta.View().Liveness() },
 		Changed:    func() <-chan struct{} { return n.meta.Watch(raftstore.LivenessTable) },
-		HoldsLease: n.cluster.HoldsLease, QuorumLost: n.cluster.Alone,
+		HoldsLease: n.cluster.HoldsLease, QuorumLost: n.cluster.QuorumLost,
 		Members:  n.cluster.MemberIDs,
 		Level:    func() int { return n.meta.FeatureLevel() },
 		Minority: cfg.String("cluster.minority.connect"), Logger: n.log,
@@ -37,8 +37,8 @@ func (n *Node) startHomes() {
 	}
 }
 
-// followHomes enables the registry while the cluster has other members and a liveness table, and disables it otherwise.
-func (n *Node) followHomes(ctx context.Context) {
+// followRegistry enables the registry while the cluster has other members and a liveness table, and disables it otherwise.
+func (n *Node) followRegistry(ctx context.Context) {
 	tick := time.NewTicker(registryPollInterval)
 	defer tick.Stop()
 	for enabled := n.updateRegistryUse(ctx, false); ; enabled = n.updateRegistryUse(ctx, enabled) {
@@ -67,8 +67,8 @@ func (n *Node) updateRegistryUse(ctx context.Context, wasEnabled bool) bool {
 	return enabled
 }
 
-// stopHomes delivers the registry's queued reports before the node stops.
-func (n *Node) stopHomes(ctx context.Context) {
+// flushRegistry delivers the registry's queued reports before the node stops.
+func (n *Node) flushRegistry(ctx context.Context) {
 	if n.registry == nil {
 		return
 	}
@@ -77,8 +77,8 @@ func (n *Node) stopHomes(ctx context.Context) {
 	n.registry.Flush(ctx)
 }
 
-// homesFigures returns the registry's Prometheus metrics.
-func (n *Node) homesFigures() []impl.Metric {
+// registryMetrics returns the registry's Prometheus metrics.
+func (n *Node) registryMetrics() []impl.Metric {
 	if n.registry == nil {
 		return nil
 	}
@@ -121,8 +121,8 @@ func (n *Node) homesFigures() []impl.Metric {
 
 var errNotServing = errors.New("the node is not serving clients yet")
 
-// homes returns the registry, or an error until the MQTT listeners are open.
-func (n *Node) homes() (*cluster.Registry, error) {
+// servingRegistry returns the registry, or an error until the MQTT listeners are open.
+func (n *Node) servingRegistry() (*cluster.Registry, error) {
 	select {
 	case <-n.opened:
 		return n.registry, nil

@@ -1296,7 +1296,7 @@ components:
       required: [node, version, compatible, go, uptime_seconds, data_dir, descriptors, cores, memory, listeners]
       properties:
         node: {type: string, example: emqx@127.0.0.1}
-        version: {type: string, description: Lacewing version., example: 0.1.0}
+        version: {type: string, description: Lacewing version., example: 0.2.0}
         compatible: {type: string, description: The EMQ releases whose APIs the node implements., example: '2.3.11, 3.0.1'}
         go: {type: string, description: 'Go version, operating system and architecture.', example: go1.26.8 linux/amd64}
         uptime_seconds: {type: integer, format: int64}

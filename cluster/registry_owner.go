@@ -232,7 +232,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	}
 	e, known := sh.entries[c.ClientID]
 	lost := known && !v.isUp(e.home)
-	if len(sh.awaiting) > 0 && now.Before(sh.until) && (sh.fresh || lost && sh.awaiting[e.home.Value().node]) {
+	if len(sh.awaiting) > 0 && now.Before(sh.until) && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure()) {
 		r.stats.busy.Add(1)
 		return HomeGrant{State: Busy}
 	}
@@ -256,6 +256,17 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	sh.claims[c.ClientID] = &homeClaim{from, c.Token, g, now.Add(claimExpiry)}
 	r.stats.granted.Add(1)
 	return g
+}
+
+// awaitsUnsure reports whether a node whose clients are unknown has come up and is about to report them. Waiting for
+// that spares clients a rejection.
+func (sh *homeShard) awaitsUnsure() bool {
+	for node := range sh.unsure {
+		if sh.awaiting[node] {
+			return true
+		}
+	}
+	return false
 }
 
 // applyReport updates a shard from a report, as its owner or backup owner.

@@ -1609,3 +1609,26 @@ func TestBackupOwnerKnowsTheClientsOfADeadOwner(t *testing.T) {
 		}
 	}
 }
+
+// A claim waits for the clients of a node that has just come up, instead of naming that node as a lost home.
+func TestClaimWaitsForAnUnsureNodeThatIsUp(t *testing.T) {
+	h, n := three(t)
+	a, b := h.startedWithoutLast(n)
+	c := h.open("c", n[2])
+	release := make(chan struct{})
+	defer close(release)
+	h.pulled.Store(new(func(by, of string, _ uint64) {
+		if by == "a" && of == "c" {
+			<-release
+		}
+	}))
+	h.skew.Store(int64(time.Hour))
+	before := a.reg.Stats().Epoch
+	h.mark(a, b, c)
+	testkit.Eventually(t, "the node is marked up", func() bool { return a.reg.Stats().Epoch > before })
+	v := a.reg.appliedView()
+	h.skew.Store(0) // so that the wait cannot expire on a slow machine
+	if g := a.reg.grant(v, "b", HomeClaim{ClientID: ownedBy(a.reg, "a", "b"), Token: "t"}); g.State != Busy {
+		t.Errorf("got %+v, want a busy shard", g)
+	}
+}

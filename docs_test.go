@@ -15,37 +15,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// page is a page of Markdown: what it links to, and the text that stands as code.
+// page holds the headings, links and code of a Markdown file.
 type page struct {
-	file   string
-	titles map[string]bool // of its headings, as links name them
-	links  []string
-	lines  []string // of blocks of code
-	spans  []string // of code within a line
+	file    string
+	anchors map[string]bool // the link targets of its headings
+	links   []string
+	lines   []string // the lines of code blocks
+	spans   []string // inline code
 }
 
 var (
-	linkMark  = regexp.MustCompile(`\]\(([^()\s]+)\)`)
-	spanMark  = regexp.MustCompile("`([^`]+)`")
-	noTitle   = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
-	codeLine  = regexp.MustCompile(`^(    |\t)`)
-	dottedKey = regexp.MustCompile(`^[a-z][a-z0-9_]*(\.[A-Za-z0-9_$*]+)+$`)
-	setKey    = regexp.MustCompile(`^([a-z][a-z0-9_]*(?:\.[A-Za-z0-9_$]+)*) *= *\S`)
-	variable  = regexp.MustCompile(`LACEWING_[A-Z0-9]+(?:__[A-Z0-9_]+)`)
-	metric    = regexp.MustCompile(`\b(?:emqx|lacewing)_[a-z][a-z_]*[a-z]\b`)
-	named     = regexp.MustCompile(`lacewing ctl ([a-z][a-z-]*(?: [a-z][a-z-]*)?)`)
-	target    = regexp.MustCompile(`\bmake ([a-z-]+)`)
+	linkMark    = regexp.MustCompile(`\]\(([^()\s]+)\)`)
+	spanMark    = regexp.MustCompile("`([^`]+)`")
+	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	codeLine    = regexp.MustCompile(`^(    |\t)`)
+	dottedKey   = regexp.MustCompile(`^[a-z][a-z0-9_]*(\.[A-Za-z0-9_$*]+)+$`)
+	setKey      = regexp.MustCompile(`^([a-z][a-z0-9_]*(?:\.[A-Za-z0-9_$]+)*) *= *\S`)
+	variable    = regexp.MustCompile(`LACEWING_[A-Z0-9]+(?:__[A-Z0-9_]+)`)
+	metric      = regexp.MustCompile(`\b(?:emqx|lacewing)_[a-z][a-z_]*[a-z]\b`)
+	named       = regexp.MustCompile(`lacewing ctl ([a-z][a-z-]*(?: [a-z][a-z-]*)?)`)
+	target      = regexp.MustCompile(`\bmake ([a-z-]+)`)
 )
 
 func readPage(t *testing.T, file string) page {
 	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := page{file: file, titles: map[string]bool{}}
+	p := page{file: file, anchors: map[string]bool{}}
 	fenced := false
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(readText(t, file)) {
 		line = strings.TrimRight(line, "\r\n")
 		switch {
 		case strings.HasPrefix(line, "```"):
@@ -54,7 +50,7 @@ func readPage(t *testing.T, file string) page {
 			p.lines = append(p.lines, strings.TrimSpace(line))
 		default:
 			if title := strings.TrimLeft(line, "#"); title != line {
-				p.titles[strings.ReplaceAll(noTitle.ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), ""), " ", "-")] = true
+				p.anchors[strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), ""), " ", "-")] = true
 			}
 			for _, m := range spanMark.FindAllStringSubmatch(line, -1) {
 				p.spans = append(p.spans, m[1])
@@ -67,7 +63,7 @@ func readPage(t *testing.T, file string) page {
 	return p
 }
 
-// manualPages are those that users read. The reference of the keys is printed from their table, and checked elsewhere.
+// manualPages returns the pages that users read, except for the generated configuration reference.
 func manualPages(t *testing.T) []page {
 	t.Helper()
 	files, err := filepath.Glob("docs/*.md")
@@ -75,7 +71,7 @@ func manualPages(t *testing.T) []page {
 		t.Fatalf("docs: %d pages, %v", len(files), err)
 	}
 	var pages []page
-	for _, file := range append(files, "README.md", "SECURITY.md") {
+	for _, file := range append(files, "README.md", "CHANGELOG.md", "SECURITY.md") {
 		if filepath.ToSlash(file) != "docs/config.md" {
 			pages = append(pages, readPage(t, file))
 		}
@@ -83,7 +79,7 @@ func manualPages(t *testing.T) []page {
 	return pages
 }
 
-// walk calls f with the files of the tree that have an extension.
+// walk calls f for each file in the repository that has the given extension.
 func walk(t *testing.T, ext string, f func(file string)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
@@ -102,14 +98,14 @@ func walk(t *testing.T, ext string, f func(file string)) {
 	}
 }
 
-// TestLinks follows the links of all pages of the tree to files and to headings.
+// TestLinks checks the links in all Markdown files, and that the table of contents lists every page of the manual.
 func TestLinks(t *testing.T) {
 	pages := map[string]page{}
 	walk(t, ".md", func(file string) { pages[file] = readPage(t, file) })
 	for _, p := range pages {
 		for _, link := range p.links {
 			if strings.Contains(link, ":") {
-				continue // elsewhere
+				continue // an external URL
 			}
 			file, title, _ := strings.Cut(link, "#")
 			to := p.file
@@ -117,22 +113,22 @@ func TestLinks(t *testing.T) {
 				to = filepath.Join(filepath.Dir(p.file), file)
 			}
 			if _, err := os.Stat(to); err != nil {
-				t.Errorf("%s: the link to %s leads nowhere", p.file, link)
-			} else if title != "" && !pages[to].titles[title] {
+				t.Errorf("%s: the link to %s is broken", p.file, link)
+			} else if title != "" && !pages[to].anchors[title] {
 				t.Errorf("%s: %s has no heading #%s", p.file, to, title)
 			}
 		}
 	}
 	index := readPage(t, "docs/README.md")
 	for _, p := range manualPages(t) {
-		if name, of := strings.CutPrefix(filepath.ToSlash(p.file), "docs/"); of && name != "README.md" && !slices.Contains(index.links, name) {
-			t.Errorf("docs/README.md does not name %s", name)
+		if name, ok := strings.CutPrefix(filepath.ToSlash(p.file), "docs/"); ok && name != "README.md" && !slices.Contains(index.links, name) {
+			t.Errorf("docs/README.md does not list %s", name)
 		}
 	}
 }
 
-// words are those of the first command of a line of shell, and the rest of the line. A word that is not complete, such as "...", ends them.
-func words(line string) (out []string, rest string) {
+// splitCommand returns the words of the first command in a shell line, and the rest of the line. "..." ends a command.
+func splitCommand(line string) (out []string, rest string) {
 	var word strings.Builder
 	in, quote := false, rune(0)
 	end := func() {
@@ -166,7 +162,7 @@ func words(line string) (out []string, rest string) {
 	return out, ""
 }
 
-// commands are the command lines of Lacewing in a page, without its name.
+// commands returns the arguments of each lacewing command in the page.
 func (p page) commands() (out [][]string) {
 	for _, line := range slices.Concat(p.lines, p.spans) {
 		line = strings.TrimPrefix(line, "$ ")
@@ -178,8 +174,8 @@ func (p page) commands() (out [][]string) {
 				break
 			}
 			var one []string
-			one, line = words(line)
-			for len(one) > 0 && strings.Contains(one[0], "=") { // variables
+			one, line = splitCommand(line)
+			for len(one) > 0 && strings.Contains(one[0], "=") { // environment variables
 				one = one[1:]
 			}
 			switch {
@@ -193,8 +189,8 @@ func (p page) commands() (out [][]string) {
 	return out
 }
 
-// understood reports why a command line is refused before anything is done.
-func understood(args []string) error {
+// parseCommand checks a command line without running it.
+func parseCommand(args []string) error {
 	root := rootCommand(io.Discard)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd(args...)
@@ -211,7 +207,7 @@ func understood(args []string) error {
 	return nil
 }
 
-// TestManualCommands parses every command line of the manual, and looks for the targets of make.
+// TestManualCommands checks that the commands and make targets in the manual exist.
 func TestManualCommands(t *testing.T) {
 	makefile, err := os.ReadFile("Makefile")
 	if err != nil {
@@ -221,7 +217,7 @@ func TestManualCommands(t *testing.T) {
 	for _, p := range manualPages(t) {
 		for _, args := range p.commands() {
 			seen++
-			if err := understood(args); err != nil {
+			if err := parseCommand(args); err != nil {
 				t.Errorf("%s: lacewing %s: %v", p.file, strings.Join(args, " "), err)
 			}
 		}
@@ -234,16 +230,16 @@ func TestManualCommands(t *testing.T) {
 		}
 	}
 	if seen < 50 {
-		t.Errorf("%d commands were found, which is too few to be all", seen)
+		t.Errorf("found only %d commands; the search is probably broken", seen)
 	}
 	for _, wrong := range []string{"ctl nosuch", "ctl clients kick", "ctl status --nosuch", "ctl banned add username", "strat"} {
-		if understood(strings.Fields(wrong)) == nil {
-			t.Errorf("lacewing %s is taken for good", wrong)
+		if parseCommand(strings.Fields(wrong)) == nil {
+			t.Errorf("the invalid command lacewing %s was accepted", wrong)
 		}
 	}
 }
 
-// TestNamedCommands looks for the commands that messages of the program tell people to type.
+// TestNamedCommands checks that the ctl commands that the program's messages recommend exist.
 func TestNamedCommands(t *testing.T) {
 	ctl, _, err := rootCommand(io.Discard).Find([]string{"ctl"})
 	if err != nil {
@@ -268,11 +264,11 @@ func TestNamedCommands(t *testing.T) {
 		}
 	})
 	if seen < 10 {
-		t.Errorf("%d commands were found, which is too few to be all", seen)
+		t.Errorf("found only %d commands; the search is probably broken", seen)
 	}
 }
 
-// TestManualKeys looks for every key of the configuration that the manual names.
+// TestManualKeys checks that the configuration keys in the manual exist.
 func TestManualKeys(t *testing.T) {
 	table := node.Table()
 	first := map[string]bool{}
@@ -322,20 +318,22 @@ func TestManualKeys(t *testing.T) {
 		}
 	}
 	if seen < 50 {
-		t.Errorf("%d keys were found, which is too few to be all", seen)
+		t.Errorf("found only %d keys; the search is probably broken", seen)
 	}
 	if known("mqtt.allow_anonymos") || known("mqqt.*") {
-		t.Error("a key that does not exist is taken for good")
+		t.Error("an unknown key was accepted")
 	}
 }
 
-// TestManualNames looks for the files that the manual names in the tree, and for the metrics at a node.
+// TestManualNames checks that the files and metrics in the manual exist.
 func TestManualNames(t *testing.T) {
+	// Some metrics exist only with a bridge, a UDP listener, a certificate or an active alarm.
 	p := launch(t, nil, append(loopback(filepath.Join(t.TempDir(), "data")), "--set", "bridge.idle.start_type=manual",
-		"--set", "plugins.loaded=dashboard,retainer,delayed_publish,coap", "--set", "coap.port=127.0.0.1:0")...)
+		"--set", "plugins.loaded=dashboard,retainer,delayed_publish,coap,auth_jwt", "--set", "coap.port=127.0.0.1:0",
+		"--set", "listener.ssl.external=127.0.0.1:0")...)
 	base := "http://" + p.say(t, dashboardAddress)
 	var shown strings.Builder
-	for _, path := range []string{"/api/v3/nodes/emqx@127.0.0.1/plugins", "/metrics"} { // plugins have names like those of metrics
+	for _, path := range []string{"/api/v3/nodes/emqx@127.0.0.1/plugins", "/metrics"} { // plugin names look like metric names
 		status, body, err := request(t, "GET", base+path, "")
 		if err != nil || status != 200 {
 			t.Fatalf("%s: %d %v", path, status, err)
@@ -343,13 +341,13 @@ func TestManualNames(t *testing.T) {
 		fmt.Fprintln(&shown, body)
 	}
 	for _, p := range manualPages(t) {
-		if filepath.Base(p.file) == "emq.md" { // it names those of EMQ
+		if filepath.Base(p.file) == "emq.md" { // it names EMQ's files and metrics
 			continue
 		}
 		for _, text := range p.spans {
 			for _, name := range metric.FindAllString(text, -1) {
 				if name != "emqx_ctl" && !strings.Contains(shown.String(), name) {
-					t.Errorf("%s: a node shows no %s", p.file, name)
+					t.Errorf("%s: there is no metric or plugin %s", p.file, name)
 				}
 			}
 			dir, _, in := strings.Cut(text, "/")
@@ -363,7 +361,7 @@ func TestManualNames(t *testing.T) {
 	}
 }
 
-// TestManualPlugin: the plugin that the manual has people type is the one in examples, which has a test.
+// TestManualPlugin checks that the plugin in the manual is the tested one from examples.
 func TestManualPlugin(t *testing.T) {
 	text, err := os.ReadFile("docs/plugins.md")
 	if err != nil {
@@ -378,4 +376,58 @@ func TestManualPlugin(t *testing.T) {
 	if code != string(program) {
 		t.Error("the code of docs/plugins.md is not examples/plugin/main.go")
 	}
+}
+
+// TestManualAlerts checks that the troubleshooting page explains every kind of alert and every Prometheus rule.
+func TestManualAlerts(t *testing.T) {
+	explained := readPage(t, "docs/troubleshooting.md").spans
+	for file, pattern := range map[string]string{
+		"gen/lacewing/lacewing.gen.go":  `TroubleKind = "(\w+)"`,
+		"packaging/grafana/alerts.yaml": `- alert: (\w+)`,
+	} {
+		alerts := regexp.MustCompile(pattern).FindAllStringSubmatch(readText(t, file), -1)
+		if len(alerts) == 0 {
+			t.Errorf("%s: found no alerts", file)
+		}
+		for _, m := range alerts {
+			if !slices.Contains(explained, m[1]) {
+				t.Errorf("docs/troubleshooting.md does not explain %s", m[1])
+			}
+		}
+	}
+}
+
+// TestManualFunctions checks that each method in the walks of docs/contributing.md is declared in a file that the same
+// step or paragraph names.
+func TestManualFunctions(t *testing.T) {
+	_, walks, _ := strings.Cut(readText(t, "docs/contributing.md"), "\n## Paths through the code\n")
+	walks, _, _ = strings.Cut(walks, "\n## ")
+	method := regexp.MustCompile("`([A-Za-z]+)\\.([A-Za-z]+)`")
+	seen := 0
+	for _, step := range regexp.MustCompile(`\n(\d+\. |\n)`).Split(walks, -1) {
+		var source strings.Builder
+		for _, m := range spanMark.FindAllStringSubmatch(step, -1) {
+			if filepath.Ext(m[1]) == ".go" {
+				source.WriteString(readText(t, m[1]))
+			}
+		}
+		for _, m := range method.FindAllStringSubmatch(step, -1) {
+			seen++
+			if !strings.Contains(source.String(), m[1]+") "+m[2]+"(") {
+				t.Errorf("docs/contributing.md: %s is not declared in the files of its step", m[0])
+			}
+		}
+	}
+	if seen < 30 {
+		t.Errorf("found only %d methods; the search is probably broken", seen)
+	}
+}
+
+func readText(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

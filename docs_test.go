@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -207,6 +208,12 @@ func parseCommand(args []string) error {
 	return nil
 }
 
+// isCommandName reports whether args consist of a command's name and nothing else.
+func isCommandName(args []string) bool {
+	_, rest, err := rootCommand(io.Discard).Find(args)
+	return err == nil && len(rest) == 0
+}
+
 // TestManualCommands checks that the commands and make targets in the manual exist.
 func TestManualCommands(t *testing.T) {
 	makefile, err := os.ReadFile("Makefile")
@@ -217,6 +224,9 @@ func TestManualCommands(t *testing.T) {
 	for _, p := range manualPages(t) {
 		for _, args := range p.commands() {
 			seen++
+			if isCommandName(args) && slices.Contains(p.spans, "lacewing "+strings.Join(args, " ")) {
+				continue // a sentence may name a command without its arguments
+			}
 			if err := parseCommand(args); err != nil {
 				t.Errorf("%s: lacewing %s: %v", p.file, strings.Join(args, " "), err)
 			}
@@ -256,6 +266,9 @@ func TestNamedCommands(t *testing.T) {
 				continue
 			}
 			for _, m := range named.FindAllStringSubmatch(line, -1) {
+				if word, _, _ := strings.Cut(m[1], " "); word == "and" || word == "or" {
+					continue // the sentence is about ctl itself
+				}
 				seen++
 				if c, rest, err := ctl.Find(strings.Fields(m[1])); err != nil || c == ctl || c.HasSubCommands() && len(rest) > 0 && c.ValidateArgs(rest) != nil {
 					t.Errorf("%s: there is no lacewing ctl %s", file, m[1])
@@ -287,6 +300,9 @@ func TestManualKeys(t *testing.T) {
 	check := func(p page, name string) {
 		head, _, dotted := strings.Cut(name, ".")
 		if ext := filepath.Ext(name); !dotted || !first[head] || ext == ".go" || ext == ".md" || ext == ".com" {
+			return
+		}
+		if name == "management.default_application.*" { // an EMQX 4 key that migrate imports as an API key
 			return
 		}
 		seen++
@@ -329,9 +345,15 @@ func TestManualKeys(t *testing.T) {
 func TestManualNames(t *testing.T) {
 	// Some metrics exist only with a bridge, a UDP listener, a certificate or an active alarm.
 	p := launch(t, nil, append(loopback(filepath.Join(t.TempDir(), "data")), "--set", "bridge.idle.start_type=manual",
-		"--set", "plugins.loaded=dashboard,retainer,delayed_publish,coap,auth_jwt", "--set", "coap.port=127.0.0.1:0",
-		"--set", "listener.ssl.external=127.0.0.1:0")...)
+		"--set", "plugins.loaded=dashboard,retainer,delayed_publish,coap", "--set", "coap.port=127.0.0.1:0",
+		"--set", "listener.ssl.external=127.0.0.1:0", "--set", "os_mon.procmem_high_watermark=0%")...)
 	base := "http://" + p.say(t, dashboardAddress)
+	testkit.Retry(t, func() error {
+		if _, body, err := request(t, "GET", base+"/metrics", ""); err != nil || !strings.Contains(body, "process_memory_high_watermark") {
+			return fmt.Errorf("the memory alarm is not active (%v)", err)
+		}
+		return nil
+	})
 	var shown strings.Builder
 	for _, path := range []string{"/api/v3/nodes/emqx@127.0.0.1/plugins", "/metrics"} { // plugin names look like metric names
 		status, body, err := request(t, "GET", base+path, "")

@@ -346,7 +346,7 @@ func TestManualNames(t *testing.T) {
 	// Some metrics exist only with a bridge, a UDP listener, a certificate or an active alarm.
 	p := launch(t, nil, append(loopback(filepath.Join(t.TempDir(), "data")), "--set", "bridge.idle.start_type=manual",
 		"--set", "plugins.loaded=dashboard,retainer,delayed_publish,coap", "--set", "coap.port=127.0.0.1:0",
-		"--set", "listener.ssl.external=127.0.0.1:0", "--set", "os_mon.procmem_high_watermark=0%", "--set", "os_mon.mem_check_interval=100ms")...)
+		"--set", "listener.ssl.external=127.0.0.1:0", "--set", "os_mon.procmem_high_watermark=0%", "--set", "os_mon.mem_check_interval=1s")...)
 	base := "http://" + p.say(t, dashboardAddress)
 	testkit.Retry(t, func() error {
 		if _, body, err := request(t, "GET", base+"/metrics", ""); err != nil || !strings.Contains(body, "process_memory_high_watermark") {

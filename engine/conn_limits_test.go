@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -219,7 +218,7 @@ func TestPublishLimitHoldsWithinOneRead(t *testing.T) {
 }
 
 func TestByteLimitCountsInputReadDuringALookup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		o := *w.l.options()
 		o.ByteLimit = RateLimit{Rate: 1000}

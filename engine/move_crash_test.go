@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The nodes of a moveScene.
@@ -275,7 +276,7 @@ func TestMoveCrashPoints(t *testing.T) {
 					if committed && records == 0 {
 						continue
 					}
-					synctest.Test(t, func(t *testing.T) {
+					testkit.Bubble(t, func(t *testing.T) {
 						defer func() {
 							if t.Failed() {
 								t.Logf("crashed with %d records, committed %v", records, committed)
@@ -306,7 +307,7 @@ func TestMoveCrashPoints(t *testing.T) {
 
 // A held-back QoS 2 message is not sent before the record that releases it is committed.
 func TestReleaseWaitsForCommit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newMoveScene(t, 3)
 		c.mute[[2]int{thirdNode, oldHome}] = true
 		c.moveTo(newHome)
@@ -331,7 +332,7 @@ func TestReleaseWaitsForCommit(t *testing.T) {
 func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 	for name, removed := range map[string]int{"old home": oldHome, "new home": newHome, "third node": thirdNode} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				c := newMoveScene(t, 3)
 				c.holdBack(removed)
 				c.crash(removed, 0)

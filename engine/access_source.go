@@ -424,6 +424,9 @@ func (e *Engine) lookUpForWill(b *Batch, s *Session, w *will, q *aclLookup) (don
 	q.runDetached(b, &w.acl, func(b *Batch) {
 		if e.publishWill(b, s, w) {
 			e.restage(b, s)
+			if w.handled != nil {
+				close(w.handled)
+			}
 		}
 	})
 	return false

@@ -233,7 +233,9 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 		c.received.packets.Add(n)
 		if messages != 0 {
 			b.lookAhead, b.cacheMisses = b.cacheMisses >= manyCacheMisses, 0
-			c.received.messages.Add(messages)
+			if c.received.messages.Add(messages) == messages && c.ended.Load() {
+				c.noteLateBacklog()
+			}
 		}
 	}
 	return next

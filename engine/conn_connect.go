@@ -525,10 +525,11 @@ func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 
 // sendConnack queues a successful CONNACK [MQTT-3.1.4-4] [MQTT-3.1.4-5] [MQTT-3.2.0-1], after which deliveries may
 // follow. The CONNACK waits until the session's changes are committed. It does not wait while the store is failing, so
-// that a client can still resume an existing session and drain its queue. c.mu is held.
+// that a client can still resume an existing session and drain its queue. Without a quorum it does wait, because another
+// node may take that session over. c.mu is held.
 func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 	w := wait{at: b.staged, kind: packet.TypeConnack}
-	if store := b.e.durable.store; store != nil && store.Err() != nil {
+	if store := b.e.durable.store; store != nil && store.Err() != nil && (c.session.persisted.Load() == nil || !b.e.lacksQuorum()) {
 		w.at = 0
 	}
 	if c.link != nil { // another node accepts any packet in place of a CONNACK

@@ -382,6 +382,8 @@ func (e *Engine) await(ctx context.Context, at Position) error {
 	select {
 	case err := <-w.done:
 		return err
+	case <-e.stopped:
+		return errHalted
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -13,6 +13,8 @@ type ending struct {
 	detail     string            // explanation for the client event log
 	noWill     bool              // the client disconnected normally, which discards its will [MQTT-3.14.4-3]
 	endSession bool              // end the session regardless of its expiry interval
+	// postponeWill leaves the will with the session even if it has no delay, so that the session's timer publishes it.
+	postponeWill bool
 }
 
 // end closes the connection, whatever the reason. It may be called from any goroutine, and only the first call has an
@@ -27,6 +29,10 @@ func (c *Conn) end(b *Batch, x ending) {
 	if c.suspended.Load() {
 		e.suspended.remove(c)
 	}
+	if e.halted.Load() { // the session and the will belong to the next engine on this journal
+		c.closeTransport(b, x)
+		return
+	}
 	if !x.noWill {
 		c.captureWillAuthor(e)
 	}
@@ -34,7 +40,30 @@ func (c *Conn) end(b *Batch, x ending) {
 	hadWill := c.will != nil
 	c.mu.Unlock()
 	s, owned, sessionEnded, w := e.leave(b, c, x)
+	connectedFired := c.closeTransport(b, x)
+	if owned && !sessionEnded {
+		e.router.updateMemberships(s)
+	}
+	c.l.count(x.reason)
+	if w != nil && e.publishWill(b, s, w) && owned && !sessionEnded {
+		e.restage(b, s)
+	}
+	if hadWill && owned && !sessionEnded {
+		e.renewPresence(s)
+	}
+	if connectedFired {
+		c.fireDisconnected(x)
+	}
+	c.endRecord(b, hadWill)
+	if sessionEnded && owned {
+		e.terminate(b, s, x.reason)
+	}
+	b.fireHooks()
+}
 
+// closeTransport sends the DISCONNECT, if any, and closes the transport of a connection that has ended. It reports
+// whether the ClientConnected hooks were called.
+func (c *Conn) closeTransport(b *Batch, x ending) (connectedFired bool) {
 	c.mu.Lock()
 	c.queueAcks(b)
 	if c.ready && c.version == packet.V5 && x.code != packet.Success { // [MQTT-3.14.0-1] [MQTT-4.13.1-1]
@@ -56,32 +85,14 @@ func (c *Conn) end(b *Batch, x ending) {
 		c.wait = nil
 	}
 	c.endReason = x.reason
-	connectedFired := c.connectedFired
+	connectedFired = c.connectedFired
 	c.aliasOut = nil
 	c.mu.Unlock()
 	c.flush(b) // also closes the transport [MQTT-3.14.4-2] [MQTT-4.13.2-1]
 	if c.link != nil {
-		e.dropLinkConn(c)
+		b.e.dropLinkConn(c)
 	}
-
-	if owned && !sessionEnded {
-		e.router.updateMemberships(s)
-	}
-	c.l.count(x.reason)
-	if w != nil && e.publishWill(b, s, w) && owned && !sessionEnded {
-		e.restage(b, s)
-	}
-	if hadWill && owned && !sessionEnded {
-		e.renewPresence(s)
-	}
-	if connectedFired {
-		c.fireDisconnected(x)
-	}
-	c.endRecord(b, hadWill)
-	if sessionEnded && owned {
-		e.terminate(b, s, x.reason)
-	}
-	b.fireHooks()
+	return connectedFired
 }
 
 // captureWillAuthor attaches the client's identity and cached rules to its will, so that publishWill can authorize it.

@@ -9,19 +9,29 @@ import (
 
 // lostConnections are the clients that were connected when the previous process crashed, until they are reported.
 type lostConnections struct {
-	unreported atomic.Bool // ReportLostConnections has work to do
-	mu         sync.Mutex  // only the store's mutex may be taken under it
+	unreported atomic.Bool  // ReportLostConnections has work to do
+	pending    atomic.Int64 // entries of list that are not finished
+	mu         sync.Mutex   // only the store's mutex may be taken under it
 	list       []*lostConnection
 }
 
 type lostConnection struct {
 	client ClientInfo
+	fence  Fence
+	willOf *Session       // if set, there is nothing to report, and only the held will of this session is to be released
 	record *StoredSession // nil for a persistent session, which has its own will; guarded by lostConnections.mu
+}
+
+// add appends an entry during the restore.
+func (l *lostConnections) add(lost *lostConnection) {
+	l.list = append(l.list, lost)
+	l.pending.Add(1)
+	l.unreported.Store(true)
 }
 
 // addLostConnection notes the connection of a restored record or persistent session.
 func (e *Engine) addLostConnection(b *Batch, x *StoredSession) {
-	lost := &lostConnection{client: ClientInfo{
+	lost := &lostConnection{fence: x.Fence, client: ClientInfo{
 		ClientID: x.ClientID, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, Zone: x.Zone,
 	}}
 	if x.Will != nil && x.Will.Author != nil {
@@ -34,8 +44,7 @@ func (e *Engine) addLostConnection(b *Batch, x *StoredSession) {
 		lost.record = x
 		e.durable.live.Add(sizeSession)
 	}
-	e.lostConns.list = append(e.lostConns.list, lost)
-	e.lostConns.unreported.Store(true)
+	e.lostConns.add(lost)
 }
 
 // rewriteLostConnections is StoreClient.Rewrite for the records that are still to be reported.
@@ -67,7 +76,7 @@ func (e *Engine) ReportLostConnections() {
 		defer l.mu.Unlock()
 		l.list = nil
 	}
-	if e.registry() == nil {
+	if e.registry() == nil && e.guest == nil {
 		for _, lost := range list {
 			e.finishLostConnection(lost, true)
 		}
@@ -75,7 +84,10 @@ func (e *Engine) ReportLostConnections() {
 		return
 	}
 	e.workers.start(func() {
-		const width = 32 // concurrent claims share calls to the registry
+		width := 32         // concurrent claims share calls to the registry
+		if e.guest != nil { // its sessions wait for this
+			width = 256
+		}
 		var wg sync.WaitGroup
 		for k := range min(width, len(list)) {
 			wg.Go(func() {
@@ -90,24 +102,13 @@ func (e *Engine) ReportLostConnections() {
 	})
 }
 
-// reportLostInCluster reports a lost connection unless its client has a newer one. It holds a claim meanwhile, so that
-// the event cannot follow the ClientConnected of a newer connection.
+// reportLostInCluster reports a lost connection unless its client has a newer one, and retries until that is known.
 func (e *Engine) reportLostInCluster(lost *lostConnection) {
-	id := lost.client.ClientID
-	for {
-		h := e.registry()
-		if h == nil {
-			e.finishLostConnection(lost, e.connOf(id) == nil)
-			return
-		}
-		ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
-		claim, err := h.Claim(ctx, id, true)
-		cancel()
-		if err == nil && claim.Fence != (Fence{}) {
-			e.finishLostConnection(lost, (claim.Holder == "" || claim.Lost) && e.connOf(id) == nil)
-			h.Settle(id, claim.Fence, false, Presence{})
-			return
-		}
+	try := e.reportLostHere
+	if e.guest != nil {
+		try = e.reportLostAtHost
+	}
+	for !try(lost) {
 		select {
 		case <-e.ctx.Done():
 			return
@@ -116,8 +117,43 @@ func (e *Engine) reportLostInCluster(lost *lostConnection) {
 	}
 }
 
+// reportLostHere is one attempt of reportLostInCluster. It holds a claim meanwhile, so that the event cannot follow the
+// ClientConnected of a newer connection.
+func (e *Engine) reportLostHere(lost *lostConnection) (done bool) {
+	id, h := lost.client.ClientID, e.registry()
+	if e.lacksQuorum() { // an adopter would report it again
+		return false
+	}
+	if h == nil {
+		e.finishLostConnection(lost, e.connOf(id) == nil)
+		return true
+	}
+	claim, ok := e.claimLost(h, id)
+	if ok {
+		e.finishLostConnection(lost, (claim.Holder == "" || claim.Lost) && e.connOf(id) == nil)
+		h.Settle(id, claim.Fence, false, Presence{})
+	}
+	return ok
+}
+
+// claimLost claims the client ID of a lost connection. If ok is set, the caller must settle the claim.
+func (e *Engine) claimLost(h Homes, clientID string) (claim Claim, ok bool) {
+	ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
+	defer cancel()
+	claim, err := h.Claim(ctx, clientID, true)
+	return claim, err == nil && claim.Fence != (Fence{})
+}
+
 // finishLostConnection reports a lost connection if report is set, and removes its record.
 func (e *Engine) finishLostConnection(lost *lostConnection, report bool) {
+	if e.halted.Load() {
+		return
+	}
+	defer e.lostConns.pending.Add(-1)
+	if lost.willOf != nil {
+		e.endHold(lost.willOf, report)
+		return
+	}
 	x := lost.record
 	if report {
 		if x != nil && x.Will != nil {
@@ -132,7 +168,9 @@ func (e *Engine) finishLostConnection(lost *lostConnection, report bool) {
 	defer e.lostConns.mu.Unlock()
 	lost.record = nil
 	e.durable.live.Add(-sizeSession)
-	e.durable.store.EndSession(x.Number)
+	if at := e.durable.store.EndSession(x.Number); x.Will != nil && e.replicated.Load() {
+		e.durable.store.Want(at) // until then, an adopter would publish the will again
+	}
 }
 
 // ReportDisconnected calls the ClientDisconnected hooks, with ReasonNodeDown, for a client of another node that is

@@ -9,8 +9,9 @@ import (
 // event. A connection record preserves both. It is stored as a session with an expiry interval of 0, and is never
 // restored as a session; see conn_lost.go.
 //
-// A will on a single node is committed before the CONNACK. In a cluster another node keeps the will instead. All other
-// records are written in the background, and only for connections that last, so they do not slow down a CONNECT.
+// A will is committed before the CONNACK, except in a cluster without replication, where another node keeps it instead.
+// All other records are written in the background, and only for connections that last, so they do not slow down a
+// CONNECT.
 
 // recordDelay is how long a connection lasts before it is recorded in the background.
 const recordDelay = time.Second
@@ -59,7 +60,7 @@ func (c *Conn) needsRecord() bool {
 
 // recordedWill returns the will that belongs in the record, or nil. c.mu is held.
 func (c *Conn) recordedWill() *will {
-	if w := c.will; w != nil && !w.local && c.l.e.registry() == nil {
+	if w := c.will; w != nil && !w.local && (c.l.e.registry() == nil || c.l.e.replicated.Load()) {
 		return w
 	}
 	return nil

@@ -126,7 +126,7 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	zone := e.storedZone(x.Zone)
 	s := &Session{
 		e: e, clientID: x.ClientID, createdAt: x.CreatedAt, username: x.Username, hasUsername: x.HasUsername, cleanStart: x.CleanStart,
-		expiry: x.Expiry, expireAt: r.expiryOf(x), fence: x.Fence,
+		expiry: x.Expiry, expireAt: r.expiryOf(x), fence: x.Fence, backlogEpoch: restoredEpoch,
 	}
 	if strings.HasPrefix(x.ClientID, outboxPrefix) {
 		zone = s.makeOutbox()
@@ -221,6 +221,9 @@ func (r *restorer) register(s *Session, connected bool) {
 	e.indexSession(s)
 	if connected {
 		s.putSession(b)
+	}
+	if s.will != nil && e.held.private && e.guest == nil {
+		e.lostConns.add(&lostConnection{client: ClientInfo{ClientID: s.clientID}, fence: s.fence, willOf: s})
 	}
 	if r.hold {
 		e.held.hold(s)

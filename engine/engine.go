@@ -46,6 +46,9 @@ type Options struct {
 	// HoldWills suspends the wills of restored sessions until ReleaseWill or ReleaseWills is called. A cluster sets it
 	// because another node may have published them already.
 	HoldWills bool
+	// Replicated says that other nodes kept copies of Store when the previous process ended; see SetReplicated. No other
+	// node has published its wills then, so the engine releases them itself.
+	Replicated bool
 }
 
 // Engine is an MQTT broker. Its methods are safe for concurrent use.
@@ -102,6 +105,11 @@ type Engine struct {
 	sweeps                           atomic.Uint32
 	stepping                         sync.Mutex
 	closing                          atomic.Bool
+	halted                           atomic.Bool      // see Halt
+	stopped                          chan struct{}    // closed by Halt
+	replicated                       atomic.Bool      // see SetReplicated
+	quorumLost                       bool             // only Advance uses it
+	guest                            *guest           // nil unless the engine is a guest
 	draining                         atomic.Bool      // see Drain
 	refusal                          atomic.Uint32    // see RefuseClients
 	misnamed                         loglimit.Limiter // limits the log lines about names that are invalid in a mountpoint
@@ -112,8 +120,10 @@ type Engine struct {
 
 // New creates an engine and restores the content of o.Store, if any. Timers do not run until [Engine.Run] or
 // [Engine.Advance] is called.
-func New(o Options) (*Engine, error) {
-	e := &Engine{node: o.Node, version: o.Version, descr: o.SysDescr, log: o.Logger, now: o.Now}
+func New(o Options) (*Engine, error) { return newEngine(o, nil) }
+
+func newEngine(o Options, g *guest) (*Engine, error) {
+	e := &Engine{node: o.Node, version: o.Version, descr: o.SysDescr, log: o.Logger, now: o.Now, guest: g, stopped: make(chan struct{})}
 	if e.node == "" {
 		e.node = "emqx@127.0.0.1"
 	}
@@ -160,9 +170,12 @@ func New(o Options) (*Engine, error) {
 		return nil, err
 	}
 	if o.Store != nil {
-		if err := e.restore(o.Store, o.HoldWills); err != nil {
+		e.replicated.Store(o.Replicated)
+		e.held.private = o.Replicated
+		if err := e.restore(o.Store, o.HoldWills || o.Replicated); err != nil {
 			return nil, err
 		}
+		e.links.restoredAt = e.time()
 	}
 	return e, nil
 }
@@ -218,16 +231,16 @@ func (e *Engine) Node() string { return e.node }
 
 // Close disconnects all clients with reason code 0x8B, publishes their wills as the standard requires, and ends all
 // sessions that are not persisted. Listeners reject connections afterwards. ctx limits the wait for logins and other
-// background work. Further calls return nil.
+// background work. Further calls return nil. After [Engine.Halt], Close only waits.
 //
 // Close does not close the store. The caller closes it afterwards, which commits the last changes.
 func (e *Engine) Close(ctx context.Context) error {
-	if !e.closing.CompareAndSwap(false, true) {
+	if e.closing.Swap(true) && !e.halted.Load() {
 		return nil
 	}
 	e.cancel()
 	err := e.workers.wait(ctx)
-	for from := ""; ; {
+	for from := ""; !e.halted.Load(); {
 		some := e.sessionsFrom(from)
 		if len(some) == 0 {
 			break

@@ -65,9 +65,13 @@ type timerOwner interface {
 func (e *Engine) Advance(now time.Time) {
 	e.stepping.Lock()
 	defer e.stepping.Unlock()
+	if e.halted.Load() {
+		return
+	}
 	t := max(e.timeline.Instant(now), e.clock.Load())
 	e.clock.Store(t)
 	e.followWallClock(now)
+	e.tickQuorum()
 	e.ReportLostConnections()
 	due := e.wheel.Advance(t, nil)
 	for len(due) > 0 {
@@ -84,8 +88,13 @@ func (e *Engine) Advance(now time.Time) {
 		e.sweeps.Add(1)
 		e.sweepTombstones()
 	}
-	e.giveDelayed()
-	e.runDelayed(t)
+	if e.guest != nil {
+		e.tickGuest(t)
+	}
+	if !e.quorumLost { // otherwise the node that adopts the journal would publish them again
+		e.giveDelayed()
+		e.runDelayed(t)
+	}
 	e.tickLinks(t)
 	e.tickLosses(t)
 	e.releaseCommitted()

@@ -34,7 +34,7 @@ func (e *Engine) SetHomes(h Homes) {
 }
 
 // SetWaitHome sets how long clients are asked to retry while their home node is down. After that time they get an empty
-// session.
+// session. A replicated engine ignores it.
 func (e *Engine) SetWaitHome(d time.Duration) { e.homes.wait.Store(int64(d)) }
 
 // registry returns the client registry, or nil.
@@ -51,7 +51,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	a := claimRequest{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
 	persistent := c.expiry > 0
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
-		claim, code := e.claim(ctx, &a)
+		claim, code := e.claimPatiently(ctx, c, &a)
 		if code == packet.Success {
 			c.announce(ctx, hs, claim, persistent && !a.resumesHere)
 		}
@@ -82,7 +82,7 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 	w := c.will
 	c.mu.Unlock()
 	var p Presence
-	if w != nil && !w.local {
+	if w != nil && !w.local && !c.l.e.replicated.Load() {
 		p.Will = &StoredWill{Message: w.m, Delay: w.delay}
 		if c.l.e.hasAccessRules() {
 			info := c.describeAdmitted(hs)
@@ -102,6 +102,7 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 // client.
 func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.ReasonCode) {
 	id := a.clientID
+	a.mayRetry = false
 	h := e.registry()
 	if h == nil {
 		return Fence{}, packet.Success
@@ -122,6 +123,7 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 	}
 	if code := e.followClaim(ctx, h, a, cl); code != packet.Success {
 		h.Settle(id, cl.Fence, false, Presence{})
+		a.mayRetry = true
 		return Fence{}, code
 	}
 	return cl.Fence, packet.Success
@@ -134,6 +136,7 @@ type claimRequest struct {
 	zone           *zoneRef  // zone of the client's connection
 	who            *Claimant // nil for an import or an adoption
 	resumesHere    bool      // set by Engine.claim: the registry knows of a persistent session on this node
+	mayRetry       bool      // set by Engine.claim: the claim was granted, but the session was not available
 	adopt          bool      // the client is offline; see Engine.Adopt
 }
 
@@ -201,7 +204,7 @@ func (s *Session) presence() (p Presence) {
 // presenceLocked is like presence, but sessions.mu and s.mu are held.
 func (s *Session) presenceLocked() (p Presence) {
 	p.Transient = s.expiry == 0
-	if w, author := s.willOf(); w != nil {
+	if w, author := s.willOf(); w != nil && !s.e.replicated.Load() {
 		p.Will, p.WillAt = &StoredWill{Message: w.m, Delay: w.delay, Author: author}, s.e.timeline.Wall(s.willAt)
 	}
 	return p
@@ -265,7 +268,7 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	b := e.borrowBatch()
 	defer b.release()
 	s := e.sessionOf(clientID)
-	if s == nil {
+	if s == nil || e.halted.Load() {
 		return false
 	}
 	s.mu.Lock()
@@ -323,7 +326,7 @@ func (e *Engine) followClaim(ctx context.Context, h Homes, a *claimRequest, cl C
 			cl.Holder = h.Self()
 		}
 	}
-	if cl.Holder == "" || maybe && (a.clean || e.homes.wait.Load() == 0) {
+	if cl.Holder == "" || maybe && (a.clean || e.homes.wait.Load() == 0 && !e.replicated.Load()) {
 		return packet.Success // an old session, if any, is discarded when its node returns
 	}
 	if cl.Lost {

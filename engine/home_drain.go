@@ -126,7 +126,7 @@ func (e *Engine) giveDelayed() {
 	b := e.borrowBatch()
 	defer b.release()
 	for range 1000 {
-		if l.conn.Load() == nil || l.link.full.Load() {
+		if l.conn.Load() == nil || l.link.full.Load() || l.link.guest.Load() {
 			return
 		}
 		x, ok := d.pop(math.MaxInt64)

@@ -39,6 +39,10 @@ type losses struct {
 // waitForHome decides about a client whose session is on a node that is down. unknown says that no running node knows
 // whether the client has a session there.
 func (e *Engine) waitForHome(clientID, node string, unknown bool) packet.ReasonCode {
+	if e.replicated.Load() { // the session is not lost: a guest will serve it
+		e.log.Debug("client waits for the adoption of its home node", "clientid", clientID, "id", node)
+		return packet.ServerUnavailable
+	}
 	h, now := &e.homes, e.time()
 	h.mu.Lock()
 	since, waiting := h.downSince[node]

@@ -42,6 +42,8 @@ type links struct {
 	knownByAll atomic.Uint64 // route version acknowledged by all peers that are up and not late
 	pingedAt   int64         // when the peers were last pinged; used by Advance only
 	probedAt   int64         // when the routes were last compared; used by Advance only
+	epoch      atomic.Uint64 // the current backlog epoch; see link_backlog.go
+	restoredAt int64         // when the restore ended
 
 	sending sync.Mutex // serializes route requests; taken before router.mu and Conn.mu
 
@@ -54,8 +56,10 @@ type links struct {
 
 // linkSession is the additional state of a link session.
 type linkSession struct {
-	routes digest.Set  // checksum of the peer's routes, which are the session's subscriptions; guarded by Session.subMu
-	full   atomic.Bool // the session is counted in links.full
+	routes  digest.Set  // checksum of the peer's routes, which are the session's subscriptions; guarded by Session.subMu
+	full    atomic.Bool // the session is counted in links.full
+	guest   atomic.Bool // the peer is a guest, so it takes over no delayed messages or outboxes
+	backlog backlog
 }
 
 // linkConn is the additional state of a link's connection.
@@ -70,11 +74,12 @@ type linkConn struct {
 	id    uint16 // packet identifier of the last route request
 
 	// Guarded by links.mu.
-	resync   bool           // the peer's copy of the routes differs, so all of them must be sent
-	requests []routeRequest // unacknowledged requests, oldest first
-	known    uint64         // route version that the peer has acknowledged
-	up       bool           // the peer has had all routes at some point on this connection
-	late     bool           // an acknowledgment is overdue, so SUBACKs do not wait for the peer
+	resync    bool           // the peer's copy of the routes differs, so all of them must be sent
+	requests  []routeRequest // unacknowledged requests, oldest first
+	known     uint64         // route version that the peer has acknowledged
+	up        bool           // the peer has had all routes at some point on this connection
+	late      bool           // an acknowledgment is overdue, so SUBACKs do not wait for the peer
+	confirmed confirmed      // used by a guest only
 
 	received map[string]struct{} // routes received since RoutesBegin; used by Feed only
 }
@@ -86,6 +91,7 @@ type routeRequest struct {
 	complete bool   // after a successful answer, the peer has all routes
 	version  uint64 // route version that the answer acknowledges; 0 if more requests follow
 	at       int64
+	confirms *confirmation // set for the request of a guest
 }
 
 // LinkOptions describe the link to open.
@@ -118,6 +124,7 @@ type LinkInfo struct {
 func (e *Engine) beginLinks() error {
 	l := &e.links
 	l.limit.Store(DefaultLinkQueue)
+	l.epoch.Store(restoredEpoch)
 	l.subackWait.Store(int64(DefaultSubackWait))
 	l.knownByAll.Store(math.MaxUint64)
 	z := Zone{
@@ -190,7 +197,7 @@ func (e *Engine) LinkEpoch(peer string) string {
 // Messages for share groups go to other members instead.
 func (e *Engine) DropLink(peer string) {
 	s := e.linkSessionOf(peer)
-	if s == nil {
+	if s == nil || e.halted.Load() {
 		return
 	}
 	b := e.borrowBatch()

@@ -245,26 +245,36 @@ func (c *Conn) sendRouteRequest(b *Batch, subscribe, unsubscribe []string, versi
 
 // sendWeightedRequest is like sendRouteRequest, with a weight for the added routes. links.sending is held.
 func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, weight uint32, version uint64, complete bool) {
-	k := c.link
 	probe := complete && unsubscribe[0] != linkproto.RoutesEnd
-	if k.id++; k.id == 0 {
-		k.id = 1
-	}
+	id := c.link.nextID()
 	var p []byte
 	if subscribe != nil {
-		s := packet.Subscribe{PacketID: k.id}
+		s := packet.Subscribe{PacketID: id}
 		setWeight(&s, weight)
 		for _, name := range subscribe {
 			s.Filters = append(s.Filters, packet.Subscription{Filter: name, QoS: 2, RetainAsPublished: true, RetainHandling: packet.RetainSendNever})
 		}
 		p = s.Append(nil, packet.V5)
 	} else {
-		u := packet.Unsubscribe{PacketID: k.id, Filters: unsubscribe}
+		u := packet.Unsubscribe{PacketID: id, Filters: unsubscribe}
 		p = u.Append(nil, packet.V5)
 	}
+	c.sendRequest(b, routeRequest{id: id, probe: probe, complete: complete, version: version, at: b.now}, p)
+}
+
+// nextID returns the packet identifier for a new request. links.sending is held.
+func (k *linkConn) nextID() uint16 {
+	if k.id++; k.id == 0 {
+		k.id = 1
+	}
+	return k.id
+}
+
+// sendRequest sends the packet p of the request r. links.sending is held.
+func (c *Conn) sendRequest(b *Batch, r routeRequest, p []byte) {
 	l := &b.e.links
 	l.mu.Lock()
-	k.requests = append(k.requests, routeRequest{k.id, probe, complete, version, b.now})
+	c.link.requests = append(c.link.requests, r)
 	l.mu.Unlock()
 	c.send(b, p)
 }
@@ -285,7 +295,9 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 		c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy})
 		return Stop
 	}
-	if a.probe && codes[0] != packet.Success {
+	if a.confirms != nil {
+		k.confirmed.note(a.confirms, codes)
+	} else if a.probe && codes[0] != packet.Success {
 		k.resync = true
 		l.pending.Store(true)
 		if k.up {
@@ -308,12 +320,15 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 }
 
 // handleRouteControl handles a reserved name in an UNSUBSCRIBE from the peer: a cut request, the start or end of a full
-// route list, or a checksum comparison. handled is false for an ordinary route.
+// route list, a checksum comparison, or a guest's request. handled is false for an ordinary route.
 func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	if !strings.HasPrefix(name, LinkPrefix) {
 		return 0, false
 	}
 	if code, handled := c.handleCutRequest(b, name); handled {
+		return code, true
+	}
+	if code, handled := c.handleConfirmation(b, name); handled {
 		return code, true
 	}
 	s := c.session

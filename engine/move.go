@@ -3,6 +3,7 @@ package engine
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -354,7 +355,7 @@ func (e *Engine) tickMoves(now int64) {
 		}
 		e.sessions.mu.RLock()
 		s.mu.Lock()
-		if !mv.in.blocked() || mv.in.lastForwarded == 0 {
+		if !mv.in.blocked() || mv.in.lastForwarded == 0 || e.replicated.Load() { // a guest will forward the rest
 			mv.in.lastForwarded = now
 		} else if mv.in.overdue(now, timeout, lastForwarded[mv.in.from]) {
 			mv.in.orderAbandoned = true
@@ -477,8 +478,8 @@ func (e *Engine) arrivals() []*Session {
 // moveNodes returns the sorted IDs of this node and of all nodes that it has a link session for.
 func (e *Engine) moveNodes(self string) []string {
 	nodes := []string{self}
-	for _, l := range e.Links() {
-		nodes = append(nodes, l.Peer)
+	for _, l := range e.linkSessions() {
+		nodes = append(nodes, strings.TrimPrefix(l.clientID, LinkPrefix))
 	}
 	slices.Sort(nodes)
 	return nodes

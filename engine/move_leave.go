@@ -27,6 +27,9 @@ const willLendTime = time.Minute
 // deliveries. The session stays on this node until CommitMove, unless r.End discards it. After an error, the caller may
 // retry.
 func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, err error) {
+	if e.halted.Load() {
+		return st, errHalted
+	}
 	if code := e.resolveArrival(ctx, r.ClientID); code != packet.Success {
 		return st, fmt.Errorf("%w: the outcome of its previous move is not known yet", errMove)
 	}
@@ -48,6 +51,9 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 		return st, err
 	}
 	if err := s.awaitUnblocked(ctx, r.To); err != nil {
+		return st, err
+	}
+	if err := s.awaitOwnBacklog(ctx); err != nil {
 		return st, err
 	}
 	s.subMu.Lock()
@@ -150,6 +156,16 @@ func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 	}
 }
 
+// awaitOwnBacklog waits until the messages that the client of s has published cannot be overtaken any more.
+func (s *Session) awaitOwnBacklog(ctx context.Context) error {
+	s.mu.Lock()
+	epoch := s.backlogEpoch
+	s.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	return s.e.awaitBacklog(ctx, epoch)
+}
+
 // hasCut reports whether node has made its cut. This is also true for a node that does not take part in the move.
 func (a *arrival) hasCut(node string) bool {
 	bit := a.bitOf(node)
@@ -161,7 +177,7 @@ func (a *arrival) hasCut(node string) bool {
 // outcome is unknown.
 func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, err error) {
 	h, du := e.registry(), &e.durable
-	if h == nil || du.store == nil {
+	if h == nil || du.store == nil || e.halted.Load() {
 		return res, errMove
 	}
 	nodes := e.moveNodes(h.Self())

@@ -40,7 +40,7 @@ func (o *Outbox) cross(b *Batch, k *fanout, sl *slot) bool {
 	l := o.via
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.conn.Load() == nil || l.queue.n >= linkBacklog || int64(l.queue.bytes) > b.e.links.limit.Load()/2 {
+	if l.conn.Load() == nil || l.link.guest.Load() || l.queue.n >= linkBacklog || int64(l.queue.bytes) > b.e.links.limit.Load()/2 {
 		return false
 	}
 	return l.accept(b, k, &slot{m: sl.m, at: b.now, qos: sl.qos, flags: sl.flags & slotRetain, group: o.control}, l.policy())

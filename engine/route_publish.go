@@ -150,8 +150,8 @@ func (b *Batch) redispatch(s *Session, sl slot, reason string) {
 // but is not checked against access rules or counted as received. matched is the number of sessions that accepted it.
 // The caller may reuse m and its slices afterwards. Publish does not wait for the store; see [Engine.PublishStored].
 //
-// The error is [ErrBadTopic] or a [packet.ReasonCode]: the code of a hook that rejected the message, or QuotaExceeded
-// if the store, the queue for another node, or memory is full.
+// The error is [ErrBadTopic] or a [packet.ReasonCode]: the code of a hook that rejected the message, QuotaExceeded
+// if the store, the queue for another node, or memory is full, or ServerUnavailable after [Engine.Halt].
 func (e *Engine) Publish(m *Message) (matched int, err error) {
 	b := e.borrowBatch()
 	defer b.release()
@@ -171,6 +171,9 @@ func (e *Engine) HasReceivers(name string) bool {
 func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
 		return 0, ErrBadTopic
+	}
+	if b.e.halted.Load() {
+		return 0, packet.ServerUnavailable
 	}
 	own := *m
 	own.unattended = unattended

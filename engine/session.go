@@ -29,31 +29,32 @@ type Session struct {
 	cleanStart  bool
 	fence       Fence // of the claim to the client ID, or zero; changed with sessions.mu and mu held
 
-	mu         sync.Mutex
-	dead       bool // the session has ended and accepts nothing
-	superseded bool // its client has a newer session on another node, so its messages are lost
-	alarmed    bool // the queue_high_watermark alarm is raised
-	armed      bool // the timer is set for a retry or a trim
-	feeding    bool // a goroutine is looking up the first feed's messages
-	due        bool // the session is scheduled for more retained messages
-	queue      queue
-	window     window
-	unsent     int32                 // slots of the window that have not been sent on the current connection
-	comp       int32                 // slots that await PUBCOMP
-	rel        *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
-	busy       *Conn                 // a replaced connection that is still publishing one of those; usually nil
-	feeds      feedList              // subscriptions with undelivered retained messages
-	expiry     uint32                // session expiry interval of the last connection, in seconds
-	ackTime    int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
-	expireAt   int64                 // the instant of expiry; 0 if connected or if it never expires
-	will       *will                 // a will that waits for its delay
-	willAt     int64                 // the instant at which will is due
-	enqueued   int64
-	delivered  int64        // messages sent on earlier connections
-	lost       int64        // messages dropped from the full queue
-	sweepAt    int64        // when to remove expired messages from the queue; 0 if none can expire
-	missed     atomic.Int64 // QoS 0 messages dropped because the output was full
-	queued0    atomic.Int32 // queued QoS 0 deliveries, which later ones must follow [MQTT-4.6.0-6]
+	mu           sync.Mutex
+	dead         bool // the session has ended and accepts nothing
+	superseded   bool // its client has a newer session on another node, so its messages are lost
+	alarmed      bool // the queue_high_watermark alarm is raised
+	armed        bool // the timer is set for a retry or a trim
+	feeding      bool // a goroutine is looking up the first feed's messages
+	due          bool // the session is scheduled for more retained messages
+	queue        queue
+	window       window
+	unsent       int32                 // slots of the window that have not been sent on the current connection
+	comp         int32                 // slots that await PUBCOMP
+	rel          *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
+	busy         *Conn                 // a replaced connection that is still publishing one of those; usually nil
+	feeds        feedList              // subscriptions with undelivered retained messages
+	expiry       uint32                // session expiry interval of the last connection, in seconds
+	ackTime      int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
+	expireAt     int64                 // the instant of expiry; 0 if connected or if it never expires
+	will         *will                 // a will that waits for its delay
+	willAt       int64                 // the instant at which will is due
+	backlogEpoch uint64                // when a connection that had published last ended, or 0; see link_backlog.go
+	enqueued     int64
+	delivered    int64        // messages sent on earlier connections
+	lost         int64        // messages dropped from the full queue
+	sweepAt      int64        // when to remove expired messages from the queue; 0 if none can expire
+	missed       atomic.Int64 // QoS 0 messages dropped because the output was full
+	queued0      atomic.Int32 // queued QoS 0 deliveries, which later ones must follow [MQTT-4.6.0-6]
 
 	subMu  sync.Mutex // guards subs and closed; taken before router.mu and sessions.mu
 	subs   subTable
@@ -398,9 +399,12 @@ func (s *Session) fire(b *Batch) {
 	s.armed = false
 	a := deadlines{now: b.now}
 	if a.due(s.expireAt) {
-		s.mu.Unlock()
-		b.e.expire(b, s)
-		return
+		if !s.postponesExpiry() {
+			s.mu.Unlock()
+			b.e.expire(b, s)
+			return
+		}
+		a.due(b.now + int64(time.Second))
 	}
 	w := s.dueWill(&a)
 	s.retry(b, &a, z)
@@ -429,7 +433,7 @@ func (s *Session) fire(b *Batch) {
 
 // dueWill removes and returns the will if its delay has passed [MQTT-3.1.2-8]. s.mu is held.
 func (s *Session) dueWill(a *deadlines) (w *will) {
-	if s.isUncommitted() { // the old home node may publish it
+	if s.isUncommitted() || s.will != nil && s.e.lacksQuorum() { // the old home node or an adopter may publish it
 		a.due(a.now + int64(time.Second))
 	} else if d := s.persisted.Load(); d != nil && s.willAt != 0 && d.willLentUntil > a.now { // the new home node may publish it
 		a.due(d.willLentUntil)

@@ -101,6 +101,9 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		return o, packet.ClientIdentifierNotValid
 	}
 	s, _ := r.tree.Get(id)
+	if c.ofClient() && (c.expiry > 0 || s != nil && s.persisted.Load() != nil) && e.lacksQuorum() {
+		return o, packet.ServerUnavailable
+	}
 	if s != nil {
 		o.old, o.present, o.reason = s.checkResume(b, hs.connect.CleanStart)
 		o.imported = s.isImportedOnly()
@@ -212,6 +215,7 @@ func (s *Session) setConn(c *Conn) {
 		if old.publishing.Load() {
 			s.busy = old
 		}
+		s.noteBacklog(old)
 	}
 	s.conn.Store(c)
 }
@@ -262,7 +266,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		s.expireAt = b.now + int64(expiry)*int64(time.Second)
 		e.wheel.Set(&s.timer, s.expireAt)
 	}
-	if w != nil && w.delay > 0 {
+	if w != nil && (w.delay > 0 || x.postponeWill) {
 		s.will, s.willAt = w, b.now+int64(w.delay)*int64(time.Second)
 		e.wheel.Set(&s.timer, s.willAt)
 		w = nil

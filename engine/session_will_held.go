@@ -8,9 +8,10 @@ import (
 // heldWills holds the wills of restored sessions until it is known whether another node has published them. See
 // Options.HoldWills.
 type heldWills struct {
-	n  atomic.Int64
-	mu sync.Mutex // a leaf lock
-	m  map[*Session]heldWill
+	private bool // the registry has never known the wills, so it is not asked about them; constant
+	n       atomic.Int64
+	mu      sync.Mutex // a leaf lock
+	m       map[*Session]heldWill
 }
 
 type heldWill struct {
@@ -94,6 +95,9 @@ func (e *Engine) ReleaseWills(publish bool) {
 }
 
 func (e *Engine) endHold(s *Session, publish bool) {
+	if e.guest != nil || e.halted.Load() { // the will stays in the journal
+		return
+	}
 	b := e.borrowBatch()
 	defer b.release()
 	e.sessions.mu.RLock()
@@ -139,7 +143,7 @@ func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p 
 			s.mu.Lock()
 			if !s.dead && !s.isUncommitted() {
 				_, held := e.held.of(s)
-				rows = append(rows, row{s.clientID, s.fence, s.presenceLocked(), held})
+				rows = append(rows, row{s.clientID, s.fence, s.presenceLocked(), held && !e.held.private})
 			}
 			s.mu.Unlock()
 		}

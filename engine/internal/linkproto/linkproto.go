@@ -164,6 +164,8 @@ func ParseDelayed(text string) (due int64, qos packet.QoS, ok bool) {
 const (
 	RoutesBegin = Prefix + "begin" // the complete route table follows
 	RoutesEnd   = Prefix + "end"   // the route table is complete
+	GuestIdle   = Prefix + "idle"  // the sender is a guest, and asks whether the other node has no routes and no messages for it
+	bucketEqual = Prefix + "bucket/"
 	routesEqual = Prefix + "equal/"
 	cutPrefix   = Prefix + "cut/"
 )
@@ -182,4 +184,21 @@ func ParseCutRequest(name string) (from, token string, is, ok bool) {
 	rest, is := strings.CutPrefix(name, cutPrefix)
 	from, token, ok = strings.Cut(rest, "/")
 	return from, token, is, ok && from != "" && token != "" && !strings.Contains(token, "/")
+}
+
+// BucketEqual returns the request that asks the other node whether a bucket of its retained messages has this checksum.
+func BucketEqual(bucket int, sum uint64) string {
+	return bucketEqual + strconv.Itoa(bucket) + "/" + strconv.FormatUint(sum, 16)
+}
+
+// ParseBucketEqual decodes the output of BucketEqual. The bucket is not negative.
+func ParseBucketEqual(name string) (bucket int, sum uint64, ok bool) {
+	rest, is := strings.CutPrefix(name, bucketEqual)
+	if !is {
+		return 0, 0, false
+	}
+	number, hex, _ := strings.Cut(rest, "/")
+	n, err1 := strconv.ParseUint(number, 10, 16)
+	sum, err2 := strconv.ParseUint(hex, 16, 64)
+	return int(n), sum, err1 == nil && err2 == nil
 }

@@ -1,0 +1,128 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// An engine is replicated if other nodes keep copies of its journal and one of them adopts it when this node is lost.
+// The journal then outlives the node, so it is the only place for wills, and no timeout gives up a session or the order
+// of messages. DESIGN.md lists the differences.
+
+// ErrNoQuorum is wrapped by the error of Store.Err while a replicated journal cannot commit because too few of its
+// copies are reachable.
+var ErrNoQuorum = errors.New("the journal has no quorum")
+
+var errHalted = errors.New("the engine is halted")
+
+// SetReplicated tells a running engine whether its journal is replicated. It moves the wills of the current clients
+// from the registry to the journal, or back. See also Options.Replicated.
+func (e *Engine) SetReplicated(on bool) {
+	if e.durable.store == nil || e.guest != nil || e.replicated.Swap(on) == on {
+		return
+	}
+	e.eachChunk(func(b *Batch, s *Session) {
+		if !s.ofClient() {
+			return
+		}
+		s.mu.Lock()
+		w, _ := s.willOf()
+		s.mu.Unlock()
+		if w == nil {
+			return
+		}
+		if c := s.conn.Load(); c != nil {
+			c.updateRecord(b)
+		}
+		e.renewPresence(s)
+	})
+}
+
+// Replicated reports whether the engine treats its journal as replicated.
+func (e *Engine) Replicated() bool { return e.replicated.Load() }
+
+// eachChunk calls f for every session in the table, with one Batch for each chunk. No lock is held.
+func (e *Engine) eachChunk(f func(*Batch, *Session)) {
+	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+		b := e.borrowBatch()
+		for _, s := range some {
+			f(b, s)
+		}
+		b.release()
+	}
+}
+
+// lacksQuorum reports whether the store is a replicated journal that has lost its quorum.
+func (e *Engine) lacksQuorum() bool {
+	if e.durable.store == nil {
+		return false
+	}
+	err := e.durable.store.Err()
+	if err == nil {
+		return false
+	}
+	var q interface{ NoQuorum() bool }
+	return errors.Is(err, ErrNoQuorum) || errors.As(err, &q) && q.NoQuorum()
+}
+
+// tickQuorum disconnects the clients that cannot be served without a quorum, so that they try another node: those with
+// a persistent session, and those whose output waits for the journal. Their messages cannot be rejected instead, because
+// they may still be committed. e.stepping is held.
+func (e *Engine) tickQuorum() {
+	lost, first := e.lacksQuorum(), !e.quorumLost
+	if e.quorumLost = lost; !lost {
+		return
+	}
+	how := ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: ErrNoQuorum.Error()}
+	if first { // Engine.open attaches no further clients to persistent sessions
+		n := 0
+		how := how
+		how.postponeWill = true
+		e.eachChunk(func(b *Batch, s *Session) {
+			if c := s.conn.Load(); c != nil && s.ofClient() && s.persisted.Load() != nil {
+				c.end(b, how)
+				n++
+			}
+		})
+		e.log.Warn("journal has no quorum: clients with persistent sessions are disconnected", "clients", n)
+	}
+	du := &e.durable
+	du.mu.Lock()
+	pending := slices.Clone(du.pending)
+	du.mu.Unlock()
+	b := e.borrowBatch()
+	defer b.release()
+	for _, c := range pending {
+		if c.ofClient() && c.awaitsCommit() {
+			c.end(b, how)
+		}
+	}
+}
+
+// awaitsCommit reports whether a deferred packet of c waits for the store.
+func (c *Conn) awaitsCommit() bool {
+	committed := c.l.e.durable.store.Committed()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	q := c.wait
+	return q != nil && slices.ContainsFunc(q.list[q.head:], func(w wait) bool { return w.at > committed })
+}
+
+// Halt stops the engine at once, because its journal now belongs to another engine. It closes all connections and
+// leaves the journal as a crash would: it publishes no wills, calls no hooks, and ends no sessions. Timers stop, and
+// calls that wait for the store fail. Call [Engine.Close] afterwards to wait for the background work.
+func (e *Engine) Halt() {
+	if e.halted.Swap(true) {
+		return
+	}
+	e.closing.Store(true)
+	close(e.stopped)
+	e.cancel()
+	e.eachChunk(func(b *Batch, s *Session) {
+		if c := s.conn.Load(); c != nil {
+			c.end(b, ending{reason: ReasonNodeDown, code: packet.UseAnotherServer})
+		}
+	})
+}

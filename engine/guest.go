@@ -1,0 +1,264 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// A guest is a second engine on a node, which runs on the journal of a lost node in order to empty it. It has that
+// node's ID and resumes its links and moves, exactly as a restart would. It has no listeners, hooks or access rules, so
+// it publishes nothing itself. Sessions leave by ordinary moves and take their wills along. Everything else goes to the
+// host, which is the node's own engine. guest_confirm.go decides when the other nodes no longer need the guest.
+
+// guest is the additional state of a guest engine.
+type guest struct {
+	host     *Engine
+	retainer *RetainerOptions // the host's options that were last copied; used by Advance only
+	askedAt  int64            // when the peers were last asked to confirm; used by Advance only
+}
+
+// GuestOptions configure [Engine.NewGuest].
+type GuestOptions struct {
+	ID     string       // the ID under which the other nodes know the journal
+	Store  Store        // the adopted journal, not yet loaded
+	Logger *slog.Logger // nil means the host's
+}
+
+// NewGuest creates an engine that empties the journal of a lost node, with e as its host. The guest takes its settings
+// and zones from e.
+//
+// The caller sets the guest's registry, runs it, and opens its links to all other engines, including e. It has other
+// nodes adopt the sessions from [Engine.GuestSessions] until [Engine.GuestStatus] reports Done. It then halts the guest
+// and calls DropLink on the other engines.
+func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
+	if o.ID == "" || o.Store == nil || e.guest != nil || e.durable.store == nil {
+		return nil, fmt.Errorf("%w: a guest needs an ID, a store, and a host that has a store and is not a guest", ErrBadSetting)
+	}
+	if o.Logger == nil {
+		o.Logger = e.log
+	}
+	settings := e.Settings()
+	settings.SysInterval, settings.SysHeartbeat = 0, 0
+	zones := map[string]Zone{}
+	e.zones.mu.Lock()
+	for name, z := range e.zones.m {
+		if name != importedZone {
+			zones[name] = *z.load()
+		}
+	}
+	e.zones.mu.Unlock()
+	options := Options{
+		ID: o.ID, Node: e.node, Logger: o.Logger, Settings: &settings, Zones: zones, Store: o.Store, HoldWills: true, Replicated: true,
+	}
+	if e.customNow {
+		options.Now = e.now
+	}
+	g, err := newEngine(options, &guest{host: e})
+	if err != nil {
+		return nil, err
+	}
+	g.draining.Store(true)
+	g.followHost()
+	return g, nil
+}
+
+// followHost copies the host's limits that can change at run time.
+func (e *Engine) followHost() {
+	g := e.guest
+	e.links.limit.Store(g.host.links.limit.Load())
+	e.links.subackWait.Store(g.host.links.subackWait.Load())
+	if o := g.host.retainer.options.Load(); o != g.retainer {
+		if g.retainer = o; o == nil {
+			e.DisableRetainer()
+		} else {
+			_ = e.EnableRetainer(*o) // the host has validated the options
+		}
+	}
+}
+
+// tickGuest hands delayed messages and outboxes to the host, and asks the peers for confirmations. e.stepping is held.
+func (e *Engine) tickGuest(now int64) {
+	e.followHost()
+	if h := e.guest.host.registry(); h != nil {
+		e.GiveDelayed(h.Self())
+		for _, o := range e.Outboxes() {
+			o.PassOn(h.Self())
+		}
+	}
+	e.requestConfirmations(now)
+}
+
+// The first byte of a page cursor of GuestSessions names the pass.
+const (
+	passWills  = "w"
+	passOthers = "s"
+)
+
+// GuestSessions returns one page of a guest's sessions, for other nodes to adopt. from is "" or the next of the previous
+// page, and next is "" at the end. Sessions with a will come first, because their new home publishes it. The call waits
+// until the lost connections have been reported, since a move would look like a reconnect.
+func (e *Engine) GuestSessions(ctx context.Context, from string) (clientIDs []string, next string, err error) {
+	for e.lostConns.pending.Load() > 0 {
+		if e.halted.Load() {
+			return nil, "", errHalted
+		}
+		if err := pause(ctx); err != nil {
+			return nil, "", err
+		}
+	}
+	pass := passWills
+	if strings.HasPrefix(from, passOthers) {
+		pass = passOthers
+	}
+	some := e.sessionsFrom(strings.TrimPrefix(from, pass))
+	switch {
+	case len(some) == 0 && pass == passWills:
+		return nil, passOthers, nil
+	case len(some) == 0:
+		return nil, "", nil
+	}
+	for _, s := range some {
+		if _, hasWill := e.held.of(s); s.ofClient() && hasWill == (pass == passWills) {
+			clientIDs = append(clientIDs, s.clientID)
+		}
+	}
+	return clientIDs, pass + some[len(some)-1].clientID + "\x00", nil
+}
+
+// GuestStatus describes what a guest has not yet handed over.
+type GuestStatus struct {
+	Sessions    int
+	Moves       int // unfinished arrivals and forwarding stubs
+	Messages    int // queued for other nodes
+	Delayed     int
+	Outbound    int // queued in outboxes
+	Connections int // lost connections whose event and will the host has not published
+	// Waiting lists the nodes that have not confirmed that they have the guest's retained messages and will send it
+	// nothing more.
+	Waiting []string
+	Done    bool // the journal can be deleted
+}
+
+// GuestStatus returns the progress of a guest. Done is false for an engine that is not a guest.
+func (e *Engine) GuestStatus() (s GuestStatus) {
+	// The counts are read in the direction in which messages travel, so that none is missed on its way.
+	s.Waiting = e.unconfirmed()
+	s.Connections = int(e.lostConns.pending.Load())
+	_, s.Sessions = e.Sessions(0, 0)
+	arrivals, stubs := e.Moves()
+	s.Moves = arrivals + stubs
+	e.delayed.mu.Lock()
+	if s.Delayed = len(e.delayed.waiting); e.delayed.publishing != nil {
+		s.Delayed++
+	}
+	e.delayed.mu.Unlock()
+	for _, o := range e.Outboxes() {
+		s.Outbound += o.Info().Len
+	}
+	links := e.Links()
+	for _, l := range links {
+		s.Messages += l.Queue
+	}
+	s.Done = e.guest != nil && len(links) > 0 && !e.halted.Load() && e.durable.store.Err() == nil &&
+		len(s.Waiting)+s.Connections+s.Sessions+s.Moves+s.Delayed+s.Outbound+s.Messages == 0
+	return s
+}
+
+// reportLostAtHost has the host report a lost connection of a guest and publish its will, unless the client has
+// connected again. The record ends only when the will is committed in the host's journal. If the host is lost between
+// these two commits, the will is published twice.
+func (e *Engine) reportLostAtHost(lost *lostConnection) (done bool) {
+	host, id, x := e.guest.host, lost.client.ClientID, lost.record
+	hasWill := x != nil && x.Will != nil
+	if hooks := host.hooks.Load(); !hasWill && len(hooks.happened)+len(hooks.clientDisconnected) == 0 || x == nil && e.sessionOf(id) == nil {
+		e.finishLostConnection(lost, false)
+		return true
+	}
+	h := host.registry()
+	if h == nil || host.closing.Load() || host.durable.store.Err() != nil {
+		return false
+	}
+	if hasWill { // the will must not overtake the client's last messages
+		ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
+		_ = e.awaitBacklog(ctx, restoredEpoch) // after the timeout, a will out of order is better than none
+		cancel()
+	}
+	claim, ok := e.claimLost(h, id)
+	if !ok {
+		return false
+	}
+	published := true
+	if (claim.Holder == e.id || !lost.fence.Before(claim.Held)) && host.connOf(id) == nil {
+		if published = !hasWill || host.publishWillAndWait(e.ctx, id, *x.Will); published {
+			host.reportNodeDown(lost.client)
+		}
+	}
+	h.Settle(id, claim.Fence, false, Presence{})
+	if !published || hasWill && host.await(e.ctx, host.durable.store.Staged()) != nil {
+		return false
+	}
+	e.finishLostConnection(lost, false)
+	return true
+}
+
+// publishWillAndWait is PublishWill, but also waits for a lookup of access rules. It reports whether the will has been
+// published or denied.
+func (e *Engine) publishWillAndWait(ctx context.Context, clientID string, stored StoredWill) bool {
+	stored.Message = *stored.Message.Clone()
+	w := restoredWill(&stored)
+	w.handled = make(chan struct{})
+	b := e.borrowBatch()
+	done := e.publishWill(b, &Session{e: e, clientID: clientID}, w)
+	b.release()
+	if !done {
+		select {
+		case <-w.handled:
+		case <-e.ctx.Done():
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err() == nil && e.ctx.Err() == nil
+}
+
+// postponesExpiry reports whether the expired session s has to wait for another node, which knows whether its will is
+// still to be published. s.mu is held.
+func (s *Session) postponesExpiry() bool {
+	if !s.e.replicated.Load() {
+		return false
+	}
+	_, held := s.e.held.of(s)
+	return held || s.e.guest != nil || s.isUncommitted() || s.e.lacksQuorum()
+}
+
+// adoptionWait is how long a CONNECT waits for a guest to serve its session before the client is asked to retry.
+const adoptionWait = 5 * time.Second
+
+// claimPatiently is claim for a connecting client. In a replicated cluster, a home node that is down will be adopted
+// within seconds, so the claim is repeated for a while.
+func (e *Engine) claimPatiently(ctx context.Context, c *Conn, a *claimRequest) (Fence, packet.ReasonCode) {
+	f, code := e.claim(ctx, a)
+	if code != packet.ServerUnavailable || !e.replicated.Load() {
+		return f, code
+	}
+	deadline := time.Now().Add(adoptionWait)
+	for delay := 50 * time.Millisecond; code == packet.ServerUnavailable && a.mayRetry && !c.ended.Load(); delay = min(2*delay, time.Second/2) {
+		if time.Until(deadline) < delay {
+			break
+		}
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return f, code
+		}
+		f, code = e.claim(ctx, a)
+	}
+	if code == packet.ServerUnavailable && a.mayRetry {
+		e.count(HomeWaits)
+	}
+	return f, code
+}

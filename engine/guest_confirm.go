@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// A guest may end only when every peer has confirmed two things: that it has committed the guest's retained messages,
+// and that it has nothing more to send. The guest asks with a route request, whose answer waits for the peer's store.
+//
+// Retained messages are confirmed bucket by bucket. A guest makes no changes of its own, so a bucket that was equal once
+// needs no further comparison, even if clients keep changing it.
+
+// confirmInterval is how often a guest asks the peers that have not confirmed everything.
+const confirmInterval = int64(200 * time.Millisecond)
+
+// confirmed is what a peer has confirmed on one connection. It is guarded by links.mu.
+type confirmed struct {
+	asked   bool // a request is unanswered
+	idle    bool // the peer had no routes and no messages for the guest, after the guest's last session had left
+	buckets [hashtree.Buckets]bool
+}
+
+func (k *confirmed) complete() bool { return k.idle && !slices.Contains(k.buckets[:], false) }
+
+// confirmation is a request for confirmation. Its filters are linkproto.GuestIdle and one for each of the buckets.
+type confirmation struct {
+	empty   bool // the guest had no sessions and no moves
+	buckets []int
+}
+
+// requestConfirmations asks the peers of a guest for what they have not yet confirmed. e.stepping is held.
+func (e *Engine) requestConfirmations(now int64) {
+	l, tree := &e.links, e.retainer.tree.Load()
+	if tree == nil || now-e.guest.askedAt < confirmInterval {
+		return
+	}
+	e.guest.askedAt = now
+	_, sessions := e.Sessions(0, 0)
+	arrivals, stubs := e.Moves()
+	sums, retains := tree.BucketSums(), e.retainer.options.Load() != nil
+	b := e.borrowBatch()
+	defer b.release()
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	l.mu.Lock()
+	conns := l.conns
+	l.mu.Unlock()
+	for _, c := range conns {
+		k := &c.link.confirmed
+		q, names := &confirmation{empty: sessions+arrivals+stubs == 0}, []string{linkproto.GuestIdle}
+		l.mu.Lock()
+		ask := c.link.up && !k.asked && !k.complete()
+		for i := 0; ask && i < len(sums); i++ {
+			if k.buckets[i] = k.buckets[i] || sums[i] == 0 || !retains || !c.link.retains; !k.buckets[i] {
+				q.buckets, names = append(q.buckets, i), append(names, linkproto.BucketEqual(i, sums[i]))
+			}
+		}
+		k.asked = k.asked || ask
+		l.mu.Unlock()
+		if ask {
+			p := packet.Unsubscribe{PacketID: c.link.nextID(), Filters: names}
+			c.sendRequest(b, routeRequest{id: p.PacketID, at: b.now, confirms: q}, p.Append(nil, packet.V5))
+		}
+	}
+}
+
+// note records the answer to q. links.mu is held.
+func (k *confirmed) note(q *confirmation, codes []packet.ReasonCode) {
+	if k.asked = false; len(codes) != 1+len(q.buckets) {
+		return
+	}
+	k.idle = q.empty && codes[0] == packet.Success
+	for i, bucket := range q.buckets {
+		k.buckets[bucket] = codes[1+i] == packet.Success
+	}
+}
+
+// unconfirmed returns the peers that have not confirmed everything, including those that are down.
+func (e *Engine) unconfirmed() (peers []string) {
+	for _, link := range e.Links() {
+		e.links.mu.Lock()
+		if !slices.ContainsFunc(e.links.conns, func(c *Conn) bool { return c.link.peer == link.Peer && c.link.confirmed.complete() }) {
+			peers = append(peers, link.Peer)
+		}
+		e.links.mu.Unlock()
+	}
+	return peers
+}
+
+// handleConfirmation answers one filter of a guest's request. handled is false if name is not such a filter.
+func (c *Conn) handleConfirmation(b *Batch, name string) (code packet.ReasonCode, handled bool) {
+	e, s := b.e, c.session
+	var yes bool
+	if name == linkproto.GuestIdle {
+		s.link.guest.Store(true)
+		if yes = s.subs.len.Load() == 0; yes {
+			e.moves.lockPublications() // a message that has matched the last route may not be queued yet
+			s.mu.Lock()
+			yes = s.queue.n+s.window.live == 0
+			s.mu.Unlock()
+			e.moves.unlockPublications()
+		}
+	} else if bucket, sum, ok := linkproto.ParseBucketEqual(name); ok && bucket < hashtree.Buckets {
+		yes = e.retainer.options.Load() == nil || e.retainer.tree.Load().BucketSums()[bucket] == sum
+	} else {
+		return 0, false
+	}
+	if store := e.durable.store; yes && store.Err() == nil {
+		b.stage(store.Staged())
+		return packet.Success, true
+	}
+	return packet.NoSubscriptionExisted, true
+}

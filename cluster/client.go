@@ -59,6 +59,9 @@ func (c *Cluster) rememberAddress(h Hello) {
 
 // dialNode connects to the node with the given ID. It skips an address that now belongs to another node.
 func (c *Cluster) dialNode(ctx context.Context, id string, p Purpose) (net.Conn, error) {
+	if id == c.self { // between the node's own home and a guest
+		return c.mux.loop(p)
+	}
 	errs := []error{fmt.Errorf("node %s", c.nameOf(id))}
 	for _, address := range c.addressesOf(id) {
 		conn, peer, err := c.mux.dial(ctx, address, p)

@@ -44,6 +44,7 @@ type Options struct {
 	Cluster string // name of the cluster
 	Node    string // name of the node, name@host
 	Version string // Lacewing version
+	Rack    string // the node's failure domain, or ""
 	// Listen is the host:port of the cluster port. It is also the advertised address, except that a wildcard host is
 	// replaced by the host part of Node.
 	Listen string
@@ -58,6 +59,9 @@ type Options struct {
 	DNSType   string   // DNS: "a" (nodes use the same port as this one) or "srv"
 	Expect    int      // DNS: the number of founding nodes
 
+	// Replication returns the current replication settings. If it is nil, each home has one copy.
+	Replication func() ReplicationSettings
+
 	// Autoclean is how long a non-voting member may be down before it is removed. Zero means forever.
 	Autoclean time.Duration
 	// Heartbeat is the heartbeat interval, 1 s by default. A member that has not responded for three intervals is down.
@@ -67,22 +71,23 @@ type Options struct {
 
 // Cluster is this node's view of its cluster and its connections to the other nodes. It is safe for concurrent use.
 type Cluster struct {
-	o         Options
-	log       *slog.Logger
-	self      string // this node's ID
-	address   string // the advertised address of the cluster port
-	mux       *mux
-	http      *http.Transport
-	server    *http.Server
-	incoming  *connQueue // incoming connections for the node API
-	store     atomic.Pointer[raftstore.Store]
-	alarms    atomic.Pointer[engine.Alarms]
-	refused   refusals
-	boot      string      // see BootID
-	ready     atomic.Bool // see Ready
-	left      atomic.Bool // the node has left its cluster and has not been restarted since
-	rejoining atomic.Bool // the node was restarted after leaving and has not rejoined yet
-	hadLeader atomic.Bool // this process has seen a leader
+	o                      Options
+	log                    *slog.Logger
+	self                   string // this node's ID
+	address                string // the advertised address of the cluster port
+	mux                    *mux
+	http                   *http.Transport
+	server                 *http.Server
+	incoming               *connQueue // incoming connections for the node API
+	store                  atomic.Pointer[raftstore.Store]
+	alarms                 atomic.Pointer[engine.Alarms]
+	refused                refusals
+	boot                   string      // see BootID
+	ready                  atomic.Bool // see Ready
+	left                   atomic.Bool // the node has left its cluster and has not been restarted since
+	rejoining              atomic.Bool // the node was restarted after leaving and has not rejoined yet
+	adoptions, retirements atomic.Int64
+	hadLeader              atomic.Bool // this process has seen a leader
 
 	mu           sync.Mutex
 	raft         *raftLayer           // guarded by mu: the transport of the running Raft instance
@@ -93,6 +98,8 @@ type Cluster struct {
 	removedSince time.Time            // guarded by mu: since when other nodes deny that this node is a member, or zero
 	started      time.Time            // guarded by mu: when the node became ready or, before that, when it started
 	lease        lease                // guarded by mu
+	own          *Home                // guarded by mu: nil until the engine has started
+	homes        map[string]*Home     // guarded by mu: own and the guests, by ID
 	orphans      map[string]time.Time // reconcile loop only: member records without a Raft member, and since when
 	leaderSince  time.Time            // reconcile loop only: zero unless this node is the leader
 
@@ -112,6 +119,9 @@ func Listen(o Options) (*Cluster, error) {
 	if o.Heartbeat <= 0 {
 		o.Heartbeat = time.Second
 	}
+	if o.Replication == nil {
+		o.Replication = func() ReplicationSettings { return ReplicationSettings{Copies: "1"} }
+	}
 	if o.Discovery == "" {
 		o.Discovery = Manual
 	}
@@ -120,6 +130,7 @@ func Listen(o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{o: o, log: o.Logger, addressHints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
+	c.homes = map[string]*Home{}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
 	alias := ""
@@ -135,7 +146,7 @@ func Listen(o Options) (*Cluster, error) {
 			}
 			return c.dialNode(ctx, id, API)
 		},
-		MaxIdleConnsPerHost: 8, IdleConnTimeout: time.Minute, DisableCompression: true,
+		MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute, DisableCompression: true,
 	}
 	return c, nil
 }
@@ -180,7 +191,7 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 // ServeAPI serves the node API on the cluster port. The handler can identify the calling node with [PeerOf].
 func (c *Cluster) ServeAPI(h http.Handler) {
 	c.server = &http.Server{
-		Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
+		Handler: withHomeAddress(h), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog: slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			if p, ok := conn.(*peerConn); ok {
@@ -261,5 +272,5 @@ type peerConn struct {
 
 // ownRecord returns the member record that this node should have in the metadata.
 func (c *Cluster) ownRecord() raftstore.Member {
-	return raftstore.Member{ID: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level}
+	return raftstore.Member{ID: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level, Rack: c.o.Rack}
 }

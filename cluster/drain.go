@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -28,6 +29,7 @@ const (
 // A Drain moves the sessions of this node to the other nodes. Its methods may be called concurrently.
 type Drain struct {
 	c      *Cluster
+	home   *Home
 	engine *engine.Engine
 
 	mu    sync.Mutex
@@ -36,8 +38,8 @@ type Drain struct {
 	state api.ClusterDrain
 }
 
-// NewDrain returns the drain of an engine. It does nothing until it is started.
-func (c *Cluster) NewDrain(e *engine.Engine) *Drain { return &Drain{c: c, engine: e} }
+// NewDrain returns the drain of the home. It does nothing until it is started.
+func (h *Home) NewDrain() *Drain { return &Drain{c: h.c, home: h, engine: h.o.Engine} }
 
 // Status returns the progress of the running drain, or nil if there is none.
 func (d *Drain) Status() *api.ClusterDrain {
@@ -180,12 +182,12 @@ func pollWhile(ctx context.Context, cond func() bool) error {
 
 func (d *Drain) allLinksUp() bool {
 	peers, links := d.c.Peers(), d.engine.Links()
-	for _, p := range peers {
-		if p.Down || !slices.ContainsFunc(links, func(l engine.LinkInfo) bool { return l.Peer == p.ID && l.Up }) {
+	for _, id := range d.c.store.Load().HomeIDs() {
+		if id != d.home.o.ID && !slices.ContainsFunc(links, func(l engine.LinkInfo) bool { return l.Peer == id && l.Up }) {
 			return false
 		}
 	}
-	return len(peers) > 0 && d.c.HasLiveness()
+	return len(peers) > 0 && !slices.ContainsFunc(peers, func(p Peer) bool { return p.Down }) && d.c.HasLiveness()
 }
 
 // isForwarding reports whether messages are still passing through this node on their way to others.
@@ -194,12 +196,30 @@ func (d *Drain) isForwarding() bool {
 	return arriving+stubs > 0 || slices.ContainsFunc(d.engine.Links(), func(l engine.LinkInfo) bool { return l.Queue > 0 })
 }
 
-// targets returns the IDs of the nodes that can adopt sessions.
+// targets returns the IDs of the homes that can adopt sessions. Replicated sessions go only to replicated homes, unless
+// there are none.
 func (d *Drain) targets() (ids []string) {
+	var nodes []string
+	if d.home.guest {
+		nodes = append(nodes, d.c.self)
+	}
 	for _, p := range d.c.Peers() {
 		if !p.Down {
-			ids = append(ids, p.ID)
+			nodes = append(nodes, p.ID)
 		}
+	}
+	v := d.c.store.Load().View()
+	var replicated []string
+	for _, node := range nodes {
+		if id := v.HomeOf(node); id != "" && id != d.home.o.ID {
+			ids = append(ids, id)
+			if row, _ := v.Home(id); row.Replicated() {
+				replicated = append(replicated, id)
+			}
+		}
+	}
+	if row, _ := v.Home(d.home.o.ID); row.Replicated() && len(replicated) > 0 {
+		return replicated
 	}
 	return ids
 }
@@ -270,6 +290,8 @@ func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (mo
 			if len(targets) == 0 {
 				return moved, errors.New("all other nodes are down")
 			}
+			// A target that refuses its part, because it is draining too, must not be offered the same sessions forever.
+			rand.Shuffle(len(targets), func(i, k int) { targets[i], targets[k] = targets[k], targets[i] })
 			page := clientIDs[:min(len(clientIDs), drainPageSize*len(targets))]
 			clientIDs = clientIDs[len(page):]
 			n, err := d.distribute(ctx, page, targets)
@@ -293,7 +315,7 @@ func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (mo
 			continue
 		}
 		wg.Go(func() {
-			left, failure := d.c.Adopt(ctx, target, part)
+			left, failure := homeCalls{d.c, d.home}.adopt(ctx, target, part)
 			mu.Lock()
 			defer mu.Unlock()
 			if failure == nil {

@@ -41,15 +41,16 @@ type Purpose string
 
 // The purposes.
 const (
-	Raft Purpose = "raft" // Raft RPCs
-	API  Purpose = "api"  // HTTP: the node API
-	Link Purpose = "link" // MQTT
+	Raft    Purpose = "raft"    // Raft RPCs
+	API     Purpose = "api"     // HTTP: the node API
+	Link    Purpose = "link"    // MQTT
+	Replica Purpose = "replica" // the Raft groups of replicated journals
 )
 
 // Level is the feature level of this release. Nodes below MinLevel are rejected. Level 1 has no liveness table, so a
 // cluster with such a member runs without the registry, and a cluster that has the table does not admit one.
 const (
-	Level    = 6
+	Level    = 7
 	MinLevel = 1
 )
 

@@ -4,9 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 const (
@@ -35,77 +39,110 @@ func replicatesRetained(features []packet.UserProperty) bool {
 	return slices.ContainsFunc(features, func(p packet.UserProperty) bool { return p.Name == retainedProperty })
 }
 
-// Links maintains the MQTT connections over which the engines of two nodes exchange messages. There is one link for each
-// pair of nodes, and the node with the lower ID dials it. A CONNECT and a CONNACK decide whether both ends resume their
+// The user properties of a link's CONNECT that complete its homeAddress. CONNACK has the term too.
+const (
+	toProperty   = "to"
+	termProperty = "term"
+)
+
+func propertyOf(properties []packet.UserProperty, name string) string {
+	for _, p := range properties {
+		if p.Name == name {
+			return p.Value
+		}
+	}
+	return ""
+}
+
+// Links maintains the MQTT connections over which the engines of two homes exchange messages. There is one link for each
+// pair of homes, and the home with the lower ID dials it. A CONNECT and a CONNACK decide whether both ends resume their
 // link sessions or start new ones. After that, the connection belongs to the engine.
 type Links struct {
-	c      *Cluster
-	engine *engine.Engine
-	driver *transport.Driver
+	c    *Cluster
+	home *Home
+
+	openMu sync.Mutex // held while a connection is checked and handed to the engine
 }
 
-// NewLinks returns the links of an engine. The caller passes incoming connections to [Links.Accept].
-func (c *Cluster) NewLinks(e *engine.Engine, driver *transport.Driver) *Links {
-	return &Links{c: c, engine: e, driver: driver}
-}
+// A linkEnd is a home and the node that serves it.
+type linkEnd struct{ home, node string }
 
-// Run keeps a link to every member, and ends the link sessions of removed nodes, until ctx ends.
+// Run keeps a link to every other home, and ends the link sessions of homes that are gone, until ctx ends.
 func (l *Links) Run(ctx context.Context) {
 	var dialers sync.WaitGroup
 	defer dialers.Wait()
-	self := l.c.Self()
-	dialing := map[string]context.CancelFunc{}
+	s := l.c.store.Load()
+	dialing := map[linkEnd]context.CancelFunc{}
 	removedAt := map[string]time.Time{}
 	changes := memberLog{log: l.c.log}
 	tick := time.NewTicker(linkPollInterval)
 	defer tick.Stop()
 	for {
-		members, isMember := l.c.store.Load().Members(), map[string]bool{}
-		changes.update(self, members)
-		for _, m := range members {
-			isMember[m.ID] = true
-			if m.ID > self && dialing[m.ID] == nil {
+		if !l.home.guest {
+			changes.update(l.c.self, s.Members())
+		}
+		changed := s.Watch(raftstore.Homes)
+		homes, wanted := s.HomeIDs(), map[linkEnd]bool{}
+		for _, id := range homes {
+			to := linkEnd{id, s.View().HostOf(id)}
+			wanted[to] = id > l.home.o.ID && to.node != "" && l.home.open.Load()
+			if wanted[to] && dialing[to] == nil {
 				dialCtx, stop := context.WithCancel(ctx)
-				dialing[m.ID] = stop
-				dialers.Go(func() { l.keepDialing(dialCtx, m.ID) })
+				dialing[to] = stop
+				dialers.Go(func() { l.keepDialing(dialCtx, to) })
 			}
 		}
-		for id, stop := range dialing {
-			if !isMember[id] {
+		for to, stop := range dialing {
+			if !wanted[to] {
 				stop()
-				delete(dialing, id)
+				delete(dialing, to)
 			}
 		}
-		l.dropRemoved(isMember, removedAt)
+		l.dropRemoved(ctx, homes, removedAt)
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-changed:
 		}
 	}
 }
 
-// dropRemoved ends the link sessions of nodes that have not been members for linkRemovalDelay.
-func (l *Links) dropRemoved(isMember map[string]bool, removedAt map[string]time.Time) {
-	for _, link := range l.engine.Links() {
+// dropRemoved ends the link sessions of homes that are retired or have left with their nodes. The queue for a
+// replicated home outlasts its node's membership, because a guest will take it.
+func (l *Links) dropRemoved(ctx context.Context, homes []string, removedAt map[string]time.Time) {
+	s, e := l.c.store.Load(), l.home.o.Engine
+	for _, link := range e.Links() {
 		switch since, known := removedAt[link.Peer]; {
-		case isMember[link.Peer]:
+		case slices.Contains(homes, link.Peer):
 			delete(removedAt, link.Peer)
+		case s.View().UsesHomes():
+			// Moves are refused until all homes agree, so do not wait. After a restart, the metadata may be stale.
+			if s.Sync(ctx) && !slices.Contains(s.HomeIDs(), link.Peer) {
+				level := slog.LevelInfo
+				if link.Queue > 0 {
+					level = slog.LevelWarn
+				}
+				l.c.log.Log(ctx, level, "dropping the link to a home that no longer exists", "id", link.Peer, "messages", link.Queue)
+				l.openMu.Lock()
+				e.DropLink(link.Peer)
+				l.openMu.Unlock()
+			}
 		case !known:
 			removedAt[link.Peer] = time.Now()
 		case time.Since(since) > linkRemovalDelay:
 			l.c.log.Warn("dropping the queue of a node that is no longer a member", "id", link.Peer, "messages", link.Queue)
-			l.engine.DropLink(link.Peer)
+			e.DropLink(link.Peer)
 			delete(removedAt, link.Peer)
 		}
 	}
 }
 
-func (l *Links) keepDialing(ctx context.Context, id string) {
+func (l *Links) keepDialing(ctx context.Context, to linkEnd) {
 	for backoff := linkMinBackoff; ctx.Err() == nil; backoff = min(2*backoff, linkMaxBackoff) {
 		began := time.Now()
-		err := l.dial(ctx, id)
-		l.c.log.Debug("link is down", "id", id, "err", err)
+		err := l.dial(ctx, to)
+		l.c.log.Debug("link is down", "id", to.home, "err", err)
 		if time.Since(began) > linkTimeout {
 			backoff = linkMinBackoff
 		}
@@ -116,17 +153,28 @@ func (l *Links) keepDialing(ctx context.Context, id string) {
 	}
 }
 
+// properties returns the user properties of this end's CONNECT or CONNACK.
+func (l *Links) properties() []packet.UserProperty {
+	if term := l.home.o.Term(); term > 0 {
+		return append(slices.Clone(linkFeatures), packet.UserProperty{Name: termProperty, Value: strconv.FormatUint(term, 10)})
+	}
+	return slices.Clone(linkFeatures)
+}
+
 // dial establishes a link and returns when it has ended.
-func (l *Links) dial(ctx context.Context, id string) error {
-	raw, err := l.c.Dial(ctx, id, Link)
+func (l *Links) dial(ctx context.Context, to linkEnd) error {
+	raw, err := l.c.Dial(ctx, to.node, Link)
 	if err != nil {
 		return err
 	}
 	conn := &linkConn{Conn: raw, closed: make(chan struct{})}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	hello := packet.Connect{
-		Version: packet.V5, ClientID: engine.LinkPrefix + l.c.Self(), HasUsername: true, Username: l.engine.LinkEpoch(id),
-		User: linkFeatures,
+		Version: packet.V5, ClientID: engine.LinkPrefix + l.home.o.ID, HasUsername: true, Username: l.home.o.Engine.LinkEpoch(to.home),
+		User: l.properties(),
+	}
+	if to.home != to.node {
+		hello.User = append(hello.User, packet.UserProperty{Name: toProperty, Value: to.home})
 	}
 	var answer packet.Connack
 	err = withLinkTimeout(conn, func() error {
@@ -139,9 +187,7 @@ func (l *Links) dial(ctx context.Context, id string) error {
 		err = answer.Code
 	}
 	if err == nil {
-		err = l.open(conn, engine.LinkOptions{
-			Peer: id, Epoch: answer.AssignedClientID, Resume: answer.SessionPresent, Retained: replicatesRetained(answer.User),
-		})
+		err = l.open(conn, to, answer.User, answer.AssignedClientID, answer.SessionPresent)
 	}
 	if err != nil {
 		return errors.Join(err, conn.Close())
@@ -150,52 +196,60 @@ func (l *Links) dial(ctx context.Context, id string) error {
 	return nil
 }
 
-// Accept takes over an incoming link from an authenticated node. It closes the connection if that node is not a member.
-func (l *Links) Accept(conn net.Conn, from Hello) {
-	if err := l.answer(conn, from.ID); err != nil {
-		l.c.log.Debug("link rejected", "id", from.ID, "err", errors.Join(err, conn.Close()))
+// AcceptLink takes over an incoming link from an authenticated node. It closes the connection if that node is not a
+// member, or not the host of the home that it speaks for.
+func (c *Cluster) AcceptLink(conn net.Conn, from Hello) {
+	if err := c.answerLink(conn, from.ID); err != nil {
+		c.log.Debug("link rejected", "id", from.ID, "err", errors.Join(err, conn.Close()))
 	}
 }
 
-func (l *Links) answer(conn net.Conn, id string) error {
-	if !slices.Contains(l.c.MemberIDs(), id) {
+func (c *Cluster) answerLink(conn net.Conn, node string) error {
+	if !c.isMember(node) {
 		return errors.New("the node is not a member")
 	}
 	var hello packet.Connect
-	answer := packet.Connack{User: linkFeatures}
-	err := withLinkTimeout(conn, func() error {
+	var answer packet.Connack
+	var to *Home
+	from := linkEnd{node: node}
+	err := withLinkTimeout(conn, func() (err error) {
 		if err := mqttclient.ReadExact(conn, packet.V5, maxLinkHello, &hello); err != nil {
 			return err
 		}
-		answer.AssignedClientID = l.engine.LinkEpoch(id)
+		a := homeAddress{strings.TrimPrefix(hello.ClientID, engine.LinkPrefix), propertyOf(hello.User, toProperty), propertyOf(hello.User, termProperty)}
+		if from.home, to, err = c.resolve(a, node); err != nil {
+			return err
+		}
+		answer.User, answer.AssignedClientID = to.Links.properties(), to.o.Engine.LinkEpoch(from.home)
 		answer.SessionPresent = answer.AssignedClientID != "" && answer.AssignedClientID == hello.Username
 		if !answer.SessionPresent {
 			answer.AssignedClientID = rand.Text()
 		}
-		_, err := conn.Write(answer.Append(nil, packet.V5))
+		_, err = conn.Write(answer.Append(nil, packet.V5))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return l.open(conn, engine.LinkOptions{
-		Peer: id, Epoch: answer.AssignedClientID, Resume: answer.SessionPresent, Retained: replicatesRetained(hello.User),
-	})
+	return to.Links.open(conn, from, hello.User, answer.AssignedClientID, answer.SessionPresent)
 }
 
-// MemberIDs returns the IDs of all members, including this node.
-func (c *Cluster) MemberIDs() (ids []string) {
-	for _, m := range c.store.Load().Members() {
-		ids = append(ids, m.ID)
+func (c *Cluster) isMember(node string) bool {
+	return slices.ContainsFunc(c.store.Load().Members(), func(m raftstore.Member) bool { return m.ID == node })
+}
+
+// open hands a connection to the engine. properties are those of the peer's CONNECT or CONNACK.
+func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProperty, epoch string, resume bool) error {
+	l.openMu.Lock()
+	defer l.openMu.Unlock()
+	// The peer's successor may have connected during the handshake, and this connection must not replace that one.
+	if err := l.c.checkHost(peer.home, peer.node, propertyOf(properties, termProperty)); err != nil {
+		return err
 	}
-	return ids
-}
-
-// open hands a connection to the engine.
-func (l *Links) open(conn net.Conn, o engine.LinkOptions) error {
+	o := engine.LinkOptions{Peer: peer.home, Epoch: epoch, Resume: resume, Retained: replicatesRetained(properties)}
 	info := engine.ConnInfo{Peer: addrPort(conn.RemoteAddr()), Local: addrPort(conn.LocalAddr())}
-	return l.driver.Carry(conn, o.Hello(), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
-		c, err := l.engine.OpenLink(o, info, t)
+	return l.home.o.Driver.Carry(conn, o.Hello(), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
+		c, err := l.home.o.Engine.OpenLink(o, info, t)
 		if err != nil {
 			return nil, err
 		}

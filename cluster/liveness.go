@@ -60,10 +60,10 @@ func (c *Cluster) QuorumLost() bool {
 	return time.Since(c.lease.until) > timeout
 }
 
-// HasLiveness reports whether the cluster has more than one member and a liveness table. The registry needs both.
+// HasLiveness reports whether the cluster has more than one home and a liveness table. The registry needs both.
 func (c *Cluster) HasLiveness() bool {
 	s := c.store.Load()
-	return s != nil && s.View().Liveness().Epoch > 0 && len(s.Members()) > 1
+	return s != nil && s.View().Liveness().Epoch > 0 && len(s.HomeIDs()) > 1
 }
 
 // SetReady sets whether this node can take part in the registry. The leader marks only ready nodes up.

@@ -199,6 +199,27 @@ func (m *mux) dial(ctx context.Context, address string, p Purpose) (net.Conn, He
 	return c, peer, nil
 }
 
+// loop returns an in-memory connection to this node's own handler for a purpose.
+func (m *mux) loop(p Purpose) (net.Conn, error) {
+	f := m.handlerFor(p)
+	if f == nil {
+		return nil, &RefusedError{Verdict: noService}
+	}
+	near, far := net.Pipe()
+	c, err := m.track(far) // closing one end ends both
+	if err != nil {
+		return nil, err
+	}
+	own := m.hello(p)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
+		return nil, net.ErrClosed
+	}
+	m.serving.Go(func() { f(c, own) })
+	return near, nil
+}
+
 // close closes the listener and all connections.
 func (m *mux) close() error {
 	m.mu.Lock()

@@ -137,7 +137,9 @@ type HomeRow struct {
 // connectingLevel is the feature level from which all members understand ReportConnecting.
 const connectingLevel = 3
 
-// RegistryOptions are the dependencies of a registry. All except Logger and Now are required.
+// RegistryOptions are the dependencies of a registry. All except Home, Logger and Now are required.
+//
+// The registry knows homes only. In its code, "node" means the ID of a home, and "member" a home that is not retired.
 type RegistryOptions struct {
 	Self, Boot string // the node's ID and boot ID
 	Sessions   Sessions
@@ -146,9 +148,10 @@ type RegistryOptions struct {
 	Changed    func() <-chan struct{} // returns a channel that is closed when Liveness next changes
 	HoldsLease func(epoch uint64) bool
 	QuorumLost func() bool
-	Members    func() []string // the IDs of all members
-	Level      func() int      // the feature level that all members support
-	Minority   string          // RefusePersistent, RefuseAll or AllowAll
+	Members    func() []string                // the IDs of all members
+	Level      func() int                     // the feature level that all members support
+	Home       func(id string) raftstore.Home // the home's row in the metadata, or the zero value
+	Minority   string                         // RefusePersistent, RefuseAll or AllowAll
 	Logger     *slog.Logger
 	Now        func() time.Time
 }
@@ -188,6 +191,9 @@ func NewRegistry(o RegistryOptions) *Registry {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Home == nil {
+		o.Home = func(string) raftstore.Home { return raftstore.Home{} }
 	}
 	r := &Registry{o: o, log: o.Logger, now: o.Now, outboxes: map[string]*outbox{}, pulls: map[string]*homePull{}}
 	r.ctx, r.stop = context.WithCancel(context.Background())
@@ -239,6 +245,8 @@ var (
 	errBusy     = errors.New("another claim for the client is in progress, or its shard is not ready")
 	errNotOwner = errors.New("the shard is owned by another node")
 	errNoLease  = errors.New("the shard's owner has no lease from the leader")
+
+	errAwaitsAdoption = errors.New("the session may be in a replicated home that is not available yet")
 )
 
 // Self implements [engine.Homes].
@@ -246,7 +254,7 @@ func (r *Registry) Self() string { return r.o.Self }
 
 // Claim implements [engine.Homes].
 func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (engine.Claim, error) {
-	token := r.o.Boot + "." + strconv.FormatUint(r.tokens.Add(1), 36)
+	token := r.newToken()
 	var lastErr error
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		v := r.view.Load()
@@ -262,6 +270,10 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 			g, err = r.askOwner(ctx, v, HomeClaim{clientID, token})
 			switch {
 			case err != nil:
+			case g.State == Granted && g.Lost && durable && r.o.Home(g.Holder).Replicated():
+				r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: clientID, Fence: g.Fence})
+				token, err = r.newToken(), errAwaitsAdoption
+				v.awaitHome(ctx, g.Holder)
 			case g.State == Granted:
 				r.stats.claims.Add(1)
 				return engine.Claim{Fence: g.Fence, Holder: g.Holder, Held: g.Held, Lost: g.Lost}, nil
@@ -285,9 +297,13 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 	}
 }
 
+func (r *Registry) newToken() string {
+	return r.o.Boot + "." + strconv.FormatUint(r.tokens.Add(1), 36)
+}
+
 // claimWithoutQuorum applies the minority policy. An accepted client gets the zero fence.
 func (r *Registry) claimWithoutQuorum(durable bool) (engine.Claim, error) {
-	if r.o.Minority == RefuseAll || durable && r.o.Minority != AllowAll {
+	if r.o.Minority == RefuseAll || durable && (r.o.Minority != AllowAll || r.o.Home(r.o.Self).Replicated()) {
 		r.stats.refused.Add(1)
 		return engine.Claim{}, errMinority
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -65,7 +66,10 @@ func newHomeView(m raftstore.Liveness) *homeView {
 	for n := range v.top {
 		var best [2]uint64
 		top := &v.top[n]
-		for id := range m.Up {
+		for id, l := range m.Up {
+			if l.Guest {
+				continue
+			}
 			// With rendezvous hashing, losing a node moves only that node's shards, each to the next in line.
 			switch w := mix(fnv(fnvStart, id) + uint64(n)*0x9e3779b97f4a7c15); {
 			case top[0] == "" || w > best[0] || w == best[0] && id > top[0]:
@@ -100,6 +104,18 @@ func (v *homeView) backupOwner(n int, home string) string {
 
 func (v *homeView) isUp(h unique.Handle[incarnation]) bool {
 	return v.incarnations[h.Value().node] == h
+}
+
+// awaitHome waits for the next view if a home is down in this one. Retrying sooner would only burden the shards' owners.
+func (v *homeView) awaitHome(ctx context.Context, home string) {
+	if _, up := v.up[home]; up {
+		return
+	}
+	select {
+	case <-v.superseded:
+	case <-ctx.Done():
+	case <-time.After(shardWait): // the owner may have learned more
+	}
 }
 
 // checkCaller returns an error unless the calling node is marked up and has the same epoch as this view.
@@ -245,7 +261,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 		g.Holder, g.Held, g.Lost = e.home.Value().node, e.fence, lost
 	case !known:
 		for node := range sh.unsure { // pick the lowest ID, so that retries get the same answer
-			if node != from && (g.Holder == "" || node < g.Holder) {
+			if node != from && (g.Holder == "" || r.precedes(node, g.Holder)) {
 				g.Holder, g.Lost = node, true
 			}
 		}
@@ -267,6 +283,15 @@ func (sh *homeShard) awaitsUnsure() bool {
 		}
 	}
 	return false
+}
+
+// precedes orders the homes that may have an unknown client's session. Replicated homes come first, because a client
+// must never give up waiting for them.
+func (r *Registry) precedes(a, b string) bool {
+	if first := r.o.Home(a).Replicated(); first != r.o.Home(b).Replicated() {
+		return first
+	}
+	return a < b
 }
 
 // applyReport updates a shard from a report, as its owner or backup owner.
@@ -366,6 +391,16 @@ func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string
 	}
 }
 
+// doubt makes the shard unsure about the given nodes until their sessions have been pulled again.
+func (sh *homeShard) doubt(nodes []string) {
+	for _, node := range nodes {
+		if sh.unsure == nil {
+			sh.unsure = map[string]bool{}
+		}
+		sh.unsure[node] = true
+	}
+}
+
 func (sh *homeShard) put(clientID string, e homeEntry) {
 	if sh.entries == nil {
 		sh.entries = map[string]homeEntry{}
@@ -409,15 +444,22 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 	}
 	members := r.o.Members()
 	removed := map[string]bool{}
-	for node := range old.up {
+	var crashed []string // replicated homes that may have failed before they reported all of their sessions
+	for node, l := range old.up {
 		_, up := v.up[node]
 		removed[node] = !up && !slices.Contains(members, node)
+		if row := r.o.Home(node); v.up[node] != l && !removed[node] && row.Replicated() && row.GraceMillis == 0 {
+			crashed = append(crashed, node)
+		}
 	}
 	var handOff []HomeReport // reports for the new owners
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
 		handOff = r.updateShard(old, v, n, sh, removed, members, handOff)
+		if v.owner(n) == r.o.Self {
+			sh.doubt(crashed)
+		}
 		sh.epoch = v.epoch
 		sh.mu.Unlock()
 	}
@@ -581,6 +623,7 @@ func (r *Registry) willLoop() {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	checked := r.now()
+	var replicated []string
 	for {
 		select {
 		case <-r.ctx.Done():
@@ -589,7 +632,10 @@ func (r *Registry) willLoop() {
 		}
 		r.clock.Observe(r.now())
 		r.publishDueWills()
-		if now := r.now(); now.Sub(checked) > memberCheckInterval {
+		// Clients wait for a replicated home without a limit, so the end of one must be noticed at once.
+		gone := slices.ContainsFunc(replicated, func(id string) bool { return !r.o.Home(id).Replicated() })
+		replicated = slices.DeleteFunc(slices.Clone(r.o.Members()), func(id string) bool { return !r.o.Home(id).Replicated() })
+		if now := r.now(); gone || now.Sub(checked) > memberCheckInterval {
 			checked = now
 			r.forgetRemovedNodes()
 		}

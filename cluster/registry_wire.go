@@ -11,11 +11,11 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// homeCalls implements HomeCalls with the node API.
-type homeCalls struct{ c *Cluster }
-
-// HomeCalls returns the RPC client for the registries of the other members.
-func (c *Cluster) HomeCalls() HomeCalls { return homeCalls{c} }
+// homeCalls implements HomeCalls with the node API, on behalf of one home.
+type homeCalls struct {
+	c    *Cluster
+	from *Home
+}
 
 // Claim implements HomeCalls.
 func (h homeCalls) Claim(ctx context.Context, node string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
@@ -24,7 +24,7 @@ func (h homeCalls) Claim(ctx context.Context, node string, epoch uint64, claims 
 		body.Claims[i] = api.PeerHomeClaim{ClientId: c.ClientID, Token: c.Token}
 	}
 	var answer api.PeerHomeGrants
-	err := h.c.call(node, &answer, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesClaim(ctx, body) })
+	err := h.call(node, &answer, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesClaim(ctx, body) })
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, resync
 	for i, p := range reports {
 		body.Reports[i] = reportOut(p)
 	}
-	return h.c.call(node, nil, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesReport(ctx, body) })
+	return h.call(node, nil, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesReport(ctx, body) })
 }
 
 func reportOut(p HomeReport) api.PeerHomeReport {
@@ -102,7 +102,7 @@ func (r *Registry) HandleReports(from string, b api.PeerHomeReports) error {
 func (h homeCalls) Pull(ctx context.Context, node string, epoch uint64, shards ShardSet, from string) (HomePage, error) {
 	body := api.PeerHomePull{Epoch: int64(epoch), Shards: shards[:], From: from}
 	var answer api.PeerHomePage
-	err := h.c.call(node, &answer, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesPull(ctx, body) })
+	err := h.call(node, &answer, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesPull(ctx, body) })
 	if err != nil {
 		return HomePage{}, err
 	}
@@ -152,7 +152,7 @@ func (h homeCalls) BeginMove(ctx context.Context, node string, m engine.MoveRequ
 		body.Username, body.SameUserOnly = textOut(who.Username, true), who.SameUserOnly
 	}
 	var a api.PeerMoveState
-	err := h.c.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveBegin(ctx, body) })
+	err := h.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveBegin(ctx, body) })
 	return moveStateIn(a), err
 }
 
@@ -203,11 +203,11 @@ func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	return a
 }
 
-// Adopt asks another node to take over the given sessions from this node. It returns those that were not moved.
-func (c *Cluster) Adopt(ctx context.Context, node string, clients []string) (left []string, err error) {
+// adopt asks another home to take over the given sessions. It returns those that were not moved.
+func (h homeCalls) adopt(ctx context.Context, node string, clients []string) (left []string, err error) {
 	body := api.PeerAdoption{Clients: clients}
 	var a api.PeerAdopted
-	err = c.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveAdopt(ctx, body) })
+	err = h.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveAdopt(ctx, body) })
 	return a.Left, err
 }
 
@@ -215,7 +215,7 @@ func (c *Cluster) Adopt(ctx context.Context, node string, clients []string) (lef
 func (h homeCalls) CommitMove(ctx context.Context, node string, m engine.MoveCommit) (engine.MoveResult, error) {
 	body := api.PeerMoveCommit{ClientId: m.ClientID, Fence: fenceOut(m.Fence), Token: m.Token, Nodes: append([]string{}, m.Nodes...)}
 	var a api.PeerMoveResult
-	err := h.c.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveCommit(ctx, body) })
+	err := h.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveCommit(ctx, body) })
 	return moveResultIn(a), err
 }
 

@@ -30,7 +30,7 @@ type Row struct {
 func (c *Config) HotV3(active func(plugin string) bool) []Row {
 	var out []Row
 	for _, k := range c.table.keys {
-		if !k.Hot || k.App == "" || !appActive(k.App, active) {
+		if !k.Hot || k.App == "" || k.Unlisted || !appActive(k.App, active) {
 			continue
 		}
 		for _, name := range c.concrete(k) {

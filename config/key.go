@@ -63,6 +63,8 @@ type Key struct {
 	// App is the Erlang application name under which the v3 API lists the key ("emqx", "emqx_retainer"). It is empty
 	// for keys that the API does not list.
 	App string
+	// Unlisted keeps a key that has an App out of that list, which shows only the keys of EMQ. The API still sets it.
+	Unlisted bool
 	// Datatype is the type name that the v3 API shows, if it differs from Type.
 	Datatype string
 	// V2 are the rows of the v2 API that show this key.

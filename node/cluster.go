@@ -70,10 +70,12 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		tlsConfig = n.clusterTLS.Config
 	}
 	n.cluster, err = cluster.Listen(cluster.Options{
-		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Listen: listen, Dir: n.data.path, Cookie: cookie, TLS: tlsConfig,
+		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Rack: cfg.String("cluster.replication.rack"),
+		Listen: listen, Dir: n.data.path, Cookie: cookie, TLS: tlsConfig,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
-		Autoclean: cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
+		Replication: n.replicationSettings,
+		Autoclean:   cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
 	})
 	if err != nil {
 		return startup.ListenError("cluster", listen, err)
@@ -163,7 +165,7 @@ func (n *Node) acceptLink(conn net.Conn, from cluster.Hello) {
 		conn.Close() // nothing was written
 		return
 	}
-	n.links.Accept(conn, from)
+	n.cluster.AcceptLink(conn, from)
 }
 
 // handOverSessions begins a graceful shutdown by moving the sessions of connected clients to other nodes. It uses at

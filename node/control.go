@@ -24,7 +24,7 @@ func (n *Node) newNodeAPI() http.Handler {
 		Node: controlled{n}, Members: (*members)(n), Importer: &n.mgmt.importer, Logger: n.log,
 		Engine: n.Engine, Store: n.Store, Plugins: n.Plugins, Service: n.Service,
 		Cluster: func() *cluster.Cluster { return n.cluster },
-		Homes:   n.servingRegistry, Asked: n.localForPeers, Closing: n.closing,
+		Asked:   n.localForPeers, Closing: n.closing,
 	})
 }
 

@@ -21,7 +21,6 @@ type lifecycle struct {
 	started    time.Time
 	supervisor *host.Notifier // valid only during the start
 
-	opened  chan struct{} // closed when the listeners are bound; other nodes may then query the client registry
 	serving chan struct{} // closed when the listeners accept clients
 	closing chan struct{} // closed when Close begins
 	failed  chan error    // capacity 1; the first fatal error
@@ -36,7 +35,7 @@ type lifecycle struct {
 // begin initializes l and returns the context for background goroutines, which ends with stopBackground.
 func (l *lifecycle) begin(ctx context.Context) (background context.Context) {
 	l.started = time.Now()
-	l.opened, l.serving, l.closing = make(chan struct{}), make(chan struct{}), make(chan struct{})
+	l.serving, l.closing = make(chan struct{}), make(chan struct{})
 	l.failed = make(chan error, 1)
 	background, l.stopBackground = context.WithCancel(context.WithoutCancel(ctx))
 	return background

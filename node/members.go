@@ -27,7 +27,7 @@ func (m *members) Status() (api.ClusterStatus, error) {
 	s.Drain = n.drain.Status()
 	links := n.linkStates()
 	for i, m := range s.Members {
-		if state, known := links[m.Id]; known {
+		if state, known := links[n.meta.View().HomeOf(m.Id)]; known {
 			s.Members[i].Link = &state
 		} else if m.Id != n.cluster.Self() {
 			s.Members[i].Link = new(api.Down)
@@ -36,7 +36,7 @@ func (m *members) Status() (api.ClusterStatus, error) {
 	return s, err
 }
 
-// linkStates returns the state of the link to each other node, by node ID.
+// linkStates returns the state of the link to each other home, by home ID.
 func (n *Node) linkStates() map[string]api.ClusterMemberLink {
 	out := map[string]api.ClusterMemberLink{}
 	for _, l := range n.engine.Links() {

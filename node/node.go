@@ -85,7 +85,7 @@ type Node struct {
 	cluster    *cluster.Cluster  // nil if cluster.listen = off
 	registry   *cluster.Registry // likewise
 	clusterTLS *certs.Bundle     // nil if cluster traffic does not use TLS
-	links      *cluster.Links    // nil if cluster is
+	home       *cluster.Home     // nil if cluster is
 	drain      *cluster.Drain    // likewise
 
 	mgmt     management
@@ -175,7 +175,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
-		close(n.opened)
+		n.home.Open()
 		n.cluster.SetReady(true)
 	}
 	if err := n.listeners.Serve(); err != nil {
@@ -190,7 +190,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.background.Go(func() { n.mgmt.diagnosis.Run(background) })
 	n.background.Go(func() { n.followMetadata(background) })
 	if n.cluster != nil {
-		n.background.Go(func() { n.links.Run(background) })
+		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
 	}
 	return nil
@@ -237,7 +237,6 @@ func (n *Node) startEngine() error {
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}
 	n.engine.SetLinkQueue(cfg.Bytes("cluster.link.max_queue_bytes"))
-	n.startRegistry()
 	n.engine.SetSubackWait(cfg.Duration("cluster.link.suback_wait"))
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
@@ -249,9 +248,7 @@ func (n *Node) startEngine() error {
 	if err != nil {
 		return fmt.Errorf("start transport: %w", err)
 	}
-	if n.cluster != nil {
-		n.links, n.drain = n.cluster.NewLinks(n.engine, n.driver), n.cluster.NewDrain(n.engine)
-	}
+	n.startRegistry()
 	n.liveness.probe, n.liveness.log = n.driver.Probe, n.log
 	n.listeners = n.newListeners()
 	n.monitor = host.NewMonitor(n.engine.Alarms(), host.MachineGauges(n.limits, n.connections, n.maxConnections), cfg)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
@@ -23,15 +22,10 @@ func (n *Node) startRegistry() {
 	if n.cluster == nil {
 		return
 	}
-	n.registry = cluster.NewRegistry(cluster.RegistryOptions{
-		Self: n.meta.NodeID(), Boot: n.cluster.BootID(), Sessions: n.engine, Calls: n.cluster.HomeCalls(),
-		Liveness:   func() raftstore.Liveness { return n.meta.View().Liveness() },
-		Changed:    func() <-chan struct{} { return n.meta.Watch(raftstore.LivenessTable) },
-		HoldsLease: n.cluster.HoldsLease, QuorumLost: n.cluster.QuorumLost,
-		Members:  n.cluster.MemberIDs,
-		Level:    func() int { return n.meta.FeatureLevel() },
-		Minority: cfg.String("cluster.minority.connect"), Logger: n.log,
+	n.home = n.cluster.NewHome(cluster.HomeOptions{
+		ID: n.meta.NodeID(), Engine: n.engine, Driver: n.driver, Minority: cfg.String("cluster.minority.connect"),
 	})
+	n.registry, n.drain = n.home.Registry, n.home.NewDrain()
 	if n.cluster.HasLiveness() {
 		n.engine.SetHomes(n.registry)
 	}
@@ -116,17 +110,5 @@ func (n *Node) registryMetrics() []impl.Metric {
 		gauge("sessions_arriving", "Sessions that have moved to this node and still receive messages through their previous node.", int64(arriving)),
 		gauge("sessions_leaving", "Sessions that have moved away and for which this node still forwards messages.", int64(leaving)),
 		counter("homes_lost", "Clients that got an empty session because their home node was down.", n.engine.LostHomes()),
-	}
-}
-
-var errNotServing = errors.New("the node is not serving clients yet")
-
-// servingRegistry returns the registry, or an error until the MQTT listeners are open.
-func (n *Node) servingRegistry() (*cluster.Registry, error) {
-	select {
-	case <-n.opened:
-		return n.registry, nil
-	default:
-		return nil, errNotServing
 	}
 }

@@ -15,7 +15,7 @@ func (s *Store) Backup(w io.Writer) error {
 	out := newStreamWriter(w)
 	out.record(recBackup, backupRecord{Node: s.NodeID(), SealKey: s.dir.seal.Load().key, Time: time.Now().Unix()})
 	st := *s.fsm.view()
-	st.members, st.key, st.marks = tree[Member]{}, clusterKey{}, Liveness{} // these describe the cluster, not its data
+	st.members, st.key, st.marks, st.homes = tree[Member]{}, clusterKey{}, Liveness{}, nil // these describe the cluster, not its data
 	st.recent, st.recentAge = tree[request]{}, tree[string]{}
 	st.write(out)
 	if err := out.end(); err != nil {
@@ -58,7 +58,7 @@ func (s *Store) Restore(r io.Reader) error {
 // the backup's node to this node's scope.
 func (s *Store) localize(st *state, from *backupRecord) error {
 	now := s.fsm.view()
-	st.members, st.key, st.marks = now.members, now.key, now.marks
+	st.members, st.key, st.marks, st.homes = now.members, now.key, now.marks, now.homes
 	st.marks.Epoch += marksAhead
 	// The restored state has no request history. Advance the count, so that a retry of an earlier request is rejected
 	// instead of being applied again.

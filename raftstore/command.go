@@ -41,6 +41,7 @@ const (
 	cmdDropMember        kind = 18
 	cmdClusterKey        kind = 19
 	cmdPutMarks          kind = 20 // requires feature level MarksLevel
+	cmdPutHome           kind = 21 // requires feature level HomesLevel
 
 	skippable kind = 0x80
 )
@@ -217,6 +218,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(clusterKey)
 	case cmdPutMarks:
 		d.body = new(putMarks)
+	case cmdPutHome:
+		d.body = new(putHome)
 	default:
 		if d.kind >= skippable {
 			return d, nil

@@ -17,6 +17,32 @@ func (v View) Upgraded() bool {
 	return v.s.users.len()+v.s.apps.len() > 0
 }
 
+// replicatesName is a pseudo-plugin like upgradedName. It is recorded for a new installation that replicates by default.
+const replicatesName = "$replicates"
+
+// ReplicatesByDefault reports whether [Store.RecordReplicationDefault] was called when the installation was new.
+func (v View) ReplicatesByDefault() bool {
+	replicates, _ := v.s.states.get(pairKey(Cluster, replicatesName))
+	return replicates
+}
+
+// RecordReplicationDefault makes a new installation replicate its sessions by default. It does nothing in an
+// installation that has been used. Call it before [Store.RecordOrigin], with the same oldDir. Error: [ErrNoLeader].
+func (s *Store) RecordReplicationDefault(ctx context.Context, oldDir bool) error {
+	isNew := func() bool {
+		v := s.View()
+		_, recorded := v.s.states.get(pairKey(Cluster, upgradedName))
+		return !oldDir && !recorded && !v.Upgraded() && !v.ReplicatesByDefault()
+	}
+	if !isNew() {
+		return nil
+	}
+	if err := s.AwaitLeader(ctx, s.o.WriteWait); err != nil || !isNew() {
+		return err
+	}
+	return s.do(ctx, cmdPluginState, pluginState{Cluster, replicatesName, true, s.limits.Plugins + 1})
+}
+
 // RecordOrigin records the answer of [View.Upgraded] unless it is recorded already. Call it
 // before the first user or application is created. oldDir says that an earlier release created
 // this node's data directory. Error: [ErrNoLeader].

@@ -16,6 +16,7 @@ type Liveness struct {
 type Incarnation struct {
 	Since uint64 `json:"since"` // the epoch in which it was marked up
 	Boot  string `json:"boot"`  // identifies the process
+	Guest bool   `json:"-"`     // an adopted home, which owns no shards; only in [View.HomeLiveness]
 }
 
 type putMarks struct {

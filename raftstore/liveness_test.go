@@ -16,12 +16,12 @@ func TestMarks(t *testing.T) {
 		err  error
 		want map[string]Incarnation
 	}{
-		{0, map[string]string{"a": "1", "b": "1"}, nil, map[string]Incarnation{"a": {1, "1"}, "b": {1, "1"}}},
-		{0, map[string]string{"a": "1"}, ErrExists, map[string]Incarnation{"a": {1, "1"}, "b": {1, "1"}}},
-		{1, map[string]string{"a": "1"}, nil, map[string]Incarnation{"a": {1, "1"}}},
-		{2, map[string]string{"a": "1", "b": "1"}, nil, map[string]Incarnation{"a": {1, "1"}, "b": {3, "1"}}},
-		{3, map[string]string{"a": "2", "b": "1"}, nil, map[string]Incarnation{"a": {4, "2"}, "b": {3, "1"}}},
-		{4, map[string]string{"": "2"}, ErrInvalid, map[string]Incarnation{"a": {4, "2"}, "b": {3, "1"}}},
+		{0, map[string]string{"a": "1", "b": "1"}, nil, map[string]Incarnation{"a": {Since: 1, Boot: "1"}, "b": {Since: 1, Boot: "1"}}},
+		{0, map[string]string{"a": "1"}, ErrExists, map[string]Incarnation{"a": {Since: 1, Boot: "1"}, "b": {Since: 1, Boot: "1"}}},
+		{1, map[string]string{"a": "1"}, nil, map[string]Incarnation{"a": {Since: 1, Boot: "1"}}},
+		{2, map[string]string{"a": "1", "b": "1"}, nil, map[string]Incarnation{"a": {Since: 1, Boot: "1"}, "b": {Since: 3, Boot: "1"}}},
+		{3, map[string]string{"a": "2", "b": "1"}, nil, map[string]Incarnation{"a": {Since: 4, Boot: "2"}, "b": {Since: 3, Boot: "1"}}},
+		{4, map[string]string{"": "2"}, ErrInvalid, map[string]Incarnation{"a": {Since: 4, Boot: "2"}, "b": {Since: 3, Boot: "1"}}},
 	} {
 		watch := s.Watch(LivenessTable)
 		if err := s.PutLiveness(ctx, step.from, step.up); !errors.Is(err, step.err) {
@@ -42,7 +42,7 @@ func TestMarks(t *testing.T) {
 		}
 	}
 	s = reopen(t, s)
-	if got := s.View().Liveness(); got.Epoch != 4 || got.Up["a"] != (Incarnation{4, "2"}) {
+	if got := s.View().Liveness(); got.Epoch != 4 || got.Up["a"] != (Incarnation{Since: 4, Boot: "2"}) {
 		t.Errorf("after a restart: got %v", got)
 	}
 }

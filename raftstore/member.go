@@ -14,12 +14,13 @@ import (
 // Member is a node of the cluster. Raft's configuration decides who is a member and who votes. The member table adds
 // each node's name, address and version.
 type Member struct {
-	ID      string `json:"id"`      // see [Store.NodeID]
-	Name    string `json:"name"`    // unique in the cluster
-	Address string `json:"address"` // of its cluster port, host:port
-	Version string `json:"version"` // release
-	Level   int    `json:"level"`   // feature level
-	Joined  int64  `json:"joined"`  // Unix seconds
+	ID      string `json:"id"`             // see [Store.NodeID]
+	Name    string `json:"name"`           // unique in the cluster
+	Address string `json:"address"`        // of its cluster port, host:port
+	Version string `json:"version"`        // release
+	Level   int    `json:"level"`          // feature level
+	Joined  int64  `json:"joined"`         // Unix seconds
+	Rack    string `json:"rack,omitempty"` // its failure domain
 
 	Voter  bool `json:"-"`
 	Leader bool `json:"-"`
@@ -79,6 +80,8 @@ func (s *Store) FeatureLevel() int {
 // that has never had peers or imported data, so a node of any release can join it.
 func (s *Store) LogLevel() int {
 	switch {
+	case s.View().UsesHomes():
+		return HomesLevel
 	case s.fsm.view().hasImports():
 		return importLevel
 	case s.fsm.view().marks.Epoch == 0:
@@ -139,7 +142,8 @@ func (s *Store) PutMember(ctx context.Context, m Member, isNew bool) error {
 }
 
 func checkMember(m Member) error {
-	return firstOf(checkName("node ID", m.ID, maxName), checkName("node name", m.Name, maxName), checkName("address", m.Address, maxName), checkText("version", m.Version, maxName))
+	return firstOf(checkName("node ID", m.ID, maxName), checkName("node name", m.Name, maxName), checkName("address", m.Address, maxName), checkText("version", m.Version, maxName),
+		checkText("rack", m.Rack, maxName))
 }
 
 // restartWait is how long a single node may take to become the leader after raft restarts.

@@ -71,6 +71,11 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		n.key, ch = *b, changed(sealKeys)
 	case *putMarks:
 		out, ch = n.putMarks(b)
+	case *putHome:
+		out, ch = n.putHome(b)
+	}
+	if ch&(changed(Homes)|changed(Members)) != 0 {
+		ch |= n.settleHomes(s)
 	}
 	n.remember(d.id, out)
 	return &n, out, ch

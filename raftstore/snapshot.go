@@ -40,6 +40,7 @@ const (
 	recMember       record = 10
 	recClusterKey   record = 11
 	recMarks        record = 12
+	recHomes        record = 13 // written only by clusters that use the table, so that earlier releases can read the others
 )
 
 // maxRecord is the maximum size of a record that is read.
@@ -142,6 +143,9 @@ func (s *state) write(w *streamWriter) {
 	if s.marks.Epoch > 0 {
 		w.record(recMarks, s.marks)
 	}
+	if s.homes != nil {
+		w.record(recHomes, s.homes)
+	}
 	s.recentAge.walk(0, func(_, id string) bool {
 		r, _ := s.recent.get(id)
 		return w.record(recRequest, requestRecord{[]byte(id), r.Age, r.Outcome})
@@ -226,6 +230,8 @@ func (s *state) read(t record, j []byte) error {
 		return readInto(j, func(k clusterKey) { s.key = k })
 	case recMarks:
 		return readInto(j, func(m Liveness) { s.marks = m })
+	case recHomes:
+		return readInto(j, func(t homeTable) { s.homes = t })
 	case recRequest:
 		return readInto(j, func(r requestRecord) {
 			s.recent = s.recent.put(string(r.ID), request{r.Age, r.Outcome})

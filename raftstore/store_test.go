@@ -429,7 +429,7 @@ func TestBackup(t *testing.T) {
 		if v.Config(b.NodeID())["log.level"] != "debug" || !v.PluginStates(b.NodeID())["recon"] {
 			t.Errorf("%s: what was the node's is not this node's", when)
 		}
-		if m := v.Liveness(); m.Epoch <= 1 || len(m.Up) != 1 || m.Up["b"] != (Incarnation{1, "y"}) {
+		if m := v.Liveness(); m.Epoch <= 1 || len(m.Up) != 1 || m.Up["b"] != (Incarnation{Since: 1, Boot: "y"}) {
 			t.Errorf("%s: marks: got %v, want those of this cluster with a later epoch", when, m)
 		}
 	}

@@ -24,6 +24,7 @@ const (
 	Members       // the member table; see [Store.Members]
 	LivenessTable // see [Store.PutLiveness]
 	sealKeys
+	Homes // see [Store.PutHome]
 	tableCount
 )
 
@@ -103,6 +104,7 @@ type state struct {
 	members       tree[Member] // by node ID
 	key           clusterKey
 	marks         Liveness
+	homes         homeTable
 	recent        tree[request] // by request ID: the outcome, for retries
 	recentAge     tree[string]  // by age: request id
 	clock         uint64        // counts requests; the age of the next one

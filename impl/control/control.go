@@ -43,8 +43,6 @@ type Options struct {
 	Plugins func() *plugins.Set
 	Service func() *admin.Service
 	Cluster func() *cluster.Cluster // only used for calls from other members
-	// Homes returns the client registry, or an error if it is not ready yet.
-	Homes func() (*cluster.Registry, error)
 	// Asked returns the local node for management calls from other members, or an error if it is not ready yet.
 	Asked func() (admin.Node, error)
 	// Closing is closed when the node stops, which ends streaming responses.

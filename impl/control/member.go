@@ -85,12 +85,11 @@ func unavailable(err error) api.UnavailableJSONResponse {
 
 // PeerHomesClaim implements peer_homes_claim.
 func (h *handlers) PeerHomesClaim(ctx context.Context, request api.PeerHomesClaimRequestObject) (api.PeerHomesClaimResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	r, err := h.o.Homes()
+	call, err := h.o.Cluster().Callee(ctx)
 	if err != nil {
 		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
-	out, err := r.HandleClaims(from.ID, *request.Body)
+	out, err := call.Registry.HandleClaims(call.From, *request.Body)
 	if err != nil {
 		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
@@ -99,10 +98,9 @@ func (h *handlers) PeerHomesClaim(ctx context.Context, request api.PeerHomesClai
 
 // PeerHomesReport implements peer_homes_report.
 func (h *handlers) PeerHomesReport(ctx context.Context, request api.PeerHomesReportRequestObject) (api.PeerHomesReportResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	r, err := h.o.Homes()
+	call, err := h.o.Cluster().Callee(ctx)
 	if err == nil {
-		err = r.HandleReports(from.ID, *request.Body)
+		err = call.Registry.HandleReports(call.From, *request.Body)
 	}
 	if err != nil {
 		return api.PeerHomesReport503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
@@ -112,12 +110,11 @@ func (h *handlers) PeerHomesReport(ctx context.Context, request api.PeerHomesRep
 
 // PeerHomesPull implements peer_homes_pull.
 func (h *handlers) PeerHomesPull(ctx context.Context, request api.PeerHomesPullRequestObject) (api.PeerHomesPullResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	r, err := h.o.Homes()
+	call, err := h.o.Cluster().Callee(ctx)
 	if err != nil {
 		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
-	out, err := r.HandlePull(from.ID, *request.Body)
+	out, err := call.Registry.HandlePull(call.From, *request.Body)
 	if err != nil {
 		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
@@ -126,11 +123,10 @@ func (h *handlers) PeerHomesPull(ctx context.Context, request api.PeerHomesPullR
 
 // PeerMoveBegin implements peer_move_begin.
 func (h *handlers) PeerMoveBegin(ctx context.Context, request api.PeerMoveBeginRequestObject) (api.PeerMoveBeginResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	_, err := h.o.Homes()
+	call, err := h.o.Cluster().Callee(ctx)
 	var s engine.MoveState
 	if err == nil {
-		s, err = h.o.Engine().BeginMove(ctx, cluster.MoveRequestIn(from.ID, *request.Body))
+		s, err = call.Engine.BeginMove(ctx, cluster.MoveRequestIn(call.From, *request.Body))
 	}
 	if err != nil {
 		return api.PeerMoveBegin503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
@@ -140,11 +136,10 @@ func (h *handlers) PeerMoveBegin(ctx context.Context, request api.PeerMoveBeginR
 
 // PeerMoveCommit implements peer_move_commit.
 func (h *handlers) PeerMoveCommit(ctx context.Context, request api.PeerMoveCommitRequestObject) (api.PeerMoveCommitResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	_, err := h.o.Homes()
+	call, err := h.o.Cluster().Callee(ctx)
 	var s engine.MoveResult
 	if err == nil {
-		s, err = h.o.Engine().CommitMove(ctx, cluster.MoveCommitIn(from.ID, *request.Body))
+		s, err = call.Engine.CommitMove(ctx, cluster.MoveCommitIn(call.From, *request.Body))
 	}
 	if err != nil {
 		return api.PeerMoveCommit503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
@@ -157,8 +152,8 @@ const adoptConcurrency = 32
 
 // PeerMoveAdopt implements peer_move_adopt.
 func (h *handlers) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptRequestObject) (api.PeerMoveAdoptResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	if _, err := h.o.Homes(); err != nil {
+	call, err := h.o.Cluster().Callee(ctx)
+	if err != nil {
 		return api.PeerMoveAdopt503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	clients := request.Body.Clients
@@ -167,7 +162,7 @@ func (h *handlers) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptR
 	for k := range min(adoptConcurrency, len(clients)) {
 		wg.Go(func() {
 			for i := k; i < len(clients) && ctx.Err() == nil; i += adoptConcurrency {
-				if err := h.o.Engine().Adopt(ctx, clients[i], from.ID); err != nil {
+				if err := call.Engine.Adopt(ctx, clients[i], call.From); err != nil {
 					h.o.Logger.Debug("cannot adopt session", "clientid", clients[i], "err", err)
 					failed[i] = true
 				}

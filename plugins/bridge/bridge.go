@@ -179,7 +179,7 @@ func (b *bridge) setForwards(filters []string) {
 // handOver sends the messages queued on this node to the node that runs the bridge.
 func (b *bridge) handOver(l lease) {
 	oldest := b.queue.Info().Oldest
-	n := b.queue.PassOn(l.Node)
+	n := b.queue.PassOn(b.env.Store.View().HomeOf(l.Node))
 	if n == 0 || !b.ranHere || oldest.IsZero() || oldest.After(l.Since) {
 		return
 	}

@@ -1,0 +1,163 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// ReplicationSettings are the cluster.replication keys that can change while the node runs.
+type ReplicationSettings struct {
+	Copies string // AutoCopies, "1", "3" or "5"
+	// Recommend says that Copies is 1 only because the cluster was created before replication was the default.
+	Recommend    bool
+	RestartGrace time.Duration
+	ReplaceAfter time.Duration
+}
+
+// Replication describes the homes of the cluster and their copies, as one node sees them.
+type Replication struct {
+	Setting string       // the effective value of cluster.replication.copies
+	Copies  int          // the number of copies that each home should have
+	Homes   []HomeStatus // all homes, including unreplicated ones, sorted by owner
+	// SafeToStop reports whether every home keeps a quorum of current copies if this node stops now. If not, Reasons
+	// says why, in full sentences.
+	SafeToStop bool
+	Reasons    []string
+	// Adoptions and Retirements count the homes that this node has adopted and retired since it started.
+	Adoptions, Retirements int64
+}
+
+// HomeStatus describes one home. Nodes are given by name, or by ID if the name is unknown.
+type HomeStatus struct {
+	ID, Owner       string
+	Host            string // "" while the home awaits adoption
+	Term            uint64
+	State           HomeState
+	Local           bool // this node is the host; only the host knows the lag of the copies
+	Copies          []CopyStatus
+	UnderReplicated bool
+}
+
+// HomeState says whether a home's sessions are available.
+type HomeState string
+
+// The states of a home.
+const (
+	HomeServing  HomeState = "serving"  // its owner runs it
+	HomeDown     HomeState = "down"     // its owner is down
+	HomeAdopting HomeState = "adopting" // its owner has lost it, and no guest is serving yet
+	HomeAdopted  HomeState = "adopted"  // a guest is handing its sessions out
+)
+
+// CopyStatus describes one copy of a home's journal.
+type CopyStatus struct {
+	Node, Rack string
+	Role       CopyRole
+	Up         bool
+	Lag        uint64 // log entries behind the leader; see HomeStatus.Local
+}
+
+// CopyRole is the role of a copy in its Raft group.
+type CopyRole string
+
+// The roles of a copy.
+const (
+	CopyLeader  CopyRole = "leader"
+	CopyVoter   CopyRole = "voter"
+	CopyLearner CopyRole = "learner"
+)
+
+// Replication returns the state of all homes. It reads only what this node knows, and does not block.
+func (c *Cluster) Replication() Replication {
+	s := c.store.Load()
+	out := Replication{Setting: c.o.Replication().Copies, Adoptions: c.adoptions.Load(), Retirements: c.retirements.Load()}
+	if s == nil {
+		out.Reasons = []string{"The node is starting."}
+		return out
+	}
+	v, members := s.View(), s.Members()
+	out.Copies, _ = copiesFor(out.Setting, len(members))
+	racks, up := map[string]string{}, map[string]bool{}
+	for _, m := range members {
+		racks[m.ID], up[m.ID] = m.Rack, m.ID == c.self || c.isAlive(m.ID)
+	}
+	serving := v.HomeLiveness()
+	for _, id := range s.HomeIDs() {
+		row, found := v.Home(id)
+		if !found {
+			row = raftstore.Home{ID: id, Owner: id, Host: id, Copies: []raftstore.Copy{{Node: id, Voter: true}}}
+		}
+		h := HomeStatus{ID: id, Owner: c.nameOf(row.Owner), Term: row.Term, State: HomeServing, Local: row.Host == c.self}
+		if row.Host != "" {
+			h.Host = c.nameOf(row.Host)
+		}
+		switch _, isUp := serving.Up[id]; {
+		case row.Adopted && isUp:
+			h.State = HomeAdopted
+		case row.Adopted:
+			h.State = HomeAdopting
+		case !up[row.Owner] || !isUp && serving.Epoch > 0:
+			h.State = HomeDown
+		}
+		var current []string
+		for _, k := range row.Copies {
+			status := CopyStatus{Node: c.nameOf(k.Node), Rack: racks[k.Node], Role: CopyLearner, Up: up[k.Node]}
+			if k.Node == row.Host {
+				status.Role = CopyLeader
+			} else if k.Voter {
+				status.Role = CopyVoter
+			}
+			if k.Voter && up[k.Node] && !k.Behind {
+				current = append(current, k.Node)
+			}
+			h.Copies = append(h.Copies, status)
+		}
+		h.UnderReplicated = out.Copies > 1 && len(current) < out.Copies
+		out.Homes = append(out.Homes, h)
+		if reason := c.stopHazard(row, current); reason != "" && len(members) > 1 {
+			out.Reasons = append(out.Reasons, reason)
+		}
+	}
+	slices.SortFunc(out.Homes, func(a, b HomeStatus) int { return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.ID, b.ID)) })
+	if !keepsMetadataQuorum(members, up, c.self) {
+		out.Reasons = append(out.Reasons, "The other nodes would not have a quorum for the metadata.")
+	}
+	out.SafeToStop = len(out.Reasons) == 0
+	return out
+}
+
+// stopHazard says why a home would become unavailable without this node, or returns "". current lists the voters that
+// are up to date.
+func (c *Cluster) stopHazard(row raftstore.Home, current []string) string {
+	voters := row.Voters()
+	others := len(current)
+	if slices.Contains(current, c.self) {
+		others--
+	}
+	switch {
+	case !slices.Contains(voters, c.self) || others >= quorumOf(len(voters)):
+		return ""
+	case len(voters) == 1:
+		return "This node has the only copy of its sessions."
+	}
+	return fmt.Sprintf("The sessions of %s would have %d current copies, and a quorum is %d.", c.nameOf(row.Owner), others, quorumOf(len(voters)))
+}
+
+// keepsMetadataQuorum reports whether the metadata voters other than self that are up are a quorum. A single node has
+// no other node to keep running.
+func keepsMetadataQuorum(members []raftstore.Member, up map[string]bool, self string) bool {
+	voters, others := 0, 0
+	for _, m := range members {
+		if m.Voter {
+			voters++
+		}
+		if m.Voter && m.ID != self && up[m.ID] {
+			others++
+		}
+	}
+	return len(members) < 2 || others >= quorumOf(voters)
+}

@@ -40,7 +40,7 @@ type Presence struct {
 }
 
 // Homes is the cluster's client registry. It records the home node of each client, so that a client ID has at most one
-// session and one connection in the cluster. Its methods are safe for concurrent use.
+// session and one connection in the cluster. Its methods are safe for concurrent use. See also [BatchHomes].
 type Homes interface {
 	// Self returns the ID of this node.
 	Self() string
@@ -103,7 +103,7 @@ type MoveCommit struct {
 	ClientID string
 	Fence    Fence
 	To       string
-	Token    string   // identifies the move; random text without slashes
+	Token    string   // identifies the move; random text without slashes or commas
 	Nodes    []string // sorted IDs of To and of all nodes that it has links to
 }
 

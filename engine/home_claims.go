@@ -265,12 +265,12 @@ func (e *Engine) forgetPresence(s *Session) {
 // Discard ends the client's session if its fence is older than f, because the client has a newer session on another
 // node. It reports whether it did. A connected client is disconnected with reason 0x8E, and the will is not published.
 func (e *Engine) Discard(clientID string, f Fence) bool {
-	b := e.borrowBatch()
-	defer b.release()
 	s := e.sessionOf(clientID)
 	if s == nil || e.halted.Load() {
 		return false
 	}
+	b := e.borrowBatch()
+	defer b.release()
 	s.mu.Lock()
 	has := s.fence
 	if s.isUncommitted() {

@@ -71,7 +71,7 @@ var errAdopt = errors.New("session cannot be adopted at the moment")
 // no longer there. After an error, the caller should retry.
 func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 	h := e.registry()
-	if h == nil || e.draining.Load() || e.memoryPressure() != MemoryNormal {
+	if h == nil || !e.mayAdopt() {
 		return errAdopt
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
@@ -81,24 +81,43 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 		return errors.Join(errAdopt, err)
 	}
 	code := packet.Success
-	if cl.Holder == from && !cl.Lost { // otherwise the client has already reconnected elsewhere
+	if e.isAt(&cl, clientID, from) {
 		if code = e.resolveArrival(ctx, clientID); code == packet.Success {
 			code = e.fetch(ctx, h, &claimRequest{clientID: clientID, durable: true, adopt: true}, cl)
 		}
 	}
-	s := e.movedHere(clientID, cl.Fence)
-	if s == nil {
-		h.Settle(clientID, cl.Fence, false, Presence{})
-		if code != packet.Success {
-			return errAdopt
-		}
-		return nil
+	if !e.settleAdoption(ctx, h, clientID, cl.Fence) && code != packet.Success {
+		return errAdopt
 	}
-	announceCtx, cancel := context.WithTimeout(ctx, announceTimeout)
-	defer cancel()
-	h.Announce(announceCtx, clientID, cl.Fence, Presence{})
-	s.settle(h, cl.Fence)
 	return nil
+}
+
+func (e *Engine) mayAdopt() bool { return !e.draining.Load() && e.memoryPressure() == MemoryNormal }
+
+// isAt reports whether the session that the node from wants adopted is still there according to cl. Otherwise its client
+// has reconnected elsewhere. If the registry knows no session at all, a replicated engine believes from and corrects cl,
+// because a guest cannot end while it has a session.
+func (e *Engine) isAt(cl *Claim, clientID, from string) bool {
+	if cl.Holder == "" && cl.Held == (Fence{}) && e.replicated.Load() && e.sessionOf(clientID) == nil {
+		cl.Holder = from
+	}
+	return cl.Holder == from && !cl.Lost
+}
+
+// settleAdoption ends the claim with the fence f, and reports whether it has moved the session here.
+func (e *Engine) settleAdoption(ctx context.Context, h Homes, clientID string, f Fence) bool {
+	s := e.movedHere(clientID, f)
+	if s == nil {
+		h.Settle(clientID, f, false, Presence{})
+		return false
+	}
+	if !e.replicated.Load() { // otherwise the journal tells the registry after a crash
+		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+		defer cancel()
+		h.Announce(ctx, clientID, f, Presence{})
+	}
+	s.settle(h, f)
+	return true
 }
 
 // GiveDelayed starts handing all current and future delayed messages over to peer, which publishes them when they are

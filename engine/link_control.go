@@ -56,18 +56,29 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open = true
-	s := e.arrivingSession(d.Token)
-	if s != nil {
+	tokens := []string{d.Token}
+	if d.Kind == linkproto.NodeDone {
+		tokens = linkproto.SplitTokens(d.Token)
+	}
+	var progressed []*Session
+	for _, token := range tokens {
+		s := e.arrivingSession(token)
+		if s == nil {
+			continue
+		}
 		group := s.groupNamed(d.Name)
 		e.sessions.mu.RLock()
 		s.mu.Lock()
 		s.handleTransfer(b, k, &d, group)
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
+		if d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
+			progressed = append(progressed, s)
+		}
 	}
 	k.closePublication(b, publisher, p.PacketID)
 	k.end()
-	if s != nil && (d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady) {
+	for _, s := range progressed {
 		e.advanceArrival(b, s)
 	}
 	c.acknowledge(b, p, packet.Success, nil)
@@ -148,4 +159,14 @@ func (b *Batch) sendMarker(token string, links ...*Session) {
 // acceptMarker queues the marker of a move on the link session s. s.mu is held.
 func (s *Session) acceptMarker(b *Batch, k *fanout, token string) {
 	s.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(linkproto.Marker.Name(token))}, s.policy())
+}
+
+// sendNodeDone reports on the link session l that the stubs with the listed tokens have forwarded everything from node.
+func (b *Batch) sendNodeDone(l *Session, tokens, node string) {
+	d := linkproto.Transfer{Token: tokens, Kind: linkproto.NodeDone, Name: node}
+	b.sendControl(func(k *fanout) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(d.String())}, l.policy())
+	})
 }

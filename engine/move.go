@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // A persistent session moves to the node that its client connects to, without losing, repeating or reordering messages.
@@ -29,12 +30,14 @@ type moves struct {
 	resolving   atomic.Bool  // resolveAll is in progress
 	resolvedAt  int64        // when resolveAll last started; used by Advance only
 	refused     refusedMoves // guarded by all publish locks together
+	failedLog   loglimit.Limiter
 
-	mu            sync.Mutex            // no other lock is taken while it is held
-	arriving      map[string]*Session   // sessions with an arrival, by move token
-	stubs         map[string]*Session   // forwarding stubs, by move token
-	stubsOf       map[string][]*Session // forwarding stubs, by client ID
-	lastForwarded map[string]int64      // by node: when its last transfer for any session arrived
+	mu            sync.Mutex             // no other lock is taken while it is held
+	arriving      map[string]*Session    // sessions with an arrival, by move token
+	stubs         map[string]*Session    // forwarding stubs, by move token
+	stubsOf       map[string][]*Session  // forwarding stubs, by client ID
+	fetching      map[string]*fetchQueue // by node: connecting clients that wait for a batch
+	lastForwarded map[string]int64       // by node: when its last transfer for any session arrived
 }
 
 // noteForwarded records that a transfer has arrived from node.
@@ -233,10 +236,9 @@ func (c *Conn) handleCutRequest(b *Batch, name string) (code packet.ReasonCode, 
 	return packet.Success, true
 }
 
-// requestCuts sends the outstanding cut requests of all committed arrivals. A node is asked only after it has
-// acknowledged the session's routes, because it could not send direct messages otherwise.
+// requestCuts sends the outstanding cut requests of all committed arrivals.
 func (e *Engine) requestCuts(b *Batch) {
-	m, l := &e.moves, &e.links
+	m := &e.moves
 	if !m.cutsPending.Swap(false) {
 		return
 	}
@@ -248,6 +250,16 @@ func (e *Engine) requestCuts(b *Batch) {
 		}
 	}
 	m.mu.Unlock()
+	e.requestCutsFor(b, list)
+}
+
+// requestCutsFor sends the outstanding cut requests of the given committed arrivals. A node is asked only after it has
+// acknowledged the session's routes, because it could not send direct messages otherwise.
+func (e *Engine) requestCutsFor(b *Batch, list []*arrival) {
+	m, l := &e.moves, &e.links
+	if l.pending.Load() {
+		e.sendRoutes(b)
+	}
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	l.mu.Lock()
@@ -267,7 +279,7 @@ func (e *Engine) requestCuts(b *Batch) {
 		if !ready[i] || !c.link.begun {
 			continue
 		}
-		var names []string
+		tokens := map[string][]string{} // by old home
 		for _, a := range list {
 			bit := a.bitOf(c.link.peer)
 			if bit == 0 || c.link.peer == a.from || (a.direct.Load()|a.deferredCuts.Load()|a.cutsRequested)&bit != 0 {
@@ -278,7 +290,13 @@ func (e *Engine) requestCuts(b *Batch) {
 				continue
 			}
 			a.cutsRequested |= bit
-			names = append(names, linkproto.CutRequest(a.from, a.token))
+			tokens[a.from] = append(tokens[a.from], a.token)
+		}
+		var names []string
+		for from, tokens := range tokens {
+			for _, list := range linkproto.JoinTokens(tokens) {
+				names = append(names, linkproto.CutRequest(from, list))
+			}
 		}
 		c.sendRouteBatches(b, names, false, 0, 0)
 	}

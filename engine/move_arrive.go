@@ -244,28 +244,35 @@ func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	}
 }
 
-// handleMarker handles the marker of peer's cut, on the new home or on the old home.
-func (e *Engine) handleMarker(b *Batch, token, peer string) {
-	e.moves.mu.Lock()
-	in, out := e.moves.arriving[token], e.moves.stubs[token]
-	e.moves.mu.Unlock()
-	if in != nil {
-		e.sessions.mu.RLock()
-		in.mu.Lock()
-		if mv := in.moving.Load(); mv != nil && mv.in != nil && mv.in.token == token {
-			if !mv.in.blocked() {
-				mv.in.open = in.newest()
-			}
-			mv.in.direct.Store(mv.in.direct.Load() | mv.in.bitOf(peer))
-			in.putSession(b)
+// handleMarker handles the marker of peer's cut for the listed moves, on the new home or on the old home.
+func (e *Engine) handleMarker(b *Batch, tokens, peer string) {
+	var stubs []*Session
+	for _, token := range linkproto.SplitTokens(tokens) {
+		e.moves.mu.Lock()
+		in, out := e.moves.arriving[token], e.moves.stubs[token]
+		e.moves.mu.Unlock()
+		if in != nil {
+			e.noteDirect(b, in, token, peer)
 		}
-		in.mu.Unlock()
-		e.sessions.mu.RUnlock()
-		e.advanceArrival(b, in)
-	}
-	if out != nil {
-		if mv := out.moving.Load(); mv != nil && mv.out != nil {
-			e.noteCutPassed(b, out, mv.out, mv.out.bitOf(peer))
+		if out != nil {
+			stubs = append(stubs, out)
 		}
 	}
+	e.passCuts(b, stubs, peer)
+}
+
+// noteDirect records that peer has switched to the direct path for the arrival of s.
+func (e *Engine) noteDirect(b *Batch, s *Session, token, peer string) {
+	e.sessions.mu.RLock()
+	s.mu.Lock()
+	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.token == token {
+		if !mv.in.blocked() {
+			mv.in.open = s.newest()
+		}
+		mv.in.direct.Store(mv.in.direct.Load() | mv.in.bitOf(peer))
+		s.putSession(b)
+	}
+	s.mu.Unlock()
+	e.sessions.mu.RUnlock()
+	e.advanceArrival(b, s)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // This file implements the new home's side of a session move, up to the commit. See MOVE.md.
@@ -43,57 +44,132 @@ func (e *Engine) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) 
 
 // tryFetch makes one attempt to move the session. again reports whether another attempt may succeed.
 func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) (code packet.ReasonCode, again bool) {
-	self := h.Self()
-	node, st, code, err := e.beginMoveAtHome(ctx, h, a, cl)
-	refused := func(err error) packet.ReasonCode {
-		e.log.Info("client refused: cannot move its session from its home node", "clientid", a.clientID, "id", node, "err", err)
-		return packet.ServerUnavailable
+	// When a node is lost, all its clients reconnect at once. Without replication they have nothing to fetch.
+	if _, ok := h.(BatchHomes); ok && e.replicated.Load() && !a.adopt && cl.Holder != h.Self() {
+		if j := e.fetchWithOthers(ctx, h, a, cl); !j.single {
+			return j.code, j.again
+		}
 	}
+	node, st, code, err := e.beginMoveAtHome(ctx, h, a, cl)
 	if code != packet.Success {
 		return code, false
 	}
-	switch {
-	case err != nil:
-		return refused(err), errors.Is(err, errMove)
-	case st.Rejected:
-		return packet.NotAuthorized, false
-	case st.Moved == self:
-		return packet.Success, false // the session is already here, and the registry is out of date
+	j := &fetchJob{request: a, claim: cl, state: st}
+	if err != nil {
+		e.failMoves([]*fetchJob{j}, node, err)
+		return j.code, errors.Is(err, errMove)
 	}
-	if !a.adopt || st.Found {
-		e.Discard(a.clientID, cl.Held)
+	e.completeMoves(ctx, h, node, []*fetchJob{j}, false)
+	return j.code, j.again
+}
+
+// failMoves sets the outcome of moves from node that have failed because of err. jobs is not empty.
+func (e *Engine) failMoves(jobs []*fetchJob, node string, err error) {
+	for _, j := range jobs {
+		j.code = packet.ServerUnavailable
 	}
-	if !st.Found || e.sessionOf(a.clientID) != nil {
-		return packet.Success, false
+	if !e.replicated.Load() && len(jobs) == 1 {
+		e.log.Info("client refused: cannot move its session from its home node", "clientid", jobs[0].request.clientID, "id", node, "err", err)
+	} else if suppressed, ok := mayLog(&e.moves.failedLog, e.time()); ok {
+		e.log.Info("cannot move sessions from their home node", "sessions", len(jobs), "id", node, "err", err, loglimit.Key, suppressed)
+	}
+}
+
+// completeMoves copies and commits the sessions that node has offered, and sets the outcomes of jobs. Unless batch is
+// set, there is one job.
+func (e *Engine) completeMoves(ctx context.Context, h Homes, node string, jobs []*fetchJob, batch bool) {
+	self := h.Self()
+	if jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *fetchJob) bool { return !e.acceptOffer(j, self) }); len(jobs) == 0 {
+		return
 	}
 	nodes := e.moveNodes(self)
 	if !slices.Contains(nodes, node) || len(nodes) > 64 {
-		return refused(errors.New("this node has no link to the home node, or the cluster has more than 64 nodes")), false
+		e.failMoves(jobs, node, errors.New("this node has no link to the home node, or the cluster has more than 64 nodes"))
+		return
 	}
-	s, code := e.install(a, cl, node, nodes, &st)
-	if s == nil {
-		return code, false
+	var random [12]byte
+	rand.Read(random[:]) // never fails
+	name := hex.EncodeToString(random[:])
+	var commits []MoveCommit
+	var version uint64
+	b := e.borrowBatch()
+	for i, j := range jobs {
+		in := &arrival{from: node, token: name, fence: j.claim.Fence}
+		if batch {
+			in.token = linkproto.BatchToken(name, i)
+		}
+		in.nodes = nodes
+		in.self, _ = slices.BinarySearch(nodes, self)
+		if j.session, j.code = e.install(b, j.request, in, &j.state); j.session != nil {
+			defer in.resolving.Store(false)
+			commits, version = append(commits, MoveCommit{ClientID: j.request.clientID, Fence: in.fence, To: self, Token: in.token, Nodes: nodes}), in.version
+		}
 	}
-	in := s.moving.Load().in
-	defer in.resolving.Store(false)
-	err = e.awaitRoutes(ctx, node, in.version)
+	b.release()
+	if jobs = slices.DeleteFunc(jobs, func(j *fetchJob) bool { return j.session == nil }); len(jobs) == 0 {
+		return
+	}
+	at := e.durable.store.Staged()
+	err := e.awaitRoutes(ctx, node, version)
 	if err == nil { // the session must survive a crash here before the old home gives it up
-		err = e.await(ctx, e.durable.store.Staged())
+		err = e.await(ctx, at)
 	}
 	if err != nil {
-		e.abandon(s)
-		return refused(err), false
+		for _, j := range jobs {
+			e.abandon(j.session)
+		}
+		e.failMoves(jobs, node, err)
+		return
 	}
-	res, err := h.CommitMove(ctx, node, MoveCommit{ClientID: a.clientID, Fence: cl.Fence, To: self, Token: in.token, Nodes: nodes})
-	switch {
-	case err != nil: // the outcome is unknown, so the arrival stays until resolve finds out
-		return refused(err), false
-	case res.Done:
-		e.commitArrival(s, res.Except)
-		return packet.Success, false
+	results, err := callCommit(ctx, h, node, commits, batch)
+	if err != nil { // the outcome is unknown, so the arrivals stay until resolve finds out
+		e.failMoves(jobs, node, err)
+		return
 	}
-	e.abandon(s)
-	return packet.Success, true // retry even if the session is gone: an earlier move may have taken it to another node
+	var moved []confirmedArrival
+	for i, j := range jobs {
+		if results[i].Done {
+			moved = append(moved, confirmedArrival{j.session, results[i].Except})
+			continue
+		}
+		e.abandon(j.session)
+		j.again = true // retry even if the session is gone: an earlier move may have taken it to another node
+	}
+	e.commitArrivals(node, moved)
+}
+
+// acceptOffer reports whether the session of j is to be copied. Otherwise it sets the outcome of j.
+func (e *Engine) acceptOffer(j *fetchJob, self string) bool {
+	a, st := j.request, &j.state
+	if st.Rejected {
+		j.code = packet.NotAuthorized
+		return false
+	}
+	if st.Moved == self { // the session is already here, and the registry is out of date
+		return false
+	}
+	if !a.adopt || st.Found {
+		e.Discard(a.clientID, j.claim.Held)
+	}
+	return st.Found && e.sessionOf(a.clientID) == nil
+}
+
+// callCommit calls CommitMove or CommitMoves on node.
+func callCommit(ctx context.Context, h Homes, node string, commits []MoveCommit, batch bool) ([]MoveResult, error) {
+	if !batch {
+		res, err := h.CommitMove(ctx, node, commits[0])
+		return []MoveResult{res}, err
+	}
+	results, err := h.(BatchHomes).CommitMoves(ctx, node, commits)
+	if err == nil && len(results) != len(commits) {
+		err = errAnswerCount
+	}
+	return results, err
+}
+
+// moveRequest returns the request for the session of a, which the node self has claimed with the fence f.
+func (a *claimRequest) moveRequest(f Fence, self string) MoveRequest {
+	return MoveRequest{ClientID: a.clientID, Fence: f, To: self, End: a.clean, Claimant: a.who}
 }
 
 // errTooManyHops ends the search along a chain of stubs. Unlike errMove, it is not retried.
@@ -105,7 +181,7 @@ var errTooManyHops = errors.New("session not found after following 8 moves")
 func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, cl Claim) (node string, st MoveState, code packet.ReasonCode, err error) {
 	self := h.Self()
 	node = cl.Holder
-	r := MoveRequest{ClientID: a.clientID, Fence: cl.Fence, To: self, End: a.clean, Claimant: a.who}
+	r := a.moveRequest(cl.Fence, self)
 	if node != self {
 		st, err = h.BeginMove(ctx, node, r)
 	}
@@ -152,17 +228,11 @@ func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked [
 	return "", silent, MoveState{}
 }
 
-// install creates and stages the uncommitted copy of a session that arrives from node. The copy has its subscriptions,
-// but accepts a node's messages only after that node's cut. The caller must clear arrival.resolving.
-func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string, st *MoveState) (*Session, packet.ReasonCode) {
+// install creates and stages the uncommitted copy of a session with the arrival in. The copy has its subscriptions, but
+// accepts a node's messages only after that node's cut. The caller must clear in.resolving.
+func (e *Engine) install(b *Batch, a *claimRequest, in *arrival, st *MoveState) (*Session, packet.ReasonCode) {
 	store := e.durable.store
-	b := e.borrowBatch()
-	defer b.release()
-	var random [12]byte
-	rand.Read(random[:]) // never fails
-	in := &arrival{from: node, token: hex.EncodeToString(random[:]), fence: cl.Fence, base: st.Seq + moveSeqGap + moveIDOffset, lastForwardedSeq: st.Seq}
-	in.nodes = nodes
-	in.self, _ = slices.BinarySearch(nodes, e.registry().Self())
+	in.base, in.lastForwardedSeq = st.Seq+moveSeqGap+moveIDOffset, st.Seq
 	in.resolving.Store(true)
 	s := e.sessionFrom(b, a, st)
 	s.moving.Store(&moving{in: in})
@@ -176,6 +246,9 @@ func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string,
 		b.counts[SessionsRefused]++
 		r.mu.Unlock()
 		s.subMu.Unlock()
+		if e.lacksQuorum() {
+			return nil, packet.ServerUnavailable
+		}
 		return nil, packet.QuotaExceeded
 	}
 	s.mu.Lock()
@@ -273,37 +346,53 @@ func (e *Engine) awaitRoutes(ctx context.Context, node string, version uint64) e
 	}
 }
 
-// commitArrival makes s the client's session after the old home has confirmed the move, and makes this node's cut.
-// except lists the nodes that still owe their cut of the previous move.
-func (e *Engine) commitArrival(s *Session, except []string) {
-	mv := s.moving.Load()
-	if mv == nil || mv.in == nil || mv.in.committed.Load() {
+// confirmedArrival is a session whose move the old home has confirmed. except lists the nodes that still owe their cut
+// of the previous move.
+type confirmedArrival struct {
+	s      *Session
+	except []string
+}
+
+// commitArrivals makes the sessions that have come from the node from their clients' sessions, and makes this node's cut.
+// The caller has set arrival.resolving for each.
+func (e *Engine) commitArrivals(from string, list []confirmedArrival) {
+	if len(list) == 0 {
 		return
 	}
-	in := mv.in
-	old := e.linkSessionOf(in.from)
+	old := e.linkSessionOf(from)
+	arrivals, tokens := make([]*arrival, len(list)), make([]string, len(list))
 	b := e.borrowBatch()
 	defer b.release()
 	e.moves.lockPublications()
 	e.sessions.mu.Lock()
-	s.mu.Lock()
-	bits := uint64(0)
-	for _, n := range except {
-		bits |= in.bitOf(n)
+	for i, x := range list {
+		s := x.s
+		in := s.moving.Load().in
+		arrivals[i], tokens[i] = in, in.token
+		bits := uint64(0)
+		for _, n := range x.except {
+			bits |= in.bitOf(n)
+		}
+		s.mu.Lock()
+		in.deferredCuts.Store(bits &^ in.ready)
+		in.direct.Store(in.direct.Load() | in.bit(""))
+		in.lastForwarded = b.now
+		in.committed.Store(true)
+		s.fence = in.fence
+		s.putSession(b)
+		s.mu.Unlock()
 	}
-	in.deferredCuts.Store(bits &^ in.ready)
-	in.direct.Store(in.direct.Load() | in.bit(""))
-	in.lastForwarded = b.now
-	in.committed.Store(true)
-	s.fence = in.fence
-	s.putSession(b)
-	s.mu.Unlock()
 	e.sessions.mu.Unlock()
-	b.sendMarker(in.token, old)
+	for _, tokens := range linkproto.JoinTokens(tokens) {
+		b.sendMarker(tokens, old)
+	}
 	e.moves.unlockPublications()
-	e.moves.cutsPending.Store(true)
-	e.requestCuts(b)
-	e.log.Info("session moved to this node", "clientid", s.clientID, "id", in.from)
+	e.requestCutsFor(b, arrivals)
+	if len(list) == 1 {
+		e.log.Info("session moved to this node", "clientid", list[0].s.clientID, "id", from)
+	} else {
+		e.log.Info("sessions moved to this node", "sessions", len(list), "id", from)
+	}
 }
 
 // resolveArrival determines the outcome of the client's uncommitted arrival, if it has one. Such an arrival remains
@@ -356,7 +445,7 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	case err != nil:
 		return false
 	case res.Done:
-		e.commitArrival(s, res.Except)
+		e.commitArrivals(in.from, []confirmedArrival{{s, res.Except}})
 		s.settle(h, in.fence)
 	default:
 		e.abandon(s)

@@ -26,31 +26,49 @@ const willLendTime = time.Minute
 // BeginMove is the first step of a move on the old home. It disconnects the client and returns the session without its
 // deliveries. The session stays on this node until CommitMove, unless r.End discards it. After an error, the caller may
 // retry.
-func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, err error) {
+func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error) {
 	if e.halted.Load() {
-		return st, errHalted
+		return MoveState{}, errHalted
 	}
+	s, st, err := e.releaseSession(ctx, r)
+	if s == nil {
+		return st, err
+	}
+	if st, err = s.offer(ctx, r.To); err != nil {
+		return st, err
+	}
+	return st, e.await(ctx, e.durable.store.Staged()) // the new home must not rely on state that a crash here could undo
+}
+
+// releaseSession checks r and disconnects its client. It returns the session to offer, or nil and the answer to r.
+func (e *Engine) releaseSession(ctx context.Context, r MoveRequest) (_ *Session, st MoveState, err error) {
 	if code := e.resolveArrival(ctx, r.ClientID); code != packet.Success {
-		return st, fmt.Errorf("%w: the outcome of its previous move is not known yet", errMove)
+		return nil, st, fmt.Errorf("%w: the outcome of its previous move is not known yet", errMove)
 	}
 	s := e.sessionOf(r.ClientID)
 	if s == nil {
 		st.Moved = e.movedTo(r.ClientID)
-		return st, nil
+		return nil, st, nil
 	}
 	s.mu.Lock()
 	older := s.fence.Before(r.Fence)
 	s.mu.Unlock()
 	if !older {
-		return st, fmt.Errorf("%w: a newer claim owns it", errMove)
+		return nil, st, fmt.Errorf("%w: a newer claim owns it", errMove)
 	}
 	if e.rejects(r.ClientID, r.Claimant) {
-		return MoveState{Rejected: true}, nil
+		return nil, MoveState{Rejected: true}, nil
 	}
 	if err := e.disconnectFor(ctx, s, r.End); err != nil || r.End {
-		return st, err
+		return nil, st, err
 	}
-	if err := s.awaitUnblocked(ctx, r.To); err != nil {
+	return s, st, nil
+}
+
+// offer waits until the offline session s may move to the node to, and describes it.
+func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error) {
+	e := s.e
+	if err := s.awaitUnblocked(ctx, to); err != nil {
 		return st, err
 	}
 	if err := s.awaitOwnBacklog(ctx); err != nil {
@@ -91,23 +109,22 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 	s.mu.Unlock()
 	e.sessions.mu.RUnlock()
 	s.subMu.Unlock()
-	if err == nil { // the new home must not rely on state that a crash here could undo
-		err = e.await(ctx, e.durable.store.Staged())
-	}
 	return st, err
 }
 
 // disconnectFor closes the connection of s because its client has connected to another node, and discards s if end is
 // set. It then waits like awaitPublished.
 func (e *Engine) disconnectFor(ctx context.Context, s *Session, end bool) error {
-	b := e.borrowBatch()
-	if c := s.conn.Load(); c != nil {
-		c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, endSession: end})
+	if c := s.conn.Load(); c != nil || end {
+		b := e.borrowBatch()
+		if c != nil {
+			c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, endSession: end})
+		}
+		if end {
+			e.drop(b, s, ReasonTakenOver)
+		}
+		b.release()
 	}
-	if end {
-		e.drop(b, s, ReasonTakenOver)
-	}
-	b.release()
 	return s.awaitPublished(ctx)
 }
 
@@ -140,6 +157,9 @@ func pause(ctx context.Context) error {
 // awaitUnblocked waits until the previous move of s allows another one: no deliveries are held back, and the node to
 // has made its cut.
 func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
+	if s.moving.Load() == nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
 	for {
@@ -161,6 +181,9 @@ func (s *Session) awaitOwnBacklog(ctx context.Context) error {
 	s.mu.Lock()
 	epoch := s.backlogEpoch
 	s.mu.Unlock()
+	if s.e.deliveredEpoch(epoch) >= epoch {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
 	return s.e.awaitBacklog(ctx, epoch)
@@ -175,34 +198,105 @@ func (a *arrival) hasCut(node string) bool {
 // CommitMove is the second step of a move on the old home. It hands the session over to r.To and leaves a forwarding
 // stub. It may be repeated, also concurrently, and always gives the same answer for a token. After an error, the
 // outcome is unknown.
-func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, err error) {
-	h, du := e.registry(), &e.durable
-	if h == nil || du.store == nil || e.halted.Load() {
-		return res, errMove
+func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (MoveResult, error) {
+	results, err := e.CommitMoves(ctx, []MoveCommit{r})
+	if len(results) == 0 {
+		return MoveResult{}, err
 	}
-	nodes := e.moveNodes(h.Self())
+	return results[0], err
+}
+
+// CommitMoves is [Engine.CommitMove] for up to MaxMoveBatch sessions. It returns one result for each request.
+func (e *Engine) CommitMoves(ctx context.Context, rs []MoveCommit) ([]MoveResult, error) {
+	h, du := e.registry(), &e.durable
+	if len(rs) > MaxMoveBatch {
+		return nil, errBatchSize
+	}
+	if h == nil || du.store == nil || e.halted.Load() {
+		return nil, errMove
+	}
+	self := h.Self()
+	nodes := e.moveNodes(self)
+	results := make([]MoveResult, len(rs))
+	var stubs []*Session
+	var departed []*MoveCommit
+	var at Position
 	b := e.borrowBatch()
 	e.moves.lockPublications()
-	s, res, at := e.decideMove(b, r, h.Self(), nodes)
+	for i := range rs {
+		s, res, end := e.decideMove(b, rs[i], self, nodes)
+		if results[i] = res; s != nil {
+			stubs, departed, at = append(stubs, s), append(departed, &rs[i]), end
+		}
+	}
+	b.cutDepartures(stubs)
 	e.moves.unlockPublications()
-	if s != nil {
+	for _, s := range stubs {
 		e.wheel.Stop(&s.timer)
 		e.pruneStub(b, s)
 	}
 	b.release()
-	switch {
-	case !res.Done:
-		return res, nil
-	case s == nil: // an earlier call committed the move
-		return res, e.await(ctx, du.store.Staged())
+	if len(stubs) == 0 {
+		if slices.ContainsFunc(results, func(res MoveResult) bool { return res.Done }) { // an earlier call committed the move
+			return results, e.await(ctx, du.store.Staged())
+		}
+		return results, nil
 	}
-	e.log.Debug("session moved to another node", "clientid", r.ClientID, "id", r.To)
-	// Do not use ctx: if the new home dies now, the registry needs this report all the more.
+	// Do not use ctx: if the new home dies now, the registry needs these reports all the more.
 	if err := e.await(e.ctx, at); err != nil {
-		return res, err
+		return results, err
 	}
-	h.Moved(r.ClientID, r.Fence, r.To)
-	return res, nil
+	for _, r := range departed {
+		e.log.Debug("session moved to another node", "clientid", r.ClientID, "id", r.To)
+		h.Moved(r.ClientID, r.Fence, r.To)
+	}
+	return results, nil
+}
+
+// sharesCut reports whether the stub with the state m gets its reports and this node's marker together with others of its
+// batch. In a chained move, they depend on the state of the individual session.
+func (m *moving) sharesCut() bool { return m.in == nil && linkproto.InBatch(m.out.token) }
+
+// cutDepartures makes the old home's cut for those stubs whose departure has left it to the batch. A crash can preserve
+// a departure without this cut, so a restart repeats it. All publish locks are held.
+func (b *Batch) cutDepartures(stubs []*Session) {
+	tokens, self := map[*Session][]string{}, ""
+	for _, s := range stubs {
+		if mv := s.moving.Load(); mv.sharesCut() && mv.out.link != nil {
+			tokens[mv.out.link], self = append(tokens[mv.out.link], mv.out.token), mv.out.nodes[mv.out.self]
+		}
+	}
+	for link, tokens := range tokens {
+		for _, list := range linkproto.JoinTokens(tokens) {
+			b.sendNodeDone(link, list, self)
+			b.sendMarker(list, link)
+		}
+	}
+}
+
+// passCuts handles the marker of peer on the given stubs. Stubs of a batch report it together. Only the goroutine of the
+// peer's link can give them further messages from that peer, so the report may precede the change of their state.
+func (e *Engine) passCuts(b *Batch, stubs []*Session, peer string) {
+	tokens, reported := map[*Session][]string{}, make([]bool, len(stubs))
+	for i, s := range stubs {
+		if mv := s.moving.Load(); mv.sharesCut() && mv.out.bitOf(peer)&^mv.out.passed.Load() != 0 {
+			tokens[mv.out.link], reported[i] = append(tokens[mv.out.link], mv.out.token), true
+		}
+	}
+	for link, tokens := range tokens {
+		for _, list := range linkproto.JoinTokens(tokens) {
+			b.sendNodeDone(link, list, peer)
+		}
+	}
+	for i, s := range stubs {
+		out := s.moving.Load().out
+		if reported[i] {
+			s.mu.Lock()
+			out.reportedDone |= out.bitOf(peer)
+			s.mu.Unlock()
+		}
+		e.noteCutPassed(b, s, out, out.bitOf(peer))
+	}
 }
 
 // decideMove commits or refuses a move, or repeats the earlier answer for its token. The answer must never change: the
@@ -309,8 +403,12 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	link.mu.Lock()
 	from := link.newest()
 	s.forwardAll(b, out)
-	s.reportProgressLocked(b, next)
-	b.sendControl(func(k *fanout) { link.acceptMarker(b, k, out.token) })
+	if next.sharesCut() { // see cutDepartures
+		out.reportedDone = out.bit("")
+	} else {
+		s.reportProgressLocked(b, next)
+		b.sendControl(func(k *fanout) { link.acceptMarker(b, k, out.token) })
+	}
 	at = b.stage(store.EndSession(old.number))
 	d.last = at
 	link.delayUntilCommitted(from, at) // send nothing until the whole departure is committed

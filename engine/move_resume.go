@@ -55,9 +55,15 @@ func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 
 // resumeMoves continues the moves that a restart has interrupted. It runs before any client can publish.
 func (e *Engine) resumeMoves(b *Batch) {
-	for _, s := range e.stubs() {
+	stubs := e.stubs()
+	for _, s := range stubs {
+		out := s.moving.Load().out
+		out.link = e.linkSessionOf(out.to)
+	}
+	b.cutDepartures(stubs)
+	for _, s := range stubs {
 		mv := s.moving.Load()
-		if mv.out.link = e.linkSessionOf(mv.out.to); mv.out.link == nil {
+		if mv.out.link == nil {
 			e.endStub(b, s)
 			continue
 		}

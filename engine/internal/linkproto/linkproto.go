@@ -5,6 +5,7 @@ package linkproto
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -202,3 +203,34 @@ func ParseBucketEqual(name string) (bucket int, sum uint64, ok bool) {
 	sum, err2 := strconv.ParseUint(hex, 16, 64)
 	return int(n), sum, err1 == nil && err2 == nil
 }
+
+// A move that is part of a batch has a dot in its token. Both of its ends then accept a list of up to MaxTokens tokens,
+// separated by commas, in place of the token of a Marker, a NodeDone or a cut request. Other nodes do not look into it.
+
+// MaxTokens is the largest number of tokens in a list.
+const MaxTokens = 256
+
+// BatchToken returns the token of move i in the batch with the given random name.
+func BatchToken(batch string, i int) string { return batch + "." + strconv.FormatInt(int64(i), 16) }
+
+// InBatch reports whether token came from BatchToken.
+func InBatch(token string) bool { return strings.Contains(token, ".") }
+
+// JoinTokens returns lists that together name all tokens. A token that is not part of a batch is a list of its own.
+func JoinTokens(tokens []string) (lists []string) {
+	var batched []string
+	for _, t := range tokens {
+		if InBatch(t) {
+			batched = append(batched, t)
+		} else {
+			lists = append(lists, t)
+		}
+	}
+	for some := range slices.Chunk(batched, MaxTokens) {
+		lists = append(lists, strings.Join(some, ","))
+	}
+	return lists
+}
+
+// SplitTokens returns the tokens of a list.
+func SplitTokens(list string) []string { return strings.Split(list, ",") }

@@ -1,0 +1,341 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// A batch moves many sessions between the same two nodes with the calls, commits and cuts of one move. Each session
+// still has its own claim, token, state and outcome, so recovery does not know about batches. See MOVE.md.
+
+// MaxMoveBatch is the largest number of sessions in a batch.
+const MaxMoveBatch = 256
+
+// ErrNoBatches is wrapped by the error of BatchHomes.BeginMoves if the other node does not support batches. The engine
+// then moves the sessions one by one.
+var ErrNoBatches = errors.New("the node cannot move sessions in batches")
+
+var errBatchSize = fmt.Errorf("a batch must not have more than %d sessions", MaxMoveBatch)
+
+// BatchHomes is a [Homes] that can move sessions in batches.
+type BatchHomes interface {
+	// BeginMoves and CommitMoves call the Engine methods of the same names on the node with the given ID.
+	BeginMoves(ctx context.Context, node string, rs []MoveRequest) ([]MoveOffer, error)
+	CommitMoves(ctx context.Context, node string, rs []MoveCommit) ([]MoveResult, error)
+}
+
+// MoveOffer is the answer to one request of BeginMoves.
+type MoveOffer struct {
+	MoveState
+	Busy bool // the session cannot move at the moment, and MoveState is empty; the caller may retry
+}
+
+const (
+	// batchWait limits how long a batch waits for its slowest claims or sessions. They are left for another batch.
+	batchWait = 200 * time.Millisecond
+	// maxOfferBytes is the size above which an answer to BeginMoves gets no further sessions.
+	maxOfferBytes = 4 << 20
+	// batchesPerNode is how many batches of connecting clients may be in progress with one node. Clients that connect
+	// meanwhile form the next batch.
+	batchesPerNode = 4
+	// singleWidth is how many single moves AdoptAll makes at a time if it cannot use a batch.
+	singleWidth = 16
+)
+
+// BeginMoves is [Engine.BeginMove] for up to MaxMoveBatch sessions. It returns one offer for each request.
+func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer, error) {
+	if len(rs) > MaxMoveBatch {
+		return nil, errBatchSize
+	}
+	if e.halted.Load() || e.durable.store == nil {
+		return nil, errMove
+	}
+	soon, cancel := context.WithTimeout(ctx, batchWait)
+	defer cancel()
+	offers, sessions := make([]MoveOffer, len(rs)), make([]*Session, len(rs))
+	for i, r := range rs { // disconnect all clients first, so that they wait for the same backlog
+		s, st, err := e.releaseSession(soon, r)
+		sessions[i], offers[i] = s, MoveOffer{st, err != nil}
+	}
+	if len(rs) > 0 && rs[0].Claimant == nil {
+		e.awaitShortQueue(soon, rs[0].To)
+	}
+	size := 0
+	for i, s := range sessions {
+		if s == nil {
+			continue
+		}
+		if offers[i].Busy = size > maxOfferBytes; !offers[i].Busy {
+			st, err := s.offer(soon, rs[i].To)
+			offers[i], size = MoveOffer{st, err != nil}, size+st.size()
+		}
+	}
+	return offers, e.await(ctx, e.durable.store.Staged())
+}
+
+// size returns the approximate size of st in bytes.
+func (st *MoveState) size() int {
+	n := sizeSession + len(st.Username) + sizeDelivery*len(st.Releases)
+	if st.Will != nil {
+		n += int(st.Will.Message.stored())
+	}
+	for i := range st.Subscriptions {
+		x := &st.Subscriptions[i]
+		n += sizeSession + len(x.Filter) + len(x.Share) + len(x.Given)
+	}
+	return n
+}
+
+// awaitShortQueue slows background moves down while the link to their new home is congested, because the messages for
+// connected clients are queued behind their transfers.
+func (e *Engine) awaitShortQueue(ctx context.Context, peer string) {
+	for l := e.linkSessionOf(peer); l != nil; {
+		l.mu.Lock()
+		short := l.queue.n < linkBacklog
+		l.mu.Unlock()
+		if short || pause(ctx) != nil {
+			return
+		}
+	}
+}
+
+// fetchJob is one session that this node is moving here.
+type fetchJob struct {
+	request *claimRequest
+	claim   Claim
+	state   MoveState // the old home's offer
+	session *Session  // the uncommitted copy
+
+	// The outcome; see tryFetch.
+	code   packet.ReasonCode
+	again  bool
+	single bool // a batch cannot handle the case, and has changed nothing here
+
+	// For a job in a fetchQueue.
+	deadline time.Time
+	done     chan struct{}
+}
+
+// fetchBatch makes one attempt to move the sessions of jobs from node, and sets their outcomes.
+func (e *Engine) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fetchJob) {
+	rs := make([]MoveRequest, len(jobs))
+	for i, j := range jobs {
+		rs[i] = j.request.moveRequest(j.claim.Fence, h.Self())
+	}
+	// The old home does not wait long, so silence means that it is down. The clients must be free to ask its adopter.
+	callCtx, cancel := context.WithTimeout(ctx, moveWait)
+	offers, err := h.(BatchHomes).BeginMoves(callCtx, node, rs)
+	cancel()
+	if err == nil && len(offers) != len(jobs) {
+		err = errAnswerCount
+	}
+	if errors.Is(err, ErrNoBatches) {
+		for _, j := range jobs {
+			j.single = true
+		}
+		return
+	}
+	if err != nil {
+		e.failMoves(jobs, node, err)
+		return
+	}
+	var offered []*fetchJob
+	for i, j := range jobs {
+		switch o, a := &offers[i], j.request; {
+		case o.Busy:
+			j.code, j.again = packet.ServerUnavailable, true
+		case !a.adopt && !o.Rejected && (o.Moved != "" || !o.Found && !a.clean): // the session has to be searched for
+			j.single = true
+		default:
+			j.state, offered = o.MoveState, append(offered, j)
+		}
+	}
+	e.completeMoves(ctx, h, node, offered, true)
+}
+
+var errAnswerCount = errors.New("the node did not give one answer for each session")
+
+// fetchQueue holds the connecting clients that wait for a batch from one node. It is guarded by moves.mu.
+type fetchQueue struct {
+	waiting []*fetchJob
+	running int // goroutines in runFetchQueue
+}
+
+// fetchWithOthers is tryFetch as part of a batch of connecting clients. Background moves do not use this queue, so they
+// cannot delay a client. ctx has a deadline.
+func (e *Engine) fetchWithOthers(ctx context.Context, h Homes, a *claimRequest, cl Claim) *fetchJob {
+	j, m := &fetchJob{request: a, claim: cl, done: make(chan struct{})}, &e.moves
+	j.deadline, _ = ctx.Deadline()
+	m.mu.Lock()
+	q := m.fetching[cl.Holder]
+	if q == nil {
+		if m.fetching == nil {
+			m.fetching = map[string]*fetchQueue{}
+		}
+		q = &fetchQueue{}
+		m.fetching[cl.Holder] = q
+	}
+	q.waiting = append(q.waiting, j)
+	start := q.running < batchesPerNode
+	if start {
+		q.running++
+	}
+	m.mu.Unlock()
+	if run := func() { e.runFetchQueue(h, cl.Holder, q) }; start && !e.workers.start(run) {
+		run() // the engine is closing, so the jobs fail at once
+	}
+	<-j.done // the claim must not be settled while the move can still happen
+	return j
+}
+
+// runFetchQueue moves batches from q until it is empty.
+func (e *Engine) runFetchQueue(h Homes, node string, q *fetchQueue) {
+	for {
+		e.moves.mu.Lock()
+		n := min(len(q.waiting), MaxMoveBatch)
+		jobs := slices.Clone(q.waiting[:n])
+		clear(q.waiting[:n])
+		if q.waiting = q.waiting[n:]; n == 0 {
+			if q.running--; q.running == 0 {
+				delete(e.moves.fetching, node)
+			}
+		}
+		e.moves.mu.Unlock()
+		if n == 0 {
+			return
+		}
+		first := slices.MinFunc(jobs, func(a, b *fetchJob) int { return a.deadline.Compare(b.deadline) })
+		ctx, cancel := context.WithDeadline(e.ctx, first.deadline)
+		if err := ctx.Err(); err != nil {
+			e.failMoves(jobs, node, err)
+		} else {
+			e.fetchBatch(ctx, h, node, jobs)
+		}
+		cancel()
+		for _, j := range jobs {
+			close(j.done)
+		}
+	}
+}
+
+// AdoptAll is [Engine.Adopt] for many clients. It uses batches if the registry is a [BatchHomes]. It returns the clients
+// for which the caller should retry.
+func (e *Engine) AdoptAll(ctx context.Context, clientIDs []string, from string) (left []string) {
+	for ids := range slices.Chunk(clientIDs, MaxMoveBatch) {
+		h, done := e.registry(), make([]bool, len(ids))
+		if _, ok := h.(BatchHomes); !ok {
+			inParallel(len(ids), singleWidth, func(i int) { done[i] = e.Adopt(ctx, ids[i], from) == nil })
+		} else if e.mayAdopt() && ctx.Err() == nil {
+			e.adoptBatch(ctx, h, ids, from, done)
+		}
+		for i, id := range ids {
+			if !done[i] {
+				left = append(left, id)
+			}
+		}
+	}
+	return left
+}
+
+// adoptBatch adopts one batch, and sets done[i] if ids[i] needs no further attempt.
+func (e *Engine) adoptBatch(ctx context.Context, h Homes, ids []string, from string, done []bool) {
+	claims := e.claimAll(h, ids)
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	all := make([]*fetchJob, len(ids))
+	var jobs []*fetchJob
+	for i, cl := range claims {
+		if cl.Fence == (Fence{}) {
+			continue
+		}
+		j := &fetchJob{request: &claimRequest{clientID: ids[i], durable: true, adopt: true}, claim: cl}
+		if all[i] = j; !e.isAt(&j.claim, ids[i], from) {
+			continue
+		}
+		if s := e.sessionOf(ids[i]); s != nil && s.isUncommitted() { // resolveAll is asking for its outcome
+			j.code = packet.ServerUnavailable
+			continue
+		}
+		jobs = append(jobs, j)
+	}
+	if len(jobs) > 0 {
+		e.fetchBatch(ctx, h, from, jobs)
+	}
+	jobs = slices.DeleteFunc(jobs, func(j *fetchJob) bool { return !j.single })
+	inParallel(len(jobs), singleWidth, func(i int) { jobs[i].code = e.fetch(ctx, h, jobs[i].request, jobs[i].claim) })
+	width := len(all) // concurrent announcements share calls to the registry
+	if e.replicated.Load() {
+		width = 1
+	}
+	inParallel(len(all), width, func(i int) {
+		if j := all[i]; j != nil {
+			done[i] = e.settleAdoption(ctx, h, ids[i], j.claim.Fence) || j.code == packet.Success && !j.again
+		}
+	})
+}
+
+// claimAll claims the client IDs concurrently, so that they share calls to the registry. A claim that fails, or that
+// takes batchWait longer than the one before it, has the zero Fence: its client is probably connecting somewhere. A late
+// claim is settled in the background, because a canceled one could stay granted.
+func (e *Engine) claimAll(h Homes, ids []string) []Claim {
+	type answer struct {
+		i     int
+		claim Claim
+	}
+	answers, late := make(chan answer), make(chan struct{})
+	defer close(late)
+	ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
+	var wg sync.WaitGroup
+	for i, id := range ids {
+		wg.Go(func() {
+			cl, err := h.Claim(ctx, id, true)
+			if err != nil {
+				cl = Claim{}
+			}
+			select {
+			case answers <- answer{i, cl}:
+			case <-late:
+				if cl.Fence != (Fence{}) {
+					h.Settle(id, cl.Fence, false, Presence{})
+				}
+			}
+		})
+	}
+	if !e.workers.start(func() { wg.Wait(); cancel() }) {
+		cancel()
+	}
+	claims := make([]Claim, len(ids))
+	timeout := time.NewTimer(claimTimeout)
+	defer timeout.Stop()
+	for range ids {
+		select {
+		case a := <-answers:
+			claims[a.i] = a.claim
+			timeout.Reset(batchWait)
+		case <-timeout.C:
+			return claims
+		case <-ctx.Done():
+			return claims
+		}
+	}
+	return claims
+}
+
+// inParallel calls f with the numbers below n, on up to width goroutines, and waits for them.
+func inParallel(n, width int, f func(i int)) {
+	var wg sync.WaitGroup
+	for k := range min(n, width) {
+		wg.Go(func() {
+			for i := k; i < n; i += width {
+				f(i)
+			}
+		})
+	}
+	wg.Wait()
+}

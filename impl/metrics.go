@@ -103,6 +103,7 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	if g, err := diagnosis.ReadGauges(ctx, c.s.o.Admin); err == nil {
 		exportHealth(ch, g)
+		exportReplication(ch, c.s.o.Admin.NodeName(), g.Replication)
 	}
 	raft := c.s.o.Admin.Raft()
 	send(prometheus.GaugeValue, "lacewing_raft_leader", flag(raft.Leads))

@@ -337,7 +337,7 @@ paths:
       summary: List the nodes
       description: >-
         Returns the state of each cluster member. For a node that is down, only its name, its release and a note are
-        available.
+        available. The response also shows where the sessions of each node are replicated.
       responses:
         '200':
           description: 'The nodes sorted by name, including those that are down.'
@@ -923,6 +923,8 @@ components:
         left: {type: integer, format: int64, description: Number of sessions and messages that remain to be moved.}
         plugins: {type: array, items: {type: string, example: emqx_retainer}, description: 'The active plugins, including those that REST API v3 does not list.'}
         links: {type: array, items: {$ref: '#/components/schemas/Link'}}
+        safe_to_stop: {type: boolean, description: 'Whether every home keeps a quorum of current copies if the node stops now. Absent if the node is down, is not in a cluster, or runs a release without replication.'}
+        reasons: {type: array, items: {type: string}, description: Why it is not safe to stop the node., x-go-type-skip-optional-pointer: true}
 
     Link:
       type: object
@@ -938,6 +940,49 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/NodeState'}}
         majority: {type: boolean, description: 'Whether the cluster has a quorum, so that settings can be changed.'}
+        replication: {$ref: '#/components/schemas/Replication'}
+
+    Replication:
+      type: object
+      description: The replication of sessions. Absent if the node that received the request is not in a cluster.
+      required: [setting, copies, homes]
+      properties:
+        setting: {type: string, description: The value of `cluster.replication.copies` that is in effect., example: auto}
+        copies: {type: integer, description: Number of copies that each home should have.}
+        homes: {type: array, items: {$ref: '#/components/schemas/Home'}, description: 'All homes, sorted by owner.'}
+
+    Home:
+      type: object
+      description: A node's journal, with the persistent sessions and queued messages in it.
+      required: [id, owner, term, state, under_replicated, copies]
+      properties:
+        id: {type: string, description: The ID of the home. A node whose home was adopted starts a new home with another ID.}
+        owner: {type: string, description: Name of the node that created the home.}
+        host: {type: string, description: Name of the node that serves the home now. Absent during an election., x-go-type-skip-optional-pointer: true}
+        term: {type: integer, format: int64, description: 'The Raft term, or 0 if the home is not replicated.'}
+        state:
+          type: string
+          enum: [serving, down, adopting, adopted]
+          x-enum-varnames: [HomeServing, HomeDown, HomeAdopting, HomeAdopted]
+          description: >-
+            `serving`: the owner serves the home. `down`: no node serves it. `adopting`: another node is taking it over.
+            `adopted`: another node is moving its sessions to the running nodes, after which the home is deleted.
+        under_replicated: {type: boolean, description: Whether the home has fewer current copies than it should.}
+        copies: {type: array, items: {$ref: '#/components/schemas/HomeCopy'}}
+
+    HomeCopy:
+      type: object
+      required: [node, role, up]
+      properties:
+        node: {type: string, description: Name of the node that stores the copy.}
+        rack: {type: string, description: The node's rack. Absent if it has none., x-go-type-skip-optional-pointer: true}
+        role:
+          type: string
+          enum: [leader, voter, learner]
+          x-enum-varnames: [CopyLeader, CopyVoter, CopyLearner]
+          description: A learner is a new copy that does not count towards the quorum until it has caught up.
+        up: {type: boolean, description: Whether the node is reachable.}
+        lag: {type: integer, format: int64, description: 'Number of log entries by which the copy is behind the leader. Absent if the host did not respond.'}
 
     Listener:
       type: object

@@ -20,7 +20,13 @@ tags:
   - {name: Metadata, description: Backup and restore of the replicated metadata.}
   - {name: Import, description: Data that `lacewing migrate` imports from another broker.}
   - {name: Cluster, description: Cluster membership.}
-  - {name: Members, description: 'Internal calls between cluster members. They are served only on the cluster port, where each connection must prove that it knows the cluster cookie.'}
+  - name: Members
+    description: >-
+      Internal calls between cluster members. They are served only on the cluster port, where each connection must prove
+      that it knows the cluster cookie. The calls under `/peer/homes` and `/peer/moves` go from one home to another. The
+      headers `Lacewing-From-Home` and `Lacewing-To-Home` name the two homes, and default to the nodes' own homes.
+      `Lacewing-Term` is the Raft term of the calling home. A call with an outdated term, or for a home that the node
+      does not host, fails with 503.
 
 security: [{adminUser: []}]
 
@@ -463,7 +469,8 @@ paths:
       tags: [Cluster]
       summary: Get the cluster's status
       description: >-
-        Returns the members as this node sees them, including the leader and how long any member has been down.
+        Returns the members as this node sees them, including the leader and how long any member has been down, and
+        the state of replication. The node does not contact other nodes to answer.
       responses:
         '200':
           description: The cluster.
@@ -1638,6 +1645,53 @@ components:
         note: {type: string, description: 'What the node is waiting for, if anything.'}
         drain: {$ref: '#/components/schemas/ClusterDrain'}
         members: {type: array, items: {$ref: '#/components/schemas/ClusterMember'}}
+        replication: {$ref: '#/components/schemas/Replication'}
+
+    Replication:
+      type: object
+      description: The replication of sessions as this node sees it.
+      required: [setting, copies, homes, safe_to_stop, adoptions, retirements]
+      properties:
+        setting: {type: string, description: The value of `cluster.replication.copies` that is in effect., example: auto}
+        copies: {type: integer, description: Number of copies that each home should have.}
+        homes: {type: array, items: {$ref: '#/components/schemas/Home'}, description: 'All homes, sorted by owner.'}
+        safe_to_stop: {type: boolean, description: Whether every home keeps a quorum of current copies if this node stops now.}
+        reasons: {type: array, items: {type: string}, description: Why it is not safe to stop this node., x-go-type-skip-optional-pointer: true}
+        adoptions: {type: integer, format: int64, description: Number of homes that this node has adopted since it started.}
+        retirements: {type: integer, format: int64, description: Number of adopted homes that this node has emptied since it started.}
+
+    Home:
+      type: object
+      description: A node's journal, with the persistent sessions and queued messages in it.
+      required: [id, owner, term, state, under_replicated, copies]
+      properties:
+        id: {type: string, description: The ID of the home. A node whose home was adopted starts a new home with another ID.}
+        owner: {type: string, description: Name of the node that created the home.}
+        host: {type: string, description: Name of the node that serves the home now. Absent during an election., x-go-type-skip-optional-pointer: true}
+        term: {type: integer, format: int64, description: 'The Raft term, or 0 if the home is not replicated.'}
+        state:
+          type: string
+          enum: [serving, down, adopting, adopted]
+          x-enum-varnames: [HomeServing, HomeDown, HomeAdopting, HomeAdopted]
+          description: >-
+            `serving`: the owner serves the home. `down`: no node serves it. `adopting`: another node is taking it over.
+            `adopted`: another node is moving its sessions to the running nodes, after which the home is deleted.
+        under_replicated: {type: boolean, description: Whether the home has fewer current copies than it should.}
+        copies: {type: array, items: {$ref: '#/components/schemas/HomeCopy'}}
+
+    HomeCopy:
+      type: object
+      required: [node, role, up]
+      properties:
+        node: {type: string, description: Name of the node that stores the copy.}
+        rack: {type: string, description: The node's rack. Absent if it has none., x-go-type-skip-optional-pointer: true}
+        role:
+          type: string
+          enum: [leader, voter, learner]
+          x-enum-varnames: [CopyLeader, CopyVoter, CopyLearner]
+          description: A learner is a new copy that does not count towards the quorum until it has caught up.
+        up: {type: boolean, description: Whether the node is reachable.}
+        lag: {type: integer, format: int64, description: 'Number of log entries by which the copy is behind the leader. Present only if this node is the host.'}
 
     ClusterMember:
       type: object

@@ -332,6 +332,51 @@ func (e FigureUnit) Valid() bool {
 	}
 }
 
+// Defines values for HomeState.
+const (
+	HomeAdopted  HomeState = "adopted"
+	HomeAdopting HomeState = "adopting"
+	HomeDown     HomeState = "down"
+	HomeServing  HomeState = "serving"
+)
+
+// Valid indicates whether the value is a known member of the HomeState enum.
+func (e HomeState) Valid() bool {
+	switch e {
+	case HomeAdopted:
+		return true
+	case HomeAdopting:
+		return true
+	case HomeDown:
+		return true
+	case HomeServing:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for HomeCopyRole.
+const (
+	CopyLeader  HomeCopyRole = "leader"
+	CopyLearner HomeCopyRole = "learner"
+	CopyVoter   HomeCopyRole = "voter"
+)
+
+// Valid indicates whether the value is a known member of the HomeCopyRole enum.
+func (e HomeCopyRole) Valid() bool {
+	switch e {
+	case CopyLeader:
+		return true
+	case CopyLearner:
+		return true
+	case CopyVoter:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for MarkKind.
 const (
 	Member  MarkKind = "member"
@@ -960,6 +1005,53 @@ type History struct {
 	Step int `json:"step"`
 }
 
+// Home A node's journal, with the persistent sessions and queued messages in it.
+type Home struct {
+	Copies []HomeCopy `json:"copies"`
+
+	// Host Name of the node that serves the home now. Absent during an election.
+	Host string `json:"host,omitempty"`
+
+	// Id The ID of the home. A node whose home was adopted starts a new home with another ID.
+	Id string `json:"id"`
+
+	// Owner Name of the node that created the home.
+	Owner string `json:"owner"`
+
+	// State `serving`: the owner serves the home. `down`: no node serves it. `adopting`: another node is taking it over. `adopted`: another node is moving its sessions to the running nodes, after which the home is deleted.
+	State HomeState `json:"state"`
+
+	// Term The Raft term, or 0 if the home is not replicated.
+	Term int64 `json:"term"`
+
+	// UnderReplicated Whether the home has fewer current copies than it should.
+	UnderReplicated bool `json:"under_replicated"`
+}
+
+// HomeState `serving`: the owner serves the home. `down`: no node serves it. `adopting`: another node is taking it over. `adopted`: another node is moving its sessions to the running nodes, after which the home is deleted.
+type HomeState string
+
+// HomeCopy defines model for HomeCopy.
+type HomeCopy struct {
+	// Lag Number of log entries by which the copy is behind the leader. Absent if the host did not respond.
+	Lag *int64 `json:"lag,omitempty"`
+
+	// Node Name of the node that stores the copy.
+	Node string `json:"node"`
+
+	// Rack The node's rack. Absent if it has none.
+	Rack string `json:"rack,omitempty"`
+
+	// Role A learner is a new copy that does not count towards the quorum until it has caught up.
+	Role HomeCopyRole `json:"role"`
+
+	// Up Whether the node is reachable.
+	Up bool `json:"up"`
+}
+
+// HomeCopyRole A learner is a new copy that does not count towards the quorum until it has caught up.
+type HomeCopyRole string
+
 // Link defines model for Link.
 type Link struct {
 	// Node The node at the other end of the link.
@@ -1053,8 +1145,14 @@ type NodeState struct {
 
 	// Processor CPU usage, from 0 to 1.
 	Processor *float64 `json:"processor,omitempty"`
-	Release   *string  `json:"release,omitempty"`
-	Running   bool     `json:"running"`
+
+	// Reasons Why it is not safe to stop the node.
+	Reasons []string `json:"reasons,omitempty"`
+	Release *string  `json:"release,omitempty"`
+	Running bool     `json:"running"`
+
+	// SafeToStop Whether every home keeps a quorum of current copies if the node stops now. Absent if the node is down, is not in a cluster, or runs a release without replication.
+	SafeToStop *bool `json:"safe_to_stop,omitempty"`
 
 	// Self Whether this node handled the request.
 	Self     bool   `json:"self"`
@@ -1076,6 +1174,9 @@ type Nodes struct {
 
 	// Majority Whether the cluster has a quorum, so that settings can be changed.
 	Majority bool `json:"majority"`
+
+	// Replication The replication of sessions. Absent if the node that received the request is not in a cluster.
+	Replication *Replication `json:"replication,omitempty"`
 }
 
 // Packet defines model for Packet.
@@ -1134,6 +1235,20 @@ type Question struct {
 type Queue struct {
 	Items []StoredMessage `json:"items"`
 	Total int             `json:"total"`
+}
+
+// Replication The replication of sessions. Absent if the node that received the request is not in a cluster.
+type Replication struct {
+	// Copies Number of copies that each home should have.
+	Copies int `json:"copies"`
+
+	// Homes All homes, sorted by owner.
+	Homes []Home `json:"homes"`
+
+	// Setting The value of `cluster.replication.copies` that is in effect.
+	//
+	// Example: auto
+	Setting string `json:"setting"`
 }
 
 // Series defines model for Series.
@@ -1693,7 +1808,7 @@ type ClientInterface interface {
 
 	// ListNodes List the nodes
 	//
-	// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
+	// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available. The response also shows where the sessions of each node are replicated.
 	//
 	// Corresponds with GET /nodes (the `ListNodes` operationId).
 	ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -2117,7 +2232,7 @@ func (c *APIClient) LogIn(ctx context.Context, body LogInJSONRequestBody, reqEdi
 
 // ListNodes List the nodes
 //
-// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
+// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available. The response also shows where the sessions of each node are replicated.
 //
 // Corresponds with GET /nodes (the `ListNodes` operationId).
 func (c *APIClient) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3967,7 +4082,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodesWithResponse List the nodes
 	//
-	// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
+	// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available. The response also shows where the sessions of each node are replicated.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5671,7 +5786,7 @@ func (c *ClientWithResponses) LogInWithResponse(ctx context.Context, body LogInJ
 
 // ListNodesWithResponse List the nodes
 //
-// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
+// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available. The response also shows where the sessions of each node are replicated.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -9759,168 +9874,180 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"1H1/j9s2tuhXIfzuQ+8tFGeSTLLdeX9N0rQbbNqmmfT1AW1g0xJtcy2TCkmNxw3muz/wHJKiJMqWM0ma",
-	"YIFtxpLIQ/L8/sX3k1xuKymYMHpy8X5SUUW3zDAFf+UlZ8LMeGH/4GJyMamoWU+yiaBbNrmInmcTxd7V",
-	"XLFicmFUzbKJztdsS+2HZl/Zl7VRXKwmt7fZJK+Vlso+K5jOFa8Ml3b0N2tG5oLdmDm5pmXNiFwSs2ak",
-	"Uuyay1qTiq7YdJIhLO9qpvYRMDhoPPOW3rxkYmXWk4uHTx4+OD/PEsCUfMtNH5af6A3f1lsi6u2CKQuJ",
-	"kjtNuECIDgCCA8ZwFGxJ69JMLh6fZRYoO/Dk4sHZmf2TC/dnAI4Lw1ZMAXRCFqwP3K92RiJFuSdmzTWx",
-	"b02J3T43FeGa0LKEB3oIUBj78EnJ5azk2jDBBo7LP/1GEzsqoRp/KjIiFeFGEzsooaIglVQmI7rO1/at",
-	"+fadMRcmr8iD7757NA8wtjEM/nMacsnlLL1pP1v4HEbBhg1MibtyypTv+pNdWqRd8hs/IZIKefF9RmrN",
-	"FOyVVIQWhWJaZ4SvhLTjkZxqNiXzb+dkS02+ZppQsSeG3ZgpuTJUGbLjZk3mvLiYZ2RuB7uY26HmbqyL",
-	"OTGSaEZVvvYoQg1ZclYWQ5jwbohsnjx+/Ohximq0oYYFttAZDh/GQ/6XYsvJxeR/3W/YzX18qu8/g625",
-	"gm/s0EZWY8nxA0jw4YkkeGtRQVdSaAY88WdpfpC1AJaYS2GYAOZBq6rkObXQ3v+PtiC/H7n8Hygva8Vw",
-	"qj6BKaZlrXJGCsksoRvCbrg208ltNnnNlrVmnxGUdzXThuyoJor9h+VA5pa0hTRri7xrqkm+pmLFCgDw",
-	"jZQ/UbHvAGiR+X5VUt4BrYtlfSCkJFtLDkvKS1aQUq640GSp5Bb5oCOBKZm/Zkbt710uDVNzoulek92a",
-	"CUsZRu0JXVEuAMLfBK3NWir+V28fPxjMZ4oVTBhOS02oYmTLtba7IxXZKSlWMPHv9l+f++S4FWDXtOT2",
-	"eG49fQBeP1W8WLGrehF9+35SKVkxZTji/jupow0INAIky/MUE1zy0jCFHMiywQXMQjROs2DanohEmarY",
-	"Vhr7itwwZSm7z3UapvyHmzMDoN6Gl+XC4qWF6Wmt9288XO11LPYG/9EG9zU1jFRMEc1yKYBZLqXaUjO5",
-	"mBSyXpSsAQr5kJ1ny7Smq483XlUvSq7XKYH7zAsRL1WMrEh4P7Fl2USvqWJp0d36+BtN4FU/sl9VhtR1",
-	"Zs/pwcgVBGwYd4BhAzN3MAdPU/ePkxu2bf/jEKk0eHEb5qFK0X0PQBwuBQ0eRB8Smm9mhm8TG/6a5fbo",
-	"7EO7lTTfCLkrmSUG6jcbVCa7+XQVzkGWhSXcWkRfFP4DwpdIWlyTlWLUMJVZDXXLy5Ij0ukpuVxoOzW8",
-	"yxQjoC+SLaO6VmzLhBl5rI659tf24pVnvEHPC7Pu1rxksQbENZHLZckF6F/shm6r0s7z4J8Pp2fTh9N/",
-	"XDx+8PDReQqX6SqxsZe9vXpXs7rZI9gQvxfjFtoye3pQ5FIIEH3R04WUJaPCPi6UrCp82NFgHJoT9wZZ",
-	"wmlz7XdGc5EzUJk105pLQRZsRUULaC7Mk2hvIhaMUmpgSk/mxensiItlyVdrc2B0OOhFbUA72TMTY3cx",
-	"TUK7pTczOKdhTQ8ekxIU0SEkBj0vPYO3AXrnJ+tDa1EsZ/z6QzaqUtLIXJb9wV+5J0Ad10zZsz2dQH76",
-	"9c0b8nh6lqKMga38OSjLbZrQ6S2Dl2bKKfbtoX5UcmfWntLwbCynCRjWbBf5ma2o4deOPYW3rYRRXGy4",
-	"1YBGbalijtj0obU1b3nrvKTaEMMsIxS1GVou0Ft/4N9BT2zOI9A76G/2l+h4mkVQw+4B608J4UirGtCg",
-	"vFGYYHAx5nugrKItZDAlj2tLsavGWbgNI+tC6BEqov6GsQGrQTJqndCwnLzM0+okDb+3VzxfUDEntNSS",
-	"FFyHw22WbxV8JoqZ45PRu1QV8CJXKZRnwlp5f0w2PN9YbYMK+DEMFK0h4vd+53RajXIgoVQ3xJL2iyUy",
-	"drC5LeJXitlDzMj83Ry4wBxM5DmYB2D6I6MMCkwPii29eYEP0WZtKy6WT1RBKPVhbKzmAK3XyJ2jgGvi",
-	"h7ArWXLke8E0PjuJxyYcIlc4jzWqMkKBVOc498zBBD6go74Hi3NUp9AGDR37LLNcFReljd1b9JlQskBx",
-	"Gk3y4OzheYpiUWFoeQ6e2H1vT/l9rcBaszsLow9qG15wB9fDowePHz05O+p/iDwtp/hQYtJ3ZBbhyDFS",
-	"/V4K1ifXwv3aBxHN8UM8uoV2uaxL8BmQBZxYvkbmagW6FCumvIsjtR0lW5oxM+kNBy1rwXJaa+YsTDSD",
-	"FRVE1gakGd+yKXnNKubowb+D2hnbpqDobDBsTNiFY5sbOW3a+7v0bqWEuoRM7LhN5V/M3GjDwHzPDOWg",
-	"rNCy/GU5ufhjDIZNbrMeF99RbrhYzRQrGdUpb7W8Ig8bVcG5a4IsA5ywjNCPRF799vT185fp8wcTcYba",
-	"7gi1GF93Ot+I93O7sCXPk0rQVQ2b2PHpRp8kTfDcmgYzbagyAyYDK/k1U4gTI2BkNxVX+xSLRbMBnxP7",
-	"hbqmZcyS2np0MDQEuwaqq7hieqTBsWGsohbwPiD/Zqy6B89SQICZe2ZB4KDtFlzTRTlkKcThh0YZ9sGD",
-	"i7Mp/O/iwXffPUptvjU0YhMmQVuyFqaSXJikKKusvq69h66nKlprpLWVHHRh90m0pOi83auzoICO1SIr",
-	"pqzGl8aiHS/L2YAjDvwdHm3ti54aBwwrkcbkv9oSYFDVbPC9tX/dlceY3zmprM9W+qzsbWBmP/BV7d1c",
-	"TloHFdYrff5vZI+NNht8NscV22YncNpfVOHddH7WWM/2M8e/fQIorkxgVh4KWpbR/PiXFNZosf9A8+XA",
-	"iHf2sQVh0dNTBbtJENIziN16mUvsSxhi9egpI8POx157wBtpaJlCfkPLbhxXCoiPVkPWcNIV6KdISlU8",
-	"KAxrdyTkkOMspj0Xxf1GW4NzafEZNcsQ9lnTa+cn8DMlN2G8/ynSjPZkZ2nfB3W8HxIN9x3VZFmX5Ui5",
-	"wJQaiu1vpVW+0BMKr3lFfUv3uL4FYwJCXuU1K9AjllwlfD2jZjz3XEq1s9ZhH7IfIEahu55vp5f4kIX/",
-	"/rCZ1kX3g165D/c1bThqigdp0KPJv+3LVpImdZoAjbOXF2wpFYuDNVt5jUYhFRLEncVT3B3AGsBhujT2",
-	"CdtZGhOjlQjv8uht5LD7Dpy8B9w2SS8woUrZrR7vsznsJoQ1n3xsQx5PP6pUhF03dpLVid0ywDoa61xF",
-	"P95AkOuK/xUc5rWAdTSxHi4IfDby9DwCj9RbtVOixrw6yuj1GO7s3oSjbVxEqB/6PBYaAgLMfHqKT6Rx",
-	"aQ9exsfn4FYf7Vks/Uv8EIU+yP/ArrqLOih7jnvaRu3n/2VqAYgkddqaA3dHDFcv+ejBNHZ2PDzmSRrS",
-	"W9cshJAloQUQQsFKhqZW7Md58ui782NOULcNB7fw3461euUJmeAkm+zYYraWctPXm7LJzT37+r1rCt5Y",
-	"bb+z4zz139o/fmeLf8Hn8WyR7tbygNId3c8v4rC43mvDtnZrawE+E2szYfZFSykg1i6zssWoPRerKbga",
-	"RbGww7UYuKqFjtm8Hckhp27pI43hDhldUzK3IF2zwgHYTO2CMujD8WqMlSm1IdpYs2NN9SHHrKqFwB11",
-	"g+IfdjeAvjy9uCUBOQEoIw8l7PvrMFH46Vk8Y0NROHV0YB6G+AwdMM3wHqr4rIGq+kdtVzUn9v9BrBRc",
-	"rDLYsbDvVg7g9uHWTcm8qtWKzVsu796+2nPSzMxJLUCJtPouo6rkTBGkBJ0RLRtXcFvxhGQUO8wbr3gv",
-	"ZR2+BKAgu8xiBaJQ6yi9/WcXZs1ACzCcl2Zg3hXFzPE4tAOjv+yzmLm4F1o/jTtv5IdXDhT/FwCEf7xy",
-	"YHnXHAKHf10WxQ8BJucYZWX3p8uiuGrDGl5t/d5ChbsbWMHauEMSQ5Om1AenolrvpGqL9vDjGBd6HNHq",
-	"vb3lIvxwjGuHgbIGgNR6nl+nczIa66ufUZDQ8d7wJk0U0F7mea0Uc6bIOO1xsU9pqJIwUbAWw7ays+cq",
-	"mGQTzIKyugUzO6k2VjuomKL2yA9GqQZyFmrcmsOhhiVX+siOwCvRlmSN58gZA9dM0XL8To0xZeBkvRkz",
-	"aBkMxYUuSfS3Xwe+3I6wbxq3JeTpcE3kNRzCwFyzPJlobBkmRuvdNCR36cYnKT4GnXaqlUQX516CMoQ6",
-	"ZNJIjinwiGJkGi3Wqbax0wrRZ5DmuipTHFhuArjwp6EbJmZuVzc83zCsHYCQyAzyOaO/XdpK9EtIHGyp",
-	"z96tCNSVJA+A885cFzlMwswfSCWAU7SYBCEPdHVY+th71QqsPVLKlcU1O6HXbMfQzmhG//ymKqmgA6YB",
-	"GMb6sHPb6YWKrJgLxMcpazv3JhV7HxMBhYMvrToYvrWoqyuW8yVHhPX4sgf7SEhnCFnUqIWuVdpF6cfT",
-	"o+ONO4g3rpiJIR/ICTGsGo8PV4ZVRwUwDpmFjY5XkDotn8rbO6mTg4DJ0YOnvBPcZa28374/ZshRUwus",
-	"nmmIvxbO7z9D50jI6/TZqFb8NwmKiUPurMcJf5ipHYFPrfBHJesqgeerTqhl0EuD7Da52JUfe7iyBF4B",
-	"spj/F2jkc9CQqSC1sAsp8I0kw94yC8NAhpDz36efHXdWGdmAB0YdTPXxfVjOCvGu/M58Lp3YcgrcL65a",
-	"foRRmWlHoezgD55aONhmn6OgCC5rEJ/uLDoQKxOiIwQt7hyB+BfXRmJcuJNYADQ/HlbHIxLA2sMbox9C",
-	"9d54HXBL1WY8eD9RtUkKYab4Cau8wtdTA1m2noiuA7siC2Z2jAlidhLXOSZ+BBvnRs7CgQSY/RakjvUl",
-	"F5v+mYpBzROcO86iR3cPE0UwaLjYTD9dBikyx25susvOUc8Ekhwmu5dR3H9kOM2uXrsixDnmDcykmBMu",
-	"yOvnV2/I5asX5PpRcvlevPUzDAi7MVaNLpOfDUYpKibGb4UTcH5h7vNDu3JnfhS298P9By9BW09oEuAE",
-	"nsUehGHN0tookW/QRF5kP4APEuo16HEL1pSYpbIrmMvbG8d60nTUQOjcoGRNRVE6092liA3EoDdMpFLA",
-	"mYtjl3urF1Mi2I7Ay6AXc63rO1txkaOkdwipAwRG2ievE4Kqm47lB04/Z5IZ50qtyhqtOpS6SZ0+fQpN",
-	"eNx5FbCcmShWSWXcYQDBI0KkD8QlHIwwgJ3lC1+k9utnWbDgsG9vWt7kTYyIbhVcb2YuV6OPentcl5GY",
-	"jYPWPhcrslPcMN2pHOCG0DxnFdpl23ROAMynGDsFPp+kOBw+dCCeFjMsFOWCHeEK8FJsE7cd1UCRORWk",
-	"ZPSapdkADMGxxHJ4IhiJa7KV13aHudFxPncTLdEDk9SKLnjJzT6mgqXeixwCeZj7hjk3SAFWQUtRQCeh",
-	"cVj/LhkthlLAjuXGOj8Jlmm18xwU29otN9LyVwhejDxPq1GcInZEUndzO5MwK+zvVkoUZLF3zSBkjiXz",
-	"pyEeTjEbaveAE8HTU0ce1AKENEnhEqMx18SnvS6lcv6UvU+NlDsxPZCdMKYsCdjvgLZEc6jTce/YLc3L",
-	"urCwmLXULskj0p2abKTSJWiHU280J7Z9dzNTzFg6TzpPu4fvTjSVNfTs1W+kRkfT6XWoUUJy34vkAoBJ",
-	"OtKsXN5dKehnfI6VD5Z/HK4jLVqFB5ZfE/tRv/pz3E7VVXq23yp0hB+uaThi+/iGGiHkCts7JGDvrNk2",
-	"UjrFZ+h/pHLselgq5GWtDVOgkVLyrpaq3jYSyKk2GiTQYW10wIYPUKQ24RXNN8zcTS9LxyVeR8EIr0Qs",
-	"pSK6zi39nVhH6bAnYSe/q5nI46Ij7Jhjl0WkACFrR80IqIuW21DTIeph2sBx2oGu2FM01KJAH83gxpCb",
-	"85Y1EDvHGaoFA+TN/0ps9yu6LyUtiH3aEimnR4FCZbiuaM7uaVZRRa0GjC4tnRGjapFTV7314OzheW+6",
-	"Lv+NWfar356+fHH1r6MxBm+v4tFnqDa7xCb4chih70zXji4OudCG9B48SUuwlakVKwYEHWSgYhU25KG6",
-	"7IqRqtDJ/rpfrbxIxmROaQFxuP1DyOBy1sbZKUlZPk4xAgr7FYS2/TfTdNTUUJ8R6wBa0lKzwzTVgD6S",
-	"vpoVPvnu/NHj88ePR6ef9csPD2YqHKrb/S20eeoeFHkByh0otd4h0HoDE6mi0uOx3VAG0KxmdyW+Kyij",
-	"dE7+T+vGvgpu3JQX+7RkYfTP9s/mF8FchzmIfxiGERtRlyXZQTJD3GWgoIa2dN2+RmW/pPafrltYvyfK",
-	"IR+bY6tuhQHs5O4433TXJXrNUwHoS6Lr1YppFBU3A+VphzJHoqBjwopZ06pi1p40qBXbnQTjcrfeT09z",
-	"mNYmlykymjNR6DnZMiqiqmWf1o1pc/H0cWC5olqDdx18giGq7AyzZHC5Lgfc6vaJxRGn/SEoBct5MeC3",
-	"08btm4fGZzc4Mp/ZETEcDI6diWtFiD8Bo8wmStbtyKnjr+FjX7neZB27mqr98bgqQtjsfXYwctxmAXdS",
-	"T9NhpBNFW4XsP31a7qEVC0+pZk/OOxoSNViM8uSc/Js/bcl3K0YOiNJTxKeXdmM1xti55j1ffinZWBVy",
-	"XNMlv3sOFFxehHg07QI93B/sTo1zmrD7YA44jZtAoKLOTazMUbHHNlZFK6rsejEOcKRZKfOW7IqAGu5w",
-	"cBo2HO/GEYLTeBDNZh07hjsr1ocLH5qSveF6uzvLfKhPfcmuWXmgWdsIP0bBWJXCodjMK+00rlMhLwvF",
-	"RNqoKz04iRBrUOu4xvEG0jmGOsM914ZvgRepdo84y5is/FywUu4644/yeJkR3nVMLETnhv8ikRYV7YV/",
-	"awZwHW7G0x5PH1pRwkr3+X2H07taKSOWn7MbmhvfDRdJ6WRLe2m1P9ybusJ6t6JlKB447A7GI+5kgds6",
-	"vIwO6DAV3JmmI4IaT9GjI79vFGLgYQGQcDcvl5i42nOmRLpBk6xCi4Lbr2n5qtMoYwQjSLfACS2iQv7i",
-	"Yk86HZSadXbDm5ZVz1wxipCz4MZrRfTcH9oSin9QQwU2Lanahrow96N9b5ZLoestYMii1vuZx5uo/ruT",
-	"JRv/YLAvYqt5xcypvOjan9VizWhp1vsQhZqt+Wp9OFI8wgpI5lbTkikIojwXK6vAHcy46Iwn9i7qptu9",
-	"NmDMpns0FQR2ExoqUxfAgIbKoSP1dHy4v4WbInaP8taK0Cp3Oaw5ti5tekknmghdM9WJDeaKG55DTHBH",
-	"lXOIC2ms+Zba+WNNyjAWbvkTRCQw/apgxnVywnjZosTA8Djt/ACLDJvUyU0/mrhwYCj72nGO6mLzYUuz",
-	"qNWN7ybhWccBlqUPhu4Hs4lDCzjff2xkT8bTeLbjqsnwKArT2cguj4t9CGN/cD/b2bik0g+ep1er+6Ee",
-	"Vn+A7W3qLOR4GS12/aotdl3ZE/EyaMvFbzqlVF4KAk8Bg0P/e1FEiUuubUVB9XohqSpazAnOHRQtqoHb",
-	"O4DWxkCmaNQNOjn55asXZMP232hrMtt5NcsVM2FW+/yU+Uqfz9Vl8fAAk5VGL4lRFQd/cY5b7Ccq+5N8",
-	"z+lKSG14jskJWOuE2p33+Tz/6dd7lmyo4YsSlqdJIYEly+WSqQtk0zprDESq8nXmauozsmVG2QnWmCiL",
-	"WRBSsSl5DkUZvvVXLq+tpgC9ctayDPFAl4gGvZKwhNaXy3KDZZJWjtsPoMVfSXO2g5b+ppwT7LTBtYV7",
-	"+qf4U7xxR8QtLalrK3nYDZBUnKxIXjT5Pe7ANflvTIh7/tOvJKdlqUmEKvp/UucPEDXYqoeP0TV0Z6wA",
-	"32ce9TJ33zRtSoySJdEy3zADS/qWPFdKKt30KlnIYk/m7//0xPjn5IJMp9Pb+dS+7frbQ3N9sobEFjL/",
-	"f/ee4Xbfe0WVnXgOsGmX/IV+N4794/DjAlcXdVoPLcYU03VpYLKX1DBFXE6AhpYjtCiwR6OeEtf5hmxr",
-	"bVxLRvcsYODeo9tGyB2M+ZoaV5/bsL/Mt1YuoHqM0IWsTbstqQ+m2yFeCFJRs0a0x4aRUL6aoY7j9A57",
-	"zKwglHxrUEp8i2t2OG0foPT7dvqnAE9izgSmPrgrES4rmq/ZvYfTMxAw3EDg76XH0ctXLybZxDWnnVxM",
-	"HkzP8E1ZMUErPrmYPJqeTR+B68isgTfej0Tnipmhno9M9wUoEjk2ImoX6wDqUJ+qNCVP9yEhtDlQIBrM",
-	"AQyijrz4fhqqJLkUL4oAwbMgIeL7bQYa3jWv3H8H7e6OvKRdrsHRF0H3tO91+as7QyNhTXZFXIBejdXg",
-	"RKqCYWbQPBhY86GrL+wQJ169gW2sbkcswd2xM+JNTLO6fdu5PePh2dlHu/PAn2rizoNfBF7RE5WCwaUL",
-	"5zh9atQA5n28mQHefnD87dYFEvDR+fGPwiUioHXU2y1V+6ZHaqPQGLrCvgXul7f2fU92910pPqi0Mlm4",
-	"G/WzBL4GuErWcofXaHjC48Y1f8UutqCZuy62oUHskotCQ66RlbWW3lCVy8LlHzzc/RG6Upyf/bNh8PbQ",
-	"KXdNJ2hu6tCVq0+3l7n5RTRk6xbxVBb7j4w+rmPKbVu5NKpmt58cdaNmqwP3drjIzBeKu/aDf36SPfE9",
-	"Uge2xaOkBSOBkm2qb1HYZVWVe5CsMI9F95gSjpLc+8CAbwel3mtmaiUsrXTFHvBwKjqCz8s9HYm9HkH8",
-	"yMwz3xvgNCHW+OQ+Azd2XWUHzs27/f4O3vojM/ZE/B6OPub7oTLq4GEPdh7TKMwxJouiHGyFvU+5dg5J",
-	"+OrAuf/qwrsffPjHZbaR1afFEVzDAHKg6yretWhbvnzZ/ZLrBsG+6XU5OgnldtTk62Gxfukv9vMJbVFU",
-	"9Bvts90yaHpubQ8X6/XFt02ZptcNamF4SR6decPEdfPzNouzbaPK/qYfJdQLNHxuz8yUPKf5Gg1k7EWF",
-	"4xg708OzMw/flFy6IPyjh0ETcSm1sAEMomHS9V1pk8Xv9oUvmyH6tMcBdO/mJBItyZJaNR+5CJzQXVjl",
-	"P49/1IjZGJNhb2NUdqAOo3CrrdFBNikFI0ruwFxu+obhFXIFm5JnshbQjFPjVYfhLg7/rgUHnf3whnNK",
-	"UBO88G08sVQZdV36lPKvmWVI+oU3ssh43XBRZI3vEJfxYafe50c7tiBrKTdob7suXfE5NkB3j/L+ewvZ",
-	"7f33FrTbcbaGU6pc5zCwJQKrAsco9oLWhOZKam1NAzjEKYktlcBhdpRjgjqNuiU5lmO/dN5u374fE0A8",
-	"EJDUzrBiIWVbhAZaPfaRuBPURR+G7wQ9oRFr3wMQt49omvvCnvgD9O5lrsncNyL8aHemvv1EBlanK+Uo",
-	"G+v8IGbtqPN1uvslv2Cb6EM4LzSqyyCp0VoKaE032A/IOki67PqgL85zYB9Qzlp368D9KNiOA1tW6cwX",
-	"nvp6Qd82uukWK9iukVQ9qc+N9lLfNbWF+6KgzO6/5/jTVPO/2Px/PAWHHsxQ1IvNkXwjEazzRR0EXL1M",
-	"rVhBuHBRWCtV3C0v0IImLQtcH6gezXfdR+XeeRp175o2dDMmb6COsrpOuk03Ob/btDB9fNdTavao+vuj",
-	"Te5znDbuOqDUvD4yO4onRJ3cDs8c2lBzjXe0DMyO77XmH9c760vwYDpsHNAXHIl8Fj7XVx0ctrPrg34R",
-	"dhMuyE2rBT/IspQ7TShZ7ytp1gyyH0L+NhgkllM0tQ9Wa2iahpm1kvVqjTHIDEJhVnGoS8uAMAsB86eh",
-	"baqSNf4jkQSqM7DJUEsogkk+JT83/ssQQffXGrvYJzWGbSuMxICGWkzJFaSB7AltYM9iyKUiC2nWfT70",
-	"3O3Zp5G6oaroM7s04yZzQ247w6q/A5/dhjd96gL67XxHkfgiEo/p7rpZRPRV6AJ11A0khnrmAC9nVkzC",
-	"aC7iB/kz5NL9BiLMN+eyamyr8wUPFlRavLleVadaxJ/c8ePgGsAL3NsMG0d7B1rLAP7s3C/FP6y1Fl9K",
-	"OoQq66YP11FbGPs/gTmMfZugMYNRPM8cKlC1QcSB587oBcwJGqLGC/+xKjnz1fxuLMAkNCaglluBTgnq",
-	"DN1WWA0RgtMW2wQp6F77bgs+2F/KfJP0TvquY0dUKmvjRFdsQCJGr2k8hYuJ8BneV1dCvp4rEkzJ/6iV",
-	"VsDEMbconp+l+n7tIShuFYhEoBa089A/FhrOdBcwt7s4D2606C4NNqxA+d5gJyswnZzypstXGjiBXCMF",
-	"gpEfAQBUNFswtG79gnpHviRzu+A5nDckWfYAtYSxlrUagtZuclfLdVUYD87/cf7doyfn/zh8q2IfeH/r",
-	"cMO8sQjPJXZYKh0CB+4Oa2NgKFp9dNaquD163ePoNIJPya09SQ9G33A3vnyf/I+h5Wsr8Sti3H6pyLnL",
-	"uLvaUTkfXXAA3Z7D19CUwzu+sqB2yIpBinJeSo01g30B3vR3+4Tn20wycMLNShb7j+yRNL43dhmttLEt",
-	"IPHLn0aTj1gyk+xncS03TLualg1znmALABMG0uB1qzcL+d2K1KdU8zx+i0uRER4uVWaY/9A/H7n6xd3K",
-	"NsZlhRBBAy8LZvFx9lCuCKaz+j3DLnxvb7PjCNvk/zVJlW5rrIiPMv0WzOpixMikyH8Z2nR/KgSFCYaQ",
-	"0z7EGnqozWG61U3P35MN/ekNyBJr2FntZk3LpaVN8EzxJUO/wkc4Fc9n/KS+0rd/RmkjuckYcGgs4SYQ",
-	"6GN56SaFfbwgTyGxdn4gDZe0kO+alrxwAT5M8+EKTGffe7GUK21RKrQY8dnLXrlMEsKLT2W+xpdSfGYL",
-	"9iDWwV5xbbcL3Y6fTf49HOFOfiPlT1TsW0nsk4s/3nZZRxIrLa8VvvPSUSaCKWRyiYas75SEdsaU/ADR",
-	"muaCONfDLHN9LgyGMTL4l0vFdYmsQhqGtwBfUw69FNISEntEfUI0wAkG0ADN8CZ651aT6iZj14L92z6m",
-	"7BRu+WmRCU/vv7f/ub0PHRAPyc9nVOSs1E3HxUSXRZ97HvJ2V9Ry3yvfSTDK2S0Vo8XeXReoDd07JsXh",
-	"XsCmjWInQ9fI6nvXq/FnLIU+zXkhl7Mhlfj8UIfk9sKmX0mASFbEd7Z0hJZEhuxAlNY5EqBxBmwC1ChE",
-	"edn2BDF+ExpGOidB3BCzFbNVjkPw7ZYVnBpW7v8P9mCGw9Fzotdyp31B2kq5fmNtXAA8+ExIgC1Grcrn",
-	"mtZ+HRgAW3To5HtsAHqkHkgmIq4xH+IFpAkv3PZA1xgI7l32eTqqtkjtC7gGLHf30UEXhuFWo7y5DK7w",
-	"SXAgHlxvuILrhKsJr1T7nByidZsd9SLuq8AS3CwviaML9xFLxuGNN9B8CojL1hhGpWfWsHXpXr7uKNzy",
-	"bq1fUDsF/BOSzsHDCT13neLcuoEuhQMAQehd/sGIkI15Ndw8Px5vmmXjgr8WbMFsq6Z2+gMxBO76G0SP",
-	"5zdco6wJyTza6Ql2q0hrAxFHQNtossBc0Z1LGkqqEl8HbngX0Fejc4xAjbj3SNKKeB5uvgqt/iGpo9cy",
-	"ZEpeM4qVT4I16WAuHYabpFPitZ8+nc/Vc3j7BgtDSVIndgL8pA7ZTve9tGkSGrj8nZ7W7llif2K/28lw",
-	"Wa8O/HApIaBNKyzXKtBP1BVmqVLBTvC11S0KdKAtZMHibW0BoYICtOLXTAyVG7a7M30NuUadfjp2kbh+",
-	"zL+xxzUcOsKz/dhA7MCSdo2/XNjTZalZkNiNd+dSUjpuMf92jo4t+xQLfKuKUbiYDrs6uqKCpmlFakXv",
-	"Tl/N2MrPr6m8so3FR4osO3d4fTWllrpDqkkOZWR1tNS5FRhytrRPqiRrvlozfy2W3S4r1zAo1RSeI8Lj",
-	"K1yTv5iSeMnylhuTihe9kdVgYXNKPPgiY0XFhiz24EJvCWLh7k5CEmFl4enFVdEPpeDtT6w39veLjS1J",
-	"+hJiogeKjZviGJ11jvoz5rB8hOol1xsu4O9iHxoMDCYAWtpw/aeGSAP8RKFRAgut7/AmQIt6Vcma1BCv",
-	"A1669D6gopJpkEuCnE0f/G//slF0ueQ5sPpF6P6QpJQ3vkfWCOWwg9AhmD+Jirl8P6foJ2xU+PZDBMQX",
-	"g+ZPa713WzWA6XjYGVnUmnfrlL4OFPeQh7ZpQ0z/EFK3+P2alwW2BtSRwpt14gQuMqcY9omBQpi4Y6Lf",
-	"2ZYu6hr8g7rqvCTl3i5h7963hAJS2JXO6bWdVCGxzEFPmEMWL+FL6HZDlpCSC75+izNc1MwFCOeC3Zg4",
-	"M6dHSU+V3Gk2REx9bJkDkPPmEgiMj0IXRfIL3LXTpPhb3hMaLCZT3EUBBujH1c6+KK0r7gF5ROdChPsb",
-	"MiQRCaJWohanB+koarw2QnMCj8I32t9M5Ds6QZ0o5MKy4JIWhG0rswfPRKc/uMJQopC++52G97GdDhoF",
-	"qJ6BL33LRW0wDllwHR6vGfqjc1prUMlWUjBoi9FqnhF6HeHVk9inELoFQRJpKE4JVf5Cxn1cYFqnhnHl",
-	"88+4IHOX2jh1E83T8dDQ2O5TIqWfY0Am4Cl9vEAnjhdjlAfg7W0nxP2+3Sbtj7eWjKOmbfiDSyX6462l",
-	"Xei2NcixgpvO3fUDnbnA5ixkXm8dV6xVObmY3KcVv+/bfN2/fgCswcHcL9q2a3K1qgw8Fa7LGRS1UmOP",
-	"yXm9Hbtrtr1nMD877PBwFytDqN71YuEqFJSECYJS2xv/TUIWoRDqe+sigJ3m0M+udAl4/hbadq5xNEJI",
-	"PczeD0bfmwXBAlvrQYdk/+vfU4Ww/mJRl/zvS4/aESt/C6Dea2P5SDRbVPHbT4ZteuahWyduvgZcZwFc",
-	"VEUDugSUt7f/PwAA//8=",
+	"1L17k9s2sij+VVD6nV/lnJQsjx/JZuf+NXacXdc6iWM7J7cq65IgEpKQoQAaAEejuPzdb3U3AIIiKFF+",
+	"bVxbtfGIJNBodDf6jbeTQm9rrYRydnL5dlJzw7fCCYN/FZUUys1lCX9INbmc1NxtJtOJ4lsxuUyeTydG",
+	"vGmkEeXk0plGTCe22Igthw/dvoaXrTNSrSfv3k0nRWOsNvCsFLYwsnZSw+ivNoItlLh1C3bDq0YwvWJu",
+	"I1htxI3UjWU1X4vZZEqwvGmE2SfA0KDpzFt++0yotdtMLu9/e//ew4fTDDCV3ErXh+VHfiu3zZapZrsU",
+	"BiAxemeZVATREUBowBSOUqx4U7nJ5TcXUwAKBp5c3ru4gD+l8n9G4KRyYi0MQqd0KfrA/QIzMq2qPXMb",
+	"aRm8NWOAPj8Vk5bxqsIHdghQHPv4TunVvJLWCSUGtis8/coyGJVxSz+VU6YNk84yGJRxVbJaGzdltik2",
+	"8NZi+8a5S1fU7N533z1YRBi7FIb/OY+49GqeR9pPAJ+nKETYwJSElXOmfNOf7AqIdiVvw4TEKuzp91PW",
+	"WGEQV9owXpZGWDtlcq00jMcKbsWMLb5esC13xUZYxtWeOXHrZuyl48axnXQbtpDl5WLKFjDY5QKGWvix",
+	"LhfMaWYFN8UmkAh3bCVFVQ5Rwpshtvn2m28efJPjGuu4E1EsHAxHD9Mh/8uI1eRy8v/dbcXNXXpq7z5G",
+	"1LzEb2Bop+ux7PgeLHj/TBZ8B6Rga62sQJn4k3Y/6EahSCy0ckKh8OB1XcmCA7R3/7AA8tuRy/+By6ox",
+	"gqbqM5gRVjemEKzUAhjdMXErrZtN3k0nL8SqseIzgvKmEdaxHbfMiD9EgWwOrK202wDxbrhlxYartSgR",
+	"wFda/8jV/gBAIOa7dcXlAWiHVNYHQmu2BXZYcVmJklV6LZVlK6O3JAc9C8zY4oVwZn/nauWEWTDL95bt",
+	"NkIBZzizZ3zNpUIIf1W8cRtt5J89PL43mI+NKIVykleWcSPYVloL2NGG7YxWa5z4N/jX5945CQfYDa8k",
+	"bM+7wB9I14+MLNfiZbNMvn07qY2uhXGSaP+NtgkCIo8gy8oiJwRXsnLCkAQCMbjEWZilaZbCwo5oOlON",
+	"2GoHr+hrYYCz+1KnFcq/+zmnCNTr+LJeAl0CTI8au38V4OquY7l39I8uuC+4E6wWhllRaIXCcqXNlrvJ",
+	"5aTUzbISLVAkh2CerbCWrz/eeHWzrKTd5A7cx+EQCaeK0zWL72dQNp3YDTcif3R3Pv7KMnw1jBxWNSXu",
+	"uoB9ujdyBZEaxm1gRODUb8zR3bT97ZRObLv/OMYqLV28i/NwY/i+ByANl4OGNqIPCS+u505uMwh/IQrY",
+	"OngIqOTFtdK7SgAz8IBsVJkA+Xwd90FXJTBuo5IvyvABkytiLWnZ2gjuhJmChrqVVSWJ6OyMXS0tTI3v",
+	"CiMY6otsK7htjNgK5UZuqxeu/bU9fR4Eb9Tz4qy7jaxEqgFJy/RqVUmF+pe45du6gnnu/f3+7GJ2f/a3",
+	"y2/u3X/wMEfLfJ1B7FUPV28a0bQ4QoQEXIxbaMfs6UFRaKXw6EueLrWuBFfwuDS6runhgQbjyZz5N9gK",
+	"d1vagBkrVSFQZbbCWqkVW4o1Vx2gpXLfJrhJRDCdUgNTBjYvzxdHUq0qud64I6PjRi8bh9rJXriUustZ",
+	"Ftotv53jPg1reviYVaiIDhEx6nn5GYIN0Ns/3RxbixGFkDfvg6jaaKcLXfUHf+6fIHfcCAN7ez6D/PjL",
+	"q1fsm9lFjjMGUPlTVJa7PGHzKMOX5sYr9t2h/mH0zm0Cp9HegKSJFNaii/0k1tzJGy+e4ttwwhipriVo",
+	"QKNQaoRnNntsbe1bwTqvuHXMCRCEqnFDy0V+6w/8G+qJ7X5Efkf9DX5JtqddBHfiDor+3CGcaFUDGlQw",
+	"CjMCLqX8ABQo2kpHU/K0tpS6aryF2wqyQwgDQSXc3wo2FDXERp0dGj4nr4q8Osnj790VL5ZcLRivrGal",
+	"tHFz2+WDgi9UOfdyMnmXmxJflCZH8kKBlff75FoW16BtcIU/xoGSNSTyPmDO5tUoDxKd6o4Baz9dkWBH",
+	"mxsIvzYCNnHKFm8WKAUWaCIv0DxA058EZVRgelBs+e1Tekg2a1dxATlRx0OpD2NrNUdog0buHQXSsjAE",
+	"rGQlSe5F0/jiLBmbcYi8pHnAqJoyjqy6oLnnHib0AZ30PQDNcZsjGzJ04NkUpCotyjrALflMOFvScZpM",
+	"cu/i/sMcx5LC0PEcfAt47075fWPQWgPM4uiD2kY4uKPr4cG9bx58e3HS/5B4Ws7xoaSs79ksoZFTrPq9",
+	"VqLPrqX/tQ8imePHZHSH7ArdVOgzYEvcsWJDwhUOdK3WwgQXRw4dlVi5MTPZa4la1lIUvLHCW5hkBhuu",
+	"mG4cnmZyK2bshaiF54fwDmlnYpuD4gDBiJiIhVPITZw2Xfyuglspoy6REDttU4UXp360YWC+F45LVFZ4",
+	"Vf28mlz+PobCJu+mPSm+49JJtZ4bUQluc95q/ZLdb1UF766JZxnSBAjCMBJ7/uujF0+e5fcfTcQ5absj",
+	"1GJ63et8I94vYGErWWSVoJcNIvHAp5t8kjXBCzAN5tZx4wZMBlHJG2GIJkbAKG5rafY5EUtmAz1n8IW5",
+	"4VUqkrp6dDQ0lLhBrqulEXakwXEtRM0B8D4g/xKivoPPckCgmXsBIEjUdktp+bIashTS8EOrDIfgweXF",
+	"DP93ee+77x7kkA+GRmrCZHhLN8rVWiqXPcpq0Ndt8ND1VEWwRjqolKgL+0+SJSX77V+dRwV0rBZZCwMa",
+	"X56KdrKq5gOOOPR3BLKFFwM3DhhWKk/Jf3ZPgEFVs6X3Dv4OV55S/sFOTftipS/KXkdh9oNcN8HN5U/r",
+	"qMIGpS/8TeKx1Wajz+a0Yttigqb92ZTBTRdmTfXsMHP62yeA4qWLwipAwasqmZ/+0gqMFvgHmS9HRvxg",
+	"H1s8LHp6qhK3GUZ6jLHbcOYyeIlCrIE8dWLYhdhrD3inHa9yxO94dRjH1Qrjo/WQNZx1BYYpsqcqbRSF",
+	"tQ9OyCHHWcp7Por7lQWDcwX0TJplDPts+I33E4SZskgY739KNKM92wHvh6BO8EOS4b7jlq2aqhp5Lghj",
+	"hmL7Ww3KF3lC8bWgqG/5nta3FEJhyKu6ESV5xLKrxK/n3I2XnittdmAd9iH7AWMU9tDz7fWSELII3x83",
+	"0w7J/ahX7v19TdeSNMWjPBjI5F/wMpykWZ0mQuPt5aVYaSPSYM1W35BRyJXG4w7olLCDVIM0zFcOnogd",
+	"8JgarUQEl0cPkcPuO3TyHnHbZL3AjBsDqB7vsznuJsQ1n71tQx7PMKo2TNy0dhLoxH4ZaB2Nda6SH28g",
+	"yPVS/hkd5o3CdbSxHqkYfjZy9wIBj9RbrVeixrw6yugNFO7t3oyjbVxEqB/6PBUaQgachvSUkEjj0x7C",
+	"GZ/ug199grP09K/oQzr08fyP4upwUUfPntOetlH4/F9hlkhI2uatOXR3pHD1ko/uzVJnx/1TnqQhvXUj",
+	"YghZM14iI5SiEmRqpX6cbx989/CUE9Sj4SgK/+VFa1CeSAhOppOdWM43Wl/39abp5PYOvH7nhqM31sJ3",
+	"MM6j8C388ZtY/hM/T2dLdLeOB5Tv+H5xmYbF7d46sQXUNgp9JmAzUfZFRylgYJfB2eLMXqr1DF2NqlzC",
+	"cB0BbhplUzEPI3nitB19pDXcMaNrxhYA0o0oPYDt1D4oQz6coMbAmdI4Zh2YHRtujzlmTaMUYdQPSn8A",
+	"NpC/Ar/4JSE7ISgjNyXi/UWcKP70OJ2x5SiaOtmwAEO6hx6YdvgAVbrXyFX9rYZVLRj8Px4rpVTrKWIs",
+	"4h3OAUIfoW7GFnVj1mLRcXn38Ar7ZIVbsEahEgn6ruCmksIw4gQ7ZVa3ruCu4onJKDDMq6B4r3QTv0Sg",
+	"MLsMqIJIqLOVwf6DhYEZCADjflmB5l1Zzr2MIzsw+QuepcLFv9D5adx+kzx86UEJfyFA9MdzD1ZwzRFw",
+	"9NdVWf4QYfKOUVEd/nRVli+7sMZXO793SOHDDaxobXxAEkObptQHp+bW7rTpHu3xxzEu9DSi1Xt7K1X8",
+	"4ZTUjgNNWwBy63lyk8/JaK2vfkZBRsd7Jds0USR7XRSNMcKbIuO0x+U+p6FqJlQpOgIbzs6eq2AynVAW",
+	"FOgWwu20uQbtoBaGw5YfjVIN5Cw0hJrjoYaVNPYERvCVBCXT1nPkjYEbYXg1HlNjTBnc2WDGDFoGQ3Gh",
+	"K5b8HdZBL3cj7Net2xLzdKRl+gY3YWCueZFNNAaBSdF6Pw0rfLrxWYqPI6ed6STRpbmXqAyRDpk1klMO",
+	"PKEYuVaL9apt6rQi8hnkuUOVKQ0stwFc/NPxa6HmHqvXsrgWVDuAIZE55nMmf/u0leSXmDjYUZ+DWxG5",
+	"K8seCOcHS12SMBkzfyCVAHcRKAlDHuTqAP7YB9UKrT1W6TXQGkwYNNsxvDNa0D+5rSuu+IBpgIaxPe7c",
+	"9nqhYWvhA/FpytrOv8nVPsREUOGQK1AH47dAurYWhVxJIthAL3u0j5T2hhCQRqNsY/IuyjCeHR1v3GG8",
+	"cS1cCvlATogT9Xh6eOlEffIApiGnEdHpCnK7FVJ5ezt1dhAwO3r0lB8Ed0Un77fvjxly1DSKqmda5m+U",
+	"9/vPyTkS8zpDNioc/22CYmaTD9bjD3+cqRuBz63wH0Y3dYbO1wehlkEvDYnb7GLXYezhyhJ8Bdli8V+o",
+	"kS9QQ+aKNQoWUtIbWYG9FQDDQIaQ99/nn512VjndgodGHU718X1Y3goJrvyD+Xw6MUgKwpc0HT/CqMy0",
+	"k1Ae0A/tWtzYFs9JUISWNUhPH3x0EFVmjo4YtPjgCMQ/pXWa4sIHiQXI8+Nh9TIiAyxs3hj9EKv3xuuA",
+	"W26ux4P3IzfX2UNYGHnGKl/S67mBQKxnousorthSuJ0QirmdpnWOiR8h4vzI07ghEeaAguy26mxWYFAh",
+	"/tCNUbyaUooT1ibGiGsISlNe9oF/gEnFKHm2Sy2Frs9BI4D3WNf7HCI3OmdOHNbh0SFthSHHk2AbvYUn",
+	"uxj9KxssjeOKiaq1mfr2/1rfgR/v2GtZ39E4H6/uYGwfBLozjXg3nciBJLm2rAIAmDFCMdtttPUwgQbD",
+	"S12D7o3+Dcs4U2Lnn2KOmXexPf0+K+H1LltJmUdJgSn9ZQtSNitgwIMI+JRq7X10OO8hjmdsUeqdWlyC",
+	"mobT+hfQyYcLpRE6fkNpmePXsB/SoX0U3kWH4OGrW31Dr9qWGP1R5J19VKM69REkUpIjFUjr3b0dhdGv",
+	"DZQBvVPoMSJYwz9HOwSBel/G0eCv72lE+OdVO2r80zv1nDDbPBW94CvH4HGb5pKuRmnHjKAyr4Nw1HA0",
+	"pFGlMPP2s+PKOk614ZatMBpHlrpjxNdAWcD3zG5AK84lqBwePKDAEd36dbeRjh5g0yA+hiQZioreCVXx",
+	"9TFtHgwkoRyISrbcJzRS6HoPWF2KjfSO8ErwEmiym+gEkoiVsvT4t/WhwnMkRDmqmNgLMaeNZzAALcuw",
+	"hhfXA1m6JNHhhRR+GdK9c1k548We0VX2HKkENyAcZBBmiFRcTsw9QKWeOb1LnM3aNFvWKCerAGHBm/XG",
+	"MVJuA6/SfkymkxtNypefb7THvt4/C0PAH//rh/EPaCjgkfo4VwSBFGMnI0g/lIJrVDKbOkvVz6S67lO0",
+	"GvQMISDe406yUqgyOhylup59ugoPQtK4VaPKPKwWP0vy8kamu8DqrW8SsKC8vrlWC1BEXjx5+YpdPX/K",
+	"bh5klx/Mz34GIBO3ToAGlP1sMIugFmo8KrwBGhbmPz+GlQ+2FyJ639+//wy9aRlLH4O089TDP8w2jQW9",
+	"IcbuXBLlDQOEJB46UdhStCXguexH4fPqx5kGeT5qIfRhSrbhqqy8ruRTuAdyxK6FypVoCZ9nVu1B5pIk",
+	"xJdR65PWNh/sZU0CGb1NyG0gGjp99joj6en6wDOLSqt3mTqv2tRVQ15XsoqzPrf8LrRHlPf6kyoH+o02",
+	"QXFFhieCyG+ITwgc4aD2nmn8Ioevn3QpYkD9wKhp8xpHHPmltNdzn0vZJ709rQuOejpQ/qCwMdsZ6YQ9",
+	"qOyTjvGiEDX5Tbf5nD2czwhxDnyhiGA4vceDeF5OT2m4VKdUTHwp9Vl3A8nIkQVXoFvciLwYwCGkWo87",
+	"tRMzIqm3ak0NOzBJY/hSVtLtUy5Y2b0qMNGGctMpJ5Y4QJt9lgMOCg6G/WNe38mmaJ+qXemY6908RCO2",
+	"gHKnQb5icsHI/QSN4pxjR2V9Kx4zGbcf/A6nRAmaOTVr0gW1tDmP8GiK+VA7JpoIn5478qAWoLTLHi4p",
+	"GUvLQlnKShsf79iH0gW9U7Mj2YNjyoZR/A5oS7zAOlr/DqC0qJoSYHHolUDSSHSnVmOvfAFV3PVWcxLb",
+	"N7dzIxzweTa4ebj5fkdzWb2Pn//KGgoEnd8ngoKjNi9jCcGwFMtX2DPBOl13mzeNS8M9w0RqK5j6ZpvP",
+	"GMoyNoA4d3pus72LgkCj0B+a55SkxYMZpVeHZrpMTEvKDUodYulTT4bTgC6pGGdF1VjsBqENJXpx5heH",
+	"birdtF6IrjetU6ZSrT5c9erXvYw9hUFKH++mUXbKL+FUZPBRvwfGOHps6vxsv9aUDnC8svOEBzjYkjHx",
+	"DNE7pMZ8sP3Q6kI5ac7/0MYfisNnr6ch1PsDpbbnvFcgLZ7zp3T+hNZOAf4ieXUoBhLhz6HvOS+uhfsw",
+	"vTmf1/EiSeYInLjShtmmAPl4Zh8KT3eZOMObRqgiLdqmjoOwLKYVKkEw6pR80OgZdwdCd5iraJxuolAa",
+	"aRtq8WRPVsBRypKPNrYQe28vqW0DgkH+mUH3c76vNC8ZPO0c+edn0cTOOrbmhbhjRc0NutYpJGinzJlG",
+	"FdxXv9+7uP+wN93h6ZIeqc9/ffTs6ct/nszRCP4E2vopmTU+MRy/HCboD5YIni+OhSCH9FLaSWD12jVG",
+	"lAOKCFbwUBcbrOPx2akjVdWz452/wEmTzWk5p4XW8fZZMQPeW4MX5yS1hzyPEVDAV5gaGL7Ju45RaesA",
+	"tOKVFcd5qgV9JH+1K/z2u4cPvnn4zTej0/f77RuOZnoe63vya2yTebhR7Cnqhmh0BIdN542gCsXMs7Hd",
+	"5AbIrBEfynwvsQ2FT5L4tGkAL7pnba5HRnwhNTqzyqW3PX2dmuu2EjzUNo/FkgcTtWJUyjHBiw2px96V",
+	"uOl6DxKCg7dyBZVVhQNgYju6oJZ7in127IVT8ex8dgE5zLIojd2KFwEVqXZNa1zEVm1SMbFaicJ10095",
+	"4/RJOm39dh63ARc5UngZMyJyCSHn1d1RqkN/+T+rsHxMJXKCkp9UU1Vsh3nBacOukjve2Yq+Wg5fcvin",
+	"b7zbby94zB3uT1i/wgh2Fjs+zeMwenEji2ygzDbrtbCkNdwOdHo4loSd5O9lHA4bXtcCDDVHphVgEv1A",
+	"u00+jniswVmRzRlZCFXaBdsKrpIGQKFCkqzMdPo0jFdza5Ha0H0fEzS9DyWbp9lUAxEweAI04mnZxxpF",
+	"IcsBF7t1Hm8xqOgThb3En8OIlFmJPtiJ7+pNP+GZOZ0Y3XSTEL1Yix+HJlBtAZ9vT7A/naJIELa4nx5N",
+	"wuyeBh9kqeQzss7UcmrSBPK75R+C1HrErfj24YGyzB3VdX/7kP1LPuqoeqBRHNGqztGkguIz1nhI/eDB",
+	"SR2WMh1rTYzrXxqw50Gh5SWEx/PRiuOtdj+oB2WbwTpYTsnTfmpks0mX6vVc7akjbNlJ0PRtzQck0rzS",
+	"RUeNSYAabhZ2HjWcbmwX8zxpI1pkndqGD7axjtcQt90vhltXfLD6h61enokbUR3pezzCGVYKUedoKLX4",
+	"K5jGN/2WVWnEgCexCuBksiGihi8tjTeQGT3UZPmJdXKLssh02y2DYILzcykqvTsYf5Rz2o0IhFGNDnnI",
+	"wheZCoOOK4zemiNcx/tadsezx1aUcdiEUpnjlRKd7GuQ5+KWFy5cLEGsdLbTZQXaH+Gmqal1RNnxGRzZ",
+	"7AOKJ9qZRmnr6TLZoONc8ME8nTDUeI4enaTxyhAFHj8AMpEhNCBE2ferJbpBm/fNy1JS0OP5Qc+5EYIg",
+	"300ydluNpUDLPTtoRtqu8zATAUT13Nd1Kz2PHt1O8N3/YYFRwoMGmxnximMiIhUG+B/hvXmhlW22SCHL",
+	"xu7ngW6SVkoHBWfpD45ajHf6wM29yktRuHmjNoJXbrOPAeP5Rq43x5M6RlgB2TJFXgmDRvYTtQYF7mhy",
+	"1MF4au8D5Lbbtg7HbC9i4YohNvFuEu5jjXg3SbzcZTY+M6dDmyr1lMvOinxoj8rBCroFoI3sZfpx3ghz",
+	"EMYvjHSywPD9jhsfVVHagfmWw/ypfr+UthIykn0lQymcb4pKoe1lRTkc47TzIyIyIumgzPNkjtGRoeC1",
+	"0xLVp9FElE6TrpGhMVsQHUdElj2aZTPs7wndlEMr35Htzc+T2V6qZjMZ6DCdj2yYvtzHjJP3vhpiPq4+",
+	"673n6bW9eV9ne9jALpoOFnK6Iw010G2Aul7CjoQzaCvVrzanVF4phk+RguNVUqpMcgx9B7iS281Sc1N2",
+	"hBPuOypa3KK09wBtnMOiq+RilezkV8+fsmux/8qCyQzzWlEY4eKs8Pyc+aqQetlLtoYHlFc4ekmCmzRP",
+	"g+Z4R635dX+S7yVfK22dLCiPiNoGkHYXfD5PfvzlDrANd3JZ4fIsKzWKZL1aCXNJYtpOWwORm2Iz9e2p",
+	"pmwrnIEJNlRzRglL2ogZe4JJDsFLXOgb0BSw7eRGV6JNTMCcUWw7St1oQucZ6ajjCJzj8AF2y654IXZ4",
+	"O5arFoya1kkLcM/+rf6tXvktkpYqWErqIOh0J6+YPW1T8fyGW/bflLv65MdfWMGryrKEVOz/5PYfIWqp",
+	"1Q5vo78bSYgSfZ9Fci2Q/6bt+OeMrpjVxbVwuKSv2RNjtLFt27+lLvds8fbfgRn/Pblks9ns3WIGb/ur",
+	"ovCeKrbBHDS2+L93HhO67zznBiZeIGzW52mS361bFEGrSy4tit16jbBN5XCyZ9wJExJKLHbv42VJ7c7t",
+	"jPkmkmzbWOe7m/tnkQL3gdyuld7hmC+4861uWvE3DbeUlFhoxPhSN67b4T9kZMAQTxWrudsQ2VPvdawj",
+	"mJKO4/UO2GZRMs6+dnRKfE1r9jQND+j0+3r2b4WexEIoSgryt4td1bzYiDv3Zxd4wEiH7vtngUavnj+d",
+	"TCf+nofJ5eTe7ILe1LVQvJaTy8mD2cXsAbqO3AZl493k6FwLN9Q+Xdj+AUpMTj09u3XvSDo8BHhm7NE+",
+	"5m63G4pME2Ml8Zq6WWw4IrV6WkYIHscTIr0qcqB3dPvK3TfYOfrES9YnrJx8EXVPeO9Qvvo9dBrXBCuS",
+	"CvVqaqzEtCl9VtQiGliLoVvkYIgzb7GjjrDvRizBX1c54k3KiHz3+uAiuvsXFx/t+rCwq5nrw35WdNtl",
+	"0lUB7y97SNPnRo1g3qVLzvDte6ff7tzFhh89PP1RvI8PtY5mu+Vm31430Co0jq+poMj/8hreD2x313e1",
+	"QpU2W7Sa3qKGcg1plW30jm6kC4wnnb9HgS6EoDAfXQgR71pYSVVaTFiDsxb4jVS5abxHT8Zr9GKDt4cX",
+	"f28FPGw6l75/Gy9cExvc9vn2qnA/q5Zt/SIe6XL/kcnHNx9811UuY2rlJyXd5N6CgSvwfGTmL0q78MHf",
+	"PwlOwnUDA2gJJAlgZEiyy/UdDruq62qPJyvOA+SecsJJlnsbBfC7wVPvhXCNwezVw2MPZThXBwdfOPds",
+	"cuz1GOIfwj0ObbbOO8Ran9xnkMb+goaBfQtuv/+EbP2HcJj04XE4epvvxiLGo5s92MTX0mFOMVk6ytFW",
+	"2IfqCO+QxK+O7PsvPrz73pt/+sx2uv60NEJrGCAOcl2lWEvQ8tc/u59J2xLYV72GoWeR3I67YjN8rF+F",
+	"O7JDbmMSFf3KhsTHaUya97He0Mem7XgSdAMqiH5wEQwT39Yg2Czetk2aZLWt3bG0p5Vze+Fm7AkvNmQg",
+	"U8UAjeNgpvsXFwG+GbvyQfgH96Mm4vOyEQECo2HatzDsssVv8MJfWyCGDNgBcj9MT2VWsxUHNZ+kCO7Q",
+	"h4jKv5/+qD1mU0pG3Kak7EEdJuFOh9CjYlIrwYzeobnctuCl25hLMWOPdaOwr72lW8PjtXbhXQCHnP2+",
+	"lwk6JbiLXvgunQBXJg1MP+X5184ydPrFN9JEv2upymnrO6RlvN+u9+XRTizZRutrsrd9w9t0H1ugD7fy",
+	"7luA7N3dtwDau3G2hleqfBNetCWiqELHKDX5sYwXRlsLpgFu4oyllkqUMDsuqVaBJ41HvciBL723O9yE",
+	"5bvteCCwvkFQ2UvOtoi9aHviI3O9vo8+DF+vf8adBn0PQNqWo70nA3ESNjC4l6Vli9DTu3UBdIH11drD",
+	"wB5GWl5/IgProMH7KBvr4VHKwl5GSF3lX90meh/Jiz2fp1QzqI23plvqR2IdZF1xc9QXFyRwCChPO9dU",
+	"hj5c0vjur3YaasRDaW+4gaW9eEGJXXtS9U596Ww49f39EHj1KlbE/veCfppZ+adY/E/g4HidCdbfU5/R",
+	"0JOPSvJJB0FXrzBrUTKpfBQWThV/YSI2fsmfBb6lao/nD91H1d57Gm3vxmNyM+Zcb2lWV8siJy+H7AsE",
+	"nN8jLU6fXpuamz1p1PDRJg85Ttf+Zs3cvCEyO0omJE2Rj88cb3SRlq47HJid3uvMP64N7V/Bg+mpcUBf",
+	"8CzyWeRcX3Xw1C5ujvpFxG1d+STXvFrwg64qvbOMs82+1m4jMPsh5m+jQQKSoi2DAa2h7b/rNkY36w3F",
+	"IKcYCgPFoalAAFEWAuVP4w0ERjf0j0wSqJ2iTUZaQhlN8hn7qfVfxgi6j4JpH/vkzoltTZEY1FDLGXuJ",
+	"aSB7xlvYpynk2rCldpu+HHricfZpTt1YYPaZXZppv+Yht50T9X+Cnj3C25bPkfx2oflPeqdfoPRXlFZF",
+	"hL6ODVVPuoHUUHsrlOVYL4Sj+Ygf5s+wK/8bHmGhzy2osZ0mNTJaUPnjzbd9Pdci/uSOHw/XAF0Qbqd0",
+	"B0twoHUM4M8u/XLyA6y19H7/IVLZtC1tT9rC1EoVzWFqsYY9VJyRhe+Nii1WkXB8VwVq4KmoWTFpiGhp",
+	"hdL2aWi84cdCSiJjAhsCGNQpUZ3h25qqIWJwGqhNsZLvbWiMEoL9lS6us97J0MD3hEoFNk5yWx0mYvTu",
+	"X+J4xyc9o6ufK8zX8/WiufM/6UobKXHMheQPL3ItdPcYFAcFIhOoRe08XsWAvaEOF7AALC6iGy25lk4M",
+	"K1Chze7ZCsxBTnnbkC8PnCKpkQMBa/g+FABSNDswdC7QxdJXuWILWPAC9xuTLHuAAmNsdGOGoAUkH2q5",
+	"vgrj3sO/PfzuwbcP/3b8gvI+8D/SEInwpiI8n9gBXDoEDjZk6VJgrF9+cNEpvj55c/roNIJPKa0DSw9G",
+	"3wgbf32f/D/i7QmdxK9EcIelkuSu0kaIJ8/55K4wvDglfo2dXYLjaxrVDl0LTFEuKm2pZrB/gLetGD/h",
+	"/raTDOxwu5Ll/iN7JF24ZqZKVtraFpj4FXajzUeshMu2NrnR175zLXU9pBsoG7cRymEavO00+GG/wZH6",
+	"iFtZpG9JraZtw9qkzPlgf/T6Z3/B8RiXFUGEvfYAzPLj4FCvGaWzBpxRw8zX76anCbbN/2uTKj1q4IhP",
+	"Mv2WAnQx5nT2yH8Wb7z5VASKEwwRJzykdgpYmyNsp/Glz9gPnangLAHDDrSbDa9WwJvomZIrQX6Fj7Ar",
+	"Qc6ESUOlb3+P8kZymzHgyVjjpXrYcvbKT4p4vGSPMLF2cSQNl3WI74ZXsmw7Hvvb8qdtm9RKry2QVOw2",
+	"E7KXg3KZZYSnn8p8Te93+8wW7FGqQ1xJC+git+NnO//uj3Anv9L6R672nST2yeXvrw9FR5YqQdaq0L7r",
+	"pBChFDK9IkM2tNsiO2PGfsBoTduFI/Z5o5YnjsIYU/xX6O1GiaxKO4GOXX7DJfZSmHXzg3llNbMbvbNt",
+	"i4a2+WQAiKwoIw761fdPWmpY9gnJiSYYICcy59sooMdKrkERLIZaNn7MM1j55eePXnx69y38591dbHp6",
+	"7Bx+zFUhKts2Wc00Vg057DH/d81Bir+M1yu0ub+VEbzc+xu8reN7L+wkXtXddk49yPR1uv7et2f9iUqq",
+	"z3OC6NV8SLV+eKwpendhsy8k0KRrFprZeobNEsP0SLQ3afNISMBahyS/G3bQZm/RSHvgdmK/xksaud2K",
+	"UnInqv3/obbruDl24SWAL2xbG9/CrksLSAefiQioqzCojr5P9ZdBAYiiYzvfEwPYFvlIUlLnahRKN156",
+	"9GD3GQwSXvXPBlKRiduXeDNv4a+Ixm4Ow92FZXs/cxmS6fCY8e0GS2kzLiu65fhzSojOBdM8HJVfBJUQ",
+	"ssKJHrPH/Kk/km6CoRdSSXzWxzApPQYD2aeNhfolulJEWrSiUX1V+E9MXkdPKbbZjv1ok0uhczSAEMTr",
+	"Ct6bEKZjXq3irQij6aZdNi34S6EWytpqa7Dfk0JCR+I8eTy5lZbOmpgUZL2eAKhiHQQSjaC20WaT+eI9",
+	"n3yUVSW+DNoIrqQvRucYQRppD5OsNfIkXkYbb/fA5JBe65EZeyE4VVApkdwLRGk10mWdGy/C9Pm8sJ7j",
+	"PDRqGEq2OrO55Cd17B40dMybJrERzH/SY3u4l9QsO2A7G3br1ZMfL0lEsumE9zqF/pn6xGmu5PAgiNvp",
+	"OoU60BazaamLeiSoqACt5Y1QQ2WL3S5PX0LO0kFfHlgkrZ/yeGC7hkNQtLcfGwi6CdE3EPPhU5/tBiCJ",
+	"2+AW5ngLG0iLxdcLcpDBUyoUrmvB8a5ocj344oS2+UVuRW/OX83YCtIvqUyzS8UnijUPrtX9Yko27QGr",
+	"ZiWU0/XJkulOgMnb0vGS1I1cb0S4qRbQBecaBbfaAnYieHpFWvanMBp9SHorXdYb9krXgwXSueMhFCsb",
+	"rq7Zco+u+M5BrPx1acQioioDv/hq/KFUvv2Zdcvhyt+xpU1/hdjqkaLltsjGTg+2+jPmwnyEKijfYy7S",
+	"73IfGxUMJhICb/g+VkOsgX6i2HBBxBZ6dDk3kF5diTbFJOiAVz5NELmoEtbfJnoxu/f/h5ed4auVLFDU",
+	"L2MXiSynvAq9tkYohwcEHZMCJklRWOgLlfxEDQ9fv88B8Zch80eN3XtUDVA6bfaULRsrD+udvgwSD5DH",
+	"9mtDQv8YUXfk/UZWJbUYtInCOz2IE/gInxHUbwYLatLOiwGzHV3U3xmB6qr3klR7WMLevw+MgqewL8Gz",
+	"G5jUELMsUE9YYDYwkyvsmsNWmNqLvn6gGaka4QONCyVuXZrh0+OkR0bvrBhipj61LBDIRXuvCMVZsRsj",
+	"+xmv12pLBUD2xEaN2VR5RVezflzt7C+ldaW9JE/oXERw/4FMSyKCpCUp0PQgHyUN3EZoTuhR+MqGy8hC",
+	"ZyisN8WcWhFd0oqJbe326Jk46DNuKJaodOiiZ/F9astDRgGpZ+hL30rVOIpnltLGxxtB/uiCNxZVsrVW",
+	"AttrdJpwxJ5JdNss9TvErkOYjBqLXGK3AKXTfjA4rVfDpAl5bFKxhU+RnPmJFvl4aGyQ9ymJMswxcCbQ",
+	"Ln28QCeNl1JUAOD1u4NQ+dtuu7XfXwMbJ83f6AefkvT7a+Bd7No1KLGim85fPGXoLgoMehTN1kvFxlST",
+	"y8ldXsu7oV3Y3Zt7KBo8zP3ib1iTr3kV6Knw3dKwOJY72Cbv9fbirkV7z2B+fNzhQbREIX/f00WaWJgS",
+	"J4hKbW/8V5mziA6hvrcuAdhrDv0sTZ/IFy6e7uYsJyPEFMbp28Hoe7sgXGBnPeSQ7H/9W66gNtwl7IsI",
+	"QglTN2IVLv60e+tAjiSzJZXD/aTatvceuXXSJm4odZYoRU0yoE9kef3u/wUAAP//",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

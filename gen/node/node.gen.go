@@ -164,6 +164,51 @@ func (e EffectiveConfigOrigin) Valid() bool {
 	}
 }
 
+// Defines values for HomeState.
+const (
+	HomeAdopted  HomeState = "adopted"
+	HomeAdopting HomeState = "adopting"
+	HomeDown     HomeState = "down"
+	HomeServing  HomeState = "serving"
+)
+
+// Valid indicates whether the value is a known member of the HomeState enum.
+func (e HomeState) Valid() bool {
+	switch e {
+	case HomeAdopted:
+		return true
+	case HomeAdopting:
+		return true
+	case HomeDown:
+		return true
+	case HomeServing:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for HomeCopyRole.
+const (
+	CopyLeader  HomeCopyRole = "leader"
+	CopyLearner HomeCopyRole = "learner"
+	CopyVoter   HomeCopyRole = "voter"
+)
+
+// Valid indicates whether the value is a known member of the HomeCopyRole enum.
+func (e HomeCopyRole) Valid() bool {
+	switch e {
+	case CopyLeader:
+		return true
+	case CopyLearner:
+		return true
+	case CopyVoter:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for ImportState.
 const (
 	ImportFailed ImportState = "failed"
@@ -524,6 +569,9 @@ type ClusterStatus struct {
 	// Note What the node is waiting for, if anything.
 	Note *string `json:"note,omitempty"`
 
+	// Replication The replication of sessions as this node sees it.
+	Replication *Replication `json:"replication,omitempty"`
+
 	// State Whether the node is a member, is waiting for other nodes to form a cluster, is joining one, or was removed from one.
 	State ClusterStatusState `json:"state"`
 }
@@ -572,6 +620,53 @@ type EffectiveConfigOrigin string
 type Failure struct {
 	Message string `json:"message"`
 }
+
+// Home A node's journal, with the persistent sessions and queued messages in it.
+type Home struct {
+	Copies []HomeCopy `json:"copies"`
+
+	// Host Name of the node that serves the home now. Absent during an election.
+	Host string `json:"host,omitempty"`
+
+	// Id The ID of the home. A node whose home was adopted starts a new home with another ID.
+	Id string `json:"id"`
+
+	// Owner Name of the node that created the home.
+	Owner string `json:"owner"`
+
+	// State `serving`: the owner serves the home. `down`: no node serves it. `adopting`: another node is taking it over. `adopted`: another node is moving its sessions to the running nodes, after which the home is deleted.
+	State HomeState `json:"state"`
+
+	// Term The Raft term, or 0 if the home is not replicated.
+	Term int64 `json:"term"`
+
+	// UnderReplicated Whether the home has fewer current copies than it should.
+	UnderReplicated bool `json:"under_replicated"`
+}
+
+// HomeState `serving`: the owner serves the home. `down`: no node serves it. `adopting`: another node is taking it over. `adopted`: another node is moving its sessions to the running nodes, after which the home is deleted.
+type HomeState string
+
+// HomeCopy defines model for HomeCopy.
+type HomeCopy struct {
+	// Lag Number of log entries by which the copy is behind the leader. Present only if this node is the host.
+	Lag *int64 `json:"lag,omitempty"`
+
+	// Node Name of the node that stores the copy.
+	Node string `json:"node"`
+
+	// Rack The node's rack. Absent if it has none.
+	Rack string `json:"rack,omitempty"`
+
+	// Role A learner is a new copy that does not count towards the quorum until it has caught up.
+	Role HomeCopyRole `json:"role"`
+
+	// Up Whether the node is reachable.
+	Up bool `json:"up"`
+}
+
+// HomeCopyRole A learner is a new copy that does not count towards the quorum until it has caught up.
+type HomeCopyRole string
 
 // ImportAdmin defines model for ImportAdmin.
 type ImportAdmin struct {
@@ -1454,6 +1549,32 @@ type Reloaded struct {
 	Reloaded []string `json:"reloaded"`
 }
 
+// Replication The replication of sessions as this node sees it.
+type Replication struct {
+	// Adoptions Number of homes that this node has adopted since it started.
+	Adoptions int64 `json:"adoptions"`
+
+	// Copies Number of copies that each home should have.
+	Copies int `json:"copies"`
+
+	// Homes All homes, sorted by owner.
+	Homes []Home `json:"homes"`
+
+	// Reasons Why it is not safe to stop this node.
+	Reasons []string `json:"reasons,omitempty"`
+
+	// Retirements Number of adopted homes that this node has emptied since it started.
+	Retirements int64 `json:"retirements"`
+
+	// SafeToStop Whether every home keeps a quorum of current copies if this node stops now.
+	SafeToStop bool `json:"safe_to_stop"`
+
+	// Setting The value of `cluster.replication.copies` that is in effect.
+	//
+	// Example: auto
+	Setting string `json:"setting"`
+}
+
 // RetainedMessage defines model for RetainedMessage.
 type RetainedMessage struct {
 	At time.Time `json:"at"`
@@ -1978,7 +2099,7 @@ type ClientInterface interface {
 
 	// ClusterStatus Get the cluster's status
 	//
-	// Returns the members as this node sees them, including the leader and how long any member has been down.
+	// Returns the members as this node sees them, including the leader and how long any member has been down, and the state of replication. The node does not contact other nodes to answer.
 	//
 	// Corresponds with GET /cluster (the `ClusterStatus` operationId).
 	ClusterStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -2754,7 +2875,7 @@ func (c *APIClient) Backup(ctx context.Context, reqEditors ...RequestEditorFn) (
 
 // ClusterStatus Get the cluster's status
 //
-// Returns the members as this node sees them, including the leader and how long any member has been down.
+// Returns the members as this node sees them, including the leader and how long any member has been down, and the state of replication. The node does not contact other nodes to answer.
 //
 // Corresponds with GET /cluster (the `ClusterStatus` operationId).
 func (c *APIClient) ClusterStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -7239,7 +7360,7 @@ type ClientWithResponsesInterface interface {
 
 	// ClusterStatusWithResponse Get the cluster's status
 	//
-	// Returns the members as this node sees them, including the leader and how long any member has been down.
+	// Returns the members as this node sees them, including the leader and how long any member has been down, and the state of replication. The node does not contact other nodes to answer.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -11524,7 +11645,7 @@ func (c *ClientWithResponses) BackupWithResponse(ctx context.Context, reqEditors
 
 // ClusterStatusWithResponse Get the cluster's status
 //
-// Returns the members as this node sees them, including the leader and how long any member has been down.
+// Returns the members as this node sees them, including the leader and how long any member has been down, and the state of replication. The node does not contact other nodes to answer.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -22220,270 +22341,285 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7H39c9w2luC/gurdquxW0W3JTrKJ7peV7WSiHdvRSPZMXc2k1GgS3Y0RCTAAqFZPyv/7Fd4DQLAbZLP1",
-	"YcW5va26idUkAbz38L4/fpvksqqlYMLoyclvk5oqWjHDFPzrLdeGCabe04rZfxdM54rXhksxOZl8WDFS",
-	"uie+0sRsakaoKIigFSNUE72Sa0G4IGbFiDbUNDojuslX9sdZ9asxJyavCbs1TAlazjIiFeEm+hItCsW0",
-	"tn+vpTKpt4+/++7lbDrJJtxuqaZmNckmAvaL/5NNFPu14YoVkxOjGpZNdL5iFbXnqbh4y8TSrCYnx9nE",
-	"Ljs5mWijuFhOPn3KJueMqdPzs78ypeHIKQjc4I9ELuCcp+dnGXlhd/wy7OrXhqlNuy1a8+Fd0VteNdXk",
-	"5GVmd4j//SLsjwvDlkyFDb4uORPm7E16ezn8Ss7e9O0GH7jixeCe0rD5kZeGqd2FT4mRNc/JAn7vWxl/",
-	"vcOyb3nFze6q7xBuRDTVnCmLECXXum/1Ej4yCg/HR/D/Imwc9WLj58VCs8Tm3nc2RYwk+prXfZuT+JU9",
-	"tLtvL+dls+Ti3F7p3Q3hj3BZM7LmZmVp1v6vbAypFVvw277d1fDqQYj7ZB/WtRSaAWd5L82PshGF/e9c",
-	"CsMEwIzWdclzarf4/J8ar1z70X9XbDE5mfzb85ZnPcdf9fMfKS8bxXCp3WugmJaNyhkpJNNESEPYLddm",
-	"OnGgumCLRrOH2w7cjn1b+rVh2pA11USxf7LcsGJK7C9zWWzIimpCSUXzFRfsmWK0oPOSEaaUVOSaiwL2",
-	"/tD7vtOe30uz4mIJW85XVCxZQdhtzmpD1itqgC9WTGu6ZETTjYadfxS0MSup+L92tm/YrXlel5RvbTxB",
-	"VN0tvlasYMJwWmpCFSMV19puzFK2kmLpF76hvLTQ/Nxgy6mwpDdnRDN1wwoi5HpKLphRG1JSY/mDIlIQ",
-	"KqRZMUWELNgUrrNbyO7jNM+Z1qdCr5H11krWTBmOF4uGvzNhucPfJ7Qs5XpityXsHeZLIRWb/LIj77LJ",
-	"fJOWIe7qOAlXsJxbiXdCKEFOkKHke/3WMnyG/1JNybQV/pQYec0ECHf7w4KW5Zzm10QzY7jFSWInFS9L",
-	"rlkuRaEjzCNntw+sV5u0fGhZ0t/teTIPkK1vtseXc0vG9punefkjL3sUHX86YixFI/2XkhassAfo4mCR",
-	"/MrpXMuyMYxYJcVi2UIDMZyAAMBvUIx4AANQeRl/JhYEMUBgY/7bKRC8anhpUDIkSCs3/IZFYJ9LWTIq",
-	"7Iv2Ll9JVaS0gXOpuf1Pv1n7rL2leNMIvJVZBVFZeiDUkOMpOZ1rq7cspApkhqAPDNzQawtLZYDKOt+c",
-	"TiJZfbwLlmxC1zRB7BFrIAWrmSiYyDnTnvQ9uXs11CqrBTV0TjULW+bwrGLAgYQUgBhuWKX3Cg34/HvG",
-	"CrtFt2mqFN1MttnKb7sUI5ySPnwnnE4cfyzzmE1RxOuy0YapN8px4y3UKrlEDX0RyPkrTQr7dADIeoX3",
-	"Bn8mHNEHz7j736WzgpV0g0Khj/hn7pmrupmXXK9mXr5ovFiwRuEuK+LBkKJhZMMMyNgNqeQNs2pYzGsz",
-	"u9d8RdxXmba7rqbkbGFFMbOrfwUXn1EdqRK6qa15AqsB99tYat4QpAJrxygWvlkQKcpNd5t0YXk/NyBB",
-	"S7YwqbucTQopEnzlbysGBwDebIFqIWypq2QmZgrRbfXAGgJxAOivDWtYgYex17EFl87sjdAAyoJopq1Y",
-	"0GS9kpq179vDa8PLkijZGFYQs1KyWa7a86dPK6RJnpYae8B5KfNryy7CsZNs1G9q6KRh47jLGDPpnWku",
-	"ctjaQqqKmsnJpKCGPTMcrtbw/cN3HS6j/UVIycINGLiQ/yNTLHohVe6AtqBNaSYnC1pqtq2TvOE6p6po",
-	"z/mVJhUz1PKyNMXYh1J2Hl4Kf/1z3FsGJrrlNP+9ktrMguwP9vwCWKd73Nn29h37+In9J5j07JZaKp6c",
-	"TFj16+1/Hx9N7f8dI3MfNNw7HM9ufQCSbxlFqdYFpZDr/YCEdwmvKlZwali5wes+p6JwAj4Ql/0hyaRS",
-	"AP/Uv913APGEdEbYJpDUAj1i0THsu7D2YD755uV/HaXuVCHX4ircgS1ViVdBUSypVXmlMDQ3aGHGGs+Y",
-	"u5NNeEoMWJZ59iYjSyaYopalOCPDnW3BlTaoUCSZwj8lFyhfxm2iZDesTKuFC0ZNoxiBR1DcBEHnxIJO",
-	"M5GSi+vdb14aagIAvc1kHyVzZtaMObpx187SlEHrtpaisOwQwBtrT4nf7eVj5WJKZtbosLKTCt1u3n88",
-	"vxZyXbLCEqyRkuhSrsuNU8kuP746ff1nK0DXlONKHAnJmR1NPckm9vsTpJikxeF1lv6bvqsYy6RyTRbS",
-	"2jlMEcXQikPpHfgamTeR8ngjUTb63ZaMFmAl2B8UkCd+Lrlt1QiruqRV4Zs+b+FbmrO1xYF7YrpXWIBT",
-	"zmls/n63C3jCdDBptzXA7C5YLm9S7COSHB2fWqPBXjWq6WNUHQMDvjKw/iW4gXeXd+wocdlpy1DcQ7ui",
-	"IS+TfIprOOwmtoYrKhpqH9eGGp5b4hQ6ieTCq7xDKntHPQZWQYt9x8BndtVj5XRjkbYI8VoCtEZZE115",
-	"kTAo0jK9VSe9drqioiiZ5zTgyUhucEBhi5V/yy/sLVhIlVljiYoNuI/S+pvlh8M6r/+u19CzrUVihdXy",
-	"K8vzCW11Fa6JFQjgJxIMdBU071GtXShZEYeTQEQI02zilpmgTMH/ci8maGrrsniad5iICdYfvMV68k7J",
-	"sgQXXOI6K8aKq/nGhNuNco4L8+3XIxwF0evplRuRXDe3P0R8sW8BfC716R8WCwbm6GspFnyZUHTmskk4",
-	"2N+0//IX7Zptdokqm9w+W8pn9o/P9DWvn0l4h5bPaml3q9CZ/Smb0LpOC/3IT4jBrkYUTDnb8eKHyw/k",
-	"9PyM3Lx0zlAdNtN1Edg/kZwKNAjBKYi+jG13zsE7X0nTf2eo2xY4UDRhAO/g+adWWdjSnCLhds02SeeD",
-	"VNz5jPwd8Ypz5r1OTNxwJUXFBPyxpPZE7R0IQYUtfT3iBeCGTKOE3VolE59o/TMISVCTSi7YlPxQ1cZr",
-	"MG6D5IaWTZrjwi/J466lKnQPcYDeUOBnQeumxAHQshYLHk+YgY3vfL/DqsfifeuKWVT5MwQEBSgikaQu",
-	"oPdl71w8p47u9zH5B1NfP6usTnxaVCnztceFlU1qqrWF+T6Zh18/909bSNJlAsR3BKlTxcJuBg7Ysojd",
-	"Y1qiufuerPJT4452/Zf8ljgXd8fG6mH745dEO2ykz3H8ZzXLFTPJT+ugKe7ROUFJdh8Kr/Vj5hVNubYT",
-	"lzkExjPSaKaA0Vsrp75yqniSZ8w394HHfSlDMapT7uHxX2iE4eXnpKz1Su7nKNTaPfbJIbyafJVyi1Rc",
-	"jFeaY/Z0Vz6cTegy6S0/LbUkHFYgsBsXTALNH/7MCjJnC+ncxit6wwg4Wsjcmv4FK5lxrtiEeD5Is/Hc",
-	"6WDQRIzt7gCa04MXfkXvs2AUUzhgzTfurbuvq5ih3tl0wMLvnAS9+8Kx4/uAhS/xtXssbHnloat+1AkL",
-	"9QAZ3cMS3rRI3xLADRvv/YvUnsMQt07xgDdcW4uxwfBScAgDI4D7Dk5jK2uKhhG7p8wlU1mOUNNNKWkx",
-	"vTvD3WKsRcPa0MMAd33XAmGLv5rxkAS9JRF2dR8n+DuB7d7Q0tpCTuRkJEeLE83xGcUAQVi24cK8fJH0",
-	"s9oX7iMQHcg7p7SG8T3Ms11tMILFXz58IN9Mj0j7kIubc0XWXDHCRC4L5y95qB39KrtuAgvP7yxh+BS4",
-	"F/eQ8MgDE5rc+E/ADUiqiV41269D4Df6Sfy9c4dt6w+yNlcLtInG+VIyfIkVV3Gc9YDXDgpaupecntAG",
-	"H6wNj8kpY1fWAz4D+/sU7h7XRLMe7wBdU26GI/dBz9kKF6O2rZEHCgmBIwHOLYjZJ3c9V7xIRrE7ia8h",
-	"stHGOt2LVq93iThcgcPPMDJX8popfYB97uygVOjNcvK69J5frqJdHbiAI84Roc6AzRZALWb8VhPEliDb",
-	"bJv8h26PYf0G/TZYcvDtNQp9aNdsQ+I8H/vWlJxBnB8yvac0L68WvGSzENKikAWHWVAZyEYW+XaExSQ4",
-	"Cgm7YWrAwdwD2MjzPEJpgkeBTRXyPrImmdV2V18F0oJzWeBphtF3qNYGKE/Q6pYTZpellku5SxSQ75mR",
-	"qvgmI3pF4f978c238L/fHL/w//tMN4sFv81IPb8uFi+e+V+pWkrxgheWkOa52tTpGMWK6tV+Uf4JrqZq",
-	"DaQ7yz5NS/NwqsO2VWwB6c7Uj1qv0idibj7zP0X/zKVejlPtIEno8xs5zTyQ0MGWTvTuPc2d+3nBdqJC",
-	"HitDKDVNnUDoiuWJnIK/0pJb5MUBvNbfX9flhouli97fWUOz3NnnoXB85nw7wDx847qb/pGXjLjcbJ2R",
-	"+QYjwDtyA2S7YgumILjHaL7aDp846B1yFqXNVU8G7gXk3YbEQoB567aZwVuY8eT+FCWmyLVAiXWf4A4K",
-	"Sd1X0QHmgrVYMLH2EeIMvcnJpyHtkNC8nFpk3eegLkF8kKr6TnQgzvt9CJfpALTVMGVjclmxE4wHsiLz",
-	"/+HyOUMoLSPyhinFi4IJT8kRRUCIBijG6r1eQY7jzStZFtqFm+3/XrMaYmiUl6lAsz21ffXZDVVOM/27",
-	"O85P7kv4r7+57+G//oxfxX/86L7dAUQqcwPi6gdrDkVSc9C8dKUY2w4CCIK7BHBeAKBcUtMhenRCRbLH",
-	"d8sO8NtYVuzG2kMVXE/62l43xfg7IeRVKXNa3sua/gzW/hXVVyHj+V6bdd+DJBSXc/U4G9crqh5OjDui",
-	"6KepD7Qs+bDI3H+R7Ed2iwMmf2YbK5KQ05RcGzCpfDCamnzlMrdnHQ1qBnbUDBO+Z7sStLP3TeIi0KZM",
-	"eRF+UEoq7UyzjkUch0GQmz2KvFoxxQadEu0uggNFyDVZ0Z7kTWDAez9oN1WDbpDTRjOsDAAHh4vg+rxo",
-	"l2alreXK1lgGBtc8kSq4tYurca6HsBfY2VdID4+fgwCAd+Dqvwrg/v8cyQB1qGzqAguql+IgL/wBNXFe",
-	"7M/TbHNXRiQIvJVLLj4wbfbkcLu888nxi/8K2bB9bq6vNDk79+n1Gdw01eqpWMpEpOgq+S1Ehy3BGN7d",
-	"DfxccUO4sYq3sUYF9f4tF87QREjiX++4IsM3E7sJzt50UblUrq7cLgvqN4F4qzY7jqHkYWOL7Q7H8a/v",
-	"p4phSy6QAUu6SCCJaDjx0W2uohvvLE17ZUvpiH6UhtYpL03oaE6q7/vMB4srd7zWUp+zg9+rmWp0KqU2",
-	"AYr5xtKVS7jrIYS+NBIP8nhND7sU/t6zdb+LK74yKZo/pH5lkJlYTbo3p1pWNTV83lfS+sO7v/haNu+F",
-	"Pz0/01FSrRUglUVPN+X6xfTl9Pg4Iy/7cvRzqYaLy16ff9ShKuj1+UfyayMNbUsnufYpt637STbzMnIc",
-	"tLXABTX0quBpDdzvQKrEhqCRhOWLsmYC3AZYp6Nlfs0M7vDI7oqDL7oR10KuxciYSsrJ+SfpJXpm11QU",
-	"kpT1RhtWuUrBfMUNy02DKR4t0JfyePri2+l3pOSiuX1OqyJeNypWcR1ZxttkP9dM+E4vqRtfsUqmw7b2",
-	"74Rbm9awFp/4PIEGGzsovTs8vad+u1YkEo+7vL42vGJXUSX5iIUOKuBod3M0fTE9mmTjQjRtDUd0S4Fm",
-	"djYdEXiXnP09CxiKkZ9iFh1EDykf8aHg/06Ov/vu5WRUAc9OX5/9IOkWuKR2Do14CmjnkLLAo60PctYs",
-	"dpEO1fX9LMqN0y3W26UGa9mUVqcntKi4cZ6aXamLytSe7YTKsgS5O8ju+UJErA9RS9QPfAgN7oK+ZAsz",
-	"FID1kiWEe3MAn2uDgSUWQq7v4cWBHQzueyD6kRAKZ290W3CUPAJVUDke9g9xcXje2vS+CG/wRBW9PcMf",
-	"j6Gz0OAJ/VZ7D1lSVd0vNadH9dfshilu0jn/uqkqqtK/GW5KNpIowyL+tfbTmT1E77HR27p7cC4Kdptg",
-	"33JJ4KeAXllVVIzNkXDu3t3vHrUO4GNCS8VoscH2QjojL4DUF7IRRUZeOqGoGM1XrBjRsQOP0i7eCwvo",
-	"pTOYCQFGjGbWrFnzskQrEXicL6Pf1pi7UMVkgnv58nL7/BX4xO/5nSF7NWSOXB1yA64Zq69o2e1wcrgX",
-	"sYzk610DH9se3ohtyEYYePxeKW2sx11dK2lkLst7fdx946rXf9Ox6e5MAwOJXympGF3kf7k2Gg8crnVw",
-	"9ejbhkRX54sotO9KY1+/Xe7Wew/3XrA7342eizZ4ZfZQa0SGW+I3+LEw41X2FPHbt69ypsyBlLyHAK3s",
-	"UnSxQA/UvhZvH9yj96JHy42v+jMc0+SalKRhD4EWY4KIoBITY4TFLfpwa3c9Io78hqnWNwwdn3BykO+s",
-	"Xeg8mZQc9K5xbZfay5awfo00NNX8wf55q9Wkb3BVcm1GyHb8stcSe88Jic9qXG5Fv/aS/PYbbsE/b3o0",
-	"ZLtyQkGGHcFha7lm6plcPDNrSeYNOE06eu/4jbUx4Ka6S8Wy2yy+3wfL3tLGay6KVEPRgeaLw5UCCZ6D",
-	"O+mvj8ePc415i2nXNTpMrlwVbn+jQcsECkL78mW2m2DeOe9nu+TUgnG4nADQwJK9Y35WBQb5rcpKeQUJ",
-	"PbTbwban2nyHWoa6o2YTVst8dfB7W4fFj2QDpez2rD/Jir22pzk0/w66JibEIzS4XHAWAQrzX7WhG92W",
-	"j6xXTLSPWLpSrGa066/Yy339PvYeL9nTw/99NBtuodWxkV988+0uowhI3Ao22z+HVhv8hgmrShi4v2Co",
-	"Y5m+/VWuBcNmD7k18Mc5IvuoAA87BKc/KZrS5xb+NuztJwsPQji7LA57QZbJriRnb+KuUMgb8kYpJkyJ",
-	"HWijFlb3SeUqpTZDERxqQhuPwnmE72wYhMRtnz21tHCHyM680Rvo0IFNc/d26OjPmu7gNEH7y/D3g2gf",
-	"SWSfx8t9fGhf76AFyYEs53BKNHI/UcnoxjlSAtIC39lhvAg3CMsOHT6tFFYeJFvaTNrHB2ka6N7bahKJ",
-	"ndzoxrULxAd9HZ/VABUV2kWRV20g6yA6QPTdPeFFsFuTbC6mTEAOuzWkpsu2W5jrWAdt2+CHe1x4qw4f",
-	"TP0Xcr2X9uHDg8hvynIX+f0Sv79icAB4Hbj5khRsO3dfyOkVTfYWOSVzbipa+y0cH734muDD+ysB+6SW",
-	"W2wInhfMmuAJN4RMNZn5USoys9x+dtKy9a80qZXMky0THsrpdwcpmnTmxgdIicddCXXwQdLGxiyXFRdL",
-	"gFvw2XprwIUbfMTJd1PkGly55D+6bQhfYscbapj6zymZWQ6181l32RVgt20cOFtKYR/mRneYNRMFK6Zk",
-	"VrKFCd+yeqXVnly/S3zA475NymClFEunzO8AEvp+4i7alMX2KaMopNdzQ7QkC6qm5BSp3mlvmokC1RTk",
-	"0Ba4ekpmBbY4dVvxR4ESwPVOi3UyC32EIQOyULKenbjm9ZIUEgGOjvM2T7AFUNu2IW6f5BUQxCxU6txg",
-	"lBe8KhC4croRNv+ikBziM2yyid1HuhVSuvtm3+3jIqdKhNbYD9e8A2VdMmf7g2qYb3TlAQW4AlBC+1f0",
-	"NUEyhJaOKqAtLNCNYAzjhKHBJB28h4drihabY1jG3+xz3lFH04osXiegD7u1hmVWF4C2KYIK6VunkKOo",
-	"HXZ7G4Pb7SHRkzbOd/Wp/dw/oeD2tDhxz2NPE0uJDrWW0+SM3zBFqkYbsmAmXxFaliE/1XIY9ZUOMVdY",
-	"4F7oPUTmq/ach6ksKB23Irovvt6jxXj565cdRAE2In5cRd6blInhDxGTcwxwm9eh/2Gr62I8KsIyUcfV",
-	"iFTEsrX71pv9f8t5Hok7jGcLZz663hN0P9SDgi/2rTaQr5TnLOT1pVoahJygvghxT3UvXuarvQ8Nx5iY",
-	"uuEpGT2jNZ/ZWzArqF7NpVVSIHWurV9/95cPH9LdUFeNsbR332DAtgUsNSuiS6GtHoatxBJFINs+EnfQ",
-	"TnSpTTBqsbQL1S4ihijAFf4MNE757R6pUW0sLP5k3356W+Gk7cZTUtI5KwNPREGXDmmObTXT1nDFlU/D",
-	"Pu/eLiwD7VWSHVTafeIuwqed5dwLN3nDXsvKjW57XHEWihKTqV1W7QjtgFvnVJy9hZM4uLg+sE/HOK99",
-	"JW/YXT1f9vv+gEOgvsDM7r1pYf1cooONXu5dDCdp4VYgKnWHDgQJ975reR8sOqENowVMLJE3D1HIfjCx",
-	"aVoxqB66kqLsCcx5RieWbcXOv6RgboqaJiFVOpwstpudsWoXudfh+mtfPobqJ58bt7XhSEZhAjfWw4jt",
-	"wUc4WGdNMcAIhW9g1/tA3l3ofpi4dFMmaKvopk3cwXyACXYdi+DBauR6TxPKzbcvygMlzimIAD6wKuk7",
-	"0l6lLML3rfVLoLloVy+HFzWSVFDAQ3za1zVFJHZw6cCBp9g8LGQWfsplYgpTOiAxNn7iM0174iiHVFj/",
-	"M3SR77f/etiRN/0a4SY/3os/+XKkg+zwWNrdp2Hmrw+L+bs1pwmM4LHb09zVCh1/xyNn2MPe0wdN4MQL",
-	"OiRh7tz9YclvWNJHhj1h26ghxh5BvdZES2VcBxEfP8Qg44b5OEDBSn7DFCtaqyLaY8wtrYDG8XNMFH09",
-	"0La6VNwbPw/ZpOJQA+dRG0+M3MwT95xA2PVRdLrNZVQNkxhVJWlx3M0W7i3GhGe/OeDhsc9W9PYqNJka",
-	"Yb1gTdxVSN8c/4ofqDymJrGPtbrpcePSq1Vrqu1qmFRf96DlDsWN6co7v36i9FDA6OAOLLtw8juMEZQF",
-	"cvK041Ed6KOPOu8yezZt0ETzzaPhJu1g81130YsxstB7o+wLLw96oafqsX/0aguPvlE4bT+LhP/x3s2z",
-	"ertchG8P7zqdBN7Xg2NwHv0A4tKbHN7ZJR5g7GSOgbk37dLJUXA9A2QGJ7XAHqIH+o5yIRvDxua/j3Bc",
-	"PW2ae2+XSuqCSlcUC3eTs5zxCXsD9zyi+spt91fOjKs563k5bXcPSoWg5I116itZ16OfZgLbPI19vKd1",
-	"+0cQGFGn9pHFlFwsSr5cmf7wy36U2af2fyd0Jk3/vGOl7T428IURb49vUB77vaJKnm4JT0toASkd8tre",
-	"U+qUEfi3oOgPG4Oupayte5TAU9a9rtt3MybqiAT38ISHqvHpm23xu+B+PQLJzaDbZQ7UUPzjAcLqbuLI",
-	"r4QD8XpPkHZcDkVhaVu/veUBi4u0IR3VN9Ys5ZIwYdRmJJtJJylu11BgxnvIUfTmc+vJwI76TN2wkJ+S",
-	"VCHBPT5iWqVrJeVnMGsc+itIwfV1upvEilFVXFWpgRG8LLl3vrRDADrBLICh65eJCc3t9Omua1WwG6Z8",
-	"37tDY0RxXwu6p+AAnyA0ajd0LeB6pUufBjplVFRd6z2FIC4RrlsPMvKMVZi4vX8IKYxvbEeLirxsYOwy",
-	"tahZluwZPBgNsu03Z1KTjxM86ieqO6d0aS7eZ+yHuLquJVIabRSt2136oYihUQ9VrH8IbX9MPZtsZLOn",
-	"S1dMk9HE1pADZm21AdjccTpymNaK19MBsuU/uPN+xiZVUgCNH66aTdwg0LFPQ5T8ympWowRbp4wzvH/Y",
-	"ama0KhievzoEAkWj6JyXfb1EXDOevl/GrrJUsqmvNP/X3QBn2cNBp7IK0CHP10pWvMfTo9haWbiKg76o",
-	"2bLq99xpQ5ejEas3Ir+KklUPeO1O3qeIJFrIZO5exbDtICY6cjhfTMQt+bfXbpdo/bYTp97FRCDCLoFt",
-	"XdReBhK3Pjwk/+FgD/jINJ5udSem9Ax5jIfjH6PO8CR7fTC7YSgU9zswHj54UB5WXnxH+Pfuou2asZ2O",
-	"Cz+4CW7KdaFuM/+m5D2oLRZE6IgmR9NjIisOVRZVohORvZVXLqF8LHfDlzQT5qAX/IT3sREEjOgdurnw",
-	"3gH7qyn0Wzh0Kf/a6JW2KGIL+Il9pMDQgf/WJraPvw36Por7G09V+tHQCWvfvXY9s/x00Adybt0l3eTQ",
-	"cYgjDZfPNvpwZ6bhA88lfNws18OHCPamwCZJFUIOb7k2o6XOq4aXxoXCEgLHhVdYqsI7VIaNczKHPn07",
-	"3eOZMAydCdBBHFUYtNZrJeclMua27+e7zeVf3qKTRJFj7Bt6fPLy5dG3mB4EPe9oJ7gbZaKs0DM+5nPp",
-	"93vyLisJno+cCYMNVlxsCeeFa1JRfe1mrYSlC05LYvK6u+xJJLKI7yCwLxoF5/LlerjNFIlcMEtMyUbg",
-	"ebm/YXf5Iy+ZCySH7yS6zKyh1BIfuUfDzbBK+iiY3PIgA2PTGfWvfUOYUI3t8j3SWfW9KqjV4u+lnMYK",
-	"qfuc23NvSrQHz0PoptugHlJN761oXjRCcLH8oGh+mCFz2AixRFyYmpWvVs5pWUKRYIWdmdJFMgdywDSu",
-	"756Cw8KFT8HxEo6WgCAty8GW6fBA5ODFp+BOtzd6TCTPcsHDmCU3GpqjY1l5H9zjGbl9h8AZL3iWLLRW",
-	"dpOvYDyKKxxdLkcfaIhsFq4xQ+nnvIbWvLuTIaW87hkla38ii0a44qi2/htRULAFF+wOE2MTBdx2p52U",
-	"ldm0bOgsTejbjW4cW84mjQj/WXBthS5o4GqrldPQuDCk07f+M/jPj+138Q9v2q/jH165NXqyXfz1gJ17",
-	"mGeO+CMS6r85p7l3Q8SnDmeeeCEI8UWnbjgYjDy5PbO7pdkETxz+iYI6/PMHWCH800HD/fsXu2cjVe98",
-	"huDm22o0wv/VTu2x73+Ft09nodX+yJsReZ17uQo+gn4JmMOMzrOxK6ADrP7mKE5D2zZnCk4FjLJvO2Vj",
-	"rxRcHR0C4FkjRroCXfvdjCjZQMQKf6HYcBCAs5Yjp0P4LX7/fTJTbt+Lg9DDPbsHY97sO0Ac6n7vLvTK",
-	"4hpJAVDjcNXOnvSvHrrUPTz3/tYt9EbkkEmA1ukkm8jFItmsokfi/G21aTOg4UzQGWDOSM2U5tqwAk45",
-	"Z1wsiS9SCPHK0EZhA09hnSkrekRTejDZjmBaK278DJCNyMdeA/QK198c9VK/2LlxNVMPSeZuC99/Pzb1",
-	"thPq2IqcasMrikPlW15k3yAFNfRgPtSJkiSYnZsUEs8ROYLMdiHxt5HrRNGVhPVDBaH5tZDrkhXLNvue",
-	"6Ebd8BvPA6FewRM8qfq0hUSwJnV3w2NkvoHhqDQf24RlK7bTR7juGZQQ6TFxbRCoh73Qsgxk6brsjNzg",
-	"RuT9jB8d4MD3dQ0pBpjhgFcr6/Nn9dNsiDT1AaP9+l1aOf6O4lEHxKIs14mvf1IoJ8VgSsmKx28NTSXb",
-	"9a5RmBimH2jOWO9wLr9McvPWOC3Owbd8P8fDvmTPgqXKeqiWguRdlhELUq7YjvYKCdWyMUnJWTR1T+kg",
-	"1zp1pdur4DzsYe5jq5zUit1w2ehgyY0OGlylK8IHBgr0+l6G/LTeL7Nt0IHHFUVSLIDGu2/8s7Gf8fzj",
-	"q7dnlz/t9eSBHy/R7L9FqvtCijD/+i7RjnJ4qpY1kbg2PNdTYoUkTp2Jz73dCrkso24lI3C6YrQe+WhJ",
-	"tblyK2wFmgavkWC34b1E5hKjNaKTmqjGFRpTLqmaW+HcHguV6rEqB8J+dFoGbTTbJ8gK30bbKv6724Nv",
-	"jJVkLtUwxUQ0L6ysjDUv93SGs9MOm5rmQqpFL6EpZholfFYg2xlLN1YVMDS/Ht3zPR0xdzsK/hXVCNAe",
-	"VlQTOXdFk8GEvONGmyQw3lrl1hENqP8ew9HoT2ubMEHCPSAbZu6iZ3jku724mxhAGOEsC45ZT89bdyrr",
-	"3PttQk6xIit+i6ZMNVRaSiUbwwXrKwOkhol8M97aB9i1X8Uq1jXlBqlNNWLQZh4wXvxODjbqHex7u0aZ",
-	"lWK00CNc5hG02tc6C6Qhlt79L/uKr8KIvxaByXc0yxvFzebSqlk+B7vi4mNyhup7WqFX1w8ZBXNAQKNR",
-	"EdqNgMoGQppqCHi4ZVfG1JNPn7CcI9EJ+me8oVJAu1GfAht398QppM/aGYg4gbSQcN3kYsHUlMxKP3cx",
-	"N+UME0ddowhgkFzbt6b/EP8QH1bwBfsMhA6xeXM4TGh7GlpvET+vaUrOsN1qqaV/1/tgc8UgY5yW4QO5",
-	"FEbJ0k0K9Wk9LsvYGskEFQOpNpmTbVKUm/ipnfmf0E4hpziNdErc1HS4NPa1uSw2ZPbbP3y2xD8mJ2Q6",
-	"nX6aTf8B2a48ZwKNX/QtT05rmq/YsxfToyjS2w6xBDScnp9FObMnk+PpET5u90BrPjmZvJweTV8CbzEr",
-	"oKfntDGr58Z39Em2dr9ohJvC25iVhV1OjT0NF0SqgqnM/ohAO339lmjZqNya/phzLwX2DiyYnpL30mPb",
-	"BWCRQQtpVtDuR4f4XzElb6ihcxhoa5/xIyiJa1KmfRfKNt3414Ypbh/38+kVoyWBsb+W9KUn4bPCKgJM",
-	"G5jb7OrzmDavZLFB/UsYl1EDecU5vPX8nxrVfbR69tlE7WjwT937H0rSdS2F64/x4ujo4RdmBS69GwQJ",
-	"vRzlgjCar7qYBXC3mJxaEvr66Lhv3XCQ5x8FJuzwf8HS0VRBgDahiAv4Ps7/xil1UHi8xFCF69mOUYfn",
-	"c5pfo920ZCbZfaFRwvIQfNA7QCpmqL24JzG/yICbXLONzsicCp0RX/uaEaw0xeINJLeIT0yJhZlbwaKI",
-	"cqF91gE0nQTXPvQ1thyblZtdcnuFJzkI7zI3zDzTRjFadfHf5uRwgbMVty2eJN7xDHdFqH3p+/0vXbh8",
-	"ii4B2PODTxSGCiN6Iry/839CvLvCgb2IdyOK51YcQPmJL5HQDPNbqrhwI65VEQVZyTUppVgSKja+esFq",
-	"h6AZ+ragXSy+xn25KNAjXuLuQj3oDOUVT4DPPzHj+h7DHr7ScHma+C67M3RR+rxQodlwyUzCOeBZgFfX",
-	"b1i3PRIMx3Gymysi2NrVyoQaL65C52HFonH6SVy+sfu5NLJ+cnTiQAqIfUSlaU+AWwsNAnjCcic353oX",
-	"r1mPxnCuWE0Vi+rBrDwuGb3x19CXy0nlRDVcRG1kjdwWXvL99CyKHTwyUnAddIe44k8KXy6lWucdObr9",
-	"/jX5j4+ahUZXmIb2nxkQk46b4yPjh/zRuKGPt6VDi3md+Qf5jR9yFZ7GMljXy0dqV8c1JW88OC09cdEE",
-	"esUeaPbkNSuyFmIWWtEgdmeLEHbLjZNIM0DRjCw4K4s2ymxJjOiVXIcEv6WCUsh4qBjXhBesqqWBdoCu",
-	"8ZcPzGG3oejI8CNmDQ1fpCe/RAATYONghLKC4CA2LlpIPMWdAui0Amovm/yndK1TkhfsQxB09jndvVKu",
-	"fhDGxoUhN4rV1vRCgpdrEYSwnz8RsfIpOVvsPhdEo2sOl5HZQqqczZByUL2dktPIJoSWSLqtT3S9QNqb",
-	"hGFiIHU3sco9CDkFvaT2P/LR1PZ4hc+suI8XElG95ZMQs4VOi9W9tAz4HUPMKyoKTeQNU05P0yteRy1K",
-	"uckcX4wJFtlXy1epTpfoIvVh21NP1egqWApp6RREyw1Tmw5rNrIE18M/4dAwyYD42+ylm6XWEzcaITDY",
-	"wE3bKRGhYtyLnGxX3kjV/rcVIx3B04jSSoGZkOsZekagj5yb2hJqbJK35i3DkSWPeG1wiU/u4jz5PYHG",
-	"z2zR0VSf5MK8Zd7zM/bOOKvm+W+Wj38a0pcvGGoy8VwDaNcopHERgR3ZH0jT+UlQtMMHvIsr4szzjZUG",
-	"rFz0ktaPVhB4+qqpohXDObd/3/FS2j3aM0GKpf1LTc3KF3+ftG3MYq6bRZRRcfGWiaVZTU6Od83eX3bo",
-	"7ut0Hqjno0KC6mlNwgfgqF/vf+m9ND9Cm8r7URRinVBSMOrEfIimjKUxaxzduOhBkjNbvRknU61YxPDh",
-	"XtVMVVTgdMlSahy68WsjVVNZcvMsfSxbjv0CfogH9K4A0oUFIo0BW1sgcYf3uSKWVSNb/7CXF8eHoU7e",
-	"9BL4hQPVo3JPv8jvWe8AU0iUwWFCXQ93D78nYK4ObEj/FGkFCbH/BkATPr3Xv8RAG9idvBxS6dliwaDr",
-	"H4EeO1Ny6YqRqGJRQVKXpn7wL71227gnckfl6GwtmkjTSeIdjqUfxAf8lmsD7lnvd/XEYy+u4ksuOt6j",
-	"GOgObbzy8wuHsJaBVAO/Ngo0S5/4KitaYx8b9XpHEfiZojblGBKGHa592BisH1rI2nRi12VBIB0/wT3O",
-	"YNXHdxd21unBJDi3n9RX6A1wTBKv+NIht0U6nqOD7edzanD0V090ClshaSJ99BlECI5FhCZMHVmQU0Hm",
-	"LMzPPiFweZzWxJTPzAa3AWpcBYFWOhjdxoY6BmwUl8w3JWfihpa8cJ+yj/hMLWd5A+W5MIIsNnZzkAuL",
-	"Mc0X33xL3vFXfdTzCs7/OIInXuEzSx1c+gMtS856aVY2JpcVay/0NRfg6uKQJPIEtIzb9hGljufQW217",
-	"6FkzgyGtPmu4w6w8p6zrcgOWXph3E9SmUq4tZdeK5axgImdoEEMmfRF6hFlmB+E+VXLQnYCa0NdDxQYg",
-	"io4yJGbZasTWPrBHJDB63Hd2yDr27oLy0u3p66Pv0SJ3acguutvLHQEej0nfuMKT0Pd7aQ6g7qem6jYg",
-	"6oqUMD5LVFO6sCgGSntJ3GdgeLv1uZsq2E/uMLBMh0Yq9uV2MoismXDZBfY/YbJOO/jPOf472tmU/HCL",
-	"TZo7M9AwZFSzREjvAncYZtPt2K8peLaPPPcvQofk8fZne1jtNvZlWJ0ALMsL3v3lw4dwiogeoCd9DzVo",
-	"I/dwvgAW+6h20bAtbGYuH2QQz+TMOJoBlx1asNz4cEoIajAXJtgljEsj66ekihxG+X0ZdAERw5FE0dCV",
-	"lNcjQvvOhfCVdsW5oeMSZB0RQKpLNMa6MSgpL6bkApk8cpVZ2dAru+LMMa9dTFtkYaHn5zHFXFHpSAvM",
-	"Hf5p/JbWZLNQfNtQv5FBtD7/DauiPvVf81kpaeGGc2N974woRouoDNtVyYJuEoq+wU8jfDF7p/rB5byR",
-	"a8bqNlBJZlhHPIOeqfE0G5fu4y6/GzFO5yWbYc6gYlBBTGbgqCwbOrM6VPjX9HaGPGiGZcmz8AI3kGOD",
-	"xfWSFtAClfwAXgQETDfyejitXq65yVehTHnQ12qppy1SSzhbqa926He37qdjV8X96VO2vwI+SqV0MWyE",
-	"rm4WC36LshBbM4Qd/9owSHByW9b+5I/uIXb4gqH42F30y+DFbyUF7R2Jn9Do7qavbs2Yek5Lqip9EFfG",
-	"VzIYcoRzAc/e7BIsdOfCj38O3hqWG8teFcwcnI4GOoxr8IDPJt8cvRxFDjeUl9C4IE7snpz8/Zcku8VJ",
-	"Ig7CnTQ5iAp1EKevn/8GltMw27VnDfnCp+dnvvYBMwIQCrr1anVtTB2Sa7veFPRv4DHJXBbc1Tb9z+XP",
-	"752DDVMVScFqhl4a+Dzc6pAsgE/6joElza91+5Rvdu12883Ryx4i09e7DDHB9DysBnlIkmuMsU/vmbN5",
-	"H/v0wdNFf09X46IRhLqkFiQLmU6nSVwRnLrg2m+lb8cbZc0NKVhkTnylSU7zFStCvrTPK4fk5TQVvrZr",
-	"neblIzk02h6ho8jlUNH2xEi2WPAwP339toX7PvxyB9hB2fUvpqQVjDCqV651HwK572t5iMHXvnr2JmXw",
-	"PZKoc7v9EmWdlJAQHrePHYPmfh3l0ushhq25hrSF3LeXs6IGW1PIBTlykWPd1vFAbd4QQeg7UcTPi4Vm",
-	"Fj2jnn5rN3h/4hlHM9C1rodOarpkvzONKPby+EqxEZxfVhV1FYUDTidXEwCsENIV8TXXnUdEebDWCGUi",
-	"l4XL1RVBO7EU5qNK4QNL5rKUoT4paEpuUgY2TjK8YlNyCkNCqVVvsqg/HqkolPWqTevvF2zdm64A+MXF",
-	"J1+AynI48Z66QQ99JREO8PwOku2xaPgUYjcRVcn+KpgdCl7JiunneUl5tYeKdydM+9g29pcKM+A1KOJw",
-	"g3xu+1qExGGuiGJLri3J6RVV25Rtd/KQdJ2RWmrN56WjcH/dYE9pAv/JwuS13cgjall2kdcI9icgc7v6",
-	"nxS1cmdQlocKPsAL9OHxthl4SacPTs0Ak1aw6jHkWzflgO59ChzN0aAKpXyeJreokTQYL0LqXTCT++Qv",
-	"Joy1UDMQX1b6oxjrpaDzpiwfmYBgiScin1EC/jGEdesh8gzI+e1hhrZD4xiywcyJPWzPcjPMBYTa39bJ",
-	"6++BbvKcMcvGzrbqXgZo4wKWfmTquHDnu48p52CEuSuK5fbWFw+PWtxqt8Uk88POFqSdETyA1GuOUz/H",
-	"5vFEPbqjcFgKZX/mMKDwsXCFCjOG8v6AVjeE4A+ww0JYt9cSO4OSWxfU+OnDh/MQE+wxut+GT34uwzlE",
-	"dr9kN7GsmWhBO4w1V1DQfwF/jsqyFlKtqSo6fNTpis7yGMlMTwtr0j7e1bTfd5NA73Eze4qqntJmKIpQ",
-	"0CF7kvr7kfz8N14M1owchuskZt9wbUE/qt4D40IJXzwvPm+th9lG8YFhuQeWqa6EY1/1RhLRRvG8nwOj",
-	"LeyGNLmcHYMe0LVv1oKNEkIntl0Uv3OLPLY/yu3zS2C9lyu5dsqJ2/QwmuQN088hZXxYiw3V9liwq6/j",
-	"Zhb2NtJrhoWRccH6lFwOZLNjxnKbz25k15cFyVIwJ7QH/fKGncLWH5N/SzeL7QlcSZjJvyc7c/oIvF3W",
-	"pk0ddmUrHQoYQ1VzthwqEb+09rnj421h4Mq5aNzqU/LB/tWVY4VMTCQja8C1KjiGetu2K+4LrvHHAAm9",
-	"Yo/XZMmvcYHffgoqssvjwOy+/K0uoKCjAxWEi8ItGvqnKV+R6LHz4KQHuCDULwA9MMbQGnYc7ie2Hy0N",
-	"C7kmEvN1wwJzVkqxDI7GeGrwQEOKfmJ6jRt5XGpyizwRMV2AuPvsXAkPfRBtCNc7eW+LJucO8ml6LmsE",
-	"uouRRvd66d4jJ3xUiMMaAzWPDw9orIZqnWRcYJhlr92NKYFXmO8+Cu5t+Yh2E3lgcjita0aVd+LgZ5HZ",
-	"R2WOkICZRAuOrHNlhHeJiuIHzu0fP2OoHFe9RJB8iWZ/pHvGiIJiOkRikn6ySd0k6cQ1hIkrMqfkVPjk",
-	"M5cku2rdVdBeorUfQtgH+lD0ce1LZrYI5rFYd2eZP6KjzqHsDjSwxUP0KO4xb3hpnnHhi37iTE/fwaGP",
-	"O3w+R17faM0vyI3n4HtAXoN747kf6TrapY5DmtroOI7HMVL1udbdxFM/jusxb+4f1sF+if6XQy7oczcC",
-	"7TPg9mM7bO1/sXsn7Mp6LHKxufGAHSUV+Yu8JMeAuxdZm/sc0OxHHWHTwH7cuqUe0VLyo0r/gDh10ANv",
-	"MYLbuWdHcWfFaHHFRcFuR+WdgShXFSbit33PQn6Z73FcyiWBr7pWeRK6T2KLEhh21p2JNWcLqVjs1k9T",
-	"ygWjxRls9pFNLVykRzDDwR7L2GJYYMbdKQdR5xWrgYZ1Ibzp2sMg4zV+LDNeywPg3y75pd8bTHUL0y6L",
-	"rpq6B/SycdPXxmb3LnhpmLpHau8FLvmHyeyF83xhib2IxDCJt20FqYlu5jiqXkGUcgz5XMnFKNsGnsbG",
-	"C7c0N0AqXAeK+hsvixyyzXzDF3ZbU1H0SVskpJ8XdyKlH2HRB/SE7BsB/wXVBgCehhHv/JUPVP7hAmpf",
-	"Sv2H3+4XjWQdYL4fzZ+9/CNMpPjDSAl3oi9MToR46Xgvifdq9pLMRx/wvGbo0tK+ezamqp6en/mgRa9z",
-	"E1e4C3Gcnp/91Q3r+ZwM44v1fwdScLPknqHibd8LDuw9BOGn7CepAds0YIKEa3wFw+yR3MAAp27KLTYz",
-	"XTGqzJxRMyXvZRFP8y6lvOZi6cpFfadR+zXCDTFS9pCTm6X/uNd/MFgdmgQ+aszL5amteI0r7kfbuGRT",
-	"rsiKL1fP1tRAjYm61v2Q/t/EplRwaUmbbg+7JEKkstJjVAwyDD8NIypcgDnqmYfmYh+qcLFHvxa4zBeA",
-	"K3ubdsHaAeUe/HnDqt/H8RONCrywyy0yvcuPry5fX5y9+iHOWOQwRWTeGFdcJqR97vT1n3tQGtZ/PPdk",
-	"u8Yf0UGJ+cEOjzVmEcnRqnT02t30aeebfAgfzGVnM38cJTs61pemaccYOUTdjt8bcsQEyvLUs58w7uha",
-	"eQqLPNr2F61l75CBn9Q6TAWNGCFdLl1NHmHWzOJdvaCQ2DS2HZcabyVNLB+jVf+388o9ahE6IsWlJu8V",
-	"KiOTSjBc4vKK/DSsecPLYju1BHvNKrbgt252L5mx6tfbq9mU/EDzFVFy7QY7Ogs+ZLHVUnOsGRTbQ2sh",
-	"U0b58Y9UbEjTgsd1qGIi50yne0Q+UGrLIJVhugXXvQmgDtgP15E/ykDp6Q/nUhJCS9/hzIQPcYNF3wRR",
-	"b7fp7ZvP4XiBJxJXtAMZaanevfb75z7yPliIhE8BdWVuDpkKfQmR1J54JI07s+UNUVvaJxmoofsyViKy",
-	"2EcHFw757TA6aCrd6dt1EqZG29+yThto/RXJmTJ8YW8SzsXaTXzDNqGvNqRgC9qUMDVGRQv7T4c5JfEn",
-	"M2vRXJ796aeP5yB0rBYLD28RJDajjhqjYxqtYKyAIdM47p6cinY5P3189zNQryiW9jMwnkq6oRgSR+5B",
-	"q228HjvtTUEGt6Ob7Dra0A2UYzfatX1vZ1UiuGEcgeFl6eDCiin5WXSmReE0nRW1PDFCxozm5SwNizAF",
-	"Bq+TXRfWBENBVtx0JmR4euu7wPuu7t8gNCjdAexX2G1dQvI5XsVUo9D1ippJltLgmGgqS8sUurTFBGH/",
-	"2R07ku0Npj2mIXHhMNYnCxDD7eyKgOGn4RrQbxT2tGeOi70ycijDopOc3J1UGWZ9gwx3LZs4Xj9/ReFq",
-	"bI8fIGfRCKsMHBX9Na//B9SDqFjOz6Ll2PQSgwVDNbIXzDtifhddmHpkTgtbJ3Uwo+yJhI7Pl9k/IFwx",
-	"Q7lgxVCR8xv4u4v3u+fb0YpYMAmdHDWpqGsjE/wZs3+btYaI+xmfbaDfyOzfL//v5fNZamAYo+LCb28P",
-	"Zzt1c/BbOzjFyvDXB1VBHnB6GDi5e1mUaCCQ4ka2aELBlfhENIYUsUsMEZ0FzP3yKRu2ZqRA7w32KNr6",
-	"YmzQYLdQck43qJf4lBJnvxRpY2MsCb0PAFYw8lnC8KE+UpLoK4tJx2lOk5OjzJIRr6x0PApExIVhSxhK",
-	"t9Pf+x29tU9HOPZ5FamlwT+YXvn4yK6NX4N/HcV7OU7s5XGlLkJ+pNvuAUywkQRpGZ8Pgz//DZ0xV3s6",
-	"PbzZHpeOLtygyYXy8DDUHHhmVGXeTlzpeoTs427aud/2LiW/UbLuTalJ2FrhUJ/D4AoHpNrP+vpsLd5T",
-	"fCnlaQnpJw79OOLtgKJL1NCdCZGRpjYcVPaiUExrBhOIDar3oSYTripieKBxj7UFH3+0XbTKvjLN+95F",
-	"nyzsp474syWM36C/7kVD0Sg65yU3G1LBNMKC62usekUVNjf8xv4aBvijFkQNWcmygEGrGpBgoqnRGOuG",
-	"6+fm4QQe4q5xZ6j0lHj9qa0bIJrZ+2hYuUkOv1GfAbnxMgMZCRjofDAcj4+dRhg3iub9GL8EvR2VAmh+",
-	"L+fWXrDIIyUX0YyvmubXzGRRozrXEbOIOLXzddir6uJqYIZDZ2yYijKXYAo5bg505FRJq11A9lJGqFsM",
-	"Z+aiEmtfHNJF/MgVtynFwJMiJdGlXJebzH1yd8whNkQpCBdkVnGtWTHzzf4FuzUAhV06+wBQHTHHpE3l",
-	"61EvYsnR38c/u5sGDs8c9uEPEe6ESxvq1Y3cz2nt6NuOdvTdt1/v1Y6y33qcBVv9YRHHUDuCzAqIfEpO",
-	"8T+8wY0ONCgaD63/rFyA26PQTrcUgKM1tZFAFHNvP+MyesC6YZ2DV/TWS/evj77/NntQ4+b2mSgO41FA",
-	"osU5kH2/OgiXIoP7H78QGMCT2DuwE/Snu1sbhfGAyTi67tE2ELlD6uUljGkLM5ocNezk1YfbaxftC/ra",
-	"b33AFZ+QIXxYsQdiCX8wq/vu6i1USEb0kSa4bETVBk728mTmOhpB3BJd1rIsYBgpV6lqK2trBQJ7/GyA",
-	"C9wtiriRmQB4soezLPdC3V5zGGbrw3s11XotFQZ20o0jNMh/e8uX0hgmiH8H4xayLMJffATP23KJW8/M",
-	"uV9yjIX4ENG4h88OeM/W4RT38cfGcNPMfCHTH/18b795K2UEoUWFgSnV78e9qfYaURWrpNpkZCmVbIzV",
-	"paGu3arCTQmTQoOBQH7sTiFuRMm0G60HlZ2zKLDcF1T+a/WYFs9f3z2eoXPvIe1/kj63PtpN2hy6qZ4v",
-	"84EATuNY9pKqubWs3LQxqTqN5Bphd+JQHKYRIDrEkuiNNqx6KLS+xi1MHlUswxL9gplWVnDbC+LOvFDs",
-	"iZzhbq8eQ71orpWEmJ4TEL339dw915HUtZI50y6gPcvrZkbc93Co+MJZulhv06otziDaCmk7q1PQWq+k",
-	"2b3vLnlklyjaJBLsvoeGyevzj2E3vJ0bmiAdd7aHEVA+/pzXzSSbrBitJ9mElqWEuxbY3CSbzEsJjc2r",
-	"xmDh+sra47li1LBEbHpXmX3TaRAUnTe7r1F6HNuk3x5skB4FzGNQ048JlAsyW0pipCxJbfc6y8ixxdkL",
-	"fIHdmr7tFmzeLPsjG36vL/ZEOX552pl7Dj9PYy7Sa6tK14HYtxlCN4HwtwlI+I9WwJ/8/RcLOc3UTb/J",
-	"FqZbg+IOzxZoHxYybyomzAkpqF7NJVUF+Y/j746+e/mfUd6PUbIkWlpL1hJBo8rJyeQ5rTl2IrQbcDv+",
-	"LQ1ZGGYP44GMJhXNV84n5SgIewFmu51UXRc9P4GJKyIVx5ZYKM1KSQuo97IMMPpiN/kh9WlX1OjYHFfe",
-	"Uo8+ErT13fcvtgNH0WshcLT72qs2g8LF/L0jVDGkbfgkamrRJ4PyluA01FDE66z0U0YrvlTUsBnhFQ6p",
-	"wHxSx33nSl6jee2+fgZPJb792tXPtVVjMYhdu+zd186EYUrQ0lXxzZlZMyZCNZ77GogmnB/uKBISm5zr",
-	"0j9sd5aRNfRoxXk7bWdc8K7WSt44tz035FpALDb6QC7lNWcdWGIK7adfPv2/AAAA//8=",
+	"7H1rcxs3luhfQXG3KrtVbVqyk2yi+2VlO5lox3Y0kj1Tt2ZSItgNkoi6gQ6AFsVJ+b/fwjkAGk2im009",
+	"rHHu7lRtLAmN1zk478fvk1xWtRRMGD05+X1SU0UrZpiCn95ybZhg6j2tmP25YDpXvDZcisnJ5MOKkdKN",
+	"+EoTs6kZoaIgglaMUE30Sq4F4YKYFSPaUNPojOgmX9k/zqrfjDkxeU3YrWFK0HKWEakIN9FMtCgU09r+",
+	"vpbKpL4+/u67l7PpJJtwu6WamtUkmwjYL/4nmyj2W8MVKyYnRjUsm+h8xSpqz1Nx8ZaJpVlNTo6ziV12",
+	"cjLRRnGxnHz6lE3OGVOn52d/ZUrDkVM3cIN/JHIB5zw9P8vIC7vjl2FXvzVMbdpt0ZoP74re8qqpJicv",
+	"M7tD/PeLsD8uDFsyFTb4uuRMmLM36e3l8Fdy9qZvNzjgiheDe0rfzY+8NEztLnxKjKx5Thbw976V8a93",
+	"WPYtr7jZXfUd3hsRTTVnygJEybXuW72ESUbB4fgI/i+CxlEvNH5eLDRLbO59Z1PESKKved23OYmz7MHd",
+	"fXs5L5slF+f2Se9uCP8IjzUja25WFmftf2VjSK3Ygt/27a6GTw8C3Cc7WNdSaAaU5b00P8pGFPbfuRSG",
+	"CbgzWtclz6nd4vNfNT65dtJ/V2wxOZn82/OWZj3Hv+rnP1JeNorhUrvPQDEtG5UzUkimiZCGsFuuzXTi",
+	"ruqCLRrNHm478Dr2bem3hmlD1lQTxX5luWHFlNi/zGWxISuqCSUVzVdcsGeK0YLOS0aYUlKRay4K2PtD",
+	"7/tOe34vzYqLJWw5X1GxZAVhtzmrDVmvqAG6WDGt6ZIRTTcadv5R0MaspOL/3Nm+YbfmeV1SvrXxBFJ1",
+	"t/hasYIJw2mpCVWMVFxruzGL2UqKpV/4hvLS3ubnvracCot6c0Y0UzesIEKup+SCGbUhJTWWPigiBaFC",
+	"mhVTRMiCTeE5u4XsPk7znGl9KvQaSW+tZM2U4fiwaPg9E5Y6/H1Cy1KuJ3Zbwr5hvhRSsckvO/wum8w3",
+	"aR7ino7jcAXLueV4J4QSpAQZcr7Xby3BZ/iTakqmLfOnxMhrJoC52z8saFnOaX5NNDOGW5gkdlLxsuSa",
+	"5VIUOoI8UnY7YL3apPlDS5L+bs+T+QvZmrM9vpxbNLZznublj7zsEXT86YixGI34X0pasMIeoAuDRXKW",
+	"07mWZWMYsUKKhbK9DYRw4gbg/gbZiL9guFRextPEjCC+ENiYnzt1Ba8aXhrkDAnUyg2/YdG1z6UsGRX2",
+	"Q/uWr6QqUtLAudTc/tNv1o61rxRfGoGvMisgKosPhBpyPCWnc23lloVUAc3w6gMBN/Ta3qUygGWdOaeT",
+	"iFcf715LNqFrmkD2iDSQgtVMFEzknGmP+h7dvRhqhdWCGjqnmoUtcxirGFAgIQUAhhtW6b1MA6Z/z1hh",
+	"t+g2TZWim8k2Wfl9F2OEE9KH34STiePJMg/ZFEa8LhttmHqjHDXeAq2SS5TQFwGdv9KksKPDhaxX+G7w",
+	"z4Qj+GCMe/9dPCtYSTfIFPqQf+bGXNXNvOR6NfP8RePDgjUK91gRDoYUDSMbZoDHbkglb5gVw2Jam9m9",
+	"5iviZmXa7rqakrOFZcXMrv4VPHxGdSRK6Ka26gmsBtRvY7F5QxALrB6jWJizIFKUm+426cLSfm6Ag5Zs",
+	"YVJvOZsUUiToyt9WDA4AtNleqr1hi10lMzFRiF6rv6yhKw4X+lvDGlbgYexzbK9LZ/ZFaLjKgmimLVvQ",
+	"ZL2SmrXf28Nrw8uSKNkYVhCzUrJZrtrzp08rpEmelhp7wHkp82tLLsKxk2TUb2ropGHjuMsYMumdaS5y",
+	"2NpCqoqaycmkoIY9Mxye1vD7w28dLKP9RUDJwgsYeJD/I1MkeiFV7i5tQZvSTE4WtNRsWyZ5w3VOVdGe",
+	"8ytNKmaopWVpjLGDUnoePgr//HPcWwYquqU0/72S2swC7w/6/AJIpxvudHv7jR1+Yn8ElZ7dUovFk5MJ",
+	"q367/e/jo6n93zES90HFvUPx7NYHbvIto8jVulcp5Hr/RcK3hFcVKzg1rNzgc59TUTgGH5DL/iFJpFIX",
+	"/ql/u+/gxhPcGe82AaT20iMSHd999679NZ988/K/jlJvqpBrcRXewJaoxKsgKJbUirxSGJob1DBjiWfM",
+	"28kmPMUGLMk8e5ORJRNMUUtSnJLhzrbgShsUKJJE4VfJBfKXcZso2Q0r02LhglHTKEZgCLKbwOgcW9Bp",
+	"IlJycb0756WhJlyg15nsUDJnZs2Ywxv37CxOGdRuaykKSw7hemPpKfF3+/hYuZiSmVU6LO+kQreb95Pn",
+	"10KuS1ZYhDVSEl3KdblxItnlx1enr/9sGeiaclyJIyI5taOpJ9nEzj9BjElqHF5m6X/pu4KxTArXZCGt",
+	"nsMUUQy1OOTega6ReRMJjzcSeaPfbcloAVqC/YMC9MTpkttWjbCiS1oUvumzFr6lOVtbGLgR073MAoxy",
+	"TmLz77tdwCOmu5N2WwPE7oLl8iZFPiLO0bGpNRr0VaOaPkLVUTBgloH1L8EMvLu8I0eJx05bguIG7bKG",
+	"vEzSKa7hsJtYG66oaKgdrg01PLfIKXQSyIUXeYdE9o54DKSCFvuOgWN2xWPlZGOR1gjxWcJtjdImuvwi",
+	"oVCkeXorTnrpdEVFUTJPacCSkdzggMAWC/+WXthXsJAqs8oSFRswH6XVYBZMMvvOexEN/YTw3SMt+x15",
+	"2T7b2l4s6lpKZ7kFoa2UwzWxrAQsTIKBlIOGARSIF0pWxEEzoB9CI5u4ZSbIjfBf7sMENm49M/9aHAxj",
+	"VPcHb/El+RplWYLxLkEIFGPF1XxjAl1ADsmF+fbrESaG6PP0yo1IrpvbP0QUtW8BHJea+ofFgoEi+1qK",
+	"BV8mRKS5bBKm+TftT/6JXrPNLjpmk9tnS/nM/vKZvub1Mwnf0PJZLe1uFZrBP2UTWtdpcSGyMKKbrBEF",
+	"U07rvPjh8gM5PT8jNy+dGVWHzXSNC/ZXJKcCVUkwJ6IVZNsQdPDOV9L0vxnqtgWmF00Y3HfwGVArZmzJ",
+	"XBFbvGabpNlCKu6sTf6NeJE78/YqJm64kqJiAn5ZUnui9g0Ed8SWpB9pgWDATIOE3VrxFEe0lh28SRCw",
+	"Si7YlPxQ1cbLPm6D5IaWTZpWw1+Sx11LVege5ACJo8BpQV6nxF2gJS32ejxiBgawM3+HyI+F+9YTs6Dy",
+	"ZwgACreISJJ6gN4KvvPwnCC73zrlB6Zm/0lWScHPCf2/ykYJWmatplFbOUkb+2w6WpgzaARljAsnum4T",
+	"pNr9axS7tdt7LetNitNatXZYJmitVeAZwIe/khVDF4F7/UWjwEIqCLPkOylDjn/rKd3K4uHZG78ru4Ep",
+	"wSt2Zh3Yk+VytJC1Vb3gydsHI9ja/dUCwJvV0PG8++rXYp+Y1F5Jrhg1TgCBLSUtPWl+P7P3ycVydgKf",
+	"w7rbdzwlM6uhzE6IkE51wwHcTMkMDoozxLZCy/0NBRMUN8QyXz+WFYmhlbzBobpFRiOdqwTEdm9SQ2Mg",
+	"soSABVyTgpXMoLvBU0p3Nq9hWSUB9+r/mRImLILYCZ7dUGV5kLYzWey9DLPZn97gjPafp+2s4Uc7s8V0",
+	"pqo0Fl3QhSH2zyAXHXnO5U9jlbCgqRUdg0CfpJFNgFtetZ8Ni3ew1IpqsmBWL8wbpewjwndtMcu+e6JX",
+	"simLEboNKGOIt+7cray1s7HMk48+SgakYodQWtY2YKks5ZIwYZTd/3wT4Ugu6w1YRdmKO5uA1zLOFQPa",
+	"AaICAMHL9dy/AJTnR9x/WmPooWNGKvfG7O7S0j3Nr9PY44i6HRDLPs5EntaRxlO+PhtCyaiy9IF7egb3",
+	"2nU7gfxJjFxTVeDxfmukairSCMNLv8OcNsuVIU09aGRw6418oxZl3vop7A9/ddO4P+BU9pnU4/QexWi+",
+	"ovNyjGbvFA1naWjqJGKfVbVU5rSoUrbpHv9UNqmp1lYs2sdhcfZzP9pSH7pMSEF3lHqcnSXsZuCAdUcp",
+	"3fZe6fzue8om7LbGHe06J/ktcf7rMe/1UEFgpENx/LSa5YqZ5NQ6mIHGEF03UfisHzKvaMpvnZC3Q9Rb",
+	"RhrN4I1B9GF95exsSXo139znPu6LGYpRnfL9jp8BSNTnxKz1Su4X+qme4MghuJp8lfJ5VFyMF9Fj8nRX",
+	"VSmb0GXSFX5aakk4rEBgNy5SBMx68GtWkDlbSOcTXtEbRsCLQuaMCS/egZ81QY8PMj546nTw1dQdE9od",
+	"L2hOD174Fb3PglHAwAFrvnFf3X1dxQz1nqQDFn7nlNy7Lxx7tQ9Y+BI/u8fCllYeuupHnTA/H8Cje0jC",
+	"mxboWwy4YeNde5Fl4jDArVM04A3XVk9qMHYkGBiAEMB7B4+w5TVFw4jdU+YipS1FqOmmlLSY3p3gbhHW",
+	"omFtXMEAdX3XXsIWfTXjbxLklkRMlZuc4N8JbPeGloQLz3IylKm9xXxG0fsflm24MC9fJBUS+8F9GKK7",
+	"8s4p5xvD7qFb7EqD0V385cMH8s30iLSDXFAcV2TNFSNM5LJwzpCH2tFvsmvJt/f5nUUMH9/+4h4cHmlg",
+	"QpIbPwW8gKSY6EWz/TIEztGP4u+d5rotP8jaXC3QbDnO3REMK1dxENUBnx0UkRSMbCAntJEFhqrxVhOY",
+	"RA+Y9e3fp/D2uCaa9Rjw6ZpyMxyWF+ScrVgwlLY10kBUooUA/xME5CV3PVe8SIaodbJaQthCG8jkPrRy",
+	"vYuy5Qp8coaRuZLXTOkDTOhOD0rF1VhKXpfe9MFVtKsDF3DIOSKOKUCzvaAWMn6rCWRLoG22jf5Dr8ew",
+	"foV++1pycL81Ct1c12xD4iBe+9WUnEEQH6RxTWleXi14yWYhXoVCiDuGOGfAG1nkfhEWkuDLI+yGqQHv",
+	"cc/FRsbiEUITDAUyVcj78JpkyPpdbRWIC85kgacZBt+hUhuAPIGrW0aYXZJaLuUuUkAyR0aq4puM6BWF",
+	"//fim2/hv98cv/D/faabxYLfZqSeXxeLF8/8X6laSvGCFxaR5rna1OkAhBXVq/2s/BM8TdUqSHfmfZqW",
+	"5uFEh22t2F6kO1M/aL1Inwio8Wl9KfxnLq9inGgHDrPPr+Q084BCB2s60bf3VHfuZwXbCdzwUBkCqUED",
+	"7hZAVyxlLP8rLbkFXhyd07rk67rcoNvpXiYFS519kCnHMefb0WPDL6676R95yYhLvNIZmW+cm2CbbwBv",
+	"V2zBFDjLGM1X2xEO7vYOOYvS5qonveYCkmpC1gDceWu2mcFXGM7sfhVFncq1QI51H88EMkndl64J6oLV",
+	"WDBr5hFCAXozj05DTgGheTm1wLrPQV321yBW9Z3oQJj32xAu0z5jK2HKxuSyYicYssOKzP/D+WdDtEsG",
+	"vl/Fi4IJj8kRRkAUBWCMlXu9gBx7hVayLLSLCLP/vWY1hLlQXo523+JxfnIz4U9/c/PhT3/GWfGHH93c",
+	"nYtIhWWCS/pgyaFISg6aly7PcttAAHFqzs3GC+cahojlQ+TohIhkj++WHaC3Ma/YDYcLKe49sel7zRTj",
+	"34SQV6XMaXkvbfozaPtXVF+FdKZ7bdbNBxGmLqD6cTauV1Q9HBt3SNGPUx9oWfJhlrn/IdlJdjP/Jn9m",
+	"G8uSkNKUXBtQqXy8GDX5yqVlzToS1Az0qBkGP812OWhn74nQBAh5S/CFH5SSSjvVrKMRx24QpGaPwq9W",
+	"TLFBo0S7i2BAEXJNVrQnMwMI8N4J7aZqkA1y2miGaX9g4HAeXJ/05GKoXUgB5njDM0/kAWzt4mqc6SHs",
+	"BXb2FeLD44cJwsW76+p/CmD+/xzBAHVIW+5eFqQmx05e+AVK4rzYn4TRhpeOCBB4K5dcfGAY7jeQoOWS",
+	"yibHL/4rpLr0mbm+0uTs3OfOZfDSVCunYp4ykaIr5Lc3OqwJxvfd3cDPFTeEG4hSs0oF9fYt587QREji",
+	"P++YIsOcid0EY2+6YoxUrmiMXRbEbwL+Vm12DEPJw8Ya2x2O4z/fjxXDmlxAA5Y0kUCc73CMjttcRTfe",
+	"WJq2ypbSIf0oCa1TOyIhozmuvm+aDxZW7nitpj5nB39XM9XoVCBo4irmG4tXLqSsBxH6wkj8lcdr+rtL",
+	"we89W/ebuOInk8L5Q5JTB4mJlaR7E6ZkVVPD5331Kn549xefqO6t8KfnZzqK/7IMpLLg6eZTvZi+nB4f",
+	"Z+RlXwJeLtVw5vjr8486pPy+Pv9IfmukoW1dBK59VkxrfpLNvIwMB22hj4IaelXwtATudyBVYkNQJcrS",
+	"RVkzAWYDDP/WMr9mRrdhqRxs0Y24FnItRvpUUkbOP0nP0TO7pqKQR6Q32rDKlQHIV9yw3DQY4tFe+lIe",
+	"T198O/2OlFw0t89pVcTrRpmortzaeJ3s55oJX8Yt9eIrVsm029b+nnCr0xrWwhPHE6ietQPSu9+nt9Rv",
+	"J4JG7HGX1teGV+wqKhMzYqGDsjPb3RxNX0yPJtk4F02boBm9UsCZnU1HCN5FZ//OAoRi4KeIRQfQQ8JH",
+	"fCj438nxd9+9nIzKzt0p2rf/SrrZq6mdQ5W9Amo1pTTwaOuDlDWLTaRDSfs/i3LjZIv1dlTsWjallekJ",
+	"LSpunKVml+uiMLVnOyFtPIHu7mb3zBAh60MkCvdfPgb074ajs4UZcsB6zhLcvTlcn6txhVmQQq7vYcWB",
+	"HQzue8D7kWAKZ290m02cPAJVUBYm7B/84jDe6vQ+w37wRBW9PcM/HkPZwMET+q32HrKkmGJx99CcHtFf",
+	"sxumuEmn5emmqqhK/81wU7KRSBkW8Z+1U2f2EL3HRmvr7sG5KNhtgnzLJYE/BfDKqqJibIyEM/fuznvU",
+	"GoCPCS0Vo8UGawfqjLwAVF/IRhQZeemYIkTVs2JEOS48Srt4711AobzBSAiXOmbVmjUvS9QSgcb5Gjnb",
+	"EnP3VjGY4F62vNyOvwKb+D3nGdJXQ+TI1SEv4Jqx+oqW3fJlh1sRy4i/3tXxsW3hjciGbISB4fcKaWM9",
+	"5upaSSNzWd5rcjfHVa/9pqPT3RkHBgK/Ulwxesj/dDWyHthd6+7Vg2/7JroyX4ShfU8ai/buUrfed7j3",
+	"gd35bfQ8tMEnswdbIzTcYr/BjoURr7KnQo/9+ipnyhyIyXsQ0PIuRRcLtEDtq9/6wQ29Fz5aanzVH+GY",
+	"RtckJw17CLgYI0R0KzEyRlDcwg+3dtci4tBvGGt9NfDxAScH2c7ahc6TQclB7hpXU7F9bAnt10hDU5Wd",
+	"7K+36kj76pUl12YEb8eZvZTYe04IfFbjYiv6pZfk3G+4vf550yMh25UTAjLsCA5byzVTz+TimVlLMm/A",
+	"aNKRe8dvrPUBN9Vdioq4zeL3fXfZW33gmosiVS18oLLycKZAgubgTvqL3+DkXGPcYtp0jQaTK1coo7+K",
+	"sCUCBaF98TLbFa7vHPezXRXCXuNwOgGAgSULw/2sCnTyW5GV8goCemi3PH1PQZgdbBkqfZ5NWC3z1cHf",
+	"bR0WJ8kGqs3Ys0Iitz3NofF3UBI5wR6hevWCs+iiMP5VG7rRbfrIesVEOwRzeWtGu/aKvdTX72Pv8ZIF",
+	"u/zvR5Ph9rY6OvKLb77dJRQBiFvOZvvrUEeL3zBhRQkD7xcU9TYlHis9rKEkudRsnCGyDwvwsEP39CdF",
+	"U/Lcwr+GvcXiYSC4s8visA9kmSw51pbxiCppYA2EEsvLR/Up7xPKVSarm7QeHGpCxnnhLMJ3VgxC4LaP",
+	"nlraewfPzrzRGyiihRXx9xbR6o+a7sA0gfvL8PuDcB9RZJ/Fy00+tK93UCXsQJJzOCYauR+pZPTiHCoB",
+	"aoHt7DBahBuEZYcOnxYKK38lW9JM2sYHYRpo3tuqAI1lWunG1QLGgVGhIKOo0M6LvGodWQfhAYLv7gEv",
+	"gt2aZOVQZQJw2K0hNV22pUBdOVqoyQp/uFf5jPXh2H8h13txHyYeBH5TlrvA7+f4/RmDA5fXuTefkoI1",
+	"Ze97c3pFk+W/Tsmcm4rWfgvHRy++Jjh4fyZgH9dyiw3d5wWzKnjCDCFTdeB+lIrMLLWHYkqOrH+lSa1k",
+	"niyZ8FBGvztw0aQxNz5Aij3ucqiDD5JWNma5rNoiVE7o9dqAczd4j5MvYMY1mHLJf3RrDL/EonTUMPWf",
+	"UzKzFGpnWvfYFUC3rQo8W0phB0dFqIBYM1GwYkpmJVuYMJeVK6HOFxazxgEe9m1QBiulWDphfucioag3",
+	"7qINWWxHGUUhvJ4boiVZUDUlp4j1oU6XcDV2kELby9VTMiuwfrnbij8KpACud/qnkFloEgARkIWS9ezE",
+	"daaRpJCuYBnedogTbC+oLdsQVzj0AghCFjJ1btDLC1YVcFw52Qjrc1IIDvERNtnE7iNdrTBdWrvv9XGR",
+	"UyVC34uHK96BvC4Zs/1BNcxX9PIXBbCCq4Ta7mhrgmAILR1WQM13wBvBGPoJQ/VoOvgOD5cULTTHkIy/",
+	"2XHeUEfTgiw+J8APu7WGZVYWgLIpggrpS6eQo6jXRfsag9ntIcGTVs535an91D8h4PaUOHHjsaaJxUQH",
+	"WktpcsZvmCJVow1ZMJOvCC3LEJ9qKYz6SgefKyxwL/AewvNVe87DRBbkjlse3Rdf75FiPP/1yw6CALsM",
+	"PK4g71XKRGeniMg5ArhN69D+sFUYOe4DZYmoo2pEKmLJ2n3zzf6/pTyPRB3Gk4Uz713vcbofakHBD/tW",
+	"G4hXynMW4vpSJQ1CTFCfh7gnuxcf89XeQcM+JqZueIpHz2jNZ/YVzAqqV3NphRQInWvz19/95cOHdAHT",
+	"VWMs7t3XGbCtAUvNiuhRQOVILCWWSALZtpG4g3a8S22AUQul3VvtAmIIA1ziz0DhlN/vERrV+sLiKfv2",
+	"01sKJ603npKSzlkZaCIyurRLc2ypmTaHK858GrZ591ZhGSivkqyg0u4TdxGmdppz773JG/ZaVq4v6+Oy",
+	"s5CUmAztsmJHqNgfVUiNorewzRYX1wfW6Rhnta/kDbur5cvO7w84dNUXGNm9Nyysn0p0oNFLvYvhIC3c",
+	"Cnil7lCBIGHed7Vrg0YntGG0gHZkvn7y/RLZD0Y2TSsG2UNXUpQ9jjlP6MSyzdj5pxTMtUjVJIRKh5PF",
+	"erNTVu0i9zpcf+7Lx5D95GPjtjYc8aitKrtbjQega96aulK4tNGo13tH3l3wfhi5dFMmcKvohk3cQX2A",
+	"9rQdjeDBcuR6TxPSzbcfygMFzmGZ9AcWJX1F2quURvi+1X5d/eOOXA4fakSpIIBHlZQxr6lb3/mw1IED",
+	"T7F52JtZ+BbWiRaLaYfEWP+JjzTt8aMckmH9a2j00q//9ZAjr/o1wrV1vhd98ulIB+nhMbe7T8HM3x4W",
+	"8ncrThMIwWOXp7mrFjr+jUfGsId9pw8awIkPdIjD3Ln6w5LfsKSNDGvCtl5D9D2CeK2Jlsq4CiLef4hO",
+	"xg3zfoCClfyGKVa0WkW0x5haWgaNvWWZKPpqoG1Vqbg3fB6ySMWhCs6jFp4YuZknrjmBd9eH0ekyl1E2",
+	"TKIPpaTFcTdauDcZE8Z+c8DgsWMrensVikyN0F4wJ+4qhG+O/wRiQ8Z90UtaXWvYceHVqlXVdiVMqq97",
+	"wHKH5MZ05p1fP5F6aM+xdZfde/I7jAGUBXTyuONBHfCjDzvv0lg+rdCct7Uko/5jtWILfptuyPViDC/0",
+	"1ij7wcuDPujJeuzvq97eR1+3uraeRcL+eO/iWb1VLsLcw7tOB4H31eCI4OUadEk1BnDpTQ7v7BIPMLYz",
+	"x0BrunbpZJ/Xnh5vg83UYA/RgL6jXMjGsLHx7yMMV08b5t5bpZI6p9KVawSUsPT7EfYF7hmi+tJt92fO",
+	"jMs56/k4rXcPcoUg5I016itZ16NHM4FlnsYO7ynd/hEYRlSpfWQyJReLki9Xpt/9sh9kdtT+eUJl0vSf",
+	"d7S03WEDM4z4enyB8tjuFWXydFN4WkQLQOmg1/aeUqeMrn/rFv1h46trMWvrHSXglHWf6/bbjJE6QsE9",
+	"NOGhcnz6elv8S1C/Hobk2sTuEgdqKP7yAGZ1N3bkV8Ketb0nSBsuh7ywtM3f3rKAxUnaEI7qC2v67nab",
+	"kWQmHaS4nUPhuv75GEWvPreWjLjhoxNtkyIkmMdHNFZzpaRcf1qisaO/IAXX1+lqEitGVXFVpRpG8LLk",
+	"3vjSNgHoOLPgDl29TAxoDtXwt0yrgt0w5eveHeojiuta0D0JBziC0Kjc0LWA55VOfRqolFFRda33JIK4",
+	"QLhuPsjIM7qG3KP65UGH5bb7t8jLpoB+rBY0y5I9g4FRl/p+dWZX1pRlgkb9RHXnlC7MxduMfSdHV7VE",
+	"SqONonW7S9+3OBTqoYr1d5jv96lnk41s9lTpinEyaqoeYsCsrjZwN3eqaJK1DdXxebqLbOkP7ryfsEmV",
+	"ZEDj+59nE9ere+xo8JJfWclqFGPrpHGG7w9bzYwWBcP4q0NuoGgUnfOyr5aIK8bT95exqyyVbOorzf95",
+	"t4uz5OGgU1kB6JDxtZIV77H0KLZW9l7FQTNqtqz6LXfa0OVowOqNyK+iYNUDPruT9SlCifZmMveu4rvt",
+	"ACY6cjhfjMQt+rfPbhdp/bYTp96FREDCLoJtPdReAhKXPjwk/uFgC/jIMJ5udieG9AxZjIf9H6PO8CR7",
+	"fTC9YcgV9y+gPHzwV3lYevEd7793F23VjO1wXPiD6+CmXBXqNvJvSt6D2GKvCA3R5Gh6TGTFIcuiSlQi",
+	"sq/yygWUj6Vu+JFmwhz0gdNfR3sQ0KN36ObCdwfsr6ZQb+HQpfxno1fawoity0/sI3UNnfvf2sT28bev",
+	"vg/j/sZTmX40VMLa965dzSzfHfSBjFt3CTc5tB3iSMXls7U+3Olp+MB9CR83yvXwJoK9IbBJVAWXw1uu",
+	"zWiu86rhpXGusATDce4VlsrwDplh44zMoU7fTvV4JgxDYwJUEEcRBrX1Wsl5iYS5rfv5bnP5l7doJFHk",
+	"GOuGHp+8fHn0LYYHhU7yqW2sV2gZHzNd+vueuMtKguUjZ8JggRXnW8J+4ZpUVF+7Xith6YLTkpi87i57",
+	"ErEs4isI7PNGwbl8uh5uM4UiF8wiU7IQeF7uL9hd/shL5hzJYZ5ElZk1pFrikHsU3AyrpI/SaXyfKlET",
+	"BnT7WOrIWqEZ85agRDvOfb0xV7Ji210fMWSu0yuTmwO7ZOay5sN1rXEELg2tqOxWiF6B8WVFO1Hf0cSw",
+	"4VS/8BLPkkFQEMbRQtrr6IICP8kq2WkHszuSHT83LsRSSEM0XUAEojayjmyGj9JTihmuWJWuydresAdh",
+	"L4xZVRt+dxjbE18ZeWVP3G/NgqaSCNxrxmpNKPmtkaqpAAmcPdkhAxjWAmIbWWtf8HaXRenWD7D7csAi",
+	"bxeYeRtZ9JamuNos5KhxQdhi4ZoCtMSNNkbuJVt+GwHlPYpu3U8WvccuBNOkAePeHqSXdDrZ5rWvFRUK",
+	"NbhQsHTCTa92ahX8e+mtsa7qpnN77s2W8NfzEGrr9lUPaa331kEvGiG4WH5QND/MxnFYd8FEyAg1K1/I",
+	"IKdlCfnDFRZtS+fPHSgcpWF99+g8FmSB1D1ewtESN0jLcpjr2AGR7wdHAbtvmf0YJ78VkA6To7jR0DcB",
+	"K0703XvcPrvvENj+Cc+SharrrikedE5yOeXL5egDDaHNwtVsKX0L6MDadpvGSnnd02Xa/oksGuHyJtvS",
+	"EAiCgi24YHdoJp2o7WB32olmm03Lhs7SiL5dA8tJbNmkEeGfBddWHgflXG1VeRvqJIh4+tZPgz9+bOfF",
+	"X7xpZ8dfvHJr9ATC+ecBO/d3njnkj1Co/+Wc5l7qjE8dzjzx8jGEHjhNxN3ByJPbM7tXmk3wxOFHlOHD",
+	"jz/ACuFHdxvu51/sno1Uva1bggdgqwYR/2fb0Mt+/xW+Pp2FLhxjRdnWIdVLVXAImiyhRTva1UcLy2Ab",
+	"r785iiNUty0dBaeCgJUlFNHHMkq4OtoKwehuxVDM3bfzZkTJBpzZ+BeKtUjhctZyZOMYv8Xvv08G0e77",
+	"cPD2cM9uYEybfXGYQz1z3YVeWVgjKgBoHKzatrT+00OXuodTz7+6hd6IHIKM0HA1ySZysUjWsenhOFYJ",
+	"CckRcCYoGjJnpGZKc20VAHvKOeNiSXz+UghlCBVWNjAKU9BZ0cOa0j0LdxjTWnHj2wNtRD72GaDDqP7m",
+	"qBf7xc6Lq5l6SDR3W/j++7FR+R0v6FZQhTa8oqhDt7TIfkEKaujBdKjjQE0QO9dEKG4xdARJL0Li30au",
+	"EzleE4YRKgjNr4Vcl6xYtok5RDfqht94GgipTB7hSdUnLST8uKm3G4ZZpR6aAOVj6zNtuX37ENeNQQ6R",
+	"Njy0/uEe8kLLMqClK8A1coMbkfcTfvSNAd3XNUQfYfATPq2sz9Tdj7PBCd13Ge3sd6ny+i/kqj7ATW2p",
+	"Tvz8k0w5yQZTQlbcmW+oYeGuVYNCM0H9QC0Ie/v2+WWSm7fKaXEObqf7GR72xYEXLJXxR7UUJO+SjJiR",
+	"csV2pFfItZCNSXLOoql7soq51qkn3T4F53wLLWFb4aRW7IbLRgdNbrQ/8SpdLGKg10iv7WXIhePtMtsK",
+	"HThjkCXFDGi8+caPjV0Q5x9fvT27/GmvtQxM/Ik+IC1Q3QwpxPzru0Sl2uGGe1ZF4trwXE+JZZLYkCo+",
+	"93aV9LKMChmNgOmK0Xrk0JJqc+VW2PJBDz4jwW7Dd4mgRkZrBCc1Ufo71KxdUjW3zLk9FgrVY0UOvPvR",
+	"EVu00WwfIyt8hX0r+O9uD+YYy8lcFHKKiGheWF4ZS15udIZtFQ9rqOiiLYpeRFPMNEr4gGG207FyrChg",
+	"aH49uh1EOpjG7SjYV1QjQHpYUU3k3OVTBxXyjhttkpfx1gq3DmlA/PcQjroCW92ECRLeAdkwcxc5wwPf",
+	"7cW9xHCFEcyyYJj1+Lz1prLOu99G5BQpsuy3aMpUrbWlVLIxXLC+DGFqmMg347V9uLt2VkxwX1NuENtU",
+	"IwZ15gHlxe/kYKXe3X1vQTmzUowWeoTJPLqt9rPOAukbS+/+l315maH7ZwvA5Dea5Y3iZnNpxSzvTq24",
+	"+Jhsr/yeVmjV9f2HQR0QUINYhEpEILIBk6YaHB5u2ZUx9eTTJ8z0ShSJ/xlfqBRQidhHx8eFf7FB8bO2",
+	"PSo2Jy4kPDe5WDA1JbPSt2TNTTnDmHJXQ0Y6t9vp+dn0H+If4sMKZrBjIKoA67qHw4SKyKEqH/Gt3Kbk",
+	"DCsxl1r6b70NNlcMkkloGSbIpTBKlq6JsI/4cwkIVkkmKBhItckcb5Oi3MSjdloDQ6WVnGKj4in5QSmp",
+	"3KOxn81lsSGz3//hA6n+MTkh0+n002z6DwiE5zkTqPyibXlyWtN8xZ69mB5FQSBtf1sAw+n5WRROfzI5",
+	"nh7hcLsHWvPJyeTl9Gj6EmiLWQE+PaeNWT03vthXsuvDRSNcg+7GrOzd5dTY03BBpCqYyuwf8dJOX78l",
+	"WjYqt6o/puNIgWVFC6an5L300HaxGUighTQrqASmg/+vmJI31NA59Lq2Y3x3WuLqF2pfoLbNRPitYYoz",
+	"iEzAGqCK0ZJAR3CL+tKj8FlhBQGmDbR0d6m7TJtXstig/CWMC7aDlAN02D7/VaO4j1rPPp0otIvHV9W+",
+	"/+A+17UUrnTOi6Ojh1+YFbj0rhMklHmVC4x66EAWrruF5NSi0NdHx33rhoM8/ygwlo//E5aOGo7CbROK",
+	"sID5Qa53DSyhJsESXRUuugS9Ds/nNL9GvWnJTLIwS6OEpSE40BtAKmaofbgnMb3IgJpcs43OyJwKnRGf",
+	"Fp8RTELHvC5Et4hOTIm9M7eCBRHlQvuAJKhHC6Z9CF2wFJuVm110e4UnOQjuMjfMPNNGMVp14d+G63GB",
+	"bVe3NZ4k3PEMdwWo/ej7/R9duFCrLgLY84NNFPqNI3giuL/zv0K4u3iJvYB33cvnlh3sxiOZFavinK44",
+	"jU0UZCXXpJRiSajY+MQmKx2CZOhK3fvihZjwt4iDoRAtYLW4/JmhuSFtqXpXf0uvkf12keI1HtM5lR6R",
+	"JnQX6sGOkMj1BOjxJ2ZchXXYw1carryJSYM7QxdDnhcqlDUvmUnYGjxF8dL/DesWYoM2XE4U4IoItnZw",
+	"C9mkXIUa54r5And9sHxj93OJsTZPC05sfQOulCgJ9glga2+DAJwwsdJ11N+Fa9YjgJwrVlPFosxTy95L",
+	"Rm/8q/aJuVI5zg/vWhtZR6/UV+60IHb3kZGC6yCKxLnFUvjETNXaAsnR7fevyX981CyU1MOA1//MAJl0",
+	"3IYD+QhEqselw7xq3lKIzA/kN76dXhiNCfeuapjULmN0St7467T4xEUT8BVDAe3Ja1Zk7Y3Z23L+mMgM",
+	"QdgtN47BzQBEM7LgrCxap7VFMaJXch1CiZcKkq7j9oVcE16wqpYGCo+6EoPez4d1zaIjwx8xCGn4IT35",
+	"I4I7Aa7gohIJtnzkor2Jp3hTcDstv9tLJn+VrkhT8oF9CHzTjtPdJ+UylaFBZWinZfkgzR3Cy7UIPN13",
+	"uolI+ZScLXbHBU7rylBmZLaQKmczxByUlqfkNFIxofiabjOhXdWhiNeC1xlQ3fXGcwMhRKEX1f5HPpoW",
+	"EK/wmfWA8Uwiyux+EmS2t9NCdS8uA3zHIPOKikITecOUE/v0itdRMWRuMkcXY4RF8tXSVarTxQAQ+7DA",
+	"ssdqtDwshbR4CqwF4o5j0mxkCZaMX+HQ0DOF+NfsuZvF1hPXhCUQ2EBN2340IYbas5xsl99I1f7bspEO",
+	"42lEabnATMj1DA0tULHS9YcK2XzJV/OWYXOkR3w2uMQn93Ce/J1AiXm26EiqT/Jg3jJvSBr7ZpyS9Px3",
+	"S8c/DcnLFwwlmbiDChSGtfoNOhh2eH9ATWd2QdYOE3iLWUSZ5xvLDVi56EWtHy0j8PhVU0Urhh21/75j",
+	"9LR7tGeCiE37m5qalS8zcdIWTIypbhZhRsXFWyaWZjU5Od7Von/Zwbuv02Glno4KCaKn1TAfgKJ+vf+j",
+	"99L8CAVx74dRCHVCScGoY/PBOTMWx6xydOOcEUnKbOVm7IG3YhHBh3dVM1VRgX1sS6mxvQ+maFh08yR9",
+	"LFmOzQy+XRBUyQHUhQUiiQGL6CByh++5IpZUI1n/sJcWx4ehjt/0IviFu6pHpZ5+kX9luQNUIVEG+4s3",
+	"uPj7ewLi6q4N8Z8iriAi9r8AKPep95qrMAtpt8d7iMzHBCB+43KHpuTSpT1SxaLUxy5O/eA/eu22cU/g",
+	"jgr52Vo0EfWThDscSz+ISfkt1wasvd6M65HHPlzFl1x0rEfxpTuw8cp3Sh2CWgZcDczkyNAsfuKnrGiV",
+	"fSwJ7g1FYGeKGiKghxl2uPZeaNB+fHpc6wovCwLR/QnqcQarPr65sLNODyTBJPqktkKvgGPMecWXDrgt",
+	"0PEcHWg/n1ODTQZ7nF1YdE0T6Z3ZwEKwASuUe+vwgpwKMmehU/8JgcfjpCamfKA3mA1Q4ioIFO1CZzmW",
+	"7jKgo7jYwCk5Eze05IWbyg7xgV9O8wbMc14JWWzs5iC0Fl2kL775lrzjr/qw5xWc/3EYT7zCZ+Y6uPQH",
+	"Wpac9eKsbEwuK9Y+6GsuwNTFIebkCXAZt+0dVB3Lodfa9uCzZgY9ZH3acIdYeUpZ1+UGNL3QWSuITaVc",
+	"W8yuFctZwUTOUCGGwPwiVCO0xA68h6rkIDsBNqGth4oN3CgayhCZZSsRW/3AHtGSOvgUImSyjr67oLx0",
+	"e/r66HvUyF1Us3MW91JHuI/HxG9c4Unw+700B2D3U2N16191OU/o7iWqKZ2XFf2uvSjuAzq83vrc9S/t",
+	"R3dojahDySb7cduDSNZMuGAF+0/o4dW2GA1J4JGgMCU/3GI5+E63RXQZ1SwRVnCBOwxdMHf019R9tkOe",
+	"+w+hFvt4/bM9rHYb+zK0TrgsSwve/eXDh3CKCB+g+0UPNviU/37KF64F0/jRG7YFzcyFlwzCmZwZhzNg",
+	"skMNlhvvTglODRYVL+gixqWR9VNiRQ5NQ78MvACP4UikaOhKyusRkQLOhPCVdrm+obYbBDERAKqLW8Y0",
+	"NMhQL6bkAok8UpVZ2dAru+LMEa9dSFtgYd7o51HFXI7qSA3MHf5p7JZWZbO3+LahfiODYH3+OyZZfep/",
+	"5rNS0mIGb3iG6cIzohgtoqxul3QLsknIIQc7jfC58Z1kChdC5yqFeEclmWFa8gyqM8d9s1z0kHv8ekpm",
+	"Lkt5hiGIikFCMpmBobJs6MzKUOGn6e0MadAMs5xn4QNuIGQHc/UlLaDEDvkBrAh4MV3P6+G4ernmJl+F",
+	"rOdBW6vFnjbnLWFspT55ot/cuh+PXVL4p0/Z/oT6KDLT+bDxdnWzWPBb5IVY6SHs+LeGQbyU27L2J390",
+	"C7GD15pqXxz9y6DFbyUF6R2Rn9Do7aafbs2Yek5Lqip9EFXGT+LKSWdvdhEW6gDi5J+DtoblxpJXBd1N",
+	"p6MvHRrD+IvPJt8cvRyFDjeUl1AHIY4Tn5z8/ZckucWeRe6GO1F34BXqAE5fP/8dNKdhsmvPGsKPT8/P",
+	"fCoFRgTgLejWqtXVMXWI1e1aU9C+gcckc1lwlyr1P5c/v3cGNox8JAWrGVppYHp41SFYAEf62qQlza91",
+	"O8qX1Xe7+eboZQ+S6etdgpggev6uBmlIkmqM0U/vGQJ6H/30waNP/5WexkUjCHVBLYgWMh1Ok3gi2N/F",
+	"FfpLv443yqobUrBInfhKk5zmK1aE8Gsfpg6x0GksfG3XOs3LRzJotNWIR6HLoaztiYFsoeDv/PT12/be",
+	"98GXu4sd5F3/ZEpaxghNweVa9wGQ+wq6hyh87adnb1IK3yOxOrfbL5HXSQnx5XGh6jFg7pdRLr0cYtia",
+	"awhbyH21OstqsNKFXJAj5znWbVoQpPoNIYS+E0b8vFhoZsEzavRbu8H7I884nIEieD14UtMl+xeTiGIr",
+	"j1yMpvyyqqhLUBwwOrkUAyCFEK6In7liPyKKg4X6lyKXhYvVFUE6sRjmvUphgiVzUcqQ7hQkJdeTB+sw",
+	"GV6xKTmFdsTUijdZVG6PVBSyhNWmtfcLtu4NVwD44uKTL0BkORx5T11Lmb6UCHfx/A6c7bFw+BR8NxFW",
+	"yf6kmh0Mhqqgz/OS8moPFu/2sve+bSxXhe9HLIkGQRxekI9tX4sQOMwVUWzJtUU5vaJqG7PtTh4SrzNS",
+	"S635vHQY7p9bqMK7i+A/2Tt5bTfyiFKWXeQ1XvsToLld/U+KWr4zyMtDQiDABcr6eN0MrKTTB8dmuJOW",
+	"seox6Fs35YDsfQoUzeGgCpmBHie3sJE06C9C7F0wk/vgLyaM1VAzYF+W+yMb68Wg86YsHxmBYIknQp9R",
+	"DP4xmHVrIfIEyNntoVu/A+MYtMHIiT1kz1IzjAWEVOLWyOvfgW7ynDFLxs628l4GcOMCln5k7Lhw57uP",
+	"KufuCGNXFMvtqy8eHrS41W7FyijLsu1GPgDUa479hcfG8UTdACJ3WApkf+bQCvWxYIUCM7ry/oBaN7jg",
+	"D9DDglu3VxM7gwxe59T46cOH8+AT7FG634YpP5fiHDy7X7KZWNZMtFc7DDWXUND/AH+O0rIWUq2pKjp0",
+	"1MmKTvMYSUxPC6vSPt7TtPO7nsP3eJk9SVVPqTMURUjokD1B/f1Afv47LwZzRg6DdRKyb7i2Vz8q3wP9",
+	"QglbPC8+b66H2QbxgW65B+apLoVjX/ZGEtBG8byfAqMu7NrBuZgdgxbQta/94tpl+MJuuyB+5xZ5bHuU",
+	"2+eXQHovV3LthBO36WEwyRumn0PI+LAUG7LtMWFXX8e1MexrpNcMEyPjhPUpuRyIZseI5TaeHepaRLYs",
+	"CJaCjsQ94Jc37BS2/pj0W7quj09gSsJI/j3RmdNHoO2yNm3osEtb6WDAGKyas+VQivil1c8dHW8TA1fO",
+	"RONWn5IP9rcuHStEYiIaWQWuFcHR1dtWcXEzuMIfAyj0ij1ezSa/xgXO/RRYZJfH1vx98Vvdi4KKDlQQ",
+	"LgrfpMuXY1M+I9FD58FRD2BBqF8AamCMwTUsYNyPbD9aHBZyTSTG64YF5qyUYhkMjXF/8oGCFP3I9Bo3",
+	"8rjY5BZ5ImS6AHb32akSHvog3BCuFPPeik/OHOTD9FzUCBQrI43utdK9R0r4qDcOawzkPD78RWM2VGsk",
+	"4wLdLHv1bgwJvMJ491H33qaPaNfgB9rk0bpmVHkjDk6LxD5Kc4QAzCRYsDmmSyO8i1cUJzi3v/yMrnJc",
+	"9dI1XvsC1f5I9owBBcl0CMQk/mSTukniiSsIE2dkTsmp8MFnLkh21ZqroLxEqz8Etw/Uoeij2pfMbCHM",
+	"Y5HuzjJ/REOdA9kdcGCLhuhR1GPe8NI848In/cSRnr6CQx91+HyGvL4mvl+QGc/d7wFxDe6L57559GiT",
+	"OvZ8ar3j2G3HSNVnWne9lX13r8d8uX9YA/sl2l8OeaDPXUe1zwDbj23vtv+F7p2gK+uxwMVayQN6lFTk",
+	"L/KSHAPsXmRt7HMAs++chEUD+2HrlnpETcl3Pv0DwtTdHliL8bqdeXYUdVaMFldcFOx2VNwZsHJVYSB+",
+	"W/csxJf5ksmlXBKY1ZXKk1B9EkuUQO+0boutOVtIxWKzfhpTLhgtzmCzj6xq4SI9jBkO9ljKFsMEM+5O",
+	"OQg6L1gNFKwL7k1XHgYJr/EN4PFZHnD/7ZJf+rvBULfQPLPoiql7rl42rpnb2OjeBS8NU/cI7b3AJf8w",
+	"kb1wni8ssBeBmGw0r5u5PQAUC19INQZ9ruRilG4Do7Hwwi3NDaAK1wGj/sbLIodoM1/whd3WVBR93BYR",
+	"6efFnVDpR1j0AS0he/off0m5AQCnYcA7e+UDpX84h9qXkv/ht/tFA1mHO98P5s+e/hEaXPxhuIQ70RfG",
+	"J4K/dLyVxFs1e1Hmo3d4XjM0aWlfPRtDVU/Pz7zTote4iSvcBTlOz8/+6nr/fE6C8cXavwMquNZ0z1Dw",
+	"tt8FA/YehPBN+5PYgGUaMEDCFb6C3viIbqCAU9c0F4uZrhhVZs6omZL32DnENwcvpbzmYunSRX2lUTsb",
+	"4YYYKXvQybXmf9znP+isDkUCH9Xn5eLUVrzGFfeDbVywKVdkxZerZ2tqIMdEXev+m/7fwKaUc2lJm24N",
+	"uyRApLLcY5QPMvRSDS0qnIM5qpmH6mIfqHCxR38WuMwXACv7mnavtXOVe+DnFat+G8dPNErwwiq3SPQu",
+	"P766fH1x9uqHOGKRQxeReWNccpmQdtzp6z/3gDSs/3jmyXaNP6KBEuODHRxrjCKSo0Xp6LO7ydPONvkQ",
+	"NpjLzmb+OEJ2dKwvTdKOIXKIuB1/N2SICZjlsWc/YtzRtPIUGnm07S9ayt5BA9/4dRgLGjGCu1y6nDzC",
+	"rJrFu3JBaM4Xuq/GW0kjy8do1f+tvHKPXIQOS3GhyXuZysigEnSXuLgi3w1r3vCy2A4twVqzii34rWsF",
+	"TGas+u32ajYlP9B8RZRcuz6RToMPUWy11BxzBsV2D1yIlFG+myQVG9K01+MqVDGRc6bTNSIfKLRlEMsw",
+	"3ILr3gBQd9kPV5E/ikDpqQ/nQhJCSd/hyIQPcYFFXwRRb5fp7evP4WiBRxKXtAMRaanavXb+c+95H0xE",
+	"wlGAXZnrQ6ZCXUJEtSduSePObGlDVJb2SRpq6L6IlQgt9uHBhQN+24wOikp36nadhCbU9m9Zpwy0/ork",
+	"TBm+sC8J+2LtBr5hmdBXG1KwBW1K6BqjooX91KFPSTxlZjWay7M//fTxHJiOlWJh8BZCYjHqqDA6htEK",
+	"xgroWY3d88mpaJfzzcx3p4F8RbG000B7KumaYkhsuQeltvF57JQ3BR7ctm6y62hDN5CO3WjWdr9FGxZe",
+	"N7QjMLws3b2wYkp+Fp1uUdhNZ0UtTYyAMaN5OUvfRegCg8/JrgtrgqIgK246HTI8vvU94H1P92/gGpTu",
+	"AHYWdluXEHyOTzFVKHS9omaSpSQ4JprK4jKFKm0xQtgfu21Hsr3OtMdUJC4cxPp4AUK47V0RIPw0VAPq",
+	"jcKe9vRxsU9GDkVYdIKTu50qQ+tw4OGuZBPH5+efKDyN7fYD5CxqYZWBoaI/5/X/gHgQJcv5XrQci16i",
+	"s2AoR/aCeUPMv0QVph6e096t4zoYUfZETMfHy+zvN66YoVywYijJ+Q383vn73fi2tSImTEIlR00q6srI",
+	"BHvG7N9mrSLi/oxjG6g3Mvv3y/97+XyWahjGqLjw29tD2U5dW/1WD06RMvzrg4ogD9g9DIzcvSRKNOBI",
+	"cS1bNKFgSnwiHEOM2EWGCM8C5H75lA1rM1Kg9QZrFG3NGCs0WC2UnNMNyiU+pMTpL0Va2RiLQu/DBSto",
+	"+Syh+VAfKkm0lcWo4ySnyclRZtGIV5Y7HgUk4sKwJTSl26nv/Y7e2tERjH1cRWppsA+mVz4+smvjbPDT",
+	"UbyX48ReHpfr4s2PNNs9gAo2EiEt4fNu8Oe/ozHmak+lhzfb7dLRhBskuZAeHpqaA82Msszbjitdi5Ad",
+	"7rqd+23vYvIbJevekJqErhUO9TkUrnBAqn2vr89W4j1Fl1KWlhB+4sCPLd4OSLpECd2pEBlpasNBZC8K",
+	"xbRm0IHYoHgfcjLhqSKEBwr3WF3w8VvbRavsS9O871v0wcK+64g/W0L5DfLrXjAUjaJzXnKzIRV0Iyy4",
+	"vsasVxRhc8Nv7F9DA3+UgqghK1kW0GhVAxBM1DUafd3w/Fw/nEBD3DPuNJWeEi8/tXkDRDP7Hg0rN8nm",
+	"N+ozADdeZiAiAR2dDwbj8b7TCOJG0bwf4pcgt6NQAMXv5dzqCxZ4pOQi6vFV0/yamSwqVOcqYhYRpXa2",
+	"DvtUnV8N1HCojA1dUeYSVCFHzQGPnChppQuIXsoIdYthz1wUYu2HQ7KIb7niNqUYWFKkJLqU63KTuSl3",
+	"2xxiQZSCcEFmFdeaFTNf7F+wWwO3sItnH+BWR/QxaUP5esSLmHP01/HP7iaBw5jDJv4QwU64sKFe2cj9",
+	"OS0dfduRjr779uu90lH2e4+xYKs+LMIYckeQWAGST8kp/sMr3GhAg6TxUPrP8gV4PQr1dIsB2FpTGwlI",
+	"Mff6My6jB7Qb1jl4RW89d//66PtvswdVbm6fieIwGgUoWpwD2veLg/AoMnj/8QeBADyJvgM7QXu6e7WR",
+	"Gw+IjMPrHmkDgTskXl5Cm7bQo8lhw05cfXi9dtE+p6+d6wOu+IQE4cOKPRBJ+INp3XcXbyFDMsKPNMJl",
+	"I7I2sLOXRzNX0Qj8lmiylmUBzUi5SmVbWV0rINjjRwNc4G6RxY2MBMCTPZxmuffW7TOHZrbevVdTrddS",
+	"oWMnXThCA/+3r3wpjWGC+G/QbyHLIvzGe/C8Lpd49cyc+yXHaIgP4Y17+OiA92wdTnEfe2x8b5qZL6T7",
+	"o+/v7TdvuYwgtKjQMaX67bg31V4lqmKVVJuMLKWSjbGyNOS1W1G4KaFTaFAQyI/dLsSNKJl2rfUgs3MW",
+	"OZb7nMp/rR5T4/nru8dTdO7dpP1P0sfWR7tJq0M31fNlPuDAaRzJXlI1t5qV6zYmVaeQXCPsThyIQzcC",
+	"BIdYEr3RhlUPBdbXuIXJo7JlWKKfMdPKMm77QNyZF4o9kTHc7dVDqBfMtZLg03MMove9nrtxHU5dK5kz",
+	"7Rzas7xuZsTNh03FF07TxXybVmxxCtGWS9tpnYLWeiXN7nt3wSO7SNEGkWD1PVRMXp9/DLvhbd/QBOq4",
+	"sz0Mg/L+57xuJtlkxWg9ySa0LCW8tUDmJtlkXkoobF41BhPXV1YfzxWjhiV807vC7JtOgaDovNl9ldLj",
+	"WCf99mCF9ChAHp2avk2gXJDZUhIjZUlqu9dZRo4tzF7gB+zW9G23YPNm2e/Z8Ht9scfL8cvT9txz8Hka",
+	"dZFeW1G6Dsi+TRC6AYS/T4DDf7QM/uTvv9ib00zd9Ktsobs1CO4wtkD9sJB5UzFhTkhB9WouqSrIfxx/",
+	"d/Tdy/+M4n6MkiXR0mqyFgkaVU5OJs9pzbESod2A2/Hv6ZuFZvbQHshoUtF85WxSDoOwFmC2W0nVVdHz",
+	"HZi4IlJxLImF3KyUtIB8L0sAoxm7wQ+pqV1SoyNzXHlNPZokSOu7319sO46iz4LjaPezV20EhfP5e0Oo",
+	"YojbMCVKatGUQXhLUBpqKMJ1VvouoxVfKmrYjPAKm1RgPKmjvnMlr1G9drOfwajE3K9d/lybNRZfsSuX",
+	"vfvZmTBMCVq6LL45M2vGRMjGc7MBa8L+4Q4jIbDJmS79YLuzjKyhRiv222kr44J1tVbyxpntuSHXAnyx",
+	"0QS5lNfc1TzF/bg4gqjhiWuKHRVenZGlxFuTghE7KKrijJOtsGAMmfnmrs9+VLJ69pOsmJsv/OGDdL+G",
+	"EFuw960lzKq99w+D6KKywforItcCB03juZiqZj4U7IIuDDFMVR6NfJ1X+9mUnGLmo2vvRGRjCsAw+wWU",
+	"w8U0STyeq4WLUTdtKLjUJiOLlt27NrABMTEe+dMvn/5fAAAA//8=",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

@@ -158,6 +158,10 @@ func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 			node := strings.TrimPrefix(a.ID, "node_down.")
 			t.Kind, t.Node, name = api.TroubleKindNodeAway, &node, ""
 			t.Message = "The node is down. Its persistent sessions and queued messages are unavailable until it returns."
+			if r := m.replication(); r != nil && r.Copies > 1 {
+				t.Figures["copies"] = float64(r.Copies)
+				t.Message = "The node is down. The other nodes take over its persistent sessions and queued messages if they have a quorum of the copies."
+			}
 		case a.ID == "cluster_no_leader":
 			t.Kind, name = api.TroubleKindNoMajority, ""
 			t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed."
@@ -477,12 +481,19 @@ func (m *Monitor) alerts(ctx context.Context, _ struct{}) (api.Troubles, error) 
 	}, nil
 }
 
+// clusterAlarms are the alarms that describe the whole cluster, so that several nodes raise them for one cause.
+var clusterAlarms = map[string]bool{"under_replicated": true, "replication_recommended": true, "replication_racks": true}
+
 // causeOf returns the key by which the alerts of different nodes are merged. Alerts about the same client, plugin or
 // certificate merge, and alerts about a node itself do not.
 func causeOf(t api.Trouble) string {
 	switch t.Kind {
 	case api.TroubleKindNoMajority, api.TroubleKindDefaultPassword:
 		return string(t.Kind)
+	case api.TroubleKindAlarm:
+		if clusterAlarms[deref(t.Name)] {
+			t.Node = nil
+		}
 	case api.TroubleKindSlowConsumer, api.TroubleKindQueueFull, api.TroubleKindBusyTopic, api.TroubleKindReconnects, api.TroubleKindRefusedLogins,
 		api.TroubleKindRefusedTopics, api.TroubleKindPluginUnhealthy, api.TroubleKindCertificateEnds:
 		if t.Figures["clients"] == 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
@@ -22,6 +23,8 @@ type Gauges struct {
 	Alerts Counts
 	// Certificates has the certificate expiry time of each TLS listener.
 	Certificates map[string]time.Time
+	// Replication is the node's view of replication, or nil if the node is not in a cluster.
+	Replication *nodeapi.Replication
 }
 
 // Counts are numbers by name, then by severity.
@@ -45,7 +48,7 @@ func ReadGauges(ctx context.Context, s *admin.Service) (Gauges, error) {
 
 // gauges handles askGauges on this node.
 func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
-	g := Gauges{Alarms: Counts{}, Alerts: Counts{}}
+	g := Gauges{Alarms: Counts{}, Alerts: Counts{}, Replication: m.replication()}
 	for _, a := range m.o.Engine.Alarms().List() {
 		name, _, _ := strings.Cut(a.ID, ".")
 		g.Alarms.add(name, a.Severity, 1)

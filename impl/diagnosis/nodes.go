@@ -87,16 +87,16 @@ func (m *Monitor) Remove(ctx context.Context, node string) error {
 }
 
 // state handles askState on this node.
-func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) {
+func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 	info, err := m.admin.Node(ctx, "")
 	if err != nil {
-		return api.NodeState{}, err
+		return nodeReport{}, err
 	}
 	store, fault := m.o.Engine.StoreStats()
-	s := api.NodeState{
+	s := nodeReport{NodeState: api.NodeState{
 		Node: m.o.Node, Running: true, Release: nonZero(info.Release), Uptime: new(int64(info.Uptime.Seconds())), Clients: new(int64(info.Clients)),
 		Sessions: new(m.o.Engine.Stats().Sessions.Count), Durability: nonZero(api.NodeStateDurability(store.Durability)), DiskUsed: new(store.Bytes),
-	}
+	}}
 	if fault != nil {
 		s.DiskFault = new(fault.Error())
 	}
@@ -129,6 +129,7 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) 
 		return s, nil // the node is not in a cluster
 	}
 	s.Note = c.Note
+	s.addReplication(c.Replication)
 	if d := c.Drain; d != nil {
 		s.Draining, s.Drained, s.Left = new(true), new(d.Done), new(int64(d.Sessions+d.Messages+d.Delayed))
 		s.Note = cmp.Or(d.Note, s.Note)
@@ -147,19 +148,22 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) 
 
 // Nodes lists all nodes by name, including those that are down.
 func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
-	reply, err := admin.Ask[api.NodeState](ctx, m.admin, "", askState, struct{}{})
+	reply, err := admin.Ask[nodeReport](ctx, m.admin, "", askState, struct{}{})
 	if err != nil {
 		return api.Nodes{}, err
 	}
 	out := api.Nodes{Items: []api.NodeState{}, Majority: m.admin.Raft().HasLeader}
+	var hosted []nodeapi.Home
 	for _, of := range reply {
 		of.Value.Self = of.Node == m.o.Node
-		out.Items = append(out.Items, of.Value)
+		out.Items = append(out.Items, of.Value.NodeState)
+		hosted = append(hosted, of.Value.Hosted...)
 	}
 	var c nodeapi.ClusterStatus
 	if m.o.Members != nil {
 		c, _ = m.o.Members.Status() // without a cluster, this is the only node
 	}
+	out.Replication = mergeReplication(c.Replication, hosted)
 	for _, peer := range c.Members {
 		i := slices.IndexFunc(out.Items, func(s api.NodeState) bool { return s.Node == peer.Name })
 		if i < 0 {

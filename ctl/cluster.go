@@ -58,7 +58,8 @@ func (s *session) clusterCommand() *cobra.Command {
 	})
 	drain.Flags().BoolVar(&stop, "stop", false, "end the drain and accept clients again")
 	return group("cluster", "Manage the cluster's membership",
-		leaf("status", "Show the cluster's nodes with their roles and states", s.clusterStatus),
+		leaf("status", "Show the cluster's nodes and the copies of their sessions", s.clusterStatus),
+		s.safeToStopCommand(),
 		join,
 		drain,
 		leave,
@@ -134,10 +135,16 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+	st := a.Value
+	if hasCopies(st.Replication) {
+		s.addLags(cmd.Context(), st.Replication)
+		if a.Raw, err = withReplication(a.Raw, st.Replication); err != nil {
+			return err
+		}
+	}
 	if s.json {
 		return printJSON(cmd.OutOrStdout(), a.Raw)
 	}
-	st := a.Value
 	leader := "none"
 	if st.Leader != nil {
 		leader = *st.Leader
@@ -166,5 +173,11 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 			return err
 		}
 	}
-	return p.end()
+	if err := p.end(); err != nil {
+		return err
+	}
+	if st.Replication == nil || len(st.Members) < 2 && !hasCopies(st.Replication) {
+		return nil
+	}
+	return s.printReplication(cmd, st.Node, st.Replication)
 }

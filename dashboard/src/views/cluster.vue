@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The cluster's nodes and the links between them, with actions to drain or remove a node.
+// The cluster's nodes, the copies of their sessions and the links between them, with actions to drain or remove a node.
 import { computed } from 'vue'
 import { unwrap, lacewing, type Schemas } from '../api'
 import { bytes, count, millis, plain, rate, share, span } from '../format'
@@ -11,11 +11,15 @@ import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 type Node = Schemas['NodeState']
+type Home = Schemas['Home']
 const c = t.cluster
 const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/nodes', { signal })), 5)
 const nodes = computed(() => data.value?.items)
 const linked = computed(() => nodes.value?.filter((n) => n.links?.length) ?? [])
 const link = (from: Node, name: string) => from.links?.find((l) => l.node === name)
+const replication = computed(() => ((nodes.value?.length ?? 0) > 1 ? data.value?.replication : undefined))
+const replicated = computed(() => !!replication.value && (replication.value.copies > 1 || replication.value.homes.some((h) => h.copies.length > 1)))
+const judged = computed(() => nodes.value?.filter((n) => n.safe_to_stop !== undefined))
 
 const slow = 100 // milliseconds; clients notice a slower disk sync
 const full = (n: Node) => n.disk_free !== undefined && n.disk_free < 1e9
@@ -50,12 +54,22 @@ const columns: Column<Node>[] = [
 	{ id: 'uptime', head: c.uptime, text: (n) => span(n.uptime), numeric: true, from: 'l' },
 	{ id: 'do', head: '', numeric: true },
 ]
+const homeColumns: Column<Home>[] = [
+	{ id: 'owner', head: c.home, about: c.about.home },
+	{ id: 'host', head: c.host, about: c.about.host },
+	{ id: 'state', head: t.clients.state, wraps: true },
+	{ id: 'copies', head: c.copies, about: c.about.copies, wraps: true },
+]
+const stopColumns: Column<Node>[] = [
+	{ id: 'node', head: t.clients.node },
+	{ id: 'safe', head: c.safe_to_stop, about: c.about.safe_to_stop, wraps: true },
+]
 </script>
 
 <template>
 	<h1 class="unseen">{{ t.menu.cluster }}</h1>
 	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
-	<p v-if="data && !data.majority" class="critical" role="alert">■ {{ c.no_majority }}</p>
+	<p v-if="data && !data.majority" class="critical" role="alert">■ {{ replicated ? c.no_majority_replicated : c.no_majority }}</p>
 	<Table :label="t.menu.cluster" :columns="columns" :rows="nodes" :by="(n) => n.node">
 		<template #node="{ row }"><Name :text="row.node" /></template>
 		<template #state="{ row }">
@@ -84,6 +98,47 @@ const columns: Column<Node>[] = [
 			</template>
 		</template>
 	</Table>
+	<section v-if="replication">
+		<h2>{{ c.replication }}</h2>
+		<p v-if="!replicated" class="quiet">{{ c.not_replicated }}</p>
+		<template v-else>
+			<p class="quiet">{{ c.wanted_copies(replication.copies) }}</p>
+			<Table :label="c.replication" :columns="homeColumns" :rows="replication.homes" :by="(h) => h.id">
+				<template #owner="{ row }"><Name :text="row.owner" /></template>
+				<template #host="{ row }">
+					<Name v-if="row.host" :text="row.host" />
+					<span v-else class="quiet">–</span>
+				</template>
+				<template #state="{ row }">
+					<span v-if="row.state === 'down'" class="critical">■ {{ c.home_states.down }}</span>
+					<span v-else-if="row.state !== 'serving'" class="warning">▲ {{ c.home_states[row.state] }}</span>
+					<span v-else>✓ {{ c.home_states.serving }}</span>
+					<span v-if="row.under_replicated" class="warning"> · ▲ {{ c.under_replicated }}</span>
+				</template>
+				<template #copies="{ row }">
+					<div v-for="(copy, i) in row.copies" :key="i">
+						<Name :text="copy.node" />
+						<span class="quiet">{{ copy.rack ? ` · ${plain(copy.rack)}` : '' }} · {{ c.copy_roles[copy.role] }}</span>
+						<span v-if="!copy.up" class="critical"> · ■ {{ c.unreachable }}</span>
+						<template v-if="copy.lag !== undefined && copy.role !== 'leader'"> · {{ c.lag(count(copy.lag)) }}</template>
+					</div>
+				</template>
+			</Table>
+		</template>
+	</section>
+	<section v-if="replicated && judged?.length">
+		<h2>{{ c.maintenance }}</h2>
+		<Table :label="c.maintenance" :columns="stopColumns" :rows="judged" :by="(n) => n.node">
+			<template #node="{ row }"><Name :text="row.node" /></template>
+			<template #safe="{ row }">
+				<span v-if="row.safe_to_stop">✓ {{ c.safe }}</span>
+				<template v-else>
+					<span class="warning">▲ {{ c.unsafe }}</span>
+					<span v-for="reason in row.reasons" :key="reason" class="quiet" lang="en"> · {{ reason }}</span>
+				</template>
+			</template>
+		</Table>
+	</section>
 	<section v-if="linked.length">
 		<h2>{{ c.links }}</h2>
 		<div class="rows" tabindex="0" role="region" :aria-label="c.links">

@@ -1161,6 +1161,44 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveResult'}}}
         '503': {$ref: '#/components/responses/Unavailable'}
 
+  /peer/moves/begin_batch:
+    post:
+      operationId: peer_move_begin_batch
+      tags: [Members]
+      summary: Begin the moves of several sessions
+      description: >-
+        Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without
+        this operation responds with 404, and the caller then moves the sessions one by one.
+      security: []
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveRequests'}}}
+      responses:
+        '200':
+          description: 'The state of each session, in request order.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveOffers'}}}
+        '409': {$ref: '#/components/responses/Refused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+
+  /peer/moves/commit_batch:
+    post:
+      operationId: peer_move_commit_batch
+      tags: [Members]
+      summary: Commit the moves of several sessions
+      description: >-
+        Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is
+        idempotent.
+      security: []
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveCommits'}}}
+      responses:
+        '200':
+          description: 'The outcome of each move, in request order.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveResults'}}}
+        '409': {$ref: '#/components/responses/Refused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+
 components:
   securitySchemes:
     adminUser: {type: http, scheme: basic, description: Name and password of an admin user.}
@@ -1981,6 +2019,45 @@ components:
       properties:
         done: {type: boolean, x-go-type-skip-optional-pointer: true}
         except: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: true}
+
+    PeerMoveRequests:
+      type: object
+      required: [moves]
+      properties:
+        moves: {type: array, maxItems: 256, items: {$ref: '#/components/schemas/PeerMoveRequest'}}
+
+    PeerMoveOffers:
+      type: object
+      required: [offers]
+      properties:
+        offers: {type: array, items: {$ref: '#/components/schemas/PeerMoveOffer'}}
+
+    PeerMoveOffer:
+      type: object
+      properties:
+        state: {$ref: '#/components/schemas/PeerMoveState'}
+      description: An offer without a state means that the session cannot move now.
+
+    PeerMoveCommits:
+      type: object
+      required: [moves, nodes]
+      properties:
+        moves: {type: array, maxItems: 256, items: {$ref: '#/components/schemas/PeerBatchedCommit'}}
+        nodes: {type: array, items: {type: string}, description: IDs of all homes to which the calling home has links.}
+
+    PeerBatchedCommit:
+      type: object
+      required: [client_id, fence, token]
+      properties:
+        client_id: {type: string}
+        fence: {$ref: '#/components/schemas/PeerFence'}
+        token: {type: string, description: Identifies the move.}
+
+    PeerMoveResults:
+      type: object
+      required: [results]
+      properties:
+        results: {type: array, items: {$ref: '#/components/schemas/PeerMoveResult'}}
 
     PeerAdmission:
       type: object

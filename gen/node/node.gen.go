@@ -999,6 +999,17 @@ type PeerAuthor struct {
 	Zone         string    `json:"zone,omitempty"`
 }
 
+// PeerBatchedCommit defines model for PeerBatchedCommit.
+type PeerBatchedCommit struct {
+	ClientId string `json:"client_id"`
+
+	// Fence Orders the claims to a client ID.
+	Fence PeerFence `json:"fence"`
+
+	// Token Identifies the move.
+	Token string `json:"token"`
+}
+
 // PeerClient defines model for PeerClient.
 type PeerClient struct {
 	Bridge      bool      `json:"bridge"`
@@ -1239,6 +1250,24 @@ type PeerMoveCommit struct {
 	Token string `json:"token"`
 }
 
+// PeerMoveCommits defines model for PeerMoveCommits.
+type PeerMoveCommits struct {
+	Moves []PeerBatchedCommit `json:"moves"`
+
+	// Nodes IDs of all homes to which the calling home has links.
+	Nodes []string `json:"nodes"`
+}
+
+// PeerMoveOffer An offer without a state means that the session cannot move now.
+type PeerMoveOffer struct {
+	State *PeerMoveState `json:"state,omitempty"`
+}
+
+// PeerMoveOffers defines model for PeerMoveOffers.
+type PeerMoveOffers struct {
+	Offers []PeerMoveOffer `json:"offers"`
+}
+
 // PeerMoveRelease defines model for PeerMoveRelease.
 type PeerMoveRelease struct {
 	At int64 `json:"at"`
@@ -1262,10 +1291,20 @@ type PeerMoveRequest struct {
 	Username *string `json:"username,omitempty"`
 }
 
+// PeerMoveRequests defines model for PeerMoveRequests.
+type PeerMoveRequests struct {
+	Moves []PeerMoveRequest `json:"moves"`
+}
+
 // PeerMoveResult defines model for PeerMoveResult.
 type PeerMoveResult struct {
 	Done   bool     `json:"done,omitempty"`
 	Except []string `json:"except,omitempty"`
+}
+
+// PeerMoveResults defines model for PeerMoveResults.
+type PeerMoveResults struct {
+	Results []PeerMoveResult `json:"results"`
 }
 
 // PeerMoveState defines model for PeerMoveState.
@@ -1974,8 +2013,14 @@ type PeerMoveAdoptJSONRequestBody = PeerAdoption
 // PeerMoveBeginJSONRequestBody defines body for PeerMoveBegin for application/json ContentType.
 type PeerMoveBeginJSONRequestBody = PeerMoveRequest
 
+// PeerMoveBeginBatchJSONRequestBody defines body for PeerMoveBeginBatch for application/json ContentType.
+type PeerMoveBeginBatchJSONRequestBody = PeerMoveRequests
+
 // PeerMoveCommitJSONRequestBody defines body for PeerMoveCommit for application/json ContentType.
 type PeerMoveCommitJSONRequestBody = PeerMoveCommit
+
+// PeerMoveCommitBatchJSONRequestBody defines body for PeerMoveCommitBatch for application/json ContentType.
+type PeerMoveCommitBatchJSONRequestBody = PeerMoveCommits
 
 // PeerSetPluginConfigJSONRequestBody defines body for PeerSetPluginConfig for application/json ContentType.
 type PeerSetPluginConfigJSONRequestBody = PeerPluginConfig
@@ -2461,6 +2506,24 @@ type ClientInterface interface {
 	// Corresponds with POST /peer/moves/begin (the `PeerMoveBegin` operationId).
 	PeerMoveBegin(ctx context.Context, body PeerMoveBeginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// PeerMoveBeginBatchWithBody Begin the moves of several sessions
+	//
+	// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+	PeerMoveBeginBatchWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PeerMoveBeginBatch Begin the moves of several sessions
+	//
+	// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+	PeerMoveBeginBatch(ctx context.Context, body PeerMoveBeginBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// PeerMoveCommitWithBody Commit a session move
 	//
 	// From now on, the session belongs to the calling node. The request is idempotent.
@@ -2478,6 +2541,24 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /peer/moves/commit (the `PeerMoveCommit` operationId).
 	PeerMoveCommit(ctx context.Context, body PeerMoveCommitJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PeerMoveCommitBatchWithBody Commit the moves of several sessions
+	//
+	// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+	PeerMoveCommitBatchWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PeerMoveCommitBatch Commit the moves of several sessions
+	//
+	// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+	PeerMoveCommitBatch(ctx context.Context, body PeerMoveCommitBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerNode Get this node's information
 	//
@@ -3677,6 +3758,44 @@ func (c *APIClient) PeerMoveBegin(ctx context.Context, body PeerMoveBeginJSONReq
 	return c.Client.Do(req)
 }
 
+// PeerMoveBeginBatchWithBody Begin the moves of several sessions
+//
+// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+func (c *APIClient) PeerMoveBeginBatchWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPeerMoveBeginBatchRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PeerMoveBeginBatch Begin the moves of several sessions
+//
+// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+func (c *APIClient) PeerMoveBeginBatch(ctx context.Context, body PeerMoveBeginBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPeerMoveBeginBatchRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // PeerMoveCommitWithBody Commit a session move
 //
 // From now on, the session belongs to the calling node. The request is idempotent.
@@ -3705,6 +3824,44 @@ func (c *APIClient) PeerMoveCommitWithBody(ctx context.Context, contentType stri
 // Corresponds with POST /peer/moves/commit (the `PeerMoveCommit` operationId).
 func (c *APIClient) PeerMoveCommit(ctx context.Context, body PeerMoveCommitJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPeerMoveCommitRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PeerMoveCommitBatchWithBody Commit the moves of several sessions
+//
+// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+func (c *APIClient) PeerMoveCommitBatchWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPeerMoveCommitBatchRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PeerMoveCommitBatch Commit the moves of several sessions
+//
+// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+func (c *APIClient) PeerMoveCommitBatch(ctx context.Context, body PeerMoveCommitBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPeerMoveCommitBatchRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -5689,6 +5846,46 @@ func NewPeerMoveBeginRequestWithBody(server string, contentType string, body io.
 	return req, nil
 }
 
+// NewPeerMoveBeginBatchRequest calls the generic PeerMoveBeginBatch builder with application/json body
+func NewPeerMoveBeginBatchRequest(server string, body PeerMoveBeginBatchJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPeerMoveBeginBatchRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPeerMoveBeginBatchRequestWithBody constructs an http.Request for the PeerMoveBeginBatch method, with any body, and a specified content type
+func NewPeerMoveBeginBatchRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/peer/moves/begin_batch")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewPeerMoveCommitRequest calls the generic PeerMoveCommit builder with application/json body
 func NewPeerMoveCommitRequest(server string, body PeerMoveCommitJSONRequestBody) (*http.Request, error) {
 	var bodyReader io.Reader
@@ -5710,6 +5907,46 @@ func NewPeerMoveCommitRequestWithBody(server string, contentType string, body io
 	}
 
 	operationPath := fmt.Sprintf("/peer/moves/commit")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewPeerMoveCommitBatchRequest calls the generic PeerMoveCommitBatch builder with application/json body
+func NewPeerMoveCommitBatchRequest(server string, body PeerMoveCommitBatchJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPeerMoveCommitBatchRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPeerMoveCommitBatchRequestWithBody constructs an http.Request for the PeerMoveCommitBatch method, with any body, and a specified content type
+func NewPeerMoveCommitBatchRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/peer/moves/commit_batch")
 	if operationPath[0] == '/' {
 		operationPath = "." + operationPath
 	}
@@ -7754,6 +7991,24 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /peer/moves/begin (the `PeerMoveBegin` operationId).
 	PeerMoveBeginWithResponse(ctx context.Context, body PeerMoveBeginJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveBeginResponse, error)
 
+	// PeerMoveBeginBatchWithBodyWithResponse Begin the moves of several sessions
+	//
+	// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+	PeerMoveBeginBatchWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerMoveBeginBatchResponse, error)
+
+	// PeerMoveBeginBatchWithResponse Begin the moves of several sessions
+	//
+	// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+	PeerMoveBeginBatchWithResponse(ctx context.Context, body PeerMoveBeginBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveBeginBatchResponse, error)
+
 	// PeerMoveCommitWithBodyWithResponse Commit a session move
 	//
 	// From now on, the session belongs to the calling node. The request is idempotent.
@@ -7771,6 +8026,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with POST /peer/moves/commit (the `PeerMoveCommit` operationId).
 	PeerMoveCommitWithResponse(ctx context.Context, body PeerMoveCommitJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveCommitResponse, error)
+
+	// PeerMoveCommitBatchWithBodyWithResponse Commit the moves of several sessions
+	//
+	// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+	PeerMoveCommitBatchWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerMoveCommitBatchResponse, error)
+
+	// PeerMoveCommitBatchWithResponse Commit the moves of several sessions
+	//
+	// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+	PeerMoveCommitBatchWithResponse(ctx context.Context, body PeerMoveCommitBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveCommitBatchResponse, error)
 
 	// PeerNodeWithResponse Get this node's information
 	//
@@ -9767,6 +10040,61 @@ func (r PeerMoveBeginResponse) ContentType() string {
 	return ""
 }
 
+type PeerMoveBeginBatchResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PeerMoveOffers
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+	// JSON503 the response for an HTTP 503 `application/json` response
+	JSON503 *Unavailable
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PeerMoveBeginBatchResponse) GetJSON200() *PeerMoveOffers {
+	return r.JSON200
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PeerMoveBeginBatchResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetJSON503 returns the response for an HTTP 503 `application/json` response
+func (r PeerMoveBeginBatchResponse) GetJSON503() *Unavailable {
+	return r.JSON503
+}
+
+// GetBody returns the raw response body bytes
+func (r PeerMoveBeginBatchResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PeerMoveBeginBatchResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PeerMoveBeginBatchResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PeerMoveBeginBatchResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type PeerMoveCommitResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -9809,6 +10137,61 @@ func (r PeerMoveCommitResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r PeerMoveCommitResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PeerMoveCommitBatchResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PeerMoveResults
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+	// JSON503 the response for an HTTP 503 `application/json` response
+	JSON503 *Unavailable
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PeerMoveCommitBatchResponse) GetJSON200() *PeerMoveResults {
+	return r.JSON200
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PeerMoveCommitBatchResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetJSON503 returns the response for an HTTP 503 `application/json` response
+func (r PeerMoveCommitBatchResponse) GetJSON503() *Unavailable {
+	return r.JSON503
+}
+
+// GetBody returns the raw response body bytes
+func (r PeerMoveCommitBatchResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PeerMoveCommitBatchResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PeerMoveCommitBatchResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PeerMoveCommitBatchResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -12303,6 +12686,36 @@ func (c *ClientWithResponses) PeerMoveBeginWithResponse(ctx context.Context, bod
 	return ParsePeerMoveBeginResponse(rsp)
 }
 
+// PeerMoveBeginBatchWithBodyWithResponse Begin the moves of several sessions
+//
+// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+func (c *ClientWithResponses) PeerMoveBeginBatchWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerMoveBeginBatchResponse, error) {
+	rsp, err := c.PeerMoveBeginBatchWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePeerMoveBeginBatchResponse(rsp)
+}
+
+// PeerMoveBeginBatchWithResponse Begin the moves of several sessions
+//
+// Has the effect of `peer_move_begin` for each session, but waits for the journal only once. A release without this operation responds with 404, and the caller then moves the sessions one by one.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /peer/moves/begin_batch (the `PeerMoveBeginBatch` operationId).
+func (c *ClientWithResponses) PeerMoveBeginBatchWithResponse(ctx context.Context, body PeerMoveBeginBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveBeginBatchResponse, error) {
+	rsp, err := c.PeerMoveBeginBatch(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePeerMoveBeginBatchResponse(rsp)
+}
+
 // PeerMoveCommitWithBodyWithResponse Commit a session move
 //
 // From now on, the session belongs to the calling node. The request is idempotent.
@@ -12331,6 +12744,36 @@ func (c *ClientWithResponses) PeerMoveCommitWithResponse(ctx context.Context, bo
 		return nil, err
 	}
 	return ParsePeerMoveCommitResponse(rsp)
+}
+
+// PeerMoveCommitBatchWithBodyWithResponse Commit the moves of several sessions
+//
+// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+func (c *ClientWithResponses) PeerMoveCommitBatchWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerMoveCommitBatchResponse, error) {
+	rsp, err := c.PeerMoveCommitBatchWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePeerMoveCommitBatchResponse(rsp)
+}
+
+// PeerMoveCommitBatchWithResponse Commit the moves of several sessions
+//
+// Has the effect of `peer_move_commit` for each session, but waits for the journal only once. The request is idempotent.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /peer/moves/commit_batch (the `PeerMoveCommitBatch` operationId).
+func (c *ClientWithResponses) PeerMoveCommitBatchWithResponse(ctx context.Context, body PeerMoveCommitBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveCommitBatchResponse, error) {
+	rsp, err := c.PeerMoveCommitBatch(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePeerMoveCommitBatchResponse(rsp)
 }
 
 // PeerNodeWithResponse Get this node's information
@@ -14123,6 +14566,46 @@ func ParsePeerMoveBeginResponse(rsp *http.Response) (*PeerMoveBeginResponse, err
 	return response, nil
 }
 
+// ParsePeerMoveBeginBatchResponse parses an HTTP response from a PeerMoveBeginBatchWithResponse call
+func ParsePeerMoveBeginBatchResponse(rsp *http.Response) (*PeerMoveBeginBatchResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PeerMoveBeginBatchResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PeerMoveOffers
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
+		var dest Unavailable
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON503 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParsePeerMoveCommitResponse parses an HTTP response from a PeerMoveCommitWithResponse call
 func ParsePeerMoveCommitResponse(rsp *http.Response) (*PeerMoveCommitResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -14143,6 +14626,46 @@ func ParsePeerMoveCommitResponse(rsp *http.Response) (*PeerMoveCommitResponse, e
 			return nil, err
 		}
 		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
+		var dest Unavailable
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON503 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePeerMoveCommitBatchResponse parses an HTTP response from a PeerMoveCommitBatchWithResponse call
+func ParsePeerMoveCommitBatchResponse(rsp *http.Response) (*PeerMoveCommitBatchResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PeerMoveCommitBatchResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PeerMoveResults
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
 		var dest Unavailable
@@ -15518,9 +16041,15 @@ type ServerInterface interface {
 	// PeerMoveBegin Begin a session move
 	// (POST /peer/moves/begin)
 	PeerMoveBegin(ctx echo.Context) error
+	// PeerMoveBeginBatch Begin the moves of several sessions
+	// (POST /peer/moves/begin_batch)
+	PeerMoveBeginBatch(ctx echo.Context) error
 	// PeerMoveCommit Commit a session move
 	// (POST /peer/moves/commit)
 	PeerMoveCommit(ctx echo.Context) error
+	// PeerMoveCommitBatch Commit the moves of several sessions
+	// (POST /peer/moves/commit_batch)
+	PeerMoveCommitBatch(ctx echo.Context) error
 	// PeerNode Get this node's information
 	// (GET /peer/node)
 	PeerNode(ctx echo.Context) error
@@ -16012,12 +16541,30 @@ func (w *ServerInterfaceWrapper) PeerMoveBegin(ctx echo.Context) error {
 	return err
 }
 
+// PeerMoveBeginBatch converts echo context to params.
+func (w *ServerInterfaceWrapper) PeerMoveBeginBatch(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PeerMoveBeginBatch(ctx)
+	return err
+}
+
 // PeerMoveCommit converts echo context to params.
 func (w *ServerInterfaceWrapper) PeerMoveCommit(ctx echo.Context) error {
 	var err error
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.PeerMoveCommit(ctx)
+	return err
+}
+
+// PeerMoveCommitBatch converts echo context to params.
+func (w *ServerInterfaceWrapper) PeerMoveCommitBatch(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PeerMoveCommitBatch(ctx)
 	return err
 }
 
@@ -16689,6 +17236,8 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/peer/moves/begin", wrapper.PeerMoveBegin, options.OperationMiddlewares["peer_move_begin"]...)
 	router.POST(options.BaseURL+"/peer/moves/adopt", wrapper.PeerMoveAdopt, options.OperationMiddlewares["peer_move_adopt"]...)
 	router.POST(options.BaseURL+"/peer/moves/commit", wrapper.PeerMoveCommit, options.OperationMiddlewares["peer_move_commit"]...)
+	router.POST(options.BaseURL+"/peer/moves/begin_batch", wrapper.PeerMoveBeginBatch, options.OperationMiddlewares["peer_move_begin_batch"]...)
+	router.POST(options.BaseURL+"/peer/moves/commit_batch", wrapper.PeerMoveCommitBatch, options.OperationMiddlewares["peer_move_commit_batch"]...)
 
 }
 
@@ -18209,6 +18758,56 @@ func (response PeerMoveBegin503JSONResponse) VisitPeerMoveBeginResponse(w http.R
 	return err
 }
 
+type PeerMoveBeginBatchRequestObject struct {
+	Body *PeerMoveBeginBatchJSONRequestBody
+}
+
+type PeerMoveBeginBatchResponseObject interface {
+	VisitPeerMoveBeginBatchResponse(w http.ResponseWriter) error
+}
+
+type PeerMoveBeginBatch200JSONResponse PeerMoveOffers
+
+func (response PeerMoveBeginBatch200JSONResponse) VisitPeerMoveBeginBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerMoveBeginBatch409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PeerMoveBeginBatch409JSONResponse) VisitPeerMoveBeginBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerMoveBeginBatch503JSONResponse struct{ UnavailableJSONResponse }
+
+func (response PeerMoveBeginBatch503JSONResponse) VisitPeerMoveBeginBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(503)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PeerMoveCommitRequestObject struct {
 	Body *PeerMoveCommitJSONRequestBody
 }
@@ -18234,6 +18833,56 @@ func (response PeerMoveCommit200JSONResponse) VisitPeerMoveCommitResponse(w http
 type PeerMoveCommit503JSONResponse struct{ UnavailableJSONResponse }
 
 func (response PeerMoveCommit503JSONResponse) VisitPeerMoveCommitResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(503)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerMoveCommitBatchRequestObject struct {
+	Body *PeerMoveCommitBatchJSONRequestBody
+}
+
+type PeerMoveCommitBatchResponseObject interface {
+	VisitPeerMoveCommitBatchResponse(w http.ResponseWriter) error
+}
+
+type PeerMoveCommitBatch200JSONResponse PeerMoveResults
+
+func (response PeerMoveCommitBatch200JSONResponse) VisitPeerMoveCommitBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerMoveCommitBatch409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PeerMoveCommitBatch409JSONResponse) VisitPeerMoveCommitBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerMoveCommitBatch503JSONResponse struct{ UnavailableJSONResponse }
+
+func (response PeerMoveCommitBatch503JSONResponse) VisitPeerMoveCommitBatchResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -20008,9 +20657,15 @@ type StrictServerInterface interface {
 	// PeerMoveBegin Begin a session move
 	// (POST /peer/moves/begin)
 	PeerMoveBegin(ctx context.Context, request PeerMoveBeginRequestObject) (PeerMoveBeginResponseObject, error)
+	// PeerMoveBeginBatch Begin the moves of several sessions
+	// (POST /peer/moves/begin_batch)
+	PeerMoveBeginBatch(ctx context.Context, request PeerMoveBeginBatchRequestObject) (PeerMoveBeginBatchResponseObject, error)
 	// PeerMoveCommit Commit a session move
 	// (POST /peer/moves/commit)
 	PeerMoveCommit(ctx context.Context, request PeerMoveCommitRequestObject) (PeerMoveCommitResponseObject, error)
+	// PeerMoveCommitBatch Commit the moves of several sessions
+	// (POST /peer/moves/commit_batch)
+	PeerMoveCommitBatch(ctx context.Context, request PeerMoveCommitBatchRequestObject) (PeerMoveCommitBatchResponseObject, error)
 	// PeerNode Get this node's information
 	// (GET /peer/node)
 	PeerNode(ctx context.Context, request PeerNodeRequestObject) (PeerNodeResponseObject, error)
@@ -21241,6 +21896,52 @@ func (sh *strictHandler) PeerMoveBegin(ctx echo.Context) error {
 	return nil
 }
 
+// PeerMoveBeginBatch operation middleware
+func (sh *strictHandler) PeerMoveBeginBatch(ctx echo.Context) error {
+	var request PeerMoveBeginBatchRequestObject
+
+	var body PeerMoveBeginBatchJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PeerMoveBeginBatch(ctx.Request().Context(), request.(PeerMoveBeginBatchRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PeerMoveBeginBatch")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PeerMoveBeginBatchResponseObject); ok {
+		return validResponse.VisitPeerMoveBeginBatchResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // PeerMoveCommit operation middleware
 func (sh *strictHandler) PeerMoveCommit(ctx echo.Context) error {
 	var request PeerMoveCommitRequestObject
@@ -21281,6 +21982,52 @@ func (sh *strictHandler) PeerMoveCommit(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(PeerMoveCommitResponseObject); ok {
 		return validResponse.VisitPeerMoveCommitResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PeerMoveCommitBatch operation middleware
+func (sh *strictHandler) PeerMoveCommitBatch(ctx echo.Context) error {
+	var request PeerMoveCommitBatchRequestObject
+
+	var body PeerMoveCommitBatchJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PeerMoveCommitBatch(ctx.Request().Context(), request.(PeerMoveCommitBatchRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PeerMoveCommitBatch")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PeerMoveCommitBatchResponseObject); ok {
+		return validResponse.VisitPeerMoveCommitBatchResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -22341,285 +23088,291 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7H1rcxs3luhfQXG3KrtVbVqyk2yi+2VlO5lox3Y0kj1Tt2ZSItgNkoi6gQ6AFsVJ+b/fwjkAGk2im009",
-	"rHHu7lRtLAmN1zk478fvk1xWtRRMGD05+X1SU0UrZpiCn95ybZhg6j2tmP25YDpXvDZcisnJ5MOKkdKN",
-	"+EoTs6kZoaIgglaMUE30Sq4F4YKYFSPaUNPojOgmX9k/zqrfjDkxeU3YrWFK0HKWEakIN9FMtCgU09r+",
-	"vpbKpL4+/u67l7PpJJtwu6WamtUkmwjYL/4nmyj2W8MVKyYnRjUsm+h8xSpqz1Nx8ZaJpVlNTo6ziV12",
-	"cjLRRnGxnHz6lE3OGVOn52d/ZUrDkVM3cIN/JHIB5zw9P8vIC7vjl2FXvzVMbdpt0ZoP74re8qqpJicv",
-	"M7tD/PeLsD8uDFsyFTb4uuRMmLM36e3l8Fdy9qZvNzjgiheDe0rfzY+8NEztLnxKjKx5Thbw976V8a93",
-	"WPYtr7jZXfUd3hsRTTVnygJEybXuW72ESUbB4fgI/i+CxlEvNH5eLDRLbO59Z1PESKKved23OYmz7MHd",
-	"fXs5L5slF+f2Se9uCP8IjzUja25WFmftf2VjSK3Ygt/27a6GTw8C3Cc7WNdSaAaU5b00P8pGFPbfuRSG",
-	"CbgzWtclz6nd4vNfNT65dtJ/V2wxOZn82/OWZj3Hv+rnP1JeNorhUrvPQDEtG5UzUkimiZCGsFuuzXTi",
-	"ruqCLRrNHm478Dr2bem3hmlD1lQTxX5luWHFlNi/zGWxISuqCSUVzVdcsGeK0YLOS0aYUlKRay4K2PtD",
-	"7/tOe34vzYqLJWw5X1GxZAVhtzmrDVmvqAG6WDGt6ZIRTTcadv5R0MaspOL/3Nm+YbfmeV1SvrXxBFJ1",
-	"t/hasYIJw2mpCVWMVFxruzGL2UqKpV/4hvLS3ubnvracCot6c0Y0UzesIEKup+SCGbUhJTWWPigiBaFC",
-	"mhVTRMiCTeE5u4XsPk7znGl9KvQaSW+tZM2U4fiwaPg9E5Y6/H1Cy1KuJ3Zbwr5hvhRSsckvO/wum8w3",
-	"aR7ino7jcAXLueV4J4QSpAQZcr7Xby3BZ/iTakqmLfOnxMhrJoC52z8saFnOaX5NNDOGW5gkdlLxsuSa",
-	"5VIUOoI8UnY7YL3apPlDS5L+bs+T+QvZmrM9vpxbNLZznublj7zsEXT86YixGI34X0pasMIeoAuDRXKW",
-	"07mWZWMYsUKKhbK9DYRw4gbg/gbZiL9guFRextPEjCC+ENiYnzt1Ba8aXhrkDAnUyg2/YdG1z6UsGRX2",
-	"Q/uWr6QqUtLAudTc/tNv1o61rxRfGoGvMisgKosPhBpyPCWnc23lloVUAc3w6gMBN/Ta3qUygGWdOaeT",
-	"iFcf715LNqFrmkD2iDSQgtVMFEzknGmP+h7dvRhqhdWCGjqnmoUtcxirGFAgIQUAhhtW6b1MA6Z/z1hh",
-	"t+g2TZWim8k2Wfl9F2OEE9KH34STiePJMg/ZFEa8LhttmHqjHDXeAq2SS5TQFwGdv9KksKPDhaxX+G7w",
-	"z4Qj+GCMe/9dPCtYSTfIFPqQf+bGXNXNvOR6NfP8RePDgjUK91gRDoYUDSMbZoDHbkglb5gVw2Jam9m9",
-	"5iviZmXa7rqakrOFZcXMrv4VPHxGdSRK6Ka26gmsBtRvY7F5QxALrB6jWJizIFKUm+426cLSfm6Ag5Zs",
-	"YVJvOZsUUiToyt9WDA4AtNleqr1hi10lMzFRiF6rv6yhKw4X+lvDGlbgYexzbK9LZ/ZFaLjKgmimLVvQ",
-	"ZL2SmrXf28Nrw8uSKNkYVhCzUrJZrtrzp08rpEmelhp7wHkp82tLLsKxk2TUb2ropGHjuMsYMumdaS5y",
-	"2NpCqoqaycmkoIY9Mxye1vD7w28dLKP9RUDJwgsYeJD/I1MkeiFV7i5tQZvSTE4WtNRsWyZ5w3VOVdGe",
-	"8ytNKmaopWVpjLGDUnoePgr//HPcWwYquqU0/72S2swC7w/6/AJIpxvudHv7jR1+Yn8ElZ7dUovFk5MJ",
-	"q367/e/jo6n93zES90HFvUPx7NYHbvIto8jVulcp5Hr/RcK3hFcVKzg1rNzgc59TUTgGH5DL/iFJpFIX",
-	"/ql/u+/gxhPcGe82AaT20iMSHd999679NZ988/K/jlJvqpBrcRXewJaoxKsgKJbUirxSGJob1DBjiWfM",
-	"28kmPMUGLMk8e5ORJRNMUUtSnJLhzrbgShsUKJJE4VfJBfKXcZso2Q0r02LhglHTKEZgCLKbwOgcW9Bp",
-	"IlJycb0756WhJlyg15nsUDJnZs2Ywxv37CxOGdRuaykKSw7hemPpKfF3+/hYuZiSmVU6LO+kQreb95Pn",
-	"10KuS1ZYhDVSEl3KdblxItnlx1enr/9sGeiaclyJIyI5taOpJ9nEzj9BjElqHF5m6X/pu4KxTArXZCGt",
-	"nsMUUQy1OOTega6ReRMJjzcSeaPfbcloAVqC/YMC9MTpkttWjbCiS1oUvumzFr6lOVtbGLgR073MAoxy",
-	"TmLz77tdwCOmu5N2WwPE7oLl8iZFPiLO0bGpNRr0VaOaPkLVUTBgloH1L8EMvLu8I0eJx05bguIG7bKG",
-	"vEzSKa7hsJtYG66oaKgdrg01PLfIKXQSyIUXeYdE9o54DKSCFvuOgWN2xWPlZGOR1gjxWcJtjdImuvwi",
-	"oVCkeXorTnrpdEVFUTJPacCSkdzggMAWC/+WXthXsJAqs8oSFRswH6XVYBZMMvvOexEN/YTw3SMt+x15",
-	"2T7b2l4s6lpKZ7kFoa2UwzWxrAQsTIKBlIOGARSIF0pWxEEzoB9CI5u4ZSbIjfBf7sMENm49M/9aHAxj",
-	"VPcHb/El+RplWYLxLkEIFGPF1XxjAl1ADsmF+fbrESaG6PP0yo1IrpvbP0QUtW8BHJea+ofFgoEi+1qK",
-	"BV8mRKS5bBKm+TftT/6JXrPNLjpmk9tnS/nM/vKZvub1Mwnf0PJZLe1uFZrBP2UTWtdpcSGyMKKbrBEF",
-	"U07rvPjh8gM5PT8jNy+dGVWHzXSNC/ZXJKcCVUkwJ6IVZNsQdPDOV9L0vxnqtgWmF00Y3HfwGVArZmzJ",
-	"XBFbvGabpNlCKu6sTf6NeJE78/YqJm64kqJiAn5ZUnui9g0Ed8SWpB9pgWDATIOE3VrxFEe0lh28SRCw",
-	"Si7YlPxQ1cbLPm6D5IaWTZpWw1+Sx11LVege5ACJo8BpQV6nxF2gJS32ejxiBgawM3+HyI+F+9YTs6Dy",
-	"ZwgACreISJJ6gN4KvvPwnCC73zrlB6Zm/0lWScHPCf2/ykYJWmatplFbOUkb+2w6WpgzaARljAsnum4T",
-	"pNr9axS7tdt7LetNitNatXZYJmitVeAZwIe/khVDF4F7/UWjwEIqCLPkOylDjn/rKd3K4uHZG78ru4Ep",
-	"wSt2Zh3Yk+VytJC1Vb3gydsHI9ja/dUCwJvV0PG8++rXYp+Y1F5Jrhg1TgCBLSUtPWl+P7P3ycVydgKf",
-	"w7rbdzwlM6uhzE6IkE51wwHcTMkMDoozxLZCy/0NBRMUN8QyXz+WFYmhlbzBobpFRiOdqwTEdm9SQ2Mg",
-	"soSABVyTgpXMoLvBU0p3Nq9hWSUB9+r/mRImLILYCZ7dUGV5kLYzWey9DLPZn97gjPafp+2s4Uc7s8V0",
-	"pqo0Fl3QhSH2zyAXHXnO5U9jlbCgqRUdg0CfpJFNgFtetZ8Ni3ew1IpqsmBWL8wbpewjwndtMcu+e6JX",
-	"simLEboNKGOIt+7cray1s7HMk48+SgakYodQWtY2YKks5ZIwYZTd/3wT4Ugu6w1YRdmKO5uA1zLOFQPa",
-	"AaICAMHL9dy/AJTnR9x/WmPooWNGKvfG7O7S0j3Nr9PY44i6HRDLPs5EntaRxlO+PhtCyaiy9IF7egb3",
-	"2nU7gfxJjFxTVeDxfmukairSCMNLv8OcNsuVIU09aGRw6418oxZl3vop7A9/ddO4P+BU9pnU4/QexWi+",
-	"ovNyjGbvFA1naWjqJGKfVbVU5rSoUrbpHv9UNqmp1lYs2sdhcfZzP9pSH7pMSEF3lHqcnSXsZuCAdUcp",
-	"3fZe6fzue8om7LbGHe06J/ktcf7rMe/1UEFgpENx/LSa5YqZ5NQ6mIHGEF03UfisHzKvaMpvnZC3Q9Rb",
-	"RhrN4I1B9GF95exsSXo139znPu6LGYpRnfL9jp8BSNTnxKz1Su4X+qme4MghuJp8lfJ5VFyMF9Fj8nRX",
-	"VSmb0GXSFX5aakk4rEBgNy5SBMx68GtWkDlbSOcTXtEbRsCLQuaMCS/egZ81QY8PMj546nTw1dQdE9od",
-	"L2hOD174Fb3PglHAwAFrvnFf3X1dxQz1nqQDFn7nlNy7Lxx7tQ9Y+BI/u8fCllYeuupHnTA/H8Cje0jC",
-	"mxboWwy4YeNde5Fl4jDArVM04A3XVk9qMHYkGBiAEMB7B4+w5TVFw4jdU+YipS1FqOmmlLSY3p3gbhHW",
-	"omFtXMEAdX3XXsIWfTXjbxLklkRMlZuc4N8JbPeGloQLz3IylKm9xXxG0fsflm24MC9fJBUS+8F9GKK7",
-	"8s4p5xvD7qFb7EqD0V385cMH8s30iLSDXFAcV2TNFSNM5LJwzpCH2tFvsmvJt/f5nUUMH9/+4h4cHmlg",
-	"QpIbPwW8gKSY6EWz/TIEztGP4u+d5rotP8jaXC3QbDnO3REMK1dxENUBnx0UkRSMbCAntJEFhqrxVhOY",
-	"RA+Y9e3fp/D2uCaa9Rjw6ZpyMxyWF+ScrVgwlLY10kBUooUA/xME5CV3PVe8SIaodbJaQthCG8jkPrRy",
-	"vYuy5Qp8coaRuZLXTOkDTOhOD0rF1VhKXpfe9MFVtKsDF3DIOSKOKUCzvaAWMn6rCWRLoG22jf5Dr8ew",
-	"foV++1pycL81Ct1c12xD4iBe+9WUnEEQH6RxTWleXi14yWYhXoVCiDuGOGfAG1nkfhEWkuDLI+yGqQHv",
-	"cc/FRsbiEUITDAUyVcj78JpkyPpdbRWIC85kgacZBt+hUhuAPIGrW0aYXZJaLuUuUkAyR0aq4puM6BWF",
-	"//fim2/hv98cv/D/faabxYLfZqSeXxeLF8/8X6laSvGCFxaR5rna1OkAhBXVq/2s/BM8TdUqSHfmfZqW",
-	"5uFEh22t2F6kO1M/aL1Inwio8Wl9KfxnLq9inGgHDrPPr+Q084BCB2s60bf3VHfuZwXbCdzwUBkCqUED",
-	"7hZAVyxlLP8rLbkFXhyd07rk67rcoNvpXiYFS519kCnHMefb0WPDL6676R95yYhLvNIZmW+cm2CbbwBv",
-	"V2zBFDjLGM1X2xEO7vYOOYvS5qonveYCkmpC1gDceWu2mcFXGM7sfhVFncq1QI51H88EMkndl64J6oLV",
-	"WDBr5hFCAXozj05DTgGheTm1wLrPQV321yBW9Z3oQJj32xAu0z5jK2HKxuSyYicYssOKzP/D+WdDtEsG",
-	"vl/Fi4IJj8kRRkAUBWCMlXu9gBx7hVayLLSLCLP/vWY1hLlQXo523+JxfnIz4U9/c/PhT3/GWfGHH93c",
-	"nYtIhWWCS/pgyaFISg6aly7PcttAAHFqzs3GC+cahojlQ+TohIhkj++WHaC3Ma/YDYcLKe49sel7zRTj",
-	"34SQV6XMaXkvbfozaPtXVF+FdKZ7bdbNBxGmLqD6cTauV1Q9HBt3SNGPUx9oWfJhlrn/IdlJdjP/Jn9m",
-	"G8uSkNKUXBtQqXy8GDX5yqVlzToS1Az0qBkGP812OWhn74nQBAh5S/CFH5SSSjvVrKMRx24QpGaPwq9W",
-	"TLFBo0S7i2BAEXJNVrQnMwMI8N4J7aZqkA1y2miGaX9g4HAeXJ/05GKoXUgB5njDM0/kAWzt4mqc6SHs",
-	"BXb2FeLD44cJwsW76+p/CmD+/xzBAHVIW+5eFqQmx05e+AVK4rzYn4TRhpeOCBB4K5dcfGAY7jeQoOWS",
-	"yibHL/4rpLr0mbm+0uTs3OfOZfDSVCunYp4ykaIr5Lc3OqwJxvfd3cDPFTeEG4hSs0oF9fYt587QREji",
-	"P++YIsOcid0EY2+6YoxUrmiMXRbEbwL+Vm12DEPJw8Ya2x2O4z/fjxXDmlxAA5Y0kUCc73CMjttcRTfe",
-	"WJq2ypbSIf0oCa1TOyIhozmuvm+aDxZW7nitpj5nB39XM9XoVCBo4irmG4tXLqSsBxH6wkj8lcdr+rtL",
-	"we89W/ebuOInk8L5Q5JTB4mJlaR7E6ZkVVPD5331Kn549xefqO6t8KfnZzqK/7IMpLLg6eZTvZi+nB4f",
-	"Z+RlXwJeLtVw5vjr8486pPy+Pv9IfmukoW1dBK59VkxrfpLNvIwMB22hj4IaelXwtATudyBVYkNQJcrS",
-	"RVkzAWYDDP/WMr9mRrdhqRxs0Y24FnItRvpUUkbOP0nP0TO7pqKQR6Q32rDKlQHIV9yw3DQY4tFe+lIe",
-	"T198O/2OlFw0t89pVcTrRpmortzaeJ3s55oJX8Yt9eIrVsm029b+nnCr0xrWwhPHE6ietQPSu9+nt9Rv",
-	"J4JG7HGX1teGV+wqKhMzYqGDsjPb3RxNX0yPJtk4F02boBm9UsCZnU1HCN5FZ//OAoRi4KeIRQfQQ8JH",
-	"fCj438nxd9+9nIzKzt0p2rf/SrrZq6mdQ5W9Amo1pTTwaOuDlDWLTaRDSfs/i3LjZIv1dlTsWjallekJ",
-	"LSpunKVml+uiMLVnOyFtPIHu7mb3zBAh60MkCvdfPgb074ajs4UZcsB6zhLcvTlcn6txhVmQQq7vYcWB",
-	"HQzue8D7kWAKZ290m02cPAJVUBYm7B/84jDe6vQ+w37wRBW9PcM/HkPZwMET+q32HrKkmGJx99CcHtFf",
-	"sxumuEmn5emmqqhK/81wU7KRSBkW8Z+1U2f2EL3HRmvr7sG5KNhtgnzLJYE/BfDKqqJibIyEM/fuznvU",
-	"GoCPCS0Vo8UGawfqjLwAVF/IRhQZeemYIkTVs2JEOS48Srt4711AobzBSAiXOmbVmjUvS9QSgcb5Gjnb",
-	"EnP3VjGY4F62vNyOvwKb+D3nGdJXQ+TI1SEv4Jqx+oqW3fJlh1sRy4i/3tXxsW3hjciGbISB4fcKaWM9",
-	"5upaSSNzWd5rcjfHVa/9pqPT3RkHBgK/Ulwxesj/dDWyHthd6+7Vg2/7JroyX4ShfU8ai/buUrfed7j3",
-	"gd35bfQ8tMEnswdbIzTcYr/BjoURr7KnQo/9+ipnyhyIyXsQ0PIuRRcLtEDtq9/6wQ29Fz5aanzVH+GY",
-	"RtckJw17CLgYI0R0KzEyRlDcwg+3dtci4tBvGGt9NfDxAScH2c7ahc6TQclB7hpXU7F9bAnt10hDU5Wd",
-	"7K+36kj76pUl12YEb8eZvZTYe04IfFbjYiv6pZfk3G+4vf550yMh25UTAjLsCA5byzVTz+TimVlLMm/A",
-	"aNKRe8dvrPUBN9Vdioq4zeL3fXfZW33gmosiVS18oLLycKZAgubgTvqL3+DkXGPcYtp0jQaTK1coo7+K",
-	"sCUCBaF98TLbFa7vHPezXRXCXuNwOgGAgSULw/2sCnTyW5GV8goCemi3PH1PQZgdbBkqfZ5NWC3z1cHf",
-	"bR0WJ8kGqs3Ys0Iitz3NofF3UBI5wR6hevWCs+iiMP5VG7rRbfrIesVEOwRzeWtGu/aKvdTX72Pv8ZIF",
-	"u/zvR5Ph9rY6OvKLb77dJRQBiFvOZvvrUEeL3zBhRQkD7xcU9TYlHis9rKEkudRsnCGyDwvwsEP39CdF",
-	"U/Lcwr+GvcXiYSC4s8visA9kmSw51pbxiCppYA2EEsvLR/Up7xPKVSarm7QeHGpCxnnhLMJ3VgxC4LaP",
-	"nlraewfPzrzRGyiihRXx9xbR6o+a7sA0gfvL8PuDcB9RZJ/Fy00+tK93UCXsQJJzOCYauR+pZPTiHCoB",
-	"aoHt7DBahBuEZYcOnxYKK38lW9JM2sYHYRpo3tuqAI1lWunG1QLGgVGhIKOo0M6LvGodWQfhAYLv7gEv",
-	"gt2aZOVQZQJw2K0hNV22pUBdOVqoyQp/uFf5jPXh2H8h13txHyYeBH5TlrvA7+f4/RmDA5fXuTefkoI1",
-	"Ze97c3pFk+W/Tsmcm4rWfgvHRy++Jjh4fyZgH9dyiw3d5wWzKnjCDCFTdeB+lIrMLLWHYkqOrH+lSa1k",
-	"niyZ8FBGvztw0aQxNz5Aij3ucqiDD5JWNma5rNoiVE7o9dqAczd4j5MvYMY1mHLJf3RrDL/EonTUMPWf",
-	"UzKzFGpnWvfYFUC3rQo8W0phB0dFqIBYM1GwYkpmJVuYMJeVK6HOFxazxgEe9m1QBiulWDphfucioag3",
-	"7qINWWxHGUUhvJ4boiVZUDUlp4j1oU6XcDV2kELby9VTMiuwfrnbij8KpACud/qnkFloEgARkIWS9ezE",
-	"daaRpJCuYBnedogTbC+oLdsQVzj0AghCFjJ1btDLC1YVcFw52Qjrc1IIDvERNtnE7iNdrTBdWrvv9XGR",
-	"UyVC34uHK96BvC4Zs/1BNcxX9PIXBbCCq4Ta7mhrgmAILR1WQM13wBvBGPoJQ/VoOvgOD5cULTTHkIy/",
-	"2XHeUEfTgiw+J8APu7WGZVYWgLIpggrpS6eQo6jXRfsag9ntIcGTVs535an91D8h4PaUOHHjsaaJxUQH",
-	"WktpcsZvmCJVow1ZMJOvCC3LEJ9qKYz6SgefKyxwL/AewvNVe87DRBbkjlse3Rdf75FiPP/1yw6CALsM",
-	"PK4g71XKRGeniMg5ArhN69D+sFUYOe4DZYmoo2pEKmLJ2n3zzf6/pTyPRB3Gk4Uz713vcbofakHBD/tW",
-	"G4hXynMW4vpSJQ1CTFCfh7gnuxcf89XeQcM+JqZueIpHz2jNZ/YVzAqqV3NphRQInWvz19/95cOHdAHT",
-	"VWMs7t3XGbCtAUvNiuhRQOVILCWWSALZtpG4g3a8S22AUQul3VvtAmIIA1ziz0DhlN/vERrV+sLiKfv2",
-	"01sKJ603npKSzlkZaCIyurRLc2ypmTaHK858GrZ591ZhGSivkqyg0u4TdxGmdppz773JG/ZaVq4v6+Oy",
-	"s5CUmAztsmJHqNgfVUiNorewzRYX1wfW6Rhnta/kDbur5cvO7w84dNUXGNm9Nyysn0p0oNFLvYvhIC3c",
-	"Cnil7lCBIGHed7Vrg0YntGG0gHZkvn7y/RLZD0Y2TSsG2UNXUpQ9jjlP6MSyzdj5pxTMtUjVJIRKh5PF",
-	"erNTVu0i9zpcf+7Lx5D95GPjtjYc8aitKrtbjQega96aulK4tNGo13tH3l3wfhi5dFMmcKvohk3cQX2A",
-	"9rQdjeDBcuR6TxPSzbcfygMFzmGZ9AcWJX1F2quURvi+1X5d/eOOXA4fakSpIIBHlZQxr6lb3/mw1IED",
-	"T7F52JtZ+BbWiRaLaYfEWP+JjzTt8aMckmH9a2j00q//9ZAjr/o1wrV1vhd98ulIB+nhMbe7T8HM3x4W",
-	"8ncrThMIwWOXp7mrFjr+jUfGsId9pw8awIkPdIjD3Ln6w5LfsKSNDGvCtl5D9D2CeK2Jlsq4CiLef4hO",
-	"xg3zfoCClfyGKVa0WkW0x5haWgaNvWWZKPpqoG1Vqbg3fB6ySMWhCs6jFp4YuZknrjmBd9eH0ekyl1E2",
-	"TKIPpaTFcTdauDcZE8Z+c8DgsWMrensVikyN0F4wJ+4qhG+O/wRiQ8Z90UtaXWvYceHVqlXVdiVMqq97",
-	"wHKH5MZ05p1fP5F6aM+xdZfde/I7jAGUBXTyuONBHfCjDzvv0lg+rdCct7Uko/5jtWILfptuyPViDC/0",
-	"1ij7wcuDPujJeuzvq97eR1+3uraeRcL+eO/iWb1VLsLcw7tOB4H31eCI4OUadEk1BnDpTQ7v7BIPMLYz",
-	"x0BrunbpZJ/Xnh5vg83UYA/RgL6jXMjGsLHx7yMMV08b5t5bpZI6p9KVawSUsPT7EfYF7hmi+tJt92fO",
-	"jMs56/k4rXcPcoUg5I016itZ16NHM4FlnsYO7ynd/hEYRlSpfWQyJReLki9Xpt/9sh9kdtT+eUJl0vSf",
-	"d7S03WEDM4z4enyB8tjuFWXydFN4WkQLQOmg1/aeUqeMrn/rFv1h46trMWvrHSXglHWf6/bbjJE6QsE9",
-	"NOGhcnz6elv8S1C/Hobk2sTuEgdqKP7yAGZ1N3bkV8Ketb0nSBsuh7ywtM3f3rKAxUnaEI7qC2v67nab",
-	"kWQmHaS4nUPhuv75GEWvPreWjLjhoxNtkyIkmMdHNFZzpaRcf1qisaO/IAXX1+lqEitGVXFVpRpG8LLk",
-	"3vjSNgHoOLPgDl29TAxoDtXwt0yrgt0w5eveHeojiuta0D0JBziC0Kjc0LWA55VOfRqolFFRda33JIK4",
-	"QLhuPsjIM7qG3KP65UGH5bb7t8jLpoB+rBY0y5I9g4FRl/p+dWZX1pRlgkb9RHXnlC7MxduMfSdHV7VE",
-	"SqONonW7S9+3OBTqoYr1d5jv96lnk41s9lTpinEyaqoeYsCsrjZwN3eqaJK1DdXxebqLbOkP7ryfsEmV",
-	"ZEDj+59nE9ere+xo8JJfWclqFGPrpHGG7w9bzYwWBcP4q0NuoGgUnfOyr5aIK8bT95exqyyVbOorzf95",
-	"t4uz5OGgU1kB6JDxtZIV77H0KLZW9l7FQTNqtqz6LXfa0OVowOqNyK+iYNUDPruT9SlCifZmMveu4rvt",
-	"ACY6cjhfjMQt+rfPbhdp/bYTp96FREDCLoJtPdReAhKXPjwk/uFgC/jIMJ5udieG9AxZjIf9H6PO8CR7",
-	"fTC9YcgV9y+gPHzwV3lYevEd7793F23VjO1wXPiD6+CmXBXqNvJvSt6D2GKvCA3R5Gh6TGTFIcuiSlQi",
-	"sq/yygWUj6Vu+JFmwhz0gdNfR3sQ0KN36ObCdwfsr6ZQb+HQpfxno1fawoity0/sI3UNnfvf2sT28bev",
-	"vg/j/sZTmX40VMLa965dzSzfHfSBjFt3CTc5tB3iSMXls7U+3Olp+MB9CR83yvXwJoK9IbBJVAWXw1uu",
-	"zWiu86rhpXGusATDce4VlsrwDplh44zMoU7fTvV4JgxDYwJUEEcRBrX1Wsl5iYS5rfv5bnP5l7doJFHk",
-	"GOuGHp+8fHn0LYYHhU7yqW2sV2gZHzNd+vueuMtKguUjZ8JggRXnW8J+4ZpUVF+7Xith6YLTkpi87i57",
-	"ErEs4isI7PNGwbl8uh5uM4UiF8wiU7IQeF7uL9hd/shL5hzJYZ5ElZk1pFrikHsU3AyrpI/SaXyfKlET",
-	"BnT7WOrIWqEZ85agRDvOfb0xV7Ji210fMWSu0yuTmwO7ZOay5sN1rXEELg2tqOxWiF6B8WVFO1Hf0cSw",
-	"4VS/8BLPkkFQEMbRQtrr6IICP8kq2WkHszuSHT83LsRSSEM0XUAEojayjmyGj9JTihmuWJWuydresAdh",
-	"L4xZVRt+dxjbE18ZeWVP3G/NgqaSCNxrxmpNKPmtkaqpAAmcPdkhAxjWAmIbWWtf8HaXRenWD7D7csAi",
-	"bxeYeRtZ9JamuNos5KhxQdhi4ZoCtMSNNkbuJVt+GwHlPYpu3U8WvccuBNOkAePeHqSXdDrZ5rWvFRUK",
-	"NbhQsHTCTa92ahX8e+mtsa7qpnN77s2W8NfzEGrr9lUPaa331kEvGiG4WH5QND/MxnFYd8FEyAg1K1/I",
-	"IKdlCfnDFRZtS+fPHSgcpWF99+g8FmSB1D1ewtESN0jLcpjr2AGR7wdHAbtvmf0YJ78VkA6To7jR0DcB",
-	"K0703XvcPrvvENj+Cc+SharrrikedE5yOeXL5egDDaHNwtVsKX0L6MDadpvGSnnd02Xa/oksGuHyJtvS",
-	"EAiCgi24YHdoJp2o7WB32olmm03Lhs7SiL5dA8tJbNmkEeGfBddWHgflXG1VeRvqJIh4+tZPgz9+bOfF",
-	"X7xpZ8dfvHJr9ATC+ecBO/d3njnkj1Co/+Wc5l7qjE8dzjzx8jGEHjhNxN3ByJPbM7tXmk3wxOFHlOHD",
-	"jz/ACuFHdxvu51/sno1Uva1bggdgqwYR/2fb0Mt+/xW+Pp2FLhxjRdnWIdVLVXAImiyhRTva1UcLy2Ab",
-	"r785iiNUty0dBaeCgJUlFNHHMkq4OtoKwehuxVDM3bfzZkTJBpzZ+BeKtUjhctZyZOMYv8Xvv08G0e77",
-	"cPD2cM9uYEybfXGYQz1z3YVeWVgjKgBoHKzatrT+00OXuodTz7+6hd6IHIKM0HA1ySZysUjWsenhOFYJ",
-	"CckRcCYoGjJnpGZKc20VAHvKOeNiSXz+UghlCBVWNjAKU9BZ0cOa0j0LdxjTWnHj2wNtRD72GaDDqP7m",
-	"qBf7xc6Lq5l6SDR3W/j++7FR+R0v6FZQhTa8oqhDt7TIfkEKaujBdKjjQE0QO9dEKG4xdARJL0Li30au",
-	"EzleE4YRKgjNr4Vcl6xYtok5RDfqht94GgipTB7hSdUnLST8uKm3G4ZZpR6aAOVj6zNtuX37ENeNQQ6R",
-	"Njy0/uEe8kLLMqClK8A1coMbkfcTfvSNAd3XNUQfYfATPq2sz9Tdj7PBCd13Ge3sd6ny+i/kqj7ATW2p",
-	"Tvz8k0w5yQZTQlbcmW+oYeGuVYNCM0H9QC0Ie/v2+WWSm7fKaXEObqf7GR72xYEXLJXxR7UUJO+SjJiR",
-	"csV2pFfItZCNSXLOoql7soq51qkn3T4F53wLLWFb4aRW7IbLRgdNbrQ/8SpdLGKg10iv7WXIhePtMtsK",
-	"HThjkCXFDGi8+caPjV0Q5x9fvT27/GmvtQxM/Ik+IC1Q3QwpxPzru0Sl2uGGe1ZF4trwXE+JZZLYkCo+",
-	"93aV9LKMChmNgOmK0Xrk0JJqc+VW2PJBDz4jwW7Dd4mgRkZrBCc1Ufo71KxdUjW3zLk9FgrVY0UOvPvR",
-	"EVu00WwfIyt8hX0r+O9uD+YYy8lcFHKKiGheWF4ZS15udIZtFQ9rqOiiLYpeRFPMNEr4gGG207FyrChg",
-	"aH49uh1EOpjG7SjYV1QjQHpYUU3k3OVTBxXyjhttkpfx1gq3DmlA/PcQjroCW92ECRLeAdkwcxc5wwPf",
-	"7cW9xHCFEcyyYJj1+Lz1prLOu99G5BQpsuy3aMpUrbWlVLIxXLC+DGFqmMg347V9uLt2VkxwX1NuENtU",
-	"IwZ15gHlxe/kYKXe3X1vQTmzUowWeoTJPLqt9rPOAukbS+/+l315maH7ZwvA5Dea5Y3iZnNpxSzvTq24",
-	"+Jhsr/yeVmjV9f2HQR0QUINYhEpEILIBk6YaHB5u2ZUx9eTTJ8z0ShSJ/xlfqBRQidhHx8eFf7FB8bO2",
-	"PSo2Jy4kPDe5WDA1JbPSt2TNTTnDmHJXQ0Y6t9vp+dn0H+If4sMKZrBjIKoA67qHw4SKyKEqH/Gt3Kbk",
-	"DCsxl1r6b70NNlcMkkloGSbIpTBKlq6JsI/4cwkIVkkmKBhItckcb5Oi3MSjdloDQ6WVnGKj4in5QSmp",
-	"3KOxn81lsSGz3//hA6n+MTkh0+n002z6DwiE5zkTqPyibXlyWtN8xZ69mB5FQSBtf1sAw+n5WRROfzI5",
-	"nh7hcLsHWvPJyeTl9Gj6EmiLWQE+PaeNWT03vthXsuvDRSNcg+7GrOzd5dTY03BBpCqYyuwf8dJOX78l",
-	"WjYqt6o/puNIgWVFC6an5L300HaxGUighTQrqASmg/+vmJI31NA59Lq2Y3x3WuLqF2pfoLbNRPitYYoz",
-	"iEzAGqCK0ZJAR3CL+tKj8FlhBQGmDbR0d6m7TJtXstig/CWMC7aDlAN02D7/VaO4j1rPPp0otIvHV9W+",
-	"/+A+17UUrnTOi6Ojh1+YFbj0rhMklHmVC4x66EAWrruF5NSi0NdHx33rhoM8/ygwlo//E5aOGo7CbROK",
-	"sID5Qa53DSyhJsESXRUuugS9Ds/nNL9GvWnJTLIwS6OEpSE40BtAKmaofbgnMb3IgJpcs43OyJwKnRGf",
-	"Fp8RTELHvC5Et4hOTIm9M7eCBRHlQvuAJKhHC6Z9CF2wFJuVm110e4UnOQjuMjfMPNNGMVp14d+G63GB",
-	"bVe3NZ4k3PEMdwWo/ej7/R9duFCrLgLY84NNFPqNI3giuL/zv0K4u3iJvYB33cvnlh3sxiOZFavinK44",
-	"jU0UZCXXpJRiSajY+MQmKx2CZOhK3fvihZjwt4iDoRAtYLW4/JmhuSFtqXpXf0uvkf12keI1HtM5lR6R",
-	"JnQX6sGOkMj1BOjxJ2ZchXXYw1carryJSYM7QxdDnhcqlDUvmUnYGjxF8dL/DesWYoM2XE4U4IoItnZw",
-	"C9mkXIUa54r5And9sHxj93OJsTZPC05sfQOulCgJ9glga2+DAJwwsdJ11N+Fa9YjgJwrVlPFosxTy95L",
-	"Rm/8q/aJuVI5zg/vWhtZR6/UV+60IHb3kZGC6yCKxLnFUvjETNXaAsnR7fevyX981CyU1MOA1//MAJl0",
-	"3IYD+QhEqselw7xq3lKIzA/kN76dXhiNCfeuapjULmN0St7467T4xEUT8BVDAe3Ja1Zk7Y3Z23L+mMgM",
-	"QdgtN47BzQBEM7LgrCxap7VFMaJXch1CiZcKkq7j9oVcE16wqpYGCo+6EoPez4d1zaIjwx8xCGn4IT35",
-	"I4I7Aa7gohIJtnzkor2Jp3hTcDstv9tLJn+VrkhT8oF9CHzTjtPdJ+UylaFBZWinZfkgzR3Cy7UIPN13",
-	"uolI+ZScLXbHBU7rylBmZLaQKmczxByUlqfkNFIxofiabjOhXdWhiNeC1xlQ3fXGcwMhRKEX1f5HPpoW",
-	"EK/wmfWA8Uwiyux+EmS2t9NCdS8uA3zHIPOKikITecOUE/v0itdRMWRuMkcXY4RF8tXSVarTxQAQ+7DA",
-	"ssdqtDwshbR4CqwF4o5j0mxkCZaMX+HQ0DOF+NfsuZvF1hPXhCUQ2EBN2340IYbas5xsl99I1f7bspEO",
-	"42lEabnATMj1DA0tULHS9YcK2XzJV/OWYXOkR3w2uMQn93Ce/J1AiXm26EiqT/Jg3jJvSBr7ZpyS9Px3",
-	"S8c/DcnLFwwlmbiDChSGtfoNOhh2eH9ATWd2QdYOE3iLWUSZ5xvLDVi56EWtHy0j8PhVU0Urhh21/75j",
-	"9LR7tGeCiE37m5qalS8zcdIWTIypbhZhRsXFWyaWZjU5Od7Von/Zwbuv02Glno4KCaKn1TAfgKJ+vf+j",
-	"99L8CAVx74dRCHVCScGoY/PBOTMWx6xydOOcEUnKbOVm7IG3YhHBh3dVM1VRgX1sS6mxvQ+maFh08yR9",
-	"LFmOzQy+XRBUyQHUhQUiiQGL6CByh++5IpZUI1n/sJcWx4ehjt/0IviFu6pHpZ5+kX9luQNUIVEG+4s3",
-	"uPj7ewLi6q4N8Z8iriAi9r8AKPep95qrMAtpt8d7iMzHBCB+43KHpuTSpT1SxaLUxy5O/eA/eu22cU/g",
-	"jgr52Vo0EfWThDscSz+ISfkt1wasvd6M65HHPlzFl1x0rEfxpTuw8cp3Sh2CWgZcDczkyNAsfuKnrGiV",
-	"fSwJ7g1FYGeKGiKghxl2uPZeaNB+fHpc6wovCwLR/QnqcQarPr65sLNODyTBJPqktkKvgGPMecWXDrgt",
-	"0PEcHWg/n1ODTQZ7nF1YdE0T6Z3ZwEKwASuUe+vwgpwKMmehU/8JgcfjpCamfKA3mA1Q4ioIFO1CZzmW",
-	"7jKgo7jYwCk5Eze05IWbyg7xgV9O8wbMc14JWWzs5iC0Fl2kL775lrzjr/qw5xWc/3EYT7zCZ+Y6uPQH",
-	"Wpac9eKsbEwuK9Y+6GsuwNTFIebkCXAZt+0dVB3Lodfa9uCzZgY9ZH3acIdYeUpZ1+UGNL3QWSuITaVc",
-	"W8yuFctZwUTOUCGGwPwiVCO0xA68h6rkIDsBNqGth4oN3CgayhCZZSsRW/3AHtGSOvgUImSyjr67oLx0",
-	"e/r66HvUyF1Us3MW91JHuI/HxG9c4Unw+700B2D3U2N16191OU/o7iWqKZ2XFf2uvSjuAzq83vrc9S/t",
-	"R3dojahDySb7cduDSNZMuGAF+0/o4dW2GA1J4JGgMCU/3GI5+E63RXQZ1SwRVnCBOwxdMHf019R9tkOe",
-	"+w+hFvt4/bM9rHYb+zK0TrgsSwve/eXDh3CKCB+g+0UPNviU/37KF64F0/jRG7YFzcyFlwzCmZwZhzNg",
-	"skMNlhvvTglODRYVL+gixqWR9VNiRQ5NQ78MvACP4UikaOhKyusRkQLOhPCVdrm+obYbBDERAKqLW8Y0",
-	"NMhQL6bkAok8UpVZ2dAru+LMEa9dSFtgYd7o51HFXI7qSA3MHf5p7JZWZbO3+LahfiODYH3+OyZZfep/",
-	"5rNS0mIGb3iG6cIzohgtoqxul3QLsknIIQc7jfC58Z1kChdC5yqFeEclmWFa8gyqM8d9s1z0kHv8ekpm",
-	"Lkt5hiGIikFCMpmBobJs6MzKUOGn6e0MadAMs5xn4QNuIGQHc/UlLaDEDvkBrAh4MV3P6+G4ernmJl+F",
-	"rOdBW6vFnjbnLWFspT55ot/cuh+PXVL4p0/Z/oT6KDLT+bDxdnWzWPBb5IVY6SHs+LeGQbyU27L2J390",
-	"C7GD15pqXxz9y6DFbyUF6R2Rn9Do7aafbs2Yek5Lqip9EFXGT+LKSWdvdhEW6gDi5J+DtoblxpJXBd1N",
-	"p6MvHRrD+IvPJt8cvRyFDjeUl1AHIY4Tn5z8/ZckucWeRe6GO1F34BXqAE5fP/8dNKdhsmvPGsKPT8/P",
-	"fCoFRgTgLejWqtXVMXWI1e1aU9C+gcckc1lwlyr1P5c/v3cGNox8JAWrGVppYHp41SFYAEf62qQlza91",
-	"O8qX1Xe7+eboZQ+S6etdgpggev6uBmlIkmqM0U/vGQJ6H/30waNP/5WexkUjCHVBLYgWMh1Ok3gi2N/F",
-	"FfpLv443yqobUrBInfhKk5zmK1aE8Gsfpg6x0GksfG3XOs3LRzJotNWIR6HLoaztiYFsoeDv/PT12/be",
-	"98GXu4sd5F3/ZEpaxghNweVa9wGQ+wq6hyh87adnb1IK3yOxOrfbL5HXSQnx5XGh6jFg7pdRLr0cYtia",
-	"awhbyH21OstqsNKFXJAj5znWbVoQpPoNIYS+E0b8vFhoZsEzavRbu8H7I884nIEieD14UtMl+xeTiGIr",
-	"j1yMpvyyqqhLUBwwOrkUAyCFEK6In7liPyKKg4X6lyKXhYvVFUE6sRjmvUphgiVzUcqQ7hQkJdeTB+sw",
-	"GV6xKTmFdsTUijdZVG6PVBSyhNWmtfcLtu4NVwD44uKTL0BkORx5T11Lmb6UCHfx/A6c7bFw+BR8NxFW",
-	"yf6kmh0Mhqqgz/OS8moPFu/2sve+bSxXhe9HLIkGQRxekI9tX4sQOMwVUWzJtUU5vaJqG7PtTh4SrzNS",
-	"S635vHQY7p9bqMK7i+A/2Tt5bTfyiFKWXeQ1XvsToLld/U+KWr4zyMtDQiDABcr6eN0MrKTTB8dmuJOW",
-	"seox6Fs35YDsfQoUzeGgCpmBHie3sJE06C9C7F0wk/vgLyaM1VAzYF+W+yMb68Wg86YsHxmBYIknQp9R",
-	"DP4xmHVrIfIEyNntoVu/A+MYtMHIiT1kz1IzjAWEVOLWyOvfgW7ynDFLxs628l4GcOMCln5k7Lhw57uP",
-	"KufuCGNXFMvtqy8eHrS41W7FyijLsu1GPgDUa479hcfG8UTdACJ3WApkf+bQCvWxYIUCM7ry/oBaN7jg",
-	"D9DDglu3VxM7gwxe59T46cOH8+AT7FG634YpP5fiHDy7X7KZWNZMtFc7DDWXUND/AH+O0rIWUq2pKjp0",
-	"1MmKTvMYSUxPC6vSPt7TtPO7nsP3eJk9SVVPqTMURUjokD1B/f1Afv47LwZzRg6DdRKyb7i2Vz8q3wP9",
-	"QglbPC8+b66H2QbxgW65B+apLoVjX/ZGEtBG8byfAqMu7NrBuZgdgxbQta/94tpl+MJuuyB+5xZ5bHuU",
-	"2+eXQHovV3LthBO36WEwyRumn0PI+LAUG7LtMWFXX8e1MexrpNcMEyPjhPUpuRyIZseI5TaeHepaRLYs",
-	"CJaCjsQ94Jc37BS2/pj0W7quj09gSsJI/j3RmdNHoO2yNm3osEtb6WDAGKyas+VQivil1c8dHW8TA1fO",
-	"RONWn5IP9rcuHStEYiIaWQWuFcHR1dtWcXEzuMIfAyj0ij1ezSa/xgXO/RRYZJfH1vx98Vvdi4KKDlQQ",
-	"LgrfpMuXY1M+I9FD58FRD2BBqF8AamCMwTUsYNyPbD9aHBZyTSTG64YF5qyUYhkMjXF/8oGCFP3I9Bo3",
-	"8rjY5BZ5ImS6AHb32akSHvog3BCuFPPeik/OHOTD9FzUCBQrI43utdK9R0r4qDcOawzkPD78RWM2VGsk",
-	"4wLdLHv1bgwJvMJ491H33qaPaNfgB9rk0bpmVHkjDk6LxD5Kc4QAzCRYsDmmSyO8i1cUJzi3v/yMrnJc",
-	"9dI1XvsC1f5I9owBBcl0CMQk/mSTukniiSsIE2dkTsmp8MFnLkh21ZqroLxEqz8Etw/Uoeij2pfMbCHM",
-	"Y5HuzjJ/REOdA9kdcGCLhuhR1GPe8NI848In/cSRnr6CQx91+HyGvL4mvl+QGc/d7wFxDe6L57559GiT",
-	"OvZ8ar3j2G3HSNVnWne9lX13r8d8uX9YA/sl2l8OeaDPXUe1zwDbj23vtv+F7p2gK+uxwMVayQN6lFTk",
-	"L/KSHAPsXmRt7HMAs++chEUD+2HrlnpETcl3Pv0DwtTdHliL8bqdeXYUdVaMFldcFOx2VNwZsHJVYSB+",
-	"W/csxJf5ksmlXBKY1ZXKk1B9EkuUQO+0boutOVtIxWKzfhpTLhgtzmCzj6xq4SI9jBkO9ljKFsMEM+5O",
-	"OQg6L1gNFKwL7k1XHgYJr/EN4PFZHnD/7ZJf+rvBULfQPLPoiql7rl42rpnb2OjeBS8NU/cI7b3AJf8w",
-	"kb1wni8ssBeBmGw0r5u5PQAUC19INQZ9ruRilG4Do7Hwwi3NDaAK1wGj/sbLIodoM1/whd3WVBR93BYR",
-	"6efFnVDpR1j0AS0he/off0m5AQCnYcA7e+UDpX84h9qXkv/ht/tFA1mHO98P5s+e/hEaXPxhuIQ70RfG",
-	"J4K/dLyVxFs1e1Hmo3d4XjM0aWlfPRtDVU/Pz7zTote4iSvcBTlOz8/+6nr/fE6C8cXavwMquNZ0z1Dw",
-	"tt8FA/YehPBN+5PYgGUaMEDCFb6C3viIbqCAU9c0F4uZrhhVZs6omZL32DnENwcvpbzmYunSRX2lUTsb",
-	"4YYYKXvQybXmf9znP+isDkUCH9Xn5eLUVrzGFfeDbVywKVdkxZerZ2tqIMdEXev+m/7fwKaUc2lJm24N",
-	"uyRApLLcY5QPMvRSDS0qnIM5qpmH6mIfqHCxR38WuMwXACv7mnavtXOVe+DnFat+G8dPNErwwiq3SPQu",
-	"P766fH1x9uqHOGKRQxeReWNccpmQdtzp6z/3gDSs/3jmyXaNP6KBEuODHRxrjCKSo0Xp6LO7ydPONvkQ",
-	"NpjLzmb+OEJ2dKwvTdKOIXKIuB1/N2SICZjlsWc/YtzRtPIUGnm07S9ayt5BA9/4dRgLGjGCu1y6nDzC",
-	"rJrFu3JBaM4Xuq/GW0kjy8do1f+tvHKPXIQOS3GhyXuZysigEnSXuLgi3w1r3vCy2A4twVqzii34rWsF",
-	"TGas+u32ajYlP9B8RZRcuz6RToMPUWy11BxzBsV2D1yIlFG+myQVG9K01+MqVDGRc6bTNSIfKLRlEMsw",
-	"3ILr3gBQd9kPV5E/ikDpqQ/nQhJCSd/hyIQPcYFFXwRRb5fp7evP4WiBRxKXtAMRaanavXb+c+95H0xE",
-	"wlGAXZnrQ6ZCXUJEtSduSePObGlDVJb2SRpq6L6IlQgt9uHBhQN+24wOikp36nadhCbU9m9Zpwy0/ork",
-	"TBm+sC8J+2LtBr5hmdBXG1KwBW1K6BqjooX91KFPSTxlZjWay7M//fTxHJiOlWJh8BZCYjHqqDA6htEK",
-	"xgroWY3d88mpaJfzzcx3p4F8RbG000B7KumaYkhsuQeltvF57JQ3BR7ctm6y62hDN5CO3WjWdr9FGxZe",
-	"N7QjMLws3b2wYkp+Fp1uUdhNZ0UtTYyAMaN5OUvfRegCg8/JrgtrgqIgK246HTI8vvU94H1P92/gGpTu",
-	"AHYWdluXEHyOTzFVKHS9omaSpSQ4JprK4jKFKm0xQtgfu21Hsr3OtMdUJC4cxPp4AUK47V0RIPw0VAPq",
-	"jcKe9vRxsU9GDkVYdIKTu50qQ+tw4OGuZBPH5+efKDyN7fYD5CxqYZWBoaI/5/X/gHgQJcv5XrQci16i",
-	"s2AoR/aCeUPMv0QVph6e096t4zoYUfZETMfHy+zvN66YoVywYijJ+Q383vn73fi2tSImTEIlR00q6srI",
-	"BHvG7N9mrSLi/oxjG6g3Mvv3y/97+XyWahjGqLjw29tD2U5dW/1WD06RMvzrg4ogD9g9DIzcvSRKNOBI",
-	"cS1bNKFgSnwiHEOM2EWGCM8C5H75lA1rM1Kg9QZrFG3NGCs0WC2UnNMNyiU+pMTpL0Va2RiLQu/DBSto",
-	"+Syh+VAfKkm0lcWo4ySnyclRZtGIV5Y7HgUk4sKwJTSl26nv/Y7e2tERjH1cRWppsA+mVz4+smvjbPDT",
-	"UbyX48ReHpfr4s2PNNs9gAo2EiEt4fNu8Oe/ozHmak+lhzfb7dLRhBskuZAeHpqaA82Msszbjitdi5Ad",
-	"7rqd+23vYvIbJevekJqErhUO9TkUrnBAqn2vr89W4j1Fl1KWlhB+4sCPLd4OSLpECd2pEBlpasNBZC8K",
-	"xbRm0IHYoHgfcjLhqSKEBwr3WF3w8VvbRavsS9O871v0wcK+64g/W0L5DfLrXjAUjaJzXnKzIRV0Iyy4",
-	"vsasVxRhc8Nv7F9DA3+UgqghK1kW0GhVAxBM1DUafd3w/Fw/nEBD3DPuNJWeEi8/tXkDRDP7Hg0rN8nm",
-	"N+ozADdeZiAiAR2dDwbj8b7TCOJG0bwf4pcgt6NQAMXv5dzqCxZ4pOQi6vFV0/yamSwqVOcqYhYRpXa2",
-	"DvtUnV8N1HCojA1dUeYSVCFHzQGPnChppQuIXsoIdYthz1wUYu2HQ7KIb7niNqUYWFKkJLqU63KTuSl3",
-	"2xxiQZSCcEFmFdeaFTNf7F+wWwO3sItnH+BWR/QxaUP5esSLmHP01/HP7iaBw5jDJv4QwU64sKFe2cj9",
-	"OS0dfduRjr779uu90lH2e4+xYKs+LMIYckeQWAGST8kp/sMr3GhAg6TxUPrP8gV4PQr1dIsB2FpTGwlI",
-	"Mff6My6jB7Qb1jl4RW89d//66PtvswdVbm6fieIwGgUoWpwD2veLg/AoMnj/8QeBADyJvgM7QXu6e7WR",
-	"Gw+IjMPrHmkDgTskXl5Cm7bQo8lhw05cfXi9dtE+p6+d6wOu+IQE4cOKPRBJ+INp3XcXbyFDMsKPNMJl",
-	"I7I2sLOXRzNX0Qj8lmiylmUBzUi5SmVbWV0rINjjRwNc4G6RxY2MBMCTPZxmuffW7TOHZrbevVdTrddS",
-	"oWMnXThCA/+3r3wpjWGC+G/QbyHLIvzGe/C8Lpd49cyc+yXHaIgP4Y17+OiA92wdTnEfe2x8b5qZL6T7",
-	"o+/v7TdvuYwgtKjQMaX67bg31V4lqmKVVJuMLKWSjbGyNOS1W1G4KaFTaFAQyI/dLsSNKJl2rfUgs3MW",
-	"OZb7nMp/rR5T4/nru8dTdO7dpP1P0sfWR7tJq0M31fNlPuDAaRzJXlI1t5qV6zYmVaeQXCPsThyIQzcC",
-	"BIdYEr3RhlUPBdbXuIXJo7JlWKKfMdPKMm77QNyZF4o9kTHc7dVDqBfMtZLg03MMove9nrtxHU5dK5kz",
-	"7Rzas7xuZsTNh03FF07TxXybVmxxCtGWS9tpnYLWeiXN7nt3wSO7SNEGkWD1PVRMXp9/DLvhbd/QBOq4",
-	"sz0Mg/L+57xuJtlkxWg9ySa0LCW8tUDmJtlkXkoobF41BhPXV1YfzxWjhiV807vC7JtOgaDovNl9ldLj",
-	"WCf99mCF9ChAHp2avk2gXJDZUhIjZUlqu9dZRo4tzF7gB+zW9G23YPNm2e/Z8Ht9scfL8cvT9txz8Hka",
-	"dZFeW1G6Dsi+TRC6AYS/T4DDf7QM/uTvv9ib00zd9Ktsobs1CO4wtkD9sJB5UzFhTkhB9WouqSrIfxx/",
-	"d/Tdy/+M4n6MkiXR0mqyFgkaVU5OJs9pzbESod2A2/Hv6ZuFZvbQHshoUtF85WxSDoOwFmC2W0nVVdHz",
-	"HZi4IlJxLImF3KyUtIB8L0sAoxm7wQ+pqV1SoyNzXHlNPZokSOu7319sO46iz4LjaPezV20EhfP5e0Oo",
-	"YojbMCVKatGUQXhLUBpqKMJ1VvouoxVfKmrYjPAKm1RgPKmjvnMlr1G9drOfwajE3K9d/lybNRZfsSuX",
-	"vfvZmTBMCVq6LL45M2vGRMjGc7MBa8L+4Q4jIbDJmS79YLuzjKyhRiv222kr44J1tVbyxpntuSHXAnyx",
-	"0QS5lNfc1TzF/bg4gqjhiWuKHRVenZGlxFuTghE7KKrijJOtsGAMmfnmrs9+VLJ69pOsmJsv/OGDdL+G",
-	"EFuw960lzKq99w+D6KKywforItcCB03juZiqZj4U7IIuDDFMVR6NfJ1X+9mUnGLmo2vvRGRjCsAw+wWU",
-	"w8U0STyeq4WLUTdtKLjUJiOLlt27NrABMTEe+dMvn/5fAAAA//8=",
+	"7H39cxs3kui/guJdVe6qxrRsJ7lE75eT7WSjW9vRSvZuvdpNieAMSCKaAcYARhST8v/+Ct0ABkNihkN9",
+	"WHHevat6G4sYfHQ3Gv3dv09yWdVSMGH05Pj3SU0VrZhhCv71hmvDBFPvaMXsvwumc8Vrw6WYHE/erxgp",
+	"3YivNDGbmhEqCiJoxQjVRK/kWhAuiFkxog01jc6IbvKV/XFWfTTm2OQ1YTeGKUHLWUakItxEM9GiUExr",
+	"+/daKpP6+tl3372YTSfZhNst1dSsJtlEwH7xf7KJYh8brlgxOTaqYdlE5ytWUXueios3TCzNanL8LJvY",
+	"ZSfHE20UF8vJp0/Z5IwxdXJ2+nemNBw5BYFr/JHIBZzz5Ow0I8/tjl+EXX1smNq026I1H94VveFVU02O",
+	"X2R2h/jfz8P+uDBsyVTY4KuSM2FOX6e3l8Ov5PR1325wwCUvBveUhs2PvDRM7S58QoyseU4W8Hvfyvjr",
+	"LZZ9wytudld9i3AjoqnmTFmEKLnWfauXMMkoPDw7gv8XYeOoFxs/LxaaJTb3rrMpYiTRV7zu25zEWfbQ",
+	"7r69nJXNkosze6V3N4Q/wmXNyJqblaVZ+7+yMaRWbMFv+nZXw6cHIe6THaxrKTQDzvJOmh9lIwr737kU",
+	"hgmAGa3rkufUbvHprxqvXDvpvyu2mBxP/u1py7Oe4q/66Y+Ul41iuNTuNVBMy0bljBSSaSKkIeyGazOd",
+	"OFCds0Wj2f1tB27Hvi19bJg2ZE01UexXlhtWTIn9ZS6LDVlRTSipaL7igj1RjBZ0XjLClJKKXHFRwN7v",
+	"e9+32vM7aVZcLGHL+YqKJSsIu8lZbch6RQ3wxYppTZeMaLrRsPMPgjZmJRX/bWf7ht2Yp3VJ+dbGE0TV",
+	"3eIrxQomDKelJlQxUnGt7cYsZSspln7ha8pLC83PDbacCkt6c0Y0U9esIEKup+ScGbUhJTWWPygiBaFC",
+	"mhVTRMiCTeE6u4XsPk7ynGl9IvQaWW+tZM2U4XixaPg7E5Y7/HNCy1KuJ3Zbwt5hvhRSsckvO+9dNplv",
+	"0m+IuzruhStYzu2Ld0woQU6Q4cv36o1l+Az/pZqSafv4U2LkFRPwuNsfFrQs5zS/IpoZwy1OEjupeFly",
+	"zXIpCh1hHjm7HbBebdLvQ8uS/mnPk3mAbM3ZHl/OLRnbOU/y8kde9gg6/nTEWIpG+i8lLVhhD9DFwSI5",
+	"y8lcy7IxjFghxWLZQgMxnIAAwG/wGfEABqDyMp4mfghigMDG/NwpELxseGnwZUiQVm74NYvAPpeyZFTY",
+	"D+1dvpSqSEkDZ1Jz+59+s3asvaV40wh8lVkBUVl6INSQZ1NyMtdWbllIFcgMQR8YuKFXFpbKAJV15pxO",
+	"orf62S5Ysgld0wSxR6yBFKxmomAi50x70vfk7sVQK6wW1NA51SxsmcNYxYADCSkAMdywSu99NGD6d4wV",
+	"dotu01Qpuplss5XfdylGOCF9+E44mTieLPOYTVHEq7LRhqnXynHjLdQquUQJfRHI+StNCjs6AGS9wnuD",
+	"PxOO6IMx7v536axgJd3go9BH/DM35rJu5iXXq5l/XzReLFijcJcV8WBI0TCyYQbe2A2p5DWzYljMazO7",
+	"13xF3KxM211XU3K6sE8xs6t/BRefUR2JErqprXoCqwH321hq3hCkAqvHKBbmLIgU5aa7TbqwvJ8beEFL",
+	"tjCpu5xNCikSfOUfKwYHAN5sgWohbKmrZCZmCtFt9cAaAnEA6MeGNazAw9jr2IJLZ/ZGaABlQTTT9lnQ",
+	"ZL2SmrXf28Nrw8uSKNkYVhCzUrJZrtrzp08rpEmelhp7wHkp8yvLLsKxk2zUb2ropGHjuMsYM+mdaS5y",
+	"2NpCqoqayfGkoIY9MRyu1vD9w28dLqP9RUjJwg0YuJD/I1MseiFV7oC2oE1pJscLWmq2LZO85jqnqmjP",
+	"+ZUmFTPU8rI0xdhBKT0PL4W//jnuLQMV3XKa/15JbWbh7Q/6/AJYpxvudHv7jR1+bP8JKj27oZaKJ8cT",
+	"Vn28+e9nR1P7f8+QuQ8q7h2OZ7c+AMk3jOKr1gWlkOv9gIRvCa8qVnBqWLnB6z6nonAPfCAu+0OSSaUA",
+	"/ql/u28B4onXGWGbQFIL9IhFx7DvwtqD+fibF/91lLpThVyLy3AHtkQlXgVBsaRW5JXC0NyghhlLPGPu",
+	"TjbhqWfAsszT1xlZMsEUtSzFKRnubAuutEGBIskUfpVc4PsybhMlu2ZlWixcMGoaxQgMwecmPHTuWdBp",
+	"JlJycbU754WhJgDQ60x2KJkzs2bM0Y27dpamDGq3tRSFZYcA3lh6SvxuLx8rF1Mys0qHfTup0O3m/eT5",
+	"lZDrkhWWYI2URJdyXW6cSHbx4eXJq7/aB3RNOa7EkZCc2tHUk2xi558gxSQ1Di+z9N/0XcFYJoVrspBW",
+	"z2GKKIZaHL7ega+ReRMJj9cS30a/25LRArQE+4MC8sTpkttWjbCiS1oUvu6zFr6hOVtbHLgR072PBRjl",
+	"nMTm73e7gCdMB5N2WwPM7pzl8jrFPqKXo2NTazToq0Y1fYyqo2DALAPrX4AZeHd5x44Sl522DMUN2n0a",
+	"8jLJp7iGw25ibbiioqF2uDbU8NwSp9BJJBde5B0S2TviMbAKWuw7Bo7ZFY+Vk41FWiPEawnQGqVNdN+L",
+	"hEKRftNbcdJLpysqipJ5TgOWjOQGBwS2WPi3/MLegoVUmVWWqNiA+SitBrNgktl33vNo6CfE7x5p2e/I",
+	"y/bZ1vZiUddyOvtaENpKOVwT+5SAhUkwkHLQMIAC8ULJijhsBvJDbGQTt8wEXyP8L/dhghq3rpm/LQ6H",
+	"Man7g7f0kryNsizBeJdgBIqx4nK+MYEv4AvJhfn26xEmhujz9MqNSK6b2x8ijtq3AI5LTf3DYsFAkX0l",
+	"xYIvEyLSXDYJ0/zr9l/+il6xzS45ZpObJ0v5xP7xib7i9RMJ39DySS3tbhWawT9lE1rXaXEhsjCim6wR",
+	"BVNO6zz/4eI9OTk7JdcvnBlVh810jQv2TySnAlVJMCeiFWTbEHTwzlfS9N8Z6rYFphdNGMA7+AyoFTO2",
+	"ZK7oWbxim6TZQirurE3+jniRO/P2KiauuZKiYgL+WFJ7ovYOBHfElqQfaYFgwEyjhN1Y8RRHtJYdhCQI",
+	"WCUXbEp+qGrjZR+3QXJNyybNq+GX5HHXUhW6hzhA4ihwWpDXKXEAtKzFgscTZngAdubvMPmxeN+6YhZV",
+	"/gwBQQGKSCSpC+it4DsXzwmy+61TfmBq9p9klRT8nND/q2yUoGXWahq1lZO0sdemo4U5g0ZQxrhwous2",
+	"Q6rdf416bu32Xsl6k3pprVo7LBO01irwDODFX8mKoYvA3f6iUWAhFYRZ9p2UIcff9ZRuZenw9LXfld3A",
+	"lCCInVkH9mRfOVrI2qpecOXthRFs7X61CPBmNXQ87976tdgnJrUgyRWjxgkgsKWkpSf93s8sPLlYzo7h",
+	"c1h3G8ZTMrMayuyYCOlUNxzAzZTM4KA4Q2wrtK+/oWCC4obYx9ePZUViaCWvcahuidFI5yoBsd2b1NAY",
+	"iE9CoAKuScFKZtDd4DmlO5vXsKySgHv1/5kSJiyB2AmeXFNl3yBtZ7LUexFms/96jTPa/zxpZw3/tDNb",
+	"SmeqSlPROV0YYn8GuejIv1z+NFYJC5pa0TEI9Eka2QRey8v2s2HxDpZaUU0WzOqFeaOUvUR4ry1l2XtP",
+	"9Eo2ZTFCtwFlDOnWnbuVtXY2lnn20cfJgFXsMEr7tA1YKku5JEwYZfc/30Q0kst6A1ZRtuLOJuC1jDPF",
+	"gHeAqABI8HI99zcA5fkR8E9rDD18zEjl7pjdXVq6p/lVmnocU7cDYtnHmcjTOtJ4ztdnQygZVZY/cM/P",
+	"AK5dtxPIn8TINVUFHu9jI1VTkUYYXvod5rRZrgxp6kEjg1tv5B21JPPGT2H/8Xc3jfsBp7LXpB6n9yhG",
+	"8xWdl2M0e6doOEtDUycJ+7SqpTInRZWyTff4p7JJTbW2YtG+FxZnP/OjLfehy4QUdEupx9lZwm4GDlh3",
+	"lNJt75XOb7+nbMJuatzRrnOS3xDnvx5zXw8VBEY6FMdPq1mumElOrYMZaAzTdROFz/ox85Km/NYJeTtE",
+	"vWWk0QzuGEQf1pfOzpbkV/PNXeBxV8pQjOqU73f8DMCiPidlrVdyv9BP9QRHDuHV5KuUz6PiYryIHrOn",
+	"26pK2YQuk67wk1JLwmEFArtxkSJg1oM/s4LM2UI6n/CKXjMCXhQyZ0x48Q78rAl+fJDxwXOng0FTd0xo",
+	"twTQnB688Et6lwWjgIED1nztvrr9uooZ6j1JByz81im5t1849mofsPAFfnaHhS2vPHTVDzphfj7gje5h",
+	"Ca9bpG89wA0b79qLLBOHIW6d4gGvubZ6UoOxI8HAAIwA7jt4hO1bUzSM2D1lLlLacoSabkpJi+ntGe4W",
+	"Yy0a1sYVDHDXty0QtvirGQ9JkFsSMVVucoK/E9juNS0JF/7JyVCm9hbzGUXvf1i24cK8eJ5USOwHd3kQ",
+	"Hcg7p5xvDLuDbrErDUaw+Nv79+Sb6RFpB7mgOK7ImitGmMhl4Zwh97Wjj7Jrybfw/M4Sho9vf36HFx55",
+	"YEKSGz8F3ICkmOhFs/0yBM7RT+LvnOa6LT/I2lwu0Gw5zt0RDCuXcRDVAZ8dFJEUjGwgJ7SRBYaq8VYT",
+	"mEQPmPXt71O4e1wTzXoM+HRNuRkOywtyzlYsGErbGnkgKtFCgP8JAvKSu54rXiRD1DpZLSFsoQ1kch9a",
+	"ud5F2XIFPjnDyFzJK6b0ASZ0pwel4mosJ69Lb/rgKtrVgQs44hwRxxSw2QKoxYzfaoLYEmSbbZP/0O0x",
+	"rF+h3wZLDu63RqGb64ptSBzEa7+aklMI4oM0rinNy8sFL9ksxKtQCHHHEOcM3kYWuV+ExST48gi7ZmrA",
+	"e9wD2MhYPEJogqHApgp5l7cmGbJ+W1sF0oIzWeBphtF3qNQGKE/Q6pYRZpellku5SxSQzJGRqvgmI3pF",
+	"4f97/s238L/fPHvu//eJbhYLfpORen5VLJ4/8b9StZTiOS8sIc1ztanTAQgrqlf7n/JPcDVVqyDd+u3T",
+	"tDT3Jzpsa8UWkO5M/aj1In0ioMan9aXon7m8inGiHTjMPr+S08wDCR2s6UTf3lHduZsVbCdww2NlCKUG",
+	"DbhbCF2xlLH877TkFnlxdE7rkq/rcoNupzuZFCx39kGmHMecbUePDd+47qZ/5CUjLvFKZ2S+cW6C7XcD",
+	"3nbFFkyBs4zRfLUd4eCgd8hZlDaXPek155BUE7IGAOat2WYGX2E4s/tTFHUq1wJfrLt4JvCR1H3pmqAu",
+	"WI0Fs2YeIBSgN/PoJOQUEJqXU4usuxzUZX8NUlXfiQ7Eeb8N4SLtM7YSpmxMLit2jCE7rMj8fzj/bIh2",
+	"ycD3q3hRMOEpOaIIiKIAirFyrxeQY6/QSpaFdhFh9n+vWA1hLpSXo923eJyf3Ez4r3+4+fBff8VZ8R8/",
+	"urk7gEiFZYJL+mDJoUhKDpqXLs9y20AAcWrOzcYL5xqGiOVD5OiEiGSP75Yd4LfxW7EbDhdS3Hti0/ea",
+	"KcbfCSEvS5nT8k7a9GfQ9i+pvgzpTHfarJsPIkxdQPXDbFyvqLq/Z9wRRT9NvadlyYefzP0XyU6ym/k3",
+	"+Svb2CcJOU3JtQGVyseLUZOvXFrWrCNBzUCPmmHw02z3Be3sPRGaACFviXfhB6Wk0k4162jEsRsEudmD",
+	"vFcrptigUaLdRTCgCLkmK9qTmQEMeO+EdlM1yAY5bTTDtD8wcDgPrk96cjHULqQAc7zhmifyALZ2cTnO",
+	"9BD2Ajv7Cunh4cMEAfAOXP1XAcz/nyMYoA5py11gQWpy7OSFP6Akzov9SRhteOmIAIE3csnFe4bhfgMJ",
+	"Wi6pbPLs+X+FVJc+M9dXmpye+dy5DG6aauVUzFMmUnSF/Baiw5pgDO/uBn6uuCHcQJSaVSqot285d4Ym",
+	"QhL/eccUGeZM7CYYe9MVY6RyRWPssiB+E/C3arNjGEoeNtbYbnEc//l+qhjW5AIZsKSJBOJ8h2N03OYq",
+	"uvHG0rRVtpSO6EdJaJ3aEQkZzb3q+6Z5b3Hljtdq6nN28Hc1U41OBYImQDHfWLpyIWU9hNAXRuJBHq/p",
+	"YZfC3zu27jdxxVcmRfOHJKcOMhMrSfcmTMmqpobP++pV/PD2bz5R3VvhT85OdRT/ZR+QyqKnm0/1fPpi",
+	"+uxZRl70JeDlUg1njr86+6BDyu+rsw/kYyMNbesicO2zYlrzk2zmZWQ4aAt9FNTQy4KnJXC/A6kSG4Iq",
+	"UZYvypoJMBtg+LeW+RUzug1L5WCLbsSVkGsx0qeSMnL+RfoXPbNrKgp5RHqjDatcGYB8xQ3LTYMhHi3Q",
+	"l/LZ9Pm30+9IyUVz85RWRbxulInqyq2N18l+rpnwZdxSN75ilUy7be3fCbc6rWEtPnE8gepZOyi9PTy9",
+	"pX47ETR6Hnd5fW14xS6jMjEjFjooO7PdzdH0+fRoko1z0bQJmtEtBZrZ2XRE4F1y9vcsYChGfopZdBA9",
+	"JHzEh4L/O3723XcvJqOyc3eK9u0HSTd7NbVzqLJXQK2mlAYebX2Qs2axiXQoaf9nUW6cbLHejopdy6a0",
+	"Mj2hRcWNs9TsvrooTO3ZTkgbT5C7g+yeGSJivY9E4X7gY0D/bjg6W5ghB6x/WYK7NwfwuRpXmAUp5PoO",
+	"VhzYweC+B7wfiUfh9LVus4mTR6AKysKE/YNfHMZbnd5n2A+eqKI3p/jjMygbOHhCv9XeQ5YUUyxuH5rT",
+	"I/prds0UN+m0PN1UFVXp3ww3JRtJlGER/1k7dWYP0XtstLbuHpyLgt0k2LdcEvgpoFdWFRVjYyScuXd3",
+	"3qPWAPyM0FIxWmywdqDOyHMg9YVsRJGRF+5RhKh6Vowox4VHaRfvhQUUyhuMhHCpY1atWfOyRC0ReJyv",
+	"kbMtMXehisEEd7Ll5Xb8JdjE7zjPkL4aIkcuD7kBV4zVl7Tsli873IpYRu/rbR0f2xbeiG3IRhgYfqeQ",
+	"NtZjrq6VNDKX5Z0md3Nc9tpvOjrdrWlgIPAr9SpGF/k3VyPrnt21Dq4efduQ6Mp8EYX2XWkIaGfFK1m5",
+	"UraHeO8XzNXe2VuBFAaC1eWKJWTeU6iWueC+VIq8Psjy4Xfi5+87LFYo3j1lL9PZy01uzQh6IDrIH/Zc",
+	"zejObUE3GO0wvFf2lCOyX1/mTJkDr+2e22bRruhigea2faTy3g290+WzT89lfzhn+m4mxYawh3DxYoKI",
+	"oBLfvAiLW/Th1u6afxz5DVOtL30+/n4eZChsFzpLRmAHIXNcAcn2siVUfSMNTZWxsn/eKprtS3WWXJsR",
+	"ggzO7EXi3nNClLcaF0jSL6ol537NLfjnTY86YFdOaAOwIzhsLddMPZGLJ2YtybwBC1FHyB+/sdbh3VS3",
+	"qaDiNovf98Gyt9TCFRdFqjT6QBnp4bSIBM/BnfRX+sHJucYgzbSdHq1Dl64qSH/JZMsECkL7goO2y3nf",
+	"OshpuwSGBeNw7kT7wO76GlSBEQ1WPqe8gugl2q3F31P9Zodahuq8ZxNWy3x18Hdbh8VJsoHSOvaskLVu",
+	"T3OouDJO+ABAYbCvNnSj21yZ9YqJdggmLteMdo0zI4SVYSElHC9Zncz/fTQbbqHVMQg8/+bbXUYRkLjl",
+	"Wbd/DkXD+DUTVpQwcH/BKtHm/2NZizXUX5eajbO69lEBHnYITn9RNCXPHS6XrlhZHPaBLJP11dqaJVHZ",
+	"ECz4UGIt/agY513i1spkKZfWXUVNSK8vnPn71lpQiFL3oWJLC3dwY80bvYGKYVj+f2/FsP4Q8Q5OE7S/",
+	"DH8/iPaRRPaZ99zkQ/t6CyXRPoOGtJ+oZHTjHCkBaYGh8LaK0+Dh00Jh5UGyJc2kDZoQk4K2zK1y11iT",
+	"lm5c4WMcGFVFMooK7Vzmq9ZrdxAdIPpuH90j2I1JlklVJiCH3RhS02Vb99TV3oUCtPDDnWqFrA+n/nO5",
+	"3kv7MPEg8puy3EV+/4vfnx45ALwO3Hz+DRbQvSvk9Ioma52dkDk3Fa39Fp4dPf+a4OD9aY99r5ZbbAie",
+	"58yq4AkzhEwVvftRKjKz3B4qRzm2/pUmtZJ5sj7EfVk4b/GKJi3X8QFSz+PuC3XwQdLKxiyXVVtxywm9",
+	"XhtwvhXvXvPV2rgGuzX5j25B5RdYgY8apv5zSmaWQ+1M6y67Auy2JZBnSyns4KjiFjBrJgpWTMmsZAsT",
+	"5rJyJRQ1w8rdOMDjvo1AYaUUSyfM7wASKpjjLtr4zHaUURRyCbghWpIFVVNyglQfipIJV1AIObQFrp6S",
+	"WYHF2t1W/FEg33G90yyGzEJHBAj3LJSsZ8euDY8khXTV2RDaISiyBVBboyIu5+gFEMQspCVdo0sbrCrg",
+	"pXOyERYjpRAJ48OJsondR7o0Y7qOeN/t4yKnSoQmH/dXqQTfumSA+nvVMF++zAMKcAWghEL2aGuCyA8t",
+	"HVVAgXugG8EYOkVDqWw6eA8PlxQtNsewjH/Ycd5QR9OCLF4noA+7tYZlVhaAGjGCCunrxJCjqLFHexuD",
+	"2e0+0ZNWznflqf3cPyHg9tRzceOxgIulRIday2lyxq+ZIlWjDVkwk68ILcsQjGs5jPpKBwczLHAn9B7y",
+	"5qv2nIeJLPg6brmvn3+9R4rx769fdhAF2FLhYQV5r1Im2lhFTM4xwG1eh/aHrSrQcdMry0QdVyNSEcvW",
+	"7ppc9/8t53kg7jCeLZz6UIKeCINDLSj4Yd9qA8FZec5CEGOqfkMIgOpzh/ekMuNlvtw7aNjHxNQ1T73R",
+	"M1rzmb0Fs4Lq1VxaIQXiBNtk/bd/e/8+Xa111RhLe3d1BmxrwFKzIroUUCYT66YlMl62bSTuoB3vUhtN",
+	"1WJpF6pdRAxRgMtyGqgS8/sd4sBaX1g8Zd9+euv+pPXGE1LSOSsDT8SHLu3SHFtXp01Yi9O8hm3evSVn",
+	"BmrJJMvFtPvEXYSpnebcCzd5zT6X5z5kYCbj2KzYEdoTROVgo1A17CnGxdWBRUk+T8iAP+B+UOu0Heww",
+	"QacbdrHfMr8f+lb37oF+qD98MPS3q6LDOceA6ufFItmPWRBpf4lq9YNBeLvzj5cxXJ9SaJHn4je7kB9V",
+	"P8VvylVQ+bRv3wkMy/D30ShuwbAPrG7yIXieYwbF3vDL/geqwwh6BYdiOBgStwIO0VtU+kh4llyN6GBM",
+	"ENowWkDbP1+n/G4FIw7mc5pWDLL0LqUoe3zC/o0VyzYz7jcpmGtFrElISQgni002zk5iF7nT4fpzzD6E",
+	"LEMfg7q14Ug82qpmvdXgA67emrqS07TRaFLyPuTbsNwRxHUvPDYm1n0cNsnohjeqmzJxCYpuaNEtVGzo",
+	"V9056L0lze45TQLqqv3hQLgDePa6Htz0Q5AOtTG2uc09RfliT4d7VgV9+ezLlEXnXWu9csXaO3o1fKjx",
+	"XgYFOir7jkmY3WL0h+U5HXiKzf1CZuH77Sf6waYdimP9nz4svscPekg5iF9DV6p++00PT/emm0a4HvR3",
+	"YvI+d/IWVxBFhrtU9/14v5i/XSWtwAgeupbWba1I4+94ZMy+33t6r9HmeEEHefJtS9Us+TVL2rixgHXr",
+	"9cfYAVCPNdFSGVfuyPv/MUhgw7wfr2Alv2aKFa1VINpjzC2tlIONsJko+go2bpXUuTN+7rOizqEGiget",
+	"kjNyM49cIAdh10fR6Zq8UepeommupMWzbrR/b+Y4jP3mgMFjx1b05jJUxBuhAmIC72UIvx7/CcR2jfui",
+	"l7W6Ptbj0iNUq+/uSr9UX/Wg5RaZ2Ok0Yb9+Ik/anmMLll04+R3GCMoCOXna8agO9NFHnWehnMy2sd50",
+	"00TiLulJrfCsLXwbGWBqxRb8Jt098PmYt9Bbk+0HLw76oCdFGw82DI++1ppt8Z2E/+DOlf56S/KEuYd3",
+	"nU7i6CsYFOHLdROUagzi0psc3tkFHmBsG6GBPprt0smm1D0NKQc7P8IeogF9RzmXjWFj81dGGJ4fN02l",
+	"t6QudU7hS9e1LOGp8yPsDdwzRPXVBtif+TYuQbbn47TePfgqBCFvrFNOyboePZoJrEk3dnhPn4kP8GBE",
+	"bSVGZn5zsSj5cmX63af7UWZH7Z8nlFFO/7yjpe0OG5hhxNfjuynExsMoE6+bgtcSWkBKh7y295Q6ZQT+",
+	"LSj6w8agaylr6x4l8JR1r+v23YyJOiLBPTzhvnL0+hrx/CG4X8+D5Hpa7zIHaij+8YDH6nbPkV8JG2z3",
+	"niBtuByKoqBtsYktC1hcUQLCyX0VYN+KczOSzaSDjLdzoFyLUh9j7NXn1pIRd6d1om1ShAQfw4gukK7u",
+	"nWum7byCUpCC66t06ZsVo6q4rFLdbXhZcm98aTuWdJzRAENX3BcTEkLrji3TqmDXTPkinYc62uIiPHRP",
+	"whCOIDSqjXYl4HqlUxcHyvpUVF3pPYlcLpC1m8818ozY0n9cc09oB+/wmhEu8rIpoHm0Rc2yZE9goBuQ",
+	"RnWvTqlkmeBRP1HdOaULU/M2Y9921pVYktJoo2jd7tI3WQ9VxahiPa1eB2NisslGNntKCsY0Cd1eEbQh",
+	"htPqagOwuVX5pYA/fz0dIFv+gzvvZ2xSJR8gqNA2UnxC2/jo0RAocWklq1EPWycNO3x/2GpmtCgYxl8e",
+	"AoGiUXTOy77CR65yWN8vY1dZKtnUl5r/djvAWfZw0KmsAHTI+FrJivdYehRbKwtXcdCMmi2rfsudNnQ5",
+	"GrF6I/LLKNj8gM9uZX2KSKKFTObuVQzbDmKiI4fzxUTckn977XaJ1m87cepdTAQi7BLY1kXtZSBxndZD",
+	"gkgOtoCPDMPrZmdjSN6QxXjY/zHqDI+y13vTG4ZccX8A5eG9B+Vh5QFuCf/eXbRVb7bD6eEH125SuZL5",
+	"beTulLwDscWCCA3R5Gj6jMiKQ3hclSibZm/lpUsIGcvd8CPNhDnoA6e/jvYgoEfv0M2F7w7YX02hXsqh",
+	"S/nPRq+0RRFbwE/sIwWGDvy3NrF9/G3Q91HcP3gqU5eGsn377rUr8OdbGd+Tces24SaH9m4dqbh8tj6t",
+	"Ow1Y77mJ6sNGqR/e8bQ3hD1JquByeMO1Gf3qvGx4aZwrLPHgOPcKS1VoCJmd44zMoajoTqsLJgxDYwK0",
+	"O0ARBrX1Wsl5iYy5LVL8dnPxtzdoJFHkGRY5fnb84sXRtxgeBAU6ace5G0WirNAyPma69Pc9wauVBMtH",
+	"zoTBAknOt6RZrpjRpKL6yjWGCksXnJbE5HV32ePoySK+Asg+bxScy6fb4jZTJHLOLDEluxbk5f7uAuWP",
+	"vGTOkRzmSVSJWkOqNA65Q2B8WCV9lLaZfU+JqTCg23RXR9YKzZi3BCV6B+9r5OuyAzotajFkrtPYl5sD",
+	"W/rmsubDRfhxBC4NffMgG0GvwPiyop2sjWhi2HDiFvpMhwyCgjAYGdLWRxcE+UlWybZgmJ2VbE+8cSGW",
+	"Qhqi6QIiELWRdWQzfJAGeMxwxap0AekWwh6FvThmVW347XFsT3xp5KU9cb81CzrgInKvGKs1oeRjI1VT",
+	"ARE4e7IjBjCsBcI2stY+u2P3idKtH2D35oBF3i4w8zay6C5NcbVZyDHlgrDFwnUwaZkbbYzcy7b8NgLJ",
+	"exLdgk8W3ccuBtOsAePe7qXxfTpZ7pWv9RYKrbhQsHTCXK92ahX8O+mtsa7qpnN77k058eC5D7V1G9RD",
+	"WuudddDzRggulu8VzQ+zcRzWCjURMkLNyhciyWlZQv5/hUUX0/mvBwpHaVzfPjqPBVkgBccLOFoCgrQs",
+	"h18dOyDy/eAoeO7bx36Mk98KSIfJUdxoaPKCFWP64B73+u87BPaqw7NkoUWE6+AJbd5cTYjlcvSBhshm",
+	"4Woulb5ffXjadjtcS3nV0xLf/kQWjXB5z21OH6KgYAsu2C063ydqs9iddqLZZtOyobM0oW/XsHMSWzZp",
+	"RPjPgmsrj4NyrraqNA61PUU6feOnwX9+aOfFP7xuZ8c/vHRr9ATC+esBO/cwzxzxRyTUf3NOci91xqcO",
+	"Z554+RhCD5wm4mAw8uT2zO6WZhM8cfgnyvDhnz/ACuGfDhru37/YPRupevtMBQ/AVg0x/lvbfdB+/xXe",
+	"Pp2FlkFjRdnWIdXLVXAImiylxt4O3IxeAW3j9TdHcYTqtqWj4FQQsLKEjh9YBg1XR1shGN2tGIq1N+y8",
+	"GVGyAWc2/kKxljAAZy1HdrnyW/z++2QQ7b4PB6GHe3YDY97sizsd6pnrLvTS4hpJAVDjcNX20PafHrrU",
+	"HZx6/tYt9EbkEGSEhqtJNpGLRbIOVc+LY5WQkBwBZ4KiP3NGaqY011YBsKecMy6WxOcvhVCGUCFpA6Ow",
+	"hAQrep6mdIPVnYdprbjxvcw2Ih97DdBhVH9z1Ev9YufG1UzdJ5m7LXz//dio/I4XdCuoQhteUdShW15k",
+	"vyAFNfRgPtRxoCaYnet4FvdDO4KkFyHxt5HrRI7XhGGECkLzKyHXJSuWbWIO0Y265teeB0Iqkyd4UvVJ",
+	"Cwk/buruhmFWqYeOZfnY+mpbbt8+wnVj8IVIGx5a/3APe6FlGcjSFdAbucGNyPsZP/rGgO/rGqKPMPgJ",
+	"r1bWZ+rup9nghO4DRjv7bao0/4Fc1Qe4qS3Xia9/8lFOPoMpIStuIzrUXXXXqkGh86m+p36pvU1G/TLJ",
+	"zVvltDgDt9PdDA/74sALlsr4o1oKkndZRvyQcsV2pFfItZCNSb6cRVP3ZBVzrVNXur0KzvkW+le3wkmt",
+	"2DWXjQ6a3Gh/4mW64sZAY6Re28uQC8fbZbYVOnDG4JMUP0DjzTd+bOyCOPvw8s3pxU97rWVg4k80LWqR",
+	"6mZIEebf3yaqPwx3B7UqEteG53pK7COJ3fPic293OSjLqBDZCJyuGK1HDi2pNpduhS0f9OA1EuwmfJcI",
+	"amS0RnRSE6W/Q83pJVVz+zi3x0KheqzIgbAfHbFFG832PWSF75BhBf/d7cEcY18yF4WcYiKaF/atjCUv",
+	"NzrDHrCHdX910RZFL6EpZholfMAw22mvO1YUMDS/Gt3OJR1M43YU7CuqESA9rKgmcu7yqYMKecuNNklg",
+	"vLHCrSMaEP89hqMW5lY3YYKEe0A2zNxGzvDId3txNzGAMMJZFgyznp637lTWuffbhJxiRfb5LZoyVStx",
+	"KZVsDBesL0OYGibyzXhtH2DXzooJ7mvKDVKbasSgzjygvPidHKzUO9j3FoQ0K8VooUeYzCNotZ91FkhD",
+	"LL37X/blZYZWxS0Ck99oljeKm82FFbO8O7Xi4kOyF/w7WqFV1zdLB3VAQA1xEco5gcgGjzTV4PBwy66M",
+	"qSefPmGmV6LJw894Q6WASuI+Oj4u3I3d1J+0vZyxk3oh4bpBFbEpmZW+f3RuyhnGlLsaMtK53U7OTqf/",
+	"Ev8S71cwgx0DUQXYlyEcJlQ0D1U1ie87OSWnWEm91NJ/622wuWKQTELLMEEuhVGydB3PfcSfS0CwSjJB",
+	"wUCqTebeNinKTTxqp485VFrJKXZVn5IflJLKXRr72VwWGzL7/V8+kOpfk2MynU4/zab/gkB4njOByi/a",
+	"licnNc1X7Mnz6VEUBNI24wY0nJydRuH0x5Nn0yMcbvdAaz45nryYHk1fAG8xK6Cnp7Qxq6fGV0xLdm05",
+	"bwSGkdixFnY5NfY0XBCpCqYy+yMC7eTVG6Jlo3Kr+mM6jhRYFrhgekreSY9tF5uBDFpIs4Jyajr4/4op",
+	"eU0NnUNjfjvGt9Imrv6o9gWm20yEjw1TnEFkAtbwVYyWpJRLrCstPQmfFlYQYNq8kZgf7bpovZTFBuUv",
+	"YVywHaQcoMP26a8axX3UevbpRDD3e6ju1b3/wX2uaylc6ZznR0f3vzArcOldJ0go0ywXGPXQwSyAu8Xk",
+	"1JLQ10fP+tYNB3n6QWAsH/8Nlo66IwO0CUVcwPwg17tuu1CTYImuChddgl6Hp3OaX6HetGQmWZilUcLy",
+	"EBzoDSAVM9Re3OOYX2TATa7YRmdkToXOiE+LzwgmoWNeF5JbxCemxMLMrWBRRLnQPiAJ6kmDaR9CFyzH",
+	"ZuVml9xe4kkOwrvMDTNPtFGMVl38t+F6XGCP6G2NJ4l3PMNtEWo/+n7/R+cu1KpLAPb8YBNdsYCeCO9v",
+	"/Z8Q7y5eYi/icTYrEKTikcyKVXFOV5zGJgqykmtSSrEkVGx8YpOVDkEydK0qfAVITPhbxMFQSBawWlz+",
+	"zNDckLbVhKu/pdf4/HaJ4hUe0zmVHpAndBfqoY6QyPUI5PEXZlyHBNjDVxpA3sSswZ2hSyFPCxXaEpTM",
+	"JGwNnqN46f+adQuxQRs9JwpwRQRbO7yFbFKuQo8CxXyBuz5cvrb7ucBYm8dFJ7auAldKlAT7CLi10CCA",
+	"J0ystBtL4jXrEUDOFKupYlHmqX3eS0av/a32iblSuZcf7rU2so5uqS9/alHs4JGRgusgisS5xVL4xEzV",
+	"2gLJ0c33r8h/fNAslNTDgNf/zICYdNxGB98RiFSPS4d51bzlEJkfyK99O8wwGhPuXdUwqV3G6JS89uC0",
+	"9MRFE+gVQwHtyWtWZC3ELLScPyYyQxB2w4174GaAohlZcFYWrdPakhjRK7kOocRLBUnXcftRrgkvWFVL",
+	"A9VbXYlB7+fDumbRkeFHDEIavkiPfokAJvAquKhEgi1buWgh8Rh3CqDTvnd72eSv0hVpSl6w9+HdtON0",
+	"90q5TGVoMBva4dl3kOaO4OVahDfdd6qKWPmUnC52x4WX1pWhzMhsIVXOZkg5KC1PyUmkYkLxNd1mQruq",
+	"Q9FbC15nIHXX29INhBCFXlL7H/lgWkC8wmfWA8Y/ElFm96MQs4VOi9W9tAz4HUPMKyoKTeQ1U07s0yte",
+	"RxWluckcX4wJFtlXy1epThcDQOrDKtWeqtHysBTS0ik8LRB3HLNmI0uwZPwKh4aeR8TfZv+6WWo9dk2U",
+	"AoMN3LTtJxViqP2Tk+2+N1K1/22fkc7D04jSvgIzIdczNLRAxUrX3y1k8yVvzRuGzc0e8NrgEp/cxXn0",
+	"ewJNCtiiI6k+yoV5w7whaeydcUrS098tH/80JC+fM5Rk4g5IUBjW6jfoYNh5+wNpOrMLPu0wgbeYRZx5",
+	"vrGvASsXvaT1o30IPH3VVNGKYUf8f+4YPe0e7ZkgYtP+paZm5ctMHLcFE2Oum0WUUXHxhomlWU2On+1q",
+	"0b/s0N3X6bBSz0eFBNHTapj3wFG/3v/RO2l+hIK4d6MoxDqhpGDUPfPBOTOWxqxydO2cEUnObOVm7GG5",
+	"YhHDh3tVM1VRgX2oS6mxPRemaFhy8yx9LFuOzQy+3RdUyQHShQUiiQGL6CBxh++5IpZVI1t/v5cXx4eh",
+	"7r3pJfBzB6oH5Z5+kT+y3AGqkCiD/cUbXDz8HoG5OrAh/VOkFSTE/hsA5T71XnMVZiHhaO+BvmKbNjIf",
+	"E4D4tcsdmpILl/ZIFYtSH7s09YP/6JXbxh2ROyrkZ2vRRNRPEu9wLH0vJuU3XBuw9nozricee3EVX3LR",
+	"sR7FQHdo45XvdDyEtQxeNTCT44Nm6RM/ZUWr7GNJcG8oAjtT1BABPcyww7X3QoP249PjWld4WRCI7k9w",
+	"j1NY9eHNhZ11ejAJJtFHtRV6BRxjziu+dMhtkY7n6GD76ZwabBLa4+zComuaSO/MhicEGyhDubfOW5BT",
+	"QeaQIwsFHY8JXB4nNTHlA73BbIASV0GgaBc6y7F0lwEdxcUGTsmpuKYlL9xUdogP/HKaN1Ce80rIYmM3",
+	"B6G16CJ9/s235C1/2Uc90NvrgR6eeIXP/Org0u9pWXLWS7OyMbmsWHuhr7gAUxeHmJNHoGXctndQdSyH",
+	"XmvbQ8+aGfSQ9WnDHWblOWVdlxvQ9EJnvCA2lXJtKbtWLGcFEzlDhRgC84tQjdAyO/AeqpKD7ISdkcDW",
+	"Q8UGIIqGMiRm2UrEVj+wR7SsDj6FCJmso+8uKC/dnr4++h41chfV7JzFvdwR4PGQ9I0rPAp9v5PmAOp+",
+	"bKpu/asu5wndvUQ1pfOyot+1l8R9QIfXW5+6/sP95A6tTXUo2WQ/bnsQyZoJF6xg/xMaobUtgkMSeCQo",
+	"TMkPN1gOvtMtFV1GNUuEFZzjDkMX2x39NQXPdshT/yHUYh+vf7aH1W5jX4bWCcCyvODt396/D6eI6AG6",
+	"X/RQg0/57+d8ASyYxo/esC1sZi68ZBDP5NQ4mgGTHWqw3Hh3SnBqsKh4QZcwLoysH5Mqcmj6+2XQBXgM",
+	"RxJFQ1dSXo2IFHAmhK+0y/UNtd0giIkAUl3cMqahQYZ6MSXnyOSRq8zKhl7aFWeOee1i2iIL80Y/jyrm",
+	"clRHamDu8I9jt7Qqm4Xim4b6jQyi9envmGT1qf+az0pJixnc4RmmC8+IYrSIsrpd0i3IJiGHHOw0wufG",
+	"d5IpXAidqxTiHZVkhmnJM6jOHPfNctFD7vLrKZm5LOUZhiAqBgnJZAaGyrKhMytDhX9Nb2bIg2aY5TwL",
+	"H3ADITuYqy9pASV2yA9gRUDAdD2vh9PqxZqbfBWyngdtrZZ62py3hLGV+uSJfnPrfjp2SeGfPmX7E+qj",
+	"yEznw0bo6max4Df4FmKlh7Djjw2DeCm3Ze1P/uAWYoevNdW+OPqXwYvfSArSOxI/odHdTV/dmjH1lJZU",
+	"VfogroyfxJWTTl/vEizUAcTJPwdvDcuNZa/YM3Q6GujQGMYDPpt8c/RiFDlcU15CHYQ4Tnxy/M9fkuwW",
+	"exY5CHei7sAr1EGcvnr6O2hOw2zXnjWEH5+cnfpUCowIcJ1TW6tWV8fUIVa3a01B+wYek8xlwV2q1P9c",
+	"/PzOGdgw8pEUrGZopYHp4VaHYAEc6WuTljS/0u0oX1bf7eaboxc9RKavdhligul5WA3ykCTXGKOf3jEE",
+	"9C766b1Hn/6RrsZ5Iwh1QS1IFjIdTpO4ItjfxRX6S9+O18qqG1KwSJ34SpOc5itWhPBrH6YOsdBpKnxl",
+	"1zrJywcyaLTViEeRy6FP2yMj2WLBw/zk1ZsW7vvwyx1gB9+u35iS9mGEzupyrfsQyH0F3UMUvvbT09cp",
+	"he+Bnjq32y/xrZMS4svjQtVj0Nwvo1x4OcSwNdcQtpD7anX2qcFKF3JBjpznWLdpQZDqN0QQ+lYU8fNi",
+	"oZlFz6jRb+wG704842gGiuD10ElNl+wPJhHFVh65GM35ZVVRl6A4YHRyKQbACiFcET9zxX5EFAcL9S9F",
+	"LgsXqyuCdGIpzHuVwgRL5qKUId0pSEquJw/WYTK8YlNyAu2IqRVvsqjcHqkoZAmrTWvvF2zdG64A+MXF",
+	"J1+AyHI48Z64ljJ9KREO8PwWL9tD0fAJ+G4iqpL9STU7FAxVQZ/mJeXVHire7WXvfdtYrgrvj1gSDYI4",
+	"3CAf274WIXCYK6LYkmtLcnpF1TZl253cJ11npJZa83npKNxft1CFd5fAf7IweWU38oBSll3kFYL9Ecjc",
+	"rv4XRe27M/iWh4RAwAuU9fG6GVhJp/dOzQCT9mHVY8i3bsoB2fsEOJqjQRUyAz1NblEjadBfhNS7YCb3",
+	"wV9MGKuhZvB82dcfn7FeCjpryvKBCQiWeCTyGfXAP8Rj3VqIPANydnvo1u/QOIZsMHJiD9uz3AxjASGV",
+	"uDXy+nugmzxnzLKx0628lwHaOIelH5g6zt357qLKORhh7Ipiub31xf2jFrfarVgZZVm23cgHkHrFsb/w",
+	"2DieqBtA5A5LoeyvHFqhPhSuUGBGV96fUOsGF/wBelhw6/ZqYqeQweucGj+9f38WfII9SvebMOXnUpyD",
+	"Z/dLNhPLmokWtMNYcwkF/Rfw5ygtayHVmqqiw0edrOg0j5HM9KSwKu3DXU07v+s5fIeb2ZNU9Zg6Q1GE",
+	"hA7ZE9Tfj+Snv/NiMGfkMFwnMfuaawv6Ufke6BdK2OJ58XlzPcw2ig90y93zm+pSOPZlbyQRbRTP+zkw",
+	"6sKuHZyL2TFoAV372i+uXYYv7LaL4rdukYe2R7l9fgms92Il1044cZseRpO8ZvophIwPS7Eh2x4TdvVV",
+	"XBvD3kZ6xTAxMk5Yn5KLgWh2jFhu49mhrkVky4JgKehI3IN+ec1OYOsPyb+l6/r4CKYkjOTfE505fQDe",
+	"LmvThg67tJUOBYyhqjlbDqWIX1j93PHxNjFw5Uw0bvUpeW//6tKxQiQmkpFV4FoRHF29bRUXN4Mr/DFA",
+	"Qi/Zw9Vs8muc49yPQUV2eWzN3xe/1QUUVHSggnBR+CZdvhyb8hmJHjv3TnqAC0L9AlADYzStXe7JxPjJ",
+	"0RbmREEbJTvFpZ3iEmaYtaHObgcZmTcGyhJqVzODkV9lA3XDwDljtUE0QGJwgI8kAu4YCG4rRuDro6/b",
+	"UkDO4AjGesyUjcgXfb5zu84+En7IPIwtOtaPRcg/LxYDD3FQ97sYTNocH1V6RjIHIzsgHEq1XzMFxej0",
+	"CI8yUj2W7e4n+B8t5xZyTSRGqYdrNWelFMtgXo+78g+UYemnv1e4kYelPbfII1HeOQh5n/0txkPfgiO6",
+	"ku53YYk4xa154q3p6HMwsleu7P6jUtPexBvPyiw6/oh8zFHnHRiZcNXy9xblcxZ7H0ntAvugniRpdK8j",
+	"5R0Kqw+KUFhjIC39/rkCJqy2fgwu0BO+1zSKUduXmJI0Cu5thp92Pdigkymta0aVt7PjtCiPR5noECOf",
+	"RAv2L3aZ3rcJXMEJzuwfP2M0E6564XpjfoGW2cg8ECMK8p0RiUn6ySZ1k6QTV7MrTpqfkhPh44NdHsOq",
+	"9ShABaDWxBM881AqqO9puGBmi2Ae6mnoLPNn9KU4lN2CBrZ4iB7FPeYNL80TLnxeZhyM74vs9HGHz+dr",
+	"6euz/gV5Whx8Dwg9c1889f39R3s9sS1fG8CEDdGMVH3eT9f+3jdgfMib+6f1gV6gifyQC/rUNb38DLj9",
+	"0LbX/F/s3gq7sh6LXCxnP6D0S0X+Ji/IM8Dd86w1PQU0++Z2WNe1H7duqQfUxHxz6j8hTh30wKGH4HYe",
+	"tFHcWTFaXHJRsJtRocHwlKsKc6Xa0pQhBNhXtS/lksCsrpqphALBWEUK2lt2uyDO2UIqFnte05Ryzmhx",
+	"Cpt9YFULF+l5mOFgD6VsMcwB5u6Ug6jzgtVATdEQgeIqeCHjxSo/1F/LA+DfLvml3xuMRg79jYuumLoH",
+	"9LJx/TbHJmAseGmYukP2xTku+adJvoDzfGG5F4jE0Hu9rdariW7m9gDQz2Eh1RjyuZSLUboNjEbj6A3N",
+	"DZAK14Gi/sHLIoeAYF+Ti93UVBR9ry0S0s+LW5HSj7DoPVpC9rSo/5LStwBPw4h3tsp7ytBzMQ9fSoqe",
+	"3+4XjWQdYL4fzZ89Q++iNYX/SV4Jd6Iv7J1ofeqjrSTeqtlLMh98TMoVQ5OW9g0OMJvg5OzUOy16jZu4",
+	"wm2I4+Ts9O+uPdvnZBhfrP07kILrHvoEBW/7XTBg7yEICKXpowaspIMxbK42YU7L0gXLgQJOXV9zrDe9",
+	"YlSZOaNmSt5hcydI6VSMlFJecbF0Gf2+GLSdjXBDjJQ95AT7e+jrPxhPFOq4PqjPy4USr3iNK+5H27h8",
+	"AK7Iii9XT9bUQBqgutL9kP7f2NOUc2lJm26Z0SRCpLKvxygfZGh3HboIuWiIqKwpqot9qMLFHvxa4DJf",
+	"AK7sbdoFaweUe/DnFav9wSWQg+siTIDpXXx4efHq/PTlD3FQOYdGT/PGuPxfIe24k1d/7UFpWP/hzJPt",
+	"Gn9GAyWmcDg81hjoKUeL0tFnt5OnnW3yPmwwF53N/HmE7OhYX5qkHWPkEHE7/m7IEBMoy1PPfsK4pWnl",
+	"MTTyaNtftJS9Qwa+N/cwFTRixOty4dKmCbNqFu/KBaF/amiQHW8lTSwfolX/tzjWHdLFOk+Kyx7Z+6iM",
+	"DCpBd4mLK/INC+cNL4vt0BIsB67Ygt+4bu1kxqqPN5ezKfmB5iui5Nq18nUafIhiq6XmmNYtttuUQ6SM",
+	"8g1/qdiQpgWPKyLIRM6ZTpfxvafQlkEqw3ALrnujlR2w769pShSB0lPC04UkhKrrw5EJ7+MauL5Ord6u",
+	"pN7XQsnxAk8kLq8SItJS5dXt/Gfe8z6YK4qjgLoy1ypShYQPJLVH7hrmzmx5Q1Q5/FF6Hum+iJWILPbR",
+	"wblDftsvFOr+d0orYlvDk1dv4LesU6lff0Vypgxf2JuErQt3A9+wkvPLDSnYgjYlNPZS0cJ+6jZhJ5oy",
+	"sxrNxelffvpwBo+OlWJh8BZBYr+AqHcFhtEKxqwQ7nAFoZNhOa59seftaSClXCztNNBBULq+RRK7okI3",
+	"BLweOxWo4Q1uu+vZdbShG6iY0WjWZiWhDQvBDR1jDC9LBxdWTMnPotPQDxuerajliREyZjQvZ2lYhEZd",
+	"eJ3surAmKAqy4qbTxMjTW98F3nd1/wGuQekOYGdhN3UJwed4FVO1nNcraiWVhATHRFNZWqZQSDMmCPvP",
+	"bmeobK8z7SEViXOHsb63ADHcthcKGH4crgEloWFPe1pt2SsjhyIsOsHJ3WbC1NdwgjfcVdXjeP38FYWr",
+	"sd0hhpxGXQYzMFT0lyX4PyAeRPnMvl04x7rE6CwYKmNwzrwh5g9RKK/nzWlh614djCh7pEfHx8skq9e5",
+	"P3kKMpQLVgzVoXgNf3f+fje+7X6LOe1QbFeTirpKX8GeMfu3WauIuJ9xbAMloWb/fvF/L57OUj0dGRXn",
+	"fnt7ONsJThrpwSlWhr/eqwhyjw0ewcjdy6JEA44U11VLEwqmxEeiMaSIXWKI6Cxg7pdP2bA2IwVab7CM",
+	"3NaMsUKDBZ3JGd2gXOJDSpz+UqSVjbEk9C4AWEFXfgn94fpISaKtLCYdJzlNjo8yS0a8sq/jUSAiLgxb",
+	"Qt/QnRYMb+mNHR3h2MdVpJYG+2B65WdHdm2cDf51FO/lWWIvD/vqIuRHmu3uQQUbSZCW8Xk3+NPf0Rhz",
+	"uacYz2uuXZ2FuPpCK8mFCh4oxRWOZ0aFQNqmWF2LkB3+sWFNtO1dSn6tZN0bUpPQtcKhPofCFQ5ItW/H",
+	"+Nm6cKT4UsrSEsJPHPqxC+cBSZcooTsVIiNNbTiI7EWhmNYMmsQbFO9DTiZcVcTwQG01qws+fPfRaJV9",
+	"aZp3vYs+WNg3hvJnSyi/QX7di4aiUXTOS242pIKGsQXXV5j1iiJsbvi1/dV7R50URA1ZybKAXtgakGCi",
+	"xv7o64br51qWBR7irnGn7/+UePmpzRsgmtn7aFi5SfYnU58BufEyAxEJ6Oi8NxyP951GGDeK5v0YvwC5",
+	"HYUC6E8i51ZfsMgjJRdRG8aa5lfMZFEtUVdDpIg4tbN12Kvq/GqghkPzAmhcNZegCjluDnTkREkrXUD0",
+	"UkaoWwzbmqMQaz8ckkV8Vyy3KcXAkiIl0aVcl5vMTbnbiRZrVhWECzKruNasmPl+LILdGIDCLp29B6iO",
+	"aDXVhvL1iBfxy9HfaiW7nQQOYw6b+H2EO+HChnplI/dzWjr6tiMdffft13ulo+z3HmPBVglvxDHkjiCz",
+	"AiKfkhP8D69wowENksZDdVb7LsDtUainWwrA7sfaSCCKudefcRk9oN2wzsEreuNf96+Pvv82u1fl5uaJ",
+	"KA7jUUCixRmQfb84CJcig/sffxAYwKPoO7ATtKe7Wxu58YDJOLrukTYQuUPi5QV00gxt9Bw17MTVh9tr",
+	"F+1z+tq53uOKj8gQ3q/YPbGEP5nWfXvxFjIkI/pIE1w2ImsDmy96MnNF58BviSZrWRbQL5qrVLaV1bUC",
+	"gT18NMA57hafuJGRAHiy+9Ms90LdXnPoN+7dezXVei0VOnbShSM0vP/2li+lMUwQ/w36LWRZhL94D57X",
+	"5RK3npkzv+QYDfE+vHH3Hx3wjq3DKe5ij43hppn5Qhr0Or0pbN6+MoLQokLHlOq3415Xe5WoilVSbTKy",
+	"lEo2xsrSkNduReGmhGbOQUEgP3YbxTeiZNp1P4XMzlnkWO5zKv+9ekiN5+9vH07RuRMSrWL0F+lj66Pd",
+	"pNWh6+rpMh9w4DSOZS+pmlvNyjWElKpT67MRdicOxaFhDKJDLIneaMOq+0LrK9zC5EGfZVii/2GmlX24",
+	"7QVxZ14o9kjGcLdXj6FeNNdKgk/PPRC99/XMjeu81LWSOdPOoT3L62ZG3Hx2SFuCDvNtWrHFKURbLm2n",
+	"dQpa65U0u/fdBY/sEkUbRIIFUlExeXX2IeyGt62dE6TjznY/D5T3P+d1M8kmK0brSTahZSnhrgU2N8km",
+	"81JC74mqMZi4vrL6eK4YNSzhm94VZl93CgRF583uqpQ+i3XSbw9WSI8C5tGp6Tu5ygWZLSUxUpaktnud",
+	"ZeSZxdlz/IDdmL7tFmzeLPs9G36vz/d4OX553LaoDj+Poy7SKytK14HYtxlCN4Dw9wm88B/sA3/8z18s",
+	"5DRT1/0qm7clo+AOYwvUDwuZNxUT5pgUVK/mkqqC/Mez746+e/GfUdyPUbIkWlpN1hJBo8rJ8eQprTlW",
+	"IrQbcDv+PQ1Zy4qAo3CjSUXzlbNJOQrCWoDZbrFrV0XPN8njikjFsSQWvmalpAXke1kGGM3YDX5ITe2S",
+	"Gh2b48pr6tEkQVrf/f5823EUfRYcR7ufvWwjKJzP3xtCFUPahilRUoumDMJbgtNQQxGvs9I3gq74UlHD",
+	"ZoRX2EcI40kd950reYXqtZv9FEYl5n7l8ufarLEYxK6jwe5np8IwqGuKWXxzZtaMiZCN52aDp2mDDwtS",
+	"pCuDGvdLIHZnGVlDGW1sidYWLwfraq3ktTPbc0OuBPhiowlyKa+4K6yK+3FxBFFPqhn2/Y8qwc7IUiLU",
+	"pGDEDooK7eNkKywYQ2a+//aTH5WsnvwkK+bmCz+8l+7PEGIL9r61hFm19/5hEF1U2V1/ReRa4KBpPBdT",
+	"1cyHgp3ThSGGqcqTkS9KbD+bkhPMfHQd+IhsTAEUZr+AiuWYJonHc+XKMeqmDQWX2mRk0T73rlN3IEyM",
+	"R/70y6f/FwAA//8=",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -147,34 +146,12 @@ func (h *handlers) PeerMoveCommit(ctx context.Context, request api.PeerMoveCommi
 	return api.PeerMoveCommit200JSONResponse(cluster.MoveResultOut(s)), nil
 }
 
-// adoptConcurrency is the number of sessions that one request adopts in parallel.
-const adoptConcurrency = 32
-
 // PeerMoveAdopt implements peer_move_adopt.
 func (h *handlers) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptRequestObject) (api.PeerMoveAdoptResponseObject, error) {
 	call, err := h.o.Cluster().Callee(ctx)
 	if err != nil {
 		return api.PeerMoveAdopt503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
-	clients := request.Body.Clients
-	failed := make([]bool, len(clients))
-	var wg sync.WaitGroup
-	for k := range min(adoptConcurrency, len(clients)) {
-		wg.Go(func() {
-			for i := k; i < len(clients) && ctx.Err() == nil; i += adoptConcurrency {
-				if err := call.Engine.Adopt(ctx, clients[i], call.From); err != nil {
-					h.o.Logger.Debug("cannot adopt session", "clientid", clients[i], "err", err)
-					failed[i] = true
-				}
-			}
-		})
-	}
-	wg.Wait()
-	left := []string{}
-	for i, id := range clients {
-		if failed[i] {
-			left = append(left, id)
-		}
-	}
-	return api.PeerMoveAdopt200JSONResponse{Left: left}, nil
+	left := call.Engine.AdoptAll(ctx, request.Body.Clients, call.From)
+	return api.PeerMoveAdopt200JSONResponse{Left: append([]string{}, left...)}, nil
 }

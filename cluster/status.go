@@ -1,0 +1,25 @@
+package cluster
+
+import api "github.com/lacewing-mqtt/lacewing/gen/node"
+
+// replicationOut converts the state of replication to its form in the node API.
+func replicationOut(r Replication) *api.Replication {
+	out := &api.Replication{
+		Setting: r.Setting, Copies: r.Copies, SafeToStop: r.SafeToStop, Reasons: r.Reasons,
+		Adoptions: r.Adoptions, Retirements: r.Retirements, Homes: make([]api.Home, len(r.Homes)),
+	}
+	for i, h := range r.Homes {
+		copies := make([]api.HomeCopy, len(h.Copies))
+		for j, c := range h.Copies {
+			copies[j] = api.HomeCopy{Node: c.Node, Rack: c.Rack, Role: api.HomeCopyRole(c.Role), Up: c.Up}
+			if h.Local { // only the leader of a Raft group knows how far its followers are
+				copies[j].Lag = new(int64(c.Lag))
+			}
+		}
+		out.Homes[i] = api.Home{
+			Id: h.ID, Owner: h.Owner, Host: h.Host, Term: int64(h.Term), State: api.HomeState(h.State),
+			UnderReplicated: h.UnderReplicated, Copies: copies,
+		}
+	}
+	return out
+}

@@ -78,3 +78,16 @@ func (s *Service) Members() map[string]string {
 	}
 	return out
 }
+
+// Homes returns the names of the members by the IDs of their own homes, by which the engine knows its peers. A home has
+// its node's ID unless an earlier home of that node was adopted.
+func (s *Service) Homes() map[string]string {
+	if s.store == nil {
+		return s.Members()
+	}
+	view, out := s.store.View(), map[string]string{}
+	for id, name := range s.Members() {
+		out[view.HomeOf(id)] = name
+	}
+	return out
+}

@@ -156,7 +156,7 @@ func askNode[R any](ctx context.Context, m *Monitor, node, question string, args
 }
 
 func (m *Monitor) identity(node string) string {
-	for id, name := range m.admin.Members() {
+	for id, name := range m.admin.Homes() {
 		if name == node {
 			return id
 		}
@@ -172,7 +172,7 @@ func (m *Monitor) receivers(ctx context.Context, c probe, from string) (n int, e
 		return 0, err
 	}
 	n = r.Clients
-	members := m.admin.Members()
+	members := m.admin.Homes()
 	c.Crossed = true
 	for _, other := range r.Nodes {
 		if name := members[other.Peer]; name != "" && other.Connected {

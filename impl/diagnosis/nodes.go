@@ -134,12 +134,10 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 		s.Draining, s.Drained, s.Left = new(true), new(d.Done), new(int64(d.Sessions+d.Messages+d.Delayed))
 		s.Note = cmp.Or(d.Note, s.Note)
 	}
-	links := []api.Link{}
+	links, names := []api.Link{}, m.admin.Homes()
 	for _, l := range m.o.Engine.Links() {
-		for _, peer := range c.Members {
-			if peer.Id == l.Peer {
-				links = append(links, api.Link{Node: peer.Name, Up: l.Up, Queue: l.Queue})
-			}
+		if name, ok := names[l.Peer]; ok {
+			links = append(links, api.Link{Node: name, Up: l.Up, Queue: l.Queue})
 		}
 	}
 	s.Links = &links

@@ -115,7 +115,8 @@ conformance: setup
 cluster:
 	go run . ctl dev cluster $(CLUSTER_FLAGS)
 
-# soak runs hundreds of crashes of single nodes and clusters, a restart with a million messages, and the mutation tests.
+# soak runs hundreds of crashes of single nodes and clusters, 200 node losses, a restart with a million messages, and the
+# mutation tests.
 soak:
 	conformance/soak.sh
 
@@ -211,6 +212,12 @@ bench-api:
 # BENCH_FLAGS (rounds, seconds, scenarios) are passed to tools/mqload/sidebyside.sh.
 bench-peers:
 	tools/mqload/sidebyside.sh $(BENCH_FLAGS) $(PEERS)
+
+# bench-replicated compares running clusters with persistent QoS 1 subscribers on a second node, in alternating rounds:
+# PEERS="name=host:port,host:port:pid,pid,pid ...".
+.PHONY: bench-replicated
+bench-replicated:
+	tools/mqload/sidebyside.sh -s 'persistent-q1 persistent-q1-w1' $(BENCH_FLAGS) $(PEERS)
 
 # bench-core runs the core scenarios and prints Markdown tables that compare the first of PEERS with each of the others.
 # It takes about 4 minutes per broker.

@@ -62,7 +62,7 @@ func runConns(tg target, n, concurrency int, o options) (r result, err error) {
 	r.GenCPUpct = 100 * (g1 - g0).Seconds() / took.Seconds()
 	r.BadPackets = uint64(refused)
 	r.Lost = int64(n - lp.live)
-	if tg.pid != 0 {
+	if len(tg.pids) > 0 {
 		r.CPUus = micros(u1.CPU-before.CPU) / float64(opened)
 		r.CPUuserUs = micros(u1.User-before.User) / float64(opened)
 		r.CPUsysUs = micros(u1.Sys-before.Sys) / float64(opened)
@@ -94,7 +94,7 @@ func runRetained(tg target, n, size int, o options) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
-	watch := watchRSS(tg.pid)
+	watch := watchRSS(tg.pids)
 	defer func() { r.RSSPeakKB = watch.end() }()
 
 	deadline := time.Now().Add(setupLimit)
@@ -144,14 +144,14 @@ func runRetained(tg target, n, size int, o options) (r result, err error) {
 	if got := float64(f.got); got > 0 {
 		r.Rate = got / took.Seconds()
 		r.GenCPUus = micros(g1-g0) / got
-		if tg.pid != 0 {
+		if len(tg.pids) > 0 {
 			r.CPUus = micros(u1.CPU-u0.CPU) / got
 			r.CPUuserUs = micros(u1.User-u0.User) / got
 			r.CPUsysUs = micros(u1.Sys-u0.Sys) / got
 			r.CPUpct = 100 * (u1.CPU - u0.CPU).Seconds() / took.Seconds()
 		}
 	}
-	if tg.pid != 0 {
+	if len(tg.pids) > 0 {
 		r.RSSBeforeKB = before.RSSKB
 		r.BytesPer, r.BytesUnit = float64(stored.RSSKB-before.RSSKB)*1024/float64(n), "B/msg"
 	}

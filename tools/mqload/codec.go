@@ -68,19 +68,19 @@ func appendString(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// appendConnect adds a clean-session CONNECT without keep-alive. version is 4
-// (3.1.1) or 5.
-func appendConnect(b []byte, version byte, clientID string) []byte {
-	length := 2 + 4 + 1 + 1 + 2 + 2 + len(clientID)
-	if version == 5 {
-		length++
+// appendConnect adds a CONNECT without keep-alive. version is 4 (3.1.1) or 5. With MQTT 5, a persistent session expires
+// after an hour.
+func appendConnect(b []byte, version byte, clientID string, persistent bool) []byte {
+	flags, properties := byte(0x02), []byte{0}
+	if persistent {
+		flags, properties = 0, binary.BigEndian.AppendUint32([]byte{5, 0x11}, 3600)
 	}
-	b = appendUvarint(append(b, tConnect), length)
+	if version != 5 {
+		properties = nil
+	}
+	b = appendUvarint(append(b, tConnect), 2+4+1+1+2+len(properties)+2+len(clientID))
 	b = appendString(b, "MQTT")
-	b = append(b, version, 0x02, 0, 0)
-	if version == 5 {
-		b = append(b, 0)
-	}
+	b = append(append(b, version, flags, 0, 0), properties...)
 	return appendString(b, clientID)
 }
 

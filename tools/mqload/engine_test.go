@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +34,7 @@ func TestRelay(t *testing.T) {
 	p := testkit.Start(t, cmd)
 	address, err := p.Match(&p.Stdout, `relay (\S+)\n`)
 	testkit.Must(t, err)
-	tg := target{addr: netip.MustParseAddrPort(address), pid: cmd.Process.Pid}
+	tg := target{addr: netip.MustParseAddrPort(address), pids: []int{cmd.Process.Pid}}
 	for _, version := range []byte{4, 5} {
 		tg.version = version
 		for _, sc := range []string{"p2p-q0", "p2p-q1", "p2p-q2", "fanout100-q1", "fanin", "shared", "wildcard:total=1000", "latency:stuck=1"} {
@@ -81,6 +82,41 @@ func TestCompany(t *testing.T) {
 			t.Errorf("%s: read %.0f retained messages a second", sc, r.SetupRate)
 		}
 	}
+
+	// A persistent subscriber's session must outlive its connection, and be deleted after the run.
+	for _, tg.version = range []byte{4, 5} {
+		run := &traffic{plan: p2p(1, 1, stampLen, 1), target: tg}
+		run.plan.persistent = true
+		testkit.Must(t, run.open())
+		run.lp.closeAll()
+		if !hasSession(t, tg) {
+			t.Errorf("MQTT %d: the subscriber's session ended with its connection", tg.version)
+		}
+		runClean(t, "persistent-q1", tg)
+		if hasSession(t, tg) {
+			t.Errorf("MQTT %d: the subscriber's session is left after the run", tg.version)
+		}
+	}
+}
+
+// hasSession reports whether the broker has a session for the first subscriber.
+func hasSession(t *testing.T, tg target) bool {
+	t.Helper()
+	lp, err := newLoop()
+	testkit.Must(t, err)
+	defer lp.closeAll()
+	tg.persistent = true
+	c, err := lp.dial(tg, trafficClientID("s", 0))
+	testkit.Must(t, err)
+	var connack []byte
+	c.packet = func(first byte, body []byte) error {
+		connack = slices.Clone(body)
+		return checkConnack(first, body)
+	}
+	if ok, err := lp.until(time.Now().Add(setupLimit), func() bool { return connack != nil }); !ok {
+		t.Fatal(orTimeout(err, "connecting"))
+	}
+	return connack[0] == 1
 }
 
 func runClean(t *testing.T, scenario string, tg target) result {

@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -37,6 +38,7 @@ type spec struct {
 	size       int
 	window     int
 	rate       int
+	persistent int // 1 if the subscribers have persistent sessions
 	background
 }
 
@@ -52,8 +54,17 @@ var kinds = map[string]spec{
 	"retained": {n: 50000, size: 64},
 }
 
-// presets is the standard set, in the order it is run.
-var presets = []struct{ name, spec, about string }{
+// A preset is a named scenario.
+type preset struct{ name, spec, about string }
+
+// presets are the standard set and the scenarios for brokers that persist messages.
+var presets = slices.Concat(standard, []preset{
+	{"persistent-q1", "p2p:n=10,qos=1,window=16,persistent=1", "10 pairs with persistent subscribers, QoS 1, 16 messages in flight each"},
+	{"persistent-q1-w1", "p2p:n=1,qos=1,window=1,persistent=1", "1 pair with a persistent subscriber, QoS 1, one message in flight"},
+})
+
+// standard is the standard set, in the order it is run.
+var standard = []preset{
 	{"p2p-q0", "p2p:qos=0", "50 pairs, 32 messages in flight each"},
 	{"p2p-q0-w1", "p2p:n=200,qos=0,window=1", "200 pairs, one message in flight each: nothing to batch"},
 	{"p2p-q0-4k", "p2p:qos=0,size=4096,window=8", "50 pairs, 4 KiB payload"},
@@ -92,7 +103,7 @@ func parseSpec(s string) (spec, error) {
 	}
 	sp.name = s
 	fields := map[string]*int{"n": &sp.n, "m": &sp.m, "total": &sp.total, "qos": &sp.qos,
-		"size": &sp.size, "window": &sp.window, "rate": &sp.rate,
+		"size": &sp.size, "window": &sp.window, "rate": &sp.rate, "persistent": &sp.persistent,
 		"stuck": &sp.stuck, "retained": &sp.retained, "pace": &sp.pace}
 	if params != "" {
 		for kv := range strings.SplitSeq(params, ",") {
@@ -108,6 +119,8 @@ func parseSpec(s string) (spec, error) {
 	switch {
 	case sp.qos > 2:
 		return sp, fmt.Errorf("scenario %q: qos must be 0, 1 or 2", s)
+	case sp.persistent > 1, sp.persistent == 1 && (sp.kind == "conns" || sp.kind == "retained"):
+		return sp, fmt.Errorf("scenario %q: persistent must be 0, or 1 in a messaging scenario", s)
 	case sp.kind != "conns" && sp.size < stampLen:
 		return sp, fmt.Errorf("scenario %q: size must be at least %d", s, stampLen)
 	case sp.window > 30000:
@@ -138,7 +151,7 @@ func (sp spec) run(tg target, o options) (r result, err error) {
 	case "wildcard":
 		p = wildcard(sp.n, sp.m, sp.total, qos, sp.size, sp.window)
 	}
-	p.rate, p.background = sp.rate, sp.background
+	p.rate, p.persistent, p.background = sp.rate, sp.persistent == 1, sp.background
 	return runTraffic(tg, p, o)
 }
 
@@ -200,9 +213,7 @@ func main() {
 	var (
 		addr     = flag.String("addr", "127.0.0.1:1883", "broker address as `ip:port`")
 		name     = flag.String("name", "", "broker name in the output (default: its address)")
-		pid      = flag.Int("pid", 0, "broker process ID, for measuring CPU time and memory")
 		to       = flag.String("to", "", "connect subscribers to a second node at `ip:port`; publishers use -addr")
-		toPID    = flag.Int("to-pid", 0, "with -to: process ID of the second node, whose CPU time is added")
 		version  = flag.Int("v", 4, "protocol version: 4 (3.1.1) or 5")
 		duration = durationFlag("d", 3*time.Second, "`duration` of the measurement")
 		warmup   = durationFlag("warmup", 500*time.Millisecond, "`duration` of the warm-up before the measurement")
@@ -220,6 +231,9 @@ func main() {
 		short    = flag.Bool("short", false, "with -report: print one table of CPU time, with a row per scenario")
 		relayAt  = flag.String("relay", "", "run the baseline relay on `ip:port` (see README.md)")
 	)
+	var pids pidList
+	flag.Var(&pids, "pid", "comma-separated process `IDs` of the broker, whose CPU time and memory are added up")
+	flag.Var(&pids, "to-pid", "more process `IDs`, as for -pid")
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: mqload [flags] scenario…\n       mqload -report [file…]\nA scenario is std, or a name from -list with optional parameters, such as p2p-q1:size=1024,window=4.\n")
 		flag.PrintDefaults()
@@ -242,12 +256,11 @@ func main() {
 	}
 	ap, err := netip.ParseAddrPort(*addr)
 	check(err)
-	tg := target{name: *name, addr: ap, pid: *pid, version: byte(*version),
+	tg := target{name: *name, addr: ap, pids: pids, version: byte(*version),
 		transportOptions: transportOptions{tls: *useTLS, ws: *useWS, path: *path}}
 	if tg.name == "" {
 		tg.name = *addr
 	}
-	tg.toPID = *toPID
 	if *to != "" {
 		tg.to, err = netip.ParseAddrPort(*to)
 		check(err)
@@ -257,7 +270,7 @@ func main() {
 		names := []string{arg}
 		if arg == "std" {
 			names = names[:0]
-			for _, p := range presets {
+			for _, p := range standard {
 				names = append(names, p.name)
 			}
 		}
@@ -293,6 +306,24 @@ func main() {
 	}
 }
 
+// pidList is a flag that collects process IDs. It ignores 0 and repeated IDs.
+type pidList []int
+
+func (l *pidList) String() string { return fmt.Sprint([]int(*l)) }
+
+func (l *pidList) Set(text string) error {
+	for field := range strings.SplitSeq(text, ",") {
+		pid, err := strconv.Atoi(field)
+		if err != nil || pid < 0 {
+			return fmt.Errorf("%q is not a process ID", field)
+		}
+		if pid != 0 && !slices.Contains(*l, pid) {
+			*l = append(*l, pid)
+		}
+	}
+	return nil
+}
+
 // durationFlag is like [flag.Duration], but also accepts the units of Lacewing's configuration file, such as 7d.
 func durationFlag(name string, value time.Duration, usage string) *time.Duration {
 	flag.Var((*durationValue)(&value), name, usage)
@@ -323,8 +354,11 @@ func check(err error) {
 
 func printList() {
 	fmt.Println("standard set:")
-	for _, p := range presets {
-		fmt.Printf("  %-15s %-30s %s\n", p.name, p.spec, p.about)
+	for i, p := range presets {
+		if i == len(standard) {
+			fmt.Println("persistent sessions:")
+		}
+		fmt.Printf("  %-16s %-40s %s\n", p.name, p.spec, p.about)
 	}
 	fmt.Println("kinds and their defaults:")
 	var names []string

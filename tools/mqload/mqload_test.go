@@ -3,7 +3,9 @@
 package main
 
 import (
+	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,11 +43,13 @@ func TestNextPacket(t *testing.T) {
 
 func TestConnectAndSubscribe(t *testing.T) {
 	for _, version := range []byte{4, 5} {
-		b := appendConnect(nil, version, "id")
-		if _, _, n, err := nextPacket(b); err != nil || n != len(b) {
-			t.Fatalf("CONNECT v%d: % x", version, b)
+		for _, persistent := range []bool{false, true} {
+			b := appendConnect(nil, version, "id", persistent)
+			if _, _, n, err := nextPacket(b); err != nil || n != len(b) {
+				t.Fatalf("CONNECT v%d: % x", version, b)
+			}
 		}
-		b = appendSubscribe(nil, version, 1, 1, []string{"a", "b/+"})
+		b := appendSubscribe(nil, version, 1, 1, []string{"a", "b/+"})
 		if _, _, n, err := nextPacket(b); err != nil || n != len(b) {
 			t.Fatalf("SUBSCRIBE v%d: % x", version, b)
 		}
@@ -109,7 +113,7 @@ func TestParseSpec(t *testing.T) {
 	if err != nil || sp.kind != "p2p" || sp.qos != 1 || sp.window != 4 || sp.size != 1024 || sp.n != 50 {
 		t.Fatalf("%+v %v", sp, err)
 	}
-	for _, bad := range []string{"nope", "p2p:x=1", "p2p:qos=3", "p2p:size=4", "p2p:n=0"} {
+	for _, bad := range []string{"nope", "p2p:x=1", "p2p:qos=3", "p2p:size=4", "p2p:n=0", "p2p:persistent=2", "conns:persistent=1"} {
 		if _, err := parseSpec(bad); err == nil {
 			t.Errorf("%s accepted", bad)
 		}
@@ -130,6 +134,18 @@ func TestShortReport(t *testing.T) {
 `
 	if b.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
+	}
+}
+
+func TestPIDList(t *testing.T) {
+	var l pidList
+	if err := errors.Join(l.Set("3,4"), l.Set("0,4,5")); err != nil || !slices.Equal(l, pidList{3, 4, 5}) {
+		t.Errorf("got %v, %v; want [3 4 5]", l, err)
+	}
+	for _, bad := range []string{"", "1,", "-1", "x"} {
+		if l.Set(bad) == nil {
+			t.Errorf("%q accepted", bad)
+		}
 	}
 }
 

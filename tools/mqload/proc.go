@@ -21,7 +21,7 @@ func selfCPU() time.Duration {
 	return time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
 }
 
-// An rssWatch samples a process's resident memory and records the peak.
+// An rssWatch samples the total resident memory of some processes and records the peak.
 type rssWatch struct {
 	mu   sync.Mutex
 	peak int64
@@ -29,18 +29,18 @@ type rssWatch struct {
 	done chan struct{}
 }
 
-func watchRSS(pid int) *rssWatch {
+func watchRSS(pids []int) *rssWatch {
 	w := &rssWatch{stop: make(chan struct{}), done: make(chan struct{})}
 	go func() {
 		defer close(w.done)
 		tick := time.NewTicker(200 * time.Millisecond)
 		defer tick.Stop()
 		for {
-			w.sample(pid)
+			w.sample(pids)
 			select {
 			case <-tick.C:
 			case <-w.stop:
-				w.sample(pid)
+				w.sample(pids)
 				return
 			}
 		}
@@ -48,15 +48,18 @@ func watchRSS(pid int) *rssWatch {
 	return w
 }
 
-func (w *rssWatch) sample(pid int) {
-	if pid == 0 {
-		return
+func (w *rssWatch) sample(pids []int) {
+	var total int64
+	for _, pid := range pids {
+		kb, err := proc.RSS(pid)
+		if err != nil {
+			return
+		}
+		total += kb
 	}
-	if kb, err := proc.RSS(pid); err == nil {
-		w.mu.Lock()
-		w.peak = max(w.peak, kb)
-		w.mu.Unlock()
-	}
+	w.mu.Lock()
+	w.peak = max(w.peak, total)
+	w.mu.Unlock()
 }
 
 // end stops the watch and returns the peak in KiB.

@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
@@ -24,17 +25,18 @@ type plan struct {
 	topic       func(b []byte, pub int, random uint32) []byte
 	fixedTopic  bool // topic does not depend on random
 	anyReceiver bool // any subscriber may get a copy (shared, wildcard)
+	persistent  bool // the subscribers have persistent sessions
 	background
 }
 
 // target is a broker under test.
 type target struct {
-	name    string
-	addr    netip.AddrPort
-	pid     int
-	to      netip.AddrPort // where subscribers connect; addr if it is not valid
-	toPID   int            // process ID of that node; its usage is added to pid's
-	version byte
+	name       string
+	addr       netip.AddrPort
+	pids       []int          // the broker's processes; none if they are unknown
+	to         netip.AddrPort // where subscribers connect; addr if it is not valid
+	version    byte
+	persistent bool // connections ask for persistent sessions
 	transportOptions
 }
 
@@ -46,15 +48,16 @@ func (tg target) subscribersAt() target {
 	return tg
 }
 
-// usage returns the broker's resource usage, summed over both nodes if there are two.
-func (tg target) usage() (proc.Usage, error) {
-	u, err := proc.Read(tg.pid)
-	if err != nil || tg.toPID == 0 {
-		return u, err
+// usage returns the broker's resource usage, summed over its processes.
+func (tg target) usage() (sum proc.Usage, err error) {
+	for _, pid := range tg.pids {
+		u, err := proc.Read(pid)
+		if err != nil {
+			return sum, err
+		}
+		sum = proc.Usage{CPU: sum.CPU + u.CPU, User: sum.User + u.User, Sys: sum.Sys + u.Sys, RSSKB: sum.RSSKB + u.RSSKB}
 	}
-	there, err := proc.Read(tg.toPID)
-	u.CPU, u.User, u.Sys, u.RSSKB = u.CPU+there.CPU, u.User+there.User, u.Sys+there.Sys, u.RSSKB+there.RSSKB
-	return u, err
+	return sum, nil
 }
 
 // traffic is one run of a plan.
@@ -123,6 +126,40 @@ const (
 	manyFilters      = 1000        // with this many filters or more, their subscribe rate and memory are measured
 )
 
+func trafficClientID(kind string, i int) string { return fmt.Sprintf("mqload-%s%d", kind, i) }
+
+// deleteSessions deletes the subscribers' persistent sessions by connecting with a clean start. A session that is left
+// over would queue the messages of later runs, or deliver its own to them.
+func (t *traffic) deleteSessions() error {
+	lp, err := newLoop()
+	if err != nil {
+		return err
+	}
+	defer lp.closeAll()
+	for i := range t.subs {
+		c, err := lp.dial(t.subscribersAt(), trafficClientID("s", i))
+		if err != nil {
+			return err
+		}
+		accepted := false
+		c.packet = func(first byte, body []byte) error {
+			accepted = true
+			return checkConnack(first, body)
+		}
+		if ok, err := lp.until(time.Now().Add(setupLimit), func() bool { return accepted }); err != nil || !ok {
+			return orTimeout(err, "deleting sessions")
+		}
+	}
+	return nil
+}
+
+func checkConnack(first byte, body []byte) error {
+	if first != tConnack || len(body) < 2 || body[1] != 0 {
+		return fmt.Errorf("connection refused: packet %#x % x", first, body)
+	}
+	return nil
+}
+
 // open connects all clients and places all subscriptions.
 func (t *traffic) open() (err error) {
 	if t.lp, err = newLoop(); err != nil {
@@ -141,15 +178,16 @@ func (t *traffic) open() (err error) {
 		at := t.target
 		if kind == "s" {
 			at = at.subscribersAt()
+			at.persistent = t.plan.persistent
 		}
-		c, err := t.lp.dial(at, fmt.Sprintf("mqload-%s%d", kind, i))
+		c, err := t.lp.dial(at, trafficClientID(kind, i))
 		if err != nil {
 			return nil, err
 		}
 		dialing++
 		c.packet = func(first byte, body []byte) error {
-			if first != tConnack || len(body) < 2 || body[1] != 0 {
-				return fmt.Errorf("connection refused: packet %#x % x", first, body)
+			if err := checkConnack(first, body); err != nil {
+				return err
 			}
 			dialing--
 			connected++
@@ -470,6 +508,12 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
+	if p.persistent {
+		if err := t.deleteSessions(); err != nil {
+			return r, err
+		}
+		defer func() { err = errors.Join(err, t.deleteSessions()) }()
+	}
 	defer func() {
 		if t.lp != nil {
 			t.lp.closeAll()
@@ -485,7 +529,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 			return r, err
 		}
 	}
-	watch := watchRSS(tg.pid)
+	watch := watchRSS(tg.pids)
 	t.start(o.messages)
 	// A busy machine may deliver nothing in a short time: warm-up and measurement last until a message has come.
 	awaitMore := func(than uint64) error {
@@ -552,7 +596,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	r.Seconds = took.Seconds()
 	r.Count = c1.received - c0.received
 	r.Rate = n / took.Seconds()
-	if tg.pid != 0 && n > 0 {
+	if len(tg.pids) > 0 && n > 0 {
 		r.CPUus = micros(u1.CPU-u0.CPU) / n
 		r.CPUuserUs = micros(u1.User-u0.User) / n
 		r.CPUsysUs = micros(u1.Sys-u0.Sys) / n
@@ -588,7 +632,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	if filters >= manyFilters {
 		r.SetupRate = float64(filters) / t.setupTime.Seconds()
 		r.SetupUnit = "sub/s"
-		if tg.pid != 0 {
+		if len(tg.pids) > 0 {
 			r.BytesPer = float64(afterSub.RSSKB-before.RSSKB) * 1024 / float64(filters)
 			r.BytesUnit = "B/sub"
 		}

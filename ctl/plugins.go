@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -82,7 +83,7 @@ func (s *session) pluginsCommand() *cobra.Command {
 						set[r.Key] = r.Value
 					}
 				}
-				for setting := range strings.SplitSeq(args[1], ",") {
+				for _, setting := range splitSettings(args[1]) {
 					key, value, err := parsePluginSetting(cmd, setting)
 					if err != nil {
 						return err
@@ -110,4 +111,20 @@ func parsePluginSetting(cmd *cobra.Command, setting string) (key, value string, 
 	}
 	value, err = readNewSecret(cmd, "value of "+key)
 	return key, value, err
+}
+
+// settingStart matches the beginning of a setting: a key followed by "=", or a dotted key alone, which asks for a prompt.
+var settingStart = regexp.MustCompile(`^([\w.-]+=|[\w-]+(\.[\w-]+)+$)`)
+
+// splitSettings splits a comma-separated list of settings. A comma that no key follows belongs to a value, such as a
+// list of topics or a query.
+func splitSettings(list string) (settings []string) {
+	for part := range strings.SplitSeq(list, ",") {
+		if len(settings) == 0 || settingStart.MatchString(part) {
+			settings = append(settings, part)
+		} else {
+			settings[len(settings)-1] += "," + part
+		}
+	}
+	return settings
 }

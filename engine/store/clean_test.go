@@ -40,6 +40,13 @@ func TestCleaningWaitsForOpenPublications(t *testing.T) {
 			c.Commit(t, d)
 		}
 	}
+	trafficUntil := func(what string, count *atomic.Int64) {
+		happened := func() bool { return count.Load() > 0 }
+		testkit.Eventually(t, what, func() bool {
+			traffic(100, happened)
+			return happened()
+		})
+	}
 	d.PutSession(1, &engine.StoredSession{ClientID: "a"})
 	d.PutMessage(1, &m, true) // open in the first segment
 	traffic(200, func() bool { return rewritten.Load() > 0 })
@@ -48,16 +55,13 @@ func TestCleaningWaitsForOpenPublications(t *testing.T) {
 	}
 	d.PutMessage(2, &m, true)
 	d.EndPublication(1, 0, 0, 0)
-	traffic(2000, func() bool { return rewritten.Load() > 0 })
+	trafficUntil("a rewrite", &rewritten)
 	traffic(200, func() bool { return discarded.Load() > 0 })
-	if rewritten.Load() == 0 || discarded.Load() > 0 {
+	if discarded.Load() > 0 {
 		t.Fatalf("%d rewrites, %d discards while a publication was open", rewritten.Load(), discarded.Load())
 	}
 	d.EndPublication(2, 0, 0, 0)
-	traffic(2000, func() bool { return discarded.Load() > 0 })
-	if discarded.Load() == 0 {
-		t.Fatal("nothing was discarded afterwards")
-	}
+	trafficUntil("a discard", &discarded)
 }
 
 // Garbage from the last write is cleaned even if the cleaner was woken just before it.

@@ -365,7 +365,9 @@ func zoneKeys() []Key {
 		z(Key{Name: "server_keepalive", Type: Integer, Default: "0", Min: 0, Max: 65535,
 			Doc: "Keep-alive, in seconds, that MQTT 5 clients are told to use instead of their own. 0 leaves the client's value unchanged."}),
 		z(Key{Name: "keepalive_backoff", Type: Float, Default: "0.75", Min: 0.5, Max: 10, V2: v2("mqtt.keepalive_backoff", "float"),
-			Doc: "A client is disconnected after it has been silent for its keep-alive multiplied by twice this value. 0.75 gives the factor of 1.5 that MQTT specifies."}),
+			Doc: "Factor for the keep-alive timeout, which is 2 times this value times the client's keep-alive. A " +
+				"client that is silent for that long is disconnected. 0.75 gives 1.5 times the keep-alive, as MQTT " +
+				"specifies."}),
 		z(Key{Name: "max_subscriptions", Type: Integer, Default: "0", Min: 0, V2: v2("mqtt.session.max_subscriptions", "integer"),
 			Doc: "Maximum number of subscriptions for each session. 0 means no limit."}),
 		z(Key{Name: "upgrade_qos", Type: Flag, Default: "off", V2: v2("mqtt.session.upgrade_qos", "flag"),

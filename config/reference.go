@@ -109,6 +109,8 @@ func (k *Key) defaultText() string {
 		parts = append(parts, "others: "+code(k.Default))
 	case k.Default != "":
 		parts = append(parts, code(k.Default))
+	case k.Inherit != "" && len(parts) > 0:
+		parts = append(parts, "others: same as "+code(k.Inherit))
 	case k.Inherit != "":
 		parts = append(parts, "same as "+code(k.Inherit))
 	}

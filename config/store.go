@@ -3,7 +3,11 @@ package config
 func storeKeys() []Key {
 	return []Key{
 		{Name: "store.durability", Aliases: []string{"durability"}, Type: Enum, Enum: []string{"fsync", "interval", "off"}, Default: "fsync",
-			Doc: "When a retained message, or a message for a persistent session, is acknowledged. fsync acknowledges once the message is on disk, so it survives a crash and a power loss. interval acknowledges once the operating system has the message, so a power loss can lose up to store.sync_interval of messages. off does the same but never syncs, so a power loss loses whatever the operating system has not yet written."},
+			Doc: "Determines when the node acknowledges a retained message or a message for a persistent session. " +
+				"fsync acknowledges once the message is on disk, so it survives a crash and a power loss. interval " +
+				"acknowledges once the operating system has the message, so a power loss can lose up to " +
+				"store.sync_interval of messages. off does the same but never syncs, so a power loss loses " +
+				"whatever the operating system has not yet written."},
 		{Name: "store.sync_interval", Type: Duration, Default: "1s", Min: 0.01,
 			Doc: "Maximum time until an acknowledged message is synced to disk when store.durability is interval."},
 		{Name: "store.max_bytes", Type: Bytesize, Default: "8GB", Min: 1 << 20,

@@ -50,7 +50,7 @@ var keys4 = []key4{
 	{theirs: "zone.*.rate_limit.conn_bytes_in", note: "byte rates are limited per listener, with rate_limit", matters: true},
 	{theirs: "acl_order", note: "access rules are checked in the authentication order, with acl.conf last", matters: true},
 	{theirs: "mqtt.exclusive_subscription", note: "exclusive subscriptions are not supported", matters: true},
-	{theirs: "auth.mongo.srv_record", note: "SRV records are not supported; list the servers instead", matters: true},
+	{theirs: "auth.mongo.srv_record", note: "list the servers, or use a mongodb+srv:// URL instead", matters: true},
 	{theirs: "zone.*.quota.**", note: "delivery quotas are not supported", matters: true},
 	{theirs: "zone.*.bypass_auth_plugins", note: "authentication plugins apply in every zone", matters: true},
 	{theirs: "zone.*.enable_flapping_detect", note: "clients that reconnect frequently are not banned", matters: true},

@@ -32,7 +32,9 @@ func keys() []config.Key {
 		},
 		{
 			Name: "auth.jwt.from", Type: config.Enum, Enum: []string{"password", "username"}, Default: "password", Plugin: name,
-			Doc: "The CONNECT field that holds the token. With username, the client's username becomes the claim username, the claim sub or the client ID, whichever exists first.",
+			Doc: "The CONNECT field that holds the token. If the token is in the username field, the node takes " +
+				"the client's username from the token's username claim. Without that claim it uses the sub claim, " +
+				"and without either it uses the client ID.",
 		},
 		{
 			Name: "auth.jwt.verify_claims", Type: config.Flag, Default: "on", Plugin: name,
@@ -44,7 +46,8 @@ func keys() []config.Key {
 		},
 		{
 			Name: "auth.jwt.claim.$N.name", Type: config.String, Plugin: name,
-			Doc: "Name of a claim to check. This is an alternative to auth.jwt.verify_claims.$claim for names that an environment variable's name cannot hold.",
+			Doc: "Name of a claim to check. Use it instead of auth.jwt.verify_claims.$claim if the claim's name " +
+				"has characters that are not allowed in the name of an environment variable.",
 		},
 		{
 			Name: "auth.jwt.claim.$N.value", Type: config.String, Plugin: name,
@@ -52,7 +55,9 @@ func keys() []config.Key {
 		},
 		{
 			Name: audienceKey, Type: config.List, Plugin: name,
-			Doc: "Accepted audiences: the claim aud must name one of them. * accepts any audience. If auth.jwt.jwks is set and neither this key nor a check of the claim aud is, a new installation rejects tokens that have an aud, and an upgraded one accepts them and raises an alert.",
+			Doc: "Accepted audiences: the claim aud must name one of them. * accepts any audience. With " +
+				"auth.jwt.jwks, set either this key or auth.jwt.verify_claims.aud. Otherwise a new installation " +
+				"rejects tokens that have an aud, and an upgraded one accepts them and raises an alert.",
 		},
 		{
 			Name: "auth.jwt.acl_claim_name", Type: config.String, Default: "acl", Plugin: name,

@@ -80,7 +80,9 @@ func keys() []config.Key {
 		all = append(all, config.Key{
 			Name: ruleKeys + event + ".$name", Type: config.String,
 			Check: func(text string) error { _, err := parseRule(event, text); return err },
-			Doc:   `Rule that posts this event: {"action": "on_` + action(event) + `"}. An optional field "topic" adds a topic filter. If no rule is set for any event, all events are posted.`,
+			Doc: `Rule that posts this event: {"action": "on_` + action(event) + `"}. ` +
+				`For an event that has a topic, the optional field "topic" limits the rule to a topic filter. ` +
+				`If no rule is set for any event, all events are posted.`,
 		})
 	}
 	secure := backend.VerifiedTLSKeys(name, tlsKeys)

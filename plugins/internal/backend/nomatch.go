@@ -18,7 +18,10 @@ var nomatches = []string{"ignore", "deny", "deny_all", "allow"}
 func NomatchKey(plugin, name, value string) config.Key {
 	return config.Key{
 		Name: name, Type: config.Enum, Enum: nomatches, Default: value, Plugin: plugin,
-		Doc: "What happens when none of a client's rules matches a topic. ignore passes the topic to the next plugin and the ACL file. deny denies it, but passes on clients that have no rules at all. deny_all denies it for those clients too, like deny in EMQ 2.0 and 2.1. allow allows it for every client.",
+		Doc: "What happens when none of a client's rules matches a topic. ignore passes the topic to the next " +
+			"plugin and the ACL file. deny rejects the topic if the client has any rules in this backend, and " +
+			"otherwise acts like ignore. deny_all always rejects the topic, like deny in EMQ 2.0 and 2.1. allow " +
+			"always permits the topic.",
 	}
 }
 

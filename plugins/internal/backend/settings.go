@@ -51,7 +51,10 @@ func TLSKeys(plugin, prefix string) []config.Key {
 		},
 		{
 			Name: prefix + ".verify", Type: config.Enum, Enum: []string{"verify_peer", "verify_none"}, Plugin: plugin,
-			Doc: "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, so an attacker on the network can read and change the traffic. With an empty value, as in EMQ's files, the certificate must chain to cacertfile if that is set, and is not checked otherwise.",
+			Doc: "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, " +
+				"so an attacker on the network can read and change the traffic. If this key is empty, as in EMQ's " +
+				"files, the check depends on cacertfile. With cacertfile, the certificate must chain to a CA in " +
+				"that file. Without it, the certificate is not checked.",
 		},
 		{
 			Name: prefix + ".server_name_indication", Type: config.String, Plugin: plugin,

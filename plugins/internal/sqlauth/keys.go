@@ -29,7 +29,11 @@ func (d Database) Keys() []config.Key {
 		key("query_timeout", config.Duration, "5s", "Timeout of a query. A login that exceeds it is rejected as server unavailable."),
 		query("auth_query", "select password from mqtt_user where username = '%u' limit 1",
 			"Query for a client's password hash, with the salt in a second column if password_hash needs one. A further column named username replaces the username that the client sent. If there is no row, the next plugin is tried. Placeholders such as '%u' and ${clientid} are sent as bound parameters; docs/databases.md lists them."),
-		key("password_hash", config.String, "sha256", "How passwords are stored: plain, md5, sha, sha256, sha512 or bcrypt; salt,sha256 or sha256,salt with the salt on that side; or pbkdf2,sha256,1000,20 with the digest, the iterations and the length in bytes. Self-describing hashes, such as $2y$ and $argon2id$, are accepted with every value but plain."),
+		key("password_hash", config.String, "sha256", "How passwords are stored: plain, md5, sha, sha256, sha512 "+
+			"or bcrypt. salt,sha256 hashes the salt followed by the password, and sha256,salt hashes the password "+
+			"followed by the salt. pbkdf2,sha256,1000,20 is PBKDF2 with that digest, number of iterations and "+
+			"length in bytes. Self-describing hashes, such as $2y$ and $argon2id$, are accepted with every value "+
+			"but plain."),
 		query("super_query", "select is_superuser from mqtt_user where username = '%u' limit 1", "Query for whether a client is exempt from access rules: its only column is "+d.Superuser+" for a superuser."),
 		query("acl_query", shippedRules,
 			"Query for a client's access rules, with the six columns of the default. allow is 0 or 1; access is 1 to subscribe, 2 to publish, 3 for both. The last matching row decides. If the query is the default and the table mqtt_acl does not exist, no client has rules. Rules are fetched again after acl_cache_ttl."),

@@ -20,6 +20,9 @@ type Report struct {
 	Torn    int      // bytes of an incomplete last write, which is not damage
 	Orderly bool     // the last shutdown was graceful
 
+	// Replicated means that the store is a [Log]. If it is damaged, the totals below are not counted.
+	Replicated bool
+
 	Bytes    int64
 	Records  int64 // readable records
 	Sessions int
@@ -67,9 +70,14 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
 	}
+	if r.replicated && len(r.damage) == 0 {
+		if err := r.replayLog(); err != nil {
+			return nil, nil, fmt.Errorf("check the store: %w", err)
+		}
+	}
 	s := r.state.parts()
 	report := &Report{
-		Dir: dir, Damage: r.damage, Torn: r.torn, Orderly: s.Orderly && r.torn == 0, Bytes: r.bytes, Records: r.state.records, Sessions: len(s.Sessions),
+		Replicated: r.replicated, Dir: dir, Damage: r.damage, Torn: r.torn, Orderly: s.Orderly && r.torn == 0, Bytes: r.bytes, Records: r.state.records, Sessions: len(s.Sessions),
 	}
 	for _, name := range r.void {
 		report.Files = append(report.Files, FileReport{Name: name, Leftover: true})
@@ -108,6 +116,9 @@ func repair(dir string) (*Report, error) {
 	if len(report.Damage) == 0 {
 		report.consume(parts, nil)
 		return report, nil
+	}
+	if report.Replicated { // a repaired copy would vote with a log that lacks entries it has acknowledged
+		return nil, fmt.Errorf("%w and cannot be repaired: if its other copies are intact, move %s away and start the node again", ErrReplicated, dir)
 	}
 	fresh := dir + repairSuffix
 	if err := os.RemoveAll(fresh); err != nil { // left by an interrupted repair

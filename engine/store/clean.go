@@ -20,7 +20,6 @@ const (
 // clean is the cleaner goroutine. Step by step, it has the engine rewrite the live data of the oldest segments and
 // then deletes them.
 func (d *Disk) clean() {
-	defer d.tasks.Done()
 	for {
 		select {
 		case <-d.kick:
@@ -79,14 +78,15 @@ func (d *Disk) choose() (before engine.Position, ok bool) {
 	switch {
 	case n < 2 || d.failing:
 		return 0, false
+	case d.converting():
 	case d.used > max(minSegments*size, 2*live+2*size):
 	case n > maxSegments+2*int(d.used/size):
-	case d.slack < size && d.used-live > size:
+	case (d.slack < size || d.pressed) && d.used-live > size:
 	default:
 		return 0, false
 	}
 	k, sum := 1, d.segments[0].size
-	for k < n-1 && sum+d.segments[k].size <= size {
+	for k < n-1 && d.segments[k].plain() == d.segments[0].plain() && sum+d.segments[k].size <= size {
 		sum += d.segments[k].size
 		k++
 	}
@@ -97,6 +97,12 @@ func (d *Disk) choose() (before engine.Position, ok bool) {
 	}
 	d.cleaning = true
 	return d.segments[k].base, true
+}
+
+// converting reports whether a Log still has segments from the time before it was replicated. The caller holds d.mu.
+func (d *Disk) converting() bool {
+	n := len(d.segments)
+	return n > 1 && d.segments[0].plain() && !d.segments[n-1].plain()
 }
 
 // cleanStep frees the segments that end at or before the given position. fruitful reports whether that reclaimed
@@ -247,7 +253,10 @@ func (d *Disk) ended() bool {
 
 // await wakes the committer until check, which is called with d.mu held, reports done. It returns false if check
 // reports failure or the store closes first.
-func (d *Disk) await(check func() (done, failed bool)) bool {
+func (d *Disk) await(check func() (done, failed bool)) bool { return d.awaitOr(d.stopCleaner, check) }
+
+// awaitOr is like await, but gives up when stop is closed.
+func (d *Disk) awaitOr(stop <-chan struct{}, check func() (done, failed bool)) bool {
 	for {
 		d.mu.Lock()
 		done, failed := check()
@@ -259,7 +268,7 @@ func (d *Disk) await(check func() (done, failed bool)) bool {
 		d.wakeCommitter()
 		select {
 		case <-changed:
-		case <-d.stopCleaner:
+		case <-stop:
 			return false
 		}
 	}

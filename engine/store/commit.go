@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // writer is the committer's state.
 type writer struct {
-	id   [16]byte
-	seed uint32 // initial value of the checksums
+	id      [16]byte
+	seed    uint32 // initial value of the checksums
+	version uint16 // of new segments
+
+	onDurable func([]*group) // if set, it receives the groups of the current file once they are on disk
 
 	file File // nil if the next write starts a new file
 	path string
@@ -48,8 +50,6 @@ type writer struct {
 	kickAt  time.Time // earliest time to wake the cleaner again
 	// kickPending means that a wake-up was held back until kickAt. No further write may come to repeat it.
 	kickPending bool
-
-	backlogLog loglimit.Limiter
 }
 
 // commit is the committer goroutine, the only one that writes segments.
@@ -64,6 +64,11 @@ func (d *Disk) commit() {
 		case <-timer.C:
 		case <-d.stopCommitter:
 			final = true
+		case result := <-d.handOver:
+			err := d.endPlain()
+			if result <- err; err == nil {
+				return
+			}
 		}
 		wait := d.round(final)
 		if final {
@@ -221,6 +226,7 @@ func (d *Disk) append(groups []*group, now time.Time) error {
 		if _, err := d.file.WriteAt(g.buf, d.off); err != nil {
 			return fmt.Errorf("write %s: %w", d.path, err)
 		}
+		g.off = d.off
 		d.off += int64(len(g.buf))
 		if d.durable == d.end {
 			d.syncAt = now.Add(d.o.SyncInterval)
@@ -268,6 +274,9 @@ func (d *Disk) sync() error {
 func (d *Disk) noteDurable() {
 	d.durable = d.end
 	d.markAt = time.Now().Add(markerDelay)
+	if d.onDurable != nil {
+		d.onDurable(d.unsynced[:d.written])
+	}
 	d.releaseWritten()
 }
 
@@ -292,12 +301,17 @@ func (d *Disk) count(groups []*group) {
 		if uint64(g.end()) <= d.committed.Load() {
 			continue
 		}
-		d.stats.Commits++
-		d.stats.Records += int64(g.records)
-		d.stats.CommittedBytes += int64(len(g.buf))
-		observe(&d.stats.GroupSizes, int64(g.records))
-		observe(&d.stats.CommitTimes, (max(now-g.first, 0)+999)/1000)
+		d.countCommit(g.records, len(g.buf), now-g.first)
 	}
+}
+
+// countCommit adds one committed group to the statistics. The caller holds d.mu.
+func (d *Disk) countCommit(records, bytes int, nanoseconds int64) {
+	d.stats.Commits++
+	d.stats.Records += int64(records)
+	d.stats.CommittedBytes += int64(bytes)
+	observe(&d.stats.GroupSizes, int64(records))
+	observe(&d.stats.CommitTimes, (max(nanoseconds, 0)+999)/1000)
 }
 
 // observe counts a non-negative value in the first bucket whose bound is not below it.
@@ -363,7 +377,7 @@ func (d *Disk) create() error {
 		d.overhead -= d.segments[n-1].overhead
 		d.segments = d.segments[:n-1]
 	}
-	d.segments = append(d.segments, segment{name: name, base: base, size: off})
+	d.segments = append(d.segments, segment{name: name, base: base, size: off, version: d.version})
 	d.used += off
 	d.addOverhead(groups)
 	if head.discard > d.dropped {
@@ -396,7 +410,7 @@ func (d *Disk) fill(path string, length int64, base engine.Position, groups []*g
 	}
 	head := make([]byte, segmentHeaderSize)
 	h = segmentHeader{
-		version: formatVersion, base: base, whole: base, discard: min(d.discard, base), id: d.id,
+		version: d.version, base: base, whole: base, discard: min(d.discard, base), id: d.id,
 		length: length,
 	}
 	if len(groups) > 0 {
@@ -412,6 +426,7 @@ func (d *Disk) fill(path string, length int64, base engine.Position, groups []*g
 	write(head)
 	for _, g := range groups {
 		d.putHeader(g)
+		g.off = off
 		write(g.buf)
 	}
 	if err == nil {
@@ -439,6 +454,14 @@ func (f *sealedFile) trim() {
 	_ = f.file.Truncate(f.off)
 	_ = f.file.Close() // already synced
 	*f = sealedFile{}
+}
+
+// abandon closes the file without trimming it, because its successor may not exist.
+func (f *sealedFile) abandon() {
+	if f.file != nil {
+		_ = f.file.Close() // already synced
+		*f = sealedFile{}
+	}
 }
 
 // seal finishes the current file. It syncs whatever the durability, because only the last file may have a torn end.
@@ -542,10 +565,7 @@ func (d *Disk) fault(err error) {
 		_ = d.file.Close() // the write error matters more
 		d.file = nil
 	}
-	if d.sealed.file != nil { // not trimmed, because its successor may not exist
-		_ = d.sealed.file.Close() // already synced
-		d.sealed = sealedFile{}
-	}
+	d.sealed.abandon()
 	d.end = d.base()
 	d.written = 0
 	now := time.Now()

@@ -11,6 +11,9 @@ var (
 	// locked.
 	ErrInUse = errors.New("the store is in use")
 
+	// ErrReplicated is wrapped by the error for a directory that holds a [Log], where a plain journal is expected.
+	ErrReplicated = errors.New("the store is a copy of a replicated journal")
+
 	errClosed = errors.New("the store is closed")
 )
 
@@ -30,12 +33,18 @@ type DamageError struct {
 	Damage
 	Dir  string // of the store
 	More int    // number of other damaged places
+
+	Replicated bool // the store is a [Log], which is restored from its other copies instead of being repaired
 }
 
 func (e *DamageError) Error() string {
 	more := ""
 	if e.More > 0 {
 		more = fmt.Sprintf(" (and %s)", count(e.More, "other place"))
+	}
+	if e.Replicated {
+		return fmt.Sprintf("the store is damaged: %s%s; it is replicated, so if its other copies are intact, move the directory %s "+
+			"away and start the node again", e.Damage, more, e.Dir)
 	}
 	return fmt.Sprintf("the store is damaged: %s%s; run \"lacewing ctl store check --data-dir %[3]s\" for details, then either restore "+
 		"a backup or run \"lacewing ctl store repair --data-dir %[3]s\" to continue without the lost data", e.Damage, more, filepath.Dir(e.Dir))

@@ -389,7 +389,7 @@ func TestNewerFormat(t *testing.T) {
 	m, _, _ := small(t)
 	name := m.names()[1]
 	h := headerOf(t, m[name])
-	h.version = formatVersion + 1
+	h.version = logVersion + 1
 	h.put(m[name])
 	if _, _, err := load(t, m.fs()); !errors.Is(err, ErrNewer) || !strings.Contains(err.Error(), name) {
 		t.Fatalf("got %v", err)

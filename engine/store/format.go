@@ -12,8 +12,10 @@ import (
 // The layout of a segment file. All numbers are little endian. DESIGN.md shows it as tables.
 const (
 	segmentMagic = "LWSTORE\n"
-	// formatVersion is the version that this release writes, and the newest that it reads.
+	// formatVersion is the version of a journal that is not replicated. logVersion is the version of a [Log], and the
+	// newest that this release reads.
 	formatVersion     = 2
+	logVersion        = 3
 	segmentHeaderSize = 64 // the size and the offsets of magic, version and checksum never change
 
 	groupMagic      = 0x9C4757E1
@@ -66,7 +68,7 @@ func parseSegmentHeader(b []byte) (h segmentHeader, err error) {
 		return h, errBadHeader
 	}
 	h.version = binary.LittleEndian.Uint16(b[8:])
-	if h.version > formatVersion {
+	if h.version > logVersion {
 		return h, ErrNewer
 	}
 	h.base = engine.Position(binary.LittleEndian.Uint64(b[16:]))

@@ -25,6 +25,7 @@ type group struct {
 	start   engine.Position
 	records int
 	bodies  int   // bytes of message records in the payload
+	off     int64 // offset in its file, once it is written
 	first   int64 // when the first record was staged, by journal.now
 }
 

@@ -57,7 +57,34 @@ func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 		panic("store: Load must be called only once")
 	}
 	begin := time.Now()
+	load := d.loadFiles
+	if f := d.feed.Load(); f != nil {
+		load = f.load
+	}
+	state, err := load()
+	if err != nil {
+		return nil, err
+	}
+	d.loaded = true
+	d.loading.Store(true)
+	eachDelayed := state.EachDelayed // the last part to be fetched
+	state.EachDelayed = func(yield func(engine.StoredDelayed) bool) {
+		eachDelayed(yield)
+		d.loading.Store(false)
+		d.wakeCleaner()
+	}
+	if took := time.Since(begin); took > time.Second {
+		d.o.Logger.Info("store files read", "dir", d.o.Dir, "bytes", state.Bytes, "sessions", len(state.Sessions), "after", took.Round(time.Millisecond))
+	}
+	return state, nil
+}
+
+// loadFiles replays a journal that is not replicated, and prepares the writer.
+func (d *Disk) loadFiles() (*engine.StoredParts, error) {
 	r, err := readDir(d.o.FS, d.o.Dir, d.o.Logger)
+	if err == nil && r.replicated {
+		err = ErrReplicated
+	}
 	if err != nil {
 		return nil, fmt.Errorf("load the store: %w", err)
 	}
@@ -69,17 +96,6 @@ func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 	state.Orderly = state.Orderly && r.torn == 0
 	if err := d.resume(r); err != nil {
 		return nil, fmt.Errorf("load the store: %w", err)
-	}
-	d.loaded = true
-	d.loading.Store(true)
-	eachDelayed := state.EachDelayed // the last part to be fetched
-	state.EachDelayed = func(yield func(engine.StoredDelayed) bool) {
-		eachDelayed(yield)
-		d.loading.Store(false)
-		d.wakeCleaner()
-	}
-	if took := time.Since(begin); took > time.Second {
-		d.o.Logger.Info("store files read", "dir", d.o.Dir, "bytes", r.bytes, "sessions", len(state.Sessions), "after", took.Round(time.Millisecond))
 	}
 	return state, nil
 }
@@ -106,7 +122,7 @@ func (d *Disk) resume(r *scan) error {
 		if i < len(r.files)-1 && f.size > f.used { // the previous process did not get to trim it
 			d.trim(f, f.used)
 		}
-		d.segments = append(d.segments, segment{f.name, f.base, int64(f.used), f.overhead})
+		d.segments = append(d.segments, segment{f.name, f.base, int64(f.used), f.overhead, f.head.version})
 		d.overhead += f.overhead
 		d.used += int64(f.used)
 	}
@@ -116,7 +132,7 @@ func (d *Disk) resume(r *scan) error {
 			d.o.Logger.Warn("discarding an incomplete, unacknowledged write at the end of the store", "file", d.join(last.name),
 				"offset", last.used, "bytes", r.torn)
 		}
-		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.o.SegmentSize && last.head.version == formatVersion {
+		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.o.SegmentSize && last.head.version == d.version {
 			return d.reopen(last)
 		}
 		if err := d.rewriteTail(r, last); err != nil {
@@ -232,6 +248,9 @@ type scan struct {
 	end     engine.Position
 	torn    int // bytes after the last intact group that no header marks as committed
 	state   *replay
+
+	// replicated means that the directory holds a Log. Its groups are then only checked, and state stays empty.
+	replicated bool
 
 	window window // onto the file being read
 
@@ -366,7 +385,7 @@ func (r *scan) readHeader(f *scannedFile) error {
 	h, err := parseSegmentHeader(r.window.at(0, segmentHeaderSize))
 	switch {
 	case errors.Is(err, ErrNewer):
-		return fmt.Errorf("%w (format version %d; this release reads up to version %d)", err, h.version, formatVersion)
+		return fmt.Errorf("%w (format version %d; this release reads up to version %d)", err, h.version, logVersion)
 	case err != nil || h.base != f.base:
 		f.bad = true
 	case !r.known:
@@ -376,6 +395,7 @@ func (r *scan) readHeader(f *scannedFile) error {
 	}
 	if !f.bad {
 		r.discard, f.head = max(r.discard, h.discard), h
+		r.replicated = r.replicated || h.version == logVersion
 	}
 	return nil
 }
@@ -474,11 +494,12 @@ func (r *scan) replayFile(f *scannedFile, limit engine.Position, last bool) erro
 // replayGroup applies one intact group.
 func (r *scan) replayGroup(f *scannedFile, off int, h groupHeader, payload []byte, last bool) error {
 	bodies := r.state.bodies
-	if err := r.state.group(payload, h.start, h.records); err != nil {
-		if errors.Is(err, ErrNewer) {
+	if !r.replicated {
+		if err := r.state.group(payload, h.start, h.records); errors.Is(err, ErrNewer) {
 			return err
+		} else if err != nil {
+			r.lose(f, off, fmt.Sprintf("some of %s", count(int(h.records), "change")))
 		}
-		r.lose(f, off, fmt.Sprintf("some of %s", count(int(h.records), "change")))
 	}
 	r.end, f.end = h.end(), h.end()
 	f.groups++

@@ -126,7 +126,7 @@ func (d *Disk) measure(now time.Time) {
 		d.freed = false
 		d.notify()
 	}
-	urgent := d.slack < size || d.stuck
+	urgent := d.slack < size || d.stuck || d.pressed || d.converting()
 	d.mu.Unlock()
 
 	d.updateFull(limitSlack, diskSlack)

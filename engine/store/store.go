@@ -3,7 +3,8 @@
 //
 // The engine stages changes in memory. A Disk appends them to segment files, many changes with one write and one sync,
 // and reads the files only at startup. To reclaim space, it has the engine stage its live data again and then deletes
-// the oldest segments. DESIGN.md describes the file format and the guarantees.
+// the oldest segments. In a cluster, a Disk can instead pass its changes to a consensus library through a [Feed], and
+// each copy stores them in a [Log]. DESIGN.md describes the file format and the guarantees.
 package store
 
 import (
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // Durability selects when a change counts as committed.
@@ -125,6 +127,8 @@ type Disk struct {
 	warning            atomic.Pointer[error] // the result of Warning
 	loading            atomic.Bool           // the engine is still fetching the loaded state
 
+	feed atomic.Pointer[Feed] // set if a Log stores the changes; the writer and the segments are then unused
+
 	watchedDir *watched
 
 	wake          chan struct{} // wakes the committer
@@ -132,6 +136,8 @@ type Disk struct {
 	stopCommitter chan struct{} // closed to stop the committer
 	stopCleaner   chan struct{} // closed to stop the cleaner
 	tasks         sync.WaitGroup
+	cleaner       sync.WaitGroup
+	handOver      chan chan error // asks the committer to end, because the journal becomes a Log
 	// lazy wakes the committer for changes that nobody waits for. armed is guarded by journal.mu.
 	lazy  *time.Timer
 	armed bool
@@ -143,6 +149,8 @@ type Disk struct {
 
 	writer // owned by the committer after Start
 	space  // likewise
+
+	backlogLog loglimit.Limiter
 
 	mu         sync.Mutex      // guards the fields below; only journal.mu may be locked while it is held
 	segments   []segment       // ordered by base; the last one is being written
@@ -165,6 +173,7 @@ type Disk struct {
 	cleaning   bool            // a cleaning step is in progress
 	failing    bool            // the last write failed
 	stuck      bool            // it failed for lack of space
+	pressed    bool            // another copy of the log is short of space
 	compaction *compaction     // requested by the cleaner
 	triedLive  int64           // live bytes at the last compaction since the store got stuck; -1 if there was none
 }
@@ -175,7 +184,11 @@ type segment struct {
 	base     engine.Position
 	size     int64 // bytes in use
 	overhead int64 // bytes of the records other than messages
+	version  uint16
 }
+
+// plain reports whether s holds records directly, and not as entries of a Log.
+func (s segment) plain() bool { return s.version < logVersion }
 
 var _ engine.Store = (*Disk)(nil)
 
@@ -220,8 +233,9 @@ func open(o Options, lock io.Closer) *Disk {
 	d := &Disk{
 		o: o, lock: lock,
 		wake: make(chan struct{}, 1), kick: make(chan struct{}, 1), stopCommitter: make(chan struct{}), stopCleaner: make(chan struct{}),
-		changed: make(chan struct{}), triedLive: -1,
+		changed: make(chan struct{}), triedLive: -1, handOver: make(chan chan error),
 	}
+	d.version = formatVersion
 	opened := time.Now()
 	d.journal = &journal{now: func() int64 { return int64(time.Since(opened)) }, awake: d.arm}
 	d.stats.Durability, d.stats.MaxBytes = string(o.Durability), o.MaxBytes
@@ -251,6 +265,10 @@ func (d *Disk) Start(c engine.StoreClient) {
 	})
 	d.stageKind(kindBoot)
 	d.o.FailPoint("boot")
+	if f := d.feed.Load(); f != nil {
+		f.start(c)
+		return
+	}
 	d.booting = true
 	d.round(false)
 	d.booting = false
@@ -259,8 +277,8 @@ func (d *Disk) Start(c engine.StoreClient) {
 		c.Progress()
 	}
 	d.wakeCommitter() // the committer has to set its timer
-	d.tasks.Add(2)
-	go d.clean()
+	d.tasks.Add(1)
+	d.cleaner.Go(d.clean)
 	go d.commit()
 }
 
@@ -298,6 +316,9 @@ func (d *Disk) Stats() engine.StoreStats {
 	s := d.stats
 	s.Bytes, s.Segments = d.used, len(d.segments)
 	d.mu.Unlock()
+	if f := d.feed.Load(); f != nil {
+		f.log.addStats(&s)
+	}
 	s.Staged, s.Committed = d.Staged(), d.Committed()
 	if d.started {
 		s.Live = d.client.Live()
@@ -309,13 +330,20 @@ func (d *Disk) Stats() engine.StoreStats {
 // not be committed.
 func (d *Disk) Close() error {
 	d.closing.Do(func() {
+		if f := d.feed.Load(); f != nil {
+			d.closed = f.close()
+			return
+		}
 		if d.started {
 			d.o.FailPoint("close")
 			close(d.stopCleaner)
 			d.stopStaging(!d.unclean)
 			close(d.stopCommitter)
 			d.tasks.Wait()
-			d.lazy.Stop()
+			d.cleaner.Wait()
+			if d.lazy != nil { // the Disk of a Log has none
+				d.lazy.Stop()
+			}
 		} else if d.file != nil {
 			_ = d.file.Close() // nothing was written, so the error does not matter
 		}

@@ -27,7 +27,7 @@ var layers = []struct {
 	{"impl", 3}, {"dashboard", 3},
 	{"impl/admin", 2},
 	{"impl/diagnosis", 2},
-	{"plugins", 1}, {"cluster", 1},
+	{"plugins", 1}, {"cluster", 1}, {"replica", 1},
 	{"engine", 0}, {"raftstore", 0}, {"config", 0}, {"gen", 0}, {"openapi", 0},
 	{"internal", -1},
 	{"conformance", 6}, {"examples", 6}, {"tools", 6},
@@ -49,6 +49,7 @@ var exceptions = map[string][]string{
 	"plugins/...":             {"plugins", "plugins/internal/..."},
 	"plugins/luahook":         {"plugins/luahook/internal/..."},
 	"plugins/lwm2m":           {"plugins/lwm2m/internal/..."},
+	"cluster":                 {"replica"},
 	"engine":                  {"engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/...":              {"engine", "engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/transport/...":    {"engine/transport"},
@@ -100,6 +101,8 @@ var forbidden = []struct{ from, to, why string }{
 	{"raftstore", module + "/config", "the store takes plain options"},
 	{"raftstore", module + "/engine", "the packages of the lowest layer are independent"},
 	{"config", module + "/engine", "the packages of the lowest layer are independent"},
+	{"replica", module + "/config", "replication takes plain options"},
+	{"replica", module + "/raftstore", "journals are replicated independently of the metadata"},
 	{"gen", module + "/impl", "generated code does not import hand-written packages"},
 	{"impl/v2", module + "/engine", "adapters only translate between an API and the service layer"},
 	{"impl/v3", module + "/engine", "adapters only translate between an API and the service layer"},
@@ -120,6 +123,7 @@ var confined = []struct {
 	by     []string
 }{
 	{"github.com/labstack/echo", []string{"impl", "gen"}},
+	{"go.etcd.io/raft", []string{"replica"}},
 }
 
 // sources calls visit for each Go file of the module.

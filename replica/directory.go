@@ -1,0 +1,270 @@
+package replica
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+)
+
+// The names in Options.Dir. The functions of this file are called with the node's gate held, or before Open returns.
+const (
+	copySuffix    = ".copy"
+	damagedSuffix = ".damaged"
+	deletedSuffix = ".deleted" // a directory is renamed first, so that a crash does not leave half of a copy
+	lockSuffix    = ".lock"
+	ownName       = "@own" // stands for the home in the name of a damaged own journal; no home escapes to it
+
+	maxNameLength = 200
+)
+
+// errEmpty means that a crash interrupted the creation of a copy.
+var errEmpty = errors.New("the copy is empty")
+
+func escape(home string) string { return url.QueryEscape(home) }
+
+func checkHome(home string) error {
+	if home == "" || len(escape(home)) > maxNameLength {
+		return fmt.Errorf("invalid home ID %q", home)
+	}
+	return nil
+}
+
+func (n *Node) copyDir(home string) string    { return filepath.Join(n.o.Dir, escape(home)+copySuffix) }
+func (n *Node) damagedDir(name string) string { return filepath.Join(n.o.Dir, name+damagedSuffix) }
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// randomID returns an identifier for a group or a copy. It avoids the values that raft reserves.
+func randomID() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	return binary.LittleEndian.Uint64(b[:])>>1 | 1
+}
+
+// listCopies returns the homes that have a directory, and finishes interrupted deletions.
+func (n *Node) listCopies() (homes []string, err error) {
+	names, err := n.fs.List(n.o.Dir)
+	if err != nil {
+		return nil, ignoreMissing(err)
+	}
+	for _, name := range names {
+		if strings.HasSuffix(name, deletedSuffix) {
+			if err := n.removeDir(filepath.Join(n.o.Dir, name)); err != nil {
+				n.o.Logger.Warn("cannot delete an obsolete copy", "dir", filepath.Join(n.o.Dir, name), "err", err)
+			}
+		}
+		if name, ok := strings.CutSuffix(name, copySuffix); ok {
+			if home, err := url.QueryUnescape(name); err == nil && escape(home) == name {
+				homes = append(homes, home)
+			}
+		}
+	}
+	return homes, nil
+}
+
+// storeOptions returns the options of the own journal, or of the copy of home.
+func (n *Node) storeOptions(own bool, home string) store.Options {
+	o := n.o.Store
+	if own {
+		return o
+	}
+	// The owner enforces the limit. A guest that did so could not hand over the sessions of a full store.
+	if o.MaxBytes > 0 {
+		o.SegmentSize = min(cmp.Or(o.SegmentSize, store.DefaultSegmentSize), o.MaxBytes/8)
+	}
+	o.Dir, o.MaxBytes = n.copyDir(home), 0
+	return o
+}
+
+// openOwn opens the own journal. It returns a plain one, or else starts its group and returns nil.
+func (n *Node) openOwn() (*store.Disk, error) {
+	d, err := store.Open(n.o.Store)
+	if err != nil {
+		return nil, err
+	}
+	// If the headers cannot be read, loading the journal reports that in detail.
+	if replicated, err := d.HoldsLog(); err != nil || !replicated {
+		return d, nil
+	}
+	if err := d.Close(); err != nil {
+		return nil, err
+	}
+	return nil, n.openGroup(true, "")
+}
+
+// openGroup opens and starts the own journal's group, or the group of the copy of home.
+func (n *Node) openGroup(own bool, home string) error {
+	log, controls, err := store.OpenLog(n.storeOptions(own, home))
+	if err != nil {
+		return err
+	}
+	g, err := newGroup(n, own, log, controls)
+	if err == nil && (!own && g.home != home || n.group(g.home) != nil) {
+		err = fmt.Errorf("%s holds a second copy of home %s", n.storeOptions(own, home).Dir, g.home)
+	}
+	if err != nil {
+		return errors.Join(err, log.Close())
+	}
+	n.add(g)
+	return nil
+}
+
+// openCopy opens the existing copy of home. It returns nil, and no error, if the copy turns out to be empty.
+func (n *Node) openCopy(home string) (*group, error) {
+	err := n.openGroup(false, home)
+	if errors.Is(err, errEmpty) {
+		err = n.deleteDir(n.copyDir(home))
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err == nil {
+		delete(n.unopened, home)
+		return n.groups[home], nil
+	}
+	if _, known := n.unopened[home]; !known {
+		n.o.Logger.Error("cannot open the copy of a journal", "home", home, "err", err)
+	}
+	n.unopened[home] = failure{err, time.Now()}
+	return nil, err
+}
+
+// createCopy creates an empty copy with a new raft ID, which can join the group as a learner.
+func (n *Node) createCopy(id identity) (*group, error) {
+	n.mu.Lock()
+	count := len(n.groups) + len(n.unopened)
+	n.mu.Unlock()
+	if count >= maxCopies {
+		return nil, fmt.Errorf("this node has reached its limit of %d copies", maxCopies)
+	}
+	if err := n.makeDir(); err != nil {
+		return nil, err
+	}
+	log, _, err := store.OpenLog(n.storeOptions(false, id.Home))
+	if err != nil {
+		return nil, err
+	}
+	if log.State().Meta == nil { // otherwise an earlier attempt got further than it knew
+		id.Copy = randomID()
+		log.SetState(store.LogState{Meta: encode(meta{identity: id})})
+	}
+	if err := log.Close(); err != nil {
+		return nil, err
+	}
+	n.o.Logger.Info("copy of a journal created", "home", id.Home)
+	return n.openCopy(id.Home)
+}
+
+// copyFor returns the group that h asks for, or nil if this node has no copy. At the request of a leader it creates the
+// copy, in place of one that is damaged or that has been cut off by Force.
+func (n *Node) copyFor(h hello) (*group, error) {
+	usable := func(g *group) bool {
+		return g != nil && g.failure() == nil && (!h.Create || g.Group != h.Group || g.Generation >= h.Generation)
+	}
+	if g := n.group(h.Home); usable(g) {
+		return g, nil
+	}
+	if err := n.enter(); err != nil {
+		return nil, err
+	}
+	defer n.leave()
+	n.mu.Lock()
+	g, f := n.groups[h.Home], n.unopened[h.Home]
+	n.mu.Unlock()
+	err := f.err
+	if err != nil && !isDamage(err) && time.Since(f.at) > reopenAfter*n.o.Heartbeat {
+		g, err = n.openCopy(h.Home)
+	}
+	switch {
+	case usable(g):
+		return g, nil
+	case g != nil && (g.own || !h.Create || g.inUse() || errors.Is(g.failure(), store.ErrNewer)):
+		return g, g.failure()
+	case err != nil && (!h.Create || !isDamage(err)):
+		return nil, err
+	case !h.Create:
+		return nil, nil
+	}
+	if g != nil {
+		_ = n.remove(g) // it is being replaced
+	}
+	if g != nil || err != nil {
+		if err := n.setAside(n.copyDir(h.Home), escape(h.Home)); err != nil {
+			return nil, err
+		}
+	}
+	return n.createCopy(h.identity)
+}
+
+func isDamage(err error) bool {
+	_, ok := errors.AsType[*store.DamageError](err)
+	return ok
+}
+
+// setAside moves an unusable copy out of the way. It is kept for the operator until Drop, or until the next one.
+func (n *Node) setAside(dir, name string) error {
+	to := n.damagedDir(name)
+	if err := n.deleteDir(to); err != nil {
+		return err
+	}
+	n.o.Logger.Warn("setting aside an unusable copy of a journal", "dir", dir, "to", to)
+	return ignoreMissing(n.move(dir, to))
+}
+
+func (n *Node) makeDir() error {
+	if err := n.fs.MkdirAll(n.o.Dir); err != nil {
+		return err
+	}
+	return n.fs.SyncDir(filepath.Dir(n.o.Dir))
+}
+
+// move renames a directory into Options.Dir, durably.
+func (n *Node) move(from, to string) error {
+	if err := n.makeDir(); err != nil {
+		return err
+	}
+	if err := n.fs.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(n.fs.SyncDir(n.o.Dir), n.fs.SyncDir(filepath.Dir(from)))
+}
+
+// deleteDir deletes a directory in Options.Dir with its lock file, if it exists.
+func (n *Node) deleteDir(dir string) error {
+	if _, err := n.fs.List(dir); err != nil {
+		return ignoreMissing(err)
+	}
+	if err := n.removeDir(dir + deletedSuffix); err != nil {
+		return err
+	}
+	if err := n.move(dir, dir+deletedSuffix); err != nil {
+		return err
+	}
+	return errors.Join(ignoreMissing(n.fs.Remove(dir+lockSuffix)), n.removeDir(dir+deletedSuffix))
+}
+
+func (n *Node) removeDir(dir string) error {
+	names, err := n.fs.List(dir)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	for _, name := range names {
+		if err := n.fs.Remove(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return n.fs.Remove(dir)
+}

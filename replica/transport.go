@@ -1,0 +1,441 @@
+package replica
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+const (
+	// maxQueued is how many bytes may wait for a connection before messages are dropped. Raft's own flow control
+	// normally stays below it.
+	maxQueued = 2 * maxInflight
+	// bufferSize is the size of a connection's reads and writes, and the size up to which its buffers are reused.
+	bufferSize = 256 << 10
+)
+
+// peer is another node, as one group sees it. The group's lock guards it.
+type peer struct {
+	node  string
+	copy  uint64  // the raft ID in its last handshake
+	links []*link // at most one that each side has dialed; the newest is last
+	flags flags
+
+	answeredAt time.Time // of its last response
+
+	dialing  bool
+	dialAt   time.Time // earliest time of the next attempt
+	failures int
+	vote     *pb.Message // waits for the connection that is being dialed
+	dialLog  loglimit.Limiter
+}
+
+// link returns the connection to send on, or nil.
+func (p *peer) link() *link {
+	if len(p.links) == 0 {
+		return nil
+	}
+	return p.links[len(p.links)-1]
+}
+
+// link is a connection between two copies. Both sides send on it.
+type link struct {
+	conn   net.Conn
+	peer   *peer
+	copy   uint64
+	dialed bool
+	cancel context.CancelFunc // closes it
+	wake   chan struct{}      // wakes the writer
+	moved  atomic.Bool        // data has arrived since the last tick, or a large write has made progress
+
+	// The group's lock guards the fields below.
+	queue    []byte
+	sent     uint64 // index of the last entry that was queued
+	idleFrom time.Time
+}
+
+// peer returns the peer for a node, which it creates if necessary.
+func (g *group) peer(node string) *peer {
+	if i := slices.IndexFunc(g.peers, func(p *peer) bool { return p.node == node }); i >= 0 {
+		return g.peers[i]
+	}
+	g.peers = append(g.peers, &peer{node: node})
+	return g.peers[len(g.peers)-1]
+}
+
+// peerOf returns the peer that is known to hold the copy id, or nil.
+func (g *group) peerOf(id uint64) *peer {
+	for _, p := range g.peers {
+		if p.copy == id {
+			return p
+		}
+	}
+	return nil
+}
+
+// route returns the connection to the copy id. If there is none, it starts to dial, and returns the peer if it knows one.
+func (g *group) route(id uint64) (*link, *peer) {
+	p := g.peerOf(id)
+	if p != nil && p.link() != nil {
+		return p.link(), p
+	}
+	if node := g.config().Nodes[id]; p == nil && node != "" && node != g.n.o.Node {
+		p = g.peer(node)
+	}
+	if p != nil && p.link() == nil {
+		g.dial(p)
+	}
+	return nil, p
+}
+
+func (g *group) flags() (f flags) {
+	if j := g.journal; j != nil && j.cause == nil && g.role == raft.StateLeader {
+		f |= flagHosted
+	}
+	if g.adopted || g.config().Adopted {
+		f |= flagAdopted
+	}
+	if g.failing() {
+		f |= flagFailing
+	} else if g.log.Err() != nil {
+		f |= flagFull
+	}
+	return f
+}
+
+// send queues a message, or drops it if there is no connection with room for it. Raft repeats what matters.
+func (g *group) send(m *pb.Message) {
+	kind := m.GetType()
+	l, p := g.route(m.GetTo())
+	if l != nil && len(l.queue) > maxQueued {
+		g.dropped++
+		l = nil
+	}
+	switch {
+	case kind == pb.MsgSnap && l == nil:
+		g.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
+	case kind == pb.MsgSnap: // if it is lost, the follower rejects the next append
+		g.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
+	case kind == pb.MsgApp && l == nil:
+		g.raft.ReportUnreachable(m.GetTo())
+	case kind == pb.MsgApp && len(m.GetEntries()) == 0 && m.GetIndex() == l.sent:
+		// It would only announce a commit, and cost two more packets. The next append or heartbeat does that too.
+		return
+	case kind == pb.MsgApp && len(m.GetEntries()) > 0:
+		l.sent = m.GetIndex() + uint64(len(m.GetEntries()))
+	case kind == pb.MsgHeartbeat && l != nil:
+		l.sent = 0 // an empty append may now be a probe for lost entries
+	case (kind == pb.MsgPreVote || kind == pb.MsgVote) && l == nil && p != nil && p.dialing:
+		p.vote = m
+	}
+	if l != nil {
+		l.push(appendMessage(l.queue, g.flags(), m))
+	}
+}
+
+func (g *group) sendClaim(to uint64, j *Journal) {
+	if l, _ := g.route(to); l != nil && len(l.queue) <= maxQueued {
+		l.push(appendFrame(l.queue, frameClaim, g.flags(), claim{Term: g.state.Term, Owner: !j.guest}))
+	}
+}
+
+// push replaces the queue with one that has grown.
+func (l *link) push(queue []byte) {
+	l.queue = queue
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// dial starts to connect to p, unless an attempt is under way or has just failed.
+func (g *group) dial(p *peer) {
+	if p.dialing || g.now.Before(p.dialAt) {
+		return
+	}
+	p.dialing = true
+	h := hello{Version: protocolVersion, identity: g.identity}
+	if j := g.host(); j != nil {
+		h.Create = slices.Contains(j.wanted, p.node)
+	}
+	request := appendFrame(nil, frameHello, g.flags(), h)
+	g.tasks.Go(func() {
+		conn, a, flags, err := g.connect(p.node, request)
+		var serve func()
+		_ = g.do(func() { // if the group has stopped, the connection is closed below
+			vote := p.vote
+			p.dialing, p.vote = false, nil
+			if a.Superseded {
+				g.noteSuperseded()
+			}
+			if err != nil {
+				g.noteDialFailure(p, err)
+			} else if serve = g.addLink(p, conn, a.Copy, flags, true); vote != nil {
+				g.send(vote)
+			}
+			p.dialAt = g.now.Add(time.Duration(max(min(p.failures, ticksPerHeartbeat), 1)) * g.heartbeats(1) / ticksPerHeartbeat / 2)
+		})
+		if serve != nil {
+			serve()
+		} else if conn != nil {
+			_ = conn.Close() // nothing is lost
+		}
+	})
+}
+
+// noteSuperseded ends the engine of a group that has been forced to go on without this copy.
+func (g *group) noteSuperseded() {
+	if g.noteAdopted(); g.journal != nil {
+		g.journal.end(ErrDeposed)
+	}
+}
+
+func (g *group) noteDialFailure(p *peer, err error) {
+	// A node that is down is reported elsewhere, but not one that is up and refuses.
+	if p.failures++; errors.Is(err, errRefused) {
+		if _, ok := p.dialLog.AllowAt(g.now, time.Minute); ok {
+			g.logger.Warn("cannot reach a copy of a journal", "peer", p.node, "err", err)
+		}
+	}
+}
+
+var errRefused = errors.New("the node refuses")
+
+// connect dials a node and performs the handshake.
+func (g *group) connect(node string, request []byte) (conn net.Conn, a answer, f flags, err error) {
+	ctx, cancel := context.WithTimeout(g.ctx, g.heartbeats(dialTimeout))
+	defer cancel()
+	if conn, err = g.n.o.Dial(ctx, node); err != nil {
+		return nil, a, 0, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	if _, err = conn.Write(request); err == nil {
+		f, err = readJSON(conn, frameAnswer, &a)
+	}
+	if !stop() {
+		err = ctx.Err()
+	} else if err == nil && (a.Copy == raft.None || raft.IsLocalMsgTarget(a.Copy) || a.Copy == g.Copy) {
+		err = fmt.Errorf("%w: %s", errRefused, a.Error)
+	}
+	return conn, a, f, err
+}
+
+// Accept serves a connection that the given node has dialed. It returns when the connection has ended, and closes it.
+func (n *Node) Accept(conn net.Conn, from string) {
+	defer conn.Close() // nothing is lost
+	timer := time.AfterFunc(dialTimeout*n.o.Heartbeat, func() { _ = conn.Close() })
+	defer timer.Stop()
+	var h hello
+	flags, err := readJSON(conn, frameHello, &h)
+	if err != nil {
+		return
+	}
+	g, a := n.answer(h, from)
+	if g == nil {
+		_, _ = conn.Write(appendFrame(nil, frameAnswer, 0, a)) // the dialer tries again
+		return
+	}
+	var serve func()
+	_ = g.do(func() { // if the group has stopped, the dialer tries again
+		p := g.peer(from)
+		serve = g.addLink(p, conn, h.Copy, flags, false)
+		p.link().push(appendFrame(nil, frameAnswer, g.flags(), a))
+		g.tasks.Add(1)
+	})
+	if serve != nil {
+		defer g.tasks.Done()
+		timer.Stop()
+		serve()
+	}
+}
+
+// answer returns the group that h is for, or nil and the reason.
+func (n *Node) answer(h hello, from string) (*group, answer) {
+	refuse := func(err error) (*group, answer) {
+		text := err.Error()
+		return nil, answer{Error: text[:min(len(text), maxHelloSize/8)]}
+	}
+	if h.Version != protocolVersion {
+		return refuse(fmt.Errorf("unsupported replication protocol %d", h.Version))
+	}
+	if checkHome(h.Home) != nil || h.Copy == raft.None || raft.IsLocalMsgTarget(h.Copy) || from == "" || from == n.o.Node {
+		return refuse(errFrame)
+	}
+	g, err := n.copyFor(h)
+	switch {
+	case err != nil:
+		return refuse(err)
+	case g == nil:
+		return refuse(ErrNoCopy)
+	case g.Group != h.Group:
+		return refuse(errors.New("it has another journal with the same home ID"))
+	case g.Copy == h.Copy:
+		return refuse(errors.New("both copies have the same ID, because a data directory has been duplicated"))
+	case g.Generation > h.Generation:
+		return nil, answer{Error: "the home has been recovered without this copy", Superseded: true}
+	case g.Generation < h.Generation:
+		_ = g.do(g.noteSuperseded) // a group that has stopped has no engine
+		return refuse(errors.New("its copy dates from before the home was recovered"))
+	}
+	return g, answer{Copy: g.Copy}
+}
+
+// addLink registers a connection after its handshake. The result serves it, and must be called without the lock.
+func (g *group) addLink(p *peer, conn net.Conn, id uint64, f flags, dialed bool) (serve func()) {
+	ctx, cancel := context.WithCancel(g.ctx)
+	l := &link{conn: conn, peer: p, copy: id, dialed: dialed, cancel: cancel, wake: make(chan struct{}, 1), idleFrom: g.now}
+	for _, old := range slices.Clone(p.links) {
+		if old.dialed == dialed || old.copy != id {
+			g.removeLink(old)
+		}
+	}
+	if p.copy != id {
+		p.answeredAt = time.Time{}
+	}
+	p.links, p.copy, p.failures = append(p.links, l), id, 0
+	g.noteFlags(p, f)
+	return func() {
+		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+		g.tasks.Go(func() { g.write(ctx, l) })
+		if err := g.read(l); errors.Is(err, errFrame) {
+			g.logger.Warn("invalid replication message", "peer", p.node, "err", err)
+		}
+		stop()
+		_ = conn.Close() // raft repeats what is lost
+		g.mu.Lock()
+		g.removeLink(l)
+		g.mu.Unlock()
+	}
+}
+
+func (g *group) removeLink(l *link) {
+	l.cancel()
+	l.peer.links = slices.DeleteFunc(l.peer.links, func(x *link) bool { return x == l })
+}
+
+// closeIdle closes the connections on which nothing arrives, and forgets the peers that are no longer needed.
+func (g *group) closeIdle() {
+	g.peers = slices.DeleteFunc(g.peers, func(p *peer) bool {
+		for _, l := range slices.Backward(p.links) {
+			if l.moved.Swap(false) {
+				l.idleFrom = g.now
+			} else if !g.within(l.idleFrom, idleAfter) {
+				g.removeLink(l)
+			}
+		}
+		return len(p.links) == 0 && !p.dialing && !g.within(p.dialAt, stallAfter) && !g.config().isMember(p.copy)
+	})
+}
+
+// write is the goroutine that sends a connection's queue.
+func (g *group) write(ctx context.Context, l *link) {
+	var data []byte
+	for {
+		select {
+		case <-l.wake:
+		case <-ctx.Done():
+			return
+		}
+		if cap(data) > bufferSize {
+			data = nil
+		}
+		g.mu.Lock()
+		data, l.queue = l.queue, data[:0]
+		g.mu.Unlock()
+		for chunk := range slices.Chunk(data, bufferSize) {
+			if _, err := l.conn.Write(chunk); err != nil {
+				l.cancel()
+				return
+			}
+			if len(chunk) == bufferSize { // heartbeats wait behind a large entry
+				l.moved.Store(true)
+			}
+		}
+	}
+}
+
+// Read reads from the connection, and notes that it is alive.
+func (l *link) Read(b []byte) (int, error) {
+	n, err := l.conn.Read(b)
+	l.moved.Store(true)
+	return n, err
+}
+
+// read passes a connection's frames to the group until an error occurs.
+func (g *group) read(l *link) error {
+	r := bufio.NewReaderSize(l, bufferSize/4)
+	var buf []byte
+	for {
+		f, err := readFrame(r, buf, maxFrameSize)
+		if err != nil {
+			return err
+		}
+		if buf = f.body; cap(buf) > bufferSize {
+			buf = nil
+		}
+		var m *pb.Message
+		var c claim
+		switch f.kind {
+		case frameRaft:
+			m, err = parseMessage(f.body, l.copy, g.Copy)
+		case frameClaim:
+			if json.Unmarshal(f.body, &c) != nil {
+				err = fmt.Errorf("%w: malformed claim", errFrame)
+			}
+		default:
+			err = fmt.Errorf("%w: kind %d", errFrame, f.kind)
+		}
+		if err != nil {
+			return err
+		}
+		if err := g.do(func() {
+			if l.copy != l.peer.copy {
+				return
+			}
+			if g.noteFlags(l.peer, f.flags); m != nil {
+				g.receive(l.peer, m)
+			} else {
+				g.receiveClaim(l.copy, c)
+			}
+		}); err != nil {
+			return err
+		}
+	}
+}
+
+func (g *group) noteFlags(p *peer, f flags) {
+	if p.flags = f; f&flagAdopted != 0 && !g.adopted {
+		g.noteAdopted()
+	}
+}
+
+// receive passes a message to raft.
+func (g *group) receive(p *peer, m *pb.Message) {
+	g.observe(m, p.flags)
+	switch kind := m.GetType(); {
+	case raft.IsResponseMsg(kind):
+		p.answeredAt = g.now
+	case kind == pb.MsgSnap:
+		// Raft ignores a snapshot that does not list its receiver, and the base can be older than this copy. A learner
+		// affects no quorum, and the entry that adds this copy follows.
+		cs := m.GetSnapshot().GetMetadata().GetConfState()
+		if !slices.Contains(slices.Concat(cs.Voters, cs.VotersOutgoing, cs.Learners), g.Copy) {
+			cs.Learners = append(cs.Learners, g.Copy)
+		}
+	case kind == pb.MsgHeartbeat:
+	case !g.writable(): // the responses could not be sent, and would pile up
+		return
+	}
+	_ = g.raft.Step(m) // it fails only for a response from a copy that is not a member
+}

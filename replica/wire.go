@@ -1,0 +1,143 @@
+package replica
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// A frame is the length of its body (4 bytes, little endian), its kind, the sender's flags, and the body.
+const (
+	frameHeaderSize = 6
+
+	frameHello  = 1 // JSON of hello; the first frame of the dialer
+	frameAnswer = 2 // JSON of answer; the first frame of the other side
+	frameRaft   = 3 // a raft message
+	frameClaim  = 4 // JSON of claim
+
+	// protocolVersion is the version of the frames. A node refuses any other.
+	protocolVersion = 1
+
+	maxHelloSize = 4 << 10
+	maxFrameSize = 1 << 29 // holds a group with the largest MQTT packet
+	readStep     = 1 << 20 // a body is allocated as it arrives
+)
+
+// flags describe the sender of a frame.
+type flags uint8
+
+const (
+	flagHosted  flags = 1 << iota // it leads, and runs an engine or is about to
+	flagAdopted                   // it knows that an adoption is committed
+	flagFailing                   // its writes fail
+	flagFull                      // it is writing into its disk reserve
+)
+
+// hello opens a connection for one group.
+type hello struct {
+	Version int `json:"version"`
+	identity
+	Create bool `json:"create,omitempty"` // the leader wants a copy on the other node
+}
+
+// answer accepts a connection if Copy is set.
+type answer struct {
+	Copy       uint64 `json:"copy,omitempty"`
+	Error      string `json:"error,omitempty"`
+	Superseded bool   `json:"superseded,omitempty"` // the dialer is of an older generation
+}
+
+// claim asks for the leadership; see election.
+type claim struct {
+	Term  uint64 `json:"term"`
+	Owner bool   `json:"owner,omitempty"`
+}
+
+var errFrame = errors.New("invalid frame")
+
+type frame struct {
+	kind  byte
+	flags flags
+	body  []byte
+}
+
+// appendFrame appends a frame whose body is JSON.
+func appendFrame(b []byte, kind byte, f flags, v any) []byte {
+	body := encode(v)
+	return append(append(binary.LittleEndian.AppendUint32(b, uint32(len(body))), kind, byte(f)), body...)
+}
+
+// appendMessage appends a frame with a raft message.
+func appendMessage(b []byte, f flags, m *pb.Message) []byte {
+	at := len(b)
+	b, err := proto.MarshalOptions{}.MarshalAppend(append(b, 0, 0, 0, 0, frameRaft, byte(f)), m)
+	if err != nil {
+		panic(err) // a message has no required fields and no strings
+	}
+	binary.LittleEndian.PutUint32(b[at:], uint32(len(b)-at-frameHeaderSize))
+	return b
+}
+
+// readFrame reads a frame of at most limit bytes. Its body reuses buf.
+func readFrame(r io.Reader, buf []byte, limit int) (frame, error) {
+	buf = slices.Grow(buf[:0], frameHeaderSize)[:frameHeaderSize]
+	if _, err := io.ReadFull(r, buf); err != nil {
+		return frame{}, err
+	}
+	f, size := frame{kind: buf[4], flags: flags(buf[5]), body: buf[:0]}, binary.LittleEndian.Uint32(buf)
+	if uint64(size) > uint64(limit) {
+		return frame{}, fmt.Errorf("%w: %d bytes", errFrame, size)
+	}
+	for len(f.body) < int(size) {
+		at, n := len(f.body), min(int(size)-len(f.body), readStep)
+		f.body = slices.Grow(f.body, n)[:at+n]
+		if _, err := io.ReadFull(r, f.body[at:]); err != nil {
+			return frame{}, err
+		}
+	}
+	return f, nil
+}
+
+// readJSON reads a frame of the handshake into v.
+func readJSON(r io.Reader, kind byte, v any) (flags, error) {
+	f, err := readFrame(r, nil, maxHelloSize)
+	if err != nil {
+		return 0, err
+	}
+	if f.kind != kind {
+		return 0, fmt.Errorf("%w: kind %d", errFrame, f.kind)
+	}
+	return f.flags, json.Unmarshal(f.body, v)
+}
+
+// parseMessage decodes a raft message between two copies. It accepts only what this package lets raft send, because
+// raft trusts its input.
+func parseMessage(body []byte, from, to uint64) (*pb.Message, error) {
+	m := &pb.Message{}
+	if err := proto.Unmarshal(body, m); err != nil {
+		return nil, fmt.Errorf("%w: %w", errFrame, err)
+	}
+	valid := false
+	switch m.GetType() {
+	case pb.MsgApp:
+		valid = true
+		for i, e := range m.GetEntries() {
+			valid = valid && e.GetIndex() == m.GetIndex()+1+uint64(i) && e.GetTerm() <= m.GetTerm() &&
+				(e.GetType() == pb.EntryNormal || e.GetType() == pb.EntryConfChangeV2)
+		}
+	case pb.MsgSnap:
+		valid = m.GetSnapshot().GetMetadata().GetConfState() != nil && json.Unmarshal(m.GetSnapshot().GetData(), &snapshot{}) == nil
+	case pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgTimeoutNow:
+		valid = true
+	}
+	if !valid || m.GetFrom() != from || m.GetTo() != to || m.GetTerm() == 0 {
+		return nil, fmt.Errorf("%w: unexpected %v", errFrame, m.GetType())
+	}
+	return m, nil
+}

@@ -25,6 +25,7 @@ type Batch struct {
 	feeds   sessionQueue      // sessions that are ready for more retained messages
 	vec     [][]byte          // scratch: argument of Transport.Write
 	staged  Position          // store position that the response to the current packet waits for
+	receipt *Session          // publisher of the next injected message, if it has a receipt
 	wanted  Position          // highest store position that anything in this round waits for
 
 	topics      *topicCache    // match results by topic; nil until first used

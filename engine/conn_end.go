@@ -13,7 +13,7 @@ type ending struct {
 	detail     string            // explanation for the client event log
 	noWill     bool              // the client disconnected normally, which discards its will [MQTT-3.14.4-3]
 	endSession bool              // end the session regardless of its expiry interval
-	// postponeWill leaves the will with the session even if it has no delay, so that the session's timer publishes it.
+	// postponeWill leaves the will to the timer of a session that continues, even if the will has no delay.
 	postponeWill bool
 }
 
@@ -45,8 +45,12 @@ func (c *Conn) end(b *Batch, x ending) {
 		e.router.updateMemberships(s)
 	}
 	c.l.count(x.reason)
-	if w != nil && e.publishWill(b, s, w) && owned && !sessionEnded {
-		e.restage(b, s)
+	var receipt *Session
+	if w != nil {
+		receipt = c.beginWillReceipt(b, owned)
+		if e.publishWill(b, s, w) && owned && !sessionEnded {
+			e.restage(b, s)
+		}
 	}
 	if hadWill && owned && !sessionEnded {
 		e.renewPresence(s)
@@ -58,6 +62,7 @@ func (c *Conn) end(b *Batch, x ending) {
 	if sessionEnded && owned {
 		e.terminate(b, s, x.reason)
 	}
+	b.endReceipt(receipt)
 	b.fireHooks()
 }
 

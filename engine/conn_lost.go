@@ -157,7 +157,10 @@ func (e *Engine) finishLostConnection(lost *lostConnection, report bool) {
 	x := lost.record
 	if report {
 		if x != nil && x.Will != nil {
-			e.PublishWill(x.ClientID, *x.Will)
+			b := e.borrowBatch()
+			defer b.release()
+			defer b.endReceipt(b.beginReceipt(willReceipt, x.Number, Fence{}))
+			e.publishWill(b, &Session{e: e, clientID: x.ClientID}, restoredWill(x.Will))
 		}
 		e.reportNodeDown(lost.client)
 	}

@@ -109,7 +109,7 @@ func (c *Conn) rewriteRecord(before Position) {
 }
 
 // endRecord removes the record of a connection that has ended. It follows the publication of the will, so a crash in
-// between repeats the will rather than losing it. The exception is a will that is still waiting for an ACL lookup. The
+// between cannot lose the will. The exception is a will that is still waiting for an ACL lookup. The
 // removal of a will is committed promptly, because a crash before that would publish it even after a normal DISCONNECT.
 func (c *Conn) endRecord(b *Batch, hadWill bool) {
 	c.mu.Lock()

@@ -16,16 +16,19 @@ import (
 
 // world is an engine on a store in memory, which the test commits and crashes, with a clock that the test moves.
 type world struct {
-	t       rapid.TB
-	id      string // in a cluster
-	m       *store.Memory
-	e       *engine.Engine
-	l       *engine.Listener
-	b       *engine.Batch
-	mu      sync.Mutex
-	clock   time.Time
-	hold    bool                 // wills of restored sessions
-	prepare func(*engine.Engine) // if set, called for each new engine before it advances
+	t          rapid.TB
+	id         string // in a cluster
+	m          *store.Memory
+	e          *engine.Engine
+	l          *engine.Listener
+	b          *engine.Batch
+	mu         sync.Mutex
+	clock      time.Time
+	hold       bool // wills of restored sessions
+	replicated bool
+	wrapped    engine.Store         // if set, the engine uses it in place of m, which it wraps
+	host       *engine.Engine       // if set, the engine is its guest
+	prepare    func(*engine.Engine) // if set, called for each new engine before it advances
 }
 
 func newWorld(t rapid.TB) *world {
@@ -43,11 +46,23 @@ func (w *world) now() time.Time {
 // boot starts an engine on what the store has.
 func (w *world) boot() {
 	w.t.Helper()
+	if w.host != nil {
+		g, err := w.host.NewGuest(engine.GuestOptions{ID: w.id, Store: w.m})
+		if err != nil {
+			w.t.Fatalf("guest on what a crash has left: %v", err)
+		}
+		w.e, w.b, w.l = g, g.NewBatch(), nil
+		return
+	}
 	s := engine.DefaultSettings()
 	s.SysInterval, s.SysHeartbeat = 0, 0
 	z := engine.DefaultZone()
 	z.RetryInterval, z.MaxInflight, z.MaxQueueLen = 0, 4, 0
-	e, err := engine.New(engine.Options{ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: map[string]engine.Zone{"external": z}, Store: w.m, HoldWills: w.hold})
+	journal := w.wrapped
+	if journal == nil {
+		journal = w.m
+	}
+	e, err := engine.New(engine.Options{ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: map[string]engine.Zone{"external": z}, Store: journal, HoldWills: w.hold, Replicated: w.replicated})
 	if err != nil {
 		w.t.Fatalf("engine on what a crash has left: %v", err)
 	}

@@ -28,6 +28,8 @@ func (e *Engine) restore(store Store, hold bool) error {
 	b := e.borrowBatch()
 	defer b.release()
 	r := restorer{e: e, b: b, orderly: stored.Orderly, hold: hold, newest: map[string]uint64{}, aborted: map[string]bool{}}
+	r.passed = map[passedMessage]bool{}
+	r.applyReceipts(stored.Sessions)
 	present := map[uint64]bool{}
 	for _, x := range stored.Sessions {
 		if x.Departure == nil && !x.isConnRecord() {
@@ -53,6 +55,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 		e.retainer.keepTree()
 	}
 	e.resumeMoves(b)
+	r.dropPassed()
 	retained := 0
 	for x := range stored.EachRetained {
 		r.retained(x)
@@ -63,6 +66,10 @@ func (e *Engine) restore(store Store, hold bool) error {
 	e.gauges.retained.set(int64(e.retainer.names.Len()))
 	delayed := 0
 	for x := range stored.EachDelayed {
+		if r.passed[passedMessage{x.Number, ""}] {
+			store.EndDelayed(x.Number)
+			continue
+		}
 		m := r.message(x.StoredMessage)
 		du.addUse(m)
 		e.delayed.push(delayedMessage{m.received() + x.Due - m.At.UnixNano(), m})
@@ -79,8 +86,9 @@ func (e *Engine) restore(store Store, hold bool) error {
 type restorer struct {
 	e       *Engine
 	b       *Batch
-	newest  map[string]uint64 // the newest session number per client ID; a crash may have left older ones
-	aborted map[string]bool   // tokens of moves that were not committed
+	newest  map[string]uint64      // the newest session number per client ID; a crash may have left older ones
+	aborted map[string]bool        // tokens of moves that were not committed
+	passed  map[passedMessage]bool // messages whose source is to be ended; see durable_receipt.go
 	orderly bool
 	hold    bool         // see Options.HoldWills
 	links   bool         // sessions of other nodes were restored
@@ -115,6 +123,9 @@ func (r *restorer) message(x *StoredMessage) *refMessage {
 func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	e := r.e
 	du := &e.durable
+	if x.isReceipt() {
+		return
+	}
 	if x.isConnRecord() {
 		e.addLostConnection(r.b, x)
 		return
@@ -298,6 +309,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 			r.e.durable.store.EndDelivery(d.number, x.Seq)
 			return
 		}
+		r.notePassed(x)
 	}
 	if x.Share != "" {
 		if u := s.subs.get(x.Share); u != nil {

@@ -86,7 +86,7 @@ type Store interface {
 	// Want asks the store to commit everything up to p promptly. Other changes are written after a delay.
 	Want(p Position)
 	// Err returns nil while the store accepts new data. Otherwise it returns the write error, or an error that wraps
-	// ErrStoreFull. It must be as cheap as an atomic load.
+	// ErrStoreFull or ErrNoQuorum. It must be as cheap as an atomic load.
 	Err() error
 
 	// Stats returns the store's statistics.

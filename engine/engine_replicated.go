@@ -56,15 +56,7 @@ func (e *Engine) eachChunk(f func(*Batch, *Session)) {
 
 // lacksQuorum reports whether the store is a replicated journal that has lost its quorum.
 func (e *Engine) lacksQuorum() bool {
-	if e.durable.store == nil {
-		return false
-	}
-	err := e.durable.store.Err()
-	if err == nil {
-		return false
-	}
-	var q interface{ NoQuorum() bool }
-	return errors.Is(err, ErrNoQuorum) || errors.As(err, &q) && q.NoQuorum()
+	return e.durable.store != nil && errors.Is(e.durable.store.Err(), ErrNoQuorum)
 }
 
 // tickQuorum disconnects the clients that cannot be served without a quorum, so that they try another node: those with
@@ -75,11 +67,9 @@ func (e *Engine) tickQuorum() {
 	if e.quorumLost = lost; !lost {
 		return
 	}
-	how := ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: ErrNoQuorum.Error()}
+	how := ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: ErrNoQuorum.Error(), postponeWill: true}
 	if first { // Engine.open attaches no further clients to persistent sessions
 		n := 0
-		how := how
-		how.postponeWill = true
 		e.eachChunk(func(b *Batch, s *Session) {
 			if c := s.conn.Load(); c != nil && s.ofClient() && s.persisted.Load() != nil {
 				c.end(b, how)

@@ -18,9 +18,13 @@ import (
 // guest is the additional state of a guest engine.
 type guest struct {
 	host     *Engine
-	retainer *RetainerOptions // the host's options that were last copied; used by Advance only
-	askedAt  int64            // when the peers were last asked to confirm; used by Advance only
+	retainer *RetainerOptions        // the host's options that were last copied; used by Advance only
+	askedAt  int64                   // when the peers were last asked to confirm; used by Advance only
+	reported [len(guestLosses)]int64 // how much of each the host has counted; used by Advance only
 }
+
+// guestLosses are the counters that a guest adds to those of its host, because nobody reads its own.
+var guestLosses = [...]Metric{MessagesDropped, MessagesExpired, MessagesLost}
 
 // GuestOptions configure [Engine.NewGuest].
 type GuestOptions struct {
@@ -90,7 +94,20 @@ func (e *Engine) tickGuest(now int64) {
 			o.PassOn(h.Self())
 		}
 	}
+	e.reportLosses()
 	e.requestConfirmations(now)
+}
+
+// reportLosses makes the messages that a guest has dropped visible on its host. e.stepping is held.
+func (e *Engine) reportLosses() {
+	g, counts := e.guest, e.Metrics()
+	for i, m := range guestLosses {
+		n := counts[m] - g.reported[i]
+		g.reported[i] = counts[m]
+		if g.host.counters[0][m].Add(n); m == MessagesLost {
+			g.host.losses.messages.Add(n)
+		}
+	}
 }
 
 // The first byte of a page cursor of GuestSessions names the pass.

@@ -122,7 +122,7 @@ func (e *Engine) settleAdoption(ctx context.Context, h Homes, clientID string, f
 
 // GiveDelayed starts handing all current and future delayed messages over to peer, which publishes them when they are
 // due. They stay on this node while the link is down or full, and an empty peer stops the handover. The peer must
-// support feature level 4. If this node crashes during the handover of a message, that message may be published twice.
+// support feature level 4.
 func (e *Engine) GiveDelayed(peer string) {
 	if peer == "" {
 		e.delayed.target.Store(nil)
@@ -156,25 +156,25 @@ func (e *Engine) giveDelayed() {
 			d.giveBack(x)
 			return
 		}
-		e.endDelayed(x)
 	}
 }
 
-// sendDelayed queues a delayed message on the link session l, and reports false if that session has ended. It is sent
-// as a QoS 2 control message that carries the due time and the original QoS.
+// sendDelayed moves a popped message to the link session l, and reports false if that session has ended. It is sent as a
+// QoS 2 control message that carries the due time and the original QoS.
 func (b *Batch) sendDelayed(l *Session, x delayedMessage) (ok bool) {
 	group := controlGroup(linkproto.DelayedName(b.e.timeline.Wall(x.due), x.m.QoS))
 	k := &b.fanout
 	k.begin(b, &x.m.Message, false)
-	k.open = true
+	k.ref, k.stored = x.m.ref(), true // see durable_receipt.go
 	sl := slot{m: k.refMessage(), qos: 2, at: b.now, group: group}
 	if x.m.Retain {
 		sl.flags = slotRetain
 	}
 	l.mu.Lock()
-	ok = l.accept(b, k, &sl, l.policy())
+	if ok = l.accept(b, k, &sl, l.policy()); ok {
+		b.e.endDelayed(x) // before the delivery can end
+	}
 	l.mu.Unlock()
-	k.closePublication(b, nil, 0)
 	k.end()
 	return ok
 }

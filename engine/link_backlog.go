@@ -16,8 +16,8 @@ import (
 // restoredEpoch is the backlog epoch of everything that was restored from the store.
 const restoredEpoch = 1
 
-// linkGrace is how long after its start a replicated engine waits for a link that has a backlog and has not connected
-// yet. Without it, a guest would hand out its publishers before it has had a chance to reach the other nodes.
+// linkGrace is how long a replicated engine still waits for the backlog of a link that has closed, or has not connected
+// since the restore. Without it, a guest would hand out its publishers before it has reached the other nodes.
 const linkGrace = int64(3 * time.Second)
 
 // backlog is a link session's progress through the epochs. It is guarded by Session.mu.
@@ -25,13 +25,14 @@ type backlog struct {
 	delivered uint64 // the peer has acknowledged all messages of the epochs up to this one
 	pending   uint64 // the epoch that is being waited for, or 0
 	last      uint64 // sequence number of the last delivery of that epoch
-	connected bool   // the link has been connected since the engine started
+	closedAt  int64  // when the link last lost its connection, or 0
 }
 
-// noteBacklog records that the messages that c has published may still be on their way to other nodes. s.mu is held.
+// noteBacklog records that the messages that c has published may still be on their way to other nodes, or that a
+// link has closed. s.mu is held.
 func (s *Session) noteBacklog(c *Conn) {
 	if s.link != nil {
-		s.link.backlog.connected = true
+		s.link.backlog.closedAt = s.e.time()
 	} else if c.received.messages.Load() > 0 {
 		s.backlogEpoch = s.e.links.epoch.Load()
 	}
@@ -63,11 +64,11 @@ func (e *Engine) deliveredEpoch(wanted uint64) uint64 {
 	if wanted == 0 {
 		return 0
 	}
-	starting := e.replicated.Load() && e.time()-e.links.restoredAt < linkGrace
+	now, replicated := e.time(), e.replicated.Load()
 	delivered := wanted
 	for _, s := range e.linkSessions() {
 		s.mu.Lock()
-		if s.conn.Load() != nil || starting && !s.link.backlog.connected {
+		if s.conn.Load() != nil || replicated && now-max(e.links.restoredAt, s.link.backlog.closedAt) < linkGrace {
 			delivered = min(delivered, s.advanceBacklog(wanted))
 		}
 		s.mu.Unlock()

@@ -124,6 +124,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	du.assignNumber(copied)
 	if du.store != nil {
 		copied.at.Store(uint64(du.store.PutMessage(copied.number.Load(), &copied.Message, false)))
+		copied.end.Store(copied.at.Load())
 		m.staged = du.store.PutDelayed(copied.number.Load(), e.timeline.Wall(at))
 		du.addUse(copied)
 	}
@@ -151,19 +152,21 @@ func (e *Engine) runDelayed(now int64) {
 			if !ok {
 				break
 			}
+			receipt := b.beginReceipt(delayedReceipt, x.m.number.Load(), Fence{})
 			if _, err := b.inject(e.onCurrentClock(&x.m.Message), true); err != nil {
 				if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
 					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 				}
 			}
 			e.endDelayed(x)
+			b.endReceipt(receipt)
 		}
 		b.release()
 	}
 }
 
 // endDelayed removes a popped message from the store. It is called after the message was published, so a crash in
-// between repeats the message instead of losing it.
+// between cannot lose the message.
 func (e *Engine) endDelayed(x delayedMessage) {
 	d, du := &e.delayed, &e.durable
 	if du.store == nil {

@@ -26,13 +26,13 @@ type moveScene struct {
 	client     *roamer
 	publishers []*roamer
 	at         map[*roamer]int
-	stalled    [nextHome + 1]atomic.Bool // nodes whose stores commit nothing
+	stalled    [nextHome + 2]atomic.Bool // nodes whose stores commit nothing
 }
 
 // newMoveScene returns a cluster with publishers on the old home and on the third node. The client is on the old home
 // and has deliveries that wait for PUBCOMP, deliveries that wait for PUBREC, and a queued one.
-func newMoveScene(t *testing.T, nodes int) *moveScene {
-	c := &moveScene{fabric: newFabric(t, nodes)}
+func newMoveScene(t *testing.T, nodes int, change ...func(*fabric)) *moveScene {
+	c := &moveScene{fabric: newFabric(t, nodes, change...)}
 	c.client, c.publishers = c.roamer("s"), []*roamer{c.roamer("p"), c.roamer("q")}
 	c.at = map[*roamer]int{c.client: oldHome, c.publishers[0]: thirdNode, c.publishers[1]: oldHome}
 	for _, r := range c.guests {
@@ -247,6 +247,14 @@ func (c *moveScene) verify() {
 // TestMoveCrashPoints covers the table of crash points in MOVE.md. Where the node has staged records, it crashes with each
 // prefix of them: once before the node knows that the prefix is on disk, and once after it has acted on that.
 func TestMoveCrashPoints(t *testing.T) {
+	crashAtEveryPoint(t, func(c *moveScene, node, records int) {
+		c.restart(node, records)
+		c.verify()
+	})
+}
+
+// crashAtEveryPoint has crash end a node at each crash point of a move, with that many uncommitted records.
+func crashAtEveryPoint(t *testing.T, crash func(c *moveScene, node, records int), change ...func(*fabric)) {
 	for _, point := range []struct {
 		name            string
 		nodes, crashes  int
@@ -282,7 +290,7 @@ func TestMoveCrashPoints(t *testing.T) {
 								t.Logf("crashed with %d records, committed %v", records, committed)
 							}
 						}()
-						c := newMoveScene(t, point.nodes)
+						c := newMoveScene(t, point.nodes, change...)
 						point.reach(c, point.crashes)
 						w := c.nodes[point.crashes]
 						arrivals, stubs := w.e.Moves()
@@ -293,11 +301,10 @@ func TestMoveCrashPoints(t *testing.T) {
 						last = w.m.Crash(records).Staged() == w.m.Staged()
 						if committed {
 							c.commitPrefix(point.crashes, records)
-							c.restart(point.crashes, 0)
+							crash(c, point.crashes, 0)
 						} else {
-							c.restart(point.crashes, records)
+							crash(c, point.crashes, records)
 						}
-						c.verify()
 					})
 				}
 			}

@@ -57,14 +57,17 @@ func (s *strand) take(n int) []byte {
 
 // fabric is nodes with links between all of them, and one registry.
 type fabric struct {
-	t      rapid.TB
-	books  *books
-	nodes  []*world
-	ends   map[[2]int]*strand // of the first to the second; absent while the link is down
-	mute   map[[2]int]bool    // links on which nothing gets through for now
-	marks  map[[2]int]bool    // links that the marker of a cut has gone over
-	epochs int
-	guests []*roamer
+	t         rapid.TB
+	books     *books
+	nodes     []*world
+	ends      map[[2]int]*strand // of the first to the second; absent while the link is down
+	mute      map[[2]int]bool    // links on which nothing gets through for now
+	marks     map[[2]int]bool    // links that the marker of a cut has gone over
+	epochs    int
+	guests    []*roamer
+	batches   bool         // the registry is a BatchHomes
+	noBatches atomic.Bool  // but the other node does not support them
+	calls     atomic.Int64 // of BeginMove and BeginMoves
 
 	mu      sync.Mutex
 	engines []*engine.Engine // of the nodes that run
@@ -100,11 +103,15 @@ func within(ctx context.Context, lives ...life) (context.Context, context.Cancel
 	return ctx, cancel
 }
 
-func newFabric(t rapid.TB, size int) *fabric {
+func newFabric(t rapid.TB, size int, change ...func(*fabric)) *fabric {
 	m := &fabric{t: t, books: newBooks(), ends: map[[2]int]*strand{}, mute: map[[2]int]bool{}, marks: map[[2]int]bool{}, engines: make([]*engine.Engine, size), lives: make([]life, size)}
 	t.(interface{ Cleanup(func()) }).Cleanup(m.close) // which rapid.TB does not have
-	for range size {
+	for i := range size {
 		m.nodes = append(m.nodes, newWorld(t))
+		m.nodes[i].id = fmt.Sprint("n", i)
+	}
+	for _, f := range change {
+		f(m)
 	}
 	for i := range size {
 		m.begin(i)
@@ -164,6 +171,7 @@ func (s seat) BeginMove(ctx context.Context, node string, r engine.MoveRequest) 
 	}
 	ctx, cancel := within(ctx, s.life, there)
 	defer cancel()
+	s.m.calls.Add(1)
 	return e.BeginMove(ctx, r)
 }
 
@@ -198,7 +206,11 @@ func (m *fabric) begin(i int) {
 	m.mu.Lock()
 	m.engines[i], m.lives[i] = e, l
 	m.mu.Unlock()
-	e.SetHomes(seat{desk{m.books, fmt.Sprint("n", i)}, m, e, l})
+	if s := (seat{desk{m.books, fmt.Sprint("n", i)}, m, e, l}); m.batches {
+		e.SetHomes(batchSeat{s})
+	} else {
+		e.SetHomes(s)
+	}
 }
 
 // connect makes the link between two nodes anew.
@@ -214,7 +226,7 @@ func (m *fabric) connect(i, j int) {
 	}
 	for _, p := range [][2]int{{i, j}, {j, i}} {
 		w := m.nodes[p[0]]
-		o := engine.LinkOptions{Peer: fmt.Sprint("n", p[1]), Epoch: epoch, Resume: resume}
+		o := engine.LinkOptions{Peer: fmt.Sprint("n", p[1]), Epoch: epoch, Resume: resume, Retained: w.replicated}
 		s := &strand{w: w}
 		var err error
 		if s.c, err = w.e.OpenLink(o, engine.ConnInfo{}, s); err != nil {

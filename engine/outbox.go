@@ -256,24 +256,31 @@ func (o *Outbox) ForgetReleases() {
 
 // Purge drops all messages and returns their number. It does nothing while the consumer is connected.
 func (o *Outbox) Purge() int {
-	return o.remove(func(*Batch, *slot) bool { return true })
+	return o.remove(nil, func(*Batch, *slot) bool { return true })
 }
 
 // removeChunk is the number of deliveries that remove handles per acquisition of the session's lock.
 const removeChunk = 256
 
 // remove removes the current deliveries, oldest first, until gone returns false or a consumer connects. It returns
-// their number. gone is called with s.mu held.
-func (o *Outbox) remove(gone func(*Batch, *slot) bool) (n int) {
+// their number. gone is called with s.mu held. The link session via, if not nil, is locked too, so that a delivery on it
+// cannot end before the removal of its source is staged.
+func (o *Outbox) remove(via *Session, gone func(*Batch, *slot) bool) (n int) {
 	s := o.s
 	for most, more := o.Info().Len, true; more && n < most; {
 		b := s.e.borrowBatch()
 		s.mu.Lock()
+		if via != nil {
+			via.mu.Lock()
+		}
 		for range removeChunk {
 			if more = s.conn.Load() == nil && s.removeFirst(b, gone); !more {
 				break
 			}
 			n++
+		}
+		if via != nil {
+			via.mu.Unlock()
 		}
 		s.clearQueueAlarm(b, s.policy())
 		s.mu.Unlock()

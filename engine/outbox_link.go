@@ -12,8 +12,7 @@ const linkBacklog = 16384
 
 // PassOn forwards the outbox's messages, in order, to the outbox of the same name on the node peer. If peer is "", they
 // stay on this node. Messages also stay while peer is down or its link is congested, so call PassOn periodically. It
-// returns the number of waiting messages that it forwarded. peer must run a release that supports outboxes. A crash
-// during forwarding may duplicate a message.
+// returns the number of waiting messages that it forwarded. peer must run a release that supports outboxes.
 func (o *Outbox) PassOn(peer string) (waited int) {
 	s := o.s
 	var via *Session
@@ -26,20 +25,25 @@ func (o *Outbox) PassOn(peer string) (waited int) {
 	if via == nil || s.e.durable.store.Err() != nil {
 		return 0
 	}
-	return o.remove(func(b *Batch, sl *slot) bool {
+	return o.remove(via, func(b *Batch, sl *slot) bool {
 		k := &b.fanout
 		k.begin(b, &sl.m.Message, false)
 		defer k.end()
 		k.ref, k.stored = sl.m.ref(), sl.seq != 0
-		return o.via != nil && o.cross(b, k, sl)
+		return o.via == via && o.crossLocked(b, k, sl)
 	})
 }
 
 // cross queues a delivery on the link if the link is up and has room, and reports whether it did. o.s.mu is held.
 func (o *Outbox) cross(b *Batch, k *fanout, sl *slot) bool {
+	o.via.mu.Lock()
+	defer o.via.mu.Unlock()
+	return o.crossLocked(b, k, sl)
+}
+
+// crossLocked is like cross, but the link session's mu is held too.
+func (o *Outbox) crossLocked(b *Batch, k *fanout, sl *slot) bool {
 	l := o.via
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.conn.Load() == nil || l.link.guest.Load() || l.queue.n >= linkBacklog || int64(l.queue.bytes) > b.e.links.limit.Load()/2 {
 		return false
 	}

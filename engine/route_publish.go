@@ -175,7 +175,8 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if b.e.halted.Load() {
 		return 0, packet.ServerUnavailable
 	}
-	own := *m
+	own, receipt := *m, b.receipt
+	b.receipt = nil
 	own.unattended = unattended
 	if !unattended || own.At.IsZero() { // wills and delayed messages are on the timeline already
 		b.adoptReceived(&own)
@@ -199,7 +200,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if b.cannotPersist(&own, en, nil) && !(unattended && b.e.durable.uncommitted() < maxUncommitted) || !unattended && (b.linkFull(&own, en) || b.exceedsMemory(&own, en)) {
 		return 0, packet.QuotaExceeded
 	}
-	matched, revocable := b.publish(&own, en, nil, 0)
+	matched, revocable := b.publish(&own, en, receipt, receiptID)
 	if revocable != nil {
 		revocable.unref()
 	}

@@ -424,9 +424,11 @@ func (s *Session) fire(b *Batch) {
 		b.e.wheel.Set(&s.timer, a.next)
 	}
 	if w != nil {
+		receipt := b.beginWillReceipt(s)
 		if b.e.publishWill(b, s, w) {
-			b.e.restage(b, s) // after publishing, so that a crash in between repeats the will instead of losing it
+			b.e.restage(b, s) // after publishing, so that a crash in between cannot lose the will
 		}
+		b.endReceipt(receipt)
 		b.e.renewPresence(s)
 	}
 }

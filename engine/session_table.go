@@ -331,12 +331,15 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	if alarmed {
 		e.queueAlarm(s, false, "")
 	}
+	var receipt *Session
 	if w != nil { // the session ends before the delay does [MQTT-3.1.2-8]
+		receipt = b.beginWillReceipt(s)
 		e.publishWill(b, s, w)
 	}
 	s.mu.Lock()
 	s.unpersist(b) // last, so that after a crash each redispatched message is in at least one session
 	s.mu.Unlock()
+	b.endReceipt(receipt)
 	if s.link != nil {
 		if s.link.full.Swap(false) {
 			e.links.full.Add(-1)

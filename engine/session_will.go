@@ -107,6 +107,7 @@ func (e *Engine) hasAccessRules() bool {
 // publishWill checks a due will against the access rules and publishes it. It returns false if the rules must be
 // fetched first, in which case the will is handled later.
 func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
+	defer func() { b.receipt = nil }() // it must not mark another message if the will is not published now
 	m := &w.m
 	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) {
 		return true

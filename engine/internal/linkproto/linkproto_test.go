@@ -2,6 +2,8 @@ package linkproto
 
 import (
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
@@ -64,4 +66,36 @@ func TestQuestions(t *testing.T) {
 	if got := CutRequest("n1", "ab"); got != "$node/cut/n1/ab" {
 		t.Errorf("got %s", got)
 	}
+}
+
+func TestTokenLists(t *testing.T) {
+	tokens := []string{"single"}
+	for i := range MaxTokens + 1 {
+		tokens = append(tokens, BatchToken("ab", i))
+	}
+	lists := JoinTokens(tokens)
+	if len(lists) != 3 || lists[0] != "single" || !strings.HasPrefix(lists[1], "ab.0,ab.1,") || lists[2] != "ab.100" {
+		t.Fatalf("got %q", lists)
+	}
+	if got := SplitTokens(lists[1]); !slices.Equal(got, tokens[1:1+MaxTokens]) {
+		t.Errorf("the list is read as %q", got)
+	}
+	if _, token, _, ok := ParseCutRequest(CutRequest("n1", lists[1])); !ok || token != lists[1] {
+		t.Errorf("a cut request for the list is read as %q, %v", token, ok)
+	}
+}
+
+func FuzzParseBucketEqual(f *testing.F) {
+	for _, name := range []string{BucketEqual(255, 0xab), "$node/bucket/-1/0", "$node/bucket/1", "$node/bucket/1/x", GuestIdle} {
+		f.Add(name)
+	}
+	f.Fuzz(func(t *testing.T, name string) {
+		bucket, sum, ok := ParseBucketEqual(name)
+		if name == "$node/bucket/255/ab" && (!ok || bucket != 255 || sum != 0xab) {
+			t.Errorf("%q is read as %d, %x, %v", name, bucket, sum, ok)
+		}
+		if b, s, again := ParseBucketEqual(BucketEqual(bucket, sum)); ok && (bucket < 0 || !again || b != bucket || s != sum) {
+			t.Errorf("%q is read as %d, %x, and then as %d, %x, %v", name, bucket, sum, b, s, again)
+		}
+	})
 }

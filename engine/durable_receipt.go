@@ -1,0 +1,148 @@
+package engine
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+)
+
+// Publishing a will or a delayed message takes two steps in the store: the publication, and the end of its source. So
+// does handing a message to another node. A crash between the steps must not repeat the message, so the restore
+// completes the second step if it finds the first.
+//
+// A copy on a link refers to the same stored message as its source, which is all the evidence needed. A publication does
+// not, so a replicated engine writes a receipt. That is a short-lived stored session which names the source and acts as
+// the QoS 2 publisher: EndPublication gives it a packet identifier in the same record that completes the publication.
+
+// The client ID of a receipt is one of these prefixes and the number of a session or of a delayed message.
+const (
+	receiptPrefix  = LinkPrefix + "receipt/"
+	willReceipt    = receiptPrefix + "will/"
+	delayedReceipt = receiptPrefix + "delayed/"
+)
+
+// receiptID is the packet identifier that marks the publication as complete.
+const receiptID = 1
+
+// beginReceipt stages a receipt for the next message that b injects. It returns nil if the engine writes no receipts, or
+// if source is 0. The caller calls endReceipt after it has staged the end of the source.
+func (b *Batch) beginReceipt(prefix string, source uint64, f Fence) *Session {
+	e := b.e
+	du := &e.durable
+	if source == 0 || !e.replicated.Load() || du.store.Err() != nil {
+		return nil
+	}
+	r := &Session{e: e, clientID: prefix + strconv.FormatUint(source, 10)}
+	d := &persistedState{number: du.sessions.Add(1)}
+	r.persisted.Store(d)
+	du.end(r) // Rewrite waits for it, so it never has to be restaged
+	du.store.PutSession(d.number, &StoredSession{ClientID: r.clientID, Fence: f})
+	b.receipt = r
+	return r
+}
+
+// endReceipt removes the receipt r, which may be nil.
+func (b *Batch) endReceipt(r *Session) {
+	if r == nil {
+		return
+	}
+	du := &b.e.durable
+	b.receipt = nil
+	du.store.EndSession(r.persisted.Load().number)
+	r.persisted.Store(nil)
+	du.ended(r)
+}
+
+// beginWillReceipt is beginReceipt for the will in the record of s. The fence tells it from a will of a later connection.
+func (b *Batch) beginWillReceipt(s *Session) *Session {
+	d := s.persisted.Load()
+	if d == nil || !b.e.replicated.Load() {
+		return nil
+	}
+	s.mu.Lock()
+	f := s.fence
+	s.mu.Unlock()
+	return b.beginReceipt(willReceipt, d.number, f)
+}
+
+// beginWillReceipt is beginReceipt for the will of a connection that has ended. owned says that the session's record
+// still describes this connection.
+func (c *Conn) beginWillReceipt(b *Batch, owned bool) *Session {
+	if !b.e.replicated.Load() {
+		return nil
+	}
+	c.mu.Lock()
+	record := c.record
+	c.mu.Unlock()
+	switch {
+	case record.stored():
+		return b.beginReceipt(willReceipt, record.number, Fence{})
+	case owned:
+		return b.beginWillReceipt(c.session)
+	}
+	return nil
+}
+
+func (x *StoredSession) isReceipt() bool { return strings.HasPrefix(x.ClientID, receiptPrefix) }
+
+// applyReceipts ends the sources that the stored receipts show as published, and then the receipts.
+func (r *restorer) applyReceipts(sessions []*StoredSession) {
+	store := r.e.durable.store
+	var receipts []uint64
+	wills := map[uint64]Fence{}
+	for _, x := range sessions {
+		if !x.isReceipt() {
+			continue
+		}
+		if receipts = append(receipts, x.Number); len(x.Releases) == 0 {
+			continue
+		}
+		source, _ := strconv.ParseUint(x.ClientID[strings.LastIndexByte(x.ClientID, '/')+1:], 10, 64) // 0 names nothing
+		if strings.HasPrefix(x.ClientID, willReceipt) {
+			wills[source] = x.Fence
+		} else {
+			r.passed[passedMessage{source, ""}] = true
+			store.EndDelayed(source)
+		}
+	}
+	for _, x := range sessions {
+		if f, published := wills[x.Number]; published && x.Will != nil && (f == x.Fence || x.isConnRecord()) {
+			x.Will, x.WillAt = nil, 0
+			store.PutSession(x.Number, x)
+		}
+	}
+	for _, number := range receipts {
+		store.EndSession(number)
+	}
+}
+
+// passedMessage identifies a message that has left an outbox, or the delayed messages if outbox is "".
+type passedMessage struct {
+	number uint64
+	outbox string // the outbox's control message name
+}
+
+// notePassed records the source of a link's delivery, if it is an outbox or a delayed message.
+func (r *restorer) notePassed(x *StoredDelivery) {
+	switch kind, _ := linkproto.ParseControl(x.Share); {
+	case x.Recorded:
+	case kind == linkproto.Delayed:
+		r.passed[passedMessage{x.Body.Number, ""}] = true
+	case kind == linkproto.ToOutbox:
+		r.passed[passedMessage{x.Body.Number, x.Share}] = true
+	}
+}
+
+// dropPassed removes the oldest message of each outbox if it is also queued on a link. PassOn forwards one message at a
+// time, so no other can be in both places.
+func (r *restorer) dropPassed() {
+	for _, o := range r.e.Outboxes() {
+		s := o.s
+		s.mu.Lock()
+		if s.window.live == 0 || s.window.at(0).m != nil {
+			s.removeFirst(r.b, func(_ *Batch, sl *slot) bool { return r.passed[passedMessage{sl.m.number.Load(), o.control.control}] })
+		}
+		s.mu.Unlock()
+	}
+}

@@ -206,7 +206,8 @@ func (s *starter) run(cmd *cobra.Command, _ []string) error {
 }
 
 // supervise runs a node until ctx ends, a signal arrives or the node fails. SIGTERM or SIGINT starts a graceful
-// shutdown, and a second one exits at once. SIGHUP reloads the ACL file and the certificates.
+// shutdown, and a second one exits at once. SIGHUP reloads the ACL file and the certificates. A node that has lost its
+// replicated sessions to another node is restarted within the process.
 func supervise(ctx context.Context, stderr *logbuf.Writer, o node.Options) error {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP)
@@ -219,9 +220,17 @@ func supervise(ctx context.Context, stderr *logbuf.Writer, o node.Options) error
 		stderr.Flush()
 		os.Exit(node.ExitForced)
 	})
-	n, err := node.Start(ctx, o)
-	if err != nil {
-		return err
+	for {
+		n, err := node.Start(ctx, o)
+		if err != nil {
+			return err
+		}
+		if err := n.Supervise(ctx, reload); !errors.Is(err, node.ErrRestart) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		o.Config = n.LoadedConfig()
 	}
-	return n.Supervise(ctx, reload)
 }

@@ -80,6 +80,7 @@ type Cluster struct {
 	server                 *http.Server
 	incoming               *connQueue // incoming connections for the node API
 	store                  atomic.Pointer[raftstore.Store]
+	replicator             atomic.Pointer[Replicator] // nil until the journal is open
 	alarms                 atomic.Pointer[engine.Alarms]
 	refused                refusals
 	boot                   string      // see BootID

@@ -204,6 +204,25 @@ func (c *Cluster) isAlive(id string) bool {
 	return p != nil && p.state.Id != "" && !c.isDown(p, time.Now())
 }
 
+// silence returns how long a member has not responded.
+func (c *Cluster) silence(id string) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.peers[id]; p != nil {
+		return time.Since(p.lastSeen)
+	}
+	return 0
+}
+
+// mayBeStarting reports whether a member responds without being ready, or has not responded since this node started.
+// The latter is common after a power failure.
+func (c *Cluster) mayBeStarting(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.peers[id]
+	return p == nil || p.state.Id == "" || p.state.Boot == nil && !c.isDown(p, time.Now())
+}
+
 // State returns the response to a heartbeat or probe from the node with the ID caller.
 func (c *Cluster) State(caller string) (api.PeerState, error) {
 	s := c.store.Load()

@@ -205,7 +205,7 @@ func (c *Cluster) AcceptLink(conn net.Conn, from Hello) {
 }
 
 func (c *Cluster) answerLink(conn net.Conn, node string) error {
-	if !c.isMember(node) {
+	if c.store.Load() == nil || !c.isMember(node) {
 		return errors.New("the node is not a member")
 	}
 	var hello packet.Connect

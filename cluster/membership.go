@@ -356,7 +356,7 @@ func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 	if s.HasOwn() && !force && !c.isRemoved() {
 		return fmt.Errorf("%w: joining deletes this node's users, API keys, bans and runtime configuration; confirm with --force (force: true)", ErrRefused)
 	}
-	if err := errors.Join(c.writeMarker(joiningFile, target), c.removeMarker(leftFile)); err != nil {
+	if err := errors.Join(c.abandonHome(), c.writeMarker(joiningFile, target), c.removeMarker(leftFile)); err != nil {
 		return err
 	}
 	if err := s.Forget(false); err != nil {
@@ -436,6 +436,9 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	}
 	c.membershipMu.Lock()
 	defer c.membershipMu.Unlock()
+	if err := c.abandonHome(); err != nil {
+		return err
+	}
 	return s.Forget(true)
 }
 
@@ -543,7 +546,7 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 	}
 	out := api.ClusterStatus{
 		Cluster: c.o.Cluster, Node: c.o.Node, Discovery: api.ClusterStatusDiscovery(c.o.Discovery),
-		State: api.Member, Members: []api.ClusterMember{},
+		State: api.Member, Members: []api.ClusterMember{}, Replication: replicationOut(c.Replication()),
 	}
 	switch {
 	case c.isRemoved():

@@ -623,7 +623,7 @@ func (r *Registry) willLoop() {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	checked := r.now()
-	var replicated []string
+	replicated := map[string]bool{}
 	for {
 		select {
 		case <-r.ctx.Done():
@@ -633,8 +633,14 @@ func (r *Registry) willLoop() {
 		r.clock.Observe(r.now())
 		r.publishDueWills()
 		// Clients wait for a replicated home without a limit, so the end of one must be noticed at once.
-		gone := slices.ContainsFunc(replicated, func(id string) bool { return !r.o.Home(id).Replicated() })
-		replicated = slices.DeleteFunc(slices.Clone(r.o.Members()), func(id string) bool { return !r.o.Home(id).Replicated() })
+		before := len(replicated)
+		maps.DeleteFunc(replicated, func(id string, _ bool) bool { return !r.o.Home(id).Replicated() })
+		gone := len(replicated) < before
+		for id := range r.view.Load().up {
+			if r.o.Home(id).Replicated() {
+				replicated[id] = true
+			}
+		}
 		if now := r.now(); gone || now.Sub(checked) > memberCheckInterval {
 			checked = now
 			r.forgetRemovedNodes()

@@ -104,8 +104,9 @@ func (c *Cluster) Replication() Replication {
 			h.State = HomeDown
 		}
 		var current []string
+		lag := c.lagOf(row)
 		for _, k := range row.Copies {
-			status := CopyStatus{Node: c.nameOf(k.Node), Rack: racks[k.Node], Role: CopyLearner, Up: up[k.Node]}
+			status := CopyStatus{Node: c.nameOf(k.Node), Rack: racks[k.Node], Role: CopyLearner, Up: up[k.Node], Lag: lag[k.Node]}
 			if k.Node == row.Host {
 				status.Role = CopyLeader
 			} else if k.Voter {
@@ -128,6 +129,19 @@ func (c *Cluster) Replication() Replication {
 	}
 	out.SafeToStop = len(out.Reasons) == 0
 	return out
+}
+
+// lagOf returns the lag of a home's copies by node, if this node is the host.
+func (c *Cluster) lagOf(row raftstore.Home) map[string]uint64 {
+	r := c.replicator.Load()
+	if r == nil || row.Host != c.self {
+		return nil
+	}
+	lag := map[string]uint64{}
+	for _, k := range r.statusOf(row.ID).Copies {
+		lag[k.Node] = k.Lag
+	}
+	return lag
 }
 
 // stopHazard says why a home would become unavailable without this node, or returns "". current lists the voters that

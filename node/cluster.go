@@ -80,7 +80,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 	if err != nil {
 		return startup.ListenError("cluster", listen, err)
 	}
-	n.cluster.Handle(cluster.Link, n.acceptLink)
+	n.cluster.Handle(cluster.Link, n.cluster.AcceptLink)
 	return nil
 }
 
@@ -159,15 +159,6 @@ func (n *Node) localForPeers() (admin.Node, error) {
 	}
 }
 
-// acceptLink takes an incoming link once the node is serving. Until then the other node keeps dialing.
-func (n *Node) acceptLink(conn net.Conn, from cluster.Hello) {
-	if !isClosed(n.serving) {
-		conn.Close() // nothing was written
-		return
-	}
-	n.cluster.AcceptLink(conn, from)
-}
-
 // handOverSessions begins a graceful shutdown by moving the sessions of connected clients to other nodes. It uses at
 // most half of the remaining time.
 func (n *Node) handOverSessions(ctx context.Context) {
@@ -175,7 +166,7 @@ func (n *Node) handOverSessions(ctx context.Context) {
 		return
 	}
 	n.drain.Stop()
-	if timeout := n.Config().Duration("cluster.handover_timeout"); timeout > 0 && isClosed(n.serving) {
+	if timeout := n.Config().Duration("cluster.handover_timeout"); timeout > 0 && isClosed(n.serving) && !n.restarting.Load() {
 		ctx, cancel := context.WithTimeout(ctx, min(timeout, timeLeft(ctx)/2))
 		defer cancel()
 		n.drain.HandOver(ctx)

@@ -50,6 +50,10 @@ func (n *Node) logNotice(notice string) {
 // Config returns the configuration in effect.
 func (n *Node) Config() *config.Config { return n.conf.current.Load() }
 
+// LoadedConfig returns the configuration from the start or the last reload, without the replicated layers. Use it as
+// Options.Config after [ErrRestart].
+func (n *Node) LoadedConfig() *config.Config { return n.conf.base.Load() }
+
 // overrides reads the replicated layers of the configuration.
 func (n *Node) overrides() config.Overrides {
 	v := n.meta.View()

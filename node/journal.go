@@ -1,18 +1,27 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"io"
 	"runtime/debug"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 )
 
 // StoreDir is the subdirectory of the data directory that holds persisted sessions and messages.
 const StoreDir = "store"
 
+// journal is the message store, which may be replicated.
+type journal interface {
+	engine.Store
+	io.Closer
+}
+
 // openJournal opens the message store. The engine loads its content later.
-func (n *Node) openJournal(cfg *config.Config, change func(*store.Options)) error {
+func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(*store.Options)) error {
 	o := store.Options{
 		Dir:          n.data.file(StoreDir),
 		Durability:   store.Durability(cfg.String("store.durability")),
@@ -25,7 +34,13 @@ func (n *Node) openJournal(cfg *config.Config, change func(*store.Options)) erro
 		change(&o)
 	}
 	var err error
-	if n.journal, err = store.Open(o); err != nil {
+	if n.cluster == nil {
+		n.journal, err = store.Open(o)
+	} else {
+		err = n.openReplicator(ctx, o)
+	}
+	if err != nil {
+		n.journal = nil // not a nil pointer in an interface
 		return &StartError{What: "cannot open the message store", Err: err, Code: ExitData}
 	}
 	switch o.Durability {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
@@ -24,6 +25,8 @@ type lifecycle struct {
 	serving chan struct{} // closed when the listeners accept clients
 	closing chan struct{} // closed when Close begins
 	failed  chan error    // capacity 1; the first fatal error
+
+	restarting atomic.Bool // the engine has been halted; see ErrRestart
 
 	background     sync.WaitGroup
 	stopBackground context.CancelFunc

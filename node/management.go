@@ -88,6 +88,11 @@ func (n *Node) checkReady() error {
 	if n.drain != nil && n.drain.Status() != nil {
 		return errors.New("the node is draining and does not accept clients")
 	}
+	if n.replicator != nil {
+		if err := n.replicator.CheckCaughtUp(); err != nil {
+			return err
+		}
+	}
 	if n.cluster != nil && n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.QuorumLost() {
 		return errors.New("the cluster has no leader, so clients are rejected (cluster.minority.connect = refuse_all)")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -90,6 +91,10 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 	if s := n.drain.Remaining(); !now && len(n.cluster.Peers()) > 0 && !s.Done {
 		return fmt.Errorf("%w: the node still has %d sessions, %d messages for other nodes, web hooks or bridges, and %d delayed messages: drain the node first, or leave with --now and the cluster loses them",
 			cluster.ErrRefused, s.Sessions, s.Messages, s.Delayed)
+	}
+	if s := n.cluster.Replication(); !now && n.replicator.Replicated() && !s.SafeToStop {
+		return fmt.Errorf("%w: replicated sessions would become unavailable: wait until all copies are current, or leave with --now. %s",
+			cluster.ErrRefused, strings.Join(s.Reasons, " "))
 	}
 	if err := n.cluster.Leave(ctx); err != nil {
 		return err

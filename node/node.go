@@ -72,7 +72,7 @@ type Node struct {
 	log     *slog.Logger
 
 	meta    *raftstore.Store // replicated metadata
-	journal *store.Disk      // persisted sessions and messages
+	journal journal          // persisted sessions and messages
 
 	engine       *engine.Engine
 	driver       *transport.Driver
@@ -82,11 +82,12 @@ type Node struct {
 	plugins      *plugins.Set
 	extraPlugins []plugins.Descriptor // Options.Plugins
 
-	cluster    *cluster.Cluster  // nil if cluster.listen = off
-	registry   *cluster.Registry // likewise
-	clusterTLS *certs.Bundle     // nil if cluster traffic does not use TLS
-	home       *cluster.Home     // nil if cluster is
-	drain      *cluster.Drain    // likewise
+	cluster    *cluster.Cluster    // nil if cluster.listen = off
+	registry   *cluster.Registry   // likewise
+	clusterTLS *certs.Bundle       // nil if cluster traffic does not use TLS
+	home       *cluster.Home       // nil if cluster is
+	replicator *cluster.Replicator // likewise
+	drain      *cluster.Drain      // likewise
 
 	mgmt     management
 	monitor  *host.Monitor
@@ -149,7 +150,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.ensureDefaultUsers(ctx, background); err != nil {
 		return err
 	}
-	if err := n.openJournal(cfg, storeOptions); err != nil {
+	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
 	if err := n.startEngine(); err != nil {
@@ -175,8 +176,10 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
-		n.home.Open()
-		n.cluster.SetReady(true)
+		n.replicator.Start(n.home)
+		n.background.Go(func() { n.home.Links.Run(background) })
+		n.background.Go(func() { n.followRegistry(background) })
+		n.awaitSafeStart(ctx)
 	}
 	if err := n.listeners.Serve(); err != nil {
 		return err
@@ -189,10 +192,6 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.background.Go(func() { n.liveness.run(background) })
 	n.background.Go(func() { n.mgmt.diagnosis.Run(background) })
 	n.background.Go(func() { n.followMetadata(background) })
-	if n.cluster != nil {
-		n.background.Go(func() { n.home.Links.Run(background) })
-		n.background.Go(func() { n.followRegistry(background) })
-	}
 	return nil
 }
 
@@ -226,8 +225,9 @@ func (n *Node) startEngine() error {
 	var err error
 	restoreGC := collectOften()
 	n.engine, err = engine.New(engine.Options{
-		ID: n.meta.NodeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
+		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
+		Replicated: n.replicator != nil && n.replicator.Replicated(),
 	})
 	restoreGC()
 	switch {
@@ -280,7 +280,8 @@ func (n *Node) hostname() string {
 	return name
 }
 
-// Run waits until ctx ends or the node fails, and then closes the node within [Node.ShutdownTimeout].
+// Run waits until ctx ends or the node fails, and then closes the node within [Node.ShutdownTimeout]. If the error
+// matches [ErrRestart], the caller should start the node again.
 func (n *Node) Run(ctx context.Context) error {
 	failure := n.wait(ctx)
 	return errors.Join(failure, n.shutdown(ctx))
@@ -292,6 +293,10 @@ func (n *Node) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case failure := <-n.failed:
+		if errors.Is(failure, ErrRestart) {
+			n.log.Warn("restarting the node", "reason", failure)
+			return failure
+		}
 		n.log.Error("fatal error: shutting down", "err", failure)
 		return failure
 	}
@@ -330,6 +335,9 @@ func (n *Node) close(ctx context.Context) error {
 		try("listeners", n.listeners.StopAccepting())
 	}
 	n.handOverSessions(ctx)
+	if n.replicator != nil {
+		n.replicator.Stop(ctx, isClosed(n.serving) && !n.restarting.Load())
+	}
 	if n.engine != nil {
 		// The plugins are still running, so they see the wills and the last messages. The engine gets only half of the
 		// time, so that a client that does not read cannot use up the time of the later steps.
@@ -357,7 +365,9 @@ func (n *Node) close(ctx context.Context) error {
 	if n.registry != nil {
 		n.registry.Close()
 	}
-	if n.journal != nil {
+	if n.replicator != nil {
+		try("store", n.replicator.Close())
+	} else if n.journal != nil {
 		try("store", n.journal.Close())
 	}
 	if n.cluster != nil {

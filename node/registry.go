@@ -23,7 +23,8 @@ func (n *Node) startRegistry() {
 		return
 	}
 	n.home = n.cluster.NewHome(cluster.HomeOptions{
-		ID: n.meta.NodeID(), Engine: n.engine, Driver: n.driver, Minority: cfg.String("cluster.minority.connect"),
+		ID: n.homeID(), Engine: n.engine, Driver: n.driver, Term: n.replicator.Journal().Term,
+		Minority: cfg.String("cluster.minority.connect"),
 	})
 	n.registry, n.drain = n.home.Registry, n.home.NewDrain()
 	if n.cluster.HasLiveness() {
@@ -63,7 +64,7 @@ func (n *Node) updateRegistryUse(ctx context.Context, wasEnabled bool) bool {
 
 // flushRegistry delivers the registry's queued reports before the node stops.
 func (n *Node) flushRegistry(ctx context.Context) {
-	if n.registry == nil {
+	if n.registry == nil || n.restarting.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, registryFlushTimeout)

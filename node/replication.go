@@ -1,6 +1,20 @@
 package node
 
-import "github.com/lacewing-mqtt/lacewing/cluster"
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+)
+
+// ErrRestart is the failure of a node whose engine may no longer write to its replicated journal, usually because the
+// node was paused or partitioned and another node has adopted its sessions. Close the node and start it again with the
+// same options. It then rejoins the cluster by itself.
+var ErrRestart = errors.New("the node must be restarted")
 
 // replicateNewClusters makes cluster.replication.copies default to auto in clusters that this release creates. Older
 // clusters keep one copy, and raise an alarm that recommends replication.
@@ -22,4 +36,47 @@ func (n *Node) replicationSettings() cluster.ReplicationSettings {
 		s.Copies, s.Recommend = "1", replicateNewClusters
 	}
 	return s
+}
+
+// openReplicator opens the journal of a node that can be part of a cluster, and the copies that it stores for others.
+func (n *Node) openReplicator(ctx context.Context, o store.Options) (err error) {
+	timeout := n.Config().Duration("cluster.start_wait")
+	n.supervisor.Extend(timeout + host.ExtendBy)
+	n.replicator, err = n.cluster.OpenReplicator(ctx, cluster.ReplicatorOptions{
+		Store: o, LeadTimeout: timeout,
+		HasRoom: func(bytes int64) bool { return n.memory.HasRoom(liveBytes(n.Config(), bytes)) },
+		Restart: func(reason error) {
+			n.restarting.Store(true)
+			n.fail(fmt.Errorf("%w: %w", ErrRestart, reason))
+		},
+	})
+	if err == nil {
+		n.journal = n.replicator.Journal()
+	}
+	return err
+}
+
+// liveBytes estimates how much of a journal of the given size is live data. The cleaner lets a journal grow to a few
+// segments more than twice that.
+func liveBytes(cfg *config.Config, size int64) uint64 {
+	return uint64(max(size-4*cfg.Bytes("store.segment_size"), 0) / 2)
+}
+
+// homeID returns the ID by which other nodes know this node's engine.
+func (n *Node) homeID() string {
+	if n.replicator == nil {
+		return n.meta.NodeID()
+	}
+	return n.replicator.HomeID()
+}
+
+// awaitSafeStart delays the first clients of a node in a replicated cluster, for at most cluster.start_wait.
+func (n *Node) awaitSafeStart(ctx context.Context) {
+	timeout := n.Config().Duration("cluster.start_wait")
+	n.supervisor.Extend(timeout + host.ExtendBy)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if errors.Is(n.replicator.AwaitSafeStart(ctx), context.DeadlineExceeded) {
+		n.log.Warn("accepting clients before this node has its copies and a link to every other node")
+	}
 }

@@ -26,7 +26,9 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 	helpers.Go(func() { n.serveReloads(ctx, reload, done) })
 
 	failure := n.wait(ctx)
-	supervisor.Stopping(n.ShutdownTimeout())
+	if !errors.Is(failure, ErrRestart) { // systemd would wait for the process to exit
+		supervisor.Stopping(n.ShutdownTimeout())
+	}
 	n.logging.always.Info("stopping")
 	err := errors.Join(failure, n.shutdown(ctx))
 	close(done)

@@ -23,7 +23,7 @@ var update = flag.Bool("update", false, "write the testdata of this release")
 func randomCommand(rng *rand.Rand) (kind, any) {
 	pick := func(prefix string, n int) string { return fmt.Sprint(prefix, rng.IntN(n)) }
 	user, app, who, node, key := pick("user", 6), pick("app", 6), pick("who", 8), pick("node", 2), pick("key", 5)
-	switch k := kind(1 + rng.IntN(int(cmdPutMarks))); k {
+	switch k := kind(1 + rng.IntN(int(cmdPutHome))); k {
 	case cmdCreateUser:
 		return k, createUser{User{Name: user, Hash: Hash(pick("hash", 99)), Created: rng.Int64N(1e9)}, 4}
 	case cmdUserTags:
@@ -63,6 +63,10 @@ func randomCommand(rng *rand.Rand) (kind, any) {
 		return k, putMember{Member{ID: node, Name: pick("name", 3), Address: "a:1", Joined: rng.Int64N(99)}, rng.IntN(2) == 0, []string{"", pick("node", 2)}[rng.IntN(2)], 3}
 	case cmdDropMember:
 		return k, dropMember{node}
+	case cmdPutHome:
+		h := Home{ID: pick("node", 4), Owner: node, Host: pick("node", 2), Term: rng.Uint64N(3), Copies: voters(node, pick("node", 2))}
+		h.Adopted, h.Retired, h.Boot = rng.IntN(3) == 0, rng.IntN(9) == 0, pick("boot", 2)
+		return k, putHome{h, 3}
 	case cmdPutMarks:
 		up := map[string]string{}
 		for range rng.IntN(4) {

@@ -1,0 +1,293 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+	"github.com/lacewing-mqtt/lacewing/replica"
+)
+
+const (
+	// copiesDir is the subdirectory of the data directory that holds the copies of other nodes' journals.
+	copiesDir = "replicas"
+
+	replicationInterval = 250 * time.Millisecond // between two rounds, unless something changes sooner
+	// unusedCopyTimeout is how long a copy that its home no longer lists is kept. The home's host writes that list within
+	// seconds, so the copy cannot be one that is about to be listed.
+	unusedCopyTimeout = 30 * time.Second
+	// unknownCopyTimeout is how long the copy of a home without a row is kept. If the metadata was lost, the home's
+	// owner writes the row again in this time.
+	unknownCopyTimeout = 10 * time.Minute
+)
+
+// ReplicatorOptions configure a [Replicator]. All fields are required.
+type ReplicatorOptions struct {
+	Store store.Options // of the node's own journal
+	// LeadTimeout is how long the start waits for a quorum of the own journal's copies.
+	LeadTimeout time.Duration
+	// HasRoom reports whether the node has the memory to load a journal of the given size in bytes.
+	HasRoom func(bytes int64) bool
+	// Restart is called at most once, after the node's engine has been halted. The node must then be closed and started
+	// again.
+	Restart func(reason error)
+}
+
+// A Replicator manages this node's part of replicated sessions: its own journal, the copies that it stores for other
+// homes, and the guests that it runs for lost ones. Package replica decides who may write to a journal. The Replicator
+// decides where the copies go and when a home is adopted, and records the outcome in the metadata.
+type Replicator struct {
+	c      *Cluster
+	s      *raftstore.Store
+	o      ReplicatorOptions
+	copies *replica.Node
+	own    *hosted
+	wake   chan struct{}
+
+	mu     sync.Mutex
+	conns  map[net.Conn]string // guarded by mu: incoming connections, with the ID of their node
+	guests map[string]bool     // guarded by mu: the homes that this node is adopting or hosting
+
+	// Used by the loop only.
+	vacancies map[string]*vacancy  // by home ID
+	unused    map[string]time.Time // by home ID: since when the local copy has had no purpose
+	alarms    replicationAlarms
+
+	opened     time.Time
+	abandoned  atomic.Bool // see Cluster.abandonHome
+	caughtUp   atomic.Bool // see CheckCaughtUp
+	failureLog loglimit.Limiter
+
+	restart    sync.Once
+	background sync.WaitGroup
+	stop       context.CancelFunc
+}
+
+// OpenReplicator opens the copies on this node and the node's own journal. If the node has lost its home, it continues
+// with a new, empty one. Call it after [Cluster.Start], and close it before the cluster.
+func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Replicator, error) {
+	r := &Replicator{
+		c: c, s: c.store.Load(), o: o, wake: make(chan struct{}, 1), stop: func() {},
+		conns: map[net.Conn]string{}, guests: map[string]bool{}, vacancies: map[string]*vacancy{}, unused: map[string]time.Time{},
+		alarms: replicationAlarms{since: map[string]time.Time{}}, opened: time.Now(),
+	}
+	var err error
+	r.copies, err = replica.Open(replica.Options{
+		Node: c.self, Dir: filepath.Join(c.o.Dir, copiesDir), Store: o.Store, Dial: r.dial, Heartbeat: c.o.Heartbeat / 2, Logger: c.log,
+		Changed: func() { wake(r.wake) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.mux.handle(Replica, r.accept)
+	if r.own, err = r.openOwn(ctx); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	c.replicator.Store(r)
+	return r, nil
+}
+
+func (r *Replicator) dial(ctx context.Context, node string) (net.Conn, error) {
+	if !r.c.isMember(node) {
+		return nil, fmt.Errorf("node %s is not a member", node)
+	}
+	return r.c.dialNode(ctx, node, Replica)
+}
+
+func (r *Replicator) accept(conn net.Conn, from Hello) {
+	if !r.c.isMember(from.ID) {
+		conn.Close()
+		return
+	}
+	r.mu.Lock()
+	r.conns[conn] = from.ID
+	r.mu.Unlock()
+	r.c.background.Go(func() { // the mux limits the number of connections whose handler has not returned
+		r.copies.Accept(conn, from.ID)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.conns, conn)
+	})
+}
+
+// Start begins to maintain the copies and to adopt lost homes. It opens the node's home as soon as the journal has a
+// quorum, and then marks the node ready.
+func (r *Replicator) Start(h *Home) {
+	ctx, stop := context.WithCancel(r.c.ctx)
+	r.stop, r.own.home = stop, h
+	j := r.own.journal
+	open := func() {
+		h.Open()
+		r.c.SetReady(true)
+	}
+	select {
+	case <-j.Ready():
+		open()
+	default:
+		r.background.Go(func() {
+			select {
+			case <-j.Ready():
+				open()
+			case <-ctx.Done():
+			}
+		})
+	}
+	r.background.Go(func() {
+		select {
+		case <-j.Done():
+			r.giveUp(j.Cause())
+		case <-ctx.Done():
+		}
+	})
+	r.background.Go(func() { r.run(ctx) })
+}
+
+// giveUp halts the node's own engine, whose term has ended, and has the node restarted.
+func (r *Replicator) giveUp(reason error) {
+	r.restart.Do(func() {
+		r.c.SetReady(false)
+		r.own.home.withdraw()
+		r.own.home.o.Engine.Halt()
+		r.o.Restart(reason)
+	})
+}
+
+func (r *Replicator) run(ctx context.Context) {
+	tick := time.NewTicker(replicationInterval)
+	defer tick.Stop()
+	for {
+		homes, liveness := r.s.Watch(raftstore.Homes), r.s.Watch(raftstore.LivenessTable)
+		r.closeForeignConns()
+		if err := r.maintainOwn(ctx); err != nil && ctx.Err() == nil {
+			r.c.log.Debug("cannot update the copies of this node's sessions", "err", err)
+		}
+		for _, st := range r.copies.Status() {
+			if !st.Own {
+				r.tendCopy(ctx, st)
+			}
+		}
+		r.updateAlarms()
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-r.wake:
+		case <-homes:
+		case <-liveness:
+		}
+	}
+}
+
+// closeForeignConns disconnects the nodes that are no longer members. One that keeps running would otherwise stay the
+// leader of its journal, which could then not be adopted.
+func (r *Replicator) closeForeignConns() {
+	r.mu.Lock()
+	conns := maps.Clone(r.conns)
+	r.mu.Unlock()
+	for conn, node := range conns {
+		if !r.c.isMember(node) {
+			conn.Close()
+		}
+	}
+}
+
+// tendCopy adopts or deletes the local copy of another home if the time has come.
+func (r *Replicator) tendCopy(ctx context.Context, st replica.Status) {
+	r.mu.Lock()
+	hosting := r.guests[st.Home]
+	r.mu.Unlock()
+	if _, served := r.s.View().HomeLiveness().Up[st.Home]; served {
+		delete(r.vacancies, st.Home)
+	}
+	if hosting || !r.s.HasLeader() {
+		return
+	}
+	if !r.isUnused(st) {
+		r.considerAdoption(ctx, st)
+		return
+	}
+	if !r.s.Sync(ctx) || !r.isUnused(st) {
+		return
+	}
+	if err := r.copies.Drop(st.Home); err != nil {
+		r.unused[st.Home] = time.Now()
+		r.logFailure("cannot delete a copy that is no longer needed", st.Home, err)
+		return
+	}
+	delete(r.unused, st.Home)
+	delete(r.vacancies, st.Home)
+	r.c.log.Info("copy deleted", "home", st.Home)
+}
+
+// isUnused reports whether a local copy can be deleted.
+func (r *Replicator) isUnused(st replica.Status) bool {
+	v := r.s.View()
+	row, found := v.Home(st.Home)
+	_, served := v.HomeLiveness().Up[st.Home]
+	timeout := unusedCopyTimeout
+	switch {
+	case row.Retired || !found && st.Adopted:
+		return true
+	case st.Quorum || found && (!served || slices.ContainsFunc(row.Copies, func(k raftstore.Copy) bool { return k.Node == r.c.self })):
+		delete(r.unused, st.Home)
+		return false
+	case !found:
+		timeout = unknownCopyTimeout
+	}
+	if r.unused[st.Home].IsZero() {
+		r.unused[st.Home] = time.Now()
+	}
+	return time.Since(r.unused[st.Home]) > timeout
+}
+
+// statusOf returns the status of the local copy of a home, or the zero value.
+func (r *Replicator) statusOf(home string) replica.Status {
+	for _, st := range r.copies.Status() {
+		if st.Home == home {
+			return st
+		}
+	}
+	return replica.Status{}
+}
+
+// graceTimeout limits how long a shutdown waits for the metadata, which has no leader if all nodes stop at once.
+const graceTimeout = time.Second
+
+// Stop ends the guests and the background work. If graceful is set, it asks the other nodes to wait for this node's
+// return instead of adopting its home.
+func (r *Replicator) Stop(ctx context.Context, graceful bool) {
+	r.stop()
+	r.background.Wait()
+	row, _ := r.s.View().Home(r.own.id)
+	if !graceful || !row.Replicated() || row.Adopted {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, graceTimeout)
+	defer cancel()
+	row.GraceMillis = r.c.o.Replication().RestartGrace.Milliseconds()
+	if err := r.s.PutHome(ctx, row); err != nil {
+		r.c.log.Info("cannot announce the shutdown: other nodes may adopt this node's sessions at once", "err", err)
+	}
+}
+
+// Close closes the node's own journal and all copies. The engine must have been closed.
+func (r *Replicator) Close() error {
+	r.stop()
+	r.background.Wait()
+	r.c.mux.handle(Replica, nil)
+	var err error
+	if r.own != nil {
+		err = r.own.journal.Close()
+	}
+	return errors.Join(err, r.copies.Close())
+}

@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// Alarm IDs.
+const (
+	alarmUnderReplicated = "under_replicated"
+	alarmRecommended     = "replication_recommended"
+	alarmRacks           = "replication_racks"
+	alarmStalled         = "adoption_stalled"
+	alarmForced          = "replication_forced" // a home continues on a minority of its copies
+)
+
+const (
+	// alarmHeartbeats is how many heartbeat intervals a condition must last to raise an alarm. Copies are normally placed,
+	// and homes adopted, in less time.
+	alarmHeartbeats    = 10
+	forcedAlarmTime    = time.Hour
+	failureLogInterval = 10 * time.Second
+)
+
+// replicationAlarms is the state of the replication alarms. Only the loop uses it.
+type replicationAlarms struct {
+	since    map[string]time.Time // by alarm ID: since when its condition has applied
+	forcedAt time.Time
+	checked  time.Time
+}
+
+func (r *Replicator) logFailure(message, home string, err error) {
+	if suppressed, ok := r.failureLog.Allow(failureLogInterval); ok {
+		r.c.log.Warn(message, "home", home, "err", err, loglimit.Key, suppressed)
+	}
+}
+
+func (r *Replicator) updateAlarms() {
+	now := time.Now()
+	if now.Sub(r.alarms.checked) < r.c.o.Heartbeat {
+		return
+	}
+	r.alarms.checked = now
+	settings, members := r.c.o.Replication(), r.s.Members()
+	r.setAlarm(alarmUnderReplicated, "error", "Sessions have too few copies", r.describeMissingCopies(members))
+	r.setAlarm(alarmRacks, "warning", "The copies of sessions depend on one rack", r.describeRackRisk(members))
+	r.setAlarm(alarmStalled, "critical", "The sessions of a lost node are unavailable", r.describeStalledAdoption())
+	advice := ""
+	if settings.Recommend && len(members) >= 3 && r.s.FeatureLevel() >= raftstore.HomesLevel {
+		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run: " +
+			"lacewing ctl config set cluster.replication.copies auto. To keep one copy and clear this alarm, set the key to 1."
+	}
+	r.setAlarm(alarmRecommended, "notice", "Sessions are not replicated", advice)
+	if at := r.alarms.forcedAt; !at.IsZero() && now.Sub(at) > forcedAlarmTime {
+		r.alarms.forcedAt = time.Time{}
+		r.c.clearAlarm(alarmForced)
+	}
+}
+
+// setAlarm raises an alarm once it has had a summary for alarmHeartbeats, and clears it when the summary is empty.
+func (r *Replicator) setAlarm(id, severity, title, summary string) {
+	since, applies := r.alarms.since[id]
+	switch {
+	case summary == "" && applies:
+		delete(r.alarms.since, id)
+		r.c.clearAlarm(id)
+	case summary == "":
+	case !applies:
+		r.alarms.since[id] = time.Now()
+	case time.Since(since) > alarmHeartbeats*r.c.o.Heartbeat:
+		r.c.raise(id, severity, title, summary)
+	}
+}
+
+func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
+	wanted, possible := copiesFor(r.c.o.Replication().Copies, len(members))
+	switch {
+	case wanted == 1:
+		return ""
+	case possible < wanted:
+		return fmt.Sprintf("cluster.replication.copies is %d, but the cluster has only %d nodes. Add nodes, or lower the setting.", wanted, len(members))
+	case !r.s.View().UsesHomes() && r.s.FeatureLevel() < raftstore.HomesLevel:
+		return "Sessions are not replicated until all nodes run a release that supports replication. Finish the rolling upgrade."
+	}
+	var owners []string
+	for _, h := range r.c.Replication().Homes {
+		if h.UnderReplicated {
+			owners = append(owners, h.Owner)
+		}
+	}
+	if len(owners) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("The sessions of %s have fewer than %d current copies. Start or replace the nodes that are down before you stop another node.",
+		strings.Join(slices.Compact(owners), ", "), wanted)
+}
+
+func (r *Replicator) describeRackRisk(members []raftstore.Member) string {
+	row, _ := r.s.View().Home(r.own.id)
+	if !row.Replicated() {
+		return ""
+	}
+	racks := map[string]string{}
+	for _, m := range members {
+		racks[m.ID] = m.Rack
+	}
+	if rack := rackWithQuorum(row.Voters(), racks); rack != "" {
+		return fmt.Sprintf("The loss of rack %s would leave this node's sessions without a quorum. Spread the nodes over at least three racks.", rack)
+	}
+	var voters []string
+	for _, m := range members {
+		if m.Voter {
+			voters = append(voters, m.ID)
+		}
+	}
+	if rack := rackWithQuorum(voters, racks); rack != "" {
+		return fmt.Sprintf("The loss of rack %s would leave the metadata without a quorum, which adoption needs. "+
+			"The first %d nodes to join are its voters; spread them over at least three racks.", rack, raftstore.MaxVoters)
+	}
+	return ""
+}
+
+func (r *Replicator) describeStalledAdoption() string {
+	for _, row := range r.s.View().Homes() {
+		vac := r.vacancies[row.ID]
+		if vac == nil || vac.due.IsZero() {
+			continue
+		}
+		if vac.why != nil {
+			return fmt.Sprintf("The sessions of %s have not been adopted: %v.", r.c.nameOf(row.Owner), vac.why)
+		}
+		return fmt.Sprintf("The sessions of %s have not been adopted, which needs a quorum of their copies. Start the nodes that are down. "+
+			"If they are lost for good, remove them with lacewing ctl cluster force-leave.", r.c.nameOf(row.Owner))
+	}
+	return ""
+}

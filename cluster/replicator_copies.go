@@ -1,0 +1,136 @@
+package cluster
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+	"github.com/lacewing-mqtt/lacewing/replica"
+)
+
+const (
+	// shrinkDelay is how long the cluster must be too small for a home's copies before their number is reduced. A node
+	// that replaces a lost one makes the cluster smaller for a moment.
+	shrinkDelay = 10 * time.Second
+	// behindDelay is how long a copy must lag before the metadata says so. Under load, short lags are normal.
+	behindDelay = 2 * time.Second
+)
+
+// hosted is a journal that this node runs an engine on, as its owner or as a guest. Only one goroutine maintains it.
+type hosted struct {
+	id      string
+	journal *replica.Journal
+	home    *Home
+
+	placed    []string             // the nodes of the last call of SetCopies
+	tooSmall  time.Time            // since when the cluster has had too few members, or zero
+	unsettled time.Time            // since when the members of the journal's group have been changing, or zero
+	lagging   map[string]time.Time // by node: since when its copy has not been current
+}
+
+// maintain moves the copies of a hosted journal to where they belong, and records them in the metadata. row has the
+// fields that differ between an owner and a guest.
+func (r *Replicator) maintain(ctx context.Context, h *hosted, row raftstore.Home) error {
+	st := r.statusOf(h.id)
+	stored, found := r.s.View().Home(h.id)
+	nodes := r.placeCopies(h, st)
+	row.Host, row.Term, row.Since, row.Copies = r.c.self, h.journal.Term(), stored.Since, r.describeCopies(h, st, stored)
+	if len(nodes) == 1 { // the home must stop being adoptable before it loses its copies
+		row.Copies = []raftstore.Copy{{Node: r.c.self, Voter: true}}
+	}
+	e := h.home.o.Engine
+	if len(nodes) > 1 {
+		e.SetReplicated(true)
+	}
+	// The row comes first, because nodes delete the copies of a home that has none.
+	if !found || !reflect.DeepEqual(row, stored) {
+		if err := r.s.PutHome(ctx, row); err != nil {
+			return err
+		}
+	}
+	if len(nodes) == 1 && len(st.Copies) <= 1 {
+		e.SetReplicated(false)
+	}
+	if slices.Equal(nodes, h.placed) || len(nodes) == 1 && h.journal.Home() == "" {
+		return nil
+	}
+	if err := h.journal.SetCopies(h.id, nodes); err != nil {
+		r.logFailure("cannot change the copies of a home", h.id, err)
+		return err
+	}
+	names := make([]string, len(nodes))
+	for i, node := range nodes {
+		names[i] = r.c.nameOf(node)
+	}
+	h.placed = nodes
+	r.c.log.Info("copies placed", "home", h.id, "nodes", names)
+	return nil
+}
+
+// placeCopies returns the nodes that should store a hosted journal.
+func (r *Replicator) placeCopies(h *hosted, st replica.Status) []string {
+	holders := h.placed // a placement in progress is not reconsidered
+	if holders == nil {
+		holders = append(r.otherHolders(st), r.c.self)
+		slices.Sort(holders)
+	}
+	settings, members := r.c.o.Replication(), r.s.Members()
+	_, n := copiesFor(settings.Copies, len(members))
+	if h.home.guest { // it stays adoptable until it is retired
+		n = max(n, 3)
+	}
+	if _, ideal := copiesFor(settings.Copies, 5); n >= len(holders) || n == ideal {
+		h.tooSmall = time.Time{}
+	} else if h.tooSmall.IsZero() {
+		h.tooSmall = time.Now()
+	}
+	if !h.tooSmall.IsZero() && time.Since(h.tooSmall) < shrinkDelay {
+		return holders
+	}
+	candidates := make([]candidate, 0, len(members))
+	for _, m := range members {
+		k := candidate{id: m.ID, rack: m.Rack, holds: slices.Contains(holders, m.ID)}
+		k.up = m.ID == r.c.self || m.Level >= raftstore.HomesLevel && r.c.isAlive(m.ID)
+		k.overdue = !k.up && r.c.silence(m.ID) > max(settings.ReplaceAfter, downAfter*r.c.o.Heartbeat)
+		candidates = append(candidates, k)
+	}
+	// With two copies, the loss of either node would stop the home.
+	if nodes := place(h.id, r.c.self, n, candidates); slices.Contains(nodes, r.c.self) && (n == 1 || len(nodes) >= 3) {
+		return nodes
+	}
+	return holders
+}
+
+// describeCopies returns the copies of a hosted journal for its row in the metadata.
+func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftstore.Home) []raftstore.Copy {
+	if len(st.Copies) == 0 {
+		return []raftstore.Copy{{Node: r.c.self, Voter: true}}
+	}
+	now := time.Now()
+	if st.Settled {
+		h.unsettled = time.Time{}
+	} else if h.unsettled.IsZero() {
+		h.unsettled = now
+	}
+	lagging := map[string]time.Time{}
+	var copies []raftstore.Copy
+	for _, k := range st.Copies {
+		row := raftstore.Copy{Node: k.Node, Voter: k.Voter}
+		if !k.Current && k.Node != r.c.self {
+			if lagging[k.Node] = h.lagging[k.Node]; lagging[k.Node].IsZero() {
+				lagging[k.Node] = now
+			}
+			wasCurrent := slices.Contains(stored.Copies, row)
+			row.Behind = !wasCurrent || now.Sub(lagging[k.Node]) > behindDelay
+		}
+		copies = append(copies, row)
+	}
+	h.lagging = lagging
+	// A new voter cannot stand for election until it knows that it is one, which takes a moment.
+	if !st.Settled && now.Sub(h.unsettled) < behindDelay && len(stored.Copies) > 0 {
+		return stored.Copies
+	}
+	return copies
+}

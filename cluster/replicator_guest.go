@@ -1,0 +1,248 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+	"github.com/lacewing-mqtt/lacewing/replica"
+)
+
+// This file adopts lost homes. See "Adoption" in DESIGN.md.
+
+const (
+	adoptionTimeout   = 5 * time.Second // of one election
+	guestCloseTimeout = 5 * time.Second
+)
+
+// A vacancy is a period in which no engine serves a home that this node has a copy of.
+type vacancy struct {
+	since time.Time
+	due   time.Time // when the home became adoptable, or zero
+	tried time.Time // when this node last began an attempt
+	why   error     // why this node has not adopted the home, if that is known
+}
+
+// considerAdoption starts a guest on a local copy if its home is lost and it is this node's turn.
+func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
+	v := r.s.View()
+	row, found := v.Home(st.Home)
+	if row.Adopted && !row.Retired && row.Host == r.c.self && row.Boot == r.c.boot { // this node's guest has ended early
+		row.Host, row.Boot = "", ""
+		if err := r.s.PutHome(ctx, row); err != nil {
+			return
+		}
+		v = r.s.View()
+	}
+	liveness := v.HomeLiveness()
+	if _, served := liveness.Up[st.Home]; served || !found || liveness.Epoch == 0 || !row.Adopted && !row.Replicated() {
+		delete(r.vacancies, st.Home)
+		return
+	}
+	now := time.Now()
+	vac := r.vacancies[st.Home]
+	if vac == nil {
+		vac = &vacancy{since: now}
+		r.vacancies[st.Home] = vac
+	}
+	if now.Sub(vac.since) < r.graceFor(row) {
+		return
+	}
+	if vac.due.IsZero() {
+		vac.due = now
+	}
+	// The voters take turns, so that they do not disturb each other's elections.
+	turn := 2 * r.c.o.Heartbeat
+	if now.Sub(vac.due) < time.Duration(r.rankFor(row))*turn || now.Sub(vac.tried) < turn/2 || !r.own.home.open.Load() {
+		return
+	}
+	vac.tried, vac.why = now, nil
+	if !r.o.HasRoom(st.Bytes) {
+		vac.why = errors.New("this node does not have enough memory for them")
+		return
+	}
+	if r.isStranded(ctx, st.Home) {
+		if vac.why = r.copies.Force(st.Home); vac.why != nil {
+			return
+		}
+		r.c.raise(alarmForced, "critical", "Sessions were recovered from a single copy", fmt.Sprintf(
+			"All other nodes with a copy of the sessions of %s were removed. Their most recent messages may be lost or delivered twice.", r.c.nameOf(row.Owner)))
+		r.alarms.forcedAt = now
+	}
+	r.mu.Lock()
+	r.guests[st.Home] = true
+	r.mu.Unlock()
+	r.background.Go(func() {
+		if err := r.host(ctx, row); errors.Is(err, replica.ErrHosted) || errors.Is(err, replica.ErrNotVoter) {
+			r.c.log.Debug("home not adopted", "home", row.ID, "err", err)
+		} else if err != nil && ctx.Err() == nil {
+			r.logFailure("cannot complete the adoption of a home", row.ID, err)
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.guests, row.ID)
+	})
+}
+
+// graceFor returns how long a home that is not served waits for its owner.
+func (r *Replicator) graceFor(row raftstore.Home) time.Duration {
+	if row.Adopted || !r.c.isMember(row.Owner) {
+		return 0
+	}
+	grace := time.Duration(row.GraceMillis) * time.Millisecond
+	if r.c.mayBeStarting(row.Owner) {
+		return max(grace, r.c.o.Replication().RestartGrace)
+	}
+	return grace
+}
+
+// rankFor returns how many running voters try to adopt a home before this node does.
+func (r *Replicator) rankFor(row raftstore.Home) int {
+	up := r.s.View().Liveness().Up
+	voters := slices.DeleteFunc(row.Voters(), func(node string) bool { return up[node].Boot == "" })
+	slices.SortFunc(voters, func(a, b string) int { return cmp.Compare(affinity(row.ID, b), affinity(row.ID, a)) })
+	if i := slices.Index(voters, r.c.self); i >= 0 {
+		return i
+	}
+	return len(voters)
+}
+
+// host adopts a home and runs its guest. It returns nil once the home is retired.
+func (r *Replicator) host(ctx context.Context, row raftstore.Home) error {
+	began := time.Now()
+	election, cancel := context.WithTimeout(ctx, adoptionTimeout)
+	j, err := r.copies.Adopt(election, row.ID)
+	cancel()
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err := j.Close(); err != nil {
+			r.c.log.Debug("cannot close an adopted journal", "home", row.ID, "err", err)
+		}
+	}()
+	// From this write on, the other nodes refuse the previous engine.
+	row.Adopted, row.Host, row.Term, row.Boot, row.GraceMillis = true, r.c.self, j.Term(), "", 0
+	if err := r.s.PutHome(ctx, row); err != nil {
+		return fmt.Errorf("record the adoption: %w", err)
+	}
+	own, log := r.own.home.o, r.c.log.With("home", row.ID)
+	e, err := own.Engine.NewGuest(engine.GuestOptions{ID: row.ID, Store: j, Logger: log})
+	if err != nil {
+		return fmt.Errorf("load the journal: %w", err)
+	}
+	driver, err := transport.New(e, transport.Options{Logger: log, Goroutines: true})
+	if err != nil {
+		e.Halt()
+		return errors.Join(err, e.Close(ctx))
+	}
+	row.Boot = r.c.boot
+	h := &hosted{id: row.ID, journal: j}
+	h.home = r.c.newHome(HomeOptions{ID: row.ID, Engine: e, Driver: driver, Minority: own.Minority, Term: j.Term}, row.GuestBoot())
+	e.SetHomes(h.home.Registry)
+	h.home.Open()
+	r.c.adoptions.Add(1)
+	log.Warn("adopting the sessions of a lost node", "peer_node", r.c.nameOf(row.Owner), "sessions", e.GuestStatus().Sessions,
+		"took", time.Since(began).Round(time.Millisecond))
+
+	ctx, stop := context.WithCancelCause(ctx)
+	var tasks sync.WaitGroup
+	tasks.Go(func() { stop(e.Run(ctx)) })
+	tasks.Go(func() { h.home.Links.Run(ctx) })
+	tasks.Go(func() { h.home.NewDrain().emptyGuest(ctx) })
+	tasks.Go(func() {
+		select {
+		case <-j.Done():
+			e.Halt()
+			stop(j.Cause())
+		case <-ctx.Done():
+		}
+	})
+	err = r.serveGuest(ctx, h, row)
+
+	h.home.withdraw()
+	e.Halt()
+	stop(nil)
+	tasks.Wait()
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), guestCloseTimeout)
+	defer cancel()
+	closeErr := errors.Join(e.Close(closing), driver.Close(closing))
+	h.home.Registry.Close()
+	if err == nil {
+		r.c.retirements.Add(1)
+		log.Warn("all sessions of the lost node have moved", "took", time.Since(began).Round(time.Millisecond))
+	}
+	return errors.Join(err, closeErr)
+}
+
+// serveGuest maintains a guest's copies and its row until the guest is empty, and then retires the home.
+func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Home) error {
+	tick := time.NewTicker(replicationInterval)
+	defer tick.Stop()
+	for {
+		stored, found := r.s.View().Home(h.id)
+		switch {
+		case stored.Retired || !found:
+			if row.Retired {
+				return nil
+			}
+			return errors.New("the home has been given up")
+		case stored.Term > row.Term:
+			return replica.ErrDeposed
+		case r.isStranded(ctx, h.id):
+			return errStranded
+		}
+		var err error
+		if row.Retired = row.Retired || h.home.o.Engine.GuestStatus().Done; row.Retired {
+			stored.Retired = true
+			if err = r.s.PutHome(ctx, stored); err == nil {
+				return nil
+			}
+		} else {
+			err = r.maintain(ctx, h, row)
+		}
+		if err != nil {
+			r.c.log.Debug("cannot update an adopted home", "home", h.id, "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-tick.C:
+		}
+	}
+}
+
+// emptyGuest has the other homes adopt a guest's sessions, until ctx ends.
+func (d *Drain) emptyGuest(ctx context.Context) {
+	// A move is refused until the guest has its links. A home that stays down must not hold up the others, though.
+	linking, cancel := context.WithTimeout(ctx, d.c.o.Heartbeat)
+	_ = pollWhile(linking, func() bool { return !d.hasLinksToRunningHomes() })
+	cancel()
+	for {
+		if _, err := d.moveSessions(ctx, d.engine.GuestSessions); err != nil {
+			d.c.log.Debug("some adopted sessions have not moved yet", "home", d.home.o.ID, "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(drainInterval):
+		}
+	}
+}
+
+func (d *Drain) hasLinksToRunningHomes() bool {
+	links := d.engine.Links()
+	for id := range d.c.store.Load().View().HomeLiveness().Up {
+		if id != d.home.o.ID && !slices.ContainsFunc(links, func(l engine.LinkInfo) bool { return l.Peer == id && l.Up }) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,285 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+	"github.com/lacewing-mqtt/lacewing/replica"
+)
+
+// This file decides which home a node runs as its own, and when it has to give that home up.
+
+// Files in the data directory.
+const (
+	homeFile      = "home"      // the ID of the node's own home, unless that is the node's ID
+	abandonedFile = "abandoned" // the ID of a replicated home that stayed in a cluster which the node has left
+)
+
+var (
+	errAdopted   = errors.New("another node has adopted this node's sessions")
+	errAbandoned = errors.New("this node's sessions have stayed in the cluster that it left")
+	errStranded  = errors.New("all other nodes with a copy of the sessions have been removed from the cluster")
+)
+
+// Journal returns the node's own journal, for its engine to load. The Replicator closes it.
+func (r *Replicator) Journal() *replica.Journal { return r.own.journal }
+
+// HomeID returns the ID of the node's own home.
+func (r *Replicator) HomeID() string { return r.own.id }
+
+// Replicated reports whether the node's own journal has copies on other nodes.
+func (r *Replicator) Replicated() bool { return len(r.otherHolders(r.statusOf(r.own.id))) > 0 }
+
+func (r *Replicator) otherHolders(st replica.Status) (nodes []string) {
+	for _, k := range st.Copies {
+		if k.Node != r.c.self {
+			nodes = append(nodes, k.Node)
+		}
+	}
+	return nodes
+}
+
+// readID returns the ID in a file of the data directory, or "" if the file does not exist.
+func (c *Cluster) readID(name string) (string, error) {
+	b, err := os.ReadFile(filepath.Join(c.o.Dir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	id, err := uuid.Parse(strings.TrimSpace(string(b)))
+	if err != nil {
+		return "", fmt.Errorf("the file %s in the data directory is damaged: %w", name, err)
+	}
+	return id.String(), nil
+}
+
+func (c *Cluster) writeID(name, id string) error {
+	return atomicfile.WriteFile(filepath.Join(c.o.Dir, name), []byte(id+"\n"), 0o600)
+}
+
+// openOwn opens the journal of the node's own home. The journal of a lost home becomes an ordinary copy.
+func (r *Replicator) openOwn(ctx context.Context) (*hosted, error) {
+	id, err := r.c.readID(homeFile)
+	if err != nil {
+		return nil, err
+	}
+	abandoned, err := r.c.readID(abandonedFile)
+	if err != nil {
+		return nil, err
+	}
+	if id == "" {
+		id = r.c.self
+	}
+	var lost error
+	switch row, _ := r.s.View().Home(id); {
+	case id == abandoned:
+		lost = errAbandoned
+	case row.Adopted:
+		lost = errAdopted
+	case r.isStranded(ctx, id):
+		r.c.log.Warn("continuing with this node's copy of its sessions alone", "reason", errStranded)
+		if err := r.copies.Force(id); err != nil {
+			return nil, err
+		}
+	}
+	if lost != nil { // before Own, which would campaign
+		if id, err = r.replaceHome(lost); err != nil {
+			return nil, err
+		}
+	}
+	j, err := r.copies.Own()
+	damage, _ := errors.AsType[*store.DamageError](err)
+	switch {
+	case damage != nil && damage.Replicated && r.survivesElsewhere(id):
+		id, err = r.replaceHome(damage)
+	case err != nil:
+		return nil, err
+	case j.Home() != "" && j.Home() != id: // a crash has interrupted replaceHome
+		_ = j.Close() // nothing was loaded
+		err = r.copies.Disown()
+	default:
+		if lost = r.lead(ctx, id, j); lost == nil {
+			return &hosted{id: id, journal: j}, nil
+		}
+		_ = j.Close() // likewise
+		id, err = r.replaceHome(lost)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if j, err = r.copies.Own(); err != nil {
+		return nil, err
+	}
+	return &hosted{id: id, journal: j}, nil
+}
+
+// survivesElsewhere reports whether the node's own journal is not needed to keep the sessions of a home. A home without
+// a row has been retired, or is a new one that was about to replace the journal.
+func (r *Replicator) survivesElsewhere(id string) bool {
+	row, found := r.s.View().Home(id)
+	return row.Replicated() || row.Adopted || !found && r.s.View().UsesHomes()
+}
+
+// replaceHome gives the node a new home, and returns its ID. The ID is persisted first, because the old one must never
+// be used for an empty journal.
+func (r *Replicator) replaceHome(reason error) (string, error) {
+	id := uuid.NewString()
+	r.c.log.Warn("starting with a new, empty home", "reason", reason, "home", id)
+	if err := r.c.writeID(homeFile, id); err != nil {
+		return "", fmt.Errorf("update the data directory: %w", err)
+	}
+	return id, r.copies.Disown()
+}
+
+// lead waits until this node leads its own journal, and returns why it never will. It also returns nil if there is no
+// quorum in time. The node then serves what needs no journal.
+func (r *Replicator) lead(ctx context.Context, id string, j *replica.Journal) error {
+	if row, _ := r.s.View().Home(id); j.Home() == "" && row.Replicated() {
+		return errors.New("the message store is missing, so the sessions are restored from their copies")
+	}
+	timeout := r.o.LeadTimeout
+	if !r.s.HasLeader() { // the start has already waited for the other nodes
+		timeout = min(timeout, r.c.o.Heartbeat)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	switch err := j.Lead(ctx); {
+	case errors.Is(err, replica.ErrAdopted):
+		return errAdopted
+	case err != nil:
+		r.c.log.Warn("starting without a quorum for this node's sessions: persistent clients are rejected until there is one", "err", err)
+	}
+	return nil
+}
+
+// isStranded reports whether this node is the only member left among the voters of a home. They can never form a quorum
+// again, and no other node can have taken over.
+func (r *Replicator) isStranded(ctx context.Context, home string) bool {
+	stranded := func() bool {
+		row, _ := r.s.View().Home(home)
+		if voters := row.Voters(); row.Retired || !slices.Contains(voters, r.c.self) || slices.ContainsFunc(voters, r.isOtherMember) {
+			return false
+		}
+		st := r.statusOf(home)
+		return slices.ContainsFunc(st.Copies, func(k replica.Copy) bool { return k.Voter && k.Node != r.c.self }) &&
+			!slices.ContainsFunc(st.Copies, func(k replica.Copy) bool { return k.Voter && r.isOtherMember(k.Node) })
+	}
+	return stranded() && r.s.Sync(ctx) && r.s.IsMember() && stranded()
+}
+
+func (r *Replicator) isOtherMember(node string) bool { return node != r.c.self && r.c.isMember(node) }
+
+// abandonHome is called before the node deletes its metadata. A replicated home belongs to the cluster that has its
+// copies, so the node must not take it along.
+func (c *Cluster) abandonHome() error {
+	r := c.replicator.Load()
+	if r == nil || !r.Replicated() {
+		return nil
+	}
+	if err := c.writeID(abandonedFile, r.own.id); err != nil {
+		return fmt.Errorf("update the data directory: %w", err)
+	}
+	r.abandoned.Store(true)
+	return nil
+}
+
+// maintainOwn keeps the copies and the row of the node's own home up to date, or gives the home up.
+func (r *Replicator) maintainOwn(ctx context.Context) error {
+	h := r.own
+	row, found := r.s.View().Home(h.id)
+	switch {
+	case r.abandoned.Load():
+		h.home.withdraw()
+		// With discovery, a restart would make the node rejoin the cluster that it has just left.
+		if (r.c.o.Discovery == Manual || !r.c.left.Load()) && r.c.membershipMu.TryLock() {
+			r.c.membershipMu.Unlock()
+			r.giveUp(errAbandoned)
+		}
+		return nil
+	case row.Adopted:
+		r.giveUp(errAdopted)
+		return nil
+	case !r.s.HasLeader():
+		return nil
+	case r.isStranded(ctx, h.id):
+		r.giveUp(errStranded)
+		return nil
+	case !h.home.open.Load():
+		return nil
+	}
+	if !found {
+		_, possible := copiesFor(r.c.o.Replication().Copies, len(r.s.Members()))
+		if possible == 1 && h.id == r.c.self && h.journal.Home() == "" || r.s.FeatureLevel() < raftstore.HomesLevel {
+			return nil
+		}
+	}
+	return r.maintain(ctx, h, raftstore.Home{ID: h.id, Owner: r.c.self})
+}
+
+// AwaitSafeStart waits until the node can accept clients without risking their messages: its home has its copies, and
+// it knows the subscriptions of all replicated homes. Without a quorum, or without replication, it returns at once.
+func (r *Replicator) AwaitSafeStart(ctx context.Context) error {
+	return pollWhile(ctx, func() bool { return r.s.HasLeader() && (r.awaitsCopies() || r.lacksRoutes()) })
+}
+
+// awaitsCopies reports whether the node's own home is about to be replicated for the first time.
+func (r *Replicator) awaitsCopies() bool {
+	members := r.s.Members()
+	if row, _ := r.s.View().Home(r.own.id); row.Replicated() {
+		return false
+	}
+	_, possible := copiesFor(r.c.o.Replication().Copies, len(members))
+	// The level of a member is 0 until its record has been written.
+	tooOld := slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.Level > 0 && m.Level < raftstore.HomesLevel })
+	return possible > 1 && !tooOld
+}
+
+// lacksRoutes reports whether a message published on this node could miss a session in another replicated home.
+func (r *Replicator) lacksRoutes() bool {
+	v, links := r.s.View(), r.own.home.o.Engine.Links()
+	up := v.HomeLiveness().Up
+	return slices.ContainsFunc(v.Homes(), func(row raftstore.Home) bool {
+		_, isUp := up[row.ID]
+		return row.ID != r.own.id && row.Replicated() &&
+			!slices.ContainsFunc(links, func(l engine.LinkInfo) bool { return l.Peer == row.ID && (l.Up || !isUp) })
+	})
+}
+
+// catchUpTimeout limits how long a node that has started is not ready because its copies are behind.
+const catchUpTimeout = 5 * time.Minute
+
+// CheckCaughtUp returns an error until the copies on a node that has just started are current, so that a rolling restart
+// does not go on before it is safe. Once it has returned nil, it always does.
+func (r *Replicator) CheckCaughtUp() error {
+	if r.caughtUp.Load() {
+		return nil
+	}
+	v := r.s.View()
+	up := v.HomeLiveness().Up
+	behind := slices.ContainsFunc(v.Homes(), func(row raftstore.Home) bool {
+		_, isUp := up[row.ID]
+		pending := func(k raftstore.Copy) bool { return k.Node == r.c.self && (k.Behind || !k.Voter) }
+		missing := func(k raftstore.Copy) bool { return !r.c.isMember(k.Node) } // this node may be its replacement
+		return isUp && (slices.ContainsFunc(row.Copies, pending) || slices.ContainsFunc(row.Copies, missing))
+	})
+	if (behind || r.awaitsCopies()) && r.s.HasLeader() && time.Since(r.opened) < catchUpTimeout {
+		return errors.New("the node is still copying replicated sessions")
+	}
+	r.caughtUp.Store(true)
+	return nil
+}

@@ -30,7 +30,6 @@ type disk struct {
 	failSync int           // number of syncs that fail next
 	size     int64         // capacity; 0 means that it is unknown
 	taken    int64         // by others
-	lies     bool          // a sync does nothing
 }
 
 type file struct {
@@ -70,7 +69,7 @@ func (d *disk) powerLoss(r *rand.Rand) *disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	out := newDisk()
-	out.delay, out.size, out.taken, out.lies = d.delay, d.size, d.taken, d.lies
+	out.delay, out.size, out.taken = d.delay, d.size, d.taken
 	names := maps.Clone(d.synced)
 	for _, change := range d.changes[:r.IntN(len(d.changes)+1)] {
 		change(names)
@@ -83,7 +82,6 @@ func (d *disk) powerLoss(r *rand.Rand) *disk {
 		data := slices.Clone(f.synced)
 		for _, w := range f.pending {
 			switch n := r.IntN(4); {
-			case d.lies && w.off > 0 && w.data != nil:
 			case n == 1 && w.off > 0 && w.data != nil:
 				data = fileWrite{w.off, w.data[:r.IntN(len(w.data))]}.apply(data)
 			case n > 1:
@@ -101,7 +99,7 @@ func (d *disk) image() *disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	out := newDisk()
-	out.delay, out.size, out.taken, out.lies = d.delay, d.size, d.taken, d.lies
+	out.delay, out.size, out.taken = d.delay, d.size, d.taken
 	for name, f := range d.names {
 		if f != nil {
 			f = &file{slices.Clone(f.data), slices.Clone(f.synced), slices.Clone(f.pending)}
@@ -293,7 +291,7 @@ func (h handle) Sync() error {
 		h.d.failSync, err = h.d.failSync-1, syscall.EIO
 	}
 	for _, w := range h.f.pending {
-		if err == nil && !(h.d.lies && len(h.f.synced) > 0) {
+		if err == nil {
 			h.f.synced = w.apply(h.f.synced)
 		}
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -35,6 +36,8 @@ type item struct {
 
 func (i item) payload() []byte { return append([]byte(i.author+"/"), make([]byte, i.size)...) }
 
+var errGap = errors.New("the queue has a gap")
+
 // loadQueue replays j without starting it.
 func loadQueue(j *Journal, name string) (*queue, error) {
 	stored, err := j.Load()
@@ -46,7 +49,7 @@ func loadQueue(j *Journal, name string) (*queue, error) {
 		q.first = s.Seq + 1 - uint64(len(s.Deliveries))
 		for i, d := range s.Deliveries {
 			if d.Seq != q.first+uint64(i) {
-				return nil, fmt.Errorf("delivery %d is at place %d of a queue that starts at %d", d.Seq, i, q.first)
+				return nil, fmt.Errorf("%w: delivery %d is at place %d of a queue that starts at %d", errGap, d.Seq, i, q.first)
 			}
 			author, filler, _ := bytes.Cut(d.Body.Message.Payload, []byte("/"))
 			q.items = append(q.items, item{d.Seq, string(author), len(filler), d.Body.Position})

@@ -509,11 +509,18 @@ func cleaning(w *fixture) {
 
 // Run runs the suite. medium returns a new Medium for each test.
 func Run(t *testing.T, medium func(t testing.TB) *Medium) {
+	RunIn(t, func(t *testing.T, test func(*testing.T)) { test(t) }, medium)
+}
+
+// RunIn is like Run, but has around run each test, for example on a simulated clock.
+func RunIn(t *testing.T, around func(*testing.T, func(*testing.T)), medium func(t testing.TB) *Medium) {
 	for _, c := range clauses {
 		t.Run(c.name, func(t *testing.T) {
-			w := newFixture(t, medium(t))
-			t.Cleanup(func() { _ = w.s.Close() }) // in case the test has not closed it
-			c.run(w)
+			around(t, func(t *testing.T) {
+				w := newFixture(t, medium(t))
+				t.Cleanup(func() { _ = w.s.Close() }) // in case the test has not closed it
+				c.run(w)
+			})
 		})
 	}
 }

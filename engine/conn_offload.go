@@ -21,7 +21,6 @@ func (c *Conn) offload(work func(*Batch) Next) Next {
 	c.hs.work = func(context.Context) func(*Batch) Next {
 		return func(b *Batch) Next {
 			c.hs = hs
-			b.staged = 0
 			return work(b)
 		}
 	}

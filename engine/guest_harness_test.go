@@ -119,7 +119,7 @@ func (c *moveScene) adopt(node int) {
 		if p.Will != nil || held {
 			c.t.Errorf("the guest tells the registry about the will of %s", id)
 		}
-		if r, _ := c.books.row(id); f.Before(r.f) {
+		if r, _ := c.books.row(id); f.Before(r.f) && r.node != w.id { // a crash may lose the latest fence
 			w.e.Discard(id, r.f)
 		} else {
 			c.books.have(id, entry{w.id, f, p})

@@ -23,8 +23,8 @@ func (s *Service) DefaultPassword() bool {
 	}
 	found := false
 	for _, name := range []string{adminUser, s.config().String("dashboard.default_user.login")} {
-		u, found := s.store.View().User(name)
-		if !found {
+		u, exists := s.store.View().User(name)
+		if !exists {
 			continue
 		}
 		if d.hashes[name] != u.Hash {

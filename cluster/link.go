@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	linkPollInterval = 200 * time.Millisecond // between two comparisons of the members with the links
+	linkPollInterval = 200 * time.Millisecond // how often the links are compared with the member list
 	linkMinBackoff   = 200 * time.Millisecond
 	linkMaxBackoff   = time.Second
-	linkRemovalDelay = 3 * time.Second // how long a node is not a member before its link session ends
-	linkTimeout      = 5 * time.Second // of the handshake
-	maxLinkHello     = 4 << 10         // bytes of a handshake packet
+	linkRemovalDelay = 3 * time.Second // delay between a node's removal and the end of its link session
+	linkTimeout      = 5 * time.Second // time limit for the handshake
+	maxLinkHello     = 4 << 10         // maximum size of a handshake packet in bytes
 )
 
 // retainedProperty is the user property of CONNECT and CONNACK by which a node says that it replicates retained
@@ -37,7 +37,8 @@ func replicatesRetained(features []packet.UserProperty) bool {
 
 // Links maintains the MQTT connections over which the engines of two nodes exchange messages. There is one link for each
 // pair of nodes, and the node with the lower ID dials it. A CONNECT and a CONNACK decide whether both ends resume their
-// link sessions or start new ones. After that, the connection belongs to the engine.
+// link sessions or start new ones. They carry the link epoch as the username and the assigned client ID. After that,
+// the connection belongs to the engine.
 type Links struct {
 	c      *Cluster
 	engine *engine.Engine

@@ -255,7 +255,8 @@ func (s *session) retainerCommand() *cobra.Command {
 		a, err := apiclient.Fetch[nodeapi.RetainedPage](s.Control.ListRetained(ctx, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
 		return a.Value, err
 	}
-	// The earlier spelling is not a plain alias, because it deletes everything when the filter is omitted.
+	// "clean" is the earlier name of "delete". It is not a plain alias, because it deletes all retained messages when
+	// the filter is omitted.
 	clean := leaf("clean [filter]", "Delete all retained messages, or those that match a topic filter", s.deleteRetained)
 	clean.Hidden = true
 	return group("retainer", "Inspect and delete retained messages",

@@ -8,7 +8,7 @@ import (
 // handlePublish handles a PUBLISH from a client or another node. The payload stays in the read buffer, and is copied
 // only if a session or the retainer needs to keep it.
 func (c *Conn) handlePublish(b *Batch, flags byte, body []byte) Next {
-	if packet.QoS(flags>>1&3) == 2 { // a connection that takes over the session checks this; see recordQoS2
+	if packet.QoS(flags>>1&3) == 2 { // read by Session.publishFinished after a takeover; see recordQoS2
 		c.publishing.Store(true)
 		defer c.publishing.Store(false)
 	}
@@ -55,7 +55,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	}
 	s := c.session
 	m := &b.msg
-	*m = Message{} // a composite literal with all fields would be built separately and copied (BenchmarkForward)
+	*m = Message{} // setting the fields in the literal would build a temporary and copy it (BenchmarkForward)
 	m.Topic, m.Payload, m.QoS, m.Retain, m.Dup = en.topic, p.Payload, p.QoS, p.Retain, p.Dup
 	m.From, m.Username, m.HasUsername = s.clientID, c.username, c.hasUsername
 	b.setReceived(m)
@@ -177,7 +177,7 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if n == 0 {
 		code = packet.NoMatchingSubscribers
 	}
-	if c.version != packet.V5 && publisher != nil { // not revocable: the client would resend it under a known packet ID
+	if c.version != packet.V5 && publisher != nil { // never revoked: a resend would reuse the recorded packet ID
 		c.acknowledge(b, p, code, nil)
 	} else {
 		c.acknowledge(b, p, code, revocable)
@@ -216,8 +216,8 @@ func (c *Conn) rejectTopic(b *Batch, p *packet.Publish) Next {
 	return c.fail(b, packet.TopicNameInvalid)
 }
 
-// exceededLimit returns the limit that prevents the broker from accepting m, if any. publisher is the result of
-// qos2Session.
+// exceededLimit returns the limit that prevents the broker from accepting m, if any. publisher is the session that must
+// persist m's QoS 2 packet ID, or nil (see qos2Session).
 func (b *Batch) exceededLimit(m *Message, en *topicEntry, publisher *Session) limit {
 	switch {
 	case b.cannotPersist(m, en, publisher):
@@ -230,8 +230,9 @@ func (b *Batch) exceededLimit(m *Message, en *topicEntry, publisher *Session) li
 	return ""
 }
 
-// rejectAtLimit rejects a message for which there is no room. MQTT 3.x has no negative acknowledgement, and another node
-// would discard the message, so those connections are closed instead and their senders keep the message.
+// rejectAtLimit rejects a message for which there is no room. An MQTT 5 client gets QuotaExceeded. Other connections
+// are closed, so that the sender keeps the message: MQTT 3.x has no negative acknowledgement, and another node would
+// discard a message that was rejected.
 func (c *Conn) rejectAtLimit(b *Batch, p *packet.Publish, l limit) Next {
 	if c.version == packet.V5 && c.link == nil {
 		return c.rejectBecause(b, p, packet.QuotaExceeded, string(l))
@@ -282,7 +283,7 @@ func (c *Conn) resolveAlias(b *Batch, p *packet.Publish, z *Zone) packet.ReasonC
 // recordQoS2 records the packet ID of a QoS 2 message until its PUBREL arrives. known is true if the packet is a
 // retransmission of a message that was already accepted [MQTT-4.3.3-10].
 //
-// The code is ServerBusy if the session's previous connection may still be routing that message. Continuing would let
+// It returns ServerBusy if the session's previous connection may still be routing that message. Continuing would let
 // the client's next message overtake it, and waiting would block the driver's other connections.
 func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
 	s := c.session
@@ -314,7 +315,7 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 }
 
 // acknowledge sends the PUBACK or PUBREC for p [MQTT-3.3.4-1] once the store has committed b.staged. m, if not nil, is
-// a QoS 2 message that can be revoked if the commit fails.
+// a QoS 2 message whose publication can be revoked (undone) if the commit fails.
 func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, m *refMessage) {
 	w := wait{at: b.staged, id: p.PacketID, m: m}
 	switch p.QoS {

@@ -37,8 +37,8 @@
 //     page.
 //   - [Engine.Kick], [Engine.DropSession], [Engine.Subscribe] and [Engine.Unsubscribe] change it.
 //   - [Engine.Metrics], [Engine.Stats] and [Engine.Alarms] are for monitoring.
-//   - [Engine.Vitals], [Engine.Trace], [Engine.Foresee], [Engine.ExplainLogin] and [Engine.ExplainAccess] are for
-//     troubleshooting.
+//   - [Engine.Vitals] (per-client statistics), [Engine.Trace], [Engine.Foresee] (who would receive a message),
+//     [Engine.ExplainLogin] and [Engine.ExplainAccess] are for troubleshooting.
 //   - [Engine.ImportSession] and [Engine.SetPredecessor] migrate sessions from another broker.
 //
 // # Building a cluster

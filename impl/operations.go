@@ -21,8 +21,9 @@ type operation struct {
 	route    *routers.Route
 	body     *openapi3.Schema // schema of the JSON body, or nil
 	query    map[string]bool  // names of the declared query parameters
-	shape    openapi.Shape    // shape of the response, for the code dialect
-	// A dashboard operation is available only to admin users. An open operation needs no credentials.
+	shape    openapi.Shape    // how the response is wrapped in the "code" dialect of v3
+	// A dashboard operation belongs to the dashboard listener, and is available only to admin users. An open operation
+	// needs no credentials.
 	dashboard, open bool
 }
 
@@ -124,7 +125,7 @@ func template(path string) []segment {
 
 // find returns the operation for a request. escaped is the path as the client sent it, including the prefix. Among the
 // matching templates, the one with the longest literals wins. A parameter that precedes a literal matches as little as
-// possible, so a path is split at its first /acl/.
+// possible. For example, a parameter that is followed by /acl/ ends at the first /acl/ in the path.
 func (o *operations) find(method, escaped string) (match, bool) {
 	rest := strings.TrimPrefix(escaped, o.prefix)
 	rest = strings.TrimPrefix(rest, "/")

@@ -58,7 +58,7 @@ const partialHeader = "X-Cluster-Partial"
 // change has not been applied yet.
 const staleHeader = "X-Cluster-Stale"
 
-// endedHeader marks the response to a ban that has already expired and so bans nobody.
+// endedHeader marks the response to a ban that has already expired and so has no effect.
 const endedHeader = "X-Ban-Ended"
 
 // Options configure a [Server]. Admin and Config are required.

@@ -46,7 +46,7 @@ func (p *applyProgress) set(version storeVersion, rejected error) {
 	p.version, p.rejected, p.advanced = version, rejected, make(chan struct{})
 }
 
-// applyStored applies what has changed in the metadata since the version previous.
+// applyStored applies the metadata changes that are newer than previous.
 func (n *Node) applyStored(ctx context.Context, previous storeVersion, rejections *rejectionLog) {
 	version := n.currentVersion()
 	_, _, rejected := n.conf.progress.get()
@@ -91,7 +91,8 @@ func (r *rejectionLog) update(rejected error) {
 const applyWait = 400 * time.Millisecond
 
 // awaitApplied waits until the stored configuration and plugin states are in effect. It returns false if that takes
-// too long or the configuration was rejected. The values in effect are then older than an acknowledged change.
+// too long or the configuration was rejected. In that case the node is still using values from before an acknowledged
+// change.
 func (n *Node) awaitApplied(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, applyWait)
 	defer cancel()

@@ -12,8 +12,8 @@ import (
 // unloads them.
 type loadedList struct {
 	given bool            // false if the key is not set, so that each plugin's default applies
-	names map[string]bool // without prefix
-	old   bool            // the list is from EMQ 2.x, where the modules are a plugin and the API is not
+	names map[string]bool // without the prefix emq_ or emqx_
+	old   bool            // the list is from EMQ 2.x, where "modules" is a plugin and "management" is not
 }
 
 // parseLoadedList reads the names in plugins.loaded. It maps the separate module plugins of EMQ 2.0 to their
@@ -34,8 +34,9 @@ func parseLoadedList(names []string, given bool) loadedList {
 	return l
 }
 
-// active reports whether the list makes a plugin active. The API, bridges and adopt are active whatever the list says,
-// and so are the modules unless the list is from EMQ 2.x. EMQ has these in the broker itself, so its lists omit them.
+// active reports whether the list makes a plugin active. The plugins management, bridge_mqtt and adopt are active even
+// if the list omits them. So is the plugin modules, unless the list is from EMQ 2.x. EMQ's lists omit these names,
+// because EMQ has such features in the broker itself.
 func (l loadedList) active(e *entry) bool {
 	switch {
 	case !l.given:
@@ -76,8 +77,9 @@ func Protects(name string) bool {
 	return strings.Contains(name, "auth") || strings.Contains(name, "acl") || name == "psk_file" || name == "sasl"
 }
 
-// unloadMissing records as inactive a plugin that plugins.loaded names and this build lacks. For any other plugin it
-// returns err, the error of the lookup. The lifecycle lock is held.
+// unloadMissing handles the unloading of a plugin that is listed in plugins.loaded but missing from this build: it
+// records the plugin as inactive. For any other plugin it returns err, the error of the lookup. The lifecycle lock is
+// held.
 func (s *Set) unloadMissing(ctx context.Context, name string, err error) error {
 	bare := BareName(name)
 	if !slices.Contains(s.missing, bare) || !(errors.Is(err, ErrNotInstalled) || errors.Is(err, ErrUnknown)) {

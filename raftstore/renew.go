@@ -88,7 +88,7 @@ func (s *Store) ImportUser(ctx context.Context, name string, h Hash, tags string
 	return s.do(ctx, cmdCreateUser, createUser{User{Name: name, Hash: h, Tags: tags, Created: time.Now().Unix()}, s.limits.Users})
 }
 
-// ReplaceUserHash replaces an admin user's hash. Error: [ErrNotFound] if the current hash is no longer that of old.
+// ReplaceUserHash replaces an admin user's hash. Error: [ErrNotFound] if the current hash differs from the hash in old.
 func (s *Store) ReplaceUserHash(ctx context.Context, old User, h Hash) error {
 	if err := s.MayImport(); err != nil {
 		return err

@@ -26,7 +26,8 @@ type Answer struct {
 	From, To time.Time
 }
 
-// comparison is one example with the rules that apply to it.
+// comparison is one example with the rules that apply to it. elsewhere is true for an external server, whose counters
+// and listeners the suite cannot control.
 type comparison struct {
 	rules     *Rules
 	doc       openapi.Document
@@ -39,7 +40,7 @@ type comparison struct {
 	further []string // JSON pointers of permitted extra rows in the response
 }
 
-// Diff is one difference.
+// Diff is one difference between a response and its example.
 type Diff struct {
 	At   string `json:"at"` // JSON pointer into the body; "" for the whole body
 	What string `json:"what"`
@@ -212,9 +213,10 @@ type candidate struct {
 	diffs []Diff
 }
 
-// find returns the response row that corresponds to an example row: the first exact match, or else the closest. In an
-// ordered list that allows no extra or missing rows, only the next row is considered. The returned comparison carries
-// the count of literal values.
+// find looks for the response row that corresponds to an example row. found is the index of the first exact match. If
+// there is none, found is -1 and nearest is the row with the fewest differences, if any. In an ordered list that allows
+// no extra or missing rows, only the next row is considered. The returned comparison carries the count of literal
+// values.
 func (c *comparison) find(at []string, want any, got []any, used []bool, rule List, next int) (try comparison, nearest *candidate, found int) {
 	for i := next; i < len(got); i++ {
 		if used[i] || rule.Key != "" && !sameKey(rule.Key, want, got[i]) {
@@ -300,7 +302,7 @@ func (c *comparison) form(f Form, pattern *regexp.Regexp, want, got any) error {
 		if err != nil {
 			break
 		}
-		// A server may cache the current time.
+		// Allow one extra second, because a server may cache the current time.
 		if at.Before(c.from.Add(-c.slack-time.Second).Truncate(time.Second)) || at.After(c.to.Add(c.slack)) {
 			return fmt.Errorf("%s is not between %s and %s", show(got), c.from.Format(time.DateTime), c.to.Format(time.DateTime))
 		}

@@ -172,7 +172,8 @@ func (c *call) topic(args []string) error {
 	return err
 }
 
-// printSubscription prints one subscription. Where EMQ 2.3 prints an Erlang process ID, it prints the row number.
+// printSubscription prints one subscription. The row number takes the place of the Erlang process ID that EMQ 2.3
+// prints.
 func (c *call) printSubscription(r v3.SubscriptionRow, rowNumber int) {
 	process := ""
 	if c.release == emq2 {

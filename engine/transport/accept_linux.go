@@ -301,7 +301,7 @@ func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 	}
 }
 
-// newSock creates a socket on the loop that has the fewest. Call begin to register it.
+// newSock creates a socket on the loop that has the fewest sockets. sock.begin registers it with that loop.
 func (ls *loops) newSock(fd int) *sock {
 	gen := ls.gens.Add(1)
 	for gen == 0 { // generation 0 marks listening sockets and the wake descriptor

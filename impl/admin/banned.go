@@ -34,7 +34,7 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 	if b.Until > 0 && b.Until <= s.now().Unix() {
 		noteEnded(ctx)
 		if suppressed, ok := s.expiredBans.Allow(time.Minute); ok {
-			s.log.Warn("ban has already expired and bans nobody", "as", b.As, "who", b.Who, "until", time.Unix(b.Until, 0), "suppressed", suppressed)
+			s.log.Warn("ban has already expired", "as", b.As, "who", b.Who, "until", time.Unix(b.Until, 0), "suppressed", suppressed)
 		}
 	}
 	return nil

@@ -228,7 +228,7 @@ func alarmIn(a api.PeerAlarm) admin.Alarm {
 	return admin.Alarm{ID: a.Id, Severity: a.Severity, Title: a.Title, Summary: a.Summary, At: a.At}
 }
 
-// answerError wraps the error for a response that does not conform to the node API.
+// answerError reports that a node's response does not conform to the node API.
 func answerError(name string, err error) error {
 	return fmt.Errorf("invalid response from node %s: %w", name, err)
 }

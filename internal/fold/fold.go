@@ -73,8 +73,8 @@ func appendRune(dst []byte, r rune) []byte {
 	return utf8.AppendRune(dst, r)
 }
 
-// tableText is written by generate.go. The engine imports only the standard library, which has no Unicode
-// decompositions.
+// tableText is written by generate.go. The table is needed because the engine imports only the standard library, which
+// has no Unicode decompositions.
 //
 //go:embed table.txt
 var tableText string

@@ -77,7 +77,7 @@ type RefusedError struct {
 	Code packet.ReasonCode
 
 	// Legacy reports that the broker answered an MQTT 5 CONNECT in the format of MQTT 3.1.1. Such a broker may have
-	// misread the CONNECT, so Code is no evidence that the credentials are wrong.
+	// misread the CONNECT, so Code does not prove that the credentials are wrong.
 	Legacy bool
 }
 

@@ -33,7 +33,7 @@ var sections = map[string]struct {
 func (r *reader) readExport(text string) error {
 	var file object
 	if err := json.Unmarshal([]byte(text), &file); err != nil {
-		if at, ok := errors.AsType[*json.SyntaxError](err); ok { // the error text could quote secrets from the file
+		if at, ok := errors.AsType[*json.SyntaxError](err); ok { // err is not wrapped: it could quote secrets
 			return fmt.Errorf("invalid EMQX 4 export: the JSON is corrupt or truncated at byte %d", at.Offset)
 		}
 		return errNoEMQ
@@ -51,7 +51,7 @@ func (r *reader) readExport(text string) error {
 		switch s, known := sections[name]; {
 		case name == "version", name == "date", name == "auth.mnesia.as":
 		case known && isList:
-			if s.kind != inventory.Rules && s.kind != inventory.Plugins { // an export has only some of the rules and plugins
+			if s.kind != inventory.Rules && s.kind != inventory.Plugins { // an export lacks some rules and plugins
 				r.markComplete(s.kind, name)
 			}
 			for _, o := range objects(list) {
@@ -120,7 +120,8 @@ func (r *reader) exportedRule(section string, o object) {
 	})
 }
 
-// modules maps the EMQX Enterprise modules that correspond to a plugin with the same keys.
+// modules maps an EMQX Enterprise module to the plugin that has the same settings, and to the prefix of that plugin's
+// keys.
 var modules = map[string]struct{ plugin, keys string }{
 	"mnesia_authentication": {"auth_mnesia", "auth.mnesia."},
 	"retainer":              {"retainer", "retainer."},

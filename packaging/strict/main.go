@@ -35,7 +35,7 @@ func main() {
 	case "compose":
 		out, err = project(os.Args[2])
 	default:
-		err = errors.New("neither kubernetes nor compose")
+		err = errors.New("the first argument must be kubernetes or compose")
 	}
 	if err == nil {
 		err = json.NewEncoder(os.Stdout).Encode(out)
@@ -78,7 +78,7 @@ func manifest(path string) (objects []any, err error) {
 		}
 		made := kinds[of.APIVersion+" "+of.Kind]
 		if made == nil {
-			return nil, fmt.Errorf("object %d: %q %q is no kind that is known", len(objects)+1, of.APIVersion, of.Kind)
+			return nil, fmt.Errorf("object %d: unknown type %q %q", len(objects)+1, of.APIVersion, of.Kind)
 		}
 		object := made()
 		if err := yaml.UnmarshalStrict(doc, object); err != nil {

@@ -93,7 +93,7 @@ func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, err
 }
 
 // isExample reports whether a request still has the sample URL of EMQ's file while logins go to
-// another server. The environment variables of EMQ's images leave it so, and usually nothing
+// another server. The environment variables of EMQ's images leave that URL unchanged, and usually nothing
 // listens there.
 func isExample(cfg *config.Config, key string, u *url.URL) bool {
 	if origin, _ := cfg.Origin(key); origin != config.OriginDefault {

@@ -27,13 +27,13 @@ import (
 const (
 	maxSetBytes = 1 << 20
 	maxSetKeys  = 200
-	// minFetchGap is the minimum time between two fetches that tokens with unknown keys trigger. It keeps
+	// minFetchGap is the minimum time between fetches that are triggered by tokens with unknown keys. It keeps
 	// unauthenticated clients from flooding the key server.
 	minFetchGap = 5 * time.Second
 )
 
-// keySet caches the public keys of a JSON Web Key Set (JWKS, RFC 7517). The health check goroutine of server fetches
-// the set periodically. A client waits for a fetch only if its token has an unknown key.
+// keySet caches the public keys of a JSON Web Key Set (JWKS, RFC 7517). The health check goroutine of keySet.server
+// fetches the set periodically. A client waits for a fetch only if its token has an unknown key.
 type keySet struct {
 	address         string
 	publicURL       string // the address without credentials and query, for logs and alerts

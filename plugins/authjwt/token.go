@@ -59,7 +59,7 @@ func parse(text string) (t token, ok bool) {
 	return t, true
 }
 
-// canonicalAlgorithm maps Ed25519, the fully specified name of RFC 9864, to EdDSA. Ed25519 is the
+// canonicalAlgorithm maps the algorithm name Ed25519 (RFC 9864) to the older name EdDSA. Ed25519 is the
 // only curve of EdDSA that is supported.
 func canonicalAlgorithm(alg string) string {
 	if alg == "Ed25519" {

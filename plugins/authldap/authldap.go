@@ -131,8 +131,8 @@ func (a *authLDAP) Stop(context.Context) error {
 	return nil
 }
 
-// ping is the health check. A missing container is reported but is no outage: the broker may be allowed to read the
-// entries of clients and not their parent.
+// ping is the health check. A missing container is reported but does not count as an outage: the broker may be allowed
+// to read the entries of clients and not their parent.
 func (a *authLDAP) ping(ctx context.Context) error {
 	switch err := a.readers.do(ctx, a.search.checkContainer); {
 	case errors.Is(err, errNoContainer):

@@ -58,7 +58,7 @@ func isPlainName(file string) bool {
 	return filepath.IsLocal(file) && file[0] != '.' && !strings.ContainsAny(file, "/\\\x00")
 }
 
-// list returns the paths of the files that have a suffix, by file name.
+// list returns a map from file name to path for the files whose names end in suffix.
 func (f folders) list(suffix string) (map[string]string, error) {
 	paths := map[string]string{}
 	for _, dir := range slices.Backward(f) {

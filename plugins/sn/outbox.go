@@ -10,7 +10,7 @@ import (
 type delivery struct {
 	message
 	topic       string
-	behind      int64 // the number of requests that the device had made when it was queued
+	behind      int64 // the device's total number of requests at the time this delivery was queued
 	corrections int   // how often the device has rejected the topic ID
 }
 
@@ -21,7 +21,7 @@ func (d *device) outboxFull() bool { return d.outbox.bytes > d.g.maxQueueBytes }
 // enqueue adds v to the outbox. If the outbox is full, the oldest QoS 0 messages are dropped. The engine sends QoS 1
 // and 2 messages one at a time, so those cannot accumulate.
 func (d *device) enqueue(v delivery) {
-	if d.addr == courierAddr { // an operator or a plugin has subscribed the courier, which cannot receive
+	if d.addr == courierAddr { // the shared QoS -1 client cannot receive, even if an operator or plugin subscribes it
 		return
 	}
 	i := 0
@@ -49,7 +49,8 @@ func (d *device) inherit(former *device) {
 	}
 }
 
-// deliver takes the next step in sending the first outbox entry, and reports whether it made progress [6.10].
+// deliver takes the next step in sending the first outbox entry, and reports whether it made progress (MQTT-SN 1.2,
+// section 6.10).
 func (d *device) deliver() bool {
 	if d.outbox.empty() || d.exchange != nil || d.state == asleep || d.owesAck() {
 		return false
@@ -75,7 +76,7 @@ func (d *device) deliver() bool {
 		if id == 0 {
 			return d.discard(dropTopics)
 		}
-		// The message ID is random, so a sender with a spoofed address would have to guess it.
+		// The message ID is random, so a sender with a spoofed address would have to guess it to forge the REGACK.
 		d.begin(message{kind: register, topicID: id, id: randomID(), data: v.topic}, regack)
 	case v.qos == 0:
 		d.sendCharged(v.message)

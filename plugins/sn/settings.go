@@ -27,7 +27,7 @@ func keys() []config.Key {
 		},
 		{
 			Name: "mqtt.sn.unproven_rate", Type: config.Bytesize, Default: "16KB",
-			Doc: "Maximum bytes per second that are sent in total to devices whose address may be spoofed, because they have never answered a REGISTER. Above this rate, a device must answer a REGISTER before it gets its messages. 0 means no limit.",
+			Doc: "Maximum total bytes per second sent to devices that have never answered a REGISTER. The address of such a device may be spoofed. Above this rate, a device must answer a REGISTER before it gets its messages. 0 means no limit.",
 		},
 		{Name: "mqtt.sn.gateway_id", Type: config.Integer, Default: "1", Max: math.MaxUint8, Doc: "Gateway ID in ADVERTISE and GWINFO."},
 		{Name: "mqtt.sn.enable_qos3", Type: config.Flag, Default: "off", Doc: "Whether to accept messages with QoS -1, which need no CONNECT."},
@@ -100,7 +100,7 @@ func readSettings(cfg *config.Config) (s *settings, err error) {
 	return s, err
 }
 
-// predefined holds the topics whose IDs all devices know in advance [6.7].
+// predefined holds the topics whose IDs all devices know in advance (MQTT-SN 1.2, section 6.7).
 type predefined struct {
 	names   map[uint16]string
 	ids     map[string]uint16 // the lowest ID, if a name has several

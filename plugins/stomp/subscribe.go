@@ -46,8 +46,8 @@ func (c *conn) subscriptionKey(f *frame) (key subscriptionKey, err error) {
 	return key, err
 }
 
-// ack handles ACK and NACK in the same way, so a message is never redelivered. Like EMQ, it accepts the ID header of
-// any STOMP version.
+// ack handles ACK and NACK frames. A NACK counts as an ACK, so it never causes a redelivery. Like EMQ, it accepts the
+// ID header of any STOMP version.
 func (c *conn) ack(f *frame) error {
 	own, other := "message-id", "id"
 	if c.version == v12 {

@@ -18,10 +18,10 @@ import (
 
 const (
 	firstPause = 100 * time.Millisecond
-	// maxServerErrors is how often a request may get status 500 while the receiver accepts other requests. After that,
-	// the request itself is considered the cause and is not retried.
+	// maxServerErrors is how many times a request may get status 500 while the receiver accepts other requests. After
+	// that, the request itself is considered the cause and is not retried.
 	maxServerErrors = 12
-	maxResponse     = 64 << 10 // bytes that are read of a response, so that its connection can be reused
+	maxResponse     = 64 << 10 // maximum bytes read from a response body, so that its connection can be reused
 )
 
 // statusError is a response with a status other than 2xx.

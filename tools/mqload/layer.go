@@ -20,7 +20,7 @@ import (
 // transportOptions selects the layers between TCP and MQTT.
 type transportOptions struct {
 	tls  bool   // TLS, without certificate verification
-	ws   bool   // WebSocket, after TLS if that is on
+	ws   bool   // WebSocket, on top of TLS if tls is set
 	path string // path of the WebSocket request
 }
 

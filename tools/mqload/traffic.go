@@ -487,7 +487,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	}
 	watch := watchRSS(tg.pid)
 	t.start(o.messages)
-	// A busy machine may deliver nothing in a short time: warm-up and measurement last until a message has come.
+	// A busy machine may deliver nothing in a short time: warm-up and measurement last until a message arrives.
 	awaitMore := func(than uint64) error {
 		_, err := t.lp.until(time.Now().Add(drainLimit), func() bool { return t.received > than })
 		return err

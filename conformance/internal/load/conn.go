@@ -12,20 +12,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
-// Patience is how long anything that must come may take. It bounds failures only.
+// Patience is the timeout for every expected event. Only a failing test waits that long.
 const Patience = 30 * time.Second
 
-// Place is where the broker listens: nowhere between a kill and the next start.
+// Place holds the broker's current address. The address is empty between a kill and the next start.
 type Place struct {
 	mu      sync.Mutex
 	address string
 	changed chan struct{} // closed when address changes
 }
 
-// NewPlace is nowhere.
+// NewPlace returns a Place without an address.
 func NewPlace() *Place { return &Place{changed: make(chan struct{})} }
 
-// Set says where the broker is; "" is nowhere.
+// Set sets the broker's address. An empty address means that the broker is down.
 func (p *Place) Set(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -34,14 +34,14 @@ func (p *Place) Set(address string) {
 	p.changed = make(chan struct{})
 }
 
-// Address is where the broker is; "" is nowhere.
+// Address returns the broker's address, or "" if the broker is down.
 func (p *Place) Address() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.address
 }
 
-// Wait gives the address once there is one, or the error of ctx.
+// Wait returns the address as soon as one is set, or an error if ctx ends first.
 func (p *Place) Wait(ctx context.Context) (string, error) {
 	for {
 		if err := ctx.Err(); err != nil {
@@ -69,10 +69,10 @@ type Conn struct {
 	mu sync.Mutex // one writer at a time
 }
 
-// errRefused is a CONNACK with another code than 0.
+// errRefused reports a CONNACK with a nonzero code.
 var errRefused = errors.New("connection refused")
 
-// Connect opens a connection and says hello. session tells whether the broker knew one.
+// Connect opens a connection and sends CONNECT. session is the Session Present flag of the CONNACK.
 func Connect(address string, v wire.Version, h Hello) (l *Conn, session bool, err error) {
 	nc, err := net.DialTimeout("tcp", address, Patience)
 	if err != nil {
@@ -101,7 +101,7 @@ func (l *Conn) Write(b []byte) error {
 	return err
 }
 
-// Read waits for the next packet as long as the connection lives.
+// Read waits for the next packet. It sets no deadline.
 func (l *Conn) Read() (*wire.Packet, error) {
 	raw, head, err := wire.ReadRaw(l.r)
 	if err != nil {
@@ -110,7 +110,7 @@ func (l *Conn) Read() (*wire.Packet, error) {
 	return wire.Decode(l.v, raw, head)
 }
 
-// Want reads the next packet, which must be of this type and come in time.
+// Want reads the next packet, which must have this type and arrive within Patience.
 func (l *Conn) Want(typ byte) (*wire.Packet, error) {
 	if err := l.nc.SetReadDeadline(time.Now().Add(Patience)); err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (l *Conn) Want(typ byte) (*wire.Packet, error) {
 	return p, l.nc.SetReadDeadline(time.Time{})
 }
 
-// Subscribe asks for one filter on a connection on which nothing else is on its way.
+// Subscribe subscribes to one filter and waits for the SUBACK. No other packet may be in flight on the connection.
 func (l *Conn) Subscribe(filter string, qos byte) error {
 	if err := l.Write(SubscribeBytes(l.v, 1, filter, qos)); err != nil {
 		return err
@@ -140,12 +140,13 @@ func (l *Conn) Subscribe(filter string, qos byte) error {
 	return nil
 }
 
-// codeError is a reason code that refuses.
+// codeError is a failure reason code.
 type codeError byte
 
 func (c codeError) Error() string { return fmt.Sprintf("refused with 0x%02x", byte(c)) }
 
-// Publish sends a message of QoS 1 on a connection on which nothing else is on its way. A PUBACK that refuses is a codeError.
+// Publish sends a QoS 1 message and waits for the PUBACK. No other packet may be in flight on the connection. If the
+// PUBACK has a failure code, the error wraps a codeError.
 func (l *Conn) Publish(topic string, payload string, retain bool) error {
 	if err := l.Write(wire.Publish{Topic: topic, Payload: payload, QoS: 1, Retain: retain, ID: 1}.Bytes(l.v)); err != nil {
 		return fmt.Errorf("publish to %s: %w", topic, err)
@@ -160,7 +161,7 @@ func (l *Conn) Publish(topic string, payload string, retain bool) error {
 	return nil
 }
 
-// Bye disconnects in order and waits until the broker has closed.
+// Bye sends DISCONNECT and waits until the broker has closed the connection.
 func (l *Conn) Bye() error {
 	defer l.nc.Close()
 	if err := l.Write(wire.DisconnectBytes(l.v, 0, nil)); err != nil {
@@ -169,7 +170,7 @@ func (l *Conn) Bye() error {
 	return l.drained()
 }
 
-// Drop ends the connection without DISCONNECT and waits until the broker has closed.
+// Drop ends the connection without DISCONNECT and waits until the broker has closed its side.
 func (l *Conn) Drop() error {
 	defer l.nc.Close()
 	if half, ok := l.nc.(*net.TCPConn); ok {
@@ -188,21 +189,21 @@ func (l *Conn) drained() error {
 		if _, err := l.r.Discard(1); err != nil {
 			var timeout net.Error
 			if errors.As(err, &timeout) && timeout.Timeout() {
-				return errors.New("the broker does not close")
+				return errors.New("the broker did not close the connection")
 			}
-			return nil // closed, in whatever way
+			return nil // any other error means that the connection is closed
 		}
 	}
 }
 
-// Close ends the connection as it is.
+// Close closes the connection immediately, without DISCONNECT.
 func (l *Conn) Close() error { return l.nc.Close() }
 
-// Await is Read until ctx ends.
+// Await is like Read, but fails when ctx ends.
 func (l *Conn) Await(ctx context.Context) (*wire.Packet, error) {
 	defer context.AfterFunc(ctx, func() { _ = l.nc.SetReadDeadline(time.Now()) })()
 	return l.Read()
 }
 
-// Acknowledge answers a PUBLISH of QoS 1.
+// Acknowledge sends the PUBACK for a QoS 1 PUBLISH.
 func (l *Conn) Acknowledge(p *wire.Packet) error { return l.Write(AckBytes(wire.TypePuback, p.ID)) }

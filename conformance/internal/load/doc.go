@@ -1,4 +1,4 @@
-// Package load is the load of the suites that try a broker by force, and the ledger of what it owes for it: an MQTT client that shares no
-// code with the engine, publishers and subscribers whose state outlives their connections, and a record of what was acknowledged and of
-// what has arrived.
+// Package load generates and verifies MQTT traffic for the fault injection suites. It has an MQTT client that shares no
+// code with the engine, publishers and subscribers that keep their session state across connections, and a ledger that
+// records which messages were acknowledged and which were delivered.
 package load

@@ -12,33 +12,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
-// Ledger is what was promised and what has arrived. Publishers write down what they send and what is acknowledged, audiences what
-// reaches them; whatever contradicts a promise becomes a breach. It may be used from any goroutine.
+// Ledger checks deliveries against acknowledgements. Publishers record each message and its acknowledgement, and
+// audiences record each delivery. A violated guarantee is recorded as a breach. A Ledger is safe for concurrent use.
 type Ledger struct {
 	mu       sync.Mutex
-	clock    int64 // counts sendings and subscriptions, to tell what was first
+	clock    int64 // logical clock that orders publications and subscription changes
 	streams  map[string]*Stream
 	breaches []string
-	breached int // with those that are not kept
+	breached int // number of breaches, including the ones omitted from breaches
 	acked    int // messages acknowledged
 	arrived  int // messages that have reached an audience for the first time
 	grown    chan struct{}
 }
 
-// NewLedger is a ledger in which nothing stands.
+// NewLedger returns an empty ledger.
 func NewLedger() *Ledger { return &Ledger{streams: map[string]*Stream{}, grown: make(chan struct{})} }
 
-// Kind tells what is promised of a stream besides arrival.
+// Kind selects the guarantee that applies to a stream in addition to delivery.
 type Kind int
 
 const (
-	Ordinary Kind = iota // order
-	Kept                 // retained: the last value
-	Later                // delayed: not before its time, in no order
-	Will                 // one message each
+	Ordinary Kind = iota // messages arrive in order
+	Kept                 // retained: the last value is stored
+	Later                // delayed: messages arrive in any order, but not before they are due
+	Will                 // each will is one message
 )
 
-// Stream is what one publisher sends to one topic with one QoS: the unit of order.
+// Stream is the sequence of messages from one publisher to one topic with one QoS. Order is checked per stream.
 type Stream struct {
 	name  string
 	Topic string
@@ -50,53 +50,54 @@ type Stream struct {
 
 // sending is one message of a stream.
 type sending struct {
-	at      int64     // clock, when it was sent first
-	time    time.Time // the same
-	due     time.Time // of delayed messages and wills
+	at      int64     // Ledger.clock when the message was first sent
+	time    time.Time // the time when it was first sent
+	due     time.Time // earliest delivery time of a delayed message or will
 	acked   bool
-	refused bool // answered with an error: it may arrive or not
+	refused bool // rejected with a reason code, so delivery is optional
 }
 
-// Audience is whoever should get messages: a session, or the sessions of a shared subscription together.
+// Audience is a receiver of messages: one session, or all sessions of a shared subscription together.
 type Audience struct {
 	Name    string
-	Shared  bool // no order
+	Shared  bool // a shared subscription, for which order is not checked
 	Filters []*Interest
 	got     map[string][]int32 // by stream: how often each message has reached the application
 	top     map[string]int     // by stream: highest number so far, plus 1
 }
 
-// Interest is one subscription of an audience. Times are those of the clock; 0 is not yet.
+// Interest is one subscription of an audience. since and until are values of Ledger.clock, and are 0 until the
+// acknowledgement has arrived.
 type Interest struct {
-	Prefix string // what topics begin with; the suite has no other filters
+	Prefix string // topic prefix; the suites use only prefix filters
 	QoS    byte
-	since  int64 // SUBACK was there
-	until  int64 // UNSUBACK was there
+	since  int64 // when the SUBACK arrived
+	until  int64 // when the UNSUBACK arrived
 }
 
-// clockTime is how times are shown: as in the logs of the nodes.
+// clockTime is the time format of the reports, which matches the nodes' logs.
 const clockTime = "15:04:05.000Z"
 
-// NewAudience is an audience that nothing has reached.
+// NewAudience returns an audience that has received no messages.
 func NewAudience(name string, shared bool) *Audience {
 	return &Audience{Name: name, Shared: shared, got: map[string][]int32{}, top: map[string]int{}}
 }
 
-// breach writes down a broken promise, and when that was seen. l.mu is held.
+// breach records a violated guarantee with the current time. l.mu is held.
 func (l *Ledger) breach(format string, args ...any) {
 	if l.breached++; len(l.breaches) < 40 {
 		l.breaches = append(l.breaches, time.Now().UTC().Format(clockTime+" ")+fmt.Sprintf(format, args...))
 	}
 }
 
-// Broken is breach for those who do not hold the lock.
+// Broken records a violated guarantee. Unlike breach, it takes the lock.
 func (l *Ledger) Broken(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.breach(format, args...)
 }
 
-// Verdict is what is broken, in lines; "" if nothing is.
+// Verdict returns the breaches, one per line, or "" if there are none.
 func (l *Ledger) Verdict() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,21 +111,21 @@ func (l *Ledger) Verdict() string {
 	return s
 }
 
-// Counts gives the messages acknowledged and those that have reached an audience.
+// Counts returns the number of acknowledged messages and the number of first deliveries to an audience.
 func (l *Ledger) Counts() (acked, arrived int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acked, l.arrived
 }
 
-// Progress gives the messages acknowledged, and a channel that is closed when there are more.
+// Progress returns the number of acknowledged messages, and a channel that is closed when that number grows.
 func (l *Ledger) Progress() (int, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acked, l.grown
 }
 
-// AckedSince gives the messages that were sent for the first time after t and are acknowledged.
+// AckedSince returns the number of acknowledged messages that were first sent after t.
 func (l *Ledger) AckedSince(t time.Time) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,7 +139,7 @@ func (l *Ledger) AckedSince(t time.Time) (n int) {
 	return n
 }
 
-// Stream opens a stream.
+// Stream creates a stream and adds it to the ledger.
 func (l *Ledger) Stream(name, topic string, qos byte, k Kind) *Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,8 +148,8 @@ func (l *Ledger) Stream(name, topic string, qos byte, k Kind) *Stream {
 	return s
 }
 
-// Send writes down that the next message of s is about to be sent, and gives its payload with so many bytes of filling. due is
-// when a delayed message or will is to be published at the earliest.
+// Send records that the next message of s is about to be sent, and returns its number and its payload. filling is the
+// number of padding bytes. due is the earliest time at which a delayed message or will may be published.
 func (l *Ledger) Send(s *Stream, filling int, due time.Time) (int, string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,7 +158,7 @@ func (l *Ledger) Send(s *Stream, filling int, due time.Time) (int, string) {
 	return len(s.sent) - 1, Compose(s.name, len(s.sent)-1, filling)
 }
 
-// Ack writes down that the broker has answered for a message.
+// Ack records that the broker has acknowledged or rejected message n of s.
 func (l *Ledger) Ack(s *Stream, n int, refused bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -176,7 +177,7 @@ func (l *Ledger) Ack(s *Stream, n int, refused bool) {
 	l.grown = make(chan struct{})
 }
 
-// subscribed writes down that a SUBACK has come.
+// subscribed records a SUBACK.
 func (l *Ledger) subscribed(x *Interest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -186,7 +187,7 @@ func (l *Ledger) subscribed(x *Interest) {
 	}
 }
 
-// unsubscribed writes down that an UNSUBACK has come.
+// unsubscribed records an UNSUBACK.
 func (l *Ledger) unsubscribed(x *Interest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -194,7 +195,7 @@ func (l *Ledger) unsubscribed(x *Interest) {
 	x.until = l.clock
 }
 
-// arrive writes down that a message has reached the application of an audience.
+// arrive records that a message has reached the application of an audience.
 func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -213,7 +214,7 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	}
 	x := a.interest(s.Topic)
 	if x == nil {
-		l.breach("%s: message %s %d on %s is for nobody here", a.Name, name, n, p.Topic)
+		l.breach("%s: message %s %d on %s matches no subscription", a.Name, name, n, p.Topic)
 		return
 	}
 	if x.until != 0 && s.sent[n].at > x.until {
@@ -240,7 +241,7 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	}
 	l.arrived++
 	if n+1 < a.top[name] && !a.Shared && (s.kind == Ordinary || s.kind == Kept) {
-		l.breach("%s: message %s %d came first after %d", a.Name, name, n, a.top[name]-1)
+		l.breach("%s: message %s %d first arrived after message %d", a.Name, name, n, a.top[name]-1)
 	}
 	a.top[name] = max(a.top[name], n+1)
 }
@@ -254,8 +255,8 @@ func (a *Audience) interest(topic string) *Interest {
 	return nil
 }
 
-// Missing gives what the audience should have got and has not, as texts, at most so many, and how many they are in all. Of what is
-// not due yet it says nothing.
+// Missing returns descriptions of the messages that the audience should have received but has not, and their total
+// count. most limits the number of descriptions. Messages that are not due yet are ignored.
 func (l *Ledger) Missing(a *Audience, most int) (texts []string, count int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -280,7 +281,7 @@ func (l *Ledger) Missing(a *Audience, most int) (texts []string, count int) {
 	return texts, count
 }
 
-// LastDue is when the last delayed message or will that was acknowledged is due.
+// LastDue returns the latest due time of all acknowledged delayed messages and wills.
 func (l *Ledger) LastDue() (last time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -294,7 +295,8 @@ func (l *Ledger) LastDue() (last time.Time) {
 	return last
 }
 
-// marks gives for each stream of retained messages below prefix the topic and the lowest number that a new subscriber may find there.
+// marks maps the topic of each retained stream below prefix to the lowest message number that a new subscriber may
+// receive on that topic.
 func (l *Ledger) marks(prefix string) map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -309,7 +311,7 @@ func (l *Ledger) marks(prefix string) map[string]int {
 
 var checksums = crc32.MakeTable(crc32.Castagnoli)
 
-// Compose is the payload of a message: stream, number, filling that follows from both, and a checksum of it all.
+// Compose returns a payload with the stream name, the message number, padding derived from both, and a checksum.
 func Compose(name string, n, filling int) string {
 	b := append([]byte(name), ' ')
 	b = append(strconv.AppendInt(b, int64(n), 10), ' ')
@@ -323,7 +325,7 @@ func Compose(name string, n, filling int) string {
 	return fmt.Sprintf("%s %08x", b, crc32.Checksum(b, checksums))
 }
 
-// Parse is the way back.
+// Parse returns the stream name and the message number of a payload from Compose. ok is false if it is damaged.
 func Parse(b string) (name string, n int, ok bool) {
 	if len(b) < 9 {
 		return "", 0, false

@@ -10,39 +10,40 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
-// Publisher is a client with a persistent session that sends as fast as its window lets it. What it knows of its publications
-// outlives every connection: after the next CONNECT it sends again, with the same identifiers and in the same order, what was not
-// acknowledged, and goes on with the second half of QoS 2 where it was [MQTT-4.4.0-1], [MQTT-4.6.0-1].
+// Publisher is a client with a persistent session that publishes as fast as its in-flight window allows. It keeps its
+// session state across connections. After a reconnect it resends the unacknowledged messages, with the same packet
+// identifiers and in the same order, and resends the PUBREL of each incomplete QoS 2 exchange [MQTT-4.4.0-1],
+// [MQTT-4.6.0-1].
 type Publisher struct {
 	ID      string
 	Version wire.Version
 	Window  int
-	Pause   time.Duration // between messages; 0: none
+	Pause   time.Duration // delay between messages; may be 0
 	Sources []Source
 	Ledger  *Ledger
 	Place   *Place
 	Random  *rand.Rand
 
 	mu       sync.Mutex
-	more     *sync.Cond // window or life of the connection has changed
-	flight   []*flying  // not acknowledged, in the order of their first sending
-	released []*flying  // PUBREC has come and PUBCOMP has not, in the order of the PUBRECs
-	promised bool       // the broker has acknowledged something that the session has to outlive
-	draining bool       // nothing new
-	acked    int        // publications that were acknowledged
+	more     *sync.Cond // signaled when the window or the connection state changes
+	flight   []*flying  // unacknowledged messages, in the order in which they were first sent
+	released []*flying  // QoS 2 messages that await PUBCOMP, in the order of their PUBRECs
+	promised bool       // the broker has sent a SUBACK, so it must not lose the session
+	draining bool       // no new messages are sent
+	acked    int        // number of acknowledged messages
 	connects int
-	link     *Conn // alive; nil: none
+	link     *Conn // the current connection, or nil
 }
 
-// Source is a stream and how often it is chosen.
+// Source is a stream with a weight, which determines how often the publisher chooses it.
 type Source struct {
 	*Stream
 	Weight int
-	Topic  string        // what to publish to, if that is not the stream's topic
-	Delay  time.Duration // of delayed messages
+	Topic  string        // topic to publish to; "" means the stream's topic
+	Delay  time.Duration // the delay, if the messages are delayed
 }
 
-// flying is a publication that is not over.
+// flying is an in-flight message.
 type flying struct {
 	id     uint16
 	source *Source
@@ -50,7 +51,7 @@ type flying struct {
 	m      wire.Publish
 }
 
-// Run sends until Drain was called and everything is acknowledged, or ctx ends.
+// Run publishes until Drain has been called and all messages are acknowledged, or until ctx ends.
 func (p *Publisher) Run(ctx context.Context) {
 	p.more = sync.NewCond(&p.mu)
 	defer context.AfterFunc(ctx, func() {
@@ -71,14 +72,14 @@ func (p *Publisher) Run(ctx context.Context) {
 	}
 }
 
-// Over reports whether everything is acknowledged and nothing new is sent.
+// Over reports whether Drain has been called and all messages are acknowledged.
 func (p *Publisher) Over() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.draining && len(p.flight)+len(p.released) == 0
 }
 
-// Drain says that nothing new is to be sent.
+// Drain stops the publisher from sending new messages.
 func (p *Publisher) Drain() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,21 +89,21 @@ func (p *Publisher) Drain() {
 	}
 }
 
-// Acknowledged gives how many publications were acknowledged, and how often it has connected.
+// Acknowledged returns the number of acknowledged messages and the number of connections so far.
 func (p *Publisher) Acknowledged() (acked, connects int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.acked, p.connects
 }
 
-// Connected reports whether it has a connection.
+// Connected reports whether the publisher is connected.
 func (p *Publisher) Connected() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.link != nil
 }
 
-// session is one connection.
+// session connects, and publishes until that connection ends.
 func (p *Publisher) session(ctx context.Context, address string) {
 	l, present, err := Connect(address, p.Version, Hello{ID: p.ID})
 	if err != nil {
@@ -127,7 +128,7 @@ func (p *Publisher) session(ctx context.Context, address string) {
 	<-done
 }
 
-// resume sends again what the last connection has left.
+// resume resends the PUBLISH and PUBREL packets that were unacknowledged when the previous connection ended.
 func (p *Publisher) resume(ctx context.Context, l *Conn, present bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -139,10 +140,10 @@ func (p *Publisher) resume(ctx context.Context, l *Conn, present bool) bool {
 	if !present && p.promised {
 		p.Ledger.Broken("%s: the session is gone", p.ID)
 	}
-	if !present { // what was acknowledged with PUBREC is the broker's; the rest is sent anew [MQTT-3.2.2-4]
+	if !present { // the broker owns messages that got a PUBREC; the others are sent as new [MQTT-3.2.2-4]
 		p.released = nil
 	}
-	if !p.promised { // SUBACK promises that the session lasts
+	if !p.promised { // after a SUBACK, the broker must not lose the session
 		if err := l.Subscribe("own/"+p.ID, 0); err != nil {
 			return false
 		}
@@ -162,7 +163,7 @@ func (p *Publisher) resume(ctx context.Context, l *Conn, present bool) bool {
 	return true
 }
 
-// send sends new messages while the connection lives.
+// send sends new messages until the connection ends.
 func (p *Publisher) send(l *Conn) {
 	for {
 		p.mu.Lock()
@@ -179,12 +180,12 @@ func (p *Publisher) send(l *Conn) {
 			return
 		}
 		if p.Pause > 0 {
-			time.Sleep(p.Pause) // the rate of the load
+			time.Sleep(p.Pause) // limits the message rate
 		}
 	}
 }
 
-// next makes a message. p.mu is held.
+// next creates the next message and adds it to the window. p.mu is held.
 func (p *Publisher) next() *flying {
 	total := 0
 	for _, s := range p.Sources {
@@ -199,7 +200,7 @@ func (p *Publisher) next() *flying {
 	s := &p.Sources[i]
 	filling := p.Random.IntN(300)
 	if p.Random.IntN(50) == 0 {
-		filling = p.Random.IntN(9000) // more than a page, and than what the engine copies
+		filling = p.Random.IntN(9000) // can exceed a page, and the size up to which the engine copies payloads
 	}
 	var due time.Time
 	if s.Delay > 0 {
@@ -215,8 +216,8 @@ func (p *Publisher) next() *flying {
 	return f
 }
 
-// free gives the lowest identifier that is not in use: the sooner one is used again, the sooner a broker is found out that has
-// forgotten that its first use is over.
+// free returns the lowest unused packet identifier. Reusing identifiers early exposes a broker that has forgotten that
+// an identifier was released.
 func (p *Publisher) free() uint16 {
 	for id := uint16(1); ; id++ {
 		used := func(f *flying) bool { return f.id == id }
@@ -226,7 +227,7 @@ func (p *Publisher) free() uint16 {
 	}
 }
 
-// listen takes the acknowledgements until the connection ends.
+// listen handles acknowledgements until the connection ends.
 func (p *Publisher) listen(l *Conn) {
 	for {
 		k, err := l.Read()
@@ -249,14 +250,14 @@ func (p *Publisher) listen(l *Conn) {
 	}
 }
 
-// acknowledged takes a PUBACK or PUBREC and gives what to answer. p.mu is held.
+// acknowledged handles a PUBACK or PUBREC, and returns the packet to send in response, or nil. p.mu is held.
 func (p *Publisher) acknowledged(k *wire.Packet) []byte {
 	i := slices.IndexFunc(p.flight, func(f *flying) bool { return f.id == k.ID })
 	if i < 0 {
 		if k.Type == wire.TypePubrec && k.Code < 0x80 && slices.ContainsFunc(p.released, func(f *flying) bool { return f.id == k.ID }) {
 			return AckBytes(wire.TypePubrel, k.ID)
 		}
-		p.Ledger.Broken("%s: acknowledgement of type %d for the identifier %d, which waits for none", p.ID, k.Type, k.ID)
+		p.Ledger.Broken("%s: acknowledgement of type %d for packet ID %d, which is not in flight", p.ID, k.Type, k.ID)
 		return nil
 	}
 	f := p.flight[i]

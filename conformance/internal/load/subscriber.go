@@ -12,37 +12,37 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
-// Subscriber is a client with a persistent session that hands what it gets to an audience, and keeps what QoS 2 makes it remember
-// across its connections.
+// Subscriber is a client with a persistent session that passes the messages it receives to an audience. It keeps its
+// QoS 2 state across connections.
 type Subscriber struct {
 	ID       string
 	Version  wire.Version
 	Window   uint16 // receive maximum
-	Batch    int    // acknowledgements are sent when so many are owed; 0: at once
-	Patience int    // messages after which it drops its connection; 0: it does not
+	Batch    int    // number of acknowledgements that are sent together; 0 sends each immediately
+	Patience int    // number of packets after which it drops its connection; 0 means never
 	Audience *Audience
 	Filters  []*Filter
 	Ledger   *Ledger
 	Place    *Place
-	// Roam gives, instead of Place, where it connects next; "" is nowhere for a moment. Such a client leaves its connections open when it goes
-	// elsewhere: the broker has to end them.
+	// Roam, if set, is used instead of Place. It returns the next address to connect to, or "" if none is available
+	// yet. A roaming client leaves its old connection open, and the broker must close it.
 	Roam func() string
 
-	holding map[uint16]bool // QoS 2: handed over, PUBREL has not come
-	owed    []byte          // acknowledgements
+	holding map[uint16]bool // IDs of delivered QoS 2 messages that await PUBREL
+	owed    []byte          // acknowledgements that are not sent yet
 	owing   int
 
 	mu       sync.Mutex
-	changed  chan struct{} // closed when what follows has changed
+	changed  chan struct{} // closed when one of the fields below changes
 	online   bool
-	promised bool // a SUBACK has come
+	promised bool // a SUBACK has arrived, so the broker must not lose the session
 	markers  map[string]bool
 	connects int
 	link     *Conn
-	at       string // where it has been taken in last
+	at       string // address of the last accepted connection
 
-	visits  []string // the last connections of a client that roams, in words
-	left    *Conn    // open still, when it goes elsewhere
+	visits  []string // descriptions of a roaming client's latest connections
+	left    *Conn    // the connection that a roaming client has left open
 	leaving sync.WaitGroup
 }
 
@@ -50,22 +50,22 @@ type Subscriber struct {
 type Filter struct {
 	Name     string
 	Interest *Interest
-	asked    bool // SUBACK has come
-	leave    bool // it is to be given up
-	left     bool // UNSUBACK has come
+	asked    bool // the SUBACK has arrived
+	leave    bool // the subscriber should unsubscribe
+	left     bool // the UNSUBACK has arrived
 }
 
 func (s *Subscriber) Prepare() {
 	s.holding, s.markers, s.changed = map[uint16]bool{}, map[string]bool{}, make(chan struct{})
 }
 
-// tell wakes who waits. s.mu is held.
+// tell wakes the goroutines that wait for a change. s.mu is held.
 func (s *Subscriber) tell() {
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
-// Come and Go say whether it is to be connected.
+// Come makes the subscriber connect and stay connected. Go makes it disconnect and stay offline.
 func (s *Subscriber) Come() { s.turn(true) }
 func (s *Subscriber) Go()   { s.turn(false) }
 
@@ -75,23 +75,23 @@ func (s *Subscriber) turn(online bool) {
 	s.online = online
 	s.tell()
 	if !online && s.link != nil {
-		_ = s.link.Write(wire.DisconnectBytes(s.Version, 0, nil)) // a connection that is gone is no longer needed
+		_ = s.link.Write(wire.DisconnectBytes(s.Version, 0, nil)) // an error means that it is already closed
 		s.link.nc.Close()
 	}
 }
 
-// Abandon gives a subscription up.
+// Abandon unsubscribes from a filter.
 func (s *Subscriber) Abandon(f *Filter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f.leave = true
 	s.tell()
 	if s.link != nil {
-		_ = s.link.Write(wire.UnsubscribeBytes(s.Version, 2, nil, f.Name)) // else the next connection does
+		_ = s.link.Write(wire.UnsubscribeBytes(s.Version, 2, nil, f.Name)) // if this fails, the next connection retries
 	}
 }
 
-// until waits until what holds; ready is called with s.mu held.
+// until waits until ready returns true. ready is called with s.mu held.
 func (s *Subscriber) until(ctx context.Context, ready func() bool) error {
 	for {
 		s.mu.Lock()
@@ -119,41 +119,41 @@ func (s *Subscriber) Settled(ctx context.Context) error {
 		return true
 	})
 	if err != nil {
-		return fmt.Errorf("%s waits for the acknowledgement of its subscriptions: %w", s.ID, err)
+		return fmt.Errorf("%s: subscriptions were not acknowledged: %w", s.ID, err)
 	}
 	return nil
 }
 
-// Marked waits for a marker: everything that was sent to it before has come then.
+// Marked waits for a marker message. By then, all messages sent to the subscriber before the marker have arrived.
 func (s *Subscriber) Marked(ctx context.Context, marker string) error {
 	if err := s.until(ctx, func() bool { return s.markers[marker] }); err != nil {
-		return fmt.Errorf("%s waits for the marker: %w", s.ID, err)
+		return fmt.Errorf("%s: marker did not arrive: %w", s.ID, err)
 	}
 	return nil
 }
 
-// Online reports whether it is to be connected.
+// Online reports whether the subscriber should be connected.
 func (s *Subscriber) Online() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.online
 }
 
-// Connects gives how often it has connected.
+// Connects returns the number of connections so far.
 func (s *Subscriber) Connects() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.connects
 }
 
-// Connected reports whether it has a connection.
+// Connected reports whether the subscriber is connected.
 func (s *Subscriber) Connected() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.link != nil
 }
 
-// Where is where it is connected; "" is nowhere.
+// Where returns the address of the current connection, or "" if the subscriber is not connected.
 func (s *Subscriber) Where() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -163,14 +163,14 @@ func (s *Subscriber) Where() string {
 	return s.at
 }
 
-// At is where it has been taken in last.
+// At returns the address of the last accepted connection.
 func (s *Subscriber) At() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.at
 }
 
-// Visits tells where a client that roams was connected last, and the first and last message that it was sent there.
+// Visits describes a roaming client's latest connections, each with its address and its first and last message.
 func (s *Subscriber) Visits() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -186,16 +186,16 @@ func number(p *wire.Packet) string {
 	return fmt.Sprint(name, " ", n)
 }
 
-// Move has a client that roams go elsewhere now.
+// Move makes a roaming client switch to its next address now.
 func (s *Subscriber) Move() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.link != nil {
-		_ = s.link.nc.SetReadDeadline(time.Now()) // reading tells
+		_ = s.link.nc.SetReadDeadline(time.Now()) // the pending Read times out
 	}
 }
 
-// where gives the address to connect to.
+// where returns the address to connect to.
 func (s *Subscriber) where(ctx context.Context) (string, error) {
 	if s.Roam == nil {
 		return s.Place.Wait(ctx)
@@ -209,7 +209,7 @@ func (s *Subscriber) where(ctx context.Context) (string, error) {
 	return "", ctx.Err()
 }
 
-// watch waits until the broker ends a connection whose client is elsewhere.
+// watch waits until the broker closes the connection that a roaming client has left open.
 func (s *Subscriber) watch(ctx context.Context, l *Conn, at, now string) {
 	defer l.nc.Close()
 	defer context.AfterFunc(ctx, func() { l.nc.Close() })()
@@ -218,11 +218,11 @@ func (s *Subscriber) watch(ctx context.Context, l *Conn, at, now string) {
 		_, err = l.Read()
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
-		s.Ledger.Broken("G6: %s: its connection at %s is open %v after it was taken in at %s", s.ID, at, Patience, now)
+		s.Ledger.Broken("G6: %s: connection to %s is still open %v after reconnecting to %s", s.ID, at, Patience, now)
 	}
 }
 
-// Run is connected whenever it should be and can.
+// Run keeps the subscriber connected whenever it should be online, until ctx ends.
 func (s *Subscriber) Run(ctx context.Context) {
 	defer s.leaving.Wait()
 	defer context.AfterFunc(ctx, func() {
@@ -244,7 +244,7 @@ func (s *Subscriber) Run(ctx context.Context) {
 	}
 }
 
-// session is one connection.
+// session connects, and receives messages until that connection ends or the client roams.
 func (s *Subscriber) session(ctx context.Context, address string) {
 	l, present, err := Connect(address, s.Version, Hello{ID: s.ID, Window: s.Window})
 	if err != nil {
@@ -291,11 +291,11 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 	s.mu.Unlock()
 	for _, b := range ask {
 		if l.Write(b) != nil {
-			break // reading tells
+			break // the next Read reports the failure
 		}
 	}
 	begun := time.Now()
-	var first, last *wire.Packet // of the messages
+	var first, last *wire.Packet // the first and last PUBLISH of this connection
 	for n := 0; ; n++ {
 		p, err := l.Read()
 		if err == nil && p.Type == wire.TypePublish {
@@ -368,7 +368,7 @@ func (s *Subscriber) take(l *Conn, p *wire.Packet) error {
 	return nil
 }
 
-// hand gives a message to the application.
+// hand passes a message to the application.
 func (s *Subscriber) hand(p *wire.Packet) {
 	if marker, ok := strings.CutPrefix(p.Topic, "m/"); ok {
 		s.mu.Lock()
@@ -380,7 +380,7 @@ func (s *Subscriber) hand(p *wire.Packet) {
 	s.Ledger.arrive(s.Audience, p)
 }
 
-// owe sends acknowledgements, some at a time.
+// owe queues an acknowledgement, and sends the queued ones when there are s.Batch of them.
 func (s *Subscriber) owe(l *Conn, ack []byte) error {
 	s.owed = append(s.owed, ack...)
 	if s.owing++; s.owing < s.Batch {
@@ -391,8 +391,8 @@ func (s *Subscriber) owe(l *Conn, ack []byte) error {
 	return l.Write(b)
 }
 
-// Observe reads all retained messages that a new subscriber gets below a prefix and holds them to what was acknowledged before: for
-// each topic that value or a later one has to be there. Topics in gone must have none.
+// Observe reads all retained messages that a new subscriber gets below a prefix and checks them against the ledger.
+// Each topic must have its last acknowledged value or a later one. Topics in gone must have no retained message.
 func Observe(l *Ledger, address, prefix string, gone map[string]bool) error {
 	marks := l.marks(prefix)
 	c, _, err := Connect(address, 5, Hello{ID: "observer", Clean: true})
@@ -412,13 +412,13 @@ func Observe(l *Ledger, address, prefix string, gone map[string]bool) error {
 			for topic, n := range marks {
 				l.Broken("retained message of %s is lost: number %d was acknowledged (%v)", topic, n, err)
 			}
-			return nil // said
+			return nil // reported to the ledger
 		}
 		if p.Type != wire.TypePublish || !p.Retain {
 			continue
 		}
 		if gone[p.Topic] {
-			l.Broken("retained message of %s is back", p.Topic)
+			l.Broken("deleted retained message of %s has reappeared", p.Topic)
 			continue
 		}
 		name, n, ok := Parse(p.Payload)

@@ -2,18 +2,18 @@ package load
 
 import "github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 
-// Reason codes of 5.0 that the suite asks for.
+// MQTT 5.0 reason codes that the suites check for.
 const (
 	CodeQuota    = 0x97 // quota exceeded
 	codeNotFound = 0x92 // packet identifier not found
 )
 
-// Hello is a CONNECT without a keep alive: the suite ends connections itself. Without clean, a session of 5.0 has an
-// expiry of an hour.
+// Hello describes a CONNECT. Keep-alive is off, because the suite closes connections itself. Unless Clean is set, an
+// MQTT 5.0 session has an expiry interval of one hour.
 type Hello struct {
 	ID        string
 	Clean     bool
-	Window    uint16 // receive maximum; 0: not told
+	Window    uint16 // Receive Maximum; 0 omits the property
 	Will      *wire.Publish
 	WillDelay uint32 // seconds
 }
@@ -32,10 +32,10 @@ func (h Hello) bytes(v wire.Version) []byte {
 	return s.Bytes()
 }
 
-// AckBytes is a PUBACK, PUBREC, PUBREL or PUBCOMP that refuses nothing, which is the same in all versions.
+// AckBytes encodes a successful PUBACK, PUBREC, PUBREL or PUBCOMP. The encoding is the same in all MQTT versions.
 func AckBytes(typ byte, id uint16) []byte { return wire.AckBytes(wire.V5, typ, id, 0, nil) }
 
-// SubscribeBytes is a SUBSCRIBE to one filter.
+// SubscribeBytes encodes a SUBSCRIBE with one filter.
 func SubscribeBytes(v wire.Version, id uint16, filter string, qos byte) []byte {
 	return wire.SubscribeBytes(v, id, nil, wire.Filter{Name: filter, Opts: qos})
 }

@@ -1,5 +1,5 @@
-// Package mutants proves that a suite can fail: it builds the broker with one fault at a time, by an overlay over the sources, and runs the
-// test of the suite that has to find it.
+// Package mutants proves that a test suite can fail. It builds the broker with one injected bug at a time, using a
+// compiler overlay, and runs the test that must detect that bug.
 package mutants
 
 import (
@@ -18,28 +18,29 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// Sign is what a test prints when it has found that something promised is broken. A test that fails without it has failed for another
-// reason.
+// Sign is the text that a test prints when it detects a violated guarantee. A test that fails without printing it has
+// failed for another reason.
 const Sign = "BROKEN PROMISES"
 
-// Mutation is a fault that is put into the broker, and the test that has to find it.
+// Mutation is a bug to inject into the broker, and the test that must detect it.
 type Mutation struct {
 	Name     string
-	File     string // from the root of the module
-	Old, New string // Old must be there exactly once
+	File     string // relative to the module root
+	Old, New string // Old must occur exactly once in File
 	Test     string
 }
 
-// Suite is what has to find faults.
+// Suite is a test package and the mutations that it must detect.
 type Suite struct {
-	Package   string            // import path from the root of the module, with ./
-	Programs  map[string]string // packages of the programs that it tries, by the environment variable that names them
+	Package   string            // path relative to the module root, starting with ./
+	Programs  map[string]string // packages to build, by the environment variable that passes each to the tests
 	Mutations []Mutation
 }
 
-// Main is the program of a suite: it fails when a test passes, and when a fault does not fit the sources any more.
+// Main is the main function of a suite's mutants command. It fails if a test passes despite its mutation, or if a
+// mutation no longer matches the source.
 func (s Suite) Main() {
-	times := flag.Int("times", 3, "runs of each fault")
+	times := flag.Int("times", 3, "number of runs per mutation")
 	flag.Parse()
 	if err := s.run(*times); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
@@ -54,11 +55,11 @@ func (s Suite) run(times int) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	for _, name := range s.tests() { // a test that fails by itself finds nothing
+	for _, name := range s.tests() { // a test that fails without a mutation proves nothing
 		if out, err := s.attempt(root, name, nil); err != nil {
-			return fmt.Errorf("%s fails without a fault:\n%s", name, out)
+			return fmt.Errorf("%s fails without a mutation:\n%s", name, out)
 		}
-		fmt.Printf("%-42s %-16s passes\n", "no fault", name)
+		fmt.Printf("%-42s %-16s passes\n", "no mutation", name)
 	}
 	survived := 0
 	for i, m := range s.Mutations {
@@ -75,19 +76,19 @@ func (s Suite) run(times int) error {
 				verdict = "NOT FOUND"
 				survived++
 			case !bytes.Contains(out, []byte(Sign)):
-				return fmt.Errorf("%s: %s fails, but not because of a broken promise:\n%s", m.Name, m.Test, out)
+				return fmt.Errorf("%s: %s fails without reporting a violated guarantee:\n%s", m.Name, m.Test, out)
 			}
 			fmt.Printf("%-42s %-16s run %d: %s (%v)\n", m.Name, m.Test, n+1, verdict, time.Since(begun).Round(time.Millisecond))
 		}
 	}
 	if survived > 0 {
-		return fmt.Errorf("%d runs have not found the fault", survived)
+		return fmt.Errorf("%d runs did not detect their mutation", survived)
 	}
-	fmt.Printf("%d faults found in %d runs each\n", len(s.Mutations), times)
+	fmt.Printf("%d mutations detected in %d runs each\n", len(s.Mutations), times)
 	return nil
 }
 
-// tests are the tests that have to find something, each once.
+// tests returns the names of the tests that must detect a mutation, without duplicates.
 func (s Suite) tests() []string {
 	var names []string
 	for _, m := range s.Mutations {
@@ -105,7 +106,7 @@ func (s Suite) attempt(root, name string, env []string) ([]byte, error) {
 	return test.CombinedOutput()
 }
 
-// Apply gives the source at path with the fault.
+// Apply returns the source file at path with the mutation applied.
 func (m Mutation) Apply(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -117,7 +118,7 @@ func (m Mutation) Apply(path string) (string, error) {
 	return strings.Replace(string(text), m.Old, m.New, 1), nil
 }
 
-// build makes the programs with the fault and gives the environment by which the suite takes them.
+// build compiles the programs with the mutation, and returns the environment variables that make the suite use them.
 func (s Suite) build(m Mutation, root, dir string) ([]string, error) {
 	path := filepath.Join(root, filepath.FromSlash(m.File))
 	text, err := m.Apply(path)
@@ -149,7 +150,7 @@ func (s Suite) build(m Mutation, root, dir string) ([]string, error) {
 	return env, nil
 }
 
-// Fits says of each fault that has no place in the tree at root, or more than one, that it has not.
+// Fits returns an error for each mutation whose old text does not occur exactly once in its file below root.
 func (s Suite) Fits(root string) error {
 	var errs []error
 	for _, m := range s.Mutations {

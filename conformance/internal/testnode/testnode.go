@@ -1,4 +1,4 @@
-// Package testnode runs nodes within a test, with clients of MQTT that end the test where something fails.
+// Package testnode runs nodes in the test process, and provides MQTT clients that fail the test on any error.
 package testnode
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// Patience is how long anything may take on a busy machine. No test that passes waits for it.
+// Patience is the timeout for every wait. It allows for a busy machine, and only a failing test waits that long.
 const Patience = time.Minute
 
 // Broker is a node that can be stopped and started.
@@ -26,7 +26,7 @@ type Broker struct {
 	API      *apiclient.Node
 }
 
-// Prepare makes a broker of settings, key=value, and does not start it.
+// Prepare creates a broker with the given settings (key=value), and does not start it.
 func Prepare(t testing.TB, settings ...string) *Broker {
 	b := &Broker{t: t, Settings: testkit.NodeSettings(map[string]string{
 		"node.data_dir":                t.TempDir(),
@@ -47,7 +47,7 @@ func (b *Broker) Set(settings ...string) {
 	}
 }
 
-// Start starts a broker that ends with the test.
+// Start starts a broker that is stopped when the test ends.
 func Start(t testing.TB, settings ...string) *Broker {
 	t.Helper()
 	b := Prepare(t, settings...)
@@ -55,7 +55,7 @@ func Start(t testing.TB, settings ...string) *Broker {
 	return b
 }
 
-// Start starts the node with the data that it has.
+// Start starts the node with its existing data directory.
 func (b *Broker) Start() (err error) {
 	if b.Node, err = node.Start(b.t.Context(), node.Options{Settings: b.Settings, Output: b.t.Output()}); err == nil {
 		b.API, err = apiclient.Target{DataDir: b.Settings["node.data_dir"]}.Connect()
@@ -63,7 +63,7 @@ func (b *Broker) Start() (err error) {
 	return err
 }
 
-// Stop ends the node, if it runs.
+// Stop stops the node if it is running.
 func (b *Broker) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()
@@ -72,7 +72,7 @@ func (b *Broker) Stop() {
 	}
 }
 
-// Restart stops the node, and starts it with further settings.
+// Restart stops the node, and starts it with additional settings.
 func (b *Broker) Restart(settings ...string) {
 	b.t.Helper()
 	b.Stop()
@@ -111,16 +111,16 @@ func Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
 	return nodes
 }
 
-// Address is where clients of MQTT connect.
+// Address returns the address of the MQTT listener.
 func (b *Broker) Address() string { return b.Addr("mqtt:tcp external") }
 
-// Client is one of MQTT.
+// Client is an MQTT client that fails the test on any error.
 type Client struct {
 	*testclient.Client
 	t testing.TB
 }
 
-// Connect connects a client of 3.1.1 with a clean session, and subscribes with QoS 2.
+// Connect connects an MQTT 3.1.1 client with a clean session, and subscribes with QoS 2.
 func Connect(t testing.TB, address, id string, filters ...string) Client {
 	t.Helper()
 	c := Dial(t, address, packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true})
@@ -130,7 +130,7 @@ func Connect(t testing.TB, address, id string, filters ...string) Client {
 	return c
 }
 
-// Dial connects a client that leaves with the test.
+// Dial connects a client that disconnects when the test ends.
 func Dial(t testing.TB, address string, hello packet.Connect) Client {
 	t.Helper()
 	c, err := testclient.Dial(address, hello)
@@ -139,7 +139,7 @@ func Dial(t testing.TB, address string, hello packet.Connect) Client {
 	return Client{c, t}
 }
 
-// Say publishes payloads, each when the one before is acknowledged.
+// Say publishes the payloads in order, and waits for each acknowledgement.
 func (c Client) Say(topic string, qos packet.QoS, payloads ...string) {
 	c.t.Helper()
 	for _, p := range payloads {
@@ -153,7 +153,7 @@ func (c Client) Retain(topic, payload string) {
 	testkit.Must(c.t, c.Publish(topic, 1, true, payload))
 }
 
-// Want takes the next messages, which have to be these.
+// Want fails the test unless the next messages have this topic, this QoS and these payloads.
 func (c Client) Want(topic string, qos packet.QoS, payloads ...string) {
 	c.t.Helper()
 	for _, p := range payloads {

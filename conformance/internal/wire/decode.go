@@ -71,7 +71,7 @@ var allowedProps = map[byte][]byte{
 	TypePubcomp:  {PropReasonString, PropUserProperty},
 	TypeSuback:   {PropReasonString, PropUserProperty},
 	TypeUnsuback: {PropReasonString, PropUserProperty},
-	// Session Expiry Interval is a client's alone [MQTT-3.14.2-2].
+	// Session Expiry Interval may be sent only by a client [MQTT-3.14.2-2].
 	TypeDisconnect: {PropReasonString, PropUserProperty, PropServerReference},
 	TypeAuth:       {PropAuthMethod, PropAuthData, PropReasonString, PropUserProperty},
 }
@@ -104,7 +104,7 @@ func (c *cursor) byte() byte     { return c.take(1)[0] }
 func (c *cursor) u16() uint16    { return binary.BigEndian.Uint16(c.take(2)) }
 func (c *cursor) binary() string { return string(c.take(int(c.u16()))) }
 
-// text is a UTF-8 string field, held to the rules of sections 1.5.3 (3.1.1) and
+// text reads a UTF-8 string field, and checks the rules of sections 1.5.3 (3.1.1) and
 // 1.5.4 (5.0).
 func (c *cursor) text() string {
 	s := c.binary()
@@ -199,8 +199,8 @@ func ReadRaw(r *bufio.Reader) ([]byte, int, error) {
 	return nil, 0, fmt.Errorf("remaining length % x is longer than four bytes", raw[1:])
 }
 
-// Decode reads one packet that a server sent, with every rule of form that the
-// standard lays on it. It returns an error for whatever breaks one.
+// Decode decodes one packet that a server sent. It returns an error if the packet violates any format rule of the
+// standard.
 func Decode(v Version, raw []byte, head int) (*Packet, error) {
 	p := &Packet{Type: raw[0] >> 4, flags: raw[0] & 0x0f, Size: len(raw), Raw: raw}
 	c := &cursor{b: raw[head:]}

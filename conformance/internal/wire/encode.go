@@ -1,5 +1,5 @@
-// Package wire is the codec of the suites: MQTT as the standards say it, written without a look at the broker's own, which
-// it judges. It encodes whatever it is told, right or wrong, and decodes strictly.
+// Package wire is the MQTT codec of the conformance suites. It was written from the standards, independently of the
+// broker's codec, which it is used to test. It encodes both valid and invalid packets, and decodes strictly.
 package wire
 
 import (
@@ -178,7 +178,7 @@ func (p Props) body() []byte {
 	return b
 }
 
-// bytes is the property list behind its length.
+// bytes returns the property list, preceded by its length.
 func (p Props) bytes() []byte {
 	b := p.body()
 	return append(Varint(uint32(len(b))), b...)
@@ -256,7 +256,7 @@ func ConnectHead(v Version, flags byte, keepAlive uint16, p Props) []byte {
 	return Cat(Str(name), []byte{byte(v), flags}, U16(keepAlive), PropsIf(v, p))
 }
 
-// Session describes a CONNECT: what the client asks of the broker.
+// Session describes a CONNECT: the options that the client requests.
 type Session struct {
 	V         Version
 	ID        string // client identifier; one is made up when empty and !anonymous
@@ -353,7 +353,7 @@ func UnsubscribeBytes(v Version, id uint16, p Props, filters ...string) []byte {
 }
 
 // AckBytes is a PUBACK, PUBREC, PUBREL or PUBCOMP; code and properties are
-// written for 5.0 only, and only where they say something.
+// written for 5.0 only, and only if they differ from the defaults.
 func AckBytes(v Version, typ byte, id uint16, code byte, p Props) []byte {
 	flags := byte(0)
 	if typ == TypePubrel {

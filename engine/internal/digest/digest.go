@@ -24,7 +24,7 @@ type Set struct {
 	Sum   uint64 // the sum of the members' hashes
 }
 
-// Change adds s to the set if there is true, and removes it otherwise.
+// Change adds s to the set or removes it. The second argument is true to add and false to remove.
 func (t *Set) Change(s string, there bool) {
 	x := Text(s)
 	if there {

@@ -171,13 +171,13 @@ var clauses = []struct {
 	name string
 	run  func(w *fixture)
 }{
-	{"an empty medium gives nothing", func(w *fixture) {
+	{"an empty medium loads nothing", func(w *fixture) {
 		if got := w.restart(); len(got.Sessions)+len(got.Retained)+len(got.Delayed) != 0 {
 			w.t.Fatalf("got %s", show(got))
 		}
 	}},
-	{"every field comes back", everyField},
-	{"positions ascend with what is staged", func(w *fixture) {
+	{"every field is restored", everyField},
+	{"positions increase with each staged change", func(w *fixture) {
 		last := w.s.Staged()
 		w.putSession(1, sessionOf("a"))
 		for i := range 50 {
@@ -185,7 +185,7 @@ var clauses = []struct {
 		}
 		for _, o := range w.ops[1:] {
 			if o.at <= last {
-				w.t.Fatalf("%s: %d is not behind %d", o.kind, o.at, last)
+				w.t.Fatalf("%s: position %d is not after %d", o.kind, o.at, last)
 			}
 			last = o.at
 		}
@@ -193,7 +193,7 @@ var clauses = []struct {
 			w.t.Fatalf("staged: got %d, want %d", w.s.Staged(), last)
 		}
 	}},
-	{"a put takes the place of the one before", func(w *fixture) {
+	{"a put replaces the previous one", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		s := sessionOf("a")
 		s.Connected, s.ExpireAt, s.Seq = false, 77, 9
@@ -209,7 +209,7 @@ var clauses = []struct {
 		w.putRelease(1, 5, 2)
 		w.restart()
 	}},
-	{"the end of a session ends everything it has", func(w *fixture) {
+	{"removing a session removes all of its records", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.putSession(2, sessionOf("b"))
 		w.putSubscription(1, engine.Subscription{Filter: "x"})
@@ -239,7 +239,7 @@ var clauses = []struct {
 		w.endSubscription(8, "x")
 		w.restart()
 	}},
-	{"a cleared topic is remembered until it has a message or is forgotten", func(w *fixture) {
+	{"a tombstone lasts until its topic has a message or it is removed", func(w *fixture) {
 		stamp := engine.Stamp{Time: 1<<63 - 1, Node: 1<<64 - 1}
 		for i := range uint64(4) {
 			w.putMessage(i+1, text(fmt.Sprint(i), "x"), false)
@@ -275,7 +275,7 @@ var clauses = []struct {
 		w.recorded(2, 1)
 		w.restart()
 	}},
-	{"a subscription that is owed retained messages has come as far as the last of them that was stored", func(w *fixture) {
+	{"a subscription resumes its retained messages after the last stored one", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		for i := range uint64(3) {
 			topic := string(rune('a' + i))
@@ -297,7 +297,7 @@ var clauses = []struct {
 		w.commit()
 		w.crash(nothing)
 	}},
-	{"PUBREC lets the message go and keeps the delivery", func(w *fixture) {
+	{"PUBREC releases the message and keeps the delivery", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.publish(1, 1, 1)
 		w.recorded(1, 1)
@@ -312,10 +312,10 @@ var clauses = []struct {
 		w.publish(1, 1, 1, 2)
 		got := w.restart()
 		if a, b := got.Sessions[0].Deliveries[0].Body, got.Sessions[1].Deliveries[0].Body; a != b {
-			w.t.Fatalf("got two of it")
+			w.t.Fatalf("got two copies of the message")
 		}
 	}},
-	{"numbers that were in use are known", func(w *fixture) {
+	{"the highest numbers in use are restored", func(w *fixture) {
 		w.putSession(7, sessionOf("a"))
 		w.publish(30, 5, 7)
 		w.endDelivery(7, 5)
@@ -326,7 +326,7 @@ var clauses = []struct {
 			w.t.Fatalf("got session %d, message %d, delivery %d", got.LastSession, got.LastMessage, got.Sessions[0].Seq)
 		}
 	}},
-	{"an open publication is taken back", func(w *fixture) {
+	{"an open publication is rolled back", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.putMessage(1, text("t", "before"), false)
 		w.putRetained(1, "t", engine.Stamp{})
@@ -374,7 +374,7 @@ var clauses = []struct {
 			w.t.Fatalf("got %d deliveries", len(got.Sessions[0].Deliveries))
 		}
 	}},
-	{"only an orderly stop is one", func(w *fixture) {
+	{"only Close counts as a graceful shutdown", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		if got := w.restart(); !got.Orderly {
 			w.t.Fatalf("after Close: not orderly")
@@ -384,7 +384,7 @@ var clauses = []struct {
 			w.t.Fatalf("after a crash: orderly")
 		}
 	}},
-	{"what cannot be written is refused, and may be written later", func(w *fixture) {
+	{"a change that cannot be written is rejected, and may be written later", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.commit()
 		cause := errors.New("no medium")
@@ -407,7 +407,7 @@ var clauses = []struct {
 			w.t.Fatalf("faults of the new store: %d", n)
 		}
 	}},
-	{"a fault that lasts beyond Close is told", func(w *fixture) {
+	{"Close reports a fault that has not ended", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.commit()
 		cause := errors.New("no medium")
@@ -417,7 +417,7 @@ var clauses = []struct {
 			w.t.Fatalf("close: got %v", err)
 		}
 	}},
-	{"nothing is kept that is staged after Close", func(w *fixture) {
+	{"changes staged after Close are not persisted", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.stop()
 		p := w.s.EndSession(1)
@@ -430,7 +430,7 @@ var clauses = []struct {
 		}
 		w.start()
 	}},
-	{"what still holds survives cleaning, and no more is kept", cleaning},
+	{"cleaning keeps the live data and nothing else", cleaning},
 }
 
 func everyField(w *fixture) {
@@ -502,7 +502,7 @@ func cleaning(w *fixture) {
 	})
 	w.quit()
 	if w.s.Stats().Rewrites == 0 {
-		w.t.Fatalf("nothing was written anew")
+		w.t.Fatalf("nothing was rewritten")
 	}
 	w.restart()
 }

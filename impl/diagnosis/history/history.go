@@ -104,7 +104,7 @@ func open(name string) (_ *File, err error) {
 		return nil, err
 	}
 	if first != head {
-		return nil, fmt.Errorf("%w: its header is not that of format version %d", errUnreadable, version)
+		return nil, fmt.Errorf("%w: its header does not match format version %d", errUnreadable, version)
 	}
 	h := &File{f: f}
 	return h, h.readMarks()

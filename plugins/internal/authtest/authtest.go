@@ -3,8 +3,8 @@
 // answer could have.
 //
 // A plugin's test describes how to fill and how to break its backend, and calls [Run]. The suite judges only by what
-// MQTT clients get over TCP. Its broker allows anonymous clients and every topic that no rule matches, so a plugin that
-// passes a decision on when it should not shows up as access.
+// MQTT clients get over TCP. Its broker allows anonymous clients and every topic that no rule matches. If a plugin
+// wrongly leaves a decision to the next one, the client therefore gets access and the test fails.
 package authtest
 
 import (
@@ -22,12 +22,13 @@ type Plugin struct {
 	Descriptor plugins.Descriptor
 	// Setup replaces all data of the backend with the users. Subtests run in sequence, so they can share a server.
 	Setup func(t *testing.T, users []User) Backend
-	// FailOpen is the setting (key=value) that leaves topics to the next rules while the server is unreachable.
+	// FailOpen is the setting (key=value) that makes the plugin leave access decisions to the next authorizer while the
+	// server is unreachable.
 	FailOpen string
 	// ShortTimeout holds settings for the cases that stop the server, for drivers that wait for it to come back.
 	ShortTimeout []string
 	Faults       []Fault
-	// NotApplicable gives the reason for each case that cannot occur with this plugin.
+	// NotApplicable holds the reason for each case that cannot occur with this plugin.
 	NotApplicable map[Case]string
 }
 
@@ -40,7 +41,7 @@ type User struct {
 	Topics []string
 }
 
-// Ann is the user whom faults concern.
+// Ann is the user whose lookups and records are broken by a Fault.
 var Ann = User{Name: "ann", Password: "secret", Topics: []string{"own/#"}}
 
 // Backend is a backend that holds the users of one subtest.
@@ -49,12 +50,12 @@ type Backend struct {
 	Settings []string
 	// Stop makes the server unreachable until the subtest ends.
 	Stop func()
-	// Password returns what a client sends as its password, such as a token. It is also called for a user whose
-	// Password is wrong, and must then return wrong credentials. If it is nil, clients send User.Password.
+	// Password returns what a client sends as its password, such as a token. The suite also calls it with an incorrect
+	// User.Password, and it must then return invalid credentials. If it is nil, clients send User.Password.
 	Password func(User) string
 }
 
-// Fault is one way to bring about a case.
+// Fault is one way to cause the failure that a Case tests.
 type Fault struct {
 	Case Case
 	Name string
@@ -69,17 +70,17 @@ type Fault struct {
 // Case names a part of the suite.
 type Case string
 
-// Cases that the suite brings about by itself.
+// Cases that need no Fault.
 const (
 	Healthy                 Case = "Healthy"                 // the right password and the user's own topics work, and nothing else
-	Superuser               Case = "Superuser"               // a superuser has every topic
+	Superuser               Case = "Superuser"               // a superuser may use every topic
 	LoginServerDown         Case = "LoginServerDown"         // the server is unreachable at the login
 	RulesServerDown         Case = "RulesServerDown"         // the server becomes unreachable after the login
 	FailOpen                Case = "FailOpen"                // the same with Plugin.FailOpen set
 	OddNames                Case = "OddNames"                // names contain emoji, quotes, wildcards or placeholders
 	OtherSpellings          Case = "OtherSpellings"          // a name differs from Ann's in case, accents or blanks
 	TopicPlaceholders       Case = "TopicPlaceholders"       // the topics of a user contain placeholders
-	UnknownTopicPlaceholder Case = "UnknownTopicPlaceholder" // one of them is unknown
+	UnknownTopicPlaceholder Case = "UnknownTopicPlaceholder" // a topic has an unknown placeholder
 )
 
 // Cases that need at least one Fault.

@@ -28,8 +28,8 @@ func IsUnreachable(err error) bool {
 // ErrConnectionLost can be wrapped around the error of a driver that does not pass on why its connection broke.
 var ErrConnectionLost = errors.New("connection lost")
 
-// isConnectionLost reports whether an open connection broke. That alone is no outage, because a client can provoke it,
-// for example with a name that makes the request too large.
+// isConnectionLost reports whether an open connection broke. That alone does not count as an outage, because a client
+// can provoke it, for example with a name that makes the request too large.
 func isConnectionLost(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op == "read" || op.Op == "write" // a TLS alert has another operation

@@ -43,7 +43,7 @@ const (
 	numFailureKinds
 )
 
-// failures are those of one kind since its alert was raised.
+// failures records the failures of one kind since its alert was raised.
 type failures struct {
 	count  int
 	last   time.Time

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package proc reads what the kernel has accounted to a process: the figures of the tools that measure brokers from outside.
+// Package proc reads the CPU time and memory usage of a process from the kernel, for the tools that benchmark brokers.
 package proc
 
 import (
@@ -14,17 +14,17 @@ import (
 	"unsafe"
 )
 
-// Usage is what the kernel has accounted to a process so far.
+// Usage is the CPU time that a process has used so far, and its current memory usage.
 type Usage struct {
 	CPU       time.Duration // exact
 	User, Sys time.Duration // in steps of Tick
 	RSSKB     int64         // resident memory, KiB
 }
 
-// Tick is the step of the clocks in /proc.
+// Tick is the resolution of the CPU times in /proc.
 const Tick = 10 * time.Millisecond // USER_HZ is 100 on every Linux Go runs on
 
-// Read reads the process's CPU clock, /proc/PID/stat and status. pid 0 means "not given": the answer is zero.
+// Read reads the process's CPU clock, /proc/PID/stat and /proc/PID/status. It returns the zero Usage if pid is 0.
 func Read(pid int) (u Usage, err error) {
 	if pid == 0 {
 		return Usage{}, nil
@@ -62,7 +62,7 @@ func cpuClock(pid int) (time.Duration, error) {
 	return time.Duration(ts.Nano()), nil
 }
 
-// RSS is the resident memory of a process, in KiB.
+// RSS returns the resident memory of a process, in KiB.
 func RSS(pid int) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

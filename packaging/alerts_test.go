@@ -28,14 +28,14 @@ var (
 func metricsWithEverySeries(t *testing.T) string {
 	t.Helper()
 	n, err := node.Start(t.Context(), node.Options{Output: t.Output(), Settings: testkit.NodeSettings(map[string]string{
-		"node.data_dir": t.TempDir(), "cluster.listen": "off", "listener.ssl.external": "127.0.0.1:0",
+		"node.data_dir": t.TempDir(), "listener.ssl.external": "127.0.0.1:0",
 		"bridge.cloud.address": "http://cloud.example", // invalid, so nothing is dialed
 	})})
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, n.Close(context.Background())) })
 	var body []byte
 	testkit.Retry(t, func() error {
-		for _, id := range []string{"node_down.other", "sessions_lost", "memory_limit"} {
+		for _, id := range []string{"node_down.other", "sessions_lost", "memory_limit", "replication_recommended"} {
 			n.Engine().Alarms().Raise(engine.Alarm{ID: id, Severity: "critical", Title: id})
 		}
 		resp, err := http.Get("http://" + n.Addr("http management") + "/metrics")

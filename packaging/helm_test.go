@@ -129,6 +129,7 @@ func TestChartWithEveryValue(t *testing.T) {
 		{objects["Service/east-lacewing-external"].portNames(), "mqtts coap"},
 		{cfg.String("node.name"), "lacewing@east-lacewing-0.east-lacewing-nodes"},
 		{cfg.Int("cluster.dns.expect"), 4},
+		{cfg.String("cluster.replication.rack"), "label-rack"},
 		{cfg.Int("listener.tcp.external.max_connections"), 2000000},
 		{cfg.String("listener.tcp.external.mountpoint"), "$(POD_NAME)/$$/"},
 		{cfg.List("listener.ssl.external.tls_versions"), []string{"tlsv1.2", "tlsv1.1"}},
@@ -149,6 +150,25 @@ func (o object) portNames() string {
 		names = append(names, p.Name)
 	}
 	return strings.Join(names, " ")
+}
+
+// Kubernetes rejects two spread constraints with one key, and a container cannot have two values for the rack.
+func TestChartZonesAndRacks(t *testing.T) {
+	for _, c := range []struct {
+		values, rack string
+		constraints  int
+	}{
+		{"", "label-zone", 2},
+		{"topologyKey: topology.kubernetes.io/zone", "label-zone", 1},
+		{`{zoneKey: "", rackLabel: ""}`, "", 1},
+		{"config: {cluster.replication.rack: east}", "east", 2},
+	} {
+		file := render(t, "lacewing", c.values)
+		rack := load(t, podVars(kubernetes(t, file)["StatefulSet/lacewing"], 0)).String("cluster.replication.rack")
+		if constraints := bytes.Count(read(t, file), []byte("maxSkew:")); rack != c.rack || constraints != c.constraints {
+			t.Errorf("%s: got the rack %q and %d constraints, want %q and %d", c.values, rack, constraints, c.rack, c.constraints)
+		}
+	}
 }
 
 func TestChartRefuses(t *testing.T) {

@@ -196,6 +196,8 @@ func podVars(o object, i int) map[string]string {
 		switch {
 		case e.ValueFrom.FieldRef.FieldPath == "metadata.name":
 			value = o.Metadata.Name + "-" + strconv.Itoa(i)
+		case strings.HasPrefix(e.ValueFrom.FieldRef.FieldPath, "metadata.labels['"):
+			value = "label-" + filepath.Base(strings.Split(e.ValueFrom.FieldRef.FieldPath, "'")[1])
 		case e.ValueFrom.SecretKeyRef.Key != "":
 			value = "secret-" + e.ValueFrom.SecretKeyRef.Key + "-0123456789"
 		}
@@ -246,6 +248,9 @@ func TestKubernetes(t *testing.T) {
 	}
 	if got, want := cfg.String("node.name"), "lacewing@lacewing-0."+nodes.Metadata.Name; got != want {
 		t.Errorf("node.name %q, want %q", got, want)
+	}
+	if got := cfg.String("cluster.replication.rack"); got != "label-zone" {
+		t.Errorf("cluster.replication.rack is %q, want the pod's zone label", got)
 	}
 	if cfg.Int("cluster.dns.expect") != set.Spec.Replicas {
 		t.Errorf("%d replicas, and cluster.dns.expect %d", set.Spec.Replicas, cfg.Int("cluster.dns.expect"))

@@ -12,7 +12,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Lacewing node {{ $labels.instance }} is down
-          description: Prometheus cannot scrape the node. Its sessions and queued messages are unavailable until it returns.
+          description: Prometheus cannot scrape the node. Without replication, its sessions and queued messages are unavailable until it returns.
 
       # This also covers network partitions, and nodes that service discovery has removed from the targets.
       - alert: LacewingPeerDown
@@ -39,6 +39,36 @@ groups:
         annotations:
           summary: Lacewing node {{ $labels.instance }} has given up persistent sessions
           description: Their home node stayed down for longer than cluster.takeover.wait_home, or was removed. Their messages are lost.
+
+  - name: lacewing-replication
+    rules:
+      # The delay allows for a rolling restart, during which each node's copies are briefly unreachable.
+      - alert: LacewingUnderReplicated
+        expr: lacewing_replication_under_replicated_homes > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Lacewing node {{ $labels.instance }} sees {{ $value }} homes with too few copies
+          description: The loss of another node can make sessions unavailable or lose them. Run `lacewing ctl cluster status`, and restart or replace the missing node.
+
+      - alert: LacewingHomeUnavailable
+        expr: >-
+          sum without (state) (lacewing_replication_homes{state="down"})
+          + sum without (state) (lacewing_replication_homes{state="adopting"}) > 0
+          and lacewing_replication_wanted_copies > 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Lacewing node {{ $labels.instance }} sees replicated sessions that no node serves
+          description: Their clients cannot connect. Run `lacewing ctl cluster status`, and check that a quorum of the copies is reachable.
+
+      - alert: LacewingReplicationRecommended
+        expr: lacewing_alarms{name="replication_recommended"} > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: Lacewing node {{ $labels.instance }} stores its sessions on one disk only
+          description: Run `lacewing ctl config set cluster.replication.copies 3`, so that sessions survive the loss of a node.
 
   - name: lacewing-messages
     rules:

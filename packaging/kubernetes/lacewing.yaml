@@ -8,6 +8,9 @@
 # Nodes discover each other through the headless Service. A node's identity is stored on its volume, so pods can
 # change addresses and start in any order.
 #
+# With replication (docs/replication.md), a volume must hold store.max_bytes once for each copy. Before the first
+# apply, raise the storage request below to 30Gi for three copies, or set LACEWING_STORE__MAX_BYTES to 3GB.
+#
 # To scale up, raise replicas. The new nodes join automatically. To scale down, first make the node with the highest
 # number leave, which moves its sessions to the other nodes:
 #
@@ -79,7 +82,20 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
+      affinity: # the scheduler ignores all spread constraints on Kubernetes nodes that have no zone label
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: lacewing}
       topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: lacewing}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
@@ -100,6 +116,8 @@ spec:
             - {name: LACEWING_CLUSTER__DISCOVERY, value: dns}
             - {name: LACEWING_CLUSTER__DNS__NAME, value: lacewing-nodes}
             - {name: LACEWING_CLUSTER__DNS__EXPECT, value: "3"} # founding nodes; leave unchanged when scaling up
+            - name: LACEWING_CLUSTER__REPLICATION__RACK # Kubernetes 1.35 and later copy this label from the pod's node
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
           ports:
             - {name: mqtt, containerPort: 1883}
             - {name: mqtts, containerPort: 8883}
@@ -133,4 +151,4 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 10Gi} # more than store.max_bytes (8GB)
+          requests: {storage: 10Gi} # more than store.max_bytes (8GB) times the number of copies; see above

@@ -13,7 +13,7 @@ spec:
       nodeSelector: {disk: ssd}
       affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: rack}]}}
       tolerations: [{key: brokers}]
-      topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone}]
+      topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone}, {topologyKey: example.com/room}]
       volumes:
         - {name: tls, secret: {secretName: for-clients, defaultMode: 0o440}}
         - {name: cluster-tls, secret: {secretName: for-nodes}}

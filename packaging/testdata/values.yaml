@@ -25,6 +25,8 @@ podSecurityContext: {runAsUser: null}
 podAnnotations: {scrape: "true"}
 podLabels: {team: devices}
 topologyKey: topology.kubernetes.io/zone
+zoneKey: example.com/room
+rackLabel: example.com/rack
 nodeSelector: {disk: ssd}
 affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: rack}]}}
 tolerations: [{key: brokers, operator: Exists}]

@@ -49,7 +49,7 @@ routes:
   tcp: {}
 
 storage:
-  # Size of each node's volume, fixed at installation. It must exceed `store.max_bytes` (8GB).
+  # Size of each node's volume, fixed at installation. It must exceed `store.max_bytes` (8GB) times the number of copies.
   size: 10Gi
   # StorageClass of the volumes. If empty, the default class is used.
   className: ""
@@ -66,9 +66,13 @@ podAnnotations: {}
 podLabels: {}
 # Kubernetes node label across which the pods are spread.
 topologyKey: kubernetes.io/hostname
+# Kubernetes node label of the zones across which the pods are also spread. If empty, zones are ignored.
+zoneKey: topology.kubernetes.io/zone
+# Pod label whose value becomes `cluster.replication.rack`. If empty, the chart sets no rack.
+rackLabel: topology.kubernetes.io/zone
 # Pod node selector.
 nodeSelector: {}
-# Pod affinity rules.
+# Pod affinity rules. If empty, pods prefer different values of `topologyKey`.
 affinity: {}
 # Pod tolerations.
 tolerations: []

@@ -51,6 +51,10 @@ cluster.tls.cacertfile: {value: /etc/lacewing/cluster-tls/ca.crt}
   {{- if hasKey $keys $key }}{{ fail (printf "secretConfig: %s is set by the chart or in config" $key) }}{{ end }}
   {{- $_ := set $keys $key (dict "valueFrom" (dict "secretKeyRef" $ref)) }}
 {{- end }}
+{{- if and .Values.rackLabel (not (hasKey $keys "cluster.replication.rack")) }}
+  {{- $field := dict "fieldPath" (printf "metadata.labels['%s']" .Values.rackLabel) }}
+  {{- $_ := set $keys "cluster.replication.rack" (dict "valueFrom" (dict "fieldRef" $field)) }}
+{{- end }}
 {{- /* A variable name cannot hold every claim name, so such a claim becomes a numbered pair of keys. */}}
 {{- $number := 1000 }}
 {{- range $key := keys $keys | sortAlpha }}

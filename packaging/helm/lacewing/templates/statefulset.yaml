@@ -39,13 +39,26 @@ spec:
       {{ $key }}: {{ toJson $value }}
       {{- end }}
       {{- end }}
+      {{- if not .Values.affinity }}
+      affinity: # the scheduler ignores all spread constraints on Kubernetes nodes that have no zone label
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ .Values.topologyKey }}
+                labelSelector:
+                  matchLabels:
+                    {{- include "lacewing.selector" . | nindent 20 }}
+      {{- end }}
       topologySpreadConstraints:
+        {{- range list .Values.topologyKey .Values.zoneKey | compact | uniq }}
         - maxSkew: 1
-          topologyKey: {{ .Values.topologyKey }}
+          topologyKey: {{ . }}
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
-              {{- include "lacewing.selector" . | nindent 14 }}
+              {{- include "lacewing.selector" $ | nindent 14 }}
+        {{- end }}
       containers:
         - name: lacewing
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"

@@ -1,6 +1,11 @@
 package cluster
 
-import api "github.com/lacewing-mqtt/lacewing/gen/node"
+import (
+	"cmp"
+	"slices"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+)
 
 // replicationOut converts the state of replication to its form in the node API.
 func replicationOut(r Replication) *api.Replication {
@@ -16,6 +21,7 @@ func replicationOut(r Replication) *api.Replication {
 				copies[j].Lag = new(int64(c.Lag))
 			}
 		}
+		slices.SortStableFunc(copies, func(a, b api.HomeCopy) int { return cmp.Compare(a.Node, b.Node) })
 		out.Homes[i] = api.Home{
 			Id: h.ID, Owner: h.Owner, Host: h.Host, Term: int64(h.Term), State: api.HomeState(h.State),
 			UnderReplicated: h.UnderReplicated, Copies: copies,

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -49,7 +50,8 @@ func start(t *testing.T, settings ...string) *node.Node {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		if err := n.Close(ctx); err != nil {
+		// The last node of a replicated cluster has no quorum for its final commit.
+		if err := n.Close(ctx); err != nil && !errors.Is(err, engine.ErrNoQuorum) {
 			t.Error(err)
 		}
 	})

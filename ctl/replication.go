@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -92,16 +93,20 @@ func (s *session) printReplication(cmd *cobra.Command, node string, r *nodeapi.R
 			return err
 		}
 	}
-	_, err := fmt.Fprintln(out, clean(stopVerdict(node, r)))
+	_, err := fmt.Fprintln(out, stopVerdict(node, r))
 	return err
 }
 
 // stopVerdict says whether it is safe to stop a node, and why not.
 func stopVerdict(node string, r *nodeapi.Replication) string {
 	if r.SafeToStop {
-		return "it is safe to stop " + node
+		return "it is safe to stop " + clean(node)
 	}
-	return "it is not safe to stop " + node + ": " + strings.Join(r.Reasons, " ")
+	lines := []string{"it is not safe to stop " + clean(node) + ":"}
+	for _, reason := range r.Reasons {
+		lines = append(lines, "  "+clean(reason))
+	}
+	return strings.Join(lines, "\n")
 }
 
 func (s *session) safeToStopCommand() *cobra.Command {
@@ -119,7 +124,7 @@ func (s *session) safeToStopCommand() *cobra.Command {
 			case r.SafeToStop:
 				return s.report(cmd, "%s", stopVerdict(a.Value.Node, r))
 			case !time.Now().Before(deadline):
-				return fmt.Errorf("%s", clean(stopVerdict(a.Value.Node, r)))
+				return errors.New(stopVerdict(a.Value.Node, r))
 			}
 			select {
 			case <-cmd.Context().Done():

@@ -107,10 +107,13 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.
 }
 
 func damageError(r *store.Report) error {
-	if len(r.Damage) > 0 && r.Saved == "" {
-		return errDamaged
+	switch {
+	case len(r.Damage) == 0 || r.Saved != "":
+		return nil
+	case r.Replicated:
+		return errors.New("the store is damaged; it is replicated, so start the node, and its sessions are restored from the other copies")
 	}
-	return nil
+	return errDamaged
 }
 
 func printReport(w io.Writer, r *store.Report) error {

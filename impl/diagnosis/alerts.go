@@ -482,7 +482,7 @@ func (m *Monitor) alerts(ctx context.Context, _ struct{}) (api.Troubles, error) 
 }
 
 // clusterAlarms are the alarms that describe the whole cluster, so that several nodes raise them for one cause.
-var clusterAlarms = map[string]bool{"under_replicated": true, "replication_recommended": true, "replication_racks": true}
+var clusterAlarms = map[string]bool{"under_replicated": true, "replication_recommended": true}
 
 // causeOf returns the key by which the alerts of different nodes are merged. Alerts about the same client, plugin or
 // certificate merge, and alerts about a node itself do not.

@@ -98,6 +98,7 @@ const zh: Texts = {
 			under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
 			replication_recommended: '每个会话只保存在一个节点上。建议将 cluster.replication.copies 设为 3。',
 			replication_racks: '副本无法均匀分布到各机架：一个机架故障可能导致会话不可用。',
+			replication_forced: '部分会话仅凭少数副本恢复运行，最近确认的消息可能已丢失。',
 			adoption_stalled: '停机节点的会话尚未被其他节点接管，其客户端暂时无法连接。',
 			sessions_lost: '部分会话的所属节点持续停机，这些会话已被放弃，其中的消息已丢失。',
 		},

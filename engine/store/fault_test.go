@@ -356,3 +356,30 @@ func TestInUse(t *testing.T) {
 		t.Errorf("check: %+v, %v", r, err)
 	}
 }
+
+// A marker that a failed sync has dropped is still readable after a crash. The next process must not append behind it
+// without writing it again, or a power loss leaves a hole in the file.
+func TestMarkerThatAFailedSyncHasDropped(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		run := func(fsys *faultFS, sessions int) {
+			d := disk(t, Options{FS: fsys, SegmentSize: minSegmentSize})
+			got, err := d.Load()
+			if err != nil || len(got.Sessions) != sessions {
+				t.Fatalf("got %+v, %v, want %d sessions", got, err, sessions)
+			}
+			client := storetest.NewClient()
+			d.Start(client)
+			d.PutSession(uint64(sessions+1), &engine.StoredSession{ClientID: "a"})
+			client.Commit(t, d)
+			time.Sleep(2 * markerDelay)
+		}
+		fsys := newFaultFS()
+		run(fsys, 0)
+		fsys = fsys.image()
+		for _, f := range fsys.names {
+			f.pending = nil
+		}
+		run(fsys, 1)
+		run(fsys.powerLoss(func(int) int { return 0 }), 2)
+	})
+}

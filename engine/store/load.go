@@ -217,6 +217,9 @@ func (d *Disk) reopen(last *scannedFile) error {
 	if err = f.Reserve(length); isNoSpace(err) && length == int64(last.size) {
 		err = nil // on a full disk, some file systems fail even if all blocks are allocated
 	}
+	if err == nil && len(last.markers) > 0 { // after a failed sync they are readable, but may not be on disk
+		_, err = f.WriteAt(last.markers, int64(last.used-len(last.markers)))
+	}
 	if err == nil {
 		err = f.Sync()
 	}
@@ -267,8 +270,9 @@ type scannedFile struct {
 	end      engine.Position // position after its last intact group
 	head     segmentHeader
 	size     int
-	used     int // bytes that hold valid groups
-	sure     int // bytes that are known to be on disk; set for the last file only
+	used     int    // bytes that hold valid groups
+	sure     int    // bytes that are known to be on disk; set for the last file only
+	markers  []byte // the markers after its last records; set for the last file only
 	groups   int
 	records  int64
 	overhead int64 // bytes of the records other than messages
@@ -503,6 +507,11 @@ func (r *scan) replayGroup(f *scannedFile, off int, h groupHeader, payload []byt
 	}
 	r.end, f.end = h.end(), h.end()
 	f.groups++
+	if h.length > 0 {
+		f.markers = f.markers[:0]
+	} else if last {
+		f.markers = append(f.markers, r.window.at(off, groupHeaderSize)...)
+	}
 	f.overhead += int64(h.length) - (r.state.bodies - bodies)
 	f.records += int64(h.records)
 	if last && h.end() <= r.durable {

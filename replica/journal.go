@@ -228,7 +228,8 @@ func (j *Journal) convert(home string) error {
 	return nil
 }
 
-// Close commits the staged changes if it can do so in time, and ends the journal. A replicated copy stays in its group.
+// Close commits the staged changes and ends the journal. A replicated copy stays in its group. The lack of a quorum is
+// logged and is not an error, because nothing that has been acknowledged depends on it.
 func (j *Journal) Close() error {
 	j.busy <- struct{}{}
 	defer func() { <-j.busy }()
@@ -237,6 +238,10 @@ func (j *Journal) Close() error {
 	}
 	j.closeErr = j.Disk.Close()
 	if g := j.group.Load(); g != nil {
+		if errors.Is(j.closeErr, ErrNoQuorum) { // usual for the last node of a cluster that is being stopped
+			g.logger.Warn("journal closed without a quorum; its unacknowledged changes are not committed", "err", j.closeErr)
+			j.closeErr = nil
+		}
 		g.mu.Lock()
 		j.end(ErrClosed)
 		g.journal = nil
@@ -448,7 +453,7 @@ func (r replicator) Await(p engine.Position) error {
 			if j.Committed() >= p {
 				return nil
 			}
-			return j.cause
+			return j.Err()
 		case <-timeout.C:
 			if g.failing() {
 				return g.log.Err()

@@ -126,6 +126,9 @@ func TestNoQuorum(t *testing.T) {
 		c.isolate("b", false)
 		c.await("recovery", func() bool { return q.Err() == nil && q.Committed() >= p })
 		wantErr(t, "cause", q.Cause(), nil)
+		for _, id := range []string{"c", "b", "a"} {
+			c.stop(id) // the last one has no quorum, which is not an error
+		}
 	})
 }
 

@@ -29,6 +29,7 @@ type election struct {
 
 // campaign is the state of a Journal that waits for the leadership.
 type campaign struct {
+	openedAt time.Time
 	retryAt  time.Time
 	attempts int      // elections in which this copy has stood or voted
 	refusers []uint64 // voters that have rejected the last campaign
@@ -98,7 +99,8 @@ func (g *group) observe(m *pb.Message, flags flags) {
 			return
 		}
 		g.leaderAt, g.votedAt = g.now, time.Time{}
-		if j != nil && j.guest && flags&flagHosted != 0 {
+		// What arrives at first may have been sent before the host ended.
+		if j != nil && j.guest && flags&flagHosted != 0 && !g.within(j.openedAt, 1) {
 			j.end(ErrHosted)
 		}
 	case pb.MsgPreVoteResp:

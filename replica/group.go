@@ -79,7 +79,9 @@ type group struct {
 	lastBatch   uint64 // index of the last applied batch
 	lastChange  uint64 // index of the last configuration change, applied or not
 	adoptedTerm uint64 // term of the last applied adoption
-	tickCommit  [2]uint64
+
+	tickedAt   time.Time
+	tickCommit [2]uint64 // the commit index at the last two ticks
 
 	peers   []*peer
 	dropped int64
@@ -103,7 +105,7 @@ type write struct {
 
 // newGroup restores a group from its log. controls are the log's entries other than batches.
 func newGroup(n *Node, own bool, log *store.Log, controls []store.Entry) (_ *group, err error) {
-	g := &group{n: n, own: own, log: log, storage: storage{log: log}, now: time.Now()}
+	g := &group{n: n, own: own, log: log, storage: storage{log: log}, now: time.Now(), tickedAt: time.Now()}
 	var m meta
 	if g.state, m, err = g.storage.meta(); err != nil {
 		return nil, err
@@ -204,6 +206,7 @@ func (g *group) do(event func()) (err error) {
 
 func (g *group) tick() {
 	g.tickCommit = [2]uint64{g.tickCommit[1], g.commit}
+	g.excusePause()
 	g.closeIdle()
 	if g.role != raft.StateLeader {
 		return
@@ -216,6 +219,28 @@ func (g *group) tick() {
 	g.raft.Tick()
 	if len(g.storage.cache) > 0 && g.tickCommit[0] == g.commit { // idle
 		g.storage.forget(g.applied, 0)
+	}
+}
+
+// excusePause does not count it as the silence of others if this process has not run, and so has asked them nothing.
+func (g *group) excusePause() {
+	pause := g.now.Sub(g.tickedAt) - g.heartbeats(1)
+	if g.tickedAt = g.now; pause <= 0 {
+		return
+	}
+	shift := func(t *time.Time) {
+		if !t.IsZero() {
+			*t = t.Add(min(pause, g.now.Sub(*t)))
+		}
+	}
+	for _, p := range g.peers {
+		shift(&p.answeredAt)
+		for _, l := range p.links {
+			shift(&l.idleFrom)
+		}
+	}
+	if j := g.host(); j != nil {
+		shift(&j.waitingAt)
 	}
 }
 

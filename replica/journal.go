@@ -21,7 +21,7 @@ const maxMembers = 9
 var (
 	errNotElected = fmt.Errorf("%w: this node has not been elected yet; start the nodes that hold the other copies", ErrNoQuorum)
 	errSilent     = fmt.Errorf("%w: too few of its copies are reachable and can write", ErrNoQuorum)
-	errStalled    = fmt.Errorf("%w: its copies answer, but do not finish their writes; check their disks", ErrNoQuorum)
+	errStalled    = fmt.Errorf("%w: its copies answer, but do not finish their writes; check the disks of their nodes", ErrNoQuorum)
 	errCopiesFull = fmt.Errorf("%w: the disks that hold its other copies are full; free disk space on those nodes", engine.ErrStoreFull)
 )
 
@@ -76,7 +76,7 @@ func (g *group) newJournal(guest bool) (j *Journal, err error) {
 			err = ErrNotVoter
 		default:
 			j = newJournal(g.n)
-			j.guest, j.feed = guest, g.log.NewFeed(replicator{j})
+			j.guest, j.openedAt, j.feed = guest, g.now, g.log.NewFeed(replicator{j})
 			j.Disk = j.feed.Disk()
 			j.group.Store(g)
 			g.journal = j
@@ -382,7 +382,7 @@ func (g *group) checkQuorum(j *Journal) {
 	switch {
 	case !c.hasQuorum(g.active):
 		err = errSilent
-	case len(c.Voters) > 1 && len(j.batches) > 0 && !g.within(j.waitingAt, stallAfter):
+	case len(c.Voters) > 1 && (len(j.batches) > 0 || j.due) && !g.within(j.waitingAt, stallAfter):
 		err = errStalled
 	case !c.hasQuorum(func(id uint64) bool { return id == g.Copy || g.active(id) && g.peerOf(id).flags&flagFull == 0 }):
 		err = errCopiesFull

@@ -154,6 +154,31 @@ func TestLeaderAndFollowersSyncInParallel(t *testing.T) {
 	})
 }
 
+func TestOwnPauseIsNoLossOfQuorum(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		q := c.replicated(3)
+		g := c.node("a").group(testHome)
+		wantErr(t, "tick", g.do(func() {
+			g.now = g.now.Add(10 * heartbeat)
+			g.tick()
+			wantErr(t, "quorum", q.quorumErr, nil)
+		}), nil)
+	})
+}
+
+func TestHungDisksAreReported(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		q := c.replicated(3)
+		for _, id := range []string{"b", "c"} {
+			c.disks[id].set(func(d *disk) { d.delay = 30 * heartbeat })
+		}
+		p := q.publish(1, 1)
+		c.await("the error", func() bool { return q.Err() != nil })
+		wantErr(t, "err", q.Err(), errStalled)
+		c.await("recovery", func() bool { return q.Err() == nil && q.Committed() >= p })
+	})
+}
+
 func TestOwnerWithAShortLogIsHandedTheLeadership(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		q := c.replicated(3)

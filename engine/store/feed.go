@@ -159,7 +159,7 @@ func (f *Feed) load() (*engine.StoredParts, error) {
 			return nil, fmt.Errorf("load the store: %w", err)
 		}
 		if lost := state.missing(); lost != (missing{}) {
-			return nil, l.files.damage(runs[0].segment, 0, fmt.Errorf("%w: %s", errLogRecord, lost))
+			return nil, l.files.damage(l.firstSegment(), 0, fmt.Errorf("%w: %s", errLogRecord, lost))
 		}
 		parts := state.parts()
 		parts.Bytes = l.Bytes()

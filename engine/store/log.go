@@ -343,6 +343,13 @@ func (l *Log) Bytes() int64 {
 	return l.d.used
 }
 
+// firstSegment returns the base of the oldest segment.
+func (l *Log) firstSegment() engine.Position {
+	l.d.mu.Lock()
+	defer l.d.mu.Unlock()
+	return l.d.segments[0].base
+}
+
 // addStats adds what the log knows to the statistics of its feed.
 func (l *Log) addStats(s *engine.StoreStats) {
 	d := l.d

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
@@ -174,8 +175,12 @@ func (h homeCalls) call(to string, out any, f func(*api.APIClient) (*http.Respon
 	if from == h.c.self && to == node && term == 0 {
 		return h.c.call(node, out, f)
 	}
+	release := func() {}
+	defer func() { release() }()
 	return h.c.call(node, out, func(cl *api.APIClient) (*http.Response, error) {
-		cl.RequestEditors = append(cl.RequestEditors, func(_ context.Context, r *http.Request) error {
+		cl.RequestEditors = append(cl.RequestEditors, func(ctx context.Context, r *http.Request) error {
+			ctx, release = h.c.whileHosted(ctx, to, node)
+			*r = *r.WithContext(ctx)
 			r.Header.Set(fromHomeHeader, from)
 			r.Header.Set(toHomeHeader, to)
 			r.Header.Set(termHeader, strconv.FormatUint(term, 10))
@@ -183,4 +188,27 @@ func (h homeCalls) call(to string, out any, f func(*api.APIClient) (*http.Respon
 		})
 		return f(cl)
 	})
+}
+
+// hostCheckInterval is how often a slow call checks that it still goes to the right node.
+const hostCheckInterval = 200 * time.Millisecond
+
+// whileHosted returns a context that ends when the node no longer hosts the home. A call to a paused or partitioned host
+// would otherwise hold its client up long after the adoption.
+func (c *Cluster) whileHosted(ctx context.Context, home, node string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	timer := time.AfterFunc(hostCheckInterval, func() {
+		for c.store.Load().View().HostOf(home) == node {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(hostCheckInterval):
+			}
+		}
+		cancel()
+	})
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
 }

@@ -21,6 +21,7 @@ import (
 type hall struct {
 	t     testing.TB
 	wills willBook
+	rows  sync.Map     // by ID: the raftstore.Home of a replicated home
 	skew  atomic.Int64 // of all clocks, ns
 
 	mu      sync.Mutex
@@ -65,6 +66,7 @@ type room struct {
 	h     *hall
 	id    string
 	reg   *Registry
+	guest bool
 	lease atomic.Bool
 	alone atomic.Bool
 
@@ -139,7 +141,12 @@ func (h *hall) open(id string, before *room) *room {
 		},
 		Level:    func() int { return connectingLevel },
 		Minority: RefusePersistent,
-		Now:      func() time.Time { return time.Now().Add(time.Duration(h.skew.Load())) },
+		Home: func(id string) raftstore.Home {
+			row, _ := h.rows.Load(id)
+			home, _ := row.(raftstore.Home)
+			return home
+		},
+		Now: func() time.Time { return time.Now().Add(time.Duration(h.skew.Load())) },
 	})
 	h.mu.Lock()
 	h.rooms[id] = m
@@ -156,7 +163,7 @@ func (h *hall) mark(up ...*room) {
 	for _, m := range up {
 		l, was := h.marks.Up[m.id]
 		if !was || l.Boot != m.reg.o.Boot {
-			l = raftstore.Incarnation{Since: next.Epoch, Boot: m.reg.o.Boot}
+			l = raftstore.Incarnation{Since: next.Epoch, Boot: m.reg.o.Boot, Guest: m.guest}
 		}
 		next.Up[m.id] = l
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,9 +25,7 @@ const adoptionTimeout = time.Minute // generous, for a busy machine
 func startReplicated(t *testing.T, size, copies int, settings map[string]string) *fleet {
 	t.Helper()
 	all := map[string]string{"cluster.replication.copies": fmt.Sprint(copies), "cluster.start_wait": "10s", "zone.external.max_mqueue_len": "0"}
-	for k, v := range settings {
-		all[k] = v
-	}
+	maps.Copy(all, settings)
 	f := newFleet(t, size, all)
 	f.start(f.boxes...)
 	f.awaitCopies(copies, f.boxes...)
@@ -284,7 +283,7 @@ func TestChangeCopies(t *testing.T) {
 
 // TestLeaveWithCopies checks that the sessions of a node that leaves at once stay in the cluster.
 func TestLeaveWithCopies(t *testing.T) {
-	f := startReplicated(t, 3, 3, nil)
+	f := startReplicated(t, 3, 3, map[string]string{"cluster.replication.copies": "auto"})
 	leaver, rest := f.boxes[0], f.boxes[1:]
 	a := f.newAudience(leaver, "news", 5)
 	a.publish(leaver, 10)

@@ -23,6 +23,8 @@ const (
 	copiesDir = "replicas"
 
 	replicationInterval = 250 * time.Millisecond // between two rounds, unless something changes sooner
+	// retiredCopyTimeout gives a guest the time to close its journal, for which it needs the copies.
+	retiredCopyTimeout = 3 * time.Second
 	// unusedCopyTimeout is how long a copy that its home no longer lists is kept. The home's host writes that list within
 	// seconds, so the copy cannot be one that is about to be listed.
 	unusedCopyTimeout = 30 * time.Second
@@ -236,8 +238,8 @@ func (r *Replicator) isUnused(st replica.Status) bool {
 	_, served := v.HomeLiveness().Up[st.Home]
 	timeout := unusedCopyTimeout
 	switch {
-	case row.Retired || !found && st.Adopted:
-		return true
+	case row.Retired || !found && (st.Adopted || st.Last == 0):
+		timeout = retiredCopyTimeout
 	case st.Quorum || found && (!served || slices.ContainsFunc(row.Copies, func(k raftstore.Copy) bool { return k.Node == r.c.self })):
 		delete(r.unused, st.Home)
 		return false

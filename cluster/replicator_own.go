@@ -277,8 +277,8 @@ func (r *Replicator) CheckCaughtUp() error {
 		missing := func(k raftstore.Copy) bool { return !r.c.isMember(k.Node) } // this node may be its replacement
 		return isUp && (slices.ContainsFunc(row.Copies, pending) || slices.ContainsFunc(row.Copies, missing))
 	})
-	if (behind || r.awaitsCopies()) && r.s.HasLeader() && time.Since(r.opened) < catchUpTimeout {
-		return errors.New("the node is still copying replicated sessions")
+	if (behind || r.awaitsCopies() || r.lacksRoutes()) && r.s.HasLeader() && time.Since(r.opened) < catchUpTimeout {
+		return errors.New("the node is still catching up with the replicated sessions of the cluster")
 	}
 	r.caughtUp.Store(true)
 	return nil

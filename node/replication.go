@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // ErrRestart is the failure of a node whose engine may no longer write to its replicated journal, usually because the
@@ -28,9 +30,11 @@ func (n *Node) replicationSettings() cluster.ReplicationSettings {
 		RestartGrace: cfg.Duration("cluster.replication.restart_grace"),
 		ReplaceAfter: cfg.Duration("cluster.replication.replace_after"),
 	}
+	v := n.meta.View()
 	switch {
 	case s.Copies != "":
-	case n.meta.View().ReplicatesByDefault():
+	// Only an explicit setting ends replication. The restore of an old backup, for example, must not.
+	case v.ReplicatesByDefault() || slices.ContainsFunc(v.Homes(), raftstore.Home.Replicated):
 		s.Copies = cluster.AutoCopies
 	default:
 		s.Copies, s.Recommend = "1", replicateNewClusters

@@ -83,6 +83,10 @@ func (c *Cluster) livenessLoop(ctx context.Context) {
 	tick := time.NewTicker(max(c.o.Heartbeat/4, 50*time.Millisecond))
 	defer tick.Stop()
 	term, since := uint64(0), time.Time{}
+	var followed struct { // the last leader other than this node
+		id   string
+		term uint64
+	}
 	for {
 		select {
 		case <-ctx.Done():
@@ -92,6 +96,9 @@ func (c *Cluster) livenessLoop(ctx context.Context) {
 		s := c.store.Load()
 		if !s.Leads() {
 			term = 0
+			if t, id := s.Term(), s.Leader(); id != "" && id != c.self && t == s.Term() {
+				followed.id, followed.term = id, t
+			}
 			continue
 		}
 		now := time.Now()
@@ -101,15 +108,26 @@ func (c *Cluster) livenessLoop(ctx context.Context) {
 		if t := s.Term(); t != term {
 			term, since = t, now
 		}
-		if err := c.writeLiveness(ctx, s, now.Sub(since) > downAfter*c.o.Heartbeat); err != nil && ctx.Err() == nil {
+		mayMarkDown := func(id string) bool {
+			// The direct predecessor has no lease from an earlier leader, and steps down within one interval of losing its
+			// quorum. If its home is replicated, its clients are waiting for the adoption.
+			if id == followed.id && term == followed.term+1 && now.Sub(since) > c.o.Heartbeat {
+				v := s.View()
+				if home, _ := v.Home(v.HomeOf(id)); home.Replicated() {
+					return true
+				}
+			}
+			return now.Sub(since) > downAfter*c.o.Heartbeat
+		}
+		if err := c.writeLiveness(ctx, s, mayMarkDown); err != nil && ctx.Err() == nil {
 			c.log.Debug("cannot update the liveness table", "err", err)
 		}
 	}
 }
 
 // writeLiveness writes a new liveness table if the current one differs from what the heartbeats show. mayMarkDown must
-// be false until all leases that the previous leader granted have expired.
-func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMarkDown bool) error {
+// be false for a node until any lease that a previous leader granted it has expired.
+func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMarkDown func(id string) bool) error {
 	members := s.Members()
 	was := s.View().Liveness()
 	if was.Epoch == 0 && (len(members) < 2 || s.FeatureLevel() < raftstore.LivenessLevel) {
@@ -126,7 +144,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 			up[m.ID] = c.boot
 		case p != nil && p.boot != "" && now.Sub(p.lastReady) <= downAfter*c.o.Heartbeat:
 			up[m.ID] = p.boot
-		case marked && !mayMarkDown:
+		case marked && !mayMarkDown(m.ID):
 			up[m.ID] = before.Boot
 		}
 	}

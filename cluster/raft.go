@@ -76,6 +76,9 @@ func (l *raftLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn
 			return nil, err
 		case <-time.After(redialInterval):
 		}
+		if l.c.store.Load() != nil && !l.c.isMember(string(id)) {
+			break // it has been removed or replaced
+		}
 		if conn, err = l.dialOnce(id, timeout); err == nil {
 			return conn, nil
 		}

@@ -315,3 +315,31 @@ func TestRecoverFromOneCopy(t *testing.T) {
 	f.start(f.others(survivor)...)
 	f.awaitCopies(3, f.boxes...)
 }
+
+// TestEmptyNodeAwaitsCluster checks that a replacement which cannot join yet gives no client an empty session.
+func TestEmptyNodeAwaitsCluster(t *testing.T) {
+	f := startReplicated(t, 3, 3, map[string]string{"cluster.start_wait": "1s"})
+	lost, rest := f.boxes[0], f.boxes[1:]
+	a := f.newAudience(lost, "news", 3)
+	a.publish(lost, 5)
+	f.stop(rest[0])
+	f.destroy(lost)
+	f.start(lost)
+	testkit.Within(t, adoptionTimeout, "the client is rejected", func() bool {
+		err := a.clients[0].enter(lost)
+		if err == nil {
+			t.Fatal("a node that has not joined has accepted a persistent client")
+		}
+		return errors.Is(err, packet.ServerUnavailable)
+	})
+	f.start(rest[0])
+	a.resume(lost)
+	f.awaitCopies(3, f.boxes...)
+	for _, b := range f.boxes { // the last one has no quorum
+		p := b.process
+		f.stop(b)
+		if code, _ := p.Wait(); code != 0 {
+			t.Errorf("%s has exited with code %d", b.name, code)
+		}
+	}
+}

@@ -155,10 +155,24 @@ func (c *Cluster) stopHazard(row raftstore.Home, current []string) string {
 	switch {
 	case !slices.Contains(voters, c.self) || others >= quorumOf(len(voters)):
 		return ""
+	case len(voters) == 1 && c.isDrained():
+		return ""
 	case len(voters) == 1:
 		return "This node has the only copy of its sessions."
 	}
 	return fmt.Sprintf("The sessions of %s would have %d current copies, and a quorum is %d.", c.nameOf(row.Owner), others, quorumOf(len(voters)))
+}
+
+// isDrained reports whether the node's own engine has no sessions and accepts none.
+func (c *Cluster) isDrained() bool {
+	c.mu.Lock()
+	own := c.own
+	c.mu.Unlock()
+	if own == nil || !own.o.Engine.Draining() {
+		return false
+	}
+	_, sessions := own.o.Engine.Sessions(0, 0)
+	return sessions == 0
 }
 
 // keepsMetadataQuorum reports whether the metadata voters other than self that are up are a quorum. A single node has

@@ -291,5 +291,9 @@ func (r *Replicator) Close() error {
 	if r.own != nil {
 		err = r.own.journal.Close()
 	}
+	if errors.Is(err, replica.ErrNoQuorum) { // as for the last node when a whole cluster stops
+		r.c.log.Info("closed the store without a quorum; no acknowledged message is affected", "err", err)
+		err = nil
+	}
 	return errors.Join(err, r.copies.Close())
 }

@@ -231,10 +231,26 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 	return r.maintain(ctx, h, raftstore.Home{ID: h.id, Owner: r.c.self})
 }
 
-// AwaitSafeStart waits until the node can accept clients without risking their messages: its home has its copies, and
-// it knows the subscriptions of all replicated homes. Without a quorum, or without replication, it returns at once.
-func (r *Replicator) AwaitSafeStart(ctx context.Context) error {
-	return pollWhile(ctx, func() bool { return r.s.HasLeader() && (r.awaitsCopies() || r.lacksRoutes()) })
+// CheckSafeStart returns an error until a starting node can accept clients without risking their sessions and messages:
+// it takes part in the registry, its home has its copies, and it knows the subscriptions of all replicated homes. It
+// returns nil in a cluster that keeps one copy.
+func (r *Replicator) CheckSafeStart(ctx context.Context) error {
+	// The cluster's default is not known until the metadata is current.
+	settings := r.c.o.Replication()
+	mayReplicate := settings.Copies != "1" || settings.Recommend
+	switch {
+	case mayReplicate && !r.s.IsMember():
+		return errors.New("the node has not joined its cluster, which may have replicated sessions")
+	case mayReplicate && len(r.s.Members()) > 1 && !r.s.Sync(ctx):
+		return errors.New("the node has not found the leader of its cluster, which may have replicated sessions")
+	case r.awaitsCopies():
+		return errors.New("the node's store has no copies on other nodes yet")
+	case r.lacksRoutes():
+		return errors.New("the node does not know the subscriptions of all replicated sessions yet")
+	case r.Replicated() && !r.c.HasLiveness():
+		return errors.New("the leader has not yet recorded which nodes are up")
+	}
+	return nil
 }
 
 // awaitsCopies reports whether the node's own home is about to be replicated for the first time.

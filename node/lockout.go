@@ -10,8 +10,9 @@ import (
 type lockoutReason uint32
 
 const (
-	authPluginMissing lockoutReason = 1 << iota // see handleMissingPlugins
-	joiningCluster                              // the node has discarded its metadata and does not have the cluster's yet
+	authPluginMissing   lockoutReason = 1 << iota // see handleMissingPlugins
+	joiningCluster                                // the node has discarded its metadata and does not have the cluster's yet
+	awaitingReplication                           // see awaitSafeStart
 )
 
 // lockout is the set of reasons that currently apply.

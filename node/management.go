@@ -88,6 +88,9 @@ func (n *Node) checkReady() error {
 	if n.drain != nil && n.drain.Status() != nil {
 		return errors.New("the node is draining and does not accept clients")
 	}
+	if n.isLockedOut(awaitingReplication) {
+		return errors.New("the node does not accept clients until it is part of its replicated cluster")
+	}
 	if n.replicator != nil {
 		if err := n.replicator.CheckCaughtUp(); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -74,13 +75,46 @@ func (n *Node) homeID() string {
 	return n.replicator.HomeID()
 }
 
-// awaitSafeStart delays the first clients of a node in a replicated cluster, for at most cluster.start_wait.
-func (n *Node) awaitSafeStart(ctx context.Context) {
+// safeStartInterval is the time between two checks whether a starting node may accept clients.
+const safeStartInterval = 50 * time.Millisecond
+
+// awaitSafeStart delays the first clients of a node in a replicated cluster, for at most cluster.start_wait. After that,
+// a node with a new home rejects clients until it is safe, because it would give them empty sessions and acknowledge
+// messages that reach no subscriber. Any other node has the cluster's subscriptions in its store.
+func (n *Node) awaitSafeStart(ctx, background context.Context, isNew bool) {
+	await := func(ctx context.Context) error {
+		for {
+			err := n.replicator.CheckSafeStart(ctx)
+			if err == nil {
+				if n.cluster.HasLiveness() { // followRegistry may not have noticed yet
+					n.engine.SetHomes(n.registry)
+				}
+				return nil
+			}
+			select {
+			case <-ctx.Done():
+				return err
+			case <-time.After(safeStartInterval):
+			}
+		}
+	}
 	timeout := n.Config().Duration("cluster.start_wait")
+	if !n.meta.HasLeader() { // the start has already waited for one
+		timeout = 0
+	}
 	n.supervisor.Extend(timeout + host.ExtendBy)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if errors.Is(n.replicator.AwaitSafeStart(ctx), context.DeadlineExceeded) {
-		n.log.Warn("accepting clients before this node has its copies and a link to every other node")
+	err := await(ctx)
+	if err == nil || !isNew {
+		return
 	}
+	n.log.Warn("rejecting clients until the node is part of its replicated cluster", "reason", err)
+	n.setLockout(awaitingReplication, true)
+	n.background.Go(func() {
+		if await(background) == nil {
+			n.setLockout(awaitingReplication, false)
+			n.log.Warn("accepting clients: the node is part of its replicated cluster")
+		}
+	})
 }

@@ -160,7 +160,7 @@ func (c *Cluster) stopHazard(row raftstore.Home, current []string) string {
 	case len(voters) == 1:
 		return "This node has the only copy of its sessions."
 	}
-	return fmt.Sprintf("The sessions of %s would have %d current copies, and a quorum is %d.", c.nameOf(row.Owner), others, quorumOf(len(voters)))
+	return fmt.Sprintf("The sessions of %s would have only %d of the %d current copies that a quorum needs.", c.nameOf(row.Owner), others, quorumOf(len(voters)))
 }
 
 // isDrained reports whether the node's own engine has no sessions and accepts none.

@@ -45,6 +45,9 @@ func (s *Store) commitHintLoop(ctx context.Context) {
 // writeCommitHint writes the current commit index. A stale or missing hint only makes the next start show older
 // metadata. The caller holds restartMu.
 func (s *Store) writeCommitHint(r *instance) {
+	if s.View().UsesHomes() {
+		_ = s.dir.raiseFormat(homesFormat) // the next call tries again, and only an error message depends on it
+	}
 	at := r.raft.CommitIndex()
 	if at <= r.hinted {
 		return

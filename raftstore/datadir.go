@@ -24,11 +24,16 @@ import (
 //	raft/       log, votes and snapshots
 const dirFormat = 1
 
+// homesFormat replaces dirFormat once the metadata has a table of homes. Earlier releases then refuse the directory with
+// a clear message, instead of failing on a log entry that they cannot read.
+const homesFormat = 2
+
 // dataDir is a data directory that this process has locked.
 type dataDir struct {
 	path   string
 	lock   *os.File
 	nodeID string
+	format int // guarded by Store.restartMu
 	seal   atomic.Pointer[sealer]
 }
 
@@ -96,9 +101,22 @@ func (d *dataDir) checkFormat() error {
 	switch {
 	case err != nil || n < 1:
 		return fmt.Errorf("%s does not contain a format version: check that %s is a Lacewing data directory", filepath.Join(d.path, "format"), d.path)
-	case n > dirFormat:
-		return fmt.Errorf("%w: format %d, but this release supports up to %d: %s", ErrNewer, n, dirFormat, d.path)
+	case n > homesFormat:
+		return fmt.Errorf("%w: format %d, but this release supports up to %d: %s", ErrNewer, n, homesFormat, d.path)
 	}
+	d.format = n
+	return nil
+}
+
+// raiseFormat records that the directory needs a release that supports the given format.
+func (d *dataDir) raiseFormat(format int) error {
+	if format <= d.format {
+		return nil
+	}
+	if err := atomicfile.WriteFile(filepath.Join(d.path, "format"), []byte(strconv.Itoa(format)+"\n"), 0o600); err != nil {
+		return err
+	}
+	d.format = format
 	return nil
 }
 

@@ -106,6 +106,17 @@ func TestHomeOutlivesItsOwner(t *testing.T) {
 	}
 }
 
+func TestHomesRaiseDirectoryFormat(t *testing.T) {
+	s := openWithMembers(t)
+	if err := errors.Join(s.PutHome(t.Context(), Home{ID: "a", Owner: "a", Host: "a", Copies: voters("a")}), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	s = open(t, Options{Dir: s.dir.path})
+	if _, found := s.View().Home("a"); !found || s.dir.format != homesFormat {
+		t.Errorf("after a restart: found the row = %v, format %d; want the row and format %d", found, s.dir.format, homesFormat)
+	}
+}
+
 func TestHomesNeedFeatureLevel(t *testing.T) {
 	s := open(t, Options{})
 	id := s.NodeID()

@@ -453,7 +453,7 @@ func TestDirectory(t *testing.T) {
 		want    error
 		text    string
 	}{
-		{"newer format", func(t *testing.T, dir string) { write(t, dir, "format", "2\n") }, ErrNewer, "format 2"},
+		{"newer format", func(t *testing.T, dir string) { write(t, dir, "format", "3\n") }, ErrNewer, "format 3"},
 		{"no format", func(t *testing.T, dir string) { write(t, dir, "format", "hello") }, nil, "does not contain a format version"},
 		{"short key", func(t *testing.T, dir string) { write(t, dir, "seal.key", "x") }, nil, "has 1 bytes"},
 		{"a file in the way", func(t *testing.T, dir string) { write(t, dir, "raft", "x") }, nil, "raft"},

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -50,8 +49,7 @@ func start(t *testing.T, settings ...string) *node.Node {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		// The last node of a replicated cluster has no quorum for its final commit.
-		if err := n.Close(ctx); err != nil && !errors.Is(err, engine.ErrNoQuorum) {
+		if err := n.Close(ctx); err != nil {
 			t.Error(err)
 		}
 	})

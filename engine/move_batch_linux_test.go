@@ -14,7 +14,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 )
 
-// liveCluster is a fabric whose engines, stores and links run by themselves, on the real clock.
+// liveCluster is a fabric whose engines, stores and links run by themselves. Its clock stands still, so that a busy
+// machine cannot make a link miss its keep-alive.
 type liveCluster struct {
 	*fabric
 	b   *testing.B
@@ -39,10 +40,11 @@ func (s *signaling) Write(bufs [][]byte) (int, error) {
 
 func newLiveCluster(b *testing.B, ctx context.Context, size int, batches bool) *liveCluster {
 	c := &liveCluster{b: b, ctx: ctx, fabric: &fabric{books: newBooks(), batches: batches, engines: make([]*engine.Engine, size), lives: make([]life, size)}}
+	start := time.Now()
 	for i := range size {
 		w := &world{id: fmt.Sprint("n", i), m: store.NewMemory(true)}
 		var err error
-		if w.e, err = engine.New(engine.Options{ID: w.id, Store: w.m, Replicated: batches}); err != nil {
+		if w.e, err = engine.New(engine.Options{ID: w.id, Store: w.m, Replicated: batches, Now: func() time.Time { return start }}); err != nil {
 			b.Fatal(err)
 		}
 		if w.l, err = w.e.AddListener(engine.ListenerOptions{Name: "external", Protocol: "mqtt:tcp"}); err != nil {

@@ -25,6 +25,8 @@ const (
 	testHome  = "home/1"
 	ownDir    = "/data/store"
 	copiesDir = "/data/replicas"
+
+	copyOfHome = copiesDir + "/home%2F1.copy"
 )
 
 // cluster is a set of nodes on a simulated network. Its methods are called from the test's goroutine, inside a bubble.

@@ -83,8 +83,9 @@ type group struct {
 	tickedAt   time.Time
 	tickCommit [2]uint64 // the commit index at the last two ticks
 
-	peers   []*peer
-	dropped int64
+	peers     []*peer
+	dropped   int64
+	essential bool // the leader's last message had flagEssential
 
 	election
 	journal *Journal // from newJournal until its Close

@@ -357,7 +357,7 @@ func TestLostCopyReturnsWithANewID(t *testing.T) {
 		"wiped": func(c *cluster, _ *disk) { c.wipe("b") },
 		"damaged": func(c *cluster, _ *disk) {
 			d := c.disks["b"]
-			d.names[d.segments(copiesDir + "/home%2F1.copy")[0]].data[200] ^= 1
+			d.names[d.segments(copyOfHome)[0]].data[200] ^= 1
 		},
 		"restored from a backup": func(c *cluster, earlier *disk) { c.disks["b"] = earlier },
 	} {
@@ -530,6 +530,32 @@ func TestFullDisks(t *testing.T) {
 			}
 			c.commit(q, 1, 1)
 			c.await("cleaning", func() bool { return q.Err() == nil })
+		})
+	})
+	t.Run("all, and cleaning needs the last spares", func(t *testing.T) {
+		scenario(t, 3, func(t *testing.T, c *cluster) {
+			q := setUp(c)
+			q.live.Add(1 << 30) // nothing is cleaned for now
+			q.publish(40<<10, 1)
+			garbage := func() {
+				p := q.PutSession(1, &engine.StoredSession{ClientID: "client", Expiry: 1, Seq: 1, Username: string(make([]byte, 1000)), HasUsername: true})
+				q.Want(p)
+				c.await("commit", func() bool { return q.Committed() >= p })
+			}
+			for range 100 {
+				garbage()
+			}
+			for _, d := range c.disks {
+				d.set(func(d *disk) { d.taken = d.free() })
+			}
+			for files := len(c.disks["b"].segments(copyOfHome)); len(c.disks["b"].segments(copyOfHome)) == files; {
+				garbage()
+			}
+			for range 40 { // most of the first spare
+				garbage()
+			}
+			q.live.Add(-1 << 30)
+			c.await("cleaning", func() bool { return q.Stats().Rewrites > 40<<10 && !errors.Is(q.Err(), ErrNoQuorum) })
 		})
 	})
 	t.Run("one follower starts anew", func(t *testing.T) {

@@ -22,7 +22,11 @@ import (
 // TestSimulation runs one home under random faults. LACEWING_REPLICA_RUNS sets the number of runs, and
 // LACEWING_REPLICA_SEED the first seed. A seed fixes the random choices, but not the order of goroutines.
 func TestSimulation(t *testing.T) {
-	first, runs := envNumber(t, "LACEWING_REPLICA_SEED", 1), envNumber(t, "LACEWING_REPLICA_RUNS", 12)
+	runs := uint64(12)
+	if testing.Short() {
+		runs = 2
+	}
+	first, runs := envNumber(t, "LACEWING_REPLICA_SEED", 1), envNumber(t, "LACEWING_REPLICA_RUNS", runs)
 	total := counts{}
 	for seed := first; seed < first+runs && !t.Failed(); seed++ {
 		testkit.Bubble(t, func(t *testing.T) {

@@ -101,7 +101,9 @@ func (g *group) route(id uint64) (*link, *peer) {
 
 func (g *group) flags() (f flags) {
 	if j := g.journal; j != nil && j.cause == nil && g.role == raft.StateLeader {
-		f |= flagHosted
+		if f |= flagHosted; j.quorumErr != nil && g.log.Cleaning() {
+			f |= flagEssential
+		}
 	}
 	if g.adopted || g.config().Adopted {
 		f |= flagAdopted
@@ -423,6 +425,10 @@ func (g *group) noteFlags(p *peer, f flags) {
 // receive passes a message to raft.
 func (g *group) receive(p *peer, m *pb.Message) {
 	g.observe(m, p.flags)
+	if essential := p.flags&flagEssential != 0; essential != g.essential && m.GetFrom() == g.leader {
+		g.essential = essential
+		g.log.SetEssential(essential)
+	}
 	switch kind := m.GetType(); {
 	case raft.IsResponseMsg(kind):
 		p.answeredAt = g.now

@@ -33,10 +33,11 @@ const (
 type flags uint8
 
 const (
-	flagHosted  flags = 1 << iota // it leads, and runs an engine or is about to
-	flagAdopted                   // it knows that an adoption is committed
-	flagFailing                   // its writes fail
-	flagFull                      // it is writing into its disk reserve
+	flagHosted    flags = 1 << iota // it leads, and runs an engine or is about to
+	flagAdopted                     // it knows that an adoption is committed
+	flagFailing                     // its writes fail
+	flagFull                        // it is writing into its disk reserve
+	flagEssential                   // it is cleaning, and needs followers that are short of space to commit that
 )
 
 // hello opens a connection for one group.

@@ -238,6 +238,21 @@ func (l *Log) Written() engine.Position { return l.d.Committed() }
 // into its reserve.
 func (l *Log) Err() error { return l.d.Err() }
 
+// Cleaning reports whether the log's feed is in a cleaning step.
+func (l *Log) Cleaning() bool {
+	l.d.mu.Lock()
+	defer l.d.mu.Unlock()
+	return l.d.cleaning
+}
+
+// SetEssential lets the log use its last spare file, or stops that. It is for a cleaning step of another copy that cannot
+// be committed without this one.
+func (l *Log) SetEssential(essential bool) {
+	l.d.mu.Lock()
+	defer l.d.mu.Unlock()
+	l.d.essential = essential
+}
+
 // State returns the state that is on disk. The caller must not modify its Meta.
 func (l *Log) State() LogState {
 	l.mu.Lock()

@@ -142,7 +142,7 @@ func (d *Disk) allocate(path string, need int64) (int64, error) {
 	d.readFree()
 	d.mu.Lock()
 	surplus := len(d.spares) > reserveSegments || !d.withinLimit()
-	essential := d.booting || d.cleaning || d.dropped < d.discard
+	essential := d.booting || d.cleaning || d.essential || d.dropped < d.discard
 	d.mu.Unlock()
 	d.freeAt = time.Time{} // the allocation makes the reading stale
 

@@ -174,6 +174,7 @@ type Disk struct {
 	failing    bool            // the last write failed
 	stuck      bool            // it failed for lack of space
 	pressed    bool            // another copy of the log is short of space
+	essential  bool            // see Log.SetEssential
 	compaction *compaction     // requested by the cleaner
 	triedLive  int64           // live bytes at the last compaction since the store got stuck; -1 if there was none
 }

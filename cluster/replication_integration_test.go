@@ -343,3 +343,25 @@ func TestEmptyNodeAwaitsCluster(t *testing.T) {
 		}
 	}
 }
+
+// TestNewHomeWithNodeDown checks that two running nodes both serve clients, even if one of them has a new home.
+func TestNewHomeWithNodeDown(t *testing.T) {
+	f := startReplicated(t, 3, 3, map[string]string{"cluster.start_wait": "1s", "cluster.replication.restart_grace": "1s"})
+	returned, down, other := f.boxes[0], f.boxes[1], f.boxes[2]
+	a := f.newAudience(returned, "news", 3)
+	a.publish(returned, 5)
+	f.kill(returned)
+	f.awaitReplication(other, "the home is retired", func(r api.Replication) bool { return len(r.Homes) == 2 })
+	f.kill(down)
+	f.start(returned)
+	a.resume(returned)
+	a.publish(returned, 5)
+	f.start(down)
+	f.awaitCopies(3, f.boxes...)
+	a.resume(down)
+	for _, b := range f.boxes {
+		if strings.Contains(b.log.String(), "record the adoption: already exists") {
+			t.Errorf("%s has tried to adopt a retired home", b.name)
+		}
+	}
+}

@@ -126,7 +126,7 @@ func (r *Replicator) accept(conn net.Conn, from Hello) {
 // quorum, and then marks the node ready.
 func (r *Replicator) Start(h *Home) {
 	ctx, stop := context.WithCancel(r.c.ctx)
-	r.stop, r.own.home = stop, h
+	r.stop, r.own.home, r.own.isNew = stop, h, len(h.o.Engine.Links()) == 0
 	j := r.own.journal
 	open := func() {
 		h.Open()

@@ -23,6 +23,7 @@ type hosted struct {
 	id      string
 	journal *replica.Journal
 	home    *Home
+	isNew   bool // see Replicator.HasNewHome
 
 	placed    []string             // the nodes of the last call of SetCopies
 	tooSmall  time.Time            // since when the cluster has had too few members, or zero
@@ -96,8 +97,12 @@ func (r *Replicator) placeCopies(h *hosted, st replica.Status) []string {
 		k.overdue = !k.up && r.c.silence(m.ID) > max(settings.ReplaceAfter, downAfter*r.c.o.Heartbeat)
 		candidates = append(candidates, k)
 	}
-	// With two copies, the loss of either node would stop the home.
-	if nodes := place(h.id, r.c.self, n, candidates); slices.Contains(nodes, r.c.self) && (n == 1 || len(nodes) >= 3) {
+	// With two copies, the loss of either node stops the home. That is better only than a new home that serves nobody.
+	least := min(n, 3)
+	if h.isNew && len(holders) == 1 && time.Since(r.opened) > downAfter*r.c.o.Heartbeat {
+		least = min(n, 2)
+	}
+	if nodes := place(h.id, r.c.self, n, candidates); slices.Contains(nodes, r.c.self) && len(nodes) >= least {
 		return nodes
 	}
 	return holders

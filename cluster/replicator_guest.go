@@ -42,7 +42,7 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 		v = r.s.View()
 	}
 	liveness := v.HomeLiveness()
-	if _, served := liveness.Up[st.Home]; served || !found || liveness.Epoch == 0 || !row.Adopted && !row.Replicated() {
+	if _, served := liveness.Up[st.Home]; served || !found || row.Retired || liveness.Epoch == 0 || !row.Adopted && !row.Replicated() {
 		delete(r.vacancies, st.Home)
 		return
 	}

@@ -40,6 +40,9 @@ func (r *Replicator) Journal() *replica.Journal { return r.own.journal }
 // HomeID returns the ID of the node's own home.
 func (r *Replicator) HomeID() string { return r.own.id }
 
+// HasNewHome reports whether the node's home had never had a link to another when Start was called.
+func (r *Replicator) HasNewHome() bool { return r.own.isNew }
+
 // Replicated reports whether the node's own journal has copies on other nodes.
 func (r *Replicator) Replicated() bool { return len(r.otherHolders(r.statusOf(r.own.id))) > 0 }
 
@@ -243,6 +246,8 @@ func (r *Replicator) CheckSafeStart(ctx context.Context) error {
 		return errors.New("the node has not joined its cluster, which may have replicated sessions")
 	case mayReplicate && len(r.s.Members()) > 1 && !r.s.Sync(ctx):
 		return errors.New("the node has not found the leader of its cluster, which may have replicated sessions")
+	case settings.Recommend && len(r.s.Members()) > 1 && !r.s.View().OriginRecorded():
+		return errors.New("the new cluster has not recorded its defaults yet")
 	case r.awaitsCopies():
 		return errors.New("the node's store has no copies on other nodes yet")
 	case r.lacksRoutes():

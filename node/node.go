@@ -176,11 +176,10 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
-		isNew := len(n.engine.Links()) == 0 // the home has never been part of a cluster
 		n.replicator.Start(n.home)
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
-		n.awaitSafeStart(ctx, background, isNew)
+		n.awaitSafeStart(ctx, background)
 	}
 	if err := n.listeners.Serve(); err != nil {
 		return err

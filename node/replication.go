@@ -81,7 +81,7 @@ const safeStartInterval = 50 * time.Millisecond
 // awaitSafeStart delays the first clients of a node in a replicated cluster, for at most cluster.start_wait. After that,
 // a node with a new home rejects clients until it is safe, because it would give them empty sessions and acknowledge
 // messages that reach no subscriber. Any other node has the cluster's subscriptions in its store.
-func (n *Node) awaitSafeStart(ctx, background context.Context, isNew bool) {
+func (n *Node) awaitSafeStart(ctx, background context.Context) {
 	await := func(ctx context.Context) error {
 		for {
 			err := n.replicator.CheckSafeStart(ctx)
@@ -106,7 +106,7 @@ func (n *Node) awaitSafeStart(ctx, background context.Context, isNew bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := await(ctx)
-	if err == nil || !isNew {
+	if err == nil || !n.replicator.HasNewHome() {
 		return
 	}
 	n.log.Warn("rejecting clients until the node is part of its replicated cluster", "reason", err)

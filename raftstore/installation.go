@@ -17,6 +17,12 @@ func (v View) Upgraded() bool {
 	return v.s.users.len()+v.s.apps.len() > 0
 }
 
+// OriginRecorded reports whether [Store.RecordOrigin] has been called on any node.
+func (v View) OriginRecorded() bool {
+	_, recorded := v.s.states.get(pairKey(Cluster, upgradedName))
+	return recorded
+}
+
 // replicatesName is a pseudo-plugin like upgradedName. It is recorded for a new installation that replicates by default.
 const replicatesName = "$replicates"
 
@@ -31,8 +37,7 @@ func (v View) ReplicatesByDefault() bool {
 func (s *Store) RecordReplicationDefault(ctx context.Context, oldDir bool) error {
 	isNew := func() bool {
 		v := s.View()
-		_, recorded := v.s.states.get(pairKey(Cluster, upgradedName))
-		return !oldDir && !recorded && !v.Upgraded() && !v.ReplicatesByDefault()
+		return !oldDir && !v.OriginRecorded() && !v.Upgraded() && !v.ReplicatesByDefault()
 	}
 	if !isNew() {
 		return nil

@@ -62,14 +62,6 @@ groups:
           summary: Lacewing node {{ $labels.instance }} sees replicated sessions that no node serves
           description: Their clients cannot connect. Run `lacewing ctl cluster status`, and check that a quorum of the copies is reachable.
 
-      - alert: LacewingReplicationRecommended
-        expr: lacewing_alarms{name="replication_recommended"} > 0
-        for: 1h
-        labels: {severity: info}
-        annotations:
-          summary: Lacewing node {{ $labels.instance }} stores its sessions on one disk only
-          description: Run `lacewing ctl config set cluster.replication.copies 3`, so that sessions survive the loss of a node.
-
   - name: lacewing-messages
     rules:
       - alert: LacewingQueuesOverflowing

@@ -32,7 +32,7 @@ func TestGranted(t *testing.T) {
 		want   packet.ReasonCode
 		may    string // of a/c, b/c and dev/ann/x
 	}{
-		{plugintest.ManualPage(t, "auth-http.md", "Rights in the login response").Typed[0], packet.Success, "dev/ann/x"},
+		{plugintest.ManualPage(t, "auth-http.md", "Access rules in the login response").Typed[0], packet.Success, "dev/ann/x"},
 		{`{"result":"allow"}`, packet.Success, ""},
 		{`{"result":"allow","is_superuser":true}`, packet.Success, "a/c b/c dev/ann/x"},
 		{`{"result":"allow","acl":[{"permission":"allow","action":"publish","topic":"a/${clientid}"}]}`, packet.Success, "a/c"},

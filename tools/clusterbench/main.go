@@ -1,10 +1,10 @@
 //go:build linux
 
 // Command clusterbench measures the cost of running Lacewing as a cluster: failover times, messages between nodes,
-// joining with many routes, and the memory and time per route, client and API page. It starts nodes built from this
-// source tree on loopback, and runs the Go benchmarks of the cluster code.
+// joining with many routes, resuming the sessions of a lost node, and the memory and time per route, client and API
+// page. It starts nodes built from this source tree on loopback, and runs the Go benchmarks of the cluster code.
 //
-//	go run ./tools/clusterbench [-rounds 3] [-seconds 1.5] [-routes 1000000] [-parts faults,forward,join,inside]
+//	go run ./tools/clusterbench [-rounds 3] [-seconds 1.5] [-routes 1000000] [-sessions 100000] [-parts faults,forward,join,resume,inside]
 //
 // README.md describes the parts, and docs/performance.md has the results.
 package main
@@ -32,6 +32,7 @@ type bench struct {
 	rounds          int
 	seconds         time.Duration
 	routes          int
+	sessions        int
 	work            string // directory for the binaries and the nodes' data
 	program, mqload string
 }
@@ -41,11 +42,12 @@ func main() {
 	rounds := flag.Int("rounds", 3, "number of rounds for each measurement")
 	seconds := flag.Float64("seconds", 1.5, "length of each messaging round, in seconds")
 	routes := flag.Int("routes", 1_000_000, "number of routes in the cluster when a node joins")
-	parts := flag.String("parts", "faults,forward,join,inside", "comma-separated parts to run")
+	sessions := flag.Int("sessions", 100_000, "number of persistent sessions on the node that is lost")
+	parts := flag.String("parts", "faults,forward,join,resume,inside", "comma-separated parts to run")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	b := &bench{ctx: ctx, rounds: *rounds, seconds: time.Duration(*seconds * float64(time.Second)), routes: *routes}
+	b := &bench{ctx: ctx, rounds: *rounds, seconds: time.Duration(*seconds * float64(time.Second)), routes: *routes, sessions: *sessions}
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "clusterbench:", err)
 		os.Exit(1)
@@ -56,7 +58,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	all := []struct {
 		name string
 		run  func() error
-	}{{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"inside", b.inside}}
+	}{{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"inside", b.inside}}
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a struct {
 			name string
@@ -67,8 +69,8 @@ func (b *bench) run(dir string, parts []string) (err error) {
 			return fmt.Errorf("-parts: unknown part %q", p)
 		}
 	}
-	if b.rounds < 1 || b.seconds <= 0 || b.routes < 1 {
-		return errors.New("-rounds, -seconds and -routes must be positive")
+	if b.rounds < 1 || b.seconds <= 0 || b.routes < 1 || b.sessions < 1 {
+		return errors.New("-rounds, -seconds, -routes and -sessions must be positive")
 	}
 	if b.work, err = os.MkdirTemp(dir, "clusterbench-"); err != nil {
 		return err

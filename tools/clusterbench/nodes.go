@@ -32,6 +32,7 @@ type node struct {
 	mqtt, http, link string // addresses
 	dir              string
 	seeds            string           // empty for a standalone node
+	copies           int              // cluster.replication.copies
 	process          *testkit.Process // nil while the node does not run
 	output           testkit.Log      // output of all its processes
 }
@@ -56,7 +57,7 @@ func (b *bench) prepare(size, seeds int) (nodes []*node, err error) {
 	}
 	var list []string
 	for i := range size {
-		n := &node{name: fmt.Sprintf("n%d@127.0.0.1", i+1), dir: filepath.Join(dir, fmt.Sprint("n", i+1))}
+		n := &node{name: fmt.Sprintf("n%d@127.0.0.1", i+1), dir: filepath.Join(dir, fmt.Sprint("n", i+1)), copies: 1}
 		for _, a := range []*string{&n.mqtt, &n.http, &n.link} {
 			if *a, err = freeAddress(); err != nil {
 				return nil, err
@@ -84,7 +85,8 @@ func (b *bench) start(nodes ...*node) error {
 		if n.seeds == "" {
 			set = append(set, "cluster.listen=off")
 		} else {
-			set = append(set, "cluster.listen="+n.link, "cluster.discovery=static", "cluster.static.seeds="+n.seeds)
+			set = append(set, "cluster.listen="+n.link, "cluster.discovery=static", "cluster.static.seeds="+n.seeds,
+				fmt.Sprint("cluster.replication.copies=", n.copies))
 		}
 		for _, s := range set {
 			args = append(args, "--set", s)

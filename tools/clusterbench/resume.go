@@ -1,0 +1,226 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+)
+
+const (
+	fleetConcurrency = 512 // clients that connect at the same time
+	fleetRetry       = 250 * time.Millisecond
+	fleetTimeout     = 5 * time.Minute
+)
+
+// errRetry is a failed connection attempt that a client would repeat.
+var errRetry = errors.New("not accepted")
+
+// resume measures how long the clients of a lost node wait for their persistent sessions.
+func (b *bench) resume() error {
+	var first, all, restored times
+	for range b.rounds {
+		r, err := b.loseFleet()
+		if err != nil {
+			return err
+		}
+		first, all, restored = append(first, r.first), append(all, r.all), append(restored, r.restored)
+	}
+	fmt.Printf("node with %d persistent sessions lost: first client served after %v, all after %v, copies restored after %v\n",
+		b.sessions, first, all, restored)
+	return nil
+}
+
+// resumeTimes are measured from the loss of the node.
+type resumeTimes struct{ first, all, restored time.Duration }
+
+// loseFleet creates the sessions on one of three nodes, destroys that node, and resumes them on the other two.
+func (b *bench) loseFleet() (r resumeTimes, err error) {
+	nodes, err := b.prepare(3, 3)
+	if err != nil {
+		return r, err
+	}
+	for _, n := range nodes {
+		n.copies = 3
+	}
+	defer func() {
+		kill(nodes...)
+		for _, n := range nodes {
+			if err != nil {
+				err = fmt.Errorf("%w\n--- %s\n%s", err, n.name, n.output.Tail(3000))
+			}
+			err = errors.Join(err, os.RemoveAll(n.dir))
+		}
+	}()
+	if err := b.start(nodes...); err != nil {
+		return r, err
+	}
+	if err := b.awaitCopies(nodes); err != nil {
+		return r, err
+	}
+	lost, left := nodes[0], nodes[1:]
+	if err := b.eachClient(func(i int) error { return createSession(lost.mqtt, i) }); err != nil {
+		return r, fmt.Errorf("create sessions: %w", err)
+	}
+	if err := errors.Join(b.queueMessages(lost), b.settled(nodes), b.awaitCopies(nodes)); err != nil {
+		return r, err
+	}
+
+	begin := time.Now()
+	kill(lost)
+	if err := os.RemoveAll(lost.dir); err != nil {
+		return r, err
+	}
+	var served sync.Once
+	if err := b.eachClient(func(i int) error {
+		err := resumeSession(left[i%len(left)].mqtt, i)
+		if err == nil {
+			served.Do(func() { r.first = time.Since(begin) })
+		}
+		return err
+	}); err != nil {
+		return r, fmt.Errorf("resume sessions (the first after %v): %w", r.first, err)
+	}
+	r.all = time.Since(begin)
+	if err := b.start(lost); err != nil {
+		return r, err
+	}
+	err = b.awaitCopies(nodes)
+	r.restored = time.Since(begin)
+	return r, err
+}
+
+// awaitCopies waits until each node has one home, and every home has all its copies.
+func (b *bench) awaitCopies(nodes []*node) error {
+	if err := b.awaitCluster(nodes...); err != nil {
+		return err
+	}
+	_, err := b.wait("all homes are replicated", fleetTimeout, time.Now(), func() bool {
+		for _, n := range nodes {
+			s, err := n.status()
+			if err != nil || s.Replication == nil || !s.Replication.SafeToStop || len(s.Replication.Homes) != len(nodes) ||
+				slices.ContainsFunc(s.Replication.Homes, func(h api.Home) bool { return h.UnderReplicated || len(h.Copies) != n.copies }) {
+				return false
+			}
+		}
+		return true
+	})
+	return err
+}
+
+// eachClient calls f for every session, and repeats a call that returns errRetry. It stops at the first other error.
+func (b *bench) eachClient(f func(i int) error) error {
+	ctx, cancel := context.WithCancelCause(b.ctx)
+	defer cancel(nil)
+	deadline := time.Now().Add(fleetTimeout)
+	var next atomic.Int64
+	var clients sync.WaitGroup
+	for range fleetConcurrency {
+		clients.Go(func() {
+			for i := int(next.Add(1)) - 1; i < b.sessions && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+				err := f(i)
+				for errors.Is(err, errRetry) && ctx.Err() == nil && time.Now().Before(deadline) {
+					time.Sleep(fleetRetry)
+					err = f(i)
+				}
+				if err != nil {
+					cancel(fmt.Errorf("%s: %w", deviceID(i), err))
+				}
+			}
+		})
+	}
+	clients.Wait()
+	return context.Cause(ctx)
+}
+
+func deviceID(i int) string    { return fmt.Sprint("device-", i) }
+func deviceTopic(i int) string { return fmt.Sprintf("devices/%d/commands", i) }
+
+// connectDevice connects with a persistent session, and reports whether the broker had one.
+func connectDevice(address string, i int) (c *mqtt, present bool, err error) {
+	// The connections are spread over several source addresses, because closed ones keep their ports for a minute.
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+i%250))}}
+	conn, err := d.Dial("tcp", address)
+	if err != nil {
+		return nil, false, err
+	}
+	c = &mqtt{conn, bufio.NewReaderSize(conn, 256)}
+	body, err := c.request((&packet.Connect{Version: packet.V311, ClientID: deviceID(i)}).Append(nil, packet.V311), packet.TypeConnack)
+	if err != nil || len(body) != 2 || body[1] != 0 {
+		conn.Close()
+		return nil, false, fmt.Errorf("%w: CONNACK % x, %v", errRetry, body, err)
+	}
+	return c, body[0] == 1, nil
+}
+
+// disconnect sends DISCONNECT after the packets in last, and closes the connection.
+func (c *mqtt) disconnect(last ...byte) error {
+	_, err := c.Write(append(last, byte(packet.TypeDisconnect)<<4, 0))
+	return errors.Join(err, c.Close())
+}
+
+// createSession leaves an offline session with one subscription.
+func createSession(address string, i int) error {
+	c, _, err := connectDevice(address, i)
+	if err != nil {
+		return err
+	}
+	subscribe := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: deviceTopic(i), QoS: 1}}}
+	_, err = c.request(subscribe.Append(nil, packet.V311), packet.TypeSuback)
+	return errors.Join(err, c.disconnect())
+}
+
+// queueMessages publishes one QoS 1 message to each session.
+func (b *bench) queueMessages(n *node) error {
+	const window = 500
+	c, err := dial(n.mqtt, "commander")
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for from := 0; from < b.sessions; from += window {
+		count := min(window, b.sessions-from)
+		var out []byte
+		for k := range count {
+			p := packet.Publish{Topic: []byte(deviceTopic(from + k)), Payload: make([]byte, 64), QoS: 1, PacketID: uint16(k + 1)}
+			out = p.Append(out, packet.V311)
+		}
+		_, err := c.request(out, packet.TypePuback)
+		for k := 1; k < count && err == nil; k++ {
+			_, err = c.read(packet.TypePuback)
+		}
+		if err != nil {
+			return fmt.Errorf("queue messages: %w", err)
+		}
+	}
+	return nil
+}
+
+// resumeSession connects, and receives and acknowledges the queued message.
+func resumeSession(address string, i int) error {
+	c, present, err := connectDevice(address, i)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if !present {
+		return errors.New("the session is lost")
+	}
+	body, err := c.read(packet.TypePublish)
+	id := 2 + len(deviceTopic(i)) // offset of the packet identifier
+	if err != nil || len(body) < id+2 || string(body[2:id]) != deviceTopic(i) {
+		return fmt.Errorf("the queued message is lost: got %q, %v", body, err)
+	}
+	return c.disconnect(byte(packet.TypePuback)<<4, 2, body[id], body[id+1])
+}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the long versions of the fault-injection suites, and the mutation tests that show that they can fail.
-# Usage: soak.sh [durability] [cluster] [bridge]. The LACEWING_* variables below override the sizes.
+# Usage: soak.sh [durability] [cluster] [losses] [bridge]. The LACEWING_* variables below override the sizes.
 # LACEWING_SOAK_BUSY busy loops run alongside, to expose guarantees that hold only on an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -23,8 +23,14 @@ durability() {
 
 # Several rounds of every fault, five nodes, every start order, clock steps and snapshots.
 cluster() {
-	LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | grep -v '^=== '
+	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | grep -v '^=== '
 	env -u LACEWING_CLUSTER_ROUNDS go run ./conformance/cluster/mutants
+}
+
+# 200 nodes that are lost from a replicated cluster under load, and a run with one copy that must report losses.
+losses() {
+	LACEWING_CLUSTER_LOSSES=${LACEWING_CLUSTER_LOSSES:-200} \
+		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected)$' ./conformance/cluster | grep -v '^=== '
 }
 
 # 100,000 messages in each direction through a bridge with 24 injected faults, and a migration of 10,000 sessions.
@@ -32,5 +38,5 @@ bridge() {
 	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^Test(NoneLostNoneDoubled|MoveUnderTraffic)$' ./conformance/connectors | grep -v '^=== '
 }
 
-[ $# -gt 0 ] || set -- durability cluster bridge
+[ $# -gt 0 ] || set -- durability cluster losses bridge
 for suite in "$@"; do "$suite"; done

@@ -127,7 +127,10 @@ func pause() time.Duration {
 	return 10 * time.Millisecond
 }
 
-// build makes a world of so many nodes.
+// copiesKey is the setting for the number of copies of each journal.
+const copiesKey = "cluster.replication.copies"
+
+// build returns a world of size nodes. They keep one copy unless more says otherwise.
 func build(t *testing.T, size int, program string, pause time.Duration, more map[string]string) *world {
 	t.Helper()
 	needNetwork(t)
@@ -136,7 +139,7 @@ func build(t *testing.T, size int, program string, pause time.Duration, more map
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := map[string]string{"cluster.heartbeat": beat().String()}
+	all := map[string]string{"cluster.heartbeat": beat().String(), copiesKey: "1"}
 	for k, v := range more {
 		all[k] = v
 	}

@@ -66,7 +66,8 @@ type node struct {
 // logged counts how often a text appears in the log.
 func (n *node) logged(text string) int { return strings.Count(n.log.String(), text) }
 
-// newNodes creates one node for each host of the network, without starting it.
+// newNodes creates one node for each host of the network, without starting it. An empty value in more selects the
+// default.
 func newNodes(net *network, dir, program string, more map[string]string) (nodes []*node) {
 	var seeds []string
 	for i := range net.hosts {
@@ -82,6 +83,7 @@ func newNodes(net *network, dir, program string, more map[string]string) (nodes 
 		n.settings["node.name"], n.settings["node.data_dir"] = n.name, n.dir
 		n.settings["listener.tcp.external"], n.settings["dashboard.listener.http"] = n.mqtt(), n.http()
 		maps.Copy(n.settings, more)
+		maps.DeleteFunc(n.settings, func(_, value string) bool { return value == "" })
 		nodes = append(nodes, n)
 	}
 	return nodes

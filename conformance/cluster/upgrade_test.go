@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -18,12 +17,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// before is the release that clusters are upgraded from. Until there is a tag it is the last commit of feature level 1: its nodes know neither
-// marks nor the registry of clients, so the others have to do without as long as one of them is a member.
-const before = "d2a4df263886d61fe60ec280cf245b24fe097b17"
-
-// beforeVersion is what its nodes say of themselves here.
-const beforeVersion = "0.0.9"
+// before is the commit of the release that clusters are upgraded from, and beforeVersion is its version. Its nodes do not
+// replicate sessions.
+const (
+	before        = "beb7be9c2ca18b48567f685a08fee970deaa6287"
+	beforeVersion = "0.1.0"
+)
 
 // unpackBefore puts the files of that release into a folder, from the history of the repository.
 func unpackBefore(dir string) error {
@@ -67,16 +66,12 @@ func buildBefore(t *testing.T) string {
 	if err := unpackBefore(dir); err != nil {
 		testkit.Unavailable(t, err.Error())
 	}
-	if err := os.WriteFile(filepath.Join(dir, "VERSION"), []byte(beforeVersion+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	program := filepath.Join(programDir, "lacewing-before")
 	testkit.Must(t, testkit.GoBuild(testkit.Target{Dir: dir, Package: ".", Static: true}, program))
 	return program
 }
 
-// TestUpgrade replaces the nodes of the release before by this one, one after the other under load: nothing that was acknowledged is lost,
-// metadata stay one copy, and what all members have to know for is not done before all of them do.
+// TestUpgrade performs a rolling upgrade under load, enables replication on the live data, and then loses a node.
 func TestUpgrade(t *testing.T) {
 	if *rounds > 0 {
 		t.Skip("part of the short set")
@@ -84,70 +79,68 @@ func TestUpgrade(t *testing.T) {
 	needNetwork(t)
 	old := buildBefore(t)
 	w := build(t, 3, old, pause(), map[string]string{
-		"cluster.link.suback_wait": "20s", // a busy machine is not what is tried
+		"cluster.link.suback_wait":   "20s", // a busy machine must not let a SUBACK overtake its route
+		"cluster.takeover.wait_home": "5m",  // by default, the earlier release gives an empty session while a home is down
+		copiesKey:                    "",    // the earlier release does not know the key
 	})
-	w.stay()
+	r := newLossRun(w, 3)
+	w.metaClients = metaClients
+	r.pinned.Store(true) // the earlier release can reorder or lose messages when publishers or members of share groups fail over
 	w.must(t, w.open())
-	w.must(t, w.versions(beforeVersion, beforeVersion, beforeVersion))
-	now := version(t)
-	order := w.random.Perm(len(w.nodes))
 	is := []string{beforeVersion, beforeVersion, beforeVersion}
-	replace := func(i int, program, version string) {
-		t.Helper()
-		is[i] = version
-		w.must(t, w.inject(fault{fmt.Sprintf("%s becomes %s", w.nodes[i].name, version), true, func(w *world, _ *faultRun) error {
-			if err := w.nodes[i].stop(); err != nil {
+	w.must(t, w.versions(is...))
+	for _, i := range w.random.Perm(len(w.nodes)) {
+		n := w.nodes[i]
+		is[i] = version(t)
+		w.must(t, w.inject(fault{n.name + " is upgraded", true, func(*world, *faultRun) error {
+			if err := n.stop(); err != nil {
 				return err
 			}
-			w.nodes[i].program = program
-			return w.nodes[i].start()
+			n.program = command(t)
+			return n.start()
 		}}, beat()))
 		w.must(t, w.versions(is...))
 		w.must(t, w.subscriptions(5)) // a SUBACK means the same across releases
+		w.must(t, r.gather())
 	}
-	replace(order[0], command(t), now)
-	w.must(t, w.inject(fault{"somebody has doubts", true, func(w *world, _ *faultRun) error { return w.back(w.nodes[order[0]], old) }}, beat()))
-	replace(order[1], command(t), now)
-	// One of this release leads from now on, while a member does not know all that it does.
-	w.must(t, w.inject(fault{"the last one of the release before restarts", true, func(w *world, _ *faultRun) error {
-		return errors.Join(w.nodes[order[2]].stop(), w.nodes[order[2]].start())
-	}}, beat()))
-	if marked := w.nodes[order[0]].logged("node is marked up") + w.nodes[order[1]].logged("node is marked up"); marked > 0 {
-		t.Errorf("marks were written %d times while a member did not know them", marked)
-	}
-	replace(order[2], command(t), now)
-	w.must(t, w.baseline()) // the release before is smaller
 	w.must(t, w.moves())
-	w.finish(t, "an upgrade", 1000)
+	for _, n := range w.nodes {
+		s, err := n.replication()
+		w.must(t, err)
+		if s.Copies != 1 {
+			t.Errorf("%s wants %d copies after the upgrade, want 1 until the operator asks for more", n.name, s.Copies)
+		}
+	}
+
+	connects := w.connectCounts()
+	testkit.Run(t, exec.Command(command(t), "ctl", "--data-dir", w.nodes[0].dir, "configs", "set", copiesKey, "3"))
+	w.must(t, r.awaitRestored())
+	w.checkConnections("enabling replication", connects)
+	r.pinned.Store(false)
+	w.must(t, w.refuseDowngrade(w.randomNode(), old))
+	w.must(t, r.awaitRestored())
+	r.run(t, 0, lostDisk)
+	r.finish(t)
+	w.metadata.check()
+	w.broken(t)
 }
 
-// back starts a node with the release before: what that cannot read it refuses, in one line, and changes nothing.
-func (w *world) back(n *node, old string) error {
+// refuseDowngrade checks that the earlier release refuses replicated data, and that the node starts again afterward.
+func (w *world) refuseDowngrade(n *node, old string) error {
 	if err := n.stop(); err != nil {
 		return err
 	}
-	is := n.program
+	current := n.program
 	n.program = old
 	if err := n.begin(); err != nil {
 		return err
 	}
-	if err := w.poll("the release before says that it cannot read this", load.Patience, func() (bool, string) {
-		return n.logged("a newer release has written it") > 0, n.log.Tail(1000)
-	}); err != nil {
-		return err
+	if code, err := n.running().Wait(); err != nil || code == 0 {
+		return fmt.Errorf("the earlier release did not refuse the replicated data: exit code %d, %v", code, err)
 	}
-	<-n.running().Done()
 	n.kill()
-	n.program = is
+	n.program = current
 	return n.start()
-}
-
-// stay has no client go from node to node, which the release before does not know.
-func (w *world) stay() {
-	for _, s := range w.roamers {
-		w.audiences = slices.DeleteFunc(w.audiences, func(a *load.Audience) bool { return a == s.Audience })
-	}
-	w.roamers = nil
 }
 
 // version is that of this tree.

@@ -38,6 +38,7 @@ type world struct {
 	willClients      int                  // number of clients with a will so far
 	audiences        []*load.Audience     // the receivers whose deliveries are checked
 	probes           int
+	metaClients      int           // number of clients that write and read metadata
 	slowest          time.Duration // longest recovery after a fault
 	slowestWhat      string
 	base             map[*node]resourceUsage // usage before the load started
@@ -62,7 +63,7 @@ var agreeWithin = 30 * time.Second
 
 // newWorld creates the clients for the given nodes. Nothing runs until open is called.
 func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *world {
-	w := &world{net: net, nodes: nodes, ledger: load.NewLedger(), seed: seed, random: rand.New(rand.NewPCG(seed, 1))}
+	w := &world{net: net, nodes: nodes, ledger: load.NewLedger(), metaClients: metaClients, seed: seed, random: rand.New(rand.NewPCG(seed, 1))}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.metadata = newMetadata(nodes, w.ledger, seed)
 	shared := load.NewAudience("group of all nodes", true)
@@ -204,7 +205,7 @@ func (w *world) open() error {
 	for _, c := range w.groups {
 		w.publish(c)
 	}
-	for k := range metaClients {
+	for k := range w.metaClients {
 		w.tasks.Go(func() { w.metadata.run(w.ctx, k) })
 	}
 	return nil

@@ -40,12 +40,6 @@ var mutations = []mutants.Mutation{
 		Old:  "			if s.hasApplied(index) {",
 		New:  "			if index > 0 {",
 		Test: "TestFaults",
-	}, {
-		Name: "the liveness table is written too early",
-		File: "cluster/liveness.go",
-		Old:  "s.FeatureLevel() < raftstore.LivenessLevel",
-		New:  "s.FeatureLevel() < 0",
-		Test: "TestUpgrade",
 	},
 	{
 		Name: "clients are not claimed in the registry",

@@ -61,6 +61,20 @@ func (p *Place) Wait(ctx context.Context) (string, error) {
 	}
 }
 
+// locate waits for the address that a client connects to next: the one that roam returns, or else the one of place.
+func locate(ctx context.Context, place *Place, roam func() string) (string, error) {
+	if roam == nil {
+		return place.Wait(ctx)
+	}
+	for ctx.Err() == nil {
+		if address := roam(); address != "" {
+			return address, nil
+		}
+		again(ctx)
+	}
+	return "", ctx.Err()
+}
+
 // Conn is one network connection of a client.
 type Conn struct {
 	nc net.Conn
@@ -74,10 +88,38 @@ var errRefused = errors.New("connection refused")
 
 // Connect opens a connection and sends CONNECT. session is the Session Present flag of the CONNACK.
 func Connect(address string, v wire.Version, h Hello) (l *Conn, session bool, err error) {
+	return new(dialer).connect(address, v, h)
+}
+
+// dialer opens the connections of one client, and lets another goroutine abort an attempt.
+type dialer struct {
+	mu      sync.Mutex
+	address string
+	pending net.Conn // waits for its CONNACK
+}
+
+func (d *dialer) track(address string, nc net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.address, d.pending = address, nc
+}
+
+// abort ends the current attempt if it goes to address.
+func (d *dialer) abort(address string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.address == address {
+		d.pending.Close()
+	}
+}
+
+func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, session bool, err error) {
 	nc, err := net.DialTimeout("tcp", address, Patience)
 	if err != nil {
 		return nil, false, err
 	}
+	d.track(address, nc)
+	defer d.track("", nil)
 	l = &Conn{nc: nc, r: bufio.NewReader(nc), v: v}
 	if err = l.Write(h.bytes(v)); err == nil {
 		var p *wire.Packet

@@ -246,6 +246,27 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	a.top[name] = max(a.top[name], n+1)
 }
 
+// Receiver returns an audience that is not an MQTT client, and the function that records a delivery to it. The audience
+// must get every later message under prefix at least once, in any order.
+func (l *Ledger) Receiver(name, prefix string) (a *Audience, deliver func(topic, payload string)) {
+	a = NewAudience(name, true)
+	a.Filters = []*Interest{{Prefix: prefix}}
+	l.subscribed(a.Filters[0])
+	return a, func(topic, payload string) { l.arrive(a, &wire.Packet{Topic: topic, Payload: payload}) }
+}
+
+// Duplicates returns how many deliveries to the audience repeated an earlier one.
+func (l *Ledger) Duplicates(a *Audience) (count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, got := range a.got {
+		for _, times := range got {
+			count += max(0, int(times)-1)
+		}
+	}
+	return count
+}
+
 func (a *Audience) interest(topic string) *Interest {
 	for _, x := range a.Filters {
 		if strings.HasPrefix(topic, x.Prefix) {
@@ -258,9 +279,13 @@ func (a *Audience) interest(topic string) *Interest {
 // Missing returns descriptions of the messages that the audience should have received but has not, and their total
 // count. most limits the number of descriptions. Messages that are not due yet are ignored.
 func (l *Ledger) Missing(a *Audience, most int) (texts []string, count int) {
+	return l.MissingAt(a, most, time.Now())
+}
+
+// MissingAt is Missing for the messages that were sent and due at t. Publishers may therefore keep running.
+func (l *Ledger) MissingAt(a *Audience, most int, t time.Time) (texts []string, count int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := time.Now()
 	for name, s := range l.streams {
 		x := a.interest(s.Topic)
 		if x == nil || x.since == 0 {
@@ -269,7 +294,7 @@ func (l *Ledger) Missing(a *Audience, most int) (texts []string, count int) {
 		got := a.got[name]
 		for n := range s.sent {
 			m := &s.sent[n]
-			if !m.acked || m.at < x.since || x.until != 0 || n < len(got) && got[n] > 0 || m.due.After(now) {
+			if !m.acked || m.at < x.since || x.until != 0 || n < len(got) && got[n] > 0 || m.due.After(t) || m.time.After(t) {
 				continue
 			}
 			if count++; len(texts) < most {

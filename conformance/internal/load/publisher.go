@@ -22,7 +22,10 @@ type Publisher struct {
 	Sources []Source
 	Ledger  *Ledger
 	Place   *Place
+	Roam    func() string // if not nil, replaces Place; see Subscriber.Roam
 	Random  *rand.Rand
+
+	dialer dialer
 
 	mu       sync.Mutex
 	more     *sync.Cond // signaled when the window or the connection state changes
@@ -32,7 +35,10 @@ type Publisher struct {
 	draining bool       // no new messages are sent
 	acked    int        // number of acknowledged messages
 	connects int
-	link     *Conn // the current connection, or nil
+	link     *Conn     // the current connection, or nil
+	at       string    // address of the latest connection
+	accepted time.Time // start of the latest connection
+	served   time.Time // start of the latest connection on which a publication was acknowledged
 }
 
 // Source is a stream with a weight, which determines how often the publisher chooses it.
@@ -63,7 +69,7 @@ func (p *Publisher) Run(ctx context.Context) {
 		p.more.Broadcast()
 	})()
 	for ctx.Err() == nil && !p.Over() {
-		address, err := p.Place.Wait(ctx)
+		address, err := locate(ctx, p.Place, p.Roam)
 		if err != nil {
 			return
 		}
@@ -103,14 +109,41 @@ func (p *Publisher) Connected() bool {
 	return p.link != nil
 }
 
+// Where returns the address that the client is connected to, or "".
+func (p *Publisher) Where() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.link == nil {
+		return ""
+	}
+	return p.at
+}
+
+// Leave gives up a connection or a connection attempt to address, in the middle of whatever is in flight.
+func (p *Publisher) Leave(address string) {
+	p.dialer.abort(address)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.link != nil && p.at == address {
+		p.link.nc.Close()
+	}
+}
+
+// Resumed reports whether a publication has been acknowledged on a connection that was accepted since t.
+func (p *Publisher) Resumed(t time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.served.After(t)
+}
+
 // session connects, and publishes until that connection ends.
 func (p *Publisher) session(ctx context.Context, address string) {
-	l, present, err := Connect(address, p.Version, Hello{ID: p.ID})
+	l, present, err := p.dialer.connect(address, p.Version, Hello{ID: p.ID})
 	if err != nil {
 		return
 	}
 	defer l.nc.Close()
-	if !p.resume(ctx, l, present) {
+	if !p.resume(ctx, l, address, present) {
 		return
 	}
 	done := make(chan struct{})
@@ -129,13 +162,13 @@ func (p *Publisher) session(ctx context.Context, address string) {
 }
 
 // resume resends the PUBLISH and PUBREL packets that were unacknowledged when the previous connection ended.
-func (p *Publisher) resume(ctx context.Context, l *Conn, present bool) bool {
+func (p *Publisher) resume(ctx context.Context, l *Conn, address string, present bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx.Err() != nil {
 		return false
 	}
-	p.link = l
+	p.link, p.at, p.accepted = l, address, time.Now()
 	p.connects++
 	if !present && p.promised {
 		p.Ledger.Broken("%s: the session is gone", p.ID)
@@ -275,6 +308,7 @@ func (p *Publisher) acknowledged(k *wire.Packet) []byte {
 		return nil
 	}
 	p.acked++
+	p.served = p.accepted
 	p.Ledger.Ack(f.source.Stream, f.n, false)
 	if k.Type == wire.TypePubrec {
 		p.released = append(p.released, f)

@@ -31,6 +31,7 @@ type Subscriber struct {
 	holding map[uint16]bool // IDs of delivered QoS 2 messages that await PUBREL
 	owed    []byte          // acknowledgements that are not sent yet
 	owing   int
+	dialer  dialer
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed when one of the fields below changes
@@ -39,7 +40,8 @@ type Subscriber struct {
 	markers  map[string]bool
 	connects int
 	link     *Conn
-	at       string // address of the last accepted connection
+	at       string    // address of the last accepted connection
+	accepted time.Time // start of that connection
 
 	visits  []string // descriptions of a roaming client's latest connections
 	left    *Conn    // the connection that a roaming client has left open
@@ -195,18 +197,19 @@ func (s *Subscriber) Move() {
 	}
 }
 
-// where returns the address to connect to.
-func (s *Subscriber) where(ctx context.Context) (string, error) {
-	if s.Roam == nil {
-		return s.Place.Wait(ctx)
+// Leave gives up a connection or a connection attempt to address, as a client does whose keep-alive has timed out.
+func (s *Subscriber) Leave(address string) {
+	s.dialer.abort(address)
+	if s.Where() == address {
+		s.Move()
 	}
-	for ctx.Err() == nil {
-		if address := s.Roam(); address != "" {
-			return address, nil
-		}
-		again(ctx)
-	}
-	return "", ctx.Err()
+}
+
+// Resumed reports whether the client has been accepted since t.
+func (s *Subscriber) Resumed(t time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.accepted.After(t)
 }
 
 // watch waits until the broker closes the connection that a roaming client has left open.
@@ -236,7 +239,7 @@ func (s *Subscriber) Run(ctx context.Context) {
 		if s.until(ctx, func() bool { return s.online }) != nil {
 			return
 		}
-		address, err := s.where(ctx)
+		address, err := locate(ctx, s.Place, s.Roam)
 		if err != nil {
 			return
 		}
@@ -246,7 +249,7 @@ func (s *Subscriber) Run(ctx context.Context) {
 
 // session connects, and receives messages until that connection ends or the client roams.
 func (s *Subscriber) session(ctx context.Context, address string) {
-	l, present, err := Connect(address, s.Version, Hello{ID: s.ID, Window: s.Window})
+	l, present, err := s.dialer.connect(address, s.Version, Hello{ID: s.ID, Window: s.Window})
 	if err != nil {
 		again(ctx)
 		return
@@ -262,7 +265,7 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 		s.left = nil
 		s.leaving.Go(func() { s.watch(ctx, old, at, address) })
 	}
-	s.link, s.at = l, address
+	s.link, s.at, s.accepted = l, address, time.Now()
 	s.connects++
 	if !s.online || ctx.Err() != nil {
 		s.link = nil

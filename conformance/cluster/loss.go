@@ -1,0 +1,425 @@
+//go:build linux
+
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+)
+
+const (
+	// resumeWithin is how soon clients must work again after a node is lost.
+	resumeWithin = 10 * time.Second
+	// restoreWithin bounds the wait for clients to resume at all, and for the copies to be restored.
+	restoreWithin = 3 * load.Patience
+	// publishDelay is the delay of delayed messages. It exceeds the failure detection time, so some become due before
+	// an adoption and some after it.
+	publishDelay = 5 * time.Second
+	// clockSlack is how early a delayed message may arrive. The broker reads the clock once per round of input, so on a
+	// busy machine a message's delay can begin shortly before the message was sent.
+	clockSlack = 500 * time.Millisecond
+	// retryPause is the shortest time between two connection attempts of a client.
+	retryPause = 50 * time.Millisecond
+)
+
+// lossRun is a world whose nodes are lost together with their disks. Each client prefers the node of its group, and
+// connects to any other node while that one is unavailable.
+type lossRun struct {
+	*world
+	copies   int
+	outbound *outbound     // nil if the nodes have no web hook and no bridge
+	timeout  time.Duration // how long an acknowledged message may take to arrive
+
+	pinned    atomic.Bool // clients wait for their own node
+	scattered atomic.Bool // clients have no preferred node
+
+	lost    int             // nodes that were lost so far
+	resumed []time.Duration // for each failover, the time until the last client worked again
+	witness *witness        // the last acknowledgments of the latest victim
+}
+
+// newLossRun prepares the clients of w for node losses. It must be called before w.open.
+func newLossRun(w *world, copies int) *lossRun {
+	r := &lossRun{world: w, copies: copies, timeout: load.Patience}
+	w.metaClients = 0 // their history would grow too long for the linearizability check
+	for i, c := range w.groups {
+		for _, p := range c.publishers {
+			r.addSource(p, "d/", load.Later)
+		}
+		c.subscriber(w, fmt.Sprint("delayed-", i+1), 5, 2, "d/")
+		for _, p := range c.publishers {
+			p.Roam = r.failover(c.node)
+		}
+		for _, s := range c.subscribers {
+			s.Roam = r.failover(c.node)
+		}
+	}
+	for _, s := range w.roamers {
+		s.Roam = throttle(s.Roam)
+	}
+	return r
+}
+
+// addSource makes p publish under prefix at QoS 1 and 2.
+func (r *lossRun) addSource(p *load.Publisher, prefix string, kind load.Kind) {
+	for qos := byte(1); qos <= 2; qos++ {
+		topic := fmt.Sprintf("%s%s/q%d", prefix, p.ID, qos)
+		s := load.Source{Stream: r.ledger.Stream(strings.ReplaceAll(topic, "/", "-"), topic, qos, kind), Weight: 2}
+		if kind == load.Later {
+			s.Delay, s.Topic = publishDelay-clockSlack, fmt.Sprintf("$delayed/%d/%s", publishDelay/time.Second, topic)
+		}
+		p.Sources = append(p.Sources, s)
+	}
+}
+
+// available returns the nodes that a load balancer would send clients to.
+func (r *lossRun) available() (nodes []*node) {
+	for _, n := range r.nodes {
+		if n.place.Address() != "" && n != r.avoided.Load() {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// failover returns the function with which a client of the node preferred chooses where to connect.
+func (r *lossRun) failover(preferred *node) func() string {
+	random := rand.New(rand.NewPCG(r.seed, r.random.Uint64()))
+	return throttle(func() string {
+		nodes := r.available()
+		switch {
+		case slices.Contains(nodes, preferred) && !r.scattered.Load():
+			return preferred.mqtt()
+		case len(nodes) == 0 || r.pinned.Load():
+			return ""
+		}
+		return nodes[random.IntN(len(nodes))].mqtt()
+	})
+}
+
+// throttle limits how often a client tries to connect.
+func throttle(pick func() string) func() string {
+	var last time.Time
+	return func() string {
+		if time.Since(last) < retryPause {
+			return ""
+		}
+		last = time.Now()
+		return pick()
+	}
+}
+
+// client is a publisher or a subscriber.
+type client interface {
+	Where() string
+	Leave(address string)
+	Resumed(since time.Time) bool
+}
+
+// clientsOf returns the clients of a group that should be connected, by client ID.
+func clientsOf(c *clientGroup) map[string]client {
+	all := map[string]client{}
+	for _, p := range c.publishers {
+		if !p.Over() {
+			all[p.ID] = p
+		}
+	}
+	for _, s := range c.subscribers {
+		if s.Online() {
+			all[s.ID] = s
+		}
+	}
+	return all
+}
+
+// gather returns every client to its preferred node, so that each node has sessions to lose.
+func (r *lossRun) gather() error {
+	return r.poll("the clients are on their own nodes", restoreWithin, func() (bool, string) {
+		var elsewhere []string
+		for _, c := range r.groups {
+			for id, x := range clientsOf(c) {
+				at := x.Where()
+				if at != c.node.mqtt() {
+					elsewhere = append(elsewhere, id)
+				}
+				if at != c.node.mqtt() && at != "" {
+					x.Leave(at)
+				}
+			}
+		}
+		return len(elsewhere) == 0, strings.Join(elsewhere, " ")
+	})
+}
+
+// awaitResumed waits until the clients of the victims and the roaming clients work on other nodes, and records the
+// time since the failure.
+func (r *lossRun) awaitResumed(failure time.Time, victims ...*node) error {
+	for _, s := range r.roamers {
+		s.Move() // otherwise it may stay where it is until the victims' publishers are back
+	}
+	waiting := clientsOf(&clientGroup{subscribers: r.roamers})
+	for _, n := range victims {
+		for id, x := range clientsOf(r.groups[r.index(n)]) {
+			waiting[id] = x
+		}
+	}
+	witnessed := make(chan error, 1)
+	go func() { witnessed <- r.witness.resume(r) }()
+	err := r.poll("the clients have resumed (G10)", restoreWithin, func() (bool, string) {
+		var ids []string
+		for id, x := range waiting {
+			if x.Resumed(failure) {
+				delete(waiting, id)
+			} else {
+				ids = append(ids, id)
+			}
+		}
+		return len(ids) == 0, strings.Join(ids, " ")
+	})
+	err = errors.Join(err, <-witnessed)
+	r.resumed = append(r.resumed, time.Since(failure))
+	return err
+}
+
+// abandon makes all clients give up their connections to a node that no longer responds.
+func (r *lossRun) abandon(n *node) {
+	for _, c := range append(r.groups, &clientGroup{subscribers: r.roamers}) {
+		for _, x := range clientsOf(c) {
+			x.Leave(n.mqtt())
+		}
+	}
+}
+
+// replication returns the node's view of the homes and their copies.
+func (n *node) replication() (api.Replication, error) {
+	s, err := n.status()
+	if err != nil {
+		return api.Replication{}, err
+	}
+	if s.Replication == nil {
+		return api.Replication{}, fmt.Errorf("%s does not report replication", n.name)
+	}
+	return *s.Replication, nil
+}
+
+// awaitRestored waits until all nodes report what an operator would wait for before the next node may fail: one home
+// per node, each with all its copies.
+func (r *lossRun) awaitRestored() error {
+	return r.poll("the copies are restored (G11)", restoreWithin, func() (bool, string) {
+		if ok, missing := isFormed(r.nodes); !ok || r.copies == 1 {
+			return ok, missing
+		}
+		for _, n := range r.nodes {
+			s, err := n.replication()
+			if err != nil {
+				return false, err.Error()
+			}
+			if !s.SafeToStop || s.Copies != r.copies || len(s.Homes) != len(r.nodes) || slices.ContainsFunc(s.Homes, func(h api.Home) bool {
+				return h.State != api.HomeServing || h.UnderReplicated || len(h.Copies) != r.copies
+			}) {
+				return false, fmt.Sprintf("%s reports %+v", n.name, s)
+			}
+		}
+		return true, ""
+	})
+}
+
+// lose runs one kind of loss under load, waits until the cluster has recovered, and checks the deliveries so far.
+func (r *lossRun) lose(l loss, victim *node) error {
+	for _, step := range []func() error{
+		r.gather,
+		func() error { return r.acked(100 + r.random.IntN(200)) },
+		func() error { return l.do(r, victim) },
+		r.awaitRestored,
+		func() error { return r.witness.check(r) },
+		r.checkpoint,
+	} {
+		if err := step(); err != nil {
+			return fmt.Errorf("%s (%s): %w", l.name, victim.name, err)
+		}
+	}
+	return nil
+}
+
+// checkpoint checks that everything acknowledged so far arrives, so that a violation is reported with its cause. The
+// offline subscribers fetch their queues, and then go offline on their own nodes again.
+func (r *lossRun) checkpoint() error {
+	now := time.Now()
+	for _, c := range r.groups {
+		c.late.Come()
+	}
+	for _, a := range r.audiences {
+		var texts []string
+		var count int
+		if testkit.Poll(r.ctx, time.Until(now.Add(r.timeout)), testkit.Check(func() bool {
+			texts, count = r.ledger.MissingAt(a, 5, now)
+			return count == 0
+		})) != nil {
+			r.ledger.Broken("G9: %s: %d acknowledged messages are lost: %s", a.Name, count, strings.Join(texts, ", "))
+		}
+	}
+	err := r.gather()
+	for _, c := range r.groups {
+		c.late.Go()
+	}
+	return err
+}
+
+// settle stops the publishers and checks the remaining deliveries, including the delayed ones.
+func (r *lossRun) settle() {
+	r.world.settle()
+	r.rest(time.Until(r.ledger.LastDue()))
+	if err := r.checkpoint(); err != nil {
+		r.ledger.Broken("%v", err)
+	}
+	r.retained()
+}
+
+// report returns the number of losses and the times to resume.
+func (r *lossRun) report() string {
+	text := fmt.Sprintf("%d nodes lost", r.lost)
+	if times := slices.Sorted(slices.Values(r.resumed)); len(times) > 0 {
+		text += fmt.Sprintf(", clients resumed after %.1f s (%.1f s to %.1f s)",
+			times[len(times)/2].Seconds(), times[0].Seconds(), times[len(times)-1].Seconds())
+	}
+	if r.outbound != nil {
+		text += ", " + r.outbound.report(r.ledger)
+	}
+	return text
+}
+
+// witness is what a node acknowledged immediately before it failed: a new session, its subscription, a retained message
+// that is in flight to that session, and wills. The steady load cannot show such losses, because its sessions are old
+// and its retained messages are overwritten.
+type witness struct {
+	id    string // the client ID, and also the topic
+	conn  *load.Conn
+	wills func()
+}
+
+// prepare makes n acknowledge a new witness. The caller must make n fail, and then call r.witness.wills.
+func (r *lossRun) prepare(n *node) (err error) {
+	if r.outbound != nil {
+		if err := r.outbound.block(r); err != nil {
+			return err
+		}
+	}
+	r.probes++
+	x := &witness{id: fmt.Sprint("witness-", r.probes)}
+	r.witness = x
+	if x.wills, err = r.connectWithWills(n, 2, 2); err != nil {
+		return err
+	}
+	publisher, err := r.admit(n, load.Hello{ID: x.id + "-publisher", Clean: true})
+	if err != nil {
+		return err
+	}
+	defer publisher.Close()
+	if x.conn, err = r.admit(n, load.Hello{ID: x.id}); err != nil {
+		return err
+	}
+	if err := x.conn.Subscribe(x.id, 1); err != nil {
+		return err
+	}
+	return publisher.Publish(x.id, "before", true)
+}
+
+// failed must be called once the prepared node has failed. It returns the time of the failure.
+func (r *lossRun) failed() time.Time {
+	now := time.Now()
+	r.witness.wills()
+	_ = r.witness.conn.Close() // the connection is already broken
+	r.witness.conn = nil
+	if r.outbound != nil {
+		r.outbound.unblock(r.ledger)
+	}
+	return now
+}
+
+// resume connects the witness to any available node, unless that has happened already.
+func (x *witness) resume(r *lossRun) error {
+	if x.conn != nil {
+		return nil
+	}
+	attempts := 0
+	return r.poll(x.id+" has resumed (G10)", restoreWithin, func() (bool, string) {
+		nodes := r.available()
+		attempts++
+		c, present, err := load.Connect(nodes[attempts%len(nodes)].mqtt(), 5, load.Hello{ID: x.id})
+		if err != nil {
+			return false, err.Error()
+		}
+		if x.conn = c; !present {
+			r.ledger.Broken("G9: %s: the session is gone", x.id)
+		}
+		return true, ""
+	})
+}
+
+// check verifies the witness's message, subscription and retained message.
+func (x *witness) check(r *lossRun) error {
+	if x.conn != nil {
+		_ = x.conn.Close() // a later failure may have broken it
+		x.conn = nil
+	}
+	if err := x.resume(r); err != nil {
+		return err
+	}
+	defer x.conn.Close()
+	if err := x.await(x.conn, "before", r.timeout); err != nil {
+		r.ledger.Broken("G9: %s: the in-flight message is lost: %v", x.id, err)
+	}
+	for _, n := range r.nodes {
+		if err := r.poll(n.name+" has the retained message", r.timeout, func() (bool, string) {
+			c, _, err := load.Connect(n.mqtt(), 5, load.Hello{ID: x.id + "-reader", Clean: true})
+			if err != nil {
+				return false, err.Error()
+			}
+			defer c.Close()
+			if err = c.Subscribe(x.id, 1); err == nil {
+				err = x.await(c, "before", 500*time.Millisecond)
+			}
+			return err == nil, fmt.Sprint(err)
+		}); err != nil {
+			r.ledger.Broken("G9: %s: the retained message is lost: %v", x.id, err)
+		}
+	}
+	publisher, err := r.admit(r.randomNode(), load.Hello{ID: x.id + "-publisher", Clean: true})
+	if err != nil {
+		return err
+	}
+	defer publisher.Close()
+	if err := publisher.Publish(x.id, "after", false); err != nil {
+		return err
+	}
+	if err := x.await(x.conn, "after", r.timeout); err != nil {
+		r.ledger.Broken("G9: %s: the subscription is lost: %v", x.id, err)
+	}
+	return nil
+}
+
+// await reads from c until a message with the payload arrives.
+func (x *witness) await(c *load.Conn, payload string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	for {
+		p, err := c.Await(ctx)
+		if err != nil {
+			return err
+		}
+		if p.Topic == x.id && p.Payload == payload {
+			return c.Acknowledge(p)
+		}
+	}
+}

@@ -1,0 +1,259 @@
+//go:build linux
+
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+)
+
+// loss is one way to lose a node. When do returns, all nodes are running and connected again.
+type loss struct {
+	name string
+	do   func(r *lossRun, victim *node) error
+}
+
+// The kinds of loss. LACEWING_CLUSTER_FAULT matches their names.
+var (
+	lostDisk       = loss{"a lost disk", func(r *lossRun, n *node) error { return r.destroy(n) }}
+	replacedAtOnce = loss{"an immediate replacement", (*lossRun).replaceAtOnce}
+	lostInMoves    = loss{"a loss during moves", (*lossRun).destroyDuringMoves}
+	crashed        = loss{"a crash that keeps the disk", (*lossRun).crash}
+	pausedOwner    = loss{"a paused owner returns", (*lossRun).pauseOwner}
+	isolatedOwner  = loss{"a partitioned owner returns", (*lossRun).isolateOwner}
+	adopterDies    = loss{"the adopter dies", (*lossRun).killAdopter}
+	noQuorum       = loss{"no quorum", (*lossRun).killQuorum}
+	twoLost        = loss{"two lost disks", func(r *lossRun, n *node) error {
+		rest := r.others(n)
+		return r.destroy(n, rest[r.random.IntN(len(rest))])
+	}}
+)
+
+// wipe kills the nodes and deletes their data. It returns the time of the failure.
+func (r *lossRun) wipe(victims ...*node) (time.Time, error) {
+	for _, n := range victims {
+		n.kill()
+	}
+	r.lost += len(victims)
+	return r.failed(), each(victims, (*node).wipe)
+}
+
+// destroy loses nodes with their disks, and starts empty ones after the clients have resumed.
+func (r *lossRun) destroy(victims ...*node) error {
+	if err := r.prepare(victims[0]); err != nil {
+		return err
+	}
+	return r.wipeAndReplace(victims...)
+}
+
+func (r *lossRun) wipeAndReplace(victims ...*node) error {
+	failure, err := r.wipe(victims...)
+	if err != nil {
+		return err
+	}
+	if err := r.awaitResumed(failure, victims...); err != nil {
+		return err
+	}
+	return each(victims, (*node).start)
+}
+
+// replaceAtOnce starts the empty node before the others have noticed the loss, as an orchestrator would.
+func (r *lossRun) replaceAtOnce(n *node) error {
+	if err := r.prepare(n); err != nil {
+		return err
+	}
+	failure, err := r.wipe(n)
+	if err != nil {
+		return err
+	}
+	return r.restart(failure, n)
+}
+
+// restart starts a killed node while its clients try to resume.
+func (r *lossRun) restart(failure time.Time, n *node) error {
+	started := make(chan error, 1)
+	go func() { started <- n.start() }()
+	return errors.Join(r.awaitResumed(failure, n), <-started)
+}
+
+// destroyDuringMoves loses a node while sessions move from it, to it and between the other nodes. Only the victim's
+// publishers move, because order is not promised for a publisher that leaves a running node while a subscriber's home
+// is down.
+func (r *lossRun) destroyDuringMoves(n *node) error {
+	if err := r.prepare(n); err != nil {
+		return err
+	}
+	r.scattered.Store(true)
+	defer r.scattered.Store(false)
+	for _, c := range r.groups {
+		for _, s := range c.subscribers {
+			s.Move()
+		}
+	}
+	r.abandon(n)
+	r.rest(r.randomDuration(0, 60*time.Millisecond))
+	return r.wipeAndReplace(n)
+}
+
+// crash kills a node and restarts it on its data, before, during or after the adoption of its home.
+func (r *lossRun) crash(n *node) error {
+	if err := r.prepare(n); err != nil {
+		return err
+	}
+	n.kill()
+	r.lost++
+	failure := r.failed()
+	r.rest(r.randomDuration(0, 5*time.Second))
+	return r.restart(failure, n)
+}
+
+// pauseOwner suspends a node until its clients have resumed elsewhere. It then continues with its old sessions.
+func (r *lossRun) pauseOwner(n *node) error {
+	return r.cutOff(n, n.pause, n.resume)
+}
+
+// isolateOwner partitions a node until its clients have resumed elsewhere.
+func (r *lossRun) isolateOwner(n *node) error {
+	return r.cutOff(n,
+		func() error { return r.net.filter(r.between([]*node{n}, r.others(n), drop)) },
+		func() error { return errors.Join(r.checkMinority(n), r.net.heal()) })
+}
+
+// cutOff makes a node unreachable with begin, waits until its clients have resumed, and calls end.
+func (r *lossRun) cutOff(n *node, begin, end func() error) error {
+	if err := r.prepare(n); err != nil {
+		return err
+	}
+	r.avoided.Store(n)
+	defer r.avoided.Store(nil)
+	if err := begin(); err != nil {
+		return err
+	}
+	r.lost++
+	failure := r.failed()
+	r.rest(time.Second) // the clients keep sending until their keep-alive times out
+	r.abandon(n)
+	return errors.Join(r.awaitResumed(failure, n), end())
+}
+
+// killAdopter loses a node, and kills the node that adopts its home. The adopter also loses its disk if the cluster
+// tolerates two losses. Otherwise it is restarted, and the clients have to wait for that.
+func (r *lossRun) killAdopter(n *node) error {
+	if err := r.prepare(n); err != nil {
+		return err
+	}
+	if _, err := r.wipe(n); err != nil {
+		return err
+	}
+	adopter, err := r.awaitAdopter(n)
+	if err != nil {
+		return err
+	}
+	r.rest(r.randomDuration(0, 100*time.Millisecond))
+	adopter.kill()
+	r.lost++
+	if r.copies < 5 {
+		return each([]*node{n, adopter}, (*node).start)
+	}
+	if err := errors.Join(r.awaitResumed(time.Now(), n, adopter), adopter.wipe()); err != nil {
+		return err
+	}
+	return each([]*node{n, adopter}, (*node).start)
+}
+
+// awaitAdopter returns the node that hosts the home of a lost node.
+func (r *lossRun) awaitAdopter(lost *node) (adopter *node, err error) {
+	// The adoption can be over within a second, which the backoff of poll could miss.
+	for limit := time.Now().Add(restoreWithin); time.Now().Before(limit); r.rest(10 * time.Millisecond) {
+		for _, n := range r.others(lost) {
+			s, err := n.replication()
+			if err != nil {
+				return nil, err
+			}
+			i := slices.IndexFunc(s.Homes, func(h api.Home) bool { return h.Owner == lost.name })
+			if i >= 0 && s.Homes[i].Host == n.name {
+				return n, nil
+			}
+			if i < 0 { // already retired, so any node is as good as the adopter
+				return n, nil
+			}
+		}
+	}
+	return nil, fmt.Errorf("no node has adopted the home of %s (G10)", lost.name)
+}
+
+// killQuorum kills all nodes except one, checks what that node still accepts, and restarts the others on their data.
+func (r *lossRun) killQuorum(survivor *node) error {
+	victims := r.others(survivor)
+	if err := r.prepare(victims[0]); err != nil {
+		return err
+	}
+	r.pinned.Store(true) // see destroyDuringMoves
+	defer r.pinned.Store(false)
+	for _, n := range victims {
+		n.kill()
+	}
+	r.failed()
+	if err := errors.Join(r.checkMinority(survivor), each(victims, (*node).start)); err != nil {
+		return err
+	}
+	return r.awaitRestored()
+}
+
+// checkMinority checks that a node without a quorum acknowledges nothing that it would have to replicate, and that it
+// still serves clean sessions.
+func (r *lossRun) checkMinority(n *node) error {
+	if err := r.poll(n.name+" disconnects its persistent clients (G12)", load.Patience, func() (bool, string) {
+		for id, x := range clientsOf(r.groups[r.index(n)]) {
+			if x.Where() == n.mqtt() {
+				return false, id
+			}
+		}
+		return true, ""
+	}); err != nil {
+		return err
+	}
+	var conns [2]*load.Conn
+	for i := range conns {
+		c, err := r.admit(n, load.Hello{ID: fmt.Sprint("minority-", i), Clean: true})
+		if err != nil {
+			return fmt.Errorf("G12: %w", err)
+		}
+		defer c.Close()
+		conns[i] = c
+	}
+	publisher, subscriber := conns[0], conns[1]
+	x := &witness{id: "minority/local"}
+	err := subscriber.Subscribe(x.id, 1)
+	if err == nil {
+		err = publisher.Publish(x.id, "local", false)
+	}
+	if err == nil {
+		err = x.await(subscriber, "local", load.Patience)
+	}
+	if err != nil {
+		r.ledger.Broken("G12: %s does not serve clean sessions without a quorum: %v", n.name, err)
+		return nil
+	}
+	if c, _, err := load.Connect(n.mqtt(), 5, load.Hello{ID: "minority-persistent"}); err == nil {
+		r.ledger.Broken("G12: %s accepted a persistent session without a quorum", n.name)
+		_ = c.Close() // the error does not matter here
+	}
+	if err := publisher.Write(wire.Publish{Topic: "minority/retained", Payload: "unsafe", QoS: 1, Retain: true, ID: 2}.Bytes(5)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, time.Second)
+	defer cancel()
+	if p, err := publisher.Await(ctx); err == nil && p.Type == wire.TypePuback && p.Code < 0x80 {
+		r.ledger.Broken("G12: %s acknowledged a retained message without a quorum", n.name)
+	}
+	return nil
+}

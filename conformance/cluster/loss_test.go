@@ -1,0 +1,101 @@
+//go:build linux && integration
+
+package cluster
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var losses = flag.Int("losses", number("LACEWING_CLUSTER_LOSSES", 0), "number of nodes that TestNodeLoss loses; 0 runs the short set (LACEWING_CLUSTER_LOSSES)")
+
+// buildLossRun starts a loaded cluster with a web hook, a bridge and the default heartbeat.
+func buildLossRun(t *testing.T, size, copies int, more map[string]string) *lossRun {
+	t.Helper()
+	settings := map[string]string{"cluster.heartbeat": "", copiesKey: fmt.Sprint(copies)}
+	maps.Copy(settings, more)
+	r := newLossRun(build(t, size, command(t), time.Duration(size)*5*time.Millisecond, settings), copies)
+	err := r.addOutbound(command(t), t.TempDir())
+	t.Cleanup(r.outbound.close)
+	r.must(t, err)
+	r.must(t, r.open())
+	r.must(t, r.awaitRestored())
+	return r
+}
+
+// run goes through the kinds of loss, once or until at least count nodes have been lost. It stops at the first violation.
+func (r *lossRun) run(t *testing.T, count int, kinds ...loss) {
+	t.Helper()
+	kinds = slices.DeleteFunc(kinds, func(l loss) bool { return !regexp.MustCompile(*only).MatchString(l.name) })
+	if len(kinds) == 0 {
+		t.Skip("LACEWING_CLUSTER_FAULT matches no kind of loss")
+	}
+	for i := 0; i < len(kinds) || r.lost < count; i++ {
+		l, victim := kinds[i%len(kinds)], r.randomNode()
+		begun, failovers := time.Now(), len(r.resumed)
+		t.Logf("%s %s: %s", begun.UTC().Format(time.TimeOnly), victim.name, l.name)
+		r.must(t, r.lose(l, victim))
+		for _, took := range r.resumed[failovers:] {
+			t.Logf("    clients resumed after %.1f s, restored and checked after %.1f s", took.Seconds(), time.Since(begun).Seconds())
+			if *losses > 0 && took > resumeWithin { // the short set shares the machine with other tests
+				t.Errorf("%s: G10: %s: clients resumed after %v, want at most %v", sign, l.name, took, resumeWithin)
+			}
+		}
+		if r.ledger.Verdict() != "" {
+			r.broken(t)
+			t.FailNow()
+		}
+	}
+}
+
+// finish ends the load and checks the remaining deliveries.
+func (r *lossRun) finish(t *testing.T) {
+	t.Helper()
+	r.settle()
+	r.enough(t, r.report(), 500)
+}
+
+// TestNodeLoss loses one of three nodes after another, in every way, and expects no message or session to be lost.
+func TestNodeLoss(t *testing.T) {
+	r := buildLossRun(t, 3, 3, nil)
+	kinds := []loss{lostInMoves, pausedOwner, isolatedOwner, adopterDies}
+	if *losses > 0 {
+		kinds = append(kinds, lostDisk, replacedAtOnce, crashed, noQuorum)
+	}
+	r.run(t, *losses, kinds...)
+	r.finish(t)
+}
+
+// TestTwoOfFive loses two of five nodes at a time.
+func TestTwoOfFive(t *testing.T) {
+	r := buildLossRun(t, 5, 5, nil)
+	kinds := []loss{twoLost}
+	if *losses > 0 {
+		kinds = append(kinds, adopterDies)
+	}
+	r.run(t, *losses/10, kinds...)
+	r.finish(t)
+}
+
+// TestLossIsDetected shows that the checks can fail: with one copy, they must report lost sessions and messages.
+func TestLossIsDetected(t *testing.T) {
+	if *losses == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_LOSSES to run it")
+	}
+	r := buildLossRun(t, 3, 1, map[string]string{"cluster.takeover.wait_home": "0"})
+	r.timeout = 2 * publishDelay
+	r.must(t, r.lose(lostDisk, r.randomNode()))
+	verdict := r.ledger.Verdict()
+	t.Log(verdict)
+	for _, want := range []string{"the session is gone", "the in-flight message is lost", "the subscription is lost", "G9: web hook", "acknowledged messages are lost: t-"} {
+		if !strings.Contains(verdict, want) {
+			t.Errorf("the checks did not report %q", want)
+		}
+	}
+}

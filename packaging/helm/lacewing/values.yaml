@@ -8,7 +8,7 @@ image:
   # Names of Secrets with registry credentials.
   pullSecrets: []
 
-# Number of nodes. Make a node leave the cluster before you scale it away.
+# Number of nodes. Before you scale down, make the last node leave the cluster.
 replicas: 3
 # Existing Secret with the keys `cookie` and `password`. If empty, the chart generates one.
 existingSecret: ""

@@ -362,3 +362,27 @@ func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 		})
 	}
 }
+
+// A share group's message goes to only one node, so an abandoned copy of a member must pass it on.
+func TestAbandonedArrivalKeepsSharedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newScene(t, 3)
+		c.client, c.publishers = c.join("s", oldHome), []*roamer{c.join("p", thirdNode)}
+		c.client.f.say(sub("$share/g/from/p", 2))
+		c.run()
+		c.loseRequest(newHome)
+		var want []string
+		c.cut(thirdNode, oldHome)
+		for n := range 20 {
+			c.publish()
+			want = append(want, fmt.Sprint("p:", n+1))
+		}
+		c.connect(thirdNode, oldHome)
+		c.publishers = nil
+		c.restart(newHome, 0) // the old home refuses to commit a restored arrival
+		c.awaitCompletion()
+		c.resume(c.client, oldHome)
+		c.read()
+		c.client.expect(want...)
+	})
+}

@@ -496,7 +496,21 @@ func (e *Engine) abandon(s *Session) {
 		e.moves.mu.Unlock()
 	}
 	s.mu.Lock()
-	s.unpersist(b)
+	rest := s.takeAll()
+	s.mu.Unlock()
+	for _, sl := range rest {
+		// The old home also got every other message, but a share group's message was sent only here.
+		if sl.group != nil && sl.qos > 0 && sl.group.control == "" {
+			b.redispatch(s, sl, DropSessionEnded)
+		}
+		if sl.seq != 0 {
+			e.durable.live.Add(-sizeDelivery)
+			e.durable.dropUse(sl.m)
+		}
+		sl.m.unref()
+	}
+	s.mu.Lock()
+	s.unpersist(b) // last, so that after a crash each redispatched message is in at least one session
 	s.mu.Unlock()
 }
 

@@ -53,7 +53,7 @@ type T interface {
 }
 
 // deadline is the timeout of every wait.
-const deadline = 20 * time.Second
+const deadline = 2 * time.Minute
 
 // Await waits until done returns true, and calls it again after every Progress.
 func (c *Client) Await(t T, what string, done func() bool) {

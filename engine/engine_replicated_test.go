@@ -11,11 +11,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The CONNACK of a clean session with a will waits for its record.
 func TestReplicatedWillIsCommittedFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		c.stalled[0].Store(true)
 		x, plain := c.roamer("x"), c.roamer("plain")
@@ -35,7 +36,7 @@ func TestReplicatedWillIsCommittedFirst(t *testing.T) {
 
 // Switching replication on moves the wills of connected clients from the registry to the journal.
 func TestSetReplicated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, withBatches)
 		heir := c.join("heir", 2)
 		heir.subscribe("wills", 2)
@@ -62,7 +63,7 @@ func TestSetReplicated(t *testing.T) {
 
 // After its own restart, a replicated engine publishes the wills of the clients that have not gone elsewhere.
 func TestReplicatedRestartReleasesWills(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		heir := c.join("heir", 2)
 		heir.subscribe("wills", 2)
@@ -171,7 +172,7 @@ func TestHalt(t *testing.T) {
 
 // Halt ends the calls that wait for a commit that will never come.
 func TestHaltEndsWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		result := make(chan error)
 		go func() {

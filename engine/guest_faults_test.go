@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var faultSeeds = flag.Int("fault-seeds", 20, "number of runs of TestAdoptionUnderFaults")
@@ -19,7 +20,7 @@ var faultSeeds = flag.Int("fault-seeds", 20, "number of runs of TestAdoptionUnde
 func TestAdoptionUnderFaults(t *testing.T) {
 	for seed := range *faultSeeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { adoptionUnderFaults(t, rand.New(rand.NewPCG(uint64(seed), 34))) })
+			testkit.Bubble(t, func(t *testing.T) { adoptionUnderFaults(t, rand.New(rand.NewPCG(uint64(seed), 34))) })
 		})
 	}
 }

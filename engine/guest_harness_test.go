@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // withBatches makes the registry of a fabric a BatchHomes.
@@ -228,7 +229,7 @@ func namedWill(delay uint32) func(*packet.Connect) {
 func eachPrefix(t *testing.T, f func(t *testing.T, records int) (last bool)) {
 	runs := 0
 	for last := false; !last && !t.Failed(); runs++ {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			defer func() {
 				if t.Failed() {
 					t.Log(fmt.Sprint("crashed with ", runs, " records"))

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // survive loses a node of a moveScene for good, and checks the guarantees of a move after its guest has ended.
@@ -101,7 +101,7 @@ func TestAdopterIsLost(t *testing.T) {
 
 // A guest hands over wills, delayed and retained messages, outboxes and disconnect events, each once.
 func TestGuestHandsEverythingOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		lost, host := c.nodes[0].e, c.nodes[1].e
 		var mu sync.Mutex
@@ -195,7 +195,7 @@ func TestGuestHandsEverythingOver(t *testing.T) {
 
 // A guest does not end before every node has committed its retained messages.
 func TestGuestWaitsForRetainedMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		c.cut(0, 2)
 		if _, err := c.nodes[0].e.Publish(&engine.Message{Topic: "r", Payload: []byte("x"), QoS: 1, Retain: true}); err != nil {
@@ -241,7 +241,7 @@ func (slowRules) OnFailure() engine.Verdict { return engine.Deny }
 
 // The will of a clean session is checked against the host's access rules, also if they have to be looked up.
 func TestGuestWillsFollowHostRules(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		heir := c.join("heir", 2)
 		heir.subscribe("wills", 2)
@@ -264,7 +264,7 @@ func TestGuestWillsFollowHostRules(t *testing.T) {
 
 // Messages for a share group go to connected members on other nodes, including those that were queued for the lost node.
 func TestGuestInShareGroup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		gone, member, p := c.join("gone", 0), c.join("member", 1), c.join("p", 2)
 		c.publishers = []*roamer{p}
@@ -300,7 +300,7 @@ func TestGuestInShareGroup(t *testing.T) {
 func TestConnectWaitsForAdoption(t *testing.T) {
 	for name, known := range map[string]bool{"registry knows the client": true, "registry is unsure": false} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				c := newScene(t, 3, replicated)
 				s := c.join("s", 0)
 				c.lose(0, 0, 1)
@@ -331,7 +331,7 @@ func TestConnectWaitsForAdoption(t *testing.T) {
 
 // Held-back messages wait for the guest of the old home, however late it comes.
 func TestReplicatedMoveKeepsOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newMoveScene(t, 3, replicated)
 		c.holdBack(oldHome)
 		c.lose(oldHome, 0, thirdNode)
@@ -345,7 +345,7 @@ func TestReplicatedMoveKeepsOrder(t *testing.T) {
 
 // A guest applies the host's queue limit, and the host counts what that drops.
 func TestGuestDropsAreCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		host := c.nodes[1].e
 		z, _ := host.Zone(engine.DefaultZoneName)

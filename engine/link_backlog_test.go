@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // newBacklog returns a cluster in which acknowledged messages of a publisher on node 0 are stuck on their way to a
@@ -40,7 +41,7 @@ func (c *moveScene) resumeAndPublish(p *roamer) {
 func TestPublisherDoesNotOvertakeItsBacklog(t *testing.T) {
 	for name, change := range map[string]func(*fabric){"one copy": func(*fabric) {}, "replicated": replicated} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				c, p := newBacklog(t, change)
 				c.resumeAndPublish(p)
 				clear(c.mute)
@@ -53,7 +54,7 @@ func TestPublisherDoesNotOvertakeItsBacklog(t *testing.T) {
 
 // A guest waits for the links that it has not connected yet.
 func TestPublisherWaitsForLinksOfGuest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c, p := newBacklog(t, replicated)
 		c.lose(0, 0, 1)
 		c.adopt(0)
@@ -69,14 +70,14 @@ func TestPublisherWaitsForLinksOfGuest(t *testing.T) {
 // The backlog for a node that is down does not prevent a move.
 func TestBacklogForNodeThatIsDown(t *testing.T) {
 	t.Run("one copy", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			c, p := newBacklog(t)
 			c.crash(2, 0)
 			c.resume(p, 1)
 		})
 	})
 	t.Run("guest", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			c, p := newBacklog(t, replicated)
 			c.crash(2, 0)
 			c.lose(0, 0, 1)
@@ -89,7 +90,7 @@ func TestBacklogForNodeThatIsDown(t *testing.T) {
 
 // Only the clients that have published wait for a backlog, even if they publish and disconnect in one read.
 func TestBacklogHoldsOnlyPublishers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c, _ := newBacklog(t)
 		quiet, quick := c.join("quiet", 0), c.join("quick", 0)
 		synctest.Wait()

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // A connecting client of a replicated engine moves in a batch, which survives the same crashes as a single move.
@@ -121,7 +121,7 @@ func TestAdoptAll(t *testing.T) {
 		{"registry without batches", func(*fabric) {}, n},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				c, fleet, ids := newFleet(t, n, x.change)
 				var left []string
 				c.during(func() { left = c.nodes[newHome].e.AdoptAll(context.Background(), append(ids, "unknown"), "n0") })
@@ -136,7 +136,7 @@ func TestAdoptAll(t *testing.T) {
 
 // A session that cannot move now, or whose client is connecting, does not hold up the others of its batch.
 func TestBatchLeavesSlowSessions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c, _, ids := newFleet(t, 3, withBatches)
 		c.join("listener", thirdNode).subscribe("from/q", 2)
 		c.run()
@@ -159,7 +159,7 @@ func TestBatchLeavesSlowSessions(t *testing.T) {
 
 // Clients that reconnect at once share calls, and do not wait for a background batch that is stuck.
 func TestConnectingClientsShareBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c, fleet, ids := newFleet(t, 100, replicated)
 		stuck := make(chan struct{})
 		defer close(stuck)
@@ -187,7 +187,7 @@ func TestConnectingClientsShareBatches(t *testing.T) {
 }
 
 func TestBatchLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 2, withBatches)
 		e, ctx := c.nodes[0].e, context.Background()
 		_, errBegin := e.BeginMoves(ctx, make([]engine.MoveRequest, engine.MaxMoveBatch+1))

@@ -365,7 +365,7 @@ func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 
 // A share group's message goes to only one node, so an abandoned copy of a member must pass it on.
 func TestAbandonedArrivalKeepsSharedMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3)
 		c.client, c.publishers = c.join("s", oldHome), []*roamer{c.join("p", thirdNode)}
 		c.client.f.say(sub("$share/g/from/p", 2))

@@ -65,13 +65,14 @@ func (t homeTable) find(id string) (int, bool) {
 	return slices.BinarySearchFunc(t, id, func(h Home, id string) int { return strings.Compare(h.ID, id) })
 }
 
-// of returns the ID of a node's own home, or "" if the node has lost its home and has no new one yet.
+// of returns the ID of a node's own home, or "" if the node has lost its home and has no new one yet. It never returns
+// the same ID for two nodes, which would make the liveness epoch depend on the order of a map.
 func (t homeTable) of(node string) string {
 	id := node
 	for _, h := range t {
 		if h.Owner == node && !h.Adopted {
 			return h.ID
-		} else if h.Owner == node {
+		} else if h.Owner == node || h.ID == node {
 			id = ""
 		}
 	}

@@ -151,7 +151,7 @@ func TestTableNamesTheService(t *testing.T) {
 	}
 	for _, m := range []string{
 		"CheckUser", "KnownUser", "CheckApp", "KnownApp", "NodeName", "Raft", "MaxRows", "Storage",
-		"NewToken", "CheckToken", "Prolong", "EndToken", "Answers", "DefaultPassword", "Members", // for the Lacewing API
+		"NewToken", "CheckToken", "Prolong", "EndToken", "Answers", "DefaultPassword", "Members", "Homes", // for the Lacewing API
 	} {
 		named[m] = true
 	}

@@ -373,6 +373,9 @@ func TestManualNames(t *testing.T) {
 				}
 			}
 			dir, _, in := strings.Cut(text, "/")
+			if slices.Contains([]string{"bin", "data", "dist", "etc", "log"}, dir) {
+				continue // not source: these appear in the tree when someone builds or runs the broker
+			}
 			if _, err := os.Stat(dir); dir == "" || dir == "." || !in || err != nil || strings.Contains(text, " ") {
 				continue
 			}

@@ -214,6 +214,10 @@ func (w *world) enough(t *testing.T, what string, least int) {
 func (w *world) finish(t *testing.T, what string, least int) {
 	t.Helper()
 	w.settle()
+	if w.ledger.Verdict() != "" { // each of the remaining checks would wait for its own timeout
+		w.broken(t)
+		return
+	}
 	w.metadata.check()
 	w.checkGrowth()
 	w.retained()

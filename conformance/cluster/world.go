@@ -532,15 +532,18 @@ func (w *world) settle() {
 	if err := w.mark(); err != nil {
 		w.ledger.Broken("%v", err)
 	}
+	// Messages with a different QoS than the marker, and shared ones, may still be on their way. After the first loss,
+	// the other audiences get no more time: with many of them, the test would time out before it reports anything.
+	timeout := load.Patience
 	for _, a := range w.audiences {
-		// Messages with a different QoS than the marker, and shared ones, may still be on their way.
-		for limit := time.Now().Add(load.Patience); ; {
+		for limit := time.Now().Add(timeout); ; {
 			texts, count := w.ledger.Missing(a, 5)
 			if count == 0 {
 				break
 			}
 			if time.Now().After(limit) {
 				w.ledger.Broken("%s: %d messages that were acknowledged are lost: %s", a.Name, count, strings.Join(texts, ", "))
+				timeout = 0
 				break
 			}
 			time.Sleep(20 * time.Millisecond)

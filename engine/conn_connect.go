@@ -486,7 +486,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	e.router.updateMemberships(s)
 	recordLater := c.beginRecord(b)
 	if o.newLink {
-		e.nodeGone(b, c.link.peer)
+		e.linkRestarted(b, c.link.peer)
 	}
 	c.mu.Lock()
 	if !c.ended.Load() {

@@ -397,10 +397,26 @@ func (e *Engine) tickMoves(now int64) {
 	}
 }
 
-// nodeGone stops all moves from waiting for peer, which has left the cluster or lost its link session.
+// nodeGone stops all moves from waiting for peer, which has left the cluster.
 func (e *Engine) nodeGone(b *Batch, peer string) {
-	m, in, out := &e.moves, e.arrivals(), e.stubs()
-	for _, s := range in {
+	e.releaseArrivals(b, peer, e.arrivals())
+	e.releaseStubs(b, peer)
+}
+
+// linkRestarted continues the moves after the link to peer has lost its queues. Unlike nodeGone, it still has a third
+// node make its cut. The old home's link to that node may be intact, in which case its stub waits for the marker and
+// forwards until then.
+func (e *Engine) linkRestarted(b *Batch, peer string) {
+	e.releaseArrivals(b, peer, slices.DeleteFunc(e.arrivals(), func(s *Session) bool {
+		mv := s.moving.Load()
+		return mv == nil || mv.in == nil || mv.in.from != peer
+	}))
+	e.releaseStubs(b, peer)
+}
+
+// releaseArrivals stops the given arrivals from waiting for peer.
+func (e *Engine) releaseArrivals(b *Batch, peer string, arrivals []*Session) {
+	for _, s := range arrivals {
 		e.sessions.mu.RLock()
 		s.mu.Lock()
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.dead {
@@ -409,7 +425,7 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 			if mv.in.from == peer { // nothing more will be forwarded
 				mv.in.drained.Store(mv.in.all())
 				mv.in.deferredCuts.Store(0)
-				m.cutsPending.Store(true)
+				e.moves.cutsPending.Store(true)
 			}
 			mv.in.direct.Store(mv.in.direct.Load() | bit)
 			mv.in.drained.Store(mv.in.drained.Load() | bit)
@@ -419,7 +435,11 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 		e.sessions.mu.RUnlock()
 		e.advanceArrival(b, s)
 	}
-	for _, s := range out {
+}
+
+// releaseStubs ends the stubs that forward to peer, and stops the others from waiting for its marker.
+func (e *Engine) releaseStubs(b *Batch, peer string) {
+	for _, s := range e.stubs() {
 		mv := s.moving.Load()
 		switch {
 		case mv == nil || mv.out == nil:

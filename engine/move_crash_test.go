@@ -363,6 +363,31 @@ func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 	}
 }
 
+// A link can start anew between two nodes alone, for example if only one of them could store its first link session.
+func TestMoveCompletesAfterLinkRestart(t *testing.T) {
+	for name, other := range map[string]int{"new home": newHome, "old home": oldHome} {
+		t.Run("between the third node and the "+name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				c := newMoveScene(t, 3, replicated)
+				c.cut(thirdNode, other)
+				c.moveTo(newHome)
+				if _, stubs := c.nodes[oldHome].e.Moves(); stubs != 1 {
+					t.Fatalf("%d stubs wait for the third node, want 1", stubs)
+				}
+				if other == newHome { // these messages are on their way through the stub
+					c.mute[[2]int{thirdNode, oldHome}] = true
+					c.publish()
+				}
+				c.connectAs(thirdNode, other, false)
+				c.run()
+				c.publish()
+				clear(c.mute)
+				c.verify()
+			})
+		})
+	}
+}
+
 // A share group's message goes to only one node, so an abandoned copy of a member must pass it on.
 func TestAbandonedArrivalKeepsSharedMessages(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

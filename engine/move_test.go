@@ -213,13 +213,19 @@ func (m *fabric) begin(i int) {
 	}
 }
 
-// connect makes the link between two nodes anew.
+// connect opens a new connection for the link between two nodes.
 func (m *fabric) connect(i, j int) {
+	m.t.Helper()
+	m.connectAs(i, j, true)
+}
+
+// connectAs is like connect, but replaces both link sessions unless mayResume is set.
+func (m *fabric) connectAs(i, j int, mayResume bool) {
 	m.t.Helper()
 	m.cut(i, j)
 	a, b := m.nodes[i].e, m.nodes[j].e
 	epoch := a.LinkEpoch(fmt.Sprint("n", j))
-	resume := epoch != "" && epoch == b.LinkEpoch(fmt.Sprint("n", i))
+	resume := mayResume && epoch != "" && epoch == b.LinkEpoch(fmt.Sprint("n", i))
 	if !resume {
 		m.epochs++
 		epoch = fmt.Sprint("epoch", m.epochs)

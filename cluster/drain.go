@@ -249,11 +249,12 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 	_, s.Sessions = d.engine.Sessions(0, 0)
 	_, forNodes := d.engine.Moves()
 	s.Delayed, _ = d.engine.Delayed()
+	wills := d.engine.GuestStatus().Connections // taken over from a lost node and not yet published
 	for _, l := range d.engine.Links() {
 		forNodes += l.Queue
 	}
 	outbound := d.outboxLength()
-	s.Messages = forNodes + outbound
+	s.Messages = forNodes + outbound + wills
 	var down []string
 	for _, p := range d.c.Peers() {
 		if p.Down {
@@ -267,7 +268,7 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 		s.Note = new(fmt.Sprintf("%d messages for web hooks or bridges stay on this node until their receivers accept them "+
 			"(see lacewing ctl webhook list and lacewing ctl bridges list)", outbound))
 	}
-	s.Done = s.Sessions+forNodes == 0 && (outbound == 0 || !awaitOutboxes) && (s.Delayed == 0 || !d.canMoveDelayed())
+	s.Done = s.Sessions+forNodes+wills == 0 && (outbound == 0 || !awaitOutboxes) && (s.Delayed == 0 || !d.canMoveDelayed())
 	return s
 }
 

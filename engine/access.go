@@ -198,5 +198,8 @@ type AuthStep struct {
 }
 
 // RefuseClients makes the engine refuse all new clients with the given reason code, regardless of their credentials.
-// Passing packet.Success accepts clients again. Connected clients are not affected.
+// Passing packet.Success accepts clients again. Connected clients are not affected. Meanwhile the engine adopts no
+// sessions, and takes no wills or delayed messages from its guests, because it may not be ready to publish them.
 func (e *Engine) RefuseClients(code packet.ReasonCode) { e.refusal.Store(uint32(code)) }
+
+func (e *Engine) refusesClients() bool { return packet.ReasonCode(e.refusal.Load()) != packet.Success }

@@ -421,14 +421,16 @@ func (e *Engine) lookUpForWill(b *Batch, s *Session, w *will, q *aclLookup) (don
 		b.dropUnknown(&w.m)
 		return true
 	}
-	q.runDetached(b, &w.acl, func(b *Batch) {
-		if e.publishWill(b, s, w) {
-			e.restage(b, s)
-			if w.handled != nil {
-				close(w.handled)
+	if w.retry == nil {
+		number, fence := s.willSource() // the client may reconnect with another will during the lookup
+		w.retry = func(b *Batch) {
+			defer b.endReceipt(b.beginReceipt(willReceipt, number, fence))
+			if e.publishWill(b, s, w) {
+				e.restage(b, s)
 			}
 		}
-	})
+	}
+	q.runDetached(b, &w.acl, w.retry)
 	return false
 }
 

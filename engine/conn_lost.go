@@ -7,26 +7,60 @@ import (
 	"time"
 )
 
-// lostConnections are the clients that were connected when the previous process crashed, until they are reported.
+// lostConnections are the clients that were connected when the previous process crashed, or when a node was lost, until
+// they are reported.
 type lostConnections struct {
 	unreported atomic.Bool  // ReportLostConnections has work to do
-	pending    atomic.Int64 // entries of list that are not finished
-	mu         sync.Mutex   // only the store's mutex may be taken under it
-	list       []*lostConnection
+	pending    atomic.Int64 // connections that are queued or being reported
+
+	mu      sync.Mutex                 // only the store's mutex may be taken under it
+	queue   []*lostConnection          // connections that no worker has taken yet
+	workers int                        // goroutines that take from queue
+	records map[uint64]*StoredSession  // the stored records of all connections and offers, by number
+	offers  map[string]*lostConnection // by token; see guest_will.go
 }
 
 type lostConnection struct {
 	client ClientInfo
 	fence  Fence
 	willOf *Session       // if set, there is nothing to report, and only the held will of this session is to be released
-	record *StoredSession // nil for a persistent session, which has its own will; guarded by lostConnections.mu
+	record *StoredSession // nil for a persistent session, which has its own will
+	token  string         // set once a guest has offered the record to its host
 }
 
-// add appends an entry during the restore.
+// add registers a lost connection or an offer. l.mu is held, or the engine is being restored.
 func (l *lostConnections) add(lost *lostConnection) {
-	l.list = append(l.list, lost)
+	if l.records == nil {
+		l.records, l.offers = map[uint64]*StoredSession{}, map[string]*lostConnection{}
+	}
+	if x := lost.record; x != nil {
+		if l.records[x.Number] = x; x.isOffer() {
+			l.offers[x.Arrival.Token] = lost
+			return
+		}
+	}
+	l.queue = append(l.queue, lost)
 	l.pending.Add(1)
 	l.unreported.Store(true)
+}
+
+// next removes the first connection from the queue. If there is none, it returns nil and the calling worker must end.
+func (l *lostConnections) next() *lostConnection {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == 0 {
+		l.queue = nil
+		l.workers--
+		return nil
+	}
+	lost := l.queue[0]
+	l.queue[0], l.queue = nil, l.queue[1:]
+	return lost
+}
+
+// isLatest reports whether, according to claim, the client has not connected since it was lost with the given home.
+func (lost *lostConnection) isLatest(claim Claim, home string) bool {
+	return claim.Holder == home || !lost.fence.Before(claim.Held)
 }
 
 // addLostConnection notes the connection of a restored record or persistent session.
@@ -52,10 +86,8 @@ func (e *Engine) rewriteLostConnections() {
 	l := &e.lostConns
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, lost := range l.list {
-		if x := lost.record; x != nil {
-			e.durable.store.PutSession(x.Number, x)
-		}
+	for number, x := range l.records {
+		e.durable.store.PutSession(number, x)
 	}
 }
 
@@ -63,43 +95,38 @@ func (e *Engine) rewriteLostConnections() {
 // when the previous process crashed, and publishes the wills of those that had no persistent session.
 //
 // Call it after adding hooks and authorizers and before accepting connections, so that these events precede those of
-// clients that reconnect. Otherwise Run or Advance calls it. Calls after the first do nothing. In a cluster it works in
+// clients that reconnect. Otherwise Run or Advance calls it. Each connection is reported once. In a cluster it works in
 // the background, and skips the clients that have connected again.
 func (e *Engine) ReportLostConnections() {
 	l := &e.lostConns
 	if !l.unreported.Load() || !l.unreported.Swap(false) {
 		return
 	}
-	list := l.list
-	done := func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.list = nil
-	}
 	if e.registry() == nil && e.guest == nil {
-		for _, lost := range list {
+		l.mu.Lock()
+		queue := l.queue
+		l.queue = nil
+		l.mu.Unlock()
+		for _, lost := range queue {
 			e.finishLostConnection(lost, true)
 		}
-		done()
 		return
 	}
-	e.workers.start(func() {
-		width := 32         // concurrent claims share calls to the registry
-		if e.guest != nil { // its sessions wait for this
-			width = 256
-		}
-		var wg sync.WaitGroup
-		for k := range min(width, len(list)) {
-			wg.Go(func() {
-				for i := k; i < len(list) && e.ctx.Err() == nil; i += width {
-					e.reportLostInCluster(list[i])
-				}
-			})
-		}
-		if wg.Wait(); e.ctx.Err() == nil {
-			done()
-		}
-	})
+	width := 32              // concurrent claims share calls to the registry
+	if e.replicated.Load() { // a lost node's sessions and wills wait for this
+		width = 256
+	}
+	l.mu.Lock()
+	n := max(0, min(width-l.workers, len(l.queue)))
+	l.workers += n
+	l.mu.Unlock()
+	for range n {
+		e.workers.start(func() {
+			for lost := l.next(); lost != nil && e.ctx.Err() == nil; lost = l.next() {
+				e.reportLostInCluster(lost)
+			}
+		})
+	}
 }
 
 // reportLostInCluster reports a lost connection unless its client has a newer one, and retries until that is known.
@@ -108,11 +135,11 @@ func (e *Engine) reportLostInCluster(lost *lostConnection) {
 	if e.guest != nil {
 		try = e.reportLostAtHost
 	}
-	for !try(lost) {
+	for delay := 100 * time.Millisecond; !try(lost); delay = min(2*delay, time.Second) {
 		select {
 		case <-e.ctx.Done():
 			return
-		case <-time.After(time.Second):
+		case <-time.After(delay):
 		}
 	}
 }
@@ -129,11 +156,19 @@ func (e *Engine) reportLostHere(lost *lostConnection) (done bool) {
 		return true
 	}
 	claim, ok := e.claimLost(h, id)
-	if ok {
-		e.finishLostConnection(lost, (claim.Holder == "" || claim.Lost) && e.connOf(id) == nil)
-		h.Settle(id, claim.Fence, false, Presence{})
+	if !ok {
+		return false
 	}
-	return ok
+	defer h.Settle(id, claim.Fence, false, Presence{})
+	report := claim.Holder == "" || claim.Lost
+	if x := lost.record; x != nil && x.Arrival != nil { // a guest has handed it over
+		report = lost.isLatest(claim, x.Arrival.From)
+	}
+	select {
+	case <-e.finishLostConnection(lost, report && e.connOf(id) == nil):
+	case <-e.ctx.Done():
+	}
+	return true
 }
 
 // claimLost claims the client ID of a lost connection. If ok is set, the caller must settle the claim.
@@ -144,35 +179,61 @@ func (e *Engine) claimLost(h Homes, clientID string) (claim Claim, ok bool) {
 	return claim, err == nil && claim.Fence != (Fence{})
 }
 
-// finishLostConnection reports a lost connection if report is set, and removes its record.
-func (e *Engine) finishLostConnection(lost *lostConnection, report bool) {
+// finishLostConnection reports a lost connection if report is set, and removes its record. The result is closed when
+// that is done, which is later if the will has to wait for a lookup of access rules.
+func (e *Engine) finishLostConnection(lost *lostConnection, report bool) <-chan struct{} {
+	done := make(chan struct{})
 	if e.halted.Load() {
-		return
+		close(done)
+		return done
 	}
-	defer e.lostConns.pending.Add(-1)
-	if lost.willOf != nil {
-		e.endHold(lost.willOf, report)
-		return
-	}
-	x := lost.record
-	if report {
-		if x != nil && x.Will != nil {
-			b := e.borrowBatch()
-			defer b.release()
-			defer b.endReceipt(b.beginReceipt(willReceipt, x.Number, Fence{}))
-			e.publishWill(b, &Session{e: e, clientID: x.ClientID}, restoredWill(x.Will))
+	l, x := &e.lostConns, lost.record
+	finish := func() {
+		if x != nil {
+			l.mu.Lock()
+			e.endLostRecord(lost)
+			l.mu.Unlock()
 		}
+		l.pending.Add(-1)
+		close(done)
+	}
+	switch {
+	case lost.willOf != nil:
+		e.endHold(lost.willOf, report)
+		finish()
+	case !report:
+		finish()
+	case x == nil || x.Will == nil:
+		e.reportNodeDown(lost.client)
+		finish()
+	default:
+		b := e.borrowBatch()
+		defer b.release()
+		e.publishLostWill(b, x, finish)
 		e.reportNodeDown(lost.client)
 	}
-	if x == nil {
-		return
+	return done
+}
+
+// publishLostWill publishes the will of the connection record x, and then calls endRecord.
+func (e *Engine) publishLostWill(b *Batch, x *StoredSession, endRecord func()) {
+	s, w := &Session{e: e, clientID: x.ClientID}, restoredWill(x.Will)
+	w.retry = func(b *Batch) {
+		defer b.endReceipt(b.beginReceipt(willReceipt, x.Number, Fence{}))
+		if e.publishWill(b, s, w) {
+			endRecord()
+		}
 	}
-	e.lostConns.mu.Lock()
-	defer e.lostConns.mu.Unlock()
-	lost.record = nil
+	w.retry(b)
+}
+
+// endLostRecord removes the record of a lost connection or an offer. lostConnections.mu is held.
+func (e *Engine) endLostRecord(lost *lostConnection) {
+	x := lost.record
+	delete(e.lostConns.records, x.Number)
 	e.durable.live.Add(-sizeSession)
 	if at := e.durable.store.EndSession(x.Number); x.Will != nil && e.replicated.Load() {
-		e.durable.store.Want(at) // until then, an adopter would publish the will again
+		e.durable.store.Want(at) // a will that a hook has consumed leaves no receipt
 	}
 }
 

@@ -54,16 +54,22 @@ func (b *Batch) endReceipt(r *Session) {
 	du.ended(r)
 }
 
-// beginWillReceipt is beginReceipt for the will in the record of s. The fence tells it from a will of a later connection.
-func (b *Batch) beginWillReceipt(s *Session) *Session {
+// willSource returns how a receipt names the will in the record of s: by the record's number, which is 0 if there is
+// none, and by the fence, which tells it from the will of a later connection.
+func (s *Session) willSource() (number uint64, f Fence) {
 	d := s.persisted.Load()
-	if d == nil || !b.e.replicated.Load() {
-		return nil
+	if d == nil || !s.e.replicated.Load() {
+		return 0, f
 	}
 	s.mu.Lock()
-	f := s.fence
-	s.mu.Unlock()
-	return b.beginReceipt(willReceipt, d.number, f)
+	defer s.mu.Unlock()
+	return d.number, s.fence
+}
+
+// beginWillReceipt is beginReceipt for the will in the record of s.
+func (b *Batch) beginWillReceipt(s *Session) *Session {
+	number, f := s.willSource()
+	return b.beginReceipt(willReceipt, number, f)
 }
 
 // beginWillReceipt is beginReceipt for the will of a connection that has ended. owned says that the session's record

@@ -56,6 +56,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 	}
 	e.resumeMoves(b)
 	r.dropPassed()
+	e.dropOrphanedOffers()
 	retained := 0
 	for x := range stored.EachRetained {
 		r.retained(x)

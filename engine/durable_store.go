@@ -132,6 +132,7 @@ type Stored struct {
 
 // StoredSession is the stored form of a persistent session. All its times are Unix times in nanoseconds. With an Expiry
 // of 0 and no Departure, it records only a connection, so that a crash does not lose its will and disconnect event.
+// Such a record has an Arrival if it comes from the journal of a lost node.
 type StoredSession struct {
 	Number      uint64 // set by Load
 	ClientID    string

@@ -13,7 +13,8 @@ import (
 // A guest is a second engine on a node, which runs on the journal of a lost node in order to empty it. It has that
 // node's ID and resumes its links and moves, exactly as a restart would. It has no listeners, hooks or access rules, so
 // it publishes nothing itself. Sessions leave by ordinary moves and take their wills along. Everything else goes to the
-// host, which is the node's own engine. guest_confirm.go decides when the other nodes no longer need the guest.
+// host, which is the node's own engine. guest_will.go hands over the wills of clean sessions, and guest_confirm.go decides
+// when the other nodes no longer need the guest.
 
 // guest is the additional state of a guest engine.
 type guest struct {
@@ -88,7 +89,7 @@ func (e *Engine) followHost() {
 // tickGuest hands delayed messages and outboxes to the host, and asks the peers for confirmations. e.stepping is held.
 func (e *Engine) tickGuest(now int64) {
 	e.followHost()
-	if h := e.guest.host.registry(); h != nil {
+	if h := e.guest.host.registry(); h != nil && !e.guest.host.refusesClients() {
 		e.GiveDelayed(h.Self())
 		for _, o := range e.Outboxes() {
 			o.passToHost(h.Self())
@@ -154,7 +155,7 @@ type GuestStatus struct {
 	Messages    int // queued for other nodes
 	Delayed     int
 	Outbound    int // queued in outboxes
-	Connections int // lost connections whose event and will the host has not published
+	Connections int // lost connections that have not been reported or handed to the host
 	// Waiting lists the nodes that have not confirmed that they have the guest's retained messages and will send it
 	// nothing more.
 	Waiting []string
@@ -165,7 +166,7 @@ type GuestStatus struct {
 func (e *Engine) GuestStatus() (s GuestStatus) {
 	// The counts are read in the direction in which messages travel, so that none is missed on its way.
 	s.Waiting = e.unconfirmed()
-	s.Connections = int(e.lostConns.pending.Load())
+	s.Connections = e.lostConns.offerCount() + int(e.lostConns.pending.Load())
 	_, s.Sessions = e.Sessions(0, 0)
 	arrivals, stubs := e.Moves()
 	s.Moves = arrivals + stubs
@@ -186,13 +187,14 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	return s
 }
 
-// reportLostAtHost has the host report a lost connection of a guest and publish its will, unless the client has
-// connected again. The record ends only when the will is committed in the host's journal. If the host is lost between
-// these two commits, the will is published twice.
+// reportLostAtHost has the host report a lost connection of a guest, unless the client has connected again. A connection
+// with a will of its own is handed over instead.
 func (e *Engine) reportLostAtHost(lost *lostConnection) (done bool) {
 	host, id, x := e.guest.host, lost.client.ClientID, lost.record
-	hasWill := x != nil && x.Will != nil
-	if hooks := host.hooks.Load(); !hasWill && len(hooks.happened)+len(hooks.clientDisconnected) == 0 || x == nil && e.sessionOf(id) == nil {
+	if x != nil && x.Will != nil {
+		return e.handOverWill(lost)
+	}
+	if hooks := host.hooks.Load(); len(hooks.happened)+len(hooks.clientDisconnected) == 0 || x == nil && e.sessionOf(id) == nil {
 		e.finishLostConnection(lost, false)
 		return true
 	}
@@ -200,46 +202,16 @@ func (e *Engine) reportLostAtHost(lost *lostConnection) (done bool) {
 	if h == nil || host.closing.Load() || host.durable.store.Err() != nil {
 		return false
 	}
-	if hasWill { // the will must not overtake the client's last messages
-		ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
-		_ = e.awaitBacklog(ctx, restoredEpoch) // after the timeout, a will out of order is better than none
-		cancel()
-	}
 	claim, ok := e.claimLost(h, id)
 	if !ok {
 		return false
 	}
-	published := true
-	if (claim.Holder == e.id || !lost.fence.Before(claim.Held)) && host.connOf(id) == nil {
-		if published = !hasWill || host.publishWillAndWait(e.ctx, id, *x.Will); published {
-			host.reportNodeDown(lost.client)
-		}
+	if lost.isLatest(claim, e.id) && host.connOf(id) == nil {
+		host.reportNodeDown(lost.client)
 	}
 	h.Settle(id, claim.Fence, false, Presence{})
-	if !published || hasWill && host.await(e.ctx, host.durable.store.Staged()) != nil {
-		return false
-	}
 	e.finishLostConnection(lost, false)
 	return true
-}
-
-// publishWillAndWait is PublishWill, but also waits for a lookup of access rules. It reports whether the will has been
-// published or denied.
-func (e *Engine) publishWillAndWait(ctx context.Context, clientID string, stored StoredWill) bool {
-	stored.Message = *stored.Message.Clone()
-	w := restoredWill(&stored)
-	w.handled = make(chan struct{})
-	b := e.borrowBatch()
-	done := e.publishWill(b, &Session{e: e, clientID: clientID}, w)
-	b.release()
-	if !done {
-		select {
-		case <-w.handled:
-		case <-e.ctx.Done():
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err() == nil && e.ctx.Err() == nil
 }
 
 // postponesExpiry reports whether the expired session s has to wait for another node, which knows whether its will is

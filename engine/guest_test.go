@@ -227,6 +227,33 @@ func TestGuestWaitsForRetainedMessages(t *testing.T) {
 	})
 }
 
+// A node that refuses clients may not know the cluster's subscriptions yet, so it must take nothing that it would publish.
+func TestHostThatRefusesClientsTakesNothing(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newScene(t, 3, replicated)
+		heir := c.join("heir", 2)
+		heir.subscribe("wills", 2)
+		c.join("clean", 0, clean, namedWill(0))
+		c.join("persistent", 0, namedWill(0))
+		if err := c.nodes[0].e.Delay(&engine.Message{Payload: []byte("delayed"), QoS: 2}, "wills", c.nodes[0].now().Add(time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		c.run()
+		host := c.nodes[1].e
+		host.RefuseClients(packet.ServerUnavailable)
+		c.lose(0, 0, 1)
+		c.adopt(0)
+		c.wait(2*time.Second, heir)
+		c.during(func() { host.AdoptAll(context.Background(), []string{"persistent"}, "n0") })
+		c.wait(2*time.Second, heir)
+		heir.expect()
+		host.RefuseClients(packet.Success)
+		c.retire(0, 1)
+		c.wait(2*time.Second, heir)
+		heir.expect("clean", "delayed", "persistent")
+	})
+}
+
 // slowRules denies the client "denied" and allows all others, once its channel is closed.
 type slowRules struct{ answer chan struct{} }
 
@@ -252,8 +279,8 @@ func TestGuestWillsFollowHostRules(t *testing.T) {
 		c.lose(0, 0, 1)
 		c.adopt(0)
 		c.wait(time.Second, heir)
-		if s := c.nodes[0].e.GuestStatus(); s.Connections != 2 {
-			t.Errorf("status during the lookup: %+v", s)
+		if s := c.nodes[1].e.GuestStatus(); s.Connections != 2 {
+			t.Errorf("status of the host during the lookup: %+v", s)
 		}
 		close(answer)
 		c.retire(0, 1)

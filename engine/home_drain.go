@@ -92,7 +92,9 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 	return nil
 }
 
-func (e *Engine) mayAdopt() bool { return !e.draining.Load() && e.memoryPressure() == MemoryNormal }
+func (e *Engine) mayAdopt() bool {
+	return !e.draining.Load() && !e.refusesClients() && e.memoryPressure() == MemoryNormal
+}
 
 // isAt reports whether the session that the node from wants adopted is still there according to cl. Otherwise its client
 // has reconnected elsewhere. If the registry knows no session at all, a replicated engine believes from and corrects cl,

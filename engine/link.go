@@ -207,6 +207,7 @@ func (e *Engine) DropLink(peer string) {
 	}
 	e.drop(b, s, ReasonSessionEnded)
 	e.nodeGone(b, peer)
+	e.dropOrphanedOffers()
 }
 
 // SetLinkQueue sets how many bytes may be queued for one peer; 0 means no limit. At the limit, QoS 1 and 2 messages for

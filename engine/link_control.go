@@ -5,8 +5,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// This file sends and receives the control messages of a link, which carry session moves and delayed messages. Package
-// linkproto defines their format.
+// This file sends and receives the control messages of a link, which carry session moves, delayed messages and wills.
+// Package linkproto defines their format.
 
 // transfer returns the metadata with which the delivery p is forwarded to the new home.
 func (out *departure) transfer(p *slot, kind linkproto.TransferKind) linkproto.Transfer {
@@ -23,7 +23,7 @@ func (out *departure) transfer(p *slot, kind linkproto.TransferKind) linkproto.T
 // controlGroup returns a pseudo share group that marks a delivery as the control message with that name.
 func controlGroup(name string) *shareGroup { return &shareGroup{control: name} }
 
-// handleControlMessage handles a PUBLISH from a peer that belongs to a session move or hands over a delayed message.
+// handleControlMessage handles a PUBLISH from a peer that belongs to a session move or to a handover.
 func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Next {
 	e := b.e
 	if p.QoS != 2 {
@@ -36,11 +36,14 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	switch kind, text := linkproto.ParseControl(b.share); kind {
 	case linkproto.Delayed:
 		return c.handleDelayed(b, p, m, publisher, text)
-	case linkproto.Marker, linkproto.Ended:
-		if kind == linkproto.Marker {
+	case linkproto.Marker, linkproto.Ended, linkproto.TakeWill:
+		switch kind { // each is idempotent, so it need not be staged in one step with the packet identifier
+		case linkproto.Marker:
 			e.handleMarker(b, text, c.link.peer)
-		} else {
+		case linkproto.Ended:
 			e.handleSessionEnded(b, text, c.link.peer)
+		default:
+			e.takeWill(b, text)
 		}
 		k := b.beginControl()
 		k.closePublication(b, publisher, p.PacketID)

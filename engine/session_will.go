@@ -16,8 +16,8 @@ type will struct {
 	acl   atomic.Pointer[aclCache] // the client's cached access rules
 	// local means that the rules from the client's login deny the will. Those rules are not persisted, so the will is
 	// neither persisted nor sent to other nodes.
-	local   bool
-	handled chan struct{} // if not nil, closed when the will has been dealt with after a lookup of access rules
+	local bool
+	retry func(*Batch) // if not nil, called in place of publishWill after a lookup of access rules
 }
 
 // restoredWill converts a will from the store or from another node. Neither records how the client logged in, so deny

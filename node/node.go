@@ -177,10 +177,12 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
+		isNew := n.replicator.HasNewHome()
+		n.setLockout(awaitingReplication, isNew) // before other nodes can hand sessions to this one
 		n.replicator.Start(n.home)
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
-		n.awaitSafeStart(ctx, n.replicator.HasNewHome())
+		n.awaitSafeStart(ctx, isNew)
 	}
 	if err := n.listeners.Serve(); err != nil {
 		return err

@@ -86,11 +86,11 @@ func (n *Node) awaitSafeStart(ctx context.Context, isNew bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := n.pollSafeStart(ctx)
-	if err == nil || !isNew {
+	unsafe := err != nil && isNew
+	if n.setLockout(awaitingReplication, unsafe); !unsafe {
 		return
 	}
 	n.log.Warn("rejecting clients until the node is part of its replicated cluster", "reason", err)
-	n.setLockout(awaitingReplication, true)
 	n.background.Go(func() {
 		if n.pollSafeStart(n.backgroundCtx) == nil {
 			n.setLockout(awaitingReplication, false)

@@ -345,11 +345,7 @@ func (w *world) connectWithWills(n *node, persistent, clean int) (owed func(), e
 	for i := range persistent + clean {
 		w.willClients++
 		name := fmt.Sprint("mortal-", w.willClients)
-		kind := load.Will
-		if i >= persistent && w.losingAdopter {
-			kind = load.AdoptedWill
-		}
-		s := w.ledger.Stream(name, "w/"+name, 2, kind)
+		s := w.ledger.Stream(name, "w/"+name, 2, load.Will)
 		number, payload := w.ledger.Send(s, 10, time.Time{})
 		will := wire.Publish{Topic: s.Topic, Payload: payload, QoS: 2}
 		c, err := w.admit(n, load.Hello{ID: name, Clean: i >= persistent, Will: &will})

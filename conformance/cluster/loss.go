@@ -286,7 +286,6 @@ func (r *lossRun) report() string {
 		text += fmt.Sprintf(", clients resumed after %.1f s (%.1f s to %.1f s)",
 			times[len(times)/2].Seconds(), times[0].Seconds(), times[len(times)-1].Seconds())
 	}
-	text += fmt.Sprintf(", %d wills of clean sessions repeated after the loss of their adopter", r.ledger.RepeatedWills())
 	if r.outbound != nil {
 		text += ", " + r.outbound.report(r.ledger)
 	}

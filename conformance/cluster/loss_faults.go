@@ -147,8 +147,6 @@ func (r *lossRun) cutOff(n *node, begin, end func() error) error {
 // killAdopter loses a node, and kills the node that adopts its home. The adopter also loses its disk if the cluster
 // tolerates two losses. Otherwise it is restarted, and the clients have to wait for that.
 func (r *lossRun) killAdopter(n *node) error {
-	r.losingAdopter = true
-	defer func() { r.losingAdopter = false }()
 	if err := r.prepare(n); err != nil {
 		return err
 	}

@@ -36,7 +36,6 @@ type world struct {
 	roamingPaused    atomic.Bool          // roaming clients stay on their nodes
 	roamDuringFaults bool                 // roaming clients keep moving during faults
 	willClients      int                  // number of clients with a will so far
-	losingAdopter    bool                 // the current fault also kills the node that adopts the victim's home
 	audiences        []*load.Audience     // the receivers whose deliveries are checked
 	probes           int
 	metaClients      int           // number of clients that write and read metadata

@@ -36,8 +36,6 @@ const (
 	Kept                 // retained: the last value is stored
 	Later                // delayed: messages arrive in any order, but not before they are due
 	Will                 // each will is one message
-	// AdoptedWill is the will of a clean session whose adopter is lost too. It may be published a second time.
-	AdoptedWill
 )
 
 // Stream is the sequence of messages from one publisher to one topic with one QoS. Order is checked per stream.
@@ -48,8 +46,6 @@ type Stream struct {
 	kind  Kind
 	sent  []sending
 	acked int // highest number acknowledged, plus 1
-
-	repeated bool // an AdoptedWill has arrived twice
 }
 
 // sending is one message of a stream.
@@ -238,9 +234,7 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	}
 	got[n]++
 	if got[n] > 1 {
-		if s.kind == AdoptedWill && got[n] == 2 {
-			s.repeated = true
-		} else if qos == 2 {
+		if qos == 2 {
 			l.breach("%s: message %s %d of QoS 2 came %d times", a.Name, name, n, got[n])
 		}
 		return
@@ -259,18 +253,6 @@ func (l *Ledger) Receiver(name, prefix string) (a *Audience, deliver func(topic,
 	a.Filters = []*Interest{{Prefix: prefix}}
 	l.subscribed(a.Filters[0])
 	return a, func(topic, payload string) { l.arrive(a, &wire.Packet{Topic: topic, Payload: payload}) }
-}
-
-// RepeatedWills returns how many wills of the kind [AdoptedWill] were published twice.
-func (l *Ledger) RepeatedWills() (count int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.streams {
-		if s.repeated {
-			count++
-		}
-	}
-	return count
 }
 
 // Duplicates returns how many deliveries to the audience repeated an earlier one.

@@ -31,9 +31,10 @@ const (
 	Ended                    // the moved session has ended
 	Delayed                  // a message to be published later
 	ToOutbox                 // a message of any QoS for the named outbox
+	TakeWill                 // a guest has given up the will that it offered with this token
 )
 
-var prefixes = [...]string{ToSession: "$to/", Marker: "$cut/", Ended: "$end/", Delayed: "$due/", ToOutbox: "$out/"}
+var prefixes = [...]string{ToSession: "$to/", Marker: "$cut/", Ended: "$end/", Delayed: "$due/", ToOutbox: "$out/", TakeWill: "$will/"}
 
 // Name returns the name of a control message of kind k with the argument text.
 func (k Control) Name(text string) string { return prefixes[k] + text }
@@ -41,7 +42,7 @@ func (k Control) Name(text string) string { return prefixes[k] + text }
 // ParseControl returns the kind and the argument of a control message name. For a share group name it returns
 // NoControl.
 func ParseControl(name string) (k Control, text string) {
-	for k := ToSession; k <= ToOutbox; k++ {
+	for k := ToSession; k <= TakeWill; k++ {
 		if text, ok := strings.CutPrefix(name, prefixes[k]); ok {
 			return k, text
 		}

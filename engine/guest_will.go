@@ -1,0 +1,126 @@
+package engine
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+)
+
+// The will of a clean session has no session to move with, so a guest hands its connection record to the host. The two
+// journals can be lost at any time and adopted by different nodes, so the guest's journal alone decides who publishes:
+//
+//  1. The host commits a copy of the record, the offer. It does not act on an offer.
+//  2. The guest queues TakeWill on its link to the host, and ends its own record in the same step.
+//  3. TakeWill turns the offer into a lost connection of the host.
+//
+// An offer that is never taken ends when the guest's home is retired. It is stored with an arrival that is not Sure.
+
+// handOverWill makes one attempt at the first two steps.
+func (e *Engine) handOverWill(lost *lostConnection) (done bool) {
+	host := e.guest.host
+	h := host.registry()
+	if h == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
+	defer cancel()
+	// A link that has never been up may still be replaced together with its queue.
+	link := e.upLinkTo(h.Self())
+	for link == nil && pause(ctx) == nil {
+		link = e.upLinkTo(h.Self())
+	}
+	if link == nil || host.closing.Load() || host.refusesClients() || host.durable.store.Err() != nil {
+		return false
+	}
+	if lost.token == "" {
+		_ = e.awaitBacklog(ctx, restoredEpoch) // after the timeout, a will that overtakes the client's messages is better than none
+		lost.token = rand.Text()
+		host.offerWill(lost, e.id)
+	}
+	if host.await(e.ctx, host.durable.store.Staged()) != nil {
+		return false
+	}
+	b := e.borrowBatch()
+	defer b.release()
+	receipt := b.beginReceipt(willReceipt, lost.record.Number, Fence{})
+	if receipt == nil { // the store rejects writes
+		return false
+	}
+	defer b.endReceipt(receipt)
+	k := b.beginControl()
+	defer k.end()
+	link.mu.Lock()
+	done = link.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(linkproto.TakeWill.Name(lost.token))}, link.policy())
+	link.mu.Unlock()
+	if !done {
+		k.closePublication(b, nil, 0)
+		return false
+	}
+	k.closePublication(b, receipt, receiptID)
+	e.finishLostConnection(lost, false)
+	return true
+}
+
+// upLinkTo returns the link session of peer if the link is up, and otherwise nil.
+func (e *Engine) upLinkTo(peer string) *Session {
+	l := &e.links
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.up }); i >= 0 {
+		return l.conns[i].session
+	}
+	return nil
+}
+
+// offerWill stages the host's copy of a guest's connection record.
+func (e *Engine) offerWill(from *lostConnection, guestID string) {
+	x := *from.record
+	x.Number, x.Arrival = e.durable.sessions.Add(1), &StoredArrival{From: guestID, Token: from.token, Nodes: []string{e.id}}
+	e.durable.live.Add(sizeSession)
+	l := &e.lostConns
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e.durable.store.PutSession(x.Number, &x)
+	l.add(&lostConnection{client: from.client, fence: from.fence, record: &x})
+}
+
+// takeWill makes the offer with the given token a lost connection of this engine. It does nothing if that has happened.
+func (e *Engine) takeWill(b *Batch, token string) {
+	l := &e.lostConns
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if lost := l.offers[token]; lost != nil {
+		lost.record.Arrival.Sure = true
+		b.stage(e.durable.store.PutSession(lost.record.Number, lost.record))
+		l.add(lost)
+		delete(l.offers, token)
+	}
+}
+
+// dropOrphanedOffers ends the offers of guests that no longer exist. Another host has taken those wills.
+func (e *Engine) dropOrphanedOffers() {
+	l := &e.lostConns
+	if l.offerCount() == 0 {
+		return
+	}
+	peers := e.moveNodes(e.id)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for token, lost := range l.offers {
+		if !slices.Contains(peers, lost.record.Arrival.From) {
+			e.endLostRecord(lost)
+			delete(l.offers, token)
+		}
+	}
+}
+
+// isOffer reports whether the connection record x still belongs to a guest.
+func (x *StoredSession) isOffer() bool { return x.Arrival != nil && !x.Arrival.Sure }
+
+func (l *lostConnections) offerCount() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.offers)
+}

@@ -20,7 +20,8 @@ import (
 )
 
 // outbound is the web service and the remote broker that the cluster forwards messages to. Both stall before a node
-// fails, so that the node has queued messages for them. Both must get each message at least once.
+// fails, so that the node has queued messages for them. Both must get each message at least once, and the remote
+// broker must get them in order and QoS 2 messages exactly once.
 type outbound struct {
 	hooked, bridged *load.Audience
 	blocked         atomic.Bool
@@ -89,18 +90,18 @@ func (o *outbound) startRemote(r *lossRun, program, dir, address string) (err er
 	}); err != nil {
 		return err
 	}
-	if err := c.Subscribe("b/#", 1); err != nil {
+	if err := c.Subscribe("b/#", 2); err != nil {
 		return err
 	}
-	var deliver func(topic, payload string)
-	o.bridged, deliver = r.ledger.Receiver("bridge", "b/")
+	var deliver func(*wire.Packet)
+	o.bridged, deliver = r.ledger.Recorder("bridge", "b/")
 	r.tasks.Go(func() {
 		defer c.Close()
 		for p, err := c.Read(); err == nil; p, err = c.Read() { // until close kills the broker
 			if p.Type == wire.TypePublish {
-				deliver(p.Topic, p.Payload)
-				_ = c.Acknowledge(p) // the next read reports a broken connection
+				deliver(p)
 			}
+			_ = c.Acknowledge(p) // the next read reports a broken connection
 		}
 	})
 	return nil
@@ -130,5 +131,5 @@ func (o *outbound) close() {
 }
 
 func (o *outbound) report(l *load.Ledger) string {
-	return fmt.Sprintf("%d web hook events and %d bridged messages repeated", l.Duplicates(o.hooked), l.Duplicates(o.bridged))
+	return fmt.Sprintf("%d web hook events and %d bridged QoS 1 messages repeated", l.Duplicates(o.hooked), l.Duplicates(o.bridged))
 }

@@ -247,5 +247,15 @@ func (l *Conn) Await(ctx context.Context) (*wire.Packet, error) {
 	return l.Read()
 }
 
-// Acknowledge sends the PUBACK for a QoS 1 PUBLISH.
-func (l *Conn) Acknowledge(p *wire.Packet) error { return l.Write(AckBytes(wire.TypePuback, p.ID)) }
+// Acknowledge sends the response that a PUBLISH or a PUBREL requires. It ignores other packets.
+func (l *Conn) Acknowledge(p *wire.Packet) error {
+	switch {
+	case p.Type == wire.TypePubrel:
+		return l.Write(AckBytes(wire.TypePubcomp, p.ID))
+	case p.Type != wire.TypePublish || p.QoS == 0:
+		return nil
+	case p.QoS == 2:
+		return l.Write(AckBytes(wire.TypePubrec, p.ID))
+	}
+	return l.Write(AckBytes(wire.TypePuback, p.ID))
+}

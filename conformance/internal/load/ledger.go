@@ -255,6 +255,15 @@ func (l *Ledger) Receiver(name, prefix string) (a *Audience, deliver func(topic,
 	return a, func(topic, payload string) { l.arrive(a, &wire.Packet{Topic: topic, Payload: payload}) }
 }
 
+// Recorder returns the audience of a client that does not belong to the load, and the function that records a delivery to
+// it. The client has subscribed to everything under prefix with QoS 2.
+func (l *Ledger) Recorder(name, prefix string) (a *Audience, deliver func(*wire.Packet)) {
+	a = NewAudience(name, false)
+	a.Filters = []*Interest{{Prefix: prefix, QoS: 2}}
+	l.subscribed(a.Filters[0])
+	return a, func(p *wire.Packet) { l.arrive(a, p) }
+}
+
 // Duplicates returns how many deliveries to the audience repeated an earlier one.
 func (l *Ledger) Duplicates(a *Audience) (count int) {
 	l.mu.Lock()

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -15,11 +16,13 @@ import (
 // not, so a replicated engine writes a receipt. That is a short-lived stored session which names the source and acts as
 // the QoS 2 publisher: EndPublication gives it a packet identifier in the same record that completes the publication.
 
-// The client ID of a receipt is one of these prefixes and the number of a session or of a delayed message.
+// The client IDs of receipts. A restore discards every session whose client ID begins with receiptPrefix.
 const (
-	receiptPrefix  = LinkPrefix + "receipt/"
-	willReceipt    = receiptPrefix + "will/"
-	delayedReceipt = receiptPrefix + "delayed/"
+	receiptPrefix   = LinkPrefix + "receipt/"
+	willReceipt     = receiptPrefix + "will/"                // followed by the number of a session
+	delayedReceipt  = receiptPrefix + "delayed/"             // followed by the number of a message
+	transferReceipt = receiptPrefix + "transfer/%d/%d/%d/%d" // see beginTransferReceipt
+	sharedHolder    = receiptPrefix + "shared"               // see sharedMessages
 )
 
 // receiptID is the packet identifier that marks the publication as complete.
@@ -28,17 +31,33 @@ const receiptID = 1
 // beginReceipt stages a receipt for the next message that b injects. It returns nil if the engine writes no receipts, or
 // if source is 0. The caller calls endReceipt after it has staged the end of the source.
 func (b *Batch) beginReceipt(prefix string, source uint64, f Fence) *Session {
-	e := b.e
-	du := &e.durable
-	if source == 0 || !e.replicated.Load() || du.store.Err() != nil {
+	if e := b.e; source == 0 || !e.replicated.Load() || e.durable.store.Err() != nil {
 		return nil
 	}
-	r := &Session{e: e, clientID: prefix + strconv.FormatUint(source, 10)}
+	b.receipt = b.stageReceipt(prefix+strconv.FormatUint(source, 10), f)
+	return b.receipt
+}
+
+// beginTransferReceipt stages a receipt which says that the delivery seq of a session is the transfer in the given packet.
+// If a restore finds that delivery, it records the packet identifier, so that the link does not repeat the transfer.
+func (b *Batch) beginTransferReceipt(from transferSource, session, seq uint64) *Session {
+	if from.link == nil {
+		return nil
+	}
+	link := from.link.persisted.Load()
+	if link == nil { // the link has ended, and nothing will be repeated
+		return nil
+	}
+	return b.stageReceipt(fmt.Sprintf(transferReceipt, link.number, from.id, session, seq), Fence{})
+}
+
+func (b *Batch) stageReceipt(clientID string, f Fence) *Session {
+	du := &b.e.durable
+	r := &Session{e: b.e, clientID: clientID}
 	d := &persistedState{number: du.sessions.Add(1)}
 	r.persisted.Store(d)
 	du.end(r) // Rewrite waits for it, so it never has to be restaged
-	du.store.PutSession(d.number, &StoredSession{ClientID: r.clientID, Fence: f})
-	b.receipt = r
+	du.store.PutSession(d.number, &StoredSession{ClientID: clientID, Fence: f})
 	return r
 }
 
@@ -92,16 +111,28 @@ func (c *Conn) beginWillReceipt(b *Batch, owned bool) *Session {
 
 func (x *StoredSession) isReceipt() bool { return strings.HasPrefix(x.ClientID, receiptPrefix) }
 
-// applyReceipts ends the sources that the stored receipts show as published, and then the receipts.
+// A storedTransfer is the content of a transfer's receipt.
+type storedTransfer struct {
+	link, session, seq uint64
+	id                 uint16
+	found              bool // the delivery has been restored
+}
+
+// applyReceipts ends the sources that the stored receipts show as published. It runs before the sessions are restored,
+// and endReceipts afterwards.
 func (r *restorer) applyReceipts(sessions []*StoredSession) {
 	store := r.e.durable.store
-	var receipts []uint64
 	wills := map[uint64]Fence{}
 	for _, x := range sessions {
 		if !x.isReceipt() {
 			continue
 		}
-		if receipts = append(receipts, x.Number); len(x.Releases) == 0 {
+		r.receipts = append(r.receipts, x.Number)
+		var t storedTransfer
+		if _, err := fmt.Sscanf(x.ClientID, transferReceipt, &t.link, &t.id, &t.session, &t.seq); err == nil {
+			r.transfers = append(r.transfers, t)
+		}
+		if len(x.Releases) == 0 {
 			continue
 		}
 		source, _ := strconv.ParseUint(x.ClientID[strings.LastIndexByte(x.ClientID, '/')+1:], 10, 64) // 0 names nothing
@@ -118,7 +149,30 @@ func (r *restorer) applyReceipts(sessions []*StoredSession) {
 			store.PutSession(x.Number, x)
 		}
 	}
-	for _, number := range receipts {
+}
+
+// noteTransfer notes a restored delivery that a receipt names. There is at most one such receipt for each link.
+func (r *restorer) noteTransfer(session, seq uint64) {
+	for i := range r.transfers {
+		t := &r.transfers[i]
+		t.found = t.found || t.session == session && t.seq == seq
+	}
+}
+
+// endReceipts completes the transfers whose deliveries have been restored, and removes all receipts.
+func (r *restorer) endReceipts() {
+	store := r.e.durable.store
+	for _, t := range r.transfers {
+		for _, link := range r.e.linkSessions() {
+			link.mu.Lock()
+			if d := link.persisted.Load(); t.found && d.number == t.link && !link.rel.Has(t.id) {
+				link.rel = link.rel.Put(t.id, r.b.now)
+				d.last = store.PutRelease(t.link, t.id, r.b.wall())
+			}
+			link.mu.Unlock()
+		}
+	}
+	for _, number := range r.receipts {
 		store.EndSession(number)
 	}
 }

@@ -49,6 +49,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 		r.session(x, queue)
 		stored.Sessions[i] = nil
 	}
+	r.endReceipts()
 	e.gaugeRoutes()
 	if r.links {
 		e.noteRoutes()
@@ -95,6 +96,9 @@ type restorer struct {
 	links   bool         // sessions of other nodes were restored
 	slab    []refMessage // preallocated messages
 	ids     *[]uint32    // the previous delivery's subscription identifiers, shared if they repeat
+
+	receipts  []uint64 // session numbers
+	transfers []storedTransfer
 
 	deliveries int
 	left       int // upper bound on the remaining deliveries of the current session
@@ -173,6 +177,7 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 		}
 	}
 	for x := range queue {
+		r.noteTransfer(d.number, x.Seq)
 		r.delivery(s, d, x, &maybe, z)
 		r.deliveries++
 		r.left--

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ func (c storeClient) Rewrite(before Position) bool {
 		return false
 	}
 	du.rewritten.Store(uint64(before)) // must come first, so that concurrent deliveries see it
+	e.moves.shared.sweep(du, math.MaxInt64)
 	for from := ""; e.ctx.Err() == nil; {
 		some := e.sessionsFrom(from)
 		if len(some) == 0 {

@@ -64,6 +64,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		tokens = linkproto.SplitTokens(d.Token)
 	}
 	var progressed []*Session
+	closed := false
 	for _, token := range tokens {
 		s := e.arrivingSession(token)
 		if s == nil {
@@ -72,14 +73,16 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		group := s.groupNamed(d.Name)
 		e.sessions.mu.RLock()
 		s.mu.Lock()
-		s.handleTransfer(b, k, &d, group)
+		closed = s.handleTransfer(b, k, &d, group, transferSource{publisher, p.PacketID})
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
 		if d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
 			progressed = append(progressed, s)
 		}
 	}
-	k.closePublication(b, publisher, p.PacketID)
+	if !closed {
+		k.closePublication(b, publisher, p.PacketID)
+	}
 	k.end()
 	for _, s := range progressed {
 		e.advanceArrival(b, s)

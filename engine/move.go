@@ -31,6 +31,7 @@ type moves struct {
 	resolvedAt  int64        // when resolveAll last started; used by Advance only
 	refused     refusedMoves // guarded by all publish locks together
 	failedLog   loglimit.Limiter
+	shared      sharedMessages
 
 	mu            sync.Mutex             // no other lock is taken while it is held
 	arriving      map[string]*Session    // sessions with an arrival, by move token
@@ -343,6 +344,7 @@ func (a *arrival) overdue(now, timeout, lastForwarded int64) bool {
 // uncommitted moves once per second. e.stepping is held.
 func (e *Engine) tickMoves(now int64) {
 	m := &e.moves
+	m.shared.sweep(&e.durable, now-sharedIdleTime)
 	list := e.arrivals()
 	if len(list) == 0 {
 		return

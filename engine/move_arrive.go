@@ -5,30 +5,36 @@ import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 // This file implements how the new home receives messages during a move: transfers from the old home, markers, and the
 // direct deliveries that are held back. See MOVE.md.
 
-// handleTransfer handles a delivery or a progress report from the old home of s. sessions.mu and s.mu are held.
-func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, group *shareGroup) {
+// handleTransfer handles a delivery or a progress report from the old home of s. It reports whether it has closed the
+// publication of k. sessions.mu and s.mu are held.
+func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, group *shareGroup, from transferSource) (closed bool) {
 	mv := s.moving.Load()
 	if s.dead || mv == nil || mv.in == nil {
-		return
+		return false
 	}
 	mv.in.lastForwarded = b.now
 	b.e.moves.noteForwarded(mv.in.from, b.now)
 	if d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
 		s.noteNodeProgress(b, mv.in, d)
-		return
+		return false
 	}
 	// The old home assigned this number after BeginMove, so the client has never seen it and it can be replaced.
 	if d.Kind == linkproto.Queued && d.Seq > mv.in.lastOldSeq() {
 		d.Seq = 0
 	}
-	if mv.out != nil {
+	switch {
+	case mv.out != nil:
 		s.forward(b, mv.out, k, *d)
-		return
+		return false
+	case s.isShareable(k.m, d):
+		closed = s.acceptSharedTransfer(b, mv.in, k, d, group, from)
+	default:
+		s.acceptTransfer(b, mv.in, k, d, group)
 	}
-	s.acceptTransfer(b, mv.in, k, d, group)
 	if c := s.conn.Load(); c != nil {
 		s.pumpLocked(b, c)
 	}
+	return closed
 }
 
 // noteNodeProgress records a NodeDone or NodeReady report. sessions.mu and s.mu are held.

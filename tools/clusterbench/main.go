@@ -43,7 +43,7 @@ func main() {
 	seconds := flag.Float64("seconds", 1.5, "length of each messaging round, in seconds")
 	routes := flag.Int("routes", 1_000_000, "number of routes in the cluster when a node joins")
 	sessions := flag.Int("sessions", 100_000, "number of persistent sessions on the node that is lost")
-	parts := flag.String("parts", "faults,forward,join,resume,inside", "comma-separated parts to run")
+	parts := flag.String("parts", "faults,forward,join,resume,broadcast,inside", "comma-separated parts to run")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -58,7 +58,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	all := []struct {
 		name string
 		run  func() error
-	}{{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"inside", b.inside}}
+	}{{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}}
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a struct {
 			name string

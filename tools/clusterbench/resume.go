@@ -31,11 +31,13 @@ var errRetry = errors.New("not accepted")
 func (b *bench) resume() error {
 	var first, all, restored times
 	for range b.rounds {
-		r, err := b.loseFleet()
-		if err != nil {
+		if err := b.withFleet(deviceTopic, func(nodes []*node) error {
+			r, err := b.loseFleet(nodes)
+			first, all, restored = append(first, r.first), append(all, r.all), append(restored, r.restored)
+			return err
+		}); err != nil {
 			return err
 		}
-		first, all, restored = append(first, r.first), append(all, r.all), append(restored, r.restored)
 	}
 	fmt.Printf("node with %d persistent sessions lost: first client served after %v, all after %v, copies restored after %v\n",
 		b.sessions, first, all, restored)
@@ -45,11 +47,12 @@ func (b *bench) resume() error {
 // resumeTimes are measured from the loss of the node.
 type resumeTimes struct{ first, all, restored time.Duration }
 
-// loseFleet creates the sessions on one of three nodes, destroys that node, and resumes them on the other two.
-func (b *bench) loseFleet() (r resumeTimes, err error) {
+// withFleet starts three replicated nodes, creates an offline session for each device on the first of them, and calls f.
+// topicOf returns the topic that a device subscribes to.
+func (b *bench) withFleet(topicOf func(int) string, f func(nodes []*node) error) (err error) {
 	nodes, err := b.prepare(3, 3)
 	if err != nil {
-		return r, err
+		return err
 	}
 	for _, n := range nodes {
 		n.copies = 3
@@ -64,15 +67,20 @@ func (b *bench) loseFleet() (r resumeTimes, err error) {
 		}
 	}()
 	if err := b.start(nodes...); err != nil {
-		return r, err
+		return err
 	}
 	if err := b.awaitCopies(nodes); err != nil {
-		return r, err
+		return err
 	}
+	if err := b.eachClient(func(i int) error { return createSession(nodes[0].mqtt, i, topicOf(i)) }); err != nil {
+		return fmt.Errorf("create sessions: %w", err)
+	}
+	return f(nodes)
+}
+
+// loseFleet queues a message for each device, destroys their node, and resumes the sessions on the other two.
+func (b *bench) loseFleet(nodes []*node) (r resumeTimes, err error) {
 	lost, left := nodes[0], nodes[1:]
-	if err := b.eachClient(func(i int) error { return createSession(lost.mqtt, i) }); err != nil {
-		return r, fmt.Errorf("create sessions: %w", err)
-	}
 	if err := errors.Join(b.queueMessages(lost), b.settled(nodes), b.awaitCopies(nodes)); err != nil {
 		return r, err
 	}
@@ -84,7 +92,7 @@ func (b *bench) loseFleet() (r resumeTimes, err error) {
 	}
 	var served sync.Once
 	if err := b.eachClient(func(i int) error {
-		err := resumeSession(left[i%len(left)].mqtt, i)
+		err := resumeSession(left[i%len(left)].mqtt, i, deviceTopic(i))
 		if err == nil {
 			served.Do(func() { r.first = time.Since(begin) })
 		}
@@ -171,12 +179,12 @@ func (c *mqtt) disconnect(last ...byte) error {
 }
 
 // createSession leaves an offline session with one subscription.
-func createSession(address string, i int) error {
+func createSession(address string, i int, filter string) error {
 	c, _, err := connectDevice(address, i)
 	if err != nil {
 		return err
 	}
-	subscribe := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: deviceTopic(i), QoS: 1}}}
+	subscribe := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: 1}}}
 	_, err = c.request(subscribe.Append(nil, packet.V311), packet.TypeSuback)
 	return errors.Join(err, c.disconnect())
 }
@@ -208,7 +216,7 @@ func (b *bench) queueMessages(n *node) error {
 }
 
 // resumeSession connects, and receives and acknowledges the queued message.
-func resumeSession(address string, i int) error {
+func resumeSession(address string, i int, topic string) error {
 	c, present, err := connectDevice(address, i)
 	if err != nil {
 		return err
@@ -218,9 +226,9 @@ func resumeSession(address string, i int) error {
 		return errors.New("the session is lost")
 	}
 	body, err := c.read(packet.TypePublish)
-	id := 2 + len(deviceTopic(i)) // offset of the packet identifier
-	if err != nil || len(body) < id+2 || string(body[2:id]) != deviceTopic(i) {
-		return fmt.Errorf("the queued message is lost: got %q, %v", body, err)
+	id := 2 + len(topic) // offset of the packet identifier
+	if err != nil || len(body) < id+2 || string(body[2:id]) != topic {
+		return fmt.Errorf("the queued message is lost: got %.100q, %v", body, err)
 	}
 	return c.disconnect(byte(packet.TypePuback)<<4, 2, body[id], body[id+1])
 }

@@ -177,9 +177,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
-		isNew := n.replicator.HasNewHome()
-		n.setLockout(awaitingReplication, isNew) // before other nodes can hand sessions to this one
 		n.replicator.Start(n.home)
+		isNew := n.replicator.HasNewHome()
+		n.setLockout(awaitingReplication, isNew) // before the registry lets other nodes hand sessions to this one
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
 		n.awaitSafeStart(ctx, isNew)

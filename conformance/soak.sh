@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the long versions of the fault-injection suites, and the mutation tests that show that they can fail.
-# Usage: soak.sh [durability] [cluster] [losses] [backup] [migration] [bridge] [rules]. The LACEWING_* variables below override the sizes.
+# Usage: soak.sh [durability] [cluster] [simulation] [losses] [backup] [migration] [bridge] [rules]. The LACEWING_* variables below override the sizes.
 # LACEWING_SOAK_BUSY busy loops run alongside, to expose guarantees that hold only on an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -25,6 +25,12 @@ durability() {
 cluster() {
 	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | grep -v '^=== '
 	env -u LACEWING_CLUSTER_ROUNDS go run ./conformance/cluster/mutants
+}
+
+# Many seeds of the simulations of a replicated journal, and of adoptions.
+simulation() {
+	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | grep -v '^=== '
+	go test -count=1 -timeout=3h -run '^TestAdoptionUnderFaults$' ./engine -fault-seeds "${LACEWING_ADOPTION_RUNS:-1000}"
 }
 
 # 200 nodes that are lost from a replicated cluster under load, and a run with one copy that must report losses.
@@ -53,5 +59,5 @@ rules() {
 	LACEWING_RULE_ROWS=${LACEWING_RULE_ROWS:-100000} go test -tags integration -v -count=1 -timeout=1h -run '^TestExactlyOnce$' ./plugins/rules | grep -v '^=== '
 }
 
-[ $# -gt 0 ] || set -- durability cluster losses backup migration bridge rules
+[ $# -gt 0 ] || set -- durability cluster simulation losses backup migration bridge rules
 for suite in "$@"; do "$suite"; done

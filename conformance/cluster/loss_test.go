@@ -24,6 +24,7 @@ func buildLossRun(t *testing.T, size, copies int, more map[string]string) *lossR
 	}
 	maps.Copy(settings, more)
 	r := newLossRun(build(t, size, command(t), time.Duration(size)*5*time.Millisecond, settings), copies)
+	r.nodes[size-1].settings["store.segment_size"] = "64KB" // so that this journal is compacted all the time
 	err := r.addOutbound(command(t), t.TempDir())
 	t.Cleanup(r.outbound.close)
 	r.must(t, err)

@@ -238,7 +238,7 @@ func (c *Cluster) isMember(node string) bool {
 	return slices.ContainsFunc(c.store.Load().Members(), func(m raftstore.Member) bool { return m.ID == node })
 }
 
-// open hands a connection to the engine. properties are those of the peer's CONNECT or CONNACK.
+// open hands a connection to the engine. properties come from the peer's CONNECT or CONNACK.
 func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProperty, epoch string, resume bool) error {
 	l.openMu.Lock()
 	defer l.openMu.Unlock()

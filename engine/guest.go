@@ -24,7 +24,7 @@ type guest struct {
 	reported [len(guestLosses)]int64 // how much of each the host has counted; used by Advance only
 }
 
-// guestLosses are the counters that a guest adds to those of its host, because nobody reads its own.
+// guestLosses are the counters that a guest adds to its host's counters, because nobody reads its own.
 var guestLosses = [...]Metric{MessagesDropped, MessagesExpired, MessagesLost}
 
 // GuestOptions configure [Engine.NewGuest].
@@ -227,9 +227,9 @@ func (s *Session) postponesExpiry() bool {
 // adoptionWait is how long a CONNECT waits for a guest to serve its session before the client is asked to retry.
 const adoptionWait = 5 * time.Second
 
-// claimPatiently is claim for a connecting client. In a replicated cluster, a home node that is down will be adopted
+// claimAwaitingAdoption is claim for a connecting client. In a replicated cluster, a home node that is down will be adopted
 // within seconds, so the claim is repeated for a while.
-func (e *Engine) claimPatiently(ctx context.Context, c *Conn, a *claimRequest) (Fence, packet.ReasonCode) {
+func (e *Engine) claimAwaitingAdoption(ctx context.Context, c *Conn, a *claimRequest) (Fence, packet.ReasonCode) {
 	f, code := e.claim(ctx, a)
 	if code != packet.ServerUnavailable || !e.replicated.Load() {
 		return f, code

@@ -33,6 +33,7 @@ func adoptionUnderFaults(t *testing.T, r *rand.Rand) {
 	for i := range 6 {
 		x := c.join(fmt.Sprint("c", i), max(0, i-2))
 		x.subscribe("from/+", 2)
+		x.padding = i % 2 * 600 // moved sessions share large messages
 		clients, ids = append(clients, x), append(ids, x.id)
 	}
 	c.run()

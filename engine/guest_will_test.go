@@ -72,7 +72,7 @@ func TestWillSurvivesLossOfHost(t *testing.T) {
 	for name, recoverFrom := range recoveries {
 		for steps := range 7 {
 			t.Run(fmt.Sprintf("%s after %d commits", name, steps), func(t *testing.T) {
-				// Between two commits, the records of one journal do not depend on those of the other.
+				// Between two commits, neither journal has records that depend on the other journal.
 				for records, last := 0, false; !last && !t.Failed(); records++ {
 					testkit.Bubble(t, func(t *testing.T) {
 						c, heir := loseCleanClient(t)

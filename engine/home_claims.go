@@ -51,7 +51,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	a := claimRequest{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
 	persistent := c.expiry > 0
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
-		claim, code := e.claimPatiently(ctx, c, &a)
+		claim, code := e.claimAwaitingAdoption(ctx, c, &a)
 		if code == packet.Success {
 			c.announce(ctx, hs, claim, persistent && !a.resumesHere)
 		}

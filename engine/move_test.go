@@ -376,6 +376,7 @@ type roamer struct {
 
 	connacked, present bool
 	told               packet.ReasonCode // of the last DISCONNECT
+	padding            int               // spaces at the end of each payload that it publishes
 }
 
 func (m *fabric) roamer(id string) *roamer {
@@ -481,7 +482,7 @@ func (r *roamer) publish() {
 	}
 	r.next++
 	id := uint16(r.next)
-	r.open[id] = fmt.Sprint(r.id, ":", r.next)
+	r.open[id] = fmt.Sprint(r.id, ":", r.next, strings.Repeat(" ", r.padding))
 	r.f.say(pub("from/"+r.id, r.open[id], r.qos(r.next), id))
 }
 
@@ -515,6 +516,7 @@ func (r *roamer) take(p packet.Packet) {
 	case *packet.Disconnect:
 		r.told = p.Code
 	case *packet.Publish:
+		p.Payload = bytes.TrimRight(p.Payload, " ") // see padding
 		switch {
 		case p.QoS == 1:
 			r.got = append(r.got, string(p.Payload))

@@ -96,7 +96,7 @@ func (v View) Home(id string) (Home, bool) {
 // HomeOf returns the ID of a node's own home, or "" if that has been adopted and the node has no new one yet.
 func (v View) HomeOf(node string) string { return v.s.homes.of(node) }
 
-// HostOf returns the ID of the node that serves a home, or "" if none does. It takes an ID without a row for that of a
+// HostOf returns the ID of the node that serves a home, or "" if none does. It treats an ID without a row as the ID of a
 // node with its first home.
 func (v View) HostOf(home string) string {
 	h, found := v.Home(home)
@@ -109,7 +109,7 @@ func (v View) HostOf(home string) string {
 	return h.Host
 }
 
-// HomeIDs returns the IDs of all homes that are not retired: those of the members, and those that await or are in
+// HomeIDs returns the IDs of all homes that are not retired: the members' homes, and the homes that await or are in
 // adoption.
 func (s *Store) HomeIDs() (ids []string) {
 	v := s.View()

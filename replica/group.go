@@ -59,7 +59,7 @@ type group struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below, and those of the group's peers and journal
+	mu      sync.Mutex // guards the fields below, and the state of the group's peers and journal
 	raft    *raft.RawNode
 	storage storage
 	stopped error // why the group no longer runs: ErrClosed or a failure

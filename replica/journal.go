@@ -178,7 +178,7 @@ func (j *Journal) SetCopies(home string, nodes []string) error {
 	}
 	g := j.group.Load()
 	if g.home != home {
-		return fmt.Errorf("set the copies of %s: the journal is that of home %s", home, g.home)
+		return fmt.Errorf("set the copies of %s: the journal belongs to home %s", home, g.home)
 	}
 	return g.do(func() {
 		if !slices.Equal(j.wanted, wanted) {

@@ -256,7 +256,7 @@ func (f *Feed) SetPressed(pressed bool) {
 	}
 }
 
-// clean is the cleaner goroutine of a feed. It differs from that of a plain journal in the second half of a step: the
+// clean is the cleaner goroutine of a feed. It differs from a plain journal's cleaner in the second half of a step: the
 // discard position is replicated, and each copy deletes its own segments.
 func (f *Feed) clean() {
 	d, w := f.d, f.log.d
@@ -286,7 +286,7 @@ func (f *Feed) clean() {
 	}
 }
 
-// cleanStep frees the log's segments before the given base. Its results are those of Disk.cleanStep.
+// cleanStep frees the log's segments before the given base. It has the same results as Disk.cleanStep.
 func (f *Feed) cleanStep(before engine.Position) (fruitful, ok bool) {
 	d, w := f.d, f.log.d
 	base, ok := f.log.pointAt(before)
@@ -321,7 +321,7 @@ func (l *Log) pointAt(segment engine.Position) (p Point, ok bool) {
 		lo = max(l.index.runs[i].first, base.Index+1)
 	}
 	l.mu.Unlock()
-	if converting { // in plain segments, the positions of the files are those of the engine
+	if converting { // in plain segments, the files and the engine use the same positions
 		return Point{base.Index, base.Term, segment}, segment > base.Position
 	}
 	if lo == 0 {

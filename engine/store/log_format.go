@@ -8,7 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// The records of a Log. Their kinds are far from those of the engine's records, so neither can pass as the other.
+// The records of a Log. Their kinds are far from the engine's record kinds, so neither can pass as the other.
 const (
 	logEntry = 0xE1
 	logState = 0xE2

@@ -250,7 +250,7 @@ func (f logFiles) readRun(w *window, r run, lo uint64, visit func(Entry) bool) (
 	}
 }
 
-// replay applies the engine's records: first those of the plain segments that precede the log, then the batches of
+// replay applies the engine's records: first from the plain segments that precede the log, then the batches of
 // runs. plain holds the bases of those segments and of the one after them. It returns the engine's position at the end.
 func (f logFiles) replay(into *replay, base Point, plain []engine.Position, runs []run) (end engine.Position, err error) {
 	var w window

@@ -56,9 +56,10 @@ type Replicator struct {
 	own    *hosted
 	wake   chan struct{}
 
-	mu     sync.Mutex
-	conns  map[net.Conn]string // guarded by mu: incoming connections, with the ID of their node
-	guests map[string]bool     // guarded by mu: the homes that this node is adopting or hosting
+	mu         sync.Mutex
+	conns      map[net.Conn]string // guarded by mu: incoming connections, with the ID of their node
+	guests     map[string]bool     // guarded by mu: the homes that this node is adopting or hosting
+	unfinished map[string]string   // guarded by mu: by home ID, what a guest that makes no progress is waiting for
 
 	// Used by the loop only.
 	vacancies map[string]*vacancy  // by home ID
@@ -80,7 +81,8 @@ type Replicator struct {
 func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Replicator, error) {
 	r := &Replicator{
 		c: c, s: c.store.Load(), o: o, wake: make(chan struct{}, 1), stop: func() {},
-		conns: map[net.Conn]string{}, guests: map[string]bool{}, vacancies: map[string]*vacancy{}, unused: map[string]time.Time{},
+		conns: map[net.Conn]string{}, guests: map[string]bool{}, unfinished: map[string]string{},
+		vacancies: map[string]*vacancy{}, unused: map[string]time.Time{},
 		alarms: replicationAlarms{since: map[string]time.Time{}}, opened: time.Now(),
 	}
 	var err error

@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -16,6 +18,7 @@ const (
 	alarmRecommended     = "replication_recommended"
 	alarmRacks           = "replication_racks"
 	alarmStalled         = "adoption_stalled"
+	alarmUnfinished      = "adoption_unfinished"
 	alarmForced          = "replication_forced" // a home continues on a minority of its copies
 )
 
@@ -50,6 +53,7 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarm(alarmUnderReplicated, "error", "Sessions have too few copies", r.describeMissingCopies(members))
 	r.setAlarm(alarmRacks, "warning", "The copies of sessions depend on one rack", r.describeRackRisk(members))
 	r.setAlarm(alarmStalled, "critical", "The sessions of a lost node are unavailable", r.describeStalledAdoption())
+	r.setAlarm(alarmUnfinished, "warning", "The adoption of a lost node's sessions makes no progress", r.describeUnfinishedAdoptions())
 	advice := ""
 	if settings.Recommend && len(members) >= 3 && r.s.FeatureLevel() >= raftstore.HomesLevel {
 		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run: " +
@@ -138,4 +142,48 @@ func (r *Replicator) describeStalledAdoption() string {
 			"If they are lost for good, remove them with lacewing ctl cluster force-leave.", r.c.nameOf(row.Owner))
 	}
 	return ""
+}
+
+// setUnfinished records what the guest of a home is waiting for, or "" if it is making progress.
+func (r *Replicator) setUnfinished(home, text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.unfinished[home] = text; text == "" {
+		delete(r.unfinished, home)
+	}
+}
+
+func (r *Replicator) describeUnfinishedAdoptions() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return strings.Join(slices.Sorted(maps.Values(r.unfinished)), " ")
+}
+
+// describeGuest says what keeps an adopted home from being retired.
+func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus) string {
+	var left []string
+	for _, x := range []struct {
+		what  string
+		count int
+	}{
+		{"sessions", s.Sessions}, {"unfinished moves", s.Moves}, {"messages for other nodes", s.Messages}, {"delayed messages", s.Delayed},
+		{"messages for web hooks, bridges and sinks", s.Outbound}, {"wills and disconnect events", s.Connections},
+	} {
+		if x.count > 0 {
+			left = append(left, fmt.Sprintf("%s: %d", x.what, x.count))
+		}
+	}
+	owner := r.c.nameOf(row.Owner)
+	if len(left) > 0 {
+		return fmt.Sprintf("The adopted home of %s is not empty (%s).", owner, strings.Join(left, "; "))
+	}
+	var nodes []string
+	for _, id := range s.Waiting {
+		if peer, found := r.s.View().Home(id); found {
+			id = peer.Owner
+		}
+		nodes = append(nodes, r.c.nameOf(id))
+	}
+	return fmt.Sprintf("The adopted home of %s is empty, but these nodes have not confirmed that they have its retained messages: %s.",
+		owner, strings.Join(nodes, ", "))
 }

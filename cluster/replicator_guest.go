@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -20,8 +21,8 @@ import (
 const (
 	adoptionTimeout   = 5 * time.Second // of one election
 	guestCloseTimeout = 5 * time.Second
-	// guestReportInterval is how often a guest that has not been retired logs what it is waiting for.
-	guestReportInterval = 30 * time.Second
+	// stalledHeartbeats is the number of heartbeat intervals without progress after which a guest says what it waits for.
+	stalledHeartbeats = 20
 )
 
 // A vacancy is a period in which no engine serves a home that this node has a copy of.
@@ -188,8 +189,8 @@ func (r *Replicator) host(ctx context.Context, row raftstore.Home) error {
 func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Home) error {
 	tick := time.NewTicker(replicationInterval)
 	defer tick.Stop()
-	report := time.NewTicker(guestReportInterval)
-	defer report.Stop()
+	progress := guestProgress{least: math.MaxInt}
+	defer r.setUnfinished(h.id, "")
 	for {
 		stored, found := r.s.View().Home(h.id)
 		switch {
@@ -203,8 +204,14 @@ func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Ho
 		case r.isStranded(ctx, h.id):
 			return errStranded
 		}
+		status := h.home.o.Engine.GuestStatus()
+		if progress.update(status, time.Now()) > stalledHeartbeats*r.c.o.Heartbeat {
+			r.setUnfinished(h.id, r.describeGuest(row, status))
+		} else {
+			r.setUnfinished(h.id, "")
+		}
 		var err error
-		if row.Retired = row.Retired || h.home.o.Engine.GuestStatus().Done; row.Retired {
+		if row.Retired = row.Retired || status.Done; row.Retired {
 			stored.Retired = true
 			if err = r.s.PutHome(ctx, stored); err == nil {
 				return nil
@@ -218,13 +225,23 @@ func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Ho
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-report.C:
-			s := h.home.o.Engine.GuestStatus()
-			r.c.log.Warn("an adopted home is not empty yet", "home", h.id, "sessions", s.Sessions, "moves", s.Moves, "messages", s.Messages,
-				"delayed", s.Delayed, "outbound", s.Outbound, "connections", s.Connections, "unconfirmed_homes", s.Waiting)
 		case <-tick.C:
 		}
 	}
+}
+
+// guestProgress tracks when a guest last came closer to being empty.
+type guestProgress struct {
+	least int // the fewest items that the guest has had left
+	at    time.Time
+}
+
+// update returns for how long the guest has made no progress.
+func (p *guestProgress) update(s engine.GuestStatus, now time.Time) time.Duration {
+	if left := s.Sessions + s.Moves + s.Messages + s.Delayed + s.Outbound + s.Connections + len(s.Waiting); left < p.least {
+		p.least, p.at = left, now
+	}
+	return now.Sub(p.at)
 }
 
 // emptyGuest has the other homes adopt a guest's sessions, until ctx ends.

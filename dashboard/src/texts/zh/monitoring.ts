@@ -31,6 +31,7 @@ const zh: typeof en = {
 			replication_racks: '副本无法均匀分布到各机架：一个机架故障可能导致会话不可用。',
 			replication_forced: '部分会话仅凭少数副本恢复运行，最近确认的消息可能已丢失。',
 			adoption_stalled: '停机节点的会话尚未被其他节点接管，其客户端暂时无法连接。',
+			adoption_unfinished: '对停机节点会话的接管长时间没有进展。',
 			sessions_lost: '部分会话的所属节点持续停机，这些会话已被放弃，其中的消息已丢失。',
 		},
 		next: { clients: '查看客户端', events: '查看事件', client: '查看客户端', user: '查看用户', topic: '查看主题', cluster: '查看节点', why: '诊断', certificates: '查看证书', plugins: '查看插件', password: '修改密码', page: (name) => `查看${name}` },

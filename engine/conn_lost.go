@@ -219,6 +219,9 @@ func (e *Engine) finishLostConnection(lost *lostConnection, report bool) <-chan 
 func (e *Engine) publishLostWill(b *Batch, x *StoredSession, endRecord func()) {
 	s, w := &Session{e: e, clientID: x.ClientID}, restoredWill(x.Will)
 	w.retry = func(b *Batch) {
+		if e.closing.Load() { // lookups fail now, so leave the will to the next start
+			return
+		}
 		defer b.endReceipt(b.beginReceipt(willReceipt, x.Number, Fence{}))
 		if e.publishWill(b, s, w) {
 			endRecord()

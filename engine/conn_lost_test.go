@@ -103,6 +103,20 @@ func TestWillSurvivesCompaction(t *testing.T) {
 }
 
 // A late event would mark a client as offline that is connected to another node.
+// A shutdown does not wait for the access rules, so the will must stay in the store for the next start.
+func TestLostWillSurvivesShutdownDuringLookup(t *testing.T) {
+	w := newWorld(t)
+	w.connect(packet.V5, "c", clean, withWill)
+	w.commit()
+	w.crashAndWatch(func(e *engine.Engine) { e.AddTopicSource("slow", 0, slowRules{}) })
+	w.e.ReportLostConnections()
+	testkit.Must(t, w.e.Close(t.Context()))
+	w.commit()
+	if w.crashAndWatch(func(*engine.Engine) {}); w.e.RetainedOf("status/c") == nil {
+		t.Error("the will was not published")
+	}
+}
+
 func TestLostConnectionIsNotReportedAfterAReconnect(t *testing.T) {
 	w, d := newWorld(t), newBooks()
 	new(disconnects).watch(w.e)

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -26,7 +25,7 @@ func (c storeClient) Rewrite(before Position) bool {
 		return false
 	}
 	du.rewritten.Store(uint64(before)) // must come first, so that concurrent deliveries see it
-	e.moves.shared.sweep(du, math.MaxInt64)
+	e.moves.shared.forgetAll(du)
 	for from := ""; e.ctx.Err() == nil; {
 		some := e.sessionsFrom(from)
 		if len(some) == 0 {

@@ -259,6 +259,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		}
 		b.release()
 	}
+	e.moves.shared.forgetAll(&e.durable)
 	if err != nil {
 		return fmt.Errorf("close engine: wait for logins and background work: %w", err)
 	}

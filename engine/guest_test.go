@@ -257,8 +257,13 @@ func TestHostThatRefusesClientsTakesNothing(t *testing.T) {
 // slowRules denies the client "denied" and allows all others, once its channel is closed.
 type slowRules struct{ answer chan struct{} }
 
-func (s slowRules) AskTopic(_ context.Context, c *engine.ClientInfo, _ engine.Action, _ string) (engine.Verdict, error) {
-	if <-s.answer; c.ClientID == "denied" {
+func (s slowRules) AskTopic(ctx context.Context, c *engine.ClientInfo, _ engine.Action, _ string) (engine.Verdict, error) {
+	select {
+	case <-s.answer:
+	case <-ctx.Done():
+		return engine.Deny, ctx.Err()
+	}
+	if c.ClientID == "denied" {
 		return engine.Deny, nil
 	}
 	return engine.Allow, nil

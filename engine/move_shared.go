@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"hash/maphash"
+	"math"
 	"sync"
 	"time"
 
@@ -143,3 +144,5 @@ func (t *sharedMessages) sweep(du *durability, idleSince int64) {
 		t.holder, t.entries = 0, nil
 	}
 }
+
+func (t *sharedMessages) forgetAll(du *durability) { t.sweep(du, math.MaxInt64) }

@@ -121,3 +121,21 @@ func TestSharedTransferCrashPoints(t *testing.T) {
 		return last
 	})
 }
+
+// Releases without shared messages would take their holder for a client.
+func TestShutdownForgetsSharedMessages(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c, fleet := queueForFleet(t, 2, strings.Repeat("a", 1000))
+		c.adoptFleet(fleet...)
+		w := c.nodes[newHome]
+		testkit.Must(t, w.e.Close(t.Context()))
+		w.commit()
+		stored, err := w.m.Crash(0).Load()
+		testkit.Must(t, err)
+		for _, s := range stored.Sessions {
+			if s.Expiry == 0 {
+				t.Errorf("the store still has the session %s", s.ClientID)
+			}
+		}
+	})
+}

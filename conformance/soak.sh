@@ -12,51 +12,54 @@ for ((i = 0; i < ${LACEWING_SOAK_BUSY:-$((2 * $(nproc)))}; i++)); do
 	busy+=($!)
 done
 
+# quiet hides the lines that only announce a test, and passes the others on at once.
+quiet() { grep --line-buffered -v '^=== '; }
+
 # Repeated crashes and power losses, and a million queued messages.
 durability() {
 	LACEWING_DURABILITY_CYCLES=${LACEWING_DURABILITY_CYCLES:-200} \
 	LACEWING_DURABILITY_ROUNDS=${LACEWING_DURABILITY_ROUNDS:-20} \
 	LACEWING_DURABILITY_SESSIONS=${LACEWING_DURABILITY_SESSIONS:-100000} \
-		go test -tags integration -v -count=1 -timeout=3h ./conformance/durability/... | grep -v '^=== '
+		go test -tags integration -v -count=1 -timeout=3h ./conformance/durability/... | quiet
 	env -u LACEWING_DURABILITY_CYCLES -u LACEWING_DURABILITY_ROUNDS -u LACEWING_DURABILITY_SESSIONS go run ./conformance/durability/mutants
 }
 
 # Several rounds of every fault, five nodes, every start order, clock steps and snapshots.
 cluster() {
-	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | grep -v '^=== '
+	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | quiet
 	env -u LACEWING_CLUSTER_ROUNDS go run ./conformance/cluster/mutants
 }
 
 # Many seeds of the simulations of a replicated journal, and of adoptions.
 simulation() {
-	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | grep -v '^=== '
+	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | quiet
 	go test -count=1 -timeout=3h -run '^TestAdoptionUnderFaults$' ./engine -fault-seeds "${LACEWING_ADOPTION_RUNS:-1000}"
 }
 
 # 200 nodes that are lost from a replicated cluster under load, and a run with one copy that must report losses.
 losses() {
 	LACEWING_CLUSTER_LOSSES=${LACEWING_CLUSTER_LOSSES:-200} \
-		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected)$' ./conformance/cluster | grep -v '^=== '
+		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected)$' ./conformance/cluster | quiet
 }
 
 # Many full backups of a cluster under load, each of them restored and checked.
 backup() {
-	LACEWING_BACKUP_ROUNDS=${LACEWING_BACKUP_ROUNDS:-6} go test -tags integration -v -count=1 -timeout=1h -run UnderLoad ./conformance/backup | grep -v '^=== '
+	LACEWING_BACKUP_ROUNDS=${LACEWING_BACKUP_ROUNDS:-6} go test -tags integration -v -count=1 -timeout=1h -run UnderLoad ./conformance/backup | quiet
 }
 
 # Many generated configurations of mosquitto, none of which may be more open after its migration.
 migration() {
-	LACEWING_CONFIGURATIONS=${LACEWING_CONFIGURATIONS:-500} go test -tags integration -v -count=1 -timeout=1h -run TestNeverMoreOpen ./migrate | grep -v '^=== '
+	LACEWING_CONFIGURATIONS=${LACEWING_CONFIGURATIONS:-500} go test -tags integration -v -count=1 -timeout=1h -run TestNeverMoreOpen ./migrate | quiet
 }
 
 # 100,000 messages in each direction through a bridge with 24 injected faults, and a migration of 10,000 sessions.
 bridge() {
-	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^Test(NoneLostNoneDoubled|MoveUnderTraffic)$' ./conformance/connectors | grep -v '^=== '
+	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^Test(NoneLostNoneDoubled|MoveUnderTraffic)$' ./conformance/connectors | quiet
 }
 
 # 100,000 QoS 2 messages into PostgreSQL through kills of brokers and the database, and the loss of a node.
 rules() {
-	LACEWING_RULE_ROWS=${LACEWING_RULE_ROWS:-100000} go test -tags integration -v -count=1 -timeout=1h -run '^TestExactlyOnce$' ./plugins/rules | grep -v '^=== '
+	LACEWING_RULE_ROWS=${LACEWING_RULE_ROWS:-100000} go test -tags integration -v -count=1 -timeout=1h -run '^TestExactlyOnce$' ./plugins/rules | quiet
 }
 
 [ $# -gt 0 ] || set -- durability cluster simulation losses backup migration bridge rules

@@ -33,7 +33,7 @@ func TestTransfer(t *testing.T) {
 }
 
 func TestControl(t *testing.T) {
-	for name, want := range map[string]Control{"$cut/ab": Marker, "$end/ab": Ended, "$due/zz/1": Delayed, "$share/g/t": NoControl, "$queue/t": NoControl, "": NoControl} {
+	for name, want := range map[string]Control{"$cut/ab": Marker, "$end/ab": Ended, "$due/zz/1": Delayed, "$will/ab": TakeWill, "$share/g/t": NoControl, "$queue/t": NoControl, "": NoControl} {
 		if k, text := ParseControl(name); k != want || k != NoControl && k.Name(text) != name {
 			t.Errorf("%q: got %d with %q", name, k, text)
 		}

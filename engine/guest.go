@@ -165,7 +165,7 @@ type GuestStatus struct {
 // GuestStatus returns the progress of a guest. Done is false for an engine that is not a guest.
 func (e *Engine) GuestStatus() (s GuestStatus) {
 	// The counts are read in the direction in which messages travel, so that none is missed on its way.
-	s.Waiting = e.unconfirmed()
+	s.Waiting = e.unconfirmed((*confirmed).complete)
 	s.Connections = e.lostConns.offerCount() + int(e.lostConns.pending.Load())
 	_, s.Sessions = e.Sessions(0, 0)
 	arrivals, stubs := e.Moves()

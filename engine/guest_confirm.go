@@ -20,14 +20,18 @@ const confirmInterval = int64(200 * time.Millisecond)
 
 // confirmed is what a peer has confirmed on one connection. It is guarded by links.mu.
 type confirmed struct {
-	asked   bool // a request is unanswered
-	idle    bool // the peer had no routes and no messages for the guest, after the guest's last session had left
-	buckets [hashtree.Buckets]bool
+	asked    bool // a request is unanswered
+	idle     bool // the peer had no routes and no messages for the guest, after the guest's last session had left
+	outboxes bool // the peer has sent its last message for the guest's outboxes
+	buckets  [hashtree.Buckets]bool
 }
 
-func (k *confirmed) complete() bool { return k.idle && !slices.Contains(k.buckets[:], false) }
+func (k *confirmed) complete() bool {
+	return k.idle && k.outboxes && !slices.Contains(k.buckets[:], false)
+}
 
-// confirmation is a request for confirmation. Its filters are linkproto.GuestIdle and one for each of the buckets.
+// confirmation is a request for confirmation. Its filters are linkproto.GuestIdle, linkproto.GuestOutboxes, and one for
+// each of the buckets.
 type confirmation struct {
 	empty   bool // the guest had no sessions and no moves
 	buckets []int
@@ -52,7 +56,7 @@ func (e *Engine) requestConfirmations(now int64) {
 	l.mu.Unlock()
 	for _, c := range conns {
 		k := &c.link.confirmed
-		q, names := &confirmation{empty: sessions+arrivals+stubs == 0}, []string{linkproto.GuestIdle}
+		q, names := &confirmation{empty: sessions+arrivals+stubs == 0}, []string{linkproto.GuestIdle, linkproto.GuestOutboxes}
 		l.mu.Lock()
 		ask := c.link.up && !k.asked && !k.complete()
 		for i := 0; ask && i < len(sums); i++ {
@@ -71,20 +75,20 @@ func (e *Engine) requestConfirmations(now int64) {
 
 // note records the answer to q. links.mu is held.
 func (k *confirmed) note(q *confirmation, codes []packet.ReasonCode) {
-	if k.asked = false; len(codes) != 1+len(q.buckets) {
+	if k.asked = false; len(codes) != 2+len(q.buckets) {
 		return
 	}
-	k.idle = q.empty && codes[0] == packet.Success
+	k.idle, k.outboxes = q.empty && codes[0] == packet.Success, codes[1] == packet.Success
 	for i, bucket := range q.buckets {
-		k.buckets[bucket] = codes[1+i] == packet.Success
+		k.buckets[bucket] = codes[2+i] == packet.Success
 	}
 }
 
-// unconfirmed returns the peers that have not confirmed everything, including those that are down.
-func (e *Engine) unconfirmed() (peers []string) {
+// unconfirmed returns the peers whose confirmations do not satisfy ok, including those that are down.
+func (e *Engine) unconfirmed(ok func(*confirmed) bool) (peers []string) {
 	for _, link := range e.Links() {
 		e.links.mu.Lock()
-		if !slices.ContainsFunc(e.links.conns, func(c *Conn) bool { return c.link.peer == link.Peer && c.link.confirmed.complete() }) {
+		if !slices.ContainsFunc(e.links.conns, func(c *Conn) bool { return c.link.peer == link.Peer && ok(&c.link.confirmed) }) {
 			peers = append(peers, link.Peer)
 		}
 		e.links.mu.Unlock()
@@ -105,6 +109,9 @@ func (c *Conn) handleConfirmation(b *Batch, name string) (code packet.ReasonCode
 			s.mu.Unlock()
 			e.moves.unlockPublications()
 		}
+	} else if name == linkproto.GuestOutboxes {
+		s.link.guest.Store(true) // from now on, outboxes queue nothing on this link
+		yes = !s.hasOutboxMessages()
 	} else if bucket, sum, ok := linkproto.ParseBucketEqual(name); ok && bucket < hashtree.Buckets {
 		yes = e.retainer.options.Load() == nil || e.retainer.tree.Load().BucketSums()[bucket] == sum
 	} else {

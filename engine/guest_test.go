@@ -193,6 +193,38 @@ func TestGuestHandsEverythingOver(t *testing.T) {
 	})
 }
 
+// An adopted outbox is not complete while another node's link still has a message for it.
+func TestAdoptedOutboxExpectsForwardedMessages(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newScene(t, 3, replicated)
+		c.nodes[0].e.Outbox("bridge")
+		c.nodes[1].e.Outbox("bridge").KeepAdopted(func(string, *engine.Outbox) bool { return true })
+		sender := c.nodes[2].e.Outbox("bridge")
+		sender.PassOn("n0")
+		c.run()
+		c.mute[[2]int{2, 0}] = true
+		testkit.Must(t, sender.Put(&engine.Message{Topic: "t", QoS: 2}, nil))
+		c.run()
+		c.lose(0, 0, 1)
+		c.mute[[2]int{2, 0}] = true
+		c.adopt(0)
+		c.wait(time.Second)
+		adopted := c.nodes[0].e.Outbox("bridge")
+		if n := adopted.Info().Len; n != 0 || !adopted.ExpectsMore() {
+			t.Fatalf("before the message arrives: %d messages, expects more: %v", n, adopted.ExpectsMore())
+		}
+		clear(c.mute)
+		c.wait(time.Second)
+		if n := adopted.Info().Len; n != 1 || adopted.ExpectsMore() {
+			t.Errorf("afterward: %d messages, expects more: %v", n, adopted.ExpectsMore())
+		}
+		c.cut(0, 2)
+		if c.wait(30 * time.Second); adopted.ExpectsMore() {
+			t.Error("the outbox still waits for a node that is down")
+		}
+	})
+}
+
 // A guest does not end before every node has committed its retained messages.
 func TestGuestWaitsForRetainedMessages(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

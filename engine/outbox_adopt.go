@@ -1,5 +1,7 @@
 package engine
 
+import "time"
+
 // An OutboxKeeper decides about an outbox in the adopted journal of the given home. If it returns true, the messages stay
 // in that outbox, where a consumer can complete the QoS 2 handshakes that the lost node had begun. Otherwise they move
 // to the host's outbox of the same name. It is called several times per second while the guest runs, and must not block.
@@ -28,6 +30,18 @@ func (o *Outbox) unfinished() int {
 		return max(o.Info().Len, 1)
 	}
 	return o.Info().Len
+}
+
+// outboxPeerWait is how long after its start a guest's outboxes wait for a node that does not confirm its last message.
+const outboxPeerWait = int64(30 * time.Second)
+
+// ExpectsMore reports whether o belongs to a guest, and other nodes may still have messages for it that they forwarded
+// before its node was lost. Those precede the messages that have gone to the host since. It is false after 30 seconds, so
+// that a node that stays down cannot stop the consumer.
+func (o *Outbox) ExpectsMore() bool {
+	e := o.s.e
+	return e.guest != nil && e.time()-e.links.restoredAt < outboxPeerWait &&
+		len(e.unconfirmed(func(k *confirmed) bool { return k.outboxes })) > 0
 }
 
 // Home returns the ID of the engine that has the outbox.

@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/lacewing-mqtt/lacewing/engine/packet"
+import (
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
 
 // If one node sends to an external system on behalf of the cluster, every node collects the messages that are published
 // on it and forwards them to the sender's outbox of the same name. These subscriptions are not announced as routes, so
@@ -68,4 +71,18 @@ func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string
 	k.end()
 	c.acknowledge(b, p, packet.Success, nil)
 	return ReadOn
+}
+
+// hasOutboxMessages reports whether the link session s has a message that the peer's outboxes have not received yet.
+func (s *Session) hasOutboxMessages() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for sl := range s.deliveries {
+		if sl.group != nil {
+			if kind, _ := linkproto.ParseControl(sl.group.control); kind == linkproto.ToOutbox {
+				return true
+			}
+		}
+	}
+	return false
 }

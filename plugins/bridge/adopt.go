@@ -61,7 +61,7 @@ func awaitsAdoption(v raftstore.View, home string) bool {
 // disconnected and ready to continue with its own outbox.
 func (b *bridge) finishAdopted(ctx context.Context, o *engine.Outbox) bool {
 	empty := func() bool { i := o.Info(); return i.Len+i.Releases == 0 }
-	if !empty() {
+	if o.ExpectsMore() || !empty() {
 		return false
 	}
 	b.disconnect()

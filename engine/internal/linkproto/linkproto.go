@@ -164,12 +164,13 @@ func ParseDelayed(text string) (due int64, qos packet.QoS, ok bool) {
 
 // The names of route requests. No client can have subscribed to them.
 const (
-	RoutesBegin = Prefix + "begin" // the complete route table follows
-	RoutesEnd   = Prefix + "end"   // the route table is complete
-	GuestIdle   = Prefix + "idle"  // the sender is a guest, and asks whether the other node has no routes and no messages for it
-	bucketEqual = Prefix + "bucket/"
-	routesEqual = Prefix + "equal/"
-	cutPrefix   = Prefix + "cut/"
+	RoutesBegin   = Prefix + "begin"    // the complete route table follows
+	RoutesEnd     = Prefix + "end"      // the route table is complete
+	GuestIdle     = Prefix + "idle"     // the sender is a guest, and asks whether the other node has no routes and no messages for it
+	GuestOutboxes = Prefix + "outboxes" // likewise, but only about messages for the guest's outboxes
+	bucketEqual   = Prefix + "bucket/"
+	routesEqual   = Prefix + "equal/"
+	cutPrefix     = Prefix + "cut/"
 )
 
 // RoutesEqual returns the request that asks the other node whether its copy of the routes has this checksum.

@@ -94,10 +94,12 @@ func TestLossIsDetected(t *testing.T) {
 	}
 	r := buildLossRun(t, 3, 1, map[string]string{"cluster.takeover.wait_home": "0"})
 	r.timeout = 2 * publishDelay
+	r.outbound.blocked.Store(true) // early, so that every node has queued events to lose
+	r.must(t, r.acked(2000))
 	r.must(t, r.lose(lostDisk, r.randomNode()))
 	verdict := r.ledger.Verdict()
 	t.Log(verdict)
-	for _, want := range []string{"the session is gone", "the in-flight message is lost", "the subscription is lost", "G9: web hook", "acknowledged messages are lost: t-"} {
+	for _, want := range []string{"the session is gone", "the in-flight message is lost", "the subscription is lost", "web hook: ", "acknowledged messages are lost: t-"} {
 		if !strings.Contains(verdict, want) {
 			t.Errorf("the checks did not report %q", want)
 		}

@@ -1,7 +1,7 @@
 // The overview, metrics, nodes, settings, plugins and backups.
 import { same } from '../session.mjs'
 
-export default async function ({ page, main, dialog, address, step, go, button, link, field, row, region, see, errorAt, submit, answer, download, inspect }) {
+export default async function ({ page, main, dialog, address, step, go, button, link, field, row, region, see, errorAt, submit, answer, download, until, inspect }) {
 	await step('the overview shows the cluster, and an alert leads to its client', async () => {
 		await go('overview')
 		await page.getByRole('img', { name: /^Connections: Connections [1-9]/ }).waitFor()
@@ -17,8 +17,9 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		await button('By node').click()
 		await page.getByRole('img', { name: /^Connections: n1.*n2.*n3/ }).waitFor()
 		await button('1 h').click()
-		await main.getByRole('button', { name: /started/ }).first().hover()
-		await see('started', page.locator('.tip'))
+		// The flag moves when the longer range has loaded, and its tooltip shows only the latest marks.
+		const flag = main.getByRole('button', { name: /started/ }).first()
+		await until(page.locator('.tip').filter({ hasText: /\d:\d\d/ }), () => flag.hover())
 		await button('Table: Connections').click()
 		await region('Connections').getByRole('row').nth(1).waitFor()
 		await answer('Close')

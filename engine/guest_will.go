@@ -52,7 +52,7 @@ func (e *Engine) handOverWill(lost *lostConnection) (done bool) {
 	k := b.beginControl()
 	defer k.end()
 	link.mu.Lock()
-	done = link.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(linkproto.TakeWill.Name(lost.token))}, link.policy())
+	done = link.acceptControl(b, k, linkproto.TakeWill.Name(lost.token))
 	link.mu.Unlock()
 	if !done {
 		k.closePublication(b, nil, 0)

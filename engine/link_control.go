@@ -155,16 +155,17 @@ func (b *Batch) sendMarker(token string, links ...*Session) {
 		for _, l := range links {
 			if l != nil {
 				l.mu.Lock()
-				l.acceptMarker(b, k, token)
+				l.acceptControl(b, k, linkproto.Marker.Name(token))
 				l.mu.Unlock()
 			}
 		}
 	})
 }
 
-// acceptMarker queues the marker of a move on the link session s. s.mu is held.
-func (s *Session) acceptMarker(b *Batch, k *fanout, token string) {
-	s.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(linkproto.Marker.Name(token))}, s.policy())
+// acceptControl queues the control message of k, with the given name, on the link session s. It reports false if that
+// session has ended. s.mu is held.
+func (s *Session) acceptControl(b *Batch, k *fanout, name string) bool {
+	return s.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(name)}, s.policy())
 }
 
 // sendNodeDone reports on the link session l that the stubs with the listed tokens have forwarded everything from node.
@@ -173,6 +174,6 @@ func (b *Batch) sendNodeDone(l *Session, tokens, node string) {
 	b.sendControl(func(k *fanout) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(d.String())}, l.policy())
+		l.acceptControl(b, k, d.String())
 	})
 }

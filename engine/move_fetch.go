@@ -527,7 +527,7 @@ func (b *Batch) forgetMove(s *Session) {
 	if l := b.e.linkSessionOf(mv.in.from); l != nil {
 		k := b.beginControl()
 		l.mu.Lock()
-		l.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(linkproto.Ended.Name(mv.in.token))}, l.policy())
+		l.acceptControl(b, k, linkproto.Ended.Name(mv.in.token))
 		l.mu.Unlock()
 		k.closePublication(b, nil, 0)
 		k.end()

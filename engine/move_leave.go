@@ -409,7 +409,7 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 		out.reportedDone = out.bit("")
 	} else {
 		s.reportProgressLocked(b, next)
-		b.sendControl(func(k *fanout) { link.acceptMarker(b, k, out.token) })
+		b.sendControl(func(k *fanout) { link.acceptControl(b, k, linkproto.Marker.Name(out.token)) })
 	}
 	at = b.stage(store.EndSession(old.number))
 	d.last = at

@@ -363,7 +363,7 @@ func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 	}
 }
 
-// A link can start anew between two nodes alone, for example if only one of them could store its first link session.
+// One link can be reset while the others stay intact, for example if only one of its nodes could store the link session.
 func TestMoveCompletesAfterLinkRestart(t *testing.T) {
 	for name, other := range map[string]int{"new home": newHome, "old home": oldHome} {
 		t.Run("between the third node and the "+name, func(t *testing.T) {

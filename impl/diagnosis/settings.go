@@ -71,7 +71,7 @@ func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 	return rows
 }
 
-// isInherited reports whether a value is that of the key which it inherits from.
+// isInherited reports whether a setting has the same value as the key that it inherits from.
 func isInherited(cfg *config.Config, v config.Value) bool {
 	if !cfg.Has(v.Row.Inherit) {
 		return false

@@ -408,7 +408,7 @@ func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
 		m := adoptMessage(b, x.Message)
 		k.begin(b, &m.Message, false)
 		k.ref, k.generation = m, e.router.generation.Load()
-		if g != nil && b.deliverShared(k, g, nil) {
+		if g != nil && b.deliverShared(k, g, memberFilter{}) {
 			r.counts.Queued++
 		} else {
 			r.counts.Dropped++

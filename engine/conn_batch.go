@@ -244,7 +244,6 @@ type event struct {
 	kind   eventKind
 	s      *Session
 	m      *refMessage // the event holds a reference
-	slot   slot        // for evRedispatch
 	reason string      // drop reason for evDropped; summary for evQueueAlarm
 	alarm  bool
 	granted
@@ -257,7 +256,6 @@ const (
 	evAcked
 	evDropped
 	evQueueAlarm
-	evRedispatch
 )
 
 // fireHooks writes pending traces and calls the hooks for the recorded events. No lock is held.
@@ -283,8 +281,6 @@ func (b *Batch) fireHooks() {
 			}
 		case evQueueAlarm:
 			b.e.queueAlarm(ev.s, ev.alarm, ev.reason)
-		case evRedispatch:
-			b.redispatch(ev.s, ev.slot, DropSessionEnded)
 		}
 		if ev.m != nil {
 			ev.m.unref()

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,7 +17,8 @@ import (
 var faultSeeds = flag.Int("fault-seeds", 20, "number of runs of TestAdoptionUnderFaults")
 
 // Clients that publish to each other change nodes, by themselves and in background batches, over links that stall and
-// break. One node is lost at some point, and its guest may crash too. QoS 2 messages arrive once and in order.
+// break. One node is lost at some point, and its guest may crash too. QoS 2 messages arrive once and in order. Two
+// more clients form a share group, which gets each message once.
 func TestAdoptionUnderFaults(t *testing.T) {
 	for seed := range *faultSeeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -34,6 +36,11 @@ func adoptionUnderFaults(t *testing.T, r *rand.Rand) {
 		x := c.join(fmt.Sprint("c", i), max(0, i-2))
 		x.subscribe("from/+", 2)
 		x.padding = i % 2 * 600 // moved sessions share large messages
+		clients, ids = append(clients, x), append(ids, x.id)
+	}
+	subscribers, group := clients, []*roamer{c.join("m0", lost), c.join("m1", lost)}
+	for _, x := range group {
+		x.subscribeShared("$share/g/from/+")
 		clients, ids = append(clients, x), append(ids, x.id)
 	}
 	c.run()
@@ -64,11 +71,24 @@ func adoptionUnderFaults(t *testing.T, r *rand.Rand) {
 			if to != i {
 				go c.nodes[to].e.AdoptAll(context.Background(), ids, c.nodes[i].id)
 			}
-		default:
+		case k < 99:
 			c.connect(i, j)
+		default:
+			if r.IntN(2) == 0 {
+				c.cut(i, j)
+			} else {
+				c.pass(200 * time.Millisecond) // moves stop waiting for nodes that are slow to acknowledge routes
+			}
 		}
 		time.Sleep(time.Millisecond) // on the bubble's clock; a move polls at this interval
 		synctest.Wait()
+	}
+	for i := range nodes {
+		for j := range i {
+			if c.ends[[2]int{i, j}] == nil {
+				c.connect(i, j)
+			}
+		}
 	}
 	for range 100 { // the calls in progress end
 		time.Sleep(200 * time.Millisecond)
@@ -86,7 +106,8 @@ func adoptionUnderFaults(t *testing.T, r *rand.Rand) {
 			got += len(x.got)
 		}
 	}
-	for _, x := range clients {
+	whole := &roamer{m: c.fabric, id: "the group", got: slices.Concat(group[0].got, group[1].got), anyOrder: true}
+	for _, x := range append(slices.Clone(subscribers), whole) {
 		for _, p := range clients {
 			x.all(p)
 		}

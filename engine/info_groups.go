@@ -26,7 +26,7 @@ func (e *Engine) Groups() []GroupInfo {
 		some = some[:0]
 		g.node.mu.Lock()
 		for i := range g.members {
-			if m := &g.members[i]; !m.far {
+			if m := &g.members[i]; !m.far && !m.u.moved {
 				some = append(some, m.s)
 			}
 		}

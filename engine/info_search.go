@@ -121,7 +121,11 @@ func (e *Engine) Receivers(name string) (rows []SubscriptionInfo) {
 		node.mu.Lock() // held no longer than in router.match
 		all = append(all[:0], node.subs()...)
 		for _, g := range node.groups.all() {
-			all = append(all, g.members...)
+			for _, m := range g.members {
+				if !m.u.moved {
+					all = append(all, m)
+				}
+			}
 		}
 		node.mu.Unlock()
 		for i := range all {

@@ -59,33 +59,10 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open = true
-	tokens := []string{d.Token}
-	if d.Kind == linkproto.NodeDone {
-		tokens = linkproto.SplitTokens(d.Token)
-	}
-	var progressed []*Session
-	closed := false
-	for _, token := range tokens {
-		s := e.arrivingSession(token)
-		if s == nil {
-			continue
-		}
-		group := s.groupNamed(d.Name)
-		e.sessions.mu.RLock()
-		s.mu.Lock()
-		closed = s.handleTransfer(b, k, &d, group, transferSource{publisher, p.PacketID})
-		s.mu.Unlock()
-		e.sessions.mu.RUnlock()
-		if d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
-			progressed = append(progressed, s)
-		}
-	}
-	if !closed {
-		k.closePublication(b, publisher, p.PacketID)
-	}
-	k.end()
-	for _, s := range progressed {
-		e.advanceArrival(b, s)
+	if from := (transferSource{publisher, p.PacketID}); d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
+		e.handleProgressReport(b, k, &d, from)
+	} else {
+		e.handleForwardedDelivery(b, k, &d, from)
 	}
 	c.acknowledge(b, p, packet.Success, nil)
 	return ReadOn

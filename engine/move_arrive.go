@@ -1,21 +1,83 @@
 package engine
 
-import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+import (
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
 
 // This file implements how the new home receives messages during a move: transfers from the old home, markers, and the
 // direct deliveries that are held back. See MOVE.md.
 
-// handleTransfer handles a delivery or a progress report from the old home of s. It reports whether it has closed the
-// publication of k. sessions.mu and s.mu are held.
-func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, group *shareGroup, from transferSource) (closed bool) {
+// handleProgressReport handles a NodeDone or NodeReady report, which can list several moves, and closes the publication
+// of k.
+func (e *Engine) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer, from transferSource) {
+	var progressed []*Session
+	for _, token := range linkproto.SplitTokens(d.Token) {
+		s := e.arrivingSession(token)
+		if s == nil {
+			continue
+		}
+		e.sessions.mu.RLock()
+		s.mu.Lock()
+		if mv := s.noteTransfer(b); mv != nil {
+			s.noteNodeProgress(b, mv.in, d)
+		}
+		s.mu.Unlock()
+		e.sessions.mu.RUnlock()
+		progressed = append(progressed, s)
+	}
+	k.closePublication(b, from.link, from.id)
+	k.end()
+	for _, s := range progressed {
+		e.advanceArrival(b, s)
+	}
+}
+
+// handleForwardedDelivery handles a delivery that a stub has forwarded, and closes the publication of k.
+func (e *Engine) handleForwardedDelivery(b *Batch, k *fanout, d *linkproto.Transfer, from transferSource) {
+	defer k.end()
+	if s := e.arrivingSession(d.Token); s != nil && s.takeTransfer(b, k, d, from) {
+		return
+	}
+	// A share group's message was sent only to this member. It must not reach another stub, which could send it back.
+	if d.Name != "" && (d.Kind == linkproto.Queued || d.Kind == linkproto.Sent && d.QoS < 2) { // [MQTT-4.8.2-5]
+		k.crossed, k.count, k.generation = true, true, e.router.generation.Load()
+		name, filter, _, _ := topic.ParseShare(d.Name)
+		if g := e.router.groupOf(filter, name); g != nil && b.deliverShared(k, g, memberFilter{noStubs: true}) {
+			b.counts[SharedRedelivered]++
+		} else {
+			b.unmatched(k.m, isSys(k.m.Topic))
+		}
+	}
+	k.closePublication(b, from.link, from.id)
+}
+
+// noteTransfer records that a transfer has arrived for s, and returns the state of its move. It returns nil if s has
+// ended or its arrival is complete. s.mu is held.
+func (s *Session) noteTransfer(b *Batch) *moving {
 	mv := s.moving.Load()
 	if s.dead || mv == nil || mv.in == nil {
-		return false
+		return nil
 	}
 	mv.in.lastForwarded = b.now
 	b.e.moves.noteForwarded(mv.in.from, b.now)
-	if d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
-		s.noteNodeProgress(b, mv.in, d)
+	return mv
+}
+
+// takeTransfer gives a forwarded delivery to s and closes the publication of k. If s does not accept the delivery, it
+// does neither and returns false.
+func (s *Session) takeTransfer(b *Batch, k *fanout, d *linkproto.Transfer, from transferSource) bool {
+	group := s.groupNamed(d.Name)
+	b.e.sessions.mu.RLock()
+	defer b.e.sessions.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	mv := s.noteTransfer(b)
+	if mv == nil {
+		return false
+	}
+	// A stub numbers nothing, so this message may have been published after the client left the group [MQTT-3.10.4-2].
+	if d.Name != "" && group == nil && d.Kind == linkproto.Queued && d.Seq == 0 {
 		return false
 	}
 	// The old home assigned this number after BeginMove, so the client has never seen it and it can be replaced.
@@ -25,16 +87,17 @@ func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, gro
 	switch {
 	case mv.out != nil:
 		s.forward(b, mv.out, k, *d)
-		return false
+		k.closePublication(b, from.link, from.id)
 	case s.isShareable(k.m, d):
-		closed = s.acceptSharedTransfer(b, mv.in, k, d, group, from)
+		s.acceptSharedTransfer(b, mv.in, k, d, group, from)
 	default:
 		s.acceptTransfer(b, mv.in, k, d, group)
+		k.closePublication(b, from.link, from.id)
 	}
 	if c := s.conn.Load(); c != nil {
 		s.pumpLocked(b, c)
 	}
-	return closed
+	return true
 }
 
 // noteNodeProgress records a NodeDone or NodeReady report. sessions.mu and s.mu are held.

@@ -40,8 +40,13 @@ func newMoveScene(t *testing.T, nodes int, change ...func(*fabric)) *moveScene {
 			t.Fatalf("%s: CONNACK %v", r.id, r.code)
 		}
 	}
-	c.client.subscribe("from/p", 2)
-	c.client.subscribe("from/q", 2)
+	for _, filter := range []string{"from/p", "from/q"} {
+		if c.shared {
+			c.client.subscribeShared("$share/g/" + filter)
+		} else {
+			c.client.subscribe(filter, 2)
+		}
+	}
 	c.quiesce()
 	c.publish()
 	c.client.work()

@@ -483,13 +483,16 @@ func (s *Session) forwardDelivery(b *Batch, out *departure, p *slot, kind linkpr
 	k.end()
 }
 
-// pruneStub removes the subscriptions of a stub that need no cut. A message for a share group is sent to only one node
-// anyway, and a node-local subscription receives nothing from other nodes.
+// pruneStub removes the node-local subscriptions of a new or restored stub, because they receive nothing from other
+// nodes. The stub stays in its share groups as the last choice, for the nodes that do not know the new home yet.
 func (e *Engine) pruneStub(b *Batch, s *Session) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
-		if u.Share == "" && crosses(u.Filter) {
+		if crosses(u.Filter) {
+			if u.group != nil {
+				e.router.markMoved(u)
+			}
 			continue
 		}
 		e.dropSub(s, u)

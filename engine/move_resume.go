@@ -59,6 +59,7 @@ func (e *Engine) resumeMoves(b *Batch) {
 	for _, s := range stubs {
 		out := s.moving.Load().out
 		out.link = e.linkSessionOf(out.to)
+		e.pruneStub(b, s)
 	}
 	b.cutDepartures(stubs)
 	for _, s := range stubs {

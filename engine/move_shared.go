@@ -55,9 +55,9 @@ func (s *Session) isShareable(m *Message, d *linkproto.Transfer) bool {
 	return len(m.Payload) >= minSharedPayload && d.QoS > 0 && d.Kind != linkproto.Recorded && s.persisted.Load() != nil
 }
 
-// acceptSharedTransfer is acceptTransfer for a message that other sessions may have too. It reports whether it has also
-// closed the publication. s.mu is held.
-func (s *Session) acceptSharedTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup, from transferSource) (closed bool) {
+// acceptSharedTransfer is acceptTransfer for a message that other sessions may have too. It also closes the
+// publication. s.mu is held.
+func (s *Session) acceptSharedTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup, from transferSource) {
 	t := &b.e.moves.shared
 	key := sharedKey{k.m.At.UnixNano(), k.m.Topic, byte(k.m.QoS), maphash.Bytes(sharedSeed, k.m.Payload)}
 	t.mu.Lock()
@@ -67,7 +67,8 @@ func (s *Session) acceptSharedTransfer(b *Batch, in *arrival, k *fanout, d *link
 		if s.acceptTransfer(b, in, k, d, group); x == nil {
 			t.add(b, key, k.ref)
 		}
-		return false
+		k.closePublication(b, from.link, from.id)
+		return
 	}
 	// The message's publication has ended, so it cannot make the delivery and the packet identifier one step. A receipt
 	// does that instead, and s.mu keeps the delivery from ending in between.
@@ -81,7 +82,6 @@ func (s *Session) acceptSharedTransfer(b *Batch, in *arrival, k *fanout, d *link
 	t.mu.Unlock()
 	k.closePublication(b, from.link, from.id)
 	b.endReceipt(receipt)
-	return true
 }
 
 // isRepetition reports whether two messages with the same sharedKey are interchangeable. A link carries the remaining

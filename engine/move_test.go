@@ -65,6 +65,7 @@ type fabric struct {
 	marks     map[[2]int]bool    // links that the marker of a cut has gone over
 	epochs    int
 	guests    []*roamer
+	shared    bool         // the client of a moveScene uses shared subscriptions
 	batches   bool         // the registry is a BatchHomes
 	noBatches atomic.Bool  // but the other node does not support them
 	calls     atomic.Int64 // of BeginMove and BeginMoves
@@ -368,6 +369,8 @@ type roamer struct {
 	code packet.ReasonCode // of the last CONNACK
 	got  []string
 	held map[uint16]bool // QoS 2 identifiers
+	// anyOrder is set for a member of a share group, whose messages take different paths.
+	anyOrder bool
 
 	next     int
 	mixed    bool              // every other publication has QoS 1
@@ -443,6 +446,16 @@ func (r *roamer) subscribe(filter string, qos packet.QoS) {
 	r.f.say(sub(filter, qos))
 	r.m.until("subscription of "+r.id, func() bool {
 		return slices.ContainsFunc(r.of.SubscriptionsOf(r.id), func(x engine.SubscriptionInfo) bool { return x.Filter == filter })
+	})
+}
+
+// subscribeShared subscribes to a shared subscription, given by its full name, with QoS 2.
+func (r *roamer) subscribeShared(name string) {
+	r.m.t.Helper()
+	r.anyOrder = true
+	r.f.say(sub(name, 2))
+	r.m.until("subscription of "+r.id, func() bool {
+		return slices.ContainsFunc(r.of.SubscriptionsOf(r.id), func(x engine.SubscriptionInfo) bool { return x.Name() == name })
 	})
 }
 
@@ -570,6 +583,10 @@ func (r *roamer) all(p *roamer) {
 		want[p.qos(n)] = append(want[p.qos(n)], fmt.Sprint(p.id, ":", n))
 	}
 	for q := range got {
+		if r.anyOrder {
+			slices.Sort(got[q])
+			slices.Sort(want[q])
+		}
 		if !slices.Equal(got[q], want[q]) {
 			r.m.t.Fatalf("%s got %q with QoS %d, want %q", r.id, got[q], q, want[q])
 		}

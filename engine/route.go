@@ -25,6 +25,8 @@ type sub struct {
 	weight int32
 	// offline says that a member's client is not connected, or that a node has no connected member. Guarded by node.mu.
 	offline bool
+	// moved says that a member is a forwarding stub, or that a node has no other members. Guarded by node.mu.
+	moved bool
 }
 
 // member is a subscription's entry in the list of its filter or share group. It duplicates the fields that matching
@@ -187,7 +189,7 @@ func (r *router) insert(n, old *sub) {
 		if g := n.group; g != nil && g.sticky == old {
 			g.sticky = n
 		}
-		n.offline = old.offline
+		n.offline, n.moved = old.offline, old.moved
 		if old.weight > 1 {
 			n.group.weigh(old, 1)
 			n.group.weigh(n, old.weight)

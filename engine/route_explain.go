@@ -128,13 +128,13 @@ type candidate struct {
 
 // candidates returns the members from which pick would choose. member is the subscription of the client to, or of its
 // node peer.
-func (g *shareGroup) candidates(here bool, to, peer string) (online []candidate, member *sub) {
+func (g *shareGroup) candidates(here bool, to, peer string) (best []candidate, member *sub) {
 	if peer != "" {
 		to = LinkPrefix + peer
 	}
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
-	var offline []candidate
+	bestRank := rankNone
 	for i := range g.members {
 		u := g.members[i].u
 		if here && u.counter() == nil {
@@ -143,16 +143,15 @@ func (g *shareGroup) candidates(here bool, to, peer string) (online []candidate,
 		if u.s.clientID == to {
 			member = u
 		}
-		if c := (candidate{u, u.weight}); u.available() {
-			online = append(online, c)
-		} else {
-			offline = append(offline, c)
+		rank := u.rank()
+		if rank < bestRank {
+			best, bestRank = best[:0], rank
+		}
+		if rank == bestRank {
+			best = append(best, candidate{u, u.weight})
 		}
 	}
-	if len(online) == 0 {
-		online = offline
-	}
-	return online, member
+	return best, member
 }
 
 // foresee predicts the outcome of deliver.

@@ -34,7 +34,7 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint1
 		b.publishLock.RUnlock()
 	}
 	if n == 0 {
-		b.unmatched(m, en)
+		b.unmatched(m, en.sys)
 	}
 	return n, revocable
 }
@@ -78,7 +78,7 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16
 		}
 	}
 	for _, g := range groups {
-		if b.deliverShared(k, g, nil) {
+		if b.deliverShared(k, g, memberFilter{}) {
 			n++
 		}
 	}
@@ -95,58 +95,14 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16
 	return n, revocable
 }
 
-// unmatched counts and reports a message that has no subscribers.
-func (b *Batch) unmatched(m *Message, en *topicEntry) {
-	if !en.sys {
+// unmatched counts and reports a message that has no subscribers. sys says that its topic is under $SYS.
+func (b *Batch) unmatched(m *Message, sys bool) {
+	if !sys {
 		b.counts[MessagesDropped]++
 	}
 	for _, h := range b.e.hooks.Load().dropped {
 		h(ClientName{}, m, DropNoSubscribers)
 	}
-}
-
-// deliverShared delivers the message of k to one member of g, excluding the session not [MQTT-4.8.2-3].
-func (b *Batch) deliverShared(k *fanout, g *shareGroup, not *Session) bool {
-	strategy := b.e.settings.Load().SharedStrategy
-	for range 3 { // the chosen session may end before it accepts the message
-		u, available := g.pick(b, strategy, k.m.From, not, k.crossed)
-		if !available && k.crossed { // the local members left or disconnected while the message was on its way
-			if other, ok := g.pick(b, strategy, k.m.From, not, false); ok || u == nil {
-				u = other
-			}
-		}
-		if u == nil {
-			return false
-		}
-		if not != nil || k.crossed && u.s.link != nil {
-			b.e.noteHandedOn(k, g)
-		}
-		d := u.delivery()
-		if u.s.deliver(b, k, &d, g, "") {
-			return true
-		}
-		not = u.s
-	}
-	return false
-}
-
-// redispatch delivers an unacknowledged message of a shared subscription to another member. If there is none, the
-// message is dropped with the given reason.
-func (b *Batch) redispatch(s *Session, sl slot, reason string) {
-	if sl.m.expired(b.now) {
-		b.dropped(s, sl.m, DropExpired)
-		return
-	}
-	k := &b.fanout
-	k.begin(b, &sl.m.Message, !sl.m.uncounted())
-	k.ref, k.generation = sl.m.ref(), b.e.router.generation.Load()
-	k.stored = sl.seq != 0 // the delivery of s still keeps it in the store
-	if b.deliverShared(k, sl.group, s) {
-		b.counts[SharedRedelivered]++
-	} else {
-		b.dropped(s, sl.m, reason)
-	}
-	k.end()
 }
 
 // Publish publishes a message on behalf of the program. The message passes through the hooks, the retainer and routing,

@@ -80,7 +80,7 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	c := s.conn.Load()
 	d := s.persisted.Load()
 	mv := s.moving.Load()
-	if mv != nil && mv.out != nil && (sl.qos == 0 || mv.in == nil || !mv.in.holdsBack()) {
+	if mv != nil && mv.out != nil && (sl.qos == 0 || sl.group != nil || mv.in == nil || !mv.in.holdsBack()) {
 		return s.relay(b, mv.out, k, *sl, linkproto.Queued)
 	}
 	if d != nil && sl.qos > 0 {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"hash/maphash"
+	"slices"
 )
 
 // shareGroup is a shared subscription: each message goes to one of its members. Its fields are guarded by node.mu.
@@ -13,7 +14,8 @@ type shareGroup struct {
 	next        uint32 // next slot for round robin
 	sticky      *sub
 	here        int32  // number of local members that create a route
-	online      int32  // how many of those are connected
+	resident    int32  // how many of them are not forwarding stubs
+	online      int32  // how many of them are connected
 	weighted    []*sub // members that are nodes with a weight above 1
 	extraWeight int    // sum of their weights, minus 1 for each
 	control     string // if set, this is a pseudo group that names a control message; see controlGroup
@@ -104,21 +106,52 @@ const maxShareDraws = 8
 // available reports whether a member can deliver a message now. node.mu is held.
 func (u *sub) available() bool { return u.s.conn.Load() != nil && (u.s.link == nil || !u.offline) }
 
-// pick chooses a member other than not for a message from the given publisher, and reports whether it is available.
-// It prefers available members, and otherwise returns one whose session will queue the message, or nil. A node counts
-// once for each of its connected members. here restricts the choice to local members that accept forwarded messages.
-func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *Session, here bool) (_ *sub, available bool) {
+// A memberRank says how suitable a member is for a message. A lower rank is preferred.
+type memberRank uint8
+
+const (
+	rankAvailable memberRank = iota // it delivers the message now
+	rankOffline                     // it queues the message
+	rankMoved                       // it forwards the message to its new home; see MOVE.md
+	rankNone                        // there is no member
+)
+
+// rank returns the rank of a member. node.mu is held.
+func (u *sub) rank() memberRank {
+	switch {
+	case u.available():
+		return rankAvailable
+	case u.moved:
+		return rankMoved
+	}
+	return rankOffline
+}
+
+// memberFilter excludes members from a choice.
+type memberFilter struct {
+	not       []*Session // sessions that must not get the message
+	localOnly bool       // only local members that accept messages from other nodes
+	noStubs   bool       // no member with rankMoved
+}
+
+// admits reports whether m may be chosen. node.mu is held.
+func (f *memberFilter) admits(m *sub) bool {
+	return !slices.Contains(f.not, m.s) && !(f.localOnly && m.counter() == nil) && !(f.noStubs && m.moved)
+}
+
+// pick chooses one of the members with the best rank that f admits, for a message from the given publisher. It returns
+// nil if there is none. A node counts once for each of its connected members.
+func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, f *memberFilter) (*sub, memberRank) {
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
 	n := len(g.members)
 	if n == 0 {
-		return nil, false
+		return nil, rankNone
 	}
 	slots := n + g.extraWeight
-	if here {
+	if f.localOnly {
 		slots = n // nodes are not eligible, so their weights do not count
 	}
-	may := func(m *sub) bool { return m.s != not && !(here && m.counter() == nil) }
 	start := 0
 	switch strategy {
 	case SharedRoundRobin:
@@ -128,10 +161,10 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 			if left == 0 {
 				break
 			}
-			if may(m) && m.available() {
+			if f.admits(m) && m.available() {
 				g.next = uint32(start) + 1
 				g.sticky = m
-				return m, true
+				return m, rankAvailable
 			}
 			start = (start + left) % slots
 		}
@@ -142,36 +175,85 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 		m, _ := g.at(int(maphash.String(shareSeed, from) % uint64(slots)))
 		start = int(m.pos)
 	case SharedSticky:
-		if g.sticky != nil && may(g.sticky) && g.sticky.available() {
-			return g.sticky, true
+		if g.sticky != nil && f.admits(g.sticky) && g.sticky.available() {
+			return g.sticky, rankAvailable
 		}
 		fallthrough
 	default:
 		// Draw again if the member is unavailable. Taking the next member would give that one a double share.
 		for range maxShareDraws {
 			m, _ := g.at(int(b.random() % uint32(slots)))
-			if start = int(m.pos); may(m) && m.available() {
+			if start = int(m.pos); f.admits(m) && m.available() {
 				g.sticky = m
-				return m, true
+				return m, rankAvailable
 			}
 		}
 	}
-	var offline *sub
-	for i := range min(n, maxShareScan) {
+	var best *sub
+	bestRank := rankNone
+	for i := 0; i < n && (i < maxShareScan || best == nil); i++ {
 		m := g.members[(start+i)%n].u
-		if !may(m) {
+		if !f.admits(m) {
 			continue
 		}
-		if m.available() {
+		rank := m.rank()
+		if rank == rankAvailable {
 			if strategy == SharedRoundRobin {
 				g.next += uint32(i)
 			}
 			g.sticky = m
-			return m, true
+			return m, rankAvailable
 		}
-		if offline == nil {
-			offline = m
+		if rank < bestRank {
+			best, bestRank = m, rank
 		}
 	}
-	return offline, false
+	return best, bestRank
+}
+
+// deliverShared delivers the message of k to one of the members of g that f admits [MQTT-4.8.2-3].
+func (b *Batch) deliverShared(k *fanout, g *shareGroup, f memberFilter) bool {
+	strategy := b.e.settings.Load().SharedStrategy
+	for {
+		f.localOnly = k.crossed
+		u, rank := g.pick(b, strategy, k.m.From, &f)
+		if rank != rankAvailable && k.crossed { // the local members left or disconnected while the message was on its way
+			f.localOnly = false
+			if other, otherRank := g.pick(b, strategy, k.m.From, &f); otherRank < rank {
+				u = other
+			}
+		}
+		if u == nil {
+			return false
+		}
+		if len(f.not) > 0 || k.crossed && u.s.link != nil {
+			b.e.noteHandedOn(k, g)
+		}
+		d := u.delivery()
+		if u.s.deliver(b, k, &d, g, "") {
+			return true
+		}
+		f.not = append(f.not, u.s) // the session ended after it was chosen
+	}
+}
+
+// redispatch delivers an unacknowledged message of a shared subscription to another member. If there is none, the
+// message is dropped with the given reason.
+func (b *Batch) redispatch(s *Session, sl slot, reason string) {
+	if sl.m.expired(b.now) {
+		b.dropped(s, sl.m, DropExpired)
+		return
+	}
+	k := &b.fanout
+	k.begin(b, &sl.m.Message, !sl.m.uncounted())
+	k.ref, k.generation = sl.m.ref(), b.e.router.generation.Load()
+	k.stored = sl.seq != 0 // the delivery of s still keeps it in the store
+	// The group of the slot is outdated if it has been empty since the message was queued.
+	g := b.e.router.groupOf(sl.group.node.filter, sl.group.name)
+	if g != nil && b.deliverShared(k, g, memberFilter{not: []*Session{s}}) {
+		b.counts[SharedRedelivered]++
+	} else {
+		b.dropped(s, sl.m, reason)
+	}
+	k.end()
 }

@@ -15,13 +15,20 @@ import (
 // connection of the link.
 //
 // A subscription identifier cannot be zero, so a node without a connected member sends the weight 1 and the user
-// property offlineProperty. Earlier releases ignore the property and treat the node as one connected member.
+// property offlineProperty. Its value is movedValue if all its members are forwarding stubs. Earlier releases ignore the
+// property and treat the node as one connected member.
 
 // offlineProperty marks the share groups of a SUBSCRIBE as having no connected member.
 const offlineProperty = "offline"
 
-// offlineWeight stands for that property in a routeChange.
-const offlineWeight = math.MaxUint32
+// movedValue is the value of that property if the node's members have all moved to other nodes.
+const movedValue = "moved"
+
+// These weights stand for the two forms of that property in a routeChange.
+const (
+	offlineWeight = math.MaxUint32
+	movedWeight   = math.MaxUint32 - 1
+)
 
 // maxWeight limits the weight that a peer can announce.
 const maxWeight = 1 << 20
@@ -38,24 +45,36 @@ func roundedWeight(members int32) uint32 {
 
 // announcedWeight returns the weight that other nodes are told for g. node.mu is held.
 func (g *shareGroup) announcedWeight() uint32 {
-	if g.online == 0 {
+	switch {
+	case g.online > 0:
+		return roundedWeight(g.online)
+	case g.resident > 0:
 		return offlineWeight
 	}
-	return roundedWeight(g.online)
+	return movedWeight
 }
 
 // weightOf returns the weight in a SUBSCRIBE of another node, or 0 if it has none.
 func weightOf(p *packet.Subscribe) uint32 {
-	if slices.ContainsFunc(p.User, func(u packet.UserProperty) bool { return u.Name == offlineProperty }) {
-		return offlineWeight
+	i := slices.IndexFunc(p.User, func(u packet.UserProperty) bool { return u.Name == offlineProperty })
+	switch {
+	case i < 0:
+		return p.SubscriptionID
+	case p.User[i].Value == movedValue:
+		return movedWeight
 	}
-	return p.SubscriptionID
+	return offlineWeight
 }
 
 // setWeight is the inverse of weightOf.
 func setWeight(p *packet.Subscribe, weight uint32) {
-	if p.SubscriptionID = weight; weight == offlineWeight {
+	switch weight {
+	case offlineWeight:
 		p.SubscriptionID, p.User = 1, []packet.UserProperty{{Name: offlineProperty}}
+	case movedWeight:
+		p.SubscriptionID, p.User = 1, []packet.UserProperty{{Name: offlineProperty, Value: movedValue}}
+	default:
+		p.SubscriptionID = weight
 	}
 }
 
@@ -73,6 +92,9 @@ func (r *router) countMember(u *sub, d int32) {
 	}
 	if !u.offline {
 		g.online += d
+	}
+	if !u.moved {
+		g.resident += d
 	}
 	if now := g.announcedWeight(); now != before && g.here > 0 {
 		r.links.noteWeight(u.name, now)
@@ -107,6 +129,21 @@ func (r *router) updateMemberships(s *Session) {
 		}
 		g.node.mu.Unlock()
 		r.mu.Unlock()
+	}
+}
+
+// markMoved records that the session of the local member u has become a forwarding stub. The session's subMu is held.
+func (r *router) markMoved(u *sub) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g := u.group
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	before := g.announcedWeight()
+	u.moved = true
+	g.resident--
+	if now := g.announcedWeight(); now != before {
+		r.links.noteWeight(u.name, now)
 	}
 }
 
@@ -150,7 +187,8 @@ func (s *Session) setMemberWeight(name string, weight uint32) bool {
 		return true
 	}
 	u.node.mu.Lock()
-	if u.offline = weight == offlineWeight; u.offline {
+	u.moved = weight == movedWeight
+	if u.offline = u.moved || weight == offlineWeight; u.offline {
 		weight = 1
 	}
 	u.group.weigh(u, int32(min(weight, maxWeight)))

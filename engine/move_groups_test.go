@@ -1,0 +1,201 @@
+package engine_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// groupFilter is the shared subscription of the tests in this file.
+const groupFilter = "$share/g/from/p"
+
+// newGroupScene returns a cluster whose client is the only member of a share group. The publisher is on the third node.
+func newGroupScene(t *testing.T, nodes int) *moveScene {
+	c := newScene(t, nodes)
+	c.client, c.publishers = c.joinGroup("s", oldHome), []*roamer{c.join("p", thirdNode)}
+	return c
+}
+
+// joinGroup connects a new member of the share group to a node.
+func (c *moveScene) joinGroup(id string, node int) *roamer {
+	r := c.join(id, node)
+	r.subscribeShared(groupFilter)
+	c.run()
+	return r
+}
+
+// asGroupMember makes the client of a moveScene use shared subscriptions.
+func asGroupMember(m *fabric) { m.shared = true }
+
+// forEachStrategy runs a test in a bubble once for each way to choose a member.
+func forEachStrategy(t *testing.T, nodes int, test func(t *testing.T, c *moveScene)) {
+	for _, strategy := range []engine.SharedStrategy{engine.SharedRandom, engine.SharedRoundRobin, engine.SharedHash, engine.SharedSticky} {
+		t.Run(string(strategy), func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				c := newGroupScene(t, nodes)
+				for _, w := range c.nodes {
+					s := w.e.Settings()
+					s.SharedStrategy = strategy
+					if err := w.e.Configure(s); err != nil {
+						t.Fatal(err)
+					}
+				}
+				test(t, c)
+			})
+		})
+	}
+}
+
+// A move does not wait for a node that is down or slow. That node must keep a route to the group until it knows the new home.
+func TestGroupKeepsRouteWhileMemberMoves(t *testing.T) {
+	for name, delayRoutes := range map[string]func(c *moveScene){
+		"the link is down": func(c *moveScene) { c.cut(thirdNode, newHome) },
+		"the link is slow": func(c *moveScene) { c.mute[[2]int{newHome, thirdNode}] = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachStrategy(t, 3, func(t *testing.T, c *moveScene) {
+				delayRoutes(c)
+				c.moveTo(newHome)
+				c.wait(time.Second, c.client)
+				if _, stubs := c.nodes[oldHome].e.Moves(); stubs != 1 {
+					t.Fatalf("%d stubs wait for the third node, want 1", stubs)
+				}
+				c.publish()
+				c.read()
+				c.client.expect("p:1")
+
+				c.client.giveUp()
+				c.publish()
+				clear(c.mute)
+				c.connect(thirdNode, newHome)
+				c.verify()
+				if groups := c.nodes[oldHome].e.Groups(); len(groups) > 0 {
+					t.Errorf("the old home still has the groups %+v", groups)
+				}
+			})
+		})
+	}
+}
+
+// Neither the publisher's node nor the first home knows the current home, so a message follows both stubs.
+func TestGroupKeepsRouteInChainedMove(t *testing.T) {
+	forEachStrategy(t, 4, func(t *testing.T, c *moveScene) {
+		c.cut(thirdNode, newHome)
+		c.cut(thirdNode, nextHome)
+		c.moveTo(newHome)
+		c.cut(oldHome, nextHome)
+		c.moveTo(nextHome)
+		c.publish()
+		c.read()
+		c.client.expect("p:1")
+		c.connect(thirdNode, newHome)
+		c.connect(thirdNode, nextHome)
+		c.connect(oldHome, nextHome)
+		c.verify()
+	})
+}
+
+// A node that knows the new home does not use the stub, so it does not depend on an old home that shuts down.
+func TestGroupPrefersOfflineMemberToStub(t *testing.T) {
+	forEachStrategy(t, 4, func(t *testing.T, c *moveScene) {
+		c.cut(nextHome, newHome) // keeps the stub alive
+		c.moveTo(newHome)
+		c.client.giveUp()
+		c.run()
+		if groups := c.nodes[oldHome].e.Groups(); len(groups) > 0 {
+			t.Errorf("the old home lists its stub in the groups %+v", groups)
+		}
+		c.crash(oldHome, 0)
+		for range 20 {
+			c.publish()
+		}
+		c.resume(c.client, newHome)
+		c.read()
+		c.client.all(c.publishers[0])
+	})
+}
+
+// A member can leave its group on the new home while its stub still attracts messages.
+func TestMessageForMemberThatLeftGoesToAnother(t *testing.T) {
+	for name, leave := range map[string]func(c *moveScene){
+		"it unsubscribes": func(c *moveScene) {
+			c.client.f.say(&packet.Unsubscribe{PacketID: 1, Filters: []string{groupFilter}})
+		},
+		"its session ends": func(c *moveScene) {
+			c.client.ask(newHome, func(p *packet.Connect) { p.CleanStart = true })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachStrategy(t, 3, func(_ *testing.T, c *moveScene) {
+				c.cut(thirdNode, newHome)
+				c.moveTo(newHome)
+				c.client.work()
+				c.mute[[2]int{oldHome, newHome}] = true
+				c.client.giveUp()
+				c.mute[[2]int{newHome, oldHome}] = true // the old home must not hand the message to a connected member
+				c.resume(c.client, newHome)
+				c.publish()
+				other := c.joinGroup("other", newHome)
+				leave(c)
+				c.run()
+				clear(c.mute)
+				c.wait(time.Second, c.client, other)
+				c.client.expect()
+				other.expect("p:1")
+			})
+		})
+	}
+}
+
+// Two stubs whose members have left the group must not pass a message back and forth.
+func TestMessageForGroupOfStubsIsDropped(t *testing.T) {
+	forEachStrategy(t, 4, func(t *testing.T, c *moveScene) {
+		other := c.joinGroup("other", newHome)
+		c.crash(nextHome, 0) // keeps the stubs alive
+		c.moveTo(newHome)
+		c.resume(other, oldHome)
+		for _, r := range []*roamer{c.client, other} {
+			r.work()
+			r.f.say(&packet.Unsubscribe{PacketID: 1, Filters: []string{groupFilter}})
+		}
+		c.run()
+		c.publishers[0].publish()
+		c.quiesce()
+		c.wait(time.Second, c.client, other)
+		c.client.expect()
+		other.expect()
+		if dropped := c.nodes[oldHome].e.Metrics()[engine.MessagesDropped] + c.nodes[newHome].e.Metrics()[engine.MessagesDropped]; dropped != 1 {
+			t.Errorf("%d messages were counted as dropped, want 1", dropped)
+		}
+	})
+}
+
+// The queue of a removed node goes to the current members, even if the group had none here in between.
+func TestQueueOfRemovedNodeFindsNewGroup(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newGroupScene(t, 3)
+		c.mute[[2]int{thirdNode, oldHome}] = true
+		p := c.publishers[0]
+		p.mixed, p.next = true, 1 // a QoS 2 message that was sent may not go to another member
+		c.publish()
+		c.client.f.say(&packet.Unsubscribe{PacketID: 1, Filters: []string{groupFilter}})
+		c.run()
+		other := c.joinGroup("other", newHome)
+		c.crash(oldHome, 0)
+		c.nodes[thirdNode].e.DropLink(fmt.Sprint("n", oldHome))
+		c.wait(time.Second, other)
+		other.expect("p:2")
+	})
+}
+
+// TestGroupMemberCrashPoints is TestMoveCrashPoints for a client with shared subscriptions.
+func TestGroupMemberCrashPoints(t *testing.T) {
+	crashAtEveryPoint(t, func(c *moveScene, node, records int) {
+		c.restart(node, records)
+		c.verify()
+	}, asGroupMember)
+}

@@ -315,7 +315,7 @@ func (l *Ledger) MissingAt(a *Audience, most int, t time.Time) (texts []string, 
 				continue
 			}
 			if count++; len(texts) < most {
-				texts = append(texts, fmt.Sprintf("%s %d (QoS %d)", name, n, s.qos))
+				texts = append(texts, fmt.Sprintf("%s %d (QoS %d, sent at %s)", name, n, s.qos, m.time.UTC().Format(clockTime)))
 			}
 		}
 	}

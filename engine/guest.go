@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -22,6 +23,9 @@ type guest struct {
 	retainer *RetainerOptions        // the host's options that were last copied; used by Advance only
 	askedAt  int64                   // when the peers were last asked to confirm; used by Advance only
 	reported [len(guestLosses)]int64 // how much of each the host has counted; used by Advance only
+
+	passedToHost atomic.Bool   // messages for a bridge have gone to the host's outbox
+	hostEpoch    atomic.Uint64 // the host's backlog epoch that includes all those messages; 0 until they have arrived
 }
 
 // guestLosses are the counters that a guest adds to its host's counters, because nobody reads its own.

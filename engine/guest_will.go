@@ -35,7 +35,8 @@ func (e *Engine) handOverWill(lost *lostConnection) (done bool) {
 		return false
 	}
 	if lost.token == "" {
-		_ = e.awaitBacklog(ctx, restoredEpoch) // after the timeout, a will that overtakes the client's messages is better than none
+		// After the timeout, a will that overtakes the client's messages is better than none.
+		_ = e.awaitBacklog(ctx, lost.client.ClientID, restoredEpoch)
 		lost.token = rand.Text()
 		host.offerWill(lost, e.id)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // A link carries messages between two nodes. Each node treats the other like an MQTT client with a persistent session,
@@ -45,6 +46,8 @@ type links struct {
 	epoch      atomic.Uint64 // the current backlog epoch; see link_backlog.go
 	restoredAt int64         // when the restore ended
 
+	overtakingLog loglimit.Limiter
+
 	sending sync.Mutex // serializes route requests; taken before router.mu and Conn.mu
 
 	mu      sync.Mutex // no other lock is taken while it is held
@@ -60,6 +63,7 @@ type linkSession struct {
 	full    atomic.Bool // the session is counted in links.full
 	guest   atomic.Bool // the peer is a guest, so it takes over no delayed messages or outboxes
 	backlog backlog
+	outage  linkOutage
 }
 
 // linkConn is the additional state of a link's connection.

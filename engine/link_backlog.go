@@ -3,7 +3,10 @@ package engine
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // A publisher is acknowledged as soon as its message is queued for the other nodes. If it then resumed its session on
@@ -12,27 +15,36 @@ import (
 //
 // Finding one publisher's messages would mean scanning the queues for every move. Instead, a session remembers the
 // backlog epoch in which its connection ended, and a link remembers the last epoch that it has delivered completely.
+//
+// A message for a bridge may wait in an outbox before it enters a link, and a guest sends it through its host's outbox.
+// The epochs follow these queues in the same order.
 
 // restoredEpoch is the backlog epoch of everything that was restored from the store.
 const restoredEpoch = 1
 
-// linkGrace is how long a replicated engine still waits for the backlog of a link that has closed, or has not connected
-// since the restore. Without it, a guest would hand out its publishers before it has reached the other nodes.
-const linkGrace = int64(3 * time.Second)
+// backlogGrace is how long a replicated engine keeps messages in order for a node that is down. That node's home is
+// normally adopted much sooner. The limit keeps a node that stays down from blocking moves and bridges.
+const backlogGrace = int64(30 * time.Second)
 
-// backlog is a link session's progress through the epochs. It is guarded by Session.mu.
+// backlog is the progress of a link session or an outbox through the epochs. It is guarded by Session.mu.
 type backlog struct {
-	delivered uint64 // the peer has acknowledged all messages of the epochs up to this one
+	delivered uint64 // all messages of the epochs up to this one have left
 	pending   uint64 // the epoch that is being waited for, or 0
 	last      uint64 // sequence number of the last delivery of that epoch
-	closedAt  int64  // when the link last lost its connection, or 0
+}
+
+// linkOutage is the state of a link session that has no connection. It is guarded by Session.mu.
+type linkOutage struct {
+	closedAt   int64           // when the link last lost its connection, or 0
+	publishers map[string]bool // the clients whose messages are queued; see holdsMessagesOf
+	scanned    uint64          // publishers covers the deliveries up to this sequence number
 }
 
 // noteBacklog records that the messages that c has published may still be on their way to other nodes, or that a
 // link has closed. s.mu is held.
 func (s *Session) noteBacklog(c *Conn) {
 	if s.link != nil {
-		s.link.backlog.closedAt = s.e.time()
+		s.link.outage = linkOutage{closedAt: s.e.time()}
 	} else if c.received.messages.Load() > 0 {
 		s.backlogEpoch = s.e.links.epoch.Load()
 	}
@@ -47,9 +59,9 @@ func (c *Conn) noteLateBacklog() {
 	}
 }
 
-// awaitBacklog waits until the peers that are up have acknowledged the messages of the given epoch and all earlier ones.
-func (e *Engine) awaitBacklog(ctx context.Context, epoch uint64) error {
-	for e.deliveredEpoch(epoch) < epoch {
+// awaitBacklog waits until the messages that a client has published up to the given epoch cannot be overtaken.
+func (e *Engine) awaitBacklog(ctx context.Context, clientID string, epoch uint64) error {
+	for !e.isBacklogDelivered(clientID, epoch) {
 		if pause(ctx) != nil {
 			return errBacklog
 		}
@@ -59,30 +71,120 @@ func (e *Engine) awaitBacklog(ctx context.Context, epoch uint64) error {
 
 var errBacklog = fmt.Errorf("%w: messages that its client published have not yet reached the other nodes", errMove)
 
-// deliveredEpoch returns the last epoch, up to wanted, whose messages all peers that are up have acknowledged.
-func (e *Engine) deliveredEpoch(wanted uint64) uint64 {
-	if wanted == 0 {
-		return 0
+// isBacklogDelivered makes one check for awaitBacklog.
+func (e *Engine) isBacklogDelivered(clientID string, epoch uint64) bool {
+	if epoch == 0 {
+		return true
 	}
-	now, replicated := e.time(), e.replicated.Load()
-	delivered := wanted
-	for _, s := range e.linkSessions() {
+	e.links.epoch.CompareAndSwap(epoch, epoch+1) // later messages belong to the next epoch
+	entered := e.passedEpoch(epoch, e.links.epoch.Load()-1)
+	if entered < epoch {
+		return false
+	}
+	delivered := true
+	for _, s := range e.linkSessions() { // every link starts to track the epoch now, so do not stop at the first
+		delivered = s.isLinkPast(clientID, epoch, entered) && delivered
+	}
+	g := e.guest
+	if !delivered || g == nil || !g.passedToHost.Load() {
+		return delivered
+	}
+	g.hostEpoch.CompareAndSwap(0, g.host.links.epoch.Load())
+	return g.host.isBacklogDelivered(clientID, g.hostEpoch.Load())
+}
+
+// passedEpoch returns the last epoch, up to ended, whose messages the bridges' outboxes have passed to the links.
+func (e *Engine) passedEpoch(wanted, ended uint64) uint64 {
+	if !e.replicated.Load() {
+		return ended
+	}
+	passed := ended
+	for _, o := range e.Outboxes() {
+		if o.stays.Load() || o.keeper() == nil {
+			continue
+		}
+		s := o.s
 		s.mu.Lock()
-		if s.conn.Load() != nil || replicated && now-max(e.links.restoredAt, s.link.backlog.closedAt) < linkGrace {
-			delivered = min(delivered, s.advanceBacklog(wanted))
+		if n := o.backlog.advance(s, wanted, ended); n >= wanted || e.isWithinGrace(s.waitingSince()) {
+			passed = min(passed, n)
+		} else {
+			e.logOvertaking("outbox", o.Name())
 		}
 		s.mu.Unlock()
 	}
-	return delivered
+	return passed
 }
 
-// advanceBacklog returns the last epoch that the link session s has delivered, and begins to track the current epoch if
-// that is less than wanted. s.mu is held.
-func (s *Session) advanceBacklog(wanted uint64) uint64 {
-	k := &s.link.backlog
+// waitingSince returns when the first delivery of s was queued or last sent, or 0 if there is none. s.mu is held.
+func (s *Session) waitingSince() int64 {
+	for sl := range s.deliveries {
+		return sl.at
+	}
+	return 0
+}
+
+// isLinkPast reports whether a move need not wait for the link session s any more. entered is the last epoch whose messages
+// have all reached the links.
+func (s *Session) isLinkPast(clientID string, epoch, entered uint64) bool {
+	e := s.e
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.link.backlog.advance(s, epoch, entered) >= epoch:
+		return true
+	case s.conn.Load() != nil:
+		return false
+	case !e.replicated.Load() || !s.holdsMessagesOf(clientID):
+		return true
+	case e.isWithinGrace(s.link.outage.closedAt):
+		return false
+	}
+	e.logOvertaking("id", strings.TrimPrefix(s.clientID, LinkPrefix))
+	return true
+}
+
+// isWithinGrace reports whether backlogGrace has not yet passed since the given instant, or since the restore.
+func (e *Engine) isWithinGrace(since int64) bool {
+	return e.time()-max(since, e.links.restoredAt) < backlogGrace
+}
+
+// logOvertaking reports that a wait has exceeded backlogGrace. The attribute names the queue.
+func (e *Engine) logOvertaking(key, name string) {
+	if suppressed, ok := mayLog(&e.links.overtakingLog, e.time()); ok {
+		e.log.Warn("stopped waiting for queued messages because a node stays down: newer messages can overtake them",
+			key, name, loglimit.Key, suppressed)
+	}
+}
+
+// holdsMessagesOf reports whether the link session s, which has no connection, has a message that the client published.
+// Each delivery is examined only once per outage. s.mu is held.
+func (s *Session) holdsMessagesOf(clientID string) bool {
+	o := &s.link.outage
+	if o.publishers == nil {
+		o.publishers = map[string]bool{}
+	}
+	scan := func(r *ring) {
+		for i := r.n - 1; i >= 0 && (r.at(i).seq == 0 || r.at(i).seq > o.scanned); i-- {
+			if m := r.at(i).m; m != nil && !o.publishers[m.From] {
+				o.publishers[strings.Clone(m.From)] = true
+			}
+		}
+	}
+	scan(&s.window.ring)
+	scan(&s.queue.first)
+	for i := range s.queue.more {
+		scan(&s.queue.more[i].ring)
+	}
+	o.scanned = s.newest()
+	return o.publishers[clientID]
+}
+
+// advance returns the last epoch whose messages have left s. If that is less than wanted, it begins to track the epoch
+// entered, whose messages are all in s or have left it. entered is at least wanted. s.mu is held.
+func (k *backlog) advance(s *Session, wanted, entered uint64) uint64 {
 	for k.delivered < wanted {
 		if k.pending == 0 {
-			k.pending, k.last = s.e.links.epoch.Add(1)-1, s.newest()
+			k.pending, k.last = entered, s.newest()
 		}
 		if !s.hasDelivered(k.last) {
 			break
@@ -92,7 +194,7 @@ func (s *Session) advanceBacklog(wanted uint64) uint64 {
 	return k.delivered
 }
 
-// hasDelivered reports whether the peer of the link session s has received all deliveries up to seq. s.mu is held.
+// hasDelivered reports whether all deliveries up to seq have left the link session or outbox s. s.mu is held.
 func (s *Session) hasDelivered(seq uint64) bool {
 	for i := range s.window.n {
 		if p := s.window.at(i); p.state != slotFree && p.state != slotWaitComp {

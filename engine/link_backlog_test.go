@@ -1,10 +1,12 @@
 package engine_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -82,8 +84,126 @@ func TestBacklogForNodeThatIsDown(t *testing.T) {
 			c.crash(2, 0)
 			c.lose(0, 0, 1)
 			c.adopt(0)
-			c.wait(3 * time.Second)
+			c.wait(30 * time.Second)
 			c.resume(p, 1)
+		})
+	})
+	t.Run("another publisher", func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
+			c, _ := newBacklog(t, replicated)
+			other := c.join("other", 0)
+			other.publish() // has no subscriber
+			c.crash(2, 0)
+			c.run()
+			c.resume(other, 1)
+		})
+	})
+}
+
+// With replication, a subscriber's node that is down will be adopted, so a publisher waits for that.
+func TestPublisherWaitsForAdoptionOfSubscriber(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c, p := newBacklog(t, replicated)
+		c.lose(2, 0, 1)
+		c.wait(20 * time.Second)
+		c.resumeAndPublish(p)
+		c.mute[[2]int{0, 2}] = true
+		c.adopt(2)
+		c.run()
+		clear(c.mute)
+		c.run()
+		c.resume(p, 1)
+		c.retire(2, 1)
+		c.at[c.client] = 1
+		c.verify()
+	})
+}
+
+// newBridgeBacklog returns a cluster of four nodes whose outboxes collect the messages of a publisher on node 0 for a
+// consumer on node 3. The nodes in stuck cannot reach node 3, so the first messages are still in the outbox of node 0.
+func newBridgeBacklog(t *testing.T, stuck ...int) (c *moveScene, p *roamer) {
+	c = newScene(t, 4, replicated)
+	p = c.join("p", 0)
+	c.publishers = []*roamer{p}
+	for _, w := range c.nodes {
+		o := w.e.Outbox("bridge")
+		o.KeepAdopted(func(string, *engine.Outbox) bool { return false })
+		testkit.Must(t, o.Collect([]string{"from/p"}, false))
+	}
+	for _, node := range stuck {
+		c.cut(node, 3)
+	}
+	c.passOn(0, 1, 2)
+	c.publish()
+	c.publish()
+	return c, p
+}
+
+// passOn makes the bridge's outboxes on the given nodes forward their messages to node 3.
+func (c *moveScene) passOn(nodes ...int) {
+	for _, node := range nodes {
+		c.nodes[node].e.Outbox("bridge").PassOn("n3")
+	}
+	c.run()
+}
+
+// expectBridged checks the messages in the bridge's outbox on node 3, and their order.
+func (c *moveScene) expectBridged(want ...string) {
+	c.t.Helper()
+	var got []string
+	c.nodes[3].e.Outbox("bridge").Scan(func(x engine.OutboxEntry, _ bool) bool {
+		got = append(got, string(x.Message.Payload))
+		return true
+	})
+	if !slices.Equal(got, want) {
+		c.t.Fatalf("the bridge has %q, want %q", got, want)
+	}
+}
+
+func TestPublisherDoesNotOvertakeItsBridgeBacklog(t *testing.T) {
+	// tryToOvertake publishes through node 2, if that node accepts the publisher.
+	tryToOvertake := func(c *moveScene, p *roamer) {
+		if c.at[p] = 2; p.enter(2) {
+			c.publish()
+		}
+	}
+	t.Run("on a running node", func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
+			c, p := newBridgeBacklog(t, 0)
+			tryToOvertake(c, p)
+			c.connect(0, 3)
+			c.mute[[2]int{0, 3}] = true
+			c.passOn(0)
+			tryToOvertake(c, p)
+			clear(c.mute)
+			c.resume(p, 2)
+			c.publish()
+			c.expectBridged("p:1", "p:2", "p:3")
+		})
+	})
+	t.Run("through a guest and its host", func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
+			c, p := newBridgeBacklog(t, 0, 1)
+			c.lose(0, 0, 1)
+			c.adopt(0)
+			tryToOvertake(c, p) // the messages are in the guest's outbox
+			c.wait(time.Second)
+			tryToOvertake(c, p) // they are in the host's outbox
+			c.connect(1, 3)
+			c.mute[[2]int{1, 3}] = true
+			c.passOn(1)
+			tryToOvertake(c, p) // they are on the host's link
+			clear(c.mute)
+			c.resume(p, 2)
+			c.publish()
+			c.expectBridged("p:1", "p:2", "p:3")
+		})
+	})
+	t.Run("unless the bridge's node stays down", func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
+			c, p := newBridgeBacklog(t, 0)
+			c.wait(30 * time.Second)
+			c.resume(p, 2)
 		})
 	})
 }

@@ -181,12 +181,12 @@ func (s *Session) awaitOwnBacklog(ctx context.Context) error {
 	s.mu.Lock()
 	epoch := s.backlogEpoch
 	s.mu.Unlock()
-	if s.e.deliveredEpoch(epoch) >= epoch {
+	if s.e.isBacklogDelivered(s.clientID, epoch) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
-	return s.e.awaitBacklog(ctx, epoch)
+	return s.e.awaitBacklog(ctx, s.clientID, epoch)
 }
 
 // hasCut reports whether node has made its cut. This is also true for a node that does not take part in the move.

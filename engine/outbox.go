@@ -31,10 +31,11 @@ type Outbox struct {
 	control  *shareGroup // identifies the outbox on links
 	via      *Session    // link session of the node set by PassOn, or nil; guarded by s.mu
 	note     string      // see SetNote; guarded by s.mu
+	backlog  backlog     // guarded by s.mu
 
 	arrived chan struct{}                // signals Read that a message was added; capacity 1
 	keep    atomic.Pointer[OutboxKeeper] // see KeepAdopted
-	kept    atomic.Bool                  // in a guest: the host keeps the messages here
+	stays   atomic.Bool                  // the last call to PassOn has left the messages here
 }
 
 // OutboxInfo describes an outbox.

@@ -24,6 +24,7 @@ func (o *Outbox) PassOn(peer string) (waited int) {
 	}
 	s.mu.Lock()
 	o.via = via
+	o.stays.Store(peer == "")
 	s.mu.Unlock()
 	if via == nil || s.e.durable.store.Err() != nil {
 		return 0

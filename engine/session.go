@@ -344,6 +344,9 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 // attached prepares the session for a new connection. s.mu is held.
 func (s *Session) attached() {
 	s.expireAt = 0
+	if s.link != nil {
+		s.link.outage = linkOutage{}
+	}
 	s.rel.Attach()
 	s.window.compact()
 	s.window.seen = 0

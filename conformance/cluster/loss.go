@@ -239,11 +239,6 @@ func (r *lossRun) awaitRestored() error {
 
 // lose runs one kind of loss under load, waits until the cluster has recovered, and checks the deliveries so far.
 func (r *lossRun) lose(l loss, victim *node) error {
-	// When two nodes fail, one may run the bridge while the other holds messages for it. Order is not promised for a
-	// publisher that then resumes elsewhere.
-	if r.outbound != nil {
-		r.ledger.CheckOrder(r.outbound.bridged, l.name != adopterDies.name && l.name != twoLost.name)
-	}
 	for _, step := range []func() error{
 		r.gather,
 		func() error { return r.acked(100 + r.random.IntN(200)) },

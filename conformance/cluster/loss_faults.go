@@ -51,14 +51,15 @@ func (r *lossRun) destroy(victims ...*node) error {
 	if err := r.prepare(victims[0]); err != nil {
 		return err
 	}
-	return r.wipeAndReplace(victims...)
-}
-
-func (r *lossRun) wipeAndReplace(victims ...*node) error {
 	failure, err := r.wipe(victims...)
 	if err != nil {
 		return err
 	}
+	return r.replace(failure, victims...)
+}
+
+// replace starts empty nodes in place of the victims, after their clients have resumed.
+func (r *lossRun) replace(failure time.Time, victims ...*node) error {
 	if err := r.awaitResumed(failure, victims...); err != nil {
 		return err
 	}
@@ -84,9 +85,8 @@ func (r *lossRun) restart(failure time.Time, n *node) error {
 	return errors.Join(r.awaitResumed(failure, n), <-started)
 }
 
-// destroyDuringMoves loses a node while sessions move from it, to it and between the other nodes. Only the victim's
-// publishers move, because order is not promised for a publisher that leaves a running node while a subscriber's home
-// is down.
+// destroyDuringMoves loses a node while sessions move from it, to it and between the other nodes. The publishers of
+// the other nodes move just afterward, while their messages for the victim are still queued.
 func (r *lossRun) destroyDuringMoves(n *node) error {
 	if err := r.prepare(n); err != nil {
 		return err
@@ -100,7 +100,17 @@ func (r *lossRun) destroyDuringMoves(n *node) error {
 	}
 	r.abandon(n)
 	r.rest(r.randomDuration(0, 60*time.Millisecond))
-	return r.wipeAndReplace(n)
+	failure, err := r.wipe(n)
+	if err != nil {
+		return err
+	}
+	r.rest(r.randomDuration(0, time.Second))
+	for _, c := range r.groups {
+		for _, p := range c.publishers {
+			p.Leave(c.node.mqtt())
+		}
+	}
+	return r.replace(failure, n)
 }
 
 // crash kills a node and restarts it on its data, before, during or after the adoption of its home.
@@ -196,8 +206,6 @@ func (r *lossRun) killQuorum(survivor *node) error {
 	if err := r.prepare(victims[0]); err != nil {
 		return err
 	}
-	r.pinned.Store(true) // see destroyDuringMoves
-	defer r.pinned.Store(false)
 	for _, n := range victims {
 		n.kill()
 	}

@@ -180,7 +180,9 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 		b.handOver(l)
 		return
 	}
-	b.queue.PassOn("")
+	if synced { // until then, another node may turn out to run the bridge
+		b.queue.PassOn("")
+	}
 	if c := b.client.Load(); c == nil && here && p.started && !p.stopped && (!l.Leaving || time.Since(b.leftAt) > successorWait) {
 		b.client.Store(startClient(b))
 	} else if c != nil && !maps.Equal(before.subscriptions, p.subscriptions) {

@@ -59,12 +59,11 @@ type sending struct {
 
 // Audience is a receiver of messages: one session, or all sessions of a shared subscription together.
 type Audience struct {
-	Name     string
-	Shared   bool // a shared subscription, for which order is not checked
-	Filters  []*Interest
-	anyOrder bool               // see CheckOrder
-	got      map[string][]int32 // by stream: how often each message has reached the application
-	top      map[string]int     // by stream: highest number so far, plus 1
+	Name    string
+	Shared  bool // a shared subscription, for which order is not checked
+	Filters []*Interest
+	got     map[string][]int32 // by stream: how often each message has reached the application
+	top     map[string]int     // by stream: highest number so far, plus 1
 }
 
 // Interest is one subscription of an audience. since and until are values of Ledger.clock, and are 0 until the
@@ -241,7 +240,7 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 		return
 	}
 	l.arrived++
-	if n+1 < a.top[name] && !a.Shared && !a.anyOrder && (s.kind == Ordinary || s.kind == Kept) {
+	if n+1 < a.top[name] && !a.Shared && (s.kind == Ordinary || s.kind == Kept) {
 		l.breach("%s: message %s %d first arrived after message %d", a.Name, name, n, a.top[name]-1)
 	}
 	a.top[name] = max(a.top[name], n+1)
@@ -263,13 +262,6 @@ func (l *Ledger) Recorder(name, prefix string) (a *Audience, deliver func(*wire.
 	a.Filters = []*Interest{{Prefix: prefix, QoS: 2}}
 	l.subscribed(a.Filters[0])
 	return a, func(p *wire.Packet) { l.arrive(a, p) }
-}
-
-// CheckOrder turns the check of an audience's order on or off. It is on at first.
-func (l *Ledger) CheckOrder(a *Audience, on bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	a.anyOrder = !on
 }
 
 // Duplicates returns how many deliveries to the audience repeated an earlier one.

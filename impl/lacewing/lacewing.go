@@ -3,6 +3,7 @@
 package lacewing
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -46,19 +47,25 @@ var spec = sync.OnceValues(api.GetSpec)
 // first.
 func New(o Options) http.Handler {
 	e := echo.New()
-	e.HTTPErrorHandler = func(err error, c echo.Context) {
+	e.HTTPErrorHandler = errorHandler(o.Logger)
+	api.RegisterHandlersWithBaseURL(e, api.NewStrictHandler(&handlers{o: o}, nil), Path)
+	return openapi.Check(spec, true, e, Fail)
+}
+
+// errorHandler returns the function that answers a failed request, and logs it if the node is at fault.
+func errorHandler(log *slog.Logger) echo.HTTPErrorHandler {
+	return func(err error, c echo.Context) {
 		if he, ok := errors.AsType[*echo.HTTPError](err); ok {
 			Fail(c.Response(), he.Code, fmt.Sprint(he.Message))
 			return
 		}
 		status, message := failure(err)
-		if status == http.StatusInternalServerError {
-			o.Logger.Error("Lacewing API request failed", "path", c.Request().URL.Path, "err", err)
+		disconnected := errors.Is(err, context.Canceled) && c.Request().Context().Err() != nil
+		if status == http.StatusInternalServerError && !disconnected {
+			log.Error("Lacewing API request failed", "path", c.Request().URL.Path, "err", err)
 		}
 		Fail(c.Response(), status, message)
 	}
-	api.RegisterHandlersWithBaseURL(e, api.NewStrictHandler(&handlers{o: o}, nil), Path)
-	return openapi.Check(spec, true, e, Fail)
 }
 
 // Fail writes an error response in the API's format.

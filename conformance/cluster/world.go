@@ -168,8 +168,8 @@ func (w *world) nodePicker(s *load.Subscriber, random *rand.Rand) func() string 
 	}
 }
 
-// open starts the nodes and the clients. Publishers start only after all subscribers have their SUBACKs.
-func (w *world) open() error {
+// form starts the nodes, and waits until they route messages to each other and register their clients.
+func (w *world) form() error {
 	var errs []error
 	for _, n := range w.nodes {
 		errs = append(errs, n.begin())
@@ -186,7 +186,12 @@ func (w *world) open() error {
 	if err := w.probeRouting(); err != nil {
 		return err
 	}
-	if err := w.awaitRegistry(); err != nil {
+	return w.awaitRegistry()
+}
+
+// open starts the nodes and the clients. Publishers start only after all subscribers have their SUBACKs.
+func (w *world) open() error {
+	if err := w.form(); err != nil {
 		return err
 	}
 	for _, c := range append(w.groups, &clientGroup{subscribers: w.roamers}) {

@@ -130,10 +130,14 @@ func (m *metadata) run(ctx context.Context, client int) {
 		m.mu.Lock()
 		room := len(m.made) < maxCreatedBans
 		m.mu.Unlock()
-		if n%4 == 3 && room {
+		key := int(time.Since(m.zero)/registerLifetime)*registers + rng.IntN(registers)
+		switch {
+		case n%4 == 3 && room:
 			m.create(fmt.Sprintf("made-%d-%d", client, n), at, m.nodes[rng.IntN(len(m.nodes))])
-		} else {
-			m.operate(client, register{key: int(time.Since(m.zero)/registerLifetime)*registers + rng.IntN(registers), write: rng.IntN(2) == 0}, at)
+		case rng.IntN(2) == 0:
+			m.write(client, key, at)
+		default:
+			m.read(client, key, at)
 		}
 		select {
 		case <-ctx.Done():
@@ -142,35 +146,31 @@ func (m *metadata) run(ctx context.Context, client int) {
 	}
 }
 
-// operate writes or reads a register.
-func (m *metadata) operate(client int, in register, at *node) {
-	in.at = at.name
-	if in.write {
-		m.mu.Lock()
-		m.written++
-		in.value = m.written
-		m.mu.Unlock()
+// write writes the next value to a register. The write enters the history before it is sent, because a read of its value can
+// be recorded, and the history checked, before it returns.
+func (m *metadata) write(client, key int, at *node) {
+	m.mu.Lock()
+	m.written++
+	in, i := register{key: key, write: true, value: m.written, at: at.name}, len(m.history)
+	m.history = append(m.history, porcupine.Operation{ClientId: client, Input: in, Call: int64(time.Since(m.zero)), Return: open})
+	m.mu.Unlock()
+	a, err := ban(at, registerName(key), strconv.Itoa(in.value))
+	returned := int64(time.Since(m.zero))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case err != nil: // the write may take effect at any later time, or never
+	case a.status/100 == 2:
+		m.history[i].Return = returned
+		m.known++
+	default:
+		m.refused(at, a)
 	}
-	o := porcupine.Operation{ClientId: client, Input: in, Call: int64(time.Since(m.zero))}
-	if in.write {
-		a, err := ban(at, registerName(in.key), strconv.Itoa(in.value))
-		o.Return = int64(time.Since(m.zero))
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		switch {
-		case err == errDown: // the request was not sent
-			return
-		case err == nil && a.status/100 == 2:
-			m.known++
-		default: // the write may take effect at any later time, or never
-			o.Return = open
-			if err == nil {
-				m.refused(at, a)
-			}
-		}
-		m.history = append(m.history, o)
-		return
-	}
+}
+
+// read reads a register.
+func (m *metadata) read(client, key int, at *node) {
+	o := porcupine.Operation{ClientId: client, Input: register{key: key, at: at.name}, Call: int64(time.Since(m.zero))}
 	all, stale, err := bans(at)
 	o.Return = int64(time.Since(m.zero))
 	m.mu.Lock()
@@ -182,9 +182,9 @@ func (m *metadata) operate(client int, in register, at *node) {
 		return
 	}
 	v := 0
-	if text := all[registerName(in.key)]; text != "" { // an unwritten register reads as 0
+	if text := all[registerName(key)]; text != "" { // an unwritten register reads as 0
 		if v, err = strconv.Atoi(text); err != nil {
-			m.ledger.Broken("%s: register %d is %q", at.name, in.key, text)
+			m.ledger.Broken("%s: register %d is %q", at.name, key, text)
 			return
 		}
 	}

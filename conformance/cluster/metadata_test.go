@@ -3,10 +3,16 @@
 package cluster
 
 import (
+	"io"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // A history is decided however many writes are open, and one that is not that of one copy is found among them.
@@ -34,5 +40,28 @@ func TestDecidable(t *testing.T) {
 		if got := porcupine.CheckOperationsTimeout(registerModel, decidable(append(history, tc.more...)), time.Minute); got != tc.want {
 			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
 		}
+	}
+}
+
+// roundTripper answers HTTP requests without a network.
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// The clients keep running while their history is checked, so a read can be recorded before the write that it has seen returns.
+func TestCheckDuringWrite(t *testing.T) {
+	n := &node{name: "n1", ip: "192.0.2.1", process: &testkit.Process{}}
+	m := newMetadata([]*node{n}, load.NewLedger(), 1)
+	n.client = &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
+		if r.Method == http.MethodPost {
+			m.read(1, 0, n)
+			m.check()
+		}
+		page := `{"items": [{"who": "register-0", "desc": "1"}]}`
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(page))}, nil
+	})}
+	m.write(0, 0, n)
+	if verdict := m.ledger.Verdict(); verdict != "" || m.known != 2 {
+		t.Errorf("%d operations were answered, want 2; violations: %q", m.known, verdict)
 	}
 }

@@ -172,6 +172,8 @@ func TestPublisherDoesNotOvertakeItsBridgeBacklog(t *testing.T) {
 			c, p := newBridgeBacklog(t, 0)
 			tryToOvertake(c, p)
 			c.connect(0, 3)
+			c.nodes[0].e.Outbox("bridge").Hold()
+			tryToOvertake(c, p)
 			c.mute[[2]int{0, 3}] = true
 			c.passOn(0)
 			tryToOvertake(c, p)

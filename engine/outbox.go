@@ -35,7 +35,7 @@ type Outbox struct {
 
 	arrived chan struct{}                // signals Read that a message was added; capacity 1
 	keep    atomic.Pointer[OutboxKeeper] // see KeepAdopted
-	stays   atomic.Bool                  // the last call to PassOn has left the messages here
+	stays   atomic.Bool                  // PassOn has been told that the consumer is on this node
 }
 
 // OutboxInfo describes an outbox.

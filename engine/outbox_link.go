@@ -38,6 +38,15 @@ func (o *Outbox) PassOn(peer string) (waited int) {
 	})
 }
 
+// Hold stops forwarding until the next call to [Outbox.PassOn]. Call it while the consumer is on another node that is not
+// known yet. Unlike after PassOn(""), the messages still count as being on their way; see [Outbox.KeepAdopted].
+func (o *Outbox) Hold() {
+	o.s.mu.Lock()
+	defer o.s.mu.Unlock()
+	o.via = nil
+	o.stays.Store(false)
+}
+
 // cross queues a delivery on the link if the link is up and has room, and reports whether it did. o.s.mu is held.
 func (o *Outbox) cross(b *Batch, k *fanout, sl *slot) bool {
 	o.via.mu.Lock()

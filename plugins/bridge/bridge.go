@@ -220,10 +220,17 @@ func (b *bridge) purge() int {
 	return n
 }
 
-// handOver sends the messages queued on this node to the node that runs the bridge.
+// handOver sends the messages queued on this node to the node that runs the bridge. If the home of the lease has been adopted,
+// they wait until the adopter has taken the lease.
 func (b *bridge) handOver(l lease) {
+	view := b.env.Store.View()
+	home := view.HomeOf(l.Node)
+	if home == "" || l.Home != "" && view.HostOf(l.Home) != l.Node {
+		b.queue.Hold()
+		return
+	}
 	oldest := b.queue.Info().Oldest
-	n := b.queue.PassOn(b.env.Store.View().HomeOf(l.Node))
+	n := b.queue.PassOn(home)
 	if n == 0 || !b.ranHere || oldest.IsZero() || oldest.After(l.Since) {
 		return
 	}

@@ -82,6 +82,7 @@ type linkConn struct {
 	requests  []routeRequest // unacknowledged requests, oldest first
 	known     uint64         // route version that the peer has acknowledged
 	up        bool           // the peer has had all routes at some point on this connection
+	halfOpen  bool           // this connection has created the link session, and the peer may not have its own yet
 	late      bool           // an acknowledgment is overdue, so SUBACKs do not wait for the peer
 	confirmed confirmed      // used by a guest only
 
@@ -252,14 +253,22 @@ func (e *Engine) Links() (all []LinkInfo) {
 	return all
 }
 
-// add registers a link connection whose session is open.
-func (l *links) add(c *Conn) {
+// add registers a link connection whose session is open. created says that the session is new. sessions.mu is held.
+func (l *links) add(c *Conn, created bool) {
 	l.mu.Lock()
+	c.link.halfOpen = created
 	l.conns = append(slices.Clone(l.conns), c)
 	l.mu.Unlock()
 	if c.link.retains {
 		l.retaining.Add(1)
 	}
+}
+
+// hasHalfOpen reports whether a peer has not answered yet on a new link.
+func (l *links) hasHalfOpen() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.halfOpen })
 }
 
 // dropLinkConn unregisters a link connection that has closed.

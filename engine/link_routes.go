@@ -288,7 +288,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 		return c.fail(b, packet.ProtocolError)
 	}
 	a := k.requests[0]
-	k.requests = k.requests[1:]
+	k.requests, k.halfOpen = k.requests[1:], false
 	// The peer's store rejects writes. Everything is retried on the next connection.
 	if slices.ContainsFunc(codes, packet.ReasonCode.Failed) {
 		l.mu.Unlock()

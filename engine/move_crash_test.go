@@ -393,6 +393,31 @@ func TestMoveCompletesAfterLinkRestart(t *testing.T) {
 	}
 }
 
+// The two ends of a new link open at different times. A third node that has not opened its end cannot send its marker to the
+// old home, so the move must not begin yet.
+func TestMoveWaitsForBothEndsOfNewLink(t *testing.T) {
+	for name, hasOldLink := range map[string]bool{"a new node": false, "a link that is replaced": true} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				c := newScene(t, 3, replicated)
+				c.client, c.publishers = c.join("s", oldHome), []*roamer{c.join("p", newHome)}
+				c.client.subscribe("from/p", 2)
+				c.run()
+				c.cut(oldHome, thirdNode)
+				if !hasOldLink {
+					c.nodes[thirdNode].e.DropLink(fmt.Sprint("n", oldHome))
+				}
+				c.openEnd(oldHome, thirdNode, "new", false)
+				c.moveTo(newHome)
+				c.publish()
+				c.openEnd(thirdNode, oldHome, "new", false)
+				c.client.await()
+				c.verify()
+			})
+		})
+	}
+}
+
 // A share group's message goes to only one node, so an abandoned copy of a member must pass it on.
 func TestAbandonedArrivalKeepsSharedMessages(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

@@ -369,6 +369,11 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	if s.dead || old == nil || !s.fence.Before(r.Fence) {
 		return res, 0
 	}
+	// A node that has not opened its end of a new link would send its marker only to the new home, which would then wait
+	// forever. A link that opens after this check finds the stub, and releases it.
+	if e.links.hasHalfOpen() {
+		return res, 0
+	}
 	mv := s.moving.Load()
 	if s.conn.Load() != nil || mv != nil && (mv.out != nil || !mv.in.committed.Load() || mv.in.holdsBack() || !mv.in.hasCut(r.To)) {
 		return res, 0

@@ -231,18 +231,23 @@ func (m *fabric) connectAs(i, j int, mayResume bool) {
 		m.epochs++
 		epoch = fmt.Sprint("epoch", m.epochs)
 	}
-	for _, p := range [][2]int{{i, j}, {j, i}} {
-		w := m.nodes[p[0]]
-		o := engine.LinkOptions{Peer: fmt.Sprint("n", p[1]), Epoch: epoch, Resume: resume, Retained: w.replicated}
-		s := &strand{w: w}
-		var err error
-		if s.c, err = w.e.OpenLink(o, engine.ConnInfo{}, s); err != nil {
-			m.t.Fatal(err)
-		}
-		m.ends[p] = s
-		s.c.Feed(w.b, o.Hello())
-		w.b.Flush()
+	m.openEnd(i, j, epoch, resume)
+	m.openEnd(j, i, epoch, resume)
+}
+
+// openEnd opens node i's end of its link to node j.
+func (m *fabric) openEnd(i, j int, epoch string, resume bool) {
+	m.t.Helper()
+	w := m.nodes[i]
+	o := engine.LinkOptions{Peer: fmt.Sprint("n", j), Epoch: epoch, Resume: resume, Retained: w.replicated}
+	s := &strand{w: w}
+	var err error
+	if s.c, err = w.e.OpenLink(o, engine.ConnInfo{}, s); err != nil {
+		m.t.Fatal(err)
 	}
+	m.ends[[2]int{i, j}] = s
+	s.c.Feed(w.b, o.Hello())
+	w.b.Flush()
 }
 
 // cut ends a link without a word.

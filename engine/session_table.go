@@ -161,8 +161,8 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	s.mu.Unlock()
 	e.indexSession(s)
 	if c.link != nil {
-		e.links.add(c)
 		o.newLink = !o.present
+		e.links.add(c, o.newLink)
 	}
 	return o, packet.Success
 }

@@ -3,7 +3,9 @@ package engine_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // world is an engine on a store in memory, which the test commits and crashes, with a clock that the test moves.
@@ -24,7 +27,8 @@ type world struct {
 	b          *engine.Batch
 	mu         sync.Mutex
 	clock      time.Time
-	hold       bool // wills of restored sessions
+	warnings   testkit.Log // of all its engines
+	hold       bool        // wills of restored sessions
 	replicated bool
 	wrapped    engine.Store         // if set, the engine uses it in place of m, which it wraps
 	host       *engine.Engine       // if set, the engine is its guest
@@ -62,7 +66,11 @@ func (w *world) boot() {
 	if journal == nil {
 		journal = w.m
 	}
-	e, err := engine.New(engine.Options{ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: map[string]engine.Zone{"external": z}, Store: journal, HoldWills: w.hold, Replicated: w.replicated})
+	e, err := engine.New(engine.Options{
+		ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: map[string]engine.Zone{"external": z}, Store: journal,
+		HoldWills: w.hold, Replicated: w.replicated,
+		Logger: slog.New(slog.NewTextHandler(&w.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
 	if err != nil {
 		w.t.Fatalf("engine on what a crash has left: %v", err)
 	}
@@ -221,4 +229,12 @@ func ack(kind packet.Type, id uint16) *packet.Ack { return &packet.Ack{Kind: kin
 
 func sub(filter string, qos packet.QoS) *packet.Subscribe {
 	return &packet.Subscribe{PacketID: 9, Filters: []packet.Subscription{{Filter: filter, QoS: qos}}}
+}
+
+// expectWarning checks whether the node has logged a warning that contains text.
+func (w *world) expectWarning(text string, want bool) {
+	w.t.Helper()
+	if log := w.warnings.String(); strings.Contains(log, text) != want {
+		w.t.Fatalf("logged %q: %v, want %v\n%s", text, !want, want, log)
+	}
 }

@@ -86,6 +86,7 @@ func TestBacklogForNodeThatIsDown(t *testing.T) {
 			c.adopt(0)
 			c.wait(30 * time.Second)
 			c.resume(p, 1)
+			c.nodes[1].expectWarning("can overtake", true) // the guest logs through its host
 		})
 	})
 	t.Run("another publisher", func(t *testing.T) {
@@ -206,6 +207,7 @@ func TestPublisherDoesNotOvertakeItsBridgeBacklog(t *testing.T) {
 			c, p := newBridgeBacklog(t, 0)
 			c.wait(30 * time.Second)
 			c.resume(p, 2)
+			c.nodes[0].expectWarning("can overtake", true)
 		})
 	})
 }

@@ -31,6 +31,7 @@ type moves struct {
 	resolvedAt  int64        // when resolveAll last started; used by Advance only
 	refused     refusedMoves // guarded by all publish locks together
 	failedLog   loglimit.Limiter
+	stalledLog  loglimit.Limiter
 	shared      sharedMessages
 
 	mu            sync.Mutex             // no other lock is taken while it is held
@@ -360,7 +361,7 @@ func (e *Engine) tickMoves(now int64) {
 	m.mu.Unlock()
 	b := e.borrowBatch()
 	defer b.release()
-	uncommitted, abandoned := false, 0
+	uncommitted, abandoned, stalled := false, 0, 0
 	timeout := max(minOldHomeWait, e.homes.wait.Load())
 	for _, s := range list {
 		mv := s.moving.Load()
@@ -375,9 +376,14 @@ func (e *Engine) tickMoves(now int64) {
 		}
 		e.sessions.mu.RLock()
 		s.mu.Lock()
-		if !mv.in.blocked() || mv.in.lastForwarded == 0 || e.replicated.Load() { // a guest will forward the rest
+		switch {
+		case !mv.in.blocked() || mv.in.lastForwarded == 0:
 			mv.in.lastForwarded = now
-		} else if mv.in.overdue(now, timeout, lastForwarded[mv.in.from]) {
+		case e.replicated.Load(): // the old home or its guest will forward the rest, so the wait has no limit
+			if now-mv.in.lastForwarded >= backlogGrace {
+				stalled++
+			}
+		case mv.in.overdue(now, timeout, lastForwarded[mv.in.from]):
 			mv.in.orderAbandoned = true
 			abandoned++
 			s.putSession(b)
@@ -389,6 +395,12 @@ func (e *Engine) tickMoves(now int64) {
 	}
 	if abandoned > 0 {
 		e.log.Warn("stopped waiting for the previous home node of moved sessions: its remaining messages will arrive out of order", "sessions", abandoned)
+	}
+	if stalled > 0 {
+		if suppressed, ok := mayLog(&m.stalledLog, now); ok {
+			e.log.Warn("messages for moved sessions are held back: earlier messages have not arrived through the previous home node",
+				"sessions", stalled, loglimit.Key, suppressed)
+		}
 	}
 	e.requestCuts(b)
 	if uncommitted && e.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {

@@ -340,6 +340,24 @@ func TestReleaseWaitsForCommit(t *testing.T) {
 	})
 }
 
+// With replication, messages are held back without a limit, so a long wait has to be visible.
+func TestLongHoldBackIsLogged(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newMoveScene(t, 3, replicated)
+		c.mute[[2]int{thirdNode, oldHome}] = true
+		c.moveTo(newHome)
+		c.cut(thirdNode, oldHome)
+		c.publish()
+		c.wait(20 * time.Second)
+		c.nodes[newHome].expectWarning("held back", false)
+		c.wait(15 * time.Second)
+		c.nodes[newHome].expectWarning("held back", true)
+		clear(c.mute)
+		c.connect(thirdNode, oldHome)
+		c.verify()
+	})
+}
+
 // When a node is removed from the cluster, the other nodes stop waiting for it and their parts of the move end.
 func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 	for name, removed := range map[string]int{"old home": oldHome, "new home": newHome, "third node": thirdNode} {

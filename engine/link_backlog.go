@@ -151,7 +151,7 @@ func (e *Engine) isWithinGrace(since int64) bool {
 // logOvertaking reports that a wait has exceeded backlogGrace. The attribute names the queue.
 func (e *Engine) logOvertaking(key, name string) {
 	if suppressed, ok := mayLog(&e.links.overtakingLog, e.time()); ok {
-		e.log.Warn("stopped waiting for queued messages because a node stays down: newer messages can overtake them",
+		e.log.Warn("stopped waiting for queued messages after 30 seconds: newer messages can overtake them",
 			key, name, loglimit.Key, suppressed)
 	}
 }

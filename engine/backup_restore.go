@@ -12,7 +12,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // EndSessions disconnects all clients and ends their sessions without publishing wills. The caller refuses new clients.
@@ -403,8 +402,7 @@ func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
 		e.wheel.Set(&w.s.timer, b.now+w.after)
 	}
 	for _, x := range r.shared {
-		name, filter, _, _ := topic.ParseShare(x.Name)
-		g, k := e.router.groupOf(filter, name), &b.fanout
+		g, k := e.router.groupNamed(x.Name), &b.fanout
 		m := adoptMessage(b, x.Message)
 		k.begin(b, &m.Message, false)
 		k.ref, k.generation = m, e.router.generation.Load()

@@ -40,7 +40,7 @@ func adoptionUnderFaults(t *testing.T, r *rand.Rand) {
 	}
 	subscribers, group := clients, []*roamer{c.join("m0", lost), c.join("m1", lost)}
 	for _, x := range group {
-		x.subscribeShared("$share/g/from/+")
+		x.subscribe("$share/g/from/+", 2)
 		clients, ids = append(clients, x), append(ids, x.id)
 	}
 	c.run()

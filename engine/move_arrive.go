@@ -1,9 +1,6 @@
 package engine
 
-import (
-	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
-)
+import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 
 // This file implements how the new home receives messages during a move: transfers from the old home, markers, and the
 // direct deliveries that are held back. See MOVE.md.
@@ -42,8 +39,7 @@ func (e *Engine) handleForwardedDelivery(b *Batch, k *fanout, d *linkproto.Trans
 	// A share group's message was sent only to this member. It must not reach another stub, which could send it back.
 	if d.Name != "" && (d.Kind == linkproto.Queued || d.Kind == linkproto.Sent && d.QoS < 2) { // [MQTT-4.8.2-5]
 		k.crossed, k.count, k.generation = true, true, e.router.generation.Load()
-		name, filter, _, _ := topic.ParseShare(d.Name)
-		if g := e.router.groupOf(filter, name); g != nil && b.deliverShared(k, g, memberFilter{noStubs: true}) {
+		if g := e.router.groupNamed(d.Name); g != nil && b.deliverShared(k, g, memberFilter{noStubs: true}) {
 			b.counts[SharedRedelivered]++
 		} else {
 			b.unmatched(k.m, isSys(k.m.Topic))

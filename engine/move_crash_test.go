@@ -40,13 +40,8 @@ func newMoveScene(t *testing.T, nodes int, change ...func(*fabric)) *moveScene {
 			t.Fatalf("%s: CONNACK %v", r.id, r.code)
 		}
 	}
-	for _, filter := range []string{"from/p", "from/q"} {
-		if c.shared {
-			c.client.subscribeShared("$share/g/" + filter)
-		} else {
-			c.client.subscribe(filter, 2)
-		}
-	}
+	c.client.subscribe(c.share+"from/p", 2)
+	c.client.subscribe(c.share+"from/q", 2)
 	c.quiesce()
 	c.publish()
 	c.client.work()

@@ -23,13 +23,13 @@ func newGroupScene(t *testing.T, nodes int) *moveScene {
 // joinGroup connects a new member of the share group to a node.
 func (c *moveScene) joinGroup(id string, node int) *roamer {
 	r := c.join(id, node)
-	r.subscribeShared(groupFilter)
+	r.subscribe(groupFilter, 2)
 	c.run()
 	return r
 }
 
 // asGroupMember makes the client of a moveScene use shared subscriptions.
-func asGroupMember(m *fabric) { m.shared = true }
+func asGroupMember(m *fabric) { m.share = "$share/g/" }
 
 // forEachStrategy runs a test in a bubble once for each way to choose a member.
 func forEachStrategy(t *testing.T, nodes int, test func(t *testing.T, c *moveScene)) {
@@ -37,13 +37,7 @@ func forEachStrategy(t *testing.T, nodes int, test func(t *testing.T, c *moveSce
 		t.Run(string(strategy), func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
 				c := newGroupScene(t, nodes)
-				for _, w := range c.nodes {
-					s := w.e.Settings()
-					s.SharedStrategy = strategy
-					if err := w.e.Configure(s); err != nil {
-						t.Fatal(err)
-					}
-				}
+				useStrategy(strategy, c.nodes...)
 				test(t, c)
 			})
 		})

@@ -65,7 +65,7 @@ type fabric struct {
 	marks     map[[2]int]bool    // links that the marker of a cut has gone over
 	epochs    int
 	guests    []*roamer
-	shared    bool         // the client of a moveScene uses shared subscriptions
+	share     string       // prefix of the subscriptions of a moveScene's client
 	batches   bool         // the registry is a BatchHomes
 	noBatches atomic.Bool  // but the other node does not support them
 	calls     atomic.Int64 // of BeginMove and BeginMoves
@@ -448,19 +448,10 @@ func (r *roamer) await() {
 // subscribe returns when the node has read the SUBSCRIBE: other goroutines may still be busy with the CONNECT.
 func (r *roamer) subscribe(filter string, qos packet.QoS) {
 	r.m.t.Helper()
+	r.anyOrder = r.anyOrder || strings.HasPrefix(filter, "$share/")
 	r.f.say(sub(filter, qos))
 	r.m.until("subscription of "+r.id, func() bool {
-		return slices.ContainsFunc(r.of.SubscriptionsOf(r.id), func(x engine.SubscriptionInfo) bool { return x.Filter == filter })
-	})
-}
-
-// subscribeShared subscribes to a shared subscription, given by its full name, with QoS 2.
-func (r *roamer) subscribeShared(name string) {
-	r.m.t.Helper()
-	r.anyOrder = true
-	r.f.say(sub(name, 2))
-	r.m.until("subscription of "+r.id, func() bool {
-		return slices.ContainsFunc(r.of.SubscriptionsOf(r.id), func(x engine.SubscriptionInfo) bool { return x.Name() == name })
+		return slices.ContainsFunc(r.of.SubscriptionsOf(r.id), func(x engine.SubscriptionInfo) bool { return x.Name() == filter })
 	})
 }
 

@@ -281,6 +281,12 @@ func (r *router) groupOf(filter, name string) *shareGroup {
 	return node.groups.get(name)
 }
 
+// groupNamed is groupOf for the full name of a shared subscription.
+func (r *router) groupNamed(subscription string) *shareGroup {
+	name, filter, _, _ := topic.ParseShare(subscription)
+	return r.groupOf(filter, name)
+}
+
 // topics returns the number of filters that clients have subscribed to, ignoring the prefix $local/.
 func (r *router) topics() int64 {
 	r.mu.Lock()

@@ -35,14 +35,13 @@ func (p *pair) spread(t *testing.T, pu *wire, n int, members ...*wire) []int {
 	return got
 }
 
-// choose sets the strategy of share groups at both nodes.
-func (p *pair) choose(strategy engine.SharedStrategy) {
-	p.t.Helper()
-	for _, w := range p.nodes {
-		s := engine.DefaultSettings()
-		s.SysInterval, s.SysHeartbeat, s.SharedStrategy = 0, 0, strategy
+// useStrategy sets how the nodes choose the member of a share group.
+func useStrategy(strategy engine.SharedStrategy, nodes ...*world) {
+	for _, w := range nodes {
+		s := w.e.Settings()
+		s.SharedStrategy = strategy
 		if err := w.e.Configure(s); err != nil {
-			p.t.Fatal(err)
+			w.t.Fatal(err)
 		}
 	}
 }
@@ -70,7 +69,7 @@ func TestShareWeights(t *testing.T) {
 	for _, strategy := range []engine.SharedStrategy{engine.SharedRandom, engine.SharedRoundRobin} {
 		t.Run(string(strategy), func(t *testing.T) {
 			p := newPair(t)
-			set := func() { p.choose(strategy) }
+			set := func() { useStrategy(strategy, p.nodes[:]...) }
 			set()
 			p.up(t)
 			a, b := p.nodes[0], p.nodes[1]
@@ -128,7 +127,7 @@ func TestShareWeightsKeepMembers(t *testing.T) {
 	for _, strategy := range []engine.SharedStrategy{engine.SharedSticky, engine.SharedHash} {
 		t.Run(string(strategy), func(t *testing.T) {
 			p := newPair(t)
-			p.choose(strategy)
+			useStrategy(strategy, p.nodes[:]...)
 			p.up(t)
 			all := append(member(p.nodes[0], "h0", "h1"), member(p.nodes[1], "t0", "t1", "t2")...)
 			p.quiesce()
@@ -214,7 +213,7 @@ func TestOfflineMemberOnAnotherNodeGetsNothing(t *testing.T) {
 	for _, strategy := range []engine.SharedStrategy{engine.SharedRandom, engine.SharedRoundRobin, engine.SharedHash, engine.SharedSticky} {
 		t.Run(string(strategy), func(t *testing.T) {
 			p := newPair(t)
-			p.choose(strategy)
+			useStrategy(strategy, p.nodes[:]...)
 			p.up(t)
 			a, b := p.nodes[0], p.nodes[1]
 			there := b.connect(packet.V5, "there")

@@ -366,8 +366,13 @@ func (w *world) connectWithWills(n *node, persistent, clean int) (owed func(), e
 
 // admit connects a client and retries for a while, because a node that was partitioned refuses clients until it hears
 // from the leader.
-func (w *world) admit(n *node, h load.Hello) (c *load.Conn, err error) {
-	err = w.poll(h.ID+" is accepted", 5*time.Second, func() (bool, string) {
+func (w *world) admit(n *node, h load.Hello) (*load.Conn, error) {
+	return w.admitWithin(n, h, 5*time.Second)
+}
+
+// admitWithin is admit with the given timeout.
+func (w *world) admitWithin(n *node, h load.Hello, timeout time.Duration) (c *load.Conn, err error) {
+	err = w.poll(h.ID+" is accepted", timeout, func() (bool, string) {
 		var refusal error
 		c, _, refusal = load.Connect(n.mqtt(), 5, h)
 		return refusal == nil, fmt.Sprint(refusal)

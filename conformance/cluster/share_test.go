@@ -24,11 +24,9 @@ func TestGroupMemberMovesDuringPartition(t *testing.T) {
 		owner, err = w.owner(id)
 		w.must(t, err)
 	}
-	connect := func(n *node, h load.Hello) (c *load.Conn) {
-		w.must(t, w.poll(h.ID+" is accepted by "+n.name, load.Patience, func() (bool, string) {
-			c, _, err = load.Connect(n.mqtt(), 5, h)
-			return err == nil, fmt.Sprint(err)
-		}))
+	connect := func(n *node, h load.Hello) *load.Conn {
+		c, err := w.admitWithin(n, h, agreeWithin)
+		w.must(t, err)
 		t.Cleanup(func() { _ = c.Close() }) // the error does not matter here
 		return c
 	}
@@ -42,7 +40,7 @@ func TestGroupMemberMovesDuringPartition(t *testing.T) {
 	w.must(t, bystander.Subscribe("later", 0)) // its route follows the route changes of the move
 	w.must(t, publisher.Publish("jobs", "job", false))
 
-	ctx, cancel := context.WithTimeout(t.Context(), load.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), agreeWithin)
 	defer cancel()
 	if p, err := member.Await(ctx); err != nil || p.Payload != "job" {
 		t.Errorf("%s: G1: the group did not get an acknowledged message: %+v, %v\n%s", sign, p, err, w.logs())

@@ -70,17 +70,17 @@ func newBench(t testing.TB, settings ...string) *bench {
 	t.Cleanup(func() { _ = b.engine.Close(context.Background()) }) // nothing to drain
 	logger := slog.New(slog.NewTextHandler(&b.logged, nil))
 	set := plugins.NewSet(plugins.Options{Node: "emqx@127.0.0.1", Engine: b.engine, Store: b.store, Logger: logger, States: states{b: b}})
-	questions := admin.Questions{}
+	queries := admin.Queries{}
 	monitor, err := diagnosis.New(diagnosis.Options{
 		Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Logger: logger,
 		Certificates: func() map[string]time.Time { return map[string]time.Time{"mqtt:ssl external": time.Unix(2e9, 0)} },
-	}, questions)
+	}, queries)
 	if err != nil {
 		t.Fatal(err)
 	}
 	service := admin.New(admin.Options{
 		Local: admin.NewLocal(admin.LocalOptions{
-			Name: "emqx@127.0.0.1", ID: b.store.NodeID(), Engine: b.engine, Plugins: set, Config: b.cfg.Load, Started: time.Now(), Questions: questions,
+			Name: "emqx@127.0.0.1", ID: b.store.NodeID(), Engine: b.engine, Plugins: set, Config: b.cfg.Load, Started: time.Now(), Queries: queries,
 			Reconfigure: func(context.Context) error { return nil },
 		}),
 		Store: b.store, Config: b.cfg.Load, Logger: logger,

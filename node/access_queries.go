@@ -19,14 +19,14 @@ import (
 var errNotCaughtUp = errors.New("the node has not received the latest metadata")
 
 // answerAccess registers this node's part of the operations on access rules, revocations and runtime settings.
-func (n *Node) answerAccess(q admin.Questions) {
-	admin.Answer(q, admin.AskAccessState, func(context.Context, struct{}) (admin.AccessState, error) { return n.accessState(), nil })
-	admin.Answer(q, admin.AskRulesText, func(context.Context, struct{}) (admin.RulesText, error) {
+func (n *Node) answerAccess(q admin.Queries) {
+	admin.AskAccessState.Answer(q, func(context.Context, struct{}) (admin.AccessState, error) { return n.accessState(), nil })
+	admin.AskRulesText.Answer(q, func(context.Context, struct{}) (admin.RulesText, error) {
 		n.applyClusterRules()
 		set := n.acl.inEffect()
 		return admin.RulesText{Source: set.source(), Text: string(set.text), Rules: set.Sources(), Warnings: set.Warnings()}, nil
 	})
-	admin.Answer(q, admin.AskEnforceRules, func(ctx context.Context, version int) (admin.AccessState, error) {
+	admin.AskEnforceRules.Answer(q, func(ctx context.Context, version int) (admin.AccessState, error) {
 		n.meta.Sync(ctx)
 		if latest, _ := n.meta.View().AccessRules(); latest.Number < version {
 			return admin.AccessState{}, admin.Away(n.name, errNotCaughtUp)
@@ -37,18 +37,18 @@ func (n *Node) answerAccess(q admin.Questions) {
 		}
 		return n.accessState(), n.recheckSubscriptions(ctx)
 	})
-	admin.Answer(q, admin.AskEnforceRevocations, func(ctx context.Context, _ struct{}) (struct{}, error) {
+	admin.AskEnforceRevocations.Answer(q, func(ctx context.Context, _ struct{}) (struct{}, error) {
 		if !n.meta.Sync(ctx) {
 			return struct{}{}, admin.Away(n.name, errNotCaughtUp)
 		}
 		return struct{}{}, n.engine.RecheckLogins(ctx)
 	})
-	admin.Answer(q, admin.AskDryRun, n.dryRunAccess)
-	admin.Answer(q, admin.AskOverrides, func(ctx context.Context, _ struct{}) ([]config.Override, error) {
+	admin.AskDryRun.Answer(q, n.dryRunAccess)
+	admin.AskOverrides.Answer(q, func(ctx context.Context, _ struct{}) ([]config.Override, error) {
 		n.meta.Sync(ctx)
 		return n.ownConfig().Overrides(), nil
 	})
-	admin.Answer(q, admin.AskValue, func(_ context.Context, key string) (v lacewing.NodeValue, _ error) {
+	admin.AskValue.Answer(q, func(_ context.Context, key string) (v lacewing.NodeValue, _ error) {
 		if cfg := n.Config(); cfg.Has(key) {
 			v.Node, v.Value = n.name, cfg.Raw(key)
 			_, v.Source = cfg.Origin(key)
@@ -168,7 +168,7 @@ func (n *Node) compareNodes(ctx context.Context) {
 		}
 		var states []admin.Of[admin.AccessState]
 		if n.meta.Leads() && len(n.peers()) > 0 {
-			states, _ = admin.Ask[admin.AccessState](ctx, n.mgmt.service, "", admin.AskAccessState, struct{}{}) // it fails only when the node stops
+			states, _ = admin.AskAccessState.Ask(ctx, n.mgmt.service, "", struct{}{}) // it fails only when the node stops
 		}
 		for i, d := range differences {
 			found := describeDifference(states, d.describe)

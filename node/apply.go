@@ -43,7 +43,7 @@ func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, plug
 }
 
 // askApplyMetadata is the query that makes a node apply restored metadata.
-const askApplyMetadata = "metadata.apply"
+const askApplyMetadata admin.Query[struct{}, string] = "metadata.apply"
 
 // applyReplaced waits until this node has the cluster's latest metadata, and applies it as a replacement.
 func (n *Node) applyReplaced(ctx context.Context) error {
@@ -66,8 +66,8 @@ func (n *Node) awaitSync(ctx context.Context) error {
 }
 
 // answerApplyMetadata registers askApplyMetadata. Its result is the reason why the node cannot apply the metadata, or "".
-func (n *Node) answerApplyMetadata(q admin.Questions) {
-	admin.Answer(q, askApplyMetadata, func(ctx context.Context, _ struct{}) (string, error) {
+func (n *Node) answerApplyMetadata(q admin.Queries) {
+	askApplyMetadata.Answer(q, func(ctx context.Context, _ struct{}) (string, error) {
 		if err := n.applyReplaced(ctx); err != nil {
 			return "node " + n.name + ": " + n.Config().Hide(err.Error()), nil
 		}
@@ -77,7 +77,7 @@ func (n *Node) answerApplyMetadata(q admin.Questions) {
 
 // applyRestored has all running nodes apply restored metadata, and waits for them. The others do so when they return.
 func (n *Node) applyRestored(ctx context.Context) error {
-	results, err := admin.TellAll[string](ctx, n.mgmt.service, askApplyMetadata, struct{}{})
+	results, err := askApplyMetadata.TellAll(ctx, n.mgmt.service, struct{}{})
 	var problems []string
 	for _, problem := range results {
 		if problem != "" {

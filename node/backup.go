@@ -7,11 +7,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/backup"
 )
 
-func (n *Node) newBackups(questions admin.Questions) *backup.Service {
+func (n *Node) newBackups(queries admin.Queries) *backup.Service {
 	s := backup.New(backup.Options{
 		Admin: n.mgmt.service, Engine: n.engine, Store: n.meta, Logger: n.log, Home: n.homeID(), Release: n.release, Dir: n.data.path,
 		Guest: n.guestEngine, Refresh: n.applyReplaced, RejectClients: func(on bool) { n.setLockout(restoringBackup, on) },
-	}, questions)
+	}, queries)
 	n.background.Go(func() { s.Run(n.backgroundCtx) })
 	n.background.Go(func() {
 		<-n.closing

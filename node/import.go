@@ -16,9 +16,9 @@ import (
 
 // The calls that the importer makes to every node. Their names are part of the protocol between nodes.
 const (
-	askImportStatus = "import.status"
-	askImportCheck  = "import.check"
-	askImportSettle = "import.settle"
+	askImportStatus admin.Query[struct{}, api.ImportNode]  = "import.status"
+	askImportCheck  admin.Query[checkRequest, applyResult] = "import.check"
+	askImportSettle admin.Query[applyRequest, applyResult] = "import.settle"
 )
 
 const retainerStorageKey = "retainer.storage_type"
@@ -44,11 +44,11 @@ type importer struct {
 var _ control.Importer = (*importer)(nil)
 
 // start registers the importer's calls. It runs before the node serves any request.
-func (im *importer) start(n *Node, q admin.Questions) {
+func (im *importer) start(n *Node, q admin.Queries) {
 	im.n, im.intake = n, intake.New(n.engine, n.meta)
-	admin.Answer(q, askImportStatus, im.ownStatus)
-	admin.Answer(q, askImportCheck, im.check)
-	admin.Answer(q, askImportSettle, im.apply)
+	askImportStatus.Answer(q, im.ownStatus)
+	askImportCheck.Answer(q, im.check)
+	askImportSettle.Answer(q, im.apply)
 }
 
 func (im *importer) isApplying() bool {
@@ -73,7 +73,7 @@ func (im *importer) retainsInMemory() bool {
 // Status implements control.Importer.
 func (im *importer) Status(ctx context.Context) (api.ImportStatus, error) {
 	ctx, absent := admin.WithAbsent(ctx)
-	nodes, err := admin.TellAll[api.ImportNode](ctx, im.n.mgmt.service, askImportStatus, struct{}{})
+	nodes, err := askImportStatus.TellAll(ctx, im.n.mgmt.service, struct{}{})
 	return api.ImportStatus{Nodes: nodes, Silent: append([]string{}, absent.Names()...)}, err
 }
 

@@ -59,7 +59,7 @@ func (im *importer) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportN
 		if err := im.validate(next, true); err != nil {
 			return nil, err
 		}
-		forecast, err := im.callAll(ctx, askImportCheck, newCheckRequest(next, request, in))
+		forecast, err := callAll(ctx, im, askImportCheck, newCheckRequest(next, request, in))
 		if err != nil || in.Check {
 			return append(notes, forecast...), err
 		}
@@ -69,16 +69,16 @@ func (im *importer) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportN
 			return nil, err
 		}
 	}
-	if _, err := im.callAll(ctx, askImportSettle, applyRequest{}); err != nil {
+	if _, err := callAll(ctx, im, askImportSettle, applyRequest{}); err != nil {
 		rollbackErr := n.meta.PutSetup(ctx, before)
-		_, reopenErr := im.callAll(ctx, askImportSettle, applyRequest{Open: true})
+		_, reopenErr := callAll(ctx, im, askImportSettle, applyRequest{Open: true})
 		return nil, errors.Join(err, rollbackErr, reopenErr)
 	}
 	for _, name := range request.Plugins { // this node goes first, which fixes the plugin order for the cluster
 		im.load(ctx, name) // a failure is retried and reported below
 	}
 	request.Open = true
-	all, err := im.callAll(ctx, askImportSettle, request)
+	all, err := callAll(ctx, im, askImportSettle, request)
 	return append(notes, all...), err
 }
 
@@ -93,9 +93,9 @@ func (im *importer) checkMembers() error {
 }
 
 // callAll makes a call on every node and collects the notes. It fails if a node rejects the import.
-func (im *importer) callAll(ctx context.Context, call string, args any) (notes api.ImportNotes, err error) {
+func callAll[A any](ctx context.Context, im *importer, call admin.Query[A, applyResult], args A) (notes api.ImportNotes, err error) {
 	ctx, absent := admin.WithAbsent(ctx)
-	results, err := admin.TellAll[applyResult](ctx, im.n.mgmt.service, call, args)
+	results, err := call.TellAll(ctx, im.n.mgmt.service, args)
 	for _, a := range results {
 		if a.Refusal != "" {
 			return nil, errors.New(a.Refusal)

@@ -20,6 +20,7 @@ import (
 type management struct {
 	nodeAPI   http.Handler // does not authenticate; whatever mounts it does
 	local     *admin.Local // the operations on this node alone
+	queries   admin.Queries
 	service   *admin.Service
 	diagnosis *diagnosis.Monitor
 	rules     *ruleadmin.Service
@@ -32,20 +33,21 @@ type management struct {
 // startManagement creates the management components and opens the control socket. The HTTP listeners are opened
 // later, by the plugins management and dashboard.
 func (n *Node) startManagement() error {
-	m, questions := &n.mgmt, admin.Questions{}
+	m, queries := &n.mgmt, admin.Queries{}
+	m.queries = queries
 	var err error
 	m.diagnosis, err = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(),
 		Certificates: n.certificateExpiries, Setup: clientSetup{n}, Members: (*members)(n), Listeners: controlled{n}, Plugins: n.plugins,
 		Pending: n.Pending,
-	}, questions)
+	}, queries)
 	if err != nil {
 		return err
 	}
 	m.local = admin.NewLocal(admin.LocalOptions{
 		Name: n.name, ID: n.meta.NodeID(), Release: n.release, Engine: n.engine, Plugins: n.plugins,
 		Config: n.Config, Reconfigure: n.Reconfigure, Effective: n.awaitApplied,
-		HTTPListeners: n.listeners.HTTPListeners, Started: n.started, Questions: questions,
+		HTTPListeners: n.listeners.HTTPListeners, Started: n.started, Queries: queries,
 	})
 	m.service = admin.New(admin.Options{
 		AuditFile: n.data.file("audit.pending"), Alarms: n.engine.Alarms(),
@@ -55,13 +57,13 @@ func (n *Node) startManagement() error {
 	if err := m.service.LoadLogouts(logouts); err != nil {
 		return &StartError{What: logouts + " cannot be read (deleting it may undo recent logouts)", Err: startup.Cause(err), Code: ExitData}
 	}
-	m.service.Answers(questions)
-	n.answerAccess(questions)
-	n.answerApplyMetadata(questions)
-	m.importer.start(n, questions)
+	m.service.Answers(queries)
+	n.answerAccess(queries)
+	n.answerApplyMetadata(queries)
+	m.importer.start(n, queries)
 	m.diagnosis.Join(m.service)
-	m.rules = ruleadmin.New(ruleadmin.Options{Admin: m.service, Monitor: m.diagnosis, Store: n.meta, Plugins: n.plugins, Alarms: n.engine.Alarms()}, questions)
-	m.backups = n.newBackups(questions)
+	m.rules = ruleadmin.New(ruleadmin.Options{Admin: m.service, Monitor: m.diagnosis, Store: n.meta, Plugins: n.plugins, Alarms: n.engine.Alarms()}, queries)
+	m.backups = n.newBackups(queries)
 	lacewingAPI := lacewing.New(lacewing.Options{Admin: m.service, Rules: m.rules, Monitor: m.diagnosis, Backups: m.backups, Logger: n.log})
 	cpu := host.CPUGauge(n.limits)
 	cpu() // starts the first measurement period

@@ -19,10 +19,10 @@ import (
 
 // The queries about access rules. Package node answers them.
 const (
-	AskAccessState  = "access_state"   // returns an AccessState
-	AskRulesText    = "access_rules"   // returns a RulesText
-	AskEnforceRules = "enforce_rules"  // takes a version, applies it to existing subscriptions and returns an AccessState
-	AskDryRun       = "access_dry_run" // takes a DryRun and returns an api.AccessDryRun
+	AskAccessState  Query[struct{}, AccessState]    = "access_state"
+	AskRulesText    Query[struct{}, RulesText]      = "access_rules"
+	AskEnforceRules Query[int, AccessState]         = "enforce_rules"
+	AskDryRun       Query[DryRun, api.AccessDryRun] = "access_dry_run"
 )
 
 // AccessState is what decides who gets access on one node.
@@ -96,11 +96,11 @@ func onEach[T any](ctx context.Context, nodes []Node, act func(context.Context, 
 // AccessRules returns the rules that the local node has in effect, and which rules each node has.
 func (s *Service) AccessRules(ctx context.Context) (api.AccessRules, error) {
 	latest, _ := s.store.View().AccessRules() // read first, so that a concurrent change makes it too old and not too new
-	own, err := askOne(ctx, s, "", queryFunc[RulesText](AskRulesText, struct{}{}))
+	own, err := askOne(ctx, s, "", AskRulesText.With(struct{}{}))
 	if err != nil {
 		return api.AccessRules{}, err
 	}
-	states, err := Ask[AccessState](ctx, s, "", AskAccessState, struct{}{})
+	states, err := AskAccessState.Ask(ctx, s, "", struct{}{})
 	out := api.AccessRules{
 		Source: own.Source, Version: latest.Number, Text: own.Text, Warnings: append([]string{}, own.Warnings...),
 		Rules: []api.AccessRule{}, Nodes: []api.NodeAccessRules{}, Consistent: true,
@@ -190,7 +190,7 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		return out, accessError(err)
 	}
 	var states []AccessState
-	states, out.PendingNodes = confirm(ctx, s.nodes(), queryFunc[AccessState](AskEnforceRules, out.Version))
+	states, out.PendingNodes = confirm(ctx, s.nodes(), AskEnforceRules.With(out.Version))
 	out.Nodes = []api.NodeAccessRules{}
 	for _, state := range states {
 		out.Nodes = append(out.Nodes, state.Rules)
@@ -261,7 +261,7 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 		out.Rules, out.Warnings = rules.Len(), append(out.Warnings, rules.Warnings()...)
 	}
 	var results []api.AccessDryRun
-	results, out.UncheckedNodes = confirm(ctx, s.nodes(), queryFunc[api.AccessDryRun](AskDryRun, q))
+	results, out.UncheckedNodes = confirm(ctx, s.nodes(), AskDryRun.With(q))
 	for _, of := range results {
 		out.Sessions, out.Clients = out.Sessions+of.Sessions, out.Clients+of.Clients
 		out.Subscriptions, out.Topics = out.Subscriptions+of.Subscriptions, out.Topics+of.Topics

@@ -43,7 +43,7 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 }
 
 // AskEnforceRevocations makes a node catch up with the metadata and disconnect the clients whose login is revoked.
-const AskEnforceRevocations = "enforce_revocations"
+const AskEnforceRevocations Query[struct{}, struct{}] = "enforce_revocations"
 
 // BanNow is like Ban, but rejects a ban that has expired. With b.Disconnect, it waits until the nodes have disconnected
 // the matching clients, and returns the nodes that have not confirmed that. Errors: BadParam, ConfigRefused.
@@ -60,7 +60,7 @@ func (s *Service) BanNow(ctx context.Context, b Ban) (pending []string, err erro
 	if err := s.Ban(ctx, b); err != nil {
 		return nil, err
 	}
-	_, pending = confirm(ctx, s.nodes(), queryFunc[struct{}](AskEnforceRevocations, struct{}{}))
+	_, pending = confirm(ctx, s.nodes(), AskEnforceRevocations.With(struct{}{}))
 	return pending, nil
 }
 

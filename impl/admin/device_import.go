@@ -23,7 +23,7 @@ import (
 // all of the time, so an import that is canceled or interrupted has almost always changed nothing.
 
 // askUserImport is the query for the progress of an import.
-const askUserImport = "user_import"
+const askUserImport Query[importQuery, api.DeviceUserImport] = "user_import"
 
 const (
 	rememberedImports = 16
@@ -266,8 +266,8 @@ type importQuery struct {
 }
 
 // AnswerUserImports registers the query with which any node finds an import that runs on this one.
-func (s *Service) AnswerUserImports(q Questions) {
-	Answer(q, askUserImport, func(_ context.Context, q importQuery) (api.DeviceUserImport, error) {
+func (s *Service) AnswerUserImports(q Queries) {
+	askUserImport.Answer(q, func(_ context.Context, q importQuery) (api.DeviceUserImport, error) {
 		s.imports.mu.Lock()
 		defer s.imports.mu.Unlock()
 		for _, j := range s.imports.recent {
@@ -287,7 +287,7 @@ func (s *Service) AnswerUserImports(q Questions) {
 // DeviceUserImport returns the progress of an import on any node. With cancel, it first cancels the import if that has
 // stored nothing yet. Errors: *[MissingError], NodeDown.
 func (s *Service) DeviceUserImport(ctx context.Context, id string, cancel bool) (api.DeviceUserImport, error) {
-	ask := queryFunc[api.DeviceUserImport](askUserImport, importQuery{id, cancel})
+	ask := askUserImport.With(importQuery{id, cancel})
 	if own, err := ask(ctx, s.local); err != nil || own.Id != "" {
 		return own, err
 	}

@@ -30,7 +30,7 @@ type LocalOptions struct {
 	// HTTPListeners lists the API and dashboard listeners.
 	HTTPListeners func() []Listener
 	Started       time.Time
-	Questions     Questions // may be extended until the node starts serving
+	Queries       Queries // may be extended until the node starts serving
 }
 
 // Local is the [Node] of this process. It calls the engine and the plugins directly.

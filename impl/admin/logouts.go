@@ -18,7 +18,7 @@ import (
 // so that a step of the wall clock cannot expire it early. Until the metadata has a logout, a node keeps it in a file.
 
 // endToken is the query that tells a node about a logout.
-const endToken = "token.end"
+const endToken Query[Token, bool] = "token.end"
 
 const (
 	maxEnded     = 100_000         // logouts that a node remembers; expired ones are forgotten first
@@ -64,8 +64,8 @@ func (s *Service) isLoggedOut(t Token) bool {
 }
 
 // Answers registers the queries about login tokens.
-func (s *Service) Answers(q Questions) {
-	Answer(q, endToken, func(_ context.Context, t Token) (bool, error) {
+func (s *Service) Answers(q Queries) {
+	endToken.Answer(q, func(_ context.Context, t Token) (bool, error) {
 		s.tokens.end(t, s.now())
 		return true, nil
 	})
@@ -77,7 +77,7 @@ func (s *Service) EndToken(ctx context.Context, t Token) error {
 	ctx = context.WithoutCancel(ctx) // a browser may close the page at once
 	t.Ends = s.now().Add(max(cmp.Or(t.Lifetime, s.lifetime(t)), t.Ends.Sub(s.now())) + logoutMargin)
 	s.tokens.end(t, s.now())
-	_, _ = Ask[bool](ctx, s, "", endToken, t) // a node that misses this learns it from the metadata
+	_, _ = endToken.Ask(ctx, s, "", t) // a node that misses this learns it from the metadata
 	switch err := s.store.PutLogout(ctx, t.owner(), t.login(), t.Ends); {
 	case errors.Is(err, raftstore.ErrLimit):
 		return fail(Quota, "the login has ended only until a node restarts, because this user has logged out too often; change the password to end all of its logins")

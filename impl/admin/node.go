@@ -77,7 +77,7 @@ type Node interface {
 	// Alarms lists the active alarms.
 	Alarms(ctx context.Context) ([]Alarm, error)
 
-	// Ask runs one of the [Questions]. A remote node returns a json.RawMessage. Callers should use the function [Ask],
+	// Ask runs one of the [Queries]. A remote node returns a json.RawMessage. Callers should use [Query.Ask],
 	// which decodes it.
 	Ask(ctx context.Context, question string, args any) (any, error)
 }

@@ -17,13 +17,13 @@ import (
 
 // The queries about runtime settings. Package node answers them.
 const (
-	AskOverrides = "config_overrides" // returns a list of config.Override
-	AskValue     = "config_value"     // takes a key and returns an api.NodeValue
+	AskOverrides Query[struct{}, []config.Override] = "config_overrides"
+	AskValue     Query[string, api.NodeValue]       = "config_value"
 )
 
 // Overrides returns the runtime changes that are in effect on each node, sorted by key and node.
 func (s *Service) Overrides(ctx context.Context) ([]api.Override, error) {
-	nodes, err := Ask[[]config.Override](ctx, s, "", AskOverrides, struct{}{})
+	nodes, err := AskOverrides.Ask(ctx, s, "", struct{}{})
 	all := []api.Override{}
 	for _, n := range nodes {
 		for _, o := range n.Value {
@@ -97,7 +97,7 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string) (ou
 	out.Values = []api.NodeValue{}
 	if s.config().Has(key) {
 		nodes = slices.DeleteFunc(nodes, func(n Node) bool { return slices.Contains(out.PendingNodes, n.Name()) })
-		out.Values, _ = confirm(ctx, nodes, queryFunc[api.NodeValue](AskValue, key))
+		out.Values, _ = confirm(ctx, nodes, AskValue.With(key))
 		if len(out.Values) > 0 {
 			audit.Change(ctx, before, s.shownValue(key, out.Values[0].Value))
 		}

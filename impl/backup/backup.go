@@ -60,9 +60,9 @@ type Stats struct {
 
 // New returns a Service, and registers the queries with which other nodes call it. If a restore is incomplete, the node
 // rejects clients from now on.
-func New(o Options, q admin.Questions) *Service {
+func New(o Options, q admin.Queries) *Service {
 	s := &Service{o: o, jobs: map[string]*job{}}
-	admin.Answer(q, askStep, s.handleStep)
+	askStep.Answer(q, s.handleStep)
 	s.answerAccept(q)
 	s.updateAdmission()
 	return s

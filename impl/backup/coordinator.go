@@ -149,7 +149,7 @@ func (c *coordinator) call(ctx context.Context, to home, r request, timeout time
 	for _, h := range c.homes {
 		r.Homes = append(r.Homes, h.id)
 	}
-	out, err := admin.Call[reply](ctx, c.s.o.Admin, to.node, askStep, r)
+	out, err := askStep.Call(ctx, c.s.o.Admin, to.node, r)
 	if err != nil && admin.KindOf(err) != admin.ConfigRefused {
 		err = unavailable("node %s: %v", to.node, err)
 	}

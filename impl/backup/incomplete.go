@@ -14,8 +14,8 @@ import (
 
 // The queries of [Service.Accept].
 const (
-	askBusy   = "restore.busy"
-	askAccept = "restore.accept"
+	askBusy   admin.Query[struct{}, restoreState] = "restore.busy"
+	askAccept admin.Query[struct{}, bool]         = "restore.accept"
 )
 
 const interruptedAdvice = "The restore was interrupted. Repeat it with lacewing ctl restore --replace, or keep the data that was restored with lacewing ctl restore --accept."
@@ -68,7 +68,7 @@ func (s *Service) Accept(ctx context.Context) error {
 	if !s.o.Store.Sync(ctx) {
 		return unavailable("the cluster has no leader; nothing has changed")
 	}
-	states, err := admin.TellAll[restoreState](ctx, s.o.Admin, askBusy, struct{}{})
+	states, err := askBusy.TellAll(ctx, s.o.Admin, struct{}{})
 	if err != nil {
 		return err
 	}
@@ -86,20 +86,20 @@ func (s *Service) Accept(ctx context.Context) error {
 		return fmt.Errorf("record the acceptance: %w", err)
 	}
 	s.o.Logger.Warn("incomplete restore accepted")
-	_, err = admin.TellAll[bool](ctx, s.o.Admin, askAccept, struct{}{})
+	_, err = askAccept.TellAll(ctx, s.o.Admin, struct{}{})
 	return err
 }
 
 // restoreState is the result of askBusy.
 type restoreState struct{ Busy, Incomplete bool }
 
-func (s *Service) answerAccept(q admin.Questions) {
-	admin.Answer(q, askBusy, func(context.Context, struct{}) (restoreState, error) {
+func (s *Service) answerAccept(q admin.Queries) {
+	askBusy.Answer(q, func(context.Context, struct{}) (restoreState, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return restoreState{len(s.jobs) > 0, s.incomplete != ""}, nil
 	})
-	admin.Answer(q, askAccept, func(ctx context.Context, _ struct{}) (bool, error) {
+	askAccept.Answer(q, func(ctx context.Context, _ struct{}) (bool, error) {
 		s.o.Store.Sync(ctx) // if it fails, Run notices the removal of the mark
 		s.mu.Lock()
 		s.incomplete = ""

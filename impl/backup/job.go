@@ -12,10 +12,11 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
 // askStep is the query that runs one step of a job on a node.
-const askStep = "backup.step"
+const askStep admin.Query[request, reply] = "backup.step"
 
 // A step is what the coordinator asks a node to do. DESIGN.md lists their order.
 type step string

@@ -15,8 +15,8 @@ import (
 
 // The queries of a bulk action: one selects the clients, and one applies the action to a batch of them.
 const (
-	askMatching = "matching"
-	askAct      = "act"
+	askMatching admin.Query[matching, matched] = "matching"
+	askAct      admin.Query[action, int]       = "act"
 )
 
 const (
@@ -63,7 +63,7 @@ func (m *Monitor) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 			q.Clients = []string{""} // an empty list must match no client, not all
 		}
 	}
-	all, err := admin.Ask[matched](ctx, m.admin, text(a.Node), askMatching, q)
+	all, err := askMatching.Ask(ctx, m.admin, text(a.Node), q)
 	if err != nil {
 		return api.ClientActionDone{}, err
 	}
@@ -87,7 +87,7 @@ func (m *Monitor) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 				if a.Action == api.Ban {
 					batch = m.ban(ctx, batch, a, by)
 				}
-				reply, err := admin.Ask[int](ctx, m.admin, of.Node, askAct, action{a.Action, batch})
+				reply, err := askAct.Ask(ctx, m.admin, of.Node, action{a.Action, batch})
 				if err != nil {
 					m.o.Logger.Warn("bulk action failed on a node", "node", of.Node, "count", len(batch), "err", err)
 					continue

@@ -17,7 +17,7 @@ import (
 )
 
 // askAlerts is the query for the alerts of one node.
-const askAlerts = "troubles"
+const askAlerts admin.Query[struct{}, api.Troubles] = "troubles"
 
 // Alert thresholds.
 const (
@@ -527,7 +527,7 @@ func causeOf(t api.Trouble) string {
 
 // Troubles returns the alerts of the whole cluster, most severe first.
 func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
-	all, err := admin.Ask[api.Troubles](ctx, m.admin, "", askAlerts, struct{}{})
+	all, err := askAlerts.Ask(ctx, m.admin, "", struct{}{})
 	if err != nil {
 		return api.Troubles{}, err
 	}

@@ -80,7 +80,7 @@ func watch(t testing.TB, keep bool) *watched {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.m, err = New(Options{Node: "n1", Engine: w.e, Config: func() *config.Config { return cfg }, Logger: slog.New(slog.DiscardHandler), Now: w.Now}, admin.Questions{})
+	w.m, err = New(Options{Node: "n1", Engine: w.e, Config: func() *config.Config { return cfg }, Logger: slog.New(slog.DiscardHandler), Now: w.Now}, admin.Queries{})
 	if err != nil {
 		t.Fatal(err)
 	}

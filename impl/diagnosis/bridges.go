@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	askBridges      = "bridges"
-	askForgetBridge = "bridge.forget"
-	askSyncBridges  = "bridges.sync"
+	askBridges      admin.Query[struct{}, []plugins.BridgeDefinition] = "bridges"
+	askForgetBridge admin.Query[string, bool]                         = "bridge.forget"
+	askSyncBridges  admin.Query[struct{}, bool]                       = "bridges.sync"
 )
 
 // sourceOrder ranks the sources of a bridge that nodes define in different ways. The one that is hardest to change is shown.
@@ -25,7 +25,7 @@ var sourceOrder = []api.BridgeSource{api.BridgeFromFile, api.BridgeFromPlugin, a
 
 // Bridges returns the bridges of all nodes with their settings, sorted by name.
 func (m *Monitor) Bridges(ctx context.Context) (api.Bridges, error) {
-	all, err := admin.Ask[[]plugins.BridgeDefinition](ctx, m.admin, "", askBridges, struct{}{})
+	all, err := askBridges.Ask(ctx, m.admin, "", struct{}{})
 	items := []api.Bridge{}
 	for _, of := range all {
 		for _, d := range of.Value {
@@ -72,7 +72,7 @@ func (m *Monitor) PutBridge(ctx context.Context, name string, settings map[strin
 	if err != nil {
 		return old, bridgeError(err)
 	}
-	if _, err := admin.TellAll[bool](ctx, m.admin, askSyncBridges, struct{}{}); err != nil {
+	if _, err := askSyncBridges.TellAll(ctx, m.admin, struct{}{}); err != nil {
 		return old, err
 	}
 	return m.Bridge(ctx, name)
@@ -92,14 +92,14 @@ func (m *Monitor) DeleteBridge(ctx context.Context, name string) error {
 		return bridgeError(err)
 	}
 	if old.Source == api.BridgeFromPlugin {
-		if _, err := admin.TellAll[bool](ctx, m.admin, askForgetBridge, name); err != nil {
+		if _, err := askForgetBridge.TellAll(ctx, m.admin, name); err != nil {
 			return err
 		}
 	}
 	if err := own.DeleteBridge(ctx, name); err != nil {
 		return bridgeError(err)
 	}
-	_, err = admin.TellAll[bool](ctx, m.admin, askSyncBridges, struct{}{})
+	_, err = askSyncBridges.TellAll(ctx, m.admin, struct{}{})
 	return err
 }
 
@@ -131,21 +131,21 @@ func bridgeError(err error) error {
 	return e
 }
 
-func (m *Monitor) answerBridges(q admin.Questions) {
-	admin.Answer(q, askBridges, func(context.Context, struct{}) (all []plugins.BridgeDefinition, _ error) {
+func (m *Monitor) answerBridges(q admin.Queries) {
+	askBridges.Answer(q, func(context.Context, struct{}) (all []plugins.BridgeDefinition, _ error) {
 		if own, err := m.o.Plugins.Bridging(); err == nil {
 			all = own.Bridges()
 		}
 		return all, nil
 	})
-	admin.Answer(q, askSyncBridges, func(ctx context.Context, _ struct{}) (bool, error) {
+	askSyncBridges.Answer(q, func(ctx context.Context, _ struct{}) (bool, error) {
 		own, err := m.o.Plugins.Bridging()
 		if err == nil {
 			own.SyncBridges(ctx)
 		}
 		return err == nil, nil
 	})
-	admin.Answer(q, askForgetBridge, func(ctx context.Context, name string) (bool, error) {
+	askForgetBridge.Answer(q, func(ctx context.Context, name string) (bool, error) {
 		if err := m.o.Plugins.ForgetBridge(ctx, name); err != nil {
 			return false, bridgeError(err)
 		}

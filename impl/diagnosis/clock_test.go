@@ -22,7 +22,7 @@ func TestClockSteps(t *testing.T) {
 			o := w.m.o
 			o.Now = func() time.Time { return testkit.StepWall(base.Add(w.Now().Sub(start)), stepped) }
 			var err error
-			w.m, err = New(o, admin.Questions{})
+			w.m, err = New(o, admin.Queries{})
 			testkit.Must(t, err)
 			reconnect := func() { w.say(w.connect("flaky"), &packet.Disconnect{}) }
 			w.roundOf(reconnect)

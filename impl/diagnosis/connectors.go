@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	askConnectors = "connectors"
-	askSteer      = "connector.steer"
+	askConnectors admin.Query[struct{}, []api.Connector] = "connectors"
+	askSteer      admin.Query[connectorCommand, bool]    = "connector.steer"
 )
 
 // connectorCommand is an action on one connector, sent to every node.
@@ -26,11 +26,8 @@ type connectorCommand struct {
 
 // Connectors lists the web hooks, bridges and sinks, sorted by kind, name and node.
 func (m *Monitor) Connectors(ctx context.Context) (api.Connectors, error) {
-	all, err := admin.Ask[[]api.Connector](ctx, m.admin, "", askConnectors, struct{}{})
-	out := api.Connectors{Items: []api.Connector{}}
-	for _, of := range all {
-		out.Items = append(out.Items, of.Value...)
-	}
+	items, err := admin.Collect(ctx, m.admin, askConnectors)
+	out := api.Connectors{Items: items}
 	for i, c := range out.Items {
 		out.Items[i].Error = nonZero(audit.RemoteError(ctx, deref(c.Error)))
 	}
@@ -43,27 +40,27 @@ func (m *Monitor) Connectors(ctx context.Context) (api.Connectors, error) {
 // Steer applies an action to a connector on all nodes. Errors: SessionNotFound if no node has it, ConfigRefused.
 func (m *Monitor) Steer(ctx context.Context, kind, name string, a api.ConnectorAction) error {
 	action := plugins.Action{Verb: string(a.Action), Topic: deref(a.Topic), QoS: *cmp.Or(a.Qos, new(1))}
-	all, err := admin.TellAll[bool](ctx, m.admin, askSteer, connectorCommand{kind, name, action})
+	all, err := askSteer.TellAll(ctx, m.admin, connectorCommand{kind, name, action})
 	if err == nil && !slices.Contains(all, true) {
 		return &admin.Error{Kind: admin.SessionNotFound, Subject: name, Message: "no such " + kind}
 	}
 	return err
 }
 
-func (m *Monitor) answerConnectors(q admin.Questions) {
+func (m *Monitor) answerConnectors(q admin.Queries) {
 	own := m.o.Plugins
 	if own == nil {
 		return
 	}
 	m.answerDeadLetters(q)
 	m.answerBridges(q)
-	admin.Answer(q, askConnectors, func(context.Context, struct{}) (rows []api.Connector, _ error) {
+	askConnectors.Answer(q, func(context.Context, struct{}) (rows []api.Connector, _ error) {
 		for _, c := range own.Connectors() {
 			rows = append(rows, m.connector(c))
 		}
 		return rows, nil
 	})
-	admin.Answer(q, askSteer, func(ctx context.Context, s connectorCommand) (bool, error) {
+	askSteer.Answer(q, func(ctx context.Context, s connectorCommand) (bool, error) {
 		err := own.Steer(ctx, s.Kind, s.Name, s.Action)
 		if err != nil && !errors.Is(err, plugins.ErrNoConnector) {
 			return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}

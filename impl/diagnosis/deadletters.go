@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	askDeadLetters       = "connector.dead_letters"
-	askRemoveDeadLetters = "connector.dead_letters.remove"
+	askDeadLetters       admin.Query[deadLetterQuery, *plugins.DeadLetterPage] = "connector.dead_letters"
+	askRemoveDeadLetters admin.Query[deadLetterCommand, deadLetterResult]      = "connector.dead_letters.remove"
 )
 
 type deadLetterQuery struct {
@@ -45,7 +45,7 @@ func noConnector(kind, name string) error {
 func (m *Monitor) DeadLetters(ctx context.Context, kind, name, cursor string, limit int) (api.DeadLetters, error) {
 	limit = cmp.Or(limit, 50)
 	out := api.DeadLetters{Items: []api.DeadLetter{}}
-	pages, err := admin.Ask[*plugins.DeadLetterPage](ctx, m.admin, "", askDeadLetters, deadLetterQuery{kind, name, cursor, limit})
+	pages, err := askDeadLetters.Ask(ctx, m.admin, "", deadLetterQuery{kind, name, cursor, limit})
 	if err != nil {
 		return out, err
 	}
@@ -93,7 +93,7 @@ func (m *Monitor) RemoveDeadLetters(ctx context.Context, kind, name string, whic
 	if deref(which.All) == (command.IDs != nil) {
 		return out, &admin.Error{Kind: admin.BadParam, Message: "specify either ids or all"}
 	}
-	results, err := admin.TellAll[deadLetterResult](ctx, m.admin, askRemoveDeadLetters, command)
+	results, err := askRemoveDeadLetters.TellAll(ctx, m.admin, command)
 	found, failure := false, ""
 	for _, r := range results {
 		out.Count, found, failure = out.Count+r.Count, found || r.Found, cmp.Or(failure, r.Error)
@@ -111,16 +111,16 @@ func (m *Monitor) RemoveDeadLetters(ctx context.Context, kind, name string, whic
 	return out, nil
 }
 
-func (m *Monitor) answerDeadLetters(q admin.Questions) {
+func (m *Monitor) answerDeadLetters(q admin.Queries) {
 	own := m.o.Plugins
-	admin.Answer(q, askDeadLetters, func(_ context.Context, a deadLetterQuery) (*plugins.DeadLetterPage, error) {
+	askDeadLetters.Answer(q, func(_ context.Context, a deadLetterQuery) (*plugins.DeadLetterPage, error) {
 		page, err := own.DeadLetters(a.Kind, a.Name, a.After, a.Limit)
 		if errors.Is(err, plugins.ErrNoConnector) {
 			return nil, nil
 		}
 		return &page, err
 	})
-	admin.Answer(q, askRemoveDeadLetters, func(ctx context.Context, c deadLetterCommand) (r deadLetterResult, _ error) {
+	askRemoveDeadLetters.Answer(q, func(ctx context.Context, c deadLetterCommand) (r deadLetterResult, _ error) {
 		remove := own.DeleteDeadLetters
 		if c.Retry {
 			remove = own.RetryDeadLetters

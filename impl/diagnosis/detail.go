@@ -7,14 +7,15 @@ import (
 	"math"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
 // askClient is the query for the details of a client.
-const askClient = "client"
+const askClient admin.Query[string, *api.ClientDetail] = "client"
 
 // Client returns the details of a client. Errors: SessionNotFound.
 func (m *Monitor) Client(ctx context.Context, client string) (api.ClientDetail, error) {
-	return askOwner[api.ClientDetail](ctx, m, client, askClient, client)
+	return askOwner(ctx, m, client, askClient, client)
 }
 
 // detail handles askClient on this node. It returns nil if the client has no session here.

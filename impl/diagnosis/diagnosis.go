@@ -59,25 +59,25 @@ type Monitor struct {
 }
 
 // New returns a Monitor and registers its queries in q.
-func New(o Options, q admin.Questions) (*Monitor, error) {
+func New(o Options, q admin.Queries) (*Monitor, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	m := &Monitor{o: o, clock: &steadyClock{read: o.Now, start: o.Now()}}
 	m.watch(q)
-	admin.Answer(q, "history", m.ownHistory)
-	admin.Answer(q, askGauges, m.gauges)
-	admin.Answer(q, askState, m.state)
-	admin.Answer(q, askDrain, m.drain)
+	askHistory.Answer(q, m.ownHistory)
+	askGauges.Answer(q, m.gauges)
+	askState.Answer(q, m.state)
+	askDrain.Answer(q, m.drain)
 	m.events = newEventLog(&m.o, m.clock)
-	admin.Answer(q, askEvents, m.events.events)
-	admin.Answer(q, askSearch, m.search)
-	admin.Answer(q, askClient, m.detail)
-	admin.Answer(q, askQueue, m.queue)
-	admin.Answer(q, askSubscriptions, m.subscriptions)
-	admin.Answer(q, askMatching, m.matching)
-	admin.Answer(q, askAct, m.act)
-	admin.Answer(q, askPackets, m.packets)
+	askEvents.Answer(q, m.events.events)
+	askSearch.Answer(q, m.search)
+	askClient.Answer(q, m.detail)
+	askQueue.Answer(q, m.queue)
+	askSubscriptions.Answer(q, m.subscriptions)
+	askMatching.Answer(q, m.matching)
+	askAct.Answer(q, m.act)
+	askPackets.Answer(q, m.packets)
 	m.answerMessages(q)
 	m.answerSetup(q)
 	m.answerSettings(q)

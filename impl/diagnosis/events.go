@@ -17,7 +17,7 @@ import (
 )
 
 // askEvents is the query for the events of one node. Its arguments are the API request's parameters.
-const askEvents = "events"
+const askEvents admin.Query[api.ListEventsParams, api.Events] = "events"
 
 // eventLog records the client events of one node.
 type eventLog struct {
@@ -268,7 +268,7 @@ func nonZero[T comparable](v T) *T {
 
 // Events lists the client events of all nodes, newest first.
 func (m *Monitor) Events(ctx context.Context, p api.ListEventsParams) (api.Events, error) {
-	all, err := admin.Ask[api.Events](ctx, m.admin, "", askEvents, p)
+	all, err := askEvents.Ask(ctx, m.admin, "", p)
 	if err != nil {
 		return api.Events{}, err
 	}

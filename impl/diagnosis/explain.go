@@ -19,6 +19,13 @@ import (
 // to routing, the receiver's node explains delivery, and the node that got the request combines them. Every decision
 // comes from the engine itself.
 
+const (
+	askExplainSeen    admin.Query[api.Question, clientPresence] = "explain/seen"
+	askExplainPublish admin.Query[publishQuery, messagePath]    = "explain/publish"
+	askExplainReceive admin.Query[probe, messagePath]           = "explain/receive"
+	askExplainReach   admin.Query[probe, engine.Reach]          = "explain/reach"
+)
+
 // clientPresence says whether a node has the publisher and the receiver.
 type clientPresence struct {
 	Publisher, Receiver presence
@@ -95,7 +102,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	case !topic.ValidName(q.Topic):
 		return out, &admin.Error{Kind: admin.BadTopic, Message: "the topic must be a valid topic name without wildcards", Subject: q.Topic}
 	}
-	places, err := admin.Ask[clientPresence](ctx, m.admin, "", "explain/seen", q)
+	places, err := askExplainSeen.Ask(ctx, m.admin, "", q)
 	if err != nil {
 		return out, err
 	}
@@ -115,7 +122,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 		if to != "" && to != from {
 			c.Peer = m.identity(to)
 		}
-		if w, err = askNode[messagePath](ctx, m, from, "explain/publish", publishQuery{q, c}); err != nil {
+		if w, err = askExplainPublish.AskOne(ctx, m.admin, from, publishQuery{q, c}); err != nil {
 			return out, err
 		}
 	} else {
@@ -147,15 +154,6 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	return out, nil
 }
 
-// askNode runs a query on one node.
-func askNode[R any](ctx context.Context, m *Monitor, node, question string, args any) (r R, err error) {
-	reply, err := admin.Ask[R](ctx, m.admin, node, question, args)
-	if err != nil {
-		return r, err
-	}
-	return reply[0].Value, nil
-}
-
 func (m *Monitor) identity(node string) string {
 	for id, name := range m.admin.Homes() {
 		if name == node {
@@ -168,7 +166,7 @@ func (m *Monitor) identity(node string) string {
 // receivers counts the clients on all nodes that would get the message if it were published on node from.
 func (m *Monitor) receivers(ctx context.Context, c probe, from string) (n int, err error) {
 	c.Receiver, c.Peer = "", ""
-	r, err := askNode[engine.Reach](ctx, m, from, "explain/reach", c)
+	r, err := askExplainReach.AskOne(ctx, m.admin, from, c)
 	if err != nil {
 		return 0, err
 	}
@@ -177,7 +175,7 @@ func (m *Monitor) receivers(ctx context.Context, c probe, from string) (n int, e
 	c.Crossed = true
 	for _, other := range r.Nodes {
 		if name := members[other.Peer]; name != "" && other.Connected {
-			r, err := askNode[engine.Reach](ctx, m, name, "explain/reach", c)
+			r, err := askExplainReach.AskOne(ctx, m.admin, name, c)
 			if err != nil && admin.KindOf(err) != admin.NodeDown {
 				return 0, err
 			}
@@ -204,7 +202,7 @@ func (m *Monitor) explainArrival(ctx context.Context, w *messagePath, from, to s
 		return nil
 	}
 	c.Crossed, c.Peer = from != to, ""
-	remote, err := askNode[messagePath](ctx, m, to, "explain/receive", c)
+	remote, err := askExplainReceive.AskOne(ctx, m.admin, to, c)
 	if err != nil {
 		return err
 	}
@@ -523,7 +521,7 @@ func (m *Monitor) refusedFilter(ctx context.Context, id, name string) (filter st
 // lastSession describes how the client's last session ended.
 func (m *Monitor) lastSession(ctx context.Context, id string) string {
 	kind := api.EventKindSessionEnded
-	nodes, err := admin.Ask[api.Events](ctx, m.admin, "", askEvents, api.ListEventsParams{ClientId: &id, Kind: &kind})
+	nodes, err := askEvents.Ask(ctx, m.admin, "", api.ListEventsParams{ClientId: &id, Kind: &kind})
 	var last *api.Event
 	for _, n := range nodes {
 		if items := n.Value.Items; err == nil && len(items) > 0 && (last == nil || items[0].At.After(last.At)) {
@@ -602,9 +600,9 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 }
 
 // answerExplain registers the queries that Explain uses.
-func (m *Monitor) answerExplain(q admin.Questions) {
-	admin.Answer(q, "explain/seen", m.ownSeen)
-	admin.Answer(q, "explain/publish", m.ownPublish)
-	admin.Answer(q, "explain/receive", m.ownReceive)
-	admin.Answer(q, "explain/reach", m.ownReach)
+func (m *Monitor) answerExplain(q admin.Queries) {
+	askExplainSeen.Answer(q, m.ownSeen)
+	askExplainPublish.Answer(q, m.ownPublish)
+	askExplainReceive.Answer(q, m.ownReceive)
+	askExplainReach.Answer(q, m.ownReach)
 }

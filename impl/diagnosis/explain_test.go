@@ -81,14 +81,14 @@ func newNode(t testing.TB, id, rules string, change func(*engine.Zone)) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	q, get := admin.Questions{}, func() *config.Config { return cfg }
+	q, get := admin.Queries{}, func() *config.Config { return cfg }
 	name := id + "@h"
 	m, err := New(Options{Node: name, Engine: e, Config: get, Logger: slog.New(slog.DiscardHandler)}, q)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.m, w.e = m, e
-	w.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: id, Engine: e, Config: get, Questions: q,
+	w.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: id, Engine: e, Config: get, Queries: q,
 		Plugins: plugins.NewSet(plugins.Options{Engine: e, Logger: slog.New(slog.DiscardHandler)})})
 	m.Join(admin.New(admin.Options{Local: w.local, Peers: func() []admin.Node { return w.peers }, Config: get}))
 	if w.l, err = e.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:tcp"}); err != nil {

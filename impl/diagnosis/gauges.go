@@ -11,7 +11,7 @@ import (
 )
 
 // askGauges is the query for a node's Gauges.
-const askGauges = "gauges"
+const askGauges admin.Query[struct{}, Gauges] = "gauges"
 
 // Gauges summarize the health of one node for Prometheus.
 type Gauges struct {
@@ -39,11 +39,7 @@ func (c Counts) add(name, severity string, n int) {
 
 // ReadGauges returns the gauges of the local node. It reads only state that is already in memory.
 func ReadGauges(ctx context.Context, s *admin.Service) (Gauges, error) {
-	results, err := admin.Ask[Gauges](ctx, s, s.NodeName(), askGauges, struct{}{})
-	if err != nil {
-		return Gauges{}, err
-	}
-	return results[0].Value, nil
+	return askGauges.AskOne(ctx, s, "", struct{}{})
 }
 
 // gauges handles askGauges on this node.

@@ -180,6 +180,8 @@ func (k *historyWriter) changes(ctx context.Context) (marks []history.Mark) {
 
 func named(value string) string { return cmp.Or(value, `""`) }
 
+const askHistory admin.Query[historyQuestion, historyAnswer] = "history"
+
 // historyQuestion is the query for one node's history.
 type historyQuestion struct {
 	From    time.Time
@@ -271,7 +273,7 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 			return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "unknown metric", Subject: name}
 		}
 	}
-	answers, err := admin.Ask[historyAnswer](ctx, m.admin, r.Node, "history", q)
+	answers, err := askHistory.Ask(ctx, m.admin, r.Node, q)
 	if err != nil {
 		return api.History{}, err
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	askListeners      = "listeners"
-	askSwitchListener = "listener.switch"
+	askListeners      admin.Query[struct{}, []api.Listener] = "listeners"
+	askSwitchListener admin.Query[listenerSwitch, bool]     = "listener.switch"
 )
 
 // Listeners controls the MQTT listeners of a node. Its errors are shown to operators.
@@ -28,30 +28,26 @@ type listenerSwitch struct {
 
 // Listeners lists the MQTT listeners of all nodes.
 func (m *Monitor) Listeners(ctx context.Context) (api.Listeners, error) {
-	all, err := admin.Ask[[]api.Listener](ctx, m.admin, "", askListeners, struct{}{})
-	out := api.Listeners{Items: []api.Listener{}}
-	for _, of := range all {
-		out.Items = append(out.Items, of.Value...)
-	}
-	return out, err
+	items, err := admin.Collect(ctx, m.admin, askListeners)
+	return api.Listeners{Items: items}, err
 }
 
 // SwitchListener restarts a node's listener if open is true, and otherwise stops it. Errors: UnknownNode, NodeDown,
 // ConfigRefused.
 func (m *Monitor) SwitchListener(ctx context.Context, node, name string, open bool) error {
-	_, err := admin.Ask[bool](ctx, m.admin, node, askSwitchListener, listenerSwitch{name, open})
+	_, err := askSwitchListener.Ask(ctx, m.admin, node, listenerSwitch{name, open})
 	return err
 }
 
-func (m *Monitor) answerListeners(q admin.Questions) {
+func (m *Monitor) answerListeners(q admin.Queries) {
 	own := m.o.Listeners
 	if own == nil {
 		return
 	}
-	admin.Answer(q, askListeners, func(context.Context, struct{}) ([]api.Listener, error) {
+	askListeners.Answer(q, func(context.Context, struct{}) ([]api.Listener, error) {
 		return own.ConfiguredListeners(), nil
 	})
-	admin.Answer(q, askSwitchListener, func(_ context.Context, s listenerSwitch) (bool, error) {
+	askSwitchListener.Answer(q, func(_ context.Context, s listenerSwitch) (bool, error) {
 		do := own.StopListener
 		if s.Open {
 			do = own.RestartListener

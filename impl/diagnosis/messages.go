@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-const askMessages = "messages"
+const askMessages admin.Query[messagesQuestion, messagesAnswer] = "messages"
 
 const (
 	maxMessageWatches = 16      // filters watched at once; each adds a topic match to every message
@@ -62,9 +62,9 @@ type messagesAnswer struct {
 	At     watchPosition
 }
 
-func (m *Monitor) answerMessages(q admin.Questions) {
+func (m *Monitor) answerMessages(q admin.Queries) {
 	all := &messageWatches{of: map[string]*messageWatch{}}
-	admin.Answer(q, askMessages, func(_ context.Context, q messagesQuestion) (messagesAnswer, error) {
+	askMessages.Answer(q, func(_ context.Context, q messagesQuestion) (messagesAnswer, error) {
 		w, err := all.renew(m.o.Engine, q.Filter)
 		if err != nil {
 			return messagesAnswer{}, err
@@ -83,7 +83,7 @@ func (m *Monitor) Messages(ctx context.Context, filter, cursor string) (api.Watc
 	if err != nil {
 		return api.WatchedMessages{}, err
 	}
-	all, err := admin.Ask[messagesAnswer](ctx, m.admin, "", askMessages, messagesQuestion{filter, after})
+	all, err := askMessages.Ask(ctx, m.admin, "", messagesQuestion{filter, after})
 	if err != nil {
 		return api.WatchedMessages{}, err
 	}

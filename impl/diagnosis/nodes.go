@@ -17,8 +17,8 @@ import (
 
 // The queries about nodes.
 const (
-	askState = "node.state"
-	askDrain = "node.drain"
+	askState admin.Query[struct{}, nodeReport] = "node.state"
+	askDrain admin.Query[string, bool]         = "node.drain"
 )
 
 // Members manages a node's cluster membership. Its errors are shown to operators.
@@ -67,7 +67,7 @@ func (m *Monitor) StopDrain(ctx context.Context, node string) error {
 }
 
 func (m *Monitor) tell(ctx context.Context, node, what string) error {
-	_, err := admin.Ask[bool](ctx, m.admin, node, askDrain, what)
+	_, err := askDrain.Ask(ctx, m.admin, node, what)
 	return err
 }
 
@@ -150,7 +150,7 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 
 // Nodes lists all nodes by name, including those that are down.
 func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
-	reply, err := admin.Ask[nodeReport](ctx, m.admin, "", askState, struct{}{})
+	reply, err := askState.Ask(ctx, m.admin, "", struct{}{})
 	if err != nil {
 		return api.Nodes{}, err
 	}

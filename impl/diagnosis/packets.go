@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-const askPackets = "packets"
+const askPackets admin.Query[string, api.Packets] = "packets"
 
 const (
 	maxWatches     = 32               // clients watched at once; each adds work for every packet
@@ -41,7 +41,7 @@ type packetWatch struct {
 // Packets starts or renews a watch on a client and returns the packets captured so far, oldest first. All nodes watch,
 // so the client is followed when it reconnects elsewhere. Errors: ConfigRefused.
 func (m *Monitor) Packets(ctx context.Context, client string) (api.Packets, error) {
-	all, err := admin.Ask[api.Packets](ctx, m.admin, "", askPackets, client)
+	all, err := askPackets.Ask(ctx, m.admin, "", client)
 	out := api.Packets{Items: []api.Packet{}}
 	for _, of := range all {
 		out.Items = append(out.Items, of.Value.Items...)

@@ -10,7 +10,7 @@ import (
 )
 
 // askQueue is the query for a client's queued messages.
-const askQueue = "queue"
+const askQueue admin.Query[queueSearch, *api.Queue] = "queue"
 
 // queueSearch holds the arguments of askQueue.
 type queueSearch struct {
@@ -26,7 +26,7 @@ const (
 
 // Queue returns the first messages in a client's queue. Errors: SessionNotFound.
 func (m *Monitor) Queue(ctx context.Context, client string, limit *int) (api.Queue, error) {
-	return askOwner[api.Queue](ctx, m, client, askQueue, queueSearch{client, rows(limit, 20)})
+	return askOwner(ctx, m, client, askQueue, queueSearch{client, rows(limit, 20)})
 }
 
 // queue handles askQueue on this node. It returns nil if the client has no session here.
@@ -48,8 +48,8 @@ func (m *Monitor) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
 
 // askOwner runs a query on all nodes and returns the result of the node that has the client. The other nodes must
 // return nil. Errors: SessionNotFound.
-func askOwner[R any](ctx context.Context, m *Monitor, client, question string, args any) (r R, err error) {
-	all, err := admin.Ask[*R](ctx, m.admin, "", question, args)
+func askOwner[A, R any](ctx context.Context, m *Monitor, client string, question admin.Query[A, *R], args A) (r R, err error) {
+	all, err := question.Ask(ctx, m.admin, "", args)
 	if err != nil {
 		return r, err
 	}

@@ -87,17 +87,17 @@ type sampler struct {
 }
 
 // watch starts tracking clients and topics, and registers the queries that use the samples.
-func (m *Monitor) watch(q admin.Questions) {
+func (m *Monitor) watch(q admin.Queries) {
 	m.begun = m.o.Now()
 	m.latest.Store(&round{begun: m.begun, ended: m.begun, groups: []api.Group{}, alerts: []api.Trouble{}})
 	m.activity.clock, m.activity.seed = m.clock, maphash.MakeSeed()
 	m.o.Engine.AddHooks("troubles", engine.Hooks{Happened: m.activity.happened})
 	m.o.Engine.BusyTopics()
-	admin.Answer(q, askTopClients, m.topClients)
-	admin.Answer(q, askTopTopics, m.topTopics)
-	admin.Answer(q, askGroups, m.groups)
-	admin.Answer(q, askTopics, m.topics)
-	admin.Answer(q, askAlerts, m.alerts)
+	askTopClients.Answer(q, m.topClients)
+	askTopTopics.Answer(q, m.topTopics)
+	askGroups.Answer(q, m.groups)
+	askTopics.Answer(q, m.topics)
+	askAlerts.Answer(q, m.alerts)
 }
 
 // runSampler samples all clients one second after the start, then every sampleInterval until ctx is done.

@@ -10,7 +10,7 @@ import (
 )
 
 // askSearch is the query for one node's part of a client search.
-const askSearch = "search"
+const askSearch admin.Query[clientSearch, part[api.Client]] = "search"
 
 // clientSearch holds the arguments of askSearch.
 type clientSearch struct {
@@ -28,7 +28,7 @@ func (m *Monitor) Clients(ctx context.Context, p api.SearchClientsParams) (api.C
 		return api.Clients{}, err
 	}
 	q := clientSearch{Text: text(p.Q), State: api.ClientState(text(p.State)), Sort: api.ClientOrder(text(p.Sort)), After: after, Limit: rows(p.Limit, 50) + 1}
-	parts, err := admin.Ask[part[api.Client]](ctx, m.admin, text(p.Node), askSearch, q)
+	parts, err := askSearch.Ask(ctx, m.admin, text(p.Node), q)
 	if err != nil {
 		return api.Clients{}, err
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	askSettings     = "settings.describe"
-	askPluginStates = "plugins.states"
-	askChangePlugin = "plugins.settings"
+	askSettings     admin.Query[struct{}, []api.DescribedSetting] = "settings.describe"
+	askPluginStates admin.Query[struct{}, []api.PluginState]      = "plugins.states"
+	askChangePlugin admin.Query[pluginChange, string]             = "plugins.settings"
 )
 
 // pluginChange is the query that changes some settings of a plugin.
@@ -27,8 +27,8 @@ type pluginChange struct {
 	Apply  bool // if false, the change is only validated
 }
 
-func (m *Monitor) answerSettings(q admin.Questions) {
-	admin.Answer(q, askSettings, func(context.Context, struct{}) ([]api.DescribedSetting, error) {
+func (m *Monitor) answerSettings(q admin.Queries) {
+	askSettings.Answer(q, func(context.Context, struct{}) ([]api.DescribedSetting, error) {
 		rows := describeSettings(m.o.Config())
 		if m.o.Pending == nil {
 			return rows, nil
@@ -42,14 +42,14 @@ func (m *Monitor) answerSettings(q admin.Questions) {
 		return rows, nil
 	})
 	if m.o.Plugins != nil {
-		admin.Answer(q, askPluginStates, m.pluginStates)
-		admin.Answer(q, askChangePlugin, m.changePlugin)
+		askPluginStates.Answer(q, m.pluginStates)
+		askChangePlugin.Answer(q, m.changePlugin)
 	}
 }
 
 // Settings describes the settings of one node. Errors: UnknownNode, NodeDown.
 func (m *Monitor) Settings(ctx context.Context, node string) (api.DescribedSettings, error) {
-	all, err := admin.Ask[[]api.DescribedSetting](ctx, m.admin, node, askSettings, struct{}{})
+	all, err := askSettings.Ask(ctx, m.admin, node, struct{}{})
 	if err != nil {
 		return api.DescribedSettings{}, err
 	}
@@ -111,7 +111,7 @@ func describeKey(k *config.Key) api.DescribedSetting {
 
 // PluginStates lists the plugins of all nodes.
 func (m *Monitor) PluginStates(ctx context.Context) (api.PluginStates, error) {
-	items, err := collect[api.PluginState](ctx, m, askPluginStates)
+	items, err := admin.Collect(ctx, m.admin, askPluginStates)
 	for _, p := range items {
 		for i, problem := range p.Problems {
 			p.Problems[i] = audit.TitledError(ctx, problem)
@@ -144,7 +144,7 @@ func (m *Monitor) ChangePluginSettings(ctx context.Context, plugin string, chang
 	}
 	defer m.admin.AuditPluginChange(ctx, change.Node, plugin, change.Set)()
 	for _, apply := range []bool{false, true} {
-		done, err := admin.TellAll[string](ctx, m.admin, askChangePlugin, pluginChange{plugins.BareName(plugin), change, apply})
+		done, err := askChangePlugin.TellAll(ctx, m.admin, pluginChange{plugins.BareName(plugin), change, apply})
 		if err != nil {
 			return err
 		}

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	askEndpoints          = "endpoints"
-	askCertificates       = "certificates"
-	askReloadCertificates = "certificates.reload"
-	askReach              = "reach"
+	askEndpoints          admin.Query[struct{}, []api.Endpoint]          = "endpoints"
+	askCertificates       admin.Query[struct{}, []api.ServerCertificate] = "certificates"
+	askReloadCertificates admin.Query[struct{}, bool]                    = "certificates.reload"
+	askReach              admin.Query[string, api.Reachability]          = "reach"
 )
 
 // reachTimeout limits a connection test.
@@ -31,15 +31,15 @@ type NodeSetup interface {
 	ReloadCertificates() error
 }
 
-func (m *Monitor) answerSetup(q admin.Questions) {
-	admin.Answer(q, askReach, m.reach)
+func (m *Monitor) answerSetup(q admin.Queries) {
+	askReach.Answer(q, m.reach)
 	own := m.o.Setup
 	if own == nil {
 		return
 	}
-	admin.Answer(q, askEndpoints, func(context.Context, struct{}) ([]api.Endpoint, error) { return own.Endpoints(), nil })
-	admin.Answer(q, askCertificates, func(context.Context, struct{}) ([]api.ServerCertificate, error) { return own.Certificates(), nil })
-	admin.Answer(q, askReloadCertificates, func(context.Context, struct{}) (bool, error) {
+	askEndpoints.Answer(q, func(context.Context, struct{}) ([]api.Endpoint, error) { return own.Endpoints(), nil })
+	askCertificates.Answer(q, func(context.Context, struct{}) ([]api.ServerCertificate, error) { return own.Certificates(), nil })
+	askReloadCertificates.Answer(q, func(context.Context, struct{}) (bool, error) {
 		if err := own.ReloadCertificates(); err != nil {
 			return false, &admin.Error{Kind: admin.ConfigRefused, Message: m.o.Node + ": " + err.Error()}
 		}
@@ -47,31 +47,21 @@ func (m *Monitor) answerSetup(q admin.Questions) {
 	})
 }
 
-// collect runs a query without arguments on all nodes and concatenates the rows. The result is never nil.
-func collect[R any](ctx context.Context, m *Monitor, question string) ([]R, error) {
-	all, err := admin.Ask[[]R](ctx, m.admin, "", question, struct{}{})
-	rows := []R{}
-	for _, of := range all {
-		rows = append(rows, of.Value...)
-	}
-	return rows, err
-}
-
 // Setup returns the client addresses of all nodes and how they are protected.
 func (m *Monitor) Setup(ctx context.Context) (api.Setup, error) {
-	endpoints, err := collect[api.Endpoint](ctx, m, askEndpoints)
+	endpoints, err := admin.Collect(ctx, m.admin, askEndpoints)
 	return api.Setup{Cluster: m.o.Config().String("cluster.name"), DefaultPassword: m.admin.DefaultPassword(), Endpoints: endpoints}, err
 }
 
 // Certificates lists the server certificates of all nodes.
 func (m *Monitor) Certificates(ctx context.Context) (api.ServerCertificates, error) {
-	items, err := collect[api.ServerCertificate](ctx, m, askCertificates)
+	items, err := admin.Collect(ctx, m.admin, askCertificates)
 	return api.ServerCertificates{Items: items}, err
 }
 
 // ReloadCertificates makes all nodes read their certificate files again. Errors: ConfigRefused.
 func (m *Monitor) ReloadCertificates(ctx context.Context) error {
-	_, err := admin.TellAll[bool](ctx, m.admin, askReloadCertificates, struct{}{})
+	_, err := askReloadCertificates.TellAll(ctx, m.admin, struct{}{})
 	return err
 }
 
@@ -81,7 +71,7 @@ func (m *Monitor) Reach(ctx context.Context, address string) (api.Reachabilities
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" {
 		return api.Reachabilities{}, &admin.Error{Kind: admin.BadParam, Message: "invalid address: use HOST:PORT, such as db.example.com:5432"}
 	}
-	items, err := admin.TellAll[api.Reachability](ctx, m.admin, askReach, address)
+	items, err := askReach.TellAll(ctx, m.admin, address)
 	return api.Reachabilities{Items: items}, err
 }
 

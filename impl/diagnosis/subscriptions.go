@@ -11,7 +11,7 @@ import (
 )
 
 // askSubscriptions is the query for one node's part of a subscription search.
-const askSubscriptions = "subscriptions"
+const askSubscriptions admin.Query[subscriptionSearch, part[api.Subscription]] = "subscriptions"
 
 // subscriptionSearch holds the arguments of askSubscriptions. An empty string matches everything.
 type subscriptionSearch struct {
@@ -30,7 +30,7 @@ func (m *Monitor) Subscriptions(ctx context.Context, p api.SearchSubscriptionsPa
 	if q.Topic != "" && !topic.ValidName([]byte(q.Topic)) {
 		return api.Subscriptions{}, &admin.Error{Kind: admin.BadTopic, Subject: q.Topic, Message: "the topic must be a valid topic name without wildcards"}
 	}
-	parts, err := admin.Ask[part[api.Subscription]](ctx, m.admin, text(p.Node), askSubscriptions, q)
+	parts, err := askSubscriptions.Ask(ctx, m.admin, text(p.Node), q)
 	if err != nil {
 		return api.Subscriptions{}, err
 	}

@@ -11,9 +11,9 @@ import (
 
 // The queries for top lists.
 const (
-	askTopClients = "top_clients"
-	askTopTopics  = "top_topics"
-	askGroups     = "groups"
+	askTopClients admin.Query[api.TopClientsParams, api.Clients]   = "top_clients"
+	askTopTopics  admin.Query[api.TopTopicsParams, api.BusyTopics] = "top_topics"
+	askGroups     admin.Query[api.ListGroupsParams, api.Groups]    = "groups"
 )
 
 // defaultTop is the default number of rows in a top list.
@@ -128,7 +128,7 @@ func deref[T any](p *T) (v T) {
 
 // TopClients returns the clients with the highest value of a metric.
 func (m *Monitor) TopClients(ctx context.Context, p api.TopClientsParams) (api.Clients, error) {
-	all, err := admin.Ask[api.Clients](ctx, m.admin, deref(p.Node), askTopClients, p)
+	all, err := askTopClients.Ask(ctx, m.admin, deref(p.Node), p)
 	if err != nil {
 		return api.Clients{}, err
 	}
@@ -162,7 +162,7 @@ func busiest(items []api.BusyTopic, p api.TopTopicsParams) []api.BusyTopic {
 // TopTopics returns the busiest topics. The traffic of a topic is summed over all nodes.
 func (m *Monitor) TopTopics(ctx context.Context, p api.TopTopicsParams) (api.BusyTopics, error) {
 	limit := 1000 // a topic that ranks lower on every node can still rank first overall
-	all, err := admin.Ask[api.BusyTopics](ctx, m.admin, deref(p.Node), askTopTopics, api.TopTopicsParams{By: p.By, Limit: &limit})
+	all, err := askTopTopics.Ask(ctx, m.admin, deref(p.Node), api.TopTopicsParams{By: p.By, Limit: &limit})
 	if err != nil {
 		return api.BusyTopics{}, err
 	}
@@ -198,7 +198,7 @@ func (m *Monitor) groups(context.Context, api.ListGroupsParams) (api.Groups, err
 // Groups returns the shared subscriptions with the most queued messages. A group with members on several nodes is one
 // row.
 func (m *Monitor) Groups(ctx context.Context, p api.ListGroupsParams) (api.Groups, error) {
-	all, err := admin.Ask[api.Groups](ctx, m.admin, "", askGroups, p)
+	all, err := askGroups.Ask(ctx, m.admin, "", p)
 	if err != nil {
 		return api.Groups{}, err
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // askTopics is the query for the child levels of a topic.
-const askTopics = "topics"
+const askTopics admin.Query[api.BrowseTopicsParams, api.TopicLevels] = "topics"
 
 // defaultPageSize is the default number of rows in a page.
 const defaultPageSize = 50
@@ -82,7 +82,7 @@ func (m *Monitor) topics(_ context.Context, p api.BrowseTopicsParams) (api.Topic
 
 // Topics returns one page of the child levels of a topic, sorted by name.
 func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.TopicLevels, error) {
-	all, err := admin.Ask[api.TopicLevels](ctx, m.admin, "", askTopics, p)
+	all, err := askTopics.Ask(ctx, m.admin, "", p)
 	if err != nil {
 		return api.TopicLevels{}, err
 	}

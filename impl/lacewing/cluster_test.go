@@ -45,7 +45,7 @@ func cluster(t *testing.T, names ...string) map[string]*node {
 	get, log := func() *config.Config { return cfg }, slog.New(slog.DiscardHandler)
 	nodes := map[string]*node{}
 	for _, name := range names {
-		n, q := &node{}, admin.Questions{}
+		n, q := &node{}, admin.Queries{}
 		if n.e, err = engine.New(engine.Options{ID: name}); err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +56,7 @@ func cluster(t *testing.T, names ...string) map[string]*node {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: name, Engine: n.e, Config: get, Questions: q})
+		n.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: name, Engine: n.e, Config: get, Queries: q})
 		service := admin.New(admin.Options{Local: n.local, Config: get, Peers: func() (others []admin.Node) {
 			for _, other := range names {
 				if other != name {

@@ -96,15 +96,15 @@ func newParts(t testing.TB) *parts {
 		}
 	})
 	p := &parts{engine: e}
-	q := admin.Questions{}
-	admin.Answer(q, "double", func(_ context.Context, n int) (doubled, error) {
+	q := admin.Queries{}
+	double.Answer(q, func(_ context.Context, n int) (doubled, error) {
 		if n == 0 {
 			return doubled{}, &admin.Error{Kind: admin.BadParam, Message: "nothing to double"}
 		}
 		return doubled{2 * n}, nil
 	})
 	p.local = admin.NewLocal(admin.LocalOptions{
-		Name: name, ID: "id", Release: "1.2.3", Engine: e, Plugins: set, Config: s.Config, Started: time.Now().Add(-time.Hour), Questions: q,
+		Name: name, ID: "id", Release: "1.2.3", Engine: e, Plugins: set, Config: s.Config, Started: time.Now().Add(-time.Hour), Queries: q,
 		Reconfigure: func(context.Context) error { return p.refuse },
 		HTTPListeners: func() []admin.Listener {
 			return []admin.Listener{{Service: admin.ServiceAPI, Protocol: "http", Address: "8080", Shutdowns: map[string]int64{"overload": 3}}}
@@ -121,14 +121,14 @@ func TestAsk(t *testing.T) {
 	p := newParts(t)
 	for where, n := range map[string]admin.Node{"local": p.local, "remote": p.remote(t)} {
 		s := admin.New(admin.Options{Local: n})
-		got, err := admin.Ask[doubled](t.Context(), s, "", "double", 21)
+		got, err := double.Ask(t.Context(), s, "", 21)
 		if err != nil || len(got) != 1 || got[0] != (admin.Of[doubled]{Node: name, Value: doubled{42}}) {
 			t.Errorf("%s: %v, %v", where, got, err)
 		}
-		if _, err := admin.Ask[doubled](t.Context(), s, name, "double", 0); admin.KindOf(err) != admin.BadParam {
+		if _, err := double.Ask(t.Context(), s, name, 0); admin.KindOf(err) != admin.BadParam {
 			t.Errorf("%s: a wrong argument: %v", where, err)
 		}
-		if _, err := admin.Ask[doubled](t.Context(), s, name, "treble", 1); admin.KindOf(err) != admin.NodeDown {
+		if _, err := admin.Query[int, doubled]("treble").Ask(t.Context(), s, name, 1); admin.KindOf(err) != admin.NodeDown {
 			t.Errorf("%s: an unknown question: %v", where, err)
 		}
 	}
@@ -511,3 +511,5 @@ func TestReconfigureWaits(t *testing.T) {
 		t.Errorf("a node that does not catch up: got %v, want it down", err)
 	}
 }
+
+const double admin.Query[int, doubled] = "double"

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
 // digests identifies the rules and sinks in a node's configuration; see rules.Engine.FileDigests.
@@ -57,7 +56,7 @@ func (s *Service) compareFiles(ctx context.Context) string {
 	if len(own) == 0 {
 		return ""
 	}
-	nodes, _ := admin.Ask[digests](ctx, s.o.Admin, "", askFiles, struct{}{}) // unreachable nodes have their own alert
+	nodes, _ := askFiles.Ask(ctx, s.o.Admin, "", struct{}{}) // unreachable nodes have their own alert
 	for _, node := range nodes {
 		all := maps.Clone(own)
 		maps.Copy(all, node.Value)

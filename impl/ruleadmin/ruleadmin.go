@@ -40,17 +40,17 @@ type Service struct {
 
 // The queries between nodes.
 const (
-	askRefresh    = "rules.refresh"
-	askStats      = "rules.stats"
-	askFiles      = "rules.files"
-	askStartTrial = "rules.trial.start"
-	askReadTrial  = "rules.trial.read"
+	askRefresh    admin.Query[struct{}, bool]                 = "rules.refresh"
+	askStats      admin.Query[string, map[string]rules.Stats] = "rules.stats"
+	askFiles      admin.Query[struct{}, digests]              = "rules.files"
+	askStartTrial admin.Query[trialStart, bool]               = "rules.trial.start"
+	askReadTrial  admin.Query[trialRead, trialReport]         = "rules.trial.read"
 )
 
 // New returns a Service and registers its queries in q.
-func New(o Options, q admin.Questions) *Service {
+func New(o Options, q admin.Queries) *Service {
 	s := &Service{o}
-	admin.Answer(q, askRefresh, func(ctx context.Context, _ struct{}) (bool, error) {
+	askRefresh.Answer(q, func(ctx context.Context, _ struct{}) (bool, error) {
 		_, err := s.current(ctx)
 		return true, err
 	})
@@ -62,8 +62,8 @@ func New(o Options, q admin.Questions) *Service {
 }
 
 // answer registers a query that needs the rule engine.
-func answer[A, R any](s *Service, q admin.Questions, name string, f func(*rules.Engine, A) (R, error)) {
-	admin.Answer(q, name, func(_ context.Context, args A) (r R, err error) {
+func answer[A, R any](s *Service, q admin.Queries, name admin.Query[A, R], f func(*rules.Engine, A) (R, error)) {
+	name.Answer(q, func(_ context.Context, args A) (r R, err error) {
 		e, err := s.engine()
 		if err != nil {
 			return r, err
@@ -96,7 +96,7 @@ func (s *Service) current(ctx context.Context) (*rules.Engine, error) {
 func (s *Service) finish(ctx context.Context, what string, err error) error {
 	switch {
 	case err == nil:
-		_, err = admin.TellAll[bool](ctx, s.o.Admin, askRefresh, struct{}{})
+		_, err = askRefresh.TellAll(ctx, s.o.Admin, struct{}{})
 		return err
 	case errors.Is(err, raftstore.ErrExists):
 		return refuse("%s already exists", what)
@@ -128,7 +128,7 @@ func invalid(err error) error {
 
 // checkNotInFile returns an error if the configuration of any reachable node defines what, such as "rule readings".
 func (s *Service) checkNotInFile(ctx context.Context, what string) error {
-	files, err := admin.Ask[digests](ctx, s.o.Admin, "", askFiles, struct{}{})
+	files, err := askFiles.Ask(ctx, s.o.Admin, "", struct{}{})
 	if i := slices.IndexFunc(files, func(f admin.Of[digests]) bool { return f.Value[what] != nil }); i >= 0 {
 		return refuse("%s is defined in the configuration file of node %s, so it is read-only: change the file and reload it", what, files[i].Node)
 	}

@@ -123,7 +123,7 @@ func (s *Service) readRules(ctx context.Context, name string) (*rules.Engine, []
 	} else {
 		return nil, nil, nil, notFound("rule " + name)
 	}
-	stats, err := admin.Ask[map[string]rules.Stats](ctx, s.o.Admin, "", askStats, name)
+	stats, err := askStats.Ask(ctx, s.o.Admin, "", name)
 	return e, list, stats, err
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
@@ -71,7 +70,7 @@ func (s *Service) TryRule(ctx context.Context, t api.RuleTrial) (api.RuleTrialRe
 	if err := rules.CheckRule(r); err != nil {
 		return out, invalid(err)
 	}
-	_, err := admin.TellAll[bool](ctx, s.o.Admin, askStartTrial, trialStart{r, limit, duration + trialGrace})
+	_, err := askStartTrial.TellAll(ctx, s.o.Admin, trialStart{r, limit, duration + trialGrace})
 	for end := time.Now().Add(duration); err == nil && len(out.Items) < limit && time.Now().Before(end); {
 		select {
 		case <-ctx.Done():
@@ -88,7 +87,7 @@ func (s *Service) TryRule(ctx context.Context, t api.RuleTrial) (api.RuleTrialRe
 
 // collect adds the nodes' new outcomes to a result.
 func (s *Service) collect(ctx context.Context, read trialRead, out *api.RuleTrialResult) error {
-	reports, err := admin.Ask[trialReport](ctx, s.o.Admin, "", askReadTrial, read)
+	reports, err := askReadTrial.Ask(ctx, s.o.Admin, "", read)
 	matched := int64(0)
 	for _, node := range reports {
 		matched += node.Value.Matched

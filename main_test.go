@@ -333,13 +333,13 @@ func TestCommandLine(t *testing.T) {
 		}
 	})
 	t.Run("reference", func(t *testing.T) {
-		committed, err := os.ReadFile("docs/config.md")
+		committed, err := os.ReadFile("docs/reference/config.md")
 		if err != nil {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
 		if code := run([]string{"config", "reference"}, &out, io.Discard); code != 0 || out.String() != string(committed) {
-			t.Errorf("docs/config.md is not what lacewing config reference prints (exit code %d)", code)
+			t.Errorf("docs/reference/config.md is not what lacewing config reference prints (exit code %d)", code)
 		}
 	})
 }

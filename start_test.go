@@ -29,7 +29,7 @@ func TestVerifyPeerNeedsAuthorities(t *testing.T) {
 
 // TestComposeFileOfEMQ runs what the manual says about a compose file of EMQ's, with the paths of the image.
 func TestComposeFileOfEMQ(t *testing.T) {
-	text, err := os.ReadFile("docs/emq.md")
+	text, err := os.ReadFile("docs/guides/emq.md")
 	if err != nil {
 		t.Fatal(err)
 	}

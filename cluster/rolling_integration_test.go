@@ -152,7 +152,7 @@ func wantNoHandoverTimeout(t *testing.T, b *box) {
 
 // manualBlock returns the code block of the given language in the manual's page on load balancers.
 func manualBlock(t *testing.T, language string) string {
-	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", "load-balancers.md"))
+	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", "guides", "load-balancers.md"))
 	testkit.Must(t, err)
 	_, block, found := strings.Cut(string(page), "```"+language+"\n")
 	if !found {

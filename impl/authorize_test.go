@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-var updateRoleTable = flags.Bool("update", false, "rewrite the table of operations in docs/roles.md")
+var updateRoleTable = flags.Bool("update", false, "rewrite the table of operations in docs/reference/roles.md")
 
 // publicOperation is an operation of one of the four APIs.
 type publicOperation struct {
@@ -204,7 +204,7 @@ func BenchmarkGuard(b *testing.B) {
 	}
 }
 
-// roleTable renders the part of docs/roles.md that lists the operations.
+// roleTable renders the part of docs/reference/roles.md that lists the operations.
 func roleTable() string {
 	var b strings.Builder
 	titles, api := map[string]string{"lacewing": "Lacewing API", "node": "Node API", "v3": "API v3", "v2": "API v2"}, ""
@@ -220,7 +220,7 @@ func roleTable() string {
 }
 
 func TestRoleTable(t *testing.T) {
-	const file, marker = "../docs/roles.md", "<!-- Generated from the OpenAPI documents: go test ./impl -run TestRoleTable -update -->\n"
+	const file, marker = "../docs/reference/roles.md", "<!-- Generated from the OpenAPI documents: go test ./impl -run TestRoleTable -update -->\n"
 	text, err := os.ReadFile(file)
 	testkit.Must(t, err)
 	head, table, found := strings.Cut(string(text), marker)

@@ -56,7 +56,7 @@ func (p *page) links(links []*link) {
 		}
 		p.line("bridge %s, at the old broker: %d queued, %s, %s", l.Name, l.There.Length, limit, dropped)
 		if l.losesMessages() {
-			p.wrap(" ", "WARNING: messages for this node were lost at the old broker. Raise its queue limit as described in docs/migration.md.")
+			p.wrap(" ", "WARNING: messages for this node were lost at the old broker. Raise its queue limit as described in docs/guides/migration.md.")
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 
 // startManualNginx runs nginx with the example of the manual in front of upstream, and returns its address.
 func startManualNginx(t *testing.T, upstream string) string {
-	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", "console.md"))
+	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", "guides", "console.md"))
 	testkit.Must(t, err)
 	_, example, _ := strings.Cut(string(page), "```nginx\n")
 	example, _, _ = strings.Cut(example, "```")

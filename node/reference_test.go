@@ -9,11 +9,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-var updateReference = flag.Bool("update-reference", false, "write docs/config.md")
+var updateReference = flag.Bool("update-reference", false, "write docs/reference/config.md")
 
-// TestReference compares docs/config.md with what the table prints.
+// TestReference compares docs/reference/config.md with what the table prints.
 func TestReference(t *testing.T) {
-	const name = "../docs/config.md"
+	const name = "../docs/reference/config.md"
 	var got bytes.Buffer
 	if err := node.Table().Reference(&got); err != nil {
 		t.Fatal(err)
@@ -28,6 +28,6 @@ func TestReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got.Bytes(), want) {
-		t.Errorf("%s is not what is printed: go run . config reference >docs/config.md", name)
+		t.Errorf("%s is not what is printed: go run . config reference >docs/reference/config.md", name)
 	}
 }

@@ -150,12 +150,14 @@ func TestPackages(t *testing.T) {
 	for _, link := range regexp.MustCompile(`\]\(([^):#]+)(#[^)]*)?\)`).FindAllSubmatch(readme, -1) {
 		want = append(want, "/usr/share/doc/lacewing/"+string(link[1]))
 	}
-	pages, err := filepath.Glob("../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range pages {
-		want = append(want, "/usr/share/doc/lacewing/docs/"+filepath.Base(page))
+	for _, pattern := range []string{"../docs/*.md", "../docs/*/*.md"} {
+		pages, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, page := range pages {
+			want = append(want, "/usr/share/doc/lacewing/"+strings.TrimPrefix(page, "../"))
+		}
 	}
 	listed := strings.Fields(run(t, "rpm", "-qpl", one("*.rpm")))
 	for _, path := range want {

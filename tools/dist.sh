@@ -21,7 +21,7 @@ done
 gzip -9nc CHANGELOG.md >"$out/stage/changelog.gz"
 # Copy README.md, the manual and every file that they link to, preserving relative paths.
 mkdir "$out/stage/doc"
-for page in README.md docs/*.md; do
+for page in README.md docs/*.md docs/*/*.md; do
 	echo "$page"
 	sed -n 's/](\([^)]*\))/\n](\1\n/gp' "$page" | sed -n 's/^](\([^#:]*\).*/\1/p' | while read -r link; do
 		[ -z "$link" ] || realpath --relative-to=. "$(dirname "$page")/$link"

@@ -53,7 +53,7 @@ func adopting(address string, more ...string) []string {
 	return append([]string{"adopt.from=mqtt://" + address, "adopt.timeout=1m", "adopt.quiet=10ms"}, more...)
 }
 
-// bothWays is the bridge of docs/migration.md.
+// bothWays is the bridge of docs/guides/migration.md.
 func bothWays(address string) []string {
 	return []string{"bridge.old.address=" + address, "bridge.old.proto_ver=mqttv5", "bridge.old.forwards=#", "bridge.old.subscription.1.topic=+/#", "bridge.old.subscription.1.qos=2"}
 }

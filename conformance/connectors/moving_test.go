@@ -187,7 +187,7 @@ func (f *fleet) settle(b *broker) {
 	}
 }
 
-// TestMoveUnderTraffic is the move of docs/migration.md, with a publisher at each broker all the while.
+// TestMoveUnderTraffic is the move of docs/guides/migration.md, with a publisher at each broker all the while.
 func TestMoveUnderTraffic(t *testing.T) {
 	n := 1000
 	if os.Getenv("LACEWING_SOAK") != "" {

@@ -73,10 +73,10 @@ func TestBadRulesOpenNothing(t *testing.T) {
 	hasRows(t, inv, "left 1 rules:3", "changed 1 rules:4")
 }
 
-var update = flag.Bool("update", false, "write the tables of docs/migration-keys.md")
+var update = flag.Bool("update", false, "write the tables of docs/reference/migration-keys.md")
 
 func TestKeysPage(t *testing.T) {
-	const path, heading = "../../docs/migration-keys.md", "## Renamed keys and values\n"
+	const path, heading = "../../docs/reference/migration-keys.md", "## Renamed keys and values\n"
 	renamed, none := "", ""
 	for _, k := range keys4 {
 		theirs := strings.NewReplacer("**", "...", "*", "NAME").Replace(k.theirs)

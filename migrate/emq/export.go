@@ -147,7 +147,7 @@ func (r *reader) exportedModule(section string, o object) {
 			r.addACLFile(name, text)
 		}
 	default:
-		r.list(inventory.Plugins, name, missing("the settings of these modules are not read", "set up equivalent plugins (see docs/plugins.md)"))
+		r.list(inventory.Plugins, name, missing("the settings of these modules are not read", "set up equivalent plugins (see docs/guides/plugins.md)"))
 		if plugins.Protects(name) || name == "exhook" {
 			r.noteLostAuth(name)
 		}

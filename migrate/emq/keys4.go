@@ -20,7 +20,7 @@ type key4 struct {
 	restricts bool
 }
 
-// keys4 is also the source of the tables in docs/migration-keys.md. The first matching entry applies.
+// keys4 is also the source of the tables in docs/reference/migration-keys.md. The first matching entry applies.
 var keys4 = []key4{
 	{theirs: "zone.*.rate_limit.conn_messages_in", ours: "zone.*.publish_limit"},
 	{theirs: "broker.shared_subscription_strategy", ours: "broker.shared_subscription_strategy", note: "hash_clientid becomes hash", value: replace("hash_clientid", "hash")},

@@ -148,7 +148,7 @@ func (r *reader) unsupportedPlugin(name string) {
 	hooks := name == "exhook" || name == "extension_hook" // calls an external program, which may make any decision
 	switch {
 	case plugins.Protects(name) || hooks:
-		r.list(inventory.Plugins, name, missing("Lacewing does not have this authentication or authorization plugin", "choose an equivalent from docs/authentication.md"))
+		r.list(inventory.Plugins, name, missing("Lacewing does not have this authentication or authorization plugin", "choose an equivalent from docs/guides/authentication.md"))
 		r.noteLostAuth(name)
 		if strings.Contains(name, "acl") || hooks {
 			r.noteLostACL(name)

@@ -80,10 +80,10 @@ func (r *reader) translateRule(name string, n int, rule string) string {
 		r.count(inventory.Rules, name, 1, whole)
 		return ours
 	case strings.Contains(rule, "allow") && !strings.Contains(rule, "deny"):
-		r.list(inventory.Rules, index, missing("an allow rule cannot be parsed", "fix the rule as described in docs/access.md"))
+		r.list(inventory.Rules, index, missing("an allow rule cannot be parsed", "fix the rule as described in docs/guides/access.md"))
 		return ""
 	default:
-		r.list(inventory.Rules, index, changed("the rule cannot be parsed and may deny something, so it is replaced by {deny, all}", "fix the rule as described in docs/access.md").asMissing())
+		r.list(inventory.Rules, index, changed("the rule cannot be parsed and may deny something, so it is replaced by {deny, all}", "fix the rule as described in docs/guides/access.md").asMissing())
 		return denyAll
 	}
 }
@@ -156,7 +156,7 @@ func (r *reader) finishDBRules() {
 		f := changed("these rules are checked before the rules in acl.conf", "")
 		switch {
 		case out.Len()+len(rule)+len(r.Rules)+len(denyAll) > acl.MaxSize:
-			rule, f = "", missing("these rules exceed the size limit of an ACL file", "keep the rules in a database (see docs/databases.md)")
+			rule, f = "", missing("these rules exceed the size limit of an ACL file", "keep the rules in a database (see docs/guides/databases.md)")
 			r.noteLostACL(g.source)
 		case (g.access == "allow" || g.access == "deny") && isRule(rule):
 		case g.access == "allow":

@@ -66,7 +66,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 			text = k.value(text)
 		}
 		if ours = renamed; ours != name || text != was {
-			s.outcome = changed("these keys have different names or values in Lacewing (see docs/migration-keys.md)", "")
+			s.outcome = changed("these keys have different names or values in Lacewing (see docs/reference/migration-keys.md)", "")
 		}
 	}
 	// API v2 reports this interval in milliseconds, although the file and the documentation use seconds.
@@ -78,7 +78,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 	case errors.Is(err, config.ErrNoMeaning):
 		r.list(inventory.Settings, family(name), notApplicable)
 	case errors.Is(err, config.ErrUnknownKey):
-		r.list(inventory.Settings, name, left("unknown keys", "look for equivalent keys in docs/config.md"))
+		r.list(inventory.Settings, name, left("unknown keys", "look for equivalent keys in docs/reference/config.md"))
 	case err != nil:
 		r.replaceInvalid(s, key, err)
 	case key == "retainer.storage_type" && value == "ram":
@@ -115,7 +115,7 @@ func (r *reader) replaceInvalid(s setting, key string, err error) {
 		r.lostChecks = append(r.lostChecks, key)
 	}
 	if instead == "" {
-		r.list(inventory.Settings, s.name, left("invalid value: "+err.Error(), "set the key as described in docs/config.md"))
+		r.list(inventory.Settings, s.name, left("invalid value: "+err.Error(), "set the key as described in docs/reference/config.md"))
 		return
 	}
 	r.forceSetting(key, instead, changed("set to "+instead+", because the value is invalid: "+err.Error(), "set the intended value"))

@@ -26,7 +26,7 @@ type sqlAction struct {
 func (r *reader) addSQLRule(rule rules.Rule, actions []sqlAction) {
 	rule.UndefinedAsText, rule.Description = true, cleanText(rule.Description)
 	cannotRun := func(why string) outcome {
-		f := left(why, "rewrite it as described in docs/rules.md")
+		f := left(why, "rewrite it as described in docs/guides/rules.md")
 		f.missing = !rule.Disabled
 		return f
 	}

@@ -47,7 +47,7 @@ func (v *reader5) translateAuthentication() {
 		}
 	}
 	for i, a := range chain {
-		f := missing("the settings of this authenticator are not migrated, so its clients are rejected", "set up the equivalent plugin (see docs/databases.md)")
+		f := missing("the settings of this authenticator are not migrated, so its clients are rejected", "set up the equivalent plugin (see docs/guides/databases.md)")
 		if f.open = i < builtIn; f.open {
 			f.why += "; it comes before the built-in database, and may reject some of that database's users"
 		}

@@ -53,7 +53,7 @@ func (v *reader5) translateAuthorization(ctx context.Context) {
 		default:
 			out.WriteString(denyAll)
 			v.list(inventory.Rules, kind, changed("the settings of this source of rules are not migrated, so {deny, all} takes its place",
-				"set up the equivalent plugin (see docs/databases.md), and remove that rule").asMissing())
+				"set up the equivalent plugin (see docs/guides/databases.md), and remove that rule").asMissing())
 		}
 	}
 	if n := len(v.tables["emqx_acl"]); n > 0 {
@@ -62,7 +62,7 @@ func (v *reader5) translateAuthorization(ctx context.Context) {
 	delete(v.tables, "emqx_acl")
 	if v.Rules = out.String(); len(v.Rules)+len(denyAll) > acl.MaxSize {
 		v.Rules = denyAll
-		v.count(inventory.Rules, "all rules", 1, missing("all topics are denied, because the rules exceed the size limit of an ACL file", "keep the rules in a database (see docs/databases.md)"))
+		v.count(inventory.Rules, "all rules", 1, missing("all topics are denied, because the rules exceed the size limit of an ACL file", "keep the rules in a database (see docs/guides/databases.md)"))
 	} else if lacksFile {
 		if v.Rules = ""; len(sources)+len(v.superusers) > 0 {
 			v.FirstRules = out.String()

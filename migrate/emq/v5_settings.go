@@ -183,7 +183,7 @@ func placeholders5(text string) (string, bool) {
 func (v *reader5) reportUnsupported() {
 	for _, name := range sorted(v.config.at("gateway")) {
 		if asObject(v.config.at("gateway")[name]).isEnabled() {
-			v.list(inventory.Plugins, "gateway."+name, missing("gateways are not migrated", "set up the equivalent plugin (see docs/plugins.md)"))
+			v.list(inventory.Plugins, "gateway."+name, missing("gateways are not migrated", "set up the equivalent plugin (see docs/guides/plugins.md)"))
 		}
 	}
 	for _, section := range []string{"bridges", "sources"} {
@@ -191,7 +191,7 @@ func (v *reader5) reportUnsupported() {
 			named := asObject(v.config.at(section)[kind])
 			for _, name := range sorted(named) {
 				if o := asObject(named[name]); o.isEnabled() && (section == "sources" || o["ingress"] != nil || o["local_topic"] != nil || o["egress"] != nil) {
-					v.list(inventory.Plugins, section+"."+kind+"."+name, missing("bridges and sources that work without a rule are not migrated", "set up a bridge (see docs/bridges.md)"))
+					v.list(inventory.Plugins, section+"."+kind+"."+name, missing("bridges and sources that work without a rule are not migrated", "set up a bridge (see docs/guides/bridges.md)"))
 				}
 			}
 		}

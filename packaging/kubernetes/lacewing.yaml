@@ -8,7 +8,7 @@
 # Nodes discover each other through the headless Service. A node's identity is stored on its volume, so pods can
 # change addresses and start in any order.
 #
-# With replication (docs/replication.md), a volume must hold store.max_bytes once for each copy. Before the first
+# With replication (docs/guides/replication.md), a volume must hold store.max_bytes once for each copy. Before the first
 # apply, raise the storage request below to 30Gi for three copies, or set LACEWING_STORE__MAX_BYTES to 3GB.
 #
 # To scale up, raise replicas. The new nodes join automatically. To scale down, first make the node with the highest

@@ -86,7 +86,7 @@ func countRows(db *servertest.Server) (n int) {
 
 // example returns the configuration file with which the manual starts.
 func example(t testing.TB, url string) string {
-	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs/rules.md"))
+	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs/guides/rules.md"))
 	testkit.Must(t, err)
 	block, _, _ := strings.Cut(string(page)[strings.Index(string(page), "    rule.readings.sql"):], "\n\n")
 	return strings.Replace(block, "postgres://lacewing@127.0.0.1:5432/iot", url, 1) + "\n"

@@ -105,7 +105,7 @@ func numbered(n int) (payloads []string) {
 
 // fromManual returns the value of the example in the manual's page on sinks that contains the given text.
 func fromManual(t *testing.T, text string) string {
-	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs/sinks.md"))
+	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs/guides/sinks.md"))
 	testkit.Must(t, err)
 	for line := range strings.Lines(string(page)) {
 		if _, value, _ := strings.Cut(line, " = "); strings.HasPrefix(line, "    ") && strings.Contains(value, text) {

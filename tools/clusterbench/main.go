@@ -6,7 +6,7 @@
 //
 //	go run ./tools/clusterbench [-rounds 3] [-seconds 1.5] [-routes 1000000] [-sessions 100000] [-parts faults,forward,join,resume,inside]
 //
-// README.md describes the parts, and docs/performance.md has the results.
+// README.md describes the parts, and docs/reference/performance.md has the results.
 package main
 
 import (

@@ -27,16 +27,16 @@ type command struct{ typed, prints string }
 
 var setting = regexp.MustCompile(`^([a-z_]+\.[a-zA-Z0-9_.]+) = (.*)\n$`)
 
-// Manual reads the samples below a heading of docs/databases.md.
+// Manual reads the samples below a heading of docs/guides/databases.md.
 func Manual(t testing.TB, heading string) *Samples {
 	t.Helper()
 	return ManualPage(t, "databases.md", heading)
 }
 
-// ManualPage reads the samples below a heading of a page in docs. An empty heading selects the whole page.
+// ManualPage reads the samples below a heading of a page in docs/guides. An empty heading selects the whole page.
 func ManualPage(t testing.TB, name, heading string) *Samples {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", name))
+	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", "guides", name))
 	testkit.Must(t, err)
 	section := string(page)
 	if heading != "" {

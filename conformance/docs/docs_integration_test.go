@@ -1,0 +1,139 @@
+//go:build integration && linux
+
+package docs
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// TestSecurityGuide follows the security guide from its first command to its last.
+func TestSecurityGuide(t *testing.T) {
+	followPage(t, "docs/getting-started/security-guide.md", "openssl", "curl", "mosquitto_pub", "mosquitto_sub")
+}
+
+// TestSampleAuthService runs the manual's authentication service beside a node with the default listeners.
+// It fails if the two want the same port.
+func TestSampleAuthService(t *testing.T) {
+	followPage(t, "docs/guides/auth-http.md", "node", "ss", "mosquitto_pub")
+}
+
+// step is a shell command from a page of the manual.
+type step struct {
+	command string
+	shown   bool   // the page shows the output; otherwise the command only has to succeed
+	output  string // "..." matches any text within a line
+}
+
+var fencedBlock = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```$")
+
+// blockFiles names the file to which the reader adds a code block of each language.
+var blockFiles = map[string]string{"ini": "lacewing.conf", "erlang": "acl.conf", "js": "service.js"}
+
+// readSteps returns the steps of a page's fenced code blocks. An sh block has commands. A console block has commands
+// that begin with "$ " and continue with "> ", each followed by its output.
+func readSteps(t *testing.T, file string) (steps []step) {
+	text, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	for _, block := range fencedBlock.FindAllStringSubmatch(string(text), -1) {
+		switch language, code := block[1], block[2]; language {
+		case "sh":
+			for line := range strings.Lines(strings.ReplaceAll(code, "\\\n", "")) {
+				steps = append(steps, step{command: line})
+			}
+		case "console":
+			for line := range strings.Lines(code) {
+				if command, ok := strings.CutPrefix(line, "$ "); ok {
+					steps = append(steps, step{command: command, shown: true})
+				} else if more, ok := strings.CutPrefix(line, "> "); ok {
+					steps[len(steps)-1].command += more
+				} else {
+					steps[len(steps)-1].output += line
+				}
+			}
+		default:
+			if blockFiles[language] == "" {
+				t.Fatalf("%s: cannot run a code block in %s", file, language)
+			}
+			steps = append(steps, step{command: fmt.Sprintf("cat >> %s <<'END'\n%sEND\n", blockFiles[language], code)})
+		}
+	}
+	if len(steps) == 0 {
+		t.Fatalf("%s has no fenced code blocks", file)
+	}
+	return steps
+}
+
+// awaitServer returns a command that waits for the server that a step has started in the background, as a reader would.
+func awaitServer(command string) string {
+	ready := "lacewing ctl status"
+	if !strings.HasPrefix(command, "lacewing ") {
+		ready = "ss -Hltn | grep ." // the page starts this server first, so any listening port is its port
+	}
+	return "until " + ready + "; do kill -0 $! || exit; sleep 0.05; done >/dev/null 2>&1\n"
+}
+
+// followPage runs the steps of a page in one shell, in an empty directory, and compares the results with the page.
+func followPage(t *testing.T, file string, programs ...string) {
+	bin, dir := t.TempDir(), t.TempDir()
+	testkit.Must(t, os.Symlink(testkit.Lacewing(t), filepath.Join(bin, "lacewing")))
+	for _, name := range append(programs, "ip") {
+		testkit.Must(t, os.Symlink(testkit.Program(t, name), filepath.Join(bin, name)))
+	}
+	steps := readSteps(t, file)
+	script := "exec 2>&1; ip link set lo up || exit\n"
+	for _, s := range steps {
+		script += s.command
+		if strings.HasSuffix(s.command, "&\n") {
+			script += awaitServer(s.command)
+		}
+		script += `printf '\0%d\0' $?` + "\n"
+	}
+	shell := exec.Command(testkit.Program(t, "bash"), "-c", script)
+	shell.Dir, shell.Env = dir, []string{"PATH=" + bin + ":/usr/bin:/bin", "HOME=" + dir}
+	results := strings.Split(runIsolated(t, shell), "\x00")
+
+	for _, s := range steps {
+		if len(results) < 3 {
+			t.Errorf("$ %sdid not finish:\n%s", s.command, results[0])
+			break
+		}
+		output, status := results[0], results[1]
+		results = results[2:]
+		want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(s.output), `\.\.\.`, ".*") + "$")
+		if s.shown && !want.MatchString(output) || s.output == "" && status != "0" {
+			t.Errorf("$ %sgot exit code %s and:\n%swant:\n%s", s.command, status, output, s.output)
+		}
+	}
+	if t.Failed() {
+		log, err := os.ReadFile(filepath.Join(dir, "lacewing.log"))
+		t.Logf("lacewing.log (%v):\n%s", err, log)
+	}
+}
+
+// runIsolated runs a command and returns its output. Its own network namespace makes every port available, and its own
+// PID namespace ends its background processes when it exits.
+func runIsolated(t *testing.T, cmd *exec.Cmd) string {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID}
+	if os.Getuid() != 0 {
+		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
+		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
+		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
+	}
+	p, err := testkit.Launch(cmd)
+	if err != nil {
+		testkit.Unavailable(t, "cannot create namespaces: "+err.Error())
+	}
+	if _, err := p.Wait(); err != nil {
+		t.Error(err)
+	}
+	return p.Stdout.String()
+}

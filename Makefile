@@ -71,6 +71,14 @@ build:
 	go build -C tools/gen -o ../../bin/crosscheck ./crosscheck
 	CGO_ENABLED=0 bin/crosscheck darwin/arm64 windows/amd64 linux/arm
 
+# link-check fails if the binary can call methods by name, as text/template does. The linker then keeps every exported
+# method of every type, and the binary grows by a quarter.
+.PHONY: link-check
+link-check:
+	mkdir -p bin && go build -ldflags='-s -w -dumpdep' -o /dev/null . 2>bin/link-deps.txt || { tail bin/link-deps.txt; exit 1; }
+	! grep -m 10 '<ReflectMethod>' bin/link-deps.txt
+	rm bin/link-deps.txt
+
 # lint runs all linters and type checkers. All but lint-go and api-compat need "make setup".
 lint: lint-go lint-scripts lint-console lint-openapi api-compat
 
@@ -202,6 +210,12 @@ bench-durable:
 .PHONY: bench-cluster
 bench-cluster:
 	go run ./tools/clusterbench $(BENCH_FLAGS)
+
+# bench-idle compares the size, memory and CPU time of an idle node with nats-server and mosquitto, in 90 seconds.
+# BENCH_FLAGS are passed to tools/idle.
+.PHONY: bench-idle
+bench-idle:
+	go run ./tools/idle $(BENCH_FLAGS)
 
 # bench-api measures the management API with up to a million rows, and how much listing slows down publishers.
 .PHONY: bench-api

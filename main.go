@@ -80,16 +80,21 @@ gracefully, and SIGHUP reloads the ACL file and the certificates.
 Exit codes: 0 graceful shutdown; 1 failure; 2 invalid command line; 3 invalid configuration,
 ACL file or certificate; 4 a listener could not be opened; 5 the data directory cannot be
 used; 6 forced shutdown.`,
-		Version:       versionDetails(),
 		Args:          noArgs,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		RunE:          s.run,
 
 		SuggestionsMinimumDistance: 2,
 	}
-	root.SetVersionTemplate("lacewing {{.Version}}\n")
-	root.Flags().BoolP("version", "v", false, "print the version")
+	// Cobra's own flag would need a template to print this text. Package text/template calls methods by name, so the
+	// linker would keep all exported methods of all types, which is 15 MB. "make link-check" guards against that.
+	wantVersion := root.Flags().BoolP("version", "v", false, "print the version")
+	root.RunE = func(cmd *cobra.Command, args []string) error {
+		if *wantVersion {
+			return printVersion(stdout)
+		}
+		return s.run(cmd, args)
+	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	start := &cobra.Command{Use: "start", Short: "Run a node in the foreground (the default)", Args: noArgs, RunE: s.run}
 	s.flags(root)
@@ -109,17 +114,15 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return usageError{errors.New(message)}
 }
 
-func versionDetails() string {
-	return fmt.Sprintf("%s (APIs of EMQ %s; %s %s/%s)", version(), node.Compatible, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+func printVersion(stdout io.Writer) error {
+	_, err := fmt.Fprintf(stdout, "lacewing %s (APIs of EMQ %s; %s %s/%s)\n", version(), node.Compatible, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return err
 }
 
 func versionCommand(stdout io.Writer) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Args: noArgs,
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintln(stdout, "lacewing", versionDetails())
-			return err
-		},
+		RunE: func(*cobra.Command, []string) error { return printVersion(stdout) },
 	}
 }
 

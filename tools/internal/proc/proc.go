@@ -63,15 +63,20 @@ func cpuClock(pid int) (time.Duration, error) {
 }
 
 // RSS returns the resident memory of a process, in KiB.
-func RSS(pid int) (int64, error) {
+func RSS(pid int) (int64, error) { return statusField(pid, "VmRSS") }
+
+// Anonymous returns the part of the resident memory that no file backs, in KiB. The kernel can reclaim the rest.
+func Anonymous(pid int) (int64, error) { return statusField(pid, "RssAnon") }
+
+func statusField(pid int, name string) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(status)) {
-		if rest, ok := strings.CutPrefix(line, "VmRSS:"); ok {
+		if rest, ok := strings.CutPrefix(line, name+":"); ok {
 			return strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
 		}
 	}
-	return 0, fmt.Errorf("/proc/%d/status: no VmRSS (is it a zombie?)", pid)
+	return 0, fmt.Errorf("/proc/%d/status: no %s (is it a zombie?)", pid, name)
 }

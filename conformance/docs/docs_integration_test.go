@@ -15,6 +15,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
+func TestQuickStart(t *testing.T) {
+	followPage(t, "docs/getting-started/quick-start.md", "curl", "mosquitto_pub", "mosquitto_sub")
+}
+
 // TestSecurityGuide follows the security guide from its first command to its last.
 func TestSecurityGuide(t *testing.T) {
 	followPage(t, "docs/getting-started/security-guide.md", "openssl", "curl", "mosquitto_pub", "mosquitto_sub")

@@ -137,7 +137,7 @@ func TestLinks(t *testing.T) {
 	}
 	index := readPage(t, "docs/README.md")
 	for _, p := range manualPages(t) {
-		if name, ok := strings.CutPrefix(filepath.ToSlash(p.file), "docs/"); ok && name != "README.md" && !slices.Contains(index.links, name) {
+		if name, ok := strings.CutPrefix(filepath.ToSlash(p.file), "docs/"); ok && name != "README.md" && !slices.ContainsFunc(index.links, func(link string) bool { return strings.HasPrefix(link, name) }) {
 			t.Errorf("docs/README.md does not list %s", name)
 		}
 	}
@@ -380,11 +380,12 @@ func TestManualKeys(t *testing.T) {
 	}
 }
 
-// TestManualNames checks that the files and metrics in the manual exist.
-func TestManualNames(t *testing.T) {
-	// Some metrics exist only with a bridge, a rule, a UDP listener, a certificate or an active alarm.
+// startNodeWithAllMetrics starts a node and returns its URL. Some metrics exist only with a bridge, a rule, a UDP listener,
+// a certificate, an external authenticator or an active alarm.
+func startNodeWithAllMetrics(t *testing.T) string {
 	settings := testkit.NodeSettings(map[string]string{
-		"node.data_dir": filepath.Join(t.TempDir(), "data"), "plugins.loaded": "dashboard,retainer,delayed_publish,coap",
+		"node.data_dir": filepath.Join(t.TempDir(), "data"), "plugins.loaded": "dashboard,retainer,delayed_publish,coap,auth_http",
+		"auth.http.auth_req": "http://" + testkit.Address(t), "auth.http.acl_req": "http://" + testkit.Address(t),
 		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "coap.port": "127.0.0.1:0",
 		"listener.ssl.external": "127.0.0.1:0", "os_mon.procmem_high_watermark": "0%", "os_mon.mem_check_interval": "1s",
 	})
@@ -393,6 +394,12 @@ func TestManualNames(t *testing.T) {
 	testkit.Must(t, err)
 	base := "http://admin:public@" + address
 	testkit.Eventually(t, "the memory alarm", func() bool { return strings.Contains(get(t, base+"/metrics"), "process_memory_high_watermark") })
+	return base
+}
+
+// TestManualNames checks that the files and metrics in the manual exist.
+func TestManualNames(t *testing.T) {
+	base := startNodeWithAllMetrics(t)
 	shown := get(t, base+"/metrics") + get(t, base+"/api/v3/nodes/emqx@127.0.0.1/plugins") // plugin names look like metric names
 	for _, p := range manualPages(t) {
 		if filepath.Base(p.file) == "emq.md" { // it names EMQ's files and metrics
@@ -421,7 +428,7 @@ func TestManualNames(t *testing.T) {
 
 // TestManualPlugin checks that the plugin in the manual is the tested one from examples.
 func TestManualPlugin(t *testing.T) {
-	text, err := os.ReadFile("docs/guides/plugins.md")
+	text, err := os.ReadFile("docs/guides/writing-a-plugin.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -432,26 +439,28 @@ func TestManualPlugin(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code != string(program) {
-		t.Error("the code of docs/guides/plugins.md is not examples/plugin/main.go")
+		t.Error("the code of docs/guides/writing-a-plugin.md is not examples/plugin/main.go")
 	}
 }
 
-// TestManualAlerts checks that the troubleshooting page explains every kind of alert and every Prometheus rule.
-func TestManualAlerts(t *testing.T) {
-	explained := readPage(t, "docs/guides/troubleshooting.md").spans
-	for file, pattern := range map[string]string{
-		"gen/lacewing/lacewing.gen.go":  `TroubleKind = "(\w+)"`,
-		"packaging/grafana/alerts.yaml": `- alert: (\w+)`,
-	} {
-		alerts := regexp.MustCompile(pattern).FindAllStringSubmatch(readText(t, file), -1)
-		if len(alerts) == 0 {
-			t.Errorf("%s: found no alerts", file)
+// TestPagesInMessages checks that the pages that errors, log lines, comments and the console refer to exist. So must the
+// pages that released binaries print, which now point to their successors.
+func TestPagesInMessages(t *testing.T) {
+	check := func(source, path string) {
+		if _, err := os.Stat(path); err != nil {
+			t.Errorf("%s refers to %s, which does not exist", source, path)
 		}
-		for _, m := range alerts {
-			if !slices.Contains(explained, m[1]) {
-				t.Errorf("docs/guides/troubleshooting.md does not explain %s", m[1])
+	}
+	reference := regexp.MustCompile(`\bdocs/[\w./-]+\.md`)
+	for _, ext := range []string{".go", ".conf", ".yaml", ".vue", ".ts"} {
+		walk(t, ext, func(file string) {
+			for _, path := range reference.FindAllString(readText(t, file), -1) {
+				check(file, path)
 			}
-		}
+		})
+	}
+	for name := range strings.FieldsSeq("access authentication bridges config databases migration migration-keys plugins rules") {
+		check("release 0.2.0", "docs/"+name+".md")
 	}
 }
 

@@ -80,10 +80,10 @@ func (r *reader) translateRule(name string, n int, rule string) string {
 		r.count(inventory.Rules, name, 1, whole)
 		return ours
 	case strings.Contains(rule, "allow") && !strings.Contains(rule, "deny"):
-		r.list(inventory.Rules, index, missing("an allow rule cannot be parsed", "fix the rule as described in docs/guides/access.md"))
+		r.list(inventory.Rules, index, missing("an allow rule cannot be parsed", "fix the rule as described in docs/reference/access-rules.md"))
 		return ""
 	default:
-		r.list(inventory.Rules, index, changed("the rule cannot be parsed and may deny something, so it is replaced by {deny, all}", "fix the rule as described in docs/guides/access.md").asMissing())
+		r.list(inventory.Rules, index, changed("the rule cannot be parsed and may deny something, so it is replaced by {deny, all}", "fix the rule as described in docs/reference/access-rules.md").asMissing())
 		return denyAll
 	}
 }

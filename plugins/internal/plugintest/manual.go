@@ -27,10 +27,10 @@ type command struct{ typed, prints string }
 
 var setting = regexp.MustCompile(`^([a-z_]+\.[a-zA-Z0-9_.]+) = (.*)\n$`)
 
-// Manual reads the samples below a heading of docs/guides/databases.md.
+// Manual reads the samples below a heading of docs/guides/auth-sql.md.
 func Manual(t testing.TB, heading string) *Samples {
 	t.Helper()
-	return ManualPage(t, "databases.md", heading)
+	return ManualPage(t, "auth-sql.md", heading)
 }
 
 // ManualPage reads the samples below a heading of a page in docs/guides. An empty heading selects the whole page.

@@ -1,0 +1,98 @@
+package docs
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+var update = flag.Bool("update", false, "rewrite the generated lists in docs/reference")
+
+const (
+	alertsPage  = "docs/reference/alerts.md"
+	metricsPage = "docs/reference/metrics.md"
+)
+
+// checkList compares a generated table with the rows that it should have, by name. The table follows a comment that
+// names the test. A row without text keeps the text that the page has for it, which is written by hand.
+func checkList(t *testing.T, file string, rows map[string]string) {
+	text := readText(t, file)
+	marker := "<!-- The rows are generated: go test ./conformance/docs -run " + t.Name() + " -update -->\n"
+	table := regexp.MustCompile(regexp.QuoteMeta(marker) + `\n\|.*\n\|.*\n((?:\|.*\n)*)`).FindStringSubmatchIndex(text)
+	if table == nil || len(rows) == 0 {
+		t.Fatalf("%s has no table after %q, or no rows were found", file, marker)
+	}
+	written := map[string]string{}
+	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\| (.*)\\|$").FindAllStringSubmatch(text[table[2]:table[3]], -1) {
+		written[m[1]] = strings.TrimSpace(m[2])
+		if _, exists := rows[m[1]]; !exists && !*update {
+			t.Errorf("%s lists %s, which does not exist", file, m[1])
+		}
+	}
+	var want strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(rows)) {
+		row := rows[name]
+		if row == "" {
+			row = written[name]
+		}
+		if row == "" {
+			t.Errorf("%s does not describe %s", file, name)
+		}
+		fmt.Fprintf(&want, "| `%s` | %s |\n", name, row)
+	}
+	switch generated := text[:table[2]] + want.String() + text[table[3]:]; {
+	case *update:
+		testkit.Must(t, os.WriteFile(file, []byte(generated), 0o644))
+	case generated != text:
+		t.Errorf("%s is out of date; run: go test ./conformance/docs -run %s -update", file, t.Name())
+	}
+}
+
+// findNames returns rows without text for the first groups of a pattern's matches in a file.
+func findNames(t *testing.T, file, pattern string) map[string]string {
+	rows := map[string]string{}
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(readText(t, file), -1) {
+		rows[m[1]] = ""
+	}
+	return rows
+}
+
+func TestAlertList(t *testing.T) {
+	checkList(t, alertsPage, findNames(t, "gen/lacewing/lacewing.gen.go", `TroubleKind = "(\w+)"`))
+}
+
+func TestPrometheusRuleList(t *testing.T) {
+	checkList(t, alertsPage, findNames(t, "packaging/grafana/alerts.yaml", `- alert: (\w+)`))
+}
+
+func TestAlarmList(t *testing.T) {
+	rows := map[string]string{}
+	for _, name := range raisedAlarms(t) {
+		rows[name] = ""
+	}
+	checkList(t, alertsPage, rows)
+}
+
+// TestMetricList takes the type, the labels and the description of each metric from a running node.
+func TestMetricList(t *testing.T) {
+	family := regexp.MustCompile(`(?m)^# HELP (lacewing_\w+) (.*)\n# TYPE \w+ (\w+)\n\w+(\{.*\})?`)
+	label := regexp.MustCompile(`[{,](\w+)="`)
+	rows := map[string]string{}
+	for _, m := range family.FindAllStringSubmatch(get(t, startNodeWithAllMetrics(t)+"/metrics"), -1) {
+		var labels []string
+		for _, l := range label.FindAllStringSubmatch(m[4], -1) {
+			if l[1] != "le" {
+				labels = append(labels, "`"+l[1]+"`")
+			}
+		}
+		rows[m[1]] = m[3] + " | " + strings.Join(labels, ", ") + " | " + m[2]
+	}
+	checkList(t, metricsPage, rows)
+}

@@ -92,10 +92,10 @@ const (
 )
 
 // RequireAccessLevel returns an error that wraps [ErrOlderNode] unless all other members have AccessLevel.
-func (s *Store) RequireAccessLevel() error { return s.requireLevel(AccessLevel) }
+func (s *Store) RequireAccessLevel() error { return s.RequireLevel(AccessLevel) }
 
-// requireLevel is RequireAccessLevel for any feature level.
-func (s *Store) requireLevel(level int) error {
+// RequireLevel is RequireAccessLevel for any feature level.
+func (s *Store) RequireLevel(level int) error {
 	for _, m := range s.Members() {
 		if m.ID != s.NodeID() && m.Level < level {
 			return fmt.Errorf("node %s %w that does not support this operation: upgrade it first", m.Name, ErrOlderNode)
@@ -107,7 +107,12 @@ func (s *Store) requireLevel(level int) error {
 // mayRestoreAccess returns an error if a member could not read the restored state.
 func (s *Store) mayRestoreAccess(st *state) error {
 	if st.banLengths.len() > 0 {
-		if err := s.requireLevel(BanRangeLevel); err != nil {
+		if err := s.RequireLevel(BanRangeLevel); err != nil {
+			return err
+		}
+	}
+	if st.lists.used = st.lists.used || s.fsm.view().lists.used; st.lists.used {
+		if err := s.RequireLevel(ListsLevel); err != nil {
 			return err
 		}
 	}
@@ -164,7 +169,7 @@ func (s *Store) CredentialRoom() int { return s.limits.Credentials - s.fsm.view(
 // PutCredentials stores all of the credentials or none. Errors: [ErrExists], [ErrLimit], [ErrInvalid], [ErrOlderNode].
 func (s *Store) PutCredentials(ctx context.Context, creds []Credential, existing Existing) error {
 	for _, c := range creds {
-		if err := firstOf(checkName("kind", c.Kind, maxName), CheckCredentialID(c.ID), checkName("hash", string(c.Hash), maxName)); err != nil {
+		if err := s.checkCredential(c); err != nil {
 			return err
 		}
 	}
@@ -176,19 +181,20 @@ func (s *Store) PutCredentials(ctx context.Context, creds []Credential, existing
 
 func (s *state) putCredentials(c *putCredentials) (outcome, changes) {
 	s.access.used = true
-	next := *s
+	next, ch := *s, changed(Credentials)
 	for _, cred := range c.Creds {
-		switch _, there := next.creds.get(pairKey(cred.Kind, cred.ID)); {
+		switch old, there := next.creds.get(pairKey(cred.Kind, cred.ID)); {
 		case !there && next.creds.len() >= c.Max:
 			return tooMany, 0
 		case there && c.Existing == FailIfExisting:
 			return exists, 0
 		case !there || c.Existing == ReplaceExisting:
 			next.storeCredential(cred)
+			ch |= next.lists.noteSuperuser(old.Superuser, cred.Superuser)
 		}
 	}
 	*s = next
-	return done, changed(Credentials)
+	return done, ch
 }
 
 // EachCredential calls visit for the credentials of one kind whose ID sorts after the given one, in order, until visit

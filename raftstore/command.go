@@ -53,6 +53,8 @@ const (
 	cmdPutCredentials   kind = 31
 	cmdDropPluginConfig kind = 32
 
+	cmdEditLists kind = 41 // requires feature level ListsLevel
+
 	skippable kind = 0x80
 )
 
@@ -135,6 +137,8 @@ type (
 		When When       `json:"when"`
 		Max  int        `json:"max"`
 		Was  Hash       `json:"was,omitempty"` // apply only if this is the current hash; requires feature level importLevel
+		// SetSuperuser replaces the flag of an existing credential, which is otherwise unchanged.
+		SetSuperuser bool `json:"set_superuser,omitempty"`
 	}
 	deleteCredential struct {
 		Kind string `json:"kind"`
@@ -232,6 +236,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(putCredentials)
 	case cmdPutAccessRules:
 		d.body = new(putAccessRules)
+	case cmdEditLists:
+		d.body = new(editLists)
 	case cmdDropPluginConfig:
 		d.body = new(dropPluginConfig)
 	case cmdPutMember:

@@ -80,6 +80,8 @@ func (s *Store) FeatureLevel() int {
 // that has never had peers or imported data, so a node of any release can join it.
 func (s *Store) LogLevel() int {
 	switch {
+	case s.fsm.view().lists.used:
+		return ListsLevel
 	case s.fsm.view().banLengths.len() > 0:
 		return BanRangeLevel
 	case s.fsm.view().access.used:
@@ -116,10 +118,10 @@ func (s *Store) IsEmpty() bool {
 }
 
 // HasOwn reports whether the metadata contains anything that an operator has added: more than one user, API keys, bans,
-// configuration values, plugin configurations or credentials.
+// configuration values, plugin configurations, credentials or access lists.
 func (s *Store) HasOwn() bool {
 	v := s.fsm.view()
-	return v.users.len() > 1 || v.apps.len()+v.rules.rules.len()+v.rules.sinks.len()+v.bans.len()+v.config.len()+v.plugins.len()+v.creds.len() > v.countLogouts()
+	return v.users.len() > 1 || v.lists.byName.len() > 0 || v.apps.len()+v.rules.rules.len()+v.rules.sinks.len()+v.bans.len()+v.config.len()+v.plugins.len()+v.creds.len() > v.countLogouts()
 }
 
 // Form bootstraps a cluster from nodes that have none, including this one. The caller must make sure that no other node

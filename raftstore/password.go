@@ -61,6 +61,8 @@ type Credential struct {
 	// Scram verifies the same password for SCRAM-SHA-256, with the same salt. It is nil in credentials that were
 	// created without it.
 	Scram *Scram `json:"scram,omitempty"`
+	// Superuser exempts the clients that log in with the credential from all access rules. It requires ListsLevel.
+	Superuser bool `json:"superuser,omitempty"`
 }
 
 // ScramIterations is the SCRAM iteration count, the minimum that RFC 7677 allows.

@@ -75,6 +75,8 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		out, ch = n.putCredentials(b)
 	case *putAccessRules:
 		out, ch = n.putAccessRules(b)
+	case *editLists:
+		out, ch = n.lists.edit(b)
 	case *dropPluginConfig:
 		out, ch = n.dropPluginConfig(b)
 	case *putMember:
@@ -315,8 +317,11 @@ func (s *state) putCredential(c *putCredential) (outcome, changes) {
 	case !there && s.creds.len() >= c.Max:
 		return tooMany, 0
 	}
+	if there && !c.SetSuperuser {
+		c.Cred.Superuser = old.Superuser
+	}
 	s.storeCredential(c.Cred)
-	return done, changed(Credentials)
+	return done, changed(Credentials) | s.lists.noteSuperuser(old.Superuser, c.Cred.Superuser)
 }
 
 // putMember stores a member's row. Node names must be unique.

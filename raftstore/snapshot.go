@@ -58,6 +58,12 @@ const (
 	recSink      record = 24
 )
 
+// These records are written only by clusters that have used a command of feature level ListsLevel.
+const (
+	recListMarks  record = 27
+	recAccessList record = 28
+)
+
 // maxRecord is the maximum size of a record that is read.
 const maxRecord = 16 << 20
 
@@ -156,6 +162,7 @@ func (s *state) write(w *streamWriter) {
 	})
 	s.creds.walk(0, func(_ string, c Credential) bool { return w.record(recCredential, c) })
 	s.access.write(w)
+	s.lists.write(w)
 	s.members.walk(0, func(_ string, m Member) bool { return w.record(recMember, m) })
 	if s.key.ID != "" {
 		w.record(recClusterKey, s.key)
@@ -252,6 +259,8 @@ func (s *state) read(t record, j []byte) error {
 		return readInto(j, s.storeCredential)
 	case recAccessUsed, recAccessRules:
 		return s.access.read(t, j)
+	case recListMarks, recAccessList:
+		return s.lists.read(t, j)
 	case recMember:
 		return readInto(j, func(m Member) { s.members = s.members.put(m.ID, m) })
 	case recClusterKey:

@@ -40,9 +40,10 @@ func (s *state) storeCredential(c Credential) {
 
 func (s *state) deleteCredential(kind, id string) (outcome, changes) {
 	s.credSpellings = s.credSpellings.drop(spellingKey(kind, Prepared(id), id))
+	old, _ := s.creds.get(pairKey(kind, id))
 	out, ch := dropFrom(&s.creds, pairKey(kind, id), Credentials)
 	if out == done {
-		ch |= changed(Revocations)
+		ch |= changed(Revocations) | s.lists.noteSuperuser(old.Superuser, false)
 	}
 	return out, ch
 }

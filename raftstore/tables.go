@@ -25,6 +25,7 @@ const (
 	PluginConfigs
 	Credentials
 	AccessRules   // see [Store.PutAccessRules]
+	AccessLists   // see [Store.EditAccessLists]; it also changes with [View.Demotions]
 	Revocations   // not a table: changes when a credential is deleted or a ban with Disconnect is added
 	Members       // the member table; see [Store.Members]
 	LivenessTable // see [Store.PutLiveness]
@@ -118,6 +119,7 @@ type state struct {
 	plugins       tree[[]Pair] // by node, 0, plugin
 	creds         tree[Credential]
 	access        accessTable
+	lists         listTable
 	credSpellings tree[string] // by kind, prepared name and name, where the two differ: the name
 	members       tree[Member] // by node ID
 	key           clusterKey

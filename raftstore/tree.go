@@ -154,3 +154,55 @@ func (b *branch[V]) drop(key string) *branch[V] {
 		return balance(b.left, least.key, least.value, b.right.drop(least.key))
 	}
 }
+
+// diff calls f, in order, for each key that only one of the trees has, or whose values are not the same. It skips the
+// subtrees that both share, so for two versions of one tree its cost depends on the number of changes.
+func (t tree[V]) diff(other tree[V], same func(a, b V) bool, f func(key string)) {
+	a, b := rest[V]{next: t.root}, rest[V]{next: other.root}
+	for {
+		switch {
+		case a.next == b.next:
+			a.next, b.next = nil, nil
+		case a.next.count() >= b.next.count():
+			a.descend()
+			continue
+		default:
+			b.descend()
+			continue
+		}
+		switch x, y := a.first(), b.first(); {
+		case x == nil && y == nil:
+			return
+		case y == nil || x != nil && x.key < y.key:
+			f(a.pop().key)
+		case x == nil || y.key < x.key:
+			f(b.pop().key)
+		case !same(a.pop().value, b.pop().value):
+			f(x.key)
+		}
+	}
+}
+
+// rest is what remains of a walk: the subtree next, and then, from the last to the first, each of parents with its right
+// subtree.
+type rest[V any] struct {
+	next    *branch[V]
+	parents []*branch[V]
+}
+
+func (r *rest[V]) descend() { r.parents, r.next = append(r.parents, r.next), r.next.left }
+
+// first returns the entry that follows r.next, or nil.
+func (r *rest[V]) first() *branch[V] {
+	if len(r.parents) == 0 {
+		return nil
+	}
+	return r.parents[len(r.parents)-1]
+}
+
+// pop removes the first entry. r.next must be nil.
+func (r *rest[V]) pop() *branch[V] {
+	b := r.first()
+	r.parents, r.next = r.parents[:len(r.parents)-1], b.right
+	return b
+}

@@ -141,7 +141,7 @@ func (s *Store) PutBan(ctx context.Context, b Ban) error {
 			return invalid("%q is not an IP address or a CIDR range such as 10.0.0.0/8", b.Who)
 		}
 		if !p.IsSingleIP() {
-			if err := s.requireLevel(BanRangeLevel); err != nil {
+			if err := s.RequireLevel(BanRangeLevel); err != nil {
 				return err
 			}
 		}
@@ -211,10 +211,10 @@ func (s *Store) SetPluginConfig(ctx context.Context, node, plugin string, pairs 
 	return s.do(ctx, cmdPluginConfig, pluginConfig{node, plugin, pairs, keys, s.limits.Plugins})
 }
 
-// PutCredential stores a credential from [NewCredential]. Errors: [ErrExists] or [ErrNotFound], depending on when;
-// [ErrLimit]; [ErrInvalid].
+// PutCredential stores a credential from [NewCredential]. An existing credential keeps its superuser flag. Errors:
+// [ErrExists] or [ErrNotFound], depending on when; [ErrLimit]; [ErrInvalid].
 func (s *Store) PutCredential(ctx context.Context, c Credential, when When) error {
-	if err := firstOf(checkName("kind", c.Kind, maxName), checkName("identifier", c.ID, maxWho), checkName("hash", string(c.Hash), maxName)); err != nil {
+	if err := s.checkCredential(c); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: when, Max: s.limits.Credentials})

@@ -139,7 +139,7 @@ func (e *exchange) final(text string) engine.AuthStep {
 	return engine.AuthStep{
 		Code:     packet.Success,
 		Data:     []byte("v=" + base64.StdEncoding.EncodeToString(mac(e.credential.Scram.ServerKey, message))),
-		Decision: engine.Decision{Result: engine.Allow, Username: e.user, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount},
+		Decision: engine.Decision{Result: engine.Allow, Superuser: e.credential.Superuser, Username: e.user, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount},
 	}
 }
 

@@ -62,7 +62,7 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 		default:
 		}
 	}
-	d = engine.Decision{Result: engine.Allow, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount}
+	d = engine.Decision{Result: engine.Allow, Superuser: c.Superuser, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount}
 	if p.Table.IDOnly {
 		d.Account = engine.ClientIDAccount
 	}

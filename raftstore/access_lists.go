@@ -1,0 +1,239 @@
+package raftstore
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
+)
+
+// ListsLevel is the feature level of the users' access rules and of the superuser flag.
+const ListsLevel = 9
+
+// MaxListRules is the number of rules in an [AccessList].
+const MaxListRules = 100
+
+// AllClients is the username of the list that applies to every client.
+const AllClients = ""
+
+// AccessRule is one rule of an [AccessList]. The store does not interpret it.
+type AccessRule struct {
+	Permission string `json:"permission"`
+	Action     string `json:"action"`
+	Topic      string `json:"topic"`
+}
+
+// AccessList holds the access rules of one username. A stored list is never modified.
+type AccessList struct {
+	Username string       `json:"username"`
+	Rules    []AccessRule `json:"rules"`
+	// Compiled lets a reader cache what it derives from Rules. It is not stored.
+	Compiled atomic.Value `json:"-"`
+}
+
+// ListEdit says how [Store.EditAccessLists] applies the given lists. The edits that read the stored list are commands
+// of their own, so that concurrent requests for one user do not overwrite each other.
+type ListEdit uint8
+
+// The values of ListEdit.
+const (
+	ReplaceLists   ListEdit = 0 // creates or replaces the lists
+	CreateLists    ListEdit = 1 // ErrExists if any list exists
+	DeleteLists    ListEdit = 2 // ErrNotFound if any list does not exist
+	DeleteAllLists ListEdit = 3
+	PrependRules   ListEdit = 4 // puts the rules first, and removes older ones with the same topic and action
+	RemoveTopics   ListEdit = 5 // removes the rules that have the topic of a given rule, and a list that becomes empty
+)
+
+// listTable holds the access lists, and what the nodes must know about superusers.
+type listTable struct {
+	listMarks
+	used      bool              // the log may contain a command of ListsLevel
+	byName    tree[*AccessList] // by username
+	spellings tree[string]      // by folded name and name, where the two differ: the name
+}
+
+type listMarks struct {
+	Changed   int64  `json:"changed"`   // Unix time in nanoseconds of the last edit
+	Demotions uint64 `json:"demotions"` // how many times a superuser has lost the flag or was deleted
+}
+
+// editLists is the body of cmdEditLists.
+type editLists struct {
+	Edit     ListEdit      `json:"edit"`
+	Lists    []*AccessList `json:"lists"`
+	Time     int64         `json:"time"`
+	Max      int           `json:"max"`
+	MaxRules int           `json:"max_rules"`
+}
+
+// CheckAccessList returns an error that wraps [ErrInvalid] if the store does not accept l.
+func CheckAccessList(l *AccessList) error {
+	if len(l.Rules) > MaxListRules {
+		return invalid("a list may have at most %d rules", MaxListRules)
+	}
+	for _, r := range l.Rules {
+		if err := checkName("the topic of a rule", r.Topic, maxText); err != nil {
+			return err
+		}
+	}
+	return checkText("the username", l.Username, maxWho)
+}
+
+// EditAccessLists applies an edit to all of the lists or to none. Errors: [ErrExists], [ErrNotFound], [ErrLimit],
+// [ErrInvalid], [ErrOlderNode].
+func (s *Store) EditAccessLists(ctx context.Context, edit ListEdit, lists ...*AccessList) error {
+	for _, l := range lists {
+		if err := CheckAccessList(l); err != nil {
+			return err
+		}
+	}
+	if err := s.RequireLevel(ListsLevel); err != nil {
+		return err
+	}
+	return s.do(ctx, cmdEditLists, editLists{edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules})
+}
+
+func (t *listTable) edit(c *editLists) (outcome, changes) {
+	t.used = true
+	next := *t
+	if c.Edit == DeleteAllLists {
+		next.byName, next.spellings = tree[*AccessList]{}, tree[string]{}
+	}
+	for _, l := range c.Lists {
+		old, there := next.byName.get(l.Username)
+		switch {
+		case there && c.Edit == CreateLists:
+			return exists, 0
+		case !there && c.Edit == DeleteLists:
+			return notFound, 0
+		case there && c.Edit == PrependRules:
+			l.Rules = append(l.Rules, old.without(l.Rules, func(a, b AccessRule) bool { return a.Topic == b.Topic && a.Action == b.Action })...)
+		case there && c.Edit == RemoveTopics:
+			l.Rules = old.without(l.Rules, func(a, b AccessRule) bool { return a.Topic == b.Topic })
+		}
+		switch {
+		case c.Edit == DeleteLists, c.Edit == RemoveTopics && (!there || len(l.Rules) == 0):
+			next.drop(l.Username)
+		case len(l.Rules) > c.MaxRules, !there && next.byName.len() >= c.Max:
+			return tooMany, 0
+		default:
+			next.put(l)
+		}
+	}
+	next.Changed = max(next.Changed, c.Time)
+	*t = next
+	return done, changed(AccessLists)
+}
+
+// without returns the rules of l that match none of others.
+func (l *AccessList) without(others []AccessRule, match func(a, b AccessRule) bool) []AccessRule {
+	return slices.DeleteFunc(slices.Clone(l.Rules), func(a AccessRule) bool {
+		return slices.ContainsFunc(others, func(b AccessRule) bool { return match(a, b) })
+	})
+}
+
+func (t *listTable) put(l *AccessList) {
+	t.byName = t.byName.put(l.Username, l)
+	if folded := fold.Name(l.Username); folded != l.Username {
+		t.spellings = t.spellings.put(pairKey(folded, l.Username), l.Username)
+	}
+}
+
+func (t *listTable) drop(username string) {
+	t.byName = t.byName.drop(username)
+	t.spellings = t.spellings.drop(pairKey(fold.Name(username), username))
+}
+
+// noteSuperuser records that a credential's flag changes from was to is.
+func (t *listTable) noteSuperuser(was, is bool) changes {
+	t.used = t.used || is
+	if !was || is {
+		return 0
+	}
+	t.Demotions++
+	return changed(AccessLists)
+}
+
+func (t *listTable) write(w *streamWriter) {
+	if t.used {
+		w.record(recListMarks, t.listMarks)
+	}
+	t.byName.walk(0, func(_ string, l *AccessList) bool { return w.record(recAccessList, l) })
+}
+
+func (t *listTable) read(r record, j []byte) error {
+	if t.used = true; r == recListMarks {
+		return readInto(j, func(m listMarks) { t.listMarks = m })
+	}
+	return readInto(j, t.put)
+}
+
+// AccessList returns the list of a username or of [AllClients], or nil.
+func (v View) AccessList(username string) *AccessList {
+	l, _ := v.s.lists.byName.get(username)
+	return l
+}
+
+// AccessListsFolded returns the lists of the other spellings of a username (see package fold).
+func (v View) AccessListsFolded(username string) (lists []*AccessList) {
+	folded := fold.Name(username)
+	add := func(_, name string) {
+		if l := v.AccessList(name); l != nil && name != username && name != AllClients {
+			lists = append(lists, l)
+		}
+	}
+	add("", folded)
+	v.s.lists.spellings.from(pairKey(folded, ""), add)
+	return lists
+}
+
+// HasAccessLists reports whether any list exists.
+func (v View) HasAccessLists() bool { return v.s.lists.byName.len() > 0 }
+
+// CountAccessLists returns the number of users' lists whose username sorts before or equals the given one, and the number
+// of all users' lists.
+func (v View) CountAccessLists(through string) (n, total int) {
+	t := v.s.lists.byName
+	first := t.rank("\x00")
+	return t.rank(through+"\x00") - first, t.len() - first
+}
+
+// EachAccessList calls visit for the users' lists in the order of their usernames, skipping the first skip of them, until
+// visit returns false.
+func (v View) EachAccessList(skip int, visit func(*AccessList) bool) {
+	t := v.s.lists.byName
+	t.walk(t.rank("\x00")+skip, func(_ string, l *AccessList) bool { return visit(l) })
+}
+
+// ChangedAccessLists calls visit for each username whose list differs from the one in an earlier view. It takes time in
+// proportion to the number of edits, unless a snapshot has replaced the tables.
+func (v View) ChangedAccessLists(earlier View, visit func(username string)) {
+	v.s.lists.byName.diff(earlier.s.lists.byName, func(a, b *AccessList) bool { return slices.Equal(a.Rules, b.Rules) }, visit)
+}
+
+// AccessListsChanged returns the time of the last edit of any list in Unix nanoseconds, or 0.
+func (v View) AccessListsChanged() int64 { return v.s.lists.Changed }
+
+// Demotions returns how many times a superuser has lost its flag or was deleted.
+func (v View) Demotions() uint64 { return v.s.lists.Demotions }
+
+// PutDeviceUser is like [Store.PutCredential], but also replaces the superuser flag of an existing credential. If was is
+// not empty, it must be the current hash. Further error: [ErrOlderNode].
+func (s *Store) PutDeviceUser(ctx context.Context, c Credential, when When, was Hash) error {
+	if err := s.checkCredential(c); err != nil {
+		return err
+	}
+	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: when, Max: s.limits.Credentials, Was: was, SetSuperuser: true})
+}
+
+// checkCredential returns an error if c cannot be stored.
+func (s *Store) checkCredential(c Credential) error {
+	err := firstOf(checkName("kind", c.Kind, maxName), CheckCredentialID(c.ID), checkName("hash", string(c.Hash), maxName))
+	if err == nil && c.Superuser {
+		return s.RequireLevel(ListsLevel)
+	}
+	return err
+}

@@ -11,13 +11,14 @@ import (
 
 // aclKey identifies a cached decision.
 type aclKey struct {
-	topic  string
-	hash   uint32 // hash of topic
-	action Action
+	topic   string
+	hash    uint32 // hash of topic
+	action  Action
+	options accessOptions
 }
 
 func newACLKey(topic string, action Action) aclKey {
-	return aclKey{topic, uint32(maphash.String(topicSeed, topic)), action}
+	return aclKey{topic: topic, hash: uint32(maphash.String(topicSeed, topic)), action: action}
 }
 
 // aclCache caches the access control decisions of one connection. It is a list, which is compact for the many clients
@@ -27,10 +28,12 @@ type aclCache struct {
 	list []aclEntry
 	// hashes holds the hash of each list entry while there is no index. A client that publishes to many topics scans
 	// all of them for every message, so they are packed into two CPU cache lines (BenchmarkDecisions).
-	hashes []uint32
-	index  map[aclKey]int32 // nil while the list has at most maxUnindexed entries
-	next   int              // index of the oldest entry, which is evicted next when the list is full
-	epoch  uint64           // value of Engine.aclEpoch for which the entries are valid
+	hashes    []uint32
+	index     map[aclKey]int32 // nil while the list has at most maxUnindexed entries
+	byOptions bool             // a source is OptionDependent, so the keys have options
+	next      int32            // index of the oldest entry, which is evicted next when the list is full
+	// The entries are valid while Engine.aclChanges equals changes, and beyond that as decided by catchUp.
+	changes, epoch uint64
 
 	access atomic.Pointer[clientAccess] // data from the login and from ACL sources; nil if there is none
 }
@@ -76,8 +79,8 @@ func (a *aclCache) put(en aclEntry, size int) {
 	if i < size {
 		a.list = append(a.list, en)
 	} else {
-		i = a.next
-		a.next = (i + 1) % size
+		i = int(a.next)
+		a.next = int32((i + 1) % size)
 		if a.index != nil {
 			delete(a.index, a.list[i].aclKey)
 		}
@@ -99,10 +102,12 @@ func (a *aclCache) put(en aclEntry, size int) {
 	}
 }
 
-// forget expires the entry for key. a.mu is held.
-func (a *aclCache) forget(key aclKey) {
-	if en := a.find(key); en != nil {
-		en.until = 0
+// forget expires the entries for a topic. a.mu is held.
+func (a *aclCache) forget(topic string) {
+	for i := range a.list {
+		if a.list[i].topic == topic {
+			a.list[i].until = 0
+		}
 	}
 }
 
@@ -118,7 +123,7 @@ type accessEntry struct {
 // allowed reports whether the client may perform the action on the topic. It checks the superuser flag, the zone's
 // EnableACL, the cache, the chain and Settings.ACLNoMatch, in that order. If an ACL source has to be queried first or
 // has failed, allowed returns false and sets b.unknown to the lookup.
-func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
+func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOptions) bool {
 	e := b.e
 	if c.superuser || !c.zone.load().EnableACL {
 		return true
@@ -135,12 +140,15 @@ func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 		cache = cacheOf(&c.acl)
 	}
 	key := newACLKey(topic, action)
-	epoch := e.aclEpoch.Load()
+	key.options = options
+	changes := e.aclChanges.Load()
 	if cached {
 		cache.mu.Lock()
-		if cache.epoch != epoch {
-			cache.empty()
-			cache.epoch = epoch
+		if cache.changes != changes {
+			cache.catchUp(e, c, changes)
+		}
+		if !cache.byOptions {
+			key.options = 0
 		}
 		if en := cache.find(key); en != nil && b.now < en.until {
 			allow := en.allow
@@ -158,9 +166,10 @@ func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 		b.unknown = q
 		return false
 	}
+	b.counts[AccessChecks]++
 	if cached && len(topic) <= maxCachedTopicLen {
 		cache.mu.Lock()
-		if cache.epoch == epoch {
+		if cache.changes == changes {
 			cache.put(aclEntry{key, allow, min(until, cfg.end(b.now))}, cfg.Size)
 		}
 		cache.mu.Unlock()
@@ -215,13 +224,21 @@ func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Poin
 // only for the login's rules and the results of ACL sources.
 func (e *Engine) permitted(c *ClientInfo, p *atomic.Pointer[aclCache], action Action, topic string, now int64) (
 	allow bool, q *aclLookup) {
+	return e.permittedWith(c, p, action, topic, 0, now)
+}
+
+// permittedWith is permitted for a request whose options are known.
+func (e *Engine) permittedWith(c *ClientInfo, p *atomic.Pointer[aclCache], action Action, topic string, options accessOptions, now int64) (
+	allow bool, q *aclLookup) {
 	if c.Superuser {
 		return true, nil
 	}
 	if z, ok := e.Zone(c.Zone); ok && !z.EnableACL {
 		return true, nil
 	}
-	allow, _, q = e.evaluateChain(e.authorizers.get(), p, c, newACLKey(topic, action), now)
+	key := newACLKey(topic, action)
+	key.options = options
+	allow, _, q = e.evaluateChain(e.authorizers.get(), p, c, key, now)
 	return allow, q
 }
 
@@ -248,7 +265,7 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 		return allow
 	}
 	if conn != nil {
-		allow := conn.allowed(b, action, topic)
+		allow := conn.allowed(b, action, topic, 0)
 		if q := b.unknown; q != nil {
 			b.unknown = nil
 			q.markPending(&conn.acl)
@@ -290,8 +307,7 @@ func (e *Engine) CleanACL(id, topic string) error {
 	if cache := c.acl.Load(); cache != nil {
 		cache.mu.Lock()
 		defer cache.mu.Unlock()
-		cache.forget(newACLKey(topic, ActionPublish))
-		cache.forget(newACLKey(topic, ActionSubscribe))
+		cache.forget(topic)
 		if h := cache.access.Load(); h != nil {
 			h.cleaned++
 		}
@@ -300,4 +316,7 @@ func (e *Engine) CleanACL(id, topic string) error {
 }
 
 // CleanACLAll clears the cached decisions and the results of ACL sources for all clients.
-func (e *Engine) CleanACLAll() { e.aclEpoch.Add(1) }
+func (e *Engine) CleanACLAll() {
+	e.aclEpoch.Add(1)
+	e.aclChanges.Add(1)
+}

@@ -17,7 +17,7 @@ type LoginDependent interface {
 }
 
 // PasswordOnly is an Authenticator or AuthMethod that only accepts or rejects clients. If PasswordOnly returns true,
-// its decisions never have Superuser or Rules.
+// its decisions never have Rules, and have Superuser only for clients that LoginDependent.ForAnyLogin allows everything.
 type PasswordOnly interface{ PasswordOnly() bool }
 
 func isPasswordOnly(a any) bool {

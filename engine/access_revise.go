@@ -104,11 +104,16 @@ func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
+	return e.recheck(ctx, r, func(s *Session) bool { return s.revised.Load() < r.number })
+}
+
+// recheck checks the sessions for which due returns true against r.
+func (e *Engine) recheck(ctx context.Context, r *revision, due func(*Session) bool) error {
 	anyLogin := sync.OnceValue(func() Authorizer { return e.forAnyLogin(r.rules) })
 	var waiting sync.WaitGroup
 	slots := make(chan struct{}, recheckLookups)
 	e.eachClientSession(ctx, func(s *Session) {
-		if s.revised.Load() >= r.number {
+		if !due(s) {
 			return
 		}
 		x := e.subjectOf(s)
@@ -290,7 +295,9 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 			return allow
 		})
 	}
-	s.markRevised(r)
+	if !x.info.Superuser { // the next login may not be a superuser's
+		s.markRevised(r)
+	}
 	return true
 }
 

@@ -199,7 +199,7 @@ func (q *aclLookup) call(ctx context.Context) (r lookupResult) {
 	if s := q.source; s.rules != nil {
 		r.rules, r.err = s.rules.FetchRules(ctx, &q.client)
 	} else {
-		r.verdict, r.err = s.topics.AskTopic(ctx, &q.client, q.key.action, q.key.topic)
+		r.verdict, r.err = s.topics.AskTopic(context.WithValue(ctx, optionsKey{}, q.key.options), &q.client, q.key.action, q.key.topic)
 	}
 	return r
 }
@@ -483,7 +483,7 @@ func (e *Engine) checkAccess(
 	var q *aclLookup
 	if conn := e.connOf(c.ClientID); conn != nil {
 		cache = &conn.acl
-		allowed = conn.allowed(b, action, topic)
+		allowed = conn.allowed(b, action, topic, 0)
 		q, b.unknown = b.unknown, nil
 	} else {
 		allowed, q = e.permitted(c, cache, action, topic, b.now)

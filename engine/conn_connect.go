@@ -515,6 +515,9 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		e.wheel.Set(&c.timer, b.now+int64(recordDelay))
 	}
 	if c.ofClient() {
+		if !o.present {
+			b.counts[SessionsCreated]++
+		}
 		e.fireSessionHooks(s, o.present)
 		c.fireConnected()
 		c.catchUpRevocations(b, hs, o.present)

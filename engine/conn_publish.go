@@ -97,7 +97,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 			return ReadOn
 		}
 	}
-	if !c.allowed(b, ActionPublish, en.topic) {
+	if !c.allowed(b, ActionPublish, en.topic, optionsOf(p.QoS, p.Retain)) {
 		if b.unknown != nil {
 			return c.postponePublish(b, p, en.topic, first)
 		}

@@ -72,7 +72,9 @@ type Engine struct {
 	authorizers                      chain[accessEntry]
 	willsInProgress                  willsInProgress
 	revocation                       revocation
-	aclEpoch                         atomic.Uint64
+	aclEpoch                         atomic.Uint64 // number of calls to CleanACLAll
+	aclChanges                       atomic.Uint64 // the same, plus the calls to CleanACLOfUser
+	userEpochs                       userSlots
 	methods                          authMethods
 	foldedBanCheck                   atomic.Pointer[func(clientID, username string) bool]
 	otherUsers, rechecks             loglimit.Limiter // limit the log lines about sessions of other users

@@ -151,6 +151,7 @@ type Zone struct {
 	IgnoreLoopDeliver    bool              // treat every subscription as No Local
 	WildcardSubscription bool
 	SharedSubscription   bool
+	RejectExclusive      bool // reject filters that begin with $exclusive/, which EMQX gives a meaning
 	RetainAvailable      bool
 	HideFigures          bool // report 0 for the sizes and counters in SessionInfo
 

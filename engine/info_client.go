@@ -55,6 +55,7 @@ type SessionInfo struct {
 	Persistent  bool   // the session outlives its connection
 	Expiry      uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
 	CreatedAt   time.Time
+	Zone        string
 
 	Subscriptions    int
 	MaxSubscriptions int // 0 means no limit

@@ -58,7 +58,7 @@ func (s *Session) describe() SessionInfo {
 	z := s.policy()
 	info := SessionInfo{
 		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart,
-		CreatedAt: time.Unix(0, s.createdAt), MaxSubscriptions: z.MaxSubscriptions, MaxInflight: z.MaxInflight,
+		CreatedAt: time.Unix(0, s.createdAt), Zone: s.zone.Load().name, MaxSubscriptions: z.MaxSubscriptions, MaxInflight: z.MaxInflight,
 		MaxQueue: z.reportedQueueLen(), MaxAwaitingRel: z.MaxAwaitingRel,
 	}
 	s.e.sessions.mu.RUnlock()

@@ -88,6 +88,10 @@ const (
 	MemoryRejected    // messages that were rejected or dropped under memory pressure
 	DelayedRejected   // delayed messages that were rejected at a limit of DelayedOptions
 	MessagesUnmatched // messages that had no subscriber; also in MessagesDropped
+	AccessChecks      // access decisions that were not in a connection's cache
+	SessionsCreated   // new sessions of clients
+	SessionsDiscarded // sessions that a new connection with the same client ID replaced
+	DelayedAccepted   // messages that were scheduled for later publication
 	NumMetrics
 )
 
@@ -116,7 +120,7 @@ var metricNames = [NumMetrics]string{
 	"auth/queue_full", "auth/timeout", "access/queue_full", "access/timeout",
 	"access/error", "access/unknown", "access/fail_open", "sessions/rechecked", "sessions/other_user_refused",
 	"sessions/home_waits", "sessions/lost", "messages/lost", "limits/memory_rejected", "limits/delayed_rejected",
-	"messages/no_subscribers",
+	"messages/no_subscribers", "access/checks", "sessions/created", "sessions/discarded", "messages/delayed",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

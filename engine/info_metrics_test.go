@@ -31,7 +31,7 @@ func TestMetrics(t *testing.T) {
 	}
 	type m = map[Metric]int64
 	step("connect", func() { a = w.connect(packet.V311, "a"); b = w.connect(packet.V5, "b") },
-		packets(2, 2, m{PacketsConnect: 2, PacketsConnack: 2, AuthAnonymous: 2}))
+		packets(2, 2, m{PacketsConnect: 2, PacketsConnack: 2, AuthAnonymous: 2, SessionsCreated: 2}))
 	step("subscribe", func() { a.subscribe("t", 2) }, packets(1, 1, m{PacketsSubscribe: 1, PacketsSuback: 1}))
 	step("QoS 0", func() { b.say(pub("t", "x", 0, 0)); a.expect("t", "x", 0) }, packets(1, 1, m{
 		PacketsPublishReceived: 1, MessagesReceived: 1, MessagesQoS0Received: 1, PacketsPublishSent: 1, MessagesSent: 1, MessagesQoS0Sent: 1}))

@@ -18,6 +18,7 @@ type Stats struct {
 	SubscriptionsShared Stat // shared subscriptions among them
 	Routes              Stat // entries in the route table
 	Retained            Stat
+	Delayed             Stat // messages that wait for later publication
 }
 
 // gauge holds a value and its maximum.
@@ -65,9 +66,12 @@ type gauges struct {
 // Stats returns a snapshot of all gauges.
 func (e *Engine) Stats() Stats {
 	g := &e.gauges
+	e.delayed.mu.Lock()
+	delayed := Stat{int64(len(e.delayed.waiting)), int64(e.delayed.most)}
+	e.delayed.mu.Unlock()
 	return Stats{
 		Connections: g.connections.read(), Sessions: g.sessions.read(), SessionsPersistent: g.persistent.read(),
 		Topics: g.topics.read(), Subscribers: g.subscriptions.read(), Subscriptions: g.subscriptions.read(),
-		SubscriptionsShared: g.shared.read(), Routes: g.routes.read(), Retained: g.retained.read(),
+		SubscriptionsShared: g.shared.read(), Routes: g.routes.read(), Retained: g.retained.read(), Delayed: delayed,
 	}
 }

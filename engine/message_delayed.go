@@ -28,6 +28,7 @@ type delayed struct {
 	publishing *delayedMessage // popped, but not yet removed from the store
 	bytes      int64
 	refused    int64
+	most       int // the highest length of waiting
 }
 
 // delayedMessage is a message and the instant at which it is due.
@@ -142,12 +143,14 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		du.addUse(copied)
 	}
 	d.push(delayedMessage{at, copied})
+	e.count(DelayedAccepted)
 	return nil
 }
 
 // push adds x. d.mu is held.
 func (d *delayed) push(x delayedMessage) {
 	heap.Push(&d.waiting, x)
+	d.most = max(d.most, len(d.waiting))
 	d.bytes += int64(x.m.queued())
 	d.next.Store(d.waiting[0].due)
 }

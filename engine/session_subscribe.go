@@ -2,6 +2,7 @@ package engine
 
 import (
 	"sort"
+	"strings"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
@@ -191,7 +192,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscribeProgress) packet.ReasonCode {
 	z := c.zone.load()
 	group, filter, shared, ok := topic.ParseShare(f.Filter)
-	if !ok || !z.nameFits(filter) {
+	if !ok || !z.nameFits(filter) || z.RejectExclusive && strings.HasPrefix(f.Filter, "$exclusive/") {
 		return packet.TopicFilterInvalid
 	}
 	if rest, local := topic.CutLocal(filter); local && !topic.ValidFilter(rest) {
@@ -226,7 +227,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	}
 	bare, _ := topic.CutLocal(x.Filter)
 	revision := b.e.revocation.revision.Load()
-	if !c.allowed(b, ActionSubscribe, bare) {
+	if !c.allowed(b, ActionSubscribe, bare, optionsOf(f.QoS, false)) {
 		return packet.NotAuthorized
 	}
 	if hooks := b.e.hooks.Load(); len(hooks.subscribe) > 0 {

@@ -351,6 +351,8 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	}
 	if reason == ReasonExpired {
 		e.logExpiry(b, s, expiry, discarded)
+	} else if reason == ReasonTakenOver && s.ofClient() {
+		b.counts[SessionsDiscarded]++
 	}
 	b.fireHooks()
 	if alarmed {

@@ -114,7 +114,7 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 	}
 	b.setReceived(m)
 	if w.info != nil {
-		allow, q := e.permitted(w.info, &w.acl, ActionPublish, m.Topic, b.now)
+		allow, q := e.permittedWith(w.info, &w.acl, ActionPublish, m.Topic, optionsOf(m.QoS, m.Retain), b.now)
 		if q != nil {
 			return e.lookUpForWill(b, s, w, q)
 		}

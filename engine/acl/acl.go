@@ -143,7 +143,7 @@ func (u *rule) matches(c *engine.ClientInfo, action engine.Action, name string) 
 
 // Authorize returns the verdict of the first matching rule. It returns Ignore if no rule matches or r is nil.
 func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name string) engine.Verdict {
-	if i := r.first(c, action, name); i >= 0 {
+	if i := r.First(c, action, name); i >= 0 {
 		return r.rules[i].verdict
 	}
 	return engine.Ignore
@@ -152,14 +152,14 @@ func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name strin
 // RuleFor returns the location and text of the first matching rule. It returns "" if no rule matches or the rules did
 // not come from a file.
 func (r *Rules) RuleFor(c *engine.ClientInfo, action engine.Action, name string) string {
-	if i := r.first(c, action, name); i >= 0 && i < len(r.sources) {
+	if i := r.First(c, action, name); i >= 0 && i < len(r.sources) {
 		return (&Error{r.name, r.sources[i].Line, clipText(r.sources[i].Text)}).Error()
 	}
 	return ""
 }
 
-// first returns the index of the first matching rule, or -1.
-func (r *Rules) first(c *engine.ClientInfo, action engine.Action, name string) int {
+// First returns the index of the first matching rule, or -1.
+func (r *Rules) First(c *engine.ClientInfo, action engine.Action, name string) int {
 	if r == nil { // a rule source may return nil for a client that has no rules
 		return -1
 	}

@@ -43,7 +43,7 @@ func TestIndexKeepsFirstMatchOrder(t *testing.T) {
 			c := who1(name(), name(), pick("10.0.0.1", "11.0.0.1", "::1"))
 			c.FoldUsername, c.FoldClientID, c.HasUsername = rnd.IntN(2) == 0, rnd.IntN(2) == 0, rnd.IntN(8) != 0
 			action, topic := engine.Action(1+rnd.IntN(2)), pick("a", "b", "c", "d")+pick("", "/ann", "/x")
-			got, want := indexed.first(c, action, topic), walked.first(c, action, topic)
+			got, want := indexed.First(c, action, topic), walked.First(c, action, topic)
 			if got != want {
 				t.Fatalf("%+v, %v %s: got rule %d, want %d of\n%s", c, action, topic, got, want, &text)
 			}
@@ -105,7 +105,7 @@ func BenchmarkRulePerClient(b *testing.B) {
 				c := who1(name, name, "10.0.0.1")
 				b.ReportAllocs()
 				for b.Loop() {
-					if r.first(c, engine.ActionPublish, topic) != n-1 {
+					if r.First(c, engine.ActionPublish, topic) != n-1 {
 						b.Fatal("another rule decided")
 					}
 				}

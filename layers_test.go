@@ -26,12 +26,11 @@ var layers = []struct {
 	{"node", 4},
 	{"impl", 3}, {"dashboard", 3},
 	{"impl/admin", 2},
-	{"impl/backup", 2},
 	{"impl/diagnosis", 2},
-	{"impl/ruleadmin", 2},
+	{"impl/services", 2},
 	{"plugins", 1}, {"cluster", 1}, {"replica", 1},
 	{"engine", 0}, {"raftstore", 0}, {"config", 0}, {"gen", 0}, {"openapi", 0},
-	{"internal", -1},
+	{"internal", -1}, {"impl/internal", -1},
 	{"conformance", 6}, {"examples", 6}, {"tools", 6},
 }
 
@@ -44,13 +43,12 @@ var exceptions = map[string][]string{
 	"migrate":                 {"migrate/...", "ctl", "ctl/apiclient"},
 	"migrate/...":             {"migrate/..."},
 	"impl":                    {"impl/v2", "impl/v3", "impl/lacewing"},
-	"impl/lacewing":           {"openapi"},
 	"impl/diagnosis":          {"impl/admin", "impl/diagnosis/history"},
-	"impl/ruleadmin":          {"impl/admin", "impl/diagnosis"},
+	"impl/admin/...":          {"impl/admin"},
+	"impl/admin/clients":      {"impl/admin/access"},
+	"impl/admin/imports":      {"impl/admin/access", "impl/admin/accounts"},
+	"impl/services":           {"impl/admin", "impl/admin/...", "impl/diagnosis"},
 	"impl/control":            {"impl/peer"},
-	"impl/backup":             {"impl/admin"},
-	"impl/v2":                 {"openapi"},
-	"impl/v3":                 {"openapi"},
 	"plugins/...":             {"plugins", "plugins/internal/..."},
 	"plugins/internal/sink":   {"plugins/bridge"}, // an MQTT sink is a bridge without subscriptions
 	"plugins/luahook":         {"plugins/luahook/internal/..."},
@@ -64,6 +62,7 @@ var exceptions = map[string][]string{
 	"internal/mqttclient/...": {"engine/packet", "internal/mqttclient"},
 	"node":                    {"node/..."},
 	"node/internal/...":       {"node/..."},
+	"internal/audit":          {"internal/caller"},
 	"internal/userfile":       {"internal/textfile"},
 	"internal/certfile":       {"internal/textfile"},
 	"openapi/openapitest":     {"openapi"},
@@ -112,17 +111,14 @@ var forbidden = []struct{ from, to, why string }{
 	{"replica", module + "/config", "replication takes plain options"},
 	{"replica", module + "/raftstore", "journals are replicated independently of the metadata"},
 	{"gen", module + "/impl", "generated code does not import hand-written packages"},
-	{"impl/v2", module + "/engine", "adapters only translate between an API and the service layer"},
-	{"impl/v3", module + "/engine", "adapters only translate between an API and the service layer"},
-	{"impl/v2", module + "/raftstore", "adapters only translate between an API and the service layer"},
-	{"impl/v3", module + "/raftstore", "adapters only translate between an API and the service layer"},
-	{"impl/lacewing", module + "/engine", "adapters only translate between an API and the service layer"},
-	{"impl/lacewing", module + "/raftstore", "adapters only translate between an API and the service layer"},
-	{"impl/peer", module + "/engine", "adapters only translate between an API and the service layer"},
-	{"impl/peer", module + "/raftstore", "adapters only translate between an API and the service layer"},
+	{"impl/admin", "net/http", "the services do not depend on HTTP"},
+	{"impl/diagnosis", "net/http", "the services do not depend on HTTP"},
 	{"engine", "net/http", "the engine does not depend on HTTP"},
 	{"engine", "github.com/", "the engine has no third-party dependencies"},
 }
+
+// adapters only translate between an API and the service layer, so they import no layer below it except gen and internal.
+var adapters = regexp.MustCompile(`^impl/(v\d|lacewing|peer)$`)
 
 // confined lists modules that only the named packages may import, so that an upgrade to
 // the next major version stays local.
@@ -194,6 +190,9 @@ func TestImportsGoDown(t *testing.T) {
 			to, ours := strings.CutPrefix(name, module+"/")
 			if ours && !allowed(from, to) {
 				t.Errorf("%s imports %s: a package may only import lower layers", path, to)
+			}
+			if ours && adapters.MatchString(from) && (layerOf(to) == 0 || layerOf(to) == 1) && !strings.HasPrefix(to, "gen/") {
+				t.Errorf("%s imports %s: adapters only translate between an API and the service layer", path, to)
 			}
 			for _, k := range confined {
 				if strings.HasPrefix(name, k.module+"/") && !slices.Contains(k.by, strings.SplitN(from, "/", 2)[0]) {

@@ -131,6 +131,9 @@ type Listener struct {
 	WebSocket            *WebSocket // nil for tcp and ssl
 }
 
+// Key returns the listener's configuration key, such as "listener.tcp.external".
+func (l Listener) Key() string { return "listener." + l.Type + "." + l.Name }
+
 // CheckCertLogin returns an error if peer_cert_login is on but would accept no client, or would accept any client that
 // has a certificate from a public CA.
 func (l Listener) CheckCertLogin() error {

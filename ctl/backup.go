@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 

@@ -19,20 +19,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// caller asks a server on loopback over one connection that stays.
-type caller struct {
+// visitor asks a server on loopback over one connection that stays.
+type visitor struct {
 	url    string
 	client *http.Client
 }
 
-func (b *bench) caller(t testing.TB) *caller {
+func (b *bench) visitor(t testing.TB) *visitor {
 	srv := httptest.NewServer(b.server.Handler(Dashboard))
 	t.Cleanup(srv.Close)
-	return &caller{srv.URL, srv.Client()}
+	return &visitor{srv.URL, srv.Client()}
 }
 
 // ask gives how long the answer took and how long it is. It has to be a success.
-func (c *caller) ask(method, path, body string) (time.Duration, int, error) {
+func (c *visitor) ask(method, path, body string) (time.Duration, int, error) {
 	req, err := http.NewRequest(method, c.url+path, strings.NewReader(body))
 	if err != nil {
 		return 0, 0, err
@@ -69,7 +69,7 @@ func BenchmarkAPI(b *testing.B) {
 		b.Run(fmt.Sprintf("clients=%d,subscriptions=%d", size.clients, size.clients*size.each), func(b *testing.B) {
 			s := newBench(b)
 			s.crowd(b, size.clients, size.each)
-			c := s.caller(b)
+			c := s.visitor(b)
 			measure := func(name, method, path, body string) {
 				b.Run(name, func(b *testing.B) {
 					var all []time.Duration
@@ -139,7 +139,7 @@ func BenchmarkPublishWhileListing(b *testing.B) {
 	runtime.GC()
 	for _, kind := range []string{"dashboard", "flood"} {
 		b.Run(kind, func(b *testing.B) {
-			c := s.caller(b)
+			c := s.visitor(b)
 			var listing, busy atomic.Bool
 			stop := make(chan struct{})
 			var lists atomic.Int64

@@ -13,7 +13,9 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 )
 
@@ -38,8 +40,8 @@ const (
 )
 
 // newEntry returns an audit entry that says who calls, and from where.
-func newEntry(r *http.Request, a audit.Actor, api, action string) admin.AuditEntry {
-	e := admin.AuditEntry{API: api, Action: action, ForwardedFor: audit.Truncate(strings.Join(r.Header.Values("X-Forwarded-For"), ", "), maxAuditName)}
+func newEntry(r *http.Request, a caller.Actor, action string) auditlog.Entry {
+	e := auditlog.Entry{Action: action, ForwardedFor: audit.Truncate(strings.Join(r.Header.Values("X-Forwarded-For"), ", "), maxAuditName)}
 	if address := remote(r); address.IsValid() {
 		e.Address = address.String()
 	}
@@ -47,15 +49,18 @@ func newEntry(r *http.Request, a audit.Actor, api, action string) admin.AuditEnt
 	return e
 }
 
-func setActor(e *admin.AuditEntry, a audit.Actor) {
+func setActor(e *auditlog.Entry, a caller.Actor) {
 	e.Actor, e.ActorKind, e.Role = audit.Truncate(a.Name, maxAuditName), string(a.Kind), string(a.Role)
-	e.Minor = !a.Role.Allows(audit.Operator)
+	e.Minor = !a.Role.Allows(caller.Operator)
 }
 
 // entry returns the audit entry of a call, without a result. Undeclared query parameters are omitted, because v3
 // accepts body fields there, including passwords.
-func (c call) entry(r *http.Request) admin.AuditEntry {
-	e := newEntry(r, c.actor, c.api, c.op.id)
+func (c call) entry(r *http.Request) auditlog.Entry {
+	e := newEntry(r, c.actor, c.op.id)
+	if c.api != nil { // it is nil for /metrics
+		e.API = c.api.name
+	}
 	if c.op.audit == auditLogin {
 		e.Action = loginAction
 	}
@@ -88,7 +93,7 @@ func (c call) entry(r *http.Request) admin.AuditEntry {
 
 // record runs next and writes its audit entry.
 func (s *Server) record(c call, w http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
-	log, e := s.o.Admin.Audit(), c.entry(r)
+	log, e := s.o.Admin.Audit, c.entry(r)
 	ctx, note := audit.WithNote(r.Context())
 	r = r.WithContext(ctx)
 	var body *bodyRecorder
@@ -114,7 +119,7 @@ func (s *Server) record(c call, w http.ResponseWriter, r *http.Request, next htt
 		switch {
 		case repeatable:
 			log.Observe(e)
-		case e.Result == admin.AuditOK && note.HasJob():
+		case e.Result == auditlog.OK && note.HasJob():
 			recordJob(ctx, log, e, note)
 		default:
 			log.Finish(ctx, e)
@@ -131,19 +136,19 @@ func (s *Server) record(c call, w http.ResponseWriter, r *http.Request, next htt
 
 // recordJob writes the entry of a request that has started a background job: now without a result, and again when the job
 // ends.
-func recordJob(ctx context.Context, log *admin.AuditLog, e admin.AuditEntry, note *audit.Note) {
+func recordJob(ctx context.Context, log *auditlog.Log, e auditlog.Entry, note *audit.Note) {
 	e.Result = ""
 	log.Finish(ctx, e)
 	note.AfterJob(func(after json.RawMessage, err error) {
-		if e.Result, e.After = admin.AuditOK, after; err != nil {
-			e.Result, e.Error = admin.AuditFailed, audit.Truncate(audit.MaskText(errorText(err)), maxAuditText)
+		if e.Result, e.After = auditlog.OK, after; err != nil {
+			e.Result, e.Error = auditlog.Failed, audit.Truncate(audit.MaskText(errorText(err)), maxAuditText)
 		}
 		log.Finish(ctx, e)
 	})
 }
 
 // describeResult completes an entry after its request. returned is false if the handler panicked.
-func describeResult(e *admin.AuditEntry, d audit.Details, out *resultRecorder, returned bool) {
+func describeResult(e *auditlog.Entry, d audit.Details, out *resultRecorder, returned bool) {
 	if d.Actor.Kind != "" {
 		setActor(e, d.Actor)
 	}
@@ -159,13 +164,13 @@ func describeResult(e *admin.AuditEntry, d audit.Details, out *resultRecorder, r
 		_ = json.Unmarshal(out.failure, &failure) // it may be plain text
 		reason = cmp.Or(failure.Message, strings.TrimSpace(string(out.failure)), http.StatusText(out.status))
 	default:
-		e.Result = admin.AuditOK
+		e.Result = auditlog.OK
 		return
 	}
-	e.Result, e.Error = admin.AuditFailed, audit.Truncate(audit.MaskText(reason), maxAuditText)
+	e.Result, e.Error = auditlog.Failed, audit.Truncate(audit.MaskText(reason), maxAuditText)
 	if slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests}, out.status) ||
 		slices.Contains([]admin.Kind{admin.LoginUnknown, admin.LoginWrong, admin.LoginLocal, admin.OldPasswordWrong}, admin.KindOf(d.Err)) {
-		e.Result = admin.AuditDenied
+		e.Result = auditlog.Denied
 	}
 }
 
@@ -223,7 +228,7 @@ func (b *bodyRecorder) describe(r *http.Request, c call, target string) {
 	if json.Unmarshal(textfile.TrimBOM(b.text.Bytes()), &fields) != nil || fields == nil {
 		fields = map[string]json.RawMessage{}
 	}
-	if query := r.URL.Query(); c.api == "v3" && c.op.body != nil { // as in [version.parameters]
+	if query := r.URL.Query(); c.api.input.merge && c.op.body != nil { // as in [parameters]
 		for name, schema := range c.op.body.Properties {
 			if query.Has(name) {
 				fields[name] = asJSON(query.Get(name), schema.Value)
@@ -245,7 +250,7 @@ func (b *bodyRecorder) describe(r *http.Request, c call, target string) {
 
 // auditFailedLogin records credentials that were rejected before the request reached an operation.
 func (s *Server) auditFailedLogin(r *http.Request, name, reason string) {
-	e := newEntry(r, audit.Actor{Kind: audit.Anonymous, Name: name}, "", loginAction)
-	e.Result, e.Error = admin.AuditDenied, reason
-	s.o.Admin.Audit().Observe(e)
+	e := newEntry(r, caller.Actor{Kind: caller.Anonymous, Name: name}, loginAction)
+	e.Result, e.Error = auditlog.Denied, reason
+	s.o.Admin.Audit.Observe(e)
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -92,7 +92,7 @@ func TestAuditLogRecordsRequests(t *testing.T) {
 
 func TestRoleChangesApplyToExistingLogins(t *testing.T) {
 	b := newBench(t).withAccounts(t)
-	token, _, err := b.server.o.Admin.NewToken(t.Context(), "operator", "pw")
+	token, _, err := b.server.o.Admin.Accounts.NewToken(t.Context(), "operator", "pw")
 	testkit.Must(t, err)
 	for _, step := range []struct {
 		method, path, body string
@@ -119,18 +119,18 @@ func TestRoleChangesApplyToExistingLogins(t *testing.T) {
 
 func TestStreamEndsWhenItsCallerIsDemoted(t *testing.T) {
 	b := newBench(t).withAccounts(t)
-	b.server.o.Private = map[string]http.Handler{"/api/node/": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	b.api("node").handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
 		if _, got := b.exported(t, "action=trace"); len(got) != 1 {
 			t.Errorf("while the trace runs, the log has %q", got)
 		}
-		testkit.Must(t, b.server.o.Admin.UpdateUser(t.Context(), "operator", nil, audit.Viewer))
+		testkit.Must(t, b.server.o.Admin.Accounts.UpdateUser(t.Context(), "operator", nil, caller.Viewer))
 		testkit.Eventually(t, "the trace ends", func() bool { return r.Context().Err() != nil })
-	})}
+	})
 	if w := b.ask(Dashboard, far, "GET", "/api/node/trace?client_id=c", "", "operator", "pw"); w.Code != 200 {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}
-	if entries, _, _ := b.server.o.Admin.Audit().Page(admin.AuditFilter{}, "", 10); len(entries) != 1 {
+	if entries, _, _ := b.server.o.Admin.Audit.Page(auditlog.Filter{}, "", 10); len(entries) != 1 {
 		t.Errorf("got %d entries, want 1", len(entries))
 	}
 }

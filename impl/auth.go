@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
 // remote returns the peer address of the connection, ignoring forwarding headers. A unix socket has no address.
@@ -39,104 +40,113 @@ func origin(r *http.Request) netip.Addr {
 func bearer(r *http.Request) (string, bool) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
-	return token, strings.EqualFold(scheme, "Bearer") && admin.IsToken(token)
+	return token, strings.EqualFold(scheme, "Bearer") && accounts.IsToken(token)
 }
 
 // anonymous is the caller of an operation that needs no credentials.
-var anonymous = audit.Actor{Kind: audit.Anonymous}
+var anonymous = caller.Actor{Kind: caller.Anonymous}
 
 // ControlPeer precedes the name of the operating system user in the remote address of a connection to the control
 // socket.
 const ControlPeer = "user:"
 
 // controlActor returns the caller on the control socket, who can read the data directory anyway and so is an admin.
-func controlActor(r *http.Request) audit.Actor {
+func controlActor(r *http.Request) caller.Actor {
 	name, known := strings.CutPrefix(r.RemoteAddr, ControlPeer)
 	if !known || name == "" {
 		name = "ctl"
 	}
-	return audit.Actor{Kind: audit.Control, Name: name, Role: audit.Admin}
+	return caller.Actor{Kind: caller.Control, Name: name, Role: caller.Admin}
 }
 
 // from adds the request's address to its caller.
-func from(r *http.Request, a audit.Actor) audit.Actor {
+func from(r *http.Request, a caller.Actor) caller.Actor {
 	if address := remote(r); address.IsValid() {
 		a.Address = address.String()
 	}
 	return a
 }
 
-// authenticate identifies the caller: on the control socket without credentials, and elsewhere as an admin user if user
-// is set, or else as an API key. If it fails, it writes the error response.
-func (s *Server) authenticate(k Kind, user bool, w http.ResponseWriter, r *http.Request, v *version) (audit.Actor, bool) {
+// credentials are what a caller must present for an operation that is not open.
+type credentials uint8
+
+const (
+	notServed credentials = iota // the listener does not serve the operation to anybody
+	adminUser                    // a username and password, or a login token
+	apiKey
+)
+
+// authenticate identifies the caller: on the control socket without credentials, and elsewhere by the required ones.
+// If it fails, it writes the error response.
+func (s *Server) authenticate(k Kind, required credentials, w http.ResponseWriter, r *http.Request, api *restAPI) (caller.Actor, bool) {
 	switch {
 	case k == Control:
 		return controlActor(r), true
-	case user:
-		return s.authenticateUser(w, r, v)
+	case required == adminUser:
+		return s.authenticateUser(w, r, api)
 	}
-	return s.authenticateAPIKey(w, r, v)
+	return s.authenticateAPIKey(w, r, api)
 }
 
 // reauthenticate returns the caller of a running request as it is now. It has no role if its credentials have become
 // invalid.
-func (s *Server) reauthenticate(r *http.Request, was audit.Actor) audit.Actor {
+func (s *Server) reauthenticate(r *http.Request, was caller.Actor) caller.Actor {
 	name, password, _ := r.BasicAuth()
 	if token, ok := bearer(r); ok {
-		if t, good := s.o.Admin.CheckToken(r.Context(), token); good {
-			return s.o.Admin.TokenActor(t)
+		if t, good := s.o.Admin.Accounts.CheckToken(r.Context(), token); good {
+			return s.o.Admin.Accounts.TokenActor(t)
 		}
-	} else if was.Kind == audit.APIKey && s.o.Admin.CheckApp(name, password) {
-		return s.o.Admin.AppActor(name)
-	} else if was.Kind == audit.User && s.o.Admin.CheckUser(r.Context(), name, password) == nil {
-		return s.o.Admin.UserActor(name)
+	} else if was.Kind == caller.APIKey && s.o.Admin.Accounts.CheckApp(name, password) {
+		return s.o.Admin.Accounts.AppActor(name)
+	} else if was.Kind == caller.User && s.o.Admin.Accounts.CheckUser(r.Context(), name, password) == nil {
+		return s.o.Admin.Accounts.UserActor(name)
 	}
 	return anonymous
 }
 
 // authenticateUser returns the admin user whose credentials the request has. If there is none, it writes the error
 // response.
-func (s *Server) authenticateUser(w http.ResponseWriter, r *http.Request, v *version) (audit.Actor, bool) {
+func (s *Server) authenticateUser(w http.ResponseWriter, r *http.Request, api *restAPI) (caller.Actor, bool) {
 	if token, ok := bearer(r); ok {
-		if t, good := s.o.Admin.CheckToken(r.Context(), token); good {
-			if a := s.o.Admin.TokenActor(t); a.Role != "" { // the groups of a single sign-on may have lost their role
+		if t, good := s.o.Admin.Accounts.CheckToken(r.Context(), token); good {
+			if a := s.o.Admin.Accounts.TokenActor(t); a.Role != "" { // the groups of a single sign-on may have lost their role
 				return from(r, a), true
 			}
 		}
-		s.auditFailedLogin(r, admin.ClaimedUser(token), "the login token is invalid, has expired or was revoked")
+		s.auditFailedLogin(r, accounts.ClaimedUser(token), "the login token is invalid, has expired or was revoked")
 		w.Header().Set("WWW-Authenticate", "Bearer") // with Basic, a browser would show its own password prompt
-		writeText(w, http.StatusUnauthorized, "the login has expired or was revoked: log in again")
+		s.formatOf(api).reject(w, r, http.StatusUnauthorized, "the login has expired or was revoked: log in again")
 		return anonymous, false
 	}
 	name, password, ok := r.BasicAuth()
 	if !ok {
-		s.unauthorized(w, v, "")
+		s.unauthorized(w, r, api, "")
 		return anonymous, false
 	}
-	if s.o.Admin.KnownUser(r.Context(), name, password) {
-		return from(r, s.o.Admin.UserActor(name)), true
+	if s.o.Admin.Accounts.KnownUser(r.Context(), name, password) {
+		return from(r, s.o.Admin.Accounts.UserActor(name)), true
 	}
-	if s.rejectIfThrottled(w, r, v) {
+	if s.rejectIfThrottled(w, r, api) {
 		s.auditFailedLogin(r, name, throttled)
 		return anonymous, false
 	}
-	err := s.o.Admin.CheckUser(r.Context(), name, password)
+	err := s.o.Admin.Accounts.CheckUser(r.Context(), name, password)
 	if err == nil {
-		return from(r, s.o.Admin.UserActor(name)), true
+		return from(r, s.o.Admin.Accounts.UserActor(name)), true
 	}
 	s.auditFailedLogin(r, name, errorText(err))
 	switch admin.KindOf(err) {
 	case admin.LoginUnknown, admin.LoginWrong:
 		s.loginFailed(r)
-		s.rejectCredentials(w, v)
+		s.rejectCredentials(w, r, api)
 	case admin.LoginLocal:
 		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
 			s.log.Warn("default password rejected: it is only accepted from localhost", "peer", r.RemoteAddr, "suppressed", suppressed)
 		}
 		e, _ := errors.AsType[*admin.Error](err)
-		s.unauthorized(w, v, e.Message)
+		s.unauthorized(w, r, api, e.Message)
 	default:
-		s.refuse(w, v, err)
+		s.refuse(w, api, err)
 	}
 	return anonymous, false
 }
@@ -145,48 +155,48 @@ func (s *Server) authenticateUser(w http.ResponseWriter, r *http.Request, v *ver
 const throttled = "too many failed logins from this address"
 
 // authenticateAPIKey returns the valid API key that the request has. If there is none, it writes the error response.
-func (s *Server) authenticateAPIKey(w http.ResponseWriter, r *http.Request, v *version) (audit.Actor, bool) {
+func (s *Server) authenticateAPIKey(w http.ResponseWriter, r *http.Request, api *restAPI) (caller.Actor, bool) {
 	id, secret, ok := r.BasicAuth()
 	switch {
 	case !ok:
-		s.unauthorized(w, v, "")
-	case s.o.Admin.KnownApp(id, secret):
-		return from(r, s.o.Admin.AppActor(id)), true
-	case s.rejectIfThrottled(w, r, v):
+		s.unauthorized(w, r, api, "")
+	case s.o.Admin.Accounts.KnownApp(id, secret):
+		return from(r, s.o.Admin.Accounts.AppActor(id)), true
+	case s.rejectIfThrottled(w, r, api):
 		s.auditFailedLogin(r, id, throttled)
-	case s.o.Admin.CheckApp(id, secret):
-		return from(r, s.o.Admin.AppActor(id)), true
+	case s.o.Admin.Accounts.CheckApp(id, secret):
+		return from(r, s.o.Admin.Accounts.AppActor(id)), true
 	default:
 		s.auditFailedLogin(r, id, "the API key is unknown, disabled or expired, or its secret is wrong")
 		s.loginFailed(r)
-		s.rejectCredentials(w, v)
+		s.rejectCredentials(w, r, api)
 	}
 	return anonymous, false
 }
 
 // rejectCredentials responds to credentials that this node does not accept. Until the node's metadata has caught up
 // with the cluster, the credentials may be valid but unknown here, so the client is told to retry instead.
-func (s *Server) rejectCredentials(w http.ResponseWriter, v *version) {
+func (s *Server) rejectCredentials(w http.ResponseWriter, r *http.Request, api *restAPI) {
 	if s.caughtUp.Load() {
-		s.unauthorized(w, v, "")
+		s.unauthorized(w, r, api, "")
 		return
 	}
-	s.refuse(w, v, &admin.Error{Kind: admin.NoLeader, Message: admin.NoLeaderMessage})
+	s.refuse(w, api, &admin.Error{Kind: admin.NoLeader, Message: admin.NoLeaderMessage})
 }
 
 // rejectIfThrottled rejects a request from an address with too many failed logins, and reports whether it did.
-func (s *Server) rejectIfThrottled(w http.ResponseWriter, r *http.Request, v *version) bool {
+func (s *Server) rejectIfThrottled(w http.ResponseWriter, r *http.Request, api *restAPI) bool {
 	wait := s.failed.wait(remote(r), time.Now())
 	if wait <= 0 {
 		return false
 	}
 	s.counts.limited.Add(1)
 	if !s.caughtUp.Load() { // the failed credentials may be valid; see rejectCredentials
-		s.rejectCredentials(w, v)
+		s.rejectCredentials(w, r, api)
 		return true
 	}
 	w.Header().Set("Retry-After", strconv.Itoa(max(1, int(math.Ceil(wait.Seconds())))))
-	s.refuse(w, v, fail(admin.LoginLimited))
+	s.refuse(w, api, fail(admin.LoginLimited))
 	return true
 }
 
@@ -195,15 +205,9 @@ func (s *Server) loginFailed(r *http.Request) {
 	s.failed.failed(remote(r), time.Now())
 }
 
-// unauthorized writes a 401 response. A non-empty reason replaces the API version's standard text.
-func (s *Server) unauthorized(w http.ResponseWriter, v *version, reason string) {
-	if v == nil {
-		v = s.versions[len(s.versions)-1]
-	}
-	w.Header().Set("WWW-Authenticate", `Basic Realm="`+v.realm+`"`)
-	text := v.unauthorized
-	if reason != "" {
-		text = reason
-	}
-	writeText(w, http.StatusUnauthorized, text)
+// unauthorized writes a 401 response. A non-empty reason replaces the API's standard text.
+func (s *Server) unauthorized(w http.ResponseWriter, r *http.Request, api *restAPI, reason string) {
+	f := s.formatOf(api)
+	w.Header().Set("WWW-Authenticate", `Basic Realm="`+f.realm+`"`)
+	f.reject(w, r, http.StatusUnauthorized, reason)
 }

@@ -11,29 +11,30 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
 // The values of x-required-role that are not roles.
 const (
-	anyRole audit.Role = "any"  // every authenticated caller
-	noRole  audit.Role = "none" // no credentials are needed
+	anyRole caller.Role = "any"  // every authenticated caller
+	noRole  caller.Role = "none" // no credentials are needed
 )
 
 // policy is what an operation's OpenAPI document declares about access and auditing. See openapi/README.md.
 type policy struct {
-	role       audit.Role // x-required-role
-	self       string     // x-allow-self
-	redact     bool       // x-redact
-	audit      auditMode  // x-audit
-	auditFirst bool       // x-audit-first
-	usersOnly  bool       // the operation's own security requirements do not list API keys
+	role       caller.Role // x-required-role
+	self       string      // x-allow-self
+	redact     bool        // x-redact
+	audit      auditMode   // x-audit
+	auditFirst bool        // x-audit-first
+	usersOnly  bool        // the operation's own security requirements do not list API keys
 }
 
 func policyOf(method string, o *openapi3.Operation) (p policy) {
 	text := func(name string) string { s, _ := o.Extensions[name].(string); return s }
-	p.role, p.self, p.audit = audit.Role(text("x-required-role")), text("x-allow-self"), auditMode(text("x-audit"))
+	p.role, p.self, p.audit = caller.Role(text("x-required-role")), text("x-allow-self"), auditMode(text("x-audit"))
 	p.redact, p.auditFirst = o.Extensions["x-redact"] == true, o.Extensions["x-audit-first"] == true
 	switch {
 	case p.audit != "":
@@ -47,13 +48,6 @@ func policyOf(method string, o *openapi3.Operation) (p policy) {
 	return p
 }
 
-// call is an authenticated request for an operation.
-type call struct {
-	match
-	api   string // "v2", "v3", "lacewing" or "node"
-	actor audit.Actor
-}
-
 // denial returns why the caller may not use the operation, or "" if it may.
 func (c call) denial() string {
 	op, a := c.op, c.actor
@@ -64,9 +58,9 @@ func (c call) denial() string {
 		return fmt.Sprintf("the operation %s declares no role, so nobody may use it", op.id)
 	case !a.Role.Valid():
 		return "this account has no role"
-	case op.usersOnly && a.Kind == audit.APIKey:
+	case op.usersOnly && a.Kind == caller.APIKey:
 		return fmt.Sprintf("the operation %s requires an admin user, not an API key", op.id)
-	case op.role == anyRole, a.Role.Allows(op.role), op.self != "" && a.Kind == audit.User && c.params[op.self] == a.Name:
+	case op.role == anyRole, a.Role.Allows(op.role), op.self != "" && a.Kind == caller.User && c.params[op.self] == a.Name:
 		return ""
 	}
 	return fmt.Sprintf("the operation %s requires the role %s, and %q has the role %s", op.id, op.role, a.Name, a.Role)
@@ -79,15 +73,15 @@ func (s *Server) guard(c call, w http.ResponseWriter, r *http.Request, next http
 		s.deny(c, w, r, reason)
 		return
 	}
-	r = r.WithContext(audit.WithActor(r.Context(), c.actor))
-	if c.op.redact && c.actor.Role != audit.Admin {
+	r = r.WithContext(caller.With(r.Context(), c.actor))
+	if c.op.redact && c.actor.Role != caller.Admin {
 		next = redacted(next)
 	}
 	if c.op.audit == auditNever {
 		next(w, r)
 		return
 	}
-	if r.Method == http.MethodGet && c.op.audit == auditAlways && c.actor.Kind != audit.Control {
+	if r.Method == http.MethodGet && c.op.audit == auditAlways && c.actor.Kind != caller.Control {
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
 		r = r.WithContext(ctx)
@@ -100,13 +94,9 @@ func (s *Server) guard(c call, w http.ResponseWriter, r *http.Request, next http
 func (s *Server) deny(c call, w http.ResponseWriter, r *http.Request, reason string) {
 	s.denied.Add(1)
 	e := c.entry(r)
-	e.Result, e.Error = admin.AuditDenied, audit.Truncate(reason, maxAuditText)
-	s.o.Admin.Audit().Observe(e)
-	if c.api == lacewingAPI.name || c.api == nodeAPI.name {
-		writeFailure(w, http.StatusForbidden, reason)
-		return
-	}
-	writeText(w, http.StatusForbidden, reason)
+	e.Result, e.Error = auditlog.Denied, audit.Truncate(reason, maxAuditText)
+	s.o.Admin.Audit.Observe(e)
+	s.formatOf(c.api).reject(w, r, http.StatusForbidden, reason)
 }
 
 // recheckEvery is how often the caller of a stream is checked again.
@@ -169,13 +159,13 @@ func (h *heldResponse) SetReadDeadline(t time.Time) error {
 
 // accessMetrics returns the metrics of roles, the audit log and single sign-on.
 func (s *Server) accessMetrics() []Metric {
-	st := s.o.Admin.Audit().Stats()
+	st := s.o.Admin.Audit.Stats()
 	return []Metric{
 		{Name: "lacewing_api_denied_total", Help: "API requests that were denied because of the caller's role.", Counter: true, Value: float64(s.denied.Load())},
 		{Name: "lacewing_audit_entries", Help: "Entries in the audit log.", Value: float64(st.Entries)},
 		{Name: "lacewing_audit_bytes", Help: "Size of the audit log, which audit.max_size limits.", Value: float64(st.Bytes)},
 		{Name: "lacewing_audit_pending", Help: "Audit entries that are stored only on this node.", Value: float64(st.Pending)},
 		{Name: "lacewing_audit_dropped_total", Help: "Audit entries that were lost before they could be replicated.", Counter: true, Value: float64(st.Dropped)},
-		{Name: "lacewing_oidc_failures_total", Help: "Requests to the OpenID Connect provider that failed.", Counter: true, Value: float64(s.o.Admin.OIDC().Failures())},
+		{Name: "lacewing_oidc_failures_total", Help: "Requests to the OpenID Connect provider that failed.", Counter: true, Value: float64(s.o.Admin.Accounts.OIDC().Failures())},
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -28,7 +28,7 @@ type publicOperation struct {
 
 func publicOperations() (all []publicOperation) {
 	for _, api := range []publicOperation{
-		{api: "lacewing", ops: lacewingAPI.ops()}, {api: "node", ops: nodeAPI.ops()}, {api: "v3", ops: operationsV3()}, {api: "v2", ops: operationsV2()},
+		{api: "lacewing", ops: operationsLacewing()}, {api: "node", ops: operationsNode()}, {api: "v3", ops: operationsV3()}, {api: "v2", ops: operationsV2()},
 	} {
 		first := len(all)
 		for _, list := range api.ops.byMethod {
@@ -65,7 +65,7 @@ func TestEveryOperationDeclaresARole(t *testing.T) {
 			t.Errorf("%s: x-required-role is %q, but must be none exactly if security is []", name, op.role)
 		case !op.role.Valid() && op.role != noRole && op.role != anyRole:
 			t.Errorf("%s: x-required-role is %q, want viewer, publisher, operator or admin", name, op.role)
-		case op.role == audit.Viewer && op.route.Method != http.MethodGet && op.audit != auditNever:
+		case op.role == caller.Viewer && op.route.Method != http.MethodGet && op.audit != auditNever:
 			t.Errorf("%s: a viewer may call it, so it must change nothing and have x-audit: never", name)
 		}
 		if op.role.Valid() && op.route.Operation.Responses.Status(http.StatusForbidden) == nil {
@@ -75,7 +75,7 @@ func TestEveryOperationDeclaresARole(t *testing.T) {
 			t.Errorf("%s: unknown x-audit %q", name, op.audit)
 		}
 	}
-	coded := newOperations(embedded(openapi.V3Code.Load()), prefixV3, true)
+	coded := newOperations(embedded(openapi.V3Code.Load()), prefixV3, collapsedPaths)
 	for _, op := range all {
 		if m, found := coded.find(op.route.Method, op.path()); op.api == "v3" && (!found || m.op.policy != op.policy) {
 			t.Errorf("%s is declared differently in the code dialect", op.id)
@@ -108,13 +108,13 @@ func TestTemplatesAreUnambiguous(t *testing.T) {
 // withAccounts adds an admin user and an API key for each role. Their names are the role, and their password is "pw".
 func (b *bench) withAccounts(t *testing.T) *bench {
 	t.Helper()
-	service := b.server.o.Admin
+	service := b.server.o.Admin.Accounts
 	testkit.Must(t, b.store.SetUserPassword(t.Context(), "admin", "pw"))
-	for _, role := range audit.Roles {
-		if role != audit.Admin {
-			testkit.Must(t, service.CreateUser(t.Context(), admin.NewUser{Name: string(role), Password: "pw", Role: role}))
+	for _, role := range caller.Roles {
+		if role != caller.Admin {
+			testkit.Must(t, service.CreateUser(t.Context(), accounts.NewUser{Name: string(role), Password: "pw", Role: role}))
 		}
-		_, err := service.CreateApp(t.Context(), admin.App{ID: string(role), Secret: "pw", Status: true, Role: role})
+		_, err := service.CreateApp(t.Context(), accounts.App{ID: string(role), Secret: "pw", Status: true, Role: role})
 		testkit.Must(t, err)
 	}
 	return b
@@ -124,14 +124,19 @@ func TestEveryOperationWithEveryRole(t *testing.T) {
 	b := newBench(t).withAccounts(t)
 	reached := false
 	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { reached = true; w.WriteHeader(http.StatusNoContent) })
-	b.server.o.Private, b.server.o.Lacewing = map[string]http.Handler{"/api/node/": handler}, handler
+	for _, name := range []string{"node", "lacewing"} {
+		a := b.api(name)
+		a.handler, a.input = handler, &input{ // the requests below are not valid
+			prepare: func(*operation, http.ResponseWriter, *http.Request) error { return nil }, explain: func(*operation, error) error { return nil },
+		}
+	}
 	b.checkAPI = func(h http.Handler) http.Handler { return h } // the handler above does not follow the documents
-	mayUse := map[audit.Role]string{                            // by required role
+	mayUse := map[caller.Role]string{                           // by required role
 		noRole: "viewer publisher operator admin", anyRole: "viewer publisher operator admin",
-		audit.Viewer: "viewer operator admin", audit.Publisher: "publisher operator admin", audit.Operator: "operator admin", audit.Admin: "admin",
+		caller.Viewer: "viewer operator admin", caller.Publisher: "publisher operator admin", caller.Operator: "operator admin", caller.Admin: "admin",
 	}
 	for _, op := range publicOperations() {
-		for _, role := range audit.Roles {
+		for _, role := range caller.Roles {
 			for _, k := range []Kind{Dashboard, API} {
 				own := op.api == "lacewing" || op.api == "node"
 				if k == API && (op.api == "node" || op.dashboard || own && op.segments[0].text == "login") {
@@ -152,7 +157,7 @@ func TestUndeclaredRoleDeniesEverybody(t *testing.T) {
 	b := newBench(t)
 	for _, op := range []*operation{{id: "missing"}, {id: "misspelled", policy: policy{role: "Admin"}}, {id: "not open", policy: policy{role: noRole}}, {id: "open", open: true}} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
-		b.server.guard(call{match{op: op}, "v3", controlActor(r)}, w, r, func(http.ResponseWriter, *http.Request) { t.Errorf("%s: the handler ran", op.id) })
+		b.server.guard(call{match: match{op: op}, api: b.api("v3"), actor: controlActor(r)}, w, r, func(http.ResponseWriter, *http.Request) { t.Errorf("%s: the handler ran", op.id) })
 		if w.Code != http.StatusForbidden {
 			t.Errorf("%s: got %d, want 403", op.id, w.Code)
 		}
@@ -200,7 +205,7 @@ func BenchmarkGuard(b *testing.B) {
 	m, _ := operationsV3().find(r.Method, r.URL.Path)
 	b.ReportAllocs()
 	for b.Loop() {
-		s.guard(call{m, "v3", from(r, s.o.Admin.UserActor("admin"))}, w, r, func(http.ResponseWriter, *http.Request) {})
+		s.guard(call{match: m, api: s.apis[1], actor: from(r, s.o.Admin.Accounts.UserActor("admin"))}, w, r, func(http.ResponseWriter, *http.Request) {})
 	}
 }
 

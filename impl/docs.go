@@ -15,24 +15,19 @@ import (
 	"time"
 
 	"github.com/swaggest/swgui/v5/static"
-
-	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
 // docsBase is the path of the API documentation pages.
 const docsBase = "/api-docs/"
 
-// Docs serves the OpenAPI documents and Swagger UI. It needs neither internet access nor credentials.
+// docs serves the OpenAPI documents and Swagger UI. It needs neither internet access nor credentials.
 //
-//	/api-docs/                                          Swagger UI, with a selector for all documents
-//	/api-docs/{v2,v3,v3-code,lacewing,node}.{json,yaml} each document under a fixed name
-//	/api/v2/openapi.{json,yaml}                         REST API v2
-//	/api/v3/openapi.{json,yaml}                         REST API v3, in the configured dialect
-//	/api/lacewing/v1/openapi.{json,yaml}                the Lacewing API
-//	/api/node/openapi.{json,yaml}                       the node API
-type Docs struct {
-	dialect func() openapi.Document
-	files   map[string]func() docFile // by path; /api/v3/openapi.* is resolved for each request
+//	/api-docs/                    Swagger UI, with a selector for all documents
+//	/api-docs/NAME.{json,yaml}    each document under a fixed name
+//	PREFIX/openapi.{json,yaml}    the current document of each API
+type docs struct {
+	apis  []*restAPI
+	files map[string]func() docFile // by path
 }
 
 // docFile is a static file, ready to be served.
@@ -58,16 +53,14 @@ func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 }
 
-// listedDocs are the documents that Swagger UI offers, in display order.
-var listedDocs = append(slices.Clone(openapi.Documents), openapi.Lacewing, openapi.Node)
-
-// NewDocs returns a Docs that prepares each file on first use. It calls dialect for each request to find the v3
-// document of the configured dialect.
-func NewDocs(dialect func() openapi.Document) *Docs {
-	d := &Docs{dialect: dialect, files: make(map[string]func() docFile)}
-	for _, doc := range listedDocs {
-		d.files[docsBase+string(doc)+".json"] = once("application/json", doc.JSON)
-		d.files[docsBase+string(doc)+".yaml"] = once("application/yaml", func() ([]byte, error) { return doc.YAML(), nil })
+// newDocs returns the documentation of the APIs. Each file is prepared on first use.
+func newDocs(apis []*restAPI) *docs {
+	d := &docs{apis: apis, files: make(map[string]func() docFile)}
+	for _, a := range apis {
+		for _, doc := range a.documents {
+			d.files[docsBase+string(doc.Document)+".json"] = once("application/json", doc.JSON)
+			d.files[docsBase+string(doc.Document)+".yaml"] = once("application/yaml", func() ([]byte, error) { return doc.YAML(), nil })
+		}
 	}
 	d.files[docsBase] = once(htmlType, func() ([]byte, error) { return []byte(page), nil })
 	d.files[docsBase+"swagger-ui.css"] = once("text/css; charset=utf-8", asset("swagger-ui.css"))
@@ -116,23 +109,22 @@ func asset(name string) func() ([]byte, error) {
 }
 
 // canonicalPath maps a request path to its key in d.files.
-func (d *Docs) canonicalPath(path string) string {
-	switch path {
-	case "/api/v2/openapi.json", "/api/v2/openapi.yaml":
-		return docsBase + string(openapi.V2) + path[len(path)-5:]
-	case "/api/v3/openapi.json", "/api/v3/openapi.yaml":
-		return docsBase + string(d.dialect()) + path[len(path)-5:]
-	case "/api/lacewing/v1/openapi.json", "/api/lacewing/v1/openapi.yaml":
-		return docsBase + string(openapi.Lacewing) + path[len(path)-5:]
-	case "/api/node/openapi.json", "/api/node/openapi.yaml":
-		return docsBase + string(openapi.Node) + path[len(path)-5:]
+func (d *docs) canonicalPath(path string) string {
+	prefix, format, ok := strings.Cut(path, "/openapi.")
+	i := slices.IndexFunc(d.apis, func(a *restAPI) bool { return a.prefix == prefix })
+	if !ok || i < 0 {
+		return path
 	}
-	return path
+	doc := d.apis[i].documents[0].Document
+	if d.apis[i].documentOf != nil {
+		doc = d.apis[i].documentOf()
+	}
+	return docsBase + string(doc) + "." + format
 }
 
 // Serves reports whether the request is for an OpenAPI document or a documentation page. It is called before
 // authentication.
-func (d *Docs) Serves(r *http.Request) bool {
+func (d *docs) Serves(r *http.Request) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
 	}
@@ -146,7 +138,7 @@ func (d *Docs) Serves(r *http.Request) bool {
 }
 
 // ServeHTTP handles a request for which Serves returned true.
-func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (d *docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
@@ -175,21 +167,20 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // script returns the JavaScript that starts Swagger UI. The v3 document of the configured dialect is listed first.
-func (d *Docs) script() []byte {
+func (d *docs) script() []byte {
 	type entry struct {
 		URL  string `json:"url"`
 		Name string `json:"name"`
 	}
-	names := map[openapi.Document]string{
-		openapi.V2: "REST API v2", openapi.V3Items: "REST API v3, items dialect", openapi.V3Code: "REST API v3, code dialect",
-		openapi.Lacewing: "Lacewing API",
-		openapi.Node:     "Node API (dashboard listener)",
-	}
-	active := d.dialect()
-	entries := []entry{{docsBase + string(active) + ".yaml", names[active] + " (active)"}}
-	for _, doc := range listedDocs {
-		if doc != active {
-			entries = append(entries, entry{docsBase + string(doc) + ".yaml", names[doc]})
+	var entries []entry
+	for _, a := range d.apis {
+		for _, doc := range a.documents {
+			e := entry{docsBase + string(doc.Document) + ".yaml", doc.title}
+			if a.documentOf != nil && a.documentOf() == doc.Document {
+				entries = slices.Insert(entries, 0, entry{e.URL, e.Name + " (active)"})
+			} else {
+				entries = append(entries, e)
+			}
 		}
 	}
 	urls, err := json.Marshal(entries)

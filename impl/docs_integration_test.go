@@ -17,7 +17,7 @@ import (
 func TestPagesOfferABanThatHolds(t *testing.T) {
 	testkit.Program(t, "node")
 	dialect := openapi.V3Items
-	_, script := fetch(t, newDocs(t, &dialect).URL+"/api-docs/documents.js")
+	_, script := fetch(t, serveDocs(t, &dialect).URL+"/api-docs/documents.js")
 	sample := map[string]string{}
 	for _, doc := range []openapi.Document{openapi.V3Items, openapi.V3Code} {
 		sample["http://host/api-docs/"+string(doc)+".yaml"] = string(doc.YAML())
@@ -55,7 +55,7 @@ console.log(JSON.stringify(out));`)
 func TestPagesUnderAPathPrefix(t *testing.T) {
 	testkit.Program(t, "node")
 	dialect := openapi.V3Items
-	_, script := fetch(t, newDocs(t, &dialect).URL+"/api-docs/documents.js")
+	_, script := fetch(t, serveDocs(t, &dialect).URL+"/api-docs/documents.js")
 	c := exec.Command("node", "-")
 	c.Stdin = strings.NewReader(`const window = {}, location = new URL("http://host/broker/api-docs/"); let options;
 const SwaggerUIBundle = Object.assign((o) => { options = o }, {presets: {}}), SwaggerUIStandalonePreset = 0;

@@ -12,9 +12,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-func newDocs(t *testing.T, dialect *openapi.Document) *httptest.Server {
+func serveDocs(t *testing.T, dialect *openapi.Document) *httptest.Server {
 	t.Helper()
-	docs := NewDocs(func() openapi.Document { return *dialect })
+	b := newBench(t)
+	b.api("v3").documentOf = func() openapi.Document { return *dialect }
+	docs := b.server.docs
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !docs.Serves(r) {
 			w.WriteHeader(http.StatusTeapot)
@@ -42,7 +44,7 @@ func fetch(t *testing.T, url string) (*http.Response, string) {
 
 func TestDocsServeEveryDocument(t *testing.T) {
 	dialect := openapi.V3Items
-	s := newDocs(t, &dialect)
+	s := serveDocs(t, &dialect)
 	paths := []struct{ path, title string }{
 		{"/api-docs/v2", "Lacewing REST API v2"}, {"/api-docs/v3", "Lacewing REST API v3"},
 		{"/api-docs/v3-code", "Lacewing REST API v3, code dialect"}, {"/api-docs/node", "Lacewing node API"},
@@ -82,7 +84,7 @@ var external = regexp.MustCompile(`(https?:)?//[a-z]`)
 
 func TestDocsPageIsOffline(t *testing.T) {
 	dialect := openapi.V3Items
-	s := newDocs(t, &dialect)
+	s := serveDocs(t, &dialect)
 	resp, body := fetch(t, s.URL+"/api-docs")
 	if resp.Request.URL.Path != "/api-docs/" || resp.StatusCode != http.StatusOK {
 		t.Fatalf("got %s %d", resp.Request.URL.Path, resp.StatusCode)
@@ -120,7 +122,7 @@ func TestDocsPageIsOffline(t *testing.T) {
 
 func TestDocsLeaveOtherRequestsAlone(t *testing.T) {
 	dialect := openapi.V3Items
-	s := newDocs(t, &dialect)
+	s := serveDocs(t, &dialect)
 	for _, path := range []string{"/", "/api/v2/", "/api/v3/openapi.txt", "/api-docs/../v2.yaml", "/api-docs/swagger-ui.js", "/api/v3/nodes"} {
 		if resp, _ := fetch(t, s.URL+path); resp.StatusCode != http.StatusTeapot {
 			t.Errorf("%s: status %d", path, resp.StatusCode)
@@ -138,7 +140,7 @@ func TestDocsLeaveOtherRequestsAlone(t *testing.T) {
 
 func TestDocsAreNotSentTwice(t *testing.T) {
 	dialect := openapi.V3Items
-	s := newDocs(t, &dialect)
+	s := serveDocs(t, &dialect)
 	for _, encoding := range []string{"", "gzip"} {
 		req, err := http.NewRequest(http.MethodGet, s.URL+"/api/v2/openapi.json", nil)
 		if err != nil {

@@ -20,7 +20,7 @@ func FuzzFindOperation(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	versions := []*operations{newOperations(doc2, "/api/v2", false), newOperations(doc3, "/api/v3", true)}
+	versions := []*operations{newOperations(doc2, "/api/v2", widePaths), newOperations(doc3, "/api/v3", collapsedPaths)}
 	for _, seed := range []string{
 		"clients/a", "routes//a/+/%23", "connections/a/acl/b/acl/c", "nodes/n/clients/%2F", "node//sessions/", "%", "%2525", "{topic}",
 		"nodes/plugins/plugins/x", "banned/%7Bnode%7D", "connections/%00/acl/%ff", "////", "users/.././x", "nodes/n%2Fm/metrics",

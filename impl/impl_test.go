@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,8 +20,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
-	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/openapi/openapitest"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -44,14 +51,14 @@ type states struct {
 	b *bench
 }
 
-func newBench(t testing.TB, settings ...string) *bench {
+func newBench(t testing.TB, keys ...string) *bench {
 	t.Helper()
 	b := &bench{checkAPI: openapitest.Middleware(t)}
 	table, err := config.NewTable(config.Core())
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := config.Load(table, config.LoadOptions{Set: settings})
+	cfg, err := config.Load(table, config.LoadOptions{Set: keys})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,29 +77,29 @@ func newBench(t testing.TB, settings ...string) *bench {
 	t.Cleanup(func() { _ = b.engine.Close(context.Background()) }) // nothing to drain
 	logger := slog.New(slog.NewTextHandler(&b.logged, nil))
 	set := plugins.NewSet(plugins.Options{Node: "emqx@127.0.0.1", Engine: b.engine, Store: b.store, Logger: logger, States: states{b: b}})
-	queries := admin.Queries{}
-	monitor, err := diagnosis.New(diagnosis.Options{
-		Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Logger: logger,
-		Certificates: func() map[string]time.Time { return map[string]time.Time{"mqtt:ssl external": time.Unix(2e9, 0)} },
-	}, queries)
-	if err != nil {
-		t.Fatal(err)
+	c := admin.NewCluster(admin.NewLocal(admin.LocalOptions{
+		Name: "emqx@127.0.0.1", ID: b.store.NodeID(), Engine: b.engine, Plugins: set, Config: b.cfg.Load, Started: time.Now(),
+		Reconfigure: func(context.Context) error { return nil },
+	}), nil, b.store, logger)
+	all := &services.Set{
+		Cluster: c, Accounts: accounts.New(c), Audit: auditlog.New(c, ""), Access: access.New(c, nil), Nodes: nodes.New(c, nil, nil), Settings: settings.New(c, nil),
 	}
-	service := admin.New(admin.Options{
-		Local: admin.NewLocal(admin.LocalOptions{
-			Name: "emqx@127.0.0.1", ID: b.store.NodeID(), Engine: b.engine, Plugins: set, Config: b.cfg.Load, Started: time.Now(), Queries: queries,
-			Reconfigure: func(context.Context) error { return nil },
-		}),
-		Store: b.store, Config: b.cfg.Load, Logger: logger,
-	})
-	monitor.Join(service)
-	b.server, err = New(Options{Admin: service, Config: b.cfg.Load, Logger: logger,
-		Lacewing: lacewing.New(lacewing.Options{Admin: service, Monitor: monitor, Logger: logger}), Ready: func() error { return b.ready }, Changes: func() error { return b.changes },
+	all.Monitor = diagnosis.New(diagnosis.Options{
+		Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Logger: logger, DefaultPassword: all.Accounts.DefaultPassword,
+		Certificates: func() map[string]time.Time { return map[string]time.Time{"mqtt:ssl external": time.Unix(2e9, 0)} },
+	}, c)
+	all.Clients = clients.New(c, all.Monitor, all.Access)
+	b.server, err = New(Options{Admin: all, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready }, Changes: func() error { return b.changes },
 		Sync: func(context.Context) bool { return !b.behind }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
+}
+
+// api returns a row of the table of APIs.
+func (b *bench) api(name string) *restAPI {
+	return b.server.apis[slices.IndexFunc(b.server.apis, func(a *restAPI) bool { return a.name == name })]
 }
 
 // ask sends a request from an address to a listener of a kind.
@@ -280,16 +287,12 @@ func TestNoLeader(t *testing.T) {
 func TestPanicsAreAnswered(t *testing.T) {
 	b := newBench(t)
 	for _, tt := range []struct {
-		number int
+		api    string
 		path   string
 		status int
 		body   string
-	}{{2, "/api/v2/users", 404, ""}, {3, "/api/v3/users/", 500, "Internal Error"}} {
-		for _, v := range b.server.versions {
-			if v.number == tt.number {
-				v.router = nil // the next request that gets so far panics
-			}
-		}
+	}{{"v2", "/api/v2/users", 404, ""}, {"v3", "/api/v3/users/", 500, "Internal Error"}} {
+		b.api(tt.api).handler = nil // the next request that gets so far panics
 		w := b.ask(Dashboard, near, "GET", tt.path, "", "admin", "public")
 		if w.Code != tt.status || w.Body.String() != tt.body || w.Header().Get("Content-Type") != "text/plain" {
 			t.Errorf("%s: got %d %q %q, want %d %q", tt.path, w.Code, w.Body, w.Header().Get("Content-Type"), tt.status, tt.body)

@@ -41,10 +41,10 @@ func newCounts() counts {
 	}
 }
 
-func (c *counts) add(v *version, status int, took time.Duration) {
+func (c *counts) add(a *restAPI, status int, took time.Duration) {
 	api := "other"
-	if v != nil {
-		api = "v" + strconv.Itoa(v.number)
+	if a != nil && a.compatible {
+		api = a.name
 	}
 	c.requests.WithLabelValues(api, strconv.Itoa(status)).Inc()
 	c.seconds.WithLabelValues(api).Observe(took.Seconds())
@@ -89,7 +89,7 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help(name), nil, nil), kind, v)
 	}
 	_ = c.broker(ctx, send) // on an error, export what could be read
-	if st, err := c.s.o.Admin.Storage(ctx); err == nil {
+	if st, err := c.s.o.Admin.Nodes.Storage(ctx); err == nil {
 		c.store(ch, st)
 	}
 	if c.s.o.Metrics != nil {
@@ -101,11 +101,11 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(f.Name, f.Help, nil, f.Labels), kind, f.Value)
 		}
 	}
-	if g, err := diagnosis.ReadGauges(ctx, c.s.o.Admin); err == nil {
+	if g, err := c.s.o.Admin.Monitor.Gauges(ctx); err == nil {
 		exportHealth(ch, g)
-		exportReplication(ch, c.s.o.Admin.NodeName(), g.Replication)
+		exportReplication(ch, c.s.o.Admin.Cluster.NodeName(), g.Replication)
 	}
-	raft := c.s.o.Admin.Raft()
+	raft := c.s.o.Admin.Nodes.Raft()
 	send(prometheus.GaugeValue, "lacewing_raft_leader", flag(raft.Leads))
 	send(prometheus.GaugeValue, "lacewing_raft_has_leader", flag(raft.HasLeader))
 	send(prometheus.CounterValue, "lacewing_http_logins_failed_total", float64(c.s.counts.loginsFailed.Load()))
@@ -135,7 +135,7 @@ func exportHealth(ch chan<- prometheus.Metric, g diagnosis.Gauges) {
 
 // broker calls send for each metric that has an EMQ X name.
 func (c *brokerCollector) broker(ctx context.Context, send func(kind prometheus.ValueType, name string, v float64)) error {
-	m, err := c.s.o.Admin.Metrics(ctx, "")
+	m, err := c.s.o.Admin.Nodes.Metrics(ctx, "")
 	if err == nil {
 		for name, v := range m {
 			kind := prometheus.CounterValue
@@ -147,7 +147,7 @@ func (c *brokerCollector) broker(ctx context.Context, send func(kind prometheus.
 		send(prometheus.CounterValue, "emqx_message_forward", float64(m["messages/forward"]))
 		send(prometheus.CounterValue, "emqx_message_expired", float64(m["messages/expired"]))
 	}
-	g, failed := c.s.o.Admin.Stats(ctx, "")
+	g, failed := c.s.o.Admin.Nodes.Stats(ctx, "")
 	if failed == nil {
 		for name, v := range g {
 			send(prometheus.GaugeValue, brokerName(name), float64(v))

@@ -3,6 +3,7 @@ package impl
 import (
 	"iter"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -36,16 +37,26 @@ type segment struct {
 	wide bool
 }
 
-// operations holds the operations of one API version by method, longest literal first.
+// operations holds the operations of one API by method, longest literal first.
 type operations struct {
 	prefix   string // "/api/v2"
 	byMethod map[string][]*operation
-	// collapse treats repeated slashes between literals as one, as v3 does.
-	collapse bool
+	style    pathStyle
 }
 
+// pathStyle says how an API treats the slashes of a path.
+type pathStyle uint8
+
+const (
+	exactPaths     pathStyle = iota // each parameter is one segment
+	widePaths                       // a parameter other than a node name may contain slashes
+	collapsedPaths                  // likewise, and repeated slashes between literals count as one
+)
+
 // checksPassword reports whether the operation reveals if a password is correct, and so must be rate limited.
-func (op *operation) checksPassword() bool { return op.open || op.id == "change_pwd" }
+func (op *operation) checksPassword() bool {
+	return op.open && op.route.Method != http.MethodGet || op.id == "change_pwd"
+}
 
 // match is an operation with the values of its path parameters, percent-decoded
 // exactly once.
@@ -55,14 +66,14 @@ type match struct {
 }
 
 // newOperations indexes the operations of an OpenAPI document that is served under prefix.
-func newOperations(doc *openapi3.T, prefix string, collapse bool) *operations {
-	ops := &operations{prefix: prefix, byMethod: make(map[string][]*operation), collapse: collapse}
+func newOperations(doc *openapi3.T, prefix string, style pathStyle) *operations {
+	ops := &operations{prefix: prefix, byMethod: make(map[string][]*operation), style: style}
 	for path, item := range doc.Paths.Map() {
 		path = strings.TrimPrefix(path, prefix)
 		for method, o := range item.Operations() {
 			op := &operation{
 				id:       o.OperationID,
-				segments: template(path),
+				segments: template(path, style),
 				policy:   policyOf(method, o),
 				route: &routers.Route{
 					Spec: doc, Path: path, PathItem: item, Method: method, Operation: o,
@@ -115,12 +126,12 @@ func (o *operations) paths() iter.Seq[string] {
 	return slices.Values(slices.Sorted(maps.Keys(all)))
 }
 
-func template(path string) []segment {
+func template(path string, style pathStyle) []segment {
 	var out []segment
 	for part := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
 		name, param := strings.CutPrefix(part, "{")
 		name = strings.TrimSuffix(name, "}")
-		out = append(out, segment{text: name, param: param, wide: param && name != "node" && name != "node_name"})
+		out = append(out, segment{text: name, param: param, wide: param && style != exactPaths && name != "node" && name != "node_name"})
 	}
 	return out
 }
@@ -144,10 +155,10 @@ func (o *operations) find(method, escaped string) (match, bool) {
 	return match{}, false
 }
 
-// matchSegments matches the rest of a template against the rest of a path. With collapse, repeated slashes count as one
+// matchSegments matches the rest of a template against the rest of a path. With collapsedPaths, repeated slashes count as one
 // before a literal, a node name or the end of the path. Elsewhere they belong to the client ID or topic.
 func (o *operations) matchSegments(segments []segment, parts []string, params map[string]string) (map[string]string, bool) {
-	for o.collapse && len(parts) > 0 && parts[0] == "" && (len(segments) == 0 || !segments[0].wide) {
+	for o.style == collapsedPaths && len(parts) > 0 && parts[0] == "" && (len(segments) == 0 || !segments[0].wide) {
 		parts = parts[1:]
 	}
 	if len(segments) == 0 {

@@ -17,7 +17,7 @@ func TestFindOperation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v2, v3 := newOperations(doc2, "/api/v2", false), newOperations(doc3, "/api/v3", true)
+	v2, v3 := newOperations(doc2, "/api/v2", widePaths), newOperations(doc3, "/api/v3", collapsedPaths)
 	const node = "emqx@127.0.0.1"
 	type params = map[string]string
 	for _, tt := range []struct {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
-	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
 // page serves the paths outside the APIs: the console, health checks and metrics.
@@ -27,7 +27,7 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 			return
 		case "/status":
 			// Clients look for the word "running". The application name before it follows the prefix of the node name.
-			name, app := s.o.Admin.NodeName(), "emqx"
+			name, app := s.o.Admin.Cluster.NodeName(), "emqx"
 			if strings.HasPrefix(name, "emq@") {
 				app = "emqttd"
 			}
@@ -62,7 +62,7 @@ func writeReady(w http.ResponseWriter, err error) {
 }
 
 // scrapeMetrics stands for /metrics, which is in no OpenAPI document.
-var scrapeMetrics = &operation{id: "scrape_metrics", policy: policy{role: audit.Viewer}}
+var scrapeMetrics = &operation{id: "scrape_metrics", policy: policy{role: caller.Viewer}}
 
 // authorizeMetrics accepts requests from localhost, and from admin users and API keys that may read. For any other
 // request it writes the error response and returns false.
@@ -71,8 +71,8 @@ func (s *Server) authorizeMetrics(k Kind, w http.ResponseWriter, r *http.Request
 		return true
 	}
 	c := call{match: match{op: scrapeMetrics}}
-	if id, secret, ok := r.BasicAuth(); ok && s.failed.wait(remote(r), time.Now()) == 0 && s.o.Admin.CheckApp(id, secret) {
-		c.actor = s.o.Admin.AppActor(id)
+	if id, secret, ok := r.BasicAuth(); ok && s.failed.wait(remote(r), time.Now()) == 0 && s.o.Admin.Accounts.CheckApp(id, secret) {
+		c.actor = s.o.Admin.Accounts.AppActor(id)
 	} else if c.actor, ok = s.authenticateUser(w, r, nil); !ok {
 		return false
 	}

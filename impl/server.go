@@ -1,10 +1,9 @@
-// Package impl is the HTTP server of a node. It combines authentication, request validation, the generated servers of
-// REST API v2 and v3, the console, health checks and metrics.
+// Package impl is the HTTP server of a node. It serves the APIs of the table in apis.go, the console, health checks and
+// metrics.
 //
-// A request passes through these stages in order: public paths, authentication, operation lookup, the role check and
-// audit log, path rewriting, validation against the embedded OpenAPI document, the strict handler of its API version,
-// and the response envelope. An error at any stage is reported in the format of that API version, never in a
-// library's format.
+// A request to any API passes through the stages of pipeline.go in order: operation lookup, authentication, the role check
+// and audit log, path rewriting, validation against the embedded OpenAPI document, and the API's adapter. An error at any
+// stage is reported in the format of that API, never in a library's format.
 package impl
 
 import (
@@ -20,11 +19,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/ruleadmin"
-	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
-	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
 // Kind is the purpose of a listener, which determines who may use it.
@@ -65,7 +61,7 @@ const endedHeader = "X-Ban-Ended"
 
 // Options configure a [Server]. Admin and Config are required.
 type Options struct {
-	Admin  *admin.Service
+	Admin  *services.Set
 	Config func() *config.Config
 	Logger *slog.Logger
 	// Ready returns nil if the node accepts MQTT clients, and otherwise the reason why it does not.
@@ -80,13 +76,9 @@ type Options struct {
 	// OneListener reports whether the node has no dashboard listener. Dashboard operations are then served to admin
 	// users on the API listener.
 	OneListener func() bool
-	// Private holds the handlers of the node API by path prefix, such as "/api/node/". They get only the operations of
-	// openapi/node.yaml, from admin users on dashboard listeners and without credentials on control listeners.
-	Private map[string]http.Handler
-	// Lacewing serves the Lacewing API to callers that may use v3 on the listener.
-	Lacewing http.Handler
-	// Rules serves the rule operations of v3.
-	Rules *ruleadmin.Service
+	// NodeAPI serves the operations of openapi/node.yaml, to admin users on dashboard listeners and without credentials on
+	// control listeners.
+	NodeAPI http.Handler
 	// Console holds the console's static files, including index.html. It may be nil.
 	Console fs.FS
 	// MQTT handles the WebSocket connections of the console's MQTT client. It may be nil.
@@ -101,8 +93,8 @@ type Options struct {
 type Server struct {
 	o        Options
 	log      *slog.Logger
-	versions []*version
-	docs     *Docs
+	apis     []*restAPI
+	docs     *docs
 	console  console
 	metrics  http.Handler
 	broker   *brokerCollector
@@ -140,8 +132,8 @@ func New(o Options) (*Server, error) {
 	if o.Metrics != nil {
 		s.o.Metrics = func() []Metric { return append(o.Metrics(), s.accessMetrics()...) }
 	}
-	s.versions = []*version{s.newV2(), s.newV3()}
-	s.docs = NewDocs(s.document)
+	s.apis = s.newAPIs()
+	s.docs = newDocs(s.apis)
 	var err error
 	if s.console, err = newConsole(o.Console); err != nil {
 		return nil, err
@@ -156,7 +148,7 @@ func (s *Server) Handler(k Kind) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
 		a := &statusRecorder{ResponseWriter: w}
-		v := s.versionOf(r)
+		api := s.apiOf(k, r)
 		defer func() {
 			if fault := recover(); fault != nil {
 				if fault == http.ErrAbortHandler {
@@ -166,50 +158,31 @@ func (s *Server) Handler(k Kind) http.Handler {
 				if a.status != 0 {
 					panic(http.ErrAbortHandler) // a partial response must not look complete
 				}
-				s.refuse(a, v, fail(admin.Internal))
+				s.refuse(a, api, fail(admin.Internal))
 			}
-			s.counts.add(v, a.status, time.Since(start))
+			s.counts.add(api, a.status, time.Since(start))
 		}()
 		_ = http.NewResponseController(w).SetReadDeadline(start.Add(bodyTimeout)) // only test writers lack deadlines
-		s.serve(k, v, a, r)
+		s.serve(k, api, a, r)
 	})
 }
 
 // serve dispatches a request to an API or a page.
-func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Request) {
+func (s *Server) serve(k Kind, api *restAPI, w http.ResponseWriter, r *http.Request) {
 	ctx := admin.WithOrigin(r.Context(), origin(r))
 	r = r.WithContext(ctx)
 	if s.docs.Serves(r) {
 		s.docs.ServeHTTP(w, r)
 		return
 	}
-	if _, _, named := r.BasicAuth(); v == nil && named && !s.caughtUp.Load() {
+	if api != nil {
+		s.serveAPI(api, k, w, r)
+		return
+	}
+	if _, _, named := r.BasicAuth(); named && !s.caughtUp.Load() {
 		s.catchUp(ctx) // credentials are part of the metadata
 	}
-	for prefix, h := range s.o.Private {
-		if k != API && strings.HasPrefix(r.URL.Path, prefix) {
-			s.serveNode(k, h, w, r)
-			return
-		}
-	}
-	own := s.o.Lacewing != nil && strings.HasPrefix(r.URL.Path, lacewing.Path+"/")
-	if v == nil && !own {
-		s.page(k, w, r)
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	// Catch up before authenticating, because credentials are part of the metadata.
-	if !s.catchUp(ctx) {
-		w.Header().Set(staleHeader, "true")
-	}
-	ctx, omitted := admin.WithAbsent(ctx)
-	w, r = &partialWriter{w, omitted}, r.WithContext(ctx)
-	if own {
-		s.serveLacewing(k, w, r)
-		return
-	}
-	v.serve(k, w, r)
+	s.page(k, w, r)
 }
 
 // catchUp brings the local metadata up to date and reports whether it succeeded.
@@ -245,25 +218,6 @@ func (p *partialWriter) WriteHeader(status int) {
 
 // Unwrap gives [http.ResponseController] access to the underlying writer.
 func (p *partialWriter) Unwrap() http.ResponseWriter { return p.ResponseWriter }
-
-// document returns the v3 OpenAPI document of the configured dialect.
-func (s *Server) document() openapi.Document {
-	if s.dialect() == v3.Coded {
-		return openapi.V3Code
-	}
-	return openapi.V3Items
-}
-
-// versionOf returns the API version that the request path belongs to, or nil.
-func (s *Server) versionOf(r *http.Request) *version {
-	path := r.URL.EscapedPath()
-	for _, v := range s.versions {
-		if rest, ok := strings.CutPrefix(path, v.prefix); ok && (rest == "" || rest[0] == '/') {
-			return v
-		}
-	}
-	return nil
-}
 
 // statusRecorder records the status code of a response.
 type statusRecorder struct {

@@ -2,20 +2,18 @@ package impl
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
+
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -25,51 +23,92 @@ var noDeadline time.Time
 // pageParams are the paging parameters of both API versions. An invalid one has its own error response.
 var pageParams = []string{"curr_page", "page_size", "_page", "_limit"}
 
-var filterOptions = &openapi3filter.Options{
-	MultiError:          true, // a missing field takes precedence over an invalid one
-	AuthenticationFunc:  openapi3filter.NoopAuthenticationFunc,
-	SkipSettingDefaults: true,
-	KeepValidatedValue:  true, // field names are case-sensitive
+// input is the way in which an API reads and validates requests.
+type input struct {
+	// prepare brings the query and the body into the form that the document describes.
+	prepare func(op *operation, w http.ResponseWriter, r *http.Request) error
+	options openapi3filter.Options
+	// explain turns the validator's error into the API's.
+	explain func(op *operation, err error) error
+	merge   bool // the query and the body form one set of parameters
 }
 
-type matchKey struct{}
-
-// matched returns the operation of a request.
-func matched(ctx context.Context) match {
-	m, _ := ctx.Value(matchKey{}).(match)
-	return m
+// rejection is an error that [errorFormat.reject] reports.
+type rejection struct {
+	status  int
+	message string
 }
 
-// validated checks a request against the OpenAPI document and returns it in the form that the generated server expects.
-func (v *version) validated(m match, r *http.Request, body []byte) (*http.Request, error) {
-	ctx := context.WithValue(r.Context(), matchKey{}, m)
-	r = r.Clone(ctx)
-	r.URL.Path, r.URL.RawPath = v.ops().rewritten(m)
-	query := r.URL.Query()
-	var err error
-	if m.op.body != nil {
-		if body, err = v.parameters(m.op, query, body); err != nil {
-			return nil, err
-		}
-		body = openapi.NormalizeIntegers(body)
-		r.Header.Set("Content-Type", "application/json") // the client's Content-Type is ignored
-		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	} else {
-		r.Body, r.ContentLength = http.NoBody, 0
+func (r *rejection) Error() string { return r.message }
+
+// validate checks a request against the OpenAPI document, and leaves it in the form that the generated server expects.
+func (in *input) validate(m match, w http.ResponseWriter, r *http.Request) error {
+	if err := in.prepare(m.op, w, r); err != nil {
+		return err
 	}
-	r.URL.RawQuery = query.Encode()
-	err = openapi3filter.ValidateRequest(ctx, &openapi3filter.RequestValidationInput{
-		Request: r, PathParams: m.params, QueryParams: query, Route: m.op.route, Options: filterOptions,
-	})
+	checked, options := r, in.options
+	options.AuthenticationFunc = openapi3filter.NoopAuthenticationFunc
+	if m.op.body == nil || options.ExcludeRequestBody {
+		// The body may be a large file, which its handler reads. The validator would buffer it even without checking it.
+		checked, options.ExcludeRequestBody = r.WithContext(r.Context()), true
+		checked.Body = http.NoBody
+	}
+	err := openapi3filter.ValidateRequest(r.Context(), &openapi3filter.RequestValidationInput{Request: checked, PathParams: m.params, Route: m.op.route, Options: &options})
 	if err != nil {
-		return nil, violation(m.op, err)
+		return in.explain(m.op, err)
 	}
-	return r, nil
+	return nil
+}
+
+// emqInput reads requests as leniently as EMQ does. mergedInput also accepts the fields of a body in the query.
+var emqInput, mergedInput = newEMQInput(false), newEMQInput(true)
+
+func newEMQInput(merge bool) *input {
+	return &input{
+		merge: merge, explain: violation,
+		prepare: func(op *operation, w http.ResponseWriter, r *http.Request) error { return prepareEMQ(op, w, r, merge) },
+		options: openapi3filter.Options{
+			MultiError:          true, // a missing field takes precedence over an invalid one
+			SkipSettingDefaults: true,
+			KeepValidatedValue:  true, // field names are case-sensitive
+		},
+	}
+}
+
+func prepareEMQ(op *operation, w http.ResponseWriter, r *http.Request, merge bool) error {
+	body, err := readBody(w, r, op)
+	if err != nil {
+		w.Header().Set("Connection", "close")
+		if _, large := errors.AsType[*http.MaxBytesError](err); large {
+			return &rejection{status: http.StatusRequestEntityTooLarge}
+		}
+		return &rejection{status: http.StatusRequestTimeout}
+	}
+	query := r.URL.Query()
+	r.URL.RawQuery = query.Encode()
+	if op.body == nil {
+		r.Body, r.ContentLength = http.NoBody, 0
+		return nil
+	}
+	if !merge {
+		query = nil
+	}
+	if body, err = parameters(op, query, body); err != nil {
+		return err
+	}
+	setJSONBody(r, openapi.NormalizeIntegers(body))
+	return nil
+}
+
+// setJSONBody replaces the body of a request. The client's Content-Type is ignored, because curl -d declares a form.
+func setJSONBody(r *http.Request, body []byte) {
+	r.Header.Set("Content-Type", "application/json")
+	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 }
 
 // parameters builds the JSON body to validate from what the client sent. An empty body counts as {}, and so does any
-// other JSON value where an object is expected. In v3, query parameters are merged into the body and take precedence.
-func (v *version) parameters(op *operation, query url.Values, body []byte) ([]byte, error) {
+// other JSON value where an object is expected. The query parameters are merged into the body and take precedence.
+func parameters(op *operation, query url.Values, body []byte) ([]byte, error) {
 	object := op.body.Type == nil || op.body.Type.Is(openapi3.TypeObject)
 	if len(bytes.TrimSpace(body)) == 0 {
 		body = []byte("{}")
@@ -86,9 +125,6 @@ func (v *version) parameters(op *operation, query url.Values, body []byte) ([]by
 	var members map[string]json.RawMessage
 	if json.Unmarshal(body, &members) != nil || members == nil {
 		body, members = []byte("{}"), make(map[string]json.RawMessage)
-	}
-	if !v.merge {
-		return body, nil
 	}
 	changed := false
 	for name, schema := range op.body.Properties {
@@ -113,76 +149,21 @@ func asJSON(text string, schema *openapi3.Schema) json.RawMessage {
 	return quoted
 }
 
-// violation returns the most significant validation error: an invalid page, then a missing parameter, then an invalid
-// value.
-func violation(op *operation, err error) error {
-	var worst *admin.Error
-	each(err, func(re *openapi3filter.RequestError) {
-		found := classify(op, re)
-		if worst == nil || rank(found.Kind) < rank(worst.Kind) {
-			worst = found
-		}
-	})
-	if worst == nil {
-		return fmt.Errorf("validate request: %w", err)
+// readBody reads a request body up to its size limit, which is lower for operations that need no credentials.
+func readBody(w http.ResponseWriter, r *http.Request, op *operation) ([]byte, error) {
+	if r.Body == nil || r.ContentLength == 0 {
+		return nil, nil
 	}
-	return worst
-}
-
-func rank(k admin.Kind) int {
-	return slices.Index([]admin.Kind{admin.BadPage, admin.MissingParam, admin.BadParam}, k)
-}
-
-// each calls f for every request error in err.
-func each(err error, f func(*openapi3filter.RequestError)) {
-	if several, ok := err.(openapi3.MultiError); ok {
-		for _, one := range several {
-			each(one, f)
-		}
-		return
+	limit := int64(maxBody)
+	if op.open {
+		limit = maxOpenBody
 	}
-	if re, ok := errors.AsType[*openapi3filter.RequestError](err); ok {
-		f(re)
+	if r.ContentLength > limit {
+		return nil, &http.MaxBytesError{Limit: limit}
 	}
-}
-
-func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
-	if p := re.Parameter; p != nil {
-		switch {
-		case slices.Contains(pageParams, p.Name):
-			return &admin.Error{Kind: admin.BadPage}
-		case errors.Is(re.Err, openapi3filter.ErrInvalidRequired):
-			return admin.Missing(p.Name)
-		}
-		if se, ok := errors.AsType[*openapi3.SchemaError](re.Err); ok {
-			return invalidValue(p.Name, se.Schema, se.SchemaField, se.Value)
-		}
-		return invalidValue(p.Name, p.Schema.Value, "type", nil)
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	if err == nil {
+		_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // only test writers lack deadlines
 	}
-	var worst *admin.Error
-	var walk func(error)
-	walk = func(err error) {
-		if several, ok := err.(openapi3.MultiError); ok {
-			for _, one := range several {
-				walk(one)
-			}
-			return
-		}
-		se, ok := errors.AsType[*openapi3.SchemaError](err)
-		switch {
-		case !ok:
-			if worst == nil {
-				worst = &admin.Error{Kind: admin.BadParam, Message: "the request body does not match the schema of the operation"}
-			}
-		case se.SchemaField == "required" && len(se.JSONPointer()) <= 1:
-			worst = admin.Missing(op.body.Required...)
-		case worst == nil:
-			worst = invalidValue(strings.Join(se.JSONPointer(), "."), se.Schema, se.SchemaField, se.Value)
-		}
-	}
-	walk(re.Err)
-	if worst == nil {
-		worst = &admin.Error{Kind: admin.BadParam, Message: "the request body does not match the schema of the operation"}
-	}
-	return worst
+	return textfile.TrimBOM(body), err
 }

@@ -4,11 +4,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/labstack/echo/v4"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
@@ -111,3 +116,106 @@ func describeValue(name string, value any) string {
 }
 
 func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
+
+// translateRouterError translates an error raised by the generated server itself, such as a parameter that passed
+// validation but does not fit its Go type.
+func translateRouterError(err error) error {
+	he, ours := errors.AsType[*echo.HTTPError](err)
+	if !ours {
+		return err
+	}
+	text, _ := he.Message.(string)
+	switch {
+	case he.Code != http.StatusBadRequest:
+		return fail(admin.UnknownNode)
+	case slices.ContainsFunc(pageParams, func(p string) bool { return strings.Contains(text, "parameter "+p) }):
+		return fail(admin.BadPage)
+	}
+	name := ""
+	if m := routerFieldName.FindStringSubmatch(text); m != nil {
+		name = m[1]
+	} else if te, ok := errors.AsType[*json.UnmarshalTypeError](he); ok {
+		name = te.Field
+	}
+	if name == "" {
+		return &admin.Error{Kind: admin.BadParam, Message: "a parameter has the wrong type or is out of range"}
+	}
+	return &admin.Error{Kind: admin.BadParam, Message: "value of '" + name + "' has the wrong type or is out of range"}
+}
+
+// routerFieldName finds the name of a parameter or field in an error message of the generated code.
+var routerFieldName = regexp.MustCompile(`(?:for parameter |error reading ')(\w+)`)
+
+// violation returns the most significant validation error: an invalid page, then a missing parameter, then an invalid
+// value.
+func violation(op *operation, err error) error {
+	var worst *admin.Error
+	each(err, func(re *openapi3filter.RequestError) {
+		found := classify(op, re)
+		if worst == nil || rank(found.Kind) < rank(worst.Kind) {
+			worst = found
+		}
+	})
+	if worst == nil {
+		return fmt.Errorf("validate request: %w", err)
+	}
+	return worst
+}
+
+func rank(k admin.Kind) int {
+	return slices.Index([]admin.Kind{admin.BadPage, admin.MissingParam, admin.BadParam}, k)
+}
+
+// each calls f for every request error in err.
+func each(err error, f func(*openapi3filter.RequestError)) {
+	if several, ok := err.(openapi3.MultiError); ok {
+		for _, one := range several {
+			each(one, f)
+		}
+		return
+	}
+	if re, ok := errors.AsType[*openapi3filter.RequestError](err); ok {
+		f(re)
+	}
+}
+
+func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
+	if p := re.Parameter; p != nil {
+		switch {
+		case slices.Contains(pageParams, p.Name):
+			return &admin.Error{Kind: admin.BadPage}
+		case errors.Is(re.Err, openapi3filter.ErrInvalidRequired):
+			return admin.Missing(p.Name)
+		}
+		if se, ok := errors.AsType[*openapi3.SchemaError](re.Err); ok {
+			return invalidValue(p.Name, se.Schema, se.SchemaField, se.Value)
+		}
+		return invalidValue(p.Name, p.Schema.Value, "type", nil)
+	}
+	var worst *admin.Error
+	var walk func(error)
+	walk = func(err error) {
+		if several, ok := err.(openapi3.MultiError); ok {
+			for _, one := range several {
+				walk(one)
+			}
+			return
+		}
+		se, ok := errors.AsType[*openapi3.SchemaError](err)
+		switch {
+		case !ok:
+			if worst == nil {
+				worst = &admin.Error{Kind: admin.BadParam, Message: "the request body does not match the schema of the operation"}
+			}
+		case se.SchemaField == "required" && len(se.JSONPointer()) <= 1:
+			worst = admin.Missing(op.body.Required...)
+		case worst == nil:
+			worst = invalidValue(strings.Join(se.JSONPointer(), "."), se.Schema, se.SchemaField, se.Value)
+		}
+	}
+	walk(re.Err)
+	if worst == nil {
+		worst = &admin.Error{Kind: admin.BadParam, Message: "the request body does not match the schema of the operation"}
+	}
+	return worst
+}

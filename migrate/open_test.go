@@ -187,7 +187,7 @@ func TestImportedAdminGetsNoWiderRole(t *testing.T) {
 	t.Parallel()
 	n := start(t, nil)
 	inv := &inventory.Inventory{Admins: []inventory.Admin{{Name: "admin", Role: "viewer", Password: plain("brought")}}}
-	if _, err := tryImport(t, at(n), inv); err == nil || n.Service().Login(t.Context(), "admin", "brought") == nil {
+	if _, err := tryImport(t, at(n), inv); err == nil || n.Services().Accounts.Login(t.Context(), "admin", "brought") == nil {
 		t.Errorf("a viewer has replaced the only admin: %v", err)
 	}
 	for _, role := range []string{"", "viewer"} {

@@ -101,7 +101,7 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 
 	n = restart(t, n)
 	checkSecured(t, n)
-	if n.Addr("mqtt:ssl old") == "" || n.Engine().RetainedOf("r/1") == nil || !n.Service().CheckApp("app", "s") {
+	if n.Addr("mqtt:ssl old") == "" || n.Engine().RetainedOf("r/1") == nil || !n.Services().Accounts.CheckApp("app", "s") {
 		t.Error("the listener, a retained message or the application is not there")
 	}
 	getsItsQueue(t, n, "d1")
@@ -110,13 +110,13 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 	says(t, out, "not connected yet: 1 for example d2")
 
 	near := admin.WithOrigin(t.Context(), netip.IPv6Loopback())
-	testkit.Must(t, n.Service().Login(near, "lazy", "public"))
-	if n.Service().Login(t.Context(), "lazy", "public") == nil {
+	testkit.Must(t, n.Services().Accounts.Login(near, "lazy", "public"))
+	if n.Services().Accounts.Login(t.Context(), "lazy", "public") == nil {
 		t.Error("a brought default password is good from afar")
 	}
-	token, _, err := n.Service().NewToken(t.Context(), "admin", "brought")
+	token, _, err := n.Services().Accounts.NewToken(t.Context(), "admin", "brought")
 	u, _ := n.Store().View().User("admin")
-	if _, good := n.Service().CheckToken(t.Context(), token); !good || u.Hash.IsForeign() {
+	if _, good := n.Services().Accounts.CheckToken(t.Context(), token); !good || u.Hash.IsForeign() {
 		t.Errorf("after the first login the token is good: %v, the hash foreign: %v; %v", good, u.Hash.IsForeign(), err)
 	}
 }

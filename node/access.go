@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -118,7 +119,7 @@ func (n *Node) applyClusterRules() {
 		current != nil && current.version == latest.Number && bytes.Equal(current.text, latest.Text) {
 		return
 	}
-	if name := n.Config().Path(aclKey); !inUse && a.changed(name) != "" {
+	if name := n.Config().Path(access.FileKey); !inUse && a.changed(name) != "" {
 		if err := a.reload(name); err != nil {
 			n.log.Error("cannot reload the ACL file: using the version that was loaded earlier", "err", err)
 		}
@@ -221,11 +222,6 @@ func (n *Node) followAccess(ctx context.Context) {
 		}
 	})
 	n.background.Go(func() { n.followCRLs(ctx) })
-	n.background.Go(func() { n.compareNodes(ctx) })
-	n.background.Go(func() {
-		<-ctx.Done()
-		n.mgmt.service.StopUserImports()
-	})
 }
 
 // accessMetrics returns the metrics of the access rules and of revocation.

@@ -4,28 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
-// defaultACLFile is the default of mqtt.acl_file. A file of that name need not exist.
-const defaultACLFile = "etc/acl.conf"
-
-// builtInRules is the name of the default rules in messages.
-const builtInRules = "built-in rules"
-
 var errNoACLFile = errors.New("there is no ACL file to reload")
-
-// ownAuthorizer is the name of the node's rules in the engine's authorization chain.
-const ownAuthorizer = "internal"
 
 // ruleSet is one version of the ACL file or of the cluster's rules.
 type ruleSet struct {
@@ -64,7 +54,7 @@ func (a *accessRules) inEffect() *ruleSet {
 // parseACLFile reads a file of rules. A missing file of the default name gives the built-in rules.
 func parseACLFile(name string) (*ruleSet, error) {
 	set := &ruleSet{stamp: stampFiles(name)}
-	text, from, err := readRules(name)
+	text, from, err := access.ReadFile(name)
 	if err != nil {
 		return nil, &StartError{What: "ACL file " + name + " cannot be read", Err: startup.Cause(err), Code: ExitConfig}
 	}
@@ -72,23 +62,10 @@ func parseACLFile(name string) (*ruleSet, error) {
 		return nil, &StartError{What: "ACL file", Err: err, Code: ExitConfig}
 	}
 	set.text, set.digest = []byte(text), set.Digest()
-	if from != builtInRules {
+	if from != access.BuiltInRules {
 		set.file = absolute(name)
 	}
 	return set, nil
-}
-
-// readRules returns the text of an ACL file and its name for messages.
-func readRules(name string) (text, from string, err error) {
-	file, err := os.ReadFile(name)
-	text, from = acl.DefaultText, builtInRules
-	if err == nil {
-		from = name
-		text, err = config.Text(file)
-	} else if errors.Is(err, fs.ErrNotExist) && name == defaultACLFile {
-		err = nil
-	}
-	return text, from, err
 }
 
 // load switches to the named file and returns the previous rules. After an error the previous rules stay in use.
@@ -122,7 +99,7 @@ func (a *accessRules) next(name string) (*ruleSet, error) {
 	case err != nil:
 		return nil, err
 	case next.file == "" && current.file == "":
-		return nil, fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, absolute(name), aclKey)
+		return nil, fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, absolute(name), access.FileKey)
 	case next.file == "":
 		return nil, fmt.Errorf("ACL file %s no longer exists; the previous rules stay in use", current.file)
 	case next.Len() == 0 && current.Len() > 0:
@@ -158,7 +135,7 @@ func (n *Node) ReloadACL(ctx context.Context) error {
 	if set := n.acl.cluster.Load(); set != nil {
 		return fmt.Errorf("%w: version %d of the cluster's access rules is in use; to change them, run: lacewing ctl acl import FILE", errNoACLFile, set.version)
 	}
-	if err := n.acl.reload(n.Config().Path(aclKey)); err != nil {
+	if err := n.acl.reload(n.Config().Path(access.FileKey)); err != nil {
 		return err
 	}
 	n.logACL()
@@ -175,7 +152,7 @@ func (n *Node) logACL() {
 	case set.version > 0:
 		log.Info("using the cluster's access rules", "version", set.version, "rules", set.Len())
 	case set.file == "":
-		log.Info("no ACL file: using the built-in access rules", "key", aclKey, "looked_for", absolute(defaultACLFile))
+		log.Info("no ACL file: using the built-in access rules", "key", access.FileKey, "looked_for", absolute(access.DefaultFile))
 	case set.Len() == 0:
 		log.Warn("ACL file contains no rules: acl_nomatch applies unless a plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	default:
@@ -184,4 +161,37 @@ func (n *Node) logACL() {
 	for _, warning := range set.Warnings() {
 		log.Warn("questionable rule in the ACL file", "detail", warning)
 	}
+}
+
+// enforcer adapts a Node to access.Enforcer.
+type enforcer struct{ n *Node }
+
+func (e enforcer) ApplyRules() { e.n.applyClusterRules() }
+
+func (e enforcer) RecheckSubscriptions(ctx context.Context) error {
+	return e.n.recheckSubscriptions(ctx)
+}
+
+func (e enforcer) RulesInEffect() access.RuleSet {
+	s, source := e.n.acl.inEffect(), lacewing.RulesBuiltIn
+	if s.version > 0 {
+		source = lacewing.RulesFromCluster
+	} else if s.file != "" {
+		source = lacewing.RulesFromFile
+	}
+	return access.RuleSet{Rules: s.Rules, Source: source, Text: s.text, File: s.file, Digest: s.digest, Version: s.version, Invalid: s.invalid}
+}
+
+func (e enforcer) FileRules() *acl.Rules {
+	if set, err := e.n.acl.next(e.n.Config().Path(access.FileKey)); err == nil {
+		return set.Rules
+	}
+	return e.n.acl.current.Load().Rules // as in applyClusterRules
+}
+
+func (e enforcer) CRLDigests() (all []string) {
+	for _, c := range e.n.crls.All() {
+		all = append(all, c.Lists().Digest())
+	}
+	return all
 }

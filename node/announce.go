@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 )
 
 // announce logs what an operator needs to know about a node that has just started, regardless of the log level.
@@ -53,7 +54,7 @@ func (n *Node) announceFiles() {
 			log.Warn("configuration file is not in use: pass it with --config", "file", absolute(name))
 		}
 	}
-	for _, name := range []string{"acl.conf", defaultACLFile} {
+	for _, name := range []string{"acl.conf", access.DefaultFile} {
 		if isUnused(name, n.acl.current.Load().file) {
 			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", absolute(name))
 		}

@@ -29,7 +29,7 @@ func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, plug
 	n.plugins.Arrange()
 	rejected = n.Reconfigure(ctx)
 	pluginErr = n.plugins.Sync(ctx) // an authentication plugin that fails to start rejects all clients itself
-	if replaced || !n.mgmt.importer.isApplying() {
+	if replaced || !n.isImporting() {
 		n.openListeners(replaced)
 	}
 	summary := ""
@@ -41,9 +41,6 @@ func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, plug
 	n.setAlarm("settings_rejected", "critical", "Clients are rejected because the cluster's settings cannot be applied", summary)
 	return rejected, pluginErr
 }
-
-// askApplyMetadata is the query that makes a node apply restored metadata.
-const askApplyMetadata admin.Query[struct{}, string] = "metadata.apply"
 
 // applyReplaced waits until this node has the cluster's latest metadata, and applies it as a replacement.
 func (n *Node) applyReplaced(ctx context.Context) error {
@@ -58,36 +55,11 @@ func (n *Node) awaitSync(ctx context.Context) error {
 	for !n.meta.Sync(ctx) {
 		select {
 		case <-ctx.Done():
-			return admin.Away(n.name, raftstore.ErrNoLeader)
+			return admin.NodeDownError(n.name, raftstore.ErrNoLeader)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	return nil
-}
-
-// answerApplyMetadata registers askApplyMetadata. Its result is the reason why the node cannot apply the metadata, or "".
-func (n *Node) answerApplyMetadata(q admin.Queries) {
-	askApplyMetadata.Answer(q, func(ctx context.Context, _ struct{}) (string, error) {
-		if err := n.applyReplaced(ctx); err != nil {
-			return "node " + n.name + ": " + n.Config().Hide(err.Error()), nil
-		}
-		return "", nil
-	})
-}
-
-// applyRestored has all running nodes apply restored metadata, and waits for them. The others do so when they return.
-func (n *Node) applyRestored(ctx context.Context) error {
-	results, err := askApplyMetadata.TellAll(ctx, n.mgmt.service, struct{}{})
-	var problems []string
-	for _, problem := range results {
-		if problem != "" {
-			problems = append(problems, problem)
-		}
-	}
-	if len(problems) > 0 {
-		return errors.New("the metadata is restored, but its settings cannot be applied: " + strings.Join(problems, "; "))
-	}
-	return err
 }
 
 // openListeners opens the configured MQTT listeners that are closed. With retry, it also tries those that have failed.

@@ -3,22 +3,7 @@ package node
 import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
 )
-
-func (n *Node) newBackups(queries admin.Queries) *backup.Service {
-	s := backup.New(backup.Options{
-		Admin: n.mgmt.service, Engine: n.engine, Store: n.meta, Logger: n.log, Home: n.homeID(), Release: n.release, Dir: n.data.path,
-		Guest: n.guestEngine, Refresh: n.applyReplaced, RejectClients: func(on bool) { n.setLockout(restoringBackup, on) },
-	}, queries)
-	n.background.Go(func() { s.Run(n.backgroundCtx) })
-	n.background.Go(func() {
-		<-n.closing
-		s.Close() // a hold would keep the sessions from being handed over
-	})
-	return s
-}
 
 func (n *Node) guestEngine(home string) *engine.Engine {
 	if n.cluster == nil {
@@ -28,7 +13,7 @@ func (n *Node) guestEngine(home string) *engine.Engine {
 }
 
 func (n *Node) backupMetrics() []impl.Metric {
-	s := n.mgmt.backups.Stats()
+	s := n.mgmt.services.Backups.Stats()
 	count := func(result string, v int64) impl.Metric {
 		return impl.Metric{
 			Name: "lacewing_backups_total", Help: "Full backups that this node was asked for, by result.",

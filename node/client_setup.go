@@ -8,11 +8,8 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// clientSetup implements diagnosis.NodeSetup.
-type clientSetup struct{ *Node }
-
-// Endpoints implements diagnosis.NodeSetup.
-func (n clientSetup) Endpoints() (rows []api.Endpoint) {
+// Endpoints returns the open client listeners.
+func (n controlled) Endpoints() (rows []api.Endpoint) {
 	cfg, closed := n.Config(), n.isLockedOut(authPluginMissing) || n.plugins.Strict()
 	for _, l := range n.listeners.Endpoints() {
 		anonymous := !closed && !l.RequiresCert && cfg.Zone(l.Zone).AllowAnonymous
@@ -21,8 +18,8 @@ func (n clientSetup) Endpoints() (rows []api.Endpoint) {
 	return rows
 }
 
-// Certificates implements diagnosis.NodeSetup.
-func (n clientSetup) Certificates() (rows []api.ServerCertificate) {
+// Certificates implements nodes.Listeners.
+func (n controlled) Certificates() (rows []api.ServerCertificate) {
 	for _, c := range n.certificates() {
 		leaf := c.Config.Certificates[0].Leaf // what a client gets if it sends no server name
 		names := append([]string{}, leaf.DNSNames...)

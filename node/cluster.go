@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
@@ -93,7 +94,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil
 	}
-	n.cluster.ServeAPI(n.mgmt.nodeAPI)
+	n.cluster.ServeAPI(impl.PeerHandler(n.mgmt.nodeAPI))
 	n.cluster.Start(n.meta)
 	timeout := n.Config().Duration("cluster.start_wait")
 	n.supervisor.Extend(timeout + host.ExtendBy)

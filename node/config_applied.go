@@ -58,7 +58,7 @@ func (n *Node) applyStored(ctx context.Context, previous storeVersion, rejection
 }
 
 // rollbackWait is how long a rejected value may stay in the store before it is logged. It exceeds the time that
-// admin.Service.SetConfig waits for all nodes.
+// settings.Service.SetConfig waits for all nodes.
 const rollbackWait = 15 * time.Second
 
 // rejectionLog logs a stored configuration that this node cannot apply. It waits first, because a request stores its

@@ -5,7 +5,8 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -45,18 +46,7 @@ func (n *Node) updatePending() {
 
 // openings lists the ways in which the configuration running admits more than next does.
 func openings(running, next *config.Config) (found []string) {
-	admissionsOf := func(cfg *config.Config) []admission {
-		return admissions(cfg, func(key string) string { return digestOfFile(cfg, key) })
-	}
-	wanted := admissionsOf(next)
-	for _, a := range admissionsOf(running) {
-		key := listen.Key(a.Listener)
-		if i := slices.IndexFunc(wanted, func(w admission) bool { return listen.Key(w.Listener) == key }); i < 0 {
-			found = append(found, key+" is still open")
-		} else if why := a.exceeds(wanted[i], true); why != "" {
-			found = append(found, key+": "+strings.ReplaceAll(why, "the source", "the file"))
-		}
-	}
+	found = imports.ListenerOpenings(running, next)
 	loaded, _ := running.LoadedPlugins()
 	toLoad, _ := next.LoadedPlugins()
 	for _, name := range toLoad {
@@ -78,8 +68,8 @@ func restricts(k config.Key, c config.Change) bool {
 	case strings.HasPrefix(c.Key, "listener."):
 		return false
 	case k.Type == config.Address:
-		return c.Old != "" && c.Old != "off" && (c.New == "off" || reachOf(c.Old) > reachOf(c.New))
-	case k.Type == config.SecretT && k.Plugin == "", plugins.Protects(k.Plugin), c.Key == aclKey, k.Type == config.Access:
+		return c.Old != "" && c.Old != "off" && (c.New == "off" || imports.IsWider(c.Old, c.New))
+	case k.Type == config.SecretT && k.Plugin == "", plugins.Protects(k.Plugin), c.Key == access.FileKey, k.Type == config.Access:
 		return true
 	default:
 		return last == "acl_nomatch" && c.Old == "allow" || last == "verify" && c.New == "verify_peer" ||

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -127,7 +129,7 @@ func (n *Node) Reconfigure(ctx context.Context) error {
 func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.Refresh) error {
 	old, current := n.conf.applied, n.Config()
 	changes := config.Diff(current, next)
-	newSettings, newZones := settings(next), zones(next)
+	newSettings, newZones := engineSettings(next), zones(next)
 	// The zones are compared too, because setting a key such as mqueue_type has an effect even if its value is the default.
 	if len(changes) == 0 && old == current && reflect.DeepEqual(zones(old), newZones) {
 		n.setApplied(next)
@@ -141,11 +143,11 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 			return fmt.Errorf("apply configuration: zone %s: %w", name, err)
 		}
 	}
-	aclChanged := old.Path(aclKey) != next.Path(aclKey)
+	aclChanged := old.Path(access.FileKey) != next.Path(access.FileKey)
 	var oldRules *ruleSet
 	if aclChanged {
 		var err error
-		if oldRules, err = n.acl.load(next.Path(aclKey)); err != nil {
+		if oldRules, err = n.acl.load(next.Path(access.FileKey)); err != nil {
 			return fmt.Errorf("apply configuration: %w", err)
 		}
 	}
@@ -168,8 +170,8 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 	n.setApplied(next)
 	n.logging.configure(next)
 	n.monitor.Configure(next)
-	if n.mgmt.diagnosis != nil { // otherwise it reads the configuration when it is created
-		n.mgmt.diagnosis.Configure()
+	if n.mgmt.services != nil { // otherwise it reads the configuration when it is created
+		n.mgmt.services.Monitor.Configure()
 	}
 	n.reviseAccess()
 	if aclChanged {
@@ -265,4 +267,15 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 		reloaded = append(reloaded, w)
 	}
 	return reloaded, errors.Join(errs...)
+}
+
+// layered returns the configuration that base, the replicated layers o and the imported settings make together.
+func (n *Node) layered(base *config.Config, o config.Overrides) (*config.Config, error) {
+	setup, err1 := n.meta.Setup()
+	cfg, err2 := imports.Layer(base, o, setup, n.data.path)
+	return cfg, errors.Join(err1, err2)
+}
+
+func (n *Node) ownConfig() imports.OwnConfig {
+	return imports.NewOwnConfig(n.conf.base.Load(), n.overrides())
 }

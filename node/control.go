@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
@@ -21,15 +21,14 @@ const ControlPath = control.Path
 // newNodeAPI returns the handler of the node API below ControlPath.
 func (n *Node) newNodeAPI() http.Handler {
 	return control.New(control.Options{
-		Node: controlled{n}, Members: (*members)(n), Importer: &n.mgmt.importer, Logger: n.log,
-		Engine: n.Engine, Store: n.Store, Plugins: n.Plugins, Service: n.Service,
+		Node: controlled{n}, Members: (*members)(n), Logger: n.log,
+		Engine: n.Engine, Store: n.Store, Plugins: n.Plugins, Services: n.Services,
 		Cluster: func() *cluster.Cluster { return n.cluster },
-		Backups: func() *backup.Service { return n.mgmt.backups },
 		Asked:   n.localForPeers, Closing: n.closing,
 	})
 }
 
-// controlled adapts a Node to the interfaces of the node API.
+// controlled adapts a Node to the interfaces of the node API and the management services.
 type controlled struct{ *Node }
 
 var _ control.Node = controlled{}
@@ -62,10 +61,10 @@ func (n controlled) Memory() uint64 { return host.ProcessMemory() }
 // Effective implements control.Node.
 func (n controlled) Effective(ctx context.Context) bool { return n.awaitApplied(ctx) }
 
-// Refresh implements control.Node.
-func (n controlled) Refresh(ctx context.Context) error { return n.applyRestored(ctx) }
+// Overrides implements settings.Host.
+func (n controlled) Overrides() []config.Override { return n.ownConfig().Overrides() }
 
-// ConfiguredListeners implements diagnosis.Listeners.
+// ConfiguredListeners implements nodes.Listeners.
 func (n controlled) ConfiguredListeners() (all []lacewing.Listener) {
 	for _, l := range n.Config().Listeners() {
 		row := lacewing.Listener{Node: n.name, Name: listen.Name(l)}

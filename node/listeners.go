@@ -23,7 +23,7 @@ func (n *Node) openMQTT() error {
 	var imported []config.Listener
 	own := n.ownConfig()
 	for _, l := range n.Config().Listeners() {
-		if own.isImported(l) {
+		if own.IsImported(l) {
 			imported = append(imported, l)
 		} else if err := n.listeners.OpenMQTT(l); err != nil {
 			return err
@@ -31,7 +31,7 @@ func (n *Node) openMQTT() error {
 	}
 	for _, l := range imported {
 		if err := n.listeners.OpenMQTT(l); err != nil {
-			n.logging.always.Warn("cannot open an imported listener", "node", n.name, "listener", listen.Key(l), "err", err)
+			n.logging.always.Warn("cannot open an imported listener", "node", n.name, "listener", l.Key(), "err", err)
 		}
 	}
 	return nil

@@ -45,14 +45,14 @@ func threeNodes(t *testing.T) []*node.Node {
 	}
 	for _, n := range nodes {
 		testkit.Eventually(t, n.Name()+" is one of three", func() bool {
-			all, err := n.Service().Nodes(t.Context())
+			all, err := n.Services().Nodes.Nodes(t.Context())
 			running := 0
 			for _, i := range all {
 				if i.Running {
 					running++
 				}
 			}
-			users, err2 := n.Service().Users(t.Context())
+			users, err2 := n.Services().Accounts.Users(t.Context())
 			return err == nil && err2 == nil && running == 3 && len(users) == 1 && len(n.Store().View().Liveness().Up) == 3
 		})
 	}

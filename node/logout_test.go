@@ -34,9 +34,9 @@ func TestLogoutSurvivesRestartAndRestore(t *testing.T) {
 	const login = "/api/lacewing/v1/login"
 	settings := map[string]string{"node.data_dir": filepath.Join(t.TempDir(), "data")}
 	n := start(t, settings)
-	ended, _, err := n.Service().NewToken(withLoopback(t), "admin", "public")
+	ended, _, err := n.Services().Accounts.NewToken(withLoopback(t), "admin", "public")
 	testkit.Must(t, err)
-	other, _, err := n.Service().NewToken(withLoopback(t), "admin", "public")
+	other, _, err := n.Services().Accounts.NewToken(withLoopback(t), "admin", "public")
 	testkit.Must(t, err)
 	var before bytes.Buffer
 	testkit.Must(t, n.Store().Backup(&before))

@@ -8,76 +8,86 @@ import (
 	"github.com/lacewing-mqtt/lacewing/dashboard"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
-	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/ruleadmin"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
 // management holds the components behind the REST APIs, the console and the control socket.
 type management struct {
-	nodeAPI   http.Handler // does not authenticate; whatever mounts it does
-	local     *admin.Local // the operations on this node alone
-	queries   admin.Queries
-	service   *admin.Service
-	diagnosis *diagnosis.Monitor
-	rules     *ruleadmin.Service
-	importer  importer
-	backups   *backup.Service
-	server    *impl.Server
-	wrap      func(http.Handler) http.Handler // Options.WrapHTTP
+	nodeAPI  http.Handler // neither authenticates nor validates; whatever mounts it does
+	local    *admin.Local // the operations on this node alone
+	services *services.Set
+	server   *impl.Server
+	wrap     func(http.Handler) http.Handler // Options.WrapHTTP
 }
 
 // startManagement creates the management components and opens the control socket. The HTTP listeners are opened
 // later, by the plugins management and dashboard.
 func (n *Node) startManagement() error {
-	m, queries := &n.mgmt, admin.Queries{}
-	m.queries = queries
-	var err error
-	m.diagnosis, err = diagnosis.New(diagnosis.Options{
-		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(),
-		Certificates: n.certificateExpiries, Setup: clientSetup{n}, Members: (*members)(n), Listeners: controlled{n}, Plugins: n.plugins,
-		Pending: n.Pending,
-	}, queries)
-	if err != nil {
-		return err
-	}
+	m := &n.mgmt
 	m.local = admin.NewLocal(admin.LocalOptions{
 		Name: n.name, ID: n.meta.NodeID(), Release: n.release, Engine: n.engine, Plugins: n.plugins,
 		Config: n.Config, Reconfigure: n.Reconfigure, Effective: n.awaitApplied,
-		HTTPListeners: n.listeners.HTTPListeners, Started: n.started, Queries: queries,
+		HTTPListeners: n.listeners.HTTPListeners, Started: n.started,
 	})
-	m.service = admin.New(admin.Options{
-		AuditFile: n.data.file("audit.pending"), Alarms: n.engine.Alarms(),
-		Local: m.local, Peers: n.peers, Store: n.meta, Config: n.Config, Logger: n.log,
-	})
+	m.services = n.newServices(admin.NewCluster(m.local, n.peers, n.meta, n.log))
 	logouts := n.data.file("logouts.pending")
-	if err := m.service.LoadLogouts(logouts); err != nil {
+	err := m.services.Accounts.LoadLogouts(logouts)
+	if err != nil {
 		return &StartError{What: logouts + " cannot be read (deleting it may undo recent logouts)", Err: startup.Cause(err), Code: ExitData}
 	}
-	m.service.Answers(queries)
-	n.answerAccess(queries)
-	n.answerApplyMetadata(queries)
-	m.importer.start(n, queries)
-	m.diagnosis.Join(m.service)
-	m.rules = ruleadmin.New(ruleadmin.Options{Admin: m.service, Monitor: m.diagnosis, Store: n.meta, Plugins: n.plugins, Alarms: n.engine.Alarms()}, queries)
-	m.backups = n.newBackups(queries)
-	lacewingAPI := lacewing.New(lacewing.Options{Admin: m.service, Rules: m.rules, Monitor: m.diagnosis, Backups: m.backups, Logger: n.log})
+	n.background.Go(func() { m.services.Backups.Run(n.backgroundCtx) })
+	n.background.Go(func() {
+		<-n.closing
+		m.services.Backups.Close() // a hold would keep the sessions from being handed over
+	})
 	cpu := host.CPUGauge(n.limits)
 	cpu() // starts the first measurement period
 	m.server, err = impl.New(impl.Options{
-		Admin: m.service, Config: n.Config, Logger: n.log, Live: n.liveness.err, Ready: n.checkReady, Changes: n.checkWritable,
+		Admin: m.services, Config: n.Config, Logger: n.log, Live: n.liveness.err, Ready: n.checkReady, Changes: n.checkWritable,
 		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
-		Private:     map[string]http.Handler{ControlPath + "/": m.nodeAPI}, Lacewing: lacewingAPI,
-		Rules: m.rules, Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
+		NodeAPI:     m.nodeAPI, Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
 		Sync: n.meta.Sync, Processor: cpu, Metrics: n.metrics,
 	})
 	if err != nil {
 		return err
 	}
 	return n.openControlSocket()
+}
+
+func (n *Node) newServices(c *admin.Cluster) *services.Set {
+	s := &services.Set{
+		Cluster:    c,
+		Accounts:   accounts.New(c),
+		Audit:      auditlog.New(c, n.data.file("audit.pending")),
+		Access:     access.New(c, enforcer{n}),
+		Nodes:      nodes.New(c, (*members)(n), controlled{n}),
+		Settings:   settings.New(c, controlled{n}),
+		Connectors: connectors.New(c),
+		Imports:    imports.New(c, importHost{n}, n.data.path),
+		Backups: backup.New(backup.Options{
+			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,
+			Guest: n.guestEngine, Refresh: n.applyReplaced, RejectClients: func(on bool) { n.setLockout(restoringBackup, on) },
+		}),
+	}
+	s.Rules = connectors.NewRules(s.Connectors)
+	s.Monitor = diagnosis.New(diagnosis.Options{
+		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
+		Certificates: n.certificateExpiries, Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,
+	}, c)
+	s.Clients = clients.New(c, s.Monitor, s.Access)
+	return s
 }
 
 // httpHandler returns the handler for one kind of HTTP listener.

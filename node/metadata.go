@@ -88,7 +88,7 @@ func (n *Node) followMetadata(ctx context.Context) {
 			}
 			if n.isLockedOut(applyingMetadata) {
 				n.applyStored(ctx, applied, rejections)
-			} else if !n.mgmt.importer.isApplying() {
+			} else if !n.isImporting() {
 				n.openListeners(false) // an import may have been abandoned
 			}
 			if n.meta.Leads() {

@@ -18,7 +18,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
@@ -204,11 +205,12 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	close(n.serving)
 	n.background.Go(func() { n.monitor.Run(background) })
 	n.background.Go(func() { n.liveness.run(background) })
-	n.background.Go(func() { n.mgmt.service.Audit().Run(background) })
-	n.background.Go(func() { n.mgmt.service.RunLogouts(background) })
-	n.background.Go(func() { n.mgmt.service.OIDC().Run(background) })
-	n.background.Go(func() { n.mgmt.diagnosis.Run(background) })
-	n.background.Go(func() { n.mgmt.rules.Run(background) })
+	n.background.Go(func() { n.mgmt.services.Audit.Run(background) })
+	n.background.Go(func() { n.mgmt.services.Accounts.RunLogouts(background) })
+	n.background.Go(func() { n.mgmt.services.Accounts.OIDC().Run(background) })
+	n.background.Go(func() { n.mgmt.services.Monitor.Run(background) })
+	n.background.Go(func() { n.mgmt.services.Rules.Run(background) })
+	n.background.Go(func() { n.mgmt.services.Access.Run(background) })
 	n.background.Go(func() { n.followMetadata(background) })
 	n.followAccess(background)
 	return nil
@@ -237,8 +239,8 @@ func (n *Node) openMetadata(ctx context.Context) error {
 // startEngine creates the engine, which loads the persisted sessions, and the components that are built on it.
 func (n *Node) startEngine() error {
 	cfg := n.Config()
-	s := settings(cfg)
-	if _, err := n.acl.load(cfg.Path(aclKey)); err != nil {
+	s := engineSettings(cfg)
+	if _, err := n.acl.load(cfg.Path(access.FileKey)); err != nil {
 		return err
 	}
 	var err error
@@ -263,7 +265,7 @@ func (n *Node) startEngine() error {
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
 	}
-	n.engine.AddAuthorizer("internal", -1, &n.acl) // checked after the authorizers of plugins
+	n.engine.AddAuthorizer(access.Authorizer, -1, &n.acl) // checked after the authorizers of plugins
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
 	n.startAccess()
@@ -282,8 +284,8 @@ func (n *Node) startEngine() error {
 	return nil
 }
 
-// Service returns the management operations of the node and its cluster.
-func (n *Node) Service() *admin.Service { return n.mgmt.service }
+// Services returns the management operations.
+func (n *Node) Services() *services.Set { return n.mgmt.services }
 
 // Engine returns the node's MQTT engine.
 func (n *Node) Engine() *engine.Engine { return n.engine }

@@ -204,7 +204,7 @@ func TestPluginStream(t *testing.T) {
 	if got := log.String(); strings.Count(got, "key=stomp.listener.max_connections") != 1 {
 		t.Errorf("want one line that names the key:\n%s", got)
 	}
-	rows, err := n.Service().Listeners(t.Context(), n.Name())
+	rows, err := n.Services().Nodes.Listeners(t.Context(), n.Name())
 	i := slices.IndexFunc(rows, func(l admin.Listener) bool { return l.Protocol == "stomp" })
 	if err != nil || i < 0 || rows[i].Connections != 1 || rows[i].MaxConnections != 1 || rows[i].Address != n.Addr("stomp") || rows[i].Shutdowns[engine.ReasonListenerFull] != 1 {
 		t.Errorf("in the lists of listeners: %v, %v", rows, err)

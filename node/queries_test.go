@@ -27,7 +27,7 @@ func TestQueriesKeepTheirWireFormat(t *testing.T) {
 	testkit.Must(t, err)
 	defer func() { testkit.Must(t, n.Close(context.Background())) }()
 	var got []string
-	for name, q := range n.mgmt.queries {
+	for name, q := range n.Services().Cluster.Queries {
 		got = slices.Concat(got, jsonShape(name+" args", q.Args), jsonShape(name+" result", q.Result))
 	}
 	slices.Sort(got)

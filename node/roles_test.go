@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/openapi"
@@ -91,7 +91,7 @@ func TestControlSocketIsAudited(t *testing.T) {
 	testkit.Must(t, err)
 	hangUp := func(_ context.Context, r *http.Request) error { r.Close = true; return nil }
 	testkit.Must(t, apiclient.Do(client.V3.LoadPlugin(t.Context(), n.Name(), "emqx_auth_username", hangUp)))
-	entries, _, err := n.Service().Audit().Page(admin.AuditFilter{}, "", 10)
+	entries, _, err := n.Services().Audit.Page(auditlog.Filter{}, "", 10)
 	if err != nil || len(entries) != 1 {
 		t.Fatalf("got %+v, %v, want one entry", entries, err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// settings converts the broker-wide keys to engine settings.
-func settings(cfg *config.Config) engine.Settings {
+// engineSettings converts the broker-wide keys to engine settings.
+func engineSettings(cfg *config.Config) engine.Settings {
 	s := engine.DefaultSettings()
 	s.AllowAnonymous = cfg.Bool("mqtt.allow_anonymous")
 	s.ACLNoMatch = engine.Allow

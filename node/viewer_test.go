@@ -61,7 +61,7 @@ func TestViewerSeesNoPayloadAndNoSecret(t *testing.T) {
 func logIn(t *testing.T, n *node.Node, name, role string) string {
 	t.Helper()
 	testkit.Must(t, n.Store().CreateUserWithRole(t.Context(), name, "a long password", "", role))
-	token, _, err := n.Service().NewToken(t.Context(), name, "a long password")
+	token, _, err := n.Services().Accounts.NewToken(t.Context(), name, "a long password")
 	testkit.Must(t, err)
 	return token
 }

@@ -7,18 +7,19 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 )
 
 // watchedFiles returns the files that the reloader plugin polls for changes.
 func (n *Node) watchedFiles() []reloader.File {
 	files := []reloader.File{{
-		Name: "ACL file " + n.Config().String(aclKey),
+		Name: "ACL file " + n.Config().String(access.FileKey),
 		Changed: func() string {
 			if n.acl.cluster.Load() != nil { // the file is not in use
 				return ""
 			}
-			return n.acl.changed(n.Config().Path(aclKey))
+			return n.acl.changed(n.Config().Path(access.FileKey))
 		},
 		Reload: n.ReloadACL,
 	}}

@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// The operations of the rule engine are served by impl/ruleadmin, so they name no method of the service.
+// The operations of the rule engine name no method of a service.
 func init() {
 	for _, op := range strings.Fields(`list_rules create_rule show_rule delete_rule list_actions show_action list_resources create_resource
 		show_resource start_resource delete_resource get_resource_status list_resource_types show_resource_type list_resources_by_type list_events`) {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -138,30 +138,20 @@ func TestTableHasEveryOperation(t *testing.T) {
 	}
 }
 
-// TestTableNamesTheService checks the first column against the service itself:
-// every method is there, but for those that only the HTTP side asks.
+// TestTableNamesTheService checks the first column against the services themselves.
 func TestTableNamesTheService(t *testing.T) {
-	service := reflect.TypeOf((*node.Node).Service).Out(0)
-	named := map[string]bool{"": true}
-	for _, r := range table {
-		named[r.service] = true
-		if _, there := service.MethodByName(r.service); !there && r.service != "" {
-			t.Errorf("the service has no method %s", r.service)
+	methods := map[string]bool{"": true}
+	for service := range reflect.TypeFor[services.Set]().Fields() {
+		for m := range service.Type.Methods() {
+			methods[m.Name] = true
+		}
+		if n := service.Type.NumMethod(); n > 30 {
+			t.Errorf("service %s has %d exported methods; split it by subject", service.Name, n)
 		}
 	}
-	for _, m := range []string{
-		"UserActor", "AppActor", "TokenActor", "SetAppRole", "SupportsRoles", "Audit", "OIDC",
-		"CheckUser", "KnownUser", "CheckApp", "KnownApp", "NodeName", "Raft", "MaxRows", "Storage",
-		"NewToken", "CheckToken", "Prolong", "EndToken", "LoadLogouts", "RunLogouts", "Answers", "DefaultPassword", "Members", "Homes", // for the Lacewing API
-		"AccessRules", "AccessRuleVersion", "AccessRuleVersions", "PutAccessRules", "DryRunAccessRules", "RollBackAccessRules", "BanNow",
-		"DeviceUsers", "PutDeviceUser", "DeleteDeviceUser", "ImportDeviceUsers", "ExportDeviceUsers", "DeviceUserImport",
-		"AnswerUserImports", "StopUserImports", "Overrides", "UnsetConfig", "SetPluginLoaded", "AuditPluginChange",
-	} {
-		named[m] = true
-	}
-	for i := range service.NumMethod() {
-		if m := service.Method(i).Name; !named[m] {
-			t.Errorf("method %s of the service is reached by no operation", m)
+	for _, r := range table {
+		if !methods[r.service] {
+			t.Errorf("no service has the method %s", r.service)
 		}
 	}
 }

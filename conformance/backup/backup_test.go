@@ -20,7 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 

@@ -78,7 +78,7 @@ func cluster(t *testing.T) []*node.Node {
 	}
 	for _, n := range nodes {
 		testkit.Retry(t, func() error {
-			all, err := n.Service().Nodes(t.Context())
+			all, err := n.Services().Nodes.Nodes(t.Context())
 			running := 0
 			for _, i := range all {
 				if i.Running {

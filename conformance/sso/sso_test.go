@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -55,7 +55,7 @@ func TestSingleSignOn(t *testing.T) {
 	}
 	testkit.Retry(t, func() error {
 		var got []string
-		for e := range nodes[2].Service().Audit().All(admin.AuditFilter{Action: "login", Target: "subject"}) {
+		for e := range nodes[2].Services().Audit.All(auditlog.Filter{Action: "login", Target: "subject"}) {
 			if e.Count == 0 {
 				got = append(got, e.Actor+" "+e.Role+" "+e.Result)
 			}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // Kind classifies an error independently of the API version. Each version has one table that maps a Kind to its own
@@ -100,17 +103,63 @@ func KindOf(err error) Kind {
 	return Internal
 }
 
-// Away returns the NodeDown error for a call that another node did not answer.
-func Away(node string, cause error) error {
+// NodeDownError returns the NodeDown error for a call that another node did not answer.
+func NodeDownError(node string, cause error) error {
 	return &Error{Kind: NodeDown, Message: "the node is not responding", Subject: node, cause: cause}
 }
 
-func fail(k Kind, message string) *Error { return &Error{Kind: k, Message: message} }
+// Fail returns an error of kind k.
+func Fail(k Kind, message string) *Error { return &Error{Kind: k, Message: message} }
 
-func failOn(k Kind, subject, message string) *Error {
+// FailOn returns an error about a subject.
+func FailOn(k Kind, subject, message string) *Error {
 	return &Error{Kind: k, Subject: subject, Message: message}
 }
 
-func failBy(k Kind, message string, cause error) *Error {
+// FailBy returns an error with a cause.
+func FailBy(k Kind, message string, cause error) *Error {
 	return &Error{Kind: k, Message: message, cause: cause}
+}
+
+// MissingError reports that a request names a version, a user, an import or a runtime value that does not exist.
+type MissingError struct{ Message string }
+
+func (e *MissingError) Error() string { return e.Message }
+
+// NotFound returns a *[MissingError].
+func NotFound(format string, args ...any) error { return &MissingError{fmt.Sprintf(format, args...)} }
+
+// Missing returns the error for missing required fields, worded as v3 specifies.
+func Missing(names ...string) *Error {
+	return Fail(MissingParam, "missing mandatory params: ['"+strings.Join(names, "', '")+"']")
+}
+
+// StoreError translates the errors that any write to the replicated store can return.
+func StoreError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, raftstore.ErrDisk): // also matches ErrNoLeader, which would hide the cause
+		return &Error{Kind: NoLeader, Message: err.Error()}
+	case errors.Is(err, raftstore.ErrNoLeader), errors.Is(err, raftstore.ErrNotLeader), errors.Is(err, raftstore.ErrClosed), errors.Is(err, context.DeadlineExceeded):
+		return FailBy(NoLeader, NoLeaderMessage, err)
+	case errors.Is(err, raftstore.ErrLastAdmin), errors.Is(err, raftstore.ErrOldNodes):
+		return Fail(RoleRefused, strings.TrimPrefix(err.Error(), raftstore.ErrInvalid.Error()+": "))
+	case errors.Is(err, raftstore.ErrInvalid):
+		return FailBy(BadParam, strings.TrimPrefix(err.Error(), raftstore.ErrInvalid.Error()+": "), err)
+	case errors.Is(err, raftstore.ErrLimit):
+		return FailBy(Quota, "the limit on the number of entries has been reached", err)
+	}
+	return err
+}
+
+// FeatureError is like [StoreError], for the writes that an older node prevents.
+func FeatureError(err error) error {
+	switch {
+	case errors.Is(err, raftstore.ErrOlderNode):
+		return Fail(ConfigRefused, err.Error())
+	case errors.Is(err, raftstore.ErrInvalid):
+		return Fail(BadParam, strings.TrimPrefix(err.Error(), raftstore.ErrInvalid.Error()+": "))
+	}
+	return StoreError(err)
 }

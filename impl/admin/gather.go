@@ -7,13 +7,15 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // Timeouts for calls to other nodes. A node that is known to be down is not called at all.
 const (
-	broadcastTimeout = time.Second      // for a query to all nodes; a slower node is omitted
-	nodeTimeout      = 5 * time.Second  // for a query to one node, or an action on a client
-	changeTimeout    = 10 * time.Second // for a change on a node
+	BroadcastTimeout = time.Second      // for a query to all nodes; a slower node is omitted
+	NodeTimeout      = 5 * time.Second  // for a query to one node, or an action on a client
+	ChangeTimeout    = 10 * time.Second // for a change on a node
 )
 
 // Absent collects the caveats of a response: nodes that did not respond, metadata that may be stale, and a ban that had
@@ -63,7 +65,8 @@ func (a *Absent) Ended() bool {
 	return a.ended
 }
 
-func noteEnded(ctx context.Context) {
+// NoteEnded records that the request created a ban that had already expired.
+func NoteEnded(ctx context.Context) {
 	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -80,7 +83,7 @@ func (a *Absent) add(name string) {
 }
 
 // omitNode records that a node is missing from the response.
-func (s *Service) omitNode(ctx context.Context, n Node, err error) {
+func (c *Cluster) omitNode(ctx context.Context, n Node, err error) {
 	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
 		a.add(n.Name())
 	}
@@ -88,24 +91,24 @@ func (s *Service) omitNode(ctx context.Context, n Node, err error) {
 	if KindOf(err) == Internal {
 		level = slog.LevelWarn
 	}
-	s.log.Log(ctx, level, "node omitted from a response", "node", n.Name(), "err", err)
+	c.Log.Log(ctx, level, "node omitted from a response", "node", n.Name(), "err", err)
 }
 
 // unreachable reports whether err means that a remote node could not be queried, as opposed to a result of the query.
-func (s *Service) unreachable(n Node, err error) bool {
+func (c *Cluster) unreachable(n Node, err error) bool {
 	k := KindOf(err)
-	return err != nil && n != s.local && (k == NodeDown || k == Internal)
+	return err != nil && n != c.Local && (k == NodeDown || k == Internal)
 }
 
-// nodeResult is the result that one node returned.
-type nodeResult[T any] struct {
+// NodeResult is the result that one node returned.
+type NodeResult[T any] struct {
 	node  Node
 	Value T
 }
 
-// gather queries the nodes concurrently, waits at most wait, and returns the results in node order. Remote nodes that
+// Gather queries the nodes concurrently, waits at most wait, and returns the results in node order. Remote nodes that
 // do not respond are omitted and recorded in ctx. Of any other errors, the first in node order is returned.
-func gather[T any](ctx context.Context, s *Service, nodes []Node, wait time.Duration, ask func(context.Context, Node) (T, error)) ([]nodeResult[T], error) {
+func Gather[T any](ctx context.Context, c *Cluster, nodes []Node, wait time.Duration, ask func(context.Context, Node) (T, error)) ([]NodeResult[T], error) {
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	values, errs := make([]T, len(nodes)), make([]error, len(nodes))
@@ -117,36 +120,36 @@ func gather[T any](ctx context.Context, s *Service, nodes []Node, wait time.Dura
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	all := make([]nodeResult[T], 0, len(nodes))
+	all := make([]NodeResult[T], 0, len(nodes))
 	for i, n := range nodes {
 		switch {
-		case s.unreachable(n, errs[i]):
-			s.omitNode(ctx, n, errs[i])
+		case c.unreachable(n, errs[i]):
+			c.omitNode(ctx, n, errs[i])
 		case errs[i] != nil:
 			return nil, errs[i]
 		default:
-			all = append(all, nodeResult[T]{n, values[i]})
+			all = append(all, NodeResult[T]{n, values[i]})
 		}
 	}
 	return all, nil
 }
 
-// onOwner runs an action on all nodes concurrently and succeeds if any node succeeds. A node that does not own the
+// OnOwner runs an action on all nodes concurrently and succeeds if any node succeeds. A node that does not own the
 // target must fail with the kind absent. If no node succeeds, unreachable nodes are omitted, but a node that timed out
 // may have acted, so the result is then NodeDown.
-func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Context, Node) error) error {
-	nodes := s.nodes()
+func (c *Cluster) OnOwner(ctx context.Context, absent Kind, act func(context.Context, Node) error) error {
+	nodes := c.Nodes()
 	if len(nodes) == 1 {
 		return act(ctx, nodes[0])
 	}
-	limited, cancel := context.WithTimeout(ctx, nodeTimeout)
+	limited, cancel := context.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
 			if errs[i] = act(limited, n); errs[i] == nil {
-				time.AfterFunc(broadcastTimeout, cancel) // the remaining nodes are not expected to own the target
+				time.AfterFunc(BroadcastTimeout, cancel) // the remaining nodes are not expected to own the target
 			}
 		})
 	}
@@ -164,8 +167,8 @@ func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Con
 			none = err
 		case errors.Is(err, context.DeadlineExceeded):
 			timedOut = err
-		case s.unreachable(n, err):
-			s.omitNode(ctx, n, err)
+		case c.unreachable(n, err):
+			c.omitNode(ctx, n, err)
 		default:
 			return err
 		}
@@ -176,13 +179,78 @@ func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Con
 	return none
 }
 
-// onNode runs a change on the named node. Errors: UnknownNode, NodeDown.
-func (s *Service) onNode(ctx context.Context, name string, act func(context.Context, Node) error) error {
-	n, err := s.node(name)
+// OnNode runs a change on the named node. Errors: UnknownNode, NodeDown.
+func (c *Cluster) OnNode(ctx context.Context, name string, act func(context.Context, Node) error) error {
+	n, err := c.Node(name)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
 	return act(ctx, n)
+}
+
+// Confirm calls act for all nodes concurrently. It returns the results of those that succeeded in time, and the names
+// of the others.
+func Confirm[T any](ctx context.Context, nodes []Node, act func(context.Context, Node) (T, error)) (results []T, pending []string) {
+	values, errs := OnEach(ctx, nodes, act)
+	results, pending = []T{}, []string{}
+	for i, n := range nodes {
+		if errs[i] == nil {
+			results = append(results, values[i])
+		} else {
+			pending = append(pending, n.Name())
+		}
+	}
+	return results, pending
+}
+
+// OnEach calls act for all nodes concurrently, with the timeout of a change.
+func OnEach[T any](ctx context.Context, nodes []Node, act func(context.Context, Node) (T, error)) ([]T, []error) {
+	ctx, cancel := context.WithTimeout(ctx, ChangeTimeout)
+	defer cancel()
+	values, errs := make([]T, len(nodes)), make([]error, len(nodes))
+	var calls sync.WaitGroup
+	for i, n := range nodes {
+		calls.Go(func() { values[i], errs[i] = act(ctx, n) })
+	}
+	calls.Wait()
+	return values, errs
+}
+
+// AskAll fetches a list from the named node. If node is "", it concatenates the lists of all nodes.
+func AskAll[T any](ctx context.Context, c *Cluster, node string, ask func(context.Context, Node) ([]T, error)) ([]T, error) {
+	if node != "" {
+		return AskOne(ctx, c, node, ask)
+	}
+	of, err := Gather(ctx, c, c.Nodes(), BroadcastTimeout, ask)
+	var all []T
+	for _, o := range of {
+		all = append(all, o.Value...)
+	}
+	return all, err
+}
+
+// AskOne queries the named node, or the local node if node is "". Errors: UnknownNode, NodeDown.
+func AskOne[T any](ctx context.Context, c *Cluster, node string, ask func(context.Context, Node) (T, error)) (T, error) {
+	n, err := c.Node(node)
+	if err != nil {
+		var none T
+		return none, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
+	defer cancel()
+	return ask(ctx, n)
+}
+
+// Of is a result together with the name of the node that returned it.
+type Of[T any] struct {
+	Node  string
+	Value T
+}
+
+// Each queries every node and labels each result with the node's name.
+func Each[T any](ctx context.Context, c *Cluster, ask func(context.Context, Node) (T, error)) ([]Of[T], error) {
+	of, err := Gather(ctx, c, c.Nodes(), BroadcastTimeout, ask)
+	return conv.Map(of, func(o NodeResult[T]) Of[T] { return Of[T]{o.node.Name(), o.Value} }), err
 }

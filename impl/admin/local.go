@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -30,14 +31,16 @@ type LocalOptions struct {
 	// HTTPListeners lists the API and dashboard listeners.
 	HTTPListeners func() []Listener
 	Started       time.Time
-	Queries       Queries // may be extended until the node starts serving
 }
 
 // Local is the [Node] of this process. It calls the engine and the plugins directly.
-type Local struct{ o LocalOptions }
+type Local struct {
+	o       LocalOptions
+	queries Queries
+}
 
 // NewLocal returns a Local.
-func NewLocal(o LocalOptions) *Local { return &Local{o} }
+func NewLocal(o LocalOptions) *Local { return &Local{o, Queries{}} }
 
 // Name implements [Node].
 func (l *Local) Name() string { return l.o.Name }
@@ -61,7 +64,7 @@ func (l *Local) Info(context.Context) (NodeInfo, error) {
 // Clients implements [Node].
 func (l *Local) Clients(_ context.Context, offset, limit int) ([]Client, int, error) {
 	rows, total := l.o.Engine.Clients(offset, limit)
-	return convert(rows, l.client), total, nil
+	return conv.Map(rows, l.client), total, nil
 }
 
 // Client implements [Node].
@@ -86,7 +89,7 @@ func (l *Local) CleanACL(_ context.Context, id, topic string) error {
 // Sessions implements [Node].
 func (l *Local) Sessions(_ context.Context, offset, limit int) ([]Session, int, error) {
 	rows, total := l.o.Engine.Sessions(offset, limit)
-	return convert(rows, l.session), total, nil
+	return conv.Map(rows, l.session), total, nil
 }
 
 // Session implements [Node].
@@ -101,12 +104,12 @@ func (l *Local) Session(_ context.Context, id string) ([]Session, error) {
 // Subscriptions implements [Node].
 func (l *Local) Subscriptions(_ context.Context, offset, limit int) ([]Subscription, int, error) {
 	rows, total := l.o.Engine.Subscriptions(offset, limit)
-	return convert(rows, l.subscription), total, nil
+	return conv.Map(rows, l.subscription), total, nil
 }
 
 // SubscriptionsOf implements [Node].
 func (l *Local) SubscriptionsOf(_ context.Context, id string) ([]Subscription, error) {
-	return convert(l.o.Engine.SubscriptionsOf(id), l.subscription), nil
+	return conv.Map(l.o.Engine.SubscriptionsOf(id), l.subscription), nil
 }
 
 // Subscribe implements [Node].
@@ -122,30 +125,30 @@ func (l *Local) Unsubscribe(_ context.Context, id, filter string) error {
 // Routes implements [Node].
 func (l *Local) Routes(_ context.Context, offset, limit int) ([]Route, int, error) {
 	rows, total := l.o.Engine.Routes(offset, limit)
-	return convert(rows, l.route), total, nil
+	return conv.Map(rows, l.route), total, nil
 }
 
 // RoutesOf implements [Node].
 func (l *Local) RoutesOf(_ context.Context, filter string) ([]Route, error) {
-	return convert(l.o.Engine.RoutesOf(filter), l.route), nil
+	return conv.Map(l.o.Engine.RoutesOf(filter), l.route), nil
 }
 
 // Publish implements [Node].
 func (l *Local) Publish(ctx context.Context, m Message) error {
 	if !topic.ValidName(m.Topic) {
-		return failOn(BadTopic, m.Topic, "bad topic")
+		return FailOn(BadTopic, m.Topic, "bad topic")
 	}
 	_, err := l.o.Engine.PublishStored(ctx, &engine.Message{
 		Topic: m.Topic, Payload: m.Payload, QoS: packet.QoS(m.QoS), Retain: m.Retain, From: m.From,
 	})
 	if code, refused := errors.AsType[packet.ReasonCode](err); refused {
 		if code == packet.TopicNameInvalid {
-			return failOn(BadTopic, m.Topic, "bad topic")
+			return FailOn(BadTopic, m.Topic, "bad topic")
 		}
 		if code == packet.QuotaExceeded {
-			return failBy(Quota, "the message cannot be stored", err)
+			return FailBy(Quota, "the message cannot be stored", err)
 		}
-		return failBy(PublishRefused, code.Error(), err)
+		return FailBy(PublishRefused, code.Error(), err)
 	}
 	return engineError(err, SessionNotFound, m.Topic)
 }
@@ -185,7 +188,7 @@ func (l *Local) awaitApplied(ctx context.Context) {
 // Plugins implements [Node].
 func (l *Local) Plugins(ctx context.Context) ([]Plugin, error) {
 	l.awaitApplied(ctx)
-	return convert(l.o.Plugins.List(), func(s plugins.Status) Plugin {
+	return conv.Map(l.o.Plugins.List(), func(s plugins.Status) Plugin {
 		return Plugin{
 			Name: s.Name, Active: s.Active,
 			V2: Listing{s.V2.Version, describePlugin(s.V2, s.Away)}, V3: Listing{s.V3.Version, describePlugin(s.V3, s.Away)},
@@ -220,7 +223,7 @@ func (l *Local) PluginConfig(ctx context.Context, name string) ([]PluginSetting,
 	if err != nil {
 		return nil, pluginError(err, name)
 	}
-	return convert(rows, func(r config.PluginRow) PluginSetting { return PluginSetting(r) }), nil
+	return conv.Map(rows, func(r config.PluginRow) PluginSetting { return PluginSetting(r) }), nil
 }
 
 // SetPluginConfig implements [Node].
@@ -230,7 +233,7 @@ func (l *Local) SetPluginConfig(ctx context.Context, name string, settings map[s
 
 // Listeners implements [Node].
 func (l *Local) Listeners(context.Context) ([]Listener, error) {
-	rows := convert(l.o.Engine.Listeners(), func(i engine.ListenerInfo) Listener {
+	rows := conv.Map(l.o.Engine.Listeners(), func(i engine.ListenerInfo) Listener {
 		return Listener{
 			Protocol: i.Protocol, Address: i.Address, Acceptors: i.Acceptors,
 			MaxConnections: i.MaxConnections, Connections: i.CurrentConnections, Shutdowns: i.ShutdownCount,
@@ -278,7 +281,7 @@ func (l *Local) Settings(ctx context.Context, v Version) ([]Setting, error) {
 	if v == V2 {
 		rows = l.o.Config().HotV2(active)
 	}
-	return convert(rows, func(r config.Row) Setting { return Setting(r) }), nil
+	return conv.Map(rows, func(r config.Row) Setting { return Setting(r) }), nil
 }
 
 // Reconfigure implements [Node].
@@ -287,12 +290,12 @@ func (l *Local) Reconfigure(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	return fail(ConfigRefused, err.Error())
+	return Fail(ConfigRefused, err.Error())
 }
 
 // Alarms implements [Node].
 func (l *Local) Alarms(context.Context) ([]Alarm, error) {
-	return convert(l.o.Engine.Alarms().List(), alarm), nil
+	return conv.Map(l.o.Engine.Alarms().List(), alarm), nil
 }
 
 func (l *Local) client(c engine.ClientInfo) Client {
@@ -351,11 +354,11 @@ func engineError(err error, absent Kind, subject string) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, engine.ErrNotFound):
-		return failOn(absent, subject, "not found")
+		return FailOn(absent, subject, "not found")
 	case errors.Is(err, engine.ErrBadTopic):
-		return failOn(BadTopic, subject, "bad topic")
+		return FailOn(BadTopic, subject, "bad topic")
 	case errors.Is(err, engine.ErrQuota):
-		return failOn(Quota, subject, "quota exceeded")
+		return FailOn(Quota, subject, "quota exceeded")
 	}
 	return err
 }
@@ -366,28 +369,20 @@ func pluginError(err error, name string) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, plugins.ErrUnknown):
-		return failOn(UnknownPlugin, name, "unknown plugin")
+		return FailOn(UnknownPlugin, name, "unknown plugin")
 	case errors.Is(err, plugins.ErrNotInstalled):
-		return failOn(PluginAbsent, name, "plugin is not installed")
+		return FailOn(PluginAbsent, name, "plugin is not installed")
 	case errors.Is(err, plugins.ErrAlreadyStarted):
-		return failOn(PluginStarted, name, "plugin is already started")
+		return FailOn(PluginStarted, name, "plugin is already started")
 	case errors.Is(err, plugins.ErrNotStarted):
-		return failOn(PluginStopped, name, "plugin is not started")
+		return FailOn(PluginStopped, name, "plugin is not started")
 	}
-	if e := storeError(err); KindOf(e) == NoLeader {
+	if e := StoreError(err); KindOf(e) == NoLeader {
 		return e
 	}
-	e := failBy(PluginRefused, err.Error(), err)
+	e := FailBy(PluginRefused, err.Error(), err)
 	e.UnknownKey = errors.Is(err, config.ErrUnknownKey)
 	return e
-}
-
-func convert[A, B any](in []A, f func(A) B) []B {
-	out := make([]B, len(in))
-	for i, a := range in {
-		out[i] = f(a)
-	}
-	return out
 }
 
 var _ Node = (*Local)(nil)

@@ -27,7 +27,7 @@ type Page[T any] struct {
 // capped size, so consecutive pages never overlap or skip rows.
 func (w Window) span(maxRows int) (offset, limit int, err error) {
 	if w.Size < 1 {
-		return 0, 0, fail(BadPage, "page size must be 1 or more")
+		return 0, 0, Fail(BadPage, "page size must be 1 or more")
 	}
 	size := min(w.Size, int64(maxRows))
 	before := max(w.Page, 1) - 1
@@ -46,17 +46,17 @@ type lister[T any] func(ctx context.Context, n Node, offset, limit int) ([]T, in
 // paged returns one page of the concatenated lists of all nodes. It first fetches every node's length concurrently,
 // then fetches rows from the nodes that the page covers. If a node fails between the two steps, the page is computed
 // again without it.
-func paged[T any](ctx context.Context, s *Service, w Window, ask lister[T]) (Page[T], error) {
-	offset, limit, err := w.span(s.maxRows())
+func paged[T any](ctx context.Context, c *Cluster, w Window, ask lister[T]) (Page[T], error) {
+	offset, limit, err := w.span(c.MaxRows())
 	if err != nil {
 		return Page[T]{}, err
 	}
-	nodes := s.nodes()
+	nodes := c.Nodes()
 	if len(nodes) == 1 {
 		rows, total, err := ask(ctx, nodes[0], offset, limit)
 		return Page[T]{Rows: rows, Total: total, Pages: pages(total, limit)}, err
 	}
-	lengths, err := gather(ctx, s, nodes, broadcastTimeout, func(ctx context.Context, n Node) (int, error) {
+	lengths, err := Gather(ctx, c, nodes, BroadcastTimeout, func(ctx context.Context, n Node) (int, error) {
 		_, total, err := ask(ctx, n, 0, 0)
 		return total, err
 	})
@@ -66,16 +66,16 @@ func paged[T any](ctx context.Context, s *Service, w Window, ask lister[T]) (Pag
 		for _, p := range parts {
 			holders = append(holders, p.node)
 		}
-		var rows []nodeResult[[]T]
-		rows, err = gather(ctx, s, holders, broadcastTimeout, func(ctx context.Context, n Node) ([]T, error) {
+		var rows []NodeResult[[]T]
+		rows, err = Gather(ctx, c, holders, BroadcastTimeout, func(ctx context.Context, n Node) ([]T, error) {
 			at := slices.IndexFunc(parts, func(p part) bool { return p.node == n })
 			rows, _, err := ask(ctx, n, parts[at].offset, parts[at].limit)
 			return rows, err
 		})
 		if len(rows) < len(holders) {
-			lengths = slices.DeleteFunc(lengths, func(l nodeResult[int]) bool {
+			lengths = slices.DeleteFunc(lengths, func(l NodeResult[int]) bool {
 				asked := slices.Contains(holders, l.node)
-				return asked && !slices.ContainsFunc(rows, func(r nodeResult[[]T]) bool { return r.node == l.node })
+				return asked && !slices.ContainsFunc(rows, func(r NodeResult[[]T]) bool { return r.node == l.node })
 			})
 			continue
 		}
@@ -95,7 +95,7 @@ type part struct {
 }
 
 // cut returns the range that a page covers on each node, and the total length of all lists.
-func cut(lengths []nodeResult[int], offset, limit int) (parts []part, total int) {
+func cut(lengths []NodeResult[int], offset, limit int) (parts []part, total int) {
 	for _, l := range lengths {
 		total += l.Value
 		if n := min(l.Value-offset, limit); n > 0 {
@@ -105,4 +105,38 @@ func cut(lengths []nodeResult[int], offset, limit int) (parts []part, total int)
 		offset = max(offset-l.Value, 0)
 	}
 	return parts, total
+}
+
+// List fetches one page of the named node's list. If node is "", it pages over the concatenated lists of all nodes.
+func List[T any](ctx context.Context, c *Cluster, node string, w Window, ask lister[T]) (Page[T], error) {
+	if node == "" {
+		return paged(ctx, c, w, ask)
+	}
+	return PageOf(c, w, func(offset, limit int) ([]T, int, error) {
+		var total int
+		rows, err := AskOne(ctx, c, node, func(ctx context.Context, n Node) (rows []T, err error) {
+			rows, total, err = ask(ctx, n, offset, limit)
+			return rows, err
+		})
+		return rows, total, err
+	})
+}
+
+// PageOf returns one page of a list. fetch returns limit rows at offset, and the length of the list. Errors: BadPage, and
+// those of fetch.
+func PageOf[T any](c *Cluster, w Window, fetch func(offset, limit int) ([]T, int, error)) (Page[T], error) {
+	offset, limit, err := w.span(c.MaxRows())
+	if err != nil {
+		return Page[T]{}, err
+	}
+	rows, total, err := fetch(offset, limit)
+	return Page[T]{Rows: rows, Total: total, Pages: pages(total, limit)}, err
+}
+
+// RowLimit returns the requested row limit, clamped to 1 through 1000, or fallback if there is none.
+func RowLimit(limit *int, fallback int) int {
+	if limit == nil {
+		return fallback
+	}
+	return min(max(*limit, 1), 1000)
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // Query is the name of a call between nodes that takes an A and returns an R. Both travel as JSON, so a new query needs
@@ -29,7 +31,7 @@ func (q Query[A, R]) Answer(all Queries, f func(ctx context.Context, args A) (R,
 	all[string(q)] = Answerer{reflect.TypeFor[A](), reflect.TypeFor[R](), func(ctx context.Context, args any) (any, error) {
 		a, err := decode[A](args)
 		if err != nil {
-			return nil, failBy(BadJSON, string(q), err)
+			return nil, FailBy(BadJSON, string(q), err)
 		}
 		return f(ctx, a)
 	}}
@@ -53,9 +55,9 @@ var errNoQuery = errors.New("the node's release does not support this query")
 
 // Ask implements [Node].
 func (l *Local) Ask(ctx context.Context, query string, args any) (any, error) {
-	a, ok := l.o.Queries[query]
+	a, ok := l.queries[query]
 	if !ok {
-		return nil, Away(l.o.Name, errNoQuery)
+		return nil, NodeDownError(l.o.Name, errNoQuery)
 	}
 	return a.run(ctx, args)
 }
@@ -68,7 +70,7 @@ func (q Query[A, R]) With(args A) func(context.Context, Node) (R, error) {
 			return r, err
 		}
 		if r, err = decode[R](result); err != nil {
-			return r, Away(n.Name(), fmt.Errorf("decode the result of query %s: %w", q, err))
+			return r, NodeDownError(n.Name(), fmt.Errorf("decode the result of query %s: %w", q, err))
 		}
 		return r, nil
 	}
@@ -76,11 +78,11 @@ func (q Query[A, R]) With(args A) func(context.Context, Node) (R, error) {
 
 // Ask runs the query on the named node, or on every node if node is "", and returns the results sorted by node name. When
 // all nodes are queried, those that do not respond are omitted. Errors: UnknownNode, NodeDown, and those of the query.
-func (q Query[A, R]) Ask(ctx context.Context, s *Service, node string, args A) ([]Of[R], error) {
+func (q Query[A, R]) Ask(ctx context.Context, c *Cluster, node string, args A) ([]Of[R], error) {
 	if node == "" {
-		return each(ctx, s, q.With(args))
+		return Each(ctx, c, q.With(args))
 	}
-	r, err := q.AskOne(ctx, s, node, args)
+	r, err := q.AskOne(ctx, c, node, args)
 	if err != nil {
 		return nil, err
 	}
@@ -88,13 +90,13 @@ func (q Query[A, R]) Ask(ctx context.Context, s *Service, node string, args A) (
 }
 
 // AskOne runs the query on the named node, or on the local node if node is "". Its errors are those of [Query.Ask].
-func (q Query[A, R]) AskOne(ctx context.Context, s *Service, node string, args A) (R, error) {
-	return askOne(ctx, s, node, q.With(args))
+func (q Query[A, R]) AskOne(ctx context.Context, c *Cluster, node string, args A) (R, error) {
+	return AskOne(ctx, c, node, q.With(args))
 }
 
 // Call is like [Query.AskOne], but has no timeout other than that of ctx.
-func (q Query[A, R]) Call(ctx context.Context, s *Service, node string, args A) (r R, err error) {
-	n, err := s.node(node)
+func (q Query[A, R]) Call(ctx context.Context, c *Cluster, node string, args A) (r R, err error) {
+	n, err := c.Node(node)
 	if err != nil {
 		return r, err
 	}
@@ -102,13 +104,13 @@ func (q Query[A, R]) Call(ctx context.Context, s *Service, node string, args A) 
 }
 
 // TellAll runs a query that changes state on every node. It allows more time than [Query.Ask].
-func (q Query[A, R]) TellAll(ctx context.Context, s *Service, args A) ([]R, error) {
-	all, err := gather(ctx, s, s.nodes(), changeTimeout, q.With(args))
-	return convert(all, func(a nodeResult[R]) R { return a.Value }), err
+func (q Query[A, R]) TellAll(ctx context.Context, c *Cluster, args A) ([]R, error) {
+	all, err := Gather(ctx, c, c.Nodes(), ChangeTimeout, q.With(args))
+	return conv.Map(all, func(a NodeResult[R]) R { return a.Value }), err
 }
 
 // Collect runs a query without arguments on all nodes and concatenates the rows. The result is never nil.
-func Collect[R any](ctx context.Context, s *Service, q Query[struct{}, []R]) ([]R, error) {
-	rows, err := askAll(ctx, s, "", q.With(struct{}{}))
+func Collect[R any](ctx context.Context, c *Cluster, q Query[struct{}, []R]) ([]R, error) {
+	rows, err := AskAll(ctx, c, "", q.With(struct{}{}))
 	return append([]R{}, rows...), err
 }

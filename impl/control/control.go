@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
@@ -18,9 +17,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
-	"github.com/lacewing-mqtt/lacewing/openapi"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -34,17 +32,15 @@ const Timeout = 90 * time.Second
 // Options are the components behind the API. Most are functions that are called for each request, because other members
 // start calling while this node is still being assembled.
 type Options struct {
-	Node     Node
-	Members  Members
-	Importer Importer
-	Logger   *slog.Logger
+	Node    Node
+	Members Members
+	Logger  *slog.Logger
 
-	Engine  func() *engine.Engine
-	Store   func() *raftstore.Store
-	Plugins func() *plugins.Set
-	Service func() *admin.Service
-	Backups func() *backup.Service
-	Cluster func() *cluster.Cluster // only used for calls from other members
+	Engine   func() *engine.Engine
+	Store    func() *raftstore.Store
+	Plugins  func() *plugins.Set
+	Services func() *services.Set
+	Cluster  func() *cluster.Cluster // only used for calls from other members
 	// Asked returns the local node for management calls from other members, or an error if it is not ready yet.
 	Asked func() (admin.Node, error)
 	// Closing is closed when the node stops, which ends streaming responses.
@@ -65,8 +61,6 @@ type Node interface {
 	ACLFile() api.AclFile
 	// Pending returns the settings that a restart would change, by key.
 	Pending() map[string]config.Change
-	// Refresh has all running nodes apply the metadata after a restore.
-	Refresh(ctx context.Context) error
 	// StopListener and RestartListener return ErrNoListener for an unknown listener.
 	StopListener(name string) error
 	RestartListener(name string) error
@@ -95,15 +89,10 @@ type handlers struct {
 
 var _ api.StrictServerInterface = (*handlers)(nil)
 
-// spec is read-only and shared by all nodes in the process.
-var spec = sync.OnceValues(api.GetSpec)
-
-// New returns the handler of the API under [Path]. It checks no credentials, so the caller must authenticate requests
-// first.
+// New returns the handler of the API under [Path]. The caller must authenticate and validate requests first.
 func New(o Options) http.Handler {
 	h := &handlers{o: o, Handlers: &peer.Handlers{Node: o.Asked, Sync: func(ctx context.Context) bool { return o.Store().Sync(ctx) }}}
 	operations := peer.NewRouter(h, Path, writeFailure, h.Failures)
-	checked := openapi.Check(spec, false, operations, writeFailure) // bodies can be large files, so they are not validated
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A request is canceled when its read deadline passes, so the shorter deadline for bodies would interrupt a
 		// profile or a trace.
@@ -118,20 +107,8 @@ func New(o Options) http.Handler {
 			r.Body = http.MaxBytesReader(w, r.Body, maxCommand)
 		} else if strings.HasPrefix(r.URL.Path, Path+"/import/") {
 			r.Body = http.MaxBytesReader(w, r.Body, MaxImport)
-		} else if r.URL.Path == Path+"/restore/full" {
-			r = detachBody(r)
 		}
-		if r.URL.Path == Path+"/openapi.json" && r.Method == http.MethodGet {
-			doc, err := spec()
-			if err != nil {
-				writeFailure(w, http.StatusInternalServerError, "load the OpenAPI document: "+err.Error())
-				return
-			}
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(doc) // the client may have disconnected
-			return
-		}
-		checked.ServeHTTP(w, r)
+		operations.ServeHTTP(w, r)
 	})
 }
 

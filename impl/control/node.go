@@ -22,7 +22,7 @@ func (h *handlers) NodeStatus(context.Context, api.NodeStatusRequestObject) (api
 
 // StoreStatus implements store_status.
 func (h *handlers) StoreStatus(ctx context.Context, _ api.StoreStatusRequestObject) (api.StoreStatusResponseObject, error) {
-	st, err := h.o.Service().Storage(ctx)
+	st, err := h.o.Services().Nodes.Storage(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -108,9 +108,9 @@ func (h *handlers) Backup(ctx context.Context, _ api.BackupRequestObject) (api.B
 func (h *handlers) Restore(ctx context.Context, request api.RestoreRequestObject) (api.RestoreResponseObject, error) {
 	err := h.o.Store().Restore(io.LimitReader(request.Body, maxRestore))
 	if err == nil {
-		err = h.o.Node.Refresh(ctx)
+		err = h.o.Services().Backups.ApplyRestored(ctx)
 	} else if errors.Is(err, raftstore.ErrNotLeader) {
-		err = notLeaderError(h.o.Service().Members()[h.o.Store().Leader()])
+		err = notLeaderError(h.o.Services().Cluster.Members()[h.o.Store().Leader()])
 	}
 	if err != nil {
 		return api.Restore409JSONResponse{RefusedJSONResponse: refused(err)}, nil

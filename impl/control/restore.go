@@ -7,26 +7,13 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 )
 
-type bodyKey struct{}
-
-// detachBody moves the body into the request's context. The validator would otherwise read all of it into memory.
-func detachBody(r *http.Request) *http.Request {
-	r = r.WithContext(context.WithValue(r.Context(), bodyKey{}, r.Body))
-	r.Body = http.NoBody
-	return r
-}
-
 // RestoreFull implements restore_full.
 func (h *handlers) RestoreFull(ctx context.Context, r api.RestoreFullRequestObject) (api.RestoreFullResponseObject, error) {
-	body, detached := ctx.Value(bodyKey{}).(io.Reader)
-	if !detached {
-		body = r.Body
-	}
-	return restoreResponse{ctx, h.o.Backups(), body, r.Params.Replace != nil && *r.Params.Replace}, nil
+	return restoreResponse{ctx, h.o.Services().Backups, r.Body, r.Params.Replace != nil && *r.Params.Replace}, nil
 }
 
 // restoreResponse runs the restore while it is written, because only then can it change the connection's deadlines.
@@ -66,7 +53,7 @@ func (u uploadReader) Read(p []byte) (int, error) {
 
 // AcceptRestore implements accept_restore.
 func (h *handlers) AcceptRestore(ctx context.Context, _ api.AcceptRestoreRequestObject) (api.AcceptRestoreResponseObject, error) {
-	if err := h.o.Backups().Accept(ctx); err != nil {
+	if err := h.o.Services().Backups.Accept(ctx); err != nil {
 		return api.AcceptRestore409JSONResponse{RefusedJSONResponse: refused(err)}, nil
 	}
 	return api.AcceptRestore204Response{}, nil

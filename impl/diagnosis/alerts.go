@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 )
 
@@ -56,7 +57,7 @@ func keyOf(t *api.Trouble) string {
 	if t.Kind == api.TroubleKindPluginUnhealthy { // one plugin can have several, such as one for each sink
 		problem, _, _ = strings.Cut(t.Message, ": ")
 	}
-	return strings.Join([]string{string(t.Kind), deref(t.ClientId), deref(t.Username), deref(t.Topic), deref(t.Name), deref(t.Node), problem}, "\x00")
+	return strings.Join([]string{string(t.Kind), conv.Deref(t.ClientId), conv.Deref(t.Username), conv.Deref(t.Topic), conv.Deref(t.Name), conv.Deref(t.Node), problem}, "\x00")
 }
 
 // lingering are the kinds of alerts that tend to come and go between rounds.
@@ -79,7 +80,7 @@ func (m *Monitor) detectAlerts(now *round, last *round) []api.Trouble {
 	for _, x := range floods {
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindBusyTopic, Severity: api.Warning, Topic: &x.Topic, ClientId: x.Publisher,
-			Message: fmt.Sprintf("One client is publishing %.0f messages per second to one topic, %.0f%% of all traffic.", x.Messages*deref(x.Share), 100*x.Messages/max(now.in, x.Messages)),
+			Message: fmt.Sprintf("One client is publishing %.0f messages per second to one topic, %.0f%% of all traffic.", x.Messages*conv.Deref(x.Share), 100*x.Messages/max(now.in, x.Messages)),
 			Figures: numbers{"messages": x.Messages, "bytes": x.Bytes, "all_messages": now.in},
 		})
 	}
@@ -153,7 +154,7 @@ func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 		case "notice":
 			t.Severity = api.Notice
 		}
-		t.Message = sentence(a.Title, a.Summary)
+		t.Message = admin.Sentence(a.Title, a.Summary)
 		name, of := a.ID, func(prefix string) bool { return strings.HasPrefix(a.ID, prefix) }
 		switch {
 		case of("queue_high_watermark.$node/outbox/"): // an outbox, not a client's queue
@@ -211,14 +212,6 @@ func hasKind(alerts []api.Trouble, kind api.TroubleKind) bool {
 	return slices.ContainsFunc(alerts, func(t api.Trouble) bool { return t.Kind == kind })
 }
 
-// sentence joins a title and an optional detail into a sentence.
-func sentence(title, more string) string {
-	if more != "" {
-		title += ": " + more
-	}
-	return strings.TrimSuffix(title, ".") + "."
-}
-
 // disk returns the alerts about the session and message store and its disk.
 func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 	st, err := m.o.Engine.StoreStats()
@@ -227,17 +220,17 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 	case errors.Is(err, engine.ErrStoreFull):
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFull, Severity: api.Critical, Figures: numbers{"used": float64(st.Bytes), "limit": float64(st.MaxBytes)},
-			Message: sentence("Messages that must be persisted are being rejected", err.Error()),
+			Message: admin.Sentence("Messages that must be persisted are being rejected", err.Error()),
 		})
 	case errors.Is(err, engine.ErrNoQuorum):
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindAlarm, Name: new("replication_no_quorum"), Severity: api.Critical, Figures: numbers{},
-			Message: sentence("The node cannot replicate its sessions, so messages that must be persisted are rejected", err.Error()),
+			Message: admin.Sentence("The node cannot replicate its sessions, so messages that must be persisted are rejected", err.Error()),
 		})
 	case err != nil:
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFault, Severity: api.Critical, Figures: numbers{"faults": float64(st.Faults)},
-			Message: sentence("Disk writes are failing, so messages that must be persisted are rejected", err.Error()),
+			Message: admin.Sentence("Disk writes are failing, so messages that must be persisted are rejected", err.Error()),
 		})
 	default:
 		syncs, took := st.Syncs-last.store.Syncs, st.SyncTime-last.store.SyncTime
@@ -306,7 +299,7 @@ func (m *Monitor) certificates(now time.Time) (found []api.Trouble) {
 // flooded by a single client.
 func (r *round) floods(last *round) (found []api.BusyTopic) {
 	is := func(r *round, x *api.BusyTopic) bool {
-		return x.Messages*deref(x.Share) >= floodRate && x.Messages*2 >= r.in
+		return x.Messages*conv.Deref(x.Share) >= floodRate && x.Messages*2 >= r.in
 	}
 	for i := range r.busy {
 		x := &r.busy[i]
@@ -488,7 +481,7 @@ func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
 func (m *Monitor) alerts(ctx context.Context, _ struct{}) (api.Troubles, error) {
 	r, st := m.latest.Load(), m.o.Engine.Stats()
 	items := m.activeAlerts()
-	if m.activity.remoteSeen.Load() && m.hasDashboard(ctx) && m.admin.DefaultPassword() {
+	if m.activity.remoteSeen.Load() && m.hasDashboard(ctx) && m.o.DefaultPassword() {
 		name := "admin"
 		items = append(items, api.Trouble{
 			Kind: api.TroubleKindDefaultPassword, Severity: api.Notice, Username: &name, Since: m.clock.wall(m.clock.at(m.begun)), Figures: numbers{},
@@ -513,7 +506,7 @@ func causeOf(t api.Trouble) string {
 	case api.TroubleKindNoMajority, api.TroubleKindDefaultPassword:
 		return string(t.Kind)
 	case api.TroubleKindAlarm:
-		if clusterAlarms[deref(t.Name)] {
+		if clusterAlarms[conv.Deref(t.Name)] {
 			t.Node = nil
 		}
 	case api.TroubleKindSlowConsumer, api.TroubleKindQueueFull, api.TroubleKindBusyTopic, api.TroubleKindReconnects, api.TroubleKindRefusedLogins,
@@ -527,7 +520,7 @@ func causeOf(t api.Trouble) string {
 
 // Troubles returns the alerts of the whole cluster, most severe first.
 func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
-	all, err := askAlerts.Ask(ctx, m.admin, "", struct{}{})
+	all, err := askAlerts.Ask(ctx, m.cluster, "", struct{}{})
 	if err != nil {
 		return api.Troubles{}, err
 	}
@@ -539,7 +532,7 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 		out.MessagesIn += t.MessagesIn
 		out.MessagesOut += t.MessagesOut
 		for _, x := range t.Items {
-			if x.Kind == api.TroubleKindPluginUnhealthy || x.Kind == api.TroubleKindAlarm && audit.QuotesRemoteError(deref(x.Name)) {
+			if x.Kind == api.TroubleKindPluginUnhealthy || x.Kind == api.TroubleKindAlarm && audit.QuotesRemoteError(conv.Deref(x.Name)) {
 				x.Message = audit.TitledError(ctx, x.Message)
 			}
 			cause := causeOf(x)
@@ -553,7 +546,7 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 			if x.Since.Before(y.Since) {
 				y.Since = x.Since
 			}
-			if deref(x.Node) != deref(y.Node) && y.ClientId == nil {
+			if conv.Deref(x.Node) != conv.Deref(y.Node) && y.ClientId == nil {
 				y.Node = nil // the alert is not specific to one node
 			}
 		}
@@ -564,6 +557,6 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 
 // hasDashboard reports whether this node has a dashboard listener.
 func (m *Monitor) hasDashboard(ctx context.Context) bool {
-	all, err := m.admin.Listeners(ctx, m.o.Node)
+	all, err := m.cluster.Local.Listeners(ctx)
 	return err == nil && slices.ContainsFunc(all, func(l admin.Listener) bool { return l.Service == admin.ServiceDashboard })
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -80,10 +81,7 @@ func watch(t testing.TB, keep bool) *watched {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.m, err = New(Options{Node: "n1", Engine: w.e, Config: func() *config.Config { return cfg }, Logger: slog.New(slog.DiscardHandler), Now: w.Now}, admin.Queries{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	w.m = New(Options{Node: "n1", Engine: w.e, Config: func() *config.Config { return cfg }, Logger: slog.New(slog.DiscardHandler), Now: w.Now}, &admin.Cluster{Queries: admin.Queries{}})
 	return w
 }
 
@@ -160,7 +158,7 @@ func (w *watched) roundOf(do func()) []api.Trouble {
 func names(list []api.Trouble) string {
 	var text []string
 	for _, t := range list {
-		text = append(text, strings.TrimSpace(fmt.Sprint(t.Kind, " ", deref(t.Username), deref(t.ClientId), deref(t.Topic), deref(t.Name))))
+		text = append(text, strings.TrimSpace(fmt.Sprint(t.Kind, " ", conv.Deref(t.Username), conv.Deref(t.ClientId), conv.Deref(t.Topic), conv.Deref(t.Name))))
 	}
 	slices.Sort(text)
 	return strings.Join(text, ", ")

@@ -21,9 +21,7 @@ func TestClockSteps(t *testing.T) {
 			base, start := time.Now(), w.Now()
 			o := w.m.o
 			o.Now = func() time.Time { return testkit.StepWall(base.Add(w.Now().Sub(start)), stepped) }
-			var err error
-			w.m, err = New(o, admin.Queries{})
-			testkit.Must(t, err)
+			w.m = New(o, &admin.Cluster{Queries: admin.Queries{}})
 			reconnect := func() { w.say(w.connect("flaky"), &packet.Disconnect{}) }
 			w.roundOf(reconnect)
 

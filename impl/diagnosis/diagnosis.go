@@ -1,5 +1,5 @@
-// Package diagnosis monitors the clients, topics and nodes of a cluster. It provides alerts, client search, the event
-// log, the metrics history, and explanations of why a message does or does not reach a client.
+// Package diagnosis monitors the clients, topics and nodes of a cluster. It provides alerts, the event log, the metrics
+// history, and explanations of why a message does or does not reach a client. It changes nothing in the cluster.
 //
 // Each node monitors itself: it samples its engine's counters and keeps recent events and a week of metrics. The node
 // that receives an API request queries all nodes and merges their results. Results use the generated types of the
@@ -15,6 +15,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -33,23 +35,21 @@ type Options struct {
 	// Certificates returns the certificate expiry time of each TLS listener, by listener name. It must be cheap and
 	// safe for concurrent use. It may be nil.
 	Certificates func() map[string]time.Time
-	// Pending returns the settings that a restart would change, by key. It may be nil.
-	Pending func() map[string]config.Change
-	// Setup describes the node's client addresses and certificates. It may be nil.
-	Setup NodeSetup
-	// Members manages the node's cluster membership.
-	Members Members
-	// Listeners stops and restarts the node's MQTT listeners.
-	Listeners Listeners
-	// Plugins provides the node's plugins, web hooks and bridges.
+	// Endpoints returns the node's open client listeners.
+	Endpoints func() []api.Endpoint
+	// ClusterStatus returns the node's view of its cluster, or an error if it is in none. It may be nil.
+	ClusterStatus func() (nodeapi.ClusterStatus, error)
+	// DefaultPassword reports whether an admin user still has the default password.
+	DefaultPassword func() bool
+	// Plugins provides the node's plugins and rules. It may be nil.
 	Plugins *plugins.Set
 }
 
 // Monitor monitors one node and queries the others. It is safe for concurrent use.
 type Monitor struct {
-	o     Options
-	admin *admin.Service // used to query all nodes
-	clock *steadyClock
+	o       Options
+	cluster *admin.Cluster // used to query all nodes
+	clock   *steadyClock
 
 	sampler
 	history atomic.Pointer[history.File]           // nil while the history is disabled
@@ -58,33 +58,24 @@ type Monitor struct {
 	watches watches
 }
 
-// New returns a Monitor and registers its queries in q.
-func New(o Options, q admin.Queries) (*Monitor, error) {
+// New returns a Monitor and registers its queries.
+func New(o Options, c *admin.Cluster) *Monitor {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	m := &Monitor{o: o, clock: &steadyClock{read: o.Now, start: o.Now()}}
+	m := &Monitor{o: o, cluster: c, clock: &steadyClock{read: o.Now, start: o.Now()}}
+	q := c.Queries
 	m.watch(q)
 	askHistory.Answer(q, m.ownHistory)
 	askGauges.Answer(q, m.gauges)
 	askState.Answer(q, m.state)
-	askDrain.Answer(q, m.drain)
 	m.events = newEventLog(&m.o, m.clock)
 	askEvents.Answer(q, m.events.events)
-	askSearch.Answer(q, m.search)
-	askClient.Answer(q, m.detail)
-	askQueue.Answer(q, m.queue)
-	askSubscriptions.Answer(q, m.subscriptions)
-	askMatching.Answer(q, m.matching)
-	askAct.Answer(q, m.act)
 	askPackets.Answer(q, m.packets)
 	m.answerMessages(q)
 	m.answerSetup(q)
-	m.answerSettings(q)
 	m.answerExplain(q)
-	m.answerListeners(q)
-	m.answerConnectors(q)
-	return m, nil
+	return m
 }
 
 // Run monitors the node until ctx is done.
@@ -98,6 +89,3 @@ func (m *Monitor) Run(ctx context.Context) {
 
 // Configure applies the current configuration. Call it after each change.
 func (m *Monitor) Configure() { m.events.configure() }
-
-// Join sets the service through which nodes are queried. Call it once, before any query.
-func (m *Monitor) Join(s *admin.Service) { m.admin = s }

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // askEvents is the query for the events of one node. Its arguments are the API request's parameters.
@@ -217,7 +218,7 @@ func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events
 		return func(s string) bool { return s == text }
 	}
 	id, user := is(p.ClientId), is(p.Username)
-	found, since := l.ring.list(rows(p.Limit, 50), func(e *event) bool {
+	found, since := l.ring.list(admin.RowLimit(p.Limit, 50), func(e *event) bool {
 		return e.at < before && (p.Kind == nil || e.kind == *p.Kind) && id(e.id) && user(e.user)
 	})
 	from := time.Unix(0, since+offset).UTC()
@@ -228,14 +229,6 @@ func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events
 	return out, nil
 }
 
-// rows returns the requested row limit, clamped to 1 through 1000, or fallback if there is none.
-func rows(limit *int, fallback int) int {
-	if limit == nil {
-		return fallback
-	}
-	return min(max(*limit, 1), 1000)
-}
-
 // show converts the event to its API form. offset converts its timestamps to wall time.
 func (e *event) show(node string, offset int64) api.Event {
 	reason := e.reason
@@ -243,7 +236,7 @@ func (e *event) show(node string, offset int64) api.Event {
 		reason = dropReasons[reason]
 	}
 	out := api.Event{At: time.Unix(0, e.at+offset).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
-		Username: nonZero(e.user), Reason: nonZero(reason), Topic: nonZero(e.topic), By: nonZero(e.by)}
+		Username: conv.NonZero(e.user), Reason: conv.NonZero(reason), Topic: conv.NonZero(e.topic), By: conv.NonZero(e.by)}
 	if e.count > 1 {
 		first := time.Unix(0, e.first+offset).UTC()
 		out.First = &first
@@ -253,22 +246,14 @@ func (e *event) show(node string, offset int64) api.Event {
 		out.ReasonCode = &code
 	}
 	if e.peer.IsValid() {
-		out.Address = nonZero(e.peer.String())
+		out.Address = conv.NonZero(e.peer.String())
 	}
 	return out
 }
 
-// nonZero returns a pointer to v, or nil if v is the zero value.
-func nonZero[T comparable](v T) *T {
-	if v == *new(T) {
-		return nil
-	}
-	return &v
-}
-
 // Events lists the client events of all nodes, newest first.
 func (m *Monitor) Events(ctx context.Context, p api.ListEventsParams) (api.Events, error) {
-	all, err := askEvents.Ask(ctx, m.admin, "", p)
+	all, err := askEvents.Ask(ctx, m.cluster, "", p)
 	if err != nil {
 		return api.Events{}, err
 	}
@@ -280,6 +265,6 @@ func (m *Monitor) Events(ctx context.Context, p api.ListEventsParams) (api.Event
 		}
 	}
 	slices.SortStableFunc(out.Items, func(a, b api.Event) int { return b.At.Compare(a.At) })
-	out.Items = out.Items[:min(len(out.Items), rows(p.Limit, 50))]
+	out.Items = out.Items[:min(len(out.Items), admin.RowLimit(p.Limit, 50))]
 	return out, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // Each part of a message's path is explained by the node where it happens. The publisher's node explains the steps up
@@ -102,7 +103,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	case !topic.ValidName(q.Topic):
 		return out, &admin.Error{Kind: admin.BadTopic, Message: "the topic must be a valid topic name without wildcards", Subject: q.Topic}
 	}
-	places, err := askExplainSeen.Ask(ctx, m.admin, "", q)
+	places, err := askExplainSeen.Ask(ctx, m.cluster, "", q)
 	if err != nil {
 		return out, err
 	}
@@ -115,14 +116,14 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 			to = p.Node
 		}
 	}
-	c := probe{Topic: q.Topic, QoS: packet.QoS(deref(q.Qos)), Retain: deref(q.Retain), Size: deref(q.Size), Receiver: deref(q.Receiver)}
+	c := probe{Topic: q.Topic, QoS: packet.QoS(conv.Deref(q.Qos)), Retain: conv.Deref(q.Retain), Size: conv.Deref(q.Size), Receiver: conv.Deref(q.Receiver)}
 	w := messagePath{Sure: true, Message: c}
 	if q.Publisher != nil {
 		from = cmp.Or(from, to, m.o.Node)
 		if to != "" && to != from {
 			c.Peer = m.identity(to)
 		}
-		if w, err = askExplainPublish.AskOne(ctx, m.admin, from, publishQuery{q, c}); err != nil {
+		if w, err = askExplainPublish.AskOne(ctx, m.cluster, from, publishQuery{q, c}); err != nil {
 			return out, err
 		}
 	} else {
@@ -155,7 +156,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 }
 
 func (m *Monitor) identity(node string) string {
-	for id, name := range m.admin.Homes() {
+	for id, name := range m.cluster.Homes() {
 		if name == node {
 			return id
 		}
@@ -166,16 +167,16 @@ func (m *Monitor) identity(node string) string {
 // receivers counts the clients on all nodes that would get the message if it were published on node from.
 func (m *Monitor) receivers(ctx context.Context, c probe, from string) (n int, err error) {
 	c.Receiver, c.Peer = "", ""
-	r, err := askExplainReach.AskOne(ctx, m.admin, from, c)
+	r, err := askExplainReach.AskOne(ctx, m.cluster, from, c)
 	if err != nil {
 		return 0, err
 	}
 	n = r.Clients
-	members := m.admin.Homes()
+	members := m.cluster.Homes()
 	c.Crossed = true
 	for _, other := range r.Nodes {
 		if name := members[other.Peer]; name != "" && other.Connected {
-			r, err := askExplainReach.AskOne(ctx, m.admin, name, c)
+			r, err := askExplainReach.AskOne(ctx, m.cluster, name, c)
 			if err != nil && admin.KindOf(err) != admin.NodeDown {
 				return 0, err
 			}
@@ -202,7 +203,7 @@ func (m *Monitor) explainArrival(ctx context.Context, w *messagePath, from, to s
 		return nil
 	}
 	c.Crossed, c.Peer = from != to, ""
-	remote, err := askExplainReceive.AskOne(ctx, m.admin, to, c)
+	remote, err := askExplainReceive.AskOne(ctx, m.cluster, to, c)
 	if err != nil {
 		return err
 	}
@@ -511,7 +512,7 @@ func (m *Monitor) refusedFilter(ctx context.Context, id, name string) (filter st
 		return "", at // this is only a hint
 	}
 	for _, e := range seen.Items {
-		if _, bare, _, ok := topic.ParseShare(deref(e.Topic)); ok && topic.Match(bare, name) {
+		if _, bare, _, ok := topic.ParseShare(conv.Deref(e.Topic)); ok && topic.Match(bare, name) {
 			return *e.Topic, e.At
 		}
 	}
@@ -521,7 +522,7 @@ func (m *Monitor) refusedFilter(ctx context.Context, id, name string) (filter st
 // lastSession describes how the client's last session ended.
 func (m *Monitor) lastSession(ctx context.Context, id string) string {
 	kind := api.EventKindSessionEnded
-	nodes, err := askEvents.Ask(ctx, m.admin, "", api.ListEventsParams{ClientId: &id, Kind: &kind})
+	nodes, err := askEvents.Ask(ctx, m.cluster, "", api.ListEventsParams{ClientId: &id, Kind: &kind})
 	var last *api.Event
 	for _, n := range nodes {
 		if items := n.Value.Items; err == nil && len(items) > 0 && (last == nil || items[0].At.After(last.At)) {
@@ -531,7 +532,7 @@ func (m *Monitor) lastSession(ctx context.Context, id string) string {
 	if last == nil {
 		return "its last session ended with the connection or expired"
 	}
-	return fmt.Sprintf("its last session ended at %s (%s)", last.At.UTC().Format(timeLayout), cmp.Or(deref(last.Reason), "with the connection"))
+	return fmt.Sprintf("its last session ended at %s (%s)", last.At.UTC().Format(timeLayout), cmp.Or(conv.Deref(last.Reason), "with the connection"))
 }
 
 // shared explains whether the client can be the member of a shared subscription that gets the message.

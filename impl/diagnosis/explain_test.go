@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -81,16 +82,10 @@ func newNode(t testing.TB, id, rules string, change func(*engine.Zone)) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	q, get := admin.Queries{}, func() *config.Config { return cfg }
-	name := id + "@h"
-	m, err := New(Options{Node: name, Engine: e, Config: get, Logger: slog.New(slog.DiscardHandler)}, q)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.m, w.e = m, e
-	w.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: id, Engine: e, Config: get, Queries: q,
-		Plugins: plugins.NewSet(plugins.Options{Engine: e, Logger: slog.New(slog.DiscardHandler)})})
-	m.Join(admin.New(admin.Options{Local: w.local, Peers: func() []admin.Node { return w.peers }, Config: get}))
+	get, name, log := func() *config.Config { return cfg }, id+"@h", slog.New(slog.DiscardHandler)
+	w.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: id, Engine: e, Config: get, Plugins: plugins.NewSet(plugins.Options{Engine: e, Logger: log})})
+	c := admin.NewCluster(w.local, func() []admin.Node { return w.peers }, nil, log)
+	w.m, w.e = New(Options{Node: name, Engine: e, Config: get, Logger: log}, c), e
 	if w.l, err = e.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:tcp"}); err != nil {
 		t.Fatal(err)
 	}
@@ -257,7 +252,7 @@ func TestExplainCauses(t *testing.T) {
 			publisher := "from"
 			x := w.explain(api.Question{Topic: c.topic, Publisher: &publisher, Receiver: &receiver, Qos: &qos, Size: &size})
 			s := end(x)
-			reply := s.Message + " " + deref(s.Rule) + " " + deref(s.Advice)
+			reply := s.Message + " " + conv.Deref(s.Rule) + " " + conv.Deref(s.Advice)
 			if x.Arrives != "no" || s.Stage != c.stage || !strings.Contains(reply, c.says) {
 				t.Errorf("ends %q at %q: %s; want %q with %q", x.Arrives, s.Stage, reply, c.stage, c.says)
 			}

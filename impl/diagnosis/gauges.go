@@ -37,10 +37,8 @@ func (c Counts) add(name, severity string, n int) {
 	c[name][severity] += n
 }
 
-// ReadGauges returns the gauges of the local node. It reads only state that is already in memory.
-func ReadGauges(ctx context.Context, s *admin.Service) (Gauges, error) {
-	return askGauges.AskOne(ctx, s, "", struct{}{})
-}
+// Gauges returns the gauges of the local node. It reads only state that is already in memory.
+func (m *Monitor) Gauges(ctx context.Context) (Gauges, error) { return m.gauges(ctx, struct{}{}) }
 
 // gauges handles askGauges on this node.
 func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {

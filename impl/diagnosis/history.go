@@ -117,7 +117,7 @@ func (k *historyWriter) changes(ctx context.Context) (marks []history.Mark) {
 	cfg := k.m.o.Config()
 	first := k.cfg == nil
 	if first {
-		info, err := k.m.admin.Node(ctx, "")
+		info, err := k.m.cluster.Local.Info(ctx)
 		if err != nil {
 			return nil // ctx is done
 		}
@@ -143,7 +143,7 @@ func (k *historyWriter) changes(ctx context.Context) (marks []history.Mark) {
 	}
 	k.cfg = cfg
 
-	if rows, err := k.m.admin.Plugins(ctx, ""); err == nil {
+	if rows, err := k.m.cluster.Local.Plugins(ctx); err == nil {
 		loaded := map[string]bool{}
 		for _, p := range rows {
 			if p.Active {
@@ -163,7 +163,7 @@ func (k *historyWriter) changes(ctx context.Context) (marks []history.Mark) {
 		k.plugins = loaded
 	}
 
-	members := k.m.admin.Members()
+	members := k.m.cluster.Members()
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		if _, was := k.members[id]; !first && !was {
 			mark(history.Member, "%s joined the cluster", members[id])
@@ -273,7 +273,7 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 			return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "unknown metric", Subject: name}
 		}
 	}
-	answers, err := askHistory.Ask(ctx, m.admin, r.Node, q)
+	answers, err := askHistory.Ask(ctx, m.cluster, r.Node, q)
 	if err != nil {
 		return api.History{}, err
 	}

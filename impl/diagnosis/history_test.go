@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // TestHistoryOfTwoNodes keeps two nodes for half a minute each, one later than the other, changes a setting of both, and asks one of them.
@@ -59,7 +60,7 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 	}
 	var marks []string
 	for _, m := range h.Marks {
-		marks = append(marks, deref(m.Node)+" "+m.Text)
+		marks = append(marks, conv.Deref(m.Node)+" "+m.Text)
 	}
 	if want := []string{"n0@h started, release ", "n1@h started, release ", " mqtt.max_topic_levels changed to 7 (was 0)"}; !slices.Equal(marks, want) {
 		t.Errorf("got marks %q, want %q", marks, want)

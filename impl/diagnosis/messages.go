@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 const askMessages admin.Query[messagesQuestion, messagesAnswer] = "messages"
@@ -83,7 +84,7 @@ func (m *Monitor) Messages(ctx context.Context, filter, cursor string) (api.Watc
 	if err != nil {
 		return api.WatchedMessages{}, err
 	}
-	all, err := askMessages.Ask(ctx, m.admin, "", messagesQuestion{filter, after})
+	all, err := askMessages.Ask(ctx, m.cluster, "", messagesQuestion{filter, after})
 	if err != nil {
 		return api.WatchedMessages{}, err
 	}
@@ -150,7 +151,7 @@ func (w *messageWatch) capture(m *engine.Message) {
 	}
 	row := api.StoredMessage{
 		Topic: strings.Clone(m.Topic), Payload: append([]byte{}, m.Payload[:min(len(m.Payload), watchedPayload)]...), Size: len(m.Payload),
-		Qos: int(m.QoS), Retain: m.Retain, From: nonZero(strings.Clone(m.From)), At: now.UTC(),
+		Qos: int(m.QoS), Retain: m.Retain, From: conv.NonZero(strings.Clone(m.From)), At: now.UTC(),
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 const askPackets admin.Query[string, api.Packets] = "packets"
@@ -41,7 +42,7 @@ type packetWatch struct {
 // Packets starts or renews a watch on a client and returns the packets captured so far, oldest first. All nodes watch,
 // so the client is followed when it reconnects elsewhere. Errors: ConfigRefused.
 func (m *Monitor) Packets(ctx context.Context, client string) (api.Packets, error) {
-	all, err := askPackets.Ask(ctx, m.admin, "", client)
+	all, err := askPackets.Ask(ctx, m.cluster, "", client)
 	out := api.Packets{Items: []api.Packet{}}
 	for _, of := range all {
 		out.Items = append(out.Items, of.Value.Items...)
@@ -65,7 +66,7 @@ func (m *Monitor) packets(_ context.Context, client string) (api.Packets, error)
 		e := ring[i%watchedPackets]
 		p := api.Packet{
 			Node: m.o.Node, Number: i + 1, At: e.At.UTC(), Sent: e.Sent, Type: e.Type.String(),
-			PacketId: nonZero(int(e.PacketID)), Topic: nonZero(e.Topic), Code: nonZero(int(e.Code)),
+			PacketId: conv.NonZero(int(e.PacketID)), Topic: conv.NonZero(e.Topic), Code: conv.NonZero(int(e.Code)),
 		}
 		if e.Type == packet.TypePublish {
 			p.Qos, p.Size = new(int(e.QoS)), &e.Size

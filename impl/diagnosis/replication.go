@@ -51,10 +51,10 @@ func mergeReplication(view *nodeapi.Replication, hosted []nodeapi.Home) *api.Rep
 
 // replication returns this node's view of replication, or nil if the node is not in a cluster.
 func (m *Monitor) replication() *nodeapi.Replication {
-	if m.o.Members == nil {
+	if m.o.ClusterStatus == nil {
 		return nil
 	}
-	c, err := m.o.Members.Status()
+	c, err := m.o.ClusterStatus()
 	if err != nil {
 		return nil
 	}

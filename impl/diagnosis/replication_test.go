@@ -6,6 +6,7 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -29,7 +30,7 @@ func TestReplicationTakesLagFromTheCurrentHost(t *testing.T) {
 		hosted = append(hosted, r.Hosted...)
 	}
 	got := mergeReplication(view, hosted).Homes
-	if c := got[0].Copies[0]; deref(c.Lag) != 7 || c.Rack != "east" || c.Role != api.CopyVoter || !c.Up {
+	if c := got[0].Copies[0]; conv.Deref(c.Lag) != 7 || c.Rack != "east" || c.Role != api.CopyVoter || !c.Up {
 		t.Errorf("a home whose host responded: got %+v, want the host's report", c)
 	}
 	if lag := got[1].Copies[0].Lag; lag != nil {

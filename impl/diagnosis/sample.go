@@ -295,8 +295,8 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	return c
 }
 
-// clientOf returns the API row of the client with that ID.
-func (m *Monitor) clientOf(id string) (c api.Client, ok bool) {
+// Row returns the API row of the client with that ID.
+func (m *Monitor) Row(id string) (c api.Client, ok bool) {
 	v, ok := m.o.Engine.VitalsOf(id)
 	if !ok {
 		return c, false

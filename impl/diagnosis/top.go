@@ -3,10 +3,12 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // The queries for top lists.
@@ -90,8 +92,8 @@ func (r *ranked[T]) cut() []rankedValue[T] {
 
 // topClients handles askTopClients on this node, using the last round's samples.
 func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Clients, error) {
-	by, now := cmp.Or(deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
-	top, total := ranked[string]{maxLen: cmp.Or(deref(p.Limit), defaultTop)}, 0
+	by, now := cmp.Or(conv.Deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
+	top, total := ranked[string]{maxLen: cmp.Or(conv.Deref(p.Limit), defaultTop)}, 0
 	if by == api.ClientFigureReconnects {
 		m.activity.reconnects.each(m.clock.now(), 1, func(id string, n int, _ *repeat) {
 			total++
@@ -108,7 +110,7 @@ func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Cli
 	}
 	out := api.Clients{Items: []api.Client{}, Total: total}
 	for _, x := range top.cut() {
-		c, there := m.clientOf(x.of)
+		c, there := m.Row(x.of)
 		if !there && by == api.ClientFigureReconnects { // the client is offline and has no session
 			c, there = api.Client{ClientId: x.of, Node: m.o.Node, Reconnects: int(x.value)}, true
 		}
@@ -119,16 +121,9 @@ func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Cli
 	return out, nil
 }
 
-func deref[T any](p *T) (v T) {
-	if p != nil {
-		v = *p
-	}
-	return v
-}
-
 // TopClients returns the clients with the highest value of a metric.
 func (m *Monitor) TopClients(ctx context.Context, p api.TopClientsParams) (api.Clients, error) {
-	all, err := askTopClients.Ask(ctx, m.admin, deref(p.Node), p)
+	all, err := askTopClients.Ask(ctx, m.cluster, conv.Deref(p.Node), p)
 	if err != nil {
 		return api.Clients{}, err
 	}
@@ -137,9 +132,9 @@ func (m *Monitor) TopClients(ctx context.Context, p api.TopClientsParams) (api.C
 		out.Items = append(out.Items, of.Value.Items...)
 		out.Total += of.Value.Total
 	}
-	by := cmp.Or(deref(p.By), api.ClientFigureQueue)
+	by := cmp.Or(conv.Deref(p.By), api.ClientFigureQueue)
 	slices.SortStableFunc(out.Items, func(a, b api.Client) int { return cmp.Compare(metricOf(&b, by), metricOf(&a, by)) })
-	out.Items = out.Items[:min(len(out.Items), cmp.Or(deref(p.Limit), defaultTop))]
+	out.Items = out.Items[:min(len(out.Items), cmp.Or(conv.Deref(p.Limit), defaultTop))]
 	return out, nil
 }
 
@@ -151,18 +146,18 @@ func (m *Monitor) topTopics(_ context.Context, p api.TopTopicsParams) (api.BusyT
 // busiest sorts the topics and truncates them to the limit.
 func busiest(items []api.BusyTopic, p api.TopTopicsParams) []api.BusyTopic {
 	slices.SortStableFunc(items, func(a, b api.BusyTopic) int {
-		if deref(p.By) == api.TopTopicsParamsByBytes {
+		if conv.Deref(p.By) == api.TopTopicsParamsByBytes {
 			return cmp.Compare(b.Bytes, a.Bytes)
 		}
 		return cmp.Compare(b.Messages, a.Messages)
 	})
-	return items[:min(len(items), cmp.Or(deref(p.Limit), defaultTop))]
+	return items[:min(len(items), cmp.Or(conv.Deref(p.Limit), defaultTop))]
 }
 
 // TopTopics returns the busiest topics. The traffic of a topic is summed over all nodes.
 func (m *Monitor) TopTopics(ctx context.Context, p api.TopTopicsParams) (api.BusyTopics, error) {
 	limit := 1000 // a topic that ranks lower on every node can still rank first overall
-	all, err := askTopTopics.Ask(ctx, m.admin, deref(p.Node), api.TopTopicsParams{By: p.By, Limit: &limit})
+	all, err := askTopTopics.Ask(ctx, m.cluster, conv.Deref(p.Node), api.TopTopicsParams{By: p.By, Limit: &limit})
 	if err != nil {
 		return api.BusyTopics{}, err
 	}
@@ -176,7 +171,7 @@ func (m *Monitor) TopTopics(ctx context.Context, p api.TopTopicsParams) (api.Bus
 				continue
 			}
 			y := &items[i]
-			mine, its := deref(y.Share)*y.Messages, deref(x.Share)*x.Messages
+			mine, its := conv.Deref(y.Share)*y.Messages, conv.Deref(x.Share)*x.Messages
 			if its > mine {
 				y.Publisher, mine = x.Publisher, its
 			}
@@ -198,7 +193,7 @@ func (m *Monitor) groups(context.Context, api.ListGroupsParams) (api.Groups, err
 // Groups returns the shared subscriptions with the most queued messages. A group with members on several nodes is one
 // row.
 func (m *Monitor) Groups(ctx context.Context, p api.ListGroupsParams) (api.Groups, error) {
-	all, err := askGroups.Ask(ctx, m.admin, "", p)
+	all, err := askGroups.Ask(ctx, m.cluster, "", p)
 	if err != nil {
 		return api.Groups{}, err
 	}
@@ -217,7 +212,7 @@ func (m *Monitor) Groups(ctx context.Context, p api.ListGroupsParams) (api.Group
 			y.Online += x.Online
 			y.Queue += x.Queue
 			y.QueueRate, y.Out = sum(y.QueueRate, x.QueueRate), sum(y.Out, x.Out)
-			if x.Age != nil && *x.Age > deref(y.Age) {
+			if x.Age != nil && *x.Age > conv.Deref(y.Age) {
 				y.Age = x.Age
 			}
 		}
@@ -225,10 +220,49 @@ func (m *Monitor) Groups(ctx context.Context, p api.ListGroupsParams) (api.Group
 	slices.SortStableFunc(items, func(a, b api.Group) int {
 		return cmp.Or(cmp.Compare(b.Queue, a.Queue), cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.Group, b.Group))
 	})
-	return api.Groups{Items: items[:min(len(items), cmp.Or(deref(p.Limit), defaultTop))], Total: len(items)}, nil
+	return api.Groups{Items: items[:min(len(items), cmp.Or(conv.Deref(p.Limit), defaultTop))], Total: len(items)}, nil
 }
 
 func sum(a, b *float64) *float64 {
-	n := deref(a) + deref(b)
+	n := conv.Deref(a) + conv.Deref(b)
 	return &n
+}
+
+// SortKey implements clients.Samples. It uses the last round, so that the order is stable from page to page.
+func (m *Monitor) SortKey(by api.ClientOrder) func(id string) float64 {
+	samples, now := m.latest.Load().samples, m.clock.now()
+	return func(id string) float64 {
+		if by == api.ClientOrderReconnects {
+			return float64(m.activity.reconnects.count(id, now))
+		}
+		for len(samples) > 0 && samples[0].id < id {
+			samples = samples[1:]
+		}
+		if len(samples) > 0 && samples[0].id == id {
+			return samples[0].order(by)
+		}
+		return 0
+	}
+}
+
+// order returns the sample's sort key. For the age it uses the arrival time, which does not change between requests.
+func (s *sample) order(by api.ClientOrder) float64 {
+	switch by {
+	case api.ClientOrderQueue:
+		return float64(s.queue)
+	case api.ClientOrderAge:
+		if s.oldest == 0 {
+			return 0
+		}
+		return float64(math.MaxInt64 - s.oldest)
+	case api.ClientOrderDropped:
+		return float64(s.dropped)
+	case api.ClientOrderAckTime:
+		return float64(s.ackTime)
+	case api.ClientOrderIn:
+		return float64(s.in)
+	case api.ClientOrderOut:
+		return float64(s.out)
+	}
+	return 0
 }

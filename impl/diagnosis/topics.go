@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // askTopics is the query for the child levels of a topic.
@@ -42,7 +43,7 @@ func (m *Monitor) topics(_ context.Context, p api.BrowseTopicsParams) (api.Topic
 	if p.Under != nil {
 		prefix = *p.Under + "/"
 	}
-	limit := cmp.Or(deref(p.Limit), defaultPageSize)
+	limit := cmp.Or(conv.Deref(p.Limit), defaultPageSize)
 	busy := m.latest.Load().busy
 	names := make([]string, len(busy))
 	for i := range busy {
@@ -82,7 +83,7 @@ func (m *Monitor) topics(_ context.Context, p api.BrowseTopicsParams) (api.Topic
 
 // Topics returns one page of the child levels of a topic, sorted by name.
 func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.TopicLevels, error) {
-	all, err := askTopics.Ask(ctx, m.admin, "", p)
+	all, err := askTopics.Ask(ctx, m.cluster, "", p)
 	if err != nil {
 		return api.TopicLevels{}, err
 	}
@@ -101,10 +102,10 @@ func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.Top
 			}
 			y := &out.Items[i]
 			y.Deeper, y.Retained = y.Deeper || x.Deeper, y.Retained || x.Retained
-			if deref(x.RetainedBelow) > deref(y.RetainedBelow) { // every node has the same retained messages, so do not add them up
+			if conv.Deref(x.RetainedBelow) > conv.Deref(y.RetainedBelow) { // every node has the same retained messages, so do not add them up
 				y.RetainedBelow = x.RetainedBelow
 			}
-			if n := deref(x.Subscribers) + deref(y.Subscribers); n > 0 {
+			if n := conv.Deref(x.Subscribers) + conv.Deref(y.Subscribers); n > 0 {
 				y.Subscribers = &n
 			}
 			if x.Messages != nil {
@@ -113,7 +114,7 @@ func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.Top
 		}
 	}
 	slices.SortFunc(out.Items, func(a, b api.TopicLevel) int { return cmp.Compare(a.Level, b.Level) })
-	n := min(len(out.Items), cmp.Or(deref(p.Limit), defaultPageSize))
+	n := min(len(out.Items), cmp.Or(conv.Deref(p.Limit), defaultPageSize))
 	for end != nil && n > 0 && out.Items[n-1].Level > *end {
 		n--
 	}

@@ -12,7 +12,10 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 )
 
@@ -25,87 +28,87 @@ func orNotFound(err error) error {
 }
 
 // author returns the name to record with a change.
-func author(ctx context.Context) string { return cmp.Or(audit.ActorOf(ctx).Name, "ctl") }
+func author(ctx context.Context) string { return cmp.Or(caller.Of(ctx).Name, "ctl") }
 
 // GetAccessRules implements get_access_rules.
 func (h *handlers) GetAccessRules(ctx context.Context, _ api.GetAccessRulesRequestObject) (api.GetAccessRulesResponseObject, error) {
-	rules, err := h.o.Admin.AccessRules(ctx)
+	rules, err := h.admin.Access.AccessRules(ctx)
 	return api.GetAccessRules200JSONResponse(rules), err
 }
 
 // PutAccessRules implements put_access_rules.
 func (h *handlers) PutAccessRules(ctx context.Context, r api.PutAccessRulesRequestObject) (api.PutAccessRulesResponseObject, error) {
-	applied, err := h.o.Admin.PutAccessRules(ctx, *r.Body, author(ctx))
+	applied, err := h.admin.Access.PutAccessRules(ctx, *r.Body, author(ctx))
 	return api.PutAccessRules200JSONResponse(applied), err
 }
 
 // DryRunAccessRules implements dry_run_access_rules.
 func (h *handlers) DryRunAccessRules(ctx context.Context, r api.DryRunAccessRulesRequestObject) (api.DryRunAccessRulesResponseObject, error) {
-	losses, err := h.o.Admin.DryRunAccessRules(ctx, *r.Body)
+	losses, err := h.admin.Access.DryRunAccessRules(ctx, *r.Body)
 	return api.DryRunAccessRules200JSONResponse(losses), orNotFound(err)
 }
 
 // RollBackAccessRules implements roll_back_access_rules.
 func (h *handlers) RollBackAccessRules(ctx context.Context, r api.RollBackAccessRulesRequestObject) (api.RollBackAccessRulesResponseObject, error) {
-	applied, err := h.o.Admin.RollBackAccessRules(ctx, *r.Body, author(ctx))
+	applied, err := h.admin.Access.RollBackAccessRules(ctx, *r.Body, author(ctx))
 	return api.RollBackAccessRules200JSONResponse(applied), orNotFound(err)
 }
 
 // ListAccessRuleVersions implements list_access_rule_versions.
 func (h *handlers) ListAccessRuleVersions(context.Context, api.ListAccessRuleVersionsRequestObject) (api.ListAccessRuleVersionsResponseObject, error) {
-	return api.ListAccessRuleVersions200JSONResponse{Items: h.o.Admin.AccessRuleVersions()}, nil
+	return api.ListAccessRuleVersions200JSONResponse{Items: h.admin.Access.AccessRuleVersions()}, nil
 }
 
 // GetAccessRuleVersion implements get_access_rule_version.
 func (h *handlers) GetAccessRuleVersion(_ context.Context, r api.GetAccessRuleVersionRequestObject) (api.GetAccessRuleVersionResponseObject, error) {
-	v, err := h.o.Admin.AccessRuleVersion(r.Version)
+	v, err := h.admin.Access.AccessRuleVersion(r.Version)
 	return api.GetAccessRuleVersion200JSONResponse(v), orNotFound(err)
 }
 
 // CreateBan implements create_ban.
 func (h *handlers) CreateBan(ctx context.Context, r api.CreateBanRequestObject) (api.CreateBanResponseObject, error) {
 	in := r.Body
-	ban := admin.Ban{As: string(in.Type), Who: in.Value, Reason: in.Reason, By: author(ctx), Desc: in.Description, Disconnect: in.Disconnect}
+	ban := access.Ban{As: string(in.Type), Who: in.Value, Reason: in.Reason, By: author(ctx), Desc: in.Description, Disconnect: in.Disconnect}
 	if in.Until != nil {
 		ban.Until = max(in.Until.Unix(), 1) // 0 would mean never
 	}
-	pending, err := h.o.Admin.BanNow(ctx, ban)
+	pending, err := h.admin.Access.BanNow(ctx, ban)
 	return api.CreateBan200JSONResponse{PendingNodes: pending}, err
 }
 
-func credentialKind(kind *api.DeviceUserKind) admin.CredentialKind {
-	if or(kind) == api.DeviceUsersByClientID {
-		return admin.ByClientID
+func credentialKind(kind *api.DeviceUserKind) access.CredentialKind {
+	if conv.Deref(kind) == api.DeviceUsersByClientID {
+		return access.ByClientID
 	}
-	return admin.ByUsername
+	return access.ByUsername
 }
 
 // ListDeviceUsers implements list_device_users.
 func (h *handlers) ListDeviceUsers(ctx context.Context, r api.ListDeviceUsersRequestObject) (api.ListDeviceUsersResponseObject, error) {
 	p := r.Params
-	users, err := h.o.Admin.DeviceUsers(ctx, credentialKind(p.Kind), or(p.Q), or(p.Cursor), cmp.Or(or(p.Limit), 50))
+	users, err := h.admin.Access.DeviceUsers(ctx, credentialKind(p.Kind), conv.Deref(p.Q), conv.Deref(p.Cursor), cmp.Or(conv.Deref(p.Limit), 50))
 	return api.ListDeviceUsers200JSONResponse(users), err
 }
 
 // AddDeviceUser implements add_device_user.
 func (h *handlers) AddDeviceUser(ctx context.Context, r api.AddDeviceUserRequestObject) (api.AddDeviceUserResponseObject, error) {
-	return api.AddDeviceUser204Response{}, h.o.Admin.PutDeviceUser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Password, false)
+	return api.AddDeviceUser204Response{}, h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Password, false)
 }
 
 // SetDeviceUserPassword implements set_device_user_password.
 func (h *handlers) SetDeviceUserPassword(ctx context.Context, r api.SetDeviceUserPasswordRequestObject) (api.SetDeviceUserPasswordResponseObject, error) {
-	return api.SetDeviceUserPassword204Response{}, orNotFound(h.o.Admin.PutDeviceUser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Password, true))
+	return api.SetDeviceUserPassword204Response{}, orNotFound(h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Password, true))
 }
 
 // DeleteDeviceUser implements delete_device_user.
 func (h *handlers) DeleteDeviceUser(ctx context.Context, r api.DeleteDeviceUserRequestObject) (api.DeleteDeviceUserResponseObject, error) {
-	return api.DeleteDeviceUser204Response{}, orNotFound(h.o.Admin.DeleteDeviceUser(ctx, credentialKind(r.Params.Kind), r.Params.Name))
+	return api.DeleteDeviceUser204Response{}, orNotFound(h.admin.Access.DeleteDeviceUser(ctx, credentialKind(r.Params.Kind), r.Params.Name))
 }
 
 // userExport is the response of export_device_users. It writes the file while it reads the users.
 type userExport struct {
-	admin  *admin.Service
-	kind   admin.CredentialKind
+	access *access.Service
+	kind   access.CredentialKind
 	format api.ExportDeviceUsersParamsFormat
 }
 
@@ -115,7 +118,7 @@ func (x userExport) VisitExportDeviceUsersResponse(w http.ResponseWriter) error 
 	w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="%s.%s"`, x.kind, x.format))
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusOK)
-	if x.admin.ExportDeviceUsers(w, x.kind, x.format == api.DeviceUserFormatJSON) != nil {
+	if x.access.ExportDeviceUsers(w, x.kind, x.format == api.DeviceUserFormatJSON) != nil {
 		panic(http.ErrAbortHandler) // a partial file must not look complete
 	}
 	return nil
@@ -124,7 +127,7 @@ func (x userExport) VisitExportDeviceUsersResponse(w http.ResponseWriter) error 
 // ExportDeviceUsers implements export_device_users.
 func (h *handlers) ExportDeviceUsers(ctx context.Context, r api.ExportDeviceUsersRequestObject) (api.ExportDeviceUsersResponseObject, error) {
 	audit.Target(ctx, string(credentialKind(r.Params.Kind)))
-	return userExport{h.o.Admin, credentialKind(r.Params.Kind), cmp.Or(or(r.Params.Format), api.DeviceUserFormatCSV)}, nil
+	return userExport{h.admin.Access, credentialKind(r.Params.Kind), cmp.Or(conv.Deref(r.Params.Format), api.DeviceUserFormatCSV)}, nil
 }
 
 // ImportDeviceUsers implements import_device_users.
@@ -136,11 +139,11 @@ func (h *handlers) ImportDeviceUsers(ctx context.Context, r api.ImportDeviceUser
 		return nil, echo.NewHTTPError(http.StatusBadRequest, "the file did not arrive completely: "+err.Error())
 	}
 	// A slow upload may have used up the request's time. What follows has timeouts of its own.
-	status, err := h.o.Admin.ImportDeviceUsers(context.WithoutCancel(ctx), credentialKind(r.Params.Kind), file, admin.ImportOptions{
-		Options:  userfile.Options{Algorithm: string(or(r.Params.Algorithm)), SaltPosition: string(or(r.Params.SaltPosition))},
-		Existing: or(r.Params.Existing), DryRun: or(r.Params.DryRun),
+	status, err := h.admin.Access.ImportDeviceUsers(context.WithoutCancel(ctx), credentialKind(r.Params.Kind), file, access.ImportOptions{
+		Options:  userfile.Options{Algorithm: string(conv.Deref(r.Params.Algorithm)), SaltPosition: string(conv.Deref(r.Params.SaltPosition))},
+		Existing: conv.Deref(r.Params.Existing), DryRun: conv.Deref(r.Params.DryRun),
 	})
-	if lines, ok := errors.AsType[*admin.FileErrors](err); ok {
+	if lines, ok := errors.AsType[*access.FileErrors](err); ok {
 		return api.ImportDeviceUsers422JSONResponse(lines.DeviceUserFileErrors), nil
 	}
 	return api.ImportDeviceUsers202JSONResponse(status), err
@@ -148,30 +151,30 @@ func (h *handlers) ImportDeviceUsers(ctx context.Context, r api.ImportDeviceUser
 
 // GetDeviceUserImport implements get_device_user_import.
 func (h *handlers) GetDeviceUserImport(ctx context.Context, r api.GetDeviceUserImportRequestObject) (api.GetDeviceUserImportResponseObject, error) {
-	status, err := h.o.Admin.DeviceUserImport(ctx, r.Id, false)
+	status, err := h.admin.Access.DeviceUserImport(ctx, r.Id, false)
 	return api.GetDeviceUserImport200JSONResponse(status), orNotFound(err)
 }
 
 // CancelDeviceUserImport implements cancel_device_user_import.
 func (h *handlers) CancelDeviceUserImport(ctx context.Context, r api.CancelDeviceUserImportRequestObject) (api.CancelDeviceUserImportResponseObject, error) {
-	status, err := h.o.Admin.DeviceUserImport(ctx, r.Id, true)
+	status, err := h.admin.Access.DeviceUserImport(ctx, r.Id, true)
 	return api.CancelDeviceUserImport200JSONResponse(status), orNotFound(err)
 }
 
 // ListOverrides implements list_overrides.
 func (h *handlers) ListOverrides(ctx context.Context, _ api.ListOverridesRequestObject) (api.ListOverridesResponseObject, error) {
-	all, err := h.o.Admin.Overrides(ctx)
+	all, err := h.admin.Settings.Overrides(ctx)
 	return api.ListOverrides200JSONResponse{Items: all}, err
 }
 
 // UnsetOverride implements unset_override.
 func (h *handlers) UnsetOverride(ctx context.Context, r api.UnsetOverrideRequestObject) (api.UnsetOverrideResponseObject, error) {
-	done, err := h.o.Admin.UnsetConfig(ctx, or(r.Params.Key), or(r.Params.Plugin), or(r.Params.Node))
+	done, err := h.admin.Settings.UnsetConfig(ctx, conv.Deref(r.Params.Key), conv.Deref(r.Params.Plugin), conv.Deref(r.Params.Node))
 	return api.UnsetOverride200JSONResponse(done), orNotFound(err)
 }
 
 // SetPluginLoaded implements set_plugin_loaded.
 func (h *handlers) SetPluginLoaded(ctx context.Context, r api.SetPluginLoadedRequestObject) (api.SetPluginLoadedResponseObject, error) {
-	done, err := h.o.Admin.SetPluginLoaded(ctx, r.Name, r.Body.Loaded)
+	done, err := h.admin.Settings.SetPluginLoaded(ctx, r.Name, r.Body.Loaded)
 	return api.SetPluginLoaded200JSONResponse(done), orNotFound(err)
 }

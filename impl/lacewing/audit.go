@@ -10,7 +10,8 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // ListAudit implements list_audit.
@@ -19,7 +20,7 @@ func (h *handlers) ListAudit(_ context.Context, r api.ListAuditRequestObject) (a
 	filter := auditFilter(api.ExportAuditParams{
 		Actor: p.Actor, Action: p.Action, Target: p.Target, Result: p.Result, Node: p.Node, Since: p.Since, Until: p.Until, After: p.After,
 	})
-	entries, next, err := h.o.Admin.Audit().Page(filter, or(p.Cursor), cmp.Or(or(p.Limit), 50))
+	entries, next, err := h.admin.Audit.Page(filter, conv.Deref(p.Cursor), cmp.Or(conv.Deref(p.Limit), 50))
 	out := api.ListAudit200JSONResponse{Items: []api.AuditEntry{}, Next: next}
 	for _, e := range entries {
 		out.Items = append(out.Items, auditEntry(e))
@@ -29,11 +30,11 @@ func (h *handlers) ListAudit(_ context.Context, r api.ListAuditRequestObject) (a
 
 // ExportAudit implements export_audit.
 func (h *handlers) ExportAudit(_ context.Context, r api.ExportAuditRequestObject) (api.ExportAuditResponseObject, error) {
-	return auditExport(h.o.Admin.Audit().All(auditFilter(r.Params))), nil
+	return auditExport(h.admin.Audit.All(auditFilter(r.Params))), nil
 }
 
 // auditExport streams entries as JSON Lines.
-type auditExport iter.Seq[admin.AuditEntry]
+type auditExport iter.Seq[auditlog.Entry]
 
 // VisitExportAuditResponse implements the response of export_audit.
 func (entries auditExport) VisitExportAuditResponse(w http.ResponseWriter) error {
@@ -50,19 +51,19 @@ func (entries auditExport) VisitExportAuditResponse(w http.ResponseWriter) error
 	return nil
 }
 
-func auditFilter(p api.ExportAuditParams) admin.AuditFilter {
-	return admin.AuditFilter{
-		Actor: or(p.Actor), Action: or(p.Action), Target: or(p.Target), Result: string(or(p.Result)), Node: or(p.Node),
-		Since: or(p.Since), Until: or(p.Until), After: p.After,
+func auditFilter(p api.ExportAuditParams) auditlog.Filter {
+	return auditlog.Filter{
+		Actor: conv.Deref(p.Actor), Action: conv.Deref(p.Action), Target: conv.Deref(p.Target), Result: string(conv.Deref(p.Result)), Node: conv.Deref(p.Node),
+		Since: conv.Deref(p.Since), Until: conv.Deref(p.Until), After: p.After,
 	}
 }
 
-func auditEntry(e admin.AuditEntry) api.AuditEntry {
+func auditEntry(e auditlog.Entry) api.AuditEntry {
 	out := api.AuditEntry{
 		Id: e.ID, Seq: e.Seq, Time: time.UnixMicro(e.Time).UTC(), Node: e.Node,
 		Actor: e.Actor, ActorType: api.ActorType(e.ActorKind), Address: e.Address, ForwardedFor: e.ForwardedFor,
 		Api: e.API, Action: e.Action, Target: e.Target, Parameters: e.Parameters, Before: e.Before, After: e.After,
-		Result: api.AuditResult(cmp.Or(e.Result, admin.AuditUnknown)), Error: e.Error, Count: e.Count, Pending: e.Seq == 0, Restored: e.Restored,
+		Result: api.AuditResult(cmp.Or(e.Result, auditlog.Unknown)), Error: e.Error, Count: e.Count, Pending: e.Seq == 0, Restored: e.Restored,
 	}
 	if e.Role != "" {
 		out.Role = new(api.Role(e.Role))

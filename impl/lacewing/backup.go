@@ -8,7 +8,8 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 )
 
@@ -18,8 +19,8 @@ const downloadTimeout = time.Minute
 
 // CreateBackup implements create_backup.
 func (h *handlers) CreateBackup(ctx context.Context, r api.CreateBackupRequestObject) (api.CreateBackupResponseObject, error) {
-	o := backup.CreateOptions{Partial: or(r.Params.Partial), Wait: time.Duration(or(r.Params.Wait)) * time.Second}
-	return backupResponse{ctx, h.o.Backups, o}, nil
+	o := backup.CreateOptions{Partial: conv.Deref(r.Params.Partial), Wait: time.Duration(conv.Deref(r.Params.Wait)) * time.Second}
+	return backupResponse{ctx, h.admin.Backups, o}, nil
 }
 
 // backupResponse makes the backup while it is written, because only then can it change the connection's deadlines.

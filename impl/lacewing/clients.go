@@ -6,38 +6,38 @@ import (
 	"errors"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
 )
 
 func (h *handlers) SearchClients(ctx context.Context, r api.SearchClientsRequestObject) (api.SearchClientsResponseObject, error) {
-	found, err := h.o.Monitor.Clients(ctx, r.Params)
+	found, err := h.admin.Clients.Search(ctx, r.Params)
 	return api.SearchClients200JSONResponse(found), err
 }
 
 func (h *handlers) GetClient(ctx context.Context, r api.GetClientRequestObject) (api.GetClientResponseObject, error) {
-	c, err := h.o.Monitor.Client(ctx, r.ClientId)
+	c, err := h.admin.Clients.Detail(ctx, r.ClientId)
 	return api.GetClient200JSONResponse(c), err
 }
 
 func (h *handlers) ActOnClients(ctx context.Context, r api.ActOnClientsRequestObject) (api.ActOnClientsResponseObject, error) {
-	done, err := h.o.Monitor.Act(ctx, *r.Body, cmp.Or(caller(ctx).Token.User, "ctl"))
-	if other, ok := errors.AsType[*diagnosis.UnexpectedError](err); ok {
+	done, err := h.admin.Clients.Act(ctx, *r.Body, cmp.Or(tokenOf(ctx).User, "ctl"))
+	if other, ok := errors.AsType[*clients.UnexpectedError](err); ok {
 		return api.ActOnClients409JSONResponse{Message: other.Error(), Found: other.Found}, nil
 	}
 	return api.ActOnClients200JSONResponse(done), err
 }
 
 func (h *handlers) GetClientQueue(ctx context.Context, r api.GetClientQueueRequestObject) (api.GetClientQueueResponseObject, error) {
-	q, err := h.o.Monitor.Queue(ctx, r.ClientId, r.Params.Limit)
+	q, err := h.admin.Clients.Queue(ctx, r.ClientId, r.Params.Limit)
 	return api.GetClientQueue200JSONResponse(q), err
 }
 
 func (h *handlers) SearchSubscriptions(ctx context.Context, r api.SearchSubscriptionsRequestObject) (api.SearchSubscriptionsResponseObject, error) {
-	found, err := h.o.Monitor.Subscriptions(ctx, r.Params)
+	found, err := h.admin.Clients.SearchSubscriptions(ctx, r.Params)
 	return api.SearchSubscriptions200JSONResponse(found), err
 }
 
 func (h *handlers) WatchClient(ctx context.Context, r api.WatchClientRequestObject) (api.WatchClientResponseObject, error) {
-	seen, err := h.o.Monitor.Packets(ctx, r.ClientId)
+	seen, err := h.admin.Monitor.Packets(ctx, r.ClientId)
 	return api.WatchClient200JSONResponse(seen), err
 }

@@ -18,8 +18,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -45,28 +47,24 @@ func cluster(t *testing.T, names ...string) map[string]*node {
 	get, log := func() *config.Config { return cfg }, slog.New(slog.DiscardHandler)
 	nodes := map[string]*node{}
 	for _, name := range names {
-		n, q := &node{}, admin.Queries{}
+		n := &node{}
 		if n.e, err = engine.New(engine.Options{ID: name}); err != nil {
 			t.Fatal(err)
 		}
 		if n.l, err = n.e.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:tcp"}); err != nil {
 			t.Fatal(err)
 		}
-		m, err := diagnosis.New(diagnosis.Options{Node: name, Engine: n.e, Config: get, Logger: log}, q)
-		if err != nil {
-			t.Fatal(err)
-		}
-		n.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: name, Engine: n.e, Config: get, Queries: q})
-		service := admin.New(admin.Options{Local: n.local, Config: get, Peers: func() (others []admin.Node) {
+		n.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: name, Engine: n.e, Config: get})
+		c := admin.NewCluster(n.local, func() (others []admin.Node) {
 			for _, other := range names {
 				if other != name {
 					others = append(others, nodes[other].local)
 				}
 			}
 			return others
-		}})
-		m.Join(service)
-		n.http = lacewing.New(lacewing.Options{Admin: service, Monitor: m, Logger: log})
+		}, nil, log)
+		m := diagnosis.New(diagnosis.Options{Node: name, Engine: n.e, Config: get, Logger: log}, c)
+		n.http = lacewing.New(&services.Set{Cluster: c, Monitor: m, Clients: clients.New(c, m, nil)})
 		nodes[name] = n
 		go m.Run(t.Context())
 	}

@@ -7,6 +7,6 @@ import (
 )
 
 func (h *handlers) ListEvents(ctx context.Context, r api.ListEventsRequestObject) (api.ListEventsResponseObject, error) {
-	all, err := h.o.Monitor.Events(ctx, r.Params)
+	all, err := h.admin.Monitor.Events(ctx, r.Params)
 	return api.ListEvents200JSONResponse(all), err
 }

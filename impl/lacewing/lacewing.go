@@ -1,5 +1,5 @@
-// Package lacewing serves the Lacewing API (openapi/lacewing.yaml): alerts, search, history and other cluster-wide
-// diagnostics. The handlers only translate between the generated server and the packages diagnosis and admin.
+// Package lacewing serves the Lacewing API (openapi/lacewing.yaml), which has the operations that the APIs of EMQ lack.
+// The handlers only translate between the generated server and the management services.
 package lacewing
 
 import (
@@ -9,47 +9,30 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"sync"
 
 	"github.com/labstack/echo/v4"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/backup"
-	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
-	"github.com/lacewing-mqtt/lacewing/impl/ruleadmin"
-	"github.com/lacewing-mqtt/lacewing/openapi"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 )
 
 // Path is the URL prefix of the API on all HTTP listeners.
 const Path = "/api/lacewing/v1"
 
-// Options are the components behind the API. All are required.
-type Options struct {
-	Admin   *admin.Service
-	Rules   *ruleadmin.Service
-	Monitor *diagnosis.Monitor
-	Backups *backup.Service
-	Logger  *slog.Logger
-}
-
 // handlers implements the generated server interface.
 type handlers struct {
-	o Options
+	admin *services.Set
 }
 
 var _ api.StrictServerInterface = (*handlers)(nil)
 
-// spec is read-only and shared by all nodes in the process.
-var spec = sync.OnceValues(api.GetSpec)
-
-// New returns the handler of the API under [Path]. It checks no credentials, so the caller must authenticate requests
-// first.
-func New(o Options) http.Handler {
+// New returns the handler of the API under [Path]. The caller must authenticate and validate requests first.
+func New(s *services.Set) http.Handler {
 	e := echo.New()
-	e.HTTPErrorHandler = errorHandler(o.Logger)
-	api.RegisterHandlersWithBaseURL(e, api.NewStrictHandler(&handlers{o: o}, nil), Path)
-	return openapi.Check(spec, true, e, Fail)
+	e.HTTPErrorHandler = errorHandler(s.Cluster.Log)
+	api.RegisterHandlersWithBaseURL(e, api.NewStrictHandler(&handlers{s}, nil), Path)
+	return e
 }
 
 // errorHandler returns the function that answers a failed request, and logs it if the node is at fault.
@@ -94,12 +77,4 @@ func failure(err error) (int, string) {
 		return status, "internal error"
 	}
 	return status, err.Error()
-}
-
-// or returns the value of an optional field, or the zero value.
-func or[T any](p *T) (v T) {
-	if p != nil {
-		v = *p
-	}
-	return v
 }

@@ -5,28 +5,24 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
-type callerKey struct{}
+type tokenKey struct{}
 
-// Caller is the authenticated caller of a request.
-type Caller struct {
-	Token admin.Token // only User is set for Basic authentication
+// WithToken records the caller's login token in the context. For Basic authentication, only its User is set.
+func WithToken(ctx context.Context, t accounts.Token) context.Context {
+	return context.WithValue(ctx, tokenKey{}, t)
 }
 
-// WithCaller records the authenticated caller in the context.
-func WithCaller(ctx context.Context, c Caller) context.Context {
-	return context.WithValue(ctx, callerKey{}, c)
+func tokenOf(ctx context.Context) accounts.Token {
+	t, _ := ctx.Value(tokenKey{}).(accounts.Token)
+	return t
 }
 
-func caller(ctx context.Context) Caller {
-	c, _ := ctx.Value(callerKey{}).(Caller)
-	return c
-}
-
-func (h *handlers) login(token string, t admin.Token, a audit.Actor) api.Login {
-	node := h.o.Admin.NodeName()
+func (h *handlers) login(token string, t accounts.Token, a caller.Actor) api.Login {
+	node := h.admin.Cluster.NodeName()
 	l := api.Login{Username: t.User, Node: &node, DefaultPassword: t.Default, Role: new(api.Role(a.Role)), Source: new(api.ActorType(a.Kind))}
 	if token != "" {
 		l.Token = &token
@@ -39,7 +35,7 @@ func (h *handlers) login(token string, t admin.Token, a audit.Actor) api.Login {
 
 // LogIn implements log_in.
 func (h *handlers) LogIn(ctx context.Context, r api.LogInRequestObject) (api.LogInResponseObject, error) {
-	token, t, err := h.o.Admin.NewToken(ctx, r.Body.Username, r.Body.Password)
+	token, t, err := h.admin.Accounts.NewToken(ctx, r.Body.Username, r.Body.Password)
 	switch admin.KindOf(err) {
 	case admin.LoginUnknown, admin.LoginWrong: // do not reveal which usernames exist
 		return api.LogIn401TextResponse("wrong username or password"), nil
@@ -49,26 +45,26 @@ func (h *handlers) LogIn(ctx context.Context, r api.LogInRequestObject) (api.Log
 	if err != nil {
 		return nil, err
 	}
-	return api.LogIn200JSONResponse(h.login(token, t, h.o.Admin.TokenActor(t))), nil
+	return api.LogIn200JSONResponse(h.login(token, t, h.admin.Accounts.TokenActor(t))), nil
 }
 
 // GetLogin implements get_login.
 func (h *handlers) GetLogin(ctx context.Context, _ api.GetLoginRequestObject) (api.GetLoginResponseObject, error) {
-	t := caller(ctx).Token
+	t := tokenOf(ctx)
 	if t.ID == "" {
-		return api.GetLogin200JSONResponse(h.login("", t, audit.ActorOf(ctx))), nil
+		return api.GetLogin200JSONResponse(h.login("", t, caller.Of(ctx))), nil
 	}
-	token, t, err := h.o.Admin.Prolong(t)
+	token, t, err := h.admin.Accounts.Prolong(t)
 	if err != nil {
 		return nil, err
 	}
-	return api.GetLogin200JSONResponse(h.login(token, t, audit.ActorOf(ctx))), nil
+	return api.GetLogin200JSONResponse(h.login(token, t, caller.Of(ctx))), nil
 }
 
 // LogOut implements log_out.
 func (h *handlers) LogOut(ctx context.Context, _ api.LogOutRequestObject) (api.LogOutResponseObject, error) {
-	if t := caller(ctx).Token; t.ID != "" {
-		if err := h.o.Admin.EndToken(ctx, t); err != nil {
+	if t := tokenOf(ctx); t.ID != "" {
+		if err := h.admin.Accounts.EndToken(ctx, t); err != nil {
 			return nil, err
 		}
 	}

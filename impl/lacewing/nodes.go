@@ -8,43 +8,43 @@ import (
 
 // ListNodes implements list_nodes.
 func (h *handlers) ListNodes(ctx context.Context, _ api.ListNodesRequestObject) (api.ListNodesResponseObject, error) {
-	n, err := h.o.Monitor.Nodes(ctx)
+	n, err := h.admin.Monitor.Nodes(ctx)
 	return api.ListNodes200JSONResponse(n), err
 }
 
 // DrainNode implements drain_node.
 func (h *handlers) DrainNode(ctx context.Context, r api.DrainNodeRequestObject) (api.DrainNodeResponseObject, error) {
-	return api.DrainNode204Response{}, h.o.Monitor.Drain(ctx, r.Node)
+	return api.DrainNode204Response{}, h.admin.Nodes.Drain(ctx, r.Node)
 }
 
 // StopDrainingNode implements stop_draining_node.
 func (h *handlers) StopDrainingNode(ctx context.Context, r api.StopDrainingNodeRequestObject) (api.StopDrainingNodeResponseObject, error) {
-	return api.StopDrainingNode204Response{}, h.o.Monitor.StopDrain(ctx, r.Node)
+	return api.StopDrainingNode204Response{}, h.admin.Nodes.StopDrain(ctx, r.Node)
 }
 
 // RemoveNode implements remove_node.
 func (h *handlers) RemoveNode(ctx context.Context, r api.RemoveNodeRequestObject) (api.RemoveNodeResponseObject, error) {
-	return api.RemoveNode204Response{}, h.o.Monitor.Remove(ctx, r.Node)
+	return api.RemoveNode204Response{}, h.admin.Nodes.Remove(ctx, r.Node)
 }
 
 // GetRetained implements get_retained.
 func (h *handlers) GetRetained(_ context.Context, r api.GetRetainedRequestObject) (api.GetRetainedResponseObject, error) {
-	m, err := h.o.Monitor.Retained(r.Params.Topic)
+	m, err := h.admin.Clients.Retained(r.Params.Topic)
 	return api.GetRetained200JSONResponse(m), err
 }
 
 // ListListeners implements list_listeners.
 func (h *handlers) ListListeners(ctx context.Context, _ api.ListListenersRequestObject) (api.ListListenersResponseObject, error) {
-	all, err := h.o.Monitor.Listeners(ctx)
+	all, err := h.admin.Nodes.ConfiguredListeners(ctx)
 	return api.ListListeners200JSONResponse(all), err
 }
 
 // StopListener implements stop_listener.
 func (h *handlers) StopListener(ctx context.Context, r api.StopListenerRequestObject) (api.StopListenerResponseObject, error) {
-	return api.StopListener204Response{}, h.o.Monitor.SwitchListener(ctx, r.Node, r.Name, false)
+	return api.StopListener204Response{}, h.admin.Nodes.SwitchListener(ctx, r.Node, r.Name, false)
 }
 
 // RestartListener implements restart_listener.
 func (h *handlers) RestartListener(ctx context.Context, r api.RestartListenerRequestObject) (api.RestartListenerResponseObject, error) {
-	return api.RestartListener204Response{}, h.o.Monitor.SwitchListener(ctx, r.Node, r.Name, true)
+	return api.RestartListener204Response{}, h.admin.Nodes.SwitchListener(ctx, r.Node, r.Name, true)
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/ruleadmin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
 
@@ -20,19 +20,19 @@ func syntaxFailure(err error) (api.RuleFailure, bool) {
 
 // ListRules implements list_rules.
 func (h *handlers) ListRules(ctx context.Context, _ api.ListRulesRequestObject) (api.ListRulesResponseObject, error) {
-	all, err := h.o.Rules.Rules(ctx)
+	all, err := h.admin.Rules.Rules(ctx)
 	return api.ListRules200JSONResponse(all), err
 }
 
 // GetRule implements get_rule.
 func (h *handlers) GetRule(ctx context.Context, r api.GetRuleRequestObject) (api.GetRuleResponseObject, error) {
-	rule, err := h.o.Rules.Rule(ctx, r.Name)
+	rule, err := h.admin.Rules.Rule(ctx, r.Name)
 	return api.GetRule200JSONResponse(rule), err
 }
 
 // CreateRule implements create_rule.
 func (h *handlers) CreateRule(ctx context.Context, r api.CreateRuleRequestObject) (api.CreateRuleResponseObject, error) {
-	rule, err := h.o.Rules.SaveRule(ctx, "", *r.Body)
+	rule, err := h.admin.Rules.SaveRule(ctx, "", *r.Body)
 	if f, ok := syntaxFailure(err); ok {
 		return api.CreateRule400JSONResponse(f), nil
 	}
@@ -41,7 +41,7 @@ func (h *handlers) CreateRule(ctx context.Context, r api.CreateRuleRequestObject
 
 // PutRule implements put_rule.
 func (h *handlers) PutRule(ctx context.Context, r api.PutRuleRequestObject) (api.PutRuleResponseObject, error) {
-	rule, err := h.o.Rules.SaveRule(ctx, r.Name, *r.Body)
+	rule, err := h.admin.Rules.SaveRule(ctx, r.Name, *r.Body)
 	if f, ok := syntaxFailure(err); ok {
 		return api.PutRule400JSONResponse(f), nil
 	}
@@ -50,12 +50,12 @@ func (h *handlers) PutRule(ctx context.Context, r api.PutRuleRequestObject) (api
 
 // DeleteRule implements delete_rule.
 func (h *handlers) DeleteRule(ctx context.Context, r api.DeleteRuleRequestObject) (api.DeleteRuleResponseObject, error) {
-	return api.DeleteRule204Response{}, h.o.Rules.DeleteRule(ctx, r.Name)
+	return api.DeleteRule204Response{}, h.admin.Rules.DeleteRule(ctx, r.Name)
 }
 
 // TestRule implements test_rule.
 func (h *handlers) TestRule(_ context.Context, r api.TestRuleRequestObject) (api.TestRuleResponseObject, error) {
-	result, err := h.o.Rules.TestRule(*r.Body)
+	result, err := h.admin.Rules.TestRule(*r.Body)
 	if f, ok := syntaxFailure(err); ok {
 		return api.TestRule400JSONResponse(f), nil
 	}
@@ -64,7 +64,7 @@ func (h *handlers) TestRule(_ context.Context, r api.TestRuleRequestObject) (api
 
 // TryRule implements try_rule.
 func (h *handlers) TryRule(ctx context.Context, r api.TryRuleRequestObject) (api.TryRuleResponseObject, error) {
-	result, err := h.o.Rules.TryRule(ctx, *r.Body)
+	result, err := h.admin.Rules.TryRule(ctx, *r.Body)
 	if f, ok := syntaxFailure(err); ok {
 		return api.TryRule400JSONResponse(f), nil
 	}
@@ -73,40 +73,40 @@ func (h *handlers) TryRule(ctx context.Context, r api.TryRuleRequestObject) (api
 
 // ListSinks implements list_sinks.
 func (h *handlers) ListSinks(ctx context.Context, _ api.ListSinksRequestObject) (api.ListSinksResponseObject, error) {
-	all, err := h.o.Rules.Sinks(ctx)
+	all, err := h.admin.Rules.Sinks(ctx)
 	return api.ListSinks200JSONResponse(all), err
 }
 
 // GetSink implements get_sink.
 func (h *handlers) GetSink(ctx context.Context, r api.GetSinkRequestObject) (api.GetSinkResponseObject, error) {
-	sink, err := h.o.Rules.Sink(ctx, r.Name)
+	sink, err := h.admin.Rules.Sink(ctx, r.Name)
 	return api.GetSink200JSONResponse(sink), err
 }
 
 // CreateSink implements create_sink.
 func (h *handlers) CreateSink(ctx context.Context, r api.CreateSinkRequestObject) (api.CreateSinkResponseObject, error) {
-	sink, err := h.o.Rules.SaveSink(ctx, "", *r.Body)
+	sink, err := h.admin.Rules.SaveSink(ctx, "", *r.Body)
 	return api.CreateSink201JSONResponse(sink), err
 }
 
 // PutSink implements put_sink.
 func (h *handlers) PutSink(ctx context.Context, r api.PutSinkRequestObject) (api.PutSinkResponseObject, error) {
-	sink, err := h.o.Rules.SaveSink(ctx, r.Name, *r.Body)
+	sink, err := h.admin.Rules.SaveSink(ctx, r.Name, *r.Body)
 	return api.PutSink200JSONResponse(sink), err
 }
 
 // DeleteSink implements delete_sink.
 func (h *handlers) DeleteSink(ctx context.Context, r api.DeleteSinkRequestObject) (api.DeleteSinkResponseObject, error) {
-	return api.DeleteSink204Response{}, h.o.Rules.DeleteSink(ctx, r.Name)
+	return api.DeleteSink204Response{}, h.admin.Rules.DeleteSink(ctx, r.Name)
 }
 
 // TestSink implements test_sink.
 func (h *handlers) TestSink(ctx context.Context, r api.TestSinkRequestObject) (api.TestSinkResponseObject, error) {
-	result, err := h.o.Rules.TestSink(ctx, *r.Body)
+	result, err := h.admin.Rules.TestSink(ctx, *r.Body)
 	return api.TestSink200JSONResponse(result), err
 }
 
 // ListSinkTypes implements list_sink_types.
 func (h *handlers) ListSinkTypes(context.Context, api.ListSinkTypesRequestObject) (api.ListSinkTypesResponseObject, error) {
-	return api.ListSinkTypes200JSONResponse(ruleadmin.SinkTypes()), nil
+	return api.ListSinkTypes200JSONResponse(connectors.SinkTypes()), nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	adminclients "github.com/lacewing-mqtt/lacewing/impl/admin/clients"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
 )
 
@@ -38,7 +39,9 @@ func BenchmarkClusterPages(b *testing.B) {
 			}
 			nodes = append(nodes, peer.New(peer.Options{Name: fmt.Sprint(name, i), ID: "id", Client: p.serve(b)}))
 		}
-		s := admin.New(admin.Options{Local: first.local, Peers: func() []admin.Node { return nodes[1:] }, Config: func() *config.Config { return cfg }})
+		c := admin.NewCluster(first.local, func() []admin.Node { return nodes[1:] }, nil, nil)
+		c.Config = func() *config.Config { return cfg }
+		s := adminclients.New(c, nil, nil)
 		for _, page := range []struct {
 			name string
 			admin.Window

@@ -13,6 +13,7 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // Handlers is the server side of [Node]: it implements the node API operations that correspond to [admin.Node]. Wrap
@@ -86,7 +87,7 @@ func query[A, B any](h *Handlers, out func(A) B, f func(admin.Node) (A, error)) 
 
 // queryList is query for lists.
 func queryList[A, B any](h *Handlers, row func(A) B, f func(admin.Node) ([]A, error)) ([]B, error) {
-	return query(h, func(rows []A) []B { return convert(rows, row) }, f)
+	return query(h, func(rows []A) []B { return conv.Map(rows, row) }, f)
 }
 
 // queryPage is query for pages.
@@ -96,7 +97,7 @@ func queryPage[A, B any](h *Handlers, offset, limit int, row func(A) B, f func(n
 		return nil, 0, err
 	}
 	rows, total, err := f(n, offset, limit)
-	return convert(rows, row), total, err
+	return conv.Map(rows, row), total, err
 }
 
 // do runs an action on the local node.

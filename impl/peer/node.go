@@ -11,6 +11,7 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // Options identify a remote [Node]. All fields except Down are required.
@@ -43,11 +44,11 @@ var errNoHeartbeat = errors.New("it has missed its heartbeats")
 // call makes a request and returns the response body.
 func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, error) {
 	if r.o.Down {
-		return nil, admin.Away(r.o.Name, errNoHeartbeat)
+		return nil, admin.NodeDownError(r.o.Name, errNoHeartbeat)
 	}
 	resp, err := f(r.o.Client)
 	if err != nil {
-		return nil, admin.Away(r.o.Name, err)
+		return nil, admin.NodeDownError(r.o.Name, err)
 	}
 	defer resp.Body.Close() // the body was read or is not needed
 	if resp.Header.Get(staleHeader) != "" {
@@ -56,7 +57,7 @@ func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, err
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
-		return nil, admin.Away(r.o.Name, err)
+		return nil, admin.NodeDownError(r.o.Name, err)
 	case len(body) > maxAnswer:
 		return nil, answerError(r.o.Name, errors.New("the response is too large"))
 	case resp.StatusCode/100 == 2:
@@ -75,7 +76,7 @@ func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, err
 	}
 	switch resp.StatusCode {
 	case http.StatusServiceUnavailable, http.StatusNotFound: // the node is starting or stopping, or its release lacks the operation
-		return nil, admin.Away(r.o.Name, err)
+		return nil, admin.NodeDownError(r.o.Name, err)
 	}
 	return nil, answerError(r.o.Name, err)
 }
@@ -99,7 +100,7 @@ func askList[A, B any](r *Node, row func(A) B, f func(*api.APIClient) (*http.Res
 	if err != nil {
 		return nil, err
 	}
-	return convert(rows, row), nil
+	return conv.Map(rows, row), nil
 }
 
 // rowsPage is the wire format of a page.
@@ -119,7 +120,7 @@ func askPage[A, B any](
 		if err != nil {
 			return nil, 0, err
 		}
-		all = append(all, convert(p.Items, row)...)
+		all = append(all, conv.Map(p.Items, row)...)
 		if len(p.Items) < part || len(all) >= limit {
 			return all, p.Total, nil
 		}

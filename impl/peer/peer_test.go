@@ -96,15 +96,8 @@ func newParts(t testing.TB) *parts {
 		}
 	})
 	p := &parts{engine: e}
-	q := admin.Queries{}
-	double.Answer(q, func(_ context.Context, n int) (doubled, error) {
-		if n == 0 {
-			return doubled{}, &admin.Error{Kind: admin.BadParam, Message: "nothing to double"}
-		}
-		return doubled{2 * n}, nil
-	})
 	p.local = admin.NewLocal(admin.LocalOptions{
-		Name: name, ID: "id", Release: "1.2.3", Engine: e, Plugins: set, Config: s.Config, Started: time.Now().Add(-time.Hour), Queries: q,
+		Name: name, ID: "id", Release: "1.2.3", Engine: e, Plugins: set, Config: s.Config, Started: time.Now().Add(-time.Hour),
 		Reconfigure: func(context.Context) error { return p.refuse },
 		HTTPListeners: func() []admin.Listener {
 			return []admin.Listener{{Service: admin.ServiceAPI, Protocol: "http", Address: "8080", Shutdowns: map[string]int64{"overload": 3}}}
@@ -119,8 +112,15 @@ type doubled struct{ Result int }
 // TestAsk: a question has the same answer on this node and on another one, and one that a node does not know is a node that cannot be asked.
 func TestAsk(t *testing.T) {
 	p := newParts(t)
+	s := admin.NewCluster(p.local, nil, nil, nil)
+	double.Answer(s.Queries, func(_ context.Context, n int) (doubled, error) {
+		if n == 0 {
+			return doubled{}, &admin.Error{Kind: admin.BadParam, Message: "nothing to double"}
+		}
+		return doubled{2 * n}, nil
+	})
 	for where, n := range map[string]admin.Node{"local": p.local, "remote": p.remote(t)} {
-		s := admin.New(admin.Options{Local: n})
+		s.Local = n
 		got, err := double.Ask(t.Context(), s, "", 21)
 		if err != nil || len(got) != 1 || got[0] != (admin.Of[doubled]{Node: name, Value: doubled{42}}) {
 			t.Errorf("%s: %v, %v", where, got, err)

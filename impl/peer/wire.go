@@ -233,11 +233,3 @@ func alarmIn(a api.PeerAlarm) admin.Alarm {
 func answerError(name string, err error) error {
 	return fmt.Errorf("invalid response from node %s: %w", name, err)
 }
-
-func convert[A, B any](in []A, f func(A) B) []B {
-	out := make([]B, len(in))
-	for i, a := range in {
-		out[i] = f(a)
-	}
-	return out
-}

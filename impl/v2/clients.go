@@ -5,37 +5,39 @@ import (
 
 	gen "github.com/lacewing-mqtt/lacewing/gen/v2"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // ListNodeClients handles GET nodes/{node}/clients.
 func (h *Handlers) ListNodeClients(ctx context.Context, r gen.ListNodeClientsRequestObject) (gen.ListNodeClientsResponseObject, error) {
 	w := window(r.Params.CurrPage, r.Params.PageSize)
-	p, err := h.admin.Clients(ctx, r.Node, w)
+	p, err := h.admin.Clients.Clients(ctx, r.Node, w)
 	return gen.ListNodeClients200JSONResponse{Result: gen.ClientPage{
-		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: rows(p.Rows, client),
+		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: conv.Map(p.Rows, client),
 	}}, err
 }
 
 // LookupNodeClient handles GET nodes/{node}/clients/{clientid}.
 func (h *Handlers) LookupNodeClient(ctx context.Context, r gen.LookupNodeClientRequestObject) (gen.LookupNodeClientResponseObject, error) {
-	list, err := h.admin.Client(ctx, r.Node, r.Clientid)
-	return gen.LookupNodeClient200JSONResponse{Result: gen.ClientObjects{Objects: rows(list, client)}}, err
+	list, err := h.admin.Clients.Client(ctx, r.Node, r.Clientid)
+	return gen.LookupNodeClient200JSONResponse{Result: gen.ClientObjects{Objects: conv.Map(list, client)}}, err
 }
 
 // LookupClient handles GET clients/{clientid}.
 func (h *Handlers) LookupClient(ctx context.Context, r gen.LookupClientRequestObject) (gen.LookupClientResponseObject, error) {
-	list, err := h.admin.Client(ctx, "", r.Clientid)
-	return gen.LookupClient200JSONResponse{Result: gen.ClientObjects{Objects: rows(list, client)}}, err
+	list, err := h.admin.Clients.Client(ctx, "", r.Clientid)
+	return gen.LookupClient200JSONResponse{Result: gen.ClientObjects{Objects: conv.Map(list, client)}}, err
 }
 
 // KickClient handles DELETE clients/{clientid}.
 func (h *Handlers) KickClient(ctx context.Context, r gen.KickClientRequestObject) (gen.KickClientResponseObject, error) {
-	return gen.KickClient200JSONResponse(done()), h.admin.Kick(ctx, r.Clientid)
+	return gen.KickClient200JSONResponse(done()), h.admin.Clients.Kick(ctx, r.Clientid)
 }
 
 // CleanAclCache handles PUT clients/{clientid}/clean_acl_cache.
 func (h *Handlers) CleanAclCache(ctx context.Context, r gen.CleanAclCacheRequestObject) (gen.CleanAclCacheResponseObject, error) {
-	return gen.CleanAclCache200JSONResponse(done()), h.admin.CleanACL(ctx, r.Clientid, r.Body.Topic)
+	return gen.CleanAclCache200JSONResponse(done()), h.admin.Clients.CleanACL(ctx, r.Clientid, r.Body.Topic)
 }
 
 // ListNodeSessions handles GET nodes/{node}/sessions.
@@ -51,86 +53,86 @@ func (h *Handlers) ListNodeSessionsAlias(ctx context.Context, r gen.ListNodeSess
 }
 
 func (h *Handlers) sessions(ctx context.Context, node string, w admin.Window) (gen.SessionPage, error) {
-	p, err := h.admin.Sessions(ctx, node, w)
+	p, err := h.admin.Clients.Sessions(ctx, node, w)
 	return gen.SessionPage{
-		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: rows(p.Rows, session),
+		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: conv.Map(p.Rows, session),
 	}, err
 }
 
 // LookupNodeSession handles GET nodes/{node}/sessions/{clientid}.
 func (h *Handlers) LookupNodeSession(ctx context.Context, r gen.LookupNodeSessionRequestObject) (gen.LookupNodeSessionResponseObject, error) {
-	list, err := h.admin.Session(ctx, r.Node, r.Clientid)
-	return gen.LookupNodeSession200JSONResponse{Result: gen.SessionObjects{Objects: rows(list, session)}}, err
+	list, err := h.admin.Clients.Session(ctx, r.Node, r.Clientid)
+	return gen.LookupNodeSession200JSONResponse{Result: gen.SessionObjects{Objects: conv.Map(list, session)}}, err
 }
 
 // LookupNodeSessionAlias handles GET node/{node}/sessions/{clientid}.
 func (h *Handlers) LookupNodeSessionAlias(ctx context.Context, r gen.LookupNodeSessionAliasRequestObject) (gen.LookupNodeSessionAliasResponseObject, error) {
-	list, err := h.admin.Session(ctx, r.Node, r.Clientid)
-	return gen.LookupNodeSessionAlias200JSONResponse{Result: gen.SessionObjects{Objects: rows(list, session)}}, err
+	list, err := h.admin.Clients.Session(ctx, r.Node, r.Clientid)
+	return gen.LookupNodeSessionAlias200JSONResponse{Result: gen.SessionObjects{Objects: conv.Map(list, session)}}, err
 }
 
 // LookupSession handles GET sessions/{clientid}.
 func (h *Handlers) LookupSession(ctx context.Context, r gen.LookupSessionRequestObject) (gen.LookupSessionResponseObject, error) {
-	list, err := h.admin.Session(ctx, "", r.Clientid)
-	return gen.LookupSession200JSONResponse{Result: gen.SessionObjects{Objects: rows(list, session)}}, err
+	list, err := h.admin.Clients.Session(ctx, "", r.Clientid)
+	return gen.LookupSession200JSONResponse{Result: gen.SessionObjects{Objects: conv.Map(list, session)}}, err
 }
 
 // ListNodeSubscriptions handles GET nodes/{node}/subscriptions.
 func (h *Handlers) ListNodeSubscriptions(ctx context.Context, r gen.ListNodeSubscriptionsRequestObject) (gen.ListNodeSubscriptionsResponseObject, error) {
 	w := window(r.Params.CurrPage, r.Params.PageSize)
-	p, err := h.admin.Subscriptions(ctx, r.Node, w)
+	p, err := h.admin.Clients.Subscriptions(ctx, r.Node, w)
 	return gen.ListNodeSubscriptions200JSONResponse{Result: gen.SubscriptionPage{
-		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: rows(p.Rows, subscription),
+		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: conv.Map(p.Rows, subscription),
 	}}, err
 }
 
 // LookupNodeSubscriptions handles GET nodes/{node}/subscriptions/{clientid}.
 func (h *Handlers) LookupNodeSubscriptions(ctx context.Context, r gen.LookupNodeSubscriptionsRequestObject) (gen.LookupNodeSubscriptionsResponseObject, error) {
-	list, err := h.admin.SubscriptionsOf(ctx, r.Node, r.Clientid)
-	return gen.LookupNodeSubscriptions200JSONResponse{Result: gen.SubscriptionObjects{Objects: rows(list, subscription)}}, err
+	list, err := h.admin.Clients.SubscriptionsOf(ctx, r.Node, r.Clientid)
+	return gen.LookupNodeSubscriptions200JSONResponse{Result: gen.SubscriptionObjects{Objects: conv.Map(list, subscription)}}, err
 }
 
 // LookupSubscriptions handles GET subscriptions/{clientid}.
 func (h *Handlers) LookupSubscriptions(ctx context.Context, r gen.LookupSubscriptionsRequestObject) (gen.LookupSubscriptionsResponseObject, error) {
-	list, err := h.admin.SubscriptionsOf(ctx, "", r.Clientid)
-	return gen.LookupSubscriptions200JSONResponse{Result: gen.SubscriptionObjects{Objects: rows(list, subscription)}}, err
+	list, err := h.admin.Clients.SubscriptionsOf(ctx, "", r.Clientid)
+	return gen.LookupSubscriptions200JSONResponse{Result: gen.SubscriptionObjects{Objects: conv.Map(list, subscription)}}, err
 }
 
 // ListRoutes handles GET routes.
 func (h *Handlers) ListRoutes(ctx context.Context, r gen.ListRoutesRequestObject) (gen.ListRoutesResponseObject, error) {
 	w := window(r.Params.CurrPage, r.Params.PageSize)
-	p, err := h.admin.Routes(ctx, w)
+	p, err := h.admin.Clients.Routes(ctx, w)
 	return gen.ListRoutes200JSONResponse{Result: gen.RoutePage{
-		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: rows(p.Rows, route),
+		CurrentPage: clip(w.Page), PageSize: clip(w.Size), TotalNum: p.Total, TotalPage: p.Pages, Objects: conv.Map(p.Rows, route),
 	}}, err
 }
 
 // LookupRoutes handles GET routes/{topic}.
 func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestObject) (gen.LookupRoutesResponseObject, error) {
-	list, err := h.admin.RoutesOf(ctx, r.Topic)
-	return gen.LookupRoutes200JSONResponse{Result: gen.RouteObjects{Objects: rows(list, route)}}, err
+	list, err := h.admin.Clients.RoutesOf(ctx, r.Topic)
+	return gen.LookupRoutes200JSONResponse{Result: gen.RouteObjects{Objects: conv.Map(list, route)}}, err
 }
 
 // MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
-	err := h.admin.Publish(ctx, admin.Publication{
-		Topics: []string{r.Body.Topic}, Payload: []byte(or(r.Body.Payload, "")), QoS: byte(or(r.Body.Qos, 0)),
-		Retain: or(r.Body.Retain, false), ClientID: or(r.Body.ClientId, "http"),
+	err := h.admin.Clients.Publish(ctx, clients.Publication{
+		Topics: []string{r.Body.Topic}, Payload: []byte(conv.Or(r.Body.Payload, "")), QoS: byte(conv.Or(r.Body.Qos, 0)),
+		Retain: conv.Or(r.Body.Retain, false), ClientID: conv.Or(r.Body.ClientId, "http"),
 	})
 	return gen.MqttPublish200JSONResponse(done()), err
 }
 
 // MqttSubscribe handles POST mqtt/subscribe.
 func (h *Handlers) MqttSubscribe(ctx context.Context, r gen.MqttSubscribeRequestObject) (gen.MqttSubscribeResponseObject, error) {
-	err := h.admin.Subscribe(ctx, admin.SubscribeRequest{
-		ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}, QoS: byte(or(r.Body.Qos, 0)),
+	err := h.admin.Clients.Subscribe(ctx, clients.SubscribeRequest{
+		ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}, QoS: byte(conv.Or(r.Body.Qos, 0)),
 	})
 	return gen.MqttSubscribe200JSONResponse(done()), err
 }
 
 // MqttUnsubscribe handles POST mqtt/unsubscribe.
 func (h *Handlers) MqttUnsubscribe(ctx context.Context, r gen.MqttUnsubscribeRequestObject) (gen.MqttUnsubscribeResponseObject, error) {
-	err := h.admin.Unsubscribe(ctx, admin.UnsubscribeRequest{ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}})
+	err := h.admin.Clients.Unsubscribe(ctx, clients.UnsubscribeRequest{ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}})
 	return gen.MqttUnsubscribe200JSONResponse(done()), err
 }
 

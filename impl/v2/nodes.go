@@ -6,35 +6,36 @@ import (
 
 	gen "github.com/lacewing-mqtt/lacewing/gen/v2"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // ListNodes handles GET management/nodes.
 func (h *Handlers) ListNodes(ctx context.Context, _ gen.ListNodesRequestObject) (gen.ListNodesResponseObject, error) {
-	all, err := h.admin.Nodes(ctx)
-	return gen.ListNodes200JSONResponse{Result: rows(all, nodeRow)}, err
+	all, err := h.admin.Nodes.Nodes(ctx)
+	return gen.ListNodes200JSONResponse{Result: conv.Map(all, nodeRow)}, err
 }
 
 // GetNode handles GET management/nodes/{node}.
 func (h *Handlers) GetNode(ctx context.Context, r gen.GetNodeRequestObject) (gen.GetNodeResponseObject, error) {
-	n, err := h.admin.Node(ctx, r.Node)
+	n, err := h.admin.Nodes.Node(ctx, r.Node)
 	return gen.GetNode200JSONResponse{Result: node(n)}, err
 }
 
 // ListMonitoringNodes handles GET monitoring/nodes.
 func (h *Handlers) ListMonitoringNodes(ctx context.Context, _ gen.ListMonitoringNodesRequestObject) (gen.ListMonitoringNodesResponseObject, error) {
-	all, err := h.admin.Nodes(ctx)
-	return gen.ListMonitoringNodes200JSONResponse{Result: rows(all, figuresRow)}, err
+	all, err := h.admin.Nodes.Nodes(ctx)
+	return gen.ListMonitoringNodes200JSONResponse{Result: conv.Map(all, figuresRow)}, err
 }
 
 // GetMonitoringNode handles GET monitoring/nodes/{node}.
 func (h *Handlers) GetMonitoringNode(ctx context.Context, r gen.GetMonitoringNodeRequestObject) (gen.GetMonitoringNodeResponseObject, error) {
-	n, err := h.admin.Node(ctx, r.Node)
+	n, err := h.admin.Nodes.Node(ctx, r.Node)
 	return gen.GetMonitoringNode200JSONResponse{Result: figures(n)}, err
 }
 
 // ListNodePlugins handles GET nodes/{node}/plugins.
 func (h *Handlers) ListNodePlugins(ctx context.Context, r gen.ListNodePluginsRequestObject) (gen.ListNodePluginsResponseObject, error) {
-	all, err := h.admin.Plugins(ctx, r.Node)
+	all, err := h.admin.Settings.Plugins(ctx, r.Node)
 	return gen.ListNodePlugins200JSONResponse{Result: plugins(all)}, err
 }
 
@@ -51,27 +52,27 @@ func (h *Handlers) SwitchPlugin(ctx context.Context, r gen.SwitchPluginRequestOb
 
 func (h *Handlers) switchPlugin(ctx context.Context, node, name string, active bool) error {
 	if active {
-		return h.admin.LoadPlugin(ctx, node, name)
+		return h.admin.Settings.LoadPlugin(ctx, node, name)
 	}
-	return h.admin.UnloadPlugin(ctx, node, name)
+	return h.admin.Settings.UnloadPlugin(ctx, node, name)
 }
 
 // GetPluginConfigs handles GET nodes/{node}/plugin_configs/{plugin}.
 func (h *Handlers) GetPluginConfigs(ctx context.Context, r gen.GetPluginConfigsRequestObject) (gen.GetPluginConfigsResponseObject, error) {
-	list, err := h.admin.PluginConfig(ctx, r.Node, r.Plugin)
-	return gen.GetPluginConfigs200JSONResponse{Result: rows(list, func(s admin.PluginSetting) gen.PluginConfigEntry {
+	list, err := h.admin.Settings.PluginConfig(ctx, r.Node, r.Plugin)
+	return gen.GetPluginConfigs200JSONResponse{Result: conv.Map(list, func(s admin.PluginSetting) gen.PluginConfigEntry {
 		return gen.PluginConfigEntry{Key: s.Key, Value: s.Value, Desc: s.Desc, Required: s.Required}
 	})}, err
 }
 
 // UpdatePluginConfigs handles PUT nodes/{node}/plugin_configs/{plugin}.
 func (h *Handlers) UpdatePluginConfigs(ctx context.Context, r gen.UpdatePluginConfigsRequestObject) (gen.UpdatePluginConfigsResponseObject, error) {
-	return gen.UpdatePluginConfigs200JSONResponse(done()), h.admin.SetPluginConfig(ctx, r.Node, r.Plugin, *r.Body)
+	return gen.UpdatePluginConfigs200JSONResponse(done()), h.admin.Settings.SetPluginConfig(ctx, r.Node, r.Plugin, *r.Body)
 }
 
 // ListListeners handles GET monitoring/listeners.
 func (h *Handlers) ListListeners(ctx context.Context, _ gen.ListListenersRequestObject) (gen.ListListenersResponseObject, error) {
-	all, err := h.admin.AllListeners(ctx)
+	all, err := h.admin.Nodes.AllListeners(ctx)
 	byNode, result := gen.ListenersByNode(aggregate(all, listeners)), gen.ListenersAggregate{}
 	if h.arrays() {
 		err = first(err, result.FromListenersByNodeList(gen.ListenersByNodeList{byNode}))
@@ -83,13 +84,13 @@ func (h *Handlers) ListListeners(ctx context.Context, _ gen.ListListenersRequest
 
 // ListNodeListeners handles GET monitoring/listeners/{node}.
 func (h *Handlers) ListNodeListeners(ctx context.Context, r gen.ListNodeListenersRequestObject) (gen.ListNodeListenersResponseObject, error) {
-	list, err := h.admin.Listeners(ctx, r.Node)
+	list, err := h.admin.Nodes.Listeners(ctx, r.Node)
 	return gen.ListNodeListeners200JSONResponse{Result: listeners(list)}, err
 }
 
 // ListMetrics handles GET monitoring/metrics.
 func (h *Handlers) ListMetrics(ctx context.Context, _ gen.ListMetricsRequestObject) (gen.ListMetricsResponseObject, error) {
-	all, err := h.admin.AllMetrics(ctx)
+	all, err := h.admin.Nodes.AllMetrics(ctx)
 	byNode, result := gen.MetricsByNode(aggregate(all, metrics)), gen.MetricsAggregate{}
 	if h.arrays() {
 		err = first(err, result.FromMetricsByNodeList(gen.MetricsByNodeList{byNode}))
@@ -101,13 +102,13 @@ func (h *Handlers) ListMetrics(ctx context.Context, _ gen.ListMetricsRequestObje
 
 // ListNodeMetrics handles GET monitoring/metrics/{node}.
 func (h *Handlers) ListNodeMetrics(ctx context.Context, r gen.ListNodeMetricsRequestObject) (gen.ListNodeMetricsResponseObject, error) {
-	m, err := h.admin.Metrics(ctx, r.Node)
+	m, err := h.admin.Nodes.Metrics(ctx, r.Node)
 	return gen.ListNodeMetrics200JSONResponse{Result: metrics(m)}, err
 }
 
 // ListStats handles GET monitoring/stats.
 func (h *Handlers) ListStats(ctx context.Context, _ gen.ListStatsRequestObject) (gen.ListStatsResponseObject, error) {
-	all, err := h.admin.AllStats(ctx)
+	all, err := h.admin.Nodes.AllStats(ctx)
 	byNode, result := gen.StatsByNode(aggregate(all, stats)), gen.StatsAggregate{}
 	if h.arrays() {
 		err = first(err, result.FromStatsByNodeList(gen.StatsByNodeList{byNode}))
@@ -119,36 +120,36 @@ func (h *Handlers) ListStats(ctx context.Context, _ gen.ListStatsRequestObject) 
 
 // ListNodeStats handles GET monitoring/stats/{node}.
 func (h *Handlers) ListNodeStats(ctx context.Context, r gen.ListNodeStatsRequestObject) (gen.ListNodeStatsResponseObject, error) {
-	s, err := h.admin.Stats(ctx, r.Node)
+	s, err := h.admin.Nodes.Stats(ctx, r.Node)
 	return gen.ListNodeStats200JSONResponse{Result: stats(s)}, err
 }
 
 // GetConfigs handles GET configs.
 func (h *Handlers) GetConfigs(ctx context.Context, _ gen.GetConfigsRequestObject) (gen.GetConfigsResponseObject, error) {
-	all, err := h.admin.AllSettings(ctx, admin.V2)
+	all, err := h.admin.Settings.AllSettings(ctx, admin.V2)
 	return gen.GetConfigs200JSONResponse{Result: aggregate(all, settings)}, err
 }
 
 // GetNodeConfigs handles GET nodes/{node}/configs.
 func (h *Handlers) GetNodeConfigs(ctx context.Context, r gen.GetNodeConfigsRequestObject) (gen.GetNodeConfigsResponseObject, error) {
-	list, err := h.admin.Settings(ctx, admin.V2, r.Node)
+	list, err := h.admin.Settings.Settings(ctx, admin.V2, r.Node)
 	return gen.GetNodeConfigs200JSONResponse{Result: settings(list)}, err
 }
 
 // UpdateConfig handles PUT configs/{app}.
 func (h *Handlers) UpdateConfig(ctx context.Context, r gen.UpdateConfigRequestObject) (gen.UpdateConfigResponseObject, error) {
-	return gen.UpdateConfig200JSONResponse(done()), h.admin.SetConfig(ctx, "", r.App, r.Body.Key, r.Body.Value)
+	return gen.UpdateConfig200JSONResponse(done()), h.admin.Settings.SetConfig(ctx, "", r.App, r.Body.Key, r.Body.Value)
 }
 
 // UpdateNodeConfig handles PUT nodes/{node}/configs/{app}.
 func (h *Handlers) UpdateNodeConfig(ctx context.Context, r gen.UpdateNodeConfigRequestObject) (gen.UpdateNodeConfigResponseObject, error) {
-	return gen.UpdateNodeConfig200JSONResponse(done()), h.admin.SetConfig(ctx, r.Node, r.App, r.Body.Key, r.Body.Value)
+	return gen.UpdateNodeConfig200JSONResponse(done()), h.admin.Settings.SetConfig(ctx, r.Node, r.App, r.Body.Key, r.Body.Value)
 }
 
 // ListNodeAlarms handles GET nodes/{node}/alarms.
 func (h *Handlers) ListNodeAlarms(ctx context.Context, r gen.ListNodeAlarmsRequestObject) (gen.ListNodeAlarmsResponseObject, error) {
-	list, err := h.admin.Alarms(ctx, r.Node)
-	return gen.ListNodeAlarms200JSONResponse{Result: rows(list, func(a admin.Alarm) gen.AlarmRow {
+	list, err := h.admin.Nodes.Alarms(ctx, r.Node)
+	return gen.ListNodeAlarms200JSONResponse{Result: conv.Map(list, func(a admin.Alarm) gen.AlarmRow {
 		return gen.AlarmRow{
 			Id: a.ID, Severity: gen.AlarmRowSeverity(a.Severity), Title: a.Title, Summary: a.Summary, OccurredAt: admin.FormatTime(a.At),
 		}
@@ -203,7 +204,7 @@ func plugins(all []admin.Plugin) []gen.PluginRow {
 	return out
 }
 
-func listeners(list []admin.Listener) []gen.ListenerRow { return rows(list, listener) }
+func listeners(list []admin.Listener) []gen.ListenerRow { return conv.Map(list, listener) }
 
 func listener(l admin.Listener) gen.ListenerRow {
 	row := gen.ListenerRow{
@@ -271,7 +272,7 @@ func stats(s admin.Stats) gen.Stats {
 }
 
 func settings(list []admin.Setting) []gen.ConfigEntry {
-	return rows(list, func(s admin.Setting) gen.ConfigEntry {
+	return conv.Map(list, func(s admin.Setting) gen.ConfigEntry {
 		return gen.ConfigEntry{Key: s.Key, Value: s.Value, Datatpye: s.Datatype, App: s.App}
 	})
 }

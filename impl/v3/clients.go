@@ -5,129 +5,131 @@ import (
 
 	gen "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // ListConnections handles GET connections/.
 func (h *Handlers) ListConnections(ctx context.Context, r gen.ListConnectionsRequestObject) (gen.ListConnectionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Clients(ctx, "", w)
-	return gen.ListConnections200JSONResponse{Items: rows(p.Rows, connection), Meta: meta(w, p)}, err
+	p, err := h.admin.Clients.Clients(ctx, "", w)
+	return gen.ListConnections200JSONResponse{Items: conv.Map(p.Rows, connection), Meta: meta(w, p)}, err
 }
 
 // ListNodeConnections handles GET nodes/{node}/connections/.
 func (h *Handlers) ListNodeConnections(ctx context.Context, r gen.ListNodeConnectionsRequestObject) (gen.ListNodeConnectionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Clients(ctx, r.Node, w)
-	return gen.ListNodeConnections200JSONResponse{Items: rows(p.Rows, connection), Meta: meta(w, p)}, err
+	p, err := h.admin.Clients.Clients(ctx, r.Node, w)
+	return gen.ListNodeConnections200JSONResponse{Items: conv.Map(p.Rows, connection), Meta: meta(w, p)}, err
 }
 
 // LookupConnections handles GET connections/{id}.
 func (h *Handlers) LookupConnections(ctx context.Context, r gen.LookupConnectionsRequestObject) (gen.LookupConnectionsResponseObject, error) {
-	list, err := h.admin.Client(ctx, "", r.Clientid)
-	return gen.LookupConnections200JSONResponse(rows(list, connection)), err
+	list, err := h.admin.Clients.Client(ctx, "", r.Clientid)
+	return gen.LookupConnections200JSONResponse(conv.Map(list, connection)), err
 }
 
 // LookupNodeConnections handles GET nodes/{node}/connections/{id}.
 func (h *Handlers) LookupNodeConnections(ctx context.Context, r gen.LookupNodeConnectionsRequestObject) (gen.LookupNodeConnectionsResponseObject, error) {
-	list, err := h.admin.Client(ctx, r.Node, r.Clientid)
-	return gen.LookupNodeConnections200JSONResponse(rows(list, connection)), err
+	list, err := h.admin.Clients.Client(ctx, r.Node, r.Clientid)
+	return gen.LookupNodeConnections200JSONResponse(conv.Map(list, connection)), err
 }
 
 // KickoutConnection handles DELETE connections/{id}.
 func (h *Handlers) KickoutConnection(ctx context.Context, r gen.KickoutConnectionRequestObject) (gen.KickoutConnectionResponseObject, error) {
-	return gen.KickoutConnection200JSONResponse(ok), h.admin.Kick(ctx, r.Clientid)
+	return gen.KickoutConnection200JSONResponse(ok), h.admin.Clients.Kick(ctx, r.Clientid)
 }
 
 // CleanAclCache handles DELETE connections/{id}/acl/{topic}.
 func (h *Handlers) CleanAclCache(ctx context.Context, r gen.CleanAclCacheRequestObject) (gen.CleanAclCacheResponseObject, error) {
-	return gen.CleanAclCache200JSONResponse(ok), h.admin.CleanACL(ctx, r.Clientid, r.Topic)
+	return gen.CleanAclCache200JSONResponse(ok), h.admin.Clients.CleanACL(ctx, r.Clientid, r.Topic)
 }
 
 // ListSessions handles GET sessions/.
 func (h *Handlers) ListSessions(ctx context.Context, r gen.ListSessionsRequestObject) (gen.ListSessionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Sessions(ctx, "", w)
-	return gen.ListSessions200JSONResponse{Items: rows(p.Rows, session), Meta: meta(w, p)}, err
+	p, err := h.admin.Clients.Sessions(ctx, "", w)
+	return gen.ListSessions200JSONResponse{Items: conv.Map(p.Rows, session), Meta: meta(w, p)}, err
 }
 
 // LookupSession handles GET sessions/{id}.
 func (h *Handlers) LookupSession(ctx context.Context, r gen.LookupSessionRequestObject) (gen.LookupSessionResponseObject, error) {
-	list, err := h.admin.Session(ctx, "", r.Clientid)
-	return gen.LookupSession200JSONResponse(rows(list, session)), err
+	list, err := h.admin.Clients.Session(ctx, "", r.Clientid)
+	return gen.LookupSession200JSONResponse(conv.Map(list, session)), err
 }
 
 // ListNodeSessions handles GET nodes/{node}/sessions/.
 func (h *Handlers) ListNodeSessions(ctx context.Context, r gen.ListNodeSessionsRequestObject) (gen.ListNodeSessionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Sessions(ctx, r.Node, w)
-	return gen.ListNodeSessions200JSONResponse{Items: rows(p.Rows, session), Meta: meta(w, p)}, err
+	p, err := h.admin.Clients.Sessions(ctx, r.Node, w)
+	return gen.ListNodeSessions200JSONResponse{Items: conv.Map(p.Rows, session), Meta: meta(w, p)}, err
 }
 
 // LookupNodeSession handles GET nodes/{node}/sessions/{id}.
 func (h *Handlers) LookupNodeSession(ctx context.Context, r gen.LookupNodeSessionRequestObject) (gen.LookupNodeSessionResponseObject, error) {
-	list, err := h.admin.Session(ctx, r.Node, r.Clientid)
-	return gen.LookupNodeSession200JSONResponse(rows(list, session)), err
+	list, err := h.admin.Clients.Session(ctx, r.Node, r.Clientid)
+	return gen.LookupNodeSession200JSONResponse(conv.Map(list, session)), err
 }
 
 // ListSubscriptions handles GET subscriptions/.
 func (h *Handlers) ListSubscriptions(ctx context.Context, r gen.ListSubscriptionsRequestObject) (gen.ListSubscriptionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Subscriptions(ctx, "", w)
-	return gen.ListSubscriptions200JSONResponse{Items: rows(p.Rows, subscription), Meta: meta(w, p)}, err
+	p, err := h.admin.Clients.Subscriptions(ctx, "", w)
+	return gen.ListSubscriptions200JSONResponse{Items: conv.Map(p.Rows, subscription), Meta: meta(w, p)}, err
 }
 
 // LookupClientSubscriptions handles GET subscriptions/{id}.
 func (h *Handlers) LookupClientSubscriptions(ctx context.Context, r gen.LookupClientSubscriptionsRequestObject) (gen.LookupClientSubscriptionsResponseObject, error) {
-	list, err := h.admin.SubscriptionsOf(ctx, "", r.Clientid)
-	return gen.LookupClientSubscriptions200JSONResponse(rows(list, subscription)), err
+	list, err := h.admin.Clients.SubscriptionsOf(ctx, "", r.Clientid)
+	return gen.LookupClientSubscriptions200JSONResponse(conv.Map(list, subscription)), err
 }
 
 // ListNodeSubscriptions handles GET nodes/{node}/subscriptions/.
 func (h *Handlers) ListNodeSubscriptions(ctx context.Context, r gen.ListNodeSubscriptionsRequestObject) (gen.ListNodeSubscriptionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Subscriptions(ctx, r.Node, w)
-	return gen.ListNodeSubscriptions200JSONResponse{Items: rows(p.Rows, subscription), Meta: meta(w, p)}, err
+	p, err := h.admin.Clients.Subscriptions(ctx, r.Node, w)
+	return gen.ListNodeSubscriptions200JSONResponse{Items: conv.Map(p.Rows, subscription), Meta: meta(w, p)}, err
 }
 
 // LookupClientSubscriptionsWithNode handles GET nodes/{node}/subscriptions/{id}.
 func (h *Handlers) LookupClientSubscriptionsWithNode(ctx context.Context, r gen.LookupClientSubscriptionsWithNodeRequestObject) (gen.LookupClientSubscriptionsWithNodeResponseObject, error) {
-	list, err := h.admin.SubscriptionsOf(ctx, r.Node, r.Clientid)
-	return gen.LookupClientSubscriptionsWithNode200JSONResponse(rows(list, subscription)), err
+	list, err := h.admin.Clients.SubscriptionsOf(ctx, r.Node, r.Clientid)
+	return gen.LookupClientSubscriptionsWithNode200JSONResponse(conv.Map(list, subscription)), err
 }
 
 // ListRoutes handles GET routes/. The EMQ documentation mistakenly shows the node list for this operation.
 func (h *Handlers) ListRoutes(ctx context.Context, r gen.ListRoutesRequestObject) (gen.ListRoutesResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Routes(ctx, w)
-	return gen.ListRoutes200JSONResponse{Items: rows(p.Rows, route), Meta: meta(w, p)}, err
+	p, err := h.admin.Clients.Routes(ctx, w)
+	return gen.ListRoutes200JSONResponse{Items: conv.Map(p.Rows, route), Meta: meta(w, p)}, err
 }
 
 // LookupRoutes handles GET routes/{topic}.
 func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestObject) (gen.LookupRoutesResponseObject, error) {
-	list, err := h.admin.RoutesOf(ctx, r.Topic)
-	return gen.LookupRoutes200JSONResponse(rows(list, route)), err
+	list, err := h.admin.Clients.RoutesOf(ctx, r.Topic)
+	return gen.LookupRoutes200JSONResponse(conv.Map(list, route)), err
 }
 
 // MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
-	err := h.admin.Publish(ctx, admin.Publication{
-		Topics: topics(r.Body.Topic, r.Body.Topics), Payload: []byte(or(r.Body.Payload, "")),
-		QoS: byte(or(r.Body.Qos, 0)), Retain: or(r.Body.Retain, false), ClientID: or(r.Body.ClientId, "http"),
+	err := h.admin.Clients.Publish(ctx, clients.Publication{
+		Topics: topics(r.Body.Topic, r.Body.Topics), Payload: []byte(conv.Or(r.Body.Payload, "")),
+		QoS: byte(conv.Or(r.Body.Qos, 0)), Retain: conv.Or(r.Body.Retain, false), ClientID: conv.Or(r.Body.ClientId, "http"),
 	})
 	return gen.MqttPublish200JSONResponse{}, err
 }
 
 // MqttSubscribe handles POST mqtt/subscribe.
 func (h *Handlers) MqttSubscribe(ctx context.Context, r gen.MqttSubscribeRequestObject) (gen.MqttSubscribeResponseObject, error) {
-	err := h.admin.Subscribe(ctx, admin.SubscribeRequest{
-		ClientID: r.Body.ClientId, Topics: topics(r.Body.Topic, r.Body.Topics), QoS: byte(or(r.Body.Qos, 0)),
+	err := h.admin.Clients.Subscribe(ctx, clients.SubscribeRequest{
+		ClientID: r.Body.ClientId, Topics: topics(r.Body.Topic, r.Body.Topics), QoS: byte(conv.Or(r.Body.Qos, 0)),
 	})
 	return gen.MqttSubscribe200JSONResponse{}, err
 }
 
 // MqttUnsubscribe handles POST mqtt/unsubscribe.
 func (h *Handlers) MqttUnsubscribe(ctx context.Context, r gen.MqttUnsubscribeRequestObject) (gen.MqttUnsubscribeResponseObject, error) {
-	err := h.admin.Unsubscribe(ctx, admin.UnsubscribeRequest{ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}})
+	err := h.admin.Clients.Unsubscribe(ctx, clients.UnsubscribeRequest{ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}})
 	return gen.MqttUnsubscribe200JSONResponse{}, err
 }
 

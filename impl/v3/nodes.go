@@ -6,29 +6,30 @@ import (
 
 	gen "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // ListBrokers handles GET brokers/.
 func (h *Handlers) ListBrokers(ctx context.Context, _ gen.ListBrokersRequestObject) (gen.ListBrokersResponseObject, error) {
-	all, err := h.admin.Nodes(ctx)
-	return gen.ListBrokers200JSONResponse(rows(all, brokerRow)), err
+	all, err := h.admin.Nodes.Nodes(ctx)
+	return gen.ListBrokers200JSONResponse(conv.Map(all, brokerRow)), err
 }
 
 // GetBroker handles GET brokers/{node}.
 func (h *Handlers) GetBroker(ctx context.Context, r gen.GetBrokerRequestObject) (gen.GetBrokerResponseObject, error) {
-	n, err := h.admin.Node(ctx, r.Node)
+	n, err := h.admin.Nodes.Node(ctx, r.Node)
 	return gen.GetBroker200JSONResponse(broker(n)), err
 }
 
 // ListNodes handles GET nodes/.
 func (h *Handlers) ListNodes(ctx context.Context, _ gen.ListNodesRequestObject) (gen.ListNodesResponseObject, error) {
-	all, err := h.admin.Nodes(ctx)
-	return gen.ListNodes200JSONResponse(rows(all, nodeRow)), err
+	all, err := h.admin.Nodes.Nodes(ctx)
+	return gen.ListNodes200JSONResponse(conv.Map(all, nodeRow)), err
 }
 
 // GetNode handles GET nodes/{node}. As EMQ documents it, memory is in bytes here but formatted with a unit in the list.
 func (h *Handlers) GetNode(ctx context.Context, r gen.GetNodeRequestObject) (gen.GetNodeResponseObject, error) {
-	n, err := h.admin.Node(ctx, r.Node)
+	n, err := h.admin.Nodes.Node(ctx, r.Node)
 	return gen.GetNode200JSONResponse{
 		Connections: n.Clients, Load1: admin.FormatLoad(n.Load[0]), Load5: admin.FormatLoad(n.Load[1]), Load15: admin.FormatLoad(n.Load[2]),
 		MaxFds: int(n.MaxFiles), MemoryTotal: n.MemoryTotal, MemoryUsed: n.MemoryUsed, Name: n.Name, NodeStatus: gen.Running,
@@ -39,58 +40,58 @@ func (h *Handlers) GetNode(ctx context.Context, r gen.GetNodeRequestObject) (gen
 
 // ListListeners handles GET listeners/.
 func (h *Handlers) ListListeners(ctx context.Context, _ gen.ListListenersRequestObject) (gen.ListListenersResponseObject, error) {
-	all, err := h.admin.AllListeners(ctx)
-	return gen.ListListeners200JSONResponse(rows(all, func(of admin.Of[[]admin.Listener]) gen.NodeListeners {
-		return gen.NodeListeners{Node: of.Node, Listeners: rows(of.Value, listener)}
+	all, err := h.admin.Nodes.AllListeners(ctx)
+	return gen.ListListeners200JSONResponse(conv.Map(all, func(of admin.Of[[]admin.Listener]) gen.NodeListeners {
+		return gen.NodeListeners{Node: of.Node, Listeners: conv.Map(of.Value, listener)}
 	})), err
 }
 
 // ListNodeListeners handles GET nodes/{node}/listeners.
 func (h *Handlers) ListNodeListeners(ctx context.Context, r gen.ListNodeListenersRequestObject) (gen.ListNodeListenersResponseObject, error) {
-	list, err := h.admin.Listeners(ctx, r.Node)
-	return gen.ListNodeListeners200JSONResponse(rows(list, listener)), err
+	list, err := h.admin.Nodes.Listeners(ctx, r.Node)
+	return gen.ListNodeListeners200JSONResponse(conv.Map(list, listener)), err
 }
 
 // ListAllMetrics handles GET metrics/.
 func (h *Handlers) ListAllMetrics(ctx context.Context, _ gen.ListAllMetricsRequestObject) (gen.ListAllMetricsResponseObject, error) {
-	all, err := h.admin.AllMetrics(ctx)
-	return gen.ListAllMetrics200JSONResponse(rows(all, func(of admin.Of[admin.Metrics]) gen.NodeMetrics {
+	all, err := h.admin.Nodes.AllMetrics(ctx)
+	return gen.ListAllMetrics200JSONResponse(conv.Map(all, func(of admin.Of[admin.Metrics]) gen.NodeMetrics {
 		return gen.NodeMetrics{Node: of.Node, Metrics: h.metrics(of.Value)}
 	})), err
 }
 
 // ListNodeMetrics handles GET nodes/{node}/metrics/.
 func (h *Handlers) ListNodeMetrics(ctx context.Context, r gen.ListNodeMetricsRequestObject) (gen.ListNodeMetricsResponseObject, error) {
-	m, err := h.admin.Metrics(ctx, r.Node)
+	m, err := h.admin.Nodes.Metrics(ctx, r.Node)
 	return gen.ListNodeMetrics200JSONResponse(h.metrics(m)), err
 }
 
 // ListStats handles GET stats/. The gauges are in the same object as the node's name.
 func (h *Handlers) ListStats(ctx context.Context, _ gen.ListStatsRequestObject) (gen.ListStatsResponseObject, error) {
-	all, err := h.admin.AllStats(ctx)
-	return gen.ListStats200JSONResponse(rows(all, func(of admin.Of[admin.Stats]) gen.NodeStats {
+	all, err := h.admin.Nodes.AllStats(ctx)
+	return gen.ListStats200JSONResponse(conv.Map(all, func(of admin.Of[admin.Stats]) gen.NodeStats {
 		return gen.NodeStats{Node: of.Node, AdditionalProperties: h.stats(of.Value)}
 	})), err
 }
 
 // LookupNodeStats handles GET nodes/{node}/stats/.
 func (h *Handlers) LookupNodeStats(ctx context.Context, r gen.LookupNodeStatsRequestObject) (gen.LookupNodeStatsResponseObject, error) {
-	s, err := h.admin.Stats(ctx, r.Node)
+	s, err := h.admin.Nodes.Stats(ctx, r.Node)
 	return gen.LookupNodeStats200JSONResponse(h.stats(s)), err
 }
 
 // ListAllAlarms handles GET alarms/ and returns one list per node. The EMQ documentation swaps its title with the next.
 func (h *Handlers) ListAllAlarms(ctx context.Context, _ gen.ListAllAlarmsRequestObject) (gen.ListAllAlarmsResponseObject, error) {
-	all, err := h.admin.AllAlarms(ctx)
-	return gen.ListAllAlarms200JSONResponse(rows(all, func(of admin.Of[[]admin.Alarm]) gen.NodeAlarms {
-		return gen.NodeAlarms{Node: of.Node, Alarms: rows(of.Value, alarm)}
+	all, err := h.admin.Nodes.AllAlarms(ctx)
+	return gen.ListAllAlarms200JSONResponse(conv.Map(all, func(of admin.Of[[]admin.Alarm]) gen.NodeAlarms {
+		return gen.NodeAlarms{Node: of.Node, Alarms: conv.Map(of.Value, alarm)}
 	})), err
 }
 
 // ListNodeAlarms handles GET alarms/{node} with the alarms of one node.
 func (h *Handlers) ListNodeAlarms(ctx context.Context, r gen.ListNodeAlarmsRequestObject) (gen.ListNodeAlarmsResponseObject, error) {
-	list, err := h.admin.Alarms(ctx, r.Node)
-	return gen.ListNodeAlarms200JSONResponse(rows(list, alarm)), err
+	list, err := h.admin.Nodes.Alarms(ctx, r.Node)
+	return gen.ListNodeAlarms200JSONResponse(conv.Map(list, alarm)), err
 }
 
 func broker(n admin.NodeInfo) gen.Broker {

@@ -8,6 +8,7 @@ import (
 
 	gen "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
@@ -54,7 +55,7 @@ func isTest(flag any) bool { return flag == true || flag == "true" }
 
 // ListRules handles GET /rules.
 func (h *Handlers) ListRules(ctx context.Context, _ gen.ListRulesRequestObject) (gen.ListRulesResponseObject, error) {
-	all, err := h.o.Rules.EMQRules(ctx)
+	all, err := h.admin.Rules.EMQRules(ctx)
 	a, err := ruleAnswer(ctx, all, err)
 	return gen.ListRules200JSONResponse(a), err
 }
@@ -64,8 +65,8 @@ func (h *Handlers) CreateRule(ctx context.Context, r gen.CreateRuleRequestObject
 	var data any
 	var err error
 	if !isTest(r.Body.Test) {
-		data, err = h.o.Rules.CreateEMQRule(ctx, *r.Body)
-	} else if data, err = h.o.Rules.TestEMQRule(*r.Body); data == nil && err == nil {
+		data, err = h.admin.Rules.CreateEMQRule(ctx, *r.Body)
+	} else if data, err = h.admin.Rules.TestEMQRule(*r.Body); data == nil && err == nil {
 		return gen.CreateRule200JSONResponse(ruleRefusal(ctx, http.StatusNotFound, "SQL Not Match")), nil
 	}
 	a, err := ruleAnswer(ctx, data, err)
@@ -74,20 +75,20 @@ func (h *Handlers) CreateRule(ctx context.Context, r gen.CreateRuleRequestObject
 
 // ShowRule handles GET /rules/{id}.
 func (h *Handlers) ShowRule(ctx context.Context, r gen.ShowRuleRequestObject) (gen.ShowRuleResponseObject, error) {
-	rule, err := h.o.Rules.EMQRule(ctx, r.Id)
+	rule, err := h.admin.Rules.EMQRule(ctx, r.Id)
 	a, err := ruleAnswer(ctx, rule, err)
 	return gen.ShowRule200JSONResponse(a), err
 }
 
 // DeleteRule handles DELETE /rules/{id}.
 func (h *Handlers) DeleteRule(ctx context.Context, r gen.DeleteRuleRequestObject) (gen.DeleteRuleResponseObject, error) {
-	a, err := ruleAnswer(ctx, nil, h.o.Rules.DeleteRule(ctx, r.Id))
+	a, err := ruleAnswer(ctx, nil, h.admin.Rules.DeleteRule(ctx, r.Id))
 	return gen.DeleteRule200JSONResponse(a), err
 }
 
 // ListActions handles GET /actions. Every action can be used with every event.
 func (h *Handlers) ListActions(ctx context.Context, r gen.ListActionsRequestObject) (gen.ListActionsResponseObject, error) {
-	if event := or(r.Params.For, "$any"); !isEventName(event) {
+	if event := conv.Or(r.Params.For, "$any"); !isEventName(event) {
 		return gen.ListActions200JSONResponse(ruleRefusal(ctx, http.StatusBadRequest, "Event "+event+" Not Found")), nil
 	}
 	return gen.ListActions200JSONResponse{Data: actionTypes}, nil
@@ -100,7 +101,7 @@ func (h *Handlers) ShowAction(ctx context.Context, r gen.ShowActionRequestObject
 
 // ListResources handles GET /resources.
 func (h *Handlers) ListResources(ctx context.Context, _ gen.ListResourcesRequestObject) (gen.ListResourcesResponseObject, error) {
-	all, err := h.o.Rules.Resources(ctx)
+	all, err := h.admin.Rules.Resources(ctx)
 	a, err := ruleAnswer(ctx, all, err)
 	return gen.ListResources200JSONResponse(a), err
 }
@@ -108,11 +109,11 @@ func (h *Handlers) ListResources(ctx context.Context, _ gen.ListResourcesRequest
 // CreateResource handles POST /resources.
 func (h *Handlers) CreateResource(ctx context.Context, r gen.CreateResourceRequestObject) (gen.CreateResourceResponseObject, error) {
 	if !isTest(r.Body.Test) {
-		row, err := h.o.Rules.CreateResource(ctx, *r.Body)
+		row, err := h.admin.Rules.CreateResource(ctx, *r.Body)
 		a, err := ruleAnswer(ctx, row, err)
 		return gen.CreateResource200JSONResponse(a), err
 	}
-	result, err := h.o.Rules.TestResource(ctx, *r.Body)
+	result, err := h.admin.Rules.TestResource(ctx, *r.Body)
 	if result.Error != nil {
 		return gen.CreateResource200JSONResponse(ruleRefusal(ctx, http.StatusInternalServerError, "Test Creating Resource Failed: "+*result.Error)), nil
 	}
@@ -122,26 +123,26 @@ func (h *Handlers) CreateResource(ctx context.Context, r gen.CreateResourceReque
 
 // ShowResource handles GET /resources/{id}.
 func (h *Handlers) ShowResource(ctx context.Context, r gen.ShowResourceRequestObject) (gen.ShowResourceResponseObject, error) {
-	row, err := h.o.Rules.Resource(ctx, r.Id)
+	row, err := h.admin.Rules.Resource(ctx, r.Id)
 	a, err := ruleAnswer(ctx, row, err)
 	return gen.ShowResource200JSONResponse(a), err
 }
 
 // StartResource handles POST /resources/{id}.
 func (h *Handlers) StartResource(ctx context.Context, r gen.StartResourceRequestObject) (gen.StartResourceResponseObject, error) {
-	a, err := resourceAnswer(ctx, r.Id, nil, h.o.Rules.StartResource(ctx, r.Id))
+	a, err := resourceAnswer(ctx, r.Id, nil, h.admin.Rules.StartResource(ctx, r.Id))
 	return gen.StartResource200JSONResponse(a), err
 }
 
 // DeleteResource handles DELETE /resources/{id}.
 func (h *Handlers) DeleteResource(ctx context.Context, r gen.DeleteResourceRequestObject) (gen.DeleteResourceResponseObject, error) {
-	a, err := ruleAnswer(ctx, nil, h.o.Rules.DeleteSink(ctx, r.Id))
+	a, err := ruleAnswer(ctx, nil, h.admin.Rules.DeleteSink(ctx, r.Id))
 	return gen.DeleteResource200JSONResponse(a), err
 }
 
 // GetResourceStatus handles GET /resource_status/{id}.
 func (h *Handlers) GetResourceStatus(ctx context.Context, r gen.GetResourceStatusRequestObject) (gen.GetResourceStatusResponseObject, error) {
-	status, err := h.o.Rules.ResourceStatus(ctx, r.Id)
+	status, err := h.admin.Rules.ResourceStatus(ctx, r.Id)
 	a, err := resourceAnswer(ctx, r.Id, status, err)
 	return gen.GetResourceStatus200JSONResponse(a), err
 }
@@ -158,7 +159,7 @@ func (h *Handlers) ShowResourceType(ctx context.Context, r gen.ShowResourceTypeR
 
 // ListResourcesByType handles GET /resource_types/{name}/resources.
 func (h *Handlers) ListResourcesByType(ctx context.Context, r gen.ListResourcesByTypeRequestObject) (gen.ListResourcesByTypeResponseObject, error) {
-	all, err := h.o.Rules.Resources(ctx)
+	all, err := h.admin.Rules.Resources(ctx)
 	a, err := ruleAnswer(ctx, slices.DeleteFunc(all, func(row gen.ResourceRow) bool { return row.Type != r.Name }), err)
 	return gen.ListResourcesByType200JSONResponse(a), err
 }

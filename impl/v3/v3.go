@@ -7,10 +7,12 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/oapi-codegen/nullable"
+
 	gen "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/ruleadmin"
-	"github.com/oapi-codegen/nullable"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/impl/services"
 )
 
 // Fixed values for required fields that have no equivalent in Lacewing.
@@ -29,18 +31,16 @@ type Options struct {
 	Dots func() bool
 	// Index returns the operations that GET / lists.
 	Index func() []gen.ApiRow
-	// Rules manages rules and resources.
-	Rules *ruleadmin.Service
 }
 
 // Handlers implement the generated server.
 type Handlers struct {
-	admin *admin.Service
+	admin *services.Set
 	o     Options
 }
 
 // New returns the handlers.
-func New(s *admin.Service, o Options) *Handlers { return &Handlers{s, o} }
+func New(s *services.Set, o Options) *Handlers { return &Handlers{s, o} }
 
 var _ gen.StrictServerInterface = (*Handlers)(nil)
 
@@ -51,18 +51,11 @@ func (h *Handlers) ListAllApi(context.Context, gen.ListAllApiRequestObject) (gen
 
 // window returns the requested page. Without a limit, the page has the maximum size.
 func (h *Handlers) window(page *gen.Page, limit *gen.Limit) admin.Window {
-	return admin.Window{Page: int64(or(page, 1)), Size: int64(or(limit, h.admin.MaxRows()))}
+	return admin.Window{Page: int64(conv.Or(page, 1)), Size: int64(conv.Or(limit, h.admin.Cluster.MaxRows()))}
 }
 
 func meta[T any](w admin.Window, p admin.Page[T]) gen.PageMeta {
 	return gen.PageMeta{Page: int(w.Page), Limit: int(w.Size), Count: p.Total}
-}
-
-func or[T any](p *T, otherwise T) T {
-	if p == nil {
-		return otherwise
-	}
-	return *p
 }
 
 // orNull returns the value of a field, or 0 if it is absent or null.
@@ -72,14 +65,6 @@ func orNull(n nullable.Nullable[int64]) int64 {
 		return 0
 	}
 	return v
-}
-
-func rows[A, B any](in []A, f func(A) B) []B {
-	out := make([]B, len(in))
-	for i, a := range in {
-		out[i] = f(a)
-	}
-	return out
 }
 
 func deadline(at int64) (d gen.Deadline) {

@@ -1,7 +1,6 @@
-// Package audit connects the code that carries out a management request with the HTTP middleware that authorizes and
-// records it. The middleware puts the caller and a [Note] into the request's context. The code below it reads the
-// caller with [ActorOf], and describes its change with [Target] and [Change], which do nothing if the request is not
-// recorded.
+// Package audit connects the code that carries out a management request with the HTTP middleware that records it. The
+// middleware puts a [Note] into the request's context. The code below it describes its change with [Target] and [Change],
+// which do nothing if the request is not recorded.
 package audit
 
 import (
@@ -10,47 +9,15 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
-// Kind says how a caller was identified.
-type Kind string
-
-// The kinds of callers.
-const (
-	User      Kind = "user"      // an admin user
-	OIDC      Kind = "oidc"      // a user of the OpenID Connect provider
-	APIKey    Kind = "api_key"   // an API key
-	Control   Kind = "ctl"       // an operating system user on the control socket
-	Anonymous Kind = "anonymous" // a caller without valid credentials
-)
-
-// Actor is the caller of a request.
-type Actor struct {
-	Kind    Kind
-	Name    string
-	Role    Role
-	Address string // IP address of the connection; empty for the control socket
-}
-
-type (
-	actorKey struct{}
-	noteKey  struct{}
-)
-
-// WithActor records the authorized caller in the context.
-func WithActor(ctx context.Context, a Actor) context.Context {
-	return context.WithValue(ctx, actorKey{}, a)
-}
-
-// ActorOf returns the caller of the request, or the zero Actor outside a request.
-func ActorOf(ctx context.Context) Actor {
-	a, _ := ctx.Value(actorKey{}).(Actor)
-	return a
-}
+type noteKey struct{}
 
 // Details are what the code that carries out a request has reported about it.
 type Details struct {
-	Actor         Actor // set by logins, whose caller is unknown beforehand
+	Actor         caller.Actor // set by logins, whose caller is unknown beforehand
 	Target        string
 	Before, After json.RawMessage // masked
 	Err           error
@@ -100,7 +67,7 @@ func Change(ctx context.Context, before, after any) {
 func Fail(ctx context.Context, err error) { update(ctx, func(d *Details) { d.Err = err }) }
 
 // Identify reports who tries to log in, or who has logged in.
-func Identify(ctx context.Context, a Actor) { update(ctx, func(d *Details) { d.Actor = a }) }
+func Identify(ctx context.Context, a caller.Actor) { update(ctx, func(d *Details) { d.Actor = a }) }
 
 // job is work that continues after the response. Its fields are guarded by the note's mu.
 type job struct {

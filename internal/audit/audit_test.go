@@ -6,22 +6,6 @@ import (
 	"testing"
 )
 
-func TestAllows(t *testing.T) {
-	for role, want := range map[Role]string{
-		Viewer: "viewer", Publisher: "publisher", Operator: "viewer publisher operator", Admin: "viewer publisher operator admin", "": "", "root": "",
-	} {
-		var got []string
-		for _, required := range []Role{Viewer, Publisher, Operator, Admin, "", "root"} {
-			if role.Allows(required) {
-				got = append(got, string(required))
-			}
-		}
-		if strings.Join(got, " ") != want || want == "" && got != nil {
-			t.Errorf("%q allows %q, want %q", role, got, want)
-		}
-	}
-}
-
 var maskCases = []struct{ in, want string }{
 	{`{"password":"x","old_pwd":"x","name":"ann"}`, `{"name":"ann","old_pwd":"******","password":"******"}`},
 	{`{"default_password":true,"secret":"","n":12345678901234567890}`, `{"default_password":true,"n":12345678901234567890,"secret":""}`},

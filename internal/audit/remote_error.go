@@ -4,6 +4,8 @@ import (
 	"context"
 	"regexp"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
 // Another system's error text can quote a payload or a password in any form, so masking cannot make it safe. A viewer
@@ -43,8 +45,8 @@ func ErrorClass(text string) string {
 
 // MayReadPayloads reports whether the caller of a request may read payloads. It is true outside a request.
 func MayReadPayloads(ctx context.Context) bool {
-	a, inRequest := ctx.Value(actorKey{}).(Actor)
-	return !inRequest || a.Role.Allows(Operator)
+	a := caller.Of(ctx)
+	return a == (caller.Actor{}) || a.Role.Allows(caller.Operator)
 }
 
 // RemoteError returns the text of an error that may come from another system, as the caller may see it.

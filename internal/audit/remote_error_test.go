@@ -1,9 +1,13 @@
 package audit
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
+)
 
 func TestRemoteErrorKeepsOnlyTheClass(t *testing.T) {
-	viewer, operator := WithActor(t.Context(), Actor{Role: Viewer}), WithActor(t.Context(), Actor{Role: Operator})
+	viewer, operator := caller.With(t.Context(), caller.Actor{Role: caller.Viewer}), caller.With(t.Context(), caller.Actor{Role: caller.Operator})
 	for text, want := range map[string]string{
 		`ERROR: invalid input syntax for type integer: "pin4711" (SQLSTATE 22P02)`:           "SQLSTATE 22P02, data exception (" + hiddenDetails + ")",
 		`ERROR: bad value: "status 471 (SQLSTATE 47110)" (SQLSTATE P0001)`:                   "SQLSTATE P0001 (" + hiddenDetails + ")",

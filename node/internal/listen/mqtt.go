@@ -20,9 +20,6 @@ type mqttListener struct {
 
 func (l *mqttListener) serve() error { return l.socket.Serve(l.engine) }
 
-// Key returns the configuration key of an MQTT listener, such as "listener.tcp.external".
-func Key(l config.Listener) string { return "listener." + l.Type + "." + l.Name }
-
 // Name returns the name of an MQTT listener, such as "mqtt:tcp external".
 func Name(l config.Listener) string { return "mqtt:" + l.Type + " " + l.Name }
 
@@ -41,7 +38,7 @@ func (s *Set) CheckMQTT(l config.Listener) error {
 	}
 	source := s.o.Certs
 	source.CRLs = nil // the node must keep following the CRL file of the open listener
-	t, err := source.Resolve(Key(l), *l.TLS)
+	t, err := source.Resolve(l.Key(), *l.TLS)
 	if err == nil {
 		_, err = t.Config()
 	}
@@ -62,12 +59,12 @@ func (s *Set) openMQTT(cfg config.Listener) (*mqttListener, error) {
 	if err := cfg.CheckCertLogin(); err != nil {
 		return nil, &startup.Error{What: "listener " + l.name, Err: err, Code: startup.ExitConfig}
 	}
-	opts, err := s.transportOptions(l.name, Key(cfg), cfg)
+	opts, err := s.transportOptions(l.name, cfg.Key(), cfg)
 	if err != nil {
 		return nil, err
 	}
 	if w := cfg.WebSocket; w != nil {
-		l.wsOptions = websocket.Options{Path: w.Path, MaxRequest: w.MaxHeaderSize, Forwarding: s.forwarding(l.name, Key(cfg), w)}
+		l.wsOptions = websocket.Options{Path: w.Path, MaxRequest: w.MaxHeaderSize, Forwarding: s.forwarding(l.name, cfg.Key(), w)}
 		if l.upgrader, err = websocket.NewUpgrader(webSocketOptions(s.o.Config(), l.wsOptions)); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", l.name, err)
 		}

@@ -57,7 +57,7 @@ func (s *Set) Failures() map[string]error {
 	failures := map[string]error{}
 	for _, cfg := range s.o.Config().Listeners() {
 		if was := s.closed[Name(cfg)]; was.err != nil {
-			failures[Key(cfg)] = was.err
+			failures[cfg.Key()] = was.err
 		}
 	}
 	return failures

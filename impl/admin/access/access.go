@@ -1,0 +1,31 @@
+// Package access manages which MQTT clients may connect and what they may do: access rules (ACL), bans and device users.
+package access
+
+import (
+	"context"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// Service manages the access of MQTT clients. It is safe for concurrent use.
+type Service struct {
+	cluster     *admin.Cluster
+	enforcer    Enforcer
+	imports     userImports
+	expiredBans loglimit.Limiter // warnings about bans that have already expired
+}
+
+// New returns a Service, and registers its queries.
+func New(c *admin.Cluster, e Enforcer) *Service {
+	s := &Service{cluster: c, enforcer: e}
+	s.answerRules(c.Queries)
+	s.answerUserImports(c.Queries)
+	return s
+}
+
+// Run compares the nodes' access settings until ctx is done, and then ends the running import of users.
+func (s *Service) Run(ctx context.Context) {
+	s.compareNodes(ctx)
+	s.stopUserImports()
+}

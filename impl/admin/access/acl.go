@@ -1,0 +1,226 @@
+package access
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// The queries about access rules.
+const (
+	askAccessState  admin.Query[struct{}, nodeState]      = "access_state"
+	askRulesText    admin.Query[struct{}, rulesText]      = "access_rules"
+	askEnforceRules admin.Query[int, nodeState]           = "enforce_rules"
+	askDryRun       admin.Query[dryRun, api.AccessDryRun] = "access_dry_run"
+)
+
+// nodeState is what decides who gets access on one node.
+type nodeState struct {
+	Rules       api.NodeAccessRules
+	NoMatch     string   // mqtt.acl_nomatch
+	AuthPlugins []string // the active authentication and ACL plugins, sorted
+	CRLs        []string // checksums of the CRL files, sorted
+}
+
+// rulesText holds the access rules that a node has in effect.
+type rulesText struct {
+	Source   api.AccessRuleSource
+	Text     string
+	Rules    []acl.Source
+	Warnings []string
+}
+
+// dryRun asks a node what its clients would lose under the rules in Text, or under its ACL file if Text is empty.
+type dryRun struct {
+	Text  string
+	Limit int
+}
+
+// AccessRules returns the rules that the local node has in effect, and which rules each node has.
+func (s *Service) AccessRules(ctx context.Context) (api.AccessRules, error) {
+	latest, _ := s.cluster.Store.View().AccessRules() // read first, so that a concurrent change makes it too old and not too new
+	own, err := admin.AskOne(ctx, s.cluster, "", askRulesText.With(struct{}{}))
+	if err != nil {
+		return api.AccessRules{}, err
+	}
+	states, err := askAccessState.Ask(ctx, s.cluster, "", struct{}{})
+	out := api.AccessRules{
+		Source: own.Source, Version: latest.Number, Text: own.Text, Warnings: append([]string{}, own.Warnings...),
+		Rules: []api.AccessRule{}, Nodes: []api.NodeAccessRules{}, Consistent: true,
+	}
+	for _, r := range own.Rules {
+		out.Rules = append(out.Rules, api.AccessRule{Line: r.Line, Text: r.Text + "."})
+	}
+	for _, state := range states {
+		out.Nodes = append(out.Nodes, state.Value.Rules)
+		out.Consistent = out.Consistent && state.Value.Rules.Digest == out.Nodes[0].Digest
+	}
+	return out, err
+}
+
+var errNoRules = admin.Fail(admin.BadParam, "the text contains no rules; write {allow, all}. to allow everything")
+
+// parseRules checks rules that are meant for the whole cluster. Error: BadParam.
+func parseRules(text []byte) (*acl.Rules, error) {
+	if len(text) > raftstore.MaxAccessRules {
+		return nil, admin.Fail(admin.BadParam, fmt.Sprintf("the rules are larger than %d MiB", raftstore.MaxAccessRules>>20))
+	}
+	rules, err := acl.Parse("", bytes.NewReader(text))
+	switch {
+	case err != nil:
+		return nil, admin.Fail(admin.BadParam, err.Error())
+	case rules.Len() == 0:
+		return nil, errNoRules
+	}
+	return rules, nil
+}
+
+// PutAccessRules stores a new version of the cluster's rules and waits until the nodes enforce it. by is recorded as
+// its author. Errors: BadParam, ConfigRefused.
+func (s *Service) PutAccessRules(ctx context.Context, c api.AccessRulesChange, by string) (api.AccessRulesApplied, error) {
+	if c.Text == "" { // a version without text would return the nodes to their files
+		return api.AccessRulesApplied{}, errNoRules
+	}
+	return s.storeRules(ctx, raftstore.AccessVersion{Text: []byte(c.Text), By: by, Comment: c.Comment}, c.BaseVersion)
+}
+
+// RollBackAccessRules is like PutAccessRules for the text of an earlier version. Version 0 returns the nodes to their
+// ACL files. Errors: *[MissingError], ConfigRefused.
+func (s *Service) RollBackAccessRules(ctx context.Context, r api.AccessRulesRollback, by string) (api.AccessRulesApplied, error) {
+	old, err := s.storedVersion(r.Version)
+	if err != nil {
+		return api.AccessRulesApplied{}, err
+	}
+	comment := fmt.Sprintf("rollback to version %d", r.Version)
+	if r.Version == 0 {
+		comment = "return to the nodes' ACL files"
+	}
+	return s.storeRules(ctx, raftstore.AccessVersion{Text: old.Text, By: by, Comment: cmp.Or(r.Comment, comment)}, r.BaseVersion)
+}
+
+// storeRules adds v as the latest version, unless that has the same text. If base is not nil, it must be the number of
+// the latest version.
+func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, base *int) (out api.AccessRulesApplied, err error) {
+	audit.Target(ctx, "access rules")
+	out.Warnings = []string{}
+	if len(v.Text) > 0 {
+		rules, err := parseRules(v.Text)
+		if err != nil {
+			return out, err
+		}
+		v.Rules, out.Rules, out.Warnings = rules.Len(), rules.Len(), append(out.Warnings, rules.Warnings()...)
+	}
+	for err = raftstore.ErrExists; errors.Is(err, raftstore.ErrExists); { // another change may be stored first
+		if !s.cluster.Store.Sync(ctx) {
+			return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so the rules cannot be changed")
+		}
+		latest, _ := s.cluster.Store.View().AccessRules()
+		if base != nil && *base != latest.Number {
+			return out, admin.Fail(admin.ConfigRefused, fmt.Sprintf("the latest version of the rules is %d, not %d: review it and try again", latest.Number, *base))
+		}
+		if out.Version, out.Changed, err = latest.Number, !bytes.Equal(latest.Text, v.Text), nil; out.Changed {
+			out.Version++
+			v.Number, v.Time = out.Version, s.cluster.Now().UnixNano()
+			var before any
+			if latest.Number > 0 {
+				before = describeVersion(latest)
+			}
+			audit.Change(ctx, before, describeVersion(v)) // the history has the texts
+			err = s.cluster.Store.PutAccessRules(ctx, v)
+		}
+	}
+	if err != nil {
+		return out, admin.FeatureError(err)
+	}
+	var states []nodeState
+	states, out.PendingNodes = admin.Confirm(ctx, s.cluster.Nodes(), askEnforceRules.With(out.Version))
+	out.Nodes = []api.NodeAccessRules{}
+	for _, state := range states {
+		out.Nodes = append(out.Nodes, state.Rules)
+	}
+	return out, nil
+}
+
+// storedVersion returns a version by its number. Version 0 is the empty one that precedes all others.
+func (s *Service) storedVersion(number int) (raftstore.AccessVersion, error) {
+	all := s.cluster.Store.View().AccessVersions()
+	switch i := slices.IndexFunc(all, func(v raftstore.AccessVersion) bool { return v.Number == number }); {
+	case i >= 0:
+		return all[i], nil
+	case number == 0:
+		return raftstore.AccessVersion{}, nil
+	case len(all) == 0:
+		return raftstore.AccessVersion{}, admin.NotFound("the cluster has no stored access rules")
+	}
+	return raftstore.AccessVersion{}, admin.NotFound("version %d of the access rules does not exist; the cluster has versions %d to %d", number, all[0].Number, all[len(all)-1].Number)
+}
+
+func describeVersion(v raftstore.AccessVersion) api.AccessRuleVersion {
+	return api.AccessRuleVersion{Version: v.Number, Time: time.Unix(0, v.Time).UTC().Truncate(time.Second), By: v.By, Comment: v.Comment, Rules: v.Rules, Files: len(v.Text) == 0}
+}
+
+// AccessRuleVersions returns the stored versions without their texts, newest first.
+func (s *Service) AccessRuleVersions() []api.AccessRuleVersion {
+	all := []api.AccessRuleVersion{}
+	for _, v := range slices.Backward(s.cluster.Store.View().AccessVersions()) {
+		all = append(all, describeVersion(v))
+	}
+	return all
+}
+
+// AccessRuleVersion returns a stored version with its text. Error: *[MissingError].
+func (s *Service) AccessRuleVersion(number int) (api.AccessRuleVersion, error) {
+	v, err := s.storedVersion(number)
+	out := describeVersion(v)
+	out.Text = string(v.Text)
+	return out, err
+}
+
+// DryRunAccessRules reports what the clients of all nodes would lose under other rules. Errors: BadParam,
+// *[MissingError].
+func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunRequest) (out api.AccessDryRun, err error) {
+	q := dryRun{Limit: 100}
+	if r.Limit != nil {
+		q.Limit = *r.Limit
+	}
+	switch {
+	case (r.Text == nil) == (r.Version == nil):
+		return out, admin.Fail(admin.BadParam, "give either text or version")
+	case r.Text != nil:
+		q.Text = *r.Text
+	default:
+		v, err := s.storedVersion(*r.Version)
+		if err != nil {
+			return out, err
+		}
+		q.Text = string(v.Text)
+	}
+	out.Items, out.Warnings = []api.AccessLoss{}, []string{}
+	if r.Text != nil || q.Text != "" {
+		rules, err := parseRules([]byte(q.Text))
+		if err != nil {
+			return out, err
+		}
+		out.Rules, out.Warnings = rules.Len(), append(out.Warnings, rules.Warnings()...)
+	}
+	var results []api.AccessDryRun
+	results, out.UncheckedNodes = admin.Confirm(ctx, s.cluster.Nodes(), askDryRun.With(q))
+	for _, of := range results {
+		out.Sessions, out.Clients = out.Sessions+of.Sessions, out.Clients+of.Clients
+		out.Subscriptions, out.Topics = out.Subscriptions+of.Subscriptions, out.Topics+of.Topics
+		out.Items = append(out.Items, of.Items...)
+	}
+	slices.SortStableFunc(out.Items, func(a, b api.AccessLoss) int { return cmp.Compare(a.ClientId, b.ClientId) })
+	out.Items = out.Items[:min(len(out.Items), q.Limit)]
+	return out, nil
+}

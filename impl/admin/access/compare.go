@@ -1,0 +1,93 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// compareInterval is how often the leader compares the nodes' access settings.
+const compareInterval = 5 * time.Second
+
+// differences are the alarms for nodes that treat the same client differently. Nodes differ if they have different
+// keys, and describe says what a node has.
+var differences = []struct {
+	alarm, title, advice string
+	describe             func(nodeState) (key, text string)
+}{
+	{"access_rules_differ", "The nodes have different access rules", "To give all nodes the same rules, run: lacewing ctl acl import FILE",
+		func(s nodeState) (key, text string) {
+			return s.Rules.Digest + s.NoMatch, fmt.Sprintf("%s rules with checksum %.8s, acl_nomatch %s",
+				strings.ReplaceAll(string(s.Rules.Source), "_", "-"), s.Rules.Digest, s.NoMatch)
+		}},
+	{"auth_plugins_differ", "The nodes have different authentication plugins", "To load a plugin everywhere, run: lacewing ctl plugins load NAME --all-nodes",
+		func(s nodeState) (key, text string) {
+			text = listOrNone(s.AuthPlugins)
+			return text, text
+		}},
+	{"crls_differ", "The nodes have different certificate revocation lists", "Copy the current CRL file to every node",
+		func(s nodeState) (key, text string) {
+			text = listOrNone(s.CRLs)
+			return text, "checksum " + text
+		}},
+}
+
+func listOrNone(names []string) string {
+	if len(names) == 0 {
+		return "none"
+	}
+	return strings.Join(names, ", ")
+}
+
+// compareNodes raises the alarms in differences. Only the leader does, so that the cluster has each of them once. A
+// difference must be found twice in a row, because a change reaches the nodes at slightly different times.
+func (s *Service) compareNodes(ctx context.Context) {
+	tick := time.NewTicker(compareInterval)
+	defer tick.Stop()
+	previous := make([]string, len(differences))
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		var states []admin.Of[nodeState]
+		if s.cluster.Store.Leads() && len(s.cluster.Peers()) > 0 {
+			states, _ = askAccessState.Ask(ctx, s.cluster, "", struct{}{}) // it fails only when the node stops
+		}
+		for i, d := range differences {
+			found := describeDifference(states, d.describe)
+			if found == "" {
+				s.cluster.Engine.Alarms().Clear(d.alarm)
+			} else if previous[i] != "" {
+				admin.SetAlarm(s.cluster.Engine.Alarms(), engine.Alarm{ID: d.alarm, Severity: "critical", Title: d.title, Summary: found + ". " + d.advice})
+			}
+			previous[i] = found
+		}
+	}
+}
+
+// describeDifference groups the nodes by their keys. It returns "" if there is only one group.
+func describeDifference(states []admin.Of[nodeState], describe func(nodeState) (key, text string)) string {
+	var keys, texts, nodes []string
+	for _, s := range states {
+		key, text := describe(s.Value)
+		if i := slices.Index(keys, key); i >= 0 {
+			nodes[i] += ", " + s.Node
+		} else {
+			keys, texts, nodes = append(keys, key), append(texts, text), append(nodes, s.Node)
+		}
+	}
+	if len(keys) < 2 {
+		return ""
+	}
+	for i := range nodes {
+		nodes[i] += " (" + texts[i] + ")"
+	}
+	return strings.Join(nodes, "; ")
+}

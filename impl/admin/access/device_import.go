@@ -1,0 +1,314 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/userfile"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// An import first checks the whole file, then hashes all passwords, and only then stores the users. Hashing takes nearly
+// all of the time, so an import that is canceled or interrupted has almost always changed nothing.
+
+// askUserImport is the query for the progress of an import.
+const askUserImport admin.Query[importQuery, api.DeviceUserImport] = "user_import"
+
+const (
+	rememberedImports = 16
+	importBatchUsers  = 1000    // users in one command
+	importBatchBytes  = 1 << 20 // bytes of names in one command
+)
+
+// FileErrors is the error for a file of users that has invalid lines.
+type FileErrors struct{ api.DeviceUserFileErrors }
+
+func (e *FileErrors) Error() string { return e.Message }
+
+// userImports holds the imports of this node.
+type userImports struct {
+	busy    atomic.Bool // a file is being checked or imported
+	running sync.WaitGroup
+
+	mu      sync.Mutex
+	recent  []*userImport // guarded by mu; oldest first
+	stopped bool          // guarded by mu
+}
+
+// userImport is one import.
+type userImport struct {
+	cancel context.CancelFunc
+	hashed atomic.Int64
+
+	mu     sync.Mutex
+	status api.DeviceUserImport // guarded by mu, except for the constant Id
+}
+
+func (j *userImport) update(change func(*api.DeviceUserImport)) api.DeviceUserImport {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.status.Hashed = int(j.hashed.Load())
+	change(&j.status)
+	return j.status
+}
+
+// importRow is a user to store. Its credential has no hash yet if it has a password.
+type importRow struct {
+	credential raftstore.Credential
+	password   string
+}
+
+// ImportOptions are the options of [Service.ImportDeviceUsers].
+type ImportOptions struct {
+	userfile.Options
+	Existing api.ImportDeviceUsersParamsExisting
+	DryRun   bool
+}
+
+// ImportDeviceUsers checks a CSV or JSON file and, unless this is a dry run, starts to import it.
+// Errors: *[FileErrors], Quota, ConfigRefused, NoLeader.
+func (s *Service) ImportDeviceUsers(ctx context.Context, kind CredentialKind, file []byte, o ImportOptions) (api.DeviceUserImport, error) {
+	audit.Target(ctx, string(kind))
+	if err := admin.FeatureError(s.cluster.Store.RequireAccessLevel()); err != nil {
+		return api.DeviceUserImport{}, err
+	}
+	if !o.DryRun && !s.cluster.Store.Sync(ctx) {
+		return api.DeviceUserImport{}, admin.Fail(admin.NoLeader, "the cluster has no leader, so users cannot be imported")
+	}
+	all := &s.imports
+	if !all.busy.CompareAndSwap(false, true) {
+		return api.DeviceUserImport{}, admin.Fail(admin.ConfigRefused, "another import is running on node "+s.cluster.NodeName()+"; try again when it has finished")
+	}
+	mode := map[api.ImportDeviceUsersParamsExisting]raftstore.Existing{
+		api.ExistingUserSkip: raftstore.SkipExisting, api.ExistingUserReplace: raftstore.ReplaceExisting,
+	}[o.Existing]
+	rows, status, err := s.checkUsers(kind, userfile.Parse(file, kind.fileKind(), o.Options), mode)
+	if s.requirePlugin(ctx, kind) != nil {
+		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet", kind))
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if err == nil && all.stopped {
+		err = admin.Fail(admin.NodeDown, "the node is shutting down")
+	}
+	if err != nil || o.DryRun {
+		all.busy.Store(false)
+		return status, err
+	}
+	status.Id, status.State = rand.Text(), api.UserImportHashing
+	audit.Change(ctx, nil, status)
+	j, recordOutcome := &userImport{status: status}, audit.Continue(ctx)
+	ctx, j.cancel = context.WithCancel(context.Background())
+	all.recent = append(all.recent[max(len(all.recent)-rememberedImports, 0):], j)
+	all.running.Go(func() {
+		defer j.cancel()
+		state, err := s.runImport(ctx, j, rows, s.cluster.Config().String(kind.hashKey()), mode)
+		last := j.update(func(*api.DeviceUserImport) {})
+		switch last.State = state; {
+		case err != nil:
+			last.Error = fmt.Sprintf("%v; %d of %d users were stored", err, last.Stored, last.Total)
+			s.cluster.Log.Error("import of device users failed", "id", last.Id, "err", last.Error)
+			err = errors.New(last.Error)
+		case state == api.UserImportCanceled:
+			err = errors.New("the import was canceled; nothing was imported")
+		}
+		recordOutcome(last, err) // before the caller can see that the import has ended
+		all.busy.Store(false)
+		j.update(func(st *api.DeviceUserImport) { st.State, st.Error = last.State, last.Error })
+	})
+	return status, nil
+}
+
+// checkUsers converts the rows of a file, and checks them against the existing users.
+func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftstore.Existing) (rows []importRow, status api.DeviceUserImport, err error) {
+	status = api.DeviceUserImport{Node: s.cluster.NodeName(), State: api.UserImportChecked, Warnings: append([]string{}, f.Warnings...)}
+	view := s.cluster.Store.View()
+	rows = make([]importRow, 0, len(f.Users))
+	for _, u := range f.Users {
+		c, err := importedCredential(string(kind), u)
+		_, exists := view.Credential(string(kind), u.Name)
+		switch {
+		case err != nil:
+			f.Fail(u.Line, "%s", strings.TrimPrefix(err.Error(), raftstore.ErrInvalid.Error()+": "))
+		case exists && mode == raftstore.FailIfExisting:
+			f.Fail(u.Line, "%s already exists; choose whether to skip or replace existing users", kind.describe(u.Name))
+		case exists && mode == raftstore.SkipExisting:
+			status.Skipped++
+		default:
+			if rows = append(rows, importRow{c, u.Password}); exists {
+				status.Replacing++
+			}
+		}
+	}
+	if f.ErrorCount > 0 {
+		e := &FileErrors{api.DeviceUserFileErrors{Total: f.ErrorCount, Message: "the file has an error; nothing was imported"}}
+		if f.ErrorCount > 1 {
+			e.Message = fmt.Sprintf("the file has %d errors; nothing was imported", f.ErrorCount)
+		}
+		for _, line := range f.Errors {
+			e.Errors = append(e.Errors, api.DeviceUserFileError{Line: line.Line, Message: line.Message})
+		}
+		slices.SortStableFunc(e.Errors, func(a, b api.DeviceUserFileError) int { return cmp.Compare(a.Line, b.Line) })
+		return nil, status, e
+	}
+	status.Total = len(rows)
+	if added, room := status.Total-status.Replacing, s.cluster.Store.CredentialRoom(); added > room {
+		return nil, status, admin.Fail(admin.Quota, fmt.Sprintf("the file has %d new users, but the cluster has room for only %d more; nothing was imported", added, max(room, 0)))
+	}
+	return rows, status, nil
+}
+
+// importedCredential returns the credential of a row. For a plain password, it has only its kind and ID.
+func importedCredential(kind string, u userfile.User) (raftstore.Credential, error) {
+	c := raftstore.Credential{Kind: kind, ID: u.Name}
+	if err := raftstore.CheckCredentialID(u.Name); err != nil {
+		return c, err
+	}
+	if strings.HasPrefix(u.Password, "$") && u.Algorithm != "plain" {
+		if _, err := raftstore.ParseCredential(kind, u.Name, u.Password); err == nil {
+			return c, errors.New("the password is a hash; put hashes into password_hash")
+		}
+	}
+	switch {
+	case u.Password != "" && u.Algorithm != "" && u.Algorithm != "plain":
+		return c, errors.New("there is an algorithm, so the password is probably a hash; put hashes into password_hash")
+	case u.Password != "":
+		return c, nil
+	case strings.HasPrefix(u.Hash, "$"):
+		return raftstore.ParseCredential(kind, u.Name, u.Hash)
+	}
+	algorithm := u.Algorithm
+	if algorithm == "sha1" {
+		algorithm = "sha"
+	}
+	if !slices.Contains([]string{"md5", "sha", "sha224", "sha256", "sha384", "sha512"}, algorithm) {
+		return c, errors.New("the hash does not name its algorithm; choose one of md5, sha1, sha224, sha256, sha384 and sha512")
+	}
+	if u.SaltPosition == "suffix" {
+		algorithm += "-suffix"
+	}
+	sum, err := hex.DecodeString(u.Hash)
+	if err == nil {
+		c, err = raftstore.ForeignCredential(kind, u.Name, raftstore.Foreign{Algo: algorithm, Salt: []byte(u.Salt), Sum: sum})
+	}
+	if err != nil {
+		return c, fmt.Errorf("the password_hash is not a hexadecimal %s digest, or its salt is too long", u.Algorithm)
+	}
+	return c, nil
+}
+
+// runImport hashes and stores the rows, and returns the final state.
+func (s *Service) runImport(ctx context.Context, j *userImport, rows []importRow, algorithm string, mode raftstore.Existing) (api.DeviceUserImportState, error) {
+	if err := j.hashPasswords(ctx, rows, algorithm); err != nil {
+		return api.UserImportFailed, err
+	}
+	status := j.update(func(st *api.DeviceUserImport) {
+		if ctx.Err() == nil {
+			st.State = api.UserImportStoring
+		}
+	})
+	if status.State != api.UserImportStoring {
+		return api.UserImportCanceled, nil
+	}
+	for len(rows) > 0 {
+		var batch []raftstore.Credential
+		for size := 0; len(rows) > 0 && len(batch) < importBatchUsers && size < importBatchBytes; rows = rows[1:] {
+			batch, size = append(batch, rows[0].credential), size+len(rows[0].credential.ID)
+		}
+		switch err := s.cluster.Store.PutCredentials(ctx, batch, mode); {
+		case errors.Is(err, raftstore.ErrExists):
+			return api.UserImportFailed, errors.New("a user in the file was added by someone else during the import")
+		case errors.Is(err, raftstore.ErrLimit):
+			return api.UserImportFailed, errors.New("the limit on the number of users has been reached")
+		case err != nil:
+			return api.UserImportFailed, err
+		}
+		j.update(func(st *api.DeviceUserImport) { st.Stored += len(batch) })
+	}
+	return api.UserImportDone, nil
+}
+
+// hashPasswords completes the credentials of the rows that have a password, until ctx is done. It leaves half of the
+// CPUs to the clients.
+func (j *userImport) hashPasswords(ctx context.Context, rows []importRow, algorithm string) error {
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	errs := make([]error, max(runtime.GOMAXPROCS(0)/2, 1))
+	for w := range errs {
+		workers.Go(func() {
+			for i := int(next.Add(1)) - 1; i < len(rows) && ctx.Err() == nil && errs[w] == nil; i = int(next.Add(1)) - 1 {
+				if r := &rows[i]; r.password != "" {
+					r.credential, errs[w] = raftstore.NewCredential(r.credential.Kind, r.credential.ID, algorithm, r.password)
+				}
+				j.hashed.Add(1)
+			}
+		})
+	}
+	workers.Wait()
+	return errors.Join(errs...)
+}
+
+// importQuery asks for the progress of an import, and optionally cancels it.
+type importQuery struct {
+	ID     string
+	Cancel bool
+}
+
+// answerUserImports registers the query with which any node finds an import that runs on this one.
+func (s *Service) answerUserImports(q admin.Queries) {
+	askUserImport.Answer(q, func(_ context.Context, q importQuery) (api.DeviceUserImport, error) {
+		s.imports.mu.Lock()
+		defer s.imports.mu.Unlock()
+		for _, j := range s.imports.recent {
+			if j.status.Id == q.ID {
+				return j.update(func(st *api.DeviceUserImport) {
+					if q.Cancel && st.State == api.UserImportHashing {
+						st.State = api.UserImportCanceled
+						j.cancel()
+					}
+				}), nil
+			}
+		}
+		return api.DeviceUserImport{}, nil
+	})
+}
+
+// DeviceUserImport returns the progress of an import on any node. With cancel, it first cancels the import if that has
+// stored nothing yet. Errors: *[MissingError], NodeDown.
+func (s *Service) DeviceUserImport(ctx context.Context, id string, cancel bool) (api.DeviceUserImport, error) {
+	ask := askUserImport.With(importQuery{id, cancel})
+	if own, err := ask(ctx, s.cluster.Local); err != nil || own.Id != "" {
+		return own, err
+	}
+	found, silent := admin.Confirm(ctx, s.cluster.Peers(), ask)
+	if i := slices.IndexFunc(found, func(j api.DeviceUserImport) bool { return j.Id != "" }); i >= 0 {
+		return found[i], nil
+	}
+	if len(silent) > 0 {
+		return api.DeviceUserImport{}, admin.FailOn(admin.NodeDown, strings.Join(silent, ", "), "the import may be on a node that is not responding")
+	}
+	return api.DeviceUserImport{}, admin.NotFound("the import does not exist, or its node has restarted")
+}
+
+// stopUserImports ends the running import and prevents new ones.
+func (s *Service) stopUserImports() {
+	s.imports.mu.Lock()
+	s.imports.stopped = true
+	for _, j := range s.imports.recent {
+		j.cancel()
+	}
+	s.imports.mu.Unlock()
+	s.imports.running.Wait()
+}

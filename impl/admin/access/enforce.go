@@ -1,0 +1,120 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// Authorizer is the name of the node's rules in the engine's authorization chain.
+const Authorizer = "internal"
+
+// Enforcer is the part of a node that applies the access rules to its clients.
+type Enforcer interface {
+	// ApplyRules puts the latest stored rules into effect.
+	ApplyRules()
+	RulesInEffect() RuleSet
+	// FileRules returns the rules that would apply if the cluster had none.
+	FileRules() *acl.Rules
+	// RecheckSubscriptions removes the subscriptions that the rules in effect deny.
+	RecheckSubscriptions(ctx context.Context) error
+	// CRLDigests returns the checksums of the certificate revocation lists.
+	CRLDigests() []string
+}
+
+// RuleSet is one version of a node's ACL file or of the cluster's rules.
+type RuleSet struct {
+	*acl.Rules
+	Source  api.AccessRuleSource
+	Text    []byte
+	File    string
+	Digest  string
+	Version int   // of the cluster's rules; otherwise 0
+	Invalid error // why the cluster's rules could not be parsed
+}
+
+var errNotCaughtUp = errors.New("the node has not received the latest metadata")
+
+// answerRules registers this node's part of the operations on access rules and bans.
+func (s *Service) answerRules(q admin.Queries) {
+	askAccessState.Answer(q, func(context.Context, struct{}) (nodeState, error) { return s.accessState(), nil })
+	askRulesText.Answer(q, func(context.Context, struct{}) (rulesText, error) {
+		s.enforcer.ApplyRules()
+		set := s.enforcer.RulesInEffect()
+		return rulesText{Source: set.Source, Text: string(set.Text), Rules: set.Sources(), Warnings: set.Warnings()}, nil
+	})
+	askEnforceRules.Answer(q, func(ctx context.Context, version int) (nodeState, error) {
+		s.cluster.Store.Sync(ctx)
+		if latest, _ := s.cluster.Store.View().AccessRules(); latest.Number < version {
+			return nodeState{}, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
+		}
+		s.enforcer.ApplyRules()
+		if err := s.enforcer.RulesInEffect().Invalid; err != nil {
+			return nodeState{}, admin.NodeDownError(s.cluster.NodeName(), err)
+		}
+		return s.accessState(), s.enforcer.RecheckSubscriptions(ctx)
+	})
+	askEnforceRevocations.Answer(q, func(ctx context.Context, _ struct{}) (struct{}, error) {
+		if !s.cluster.Store.Sync(ctx) {
+			return struct{}{}, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
+		}
+		return struct{}{}, s.cluster.Engine.RecheckLogins(ctx)
+	})
+	askDryRun.Answer(q, s.dryRunAccess)
+}
+
+func (s *Service) accessState() nodeState {
+	set := s.enforcer.RulesInEffect()
+	state := nodeState{
+		Rules:   api.NodeAccessRules{Node: s.cluster.NodeName(), Source: set.Source, Version: set.Version, File: set.File, Rules: set.Len(), Digest: set.Digest},
+		NoMatch: s.cluster.Config().String("mqtt.acl_nomatch"),
+		CRLs:    s.enforcer.CRLDigests(),
+	}
+	for _, p := range s.cluster.Plugins.List() {
+		if p.Active && plugins.Protects(p.Name) {
+			state.AuthPlugins = append(state.AuthPlugins, p.Name)
+		}
+	}
+	slices.Sort(state.AuthPlugins)
+	slices.Sort(state.CRLs)
+	state.CRLs = slices.Compact(state.CRLs)
+	return state
+}
+
+// dryRunAccess reports what the clients of this node would lose under other rules.
+func (s *Service) dryRunAccess(ctx context.Context, q dryRun) (out api.AccessDryRun, err error) {
+	var rules *acl.Rules
+	if q.Text != "" {
+		if rules, err = acl.Parse("", strings.NewReader(q.Text)); err != nil {
+			return out, err
+		}
+	} else {
+		rules = s.enforcer.FileRules()
+	}
+	last := ""
+	out.Sessions, err = s.cluster.Engine.PreviewAccess(ctx, Authorizer, rules, func(l engine.AccessLoss) {
+		if l.Client.ClientID != last {
+			out.Clients, last = out.Clients+1, l.Client.ClientID
+		}
+		action, count := api.LossSubscribe, &out.Subscriptions
+		if l.Will {
+			action, count = api.LossWill, &out.Topics
+		} else if l.Action == engine.ActionPublish {
+			action, count = api.LossPublish, &out.Topics
+		}
+		if *count++; len(out.Items) < q.Limit {
+			out.Items = append(out.Items, api.AccessLoss{
+				Node: s.cluster.NodeName(), ClientId: l.Client.ClientID, Username: l.Client.Username, Connected: l.Connected,
+				Action: action, Topic: l.Topic, Rule: l.Rule, Certain: l.Certain,
+			})
+		}
+	})
+	return out, err
+}

@@ -1,0 +1,32 @@
+package access
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+)
+
+// FileKey is the configuration key that names a node's ACL file.
+const FileKey = "mqtt.acl_file"
+
+// DefaultFile is the default of mqtt.acl_file. A file of that name need not exist.
+const DefaultFile = "etc/acl.conf"
+
+// BuiltInRules is the name of the default rules in messages.
+const BuiltInRules = "built-in rules"
+
+// ReadFile returns the text of an ACL file and its name for messages.
+func ReadFile(name string) (text, from string, err error) {
+	file, err := os.ReadFile(name)
+	text, from = acl.DefaultText, BuiltInRules
+	if err == nil {
+		from = name
+		text, err = config.Text(file)
+	} else if errors.Is(err, fs.ErrNotExist) && name == DefaultFile {
+		err = nil
+	}
+	return text, from, err
+}

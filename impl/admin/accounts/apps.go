@@ -1,0 +1,130 @@
+package accounts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// App is an API key for REST API v3, which EMQ calls an application. Secret is empty in lists.
+type App struct {
+	ID      string      `json:"id"`
+	Name    string      `json:"name"`
+	Desc    string      `json:"description"`
+	Secret  string      `json:"-"`
+	Status  bool        `json:"enabled"`
+	Expired int64       `json:"expires,omitempty"` // Unix seconds, 0 for never
+	Role    caller.Role `json:"role"`              // a new key without a role is an admin
+}
+
+// AppChange replaces the properties of an API key. A nil Status leaves the status unchanged, so that renaming a
+// disabled key does not enable it.
+type AppChange struct {
+	ID, Name, Desc string
+	Status         *bool
+	Expired        int64
+	Role           caller.Role // empty to leave it unchanged
+}
+
+// Apps returns the API keys sorted by ID, without their secrets.
+func (s *Service) Apps(context.Context) ([]App, error) {
+	rows, _ := s.cluster.Store.View().Applications(0, -1)
+	return conv.Map(rows, app), nil
+}
+
+// App returns one API key with its secret. found is false if it does not exist.
+func (s *Service) App(ctx context.Context, id string) (a App, found bool, err error) {
+	audit.Target(ctx, "API key "+id)
+	view := s.cluster.Store.View()
+	row, found := view.Application(id)
+	if !found {
+		return App{}, false, nil
+	}
+	a = app(row)
+	a.Secret, err = view.Secret(row)
+	return a, true, err
+}
+
+// CreateApp creates an API key and returns its secret, which is generated if a has none. Errors: BadParam for an empty
+// ID, AppExists, RoleRefused.
+func (s *Service) CreateApp(ctx context.Context, a App) (secret string, err error) {
+	a.Role = cmp.Or(a.Role, caller.Admin)
+	s.auditApp(ctx, a.ID, func(App) *App { return &a })
+	role, err := storedRole(a.Role)
+	if err != nil {
+		return "", err
+	}
+	secret, err = s.cluster.Store.CreateApplication(ctx, raftstore.Application{
+		ID: a.ID, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired, Role: role,
+	}, a.Secret)
+	if errors.Is(err, raftstore.ErrExists) {
+		return "", admin.FailOn(admin.AppExists, a.ID, "API key already exists")
+	}
+	return secret, admin.StoreError(err)
+}
+
+// UpdateApp replaces the properties of an API key. Errors: AppUnknown, BadParam, RoleRefused.
+func (s *Service) UpdateApp(ctx context.Context, c AppChange) error {
+	s.auditApp(ctx, c.ID, func(a App) *App {
+		return &App{ID: c.ID, Name: c.Name, Desc: c.Desc, Status: *cmp.Or(c.Status, &a.Status), Expired: c.Expired, Role: cmp.Or(c.Role, a.Role)}
+	})
+	row, found := s.cluster.Store.View().Application(c.ID)
+	if !found {
+		return appError(raftstore.ErrNotFound, c.ID)
+	}
+	update := raftstore.Application{ID: c.ID, Name: c.Name, Desc: c.Desc, Status: *cmp.Or(c.Status, &row.Status), Expired: c.Expired}
+	if c.Role == "" {
+		return appError(s.cluster.Store.UpdateApplication(ctx, update), c.ID)
+	}
+	return s.setAppRole(ctx, c.ID, c.Role, &update)
+}
+
+// SetAppRole changes the role of an API key. Errors: AppUnknown, BadParam, RoleRefused.
+func (s *Service) SetAppRole(ctx context.Context, id string, role caller.Role) error {
+	s.auditApp(ctx, id, func(a App) *App { a.ID, a.Role = id, role; return &a })
+	return s.setAppRole(ctx, id, role, nil)
+}
+
+func (s *Service) setAppRole(ctx context.Context, id string, role caller.Role, update *raftstore.Application) error {
+	stored, err := storedRole(role)
+	if err != nil {
+		return err
+	}
+	return appError(s.cluster.Store.SetApplicationRole(ctx, id, stored, update), id)
+}
+
+func appError(err error, id string) error {
+	if errors.Is(err, raftstore.ErrNotFound) {
+		return admin.FailOn(admin.AppUnknown, id, "API key not found")
+	}
+	return admin.StoreError(err)
+}
+
+// DeleteApp deletes an API key. Deleting one that does not exist succeeds.
+func (s *Service) DeleteApp(ctx context.Context, id string) error {
+	s.auditApp(ctx, id, func(App) *App { return nil })
+	err := s.cluster.Store.DeleteApplication(ctx, id)
+	if errors.Is(err, raftstore.ErrNotFound) {
+		return nil
+	}
+	return admin.StoreError(err)
+}
+
+func app(a raftstore.Application) App {
+	return App{ID: a.ID, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired, Role: roleOf(a.Role)}
+}
+
+func (s *Service) auditApp(ctx context.Context, id string, after func(App) *App) {
+	audit.Target(ctx, "API key "+id)
+	if row, found := s.cluster.Store.View().Application(id); found {
+		audit.Change(ctx, app(row), after(app(row)))
+	} else {
+		audit.Change(ctx, nil, after(App{}))
+	}
+}

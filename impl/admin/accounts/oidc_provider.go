@@ -1,0 +1,142 @@
+package accounts
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/oidcdiscovery"
+)
+
+const (
+	oidcKey       = "dashboard.oidc."
+	oidcAlarm     = "oidc_provider"
+	providerReuse = 2 * time.Second // how long a discovery serves further logins, so that callers cannot flood the provider
+	providerProbe = 30 * time.Second
+)
+
+// OIDC logs console users in through an OpenID Connect provider. It is safe for concurrent use.
+type OIDC struct {
+	s        *Service
+	alarms   *engine.Alarms
+	failures atomic.Int64
+	failLog  loglimit.Limiter
+	claimLog loglimit.Limiter
+
+	discovering chan struct{} // semaphore that guards last
+	last        *oidcProvider
+}
+
+// oidcSettings are the settings that identify the provider and this client.
+type oidcSettings struct {
+	issuer, clientID, redirectURL, caFile string
+	clientSecret                          config.Secret
+}
+
+// oidcProvider is the result of one discovery.
+type oidcProvider struct {
+	oidcdiscovery.Provider
+	settings  oidcSettings
+	sharedKey *sharedKey // nil if the provider signs with a private key
+	at        time.Time
+	err       error
+}
+
+// OIDC returns the node's single sign-on.
+func (s *Service) OIDC() *OIDC { return s.oidc }
+
+// Failures returns how many requests to the provider have failed.
+func (o *OIDC) Failures() int64 { return o.failures.Load() }
+
+func (o *OIDC) settings() oidcSettings {
+	cfg := o.s.cluster.Config()
+	return oidcSettings{
+		issuer: cfg.String(oidcKey + "issuer"), clientID: cfg.String(oidcKey + "client_id"), clientSecret: cfg.Secret(oidcKey + "client_secret"),
+		redirectURL: cfg.String(oidcKey + "redirect_url"), caFile: cfg.Path(oidcKey + "cacertfile"),
+	}
+}
+
+// provider fetches the provider's metadata. Doing so for each login keeps the browser from being sent to a provider
+// that is down, and picks up rotated keys. Errors: [ErrOIDCOff], [ErrOIDCProvider].
+func (o *OIDC) provider(ctx context.Context) (*oidcProvider, error) {
+	settings := o.settings()
+	if settings.issuer == "" {
+		return nil, ErrOIDCOff
+	}
+	select {
+	case o.discovering <- struct{}{}:
+		defer func() { <-o.discovering }()
+	case <-ctx.Done():
+		return nil, ErrOIDCProvider
+	}
+	if o.last == nil || o.last.settings != settings || time.Since(o.last.at) > providerReuse {
+		p := &oidcProvider{settings: settings}
+		err := p.discover(ctx)
+		if ctx.Err() != nil { // the caller has left, which says nothing about the provider
+			return nil, ErrOIDCProvider
+		}
+		summary := ""
+		if err != nil {
+			p.err = o.providerFailed("discover the provider", err)
+			summary = "Console users cannot log in with single sign-on: " + audit.Truncate(err.Error(), 300)
+		}
+		if o.last == nil || o.last.settings != settings || (o.last.err == nil) != (err == nil) {
+			admin.SetAlarm(o.alarms, engine.Alarm{ID: oidcAlarm, Severity: "warning", Title: "Single sign-on is unavailable", Summary: summary})
+		}
+		p.at, o.last = time.Now(), p
+	}
+	return o.last, o.last.err
+}
+
+func (p *oidcProvider) discover(ctx context.Context) (err error) {
+	if p.settings.clientID == "" || p.settings.redirectURL == "" {
+		return errors.New("set " + oidcKey + "client_id and " + oidcKey + "redirect_url")
+	}
+	var roots *x509.CertPool
+	if p.settings.caFile != "" {
+		if roots, err = certfile.LoadPool(p.settings.caFile); err != nil {
+			return err
+		}
+	}
+	if p.Provider, err = oidcdiscovery.Discover(ctx, p.settings.issuer, roots); err != nil {
+		return err
+	}
+	return p.findSharedKey()
+}
+
+// providerFailed logs and counts a failure, and returns [ErrOIDCProvider].
+func (o *OIDC) providerFailed(step string, err error) error {
+	o.failures.Add(1)
+	if suppressed, ok := o.failLog.Allow(10 * time.Second); ok {
+		o.s.cluster.Log.Warn("single sign-on provider failed", "step", step, "err", audit.Truncate(err.Error(), 1024), "suppressed", suppressed)
+	}
+	return ErrOIDCProvider
+}
+
+// Run checks the provider periodically, so that an alarm tells of a failure before a user meets it. It returns when ctx
+// ends.
+func (o *OIDC) Run(ctx context.Context) {
+	tick := time.NewTicker(providerProbe)
+	defer tick.Stop()
+	for {
+		if _, err := o.provider(ctx); errors.Is(err, ErrOIDCOff) {
+			o.discovering <- struct{}{}
+			o.last = nil
+			o.alarms.Clear(oidcAlarm)
+			<-o.discovering
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package auditlog
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+func TestAuditEntriesSurviveWithoutRaft(t *testing.T) {
+	c := admintest.New(t, "n").Cluster
+	dir := t.TempDir()
+	file := filepath.Join(dir, "pending")
+	start := func() (*Log, *raftstore.Store) {
+		store, err := raftstore.Open(raftstore.Options{Dir: dir})
+		testkit.Must(t, err)
+		t.Cleanup(func() { testkit.Must(t, store.Close()) })
+		c.Store = store
+		return New(c, file), store
+	}
+	finish := func(l *Log, action string) {
+		e := l.Begin(t.Context(), Entry{Action: action}, false)
+		e.Result = OK
+		l.Finish(t.Context(), e)
+	}
+	l, store := start()
+	l.Begin(t.Context(), Entry{Action: "interrupted"}, false)
+	finish(l, "replicated")
+	testkit.Must(t, store.Close())
+	finish(l, "pending")
+
+	l, _ = start()
+	testkit.Must(t, l.commit(t.Context()))
+	var got []string
+	for e := range l.All(Filter{After: new(int64(0))}) {
+		got = append(got, e.Action+":"+e.Result)
+	}
+	slices.Sort(got)
+	if want := []string{"interrupted:", "pending:ok", "replicated:ok"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if _, err := os.Stat(file); !os.IsNotExist(err) {
+		t.Errorf("the file of pending entries still exists: %v", err)
+	}
+}
+
+func TestRepeatsAreBoundedAndCounted(t *testing.T) {
+	var r repeats
+	const requests = 100_000
+	entries := 0
+	for i := range requests {
+		if r.add(Entry{Actor: fmt.Sprint(i % 7000), Address: fmt.Sprint(i % 1000), Result: Denied}) {
+			entries++
+		}
+	}
+	if !r.add(Entry{Actor: "ann", Result: OK}) {
+		t.Error("failed logins suppress a successful one")
+	}
+	summaries, counted := r.summaries(), entries
+	for _, e := range summaries {
+		counted += e.Count
+	}
+	if entries != maxDenied || len(summaries) > maxDenied+maxOverflow+1 || counted != requests {
+		t.Errorf("got %d entries and %d summaries for %d of %d requests", entries, len(summaries), counted, requests)
+	}
+}
+
+func FuzzParseAuditFile(f *testing.F) {
+	f.Add([]byte("\n{\"id\":\"a\"}\n{\"id\":\"a\",\"result\":\"ok\",\"after\":[1]}\n{\"id\":"))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		entries, _ := parseAuditFile(text)
+		again, _ := parseAuditFile(appendLine(text, Entry{ID: "after a torn write"}))
+		if !slices.ContainsFunc(again, func(e Entry) bool { return e.ID == "after a torn write" }) || len(again) < len(entries) {
+			t.Errorf("%q hides the next entry", text)
+		}
+	})
+}

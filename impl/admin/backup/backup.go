@@ -1,0 +1,85 @@
+// Package backup makes and restores full backups of a running node or cluster. The node that receives the request
+// coordinates the others; DESIGN.md describes the procedure.
+package backup
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// Level is the feature level that all members need.
+const Level = 8
+
+// The IDs of the alarms.
+const (
+	alarmFailed     = "backup_failed"
+	alarmIncomplete = "restore_incomplete"
+)
+
+// Options are the components of the local node. All are required.
+type Options struct {
+	Cluster *admin.Cluster
+	Home    string // the engine's ID
+	Release string
+	Dir     string // where a restore keeps the uploaded file
+	// Guest returns the engine of the guest that serves a home on this node, or nil.
+	Guest func(home string) *engine.Engine
+	// Refresh applies the metadata after it has been replaced.
+	Refresh func(context.Context) error
+	// RejectClients makes the node reject all connecting clients, or accept them again.
+	RejectClients func(bool)
+}
+
+// Service makes and restores backups, and takes part in those that other nodes coordinate. It is safe for concurrent
+// use.
+type Service struct {
+	o Options
+
+	mu         sync.Mutex
+	jobs       map[string]*job // by home; all belong to one backup or restore
+	incomplete string          // why a restore has left this node unfit for clients, or ""
+	alarm      string          // the summary of alarmIncomplete while it is raised
+	stats      Stats
+}
+
+// Stats describe the backups since the node started.
+type Stats struct {
+	Complete, Partial, Failed int64 // backups that this node has coordinated
+	InProgress                bool  // this node takes part in a backup or restore
+	LastComplete              int64 // when the last complete backup that includes this node ended, in Unix seconds, or 0
+}
+
+// New returns a Service, and registers the queries with which other nodes call it. If a restore is incomplete, the node
+// rejects clients from now on.
+func New(o Options) *Service {
+	q := o.Cluster.Queries
+	s := &Service{o: o, jobs: map[string]*job{}}
+	askStep.Answer(q, s.handleStep)
+	s.answerAccept(q)
+	s.answerApplyMetadata(q)
+	s.updateAdmission()
+	return s
+}
+
+// Stats returns the statistics.
+func (s *Service) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stats := s.stats
+	stats.InProgress = len(s.jobs) > 0
+	return stats
+}
+
+// refused returns an error that a retry does not fix.
+func refused(format string, args ...any) error {
+	return &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf(format, args...)}
+}
+
+// unavailable returns an error that goes away when the cluster recovers.
+func unavailable(format string, args ...any) error {
+	return &admin.Error{Kind: admin.NodeDown, Message: fmt.Sprintf(format, args...)}
+}

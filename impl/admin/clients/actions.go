@@ -1,0 +1,175 @@
+package clients
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+)
+
+// The queries of a bulk action: one selects the clients, and one applies the action to a batch of them.
+const (
+	askMatching admin.Query[matching, matched] = "matching"
+	askAct      admin.Query[action, int]       = "act"
+)
+
+const (
+	actBatchSize      = 250             // clients per call to a node
+	banConcurrency    = 64              // concurrent ban writes, which the metadata store commits together
+	actDeadlineMargin = 3 * time.Second // no batch is started this close to the request's deadline
+)
+
+// matching selects clients on one node: those listed in Clients, or else those that the search finds.
+type matching struct {
+	Clients []string
+	Text    string
+	State   api.ClientState
+	Most    int // if more clients match, only their number is returned
+}
+
+// matched is the result of a matching query.
+type matched struct {
+	Clients []string
+	Total   int
+}
+
+// action is an action to apply to a batch of clients on one node.
+type action struct {
+	Do      api.ClientActionAction
+	Clients []string
+}
+
+// UnexpectedError reports that a bulk action matched a different number of clients than the caller expected.
+type UnexpectedError struct{ Expected, Found int }
+
+func (e *UnexpectedError) Error() string {
+	return fmt.Sprintf("found %d clients, but expected %d; nothing was changed", e.Found, e.Expected)
+}
+
+// Act applies an action to the selected clients in batches. Clients that connect after the selection are not affected,
+// and batches that would miss the deadline are skipped and counted. by is recorded as the author of bans. Errors:
+// *[UnexpectedError].
+func (s *Service) Act(ctx context.Context, a api.ClientAction, by string) (api.ClientActionDone, error) {
+	q := matching{Text: conv.Deref(a.Q), State: api.ClientState(conv.Deref(a.State)), Most: a.Expected}
+	if a.ClientIds != nil {
+		q.Clients = slices.Compact(slices.Sorted(slices.Values(*a.ClientIds)))
+		if len(q.Clients) == 0 {
+			q.Clients = []string{""} // an empty list must match no client, not all
+		}
+	}
+	all, err := askMatching.Ask(ctx, s.cluster, conv.Deref(a.Node), q)
+	if err != nil {
+		return api.ClientActionDone{}, err
+	}
+	found := 0
+	for _, of := range all {
+		found += of.Value.Total
+	}
+	if found != a.Expected {
+		return api.ClientActionDone{}, &UnexpectedError{a.Expected, found}
+	}
+	end, limited := ctx.Deadline()
+	var done, left atomic.Int64
+	var nodes sync.WaitGroup
+	for _, of := range all {
+		nodes.Go(func() {
+			for batch := range slices.Chunk(of.Value.Clients, actBatchSize) {
+				if limited && time.Until(end) < actDeadlineMargin {
+					left.Add(int64(len(batch)))
+					continue
+				}
+				if a.Action == api.Ban {
+					batch = s.ban(ctx, batch, a, by)
+				}
+				reply, err := askAct.Ask(ctx, s.cluster, of.Node, action{a.Action, batch})
+				if err != nil {
+					s.cluster.Log.Warn("bulk action failed on a node", "node", of.Node, "count", len(batch), "err", err)
+					continue
+				}
+				done.Add(int64(reply[0].Value))
+			}
+		})
+	}
+	nodes.Wait()
+	out := api.ClientActionDone{Done: int(done.Load()), Failed: found - int(done.Load()+left.Load())}
+	if n := int(left.Load()); n > 0 {
+		out.Left = &n
+	}
+	return out, nil
+}
+
+// ban bans the clients and returns those whose ban was stored.
+func (s *Service) ban(ctx context.Context, clients []string, a api.ClientAction, by string) (banned []string) {
+	seconds := int64(600)
+	if a.Seconds != nil {
+		seconds = *a.Seconds
+	}
+	until := s.cluster.Now().Add(time.Duration(seconds) * time.Second).Unix()
+	errs := make([]error, len(clients))
+	var writing sync.WaitGroup
+	places := make(chan struct{}, banConcurrency)
+	for i, id := range clients {
+		places <- struct{}{}
+		writing.Go(func() {
+			errs[i] = s.access.Ban(ctx, access.Ban{As: "client_id", Who: id, Reason: conv.Deref(a.Reason), By: by, Until: until})
+			<-places
+		})
+	}
+	writing.Wait()
+	for i, err := range errs {
+		if err != nil {
+			s.cluster.Log.Warn("failed to ban client", "clientid", clients[i], "err", err)
+			continue
+		}
+		banned = append(banned, clients[i])
+	}
+	return banned
+}
+
+// matching handles askMatching on this node.
+func (s *Service) matching(ctx context.Context, q matching) (found matched, err error) {
+	if len(q.Clients) > 0 {
+		for _, id := range q.Clients {
+			if _, ok := s.cluster.Engine.Session(id); ok {
+				found.Clients = append(found.Clients, id)
+			}
+		}
+		found.Total = len(found.Clients)
+		return found, nil
+	}
+	err = s.match(ctx, "", newPattern(q.Text), q.State, func(c engine.ClientLabels) bool {
+		if found.Total++; found.Total <= q.Most {
+			found.Clients = append(found.Clients, c.ClientID)
+		}
+		return true
+	})
+	if found.Total > q.Most {
+		found.Clients = nil
+	}
+	return found, err
+}
+
+// act applies an action to clients of this node and returns the number of successes.
+func (s *Service) act(ctx context.Context, a action) (done int, err error) {
+	for _, id := range a.Clients {
+		if ctx.Err() != nil {
+			return done, nil
+		}
+		do := s.cluster.Engine.Kick
+		if a.Do == api.EndSession {
+			do = s.cluster.Engine.DropSession
+		}
+		if err := do(id); err == nil || a.Do == api.Ban { // a ban also succeeds for an offline client
+			done++
+		}
+	}
+	return done, nil
+}

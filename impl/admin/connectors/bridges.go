@@ -1,0 +1,149 @@
+package connectors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+const (
+	askBridges      admin.Query[struct{}, []plugins.BridgeDefinition] = "bridges"
+	askForgetBridge admin.Query[string, bool]                         = "bridge.forget"
+	askSyncBridges  admin.Query[struct{}, bool]                       = "bridges.sync"
+)
+
+// sourceOrder ranks the sources of a bridge that nodes define in different ways. The one that is hardest to change is shown.
+var sourceOrder = []api.BridgeSource{api.BridgeFromFile, api.BridgeFromPlugin, api.BridgeFromAPI}
+
+// Bridges returns the bridges of all nodes with their settings, sorted by name.
+func (s *Service) Bridges(ctx context.Context) (api.Bridges, error) {
+	all, err := askBridges.Ask(ctx, s.cluster, "", struct{}{})
+	items := []api.Bridge{}
+	for _, of := range all {
+		for _, d := range of.Value {
+			items = append(items, api.Bridge{Name: d.Name, Source: api.BridgeSource(d.Source), Settings: d.Settings})
+		}
+	}
+	slices.SortStableFunc(items, func(a, b api.Bridge) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), slices.Index(sourceOrder, a.Source)-slices.Index(sourceOrder, b.Source))
+	})
+	return api.Bridges{Items: slices.CompactFunc(items, func(a, b api.Bridge) bool { return a.Name == b.Name })}, err
+}
+
+// Bridge returns one bridge. Errors: SessionNotFound.
+func (s *Service) Bridge(ctx context.Context, name string) (api.Bridge, error) {
+	all, err := s.Bridges(ctx)
+	if i := slices.IndexFunc(all.Items, func(b api.Bridge) bool { return b.Name == name }); i >= 0 {
+		return all.Items[i], nil
+	}
+	return api.Bridge{}, cmp.Or(err, noConnector(plugins.KindBridge, name))
+}
+
+// PutBridge creates a bridge for the whole cluster, or replaces the settings of one that was created in that way. Errors:
+// BadParam, SessionNotFound, ConfigRefused, NoLeader.
+func (s *Service) PutBridge(ctx context.Context, name string, settings map[string]string, create bool) (api.Bridge, error) {
+	old, err := s.Bridge(ctx, name)
+	switch {
+	case err == nil && create:
+		return old, refuse("bridge %q already exists", name)
+	case err == nil && old.Source == api.BridgeFromFile:
+		return old, refuse("bridge %q is defined in a configuration file; change it there", name)
+	case err == nil && old.Source == api.BridgeFromPlugin:
+		return old, refuse("bridge %q is part of the configuration of plugin %s; change it there, or delete it and create it again", name, plugins.BridgePlugin)
+	case err != nil && (!create || admin.KindOf(err) != admin.SessionNotFound):
+		return old, err
+	}
+	own, err := s.cluster.Plugins.Bridging()
+	if err == nil {
+		err = own.PutBridge(ctx, name, settings)
+	}
+	if err != nil {
+		return old, bridgeError(err)
+	}
+	if _, err := askSyncBridges.TellAll(ctx, s.cluster, struct{}{}); err != nil {
+		return old, err
+	}
+	return s.Bridge(ctx, name)
+}
+
+// DeleteBridge deletes a bridge that is not from a configuration file. Errors: SessionNotFound, ConfigRefused, NoLeader.
+func (s *Service) DeleteBridge(ctx context.Context, name string) error {
+	old, err := s.Bridge(ctx, name)
+	if err != nil {
+		return err
+	}
+	if old.Source == api.BridgeFromFile {
+		return refuse("bridge %q is defined in a configuration file; remove it there", name)
+	}
+	own, err := s.cluster.Plugins.Bridging()
+	if err != nil {
+		return bridgeError(err)
+	}
+	if old.Source == api.BridgeFromPlugin {
+		if _, err := askForgetBridge.TellAll(ctx, s.cluster, name); err != nil {
+			return err
+		}
+	}
+	if err := own.DeleteBridge(ctx, name); err != nil {
+		return bridgeError(err)
+	}
+	_, err = askSyncBridges.TellAll(ctx, s.cluster, struct{}{})
+	return err
+}
+
+// TestBridge connects to a remote broker from this node. Errors: BadParam, ConfigRefused.
+func (s *Service) TestBridge(ctx context.Context, name string, settings map[string]string) (api.BridgeTestResult, error) {
+	own, err := s.cluster.Plugins.Bridging()
+	if err != nil {
+		return api.BridgeTestResult{}, bridgeError(err)
+	}
+	notes, err := own.TestBridge(ctx, name, settings)
+	result := api.BridgeTestResult{Ok: err == nil, Notes: append([]string{}, notes...)}
+	if errors.Is(err, plugins.ErrBadConfig) {
+		return result, bridgeError(err)
+	} else if err != nil {
+		result.Error = new(err.Error())
+	}
+	return result, nil
+}
+
+func bridgeError(err error) error {
+	e := &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+	switch {
+	case errors.Is(err, plugins.ErrBadConfig), errors.Is(err, raftstore.ErrInvalid):
+		text := strings.TrimPrefix(e.Message, plugins.ErrBadConfig.Error()+": ")
+		e.Kind, e.Message = admin.BadParam, strings.NewReplacer("update: ", "", "\n", "; ").Replace(text)
+	case errors.Is(err, raftstore.ErrNoLeader):
+		e.Kind = admin.NoLeader
+	}
+	return e
+}
+
+func (s *Service) answerBridges(q admin.Queries) {
+	askBridges.Answer(q, func(context.Context, struct{}) (all []plugins.BridgeDefinition, _ error) {
+		if own, err := s.cluster.Plugins.Bridging(); err == nil {
+			all = own.Bridges()
+		}
+		return all, nil
+	})
+	askSyncBridges.Answer(q, func(ctx context.Context, _ struct{}) (bool, error) {
+		own, err := s.cluster.Plugins.Bridging()
+		if err == nil {
+			own.SyncBridges(ctx)
+		}
+		return err == nil, nil
+	})
+	askForgetBridge.Answer(q, func(ctx context.Context, name string) (bool, error) {
+		if err := s.cluster.Plugins.ForgetBridge(ctx, name); err != nil {
+			return false, bridgeError(err)
+		}
+		return true, nil
+	})
+}

@@ -1,0 +1,135 @@
+package connectors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+const (
+	askDeadLetters       admin.Query[deadLetterQuery, *plugins.DeadLetterPage] = "connector.dead_letters"
+	askRemoveDeadLetters admin.Query[deadLetterCommand, deadLetterResult]      = "connector.dead_letters.remove"
+)
+
+type deadLetterQuery struct {
+	Kind, Name, After string
+	Limit             int
+}
+
+// deadLetterCommand retries or deletes dead letters.
+type deadLetterCommand struct {
+	Kind, Name string
+	IDs        []string // nil for all
+	Retry      bool
+}
+
+// deadLetterResult is one node's result of a deadLetterCommand. A node can fail after it has handled some.
+type deadLetterResult struct {
+	Found bool
+	Count int
+	Error string
+}
+
+func noConnector(kind, name string) error {
+	return &admin.Error{Kind: admin.SessionNotFound, Subject: name, Message: "no such " + strings.ReplaceAll(kind, "_", " ")}
+}
+
+// DeadLetters returns a page of a connector's dead letters from all nodes, oldest first. Errors: SessionNotFound.
+func (s *Service) DeadLetters(ctx context.Context, kind, name, cursor string, limit int) (api.DeadLetters, error) {
+	limit = cmp.Or(limit, 50)
+	out := api.DeadLetters{Items: []api.DeadLetter{}}
+	pages, err := askDeadLetters.Ask(ctx, s.cluster, "", deadLetterQuery{kind, name, cursor, limit})
+	if err != nil {
+		return out, err
+	}
+	pages = slices.DeleteFunc(pages, func(p admin.Of[*plugins.DeadLetterPage]) bool { return p.Value == nil })
+	if len(pages) == 0 {
+		return out, noConnector(kind, name)
+	}
+	var all []admin.Of[plugins.DeadLetter]
+	end := "" // beyond this key, a node has dead letters that it has not sent
+	for _, p := range pages {
+		out.Total += p.Value.Total
+		for _, d := range p.Value.Items {
+			all = append(all, admin.Of[plugins.DeadLetter]{Node: p.Node, Value: d})
+		}
+		if n := len(p.Value.Items); p.Value.More && n > 0 {
+			last := p.Value.Items[n-1].Key()
+			end = min(cmp.Or(end, last), last)
+		}
+	}
+	slices.SortFunc(all, func(a, b admin.Of[plugins.DeadLetter]) int { return cmp.Compare(a.Value.Key(), b.Value.Key()) })
+	for i, of := range all {
+		d := &of.Value
+		row := api.DeadLetter{
+			Id: d.ID, Node: of.Node, At: d.At.UTC(), ReceivedAt: d.ReceivedAt.UTC(), Reason: d.Reason, Topic: d.Topic, Qos: d.QoS,
+			Retain: d.Retain, From: conv.NonZero(d.From), Rule: conv.NonZero(d.Rule), Payload: append([]byte{}, d.Payload...), Size: d.Size,
+		}
+		if len(d.Input) > 0 {
+			row.Input = &d.Input
+		}
+		if out.Items = append(out.Items, row); d.Key() == end || i+1 == limit && i+1 < len(all) {
+			out.Next = new(d.Key())
+			break
+		}
+	}
+	return out, nil
+}
+
+// RemoveDeadLetters retries or deletes a connector's dead letters on all nodes. Errors: BadParam, SessionNotFound,
+// ConfigRefused.
+func (s *Service) RemoveDeadLetters(ctx context.Context, kind, name string, which api.DeadLetterSelection, retry bool) (out api.DeadLetterCount, err error) {
+	command := deadLetterCommand{Kind: kind, Name: name, Retry: retry}
+	if ids := conv.Deref(which.Ids); len(ids) > 0 {
+		command.IDs = ids
+	}
+	if conv.Deref(which.All) == (command.IDs != nil) {
+		return out, &admin.Error{Kind: admin.BadParam, Message: "specify either ids or all"}
+	}
+	results, err := askRemoveDeadLetters.TellAll(ctx, s.cluster, command)
+	found, failure := false, ""
+	for _, r := range results {
+		out.Count, found, failure = out.Count+r.Count, found || r.Found, cmp.Or(failure, r.Error)
+	}
+	switch {
+	case err != nil:
+		return out, err
+	case !found:
+		return out, noConnector(kind, name)
+	case failure != "":
+		return out, &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf("stopped after %d dead letters: %s", out.Count, failure)}
+	case out.Count == 0 && command.IDs != nil:
+		return out, &admin.Error{Kind: admin.SessionNotFound, Subject: command.IDs[0], Message: "no such dead letter"}
+	}
+	return out, nil
+}
+
+func (s *Service) answerDeadLetters(q admin.Queries) {
+	own := s.cluster.Plugins
+	askDeadLetters.Answer(q, func(_ context.Context, a deadLetterQuery) (*plugins.DeadLetterPage, error) {
+		page, err := own.DeadLetters(a.Kind, a.Name, a.After, a.Limit)
+		if errors.Is(err, plugins.ErrNoConnector) {
+			return nil, nil
+		}
+		return &page, err
+	})
+	askRemoveDeadLetters.Answer(q, func(ctx context.Context, c deadLetterCommand) (r deadLetterResult, _ error) {
+		remove := own.DeleteDeadLetters
+		if c.Retry {
+			remove = own.RetryDeadLetters
+		}
+		n, err := remove(ctx, c.Kind, c.Name, c.IDs)
+		if r.Count, r.Found = n, !errors.Is(err, plugins.ErrNoConnector); err != nil && r.Found {
+			r.Error = err.Error()
+		}
+		return r, nil
+	})
+}

@@ -1,0 +1,203 @@
+package connectors
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+const defaultDialect = 5
+
+// nodeStats holds the counters of each node, by rule.
+type nodeStats = []admin.Of[map[string]rules.Stats]
+
+// PutRule stores a rule. If create is set, the name must not be in use.
+func (s *Rules) PutRule(ctx context.Context, r rules.Rule, create bool) error {
+	what := "rule " + r.Name
+	audit.Target(ctx, what)
+	if err := rules.CheckRule(r); err != nil {
+		return invalid(err)
+	}
+	e, err := s.current(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.checkNotInFile(ctx, what); err != nil {
+		return err
+	}
+	definition, _ := json.Marshal(r) // strings and booleans always encode
+	stored := raftstore.Rule{Name: r.Name, Definition: string(definition)}
+	for _, name := range r.Sinks() {
+		if sink, exists := e.Sink(name); !exists {
+			return invalid(fmt.Errorf("sink %s does not exist: create it first", name))
+		} else if !sink.FromFile {
+			stored.Sinks = append(stored.Sinks, name)
+		}
+	}
+	audit.Change(ctx, storedRule(e, r.Name), r)
+	if err = s.cluster.Store.PutRule(ctx, stored, create); errors.Is(err, raftstore.ErrNotFound) {
+		return refuse("a sink of the rule has just been deleted")
+	}
+	return s.finish(ctx, what, err)
+}
+
+// storedRule returns a rule for the audit log, or nil.
+func storedRule(e *rules.Engine, name string) any {
+	if r, exists := e.Rule(name); exists && !r.FromFile {
+		return r.Rule
+	}
+	return nil
+}
+
+// DeleteRule deletes a stored rule, even one that a file hides.
+func (s *Rules) DeleteRule(ctx context.Context, name string) error {
+	what := "rule " + name
+	audit.Target(ctx, what)
+	e, err := s.current(ctx)
+	if err != nil {
+		return err
+	}
+	audit.Change(ctx, storedRule(e, name), nil)
+	return s.finishDeletion(ctx, what, s.cluster.Store.DeleteRule(ctx, name))
+}
+
+func (s *Rules) finishDeletion(ctx context.Context, what string, err error) error {
+	if errors.Is(err, raftstore.ErrNotFound) {
+		if err := s.checkNotInFile(ctx, what); err != nil {
+			return err
+		}
+	}
+	return s.finish(ctx, what, err)
+}
+
+// SaveRule is PutRule for the Lacewing API. name is the name in the path, or "" to create a rule.
+func (s *Rules) SaveRule(ctx context.Context, name string, spec api.RuleSpec) (api.Rule, error) {
+	r := rules.Rule{
+		SQL: spec.Sql, Dialect: cmp.Or(conv.Deref(spec.Dialect), defaultDialect), Description: conv.Deref(spec.Description),
+		Disabled: spec.Enabled != nil && !*spec.Enabled, UndefinedAsText: conv.Deref(spec.UndefinedAsText), Actions: actionsFromAPI(spec.Actions),
+	}
+	var err error
+	if r.Name, err = pickName(name, spec.Name); err != nil {
+		return api.Rule{}, err
+	}
+	e, err := s.current(ctx)
+	if err != nil {
+		return api.Rule{}, err
+	}
+	old, exists := e.Rule(r.Name) // a client that does not know these options must not change them
+	r.KeepStrings = !*cmp.Or(spec.StringsAsJson, new(exists && !old.KeepStrings))
+	r.DeadLetters = *cmp.Or(spec.DeadLetters, &old.DeadLetters)
+	if err := s.PutRule(ctx, r, name == ""); err != nil {
+		return api.Rule{}, err
+	}
+	return s.Rule(ctx, r.Name)
+}
+
+func pickName(inPath string, inBody *string) (string, error) {
+	if inPath != "" && cmp.Or(conv.Deref(inBody), inPath) != inPath {
+		return "", invalid(errors.New("the name in the body differs from the name in the path; names cannot be changed"))
+	}
+	return cmp.Or(inPath, conv.Deref(inBody)), nil
+}
+
+// readRules returns the named rule, or all rules if name is "", with the counters of all nodes.
+func (s *Rules) readRules(ctx context.Context, name string) (*rules.Engine, []rules.RuleInfo, nodeStats, error) {
+	e, err := s.current(ctx)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	var list []rules.RuleInfo
+	if name == "" {
+		list = e.Rules()
+	} else if r, exists := e.Rule(name); exists {
+		list = append(list, r)
+	} else {
+		return nil, nil, nil, notFound("rule " + name)
+	}
+	stats, err := askStats.Ask(ctx, s.cluster, "", name)
+	return e, list, stats, err
+}
+
+// Rules lists the stored rules and those of this node's file.
+func (s *Rules) Rules(ctx context.Context) (api.RuleList, error) {
+	_, list, stats, err := s.readRules(ctx, "")
+	out := api.RuleList{Items: []api.Rule{}}
+	for _, r := range list {
+		out.Items = append(out.Items, ruleToAPI(r, stats))
+	}
+	return out, err
+}
+
+// Rule returns a rule with its latest errors.
+func (s *Rules) Rule(ctx context.Context, name string) (api.Rule, error) {
+	_, list, stats, err := s.readRules(ctx, name)
+	if err != nil {
+		return api.Rule{}, err
+	}
+	failures := []api.RuleError{}
+	for _, node := range stats {
+		for _, f := range node.Value[name].Errors {
+			failures = append(failures, api.RuleError{At: f.At.UTC(), Node: node.Node, Error: f.Error, Input: f.Input})
+		}
+	}
+	slices.SortFunc(failures, func(a, b api.RuleError) int { return b.At.Compare(a.At) })
+	out := ruleToAPI(list[0], stats)
+	out.Errors = &failures
+	return out, nil
+}
+
+func ruleToAPI(r rules.RuleInfo, stats nodeStats) api.Rule {
+	out := api.Rule{
+		Name: r.Name, Sql: r.SQL, Dialect: r.Dialect, Enabled: !r.Disabled, Description: r.Description, UndefinedAsText: r.UndefinedAsText,
+		Actions: []api.RuleAction{}, Source: origin(r.FromFile), Sources: r.Sources,
+		StringsAsJson: new(!r.KeepStrings), DeadLetters: &r.DeadLetters, Warnings: r.Warnings,
+	}
+	for _, a := range r.Actions {
+		action := api.RuleAction{
+			Type: api.RuleActionType(a.Type), Sink: conv.NonZero(a.Sink), Topic: conv.NonZero(a.Topic), Qos: conv.NonZero(a.QoS), Retain: conv.NonZero(a.Retain),
+			Payload: conv.NonZero(a.Payload), UserProperties: conv.NonZero(a.UserProperties), DirectDispatch: conv.NonZero(a.DirectDispatch),
+		}
+		if len(a.Properties) > 0 {
+			action.Properties = &a.Properties
+		}
+		out.Actions = append(out.Actions, action)
+	}
+	c, problem := &out.Counters, r.Problem
+	for _, node := range stats {
+		n := node.Value[r.Name]
+		c.Matched, c.Passed, c.Failed, c.Rows, c.Refused = c.Matched+n.Matched, c.Passed+n.Passed, c.Failed+n.Failed, c.Rows+n.Rows, c.Refused+n.Refused
+		for _, a := range n.Actions {
+			c.ActionsSucceeded, c.ActionsFailed = c.ActionsSucceeded+a.Succeeded, c.ActionsFailed+a.Failed
+		}
+		out.Rate, problem = out.Rate+n.Rate, cmp.Or(problem, n.Problem)
+	}
+	out.Problem = conv.NonZero(problem)
+	return out
+}
+
+func origin(fromFile bool) api.RuleOrigin {
+	if fromFile {
+		return api.RuleFromFile
+	}
+	return api.RuleFromAPI
+}
+
+func actionsFromAPI(list *[]api.RuleAction) (out []rules.Action) {
+	for _, a := range conv.Deref(list) {
+		out = append(out, rules.Action{
+			Type: string(a.Type), Sink: conv.Deref(a.Sink), Topic: conv.Deref(a.Topic), QoS: conv.Deref(a.Qos), Retain: conv.Deref(a.Retain), Payload: conv.Deref(a.Payload),
+			UserProperties: conv.Deref(a.UserProperties), Properties: conv.Deref(a.Properties), DirectDispatch: conv.Deref(a.DirectDispatch),
+		})
+	}
+	return out
+}

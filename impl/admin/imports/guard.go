@@ -1,0 +1,219 @@
+package imports
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// checkRequest asks a node what would happen if it applied an import. It has no files, because private keys may only be
+// sent encrypted.
+type checkRequest struct {
+	raftstore.Setup
+	applyRequest
+	// Digests identifies the imported files by key. It has mqtt.acl_file only if the rules restrict anything.
+	Digests map[string]string
+	DryRun  bool `json:",omitempty"` // the import will not follow
+}
+
+func newCheckRequest(s raftstore.Setup, request applyRequest, in *api.ImportSetup) checkRequest {
+	c := checkRequest{raftstore.Setup{Settings: s.Settings, MovesListeners: s.MovesListeners}, request, map[string]string{}, in.Check}
+	for key, file := range s.Files {
+		if !strings.HasSuffix(key, ".keyfile") {
+			c.Digests[key] = digestOf(file)
+		}
+	}
+	if slices.Contains(request.Keys, access.FileKey) && (!in.RulesAllowAll || s.FirstRules != "") {
+		c.Digests[access.FileKey] = digestOf([]byte(s.FirstRules + "\n" + s.Rules))
+	}
+	return c
+}
+
+func digestOf(file []byte) string { return fmt.Sprintf("%x", sha256.Sum256(bytes.TrimSpace(file))) }
+
+// digestOfFile returns the digest of the file that a key names, or "" if there is no readable file.
+func digestOfFile(cfg *config.Config, key string) string {
+	if !cfg.Has(key) {
+		return ""
+	}
+	file, err := os.ReadFile(cfg.Path(key))
+	if err != nil {
+		return ""
+	}
+	return digestOf(file)
+}
+
+// reach says from where clients can connect to a listener.
+type reach int
+
+const (
+	thisMachine reach = iota
+	oneInterface
+	allInterfaces
+)
+
+func reachOf(address string) reach {
+	switch host, _ := splitListenerAddress(address); {
+	case host == "":
+		return allInterfaces
+	case host == "localhost" || net.ParseIP(host).IsLoopback():
+		return thisMachine
+	}
+	return oneInterface
+}
+
+// IsWider reports whether clients can reach a listener on address a from more places than one on address b.
+func IsWider(a, b string) bool { return reachOf(a) > reachOf(b) }
+
+// admission holds the settings that decide which clients a listener accepts, and with which rights.
+type admission struct {
+	config.Listener
+	zone  config.Zone
+	trust string // identifies the CAs and revocation lists; empty if no client certificate is required
+}
+
+// admissions returns the admission of each MQTT listener. digest identifies the file that a key names.
+func admissions(cfg *config.Config, digest func(key string) string) (all []admission) {
+	for _, l := range cfg.Listeners() {
+		a := admission{Listener: l, zone: cfg.Zone(l.Zone)}
+		if key := l.Key(); l.TLS != nil && l.TLS.VerifyPeer && l.TLS.FailIfNoPeerCert {
+			a.trust = digest(key+".cacertfile") + " " + digest(key+".crlfile")
+		}
+		all = append(all, a)
+	}
+	return all
+}
+
+// exceeds says how a listener is more permissive than a listener of the source, or returns "" if it is not. hasRules
+// says whether the source restricts topics.
+func (a admission) exceeds(source admission, hasRules bool) string {
+	switch mountpoint := cmp.Or(source.Mountpoint, source.zone.Mountpoint); {
+	case IsWider(a.Address, source.Address):
+		return "it listens on " + a.Address + ", but the source only on " + source.Address
+	case len(source.Access) > 0 && !slices.Equal(a.Access, source.Access):
+		return "it does not have the source's rules for client addresses"
+	case source.trust != "" && a.trust == "":
+		return "it does not require a client certificate"
+	case source.trust != "" && a.trust != source.trust:
+		return "it checks client certificates against another CA or revocation list"
+	case source.PeerCertAsUsername != "" && a.PeerCertAsUsername != source.PeerCertAsUsername:
+		return "it does not take the username from the client certificate"
+	case a.zone.AllowAnonymous && !source.zone.AllowAnonymous:
+		return "it accepts anonymous clients (zone " + a.Zone + ")"
+	case hasRules && !a.zone.EnableACL && source.zone.EnableACL:
+		return "it does not check access rules (zone " + a.Zone + ")"
+	case !a.zone.EnableBan && source.zone.EnableBan:
+		return "it does not check bans (zone " + a.Zone + ")"
+	case !a.zone.UsernameAsClientID && source.zone.UsernameAsClientID:
+		return "it lets clients choose their client ID (zone " + a.Zone + ")"
+	case mountpoint != "" && cmp.Or(a.Mountpoint, a.zone.Mountpoint) != mountpoint:
+		return "it does not confine clients to the mountpoint " + mountpoint
+	}
+	return ""
+}
+
+// findOpenings returns a note for each of the node's own settings that would let a client do what the source does not
+// allow. It compares the configuration that the import would produce with the import applied to the defaults.
+func (im *Service) findOpenings(c checkRequest, own OwnConfig) (notes api.ImportNotes, err error) {
+	if len(c.Keys)+len(c.Plugins) == 0 {
+		return nil, nil
+	}
+	defaults, err := config.Load(own.Table(), config.LoadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	source, _ := defaults.With(config.Overrides{Cluster: c.Settings}) // already validated
+	next, _ := own.withImported(c.Settings)
+	add := func(name, why, todo string) {
+		notes = append(notes, api.ImportNote{Node: im.cluster.NodeName(), Name: name, State: api.ImportOpen, Why: why, Todo: todo})
+	}
+	for key, why := range uncoveredListeners(c, own, source, next) {
+		add(key, "the listener would be more permissive than any listener of the source: "+why,
+			"remove the node's own settings for this listener and its zone, or turn the listener off")
+	}
+	if rules := c.Digests[access.FileKey]; rules != "" && own.whyIgnored(access.FileKey) != "" && digestOfFile(own.Config, access.FileKey) != rules {
+		add(access.FileKey, "the node's own ACL file would replace the source's access rules", "remove that key from the node's configuration")
+	}
+	if _, inUse := im.cluster.Store.View().AccessRules(); inUse && c.Digests[access.FileKey] != "" {
+		add(access.FileKey, "the cluster's access rules would replace the source's", "run: lacewing ctl acl rollback 0")
+	}
+	for key, permissive := range permissiveValues(own.Table(), c.Plugins) {
+		if next.String(key) == permissive && source.String(key) != permissive {
+			add(key, "the node's own value "+permissive+" is more permissive than the source's", "remove that key from the node's configuration")
+		}
+	}
+	for _, name := range c.Plugins {
+		if im.host.WasUnloaded(name) && plugins.Protects(name) {
+			add(name, "the plugin was unloaded on this node, so it would not check clients", "run: lacewing ctl plugins load "+name)
+		}
+	}
+	return notes, nil
+}
+
+// uncoveredListeners returns, by key, the reason for each listener in next that no listener of the source covers.
+func uncoveredListeners(c checkRequest, own OwnConfig, source, next *config.Config) map[string]string {
+	found := map[string]string{}
+	theirs := admissions(source, func(key string) string { return c.Digests[key] })
+	hasLogins := slices.ContainsFunc(c.Plugins, plugins.Protects)
+	hasRules := c.Digests[access.FileKey] != "" || slices.ContainsFunc(c.Plugins, func(name string) bool {
+		return plugins.Protects(name) && name != "auth_username" && name != "auth_clientid" // the others have rules too
+	})
+	for _, a := range admissions(next, func(key string) string {
+		if c.Digests[key] != "" && own.whyIgnored(key) == "" {
+			return c.Digests[key]
+		}
+		return digestOfFile(next, key)
+	}) {
+		acceptsNobody := !a.zone.AllowAnonymous && !a.PeerCertLogin && !hasLogins
+		if acceptsNobody || slices.ContainsFunc(theirs, func(s admission) bool { return a.exceeds(s, hasRules) == "" }) {
+			continue
+		}
+		key, why := a.Key(), "none of the source's listeners is migrated"
+		if len(theirs) > 0 {
+			sameName := slices.IndexFunc(theirs, func(s admission) bool { return s.Key() == key })
+			why = a.exceeds(theirs[max(sameName, 0)], hasRules)
+		}
+		found[key] = why
+	}
+	return found
+}
+
+// permissiveValues returns, for the enumerated keys that decide about clients, the value that rejects the fewest.
+func permissiveValues(table *config.Table, loaded []string) map[string]string {
+	values := map[string]string{"mqtt.acl_nomatch": "allow"}
+	for _, k := range table.Keys() {
+		if k.Type == config.Enum && slices.Contains(loaded, k.Plugin) && slices.Contains(k.Enum, "refuse") && slices.Contains(k.Enum, "ignore") {
+			values[k.Name] = "ignore"
+		}
+	}
+	return values
+}
+
+// ListenerOpenings lists the ways in which the listeners of a running configuration admit more than those of the
+// configuration file next.
+func ListenerOpenings(running, next *config.Config) (found []string) {
+	admissionsOf := func(cfg *config.Config) []admission {
+		return admissions(cfg, func(key string) string { return digestOfFile(cfg, key) })
+	}
+	wanted := admissionsOf(next)
+	for _, a := range admissionsOf(running) {
+		key := a.Key()
+		if i := slices.IndexFunc(wanted, func(w admission) bool { return w.Key() == key }); i < 0 {
+			found = append(found, key+" is still open")
+		} else if why := a.exceeds(wanted[i], true); why != "" {
+			found = append(found, key+": "+strings.ReplaceAll(why, "the source", "the file"))
+		}
+	}
+	return found
+}

@@ -1,0 +1,129 @@
+package imports
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+const (
+	writers      = 128              // concurrent writes, so that they share commits
+	maxNamed     = 5                // most items of one kind that a response names
+	batchTimeout = 80 * time.Second // timeout for one batch
+)
+
+// intake imports users, API keys, bans, sessions and messages into one node, one batch at a time. It stores a receipt for
+// each item, so that repeating an import does not undo changes made here since.
+type intake struct {
+	engine *engine.Engine
+	store  *raftstore.Store
+
+	mu     sync.Mutex
+	ledger ledger // guarded by mu
+}
+
+// take imports a batch and returns once it is on disk. volatile says that a restart deletes the retained messages, so
+// that their absence does not show that somebody cleared them.
+func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile bool) (api.ImportTallies, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for try := 1; !in.store.Sync(ctx); try++ { // Sync can time out before a busy leader responds
+		if try == 5 {
+			return nil, raftstore.ErrNoLeader
+		}
+	}
+	// Finish even if the caller disconnects, so that no item is left without its receipt.
+	ctx = context.WithoutCancel(ctx)
+	if err := in.store.BeginImport(ctx); err != nil {
+		return nil, err
+	}
+	view := in.store.View()
+	in.ledger.read(view)
+	b := &batch{
+		engine: in.engine, store: in.store, receipts: in.ledger.receipts, secret: view.Derive("import receipts"),
+		again: items.Again, volatile: volatile, tallies: api.ImportTallies{},
+	}
+	work, cancel := context.WithTimeout(ctx, batchTimeout)
+	defer cancel()
+	each(work, items.Users, b.user)
+	each(work, items.Applications, b.application)
+	each(work, items.Bans, b.ban)
+	each(work, items.Sessions, b.session)
+	each(work, items.Admins, b.admin)
+	for plugin, names := range items.SourceUsers {
+		b.countRemovedUsers(plugin, names)
+	}
+	for _, m := range items.Retained {
+		b.retained(m)
+	}
+	for _, d := range items.Delayed {
+		b.delayed(d)
+	}
+	if err := in.engine.Sync(work); err != nil {
+		return nil, fmt.Errorf("store sessions and messages: %w", err)
+	}
+	if len(b.page) > 0 {
+		if err := in.store.AddReceipts(ctx, b.page); err != nil {
+			return nil, fmt.Errorf("store import receipts: %w", err)
+		}
+	}
+	return b.tallies, nil
+}
+
+// batch is the state of one call to take.
+type batch struct {
+	engine   *engine.Engine
+	store    *raftstore.Store
+	receipts map[identity]receipt // from earlier batches
+	secret   []byte
+	again    bool
+	volatile bool // see take
+
+	mu      sync.Mutex
+	tallies api.ImportTallies // guarded by mu
+	page    []byte            // guarded by mu: the new receipts
+}
+
+// errKept means that an item was skipped, because it has expired or this node has a newer or local version of it.
+var errKept = errors.New("skipped: the item has expired or was changed here")
+
+// count records the outcome for n items. A nil err means that the node now has them.
+func (b *batch) count(kind, name string, n int, err error) {
+	if n == 0 {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t := b.tallies[kind]
+	switch {
+	case err == nil:
+		t.Here += n
+	case errors.Is(err, errKept):
+		if t.Kept += n; len(t.KeptNames) < maxNamed {
+			t.KeptNames = append(t.KeptNames, fmt.Sprintf("%.100s", name))
+		}
+	case len(t.Faults) < maxNamed:
+		t.Faults = append(t.Faults, fmt.Sprintf("%.100s: %.300v", name, err))
+	}
+	b.tallies[kind] = t
+}
+
+func each[T any](ctx context.Context, items []T, take func(context.Context, T)) {
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range min(writers, len(items)) {
+		wg.Go(func() {
+			for i := next.Add(1); i <= int64(len(items)); i = next.Add(1) {
+				take(ctx, items[i-1])
+			}
+		})
+	}
+	wg.Wait()
+}

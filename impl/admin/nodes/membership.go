@@ -1,0 +1,77 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// askDrain is the query that starts or stops a drain, or makes a node leave.
+const askDrain admin.Query[string, bool] = "node.drain"
+
+// Members manages a node's cluster membership. Its errors are shown to operators.
+type Members interface {
+	Drain() error
+	StopDrain()
+	Leave(ctx context.Context, now bool) error
+	ForceLeave(ctx context.Context, name string) error
+}
+
+// The arguments of askDrain.
+const (
+	drainBegin = "begin"
+	drainEnd   = "end"
+	drainLeave = "leave"
+)
+
+// drain handles askDrain: it starts or stops draining this node, or makes it leave the cluster.
+func (s *Service) drain(ctx context.Context, what string) (bool, error) {
+	var err error
+	switch what {
+	case drainBegin:
+		err = s.members.Drain()
+	case drainEnd:
+		s.members.StopDrain()
+	case drainLeave:
+		err = s.members.Leave(ctx, false)
+	default:
+		err = errors.New("this node's release does not support the action")
+	}
+	if err != nil {
+		return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+	}
+	return true, nil
+}
+
+// Drain makes a node move its clients to the other nodes. Errors: UnknownNode, NodeDown, ConfigRefused.
+func (s *Service) Drain(ctx context.Context, node string) error {
+	return s.tell(ctx, node, drainBegin)
+}
+
+// StopDrain makes a node accept clients again. Errors: UnknownNode, NodeDown.
+func (s *Service) StopDrain(ctx context.Context, node string) error {
+	return s.tell(ctx, node, drainEnd)
+}
+
+func (s *Service) tell(ctx context.Context, node, what string) error {
+	_, err := askDrain.Ask(ctx, s.cluster, node, what)
+	return err
+}
+
+// Remove removes a node from the cluster. A running node is asked to leave, and a node that is down is removed by
+// force. Errors: UnknownNode, NodeDown, ConfigRefused.
+func (s *Service) Remove(ctx context.Context, node string) error {
+	err := s.tell(ctx, node, drainLeave)
+	if admin.KindOf(err) != admin.NodeDown {
+		return err
+	}
+	switch err := s.members.ForceLeave(ctx, node); {
+	case errors.Is(err, raftstore.ErrNotFound):
+		return &admin.Error{Kind: admin.UnknownNode, Subject: node, Message: "unknown node"}
+	case err != nil:
+		return &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package settings
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// AllPlugins returns the plugins of every node.
+func (s *Service) AllPlugins(ctx context.Context) ([]admin.Of[[]admin.Plugin], error) {
+	return admin.Each(ctx, s.cluster, func(ctx context.Context, n admin.Node) ([]admin.Plugin, error) { return n.Plugins(ctx) })
+}
+
+// Plugins returns the plugins of one node. Errors: UnknownNode.
+func (s *Service) Plugins(ctx context.Context, node string) ([]admin.Plugin, error) {
+	return admin.AskOne(ctx, s.cluster, node, func(ctx context.Context, n admin.Node) ([]admin.Plugin, error) { return n.Plugins(ctx) })
+}
+
+// LoadPlugin starts a plugin on one node. Errors: UnknownNode and those of [Node.LoadPlugin].
+func (s *Service) LoadPlugin(ctx context.Context, node, name string) error {
+	s.auditPluginState(ctx, node, name, true)
+	return s.cluster.OnNode(ctx, node, func(ctx context.Context, n admin.Node) error { return n.LoadPlugin(ctx, name) })
+}
+
+// UnloadPlugin stops a plugin on one node.
+func (s *Service) UnloadPlugin(ctx context.Context, node, name string) error {
+	s.auditPluginState(ctx, node, name, false)
+	return s.cluster.OnNode(ctx, node, func(ctx context.Context, n admin.Node) error { return n.UnloadPlugin(ctx, name) })
+}
+
+// PluginConfig returns the settings of a plugin on one node.
+func (s *Service) PluginConfig(ctx context.Context, node, name string) ([]admin.PluginSetting, error) {
+	return admin.AskOne(ctx, s.cluster, node, func(ctx context.Context, n admin.Node) ([]admin.PluginSetting, error) {
+		return n.PluginConfig(ctx, name)
+	})
+}
+
+// SetPluginConfig replaces the configuration of a plugin on one node.
+func (s *Service) SetPluginConfig(ctx context.Context, node, name string, settings map[string]string) error {
+	defer s.auditPluginConfig(ctx, node, name, settings)()
+	return s.cluster.OnNode(ctx, node, func(ctx context.Context, n admin.Node) error { return n.SetPluginConfig(ctx, name, settings) })
+}
+
+// SetPluginLoaded loads or unloads a plugin on every node. For a node that does not respond it stores the state, so
+// that the node cannot come back without an authentication plugin that the others have. Errors: *[MissingError],
+// PluginRefused.
+func (s *Service) SetPluginLoaded(ctx context.Context, name string, loaded bool) (out api.PluginLoadedApplied, err error) {
+	s.auditPluginState(ctx, "", name, loaded)
+	name = plugins.BareName(name)
+	known, err := s.cluster.Local.Plugins(ctx)
+	if err != nil {
+		return out, err
+	}
+	if !slices.ContainsFunc(known, func(p admin.Plugin) bool { return p.Name == name }) {
+		return out, admin.NotFound("plugin %s is not built into this node", name)
+	}
+	if !s.cluster.Store.Sync(ctx) {
+		return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so plugins cannot be loaded or unloaded")
+	}
+	act := func(ctx context.Context, n admin.Node) (struct{}, error) {
+		change, already := n.UnloadPlugin, admin.PluginStopped
+		if loaded {
+			change, already = n.LoadPlugin, admin.PluginStarted
+		}
+		if err := change(ctx, name); admin.KindOf(err) != already {
+			return struct{}{}, err
+		}
+		return struct{}{}, nil
+	}
+	// The local node goes first. If the plugin cannot start at all, no node has changed. It also records the plugin's
+	// place in the order of authenticators, which nodes that load it concurrently would leave to each other.
+	if _, errs := admin.OnEach(ctx, []admin.Node{s.cluster.Local}, act); errs[0] != nil {
+		return out, admin.Fail(admin.PluginRefused, fmt.Sprintf("no node was changed: node %s: %v", s.cluster.Local.Name(), errs[0]))
+	}
+	out.Nodes, out.PendingNodes = []string{s.cluster.Local.Name()}, []string{}
+	var failures []string
+	peers := s.cluster.Peers()
+	_, errs := admin.OnEach(ctx, peers, act)
+	for i, n := range peers {
+		list, err := &out.Nodes, errs[i]
+		if admin.KindOf(err) == admin.NodeDown {
+			list, err = &out.PendingNodes, s.cluster.Store.SetPluginState(ctx, n.ID(), name, loaded)
+		}
+		if err != nil {
+			failures = append(failures, fmt.Sprintf("node %s: %v", n.Name(), err))
+		} else {
+			*list = append(*list, n.Name())
+		}
+	}
+	slices.Sort(out.Nodes)
+	if len(failures) > 0 {
+		return out, admin.Fail(admin.PluginRefused, "the change succeeded on "+strings.Join(out.Nodes, ", ")+", but failed on "+strings.Join(failures, "; "))
+	}
+	return out, nil
+}

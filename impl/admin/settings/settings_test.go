@@ -1,0 +1,73 @@
+package settings
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// TestConfigOfNodes sets keys with nodes that are away, and that refuse.
+func TestConfigOfNodes(t *testing.T) {
+	const app, key = "emqx", "mqtt.max_topic_levels"
+	stored := func(c *admintest.Cluster, scope string) map[string]string { return c.Store.View().Config(scope) }
+	c := admintest.New(t, "a@x", "b@x", "c@x")
+	s := New(c.Cluster, nil)
+	b := c.Fail("b@x", &admintest.Faulty{Err: admintest.ErrGone})
+	if err := s.SetConfig(t.Context(), "b@x", app, key, "7"); admin.KindOf(err) != admin.NodeDown || len(stored(c, b.ID())) > 0 {
+		t.Errorf("a node that is away: %v, stored %v", err, stored(c, b.ID()))
+	}
+	ctx, absent := admin.WithAbsent(t.Context())
+	if err := s.SetConfig(ctx, "", app, key, "7"); err != nil || len(stored(c, raftstore.Cluster)) != 1 || !slices.Equal(absent.Names(), []string{"b@x"}) {
+		t.Errorf("all: %v, stored %v, without %q", err, stored(c, raftstore.Cluster), absent.Names())
+	}
+	b.Err = nil
+	if err := s.SetConfig(t.Context(), "b@x", app, key, "8"); err != nil || stored(c, b.ID())[key] != "8" || stored(c, raftstore.Cluster)[key] != "7" {
+		t.Errorf("another node: %v, stored %v", err, stored(c, b.ID()))
+	}
+	if n := b.Calls.Load(); n < 4 {
+		t.Errorf("the node was asked %d times: it was not reconfigured", n)
+	}
+	// Only what puts values into effect is refused.
+	b.Node = refuses{b.Node}
+	before := fmt.Sprint(stored(c, b.ID()), stored(c, raftstore.Cluster))
+	for _, node := range []string{"b@x", ""} {
+		if err := s.SetConfig(t.Context(), node, app, key, "9"); admin.KindOf(err) != admin.ConfigRefused {
+			t.Errorf("a node that refuses, asked as %q: %v", node, err)
+		}
+	}
+	if after := fmt.Sprint(stored(c, b.ID()), stored(c, raftstore.Cluster)); after != before {
+		t.Errorf("refused values are stored: %s, before %s", after, before)
+	}
+	if err := s.SetConfig(t.Context(), "d@x", app, key, "7"); admin.KindOf(err) != admin.UnknownNode {
+		t.Errorf("an unknown node: %v", err)
+	}
+}
+
+// A node that applies a change is not reported as left out, even if it was too slow to list its plugins.
+func TestChangeIsNotPartialForASlowList(t *testing.T) {
+	c := admintest.New(t, "b@x", "c@x")
+	s := New(c.Cluster, nil)
+	b := c.Fail("b@x", &admintest.Faulty{})
+	b.Node = slowToList{b.Node}
+	ctx, absent := admin.WithAbsent(t.Context())
+	if err := s.SetConfig(ctx, "", "emqx", "mqtt.max_topic_levels", "7"); err != nil || len(absent.Names()) > 0 {
+		t.Errorf("got %v, without %q", err, absent.Names())
+	}
+}
+
+type slowToList struct{ admin.Node }
+
+func (n slowToList) Plugins(context.Context) ([]admin.Plugin, error) {
+	return nil, admin.NodeDownError(n.Name(), context.DeadlineExceeded)
+}
+
+type refuses struct{ admin.Node }
+
+func (refuses) Reconfigure(context.Context) error {
+	return admin.Fail(admin.ConfigRefused, "the port is taken")
+}

@@ -1,0 +1,145 @@
+package impl
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
+	"github.com/lacewing-mqtt/lacewing/openapi"
+)
+
+// This file has the parts of the table's rows for the Lacewing API and the node API.
+
+// lacewingCredentials admits the callers that may use v3 on a listener. The login operations exist only on listeners that
+// accept admin users.
+func (s *Server) lacewingCredentials(k Kind, op *operation, r *http.Request) credentials {
+	users := k == Dashboard || k == API && s.o.OneListener()
+	login := op != nil && op.segments[0].text == "login"
+	switch {
+	case login && !users && k != Control:
+		return notServed
+	case k == Dashboard || login || users && s.isUser(r):
+		return adminUser
+	}
+	return apiKey
+}
+
+// isUser reports whether a request carries a login token or an admin user's name. It tells admin users from API keys
+// when both share one listener.
+func (s *Server) isUser(r *http.Request) bool {
+	if _, ok := bearer(r); ok {
+		return true
+	}
+	name, _, _ := r.BasicAuth()
+	_, found, _ := s.o.Admin.Accounts.User(r.Context(), name)
+	return found
+}
+
+// handlerLacewing returns the Lacewing API, whose operations on logins need the caller's token.
+func (s *Server) handlerLacewing() http.Handler {
+	h := lacewing.New(s.o.Admin)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var t accounts.Token
+		if c := callOf(r); c.op.open {
+			w.Header().Set("Cache-Control", "no-store")
+		} else if token, ok := bearer(r); ok {
+			t, _ = s.o.Admin.Accounts.CheckToken(r.Context(), token)
+		} else if c.listener != Control {
+			t.User = c.actor.Name
+		}
+		h.ServeHTTP(w, r.WithContext(lacewing.WithToken(r.Context(), t)))
+	})
+}
+
+// lacewingFormat returns the error format of both APIs. They report a failed authentication as v3 does.
+func (s *Server) lacewingFormat() errorFormat {
+	f := s.formatV3()
+	asV3 := f.reject
+	f.reject = func(w http.ResponseWriter, r *http.Request, status int, message string) {
+		if status == http.StatusUnauthorized {
+			asV3(w, r, status, message)
+		} else {
+			rejectAsJSON(w, r, status, message)
+		}
+	}
+	return f
+}
+
+func rejectAsJSON(w http.ResponseWriter, _ *http.Request, status int, message string) {
+	lacewing.Fail(w, status, message)
+}
+
+// Both APIs fill in the defaults of their documents, and report the first violation. The bodies of the node API can be
+// large, so its handlers check them.
+var (
+	lacewingInput = &input{prepare: prepareLacewing, explain: rejectInvalid}
+	nodeInput     = &input{prepare: skipBOM, explain: rejectInvalid, options: openapi3filter.Options{ExcludeRequestBody: true}}
+)
+
+// prepareLacewing limits the size of a body, and normalizes a JSON body.
+func prepareLacewing(op *operation, w http.ResponseWriter, r *http.Request) error {
+	limit := lacewing.MaxBody(r, maxBody)
+	if op.open {
+		limit = maxOpenBody
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
+	if op.body == nil {
+		return nil
+	}
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return &rejection{http.StatusBadRequest, "invalid request body: " + err.Error()}
+	}
+	if body = textfile.TrimBOM(body); json.Valid(body) {
+		body = openapi.NormalizeIntegers(body)
+	}
+	setJSONBody(r, body)
+	return nil
+}
+
+// skipBOM removes the byte order mark from a JSON body without reading the rest.
+func skipBOM(op *operation, _ http.ResponseWriter, r *http.Request) error {
+	if op.body == nil || r.ContentLength == 0 {
+		return nil
+	}
+	text, err := textfile.SkipBOM(r.Body)
+	if err != nil {
+		return &rejection{http.StatusBadRequest, "invalid request body: " + err.Error()}
+	}
+	r.Body = io.NopCloser(text) // the server closes the original
+	return nil
+}
+
+func rejectInvalid(_ *operation, err error) error {
+	return &rejection{http.StatusBadRequest, describeViolation(err)}
+}
+
+// describeViolation describes a validation error briefly.
+func describeViolation(err error) string {
+	re, ok := errors.AsType[*openapi3filter.RequestError](err)
+	if !ok {
+		return err.Error()
+	}
+	what := ""
+	if se, ok := errors.AsType[*openapi3.SchemaError](re.Err); ok {
+		what = ": " + se.Reason
+		if at := se.JSONPointer(); len(at) > 0 {
+			what = fmt.Sprintf(" at %v%s", at, what)
+		}
+	}
+	if re.Parameter != nil {
+		return "invalid parameter " + re.Parameter.Name + what
+	}
+	if what == "" && re.Err != nil {
+		what = ": " + re.Err.Error()
+	}
+	return "invalid request body" + what
+}

@@ -1,0 +1,30 @@
+// Package conv converts to and from the optional fields and lists of the generated API types.
+package conv
+
+// Deref returns the value of an optional field, or the zero value.
+func Deref[T any](p *T) (zero T) { return Or(p, zero) }
+
+// Or returns the value of an optional field, or otherwise.
+func Or[T any](p *T, otherwise T) T {
+	if p == nil {
+		return otherwise
+	}
+	return *p
+}
+
+// NonZero returns a pointer to v, or nil if v is the zero value.
+func NonZero[T comparable](v T) *T {
+	if v == *new(T) {
+		return nil
+	}
+	return &v
+}
+
+// Map converts each element of a list. The result is never nil, so it is encoded as [] instead of null.
+func Map[A, B any](in []A, f func(A) B) []B {
+	out := make([]B, len(in))
+	for i, a := range in {
+		out[i] = f(a)
+	}
+	return out
+}

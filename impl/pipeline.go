@@ -1,0 +1,198 @@
+package impl
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// call is an authenticated request for an operation.
+type call struct {
+	match
+	api      *restAPI
+	actor    caller.Actor
+	listener Kind
+	err      error // what the adapter returned, if the API's router came from newRouter
+}
+
+type callKey struct{}
+
+// callOf returns the call that a request of an API's handler belongs to.
+func callOf(r *http.Request) *call { return r.Context().Value(callKey{}).(*call) }
+
+// apiOf returns the API that a request's path belongs to, or nil.
+func (s *Server) apiOf(k Kind, r *http.Request) *restAPI {
+	path := r.URL.EscapedPath()
+	for _, a := range s.apis {
+		rest, ok := strings.CutPrefix(path, a.prefix)
+		if ok && (strings.HasPrefix(rest, "/") || rest == "" && a.compatible) && (k != API || !a.operator) {
+			return a
+		}
+	}
+	return nil
+}
+
+// serveAPI is the request pipeline of all APIs. The caller is authenticated even if the path matches no operation, so
+// that the response does not reveal which operations exist.
+func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Request) {
+	// Catch up before authenticating, because credentials and roles are part of the metadata.
+	if !a.operator {
+		ctx, cancel := context.WithTimeout(r.Context(), s.timeout)
+		defer cancel()
+		if !s.catchUp(ctx) {
+			w.Header().Set(staleHeader, "true")
+		}
+		ctx, omitted := admin.WithAbsent(ctx)
+		w, r = &partialWriter{w, omitted}, r.WithContext(ctx)
+	} else if k != Control {
+		s.catchUp(r.Context())
+	}
+
+	m, found := a.operations().find(r.Method, r.URL.EscapedPath())
+	if found && k == API && m.op.dashboard && !s.o.OneListener() {
+		m, found = match{}, false
+	}
+	c := &call{match: m, api: a, listener: k, actor: anonymous}
+	switch required := a.credentials(k, m.op, r); {
+	case required == notServed:
+		a.format.reject(w, r, http.StatusNotFound, "admin users log in on the dashboard listener")
+		return
+	case !found || !m.op.open:
+		var ok bool
+		if c.actor, ok = s.authenticate(k, required, w, r, a); !ok {
+			return
+		}
+	}
+	if !found {
+		a.notFound(w, r)
+		return
+	}
+	s.guard(*c, w, r, func(w http.ResponseWriter, r *http.Request) {
+		if c.op.checksPassword() {
+			s.runThrottled(c, w, r)
+		} else {
+			a.run(c, w, r)
+		}
+	})
+}
+
+// notFound responds to a request that matches no operation.
+func (a *restAPI) notFound(w http.ResponseWriter, r *http.Request) {
+	status := http.StatusNotFound
+	for method := range a.operations().byMethod {
+		if _, other := a.operations().find(method, r.URL.EscapedPath()); other && method != r.Method {
+			status = http.StatusMethodNotAllowed
+		}
+	}
+	a.format.reject(w, r, status, "no such API operation")
+}
+
+// runThrottled runs an operation that reveals whether a password is correct, and counts its failures.
+func (s *Server) runThrottled(c *call, w http.ResponseWriter, r *http.Request) {
+	if s.rejectIfThrottled(w, r, c.api) {
+		return
+	}
+	out := &statusRecorder{ResponseWriter: w}
+	c.api.run(c, out, r)
+	wrong := []admin.Kind{admin.LoginUnknown, admin.LoginWrong, admin.OldPasswordWrong}
+	if out.status == http.StatusUnauthorized || slices.Contains(wrong, admin.KindOf(c.err)) {
+		s.loginFailed(r)
+	}
+}
+
+// run validates an authorized request and passes it to the API's handler. The path is rewritten into its canonical form,
+// so that the handler's router cannot choose another operation than the one that was authorized.
+func (a *restAPI) run(c *call, w http.ResponseWriter, r *http.Request) {
+	r = r.Clone(context.WithValue(r.Context(), callKey{}, c))
+	r.URL.Path, r.URL.RawPath = a.operations().rewritten(c.match)
+	err := a.input.validate(c.match, w, r)
+	if rejected, ok := errors.AsType[*rejection](err); ok {
+		a.format.reject(w, r, rejected.status, rejected.message)
+	} else if err != nil {
+		audit.Fail(r.Context(), err)
+		a.format.refuse(w, err)
+	} else {
+		a.handler.ServeHTTP(w, r)
+	}
+}
+
+// newRouter returns the router for the generated server of an EMQ API. It reports the adapter's errors in the API's
+// format, and tells the plugins through which listener the request came.
+func (s *Server) newRouter() *echo.Echo {
+	e := echo.New()
+	e.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(ec echo.Context) error {
+			r := ec.Request()
+			ec.SetRequest(r.WithContext(plugins.WithCaller(r.Context(), callOf(r).listener.plugin())))
+			return next(ec)
+		}
+	})
+	e.HTTPErrorHandler = func(err error, ec echo.Context) {
+		c := callOf(ec.Request())
+		c.err = translateRouterError(err)
+		audit.Fail(ec.Request().Context(), c.err) // most errors of v2 and v3 have status 200
+		if !ec.Response().Committed {
+			s.refuse(ec.Response(), c.api, c.err)
+		}
+	}
+	return e
+}
+
+// refuse writes an error response in the format of a, which may be nil.
+func (s *Server) refuse(w http.ResponseWriter, a *restAPI, err error) {
+	kind := admin.KindOf(err)
+	switch kind {
+	case admin.NoLeader:
+		w.Header().Set("Retry-After", retryLeader)
+	case admin.Internal:
+		if errors.Is(err, context.Canceled) { // the client has disconnected
+			break
+		}
+		s.log.Error("request failed", "err", err)
+	}
+	s.formatOf(a).refuse(w, err)
+}
+
+// retryLeader is the Retry-After value while there is no leader: about the length of an election, in seconds.
+const retryLeader = "2"
+
+func fail(k admin.Kind) error { return &admin.Error{Kind: k} }
+
+// formatOf returns the error format of an API. Paths outside the APIs, for which a is nil, have the format of v3.
+func (s *Server) formatOf(a *restAPI) errorFormat {
+	if a == nil {
+		return s.formatV3()
+	}
+	return a.format
+}
+
+func writeText(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain")
+	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, text) // the client may have disconnected
+}
+
+func writeJSON(w http.ResponseWriter, status int, body any) {
+	var b bytes.Buffer
+	if err := json.NewEncoder(&b).Encode(body); err != nil {
+		panic(err) // only this package's own types are encoded here
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
+	w.WriteHeader(status)
+	_, _ = b.WriteTo(w) // the client may have disconnected
+}

@@ -1,0 +1,32 @@
+// Package services names the parts of the management service. An API's adapter gets them as one [Set].
+package services
+
+import (
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+)
+
+// Set holds the operations of a node, by subject.
+type Set struct {
+	Cluster    *admin.Cluster
+	Accounts   *accounts.Service // admin users, API keys and logins
+	Audit      *auditlog.Log
+	Access     *access.Service     // access rules, bans and device users
+	Clients    *clients.Service    // connections, sessions, subscriptions and messages
+	Nodes      *nodes.Service      // metrics, alarms, listeners, draining and removal
+	Settings   *settings.Service   // configuration and plugins
+	Connectors *connectors.Service // bridges, running connectors and dead letters
+	Rules      *connectors.Rules   // rules and sinks
+	Backups    *backup.Service
+	Imports    *imports.Service   // lacewing migrate
+	Monitor    *diagnosis.Monitor // alerts, events, history and explanations
+}

@@ -283,7 +283,7 @@ func mqttKeys() []Key {
 			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it."},
 		{Name: "mqtt.acl_file", Aliases: []string{"acl_file"}, Type: String, Default: "etc/acl.conf", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},
-			Doc: "File with this node's access rules (ACL); see docs/access.md. By default, the node looks for acl.conf beside the configuration file, then for etc/acl.conf in the working directory and in the data directory. If none of these exists at startup, the built-in rules apply."},
+			Doc: "File with this node's access rules (ACL); see docs/guides/access.md. By default, the node looks for acl.conf beside the configuration file, then for etc/acl.conf in the working directory and in the data directory. If none of these exists at startup, the built-in rules apply."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.cache_acl", Datatype: enumWord}},
 			Doc: "Whether each connection caches its ACL decisions."},

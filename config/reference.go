@@ -11,31 +11,81 @@ import (
 	"strings"
 )
 
-// Reference writes the Markdown page that documents every key (docs/config.md).
+// Reference writes the Markdown page that documents every key (docs/reference/config.md). A description that several
+// keys share, as the keys of listeners and of TLS do, is printed only for the first of them.
 func (t *Table) Reference(w io.Writer) error {
 	var b bytes.Buffer
 	b.WriteString(referenceHead)
-	group := ""
-	for _, k := range t.grouped() {
-		if g := groupOf(k); g != group {
-			group = g
-			fmt.Fprintf(&b, "\n## %s\n\n| Key | Type | Default | Takes effect | Description |\n|---|---|---|---|---|\n", group)
+	keys, described := t.grouped(), map[string]*Key{}
+	for len(keys) > 0 {
+		group, n := groupOf(keys[0]), 1
+		for n < len(keys) && groupOf(keys[n]) == group {
+			n++
 		}
-		effect := "at restart"
-		if k.Hot {
-			effect = "immediately"
-		}
-		doc := k.Doc
-		if names := k.otherNames(); len(names) > 0 {
-			doc += " Aliases: `" + strings.Join(names, "`, `") + "`."
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", k.Name, k.typeText(), k.defaultText(), effect, strings.ReplaceAll(doc, "|", `\|`))
+		fmt.Fprintf(&b, "\n## %s\n\n| Key | Type | Default | Takes effect | Description |\n|---|---|---|---|---|\n", group)
+		writeRows(&b, keys[:n], described)
+		keys = keys[n:]
 	}
 	_, err := w.Write(b.Bytes())
 	if err != nil {
 		return fmt.Errorf("write the reference: %w", err)
 	}
 	return nil
+}
+
+// writeRows writes the rows of a group. The keys that differ from an earlier key only in their prefix get no row, and
+// are listed below the table. described maps each description to its first key.
+func writeRows(b *bytes.Buffer, keys []*Key, described map[string]*Key) {
+	type prefixes struct{ own, original string }
+	var order []prefixes
+	shared := map[prefixes][]string{}
+	for _, k := range keys {
+		first := described[k.Doc]
+		if first == nil {
+			described[k.Doc] = k
+			b.WriteString(k.row(k.Doc))
+			continue
+		}
+		own, name := splitPrefix(k.Name)
+		original, firstName := splitPrefix(first.Name)
+		if name != firstName || k.columns() != first.columns() || len(k.otherNames()) > 0 {
+			b.WriteString(k.row("See `" + first.Name + "`."))
+			continue
+		}
+		p := prefixes{own, original}
+		if shared[p] == nil {
+			order = append(order, p)
+		}
+		shared[p] = append(shared[p], name)
+	}
+	if len(order) > 0 {
+		b.WriteString("\n| Prefix | Further keys | Described under |\n|---|---|---|\n")
+	}
+	for _, p := range order {
+		fmt.Fprintf(b, "| `%s` | `%s` | `%s` |\n", p.own, strings.Join(shared[p], "`, `"), p.original)
+	}
+}
+
+// splitPrefix splits a key's name before its last level. A final $N stays with the level before it.
+func splitPrefix(key string) (prefix, name string) {
+	i := strings.LastIndexByte(strings.TrimSuffix(key, ".$N"), '.') + 1
+	return key[:i], key[i:]
+}
+
+func (k *Key) row(doc string) string {
+	if names := k.otherNames(); len(names) > 0 {
+		doc += " Aliases: `" + strings.Join(names, "`, `") + "`."
+	}
+	return fmt.Sprintf("| `%s` | %s | %s |\n", k.Name, k.columns(), strings.ReplaceAll(doc, "|", `\|`))
+}
+
+// columns returns the cells for the key's type, its default, and the time at which a change takes effect.
+func (k *Key) columns() string {
+	effect := "at restart"
+	if k.Hot {
+		effect = "immediately"
+	}
+	return k.typeText() + " | " + k.defaultText() + " | " + effect
 }
 
 // referenceHead is the introduction of the reference page.

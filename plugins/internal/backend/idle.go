@@ -11,6 +11,6 @@ import (
 func Idle(key string) plugins.Away {
 	return plugins.Away{
 		What: key, Message: key + " is not set", Missing: true,
-		Why: errors.New("the plugin checks no clients, so other plugins and mqtt.allow_anonymous decide every login: set this key (docs/config.md shows its usual value)"),
+		Why: errors.New("the plugin checks no clients, so other plugins and mqtt.allow_anonymous decide every login: set this key (docs/reference/config.md shows its usual value)"),
 	}
 }

@@ -28,7 +28,7 @@ func (d Database) Keys() []config.Key {
 		key("database", config.String, "mqtt", "Name of the database."),
 		key("query_timeout", config.Duration, "5s", "Timeout of a query. A login that exceeds it is rejected as server unavailable."),
 		query("auth_query", "select password from mqtt_user where username = '%u' limit 1",
-			"Query for a client's password hash, with the salt in a second column if password_hash needs one. A further column named username replaces the username that the client sent. If there is no row, the next plugin is tried. Placeholders such as '%u' and ${clientid} are sent as bound parameters; docs/databases.md lists them."),
+			"Query for a client's password hash, with the salt in a second column if password_hash needs one. A further column named username replaces the username that the client sent. If there is no row, the next plugin is tried. Placeholders such as '%u' and ${clientid} are sent as bound parameters; docs/reference/auth-backends.md lists them."),
 		key("password_hash", config.String, "sha256", "How passwords are stored: plain, md5, sha, sha256, sha512 "+
 			"or bcrypt. salt,sha256 hashes the salt followed by the password, and sha256,salt hashes the password "+
 			"followed by the salt. pbkdf2,sha256,1000,20 is PBKDF2 with that digest, number of iterations and "+

@@ -63,7 +63,7 @@ var exceptions = map[string][]string{
 	"node":                    {"node/..."},
 	"node/internal/...":       {"node/..."},
 	"internal/audit":          {"internal/caller"},
-	"internal/userfile":       {"internal/textfile"},
+	"internal/userfile":       {"internal/textfile", "internal/lazyregexp"},
 	"internal/certfile":       {"internal/textfile"},
 	"openapi/openapitest":     {"openapi"},
 	"gen/...":                 {"openapi"},

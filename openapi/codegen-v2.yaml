@@ -8,5 +8,6 @@ generate:
   client: true
   embedded-spec: true
 output-options:
+  user-templates: {inline.tmpl: openapi/spec.tmpl}
   nullable-type: true
   client-type-name: APIClient

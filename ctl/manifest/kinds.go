@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	ruleengine "github.com/lacewing-mqtt/lacewing/plugins/rules"
@@ -99,13 +99,13 @@ func normalizeBridgeSetting(c *cluster, key string) normalizer {
 	}
 }
 
-var bridgeName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+var bridgeName = lazyregexp.New(`^[A-Za-z0-9_-]{1,64}$`)
 
 // checkBridge validates a bridge. Only the node can check its address and certificate files, and the operation that does
 // so also connects to the remote broker.
 func checkBridge(ctx context.Context, p *planner, d *draft) {
 	switch {
-	case !bridgeName.MatchString(d.name) || d.name == "test":
+	case !bridgeName().MatchString(d.name) || d.name == "test":
 		p.fail(d.source.line, "invalid bridge name %q: use up to 64 letters, digits, underscores and hyphens; the name test is reserved", d.name)
 	case d.incomplete:
 	case d.settings["address"] == "":

@@ -4,22 +4,24 @@ import (
 	"cmp"
 	"regexp"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 var (
 	// formulaError matches what Excel, LibreOffice and Google Sheets save for a failed formula or a narrow column. The
 	// errors are translated, and all translations but those of #N/A end in ! or ?.
-	formulaError = regexp.MustCompile(`^(#[¡¿]?[\p{Lu}/0_. ]{3,16}[!?]|#(N/[ADB]|N\.A\.|NV|NAME|GETTING_DATA|SAKNAS|Н/Д|I/T)|#{3,}|(Err|Fehler) ?:5\d\d)$`)
+	formulaError = lazyregexp.New(`^(#[¡¿]?[\p{Lu}/0_. ]{3,16}[!?]|#(N/[ADB]|N\.A\.|NV|NAME|GETTING_DATA|SAKNAS|Н/Д|I/T)|#{3,}|(Err|Fehler) ?:5\d\d)$`)
 	// noValue matches what databases and scripts write for a missing value.
 	noValue = regexp.MustCompile(`(?i)^(null|\\N|\(null\)|<null>|\[null\]|nil|<nil>|none|nan|n/a|undefined)$`)
 	// hexDigest matches the lengths of MD5, SHA-1 and SHA-2, also with the prefix that a dump gives binary columns.
-	hexDigest = regexp.MustCompile(`^(?:\\{1,2}x|0x)?((?i:[0-9a-f]{32}|[0-9a-f]{40}|[0-9a-f]{56}|[0-9a-f]{64}|[0-9a-f]{96}|[0-9a-f]{128}))$`)
+	hexDigest = lazyregexp.New(`^(?:\\{1,2}x|0x)?((?i:[0-9a-f]{32}|[0-9a-f]{40}|[0-9a-f]{56}|[0-9a-f]{64}|[0-9a-f]{96}|[0-9a-f]{128}))$`)
 	// base64Digest matches the lengths of MD5, SHA-1, SHA-256 and SHA-512.
-	base64Digest = regexp.MustCompile(`^([A-Za-z0-9+/]{22}==|[A-Za-z0-9+/]{27}=|[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)$`)
+	base64Digest = lazyregexp.New(`^([A-Za-z0-9+/]{22}==|[A-Za-z0-9+/]{27}=|[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)$`)
 	// masked matches what an export shows in place of a password.
 	masked = regexp.MustCompile(`^[*•●]{3,}$`)
 	// labeledHash matches the hashes of crypt, MySQL, LDAP, PostgreSQL, Django, Spring and Werkzeug.
-	labeledHash = regexp.MustCompile(`^(\$(1|2[abxy]?|5|6|7|y|apr1|argon2(i|d|id)|scrypt|pbkdf2[\w-]*)\$\S{20,}|\*[0-9A-F]{40}|\{(S?SHA\d*|S?MD5|CRYPT)\}\S{13,}|(SCRAM-SHA-256|pbkdf2_sha\d+|PBKDF2)\$\S{20,}|` +
+	labeledHash = lazyregexp.New(`^(\$(1|2[abxy]?|5|6|7|y|apr1|argon2(i|d|id)|scrypt|pbkdf2[\w-]*)\$\S{20,}|\*[0-9A-F]{40}|\{(S?SHA\d*|S?MD5|CRYPT)\}\S{13,}|(SCRAM-SHA-256|pbkdf2_sha\d+|PBKDF2)\$\S{20,}|` +
 		`md5[0-9a-f]{32}|\{(bcrypt|scrypt|pbkdf2|argon2|sha256|SHA-\d+)(@\w+)?\}\S{20,}|(scrypt|pbkdf2:sha\d+)(:\d+)*\$\S{20,})$`)
 )
 
@@ -40,7 +42,7 @@ func (f *File) interpret(u *User, c columns) string {
 	}
 	password := strings.TrimSpace(u.Password)
 	switch {
-	case formulaError.MatchString(u.Name) || formulaError.MatchString(password) || formulaError.MatchString(u.Salt):
+	case formulaError().MatchString(u.Name) || formulaError().MatchString(password) || formulaError().MatchString(u.Salt):
 		return "a value is a spreadsheet's error text; fix the formula, or format the column as text and enter the value again"
 	case noValue.MatchString(password) && u.Hash == "":
 		return "the password is a marker for a missing value; enter a password, or remove the line"
@@ -61,7 +63,7 @@ func (f *File) interpret(u *User, c columns) string {
 	if u.Algorithm == "plain" && u.Password == "" {
 		u.Password, u.Hash = u.Hash, ""
 	}
-	if m := hexDigest.FindStringSubmatch(u.Hash); m != nil {
+	if m := hexDigest().FindStringSubmatch(u.Hash); m != nil {
 		u.Hash = m[1]
 	}
 	return f.checkHash(u, c)
@@ -80,14 +82,14 @@ func (f *File) checkHash(u *User, c columns) string {
 	case u.Algorithm == "plain":
 	case masked.MatchString(u.Password):
 		return "the password is masked; export the file again with the passwords or their hashes"
-	case labeledHash.MatchString(u.Password):
+	case labeledHash().MatchString(u.Password):
 		return "the password is a hash; put hashes into password_hash"
-	case hexDigest.MatchString(u.Password) && c[fieldSalt] >= 0 && c[fieldHash] < 0:
+	case hexDigest().MatchString(u.Password) && c[fieldSalt] >= 0 && c[fieldHash] < 0:
 		return "the password looks like a hash; choose its algorithm, or the algorithm plain if it is the password itself"
-	case !f.warnedOfDigest && base64Digest.MatchString(u.Password):
+	case !f.warnedOfDigest && base64Digest().MatchString(u.Password):
 		f.warnedOfDigest = true
 		f.warn("line %d and possibly others: the password looks like a hash in Base64, but is imported as the password itself; if it is a hash, convert it to hexadecimal and choose its algorithm", u.Line)
-	case hexDigest.MatchString(u.Password) && !f.warnedOfDigest:
+	case hexDigest().MatchString(u.Password) && !f.warnedOfDigest:
 		f.warnedOfDigest = true
 		f.warn("line %d and possibly others: the password looks like a hash, but is imported as the password itself; if it is a hash, choose its algorithm", u.Line)
 	}

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -23,7 +24,7 @@ type line struct {
 }
 
 var (
-	keyName = regexp.MustCompile(`^[a-z][a-z0-9]*[._][^\s=]{1,200}$`)
+	keyName = lazyregexp.New(`^[a-z][a-z0-9]*[._][^\s=]{1,200}$`)
 	// emqx5Syntax matches sections and keys that occur only in EMQX 5 files.
 	emqx5Syntax = regexp.MustCompile(`(?m)^\s*((node|cluster|dashboard|authorization|mqtt|listeners|retainer|log)\s*[=:]?\s*\{|listeners\.(tcp|ssl|ws|wss)\b|authentication\b|authorization\.|cluster\.discovery_strategy)`)
 	emqx4Keys   = regexp.MustCompile(`^(modules\.loaded_file|node\.backtrace_depth|alarm\.|auth\.mnesia\.|management\.default_application\.)|\.strict_mode$`)
@@ -140,7 +141,7 @@ func parseLines(file, text string) (all []line) {
 		}
 		l := line{file: file, n: i + 1, text: s}
 		name, value, ok := strings.Cut(s, "=")
-		if name = strings.TrimSpace(name); ok && keyName.MatchString(name) && utf8.ValidString(s) {
+		if name = strings.TrimSpace(name); ok && keyName().MatchString(name) && utf8.ValidString(s) {
 			l.name, l.text = name, strings.TrimSpace(value)
 		} else if path, ok := strings.CutPrefix(s, "include "); ok {
 			l.name, l.text = "include", strings.Trim(path, ` "`)

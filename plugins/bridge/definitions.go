@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
@@ -23,7 +23,7 @@ import (
 // testTimeout limits a connection test.
 const testTimeout = 10 * time.Second
 
-var validName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+var validName = lazyregexp.New(`^[A-Za-z0-9_-]{1,64}$`)
 
 // parseSettings validates the keys of a bridge, which are given without "bridge.NAME.". It also returns them in the form
 // in which they are stored.
@@ -109,7 +109,7 @@ func (p *plugin) SyncBridges(ctx context.Context) {
 
 // parseRequest is parseSettings for values from the API, in which masked secrets stand for those of the existing bridge.
 func (p *plugin) parseRequest(bridge string, values map[string]string) (*settings, map[string]string, error) {
-	if !validName.MatchString(bridge) {
+	if !validName().MatchString(bridge) {
 		return nil, nil, fmt.Errorf("%w: a bridge name has 1 to 64 letters, digits, underscores and hyphens", plugins.ErrBadConfig)
 	}
 	current := new(settings)

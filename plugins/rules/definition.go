@@ -3,10 +3,10 @@ package rules
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"unicode/utf8"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
 )
 
@@ -107,10 +107,10 @@ const (
 	maxDescription = 4096 // bytes
 )
 
-var validName = regexp.MustCompile(`^\w[\w.:-]{0,127}$`)
+var validName = lazyregexp.New(`^\w[\w.:-]{0,127}$`)
 
 func checkName(name string) error {
-	if !validName.MatchString(name) {
+	if !validName().MatchString(name) {
 		return fmt.Errorf("invalid name %.140q: use up to 128 letters, digits and the characters _-.: and start with a letter, a digit or an underscore", name)
 	}
 	return nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -34,7 +34,7 @@ type kafka struct {
 	maxBytes int // of a batch of records, and so of one record
 }
 
-var kafkaTopic = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
+var kafkaTopic = lazyregexp.New(`^[A-Za-z0-9._-]{1,249}$`)
 
 var kafkaCodecs = map[string]kgo.CompressionCodec{
 	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
@@ -53,7 +53,7 @@ func compileKafka(s *settings) (target, error) {
 		t.headers = append(t.headers, h)
 	}
 	switch {
-	case !kafkaTopic.MatchString(t.topic):
+	case !kafkaTopic().MatchString(t.topic):
 		return nil, errors.New("topic must be the name of a Kafka topic, without placeholders")
 	case strings.Trim(s.url.Path, "/") != "" || s.url.RawQuery != "":
 		return nil, errors.New("url must have the form kafka://HOST:PORT,HOST:PORT")

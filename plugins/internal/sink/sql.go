@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
@@ -39,11 +39,11 @@ type sqlTarget struct {
 	open func(context.Context, *sqlTarget) (database, error)
 }
 
-var tableName = regexp.MustCompile(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
+var tableName = lazyregexp.New(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
 
 func compileSQL(s *settings, d placeholder.Dialect, open func(context.Context, *sqlTarget) (database, error)) (target, error) {
 	t := &sqlTarget{settings: s, table: s.config.String(prefix + "position_table"), open: open}
-	if !tableName.MatchString(t.table) {
+	if !tableName().MatchString(t.table) {
 		return nil, errors.New("position_table must be a name of letters, digits and underscores, optionally after a schema and a dot")
 	}
 	var err error

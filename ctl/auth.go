@@ -30,13 +30,7 @@ func (s *session) authCommand() *cobra.Command {
 			in.Password = &password
 		}
 		a, err := apiclient.Fetch[nodeapi.LoginTested](s.Control.TestLogin(cmd.Context(), in))
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), a.Raw)
-		}
-		return s.printLoginTest(cmd, a.Value)
+		return s.show(cmd, a.Raw, err, func() error { return s.printLoginTest(cmd, a.Value) })
 	})
 	f := test.Flags()
 	f.StringVar(&user, "user", "", "`USERNAME` of the client; omit it to test an anonymous client")

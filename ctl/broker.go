@@ -23,22 +23,18 @@ import (
 func (s *session) statusCommand() *cobra.Command {
 	return leaf("status", "Show whether the node is running, and its listeners", func(cmd *cobra.Command, _ []string) error {
 		st, err := apiclient.Fetch[nodeapi.NodeStatus](s.Control.NodeStatus(cmd.Context()))
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), st.Raw)
-		}
-		v := st.Value
-		uptime := time.Duration(v.UptimeSeconds) * time.Second
-		fmt.Fprintf(cmd.OutOrStdout(), "Node %s is started\nlacewing %s is running (uptime %s, compatible with EMQ %s)\n", v.Node, v.Version, uptime, v.Compatible)
-		p := s.table(cmd, "no listeners are open", "LISTENER", "ADDRESS")
-		for _, l := range v.Listeners {
-			if err := p.row(l, l.Name, l.Address); err != nil {
-				return err
+		return s.show(cmd, st.Raw, err, func() error {
+			v := st.Value
+			uptime := time.Duration(v.UptimeSeconds) * time.Second
+			fmt.Fprintf(cmd.OutOrStdout(), "Node %s is started\nlacewing %s is running (uptime %s, compatible with EMQ %s)\n", v.Node, v.Version, uptime, v.Compatible)
+			p := s.table(cmd, "no listeners are open", "LISTENER", "ADDRESS")
+			for _, l := range v.Listeners {
+				if err := p.row(l, l.Name, l.Address); err != nil {
+					return err
+				}
 			}
-		}
-		return p.end()
+			return p.end()
+		})
 	})
 }
 
@@ -65,38 +61,30 @@ func (s *session) brokerCommand() *cobra.Command {
 
 func (s *session) brokers(cmd *cobra.Command) error {
 	rows, err := apiclient.Fetch[[]map[string]any](s.V3.ListBrokers(cmd.Context()))
-	if err != nil {
-		return err
-	}
-	if s.json {
-		return printJSON(cmd.OutOrStdout(), rows.Raw)
-	}
-	p := s.table(cmd, "no nodes", "NODE", "STATUS", "VERSION", "UPTIME", "TIME", "DESCRIPTION")
-	for _, r := range rows.Value {
-		if err := p.row(r, text(r["node"]), text(r["node_status"]), text(r["version"]), text(r["uptime"]), text(r["datetime"]), text(r["sysdescr"])); err != nil {
-			return err
+	return s.show(cmd, rows.Raw, err, func() error {
+		p := s.table(cmd, "no nodes", "NODE", "STATUS", "VERSION", "UPTIME", "TIME", "DESCRIPTION")
+		for _, r := range rows.Value {
+			if err := p.row(r, text(r["node"]), text(r["node_status"]), text(r["version"]), text(r["uptime"]), text(r["datetime"]), text(r["sysdescr"])); err != nil {
+				return err
+			}
 		}
-	}
-	return p.end()
+		return p.end()
+	})
 }
 
 // printNumbers returns a function that prints a response of named numbers, sorted by name.
 func (s *session) printNumbers(cmd *cobra.Command) func(*http.Response, error) error {
 	return func(resp *http.Response, err error) error {
 		m, err := apiclient.Fetch[map[string]json.Number](resp, err)
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), m.Raw)
-		}
-		p := s.table(cmd, "no metrics", "NAME", "VALUE")
-		for _, name := range slices.Sorted(maps.Keys(m.Value)) {
-			if err := p.row(nil, name, m.Value[name]); err != nil {
-				return err
+		return s.show(cmd, m.Raw, err, func() error {
+			p := s.table(cmd, "no metrics", "NAME", "VALUE")
+			for _, name := range slices.Sorted(maps.Keys(m.Value)) {
+				if err := p.row(nil, name, m.Value[name]); err != nil {
+					return err
+				}
 			}
-		}
-		return p.end()
+			return p.end()
+		})
 	}
 }
 

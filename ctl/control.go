@@ -220,29 +220,25 @@ func (s *session) vmCommand() *cobra.Command {
 			return s.vmParts(cmd, args[0])
 		}
 		a, err := apiclient.Fetch[nodeapi.VM](s.Control.Vm(cmd.Context()))
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), a.Raw)
-		}
-		m, sch := a.Value.Memory, a.Value.Scheduler
-		p := s.printer(cmd)
-		for _, r := range []struct {
-			name  string
-			value any
-		}{
-			{"memory/process", m.Process}, {"memory/used", m.Used}, {"memory/heap", m.Heap}, {"memory/stacks", m.Stacks},
-			{"memory/released", m.Released}, {"memory/total", m.Total}, {"memory/objects", m.Objects},
-			{"gc/collections", m.Collections}, {"gc/next", m.NextCollect}, {"gc/pauses", secondsToDuration(m.PauseSeconds)},
-			{"goroutines", sch.Goroutines}, {"threads", sch.Threads}, {"processors", sch.Processors},
-			{"latency/p50", secondsToDuration(sch.LatencyP50Seconds)}, {"latency/p99", secondsToDuration(sch.LatencyP99Seconds)},
-		} {
-			if err := p.row(nil, r.name, r.value); err != nil {
-				return err
+		return s.show(cmd, a.Raw, err, func() error {
+			m, sch := a.Value.Memory, a.Value.Scheduler
+			p := s.printer(cmd)
+			for _, r := range []struct {
+				name  string
+				value any
+			}{
+				{"memory/process", m.Process}, {"memory/used", m.Used}, {"memory/heap", m.Heap}, {"memory/stacks", m.Stacks},
+				{"memory/released", m.Released}, {"memory/total", m.Total}, {"memory/objects", m.Objects},
+				{"gc/collections", m.Collections}, {"gc/next", m.NextCollect}, {"gc/pauses", secondsToDuration(m.PauseSeconds)},
+				{"goroutines", sch.Goroutines}, {"threads", sch.Threads}, {"processors", sch.Processors},
+				{"latency/p50", secondsToDuration(sch.LatencyP50Seconds)}, {"latency/p99", secondsToDuration(sch.LatencyP99Seconds)},
+			} {
+				if err := p.row(nil, r.name, r.value); err != nil {
+					return err
+				}
 			}
-		}
-		return p.end()
+			return p.end()
+		})
 	})
 	c.AddCommand(profile, leaf("gc", "Run the garbage collector now", func(cmd *cobra.Command, _ []string) error {
 		a, err := apiclient.Fetch[nodeapi.Collected](s.Control.VmCollect(cmd.Context()))

@@ -27,13 +27,7 @@ func (s *session) explainCommand() *cobra.Command {
 			return errors.New("give the publisher with --from, the receiver with --to, or both")
 		}
 		a, err := apiclient.Fetch[api.Explanation](s.Lacewing.Explain(cmd.Context(), q))
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), a.Raw)
-		}
-		return s.showExplanation(cmd, a.Value)
+		return s.show(cmd, a.Raw, err, func() error { return s.showExplanation(cmd, a.Value) })
 	})
 	f := c.Flags()
 	f.StringVar(&from, "from", "", "client `ID` of the publisher")

@@ -32,13 +32,7 @@ func (s *session) historyCommand() *cobra.Command {
 			p.Figures = &names
 		}
 		a, err := apiclient.Fetch[api.History](s.Lacewing.GetHistory(cmd.Context(), &p))
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), a.Raw)
-		}
-		return s.showHistory(cmd, a.Value)
+		return s.show(cmd, a.Raw, err, func() error { return s.showHistory(cmd, a.Value) })
 	})
 	DurationVar(c.Flags(), &last, "last", "`DURATION` to show, such as 10m, 24h or 7d")
 	c.Flags().StringVar(&node, "node", "", "show only the node with this `NAME`")

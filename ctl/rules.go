@@ -77,36 +77,27 @@ func describeActions(actions []api.RuleAction) string {
 
 func (s *session) showRule(cmd *cobra.Command, args []string) error {
 	a, err := apiclient.Fetch[api.Rule](s.Lacewing.GetRule(cmd.Context(), args[0]))
-	if err != nil || s.json {
-		return cmp.Or(err, s.printRaw(cmd, a.Raw))
-	}
-	r, c := a.Value, a.Value.Counters
-	lines := [][2]any{
-		{"name", r.Name}, {"description", orDash(&r.Description)}, {"state", ruleState(r)}, {"problem", orDash(r.Problem)}, {"source", r.Source},
-		{"sql", strings.Join(strings.Split(strings.TrimSpace(r.Sql), "\n"), " ")}, {"dialect", r.Dialect}, {"actions", describeActions(r.Actions)},
-		{"matched", c.Matched}, {"passed", c.Passed}, {"failed", c.Failed}, {"rows", c.Rows}, {"refused", c.Refused},
-		{"actions succeeded", c.ActionsSucceeded}, {"actions failed", c.ActionsFailed},
-	}
-	if r.DeadLetters != nil && r.StringsAsJson != nil { // an older node has neither
-		lines = append(lines, [2]any{"dead letters", *r.DeadLetters}, [2]any{"strings as JSON", *r.StringsAsJson})
-	}
-	for _, w := range r.Warnings {
-		lines = append(lines, [2]any{"warning", w})
-	}
-	if r.Errors != nil {
-		for _, e := range *r.Errors {
-			lines = append(lines, [2]any{"error", fmt.Sprintf("%s on %s: %s", e.At.Local().Format(time.DateTime), e.Node, e.Error)}, [2]any{"  input", string(e.Input)})
+	return s.show(cmd, a.Raw, err, func() error {
+		r, c := a.Value, a.Value.Counters
+		lines := [][2]any{
+			{"name", r.Name}, {"description", orDash(&r.Description)}, {"state", ruleState(r)}, {"problem", orDash(r.Problem)}, {"source", r.Source},
+			{"sql", strings.Join(strings.Split(strings.TrimSpace(r.Sql), "\n"), " ")}, {"dialect", r.Dialect}, {"actions", describeActions(r.Actions)},
+			{"matched", c.Matched}, {"passed", c.Passed}, {"failed", c.Failed}, {"rows", c.Rows}, {"refused", c.Refused},
+			{"actions succeeded", c.ActionsSucceeded}, {"actions failed", c.ActionsFailed},
 		}
-	}
-	return s.printPairs(cmd, lines)
-}
-
-// printRaw prints a response as JSON. It prints nothing for a request that has failed.
-func (s *session) printRaw(cmd *cobra.Command, raw json.RawMessage) error {
-	if raw == nil {
-		return nil
-	}
-	return printJSON(cmd.OutOrStdout(), raw)
+		if r.DeadLetters != nil && r.StringsAsJson != nil { // an older node has neither
+			lines = append(lines, [2]any{"dead letters", *r.DeadLetters}, [2]any{"strings as JSON", *r.StringsAsJson})
+		}
+		for _, w := range r.Warnings {
+			lines = append(lines, [2]any{"warning", w})
+		}
+		if r.Errors != nil {
+			for _, e := range *r.Errors {
+				lines = append(lines, [2]any{"error", fmt.Sprintf("%s on %s: %s", e.At.Local().Format(time.DateTime), e.Node, e.Error)}, [2]any{"  input", string(e.Input)})
+			}
+		}
+		return s.printPairs(cmd, lines)
+	})
 }
 
 // printPairs prints names and values in two columns.
@@ -323,7 +314,7 @@ func (s *session) testRuleCommand() *cobra.Command {
 
 func (s *session) showTest(cmd *cobra.Command, a apiclient.Response[api.RuleTestResult]) (err error) {
 	if s.json {
-		err = s.printRaw(cmd, a.Raw)
+		err = printJSON(cmd.OutOrStdout(), a.Raw)
 	} else {
 		for _, row := range a.Value.Rows {
 			fmt.Fprintln(cmd.OutOrStdout(), clean(string(row)))
@@ -369,7 +360,7 @@ func (s *session) tryRuleCommand() *cobra.Command {
 		}
 		if s.json {
 			raw, _ := json.Marshal(result) // it was decoded from JSON
-			return s.printRaw(cmd, raw)
+			return printJSON(cmd.OutOrStdout(), raw)
 		}
 		return s.report(cmd, "inputs that matched the FROM clause: %d; nothing was sent", result.Matched)
 	})

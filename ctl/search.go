@@ -80,13 +80,7 @@ func (s *session) clientsSearch() *cobra.Command {
 func (s *session) clientsAbout() *cobra.Command {
 	return leaf("about <clientid>", "Show all details of a connected or offline client", func(cmd *cobra.Command, args []string) error {
 		a, err := apiclient.Fetch[map[string]any](s.Lacewing.GetClient(cmd.Context(), args[0]))
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), a.Raw)
-		}
-		return s.printFields(cmd, a.Value)
+		return s.show(cmd, a.Raw, err, func() error { return s.printFields(cmd, a.Value) })
 	})
 }
 
@@ -154,17 +148,13 @@ func (s *session) applyToClients(cmd *cobra.Command, m *clientSelection, args []
 		}
 	}
 	out, err := apiclient.Fetch[lacewing.ClientActionDone](s.Lacewing.ActOnClients(cmd.Context(), a))
-	if err != nil {
-		return err
-	}
-	if s.json {
-		return printJSON(cmd.OutOrStdout(), out.Raw)
-	}
-	result := done + " " + count(out.Value.Done, "client")
-	if out.Value.Failed > 0 {
-		return fmt.Errorf("%s; %d more no longer existed or could not be reached", result, out.Value.Failed)
-	}
-	return s.report(cmd, "%s", result)
+	return s.show(cmd, out.Raw, err, func() error {
+		result := done + " " + count(out.Value.Done, "client")
+		if out.Value.Failed > 0 {
+			return fmt.Errorf("%s; %d more no longer existed or could not be reached", result, out.Value.Failed)
+		}
+		return s.report(cmd, "%s", result)
+	})
 }
 
 // confirm asks the operator to type the number of matching clients. Without a terminal it fails, so that a script has

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -141,24 +140,23 @@ func (s *session) skipRow(cmd *cobra.Command, args []string) error {
 
 func (s *session) showSink(cmd *cobra.Command, args []string) error {
 	a, err := apiclient.Fetch[api.Sink](s.Lacewing.GetSink(cmd.Context(), args[0]))
-	if err != nil || s.json {
-		return cmp.Or(err, s.printRaw(cmd, a.Raw))
-	}
-	sink := a.Value
-	lines := [][2]any{
-		{"name", sink.Name}, {"type", sink.Type}, {"description", orDash(&sink.Description)}, {"source", sink.Source},
-		{"rules", orDash(new(strings.Join(sink.Rules, ", ")))},
-	}
-	for _, key := range slices.Sorted(maps.Keys(sink.Settings)) {
-		lines = append(lines, [2]any{key, sink.Settings[key]})
-	}
-	for _, w := range sink.Warnings {
-		lines = append(lines, [2]any{"warning", w})
-	}
-	for _, c := range sink.Nodes {
-		lines = append(lines, [2]any{c.Node, fmt.Sprintf("%s, %d queued, %d sent, last error: %s", connectorState(c.State), c.Queue, c.Sent, orDash(c.Error))})
-	}
-	return s.printPairs(cmd, lines)
+	return s.show(cmd, a.Raw, err, func() error {
+		sink := a.Value
+		lines := [][2]any{
+			{"name", sink.Name}, {"type", sink.Type}, {"description", orDash(&sink.Description)}, {"source", sink.Source},
+			{"rules", orDash(new(strings.Join(sink.Rules, ", ")))},
+		}
+		for _, key := range slices.Sorted(maps.Keys(sink.Settings)) {
+			lines = append(lines, [2]any{key, sink.Settings[key]})
+		}
+		for _, w := range sink.Warnings {
+			lines = append(lines, [2]any{"warning", w})
+		}
+		for _, c := range sink.Nodes {
+			lines = append(lines, [2]any{c.Node, fmt.Sprintf("%s, %d queued, %d sent, last error: %s", connectorState(c.State), c.Queue, c.Sent, orDash(c.Error))})
+		}
+		return s.printPairs(cmd, lines)
+	})
 }
 
 func (s *session) listSinkTypes(cmd *cobra.Command, _ []string) error {

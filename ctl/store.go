@@ -32,32 +32,28 @@ func (s *session) storeCommand() *cobra.Command {
 
 func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 	a, err := apiclient.Fetch[nodeapi.StoreStatus](s.Control.StoreStatus(cmd.Context()))
-	if err != nil {
+	return s.show(cmd, a.Raw, err, func() error {
+		v, w := a.Value, cmd.OutOrStdout()
+		fmt.Fprintf(w, "durability      %s: %s\n", v.Durability, v.Promise)
+		if v.Error != nil {
+			fmt.Fprintf(w, "write error     %s\n", *v.Error)
+		}
+		limit := "no limit"
+		if v.MaxBytes > 0 {
+			limit = formatSize(v.MaxBytes)
+		}
+		fmt.Fprintf(w, "on disk         %s in %d files (limit %s), about %s in use\n", formatSize(v.Bytes), v.Segments, limit, formatSize(v.LiveBytes))
+		fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, formatSize(v.CommittedBytes), formatSize(v.RewrittenBytes))
+		fmt.Fprintf(w, "batch size      p50 %.0f, p99 %.0f changes\n", v.GroupP50, v.GroupP99)
+		seconds := func(x float64) time.Duration { return time.Duration(x * float64(time.Second)).Round(time.Microsecond) }
+		fmt.Fprintf(w, "commit latency  p50 %s, p99 %s\n", seconds(v.CommitP50Seconds), seconds(v.CommitP99Seconds))
+		mean := time.Duration(0)
+		if v.Syncs > 0 {
+			mean = seconds(v.SyncSeconds / float64(v.Syncs))
+		}
+		_, err = fmt.Fprintf(w, "syncs           %d, %s on average; %d I/O errors\n", v.Syncs, mean, v.Faults)
 		return err
-	}
-	if s.json {
-		return printJSON(cmd.OutOrStdout(), a.Raw)
-	}
-	v, w := a.Value, cmd.OutOrStdout()
-	fmt.Fprintf(w, "durability      %s: %s\n", v.Durability, v.Promise)
-	if v.Error != nil {
-		fmt.Fprintf(w, "write error     %s\n", *v.Error)
-	}
-	limit := "no limit"
-	if v.MaxBytes > 0 {
-		limit = formatSize(v.MaxBytes)
-	}
-	fmt.Fprintf(w, "on disk         %s in %d files (limit %s), about %s in use\n", formatSize(v.Bytes), v.Segments, limit, formatSize(v.LiveBytes))
-	fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, formatSize(v.CommittedBytes), formatSize(v.RewrittenBytes))
-	fmt.Fprintf(w, "batch size      p50 %.0f, p99 %.0f changes\n", v.GroupP50, v.GroupP99)
-	seconds := func(x float64) time.Duration { return time.Duration(x * float64(time.Second)).Round(time.Microsecond) }
-	fmt.Fprintf(w, "commit latency  p50 %s, p99 %s\n", seconds(v.CommitP50Seconds), seconds(v.CommitP99Seconds))
-	mean := time.Duration(0)
-	if v.Syncs > 0 {
-		mean = seconds(v.SyncSeconds / float64(v.Syncs))
-	}
-	_, err = fmt.Fprintf(w, "syncs           %d, %s on average; %d I/O errors\n", v.Syncs, mean, v.Faults)
-	return err
+	})
 }
 
 // formatSize formats a number of bytes with a suitable unit.

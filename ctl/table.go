@@ -161,6 +161,18 @@ func isTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
+// show prints the result of a request: with --json the response itself, and otherwise with text. If the request has
+// failed, it only returns err.
+func (s *session) show(cmd *cobra.Command, raw json.RawMessage, err error, text func() error) error {
+	switch {
+	case err != nil:
+		return err
+	case s.json:
+		return printJSON(cmd.OutOrStdout(), raw)
+	}
+	return text()
+}
+
 // printJSON writes a response as indented JSON.
 func printJSON(out io.Writer, raw json.RawMessage) error {
 	var b bytes.Buffer

@@ -14,25 +14,21 @@ import (
 func (s *session) alertsCommand() *cobra.Command {
 	return withAliases(leaf("alerts", "List the cluster's current problems, most severe first", func(cmd *cobra.Command, _ []string) error {
 		a, err := apiclient.Fetch[lacewing.Troubles](s.Lacewing.ListTroubles(cmd.Context()))
-		if err != nil {
-			return err
-		}
-		if s.json {
-			return printJSON(cmd.OutOrStdout(), a.Raw)
-		}
-		if len(a.Value.Items) == 0 {
-			return s.report(cmd, "no alerts; clients: %d, messages per second: %.0f in, %.0f out", a.Value.Clients, a.Value.MessagesIn, a.Value.MessagesOut)
-		}
-		p := s.printer(cmd)
-		for _, t := range a.Value.Items {
-			if err := p.row(nil, t.Severity, t.Since.Local().Format(time.DateTime), alertSubject(&t)); err != nil {
-				return err
+		return s.show(cmd, a.Raw, err, func() error {
+			if len(a.Value.Items) == 0 {
+				return s.report(cmd, "no alerts; clients: %d, messages per second: %.0f in, %.0f out", a.Value.Clients, a.Value.MessagesIn, a.Value.MessagesOut)
 			}
-			if err := p.row(nil, "", "", t.Message); err != nil {
-				return err
+			p := s.printer(cmd)
+			for _, t := range a.Value.Items {
+				if err := p.row(nil, t.Severity, t.Since.Local().Format(time.DateTime), alertSubject(&t)); err != nil {
+					return err
+				}
+				if err := p.row(nil, "", "", t.Message); err != nil {
+					return err
+				}
 			}
-		}
-		return p.end()
+			return p.end()
+		})
 	}), "troubles")
 }
 

@@ -28,7 +28,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// PasswordVariable is the environment variable that supplies the password if Where.User has none.
+// PasswordVariable is the environment variable that supplies the password if Target.User has none.
 const PasswordVariable = "LACEWING_PASSWORD"
 
 // packageDataDir is the data directory of a node installed from a package. The systemd unit passes it as a flag, so it

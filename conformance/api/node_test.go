@@ -1,13 +1,13 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -34,28 +34,18 @@ type world struct {
 // start runs a node with these settings on top of those of a quiet one.
 func start(t testing.TB, settings map[string]string) *world {
 	t.Helper()
-	all := testkit.NodeSettings(map[string]string{
+	b := testnode.New(t, map[string]string{
 		"node.name":                       nodeName,
-		"node.data_dir":                   t.TempDir(),
 		"management.bootstrap_app.id":     appID,
 		"management.bootstrap_app.secret": appSecret,
 		"log.level":                       "error",
 	})
-	maps.Copy(all, settings)
-	n, err := node.Start(context.Background(), node.Options{Settings: all, Output: t.Output()})
-	if err != nil {
-		t.Fatalf("start node: %v", err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		defer cancel()
-		if err := n.Close(ctx); err != nil {
-			t.Errorf("close node: %v", err)
-		}
-	})
+	maps.Copy(b.Settings, settings)
+	testkit.Must(t, b.Start())
+	n := b.Node
 	w := &world{t: t, node: n}
 	v3 := openapi.V3Items
-	if all["management.v3_dialect"] == "code" {
+	if settings["management.v3_dialect"] == "code" {
 		v3 = openapi.V3Code
 	}
 	api, dashboard := "http://"+n.Addr("http management"), "http://"+n.Addr("http dashboard")

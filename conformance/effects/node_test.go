@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 const (
@@ -42,58 +42,44 @@ type world struct {
 
 // running is the node that runs now; a restart replaces it.
 type running struct {
-	*node.Node
+	*testnode.Broker
 	first changingRules // see world.rule
 }
 
 // quiet are the settings of a node that does nothing by itself.
-var quiet = testkit.NodeSettings(map[string]string{
+var quiet = map[string]string{
 	"node.name":                       nodeName,
 	"management.bootstrap_app.id":     appID,
 	"management.bootstrap_app.secret": appSecret,
 	"broker.sys_interval":             "0",
 	"broker.sys_heartbeat":            "0",
 	"log.level":                       "none",
-})
+}
 
 // start runs a node with these settings on top of the quiet ones.
 func start(t testing.TB, settings map[string]string) *world {
 	t.Helper()
-	w := &world{t: t, settings: maps.Clone(quiet), log: &testkit.Log{}, devices: new([]*device), node: &running{}}
-	maps.Copy(w.settings, settings)
-	if w.settings["node.data_dir"] == "" {
-		w.settings["node.data_dir"] = t.TempDir()
-	}
+	b := testnode.New(t, quiet)
+	maps.Copy(b.Settings, settings)
+	w := &world{t: t, settings: b.Settings, log: &testkit.Log{}, devices: new([]*device), node: &running{Broker: b}}
+	// Unlike the node's own output, a Logger is not buffered, so a line is in w.log before the client sees its cause.
+	b.Logger = slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	w.run()
-	t.Cleanup(w.stop)
 	return w
 }
 
 func (w *world) run() {
 	w.t.Helper()
-	// Unlike Output, a Logger is not buffered, so a line is in w.log before the client sees its cause.
-	log := slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	n, err := node.Start(context.Background(), node.Options{Settings: w.settings, Logger: log})
-	if err != nil {
+	if err := w.node.Start(); err != nil {
 		w.t.Fatalf("start node: %v\n%s", err, w.log)
 	}
-	w.node.Node = n
-	n.Engine().AddAuthorizer("test", 0, &w.node.first)
-}
-
-func (w *world) stop() {
-	w.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	if err := w.node.Close(ctx); err != nil {
-		w.t.Errorf("close node: %v", err)
-	}
+	w.node.Engine().AddAuthorizer("test", 0, &w.node.first)
 }
 
 // restart stops the node and runs it again on the same data.
 func (w *world) restart() {
 	w.t.Helper()
-	w.stop()
+	w.node.Stop()
 	w.run()
 }
 

@@ -4,6 +4,8 @@ package testnode
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -26,19 +28,26 @@ type Broker struct {
 	t        testing.TB
 	Settings map[string]string
 	API      *apiclient.Node
+	Logger   *slog.Logger // if nil, the node logs to the test's output
 	checkAPI func(http.Handler) http.Handler
 }
 
-// Prepare creates a broker with the given settings (key=value), and does not start it.
-func Prepare(t testing.TB, settings ...string) *Broker {
-	b := &Broker{t: t, checkAPI: openapitest.Middleware(t), Settings: testkit.NodeSettings(map[string]string{
-		"node.data_dir":                t.TempDir(),
-		"cluster.listen":               "off",
-		"history.enabled":              "false",
-		"zone.external.max_mqueue_len": "0", "zone.external.max_inflight": "1000",
-	})}
-	b.Set(settings...)
+// New creates a broker with the default configuration, free ports and the given settings. It does not start the broker.
+func New(t testing.TB, settings map[string]string) *Broker {
+	b := &Broker{t: t, Settings: testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()})}
+	maps.Copy(b.Settings, settings)
 	t.Cleanup(b.Stop)
+	return b
+}
+
+// Prepare is like New, for a standalone broker with unlimited queues whose API responses are validated. Its settings have
+// the form key=value.
+func Prepare(t testing.TB, settings ...string) *Broker {
+	b := New(t, map[string]string{
+		"cluster.listen": "off", "history.enabled": "false", "zone.external.max_mqueue_len": "0", "zone.external.max_inflight": "1000",
+	})
+	b.checkAPI = openapitest.Middleware(t)
+	b.Set(settings...)
 	return b
 }
 
@@ -60,7 +69,7 @@ func Start(t testing.TB, settings ...string) *Broker {
 
 // Start starts the node with its existing data directory.
 func (b *Broker) Start() (err error) {
-	if b.Node, err = node.Start(b.t.Context(), node.Options{Settings: b.Settings, Output: b.t.Output(), WrapHTTP: b.checkAPI}); err == nil {
+	if b.Node, err = node.Start(b.t.Context(), node.Options{Settings: b.Settings, Logger: b.Logger, Output: b.t.Output(), WrapHTTP: b.checkAPI}); err == nil {
 		b.API, err = apiclient.Target{DataDir: b.Settings["node.data_dir"]}.Connect()
 	}
 	return err

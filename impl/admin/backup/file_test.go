@@ -1,0 +1,38 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+func TestVerify(t *testing.T) {
+	archive := func(notes ...string) []byte {
+		var file bytes.Buffer
+		w := store.NewArchiveWriter(&file)
+		for _, name := range notes {
+			_, err := noteWriter{w, name}.Write([]byte(`{"release":"1.0"}`))
+			testkit.Must(t, err)
+		}
+		testkit.Must(t, w.Close())
+		return file.Bytes()
+	}
+	whole := archive(noteManifest, "of a newer release", noteMetadata)
+	var metadata bytes.Buffer
+	if sum, err := Verify(bytes.NewReader(whole), &metadata); err != nil || sum.Release != "1.0" || metadata.String() != `{"release":"1.0"}` {
+		t.Errorf("got %+v, %v and the metadata %q", sum, err, &metadata)
+	}
+	invalid := [][]byte{archive(noteMetadata), archive(noteManifest)}
+	for n := range whole {
+		invalid = append(invalid, whole[:n])
+	}
+	for _, file := range invalid {
+		if _, err := Verify(bytes.NewReader(file), io.Discard); !errors.Is(err, store.ErrArchive) {
+			t.Errorf("%q: got %v, want ErrArchive", file, err)
+		}
+	}
+}

@@ -42,6 +42,26 @@ func (c *Config) HotV3(active func(plugin string) bool) []Row {
 	return out
 }
 
+// pluginRowsV2 has the keys of plugins that the v2 API lists, by key. A row without a Key has the key's own name.
+var pluginRowsV2 = map[string]V2{
+	"auth.ldap.servers":              {App: "emq_auth_ldap", Datatype: "string"},
+	"auth.ldap.port":                 {App: "emq_auth_ldap", Datatype: "integer"},
+	"auth.ldap.bind_dn":              {App: "emq_auth_ldap", Datatype: "string"},
+	"auth.ldap.bind_password":        {App: "emq_auth_ldap", Datatype: "string"},
+	"auth.ldap.timeout":              {App: "emq_auth_ldap", Datatype: "integer", Unit: time.Second},
+	"auth.ldap.auth_dn":              {App: "emq_auth_ldap", Datatype: "string"},
+	"auth.ldap.password_hash":        {App: "emq_auth_ldap", Datatype: "string"},
+	"auth.redis.server":              {App: "emq_auth_redis", Datatype: "string"},
+	"auth.redis.pool":                {App: "emq_auth_redis", Datatype: "integer"},
+	"auth.redis.database":            {App: "emq_auth_redis", Datatype: "integer"},
+	"auth.redis.password":            {App: "emq_auth_redis", Datatype: "string"},
+	"auth.redis.password_hash":       {App: "emq_auth_redis", Datatype: "string"},
+	"recon.gc_interval":              {App: "emq_recon", Datatype: "integer", Unit: time.Second},
+	"retainer.max_retained_messages": {App: "emq_retainer", Key: "retainer.max_message_num", Datatype: "integer"},
+	"retainer.max_payload_size":      {App: "emq_retainer", Datatype: "bytesize"},
+	"retainer.expiry_interval":       {App: "emq_retainer", Datatype: "integer, duration"},
+}
+
 // HotV2 is like [Config.HotV3], for the v2 API.
 func (c *Config) HotV2(active func(plugin string) bool) []Row {
 	var out []Row

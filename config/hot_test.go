@@ -15,12 +15,9 @@ import (
 // pluginKeys stand for those of a plugin.
 var pluginKeys = []config.Key{
 	{Name: "retainer.storage_type", Type: config.Enum, Enum: []string{"ram"}, Default: "ram", Plugin: "retainer", Doc: "d"},
-	{Name: "retainer.max_retained_messages", Type: config.Integer, Default: "0", Hot: true, App: "emqx_retainer", Plugin: "retainer", Doc: "d",
-		V2: []config.V2{{App: "emq_retainer", Key: "retainer.max_message_num", Datatype: "integer"}}},
-	{Name: "retainer.max_payload_size", Type: config.Bytesize, Default: "1MB", Hot: true, App: "emqx_retainer", Plugin: "retainer", Doc: "d",
-		V2: []config.V2{{App: "emq_retainer", Key: "retainer.max_payload_size", Datatype: "bytesize"}}},
-	{Name: "retainer.expiry_interval", Type: config.Duration, Default: "0", Hot: true, App: "emqx_retainer", Datatype: "integer, duration", Plugin: "retainer", Doc: "d",
-		V2: []config.V2{{App: "emq_retainer", Key: "retainer.expiry_interval", Datatype: "integer, duration"}}},
+	{Name: "retainer.max_retained_messages", Type: config.Integer, Default: "0", Hot: true, App: "emqx_retainer", Plugin: "retainer", Doc: "d"},
+	{Name: "retainer.max_payload_size", Type: config.Bytesize, Default: "1MB", Hot: true, App: "emqx_retainer", Plugin: "retainer", Doc: "d"},
+	{Name: "retainer.expiry_interval", Type: config.Duration, Default: "0", Hot: true, App: "emqx_retainer", Datatype: "integer, duration", Plugin: "retainer", Doc: "d"},
 	{Name: "auth.client.$N.clientid", Type: config.String, Plugin: "auth_clientid", Doc: "d"},
 	{Name: "auth.client.$N.password", Type: config.SecretT, Plugin: "auth_clientid", Doc: "d"},
 	{Name: "auth.client.password_hash", Type: config.Enum, Enum: []string{"plain", "sha256"}, Default: "sha256", Plugin: "auth_clientid", Doc: "d"},

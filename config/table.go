@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -50,6 +51,10 @@ func NewTable(groups ...[]Key) (*Table, error) {
 		for i := range group {
 			k := group[i]
 			k.levels, k.wild = strings.Split(k.Name, "."), wildLevel(k.Name)
+			if row, listed := pluginRowsV2[k.Name]; listed {
+				row.Key = cmp.Or(row.Key, k.Name)
+				k.V2 = []V2{row}
+			}
 			t.keys = append(t.keys, &k)
 		}
 	}

@@ -85,17 +85,16 @@ func (n *Node) pluginDescriptors() []plugins.Descriptor {
 		reloader.Descriptor(n.watchedFiles, n.data.path),
 		statsd.Descriptor(n.pushedMetrics),
 		{
-			Name:    "management",
-			V3:      plugins.Listing{Version: "3.0", Description: "EMQ X Management API and CLI"},
-			Default: true,
-			New:     func() plugins.Plugin { return n.listeners.HTTPPlugin("management", n.httpHandler(impl.API)) },
+			Name:        "management",
+			Description: "EMQ X Management API and CLI",
+			Default:     true,
+			New:         func() plugins.Plugin { return n.listeners.HTTPPlugin("management", n.httpHandler(impl.API)) },
 		},
 		{
-			Name:    "dashboard",
-			V2:      plugins.Listing{Version: "2.3", Description: "EMQ Web Dashboard"},
-			V3:      plugins.Listing{Version: "3.0", Description: "EMQ X Web Dashboard"},
-			Default: true,
-			New:     func() plugins.Plugin { return n.listeners.HTTPPlugin("dashboard", n.httpHandler(impl.Dashboard)) },
+			Name:        "dashboard",
+			Description: "EMQ X Web Dashboard",
+			Default:     true,
+			New:         func() plugins.Plugin { return n.listeners.HTTPPlugin("dashboard", n.httpHandler(impl.Dashboard)) },
 		},
 	})
 }

@@ -74,10 +74,10 @@ func (n *Node) engineMetrics() (out []impl.Metric) {
 // pluginMetrics reports whether plugins can reach what they depend on.
 func (n *Node) pluginMetrics() (out []impl.Metric) {
 	for _, p := range n.plugins.List() {
-		if p.Health || len(p.Away) > 0 {
+		if p.Health || len(p.Outages) > 0 {
 			out = append(out, impl.Metric{
 				Name: "lacewing_plugin_away", Help: "Servers and other dependencies of the plugin that are unavailable. A plugin that failed to start counts as one.",
-				Labels: map[string]string{"plugin": p.Name}, Value: float64(len(p.Away)),
+				Labels: map[string]string{"plugin": p.Name}, Value: float64(len(p.Outages)),
 			})
 		}
 	}

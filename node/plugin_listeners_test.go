@@ -132,10 +132,9 @@ func startGateways(t *testing.T, load bool, settings map[string]string) (*node.N
 }
 
 func gateways(load bool) []plugins.Descriptor {
-	listed := plugins.Listing{Version: "3.0", Description: "a gateway"}
 	return []plugins.Descriptor{
-		{Name: "stomp", V3: listed, Default: load, Keys: lineKeys.Keys(), New: func() plugins.Plugin { return lineGateway{} }},
-		{Name: "sn", V3: listed, Default: load, Keys: gramKeys.Keys(), New: func() plugins.Plugin { return new(gramGateway) }},
+		{Name: "stomp", Default: load, Keys: lineKeys.Keys(), New: func() plugins.Plugin { return lineGateway{} }},
+		{Name: "sn", Default: load, Keys: gramKeys.Keys(), New: func() plugins.Plugin { return new(gramGateway) }},
 	}
 }
 

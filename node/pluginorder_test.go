@@ -27,7 +27,7 @@ func TestPluginsOfACluster(t *testing.T) {
 	away := func(n *node.Node) int {
 		for _, p := range n.Plugins().List() {
 			if p.Name == "auth_username" && p.Active {
-				return len(p.Away)
+				return len(p.Outages)
 			}
 		}
 		t.Fatal("auth_username is not active")

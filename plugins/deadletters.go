@@ -15,7 +15,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
 
 // A dead letter is a message in a second outbox of its connector, so it is persisted, replicated, adopted and backed up
@@ -148,7 +147,7 @@ func (s *Set) DeadLetters(kind, name, after string, limit int) (page DeadLetterP
 	}
 	dead.Scan(func(x engine.OutboxEntry, _ bool) bool {
 		if wanted[x.Seq] {
-			page.Items = append(page.Items, describeDeadLetter(kind, x))
+			page.Items = append(page.Items, s.describeDeadLetter(kind, x))
 		}
 		return len(page.Items) < len(wanted)
 	})
@@ -162,17 +161,11 @@ func (s *Set) DeadLetters(kind, name, after string, limit int) (page DeadLetterP
 	return page, nil
 }
 
-func describeDeadLetter(kind string, x engine.OutboxEntry) DeadLetter {
+func (s *Set) describeDeadLetter(kind string, x engine.OutboxEntry) DeadLetter {
 	h, m := openDeadLetter(x)
-	if kind == KindSink || kind == KindRule {
-		row, err := rulesql.ParseStored(m.Payload)
-		if kind == KindRule { // the row has the fields of the input
-			m.Topic, m.From = row.Member("topic").Str(), row.Member("clientid").Str()+row.Member("client_id").Str()
-		}
-		if kind == KindRule && row.Has("payload") {
-			m.Payload = []byte(row.Member("payload").Str())
-		} else if err == nil {
-			m.Payload = row.AppendJSON(nil)
+	for _, e := range s.entries {
+		if e.FormatDeadLetter != nil {
+			e.FormatDeadLetter(kind, &m)
 		}
 	}
 	d := DeadLetter{

@@ -17,11 +17,11 @@ import (
 type Health interface {
 	// Health returns the current problems, if any. It is called about once per second, never concurrently, and must not
 	// block.
-	Health() []Away
+	Health() []Outage
 }
 
-// Away is a problem with a dependency of a plugin.
-type Away struct {
+// Outage is a problem with a dependency of a plugin.
+type Outage struct {
 	// What names the dependency, such as "MySQL server 10.0.0.1:3306". It identifies the problem and is part of the
 	// alarm ID, so it must not change.
 	What string
@@ -35,7 +35,7 @@ type Away struct {
 }
 
 // Title describes the problem in a few words.
-func (a Away) Title() string {
+func (a Outage) Title() string {
 	switch {
 	case a.Message != "":
 		return a.Message
@@ -55,8 +55,8 @@ type healthWatch struct {
 	ended  chan struct{}
 
 	mu      sync.Mutex
-	away    []Away // the problems at the last poll; guarded by mu
-	stopped bool   // guarded by mu
+	outages []Outage // the problems at the last poll; guarded by mu
+	stopped bool     // guarded by mu
 }
 
 // watchHealth polls h until stop is called. Each plugin has its own goroutine, so one that blocks delays no other.
@@ -78,51 +78,51 @@ func (s *Set) watchHealth(e *entry, h Health) *healthWatch {
 }
 
 // update raises an alarm for each new problem and clears the alarms of those that have ended.
-func (w *healthWatch) update(reported []Away, now time.Time) {
-	away := slices.Clone(reported)
-	for i := range away {
-		away[i].Why = w.set.sanitize(away[i].Why)
+func (w *healthWatch) update(reported []Outage, now time.Time) {
+	outages := slices.Clone(reported)
+	for i := range outages {
+		outages[i].Why = w.set.sanitize(outages[i].Why)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stopped {
 		return
 	}
-	for i, a := range away {
-		before := slices.IndexFunc(w.away, func(o Away) bool { return o.What == a.What })
+	for i, a := range outages {
+		before := slices.IndexFunc(w.outages, func(o Outage) bool { return o.What == a.What })
 		if a.Since.IsZero() {
-			if away[i].Since = now; before >= 0 {
-				away[i].Since = w.away[before].Since
+			if outages[i].Since = now; before >= 0 {
+				outages[i].Since = w.outages[before].Since
 			}
 		}
 		if before < 0 {
 			w.set.opt.Say.Error("plugin problem detected", "plugin", w.plugin, "problem", a.Title(), "err", a.Why)
 			w.set.raiseAlarm(engine.Alarm{
-				ID: w.alarmID(a), Severity: "error", Title: a.Title(), Summary: "plugin " + w.plugin + ": " + a.Why.Error(), RaisedAt: away[i].Since,
+				ID: w.alarmID(a), Severity: "error", Title: a.Title(), Summary: "plugin " + w.plugin + ": " + a.Why.Error(), RaisedAt: outages[i].Since,
 			})
 		}
 	}
-	for _, a := range w.away {
-		if !slices.ContainsFunc(away, func(o Away) bool { return o.What == a.What }) {
+	for _, a := range w.outages {
+		if !slices.ContainsFunc(outages, func(o Outage) bool { return o.What == a.What }) {
 			w.set.clearAlarm(w.alarmID(a))
 			w.set.opt.Say.Info("plugin problem resolved", "plugin", w.plugin, "problem", a.Title(), "after", now.Sub(a.Since).Round(time.Second))
 		}
 	}
-	w.away = away
+	w.outages = outages
 }
 
-func (w *healthWatch) alarmID(a Away) string {
+func (w *healthWatch) alarmID(a Outage) string {
 	return "plugin_away." + w.plugin + "." + strings.ReplaceAll(a.What, " ", "_")
 }
 
 // list returns the problems of the last poll. w may be nil.
-func (w *healthWatch) list() []Away {
+func (w *healthWatch) list() []Outage {
 	if w == nil {
 		return nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.away)
+	return slices.Clone(w.outages)
 }
 
 // stop ends the polling and clears the alarms. w may be nil.
@@ -133,10 +133,10 @@ func (w *healthWatch) stop() {
 	close(w.ended)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, a := range w.away {
+	for _, a := range w.outages {
 		w.set.clearAlarm(w.alarmID(a))
 	}
-	w.away, w.stopped = nil, true
+	w.outages, w.stopped = nil, true
 }
 
 // raiseAlarm raises an alarm that the caller has already logged.

@@ -20,11 +20,11 @@ import (
 type needy struct {
 	idle
 	mu   sync.Mutex
-	away []Away
+	away []Outage
 	hang chan struct{} // not nil: Health does not return until it is closed
 }
 
-func (n *needy) Health() []Away {
+func (n *needy) Health() []Outage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.hang != nil {
@@ -33,7 +33,7 @@ func (n *needy) Health() []Away {
 	return n.away
 }
 
-func (n *needy) set(away ...Away) {
+func (n *needy) set(away ...Outage) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.away = away
@@ -96,13 +96,13 @@ func TestHealth(t *testing.T) {
 			time.Sleep(healthInterval + time.Millisecond)
 			synctest.Wait()
 			row, raised, text := s.List()[0], s.opt.Engine.Alarms().List(), log.take()
-			if !row.Active || !row.Health || len(row.Away) != away || len(raised) != alarms || strings.Count(text, "\n") != logged {
-				t.Errorf("%s: got %d away, %d alarms and the lines %q, want %d, %d, %d", when, len(row.Away), len(raised), text, away, alarms, logged)
+			if !row.Active || !row.Health || len(row.Outages) != away || len(raised) != alarms || strings.Count(text, "\n") != logged {
+				t.Errorf("%s: got %d away, %d alarms and the lines %q, want %d, %d, %d", when, len(row.Outages), len(raised), text, away, alarms, logged)
 			}
 			return fmt.Sprint(row, raised, text)
 		}
 		seen("all is well", 0, 0, 0)
-		gone := Away{What: "MySQL server 10.0.0.1:3306", Why: errors.New("dial\nmysql://ann:own@10.0.0.1/?p=q with pa ss, pa+ss: refused")}
+		gone := Outage{What: "MySQL server 10.0.0.1:3306", Why: errors.New("dial\nmysql://ann:own@10.0.0.1/?p=q with pa ss, pa+ss: refused")}
 		p.set(gone)
 		begin := time.Now()
 		all := seen("it goes", 1, 1, 1)
@@ -115,24 +115,24 @@ func TestHealth(t *testing.T) {
 			t.Errorf("the reason is not shown: %s", all)
 		}
 		seen("it stays away", 1, 1, 0)
-		if since := s.List()[0].Away[0].Since; since.Sub(begin) > healthInterval {
+		if since := s.List()[0].Outages[0].Since; since.Sub(begin) > healthInterval {
 			t.Errorf("it is away since %v, want %v", since, begin)
 		}
-		p.set(gone, Away{What: "another", Since: begin})
+		p.set(gone, Outage{What: "another", Since: begin})
 		seen("another goes", 2, 2, 1)
-		p.set(Away{What: "another"})
+		p.set(Outage{What: "another"})
 		seen("the first is back", 1, 1, 1)
 		p.set()
 		seen("both are back", 0, 0, 1)
-		p.set(Away{What: "a key", Missing: true})
+		p.set(Outage{What: "a key", Missing: true})
 		if all := seen("a key is missing", 1, 1, 1); strings.Count(all, "a key is missing") != 2 {
 			t.Errorf("alarm and log do not both say what is the matter: %s", all)
 		}
 		p.set(gone)
 		seen("it goes again", 1, 1, 2)
 		wantError(t, s.Unload(t.Context(), "auth_mysql"), nil)
-		if raised := s.opt.Engine.Alarms().List(); len(raised) > 0 || len(s.List()[0].Away) > 0 {
-			t.Errorf("unloaded: got alarms %v and %v, want none", raised, s.List()[0].Away)
+		if raised := s.opt.Engine.Alarms().List(); len(raised) > 0 || len(s.List()[0].Outages) > 0 {
+			t.Errorf("unloaded: got alarms %v and %v, want none", raised, s.List()[0].Outages)
 		}
 	})
 }

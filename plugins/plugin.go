@@ -78,37 +78,32 @@ type Env struct {
 	Active func(plugin string) bool
 }
 
-// Listing is how one version of the EMQ API shows a plugin. If Version is empty, that API does not list the plugin.
-type Listing struct {
-	Version     string
-	Description string
-}
-
-// Listed reports whether the API lists the plugin.
-func (l Listing) Listed() bool { return l.Version != "" }
-
 // Descriptor describes a plugin of this build.
 type Descriptor struct {
-	Name    string       // without prefix: "auth_clientid"
-	V2      Listing      // as EMQ 2.3 shows it
-	V3      Listing      // as EMQ X 3.0 shows it
+	Name        string // without prefix: "auth_clientid"
+	Description string // one line for plugin lists
+	// Version makes REST API v3 list a plugin that EMQ does not have.
+	Version string
 	Default bool         // active unless it was unloaded or plugins.loaded omits it
 	Keys    []config.Key // the plugin's configuration keys
 	New     func() Plugin
+	// FormatDeadLetter, if set, makes the plugin's dead letters readable for an operator. It gets a copy of a dead letter of
+	// any kind of connector, and must work while the plugin is not running.
+	FormatDeadLetter func(kind string, m *engine.Message)
 	// Essential plugins are active whatever plugins.loaded and their recorded state say.
 	Essential bool
 }
 
 // Status is one row of a plugin list.
 type Status struct {
-	Name   string // without prefix
-	V2, V3 Listing
-	Active bool
+	Name                 string // without prefix
+	Description, Version string
+	Active               bool
 	// AuthOrder is the plugin's position in the authentication chain, starting at 1. It is 0 for a plugin outside the
 	// chain.
 	AuthOrder int
-	Health    bool   // the plugin is running and implements Health
-	Away      []Away // its current problems
+	Health    bool     // the plugin is running and implements Health
+	Outages   []Outage // its current problems
 }
 
 // documented holds the plugins that EMQ 2.3 or 3.0 documents. It distinguishes ErrNotInstalled from ErrUnknown.

@@ -72,7 +72,7 @@ type entry struct {
 	now atomic.Pointer[state] // nil if the plugin is inactive; written under Set.lifecycle
 
 	standIn *standIn // nil unless the plugin is restarting or has failed; guarded by Set.lifecycle
-	failed  atomic.Pointer[Away]
+	failed  atomic.Pointer[Outage]
 	sockets Sockets // the listeners of the latest instance; guarded by Set.lifecycle
 }
 
@@ -209,14 +209,14 @@ func (s *Set) List() []Status {
 	}
 	rows := make([]Status, 0, len(s.order))
 	for _, e := range s.entries {
-		row := Status{Name: e.Name, V2: e.V2, V3: e.V3}
+		row := Status{Name: e.Name, Description: e.Description, Version: e.Version}
 		now, failed := e.now.Load(), e.failed.Load()
 		switch {
 		case failed != nil:
-			row.Away = []Away{*failed}
+			row.Outages = []Outage{*failed}
 		case now != nil:
 			row.Active, row.AuthOrder = true, slices.Index(asked, e.Name)+1
-			row.Health, row.Away = now.health != nil, now.health.list()
+			row.Health, row.Outages = now.health != nil, now.health.list()
 		}
 		rows = append(rows, row)
 	}

@@ -70,14 +70,14 @@ func (s *Set) markFailed(e *entry, err error) {
 	if e.now.Load() == nil {
 		e.now.Store(&state{config: s.opt.States.Config()})
 	}
-	away := Away{What: "plugin " + e.Name, Message: "plugin " + e.Name + " failed to start", Since: time.Now(), Why: s.sanitize(err)}
+	outage := Outage{What: "plugin " + e.Name, Message: "plugin " + e.Name + " failed to start", Since: time.Now(), Why: s.sanitize(err)}
 	if before := e.failed.Load(); before != nil {
-		away.Since = before.Since
-		e.failed.Store(&away)
+		outage.Since = before.Since
+		e.failed.Store(&outage)
 		return
 	}
-	e.failed.Store(&away)
-	summary := away.Why.Error()
+	e.failed.Store(&outage)
+	summary := outage.Why.Error()
 	if s.installStandIn(e); e.standIn != nil {
 		close(e.standIn.gaveUp)
 		summary = "clients that this plugin would check are rejected: " + summary

@@ -43,7 +43,7 @@ func TestStandIn(t *testing.T) {
 	fail = errors.New("broken")
 	wantError(t, s.Reload(ctx, "auth_mysql"), fail)
 	want("it did not come back", packet.ServerUnavailable, 1)
-	if row := s.List()[0]; row.Active || len(row.Away) != 1 {
+	if row := s.List()[0]; row.Active || len(row.Outages) != 1 {
 		t.Errorf("got %+v, want it not active, and why", row)
 	}
 	wantError(t, s.Load(ctx, "auth_mysql"), fail)

@@ -40,7 +40,7 @@ func HashPassword(password string) (Hash, error) {
 // CheckPassword reports whether hash is the hash of password.
 func CheckPassword(hash Hash, password string) bool {
 	if hash.IsForeign() {
-		return hash.foreign().check(password)
+		return hash.foreign().Check(password)
 	}
 	return bcrypt.CompareHashAndPassword([]byte(hash), digest(password)) == nil
 }

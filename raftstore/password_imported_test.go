@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
 
 const argonOfSecret = "$argon2id$v=19$m=1024,t=2,p=1$c29tZXNhbHQ$L+Zv6RUcZHNM8MRv8NxKmDbA+W2z7wbsR1KkBvCYVuU"
@@ -66,7 +68,7 @@ func TestForeignBounds(t *testing.T) {
 		{Algo: "bcrypt", Sum: []byte("$2a$31$" + strings.Repeat("a", 53))},
 		argon("m=1024", "m=4000000"), argon("t=2", "t=0"), argon("t=2", "t=9999999"), argon("p=1", "p=0"),
 	} {
-		if _, err := f.Hash(); !errors.Is(err, ErrInvalid) || f.check("secret") {
+		if _, err := f.Hash(); !errors.Is(err, ErrInvalid) || password.Hash(f).Check("secret") {
 			t.Errorf("%s %q: got %v, want %v", f.Algo, f.Sum, err, ErrInvalid)
 		}
 	}

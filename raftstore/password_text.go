@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
 
 // textPrefix starts the text form of a native credential:
@@ -52,7 +54,7 @@ func ParseCredential(kind, id, text string) (Credential, error) {
 			return c, nil
 		}
 	case Hash(text).IsForeign():
-		f = Hash(text).foreign()
+		f = Foreign(Hash(text).foreign())
 	case strings.HasPrefix(text, "$2") && len(text) == bcryptLength:
 		f = Foreign{Algo: "bcrypt", Sum: []byte(text)}
 	case strings.HasPrefix(text, "$argon2id$"):
@@ -63,7 +65,7 @@ func ParseCredential(kind, id, text string) (Credential, error) {
 		f = Foreign{Algo: "pbkdf2-sha512", Salt: fromBase64(parts[3]), Sum: fromBase64(parts[4])}
 		f.Iterations, _ = strconv.Atoi(parts[2]) // 0 is invalid
 	}
-	if c, err := ForeignCredential(kind, id, f); err == nil && f.valid() && (len(f.Salt) > 0 || !strings.HasPrefix(text, "$6$") && !strings.HasPrefix(text, "$7$")) {
+	if c, err := ForeignCredential(kind, id, f); err == nil && password.Hash(f).Valid() && (len(f.Salt) > 0 || !strings.HasPrefix(text, "$6$") && !strings.HasPrefix(text, "$7$")) {
 		return c, nil
 	}
 	return Credential{}, invalid("the password hash is malformed, too expensive to check, or of an unsupported type")
@@ -95,10 +97,10 @@ func parseNative(fields []string) (c Credential, ok bool) {
 	if len(fields) == 6 {
 		s := &Scram{StoredKey: decode(fields[4]), ServerKey: decode(fields[5])}
 		s.Iterations, _ = strconv.Atoi(fields[3]) // 0 is invalid
-		ok = ok && s.Iterations >= ScramIterations && s.Iterations <= maxIterations && len(s.StoredKey) == sha256.Size && len(s.ServerKey) == sha256.Size
+		ok = ok && s.Iterations >= ScramIterations && s.Iterations <= password.MaxIterations && len(s.StoredKey) == sha256.Size && len(s.ServerKey) == sha256.Size
 		c.Scram = s
 	}
-	ok = ok && len(c.Salt) > 0 && len(c.Salt) <= maxSum
+	ok = ok && len(c.Salt) > 0 && len(c.Salt) <= password.MaxSum
 	if c.Algo == algoScram {
 		return c, ok && c.Scram != nil && string(c.Hash) == hex.EncodeToString(c.Scram.StoredKey)
 	}

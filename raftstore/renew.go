@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/hex"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
 
 // Values of Credential.Algo that only imported credentials have.
@@ -28,7 +30,7 @@ func ForeignCredential(kind, id string, f Foreign) (Credential, error) {
 
 func (c Credential) checkImported(password string) bool {
 	if c.Scram == nil {
-		return c.Hash.foreign().check(password)
+		return c.Hash.foreign().Check(password)
 	}
 	s, err := newScram(password, c.Salt, c.Scram.Iterations)
 	return err == nil && equalSums(s.StoredKey, c.Scram.StoredKey)
@@ -36,27 +38,22 @@ func (c Credential) checkImported(password string) bool {
 
 // Costly reports whether Check is more expensive than a single digest.
 func (c Credential) Costly() bool {
-	return c.Algo == algoScram || c.Algo == algoForeign && !c.Hash.foreign().isDigest()
+	return c.Algo == algoScram || c.Algo == algoForeign && !c.Hash.foreign().IsDigest()
 }
 
 // Renewable reports whether the hash is imported and can be replaced with a native one that is at least as strong.
 func (c Credential) Renewable() bool {
-	return c.Algo == algoForeign && c.Hash.foreign().atMost(maxIterations/roundsPerSHA512)
+	return c.Algo == algoForeign && c.Hash.foreign().AtMost(password.MaxIterations/roundsPerSHA512)
 }
 
 // Renewable reports whether the hash is imported and can be replaced with a native one that is at least as strong.
-func (u User) Renewable() bool { return u.Hash.foreign().atMost(roundsOfBcrypt) }
-
-// atMost reports whether f is no stronger than the given number of PBKDF2 rounds.
-func (f Foreign) atMost(rounds int) bool {
-	return f.isDigest() || f.pbkdf2Digest() != nil && f.Iterations <= rounds
-}
+func (u User) Renewable() bool { return u.Hash.foreign().AtMost(roundsOfBcrypt) }
 
 // RenewCredential replaces a renewable credential with a native hash of its password. Error: [ErrNotFound] if the
 // credential has changed in the meantime.
 func (s *Store) RenewCredential(ctx context.Context, old Credential, password string) error {
 	f, rounds := old.Hash.foreign(), ScramIterations
-	if !f.isDigest() {
+	if !f.IsDigest() {
 		rounds = max(rounds, roundsPerSHA512*f.Iterations)
 	}
 	scram, err := newScram(password, old.Salt, rounds)
@@ -64,7 +61,7 @@ func (s *Store) RenewCredential(ctx context.Context, old Credential, password st
 		return err
 	}
 	c := Credential{Kind: old.Kind, ID: old.ID, Algo: "sha256", Salt: old.Salt, Scram: scram}
-	if f.isDigest() {
+	if f.IsDigest() {
 		c.Hash, _ = c.digest(password) // sha256 is always supported
 	} else {
 		c.Algo, c.Hash = algoScram, Hash(hex.EncodeToString(scram.StoredKey))

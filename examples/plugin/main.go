@@ -17,9 +17,10 @@ import (
 )
 
 var jsonOnly = plugins.Descriptor{
-	Name:    "json_only",
-	V3:      plugins.Listing{Version: "1.0", Description: "Rejects messages that are not valid JSON"},
-	Default: true, // loaded by default
+	Name:        "json_only",
+	Version:     "1.0",
+	Description: "Rejects messages that are not valid JSON",
+	Default:     true, // loaded by default
 	Keys: []config.Key{{
 		Name: "json_only.topics", Type: config.String, Default: "json/#", Plugin: "json_only",
 		Doc: "Topic filter for the messages that must be valid JSON.",

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -188,22 +187,7 @@ func (l *Local) awaitApplied(ctx context.Context) {
 // Plugins implements [Node].
 func (l *Local) Plugins(ctx context.Context) ([]Plugin, error) {
 	l.awaitApplied(ctx)
-	return conv.Map(l.o.Plugins.List(), func(s plugins.Status) Plugin {
-		return Plugin{
-			Name: s.Name, Active: s.Active,
-			V2: Listing{s.V2.Version, describePlugin(s.V2, s.Away)}, V3: Listing{s.V3.Version, describePlugin(s.V3, s.Away)},
-		}
-	}), nil
-}
-
-// describePlugin returns a plugin's description followed by its unavailable dependencies, for which the EMQ response
-// formats have no field.
-func describePlugin(l plugins.Listing, away []plugins.Away) string {
-	text := l.Description
-	for _, a := range away {
-		text += fmt.Sprintf(" (%s since %s: %v)", a.Title(), a.Since.UTC().Format(time.RFC3339), a.Why)
-	}
-	return text
+	return conv.Map(l.o.Plugins.List(), describePlugin), nil
 }
 
 // LoadPlugin implements [Node].

@@ -227,8 +227,8 @@ type Message struct {
 	From    string
 }
 
-// Listing is a plugin's entry in the plugin list of one API version. It is zero if that version does not list the
-// plugin.
+// Listing is a plugin's entry in the plugin list of one API version. Version is empty if the API does not list
+// the plugin.
 type Listing struct{ Version, Description string }
 
 // Plugin describes a plugin of a node. Name has no prefix.

@@ -142,17 +142,13 @@ func (h *handlers) ListPlugins(ctx context.Context, _ api.ListPluginsRequestObje
 	h.latest(ctx)
 	out := api.ListPlugins200JSONResponse{}
 	for _, p := range h.o.Plugins().List() {
-		description := p.V3.Description
-		if description == "" {
-			description = p.V2.Description
-		}
-		row := api.BuiltPlugin{Active: p.Active, Description: description, Name: "emqx_" + p.Name}
+		row := api.BuiltPlugin{Active: p.Active, Description: p.Description, Name: "emqx_" + p.Name}
 		if p.AuthOrder > 0 {
 			row.AuthOrder = &p.AuthOrder
 		}
-		if len(p.Away) > 0 {
+		if len(p.Outages) > 0 {
 			var away []api.PluginNeed
-			for _, a := range p.Away {
+			for _, a := range p.Outages {
 				away = append(away, api.PluginNeed{What: a.What, Title: new(a.Title()), Since: a.Since.UTC(), Why: audit.RemoteError(ctx, a.Why.Error())})
 			}
 			row.Away = &away

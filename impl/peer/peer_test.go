@@ -88,7 +88,7 @@ func newParts(t testing.TB) *parts {
 	}
 	s := &states{base: cfg, now: cfg, active: map[string]bool{}}
 	set := plugins.NewSet(plugins.Options{Node: name, Engine: e, Logger: slog.New(slog.DiscardHandler), States: s}, plugins.Descriptor{
-		Name: "retainer", V3: plugins.Listing{Version: "3.0", Description: "a <plugin> & more"}, New: func() plugins.Plugin { return quiet{} },
+		Name: "retainer", Version: "3.0", Description: "a <plugin> & more", New: func() plugins.Plugin { return quiet{} },
 	})
 	t.Cleanup(func() {
 		if err := errors.Join(set.Close(context.Background()), e.Close(context.Background())); err != nil {
@@ -329,7 +329,7 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 		}
 		return all[0]
 	}
-	if got, want := list(), (admin.Plugin{Name: "retainer", V3: admin.Listing{Version: "3.0", Description: "a <plugin> & more"}}); got != want {
+	if got, want := list(), (admin.Plugin{Name: "retainer", V2: admin.Listing{Version: "2.3", Description: "EMQ Retainer"}, V3: admin.Listing{Version: "3.0", Description: "a <plugin> & more"}}); got != want {
 		t.Errorf("plugins: got %+v, want %+v", got, want)
 	}
 	kind("unload", n.UnloadPlugin(ctx, "emqx_retainer"), admin.PluginStopped)

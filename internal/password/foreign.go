@@ -1,8 +1,6 @@
 package password
 
 import (
-	"crypto/pbkdf2"
-	"crypto/sha512"
 	"errors"
 	"fmt"
 	"strconv"
@@ -31,11 +29,7 @@ func parseDerivedKey(text string) (k derivedKey, err error) {
 }
 
 func (k derivedKey) matches(digest string, salt, given []byte) (bool, error) {
-	sum, err := pbkdf2.Key(digests[digest], string(given), salt, k.rounds, len(k.want))
-	if err != nil {
-		return false, fmt.Errorf("pbkdf2: %w", err)
-	}
-	return same(string(k.want), string(sum)), nil
+	return Hash{"pbkdf2-" + digest, salt, k.want, k.rounds}.matches(given)
 }
 
 // checkDjango checks a password against what follows Django's pbkdf2_sha256$. The salt is used as it is written.
@@ -85,7 +79,7 @@ func checkMosquitto(version, text string, given []byte) (bool, error) {
 		return false, fmt.Errorf("salt of the stored password: %w", err)
 	}
 	if version == "6" {
-		return same(string(k.want), string(sumOf(sha512.New(), [][]byte{given, salt}))), nil
+		return Hash{Algo: "sha512-suffix", Salt: salt, Sum: k.want}.matches(given)
 	}
 	return k.matches("sha512", salt, given)
 }

@@ -1,11 +1,11 @@
 // Package password checks passwords against the hashes that databases store: in the forms that the plugins' key
-// password_hash names, and in self-describing formats such as bcrypt.
+// password_hash names, and in self-describing formats such as bcrypt. It also checks the hashes that were
+// imported from other brokers.
 package password
 
 import (
 	"context"
 	"crypto/md5"
-	"crypto/pbkdf2"
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/sha512"
@@ -19,9 +19,7 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/bcrypt"
-	//lint:ignore SA1019 databases have it
 	"golang.org/x/crypto/md4"
-	//lint:ignore SA1019 databases have it
 	"golang.org/x/crypto/ripemd160"
 )
 
@@ -41,7 +39,7 @@ var digests = map[string]func() hash.Hash{
 // Form is a value of password_hash. The zero Form is plain.
 type Form struct {
 	name   string // "plain", "digest", "bcrypt", "pbkdf2"
-	digest func() hash.Hash
+	digest string
 	salt   saltPlace
 	rounds int // PBKDF2 iterations
 	length int // PBKDF2 key length in bytes
@@ -65,10 +63,10 @@ func ParseForm(text string) (Form, error) {
 	f := Form{}
 	if len(words) == 4 && words[0] == "pbkdf2" {
 		var err1, err2 error
-		f = Form{name: "pbkdf2", digest: digests[words[1]], salt: saltAfter}
+		f = Form{name: "pbkdf2", digest: words[1], salt: saltAfter}
 		f.rounds, err1 = strconv.Atoi(words[2])
 		f.length, err2 = strconv.Atoi(words[3])
-		if f.digest == nil || err1 != nil || err2 != nil || f.rounds < 1 || f.rounds > maxRounds || f.length < 1 || f.length > 1024 {
+		if digests[f.digest] == nil || err1 != nil || err2 != nil || f.rounds < 1 || f.rounds > maxRounds || f.length < 1 || f.length > 1024 {
 			return f, fmt.Errorf("%q must be pbkdf2,DIGEST,ITERATIONS,BYTES, where DIGEST is md4, md5, ripemd160, sha, sha224, sha256, sha384 or sha512", text)
 		}
 		return f, nil
@@ -89,7 +87,7 @@ func ParseForm(text string) (Form, error) {
 			f.name = "bcrypt"
 			return f, nil
 		case "md5", "sha", "sha256", "sha512":
-			f.name, f.digest = "digest", digests[word]
+			f.name, f.digest = "digest", word
 			return f, nil
 		}
 	}
@@ -116,7 +114,7 @@ func (f Form) Check(ctx context.Context, stored string, salt *string, given []by
 	}
 	size := f.length
 	if f.name != "pbkdf2" {
-		size = f.digest().Size()
+		size = digests[f.digest]().Size()
 	}
 	want, err := hex.DecodeString(stored)
 	switch {
@@ -127,34 +125,29 @@ func (f Form) Check(ctx context.Context, stored string, salt *string, given []by
 	case !f.Salted() && salt != nil && *salt != "":
 		return false, ErrSalt
 	}
-	var sum []byte
+	h := Hash{Algo: f.digest, Sum: want, Iterations: f.rounds}
+	if f.Salted() {
+		h.Salt = []byte(*salt)
+	}
 	if f.name == "pbkdf2" {
 		done, err := acquireSlot(ctx)
 		if err != nil {
 			return false, err
 		}
 		defer done()
-		if sum, err = pbkdf2.Key(f.digest, string(given), []byte(*salt), f.rounds, f.length); err != nil {
-			return false, fmt.Errorf("pbkdf2: %w", err)
-		}
-	} else {
-		h := f.digest()
-		if f.salt == saltBefore {
-			h.Write([]byte(*salt)) // a hash never fails
-		}
-		h.Write(given)
-		if f.salt == saltAfter {
-			h.Write([]byte(*salt))
-		}
-		sum = h.Sum(nil)
+		h.Algo = "pbkdf2-" + f.digest
+	} else if f.salt == saltAfter {
+		h.Algo += "-suffix"
 	}
-	return same(string(want), string(sum)), nil
+	return h.matches(given)
 }
 
 // isLocked reports whether stored is one of the conventional marks of an account without a usable password.
 func isLocked(stored string) bool { return stored == "" || stored == "*" || stored[0] == '!' }
 
-func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+func same[T string | []byte](a, b T) bool {
+	return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1
+}
 
 // hashSlots limits the number of concurrent expensive hashes, so that they cannot occupy every CPU.
 var hashSlots = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))

@@ -52,9 +52,6 @@ var functions = func() map[string]*function {
 	return all
 }()
 
-// Functions returns the names of the built-in functions, sorted.
-func Functions() []string { return slices.Sorted(maps.Keys(functions)) }
-
 type call struct {
 	name     string
 	f        *function

@@ -56,7 +56,7 @@ func Descriptor() plugins.Descriptor {
 		}
 	}
 	return plugins.Descriptor{
-		Name: name, V3: plugins.Listing{Description: "Moves queued messages from the old broker during a migration"}, Default: true, Keys: keys,
+		Name: name, Description: "Moves queued messages from the old broker during a migration", Default: true, Keys: keys,
 		New: func() plugins.Plugin { return new(plugin) },
 	}
 }
@@ -125,7 +125,7 @@ func (p *plugin) Stop(context.Context) error {
 }
 
 // Health implements plugins.Health. It does not probe the old broker, but reports the result of the latest adoption.
-func (p *plugin) Health() (all []plugins.Away) {
+func (p *plugin) Health() (all []plugins.Outage) {
 	s := p.source.Load()
 	if s == nil {
 		return nil
@@ -136,7 +136,7 @@ func (p *plugin) Health() (all []plugins.Away) {
 	}
 	for _, s := range sources {
 		if o := s.outage.Load(); o != nil {
-			all = append(all, plugins.Away{What: s.address, Message: "old broker " + s.address + " is unreachable", Why: o.err})
+			all = append(all, plugins.Outage{What: s.address, Message: "old broker " + s.address + " is unreachable", Why: o.err})
 		}
 	}
 	return all

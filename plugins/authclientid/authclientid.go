@@ -18,10 +18,9 @@ var table = credential.Table{
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: Kind,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication with ClientId/Password"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication with ClientId/Password"},
-		Keys: table.Keys(),
-		New:  func() plugins.Plugin { return &credential.Plugin{Table: table} },
+		Name:        Kind,
+		Description: "EMQ X Authentication with ClientId/Password",
+		Keys:        table.Keys(),
+		New:         func() plugins.Plugin { return &credential.Plugin{Table: table} },
 	}
 }

@@ -20,11 +20,10 @@ const name = "auth_http"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication/ACL with HTTP API"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication/ACL with HTTP API"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return &authHTTP{network: systemNetwork()} },
+		Name:        name,
+		Description: "EMQ X Authentication/ACL with HTTP API",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return &authHTTP{network: systemNetwork()} },
 	}
 }
 
@@ -105,12 +104,12 @@ func (a *authHTTP) Stop(context.Context) error {
 }
 
 // Health implements plugins.Health.
-func (a *authHTTP) Health() []plugins.Away {
-	away := append(a.service.health(), a.policy.Health()...)
+func (a *authHTTP) Health() []plugins.Outage {
+	outages := append(a.service.health(), a.policy.Health()...)
 	if a.auth == nil && a.acl == nil {
-		away = append(away, backend.Idle("auth.http.auth_req"))
+		outages = append(outages, backend.Idle("auth.http.auth_req"))
 	}
-	return away
+	return outages
 }
 
 // Strict implements plugins.Strict: the service decides about every client.

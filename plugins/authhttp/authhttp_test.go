@@ -237,7 +237,7 @@ func TestAway(t *testing.T) {
 		t.Errorf("got %v", code)
 	}
 	testkit.Eventually(t, "the plugin list names the service and no secret", func() bool {
-		away := b.Plugins.List()[0].Away
+		away := b.Plugins.List()[0].Outages
 		return len(away) == 1 && strings.Contains(away[0].What, address) && !strings.Contains(away[0].Why.Error(), "hidden")
 	})
 	l, err := net.Listen("tcp", address)

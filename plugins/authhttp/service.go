@@ -168,15 +168,15 @@ func (s *service) stop() {
 }
 
 // health reports unreachable servers, and URLs that do not respond although their server is reachable.
-func (s *service) health() (away []plugins.Away) {
+func (s *service) health() (outages []plugins.Outage) {
 	for _, server := range s.servers {
-		away = append(away, server.Health()...)
+		outages = append(outages, server.Health()...)
 	}
 	for _, r := range s.requests {
 		why := r.breaker.openReason()
 		if why != nil && (r.hasAnswered.Load() || !r.isExample && r.breaker.server.Err() == nil) {
-			away = append(away, plugins.Away{What: "answer of " + r.shown, Message: r.shown + " is not responding", Why: why})
+			outages = append(outages, plugins.Outage{What: "answer of " + r.shown, Message: r.shown + " is not responding", Why: why})
 		}
 	}
-	return away
+	return outages
 }

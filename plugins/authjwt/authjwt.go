@@ -24,11 +24,10 @@ const name = "auth_jwt"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication with jwt"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication with JWT"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return &authJWT{now: time.Now, fetchGap: minFetchGap} },
+		Name:        name,
+		Description: "EMQ X Authentication with JWT",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return &authJWT{now: time.Now, fetchGap: minFetchGap} },
 	}
 }
 
@@ -112,7 +111,7 @@ func (a *authJWT) Stop(context.Context) error {
 }
 
 // Health implements plugins.Health.
-func (a *authJWT) Health() []plugins.Away {
+func (a *authJWT) Health() []plugins.Outage {
 	if a.set == nil {
 		return a.checkAlerts()
 	}

@@ -140,15 +140,15 @@ func (a *authJWT) checkAudience(claims map[string]any, r *engine.ConnectRequest)
 }
 
 // checkAlerts returns the alerts about tokens that are accepted without a check.
-func (a *authJWT) checkAlerts() (alerts []plugins.Away) {
+func (a *authJWT) checkAlerts() (alerts []plugins.Outage) {
 	if a.lacksAudience && a.isUpgraded() {
-		alerts = append(alerts, plugins.Away{
+		alerts = append(alerts, plugins.Outage{
 			What: audienceKey, Message: audienceKey + " is not set", Missing: true,
 			Why: errors.New("tokens that were issued for other applications are accepted: set this key to the audience of your tokens, or to * to accept any"),
 		})
 	}
 	if a.checksAreOff {
-		alerts = append(alerts, plugins.Away{
+		alerts = append(alerts, plugins.Outage{
 			What: "auth.jwt.verify_claims = on", Message: "the claims of tokens are not checked", Missing: true,
 			Why: errors.New("claims are configured but not checked, because auth.jwt.verify_claims is off: turn it on, or remove the claims"),
 		})

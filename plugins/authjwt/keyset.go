@@ -84,17 +84,17 @@ func (k *keySet) stop() {
 }
 
 // health reports a set that cannot be fetched or has no usable key.
-func (k *keySet) health() []plugins.Away {
-	away := k.server.Health()
+func (k *keySet) health() []plugins.Outage {
+	outages := k.server.Health()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.fetchedAt.IsZero() && len(k.keys) == 0 {
-		away = append(away, plugins.Away{
+		outages = append(outages, plugins.Outage{
 			What: "a signing key in key set " + k.publicURL, Message: "key set " + k.publicURL + " has no usable key", Missing: true,
 			Why: errors.New("the set has no valid RSA, ECDSA or Ed25519 key for signatures, so its tokens are rejected"),
 		})
 	}
-	return away
+	return outages
 }
 
 // refresh fetches the set if a client has asked for it, the last attempt failed, or the refresh interval has passed.

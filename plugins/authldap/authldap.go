@@ -23,9 +23,9 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
 )
 
 const name = "auth_ldap"
@@ -33,11 +33,10 @@ const name = "auth_ldap"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication/ACL with LDAP"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication/ACL with LDAP"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return new(authLDAP) },
+		Name:        name,
+		Description: "EMQ X Authentication/ACL with LDAP",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return new(authLDAP) },
 	}
 }
 
@@ -146,14 +145,14 @@ func (a *authLDAP) ping(ctx context.Context) error {
 }
 
 // Health implements [plugins.Health].
-func (a *authLDAP) Health() []plugins.Away {
-	away := append(a.server.Health(), a.policy.Health()...)
+func (a *authLDAP) Health() []plugins.Outage {
+	outages := append(a.server.Health(), a.policy.Health()...)
 	if err := a.containerErr.Load(); err != nil {
-		away = append(away, plugins.Away{
+		outages = append(outages, plugins.Outage{
 			What: a.search.containerKey, Message: "the LDAP entry in " + a.search.containerKey + " was not found", Missing: true, Why: *err,
 		})
 	}
-	return away
+	return outages
 }
 
 // Blocking implements [engine.Blocking].

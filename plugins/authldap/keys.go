@@ -3,32 +3,23 @@ package authldap
 import (
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
 )
 
 func keys() []config.Key {
-	hot := func(k config.Key, datatype string) config.Key {
-		v2 := config.V2{App: "emq_auth_ldap", Key: k.Name, Datatype: datatype}
-		if k.Type == config.Duration {
-			v2.Unit = time.Second // the unit in EMQ 2.3
-		}
-		k.Hot, k.V2 = true, []config.V2{v2}
-		return k
-	}
 	all := []config.Key{
-		hot(config.Key{
-			Name: "auth.ldap.servers", Type: config.List, Default: "127.0.0.1", Check: checkServers,
+		{
+			Name: "auth.ldap.servers", Type: config.List, Hot: true, Default: "127.0.0.1", Check: checkServers,
 			Doc: "Comma-separated server addresses, each host or host:port. The first that answers is used. A server that fails is tried last for a minute.",
-		}, "string"),
-		hot(config.Key{Name: "auth.ldap.port", Type: config.Integer, Default: "389", Min: 1, Max: 65535, Doc: "Port for addresses that have none. LDAPS usually uses 636."}, "integer"),
+		},
+		{Name: "auth.ldap.port", Type: config.Integer, Hot: true, Default: "389", Min: 1, Max: 65535, Doc: "Port for addresses that have none. LDAPS usually uses 636."},
 		{Name: "auth.ldap.pool", Type: config.Integer, Default: "8", Min: 1, Max: 10_000, Doc: "Connection pool size, and the maximum number of concurrent lookups. auth.ldap.method = bind adds a second pool of the same size."},
-		hot(config.Key{Name: "auth.ldap.bind_dn", Type: config.String, Default: "cn=root,dc=emqx,dc=io", Doc: "Distinguished name that the broker binds as to read the directory. If it is empty, the broker reads anonymously."}, "string"),
-		hot(config.Key{Name: "auth.ldap.bind_password", Type: config.SecretT, Default: "public", Doc: "Password of auth.ldap.bind_dn."}, "string"),
-		hot(config.Key{Name: "auth.ldap.timeout", Type: config.Duration, Default: "30s", Min: 1, Doc: "Timeout for a request. A number without a unit is seconds. A login that exceeds it is rejected with the code for server unavailable."}, "integer"),
+		{Name: "auth.ldap.bind_dn", Type: config.String, Hot: true, Default: "cn=root,dc=emqx,dc=io", Doc: "Distinguished name that the broker binds as to read the directory. If it is empty, the broker reads anonymously."},
+		{Name: "auth.ldap.bind_password", Type: config.SecretT, Hot: true, Default: "public", Doc: "Password of auth.ldap.bind_dn."},
+		{Name: "auth.ldap.timeout", Type: config.Duration, Hot: true, Default: "30s", Min: 1, Doc: "Timeout for a request. A number without a unit is seconds. A login that exceeds it is rejected with the code for server unavailable."},
 		{
 			Name: "auth.ldap.device_dn", Type: config.String, Default: "ou=device,dc=emqx,dc=io",
 			Doc: "Distinguished name of the container that holds the entries of clients. If it does not exist, clients without an entry are rejected.",
@@ -53,14 +44,14 @@ func keys() []config.Key {
 			Name: "auth.ldap.method", Type: config.Enum, Enum: []string{"compare", "bind"}, Default: "compare",
 			Doc: "How passwords are checked. With compare, the broker reads the stored hash. With bind, the server checks the password, which also works with Active Directory, with clear-text passwords, and when the broker may not read passwords.",
 		},
-		hot(config.Key{
-			Name: "auth.ldap.auth_dn", Aliases: []string{"auth.ldap.user_dn"}, Type: config.String,
+		{
+			Name: "auth.ldap.auth_dn", Aliases: []string{"auth.ldap.user_dn"}, Type: config.String, Hot: true,
 			Doc: "Distinguished name of a client's entry in the layout of EMQ 2.3, such as cn=%u,ou=auth,dc=emqtt,dc=com, with %u for the username or %c for the client ID. The entry has the attributes username and password. If this key is set, device_dn and its related keys are not used, and the directory provides no access rules.",
-		}, "string"),
-		hot(config.Key{
-			Name: "auth.ldap.password_hash", Type: config.String, Default: "sha256", Check: checkHash,
+		},
+		{
+			Name: "auth.ldap.password_hash", Type: config.String, Hot: true, Default: "sha256", Check: checkHash,
 			Doc: "Format of the passwords in entries of auth_dn: plain, md5, sha, sha256, sha512, bcrypt.",
-		}, "string"),
+		},
 		backend.NomatchKey(name, "auth.ldap.acl_nomatch", "ignore"),
 		backend.FailOpenKey(name, "auth.ldap"),
 		backend.AnonymousKey(name, "auth.ldap.anonymous"),

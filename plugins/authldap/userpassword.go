@@ -13,7 +13,7 @@ import (
 	"hash"
 	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
 
 // schemes are the schemes that store a digest of the password and the salt, followed by the salt.

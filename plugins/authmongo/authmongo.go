@@ -13,20 +13,19 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: plugin,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication/ACL with MongoDB"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication/ACL with MongoDB"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return new(authMongo) },
+		Name:        plugin,
+		Description: "EMQ X Authentication/ACL with MongoDB",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return new(authMongo) },
 	}
 }
 
@@ -86,12 +85,12 @@ func (a *authMongo) Stop(ctx context.Context) error {
 }
 
 // Health implements [plugins.Health].
-func (a *authMongo) Health() []plugins.Away {
-	away := append(a.server.Health(), a.policy.Health()...)
+func (a *authMongo) Health() []plugins.Outage {
+	outages := append(a.server.Health(), a.policy.Health()...)
 	if a.users == "" && a.rules == "" {
-		away = append(away, backend.Idle(prefix+"auth_query.collection"))
+		outages = append(outages, backend.Idle(prefix+"auth_query.collection"))
 	}
-	return away
+	return outages
 }
 
 // Blocking implements [engine.Blocking].

@@ -72,11 +72,10 @@ func verify(ctx context.Context, conn *sql.Conn, q placeholder.Query) error {
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: database.Plugin,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication/ACL with MySQL"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication/ACL with MySQL"},
-		Keys: database.Keys(),
-		New:  func() plugins.Plugin { return &sqlauth.Plugin{Database: database} },
+		Name:        database.Plugin,
+		Description: "EMQ X Authentication/ACL with MySQL",
+		Keys:        database.Keys(),
+		New:         func() plugins.Plugin { return &sqlauth.Plugin{Database: database} },
 	}
 }
 

@@ -85,9 +85,8 @@ func verify(ctx context.Context, conn *sql.Conn, q placeholder.Query) error {
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: database.Plugin,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication/ACL with PostgreSQL"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication/ACL with PostgreSQL"},
+		Name:        database.Plugin,
+		Description: "EMQ X Authentication/ACL with PostgreSQL",
 		Keys: append(database.Keys(), config.Key{
 			Name: "auth.pgsql.encoding", Type: config.String, Default: "utf8", Plugin: database.Plugin,
 			Doc: "Accepted and ignored, as in EMQ: names and passwords are UTF-8.",

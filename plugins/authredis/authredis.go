@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
@@ -24,11 +24,10 @@ const name = "auth_redis"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication/ACL with Redis"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication/ACL with Redis"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return new(authRedis) },
+		Name:        name,
+		Description: "EMQ X Authentication/ACL with Redis",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return new(authRedis) },
 	}
 }
 
@@ -93,12 +92,12 @@ func (a *authRedis) Stop(context.Context) error {
 }
 
 // Health implements [plugins.Health].
-func (a *authRedis) Health() []plugins.Away {
-	away := slices.Concat(a.server.Health(), a.client.masterHealth(), a.policy.Health())
+func (a *authRedis) Health() []plugins.Outage {
+	outages := slices.Concat(a.server.Health(), a.client.masterHealth(), a.policy.Health())
 	if a.login == nil && a.topics == nil {
-		away = append(away, backend.Idle("auth.redis.auth_cmd"))
+		outages = append(outages, backend.Idle("auth.redis.auth_cmd"))
 	}
-	return away
+	return outages
 }
 
 // Strict implements [plugins.Strict]: a missing key rejects the client if auth_cmd returns a single value.

@@ -211,7 +211,7 @@ func TestAway(t *testing.T) {
 // away checks what the list of plugins says.
 func away(b *plugintest.Broker, want bool) error {
 	for _, p := range b.Plugins.List() {
-		if len(p.Away) > 0 == want {
+		if len(p.Outages) > 0 == want {
 			return nil
 		}
 	}
@@ -359,7 +359,7 @@ func TestCluster(t *testing.T) {
 		if code := login(b, lost, "p"); code != packet.ServerUnavailable {
 			t.Fatalf("a user of the stopped master: got %v, want %v", code, packet.ServerUnavailable)
 		}
-		if away := b.Plugins.List()[0].Away; !slices.ContainsFunc(away, func(a plugins.Away) bool { return strings.HasSuffix(a.What, "master "+nodes[1].address) }) {
+		if away := b.Plugins.List()[0].Outages; !slices.ContainsFunc(away, func(a plugins.Outage) bool { return strings.HasSuffix(a.What, "master "+nodes[1].address) }) {
 			return fmt.Errorf("the plugin list has %+v, want the stopped master", away)
 		}
 		return nil

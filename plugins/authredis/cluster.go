@@ -66,11 +66,11 @@ func (c *client) masterError(ctx context.Context, key string) error {
 }
 
 // masterHealth lists the masters that are down while others answer.
-func (c *client) masterHealth() (away []plugins.Away) {
+func (c *client) masterHealth() (outages []plugins.Outage) {
 	if down := c.downMasters.Load(); down != nil {
 		for _, address := range slices.Sorted(maps.Keys(*down)) {
-			away = append(away, plugins.Away{What: "Redis Cluster master " + address, Why: (*down)[address]})
+			outages = append(outages, plugins.Outage{What: "Redis Cluster master " + address, Why: (*down)[address]})
 		}
 	}
-	return away
+	return outages
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
 )
 
 const (
@@ -15,15 +15,11 @@ const (
 )
 
 func keys() []config.Key {
-	hot := func(k config.Key, datatype string) config.Key {
-		k.Hot, k.App, k.V2 = true, "emqx_auth_redis", []config.V2{{App: "emq_auth_redis", Key: k.Name, Datatype: datatype}}
-		return k
-	}
 	all := []config.Key{
-		hot(config.Key{
-			Name: "auth.redis.server", Type: config.List, Default: "127.0.0.1:6379", Check: checkServers,
+		{
+			Name: "auth.redis.server", Type: config.List, Hot: true, App: "emqx_auth_redis", Default: "127.0.0.1:6379", Check: checkServers,
 			Doc: "Address of the Redis server: host:port, a host, a port, or the path of a Unix socket. For sentinels or a cluster, a comma-separated list.",
-		}, "string"),
+		},
 		{
 			Name: "auth.redis.type", Type: config.Enum, Enum: []string{"single", "sentinel", "cluster"},
 			Doc: "Deployment type: auth.redis.server names a single server, sentinels, or nodes of a Redis Cluster. If unset, the type is sentinel when auth.redis.sentinel is set, and single otherwise.",
@@ -32,13 +28,13 @@ func keys() []config.Key {
 			Name: "auth.redis.sentinel", Type: config.String,
 			Doc: "Name of the master that the sentinels monitor. If unset and auth.redis.type is sentinel, the name is mymaster.",
 		},
-		hot(config.Key{
-			Name: "auth.redis.pool", Type: config.Integer, Default: "8", Min: 1, Max: 10_000,
+		{
+			Name: "auth.redis.pool", Type: config.Integer, Hot: true, App: "emqx_auth_redis", Default: "8", Min: 1, Max: 10_000,
 			Doc: "Connection pool size for each server, and the maximum number of concurrent lookups.",
-		}, "integer"),
-		hot(config.Key{Name: "auth.redis.database", Type: config.Integer, Default: "0", Doc: "Database number. A cluster has only database 0."}, "integer"),
+		},
+		{Name: "auth.redis.database", Type: config.Integer, Hot: true, App: "emqx_auth_redis", Default: "0", Doc: "Database number. A cluster has only database 0."},
 		{Name: "auth.redis.username", Type: config.String, Doc: "Username of the broker's Redis account, for a server with ACL users (Redis 6 or later)."},
-		hot(config.Key{Name: "auth.redis.password", Type: config.SecretT, Doc: "Password of the broker's Redis account."}, "string"),
+		{Name: "auth.redis.password", Type: config.SecretT, Hot: true, App: "emqx_auth_redis", Doc: "Password of the broker's Redis account."},
 		{Name: "auth.redis.sentinel_username", Type: config.String, Doc: "Username for the sentinels."},
 		{Name: "auth.redis.sentinel_password", Type: config.SecretT, Doc: "Password for the sentinels, if they require one."},
 		{
@@ -49,10 +45,10 @@ func keys() []config.Key {
 			Name: "auth.redis.auth_cmd", Type: config.String, Default: "HMGET mqtt_user:%u password", Sole: true,
 			Doc: "Command that returns the password of a client, followed by the salt if password_hash uses one. A list of nil values (HMGET) passes the client to the next plugin. A single nil (HGET, GET) rejects it." + placeholdersDoc + omittedDoc,
 		},
-		hot(config.Key{
-			Name: "auth.redis.password_hash", Type: config.String, Default: "plain", Check: checkHash,
+		{
+			Name: "auth.redis.password_hash", Type: config.String, Hot: true, App: "emqx_auth_redis", Default: "plain", Check: checkHash,
 			Doc: "Format of the stored passwords, as for auth.mysql.password_hash.",
-		}, "string"),
+		},
 		{
 			Name: "auth.redis.super_cmd", Type: config.String, Default: "HGET mqtt_user:%u is_superuser", Sole: true,
 			Doc: "Command that returns 1 for a superuser, to whom no access rule applies. It is sent together with auth_cmd." + placeholdersDoc + omittedDoc,

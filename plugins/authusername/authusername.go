@@ -22,9 +22,8 @@ var table = credential.Table{
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: Kind,
-		V2:   plugins.Listing{Version: "2.3", Description: "Authentication with Username/Password"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication with Username/Password"},
+		Name:        Kind,
+		Description: "EMQ X Authentication with Username/Password",
 		Keys: append(table.Keys(), config.Key{
 			Name: "auth.user.trust_certificates", Type: config.Flag, Default: "off", Plugin: Kind,
 			Doc: "Whether a client whose username is the common name or subject of its verified certificate may skip this plugin's password check. Such a client is passed to the next plugin, and finally to allow_anonymous of its zone.",

@@ -91,12 +91,12 @@ func (c *client) state() string {
 }
 
 // health reports the bridge's current problems. The What texts are part of the alarm IDs and must not change.
-func (c *client) health() (all []plugins.Away) {
+func (c *client) health() (all []plugins.Outage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	add := func(what, message string, why error, missing bool) {
 		if why != nil {
-			all = append(all, plugins.Away{What: what, Message: message, Missing: missing, Why: errors.New(c.settings.config.Hide(why.Error()))})
+			all = append(all, plugins.Outage{What: what, Message: message, Missing: missing, Why: errors.New(c.settings.config.Hide(why.Error()))})
 		}
 	}
 	add("far end of "+c.title, "remote broker of "+c.title+" is unreachable", c.lastErr, false)

@@ -91,7 +91,7 @@ func (f *Forwarder) Stop() { f.b.client.Load().stop() }
 func (f *Forwarder) State() string { return f.b.client.Load().state() }
 
 // Health returns the current problems.
-func (f *Forwarder) Health() []plugins.Away { return f.b.client.Load().health() }
+func (f *Forwarder) Health() []plugins.Outage { return f.b.client.Load().health() }
 
 // Skip moves the messages that the remote broker keeps rejecting to the dead letters.
 func (f *Forwarder) Skip(ctx context.Context) error { return f.b.client.Load().skipSuspects(ctx) }

@@ -35,7 +35,7 @@ const (
 // Descriptor describes the plugin. The EMQ API documents do not list it, because EMQ X 3.0 has bridges built in.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name, V3: plugins.Listing{Description: "Bridges to other MQTT brokers"}, Default: true, Keys: keys(),
+		Name: name, Description: "Bridges to other MQTT brokers", Default: true, Keys: keys(),
 		New: func() plugins.Plugin { return &plugin{} },
 	}
 }
@@ -158,7 +158,7 @@ func (p *plugin) reconcile(ctx context.Context) {
 }
 
 // Health implements plugins.Health.
-func (p *plugin) Health() (all []plugins.Away) {
+func (p *plugin) Health() (all []plugins.Outage) {
 	for _, b := range *p.list.Load() {
 		if c := b.client.Load(); c != nil {
 			all = append(all, c.health()...)

@@ -38,11 +38,10 @@ func Descriptor() plugins.Descriptor {
 	)
 	keys[0].Aliases = append(keys[0].Aliases, "coap.server") // the name of the port key in EMQ 2.0
 	return plugins.Descriptor{
-		Name: addresses.Plugin,
-		V2:   plugins.Listing{Version: "2.3", Description: "CoAP Gateway"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X CoAP Gateway"},
-		Keys: keys,
-		New:  func() plugins.Plugin { return &gateway{devices: map[deviceKey]*device{}, observers: observers{}} },
+		Name:        addresses.Plugin,
+		Description: "EMQ X CoAP Gateway",
+		Keys:        keys,
+		New:         func() plugins.Plugin { return &gateway{devices: map[deviceKey]*device{}, observers: observers{}} },
 	}
 }
 

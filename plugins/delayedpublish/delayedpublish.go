@@ -27,11 +27,11 @@ const MaxDelay = 4294967
 // Descriptor describes the plugin. EMQ 2.3 does not list it.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name:    "delayed_publish",
-		V3:      plugins.Listing{Version: "3.0", Description: "EMQ X Delayed Publish"},
-		Default: true,
-		Keys:    keys,
-		New:     func() plugins.Plugin { return new(Delayed) },
+		Name:        "delayed_publish",
+		Description: "EMQ X Delayed Publish",
+		Default:     true,
+		Keys:        keys,
+		New:         func() plugins.Plugin { return new(Delayed) },
 	}
 }
 

@@ -25,10 +25,10 @@ const Name = "lua_hook"
 // Descriptor describes the plugin. The v3 API does not list it.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: Name,
-		V2:   plugins.Listing{Version: "2.3", Description: "EMQ hooks in lua"},
-		Keys: keys,
-		New:  func() plugins.Plugin { return new(Scripts) },
+		Name:        Name,
+		Description: "EMQ hooks in lua",
+		Keys:        keys,
+		New:         func() plugins.Plugin { return new(Scripts) },
 	}
 }
 
@@ -65,7 +65,7 @@ type Scripts struct {
 	env     []string
 
 	bound    [events]atomic.Pointer[[]*script] // the scripts of each event, sorted by file name
-	problems atomic.Pointer[[]plugins.Away]
+	problems atomic.Pointer[[]plugins.Outage]
 
 	mu     sync.Mutex         // guards the fields below; hooks never take it
 	loaded map[string]*script // by file name; nil when the plugin has stopped
@@ -110,7 +110,7 @@ func (p *Scripts) Stop(context.Context) error {
 }
 
 // Health reports the scripts that failed to load, because messages that they would have dropped now pass.
-func (p *Scripts) Health() []plugins.Away { return *p.problems.Load() }
+func (p *Scripts) Health() []plugins.Outage { return *p.problems.Load() }
 
 // Load loads or reloads a script. If the new version fails to load, the running version stays in effect.
 func (p *Scripts) Load(name string) error {
@@ -235,10 +235,10 @@ func (p *Scripts) bind() {
 			p.remove[e] = nil
 		}
 	}
-	var absent []plugins.Away
+	var absent []plugins.Outage
 	for _, file := range slices.Sorted(maps.Keys(p.broken)) {
 		if err := p.broken[file]; !errors.Is(err, sandbox.ErrNoFunction) { // a file without register_hook may be a module
-			absent = append(absent, plugins.Away{What: "script " + file, Message: "script " + file + " failed to load", Why: err})
+			absent = append(absent, plugins.Outage{What: "script " + file, Message: "script " + file + " failed to load", Why: err})
 		}
 	}
 	p.problems.Store(&absent)

@@ -24,10 +24,9 @@ import (
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: addresses.Plugin,
-		V2:   plugins.Listing{Version: "0.1", Description: "LWM2M Gateway"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X LwM2M Gateway"},
-		Keys: keys(),
+		Name:        addresses.Plugin,
+		Description: "EMQ X LwM2M Gateway",
+		Keys:        keys(),
 		New: func() plugins.Plugin {
 			return &gateway{devices: map[deviceKey]*device{}, locations: map[string]*device{}, proven: map[string]*device{}}
 		},

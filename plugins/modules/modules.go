@@ -19,11 +19,11 @@ import (
 // Descriptor describes the plugin. EMQ X 3.0 has the modules in the broker itself, so the v3 API does not list it.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name:    "modules",
-		V2:      plugins.Listing{Version: "2.3", Description: "EMQ Modules"},
-		Default: true,
-		Keys:    keys,
-		New:     func() plugins.Plugin { return new(modules) },
+		Name:        "modules",
+		Description: "EMQ Modules",
+		Default:     true,
+		Keys:        keys,
+		New:         func() plugins.Plugin { return new(modules) },
 	}
 }
 

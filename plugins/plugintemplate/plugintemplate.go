@@ -16,10 +16,9 @@ const name = "plugin_template"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "EMQ Plugin Template"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Plugin Template"},
-		New:  func() plugins.Plugin { return &template{} },
+		Name:        name,
+		Description: "EMQ X Plugin Template",
+		New:         func() plugins.Plugin { return &template{} },
 	}
 }
 

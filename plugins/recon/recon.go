@@ -23,18 +23,16 @@ import (
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name:    "recon",
-		V2:      plugins.Listing{Version: "2.3", Description: "Recon Plugin"},
-		V3:      plugins.Listing{Version: "3.0", Description: "EMQ X Recon Plugin"},
-		Default: true,
-		Keys:    keys,
-		New:     func() plugins.Plugin { return new(Recon) },
+		Name:        "recon",
+		Description: "EMQ X Recon Plugin",
+		Default:     true,
+		Keys:        keys,
+		New:         func() plugins.Plugin { return new(Recon) },
 	}
 }
 
 var keys = []config.Key{{
 	Name: "recon.gc_interval", Type: config.Duration, Default: "5m", Hot: true, App: "emqx_recon", Plugin: "recon",
-	V2:  []config.V2{{App: "emq_recon", Key: "recon.gc_interval", Datatype: "integer", Unit: time.Second}},
 	Doc: "Interval between forced garbage collections, which return unused memory to the operating system. 0 leaves this to the Go runtime.",
 }}
 

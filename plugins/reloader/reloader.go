@@ -29,11 +29,10 @@ type File struct {
 // against which a relative reloader.logfile is resolved.
 func Descriptor(files func() []File, dir string) plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: "reloader",
-		V2:   plugins.Listing{Version: "2.3", Description: "Reloader Plugin"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Reloader Plugin"},
-		Keys: keys,
-		New:  func() plugins.Plugin { return &reloader{files: files, dir: dir} },
+		Name:        "reloader",
+		Description: "EMQ X Reloader Plugin",
+		Keys:        keys,
+		New:         func() plugins.Plugin { return &reloader{files: files, dir: dir} },
 	}
 }
 

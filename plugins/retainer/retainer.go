@@ -16,12 +16,11 @@ import (
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name:    "retainer",
-		V2:      plugins.Listing{Version: "2.3", Description: "EMQ Retainer"},
-		V3:      plugins.Listing{Version: "3.0", Description: "EMQ X Retainer"},
-		Default: true,
-		Keys:    keys,
-		New:     func() plugins.Plugin { return new(retainer) },
+		Name:        "retainer",
+		Description: "EMQ X Retainer",
+		Default:     true,
+		Keys:        keys,
+		New:         func() plugins.Plugin { return new(retainer) },
 	}
 }
 
@@ -32,17 +31,14 @@ var keys = []config.Key{
 	},
 	{
 		Name: "retainer.max_retained_messages", Type: config.Integer, Default: "0", Hot: true, App: "emqx_retainer", Plugin: "retainer",
-		V2:  []config.V2{{App: "emq_retainer", Key: "retainer.max_message_num", Datatype: "integer"}},
 		Doc: "Maximum number of topics with a retained message. At the limit, a QoS 1 or 2 message for another topic is rejected, and a QoS 0 message is delivered but not retained. 0 means no limit.",
 	},
 	{
 		Name: "retainer.max_payload_size", Type: config.Bytesize, Default: "0", Hot: true, App: "emqx_retainer", Plugin: "retainer",
-		V2:  []config.V2{{App: "emq_retainer", Key: "retainer.max_payload_size", Datatype: "bytesize"}},
 		Doc: "Maximum payload size of a retained message. A larger QoS 1 or 2 message is rejected. A larger QoS 0 message is delivered but not retained, and it removes the topic's previous retained message. With 0, only the packet size limit applies.",
 	},
 	{
 		Name: "retainer.expiry_interval", Type: config.Duration, Default: "0", Hot: true, App: "emqx_retainer", Datatype: "integer, duration", Plugin: "retainer",
-		V2:  []config.V2{{App: "emq_retainer", Key: "retainer.expiry_interval", Datatype: "integer, duration"}},
 		Doc: "How long a message is retained. An MQTT 5.0 message expiry interval takes precedence. 0 means that messages never expire.",
 	},
 }

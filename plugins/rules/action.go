@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
 // action is a compiled action with its counters.

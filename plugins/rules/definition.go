@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
 // Rule defines a rule. It is stored as JSON, so the names of its fields must not change.

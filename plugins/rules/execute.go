@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
 // execution runs rules on one input. A republished message gets an execution of its own.

@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
 // rule is a compiled rule with its counters. It is shared by successive ruleSets until its definition changes.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
 const ignoreSysKey = "rule_engine.ignore_sys_message"

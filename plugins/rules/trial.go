@@ -11,7 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
 // The limits of trials and tests.

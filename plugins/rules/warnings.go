@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/sink"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
 // mismatch describes the placeholders of an action that the rule's statement cannot yield.

@@ -17,11 +17,10 @@ const name = "sn"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "MQTT-SN Gateway"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X MQTT-SN Gateway"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return &plugin{stop: make(chan struct{})} },
+		Name:        name,
+		Description: "EMQ X MQTT-SN Gateway",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return &plugin{stop: make(chan struct{})} },
 	}
 }
 

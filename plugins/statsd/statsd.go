@@ -34,10 +34,10 @@ const maxResponse = 4 << 10
 // Descriptor describes the plugin. metrics returns the node's metrics in the Prometheus text format.
 func Descriptor(figures func(context.Context) ([]byte, error)) plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V3:   plugins.Listing{Version: "3.0", Description: "Statsd for EMQ X"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return &statsd{metrics: figures} },
+		Name:        name,
+		Description: "Statsd for EMQ X",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return &statsd{metrics: figures} },
 	}
 }
 
@@ -169,13 +169,13 @@ func (s *statsd) push(ctx context.Context) error {
 }
 
 // Health implements plugins.Health.
-func (s *statsd) Health() []plugins.Away {
+func (s *statsd) Health() []plugins.Outage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.why == nil {
 		return nil
 	}
-	return []plugins.Away{{What: s.gateway, Message: s.gateway + " is not accepting metrics", Why: s.why}}
+	return []plugins.Outage{{What: s.gateway, Message: s.gateway + " is not accepting metrics", Why: s.why}}
 }
 
 var (

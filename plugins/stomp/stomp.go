@@ -17,11 +17,10 @@ const name = "stomp"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "Stomp Protocol Plugin"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Stomp Protocol Plugin"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return &gateway{} },
+		Name:        name,
+		Description: "EMQ X Stomp Protocol Plugin",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return &gateway{} },
 	}
 }
 

@@ -22,11 +22,10 @@ const name = "web_hook"
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: name,
-		V2:   plugins.Listing{Version: "2.3", Description: "EMQ Webhook Plugin"},
-		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Webhook Plugin"},
-		Keys: keys(),
-		New:  func() plugins.Plugin { return &webHook{idPrefix: rand.Text()[:12]} },
+		Name:        name,
+		Description: "EMQ X Webhook Plugin",
+		Keys:        keys(),
+		New:         func() plugins.Plugin { return &webHook{idPrefix: rand.Text()[:12]} },
 	}
 }
 
@@ -134,11 +133,11 @@ func (w *webHook) stopSender() {
 }
 
 // Health implements plugins.Health.
-func (w *webHook) Health() []plugins.Away {
+func (w *webHook) Health() []plugins.Outage {
 	if s := w.sender.Load(); s != nil {
 		if err := s.Outage(); err != nil {
 			what := "receiver " + s.url.Host
-			return []plugins.Away{{What: what, Message: what + " is not accepting events", Why: err}}
+			return []plugins.Outage{{What: what, Message: what + " is not accepting events", Why: err}}
 		}
 	}
 	return nil

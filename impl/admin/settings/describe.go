@@ -117,7 +117,7 @@ func (s *Service) PluginStates(ctx context.Context) (api.PluginStates, error) {
 func (s *Service) pluginStates(context.Context, struct{}) (rows []api.PluginState, _ error) {
 	for _, p := range s.cluster.Plugins.List() {
 		row := api.PluginState{Name: "emqx_" + p.Name, Node: s.cluster.NodeName(), Active: p.Active, AuthOrder: conv.NonZero(p.AuthOrder), Problems: []string{}}
-		for _, a := range p.Away {
+		for _, a := range p.Outages {
 			row.Problems = append(row.Problems, s.cluster.Config().Hide(admin.Sentence(a.Title(), a.Why.Error())))
 		}
 		rows = append(rows, row)

@@ -98,14 +98,14 @@ func (p *Policy) count(kind failureKind, err error) {
 }
 
 // Health returns the alerts about recent failures, for [plugins.Health].
-func (p *Policy) Health() (alerts []plugins.Away) {
+func (p *Policy) Health() (alerts []plugins.Outage) {
 	names := [numFailureKinds]string{"login data of some clients", "ACL data of some clients"}
 	messages := [numFailureKinds]string{"the logins of some clients cannot be checked", "the access rules of some clients cannot be read"}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for kind, f := range p.failures {
 		if f.count > 0 && time.Since(f.last) < alertHold {
-			alerts = append(alerts, plugins.Away{
+			alerts = append(alerts, plugins.Outage{
 				What: names[kind], Message: messages[kind], Missing: true, Why: fmt.Errorf("%w (failures: %d)", f.reason, f.count),
 			})
 		}

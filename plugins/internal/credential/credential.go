@@ -107,11 +107,11 @@ func (p *Plugin) Stop(context.Context) error {
 }
 
 // Health implements plugins.Health.
-func (p *Plugin) Health() []plugins.Away {
+func (p *Plugin) Health() []plugins.Outage {
 	if !p.pending.Load() {
 		return nil
 	}
-	return []plugins.Away{{
+	return []plugins.Outage{{
 		What: "leader of the cluster", Message: "the cluster has no leader",
 		Why: errors.New("the configured credentials will be created once there is a leader"),
 	}}

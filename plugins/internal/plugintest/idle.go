@@ -26,12 +26,12 @@ func Idle(t *testing.T, d plugins.Descriptor, server, missing string, more ...st
 func (b *Broker) Misses(what string) {
 	b.t.Helper()
 	testkit.Retry(b.t, func() error {
-		away := b.Plugins.List()[0].Away
-		for _, a := range away {
+		outages := b.Plugins.List()[0].Outages
+		for _, a := range outages {
 			if a.What == what && a.Missing {
 				return nil
 			}
 		}
-		return fmt.Errorf("the list of plugins has %+v, want %s", away, what)
+		return fmt.Errorf("the list of plugins has %+v, want %s", outages, what)
 	})
 }

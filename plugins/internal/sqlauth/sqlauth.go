@@ -15,9 +15,9 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
@@ -145,18 +145,18 @@ func (p *Plugin) Stop(context.Context) error {
 }
 
 // Health implements [plugins.Health].
-func (p *Plugin) Health() []plugins.Away {
-	away := append(p.server.Health(), p.policy.Health()...)
+func (p *Plugin) Health() []plugins.Outage {
+	outages := append(p.server.Health(), p.policy.Health()...)
 	if p.login.Text == "" && p.acl.Text == "" {
-		away = append(away, backend.Idle(p.Database.Prefix+".auth_query"))
+		outages = append(outages, backend.Idle(p.Database.Prefix+".auth_query"))
 	}
 	if why := p.tableless.Load(); why != nil {
-		away = append(away, plugins.Away{
+		outages = append(outages, plugins.Outage{
 			What: "table of " + p.Database.Prefix + ".acl_query", Missing: true,
 			Why: fmt.Errorf("no client gets access rules from the database; create the table, or set acl_query to an empty value: %w", *why),
 		})
 	}
-	return away
+	return outages
 }
 
 // checkHealth pings the server, and has it verify each query once.

@@ -356,7 +356,7 @@ func (k kind) tableless(t *testing.T, s *servertest.Server) {
 		t.Errorf("the table is there: got %v", got)
 	}
 	testkit.Retry(t, func() error {
-		if away := b.Plugins.List()[0].Away; len(away) > 0 {
+		if away := b.Plugins.List()[0].Outages; len(away) > 0 {
 			return away[0].Why
 		}
 		return nil

@@ -74,6 +74,9 @@ func (a *answer) readSenMLCBOR(payload []byte) error {
 }
 
 // A cborReader reads the flat CBOR that LwM2M uses, without recursion. After its first error it returns zero values.
+//
+// The package encodes with fxamacker/cbor, but does not decode with it. This reader yields each number as the same
+// json.Number that the JSON formats yield, and passes on one record at a time instead of building the whole pack first.
 type cborReader struct {
 	rest []byte
 	err  error

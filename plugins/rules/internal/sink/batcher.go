@@ -98,7 +98,7 @@ func (b *batcher) State() string {
 }
 
 // Health implements consumer.
-func (b *batcher) Health() []plugins.Away {
+func (b *batcher) Health() []plugins.Outage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.sink.outageOf(b.settings, b.problem)

@@ -212,4 +212,4 @@ func (c httpConsumer) State() string {
 }
 
 // Health implements consumer.
-func (c httpConsumer) Health() []plugins.Away { return c.sink.outageOf(c.settings, c.Outage()) }
+func (c httpConsumer) Health() []plugins.Outage { return c.sink.outageOf(c.settings, c.Outage()) }

@@ -26,7 +26,7 @@ type consumer interface {
 	Stop()
 	// State returns a State constant of package plugins.
 	State() string
-	Health() []plugins.Away
+	Health() []plugins.Outage
 }
 
 // Set holds the sinks of one node. It is safe for concurrent use.
@@ -129,7 +129,7 @@ func (s *Set) Close() {
 }
 
 // Health implements plugins.Health.
-func (s *Set) Health() (all []plugins.Away) {
+func (s *Set) Health() (all []plugins.Outage) {
 	for _, k := range s.list() {
 		all = append(all, k.health()...)
 	}
@@ -364,10 +364,10 @@ func (k *Sink) uniqueTime(t time.Time) int64 {
 	}
 }
 
-func (k *Sink) health() (all []plugins.Away) {
+func (k *Sink) health() (all []plugins.Outage) {
 	s, i := k.status.Load(), k.queue.Info()
 	add := func(what, message string, why error) {
-		all = append(all, plugins.Away{What: what + " of sink " + k.name, Message: message, Missing: true, Why: why})
+		all = append(all, plugins.Outage{What: what + " of sink " + k.name, Message: message, Missing: true, Why: why})
 	}
 	switch {
 	case s.consumer != nil:
@@ -419,11 +419,11 @@ func (k *Sink) describe() plugins.Connector {
 }
 
 // outageOf returns the health of a sink whose server has the given problem, which may be nil.
-func (k *Sink) outageOf(s *settings, err error) []plugins.Away {
+func (k *Sink) outageOf(s *settings, err error) []plugins.Outage {
 	if err == nil {
 		return nil
 	}
-	return []plugins.Away{{
+	return []plugins.Outage{{
 		What: "server of sink " + k.name, Message: "sink " + k.name + " cannot write to " + s.url.Host, Why: errors.New(oneLine(s.config.Hide(err.Error()))),
 	}}
 }

@@ -41,7 +41,8 @@ func TestQueuedMessagesStayWithinTheMemoryLimit(t *testing.T) {
 			return n
 		}
 		peak := (kB("VmHWM") - kB("RssFile")) >> 10 // the kernel can evict the program's own pages
-		if t.Logf("%s: peak of %d MB", when, peak); peak > limitMB {
+		t.Logf("%s: peak of %d MB", when, peak)
+		if peak > limitMB {
 			t.Errorf("%s: the node used %d MB, want at most %d", when, peak, limitMB)
 		}
 	}

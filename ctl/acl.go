@@ -292,7 +292,8 @@ func (s *session) aclExport() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if text = a.Value.Text; a.Value.Files {
+			text = a.Value.Text
+			if a.Value.Files {
 				return fmt.Errorf("version %d has no rules: it returned the nodes to their ACL files", version)
 			}
 		} else {

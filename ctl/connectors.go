@@ -20,7 +20,8 @@ func (s *session) bridgesCommand() *cobra.Command {
 			}
 			if len(args) > 2 {
 				qos, err := strconv.Atoi(args[2])
-				if a.Qos = &qos; err != nil || qos < 0 || qos > 2 {
+				a.Qos = &qos
+				if err != nil || qos < 0 || qos > 2 {
 					return fmt.Errorf("invalid QoS %q; use 0, 1 or 2", args[2])
 				}
 			}

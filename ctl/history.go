@@ -79,7 +79,8 @@ func nodeOrAll(node *string) string {
 func sparkline(values []nullable.Nullable[float64]) (low, high, latest *float64, chart string) {
 	for _, v := range values {
 		if x, err := v.Get(); err == nil {
-			if latest = &x; low == nil {
+			latest = &x
+			if low == nil {
 				low, high = latest, latest
 			}
 			if x < *low {

@@ -20,7 +20,8 @@ func startCluster(t *testing.T) []*node.Node {
 		listen := fmt.Sprint("127.0.0.1:", testkit.Port(t))
 		n := start(t, "node.name="+name+"@127.0.0.1", "node.cookie=the cookie of this test", "cluster.listen="+listen,
 			"cluster.handover_timeout=0s", "cluster.replication.copies=1", "cluster.replication.rack=rack-"+name)
-		if nodes = append(nodes, n); i == 0 {
+		nodes = append(nodes, n)
+		if i == 0 {
 			first = listen
 			awaitOutput(t, n, "cluster status", "leader a@127.0.0.1")
 		} else {

@@ -246,7 +246,8 @@ func (s *session) updateRuleCommand() *cobra.Command {
 			if cmd.Flags().Changed("description") {
 				spec.Description = &description
 			}
-			if spec.Actions = cmp.Or(flags.actions(), spec.Actions); len(args) > 1 {
+			spec.Actions = cmp.Or(flags.actions(), spec.Actions)
+			if len(args) > 1 {
 				spec.Sql, err = readStatement(cmd, args[1])
 			}
 			return err

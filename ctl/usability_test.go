@@ -158,7 +158,8 @@ func TestCommandWaitsForStartingNode(t *testing.T) {
 	bodies := make(chan string, 10)
 	starting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		if bodies <- string(body); len(bodies) < 3 {
+		bodies <- string(body)
+		if len(bodies) < 3 {
 			http.Error(w, `{"message": "the node is starting"}`, http.StatusServiceUnavailable)
 		}
 	}))

@@ -149,7 +149,8 @@ func (s *session) followImport(cmd *cobra.Command, a apiclient.Response[lacewing
 			poll = s.Lacewing.CancelDeviceUserImport
 		}
 		next, err := apiclient.Fetch[lacewing.DeviceUserImport](poll(ctx, id))
-		if failures++; err == nil {
+		failures++
+		if err == nil {
 			a, failures = next, 0
 		} else if r := apiclient.Refused(err); failures == importPollFailures || r != nil && r.Status < http.StatusInternalServerError {
 			return a, fmt.Errorf("the result of the import is unknown: %w; to complete it, run it again with --existing skip or --existing replace", err)

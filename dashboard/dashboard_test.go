@@ -40,7 +40,8 @@ func TestConsoleIsSmall(t *testing.T) {
 	imports := regexp.MustCompile(`(?:from|import)\s*"\./([^"]+\.js)"`)
 	first, total := []string{"index.html"}, 0
 	for _, name := range assets {
-		if total += compressedSize(t, name); entry.MatchString(name) {
+		total += compressedSize(t, name)
+		if entry.MatchString(name) {
 			first = append(first, name)
 		}
 	}

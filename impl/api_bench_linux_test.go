@@ -151,7 +151,8 @@ func BenchmarkPublishWhileListing(b *testing.B) {
 						return
 					default:
 					}
-					if busy.Store(true); !listing.Load() {
+					busy.Store(true)
+					if !listing.Load() {
 						busy.Store(false)
 						time.Sleep(time.Millisecond)
 						continue

@@ -140,7 +140,8 @@ func recordJob(ctx context.Context, log *auditlog.Log, e auditlog.Entry, note *a
 	e.Result = ""
 	log.Finish(ctx, e)
 	note.AfterJob(func(after json.RawMessage, err error) {
-		if e.Result, e.After = auditlog.OK, after; err != nil {
+		e.Result, e.After = auditlog.OK, after
+		if err != nil {
 			e.Result, e.Error = auditlog.Failed, audit.Truncate(audit.MaskText(errorText(err)), maxAuditText)
 		}
 		log.Finish(ctx, e)

@@ -417,7 +417,8 @@ func TestPagesOfManyClients(t *testing.T) {
 		if want := fmt.Sprintf(`"client_id":"client-%07d"`, seen); rows > 0 && !strings.Contains(w.Body.String(), want) {
 			t.Errorf("page %d has no %s", page, want)
 		}
-		if seen += rows; rows < 999 {
+		seen += rows
+		if rows < 999 {
 			break
 		}
 	}

@@ -211,7 +211,8 @@ func (c *brokerCollector) store(ch chan<- prometheus.Metric, st admin.Storage) {
 // runnable returns the number of goroutines waiting for a CPU.
 func runnable() float64 {
 	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	if metrics.Read(sample); sample[0].Value.Kind() != metrics.KindUint64 {
+	metrics.Read(sample)
+	if sample[0].Value.Kind() != metrics.KindUint64 {
 		return 0
 	}
 	return float64(sample[0].Value.Uint64())

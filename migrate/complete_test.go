@@ -57,7 +57,8 @@ func TestRetainedMessagesSurviveTheRestart(t *testing.T) {
 	testkit.Must(t, err)
 	inv.Retained = []*engine.Message{message("r", "v")}
 	n := start(t, nil)
-	if mustImport(t, at(n), inv); restart(t, n).Engine().RetainedOf("r") == nil {
+	mustImport(t, at(n), inv)
+	if restart(t, n).Engine().RetainedOf("r") == nil {
 		t.Error("the restart has deleted the message")
 	}
 
@@ -203,7 +204,8 @@ func replayer(t *testing.T) *url.URL {
 func TestStoredMessagesWithoutTheRetainFlag(t *testing.T) {
 	t.Parallel()
 	inv, err := retainedOf(t.Context(), replayer(t), 1, true)
-	if testkit.Must(t, err); len(inv.Retained) != 1 || inv.Retained[0].Topic != "stored" {
+	testkit.Must(t, err)
+	if len(inv.Retained) != 1 || inv.Retained[0].Topic != "stored" {
 		t.Errorf("got %v", inv.Retained)
 	}
 }

@@ -83,7 +83,8 @@ func TestOwnListenersGetNoWiderRights(t *testing.T) {
 	// A repeated run removes what the source has removed.
 	testkit.WriteFile(t, conf, []byte("listener 1883\npassword_file passwd\nacl_file acl"))
 	_, err = command("run", conf, "-d", dirOf(n))
-	if testkit.Must(t, err); anonymous("127.0.0.1:" + local) {
+	testkit.Must(t, err)
+	if anonymous("127.0.0.1:" + local) {
 		t.Error("the listener is still open")
 	}
 }
@@ -114,7 +115,8 @@ func TestListenerThatCannotOpen(t *testing.T) {
 	inv := &inventory.Inventory{Settings: keys{"listener.tcp.old": taken.Addr().String()}}
 	says(t, textOf(mustImport(t, at(n), inv)), "not open yet, because their address is in use: 1")
 	testkit.Must(t, taken.Close())
-	if mustImport(t, at(n), inv); n.Addr("mqtt:tcp old") != taken.Addr().String() {
+	mustImport(t, at(n), inv)
+	if n.Addr("mqtt:tcp old") != taken.Addr().String() {
 		t.Error("a repeated run has not opened the listener")
 	}
 }

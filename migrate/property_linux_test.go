@@ -50,7 +50,8 @@ func isolated(t *testing.T) bool {
 	if cmd.Process == nil {
 		testkit.Unavailable(t, "cannot create a network namespace: "+err.Error())
 	}
-	if t.Logf("%s", out); err != nil {
+	t.Logf("%s", out)
+	if err != nil {
 		t.Error(err)
 	}
 	return false
@@ -108,7 +109,8 @@ func generate(dice *mathrand.Rand) (conf string, ports map[int]bool) {
 	}
 	count := []int{0, 1, 1, 2, 2, 2, 3, 3}[dice.IntN(8)]
 	perListener := count > 0 && dice.IntN(2) == 0
-	if conf, ports = "per_listener_settings true;", map[int]bool{}; !perListener {
+	conf, ports = "per_listener_settings true;", map[int]bool{}
+	if !perListener {
 		conf = security()
 	}
 	if count == 0 { // without a listener, mosquitto 2.0.11 accepts anonymous clients despite that line
@@ -222,7 +224,8 @@ func TestNeverMoreOpen(t *testing.T) {
 			}
 		})
 	}
-	if t.Logf("%d of %d runs succeeded", succeeded, count); succeeded < count/2 {
+	t.Logf("%d of %d runs succeeded", succeeded, count)
+	if succeeded < count/2 {
 		t.Error("too few runs succeeded to prove anything")
 	}
 }
@@ -247,7 +250,8 @@ func (s *site) compare(t *testing.T, conf string, ports map[int]bool, own keys) 
 		for _, l := range n.Listening() {
 			if _, port, _ := net.SplitHostPort(l.Address); strings.HasPrefix(l.Name, "mqtt:") {
 				number, _ := strconv.Atoi(port)
-				if ours[number] = strings.HasPrefix(l.Name, "mqtt:ssl"); strings.HasPrefix(l.Name, "mqtt:ws") {
+				ours[number] = strings.HasPrefix(l.Name, "mqtt:ssl")
+				if strings.HasPrefix(l.Name, "mqtt:ws") {
 					t.Errorf("%s: %s is open", when, l.Name)
 				}
 			}

@@ -58,7 +58,8 @@ func newReport(inv *inventory.Inventory) *report {
 			has[row.Kind] += row.Count
 		}
 	}
-	if has[inventory.Rules] = max(has[inventory.Rules], 1); inv.Rules == "" && inv.FirstRules == "" {
+	has[inventory.Rules] = max(has[inventory.Rules], 1)
+	if inv.Rules == "" && inv.FirstRules == "" {
 		has[inventory.Rules] = 0
 	}
 	for _, kind := range kinds[:slices.Index(kinds, inventory.Other)] {

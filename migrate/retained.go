@@ -66,7 +66,8 @@ func retainedOf(ctx context.Context, u *url.URL, counted int, unflagged bool) (*
 	whole := len(found)
 	for name, m := range more {
 		if found[name] == nil && !topic.IsSys(name) {
-			if m.QoS, found[name] = 1, m; first.unflagged[name] != nil {
+			m.QoS, found[name] = 1, m
+			if first.unflagged[name] != nil {
 				m.QoS = first.unflagged[name].QoS
 			}
 		}
@@ -119,7 +120,8 @@ func checkRetainedCount(all *inventory.Inventory, counted int) {
 	missing, unreadSys := counted-len(all.Retained), sysPerNode*max(all.Nodes, 1)
 	for _, r := range all.Rows {
 		if r.Kind == inventory.Retained && r.Result == inventory.Left && !r.Elsewhere {
-			if missing -= r.Count; r.Why == sysTopics {
+			missing -= r.Count
+			if r.Why == sysTopics {
 				unreadSys = 0
 			}
 		}

@@ -107,7 +107,8 @@ func (o *options) importInventory(
 	if err == nil {
 		err = m.send(ctx, dataParts(inv))
 	}
-	switch m.report.finish(err == nil); {
+	m.report.finish(err == nil)
+	switch {
 	case err != nil:
 		err = fmt.Errorf("%w; the items imported so far remain, and running the same command again continues the import", err)
 	case !m.report.Complete:
@@ -146,7 +147,8 @@ func (m *importer) discountUnreadQueues() (adopted int) {
 	}
 	for i := range m.inv.Rows {
 		if r := &m.inv.Rows[i]; r.Kind == inventory.Queued && r.Elsewhere && r.Missing {
-			if r.Count = max(r.Count-ofBridges, 0); m.adopts() {
+			r.Count = max(r.Count-ofBridges, 0)
+			if m.adopts() {
 				adopted, r.Todo = adopted+r.Count, ""
 			}
 			r.Missing = r.Count > 0 && !m.adopts()

@@ -61,7 +61,8 @@ func checkSecured(t *testing.T, n *node.Node) {
 	}
 	c, err := device(t, n, "at "+n.Name(), "ann", "secret")
 	testkit.Must(t, err)
-	if testkit.Must(t, c.Subscribe("open", 0)); c.Subscribe("closed", 0) == nil {
+	testkit.Must(t, c.Subscribe("open", 0))
+	if c.Subscribe("closed", 0) == nil {
 		t.Error("the rules do not hold")
 	}
 	if info, err := os.Stat(n.Config().Path("listener.ssl.old.keyfile")); err != nil || info.Mode().Perm() != 0o600 {
@@ -177,7 +178,8 @@ func TestInterruptedRuns(t *testing.T) {
 	for lines := range 7 {
 		ctx, cancel := context.WithCancel(t.Context())
 		r, err := at(n).importInventory(ctx, client, state, fleet(t), &interrupter{lines + 1, cancel})
-		if cancel(); r == nil || r.Complete != (err == nil) {
+		cancel()
+		if r == nil || r.Complete != (err == nil) {
 			t.Fatal(err, textOf(r))
 		}
 	}

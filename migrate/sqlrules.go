@@ -44,7 +44,8 @@ func (m *importer) importSQLRules(ctx context.Context) error {
 				want := sinkSpec(s.Redacted())
 				return got.Value.Type == want.Type && maps.Equal(got.Value.Settings, want.Settings), err
 			})
-		if foreign[s.Name] = !isSame; err != nil {
+		foreign[s.Name] = !isSame
+		if err != nil {
 			return err
 		}
 	}
@@ -117,7 +118,8 @@ func ruleSpec(r rules.Rule) lacewing.RuleSpec {
 			out.Sink = &a.Sink
 		case rules.ActionRepublish:
 			out.Topic, out.Qos, out.Retain, out.Payload = &a.Topic, &a.QoS, &a.Retain, &a.Payload
-			if out.UserProperties, out.DirectDispatch = &a.UserProperties, &a.DirectDispatch; a.Properties != nil {
+			out.UserProperties, out.DirectDispatch = &a.UserProperties, &a.DirectDispatch
+			if a.Properties != nil {
 				out.Properties = &a.Properties
 			}
 		}

@@ -108,7 +108,8 @@ func collectRetained(c *mqttclient.Conn, request subscription) (received, error)
 		}
 		switch p := p.(type) {
 		case *packet.Suback:
-			if last, granted = time.Now(), true; len(p.Codes) != 1 || p.Codes[0].Failed() {
+			last, granted = time.Now(), true
+			if len(p.Codes) != 1 || p.Codes[0].Failed() {
 				err = errSubscriptionRefused
 			}
 		case *packet.Publish:
@@ -124,7 +125,8 @@ func collectRetained(c *mqttclient.Conn, request subscription) (received, error)
 		case *packet.Ack:
 			err = ack(packet.TypePubcomp, p.PacketID)
 		case *packet.Pingresp:
-			if pinged = false; time.Since(last) >= quietPeriod {
+			pinged = false
+			if time.Since(last) >= quietPeriod {
 				return found, c.Send(new(packet.Disconnect))
 			}
 		case *packet.Disconnect:

@@ -51,7 +51,8 @@ func (n *Node) startAccess() {
 	if stamped != checksum || err != nil {
 		n.writeAccessStamp(checksum, changed)
 	}
-	if n.acl.revisions.checksum = checksum; changed != 0 && n.acl.inEffect().invalid == nil {
+	n.acl.revisions.checksum = checksum
+	if changed != 0 && n.acl.inEffect().invalid == nil {
 		n.engine.ReviseAccess(&n.acl, time.Unix(0, changed))
 		n.acl.revisions.pending <- struct{}{}
 	}

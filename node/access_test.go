@@ -318,7 +318,8 @@ func TestDeviceUsersAPI(t *testing.T) {
 		}
 		status, body := upload(t, n, "", strings.NewReader("username,password,password_hash\n"+file.String()))
 		_, id, _ := strings.Cut(body, `"id":"`)
-		if id, _, _ = strings.Cut(id, `"`); status != 202 {
+		id, _, _ = strings.Cut(id, `"`)
+		if status != 202 {
 			t.Fatalf("got %d %s", status, body)
 		}
 		return "/device_users/imports/" + id

@@ -53,7 +53,8 @@ func TestACLReloadNeverOpensEverything(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	for i, text := range []string{"", "\ufeff\r\n", "%% {deny, all}.\n", "removed"} {
-		if writeFile(t, file, text); text == "removed" {
+		writeFile(t, file, text)
+		if text == "removed" {
 			testkit.Must(t, os.Remove(file))
 			rejected("no longer exists")
 		} else {

@@ -46,7 +46,8 @@ func (n *Node) startInheritingPlugins(ctx, background context.Context) {
 			n.log.Error("cannot load the cluster's authentication plugins yet", "err", err)
 		}
 	}
-	if try(ctx); n.cluster == nil || !n.isJoining() {
+	try(ctx)
+	if n.cluster == nil || !n.isJoining() {
 		return
 	}
 	n.background.Go(func() {

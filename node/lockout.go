@@ -33,7 +33,8 @@ func (n *Node) isLockedOut(reason lockoutReason) bool {
 func (n *Node) setLockout(reason lockoutReason, on bool) {
 	n.lockout.mu.Lock()
 	defer n.lockout.mu.Unlock()
-	if n.lockout.reasons &^= reason; on {
+	n.lockout.reasons &^= reason
+	if on {
 		n.lockout.reasons |= reason
 	}
 	code := packet.Success

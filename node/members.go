@@ -86,7 +86,8 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 		return err
 	}
 	joined := err == nil
-	if err = m.afterChange(ctx, err); joined {
+	err = m.afterChange(ctx, err)
+	if joined {
 		n.awaitSafeStart(ctx, true)
 	}
 	return err

@@ -38,7 +38,8 @@ func TestErrorResponsesAreDeclared(t *testing.T) {
 					resp, err := http.DefaultClient.Do(r)
 					testkit.Must(t, err)
 					resp.Body.Close()
-					if calls++; resp.StatusCode == http.StatusInternalServerError {
+					calls++
+					if resp.StatusCode == http.StatusInternalServerError {
 						t.Errorf("%s %s%s: got status 500", method, path, query)
 					}
 				}

@@ -264,7 +264,8 @@ func (s *Set) RetryDeadLetters(ctx context.Context, kind, name string, ids []str
 			}
 			moved, n = append(moved, x.Seq), n+1
 		}
-		if dead.Delete(moved...); err != nil {
+		dead.Delete(moved...)
+		if err != nil {
 			break
 		}
 	}

@@ -91,7 +91,8 @@ func (w *healthWatch) update(reported []Outage, now time.Time) {
 	for i, a := range outages {
 		before := slices.IndexFunc(w.outages, func(o Outage) bool { return o.What == a.What })
 		if a.Since.IsZero() {
-			if outages[i].Since = now; before >= 0 {
+			outages[i].Since = now
+			if before >= 0 {
 				outages[i].Since = w.outages[before].Since
 			}
 		}

@@ -78,7 +78,8 @@ func (s *Set) markFailed(e *entry, err error) {
 	}
 	e.failed.Store(&outage)
 	summary := outage.Why.Error()
-	if s.installStandIn(e); e.standIn != nil {
+	s.installStandIn(e)
+	if e.standIn != nil {
 		close(e.standIn.gaveUp)
 		summary = "clients that this plugin would check are rejected: " + summary
 	}

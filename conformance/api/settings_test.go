@@ -357,7 +357,8 @@ func configSet(t *testing.T, w *world, c client, op string) {
 	} {
 		switch c.doc {
 		case openapi.V2:
-			if a.has(102, "code"); a.at("message") != nil {
+			a.has(102, "code")
+			if a.at("message") != nil {
 				t.Errorf("%s: got a message %s", name, a.text)
 			}
 		case openapi.V3Items:

@@ -231,7 +231,8 @@ func TestEveryNodeRejectsWhatTheBackupRejected(t *testing.T) {
 		if _, err := testclient.Dial(b.Address(), c); !errors.Is(err, packet.BadUserNameOrPassword) {
 			t.Errorf("%s: got %v, want %v", b.Name(), err, packet.BadUserNameOrPassword)
 		}
-		if c.Password = []byte("the password of ann"); b.Engine().RetainedOf("state") == nil {
+		c.Password = []byte("the password of ann")
+		if b.Engine().RetainedOf("state") == nil {
 			t.Errorf("%s lacks the retained message", b.Name())
 		}
 		testnode.Dial(t, b.Address(), c)

@@ -177,7 +177,8 @@ func startLoad(t *testing.T, nodes []*process) *load {
 				if err != nil { // a session cannot move while its last move is unfinished
 					continue
 				}
-				if l.moves.Add(1); !c.Ack.SessionPresent {
+				l.moves.Add(1)
+				if !c.Ack.SessionPresent {
 					t.Errorf("roamer %d has lost its session", i)
 				}
 				c.Close()
@@ -223,7 +224,8 @@ func receive(t *testing.T, p *process, id string) (got [publishers][]int64) {
 	c.Begin("end/"+id, 2, false, "end")
 	for {
 		m, err := c.Message()
-		if testkit.Must(t, err); m.Payload == "end" {
+		testkit.Must(t, err)
+		if m.Payload == "end" {
 			return got
 		}
 		var i, n int64

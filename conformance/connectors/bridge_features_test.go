@@ -99,7 +99,8 @@ func TestBridgeFlagFallback(t *testing.T) {
 		defer c.Close()
 		hello := make([]byte, 200)
 		_, err = c.Read(hello)
-		if testkit.Must(t, err); hello[8] != step.level {
+		testkit.Must(t, err)
+		if hello[8] != step.level {
 			t.Fatalf("got protocol level %#x, want %#x", hello[8], step.level)
 		}
 		_, err = c.Write([]byte{0x20, 2, 0, step.returnCode})

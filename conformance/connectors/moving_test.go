@@ -99,7 +99,8 @@ func (f *fleet) each(do func(i int) error) {
 			}
 		})
 	}
-	if all.Wait(); f.t.Failed() {
+	all.Wait()
+	if f.t.Failed() {
 		f.t.FailNow()
 	}
 }
@@ -110,7 +111,8 @@ func (f *fleet) visit(i int, address string, present bool, do func(*testclient.C
 	if err != nil {
 		return err
 	}
-	if err = do(c); c.Ack.SessionPresent != present {
+	err = do(c)
+	if c.Ack.SessionPresent != present {
 		err = fmt.Errorf("session present is %v", !present)
 	}
 	defer c.Close()

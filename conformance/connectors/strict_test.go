@@ -78,7 +78,8 @@ func (s *strictBroker) serve(c *testclient.Conn) {
 func (s *strictBroker) react(p *packet.Publish) (r reaction) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.attempts++; s.judge != nil {
+	s.attempts++
+	if s.judge != nil {
 		r = s.judge(p)
 	}
 	// A hang-up can discard acknowledgements, so QoS 1 messages may be repeated.

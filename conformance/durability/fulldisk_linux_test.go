@@ -40,7 +40,8 @@ func startSmallNode(t *testing.T) *smallNode {
 	}}
 	n.restart()
 	t.Cleanup(func() {
-		if n.kill(); t.Failed() {
+		n.kill()
+		if t.Failed() {
 			t.Log(n.process.Output.Tail(4000))
 		}
 	})
@@ -126,7 +127,8 @@ func (n *smallNode) fillDisk() {
 func TestStoreFillsDisk(t *testing.T) {
 	n := startSmallNode(t)
 	acknowledged, err := n.publish(2000)
-	if t.Logf("%d MB acknowledged, then: %v", acknowledged/16, err); err == nil || acknowledged < 50*16 {
+	t.Logf("%d MB acknowledged, then: %v", acknowledged/16, err)
+	if err == nil || acknowledged < 50*16 {
 		t.Error("want a rejection after more than 50 MB")
 	}
 	first := n.process

@@ -57,7 +57,8 @@ func TestTestCall(t *testing.T) {
 		resp, err := b.API.Lacewing.TestRuleWithBody(t.Context(), "application/json", strings.NewReader(`{"sql":"`+c.sql+`","dialect":5,`+input+`}`))
 		testkit.Must(t, err)
 		got, _ := io.ReadAll(resp.Body)
-		if resp.Body.Close(); resp.StatusCode != c.status || !strings.HasPrefix(string(got), c.want) {
+		resp.Body.Close()
+		if resp.StatusCode != c.status || !strings.HasPrefix(string(got), c.want) {
 			t.Errorf("%s: got %d %s, want %d %s", c.sql, resp.StatusCode, got, c.status, c.want)
 		}
 	}
@@ -261,7 +262,8 @@ func TestRulesInACluster(t *testing.T) {
 	})
 	run(t, a, "deleted rule r", "rules", "delete", "r")
 	run(t, b, "deleted sink web", "sinks", "delete", "web")
-	if p.Say("s/1", 1, `{"t":3}`); len(requests) > 0 {
+	p.Say("s/1", 1, `{"t":3}`)
+	if len(requests) > 0 {
 		t.Errorf("unexpected request %q", <-requests)
 	}
 }

@@ -70,7 +70,8 @@ func changeBridge(verb lacewing.ConnectorVerb, what string) func(*call, []string
 		}
 		if len(args) > 2 {
 			qos, err := strconv.Atoi(args[2])
-			if a.Qos = &qos; err != nil {
+			a.Qos = &qos
+			if err != nil {
 				return err
 			}
 		}

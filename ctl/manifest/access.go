@@ -26,7 +26,8 @@ func (*accessRules) schema(openapi3.Schemas) *openapi3.Schema {
 
 func (s *accessRules) read(ctx context.Context, c *cluster) error {
 	a, err := apiclient.Fetch[api.AccessRules](c.Lacewing.GetAccessRules(ctx))
-	if s.version = a.Value.Version; a.Value.Source == api.RulesFromCluster {
+	s.version = a.Value.Version
+	if a.Value.Source == api.RulesFromCluster {
 		s.text = a.Value.Text
 	}
 	return err

@@ -355,7 +355,8 @@ func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble 
 			continue
 		}
 		if s.out > 0 && len(floods) > 0 && asked < maxVictims && float64(s.ackTime) < milliseconds(slowAck) {
-			if asked++; m.subscribesToAny(s.id, floods) {
+			asked++
+			if m.subscribesToAny(s.id, floods) {
 				continue
 			}
 		}

@@ -271,7 +271,8 @@ func TestEachTrouble(t *testing.T) {
 	}
 	for _, id := range []string{"cpu_high_watermark", "system_memory_high_watermark"} {
 		wrong, mend := alarm(id)
-		if wrong(); len(w.round()) != 0 {
+		wrong()
+		if len(w.round()) != 0 {
 			t.Errorf("%s is a trouble where only this machine has clients", id)
 		}
 		mend()

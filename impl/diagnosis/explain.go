@@ -262,11 +262,13 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 			c.Username, c.HasUsername = *p.Question.Username, true
 		}
 	}
-	if m.login(ctx, &w, &c, connected); w.Ended {
+	m.login(ctx, &w, &c, connected)
+	if w.Ended {
 		return w, nil
 	}
 	z, _ := e.Zone(c.Zone)
-	if m.limits(&w, &c, &z); w.Ended {
+	m.limits(&w, &c, &z)
+	if w.Ended {
 		return w, nil
 	}
 	w.Message.From = id
@@ -274,10 +276,12 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 	if c.Mountpoint != "" {
 		w.step(m, api.StepStageRewrite, api.StepOutcomeNote, id, "the client's mountpoint is %s, so the topic becomes %s", c.Mountpoint, w.Message.Topic)
 	}
-	if m.mayPublish(ctx, &w, &c, w.Message.Topic, api.StepStagePublishRules); w.Ended {
+	m.mayPublish(ctx, &w, &c, w.Message.Topic, api.StepStagePublishRules)
+	if w.Ended {
 		return w, nil
 	}
-	if m.hooks(ctx, &w, &c); w.Ended {
+	m.hooks(ctx, &w, &c)
+	if w.Ended {
 		return w, nil
 	}
 	w.Reach, _ = m.ownReach(ctx, w.Message)
@@ -322,7 +326,8 @@ func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInf
 		return
 	}
 	d, steps := e.ExplainLogin(ctx, &engine.ConnectRequest{ClientID: id, Username: c.Username, HasUsername: c.HasUsername, Zone: c.Zone, CleanStart: true})
-	if c.Superuser = d.Superuser; d.Result == engine.Allow {
+	c.Superuser = d.Superuser
+	if d.Result == engine.Allow {
 		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what)
 		return
 	}
@@ -405,7 +410,8 @@ func (m *Monitor) hooks(ctx context.Context, w *messagePath, c *engine.ClientInf
 		}
 		if h.Topic != "" {
 			w.step(m, api.StepStageRewrite, api.StepOutcomePasses, "", "%s rewrites the topic to %s", h.Name, h.Topic).Rule = &h.Name
-			if m.mayPublish(ctx, w, c, h.Topic, api.StepStagePublishRules); w.Ended {
+			m.mayPublish(ctx, w, c, h.Topic, api.StepStagePublishRules)
+			if w.Ended {
 				return
 			}
 			w.Message.Topic = h.Topic
@@ -449,7 +455,8 @@ func (m *Monitor) ownReceive(ctx context.Context, c probe) (w messagePath, err e
 	}
 	w.step(m, api.StepStageRoutes, api.StepOutcomePasses, id, "the client's subscriptions match: %s", joinFew(matches))
 	if !r.Fate.Gets() && len(r.Groups) > 0 {
-		if m.shared(&w, s.Connected); w.Ended || !w.Sure {
+		m.shared(&w, s.Connected)
+		if w.Ended || !w.Sure {
 			return w, err
 		}
 	}
@@ -568,7 +575,8 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 	case engine.FateSent:
 		say(api.StepStageDelivery, api.StepOutcomePasses, "the message is sent immediately with QoS %d", r.QoS)
 	case engine.FateQueued:
-		if w.Later = true; !s.Connected {
+		w.Later = true
+		if !s.Connected {
 			say(api.StepStageSession, api.StepOutcomePasses, "the client is offline, so the message is queued behind %d others", r.Waiting)
 			return
 		}

@@ -70,7 +70,8 @@ func (k *historyWriter) step(ctx context.Context) {
 	m.metrics.Store(&metrics)
 	h := m.history.Load()
 	if !m.o.Config().Bool(historyKey) {
-		if m.history.Store(nil); h != nil {
+		m.history.Store(nil)
+		if h != nil {
 			k.logResult(h.Close())
 		}
 		return

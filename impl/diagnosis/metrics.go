@@ -121,7 +121,8 @@ func linksQueue(r, _ *reading) float64 {
 // record computes the history record for a reading.
 func record(now, before *reading) (out [history.Width]float32) {
 	for i := range out {
-		if out[i] = float32(math.NaN()); i < len(metrics) {
+		out[i] = float32(math.NaN())
+		if i < len(metrics) {
 			out[i] = float32(metrics[i].read(now, before))
 		}
 	}

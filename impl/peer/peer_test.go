@@ -229,7 +229,8 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 
 	// Lists and rows, in order and over the borders of pages.
 	rows, total, err := n.Clients(ctx, 0, 0)
-	if must("length", err); len(rows) != 0 || total != len(ids) {
+	must("length", err)
+	if len(rows) != 0 || total != len(ids) {
 		t.Errorf("a limit of 0: %d rows of %d", len(rows), total)
 	}
 	var got []string
@@ -252,23 +253,27 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 	}
 	for _, id := range ids {
 		c, err := n.Client(ctx, id)
-		if must("client", err); len(c) != 1 || c[0].ID != id || c[0].Node != name || c[0].Username != "user" || c[0].WillTopic != "will" || c[0].Peer.Addr() != netip.MustParseAddr("2001:db8::1") {
+		must("client", err)
+		if len(c) != 1 || c[0].ID != id || c[0].Node != name || c[0].Username != "user" || c[0].WillTopic != "will" || c[0].Peer.Addr() != netip.MustParseAddr("2001:db8::1") {
 			t.Errorf("client %q: %+v", id, c)
 		}
 		filter := "f/" + strings.NewReplacer("+", "", "#", "").Replace(id)
 		must("subscribe", n.Subscribe(ctx, id, filter, 2))
 		must("subscribe", n.Subscribe(ctx, id, "all/+/#", 1))
 		of, err := n.SubscriptionsOf(ctx, id)
-		if must("subscriptions of", err); len(of) != 2 || of[1] != (admin.Subscription{Node: name, ClientID: id, Topic: filter, QoS: 2}) {
+		must("subscriptions of", err)
+		if len(of) != 2 || of[1] != (admin.Subscription{Node: name, ClientID: id, Topic: filter, QoS: 2}) {
 			t.Errorf("subscriptions of %q: %+v", id, of)
 		}
 		s, err := n.Session(ctx, id)
 		want, _ := p.local.Session(ctx, id)
-		if must("session", err); !same(s, want) || len(s) != 1 || s[0].ClientID != id || s[0].Subscriptions != 2 {
+		must("session", err)
+		if !same(s, want) || len(s) != 1 || s[0].ClientID != id || s[0].Subscriptions != 2 {
 			t.Errorf("session %q: got %+v, want %+v", id, s, want)
 		}
 		route, err := n.RoutesOf(ctx, filter)
-		if must("routes of", err); len(route) != 1 || route[0] != (admin.Route{Topic: filter, Node: name}) {
+		must("routes of", err)
+		if len(route) != 1 || route[0] != (admin.Route{Topic: filter, Node: name}) {
 			t.Errorf("routes of %q: %+v", filter, route)
 		}
 		must("unsubscribe", n.Unsubscribe(ctx, id, filter))
@@ -295,16 +300,19 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 
 	sessions, total, err := n.Sessions(ctx, 1, 3)
 	wantSessions, _, _ := p.local.Sessions(ctx, 1, 3)
-	if must("sessions", err); total != len(ids) || !same(sessions, wantSessions) {
+	must("sessions", err)
+	if total != len(ids) || !same(sessions, wantSessions) {
 		t.Errorf("sessions: got %+v of %d", sessions, total)
 	}
 	subs, total, err := n.Subscriptions(ctx, 0, 100)
 	wantSubs, _, _ := p.local.Subscriptions(ctx, 0, 100)
-	if must("subscriptions", err); total != len(ids) || !same(subs, wantSubs) {
+	must("subscriptions", err)
+	if total != len(ids) || !same(subs, wantSubs) {
 		t.Errorf("subscriptions: got %+v of %d", subs, total)
 	}
 	routes, total, err := n.Routes(ctx, 0, 100)
-	if must("routes", err); total != 1 || len(routes) != 1 || routes[0] != (admin.Route{Topic: "all/+/#", Node: name}) {
+	must("routes", err)
+	if total != 1 || len(routes) != 1 || routes[0] != (admin.Route{Topic: "all/+/#", Node: name}) {
 		t.Errorf("routes: got %+v of %d", routes, total)
 	}
 
@@ -324,7 +332,8 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 	// Plugins.
 	list := func() admin.Plugin {
 		all, err := n.Plugins(ctx)
-		if must("plugins", err); len(all) != 1 {
+		must("plugins", err)
+		if len(all) != 1 {
 			t.Fatalf("plugins: %+v", all)
 		}
 		return all[0]
@@ -362,35 +371,41 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 	// Figures.
 	listeners, err := n.Listeners(ctx)
 	wantListeners, _ := p.local.Listeners(ctx)
-	if must("listeners", err); !same(listeners, wantListeners) || len(listeners) != 2 || listeners[1].Shutdowns["overload"] != 3 {
+	must("listeners", err)
+	if !same(listeners, wantListeners) || len(listeners) != 2 || listeners[1].Shutdowns["overload"] != 3 {
 		t.Errorf("listeners: got %+v, want %+v", listeners, wantListeners)
 	}
 	metrics, err := n.Metrics(ctx)
 	wantMetrics, _ := p.local.Metrics(ctx)
-	if must("metrics", err); !same(metrics, wantMetrics) || metrics["packets/connect"] != int64(len(ids)) {
+	must("metrics", err)
+	if !same(metrics, wantMetrics) || metrics["packets/connect"] != int64(len(ids)) {
 		t.Errorf("metrics: got %v, want %v", metrics, wantMetrics)
 	}
 	stats, err := n.Stats(ctx)
 	wantStats, _ := p.local.Stats(ctx)
-	if must("stats", err); !same(stats, wantStats) || stats["connections/max"] != int64(len(ids)) {
+	must("stats", err)
+	if !same(stats, wantStats) || stats["connections/max"] != int64(len(ids)) {
 		t.Errorf("stats: got %v, want %v", stats, wantStats)
 	}
 	for _, v := range []admin.Version{admin.V2, admin.V3} {
 		rows, err := n.Settings(ctx, v)
 		want, _ := p.local.Settings(ctx, v)
-		if must("settings", err); len(rows) == 0 || !same(rows, want) {
+		must("settings", err)
+		if len(rows) == 0 || !same(rows, want) {
 			t.Errorf("settings of v%d: got %+v, want %+v", v, rows, want)
 		}
 	}
 	storage, err := n.Storage(ctx)
 	wantStorage, _ := p.local.Storage(ctx)
-	if must("storage", err); !same(storage, wantStorage) || storage.Durability != "memory" {
+	must("storage", err)
+	if !same(storage, wantStorage) || storage.Durability != "memory" {
 		t.Errorf("storage: got %+v, want %+v", storage, wantStorage)
 	}
 	p.engine.Alarms().Raise(engine.Alarm{ID: "high", Severity: "critical", Title: "a title", Summary: "more"})
 	alarms, err := n.Alarms(ctx)
 	wantAlarms, _ := p.local.Alarms(ctx)
-	if must("alarms", err); !same(alarms, wantAlarms) || len(alarms) != 1 || alarms[0].ID != "high" || alarms[0].At.IsZero() {
+	must("alarms", err)
+	if !same(alarms, wantAlarms) || len(alarms) != 1 || alarms[0].ID != "high" || alarms[0].At.IsZero() {
 		t.Errorf("alarms: got %+v, want %+v", alarms, wantAlarms)
 	}
 	must("reconfigure", n.Reconfigure(ctx))

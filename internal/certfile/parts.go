@@ -38,7 +38,8 @@ func parts(data []byte, wanted string) (all []*pem.Block, err error) {
 		case err != nil:
 			return nil, err
 		}
-		if all = append(all, blocks...); end == len(data) {
+		all = append(all, blocks...)
+		if end == len(data) {
 			break
 		}
 		block := readDER(data[end:])

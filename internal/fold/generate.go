@@ -98,7 +98,8 @@ func main() {
 			for n < len(from) && from[n] == from[n-1]+1 {
 				n++
 			}
-			if fmt.Printf(" %x", from[0]); n > 1 {
+			fmt.Printf(" %x", from[0])
+			if n > 1 {
 				fmt.Printf("-%x", from[n-1])
 			}
 			from = from[n:]

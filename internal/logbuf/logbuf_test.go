@@ -29,7 +29,8 @@ func newOutput() (*output, *logbuf.Writer) {
 func (o *output) Write(p []byte) (int, error) {
 	<-o.open
 	n, _ := o.Log.Write(p[:min(len(p), o.room)])
-	if o.room -= n; n < len(p) {
+	o.room -= n
+	if n < len(p) {
 		return n, syscall.ENOSPC
 	}
 	return n, nil

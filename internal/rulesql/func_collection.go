@@ -24,7 +24,8 @@ var collectionFunctions = map[string]*function{
 	}),
 	"contains": cheap(2, 2, func(a args) Value {
 		for _, element := range a.of(1, Array).Members() {
-			if a.e.spend(scalarSize); a.e.identical(a.v[0], element) {
+			a.e.spend(scalarSize)
+			if a.e.identical(a.v[0], element) {
 				return BoolValue(true)
 			}
 		}

@@ -273,7 +273,8 @@ func coalescing(skip func(Value) bool) *function {
 			return NullValue()
 		}
 		for _, v := range a.of(0, Array).Members() {
-			if a.e.spend(scalarSize); !skip(v) {
+			a.e.spend(scalarSize)
+			if !skip(v) {
 				return v
 			}
 		}

@@ -30,7 +30,8 @@ var stringFunctions = map[string]*function{
 	}),
 	"substr": fn(2, 3, func(a args) Value {
 		s := a.text(0)
-		if s = s[runeOffset(s, a.count(1, 0)):]; a.has(2) {
+		s = s[runeOffset(s, a.count(1, 0)):]
+		if a.has(2) {
 			s = s[:runeOffset(s, a.count(2, 0))]
 		}
 		return StringValue(s)
@@ -158,7 +159,8 @@ func sprintf(a args) Value {
 	rest, next := a.str(0), 1
 	for {
 		before, after, found := strings.Cut(rest, "~")
-		if out = append(out, before...); !found {
+		out = append(out, before...)
+		if !found {
 			break
 		}
 		rest = strings.TrimLeft(after, "-0123456789.t")
@@ -166,7 +168,8 @@ func sprintf(a args) Value {
 			a.failf("the format ends inside a control sequence")
 		}
 		modifiers, control := strings.TrimSuffix(after[:len(after)-len(rest)], "t"), rest[0]
-		switch rest = rest[1:]; {
+		rest = rest[1:]
+		switch {
 		case control == '~':
 			out = append(out, '~')
 		case control == 'n':
@@ -203,7 +206,8 @@ func formatControl(a args, i int, modifiers string, control byte) string {
 		if v.Kind() > Bool {
 			a.str(i)
 		}
-		if text = v.Text(); precision != "" {
+		text = v.Text()
+		if precision != "" {
 			text = text[:runeOffset(text, number(precision, 0))]
 		}
 	case 'p', 'w':
@@ -213,7 +217,8 @@ func formatControl(a args, i int, modifiers string, control byte) string {
 		if base < 2 || base > 36 {
 			a.failf("the base must be between 2 and 36")
 		}
-		if text = strconv.FormatInt(a.int(i), base); control == 'B' {
+		text = strconv.FormatInt(a.int(i), base)
+		if control == 'B' {
 			text = strings.ToUpper(text)
 		}
 	case 'f':
@@ -233,7 +238,8 @@ func formatControl(a args, i int, modifiers string, control byte) string {
 func appendTerm(dst []byte, v Value) []byte {
 	switch v.Kind() {
 	case String:
-		if dst = append(dst, "<<"...); v.s != "" {
+		dst = append(dst, "<<"...)
+		if v.s != "" {
 			dst = appendQuoted(dst, v.s)
 		}
 		return append(dst, ">>"...)
@@ -264,7 +270,8 @@ func unescape(a args) Value {
 	var out []byte
 	for rest := a.str(0); ; {
 		before, after, found := strings.Cut(rest, `\`)
-		if out = append(out, before...); !found {
+		out = append(out, before...)
+		if !found {
 			return StringValue(string(out))
 		}
 		if digits, ok := strings.CutPrefix(after, "x"); ok {

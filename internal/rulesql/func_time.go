@@ -69,7 +69,8 @@ func cutOffset(s string) (seconds int, rest string, ok bool) {
 	}
 	for _, digits := range m[2:] {
 		n, _ := strconv.Atoi(digits) // 0 if the part is absent
-		if seconds = 60*seconds + n; n > 59 {
+		seconds = 60*seconds + n
+		if n > 59 {
 			return 0, s, false
 		}
 	}

@@ -160,7 +160,8 @@ func skipContainer(s string, i, depth int, into *container) int {
 			if end < 0 {
 				return -1
 			}
-			if key = s[i+1 : end-1]; escaped && into != nil {
+			key = s[i+1 : end-1]
+			if escaped && into != nil {
 				key = unquote(s[i:end])
 			}
 			if i = skipSpace(s, end); i >= len(s) || s[i] != ':' {
@@ -285,7 +286,8 @@ func unquote(text string) string {
 	out := make([]byte, 0, len(s))
 	for {
 		before, rest, found := strings.Cut(s, `\`)
-		if out = append(out, before...); !found {
+		out = append(out, before...)
+		if !found {
 			return string(out)
 		}
 		if rest[0] != 'u' {

@@ -112,7 +112,8 @@ func (l *lexer) next() token {
 func (l *lexer) skipBlanks(i int) int {
 	for {
 		rest := strings.TrimLeftFunc(l.text[i:], func(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' })
-		if i = len(l.text) - len(rest); !strings.HasPrefix(rest, "--") {
+		i = len(l.text) - len(rest)
+		if !strings.HasPrefix(rest, "--") {
 			return i
 		}
 		end := strings.IndexAny(rest, "\r\n")

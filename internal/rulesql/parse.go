@@ -220,7 +220,8 @@ func (p *parser) choice() expr {
 	for p.require("WHEN"); ; {
 		when := p.condition()
 		p.require("THEN")
-		if c.branches = append(c.branches, branch{when, p.expression()}); !p.accept("WHEN") {
+		c.branches = append(c.branches, branch{when, p.expression()})
+		if !p.accept("WHEN") {
 			break
 		}
 	}
@@ -254,7 +255,8 @@ func (p *parser) call(name token) expr {
 func (p *parser) path(root token) *path {
 	x := &path{root: root.text}
 	for p.is(".") || p.is("[") {
-		if p.s.cost += nodeCost; len(x.steps) == MaxDepth {
+		p.s.cost += nodeCost
+		if len(x.steps) == MaxDepth {
 			p.failAt(p.token.start, "the path has more than %d steps", MaxDepth)
 		}
 		if p.next().text == "[" {

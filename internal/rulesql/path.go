@@ -118,7 +118,8 @@ func (p *path) write(e *Evaluator, row []Member, v Value) []Member {
 	if len(p.steps) > 0 {
 		var old Value
 		if i := findKey(row, p.root); i >= 0 {
-			if old = row[i].Value; p.root == payloadField {
+			old = row[i].Value
+			if p.root == payloadField {
 				old = e.enter(old)
 			}
 		}

@@ -130,7 +130,8 @@ func (p *parser) source() {
 	default:
 		event, s.Filters = MessagePublish, append(s.Filters, t.text)
 	}
-	if s.Sources = append(s.Sources, t.text); !slices.Contains(s.Events, event) {
+	s.Sources = append(s.Sources, t.text)
+	if !slices.Contains(s.Events, event) {
 		s.Events = append(s.Events, event)
 	}
 }

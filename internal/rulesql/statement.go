@@ -105,7 +105,8 @@ func (p *parser) statement() {
 	if p.accept("WHERE") {
 		s.where = p.condition()
 	}
-	if p.accept(";"); p.token.kind != tokenEnd {
+	p.accept(";")
+	if p.token.kind != tokenEnd {
 		p.expected("the end of the statement")
 	}
 	s.partialPayload = !slices.ContainsFunc(s.columns, func(c column) bool { return c.aliased && c.target.root == payloadField })
@@ -121,7 +122,8 @@ func (p *parser) columns() (list []column) {
 			p.failAt(p.token.start, "more than %d columns", MaxColumns)
 		}
 		p.s.cost += len(list) // a column is compared with the earlier ones
-		if list = append(list, p.column()); !p.accept(",") {
+		list = append(list, p.column())
+		if !p.accept(",") {
 			return list
 		}
 	}

@@ -22,7 +22,8 @@ func (r Row) AppendStored(dst []byte) []byte {
 }
 
 func appendStored(dst []byte, v *Value) []byte {
-	switch dst = append(dst, byte(v.Kind())); v.Kind() {
+	dst = append(dst, byte(v.Kind()))
+	switch v.Kind() {
 	case Bool, Int:
 		return binary.AppendVarint(dst, int64(v.n))
 	case Float:
@@ -50,7 +51,8 @@ func appendCounted(dst []byte, s string) []byte {
 func ParseStored(data []byte) (Row, error) {
 	r := storedReader{data: data, text: string(data)}
 	row := Row{UndefinedAsText: r.uvarint() != 0}
-	if row.Value = r.value(); r.bad || r.at != len(data) || row.Kind() == encoded {
+	row.Value = r.value()
+	if r.bad || r.at != len(data) || row.Kind() == encoded {
 		return Row{}, errors.New("the stored row is damaged")
 	}
 	return row, nil

@@ -164,7 +164,8 @@ func TestNothingToRead(t *testing.T) {
 		"cut.json": "at byte 29", "db": "no EMQ table", "db/schema.DAT": "specify its directory", "none": "no such file",
 	}) {
 		_, _, err := readOne(t.Context(), Source{Path: filepath.Join(dir, path)})
-		if discreet(t, err); err == nil || !strings.Contains(err.Error(), want) {
+		discreet(t, err)
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", path, err, want)
 		}
 	}

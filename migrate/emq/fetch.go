@@ -102,7 +102,8 @@ func (f *fetcher) members(nodes []object) {
 			f.UnflaggedRetained = f.UnflaggedRetained || withoutRetainFlag.MatchString(version)
 		}
 	}
-	if f.Nodes = len(nodes); f.FragileSessions {
+	f.Nodes = len(nodes)
+	if f.FragileSessions {
 		f.count(inventory.Other, "adopt.from", 0, changed("a cluster of EMQ X 3.0 loses a session that is resumed at another node, so adopt must log in at the node that has it",
 			"together with adopt.from, set adopt.api and list every old node in adopt.node.N"))
 	}
@@ -202,7 +203,8 @@ func (f *fetcher) listener(ctx context.Context, host string) (address string) {
 			}
 			rank := 0
 			for _, sign := range []bool{strings.HasSuffix(l.text("identifier"), ":external"), !isLoopback(bound), port == "1883", port != "11883"} {
-				if rank *= 2; sign {
+				rank *= 2
+				if sign {
 					rank++
 				}
 			}

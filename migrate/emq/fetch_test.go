@@ -205,7 +205,8 @@ func TestNothingToFetch(t *testing.T) {
 		}),
 	}) {
 		_, _, err := readOne(t.Context(), Source{API: parseURL(t, address)})
-		if discreet(t, err); err == nil || !strings.Contains(err.Error(), want) {
+		discreet(t, err)
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

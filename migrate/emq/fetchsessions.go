@@ -29,7 +29,8 @@ func (f *fetcher) sessions(ctx context.Context) {
 			}
 			return f.addSession("GET "+list, o, f.isPersistent(o, protocols), index)
 		}))
-		if all = all && ok; ok {
+		all = all && ok
+		if ok {
 			f.markComplete(inventory.Sessions, "GET "+list)
 		}
 	}

@@ -20,7 +20,8 @@ func (f *fetcher) settings(ctx context.Context) {
 	for _, node := range f.nodes {
 		path := "nodes/" + node + "/plugins"
 		all, ok := f.array(ctx, inventory.Plugins, path)
-		if f.listed = f.listed || ok; !ok {
+		f.listed = f.listed || ok
+		if !ok {
 			f.noteLostAuth("GET " + path)
 		}
 		for _, p := range all {

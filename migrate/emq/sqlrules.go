@@ -79,7 +79,8 @@ func (r *reader) addAction(rule *rules.Rule, a sqlAction) error {
 	if err := rules.CheckRule(extended); err != nil {
 		return err
 	}
-	if *rule = extended; isNew {
+	*rule = extended
+	if isNew {
 		r.Sinks = append(r.Sinks, *a.sink)
 		r.list(inventory.Sinks, a.sink.Name, whole)
 	}
@@ -139,7 +140,8 @@ func action4(o object, resources map[string]object, major int) (a sqlAction) {
 	if params == nil {
 		params = asObject(o["params"])
 	}
-	if a.name = o.text("name"); len(objects(o["fallbacks"])) > 0 {
+	a.name = o.text("name")
+	if len(objects(o["fallbacks"])) > 0 {
 		a.note = "fallback actions are not migrated, because a sink retries and keeps what fails as dead letters"
 	}
 	resource := resources[params.text("$resource")]
@@ -208,7 +210,8 @@ func sinkTLS(settings map[string]string, c object, verify bool) error {
 	if has("certfile") || verify && has("cacertfile") {
 		return errors.New("it needs certificate files, which must be copied to each node")
 	}
-	if settings["ssl.verify"] = "verify_peer"; !verify {
+	settings["ssl.verify"] = "verify_peer"
+	if !verify {
 		settings["ssl.verify"] = "verify_none"
 	}
 	return nil

@@ -215,7 +215,8 @@ func (o object) message() *engine.Message {
 		Topic: o.text("topic"), Payload: payload, QoS: packet.QoS(o.number("qos")), At: o.time("publish_at"),
 		From: o.text("from_clientid"), Username: o.optional("from_username"),
 	}
-	if m.HasUsername = m.Username != ""; !hasPayload || err != nil || !m.QoS.Valid() || !isName(m.Topic, topic.MaxLength) || !topic.ValidName(m.Topic) {
+	m.HasUsername = m.Username != ""
+	if !hasPayload || err != nil || !m.QoS.Valid() || !isName(m.Topic, topic.MaxLength) || !topic.ValidName(m.Topic) {
 		return nil
 	}
 	return m

@@ -316,7 +316,8 @@ func TestEMQX5API(t *testing.T) {
 	equal(t, "exports that remain", exports.Load(), "0")
 
 	_, _, err := readOne(t.Context(), Source{API: parseURL(t, strings.Replace(address, "hush", "hush2", 1))})
-	if discreet(t, err); err == nil || !strings.Contains(err.Error(), "wrong credentials") {
+	discreet(t, err)
+	if err == nil || !strings.Contains(err.Error(), "wrong credentials") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -362,7 +363,8 @@ func FuzzEMQX5Table(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, name string, b []byte) {
 		v, files := newReader5(table, Options{}), maps.Clone(files)
-		if files[name] = b; v.readExportFiles(files) == nil {
+		files[name] = b
+		if v.readExportFiles(files) == nil {
 			if inv, err := v.finish(t.Context()); err == nil {
 				sound(t, inv)
 			}

@@ -99,7 +99,8 @@ func parseDB(data []byte) (*db, error) {
 			d.unread = rest
 			break
 		}
-		if d.last = kind; !d.chunk(kind, &c) {
+		d.last = kind
+		if !d.chunk(kind, &c) {
 			d.skipped++
 		}
 	}

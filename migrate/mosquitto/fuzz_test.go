@@ -35,7 +35,8 @@ func FuzzACL(f *testing.F) {
 
 func FuzzDynsec(f *testing.F) {
 	fuzzText(f, "dynamic-security.json", func(r *reader, text string) {
-		if r.policy = newPolicy(); r.dynsec("json", text) == nil {
+		r.policy = newPolicy()
+		if r.dynsec("json", text) == nil {
 			r.rules(true)
 		}
 	})

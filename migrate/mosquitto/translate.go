@@ -145,7 +145,8 @@ func (t translator) translatePlaceholders(list []entry) (out []entry) {
 			t.reportStricter(e, "acl.conf treats %c and %u as placeholders exactly when they form a whole topic level; a %u inside a level is migrated only for known users")
 			e.literal = false
 		}
-		if e.filter = filter; exact || !e.allow {
+		e.filter = filter
+		if exact || !e.allow {
 			out = append(out, e)
 		}
 	}

@@ -113,7 +113,8 @@ func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, response []by
 func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Codec, used int, response []byte, err error) {
 	o := u.set.Load()
 	request, _, complete := bytes.Cut(p[:min(len(p), o.MaxRequest)], []byte(headerEnd))
-	switch used = len(request) + len(headerEnd); {
+	used = len(request) + len(headerEnd)
+	switch {
 	case !complete && len(p) >= o.MaxRequest:
 		return nil, 0, []byte("HTTP/1.1 431 Request Header Fields Too Large\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"),
 			fmt.Errorf("%w: header larger than %d bytes (max_header_size)", ErrRequest, o.MaxRequest)

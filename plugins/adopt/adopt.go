@@ -51,7 +51,8 @@ func Descriptor() plugins.Descriptor {
 		},
 	}, slices.Concat(locatorKeys, backend.TLSKeys(name, "adopt.ssl"))...)
 	for i := range keys {
-		if keys[i].Plugin = name; keys[i].Name == "adopt.ssl.verify" {
+		keys[i].Plugin = name
+		if keys[i].Name == "adopt.ssl.verify" {
 			keys[i].Default, keys[i].Doc = "verify_peer", "verify_peer checks the old broker's certificate and host name. verify_none skips the check, so device passwords are sent to any server that answers."
 		}
 	}
@@ -219,7 +220,8 @@ func (s *source) adoptAtOwner(ctx context.Context, h *engine.Handover) error {
 	if err != nil {
 		return s.recordOutage(err)
 	}
-	if s.outage.Store(nil); owner == nil {
+	s.outage.Store(nil)
+	if owner == nil {
 		return nil
 	}
 	if err := owner.recentOutage(); err != nil {

@@ -186,7 +186,8 @@ func TestQueueSizeLimit(t *testing.T) {
 		for ; err == nil; _, err = c.next() {
 			got++
 		}
-		if conn.Close(); err != errQueueTooLarge || got != want {
+		conn.Close()
+		if err != errQueueTooLarge || got != want {
 			t.Errorf("limit %d: got %d messages and %v, want %d", limit, got, err, want)
 		}
 	}

@@ -27,7 +27,8 @@ var errEndless = errors.New("messages keep arriving through subscriptions that t
 func (s *source) adopt(ctx context.Context, h *engine.Handover) error {
 	hello := h.Hello
 	hello.Version = max(hello.Version, packet.V311) // MQTT 3.1 has no Session Present flag
-	if hello.KeepAlive, hello.SessionExpiry = 60, max(hello.SessionExpiry, minSessionExpiry); hello.CleanStart {
+	hello.KeepAlive, hello.SessionExpiry = 60, max(hello.SessionExpiry, minSessionExpiry)
+	if hello.CleanStart {
 		hello.SessionExpiry = 0
 	}
 	c, present, err := s.connect(ctx, &hello)
@@ -41,7 +42,8 @@ func (s *source) adopt(ctx context.Context, h *engine.Handover) error {
 	if present && !hello.CleanStart {
 		err = (&transfer{client: c, local: h, quiet: s.quiet, unreleased: map[uint16]bool{}}).run(ctx)
 	}
-	if c.close(); err != nil || hello.CleanStart {
+	c.close()
+	if err != nil || hello.CleanStart {
 		return err
 	}
 	hello.CleanStart, hello.SessionExpiry = true, 0
@@ -107,7 +109,8 @@ func (q *transfer) run(ctx context.Context) error {
 		if n, err = q.round(ctx, q.quiet<<(waits%2), nil); err != nil {
 			return err
 		}
-		if waits++; n == 0 || n < q.window {
+		waits++
+		if n == 0 || n < q.window {
 			return q.local.Finish(ctx)
 		}
 		if unsubscribed { // the subscriptions are gone, so this must be backlog
@@ -178,11 +181,13 @@ func (q *transfer) addToBatch(p *packet.Publish) {
 		if _, duplicate := q.unreleased[p.PacketID]; duplicate {
 			return
 		}
-		if q.unreleased[p.PacketID] = false; p.Dup { // the device may already have received it
+		q.unreleased[p.PacketID] = false
+		if p.Dup { // the device may already have received it
 			q.local.Release(p.PacketID)
 		}
 	}
-	if q.batch = append(q.batch, p); p.QoS > 0 {
+	q.batch = append(q.batch, p)
+	if p.QoS > 0 {
 		q.received++
 	}
 }
@@ -190,7 +195,8 @@ func (q *transfer) addToBatch(p *packet.Publish) {
 // store persists the batch and then acknowledges it.
 func (q *transfer) store(ctx context.Context) error {
 	batch := q.batch
-	if q.batch, q.received = nil, 0; batch == nil {
+	q.batch, q.received = nil, 0
+	if batch == nil {
 		return nil
 	}
 	if err := q.local.Add(ctx, batch); err != nil {

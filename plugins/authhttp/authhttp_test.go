@@ -358,7 +358,8 @@ func TestCache(t *testing.T) {
 				t.Fatalf("got %s, %t; %d are kept", got.Why, ok, len(c.young)+len(c.old))
 			}
 		}
-		if time.Sleep(time.Minute); len(c.young) == 0 {
+		time.Sleep(time.Minute)
+		if len(c.young) == 0 {
 			t.Fatal("there is nothing")
 		}
 		if _, ok := c.get(requestID{byte(999 & 255), byte(999 >> 8)}); ok {

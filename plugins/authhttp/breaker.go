@@ -41,7 +41,8 @@ func (f *breaker) allow() error {
 func (f *breaker) record(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.why = err; err == nil {
+	f.why = err
+	if err == nil {
 		f.failures = 0
 		return
 	}

@@ -168,7 +168,8 @@ func TestClaimsAndRulesOfTheManual(t *testing.T) {
 	}
 	for claim := range good {
 		c := maps.Clone(good)
-		if delete(c, claim); accepts(t, a, c) {
+		delete(c, claim)
+		if accepts(t, a, c) {
 			t.Errorf("a token without %s is accepted", claim)
 		}
 	}

@@ -44,7 +44,8 @@ func TestSuite(t *testing.T) {
 					}
 					maps.Copy(c, override)
 					token, signer := jwt.NewWithClaims(jwt.SigningMethodES256, c), key
-					if token.Header["kid"] = "1"; u.Password == "wrong" {
+					token.Header["kid"] = "1"
+					if u.Password == "wrong" {
 						signer = wrongKey
 					}
 					text, err := token.SignedString(signer)

@@ -80,7 +80,8 @@ func (a *authLDAP) compare(ctx context.Context, entry *ldap.Entry, given []byte)
 			return true, nil
 		}
 	}
-	if err = errors.Join(unusable...); len(unusable) == len(values) || ctx.Err() != nil {
+	err = errors.Join(unusable...)
+	if len(unusable) == len(values) || ctx.Err() != nil {
 		return false, err
 	}
 	if err != nil {

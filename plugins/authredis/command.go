@@ -101,7 +101,8 @@ func (c *command) fill(values placeholder.Values) (r request, ok bool) {
 		if !ok {
 			return request{}, false
 		}
-		if r.args = append(r.args, arg); i == keyAt {
+		r.args = append(r.args, arg)
+		if i == keyAt {
 			r.key = arg
 		}
 	}

@@ -17,11 +17,13 @@ import (
 // node can run the bridge.
 func (b *bridge) keepAdopted(home string, o *engine.Outbox) bool {
 	var l lease
-	if outbox.Read(b.env.Store).Get(leasePrefix+b.name, &l); l.Home == home && b.runnable.Load() && b.declined.Load() != o {
+	outbox.Read(b.env.Store).Get(leasePrefix+b.name, &l)
+	if l.Home == home && b.runnable.Load() && b.declined.Load() != o {
 		b.adopted.Store(o)
 		return true
 	}
-	if b.adopted.CompareAndSwap(o, nil); l.Home == home {
+	b.adopted.CompareAndSwap(o, nil)
+	if l.Home == home {
 		b.declined.Store(o) // its messages are now moving, so it must not be kept later
 	}
 	return false
@@ -87,7 +89,8 @@ func (r *relay) publishOnHost(name string, p *packet.Publish) {
 		Topic: name, Payload: p.Payload, Retain: p.Retain, Properties: p.Properties, HasExpiry: p.HasExpiry, Expiry: p.Expiry,
 		From: r.queue.ClientID(),
 	})
-	if r.queue.Received.Add(1); err != nil {
+	r.queue.Received.Add(1)
+	if err != nil {
 		r.queue.Drop(1, fmt.Errorf("publish a message from the remote broker: %w", err))
 	}
 }

@@ -256,7 +256,8 @@ func (b *bridge) describe(cfg *config.Config) plugins.Connector {
 	d.Kind, d.Name, d.Address = plugins.KindBridge, b.name, address
 	if o := b.adoptedOutbox(); o != nil {
 		i := o.Info()
-		if d.Queue, d.QueueBytes = d.Queue+i.Len, d.QueueBytes+i.Bytes; i.Len > 0 {
+		d.Queue, d.QueueBytes = d.Queue+i.Len, d.QueueBytes+i.Bytes
+		if i.Len > 0 {
 			d.Oldest = i.Oldest
 		}
 	}

@@ -40,7 +40,8 @@ func TestEchoesAreForgotten(t *testing.T) {
 	if e.consume(&packet.Publish{Topic: []byte("a"), Payload: []byte("bc")}) || !e.consume(p) {
 		t.Error("an echo is not known by its topic and payload")
 	}
-	if e.advance(echoLifetime); e.consume(p) {
+	e.advance(echoLifetime)
+	if e.consume(p) {
 		t.Error("one that never came is still expected")
 	}
 }
@@ -61,7 +62,8 @@ func TestRepeats(t *testing.T) {
 		var x duplicateFilter
 		p := packet.Publish{Topic: []byte("t"), Payload: []byte("on"), QoS: 2}
 		for i := range 70_000 {
-			if p.PacketID = uint16(i%c.cycle + 1); x.isDuplicate(&p) {
+			p.PacketID = uint16(i%c.cycle + 1)
+			if x.isDuplicate(&p) {
 				t.Fatalf("%s: message %d is taken for a repetition", name, i)
 			}
 			if c.released {

@@ -195,7 +195,8 @@ func (c *client) connect(ctx context.Context) error {
 			return fmt.Errorf("complete open QoS 2 handshakes (set %s.max_qos = 1 if the remote broker does not support QoS 2): %w", s.key, err)
 		}
 	}
-	if c.session.unreleased = false; l.Inherited {
+	c.session.unreleased = false
+	if l.Inherited {
 		l.Inherited = false
 		if err := c.writeLease(ctx, seen, l); err != nil {
 			return err

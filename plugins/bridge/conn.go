@@ -83,7 +83,8 @@ func (c *remoteConn) readLoop(in chan<- []packet.Packet) error {
 		if err != nil {
 			return err
 		}
-		if batch = append(batch, p); !c.HasPacket() {
+		batch = append(batch, p)
+		if !c.HasPacket() {
 			in <- batch
 			batch = nil
 		}

@@ -39,7 +39,8 @@ func (x *duplicateFilter) isDuplicate(p *packet.Publish) bool {
 	default:
 		x.run = 0
 	}
-	if x.last = p.PacketID; p.QoS == 2 {
+	x.last = p.PacketID
+	if p.QoS == 2 {
 		if x.seen == nil {
 			x.seen = make([]seenMessage, lookBack)
 		}

@@ -114,7 +114,8 @@ func (b *bridge) prepareToLeave(replicated bool) bool {
 	if !ready() {
 		return false
 	}
-	if b.disconnect(); !ready() {
+	b.disconnect()
+	if !ready() {
 		return false
 	}
 	b.leftAt = time.Now()

@@ -78,7 +78,8 @@ func (r *relay) prepare(p *packet.Publish) error {
 			return err
 		}
 	}
-	if p.Topic = bytes.TrimPrefix(p.Topic, []byte(s.outStrip)); s.outPrefix != "" {
+	p.Topic = bytes.TrimPrefix(p.Topic, []byte(s.outStrip))
+	if s.outPrefix != "" {
 		p.Topic = append([]byte(s.outPrefix), p.Topic...)
 	}
 	p.QoS, p.Retain = min(p.QoS, r.limits.qos), p.Retain && r.limits.retain
@@ -255,7 +256,8 @@ func (r *relay) retransmit() {
 }
 
 func (r *relay) ping() {
-	if r.lastPing = r.now; len(r.pings) < maxPendingAcks {
+	r.lastPing = r.now
+	if len(r.pings) < maxPendingAcks {
 		r.pings = append(r.pings, r.sent)
 	}
 	r.send(new(packet.Pingreq))

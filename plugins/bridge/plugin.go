@@ -129,7 +129,8 @@ func (p *plugin) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, wait := p.env.Store.Watch(raftstore.Config), reconcileInterval
 		p.mu.Lock()
-		if p.reconcile(ctx); len(p.bridges) == 0 {
+		p.reconcile(ctx)
+		if len(p.bridges) == 0 {
 			wait = idleInterval
 		}
 		p.mu.Unlock()

@@ -90,7 +90,8 @@ func (r *relay) run(ctx context.Context) (err error) {
 	workers.Go(func() { failed <- hangUp{error: r.remote.readLoop(in)} })
 	workers.Go(func() { failed <- hangUp{error: r.remote.writeLoop(out)} })
 
-	if err = r.loop(ctx, in, out, failed); ctx.Err() != nil {
+	err = r.loop(ctx, in, out, failed)
+	if ctx.Err() != nil {
 		r.sendDisconnect(in, out, failed)
 	}
 	r.remote.Close()

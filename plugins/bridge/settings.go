@@ -218,7 +218,8 @@ func readSettings(cfg *config.Config, name string) *settings {
 	}
 	for _, v := range cfg.Values() {
 		if key, ours := strings.CutPrefix(v.Key, p); ours && v.Origin != config.OriginDefault {
-			if s.shown[key] = cfg.Raw(v.Key); v.Origin < config.OriginCluster {
+			s.shown[key] = cfg.Raw(v.Key)
+			if v.Origin < config.OriginCluster {
 				s.source = plugins.SourceFile
 			}
 		}

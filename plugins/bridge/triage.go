@@ -175,7 +175,8 @@ func (r *relay) rejected(m outgoing, why error, code packet.ReasonCode, answered
 	if s == nil {
 		s = new(suspect)
 		t.suspects = append(t.suspects, s)
-		if t.failures++; answered {
+		t.failures++
+		if answered {
 			t.budget--
 		} else {
 			t.budget -= connectionCost
@@ -233,7 +234,8 @@ func (r *relay) blameMessage(err error) error {
 	described := fmt.Errorf("%w, before it accepted %v", err, m)
 	again := m.PacketID == t.oldest
 	if t.find(m.PacketID) == nil { // a retry of a suspect must not interrupt the count for a probe
-		if t.oldest = m.PacketID; !again {
+		t.oldest = m.PacketID
+		if !again {
 			t.aloneEnds = 0
 		}
 		if r.alone {

@@ -101,7 +101,8 @@ type doorman time.Duration
 func (doorman) Blocking() bool { return true }
 
 func (d doorman) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
-	if time.Sleep(time.Duration(d)); string(r.Password) == "right" {
+	time.Sleep(time.Duration(d))
+	if string(r.Password) == "right" {
 		return engine.Decision{Result: engine.Allow}
 	}
 	return engine.Decision{Result: engine.Deny}

@@ -176,7 +176,8 @@ func TestNoAmplifier(t *testing.T) {
 					answered += len(b)
 				}
 			}
-			if w.t.Logf("%s: %d bytes for %d", name, answered, sent); answered >= sent {
+			w.t.Logf("%s: %d bytes for %d", name, answered, sent)
+			if answered >= sent {
 				w.t.Fail()
 			}
 		})

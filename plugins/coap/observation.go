@@ -93,7 +93,8 @@ func (o *observation) notify() {
 		return
 	}
 	f := &flight{whole: contentWithETag(o.queue[0].Payload, o.format, o.blockSize), requests: o.d.requests}
-	if f.first = f.whole.Clone(); len(f.whole.Payload) > o.blockSize {
+	f.first = f.whole.Clone()
+	if len(f.whole.Payload) > o.blockSize {
 		f.first = f.whole.Cut(message.Block2, coapnet.Block{Size: o.blockSize})
 	}
 	f.first.WithUint(message.Observe, o.nextSequence()).Token = o.token
@@ -121,7 +122,8 @@ func (o *observation) resume() {
 	case f == nil:
 	case f.state == paused:
 		o.flight = nil
-		if o.notify(); o.flight != nil {
+		o.notify()
+		if o.flight != nil {
 			o.flight.requests = f.requests // a second timeout cancels the observation instead of pausing it
 		}
 	case f.state == trying && latest != o.peer && latest != f.alternatePeer:
@@ -171,7 +173,8 @@ func (d *device) nextBlock(r *coapnet.Request, filter string) bool {
 	if b.Offset == 0 || o == nil || o.flight == nil || len(o.flight.whole.Payload) <= o.blockSize {
 		return false
 	}
-	if r.Respond(o.flight.whole); b.Offset+b.Size >= len(o.flight.whole.Payload) {
+	r.Respond(o.flight.whole)
+	if b.Offset+b.Size >= len(o.flight.whole.Payload) {
 		o.next()
 	} else {
 		o.onAcknowledged()
@@ -191,12 +194,14 @@ func (o *observation) cancel() {
 func (o *observation) setPeer(p *coapnet.Peer) {
 	all := o.d.g.observers
 	if o.peer != nil {
-		if delete(all[o.peer], o); len(all[o.peer]) == 0 {
+		delete(all[o.peer], o)
+		if len(all[o.peer]) == 0 {
 			delete(all, o.peer)
 		}
 		o.peer.Release()
 	}
-	if o.peer = p; p != nil {
+	o.peer = p
+	if p != nil {
 		if all[p.Hold()] == nil {
 			all[p] = map[*observation]struct{}{}
 		}

@@ -174,7 +174,8 @@ func TestReloadMissesNothing(t *testing.T) {
 		all.Go(func() {
 			for i := range 100 {
 				_, err := r.Engine.Publish(&engine.Message{Topic: fmt.Sprint(g, "/", i)})
-				if equal(t, err, nil); i%10 == g {
+				equal(t, err, nil)
+				if i%10 == g {
 					equal(t, r.Load("a"), nil)
 				}
 			}

@@ -50,7 +50,8 @@ func (m *modules) get(name string) (*sandbox.Chunk, error) {
 	found, ok := m.known[file]
 	if !ok {
 		at, err := m.folders.find(file, path.Join("lib", file))
-		switch found.err = err; {
+		found.err = err
+		switch {
 		case err == nil:
 			found.chunk, found.err = compile(file, at)
 		case file == "json"+extension:

@@ -134,7 +134,8 @@ func (c *command) checkBody() (err error) {
 			return err
 		}
 	}
-	if c.size += len(body); len(body) > maxWrite {
+	c.size += len(body)
+	if len(body) > maxWrite {
 		return errTooLarge
 	}
 	return nil

@@ -180,7 +180,8 @@ func TestFirmware(t *testing.T) {
 			b, _ := m.Block(message.Block1)
 			w.equal("offset", b.Offset, len(got))
 			w.equal("size as asked for", b.Size == 128 || b.Offset == 0 && b.Size == 512, true)
-			if got, b.Size = append(got, m.Payload...), 128; !b.More {
+			got, b.Size = append(got, m.Payload...), 128
+			if !b.More {
 				code = codes.Changed
 			}
 			d.Respond(m, coapnet.NewMessage(code, nil).WithBlock(message.Block1, b))

@@ -55,7 +55,8 @@ func (d *device) register(r *coapnet.Request, reg report) {
 			return
 		}
 		if code != codes.Empty {
-			if r.Refuse(code, "not authorized to subscribe to the command topic"); d.client.Resumed() {
+			r.Refuse(code, "not authorized to subscribe to the command topic")
+			if d.client.Resumed() {
 				d.client.Close() // the commands stay in the session for a device that is authorized
 			} else {
 				d.client.Discard()
@@ -96,7 +97,8 @@ func (d *device) handleUpdate(r *coapnet.Request) {
 		r.Refuse(codes.BadRequest, err.Error())
 		return
 	}
-	if r.Answer(codes.Changed); reg.objects != nil {
+	r.Answer(codes.Changed)
+	if reg.objects != nil {
 		d.publish(updates, reg.message("update"))
 	}
 	d.renew(reg)

@@ -25,7 +25,8 @@ func (d *device) Deliver(m *packet.Publish, delivery coapnet.Delivery) {
 		d.client.Ack(delivery)
 		return
 	}
-	switch c.delivery, c.expiry = delivery, plugins.ExpiryOf(m); {
+	c.delivery, c.expiry = delivery, plugins.ExpiryOf(m)
+	switch {
 	case err != nil:
 		d.client.Peer().Drop("command")
 		d.refuse(c, failure(codes.BadRequest, err.Error()))
@@ -34,7 +35,8 @@ func (d *device) Deliver(m *packet.Publish, delivery coapnet.Delivery) {
 		d.refuse(c, failure(codes.ServiceUnavailable, d.retired))
 	default:
 		// While commands are due, the session refills the queue, and those commands were due as well.
-		if d.enqueue(c); d.location != "" && (!d.inQueueMode() || d.due > 0 || time.Now().Before(d.awakeUntil)) {
+		d.enqueue(c)
+		if d.location != "" && (!d.inQueueMode() || d.due > 0 || time.Now().Before(d.awakeUntil)) {
 			d.sendQueued()
 		}
 	}
@@ -129,7 +131,8 @@ func (d *device) onResponse(c *command, m *coapnet.Message, err error) {
 		c.call.Start(d.client)
 		return
 	}
-	if d.finish(c); c.isObserving() {
+	d.finish(c)
+	if c.isObserving() {
 		d.onObserveResponse(c, m, err)
 	}
 	if err == coapnet.ErrTimeout && d.inQueueMode() { // the device has gone back to sleep
@@ -147,7 +150,8 @@ func (d *device) onResponse(c *command, m *coapnet.Message, err error) {
 func (d *device) finish(c *command) {
 	c.call.Cancel()
 	d.client.Free(c.size)
-	if d.open = slices.DeleteFunc(d.open, func(o *command) bool { return o == c }); d.sending == c {
+	d.open = slices.DeleteFunc(d.open, func(o *command) bool { return o == c })
+	if d.sending == c {
 		d.sending = nil
 	}
 }

@@ -78,7 +78,8 @@ func (c *command) candidates(device capabilities) (list []object.Format) {
 func (c *command) useNextFormat() bool {
 	for len(c.formats) > 0 {
 		f := c.formats[0]
-		if c.formats = c.formats[1:]; c.values == nil {
+		c.formats = c.formats[1:]
+		if c.values == nil {
 			c.accept(f)
 			return true
 		}
@@ -92,7 +93,8 @@ func (c *command) useNextFormat() bool {
 
 // accept sets or removes the Accept option of the request.
 func (c *command) accept(f object.Format) {
-	if c.request.Options = c.request.Options.Remove(message.Accept); f != anyFormat {
+	c.request.Options = c.request.Options.Remove(message.Accept)
+	if f != anyFormat {
 		c.request.WithUint(message.Accept, uint32(f))
 	}
 }

@@ -53,7 +53,8 @@ func (d *device) beginObserving(c *command) bool {
 	if was == nil && len(d.observations) >= maxObservations || !d.client.Reserve(c.size) {
 		return false
 	}
-	if was.end(); d.observations == nil {
+	was.end()
+	if d.observations == nil {
 		d.observations = map[string]*observation{}
 	}
 	o := &observation{d: d, command: c, token: c.call.Token}

@@ -136,7 +136,8 @@ func publishProperties(m *engine.Message) rulesql.Value {
 		user = append(user, field(string(name), str(string(value))))
 		pairs = append(pairs, object(field("key", str(string(name))), field("value", str(string(value)))))
 	}
-	if all = append(all, field("User-Property", object(user...))); len(pairs) > 0 {
+	all = append(all, field("User-Property", object(user...)))
+	if len(pairs) > 0 {
 		all = append(all, field("User-Property-Pairs", rulesql.ArrayValue(pairs...)))
 	}
 	addText := func(name string, value []byte) {

@@ -174,7 +174,8 @@ func (p *publisher) converse(ctx context.Context, c *testclient.Conn, total int)
 				return err
 			}
 		}
-		if out = nil; len(p.inflight) == 0 {
+		out = nil
+		if len(p.inflight) == 0 {
 			if err := testkit.Poll(ctx, time.Hour, testkit.Check(func() bool { return int(p.allowed.Load()) > p.begun })); err != nil {
 				return err
 			}

@@ -25,7 +25,8 @@ func TestPrefixesAgreeWithFilters(t *testing.T) {
 			if !topic.ValidName(name) || p.mayMatch(name) {
 				continue
 			}
-			if excluded++; topic.Match(filter, name) {
+			excluded++
+			if topic.Match(filter, name) {
 				t.Fatalf("%q matches %q, but is ruled out", filter, name)
 			}
 		}

@@ -116,7 +116,8 @@ func (e *Engine) Stats(name string) map[string]Stats {
 			out.Actions = append(out.Actions, ActionStats{a.succeeded.Load(), a.failed.Load()})
 		}
 		s.mu.Lock()
-		if out.Rates = s.rates; name != "" {
+		out.Rates = s.rates
+		if name != "" {
 			out.Errors = slices.Clone(s.errors)
 		}
 		s.mu.Unlock()

@@ -30,7 +30,8 @@ func (d *device) maySend() bool {
 		return true
 	}
 	if !d.proof.asked {
-		if d.proof.asked = true; d.proof.id == 0 {
+		d.proof.asked = true
+		if d.proof.id == 0 {
 			d.proof.id = randomID()
 		}
 		d.g.sock.Drop(dropUnproven)

@@ -25,7 +25,8 @@ func TestUnprovenAddress(t *testing.T) {
 				t.Fatalf("got %d messages and % .8x, want 8 and a REGISTER", n, last)
 			}
 			id := word(last[4:])
-			if time.Sleep(2 * time.Second); count() != 2 {
+			time.Sleep(2 * time.Second)
+			if count() != 2 {
 				t.Fatal("a device that does not answer it is to get a message a second")
 			}
 			for range guesses {

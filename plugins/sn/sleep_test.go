@@ -44,7 +44,8 @@ func TestWillOfSleeper(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, w *world) {
-				if c.change(w, w.sleeper()); c.due > 0 {
+				c.change(w, w.sleeper())
+				if c.due > 0 {
 					time.Sleep(c.due - time.Minute)
 					w.silent("it may still wake up")
 					time.Sleep(time.Minute)
@@ -71,13 +72,16 @@ func TestConnectFlagsOfSleeper(t *testing.T) {
 			w.mqtt.Subscribe("new")
 			d := w.device("d", clean).send(SUBSCRIBE, qos1, 1, "a/b").want(SUBACK, qos1, firstID, 1, ok).send(DISCONNECT, 60).want(DISCONNECT)
 			w.say("a/b", 1, "old")
-			if d.send(CONNECT, flags, version, 10, "d"); flags&will != 0 {
+			d.send(CONNECT, flags, version, 10, "d")
+			if flags&will != 0 {
 				d.want(WILLTOPICREQ).send(WILLTOPIC, qos0, "new").want(WILLMSGREQ).send(WILLMSG, "gone")
 			}
-			if d.want(CONNACK, ok); flags&clean == 0 {
+			d.want(CONNACK, ok)
+			if flags&clean == 0 {
 				d.learn(firstID, "a/b", ok).take(0, firstID, "old")
 			}
-			if d.quiet(); flags&will != 0 {
+			d.quiet()
+			if flags&will != 0 {
 				w.mqtt.Want("new", "gone")
 			}
 		})

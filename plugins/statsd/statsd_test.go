@@ -160,7 +160,8 @@ func TestAwayIsSaidOnce(t *testing.T) {
 		s := &statsd{
 			metrics: figure, target: "http://gateway.test", gateway: "push gateway gateway.test", done: make(chan struct{}),
 			client: &http.Client{Timeout: pushTimeout, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				if pushes.Add(1); hangs.Load() {
+				pushes.Add(1)
+				if hangs.Load() {
 					<-ctx.Done()
 					return nil, ctx.Err()
 				}

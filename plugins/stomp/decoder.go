@@ -132,7 +132,8 @@ func (d *decoder) until(end byte, limit int, what string) ([]byte, error) {
 		if found && all == nil {
 			return part, nil
 		}
-		if all = append(all, part...); found {
+		all = append(all, part...)
+		if found {
 			return all, nil
 		}
 	}

@@ -33,7 +33,8 @@ func (c *conn) publication(f *frame) (*packet.Publish, error) {
 		}
 	}
 	largest := *p
-	if largest.QoS = 1; largest.Size(packet.V5) > min(c.zone.MaxPacketSize, packet.MaxRemaining) {
+	largest.QoS = 1
+	if largest.Size(packet.V5) > min(c.zone.MaxPacketSize, packet.MaxRemaining) {
 		return nil, tooLong("Message")
 	}
 	return p, nil

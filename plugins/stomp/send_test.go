@@ -49,7 +49,8 @@ type slowRules struct{}
 func (slowRules) OnFailure() engine.Verdict { return engine.Deny }
 
 func (slowRules) AskTopic(_ context.Context, _ *engine.ClientInfo, _ engine.Action, topic string) (engine.Verdict, error) {
-	if time.Sleep(time.Second); topic == "m/secret" {
+	time.Sleep(time.Second)
+	if topic == "m/secret" {
 		return engine.Deny, nil
 	}
 	return engine.Allow, nil

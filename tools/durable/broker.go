@@ -201,7 +201,8 @@ func drain(c *client) {
 				return
 			}
 			size |= int(d&0x7f) << shift
-			if shift += 7; d < 0x80 {
+			shift += 7
+			if d < 0x80 {
 				break
 			}
 		}
@@ -267,7 +268,8 @@ func fill(addr string, sessions, queued, payload int) error {
 	for w := range workers {
 		wg.Go(func() {
 			c, err := dial(addr, fmt.Sprint("fill", w), true)
-			if errs[w] = err; err != nil {
+			errs[w] = err
+			if err != nil {
 				return
 			}
 			defer c.Close()

@@ -87,7 +87,8 @@ var standard = []preset{
 func parseSpec(s string) (spec, error) {
 	head, params, _ := strings.Cut(s, ":")
 	sp, ok := kinds[head]
-	if sp.kind = head; !ok {
+	sp.kind = head
+	if !ok {
 		for _, p := range presets {
 			if p.name == head {
 				base, err := parseSpec(p.spec)

@@ -85,7 +85,8 @@ func NewAudience(name string, shared bool) *Audience {
 
 // breach records a violated guarantee with the current time. l.mu is held.
 func (l *Ledger) breach(format string, args ...any) {
-	if l.breached++; len(l.breaches) < 40 {
+	l.breached++
+	if len(l.breaches) < 40 {
 		l.breaches = append(l.breaches, time.Now().UTC().Format(clockTime+" ")+fmt.Sprintf(format, args...))
 	}
 }
@@ -306,7 +307,8 @@ func (l *Ledger) MissingAt(a *Audience, most int, t time.Time) (texts []string, 
 			if !m.acked || m.at < x.since || x.until != 0 || n < len(got) && got[n] > 0 || m.due.After(t) || m.time.After(t) {
 				continue
 			}
-			if count++; len(texts) < most {
+			count++
+			if len(texts) < most {
 				texts = append(texts, fmt.Sprintf("%s %d (QoS %d, sent at %s)", name, n, s.qos, m.time.UTC().Format(clockTime)))
 			}
 		}

@@ -302,7 +302,8 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 	for n := 0; ; n++ {
 		p, err := l.Read()
 		if err == nil && p.Type == wire.TypePublish {
-			if last = p; first == nil {
+			last = p
+			if first == nil {
 				first = p
 			}
 		}
@@ -315,7 +316,8 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 		}
 	}
 	s.mu.Lock()
-	if s.link = nil; stays {
+	s.link = nil
+	if stays {
 		s.left = l
 	}
 	if s.Roam != nil {

@@ -116,7 +116,8 @@ func (s *Service) ImportDeviceUsers(ctx context.Context, kind CredentialKind, fi
 		defer j.cancel()
 		state, err := s.runImport(ctx, j, rows, s.cluster.Config().String(kind.hashKey()), mode)
 		last := j.update(func(*api.DeviceUserImport) {})
-		switch last.State = state; {
+		last.State = state
+		switch {
 		case err != nil:
 			last.Error = fmt.Sprintf("%v; %d of %d users were stored", err, last.Stored, last.Total)
 			s.cluster.Log.Error("import of device users failed", "id", last.Id, "err", last.Error)
@@ -147,7 +148,8 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftsto
 		case exists && mode == raftstore.SkipExisting:
 			status.Skipped++
 		default:
-			if rows = append(rows, importRow{c, u.Password}); exists {
+			rows = append(rows, importRow{c, u.Password})
+			if exists {
 				status.Replacing++
 			}
 		}

@@ -48,7 +48,8 @@ func (s *Service) DeviceUsers(ctx context.Context, kind CredentialKind, search, 
 		if search != "" && !strings.Contains(strings.ToLower(c.ID), search) {
 			return true
 		}
-		switch out.Total++; {
+		out.Total++
+		switch {
 		case c.ID <= string(after) || out.Next != "":
 		case len(out.Items) < limit:
 			out.Items = append(out.Items, api.DeviceUser{Name: c.ID, Algorithm: c.Algorithm()})

@@ -109,7 +109,8 @@ func (s *Service) dryRunAccess(ctx context.Context, q dryRun) (out api.AccessDry
 		} else if l.Action == engine.ActionPublish {
 			action, count = api.LossPublish, &out.Topics
 		}
-		if *count++; len(out.Items) < q.Limit {
+		*count++
+		if len(out.Items) < q.Limit {
 			out.Items = append(out.Items, api.AccessLoss{
 				Node: s.cluster.NodeName(), ClientId: l.Client.ClientID, Username: l.Client.Username, Connected: l.Connected,
 				Action: action, Topic: l.Topic, Rule: l.Rule, Certain: l.Certain,

@@ -74,7 +74,8 @@ func (s *Service) begin(ctx context.Context, id string) (*coordinator, error) {
 	_, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)
 	busy := false
 	for i, err := range errs {
-		if busy = busy || admin.KindOf(err) == admin.ConfigRefused; err == nil {
+		busy = busy || admin.KindOf(err) == admin.ConfigRefused
+		if err == nil {
 			c.homes = append(c.homes, homes[i])
 		}
 	}

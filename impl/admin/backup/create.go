@@ -114,7 +114,8 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 	if problems, err = c.await(ctx, a.holdLimit, stepHold, stepDepartures, stepArrivals, stepFlush); err != nil {
 		return err
 	}
-	if a.holdLimit = min(2*a.holdLimit, maxStepWait); len(problems) > 0 && !(a.o.Partial && a.isLast) {
+	a.holdLimit = min(2*a.holdLimit, maxStepWait)
+	if len(problems) > 0 && !(a.o.Partial && a.isLast) {
 		return unavailable("%s; try again later, or accept a partial backup", strings.Join(problems, "; "))
 	}
 	for _, p := range problems {

@@ -113,7 +113,8 @@ func (s *Service) handleStep(ctx context.Context, r request) (reply, error) {
 	if j == nil || j.id != r.Job || j.ctx.Err() != nil {
 		return reply{}, errNoJob
 	}
-	switch j.expiry.Reset(lease); r.Step {
+	j.expiry.Reset(lease)
+	switch r.Step {
 	case stepRenew:
 		return reply{}, nil
 	case stepEnd:
@@ -306,7 +307,8 @@ func (j *job) runRestoring(ctx context.Context, r *request) (out reply, err erro
 		return out, err
 	}
 	j.in.Close()
-	if j.worker.Wait(); j.loadErr != nil {
+	j.worker.Wait()
+	if j.loadErr != nil {
 		return out, j.loadErr
 	}
 	switch r.Step {
@@ -400,7 +402,8 @@ func (j *job) load(a *store.ArchiveReader) error {
 		} else if err != nil {
 			return err
 		}
-		if batch = append(batch, x); x.Kind == engine.BackupSession {
+		batch = append(batch, x)
+		if x.Kind == engine.BackupSession {
 			sessions++
 		}
 		if sessions >= batchSessions || len(batch) >= batchItems || a.Offset()-from >= batchBytes {

@@ -241,7 +241,8 @@ func (r *restore) distribute(ctx context.Context, a *store.ArchiveReader) (super
 		case engine.BackupNote:
 			continue
 		case engine.BackupPart:
-			if heir = all[parts%len(all)]; slices.Contains(names, x.Name) {
+			heir = all[parts%len(all)]
+			if slices.Contains(names, x.Name) {
 				heir = all[slices.Index(names, x.Name)]
 			}
 			parts++
@@ -250,7 +251,8 @@ func (r *restore) distribute(ctx context.Context, a *store.ArchiveReader) (super
 		case engine.BackupOutbox:
 			current, to = heir, []*target{heir}
 		case engine.BackupSession:
-			if current = heir; !sameNodes {
+			current = heir
+			if !sameNodes {
 				current = slices.MinFunc(all, func(a, b *target) int { return a.load - b.load })
 			}
 			if f, wanted := r.newest[x.Session.ClientID]; !wanted || f != x.Session.Fence {
@@ -264,7 +266,8 @@ func (r *restore) distribute(ctx context.Context, a *store.ArchiveReader) (super
 				superseded++
 				continue
 			}
-			if current.load += itemLoad; x.Message != nil {
+			current.load += itemLoad
+			if x.Message != nil {
 				current.load += len(x.Message.Payload)
 			}
 			to = []*target{current}

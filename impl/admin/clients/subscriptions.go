@@ -82,7 +82,8 @@ func (s *Service) subscriptions(ctx context.Context, q subscriptionSearch) (part
 			from = q.After.Client
 		}
 		for sub := range e.SubscriptionsFrom(from) {
-			if add(sub); len(best.rows) == q.Limit {
+			add(sub)
+			if len(best.rows) == q.Limit {
 				break
 			}
 		}

@@ -76,7 +76,8 @@ func (s *Service) DeadLetters(ctx context.Context, kind, name, cursor string, li
 		if len(d.Input) > 0 {
 			row.Input = &d.Input
 		}
-		if out.Items = append(out.Items, row); d.Key() == end || i+1 == limit && i+1 < len(all) {
+		out.Items = append(out.Items, row)
+		if d.Key() == end || i+1 == limit && i+1 < len(all) {
 			out.Next = new(d.Key())
 			break
 		}

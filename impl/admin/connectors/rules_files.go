@@ -36,7 +36,8 @@ func (s *Rules) Run(ctx context.Context) {
 		if difference != shown {
 			s.cluster.Engine.Alarms().Clear(filesAlarm)
 		}
-		if shown = difference; difference != "" {
+		shown = difference
+		if difference != "" {
 			s.cluster.Engine.Alarms().Raise(engine.Alarm{
 				ID: filesAlarm, Severity: "error", Title: "the nodes' configuration files have different rules or sinks",
 				Summary: difference + "; a message's rows depend on the node that accepts it until the files are equal and reloaded",

@@ -106,7 +106,8 @@ func (b *batch) count(kind, name string, n int, err error) {
 	case err == nil:
 		t.Here += n
 	case errors.Is(err, errKept):
-		if t.Kept += n; len(t.KeptNames) < maxNamed {
+		t.Kept += n
+		if len(t.KeptNames) < maxNamed {
 			t.KeptNames = append(t.KeptNames, fmt.Sprintf("%.100s", name))
 		}
 	case len(t.Faults) < maxNamed:

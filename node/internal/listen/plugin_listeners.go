@@ -87,7 +87,8 @@ type gatewayListener struct {
 func (p *pluginSockets) Listen(cfg *config.Config, s config.Socket, handle func(*plugins.Conn)) (plugins.Socket, error) {
 	settings, on := cfg.Socket(s)
 	l := p.newListener(s, settings)
-	if l.handle = handle; !on {
+	l.handle = handle
+	if !on {
 		return l, nil
 	}
 	o, err := p.set.transportOptions(s.Protocol, s.Prefix(), settings)

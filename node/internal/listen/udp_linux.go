@@ -59,7 +59,8 @@ func readDatagram(c *net.UDPConn, p []byte) (n int, from netip.AddrPort, local n
 		if malformed != nil {
 			break
 		}
-		switch rest = next; {
+		rest = next
+		switch {
 		case h.Level == unix.IPPROTO_IP && h.Type == unix.IP_PKTINFO && len(data) >= unix.SizeofInet4Pktinfo:
 			local = netip.AddrFrom4([4]byte(data[4:])) // ipi_spec_dst, which is a unicast address even for a broadcast
 		case h.Level == unix.IPPROTO_IPV6 && h.Type == unix.IPV6_PKTINFO && len(data) >= unix.SizeofInet6Pktinfo:

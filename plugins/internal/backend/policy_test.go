@@ -86,7 +86,8 @@ func TestFailuresAreLoggedAndRaiseAnAlert(t *testing.T) {
 		r := &engine.ConnectRequest{ClientID: "c"}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
-		if p.LoginFailed(gone, r, context.Canceled); log.String() != "" || len(p.Health()) > 0 {
+		p.LoginFailed(gone, r, context.Canceled)
+		if log.String() != "" || len(p.Health()) > 0 {
 			t.Errorf("a client that disconnected: got the log %q and the alerts %v", log, p.Health())
 		}
 		p.LoginFailed(t.Context(), r, errors.New("no table"))
@@ -97,7 +98,8 @@ func TestFailuresAreLoggedAndRaiseAnAlert(t *testing.T) {
 		if alerts := p.Health(); len(alerts) != 1 || !strings.Contains(alerts[0].Why.Error(), "failures: 2") || !strings.Contains(log.String(), "no table") {
 			t.Errorf("got the log %q and the alerts %v", log, alerts)
 		}
-		if time.Sleep(alertHold); len(p.Health()) > 0 {
+		time.Sleep(alertHold)
+		if len(p.Health()) > 0 {
 			t.Errorf("after %v without a failure: got %v", alertHold, p.Health())
 		}
 	})

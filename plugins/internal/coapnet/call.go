@@ -165,7 +165,8 @@ func (c *Call) download(m *Message) {
 		c.end(nil, ErrTooLarge)
 		return
 	}
-	if whole.Payload = append(whole.Payload, m.Payload...); !b.More {
+	whole.Payload = append(whole.Payload, m.Payload...)
+	if !b.More {
 		c.end(whole, nil)
 		return
 	}
@@ -219,7 +220,8 @@ func (e *Endpoint) response(p *Peer, m *Message, x exchange) {
 		p.reset(m)
 	case m.checkOptions() != codes.Empty: // RFC 7252, 5.4.1
 		p.Drop("malformed")
-		if p.reset(m); call != nil {
+		p.reset(m)
+		if call != nil {
 			call.end(nil, ErrOption)
 		} else {
 			o.rejected()

@@ -329,7 +329,8 @@ func (c *Client) add(s step) {
 		c.steps = slices.Insert(c.steps, c.nested-1, s)
 		c.nested++
 	default:
-		if c.steps = append(c.steps, s); !c.pumping { // run it later, because the step could end the client while the caller is using it
+		c.steps = append(c.steps, s)
+		if !c.pumping { // run it later, because the step could end the client while the caller is using it
 			c.wake()
 		}
 	}
@@ -382,7 +383,8 @@ func (c *Client) advance() bool {
 	case c.conn != nil && c.conn.Closed():
 		c.end(codes.ServiceUnavailable)
 	case len(c.steps) > 0 && !c.begun:
-		if c.begun = true; c.steps[0].begin() {
+		c.begun = true
+		if c.steps[0].begin() {
 			return true
 		}
 		c.begun = false

@@ -237,7 +237,8 @@ func (e *Endpoint) receive(p *Peer, datagram []byte) {
 		e.confirmed(p, m)
 	case m.Code == codes.Empty:
 		if m.Type == message.Confirmable { // a ping
-			if p.reset(m); e.Pinged != nil {
+			p.reset(m)
+			if e.Pinged != nil {
 				e.Pinged(p)
 			}
 		}

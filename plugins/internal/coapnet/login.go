@@ -38,7 +38,8 @@ func (c *Client) Admit(r *Request, hello packet.Connect, then func()) {
 		},
 		then: func(code codes.Code) {
 			if code != codes.Empty {
-				if r.Answer(code); c.conn == nil {
+				r.Answer(code)
+				if c.conn == nil {
 					c.end(code)
 				}
 				return
@@ -142,7 +143,8 @@ func (c *Client) updatePeer(p *Peer, m *Message) {
 	if behind := c.lastID - id; p == c.previousPeer && behind > 0 && behind <= near && time.Since(c.lastAt) < maxLatency {
 		return
 	}
-	if c.lastID, c.lastAt = id, time.Now(); p == c.peer {
+	c.lastID, c.lastAt = id, time.Now()
+	if p == c.peer {
 		return
 	}
 	c.leave()

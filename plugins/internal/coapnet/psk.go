@@ -37,7 +37,8 @@ func (f *keyFile) load() error {
 	if err != nil {
 		return err
 	}
-	if f.seen = now; now.Size() > maxKeyFile {
+	f.seen = now
+	if now.Size() > maxKeyFile {
 		return fmt.Errorf("%s is larger than %d MB", f.name, maxKeyFile>>20)
 	}
 	file, err := os.ReadFile(f.name)

@@ -34,7 +34,8 @@ func (e *Endpoint) request(r *Request, size int) {
 		r.Peer.reset(r.Message)
 		return
 	}
-	if r.Peer.Hold(); code != codes.Empty {
+	r.Peer.Hold()
+	if code != codes.Empty {
 		r.Answer(code)
 		return
 	}
@@ -48,7 +49,8 @@ func (e *Endpoint) request(r *Request, size int) {
 	}
 	r.cost = requestCost + max(size, len(r.Payload))
 	e.waiting += r.cost
-	if e.handle(r); r.answered {
+	e.handle(r)
+	if r.answered {
 		return
 	}
 	e.answers.put(r.exchange, nil, 0)
@@ -116,7 +118,8 @@ func (e *Endpoint) assemble(r *Request) bool {
 		r.Answer(codes.Continue)
 	default:
 		e.uploads.remove(key)
-		if r.Payload = append(body, r.Payload...); format == nil {
+		r.Payload = append(body, r.Payload...)
+		if format == nil {
 			r.WithStrings(message.ContentFormat, u.format...)
 		}
 		return true

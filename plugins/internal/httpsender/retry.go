@@ -145,11 +145,13 @@ func (s *Sender) postWithRetry(ctx context.Context, batch []*Event, retrying fun
 		if cause == Rejection {
 			return true, err
 		}
-		if s.queue.Failed(err); tries == 1 {
+		s.queue.Failed(err)
+		if tries == 1 {
 			s.setOutage(err)
 		}
 		if cause == Ambiguous {
-			if failures++; s.Outage() == nil {
+			failures++
+			if s.Outage() == nil {
 				strikes++
 			}
 		}

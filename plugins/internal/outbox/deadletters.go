@@ -53,7 +53,8 @@ func (q *Queue) KeepDeadLetters(keep bool) {
 func (q *Queue) changeDeadLimits(change func(*deadLimits)) {
 	q.deadMu.Lock()
 	defer q.deadMu.Unlock()
-	if change(&q.deadLimits); q.deadLimits.keep {
+	change(&q.deadLimits)
+	if q.deadLimits.keep {
 		q.dead.Limit(0, 0)
 	} else {
 		q.dead.Limit(q.deadLimits.len, q.deadLimits.bytes)

@@ -171,7 +171,8 @@ func (c *compiler) bind(template Text, t token) error {
 func (c *compiler) finish() (Query, error) {
 	for i := range c.query.params {
 		p := &c.query.params[i]
-		if p.lookup = p.lookup && !c.negates; p.pattern == nil {
+		p.lookup = p.lookup && !c.negates
+		if p.pattern == nil {
 			continue
 		}
 		if p.pattern.escape == "" {

@@ -94,7 +94,8 @@ func (s *scope) advance(d Dialect, previous, t, next token) {
 			top.clause = c
 		}
 	case t.is(endsOperand...):
-		if top.pattern = nil; t.is(",") {
+		top.pattern = nil
+		if t.is(",") {
 			top.argument++
 		}
 	}

@@ -186,7 +186,8 @@ func (n *network) Close(context.Context) (err error) {
 		err = errors.Join(err, c.Close())
 	}
 	for _, p := range ports {
-		if err = errors.Join(err, p.Close()); p.engineListener != nil {
+		err = errors.Join(err, p.Close())
+		if p.engineListener != nil {
 			p.engineListener.Remove()
 		}
 	}

@@ -74,7 +74,8 @@ func ManualPage(t testing.TB, name, heading string) *Samples {
 // mosquitto clients in that shell connect to b, which has the default access rules during the run.
 func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 	t.Helper()
-	if testkit.Program(t, "mosquitto_pub"); len(s.session) == 0 {
+	testkit.Program(t, "mosquitto_pub")
+	if len(s.session) == 0 {
 		t.Fatal("the section has no commands with expected output")
 	}
 	_, port, err := net.SplitHostPort(b.Listen())

@@ -187,7 +187,8 @@ func (p *Plugin) verify(ctx context.Context, conn *sql.Conn, q *query) error {
 	}
 	switch err := p.Database.Verify(ctx, conn, q.Query); {
 	case err == nil:
-		if q.verified = true; q == p.acl {
+		q.verified = true
+		if q == p.acl {
 			p.tableless.Store(nil)
 		}
 	case q == p.super && p.Database.Answered(err) && !p.Database.ConnectionLost(err):

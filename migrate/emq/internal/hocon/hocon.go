@@ -102,7 +102,8 @@ func (p *parser) includeFile(s *scanner, into Object, depth int) error {
 	if err != nil {
 		return fmt.Errorf("include %.100q: %w", name.text, err)
 	}
-	if s.advance(); required {
+	s.advance()
+	if required {
 		s.advance()
 	}
 	return nil
@@ -116,7 +117,8 @@ func (p *parser) field(s *scanner, into Object, depth int) error {
 	if len(path) == 0 || depth+len(path) > maxDepth {
 		return errors.New("the key is empty or has too many levels")
 	}
-	if s.advance(); s.token.kind != '{' {
+	s.advance()
+	if s.token.kind != '{' {
 		s.advance()
 	}
 	var at any = into
@@ -193,7 +195,8 @@ func (p *parser) value(s *scanner, old any, inField bool, depth int) (any, error
 	parts := 0
 	for t := s.token; t.isText() && (parts == 0 || !t.startsLine) && !(inField && t.kind != kindVariable && s.atKey()); t = s.token {
 		parts++
-		if s.advance(); t.kind == kindVariable {
+		s.advance()
+		if t.kind == kindVariable {
 			v, err := p.substitute(t.text)
 			part, isText := v.(string)
 			switch {
@@ -248,7 +251,8 @@ func (p *parser) substitute(path string) (any, error) {
 	if at == nil && !optional {
 		return nil, fmt.Errorf("${%.100s} is not defined above this line; write its value in its place", path)
 	}
-	if at = p.clone(at, 0); p.copied > maxCopied {
+	at = p.clone(at, 0)
+	if p.copied > maxCopied {
 		return nil, errors.New("the substitutions are too large")
 	}
 	return at, nil
@@ -256,7 +260,8 @@ func (p *parser) substitute(path string) (any, error) {
 
 func (p *parser) clone(v any, depth int) any {
 	const perValue = 64 // approximate size of a value without its text
-	if p.copied += perValue; depth > maxDepth {
+	p.copied += perValue
+	if depth > maxDepth {
 		p.copied = maxCopied + 1
 	}
 	if p.copied > maxCopied {

@@ -47,7 +47,8 @@ func (p *parser) accept(token string) (found bool) {
 }
 
 func (p *parser) term(depth int) any {
-	switch p.bad = p.bad || depth > maxDepth; {
+	p.bad = p.bad || depth > maxDepth
+	switch {
 	case p.accept("{"):
 		return Tuple(p.terms("}", depth))
 	case p.accept("["):

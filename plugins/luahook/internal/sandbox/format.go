@@ -22,7 +22,8 @@ func format(l *lua.LState) int {
 	for template, arg := textArg(l, 1), 2; ; {
 		work(l, 4)
 		plain, rest, found := strings.Cut(template, "%")
-		if write(l, &b, plain); !found {
+		write(l, &b, plain)
+		if !found {
 			return pushText(l, b.String())
 		}
 		d := readDirective(l, rest)
@@ -50,7 +51,8 @@ func readDirective(l *lua.LState, s string) directive {
 		}
 		return n
 	}
-	if d.width = number(); strings.HasPrefix(rest, ".") {
+	d.width = number()
+	if strings.HasPrefix(rest, ".") {
 		rest = rest[1:]
 		d.precision = number()
 	}

@@ -16,7 +16,8 @@ var ioLibrary = library{
 			for line := range strings.Lines(textArg(l, i)) {
 				work(l, 1+len(line)/bytesPerStep)
 				line, whole := strings.CutSuffix(line, "\n")
-				if m.print(line); whole {
+				m.print(line)
+				if whole {
 					m.flush()
 				}
 			}

@@ -60,7 +60,8 @@ func date(l *lua.LState) int {
 	var b strings.Builder
 	for {
 		plain, rest, _ := strings.Cut(format, "%")
-		if write(l, &b, plain); rest == "" {
+		write(l, &b, plain)
+		if rest == "" {
 			return pushText(l, b.String())
 		}
 		work(l, 4)

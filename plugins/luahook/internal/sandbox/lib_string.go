@@ -105,7 +105,8 @@ func find(l *lua.LState) int {
 	work(l, len(m.pattern)/bytesPerStep)
 	if from <= len(m.text) && (l.ToBool(4) || !strings.ContainsAny(m.pattern, "^$*+?.([%-")) {
 		before, _, found := strings.Cut(m.text[from:], m.pattern)
-		if work(l, len(before)/bytesPerStep); found {
+		work(l, len(before)/bytesPerStep)
+		if found {
 			return pushNumber(l, from+len(before)+1) + pushNumber(l, from+len(before)+len(m.pattern))
 		}
 	} else if m.anchor(); m.search(from) {
@@ -116,7 +117,8 @@ func find(l *lua.LState) int {
 
 func match(l *lua.LState) int {
 	m := matcher{l: l, text: textArg(l, 1), pattern: textArg(l, 2)}
-	if m.anchor(); m.search(startArg(l, m.text)) {
+	m.anchor()
+	if m.search(startArg(l, m.text)) {
 		return m.pushCaptures(1)
 	}
 	return push(l, lua.LNil)
@@ -142,7 +144,8 @@ func gsub(l *lua.LState) int {
 	m := matcher{l: l, text: textArg(l, 1), pattern: textArg(l, 2)}
 	l.CheckTypes(3, lua.LTString, lua.LTNumber, lua.LTTable, lua.LTFunction)
 	most := optional(l, 4, intArg, len(m.text)+1)
-	if m.anchor(); m.anchored {
+	m.anchor()
+	if m.anchored {
 		most = min(most, 1)
 	}
 	var b strings.Builder

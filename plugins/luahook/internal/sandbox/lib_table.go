@@ -35,7 +35,8 @@ func concatList(l *lua.LState) int {
 		if !ok {
 			l.RaiseError("invalid value (%s) at index %d in table for 'concat'", v.Type(), i)
 		}
-		if write(l, &b, s); i < last {
+		write(l, &b, s)
+		if i < last {
 			write(l, &b, between)
 		}
 	}

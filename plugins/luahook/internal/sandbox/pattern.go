@@ -112,7 +112,8 @@ func (m *matcher) beginCapture(at int, p string, depth int) bool {
 		c.end, p = onlyPlace, rest
 	}
 	m.captures[m.open] = c
-	if m.open++; m.matches(at, p, depth) {
+	m.open++
+	if m.matches(at, p, depth) {
 		return true
 	}
 	m.open--
@@ -122,7 +123,8 @@ func (m *matcher) beginCapture(at int, p string, depth int) bool {
 func (m *matcher) endCapture(at int, p string, depth int) bool {
 	for i := m.open - 1; i >= 0; i-- {
 		if c := &m.captures[i]; c.end == unclosed {
-			if c.end = at; m.matches(at, p, depth) {
+			c.end = at
+			if m.matches(at, p, depth) {
 				return true
 			}
 			c.end = unclosed

@@ -59,7 +59,8 @@ func TestAsLua52(t *testing.T) {
 					t.Errorf("got %q, want %q", got, want)
 				}
 			}
-			if program(t, name+".lua", string(source), opt); rest != "" {
+			program(t, name+".lua", string(source), opt)
+			if rest != "" {
 				t.Errorf("not printed: %s", rest)
 			}
 		})
@@ -157,7 +158,8 @@ func TestWaitingDoesNotCount(t *testing.T) {
 		return
 	}
 	for range 10 {
-		if epoch = epoch.Add(-time.Hour); w.over(time.Hour) {
+		epoch = epoch.Add(-time.Hour)
+		if w.over(time.Hour) {
 			t.Fatal("hours without a processor have ended the call")
 		}
 	}
@@ -196,7 +198,8 @@ func TestCallsBeginAlike(t *testing.T) {
 			}
 		})
 	}
-	if all.Wait(); loads != 1 {
+	all.Wait()
+	if loads != 1 {
 		t.Errorf("the file has run %d times, want once", loads)
 	}
 }

@@ -84,7 +84,8 @@ func (v *Values) encodeSenML(f Format) ([]byte, error) {
 		case link:
 			r.Link = value.String()
 		case []byte:
-			if r.Data = append([]byte{}, value...); f == SenMLJSON { // not nil, which would become null
+			r.Data = append([]byte{}, value...)
+			if f == SenMLJSON { // not nil, which would become null
 				r.Data = base64.RawURLEncoding.EncodeToString(value)
 			}
 		default:

@@ -113,7 +113,8 @@ func (h *harness) wantDeadLetters(reasons ...string) []plugins.DeadLetter {
 	h.t.Helper()
 	h.awaitEmpty()
 	page, err := h.letters.DeadLetters(plugins.KindSink, "s", "", 100)
-	if testkit.Must(h.t, err); len(page.Items) != len(reasons) {
+	testkit.Must(h.t, err)
+	if len(page.Items) != len(reasons) {
 		h.t.Fatalf("got %.2000s, want %q", fmt.Sprintf("%+v", page.Items), reasons)
 	}
 	for i, d := range page.Items {

@@ -210,7 +210,8 @@ const maxMembers, maxMemberName = 1000, 256
 // number of fields that may still be added.
 func (f *linePair) appendMembers(dst []byte, r *queuedRow, object rulesql.Value, prefix string, room *int) (_ []byte, err error) {
 	for key, v := range object.Members() {
-		if key = prefix + key; f.format == 'f' && v.Kind() != rulesql.Object {
+		key = prefix + key
+		if f.format == 'f' && v.Kind() != rulesql.Object {
 			v = numeric(v)
 		}
 		switch {
@@ -280,7 +281,8 @@ func (t *lineTemplate) append(dst []byte, r *queuedRow, unit int64) (_ []byte, e
 		}
 	}
 	for _, tag := range t.tags {
-		if pair(tag.key, false, func(b []byte) ([]byte, error) { return appendName(b, tag.value, r, nameEscaper) }); err != nil {
+		pair(tag.key, false, func(b []byte) ([]byte, error) { return appendName(b, tag.value, r, nameEscaper) })
+		if err != nil {
 			return nil, err
 		}
 	}

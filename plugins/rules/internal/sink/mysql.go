@@ -208,7 +208,8 @@ func (db *mySQL) insert(ctx context.Context, rows []*queuedRow) (err error) {
 		for _, r := range chunk {
 			for _, t := range db.parameters {
 				v := argument(t, r)
-				if args = append(args, mysqlArgument(v)); v.Kind() == rulesql.String {
+				args = append(args, mysqlArgument(v))
+				if v.Kind() == rulesql.String {
 					largest = max(largest, len(v.Str()))
 				}
 			}

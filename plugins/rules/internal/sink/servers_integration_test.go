@@ -44,7 +44,8 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 	want := func(t *testing.T, query, want string) {
 		t.Helper()
 		var got string
-		if testkit.Retry(t, func() error { return db.DB.QueryRow(query).Scan(&got) }); got != want {
+		testkit.Retry(t, func() error { return db.DB.QueryRow(query).Scan(&got) })
+		if got != want {
 			t.Errorf("%s: got %q, want %q", query, got, want)
 		}
 	}
@@ -56,7 +57,8 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 	t.Run("values and dead letters", func(t *testing.T) {
 		h := open(t, direct, "INSERT INTO vals (n, s, f, b, raw) VALUES (${n}, '${s}', ${f}, ${b}, ${raw})")
 		h.put(`{"n":1,"s":"'); drop table vals; -- \\ 😀","f":0.12345678901234,"b":true}`, `{"n":2.0,"s":{"a":[1]}}`)
-		if h.awaitOutage("vals"); h.probe() == nil {
+		h.awaitOutage("vals")
+		if h.probe() == nil {
 			t.Error("a missing table passes the test")
 		}
 		h.put(`{"n":1}`, `{"n":"text"}`, `{"n":3,"s":"`+strings.Repeat("x", 2<<20)+`"}`, `{"n":-1}`, `{"s":"no key"}`)
@@ -66,7 +68,8 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 		db.Exec("CREATE TABLE vals (n int PRIMARY KEY CHECK (n > 0), s varchar(50), f double precision, b boolean, raw " + binary + ")")
 		h.wantDeadLetters("", "text", "", "", "")
 		testkit.Must(t, h.probe())
-		if h.settings["ssl"] = "on"; h.probe() == nil {
+		h.settings["ssl"] = "on"
+		if h.probe() == nil {
 			t.Error("a sink that requires TLS connects without it")
 		}
 		want(t, "SELECT s FROM vals WHERE b AND f = 0.12345678901234", `'); drop table vals; -- \ 😀`)
@@ -119,7 +122,8 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 		const rounds, each = 20, 500
 		for i := range rounds {
 			h.putNumbers(i*each, (i+1)*each)
-			if line.Cut(false); i == rounds/2 && kind == "mysql" { // the children of a killed PostgreSQL delay its restart
+			line.Cut(false)
+			if i == rounds/2 && kind == "mysql" { // the children of a killed PostgreSQL delay its restart
 				db.Stop()
 				db.Start()
 			}

@@ -153,7 +153,8 @@ func TestSeveralRowsInOneStatement(t *testing.T) {
 		"update t set a = ${a}":                                                 "",
 	} {
 		s, err := parseStatement(text, placeholder.PostgreSQL)
-		if testkit.Must(t, err); (s.maxRows() > 1) != (want != "") || want != "" && s.text(2) != want {
+		testkit.Must(t, err)
+		if (s.maxRows() > 1) != (want != "") || want != "" && s.text(2) != want {
 			t.Errorf("%s: got %d rows and %s", text, s.maxRows(), s.text(s.maxRows()))
 		}
 	}

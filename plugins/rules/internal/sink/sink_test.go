@@ -79,7 +79,8 @@ func TestFullQueue(t *testing.T) {
 	if c := h.set.Connectors(); len(c) != 1 || c[0].State != plugins.StateRemoved || c[0].Queue != 4 {
 		t.Errorf("got %+v", c)
 	}
-	if h.steer(plugins.Purge); len(h.set.Connectors()) > 0 {
+	h.steer(plugins.Purge)
+	if len(h.set.Connectors()) > 0 {
 		t.Errorf("got %+v", h.set.Connectors())
 	}
 }

@@ -127,10 +127,12 @@ func TestBatchSize(t *testing.T) {
 			}
 		}
 	}
-	if write(35 * time.Millisecond); timeouts > 5 {
+	write(35 * time.Millisecond)
+	if timeouts > 5 {
 		t.Errorf("a slow server had %d timeouts", timeouts)
 	}
-	if write(time.Microsecond); s.rows != 1000 {
+	write(time.Microsecond)
+	if s.rows != 1000 {
 		t.Errorf("batches for a fast server have %d rows", s.rows)
 	}
 }

@@ -83,7 +83,7 @@ type Cluster struct {
 	replicator             atomic.Pointer[Replicator] // nil until the journal is open
 	alarms                 atomic.Pointer[engine.Alarms]
 	refused                refusals
-	boot                   string      // see BootID
+	boot                   string      // a random ID that identifies this process
 	ready                  atomic.Bool // see Ready
 	left                   atomic.Bool // the node has left its cluster and has not been restarted since
 	rejoining              atomic.Bool // the node was restarted after leaving and has not rejoined yet

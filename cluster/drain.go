@@ -115,7 +115,8 @@ func (d *Drain) run(ctx context.Context) {
 			s.Note = new(err.Error())
 		}
 		d.mu.Lock()
-		if s.Since = d.state.Since; s.Done && !d.state.Done {
+		s.Since = d.state.Since
+		if s.Done && !d.state.Done {
 			d.c.log.Info("drain complete", "took", time.Since(s.Since).Round(time.Millisecond))
 		}
 		d.state = s
@@ -296,7 +297,8 @@ func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (mo
 			page := clientIDs[:min(len(clientIDs), drainPageSize*len(targets))]
 			clientIDs = clientIDs[len(page):]
 			n, err := d.distribute(ctx, page, targets)
-			if moved += n; failure == nil {
+			moved += n
+			if failure == nil {
 				failure = err
 			}
 		}
@@ -320,7 +322,8 @@ func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (mo
 			mu.Lock()
 			defer mu.Unlock()
 			if failure == nil {
-				if moved += len(part) - len(left); len(left) > 0 {
+				moved += len(part) - len(left)
+				if len(left) > 0 {
 					failure = fmt.Errorf("%d sessions have not been adopted yet", len(left))
 				}
 			}

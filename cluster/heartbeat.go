@@ -146,7 +146,8 @@ func (c *Cluster) updateAlarms() {
 			all[len(all)-1].disk = c.peerDiskWait(p)
 		}
 		if members[id] && p.name != "" && down != p.loggedDown {
-			if p.loggedDown = down; down {
+			p.loggedDown = down
+			if down {
 				c.log.Warn("node is down", "peer_node", p.name, "err", p.lastError)
 			} else {
 				c.log.Warn("node is up again", "peer_node", p.name)

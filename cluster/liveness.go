@@ -75,9 +75,6 @@ func (c *Cluster) SetReady(is bool) {
 	}
 }
 
-// BootID returns a random ID that identifies this process.
-func (c *Cluster) BootID() string { return c.boot }
-
 // livenessLoop keeps the liveness table current while this node is the leader.
 func (c *Cluster) livenessLoop(ctx context.Context) {
 	tick := time.NewTicker(max(c.o.Heartbeat/4, 50*time.Millisecond))

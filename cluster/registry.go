@@ -415,7 +415,8 @@ func (r *Registry) sendReport(p HomeReport) {
 		to := v.owner(n)
 		if to == r.o.Self {
 			r.applyReport(r.o.Self, p)
-			if to = v.backupOwner(n, r.o.Self); p.Kind == ReportRelocated {
+			to = v.backupOwner(n, r.o.Self)
+			if p.Kind == ReportRelocated {
 				to = ""
 			}
 		}

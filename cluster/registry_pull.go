@@ -10,6 +10,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
+// A node that takes over a shard rebuilds its entries by pulling the sessions from each home node. Homes keep reporting
+// changes meanwhile, and the cluster's view may change again. Three rules keep a pull from storing outdated entries:
+//
+//   - A page is merged only under the view for which it was requested. After a change the pull starts again, which is safe
+//     because merging a row twice changes nothing.
+//   - A report that arrives while a page is in flight may be newer than the page, so it takes precedence unless its fence
+//     is lower (trackReports).
+//   - Of two sessions for one client, the one with the higher fence wins, in whichever order they are pulled (merge).
+//
+// A shard is awaiting a node until the node's last page has been merged (finishPull). Until then, a missing entry does not
+// show that the client has no session.
+
 const retryPause = 50 * time.Millisecond // between retries of a call to another registry
 
 // homePull is a running pull, which loads one node's sessions into the shards that are awaiting them. more is set when
@@ -50,6 +62,8 @@ func (r *Registry) pullAgain(node string) {
 	r.startPull(node)
 }
 
+// pull runs until no shard is awaiting the node, or the node is down. It ends under r.mu, and only if more is not set, so
+// it cannot miss work that startPull has announced after pendingShards looked.
 func (r *Registry) pull(node string, p *homePull) {
 	for {
 		v := r.appliedView()
@@ -159,8 +173,11 @@ func (r *Registry) trackReports(node string, want *ShardSet, begin bool) {
 				sh.reported = map[string]reportedClients{}
 			}
 			sh.reported[node] = reportedClients{}
-		} else if delete(sh.reported, node); len(sh.reported) == 0 {
-			sh.reported = nil
+		} else {
+			delete(sh.reported, node)
+			if len(sh.reported) == 0 {
+				sh.reported = nil
+			}
 		}
 		sh.mu.Unlock()
 	}
@@ -182,10 +199,12 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet) {
 					delete(sh.entries, id)
 				}
 			}
-			if delete(sh.unsure, node); len(sh.unsure) == 0 {
+			delete(sh.unsure, node)
+			if len(sh.unsure) == 0 {
 				sh.unsure = nil
 			}
-			if delete(sh.awaiting, node); len(sh.awaiting) == 0 {
+			delete(sh.awaiting, node)
+			if len(sh.awaiting) == 0 {
 				sh.awaiting, sh.fresh = nil, false
 			}
 		}
@@ -268,6 +287,7 @@ func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 }
 
 // ServePull returns a page of this node's sessions in the wanted shards, starting at the client ID begin.
+// The sessions and the moves are two lists sorted by client ID. Both are cut at the same ID, which the next page begins with.
 func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin string) (HomePage, error) {
 	v := r.view.Load()
 	if err := v.checkCaller(from, epoch); err != nil {

@@ -320,7 +320,8 @@ func (b *outbox) sendClaims() {
 		}
 		for i, w := range live {
 			b.mu.Lock()
-			if w.err = err; err == nil {
+			w.err = err
+			if err == nil {
 				w.grant = grants[i]
 			}
 			w.answered = true

@@ -1145,7 +1145,8 @@ func testComing(t *testing.T, down bool) {
 			}
 		}
 	}
-	if n[0].reg.Flush(ctx); ctx.Err() != nil {
+	n[0].reg.Flush(ctx)
+	if ctx.Err() != nil {
 		t.Fatal("the others were not told")
 	}
 	h.kill(n[0])

@@ -204,7 +204,8 @@ func (r *Replicator) describeMissingVoters(row raftstore.Home) (text string) {
 func (r *Replicator) setUnfinished(home, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.unfinished[home] = text; text == "" {
+	r.unfinished[home] = text
+	if text == "" {
 		delete(r.unfinished, home)
 	}
 }

@@ -66,7 +66,8 @@ func TestRetainedAgree(t *testing.T) {
 		if err := c.Publish(topic, 1, true, text); err != nil {
 			t.Fatal(err)
 		}
-		if want[topic] = text; text == "" {
+		want[topic] = text
+		if text == "" {
 			delete(want, topic)
 		}
 	}

@@ -281,7 +281,8 @@ func (d *device) run(ctx context.Context, address string) error {
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	if d.subscribed.Load() {
 		d.mu.Lock()
-		if d.reconnects++; !c.Ack.SessionPresent {
+		d.reconnects++
+		if !c.Ack.SessionPresent {
 			d.sessionsLost++
 		}
 		d.mu.Unlock()

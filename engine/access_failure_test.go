@@ -229,7 +229,8 @@ func TestFailingClientHoldsNoPlace(t *testing.T) {
 		healthy.acked(packet.TypePuback, 1, packet.Success)
 		failing.hangUp()
 		before := f.calls.Load()
-		if w.elapse(pastDeadline); f.calls.Load() != before {
+		w.elapse(pastDeadline)
+		if f.calls.Load() != before {
 			t.Error("the source was asked about a client that has left")
 		}
 	})

@@ -426,7 +426,8 @@ func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 			why = "the session must be checked against changed access rules, and " + unknownText
 		}
 		return func(b *Batch) Next {
-			if hs.why = why; why != "" {
+			hs.why = why
+			if why != "" {
 				return c.refuse(b, packet.ServerUnavailable)
 			}
 			return c.findSession(b, hs)

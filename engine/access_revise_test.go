@@ -154,7 +154,8 @@ func TestRevocationKeepsPrivilegedSubscriptions(t *testing.T) {
 		w.e.ExemptSubscriptions(func(c *ClientInfo, _ Subscription) bool { return c.ClientID == "exempt" })
 		for _, id := range []string{"superuser", "token", "exempt", "plain"} {
 			c := w.connect(packet.V5, id, persistent)
-			if c.subscribe("secret", 1); offline {
+			c.subscribe("secret", 1)
+			if offline {
 				c.hangUp()
 			}
 		}

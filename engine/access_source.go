@@ -206,7 +206,8 @@ func (q *aclLookup) call(ctx context.Context) (r lookupResult) {
 
 // record stores the result of an attempt in the cache in p. It reports whether the lookup should be retried.
 func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult) (again bool) {
-	if q.timedOut = false; r.err != nil {
+	q.timedOut = false
+	if r.err != nil {
 		return q.noteFailure(b, p, r.err)
 	}
 	s, e := q.source, b.e

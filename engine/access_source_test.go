@@ -238,7 +238,8 @@ func TestSourceLeft(t *testing.T) {
 			t.Errorf("asked %q", got)
 		}
 		q := w.connect(packet.V311, "p", persistent) // while the other waits
-		if synctest.Wait(); o.asked[0].ctx.Err() == nil || !p.isClosed() {
+		synctest.Wait()
+		if o.asked[0].ctx.Err() == nil || !p.isClosed() {
 			t.Error("the question about who has left goes on")
 		}
 		again := pub("t", "1", 2, 7)

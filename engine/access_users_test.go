@@ -39,7 +39,8 @@ func TestReviseUsersChecksOnlyThoseUsers(t *testing.T) {
 	for _, name := range []string{"ann", "bob", "offline"} {
 		c := w.connect(packet.V5, name, persistent, as(name))
 		c.subscribe("news", 1)
-		if c.subscribe("secret", 1); name == "offline" {
+		c.subscribe("secret", 1)
+		if name == "offline" {
 			c.hangUp()
 		}
 	}

@@ -32,7 +32,8 @@ func TestLoginEnds(t *testing.T) {
 	for name, far := range map[string]time.Time{"for good": {}, "beyond all clocks": time.Unix(1<<40, 0)} {
 		until = far
 		p := w.connect(packet.V5, name)
-		if w.pass(48 * time.Hour); p.isClosed() {
+		w.pass(48 * time.Hour)
+		if p.isClosed() {
 			t.Errorf("%s: the connection has ended", name)
 		}
 		p.hangUp()
@@ -40,7 +41,8 @@ func TestLoginEnds(t *testing.T) {
 	for _, v := range []packet.Version{packet.V311, packet.V5} {
 		until = w.Now().Add(time.Hour)
 		p := w.connect(v, "p", persistent)
-		if w.pass(time.Hour - time.Second); p.isClosed() {
+		w.pass(time.Hour - time.Second)
+		if p.isClosed() {
 			t.Fatalf("version %d: ended too early", v)
 		}
 		w.pass(2 * time.Second)

@@ -151,7 +151,8 @@ func (e *Engine) claimSessions(ctx context.Context, items []BackupItem) ([]Fence
 			defer func() { <-running }()
 			for { // the registry is rebuilt after a restore of the metadata, and rejects claims meanwhile
 				cl, err := h.Claim(ctx, items[i].Session.ClientID, true)
-				if fences[i] = cl.Fence; err == nil && cl.Fence != (Fence{}) {
+				fences[i] = cl.Fence
+				if err == nil && cl.Fence != (Fence{}) {
 					return
 				}
 				select {

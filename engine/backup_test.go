@@ -147,7 +147,8 @@ func TestBackupWaitsForMove(t *testing.T) {
 	clear(m.mute)
 	m.until("end of the move", func() bool { return holds[1].AwaitArrivals(ended(), allNodes) == nil })
 	restored, counts := restoreOn(t, 0, snapshots(t, holds...))
-	if restored.resume("s").all(p); counts.Queued != 10 {
+	restored.resume("s").all(p)
+	if counts.Queued != 10 {
 		t.Errorf("got %d queued messages, want 10", counts.Queued)
 	}
 }
@@ -195,7 +196,8 @@ func TestBackupHoldsMoves(t *testing.T) {
 		t.Fatalf("got %d sessions, and the client is connected: %v; want 1, and a client that waits", n, s.connacked)
 	}
 	holds[0].Release()
-	if s.await(); !s.present {
+	s.await()
+	if !s.present {
 		t.Error("the session has not moved after the hold")
 	}
 }

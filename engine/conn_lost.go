@@ -34,7 +34,8 @@ func (l *lostConnections) add(lost *lostConnection) {
 		l.records, l.offers = map[uint64]*StoredSession{}, map[string]*lostConnection{}
 	}
 	if x := lost.record; x != nil {
-		if l.records[x.Number] = x; x.isOffer() {
+		l.records[x.Number] = x
+		if x.isOffer() {
 			l.offers[x.Arrival.Token] = lost
 			return
 		}

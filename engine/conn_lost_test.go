@@ -86,7 +86,8 @@ func TestConnectWithoutWillDoesNotTouchTheStore(t *testing.T) {
 	c := w.connect(packet.V5, "c", clean)
 	c.want("CONNACK 0x0 false")
 	c.say(&packet.Disconnect{})
-	if w.pass(time.Minute); w.m.Staged() != before {
+	w.pass(time.Minute)
+	if w.m.Staged() != before {
 		t.Error("a short connection without a will was written to the store")
 	}
 }
@@ -97,7 +98,8 @@ func TestWillSurvivesCompaction(t *testing.T) {
 	w.commit()
 	w.m.Clean()
 	w.commit()
-	if w.crash(0); w.e.RetainedOf("status/c") == nil {
+	w.crash(0)
+	if w.e.RetainedOf("status/c") == nil {
 		t.Error("the will was not published")
 	}
 }
@@ -112,7 +114,8 @@ func TestLostWillSurvivesShutdownDuringLookup(t *testing.T) {
 	w.e.ReportLostConnections()
 	testkit.Must(t, w.e.Close(t.Context()))
 	w.commit()
-	if w.crashAndWatch(func(*engine.Engine) {}); w.e.RetainedOf("status/c") == nil {
+	w.crashAndWatch(func(*engine.Engine) {})
+	if w.e.RetainedOf("status/c") == nil {
 		t.Error("the will was not published")
 	}
 }
@@ -176,10 +179,12 @@ func TestKeepAliveAppliesAfterASlowCommit(t *testing.T) {
 	w.pass(5 * time.Second)
 	w.commit()
 	c.want("CONNACK 0x0 false")
-	if w.pass(2 * time.Second); c.closed {
+	w.pass(2 * time.Second)
+	if c.closed {
 		t.Error("the wait for the CONNACK counted against the keep-alive")
 	}
-	if w.pass(time.Minute); !c.closed {
+	w.pass(time.Minute)
+	if !c.closed {
 		t.Error("the silent client is still connected")
 	}
 }

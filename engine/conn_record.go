@@ -81,7 +81,8 @@ func (c *Conn) putRecord(b *Batch) Position {
 		return 0
 	}
 	if !c.record.stored() {
-		if c.record.number = 0; du.store.Err() != nil {
+		c.record.number = 0
+		if du.store.Err() != nil {
 			return 0
 		}
 		c.record.number = du.sessions.Add(1)

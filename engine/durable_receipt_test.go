@@ -116,7 +116,8 @@ func TestReceiptsEnd(t *testing.T) {
 	if err := w.e.Delay(&engine.Message{QoS: 2}, "t", w.now()); err != nil {
 		t.Fatal(err)
 	}
-	if w.commit(); !w.m.Clean() {
+	w.commit()
+	if !w.m.Clean() {
 		t.Fatal("the store cannot be cleaned")
 	}
 	if err := w.e.Close(context.Background()); err != nil {

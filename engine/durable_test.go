@@ -369,7 +369,8 @@ func TestDelayedWhileStoreFails(t *testing.T) {
 	w.m.Fail(errors.New("disk"))
 	for qos, c := range old {
 		c.say(pub("later", "x", packet.QoS(qos), uint16(qos)))
-		if c.want(); c.closed != (qos > 0) {
+		c.want()
+		if c.closed != (qos > 0) {
 			t.Errorf("QoS %d: cut off: %t", qos, c.closed)
 		}
 	}
@@ -551,7 +552,8 @@ func TestCrashModel(t *testing.T) {
 				busy = busy || len(a.seen) != n || len(a.out)+len(a.rel)+len(a.held) > 0
 			}
 			w.commit()
-			if idle++; busy {
+			idle++
+			if busy {
 				idle = 0
 			}
 		}

@@ -50,7 +50,8 @@ func TestMemoryPressureRejectsOnlyWhatWouldBeQueued(t *testing.T) {
 	online.want("PUBLISH live=x q1 #1")
 	p.say(pub("queued", "x", 0, 0))
 	old := w.connect(packet.V311, "old", clean)
-	if old.say(pub("queued", "x", 1, 1)); !old.closed {
+	old.say(pub("queued", "x", 1, 1))
+	if !old.closed {
 		t.Error("an MQTT 3.1.1 publisher was not disconnected")
 	}
 	if err := w.e.Delay(&engine.Message{}, "t", w.now()); !errors.Is(err, engine.ErrQuota) {
@@ -156,7 +157,8 @@ func TestMemoryPressureFindsConnectedGroupMember(t *testing.T) {
 	w := newWorld(t)
 	for i := range 300 {
 		c := w.connect(packet.V5, fmt.Sprint("member", i))
-		if c.say(sub("$share/g/t", 1)); i < 260 {
+		c.say(sub("$share/g/t", 1))
+		if i < 260 {
 			c.hangUp()
 		}
 	}

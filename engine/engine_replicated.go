@@ -64,7 +64,8 @@ func (e *Engine) lacksQuorum() bool {
 // they may still be committed. e.stepping is held.
 func (e *Engine) tickQuorum() {
 	lost, first := e.lacksQuorum(), !e.quorumLost
-	if e.quorumLost = lost; !lost {
+	e.quorumLost = lost
+	if !lost {
 		return
 	}
 	how := ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: ErrNoQuorum.Error(), postponeWill: true}

@@ -24,11 +24,13 @@ func TestReplicatedWillIsCommittedFirst(t *testing.T) {
 		plain.ask(0, clean)
 		c.run()
 		x.work()
-		if plain.work(); x.connacked || !plain.connacked {
+		plain.work()
+		if x.connacked || !plain.connacked {
 			t.Fatalf("before the commit: accepted with a will %v, without one %v", x.connacked, plain.connacked)
 		}
 		c.stalled[0].Store(false)
-		if x.await(); x.code != packet.Success {
+		x.await()
+		if x.code != packet.Success {
 			t.Errorf("CONNACK %v", x.code)
 		}
 	})
@@ -180,7 +182,8 @@ func TestHaltEndsWaits(t *testing.T) {
 			result <- err
 		}()
 		synctest.Wait()
-		if w.e.Halt(); <-result == nil {
+		w.e.Halt()
+		if <-result == nil {
 			t.Error("the message is reported as stored")
 		}
 	})

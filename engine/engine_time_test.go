@@ -80,7 +80,8 @@ func TestClockStepMovesNoDeadline(t *testing.T) {
 			w.deadlines()
 			silent := w.connect(packet.V5, "silent", clean, func(c *packet.Connect) { c.KeepAlive = 40 })
 			w.pass(20 * time.Second)
-			if w.step(step); silent.closed {
+			w.step(step)
+			if silent.closed {
 				t.Error("the step ended a keep-alive")
 			}
 			w.wantDeadlines(40 * time.Second)
@@ -156,7 +157,8 @@ func TestLoginExpiresWhenTheClockIsSet(t *testing.T) {
 	w.e.AddAuthenticator("token", 0, untilLogin(w.now().Round(0).Add(-time.Minute)))
 	w.step(-fiftyYears)
 	c := w.connect(packet.V5, "c", clean)
-	if w.pass(time.Second); c.closed {
+	w.pass(time.Second)
+	if c.closed {
 		t.Fatal("closed before the clock was set")
 	}
 	w.step(fiftyYears)
@@ -207,7 +209,8 @@ func TestDelayKeepsTheAgeAcrossClockStep(t *testing.T) {
 	w.step(3 * time.Hour)
 	w.pass(119 * time.Second)
 	early := len(c.all())
-	if w.pass(2 * time.Second); early != 0 || len(c.all()) != 1 {
+	w.pass(2 * time.Second)
+	if early != 0 || len(c.all()) != 1 {
 		t.Errorf("the message was not published after two minutes; %d came earlier", early)
 	}
 }

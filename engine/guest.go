@@ -82,7 +82,8 @@ func (e *Engine) followHost() {
 	e.links.limit.Store(g.host.links.limit.Load())
 	e.links.subackWait.Store(g.host.links.subackWait.Load())
 	if o := g.host.retainer.options.Load(); o != g.retainer {
-		if g.retainer = o; o == nil {
+		g.retainer = o
+		if o == nil {
 			e.DisableRetainer()
 		} else {
 			_ = e.EnableRetainer(*o) // the host has validated the options
@@ -109,7 +110,8 @@ func (e *Engine) reportLosses() {
 	for i, m := range guestLosses {
 		n := counts[m] - g.reported[i]
 		g.reported[i] = counts[m]
-		if g.host.counters[0][m].Add(n); m == MessagesLost {
+		g.host.counters[0][m].Add(n)
+		if m == MessagesLost {
 			g.host.losses.messages.Add(n)
 		}
 	}
@@ -175,7 +177,8 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	arrivals, stubs := e.Moves()
 	s.Moves = arrivals + stubs
 	e.delayed.mu.Lock()
-	if s.Delayed = len(e.delayed.waiting); e.delayed.publishing != nil {
+	s.Delayed = len(e.delayed.waiting)
+	if e.delayed.publishing != nil {
 		s.Delayed++
 	}
 	e.delayed.mu.Unlock()

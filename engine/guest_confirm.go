@@ -75,7 +75,8 @@ func (e *Engine) requestConfirmations(now int64) {
 
 // note records the answer to q. links.mu is held.
 func (k *confirmed) note(q *confirmation, codes []packet.ReasonCode) {
-	if k.asked = false; len(codes) != 2+len(q.buckets) {
+	k.asked = false
+	if len(codes) != 2+len(q.buckets) {
 		return
 	}
 	k.idle, k.outboxes = q.empty && codes[0] == packet.Success, codes[1] == packet.Success

@@ -80,7 +80,8 @@ func newScene(t *testing.T, nodes int, change ...func(*fabric)) *moveScene {
 func (c *moveScene) join(id string, node int, change ...func(*packet.Connect)) *roamer {
 	c.t.Helper()
 	r := c.roamer(id)
-	if c.at[r] = node; !r.enter(node, change...) {
+	c.at[r] = node
+	if !r.enter(node, change...) {
 		c.t.Fatalf("%s: CONNACK %v", id, r.code)
 	}
 	return r
@@ -89,7 +90,8 @@ func (c *moveScene) join(id string, node int, change ...func(*packet.Connect)) *
 // resume connects a client to a node, which must find its session.
 func (c *moveScene) resume(r *roamer, node int) {
 	c.t.Helper()
-	if c.at[r] = node; !r.enter(node) || !r.present {
+	c.at[r] = node
+	if !r.enter(node) || !r.present {
 		c.t.Fatalf("%s: CONNACK %v, session present %v", r.id, r.code, r.present)
 	}
 }
@@ -153,7 +155,8 @@ func (c *moveScene) handOut(guest, to int) {
 		defer cancel()
 		for from := ""; ; {
 			ids, next, err := c.nodes[guest].e.GuestSessions(ctx, from)
-			if from = next; err != nil || next == "" {
+			from = next
+			if err != nil || next == "" {
 				return
 			}
 			c.nodes[to].e.AdoptAll(context.Background(), ids, c.nodes[guest].id)

@@ -174,11 +174,13 @@ func TestGuestHandsEverythingOver(t *testing.T) {
 		c.wait(20*time.Second, heir)
 		heir.expect("clean", "delayed", "persistent", "expiring", "later")
 
-		if slices.Sort(hooked); !slices.Equal(hooked, []string{"clean", "delayed", "expiring", "later", "persistent"}) {
+		slices.Sort(hooked)
+		if !slices.Equal(hooked, []string{"clean", "delayed", "expiring", "later", "persistent"}) {
 			t.Errorf("the host's hook saw %q", hooked)
 		}
 		want := []string{"back node_down", "clean node_down", "expiring node_down", "later node_down", "persistent node_down", "plain node_down"}
-		if slices.Sort(events); !slices.Equal(events, want) {
+		slices.Sort(events)
+		if !slices.Equal(events, want) {
 			t.Errorf("events %q, want %q", events, want)
 		}
 		if n := host.Outbox("hook").Info().Len; n != 3 {
@@ -219,7 +221,8 @@ func TestAdoptedOutboxExpectsForwardedMessages(t *testing.T) {
 			t.Errorf("afterward: %d messages, expects more: %v", n, adopted.ExpectsMore())
 		}
 		c.cut(0, 2)
-		if c.wait(30 * time.Second); adopted.ExpectsMore() {
+		c.wait(30 * time.Second)
+		if adopted.ExpectsMore() {
 			t.Error("the outbox still waits for a node that is down")
 		}
 	})
@@ -349,7 +352,8 @@ func TestGuestInShareGroup(t *testing.T) {
 		c.retire(0, 1)
 		c.resume(gone, 2)
 		c.wait(time.Second, member, gone)
-		if member.got = append(member.got, gone.got...); len(gone.got) > 3 {
+		member.got = append(member.got, gone.got...)
+		if len(gone.got) > 3 {
 			t.Errorf("the offline member got %q", gone.got)
 		}
 		var want []string
@@ -382,7 +386,8 @@ func TestConnectWaitsForAdoption(t *testing.T) {
 				s.ask(2)
 				time.Sleep(2 * time.Second) // on the bubble's clock
 				c.adopt(0)
-				if s.await(); s.code != packet.Success || !s.present {
+				s.await()
+				if s.code != packet.Success || !s.present {
 					t.Errorf("CONNACK %v, session present %v", s.code, s.present)
 				}
 				if m := c.nodes[2].e.Metrics(); m[engine.SessionsLost] != 0 || m[engine.HomeWaits] != 3 {
@@ -413,7 +418,8 @@ func TestGuestDropsAreCounted(t *testing.T) {
 		c := newScene(t, 3, replicated)
 		host := c.nodes[1].e
 		z, _ := host.Zone(engine.DefaultZoneName)
-		if z.MaxQueueLen = 2; host.SetZone(engine.DefaultZoneName, z) != nil {
+		z.MaxQueueLen = 2
+		if host.SetZone(engine.DefaultZoneName, z) != nil {
 			t.Fatal("the zone is not valid")
 		}
 		c.join("s", 0).subscribe("from/p", 2)

@@ -77,7 +77,8 @@ func TestWillSurvivesLossOfHost(t *testing.T) {
 					testkit.Bubble(t, func(t *testing.T) {
 						c, heir := loseCleanClient(t)
 						c.stepWillHandover(steps)
-						if heir.work(); steps == 6 { // the steps must cover the whole handover
+						heir.work()
+						if steps == 6 { // the steps must cover the whole handover
 							heir.expect("x")
 						}
 						last = c.nodes[lostNode].isLastPrefix(records) && c.nodes[firstHost].isLastPrefix(records)

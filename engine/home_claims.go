@@ -89,8 +89,11 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 			info.WillTopic = w.m.Topic
 			p.Will.Author = &info
 		}
-	} else if hs.announced = newSession; !newSession {
-		return
+	} else {
+		hs.announced = newSession
+		if !newSession {
+			return
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()

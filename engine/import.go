@@ -135,7 +135,8 @@ func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Sess
 		if cl.Fence == (Fence{}) || cl.Holder == "" && e.movedTo(x.ClientID) == "" {
 			return e.ensureSession(x, cl.Fence)
 		}
-		if h.Settle(x.ClientID, cl.Fence, false, Presence{}); !cl.Lost {
+		h.Settle(x.ClientID, cl.Fence, false, Presence{})
+		if !cl.Lost {
 			return nil, nil
 		}
 		select { // a node that may have the session is marked down; it may have just started
@@ -180,7 +181,8 @@ func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence)
 			username: x.Username, hasUsername: x.Username != "",
 		}
 		s.timer.Owner = s
-		if s.zone.Store(zone); e.durable.store != nil {
+		s.zone.Store(zone)
+		if e.durable.store != nil {
 			e.makePersistent(s)
 		}
 		r.persistent++
@@ -192,7 +194,8 @@ func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence)
 		s.fence = claim
 	}
 	if s.isImportedOnly() {
-		if s.expireAt = 0; !x.Ends.IsZero() {
+		s.expireAt = 0
+		if !x.Ends.IsZero() {
 			const century = 100 * 365 * 24 * time.Hour
 			s.expireAt = b.now + int64(min(max(x.Ends.Sub(e.timeline.Time(b.now)), time.Second), century))
 			e.wheel.Set(&s.timer, s.expireAt)

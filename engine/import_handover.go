@@ -148,7 +148,8 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	hasCopies := s.isImportedOnly()
 	for p := range s.queue.all() { // imported messages come first
 		hasCopies = hasCopies && p.m.From != fromHandover
-		if p.flags &^= slotCopy; hasCopies && p.group == nil && (p.m.From == h.link || p.m.passed.Load()) {
+		p.flags &^= slotCopy
+		if hasCopies && p.group == nil && (p.m.From == h.link || p.m.passed.Load()) {
 			p.flags |= slotCopy
 		}
 	}

@@ -32,7 +32,8 @@ func TestImportSession(t *testing.T) {
 	if fmt.Sprint(got, w.e.PendingImports()) != "[0 0 0 2 3] [d]" {
 		t.Errorf("got %v, want each imported message once, and behind them as many others as the limit allows", got)
 	}
-	if w.pass(time.Hour + time.Second); w.e.PendingImports() != nil {
+	w.pass(time.Hour + time.Second)
+	if w.e.PendingImports() != nil {
 		t.Error("the session outlasts its end")
 	}
 }

@@ -107,7 +107,8 @@ func (s *search) next(prefix string, after *string) (level string, ok bool) {
 	}
 	for i, looked := begin, 0; i < len(level) && looked < maxPrefixProbes; i++ {
 		if level[i] < '/' {
-			if looked++; s.any(prefix + level[:i] + "/") {
+			looked++
+			if s.any(prefix + level[:i] + "/") {
 				return level[:i], true
 			}
 		}

@@ -105,7 +105,8 @@ func TestTopicLevelsEnd(t *testing.T) {
 			}
 			last = x.Level
 		}
-		if seen += len(page); !more {
+		seen += len(page)
+		if !more {
 			break
 		}
 		after = &last

@@ -184,7 +184,8 @@ func (c *moveScene) expectBridged(want ...string) {
 func TestPublisherDoesNotOvertakeItsBridgeBacklog(t *testing.T) {
 	// tryToOvertake publishes through node 2, if that node accepts the publisher.
 	tryToOvertake := func(c *moveScene, p *roamer) {
-		if c.at[p] = 2; p.enter(2) {
+		c.at[p] = 2
+		if p.enter(2) {
 			c.publish()
 		}
 	}

@@ -72,7 +72,8 @@ func (m *moves) removeStub(token string) {
 	}
 	delete(m.stubs, token)
 	rest := slices.DeleteFunc(m.stubsOf[s.clientID], func(o *Session) bool { return o == s })
-	if m.stubsOf[s.clientID] = rest; len(rest) == 0 {
+	m.stubsOf[s.clientID] = rest
+	if len(rest) == 0 {
 		delete(m.stubsOf, s.clientID)
 	}
 }

@@ -2,8 +2,25 @@ package engine
 
 import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 
-// This file implements how the new home receives messages during a move: transfers from the old home, markers, and the
-// direct deliveries that are held back. See MOVE.md.
+// This file implements how the new home receives messages during a move. MOVE.md describes the whole protocol.
+//
+// Until the move is complete, a message from node X can take two paths. The forwarded path leads through the stub on the
+// old home, which wraps the message in a transfer. The direct path leads straight here. X switches from the first to the
+// second at its cut, so exactly one copy of each message counts, but a direct message can overtake a forwarded one. Two
+// events for each node restore the order:
+//
+//   - X's marker arrives on X's own link (noteDirect). Everything after it is direct.
+//   - NodeDone for X arrives on the old home's link (noteNodeProgress). Links preserve order, so all of X's forwarded
+//     messages are here.
+//
+// The invariant is that no direct delivery enters the queue while any node is between these two events. Such deliveries
+// wait in arrival.heldBack, and transfers never do, so each publisher's forwarded messages precede its direct ones. Either
+// event may come first. The arrival is complete when both have happened for every node. The only exception is an engine
+// without replication that has stopped waiting for an old home that is down or silent (arrival.orderAbandoned).
+//
+// The order must survive a crash too. The store restores deliveries by sequence number, so direct deliveries are numbered
+// above arrival.base, and forwarded ones are not. Each transfer is staged together with its packet identifier on the link
+// (closePublication). After a crash it is either present and recognized as a duplicate, or absent and sent again.
 
 // handleProgressReport handles a NodeDone or NodeReady report, which can list several moves, and closes the publication
 // of k.
@@ -12,6 +29,7 @@ func (e *Engine) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer
 	var ended []string
 	for _, token := range linkproto.SplitTokens(d.Token) {
 		s := e.arrivingSession(token)
+		// A probe carries no progress. The stub only asks whether the arrival still exists, and is told if it does not.
 		if s == nil && d.Name == probeNode {
 			ended = append(ended, token)
 		}
@@ -29,6 +47,7 @@ func (e *Engine) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer
 	}
 	k.closePublication(b, from.link, from.id)
 	k.end()
+	// advanceArrival stages records of its own, so it runs after the publication has been closed.
 	for _, s := range progressed {
 		e.advanceArrival(b, s)
 	}
@@ -43,6 +62,8 @@ func (e *Engine) handleForwardedDelivery(b *Batch, k *fanout, d *linkproto.Trans
 	if s := e.arrivingSession(d.Token); s != nil && s.takeTransfer(b, k, d, from) {
 		return
 	}
+	// The session has ended or declines the message. An ordinary message ends here, because the other subscribers have
+	// their own copies.
 	// A share group's message was sent only to this member, so another one must get it.
 	if d.Name != "" && (d.Kind == linkproto.Queued || d.Kind == linkproto.Sent && d.QoS < 2) { // [MQTT-4.8.2-5]
 		k.crossed, k.count, k.generation = true, true, e.router.generation.Load()
@@ -109,7 +130,9 @@ func (s *Session) takeTransfer(b *Batch, k *fanout, d *linkproto.Transfer, from 
 	if mv == nil {
 		return false
 	}
-	// A stub numbers nothing, so this message may have been published after the client left the group [MQTT-3.10.4-2].
+	// The client has unsubscribed from this share group since it moved, but the stub is still a member. A delivery with
+	// a number was queued before the move, so the client still gets it. One without a number may have reached the
+	// stub after the UNSUBACK, so it must go to another member [MQTT-3.10.4-2].
 	if d.Name != "" && group == nil && d.Kind == linkproto.Queued && d.Seq == 0 {
 		return false
 	}
@@ -118,7 +141,7 @@ func (s *Session) takeTransfer(b *Batch, k *fanout, d *linkproto.Transfer, from 
 		d.Seq = 0
 	}
 	switch {
-	case mv.out != nil:
+	case mv.out != nil: // the session has moved on, so s is now a stub itself
 		s.forward(b, mv.out, k, *d)
 		k.closePublication(b, from.link, from.id)
 	case s.isShareable(k.m, d):
@@ -134,6 +157,9 @@ func (s *Session) takeTransfer(b *Batch, k *fanout, d *linkproto.Transfer, from 
 }
 
 // noteNodeProgress records a NodeDone or NodeReady report. sessions.mu and s.mu are held.
+//
+// NodeReady concerns chained moves: the node has made its cut for the previous move, so it may now be asked for this one.
+// NodeDone implies that.
 func (s *Session) noteNodeProgress(b *Batch, in *arrival, d *linkproto.Transfer) {
 	bit := in.bitOf(d.Name)
 	if d.Kind == linkproto.NodeDone {
@@ -147,6 +173,9 @@ func (s *Session) noteNodeProgress(b *Batch, in *arrival, d *linkproto.Transfer)
 
 // acceptTransfer adds a forwarded delivery to s. A delivery that was in flight on the old home goes into the window if
 // its packet identifier is free and the order allows it. All others are queued. s.mu is held.
+//
+// The client may have received a Sent delivery, and has answered a Recorded one with PUBREC. Both must therefore keep
+// their packet identifier [MQTT-4.4.0-1], which is derived from the sequence number.
 func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup) {
 	sl := slot{seq: d.Seq, qos: d.QoS, flags: retainFlag(d.Retain), at: b.now, group: group}
 	if len(d.IDs) > 0 {
@@ -156,6 +185,9 @@ func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.
 	if sl.seq == 0 {
 		sl.seq = s.nextForwardedSeq(in)
 	}
+	// begun says that the delivery continues in the window. A Sent one must not pass a queued message, and must not reuse an
+	// identifier before the end of its previous delivery is committed: after a crash, the client could confuse the two.
+	// Otherwise it is queued with slotSent, and is sent later as a duplicate.
 	begun := d.Kind != linkproto.Queued && s.unused(sl.seq)
 	if d.Kind == linkproto.Sent {
 		begun = begun && s.queue.n == 0 && (stored == nil || stored.idFreeAt(sl.seq) <= b.e.durable.store.Committed())
@@ -164,7 +196,7 @@ func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.
 	switch {
 	case d.Kind == linkproto.Recorded && !begun: // another delivery has its packet identifier, so PUBREL cannot be sent
 		return
-	case d.Kind == linkproto.Recorded:
+	case d.Kind == linkproto.Recorded: // only PUBREL remains, which needs no message
 		sl.state, sl.flags, sl.group = slotWaitComp, slotSent, nil
 		s.comp++
 	default:
@@ -183,6 +215,7 @@ func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.
 		}
 	}
 	s.noteFed(&sl)
+	// Only the store needs the number of a queued delivery. One that is not persisted gets its identifier when it is sent.
 	if (stored == nil || sl.qos == 0) && !begun {
 		sl.seq = 0
 	}
@@ -212,6 +245,7 @@ func (s *Session) unused(seq uint64) bool {
 }
 
 // nextForwardedSeq returns a sequence number for a forwarded delivery that has none. s.mu is held.
+// The number follows those of all earlier transfers and stays below arrival.base, so a restore keeps the order.
 func (s *Session) nextForwardedSeq(in *arrival) uint64 {
 	seq := in.lastForwardedSeq + 1
 	for !s.unused(seq) {
@@ -250,7 +284,9 @@ func (s *Session) unblock(b *Batch) {
 		return
 	}
 	z := s.policy()
-	if d := s.persisted.Load(); d != nil && mv.in.heldBack.n > 0 { // a crash must not hold back what the client has already received
+	// The record that has ended the wait is only staged. If a crash lost it, these deliveries would be held back again,
+	// although the client may have received some. QoS 2 deliveries therefore wait for its commit.
+	if d := s.persisted.Load(); d != nil && mv.in.heldBack.n > 0 {
 		s.delayUntilCommitted(mv.in.base, d.last)
 	}
 	for mv.in.heldBack.n > 0 {
@@ -283,6 +319,9 @@ func (s *Session) delayUntilCommitted(from uint64, at Position) {
 
 // advanceArrival acts on a change in the arrival of s: it releases held-back deliveries, reports progress if s is a
 // stub, and ends the arrival if it is complete.
+//
+// It derives everything from the current state, so it may be called at any time and more than once. The held-back
+// deliveries are released under the same lock that ends the arrival, so none is left behind.
 func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
@@ -338,6 +377,8 @@ func (e *Engine) noteDirect(b *Batch, s *Session, token, peer string) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
 	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.token == token {
+		// This marker may begin a wait. The deliveries so far were not held back, and the client may have them, so a restore
+		// must not hold them back either.
 		if !mv.in.blocked() {
 			mv.in.open = s.newest()
 		}

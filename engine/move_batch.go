@@ -201,7 +201,8 @@ func (e *Engine) runFetchQueue(h Homes, node string, q *fetchQueue) {
 		n := min(len(q.waiting), MaxMoveBatch)
 		jobs := slices.Clone(q.waiting[:n])
 		clear(q.waiting[:n])
-		if q.waiting = q.waiting[n:]; n == 0 {
+		q.waiting = q.waiting[n:]
+		if n == 0 {
 			if q.running--; q.running == 0 {
 				delete(e.moves.fetching, node)
 			}
@@ -255,7 +256,8 @@ func (e *Engine) adoptBatch(ctx context.Context, h Homes, ids []string, from str
 			continue
 		}
 		j := &fetchJob{request: &claimRequest{clientID: ids[i], durable: true, adopt: true}, claim: cl}
-		if all[i] = j; !e.isAt(&j.claim, ids[i], from) {
+		all[i] = j
+		if !e.isAt(&j.claim, ids[i], from) {
 			continue
 		}
 		if s := e.sessionOf(ids[i]); s != nil && s.isUncommitted() { // resolveAll is asking for its outcome

@@ -53,7 +53,8 @@ func (c *moveScene) verifyFleet(fleet []*roamer) {
 		r.ask(newHome)
 	}
 	for _, r := range fleet {
-		if r.await(); r.code != packet.Success || !r.present {
+		r.await()
+		if r.code != packet.Success || !r.present {
 			c.t.Fatalf("%s: CONNACK %v, session present %v", r.id, r.code, r.present)
 		}
 	}
@@ -95,7 +96,8 @@ func TestBatchCrashPoints(t *testing.T) {
 				c.publish()
 				go c.nodes[newHome].e.AdoptAll(context.Background(), ids, "n0")
 				c.run()
-				if c.publish(); point.lastMarker {
+				c.publish()
+				if point.lastMarker {
 					c.stalled[point.node].Store(true)
 					clear(c.mute)
 					c.run()
@@ -151,7 +153,8 @@ func TestBatchLeavesSlowSessions(t *testing.T) {
 			t.Errorf("%q are left after %v, want s1 and q within a second", left, time.Since(began))
 		}
 		registry.Settle("s1", claim.Fence, false, engine.Presence{})
-		if c.run(); len(c.books.held) > 0 {
+		c.run()
+		if len(c.books.held) > 0 {
 			t.Errorf("claims %v are not settled", c.books.held)
 		}
 	})
@@ -176,7 +179,8 @@ func TestConnectingClientsShareBatches(t *testing.T) {
 		c.run()
 		c.run()
 		for _, r := range fleet[10:] {
-			if r.work(); !r.connacked || !r.present {
+			r.work()
+			if !r.connacked || !r.present {
 				t.Fatalf("%s: CONNACK %v, session present %v", r.id, r.code, r.present)
 			}
 		}

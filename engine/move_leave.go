@@ -230,7 +230,8 @@ func (e *Engine) CommitMoves(ctx context.Context, rs []MoveCommit) ([]MoveResult
 	b := e.borrowBatch()
 	for i := range rs {
 		s, res, end := e.decideMove(b, rs[i], self, nodes)
-		if results[i] = res; s != nil {
+		results[i] = res
+		if s != nil {
 			stubs, departed, at = append(stubs, s), append(departed, &rs[i]), end
 		}
 	}

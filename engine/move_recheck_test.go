@@ -132,7 +132,8 @@ func TestOtherUserIsRejectedAtAnyNode(t *testing.T) {
 		}
 		for _, cleanStart := range []bool{false, true} {
 			bob := m.roamer("id")
-			if bob.enter(1, user("bob"), func(c *packet.Connect) { c.CleanStart = cleanStart }); bob.code != packet.NotAuthorized {
+			bob.enter(1, user("bob"), func(c *packet.Connect) { c.CleanStart = cleanStart })
+			if bob.code != packet.NotAuthorized {
 				t.Errorf("clean start %t: got %v, want not authorized", cleanStart, bob.code)
 			}
 		}

@@ -46,7 +46,8 @@ func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 	if d := x.Departure; d != nil {
 		m.out = &departure{nodeSet: nodeSet{d.Nodes, d.Self}, to: d.To, token: d.Token, oldNumber: d.Was}
 		m.out.passed.Store(d.Passed)
-		if m.out.reportedDone = d.Passed; m.in != nil { // in a chain, the record does not tell which reports were sent, so repeat them
+		m.out.reportedDone = d.Passed
+		if m.in != nil { // in a chain, the record does not tell which reports were sent, so repeat them
 			m.out.reportedDone, m.out.deferredCuts = 0, m.out.all()
 		}
 	}

@@ -68,7 +68,8 @@ func (s *Session) acceptSharedTransfer(b *Batch, in *arrival, k *fanout, d *link
 	x := t.entries[key]
 	if x == nil || x.m.end.Load() == 0 || !isRepetition(k.m, &x.m.Message) {
 		t.mu.Unlock()
-		if s.acceptTransfer(b, in, k, d, group); x == nil {
+		s.acceptTransfer(b, in, k, d, group)
+		if x == nil {
 			t.add(b, key, k.ref)
 		}
 		k.closePublication(b, from.link, from.id)

@@ -77,7 +77,8 @@ func TestSharedMessageOutlivesItsFirstSession(t *testing.T) {
 	for name, between := range map[string]func(c *moveScene, first *roamer){
 		"delivered": func(c *moveScene, first *roamer) {
 			c.stalled[newHome].Store(true) // otherwise the new home would forget the message at once
-			if first.work(); len(first.got) != 1 {
+			first.work()
+			if len(first.got) != 1 {
 				c.t.Fatalf("the first client got %d messages", len(first.got))
 			}
 		},

@@ -53,7 +53,8 @@ func TestOutboxReadAndDelete(t *testing.T) {
 	w.commit()
 	w.crash(0)
 	o = w.e.FindOutbox("o")
-	if read(10, 100, "b", "d"); o.Note() != "remember" {
+	read(10, 100, "b", "d")
+	if o.Note() != "remember" {
 		t.Errorf("got the note %q after a crash", o.Note())
 	}
 }

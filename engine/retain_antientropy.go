@@ -219,7 +219,8 @@ func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 		k.seen[i] = k.seen[i] || seen[i]
 	}
 	all := n < bucketsPerPacket
-	if seen = k.seen; all {
+	seen = k.seen
+	if all {
 		k.waiting = false
 	}
 	k.mu.Unlock()

@@ -404,7 +404,8 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 	r := &b.e.retainer
 	m := &Message{Topic: name}
 	if v := r.names.Get(name); v != nil {
-		if m = &v.m.Message; v.expired(b.now) {
+		m = &v.m.Message
+		if v.expired(b.now) {
 			return
 		}
 	} else if l := r.tree.Load(); l != nil {

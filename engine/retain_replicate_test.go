@@ -726,7 +726,8 @@ func TestRetainedConverges(t *testing.T) {
 			case k == 16:
 				m.nodes[i].pass(time.Duration(r.IntN(8000)) * time.Millisecond)
 			case k == 17:
-				if subs[i] = m.nodes[i].connect(packet.V5, "s", clean); r.IntN(2) == 0 {
+				subs[i] = m.nodes[i].connect(packet.V5, "s", clean)
+				if r.IntN(2) == 0 {
 					subs[i].say(sub("t/#", packet.QoS(r.IntN(3))))
 				}
 			case k == 18:

@@ -124,7 +124,8 @@ func (d *Derivation) Put(o *Outbox, m *Message) error {
 	if !o.take(b, k, m.QoS) {
 		return ErrClosed
 	}
-	if root.stored = root.stored || k.stored; k.stored && k.open {
+	root.stored = root.stored || k.stored
+	if k.stored && k.open {
 		root.open = append(root.open, k.ref.ref())
 	}
 	return nil

@@ -73,7 +73,8 @@ func TestDerivedOnceThroughCrash(t *testing.T) {
 			w := newWorld(t)
 			w.m = w.m.Crash(0)
 			store := &cuts{Store: w.m}
-			if w.wrapped = store; c.joining {
+			w.wrapped = store
+			if c.joining {
 				w.wrapped = joiningCuts{store}
 			}
 			w.boot()
@@ -123,7 +124,8 @@ func TestDeriverRejects(t *testing.T) {
 	v5.say(pub("t", "a", 1, 1), pub("t", "b", 2, 2), pub("t", "c", 0, 0), pub("other", "d", 1, 3))
 	v5.want("PUBACK #1 0x97", "PUBREC #2 0x97", "PUBACK #3")
 	v3.say(pub("t", "e", 1, 1))
-	if v3.want(); !v3.closed {
+	v3.want()
+	if !v3.closed {
 		t.Error("the MQTT 3.1.1 publisher is still connected")
 	}
 	if _, err := w.e.Publish(&engine.Message{Topic: "t", QoS: 1}); err != packet.QuotaExceeded {
@@ -143,7 +145,8 @@ func TestDerivedPublishesAreLimited(t *testing.T) {
 		w := newWorld(t)
 		published, calls := 0, 0
 		w.e.SetDeriver(deriver(func(d *engine.Derivation, m *engine.Message) error {
-			if calls++; !d.Involves("origin") || d.Involves("other") {
+			calls++
+			if !d.Involves("origin") || d.Involves("other") {
 				t.Fatal("wrong chain")
 			}
 			for range c.fanOut {

@@ -273,7 +273,8 @@ func (e *Engine) ForeseeHooks(m *Message) (steps []HookStep) {
 		s := HookStep{Name: names[i], Unknown: h.Foresee == nil}
 		before := m.Topic
 		if !s.Unknown {
-			if s.Handled, s.Code, s.Why = h.Foresee(m); m.Topic != before {
+			s.Handled, s.Code, s.Why = h.Foresee(m)
+			if m.Topic != before {
 				s.Topic = m.Topic
 			}
 		}

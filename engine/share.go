@@ -258,7 +258,8 @@ func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRa
 		// Draw again if the member is unavailable. Taking the next member would give that one a double share.
 		for range maxShareDraws {
 			m, _ := g.at(int(b.random() % uint32(slots)))
-			if start = int(m.pos); f.admits(m) && m.available() {
+			start = int(m.pos)
+			if f.admits(m) && m.available() {
 				g.sticky = m
 				return m, rankAvailable
 			}

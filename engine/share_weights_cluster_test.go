@@ -139,7 +139,8 @@ func TestShareWeightsKeepMembers(t *testing.T) {
 					if got == 0 {
 						continue
 					}
-					if busy++; k >= 2 {
+					busy++
+					if k >= 2 {
 						far++
 					}
 				}

@@ -90,7 +90,8 @@ func (n *Node) awaitSafeStart(ctx context.Context, isNew bool) {
 	defer cancel()
 	err := n.pollSafeStart(ctx)
 	unsafe := err != nil && isNew
-	if n.setLockout(awaitingReplication, unsafe); !unsafe {
+	n.setLockout(awaitingReplication, unsafe)
+	if !unsafe {
 		return
 	}
 	n.log.Warn("rejecting clients until the node is part of its replicated cluster", "reason", err)

@@ -57,7 +57,8 @@ func (t *accessTable) write(w *streamWriter) {
 }
 
 func (t *accessTable) read(r record, j []byte) error {
-	if t.used = true; r == recAccessUsed {
+	t.used = true
+	if r == recAccessUsed {
 		return nil
 	}
 	return readInto(j, func(v AccessVersion) { t.versions = append(t.versions, v) })

@@ -165,7 +165,8 @@ func (t *listTable) write(w *streamWriter) {
 }
 
 func (t *listTable) read(r record, j []byte) error {
-	if t.used = true; r == recListMarks {
+	t.used = true
+	if r == recListMarks {
 		return readInto(j, func(m listMarks) { t.listMarks = m })
 	}
 	return readInto(j, t.put)

@@ -112,7 +112,8 @@ func TestTreeDiff(t *testing.T) {
 		before, touched, edits := now, map[string]bool{}, 1+random.IntN(5)
 		for range edits {
 			key := fmt.Sprint(random.IntN(25000))
-			if touched[key] = true; random.IntN(2) == 0 {
+			touched[key] = true
+			if random.IntN(2) == 0 {
 				now = now.put(key, round+1)
 			} else {
 				now = now.drop(key)

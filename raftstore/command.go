@@ -41,7 +41,7 @@ const (
 	cmdDropMember        kind = 18
 	cmdClusterKey        kind = 19
 	cmdChangeRules       kind = 38 // requires feature level RulesLevel
-	cmdPutMarks          kind = 20 // requires feature level MarksLevel
+	cmdPutLiveness       kind = 20 // requires feature level LivenessLevel
 	cmdPutHome           kind = 21 // requires feature level HomesLevel
 	cmdCreateRestricted  kind = 22 // this and the next three require feature level RolesLevel
 	cmdSetRole           kind = 23
@@ -248,8 +248,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(changeRules)
 	case cmdClusterKey:
 		d.body = new(clusterKey)
-	case cmdPutMarks:
-		d.body = new(putMarks)
+	case cmdPutLiveness:
+		d.body = new(putLiveness)
 	case cmdPutHome:
 		d.body = new(putHome)
 	default:

@@ -182,7 +182,8 @@ func (s *state) putHome(c *putHome) (outcome, changes) {
 		if old.Retired || h.Term < old.Term || h.Owner != old.Owner || old.Adopted && !h.Adopted {
 			return exists, 0
 		}
-		if h.Since = old.Since; h.Adopted && (h.Boot != old.Boot || h.Term != old.Term) {
+		h.Since = old.Since
+		if h.Adopted && (h.Boot != old.Boot || h.Term != old.Term) {
 			h.Since = s.marks.Epoch + 1
 		}
 		t[i], s.homes = h, t

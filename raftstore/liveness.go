@@ -19,7 +19,7 @@ type Incarnation struct {
 	Guest bool   `json:"-"`     // an adopted home, which owns no shards; only in [View.HomeLiveness]
 }
 
-type putMarks struct {
+type putLiveness struct {
 	From uint64            `json:"from"` // the epoch that the writer has seen; the command fails if it has changed
 	Up   map[string]string `json:"up"`   // boot ID by node ID
 }
@@ -38,11 +38,11 @@ func (s *Store) PutLiveness(ctx context.Context, from uint64, up map[string]stri
 			return err
 		}
 	}
-	return s.do(ctx, cmdPutMarks, putMarks{from, maps.Clone(up)})
+	return s.do(ctx, cmdPutLiveness, putLiveness{from, maps.Clone(up)})
 }
 
-// putMarks starts the next epoch. A process that stays up keeps its incarnation.
-func (s *state) putMarks(c *putMarks) (outcome, changes) {
+// putLiveness starts the next epoch. A process that stays up keeps its incarnation.
+func (s *state) putLiveness(c *putLiveness) (outcome, changes) {
 	if c.From != s.marks.Epoch {
 		return exists, 0
 	}

@@ -87,8 +87,8 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		out, ch = n.rules.apply(b)
 	case *clusterKey:
 		n.key, ch = *b, changed(sealKeys)
-	case *putMarks:
-		out, ch = n.putMarks(b)
+	case *putLiveness:
+		out, ch = n.putLiveness(b)
 	case *putHome:
 		out, ch = n.putHome(b)
 	}
@@ -113,7 +113,8 @@ func (s *state) remember(id string, out outcome) {
 
 func dropFrom[V any](t *tree[V], key string, table Table) (outcome, changes) {
 	was := t.len()
-	if *t = t.drop(key); t.len() == was {
+	*t = t.drop(key)
+	if t.len() == was {
 		return notFound, 0
 	}
 	return done, changed(table)

@@ -58,7 +58,8 @@ func TestOldAnswersDoNotConfirm(t *testing.T) {
 		if err := believes.Error(); err != nil {
 			t.Fatalf("raft does not take old answers for new, so nothing was tried: %v", err)
 		}
-		if synctest.Wait(); len(read) > 0 {
+		synctest.Wait()
+		if len(read) > 0 {
 			t.Fatalf("a read is answered by what was heard before it: %v", <-read)
 		}
 		cancel()
@@ -108,7 +109,8 @@ func TestStaleConnections(t *testing.T) {
 			return h.RequestPreVote("n", "n", &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})
 		},
 	} {
-		if stale.left = PooledConns; ask() != nil {
+		stale.left = PooledConns
+		if ask() != nil {
 			t.Errorf("%s: the node was not asked over a new connection", name)
 		}
 		if stale.left = 100; ask() == nil || stale.left == 0 {

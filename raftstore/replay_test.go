@@ -67,12 +67,12 @@ func randomCommand(rng *rand.Rand) (kind, any) {
 		h := Home{ID: pick("node", 4), Owner: node, Host: pick("node", 2), Term: rng.Uint64N(3), Copies: voters(node, pick("node", 2))}
 		h.Adopted, h.Retired, h.Boot = rng.IntN(3) == 0, rng.IntN(9) == 0, pick("boot", 2)
 		return k, putHome{Home: h, Max: 3}
-	case cmdPutMarks:
+	case cmdPutLiveness:
 		up := map[string]string{}
 		for range rng.IntN(4) {
 			up[pick("node", 4)] = pick("boot", 2)
 		}
-		return k, putMarks{uint64(rng.IntN(4)), up}
+		return k, putLiveness{uint64(rng.IntN(4)), up}
 	default:
 		return k, clusterKey{pick("key", 3), []byte(pick("s", 9))}
 	}

@@ -158,7 +158,8 @@ func (t *ruleTables) write(w *streamWriter) {
 }
 
 func (t *ruleTables) read(kind record, j []byte) error {
-	switch t.used = true; kind {
+	t.used = true
+	switch kind {
 	case recRule:
 		return readInto(j, func(r Rule) { t.rules = t.rules.put(r.Name, r) })
 	case recSink:

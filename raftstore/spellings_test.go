@@ -18,7 +18,8 @@ func TestBanIsFoundUnderOtherSpellings(t *testing.T) {
 	if !banned("", " béa") || !banned("PUMP", "") || banned("bea", "pump") || banned("", "be") || banned("", "beat") {
 		t.Error("bans are not found by exactly their kind and folded name")
 	}
-	if s.deleteBan(pairKey(BanUsername, "Bea")); banned("", "bea") {
+	s.deleteBan(pairKey(BanUsername, "Bea"))
+	if banned("", "bea") {
 		t.Error("a deleted or expired ban still applies")
 	}
 }
@@ -31,7 +32,8 @@ func TestCredentialIsFoundByPreparedName(t *testing.T) {
 	if got := (View{s: s}).Unprepared("user", composed); !slices.Equal(got, []string{decomposed}) {
 		t.Errorf("got %+q, want %+q", got, decomposed)
 	}
-	if s.deleteCredential("user", decomposed); s.credSpellings.len() != 0 {
+	s.deleteCredential("user", decomposed)
+	if s.credSpellings.len() != 0 {
 		t.Errorf("%d names are left in the index", s.credSpellings.len())
 	}
 }

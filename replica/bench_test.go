@@ -22,7 +22,8 @@ func BenchmarkCommit(b *testing.B) {
 				wantErr(b, "load", err, nil)
 				w := &waiters{j: j}
 				w.cond.L = &w.mu
-				if j.Start(w); copies > 1 {
+				j.Start(w)
+				if copies > 1 {
 					m.replicate(b, j)
 				}
 				var seq atomic.Uint64

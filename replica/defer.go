@@ -39,7 +39,8 @@ func (g *group) noteProposal() {
 // pushDeferred is like push, but lets the queue wait for up to maxDeferral.
 func (l *link) pushDeferred(queue []byte) {
 	first := len(l.queue) == 0
-	switch l.queue = queue; {
+	l.queue = queue
+	switch {
 	case len(queue) >= maxDeferredSize:
 		l.wakeWriter()
 	case !first: // the writer or the timer is about to send it

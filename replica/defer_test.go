@@ -47,7 +47,8 @@ func TestOccasionalCommitsAreNotDeferred(t *testing.T) {
 		time.Sleep(2 * maxDeferral)
 		c.isolate("b", true)
 		begin := time.Now()
-		if c.commit(q, 1, 21); time.Since(begin) >= maxDeferral {
+		c.commit(q, 1, 21)
+		if time.Since(begin) >= maxDeferral {
 			t.Errorf("the commit took %v", time.Since(begin))
 		}
 	})

@@ -77,7 +77,8 @@ func (d *disk) powerLoss(r *rand.Rand) *disk {
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		f := names[name]
-		if out.names[name] = nil; f == nil {
+		out.names[name] = nil
+		if f == nil {
 			continue
 		}
 		data := slices.Clone(f.synced)

@@ -28,7 +28,8 @@ func startMachines(t testing.TB, segmentSize int64, prepare func(dir string)) *m
 	t.Cleanup(tasks.Wait)
 	for _, id := range []string{"a", "b", "c"} {
 		dir := t.TempDir()
-		if m.dirs[id] = dir; id == "a" && prepare != nil {
+		m.dirs[id] = dir
+		if id == "a" && prepare != nil {
 			prepare(filepath.Join(dir, "store"))
 		}
 		n, err := Open(Options{
@@ -71,7 +72,8 @@ func TestFormat2IsConvertedAndAdopted(t *testing.T) {
 		t.Helper()
 		wantErr(t, "open", err, nil)
 		q, err := loadQueue(j, "new")
-		if wantErr(t, "load", err, nil); q.first != 11 || len(q.items) != 40 || q.items[39].author != "beb7be9" {
+		wantErr(t, "load", err, nil)
+		if q.first != 11 || len(q.items) != 40 || q.items[39].author != "beb7be9" {
 			t.Fatalf("got %+v", q.items)
 		}
 		q.start()

@@ -203,7 +203,8 @@ func (g *group) do(event func()) (err error) {
 		for g.raft.HasReady() {
 			g.handle(g.raft.Ready())
 		}
-		if g.serveJournal(); !g.raft.HasReady() {
+		g.serveJournal()
+		if !g.raft.HasReady() {
 			break
 		}
 	}
@@ -224,7 +225,8 @@ func (g *group) tick() {
 		g.relieveFollowers(j)
 		g.planRepair()
 	}
-	if g.quietTicks++; !g.isQuiet() {
+	g.quietTicks++
+	if !g.isQuiet() {
 		g.quietTicks = 0
 	}
 	if g.quietTicks%ticksPerHeartbeat == 0 {
@@ -251,7 +253,8 @@ func (g *group) isQuiet() bool {
 // excusePause does not count it as the silence of others if this process has not run, and so has asked them nothing.
 func (g *group) excusePause() {
 	pause := g.now.Sub(g.tickedAt) - g.heartbeats(1)
-	if g.tickedAt = g.now; pause <= 0 {
+	g.tickedAt = g.now
+	if pause <= 0 {
 		return
 	}
 	shift := func(t *time.Time) {
@@ -337,7 +340,8 @@ func (g *group) store(m *pb.Message, also []*pb.Message) {
 		entry := toStore(e)
 		g.log.Append(entry, g.commit)
 		g.storage.remember(e)
-		if g.last = entry.Index; entry.Index <= g.lastChange { // it has been replaced
+		g.last = entry.Index
+		if entry.Index <= g.lastChange { // it has been replaced
 			g.lastChange = 0
 		}
 		if e.GetType() != pb.EntryNormal {

@@ -354,7 +354,8 @@ func (j *Journal) advance() {
 		j.propose()
 	}
 	if p := j.discard; p != nil {
-		if j.propose(); j.cause == nil && g.raft.Propose(control{Discard: new(base(*p))}.data()) == nil {
+		j.propose()
+		if j.cause == nil && g.raft.Propose(control{Discard: new(base(*p))}.data()) == nil {
 			j.discard = nil
 		}
 	}
@@ -363,7 +364,8 @@ func (j *Journal) advance() {
 // propose appends everything that is staged to the log.
 func (j *Journal) propose() {
 	g := j.group.Load()
-	if j.due = false; len(j.batches) == 0 {
+	j.due = false
+	if len(j.batches) == 0 {
 		j.waitingAt = g.now
 	}
 	g.noteProposal()
@@ -426,7 +428,8 @@ func (r replicator) Loaded(last store.Point) (err error) {
 			err = fmt.Errorf("%w; start the nodes that hold the other copies", ErrIncomplete)
 			return
 		}
-		if j.loaded = &last; g.host() == j && j.matchesLog() {
+		j.loaded = &last
+		if g.host() == j && j.matchesLog() {
 			j.feed.Commit(last.Position)
 		} else if g.host() == j { // it was elected during the load
 			j.end(ErrDeposed)

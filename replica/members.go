@@ -57,7 +57,8 @@ func (g *group) replaced(id uint64) bool {
 // reconcile proposes the next change that brings the members closer to the wanted ones.
 func (g *group) reconcile(j *Journal) {
 	c := g.config()
-	if j.settled = false; j.wanted == nil || g.log.Converting() || g.lastChange > g.applied || len(c.Outgoing) > 0 {
+	j.settled = false
+	if j.wanted == nil || g.log.Converting() || g.lastChange > g.applied || len(c.Outgoing) > 0 {
 		return
 	}
 	stays := func(id uint64) bool { return slices.Contains(j.wanted, c.Nodes[id]) && !g.replaced(id) }
@@ -157,7 +158,8 @@ func (g *group) force() error {
 		}
 		for _, e := range entries {
 			var cc pb.ConfChangeV2
-			if next++; pb.EntryType(e.Type) != pb.EntryConfChangeV2 {
+			next++
+			if pb.EntryType(e.Type) != pb.EntryConfChangeV2 {
 				continue
 			}
 			if err := proto.Unmarshal(e.Data, &cc); err != nil {

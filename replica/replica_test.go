@@ -242,7 +242,8 @@ func TestStartWithoutQuorum(t *testing.T) {
 				return
 			}
 			wantErr(t, "cause", q.Cause(), ErrDeposed)
-			if _ = q.close(); q.Committed() >= p {
+			_ = q.close()
+			if q.Committed() >= p {
 				t.Fatal("an engine has committed on top of a short log")
 			}
 			c.expect(c.run(c.lead("a")), 1, 10)
@@ -296,7 +297,8 @@ func TestPausedOwnerReturns(t *testing.T) {
 		c.isolate("a", false)
 		<-q.Done()
 		wantErr(t, "cause", q.Cause(), ErrAdopted)
-		if _ = q.close(); q.Committed() >= p || q.Refused() != 0 {
+		_ = q.close()
+		if q.Committed() >= p || q.Refused() != 0 {
 			t.Fatalf("committed %d, refused %d, staged %d", q.Committed(), q.Refused(), p)
 		}
 		_, err := c.lead("a")
@@ -314,7 +316,8 @@ func TestPausedOwnerReturns(t *testing.T) {
 		c.powerLoss("b")
 		c.start("b")
 		last := c.run(c.adopt("a"))
-		if c.expect(last, 1, 9); last.items[5].author != guest.name {
+		c.expect(last, 1, 9)
+		if last.items[5].author != guest.name {
 			t.Fatalf("message 6 is from %s", last.items[5].author)
 		}
 	})

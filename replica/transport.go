@@ -105,7 +105,8 @@ func (g *group) route(id uint64) (*link, *peer) {
 
 func (g *group) flags() (f flags) {
 	if j := g.journal; j != nil && j.cause == nil && g.role == raft.StateLeader {
-		if f |= flagHosted; j.quorumErr != nil && g.log.Cleaning() {
+		f |= flagHosted
+		if j.quorumErr != nil && g.log.Cleaning() {
 			f |= flagEssential
 		}
 	}
@@ -142,7 +143,8 @@ func (g *group) send(m *pb.Message) {
 		// It would only announce a commit, and cost two more packets. The next append or heartbeat does that too.
 		return
 	case kind == pb.MsgApp && len(m.GetEntries()) > 0:
-		if l.sent = m.GetIndex() + uint64(len(m.GetEntries())); g.canDefer(p, m) {
+		l.sent = m.GetIndex() + uint64(len(m.GetEntries()))
+		if g.canDefer(p, m) {
 			l.pushDeferred(appendMessage(l.queue, flags, m))
 			return
 		}
@@ -200,8 +202,11 @@ func (g *group) dial(p *peer) {
 			}
 			if err != nil {
 				g.noteDialFailure(p, err)
-			} else if serve = g.addLink(p, conn, a.Copy, flags, true); vote != nil {
-				g.send(vote)
+			} else {
+				serve = g.addLink(p, conn, a.Copy, flags, true)
+				if vote != nil {
+					g.send(vote)
+				}
 			}
 			p.dialAt = g.now.Add(time.Duration(max(min(p.failures, ticksPerHeartbeat), 1)) * g.heartbeats(1) / ticksPerHeartbeat / 2)
 		})
@@ -215,14 +220,16 @@ func (g *group) dial(p *peer) {
 
 // noteSuperseded ends the engine of a group that has been forced to go on without this copy.
 func (g *group) noteSuperseded() {
-	if g.noteAdopted(); g.journal != nil {
+	g.noteAdopted()
+	if g.journal != nil {
 		g.journal.end(ErrDeposed)
 	}
 }
 
 func (g *group) noteDialFailure(p *peer, err error) {
 	// A node that is down is reported elsewhere, but not one that is up and refuses.
-	if p.failures++; errors.Is(err, errRefused) {
+	p.failures++
+	if errors.Is(err, errRefused) {
 		if _, ok := p.dialLog.AllowAt(g.now, time.Minute); ok {
 			g.logger.Warn("cannot reach a copy of a journal", "peer", p.node, "err", err)
 		}
@@ -434,7 +441,8 @@ func (g *group) read(l *link) error {
 		if err != nil {
 			return err
 		}
-		if inputs = append(inputs, in); in.isAppend() && hasFrame(r) {
+		inputs = append(inputs, in)
+		if in.isAppend() && hasFrame(r) {
 			continue
 		}
 		if err := g.do(func() { g.receiveAll(l, inputs) }); err != nil {
@@ -456,7 +464,8 @@ func (g *group) receiveAll(l *link, inputs []input) {
 		return
 	}
 	for _, in := range inputs {
-		if g.noteFlags(l.peer, in.flags); in.message != nil {
+		g.noteFlags(l.peer, in.flags)
+		if in.message != nil {
 			g.receive(l.peer, in.message)
 		} else {
 			g.receiveClaim(l.copy, in.claim)
@@ -465,7 +474,8 @@ func (g *group) receiveAll(l *link, inputs []input) {
 }
 
 func (g *group) noteFlags(p *peer, f flags) {
-	if p.flags = f; f&flagAdopted != 0 && !g.adopted {
+	p.flags = f
+	if f&flagAdopted != 0 && !g.adopted {
 		g.noteAdopted()
 	}
 }
@@ -489,7 +499,8 @@ func (g *group) receive(p *peer, m *pb.Message) {
 	}
 	switch kind := m.GetType(); {
 	case raft.IsResponseMsg(kind):
-		if p.answeredAt = g.now; kind == pb.MsgAppResp && !m.GetReject() && m.GetIndex() != p.acked {
+		p.answeredAt = g.now
+		if kind == pb.MsgAppResp && !m.GetReject() && m.GetIndex() != p.acked {
 			p.acked, p.ackedAt = m.GetIndex(), g.now
 		}
 	case kind == pb.MsgSnap:

@@ -353,7 +353,8 @@ func (x *witness) resume(r *lossRun) error {
 		if err != nil {
 			return false, err.Error()
 		}
-		if x.conn = c; !present {
+		x.conn = c
+		if !present {
 			r.ledger.Broken("G9: %s: the session is gone", x.id)
 		}
 		return true, ""

@@ -85,7 +85,8 @@ func (s *scanner) peek() byte {
 
 // statement parses a term and the period after it. It returns nil at the end of the file.
 func (s *scanner) statement() (*term, error) {
-	if s.peek(); s.at == len(s.text) {
+	s.peek()
+	if s.at == len(s.text) {
 		return nil, nil
 	}
 	t, err := s.term(0)

@@ -251,7 +251,8 @@ func TestLenient(t *testing.T) {
 		c := b.connect(packet.Connect{Version: packet.V311, CleanStart: true, ClientID: "d"})
 		c.send(pub("t", "", 1, 0))
 		if !lenient {
-			if c.silent(); !c.Closed() {
+			c.silent()
+			if !c.Closed() {
 				t.Error("strict: the connection goes on")
 			}
 		} else if a := want[*packet.Ack](c); a.Kind != packet.TypePuback || a.PacketID != 0 {

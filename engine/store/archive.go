@@ -154,7 +154,8 @@ func (a *ArchiveReader) Next() (x engine.BackupItem, err error) {
 	}
 	c := cursor{b: a.rest}
 	x = c.item()
-	if a.rest = c.b; c.bad {
+	a.rest = c.b
+	if c.bad {
 		err = errRecord
 	} else if err = x.Validate(); err == nil {
 		err = a.checkOrder(&x)
@@ -191,7 +192,8 @@ func (a *ArchiveReader) checkOrder(x *engine.BackupItem) error {
 func (a *ArchiveReader) read(n int64) ([]byte, error) {
 	a.frame.Reset()
 	got, err := io.CopyN(&a.frame, a.r, n)
-	if a.offset += got; err == io.EOF {
+	a.offset += got
+	if err == io.EOF {
 		err = fmt.Errorf("%w: the file is truncated after %d bytes", ErrArchive, a.offset)
 	}
 	return a.frame.Bytes(), err
@@ -235,7 +237,8 @@ func (a *ArchiveReader) readFrame() error {
 	if a.crc = crc32.Update(a.crc, archiveCRC, payload); a.crc != sum {
 		return damaged()
 	}
-	if a.rest = payload; size > 0 {
+	a.rest = payload
+	if size > 0 {
 		return nil
 	}
 	if n, err := io.ReadFull(a.r, make([]byte, 1)); n == 0 {

@@ -25,7 +25,8 @@ func BenchmarkStage(b *testing.B) {
 }
 
 func benchDisk(b *testing.B, o Options) (*Disk, *waiters) {
-	if o.Dir = filepath.Join(b.TempDir(), "store"); o.SegmentSize == 0 {
+	o.Dir = filepath.Join(b.TempDir(), "store")
+	if o.SegmentSize == 0 {
 		o.SegmentSize = DefaultSegmentSize
 	}
 	d := disk(b, o)

@@ -68,7 +68,8 @@ func (d *Disk) commit() {
 			final = true
 		case result := <-d.handOver:
 			err := d.endPlain()
-			if result <- err; err == nil {
+			result <- err
+			if err == nil {
 				return
 			}
 		}

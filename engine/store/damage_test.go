@@ -138,7 +138,8 @@ func TestTornTails(t *testing.T) {
 		}
 		for at := range n {
 			torn := m.clone()
-			if torn[last] = torn[last][:at]; kind == "zeros" {
+			torn[last] = torn[last][:at]
+			if kind == "zeros" {
 				torn[last] = append(torn[last][:at:at], make([]byte, len(m[last])-at)...)
 			}
 			got, d, err := load(t, torn.fs())
@@ -231,7 +232,8 @@ func TestDamageInTheLastGroup(t *testing.T) {
 	m := f.contents()
 	for off := segmentHeaderSize; ; {
 		h, payload, _ := parseGroup(m[name][off:], seed)
-		if off += groupHeaderSize + h.length; h.end() == d.Staged() {
+		off += groupHeaderSize + h.length
+		if h.end() == d.Staged() {
 			payload[0] ^= 1
 			break
 		}

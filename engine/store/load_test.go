@@ -56,7 +56,8 @@ func TestNoCleaningWhileLoading(t *testing.T) {
 		c, rewrites := storetest.NewClient(), make(chan struct{}, 100)
 		c.OnRewrite = func(engine.Position) bool { rewrites <- struct{}{}; return false }
 		d.Start(c)
-		if synctest.Wait(); len(rewrites) > 0 {
+		synctest.Wait()
+		if len(rewrites) > 0 {
 			t.Error("the store cleans before the state has been fetched")
 		}
 		parts.Whole()

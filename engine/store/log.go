@@ -89,7 +89,8 @@ func (l *Log) load() error {
 	// The end may move to another file, so it is written before the index is built.
 	d.booting = true
 	d.round(false)
-	if d.booting = false; d.faulty {
+	d.booting = false
+	if d.faulty {
 		return fmt.Errorf("load the log: %w", d.Err())
 	}
 	l.files, l.plain = logFiles{d.o.FS, d.o.Dir, d.seed}, plainBases(d.segments)

@@ -161,7 +161,8 @@ func (f logFiles) eachGroup(w *window, base, end engine.Position, visit func(off
 	off := segmentHeaderSize
 	for at := base; at < end; {
 		h, payload, ok := w.group(off, f.seed)
-		if err = errLogRecord; ok && h.start == at {
+		err = errLogRecord
+		if ok && h.start == at {
 			err = visit(off, h, payload)
 		}
 		if err != nil {
@@ -242,7 +243,8 @@ func (f logFiles) readRun(w *window, r run, lo uint64, visit func(Entry) bool) (
 			if err != nil {
 				return off, err
 			}
-			if payload = payload[n:]; record.kind != logEntry {
+			payload = payload[n:]
+			if record.kind != logEntry {
 				continue
 			}
 			if gap {
@@ -310,7 +312,8 @@ func plainBases(segments []segment) (bases []engine.Position) {
 		if !s.plain() && i == 0 {
 			return nil
 		}
-		if bases = append(bases, s.base); !s.plain() {
+		bases = append(bases, s.base)
+		if !s.plain() {
 			break
 		}
 	}

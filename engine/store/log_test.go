@@ -130,7 +130,8 @@ func TestLogHistories(t *testing.T) {
 				m.state.Commit = max(m.state.Commit, e.Index-min(e.Index, uint64(draw(30))))
 				m.mark = l.Append(e, m.state.Commit)
 			}
-			if history = append(history, m); draw(3) == 0 {
+			history = append(history, m)
+			if draw(3) == 0 {
 				l.Flush()
 			}
 		}

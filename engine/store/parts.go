@@ -63,7 +63,8 @@ func (l *replay) parts() *engine.StoredParts {
 			f.fetch(x.message, &body)
 			body.Stamp, retained[i] = x.stamp, stamped{}
 			more := yield(&body)
-			if x.keep(&body); !more {
+			x.keep(&body)
+			if !more {
 				return
 			}
 		}
@@ -73,7 +74,8 @@ func (l *replay) parts() *engine.StoredParts {
 			f.fetch(d.message, &body)
 			late[i] = nil
 			more := yield(engine.StoredDelayed{StoredMessage: &body, Due: d.due})
-			if d.message.keep(&body); !more {
+			d.message.keep(&body)
+			if !more {
 				return
 			}
 		}
@@ -121,7 +123,8 @@ func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery]
 				if m != nil && !m.exists() {
 					continue
 				}
-				if out = d.build(); m != nil {
+				out = d.build()
+				if m != nil {
 					f.fetch(m, &body)
 					out.Body, out.Message = &body, m.number
 				}

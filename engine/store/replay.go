@@ -479,7 +479,8 @@ func (l *replay) advanceOwed(r *record) {
 	if x == nil {
 		return
 	}
-	if x.Owed = !r.last; r.last {
+	x.Owed = !r.last
+	if r.last {
 		x.Given = ""
 	} else if m := l.known(r.message); m != nil && m.exists() {
 		x.Given = string(readTopic(m.body))

@@ -10,6 +10,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
+// The store frees space by writing: the cleaner copies the live records of an old segment before it deletes the file, and
+// a removal is a record too. A store that accepted messages until its last byte could therefore never recover.
+//
+// The invariant is that new messages are rejected while there is still a reserve for those writes. The slack is what
+// remains for new messages under each of the two limits:
+//
+//	limit slack = MaxBytes - bytes in use - reserve
+//	disk slack  = room - reserve - what a cleaning step rewrites besides messages
+//
+// The room is the rest of the current segment, the spare files, and the disk's free space minus the headroom. The store is
+// full when either slack is negative. It accepts messages again only half a segment later, so that the state does not flap.
+
 const (
 	// reserveSegments is how much room, in segments, a full store keeps for removals and for cleaning.
 	reserveSegments = 2

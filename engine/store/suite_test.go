@@ -112,7 +112,8 @@ type faultySystem struct {
 }
 
 func (f *faultySystem) set(err error) {
-	if f.err.Store(nil); err != nil {
+	f.err.Store(nil)
+	if err != nil {
 		f.err.Store(&err)
 	}
 }

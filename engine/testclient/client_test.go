@@ -94,7 +94,8 @@ func TestRefused(t *testing.T) {
 	if err := e.Kick("c"); err != nil {
 		t.Fatal(err)
 	}
-	if <-c.Over(); c.Reason() != packet.AdministrativeAction {
+	<-c.Over()
+	if c.Reason() != packet.AdministrativeAction {
 		t.Errorf("got %v, want %v", c.Reason(), packet.AdministrativeAction)
 	}
 }

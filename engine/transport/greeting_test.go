@@ -19,7 +19,8 @@ type greeter struct {
 func (g *greeter) talk() {
 	for g.left > 0 {
 		n, err := g.t.Write([][]byte{make([]byte, min(g.left, 1<<20))})
-		if g.left -= n; err != nil || n == 0 {
+		g.left -= n
+		if err != nil || n == 0 {
 			return
 		}
 	}

@@ -76,7 +76,8 @@ func probes(t *testing.T, carrier engine.Transport) (got [4]int) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got[i] = n; got[0] == 0 {
+			got[i] = n
+			if got[0] == 0 {
 				return
 			}
 		}

@@ -95,7 +95,8 @@ func (s *sock) decode(p []byte) engine.Next {
 	for len(p) > 0 {
 		payload, used, answer, err := l.codec.Decode(p, s.loop.answer[:0])
 		s.loop.answer = answer[:0]
-		if p = p[used:]; len(answer) > 0 {
+		p = p[used:]
+		if len(answer) > 0 {
 			s.sendControl(answer)
 		}
 		if len(payload) > 0 {
@@ -169,7 +170,8 @@ func (s *sock) writeLayer(bufs [][]byte) (n int, err error) {
 	for len(bufs) > 0 {
 		var header [16]byte
 		head, rest, k := take(scratch[1:], bufs, maxFrame)
-		if bufs = rest; k == 0 {
+		bufs = rest
+		if k == 0 {
 			continue // only empty buffers
 		}
 		var front []byte

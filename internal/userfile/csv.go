@@ -31,7 +31,8 @@ func (f *File) findHeader(text string) (h header, found bool) {
 	for titles := 0; h.rest != "" && titles <= maxTitleLines; {
 		var line string
 		line, h.rest, _ = strings.Cut(h.rest, "\n")
-		if h.line++; strings.Trim(line, " \t,;|\"") == "" {
+		h.line++
+		if strings.Trim(line, " \t,;|\"") == "" {
 			continue
 		}
 		titles++
@@ -40,7 +41,8 @@ func (f *File) findHeader(text string) (h header, found bool) {
 			r.Comma, r.LazyQuotes = h.delimiter, true
 			h.headings, _ = r.Read() // a line that cannot be read is not the header
 			var repeated string
-			if h.columns, repeated = f.kind.findColumns(h.headings); !h.usable() {
+			h.columns, repeated = f.kind.findColumns(h.headings)
+			if !h.usable() {
 				continue
 			}
 			if repeated != "" {

@@ -11,6 +11,10 @@ import (
 )
 
 // jsonReader reads an array of users, an object that has such an array, or JSON Lines.
+//
+// It reads tokens instead of decoding the whole text, so that it knows the line of each user and sees a repeated field.
+// An invalid user is reported with Fail, and reading continues. A returned error ends the reading, because the position of
+// the next user is unknown after a syntax error.
 type jsonReader struct {
 	*File
 	text         string
@@ -42,6 +46,8 @@ func (f *File) readJSON(text string) {
 	}
 }
 
+// currentLine returns the line of the decoder's position. It counts only the text since its last call, so the total time is
+// linear.
 func (r *jsonReader) currentLine() int {
 	end := int(r.d.InputOffset())
 	r.line, r.offset = r.line+strings.Count(r.text[r.offset:end], "\n"), end
@@ -76,6 +82,7 @@ func (r *jsonReader) readList() error {
 func (r *jsonReader) readObject(top bool) error {
 	line, wraps := r.currentLine(), false
 	var keys, values []string
+	// notText has the indexes of the fields with another type. That is an error only for a field that the import uses.
 	var notText []int
 	for r.d.More() {
 		t, err := r.d.Token()
@@ -83,6 +90,7 @@ func (r *jsonReader) readObject(top bool) error {
 			return err
 		}
 		key, _ := t.(string)
+		// The decoder cannot look ahead, so the text itself shows whether an array follows the key.
 		if top && slices.Contains([]string{"users", "items", "data"}, normalLabel(key)) &&
 			strings.HasPrefix(strings.TrimLeft(r.text[r.d.InputOffset():], ": \t\n"), "[") {
 			if wraps, err = true, r.readValue(true); err != nil {
@@ -94,6 +102,7 @@ func (r *jsonReader) readObject(top bool) error {
 		if err := r.d.Decode(&value); err != nil {
 			return err
 		}
+		// A name or password that consists of digits is often written as a number. Its text is kept exactly.
 		text, ok := value.(string)
 		if n, is := value.(json.Number); is && !strings.ContainsAny(string(n), ".eE") {
 			text = string(n)

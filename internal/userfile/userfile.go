@@ -85,7 +85,8 @@ func Parse(data []byte, kind Kind, o Options) *File {
 	}
 	if strings.Count(text, "\n") >= MaxUsers || strings.Count(text, "{") > MaxUsers { // refuse before the rows fill the memory
 		counted := &File{kind: kind, counting: true}
-		if read(counted, text); counted.rows > MaxUsers {
+		read(counted, text)
+		if counted.rows > MaxUsers {
 			f.Errors, f.ErrorCount = []LineError{{1, tooManyRows}}, 1
 			return f
 		}
@@ -116,7 +117,8 @@ func isJSON(text string, kind Kind) bool {
 
 // Fail records an error.
 func (f *File) Fail(line int, format string, args ...any) {
-	if f.ErrorCount++; len(f.Errors) < MaxErrors {
+	f.ErrorCount++
+	if len(f.Errors) < MaxErrors {
 		f.Errors = append(f.Errors, LineError{line, fmt.Sprintf(format, args...)})
 	}
 }
@@ -216,7 +218,8 @@ func (k Kind) findColumns(headings []string) (c columns, repeated string) {
 		c[field] = -1
 		for _, label := range labels {
 			if i := slices.Index(normal, label); i >= 0 {
-				if c[field] = i; slices.Contains(normal[i+1:], label) {
+				c[field] = i
+				if slices.Contains(normal[i+1:], label) {
 					repeated = headings[i]
 				}
 				break

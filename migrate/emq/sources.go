@@ -45,10 +45,14 @@ func ReadAll(ctx context.Context, sources []Source, table *config.Table, o Optio
 		if err != nil {
 			return nil, "", err
 		}
-		if all = append(all, &r.Inventory); r.major != 5 {
+		all = append(all, &r.Inventory)
+		if r.major != 5 {
 			readers = append(readers, r)
-		} else if all[i] = new(inventory.Inventory); firstOfFive < 0 {
-			firstOfFive = i
+		} else {
+			all[i] = new(inventory.Inventory)
+			if firstOfFive < 0 {
+				firstOfFive = i
+			}
 		}
 		if mqtt == "" {
 			mqtt = r.mqtt

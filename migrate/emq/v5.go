@@ -268,7 +268,8 @@ func (v *reader5) readExportFiles(files map[string][]byte) error {
 			v.setLayer(layerCluster, text, "")
 		case isTable:
 			t, err := mnesia.ReadBackup(files[name])
-			if v.addTable(table, t); err != nil {
+			v.addTable(table, t)
+			if err != nil {
 				v.reportDamage(table, err)
 			}
 		case name != "META.hocon":

@@ -240,7 +240,8 @@ func (v *reader5) readBootstrapKeys() {
 		return
 	}
 	text, err := readText(v.locate5(name), maxFile)
-	if name = filepath.Base(name); err != nil {
+	name = filepath.Base(name)
+	if err != nil {
 		v.reportUnreadable(name, err)
 	}
 	for line := range strings.Lines(text) {

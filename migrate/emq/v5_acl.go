@@ -15,13 +15,21 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
+// EMQX 5 checks a list of sources in order, and the first matching rule decides. This file concatenates the sources into
+// one ACL file in the same order.
+//
+// The invariant is that the result never allows what EMQX denies. Where a rule cannot be translated exactly, an allow rule
+// matches less and a deny rule matches more. A source that cannot be read becomes {deny, all}, because it might have denied
+// anything that the later sources allow. Each such change is reported in the plan.
+
 // emqx5Rules matches what only an ACL file of EMQX 5 contains, outside of comment lines.
 var emqx5Rules = regexp.MustCompile(`(?m)^[^%\n]*(\{\s*(username|clientid|client_attr|re|qos|retain)\s*,|\}\s*,\s*all\s*,\s*\[|\ball\s*,\s*all\s*,)`)
 
 // translateAuthorization writes one ACL file for the superusers and for all sources of rules, in EMQX's order.
 func (v *reader5) translateAuthorization(ctx context.Context) {
 	settings := v.config.at("authorization")
-	if v.put("authorization", "mqtt.acl_nomatch", settings.text("no_match")); v.known {
+	v.put("authorization", "mqtt.acl_nomatch", settings.text("no_match"))
+	if v.known {
 		v.setDefault("mqtt.acl_nomatch", "allow")
 	}
 	v.put("authorization", "acl_deny_action", settings.text("deny_action"))
@@ -118,6 +126,7 @@ func (v *reader5) writeFileRules(ctx context.Context, out *strings.Builder, sour
 // writeDatabaseRules writes the rules for client IDs, then those for usernames, and then those for everybody.
 func (v *reader5) writeDatabaseRules(ctx context.Context, out *strings.Builder) {
 	const table = "emqx_acl"
+	// The groups are in the order in which EMQX checks them: client IDs, usernames, everybody.
 	var groups [3][]rule5
 	found := false
 	if v.api != nil {
@@ -128,6 +137,7 @@ func (v *reader5) writeDatabaseRules(ctx context.Context, out *strings.Builder) 
 	} else if groups = [3][]rule5{}; !v.take(table, inventory.Rules, 3, func(t term.Tuple) {
 		var who any
 		group := 0
+		// The row's key is 0 for everybody, {1, Username} or {2, ClientID}. Any other key leaves who nil, which is not exact.
 		switch kind := term.At(t[1], 0); {
 		case t[1] == int64(0):
 			who, group = atomAll, 2
@@ -216,7 +226,8 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 	var topics []string
 	for _, t := range list {
 		filter, ok := topic5(t)
-		if exact = exact && ok; ok {
+		exact = exact && ok
+		if ok {
 			topics = append(topics, filter)
 		} else if !allow {
 			topics = append(topics, `"#"`)
@@ -275,6 +286,8 @@ func condition5(t any, allow bool) (who string, exact bool) {
 	return who, true
 }
 
+// combine5 translates a list of conditions. A part that covers no client empties an "and", and drops out of an "or". Both
+// operators are monotonic, so narrowing or widening a part changes the whole in the same direction.
 func combine5(kind string, list term.List, allow bool) (who string, exact bool) {
 	var parts []string
 	exact = true
@@ -283,7 +296,8 @@ func combine5(kind string, list term.List, allow bool) (who string, exact bool) 
 			e = term.Tuple{term.Atom("ipaddr"), e}
 		}
 		part, partExact := condition5(e, allow)
-		if exact = exact && partExact; part != "" {
+		exact = exact && partExact
+		if part != "" {
 			parts = append(parts, part)
 		} else if kind == "and" {
 			return "", false

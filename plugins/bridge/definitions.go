@@ -70,7 +70,8 @@ func (b *bridge) loadDefinition(base *config.Config) {
 		return
 	}
 	b.disconnect()
-	if b.settings, b.definition = nil, text; text == "" {
+	b.settings, b.definition = nil, text
+	if text == "" {
 		return
 	}
 	var values map[string]string

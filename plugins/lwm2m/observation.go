@@ -13,6 +13,10 @@ import (
 const maxObservations = 1024
 
 // observation is a path for which the device sends a notification whenever the value changes (RFC 7641).
+//
+// A path has at most one observation. While it is in device.observations, its token is registered with the CoAP client and
+// its command's size is reserved; end releases both. It is registered before its request is sent, so that a notification
+// that overtakes the response is not rejected.
 type observation struct {
 	d          *device
 	command    *command // the latest observe command for the path; notifications echo its fields
@@ -50,6 +54,7 @@ func (d *device) beginObserving(c *command) bool {
 		}
 		return true
 	}
+	// The new observation replaces the old one only after the limits have been checked, so a refusal leaves the old one running.
 	if was == nil && len(d.observations) >= maxObservations || !d.client.Reserve(c.size) {
 		return false
 	}
@@ -79,6 +84,8 @@ func (d *device) onObserveResponse(c *command, m *coapnet.Message, err error) {
 // Some devices never increment the sequence number, so the same number with a different payload counts as newer.
 func (o *observation) acceptIfNewer(m *coapnet.Message) bool {
 	sequence, _ := m.Uint(message.Observe)
+	// Sequence numbers have 24 bits and wrap around, so a distance in the upper half of that range means older. After 128
+	// seconds the numbers say nothing about the order.
 	ahead, digest := (sequence-o.sequence)%(1<<24), crc32.ChecksumIEEE(m.Payload)
 	if time.Since(o.at) <= 128*time.Second && (ahead >= 1<<23 || ahead == 0 && digest == o.digest) {
 		return false
@@ -87,6 +94,9 @@ func (o *observation) acceptIfNewer(m *coapnet.Message) bool {
 	return true
 }
 
+// notify handles a notification, and reports its value once all of its blocks have arrived. A newer notification cancels
+// that fetch, because the device now serves the blocks of the newer value. A notification that ends the observation is
+// reported too.
 func (o *observation) notify(m *coapnet.Message) {
 	d := o.d
 	if !m.Success() || !m.Options.HasOption(message.Observe) { // the device has ended the observation

@@ -81,7 +81,8 @@ func (a Action) ToEMQ(sinkType string) (name string, params map[string]any) {
 		}
 		return emqRepublish, params
 	case ActionSink:
-		if params[emqResource] = a.Sink; sinkType != "http" {
+		params[emqResource] = a.Sink
+		if sinkType != "http" {
 			return "data_to_" + cmp.Or(sinkType, "sink"), params
 		}
 		return emqWebServer, params

@@ -113,7 +113,8 @@ func (x *execution) evaluate(d *engine.Derivation, rules []*rule) bool {
 	for _, r := range rules {
 		res := result{rule: r}
 		x.rule, x.evaluator.UndefinedAsText = r.Name, r.UndefinedAsText
-		switch x.evaluator.Quick = quick; {
+		x.evaluator.Quick = quick
+		switch {
 		case r.trial != nil:
 			if quick && r.trial.room.Load() > 0 {
 				return false

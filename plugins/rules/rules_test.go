@@ -84,7 +84,8 @@ func TestErrorsAreKeptAndOtherRulesContinue(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 	now := time.Now()
-	if b.engine().maintain(now); !b.alarmed("rule_errors.a") || b.alarmed("rule_errors.b") {
+	b.engine().maintain(now)
+	if !b.alarmed("rule_errors.a") || b.alarmed("rule_errors.b") {
 		t.Errorf("alarms: %+v", b.Engine.Alarms().List())
 	}
 	if len(b.engine().current.Load().alarms(now.Add(2*alarmHold))) > 0 {
@@ -147,7 +148,8 @@ func TestRepublishOptions(t *testing.T) {
 		t.Error("a rule ran on a directly dispatched message")
 	}
 	for _, payload := range []string{`{"to":"$SYS/x"}`, `{"to":""}`, `{"to":"a\u0000"}`, `{"to":"a","qos":3}`, `{"to":"a","ttl":-1}`, `{"to":"a","u":1}`} {
-		if publish(payload); got != nil {
+		publish(payload)
+		if got != nil {
 			t.Errorf("%s was republished as %+v", payload, got)
 		}
 	}
@@ -263,7 +265,8 @@ func TestNameInBothPlaces(t *testing.T) {
 	b.pub.Publish("in", "", false)
 	b.sub.Want("out/r", `{"v":"file"}`)
 	b.sub.WantNothing("the file takes precedence")
-	if b.engine().maintain(time.Now()); !b.alarmed("rule_conflict.r") || !b.alarmed("rule_invalid.newer") {
+	b.engine().maintain(time.Now())
+	if !b.alarmed("rule_conflict.r") || !b.alarmed("rule_invalid.newer") {
 		t.Errorf("alarms: %+v", b.Engine.Alarms().List())
 	}
 	if err := b.Plugins.SetConfig(t.Context(), Name, map[string]string{"rule.s.sql": `SELECT 1 FROM "a"`}); err == nil || !strings.Contains(err.Error(), "through the API") {
@@ -316,7 +319,8 @@ func TestTrialSendsNothing(t *testing.T) {
 			t.Errorf("trial %d: %v", i, err)
 		}
 	}
-	if e.maintain(time.Now().Add(2 * time.Hour)); e.current.Load().Match("in") != nil {
+	e.maintain(time.Now().Add(2 * time.Hour))
+	if e.current.Load().Match("in") != nil {
 		t.Error("the trials do not expire")
 	}
 }

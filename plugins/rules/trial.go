@@ -47,7 +47,8 @@ func (o *Outcome) warn(text string) {
 func (o *Outcome) evaluate(e *rulesql.Evaluator, s *rulesql.Statement) []rulesql.Value {
 	e.Warn = o.warn
 	rows, err := e.Run(s)
-	if e.Warn = nil; err != nil {
+	e.Warn = nil
+	if err != nil {
 		o.Error = shorten(err.Error())
 	}
 	return rows

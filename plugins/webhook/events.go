@@ -129,7 +129,8 @@ func (w *webHook) emit(event string, b body, m *engine.Message) {
 		if r.filter != "" && b.Topic != "" && !topic.Match(r.filter, b.Topic) {
 			continue
 		}
-		if b.Action = r.action; m != nil && b.content == nil {
+		b.Action = r.action
+		if m != nil && b.content == nil {
 			b.senderFields = &senderFields{m.From, username(m.Username, m.HasUsername)}
 			b.content = &content{int(m.QoS), m.Retain, encode(s.encoding, m.Payload), m.At.Unix()}
 		}

@@ -63,7 +63,8 @@ func (b *bench) prepare(size, seeds int) (nodes []*node, err error) {
 				return nil, err
 			}
 		}
-		if nodes = append(nodes, n); i < seeds {
+		nodes = append(nodes, n)
+		if i < seeds {
 			list = append(list, fmt.Sprintf("n%d@%s", i+1, n.link))
 		}
 	}
@@ -252,7 +253,8 @@ func (c *mqtt) read(want packet.Type) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if size |= int(d&0x7f) << shift; d < 0x80 {
+		size |= int(d&0x7f) << shift
+		if d < 0x80 {
 			break
 		}
 	}

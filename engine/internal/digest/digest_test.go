@@ -21,7 +21,8 @@ func TestSet(t *testing.T) {
 	if a == b {
 		t.Error("different sets are equal")
 	}
-	if b.Change("a", true); a != b {
+	b.Change("a", true)
+	if a != b {
 		t.Errorf("%+v and %+v are the same set", a, b)
 	}
 }

@@ -36,7 +36,8 @@ func TestList(t *testing.T) {
 		}
 		l.Remove(&x.at)
 	}
-	if l.Clear(); !l.Empty() || l.First() != nil {
+	l.Clear()
+	if !l.Empty() || l.First() != nil {
 		t.Error("something is left")
 	}
 }

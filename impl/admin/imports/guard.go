@@ -17,6 +17,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
+// The guard finds out whether an import would admit clients that the source rejects. That can happen because a node's own
+// settings take precedence over imported ones: an open listener of the node can undo a restriction of the source.
+//
+// It compares two configurations. "source" is the import applied to the defaults, which stands for the old broker. "next"
+// is the import applied to this node. The invariant is that each listener of next is covered by a single listener of
+// source, which is at least as permissive in every respect. Listeners are not paired by name, because a client may use any
+// of them. Files are compared by digest, because their paths differ and private keys are not sent.
+
 // checkRequest asks a node what would happen if it applied an import. It has no files, because private keys may only be
 // sent encrypted.
 type checkRequest struct {

@@ -109,8 +109,11 @@ func find(l *lua.LState) int {
 		if found {
 			return pushNumber(l, from+len(before)+1) + pushNumber(l, from+len(before)+len(m.pattern))
 		}
-	} else if m.anchor(); m.search(from) {
-		return pushNumber(l, m.start+1) + pushNumber(l, m.end) + m.pushCaptures(0)
+	} else {
+		m.anchor()
+		if m.search(from) {
+			return pushNumber(l, m.start+1) + pushNumber(l, m.end) + m.pushCaptures(0)
+		}
 	}
 	return push(l, lua.LNil)
 }

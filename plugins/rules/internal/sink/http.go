@@ -48,7 +48,8 @@ func compileHTTP(s *settings) (target, error) {
 			return nil, err
 		}
 		name := http.CanonicalHeaderKey(h.name)
-		if t.headers[name] = h.value; name == "Content-Type" {
+		t.headers[name] = h.value
+		if name == "Content-Type" {
 			contentType = string(h.value.append(nil, exampleRow(), nil))
 		}
 	}

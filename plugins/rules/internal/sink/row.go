@@ -116,7 +116,8 @@ func (r *queuedRow) readProperties(properties packet.Properties) {
 
 // decode reads a queued message.
 func (r *queuedRow) decode(properties packet.Properties, payload []byte) (err error) {
-	if r.readProperties(properties); r.number == 0 {
+	r.readProperties(properties)
+	if r.number == 0 {
 		return fmt.Errorf("the queued row has the invalid ID %q", r.id)
 	}
 	if r.Row, err = rulesql.ParseStored(payload); err != nil {

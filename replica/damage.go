@@ -51,7 +51,16 @@ func (n *Node) verifyLoop(ctx context.Context) {
 		unpaid %= verifyRate
 		return sleep(time.Duration(heartbeats) * n.o.Heartbeat)
 	}
-	for took := time.Duration(0); sleep(max(verifyAfter*n.o.Heartbeat, verifyRest*took)) == nil; {
+	for took := time.Duration(0); ; {
+		if len(n.allGroups()) == 0 {
+			select {
+			case <-ctx.Done():
+			case <-n.added:
+			}
+		}
+		if sleep(max(verifyAfter*n.o.Heartbeat, verifyRest*took)) != nil {
+			return
+		}
 		began := time.Now()
 		for _, g := range n.allGroups() {
 			if err := g.log.Verify(pace); isDamage(err) {

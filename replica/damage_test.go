@@ -159,7 +159,7 @@ func TestResignWithHungDisk(t *testing.T) {
 	})
 }
 
-func TestIdleLeaderSendsOncePerHeartbeat(t *testing.T) {
+func TestIdleGroupRests(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		q := c.replicated(3)
 		c.commit(q, 10, 100)
@@ -171,10 +171,15 @@ func TestIdleLeaderSendsOncePerHeartbeat(t *testing.T) {
 		}
 		before := writes()
 		time.Sleep(100 * heartbeat)
-		if got := writes() - before; got > 101*4 { // a heartbeat and its response for each follower
+		if got := writes() - before; got > (100/restFor+1)*4 { // a heartbeat and its response for each follower
 			t.Errorf("got %d messages in 100 heartbeats", got)
 		}
 		wantErr(t, "quorum", q.Err(), nil)
+
+		c.isolate("b", true)
+		c.isolate("c", true)
+		time.Sleep((silentAfter + restFor + 1) * heartbeat)
+		wantErr(t, "after a partition", q.Err(), ErrNoQuorum)
 	})
 }
 

@@ -28,9 +28,10 @@ const (
 	stallAfter  = 10 // copies that answer but commit nothing are no quorum; also the wait of Start and Close
 	reopenAfter = 10 // between attempts to open a copy
 
-	// ticksPerHeartbeat is how often the leader sends to each follower within one Options.Heartbeat. An idle
-	// leader sends once.
+	// ticksPerHeartbeat is how often the leader sends to each follower within one Options.Heartbeat.
 	ticksPerHeartbeat = 5
+	// restFor is the time between two ticks of a group that has nothing to do. It must be below silentAfter.
+	restFor = 2
 )
 
 const (
@@ -87,6 +88,8 @@ type group struct {
 	tickedAt   time.Time
 	tickCommit [2]uint64 // the commit index at the last two ticks
 	quietTicks int       // in a row
+	ticker     *time.Timer
+	resting    bool // the next tick is up to restFor away
 
 	peers     []*peer
 	dropped   int64
@@ -144,6 +147,7 @@ func newGroup(n *Node, own bool, log *store.Log, controls []store.Entry) (_ *gro
 		}
 	}
 	g.ctx, g.cancel = context.WithCancel(background)
+	g.ticker = time.NewTimer(g.heartbeats(1) / ticksPerHeartbeat)
 	return g, nil
 }
 
@@ -161,11 +165,10 @@ func panicError(p any) error {
 func (g *group) start() {
 	g.log.Notify(func() { g.do(g.deliverWritten) })
 	g.tasks.Go(func() {
-		ticker := time.NewTicker(g.heartbeats(1) / ticksPerHeartbeat)
-		defer ticker.Stop()
+		defer g.ticker.Stop()
 		for {
 			select {
-			case <-ticker.C:
+			case <-g.ticker.C:
 				g.do(g.tick)
 			case <-g.ctx.Done():
 				return
@@ -208,11 +211,13 @@ func (g *group) do(event func()) (err error) {
 			break
 		}
 	}
+	g.checkRest()
 	g.reportChange()
 	return nil
 }
 
 func (g *group) tick() {
+	defer g.scheduleTick()
 	g.tickCommit = [2]uint64{g.tickCommit[1], g.commit}
 	g.excusePause()
 	g.closeIdle()
@@ -229,12 +234,38 @@ func (g *group) tick() {
 	if !g.isQuiet() {
 		g.quietTicks = 0
 	}
-	if g.quietTicks%ticksPerHeartbeat == 0 {
+	if g.resting || g.canRest() || g.quietTicks%ticksPerHeartbeat == 0 {
 		g.raft.Tick()
 	}
 	if len(g.storage.cache) > 0 && g.tickCommit[0] == g.commit { // idle
 		g.storage.forget(g.applied, 0)
 	}
+}
+
+// scheduleTick sets the time of the next tick. The groups of a node tick together, so that the process wakes up once.
+func (g *group) scheduleTick() {
+	period := g.heartbeats(1) / ticksPerHeartbeat
+	if g.resting = g.canRest(); g.resting {
+		period = g.heartbeats(restFor)
+	}
+	g.ticker.Reset(period - time.Since(g.n.opened)%period)
+}
+
+// checkRest ends the rest of a group that has something to do again.
+func (g *group) checkRest() {
+	if g.resting && !g.canRest() {
+		g.resting = false
+		g.excusePause()
+		g.scheduleTick()
+	}
+}
+
+// canRest reports whether the next ticks would do nothing but keep the connections alive.
+func (g *group) canRest() bool {
+	if g.role != raft.StateLeader {
+		return g.seeker() == nil
+	}
+	return g.quietTicks > 0 && g.isQuiet() && g.journal.settled && g.journal.quorumErr == nil && !g.journal.due && g.damage == nil
 }
 
 // isQuiet reports whether the leader has nothing to tell its followers, and nothing to find out about them.
@@ -243,14 +274,23 @@ func (g *group) isQuiet() bool {
 		return false
 	}
 	for id := range g.config().Nodes {
-		if p := g.peerOf(id); id != g.Copy && (p == nil || p.link() == nil || p.acked != g.last || p.flags&^flagAdopted != 0 || g.now.Sub(p.answeredAt) > g.heartbeats(3)/2) {
+		if p := g.peerOf(id); id != g.Copy && (p == nil || p.link() == nil || p.acked != g.last || p.flags&^flagAdopted != 0 || g.now.Sub(p.answeredAt) > g.heartbeats(3)/2+g.rested()) {
 			return false
 		}
 	}
 	return true
 }
 
-// excusePause does not count it as the silence of others if this process has not run, and so has asked them nothing.
+// rested returns for how long the group has been resting since its last tick.
+func (g *group) rested() time.Duration {
+	if !g.resting {
+		return 0
+	}
+	return g.now.Sub(g.tickedAt)
+}
+
+// excusePause does not count it as the silence of others if this copy has rested or its process has not run, and so has
+// asked them nothing.
 func (g *group) excusePause() {
 	pause := g.now.Sub(g.tickedAt) - g.heartbeats(1)
 	g.tickedAt = g.now

@@ -76,6 +76,9 @@ type Node struct {
 	o  Options
 	fs store.FS
 
+	opened time.Time
+	added  chan struct{} // receives a value when a group has been added
+
 	stopVerifying context.CancelFunc
 	verifying     sync.WaitGroup
 
@@ -113,7 +116,7 @@ func Open(o Options) (*Node, error) {
 	if o.Unusable == nil {
 		o.Unusable = func(string, error) {}
 	}
-	n := &Node{o: o, fs: o.Store.FS, gate: make(chan struct{}, 1), groups: map[string]*group{}, unopened: map[string]failure{}}
+	n := &Node{o: o, fs: o.Store.FS, opened: time.Now(), added: make(chan struct{}, 1), gate: make(chan struct{}, 1), groups: map[string]*group{}, unopened: map[string]failure{}}
 	if n.fs == nil {
 		n.fs = store.SystemFS()
 	}
@@ -169,6 +172,10 @@ func (n *Node) add(g *group) {
 	}
 	n.mu.Unlock()
 	g.start()
+	select {
+	case n.added <- struct{}{}:
+	default:
+	}
 }
 
 // remove closes g and forgets it. Its directory stays.
@@ -332,6 +339,18 @@ func (n *Node) Force(home string) error {
 	}
 	n.o.Logger.Warn("journal forced down to one copy; changes may have been lost", "home", home)
 	return nil
+}
+
+// ClientIDs returns the client IDs of the sessions in this node's copy of a home, without loading the copy.
+func (n *Node) ClientIDs(ctx context.Context, home string) ([]string, error) {
+	g := n.group(home)
+	if g == nil {
+		return nil, ErrNoCopy
+	}
+	if !g.status().Complete {
+		return nil, ErrIncomplete
+	}
+	return g.log.ClientIDs(ctx)
 }
 
 // Status describes the copies on this node, sorted by home. It does no I/O.

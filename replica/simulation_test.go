@@ -37,7 +37,7 @@ func TestSimulation(t *testing.T) {
 		})
 	}
 	t.Logf("%d runs: %v", runs, total)
-	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "discards", "electable copies"} {
+	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "rollbacks", "discards", "electable copies"} {
 		if runs >= 10 && total[what] == 0 {
 			t.Errorf("the runs had no %s", what)
 		}
@@ -94,15 +94,17 @@ type simulation struct {
 	names    int
 	disowned bool // node a no longer owns the home
 
-	acked    map[uint64]string // the author of each acknowledged message
-	refused  map[item]bool     // without size and position
-	removed  uint64            // no engine has removed this message or a later one
-	terms    map[uint64]uint64 // of committed entries, by index
-	config   pastConfig        // the newest that any copy has applied
-	base     uint64
-	lostIDs  map[uint64]bool
-	flipped  map[string]uint64 // by node: the last copy in which a bit was flipped
-	violated error
+	acked      map[uint64]string // the author of each acknowledged message
+	refused    map[item]bool     // without size and position
+	removed    uint64            // no engine has removed this message or a later one
+	terms      map[uint64]uint64 // of committed entries, by index
+	config     pastConfig        // the newest that any copy has applied
+	base       uint64
+	lostIDs    map[uint64]bool
+	flipped    map[string]uint64 // by node: the last copy in which a bit was flipped
+	backups    map[string]*disk  // by node: an earlier state of its disk
+	rolledBack map[uint64]bool   // by copy
+	violated   error
 }
 
 type simEngine struct {
@@ -126,7 +128,7 @@ func simulate(t *testing.T, seed uint64, p plant, total counts) error {
 		cluster: newCluster(t, copies+1, seed), plant: p, counts: total, copies: copies,
 		opening: map[*Node]bool{}, opened: make(chan opened, 1000), history: map[uint64]*simEngine{},
 		acked: map[uint64]string{}, refused: map[item]bool{}, terms: map[uint64]uint64{}, lostIDs: map[uint64]bool{},
-		flipped: map[string]uint64{},
+		flipped: map[string]uint64{}, backups: map[string]*disk{}, rolledBack: map[uint64]bool{},
 	}
 	s.wanted = s.ids[:copies]
 	s.options.SegmentSize = 4 << 10
@@ -367,7 +369,7 @@ func (s *simulation) checkContains(who string, items []item, next, last uint64) 
 func (s *simulation) checkCopy(g *group) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.stopped != nil && g.stopped != ErrClosed && !s.isFlipped(g, g.stopped) {
+	if g.stopped != nil && g.stopped != ErrClosed && !s.isFlipped(g, g.stopped) && !s.rolledBack[g.Copy] {
 		s.violate("node %s: %v", g.n.o.Node, g.stopped)
 	}
 	if c := g.history[len(g.history)-1]; c.index > s.config.index {
@@ -473,7 +475,7 @@ func (s *simulation) fault() {
 		id = s.engines[0].node.o.Node
 	}
 	d, kind := s.disks[id], ""
-	switch s.rand.IntN(16) {
+	switch s.rand.IntN(18) {
 	case 0:
 		kind = "power losses"
 		s.powerLoss(id)
@@ -526,6 +528,11 @@ func (s *simulation) fault() {
 			return
 		}
 		kind = "flipped bits"
+	case 14, 15:
+		if !s.rollBack(id) {
+			return
+		}
+		kind = "rollbacks"
 	default:
 		if !s.mayLose(id) {
 			return
@@ -555,6 +562,48 @@ func (s *simulation) flip(id string) bool {
 	}
 	d.flip(dir, s.rand.IntN(used))
 	s.flipped[id] = s.node(id).group(testHome).Copy
+	return true
+}
+
+// rollBack restarts a follower on an earlier state of its disk, and saves the current states for later calls. Until the
+// leader has found out, the copy votes without knowing what it has acknowledged, so no other fault is within the promise.
+func (s *simulation) rollBack(id string) bool {
+	backup := s.backups[id]
+	for _, id := range s.ids {
+		if n := s.node(id); n != nil && s.backups[id] == nil && n.group(testHome) != nil && !s.status(id).Own && s.flipped[id] == 0 {
+			s.backups[id] = s.disks[id].image()
+			s.backups[id].delay = 0
+		}
+	}
+	if backup == nil {
+		return false
+	}
+	s.heal()
+	calmUntil := func(what string, done func(host *simEngine) bool) {
+		for start := time.Now(); s.violated == nil; s.step(true) {
+			if e := s.settledHost(); e != nil && len(s.engines) == 1 && len(s.opening) == 0 && done(e) {
+				return
+			}
+			if time.Since(start) > 300*heartbeat {
+				s.violate("%s%s", what, s.describe())
+			}
+		}
+	}
+	calmUntil("no recovery before a rollback", func(*simEngine) bool { return true })
+	if s.violated != nil || s.engines[0].node.o.Node == id || s.status(id).Own || !slices.Contains(s.placement(s.engines[0].node.o.Node), id) || !s.mayLose(id) {
+		return false
+	}
+	last := s.status(s.engines[0].node.o.Node).Last
+	delete(s.backups, id)
+	s.kill(id, func(*disk) *disk { return backup })
+	s.restart(id)
+	if g := s.node(id).group(testHome); g != nil {
+		s.rolledBack[g.Copy] = true
+	}
+	calmUntil("the copy that was rolled back does not recover", func(*simEngine) bool {
+		st := s.status(id)
+		return st.Err == nil && st.Role == Follower && st.Commit > last
+	})
 	return true
 }
 

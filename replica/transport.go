@@ -349,6 +349,8 @@ func (g *group) addLink(p *peer, conn net.Conn, id uint64, f flags, dialed bool)
 		_ = conn.Close() // raft repeats what is lost
 		g.mu.Lock()
 		g.removeLink(l)
+		g.now = time.Now()
+		g.checkRest()
 		g.mu.Unlock()
 	}
 }

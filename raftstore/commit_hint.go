@@ -17,21 +17,15 @@ import (
 // last snapshot. The commit hint, a file next to the log, records an index that is known to be committed. Entries up to
 // it can never change, so the node shows their result until raft has caught up.
 
-// commitHintInterval is how often the commit hint is updated.
+// commitHintInterval is the least time between two updates of the commit hint.
 const commitHintInterval = time.Second
 
 func (s *Store) commitHintFile() string { return filepath.Join(s.raftDir(), "committed") }
 
-// commitHintLoop updates the commit hint until ctx ends.
+// commitHintLoop updates the commit hint after entries have been applied, until ctx ends.
 func (s *Store) commitHintLoop(ctx context.Context) {
-	tick := time.NewTicker(commitHintInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for pause(ctx, commitHintInterval) {
+		applied := s.fsm.next()
 		s.restartMu.Lock()
 		select {
 		case <-s.stopped:
@@ -39,6 +33,10 @@ func (s *Store) commitHintLoop(ctx context.Context) {
 			s.writeCommitHint(s.run.Load())
 		}
 		s.restartMu.Unlock()
+		select {
+		case <-ctx.Done():
+		case <-applied:
+		}
 	}
 }
 

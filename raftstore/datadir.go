@@ -149,3 +149,8 @@ func heldBy(lock *os.File) error {
 }
 
 func (d *dataDir) release() error { return d.lock.Close() }
+
+// files returns the content of the small files that the next start needs, by name. The caller holds Store.restartMu.
+func (d *dataDir) files() map[string][]byte {
+	return map[string][]byte{"format": []byte(strconv.Itoa(d.format) + "\n"), "node_id": []byte(d.nodeID), "seal.key": d.seal.Load().key}
+}

@@ -8,14 +8,18 @@ import (
 )
 
 // idleGate keeps an idle leader quiet. Raft repeats an empty append every commitEvery, even if the follower knows that
-// the whole log is committed. The gate delays such a repeat until there is a new entry. To raft this is network delay,
-// and its heartbeats are separate messages.
+// the whole log is committed, and sends five to ten heartbeats per timeout. The gate delays such an append until there is
+// a new entry, and spaces the heartbeats out unless a read needs them. To raft this is network delay.
 type idleGate struct {
-	most time.Duration // the longest delay
+	most  time.Duration // the longest delay of an append
+	pace  time.Duration // the time between two heartbeats
+	began time.Time     // heartbeats are due at multiples of pace from this time, so that one wakeup serves all followers
 
 	mu     sync.Mutex
 	last   uint64                        // guarded by mu; index of the last entry that has been given to the log
 	knows  map[raft.ServerID]logPosition // guarded by mu; what each follower has confirmed as committed
+	due    map[raft.ServerID]time.Time   // guarded by mu; when each follower's next heartbeat is due
+	readAt time.Time                     // guarded by mu; of the last read
 	opened chan struct{}                 // guarded by mu; closed to end the delays, nil if there are none
 }
 
@@ -26,22 +30,51 @@ func announces(args *raft.AppendEntriesRequest) (logPosition, bool) {
 	return logPosition{args.Term, args.PrevLogEntry}, len(args.Entries) == 0 && args.PrevLogEntry > 0 && args.LeaderCommitIndex == args.PrevLogEntry
 }
 
+func newIdleGate(heartbeat time.Duration) *idleGate {
+	return &idleGate{
+		most: 10 * heartbeat, pace: heartbeat * 9 / 20, began: time.Now(),
+		knows: map[raft.ServerID]logPosition{}, due: map[raft.ServerID]time.Time{},
+	}
+}
+
+func isHeartbeat(args *raft.AppendEntriesRequest) bool {
+	return len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0
+}
+
 // wait returns at once, unless a request would tell the follower nothing new.
 func (g *idleGate) wait(id raft.ServerID, args *raft.AppendEntriesRequest) {
 	g.mu.Lock()
-	if p, only := announces(args); !only || p.index < g.last || g.knows[id] != p {
-		g.mu.Unlock()
-		return
+	defer g.mu.Unlock()
+	if isHeartbeat(args) {
+		if g.knows[id] == (logPosition{args.Term, g.last}) && time.Since(g.readAt) > g.pace {
+			g.delay(time.Until(g.due[id]))
+		}
+		g.due[id] = g.began.Add(time.Since(g.began).Truncate(g.pace) + g.pace)
+	} else if p, only := announces(args); only && p.index >= g.last && g.knows[id] == p {
+		g.delay(g.most)
 	}
+}
+
+// delay waits until the gate opens, for at most d. The caller holds mu, which is released meanwhile.
+func (g *idleGate) delay(d time.Duration) {
 	if g.opened == nil {
 		g.opened = make(chan struct{})
 	}
 	opened := g.opened
 	g.mu.Unlock()
+	defer g.mu.Lock()
 	select {
 	case <-opened:
-	case <-time.After(g.most):
+	case <-time.After(d):
 	}
+}
+
+// noteRead lets heartbeats pass for a while, because a read waits for their responses.
+func (g *idleGate) noteRead() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.readAt = time.Now()
+	g.openLocked()
 }
 
 // noteResponse records the result of a request. A follower that has failed may have restarted, and then needs the commit

@@ -11,14 +11,18 @@ import (
 
 func TestIdleGate(t *testing.T) {
 	idle := raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, LeaderCommitIndex: 7}
+	heartbeat := raft.AppendEntriesRequest{Term: 2}
 	for _, c := range []struct {
 		name    string
 		request raft.AppendEntriesRequest
 		event   func(*idleGate) // after 100 ms
 		want    time.Duration
 	}{
-		{"repeat", idle, nil, time.Second},
-		{"heartbeat", raft.AppendEntriesRequest{Term: 2}, nil, 0},
+		{"repeat", idle, nil, 10 * time.Second},
+		{"heartbeat", heartbeat, nil, 450 * time.Millisecond},
+		{"heartbeat of a new term", raft.AppendEntriesRequest{Term: 3}, nil, 0},
+		{"heartbeat until a read", heartbeat, (*idleGate).noteRead, 100 * time.Millisecond},
+		{"heartbeat until an append", heartbeat, func(g *idleGate) { g.noteAppend(8) }, 100 * time.Millisecond},
 		{"new term", raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, LeaderCommitIndex: 7}, nil, 0},
 		{"new commit", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 8, LeaderCommitIndex: 8}, nil, 0},
 		{"entries", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, LeaderCommitIndex: 7, Entries: []*raft.Log{{}}}, nil, 0},
@@ -27,8 +31,9 @@ func TestIdleGate(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				g := &idleGate{most: time.Second, knows: map[raft.ServerID]logPosition{}}
+				g := newIdleGate(time.Second)
 				g.noteAppend(7)
+				g.wait("a", &heartbeat)
 				g.noteResponse("a", &idle, true)
 				if c.event != nil {
 					time.AfterFunc(100*time.Millisecond, func() { c.event(g) })

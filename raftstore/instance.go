@@ -25,13 +25,16 @@ type instance struct {
 	raft      *raft.Raft
 	transport *trackingTransport
 	logs      checkedLog
+	snapshots raft.SnapshotStore
 	disk      *diskGuard
-	single    bool          // the node is the only member, and uses short timeouts
+	single    bool // the node is the only member; see Store.IsAlone
+	observing sync.WaitGroup
 	over      chan struct{} // closed when raft has stopped and answers no more requests
 	once      sync.Once
 	// settled is the last term in which this node, as leader, has applied everything that earlier leaders committed.
-	settled atomic.Uint64
-	hinted  uint64 // the index in the commit hint file; guarded by Store.restartMu
+	settled  atomic.Uint64
+	verified map[string]*raft.SnapshotMeta // by ID, as each snapshot was first seen; guarded by Store.restartMu
+	hinted   uint64                        // the index in the commit hint file; guarded by Store.restartMu
 
 	readOnly    sync.Once // see serveReadOnly
 	readOnlyErr error
@@ -62,6 +65,7 @@ func (r *instance) submit(put func() raft.Future) <-chan error {
 const closeWait = 10 * time.Second
 
 func (r *instance) shutdown() error {
+	defer r.observing.Wait()
 	defer r.once.Do(func() { close(r.over) })
 	r.transport.Close() // calls to other nodes would block the shutdown
 	stopped := make(chan error, 1)
@@ -96,7 +100,7 @@ func (s *Store) startRaft(form bool) error {
 	if err != nil {
 		return err
 	}
-	r := &instance{over: make(chan struct{})}
+	r := &instance{snapshots: snapshots, over: make(chan struct{})}
 	if r.logs, err = openLogs(path); err != nil {
 		return err
 	}
@@ -104,7 +108,38 @@ func (s *Store) startRaft(form bool) error {
 		return errors.Join(err, r.logs.Close())
 	}
 	s.run.Store(r)
+	r.observing.Go(func() { s.observe(r) })
 	return nil
+}
+
+// reelectAfter is the pause before a single node is elected again. It steps down only if it cannot write.
+const reelectAfter = 100 * time.Millisecond
+
+// observe notifies the watchers of Leadership, and starts the elections of a single node, until r has stopped.
+func (s *Store) observe(r *instance) {
+	events := make(chan raft.Observation, 1)
+	r.raft.RegisterObserver(raft.NewObserver(events, false, func(o *raft.Observation) bool {
+		switch o.Data.(type) {
+		case raft.RaftState, raft.LeaderObservation:
+			return true
+		}
+		return false
+	}))
+	for wait := time.Duration(0); ; wait = reelectAfter {
+		s.fsm.wake(changed(Leadership))
+		if t, single := r.transport.Transport.(*singleTransport); single && r.raft.State() == raft.Follower {
+			select {
+			case <-time.After(wait):
+				t.campaign(r.over)
+			case <-r.over:
+			}
+		}
+		select {
+		case <-events:
+		case <-r.over:
+			return
+		}
+	}
 }
 
 func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, hlog hclog.Logger, form bool) error {
@@ -114,7 +149,7 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 		}
 	}
 	var err error
-	if r.disk, err = newDiskGuard(filepath.Join(path, "raft.db")); err != nil {
+	if r.disk, err = newDiskGuard(filepath.Join(path, logFile)); err != nil {
 		return err
 	}
 	list, err := snapshots.List()
@@ -125,26 +160,25 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 	if err != nil {
 		return err
 	}
-	r.single = len(servers) == 1 && servers[0].ID == raft.ServerID(s.NodeID())
+	r.single = len(servers) == 1 && servers[0].ID == raft.ServerID(s.NodeID()) && !s.admitting.Load()
 	if !r.single {
 		if err := s.showCommitted(r.logs, snapshots, list); err != nil {
 			return err
 		}
 	}
 	transport := Transport(newSingleTransport(raft.ServerAddress(s.NodeID())))
-	if s.net != nil {
+	if s.net != nil && !r.single {
 		if transport, err = s.net.Transport(hlog); err != nil {
 			return err
 		}
 	}
-	r.transport = &trackingTransport{Transport: transport, acks: map[raft.ServerID]followerAck{}, suspended: &s.suspended}
-	r.transport.idle = idleGate{most: 2 * s.o.Heartbeat, knows: map[raft.ServerID]logPosition{}}
+	r.transport = &trackingTransport{Transport: transport, acks: map[raft.ServerID]followerAck{}, suspended: &s.suspended, idle: newIdleGate(s.o.Heartbeat)}
 	stable := &retryingStore{StableStore: r.logs, log: loglimit.Logger(s.log, 1, errorLogInterval), guard: r.disk}
 	logs := guardedLog{r.logs, r.disk}
 	if s.o.wrapLog != nil {
 		logs.LogStore = s.o.wrapLog(r.logs)
 	}
-	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), s.fsm, gatedLog{logs, &r.transport.idle}, stable, snapshots, r.transport); err != nil {
+	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), s.fsm, gatedLog{logs, r.transport.idle}, stable, snapshots, r.transport); err != nil {
 		return errors.Join(err, transport.Close())
 	}
 	return nil
@@ -162,10 +196,10 @@ func (s *Store) raftConfig(hlog hclog.Logger, single bool) *raft.Config {
 	cfg.MaxAppendEntries = 512
 	cfg.ShutdownOnRemove = false // a removed node keeps running and cleans up by itself
 	cfg.CommitTimeout = commitEvery
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = s.o.Heartbeat, s.o.Heartbeat, s.o.Heartbeat/2
+	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = s.o.Heartbeat, s.o.Heartbeat, s.o.Heartbeat*4/5
 	if single {
-		// No other node can be the leader, so the first election need not wait.
-		cfg.HeartbeatTimeout = 100 * time.Millisecond
+		// There is nobody to hear from, and observe starts the elections.
+		cfg.HeartbeatTimeout = 24 * time.Hour
 		cfg.ElectionTimeout = cfg.HeartbeatTimeout
 		cfg.LeaderLeaseTimeout = cfg.HeartbeatTimeout
 	}
@@ -194,9 +228,14 @@ func openSnapshots(path string, hlog hclog.Logger) (raft.SnapshotStore, error) {
 	return indexedSnapshots{files}, err
 }
 
-func openLogs(path string) (checkedLog, error) {
+// logFile is raft's database in its directory.
+const logFile = "raft.db"
+
+func openLogs(dir string) (checkedLog, error) { return openLogFile(filepath.Join(dir, logFile)) }
+
+func openLogFile(path string) (checkedLog, error) {
 	logs, err := raftboltdb.New(raftboltdb.Options{
-		Path: filepath.Join(path, "raft.db"),
+		Path: path,
 		BoltOptions: &bbolt.Options{
 			Timeout: time.Second,
 			// The file is small, so rebuilding the free list at startup is cheaper than writing it with every entry.
@@ -240,7 +279,7 @@ func (s *Store) formAlone(r *instance, path string, snapshots raft.SnapshotStore
 	} else if some {
 		// The node was killed during the bootstrap, which left a term but no entry. Nothing was acknowledged, so start
 		// over.
-		if err := errors.Join(r.logs.Close(), os.Remove(filepath.Join(path, "raft.db"))); err != nil {
+		if err := errors.Join(r.logs.Close(), os.Remove(filepath.Join(path, logFile))); err != nil {
 			return err
 		}
 		if r.logs, err = openLogs(path); err != nil {

@@ -68,13 +68,23 @@ func (s *Store) keyLoop(ctx context.Context) {
 			}
 			said = err.Error()
 		}
+		var retry <-chan time.Time
+		if !s.hasClusterKey() {
+			retry = time.After(250 * time.Millisecond) // the leader may have changed
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-time.After(250 * time.Millisecond): // the leader may have changed
+		case <-retry:
 		}
 	}
+}
+
+// hasClusterKey reports whether the log has this node's key, encrypted with the current shared secret.
+func (s *Store) hasClusterKey() bool {
+	key, err := s.wrap.open(s.fsm.view().key.Sealed, keyOwner)
+	return err == nil && keyID(key) == keyID(s.dir.seal.Load().key)
 }
 
 func (s *Store) matchKey(ctx context.Context) error {

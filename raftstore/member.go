@@ -105,6 +105,10 @@ func (s *Store) LogLevel() int {
 // IsMember reports whether this node belongs to a cluster, which may be a cluster of one.
 func (s *Store) IsMember() bool { return s.isServer(s.NodeID()) }
 
+// IsAlone reports whether this node has been the only member since raft started. It then needs no timers. Watchers of
+// [Leadership] are notified when the result changes.
+func (s *Store) IsAlone() bool { return s.run.Load().single }
+
 // MemberRecord returns a node's row of the member table, whether or not the node is in raft's configuration.
 func (s *Store) MemberRecord(id string) (Member, bool) { return s.fsm.view().members.get(id) }
 
@@ -172,8 +176,10 @@ func (s *Store) AddMember(ctx context.Context, m Member, replaces string) error 
 	if !s.Leads() {
 		return ErrNotLeader
 	}
-	if s.run.Load().single {
-		// The timeouts of a single node are too short for a cluster.
+	s.admitting.Store(true)
+	defer s.admitting.Store(false)
+	if s.IsAlone() {
+		// A single node has neither the timeouts nor the transport of a cluster.
 		s.log.Info("restarting raft with cluster timeouts because a node is joining")
 		if err := s.restart(false, false, nil); err != nil {
 			return err

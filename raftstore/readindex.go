@@ -22,7 +22,7 @@ type Transport interface {
 // that was paused would find such responses in its buffers and wrongly conclude that it still leads.
 type trackingTransport struct {
 	Transport
-	idle      idleGate
+	idle      *idleGate
 	suspended *atomic.Bool // see Store.Suspend
 
 	mu      sync.Mutex

@@ -44,7 +44,7 @@ type Options struct {
 	// ReadWait is how long [Store.Sync] waits for the leader. The default is 1 s.
 	ReadWait time.Duration
 	// Heartbeat is the time after which a silent leader is replaced. A leader that reaches no quorum steps down after
-	// half of it. It must be the same on all nodes. The default is 1 s.
+	// four fifths of it. It must be the same on all nodes. The default is 1 s.
 	Heartbeat time.Duration
 
 	tune    func(*raft.Config)                // for tests
@@ -100,7 +100,9 @@ type Store struct {
 	o      Options
 	reads  readBatcher
 
-	suspended atomic.Bool // see Suspend
+	admitting atomic.Bool            // another node is being added, so raft must not start as a single node
+	suspended atomic.Bool            // see Suspend
+	damage    atomic.Pointer[Damage] // see LastDamage
 
 	restartMu sync.Mutex // held while the raft instance is replaced
 	run       atomic.Pointer[instance]
@@ -154,6 +156,7 @@ func (s *Store) start() error {
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
 	s.background.Go(func() { s.commitHintLoop(ctx) })
+	s.background.Go(func() { s.verifyLoop(ctx) })
 	if s.net != nil {
 		s.background.Go(func() { s.keyLoop(ctx) })
 		return nil
@@ -252,9 +255,7 @@ func (s *Store) Campaign() error {
 	if r.raft.State() != raft.Follower {
 		return nil
 	}
-	// Raft has no call for this, but it is what a leader asks of its successor.
-	request := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: []byte(self)}}
-	return r.transport.TimeoutNow(raft.ServerID(self), raft.ServerAddress(self), &request, &raft.TimeoutNowResponse{})
+	return r.transport.TimeoutNow(raft.ServerID(self), raft.ServerAddress(self), campaignRequest(self), &raft.TimeoutNowResponse{})
 }
 
 // Term returns the current raft term as this node knows it. Each term has at most one leader.

@@ -30,8 +30,10 @@ const (
 	Members       // the member table; see [Store.Members]
 	LivenessTable // see [Store.PutLiveness]
 	sealKeys
-	Homes    // see [Store.PutHome]
-	Replaced // not a table: changes when a snapshot or a backup replaces all tables
+	Homes      // see [Store.PutHome]
+	Replaced   // not a table: changes when a snapshot or a backup replaces all tables
+	Verified   // not a table: changes with the result of [Store.LastDamage]
+	Leadership // not a table: changes when this node's role or the leader changes, and when raft restarts
 	tableCount
 )
 

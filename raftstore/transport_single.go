@@ -19,6 +19,25 @@ func newSingleTransport(addr raft.ServerAddress) *singleTransport {
 	return &singleTransport{addr: addr, calls: make(chan raft.RPC)}
 }
 
+// campaign makes raft start an election, unless stopped is closed first.
+func (l *singleTransport) campaign(stopped <-chan struct{}) {
+	response := make(chan raft.RPCResponse, 1)
+	select {
+	case l.calls <- raft.RPC{Command: campaignRequest(string(l.addr)), RespChan: response}:
+	case <-stopped:
+		return
+	}
+	select {
+	case <-response:
+	case <-stopped:
+	}
+}
+
+// campaignRequest returns what a leader asks of its successor. Raft has no other way to start an election.
+func campaignRequest(self string) *raft.TimeoutNowRequest {
+	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: []byte(self)}}
+}
+
 func (l *singleTransport) Consumer() <-chan raft.RPC     { return l.calls }
 func (l *singleTransport) LocalAddr() raft.ServerAddress { return l.addr }
 func (l *singleTransport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {

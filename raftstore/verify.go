@@ -1,0 +1,289 @@
+package raftstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"reflect"
+	"runtime/debug"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+)
+
+// This file finds damage in the files of a running store, and writes them again. See "Damage" in DESIGN.md.
+
+const (
+	verifyAfter      = 60  // heartbeats between two checks
+	verifyAloneAfter = 600 // likewise, on a node that is alone
+	verifyRest       = 100 // a check is followed by a pause of at least this many times its duration
+	// confirmAfter is the pause before a failed check is repeated. Raft may have been changing the files.
+	confirmAfter = 200 * time.Millisecond
+)
+
+// The keys of raft's stable store.
+var (
+	keyTerm      = []byte("CurrentTerm")
+	keyVoteTerm  = []byte("LastVoteTerm")
+	keyCandidate = []byte("LastVoteCand")
+)
+
+// Damage is the result of a check that has found damaged files.
+type Damage struct {
+	At        time.Time
+	RepairErr error // nil if the files have been repaired
+}
+
+// LastDamage returns the latest damage that was found in the files since the store was opened, or nil.
+func (s *Store) LastDamage() *Damage { return s.damage.Load() }
+
+// verifyLoop checks the files again and again, until ctx ends.
+func (s *Store) verifyLoop(ctx context.Context) {
+	for last, took := time.Now(), time.Duration(0); ; {
+		restarted := s.Watch(Leadership)
+		interval := verifyAfter * s.o.Heartbeat
+		if s.IsAlone() {
+			interval = verifyAloneAfter * s.o.Heartbeat
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-restarted:
+		case <-time.After(max(interval, verifyRest*took) - time.Since(last)):
+			took = s.verifyAndRepair(ctx)
+			last = time.Now()
+		}
+	}
+}
+
+// verifyAndRepair returns how long it took to read the files.
+func (s *Store) verifyAndRepair(ctx context.Context) time.Duration {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	r, began := s.run.Load(), time.Now()
+	if r.disk.checkFile() != nil { // the next write reports it, and the directory may now belong to another node
+		return 0
+	}
+	found, took := s.verify(r), time.Since(began)
+	if found != nil && pause(ctx, confirmAfter) {
+		found = s.verify(r)
+	}
+	if last := s.damage.Load(); ctx.Err() != nil || found == nil && (last == nil || last.RepairErr == nil) {
+		return took
+	}
+	var err error
+	if found != nil { // otherwise a later snapshot has replaced the damaged part
+		s.log.Error("metadata on disk is damaged: writing it again", "dir", s.dir.path, "err", found)
+		err = s.repair(ctx, r)
+	}
+	if err != nil {
+		s.log.Error("cannot repair the metadata on disk", "err", err)
+	} else {
+		s.log.Warn("metadata on disk has been repaired")
+	}
+	s.damage.Store(&Damage{At: time.Now(), RepairErr: err})
+	s.fsm.wake(changed(Verified))
+	return took
+}
+
+// verify returns the first damage that it finds. The caller holds restartMu.
+func (s *Store) verify(r *instance) error {
+	for name, want := range s.dir.files() {
+		path := filepath.Join(s.dir.path, name)
+		got, err := os.ReadFile(path)
+		if err == nil && !bytes.Equal(bytes.TrimSpace(got), bytes.TrimSpace(want)) {
+			err = fmt.Errorf("%s has changed", path)
+		}
+		if err = errors.Join(err, compareWithDisk(path)); err != nil {
+			return err
+		}
+	}
+	if err := r.verifySnapshots(s.raftDir()); err != nil {
+		return err
+	}
+	if err := compareWithDisk(r.disk.path); err != nil {
+		return err
+	}
+	return catchFaults(r.verifyLog)
+}
+
+// catchFaults turns a panic into an error. bbolt panics, or reads beyond its mapping, when a page is damaged.
+func catchFaults(read func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("read the raft log: %v", p)
+		}
+	}()
+	return read()
+}
+
+// snapshotIndex returns the last index of the newest snapshot that raft has taken or installed, or 0.
+func (r *instance) snapshotIndex() uint64 {
+	index, _ := strconv.ParseUint(r.raft.Stats()["last_snapshot_index"], 10, 64) // raft has formatted a number
+	return index
+}
+
+func (r *instance) verifySnapshots(dir string) error {
+	want := r.snapshotIndex()
+	list, err := r.snapshots.List()
+	if err != nil {
+		return err
+	}
+	if want > 0 && (len(list) == 0 || list[0].Index != want) {
+		return fmt.Errorf("the snapshot at index %d is missing", want)
+	}
+	verified := map[string]*raft.SnapshotMeta{}
+	for _, meta := range list {
+		if was := r.verified[meta.ID]; was != nil && !reflect.DeepEqual(was, meta) { // it has no checksum
+			return fmt.Errorf("the description of snapshot %s has changed", meta.ID)
+		}
+		verified[meta.ID] = meta
+		var content io.ReadCloser
+		if _, content, err = r.snapshots.Open(meta.ID); err == nil { // this compares its checksum
+			path := filepath.Join(dir, "snapshots", meta.ID)
+			err = errors.Join(content.Close(), compareWithDisk(filepath.Join(path, "state.bin")), compareWithDisk(filepath.Join(path, "meta.json")))
+		}
+		if err != nil {
+			return fmt.Errorf("snapshot %s: %w", meta.ID, err)
+		}
+	}
+	r.verified = verified
+	return nil
+}
+
+func (r *instance) verifyLog() error {
+	if term, _ := r.logs.GetUint64(keyTerm); term != r.raft.CurrentTerm() { // a missing term is 0
+		return fmt.Errorf("the raft log has the term %d instead of %d", term, r.raft.CurrentTerm())
+	}
+	covered, last := r.snapshotIndex(), r.raft.LastIndex()
+	first, err := r.logs.FirstIndex()
+	if err != nil {
+		return err
+	}
+	if first == 0 || first > covered {
+		first = covered + 1
+	}
+	for i := first; i <= last; i++ {
+		// Entries that a snapshot covers may be missing.
+		if _, err := r.readEntry(i); err != nil && (!errors.Is(err, raft.ErrLogNotFound) || i > r.snapshotIndex()) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *instance) readEntry(index uint64) (*raft.Log, error) {
+	var entry raft.Log
+	err := r.logs.GetLog(index, &entry)
+	if errors.Is(err, ErrDamaged) || err == nil && entry.Index != index {
+		err = ErrDamaged // without the advice for a node that cannot start
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read entry %d of the raft log: %w", index, err)
+	}
+	return &entry, nil
+}
+
+// entriesAfter returns the end of the log.
+func (r *instance) entriesAfter(index uint64) (entries []*raft.Log, err error) {
+	err = catchFaults(func() error {
+		for i := index + 1; i <= r.raft.LastIndex(); i++ {
+			entry, err := r.readEntry(i)
+			if err != nil {
+				return err
+			}
+			entries = append(entries, entry)
+		}
+		return nil
+	})
+	return entries, err
+}
+
+// repair replaces all files with a snapshot of the tables in memory, and a log of the entries that follow it. The node
+// forgets nothing that it has acknowledged, so this needs no other node. The caller holds restartMu.
+func (s *Store) repair(ctx context.Context, r *instance) error {
+	for name, content := range s.dir.files() {
+		if err := atomicfile.WriteFile(filepath.Join(s.dir.path, name), content, 0o600); err != nil {
+			return err
+		}
+	}
+	meta, err := r.takeSnapshot()
+	if err != nil {
+		// Raft refuses until a command has followed the start and the last change of the members. This one changes nothing.
+		if s.DropRow(ctx, "no member") != nil {
+			return err
+		}
+		if meta, err = r.takeSnapshot(); err != nil {
+			return err
+		}
+	}
+	if _, err := r.entriesAfter(meta.Index); err != nil { // raft could not start again
+		return err
+	}
+	if err := r.shutdown(); err != nil {
+		return fmt.Errorf("stop raft: %w", err)
+	}
+	next := r.disk.path + ".new"
+	err = errors.Join(r.writeLog(next, meta.Index, s.NodeID()), r.logs.Close())
+	if err == nil {
+		err = s.replaceRaftFiles(next, meta.ID)
+	}
+	s.fsm.reset(false)
+	return errors.Join(err, s.startRaft(false))
+}
+
+func (r *instance) takeSnapshot() (*raft.SnapshotMeta, error) {
+	var taken raft.SnapshotFuture
+	if err := <-r.submit(func() raft.Future { taken = r.raft.Snapshot(); return taken }); err != nil {
+		return nil, fmt.Errorf("take a snapshot: %w", err)
+	}
+	meta, content, err := taken.Open()
+	if err != nil {
+		return nil, fmt.Errorf("read the new snapshot: %w", err)
+	}
+	return meta, content.Close()
+}
+
+// writeLog creates a database with the term and the entries that follow a snapshot. Raft must have stopped.
+func (r *instance) writeLog(path string, snapshot uint64, self string) error {
+	if r.snapshotIndex() != snapshot {
+		return errors.New("another snapshot has arrived during the repair")
+	}
+	entries, err := r.entriesAfter(snapshot)
+	if err = errors.Join(err, os.RemoveAll(path)); err != nil {
+		return err
+	}
+	logs, err := openLogFile(path)
+	if err != nil {
+		return err
+	}
+	// The stored vote cannot be trusted. A vote for itself keeps the node from voting twice in this term.
+	term := r.raft.CurrentTerm()
+	return errors.Join(logs.SetUint64(keyTerm, term), logs.SetUint64(keyVoteTerm, term), logs.Set(keyCandidate, []byte(self)), logs.StoreLogs(entries), logs.Close())
+}
+
+// replaceRaftFiles deletes all snapshots but one, and makes the file at the path log raft's database.
+func (s *Store) replaceRaftFiles(log, snapshot string) error {
+	dir := filepath.Join(s.raftDir(), "snapshots")
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if e.Name() != snapshot {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(log, filepath.Join(s.raftDir(), logFile)); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(s.raftDir())
+}

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package raftstore
+
+func compareWithDisk(string) error { return nil }

@@ -1,0 +1,106 @@
+package raftstore
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// overwrite changes the first file that matches a pattern in place, as a failing disk would.
+func overwrite(t *testing.T, pattern string, change func([]byte) []byte) {
+	t.Helper()
+	paths, _ := filepath.Glob(pattern) // the pattern is valid
+	if len(paths) == 0 {
+		t.Fatalf("no file matches %s", pattern)
+	}
+	data, err := os.ReadFile(paths[0])
+	testkit.Must(t, err)
+	f, err := os.OpenFile(paths[0], os.O_WRONLY, 0)
+	testkit.Must(t, err)
+	defer f.Close()
+	_, err = f.WriteAt(change(data), 0)
+	testkit.Must(t, err)
+}
+
+func replacing(old, with string) func([]byte) []byte {
+	return func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(old), []byte(with)) }
+}
+
+func TestDamageIsRepaired(t *testing.T) {
+	flip := func(b []byte) []byte { b[0] ^= 1; return b }
+	for _, c := range []struct {
+		name, file string
+		change     func([]byte) []byte
+	}{
+		{"entry", "raft/raft.db", replacing("in the log", "in the lof")},
+		{"entry before the snapshot", "raft/raft.db", replacing("in the snapshot", "in the snapshou")},
+		{"term", "raft/raft.db", replacing("CurrentTerm\x00", "CurrentTerm\x01")},
+		{"snapshot", "raft/snapshots/*/state.bin", replacing("in the snapshot", "in the snapshou")},
+		{"snapshot's description", "raft/snapshots/*/meta.json", flip},
+		{"snapshot's members", "raft/snapshots/*/meta.json", replacing(`"Suffrage":0`, `"Suffrage":1`)},
+		{"node ID", "node_id", flip},
+		{"key", "seal.key", flip},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			dir, ctx := t.TempDir(), t.Context()
+			s := open(t, Options{Dir: dir})
+			id := s.NodeID()
+			testkit.Must(t, s.SetConfig(ctx, Cluster, "old", "in the snapshot"))
+			testkit.Must(t, s.run.Load().raft.Snapshot().Error())
+			testkit.Must(t, s.SetConfig(ctx, Cluster, "new", "in the log"))
+			want := s.View().Derive("a test")
+			if s.verifyAndRepair(ctx); s.LastDamage() != nil {
+				t.Fatal("intact files count as damaged")
+			}
+
+			overwrite(t, filepath.Join(dir, c.file), c.change)
+			s.verifyAndRepair(ctx)
+			found := s.LastDamage()
+			if found == nil || found.RepairErr != nil {
+				t.Fatalf("got %+v, want damage that is repaired", found)
+			}
+			testkit.Must(t, s.AwaitLeader(ctx, time.Minute))
+			testkit.Must(t, s.SetConfig(ctx, Cluster, "later", "after the repair"))
+			if s.verifyAndRepair(ctx); s.LastDamage() != found {
+				t.Error("the repaired files count as damaged")
+			}
+			testkit.Must(t, s.Close())
+
+			s = open(t, Options{Dir: dir})
+			for key, want := range map[string]string{"old": "in the snapshot", "new": "in the log", "later": "after the repair"} {
+				if got, _ := s.fsm.view().config.get(pairKey(Cluster, key)); got != want {
+					t.Errorf("%s: got %q, want %q", key, got, want)
+				}
+			}
+			if s.NodeID() != id || !bytes.Equal(s.View().Derive("a test"), want) {
+				t.Error("the node's ID or key has changed")
+			}
+		})
+	}
+}
+
+func TestRepairedMembersGoOn(t *testing.T) {
+	w := newWires()
+	stores := w.three(t)
+	w.lead(t, nil, func(l *Store) error { return l.SetConfig(t.Context(), Cluster, "key", "value 777") })
+	for _, s := range stores {
+		testkit.Eventually(t, "the node has the write", func() bool { return s.Sync(t.Context()) })
+		overwrite(t, filepath.Join(s.raftDir(), logFile), replacing("value 777", "value 677"))
+		if s.verifyAndRepair(t.Context()); s.LastDamage() == nil || s.LastDamage().RepairErr != nil {
+			t.Fatalf("got %+v, want damage that is repaired", s.LastDamage())
+		}
+	}
+	w.lead(t, nil, func(l *Store) error { return l.SetConfig(t.Context(), Cluster, "other", "value") })
+	for _, s := range stores {
+		testkit.Eventually(t, "the node has both writes", func() bool {
+			v := s.fsm.view().config
+			first, _ := v.get(pairKey(Cluster, "key"))
+			return first == "value 777" && v.len() == 2
+		})
+	}
+}

@@ -16,7 +16,8 @@ const (
 	alarmNoLeader = "cluster_no_leader"
 	alarmDown     = "node_down."      // followed by the member's name
 	alarmRemoved  = "cluster_removed" // this node was removed from its cluster
-	alarmDiskHung = "disk_hung."      // followed by the member's name
+	alarmMetadata = "metadata_damaged"
+	alarmDiskHung = "disk_hung." // followed by the member's name
 )
 
 const (
@@ -47,19 +48,31 @@ func (c *Cluster) reportRefusal(remote string, err error) {
 		return // one of the two nodes is still starting
 	}
 	c.refused.mu.Lock()
+	if c.refused.last.IsZero() {
+		wake(c.hurry) // the heartbeat loop clears the alarm
+	}
 	c.refused.last = time.Now()
 	c.refused.mu.Unlock()
 	if suppressed, ok := c.refused.verdictLog[r.Verdict].Allow(refusalLogInterval); ok {
 		c.log.Warn("cluster connection rejected", "reason", r.Verdict.String(), "peer", remote, "peer_node", r.Peer.Node,
 			"peer_cluster", r.Peer.Cluster, loglimit.Key, suppressed)
 	}
-	c.raise(alarmRefused, "warning", "A cluster connection was rejected", fmt.Sprintf("The handshake with %s failed: %s.", remote, r.Verdict))
+	c.raise(alarmRefused, "warning", "A cluster connection was rejected", fmt.Sprintf(
+		"The handshake with %s failed: %s.%s This alarm clears %.0f minutes after the last rejection.", remote, r.Verdict, refusalAdvice[r.Verdict], refusalAlarmTime.Minutes()))
 }
 
-// expireRefusalAlarm clears the alarm once there has been no rejection for refusalAlarmTime.
-func (c *Cluster) expireRefusalAlarm(now time.Time) {
+var refusalAdvice = map[Verdict]string{
+	wrongCookie:  " If that node belongs to this cluster, restart it with the node.cookie of the other nodes.",
+	wrongCluster: " If that node belongs to this cluster, restart it with the cluster.name of the other nodes.",
+	wrongVersion: " Upgrade the node that runs the older release.",
+}
+
+// expireRefusalAlarm clears the alarm once there has been no rejection for refusalAlarmTime. It reports whether the alarm
+// is still raised.
+func (c *Cluster) expireRefusalAlarm(now time.Time) (raised bool) {
 	c.refused.mu.Lock()
-	quiet := !c.refused.last.IsZero() && now.Sub(c.refused.last) > refusalAlarmTime
+	raised = !c.refused.last.IsZero()
+	quiet := raised && now.Sub(c.refused.last) > refusalAlarmTime
 	if quiet {
 		c.refused.last = time.Time{}
 	}
@@ -67,6 +80,25 @@ func (c *Cluster) expireRefusalAlarm(now time.Time) {
 	if quiet {
 		c.clearAlarm(alarmRefused)
 	}
+	return raised && !quiet
+}
+
+// setMetadataAlarm raises or clears the alarm about damage to this node's metadata, and reports whether it is raised.
+func (c *Cluster) setMetadataAlarm(now time.Time) (raised bool) {
+	switch d := c.store.Load().LastDamage(); {
+	case d == nil:
+		return false
+	case d.RepairErr != nil:
+		c.raise(alarmMetadata, "critical", "The metadata on disk is damaged", fmt.Sprintf(
+			"The metadata of %s cannot be repaired: %v. The node may not start again. Check its disk, and make a backup before you stop it.", c.o.Node, d.RepairErr))
+	case now.Sub(d.At) < incidentAlarmTime:
+		c.raise(alarmMetadata, "warning", "The metadata on disk was found damaged", fmt.Sprintf(
+			"The metadata of %s has been written again, and nothing was lost. Check the disk of %[1]s.", c.o.Node))
+	default:
+		c.clearAlarm(alarmMetadata)
+		return false
+	}
+	return true
 }
 
 func (c *Cluster) raise(id, severity, title, summary string) {

@@ -92,6 +92,8 @@ type Cluster struct {
 	diskWait               atomic.Int64  // nanoseconds for which the disk has not finished the current probe
 	hurry                  chan struct{} // asks for heartbeats ahead of their time
 	campaigning            atomic.Bool   // see replaceLeader
+	readied                chan struct{} // tells the liveness loop that a node has become ready
+	created                time.Time
 
 	mu           sync.Mutex
 	raft         *raftLayer           // guarded by mu: the transport of the running Raft instance
@@ -136,6 +138,7 @@ func Listen(o Options) (*Cluster, error) {
 	}
 	c := &Cluster{o: o, log: o.Logger, addressHints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
 	c.homes, c.hurry = map[string]*Home{}, make(chan struct{}, 1)
+	c.readied, c.created = make(chan struct{}, 1), time.Now()
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
 	alias := ""
@@ -214,6 +217,10 @@ func (c *Cluster) ServeAPI(h http.Handler) {
 			c.log.Error("node API server on the cluster port failed", "err", err)
 		}
 	})
+	c.mux.handle(Heartbeat, func(conn net.Conn, from Hello) {
+		c.rememberAddress(from)
+		c.background.Go(func() { c.answerHeartbeats(conn, from.ID) })
+	})
 	c.mux.handle(API, func(conn net.Conn, from Hello) {
 		c.rememberAddress(from)
 		c.incoming.push(&peerConn{conn, from})
@@ -239,6 +246,25 @@ func (c *Cluster) Start(s *raftstore.Store) {
 	c.background.Go(func() { c.heartbeatLoop(c.ctx) })
 	c.background.Go(func() { c.livenessLoop(c.ctx) })
 	c.background.Go(func() { c.diskLoop(c.ctx) })
+}
+
+// nextRound returns a channel for the next round of a background loop. A loop that has work in progress runs at the given
+// interval. Otherwise it runs once per heartbeat interval, or only on events if the node is alone.
+func (c *Cluster) nextRound(busy bool, interval time.Duration) <-chan time.Time {
+	if !busy {
+		if c.store.Load().IsAlone() {
+			return nil
+		}
+		interval = c.o.Heartbeat
+	}
+	return time.After(interval - time.Since(c.created)%interval) // the loops run together, so that the process wakes up once
+}
+
+// Reconfigured tells the cluster that the result of Options.Replication may have changed.
+func (c *Cluster) Reconfigured() {
+	if r := c.replicator.Load(); r != nil {
+		wake(r.wake)
+	}
 }
 
 // Close closes the cluster port and all connections, and stops the background work. Call it before closing the store,

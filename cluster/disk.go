@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // This file detects a disk that hangs. Such a disk reports no error, and neither heartbeats nor commits need it.
@@ -29,13 +30,15 @@ func (c *Cluster) diskLoop(ctx context.Context) {
 	probes := make(chan struct{})
 	defer close(probes)
 	c.background.Go(func() { c.probeDisk(probes) })
-	tick := time.NewTicker(min(c.o.Heartbeat, stalledAfter))
-	defer tick.Stop()
+	s := c.store.Load()
 	for {
+		restarted := s.Watch(raftstore.Leadership)
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-restarted:
+			continue
+		case <-c.nextRound(!s.IsAlone() || c.diskWait.Load() > 0, min(c.o.Heartbeat, stalledAfter)):
 		}
 		wasHung := c.isDiskHung()
 		select {
@@ -50,7 +53,7 @@ func (c *Cluster) diskLoop(ctx context.Context) {
 		} else if wasHung && !hung {
 			c.log.Warn("disk responds again", "dir", c.o.Dir)
 		}
-		c.store.Load().Suspend(hung)
+		s.Suspend(hung)
 		if r := c.replicator.Load(); r != nil && hung && c.ready.Load() {
 			r.stepAside()
 		}

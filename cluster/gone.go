@@ -21,7 +21,7 @@ const (
 	turnShare    = 3  // the voters campaign this part of an interval apart
 )
 
-// watchedConn is a connection of the node API. Heartbeats keep one open to every member.
+// watchedConn is a connection that may carry heartbeats, which keep one open to every member.
 type watchedConn struct {
 	net.Conn
 	c *Cluster

@@ -41,10 +41,11 @@ type Purpose string
 
 // The purposes.
 const (
-	Raft    Purpose = "raft"    // Raft RPCs
-	API     Purpose = "api"     // HTTP: the node API
-	Link    Purpose = "link"    // MQTT
-	Replica Purpose = "replica" // the Raft groups of replicated journals
+	Raft      Purpose = "raft"      // Raft RPCs
+	API       Purpose = "api"       // HTTP: the node API
+	Link      Purpose = "link"      // MQTT
+	Replica   Purpose = "replica"   // the Raft groups of replicated journals
+	Heartbeat Purpose = "heartbeat" // see heartbeatStream
 )
 
 // Level is the feature level of this release. Nodes below MinLevel are rejected. Level 1 has no liveness table, so a

@@ -20,36 +20,43 @@ type peer struct {
 	lastSeen   time.Time // time of the last response or, before the first one, of the first request
 	state      api.PeerState
 	polling    bool
-	loggedDown bool      // "node is down" has been logged for the current outage
-	boot       string    // the boot ID that the node last reported
-	lastReady  time.Time // when it last reported a boot ID, which only a ready node does; starts like lastSeen
-	lastError  string    // why the last heartbeat failed, or ""
-	failedAt   time.Time // when the first of the failed heartbeats was sent
-	refusedAt  time.Time // since when it has refused connections, or zero
-	gone       bool      // it has done so for long enough; see isGone
+	loggedDown bool             // "node is down" has been logged for the current outage
+	boot       string           // the boot ID that the node last reported
+	lastReady  time.Time        // when it last reported a boot ID, which only a ready node does; starts like lastSeen
+	lastError  string           // why the last heartbeat failed, or ""
+	failedAt   time.Time        // when the first of the failed heartbeats was sent
+	refusedAt  time.Time        // since when it has refused connections, or zero
+	stream     *heartbeatStream // nil if there is none; belongs to the poll in flight, if any
+	gone       bool             // it has done so for long enough; see isGone
 }
 
 // heartbeatLoop polls the state of every other member once per interval, and sooner when a connection has ended.
 func (c *Cluster) heartbeatLoop(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	tick := time.NewTicker(c.o.Heartbeat)
-	defer tick.Stop()
+	s := c.store.Load()
 	for {
+		verified := s.Watch(raftstore.Verified)
+		var restarted <-chan struct{}
+		if changed := s.Watch(raftstore.Leadership); s.IsAlone() {
+			restarted = changed
+		}
 		for _, m := range c.otherMembers() {
-			if c.beginPoll(m) {
+			if p := c.beginPoll(m); p != nil {
 				calls.Go(func() {
-					c.poll(ctx, m)
+					c.poll(ctx, m, p)
 					c.actOnGone()
 				})
 			}
 		}
-		c.updateAlarms()
+		pending := c.updateAlarms()
 		earliest := time.Now().Add(c.o.Heartbeat / hurriedPolls)
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-c.nextRound(pending || restarted == nil, c.o.Heartbeat):
+		case <-restarted:
+		case <-verified:
 		case <-c.hurry:
 			select {
 			case <-ctx.Done():
@@ -71,8 +78,8 @@ func (c *Cluster) otherMembers() []raftstore.Member {
 	return out
 }
 
-// beginPoll reports whether to poll a member now. Only one request per member is in flight.
-func (c *Cluster) beginPoll(m raftstore.Member) bool {
+// beginPoll returns the state of a member that is to be polled now, or nil. Only one request per member is in flight.
+func (c *Cluster) beginPoll(m raftstore.Member) *peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peers[m.ID]
@@ -82,26 +89,22 @@ func (c *Cluster) beginPoll(m raftstore.Member) bool {
 	}
 	p.name = m.Name
 	if p.polling {
-		return false
+		return nil
 	}
 	p.polling = true
-	return true
+	return p
 }
 
-func (c *Cluster) poll(ctx context.Context, m raftstore.Member) {
+func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
 	defer cancel()
 	asked := time.Now()
-	s, err := c.fetchState(ctx, m.ID)
+	s, err := c.sendHeartbeat(ctx, m, p)
 	if err == nil && s.HeardMs != nil && s.Marks != nil && s.Leader != nil && *s.Leader == m.ID {
 		c.renewLease(asked, time.Duration(*s.HeardMs)*time.Millisecond, uint64(*s.Marks))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := c.peers[m.ID]
-	if p == nil {
-		return // it was removed meanwhile
-	}
 	p.polling = false
 	if err != nil {
 		c.noteFailure(p, asked, err)
@@ -114,6 +117,9 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member) {
 			c.log.Warn("node has restarted", "peer_node", p.name, "version", s.Version)
 		}
 		p.boot, p.lastReady = *s.Boot, p.lastSeen
+		if c.store.Load().View().Liveness().Up[m.ID].Boot != p.boot {
+			wake(c.readied)
+		}
 	}
 	switch {
 	case s.You || s.Leader == nil:
@@ -124,8 +130,8 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member) {
 }
 
 // updateAlarms logs and raises alarms for members that are down, forgets removed members, and clears alarms that no
-// longer apply.
-func (c *Cluster) updateAlarms() {
+// longer apply. It reports whether a later call may have more to do.
+func (c *Cluster) updateAlarms() (pending bool) {
 	now := time.Now()
 	members := map[string]bool{}
 	for _, m := range c.otherMembers() {
@@ -154,6 +160,7 @@ func (c *Cluster) updateAlarms() {
 			}
 		}
 		if !members[id] && !p.polling {
+			p.closeStream()
 			delete(c.peers, id)
 		}
 	}
@@ -179,7 +186,8 @@ func (c *Cluster) updateAlarms() {
 	} else {
 		c.clearAlarm(alarmRemoved)
 	}
-	c.expireRefusalAlarm(now)
+	refused, damaged := c.expireRefusalAlarm(now), c.setMetadataAlarm(now)
+	return refused || damaged || len(all) > 0
 }
 
 // removedAfter is how long other nodes must deny this node's membership before it considers itself removed.

@@ -59,6 +59,7 @@ func (c *Cluster) newHome(o HomeOptions, boot string) *Home {
 		Changed:    func() <-chan struct{} { return s.Watch(raftstore.LivenessTable) },
 		HoldsLease: c.HoldsLease, QuorumLost: c.QuorumLost, Members: s.HomeIDs, Level: s.FeatureLevel,
 		Home:     func(id string) raftstore.Home { row, _ := s.View().Home(id); return row },
+		RulesOut: func(home, clientID string) bool { return rulesOut(s.View(), home, clientID, time.Now()) },
 		Minority: o.Minority, Logger: c.log,
 	})
 	c.mu.Lock()

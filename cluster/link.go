@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	linkPollInterval = 200 * time.Millisecond // how often the links are compared with the member list
+	linkPollInterval = 200 * time.Millisecond // between two comparisons with the homes while they differ
 	linkMinBackoff   = 200 * time.Millisecond
 	linkMaxBackoff   = time.Second
 	linkRemovalDelay = 3 * time.Second // delay between a node's removal and the end of its link session
@@ -75,17 +75,16 @@ func (l *Links) Run(ctx context.Context) {
 	dialing := map[linkEnd]context.CancelFunc{}
 	removedAt := map[string]time.Time{}
 	changes := memberLog{log: l.c.log}
-	tick := time.NewTicker(linkPollInterval)
-	defer tick.Stop()
 	for {
+		changed, members, leadership := s.Watch(raftstore.Homes), s.Watch(raftstore.Members), s.Watch(raftstore.Leadership)
+		open := l.home.open.Load()
 		if !l.home.guest {
 			changes.update(l.c.self, s.Members())
 		}
-		changed := s.Watch(raftstore.Homes)
 		homes, wanted := s.HomeIDs(), map[linkEnd]bool{}
 		for _, id := range homes {
 			to := linkEnd{id, s.View().HostOf(id)}
-			wanted[to] = id > l.home.o.ID && to.node != "" && l.home.open.Load()
+			wanted[to] = id > l.home.o.ID && to.node != "" && open
 			if wanted[to] && dialing[to] == nil {
 				dialCtx, stop := context.WithCancel(ctx)
 				dialing[to] = stop
@@ -99,11 +98,14 @@ func (l *Links) Run(ctx context.Context) {
 			}
 		}
 		l.dropRemoved(ctx, homes, removedAt)
+		obsolete := slices.ContainsFunc(l.home.o.Engine.Links(), func(k engine.LinkInfo) bool { return !slices.Contains(homes, k.Peer) })
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-l.c.nextRound(!open || obsolete, linkPollInterval):
 		case <-changed:
+		case <-members:
+		case <-leadership:
 		}
 	}
 }

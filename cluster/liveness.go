@@ -73,35 +73,32 @@ func (c *Cluster) SetReady(is bool) {
 	if was := c.ready.Swap(is); is && !was {
 		c.started = time.Now()
 	}
+	wake(c.readied)
 }
 
 // livenessLoop keeps the liveness table current while this node is the leader.
 func (c *Cluster) livenessLoop(ctx context.Context) {
-	tick := time.NewTicker(max(c.o.Heartbeat/4, 50*time.Millisecond))
-	defer tick.Stop()
+	s := c.store.Load()
 	term, since := uint64(0), time.Time{}
 	var followed struct { // the last leader other than this node
 		id   string
 		term uint64
 	}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
+	// update reports whether the table may have to change before the next heartbeats.
+	update := func() (busy bool) {
+		now, leads := time.Now(), s.Leads()
+		if leads || term != 0 {
+			c.mu.Lock()
+			c.lease.until = now
+			c.mu.Unlock()
 		}
-		s := c.store.Load()
-		if !s.Leads() {
+		if !leads {
 			term = 0
 			if t, id := s.Term(), s.Leader(); id != "" && id != c.self && t == s.Term() {
 				followed.id, followed.term = id, t
 			}
-			continue
+			return false
 		}
-		now := time.Now()
-		c.mu.Lock()
-		c.lease.until = now
-		c.mu.Unlock()
 		if t := s.Term(); t != term {
 			term, since = t, now
 		}
@@ -116,10 +113,37 @@ func (c *Cluster) livenessLoop(ctx context.Context) {
 			}
 			return now.Sub(since) > downAfter*c.o.Heartbeat
 		}
-		if err := c.writeLiveness(ctx, s, mayMarkDown); err != nil && ctx.Err() == nil {
+		err := c.writeLiveness(ctx, s, mayMarkDown)
+		if err != nil && ctx.Err() == nil {
 			c.log.Debug("cannot update the liveness table", "err", err)
 		}
+		return err != nil || c.hasLateNode(s.View().Liveness())
 	}
+	for {
+		leadership, members, table := s.Watch(raftstore.Leadership), s.Watch(raftstore.Members), s.Watch(raftstore.LivenessTable)
+		busy := update()
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.nextRound(busy, max(c.o.Heartbeat/4, 50*time.Millisecond)):
+		case <-c.readied:
+		case <-leadership:
+		case <-members:
+		case <-table:
+		}
+	}
+}
+
+// hasLateNode reports whether a node that is marked up has missed a heartbeat, or is not ready.
+func (c *Cluster) hasLateNode(table raftstore.Liveness) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id := range table.Up {
+		if p := c.peers[id]; id != c.self && (p == nil || p.boot == "" || time.Since(p.lastReady) > c.o.Heartbeat*3/2) {
+			return true
+		}
+	}
+	return false
 }
 
 // writeLiveness writes a new liveness table if the current one differs from what the heartbeats show. mayMarkDown must

@@ -25,15 +25,21 @@ const (
 
 // reconcileLoop calls reconcile periodically, logs what the node is waiting for, and maintains the no-leader alarm.
 func (c *Cluster) reconcileLoop(ctx context.Context) {
-	tick := time.NewTicker(reconcileInterval)
-	defer tick.Stop()
+	s := c.store.Load()
 	lastNote, noteLog := "", new(loglimit.Limiter)
 	leaderless := time.Now()
 	var failures failureLog
 	for {
-		note, err := c.reconcile(ctx)
-		if err != nil && ctx.Err() == nil {
-			note = strings.TrimPrefix(note+": "+err.Error(), ": ")
+		leadership, members := s.Watch(raftstore.Leadership), s.Watch(raftstore.Members)
+		note, settled := "", false
+		if c.membershipMu.TryLock() { // otherwise a join, leave or admission is in progress
+			var err error
+			note, err = c.reconcile(ctx)
+			c.membershipMu.Unlock()
+			if err != nil && ctx.Err() == nil {
+				note = strings.TrimPrefix(note+": "+err.Error(), ": ")
+			}
+			settled = note == "" && c.isSettled()
 		}
 		c.mu.Lock()
 		c.note = note
@@ -65,18 +71,32 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-c.nextRound(!settled, reconcileInterval):
+		case <-leadership:
+		case <-members:
 		}
 	}
 }
 
-// reconcile takes the next step toward a working membership: joining or forming a cluster, updating this node's record
-// and, on the leader, maintaining the other members. The note says what the node is waiting for.
-func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
-	if !c.membershipMu.TryLock() {
-		return "", nil // a join, leave or admission is in progress
+// isSettled reports whether the cluster has a leader, all of its voters, and a record for each member and no other node.
+func (c *Cluster) isSettled() bool {
+	s := c.store.Load()
+	members, voters := s.Members(), 0
+	for _, m := range members {
+		if m.Name == "" {
+			return false
+		}
+		if m.Voter {
+			voters++
+		}
 	}
-	defer c.membershipMu.Unlock()
+	return s.HasLeader() && voters >= min(len(members), raftstore.MaxVoters) && len(s.MemberRecords()) == len(members)
+}
+
+// reconcile takes the next step toward a working membership: joining or forming a cluster, updating this node's record
+// and, on the leader, maintaining the other members. The note says what the node is waiting for. The caller holds
+// membershipMu.
+func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s := c.store.Load()

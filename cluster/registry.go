@@ -137,7 +137,7 @@ type HomeRow struct {
 // connectingLevel is the feature level from which all members understand ReportConnecting.
 const connectingLevel = 3
 
-// RegistryOptions are the dependencies of a registry. All except Home, Logger and Now are required.
+// RegistryOptions are the dependencies of a registry. All except Home, RulesOut, Logger and Now are required.
 //
 // The registry knows homes only. In its code, "node" means the ID of a home, and "member" a home that is not retired.
 type RegistryOptions struct {
@@ -148,10 +148,11 @@ type RegistryOptions struct {
 	Changed    func() <-chan struct{} // returns a channel that is closed when Liveness next changes
 	HoldsLease func(epoch uint64) bool
 	QuorumLost func() bool
-	Members    func() []string                // the IDs of all members
-	Level      func() int                     // the feature level that all members support
-	Home       func(id string) raftstore.Home // the home's row in the metadata, or the zero value
-	Minority   string                         // RefusePersistent, RefuseAll or AllowAll
+	Members    func() []string                  // the IDs of all members
+	Level      func() int                       // the feature level that all members support
+	Home       func(id string) raftstore.Home   // the home's row in the metadata, or the zero value
+	RulesOut   func(home, clientID string) bool // whether the copies of a home that is down have no session for the client
+	Minority   string                           // RefusePersistent, RefuseAll or AllowAll
 	Logger     *slog.Logger
 	Now        func() time.Time
 }
@@ -171,6 +172,8 @@ type Registry struct {
 	fences atomic.Uint64 // the Count of the last fence issued
 	tokens atomic.Uint64
 	stats  homeCounters
+
+	scheduled chan struct{} // tells the will loop about a new will
 
 	viewMu   sync.Mutex // held while a new view is applied to the shards
 	mu       sync.Mutex
@@ -195,7 +198,10 @@ func NewRegistry(o RegistryOptions) *Registry {
 	if o.Home == nil {
 		o.Home = func(string) raftstore.Home { return raftstore.Home{} }
 	}
-	r := &Registry{o: o, log: o.Logger, now: o.Now, outboxes: map[string]*outbox{}, pulls: map[string]*homePull{}}
+	if o.RulesOut == nil {
+		o.RulesOut = func(string, string) bool { return false }
+	}
+	r := &Registry{o: o, scheduled: make(chan struct{}, 1), log: o.Logger, now: o.Now, outboxes: map[string]*outbox{}, pulls: map[string]*homePull{}}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.clock.Start(r.now())
 	changed := o.Changed()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -77,5 +78,76 @@ func TestNewClientsOutwaitAStalledAdoption(t *testing.T) {
 	defer cancel()
 	if c, err := n[2].reg.Claim(short, known, true); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a client of the home: got %+v, %v, want a claim that waits", c, err)
+	}
+}
+
+// TestClientListEndsTheWait restarts the survivors, which then know nothing about the clients of the crashed home.
+func TestClientListEndsTheWait(t *testing.T) {
+	h, n := three(t)
+	ctx := within(t)
+	h.rows.Store("a", raftstore.Home{ID: "a", Owner: "a", Copies: []raftstore.Copy{{Node: "a", Voter: true}, {Node: "b", Voter: true}}})
+	for _, m := range n {
+		h.kill(m)
+	}
+	b, c := h.open("b", n[1]), h.open("c", n[2])
+	h.mark(b, c)
+	h.settled(b, c)
+	h.skew.Store(int64(doubtTimeout + time.Second))
+	waits := func(id string) bool {
+		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		_, err := c.reg.Claim(short, id, true)
+		return errors.Is(err, context.DeadlineExceeded)
+	}
+	if !waits("unknown") {
+		t.Error("a client does not wait although it may have a session in the home")
+	}
+	h.listed.Store(new("known"))
+	if got, err := c.reg.Claim(ctx, "new", true); err != nil || got.Holder != "" {
+		t.Errorf("a new client: got %+v, %v, want a claim without a holder", got, err)
+	}
+	if !waits("known") {
+		t.Error("a client of the home does not wait")
+	}
+}
+
+func TestRulesOut(t *testing.T) {
+	s, err := raftstore.Open(raftstore.Options{Dir: t.TempDir()})
+	testkit.Must(t, err)
+	defer s.Close()
+	ctx, self := t.Context(), s.NodeID()
+	testkit.Must(t, s.PutMember(ctx, raftstore.Member{ID: self, Name: "n", Address: "n:1", Level: Level}, true))
+	row := raftstore.Home{ID: "home", Owner: self, Term: 1}
+	put := func(copies ...raftstore.Copy) {
+		row.Copies = copies
+		testkit.Must(t, s.PutHome(ctx, row))
+	}
+	want := func(what, id string, after time.Duration, want bool) {
+		t.Helper()
+		if got := rulesOut(s.View(), row.ID, id, time.Now().Add(after)); got != want {
+			t.Errorf("%s: got %v, want %v", what, got, want)
+		}
+	}
+	own, x, y := raftstore.Copy{Node: self, Voter: true}, raftstore.Copy{Node: "x", Voter: true}, raftstore.Copy{Node: "y", Voter: true}
+	put(own, x, y)
+	want("no list", "new", time.Hour, false)
+	testkit.Must(t, s.PutClientList(ctx, row, []string{"a", "b", "known", "c"}))
+	want("one list of three, at first", "new", 0, false)
+	want("one list of three, later", "new", time.Hour, true)
+	want("a listed client", "known", time.Hour, false)
+	put(raftstore.Copy{Node: self, Voter: true, Behind: true}, x, y)
+	want("the list of a copy that was behind", "new", time.Hour, false)
+	put(own, x)
+	want("no quorum without a list", "new", 0, true)
+	testkit.Must(t, s.SweepClientLists(ctx))
+	want("after a sweep", "new", 0, true)
+
+	earlier := row
+	row.Term++
+	put(own, x)
+	want("a later term", "new", time.Hour, false)
+	testkit.Must(t, s.SweepClientLists(ctx))
+	if _, found := s.View().ClientList(earlier, self); found {
+		t.Error("the list of an earlier term has not been deleted")
 	}
 }

@@ -191,8 +191,12 @@ func (r *Registry) newEntry(p engine.Presence, f engine.Fence, home unique.Handl
 	return homeEntry{fence: f, home: home, will: r.newWill(p, f, home), transient: p.Transient}
 }
 
-// instant returns the current time on r.clock.
-func (r *Registry) instant() int64 { return r.clock.Instant(r.now()) }
+// instant returns the current time on r.clock, and makes its conversions follow a step of the wall clock.
+func (r *Registry) instant() int64 {
+	now := r.now()
+	r.clock.Observe(now)
+	return r.clock.Instant(now)
+}
 
 // nextFence returns a fence higher than all that this node has issued, even before a restart. The count alone, in
 // microseconds, also numbers a client's connections. It therefore has to be at least a microsecond above held, which an
@@ -262,7 +266,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 		g.Holder, g.Held, g.Lost = e.home.Value().node, e.fence, lost
 	case !known:
 		for node := range sh.unsure { // pick the lowest ID, so that retries get the same answer
-			if node != from && !sh.isDoubtOver(v, node, now) && (g.Holder == "" || r.precedes(node, g.Holder)) {
+			if node != from && !r.isDoubtOver(v, sh, node, c.ClientID, now) && (g.Holder == "" || r.precedes(node, g.Holder)) {
 				g.Holder, g.Lost = node, true
 			}
 		}
@@ -411,11 +415,13 @@ func (sh *homeShard) doubt(nodes []string, now time.Time) {
 // session that reached the home in its last moment can lack an entry, so they need not wait forever for an adoption.
 const doubtTimeout = 5 * time.Minute
 
-// isDoubtOver reports whether clients without an entry no longer wait for a home.
-func (sh *homeShard) isDoubtOver(v *homeView, home string, now time.Time) bool {
+// isDoubtOver reports whether a client without an entry no longer waits for a home. The caller holds sh.mu.
+func (r *Registry) isDoubtOver(v *homeView, sh *homeShard, home, clientID string, now time.Time) bool {
+	if _, up := v.up[home]; up {
+		return false
+	}
 	since, doubted := sh.doubted[home]
-	_, up := v.up[home]
-	return doubted && !up && now.Sub(since) > doubtTimeout
+	return doubted && now.Sub(since) > doubtTimeout || r.o.RulesOut(home, clientID)
 }
 
 func (sh *homeShard) put(clientID string, e homeEntry) {
@@ -439,6 +445,7 @@ func (r *Registry) scheduleWill(sh *homeShard, clientID string, w *homeWill) {
 	if due := sh.due.Load(); due == 0 || next < due {
 		sh.due.Store(max(next, 1))
 	}
+	wake(r.scheduled)
 }
 
 // applyLiveness switches to a new liveness table: it updates all shards, reroutes queued reports and starts the pulls.
@@ -635,32 +642,44 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	return handOff
 }
 
+// willInterval is the time between two rounds of willLoop while a will is scheduled or a replicated home is down.
+const willInterval = 100 * time.Millisecond
+
 // willLoop publishes wills when they are due, and periodically forgets the clients of removed nodes.
 func (r *Registry) willLoop() {
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
 	checked := r.now()
 	replicated := map[string]bool{}
 	for {
-		select {
-		case <-r.ctx.Done():
-			return
-		case <-tick.C:
-		}
-		r.clock.Observe(r.now())
-		r.publishDueWills()
+		v := r.view.Load()
+		busy := r.publishDueWills()
 		// Clients wait for a replicated home without a limit, so the end of one must be noticed at once.
 		before := len(replicated)
 		maps.DeleteFunc(replicated, func(id string, _ bool) bool { return !r.o.Home(id).Replicated() })
-		gone := len(replicated) < before
-		for id := range r.view.Load().up {
-			if r.o.Home(id).Replicated() {
-				replicated[id] = true
-			}
-		}
-		if now := r.now(); gone || now.Sub(checked) > memberCheckInterval {
+		if now := r.now(); len(replicated) < before || now.Sub(checked) >= memberCheckInterval {
 			checked = now
 			r.forgetRemovedNodes()
+		}
+		for _, id := range r.o.Members() {
+			if _, up := v.up[id]; r.o.Home(id).Replicated() {
+				replicated[id], busy = true, busy || !up
+			}
+		}
+		if !busy {
+			var check <-chan time.Time
+			if v.epoch > 0 {
+				check = time.After(memberCheckInterval)
+			}
+			select {
+			case <-r.ctx.Done():
+			case <-r.scheduled:
+			case <-v.superseded:
+			case <-check:
+			}
+		}
+		select {
+		case <-r.ctx.Done():
+			return
+		case <-time.After(willInterval):
 		}
 	}
 }
@@ -668,12 +687,18 @@ func (r *Registry) willLoop() {
 // willClaimWait is how long a due will is postponed while its client has an unsettled claim.
 const willClaimWait = 500 * time.Millisecond
 
-func (r *Registry) publishDueWills() {
+// publishDueWills reports whether any will was scheduled.
+func (r *Registry) publishDueWills() (scheduled bool) {
 	count := 0
 	for n := range r.shards {
 		sh := &r.shards[n]
+		due := sh.due.Load()
+		if due == 0 {
+			continue
+		}
+		scheduled = true
 		now := r.instant()
-		if due := sh.due.Load(); due == 0 || due > now {
+		if due > now {
 			continue
 		}
 		ready, disconnected := map[string]*homeWill{}, map[string]*homeWill{}
@@ -714,6 +739,7 @@ func (r *Registry) publishDueWills() {
 	if count > 0 {
 		r.log.Info("published wills for clients of failed nodes", "wills", count)
 	}
+	return scheduled
 }
 
 // forgetRemovedNodes drops the entries of nodes that are no longer members.

@@ -19,10 +19,11 @@ import (
 
 // hall is several registries over a network in memory, and the marks that all of them see.
 type hall struct {
-	t     testing.TB
-	wills willBook
-	rows  sync.Map     // by ID: the raftstore.Home of a replicated home
-	skew  atomic.Int64 // of all clocks, ns
+	t      testing.TB
+	wills  willBook
+	rows   sync.Map               // by ID: the raftstore.Home of a replicated home
+	listed atomic.Pointer[string] // the only client that the copies of a home have, if they have been listed
+	skew   atomic.Int64           // of all clocks, ns
 
 	mu      sync.Mutex
 	marks   raftstore.Liveness            // guarded by mu
@@ -145,6 +146,10 @@ func (h *hall) open(id string, before *room) *room {
 			row, _ := h.rows.Load(id)
 			home, _ := row.(raftstore.Home)
 			return home
+		},
+		RulesOut: func(_, clientID string) bool {
+			listed := h.listed.Load()
+			return listed != nil && *listed != clientID
 		},
 		Now: func() time.Time { return time.Now().Add(time.Duration(h.skew.Load())) },
 	})

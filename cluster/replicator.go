@@ -22,7 +22,7 @@ const (
 	// copiesDir is the subdirectory of the data directory that holds the copies of other nodes' journals.
 	copiesDir = "replicas"
 
-	replicationInterval = 250 * time.Millisecond // between two rounds, unless something changes sooner
+	replicationInterval = 250 * time.Millisecond // between two rounds while something is in progress
 	// retiredCopyTimeout gives a guest the time to close its journal, for which it needs the copies.
 	retiredCopyTimeout = 3 * time.Second
 	// unusedCopyTimeout is how long a copy that its home no longer lists is kept. The home's host writes that list within
@@ -175,12 +175,13 @@ func (r *Replicator) giveUp(reason error) {
 }
 
 func (r *Replicator) run(ctx context.Context) {
-	tick := time.NewTicker(replicationInterval)
-	defer tick.Stop()
 	for {
 		homes, liveness := r.s.Watch(raftstore.Homes), r.s.Watch(raftstore.LivenessTable)
+		members, leadership := r.s.Watch(raftstore.Members), r.s.Watch(raftstore.Leadership)
+		open := r.own.home.open.Load()
 		r.closeForeignConns()
-		if err := r.maintainOwn(ctx); err != nil && ctx.Err() == nil {
+		err := r.maintainOwn(ctx)
+		if err != nil && ctx.Err() == nil {
 			r.c.log.Debug("cannot update the copies of this node's sessions", "err", err)
 		}
 		for _, st := range r.copies.Status() {
@@ -188,16 +189,30 @@ func (r *Replicator) run(ctx context.Context) {
 				r.tendCopy(ctx, st)
 			}
 		}
+		swept := r.sweepClientLists(ctx)
 		r.updateAlarms()
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-r.nextRound(err != nil || !open || !swept):
 		case <-r.wake:
 		case <-homes:
 		case <-liveness:
+		case <-members:
+		case <-leadership:
 		}
 	}
+}
+
+// nextRound returns a channel for the loop's next round, which comes soon if the last one has left something to retry.
+func (r *Replicator) nextRound(retry bool) <-chan time.Time {
+	h := r.own
+	if retry || len(r.vacancies)+len(r.unused)+len(h.lagging) > 0 || !h.unsettled.IsZero() || !h.tooSmall.IsZero() || r.abandoned.Load() || r.awaitsCopies() {
+		return r.c.nextRound(true, replicationInterval)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.c.nextRound(len(r.alarms.since)+len(r.incidents) > 0, r.c.o.Heartbeat)
 }
 
 // closeForeignConns disconnects the nodes that are no longer members. One that keeps running would otherwise stay the

@@ -51,6 +51,7 @@ func (r *Replicator) noteIncident(id, severity, title, summary string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.incidents[id] = incident{engine.Alarm{ID: id, Severity: severity, Title: title, Summary: summary}, time.Now()}
+	wake(r.wake)
 }
 
 // noteUnusable reports a copy on this node that has to be replaced.
@@ -77,7 +78,7 @@ func (r *Replicator) logFailure(message, home string, err error) {
 
 func (r *Replicator) updateAlarms() {
 	now := time.Now()
-	if now.Sub(r.alarms.checked) < r.c.o.Heartbeat {
+	if now.Sub(r.alarms.checked) < r.c.o.Heartbeat/2 && !r.s.IsAlone() { // a node that is alone may have no further round
 		return
 	}
 	r.alarms.checked = now
@@ -94,6 +95,7 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarm(alarmRecommended, "notice", "Sessions are not replicated", advice)
 	r.mu.Lock()
 	incidents := maps.Clone(r.incidents)
+	maps.DeleteFunc(r.incidents, func(_ string, i incident) bool { return now.Sub(i.at) >= incidentAlarmTime })
 	r.mu.Unlock()
 	for id, i := range incidents {
 		if now.Sub(i.at) < incidentAlarmTime {
@@ -153,7 +155,8 @@ func (r *Replicator) describeRackRisk(members []raftstore.Member) string {
 		racks[m.ID] = m.Rack
 	}
 	if rack := rackWithQuorum(row.Voters(), racks); rack != "" {
-		return fmt.Sprintf("The loss of rack %s would leave this node's sessions without a quorum. Spread the nodes over at least three racks.", rack)
+		return fmt.Sprintf("The loss of rack %s would leave this node's sessions without a quorum. "+
+			"Spread the nodes over at least three racks, and restart each node that has moved with its new cluster.replication.rack.", rack)
 	}
 	var voters []string
 	for _, m := range members {

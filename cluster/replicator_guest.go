@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -28,10 +29,11 @@ const (
 
 // A vacancy is a period in which no engine serves a home that this node has a copy of.
 type vacancy struct {
-	since time.Time
-	due   time.Time // when the home became adoptable, or zero
-	tried time.Time // when this node last began an attempt
-	why   error     // why this node has not adopted the home, if that is known
+	since  time.Time
+	due    time.Time   // when the home became adoptable, or zero
+	tried  time.Time   // when this node last began an attempt
+	listed atomic.Bool // this node has listed the home's clients, or is doing so
+	why    error       // why this node has not adopted the home, if that is known
 }
 
 // considerAdoption starts a guest on a local copy if its home is lost and it is this node's turn.
@@ -60,6 +62,9 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	}
 	if vac.due.IsZero() {
 		vac.due = now
+	}
+	if now.Sub(vac.due) > alarmHeartbeats*r.c.o.Heartbeat {
+		r.listClients(ctx, row, st, vac)
 	}
 	// The voters take turns, so that they do not disturb each other's elections.
 	turn := 2 * r.c.o.Heartbeat

@@ -189,6 +189,9 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 func (n *Node) setApplied(cfg *config.Config) {
 	n.conf.applied = cfg
 	n.conf.current.Store(cfg)
+	if n.cluster != nil {
+		n.cluster.Reconfigured()
+	}
 }
 
 // ReloadConfig reloads the configuration file. If the file is invalid, or a key has changed that needs a restart,

@@ -1,0 +1,136 @@
+package cluster
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// streamLevel is the feature level from which a node accepts a heartbeatStream. Older nodes are polled through the node API.
+const streamLevel = 9
+
+// streamIdleTimeout ends a stream whose dialer has disappeared.
+const streamIdleTimeout = 2 * time.Minute
+
+// A heartbeatStream is a connection on which each byte asks for the other node's state. The answer is a heartbeatReply
+// in one line of JSON. That takes a fraction of the traffic and CPU time of an HTTP request.
+type heartbeatStream struct {
+	conn    net.Conn
+	replies chan heartbeatReply // closed when the connection has ended
+	state   api.PeerState       // the last one that was received
+}
+
+type heartbeatReply struct {
+	HeardMs *int64          `json:"heard_ms,omitempty"`
+	State   json.RawMessage `json:"state,omitempty"` // without heard_ms; absent if it has not changed
+	Error   string          `json:"error,omitempty"`
+}
+
+// sendHeartbeat returns the state of a member. The caller has set p.polling.
+func (c *Cluster) sendHeartbeat(ctx context.Context, m raftstore.Member, p *peer) (api.PeerState, error) {
+	if p.stream == nil {
+		if m.Level < streamLevel {
+			return c.fetchState(ctx, m.ID)
+		}
+		conn, err := c.dialNode(ctx, m.ID, Heartbeat)
+		if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Verdict == noService { // its record may be outdated
+			return c.fetchState(ctx, m.ID)
+		}
+		if err != nil {
+			return api.PeerState{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+		stream := &heartbeatStream{conn: watchedConn{conn, c}, replies: make(chan heartbeatReply, 1)}
+		c.background.Go(stream.read)
+		p.stream = stream
+	}
+	state, err := p.stream.ask(ctx)
+	if err != nil {
+		p.closeStream()
+		return api.PeerState{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return state, nil
+}
+
+func (p *peer) closeStream() {
+	if p.stream != nil {
+		_ = p.stream.conn.Close() // nothing is lost
+		p.stream = nil
+	}
+}
+
+// read passes the replies on. It also runs between two heartbeats, so that the end of the connection is noticed at once.
+func (s *heartbeatStream) read() {
+	defer s.conn.Close() // nothing is lost
+	defer close(s.replies)
+	for lines := bufio.NewScanner(s.conn); lines.Scan(); {
+		var reply heartbeatReply
+		if json.Unmarshal(lines.Bytes(), &reply) != nil {
+			return
+		}
+		select {
+		case s.replies <- reply:
+		default: // it was not asked for
+			return
+		}
+	}
+}
+
+// ask sends a heartbeat. After an error the stream must be closed, because a late reply would pass for a current one.
+func (s *heartbeatStream) ask(ctx context.Context) (api.PeerState, error) {
+	if _, err := s.conn.Write([]byte{'\n'}); err != nil {
+		return api.PeerState{}, err
+	}
+	select {
+	case <-ctx.Done():
+		return api.PeerState{}, ctx.Err()
+	case reply, ok := <-s.replies:
+		switch {
+		case !ok:
+			return api.PeerState{}, io.ErrUnexpectedEOF
+		case reply.Error != "":
+			return api.PeerState{}, errors.New(reply.Error)
+		case reply.State != nil:
+			s.state = api.PeerState{}
+			if err := json.Unmarshal(reply.State, &s.state); err != nil {
+				return api.PeerState{}, err
+			}
+		}
+		s.state.HeardMs = reply.HeardMs
+		return s.state, nil
+	}
+}
+
+// answerHeartbeats serves the stream that another node has dialed, and closes it.
+func (c *Cluster) answerHeartbeats(conn net.Conn, caller string) {
+	defer conn.Close() // nothing is lost
+	var sent []byte
+	for request, out := make([]byte, 1), json.NewEncoder(conn); ; {
+		if conn.SetDeadline(time.Now().Add(max(streamIdleTimeout, downAfter*c.o.Heartbeat))) != nil {
+			return
+		}
+		if _, err := io.ReadFull(conn, request); err != nil {
+			return
+		}
+		var reply heartbeatReply
+		state, err := c.State(caller)
+		reply.HeardMs, state.HeardMs = state.HeardMs, nil
+		text, _ := json.Marshal(state) // it has no field that can fail
+		if err != nil {
+			reply.Error = err.Error()
+		} else if !bytes.Equal(text, sent) {
+			reply.State, sent = text, text
+		}
+		if out.Encode(reply) != nil {
+			return
+		}
+	}
+}

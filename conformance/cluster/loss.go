@@ -43,14 +43,16 @@ type lossRun struct {
 	pinned    atomic.Bool // clients wait for their own node
 	scattered atomic.Bool // clients have no preferred node
 
-	lost    int             // nodes that were lost so far
-	resumed []time.Duration // for each failover, the time until the last client worked again
-	witness *witness        // the last acknowledgments of the latest victim
+	lost       int             // nodes that were lost so far
+	resumed    []time.Duration // for each failover, the time until the last client worked again
+	adopted    map[*node]int   // how often each node's home had been adopted at the last count
+	unprovoked []string        // the adoptions that no fault caused
+	witness    *witness        // the last acknowledgments of the latest victim
 }
 
 // newLossRun prepares the clients of w for node losses. It must be called before w.open.
 func newLossRun(w *world, copies int) *lossRun {
-	r := &lossRun{world: w, copies: copies, timeout: load.Patience}
+	r := &lossRun{world: w, copies: copies, timeout: load.Patience, adopted: map[*node]int{}}
 	w.metaClients = 0 // their history would grow too long for the linearizability check
 	for i, c := range w.groups {
 		for _, p := range c.publishers {
@@ -239,11 +241,21 @@ func (r *lossRun) awaitRestored() error {
 
 // lose runs one kind of loss under load, waits until the cluster has recovered, and checks the deliveries so far.
 func (r *lossRun) lose(l loss, victim *node) error {
+	starts := map[*node]int{}
+	for _, n := range r.nodes {
+		starts[n] = n.starts
+	}
 	for _, step := range []func() error{
 		r.gather,
 		func() error { return r.acked(100 + r.random.IntN(200)) },
-		func() error { return l.do(r, victim) },
-		r.awaitRestored,
+		func() error {
+			r.countAdoptions("before "+l.name, nil)
+			return l.do(r, victim)
+		},
+		func() error {
+			defer r.countAdoptions("during "+l.name, func(n *node) bool { return n == victim || n.starts > starts[n] })
+			return r.awaitRestored()
+		},
 		func() error { return r.witness.check(r) },
 		r.checkpoint,
 	} {
@@ -252,6 +264,22 @@ func (r *lossRun) lose(l loss, victim *node) error {
 		}
 	}
 	return nil
+}
+
+// countAdoptions records the adoptions since the last call. They are unprovoked unless faulty, which may be nil, reports that
+// a fault has hit the home's owner.
+func (r *lossRun) countAdoptions(when string, faulty func(*node) bool) {
+	for _, n := range r.nodes {
+		count := 0
+		for _, adopter := range r.nodes {
+			count += adopter.adoptions.of(n.name)
+		}
+		for ; r.adopted[n] < count; r.adopted[n]++ {
+			if faulty == nil || !faulty(n) {
+				r.unprovoked = append(r.unprovoked, fmt.Sprintf("%s %s, by %s", n.name, when, time.Now().UTC().Format(time.TimeOnly)))
+			}
+		}
+	}
 }
 
 // checkpoint checks that everything acknowledged so far arrives, so that a violation is reported with its cause. The
@@ -277,11 +305,16 @@ func (r *lossRun) settle() {
 		r.ledger.Broken("%v", err)
 	}
 	r.retained()
+	r.countAdoptions("at the end", nil)
 }
 
-// report returns the number of losses and the times to resume.
+// report returns the numbers of losses and adoptions, and the times to resume.
 func (r *lossRun) report() string {
-	text := fmt.Sprintf("%d nodes lost", r.lost)
+	adoptions := 0
+	for _, count := range r.adopted {
+		adoptions += count
+	}
+	text := fmt.Sprintf("%d nodes lost, %d adoptions after a fault, %d adoptions without a fault", r.lost, adoptions-len(r.unprovoked), len(r.unprovoked))
 	if times := slices.Sorted(slices.Values(r.resumed)); len(times) > 0 {
 		text += fmt.Sprintf(", clients resumed after %.1f s (%.1f s to %.1f s)",
 			times[len(times)/2].Seconds(), times[0].Seconds(), times[len(times)-1].Seconds())

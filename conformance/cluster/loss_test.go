@@ -49,10 +49,15 @@ func (r *lossRun) run(t *testing.T, count int, kinds ...loss) {
 	if len(kinds) == 0 {
 		t.Skip("LACEWING_CLUSTER_FAULT matches no kind of loss")
 	}
+	defer func() { // also if the run ends early
+		if t.Failed() {
+			t.Log(r.report())
+		}
+	}()
 	for i := 0; i < len(kinds) || r.lost < count; i++ {
 		l, victim := kinds[i%len(kinds)], r.randomNode()
 		begun, failovers := time.Now(), len(r.resumed)
-		t.Logf("%s %s: %s", begun.UTC().Format(time.TimeOnly), victim.name, l.name)
+		t.Logf("%s %s: %s (%d lost so far, %d adoptions without a fault)", begun.UTC().Format(time.TimeOnly), victim.name, l.name, r.lost, len(r.unprovoked))
 		r.must(t, r.lose(l, victim))
 		for _, took := range r.resumed[failovers:] {
 			t.Logf("    clients resumed after %.1f s, restored and checked after %.1f s", took.Seconds(), time.Since(begun).Seconds())
@@ -71,6 +76,9 @@ func (r *lossRun) run(t *testing.T, count int, kinds ...loss) {
 func (r *lossRun) finish(t *testing.T) {
 	t.Helper()
 	r.settle()
+	if len(r.unprovoked) > 0 && *losses > 0 { // the short set shares the machine with other tests
+		t.Errorf("%s: homes were adopted without a fault: %s", sign, strings.Join(r.unprovoked, "; "))
+	}
 	r.enough(t, r.report(), 500)
 }
 

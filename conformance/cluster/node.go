@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -55,8 +56,9 @@ type node struct {
 	place    *load.Place // the address for its clients; empty while it is down
 	client   *http.Client
 
-	log     testkit.Log // output of all its processes
-	fullLog io.Writer   // if not nil, also receives the output
+	log       testkit.Log // output of all its processes
+	adoptions adoptionLog
+	fullLog   io.Writer // if not nil, also receives the output
 
 	mu      sync.Mutex
 	starts  int
@@ -66,6 +68,38 @@ type node struct {
 
 // logged counts how often a text appears in the log.
 func (n *node) logged(text string) int { return strings.Count(n.log.String(), text) }
+
+// adoptionLog counts the adoptions in a node's output. The node's log keeps only the end of that output, and its metrics
+// start again with each process.
+type adoptionLog struct {
+	mu      sync.Mutex
+	partial []byte         // the last line, until it is complete
+	counts  map[string]int // by the name of the home's owner
+}
+
+var adoptionLine = regexp.MustCompile(`msg="adopting the sessions of a lost node".* peer_node=(\S+)`)
+
+// Write implements [io.Writer].
+func (l *adoptionLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.counts == nil {
+		l.counts = map[string]int{}
+	}
+	text := append(l.partial, p...)
+	end := bytes.LastIndexByte(text, '\n') + 1
+	for _, m := range adoptionLine.FindAllSubmatch(text[:end], -1) {
+		l.counts[string(m[1])]++
+	}
+	l.partial = text[end:]
+	return len(p), nil
+}
+
+func (l *adoptionLog) of(owner string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.counts[owner]
+}
 
 // newNodes creates one node for each host of the network, without starting it. An empty value in more selects the
 // default.
@@ -104,9 +138,9 @@ func (n *node) isResponsive() bool {
 func (n *node) begin() error {
 	c := exec.Command(n.program, testkit.SetFlags(n.settings)...)
 	c.Env = append(os.Environ(), n.env...)
-	c.Stdout = &n.log
+	c.Stdout = io.MultiWriter(&n.log, &n.adoptions)
 	if n.fullLog != nil {
-		c.Stdout = io.MultiWriter(&n.log, n.fullLog)
+		c.Stdout = io.MultiWriter(c.Stdout, n.fullLog)
 	}
 	c.Stderr = c.Stdout
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // dies with the namespace's thread

@@ -52,7 +52,7 @@ func (b *bench) loseBroadcast(nodes []*node) error {
 	if err != nil {
 		return err
 	}
-	if err := b.eachClient(func(i int) error { return resumeSession(left[i%len(left)].mqtt, i, broadcastTopic) }); err != nil {
+	if err := b.eachClient(fleetTimeout, func(i int) error { return resumeSession(left[i%len(left)].mqtt, i, broadcastTopic) }); err != nil {
 		return fmt.Errorf("resume sessions: %w", err)
 	}
 	fmt.Printf("node with one message of %d bytes for %d offline sessions lost: adopted after %v, largest node %.0f MB of memory, %.0f MB of disk\n",

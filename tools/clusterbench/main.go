@@ -35,6 +35,9 @@ type bench struct {
 	sessions        int
 	work            string // directory for the binaries and the nodes' data
 	program, mqload string
+
+	baseline, rabbitMQ, nats string  // the programs that compare runs beside Lacewing, or ""
+	helpers                  []*node // further processes that those programs need
 }
 
 func main() {
@@ -44,10 +47,15 @@ func main() {
 	routes := flag.Int("routes", 1_000_000, "number of routes in the cluster when a node joins")
 	sessions := flag.Int("sessions", 100_000, "number of persistent sessions on the node that is lost")
 	parts := flag.String("parts", "faults,forward,join,resume,broadcast,inside", "comma-separated parts to run")
+	program := flag.String("program", "", "`path` of the Lacewing binary (default: build it from this source tree)")
+	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the part compare")
+	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the part compare")
+	nats := flag.String("nats", "", "`path` of nats-server, for the part compare")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	b := &bench{ctx: ctx, rounds: *rounds, seconds: time.Duration(*seconds * float64(time.Second)), routes: *routes, sessions: *sessions}
+	b.program, b.baseline, b.rabbitMQ, b.nats = *program, *baseline, *rabbitMQ, *nats
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "clusterbench:", err)
 		os.Exit(1)
@@ -58,7 +66,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	all := []struct {
 		name string
 		run  func() error
-	}{{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}}
+	}{{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}, {"compare", b.compare}}
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a struct {
 			name string
@@ -76,8 +84,13 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
-	b.program, b.mqload = filepath.Join(b.work, "lacewing"), filepath.Join(b.work, "mqload")
-	for path, pkg := range map[string]string{b.program: ".", b.mqload: "./tools/mqload"} {
+	b.mqload = filepath.Join(b.work, "mqload")
+	builds := map[string]string{b.mqload: "./tools/mqload"}
+	if b.program == "" {
+		b.program = filepath.Join(b.work, "lacewing")
+		builds[b.program] = "."
+	}
+	for path, pkg := range builds {
 		if err := testkit.GoBuild(testkit.Target{Package: pkg, Static: true}, path); err != nil {
 			return err
 		}

@@ -30,7 +30,7 @@ import (
 type node struct {
 	name             string
 	mqtt, http, link string // addresses
-	dir              string
+	program, dir     string
 	seeds            string           // empty for a standalone node
 	copies           int              // cluster.replication.copies
 	process          *testkit.Process // nil while the node does not run
@@ -57,7 +57,7 @@ func (b *bench) prepare(size, seeds int) (nodes []*node, err error) {
 	}
 	var list []string
 	for i := range size {
-		n := &node{name: fmt.Sprintf("n%d@127.0.0.1", i+1), dir: filepath.Join(dir, fmt.Sprint("n", i+1)), copies: 1}
+		n := &node{name: fmt.Sprintf("n%d@127.0.0.1", i+1), dir: filepath.Join(dir, fmt.Sprint("n", i+1)), copies: 1, program: b.program}
 		for _, a := range []*string{&n.mqtt, &n.http, &n.link} {
 			if *a, err = freeAddress(); err != nil {
 				return nil, err
@@ -92,15 +92,19 @@ func (b *bench) start(nodes ...*node) error {
 		for _, s := range set {
 			args = append(args, "--set", s)
 		}
-		cmd := exec.CommandContext(b.ctx, b.program, args...)
-		cmd.Stdout, cmd.Stderr = &n.output, &n.output
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		var err error
-		if n.process, err = testkit.Launch(cmd); err != nil {
+		if err := n.launch(exec.CommandContext(b.ctx, n.program, args...)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// launch runs a command as the node's process.
+func (n *node) launch(cmd *exec.Cmd) (err error) {
+	cmd.Stdout, cmd.Stderr = &n.output, &n.output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	n.process, err = testkit.Launch(cmd)
+	return err
 }
 
 // kill ends the nodes' processes with SIGKILL.
@@ -229,7 +233,10 @@ func dialAs(address string, p packet.Connect) (*mqtt, error) {
 	}
 	c := &mqtt{conn, bufio.NewReaderSize(conn, 64<<10)}
 	p.Version = packet.V311
-	_, err = c.request(p.Append(nil, packet.V311), packet.TypeConnack)
+	body, err := c.request(p.Append(nil, packet.V311), packet.TypeConnack)
+	if err == nil && (len(body) != 2 || body[1] != 0) {
+		err = fmt.Errorf("connection refused: CONNACK % x", body)
+	}
 	return c, err
 }
 

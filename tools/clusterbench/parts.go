@@ -186,13 +186,16 @@ type sample struct {
 	Order  int64   `json:"reordered"`
 }
 
+// pairs returns mqload's scenario of 50 pairs with 32 messages in flight.
+func pairs(qos int) string { return fmt.Sprint("p2p:window=32,qos=", qos) }
+
 // load runs mqload once: publishers on one node, subscribers on another or on the same.
-func (b *bench) load(from, to *node, qos int) (s sample, err error) {
+func (b *bench) load(from, to *node, scenario string) (s sample, err error) {
 	args := []string{"-json", "-d", b.seconds.String(), "-warmup", "500ms", "-addr", from.mqtt, "-pid", strconv.Itoa(from.process.Cmd.Process.Pid)}
 	if to != from {
 		args = append(args, "-to", to.mqtt, "-to-pid", strconv.Itoa(to.process.Cmd.Process.Pid))
 	}
-	out, err := exec.CommandContext(b.ctx, b.mqload, append(args, fmt.Sprint("p2p:window=32,qos=", qos))...).Output()
+	out, err := exec.CommandContext(b.ctx, b.mqload, append(args, scenario)...).Output()
 	if err2 := json.Unmarshal(bytes.TrimSpace(out), &s); err2 != nil {
 		return s, errors.Join(err, err2)
 	}
@@ -219,14 +222,7 @@ func (b *bench) forward() error {
 	if err := b.awaitCluster(nodes...); err != nil {
 		return err
 	}
-	if _, err := b.wait("the standalone node accepts connections", time.Minute, time.Now(), func() bool {
-		c, err := dial(standalone[0].mqtt, "probe")
-		if err != nil {
-			return false
-		}
-		c.Close()
-		return true
-	}); err != nil {
+	if err := b.awaitClients(standalone); err != nil {
 		return err
 	}
 	paths := []struct {
@@ -237,7 +233,7 @@ func (b *bench) forward() error {
 		rates, cpus := make([][]float64, len(paths)), make([][]float64, len(paths))
 		for range b.rounds {
 			for i, w := range paths {
-				s, err := b.load(w.from, w.to, qos)
+				s, err := b.load(w.from, w.to, pairs(qos))
 				if err != nil {
 					return fmt.Errorf("QoS %d %s: %w", qos, w.name, err)
 				}

@@ -72,7 +72,7 @@ func (b *bench) withFleet(topicOf func(int) string, f func(nodes []*node) error)
 	if err := b.awaitCopies(nodes); err != nil {
 		return err
 	}
-	if err := b.eachClient(func(i int) error { return createSession(nodes[0].mqtt, i, topicOf(i)) }); err != nil {
+	if err := b.eachClient(fleetTimeout, func(i int) error { return createSession(nodes[0].mqtt, i, topicOf(i)) }); err != nil {
 		return fmt.Errorf("create sessions: %w", err)
 	}
 	return f(nodes)
@@ -91,7 +91,7 @@ func (b *bench) loseFleet(nodes []*node) (r resumeTimes, err error) {
 		return r, err
 	}
 	var served sync.Once
-	if err := b.eachClient(func(i int) error {
+	if err := b.eachClient(fleetTimeout, func(i int) error {
 		err := resumeSession(left[i%len(left)].mqtt, i, deviceTopic(i))
 		if err == nil {
 			served.Do(func() { r.first = time.Since(begin) })
@@ -127,11 +127,12 @@ func (b *bench) awaitCopies(nodes []*node) error {
 	return err
 }
 
-// eachClient calls f for every session, and repeats a call that returns errRetry. It stops at the first other error.
-func (b *bench) eachClient(f func(i int) error) error {
+// eachClient calls f for every session, and repeats a call that returns errRetry until the timeout. It stops at the
+// first other error.
+func (b *bench) eachClient(timeout time.Duration, f func(i int) error) error {
 	ctx, cancel := context.WithCancelCause(b.ctx)
 	defer cancel(nil)
-	deadline := time.Now().Add(fleetTimeout)
+	deadline := time.Now().Add(timeout)
 	var next atomic.Int64
 	var clients sync.WaitGroup
 	for range fleetConcurrency {

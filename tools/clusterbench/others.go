@@ -1,0 +1,103 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// This file starts clusters of other brokers. Their settings are those of "Comparing brokers" in mqload's README.
+
+func portOf(address string) string {
+	_, port, _ := net.SplitHostPort(address) // freeAddress has made it
+	return port
+}
+
+// writeFiles creates a directory with the given files.
+func writeFiles(dir string, files map[string]string) error {
+	err := os.MkdirAll(dir, 0o700)
+	for name, text := range files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	return err
+}
+
+const natsConfig = `server_name: n%d
+listen: %s
+jetstream { store_dir: %q, sync_interval: always }
+cluster { name: bench, listen: %s, routes: [%s] }
+mqtt { listen: %s, stream_replicas: 3, max_ack_pending: 1024 }
+`
+
+func (b *bench) startNATS(c *contender, program string) (err error) {
+	if c.nodes, err = b.prepare(3, 0); err != nil {
+		return err
+	}
+	var routes []string
+	for _, n := range c.nodes {
+		routes = append(routes, fmt.Sprintf(`"nats://%s"`, n.link))
+	}
+	for i, n := range c.nodes {
+		config := fmt.Sprintf(natsConfig, i+1, n.http, n.dir, n.link, strings.Join(routes, ", "), n.mqtt)
+		if err := writeFiles(n.dir, map[string]string{"nats.conf": config}); err != nil {
+			return err
+		}
+		if err := n.launch(exec.CommandContext(b.ctx, program, "--config", filepath.Join(n.dir, "nats.conf"))); err != nil {
+			return err
+		}
+	}
+	return b.awaitClients(c.nodes)
+}
+
+const rabbitMQConfig = `listeners.tcp = none
+distribution.listener.interface = 127.0.0.1
+cluster_formation.peer_discovery_backend = classic_config
+cluster_formation.classic_config.nodes.1 = n1@localhost
+cluster_formation.classic_config.nodes.2 = n2@localhost
+cluster_formation.classic_config.nodes.3 = n3@localhost
+mqtt.listeners.tcp.default = %s
+mqtt.durable_queue_type = quorum
+mqtt.prefetch = 128
+mqtt.tcp_listen_options.nodelay = true
+`
+
+// startRabbitMQ expects Erlang's programs next to rabbitmq-server, or in PATH.
+func (b *bench) startRabbitMQ(c *contender, program string) (err error) {
+	nodes, err := b.prepare(4, 0)
+	if err != nil {
+		return err
+	}
+	epmd := nodes[3] // Erlang would otherwise start a daemon that outlives the benchmark
+	c.nodes, b.helpers = nodes[:3], append(b.helpers, epmd)
+	env := append(os.Environ(), "PATH="+filepath.Dir(program)+string(os.PathListSeparator)+os.Getenv("PATH"),
+		"ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT="+portOf(epmd.link))
+	cmd := exec.CommandContext(b.ctx, "env", "epmd")
+	cmd.Env = env
+	if err := epmd.launch(cmd); err != nil {
+		return err
+	}
+	for i, n := range c.nodes {
+		if err := writeFiles(n.dir, map[string]string{
+			"rabbitmq.conf": fmt.Sprintf(rabbitMQConfig, n.mqtt), "enabled_plugins": "[rabbitmq_mqtt].\n", ".erlang.cookie": "benchmark",
+		}); err != nil {
+			return err
+		}
+		cmd := exec.CommandContext(b.ctx, program)
+		cmd.Dir = n.dir
+		cmd.Env = append(env[:len(env):len(env)], "HOME="+n.dir, fmt.Sprintf("RABBITMQ_NODENAME=n%d@localhost", i+1), "RABBITMQ_DIST_PORT="+portOf(n.link),
+			"RABBITMQ_CONFIG_FILE="+filepath.Join(n.dir, "rabbitmq.conf"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(n.dir, "enabled_plugins"),
+			"RABBITMQ_MNESIA_BASE="+filepath.Join(n.dir, "data"), "RABBITMQ_LOG_BASE="+n.dir,
+			"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none",
+			"RUNNING_UNDER_SYSTEMD=true") // the script then replaces itself with the server
+		if err := n.launch(cmd); err != nil {
+			return err
+		}
+	}
+	return b.awaitClients(c.nodes)
+}

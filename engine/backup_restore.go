@@ -53,6 +53,7 @@ func (h *BackupHold) DeleteMessages(ctx context.Context) {
 		o.Purge()
 		b := e.borrowBatch()
 		o.s.mu.Lock()
+		o.s.discardPages(b, func(*page) bool { return true })
 		o.s.discard(b, func(*slot) bool { return true }) // Purge does nothing while the consumer is connected
 		o.s.mu.Unlock()
 		b.fireHooks()
@@ -104,6 +105,9 @@ func (r *Restore) Add(ctx context.Context, items []BackupItem) error {
 	}
 	if e.memoryPressure() != MemoryNormal {
 		return fmt.Errorf("%w: %s", ErrQuota, limitMemory)
+	}
+	if err := e.pager.awaitRound(ctx); err != nil {
+		return err
 	}
 	fences, err := e.claimSessions(ctx, items)
 	b := e.borrowBatch()
@@ -305,10 +309,7 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 		return
 	case s.outbox != nil:
 		r.counts.Outbound++
-		select {
-		case s.outbox.arrived <- struct{}{}:
-		default: // a signal is already pending
-		}
+		s.outbox.signal()
 	case t.Kind != linkproto.Recorded:
 		r.counts.Queued++
 	}

@@ -12,13 +12,16 @@ import (
 )
 
 // Snapshot is a copy of an engine's persistent sessions, outboxes, and retained and delayed messages. It shares the
-// messages with the engine and keeps them in memory until it is closed. It does not depend on the store's files.
+// messages with the engine and keeps them in memory until it is closed. It also keeps the page files that it needs.
 type Snapshot struct {
 	e        *Engine
 	retained []retainedCopy
-	queues   []queueCopy
-	shared   []slot // messages of share groups that are in no copied session
+	queues   []ownerCopy
+	orphans  queueCopy // pages of ended sessions that have messages of share groups
+	shared   []slot    // messages of share groups that are in no copied session
 	delayed  []delayedMessage
+	unpin    func()
+	err      error
 }
 
 // retainedCopy is a retained message, or a tombstone if m is nil.
@@ -28,22 +31,23 @@ type retainedCopy struct {
 	m     *refMessage
 }
 
-// queueCopy is a session, or the named outbox if session is nil.
-type queueCopy struct {
+// ownerCopy is a session, or the named outbox if session is nil.
+type ownerCopy struct {
 	session *StoredSession
 	outbox  string
-	slots   []slot
+	queueCopy
 }
 
 // Snapshot copies the engine's state, one session at a time. The caller must close the result.
 func (h *BackupHold) Snapshot() (*Snapshot, error) {
 	e := h.e
-	p := &Snapshot{e: e}
+	p := &Snapshot{e: e, unpin: e.pager.pin()}
 	p.copyOutboxes()
 	e.eachSession(p.copySession)
 	// A session that has ended meanwhile may still be handing its messages on to its share groups.
 	ended := e.awaitEnding()
 	p.addShared(h.takeHandedOn())
+	p.orphans = e.pager.copyOrphans()
 	e.delayed.mu.Lock()
 	for _, x := range e.delayed.waiting {
 		p.delayed = append(p.delayed, delayedMessage{x.due, x.m.ref()})
@@ -69,8 +73,8 @@ func (p *Snapshot) copyOutboxes() {
 		all := p.e.Outboxes()
 		lockOutboxes(all)
 		for _, o := range all {
-			if slots := o.s.copySlots(); len(slots) > 0 {
-				p.queues = append(p.queues, queueCopy{outbox: o.Name(), slots: slots})
+			if q := o.s.copyQueue(); len(q.slots)+len(q.pages) > 0 {
+				p.queues = append(p.queues, ownerCopy{outbox: o.Name(), queueCopy: q})
 			}
 		}
 		for _, o := range all {
@@ -79,7 +83,7 @@ func (p *Snapshot) copyOutboxes() {
 		if slices.Equal(all, p.e.Outboxes()) {
 			return
 		}
-		p.Close() // a message may have passed to the new outbox
+		p.dropQueues() // a message may have passed to the new outbox
 	}
 }
 
@@ -98,24 +102,17 @@ func lockOutboxes(all []*Outbox) {
 	}
 }
 
-// copySlots returns the deliveries of s in the order in which they are sent, with references of their own. s.mu is held.
-func (s *Session) copySlots() []slot {
-	list := make([]slot, 0, s.window.live+s.queue.n)
-	add := func(p *slot) {
-		if p.state == slotFree || p.m != nil && p.m.outcome.Load() == commitRevoked {
-			return
-		}
-		if list = append(list, *p); p.m != nil {
-			p.m.ref()
-		}
-	}
+// copyQueue returns the deliveries of s in the order in which they are sent. s.mu is held.
+func (s *Session) copyQueue() (q queueCopy) {
+	q.slots = make([]slot, 0, s.window.live+s.queue.inMemory())
 	for i := range s.window.n {
-		add(s.window.at(i))
+		q.addSlot(s.window.at(i))
 	}
-	for p := range s.waiting {
-		add(p)
+	q.addQueue(&s.queue, 0, s.queue.n)
+	if mv := s.moving.Load(); mv != nil && mv.in != nil {
+		q.addQueue(&mv.in.heldBack, 0, mv.in.heldBack.n)
 	}
-	return list
+	return q
 }
 
 func (p *Snapshot) copySession(s *Session) {
@@ -134,7 +131,7 @@ func (p *Snapshot) copySession(s *Session) {
 		return
 	}
 	if s.isUncommitted() { // the old home has the session, but not the messages that its share groups have sent here
-		for _, sl := range s.copySlots() {
+		for _, sl := range s.copyQueue().slots {
 			if sl.group != nil && sl.m != nil {
 				p.shared = append(p.shared, sl)
 			} else if sl.m != nil {
@@ -166,7 +163,11 @@ func (p *Snapshot) copySession(s *Session) {
 		stored.Owed = u.feed != nil
 		x.Subscriptions = append(x.Subscriptions, *stored)
 	}
-	p.queues = append(p.queues, queueCopy{session: x, slots: s.copySlots()})
+	q := s.copyQueue()
+	if len(q.pages) > 0 {
+		q.allowed = s.currentFilters()
+	}
+	p.queues = append(p.queues, ownerCopy{session: x, queueCopy: q})
 }
 
 // addShared adds the messages that have changed their member, except for those that a copied session has.
@@ -200,14 +201,14 @@ func (p *Snapshot) addShared(list []slot) {
 }
 
 // Items yields the retained messages and tombstones in topic order, and then a part with the given name. An item is
-// valid until the next one is yielded.
+// valid until the next one is yielded. The items are incomplete if [Snapshot.Err] returns an error afterward.
 func (p *Snapshot) Items(name string) iter.Seq[*BackupItem] {
 	return func(yield func(*BackupItem) bool) {
 		var item BackupItem
 		more := true
 		emit := func(x BackupItem) bool {
 			item = x
-			more = more && yield(&item)
+			more = more && p.err == nil && yield(&item)
 			return more
 		}
 		slices.SortFunc(p.retained, func(a, b retainedCopy) int { return strings.Compare(a.topic, b.topic) })
@@ -223,10 +224,13 @@ func (p *Snapshot) Items(name string) iter.Seq[*BackupItem] {
 			}
 		}
 		emit(BackupItem{Kind: BackupPart, Name: name})
-		numbers := map[*refMessage]uint64{}
+		numbers := &messageNumbers{inMemory: map[*refMessage]uint64{}, paged: map[pagedMessage]uint64{}}
 		for i := 0; more && i < len(p.queues); i++ {
 			p.emitQueue(&p.queues[i], numbers, emit)
 		}
+		p.each(&p.orphans, func(sl *slot, _ bool) bool {
+			return sl.group == nil || sl.qos == 0 || emit(BackupItem{Kind: BackupShared, Name: sl.group.subscription(), Message: p.message(sl.m)})
+		})
 		for _, sl := range p.shared {
 			emit(BackupItem{Kind: BackupShared, Name: sl.group.subscription(), Message: p.message(sl.m)})
 		}
@@ -239,23 +243,78 @@ func (p *Snapshot) Items(name string) iter.Seq[*BackupItem] {
 	}
 }
 
+// Err returns the reason why Items has ended early, or nil.
+func (p *Snapshot) Err() error { return p.err }
+
+// each is queueCopy.each, and records its error.
+func (p *Snapshot) each(q *queueCopy, visit func(sl *slot, paged bool) bool) {
+	if p.err == nil {
+		p.err = q.each(p.e.ctx, p.e, visit)
+	}
+}
+
 func (p *Snapshot) message(m *refMessage) *Message { return p.e.onCurrentClock(&m.Message) }
 
 // soleOwnerRefs is the most references that a message with one delivery usually has: those of its slot, of the snapshot,
 // and of a barrier or the restore. It only decides whether a message is worth a number.
 const soleOwnerRefs = 3
 
-// emitQueue emits a session or an outbox with its deliveries. numbers has the messages that were emitted separately.
-func (p *Snapshot) emitQueue(q *queueCopy, numbers map[*refMessage]uint64, emit func(BackupItem) bool) {
+// messageNumbers decides which messages are emitted once, as items of their own, and numbers them.
+type messageNumbers struct {
+	last     uint64
+	inMemory map[*refMessage]uint64
+	paged    map[pagedMessage]uint64 // 0 after the first occurrence
+	bytes    int                     // of the paged messages that have a number
+}
+
+// pagedMessage identifies a large message that has been read from a page.
+type pagedMessage struct {
+	content          content
+	at               int64
+	from, properties string
+}
+
+// maxNumberedBytes limits the paged messages that get a number, because a restore keeps those in memory.
+const maxNumberedBytes = 64 << 20
+
+// of returns the number of m, or 0 if it is not worth one. fresh reports that m has not been emitted with it yet.
+func (n *messageNumbers) of(m *refMessage, paged bool) (number uint64, fresh bool) {
+	switch {
+	case !paged:
+		if number = n.inMemory[m]; number != 0 || m.refs.Load() <= soleOwnerRefs {
+			return number, false
+		}
+		n.inMemory[m] = n.last + 1
+	case len(m.Payload) < largePayload:
+		return 0, false
+	default:
+		key := pagedMessage{m.content(), m.At.UnixNano(), m.From, string(m.Properties)}
+		number, seen := n.paged[key]
+		if number != 0 || n.bytes >= maxNumberedBytes {
+			return number, false
+		}
+		if !seen {
+			if len(n.paged) < maxSharedPayloads {
+				n.paged[key] = 0
+			}
+			return 0, false
+		}
+		n.paged[key], n.bytes = n.last+1, n.bytes+len(m.Payload)
+	}
+	n.last++
+	return n.last, true
+}
+
+// emitQueue emits a session or an outbox with its deliveries.
+func (p *Snapshot) emitQueue(q *ownerCopy, numbers *messageNumbers, emit func(BackupItem) bool) {
 	if q.session != nil {
 		emit(BackupItem{Kind: BackupSession, Session: q.session})
 	} else {
 		emit(BackupItem{Kind: BackupOutbox, Name: q.outbox})
 	}
-	for i := range q.slots {
-		sl := &q.slots[i]
+	p.each(&q.queueCopy, func(sl *slot, paged bool) bool {
 		x := BackupItem{Kind: BackupDelivery, Sent: sl.qos > 0 && sl.flags&slotSent != 0, Delivery: StoredDelivery{
-			Seq: sl.seq, QoS: sl.qos, Retain: sl.flags&slotRetain != 0, Recorded: sl.m == nil, Message: numbers[sl.m],
+			Seq: sl.seq, QoS: sl.qos, Retain: sl.flags&slotRetain != 0, Recorded: sl.m == nil,
 		}}
 		if sl.ids != nil {
 			x.Delivery.IDs = *sl.ids
@@ -263,29 +322,32 @@ func (p *Snapshot) emitQueue(q *queueCopy, numbers map[*refMessage]uint64, emit 
 		if sl.group != nil {
 			x.Delivery.Share = sl.group.subscription()
 		}
-		switch {
-		case sl.m == nil || x.Delivery.Message != 0:
-		case sl.m.refs.Load() > soleOwnerRefs:
-			x.Delivery.Message = uint64(len(numbers)) + 1
-			numbers[sl.m] = x.Delivery.Message
-			emit(BackupItem{Kind: BackupMessage, Message: p.message(sl.m)})
-		default:
-			x.Message = p.message(sl.m)
+		if sl.m != nil {
+			number, fresh := numbers.of(sl.m, paged)
+			if x.Delivery.Message = number; fresh {
+				emit(BackupItem{Kind: BackupMessage, Message: p.message(sl.m)})
+			} else if number == 0 {
+				x.Message = p.message(sl.m)
+			}
 		}
-		if !emit(x) {
-			return
-		}
+		return emit(x)
+	})
+}
+
+func (p *Snapshot) dropQueues() {
+	for _, q := range p.queues {
+		unrefAll(q.slots)
 	}
+	p.queues = nil
 }
 
 // Close releases the messages. The snapshot is empty afterwards.
 func (p *Snapshot) Close() {
-	for _, q := range p.queues {
-		unrefAll(q.slots)
-	}
+	p.dropQueues()
+	p.unpin()
 	unrefAll(p.shared)
 	for _, x := range p.delayed {
 		x.m.unref()
 	}
-	*p = Snapshot{e: p.e}
+	*p = Snapshot{e: p.e, unpin: p.unpin}
 }

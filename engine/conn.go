@@ -389,7 +389,7 @@ func (c *Conn) handlePacket(b *Batch, h packet.Header, body []byte) Next {
 		return Stop
 	}
 	b.counts[PacketsReceived]++
-	b.staged = 0
+	b.staged, b.awaitsRound = 0, false
 	next := c.dispatch(b, h, body)
 	if len(b.events)+len(b.lines) > 0 {
 		b.fireHooks()

@@ -15,8 +15,11 @@ import (
 // A Batch must be used by one goroutine at a time. After Flush it may be passed to another goroutine, so a driver with
 // one goroutine per connection can keep a few in a pool.
 type Batch struct {
-	e       *Engine
-	shard   *counterShard     // where Flush adds counts
+	e     *Engine
+	shard *counterShard // where Flush adds counts
+	// awaitsRound says that the current packet has added to queues that the pager cannot write fast enough.
+	awaitsRound bool
+
 	counts  [NumMetrics]int64 // counted in this round
 	swept   uint32            // value of Engine.sweeps at the last sweep
 	now     int64             // instant at which the round began; 0 between rounds
@@ -304,7 +307,7 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 		b.counts[MessagesDropped]++
 	case DropSessionEnded:
 		if (s.link != nil || s.superseded) && m.Topic != linkproto.NoTopic {
-			b.countLostMessage()
+			b.countLostMessages(1)
 		} else if s.ofClient() && !m.uncounted() {
 			b.counts[MessagesDropped]++
 		}

@@ -20,13 +20,14 @@ type deferred struct {
 // wait describes one deferred packet. The packet is sent when the store has committed position at. A SUBACK also waits
 // until the other nodes know the new routes.
 type wait struct {
-	at   Position
-	know uint64            // route version that the other nodes must have acknowledged
-	end  int               // offset in buf at which the packet ends
-	kind packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries
-	code packet.ReasonCode // set if the message is rejected
-	id   uint16
-	m    *refMessage // for a PUBREC, a reference to the message if it can still be revoked
+	at    Position
+	know  uint64            // route version that the other nodes must have acknowledged
+	round uint64            // the round of paging out that must have ended
+	end   int               // offset in buf at which the packet ends
+	kind  packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries
+	code  packet.ReasonCode // set if the message is rejected
+	id    uint16
+	m     *refMessage // for a PUBREC, a reference to the message if it can still be revoked
 }
 
 // queueAt queues a packet that must wait until the store has committed position at. c.mu is held.
@@ -258,8 +259,8 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	ready := c.ready
 	packets := 0
 	subscribed := false
-	known := b.e.links.knownByAll.Load()
-	for q.head < len(q.list) && q.list[q.head].at <= committed && q.list[q.head].know <= known {
+	known, round := b.e.links.knownByAll.Load(), b.e.pager.rounds.Load()
+	for q.head < len(q.list) && q.list[q.head].at <= committed && q.list[q.head].know <= known && q.list[q.head].round <= round {
 		w := &q.list[q.head]
 		c.afterSend(w.kind)
 		subscribed = subscribed || w.kind == packet.TypeSuback

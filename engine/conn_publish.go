@@ -340,6 +340,10 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 // a QoS 2 message whose publication can be revoked (undone) if the commit fails.
 func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, m *refMessage) {
 	w := wait{at: b.staged, id: p.PacketID, m: m}
+	if b.awaitsRound {
+		w.round = b.e.pager.rounds.Load() + 1
+		b.e.pager.start(&b.e.pager.pagingOut)
+	}
 	switch p.QoS {
 	case 0:
 		return

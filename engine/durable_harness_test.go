@@ -38,6 +38,9 @@ type world struct {
 func newWorld(t rapid.TB) *world {
 	w := &world{t: t, m: store.NewMemory(false), clock: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	w.boot()
+	if t, ok := t.(interface{ Cleanup(func()) }); ok && forcedQueueMemory > 0 {
+		t.Cleanup(w.stopPager)
+	}
 	return w
 }
 
@@ -69,7 +72,7 @@ func (w *world) boot() {
 	}
 	e, err := engine.New(engine.Options{
 		ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: map[string]engine.Zone{"external": z}, Store: journal,
-		HoldWills: w.hold, Replicated: w.replicated,
+		HoldWills: w.hold, Replicated: w.replicated, QueueMemory: forcedQueueMemory,
 		Logger: slog.New(slog.NewTextHandler(&w.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
@@ -92,6 +95,7 @@ func (w *world) boot() {
 func (w *world) crash(more int) {
 	w.t.Helper()
 	w.m = w.m.Crash(more)
+	w.stopPager()
 	w.boot()
 }
 
@@ -100,6 +104,12 @@ func (w *world) commit() {
 		w.t.Fatal(err)
 	}
 	w.e.Advance(w.now())
+	for forcedQueueMemory > 0 && engine.AwaitPager(w.e) {
+		if err := w.m.CommitAll(); err != nil {
+			w.t.Fatal(err)
+		}
+		w.e.Advance(w.now())
+	}
 }
 
 func (w *world) pass(d time.Duration) {

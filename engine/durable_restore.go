@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -24,10 +25,15 @@ func (e *Engine) restore(store Store, hold bool) error {
 	defer close(du.restored)
 	du.sessions.Store(stored.LastSession)
 	du.messages.Store(stored.LastMessage)
-	store.Start(storeClient{e})
 	b := e.borrowBatch()
 	defer b.release()
-	r := restorer{e: e, b: b, orderly: stored.Orderly, hold: hold, newest: map[string]uint64{}, aborted: map[string]bool{}}
+	pages, err := e.pager.restorePages(b, stored.Pages)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrStore, err)
+	}
+	stored.Pages = nil
+	store.Start(storeClient{e})
+	r := restorer{e: e, b: b, pages: pages, orderly: stored.Orderly, hold: hold, newest: map[string]uint64{}, aborted: map[string]bool{}}
 	r.passed, r.shared = map[passedMessage]bool{}, map[groupDelivery]uint64{}
 	r.applyReceipts(stored.Sessions)
 	present := map[uint64]bool{}
@@ -55,6 +61,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 		e.noteRoutes()
 		e.retainer.keepTree()
 	}
+	e.pager.finishRestore(pages)
 	e.resumeMoves(b)
 	r.dropPassed()
 	e.dropOrphanedOffers()
@@ -92,6 +99,7 @@ type restorer struct {
 	aborted map[string]bool          // tokens of moves that were not committed
 	passed  map[passedMessage]bool   // messages whose source is to be ended; see durable_receipt.go
 	shared  map[groupDelivery]uint64 // the session number of each QoS 2 delivery of a share group
+	pages   restoredPages
 	orderly bool
 	hold    bool         // see Options.HoldWills
 	links   bool         // sessions of other nodes were restored
@@ -153,12 +161,13 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	s.zone.Store(zone)
 	s.timer.Owner = s
 	d := &persistedState{number: x.Number, seq: x.Seq, begun: x.Begun}
+	s.persisted.Store(d)
+	pages := r.pages.takePages(r.b, s, x.Number)
 	for first := range queue {
 		d.idsMayCollide = d.seq-first.Seq >= identifiers
 		break
 	}
-	d.idsMayCollide = d.idsMayCollide || x.Arrival != nil
-	s.persisted.Store(d)
+	d.idsMayCollide = d.idsMayCollide || x.Arrival != nil || len(pages) > 0
 	s.moving.Store(restoredMove(x, queue))
 	du.live.Add(sizeSession)
 	if w := x.Will; w != nil {
@@ -178,11 +187,13 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 		}
 	}
 	for x := range queue {
+		pages = r.queuePages(s, pages, x.Seq)
 		r.noteTransfer(d.number, x.Seq)
 		r.delivery(s, d, x, &maybe, z)
 		r.deliveries++
 		r.left--
 	}
+	r.queuePages(s, pages, math.MaxUint64)
 	if n := s.window.n; n > 0 {
 		s.window.last = s.window.at(n - 1).id
 	}
@@ -193,6 +204,27 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 		e.addLostConnection(r.b, x)
 	}
 	r.register(s, x.Connected)
+}
+
+// queuePages queues the pages that precede the delivery with the sequence number seq, and returns the others.
+func (r *restorer) queuePages(s *Session, pages []*page, seq uint64) []*page {
+	for ; len(pages) > 0 && pages[0].first < seq; pages = pages[1:] {
+		p := pages[0]
+		if p.flags&pageShared != 0 && s.queue.paged.shared == 0 {
+			for _, u := range s.subs.all() {
+				if u.group != nil {
+					u.group.addHolder(u)
+				}
+			}
+		}
+		s.queue.pushPage(p)
+		s.noteDeadline(p.expires)
+		r.deliveries += int(p.count)
+		if mv := s.moving.Load(); mv != nil && mv.in != nil && p.last <= mv.in.base {
+			mv.in.lastForwardedSeq = max(mv.in.lastForwardedSeq, p.last)
+		}
+	}
+	return pages
 }
 
 // expiryOf returns the instant at which a stored session expires, or 0.
@@ -351,7 +383,9 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 	}
 	priority := z.priority(&sl.m.Message)
 	begun := x.Seq <= d.begun
-	if begun || maybe.may(x.Seq, priority) {
+	if s.queue.paged.pages > 0 && s.queue.hasPages(priority) { // it must not overtake them
+		sl.flags |= flagIf(begun, slotSent)
+	} else if begun || maybe.may(x.Seq, priority) {
 		sl.flags |= slotSent
 		// If another delivery has its packet identifier, this one and all later ones wait, as they did before.
 		free := s.unused(x.Seq)
@@ -373,7 +407,8 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 		s.queue.reserve(r.left)
 	}
 	s.queue.push(priority, sl)
-	s.noteExpiry(r.b, sl.m)
+	s.noteDeadline(sl.m.expiresAt())
+	s.noteQueued(r.b, &sl)
 	if g := sl.group; g != nil && g.control == "" {
 		if u := s.subs.get(x.Share); u != nil {
 			g.addHolder(u)
@@ -425,6 +460,7 @@ func (e *Engine) storeAlarm() {
 	if w, ok := store.(interface{ Warning() error }); ok && err == nil {
 		warning = w.Warning()
 	}
+	e.pager.noteSpace(err, warning)
 	if warning != nil {
 		e.alarms.Raise(Alarm{ID: storeWarningID, Severity: "warning", Title: "Message store nearly full", Summary: warning.Error()})
 	} else {

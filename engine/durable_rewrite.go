@@ -8,11 +8,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// storeClient implements StoreClient for the engine.
+// storeClient implements PageClient for the engine.
 type storeClient struct{ e *Engine }
 
 func (c storeClient) Progress()   { c.e.Progress() }
 func (c storeClient) Live() int64 { return c.e.durable.live.Load() }
+
+func (c storeClient) LivePages() int64 { return c.e.pager.live.Load() }
 
 // Rewrite restages all live state that was staged at or before the given position: sessions with their contents, and
 // retained and delayed messages. It works in chunks and holds no lock between them.
@@ -45,6 +47,9 @@ func (c storeClient) Rewrite(before Position) bool {
 		if !e.rewriteSession(s, before) {
 			return false
 		}
+	}
+	if e.pager.store != nil {
+		e.pager.restage(before)
 	}
 	if !e.rewriteRetained(before, func(*retained) bool { return true }) {
 		return false

@@ -124,6 +124,7 @@ type Stored struct {
 	Retained []*StoredMessage
 	Cleared  []StoredClear // tombstones of retained messages
 	Delayed  []StoredDelayed
+	Pages    []StoredPage // only in a PageStore
 
 	LastSession, LastMessage uint64 // the highest numbers in use
 	Orderly                  bool   // the last shutdown was graceful, so Begun is exact
@@ -246,9 +247,11 @@ type StoredDelayed struct {
 // StoreStats is a snapshot of a store's statistics.
 type StoreStats struct {
 	Durability string // "fsync", "interval" or "off"; "memory" if nothing is persisted
-	Bytes      int64  // size on disk
+	Bytes      int64  // size on disk, without Reserved
+	PageBytes  int64  // the part of Bytes that is in page files
+	Reserved   int64  // allocated on disk for future writes
 	MaxBytes   int64  // 0 means no limit
-	Live       int64  // estimated bytes of live records
+	Live       int64  // estimated bytes of live records and pages
 	Segments   int
 
 	Staged, Committed Position

@@ -49,6 +49,9 @@ type Options struct {
 	// Replicated says that other nodes kept copies of Store when the previous process ended; see SetReplicated. No other
 	// node has published its wills then, so the engine releases them itself.
 	Replicated bool
+	// QueueMemory is the memory, in bytes, that the queues of persistent sessions and outboxes may use together. Beyond it,
+	// their messages move to disk if Store is a PageStore. With 0, all queues stay in memory.
+	QueueMemory int64
 }
 
 // Engine is an MQTT broker. Its methods are safe for concurrent use.
@@ -84,6 +87,7 @@ type Engine struct {
 	retainer                         retainer
 	delayed                          delayed
 	durable                          durability
+	pager                            pager
 	links                            links
 	homes                            homes
 	handovers                        handovers
@@ -160,6 +164,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.durable.progress = make(chan struct{}, 1)
 	e.pumps.wake = make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.pager.init(e, o.Store, o.QueueMemory)
 	settings := DefaultSettings()
 	if o.Settings != nil {
 		settings = *o.Settings

@@ -40,7 +40,7 @@ func (s *Session) queueClosed(p MemoryPressure) bool {
 		return true
 	}
 	// Unacknowledged messages stay in memory too. A peer acknowledges at once, so its window does not count.
-	bytes := s.queue.bytes
+	bytes := s.queue.bytes - s.queue.paged.bytes
 	for i := 0; s.link == nil && i < s.window.n && bytes < backlogBytes; i++ {
 		if m := s.window.at(i).m; m != nil {
 			bytes += m.queued()

@@ -172,7 +172,7 @@ type Zone struct {
 	SessionExpiry    time.Duration  // session expiry in MQTT 3.x and for gateways; 0 means never
 	MaxSessionExpiry time.Duration  // longest session expiry in MQTT 5.0; 0 means SessionExpiry
 	MaxQueueLen      int            // queued messages per session, or DefaultQueueLen; 0 means no limit
-	MaxQueueBytes    int            // queued bytes of topics, payloads and properties per session; 0 means no limit
+	MaxQueueBytes    int            // queued bytes of topics, payloads and properties per session, or DefaultQueueBytes; 0 means no limit
 	QueuePriorities  map[string]int // priority by topic, from 1 to 255; higher ones are delivered first
 	DefaultPriority  int            // priority of all other topics; 0 is the lowest
 	StoreQoS0        bool           // queue QoS 0 messages for offline sessions
@@ -184,10 +184,16 @@ type Zone struct {
 	PublishLimit RateLimit // PUBLISH packets per client; a faster client is slowed down
 }
 
-// DefaultQueueLen is the value of Zone.MaxQueueLen that limits a queue's length only while its client is offline, to
-// 1,000 messages more than it had at the disconnect. The queue of a connected client is limited by MaxQueueBytes, or to
-// 64 MiB if that is 0.
-const DefaultQueueLen = -1
+// DefaultQueueLen and DefaultQueueBytes are the values of Zone.MaxQueueLen and Zone.MaxQueueBytes with which the queue of
+// a persistent session has no limit as long as it can grow on disk; see Options.QueueMemory.
+//
+// Otherwise, and while the store is nearly full, DefaultQueueLen limits a queue's length only while its client is offline,
+// to 1,000 messages more than it had at the disconnect, and DefaultQueueBytes limits its size to 64 MiB. A queue that is
+// already larger keeps its size. With DefaultQueueLen, a MaxQueueBytes of 0 also limits a connected client to 64 MiB.
+const (
+	DefaultQueueLen   = -1
+	DefaultQueueBytes = -1
+)
 
 // RateLimit configures a token bucket with Rate tokens per second and a capacity of Burst. The zero value means no
 // limit.
@@ -250,11 +256,13 @@ func (z Zone) Validate() error {
 		{"MaxTopicLevels", z.MaxTopicLevels, packet.MaxString}, {"MaxTopicLen", z.MaxTopicLen, packet.MaxString},
 		{"MaxInflight", z.MaxInflight, 65535}, {"MaxAwaitingRel", z.MaxAwaitingRel, 65535},
 		{"MaxSubscriptions", z.MaxSubscriptions, math.MaxInt32},
-		{"MaxQueueBytes", z.MaxQueueBytes, math.MaxInt},
 	} {
 		if n.v < 0 || n.v > n.max {
 			bad(n.name, fmt.Sprintf("must be between 0 and %d", n.max))
 		}
+	}
+	if z.MaxQueueBytes < DefaultQueueBytes {
+		bad("MaxQueueBytes", "must be DefaultQueueBytes or at least 0")
 	}
 	if z.MaxQueueLen < DefaultQueueLen || z.MaxQueueLen > math.MaxInt32 {
 		bad("MaxQueueLen", fmt.Sprintf("must be DefaultQueueLen or between 0 and %d", math.MaxInt32))

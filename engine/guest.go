@@ -63,6 +63,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	e.zones.mu.Unlock()
 	options := Options{
 		ID: o.ID, Node: e.node, Logger: o.Logger, Settings: &settings, Zones: zones, Store: o.Store, HoldWills: true, Replicated: true,
+		QueueMemory: e.pager.budget.Load(),
 	}
 	if e.customNow {
 		options.Now = e.now
@@ -79,6 +80,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 // followHost copies the host's limits that can change at run time.
 func (e *Engine) followHost() {
 	g := e.guest
+	e.Backlog().SetMemory(g.host.pager.budget.Load())
 	e.links.limit.Store(g.host.links.limit.Load())
 	e.links.subackWait.Store(g.host.links.subackWait.Load())
 	if o := g.host.retainer.options.Load(); o != g.retainer {
@@ -157,7 +159,7 @@ func (e *Engine) GuestSessions(ctx context.Context, from string) (clientIDs []st
 // GuestStatus describes what a guest has not yet handed over.
 type GuestStatus struct {
 	Sessions    int
-	Moves       int // unfinished arrivals and forwarding stubs
+	Moves       int // unfinished arrivals, forwarding stubs and loans
 	Messages    int // queued for other nodes
 	Delayed     int
 	Outbound    int // queued in outboxes

@@ -80,11 +80,11 @@ func (h *homes) noteReachable(node string) {
 // LostHomes returns the number of clients that got an empty session because their home node was down.
 func (e *Engine) LostHomes() int64 { return e.Metrics()[SessionsLost] }
 
-// countLostMessage counts a message that was queued for a lost session, or for a node that will never take it.
-func (b *Batch) countLostMessage() {
-	b.counts[MessagesDropped]++
-	b.counts[MessagesLost]++
-	b.e.losses.messages.Add(1)
+// countLostMessages counts messages that were queued for a lost session, or for a node that will never take them.
+func (b *Batch) countLostMessages(n int) {
+	b.counts[MessagesDropped] += int64(n)
+	b.counts[MessagesLost] += int64(n)
+	b.e.losses.messages.Add(int64(n))
 }
 
 // countLateMessages reports whether the dead session s keeps its subscriptions for a while, in order to count the

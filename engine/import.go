@@ -262,7 +262,7 @@ func (s *Session) queueImported(b *Batch, m *Message, from string, ids []uint32)
 // send them first, because it assumes that every delivery below a sent one has been sent too. s.mu is held.
 func (s *Session) renumber(b *Batch) {
 	d := s.persisted.Load()
-	if d == nil || s.moving.Load() != nil {
+	if d == nil || s.moving.Load() != nil || s.queue.paged.pages > 0 { // the numbers in pages cannot change
 		return
 	}
 	for p := range s.queue.all() {

@@ -12,31 +12,34 @@ type Waiting struct {
 }
 
 // Waiting returns up to limit messages from the front of a client's queue without removing them, and the length of the
-// queue. Each payload is truncated to the given number of bytes. The error wraps [ErrNotFound].
+// queue. Each payload is truncated to the given number of bytes. The error wraps [ErrNotFound], or [ErrStore]
+// if messages on disk cannot be read.
 func (e *Engine) Waiting(id string, limit, payload int) (first []Waiting, total int, err error) {
 	s := e.sessionOf(id)
 	if s == nil {
 		return nil, 0, fmt.Errorf("queue of %q: %w", id, ErrNotFound)
 	}
+	defer e.pager.pin()()
+	var q queueCopy
+	s.subMu.Lock()
 	s.mu.Lock()
 	total = s.queue.n
-	var slots []slot
-	for p := range s.queue.all() {
-		if len(slots) >= limit {
-			break
-		}
-		slots = append(slots, *p)
-		p.m.ref()
-	}
+	q.addQueue(&s.queue, 0, limit)
+	q.allowed = s.currentFilters()
 	s.mu.Unlock()
-	for _, sl := range slots {
+	s.subMu.Unlock()
+	defer unrefAll(q.slots)
+	err = q.each(e.ctx, e, func(sl *slot, _ bool) bool {
 		m := sl.m.Message
 		m.QoS, m.Retain = sl.qos, sl.flags&slotRetain != 0
 		size := len(m.Payload)
 		m.Payload = bytes.Clone(m.Payload[:min(size, payload)])
 		m.Properties = nil
 		first = append(first, Waiting{m, size})
-		sl.m.unref()
+		return len(first) < limit
+	})
+	if err != nil {
+		return nil, 0, fmt.Errorf("queue of %q: %w: %w", id, ErrStore, err)
 	}
 	return first, total, nil
 }

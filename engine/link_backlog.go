@@ -120,7 +120,7 @@ func (s *Session) waitingSince() int64 {
 	for sl := range s.deliveries {
 		return sl.at
 	}
-	return 0
+	return s.queue.oldest()
 }
 
 // isLinkPast reports whether a move need not wait for the link session s any more. entered is the last epoch whose messages
@@ -204,7 +204,7 @@ func (s *Session) hasDelivered(seq uint64) bool {
 	if d == nil || d.begun >= seq || s.queue.n == int(s.queue.qos0) {
 		return true
 	}
-	return s.queue.front().seq > seq
+	return s.queue.firstSeq() > seq
 }
 
 // linkSessions returns the sessions of all links, sorted by node ID.

@@ -55,6 +55,13 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	if !ok {
 		return c.fail(b, packet.ProtocolError)
 	}
+	if d.Kind == linkproto.Pages {
+		if !e.handleLentPages(b, d.Token, m.Payload, transferSource{publisher, p.PacketID}) {
+			return c.fail(b, packet.ProtocolError)
+		}
+		c.acknowledge(b, p, packet.Success, nil)
+		return ReadOn
+	}
 	m.Topic, m.QoS = string(p.Topic), d.QoS
 	k := &b.fanout
 	k.begin(b, m, false)

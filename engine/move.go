@@ -415,6 +415,7 @@ func (e *Engine) tickMoves(now int64) {
 
 // nodeGone stops all moves from waiting for peer, which has left the cluster.
 func (e *Engine) nodeGone(b *Batch, peer string) {
+	e.pager.nodeGone(peer)
 	e.releaseArrivals(b, peer, e.arrivals())
 	e.releaseStubs(b, peer)
 }
@@ -539,9 +540,11 @@ func (e *Engine) moveNodes(self string) []string {
 	return nodes
 }
 
-// Moves returns the number of unfinished arrivals and the number of forwarding stubs on this node.
+// Moves returns the number of unfinished arrivals and the number of forwarding stubs on this node. A session whose
+// pages are still being handed over counts as a further stub.
 func (e *Engine) Moves() (arrivals, stubs int) {
+	handedOver := e.pager.unfinished()
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
-	return len(e.moves.arriving), len(e.moves.stubs)
+	return len(e.moves.arriving), len(e.moves.stubs) + handedOver
 }

@@ -137,7 +137,8 @@ func (s *Session) takeTransfer(b *Batch, k *fanout, d *linkproto.Transfer, from 
 		return false
 	}
 	// The old home assigned this number after BeginMove, so the client has never seen it and it can be replaced.
-	if d.Kind == linkproto.Queued && d.Seq > mv.in.lastOldSeq() {
+	// What the departure itself has forwarded keeps its number, because the numbers in pages cannot change.
+	if d.Kind == linkproto.Queued && d.Seq > mv.in.lastOldSeq() && mv.in.drained.Load()&mv.in.bitOf(mv.in.from) != 0 {
 		d.Seq = 0
 	}
 	switch {

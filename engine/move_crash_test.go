@@ -294,6 +294,7 @@ func crashAtEveryPoint(t *testing.T, crash func(c *moveScene, node, records int)
 						point.reach(c, point.crashes)
 						w := c.nodes[point.crashes]
 						arrivals, stubs := w.e.Moves()
+						stubs -= min(w.e.Backlog().Stats().Lent, 1) // a loan counts as a stub
 						staged := w.m.Staged() > w.m.Committed()
 						if arrivals != point.arrivals || stubs != point.stubs || staged != point.staged {
 							t.Fatalf("crash point not reached: %d arrivals, %d stubs, staged records %v", arrivals, stubs, staged)

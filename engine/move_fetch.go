@@ -496,6 +496,7 @@ func (e *Engine) abandon(s *Session) {
 		e.moves.mu.Unlock()
 	}
 	s.mu.Lock()
+	s.orphanPages()
 	rest := s.takeAll()
 	s.mu.Unlock()
 	for _, sl := range rest {

@@ -373,6 +373,9 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	if s.dead || old == nil || !s.fence.Before(r.Fence) {
 		return res, 0
 	}
+	if s.queue.paged.pages > 0 && e.pager.budget.Load() == 0 { // the new home may run a release without pages
+		return res, 0
+	}
 	// A node that has not opened its end of a new link would send its marker only to the new home, which would then wait
 	// forever. A link that opens after this check finds the stub, and releases it.
 	if e.links.hasHalfOpen() {
@@ -413,7 +416,7 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	}
 	link.mu.Lock()
 	from := link.newest()
-	s.forwardAll(b, out)
+	s.forwardAll(b, out, old.number)
 	if next.sharesCut() { // see cutDepartures
 		out.reportedDone = out.bit("")
 	} else {
@@ -436,9 +439,9 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	return res, at
 }
 
-// forwardAll forwards all inflight and queued deliveries of s, in order, and removes them from s. s.mu and the link
-// session's mu are held.
-func (s *Session) forwardAll(b *Batch, out *departure) {
+// forwardAll forwards all inflight and queued deliveries of s, in order, and removes them from s. Its pages become
+// a loan with the given number. s.mu and the link session's mu are held.
+func (s *Session) forwardAll(b *Batch, out *departure, number uint64) {
 	du := &b.e.durable
 	pass := func(p *slot) {
 		kind := linkproto.Queued
@@ -464,9 +467,17 @@ func (s *Session) forwardAll(b *Batch, out *departure) {
 	for i := range s.window.n {
 		pass(s.window.at(i))
 	}
-	for p := range s.queue.all() {
-		pass(p)
+	l := lender{s: s, out: out, owner: number}
+	for sl, p := range s.queue.walk {
+		if p != nil {
+			l.add(b, p)
+			continue
+		}
+		l.flush(b)
+		pass(sl)
 	}
+	l.finish(b, nil)
+	s.untrack()
 	s.window, s.queue = window{}, queue{}
 	s.unsent, s.comp = 0, 0
 	if s.alarmed {

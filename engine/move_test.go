@@ -199,6 +199,16 @@ func (s seat) CommitMove(ctx context.Context, node string, r engine.MoveCommit) 
 	return call()
 }
 
+func (s seat) CallPages(ctx context.Context, node string, request []byte) ([]byte, error) {
+	e, there, err := s.other(node)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := within(ctx, s.life, there)
+	defer cancel()
+	return e.Backlog().Serve(ctx, s.node, request)
+}
+
 // begin lets a node take part.
 func (m *fabric) begin(i int) {
 	e := m.nodes[i].e

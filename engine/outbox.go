@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -32,6 +34,8 @@ type Outbox struct {
 	via      *Session    // link session of the node set by PassOn, or nil; guarded by s.mu
 	note     string      // see SetNote; guarded by s.mu
 	backlog  backlog     // guarded by s.mu
+	pageable bool        // see AllowPaging; guarded by s.mu
+	read     uint64      // the highest sequence number that Read has returned; guarded by s.mu
 
 	arrived chan struct{}                // signals Read that a message was added; capacity 1
 	keep    atomic.Pointer[OutboxKeeper] // see KeepAdopted
@@ -130,14 +134,44 @@ func (o *Outbox) Hello(window int) *packet.Connect {
 	}
 }
 
-// Limit sets the maximum number and total size of queued messages. 0 means no limit. At a limit the oldest message is
-// dropped, QoS 0 messages first.
+// Limit sets the maximum number and total size of queued messages. 0 means no limit, and bytes may be
+// DefaultQueueBytes. At a limit the oldest message is dropped, QoS 0 messages first.
 func (o *Outbox) Limit(messages, bytes int) {
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
 	z := *o.s.policy()
 	z.MaxQueueLen, z.MaxQueueBytes = max(messages, 0), bytes
 	o.s.zone.Load().value.Store(&z)
+}
+
+// AllowPaging lets the outbox's messages move to disk; see Options.QueueMemory. [Outbox.Delete] then reaches only those that
+// [Outbox.Read] has returned.
+func (o *Outbox) AllowPaging() {
+	o.s.mu.Lock()
+	defer o.s.mu.Unlock()
+	o.pageable = true
+}
+
+// fallbackOutboxBytes limits an outbox with DefaultQueueBytes that cannot grow on disk.
+const fallbackOutboxBytes = 256 << 20
+
+// DefaultMaxBytes returns what DefaultQueueBytes means for an outbox that allows paging: a quarter of the store, or 256 MiB
+// while queues stay in memory.
+func (o *Outbox) DefaultMaxBytes() int {
+	p := &o.s.e.pager
+	if p.budget.Load() == 0 {
+		return fallbackOutboxBytes
+	}
+	capacity, _ := p.store.PageSpace()
+	return int(min(cmp.Or(capacity/4, math.MaxInt), math.MaxInt/2))
+}
+
+// signal wakes a call of Read.
+func (o *Outbox) signal() {
+	select {
+	case o.arrived <- struct{}{}:
+	default: // a signal is already pending
+	}
 }
 
 // HasRoom reports whether m can be added without dropping a message.
@@ -278,10 +312,7 @@ func (o *Outbox) take(b *Batch, k *fanout, qos packet.QoS) bool {
 	if o.via != nil && !k.crossed && s.queue.n+s.window.live == 0 && o.cross(b, k, &sl) {
 		return true
 	}
-	select {
-	case o.arrived <- struct{}{}:
-	default: // a signal is already pending
-	}
+	o.signal()
 	return s.accept(b, k, &sl, s.policy())
 }
 
@@ -293,7 +324,10 @@ func (o *Outbox) Info() OutboxInfo {
 	i := OutboxInfo{Len: s.queue.n + s.window.live, Bytes: s.queue.bytes, Dropped: s.lost, Releases: s.rel.Len(), Open: s.window.live}
 	for sl := range s.deliveries {
 		i.Oldest = s.e.onCurrentClock(&sl.m.Message).At
-		break
+		return i
+	}
+	if s.queue.n > 0 {
+		i.Oldest = s.e.timeline.Time(s.queue.oldest())
 	}
 	return i
 }
@@ -337,8 +371,16 @@ func (o *Outbox) ForgetReleases() {
 }
 
 // Purge drops all messages and returns their number. It does nothing while the consumer is connected.
-func (o *Outbox) Purge() int {
-	return o.remove(nil, func(*Batch, *slot) bool { return true })
+func (o *Outbox) Purge() (n int) {
+	s := o.s
+	b := s.e.borrowBatch()
+	s.mu.Lock()
+	if s.conn.Load() == nil {
+		n = s.discardPages(b, func(*page) bool { return true })
+	}
+	s.mu.Unlock()
+	b.release()
+	return n + o.remove(nil, func(*Batch, *slot) bool { return true })
 }
 
 // removeChunk is the number of deliveries that remove handles per acquisition of the session's lock.
@@ -363,6 +405,7 @@ func (o *Outbox) remove(via *Session, gone func(*Batch, *slot) bool) (n int) {
 		}
 		if via != nil {
 			via.mu.Unlock()
+			s.readAhead()
 		}
 		s.clearQueueAlarm(b, s.policy())
 		s.mu.Unlock()
@@ -375,7 +418,7 @@ func (o *Outbox) remove(via *Session, gone func(*Batch, *slot) bool) (n int) {
 // removeFirst is remove for one delivery. s.mu is held.
 func (s *Session) removeFirst(b *Batch, gone func(*Batch, *slot) bool) bool {
 	if s.window.live == 0 {
-		if s.queue.n == 0 || !gone(b, s.queue.front()) {
+		if s.queue.n == 0 || s.queue.front() == nil || !gone(b, s.queue.front()) {
 			return false
 		}
 		s.dropFront(b)

@@ -26,6 +26,15 @@ func (o *Outbox) PassOn(peer string) (waited int) {
 	o.via = via
 	o.stays.Store(peer == "")
 	s.mu.Unlock()
+	return o.passOn()
+}
+
+// passOn is PassOn for the node that has been set.
+func (o *Outbox) passOn() int {
+	s := o.s
+	s.mu.Lock()
+	via := o.via
+	s.mu.Unlock()
 	if via == nil || s.e.durable.store.Err() != nil {
 		return 0
 	}

@@ -12,16 +12,16 @@ type OutboxEntry struct {
 	Message
 }
 
-// deliveries yields the deliveries of s that still have their message, in the order in which they are sent. s.mu is
-// held.
+// deliveries yields the deliveries of s that still have their message, in the order in which they are sent, up to the
+// first page. s.mu is held.
 func (s *Session) deliveries(yield func(*slot) bool) {
 	for i := range s.window.n {
 		if sl := s.window.at(i); sl.m != nil && !yield(sl) {
 			return
 		}
 	}
-	for sl := range s.queue.all() {
-		if !yield(sl) {
+	for sl, p := range s.queue.walk {
+		if p != nil || !yield(sl) {
 			return
 		}
 	}
@@ -38,15 +38,33 @@ func (o *Outbox) entry(sl *slot) OutboxEntry {
 }
 
 // Scan calls visit for each message, oldest first, until it returns false. sent reports that the message awaits the
-// consumer's acknowledgement. The outbox is locked meanwhile, so visit must be quick and must not call the engine. The
-// entry's slices are valid only during the call.
+// consumer's acknowledgement. The outbox may be locked meanwhile, so visit must be quick and must not call the engine. The
+// entry's slices are valid only during the call. Scan waits for the disk if it reaches a page, and ends at one that cannot
+// be read.
 func (o *Outbox) Scan(visit func(x OutboxEntry, sent bool) bool) {
-	o.s.mu.Lock()
-	defer o.s.mu.Unlock()
-	for sl := range o.s.deliveries {
+	s := o.s
+	s.mu.Lock()
+	visited := 0
+	for sl := range s.deliveries {
 		if !visit(o.entry(sl), sl.state != slotQueued) {
+			s.mu.Unlock()
 			return
 		}
+		if sl.state == slotQueued {
+			visited++
+		}
+	}
+	if s.queue.paged.pages == 0 {
+		s.mu.Unlock()
+		return
+	}
+	defer s.e.pager.pin()()
+	var q queueCopy
+	q.addQueue(&s.queue, visited, s.queue.n)
+	s.mu.Unlock()
+	defer unrefAll(q.slots)
+	if err := q.each(s.e.ctx, s.e, func(sl *slot, _ bool) bool { return visit(o.entry(sl), false) }); err != nil {
+		s.e.pager.fail("cannot list queued messages", err)
 	}
 }
 
@@ -116,7 +134,12 @@ func (o *Outbox) readCommitted(limit, maxBytes int) (entries []OutboxEntry, unco
 			continue
 		}
 		entries, held = append(entries, o.entry(sl)), append(held, sl.m.ref())
-		size += len(sl.m.Payload) + len(sl.m.Properties)
+		size, o.read = size+len(sl.m.Payload)+len(sl.m.Properties), max(o.read, sl.seq)
+	}
+	if len(entries) < limit && size < maxBytes && !uncommitted {
+		s.requestPage()
+	} else {
+		s.readAhead()
 	}
 	s.mu.Unlock()
 	o.Delete(revoked...)

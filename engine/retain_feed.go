@@ -138,6 +138,9 @@ func (s *Session) mayQueueFeed(z *Zone, size int) bool {
 	if others == 0 || s.queueClosed(s.e.memoryPressure()) || s.isFull(q, z, size, 0) {
 		return false
 	}
+	if z.MaxQueueBytes <= 0 { // the queue may grow on disk, but not for this
+		limit.bytes = fallbackQueueBytes
+	}
 	limit.n, limit.bytes = limit.n-limit.n/4, limit.bytes-limit.bytes/4
 	return q.fed == 0 || int(q.fed) < max(minFeedShare, others) && !q.full(limit, size)
 }

@@ -38,6 +38,7 @@ type Session struct {
 	feeding      bool // a goroutine is looking up the first feed's messages
 	due          bool // the session is scheduled for more retained messages
 	queue        queue
+	pages        *sessionPages // nil until the pager has had to know of the queue
 	window       window
 	unsent       int32                 // slots of the window that have not been sent on the current connection
 	comp         int32                 // slots that await PUBCOMP
@@ -90,7 +91,8 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	s.queue.push(z.priority(&sl.m.Message), sl)
 	s.setDetour(detourBacklog, true)
 	s.enqueued++
-	s.noteExpiry(b, sl.m)
+	s.noteDeadline(sl.m.expiresAt())
+	s.noteQueued(b, &sl)
 	if s.link != nil {
 		s.limitLink(b)
 	} else if !s.alarmed {
@@ -98,7 +100,7 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	}
 }
 
-// waiting yields the queued deliveries of s, and then those that a move holds back. s.mu is held.
+// waiting yields the queued deliveries of s that are in memory, and then those that a move holds back. s.mu is held.
 func (s *Session) waiting(yield func(*slot) bool) {
 	for p := range s.queue.all() {
 		if !yield(p) {
@@ -113,16 +115,16 @@ func (s *Session) waiting(yield func(*slot) bool) {
 // expireEvery is the longest time that an expired message stays in a queue.
 const expireEvery = int64(10 * time.Second)
 
-// noteExpiry schedules the removal of a queued message that has an expiry interval, so that it expires even if the
-// client stays offline [MQTT-3.3.2-5]. s.mu is held.
-func (s *Session) noteExpiry(b *Batch, m *refMessage) {
-	if !m.HasExpiry {
+// noteDeadline schedules the removal of a queued message or page that expires at the given instant, so that it expires
+// even if the client stays offline [MQTT-3.3.2-5]. 0 means never. s.mu is held.
+func (s *Session) noteDeadline(at int64) {
+	if at == 0 {
 		return
 	}
-	at := m.received() + int64(m.Expiry)*int64(time.Second) + expireEvery
+	at += expireEvery
 	if s.sweepAt == 0 || at < s.sweepAt {
 		s.sweepAt = at
-		b.e.wheel.Set(&s.timer, at)
+		s.e.wheel.Set(&s.timer, at)
 	}
 }
 
@@ -136,12 +138,17 @@ func (s *Session) dropExpired(b *Batch) {
 		b.dropped(s, p.m, DropExpired)
 		return true
 	})
-	for p := range s.queue.all() {
-		s.noteExpiry(b, p.m)
+	b.droppedUnread(s, s.discardPages(b, func(p *page) bool { return p.expires != 0 && p.expires <= b.now }), DropExpired)
+	for sl, p := range s.queue.walk {
+		if p != nil {
+			s.noteDeadline(p.expires)
+		} else {
+			s.noteDeadline(sl.m.expiresAt())
+		}
 	}
 }
 
-// discard permanently removes the queued deliveries for which unwanted returns true. s.mu is held.
+// discard permanently removes the queued deliveries in memory for which unwanted returns true. s.mu is held.
 func (s *Session) discard(b *Batch, unwanted func(*slot) bool) {
 	gone := s.queue.remove(unwanted)
 	for _, sl := range gone {
@@ -186,6 +193,9 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	k := &b.fed
 	for s.queue.n > 0 {
 		f := s.queue.front()
+		if f == nil || f.flags&slotLoaded != 0 && s.awaitsLoad(b) {
+			break
+		}
 		if f.m.expired(b.now) { // [MQTT-3.3.2-5]
 			b.dropped(s, f.m, DropExpired)
 			s.dropFront(b)
@@ -214,6 +224,9 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		s.queue.pop().m.unref()
 	}
 	s.clearQueueAlarm(b, z)
+	if s.queue.paged.pages > 0 {
+		s.readAhead()
+	}
 	if s.queue.n == 0 {
 		s.setDetour(detourBacklog, false)
 		s.queue.trim(longQueue)

@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -11,9 +11,10 @@ import (
 // This file decides what happens when a session's queue fills up.
 
 const (
-	// offlineQueueLen is the number of messages that an offline session accepts under DefaultQueueLen.
+	// offlineQueueLen is the number of messages that an offline session accepts under DefaultQueueLen, if its queue
+	// cannot grow on disk.
 	offlineQueueLen = 1000
-	// fallbackQueueBytes limits the queue of a connected client where nothing else would.
+	// fallbackQueueBytes limits such a queue where nothing else would.
 	fallbackQueueBytes = 64 << 20
 	// maxQueuedQoS0 limits the QoS 0 messages that wait for a connection. A small message takes far more memory than
 	// it counts toward a byte limit, and memory pressure is no remedy, because it would affect all clients.
@@ -30,42 +31,74 @@ func (z *Zone) reportedQueueLen() int {
 
 // limit returns the limit of the queue of s. s.mu is held.
 func (s *Session) limit(z *Zone) queueLimit {
-	switch {
-	case z.MaxQueueLen != DefaultQueueLen:
-		return queueLimit{z.MaxQueueLen, z.MaxQueueBytes}
-	case s.conn.Load() != nil:
-		return queueLimit{0, cmp.Or(z.MaxQueueBytes, fallbackQueueBytes)}
+	q, connected := &s.queue, s.conn.Load() != nil
+	limit := queueLimit{n: max(z.MaxQueueLen, 0), bytes: z.MaxQueueBytes}
+	autoLen := z.MaxQueueLen == DefaultQueueLen
+	autoBytes := z.MaxQueueBytes == DefaultQueueBytes || autoLen && z.MaxQueueBytes == 0
+	if !autoLen && !autoBytes {
+		return limit
 	}
-	// A backlog that was within the limit while the client was connected must not be cut when it disconnects.
-	return queueLimit{max(offlineQueueLen+int(s.carried), s.queue.n), z.MaxQueueBytes}
+	paged, crowded := s.mayPage(), s.e.pager.crowded.Load()
+	if autoLen && !connected && (!paged || crowded) {
+		// A backlog that was within the limit while the client was connected must not be cut when it disconnects.
+		limit.n = max(offlineQueueLen+int(s.carried), q.n)
+	}
+	switch {
+	case !autoBytes:
+	case paged && crowded: // each new message replaces an old one, so that one queue cannot fill the store
+		limit.bytes = max(fallbackQueueBytes, q.bytes)
+	case s.outbox != nil:
+		limit.bytes = s.outbox.DefaultMaxBytes()
+	case paged && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned):
+		limit.bytes = math.MaxInt / 2 // only a 32-bit system can reach it
+	case paged || connected || z.MaxQueueBytes == DefaultQueueBytes:
+		limit.bytes = fallbackQueueBytes + q.paged.bytes
+	}
+	return limit
+}
+
+// limitFor returns the limit that applies to a new message with the given QoS. s.mu is held.
+func (s *Session) limitFor(z *Zone, qos packet.QoS) queueLimit {
+	limit := s.limit(z)
+	if qos > 0 || s.outbox != nil {
+		return limit
+	}
+	// Nobody has been promised a QoS 0 message, so it does not get the room that paging gives to the others.
+	if s.conn.Load() != nil {
+		limit.qos0 = maxQueuedQoS0
+	} else if z.MaxQueueLen == DefaultQueueLen && s.mayPage() {
+		limit.qos0 = offlineQueueLen + s.carried
+	}
+	if limit.qos0 > 0 && z.MaxQueueBytes <= 0 {
+		limit.bytes = fallbackQueueBytes
+	}
+	if s.link != nil && limit.qos0 > 0 { // a full link rejects QoS 1 and 2 messages, which QoS 0 messages must not cause
+		limit.bytes = int(min(int64(limit.bytes), s.e.links.limit.Load()/4))
+	}
+	return limit
 }
 
 // isFull reports whether q, which is the queue of s or its held-back deliveries, has no space for a message with the
 // given size and QoS. s.mu is held.
 func (s *Session) isFull(q *queue, z *Zone, size int, qos packet.QoS) bool {
-	limit := s.limit(z)
-	if qos == 0 && s.outbox == nil && s.conn.Load() != nil {
-		if q.qos0 >= maxQueuedQoS0 {
-			return true
-		}
-		limit.bytes = cmp.Or(limit.bytes, fallbackQueueBytes)
-		if s.link != nil { // a full link rejects QoS 1 and 2 messages, which QoS 0 messages must not cause
-			limit.bytes = int(min(int64(limit.bytes), s.e.links.limit.Load()/4))
-		}
-	}
-	return q.full(limit, size)
+	return q.full(s.limitFor(z, qos), size)
 }
 
 // makeSpace evicts deliveries from q until sl fits, and returns false if it has dropped sl instead. s.mu is held.
 func (s *Session) makeSpace(b *Batch, q *queue, priority int, sl *slot, z *Zone) bool {
-	for priority != importedPriority && s.isFull(q, z, sl.m.queued(), sl.qos) {
-		old, ok := q.evict(priority, sl.qos, z.RefuseWhenFull)
+	limit := s.limitFor(z, sl.qos) // only once: it can be the queue's current size, and would shrink with each eviction
+	for priority != importedPriority && q.full(limit, sl.m.queued()) {
+		old, paged, ok := q.evict(priority, sl.qos, z.RefuseWhenFull)
 		if !ok && z.RefuseWhenFull && sl.qos > 0 { // nobody could be refused; see Zone.RefuseWhenFull
 			break
 		}
 		if !ok {
 			s.countOverflow(b, sl)
 			return false
+		}
+		if paged != nil {
+			s.dropPagedMessage(b, paged)
+			continue
 		}
 		s.countOverflow(b, &old)
 		s.endDelivery(b, old.seq, old.m)

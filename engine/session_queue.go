@@ -12,14 +12,16 @@ import (
 // priority, and therefore one lane.
 //
 // Other files read the counters, and reach the deliveries only through the methods below. The cursor is queue.after.
+// A part of the deliveries can be in pages, which only the methods in page_queue.go reach.
 type queue struct {
 	first    lane   // used while all messages have priority 0
 	more     []lane // sorted by descending priority; replaces first once another priority is used
 	n        int
 	bytes    int   // total size of the messages
 	imported int   // the part of bytes that belongs to imported messages
-	qos0     int32 // deliveries with QoS 0
+	qos0     int32 // deliveries with QoS 0 that are in memory
 	fed      int32 // deliveries with the flag slotFed
+	paged    pageCounts
 }
 
 // queued returns the size that m contributes to a queue.
@@ -32,6 +34,7 @@ type lane struct {
 	priority int32
 	qos0     int32
 	search   *laneSearch // nil until a search has skipped a slot
+	paged    *pageList   // what follows the slots, or nil
 }
 
 // laneSearch lets a search continue where the previous one for the same kind of delivery ended, so that taking k
@@ -121,17 +124,17 @@ func (l *lane) compact(gone func(*slot) bool) {
 
 // lanes yields the lanes that are not empty, by descending priority.
 func (q *queue) lanes(yield func(*lane) bool) {
-	if q.first.slots.n > 0 && !yield(&q.first) {
+	if (q.first.slots.n > 0 || q.first.paged != nil) && !yield(&q.first) {
 		return
 	}
 	for i := range q.more {
-		if l := &q.more[i]; l.slots.n > 0 && !yield(l) {
+		if l := &q.more[i]; (l.slots.n > 0 || l.paged != nil) && !yield(l) {
 			return
 		}
 	}
 }
 
-// count updates the counters when s enters (sign 1) or leaves (sign -1) the lane l.
+// count updates the counters when s enters (sign 1) or leaves (sign -1) l, which is a lane or a part of one.
 func (q *queue) count(l *lane, s *slot, sign int) {
 	size := sign * s.m.queued()
 	q.n += sign
@@ -156,12 +159,17 @@ func (q *queue) reserve(n int) {
 }
 
 func (q *queue) push(priority int, s slot) {
-	l := &q.first
-	if q.more != nil || priority != 0 {
-		l = q.laneFor(int32(priority))
-	}
+	l := q.lane(priority).tail()
 	l.slots.push(&s)
 	q.count(l, &s, 1)
+}
+
+// lane returns the lane of a priority. It is valid until the next lane is created.
+func (q *queue) lane(priority int) *lane {
+	if q.more == nil && priority == 0 {
+		return &q.first
+	}
+	return q.laneFor(int32(priority))
 }
 
 // laneFor returns the lane of a priority in q.more, and creates it if necessary.
@@ -187,10 +195,23 @@ func (q *queue) head() *lane {
 	panic("engine: queue count is wrong")
 }
 
-// front returns the first delivery. The queue must not be empty.
-func (q *queue) front() *slot { return q.head().slots.at(0) }
+// front returns the first delivery, or nil if that is in a page. The queue must not be empty.
+func (q *queue) front() *slot {
+	if l := q.head(); l.slots.n > 0 {
+		return l.slots.at(0)
+	}
+	return nil
+}
 
-// pop removes and returns the first delivery. The queue must not be empty.
+// firstSeq returns the sequence number of the first delivery, or a lower bound. The queue must not be empty.
+func (q *queue) firstSeq() uint64 {
+	if p := q.front(); p != nil {
+		return p.seq
+	}
+	return q.head().pages()[0].first
+}
+
+// pop removes and returns the first delivery, which must be in memory.
 func (q *queue) pop() slot { return q.take(q.head(), 0) }
 
 func (q *queue) take(l *lane, i int) slot {
@@ -202,7 +223,7 @@ func (q *queue) take(l *lane, i int) slot {
 	return s
 }
 
-// firstOf returns the first unsent delivery of the share group g, or nil.
+// firstOf returns the first unsent delivery of the share group g that no page precedes in its lane, or nil.
 func (q *queue) firstOf(g *shareGroup) *slot {
 	for l := range q.lanes {
 		if i := l.find(g); i >= 0 {
@@ -222,8 +243,11 @@ func (q *queue) popOf(g *shareGroup) slot {
 	panic("engine: the share group has no queued delivery")
 }
 
-// queueLimit limits the length and the size of a queue. 0 means no limit.
-type queueLimit struct{ n, bytes int }
+// queueLimit limits the length and the size of a queue, and its QoS 0 deliveries in memory. 0 means no limit.
+type queueLimit struct {
+	n, bytes int
+	qos0 int32
+}
 
 // full reports whether another message of the given size would exceed the limit. Imported messages do not count.
 func (q *queue) full(limit queueLimit, size int) bool {
@@ -231,7 +255,7 @@ func (q *queue) full(limit queueLimit, size int) bool {
 	if q.more != nil && q.more[0].priority == importedPriority {
 		n -= q.more[0].len()
 	}
-	return limit.n > 0 && n >= limit.n || limit.bytes > 0 && n > 0 && bytes+size > limit.bytes
+	return limit.n > 0 && n >= limit.n || limit.bytes > 0 && n > 0 && bytes+size > limit.bytes || limit.qos0 > 0 && q.qos0 >= limit.qos0
 }
 
 // victim returns the lane from which a full queue evicts a delivery to make room for one with the given priority and
@@ -239,14 +263,14 @@ func (q *queue) full(limit queueLimit, size int) bool {
 // result is nil if nothing may give way to the new delivery.
 func (q *queue) victim(priority int, qos packet.QoS, onlyQoS0 bool) (lowest *lane) {
 	for l := range q.lanes {
-		if l.priority != importedPriority && (!onlyQoS0 || l.qos0 > 0) {
+		if l.priority != importedPriority && (!onlyQoS0 || l.withQoS0() != nil) {
 			lowest = l
 		}
 	}
 	switch {
 	case lowest == nil || onlyQoS0 && qos > 0:
 		return lowest
-	case int(lowest.priority) > priority, int(lowest.priority) == priority && qos == 0 && lowest.qos0 == 0:
+	case int(lowest.priority) > priority, int(lowest.priority) == priority && qos == 0 && lowest.withQoS0() == nil:
 		return nil
 	}
 	return lowest
@@ -257,23 +281,38 @@ func (q *queue) canEvict(priority int, qos packet.QoS, onlyQoS0 bool) bool {
 	return q.victim(priority, qos, onlyQoS0) != nil
 }
 
-// evict removes the oldest QoS 0 delivery of the victim lane, or else its oldest delivery.
-func (q *queue) evict(priority int, qos packet.QoS, onlyQoS0 bool) (s slot, ok bool) {
-	l := q.victim(priority, qos, onlyQoS0)
-	switch {
-	case l == nil:
-		return slot{}, false
-	case l.qos0 > 0:
-		return q.take(l, l.find(nil)), true
+// withQoS0 returns the head or else the tail of l, if it has a QoS 0 delivery.
+func (l *lane) withQoS0() *lane {
+	if l.qos0 > 0 {
+		return l
 	}
-	return q.take(l, 0), true
+	if l.paged != nil && l.tail().qos0 > 0 {
+		return l.tail()
+	}
+	return nil
 }
 
-// after yields the deliveries that were queued after the one with the sequence number seq, in the order in which they
-// will be sent. It yields all of them for 0. The loop may change a delivery, but not its message, QoS or share group.
+// evict removes the oldest QoS 0 delivery of the victim lane that is in memory, or else its oldest delivery. If that is in
+// a page, evict returns the page and leaves the removal to the caller.
+func (q *queue) evict(priority int, qos packet.QoS, onlyQoS0 bool) (s slot, in *page, ok bool) {
+	l := q.victim(priority, qos, onlyQoS0)
+	if l == nil {
+		return slot{}, nil, false
+	}
+	if part := l.withQoS0(); part != nil {
+		return q.take(part, part.find(nil)), nil, true
+	}
+	if l.slots.n == 0 {
+		return slot{}, l.pages()[0], true
+	}
+	return q.take(l, 0), nil, true
+}
+
+// after yields the deliveries in memory that were queued after the one with the sequence number seq, in the order in which
+// they will be sent. It yields all of them for 0. The loop may change a delivery, but not its message, QoS or share group.
 func (q *queue) after(seq uint64) iter.Seq[*slot] {
 	return func(yield func(*slot) bool) {
-		for l := range q.lanes {
+		for l := range q.parts {
 			r, i := &l.slots, 0
 			if seq > 0 {
 				for i = r.n; i > 0 && (r.at(i-1).seq == 0 || r.at(i-1).seq > seq); {
@@ -289,22 +328,28 @@ func (q *queue) after(seq uint64) iter.Seq[*slot] {
 	}
 }
 
-// all yields every delivery, in the order in which they will be sent.
+// all yields every delivery in memory, in the order in which they will be sent.
 func (q *queue) all() iter.Seq[*slot] { return q.after(0) }
 
 // oldest returns the instant at which the oldest message was queued, or 0 if the queue is empty.
 func (q *queue) oldest() (at int64) {
 	for l := range q.lanes {
-		if first := l.slots.at(0).at; at == 0 || first < at {
+		var first int64
+		if l.slots.n > 0 {
+			first = l.slots.at(0).at
+		} else {
+			first = l.pages()[0].oldest
+		}
+		if at == 0 || first < at {
 			at = first
 		}
 	}
 	return at
 }
 
-// remove removes and returns the deliveries for which gone returns true.
+// remove removes and returns the deliveries in memory for which gone returns true.
 func (q *queue) remove(gone func(*slot) bool) (removed []slot) {
-	for l := range q.lanes {
+	for l := range q.parts {
 		l.compact(func(p *slot) bool {
 			if !gone(p) {
 				return false

@@ -83,7 +83,7 @@ func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 	r := &recheck{client: c.describeAdmitted(hs), allowed: map[string]bool{}}
 	hs.recheck = r
 	s.mu.Lock()
-	size := s.queue.n + s.window.live + int(s.subs.len.Load())
+	size := s.queue.inMemory() + s.window.live + int(s.subs.len.Load())
 	s.mu.Unlock()
 	if size <= manyFilters && s.moving.Load() == nil {
 		r.pending = s.contentNames()
@@ -100,7 +100,8 @@ func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 	})
 }
 
-// contentNames returns the filters of s, as the access rules see them, and the topics of its undelivered messages.
+// contentNames returns the filters of s, as the access rules see them, and the topics of its undelivered messages
+// in memory.
 func (s *Session) contentNames() []string {
 	names := map[string]bool{}
 	s.subMu.Lock()
@@ -257,6 +258,7 @@ func (s *Session) removeMessages(b *Batch, keepOpen bool, denied func(topic stri
 		s.window.free(s.window.find(sl.id))
 	}
 	removed = append(removed, s.queue.remove(func(p *slot) bool { return denied(p.m.Topic) })...)
+	s.screenPages(b)
 	s.clearQueueAlarm(b, s.policy())
 	s.mu.Unlock()
 	s.discardDeliveries(b, removed, DropDenied)

@@ -329,10 +329,10 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	w := s.will
 	s.will, s.willAt = nil, 0
 	alarmed, expiry := s.alarmed, s.expiry
+	discarded := s.orphanPages()
 	rest := s.takeAll()
 	s.mu.Unlock()
 
-	discarded := 0
 	for _, sl := range rest {
 		passed := false
 		if sl.group != nil && sl.qos > 0 && sl.group.control == "" {
@@ -389,7 +389,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	}
 }
 
-// takeAll clears the dead session s and returns its deliveries. s.mu is held.
+// takeAll clears the dead session s, which has no pages, and returns its deliveries. s.mu is held.
 func (s *Session) takeAll() (rest []slot) {
 	for i := range s.window.n {
 		if p := s.window.at(i); p.m != nil {

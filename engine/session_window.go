@@ -33,6 +33,7 @@ const (
 	slotOpen               // sent on the current connection
 	slotCopy               // during a Handover: the predecessor also had this message for the client
 	slotFed                // queued by a feed of retained messages
+	slotLoaded             // it has returned from a page, and that may not be committed yet
 )
 
 // retainFlag returns slotRetain if retain is set.

@@ -322,7 +322,7 @@ func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bo
 	if passed {
 		b.e.noteHandedOn(k, g)
 	}
-	if !g.applied.keepsOrder() && (b.offerToReady(k, g, f) || b.addToBacklog(k, g, f)) {
+	if !g.applied.keepsOrder() && (b.joinPagedBacklog(k, g, f) || b.offerToReady(k, g, f) || b.addToBacklog(k, g, f)) {
 		return true
 	}
 	for {
@@ -406,7 +406,7 @@ func (b *Batch) evacuate(g *shareGroup, s *Session) {
 		for _, sl := range left {
 			s.window.free(s.window.find(sl.id))
 		}
-		for s.hasUnsent(g) {
+		for s.hasUnsentInMemory(g) {
 			left = append(left, s.queue.popOf(g))
 		}
 	}

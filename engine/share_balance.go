@@ -32,6 +32,7 @@ type groupBacklog struct {
 	seen         uint32         // shareGroup.changes at the last balance
 	holderOnline bool           // the newest holder was connected when it was last checked
 	allBusy      bool           // a search found no ready member, and nothing has changed since
+	onDisk       bool           // the backlog continues in pages, so new messages must join it even if a member has room
 	watched      bool           // the group is in shares.watched
 }
 
@@ -58,13 +59,30 @@ const maxSpaceSearch = 64
 // maxPassToNode limits the messages that one balance passes to another node.
 const maxPassToNode = 8192
 
-// maxBacklogSearch limits the product of a session's shared subscriptions and its queue length, because each group
+// maxBacklogSearch limits the product of a session's shared subscriptions and its queued messages in memory, because each group
 // searches the queue. Beyond it, the session keeps its messages until it ends.
 const maxBacklogSearch = 1 << 26
 
 // hasUnsent reports whether s has a message of g that another member could take. s.mu is held.
 func (s *Session) hasUnsent(g *shareGroup) bool {
-	return int64(s.shared.Load())*int64(s.queue.n) <= maxBacklogSearch && s.queue.firstOf(g) != nil
+	return s.queue.paged.shared > 0 || s.hasUnsentInMemory(g)
+}
+
+func (s *Session) hasUnsentInMemory(g *shareGroup) bool {
+	return int64(s.shared.Load())*int64(s.queue.inMemory()) <= maxBacklogSearch && s.queue.firstOf(g) != nil
+}
+
+// continuesOnDisk reports whether the backlog of the holder h continues in pages that will be loaded as members take
+// it. That is not so while too many other messages precede them, or while they cannot be read.
+func (h *sub) continuesOnDisk() bool {
+	s := h.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.queue.paged.shared == 0 {
+		return false
+	}
+	s.readAhead()
+	return s.pages.loading && s.pages.failingAt == 0 || s.queue.firstOf(h.group) != nil
 }
 
 // isStale reports whether g needs a balance before its next delivery. The newest holder's disconnect counts at once,
@@ -82,6 +100,9 @@ func (s *Session) hasRoom(z *Zone) bool {
 		return false
 	}
 	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.holdsBack() {
+		return false
+	}
+	if s.queue.paged.pages > 0 {
 		return false
 	}
 	return s.queue.n == 0 || s.queue.front().seq != 0 && s.queue.front().qos == 2
@@ -166,6 +187,15 @@ func (b *Batch) addToBacklog(k *fanout, g *shareGroup, f memberFilter) bool {
 		f.not = append(f.not, u.s)
 	}
 	return false
+}
+
+// joinPagedBacklog queues the message of k behind a backlog that continues in pages. g.mu is held.
+func (b *Batch) joinPagedBacklog(k *fanout, g *shareGroup, f memberFilter) bool {
+	if !g.onDisk {
+		return false
+	}
+	h := g.newestHolder(k, &f, rankOffline)
+	return h != nil && b.offer(k, offer{to: h, need: needSpace})
 }
 
 // offlineNode returns a node whose members are all offline and that f admits regardless of readiness, or nil. g.mu is
@@ -355,7 +385,7 @@ func (s *Session) hasSpace() bool {
 // balance restores the invariant of g. toNodes allows it to pass a backlog to other nodes. g.mu is held.
 func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	e := b.e
-	g.generation = e.router.generation.Load()
+	g.generation, g.onDisk = e.router.generation.Load(), false
 	if now := g.changes.Load(); now != g.seen || g.applied == "" {
 		g.seen, g.applied, g.allBusy = now, *g.strategy.Load(), false
 		g.dropHolders(func(h *sub) bool { return h.isDrained(g) })
@@ -390,7 +420,7 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 		return
 	}
 	var served []*Session
-	g.dropHolders(func(h *sub) bool { return b.relieve(g, h) || toNodes && b.passToNode(g, h, &served) })
+	g.dropHolders(func(h *sub) bool { return !g.onDisk && (b.relieve(g, h) || toNodes && b.passToNode(g, h, &served)) })
 	if len(g.holders) > 0 && (e.links.on.Load() && g.hasNodes() || e.hold.Load() != nil) {
 		e.watch(g)
 	}
@@ -449,6 +479,9 @@ func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
 			f.not = append(f.not, u.s)
 		}
 	}
+	if g.onDisk = h.continuesOnDisk(); g.onDisk { // members take it from there, which saves writing it again
+		return false
+	}
 	f.ready = false
 	for h.s.conn.Load() == nil && len(f.not) <= maxSpaceSearch {
 		u, rank := g.pick(b, nil, &f)
@@ -505,7 +538,7 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 		p = from.queue.firstOf(g)
 	}
 	from.afterPass(b)
-	return p == nil
+	return p == nil && from.queue.paged.shared == 0
 }
 
 // redistribute passes the unsent messages of h to the available members that they now belong to. g.mu is held.
@@ -525,6 +558,7 @@ func (b *Batch) redistribute(g *shareGroup, h *sub) {
 	for {
 		var locked *Session // a session that could not be locked; the messages after that stay, to keep their order
 		from.mu.Lock()
+		from.readAhead() // it has such pages only if the group's strategy has changed
 		passed := from.queue.remove(func(p *slot) bool {
 			if locked != nil || !p.matches(g) {
 				return false

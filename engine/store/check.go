@@ -29,6 +29,9 @@ type Report struct {
 	// Totals over the whole store.
 	Subscriptions, Deliveries, Releases, Messages, Retained, Delayed int
 
+	Paged, PageFiles int   // queued messages in page files, which are not among Deliveries, and those files
+	PageBytes        int64 // the part of Bytes that is in them
+
 	// Saved is the directory to which Repair has moved the damaged files, or "" if there was no damage.
 	Saved string
 }
@@ -86,6 +89,9 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 		report.Files = append(report.Files, FileReport{
 			Name: f.name, Base: f.base, End: f.end, Bytes: int64(f.size), Used: int64(f.used), Groups: f.groups, Records: f.records,
 		})
+	}
+	if s.Pages, err = report.checkPages(r.pages, s.Pages); err != nil {
+		return nil, nil, fmt.Errorf("check the store: %w", err)
 	}
 	return report, s, nil
 }
@@ -148,6 +154,13 @@ func write(dir string, report *Report, parts *engine.StoredParts) error {
 	if _, err := d.Load(); err != nil {
 		return err
 	}
+	for _, p := range parts.Pages {
+		if name := pageFileName(p.File); p.File != 0 {
+			if err := os.Link(filepath.Join(report.Dir, name), filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrExist) {
+				return err
+			}
+		}
+	}
 	d.unclean = true
 	d.Start(noop{})
 	report.consume(parts, d)
@@ -198,6 +211,9 @@ func (r *Report) consume(parts *engine.StoredParts, d *Disk) {
 		}
 		r.Subscriptions += len(s.Subscriptions)
 		r.Releases += len(s.Releases)
+	}
+	for i, p := range parts.Pages {
+		j.ChangePages(&engine.PageChange{Session: p.Session, Put: parts.Pages[i : i+1]})
 	}
 	for m := range parts.EachRetained {
 		message(m)

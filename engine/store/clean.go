@@ -71,17 +71,17 @@ func (d *Disk) pause(t time.Duration) bool {
 // choose decides whether a cleaning step is worthwhile and fits on the disk. If so, it returns the position at which
 // the oldest segments end, about one full segment in total.
 func (d *Disk) choose() (before engine.Position, ok bool) {
-	size, live := d.o.SegmentSize, d.client.Live()
+	size, live := d.segmentSize(), d.client.Live()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := len(d.segments)
 	switch {
 	case n < 2 || d.failing:
 		return 0, false
-	case d.converting():
+	case d.converting(), d.isSettling():
 	case d.used > max(minSegments*size, 2*live+2*size):
 	case n > maxSegments+2*int(d.used/size):
-	case (d.slack < size || d.pressed) && d.used-live > size:
+	case (d.slack < d.o.SegmentSize || d.pressed) && d.used-live > size:
 	default:
 		return 0, false
 	}

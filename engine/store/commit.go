@@ -44,12 +44,14 @@ type writer struct {
 	watchedFile *watched // the newest segment
 	watchAt     time.Time
 
-	faulty  bool
-	faultAt time.Time
-	retryAt time.Time
-	syncAt  time.Time // when the next sync of Interval is due
-	markAt  time.Time // when a marker is due, unless another write comes first
-	kickAt  time.Time // earliest time to wake the cleaner again
+	faulty    bool
+	faultAt   time.Time
+	retryAt   time.Time
+	syncAt    time.Time // when the next sync of Interval is due
+	markAt    time.Time // when a marker is due, unless another write comes first
+	createdAt time.Time // of the current segment
+	settleAt  time.Time // when settle is due, or zero
+	kickAt    time.Time // earliest time to wake the cleaner again
 	// kickPending means that a wake-up was held back until kickAt. No further write may come to repeat it.
 	kickPending bool
 }
@@ -97,6 +99,9 @@ func (d *Disk) round(final bool) time.Duration {
 	if err == nil {
 		err = d.writeMarkers(now, final)
 	}
+	if err == nil && !final {
+		err = d.settle(now)
+	}
 	if err == nil && final {
 		err = d.finish()
 	}
@@ -133,6 +138,9 @@ func (d *Disk) untilNextRound(now time.Time) time.Duration {
 	if !d.faulty && d.file != nil && d.marked < d.durable {
 		sooner(d.markAt)
 	}
+	if !d.settleAt.IsZero() && !d.faulty && d.file != nil {
+		sooner(d.settleAt)
+	}
 	if d.kickPending {
 		sooner(d.kickAt)
 	}
@@ -153,6 +161,7 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	d.unsynced = d.take(d.unsynced)
 	if d.written < len(d.unsynced) {
 		d.o.FailPoint("append")
+		d.noteWrite(now)
 	}
 	for d.written < len(d.unsynced) {
 		groups := d.unsynced[d.written:]
@@ -164,6 +173,7 @@ func (d *Disk) flush(now time.Time, final bool) error {
 		}
 		n := fit(groups, d.off, d.capacity())
 		if n == 0 {
+			d.growSegments(now)
 			if err := d.seal(); err != nil {
 				return err
 			}
@@ -368,7 +378,7 @@ func (d *Disk) create() error {
 	if err != nil {
 		return err
 	}
-	groups := d.unsynced[:max(least, fit(d.unsynced, segmentHeaderSize, min(length, d.o.SegmentSize)))]
+	groups := d.unsynced[:max(least, fit(d.unsynced, segmentHeaderSize, min(length, d.segmentSize())))]
 	if segmentHeaderSize+groupBytes(groups) > length {
 		groups = groups[:least]
 	}
@@ -389,6 +399,7 @@ func (d *Disk) create() error {
 		return err
 	}
 	d.sealed.trim()
+	d.createdAt = time.Now()
 	d.file, d.path, d.head, d.off, d.end, d.written, d.zeroed = f, path, head, off, base, len(groups), 0
 	if len(groups) > 0 {
 		d.end = groups[len(groups)-1].end()

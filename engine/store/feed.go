@@ -49,6 +49,7 @@ type takenGroup struct {
 // NewFeed returns a feed whose Disk is not loaded yet. The log's previous feed must be closed.
 func (l *Log) NewFeed(r Replicator) *Feed {
 	f := &Feed{d: open(l.d.o, noop{}), log: l, r: r}
+	f.d.pages = l.d.pages
 	f.d.feed.Store(f)
 	l.feed.Store(f)
 	return f
@@ -81,6 +82,8 @@ func (d *Disk) Convert(s LogState, r Replicator) (*Log, *Feed, error) {
 	o.Durability = Fsync
 	w := open(o, d.lock)
 	w.writer, w.space, w.watchedDir = d.writer, d.space, d.watchedDir
+	w.pages = d.pages
+	w.size.Store(d.segmentSize())
 	w.version, w.syncAt = logVersion, time.Time{}
 	w.staged.Store(uint64(w.end))
 	w.committed.Store(uint64(w.end))
@@ -163,6 +166,7 @@ func (f *Feed) load() (*engine.StoredParts, error) {
 		}
 		parts := state.parts()
 		parts.Bytes = l.Bytes()
+		f.d.pages.sizePages(parts.Pages) // other copies may have the files that are missing
 		return parts, nil
 	}
 }
@@ -290,7 +294,13 @@ func (f *Feed) clean() {
 func (f *Feed) cleanStep(before engine.Position) (fruitful, ok bool) {
 	d, w := f.d, f.log.d
 	base, ok := f.log.pointAt(before)
-	if !ok {
+	if !ok { // the newest segment of an idle log has no batch, so give it one
+		w.mu.Lock()
+		settling := w.isSettling() && w.segments[len(w.segments)-1].size < minSegmentSize
+		w.mu.Unlock()
+		if settling && d.Staged() == d.Committed() {
+			d.Want(d.ChangePages(&engine.PageChange{}))
+		}
 		return false, false
 	}
 	w.mu.Lock()

@@ -40,6 +40,8 @@ func everyRecord() [][]byte {
 		appendText([]byte{byte(kindRetainedEnd)}, "t"),
 		appendDelayed(nil, 300, 9, true),
 		appendUint([]byte{byte(kindDelayedEnd)}, 300),
+		appendPage(nil, 300, &engine.StoredPage{ID: 1 << 60, File: 2, Offset: 3, Length: 4, Messages: 5, Data: []byte("d")}),
+		appendPair(nil, kindPageEnd, 300, 1<<60),
 		{byte(kindBoot)}, {byte(kindOrderly)},
 	}
 }
@@ -64,7 +66,10 @@ func (r *record) encode() []byte {
 			return appendGiven(nil, r.session, &x, r.open, string(r.owed), r.last)
 		}
 		return appendDelivery(nil, r.session, &x, r.open)
-	case kindDeliveryEnd, kindRecorded, kindBegun:
+	case kindPage:
+		r.page.ID = r.seq
+		return appendPage(nil, r.session, r.page)
+	case kindDeliveryEnd, kindRecorded, kindBegun, kindPageEnd:
 		return appendPair(nil, r.kind, r.session, r.seq)
 	case kindSessionEnd:
 		return appendUint([]byte{byte(r.kind)}, r.session)

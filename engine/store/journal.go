@@ -36,6 +36,8 @@ func (g *group) end() engine.Position { return g.start + engine.Position(len(g.b
 type journal struct {
 	now   func() int64 // monotonic time in nanoseconds
 	awake func()       // called with mu held when the first record of a group is staged
+	// joined, if set, is called with mu held for records that a crash must not separate.
+	joined func(from, to engine.Position)
 
 	staged atomic.Uint64 // changed with mu held
 

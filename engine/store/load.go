@@ -94,6 +94,12 @@ func (d *Disk) loadFiles() (*engine.StoredParts, error) {
 	state := r.state.parts()
 	state.Bytes = r.bytes
 	state.Orderly = state.Orderly && r.torn == 0
+	if err := d.pages.adopt(r.pages); err != nil {
+		return nil, fmt.Errorf("load the store: %w", err)
+	}
+	if err := d.resumePages(state.Pages); err != nil {
+		return nil, err
+	}
 	if err := d.resume(r); err != nil {
 		return nil, fmt.Errorf("load the store: %w", err)
 	}
@@ -108,6 +114,11 @@ func (d *Disk) resume(r *scan) error {
 			return fmt.Errorf("delete %s: %w", d.join(name), err)
 		}
 	}
+	used := 0
+	for _, f := range r.files {
+		used += f.used
+	}
+	d.size.Store(d.sizeFor(int64(used) / 4))
 	d.adoptSpares(r.spares)
 	d.id, d.seed, d.discard, d.dropped, d.discarding = r.id, r.seed, r.discard, r.discard, r.discard
 	if len(r.files) == 0 {
@@ -132,7 +143,7 @@ func (d *Disk) resume(r *scan) error {
 			d.o.Logger.Warn("discarding an incomplete, unacknowledged write at the end of the store", "file", d.join(last.name),
 				"offset", last.used, "bytes", r.torn)
 		}
-		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.o.SegmentSize && last.head.version == d.version {
+		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.segmentSize() && last.head.version == d.version {
 			return d.reopen(last)
 		}
 		if err := d.rewriteTail(r, last); err != nil {
@@ -149,7 +160,7 @@ func (d *Disk) resume(r *scan) error {
 // is small, the next one takes all of its content and its name, so that crashes do not accumulate files.
 func (d *Disk) rewriteTail(r *scan, last *scannedFile) error {
 	from, base := last.sure, r.durable
-	if int64(last.used) <= min(smallFile, d.o.SegmentSize/2) {
+	if int64(last.used) <= min(smallFile, d.segmentSize()/2) {
 		from, base = segmentHeaderSize, last.base
 	}
 	d.end, d.durable, d.together = base, r.durable, r.end
@@ -160,7 +171,7 @@ func (d *Disk) rewriteTail(r *scan, last *scannedFile) error {
 	}
 	target := groupTarget
 	// The segment size has been reduced. A single group always goes into one file, whatever its size.
-	if int64(last.used-from) > d.o.SegmentSize {
+	if int64(last.used-from) > d.segmentSize() {
 		target = last.used
 	}
 	var g *group
@@ -209,7 +220,7 @@ func (d *Disk) reopen(last *scannedFile) error {
 		return err
 	}
 	d.file, d.path, d.head, d.off = f, path, last.head, int64(last.used)
-	length := max(d.o.SegmentSize, int64(last.size))
+	length := max(d.segmentSize(), int64(last.size))
 	if d.spaceFS != nil {
 		d.readFree()
 		length = min(length, int64(last.size)+d.available())
@@ -240,6 +251,7 @@ func (d *Disk) reopen(last *scannedFile) error {
 type scan struct {
 	files   []*scannedFile // ordered by base
 	void    []string       // obsolete files: discarded segments and unfinished new ones
+	pages   []uint64       // numbers of page files
 	spares  []string       // names of spare files
 	damage  []Damage
 	bytes   int64
@@ -320,7 +332,10 @@ func (r *scan) listFiles() error {
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		if strings.HasSuffix(name, segmentSuffix+tempSuffix) {
+		if id, ok := pageFileID(name); ok {
+			r.pages = append(r.pages, id)
+		}
+		if strings.HasSuffix(name, segmentSuffix+tempSuffix) || strings.HasSuffix(name, pageSuffix+tempSuffix) {
 			r.void = append(r.void, name)
 		}
 		if _, ok := spareNumber(name); ok {

@@ -83,7 +83,7 @@ func (l *Log) load() error {
 		return fmt.Errorf("load the log: %s holds a journal that is not replicated", d.o.Dir)
 	}
 	d.version, d.client = logVersion, noop{}
-	if err := d.resume(r); err != nil {
+	if err := errors.Join(d.pages.adopt(r.pages), d.resume(r)); err != nil {
 		return fmt.Errorf("load the log: %w", err)
 	}
 	// The end may move to another file, so it is written before the index is built.
@@ -134,6 +134,24 @@ func (c logClient) Live() int64 {
 		return f.engine().Live()
 	}
 	return maxLength
+}
+
+func (c logClient) LivePages() int64 {
+	if f := c.l.feed.Load(); f != nil {
+		return livePages(f.engine())
+	}
+	return c.l.d.pages.Bytes()
+}
+
+// PageFiles returns the page files of this copy. The caller keeps them in step with those of the other copies.
+func (l *Log) PageFiles() *PageFiles { return l.d.pages }
+
+// DiskBytes returns the disk space of this copy, including its page files and its reserve.
+func (l *Log) DiskBytes() int64 {
+	d := l.d
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.used + d.spareBytes() + d.unwritten + d.pages.Bytes()
 }
 
 // Notify has the committer call f whenever Written, Err or Warning has changed. f may use the log, but not close it.
@@ -194,7 +212,7 @@ func (l *Log) deleteSegments() {
 // Append stages an entry, which replaces all entries from its index on. commit is the current commit index.
 func (l *Log) Append(e Entry, commit uint64) (mark engine.Position) {
 	g := l.d.beginRecord()
-	if g.records > 0 && int64(len(g.buf)+len(e.Data)) > min(groupTarget, l.d.o.SegmentSize/4) { // a group has to fit into a spare
+	if g.records > 0 && int64(len(g.buf)+len(e.Data)) > min(groupTarget, l.d.segmentSize()/4) { // a group has to fit into a spare
 		l.d.journal.mu.Unlock()
 		l.d.cut()
 		g = l.d.beginRecord()

@@ -1,7 +1,10 @@
 package store
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 
@@ -29,15 +32,20 @@ type Memory struct {
 	base  engine.Position // position of data[0]
 	data  []byte          // the records taken from the journal
 	stats engine.StoreStats
+
+	files    map[uint64][]byte // page files
+	lastFile uint64
+	steps    map[engine.Position]engine.Position // where each ChangePages ends, by its start; guarded by journal.mu
 }
 
-var _ engine.Store = (*Memory)(nil)
+var _ engine.PageStore = (*Memory)(nil)
 
 // NewMemory returns an empty store. If auto is set, a goroutine commits whatever Want requests. Otherwise only Commit
 // and CommitAll commit.
 func NewMemory(auto bool) *Memory {
-	m := &Memory{auto: auto, wake: make(chan struct{}, 1)}
+	m := &Memory{auto: auto, wake: make(chan struct{}, 1), files: map[uint64][]byte{}, steps: map[engine.Position]engine.Position{}}
 	m.journal = &journal{now: func() int64 { return 0 }} // commit times are not measured
+	m.joined = func(from, to engine.Position) { m.steps[from] = to }
 	m.stats.Durability = "memory"
 	return m
 }
@@ -67,6 +75,16 @@ func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	}
 	s := r.parts()
 	s.Bytes = int64(len(m.data))
+	used := map[uint64][]byte{}
+	for i := range s.Pages {
+		if p := &s.Pages[i]; p.File != 0 {
+			if used[p.File] = m.files[p.File]; used[p.File] == nil {
+				return nil, fmt.Errorf("load the store: lost: page file %d", p.File)
+			}
+			p.FileSize = int64(len(used[p.File]))
+		}
+	}
+	m.files = used
 	return s, nil
 }
 
@@ -158,18 +176,23 @@ func (m *Memory) Fail(err error) {
 }
 
 // Crash returns the store that a restart would find if m crashed now: the committed changes, and up to more uncommitted
-// ones. Closing m afterwards does not affect the result.
+// ones. ChangePages counts as one. Closing m afterwards does not affect the result.
 func (m *Memory) Crash(more int) *Memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.drain()
 	c := NewMemory(m.auto)
-	c.base = m.base
+	c.base, c.files, c.lastFile = m.base, maps.Clone(m.files), m.lastFile
+	m.journal.mu.Lock()
+	defer m.journal.mu.Unlock()
 	n := int(engine.Position(m.committed.Load()) - m.base)
 	for r := (record{}); more > 0 && n < len(m.data); more-- {
 		size, err := r.decode(m.data[n:])
 		if err != nil {
 			panic(fmt.Sprintf("store: cannot decode a staged record: %v", err))
+		}
+		if end, joined := m.steps[m.base+engine.Position(n)]; joined {
+			size = int(end-m.base) - n
 		}
 		n += size
 	}
@@ -195,6 +218,44 @@ func (m *Memory) Clean() bool {
 	m.stats.Rewrites += int64(m.Staged() - before)
 	return true
 }
+
+// WritePageFile implements [engine.PageStore]. It returns the error set by Fail, if any.
+func (m *Memory) WritePageFile(_ context.Context, data []byte) (uint64, error) {
+	if err := m.Err(); err != nil {
+		return 0, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lastFile++
+	m.files[m.lastFile] = bytes.Clone(data)
+	return m.lastFile, nil
+}
+
+// ReadPageFile implements [engine.PageStore].
+func (m *Memory) ReadPageFile(_ context.Context, file uint64, parts []engine.FilePart) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, part := range parts {
+		data := m.files[file]
+		if part.Offset > int64(len(data)) || copy(part.Data, data[part.Offset:]) < len(part.Data) {
+			return fmt.Errorf("page file %d: %w", file, engine.ErrPageLost)
+		}
+	}
+	return nil
+}
+
+// RemovePageFiles implements [engine.PageStore].
+func (m *Memory) RemovePageFiles(_ context.Context, files []uint64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, file := range files {
+		delete(m.files, file)
+	}
+	return nil
+}
+
+// PageSpace implements [engine.PageStore]. A Memory has no limits.
+func (m *Memory) PageSpace() (capacity, fileSize int64) { return 0, 0 }
 
 // Committed returns the position up to which all changes are committed.
 func (m *Memory) Committed() engine.Position { return engine.Position(m.committed.Load()) }

@@ -37,6 +37,8 @@ const (
 	kindRetainedClear   kind = 19
 	kindOwed            kind = 20 // a subscription that has not yet received all its retained messages
 	kindGiven           kind = 21 // the delivery of one of those retained messages
+	kindPage            kind = 22
+	kindPageEnd         kind = 23
 )
 
 // Flags of records.
@@ -291,6 +293,7 @@ type record struct {
 	owed    []byte // name of the subscription that receives a retained message
 	last    bool   // this is the last such message
 
+	page         *engine.StoredPage // its ID is in seq
 	stored       *engine.StoredSession
 	subscription engine.StoredSubscription
 }
@@ -334,7 +337,9 @@ func (r *record) decode(b []byte) (int, error) {
 			r.name = c.text()
 			c.must(len(r.name) > 0)
 		}
-	case kindDeliveryEnd, kindRecorded, kindBegun:
+	case kindPage:
+		r.session, r.seq, r.page = c.uint(), c.uint(), c.page()
+	case kindDeliveryEnd, kindRecorded, kindBegun, kindPageEnd:
 		r.session, r.seq = c.uint(), c.uint()
 	case kindSessionEnd:
 		r.session = c.uint()

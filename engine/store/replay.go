@@ -22,6 +22,9 @@ type replay struct {
 	delayed  map[uint64]*delayed
 	open     []*message // messages whose publication is open
 
+	pages     []engine.StoredPage // in no order
+	pageIndex map[pageKey]int
+
 	lastSession, lastMessage uint64
 	orderly                  bool
 	records                  int64
@@ -127,6 +130,7 @@ type delayed struct {
 func newReplay() *replay {
 	return &replay{
 		sessions: map[uint64]*session{}, messages: map[uint64]*message{}, retained: map[string]*topicStack{}, cleared: map[string]cleared{}, delayed: map[uint64]*delayed{},
+		pageIndex: map[pageKey]int{},
 	}
 }
 
@@ -257,6 +261,10 @@ func (l *replay) apply(r *record, at engine.Position) {
 		l.delayed[r.message] = &delayed{m, r.at}
 	case kindDelayedEnd:
 		l.undelay(r.message)
+	case kindPage:
+		l.putPage(r, at)
+	case kindPageEnd:
+		l.endPage(r)
 	case kindBoot:
 		l.rollBackOpen()
 	}

@@ -89,7 +89,7 @@ func (d *Disk) remainder() int64 {
 }
 
 // capacity returns the offset up to which the current segment file takes groups.
-func (d *Disk) capacity() int64 { return min(d.head.length, d.o.SegmentSize) }
+func (d *Disk) capacity() int64 { return min(d.head.length, d.segmentSize()) }
 
 // isNoSpace reports whether err means that the disk is full or a quota is used up.
 func isNoSpace(err error) bool {
@@ -109,17 +109,21 @@ func (d *Disk) measure(now time.Time) {
 		d.segments[n-1].size = d.off
 	}
 	stale := d.freed
+	if d.unwritten = 0; d.file != nil {
+		d.unwritten = max(d.head.length-d.off, 0)
+	}
 	d.mu.Unlock()
-	if d.spaceFS != nil && (stale || d.freeAt.IsZero() || now.Sub(d.freeAt) >= pollInterval) {
+	if d.spaceFS != nil && (d.stale.Swap(false) || stale || d.freeAt.IsZero() || now.Sub(d.freeAt) >= pollInterval) {
 		d.readFree()
+		d.size.Store(d.sizeFor(d.segmentSize()))
 		d.refillSpares(now)
 	}
 
 	d.mu.Lock()
-	used, files := d.used, len(d.segments)
+	used, paged, files := d.used, d.pages.Bytes(), len(d.segments)
 	limitSlack, diskSlack := int64(maxLength), int64(maxLength) // bytes until the store is full
 	if d.o.MaxBytes > 0 {
-		limitSlack = d.o.MaxBytes - used - reserveSegments*size
+		limitSlack = d.o.MaxBytes - used - paged - reserveSegments*size
 	}
 	if d.spaceFS != nil {
 		room := d.remainder() + d.spareBytes() + d.available()
@@ -138,16 +142,33 @@ func (d *Disk) measure(now time.Time) {
 		d.freed = false
 		d.notify()
 	}
-	urgent := d.slack < size || d.stuck || d.pressed || d.converting()
+	urgent := d.slack < size || d.stuck || d.pressed || d.converting() || d.isSettling()
 	d.mu.Unlock()
 
 	d.updateFull(limitSlack, diskSlack)
-	d.updateWarning(min(live, used), used, limitSlack, diskSlack)
-	d.kickPending = urgent || files >= 2 && (used > minSegments*size || files > maxSegments)
+	d.updateWarning(min(live, used)+min(livePages(d.client), paged), used+paged, limitSlack, diskSlack)
+	if slack := min(limitSlack, diskSlack); slack < maxLength {
+		d.pages.capacity.Store(max(used+paged+slack, 1))
+	}
+	d.kickPending = urgent || files >= 2 && (used > minSegments*d.segmentSize() || files > maxSegments)
 	if d.kickPending && !now.Before(d.kickAt) {
 		d.kickAt, d.kickPending = now.Add(kickAfter), false
 		d.wakeCleaner()
 	}
+}
+
+// remeasure has the committer measure again, because page files have changed.
+func (d *Disk) remeasure() {
+	d.stale.Store(true)
+	d.wakeCommitter()
+}
+
+// livePages returns the bytes of page files that c uses.
+func livePages(c engine.StoreClient) int64 {
+	if p, ok := c.(engine.PageClient); ok {
+		return p.LivePages()
+	}
+	return 0
 }
 
 // updateFull enters the full state when either slack is used up, and leaves it half a segment later.

@@ -74,7 +74,7 @@ func (d *Disk) prepareSpare(path string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	size := min(int64(w.size), d.o.SegmentSize)
+	size := min(int64(w.size), d.segmentSize())
 	if err := done(); err != nil {
 		return 0, err
 	}
@@ -92,7 +92,7 @@ func (d *Disk) prepareSpare(path string) (int64, error) {
 
 // withinLimit reports whether the files still fit into MaxBytes with one more segment. The caller holds d.mu.
 func (d *Disk) withinLimit() bool {
-	return d.o.MaxBytes == 0 || d.used+d.remainder()+d.spareBytes()+d.o.SegmentSize <= d.o.MaxBytes
+	return d.o.MaxBytes == 0 || d.used+d.pages.Bytes()+d.remainder()+d.spareBytes()+d.segmentSize() <= d.o.MaxBytes
 }
 
 // refillSpares creates missing spares from the free space.
@@ -102,11 +102,11 @@ func (d *Disk) refillSpares(now time.Time) {
 	}
 	d.denied = false
 	for !d.faulty {
-		size := min(d.o.SegmentSize, d.available())
+		size := min(d.segmentSize(), d.available())
 		d.mu.Lock()
-		wanted := d.spareBytes() < reserveSegments*d.o.SegmentSize && d.withinLimit()
+		wanted := d.spareBytes() < reserveSegments*d.segmentSize() && d.withinLimit()
 		d.mu.Unlock()
-		if !wanted || size < max(d.o.SegmentSize/4, minSegmentSize) || d.checkDirectory() != nil {
+		if !wanted || size < max(d.segmentSize()/4, minSegmentSize) || d.checkDirectory() != nil {
 			return
 		}
 		name := d.newSpareName()
@@ -135,7 +135,7 @@ func (d *Disk) preallocate(path string, size int64) error {
 // allocate creates path as a file of zeros for the next segment, and returns its length: a whole segment if there is
 // room, and need bytes at least. It prefers free space to a spare, unless there are more spares than needed.
 func (d *Disk) allocate(path string, need int64) (int64, error) {
-	length := max(d.o.SegmentSize, need)
+	length := max(d.segmentSize(), need)
 	if d.spaceFS == nil {
 		return length, d.preallocate(path, length)
 	}
@@ -199,7 +199,7 @@ func (d *Disk) recycleSegment(s segment) error {
 	if err := d.o.FS.Rename(d.join(s.name), path); err != nil {
 		return err
 	}
-	name, size := d.newSpareName(), min(s.size, d.o.SegmentSize)
+	name, size := d.newSpareName(), min(s.size, d.segmentSize())
 	err := d.zeroFile(path, size)
 	if err == nil {
 		err = d.o.FS.Rename(path, d.join(name))

@@ -2,8 +2,8 @@
 // [engine.Store]: [Disk], a journal on disk, and [Memory], for tests.
 //
 // The engine stages changes in memory. A Disk appends them to segment files, many changes with one write and one sync,
-// and reads the files only at startup. To reclaim space, it has the engine stage its live data again and then deletes
-// the oldest segments. In a cluster, a Disk can instead pass its changes to a consensus library through a [Feed], and
+// and reads these files only at startup. To reclaim space, it has the engine stage its live data again and then deletes
+// the oldest segments. Long queues are in [PageFiles] instead. In a cluster, a Disk can instead pass its changes to a consensus library through a [Feed], and
 // each copy stores them in a [Log]. DESIGN.md describes the file format and the guarantees.
 package store
 
@@ -61,7 +61,7 @@ type Options struct {
 	Dir          string        // used by the store alone; the lock file is Dir + ".lock"
 	Durability   Durability    // default Fsync
 	SyncInterval time.Duration // for Interval; default DefaultSyncInterval
-	SegmentSize  int64         // bytes; default DefaultSegmentSize; reduced to fit MaxBytes and a small disk
+	SegmentSize  int64         // the largest, in bytes; default DefaultSegmentSize; reduced to fit MaxBytes and a small disk
 	MaxBytes     int64         // limit on disk usage, at least MinMaxBytes; 0 means no limit
 	Logger       *slog.Logger  // default: nothing is logged
 
@@ -131,6 +131,11 @@ type Disk struct {
 
 	watchedDir *watched
 
+	pages       *PageFiles   // shared with the Disk of a Log
+	unusedPages []uint64     // see resumePages
+	size        atomic.Int64 // see segmentSize
+	stale       atomic.Bool  // see remeasure
+
 	wake          chan struct{} // wakes the committer
 	kick          chan struct{} // wakes the cleaner
 	stopCommitter chan struct{} // closed to stop the committer
@@ -165,10 +170,12 @@ type Disk struct {
 	overhead   int64           // sum of segment.overhead
 	spares     []spare         // by size
 	lastSpare  uint64          // highest number in the name of a spare
+	unwritten  int64           // allocated bytes at the end of the current segment
 	slack      int64           // bytes until the store is full; negative if it is
 	diskSlack  int64           // the same for the disk alone
 	roomEnd    engine.Position // up to here, staged records fit on the disk, including the reserve
 	lastResort int64           // size of the largest file that an essential write can get
+	settleTo   engine.Position // see isSettling
 	freed      bool            // the cleaner has freed segments since the last measurement
 	cleaning   bool            // a cleaning step is in progress
 	failing    bool            // the last write failed
@@ -222,6 +229,7 @@ func Open(o Options) (*Disk, error) {
 		return nil, errors.Join(fmt.Errorf("open the store: %w", err), lock.Close())
 	}
 	d.fitDisk()
+	d.size.Store(d.sizeFor(0))
 	return d, nil
 }
 
@@ -236,7 +244,9 @@ func open(o Options, lock io.Closer) *Disk {
 		wake: make(chan struct{}, 1), kick: make(chan struct{}, 1), stopCommitter: make(chan struct{}), stopCleaner: make(chan struct{}),
 		changed: make(chan struct{}), triedLive: -1, handOver: make(chan chan error),
 	}
-	d.version = formatVersion
+	d.version, d.pages = formatVersion, newPageFiles(o.FS, o.Dir)
+	d.pages.admit = d.admitPageFile
+	d.size.Store(o.SegmentSize)
 	opened := time.Now()
 	d.journal = &journal{now: func() int64 { return int64(time.Since(opened)) }, awake: d.arm}
 	d.stats.Durability, d.stats.MaxBytes = string(o.Durability), o.MaxBytes
@@ -273,6 +283,11 @@ func (d *Disk) Start(c engine.StoreClient) {
 	d.booting = true
 	d.round(false)
 	d.booting = false
+	for _, id := range d.unusedPages {
+		if d.durable == d.end && !d.faulty { // otherwise the next start deletes it
+			_ = d.pages.Remove(id) // likewise
+		}
+	}
 	d.client = c
 	if d.Err() != nil || d.Warning() != nil {
 		c.Progress()
@@ -320,9 +335,15 @@ func (d *Disk) Stats() engine.StoreStats {
 	if f := d.feed.Load(); f != nil {
 		f.log.addStats(&s)
 	}
+	w := d.writing()
+	w.mu.Lock()
+	s.Reserved = w.spareBytes() + w.unwritten
+	w.mu.Unlock()
+	s.PageBytes = d.pages.Bytes()
+	s.Bytes += s.PageBytes
 	s.Staged, s.Committed = d.Staged(), d.Committed()
 	if d.started {
-		s.Live = d.client.Live()
+		s.Live = d.client.Live() + livePages(d.client)
 	}
 	return s
 }

@@ -76,6 +76,7 @@ const (
 	Queued    TransferKind = 'q' // a queued delivery
 	Sent      TransferKind = 's' // an inflight delivery, which the client may have received
 	Recorded  TransferKind = 'c' // a delivery whose PUBREC has arrived, so PUBREL is next
+	Pages     TransferKind = 'p' // the payload has the records of queued pages
 	NodeDone  TransferKind = 'd' // the named node has no more messages for this move
 	NodeReady TransferKind = 'r' // the named node has completed the cut of the previous move
 )
@@ -137,7 +138,7 @@ func ParseTransfer(name string) (d Transfer, ok bool) {
 	switch d.Kind {
 	case Sent, Recorded:
 		ok = seq != 0
-	case Queued, NodeDone, NodeReady:
+	case Queued, Pages, NodeDone, NodeReady:
 	default:
 		ok = false
 	}

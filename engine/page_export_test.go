@@ -1,0 +1,60 @@
+package engine
+
+import (
+	"runtime"
+	"sync"
+)
+
+var pagerWork sync.Map // by engine: its work at the last call of AwaitPager
+
+// AwaitPager pages out whatever can be, and waits until the pager is idle or may be waiting for a commit. It reports whether
+// any messages have moved since the last call.
+func AwaitPager(e *Engine) bool {
+	p := &e.pager
+	pagerWork.LoadOrStore(e, int64(0))
+	p.grow(p.budget.Load())
+	for ; ; runtime.Gosched() {
+		p.mu.Lock()
+		writing, other := p.pagingOut.running, p.loaders > 0 || p.tidying.running || p.lending.running
+		work := p.stats.PagedIn + p.stats.PagedOut
+		p.mu.Unlock()
+		if !writing && (!other || isCommitAwaited()) {
+			before, _ := pagerWork.Swap(e, work)
+			return before != work
+		}
+	}
+}
+
+func isCommitAwaited() (awaited bool) {
+	for key := range pagerWork.Range {
+		du := &key.(*Engine).durable
+		du.mu.Lock()
+		awaited = awaited || len(du.callers) > 0
+		du.mu.Unlock()
+	}
+	return awaited
+}
+
+// StopPager ends the background work of an engine that a test has abandoned.
+func StopPager(e *Engine) {
+	e.cancel()
+	pagerWork.Delete(e)
+}
+
+// StopCopying keeps borrowed pages on their lender, as a nearly full store does.
+func StopCopying(e *Engine) { SetCrowded(e) }
+
+// SetCrowded has the engine act as if its store were nearly full.
+func SetCrowded(e *Engine) { e.pager.crowded.Store(true) }
+
+// PageOutAll pages out whatever can be, however little memory it takes.
+func PageOutAll(e *Engine) {
+	w := e.pager.newWriter()
+	w.room = maxPageFile
+	for _, s := range e.pager.tracked() {
+		w.selectRuns(s)
+	}
+	if err := w.write(e.ctx); err != nil {
+		panic(err)
+	}
+}

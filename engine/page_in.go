@@ -1,0 +1,580 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"time"
+	"weak"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// This file reads pages, and turns the first pages of a queue back into ordinary deliveries.
+
+const (
+	maxLoaders = 4
+	// maxLoad is the most memory that one step loads for a session, which bounds how long it holds the session's lock.
+	maxLoad = 2 << 20
+	// fullStoreLoad takes its place while the store is full, because the deliveries are then written into its reserve.
+	fullStoreLoad = 64 << 10
+)
+
+// pageContent is the result of reading a page.
+type pageContent struct {
+	entries []entry // without the skipped ones
+	err     error
+}
+
+// read reads pages from their files or their origins.
+func (p *pager) read(ctx context.Context, pages []*pageCopy) []pageContent {
+	out := make([]pageContent, len(pages))
+	files, origins := map[uint64][]int{}, map[string][]int{}
+	for i, x := range pages {
+		if x.src.file != 0 {
+			files[x.src.file] = append(files[x.src.file], i)
+		} else {
+			origins[x.src.origin] = append(origins[x.src.origin], i)
+		}
+	}
+	for file, indexes := range files {
+		// After damage, each page is read alone to find out which of them it affects.
+		if err := p.readFile(ctx, file, pages, indexes, out); errors.Is(err, ErrPageLost) && len(indexes) > 1 {
+			for i := range indexes {
+				_ = p.readFile(ctx, file, pages, indexes[i:i+1], out) // it is in out
+			}
+		}
+	}
+	for origin, indexes := range origins {
+		p.readBorrowed(ctx, origin, pages, indexes, out)
+	}
+	var m Message
+	for i := range out {
+		c, x := &out[i], pages[i]
+		if c.err == nil && len(c.entries) != int(x.skip+x.count) {
+			c.err = errPageFormat
+		}
+		for j := 0; c.err == nil && j < len(c.entries); j++ {
+			c.err = readBody(c.entries[j].body, &m)
+		}
+		if c.err == nil {
+			c.entries = c.entries[x.skip:]
+		}
+	}
+	return out
+}
+
+// readFile reads the pages with the given indexes, which are in one file, into out.
+func (p *pager) readFile(ctx context.Context, file uint64, pages []*pageCopy, indexes []int, out []pageContent) (err error) {
+	defer func() {
+		for _, i := range indexes {
+			out[i].err = err
+		}
+	}()
+	var parts []FilePart
+	for _, i := range indexes {
+		parts = append(parts, FilePart{int64(pages[i].offset), make([]byte, pages[i].length)})
+	}
+	if err := p.store.ReadPageFile(ctx, file, parts); err != nil {
+		return err
+	}
+	var more []FilePart
+	bodies, size := map[extent][]byte{}, pages[indexes[0]].src.size
+	for j, i := range indexes {
+		if out[i].entries, err = readEntries(parts[j].Data); err != nil {
+			return err
+		}
+		for k := range out[i].entries {
+			x := &out[i].entries[k]
+			if x.flags&entryRef == 0 {
+				continue
+			}
+			if size > 0 && int64(x.ref.offset)+int64(x.ref.length) > size {
+				return errPageFormat
+			}
+			if x.body = bodies[x.ref]; x.body == nil {
+				x.body = make([]byte, x.ref.length)
+				bodies[x.ref], more = x.body, append(more, FilePart{int64(x.ref.offset), x.body})
+			}
+		}
+	}
+	if len(more) == 0 {
+		return nil
+	}
+	return p.store.ReadPageFile(ctx, file, more)
+}
+
+// readAhead requests the next page of s if its consumer will need it soon. s.mu is held.
+func (s *Session) readAhead() {
+	if s.queue.paged.pages == 0 {
+		return
+	}
+	l := s.queue.head()
+	if l.paged == nil {
+		return
+	}
+	first, share := l.paged.list[0], s.e.pager.share.Load()
+	// Unacknowledged messages take memory too, and unlike others they are not shared with other sessions.
+	unacknowledged := int64(s.window.live) * (first.cost() - deliveryOverhead)
+	if int64(l.len())*first.cost() < share/2 && unacknowledged < max(share, backlogBytes) {
+		s.requestPage()
+	}
+}
+
+// requestPage has the first page of the queue loaded. s.mu is held.
+func (s *Session) requestPage() {
+	if s.queue.paged.pages == 0 || s.pages.loading {
+		return
+	}
+	s.pages.loading = true
+	p := &s.e.pager
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.want(s)
+}
+
+// want gives s to a loader. p.mu is held.
+func (p *pager) want(s *Session) {
+	if p.wanted = append(p.wanted, s); p.loaders < maxLoaders && p.e.workers.start(p.load) {
+		p.loaders++
+	}
+}
+
+// load is the goroutine of a loader.
+func (p *pager) load() {
+	for {
+		p.mu.Lock()
+		if len(p.wanted) == 0 || p.e.ctx.Err() != nil {
+			p.wanted = nil
+			p.loaders--
+			p.mu.Unlock()
+			return
+		}
+		s := p.wanted[0]
+		p.wanted[0], p.wanted = nil, p.wanted[1:]
+		p.mu.Unlock()
+		if err := s.loadPages(p.e.ctx); err != nil {
+			p.fail("cannot read queued messages from disk", fmt.Errorf("%s: %w", s.queueName(), err))
+			p.mu.Lock()
+			p.retries = append(p.retries, s)
+			p.retryLater()
+			p.mu.Unlock()
+		}
+	}
+}
+
+// loadPages turns the first pages of s back into deliveries. After an error the request stands, and has to be repeated.
+func (s *Session) loadPages(ctx context.Context) error {
+	e := s.e
+	limit := min(e.pager.share.Load(), maxLoad)
+	if e.durable.store.Err() != nil {
+		limit = min(limit, fullStoreLoad)
+	}
+	var pages []*pageCopy
+	s.mu.Lock()
+	if s.queue.n > 0 {
+		for size, list := int64(0), s.queue.head().pages(); len(pages) < len(list) && size < limit; {
+			p := list[len(pages)]
+			size += p.cost() * int64(p.count)
+			if len(pages) > 0 && size > limit {
+				break
+			}
+			pages = append(pages, new(copyPage(p)))
+		}
+	}
+	s.mu.Unlock()
+	contents := e.pager.read(ctx, pages)
+	var err error
+	if len(pages) > 0 {
+		err = contents[0].err
+	}
+	if errors.Is(err, ErrPageLost) || err != nil && s.hasGivenUp(pages[0].src) {
+		s.losePage(pages[0].of, err)
+		pages, err = nil, nil
+	}
+
+	b := e.borrowBatch()
+	defer b.release()
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pages.loading = err != nil; err == nil {
+		s.pages.failingAt = 0
+		s.restoreEntries(b, pages, contents, limit)
+	} else if s.pages.failingAt == 0 {
+		s.pages.failingAt = b.now
+	}
+	s.resumeConsumers(b)
+	return err
+}
+
+// hasGivenUp reports whether s has waited long enough for a node that is down and that no guest will replace.
+func (s *Session) hasGivenUp(src *pageSource) bool {
+	e := s.e
+	if src.file != 0 || e.replicated.Load() || e.isLinkUp(src.origin) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.pages.failingAt != 0 && e.time()-s.pages.failingAt >= max(minOldHomeWait, e.homes.wait.Load())
+}
+
+// resumeConsumers continues whatever waits for the front of the queue of s. s.subMu and s.mu are held.
+func (s *Session) resumeConsumers(b *Batch) {
+	if c := s.conn.Load(); c != nil {
+		s.pumpLocked(b, c)
+	}
+	if o := s.outbox; o != nil {
+		o.signal()
+		if o.via != nil && !s.pages.loading {
+			s.e.workers.start(func() { o.passOn() })
+		}
+	}
+	if s.shared.Load() > 0 {
+		for _, u := range s.subs.all() {
+			b.noteMember(u)
+		}
+	}
+}
+
+// restoreEntries moves entries that take up to limit bytes of memory from the given pages to the head of their lane, as
+// far as those pages are still its first ones. s.subMu and s.mu are held.
+func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageContent, limit int64) {
+	if len(pages) == 0 || pages[0].of.gone {
+		return
+	}
+	du, d := &b.e.durable, s.persisted.Load()
+	if s.pages.loadedAt <= du.store.Committed() {
+		s.queue.lane(int(pages[0].priority)).clearLoaded()
+	}
+	r := entryReader{b: b, group: func(name string) *shareGroup {
+		if u := s.subs.get(name); u != nil {
+			return u.group
+		}
+		return nil
+	}}
+	var c PageChange
+	var put, gone []*page
+	var loaded []*refMessage
+	taken, left := 0, limit
+	for i, old := range pages {
+		p := old.of
+		if contents[i].err != nil || p.gone || s.queue.lane(int(p.priority)).pages()[0] != p || left <= 0 {
+			break
+		}
+		var allowed *screen
+		if p.flags&pageScreened != 0 {
+			allowed = s.currentFilters()
+		}
+		entries, n, size := contents[i].entries[p.skip-old.skip:], 0, 0
+		for ; n < len(entries) && left > 0; n++ {
+			sl := r.slot(&entries[n])
+			size, left = size+sl.m.queued(), left-int64(sl.m.queued()+deliveryOverhead)
+			if allowed != nil && !allowed.covers(sl.m.Topic) {
+				b.dropped(s, sl.m, DropDenied)
+				sl.m.unref()
+				continue
+			}
+			if sl.flags |= slotLoaded; d == nil {
+				sl.seq = 0
+			}
+			if sl.seq != 0 {
+				du.assignNumber(sl.m)
+				c.Load, loaded = append(c.Load, LoadedDelivery{*sl.record(b), b.e.onCurrentClock(&sl.m.Message)}), append(loaded, sl.m)
+			}
+			s.queue.pushLoaded(p, &sl)
+			s.noteDeadline(sl.m.expiresAt())
+		}
+		taken += n
+		if s.queue.skipEntries(p, int32(n), int32(size)); p.gone {
+			gone = append(gone, p)
+		} else {
+			p.startAt(b, entries[n:])
+			put = append(put, p)
+		}
+	}
+	if taken == 0 {
+		return
+	}
+	at := b.stage(s.stagePages(&c, put, gone))
+	s.pages.loadedAt = at
+	for _, m := range loaded {
+		m.at.Store(uint64(at))
+		m.end.Store(uint64(at))
+		du.addUse(m)
+	}
+	du.live.Add(sizeDelivery * int64(len(loaded)))
+	p := &b.e.pager
+	p.grow(limit - left)
+	p.mu.Lock()
+	p.stats.PagedIn += int64(taken)
+	p.mu.Unlock()
+}
+
+// startAt updates the bounds of p after its first entries have been loaded, so that a restore sorts it after them.
+func (p *page) startAt(b *Batch, rest []entry) {
+	p.oldest = b.e.timeline.Past(rest[0].at*int64(time.Millisecond), b.now)
+	if i := slices.IndexFunc(rest, func(x entry) bool { return x.seq != 0 }); i >= 0 {
+		p.first = rest[i].seq
+	} else {
+		p.first, p.last = 0, 0
+	}
+}
+
+// clearLoaded clears slotLoaded in the head of l.
+func (l *lane) clearLoaded() {
+	for i := range l.slots.n {
+		l.slots.at(i).flags &^= slotLoaded
+	}
+}
+
+// awaitsLoad reports whether a delivery with slotLoaded has to wait for its commit. Until then, a crash would return it
+// to its page, and it would be sent again as if for the first time. s.mu is held.
+func (s *Session) awaitsLoad(b *Batch) bool {
+	d := s.persisted.Load()
+	if d == nil || s.pages == nil || s.pages.loadedAt <= b.e.durable.store.Committed() {
+		return false
+	}
+	b.wanted = max(b.wanted, s.pages.loadedAt)
+	b.e.listBlocked(s, d)
+	if s.pages.loadedAt <= b.e.durable.store.Committed() { // releaseCommitted may have run before s was listed
+		b.e.Progress()
+	}
+	return true
+}
+
+// entryReader turns entries into deliveries.
+type entryReader struct {
+	b     *Batch
+	group func(name string) *shareGroup
+
+	message Message // the previous entry's, like the other fields
+	last    entry
+	ids     *[]uint32
+	of      *shareGroup
+}
+
+// slot returns x as a queued delivery, which owns a reference to its message.
+func (r *entryReader) slot(x *entry) slot {
+	b, m := r.b, &r.message
+	_ = readBody(x.body, m) // pager.read has checked it
+	m.skew = m.At.UnixNano() - b.e.timeline.Past(m.At.UnixNano(), b.now)
+	if !bytes.Equal(x.ids, r.last.ids) {
+		r.ids = x.subscriptionIDs()
+	}
+	if !bytes.Equal(x.share, r.last.share) {
+		if r.of = nil; len(x.share) > 0 {
+			r.of = r.group(string(x.share))
+		}
+	}
+	r.last = *x
+	sl := slot{
+		ids: r.ids, group: r.of, seq: x.seq, qos: packet.QoS(x.flags & qosBits), at: b.e.timeline.Past(x.at*int64(time.Millisecond), b.now),
+		flags: flagIf(x.flags&entryRetain != 0, slotRetain) | flagIf(x.flags&entrySent != 0, slotSent),
+	}
+	if len(m.Payload) >= largePayload {
+		sl.m = b.e.pager.sharePayload(m)
+	} else {
+		sl.m = newRefMessage(m, &b.spares)
+	}
+	return sl
+}
+
+// largePayload is the size from which the sessions that load the same payload share its memory, as they did before it was
+// paged out.
+const largePayload = 32 << 10
+
+// maxSharedPayloads bounds the table of those payloads.
+const maxSharedPayloads = 4096
+
+// sharePayload returns a copy of m. It has the payload of a loaded message if that is the same and still in memory.
+func (p *pager) sharePayload(m *Message) *refMessage {
+	hash, own := maphash.Bytes(bodySeed, m.Payload), &refMessage{Message: *m}
+	p.mu.Lock()
+	other := p.payloads[hash].Value()
+	p.mu.Unlock()
+	if own.Properties = bytes.Clone(m.Properties); other != nil && bytes.Equal(other.Payload, m.Payload) {
+		own.Payload = other.Payload
+	} else {
+		own.Payload = bytes.Clone(m.Payload)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.payloads == nil || len(p.payloads) >= maxSharedPayloads {
+		p.payloads = map[uint64]weak.Pointer[refMessage]{}
+	}
+	p.payloads[hash] = weak.Make(own)
+	return own.ref()
+}
+
+// screenPages marks the pages of s, because their messages may no longer be allowed. Reading them all would delay the
+// client, so a marked page is checked when it is loaded: only messages that match a subscription are delivered, and the
+// subscriptions have been checked against the access rules. s.mu is held.
+func (s *Session) screenPages(b *Batch) {
+	var marked []*page
+	for p := range s.queue.allPages() {
+		if p.flags&pageScreened == 0 {
+			p.flags |= pageScreened
+			marked = append(marked, p)
+		}
+	}
+	for some := range slices.Chunk(marked, maxPagesPerChange) {
+		b.stage(s.stagePages(&PageChange{}, some, nil))
+	}
+}
+
+// maxPagesPerChange bounds a change whose pages need not be staged in one step.
+const maxPagesPerChange = 1000
+
+// currentFilters returns a screen with the filters of s. s.subMu is held.
+func (s *Session) currentFilters() *screen {
+	x := &screen{}
+	for _, u := range s.subs.all() {
+		x.filters = append(x.filters, u.bare())
+	}
+	return x
+}
+
+// discardPages permanently removes the pages for which unwanted returns true, and returns the number of their messages.
+// s.mu is held.
+func (s *Session) discardPages(b *Batch, unwanted func(*page) bool) (messages int) {
+	if s.queue.paged.pages == 0 {
+		return 0
+	}
+	gone := s.queue.removePages(unwanted)
+	for _, p := range gone {
+		messages += int(p.count)
+	}
+	for some := range slices.Chunk(gone, maxPagesPerChange) {
+		s.stagePages(&PageChange{}, nil, some)
+	}
+	if c := s.conn.Load(); c != nil && len(gone) > 0 {
+		s.pumpLocked(b, c)
+	}
+	s.clearQueueAlarm(b, s.policy())
+	return messages
+}
+
+// dropPagedMessage drops the oldest message of p, the first page of a lane, without reading it. s.mu is held.
+func (s *Session) dropPagedMessage(b *Batch, p *page) {
+	s.lost++
+	b.droppedUnread(s, 1, DropQueueFull)
+	if s.queue.skipEntries(p, 1, p.bytes/p.count); p.gone {
+		s.stagePages(&PageChange{}, nil, []*page{p})
+	} else {
+		s.stagePages(&PageChange{}, []*page{p}, nil)
+	}
+}
+
+// droppedUnread is Batch.dropped for n messages that are in pages. Only Hooks.Lost learns of them, without a topic.
+func (b *Batch) droppedUnread(s *Session, n int, reason string) {
+	switch {
+	case reason == DropExpired:
+		b.counts[MessagesExpired] += int64(n)
+	case reason == DropSessionEnded && s.superseded:
+		b.countLostMessages(n)
+	default:
+		b.counts[MessagesDropped] += int64(n)
+	}
+	if s.ofClient() && s.clientID != "" {
+		for _, h := range b.e.hooks.Load().lost {
+			for range n {
+				h(s.clientID, "", reason)
+			}
+		}
+	}
+}
+
+// losePage drops a page that cannot be read any more, unless it has left the queue of s meanwhile.
+func (s *Session) losePage(p *page, err error) {
+	b := s.e.borrowBatch()
+	defer b.release()
+	s.mu.Lock()
+	n := s.discardPages(b, func(x *page) bool { return x == p })
+	s.lost += int64(n)
+	s.mu.Unlock()
+	if n > 0 {
+		b.countLostMessages(n)
+		s.e.pager.reportLoss(s.queueName(), int32(n), err)
+	}
+}
+
+// queueCopy is the content of a queue at one moment. Its pages can be read for as long as the pager is pinned.
+type queueCopy struct {
+	slots   []slot // with references of their own
+	pages   []placedPage
+	allowed *screen // for pages with pageScreened
+}
+
+// placedPage is a copied page and the number of slots that precede it.
+type placedPage struct {
+	pageCopy
+	index int
+}
+
+func (q *queueCopy) addSlot(p *slot) {
+	if p.state == slotFree || p.m != nil && p.m.outcome.Load() == commitRevoked {
+		return
+	}
+	if q.slots = append(q.slots, *p); p.m != nil {
+		p.m.ref()
+	}
+}
+
+// addQueue adds the elements of from after its first skip deliveries, which are in memory, until it has added limit
+// deliveries.
+func (q *queueCopy) addQueue(from *queue, skip, limit int) {
+	for sl, p := range from.walk {
+		switch {
+		case skip > 0:
+			skip--
+		case limit <= 0:
+			return
+		case p != nil:
+			q.pages, limit = append(q.pages, placedPage{copyPage(p), len(q.slots)}), limit-int(p.count)
+		default:
+			q.addSlot(sl)
+			limit--
+		}
+	}
+}
+
+// each calls visit for each delivery, in order, until it returns false. A delivery from a page is valid only during the
+// call, and its share group is good only for its name.
+func (q *queueCopy) each(ctx context.Context, e *Engine, visit func(sl *slot, paged bool) bool) error {
+	next := 0
+	slots := func(to int) bool {
+		for ; next < to; next++ {
+			if !visit(&q.slots[next], false) {
+				return false
+			}
+		}
+		return true
+	}
+	b := e.NewBatch()
+	r := entryReader{b: b, group: remoteGroup}
+	for i := range q.pages {
+		p := &q.pages[i]
+		if !slots(p.index) {
+			return nil
+		}
+		c := e.pager.read(ctx, []*pageCopy{&p.pageCopy})[0]
+		if c.err != nil {
+			return fmt.Errorf("read queued messages from disk: %w", c.err)
+		}
+		b.begin()
+		for j := range c.entries {
+			sl := r.slot(&c.entries[j])
+			more := p.flags&pageScreened != 0 && !q.allowed.covers(sl.m.Topic) || visit(&sl, true)
+			if b.unref(sl.m); !more {
+				return nil
+			}
+		}
+	}
+	slots(len(q.slots))
+	return nil
+}

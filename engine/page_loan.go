@@ -1,0 +1,493 @@
+package engine
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+)
+
+// A move forwards only the records of a session's pages. Their content stays on the old home as a loan. The new home reads
+// a borrowed page from there when its consumer reaches it, and copies the others in the background.
+//
+// The invariant is that a lender keeps a page for as long as any state that the borrower could restart from refers to it.
+// The lender therefore asks, and only once the borrower has committed all transfers of the loan. The borrower commits its
+// state before it answers. A lost answer or a crash only delays the end of the loan, because each answer lists all loans
+// that are still in use.
+
+// A loan holds the pages of a session that has moved away. It is guarded by pager.mu.
+type loan struct {
+	borrower string
+	pages    map[uint64]*page // by ID
+	link     *Session         // the link session that has the transfers
+	sent     uint64           // their highest sequence number there
+}
+
+// record returns the stored form of l. It applies only if the session's removal is stored too.
+func (l *loan) record() StoredPage { return StoredPage{Data: []byte(l.borrower)} }
+
+// The requests between the pagers of two nodes.
+const (
+	requestRead = 'r' // loan and ID of each page; the answer has the place of each, then a page file
+	requestHeld = 'h' // the answer has each loan that is in use, with the IDs of the pages that have been released
+)
+
+const (
+	pageCallTimeout = 10 * time.Second
+	// maxBorrowedRead is the size of the pages from which a request asks for no more.
+	maxBorrowedRead = 2 << 20
+)
+
+var (
+	errNoPageCalls = errors.New("this node cannot call the pager of another")
+	errOriginDown  = errors.New("the previous home node, which has the messages, is down")
+	errOriginGone  = fmt.Errorf("%w: the previous home node, which had the messages, has left the cluster", ErrPageLost)
+	errPinned      = errors.New("borrowed pages are being read for a backup")
+	errNotLent     = fmt.Errorf("%w on the previous home node", ErrPageLost)
+)
+
+// addLoan registers a loan. p.mu is held.
+func (p *pager) addLoan(owner uint64, borrower string, pages []*page) *loan {
+	l := &loan{borrower: borrower, pages: make(map[uint64]*page, len(pages))}
+	for _, x := range pages {
+		l.pages[x.id] = x
+	}
+	p.loans[owner] = l
+	p.stats.Lent += len(pages)
+	p.startLocked(&p.lending)
+	return l
+}
+
+// takeBack removes the given pages of a loan. p.mu is held.
+func (p *pager) takeBack(owner uint64, ids []uint64) {
+	l := p.loans[owner]
+	for some := range slices.Chunk(ids, maxPagesPerChange) {
+		var gone []*page
+		for _, id := range some {
+			if x := l.pages[id]; x != nil {
+				gone = append(gone, x)
+				delete(l.pages, id)
+			}
+		}
+		p.stats.Lent -= len(gone)
+		p.stagePages(&PageChange{Session: owner}, nil, gone)
+	}
+}
+
+// endLoan removes a loan. Its record goes last, or a restart would hand its pages on as an orphan's. p.mu is held.
+func (p *pager) endLoan(owner uint64) {
+	p.takeBack(owner, slices.Collect(maps.Keys(p.loans[owner].pages)))
+	p.store.ChangePages(&PageChange{Session: owner, Remove: []uint64{0}})
+	delete(p.loans, owner)
+}
+
+// lentFiles returns the files that have pages of loans or orphans, which a compaction cannot move. p.mu is held.
+func (p *pager) lentFiles() map[*pageSource]bool {
+	files := map[*pageSource]bool{}
+	for _, l := range p.loans {
+		for _, x := range l.pages {
+			files[x.src] = true
+		}
+	}
+	for _, o := range p.orphans {
+		for _, x := range o.pages {
+			files[x.src] = true
+		}
+	}
+	return files
+}
+
+// unfinished returns the number of loans and orphans, which other nodes or sessions still depend on.
+func (p *pager) unfinished() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.loans) + len(p.orphans)
+}
+
+// nodeGone ends the loans to peer, which has left the cluster, and gives up the pages that it has.
+func (p *pager) nodeGone(peer string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for owner, l := range p.loans {
+		if l.borrower == peer {
+			p.endLoan(owner)
+		}
+	}
+	for _, src := range p.borrowed {
+		src.lost = src.lost || src.origin == peer
+	}
+}
+
+// sourceOf returns the source for pages that are borrowed as ref says. p.mu is held.
+func (p *pager) sourceOf(ref loanRef) *pageSource {
+	if p.borrowed[ref] == nil {
+		p.borrowed[ref] = &pageSource{loanRef: ref}
+	}
+	return p.borrowed[ref]
+}
+
+// lender forwards the pages of a session that is moving away. The session's mu and its link session's mu are held.
+type lender struct {
+	s       *Session
+	out     *departure
+	owner   uint64
+	pages   []*page
+	pending []byte // the records of the pages that have not been forwarded yet
+}
+
+// maxTransferBytes is the size at which a transfer takes no more records of pages.
+const maxTransferBytes = 64 << 10
+
+// add forwards x, at the latest with the next call of flush.
+func (l *lender) add(b *Batch, x *page) {
+	self := l.out.nodes[l.out.self]
+	ref := loanRef{self, self, l.owner, l.owner}
+	if x.src.file == 0 {
+		ref.origin, ref.originLoan = x.src.origin, x.src.originLoan
+	}
+	l.pages, l.pending = append(l.pages, x), b.e.describePage(binary.AppendUvarint(l.pending, x.id), x, ref)
+	if len(l.pending) >= maxTransferBytes {
+		l.flush(b)
+	}
+}
+
+func (l *lender) flush(b *Batch) {
+	if len(l.pending) == 0 {
+		return
+	}
+	b.sendControl(func(k *fanout) {
+		k.m.Payload = l.pending
+		l.s.forwardLocked(b, l.out, k, linkproto.Transfer{Kind: linkproto.Pages})
+	})
+	l.pending = l.pending[:0]
+}
+
+// finish forwards the last pages, and stages the loan. The pages in put are stored for the first time.
+func (l *lender) finish(b *Batch, put []*page) {
+	l.flush(b)
+	if len(l.pages) == 0 {
+		return
+	}
+	for _, x := range l.pages {
+		x.gone, x.next = true, nil
+	}
+	p := &b.e.pager
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	loan := p.addLoan(l.owner, l.out.to, l.pages)
+	loan.link, loan.sent = l.out.link, l.out.link.newest()
+	b.stage(p.stagePages(&PageChange{Session: l.owner, Put: []StoredPage{loan.record()}}, put, nil))
+}
+
+// handleLentPages handles a transfer with the records of pages, and reports whether it was valid.
+func (e *Engine) handleLentPages(b *Batch, token string, records []byte, from transferSource) bool {
+	var pages []*page
+	c := fields{b: records}
+	for len(c.b) > 0 {
+		x, ref := b.readPage(&c, c.uint())
+		c.require(x.id != 0 && ref.lender != "")
+		x.src, pages = &pageSource{loanRef: ref}, append(pages, x)
+	}
+	if c.bad || e.pager.store == nil || len(pages) == 0 {
+		return false
+	}
+	if s := e.arrivingSession(token); s == nil || !s.takeLentPages(b, pages, from) {
+		o := &orphan{s: &Session{e: e}, owner: e.durable.sessions.Add(1), pages: pages}
+		from.stageWith(b, func(c *PageChange) Position {
+			e.pager.mu.Lock()
+			defer e.pager.mu.Unlock()
+			c.Session = o.owner
+			defer e.pager.addOrphan(o)
+			return e.pager.stagePages(c, pages, nil)
+		})
+	}
+	return true
+}
+
+// takeLentPages adds borrowed pages to the queue of s. It returns false if s has ended.
+func (s *Session) takeLentPages(b *Batch, pages []*page, from transferSource) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	mv := s.noteTransfer(b)
+	switch {
+	case mv == nil:
+		return false
+	case mv.out != nil:
+		s.lendOn(b, mv.out, pages)
+		from.stageWith(b, b.e.pager.store.ChangePages)
+		return true
+	}
+	s.track()
+	from.stageWith(b, func(c *PageChange) Position { return s.stagePages(c, pages, nil) })
+	for _, x := range pages {
+		s.queue.pushPage(x)
+		s.noteDeadline(x.expires)
+		s.enqueued += int64(x.count)
+		mv.in.lastForwardedSeq = max(mv.in.lastForwardedSeq, x.last)
+	}
+	s.setDetour(detourBacklog, true)
+	if s.conn.Load() != nil {
+		s.readAhead()
+	}
+	return true
+}
+
+// lendOn passes borrowed pages on from the stub s. That is needed only if s stopped waiting for its previous home and moved
+// again. A crash before the caller has staged the transfer's packet identifier repeats the pages. s.mu is held.
+func (s *Session) lendOn(b *Batch, out *departure, pages []*page) {
+	out.link.mu.Lock()
+	defer out.link.mu.Unlock()
+	l, sent := lender{s: s, out: out, owner: b.e.durable.sessions.Add(1)}, out.link.newest()
+	for _, x := range pages {
+		l.add(b, x)
+	}
+	l.finish(b, pages)
+	out.link.delayUntilCommitted(sent, b.staged)
+}
+
+// stageWith calls stage with a change that records the packet identifier of the transfer, so that the link repeats the
+// transfer only if that change is lost.
+func (from transferSource) stageWith(b *Batch, stage func(*PageChange) Position) {
+	c := &PageChange{Release: StoredRelease{from.id, b.wall()}}
+	if l := from.link; l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if d := l.persisted.Load(); d != nil && !l.dead {
+			c.Publisher = d.number
+			defer func() { d.last = b.staged }()
+		}
+	}
+	b.stage(stage(c))
+}
+
+// isLinkUp reports whether the link to peer is connected.
+func (e *Engine) isLinkUp(peer string) bool {
+	l := e.linkSessionOf(peer)
+	return l != nil && l.conn.Load() != nil
+}
+
+// call sends a request to the pager of a node, which may be this one.
+func (p *pager) call(ctx context.Context, node string, request []byte) ([]byte, error) {
+	h, ok := p.e.registry().(PageHomes)
+	switch {
+	case !ok:
+		return nil, errNoPageCalls
+	case node == h.Self():
+		return p.e.Backlog().Serve(ctx, node, request)
+	case !p.e.isLinkUp(node):
+		return nil, errOriginDown
+	}
+	ctx, cancel := context.WithTimeout(ctx, pageCallTimeout)
+	defer cancel()
+	return h.CallPages(ctx, node, request)
+}
+
+// Serve answers a request that the engine with the ID from has made through [PageHomes].
+func (k Backlog) Serve(ctx context.Context, from string, request []byte) ([]byte, error) {
+	c := fields{b: request}
+	switch kind := c.byte(); {
+	case k.p.store == nil || k.p.e.halted.Load():
+		return nil, ErrClosed
+	case kind == requestRead:
+		return k.p.serveRead(ctx, &c)
+	case kind == requestHeld:
+		return k.p.serveHeld(ctx, from)
+	}
+	return nil, fmt.Errorf("request for pages: %w", errFields)
+}
+
+// readBorrowed reads the pages with the given indexes from their origin into out.
+func (p *pager) readBorrowed(ctx context.Context, origin string, pages []*pageCopy, indexes []int, out []pageContent) {
+	for len(indexes) > 0 {
+		request, n := []byte{requestRead}, 0
+		for size := 0; n < len(indexes) && size < maxBorrowedRead; n++ {
+			x := pages[indexes[n]]
+			request = binary.AppendUvarint(binary.AppendUvarint(request, x.src.originLoan), x.id)
+			size += int(x.bytes) + int(x.count)*entryOverhead
+		}
+		answer, err := p.call(ctx, origin, request)
+		c, places := fields{b: answer}, make([]extent, n)
+		for i := range places {
+			places[i] = extent{uint32(c.int32()), uint32(c.int32())}
+		}
+		if err == nil && c.bad {
+			err = errFields
+		}
+		for i, place := range places {
+			content := &out[indexes[i]]
+			switch {
+			case err != nil && p.isLost(pages[indexes[i]].src):
+				content.err = errOriginGone
+			case err != nil:
+				content.err = fmt.Errorf("read a page from node %s: %w", origin, err)
+			case place.length == 0:
+				content.err = errNotLent
+			default:
+				content.entries, content.err = readPageIn(c.b, place)
+			}
+		}
+		indexes = indexes[n:]
+	}
+}
+
+func (p *pager) isLost(src *pageSource) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return src.lost
+}
+
+// serveRead answers requestRead. A page that is lost has the length 0.
+func (p *pager) serveRead(ctx context.Context, c *fields) (places []byte, err error) {
+	var pages []*pageCopy
+	var found []bool
+	p.mu.Lock()
+	for len(c.b) > 0 {
+		l, id := p.loans[c.uint()], c.uint()
+		ok := l != nil && l.pages[id] != nil && l.pages[id].src.file != 0
+		if found = append(found, ok); ok {
+			x := copyPage(l.pages[id])
+			x.skip, x.count = 0, x.skip+x.count // the borrower skips them itself
+			pages = append(pages, &x)
+		}
+	}
+	p.mu.Unlock()
+	if c.bad {
+		return nil, fmt.Errorf("request for pages: %w", errFields)
+	}
+	var file pageFile
+	contents := p.read(ctx, pages)
+	for _, ok := range found {
+		offset := file.beginPage()
+		if ok {
+			if err := contents[0].err; err != nil && !errors.Is(err, ErrPageLost) {
+				return nil, err
+			}
+			for i := 0; contents[0].err == nil && i < len(contents[0].entries); i++ {
+				file.add(&contents[0].entries[i], extent{})
+			}
+			contents = contents[1:]
+		}
+		places = binary.AppendUvarint(binary.AppendUvarint(places, uint64(offset)), uint64(uint32(len(file.data))-offset))
+	}
+	return append(places, file.data...), nil
+}
+
+// serveHeld answers requestHeld.
+func (p *pager) serveHeld(ctx context.Context, lender string) (answer []byte, err error) {
+	p.mu.Lock()
+	if p.pins > 0 {
+		p.mu.Unlock()
+		return nil, errPinned
+	}
+	for _, src := range p.borrowed {
+		if src.lender != lender {
+			continue
+		}
+		answer = binary.AppendUvarint(binary.AppendUvarint(answer, src.lenderLoan), uint64(len(src.released)))
+		for _, id := range src.released {
+			answer = binary.AppendUvarint(answer, id)
+		}
+		src.released = nil
+	}
+	p.mu.Unlock()
+	// The change is empty. Its commit also proves that no guest has taken this engine's place.
+	return answer, p.e.await(ctx, p.store.ChangePages(&PageChange{}))
+}
+
+// serveLoans copies some borrowed pages, and asks the borrowers which of this node's pages they still need.
+func (p *pager) serveLoans() (unfinished bool) {
+	e := p.e
+	copied := p.copyBorrowed()
+	for began := time.Now(); copied && time.Since(began) < retryInterval; {
+		copied = p.copyBorrowed()
+	}
+	type asked struct {
+		owner uint64
+		*loan
+	}
+	byBorrower := map[string][]asked{}
+	p.mu.Lock()
+	for owner, l := range p.loans {
+		byBorrower[l.borrower] = append(byBorrower[l.borrower], asked{owner, l})
+	}
+	if unfinished = len(p.loans)+len(p.borrowed) > 0; copied { // go on without a pause
+		unfinished = false
+		p.startLocked(&p.lending)
+	}
+	p.mu.Unlock()
+	for borrower, loans := range byBorrower {
+		complete := map[uint64]bool{}
+		for _, l := range loans {
+			l.link.mu.Lock()
+			if l.link.dead || l.link.hasDelivered(l.sent) {
+				complete[l.owner] = true
+			}
+			l.link.mu.Unlock()
+		}
+		if len(complete) == 0 {
+			continue
+		}
+		if answer, err := p.call(e.ctx, borrower, []byte{requestHeld}); err == nil { // a node that is down is reported elsewhere
+			p.settleLoans(borrower, complete, answer)
+		}
+	}
+	return unfinished
+}
+
+// settleLoans applies a borrower's answer to requestHeld. It had all transfers of the loans in complete before it was asked.
+func (p *pager) settleLoans(borrower string, complete map[uint64]bool, answer []byte) {
+	released := map[uint64][]uint64{}
+	c := fields{b: answer}
+	for len(c.b) > 0 {
+		owner := c.uint()
+		delete(complete, owner)
+		for n := c.uint(); n > 0 && !c.bad; n-- {
+			released[owner] = append(released[owner], c.uint())
+		}
+	}
+	if c.bad {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for owner, ids := range released {
+		if l := p.loans[owner]; l != nil && l.borrower == borrower {
+			p.takeBack(owner, ids)
+		}
+	}
+	for owner := range complete {
+		if p.loans[owner] != nil {
+			p.endLoan(owner)
+		}
+	}
+}
+
+// copyBorrowed copies borrowed pages into one file of this node, and reports whether it has copied any. An engine that is
+// handing its sessions over leaves that to their next home, and one whose store is nearly full reads them when it needs them.
+func (p *pager) copyBorrowed() bool {
+	e := p.e
+	origins := map[string]bool{}
+	p.mu.Lock()
+	before := p.stats.Borrowed
+	for _, src := range p.borrowed {
+		origins[src.origin] = origins[src.origin] || src.lost
+	}
+	p.mu.Unlock()
+	if before == 0 || e.draining.Load() || p.crowded.Load() || e.ctx.Err() != nil {
+		return false
+	}
+	for origin, lost := range origins {
+		origins[origin] = lost || origin == e.id || e.isLinkUp(origin)
+	}
+	w := p.newWriter()
+	if err := w.rewrite(e.ctx, func(x *page) bool { return x.src.file == 0 && origins[x.src.origin] }); err != nil {
+		p.fail("cannot copy queued messages from their previous home node", err)
+		return false
+	}
+	return len(w.spans) > 0
+}

@@ -1,0 +1,410 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// This file writes pages. Paging out, merging, compaction and the copying of borrowed pages are one operation: select
+// spans under their sessions' locks, write them to a new file without any lock, and replace those spans that have not
+// changed meanwhile.
+
+const (
+	maxPageSize, minPageSize = 256 << 10, 192
+	maxPageFile              = 16 << 20
+	maxReadAhead             = 4 << 20
+	minReadAhead             = 1 << 10
+)
+
+// pageSize returns the bytes of entries at which a page is full.
+func (p *pager) pageSize() int64 {
+	return min(max(cmp.Or(p.budget.Load()/256, minPageSize), minPageSize), maxPageSize)
+}
+
+// fileSize returns the bytes at which a page file is full.
+func (p *pager) fileSize() int64 {
+	_, size := p.store.PageSpace()
+	return min(cmp.Or(size, maxPageFile), maxPageFile, max(p.budget.Load()/4, 16*minPageSize))
+}
+
+// readAheadShare returns the bytes that each of some consumers may have in memory ahead of its window.
+func readAheadShare(budget int64, consumers int) int64 {
+	return min(max(budget/4/int64(max(consumers, 1)), minReadAhead), maxReadAhead)
+}
+
+// mustStay reports whether the queued delivery p can never be paged out. The messages of a share group that keeps an order
+// change their member all at once, and a Handover has to find its copies.
+func (p *slot) mustStay() bool {
+	if p.group != nil {
+		if strategy := p.group.strategy.Load(); strategy != nil && strategy.keepsOrder() {
+			return true
+		}
+	}
+	return p.flags&slotCopy != 0 || p.m.isImported()
+}
+
+// isSettled reports whether the publication of p can no longer be undone, so that p may be paged out.
+func (p *slot) isSettled(committed Position) bool {
+	if p.seq == 0 {
+		return p.qos == 0
+	}
+	end := Position(p.m.end.Load())
+	return end != 0 && (p.qos < 2 || end <= committed && p.m.decide(commitDelivered))
+}
+
+// isConsuming reports whether the front of the queue of s may be needed soon: by its client, by the consumer of its outbox, or by
+// other members of its share groups.
+func (s *Session) isConsuming() bool {
+	return s.conn.Load() != nil || s.outbox != nil || s.shared.Load() > 0
+}
+
+// eachRun calls visit for each run of deliveries that could be paged out now, until it returns false. A run is a range of
+// indexes in a part of the queue. s.mu is held.
+func (s *Session) eachRun(visit func(part *lane, before *page, from, to int, cost int64) bool) {
+	if s.dead || !s.mayPage() || s.isImportedOnly() {
+		return
+	}
+	committed, keep, read := s.e.durable.store.Committed(), int64(0), uint64(0)
+	if s.isConsuming() {
+		keep = 2 * s.e.pager.share.Load()
+	}
+	if s.outbox != nil {
+		read = s.outbox.read
+	}
+	for part, before := range s.queue.parts {
+		if part.search != nil && part.search.holes > 0 {
+			part.compact(func(*slot) bool { return false })
+		}
+		from, cost, stored := 0, int64(0), false
+		for i := 0; i <= part.slots.n; i++ {
+			if i < part.slots.n {
+				p := part.slots.at(i)
+				needed := before == nil && (keep > 0 || p.seq != 0 && p.seq <= read)
+				if needed {
+					keep -= int64(p.m.queued() + deliveryOverhead)
+				} else if !p.mustStay() && p.isSettled(committed) {
+					cost, stored = cost+p.cost(), stored || p.seq != 0
+					continue
+				}
+			}
+			// QoS 0 messages are paged only with others, so that a full queue can still drop the oldest of them.
+			if stored && !visit(part, before, from, i, cost) {
+				return
+			}
+			from, cost, stored = i+1, 0, false
+		}
+	}
+}
+
+// pageOut is one round of paging out. If enough memory is in use, it pages the largest queues until little is left.
+func (p *pager) pageOut() (unfinished bool) {
+	defer p.e.Progress() // acknowledgments may be waiting for the round
+	defer p.rounds.Add(1)
+	type candidate struct {
+		s    *Session
+		cost int64
+	}
+	var all []candidate
+	budget, counted, total, consumers := p.budget.Load(), p.inMemory.Load(), int64(0), 0
+	if budget == 0 || counted < budget/2 {
+		return false
+	}
+	for _, s := range p.tracked() {
+		c := candidate{s: s}
+		s.mu.Lock()
+		if s.queue.n == 0 {
+			s.untrack()
+		} else if s.isConsuming() {
+			consumers++
+		}
+		s.eachRun(func(_ *lane, _ *page, _, _ int, cost int64) bool {
+			c.cost += cost
+			return true
+		})
+		s.mu.Unlock()
+		if c.cost > 0 {
+			all, total = append(all, c), total+c.cost
+		}
+	}
+	p.share.Store(readAheadShare(budget, consumers))
+	p.inMemory.Add(total - counted)
+	if total < budget/4 {
+		return false
+	}
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(b.cost, a.cost) })
+	for len(all) > 0 && total > budget/16 {
+		w, selected := p.newWriter(), int64(0)
+		for len(all) > 0 && total-selected > budget/16 && w.room > 0 {
+			cost, complete := w.selectRuns(all[0].s)
+			if selected += cost; complete {
+				all = all[1:]
+			}
+		}
+		err := w.write(p.e.ctx)
+		if p.stuck.Store(err != nil); err != nil {
+			p.fail("cannot move queued messages to disk", err)
+			return true
+		}
+		total -= selected
+		p.inMemory.Add(-w.freed)
+	}
+	return false
+}
+
+// pageWriter writes one page file.
+type pageWriter struct {
+	*pager
+	size  int64 // of a page
+	room  int64 // estimated bytes that may still be selected
+	spans []selectedSpan
+	freed int64 // bytes of memory
+
+	file    pageFile
+	known   map[*refMessage]extent // the bodies of messages with several deliveries
+	x       entry                  // scratch space
+	message Message                // likewise
+}
+
+// selectedSpan is a span with its session, and the pages that it has become.
+type selectedSpan struct {
+	span
+	s     *Session
+	cost  int64
+	fresh []*page
+}
+
+func (p *pager) newWriter() *pageWriter {
+	return &pageWriter{pager: p, size: p.pageSize(), room: p.fileSize(), known: map[*refMessage]extent{}}
+}
+
+// selectRuns selects the deliveries of s that can be paged out. complete is false if the file has no room for all of them.
+func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	complete = true
+	s.eachRun(func(part *lane, before *page, from, to int, _ int64) bool {
+		sp := selectedSpan{s: s, span: span{priority: part.priority, before: before, run: make([]slot, 0, min(to-from, int(w.room/entryOverhead)+1))}}
+		bytes := int64(0)
+		for i := from; i < to && w.room > 0; i++ {
+			p := part.slots.at(i)
+			sp.run, sp.cost, bytes = append(sp.run, *p), sp.cost+p.cost(), bytes+int64(p.m.queued()+entryOverhead)
+			p.m.ref()
+			if _, known := w.known[p.m]; known {
+				w.room -= entryOverhead
+			} else if w.room -= int64(p.m.queued() + entryOverhead); p.m.uses.Load() > 1 && p.m.queued() >= minSharedBody {
+				w.known[p.m] = extent{}
+			}
+		}
+		if from == 0 && before != nil {
+			sp.pages = w.mergeable(s.queue.lane(int(part.priority)), before, bytes)
+		}
+		w.spans, selected, complete = append(w.spans, sp), selected+sp.cost, w.room > 0
+		return complete
+	})
+	return selected, complete
+}
+
+// mergeable returns the pages up to last that a following run of the given size should be merged with. With many queues,
+// a round gives each only a few messages. No merged page is more than a quarter of the result, so a message is copied
+// only when its page grows fourfold.
+func (w *pageWriter) mergeable(l *lane, last *page, bytes int64) (merged []pageCopy) {
+	list := l.pages()[:l.indexOf(last)+1]
+	from, largest := len(list), int64(0)
+	for i := len(list) - 1; i >= 0; i-- {
+		p := list[i]
+		size := int64(p.bytes + p.count*entryOverhead)
+		bytes, largest = bytes+size, max(largest, size)
+		if bytes > w.size || p.src.file == 0 || p.flags&pageScreened != 0 || p != last && p.next != nil && p.next.slots.n > 0 {
+			break
+		}
+		if 4*largest <= bytes {
+			from = i
+		}
+	}
+	for _, p := range list[from:] {
+		merged = append(merged, copyPage(p))
+		w.room -= int64(p.length)
+	}
+	return merged
+}
+
+// selectPages selects the pages of s for which wanted returns true, from the last to the first, to write them again.
+func (w *pageWriter) selectPages(s *Session, wanted func(*page) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.queue.lanes {
+		for _, p := range slices.Backward(l.pages()) {
+			if w.room <= 0 {
+				return
+			}
+			if wanted(p) {
+				w.spans = append(w.spans, selectedSpan{s: s, span: span{priority: p.priority, before: p, pages: []pageCopy{copyPage(p)}}})
+				w.room -= int64(cmp.Or(int32(p.length), p.bytes+p.count*entryOverhead))
+			}
+		}
+	}
+}
+
+// write writes the selected spans, and replaces them in their queues. The pages that cannot be read stay as they are.
+func (w *pageWriter) write(ctx context.Context) error {
+	var old []*pageCopy
+	for i := range w.spans {
+		defer unrefAll(w.spans[i].run)
+		for j := range w.spans[i].pages {
+			old = append(old, &w.spans[i].pages[j])
+		}
+	}
+	contents := w.read(ctx, old)
+	w.file.data = make([]byte, 0, max(w.fileSize()-w.room, 0)+w.size)
+	var unread error
+	for i := range w.spans {
+		sp := &w.spans[i]
+		mine := contents[:len(sp.pages)]
+		contents = contents[len(sp.pages):]
+		if j := slices.IndexFunc(mine, func(c pageContent) bool { return c.err != nil }); j >= 0 {
+			w.noteUnreadable(sp, j, mine[j].err, &unread)
+			sp.pages, mine = nil, nil
+		}
+		w.encode(sp, mine)
+	}
+	if len(w.file.data) == 0 {
+		return unread
+	}
+	id, err := w.store.WritePageFile(ctx, w.file.data)
+	if err != nil {
+		return fmt.Errorf("write a page file: %w", err)
+	}
+	src := &pageSource{file: id, size: int64(len(w.file.data)), pages: 1} // the extra page keeps it until the end
+	w.mu.Lock()
+	w.files[id] = src
+	w.stats.FileBytes += src.size
+	w.stats.WrittenBytes += src.size
+	w.mu.Unlock()
+	paged := 0
+	// From last to first, because replacing a run moves the deliveries after it to another part of the queue.
+	for i := len(w.spans) - 1; i >= 0; i-- {
+		if sp := &w.spans[i]; len(sp.fresh) > 0 && sp.s.replaceSpan(sp, src) {
+			paged, w.freed = paged+len(sp.run), w.freed+sp.cost
+			unrefAll(sp.run)
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stats.PagedOut += int64(paged)
+	src.pages--
+	w.checkFile(src)
+	return unread
+}
+
+// noteUnreadable handles the failure to read page i of sp. It sets unread if the span has nothing else to write.
+func (w *pageWriter) noteUnreadable(sp *selectedSpan, i int, err error, unread *error) {
+	if errors.Is(err, ErrPageLost) {
+		sp.s.losePage(sp.pages[i].of, err)
+	} else if len(sp.run) == 0 {
+		*unread = err
+	}
+}
+
+// encode appends the entries of the pages of sp and then its run to the file, and sets sp.fresh.
+func (w *pageWriter) encode(sp *selectedSpan, contents []pageContent) {
+	e, x := w.e, &w.x
+	for i, c := range contents {
+		for j := range c.entries {
+			old := &c.entries[j]
+			_ = readBody(old.body, &w.message) // read has checked it
+			w.message.skew = e.timeline.Skew()
+			w.add(sp, old, &w.message, extent{}, sp.pages[i].flags&pageScreened)
+		}
+	}
+	for i := range sp.run {
+		p := &sp.run[i]
+		*x = entry{
+			flags: byte(p.qos) | flagIf(p.flags&slotRetain != 0, entryRetain) | flagIf(p.flags&slotSent != 0, entrySent),
+			seq:   p.seq, at: e.timeline.Wall(p.at) / int64(time.Millisecond), ids: x.ids[:0], share: x.share[:0], body: x.body[:0],
+		}
+		if p.ids != nil {
+			for _, id := range *p.ids {
+				x.ids = binary.AppendUvarint(x.ids, uint64(id))
+			}
+		}
+		if p.group != nil {
+			x.share = append(x.share, p.group.subscription()...)
+		}
+		known, shared := w.known[p.m]
+		if known.length == 0 {
+			x.body = appendBody(x.body, e.onCurrentClock(&p.m.Message))
+		}
+		if body := w.add(sp, x, &p.m.Message, known, 0); shared {
+			w.known[p.m] = body
+		}
+	}
+}
+
+// add appends the entry x with the message m to the last fresh page of sp, or to a new one.
+//
+// A restore orders pages and deliveries by their sequence numbers. Those of a page must therefore ascend, and come from
+// one range: a move interleaves the forwarded deliveries with direct ones, whose numbers are far higher.
+func (w *pageWriter) add(sp *selectedSpan, x *entry, m *Message, known extent, flags uint8) (body extent) {
+	var p *page
+	if n := len(sp.fresh); n > 0 {
+		p = sp.fresh[n-1]
+	}
+	full := p != nil && int64(p.bytes)+int64(p.count+1)*entryOverhead+int64(m.queued()) > w.size
+	if p == nil || full || x.seq != 0 && p.last != 0 && (x.seq <= p.last || x.seq-p.last > moveSeqGap/2) {
+		p = &page{id: newPageID(), offset: w.file.beginPage(), priority: sp.priority, oldest: w.e.timeline.FromWall(x.at * int64(time.Millisecond)), expires: 1}
+		sp.fresh = append(sp.fresh, p)
+	}
+	body = w.file.add(x, known)
+	p.length, p.count, p.bytes = uint32(len(w.file.data))-p.offset, p.count+1, p.bytes+int32(m.queued())
+	p.first, p.last = cmp.Or(p.first, x.seq), max(p.last, x.seq)
+	p.flags |= flags | flagIf(len(x.share) > 0, pageShared)
+	if at := m.expiresAt(); at == 0 || p.expires == 0 {
+		p.expires = 0
+	} else {
+		p.expires = max(p.expires, at)
+	}
+	return body
+}
+
+// replaceSpan puts the fresh pages of sp, which are in the file src, in the place of the span. It reports false if the
+// span has changed.
+func (s *Session) replaceSpan(sp *selectedSpan, src *pageSource) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d := s.persisted.Load()
+	if s.dead || d == nil || !s.queue.replace(&sp.span, sp.fresh) {
+		return false
+	}
+	du := &s.e.durable
+	c := &PageChange{End: make([]uint64, 0, len(sp.run))}
+	for i := range sp.run {
+		p := &sp.run[i]
+		if p.seq == 0 {
+			continue
+		}
+		c.End = append(c.End, p.seq)
+		du.dropUse(p.m)
+		if i, ok := d.barrierOf(p.seq); ok {
+			d.removeBarrier(i)
+		}
+	}
+	du.live.Add(-sizeDelivery * int64(len(c.End)))
+	var gone []*page
+	for i := range sp.pages {
+		gone = append(gone, sp.pages[i].of)
+	}
+	for _, p := range sp.fresh {
+		p.src = src
+		s.noteDeadline(p.expires)
+	}
+	s.stagePages(c, sp.fresh, gone)
+	if s.isConsuming() { // the consumer may have reached the span meanwhile
+		s.readAhead()
+	}
+	return true
+}

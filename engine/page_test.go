@@ -1,0 +1,428 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// The suites for moves, adoptions and backups check the guarantees that paging has to preserve.
+func TestSuitesWithPaging(t *testing.T) {
+	forcePaging(t, 1)
+	for name, test := range map[string]func(*testing.T){
+		"crashes": TestCrashModel, "move": TestSessionMoves, "order": TestMoveKeepsOrder, "move crashes": TestMoveCrashPoints,
+		"guest": TestGuestHandsEverythingOver, "other user": TestMovedSessionDoesNotLeak,
+		"restored for another user": TestRestoredSessionDoesNotLeak, "revocation": TestMovedSessionIsRevised,
+		"backup": TestRestoreContinuesQoS2Deliveries, "backup of a group": TestBackupHasMessagesThatChangeTheirMember,
+	} {
+		t.Run(name, test)
+	}
+}
+
+// paged runs a test on nodes with the given memory for queues. The client s is offline on node 0, and subscribes to p.
+func paged(t *testing.T, nodes int, memory int64, filter string, test func(t *testing.T, m *fabric, s, p *roamer)) {
+	forcePaging(t, memory)
+	testkit.Bubble(t, func(t *testing.T) {
+		m := newFabric(t, nodes)
+		s, p := m.roamer("s"), m.roamer("p")
+		s.enter(0)
+		s.subscribe(filter, 2)
+		s.giveUp()
+		p.enter(0)
+		test(t, m, s, p)
+	})
+}
+
+// drain has r receive everything from p, and checks that no page is left afterward.
+func (r *roamer) drain(p *roamer) {
+	m := r.m
+	m.t.Helper()
+	m.until("end of the queue", func() bool {
+		r.work()
+		p.work()
+		m.pass(100 * time.Millisecond)
+		info, _ := r.of.Session(r.id)
+		return len(r.got) >= p.next && len(p.open)+len(r.held)+info.QueueLen+info.Inflight == 0
+	})
+	r.all(p)
+	m.wantNoPages()
+}
+
+func (m *fabric) wantNoPages() {
+	m.t.Helper()
+	m.until("deletion of the page files", func() bool {
+		m.pass(100 * time.Millisecond)
+		return !slices.ContainsFunc(m.nodes, func(w *world) bool {
+			s := w.e.Backlog().Stats()
+			return s.Pages != 0 || s.Files != 0 || s.FileBytes != 0 || s.LiveBytes != 0 || s.Lent != 0 || s.Borrowed != 0
+		})
+	})
+}
+
+func (r *roamer) publishMany(n int) {
+	for ; n > 0; n -= 50 {
+		r.publishAcknowledged(min(n, 50))
+	}
+}
+
+func (w *world) wantOnDisk(id string, least int) {
+	w.t.Helper()
+	if v, _ := w.e.VitalsOf(id); v.OnDisk < least {
+		w.t.Fatalf("got %d of %d messages on disk, want at least %d", v.OnDisk, v.Queue, least)
+	}
+}
+
+// A paged queue behaves like a slice, whatever happens to its client and its nodes.
+func TestPagedQueueUnderFaults(t *testing.T) {
+	for seed := range uint64(6) {
+		nodes, memory := 1+int(seed%2)*2, []int64{1, 8 << 10, 256 << 10}[seed%3]
+		paged(t, nodes, memory, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+			r := rand.New(rand.NewPCG(seed, 48))
+			p.mixed, p.padding = true, int(seed)*150
+			p.publishMany(400)
+			for range 120 {
+				switch node := r.IntN(nodes); r.IntN(9) {
+				case 0:
+					s.giveUp()
+				case 1:
+					s.try(node)
+				case 2:
+					m.crash(node, r.IntN(6))
+					m.back(node)
+					p.try(0)
+				case 3:
+					m.nodes[node].m.Clean()
+				case 4:
+					m.pass(300 * time.Millisecond)
+				case 5, 6:
+					for range r.IntN(20) {
+						p.publish()
+					}
+					m.work()
+					p.work()
+				default:
+					for range r.IntN(4) {
+						m.work()
+						s.work()
+					}
+				}
+			}
+			for !p.enter(0) || !s.enter(nodes-1) {
+				m.pass(time.Second)
+			}
+			s.drain(p)
+			if n := m.nodes[0].e.Metrics()[engine.MessagesDropped]; n != 0 {
+				t.Errorf("seed %d: %d messages were dropped", seed, n)
+			}
+		})
+	}
+}
+
+func TestBorrowedPagesFollowChainedMoves(t *testing.T) {
+	paged(t, 3, 1, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		p.publishMany(90)
+		m.nodes[0].wantOnDisk("s", 90)
+		for _, w := range m.nodes {
+			engine.StopCopying(w.e)
+		}
+		for _, node := range []int{1, 2, 0, 1} {
+			for !s.enter(node) {
+				m.pass(time.Second)
+			}
+			s.giveUp()
+			m.pass(time.Second)
+			if got := m.nodes[node].e.Backlog().Stats(); got.Borrowed == 0 {
+				t.Fatalf("node %d has not borrowed the pages: %+v", node, got)
+			}
+		}
+		s.enter(1)
+		s.drain(p)
+	})
+}
+
+func TestLenderThatStaysDown(t *testing.T) {
+	paged(t, 2, 1, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		p.publishMany(60)
+		engine.StopCopying(m.nodes[1].e)
+		s.enter(1)
+		s.giveUp()
+		m.pass(time.Second)
+		m.crash(0, 0)
+		s.enter(1)
+		lost := func() int { return int(m.nodes[1].e.Metrics()[engine.MessagesLost]) }
+		for range 5 {
+			m.pass(time.Second)
+			s.work()
+		}
+		if lost() != 0 || len(s.got) == 60 {
+			t.Fatalf("got %d messages and lost %d, want the queue to wait", len(s.got), lost())
+		}
+		m.until("count of the lost messages", func() bool { m.pass(time.Second); s.work(); return len(s.got)+lost() == 60 })
+		m.nodes[1].expectWarning("queued messages lost", true)
+	})
+}
+
+func TestQueueLimitsWithPages(t *testing.T) {
+	setZone := func(t *testing.T, w *world, length int) {
+		z := engine.DefaultZone()
+		z.MaxQueueLen = length
+		testkit.Must(t, w.e.SetZone("external", z))
+	}
+	t.Run("default", func(t *testing.T) {
+		paged(t, 1, 64<<10, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+			w := m.nodes[0]
+			setZone(t, w, engine.DefaultQueueLen)
+			p.publishMany(1500)
+			w.wantOnDisk("s", 1400)
+			engine.SetCrowded(w.e)
+			p.publishMany(100)
+			if v, _ := w.e.VitalsOf("s"); v.Queue != 1500 || v.Dropped != 100 {
+				t.Errorf("got %d queued and %d dropped in a nearly full store, want 1500 and 100", v.Queue, v.Dropped)
+			}
+		})
+	})
+	t.Run("explicit", func(t *testing.T) {
+		paged(t, 1, 1, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+			setZone(t, m.nodes[0], 20)
+			p.publishMany(20)
+			p.publishMany(7)
+			m.crash(0, 0)
+			m.back(0)
+			first, total, err := m.nodes[0].e.Waiting("s", 2, 10)
+			if err != nil || total != 20 || len(first) != 2 || string(first[0].Payload) != "p:8" {
+				t.Fatalf("got %v of %d, %v; want p:8 first of 20", first, total, err)
+			}
+			if got := m.resume("s").got; len(got) != 20 || got[0] != "p:8" || got[19] != "p:27" {
+				t.Errorf("got %q", got)
+			}
+		})
+	})
+}
+
+func TestPagedMessagesKeepTheirContentAndPriority(t *testing.T) {
+	paged(t, 1, 1, "#", func(t *testing.T, m *fabric, s, _ *roamer) {
+		w, z := m.nodes[0], engine.DefaultZone()
+		z.QueuePriorities = map[string]int{"urgent": 9}
+		testkit.Must(t, w.e.SetZone("external", z))
+		var urgent, others []string
+		for i := range 30 {
+			x := &engine.Message{Topic: "other", Payload: fmt.Append(nil, i), QoS: packet.QoS(i % 3), From: "f", Username: "u", HasUsername: true}
+			switch {
+			case i%5 == 0:
+				x.Topic, urgent = "urgent", append(urgent, string(x.Payload))
+			case i%7 == 0:
+				x.HasExpiry, x.Expiry = true, 5
+			default:
+				others = append(others, string(x.Payload))
+			}
+			_, err := w.e.Publish(x)
+			testkit.Must(t, err)
+		}
+		m.pass(time.Minute)
+		w.wantOnDisk("s", 20)
+		first, _, err := w.e.Waiting("s", 1, 10)
+		if err != nil || first[0].Topic != "urgent" || first[0].Username != "u" || first[0].From != "f" {
+			t.Errorf("got %+v, %v", first, err)
+		}
+		if got, want := m.resume("s").got, append(urgent, others...); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		if n := w.e.Metrics()[engine.MessagesExpired]; n != 4 {
+			t.Errorf("got %d expired messages, want 4", n)
+		}
+	})
+}
+
+func TestEndedSessionFreesItsPages(t *testing.T) {
+	paged(t, 1, 1, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		p.publishMany(40)
+		s.enter(0, clean)
+		m.wantNoPages()
+		if n := m.nodes[0].e.Metrics()[engine.MessagesDropped]; n != 40 {
+			t.Errorf("got %d dropped messages, want 40", n)
+		}
+	})
+}
+
+func TestResumeWithoutExpiryDrainsThePages(t *testing.T) {
+	paged(t, 1, 1, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		p.publishMany(40)
+		s.enter(0, func(c *packet.Connect) { c.SessionExpiry = 0 })
+		p.publishMany(5)
+		s.drain(p)
+	})
+}
+
+func TestShareGroupTakesOverPagedBacklog(t *testing.T) {
+	for _, ends := range []bool{false, true} {
+		paged(t, 1, 1, "$share/g/from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+			p.publishMany(60)
+			m.nodes[0].wantOnDisk("s", 50)
+			other := m.roamer("other")
+			other.enter(0)
+			other.subscribe("$share/g/from/p", 2)
+			if other.anyOrder = ends; ends {
+				s.enter(0, clean)
+			}
+			p.publishMany(10)
+			other.drain(p)
+		})
+	}
+}
+
+func TestPagedOutbox(t *testing.T) {
+	paged(t, 1, 1, "unused", func(t *testing.T, m *fabric, _, _ *roamer) {
+		w := m.nodes[0]
+		o := w.e.Outbox("o")
+		o.AllowPaging()
+		for i := range 50 {
+			testkit.Must(t, o.Put(&engine.Message{Topic: "t", QoS: 2, Payload: fmt.Append(nil, i)}, nil))
+		}
+		w.commit()
+		m.crash(0, 0)
+		m.back(0)
+		o = w.e.FindOutbox("o")
+		scanned := 0
+		o.Scan(func(engine.OutboxEntry, bool) bool { scanned++; return true })
+		if pages := w.e.Backlog().Stats().Pages; pages == 0 || scanned != 50 {
+			t.Fatalf("got %d pages and scanned %d messages, want some and 50", pages, scanned)
+		}
+		for next := 0; next < 30; w.commit() {
+			entries, _ := o.Read(ended(), 7, 1000) // it fails while the next page is being loaded
+			for _, x := range entries {
+				if string(x.Payload) != fmt.Sprint(next) || o.Delete(x.Seq) != 1 {
+					t.Fatalf("got %q, want %d", x.Payload, next)
+				}
+				next++
+			}
+		}
+		if left := o.Info().Len; o.Purge() != left || o.Info().Len != 0 {
+			t.Errorf("a purge of %d messages has left %d", left, o.Info().Len)
+		}
+		m.wantNoPages()
+	})
+}
+
+// Many queues that grow slowly must not leave a page for each message, and a broadcast must not be stored for each queue.
+func TestManyQueuesShareFilesAndMergePages(t *testing.T) {
+	paged(t, 1, 64<<20, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+		const queues, messages = 20, 100
+		w := m.nodes[0]
+		for i := range queues {
+			r := m.roamer(fmt.Sprint("r", i))
+			r.enter(0)
+			r.subscribe("from/p", 2)
+			r.giveUp()
+		}
+		p.padding = 2000
+		for range messages {
+			p.publishMany(1)
+			engine.PageOutAll(w.e)
+		}
+		m.pass(time.Second)
+		s := w.e.Backlog().Stats()
+		if s.PagedOut != queues*messages || s.Pages > 10*queues || s.WrittenBytes > 8*messages*2000 {
+			t.Errorf("got %+v", s)
+		}
+		m.resume("r7").all(p)
+	})
+}
+
+func TestCompactionFreesTheSpaceAroundAStalledQueue(t *testing.T) {
+	paged(t, 1, 64<<10, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		w, big, other := m.nodes[0], m.roamer("big"), m.roamer("other")
+		big.enter(0)
+		big.subscribe("from/other", 2)
+		big.giveUp()
+		other.enter(0)
+		other.padding = 200
+		for range 40 {
+			other.publishMany(40)
+			p.publishMany(5)
+			engine.PageOutAll(w.e)
+		}
+		full := w.e.Backlog().Stats().FileBytes
+		m.resume("big").all(other)
+		m.until("compaction", func() bool { m.pass(time.Second); return w.e.Backlog().Stats().FileBytes < full/4 })
+		s.enter(0)
+		s.drain(p)
+	})
+}
+
+func TestDestroyedPageIsCountedAndSkipped(t *testing.T) {
+	paged(t, 1, 1, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		w := m.nodes[0]
+		p.publishMany(30)
+		testkit.Must(t, w.m.RemovePageFiles(t.Context(), []uint64{1}))
+		p.publishMany(1)
+		got := m.resume("s").got
+		lost := int(w.e.Metrics()[engine.MessagesLost])
+		if lost == 0 || len(got)+lost != 31 || got[len(got)-1] != "p:31" {
+			t.Errorf("got %q and %d lost", got, lost)
+		}
+		w.expectWarning(`client \"s\"`, true)
+	})
+}
+
+// stalledPages is a store whose page files take as long as the test wants.
+type stalledPages struct {
+	*store.Memory
+	proceed chan struct{}
+}
+
+func (s stalledPages) WritePageFile(ctx context.Context, data []byte) (uint64, error) {
+	<-s.proceed
+	return s.Memory.WritePageFile(ctx, data)
+}
+
+func (s stalledPages) ReadPageFile(ctx context.Context, file uint64, parts []engine.FilePart) error {
+	<-s.proceed
+	return s.Memory.ReadPageFile(ctx, file, parts)
+}
+
+// A slow disk holds back the publishers of long queues, and nothing else. The test's goroutine drives all connections, so
+// it would hang if one of them waited for the disk.
+func TestSlowPageFilesDelayOnlyTheirPublishers(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w := &world{t: t, m: store.NewMemory(false), clock: time.Now()}
+		disk := stalledPages{w.m, make(chan struct{})}
+		w.wrapped = disk
+		w.boot()
+		w.e.Backlog().SetMemory(1 << 20)
+		defer func() { testkit.Must(t, w.e.Close(t.Context())) }()
+		defer close(disk.proceed)
+		s, p, other := w.connect(packet.V5, "s"), w.connect(packet.V5, "p"), w.connect(packet.V5, "other")
+		s.say(sub("long", 1))
+		other.say(sub("own", 1))
+		w.commit()
+		s.hangUp()
+		p.all()
+		other.all()
+		for id := range uint16(12) {
+			p.say(pub("long", strings.Repeat("x", 512<<10), 1, id+1))
+		}
+		other.say(pub("own", "x", 1, 1))
+		w.commit()
+		other.want("PUBLISH own=x q1 #1", "PUBACK #1")
+		early := len(p.all())
+		if early == 0 || early == 12 {
+			t.Fatalf("got %d of 12 acknowledgments while the disk stands still", early)
+		}
+		for late := 0; early+late < 12; late += len(p.all()) {
+			select {
+			case disk.proceed <- struct{}{}:
+			case <-time.After(time.Millisecond):
+			}
+			w.commit()
+		}
+	})
+}

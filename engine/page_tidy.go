@@ -1,0 +1,364 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// This file frees the space of pages that are no longer needed, and connects pages to the journal's restore and rewrite.
+
+// An orphan holds the pages of a session that has ended, until they are removed. Those with pageShared are read first, so
+// that the session's share groups get their messages. pages is guarded by pager.mu.
+type orphan struct {
+	s     *Session // nil after a restart
+	owner uint64
+	pages []*page
+}
+
+// orphanPages takes the pages from the queue of the dead session s, and returns the number of messages that
+// certainly go to no other session. s.mu is held.
+func (s *Session) orphanPages() (dropped int) {
+	s.untrack()
+	if s.queue.paged.pages == 0 {
+		return 0
+	}
+	o := &orphan{s: s, owner: s.pages.owner, pages: s.queue.removePages(func(*page) bool { return true })}
+	for _, p := range o.pages {
+		if p.flags&pageShared == 0 {
+			dropped += int(p.count)
+		}
+	}
+	p := &s.e.pager
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.addOrphan(o)
+	return dropped
+}
+
+// addOrphan has o removed. p.mu is held.
+func (p *pager) addOrphan(o *orphan) {
+	p.orphans = append(p.orphans, o)
+	p.startLocked(&p.tidying)
+}
+
+// copyOrphans returns the orphans' pages that may have messages of share groups.
+func (p *pager) copyOrphans() (q queueCopy) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, o := range p.orphans {
+		for _, x := range o.pages {
+			if x.flags&pageShared != 0 {
+				c := copyPage(x)
+				c.flags &^= pageScreened // other members have their own access rules
+				q.pages = append(q.pages, placedPage{pageCopy: c})
+			}
+		}
+	}
+	return q
+}
+
+// tidy does one step of each kind of work that nobody waits for.
+func (p *pager) tidy() (unfinished bool) {
+	unfinished = p.endOrphans()
+	for _, step := range []func(context.Context) error{p.deleteFiles, p.compact} {
+		if err := step(p.e.ctx); err != nil {
+			p.fail("cannot free the disk space of delivered messages", err)
+			unfinished = true
+		}
+	}
+	p.alarmLargeQueues()
+	return unfinished
+}
+
+// endOrphans removes the pages of the orphans whose sessions have left the store.
+func (p *pager) endOrphans() (unfinished bool) {
+	p.mu.Lock()
+	all := slices.Clone(p.orphans)
+	p.mu.Unlock()
+	for _, o := range all {
+		if o.s != nil && o.s.persisted.Load() != nil || !p.endOrphan(o) {
+			unfinished = true
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.orphans = slices.DeleteFunc(p.orphans, func(o *orphan) bool { return len(o.pages) == 0 })
+	return unfinished
+}
+
+// endOrphan removes the pages of o in order, and reports whether none is left. Only its caller changes o.pages.
+func (p *pager) endOrphan(o *orphan) bool {
+	for len(o.pages) > 0 {
+		n := slices.IndexFunc(o.pages[:min(len(o.pages), maxPagesPerChange)], func(x *page) bool { return x.flags&pageShared != 0 })
+		switch {
+		case n < 0:
+			n = min(len(o.pages), maxPagesPerChange)
+			fallthrough
+		case n > 0:
+			p.countDropped(o.s, o.pages[:n])
+		case p.handOn(o):
+			n = 1
+		default:
+			return false
+		}
+		p.mu.Lock()
+		p.stagePages(&PageChange{Session: o.owner}, nil, o.pages[:n])
+		o.pages = o.pages[n:]
+		p.mu.Unlock()
+	}
+	return true
+}
+
+// countDropped counts the messages in pages of the ended session s, which is nil if that was before a restart.
+func (p *pager) countDropped(s *Session, pages []*page) {
+	b := p.e.borrowBatch()
+	defer b.release()
+	for _, x := range pages {
+		b.droppedUnread(cmp.Or(s, &Session{}), int(x.count), DropSessionEnded)
+	}
+}
+
+// handOn passes the share groups' messages in the first page of o to other members, and drops the rest. It returns false
+// if that has to wait.
+func (p *pager) handOn(o *orphan) bool {
+	e := p.e
+	if e.ctx.Err() != nil || e.hold.Load() != nil || e.durable.store.Err() != nil || p.awaitRound(e.ctx) != nil {
+		return false
+	}
+	p.mu.Lock()
+	x := copyPage(o.pages[0])
+	p.mu.Unlock()
+	c := p.read(e.ctx, []*pageCopy{&x})[0]
+	b := e.borrowBatch()
+	defer b.release()
+	if errors.Is(c.err, ErrPageLost) {
+		b.countLostMessages(int(x.count))
+		p.reportLoss("a share group", x.count, c.err)
+		return true
+	} else if c.err != nil {
+		p.fail("cannot read queued messages from disk", c.err)
+		return false
+	}
+	s := cmp.Or(o.s, &Session{e: e})
+	r := entryReader{b: b, group: e.router.groupNamed}
+	for i := range c.entries {
+		sl := r.slot(&c.entries[i])
+		if sl.seq = 0; sl.group != nil && sl.qos > 0 && (sl.qos == 1 || sl.flags&slotSent == 0) { // [MQTT-4.8.2-5]
+			b.redispatch(s, sl, DropSessionEnded)
+		} else {
+			b.dropped(s, sl.m, DropSessionEnded)
+		}
+		sl.m.unref()
+	}
+	b.fireHooks()
+	return true
+}
+
+// awaitRound slows a producer down while paging out has fallen behind.
+func (p *pager) awaitRound(ctx context.Context) error {
+	for p.grow(0) {
+		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteFiles deletes the files without pages, once a crash can no longer bring one back.
+func (p *pager) deleteFiles(ctx context.Context) error {
+	p.mu.Lock()
+	unused, pinned := p.unused, p.pins > 0
+	p.mu.Unlock()
+	if len(unused) == 0 || pinned {
+		return nil
+	}
+	var files []uint64
+	for _, src := range unused {
+		files = append(files, src.file)
+	}
+	if err := p.e.Sync(ctx); err != nil {
+		return fmt.Errorf("wait for the message store: %w", err)
+	}
+	if err := p.store.RemovePageFiles(ctx, files); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, src := range unused {
+		delete(p.files, src.file)
+		p.stats.FileBytes -= src.size
+	}
+	p.unused = slices.Delete(p.unused, 0, len(unused))
+	return nil
+}
+
+// excessGarbage returns the unused bytes in page files beyond those that are not worth a compaction. Less is tolerated as
+// the store fills up, so that garbage never makes it full. p.mu is held.
+func (p *pager) excessGarbage() int64 {
+	live := p.live.Load()
+	tolerated := live/2 + 2*p.fileSize()
+	if capacity, _ := p.store.PageSpace(); capacity > 0 {
+		tolerated = min(tolerated, max((capacity-live)/4, capacity/32))
+	}
+	return p.stats.FileBytes - live - tolerated
+}
+
+// compact writes the pages of the emptiest files into a new one, if there is too much garbage.
+func (p *pager) compact(ctx context.Context) error {
+	w, chosen := p.newWriter(), map[*pageSource]bool{}
+	p.mu.Lock()
+	if p.pins == 0 && p.e.guest == nil && len(p.unused) == 0 && p.excessGarbage() > 0 {
+		lent := p.lentFiles()
+		files := slices.SortedFunc(maps.Values(p.files), func(a, b *pageSource) int { return cmp.Compare(a.live*b.size, b.live*a.size) })
+		for room := w.room; len(files) > 0 && room > 0 && files[0].live < files[0].size-files[0].size/16; files = files[1:] {
+			if src := files[0]; !lent[src] {
+				chosen[src], room = true, room-src.live
+			}
+		}
+	}
+	p.mu.Unlock()
+	if len(chosen) == 0 {
+		return nil
+	}
+	return w.rewrite(ctx, func(x *page) bool { return chosen[x.src] })
+}
+
+// rewrite writes queued pages for which wanted returns true into one new file, as many as fit.
+func (w *pageWriter) rewrite(ctx context.Context, wanted func(*page) bool) error {
+	w.size = maxPageSize // a page is not split, even if it was written with a larger budget
+	for _, s := range w.tracked() {
+		if w.room > 0 && s.persisted.Load() != nil {
+			w.selectPages(s, wanted)
+		}
+	}
+	return w.write(ctx)
+}
+
+// restage is Rewrite for the records of pages and loans. It visits the holders in the order in which a page can pass
+// through them, so that it misses none.
+func (p *pager) restage(before Position) {
+	old := func(all []*page) []*page { return slices.DeleteFunc(all, func(x *page) bool { return x.at > before }) }
+	for _, s := range p.tracked() {
+		s.mu.Lock()
+		for some := range slices.Chunk(old(slices.Collect(s.queue.allPages())), maxPagesPerChange) {
+			s.stagePages(&PageChange{}, some, nil)
+		}
+		s.mu.Unlock()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	stage := func(owner uint64, pages []*page) {
+		for some := range slices.Chunk(old(pages), maxPagesPerChange) {
+			p.stagePages(&PageChange{Session: owner}, some, nil)
+		}
+	}
+	for owner, l := range p.loans {
+		p.store.ChangePages(&PageChange{Session: owner, Put: []StoredPage{l.record()}})
+		stage(owner, slices.Collect(maps.Values(l.pages)))
+	}
+	for _, o := range p.orphans {
+		stage(o.owner, slices.Clone(o.pages))
+	}
+}
+
+// restoredPages holds the stored pages during a restore.
+type restoredPages struct {
+	of        map[uint64][]*page // by session number, in the order of their sequence numbers
+	borrowers map[uint64]string  // of the loans
+}
+
+// restorePages decodes the stored pages. It stages nothing.
+func (p *pager) restorePages(b *Batch, stored []StoredPage) (r restoredPages, err error) {
+	if len(stored) > 0 && p.store == nil {
+		return r, errors.New("the store has pages, but cannot read them")
+	}
+	r = restoredPages{map[uint64][]*page{}, map[uint64]string{}}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range stored {
+		x := &stored[i]
+		if x.ID == 0 {
+			r.borrowers[x.Session] = string(x.Data)
+			continue
+		}
+		c := fields{b: x.Data}
+		pg, from := b.readPage(&c, x.ID)
+		if c.bad || (x.File == 0) == (from.lender == "") {
+			return r, fmt.Errorf("page %x of session %d: %w", x.ID, x.Session, errFields)
+		}
+		pg.offset, pg.length, pg.at = uint32(x.Offset), uint32(x.Length), x.Position
+		if x.File == 0 {
+			pg.src = p.sourceOf(from)
+		} else if pg.src = p.files[x.File]; pg.src == nil {
+			pg.src = &pageSource{file: x.File, size: x.FileSize}
+			p.files[x.File] = pg.src
+			p.stats.FileBytes += x.FileSize
+		}
+		p.countPage(pg, 1)
+		r.of[x.Session] = append(r.of[x.Session], pg)
+	}
+	for _, list := range r.of {
+		slices.SortFunc(list, func(a, b *page) int { return cmp.Compare(a.first, b.first) })
+	}
+	return r, nil
+}
+
+// takePages returns the pages of the restored session s. Those without sequence numbers have no place in the order, and
+// only QoS 0 messages, so they are dropped.
+func (r *restoredPages) takePages(b *Batch, s *Session, number uint64) []*page {
+	list := r.of[number]
+	if len(list) == 0 {
+		return nil
+	}
+	s.track()
+	var c PageChange
+	if _, lent := r.borrowers[number]; lent { // the move was not committed
+		c.Remove = []uint64{0}
+	}
+	delete(r.of, number)
+	delete(r.borrowers, number)
+	n := 0
+	for ; n < len(list) && list[n].first == 0; n++ {
+		b.counts[MessagesDropped] += int64(list[n].count)
+	}
+	if n+len(c.Remove) > 0 {
+		s.stagePages(&c, nil, list[:n])
+	}
+	return list[n:]
+}
+
+// finishRestore turns the pages without a session into loans and orphans, and starts the background work.
+func (p *pager) finishRestore(r restoredPages) {
+	if p.store == nil {
+		return
+	}
+	links := map[string]*Session{}
+	for _, l := range p.e.linkSessions() {
+		links[l.clientID[len(LinkPrefix):]] = l
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for owner, borrower := range r.borrowers {
+		p.addLoan(owner, borrower, r.of[owner])
+		if l := links[borrower]; l == nil {
+			p.endLoan(owner)
+		} else {
+			p.loans[owner].link, p.loans[owner].sent = l, l.newest()
+		}
+		delete(r.of, owner)
+	}
+	for owner, pages := range r.of {
+		p.addOrphan(&orphan{owner: owner, pages: pages})
+	}
+	for _, src := range p.borrowed {
+		src.lost = links[src.origin] == nil && src.origin != p.e.id
+	}
+	if len(p.sessions) > 0 {
+		p.startLocked(&p.pagingOut)
+		p.startLocked(&p.lending)
+	}
+}

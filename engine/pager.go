@@ -1,0 +1,418 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+	"weak"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// Backlog moves the queues of persistent sessions and outboxes to disk when they outgrow their memory. It does nothing
+// unless the engine's store is a [PageStore]. Its methods are safe for concurrent use.
+type Backlog struct{ p *pager }
+
+// Backlog returns the engine's Backlog.
+func (e *Engine) Backlog() Backlog { return Backlog{&e.pager} }
+
+// SetMemory sets the bytes of memory that those queues may use together; see Options.QueueMemory. With 0, no further
+// messages move to disk. In a cluster, it must be 0 while any node runs a release without pages.
+func (k Backlog) SetMemory(bytes int64) {
+	if p := k.p; p.store != nil && p.budget.Swap(max(bytes, 0)) != bytes {
+		p.share.Store(readAheadShare(bytes, 1))
+		p.start(&p.pagingOut)
+	}
+}
+
+// BacklogStats is a snapshot of a Backlog.
+type BacklogStats struct {
+	Memory    int64 // the value of SetMemory
+	Pages     int   // including the borrowed and the lent ones
+	Borrowed  int   // pages that are still on the previous home node of their session
+	Lent      int   // pages that other nodes have not copied yet
+	Files     int
+	FileBytes int64
+	LiveBytes int64 // the part of FileBytes that is in use
+
+	PagedOut, PagedIn int64 // messages that have moved to disk, and back
+	WrittenBytes      int64 // to page files, including rewrites
+	Failures          int64 // failed attempts to read or write pages
+}
+
+// Stats returns the current statistics.
+func (k Backlog) Stats() BacklogStats {
+	p := k.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.stats
+	s.Memory, s.Files, s.LiveBytes = p.budget.Load(), len(p.files), p.live.Load()
+	return s
+}
+
+// pager is the engine's state around pages. Its goroutines run only while they have work.
+type pager struct {
+	e     *Engine
+	store PageStore // nil if the store has no pages
+
+	budget    atomic.Int64
+	inMemory  atomic.Int64  // upper bound on the bytes that could be paged out; a round corrects it
+	share     atomic.Int64  // bytes that each consumer may read ahead
+	rounds    atomic.Uint64 // finished rounds of paging out
+	stuck     atomic.Bool   // the last round could not write
+	crowded   atomic.Bool   // the store is nearly full
+	live      atomic.Int64  // bytes of page files that are in use
+	checkedAt atomic.Int64  // when the alarm for large queues was last updated
+
+	pagingOut, tidying, lending task
+	timer                       timer // ends the pauses of the tasks
+	failureLog, lossLog         loglimit.Limiter
+
+	mu       sync.Mutex            // taken after Session.mu, and before the store's mutex; guards the fields below
+	sessions map[*Session]struct{} // those that may have a queue in memory, and all that have pages
+	files    map[uint64]*pageSource
+	borrowed map[loanRef]*pageSource
+	loans    map[uint64]*loan // by the number that the session had
+	orphans  []*orphan
+	unused   []*pageSource                       // files without pages
+	wanted   []*Session                          // sessions that wait for a page
+	retries  []*Session                          // the same, after a failure
+	loaders  int                                 // goroutines that serve wanted
+	pins     int                                 // readers of copied pages; nothing is deleted or given back to a lender meanwhile
+	payloads map[uint64]weak.Pointer[refMessage] // by hash; see sharePayload
+	stats    BacklogStats
+}
+
+// sessionPages is the pager's state of one session. It is guarded by Session.mu.
+type sessionPages struct {
+	owner     uint64   // the session's number in the records of its pages
+	loadedAt  Position // the deliveries with slotLoaded may be sent once this is committed
+	failingAt int64    // since when its next page cannot be read, or 0
+	listed    bool     // it is in pager.sessions
+	loading   bool     // its next page has been requested
+	pinned    bool     // its queue has messages that must stay in memory; see slot.mustStay
+}
+
+// retryInterval is the pause before background work on pages is repeated.
+const retryInterval = 200 * time.Millisecond
+
+// task is background work that one goroutine does at a time. Its flags are guarded by pager.mu.
+type task struct {
+	run            func() (unfinished bool) // an unfinished task is repeated after retryInterval
+	running, again bool
+	pausing        bool
+}
+
+func (p *pager) init(e *Engine, store Store, budget int64) {
+	p.e, p.timer.Owner = e, p
+	p.store, _ = store.(PageStore)
+	p.sessions, p.files, p.borrowed, p.loans = map[*Session]struct{}{}, map[uint64]*pageSource{}, map[loanRef]*pageSource{}, map[uint64]*loan{}
+	p.pagingOut.run, p.tidying.run, p.lending.run = p.pageOut, p.tidy, p.serveLoans
+	if p.store != nil {
+		p.budget.Store(max(budget, 0))
+	}
+	p.share.Store(readAheadShare(budget, 1))
+}
+
+// start makes t run once more.
+func (p *pager) start(t *task) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.startLocked(t)
+}
+
+func (p *pager) startLocked(t *task) {
+	t.again = true
+	if !t.running && !t.pausing {
+		t.running = p.e.workers.start(func() { p.work(t) })
+	}
+}
+
+// work is the goroutine of a task.
+func (p *pager) work(t *task) {
+	select {
+	case <-p.e.durable.restored:
+	case <-p.e.ctx.Done():
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for t.again && !t.pausing && p.e.ctx.Err() == nil {
+		t.again = false
+		p.mu.Unlock()
+		unfinished := t.run()
+		p.mu.Lock()
+		if t.pausing = unfinished; unfinished {
+			p.retryLater()
+		}
+	}
+	t.running = false
+}
+
+func (p *pager) retryLater() { p.e.wheel.Set(&p.timer, p.e.time()+int64(retryInterval)) }
+
+// fire repeats the unfinished tasks and the loads that have failed.
+func (p *pager) fire(*Batch) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range [...]*task{&p.pagingOut, &p.tidying, &p.lending} {
+		if t.pausing {
+			t.pausing = false
+			p.startLocked(t)
+		}
+	}
+	for _, s := range p.retries {
+		p.want(s)
+	}
+	p.retries = nil
+}
+
+// mayPage reports whether the queue of s can grow on disk. s.mu is held.
+func (s *Session) mayPage() bool {
+	return s.e.pager.budget.Load() > 0 && s.persisted.Load() != nil && s.link == nil && (s.outbox == nil || s.outbox.pageable)
+}
+
+// track lists s with the pager, and returns its state. s.mu is held.
+func (s *Session) track() *sessionPages {
+	if s.pages == nil {
+		s.pages = &sessionPages{}
+		if d := s.persisted.Load(); d != nil {
+			s.pages.owner = d.number
+		} else { // it gets pages from its previous home, but has stopped being persistent
+			s.pages.owner = s.e.durable.sessions.Add(1)
+		}
+	}
+	if p := &s.e.pager; !s.pages.listed {
+		s.pages.listed = true
+		p.mu.Lock()
+		p.sessions[s] = struct{}{}
+		p.mu.Unlock()
+	}
+	return s.pages
+}
+
+// untrack undoes track for a session without a queue. s.mu is held.
+func (s *Session) untrack() {
+	if p := &s.e.pager; s.pages != nil && s.pages.listed {
+		s.pages.listed = false
+		p.mu.Lock()
+		delete(p.sessions, s)
+		p.mu.Unlock()
+	}
+}
+
+// noteQueued tells the pager of a delivery that has entered the queue of s. s.mu is held.
+func (s *Session) noteQueued(b *Batch, sl *slot) {
+	if s.e.pager.store == nil || s.link != nil || s.persisted.Load() == nil {
+		return
+	}
+	x := s.track()
+	x.pinned = x.pinned && s.queue.n > 1 || sl.mustStay()
+	if s.e.pager.grow(sl.cost()) {
+		b.awaitsRound = true
+	}
+}
+
+// minStallMemory is the least memory in use at which publishers are slowed down.
+const minStallMemory = 4 << 20
+
+// grow adds to the memory in use, and reports whether the pager has fallen behind.
+func (p *pager) grow(bytes int64) (behind bool) {
+	n, budget := p.inMemory.Add(bytes), p.budget.Load()
+	if budget == 0 || n < budget/2 {
+		return false
+	}
+	p.start(&p.pagingOut)
+	return n > max(budget, minStallMemory) && !p.stuck.Load()
+}
+
+// tracked returns the listed sessions.
+func (p *pager) tracked() []*Session {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.AppendSeq(make([]*Session, 0, len(p.sessions)), maps.Keys(p.sessions))
+}
+
+// retain counts a page that has been stored. p.mu is held.
+func (p *pager) retain(x *page) {
+	if x.src.file == 0 {
+		x.src = p.sourceOf(x.src.loanRef)
+		p.startLocked(&p.lending)
+	}
+	p.countPage(x, 1)
+}
+
+// release undoes retain once the removal of x has been staged. p.mu is held.
+func (p *pager) release(x *page) {
+	p.countPage(x, -1)
+	switch src := x.src; {
+	case src.file != 0:
+		p.checkFile(src)
+	case src.pages == 0:
+		delete(p.borrowed, src.loanRef)
+	default:
+		src.released = append(src.released, x.id)
+	}
+}
+
+func (p *pager) countPage(x *page, sign int) {
+	x.src.pages += sign
+	x.src.live += int64(sign) * int64(x.length)
+	p.live.Add(int64(sign) * int64(x.length))
+	p.e.durable.live.Add(int64(sign) * sizePage)
+	if p.stats.Pages += sign; x.src.file == 0 {
+		p.stats.Borrowed += sign
+	}
+}
+
+// checkFile has a file deleted if it has no pages, and the files compacted if they have too much garbage. p.mu is held.
+func (p *pager) checkFile(src *pageSource) {
+	if src.pages == 0 {
+		p.unused = append(p.unused, src)
+	}
+	if src.pages == 0 || p.excessGarbage() > 0 {
+		p.startLocked(&p.tidying)
+	}
+}
+
+// stagePages stages c together with the new records of the pages in put and the removal of those in gone. The holder of
+// these pages is locked, and so is p.mu.
+func (p *pager) stagePages(c *PageChange, put, gone []*page) Position {
+	for _, x := range put {
+		c.Put = append(c.Put, p.e.pageRecord(x))
+	}
+	for _, x := range gone {
+		c.Remove = append(c.Remove, x.id)
+	}
+	at := p.store.ChangePages(c)
+	for _, x := range put {
+		if x.at == 0 {
+			p.retain(x)
+		}
+		x.at = at
+	}
+	for _, x := range gone {
+		p.release(x)
+	}
+	return at
+}
+
+// stagePages is pager.stagePages for pages in the queue of s. s.mu is held.
+func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
+	p := &s.e.pager
+	c.Session = s.pages.owner
+	p.mu.Lock()
+	at := p.stagePages(c, put, gone)
+	p.mu.Unlock()
+	if d := s.persisted.Load(); d != nil {
+		d.last = at
+	}
+	return at
+}
+
+// pin keeps all pages readable until unpin is called, also those that leave their queues.
+func (p *pager) pin() (unpin func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pins++
+	return sync.OnceFunc(func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.pins--; len(p.unused) > 0 {
+			p.startLocked(&p.tidying)
+		}
+	})
+}
+
+const (
+	pagesAlarmID  = "store_pages"
+	queuesAlarmID = "store_large_queues"
+)
+
+// fail reports an attempt to read or write pages that will be repeated.
+func (p *pager) fail(what string, err error) {
+	if p.e.ctx.Err() != nil {
+		return
+	}
+	p.mu.Lock()
+	p.stats.Failures++
+	p.mu.Unlock()
+	if suppressed, ok := mayLog(&p.failureLog, p.e.time()); ok {
+		p.e.log.Warn(what, "err", err, loglimit.Key, suppressed)
+	}
+}
+
+// reportLoss reports the messages of a page that cannot be read any more. The caller has counted them.
+func (p *pager) reportLoss(owner string, messages int32, err error) {
+	p.e.alarms.Raise(Alarm{
+		ID: pagesAlarmID, Severity: "critical", Title: "Queued messages are lost", Logged: true,
+		Summary: fmt.Sprintf("messages that were queued on disk for %s cannot be read: %v; check the disk, and restore a backup if you need them", owner, err),
+	})
+	if suppressed, ok := mayLog(&p.lossLog, p.e.time()); ok {
+		p.e.log.Error("queued messages lost: their page cannot be read", "queue", owner, "messages", messages, "err", err, loglimit.Key, suppressed)
+	}
+}
+
+// queueName names the queue of s for an operator.
+func (s *Session) queueName() string {
+	if s.outbox != nil {
+		return "connector " + s.outbox.Name()
+	}
+	return fmt.Sprintf("client %.80q", s.clientID)
+}
+
+// largeQueuesInterval is the least time between two updates of the alarm for large queues.
+const largeQueuesInterval = int64(5 * time.Second)
+
+// noteSpace follows the store's state: an error or a warning, or else nil.
+func (p *pager) noteSpace(err, warning error) {
+	changed := p.crowded.Swap(warning != nil || errors.Is(err, ErrStoreFull)) != p.crowded.Load()
+	if now := p.e.clock.Load(); p.store != nil && (changed || now-p.checkedAt.Load() >= largeQueuesInterval) {
+		p.checkedAt.Store(now)
+		p.start(&p.tidying)
+	}
+}
+
+// alarmLargeQueues raises or clears the alarm that names the largest queues of a store that is more than half full.
+func (p *pager) alarmLargeQueues() {
+	capacity, _ := p.store.PageSpace()
+	used := p.live.Load() + p.e.durable.live.Load()
+	type row struct {
+		name            string
+		messages, bytes int
+	}
+	var rows []row
+	if capacity > 0 && 2*used > capacity {
+		for _, s := range p.tracked() {
+			s.mu.Lock()
+			if n := len(rows); s.queue.n > 0 && (n < 3 || s.queue.bytes > rows[n-1].bytes) {
+				rows = append(rows, row{s.queueName(), s.queue.n, s.queue.bytes})
+			}
+			s.mu.Unlock()
+			slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(b.bytes, a.bytes) })
+			rows = rows[:min(len(rows), 3)]
+		}
+	}
+	if len(rows) == 0 {
+		p.e.alarms.Clear(queuesAlarmID)
+		return
+	}
+	var names []string
+	for _, r := range rows {
+		names = append(names, fmt.Sprintf("%s (%d messages, %.1f MB)", r.name, r.messages, float64(r.bytes)/(1<<20)))
+	}
+	effect := "when it is nearly full, long queues will drop their oldest messages"
+	if p.crowded.Load() {
+		effect = "long queues drop their oldest message for each new one"
+	}
+	p.e.alarms.Raise(Alarm{
+		ID: queuesAlarmID, Severity: "warning", Title: "Queues are filling the message store",
+		Summary: fmt.Sprintf("the store is %d%% full; %s; the largest queues are those of %s; reconnect or delete their consumers, or raise store.max_bytes",
+			min(100*used/capacity, 100), effect, strings.Join(names, ", ")),
+	})
+}

@@ -63,7 +63,11 @@ func (n *Node) verifyLoop(ctx context.Context) {
 		}
 		began := time.Now()
 		for _, g := range n.allGroups() {
-			if err := g.log.Verify(pace); isDamage(err) {
+			err := g.log.Verify(pace)
+			if err == nil {
+				err = g.verifyPages(pace)
+			}
+			if isDamage(err) {
 				_ = g.do(func() { g.noteDamage(err) }) // the files of a group that has stopped may have been moved
 			} else if err != nil && ctx.Err() == nil {
 				g.logger.Warn("cannot verify the copy of a journal", "err", err)

@@ -61,6 +61,9 @@ type group struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
+	serving      chan struct{} // held while a request for page files is served
+	verifiedPage uint64        // the last page file that verifyLoop has checked
+
 	mu      sync.Mutex // guards the fields below, and the state of the group's peers and journal
 	raft    *raft.RawNode
 	storage storage
@@ -115,7 +118,7 @@ type write struct {
 
 // newGroup restores a group from its log. controls are the log's entries other than batches.
 func newGroup(n *Node, own bool, log *store.Log, controls []store.Entry) (_ *group, err error) {
-	g := &group{n: n, own: own, log: log, storage: storage{log: log}, now: time.Now(), tickedAt: time.Now()}
+	g := &group{n: n, own: own, log: log, storage: storage{log: log}, now: time.Now(), tickedAt: time.Now(), serving: make(chan struct{}, 1)}
 	var m meta
 	if g.state, m, err = g.storage.meta(); err != nil {
 		return nil, err

@@ -42,17 +42,22 @@ type Journal struct {
 	closing     atomic.Bool
 	closed      atomic.Bool
 
+	pages    pageSet
+	fetching chan struct{} // held while a file from another copy is written
+
 	// The group's lock guards the fields below.
-	feed      *store.Feed
-	cause     error
-	converted bool         // it was plain, so it has always been ready
-	loaded    *store.Point // the end of what the engine has loaded; nil before that
-	due       bool         // staged changes should be proposed
-	discard   *store.Point // should be proposed after them
-	batches   []batch      // proposed and not yet committed, in order
-	numbered  int          // how many of them have their index
-	waitingAt time.Time    // since when the first of them has waited
-	quorumErr error
+	feed        *store.Feed
+	cause       error
+	converted   bool         // it was plain, so it has always been ready
+	loaded      *store.Point // the end of what the engine has loaded; nil before that
+	due         bool         // staged changes should be proposed
+	discard     *store.Point // should be proposed after them
+	batches     []batch      // proposed and not yet committed, in order
+	numbered    int          // how many of them have their index
+	waitingAt   time.Time    // since when the first of them has waited
+	quorumErr   error
+	pagesLoaded bool
+	pagesFor    uint64 // one more than the index of the configuration that pages.copies follows, or 0
 	campaign
 	placement
 }
@@ -64,7 +69,7 @@ type batch struct {
 }
 
 func newJournal(n *Node) *Journal {
-	return &Journal{n: n, ready: make(chan struct{}), done: make(chan struct{}), progress: make(chan struct{}, 1), busy: make(chan struct{}, 1)}
+	return &Journal{n: n, ready: make(chan struct{}), done: make(chan struct{}), progress: make(chan struct{}, 1), busy: make(chan struct{}, 1), fetching: make(chan struct{}, 1)}
 }
 
 // newJournal returns a Journal that waits for the leadership.
@@ -160,6 +165,9 @@ func (j *Journal) LoadParts() (*engine.StoredParts, error) {
 			g.noteDamage(err)
 			j.end(err)
 		})
+	}
+	if err == nil {
+		j.loadPages(parts.Pages)
 	}
 	return parts, err
 }
@@ -338,6 +346,7 @@ func (j *Journal) advance() {
 		j.end(ErrDeposed)
 		return
 	}
+	j.followMembers()
 	n := 0
 	for n < j.numbered && j.batches[n].index <= g.commit {
 		n++

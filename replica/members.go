@@ -45,7 +45,7 @@ func (g *group) active(id uint64) bool {
 
 // current reports whether a member is active and has everything that was committed a moment ago.
 func (g *group) current(id uint64, p tracker.Progress) bool {
-	return g.active(id) && p.State == tracker.StateReplicate && p.Match >= max(g.tickCommit[0], g.needs, 1)
+	return g.active(id) && p.State == tracker.StateReplicate && p.Match >= max(g.tickCommit[0], g.needs, 1) && g.hasPages(id)
 }
 
 // replaced reports whether the node of a member now has another copy, because it has lost that one.
@@ -93,7 +93,7 @@ func (g *group) reconcile(j *Journal) {
 		return
 	}
 	j.settled = len(obsolete)+len(c.Learners) == 0 && len(c.Voters) == len(j.wanted) &&
-		!slices.ContainsFunc(c.Voters, func(id uint64) bool { return progress[id].Match < j.barrier })
+		!slices.ContainsFunc(c.Voters, func(id uint64) bool { return progress[id].Match < j.barrier || !g.hasPages(id) })
 }
 
 // changeVoters promotes learners that are ready and removes obsolete voters, in one joint change. It reports whether it
@@ -106,7 +106,7 @@ func (g *group) changeVoters(wanted int, ready, obsolete []uint64) bool {
 		ready, obsolete = ready[:swaps+(len(ready)-swaps)&^1], obsolete[:swaps]
 	}
 	voters := append(slices.DeleteFunc(slices.Clone(c.Voters), func(id uint64) bool { return slices.Contains(obsolete, id) }), ready...)
-	if len(ready)+len(obsolete) == 0 || !isMajority(voters, g.active) {
+	if len(ready)+len(obsolete) == 0 || !isMajority(voters, g.active) || !g.keepsPages(voters) {
 		return false
 	}
 	var changes []*pb.ConfChangeSingle

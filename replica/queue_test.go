@@ -2,9 +2,11 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +27,9 @@ type queue struct {
 	staged      []item // published by this engine, until acknowledged fetches them
 	stopped     bool
 	skipRewrite bool // planted error: Rewrite does nothing
+	plant       plant
+	pages       []engine.StoredPage // oldest first
+	lastPage    uint64
 }
 
 type item struct {
@@ -45,6 +50,10 @@ func loadQueue(j *Journal, name string) (*queue, error) {
 		return nil, err
 	}
 	q := &queue{Journal: j, name: name, first: 1}
+	q.pages = slices.SortedFunc(slices.Values(stored.Pages), func(a, b engine.StoredPage) int { return cmp.Compare(a.ID, b.ID) })
+	if n := len(q.pages); n > 0 {
+		q.lastPage = q.pages[n-1].ID
+	}
 	for _, s := range stored.Sessions {
 		q.first = s.Seq + 1 - uint64(len(s.Deliveries))
 		for i, d := range s.Deliveries {
@@ -120,6 +129,9 @@ func (q *queue) Rewrite(before engine.Position) bool {
 		return !q.stopped
 	}
 	q.putSession()
+	if len(q.pages) > 0 {
+		q.ChangePages(&engine.PageChange{Session: 1, Put: q.pages})
+	}
 	for i := range q.items {
 		if q.items[i].at <= before {
 			q.put(&q.items[i])

@@ -37,7 +37,7 @@ func TestSimulation(t *testing.T) {
 		})
 	}
 	t.Logf("%d runs: %v", runs, total)
-	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "rollbacks", "discards", "electable copies"} {
+	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "rollbacks", "discards", "electable copies", "stored pages"} {
 		if runs >= 10 && total[what] == 0 {
 			t.Errorf("the runs had no %s", what)
 		}
@@ -54,6 +54,8 @@ func TestSimulationCatchesPlantedErrors(t *testing.T) {
 		{"acknowledgement after the local write", plant{earlyAck: true}, []string{"acknowledged"}},
 		{"discard without a rewrite", plant{earlyDiscard: true}, []string{"acknowledged", "does not replay"}},
 		{"Refused advances without a quorum", plant{refuse: true}, []string{"refused"}},
+		{"page file used before a quorum has it", plant{earlyUse: true}, []string{"page"}},
+		{"page file deleted before its removal is committed", plant{earlyDelete: true}, []string{"page"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var err error
@@ -75,7 +77,7 @@ func envNumber(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-type plant struct{ earlyAck, earlyDiscard, refuse bool }
+type plant struct{ earlyAck, earlyDiscard, refuse, earlyUse, earlyDelete bool }
 
 type counts map[string]int
 
@@ -236,10 +238,13 @@ func (s *simulation) open(id string, owner bool) {
 			s.opened <- opened{node: n, err: err}
 			return
 		}
-		q.skipRewrite = s.plant.earlyDiscard
+		q.skipRewrite, q.plant = s.plant.earlyDiscard, s.plant
 		e := &simEngine{queue: q, node: n, loaded: slices.Clone(q.items), loadedNext: q.next()}
 		q.start()
 		s.opened <- opened{node: n, engine: e}
+		if err := q.turnPages(func() bool { return s.node(id) == n }); err != nil {
+			s.opened <- opened{node: n, err: err}
+		}
 	})
 }
 
@@ -248,6 +253,9 @@ func (s *simulation) observe() {
 	synctest.Wait()
 	for len(s.opened) > 0 {
 		o := <-s.opened
+		if errors.Is(o.err, engine.ErrPageLost) {
+			s.violate("node %s cannot read a page: %v", o.node.o.Node, o.err)
+		}
 		delete(s.opening, o.node)
 		alive := s.node(o.node.o.Node) == o.node
 		switch {
@@ -443,6 +451,21 @@ func (s *simulation) checkElectable() {
 		} else if electable {
 			s.counts["electable copies"]++
 			s.checkContains(who, c.q.items, c.q.next(), last)
+			s.checkPages(who, c.q.pages, images)
+		}
+	}
+}
+
+// checkPages checks that the file of each page is on a quorum of the voters, or was until they lost their copies.
+func (s *simulation) checkPages(who string, pages []engine.StoredPage, images map[string]*disk) {
+	for _, p := range pages {
+		s.counts["stored pages"]++
+		if !s.config.hasQuorum(func(voter uint64) bool {
+			return s.lostIDs[voter] || slices.ContainsFunc(images[s.config.Nodes[voter]].pageFiles(), func(path string) bool {
+				return strings.HasSuffix(path, fmt.Sprintf("%016x.page", p.File))
+			})
+		}) {
+			s.violate("%s has a page whose file %x is not on a quorum", who, p.File)
 		}
 	}
 }

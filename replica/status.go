@@ -39,9 +39,10 @@ type Status struct {
 	Quorum     bool // on the leader, a quorum has answered recently; elsewhere, the leader has been heard recently
 	Settled    bool // on the host, the voters are exactly the nodes of SetCopies, and all of them know it
 
-	Bytes   int64 // size of the copy's segments
-	Err     error // why the copy has failed, is damaged, cannot write, or is full
-	Dropped int64 // messages that were dropped because a connection was too slow
+	Bytes     int64 // size of the copy's segments
+	DiskBytes int64 // the same with its page files and its reserve
+	Err       error // why the copy has failed, is damaged, cannot write, or is full
+	Dropped   int64 // messages that were dropped because a connection was too slow
 
 	Copies []Copy // the members, sorted by node
 }
@@ -71,6 +72,7 @@ func (g *group) status() Status {
 		Leader: c.Nodes[g.leader], Host: c.Host, Adopted: g.adopted || c.Adopted,
 		Converting: g.log.Converting(), Quorum: g.leaderAlive(), Bytes: g.log.Bytes(), Err: cmp.Or(g.stopped, g.damage, g.log.Err()), Dropped: g.dropped,
 	}
+	s.DiskBytes = g.log.DiskBytes()
 	var first uint64
 	first, s.Last = g.log.Bounds()
 	s.LastTerm, _ = g.log.Term(s.Last)

@@ -272,6 +272,11 @@ func (n *Node) Accept(conn net.Conn, from string) {
 		_, _ = conn.Write(appendFrame(nil, frameAnswer, 0, a)) // the dialer tries again
 		return
 	}
+	if h.Version == pagesVersion {
+		timer.Stop()
+		g.servePages(conn, h.Term)
+		return
+	}
 	var serve func()
 	_ = g.do(func() { // if the group has stopped, the dialer tries again
 		p := g.peer(from)
@@ -293,7 +298,7 @@ func (n *Node) answer(h hello, from string) (*group, answer) {
 		text := describe(err)
 		return nil, answer{Error: text[:min(len(text), maxHelloSize/8)], NoVote: isLost(err) || errors.Is(err, ErrNoCopy) && n.hasOpenedOwn()}
 	}
-	if h.Version != protocolVersion {
+	if h.Version != protocolVersion && h.Version != pagesVersion {
 		return refuse(fmt.Errorf("unsupported replication protocol %d", h.Version))
 	}
 	if checkHome(h.Home) != nil || h.Copy == raft.None || raft.IsLocalMsgTarget(h.Copy) || from == "" || from == n.o.Node {

@@ -22,8 +22,17 @@ const (
 	frameRaft   = 3 // a raft message
 	frameClaim  = 4 // JSON of claim
 
-	// protocolVersion is the version of the frames. A node refuses any other.
+	// The frames of a connection for page files. The body of a request starts with the number of a file (8 bytes).
+	frameList   = 16 // the answer is the JSON of the numbers of all files
+	framePut    = 17 // the file's data follows
+	frameGet    = 18 // the answer is the file's data
+	frameDelete = 19
+	frameDone   = 20
+	frameFailed = 21 // the text of an error
+
+	// The version in the handshake says which frames follow. A node refuses any other.
 	protocolVersion = 1
+	pagesVersion    = 2
 
 	maxHelloSize = 4 << 10
 	maxFrameSize = 1 << 29 // holds a group with the largest MQTT packet
@@ -47,7 +56,8 @@ const (
 type hello struct {
 	Version int `json:"version"`
 	identity
-	Create bool `json:"create,omitempty"` // the leader wants a copy on the other node
+	Create bool   `json:"create,omitempty"` // the leader wants a copy on the other node
+	Term   uint64 `json:"term,omitempty"`   // of the leader, with pagesVersion
 }
 
 // answer accepts a connection if Copy is set.

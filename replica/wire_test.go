@@ -41,7 +41,7 @@ func TestHandshakeRefusals(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		c.replicated(3)
 		for want, change := range map[string]func(*hello){
-			"unsupported":     func(h *hello) { h.Version++ },
+			"unsupported":     func(h *hello) { h.Version = pagesVersion + 1 },
 			"invalid":         func(h *hello) { h.Home = strings.Repeat("/", 100) },
 			"no copy":         func(h *hello) { h.Home, h.Create = "other", false },
 			"another journal": func(h *hello) { h.Group++ },

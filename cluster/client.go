@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -118,6 +119,13 @@ func (c *Cluster) call(id string, out any, f func(*api.APIClient) (*http.Respons
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	defer resp.Body.Close()
+	if raw, ok := out.(*[]byte); ok && resp.StatusCode == http.StatusOK && 0 <= resp.ContentLength && resp.ContentLength <= store.MaxPageFile {
+		*raw = make([]byte, resp.ContentLength)
+		if _, err := io.ReadFull(resp.Body, *raw); err != nil {
+			return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+		return nil
+	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponse))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)

@@ -159,6 +159,9 @@ func (c *Config) must(name string, types ...Type) entry {
 	return e
 }
 
+// IsAuto reports whether a key with Key.Auto has the value auto. The other getters then return Key.Auto.
+func (c *Config) IsAuto(name string) bool { return c.must(name).value.raw == auto }
+
 // Has reports whether name is a key or an alias of the table.
 func (c *Config) Has(name string) bool { _, ok := c.table.find(name); return ok }
 

@@ -48,6 +48,7 @@ type Key struct {
 
 	Type    Type
 	Default string             // in the syntax of the configuration file; "" means unset
+	Auto    string             // if set, the key also accepts "auto", which the APIs show as this value; see Config.IsAuto
 	Named   map[string]string  // defaults for particular instances of a pattern; these instances always exist
 	Sole    bool               // the default applies only while no key of Plugin is set; see Config.pluginConfigured
 	Compat  map[Release]string // defaults that replace Default when compat.release selects that release

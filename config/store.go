@@ -10,11 +10,13 @@ func storeKeys() []Key {
 				"whatever the operating system has not yet written."},
 		{Name: "store.sync_interval", Type: Duration, Default: "1s", Min: 0.01,
 			Doc: "Maximum time until an acknowledged message is synced to disk when store.durability is interval."},
-		{Name: "store.max_bytes", Type: Bytesize, Default: "8GB", Min: 1 << 20,
-			Doc: "Maximum disk space for sessions, queued messages, retained messages and delayed messages. Near the limit, an alarm is raised, and QoS 1 and 2 messages that must be persisted are rejected with reason code 0x97 until space is freed."},
+		{Name: "store.max_bytes", Type: Bytesize, Default: auto, Auto: "8GB", Min: 1 << 20,
+			Doc: "Maximum disk space for sessions, queued messages, retained messages and delayed messages. auto means 8GB, but at most half of the disk divided by the number of copies, and at least 1GB. Above 50%, an alarm names the largest queues. Above 80%, long queues stop growing. At the limit, QoS 1 and 2 messages that must be persisted are rejected with reason code 0x97 until space is freed."},
 		{Name: "store.segment_size", Type: Bytesize, Default: "32MB", Min: 64 << 10, Max: 1 << 30,
-			Doc: "Size of each segment file of the store. Disk space is freed one segment at a time."},
-		{Name: "mqtt.session.max_queue_bytes", Type: Bytesize, Default: "64MB", Min: 0,
-			Doc: "Maximum total size of the topics, payloads and properties queued for one session, in memory and on disk. mqueue_when_full decides what happens at the limit. 0 means no limit."},
+			Doc: "Largest size of a segment file of the store. A store that holds little uses smaller ones. Disk space is freed one segment at a time."},
+		{Name: "store.queue_memory", Type: Bytesize, Default: auto, Auto: "64MB", Min: 0,
+			Doc: "Memory for the queues of all persistent sessions and connectors together. Beyond it, their messages move to disk. auto means an eighth of the memory limit, but at most 64MB. 0 keeps all queues in memory."},
+		{Name: "mqtt.session.max_queue_bytes", Type: Bytesize, Default: auto, Auto: "64MB", Min: 0,
+			Doc: "Maximum total size of the topics, payloads and properties queued for one session, in memory and on disk. With auto, a persistent session has no limit until the store is nearly full, and other sessions have a limit of 64MB. mqueue_when_full decides what happens at the limit. 0 means no limit."},
 	}
 }

@@ -27,6 +27,9 @@ type value struct {
 
 func (v value) text() string { return v.shown }
 
+// auto is the value with which the node chooses a limit itself; see Key.Auto.
+const auto = "auto"
+
 // maxValue is the maximum length of a value, in bytes.
 const maxValue = 64 << 10
 
@@ -59,6 +62,11 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 	text = strings.TrimSpace(text)
 	if k.Type != String && k.Type != SecretT {
 		text = unquoted(text) // in text values, quotes are part of the value, as in EMQ
+	}
+	if k.Auto != "" && strings.EqualFold(text, auto) {
+		v, err := parse(k, k.Auto, unit)
+		v.raw = auto
+		return v, err
 	}
 	v := value{raw: text, shown: text}
 	var err error

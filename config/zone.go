@@ -40,9 +40,10 @@ type Zone struct {
 	SessionExpiry        time.Duration  // 0 means that sessions never expire
 	MaxSessionExpiry     time.Duration  // for MQTT 5 clients; 0 is no limit
 	MaxMqueueLen         int            // 0 is no limit
-	MqueueLenSet         bool           // otherwise MaxMqueueLen applies only while a client is offline
+	MqueueLenSet         bool           // MaxMqueueLen is not auto
 	MqueueRefuses        bool           // mqueue_when_full = refuse
 	MaxQueueBytes        int64          // 0 is no limit
+	QueueBytesSet        bool           // MaxQueueBytes is not auto
 	MqueuePriorities     map[string]int // nil means publish order
 	MqueueDefaultLowest  bool           // mqueue_default_priority = lowest
 	MqueueStoreQoS0      bool
@@ -87,9 +88,10 @@ func (c *Config) Zone(name string) Zone {
 		SessionExpiry:        c.Duration(p + "session_expiry_interval"),
 		MaxSessionExpiry:     c.Duration(p + "max_session_expiry_interval"),
 		MaxMqueueLen:         c.Int(p + "max_mqueue_len"),
-		MqueueLenSet:         c.must(p+"max_mqueue_len").origin != OriginDefault,
+		MqueueLenSet:         !c.IsAuto(p + "max_mqueue_len"),
 		MqueueRefuses:        c.String(p+"mqueue_when_full") == "refuse",
 		MaxQueueBytes:        c.Bytes("mqtt.session.max_queue_bytes"),
+		QueueBytesSet:        !c.IsAuto("mqtt.session.max_queue_bytes"),
 		MqueueDefaultLowest:  c.String(p+"mqueue_default_priority") == "lowest",
 		MqueueStoreQoS0:      c.Bool(p + "mqueue_store_qos0"),
 		Mountpoint:           c.String(p + "mountpoint"),

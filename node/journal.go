@@ -27,7 +27,7 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		Durability:   store.Durability(cfg.String("store.durability")),
 		SyncInterval: cfg.Duration("store.sync_interval"),
 		SegmentSize:  cfg.Bytes("store.segment_size"),
-		MaxBytes:     cfg.Bytes("store.max_bytes"),
+		MaxBytes:     n.storeMaxBytes(cfg, n.data.file(StoreDir)),
 		Logger:       n.log,
 	}
 	if change != nil {

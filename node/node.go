@@ -94,10 +94,11 @@ type Node struct {
 	replicator *cluster.Replicator // likewise
 	drain      *cluster.Drain      // likewise
 
-	mgmt     management
-	monitor  *host.Monitor
-	memory   *host.MemoryGuard
-	liveness liveness
+	mgmt        management
+	monitor     *host.Monitor
+	memory      *host.MemoryGuard
+	queueMemory int64 // the value of store.queue_memory
+	liveness    liveness
 }
 
 // Start starts a node and returns when all of its listeners accept connections. The caller must end it with
@@ -162,9 +163,11 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
+	n.queueMemory = queueMemory(cfg, memoryLimit)
 	if err := n.startEngine(); err != nil {
 		return err
 	}
+	n.background.Go(func() { n.followPagingLevel(background) })
 	n.memory = host.NewMemoryGuard(n.engine, memoryLimit)
 	n.background.Go(func() { n.memory.Run(background) })
 	if err := n.startManagement(); err != nil {
@@ -244,11 +247,12 @@ func (n *Node) startEngine() error {
 		return err
 	}
 	var err error
+	paging, _ := n.pagingMemory()
 	restoreGC := collectOften()
 	n.engine, err = engine.New(engine.Options{
 		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
-		Replicated: n.replicator != nil && n.replicator.Replicated(),
+		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: paging,
 	})
 	restoreGC()
 	switch {

@@ -62,8 +62,9 @@ const memoryPerStoredByte = 4
 // homeBytes estimates the memory that the persisted sessions and messages of this node take. Small ones take more than on
 // disk, but all of them together cannot take more than the node uses.
 func (n *Node) homeBytes() int64 {
-	st, _ := n.engine.StoreStats() // the statistics are valid even if the store is failing
-	return max(st.Live, min(int64(n.memory.Live()), memoryPerStoredByte*st.Live))
+	st, _ := n.engine.StoreStats()                               // the statistics are valid even if the store is failing
+	live := max(st.Live-n.engine.Backlog().Stats().LiveBytes, 0) // pages stay on disk
+	return max(live, min(int64(n.memory.Live()), memoryPerStoredByte*live))
 }
 
 // homeID returns the ID by which other nodes know this node's engine.

@@ -115,7 +115,10 @@ func zone(c config.Zone) engine.Zone {
 	if c.MqueueLenSet {
 		z.MaxQueueLen = c.MaxMqueueLen
 	}
-	z.MaxQueueBytes = cmp.Or(int(c.MaxQueueBytes), math.MaxInt) // with 0, the engine would apply a limit of its own
+	z.MaxQueueBytes = engine.DefaultQueueBytes
+	if c.QueueBytesSet {
+		z.MaxQueueBytes = cmp.Or(int(min(c.MaxQueueBytes, math.MaxInt)), math.MaxInt) // with 0, the engine would apply a limit of its own
+	}
 	z.RefuseWhenFull = c.MqueueRefuses
 	z.QueuePriorities = c.MqueuePriorities
 	if !c.MqueueDefaultLowest {

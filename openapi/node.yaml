@@ -1348,6 +1348,24 @@ paths:
         '409': {$ref: '#/components/responses/Refused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
+  /peer/pages:
+    post:
+      operationId: peer_pages
+      tags: [Members]
+      summary: Read lent pages, or ask which of them are still needed
+      description: >-
+        When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied
+        them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+      security: []
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/PeerPagesRequest'}}}
+      responses:
+        '200':
+          description: The engine's response.
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        '503': {$ref: '#/components/responses/Unavailable'}
+
 components:
   securitySchemes:
     adminUser: {type: http, scheme: basic, description: Name and password of an admin user.}
@@ -2265,6 +2283,12 @@ components:
       required: [results]
       properties:
         results: {type: array, items: {$ref: '#/components/schemas/PeerMoveResult'}}
+
+    PeerPagesRequest:
+      type: object
+      required: [request]
+      properties:
+        request: {type: string, format: byte}
 
     PeerAdmission:
       type: object

@@ -1410,6 +1410,11 @@ type PeerNode struct {
 	UptimeSeconds int64     `json:"uptime_seconds"`
 }
 
+// PeerPagesRequest defines model for PeerPagesRequest.
+type PeerPagesRequest struct {
+	Request []byte `json:"request"`
+}
+
 // PeerPlugin defines model for PeerPlugin.
 type PeerPlugin struct {
 	Active bool `json:"active"`
@@ -2120,6 +2125,9 @@ type PeerMoveCommitJSONRequestBody = PeerMoveCommit
 // PeerMoveCommitBatchJSONRequestBody defines body for PeerMoveCommitBatch for application/json ContentType.
 type PeerMoveCommitBatchJSONRequestBody = PeerMoveCommits
 
+// PeerPagesJSONRequestBody defines body for PeerPages for application/json ContentType.
+type PeerPagesJSONRequestBody = PeerPagesRequest
+
 // PeerSetPluginConfigJSONRequestBody defines body for PeerSetPluginConfig for application/json ContentType.
 type PeerSetPluginConfigJSONRequestBody = PeerPluginConfig
 
@@ -2664,6 +2672,24 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /peer/node (the `PeerNode` operationId).
 	PeerNode(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PeerPagesWithBody Read lent pages, or ask which of them are still needed
+	//
+	// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+	PeerPagesWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PeerPages Read lent pages, or ask which of them are still needed
+	//
+	// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+	PeerPages(ctx context.Context, body PeerPagesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerPluginConfig Show the configuration of a plugin
 	//
@@ -3993,6 +4019,44 @@ func (c *APIClient) PeerMoveCommitBatch(ctx context.Context, body PeerMoveCommit
 // Corresponds with GET /peer/node (the `PeerNode` operationId).
 func (c *APIClient) PeerNode(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPeerNodeRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PeerPagesWithBody Read lent pages, or ask which of them are still needed
+//
+// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+func (c *APIClient) PeerPagesWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPeerPagesRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PeerPages Read lent pages, or ask which of them are still needed
+//
+// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+func (c *APIClient) PeerPages(ctx context.Context, body PeerPagesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPeerPagesRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -6143,6 +6207,46 @@ func NewPeerNodeRequest(server string) (*http.Request, error) {
 	return req, nil
 }
 
+// NewPeerPagesRequest calls the generic PeerPages builder with application/json body
+func NewPeerPagesRequest(server string, body PeerPagesJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPeerPagesRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPeerPagesRequestWithBody constructs an http.Request for the PeerPages method, with any body, and a specified content type
+func NewPeerPagesRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/peer/pages")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewPeerPluginConfigRequest constructs an http.Request for the PeerPluginConfig method
 func NewPeerPluginConfigRequest(server string, params *PeerPluginConfigParams) (*http.Request, error) {
 	var err error
@@ -8286,6 +8390,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /peer/node (the `PeerNode` operationId).
 	PeerNodeWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerNodeResponse, error)
+
+	// PeerPagesWithBodyWithResponse Read lent pages, or ask which of them are still needed
+	//
+	// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+	PeerPagesWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerPagesResponse, error)
+
+	// PeerPagesWithResponse Read lent pages, or ask which of them are still needed
+	//
+	// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+	PeerPagesWithResponse(ctx context.Context, body PeerPagesJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerPagesResponse, error)
 
 	// PeerPluginConfigWithResponse Show the configuration of a plugin
 	//
@@ -10666,6 +10788,47 @@ func (r PeerNodeResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r PeerNodeResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PeerPagesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON503 the response for an HTTP 503 `application/json` response
+	JSON503 *Unavailable
+}
+
+// GetJSON503 returns the response for an HTTP 503 `application/json` response
+func (r PeerPagesResponse) GetJSON503() *Unavailable {
+	return r.JSON503
+}
+
+// GetBody returns the raw response body bytes
+func (r PeerPagesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PeerPagesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PeerPagesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PeerPagesResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -13502,6 +13665,36 @@ func (c *ClientWithResponses) PeerNodeWithResponse(ctx context.Context, reqEdito
 	return ParsePeerNodeResponse(rsp)
 }
 
+// PeerPagesWithBodyWithResponse Read lent pages, or ask which of them are still needed
+//
+// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+func (c *ClientWithResponses) PeerPagesWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerPagesResponse, error) {
+	rsp, err := c.PeerPagesWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePeerPagesResponse(rsp)
+}
+
+// PeerPagesWithResponse Read lent pages, or ask which of them are still needed
+//
+// When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /peer/pages (the `PeerPages` operationId).
+func (c *ClientWithResponses) PeerPagesWithResponse(ctx context.Context, body PeerPagesJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerPagesResponse, error) {
+	rsp, err := c.PeerPages(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePeerPagesResponse(rsp)
+}
+
 // PeerPluginConfigWithResponse Show the configuration of a plugin
 //
 // Returns the settings as they would appear in the plugin's configuration file.
@@ -15628,6 +15821,32 @@ func ParsePeerNodeResponse(rsp *http.Response) (*PeerNodeResponse, error) {
 	return response, nil
 }
 
+// ParsePeerPagesResponse parses an HTTP response from a PeerPagesWithResponse call
+func ParsePeerPagesResponse(rsp *http.Response) (*PeerPagesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PeerPagesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
+		var dest Unavailable
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON503 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParsePeerPluginConfigResponse parses an HTTP response from a PeerPluginConfigWithResponse call
 func ParsePeerPluginConfigResponse(rsp *http.Response) (*PeerPluginConfigResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -17227,6 +17446,9 @@ type ServerInterface interface {
 	// PeerNode Get this node's information
 	// (GET /peer/node)
 	PeerNode(ctx echo.Context) error
+	// PeerPages Read lent pages, or ask which of them are still needed
+	// (POST /peer/pages)
+	PeerPages(ctx echo.Context) error
 	// PeerPluginConfig Show the configuration of a plugin
 	// (GET /peer/plugin_config)
 	PeerPluginConfig(ctx echo.Context, params PeerPluginConfigParams) error
@@ -17754,6 +17976,15 @@ func (w *ServerInterfaceWrapper) PeerNode(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.PeerNode(ctx)
+	return err
+}
+
+// PeerPages converts echo context to params.
+func (w *ServerInterfaceWrapper) PeerPages(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PeerPages(ctx)
 	return err
 }
 
@@ -18447,6 +18678,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/peer/moves/commit", wrapper.PeerMoveCommit, options.OperationMiddlewares["peer_move_commit"]...)
 	router.POST(options.BaseURL+"/peer/moves/begin_batch", wrapper.PeerMoveBeginBatch, options.OperationMiddlewares["peer_move_begin_batch"]...)
 	router.POST(options.BaseURL+"/peer/moves/commit_batch", wrapper.PeerMoveCommitBatch, options.OperationMiddlewares["peer_move_commit_batch"]...)
+	router.POST(options.BaseURL+"/peer/pages", wrapper.PeerPages, options.OperationMiddlewares["peer_pages"]...)
 
 }
 
@@ -20481,6 +20713,48 @@ func (response PeerNode200JSONResponse) VisitPeerNodeResponse(w http.ResponseWri
 type PeerNode503JSONResponse struct{ UnavailableJSONResponse }
 
 func (response PeerNode503JSONResponse) VisitPeerNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(503)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerPagesRequestObject struct {
+	Body *PeerPagesJSONRequestBody
+}
+
+type PeerPagesResponseObject interface {
+	VisitPeerPagesResponse(w http.ResponseWriter) error
+}
+
+type PeerPages200ApplicationoctetStreamResponse struct {
+	Body          io.Reader
+	ContentLength int64
+}
+
+func (response PeerPages200ApplicationoctetStreamResponse) VisitPeerPagesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if response.ContentLength != 0 {
+		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
+	}
+	w.WriteHeader(200)
+
+	if closer, ok := response.Body.(io.ReadCloser); ok {
+		defer closer.Close()
+	}
+	_, err := io.Copy(w, response.Body)
+	return err
+}
+
+type PeerPages503JSONResponse struct{ UnavailableJSONResponse }
+
+func (response PeerPages503JSONResponse) VisitPeerPagesResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -22712,6 +22986,9 @@ type StrictServerInterface interface {
 	// PeerNode Get this node's information
 	// (GET /peer/node)
 	PeerNode(ctx context.Context, request PeerNodeRequestObject) (PeerNodeResponseObject, error)
+	// PeerPages Read lent pages, or ask which of them are still needed
+	// (POST /peer/pages)
+	PeerPages(ctx context.Context, request PeerPagesRequestObject) (PeerPagesResponseObject, error)
 	// PeerPluginConfig Show the configuration of a plugin
 	// (GET /peer/plugin_config)
 	PeerPluginConfig(ctx context.Context, request PeerPluginConfigRequestObject) (PeerPluginConfigResponseObject, error)
@@ -24106,6 +24383,52 @@ func (sh *strictHandler) PeerNode(ctx echo.Context) error {
 	return nil
 }
 
+// PeerPages operation middleware
+func (sh *strictHandler) PeerPages(ctx echo.Context) error {
+	var request PeerPagesRequestObject
+
+	var body PeerPagesJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PeerPages(ctx.Request().Context(), request.(PeerPagesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PeerPages")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PeerPagesResponseObject); ok {
+		return validResponse.VisitPeerPagesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // PeerPluginConfig operation middleware
 func (sh *strictHandler) PeerPluginConfig(ctx echo.Context, params PeerPluginConfigParams) error {
 	var request PeerPluginConfigRequestObject
@@ -25187,319 +25510,322 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L37c9s22jD6r2D0fTN93xlGsZ2kX+vzy+skzda7Seq1ne2cs7tjQSQkoaYABgAtq53872fwPAAISiBF",
-	"+ZI0+XZ3prEkEtfnfv1jlMtlJQUTRo+O/xhVVNElM0zBp7dcGyaYek+XzH4umM4VrwyXYnQ8ulwwUron",
-	"vtPErCtGqCiIoEtGqCZ6IVeCcEHMghFtqKl1RnSdL+yPk+VHY45NXhF2a5gStJxkRCrCTTQSLQrFtLbf",
-	"V1KZ1NuHP/zwbDIeZSNul1RRsxhlIwHrxX+ykWIfa65YMTo2qmbZSOcLtqR2P0su3jIxN4vR8WE2stOO",
-	"jkfaKC7mo0+fstEZY+rk7PQfTGnYcuoEbvBHImewz5Oz04wc2RU/C6v6WDO1bpZFK96/KnrLl/VydPws",
-	"syvEv4/C+rgwbM5UWOCrkjNhTl+nl5fDr+T0dddq8IErXvSuKX02b3hpmNqe+IQYWfGczOD3rpnx1ztM",
-	"+5Yvudme9R2eGxH1csqUvRAlV7pr9hIGGXQPhwfwv+g2Djpv45fZTLPE4t63FkWMJPqaV12LkzjKDtjd",
-	"tZazsp5zcWZRentB+CMga0ZW3CwszNp/ZW1IpdiM33atroJX97q4T/ZhXUmhGVCWN1JNeVEwQKpcCsME",
-	"HBqtqpLn1K7x6W8aca4Z9X8rNhsdj/7X04ZoPcVf9dM3lJe1YjhXAg9oWQKZUrJkpJBMEyENoWUpV4C4",
-	"smIK5h2PPmWj99K8kbUoPtfyFNOyVnm0MnbLtYG12Ks8Z7Nas4dbDmDvriV9rJk2ZEU1Uew3lhtWjIn9",
-	"ZSqLNVlQTShZ0nzBBXuiGC3otGSEKSUVueaigLU/9LrvtOb30iy4mMOS8wUVc1YQdpuzypDVghq4/iXT",
-	"ms4Z0XStYeUfBK3NQir++9byDbs1T6uS8o2FJ4C+vcRXihVMGE5LTahiZMm1tguzmKekmPuJbygv7Wl+",
-	"7mPLqbCgN2VEM3XDCiLkakzOmVFrUlJj6ZciUhAqpFkwRYQsGKz5V7v6z71argkXN7TkFtQ+eeoD5OUk",
-	"z5nWJ0KvkD1VyqK34Uh8aPieCUtB/zkCMjCykwlL5/hcSMVG/96SCbLRdJ3msw59nRRQsJxbqeCYUILU",
-	"MkPp4NVbyxQZflJ1yeweCCVGXjMBApD9YUbLckrza6KZMdzCRWIlS16WXLNcikJH0Ifczz6wWqzTPLQh",
-	"2/+0+8n8gWyM2WxfTi0q2TFP8vINLzuEQb87YixWIQ6WkhassBto38EsOcrJVMuyNoxYQc5Cmj0NhLLE",
-	"CcD59bJaf8BwqLyMh4mZZXwgsDA/duoIXta8NMg9E6CVG37DomOfSlkyKuyLlp5cSVWkJKYzqbn90y/W",
-	"PmspBeIPgbcyK0QrCw+EGnI4JidTbWW7mVQBzPDoAxMx9NqepTIAZa0xx6NInjncPpZsRFc0AewReSIF",
-	"q5gomMg50x70Pbh7Ud0K9AU1dEo1C0vm8KxiQAWFFHAx3LCl3sm4YPj3jBV2iW7RVCm6Hm0Siz+2IUY4",
-	"RaYfJ5zeEA+W+ZtNQcSrstaGqdfKcYSNq1VyjlrMLIDzd5oU9ulwIKsF4g3+bEmbvT54xuF/G84KVtI1",
-	"MqYu4J+4Z66qelpyvZh4HqcRsWCOwiEr3oMhRc3Imhng82uylDfMiqoxvc/sWvMFcaMybVe9HJPTmRUH",
-	"mJ39O0B8RnUkzui6sioczAbUb22heU0QCqyup1gYsyBSlOv2MunM8h9ugIuXbGZSuJyNCikSdOXXBYMN",
-	"AG22h2pP2EJXyUxMFCJs9YfVd8ThQD/WrGYFbsaiY3NcOrMYoeEoC6KZtmxBk9VCata8bzevDS9LomRt",
-	"WEHMQsl6vmj2n96tkCa5WwrccVrK/NqSi7DtJBn1i+rbaVg4rjK+mfTKNBc5LG0m1ZKa0fGooIY9MRxQ",
-	"qx//8F13l9H6okvJAgb0IORfZYpEz6TK3aHNaF2a0fGMlpptShqvuc6pKpp9fqfJkhlqaVkaYuxDKV0Y",
-	"kcKjf45ry8CMYSnN/yykNpPA+4PNYwak0z3u7B/2Hfv4sf0IZg92Sy0Uj45HbPnx9n8OD8b2/4dI3HuN",
-	"Gy2KZ5fec5JvGUWu1j5KIVe7DxLeJXy5ZAWnhpVrRPcpFYVj8AG47A9JIpU68E/dy30HJ57gzni2iUtq",
-	"Dj0i0fHZt8/aH/Pxi2f/5yCFU4VciauAAxuiEl8GQbGkVuyWwtDcoBYeSzxDcCcb8RQbsCTz9HVG5kxY",
-	"vZYVxCk6bm8zrrRBgSJJFH6TXCB/GbaIkt2wMi0Wzhg1tWIEHkF2ExidYws6TURKLq63x7ww1IQD9Hqb",
-	"fZRMmVkx5uDGoZ2FKYMadiVFYckhHG8sPSV+t8jHytmYTKziY3knFbpZvB88vxZyVbLCAqyRkuhSrsq1",
-	"E8kuPrw8efU3y0BXlONMHAHJqR11NcpGdvwRQkxS4/AySzembwvGMilck5m0eg5TRDHUzZB7B7pGpnUk",
-	"PN5I5I1+tSWjBWgJ9gcF4InDJZetamFFl7QofNNlUX1Lc7ayd+CeGO9kFmC4dBKbx+9mAg+Y7kyaZfUQ",
-	"u3OWy5sU+Yg4R8vuWGvQmY2quwhVS8GAUXrmvwBT+fb0jhwlkJ02BMU9tM0a8jJJp7iGza5jbXhJRU3t",
-	"49pQw3MLnEInL7nwIm+fyN4Sj4FU0GLXNvCZbfFYOdlYpDVCREs4rUHaRJtfJBSKNE9vxEkvnS6oKErm",
-	"KQ3YJ5IL7BHYYuHf0guLBTOpMqssUbEGE1ZaDWbB0LJrv+fRo2iSdRplgnKrmjk9LSyLTmVtLD1zLwLH",
-	"ssK00aRSMrcsFJgYJYKtyEIuWYY6IFKVLRneCj2KIa8htCFLRQzH2+TDwuUOKT8s2ZHqbONYYxHd7shy",
-	"OUIb6YxrYpcF1jnBQDpDgwYK8jMll8RBYUAbhKJs5KYZIRfFv9yLCSzaIA8eyx3sxSjqN97AeZKKyLIE",
-	"w2eCgCnGiqvp2gR6hpydC/P98wGmkej19My1SM6b2x8iTtA1AT6XGvqn2YyBAv5KihmfJ0Q7C5rbIPG6",
-	"+eRJyzVbb6NRNrp9MpdP7JdP9DWvnkh4h5ZPKmlXq9DF8Skb0apKizmRvRNdoLUomHLa8vlPF5fk5OyU",
-	"3DxzJmgdFtM2itivSE4FqsBgikXrzaYBa++VL6TpxhnqlgUmI00YnHfwB1GP8Wl8vGbrpLlFKu6sZB5H",
-	"vKqQeTsbEzdcSbFkAr4sqd1RgwPB1bShoTRzVAyEtvSdFHw2Y8oe7g0ta2fraO3QE152a/wes8Y8xTXp",
-	"YjVo8E1Py26tOI9PNJYwvEEQSEsu2Jj8tKyMlxXdweA6kxPCL8ljXklV6A6gBAmtwGFBv6HEXZwlafZa",
-	"PEIEhrk1fospDoW3DdS2IOL3EAAjnCICZwrxvS9gC+Gd4L/bmucfTI3+s1wmBWWnJP0mayVomTWaWWXl",
-	"Sm0sRLW0VmcACsorMMVts10uK/fXIPHELu+VrNYpyWQhtemXoRrrHnhzkOBYnoxuHUd1ilqBRVkQZtlG",
-	"UuYeTmNSuqiFw9PXflV2AWOCR+zMYLAmy11pISvL/AENdSRFOKnCmSExmGGb2qzELrGyOZJcMWqcwAZL",
-	"SuJ4Ws6Y2PPkYj45Rs+xnXfzjMdkYjW6yTER0qm6+AA3YzKBjeIIsW3V0htDwWTHDbFM3z/LisSjS3mD",
-	"j+oGGI10riVQc7wJEgUvZEUBCrgmBSuZQfeMp9Bub14jtUoVrtX/mRJiLIDYAZ7cUGV5n7YjWei9CKPZ",
-	"T69xRPvnSTNq+GhHtpDO1DINRed0Zoj9GeSxA88x/W6s0tqIkC0DSpeEk42AS181r/WLlTCVlV5nzOrR",
-	"ea2AuyBeW8iyeE/0QtZlMUAXBOUV4dbtu5HxthaWefLRRcmAVGwRSstSeyy7pZwTJoyy65+uIxjJZbUG",
-	"KzJbcGdD8VrZmWJAO0BEgUvwehD3GID6z4DzT2tYHXTMSOVwzK4urQ3R/DoNPY6o2wdimcupI2mdcjjl",
-	"67K5lIwqSx+4p2dwrm03Hci9xMgVVQVu72MtVb0ktTC89CvMaT1fGFJXvUYZN99AHLUg89YPYT/8ww3j",
-	"fsChLJpUw/QtxWi+oNNyiCXEKTjOMlNXScA+XVZSmZNimbLld/jzslFFtbZi0S4Oi6Of+ac77/GGW3zP",
-	"godKZS5gSEJMBLXLw+AYL8jZ+4Zv7wFThs4TEtkdJTBnIwsn03PYVcugsOl51Pnd15SN2G2FK9p2LPNb",
-	"4mIPhtCOPRQfqhf7AwKKMgNdyPelE18GvjTLVSpYERUTx11dZIujvUDyqaVHi06RqdYpq2+K9bkFhNe6",
-	"YfIlTUVbJLSeEM+akVozoHQQV1xdOetwctnT9X3u9L44oRjVqYiF4SMAo/icOLVayN2qF9UjfLLvXk2+",
-	"SHnqllwMV5RiJnFXhTUb0XkygOOk1JJwmIHAalx8ExgI4GtWkCmbSRfJsKA3jIDvj0wZE17IhuiABFfc",
-	"y/Tk6fLeR1O1DL93PKAp3Xvil/Q+E0ZhLnvM+dq9dfd5FTPU+z/3mPidMzXcfeI4FmOPiS/wtftMDFT+",
-	"ypJM7yrn+OhZCzEHWomSgZsgdYINqiyBOEcOVcdlFlRnVg1Bux9yPEPLck0mzoKOS5ygzKwJ1eSaVThG",
-	"QMZobB/YRJcSA2GWEQo6YrQHmdX7eJfwbj7ohGtpDxmug3C+blBjQ0Cr2XC3fWRF2w+8VylK+Zprq9PX",
-	"GBcWjGFwEUAV4aYtRy5qRuyaMpcpYulmRdelpMX47mxpg/0UNWtihnp40FsXZrDpbvWJMf2JNQ0MTxUv",
-	"5sxCnybUgF3GAq2xv8jrljMrdqHKquqP5GsfZDST1Qrd+47hNIEVhqrhRpBOPQrtmsMXZ9HN2UKbwIr0",
-	"EXQ5gZyeEucluVU0h9V9l+8agN6QKMxwrAAdJRH76gYn+DsB0LuhJeHCC1kZ0iXvIZxQjNIK09ZcmGdH",
-	"yTuwL9xHBHTo09rldG3YPfSDbc0vOou/X16SF+MD0jzkgpe5IiuuGGEil4VzWj/Uij7KtufSnucPFsl9",
-	"rtbRPWRa5PoJ3WUPjd1SsyQmeWVkt9SMY3SD+HtnMduUmGVlrmjFu+00aEoe04pPrPqombmfOAozztBB",
-	"M8yhHEzIV3F47R6v7RWrGtwJ9yGNMIjucZzCmQK2d54pBtNz009Jg/iyESWMlFAjB0VzoRDg4YdQ7eSq",
-	"kUHoHawrcJQmxNW9aJmYy7/gqk3C9R7OQhfDp3sNsnIl/LSD0wAixn13mddZQbdtthoCp5z9mavowPbb",
-	"u7dtJ0J2bnh3SrH/1RvAne4ZMhT1RhAlt6td2vMZk/cY0GJ/l0tuMPTGe0YwAB+TsRmZyIqJycOJW86c",
-	"6xCmgcEG+P2RJ/A5QRm2KEwfSTSs2zq8eb05xJDUeJgQbxFn0Ni3xuQULGyQZz6meXk14yWbBJmGQn4Z",
-	"5hdlILyyyJcvLLJgrBS7YaondKsTQILncYDuB48C7ynkfQSIZL7Y/WDByXK4m/7r21etgitP4NyGIXeb",
-	"T5ZzuQ0UkM2ZEarmUhzxIiPTXK0rk5HXp3/56eLS//tE17MZv4WCBNPrYnb0xP++gngR/AS+2eJFRvSC",
-	"wn+Ojp7jvy++h3+f/fDcDqEX9MXhURIwvMm6X276BMRINRahO4s+mpbm4STHTTOgPXK3p24g8DaMfkVs",
-	"W1Z36Y/DJHvQJD6/VaeeBmDb27QTvXuPJXSLn3e81OZW+q7UoN9w40IXLOWj/Qctub28OIi2iUCrqnKN",
-	"0Q73Elp90ldHFi/m22pSsBkXED4VSpxgoM/vUniSr1hVUhAsrZQmZ4RRVXKIroe163st1DKcXkvcTtLQ",
-	"3t4bXjLi0rPRxoZu9E1WCKKDYjOwoEnCaL7YjDzc22wGySZXHem655CkG6wHAByNQX0Cb2F6lPvKtEVH",
-	"eOA+XjDk+7qrRAaotVazxizcRwiV68xkPgk5ioTm5dhe1r1CFOwsVxASaP/bm8iOIREbgo6WycOP6gYs",
-	"7QVVTEFlg5v7uTs8MvYhQdcF7Ami3WbWi3QImD0pWZtcLtkxRv6yIvN/uHAr2gSUyhumFNQ78YgXnSEE",
-	"RQKA20P0WuDYyeebmUebL4IXGBIFUUvctKhjGQwdx4wsZFloF6du/71mFQTfUl6CkG7nHRg/gof0sxsQ",
-	"P/3qhsVPf8PB8cMbPwV+/AUmap11KvEFgtj2Fg+LpHioeenqU2ya9iCi3gXm8MKpTJATto/Sl5CD7Vm4",
-	"aXtYZczmtwP3Q6Gljuy/nQbGPbRieVXKnJb3soN9BjvdFdVXIWH8Xot140EOjwslf5yF6wVVDyeBOaDo",
-	"hqlLWpa8X4jYjUh2kIQ/729sbZk0EjMrIkXePTKlJl+4xPdJS/idgOQ0QYP+ZFumaK09EcwIsS8JTvmT",
-	"UlJpp3+3zDexyx4p3KNwcKv+9Rr3mlUEu42QK8tn0xY8IMo7B7SLqkBaymmtGRZWAEOhi7PyaeUuS80F",
-	"IWIlH0DzRKblxiquhtnJwlpgZd8hPDx+YgEcvDuublQAJ+znCB+sQmGY9mFB8Zc4IAm+QKbNi91prk0i",
-	"zIAwvrdyzsUlwwSBnhR4l7Y/Ojz6PyGZuMtc/J0mp2e+OkEGmKYayR0rwRAp2vpZc6L9Snx83u0F/OKM",
-	"mEYSY/VB6o2xzqkMUqp/vWXSD2MmVhPcNOm6hVK50oV2WlBICMQGabNl/UtuNla277Ad//puqOhXwgMY",
-	"sKQdDDKD+qN63eKWdO2dDmnvRikd0A+S0FrVuRIymuPqu4a5tHflttcYWaZs7/cqpmqdSh1JHMV0beHK",
-	"BaF3AEJXyKM/8nhOf3ap+3vPVt12zBhlUjC/T/mPXmJiJenOlHS5rKjh066KYD+9+7svBeS9WSdnpzrp",
-	"umhlrB+Nn40PDzPyrKvEQS5Vf22eV2cfdCiq8ursA/lYS0NTqX2N5VDW0zIypTSl1Apq6FXB0xK4X4FU",
-	"iQVBrVJLF61SBYYUtCNpmV8zo5tEFg4Oh1pcC7kSA32TKUv2X6Tn6D6EmIs50Wtt2NIVWsoX3LDc1BiO",
-	"2Bz6XB6Oj74f/0BKLurbp3RZxPNGtT68RWwwxltFzxcTTmH8ki1lOuDCfk+4VZsNa+4TnydQw3XrSu9+",
-	"nt4ds1lqI2KP27S+MnzJrqJCfAMm2qv+RbOag/HR+GA0qJhPXAIjwlKAma1FRwDeBmePZ+GG4stPEYvW",
-	"RfcJH/Gm4P/Hhz/88Gw0qP7JVuno3UfSrg+SWjnUei7AbpXSwKOl91LWLLZu95VF+kWUaydbrDbzaFay",
-	"Lq1Mj7YdF6uwzXVRmNqxnFCYpzvqa8cIEbA+RCmW7sPHFMDtBDY2M32BDJ6zhLCJHI4vWCR9IdO7W3Fg",
-	"Bb3r7nFcJZjC6Wvd1GtJboEqKLwX1g/xJcbVMQ41jHp3tKS3p/jjIRSv7t2hX2rnJkuKSZl3D6rrEP01",
-	"u2GKm3QBAV0vl1SlfzPclGwgUIZJ/GvN0JndROe20aC7vXEuCnabIN9yTuCncL1yuaRiaKyRsyhvj3vQ",
-	"2JgPCS0Vo8UaK0TrjBwBqM9kLYqMPHNMEfLwWDEg3hK30kzeeRZQDrk3osglm1u1ZsXLErVEoHG+CuGm",
-	"xNw+VYwYuZctL7fPX4HZ/Z7j9OmrIQLrah8MuGasuqJlu0Ds/lbEMuKvd3UFbVp4I7Iha2Hg8XsFo7IO",
-	"c3WlpJG5LO81uBvjqtN+09Lp7gwDPSGbKa4YIfLvrgrpA3va3bn669s8ibbMF0FoF0pD8hUrXsmla6iw",
-	"T+DFjLnqhjvrzMODYHW5ZgmZ9xRqos+4L0Ynb/ayfPiV+PG7Not9MrZ32Ul0dlKTOxOCjhPtpQ87UDPC",
-	"uY3TDUY7TLKQHQUf7dtXOVNmT7TdgW322hWdzdDctgtULt2j90I+y3quugOx07iZFBvCGgLixQARnUqM",
-	"edEtbsCHm7tt/nHg1w+1vgHPcPzcy1DYTHSWzJ0IQuawEt0NsiVUfSMNTYUe2K83Wrf4Yugl12aAIIMj",
-	"e5G4c5+Qn6GGhdZ0i2rJsV9ze/zTukMdgIy17a2/wkw2LkglV0w9kbMnZiXJtAYLUUvIH76wxuFdL+9S",
-	"680tFt/vOsvO4kzXXBSpBj09zUL6k9MSNAdX0l1LEQf3VQvTdnq0Dl25+mXdrSYsESgI7QqX2mzacueg",
-	"l82iWfYY+zPYGga77WtQBUY0WPmc8iXEc9F2R6iOOn1b0NLXbSgbsUrmi73f29gsDpL1FAG0e4U6N3Y3",
-	"+4orw4QPOCgM79OGrnWTsbhaMNE8gqVOKkbbxpkBwkq/kBK2l6z/6r8fTIab02oZBI5efL9NKMIlbnjW",
-	"7dehLCu/YcKKEgbwF6wSTcUgLIS1gi47UrNhVtcuKMDN9p3TXxRNyXP7y6ULVhb7vSDLZAXbpspZVGgM",
-	"S0SV2DEpKnd+n0i+Mln8rXFXURMK8hTO/H33MDwfAefDx+b23MGNNa31GmqbYpOnnbVNu/MAWneagP15",
-	"+H4v2EcQ2WXec4P3resdFG/9DBrSbqCSEcY5UALQAkPhXRWn3s2nhcKlP5INaSZt0ISYFLRlbjQUwar/",
-	"dO1aS+CDUR1Fo6jQzmW+aLx2e8EBXt89MsXYrUkWolcmXA67NaSi86ayvOtuACX+4Yd7VRdb7Q/953K1",
-	"E/Zh4N7LrzFSuH353Ry/O7G55/Ba5+aTrLBFwX1PTi9osjrqCZlys6SVX8LhwdFzgg/vTlju4lpusr7z",
-	"PIc0vIQZQqbK876RikwstYdak46sfxeqbd/nYB6adi2Slut4Ayn2uM2h9t5IWtmY5HLZ1Oh0Qm9cwzxy",
-	"r/n6rlyD3Zr8V7tlxTOs2UsNU/89JhNLobaGdciOSZZNk4nJXAr7cFSjE4g1EwWEeJdsZsJYVq6EMqjY",
-	"GwUf8HffRKCwUoq5E+a3DhLqreMqmvjM5imjKGRXcEO0JDOqxuQEoT6UMRWuBCFSaHu4ekwmBbbDcUvx",
-	"W4G84dVWS0AyCT2nINyzULKaHLtmi5IU0leJh9NuItbDATX1lOLC014AwZuFjLIbdGmDVQW8dE42wrLp",
-	"FCJhfDgRlo9IFpHu6NTShX1c5FSJ0Ebt4apqIa9LBqjH9fj9QcFdwVFCBgDamiDyAzI1XA0SBzeCMXSK",
-	"hmYktBcP95cU7W0OIRm/2ue8oY6mBVlEJ4APu7SaZVYWgHpmggrpa5qRg6h1WoONwez2kNeTVs635and",
-	"1D8h4HbUHnPPY7ExC4khCUexnPEbpsiy1obMmMkXkK7mg3EthVHfNXkhMMG9rncfnq+afe4nsiB33HBf",
-	"Hz3fIcV4/uun7b0CbFr1uIK8VylTKYYNkXMEcJPWof1ho19F3FbUElFH1YhUUALovnmR/9dSnkeiDsPJ",
-	"wqkPJeiIMNjXgoIvds3WE5yV5ywEMabqoIQAqC53eEcWOiLz1c6H+n1MTN3wFI+eQDkby6gLqhdTaYUU",
-	"iBNsKjK8+/vlZbpY6aI2Fvbu6wzY1IClZkWEFFBYG2t8JjJeNm0kbqMt71ITTdXc0vapti+iDwJcllNP",
-	"fac/7hEH1vjC4iG71tNZsSutN56Qkk5ZGWgiMrq0S3NoRawmYS1O8+q3eXcWi+qpApUs9NSsE1cRhnaa",
-	"c+e5yRv2uTz3IQMzGcdmxY7QSCkqIB+FqmHHJy6u96yg83lCBvwGdx+1TtvB9hN02mEXuy3zu0/f6t4d",
-	"px86Fux9+pt9VGCfQ47ql9ksZR0/EUTaX6KuQliIaCPD2csYLqscmhC7+M32yQ8qkuMX5crkfNq17sQN",
-	"y/D94CtujmHXsbrB+87zHDModoZfdjOoFiHoFByK/mBIXAo4RO9QpCXhWXJdJYIxQWjDaAFFJX1nk/uV",
-	"0Nibzmm6xBq4V1KUHT5hz2PFvMmM+12KkGlPQkpC2FlssnF2EjvJvTbXnWP2IWQZ+hjUjQVH4tFG/4uN",
-	"VmSAeivqmlTQWqNJyfuQ70JyBwDXg9DYGFh3UdgkoetfqK7LBBIU7dCiO6jYt7lL+334pNkdu0mcump+",
-	"2PPc4Xh2uh7c8H0nHcpvbFKbB4ryxS5QD6wK+iYXVymLzvvGeuXau7T0anhRI14GBTpqFINJmO32Nfvl",
-	"Oe25i/XDngyEqael5g6H4lD/pw+L7/CD7lMO4rfQP7PbftNB073pphbYT7G4F5H3uZN3QEEUGe5Tif7j",
-	"w9783YqgBULw2GXQ7mpFGo7jkTH7YfH0QaPNEUF7afJdS9XM+Q1L2rix2ULj9cfYAVCPNdFSGVdRyfv/",
-	"MUhgzbwfr2Alv2EqKjoeA1tMLa2UA8lVrm3ouDs8++Hu5yEr6uxroHjUKjkDF/OFC+Tg2XVBdLqadpS6",
-	"t32ypaTFYTvavzNzHJ59scfDQ59d0turUCNwgAqICbxXIfx6+CsQ2zXsjU7SKtDpMiw9QjX67rb0S/V1",
-	"x7XcIRM7nSbs50/kSdt9bJxl+5z8CuMLygI4edjxVx3gows6z0I5mU1jvWmniURyVForPGuqG0cGmEqx",
-	"Gb9N9xs+GsILvTXZvvBsrxc6UrRxY/3n0dUEvCm+k/Af3LuYYGdJnjB2/6rTSRxdBYOi+3L9h6UacnHp",
-	"Rfav7AI3MLTZX0/H72bqFGR2tbDu7RUNa4ge6NrKuawNG5q/MsDw/GXTVDqrIVPnFL5yfU4Tnjr/hMXA",
-	"HY+ortoAuzPfhiXIdryc1rt7uUIQ8oY65ZrGOgOeZqJpdTPk8Y4OMR+AYUQNYQZmfnMxK/l8Ybrdp7uv",
-	"zD61e5xQATv985aWtv1YzwgD3h7eByU2HkaZeO0UvAbQwqW0wGtzTaldRse/cYp+s/HRNZC1gUeJe8ra",
-	"6LqJmzFQRyC4gyY8VI5eV9O4PwX162BItKrSNZioofjlHszqbuzIzwT9GLt3kDZc9kVR0KbYxIYFLK4o",
-	"AeHkvtCwb969Hkhm0kHGmzlQrqm5jzH26nNjyYj72TvRNt3bjOvrKwvxV8tUByleltybSazi3tj1XJyl",
-	"fd85JwyZcQFKLKFkpbhpnBVNACA874r2DqW84AcZ0Nva1ebLy1obppznUgqYM12eZ+7MMp21X5ZxzWEw",
-	"aeQYOuK6zkQBJKapvO1qz89qzaCfuBRsT6f6glFV7L6Spm1Sy5MPAOgOGbM5Qv+gDbu0YDdM+QqnA65i",
-	"IZfsCgp9PWg8zk/a8KXlB75smC8n5orOx7kogrECbbqFrFoFt+3ioGw+ONQxe3IL8zukIdekvce0jU8Q",
-	"GpXGuxZAXdOZqz1VnZZUpRoutfL43J7a6XwDbwmhdlg3eC7AWQgokxEu8rIuLCBRC1zzkj2BB90DaSzq",
-	"NCkomSph/zPVrV26KEVPWhyg+gpbUhptFK2aVY5J3PxaMddAVLC0jtwZEpWN1rLeUVEyxiquCXUEIYTw",
-	"WlW952zuVH0r3J+nfO4gG/aDK+/ma1Il5Y+AtwNACF0jg5+GOJkrK1gPkmtaWfjh/f1mM4M1gfD81T4n",
-	"UNSKTnnZVffKFY7r+mXoLHMl6+pK89/vdnCWPOy1Kyv/7vN8peSS664WaZbLGyb2GlGz+bLbcKsNnQ++",
-	"WL0W+VWUa7DHa3cyPkYg0ZxM5vAqPtvWxURbDvuLgbgB/wbttoHWLzux6+2bCEDYBrANRO0kIHGZ3n1i",
-	"iPZ2gAyMwmwn52NEZp/DoN/9NWgPX2StD6Y29nli/wS646U/yv2qQ9zx/DtX0RQ92symgB9cn2DlOiY0",
-	"sr5v4WiPCP0Q5GB8iM0cffvyBOe9cvlAQ6kbvqSZMHu94MwXgx1I6NDdd3HhvT3WV1Eol7PvVP61wTNt",
-	"QMTG4SfWkTqG1vlvLGJz+5tH3wVxv/JUojYNVRt34bWr74iWVvpQts27RBvt23R7oOLy2Rpsb3XOfuDu",
-	"14+bpLB/q+rODIYkqILH6S3XZjDXeVnz0jhPaILhOO8aSxXoCIm9w3wMoabsVqcTJgxDcwh0u0ARBrX1",
-	"SslpiYS5qVH9bn3x97doI1PkEGtcHx4/e3bwPUaHQX1W2vLtR4FIC3SMDBku/X5H7PJSgu0mZ8JgfSzn",
-	"WtQsV8xosqT6GkPWmqkLTkti8qo97XHEsogvALPLGQn78tnWuMwUiJwzC0zJphV5ubu5RPmGl8zFEYRx",
-	"EkXCVpApj4/cIy8izJLeSlXynJqeXs/hgXbvch1ZKzRj3hKUaPq+qx+6Sw5pdfrGiMlWf3Ru9uyMnsuK",
-	"9/dgwCdwamgkCbYzvQDjy4K2knY27ICpih0+0SWDmDCMRYeqBYPrwfwsl8mucJicl+zyvnYRtkIaoukM",
-	"AlC1kVVk9XyUjpDMcMWW6frhzQn7K+y8Y7asDL/7HdsdXxl5ZXfcbc2CLtd4udeMVZpQ8rGWql4CEDh3",
-	"ggMGMKwFwDay0j65Z5tF6cYNtI052P1QzsjE28giXBrjbJOQYswFYbOZa2DTEDdaG7mTbPllBJD3ILpx",
-	"PlmEj+0bTJMGbaRixUuaX2OX3LCsP7wHc3Q8Ojo4+v7J4dGTo+8vD46ODw6ODw7+v5GT0ewDzyNP94GP",
-	"PC9Gx4dHUNJ7ivHWB86TWYyOXzyDcvDKRV2Ojn+wH0Mj9uPDI/t5RZXAeJl//ntLngmr6yzcMIVNAYld",
-	"0mKjzcoOLz/ua3Po1/hDCBIdCMBRFEBSrHRIg/UV2MwQWZu4mxpXIeIbO3YrRsDqQYQkpRRzC/5QiH2o",
-	"v8lf0N0XtCkJWzyHrkR71Jmf+jj8jkWAP45NyULKa50R18sfCyNyYb9qrPkFowUpmbHq7MAVNMEWHfM7",
-	"ywA85xxmcT2xgdM0QL4z6HgoQQx4shWwxZSG5Hqz7yobXEvKKZRUVBkrhTmsKml+r0xOj77RbsKNRGfW",
-	"IGMEMQ0Ax3EQYQdpQocDdiZ67xMFlE4Kf+VrmoaCYi7kOZ0Y3mmG0/x3di8DXWyUc8O5NXemVvrjeQj7",
-	"3OZR95nn7m1sO6+FvfRLRfP9jLn7NUFPYBo1C19wK6dlCXVullhcOF3nYU8tMH3Xd49CZ0HpSZ3jBWwt",
-	"cYK0LPvFa/tA5KbHp4DpNlrNEJZkNcH9FEZuNDQzw8poXec+w/rQvZvAnqy4lyy0QnLNsKGdqat9NJ8P",
-	"3lAf2MxcbcGSeRDyMvzW8oH3pc/F/kRmtfDhGSF3Ha+gYDO+d1hGOm4b+va3orYn47KmkzSgb9Zqdapp",
-	"NqpF+LPgmk6xDfdUbVQj7uv1jXD61g+DHz804+IXr5vR8YuXbo6OgG+PHrByf+aZA/4IhLox5yT36nW8",
-	"67DnkTcEQIidM7m4Mxi4c7tnh6XZCHccPqKxInz8CWYIH91puM9Wkr6wQn9XP8Xg6tyolcl/b7rs2ve/",
-	"Q+wDKQxjWYbq7I3nvZOq4CMogVmZyzkQB1sFwAlYvTiIMzE2pbyCU0HAnBw6W2G5T5wdnSIoZxvpakzZ",
-	"cTOirBjCCoK/UKyZD4ezkgO7Ofol/vhjMllk14u9p4drdg/GtNkXMdw3BKE90UuIWwrisL8rDGRS/q72",
-	"seHcP3rBY91Mr0UOwbSol1ixcTZL1lvs4Di/LtZNEiDsCYrbTRmpnHBdwC6nzKodPk93OxBwDU9hqSRW",
-	"dLCmdCPxLcYEsYZO8VmLfCgaoGe8enHQCf1iC+Mqph4SzN0SfvxxaPZZK9yjK4ZOR7TIvkEKaujedKgV",
-	"KZIgdq6zZ9z38wB0Uqt1298GzhNFmKQ0K0Fofi3kqmTFvNEFia7VDb/xNBBSdj3Ak2WXtJAIWEnhbniM",
-	"TNcEOnPmQ+uIbsS3dAGuewY5RNrC2gTCdJAXWpYBLF2h2IELXIu8m/BjEADQfV1BoCgG0CJqZV0+vW6Y",
-	"DdE2XYfRjH6XbgR/opicPeJxLNWJ0T/JlJNsMCVkxe2y+7qIb5tvKXT41g/UF7yzmbafJrl4q5wWZ+Bf",
-	"v5/hYVe+U8FSRiaqpSB5m2TEjJQrtiW9Qk6hrE2ScxZ11VE9g2udQukGFVyUAbG6axVcAujBZDdc1jpo",
-	"coMDJ67SlaV6GgB22l76fNXeLrOp0IHXGVlSzICGm2/8s7Gv9ezDy7enFz/vdAuALzPRnK+5VDdCCjD/",
-	"8S5R5ai/C7ZVkbg2PNdjYpkkdomN973Zzacso4KbQwLwGa0GPlpSba7cDBvBNr1oJNhteC8Rvc1ohddJ",
-	"TZwOwm4NmVM1tcy52RYK1UNFDjz7waGptNZsFyMrfCcoK/hvLw/GGMrJXLZNiohoXoBVOZK83NMZ9jrf",
-	"r8u5CysrOgFNMVMr4XM72FYb+aGigKH59eC2ZemoQbeiYF9RtQDpYUE1kVNnwg8q5B0XWicP460Vbh3Q",
-	"gPjvb9il62jXYZoJEvCArJm5i5zhL9+txWFiOMLozrJgmPXwvIFTWQvvNwE5RYos+y3qMlUTeC6VrA0X",
-	"rKsSBjVM5Ovh2j6cXTMqZj2tKDcIbaoWvTpzj/LiV7K3Uu/OvrPwsVkoRgs9wGQenVbzWmuC9ImlV//v",
-	"XfUHQkv+5gKT72iW14qb9YUVs3zcyJKLDzqVxvOeLtGqW1GtV1JBPUarKNlXQtlCENmASVMNDg837cKY",
-	"avTpE2Y0J5oZ/YIYKgV0zPBpQHGDigUjP737+xPQjAyfloycnJ1qUkhAN6iWOSaTkuZsBRUNTTnB5BlX",
-	"K026+IKTs9Pxv8S/xOUCRrDPQPgU9h8KmwmdO0L1aOL7K4/JKXYMKbX073obbK4YJE3SMgyQS2GULImW",
-	"VjDyDkyfyUgNJSgYSLXOHG+TolzHT23SL6wollNhfxFj8pNSUjmkAS+7LNZk8se/fMTov0bHZDwef5rA",
-	"zl8C49CuW4CupNDerMIN7FJnhIq1nxZLrjrqT54fvnCl2v968ct7nAq7drh8ObtfaPq9rlhGnh/96Is0",
-	"SUmWdlhnQCnlnAudkRcHB1jY/sXBsyhn02c/aSOrym7dVXDyiZYu7xIT5Mb/gkwmnjOBSj3azEcnFc0X",
-	"7MnR+CCK4hu99UACc5ycnUb5UMejw/EBPm7PllZ8dDx6Nj4YPwOaaRaAJ09pbRZPja94muy6dl4LPGP7",
-	"rIWJnBp7S1wQqQqmMvsjAsPJq7dEy1rlTGcunVYKLOtfMD0m76WHYhdch4zHHjiUQ9XBr1mMyWtq6JRq",
-	"Z5tit4YpQUvi6odr3yCiSSX7WDPFGYSW4cUqRku8HovSAQpOCyvgMG3eSqxv4rpgvpTFGuVKuHiXju0j",
-	"bp7+plGNQW1ul64HY19Cdc42XQvxTw5g7UBHBwcPPzErcOpt505osyBnGLbWulk47uYmxxaEnuMCU/OG",
-	"jTz9VUmUgZ8fHO5++oPA0G3+O3Yue37wbPdLb6Sa8qJgmB2o6+WSWoUCbpNQvGtYP+hDrhs/1Cyao4vH",
-	"xwP8OxvdPqF1wS3vzCUtmYaQzdsnihXUiu72nvAz3twTJQHpEIwkcsen0xDcNGcmGYVRK2GptwttcKan",
-	"JTPUkszjmFJnQMev2VpnZEotSfGFdzKCZW4wKxsRIqLQY3LZhCRZIKJcaB/zCh0rwKkC0XGWV7JyvY0Q",
-	"LkxrL8iUuWHmiTaK0WUbQpuIcC4oMPFNXTMJmbiH8WcDIvvGj7vfOHfxv22gsycG9mtIdccLjWDtnf+q",
-	"BWu0XNG1HqUgC0ABwcoxh51wFWfZb0fUmgVbxnFMcSK2KMhCriDCC3ikS8213AhEftdry5ewxmoAszic",
-	"F6EOZovrtxqaG9JknLsConqFclUb5l7hNp238BGJYnuiDuALqchfBfT9hZlYjvhOwyXVMbVzu0YA3IS2",
-	"G85WTsb34Pa0UKFJU8lMwiLl6WdU0qFVlhaaCjuBkSso34BAEGprcBU6Ninmy/12AcZru54LDD39srCB",
-	"hSnA4RaVBPkqAMWeH4GbxcoEditDgaRhdlmHdHimWEUVi+o6WNmrZPTGUxwv6ErlxDKgOVYcjiiIry1v",
-	"IcYdb0YKroOcGBdukcKXPVCNAZoc3P74ivzXB82CBI/pJP+dAWzquEchstBiI+Q22IMa6pX5B/mN7zUe",
-	"nsaIQleSVWpXj2FMXvuztuDJRR3AHwPtQRFgRdacmD0t5wSMbF+E3XLjePsE7m9CZpyVRRMpYSGW6IVc",
-	"hUSduYKKNnFvd64JL9iykgZK47v6zd65jEVjoy3Djxj51o+XXxwn4UyAY7mYf4L98LloTuLrQFE4z4Z7",
-	"74+dMRH/TbqCmkl8vQwign1OtzHUlRWhS+hnFkrxVCXNHf7IlQiyju8qGvGgMTmdbT8XhApXMjwjk5lU",
-	"OZsgIOKmxuQkMpNAILpuypa4CpGRWAGRE4A5rg+5exDCbDoh96/y0TS+eIbPrPMNZ2FRGZY/q2J3L0yy",
-	"p99ATRcieWHcgcFAafwpQNsQ1FpQUWgib5hy8rZe8CrqRcJN5oh+jD5ImxumQXW6jhDiAvY38TiGtry5",
-	"kBZrgG9CylLMd4wswTb4GxwRdMsknvB41m1x59gZ1AL3CKxiw6gFlNfx02ybmUrV/G15ZIur1qK0LG4i",
-	"5GqCpkuode46A4dCAEkcfsuwLe4jIjFO8cmh8RfHWmhvxWYtgf+bRN+3zJt+74DB8N0TgOFu800CrZ0C",
-	"/fQPy/g+9ak/5wwlybi9J3Q9sLov2pW3ZK+APc4miaIVDODN5BErm64t+2TlrBP631jO6VGgoooumYEg",
-	"lH9ueTqg4BtdYgKn/aaiZuGLaB031cBjNpVFwLvk4i0Tc7MYHR9uG3D+vYUaz9Ox5J7xNAllXwMLer77",
-	"jffSvIGkofsBPUIVoZhnhoTYe3x3oMEA6LZa9o3zfSbZ1gfIu+OarBYs4p2YdcfUktpdlGvozgyyHaa+",
-	"WkD3/G4oz4otZcFRs6BOYYEJIuEOyys6d41/nyti+RjyvMudjCreDPVOli7UOndH9aisxU/yZxYRQQkW",
-	"ZbAKejOgP79vkPO4a0HMowiLCOgPJURCTX+906SLueb4tA+/uWbrJi0J07z5jcsQH5MLV9yCKhYVuGhD",
-	"+E/+pVduGfcEtUHxjhuTJkIek1AI2/qMqntbAuHagIvG+1488FvCo/ici5aFNb4mT5L7/Uex3ZUvoRv8",
-	"DpDIQHQARx1KDRYV8VVWNBYtbCrkjatgm41aqmHsDmxm5eN7QCf3FRaaIKOyIJA3lSCUpzDr49vrW/N0",
-	"gAn4JL4yY723S2H+z5LPHeQ0EIU7vysoPZ1Sky96fPmudjSRPgYJWDF0ncJKzy2emlNBplDDBRKqjwmg",
-	"fZTA7ww60KQfZOaCQFFZjHHC0rIGFGEX0j0mp+KGlrxwQ9lHfLyuMzYBWDuXpizWdnGQEYGRLUcvvifv",
-	"+Msu0ITWw4/EwOMZPjP3xqkvaVly1okQsja5XLKGWlxzAcZiDqGC3yDTxmPx3vOWbd+bHjpRq5NRO0zS",
-	"zKBjv8vY06LBnldUVbkGQ0ZoGR4E31KuLE5ViuWsYCJnaO+BTK4iVBq3NBzCMlTJQfrFlrFgWKViDXeJ",
-	"Rm5EI9loU1a3tJu3FBxehZDKrGXOmVFeujU9P/gRDU4uDcZF4XQSfTiPx8QsnOGLYNZ7afbAq28dn5qw",
-	"E5eEi3E0RNWlCz7BcJQ7IJePPfTWFrsk34MnjWivSqmdndS/3LSFlRUTLv7M/gm9qYOg3BRmioS0Mfnp",
-	"Fjt0tfoPoN+6YolIsXNc4Vs3+bbVJXXSzSNP/YvQHmu41aTZrHYL+1atH3C8lm69+/vlZdh3BFvQwnCA",
-	"B2wLuHxVr24SHk4ZK3Whh38DODIXgNgLNuTUOBAE0zoaU7jxPt3gWWVRfbI2nF0YWX1JIMPeHN8qmEEU",
-	"xEPAWE0XUl4PiMxyxrHvtCuaEWo+QdQsARhxCUCYzw2lXooxOccFIM2blDW9sjNOHNHdBhx791iA4fOo",
-	"9a7Yw0Bt3m3+K1HUQP235/62pn7pHVAyXDdzMPP0D0yF/tRNkialpMUE6M0Ei3pMiGK0iGqvuNIYIBCG",
-	"Si9g3hS+gk0r5dEFhLvChT6yg0yweMgE2t3EXZxdpKkjVHpMJq6WyAQTBRSDsiFkAp6FsqYTK7iGT+Pb",
-	"CdLLCdYimYQXuIHwTqyoI2kBFT/JT2DuwoNph6rsjwgXK27yRahN0uscsaDZZKYnvCPUpzh2+0d2I4kr",
-	"3fLpU7a77E2UP+GCfvB0dT2b8VsUA7AeU1jxx5pBbK1bsvY7f3SXjruvFdW+Vdd/XDlAPiQFlQyRi9CI",
-	"jAziNZGkXDGmntKSqqXei9ngK3EJWezl1EYVKIiOg38OlhGmG8o1FNN1acaDrwMapPoryUYvhkDJB0Fv",
-	"KC+hTlKcRzY6/ue/kzwBe/e6E25FeoMDGUtAuYvT10//AEW5n+DbvYY0npOzU59qidFWeAq6sc22TQo6",
-	"5Ly0zXZoSMNtkqksuEulhkQnNBNjfD4pWMXQHOirUVri4wKx8EnfpAGKMjZPhTZ0uJoXB886gExfb5Pi",
-	"BLn1Z9VLvZL0aog54p6JCvcxRzx4jsSfCTXOa0GoCxhEsJDpOMYEimCfU1fxPI0dr5VVyqRgkdL1nSY5",
-	"zResCGlMPt0Lcn7SUPjKznWSl49kv2rasgwCl32Z6he+ZHsL/sxPXr1tzn3X/XJ3sL2863empGWZ9paV",
-	"XOmuC+S+lcg+anHz6unrlFr8SKzOrfZr5HVSQk5T3LFnyDV3yygXXg4xbMU1RDjlvpqtZTVYCUvOyIEL",
-	"9dBN2jCUAugDCH0niPhlNtPMXs+gp9/aBd4feIbBDBTJ7YCTis7Zn0wiim1hcjaY8svlkroCBj2mOZep",
-	"BqQQQsHxtURXU2gEIHJZuLQK0TTJJSfBfRkGmDOXUAJpw0FScs1JsU6j4Us2JieQ8U2teJNF5XjJkkIV",
-	"EbVu3DuCrTrji+B+cfLRVyCy7A+8J663ZldmnTt4fgfO9lgwfAKuugiqZHci5xYEQ3uEp3lJ+XIHFGOg",
-	"qIyK/fgIDSxnifgj5kSDIA4Y5NOQViIkZXBFFJtzbUFOL6jahGy7koeE64xUUms+LTeKIoR2JNsA/rM9",
-	"k1d2IY8oZdlJXuGxfwEwt7P/RVHLd3p5eUish3uBsn9eNwPj7/jBoRnOpGGsegj4VnXZI3ufYPNthEEV",
-	"8tc9TG5AI6nRSYfQO2Mm99GaTBiroWbAviz3RzbWCUFndVk+MgDBFF8IfAYx+Mdg1o2FyBMg546Y8xsm",
-	"3DUOARsM0dlB9iw1w+BdKMnRmJc9Hug6zxmzZOx0I0WxBzbOYepHho5zt7/7qHLujDBISrHcYn3x8FeL",
-	"S21XtI6S9fMgI/dc6jXPr/cJGIvaokVOw9SV/c2O/Hh3hQIzOjy/Qa0b4h720MOC87tTEzuFQhDOnfLz",
-	"5eVZ8IN2KN1vw5CfS3EO/u+v2UwsKyaao+2/NZd71I2Av0QprzOpVlQVLTrqZEWneQwkpieFVWkfDzXt",
-	"+BCLdy/M7EhY/ZI6Q1GE3C/ZkZ/TfclP/+BFb3rZfnedvNnXXNujH5Qahn6hhC2eF583LcxsXvGeDrsH",
-	"5qkuG2tXIlbyoo3ieTcFRl3Y9cV2YU8GLaArX0PN9Q30hV+3r/idm+Sx7VFunV8D6b1YyJUTTtyi+69J",
-	"3jD9FBIf+qXYUDUFiyHo67jEksVGes0wzTuuLTImFz05GRga32RlQHmkyJYFIWX2Y4eS9E7esBNY+mPS",
-	"b+na338BUxLmo+wIxh0/Am2XVdPZzueBtSBgCFRN2byv/MYFVJSUDaaHYrsguePsY3Jpv3X5kyH8FcHI",
-	"KnCNCI6u3qYYmBvBVYPqAaGX7PFqH/o5zl1m3BeAIjv9BbRc6gpLax8UFN+hgnBR+G7Fvlyr8snL/nYe",
-	"HPTgLggNjTgtJA2GtasdKT8/O9jCtEHoJ2uHuLJDXMEIkyay3a0gI9PaQNli7cobMfKbrKH+JjhnrDaI",
-	"BkgMDvAxTEAdm3Kr7RiB5wfPm4pyzuAIxnpMqo/AF32+UzvPLhB+zISfDTjWXwqQf5nNehhxUPfbN5i0",
-	"OX5R6RnBHIzscOHQyuWGKSjqqgd4lBHqsa1HN8C/sZRbyBWRmBoQ0GrKSinmwbxuIdBT9p6KWd3w9woX",
-	"8riw5yb5QpB3DkLeZ+fFuOk7UETX8uU+JBGHuDNNvDMcfQ5C9sq15fmi0LQzz8qTMnsdf0Y65qDzHoRM",
-	"uG46O2u7Oou9j+F2gX1Ql5nUutOR8h6F1Ue9UJijp47Ew1MFTKJu/BhcoCd8p2kU48WvMA9s0Lk3CZ3a",
-	"9WiVdVkQWlWMKm9nx2FRHo+KNUB0fvJazuAFVwzhLoErOMCZ/fIzRjPhrBd4JF+jZTYyD8QXBTn4eIlJ",
-	"+MlGVZ2EE1cPMa4SMSYnwscHuwyKReNRgHpmjYkneOah8FkXa7hgZgNgHos1tKb5Fn0p7sruAAMbNEQP",
-	"oh7TmpfmCRc+TTYOxvf1uLqow+fzteB8X7WnxZ3vHqFn7o2n0C95H68ntu1tApiwYaqRqsv7icf71jdo",
-	"fkzM/WZ9oBdoIt8HQZ+6ptif4W4/NO23/3O7d7pdWQ29XGwL06P0S0X+Li/IIdzdUdaYnsI1++a3WIK7",
-	"+27dVI+oieFCvsk7dacHDj08budBG0SdFaPFFRcFux0UGgysXC0xV6optBtCgH3vlVLOCYzqKkVLqOWO",
-	"hdag/XW7S/KUzaRisec1DSnnjBansNhHVrVwkg7GDBt7LGWLYfYxd7vsvTovWPVUSA4RKK7IHRJeLCdF",
-	"PVrucf7NlF873mA0MkZvwSG0xNQdRy9r1497aALGjJeGqXtkX5zjlN9M8gXs5yvLvcBL1N5P1dQe10TX",
-	"U7sBaAs0k2oI+FzJ2SDdBp5G4+gtzQ2ACtcBon7lZZFDQLAv/sZuKyqKLm6LgPTL7E6g9AYmfUBLSEfz",
-	"5K8xfQvuqf/ina3ygTL0XMzD15Ki55f7VV+yDme++5o/e4beRWMK/0a4hNvRV8YnGp/6YCuJt2p2gswH",
-	"H5NyzdCkpX3zGMwmODk79U6LTuMmznAX4Dg5O/2Ha3P6OQnGV2v/DqDguos/QcHbvhcM2DsAAkJpuqAB",
-	"a/hgDJsrRZnTsnTBcqCAW1qVS1FggfgFo8pMGTVj8h57BEJKp2KklPKai7nL6PfV2+1ohBtipOwAJ1jf",
-	"Y6N/bzxRqEb8qD4vF0q84BXOuPvahuUDcEUWfL54sqIG0gDVte4+6f/EnqacS3Nat+vNJi9EKss9Bvkg",
-	"DTVcG54H2uqjIaL6tqgudl0VTvboaIHTfAV3ZbFp+1hbR7nj/rxitTu4BHJwXYQJEL2LDy8vXp2fvvwp",
-	"Dirn0JNvWhuX/yukfe7k1d86rjTM/3jmyWaOb9FAiSkc7h4rDPSUg0Xp6LW7ydPONvkQNpiL1mK+HSE7",
-	"2tbXJmnHN7KPuB2/12eICZDloWc3YNzRtPIlNPJo2V+1lL0FBtThfz8U1GIAd7lwadOEWTWLt+WC0IZ7",
-	"4buoxUtJA8uHaNb/FMe6R7pYi6W47JGdTGVgUAm6S1xcke8UO615WWyGlmB1dsVm/JYVGHY/YcuPt1eT",
-	"MfmJ5gui5Mp1hHcafIhiq6TmmNaNUUq0tqzK+HQIrFoMHQvEmtTN8bgigkzknOl0deIHCm3phTIMt+C6",
-	"M1rZHfaX7CsUxazcu6iwj3cIdfT7wx4u49K+vvyu3qyN39VQzREaD4EuaRPC3VIF8+34Z96t35uIik8B",
-	"6Gaux68K2SQIx1+4e6HbsyU8UfH2b7IDmu4KtxlUsHYXBJ47sGtaTEN3iVbFSOw9e/LqLfyWtbo+6O9I",
-	"zpThM0sgsL/sdjwflsZ+uSYFm9G6hAaDKprYD93kIUVDZlZRuzj9y88fzoCXWuEcHt5ABew9EXVgwehg",
-	"wZjVLRyUQERomI5rXz17cxjIlBdzOwy0eZWu/5jERtrQcwMRc6ukN4gWTX9RO482dA2FQGrNmmQrNM3h",
-	"cUPHJcPL0p0LK8bkF9FqaYqNFxfUkvroMiY0LyfpswgNAxGR7bwwJ+g/cslNq8OYh8Qu0rGLaPwKHk/p",
-	"NmBHYbdVCTH1SARSxbFXC2oFsIRgykS9tFBOoT5oDBD242aHt10+wsfUj87djXWxOLzhpj1XuOFvk15B",
-	"jW3Y866WfD1EC60+PVQrivZud76nvigWCEWuTCFHxPfEAZBys8MSOY36rGZg+emu8/D/gLwVJYgj9kE9",
-	"fTsxel/66kKcM2/Z+lNUHuzgs83ZOk6LIXpfDev0IUvJAoLuq4HQ+BTb0PTUZnPl+2Y1kHGc3J4bF4Yp",
-	"VVeGFVnUgwxBxtchcJ17mzTdJb1GEFq6BjihYkGobtl07A2NI8MdkVf+aah20LRhUyxwtzkzrmO9FCkt",
-	"4QTmjSF1aAkRvbHmrwRkcMOYcm5fK5lh/kjvAzqz3qJ+7oC1hR1LmYAlT85+ubgkT5GYTbxVvFWV3tWH",
-	"Xy1kyRrC5bqX0zUaHCydEjW4/+QM78bSwrWrngEb1q2wPuKZlpUhbpjiMw6CjNLGKrZ4On2E9CQmyiCZ",
-	"ALUuUASJK20WXDc1NzCPzgkxcW06xCRu9SK8kk5q+gbLFPbKKa+hzk/bCR/3JgwlBuI21WPyS5Cc4p+g",
-	"JfaUIRZ1dQBx+2/JOU4SHh3PaKlZINlTKUtGxVdSRX9fOQlJ00sA6S5pyXFv3rAbtJ5Y6Vp/DVreg5zV",
-	"G8rLWvW57wJ3CSjjdJUZ5aVv1RqcaFb/WC0YyCtUrAFR4WnXK3bcwTsdN8NLuRsFNJQLVvRV2EKM9EQI",
-	"n2/QEfkXtBHQZEldDdPgqZn8r0ljYnU/47M1FLuc/O+L//fi6STVXp5Rce6Xt4NonOCgkYU/hej464Pa",
-	"Px6w1zy47zu1lIZHuB7A4CT9RrUUxwO2gC2C8AAZO9rPZf1GYinQKYbVeTemi+3E2CeDnNE12kV8pK4z",
-	"CxdpG+5Q+H0fblfJFRTb0Ne86oJjiS7IJL86yCwM86XVzg8CBFsRd45G0M2p39Fb+3QEYD5cNTU1uF3T",
-	"Mx8e2LlxNPh0EK/lMLGWx9X68eQHekP/dPizbQe/OzbEFnAvUz39AwW9qx3lFV8HETCup9UYsYJ8iNJj",
-	"4XhFVNqt6S3b9vHZxz/WrI52tI1Er5WsOoOkEwbusKnPYeUOG6Tad3L/Zjq6pehxyjcXApYHtAHVhppa",
-	"71PDAy2jznSbkboyHEylRaGY1pZCF8ygeBVKfACJQvDqKdX7XhZQ66x+VAdbNMuuqh+fn6r4bDXfcNWf",
-	"xm4HRougeFPgzjstakWnvORmTZayYJlVL6+xIgtaA3PDb+yvPnLPmYeoIQtZFjooGaIpOZi5OEwgJK7p",
-	"cCCUjiDRdUxiyLtI9XUajGaWshhWrpMdhtVngJR4mp5oWQzC+4IAMzwScBj4GGVV787YHVCbUUyDRnxy",
-	"Cka5iilSchG1l69ofs1MFhkmXLG8ImJgzvtliYgLIAM9Frp0QW/YqQQTtWNyAJROs7DyHoTpZ4S6ydC6",
-	"gDqNfbFPOvSNZ92iFAPfmpREl3JVrjM3pPM0XfOqcvCLxVkLwgWZLLnWrJh4w5JgtwZOYRtoLxUaNHZ2",
-	"c21yVjoEvpihdvcUzO6mkMEz+w18Gd2dcPHxndKq+zktr37fkld/+P75Tnk1+6PDfbTRqwbvGJKkkfIB",
-	"kI/JCf7hHSHoUoXqSKENgeVYgFgK/ScWAqggU0AvAIqp92vgNLpH2W2btJb01gs9zw9+/D57UF339oko",
-	"7hjGBrBanAH8Dw1hc9iSof7miAHaVHBYgu9MQ4nMjzUTOah59lGoUUUFgUm+SRUaThXjTxxliWLqgBA6",
-	"3EsLcrQuuLG3UK7o2iLQLtkOAbZPk7gwstJN920H4VtJsYEi2UV2RWzasS5xxi9I5C4X7IHI3H8MS59J",
-	"k4HyKRH83UGTyQbke2PDeA/jzgUIEY8YFSLLgmmDTpu05ShA9+PHEZ/jalFmGEiAcWdfMizwLpcYC561",
-	"hu4SGAhYUa1XUmEgVrp+nQbpzNKruTSGCeLfQbYjyyJ842P9/PQJ+sXMmZ9yiFnjIeL2Hj5I+T1bhV3c",
-	"J4ohPjfNzH+64q8RRBz7dodj+bcg4LshFnjv4u65We7U1JdsKdU6I3OpZG2sjgWFvayKVFuxNtJCyRvK",
-	"y1Cn/EdSi5JppIATKG0ziYJfuwJf/7F8TLX6H+/+TNr0vQDCat9/kT4dOVr/3jr3zfLpPO+Jd6gdG5tT",
-	"NbWavWuvL1Wrc0It7CIdvIT2m3i3Yk70Whu2fCgYeYVLGD2qnARTdEtKdGklKYuHbs8zxb6aaCu3O3+n",
-	"+8Yp3yyfVkpC2KDjmZ2E5Mw915KEKiVzpl1M7iSv6glx49lHmuLgWAmhkUmdBr8RlevMJIJWeiHNNiFy",
-	"kffbANZE4GPrCtSkX519CKvh2q85BYZubw/Ds30IbV7Vo2y0YLQaZSNalhJQOtDfUTaalhK6Ai5rgyXF",
-	"ForRIleMGpYIr93WVF63SrdG+83ua0U5jI0o3+9tQTkIN49BMASDYqC8/FwSI2VJKrvWSUYO7Z0d4Qvs",
-	"1nQtt2DTet7tHPVrPdrhKN1PJbtnlE9CJsL7+TZtE/TaqkJVQKZtUjTA/uCpUzvP7A/8/oMVkI7/+W97",
-	"jZqpm27jgPcRoZYGzxZoiShkXi+ZMMekoHoxlVQV5L8Ofzj44dl/R3kURsmSaJlfM4DIWpWj49FTWnEs",
-	"WG8X4Lb3R/qaLV0E8saNJkuaL5xF14EzlozPtnsiuWLrPtqUKyIVx8rJyKZLSQsoC2KpcTRiO9g7NXQU",
-	"docjOxtSNEhQtLbfP990VEevBUf19msvm7hwHz/lPAyKIaLBkCjpRkMG4TdB9kIA7qT0kZlLPlfUsAnh",
-	"S2w3i2mHjhVMlbxGQ44b/RSeSoz9yocYhuIi8RG7xnfbr50Kw6D9BRZ7mTKzYkw0AYs4GvDJNXI5hEjX",
-	"LaMV3WhXlpEVdFvCztlNjyvwTVRK3jgPGjfkWkBsSTRALuU1d3ZTXI8LyopaF0/gRiZRw5AJmUs8NSkY",
-	"sQ9F/dhwsAXWFSUTHxD75I2Syyc/yyVz44UfLqX7GjIxwVq+kjCq9iEFmJQUNQDT3xG5EvjQOB6LqeXE",
-	"p9ac05khhqmlByPfu8a+NiYnWCDHNWonsjYFQJh9AxpbYTUd3J4POYWg3CZjWGqTQUCfQ8MXB89agIlp",
-	"q5+AouVyuZTiSYunPD98MUif/OvFL++B5h4NoLmXUr6jYo1JuwMYh4fIwVm+76V5L1eW8v7/AQAA//8=",
+	"7L1rk9s2tij6V1A6pyp7V9Fy+5WT9P2y23ac9Izt9LjtSd07k2pBJCQhTQIMALZaSfm/38JaAAhKIEX1",
+	"w459ZqYqbkkknuv9/HOSy6qWggmjJ8d/TmqqaMUMU/DpNdeGCabe0orZzwXTueK14VJMjifvV4yU7olv",
+	"NDGbmhEqCiJoxQjVRK/kWhAuiFkxog01jc6IbvKV/XFW/W7Msclrwq4NU4KWs4xIRbiJRqJFoZjW9vta",
+	"KpN6+9F33z2ZTSfZhNsl1dSsJtlEwHrxn2yi2O8NV6yYHBvVsGyi8xWrqN1PxcVrJpZmNTl+lE3stJPj",
+	"iTaKi+Xk48dscsaYOjk7/SdTGracOoEr/JHIBezz5Ow0I4/tip+EVf3eMLVpl0VrPrwqes2rppocP8ns",
+	"CvHvx2F9XBi2ZCos8EXJmTCnL9PLy+FXcvqybzX4wAUvBteUPptXvDRM7U58QoyseU4W8HvfzPjrDaZ9",
+	"zStudmd9g+dGRFPNmbIXouRa981ewiCj7uHREfwvuo2j3tv4ebHQLLG4t51FESOJvuR13+IkjrIHdvet",
+	"5axsllycWZTeXRD+CMiakTU3Kwuz9l/ZGFIrtuDXfaur4dWDLu6jfVjXUmgGlOWVVHNeFAyQKpfCMAGH",
+	"Ruu65Dm1a3z4m0aca0f934otJseT//WwJVoP8Vf98BXlZaMYzpXAA1qWQKaULBkpJNNESENoWco1IK6s",
+	"mYJ5p5OP2eStNK9kI4pPtTzFtGxUHq2MXXNtYC32Kt+xRaPZ3S0HsHffkn5vmDZkTTVR7DeWG1ZMif1l",
+	"LosNWVFNKKlovuKCPVCMFnReMsKUkopcclHA2u963Tda81tpVlwsYcn5ioolKwi7zlltyHpFDVx/xbSm",
+	"S0Y03WhY+QdBG7OSiv+xs3zDrs3DuqR8a+EJoO8u8YViBROG01ITqhipuNZ2YRbzlBRLP/EV5aU9zU99",
+	"bDkVFvTmjGimrlhBhFxPyTtm1IaU1Fj6pYgUhAppVkwRIQsGa/7Frv5Tr5ZrwsUVLbkFtY+e+gB5Oclz",
+	"pvWJ0GtkT7Wy6G04Eh8avmfCUtB/TYAMTOxkwtI5vhRSscmvOzJBNplv0nzWoa+TAgqWcysVHBNKkFpm",
+	"KB28eG2ZIsNPqimZ3QOhxMhLJkAAsj8saFnOaX5JNDOGW7hIrKTiZck1y6UodAR9yP3sA+vVJs1DW7L9",
+	"L7ufzB/I1pjt9uXcopId8yQvX/GyRxj0uyPGYhXiYClpwQq7ge4dLJKjnMy1LBvDiBXkLKTZ00AoS5wA",
+	"nN8gq/UHDIfKy3iYmFnGBwIL82OnjuB5w0uD3DMBWrnhVyw69rmUJaPCvmjpyYVURUpiOpOa2z/9Yu2z",
+	"llIg/hB4K7NCtLLwQKghj6bkZK6tbLeQKoAZHn1gIoZe2rNUBqCsM+Z0Eskzj3aPJZvQNU0Ae0SeSMFq",
+	"Jgomcs60B30P7l5UtwJ9QQ2dU83Ckjk8qxhQQSEFXAw3rNJ7GRcM/5axwi7RLZoqRTeTbWLx5y7ECKfI",
+	"DOOE0xviwTJ/symIeFE22jD1UjmOsHW1Si5Ri1kEcP5Gk8I+HQ5kvUK8wZ8tabPXB884/O/CWcFKukHG",
+	"1Af8M/fMRd3MS65XM8/jNCIWzFE4ZMV7MKRoGNkwA3x+Qyp5xayoGtP7zK41XxE3KtN21dWUnC6sOMDs",
+	"7N8A4jOqI3FGN7VV4WA2oH4bC80bglBgdT3FwpgFkaLcdJdJF5b/cANcvGQLk8LlbFJIkaArv6wYbABo",
+	"sz1Ue8IWukpmYqIQYas/rKEjDgf6e8MaVuBmLDq2x6UzixEajrIgmmnLFjRZr6Rm7ft289rwsiRKNoYV",
+	"xKyUbJardv/p3QppkrulwB3npcwvLbkI206SUb+ooZ2GheMq45tJr0xzkcPSFlJV1EyOJwU17IHhgFrD",
+	"+IfvuruM1hddShYwYAAh/yZTJHohVe4ObUGb0kyOF7TUbFvSeMl1TlXR7vMbTSpmqKVlaYixD6V0YUQK",
+	"j/45ri0DM4alNP+zktrMAu8PNo8FkE73uLN/2Hfs48f2I5g92DW1UDw5nrDq9+v/eXQ0tf9/hMR90LjR",
+	"oXh26QMn+ZpR5GrdoxRyvf8g4V3Cq4oVnBpWbhDd51QUjsEH4LI/JIlU6sA/9i/3DZx4gjvj2SYuqT30",
+	"iETHZ989a3/Mx8+e/J+jFE4Vci0uAg5siUq8CoJiSa3YLYWhuUEtPJZ4xuBONuEpNmBJ5unLjCyZsHot",
+	"K4hTdNzeFlxpgwJFkij8JrlA/jJuESW7YmVaLFwwahrFCDyC7CYwOscWdJqIlFxc7o55bqgJB+j1Nvso",
+	"mTOzZszBjUM7C1MGNexaisKSQzjeWHpK/G6Rj5WLKZlZxcfyTip0u3g/eH4p5LpkhQVYIyXRpVyXGyeS",
+	"nX94fvLi75aBrinHmTgCklM7mnqSTez4E4SYpMbhZZZ+TN8VjGVSuCYLafUcpohiqJsh9w50jcybSHi8",
+	"ksgb/WpLRgvQEuwPCsATh0suWzXCii5pUfiqz6L6muZsbe/APTHdyyzAcOkkNo/f7QQeMN2ZtMsaIHbv",
+	"WC6vUuQj4hwdu2OjQWc2qukjVB0FA0YZmP8cTOW70ztylEB22hIU99Aua8jLJJ3iGja7ibXhioqG2se1",
+	"oYbnFjiFTl5y4UXeIZG9Ix4DqaDFvm3gM7visXKysUhrhIiWcFqjtIkuv0goFGme3oqTXjpdUVGUzFMa",
+	"sE8kFzggsMXCv6UXFgsWUmVWWaJiAyastBrMgqFl337fRY+iSdZplAnKrRrm9LSwLDqXjbH0zL0IHMsK",
+	"00aTWsncslBgYpQItiYrWbEMdUCkKjsyvBV6FENeQ2hLlooYjnfJh4XLPVJ+WLIj1dnWscYiut2R5XKE",
+	"ttIZ18QuC6xzgoF0hgYNFOQXSlbEQWFAG4SibOKmmSAXxb/ciwks2iIPHssd7MUo6jfewnmSisiyBMNn",
+	"goApxoqL+cYEeoacnQvz7dMRppHo9fTMjUjOm9sfIk7QNwE+lxr6h8WCgQL+QooFXyZEOwuauyDxsv3k",
+	"Scsl2+yiUTa5frCUD+yXD/Qlrx9IeIeWD2ppV6vQxfExm9C6Tos5kb0TXaCNKJhy2vK7H87fk5OzU3L1",
+	"xJmgdVhM1yhivyI5FagCgykWrTfbBqyDV76Sph9nqFsWmIw0YXDewR9EPcan8fGSbZLmFqm4s5J5HPGq",
+	"QubtbExccSVFxQR8WVK7oxYHgqtpS0Np56gZCG3pOyn4YsGUPdwrWjbO1tHZoSe87Nr4PWateYpr0sdq",
+	"0OCbnpZdW3Een2gtYXiDIJCWXLAp+aGqjZcV3cHgOpMTwi/JY15LVegeoAQJrcBhQb+hxF2cJWn2WjxC",
+	"BIa5M36HKY6Fty3UtiDi9xAAI5wiAmcK8b0vYAfhneC/35rnH0yN/pOskoKyU5J+k40StMxazay2cqU2",
+	"FqI6WqszAAXlFZjirtkul7X7a5R4Ypf3QtablGSyktoMy1CtdQ+8OUhwLE9Gt46jOkWjwKIsCLNsIylz",
+	"j6cxKV3UwuHpS78qu4ApwSN2ZjBYk+WutJC1Zf6AhjqSIpxU4cyQGMywS23WYp9Y2R5Jrhg1TmCDJSVx",
+	"PC1nzOx5crGcHaPn2M67fcZTMrMa3eyYCOlUXXyAmymZwUZxhNi2aumNoWCy44ZYpu+fZUXi0Upe4aO6",
+	"BUYjnWsJ1BxvgkTBC1lRgAKuScFKZtA94ym025vXSK1ShWv1f6aEGAsgdoAHV1RZ3qftSBZ6z8No9tNL",
+	"HNH+edKOGj7akS2kM1WloegdXRhifwZ57MhzTL8bq7S2ImTHgNIn4WQT4NIX7WvDYiVMZaXXBbN6dN4o",
+	"4C6I1xayLN4TvZJNWYzQBUF5Rbh1+25lvJ2FZZ589FEyIBU7hNKy1AHLbimXhAmj7PrnmwhGcllvwIrM",
+	"VtzZULxWdqYY0A4QUeASvB7EPQag/jPi/NMaVg8dM1I5HLOrS2tDNL9MQ48j6vaBWOZy6khapxxP+fps",
+	"LiWjytIH7ukZnGvXTQdyLzFyTVWB2/u9kaqpSCMML/0Kc9osV4Y09aBRxs03EkctyLz2Q9gP/3TDuB9w",
+	"KIsm9Th9SzGar+i8HGMJcQqOs8w0dRKwT6taKnNSVClbfo8/L5vUVGsrFu3jsDj6mX+69x6vuMX3LHio",
+	"VOYChiTERFC7PAyO8YKcvW/49hYwZegyIZHdUAJzNrJwMgOHXXcMCtueR53ffE3ZhF3XuKJdxzK/Ji72",
+	"YAztOEDxoXp1OCCgKDPShXxbOvF54EuzXKWCFVExcdzVRbY42gskn1p6tOoVmRqdsvqmWJ9bQHitHyaf",
+	"01S0RULrCfGsGWk0A0oHccX1hbMOJ5c939zmTm+LE4pRnYpYGD8CMIpPiVPrldyvelE9wSeH7tXkq5Sn",
+	"ruJivKIUM4mbKqzZhC6TARwnpZaEwwwEVuPim8BAAF+zgszZQrpIhhW9YgR8f2TOmPBCNkQHJLjiQaYn",
+	"T5cPPpq6Y/i94QHN6cETP6e3mTAKczlgzpfurZvPq5ih3v95wMRvnKnh5hPHsRgHTHyOr91mYqDyF5Zk",
+	"elc5x0fPOog50kqUDNwEqRNsUGUJxDlyqDous6I6s2oI2v2Q4xlalhsycxZ0XOIMZWZNqCaXrMYxAjJG",
+	"Y/vAJlpJDISpIhR0xOgAMqsP8S7h3XzQCdfSATJcD+F82aLGloDWsPFu+8iKdhh4r1OU8iXXVqdvMC4s",
+	"GMPgIoAqwk1bjlw0jNg1ZS5TxNLNmm5KSYvpzdnSFvspGtbGDA3woNcuzGDb3eoTY4YTa1oYniteLJmF",
+	"Pk2oAbuMBVpjf5GXHWdW7EKVdT0cydc9yGgmqxW69x3DaQMrDFXjjSC9ehTaNccvzqKbs4W2gRXpI+hz",
+	"Ajk9Jc5LcqtoD6v/Lt+0AL0lUZjxWAE6SiL21Q1O8HcCoHdFS8KFF7IypEveQzijGKUVpm24ME8eJ+/A",
+	"vnAbEdChT2eX841ht9APdjW/6Cz+8f49eTY9Iu1DLniZK7LmihEmclk4p/Vdreh32fVc2vP8ziK5z9V6",
+	"fAuZFrl+Qnc5QGO31CyJSV4Z2S814xj9IP7WWcy2JWZZmwta8347DZqSp7TmM6s+amZuJ47CjAt00Ixz",
+	"KAcT8kUcXnvAawfFqgZ3wm1IIwyiBxyncKaA7b1nisH03AxT0iC+bEUJIyXUyEHRXCgEePghVDu5amQQ",
+	"eg/rChylDXF1L1om5vIvuOqScH2As9DF8OlBg6xcCz/t6DSAiHHfXOZ1VtBdm62GwClnf+YqOrDD9u5t",
+	"24mQnSven1Lsf/UGcKd7hgxFvRVEye1qK3s+U/IWA1rs77LiBkNvvGcEA/AxGZuRmayZmN2duOXMuQ5h",
+	"Whhsgd8feQKfE5Rhh8IMkUTD+q3D29ebQwxJg4cJ8RZxBo19a0pOwcIGeeZTmpcXC16yWZBpKOSXYX5R",
+	"BsIri3z5wiILxkqxK6YGQrd6ASR4HkfofvAo8J5C3kaASOaL3Q4WnCyHuxm+vkPVKrjyBM5tGXJ3+WS5",
+	"lLtAAdmcGaFqKcVjXmRknqtNbTLy8vTHH87f+38f6Gax4NdQkGB+WSweP/C/ryFeBD+Bb7Z4lhG9ovCf",
+	"x4+f4r/PvoV/n3z31A6hV/TZo8dJwPAm62G56SMQI9VahG4s+mhamruTHLfNgPbI3Z76gcDbMIYVsV1Z",
+	"3aU/jpPsQZP49FadZh6A7WDTTvTuLZbQL37e8FLbWxm6UoN+w60LXbGUj/aftOT28uIg2jYCra7LDUY7",
+	"3Epo9UlfPVm8mG+rScEWXED4VChxgoE+f0jhSb5idUlBsLRSmlwQRlXJIboe1q5vtVDLcAYtcXtJQ3d7",
+	"r3jJiEvPRhsbutG3WSGIDootwIImCaP5ajvy8GCzGSSbXPSk676DJN1gPQDgaA3qM3gL06PcV6YrOsID",
+	"t/GCId/XfSUyQK21mjVm4d5DqFxvJvNJyFEkNC+n9rJuFaJgZ7mAkED738FEdgyJ2BJ0tEweflQ3oLIX",
+	"VDMFlQ2ubufu8Mg4hAR9F3AgiPabWc/TIWD2pGRjclmxY4z8ZUXm/3DhVrQNKJVXTCmod+IRLzpDCIoE",
+	"ALeH6LXAqZPPtzOPtl8ELzAkCqKWuG1RxzIYOo4ZWcmy0C5O3f57yWoIvqW8BCHdzjsyfgQP6Sc3IH76",
+	"xQ2Ln/6Og+OHV34K/PgzTNQ561TiCwSxHSweFknxUPPS1afYNu1BRL0LzOGFU5kgJ+wQpS8hB9uzcNMO",
+	"sMqYze8G7odCSz3Zf3sNjAdoxfKilDktb2UH+wR2uguqL0LC+K0W68aDHB4XSn4/C9crqu5OAnNA0Q9T",
+	"72lZ8mEhYj8i2UES/ry/s41l0kjMrIgUeffInJp85RLfZx3hdwaS0wwN+rNdmaKz9kQwI8S+JDjlD0pJ",
+	"pZ3+3THfxC57pHD3wsGt+jdo3GtXEew2Qq4tn01b8IAo7x3QLqoGaSmnjWZYWAEMhS7OyqeVuyw1F4SI",
+	"lXwAzROZlluruBhnJwtrgZV9g/Bw/4kFcPDuuPpRAZywnyJ8sA6FYbqHBcVf4oAk+AKZNi/2p7m2iTAj",
+	"wvheyyUX7xkmCAykwLu0/cmjx/8nJBP3mYu/0eT0zFcnyADTVCu5YyUYIkVXP2tPdFiJj8+7u4CfnRHT",
+	"SGKsPki9MdY5lUFK9a93TPphzMRqgpsmXbdQKle60E4LCgmB2CBtdqx/yc3GyvYNtuNf3w8Vw0p4AAOW",
+	"tINBZtBwVK9bXEU33umQ9m6U0gH9KAmtU50rIaM5rr5vmPf2rtz2WiPLnB38Xs1Uo1OpI4mjmG8sXLkg",
+	"9B5A6At59Ecez+nPLnV/b9m6344Zo0wK5g8p/zFITKwk3ZuSLquaGj7vqwj2w5t/+FJA3pt1cnaqk66L",
+	"Tsb64+mT6aNHGXnSV+Igl2q4Ns+Lsw86FFV5cfaB/N5IQ1Opfa3lUDbzMjKltKXUCmroRcHTErhfgVSJ",
+	"BUGtUksXrVIFhhS0I2mZXzKj20QWDg6HRlwKuRYjfZMpS/aP0nN0H0LMxZLojTascoWW8hU3LDcNhiO2",
+	"h76Uj6aPv51+R0oumuuHtCrieaNaH94iNhrjraLniwmnML5ilUwHXNjvCbdqs2HtfeLzBGq47lzpzc/T",
+	"u2O2S21E7HGX1teGV+wiKsQ3YqKD6l+0qzmaPp4eTUYV84lLYERYCjCzs+gIwLvg7PEs3FB8+Sli0bno",
+	"IeEj3hT8//jRd989mYyqf7JTOnr/kXTrg6RWDrWeC7BbpTTwaOmDlDWLrdtDZZF+FuXGyRbr7TyatWxK",
+	"K9OjbcfFKuxyXRSm9iwnFObpj/raM0IErHdRiqX/8DEFcDeBjS3MUCCD5ywhbCKH4wsWSV/I9OZWHFjB",
+	"4LoHHFcJpnD6Urf1WpJboAoK74X1Q3yJcXWMQw2jwR1V9PoUf3wExasHd+iX2rvJkmJS5s2D6npEf82u",
+	"mOImXUBAN1VFVfo3w03JRgJlmMS/1g6d2U30bhsNursb56Jg1wnyLZcEfgrXK6uKirGxRs6ivDvuUWtj",
+	"fkRoqRgtNlghWmfkMYD6QjaiyMgTxxQhD48VI+ItcSvt5L1nAeWQByOKXLK5VWvWvCxRSwQa56sQbkvM",
+	"3VPFiJFb2fJy+/wFmN1vOc6QvhoisC4OwYBLxuoLWnYLxB5uRSwj/npTV9C2hTciG7IRBh6/VTAq6zFX",
+	"10oamcvyVoO7MS567Tcdne7GMDAQspniihEi/+GqkN6xp92dq7++7ZPoynwRhPahNCRfseKFrFxDhUMC",
+	"LxbMVTfcW2ceHgSryyVLyLynUBN9wX0xOnl1kOXDr8SP37dZ7JOxu8teorOXmtyYEPSc6CB92IOaEc5t",
+	"nW4w2mGShewp+GjfvsiZMgei7R5ss9eu6GKB5rZ9oPLePXor5LOs56I/EDuNm0mxIawhIF4MENGpxJgX",
+	"3eIWfLi5u+YfB37DUOsb8IzHz4MMhe1EZ8nciSBkjivR3SJbQtU30tBU6IH9eqt1iy+GXnJtRggyOLIX",
+	"iXv3CfkZalxoTb+olhz7JbfHP2961AHIWNvd+gvMZOOC1HLN1AO5eGDWkswbsBB1hPzxC2sd3k11k1pv",
+	"brH4ft9Z9hZnuuSiSDXoGWgWMpyclqA5uJL+Woo4uK9amLbTo3XowtUv6281YYlAQWhfuNR205YbB71s",
+	"F82yxzicwdYy2F1fgyowosHK55RXEM9Fux2heur07UDLULehbMJqma8Ofm9rszhINlAE0O4V6tzY3Rwq",
+	"rowTPuCgMLxPG7rRbcbiesVE+wiWOqkZ7RpnRggrw0JK2F6y/qv/fjQZbk+rYxB4/OzbXUIRLnHLs26/",
+	"DmVZ+RUTVpQwgL9glWgrBmEhrDV02ZGajbO69kEBbnbonH5UNCXPHS6XrlhZHPaCLJMVbNsqZ1GhMSwR",
+	"VWLHpKjc+W0i+cpk8bfWXUVNKMhTOPP3zcPwfAScDx9b2nMHN9a80RuobYpNnvbWNu3PA+jcaQL2l+H7",
+	"g2AfQWSfec8NPrSuN1C89RNoSPuBSkYY50AJQAsMhTdVnAY3nxYKK38kW9JM2qAJMSloy9xqKIJV/+nG",
+	"tZbAB6M6ikZRoZ3LfNV67Q6CA7y+W2SKsWuTLESvTLgcdm1ITZdtZXnX3QBK/MMPt6outj4c+t/J9V7Y",
+	"h4EHL7/BSOHu5fdz/P7E5oHD65ybT7LCFgW3PTm9osnqqCdkzk1Fa7+ER0ePnxJ8eH/Cch/XcpMNnec7",
+	"SMNLmCFkqjzvK6nIzFJ7qDXpyPo3odr2bQ7mrmnXKmm5jjeQYo+7HOrgjaSVjVkuq7ZGpxN64xrmkXvN",
+	"13flGuzW5L+6LSueYM1eapj67ymZWQq1M6xDdkyybJtMzJZS2IejGp1ArJkoIMS7ZAsTxrJyJZRBxd4o",
+	"+IC/+zYChZVSLJ0wv3OQUG8dV9HGZ7ZPGUUhu4IboiVZUDUlJwj1oYypcCUIkULbw9VTMiuwHY5bit8K",
+	"5A2vd1oCklnoOQXhnoWS9ezYNVuUpJC+SjycdhuxHg6oracUF572AgjeLGSUXaFLG6wq4KVzshGWTacQ",
+	"CePDibB8RLKIdE+nlj7s4yKnSoQ2andXVQt5XTJAPa7H7w8K7gqOEjIA0NYEkR+QqeFqkDi4EYyhUzQ0",
+	"I6GDeHi4pGhvcwzJ+MU+5w11NC3IIjoBfNilNSyzsgDUMxNUSF/TjBxFrdNabAxmt7u8nrRyvitP7af+",
+	"CQG3p/aYex6LjVlIDEk4iuWMXzFFqkYbsmAmX0G6mg/GtRRGfdPmhcAEt7reQ3i+avd5mMiC3HHLff34",
+	"6R4pxvNfP+3gFWDTqvsV5L1KmUoxbImcI4DbtA7tD1v9KuK2opaIOqpGpIISQLfNi/y/lvLcE3UYTxZO",
+	"fShBT4TBoRYUfLFvtoHgrDxnIYgxVQclBED1ucN7stARmS/2PjTsY2Lqiqd49AzK2VhGXVC9mksrpECc",
+	"YFuR4c0/3r9PFytdNcbC3m2dAdsasNSsiJACCmtjjc9Exsu2jcRttONdaqOp2lvaPdXuRQxBgMtyGqjv",
+	"9Oct4sBaX1g8ZN96eit2pfXGE1LSOSsDTURGl3Zpjq2I1SasxWlewzbv3mJRA1WgkoWe2nXiKsLQTnPu",
+	"PTd5xT6V5z5kYCbj2KzYERopRQXko1A17PjExeWBFXQ+TciA3+D+o9ZpO9hhgk437GK/ZX7/6Vvdu+f0",
+	"Q8eCg09/u48K7HPMUf28WKSs4yeCSPtL1FUICxFtZTh7GcNllUMTYhe/2T35UUVy/KJcmZyP+9aduGEZ",
+	"vh99xe0x7DtWN/jQeb7DDIq94Zf9DKpDCHoFh2I4GBKXAg7RGxRpSXiWXFeJYEwQ2jBaQFFJ39nkdiU0",
+	"DqZzmlZYA/dCirLHJ+x5rFi2mXF/SBEy7UlISQg7i002zk5iJ7nV5vpzzD6ELEMfg7q14Eg82up/sdWK",
+	"DFBvTV2TCtpoNCl5H/JNSO4I4LoTGhsD6z4KmyR0wwvVTZlAgqIbWnQDFfs6d2m/d580u2c3iVNX7Q8H",
+	"njscz17Xgxt+6KRD+Y1tanNHUb7YBeqOVUHf5OIiZdF521qvXHuXjl4NL2rEy6BAR41iMAmz277msDyn",
+	"A3exuduTgTD1tNTc41Ac6//0YfE9ftBDykH8Fvpn9ttvemi6N900AvspFrci8j538gYoiCLDbSrR/363",
+	"N3+zImiBENx3GbSbWpHG43hkzL5bPL3TaHNE0EGafNNSNUt+xZI2bmy20Hr9MXYA1GNNtFTGVVTy/n8M",
+	"Etgw78crWMmvmIqKjsfAFlNLK+VAcpVrGzrtD8++u/u5y4o6hxoo7rVKzsjFfOYCOXh2fRCdrqYdpe7t",
+	"nmwpafGoG+3fmzkOzz474OGxz1b0+iLUCByhAmIC70UIvx7/CsR2jXujl7QKdLqMS49Qrb67K/1Sfdlz",
+	"LTfIxE6nCfv5E3nSdh9bZ9k9J7/C+IKyAE4edvxVB/jog84zSw97lW7V/nBYvIp/sXfaUMVm20dgutkp",
+	"kfiWVkbP2qLKkd2nVmzBr9Ntjh+PYcHeiG1feHLQCz2Z4bix4fPo6z3e1vxJuC1uXcOwtxJQGHt41enc",
+	"kb46RdF9ubbHUo25uPQih1d2jhsY22NwoNF4O3UKMvs6Zw+2qIY1RA/0beWdbAwbmzYzwt79ebNjeosw",
+	"U+eLvnDtVRMOQv+ExcA9j6i+kgT7E+7G5eX2vJxW9weZUZAtx/oC234+I55mou2wM+bxnsY0H4BPRX1o",
+	"Riacc7Eo+XJl+r22+6/MPrV/nFB4O/3zjnK4+9jACCPeHt9+JbZZRgmA3cy/FtDCpXTAa3tNqV1Gx791",
+	"in6z8dG1kLWFR4l7yrrouo2bMVBHILiHJtxVamBfr7q/BPXrYUi0rtOln6ih+OUBzOpm7MjPBG0g+3eQ",
+	"tpcOBW/QtsbFluEtLmQBUey+vrHvGb4ZSWbSsc3bqVeul7oPbfZae2tAidvoO4k63VKN68sLC/EXVapx",
+	"FS9L7q0zCxm3xXfhnfZ95xMxZMEF6M6EkrXipvWRtHGH8LyrFTyW8oL7ZURLbVcSMC8bbZhyDlMpYM50",
+	"VaClswb1lpyp4lLHYEnJMWLFNbuJ4lZMW/DblbxfNJpBG3Mp2IG+/BWjqth/JW23pk4AAQCgO2RMIglt",
+	"i7bM4YJdMeULq464ipWs2AXUF7vTMKAftOGV5Qe+WpmvYuZq3ccpMIKxAk3Jhaw7db7t4qBaP/jxMWlz",
+	"B/N7pCHXG37Aoo5PEBpV5LsUQF3TCbMDxaQqqlJ9njrpg25P3SzCkbeEUDuuCT0X4KMElMkIF3nZFBaQ",
+	"qAWuZckewIPugTQW9VoylExVzv+J6s4uXXCkJy0OUH1hLymNNorW7SqnJO65rZjrWypYWkfujcTKJhvZ",
+	"7ClkGWMV14Q6ghAih62qPnA2Nyr6Fe7PUz53kC37wZX38zWpkvJHwNsRIIQemdFPQ3jOhRWsR8k1neT/",
+	"8P5hs5nRmkB4/uKQEygaRee87Cu35erV9f0ydpalkk19ofkfNzs4Sx4O2pWVfw95vlay4rqvM5vl8oaJ",
+	"g0bUbFn124u1ocvRF6s3Ir+IUhwOeO1GNs8IJNqTyRxexWfbuZhoy2F/MRC34N+i3S7Q+mUndr17EwEI",
+	"uwC2hai9BCSuDnxI6NLBfpeRwZ/dmgAYCDrkpxj2uo3aw2dZ652pjUMO4L+A7vjeH+VhRSlueP69q2hr",
+	"LW0nccAPrj2xco0aWlnfd460R4TuD3I0fYQ9JH3X9ATnvXBpSGOpG76kmTAHveDMF6P9VuhHPnRx4b0D",
+	"1ldTqNJz6FT+tdEzbUHE1uEn1pE6hs75by1ie/vbR98Hcb/wVH44DcUi9+G1KyuJllZ6V7bNmwQ5Hdrr",
+	"e6Ti8sn6eu807L7jptv3mxtxeIfs3sSJJKiCx+k112Y013ne8NI4T2iC4TjvGkvVBQn5xON8DKGU7U6D",
+	"FSYMQ3MINNlAEQa19VrJeYmEuS2N/WZz/o/XaCNT5BGW1n50/OTJ0bcYlAZlYWknpCCKf1qhY2TMcOn3",
+	"e0KmKwm2m5wJg2W5nGtRs1wxo0lF9SVGyrVTF5yWxOR1d9rjiGURX3dmnzMS9uWTvHGZKRB5xywwJXtl",
+	"5OX+nhblK14yF74QxknUJltDgj4+cot0jDBLeit1yXNqBlpMhwe6LdN1ZK3QjHlLUKLX/L427C4npdNg",
+	"HAM1O23ZuTmwIXsuaz7c+gGfwKmhfyXYzvQKjC8r2skV2rIDpgqF+PyaDELRMAQeiiWMLkPzk6ySzegw",
+	"JzDZXH7jAnuFNETTBcS9aiPryOp5L40omeGKVemy5e0J+yvsvWNW1Ybf/I7tji+MvLA77rdmQXNtvNxL",
+	"xmpNKPm9kaqpAAicO8EBAxjWAmAbWWufU7TLonTrBtrFHGy6KBdk5m1kES5NcbZZyGzmgrDFwvXNaYkb",
+	"bYzcS7b8MgLIexDdOp8swsfuDaZJgzZSseI5zS+xOW9Y1p/egzk5njw+evztg0ePHzz+9v3R4+Ojo+Oj",
+	"o/9v4mQ0+8DTyNN95APei8nxo8dQSXyOYd5HzpNZTI6fPYEq9MoFe06Ov7MfQ//340eP7ec1VQLjZf71",
+	"6448E1bXWy9iDpsCElvRYqu7yx4vP+5re+iX+EOITR0JwFEUQFKsdEiDZR3YwhDZmLiJG1ch0BwbhStG",
+	"wOpBhCSlFEsL/lD/fay/yV/QzRe0LQlbPIdmSAeUt5/78P+eRYA/js3JSspLnREsjus65nBhv2qt+QWj",
+	"BSmZsersyBW0wRY98zvLADznHGZxGbOR07RAvjfWeSxBDHiyE7DFlIacfnPoKltcS8oplNRUGSuFOawq",
+	"aX6rBFKPvtFuwo1EZ9YiYwQxLQDHcRBhB2lChwP25pcfEgWUzkV/4UuphjpmLtI6nY/ea4bT/A92KwNd",
+	"bJRzw7k192Z0+uO5C/vc9lEPmedubWx71wh76e8VzQ8z5h7Wez2BadSsfJ2vnJYllNepsKZxurzEgVpg",
+	"+q5vHvzOgtKTOsdz2FriBGlZDovX9oHITY9PAdNttZoxLMlqgocpjNxo6KGGBdn6zn2BZakHN4GtYHEv",
+	"WejA5HpwQxdVV3JpuRy9oSGwWbiShiXzIORl+J3lA+9Ln4v9iSwa4cMzQso8XkHBFvzgsIx03LZVZrtR",
+	"27Np2dBZGtC3S8Q61TSbNCL8WXBN59j9e662iiAPtRhHOH3th8GPH9px8YuX7ej4xXM3R0/At0cPWLk/",
+	"88wBfwRC/Zhzknv1Ot512PPEGwIgxM6ZXNwZjNy53bPD0myCOw4f0VgRPv4AM4SP7jTcZytJn1uhv6+N",
+	"Y3B1bpXo5H+0zX3t+98g9oEUhrEsY3X21vPeS1XwEZTArMzlHIijrQLgBKyfHcUJINtSXsGpIGBODg21",
+	"sMoozo5OEZSzjXSlrey4GVFWDGEFwV8oluqHw1nLkU0k/RK//z6Zo7LvxcHTwzW7B2Pa7GsnHhqC0J3o",
+	"OcQtBXHY3xUGMil/V4fYcG4fveCxbqE3IodgWtRLrNi4WCTLPPZwnF9Wmzb3EPYENfXmjNROuC5gl3Nm",
+	"1Q6fHrwbCLiBp7BCEyt6WFO6f/kOY4JYQ6f4bEQ+Fg3QM14/O+qFfrGDcTVTdwnmbgnffz826a0T7tEX",
+	"Q6cjWmTfIAU19GA61IkUSRA711A0bjd6BDqp1brtbyPniSJMUpqVIDS/FHJdsmLZ6oJEN+qKX3kaCJnC",
+	"HuBJ1SctJAJWUrgbHiPzDYGGoPnY8qVb8S19gOueQQ6RtrC2gTA95IWWZQBLV5925AI3Iu8n/BgEAHRf",
+	"1xAoigG0iFpZn0+vH2ZDtE3fYbSj36QJwl8oJueAeBxLdWL0TzLlJBtMCVlxl+6h5uW75lsKjcX1HbUj",
+	"7+3h7adJLt4qp8UZ+NdvZ3jYl+9UsJSRiWopSN4lGTEj5YrtSK+QUygbk+ScRVP3FO3gWqdQukUFF2VA",
+	"rO5aB5cAejDZFZeNDprc6MCJi3RBq4G+g722lyFftbfLbCt04HVGlhQzoPHmG/9s7Gs9+/D89en5T3vd",
+	"AuDLTPQEbC/VjZACzH++SRRXGm6+bVUkrg3P9ZRYJonNaeN9bzcRKsuozueYAHxG65GPllSbCzfDVrDN",
+	"IBoJdh3eS0RvM1rjdVITp4Owa0OWVM0tc263hUL1WJEDz350aCptNNvHyArfgMoK/rvLgzHGcjKXbZMi",
+	"IpoXYFWOJC/3dIYt1g9rru7CyopeQFPMNEr43A62071+rChgaH45ultaOmrQrSjYV1QjQHpYUU3k3Jnw",
+	"gwp5w4U2ycN4bYVbBzQg/vsbduk62jW2ZoIEPCAbZm4iZ/jLd2txmBiOMLqzLBhmPTxv4VTWwfttQE6R",
+	"Ist+i6ZMlSJeSiUbwwXrK8BBDRP5Zry2D2fXjopZT2vKDUKbasSgzjygvPiVHKzUu7PvrbdsVorRQo8w",
+	"mUen1b7WmSB9YunV/7qv/oBjF/EFJt/RLG8UN5tzK2b5uJGKiw86lcbzllZo1a2p1mupoAykVZTsK6Fa",
+	"IohswKSpBoeHm3ZlTD35+BEzmhM9lH5GDJUCGnX4NKC4L8aKkR/e/OMBaEaGz0tGTs5ONSkkoBsU6ZyS",
+	"WUlztoZCiqacYfKMK9EmXXzBydnp9N/i3+L9Ckawz0D4FLY9CpsJDUNC0Wri2zpPySk2Kim19O96G2yu",
+	"GCRN0jIMkEthlCyJllYw8g5Mn8lIDSUoGEi1yRxvk6LcxE9t0y8sZJZTYX8RU/KDUlI5pAEvuyw2ZPbn",
+	"v33E6L8nx2Q6nX6cwc6fA+PQrkmBrqXQ3qzCDexSZ4SKjZ8WK7066k+ePnrmKsT/7fzntzgVNgtx+XJ2",
+	"v9BrfFOzjDx9/L2vDSUlqeywzoBSyiUXOiPPjo6wnv6zoydRzqbPftJG1rXduisc5RMtXd4lJshN/w2Z",
+	"TDxnApV6tJlPTmqar9iDx9OjKIpv8toDCcxxcnYa5UMdTx5Nj/Bxe7a05pPjyZPp0fQJ0EyzAjx5SBuz",
+	"emh8zZdks7d3jcAzts9amMipsbfEBZGqYCqzPyIwnLx4TbRsVM505tJppcBuAgXTU/JWeih2wXXIeOyB",
+	"QxVWHfyaxZS8pIbOqXa2KXZtmBK0JK5sufZ9KdpUst8bpjiD0DK8WMVoiddjUTpAwWlhBRymzWuJ9U1c",
+	"kZrnstigXAkX79KxfcTNw980qjGoze3T9WDs91AUtEvXQvyTA1g70OOjo7ufmBU49a5zJ3R3kAsMW+vc",
+	"LBx3e5NTC0JPcYGpecNGHv6iJMrAT48e7X/6g8DQbf4HNkx7evRk/0uvpJrzomCYHaibqqJWoYDbJBTv",
+	"GtYP+hBYSEHqMHSJLh4fD/BrNrl+QJuCW96ZS1oyDSGb1w8UK6gV3e094We8uQdKAtIhGEnkjg/nIbhp",
+	"yUwyCqNRwlJvF9rgTE8VM9SSzOOYUmdAxy/ZRmdkTi1J8YV3MoJlbjArGxEiotBT8r4NSbJARLnQPuYV",
+	"GmWAUwWi4yyvZOVmFyFcmNZBkClzw8wDbRSjVRdC24hwLigw8W1dMwmZuIfpJwMi+8b3+9945+J/u0Bn",
+	"Twzs15Dqjhcawdob/1UH1mi5phs9SUEWgAKClWMOe+EqzrLfjag1K1bFcUxxIrYoyEquIcILeKRLzbXc",
+	"CER+1+LLV87GagCLOJwXoQ5mi8vGGpob0macu7qleo1yVRfmXuA2nbfwHolid6Ie4AupyF8E9P3ITCxH",
+	"fKPhkpqY2rldIwBuQ9sVZ2sn43twe1io0BuqZCZhkfL0Myrp0KmGC72MncDIFZRvQCAItTW4Co2iFPNV",
+	"hvsA46VdzzmGnn5e2MDCFOBwi0qCfBGAYs+PwM1iZQK7lbFA0jK7rEc6PFOspopFdR2s7FUyeuUpjhd0",
+	"pXJiGdAcKw5HFMSXtLcQ4443IwXXQU6MC7dI4cseqNYATY6uv39B/uuDZkGCx3SS/84ANnXcGhFZaLEV",
+	"chvsQS31yvyD/Mq3OA9PY0ShqwQrtavHMCUv/Vlb8OSiCeCPgfagCLAia0/MnpZzAka2L8KuuXG8fQb3",
+	"NyMLzsqijZSwEEv0Sq5Dos5SQUWbuKU814QXrKqlgYr8rmy0dy5jrdpoy/AjRr4N4+Vnx0k4E+BYLuaf",
+	"YBt+LtqT+DJQFM6z5d6HY2dMxH+TrqBmEl/fBxHBPqe7GOrKitAK2qiFUjx1SXOHP3Itgqzjm5lGPGhK",
+	"The7zwWhwlUqz8hsIVXOZgiIuKkpOYnMJBCIrtuyJa5CZCRWQOQEYI5rf+4ehDCbXsj9m7w3jS+e4RPr",
+	"fONZWFSG5a+q2N0Kk+zpt1DTh0heGPfVacdJ4w8B2sag1oqKQhN5xZSTt/WK11ELFG4yR/Rj9EHa3DIN",
+	"qtN1hBAXsK2KxzG05S2FtFgDfBNSlmK+Y2QJtsHf4IigSSfxhMezbos7x86gFrhHYBVbRi2gvI6fZrvM",
+	"VKr2b8sjO1y1EaVlcTMh1zM0XUKJddeQOBQCSOLwa4bdeO8RiXGKjw6NPzvWQlcttugI/F8l+r5m3vR7",
+	"AwyG7x4ADPebbxJo7RToh39axvdxSP15x1CSjLuKQrMFq/uiXXlH9grY42ySKFrBAN5MHrGy+cayT1Yu",
+	"eqH/leWcHgVqqmjFDASh/GvH0wEF32iFCZz2m5qalS+iddwWIY/ZVBYBb8XFayaWZjU5frRrwPl1BzWe",
+	"pmPJPeNpE8q+BBb0dP8bb6V5BUlDtwN6hCpCMc8MCbH3+O5BgxHQbbXsK+f7TLKtD5B3xzVZr1jEOzHr",
+	"jqmK2l2UG2gKDbIdpr5aQPf8bizPii1lwVGzok5hgQki4Q7LKzp3jX+fK2L5GPK893sZVbwZ6p0sfaj1",
+	"zh3VvbIWP8lfWUQEJViUwSrozYD+/L5CzuOuBTGPIiwioN+VEAk1/fVeky7mmuPTPvzmkm3atCRM8+ZX",
+	"LkN8Ss5dcQuqWFTgogvhP/iXXrhl3BLURsU7bk2aCHlMQiFs6xOq7l0JhGsDLhrve/HAbwmP4ksuOhbW",
+	"+Jo8SR72H8V2V15BE/o9IJGB6ACOOpQaLCriq6xoLVrYy8gbV8E2G3Vyw9gd2Mzax/eATu4rLLRBRmVB",
+	"IG8qQShPYdb7t9d35ukBE/BJfGHGem+Xwvyfii8d5LQQhTu/KSg9nFOTrwZ8+a52NJE+BglYMTS7wkrP",
+	"HZ6aU0HmUMMFEqqPCaB9lMDvDDpW10OZuSBQVBZjnLC0rAFF2IV0T8mpuKIlL9xQ9hEfr+uMTQDWzqUp",
+	"i41dHGREYGTL42ffkjf8eR9oQsfje2Lg8QyfmHvj1O9pWXLWixCyMbmsWEstLrkAYzGHUMGvkGnjsXjv",
+	"ece2700PvajVy6gdJmlm0LHfZ+zp0GDPK+q63IAhI3QqD4JvKdcWp2rFclYwkTO090AmVxEqjVsaDmEZ",
+	"quQg/WKnWjCsUrGBu0QjN6KRbLUpq1vazVsKDq9CSGXWMecsKC/dmp4efY8GJ5cG46Jweok+nMd9YhbO",
+	"8Fkw6600B+DV145PbdiJS8LFOBqimtIFn2A4yg2Qy8ceemuLXZLvwZNGtBel1M5O6l9uu9HKmgkXf2b/",
+	"hJbYQVBuCzNFQtqU/HCNHbo6/QfQb12zRKTYO1zhazf5rtUlddLtIw/9i9Aea7zVpN2sdgv7Wq0fcLyW",
+	"br35x/v3Yd8RbEHnxBEesB3g8lW9+kl4OGWs1IUe/i3gyFwA4iDYkFPjQBBM62hM4cb7dINnlUX1ybpw",
+	"dm5k/TmBDHtzfK1gBlEQdwFjDV1JeTkiMssZx77RrmhGqPkEUbMEYMQlAGE+N5R6KabkHS4Aad6sbOiF",
+	"nXHmiO4u4Ni7xwIMn0atd8UeRmrzbvNfiKIG6r8999cN9UvvgZLxupmDmYd/Yir0x36SNCslLWZAb2ZY",
+	"1GNGFKNFVHvFlcYAgTBUegHzpvAVbDopjy4g3BUu9JEdZIbFQ2bQ7iZuHu0iTR2h0lMyc7VEZpgooBiU",
+	"DSEz8CyUDZ1ZwTV8ml7PkF7OsBbJLLzADYR3YkUdSQuo+El+AHMXHkw3VOVwRDhfc5OvQm2SQeeIBc02",
+	"Mz3hHaE+xbHfP7IfSVzplo8fs/1lb6L8CRf0g6erm8WCX6MYgPWYwop/bxjE1rola7/ze3fpuPtaU+1b",
+	"df3HlQPkQ1JQyRC5CI3IyCheE0nKNWPqIS2pqvRBzAZfiUvIYi+nLqpAQXQc/FOwjDDdWK6hmG5KMx19",
+	"HdAg1V9JNnk2Bko+CHpFeQl1kuI8ssnxv35N8gTs3etOuBPpDQ5kLAHlLk5fPvwTFOVhgm/3GtJ4Ts5O",
+	"faolRlvhKejWNts1KeiQ89I126EhDbdJ5rLgLpUaEp3QTIzx+aRgNUNzoK9GaYmPC8TCJ32TBijK2D4V",
+	"2tDhap4dPekBMn25S4oT5Naf1SD1StKrMeaIWyYq3MYccec5En8l1HjXCEJdwCCChUzHMSZQBPucuorn",
+	"aex4qaxSJgWLlK5vNMlpvmJFSGPy6V6Q85OGwhd2rpO8vCf7VduWZRS4HMpUP/Ml21vwZ37y4nV77vvu",
+	"l7uDHeRdfzAlLcu0t6zkWvddIPetRA5Ri9tXT1+m1OJ7YnVutV8ir5MScprijj1jrrlfRjn3cohha64h",
+	"win31Wwtq8FKWHJBjlyoh27ThqEUwBBA6BtBxM+LhWb2ekY9/dou8PbAMw5moEhuD5zUdMn+YhJRbAuT",
+	"i9GUX1YVdQUMBkxzLlMNSCGEguNria6m0AhA5LJwaRWibZJLToL7MgywZC6hBNKGg6TkmpNinUbDKzYl",
+	"J5DxTa14k0XleElFoYqI2rTuHcHWvfFFcL84+eQLEFkOB94T11uzL7POHTy/AWe7Lxg+AVddBFWyP5Fz",
+	"B4KhPcLDvKS82gPFGCgqo2I/PkIDy1ki/ogl0SCIAwb5NKS1CEkZXBHFllxbkNMrqrYh267kLuE6I7XU",
+	"ms/LraIIoR3JLoD/ZM/khV3IPUpZdpIXeOyfAczt7D8qavnOIC8PifVwL1D2z+tmYPyd3jk0w5m0jFWP",
+	"Ad+6KQdk7xNsvo0wqEL+uofJLWgkDTrpEHoXzOQ+WpMJYzXUDNiX5f7Ixnoh6Kwpy3sGIJjiM4HPKAZ/",
+	"H8y6tRB5AuTcEUt+xYS7xjFggyE6e8iepWYYvAslOVrzsscD3eQ5Y5aMnW6lKA7AxjuY+p6h453b321U",
+	"OXdGGCSlWG6xvrj7q8WlditaR8n6eZCRBy71kueXhwSMRW3RIqdh6sr+bke+v7tCgRkdnl+h1g1xDwfo",
+	"YcH53auJnUIhCOdO+en9+7PgB+1Rul+HIT+V4hz831+ymVjWTLRHO3xrLveoHwF/jlJeF1KtqSo6dNTJ",
+	"ik7zGElMTwqr0t4fatrxIRbvVpjZk7D6OXWGogi5X7InP6f/kh/+yYvB9LLD7jp5sy+5tkc/KjUM/UIJ",
+	"WzwvPm1amNm+4gMddnfMU1021r5ErORFG8XzfgqMurDri+3CngxaQNe+hprrG+gLv+5e8Rs3yX3bo9w6",
+	"vwTSe76SayecuEUPX5O8YvohJD4MS7GhagoWQ9CXcYkli430kmGad1xbZErOB3IyMDS+zcqA8kiRLQtC",
+	"yuzHHiXpjbxiJ7D0+6Tf0rW//wymJMxH2ROMO70H2i7rtrOdzwPrQMAYqJqz5VD5jXOoKClbTA/FdkFy",
+	"x9mn5L391uVPhvBXBCOrwLUiOLp622JgbgRXDWoAhJ6z+6t96Od45zLjPgMU2enPoeVSX1ha96Cg+A4V",
+	"hIvCdyv25VqVT172t3PnoAd3QWhoxGkhaTSsXexJ+fnJwRamDUI/WTvEhR3iAkaYtZHtbgUZmTcGyhZr",
+	"V96Ikd9kA/U3wTljtUE0QGJwgI9hAurYllvtxgg8PXraVpRzBkcw1mNSfQS+6POd23n2gfB9JvxswbH+",
+	"XID882IxwIiDut+9waTN8bNKzwjmYGSHC4dWLldMQVFXPcKjjFCPbT36Af6VpdxCronE1ICAVnNWSrEM",
+	"5nULgZ6yD1TM6oe/F7iQ+4U9N8lngrx3IOR9cl6Mm74BRXQtX25DEnGIG9PEG8PRpyBkL1xbns8KTXvz",
+	"rDwps9fxV6RjDjpvQciE66azt7ars9j7GG4X2Ad1mUmjex0pb1FYvdcLhTkG6kjcPVXAJOrWj8EFesL3",
+	"mkZr6lpCpsnBL1j3JKY1OuuWeoxqlfiyj9J39mornkLqPEjtrb8DnGgCQxSgu36Bxa2AUJi1JEwsoVME",
+	"xi907D1eVgqeXPumZiWsj2oyw3cfnp38ePr2x2lVzAjubM56bAdnLiX2vogMjH9nYv+dh07ieX2jw4ne",
+	"h0sGesULA948LOpJ9aVviADO/ArT3g1UjmIMu8sOwS/kO1xgHuMoutEmJGvXY1g2ZUFoXTOqvJ8Ih0V9",
+	"Mio2AtklaeiBF1wxj5sEXuEAZ/bLTxiNh7Oe45F8iZ6FyLwVXxTUkMBLTMJPNqmbJJy4ep5xlZMpORE+",
+	"vt1lAK1ajxgCbTBRBnoEhfv6RJtzZrYA5t6oTjzN1+gLdFd2AxjYoiF6FPWYN7w0D7jwad5xMomvJ9dH",
+	"HT6drxDn+6I9he58DwiddG88hH7fh3jtse10G4CHDX+NVH3eezze177B+H1i7lfrwz9HF88hCPrQNXX/",
+	"BHf7oW0f/5/bvdHtynrs5WJbowGjlVTkH/KcPIK7e5y1ptNwzb55M5aQ779bN9U9WhJwIV/lnbrTA4c0",
+	"HrfzAI+izorR4oKLgl2PCm0HVq4qzPVrC0WHEHbfO6iUSwKjukrnEnoRYKFAaN/e7fI9ZwupOppkGlKs",
+	"qnIKi71nUwFO0sOYYWP3ZSxgmD3P3S4Hr84LVgMVvkMElSvSiIQXy6FRj5YHnH875ZeONxhNj9GHcAgd",
+	"MXXP0cvG9ZMfm0C04KVh6hbZQ+9wyq8meQj284XlDuElau9nbWvna6KbOZqxFNjax4DPhVyM0m3gaTTu",
+	"X9PcAKhwHSDqF14WOQS0++KF7LqmoujjtghIPy9uBEqvYNI7tIT0NP/+EtMP4Z6GL94ZbO8ow9TF7Hwp",
+	"KaZ+uV/0Jetw5vuv+ZNnmJ63rpyvhEu4HX1hfKKNCRltJfFWzV6Q+eBjqi4ZmrS0b36E2TAnZ6fe6dZr",
+	"3MQZbgIcJ2en/3Rtej8lwfhi7d8BFFx3/AcoeNv3ggF7D0BAKFgfNGANKozBdKVUc1qWLtgTFHBLq3Ip",
+	"CmxwsGJUmTmjZkreYo9LSElWjJRSXnKxdBUpfPcBOxrhhhgpe8AJ1nff6D8YDxeqad+rz9aFwq94jTPu",
+	"v7Zx+SxckRVfrh6sqYE0VnWp+0/6P7HTKefSkjbdesnJC5HKco9RPkhDDdeG54G2eg97VJ8Z1cW+q8LJ",
+	"7h0tcJov4K4sNu0ea+co99yfV6z2B0dBDrmLkAKid/7h+fmLd6fPf4iTIjj0lJw3xuWvC2mfO3nx954r",
+	"DfPfn3myneNrNFBiCpK7xxoDleVoUTp67WbytLNN3oUN5ryzmK9HyI629aVJ2vGNHCJux+8NGWICZHno",
+	"2Q8YNzStfA6NPFr2Fy1l74ABdfg/DAWNGMFdzl3aP2FWzeJduSC0kV/5LoDxUtLA8iGa9T/F3W6R7thh",
+	"KS77aS9TGRlUgu4SF1fkOx3PG14W26El2F1AsQW/ZgWmjcxY9fv1xWxKfqD5iii5JjxOZA9RbLXUHMsS",
+	"YJQSbSyrMj6dB6tuQ8cNsSFNezyuCCYTOU+FTVq0uKPQlkEow3ALrnuj7d1hf86+WFHMyq2LYvt4h9AH",
+	"Yjjs4X1cmtqXj9bbvR36GgI6QuMh0CUdQ7hbquGDHf/Mu/UHE6nxKQDdzPWoViEbCuH4M3ffdHu2hCdq",
+	"PvBVdvDTfeE2owou74PAdw7s2hbp0B2lU/EUeyefvHgNv2WdriX6G5IzZfjCEgjsj7wbz4el3Z9vSMEW",
+	"tCkh6FxFE/uh2zy6aEgICj8//fGnD2fAS61wDg9voQL2Tok6CGF0sGDM6hYOSiAiNEzHta/+vj0MVHoQ",
+	"SzsMtCmWrn+exEbw0DMGEXOnJD2IFm1/XDuPNnQDhWwazdpkQTTN4XG3odN4LqyYkp9FpyUvNg5dUUvq",
+	"o8uY0bycpc8iNLxERLbzwpyg/8iKm06HvDZ6PE069hGNX8DjKd0G7Cjsui4hJwSJQKq4+3pFrQCWEEyZ",
+	"aCoL5RTq28YAYT9udyjc5yO8T/3onbuxPhaHN9y2lws3/HXSK6gRD3ve11JygGih1WeAakXR3qH3Ltb0",
+	"80XdQChyZTY5Ir4nDoCU2x3CyGnUJzgDy09/nZL/B+StqMABYh/0g7ATo/dlqK7JO+YtW3+Jypk9fLY9",
+	"W8dpMUTvi2GdPmQpWQDTfTUSGh9iG6WB2oKu/OSiATKOk9tz48IwpZrasCKLeughyPg6Gq7zdJtmXtFL",
+	"BKHKNXAKFTdCdda243RofBruiLzwT0O1jraNoGKBuy2ZIayqDaSkJ7SEE5g3htSxJXD01pq/EJDBDWPJ",
+	"BPtayQzzR3ob0FkMFqV0B6wt7FjKBCx5dvbz+XvyEInZzFvFO10VXH7eeiVL1hIu132fbtDgYOmUaMD9",
+	"Jxd4N5YWblz1F9iw7oT1Ec+0rAxxxRRfcBBklDZWscXTGSKkJzFRBskEqHWBIkhcKbbguq0Zg3mgToiJ",
+	"aysiJnGrF+GV9FLTV1hmc1BOeQl1qrpO+Li3ZiiREbdZn5Kfg+QU/wQt3ecMsaivg43bf0fOcZLw5HhB",
+	"S80CyZ5LWTIqvpAuEIfKSUiangNI90lLjnvzlt2g9cRK1/pL0PLu5KxeUV42ash9F7hLQBmnqywoL32r",
+	"4eBEs/rHesVAXqFiA4iK2bvY63jawzsdN8NLuRkFNJQLVgxViEOM9EQIn2/REfkXtMHQpKKuBm/w1Mz+",
+	"16w1sbqf8dkGirXO/vf5/3v+cLZLMqB7xju/vD1E4wQHjSz8KUTHX+/U/nF36Ifu+14tpeURroc1OEm/",
+	"Ui3F8YAdYIsgPEDGnvaJ2bCRWAp0imF16a3pYjsx9nkhZ3SDdhEfqevMwkXahjsWft+G21VyDcVi9CWv",
+	"++BYogsyya+OMgvDvLLa+VGAYCviLtEIuj31G3ptn44AzIerpqYGt2t65kdHdm4cDT4dxWt5lFjL/Wr9",
+	"ePIjvaF/OfzZtYPfHBtiC7iXqR7+iYLexZ7yoC+DCBjXg2uNWEE+ROmxcLwiKk3Y9kbu+vjs466shd/R",
+	"LhK9VLLuDZJOGLjDpj6FlTtskGq38a+nI2GKHqd8cyFgeUQbW22oafQhNWjQMupMtxlpasPBVFoUimlt",
+	"KXTBDIpXoUQNkCgEr4FS029lAbX6mnt1sEWz7Kta8+mpis9W8w2D/Wnsd2B0CIo3Be6906JRdM5Lbjak",
+	"kgXLsJQNVBRCa2Bu+JX91UfuOfMQNWQly0IHJUO0JTMzF4cJhMQ1zQ6E0hEkuolJDHkTqb5Og9HMUhbD",
+	"yk2yQ7b6BJASTzMQLYtBeJ8RYMZHAo4DH6Os6t0buwNqM4pp0EhSzsEoVzNFSi5YWzCtpvklM1lkmHDF",
+	"HouIgTnvlyUiLoAM9FjoMge9jecSTNSOyQFQOs3CynsQpp8R6iZD6wLqNPbFIenQN052i1IMfGtSEl3K",
+	"dbnJ3JDO03TJ69rBLxYXLggXZFZxrVkx84Ylwa4NnMIu0L5XaNDY2424zVnpEfhihtrfEzO7mUIGzxw2",
+	"8Pvo7oSLj++VVt3PaXn12468+t23T/fKq9mfPe6jrV5LeMeQJI2UD4B8Sk7wD+8IQZcqVEcKbTQsxwLE",
+	"Uug/sRBABZkDegFQzL1fA6fRA8pu16RV0Wsv9Dw9+v7b7E513esHorhhGBvAanEG8D82hM1hS4b6myMG",
+	"aFPBYduaZM6S+HvDRA5qXgmVz7B3OUzyVarQcKoYf+IoSxRTB4TQ4V5akKNNwY29hXJNNxaB9sl2CLBD",
+	"msS5kbVuu8c7CN9Jig0UyS6yL2LTjvUeZ/yMRA6q6d0JmfuPYekTaTJQPiWCvxtoMtmIfO9GQP12B+PO",
+	"BQgRjxgVIsuCaYNOm7TlKED3/ccRv8PVoswwkgDjzj5nWOBNLjEWPBsN3VEwELCmWq+lwkCsdP06DdKZ",
+	"pVdLaQwTxL+DbEeWRfjGx/r56RP0i5kzP+UYs8ZdxO3dfZDyW7YOu7hNFEN8bpqZr4by3IqBnzvtPByO",
+	"5d+CgO+GWOC9ibvnqtqrqVeskmqTkaVUsjFWx4LCXlZFaqxYG2mh5BXlZaiz/z1pRMk0UsAZlLaZRcGv",
+	"fYGv/6zuU63+55u/kjZ9K4Cw2veP0qcjR+s/WOe+qh4u84F4h8axsSVVc6vZ57IsWW6k6nT+aIRdpIOX",
+	"0D4W71Ysid5ow6q7gpEXuITJvcpJMEW/pEQrK0lZPHR7Xij2xURbud35Oz00TvmqelgrCWGDjmf2EpIz",
+	"91xHEqqVzJl2MbmzvG5mxI1nH2mL22MlhFYmdRr8VlSuM5MIWuuVNLuEyEXe7wJYG4GPrVdQk35x9iGs",
+	"hmu/5hQYur3dDc/2IbR53UyyyYrRepJNaFlKQOlAfyfZZF5K6GpZNQZLiq0Uo0WuGDUsEV67q6m87JRu",
+	"jfab3daK8ig2onx7sAXlKNw8BsEQDIqB9ghLSYyUJantWmcZeWTv7DG+wK5N33ILNm+W/c5Rv9bHexyl",
+	"v37equHufr5O2wS9tKpQHZBplxSNsD946tTNM/sTv/9gBaTjf/1qr1EzddVvHPA+ItTS4NkCLRGFzJuK",
+	"CXNMCqpXc0lVQf7r0XdH3z357yiPwihZEi3zSwYQ2ahycjx5SGuODRfsAtz2/kxfs6WLQN640aSi+cpZ",
+	"dB04Y8uDbLenlyu27qNNuSJScaycjGy6lLSAsiCWGkcjdoO9U0NHYXc4srMhRYMERWv3/XfbjuroteCo",
+	"3n3teRsX7uOnnIdBMUQ0GBIl3WjIIPwmyF4IwJ2VPjKz4ktFDZsRXmG7ZEw7dKxgruQlGnLc6KfwVGLs",
+	"Fz7EMBQXiY/YNW7cfe1UGAbtW7DYy5yZNWOiDVjE0YBPbpDLIUS6bi+d6Ea7soysoVsYdn5ve7SBb6JW",
+	"8oqFPhKXAmJLogFyKS+5s5vielxQVtR6ewY3Mosa3szIUuKpQY8JWbGonyAOtsK6omTmA2IfvFKyevCT",
+	"rJgbL/zwXrqvIRPTuAYVMLUPKcCkpKiBnf6GyLXAh6bxWExVM59a844uDDFMVR6MfO8l+9qUnGCBHLTF",
+	"CyIbUwCE2TeggQJW08Ht+ZBTCMptM4alNhkE9Dk0fHb0pAOYmLb6EShaLqtKigcdnvL00bNR+uTfzn9+",
+	"CzT38Qia+17KN1RsMGl3BOPwEDk6y/etNG/l2lLe/z8AAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -343,6 +343,10 @@ func (j *job) startSnapshot(name string) error {
 				return
 			}
 		}
+		if err := snapshot.Err(); err != nil { // without its end, the archive is not valid
+			w.CloseWithError(err)
+			return
+		}
 		w.CloseWithError(a.Close())
 	})
 	return nil

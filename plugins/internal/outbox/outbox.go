@@ -25,11 +25,8 @@ const (
 	alarmHold  = time.Minute     // how long the alarm stays raised after the last drop
 )
 
-// The default limits of a queue.
+// The default limits of the dead letters.
 const (
-	defaultLen = 1_000_000
-	defaultMB  = 256
-
 	defaultDeadLen = 10_000
 	defaultDeadMB  = 64
 )
@@ -38,18 +35,21 @@ const (
 func Keys(plugin, prefix string) []config.Key {
 	return []config.Key{
 		{
-			Name: prefix + ".max_len", Type: config.Integer, Default: fmt.Sprint(defaultLen), Min: 1, Plugin: plugin,
-			Doc: "Maximum number of queued entries on one node. The queue is held both on disk and in memory. At the limit, the oldest entry is dropped, which is counted, logged and raises an alert.",
+			Name: prefix + ".max_len", Type: config.Integer, Default: "0", Min: 0, Plugin: plugin,
+			Doc: "Maximum number of queued entries on one node. At the limit, the oldest entry is dropped, which is counted, logged and raises an alert. 0 means no limit.",
 		},
 		{
-			Name: prefix + ".max_total_size", Type: config.Bytesize, Default: fmt.Sprint(defaultMB, "MB"), Min: 1024, Plugin: plugin,
-			Doc: "Maximum size of the queue on one node. At the limit, the oldest entries are dropped, as for max_len.",
+			Name: prefix + ".max_total_size", Type: config.Bytesize, Default: "auto", Auto: "256MB", Min: 1024, Plugin: plugin,
+			Doc: "Maximum size of the queue on one node, in memory and on disk. auto means a quarter of what the store can hold. At the limit, the oldest entries are dropped, as for max_len.",
 		},
 	}
 }
 
-// MaxBytes returns the value of the key max_total_size under prefix.
+// MaxBytes returns the value of the key max_total_size under prefix, which may be [engine.DefaultQueueBytes].
 func MaxBytes(cfg *config.Config, prefix string) int {
+	if cfg.IsAuto(prefix + ".max_total_size") {
+		return engine.DefaultQueueBytes
+	}
 	return int(min(cfg.Bytes(prefix+".max_total_size"), math.MaxInt))
 }
 
@@ -85,11 +85,12 @@ type Queue struct {
 }
 
 // Open returns the named queue, including the messages that it held when the node stopped. Until Limit and
-// LimitDeadLetters are called, both may grow by the default limits.
+// LimitDeadLetters are called, both may grow by the default limits. The dead letters stay in memory.
 func Open(env plugins.Env, name string) *Queue {
 	o, dead := env.Engine.Outbox(name), env.Engine.Outbox(plugins.DeadLetterQueue(name))
 	had, hadDead := o.Info(), dead.Info()
-	o.Limit(had.Len+defaultLen, had.Bytes+defaultMB<<20)
+	o.AllowPaging()
+	o.Limit(0, had.Bytes+min(o.DefaultMaxBytes(), math.MaxInt-had.Bytes))
 	limits := deadLimits{len: hadDead.Len + defaultDeadLen, bytes: hadDead.Bytes + defaultDeadMB<<20}
 	dead.Limit(limits.len, limits.bytes)
 	return &Queue{

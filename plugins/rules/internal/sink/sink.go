@@ -307,8 +307,20 @@ func (k *Sink) Full() bool {
 	if !l.refuse {
 		return false
 	}
-	i := k.queue.Info()
-	return i.Len >= l.rows || i.Bytes >= l.bytes
+	return k.fill(l, k.queue.Info()) >= 1
+}
+
+// fill returns the part of the nearer limit that the queue has used.
+func (k *Sink) fill(l *limits, i engine.OutboxInfo) float64 {
+	bytes := l.bytes
+	if bytes == engine.DefaultQueueBytes {
+		bytes = k.queue.DefaultMaxBytes()
+	}
+	used := float64(i.Bytes) / float64(bytes)
+	if l.rows > 0 {
+		used = max(used, float64(i.Len)/float64(l.rows))
+	}
+	return used
 }
 
 var errFull = errors.New("the queue is full, so rows of QoS 0 messages and events are dropped: restore the connection, or raise queue.max_len and queue.max_total_size")
@@ -390,9 +402,9 @@ func (k *Sink) health() (all []plugins.Outage) {
 	advice := errors.New("restore the connection, or raise queue.max_len and queue.max_total_size")
 	switch {
 	case !s.refuse: // the engine has its own alarm for a queue with limits
-	case i.Len >= s.rows || i.Bytes >= s.bytes:
+	case k.fill(&s.limits, i) >= 1:
 		add("full queue", "the queue of sink "+k.name+" is full, so matching messages are rejected", advice)
-	case i.Len > s.rows/2 || i.Bytes > s.bytes/2:
+	case k.fill(&s.limits, i) > 0.5:
 		add("queue", "the queue of sink "+k.name+" is more than half full", fmt.Errorf("matching messages will be rejected when it is full; %w", advice))
 	}
 	return all

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+	"strconv"
+
+	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// This file sizes the queues on disk, and reports on them.
+
+// queueMemory returns the value of store.queue_memory for a node with the given memory limit, which may be 0.
+func queueMemory(cfg *config.Config, limit uint64) int64 {
+	bytes := cfg.Bytes("store.queue_memory")
+	if cfg.IsAuto("store.queue_memory") && limit > 0 {
+		return int64(min(uint64(bytes), limit/8))
+	}
+	return bytes
+}
+
+// minAutoStoreBytes is the least that auto means for store.max_bytes. On a smaller disk, its free space is the limit.
+const minAutoStoreBytes = 1 << 30
+
+// storeMaxBytes returns the value of store.max_bytes for a store in dir.
+func (n *Node) storeMaxBytes(cfg *config.Config, dir string) int64 {
+	bytes := cfg.Bytes("store.max_bytes")
+	fsys, ok := store.SystemFS().(store.SpaceFS)
+	if !ok || !cfg.IsAuto("store.max_bytes") {
+		return bytes
+	}
+	_, size, err := fsys.Space(filepath.Dir(dir))
+	if err != nil || size <= 0 {
+		return bytes
+	}
+	copies := 1
+	if n.cluster != nil { // the disk also holds the copies of other nodes' stores
+		if copies, err = strconv.Atoi(n.replicationSettings().Copies); err != nil {
+			copies = min(len(n.meta.Members()), 5)
+		}
+	}
+	return min(bytes, max(size/2/int64(max(copies, 1)), minAutoStoreBytes))
+}
+
+// pagingMemory returns the engine's budget for queues, which is 0 while a member runs a release that cannot store or
+// receive pages. known is false while a member's release is unknown.
+func (n *Node) pagingMemory() (bytes int64, known bool) {
+	if n.cluster == nil || len(n.meta.Members()) < 2 {
+		return n.queueMemory, true
+	}
+	if level := n.meta.FeatureLevel(); level < cluster.PagesLevel {
+		return 0, level != 0
+	}
+	return n.queueMemory, true
+}
+
+// followPagingLevel turns paging on when the last node of a cluster has been upgraded.
+func (n *Node) followPagingLevel(ctx context.Context) {
+	for {
+		changed := n.meta.Watch(raftstore.Members)
+		if bytes, known := n.pagingMemory(); known {
+			n.engine.Backlog().SetMemory(bytes)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// backlogMetrics returns the Prometheus metrics of the queues on disk, and of the disk space besides the node's own data.
+func (n *Node) backlogMetrics() []impl.Metric {
+	s := n.engine.Backlog().Stats()
+	st, _ := n.engine.StoreStats() // the statistics are valid even if the store is failing
+	gauge := func(name, help string, v int64) impl.Metric {
+		return impl.Metric{Name: "lacewing_store_" + name, Help: help, Value: float64(v)}
+	}
+	counter := func(name, help string, v int64) impl.Metric {
+		m := gauge(name+"_total", help, v)
+		m.Counter = true
+		return m
+	}
+	return []impl.Metric{
+		gauge("queue_memory_bytes", "Memory that queues may use before their messages move to disk, or 0 while they cannot.", s.Memory),
+		gauge("pages", "Pages of queued messages.", int64(s.Pages)),
+		gauge("pages_borrowed", "Pages of sessions that have moved here, which are still on their previous node.", int64(s.Borrowed)),
+		gauge("pages_lent", "Pages of sessions that have moved away, which their new node has not copied yet.", int64(s.Lent)),
+		gauge("page_file_bytes", "Size of this node's own page files.", st.PageBytes),
+		gauge("page_live_bytes", "Bytes of those files that hold queued messages.", s.LiveBytes),
+		gauge("reserved_bytes", "Disk space that the store has allocated for future writes, including its spare files.", st.Reserved),
+		gauge("copies_bytes", "Disk space of the copies that this node stores for other nodes.", n.copiesBytes()),
+		counter("messages_paged_out", "Queued messages that have moved from memory to disk.", s.PagedOut),
+		counter("messages_paged_in", "Queued messages that have returned from disk.", s.PagedIn),
+		counter("page_written_bytes", "Bytes written to page files, including merges and compactions.", s.WrittenBytes),
+		counter("page_failures", "Failed attempts to read or write pages.", s.Failures),
+	}
+}
+
+// copiesBytes returns the disk space of the copies that this node stores for other nodes.
+func (n *Node) copiesBytes() int64 {
+	if n.replicator == nil {
+		return 0
+	}
+	return n.replicator.CopiesBytes()
+}

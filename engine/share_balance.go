@@ -511,10 +511,14 @@ func (b *Batch) passToNode(g *shareGroup, h *sub, served *[]*Session) (drained b
 	*served = append(*served, u.s)
 	h.s.mu.Lock()
 	n := h.s.queue.n
-	h.s.mu.Unlock()
-	if h.s.conn.Load() != nil {
+	if c := h.s.conn.Load(); c != nil && n > 0 {
+		// What only waits for its commit stays. Two nodes could otherwise pass it back and forth before either sends it.
+		if p := h.s.queue.front(); p != nil && p.seq != 0 && p.qos == 2 {
+			n -= min(n, max(h.s.openMax(c, h.s.policy())-h.s.window.live, 0))
+		}
 		n = (n + 1) / 2
 	}
+	h.s.mu.Unlock()
 	return b.passRun(h, offer{to: u, need: needRoom}, min(n, maxPassToNode))
 }
 

@@ -48,11 +48,9 @@ func (s *Server) handlerLacewing() http.Handler {
 	h := lacewing.New(s.o.Admin)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var t accounts.Token
-		if c := callOf(r); c.op.open {
-			w.Header().Set("Cache-Control", "no-store")
-		} else if token, ok := bearer(r); ok {
+		if token, ok := bearer(r); ok {
 			t, _ = s.o.Admin.Accounts.CheckToken(r.Context(), token)
-		} else if c.listener != Control {
+		} else if c := callOf(r); c.listener != Control {
 			t.User = c.actor.Name
 		}
 		h.ServeHTTP(w, r.WithContext(lacewing.WithToken(r.Context(), t)))

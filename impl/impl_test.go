@@ -438,3 +438,12 @@ func TestSlowChecksEarnNothing(t *testing.T) {
 		f.failed(src, now)
 	}
 }
+
+func TestLoginResponsesAreNeverCached(t *testing.T) {
+	b := newBench(t)
+	for _, body := range []string{`{"username":"admin","password":"public"}`, `{"username":"admin","password":"wrong"}`, `{}`} {
+		if w := b.ask(Dashboard, near, "POST", "/api/lacewing/v1/login", body); w.Header().Get("Cache-Control") != "no-store" {
+			t.Errorf("%s: got %d with the header %v", body, w.Code, w.Header())
+		}
+	}
+}

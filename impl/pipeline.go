@@ -80,6 +80,9 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 		a.notFound(w, r)
 		return
 	}
+	if m.op.open && !a.compatible {
+		w.Header().Set("Cache-Control", "no-store") // the response to a login has a token
+	}
 	s.guard(*c, w, r, func(w http.ResponseWriter, r *http.Request) {
 		if c.op.checksPassword() {
 			s.runThrottled(c, w, r)

@@ -324,7 +324,8 @@ func (p *Snapshot) emitQueue(q *ownerCopy, numbers *messageNumbers, emit func(Ba
 		}
 		if sl.m != nil {
 			number, fresh := numbers.of(sl.m, paged)
-			if x.Delivery.Message = number; fresh {
+			x.Delivery.Message = number
+			if fresh {
 				emit(BackupItem{Kind: BackupMessage, Message: p.message(sl.m)})
 			} else if number == 0 {
 				x.Message = p.message(sl.m)

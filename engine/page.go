@@ -100,7 +100,8 @@ func (e *Engine) describePage(b []byte, p *page, from loanRef) []byte {
 		b = binary.AppendUvarint(b, n)
 	}
 	b = binary.AppendVarint(binary.AppendVarint(b, e.timeline.Wall(p.oldest)), e.timeline.Wall(p.expires))
-	if b = appendField(b, from.lender); from.lender != "" {
+	b = appendField(b, from.lender)
+	if from.lender != "" {
 		b = binary.AppendUvarint(appendField(binary.AppendUvarint(b, from.lenderLoan), from.origin), from.originLoan)
 	}
 	return b
@@ -113,7 +114,8 @@ func (b *Batch) readPage(c *fields, id uint64) (p *page, from loanRef) {
 	p.skip, p.count, p.bytes = c.int32(), c.int32(), c.int32()
 	c.require(p.count > 0 && p.last >= p.first)
 	oldest, expires := c.int(), c.int()
-	if p.oldest = b.e.timeline.Past(oldest, b.now); expires != 0 {
+	p.oldest = b.e.timeline.Past(oldest, b.now)
+	if expires != 0 {
 		p.expires = max(p.oldest+expires-oldest, 1)
 	}
 	if from.lender = string(c.field()); from.lender != "" {

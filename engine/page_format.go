@@ -93,7 +93,8 @@ func readBody(body []byte, m *Message) error {
 		HasUsername: flags&bodyHasUsername != 0, HasExpiry: flags&bodyHasExpiry != 0, At: time.Unix(0, at), Expiry: uint32(expiry),
 		Topic: text(m.Topic), From: text(m.From), Username: text(m.Username), Payload: c.field(), Properties: c.field(),
 	}
-	if c.require(m.QoS.Valid() && len(c.b) == 0); c.bad {
+	c.require(m.QoS.Valid() && len(c.b) == 0)
+	if c.bad {
 		return errPageFormat
 	}
 	return nil
@@ -104,12 +105,14 @@ func readEntries(data []byte) (entries []entry, err error) {
 	c := fields{b: data}
 	for previous := (entry{}); len(c.b) > 0; {
 		x := entry{flags: c.byte()}
-		if x.at = previous.at + c.int(); x.flags&qosBits != 0 {
+		x.at = previous.at + c.int()
+		if x.flags&qosBits != 0 {
 			x.seq = previous.seq + c.uint()
 			c.require(x.seq > previous.seq && x.flags&qosBits <= 2)
 			previous.seq = x.seq
 		}
-		if previous.at = x.at; x.flags&entryIDs != 0 {
+		previous.at = x.at
+		if x.flags&entryIDs != 0 {
 			x.ids = c.field()
 		}
 		if x.flags&entryShare != 0 {
@@ -168,7 +171,8 @@ func (f *pageFile) add(x *entry, known extent) (body extent) {
 	flags := x.flags&(qosBits|entryRetain|entrySent) | flagIf(len(x.ids) > 0, entryIDs) | flagIf(len(x.share) > 0, entryShare) |
 		flagIf(known.length > 0, entryRef)
 	b := binary.AppendVarint(append(f.data, flags), x.at-f.previous.at)
-	if f.previous.at = x.at; flags&qosBits != 0 {
+	f.previous.at = x.at
+	if flags&qosBits != 0 {
 		b = binary.AppendUvarint(b, x.seq-f.previous.seq)
 		f.previous.seq = x.seq
 	}
@@ -229,7 +233,8 @@ func (c *fields) require(ok bool) {
 }
 
 func (c *fields) take(n uint64) (p []byte) {
-	if c.require(n <= uint64(len(c.b))); !c.bad {
+	c.require(n <= uint64(len(c.b)))
+	if !c.bad {
 		p, c.b = c.b[:n:n], c.b[n:]
 	}
 	return p
@@ -260,7 +265,8 @@ func (c *fields) int() int64 {
 // int32 reads a value that is not negative.
 func (c *fields) int32() int32 {
 	v := c.uint()
-	if c.require(v <= math.MaxInt32); c.bad {
+	c.require(v <= math.MaxInt32)
+	if c.bad {
 		return 0
 	}
 	return int32(v)

@@ -138,7 +138,8 @@ func (s *Session) requestPage() {
 
 // want gives s to a loader. p.mu is held.
 func (p *pager) want(s *Session) {
-	if p.wanted = append(p.wanted, s); p.loaders < maxLoaders && p.e.workers.start(p.load) {
+	p.wanted = append(p.wanted, s)
+	if p.loaders < maxLoaders && p.e.workers.start(p.load) {
 		p.loaders++
 	}
 }
@@ -202,7 +203,8 @@ func (s *Session) loadPages(ctx context.Context) error {
 	defer s.subMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pages.loading = err != nil; err == nil {
+	s.pages.loading = err != nil
+	if err == nil {
 		s.pages.failingAt = 0
 		s.restoreEntries(b, pages, contents, limit)
 	} else if s.pages.failingAt == 0 {
@@ -279,7 +281,8 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 				sl.m.unref()
 				continue
 			}
-			if sl.flags |= slotLoaded; d == nil {
+			sl.flags |= slotLoaded
+			if d == nil {
 				sl.seq = 0
 			}
 			if sl.seq != 0 {
@@ -290,7 +293,8 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 			s.noteDeadline(sl.m.expiresAt())
 		}
 		taken += n
-		if s.queue.skipEntries(p, int32(n), int32(size)); p.gone {
+		s.queue.skipEntries(p, int32(n), int32(size))
+		if p.gone {
 			gone = append(gone, p)
 		} else {
 			p.startAt(b, entries[n:])
@@ -367,7 +371,8 @@ func (r *entryReader) slot(x *entry) slot {
 		r.ids = x.subscriptionIDs()
 	}
 	if !bytes.Equal(x.share, r.last.share) {
-		if r.of = nil; len(x.share) > 0 {
+		r.of = nil
+		if len(x.share) > 0 {
 			r.of = r.group(string(x.share))
 		}
 	}
@@ -397,7 +402,8 @@ func (p *pager) sharePayload(m *Message) *refMessage {
 	p.mu.Lock()
 	other := p.payloads[hash].Value()
 	p.mu.Unlock()
-	if own.Properties = bytes.Clone(m.Properties); other != nil && bytes.Equal(other.Payload, m.Payload) {
+	own.Properties = bytes.Clone(m.Properties)
+	if other != nil && bytes.Equal(other.Payload, m.Payload) {
 		own.Payload = other.Payload
 	} else {
 		own.Payload = bytes.Clone(m.Payload)
@@ -463,7 +469,8 @@ func (s *Session) discardPages(b *Batch, unwanted func(*page) bool) (messages in
 func (s *Session) dropPagedMessage(b *Batch, p *page) {
 	s.lost++
 	b.droppedUnread(s, 1, DropQueueFull)
-	if s.queue.skipEntries(p, 1, p.bytes/p.count); p.gone {
+	s.queue.skipEntries(p, 1, p.bytes/p.count)
+	if p.gone {
 		s.stagePages(&PageChange{}, nil, []*page{p})
 	} else {
 		s.stagePages(&PageChange{}, []*page{p}, nil)
@@ -520,7 +527,8 @@ func (q *queueCopy) addSlot(p *slot) {
 	if p.state == slotFree || p.m != nil && p.m.outcome.Load() == commitRevoked {
 		return
 	}
-	if q.slots = append(q.slots, *p); p.m != nil {
+	q.slots = append(q.slots, *p)
+	if p.m != nil {
 		p.m.ref()
 	}
 }
@@ -570,7 +578,8 @@ func (q *queueCopy) each(ctx context.Context, e *Engine, visit func(sl *slot, pa
 		for j := range c.entries {
 			sl := r.slot(&c.entries[j])
 			more := p.flags&pageScreened != 0 && !q.allowed.covers(sl.m.Topic) || visit(&sl, true)
-			if b.unref(sl.m); !more {
+			b.unref(sl.m)
+			if !more {
 				return nil
 			}
 		}

@@ -349,7 +349,8 @@ func (p *pager) serveRead(ctx context.Context, c *fields) (places []byte, err er
 	for len(c.b) > 0 {
 		l, id := p.loans[c.uint()], c.uint()
 		ok := l != nil && l.pages[id] != nil && l.pages[id].src.file != 0
-		if found = append(found, ok); ok {
+		found = append(found, ok)
+		if ok {
 			x := copyPage(l.pages[id])
 			x.skip, x.count = 0, x.skip+x.count // the borrower skips them itself
 			pages = append(pages, &x)
@@ -415,7 +416,8 @@ func (p *pager) serveLoans() (unfinished bool) {
 	for owner, l := range p.loans {
 		byBorrower[l.borrower] = append(byBorrower[l.borrower], asked{owner, l})
 	}
-	if unfinished = len(p.loans)+len(p.borrowed) > 0; copied { // go on without a pause
+	unfinished = len(p.loans)+len(p.borrowed) > 0
+	if copied { // go on without a pause
 		unfinished = false
 		p.startLocked(&p.lending)
 	}

@@ -141,12 +141,14 @@ func (p *pager) pageOut() (unfinished bool) {
 		w, selected := p.newWriter(), int64(0)
 		for len(all) > 0 && total-selected > budget/16 && w.room > 0 {
 			cost, complete := w.selectRuns(all[0].s)
-			if selected += cost; complete {
+			selected += cost
+			if complete {
 				all = all[1:]
 			}
 		}
 		err := w.write(p.e.ctx)
-		if p.stuck.Store(err != nil); err != nil {
+		p.stuck.Store(err != nil)
+		if err != nil {
 			p.fail("cannot move queued messages to disk", err)
 			return true
 		}

@@ -273,7 +273,8 @@ func (q *queue) replace(sp *span, fresh []*page) bool {
 	for _, p := range fresh {
 		q.countPage(p, 1)
 	}
-	if fresh[len(fresh)-1].next = rest; l.paged == nil {
+	fresh[len(fresh)-1].next = rest
+	if l.paged == nil {
 		l.paged = &pageList{}
 	}
 	if len(sp.pages) == 0 && before != nil && before.next.slots.n == 0 {

@@ -270,7 +270,8 @@ func TestShareGroupTakesOverPagedBacklog(t *testing.T) {
 			other := m.roamer("other")
 			other.enter(0)
 			other.subscribe("$share/g/from/p", 2)
-			if other.anyOrder = ends; ends {
+			other.anyOrder = ends
+			if ends {
 				s.enter(0, clean)
 			}
 			p.publishMany(10)

@@ -147,7 +147,8 @@ func (p *pager) handOn(o *orphan) bool {
 	r := entryReader{b: b, group: e.router.groupNamed}
 	for i := range c.entries {
 		sl := r.slot(&c.entries[i])
-		if sl.seq = 0; sl.group != nil && sl.qos > 0 && (sl.qos == 1 || sl.flags&slotSent == 0) { // [MQTT-4.8.2-5]
+		sl.seq = 0
+		if sl.group != nil && sl.qos > 0 && (sl.qos == 1 || sl.flags&slotSent == 0) { // [MQTT-4.8.2-5]
 			b.redispatch(s, sl, DropSessionEnded)
 		} else {
 			b.dropped(s, sl.m, DropSessionEnded)

@@ -147,7 +147,8 @@ func (p *pager) work(t *task) {
 		p.mu.Unlock()
 		unfinished := t.run()
 		p.mu.Lock()
-		if t.pausing = unfinished; unfinished {
+		t.pausing = unfinished
+		if unfinished {
 			p.retryLater()
 		}
 	}
@@ -265,7 +266,8 @@ func (p *pager) countPage(x *page, sign int) {
 	x.src.live += int64(sign) * int64(x.length)
 	p.live.Add(int64(sign) * int64(x.length))
 	p.e.durable.live.Add(int64(sign) * sizePage)
-	if p.stats.Pages += sign; x.src.file == 0 {
+	p.stats.Pages += sign
+	if x.src.file == 0 {
 		p.stats.Borrowed += sign
 	}
 }
@@ -323,7 +325,8 @@ func (p *pager) pin() (unpin func()) {
 	return sync.OnceFunc(func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.pins--; len(p.unused) > 0 {
+		p.pins--
+		if len(p.unused) > 0 {
 			p.startLocked(&p.tidying)
 		}
 	})

@@ -54,7 +54,8 @@ func TestDamageIsRepaired(t *testing.T) {
 			testkit.Must(t, s.run.Load().raft.Snapshot().Error())
 			testkit.Must(t, s.SetConfig(ctx, Cluster, "new", "in the log"))
 			want := s.View().Derive("a test")
-			if s.verifyAndRepair(ctx); s.LastDamage() != nil {
+			s.verifyAndRepair(ctx)
+			if s.LastDamage() != nil {
 				t.Fatal("intact files count as damaged")
 			}
 
@@ -66,7 +67,8 @@ func TestDamageIsRepaired(t *testing.T) {
 			}
 			testkit.Must(t, s.AwaitLeader(ctx, time.Minute))
 			testkit.Must(t, s.SetConfig(ctx, Cluster, "later", "after the repair"))
-			if s.verifyAndRepair(ctx); s.LastDamage() != found {
+			s.verifyAndRepair(ctx)
+			if s.LastDamage() != found {
 				t.Error("the repaired files count as damaged")
 			}
 			testkit.Must(t, s.Close())
@@ -91,7 +93,8 @@ func TestRepairedMembersGoOn(t *testing.T) {
 	for _, s := range stores {
 		testkit.Eventually(t, "the node has the write", func() bool { return s.Sync(t.Context()) })
 		overwrite(t, filepath.Join(s.raftDir(), logFile), replacing("value 777", "value 677"))
-		if s.verifyAndRepair(t.Context()); s.LastDamage() == nil || s.LastDamage().RepairErr != nil {
+		s.verifyAndRepair(t.Context())
+		if s.LastDamage() == nil || s.LastDamage().RepairErr != nil {
 			t.Fatalf("got %+v, want damage that is repaired", s.LastDamage())
 		}
 	}

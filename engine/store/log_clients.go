@@ -28,7 +28,8 @@ func (l *Log) ClientIDs(ctx context.Context) ([]string, error) {
 			if n, failed = r.decode(rest); failed != nil {
 				return false
 			}
-			switch rest = rest[n:]; {
+			rest = rest[n:]
+			switch {
 			case r.kind == kindSession && e.Index > state.Commit:
 				uncommitted = append(uncommitted, r.stored.ClientID)
 			case r.kind == kindSession:

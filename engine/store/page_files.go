@@ -104,7 +104,8 @@ func (p *PageFiles) note(id uint64, size int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.bytes.Add(max(size, 0) - p.sizes[id])
-	if p.sizes[id], p.newest = size, max(p.newest, id); size < 0 {
+	p.sizes[id], p.newest = size, max(p.newest, id)
+	if size < 0 {
 		delete(p.sizes, id)
 	}
 }
@@ -366,7 +367,8 @@ func (p *PageFiles) sizePages(pages []engine.StoredPage) (missing []uint64) {
 	for i := range pages {
 		x := &pages[i]
 		size, exists := p.dataSize(x.File)
-		if x.FileSize = size; !exists && !seen[x.File] {
+		x.FileSize = size
+		if !exists && !seen[x.File] {
 			seen[x.File], missing = true, append(missing, x.File)
 			p.note(x.File, -1)
 		}

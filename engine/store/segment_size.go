@@ -52,7 +52,8 @@ func (d *Disk) noteWrite(now time.Time) {
 	if d.o.SegmentSize <= minScaledSegment {
 		return
 	}
-	if d.settleAt = now.Add(settleAfter); d.client.Live() == maxLength {
+	d.settleAt = now.Add(settleAfter)
+	if d.client.Live() == maxLength {
 		d.settleAt = now.Add(settleAfter / 2)
 	}
 }

@@ -109,7 +109,8 @@ func (d *Disk) measure(now time.Time) {
 		d.segments[n-1].size = d.off
 	}
 	stale := d.freed
-	if d.unwritten = 0; d.file != nil {
+	d.unwritten = 0
+	if d.file != nil {
 		d.unwritten = max(d.head.length-d.off, 0)
 	}
 	d.mu.Unlock()

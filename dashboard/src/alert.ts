@@ -15,7 +15,8 @@ export function subjects({ kind, client_id, username, topic, name, node }: Alert
 
 /** Returns the description of an alert in the user's language, or the API's English text if there is no translation. */
 export function description({ kind, name = '', severity, figures, message }: Alert): string {
-	if (kind === 'alarm' && Object.hasOwn(t.now.alarms, name)) return t.now.alarms[name]!
+	const [alarm = '', ...subject] = name.split('.') // as in disk_hung.NODE
+	if (kind === 'alarm' && Object.hasOwn(t.now.alarms, alarm)) return t.now.alarms[alarm]! + (subject.length > 0 ? ` (${subject.join('.')})` : '')
 	return t.now.sentences[kind]?.(figures, severity === 'critical') ?? message
 }
 

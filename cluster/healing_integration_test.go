@@ -265,12 +265,7 @@ func TestAdoptionWaitsForMemory(t *testing.T) {
 	lost.settings["node.memory_limit"] = "1GB"
 	f.start(f.boxes...)
 	f.awaitCopies(3, f.boxes...)
-	f.newAudience(lost, "backlog", 1)
-	c := f.visitSoon(lost, "filler")
-	for range 100 {
-		testkit.Must(t, c.Publish("backlog", 1, false, strings.Repeat("x", 512<<10)))
-	}
-	c.Leave()
+	f.fillQueue(lost)
 	a := f.newAudience(lost, "news", 1)
 	a.publish(lost, 5)
 	f.destroy(lost)
@@ -285,6 +280,152 @@ func TestAdoptionWaitsForMemory(t *testing.T) {
 	f.start(rest[0])
 	a.resume(rest[0])
 	f.awaitNoAlert(rest[0], "adoption_stalled")
+}
+
+// TestNewClientsDuringStalledAdoption restarts both survivors, so that only their copies know the lost node's clients.
+func TestNewClientsDuringStalledAdoption(t *testing.T) {
+	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "", "cluster.start_wait": "10s", "node.memory_limit": "64MB"})
+	lost, rest := f.boxes[0], f.boxes[1:]
+	lost.settings["node.memory_limit"] = "1GB"
+	f.start(f.boxes...)
+	f.awaitCopies(3, f.boxes...)
+	f.fillQueue(lost)
+	a := f.newAudience(lost, "news", 3)
+	a.publish(lost, 5)
+	f.cutPower(f.boxes...)
+	for _, b := range rest {
+		b.settings["cluster.replication.restart_grace"] = "0"
+	}
+	f.start(rest...)
+	f.awaitAlert(rest[0], "adoption_stalled.*node.memory_limit")
+
+	for i, b := range rest {
+		fresh := f.newAudience(b, fmt.Sprint("fresh", i), 5)
+		fresh.publish(b, 2)
+		fresh.resume(b)
+	}
+	for _, w := range a.clients {
+		if w.enter(rest[0]) == nil {
+			t.Fatalf("%s is accepted without its session", w.id)
+		}
+	}
+	f.start(lost)
+	a.resume(rest[0])
+}
+
+// TestDamagedMetadataIsRepaired changes a user's name in the raft log of a running node.
+func TestDamagedMetadataIsRepaired(t *testing.T) {
+	f := startReplicated(t, 3, 3, smallSegments)
+	b := f.leader(f.boxes[0])
+	f.addUser(b, "operator")
+	path := filepath.Join(b.dir, "raft", "raft.db")
+	data, err := os.ReadFile(path)
+	testkit.Must(t, err)
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	testkit.Must(t, err)
+	for _, at := range regexp.MustCompile("operator").FindAllIndex(data, -1) { // bbolt leaves old pages behind
+		_, err = file.WriteAt([]byte("O"), int64(at[0]))
+		testkit.Must(t, err)
+	}
+	testkit.Must(t, file.Close())
+	f.awaitAlert(b, "metadata_damaged.*nothing was lost")
+	f.kill(b)
+	f.start(b)
+	f.agree(3, f.boxes...)
+	if !b.hasUser("operator") {
+		t.Error("the user is missing after the repair")
+	}
+}
+
+// TestRackAdvice follows the advice to spread the nodes over three racks.
+func TestRackAdvice(t *testing.T) {
+	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "", "cluster.start_wait": "10s", "store.segment_size": "1MB"})
+	for i, rack := range []string{"east", "west", "west"} {
+		f.boxes[i].settings["cluster.replication.rack"] = rack
+	}
+	f.start(f.boxes...)
+	f.awaitCopies(3, f.boxes...)
+	moved := f.boxes[2]
+	key := f.advisedKey(f.awaitAlert(f.boxes[0], "replication_racks.*rack west"), "restart each node that has moved with its new")
+	f.stop(moved)
+	moved.settings[key] = "north"
+	f.start(moved)
+	f.awaitCopies(3, f.boxes...)
+	f.awaitNoAlert(f.boxes[0], "replication_racks")
+}
+
+// advisedKey returns the configuration key that follows the given words in an alert.
+func (f *fleet) advisedKey(alert, words string) string {
+	f.t.Helper()
+	m := regexp.MustCompile(words + ` ([a-z_.]*[a-z])`).FindStringSubmatch(alert)
+	if m == nil {
+		f.t.Fatalf("the alert does not say %q: %s", words, alert)
+	}
+	return m[1]
+}
+
+// TestRefusalAdvice follows the advice for a node that has been restarted with a wrong setting.
+func TestRefusalAdvice(t *testing.T) {
+	for _, wrong := range []string{"node.cookie", "cluster.name"} {
+		t.Run(wrong, func(t *testing.T) {
+			f := newFleet(t, 3, map[string]string{"cluster.name": "plant"})
+			right, odd := f.boxes[0], f.boxes[2]
+			f.start(f.boxes...)
+			f.agree(3, f.boxes...)
+			f.stop(odd)
+			odd.settings[wrong] = "that-of-another-cluster"
+			f.start(odd)
+			key := f.advisedKey(f.awaitAlert(right, "cluster_refused"), "restart it with the")
+			f.stop(odd)
+			odd.settings[key] = right.settings[key]
+			f.start(odd)
+			f.agree(3, f.boxes...)
+			f.awaitNoAlert(right, "node_away")
+		})
+	}
+}
+
+// TestReplicationAdvice follows the advice for a cluster that was created by a release without replication.
+func TestReplicationAdvice(t *testing.T) {
+	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "", "cluster.start_wait": "10s", "store.segment_size": "1MB"})
+	for _, b := range f.boxes { // such a release leaves its format, but no record of the directory's creation
+		testkit.Must(t, os.MkdirAll(b.dir, 0o700))
+		testkit.WriteFile(t, filepath.Join(b.dir, "format"), []byte("1\n"))
+	}
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+	lost, other := f.boxes[0], f.boxes[1]
+	a := f.newAudience(lost, "news", 3)
+	a.publish(lost, 5)
+	f.follow(other, f.awaitAlert(other, "replication_recommended"))
+	f.awaitCopies(3, f.boxes...)
+	f.awaitNoAlert(other, "replication_recommended")
+	f.destroy(lost)
+	a.resume(other)
+}
+
+// TestLeaveWaitsForTheDrain asks a node to leave while it still has something to pass on.
+func TestLeaveWaitsForTheDrain(t *testing.T) {
+	f := newFleet(t, 3, nil)
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+	leaver, other := f.boxes[0], f.boxes[1]
+	a := f.newAudience(leaver, "news", 100)
+	a.publish(leaver, 5)
+	f.must(leaver, "POST", "/api/node/cluster/drain", nil)
+	f.must(leaver, "POST", "/api/node/cluster/leave", nil)
+	a.resume(other)
+}
+
+// fillQueue queues 50 MB for an offline session.
+func (f *fleet) fillQueue(b *box) {
+	f.t.Helper()
+	f.newAudience(b, "backlog", 1)
+	c := f.visitSoon(b, "filler")
+	for range 100 {
+		testkit.Must(f.t, c.Publish("backlog", 1, false, strings.Repeat("x", 512<<10)))
+	}
+	c.Leave()
 }
 
 // damageCopy flips a bit in a node's copy of a home, where the copy has the given text.

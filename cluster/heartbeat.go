@@ -164,6 +164,9 @@ func (c *Cluster) updateAlarms() (pending bool) {
 			delete(c.peers, id)
 		}
 	}
+	if len(members) == 0 { // a late heartbeat may have arrived after this node left
+		c.removedSince = time.Time{}
+	}
 	removed, removedBy := !c.removedSince.IsZero() && now.Sub(c.removedSince) > removedAfter, c.removedBy
 	c.mu.Unlock()
 	c.setDiskAlarm(c.o.Node, c.diskWaitOf(c.self))

@@ -132,7 +132,7 @@ func (b *bench) startLacewing(c *contender, program string) (err error) {
 // awaitClients waits until each node accepts an MQTT client.
 func (b *bench) awaitClients(nodes []*node) error {
 	for i, n := range nodes {
-		if _, err := b.wait(n.name+" accepts clients", 90*time.Second, time.Now(), func() bool {
+		if _, err := b.wait(n.name+" accepts clients", fleetTimeout, time.Now(), func() bool {
 			c, err := dial(n.mqtt, fmt.Sprint("probe", i))
 			if c != nil {
 				defer c.Close()

@@ -19,6 +19,7 @@ type page struct {
 	id             uint64 // random, so that it needs no counter and stays the same on other nodes
 	src            *pageSource
 	offset, length uint32 // in the file; 0 if the page is borrowed
+	weight         uint32 // its part of the file's size, in proportion to its messages, which pages can share
 
 	first, last uint64   // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
 	oldest      int64    // the instant at which its first delivery was queued
@@ -51,7 +52,7 @@ type pageSource struct {
 	loanRef
 
 	pages    int
-	live     int64    // bytes of the file that belong to those pages
+	live     int64    // bytes of the file that belong to those pages, by their weights
 	released []uint64 // borrowed pages that are no longer needed, and that the lender has not been told of
 	lost     bool     // the origin has left the cluster
 }
@@ -64,6 +65,9 @@ type loanRef struct {
 }
 
 func newPageID() uint64 { return rand.Uint64() | 1 } // a record with the ID 0 describes a loan
+
+// size returns about how many bytes the entries of p take if they share no message.
+func (p *page) size() int64 { return int64(p.bytes) + int64(p.count)*entryOverhead }
 
 // cost returns the memory that one delivery of p takes on average once it is loaded.
 func (p *page) cost() int64 { return int64(p.bytes)/int64(p.count) + deliveryOverhead }
@@ -96,7 +100,7 @@ func (e *Engine) pageRecord(p *page) StoredPage {
 // describePage appends what the journal and the next home need to know about p, apart from its ID and its location.
 func (e *Engine) describePage(b []byte, p *page, from loanRef) []byte {
 	b = append(b, p.flags)
-	for _, n := range [...]uint64{uint64(p.priority), p.first, p.last - p.first, uint64(p.skip), uint64(p.count), uint64(p.bytes)} {
+	for _, n := range [...]uint64{uint64(p.priority), p.first, p.last - p.first, uint64(p.skip), uint64(p.count), uint64(p.bytes), uint64(p.weight)} {
 		b = binary.AppendUvarint(b, n)
 	}
 	b = binary.AppendVarint(binary.AppendVarint(b, e.timeline.Wall(p.oldest)), e.timeline.Wall(p.expires))
@@ -111,14 +115,15 @@ func (e *Engine) describePage(b []byte, p *page, from loanRef) []byte {
 func (b *Batch) readPage(c *fields, id uint64) (p *page, from loanRef) {
 	p = &page{id: id, flags: c.byte(), priority: c.int32(), first: c.uint()}
 	p.last = p.first + c.uint()
-	p.skip, p.count, p.bytes = c.int32(), c.int32(), c.int32()
+	p.skip, p.count, p.bytes, p.weight = c.int32(), c.int32(), c.int32(), uint32(c.int32())
 	c.require(p.count > 0 && p.last >= p.first)
 	oldest, expires := c.int(), c.int()
 	p.oldest = b.e.timeline.Past(oldest, b.now)
 	if expires != 0 {
 		p.expires = max(p.oldest+expires-oldest, 1)
 	}
-	if from.lender = string(c.field()); from.lender != "" {
+	from.lender = string(c.field())
+	if from.lender != "" {
 		from.lenderLoan, from.origin, from.originLoan = c.uint(), string(c.field()), c.uint()
 	}
 	return p, from

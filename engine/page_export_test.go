@@ -42,10 +42,10 @@ func StopPager(e *Engine) {
 }
 
 // StopCopying keeps borrowed pages on their lender, as a nearly full store does.
-func StopCopying(e *Engine) { SetCrowded(e) }
+func StopCopying(e *Engine) { SetCrowded(e, true) }
 
 // SetCrowded has the engine act as if its store were nearly full.
-func SetCrowded(e *Engine) { e.pager.crowded.Store(true) }
+func SetCrowded(e *Engine, crowded bool) { e.pager.crowded.Store(crowded) }
 
 // PageOutAll pages out whatever can be, however little memory it takes.
 func PageOutAll(e *Engine) {

@@ -191,7 +191,7 @@ func (e *Engine) handleLentPages(b *Batch, token string, records []byte, from tr
 	for len(c.b) > 0 {
 		x, ref := b.readPage(&c, c.uint())
 		c.require(x.id != 0 && ref.lender != "")
-		x.src, pages = &pageSource{loanRef: ref}, append(pages, x)
+		x.src, x.weight, pages = &pageSource{loanRef: ref}, 0, append(pages, x)
 	}
 	if c.bad || e.pager.store == nil || len(pages) == 0 {
 		return false
@@ -305,10 +305,10 @@ func (k Backlog) Serve(ctx context.Context, from string, request []byte) ([]byte
 func (p *pager) readBorrowed(ctx context.Context, origin string, pages []*pageCopy, indexes []int, out []pageContent) {
 	for len(indexes) > 0 {
 		request, n := []byte{requestRead}, 0
-		for size := 0; n < len(indexes) && size < maxBorrowedRead; n++ {
+		for size := int64(0); n < len(indexes) && size < maxBorrowedRead; n++ {
 			x := pages[indexes[n]]
 			request = binary.AppendUvarint(binary.AppendUvarint(request, x.src.originLoan), x.id)
-			size += int(x.bytes) + int(x.count)*entryOverhead
+			size += x.size()
 		}
 		answer, err := p.call(ctx, origin, request)
 		c, places := fields{b: answer}, make([]extent, n)

@@ -139,13 +139,14 @@ func (p *pager) pageOut() (unfinished bool) {
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(b.cost, a.cost) })
 	for len(all) > 0 && total > budget/16 {
 		w, selected := p.newWriter(), int64(0)
-		for len(all) > 0 && total-selected > budget/16 && w.room > 0 {
-			cost, complete := w.selectRuns(all[0].s)
+		for i := 0; i < len(all) && total-selected > budget/16 && (w.room > 0 || len(w.known) > 0 && w.sharedRoom > 0); i++ {
+			cost, complete := w.selectRuns(all[i].s)
 			selected += cost
 			if complete {
-				all = all[1:]
+				all[i].s = nil
 			}
 		}
+		all = slices.DeleteFunc(all, func(c candidate) bool { return c.s == nil })
 		err := w.write(p.e.ctx)
 		p.stuck.Store(err != nil)
 		if err != nil {
@@ -161,13 +162,15 @@ func (p *pager) pageOut() (unfinished bool) {
 // pageWriter writes one page file.
 type pageWriter struct {
 	*pager
-	size  int64 // of a page
-	room  int64 // estimated bytes that may still be selected
-	spans []selectedSpan
-	freed int64 // bytes of memory
+	size       int64 // of a page
+	room       int64 // estimated bytes that may still be selected
+	sharedRoom int64 // the same for messages that the file already has, which take time but little space
+	spans      []selectedSpan
+	freed      int64 // bytes of memory
 
 	file    pageFile
 	known   map[*refMessage]extent // the bodies of messages with several deliveries
+	similar map[pageLook]bool      // of the selected pages
 	x       entry                  // scratch space
 	message Message                // likewise
 }
@@ -181,7 +184,24 @@ type selectedSpan struct {
 }
 
 func (p *pager) newWriter() *pageWriter {
-	return &pageWriter{pager: p, size: p.pageSize(), room: p.fileSize(), known: map[*refMessage]extent{}}
+	size := p.fileSize()
+	return &pageWriter{
+		pager: p, size: p.pageSize(), room: size, sharedRoom: 256 * size, known: map[*refMessage]extent{}, similar: map[pageLook]bool{},
+	}
+}
+
+// takeRoom reserves room for messages of the given size, and reports whether there was any. shared says that the file
+// probably has them already.
+func (w *pageWriter) takeRoom(size int64, shared bool) bool {
+	room := &w.room
+	if shared {
+		room, size = &w.sharedRoom, max(size, 256*entryOverhead) // the entries alone must not fill another file
+	}
+	if *room <= 0 {
+		return false
+	}
+	*room -= size
+	return true
 }
 
 // selectRuns selects the deliveries of s that can be paged out. complete is false if the file has no room for all of them.
@@ -190,22 +210,31 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 	defer s.mu.Unlock()
 	complete = true
 	s.eachRun(func(part *lane, before *page, from, to int, _ int64) bool {
-		sp := selectedSpan{s: s, span: span{priority: part.priority, before: before, run: make([]slot, 0, min(to-from, int(w.room/entryOverhead)+1))}}
-		bytes := int64(0)
-		for i := from; i < to && w.room > 0; i++ {
+		sp, bytes := selectedSpan{s: s, span: span{priority: part.priority, before: before}}, int64(0)
+		for i := from; i < to; i++ {
 			p := part.slots.at(i)
-			sp.run, sp.cost, bytes = append(sp.run, *p), sp.cost+p.cost(), bytes+int64(p.m.queued()+entryOverhead)
-			p.m.ref()
-			if _, known := w.known[p.m]; known {
-				w.room -= entryOverhead
-			} else if w.room -= int64(p.m.queued() + entryOverhead); p.m.uses.Load() > 1 && p.m.queued() >= minSharedBody {
+			size := int64(p.m.queued() + entryOverhead)
+			_, known := w.known[p.m]
+			complete = w.takeRoom(size, known)
+			if !complete {
+				break
+			}
+			if !known && p.m.uses.Load() > 1 && p.m.queued() >= minSharedBody {
 				w.known[p.m] = extent{}
 			}
+			if sp.run == nil {
+				sp.run = make([]slot, 0, min(to-from, int(max(w.room, 0)/size)+1))
+			}
+			p.m.ref()
+			sp.run, sp.cost, bytes = append(sp.run, *p), sp.cost+p.cost(), bytes+size
+		}
+		if len(sp.run) == 0 {
+			return false
 		}
 		if from == 0 && before != nil {
 			sp.pages = w.mergeable(s.queue.lane(int(part.priority)), before, bytes)
 		}
-		w.spans, selected, complete = append(w.spans, sp), selected+sp.cost, w.room > 0
+		w.spans, selected = append(w.spans, sp), selected+sp.cost
 		return complete
 	})
 	return selected, complete
@@ -219,8 +248,7 @@ func (w *pageWriter) mergeable(l *lane, last *page, bytes int64) (merged []pageC
 	from, largest := len(list), int64(0)
 	for i := len(list) - 1; i >= 0; i-- {
 		p := list[i]
-		size := int64(p.bytes + p.count*entryOverhead)
-		bytes, largest = bytes+size, max(largest, size)
+		bytes, largest = bytes+p.size(), max(largest, p.size())
 		if bytes > w.size || p.src.file == 0 || p.flags&pageScreened != 0 || p != last && p.next != nil && p.next.slots.n > 0 {
 			break
 		}
@@ -230,9 +258,15 @@ func (w *pageWriter) mergeable(l *lane, last *page, bytes int64) (merged []pageC
 	}
 	for _, p := range list[from:] {
 		merged = append(merged, copyPage(p))
-		w.room -= int64(p.length)
+		w.room -= int64(p.weight)
 	}
 	return merged
+}
+
+// pageLook is what pages with the same messages have in common.
+type pageLook struct {
+	count, bytes int32
+	oldest       int64
 }
 
 // selectPages selects the pages of s for which wanted returns true, from the last to the first, to write them again.
@@ -241,39 +275,80 @@ func (w *pageWriter) selectPages(s *Session, wanted func(*page) bool) {
 	defer s.mu.Unlock()
 	for l := range s.queue.lanes {
 		for _, p := range slices.Backward(l.pages()) {
-			if w.room <= 0 {
-				return
+			if !wanted(p) {
+				continue
 			}
-			if wanted(p) {
+			look := pageLook{p.count, p.bytes, p.oldest}
+			if w.takeRoom(p.size(), w.similar[look]) {
+				w.similar[look] = p.bytes/p.count >= minSharedBody
 				w.spans = append(w.spans, selectedSpan{s: s, span: span{priority: p.priority, before: p, pages: []pageCopy{copyPage(p)}}})
-				w.room -= int64(cmp.Or(int32(p.length), p.bytes+p.count*entryOverhead))
 			}
 		}
 	}
 }
 
-// write writes the selected spans, and replaces them in their queues. The pages that cannot be read stay as they are.
-func (w *pageWriter) write(ctx context.Context) error {
-	var old []*pageCopy
-	for i := range w.spans {
-		defer unrefAll(w.spans[i].run)
-		for j := range w.spans[i].pages {
-			old = append(old, &w.spans[i].pages[j])
-		}
-	}
-	contents := w.read(ctx, old)
+// readStep is the size of the old pages that a writer has in memory at a time.
+const readStep = 4 << 20
+
+// encodeSpans builds the file. It leaves out the pages that cannot be read, and all that follow if the file turns out to be
+// too large. The error is that of a span with nothing else to write.
+func (w *pageWriter) encodeSpans(ctx context.Context) error {
 	w.file.data = make([]byte, 0, max(w.fileSize()-w.room, 0)+w.size)
-	var unread error
-	for i := range w.spans {
-		sp := &w.spans[i]
-		mine := contents[:len(sp.pages)]
-		contents = contents[len(sp.pages):]
-		if j := slices.IndexFunc(mine, func(c pageContent) bool { return c.err != nil }); j >= 0 {
-			w.noteUnreadable(sp, j, mine[j].err, &unread)
-			sp.pages, mine = nil, nil
+	for rest := w.spans; len(rest) > 0; {
+		var old []*pageCopy
+		n := 0
+		for size := int64(0); n < len(rest) && size < readStep; n++ {
+			if int64(len(w.file.data)) > 2*w.fileSize() {
+				rest[n].pages = nil
+			}
+			for i := range rest[n].pages {
+				old, size = append(old, &rest[n].pages[i]), size+rest[n].pages[i].size()
+			}
 		}
-		w.encode(sp, mine)
+		contents := w.read(ctx, old)
+		for i := range rest[:n] {
+			sp := &rest[i]
+			mine := contents[:len(sp.pages)]
+			contents = contents[len(sp.pages):]
+			if j := slices.IndexFunc(mine, func(c pageContent) bool { return c.err != nil }); j >= 0 {
+				if err := mine[j].err; errors.Is(err, ErrPageLost) {
+					sp.s.losePage(sp.pages[j].of, err)
+				} else if len(sp.run) == 0 {
+					return err // the next ones would probably fail too, and each attempt can take long
+				}
+				sp.pages, mine = nil, nil
+			}
+			w.encode(sp, mine)
+		}
+		rest = rest[n:]
 	}
+	return nil
+}
+
+// weigh divides the size of the file among the fresh pages.
+func (w *pageWriter) weigh() {
+	total := 0.0
+	for i := range w.spans {
+		for _, p := range w.spans[i].fresh {
+			total += float64(p.size())
+		}
+	}
+	for i := range w.spans {
+		for _, p := range w.spans[i].fresh {
+			p.weight = max(uint32(float64(len(w.file.data))*float64(p.size())/total), 1)
+		}
+	}
+}
+
+// write writes the selected spans, and replaces them in their queues.
+func (w *pageWriter) write(ctx context.Context) error {
+	defer func() {
+		for i := range w.spans {
+			unrefAll(w.spans[i].run)
+		}
+	}()
+	unread := w.encodeSpans(ctx)
+	w.weigh()
 	if len(w.file.data) == 0 {
 		return unread
 	}
@@ -301,15 +376,6 @@ func (w *pageWriter) write(ctx context.Context) error {
 	src.pages--
 	w.checkFile(src)
 	return unread
-}
-
-// noteUnreadable handles the failure to read page i of sp. It sets unread if the span has nothing else to write.
-func (w *pageWriter) noteUnreadable(sp *selectedSpan, i int, err error, unread *error) {
-	if errors.Is(err, ErrPageLost) {
-		sp.s.losePage(sp.pages[i].of, err)
-	} else if len(sp.run) == 0 {
-		*unread = err
-	}
 }
 
 // encode appends the entries of the pages of sp and then its run to the file, and sets sp.fresh.
@@ -356,7 +422,7 @@ func (w *pageWriter) add(sp *selectedSpan, x *entry, m *Message, known extent, f
 	if n := len(sp.fresh); n > 0 {
 		p = sp.fresh[n-1]
 	}
-	full := p != nil && int64(p.bytes)+int64(p.count+1)*entryOverhead+int64(m.queued()) > w.size
+	full := p != nil && p.size()+entryOverhead+int64(m.queued()) > w.size
 	if p == nil || full || x.seq != 0 && p.last != 0 && (x.seq <= p.last || x.seq-p.last > moveSeqGap/2) {
 		p = &page{id: newPageID(), offset: w.file.beginPage(), priority: sp.priority, oldest: w.e.timeline.FromWall(x.at * int64(time.Millisecond)), expires: 1}
 		sp.fresh = append(sp.fresh, p)

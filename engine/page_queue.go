@@ -163,7 +163,8 @@ func (q *queue) pushPage(p *page) {
 // with its last entry.
 func (q *queue) skipEntries(p *page, n, bytes int32) {
 	q.countPage(p, -1)
-	if p.skip, p.count, p.bytes = p.skip+n, p.count-n, max(p.bytes-bytes, 0); p.count > 0 {
+	p.skip, p.count, p.bytes = p.skip+n, p.count-n, max(p.bytes-bytes, 0)
+	if p.count > 0 {
 		q.countPage(p, 1)
 		return
 	}

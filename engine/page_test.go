@@ -183,7 +183,7 @@ func TestQueueLimitsWithPages(t *testing.T) {
 			setZone(t, w, engine.DefaultQueueLen)
 			p.publishMany(1500)
 			w.wantOnDisk("s", 1400)
-			engine.SetCrowded(w.e)
+			engine.SetCrowded(w.e, true)
 			p.publishMany(100)
 			if v, _ := w.e.VitalsOf("s"); v.Queue != 1500 || v.Dropped != 100 {
 				t.Errorf("got %d queued and %d dropped in a nearly full store, want 1500 and 100", v.Queue, v.Dropped)
@@ -335,6 +335,41 @@ func TestManyQueuesShareFilesAndMergePages(t *testing.T) {
 			t.Errorf("got %+v", s)
 		}
 		m.resume("r7").all(p)
+	})
+}
+
+// The messages of a broadcast do not fit into one file, and the sessions then move to another node.
+func TestPagedBroadcastIsStoredOnce(t *testing.T) {
+	paged(t, 2, 256<<10, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+		const queues, messages, size = 30, 40, 10_000
+		var all []*roamer
+		for i := range queues {
+			r := m.roamer(fmt.Sprint("r", i))
+			r.enter(0)
+			r.subscribe("from/p", 2)
+			r.giveUp()
+			all = append(all, r)
+		}
+		p.padding = size
+		p.publishMany(messages)
+		if s := m.nodes[0].e.Backlog().Stats(); s.PagedOut < queues*messages/2 || s.WrittenBytes > 2*messages*size {
+			t.Errorf("on the first node: %+v", s)
+		}
+		target := m.nodes[1].e
+		engine.SetCrowded(target, true)
+		for _, r := range all {
+			go target.AdoptAll(t.Context(), []string{r.id}, "n0")
+		}
+		m.until("the moves", func() bool { return m.nodes[0].e.Contents().Sessions == 2 && target.Backlog().Stats().Borrowed > 0 })
+		m.pass(time.Second)
+		engine.SetCrowded(target, false)
+		m.atRest()
+		if s := target.Backlog().Stats(); s.Borrowed > 0 || s.WrittenBytes > 4*messages*size {
+			t.Errorf("on the second node: %+v", s)
+		}
+		all[7].enter(1)
+		m.until("the broadcast", func() bool { all[7].work(); return len(all[7].got) >= messages })
+		all[7].all(p)
 	})
 }
 

@@ -230,9 +230,9 @@ func (p *pager) compact(ctx context.Context) error {
 
 // rewrite writes queued pages for which wanted returns true into one new file, as many as fit.
 func (w *pageWriter) rewrite(ctx context.Context, wanted func(*page) bool) error {
-	w.size = maxPageSize // a page is not split, even if it was written with a larger budget
+	w.size = 2 * maxPageSize // a page is not split, even if it was written with a larger budget
 	for _, s := range w.tracked() {
-		if w.room > 0 && s.persisted.Load() != nil {
+		if s.persisted.Load() != nil {
 			w.selectPages(s, wanted)
 		}
 	}

@@ -263,8 +263,8 @@ func (p *pager) release(x *page) {
 
 func (p *pager) countPage(x *page, sign int) {
 	x.src.pages += sign
-	x.src.live += int64(sign) * int64(x.length)
-	p.live.Add(int64(sign) * int64(x.length))
+	x.src.live += int64(sign) * int64(x.weight)
+	p.live.Add(int64(sign) * int64(x.weight))
 	p.e.durable.live.Add(int64(sign) * sizePage)
 	p.stats.Pages += sign
 	if x.src.file == 0 {

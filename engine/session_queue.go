@@ -246,7 +246,7 @@ func (q *queue) popOf(g *shareGroup) slot {
 // queueLimit limits the length and the size of a queue, and its QoS 0 deliveries in memory. 0 means no limit.
 type queueLimit struct {
 	n, bytes int
-	qos0 int32
+	qos0     int32
 }
 
 // full reports whether another message of the given size would exceed the limit. Imported messages do not count.

@@ -479,7 +479,8 @@ func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
 			f.not = append(f.not, u.s)
 		}
 	}
-	if g.onDisk = h.continuesOnDisk(); g.onDisk { // members take it from there, which saves writing it again
+	g.onDisk = h.continuesOnDisk()
+	if g.onDisk { // members take it from there, which saves writing it again
 		return false
 	}
 	f.ready = false

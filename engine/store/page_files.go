@@ -168,7 +168,8 @@ func (p *PageFiles) fill(path string, id uint64, data []byte) error {
 		start := len(buf) / blockSize * blockSize
 		n := min(len(data), start+blockData-len(buf))
 		buf, data = append(buf, data[:n]...), data[n:]
-		if buf = binary.LittleEndian.AppendUint32(buf, blockChecksum(id, block, buf[start:])); len(buf) == cap(buf) || len(data) == 0 {
+		buf = binary.LittleEndian.AppendUint32(buf, blockChecksum(id, block, buf[start:]))
+		if len(buf) == cap(buf) || len(data) == 0 {
 			_, err = f.WriteAt(buf, written)
 			written, buf = written+int64(len(buf)), buf[:0]
 		}

@@ -211,6 +211,13 @@ bench-durable:
 bench-cluster:
 	go run ./tools/clusterbench $(BENCH_FLAGS)
 
+# bench-backlog measures queues on disk, and compares their rates with nats-server and RabbitMQ if they are installed.
+# It needs 25 GB of free disk space.
+# BENCH_FLAGS are passed to tools/clusterbench.
+.PHONY: bench-backlog
+bench-backlog:
+	go run ./tools/clusterbench -parts long-queue,many-queues,moved-queue,queue-rates -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
+
 # bench-idle compares the size, memory and CPU time of an idle node with nats-server and mosquitto, in 90 seconds.
 # BENCH_FLAGS are passed to tools/idle.
 .PHONY: bench-idle

@@ -79,7 +79,7 @@ func (b *bench) compare() error {
 	}()
 	for _, broker := range []struct {
 		name, program string
-		start         func(*contender, string) error
+		start         func(c *contender, program string, size int) error
 	}{
 		{"Lacewing", b.program, b.startLacewing}, {"Baseline", b.baseline, b.startLacewing},
 		{"RabbitMQ", b.rabbitMQ, b.startRabbitMQ}, {"nats-server", b.nats, b.startNATS},
@@ -89,7 +89,7 @@ func (b *bench) compare() error {
 		}
 		c := &contender{name: broker.name}
 		all = append(all, c)
-		if err := broker.start(c, broker.program); err != nil {
+		if err := broker.start(c, broker.program, 3); err != nil {
 			return fmt.Errorf("start %s: %w", c.name, err)
 		}
 	}
@@ -111,8 +111,8 @@ func (b *bench) compare() error {
 	return b.ctx.Err()
 }
 
-func (b *bench) startLacewing(c *contender, program string) (err error) {
-	if c.nodes, err = b.prepare(3, 3); err != nil {
+func (b *bench) startLacewing(c *contender, program string, size int) (err error) {
+	if c.nodes, err = b.prepare(size, size); err != nil {
 		return err
 	}
 	alone, err := b.prepare(1, 0)
@@ -121,7 +121,7 @@ func (b *bench) startLacewing(c *contender, program string) (err error) {
 	}
 	c.standalone = alone[0]
 	for _, n := range append(alone, c.nodes...) {
-		n.program, n.copies = program, 3
+		n.program, n.copies = program, size
 		if err := b.start(n); err != nil {
 			return err
 		}

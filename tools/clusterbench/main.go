@@ -33,6 +33,8 @@ type bench struct {
 	seconds         time.Duration
 	routes          int
 	sessions        int
+	queued          int
+	queueGB         float64
 	work            string // directory for the binaries and the nodes' data
 	program, mqload string
 
@@ -45,16 +47,19 @@ func main() {
 	rounds := flag.Int("rounds", 3, "number of rounds for each measurement")
 	seconds := flag.Float64("seconds", 1.5, "length of each messaging round, in seconds")
 	routes := flag.Int("routes", 1_000_000, "number of routes in the cluster when a node joins")
-	sessions := flag.Int("sessions", 100_000, "number of persistent sessions on the node that is lost")
+	sessions := flag.Int("sessions", 100_000, "number of persistent sessions on the node that is lost, and in the part many-queues")
+	queued := flag.Int("queued", 1000, "messages for each session in the part many-queues")
+	queueGB := flag.Float64("queue-gb", 20, "size of the queue in the part long-queue, in GB; the part moved-queue uses a twentieth")
 	parts := flag.String("parts", "faults,forward,join,resume,broadcast,inside", "comma-separated parts to run")
 	program := flag.String("program", "", "`path` of the Lacewing binary (default: build it from this source tree)")
 	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the part compare")
-	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the part compare")
-	nats := flag.String("nats", "", "`path` of nats-server, for the part compare")
+	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare and queue-rates")
+	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare and queue-rates")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	b := &bench{ctx: ctx, rounds: *rounds, seconds: time.Duration(*seconds * float64(time.Second)), routes: *routes, sessions: *sessions}
+	b.queued, b.queueGB = *queued, *queueGB
 	b.program, b.baseline, b.rabbitMQ, b.nats = *program, *baseline, *rabbitMQ, *nats
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "clusterbench:", err)
@@ -66,7 +71,10 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	all := []struct {
 		name string
 		run  func() error
-	}{{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}, {"compare", b.compare}}
+	}{
+		{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}, {"compare", b.compare},
+		{"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},
+	}
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a struct {
 			name string

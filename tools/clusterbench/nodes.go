@@ -33,6 +33,7 @@ type node struct {
 	program, dir     string
 	seeds            string           // empty for a standalone node
 	copies           int              // cluster.replication.copies
+	settings         []string         // further ones
 	process          *testkit.Process // nil while the node does not run
 	output           testkit.Log      // output of all its processes
 }
@@ -89,7 +90,7 @@ func (b *bench) start(nodes ...*node) error {
 			set = append(set, "cluster.listen="+n.link, "cluster.discovery=static", "cluster.static.seeds="+n.seeds,
 				fmt.Sprint("cluster.replication.copies=", n.copies))
 		}
-		for _, s := range set {
+		for _, s := range append(set, n.settings...) {
 			args = append(args, "--set", s)
 		}
 		if err := n.launch(exec.CommandContext(b.ctx, n.program, args...)); err != nil {

@@ -31,12 +31,11 @@ func writeFiles(dir string, files map[string]string) error {
 const natsConfig = `server_name: n%d
 listen: %s
 jetstream { store_dir: %q, sync_interval: always }
-cluster { name: bench, listen: %s, routes: [%s] }
-mqtt { listen: %s, stream_replicas: 3, max_ack_pending: 1024 }
+mqtt { listen: %s, stream_replicas: %d, max_ack_pending: 1024 }
 `
 
-func (b *bench) startNATS(c *contender, program string) (err error) {
-	if c.nodes, err = b.prepare(3, 0); err != nil {
+func (b *bench) startNATS(c *contender, program string, size int) (err error) {
+	if c.nodes, err = b.prepare(size, 0); err != nil {
 		return err
 	}
 	var routes []string
@@ -44,7 +43,10 @@ func (b *bench) startNATS(c *contender, program string) (err error) {
 		routes = append(routes, fmt.Sprintf(`"nats://%s"`, n.link))
 	}
 	for i, n := range c.nodes {
-		config := fmt.Sprintf(natsConfig, i+1, n.http, n.dir, n.link, strings.Join(routes, ", "), n.mqtt)
+		config := fmt.Sprintf(natsConfig, i+1, n.http, n.dir, n.mqtt, size)
+		if size > 1 {
+			config += fmt.Sprintf("cluster { name: bench, listen: %s, routes: [%s] }\n", n.link, strings.Join(routes, ", "))
+		}
 		if err := writeFiles(n.dir, map[string]string{"nats.conf": config}); err != nil {
 			return err
 		}
@@ -58,9 +60,6 @@ func (b *bench) startNATS(c *contender, program string) (err error) {
 const rabbitMQConfig = `listeners.tcp = none
 distribution.listener.interface = 127.0.0.1
 cluster_formation.peer_discovery_backend = classic_config
-cluster_formation.classic_config.nodes.1 = n1@localhost
-cluster_formation.classic_config.nodes.2 = n2@localhost
-cluster_formation.classic_config.nodes.3 = n3@localhost
 mqtt.listeners.tcp.default = %s
 mqtt.durable_queue_type = quorum
 mqtt.prefetch = 128
@@ -68,13 +67,13 @@ mqtt.tcp_listen_options.nodelay = true
 `
 
 // startRabbitMQ expects Erlang's programs next to rabbitmq-server, or in PATH.
-func (b *bench) startRabbitMQ(c *contender, program string) (err error) {
-	nodes, err := b.prepare(4, 0)
+func (b *bench) startRabbitMQ(c *contender, program string, size int) (err error) {
+	nodes, err := b.prepare(size+1, 0)
 	if err != nil {
 		return err
 	}
-	epmd := nodes[3] // Erlang would otherwise start a daemon that outlives the benchmark
-	c.nodes, b.helpers = nodes[:3], append(b.helpers, epmd)
+	epmd := nodes[size] // Erlang would otherwise start a daemon that outlives the benchmark
+	c.nodes, b.helpers = nodes[:size], append(b.helpers, epmd)
 	env := append(os.Environ(), "PATH="+filepath.Dir(program)+string(os.PathListSeparator)+os.Getenv("PATH"),
 		"ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT="+portOf(epmd.link))
 	cmd := exec.CommandContext(b.ctx, "env", "epmd")
@@ -82,9 +81,13 @@ func (b *bench) startRabbitMQ(c *contender, program string) (err error) {
 	if err := epmd.launch(cmd); err != nil {
 		return err
 	}
+	members := ""
+	for i := range size {
+		members += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = n%[1]d@localhost\n", i+1)
+	}
 	for i, n := range c.nodes {
 		if err := writeFiles(n.dir, map[string]string{
-			"rabbitmq.conf": fmt.Sprintf(rabbitMQConfig, n.mqtt), "enabled_plugins": "[rabbitmq_mqtt].\n", ".erlang.cookie": "benchmark",
+			"rabbitmq.conf": fmt.Sprintf(rabbitMQConfig, n.mqtt) + members, "enabled_plugins": "[rabbitmq_mqtt].\n", ".erlang.cookie": "benchmark",
 		}); err != nil {
 			return err
 		}

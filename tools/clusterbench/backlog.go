@@ -1,0 +1,345 @@
+//go:build linux
+
+package main
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// This file measures queues that are larger than memory.
+
+const (
+	// publishWindow is the number of unacknowledged messages of a publisher.
+	publishWindow = 1024
+	// fillTime is how long each broker fills a queue in the comparison.
+	fillTime = 4 * time.Second
+	mib      = 1 << 20
+)
+
+// subscribeOffline leaves a persistent session with a QoS 1 subscription.
+func subscribeOffline(address, id, filter string) error {
+	c, err := dialAs(address, packet.Connect{ClientID: id})
+	if c != nil {
+		defer c.Close()
+	}
+	if err == nil {
+		p := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: 1}}}
+		_, err = c.request(p.Append(nil, packet.V311), packet.TypeSuback)
+	}
+	return err
+}
+
+// fillQueues publishes numbered QoS 1 messages as long as next names a topic for them. It returns how many were acknowledged.
+func fillQueues(address string, size int, next func(i int) (topic string, ok bool)) (n int, err error) {
+	c, err := dial(address, "filler")
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	p, buf := packet.Publish{QoS: 1, Payload: make([]byte, size)}, []byte(nil)
+	for sent, more := 0, true; more || n < sent; {
+		for buf = buf[:0]; more && sent-n < publishWindow; sent++ {
+			var topic string
+			if topic, more = next(sent); !more {
+				break
+			}
+			binary.BigEndian.PutUint64(p.Payload, uint64(sent))
+			p.Topic, p.PacketID = append(p.Topic[:0], topic...), uint16(sent%65535+1)
+			buf = p.Append(buf, packet.V311)
+		}
+		c.SetDeadline(time.Now().Add(time.Minute))
+		if _, err := c.Write(buf); err != nil {
+			return n, err
+		}
+		for first := true; n < sent && (first || c.r.Buffered() > 0); n, first = n+1, false {
+			if _, err := c.read(packet.TypePuback); err != nil {
+				return n, err
+			}
+		}
+	}
+	return n, nil
+}
+
+// drainQueue resumes a session, and receives n messages in order. It returns the time until the first one.
+func drainQueue(address, id string, n int) (first time.Duration, err error) {
+	begin := time.Now()
+	c, err := dialAs(address, packet.Connect{ClientID: id})
+	if c != nil {
+		defer c.Close()
+	}
+	var acks []byte
+	for next := uint64(0); err == nil && next < uint64(n); {
+		var body []byte
+		if c.r.Buffered() == 0 {
+			c.SetDeadline(time.Now().Add(time.Minute))
+		}
+		if body, err = c.read(packet.TypePublish); err != nil {
+			break
+		}
+		if first == 0 {
+			first = time.Since(begin)
+		}
+		body = body[2+binary.BigEndian.Uint16(body):]
+		if got := binary.BigEndian.Uint64(body[2:]); got > next {
+			return first, fmt.Errorf("got message %d, want %d", got, next)
+		} else if got == next {
+			next++
+		}
+		if acks = append(acks, byte(packet.TypePuback)<<4, 2, body[0], body[1]); c.r.Buffered() == 0 || len(acks) >= 512 || next == uint64(n) {
+			_, err = c.Write(acks)
+			acks = acks[:0]
+		}
+	}
+	return first, err
+}
+
+// diskBytes returns the disk space of the files in dir.
+func diskBytes(dir string) (total float64) {
+	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error { // a file may be deleted meanwhile
+		if err == nil {
+			if info, err := e.Info(); err == nil {
+				total += float64(info.Sys().(*syscall.Stat_t).Blocks * 512)
+			}
+		}
+		return nil
+	})
+	return total
+}
+
+// procValue returns a number from a file of the node's process in /proc, or 0.
+func (n *node) procValue(file, key string) float64 {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", n.process.Cmd.Process.Pid, file)) // then the key is missing
+	words := strings.Fields(string(text))
+	if i := slices.Index(words, key); i >= 0 && i+1 < len(words) {
+		v, _ := strconv.ParseFloat(words[i+1], 64) // likewise
+		return v
+	}
+	return 0
+}
+
+func (n *node) peakMB() float64 { return n.procValue("status", "VmHWM:") * 1024 / 1e6 }
+
+// startEmpty starts a standalone node or a replicated cluster whose stores may grow large. remove ends it.
+func (b *bench) startEmpty(size int) (nodes []*node, remove func(), err error) {
+	seeds := size
+	if size == 1 {
+		seeds = 0
+	}
+	if nodes, err = b.prepare(size, seeds); err != nil {
+		return nil, func() {}, err
+	}
+	remove = func() {
+		kill(nodes...)
+		_ = os.RemoveAll(filepath.Dir(nodes[0].dir)) // the run removes its whole directory at the end
+	}
+	for _, n := range nodes {
+		n.copies, n.settings = size, []string{"store.max_bytes=200GB"}
+	}
+	if err = b.start(nodes...); err == nil && size > 1 {
+		err = b.awaitCopies(nodes)
+	}
+	return nodes, remove, errors.Join(err, b.awaitClients(nodes))
+}
+
+// restartAfterCrash kills a node, and returns the time from its start until the client id has its first message.
+func (b *bench) restartAfterCrash(n *node, id string) (time.Duration, error) {
+	kill(n)
+	begin := time.Now()
+	if err := b.start(n); err != nil {
+		return 0, err
+	}
+	return b.wait("the queue is back", 2*time.Minute, begin, func() bool {
+		c, err := dialAs(n.mqtt, packet.Connect{ClientID: id})
+		if c != nil {
+			defer c.Close()
+		}
+		if err == nil {
+			_, err = c.read(packet.TypePublish)
+		}
+		return err == nil
+	})
+}
+
+// longQueue fills one queue on a standalone node.
+func (b *bench) longQueue() error {
+	const size = 4096
+	nodes, remove, err := b.startEmpty(1)
+	defer remove()
+	if err != nil {
+		return err
+	}
+	n, count := nodes[0], int(b.queueGB*1e9/size)
+	fmt.Printf("Disk of an empty node: %.1f MiB\n", diskBytes(n.dir)/mib)
+	if err := subscribeOffline(n.mqtt, "long", "long"); err != nil {
+		return err
+	}
+	begin := time.Now()
+	if _, err := fillQueues(n.mqtt, size, func(i int) (string, bool) { return "long", i < count }); err != nil {
+		return err
+	}
+	bytes := float64(count) * size
+	fmt.Printf("One queue of %g GB: filled at %.0f MB/s, peak resident memory %.0f MB, %.2f bytes written and %.2f on disk per byte\n",
+		b.queueGB, bytes/1e6/time.Since(begin).Seconds(), n.peakMB(), n.procValue("io", "wchar:")/bytes, diskBytes(n.dir)/bytes)
+	took, err := b.restartAfterCrash(n, "long")
+	fmt.Printf("  first message after a crash: %v, peak resident memory %.0f MB\n", took.Round(10*time.Millisecond), n.peakMB())
+	return err
+}
+
+// manyQueues fills many queues in turn on a standalone node.
+func (b *bench) manyQueues() error {
+	const size, dialers = 100, 64
+	nodes, remove, err := b.startEmpty(1)
+	defer remove()
+	if err != nil {
+		return err
+	}
+	n, names, errs := nodes[0], make([]string, b.sessions), make([]error, dialers)
+	var wg sync.WaitGroup
+	for d := range dialers {
+		wg.Go(func() {
+			for i := d; i < len(names) && errs[d] == nil; i += dialers {
+				names[i] = fmt.Sprint("d", i)
+				errs[d] = subscribeOffline(n.mqtt, names[i], names[i])
+			}
+		})
+	}
+	wg.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	begin, count := time.Now(), b.sessions*b.queued
+	if _, err := fillQueues(n.mqtt, size, func(i int) (string, bool) { return names[i%len(names)], i < count }); err != nil {
+		return err
+	}
+	pages, err := n.metric("lacewing_store_pages")
+	if err != nil {
+		return err
+	}
+	fmt.Printf("%d queues of %d messages: filled at %.0f messages/s, peak resident memory %.0f MB, %.1f pages per queue, %.1f bytes written per byte\n",
+		b.sessions, b.queued, float64(count)/time.Since(begin).Seconds(), n.peakMB(), pages/float64(b.sessions), n.procValue("io", "wchar:")/float64(count)/size)
+	took, err := b.restartAfterCrash(n, names[0])
+	fmt.Printf("  first message after a crash: %v, peak resident memory %.0f MB\n", took.Round(10*time.Millisecond), n.peakMB())
+	return err
+}
+
+// movedQueue resumes a long queue on other nodes of a replicated cluster, before and after its node is lost.
+func (b *bench) movedQueue() error {
+	const size = 4096
+	nodes, remove, err := b.startEmpty(3)
+	defer remove()
+	if err != nil {
+		return err
+	}
+	count := int(b.queueGB * 1e9 / 20 / size)
+	fill := func(id string) error {
+		err := subscribeOffline(nodes[0].mqtt, id, id)
+		if err == nil {
+			_, err = fillQueues(nodes[0].mqtt, size, func(i int) (string, bool) { return id, i < count })
+		}
+		return err
+	}
+	if err := fill("moved"); err != nil {
+		return err
+	}
+	first, err := drainQueue(nodes[1].mqtt, "moved", count)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("A queue of %g GB with three copies: first message on another node after %v\n", b.queueGB/20, first.Round(time.Millisecond))
+	time.Sleep(idleTime + idleTime/2)
+	fmt.Printf("  disk of the fullest node once it is drained and idle: %.1f MiB\n",
+		max(diskBytes(nodes[0].dir), diskBytes(nodes[1].dir), diskBytes(nodes[2].dir))/mib)
+	if err := fill("adopted"); err != nil {
+		return err
+	}
+	kill(nodes[0])
+	begin := time.Now()
+	for first = 0; first == 0 && time.Since(begin) < time.Minute; time.Sleep(20 * time.Millisecond) {
+		tried := time.Since(begin)
+		if first, err = drainQueue(nodes[2].mqtt, "adopted", count); first > 0 {
+			first += tried
+		}
+	}
+	fmt.Printf("  first message after kill -9 of its node: %v\n", first.Round(10*time.Millisecond))
+	return err
+}
+
+// queueRates fills and drains a queue on each broker in alternating rounds, on one node and on three.
+func (b *bench) queueRates() error {
+	for _, size := range []int{1, 3} {
+		if err := b.compareQueues(size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *bench) compareQueues(size int) error {
+	nodes, remove, err := b.startEmpty(size)
+	defer remove()
+	all := []*contender{{name: "Lacewing", nodes: nodes}}
+	defer func() {
+		for _, c := range all {
+			kill(c.nodes...)
+		}
+		kill(b.helpers...)
+	}()
+	if b.nats != "" && err == nil {
+		all = append(all, &contender{name: "nats-server"})
+		err = b.startNATS(all[len(all)-1], b.nats, size)
+	}
+	if b.rabbitMQ != "" && err == nil {
+		all = append(all, &contender{name: "RabbitMQ"})
+		err = b.startRabbitMQ(all[len(all)-1], b.rabbitMQ, size)
+	}
+	if err != nil {
+		return err
+	}
+	for _, payload := range []int{100, 4096} {
+		fills, drains := map[*contender][]float64{}, map[*contender][]float64{}
+		for round := range b.rounds {
+			for _, c := range all {
+				fill, drain, err := fillAndDrain(c.nodes[0].mqtt, fmt.Sprintf("q%d-%d", payload, round), payload)
+				if err != nil {
+					return fmt.Errorf("%s: %w", c.name, err)
+				}
+				fills[c], drains[c] = append(fills[c], fill), append(drains[c], drain)
+			}
+		}
+		for _, c := range all {
+			fmt.Printf("%s, copies %d, %d bytes: fills %s, drains %s messages/s\n", c.name, size, payload, spread(fills[c], "%.0f"), spread(drains[c], "%.0f"))
+		}
+	}
+	return nil
+}
+
+// fillAndDrain returns the messages per second at which a new session's queue fills while it is offline, and then drains.
+func fillAndDrain(address, id string, payload int) (fill, drain float64, err error) {
+	if err := subscribeOffline(address, id, id); err != nil {
+		return 0, 0, err
+	}
+	begin, due := time.Now(), false
+	n, err := fillQueues(address, payload, func(i int) (string, bool) {
+		due = due || i%64 == 0 && time.Since(begin) > fillTime
+		return id, !due
+	})
+	if err != nil {
+		return 0, 0, err
+	}
+	filled := time.Now()
+	_, err = drainQueue(address, id, n)
+	return float64(n) / filled.Sub(begin).Seconds(), float64(n) / time.Since(filled).Seconds(), err
+}

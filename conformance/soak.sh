@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the long versions of the fault-injection suites, and the mutation tests that show that they can fail.
-# Usage: soak.sh [durability] [cluster] [simulation] [losses] [backup] [migration] [bridge] [rules]. The LACEWING_* variables below override the sizes.
+# Usage: soak.sh [durability] [cluster] [simulation] [losses] [paging] [backup] [migration] [bridge] [rules]. The LACEWING_* variables below override the sizes.
 # LACEWING_SOAK_BUSY busy loops run alongside, to expose guarantees that hold only on an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -42,6 +42,14 @@ losses() {
 		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected)$' ./conformance/cluster | quiet
 }
 
+# The node losses, the backups and the MQTT conformance tests on nodes that move every queue to disk.
+paging() {
+	local -x LACEWING_STORE__QUEUE_MEMORY=1
+	losses
+	backup
+	go test -tags integration -count=1 -timeout=1h ./conformance/mqtt
+}
+
 # Many full backups of a cluster under load, each of them restored and checked.
 backup() {
 	LACEWING_BACKUP_ROUNDS=${LACEWING_BACKUP_ROUNDS:-6} go test -tags integration -v -count=1 -timeout=1h -run UnderLoad ./conformance/backup | quiet
@@ -62,5 +70,5 @@ rules() {
 	LACEWING_RULE_ROWS=${LACEWING_RULE_ROWS:-100000} go test -tags integration -v -count=1 -timeout=1h -run '^TestExactlyOnce$' ./plugins/rules | quiet
 }
 
-[ $# -gt 0 ] || set -- durability cluster simulation losses backup migration bridge rules
+[ $# -gt 0 ] || set -- durability cluster simulation losses paging backup migration bridge rules
 for suite in "$@"; do "$suite"; done

@@ -21,12 +21,18 @@ var losses = flag.Int("losses", number("LACEWING_CLUSTER_LOSSES", 0), "number of
 // buildLossRun starts a loaded cluster with a web hook, a bridge and the default heartbeat.
 func buildLossRun(t *testing.T, size, copies int, more map[string]string) *lossRun {
 	t.Helper()
+	return buildLossRunOf(t, command(t), size, copies, more)
+}
+
+// buildLossRunOf is buildLossRun with another program for the nodes.
+func buildLossRunOf(t *testing.T, program string, size, copies int, more map[string]string) *lossRun {
+	t.Helper()
 	settings := map[string]string{"cluster.heartbeat": "", copiesKey: fmt.Sprint(copies)}
 	if copies == size {
 		settings[copiesKey] = "" // the default
 	}
 	maps.Copy(settings, more)
-	r := newLossRun(build(t, size, command(t), time.Duration(size)*5*time.Millisecond, settings), copies)
+	r := newLossRun(build(t, size, program, time.Duration(size)*5*time.Millisecond, settings), copies)
 	r.nodes[size-1].settings["store.segment_size"] = "64KB" // so that this journal is compacted all the time
 	if *losses > 0 && size == 3 && copies == 3 {            // for hungDisk
 		for _, n := range r.nodes {

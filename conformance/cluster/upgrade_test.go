@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,18 +20,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// before is the commit of the release that clusters are upgraded from, and beforeVersion is its version. Its nodes do not
-// replicate sessions.
-const (
-	before        = "beb7be9c2ca18b48567f685a08fee970deaa6287"
-	beforeVersion = "0.1.0"
+// release is an earlier release that clusters are upgraded from.
+type release struct{ commit, version string }
+
+var (
+	beforeReplication = release{"beb7be9c2ca18b48567f685a08fee970deaa6287", "0.1.0"}
+	beforePages       = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
 )
 
-// unpackBefore puts the files of that release into a folder, from the history of the repository.
-func unpackBefore(dir string) error {
+// unpack puts the files of the release into a folder, from the history of the repository.
+func (r release) unpack(dir string) error {
 	archive := filepath.Join(dir, "before.tar")
-	if out, err := exec.Command("git", "-C", "../..", "archive", "--output", archive, before).CombinedOutput(); err != nil {
-		return fmt.Errorf("commit %.12s is not in the history here, which the test needs (git fetch --unshallow): %w %s", before, err, out)
+	if out, err := exec.Command("git", "-C", "../..", "archive", "--output", archive, r.commit).CombinedOutput(); err != nil {
+		return fmt.Errorf("commit %.12s is not in the history here, which the test needs (git fetch --unshallow): %w %s", r.commit, err, out)
 	}
 	if out, err := exec.Command("tar", "-C", dir, "-xf", archive).CombinedOutput(); err != nil {
 		return fmt.Errorf("tar: %w\n%s", err, out)
@@ -37,7 +40,7 @@ func unpackBefore(dir string) error {
 	return nil
 }
 
-// fetchModules downloads what both releases are built of. It is called before the tests enter their own network, from
+// fetchModules downloads what all releases are built of. It is called before the tests enter their own network, from
 // which nothing can be reached.
 func fetchModules() error {
 	dir, err := os.MkdirTemp("", "lacewing-before-")
@@ -46,8 +49,11 @@ func fetchModules() error {
 	}
 	defer os.RemoveAll(dir)
 	trees := []string{"../.."}
-	if unpackBefore(dir) == nil { // else TestUpgrade says why
-		trees = append(trees, dir)
+	for _, r := range []release{beforeReplication, beforePages} {
+		tree := filepath.Join(dir, r.version)
+		if os.Mkdir(tree, 0o700) == nil && r.unpack(tree) == nil { // else the upgrade tests say why
+			trees = append(trees, tree)
+		}
 	}
 	for _, tree := range trees {
 		if out, err := exec.Command("go", "list", "-C", tree, "-deps", "-f", "{{if false}}{{end}}", ".").CombinedOutput(); err != nil {
@@ -57,28 +63,88 @@ func fetchModules() error {
 	return nil
 }
 
-// buildBefore builds that release.
-func buildBefore(t *testing.T) string {
+// build builds the release, and returns the path of its program.
+func (r release) build(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if _, err := os.Stat(filepath.Join(testkit.Root(), ".git")); errors.Is(err, os.ErrNotExist) {
 		t.Skip("a source archive does not contain the earlier release")
 	}
-	if err := unpackBefore(dir); err != nil {
+	if err := r.unpack(dir); err != nil {
 		testkit.Unavailable(t, err.Error())
 	}
-	program := filepath.Join(programDir, "lacewing-before")
+	program := filepath.Join(programDir, "lacewing-"+r.version)
 	testkit.Must(t, testkit.GoBuild(testkit.Target{Dir: dir, Package: ".", Static: true}, program))
 	return program
 }
 
-// TestUpgrade performs a rolling upgrade under load, enables replication on the live data, and then loses a node.
+// upgrade stops n, and starts the program of this tree in its place with more settings.
+func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
+	t.Helper()
+	w.must(t, w.inject(fault{n.name + " is upgraded", true, func(*world, *faultRun) error {
+		if err := n.stop(); err != nil {
+			return err
+		}
+		n.program = command(t)
+		maps.Copy(n.settings, more)
+		return n.start()
+	}}, beat()))
+}
+
+// TestUpgrade performs a rolling upgrade of a replicated cluster under load. Queues must stay in memory until the last
+// node can store pages. They then move to disk, and a node is lost.
 func TestUpgrade(t *testing.T) {
 	if *rounds > 0 {
 		t.Skip("part of the short set")
 	}
 	needNetwork(t)
-	old := buildBefore(t)
+	r := buildLossRunOf(t, beforePages.build(t), 3, 3, nil)
+	for upgraded, i := range r.random.Perm(len(r.nodes)) {
+		n := r.nodes[i]
+		r.upgrade(t, n, map[string]string{"store.queue_memory": "1"})
+		r.must(t, r.awaitRestored())
+		r.must(t, r.gather())
+		if upgraded == 0 {
+			r.must(t, r.outbound.block(r))
+			paged, err := n.pagedOut()
+			r.must(t, err)
+			if paged {
+				t.Errorf("%s has written pages, which the other nodes cannot store", n.name)
+			}
+			r.outbound.unblock(r.ledger)
+		}
+	}
+	r.must(t, r.outbound.block(r))
+	for _, n := range r.nodes {
+		r.must(t, r.poll(n.name+" has written pages", restoreWithin, func() (bool, string) {
+			paged, err := n.pagedOut()
+			return paged, fmt.Sprint(err)
+		}))
+	}
+	r.outbound.unblock(r.ledger)
+	r.run(t, 0, lostDisk)
+	r.finish(t)
+	r.broken(t)
+}
+
+// pagedOut reports whether n has moved queued messages to disk since its start.
+func (n *node) pagedOut() (bool, error) {
+	text, err := n.metrics()
+	value := regexp.MustCompile(`(?m)^lacewing_store_messages_paged_out_total\S* (\S+)$`).FindStringSubmatch(text)
+	if value == nil {
+		return false, errors.Join(err, fmt.Errorf("%s has no metric of paged messages", n.name))
+	}
+	return value[1] != "0", err
+}
+
+// TestUpgradeToReplication performs a rolling upgrade under load, enables replication on the live data, and then loses a
+// node.
+func TestUpgradeToReplication(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
+	}
+	needNetwork(t)
+	old := beforeReplication.build(t)
 	w := build(t, 3, old, pause(), map[string]string{
 		"cluster.link.suback_wait":   "20s", // a busy machine must not let a SUBACK overtake its route
 		"cluster.takeover.wait_home": "5m",  // by default, the earlier release gives an empty session while a home is down
@@ -88,18 +154,11 @@ func TestUpgrade(t *testing.T) {
 	w.metaClients = metaClients
 	r.pinned.Store(true) // the earlier release can reorder or lose messages when publishers or members of share groups fail over
 	w.must(t, w.open())
-	is := []string{beforeVersion, beforeVersion, beforeVersion}
+	is := slices.Repeat([]string{beforeReplication.version}, len(w.nodes))
 	w.must(t, w.versions(is...))
 	for _, i := range w.random.Perm(len(w.nodes)) {
-		n := w.nodes[i]
 		is[i] = version(t)
-		w.must(t, w.inject(fault{n.name + " is upgraded", true, func(*world, *faultRun) error {
-			if err := n.stop(); err != nil {
-				return err
-			}
-			n.program = command(t)
-			return n.start()
-		}}, beat()))
+		w.upgrade(t, w.nodes[i], nil)
 		w.must(t, w.versions(is...))
 		w.must(t, w.subscriptions(5)) // a SUBACK means the same across releases
 		w.must(t, r.gather())

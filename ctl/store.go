@@ -43,6 +43,10 @@ func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 			limit = formatSize(v.MaxBytes)
 		}
 		fmt.Fprintf(w, "on disk         %s in %d files (limit %s), about %s in use\n", formatSize(v.Bytes), v.Segments, limit, formatSize(v.LiveBytes))
+		if v.PageBytes != nil { // older releases do not report these
+			fmt.Fprintf(w, "long queues     %s of that, in page files\n", formatSize(*v.PageBytes))
+			fmt.Fprintf(w, "also on disk    %s reserved for future writes, %s in copies of other nodes' stores\n", formatSize(orZero(v.ReservedBytes)), formatSize(orZero(v.CopiesBytes)))
+		}
 		fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, formatSize(v.CommittedBytes), formatSize(v.RewrittenBytes))
 		fmt.Fprintf(w, "batch size      p50 %.0f, p99 %.0f changes\n", v.GroupP50, v.GroupP99)
 		seconds := func(x float64) time.Duration { return time.Duration(x * float64(time.Second)).Round(time.Microsecond) }
@@ -122,6 +126,9 @@ func printReport(w io.Writer, r *store.Report) error {
 	}
 	fmt.Fprintf(w, "sessions %d, subscriptions %d, deliveries %d, QoS 2 identifiers %d, messages %d, retained %d, delayed %d\n",
 		r.Sessions, r.Subscriptions, r.Deliveries, r.Releases, r.Messages, r.Retained, r.Delayed)
+	if r.PageFiles > 0 {
+		fmt.Fprintf(w, "%d more deliveries are in %d page files of %s\n", r.Paged, r.PageFiles, formatSize(r.PageBytes))
+	}
 	if r.Torn > 0 {
 		fmt.Fprintf(w, "the last %d bytes are an incomplete write from when the node stopped; nothing in them was acknowledged\n", r.Torn)
 	}

@@ -196,3 +196,11 @@ func (s *session) report(cmd *cobra.Command, format string, args ...any) error {
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), clean(text))
 	return err
 }
+
+// orZero returns *p, or the zero value if p is nil.
+func orZero[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}

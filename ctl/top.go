@@ -61,9 +61,9 @@ func (s *session) topCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p := s.table(cmd, "no clients to show for the metric "+by, "CLIENT", "USER", "ONLINE", "QUEUE", "AGE", "INFLIGHT", "DROPPED", "ACK MS", "IN/S", "OUT/S", "RECONNECTS", "NODE")
+		p := s.table(cmd, "no clients to show for the metric "+by, "CLIENT", "USER", "ONLINE", "QUEUE", "SIZE", "AGE", "INFLIGHT", "DROPPED", "ACK MS", "IN/S", "OUT/S", "RECONNECTS", "NODE")
 		for _, c := range a.Value.Items {
-			if err := p.row(c, c.ClientId, orDash(c.Username), c.Connected, formatQueue(c.Queue, c.QueueRate), seconds(c.Age), c.Inflight, c.Dropped,
+			if err := p.row(c, c.ClientId, orDash(c.Username), c.Connected, formatQueue(c.Queue, c.QueueRate), formatSize(orZero(c.QueueBytes)), seconds(c.Age), c.Inflight, c.Dropped,
 				decimal(c.AckTime), decimal(&c.In), decimal(&c.Out), c.Reconnects, c.Node); err != nil {
 				return err
 			}
@@ -77,13 +77,14 @@ func (s *session) topCommand() *cobra.Command {
 	return c
 }
 
-// formatQueue formats a queue length, followed by its rate of change if that is at least one message per second.
+// formatQueue formats a queue length. If it changes by at least one message per second, the rate follows, and for a
+// shrinking queue the time until it is empty.
 func formatQueue(n int, rate *float64) string {
 	switch {
 	case rate != nil && *rate >= 1:
 		return fmt.Sprintf("%d +%.0f/s", n, *rate)
 	case rate != nil && *rate <= -1:
-		return fmt.Sprintf("%d %.0f/s", n, *rate)
+		return fmt.Sprintf("%d %.0f/s, empty in %s", n, *rate, seconds(new(float64(n)/-*rate)))
 	}
 	return fmt.Sprint(n)
 }

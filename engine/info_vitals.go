@@ -27,11 +27,10 @@ type Vitals struct {
 
 	Subscriptions int
 	Queue         int
-	QueueBytes    int   // size of the queued messages
-	OnDisk        int   // the part of Queue that is in pages
-	Enqueued      int64 // messages that have entered the queue on this node
-	MaxQueue      int   // 0 means no limit
-	Refusing      bool  // the queue is full, so messages are rejected; see Zone.RefuseWhenFull
+	QueueBytes    int  // size of the queued messages
+	OnDisk        int  // the part of Queue that is in pages
+	MaxQueue      int  // 0 means no limit
+	Refusing      bool // the queue is full, so messages are rejected; see Zone.RefuseWhenFull
 	Inflight      int
 	Oldest        time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
 	Dropped       int64         // messages dropped because the queue was full
@@ -85,7 +84,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v.Queue, v.MaxQueue, v.Inflight = s.queue.n, s.limit(s.policy()).n, s.window.live
-	v.QueueBytes, v.OnDisk, v.Enqueued = s.queue.bytes, s.queue.paged.messages, s.enqueued
+	v.QueueBytes, v.OnDisk = s.queue.bytes, s.queue.paged.messages
 	v.Dropped, v.Refusing = s.lost, s.refuses(s.policy(), s.queue.bytes/max(s.queue.n, 1))
 	v.AckTime = time.Duration(s.ackTime) << ackShift
 	if mark {

@@ -58,6 +58,9 @@ func (n controlled) ACLFile() api.AclFile {
 // Memory implements control.Node.
 func (n controlled) Memory() uint64 { return host.ProcessMemory() }
 
+// CopiesBytes implements control.Node.
+func (n controlled) CopiesBytes() int64 { return n.copiesBytes() }
+
 // Effective implements control.Node.
 func (n controlled) Effective(ctx context.Context) bool { return n.awaitApplied(ctx) }
 

@@ -1936,8 +1936,11 @@ components:
         since: {type: string, format: date-time, description: When the client connected or went offline.}
         subscriptions: {type: integer}
         queue: {type: integer, description: Number of queued messages.}
+        queue_bytes: {type: integer, format: int64, description: Size of the queued messages in bytes. Absent if the queue is empty.}
+        queue_on_disk: {type: integer, description: Number of queued messages that are on disk only. Absent if there are none.}
         max_queue: {type: integer, description: Maximum queue length. Absent if there is no limit.}
         queue_rate: {type: number, format: double, description: Growth of the queue in messages per second. Negative if the queue is shrinking.}
+        queue_empty_in: {type: number, format: double, description: 'Seconds until the queue is empty, at its current rate. Absent unless it is shrinking.'}
         age: {type: number, format: double, description: 'Age of the oldest queued message, in seconds.'}
         inflight: {type: integer, description: Messages sent but not yet acknowledged.}
         dropped: {type: integer, format: int64, description: Messages dropped for this client since its session began.}
@@ -2496,6 +2499,9 @@ components:
         durability: {type: string, enum: [fsync, interval, 'off', memory]}
         disk_fault: {type: string, description: Why the store is rejecting writes. Absent while it accepts them.}
         disk_used: {type: integer, format: int64, description: Size of the store in bytes.}
+        disk_pages: {type: integer, format: int64, description: 'The part of disk_used that is in page files, which hold long queues.'}
+        disk_reserved: {type: integer, format: int64, description: 'Bytes that the store has allocated for future writes, in addition to disk_used.'}
+        disk_copies: {type: integer, format: int64, description: 'Bytes of the copies that the node stores for other nodes, in addition to disk_used.'}
         disk_free: {type: integer, format: int64}
         sync_time: {type: number, format: double, description: 'Recent duration of a disk sync, in milliseconds.'}
         draining: {type: boolean, description: Whether the node is moving its clients to other nodes.}

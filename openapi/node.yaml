@@ -1550,6 +1550,9 @@ components:
         bytes: {type: integer, format: int64, description: "Size of the store's files, in bytes."}
         max_bytes: {type: integer, format: int64, description: 'Size limit in bytes, or 0 for no limit.'}
         live_bytes: {type: integer, format: int64, description: 'Estimated size of the live data, in bytes.'}
+        page_bytes: {type: integer, format: int64, description: 'The part of bytes that is in page files, which hold long queues.'}
+        reserved_bytes: {type: integer, format: int64, description: 'Space allocated for future writes, including spare files. It is not part of bytes.'}
+        copies_bytes: {type: integer, format: int64, description: Size of the copies that the node stores for other nodes. It is not part of bytes.}
         segments: {type: integer, description: Number of segment files.}
         staged: {type: integer, format: int64, description: Bytes of all changes so far.}
         committed: {type: integer, format: int64, description: Bytes of those changes that are committed.}

@@ -52,6 +52,8 @@ type Node interface {
 	Status() api.NodeStatus
 	// Memory returns the resident size of the process in bytes, or 0 if it is unknown.
 	Memory() uint64
+	// CopiesBytes returns the disk space of the copies that the node stores for other nodes.
+	CopiesBytes() int64
 	Config() *config.Config
 	// Effective waits briefly until all stored changes are applied, and reports whether they are.
 	Effective(ctx context.Context) bool

@@ -31,6 +31,7 @@ func (h *handlers) StoreStatus(ctx context.Context, _ api.StoreStatusRequestObje
 		Bytes: st.Bytes, MaxBytes: st.MaxBytes, LiveBytes: st.LiveBytes, Segments: st.Segments, Staged: st.Staged, Committed: st.Committed,
 		Commits: st.Commits, Changes: st.Changes, CommittedBytes: st.CommittedBytes, Syncs: st.Syncs, SyncSeconds: st.SyncTime.Seconds(),
 		RewrittenBytes: st.RewrittenBytes, Faults: st.Faults,
+		PageBytes: &st.PageBytes, ReservedBytes: &st.ReservedBytes, CopiesBytes: new(h.o.Node.CopiesBytes()),
 		GroupP50: st.GroupSizes.Quantile(0.5), GroupP99: st.GroupSizes.Quantile(0.99),
 		CommitP50Seconds: st.CommitTimes.Quantile(0.5) / 1e6, CommitP99Seconds: st.CommitTimes.Quantile(0.99) / 1e6,
 	}

@@ -39,6 +39,8 @@ type Options struct {
 	Endpoints func() []api.Endpoint
 	// ClusterStatus returns the node's view of its cluster, or an error if it is in none. It may be nil.
 	ClusterStatus func() (nodeapi.ClusterStatus, error)
+	// CopiesBytes returns the disk space of the copies that the node stores for other nodes. It may be nil.
+	CopiesBytes func() int64
 	// DefaultPassword reports whether an admin user still has the default password.
 	DefaultPassword func() bool
 	// Plugins provides the node's plugins and rules. It may be nil.

@@ -565,6 +565,30 @@ func (m *Monitor) shared(w *messagePath, connected bool) {
 		sprintfPtr("a client that needs every message must subscribe without $share/")
 }
 
+// queueDetails describes a long queue in parentheses: its size, its age and when it will be empty. It returns "" for a
+// queue of less than 1 MB.
+func (m *Monitor) queueDetails(id string) string {
+	c, _ := m.Row(id)
+	if conv.Deref(c.QueueBytes) < 1<<20 {
+		return ""
+	}
+	seconds := func(s float64) time.Duration { return time.Duration(s * float64(time.Second)).Round(time.Second) }
+	text := fmt.Sprintf("%d MB, the oldest queued %s ago", *c.QueueBytes>>20, seconds(conv.Deref(c.Age)))
+	if c.QueueEmptyIn != nil {
+		text += fmt.Sprintf(", empty in about %s", max(seconds(*c.QueueEmptyIn), time.Second))
+	}
+	return " (" + text + ")"
+}
+
+// fullQueueAdvice names the limit that a full queue has probably reached.
+func (m *Monitor) fullQueueAdvice() *string {
+	limit := "max_mqueue_len or mqtt.session.max_queue_bytes"
+	if slices.ContainsFunc(m.o.Engine.Alarms().List(), func(a engine.Alarm) bool { return a.ID == "store_nearly_full" }) {
+		limit = "store.max_bytes: the store is nearly full"
+	}
+	return sprintfPtr("check why the client is not consuming its messages, or raise %s", limit)
+}
+
 // explainDelivery adds the last step: what happens to the message at the receiver.
 func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 	r, id := &w.Reach, w.Message.Receiver
@@ -577,21 +601,21 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 	case engine.FateQueued:
 		w.Later = true
 		if !s.Connected {
-			say(api.StepStageSession, api.StepOutcomePasses, "the client is offline, so the message is queued behind %d others", r.Waiting)
+			say(api.StepStageSession, api.StepOutcomePasses, "the client is offline, so the message is queued behind %d others%s", r.Waiting, m.queueDetails(id))
 			return
 		}
-		say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others: the client has %d unacknowledged messages, and the limit is %d", r.Waiting, s.Inflight, s.MaxInflight).Advice =
+		say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: the client has %d unacknowledged messages, and the limit is %d", r.Waiting, m.queueDetails(id), s.Inflight, s.MaxInflight).Advice =
 			sprintfPtr("check why the client is not acknowledging messages")
 	case engine.FateReplaces:
 		w.Later = true
 		say(api.StepStageQueue, api.StepOutcomeUnsure, "the queue is full (%d messages): each new message evicts the oldest, QoS 0 first, so this message may be evicted too", r.Waiting).Advice =
-			sprintfPtr("check why the client is not consuming its messages, or raise max_mqueue_len or mqtt.session.max_queue_bytes")
+			m.fullQueueAdvice()
 	case engine.FateQueueFull:
 		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and every queued message has a higher priority or QoS", r.Waiting).Advice =
 			sprintfPtr("check why the client is not consuming its messages, or change mqueue_priorities")
 	case engine.FateRefused:
 		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and mqueue_when_full is refuse: a message that is published on the client's node is rejected", r.Waiting).Advice =
-			sprintfPtr("check why the client is not consuming its messages, or raise max_mqueue_len or mqtt.session.max_queue_bytes")
+			m.fullQueueAdvice()
 	case engine.FateNoLocal:
 		say(api.StepStageSession, api.StepOutcomeEnds, "the client does not receive its own messages: its subscription has No Local set, or its zone sets ignore_loop_deliver")
 	case engine.FateOffline:

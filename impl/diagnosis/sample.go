@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // sampleInterval is the time between two samples of a client.
@@ -257,7 +258,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	now := m.o.Now()
 	c := api.Client{
 		ClientId: v.ClientID, Node: m.o.Node, Connected: v.Connected, Subscriptions: v.Subscriptions,
-		Queue: v.Queue, Inflight: v.Inflight, Dropped: v.Dropped,
+		Queue: v.Queue, QueueBytes: conv.NonZero(int64(v.QueueBytes)), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: v.Dropped,
 	}
 	if v.HasUsername {
 		c.Username = &v.Username
@@ -287,6 +288,9 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 		c.In, c.Out = float64(s.in), float64(s.out)
 		rate := float64(s.queueRate)
 		c.QueueRate = &rate
+		if rate < 0 && v.Queue > 0 {
+			c.QueueEmptyIn = new(float64(v.Queue) / -rate)
+		}
 		took = max(took, float64(s.ackTime))
 	}
 	if took > 0 {

@@ -36,7 +36,7 @@ const p = t.client
 const tiles = computed((): Fact[] => {
 	const d = data.value!
 	return [
-		{ name: c.queue, value: count(d.queue), note: [d.max_queue && p.limit(count(d.max_queue)), trend(d)].filter(Boolean).join(' · '), bad: full(d) },
+		{ name: c.queue, value: count(d.queue), note: [d.queue_bytes && bytes(d.queue_bytes), d.max_queue && p.limit(count(d.max_queue)), trend(d)].filter(Boolean).join(' · '), bad: full(d) },
 		{ name: c.dropped, value: count(d.dropped), about: c.about.dropped, bad: d.dropped > 0 && full(d) },
 		{ name: p.window, value: count(d.inflight), note: d.max_inflight ? p.limit(count(d.max_inflight)) : '', about: p.about.window, bad: d.connected && d.max_inflight > 0 && d.inflight >= d.max_inflight },
 		{ name: c.ack_time, value: millis(d.ack_time), about: c.about.ack_time },
@@ -56,6 +56,7 @@ const facts = computed(() => {
 		{ name: c.reconnects, value: count(d.reconnects), about: c.about.reconnects },
 		{ name: p.session, value: d.persistent ? (d.expiry === undefined ? p.forever : p.outlives(span(d.expiry))) : p.ends },
 		{ name: p.session_since, value: moment(d.session_since) },
+		!!d.queue_on_disk && { name: p.on_disk, value: count(d.queue_on_disk) },
 		d.queue > 0 && { name: c.age, value: span(d.age), about: c.about.age },
 		{ name: p.will, client: d.will_topic },
 		!!d.certificate && { name: p.certificate, client: d.certificate },

@@ -42,6 +42,8 @@ const storage: Column<Node>[] = [
 	{ id: 'node', head: t.clients.node, name: (n) => n.node },
 	{ id: 'sessions', head: c.sessions, text: (n) => count(n.sessions), numeric: true, from: 'm' },
 	{ id: 'used', head: c.disk_used, text: (n) => bytes(n.disk_used), numeric: true, from: 'm' },
+	{ id: 'pages', head: c.disk_pages, about: c.about.disk_pages, text: (n) => bytes(n.disk_pages), numeric: true, from: 'l' },
+	{ id: 'other', head: c.disk_other, about: c.about.disk_other, text: (n) => bytes(n.disk_reserved === undefined ? undefined : n.disk_reserved + (n.disk_copies ?? 0)), numeric: true, from: 'l' },
 	{ id: 'free', head: c.disk_free, numeric: true },
 	{ id: 'sync', head: c.sync, about: c.about.sync, numeric: true },
 ]

@@ -133,6 +133,8 @@ export default {
 		about: {
 			memory: 'Memory used by the broker process',
 			sync: 'Recent time to sync a write to disk',
+			disk_pages: 'The part of the store that holds queued messages that are on disk only',
+			disk_other: 'Disk space besides the store: copies of other nodes’ stores, and space reserved for future writes',
 			disk: 'Size of the node’s data, and the free space on its disk',
 			home: 'The node whose persistent sessions and queued messages these are',
 			host: 'The node that serves them now',
@@ -183,6 +185,8 @@ export default {
 		one_copy: 'Not replicated',
 		storage: 'Storage',
 		disk_used: 'Store size',
+		disk_pages: 'Long queues',
+		disk_other: 'Copies and spares',
 		disk_free: 'Disk free',
 		compare: 'Compare metrics',
 	},

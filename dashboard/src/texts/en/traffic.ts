@@ -88,6 +88,7 @@ export default {
 		unsubscribe_title: 'Remove this subscription?',
 		unsubscribe_means: (filter: string) => `The client will be unsubscribed from ${filter} without being notified.`,
 		limit: (n: string) => `Limit ${n}`,
+		on_disk: 'Queued on disk',
 		in_total: (n: string) => `${n} in total`,
 		connection: 'Connection and session',
 	},

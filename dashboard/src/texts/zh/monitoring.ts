@@ -160,6 +160,8 @@ const zh: typeof en = {
 		about: {
 			memory: '进程占用的内存',
 			sync: '近期磁盘落盘所需时间',
+			disk_pages: '存储中仅保存在磁盘上的排队消息所占的空间',
+			disk_other: '存储之外的磁盘空间：其他节点存储的副本，以及为后续写入预留的空间',
 			disk: '节点数据大小，以及剩余空间',
 			home: '这些持久会话和排队消息所属的节点',
 			host: '当前为其提供服务的节点',
@@ -210,6 +212,8 @@ const zh: typeof en = {
 		one_copy: '未复制',
 		storage: '存储',
 		disk_used: '存储大小',
+		disk_pages: '长队列',
+		disk_other: '副本与预留空间',
 		disk_free: '磁盘剩余',
 		compare: '对比指标',
 	},

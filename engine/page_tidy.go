@@ -292,9 +292,12 @@ func (p *pager) restorePages(b *Batch, stored []StoredPage) (r restoredPages, er
 			return r, fmt.Errorf("page %x of session %d: %w", x.ID, x.Session, errFields)
 		}
 		pg.offset, pg.length, pg.at = uint32(x.Offset), uint32(x.Length), x.Position
-		if x.File == 0 {
+		switch {
+		case x.File == 0:
 			pg.src = p.sourceOf(from)
-		} else if pg.src = p.files[x.File]; pg.src == nil {
+		case p.files[x.File] != nil:
+			pg.src = p.files[x.File]
+		default:
 			pg.src = &pageSource{file: x.File, size: x.FileSize}
 			p.files[x.File] = pg.src
 			p.stats.FileBytes += x.FileSize

@@ -34,6 +34,8 @@ func NodeName(doc openapi.Document) string {
 	return "emqx@127.0.0.1"
 }
 
+const queueLimitKey = "zone.external.max_mqueue_len"
+
 // NeedsOf returns the requirements of an example.
 func NeedsOf(doc openapi.Document, ex openapi.Example) Needs {
 	n := Needs{Document: doc, Settings: map[string]string{}}
@@ -50,6 +52,10 @@ func NeedsOf(doc openapi.Document, ex openapi.Example) Needs {
 		}
 	case "list_listeners", "list_node_listeners":
 		n.Fresh = "listeners"
+	case "list_node_alarms":
+		if doc == openapi.V2 { // the example is the alarm of a queue with EMQ's default limit
+			n.Fresh, n.Settings[queueLimitKey] = "alarms", "1000"
+		}
 	}
 	if doc == openapi.V2 && strings.HasPrefix(ex.Operation, "list_") && isArray(member(ex.Response, "result")) && keyedByNode(member(ex.Response, "result")) {
 		n.Fresh += "-array"
@@ -372,6 +378,9 @@ func (r *Replay) cannot(t *Target, ex openapi.Example) string {
 	}
 	if form, ok := NeedsOf(r.Document, ex).Settings["management.v2_aggregates"]; ok && t.Aggregates != form {
 		return "the example needs v2 aggregates in the form of an " + form
+	}
+	if limit, ok := NeedsOf(r.Document, ex).Settings[queueLimitKey]; ok {
+		return "the example needs " + queueLimitKey + " = " + limit
 	}
 	op := r.operations[ex.Operation]
 	if r.Document != openapi.V2 && op != nil && !slices.Contains(openapi.Listeners(op), "api") && t.Dashboard == "" {

@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -37,23 +36,7 @@ const Name = "rule_engine"
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
 		Name: Name, Default: true, Essential: true, Keys: keys(), New: func() plugins.Plugin { return &Engine{} },
-		FormatDeadLetter: formatDeadLetter,
-	}
-}
-
-// formatDeadLetter turns a stored row into JSON. The row of a rule is its input, which is shown as the original message.
-func formatDeadLetter(kind string, m *engine.Message) {
-	if kind != plugins.KindSink && kind != plugins.KindRule {
-		return
-	}
-	row, err := rulesql.ParseStored(m.Payload)
-	if kind == plugins.KindRule {
-		m.Topic, m.From = row.Member("topic").Str(), row.Member("clientid").Str()+row.Member("client_id").Str()
-	}
-	if kind == plugins.KindRule && row.Has("payload") {
-		m.Payload = []byte(row.Member("payload").Str())
-	} else if err == nil {
-		m.Payload = row.AppendJSON(nil)
+		FormatDeadLetter: sink.FormatDeadLetter,
 	}
 }
 

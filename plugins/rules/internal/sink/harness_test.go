@@ -36,7 +36,7 @@ func start(t testing.TB, s Settings) *harness {
 	testkit.Must(t, err)
 	stop := outbox.Go(func(ctx context.Context) { _ = e.Run(ctx) }) // it ends with the context
 	h := &harness{t: t, env: plugins.Env{Engine: e, Store: meta, Config: standalone(), Logger: log}, settings: s}
-	h.set, h.letters = Open(h.env), plugins.NewSet(plugins.Options{Engine: e, Logger: log})
+	h.set, h.letters = Open(h.env), plugins.NewSet(plugins.Options{Engine: e, Logger: log}, plugins.Descriptor{Name: "rules", FormatDeadLetter: FormatDeadLetter})
 	t.Cleanup(func() {
 		h.set.Close()
 		testkit.Must(t, e.Close(context.Background()))

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -148,4 +149,20 @@ func exampleRow() *queuedRow { return &queuedRow{id: "ID", example: true} }
 
 func isMissing(v rulesql.Value) bool {
 	return v.Kind() == rulesql.Undefined || v.Kind() == rulesql.Null
+}
+
+// FormatDeadLetter turns a stored row into JSON. The row of a rule is its input, which is shown as the original message.
+func FormatDeadLetter(kind string, m *engine.Message) {
+	if kind != plugins.KindSink && kind != plugins.KindRule {
+		return
+	}
+	row, err := rulesql.ParseStored(m.Payload)
+	if kind == plugins.KindRule {
+		m.Topic, m.From = row.Member("topic").Str(), row.Member("clientid").Str()+row.Member("client_id").Str()
+	}
+	if kind == plugins.KindRule && row.Has("payload") {
+		m.Payload = []byte(row.Member("payload").Str())
+	} else if err == nil {
+		m.Payload = row.AppendJSON(nil)
+	}
 }

@@ -4,7 +4,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o /out/lacewing . && mkdir -p /out/data
+# The binary is stripped, so the compiler need not spend time on debug information.
+RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o /out/lacewing . && mkdir -p /out/data
 # Compose files written for EMQ's images mount EMQ's data directory and call its ctl command in health checks.
 # These symbolic links keep such files working.
 RUN for home in emqx emqttd; do mkdir -p /out/root/opt/$home/etc /out/root/opt/$home/bin && ln -s /data /out/root/opt/$home/data || exit; done && \

@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	_ "time/tzdata" // API responses use local time, and the image has no zoneinfo files
@@ -228,6 +229,7 @@ func supervise(ctx context.Context, stderr *logbuf.Writer, o node.Options) error
 		if err != nil {
 			return err
 		}
+		go debug.FreeOSMemory() // an idle node would otherwise keep the garbage of its start for minutes
 		if err := n.Supervise(ctx, reload); !errors.Is(err, node.ErrRestart) {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
 
@@ -15,8 +16,6 @@ const crlInterval = time.Second
 
 // followCRLs reloads CRL files when they change, and raises an alarm while one is out of date.
 func (n *Node) followCRLs(ctx context.Context) {
-	tick := time.NewTicker(crlInterval)
-	defer tick.Stop()
 	seen := map[string]string{} // stamps by key
 	for {
 		all := n.crls.All()
@@ -39,7 +38,7 @@ func (n *Node) followCRLs(ctx context.Context) {
 			n.setAlarm("crl_expired."+c.Key, "warning", "A certificate revocation list has expired", summary)
 		}
 		select {
-		case <-tick.C:
+		case <-periodic.Next(crlInterval):
 		case <-ctx.Done():
 			return
 		}

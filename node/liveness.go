@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 const (
@@ -29,13 +31,11 @@ type liveness struct {
 
 // run checks the event loops until ctx ends.
 func (l *liveness) run(ctx context.Context) {
-	tick := time.NewTicker(livenessInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-periodic.Next(livenessInterval):
 			l.check()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -34,14 +35,19 @@ func (n *Node) startRegistry() {
 
 // followRegistry enables the registry while the cluster has other members and a liveness table, and disables it otherwise.
 func (n *Node) followRegistry(ctx context.Context) {
-	tick := time.NewTicker(registryPollInterval)
-	defer tick.Stop()
-	for enabled := n.updateRegistryUse(ctx, false); ; enabled = n.updateRegistryUse(ctx, enabled) {
+	for enabled := false; ; {
+		liveness, members := n.meta.Watch(raftstore.LivenessTable), n.meta.Watch(raftstore.Members)
+		enabled = n.updateRegistryUse(ctx, enabled)
+		interval := registryPollInterval
+		if len(n.meta.Members()) == 1 && !enabled && !n.engine.HoldsWills() {
+			interval = time.Second // nothing changes on a standalone node until another one joins
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
-		case <-n.meta.Watch(raftstore.LivenessTable): // react at once, because earlier clients are not registered
+		case <-periodic.Next(interval):
+		case <-liveness: // react at once, because earlier clients are not registered
+		case <-members:
 		}
 	}
 }

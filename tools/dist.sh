@@ -11,8 +11,8 @@ mkdir -p "$out/stage"
 out=$(cd "$out" && pwd)
 tools/licences.sh >"$out/stage/THIRD-PARTY-LICENCES"
 # A host binary generates the example configuration, man page and completions. It uses the release flags in order to
-# share the build cache.
-CGO_ENABLED=0 go build -trimpath -o "$out/stage/host" .
+# share the build cache. Releases are stripped, so the compiler need not spend time on debug information.
+CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -o "$out/stage/host" .
 "$out/stage/host" config example >"$out/stage/lacewing.conf"
 "$out/stage/host" manual | gzip -9n >"$out/stage/lacewing.1.gz"
 for shell in bash zsh fish; do
@@ -37,7 +37,7 @@ for target in $targets; do
 	name=lacewing_${version}_${os}_${label}
 	echo "dist: $name"
 	mkdir -p "$out/stage/$name"
-	CGO_ENABLED=0 GOOS=$os GOARCH=$arch GOARM=7 go build -trimpath -ldflags '-s -w' -o "$out/stage/$name/lacewing" .
+	CGO_ENABLED=0 GOOS=$os GOARCH=$arch GOARM=7 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o "$out/stage/$name/lacewing" .
 	cp -r "$out/stage/doc/." LICENSE NOTICE packaging/lacewing.service "$out/stage/lacewing.conf" "$out/stage/THIRD-PARTY-LICENCES" "$out/stage/lacewing.1.gz" "$out/stage/$name/"
 	for link in emqx_ctl emqttd_ctl emq_ctl; do
 		ln -s lacewing "$out/stage/$name/$link"

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Shares of the memory limit that live data may take. The rest is needed for garbage between two collections, for the
@@ -120,7 +121,11 @@ func (g *MemoryGuard) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-			timer.Reset(g.sample())
+			wait := g.sample()
+			if wait == maxInterval {
+				wait = periodic.Until(wait)
+			}
+			timer.Reset(wait)
 		}
 	}
 }

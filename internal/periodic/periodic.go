@@ -1,0 +1,20 @@
+// Package periodic lets the background jobs of a process share their wakeups. On an idle node, waking the Go scheduler
+// costs far more than a job does, and each time.Ticker wakes it at a moment of its own.
+package periodic
+
+import "time"
+
+var origin = time.Now()
+
+// Until returns the time until the next multiple of period since the start of the process. It is above 0 and at most period.
+func Until(period time.Duration) time.Duration {
+	elapsed := time.Since(origin) % period
+	if elapsed < 0 { // a simulated clock can be before the origin
+		elapsed += period
+	}
+	return period - elapsed
+}
+
+// Next returns a channel that receives the time at the next multiple of period. Call it in each round of a loop, in place
+// of a ticker. Unlike a ticker, it does not make up for a moment that passed while the loop was busy.
+func Next(period time.Duration) <-chan time.Time { return time.After(Until(period)) }

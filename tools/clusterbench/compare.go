@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -137,9 +138,12 @@ func (b *bench) awaitClients(nodes []*node) error {
 			if c != nil {
 				defer c.Close()
 			}
-			return err == nil
-		}); err != nil {
-			return fmt.Errorf("%w\n%s", err, n.output.Tail(3000))
+			if err != nil {
+				time.Sleep(100 * time.Millisecond) // leave the CPU to the broker
+			}
+			return err == nil || n.process.Exited()
+		}); err != nil || n.process.Exited() {
+			return fmt.Errorf("%w\n%s", cmp.Or(err, errors.New(n.name+" has exited")), n.output.Tail(3000))
 		}
 	}
 	return nil

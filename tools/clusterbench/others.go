@@ -30,7 +30,7 @@ func writeFiles(dir string, files map[string]string) error {
 
 const natsConfig = `server_name: n%d
 listen: %s
-jetstream { store_dir: %q, sync_interval: always }
+jetstream { store_dir: %q%s }
 mqtt { listen: %s, stream_replicas: %d, max_ack_pending: 1024 }
 `
 
@@ -38,12 +38,20 @@ func (b *bench) startNATS(c *contender, program string, size int) (err error) {
 	if c.nodes, err = b.prepare(size, 0); err != nil {
 		return err
 	}
+	version, err := exec.CommandContext(b.ctx, program, "--version").Output()
+	if err != nil {
+		return err
+	}
+	sync := ", sync_interval: always"
+	if strings.Contains(string(version), " v2.9.") { // as in Debian 12; it lacks that setting
+		sync, c.name = "", c.name+" 2.9, without syncs"
+	}
 	var routes []string
 	for _, n := range c.nodes {
 		routes = append(routes, fmt.Sprintf(`"nats://%s"`, n.link))
 	}
 	for i, n := range c.nodes {
-		config := fmt.Sprintf(natsConfig, i+1, n.http, n.dir, n.mqtt, size)
+		config := fmt.Sprintf(natsConfig, i+1, n.http, n.dir, sync, n.mqtt, size)
 		if size > 1 {
 			config += fmt.Sprintf("cluster { name: bench, listen: %s, routes: [%s] }\n", n.link, strings.Join(routes, ", "))
 		}

@@ -42,9 +42,9 @@ losses() {
 		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected)$' ./conformance/cluster | quiet
 }
 
-# The node losses, the backups and the MQTT conformance tests on nodes that move every queue to disk.
+# The node losses, the backups and the MQTT conformance tests on nodes that move even short queues to disk.
 paging() {
-	local -x LACEWING_STORE__QUEUE_MEMORY=1
+	local -x LACEWING_STORE__QUEUE_MEMORY=256KB # with much less, consumers read too little ahead to catch up with the load
 	losses
 	backup
 	go test -tags integration -count=1 -timeout=1h ./conformance/mqtt

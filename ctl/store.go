@@ -42,9 +42,10 @@ func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 		if v.MaxBytes > 0 {
 			limit = formatSize(v.MaxBytes)
 		}
-		fmt.Fprintf(w, "on disk         %s in %d files (limit %s), about %s in use\n", formatSize(v.Bytes), v.Segments, limit, formatSize(v.LiveBytes))
+		fmt.Fprintf(w, "on disk         %s (limit %s), about %s in use\n", formatSize(v.Bytes), limit, formatSize(v.LiveBytes))
+		fmt.Fprintf(w, "journal         %s in %s\n", formatSize(v.Bytes-orZero(v.PageBytes)), count(v.Segments, "file"))
 		if v.PageBytes != nil { // older releases do not report these
-			fmt.Fprintf(w, "long queues     %s of that, in page files\n", formatSize(*v.PageBytes))
+			fmt.Fprintf(w, "long queues     %s in page files\n", formatSize(*v.PageBytes))
 			fmt.Fprintf(w, "also on disk    %s reserved for future writes, %s in copies of other nodes' stores\n", formatSize(orZero(v.ReservedBytes)), formatSize(orZero(v.CopiesBytes)))
 		}
 		fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, formatSize(v.CommittedBytes), formatSize(v.RewrittenBytes))

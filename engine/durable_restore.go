@@ -462,7 +462,11 @@ func (e *Engine) storeAlarm() {
 	}
 	e.pager.noteSpace(err, warning)
 	if warning != nil {
-		e.alarms.Raise(Alarm{ID: storeWarningID, Severity: "warning", Title: "Message store nearly full", Summary: warning.Error()})
+		summary := warning.Error()
+		if e.pager.budget.Load() > 0 {
+			summary += "; until then, long queues drop their oldest message for each new one"
+		}
+		e.alarms.Raise(Alarm{ID: storeWarningID, Severity: "warning", Title: "Message store nearly full", Summary: summary})
 	} else {
 		e.alarms.Clear(storeWarningID)
 	}

@@ -69,6 +69,17 @@ func (a *Alarms) Raise(al Alarm) {
 	a.publish(al, "alert")
 }
 
+// update raises an alarm, or replaces its summary if it is already raised.
+func (a *Alarms) update(al Alarm) {
+	a.Raise(al)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if raised, ok := a.raised[al.ID]; ok {
+		raised.Summary = al.Summary
+		a.raised[al.ID] = raised
+	}
+}
+
 // logRaised logs an alarm as a warning. Queue alarms beyond the rate limit are logged at info level.
 func (a *Alarms) logRaised(al Alarm) {
 	attrs := []any{"id", al.ID, "severity", al.Severity, "title", al.Title}

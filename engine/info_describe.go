@@ -59,13 +59,13 @@ func (s *Session) describe() SessionInfo {
 	info := SessionInfo{
 		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart,
 		CreatedAt: time.Unix(0, s.createdAt), Zone: s.zone.Load().name, MaxSubscriptions: z.MaxSubscriptions, MaxInflight: z.MaxInflight,
-		MaxQueue: z.reportedQueueLen(), MaxAwaitingRel: z.MaxAwaitingRel,
+		MaxAwaitingRel: z.MaxAwaitingRel,
 	}
 	s.e.sessions.mu.RUnlock()
 	info.Subscriptions = int(s.subs.len.Load())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	info.Delivered = s.delivered
+	info.Delivered, info.MaxQueue = s.delivered, s.reportedQueueLen(z)
 	c := s.conn.Load()
 	info.Connected = c != nil
 	if c != nil {

@@ -58,3 +58,10 @@ func PageOutAll(e *Engine) {
 		panic(err)
 	}
 }
+
+// DenyQueuedMessages does to the queue of a client what a revocation of all its access does.
+func DenyQueuedMessages(e *Engine, id string) {
+	b := e.borrowBatch()
+	defer b.release()
+	e.sessionOf(id).removeMessages(b, false, func(string) bool { return true })
+}

@@ -197,21 +197,46 @@ func (s *Session) loadPages(ctx context.Context) error {
 		pages, err = nil, nil
 	}
 
-	b := e.borrowBatch()
-	defer b.release()
+	b, groups := e.borrowBatch(), e.groupsOf(contents)
+	var foreign []slot
 	s.subMu.Lock()
-	defer s.subMu.Unlock()
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.pages.loading = err != nil
 	if err == nil {
 		s.pages.failingAt = 0
-		s.restoreEntries(b, pages, contents, limit)
+		foreign = s.restoreEntries(b, pages, contents, groups, limit)
 	} else if s.pages.failingAt == 0 {
 		s.pages.failingAt = b.now
 	}
 	s.resumeConsumers(b)
+	s.mu.Unlock()
+	s.subMu.Unlock()
+	if len(foreign) > 0 {
+		s.discardDeliveries(b, foreign, DropDenied)
+		b.fireHooks()
+	}
+	b.release()
+	if len(foreign) > 0 && e.pager.awaitRound(ctx) == nil { // the next page probably has more
+		s.mu.Lock()
+		s.readAhead()
+		s.mu.Unlock()
+	}
 	return err
+}
+
+// groupsOf returns the share groups that the entries are for, by name. A group without members is nil.
+func (e *Engine) groupsOf(contents []pageContent) map[string]*shareGroup {
+	groups := map[string]*shareGroup{}
+	for _, c := range contents {
+		for i := range c.entries {
+			if name := c.entries[i].share; len(name) > 0 {
+				if _, known := groups[string(name)]; !known {
+					groups[string(name)] = e.router.groupNamed(string(name))
+				}
+			}
+		}
+	}
+	return groups
 }
 
 // hasGivenUp reports whether s has waited long enough for a node that is down and that no guest will replace.
@@ -244,10 +269,11 @@ func (s *Session) resumeConsumers(b *Batch) {
 }
 
 // restoreEntries moves entries that take up to limit bytes of memory from the given pages to the head of their lane, as
-// far as those pages are still its first ones. s.subMu and s.mu are held.
-func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageContent, limit int64) {
+// far as those pages are still its first ones. The deliveries of groups that s has left are staged too, but returned instead
+// of queued, and the caller passes them to the other members. s.subMu and s.mu are held.
+func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageContent, groups map[string]*shareGroup, limit int64) (foreign []slot) {
 	if len(pages) == 0 || pages[0].of.gone {
-		return
+		return nil
 	}
 	du, d := &b.e.durable, s.persisted.Load()
 	if s.pages.loadedAt <= du.store.Committed() {
@@ -276,12 +302,17 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 		for ; n < len(entries) && left > 0; n++ {
 			sl := r.slot(&entries[n])
 			size, left = size+sl.m.queued(), left-int64(sl.m.queued()+deliveryOverhead)
-			if allowed != nil && !allowed.covers(sl.m.Topic) {
+			var former *shareGroup
+			if sl.group == nil && len(entries[n].share) > 0 && sl.qos > 0 && (sl.qos == 1 || sl.flags&slotSent == 0) { // [MQTT-4.8.2-5]
+				former = groups[string(entries[n].share)]
+			}
+			if former != nil {
+				sl.group = former
+			} else if allowed != nil && !allowed.covers(sl.m.Topic) {
 				b.dropped(s, sl.m, DropDenied)
 				sl.m.unref()
 				continue
 			}
-			sl.flags |= slotLoaded
 			if d == nil {
 				sl.seq = 0
 			}
@@ -289,6 +320,11 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 				du.assignNumber(sl.m)
 				c.Load, loaded = append(c.Load, LoadedDelivery{*sl.record(b), b.e.onCurrentClock(&sl.m.Message)}), append(loaded, sl.m)
 			}
+			if former != nil {
+				foreign = append(foreign, sl)
+				continue
+			}
+			sl.flags |= slotLoaded
 			s.queue.pushLoaded(p, &sl)
 			s.noteDeadline(sl.m.expiresAt())
 		}
@@ -302,7 +338,7 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 		}
 	}
 	if taken == 0 {
-		return
+		return nil
 	}
 	at := b.stage(s.stagePages(&c, put, gone))
 	s.pages.loadedAt = at
@@ -317,6 +353,7 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 	p.mu.Lock()
 	p.stats.PagedIn += int64(taken)
 	p.mu.Unlock()
+	return foreign
 }
 
 // startAt updates the bounds of p after its first entries have been loaded, so that a restore sorts it after them.
@@ -431,6 +468,9 @@ func (s *Session) screenPages(b *Batch) {
 	for some := range slices.Chunk(marked, maxPagesPerChange) {
 		b.stage(s.stagePages(&PageChange{}, some, nil))
 	}
+	if s.queue.paged.shared > 0 { // other members may have to take over
+		s.readAhead()
+	}
 }
 
 // maxPagesPerChange bounds a change whose pages need not be staged in one step.
@@ -505,8 +545,7 @@ func (s *Session) losePage(p *page, err error) {
 	s.lost += int64(n)
 	s.mu.Unlock()
 	if n > 0 {
-		b.countLostMessages(n)
-		s.e.pager.reportLoss(s.queueName(), int32(n), err)
+		s.e.pager.reportLoss(b, s.queueName(), int32(n), err)
 	}
 }
 

@@ -280,6 +280,28 @@ func TestShareGroupTakesOverPagedBacklog(t *testing.T) {
 	}
 }
 
+func TestFormerMemberHandsOnPagedBacklog(t *testing.T) {
+	for _, revoked := range []bool{false, true} {
+		paged(t, 1, 1, "$share/g/from/p", func(t *testing.T, m *fabric, _, p *roamer) {
+			w := m.nodes[0]
+			p.publishMany(60)
+			w.wantOnDisk("s", 50)
+			other := m.roamer("other")
+			other.enter(0)
+			other.subscribe("$share/g/from/p", 2)
+			other.giveUp()
+			other.anyOrder = true
+			testkit.Must(t, w.e.Unsubscribe("s", "$share/g/from/p"))
+			if revoked {
+				engine.DenyQueuedMessages(w.e, "s")
+			}
+			other.enter(0)
+			other.drain(p)
+			m.wantNoPages()
+		})
+	}
+}
+
 func TestPagedOutbox(t *testing.T) {
 	paged(t, 1, 1, "unused", func(t *testing.T, m *fabric, _, _ *roamer) {
 		w := m.nodes[0]

@@ -136,8 +136,7 @@ func (p *pager) handOn(o *orphan) bool {
 	b := e.borrowBatch()
 	defer b.release()
 	if errors.Is(c.err, ErrPageLost) {
-		b.countLostMessages(int(x.count))
-		p.reportLoss("a share group", x.count, c.err)
+		p.reportLoss(b, "a share group", x.count, c.err)
 		return true
 	} else if c.err != nil {
 		p.fail("cannot read queued messages from disk", c.err)

@@ -67,6 +67,7 @@ type pager struct {
 	rounds    atomic.Uint64 // finished rounds of paging out
 	stuck     atomic.Bool   // the last round could not write
 	crowded   atomic.Bool   // the store is nearly full
+	largest   atomic.Int64  // bytes of the largest queue at the last check of a store that is more than half full
 	live      atomic.Int64  // bytes of page files that are in use
 	checkedAt atomic.Int64  // when the alarm for large queues was last updated
 
@@ -350,8 +351,10 @@ func (p *pager) fail(what string, err error) {
 	}
 }
 
-// reportLoss reports the messages of a page that cannot be read any more. The caller has counted them.
-func (p *pager) reportLoss(owner string, messages int32, err error) {
+// reportLoss counts and reports the messages of a page that cannot be read any more.
+func (p *pager) reportLoss(b *Batch, owner string, messages int32, err error) {
+	b.counts[MessagesDropped] += int64(messages)
+	b.counts[MessagesLost] += int64(messages)
 	p.e.alarms.Raise(Alarm{
 		ID: pagesAlarmID, Severity: "critical", Title: "Queued messages are lost", Logged: true,
 		Summary: fmt.Sprintf("messages that were queued on disk for %s cannot be read: %v; check the disk, and restore a backup if you need them", owner, err),
@@ -381,6 +384,12 @@ func (p *pager) noteSpace(err, warning error) {
 	}
 }
 
+// longQueueBytes returns the size at which a queue stops growing while the store is nearly full.
+func (p *pager) longQueueBytes() int {
+	capacity, _ := p.store.PageSpace()
+	return int(min(cmp.Or(capacity/32, fallbackQueueBytes), fallbackQueueBytes))
+}
+
 // alarmLargeQueues raises or clears the alarm that names the largest queues of a store that is more than half full.
 func (p *pager) alarmLargeQueues() {
 	capacity, _ := p.store.PageSpace()
@@ -390,7 +399,7 @@ func (p *pager) alarmLargeQueues() {
 		messages, bytes int
 	}
 	var rows []row
-	if capacity > 0 && 2*used > capacity {
+	if capacity > 0 && 2*used > capacity || p.crowded.Load() {
 		for _, s := range p.tracked() {
 			s.mu.Lock()
 			if n := len(rows); s.queue.n > 0 && (n < 3 || s.queue.bytes > rows[n-1].bytes) {
@@ -402,9 +411,11 @@ func (p *pager) alarmLargeQueues() {
 		}
 	}
 	if len(rows) == 0 {
+		p.largest.Store(0)
 		p.e.alarms.Clear(queuesAlarmID)
 		return
 	}
+	p.largest.Store(int64(rows[0].bytes))
 	var names []string
 	for _, r := range rows {
 		names = append(names, fmt.Sprintf("%s (%d messages, %.1f MB)", r.name, r.messages, float64(r.bytes)/(1<<20)))
@@ -413,9 +424,9 @@ func (p *pager) alarmLargeQueues() {
 	if p.crowded.Load() {
 		effect = "long queues drop their oldest message for each new one"
 	}
-	p.e.alarms.Raise(Alarm{
+	p.e.alarms.update(Alarm{
 		ID: queuesAlarmID, Severity: "warning", Title: "Queues are filling the message store",
 		Summary: fmt.Sprintf("the store is %d%% full; %s; the largest queues are those of %s; reconnect or delete their consumers, or raise store.max_bytes",
-			min(100*used/capacity, 100), effect, strings.Join(names, ", ")),
+			min(100*used/max(capacity, 1), 100), effect, strings.Join(names, ", ")),
 	})
 }

@@ -21,12 +21,13 @@ const (
 	maxQueuedQoS0 = 1 << 18
 )
 
-// reportedQueueLen returns the length limit of the zone as the APIs show it.
-func (z *Zone) reportedQueueLen() int {
-	if z.MaxQueueLen == DefaultQueueLen {
+// reportedQueueLen returns the length limit of s as the APIs show it. The default appears as EMQ's limit, which programs
+// divide by, until a queue that can grow on disk has outgrown it. s.mu is held.
+func (s *Session) reportedQueueLen(z *Zone) int {
+	if z.MaxQueueLen == DefaultQueueLen && (s.queue.n <= offlineQueueLen || !s.mayPage()) {
 		return offlineQueueLen
 	}
-	return z.MaxQueueLen
+	return max(z.MaxQueueLen, 0)
 }
 
 // limit returns the limit of the queue of s. s.mu is held.
@@ -38,15 +39,17 @@ func (s *Session) limit(z *Zone) queueLimit {
 	if !autoLen && !autoBytes {
 		return limit
 	}
-	paged, crowded := s.mayPage(), s.e.pager.crowded.Load()
-	if autoLen && !connected && (!paged || crowded) {
+	p := &s.e.pager
+	paged, crowded := s.mayPage(), p.crowded.Load()
+	// In a nearly full store, a queue that is far smaller than the largest one is not the cause, and may still grow.
+	if autoLen && !connected && (!paged || crowded && int64(q.bytes) >= p.largest.Load()/4) {
 		// A backlog that was within the limit while the client was connected must not be cut when it disconnects.
 		limit.n = max(offlineQueueLen+int(s.carried), q.n)
 	}
 	switch {
 	case !autoBytes:
 	case paged && crowded: // each new message replaces an old one, so that one queue cannot fill the store
-		limit.bytes = max(fallbackQueueBytes, q.bytes)
+		limit.bytes = max(p.longQueueBytes(), q.bytes)
 	case s.outbox != nil:
 		limit.bytes = s.outbox.DefaultMaxBytes()
 	case paged && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned):

@@ -14,11 +14,18 @@ import (
 
 // This file sizes the queues on disk, and reports on them.
 
-// queueMemory returns the value of store.queue_memory for a node with the given memory limit, which may be 0.
-func queueMemory(cfg *config.Config, limit uint64) int64 {
+// queueMemory returns the value of store.queue_memory for a node with the given limits, which may be 0. Messages in memory
+// are in the journal, whose garbage would otherwise fill a small store.
+func queueMemory(cfg *config.Config, memoryLimit uint64, storeLimit int64) int64 {
 	bytes := cfg.Bytes("store.queue_memory")
-	if cfg.IsAuto("store.queue_memory") && limit > 0 {
-		return int64(min(uint64(bytes), limit/8))
+	if !cfg.IsAuto("store.queue_memory") {
+		return bytes
+	}
+	if memoryLimit > 0 {
+		bytes = int64(min(uint64(bytes), memoryLimit/8))
+	}
+	if storeLimit > 0 {
+		bytes = min(bytes, storeLimit/32)
 	}
 	return bytes
 }

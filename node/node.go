@@ -163,7 +163,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
-	n.queueMemory = queueMemory(cfg, memoryLimit)
+	n.queueMemory = queueMemory(cfg, memoryLimit, n.storeMaxBytes(cfg, n.data.file(StoreDir)))
 	if err := n.startEngine(); err != nil {
 		return err
 	}

@@ -75,6 +75,8 @@ func (r *round) of(id string) *sample {
 // sampler holds the latest round and the state of the sampling goroutine.
 type sampler struct {
 	latest atomic.Pointer[round]
+	// starting is set while the first round runs, and closed when it ends.
+	starting atomic.Pointer[chan struct{}]
 
 	// Used only by the sampling goroutine.
 	rows         [stepClients]engine.Vitals
@@ -103,10 +105,26 @@ func (m *Monitor) watch(q admin.Queries) {
 
 // runSampler samples all clients one second after the start, then every sampleInterval until ctx is done.
 func (m *Monitor) runSampler(ctx context.Context) {
+	starting := make(chan struct{})
+	m.starting.Store(&starting)
 	for next := time.Now().Add(time.Second - sampleInterval); ; {
 		next = next.Add(sampleInterval)
 		if sleep(ctx, time.Until(next)) != nil || m.sampleClients(ctx, sleep) != nil {
 			return
+		}
+		if m.starting.Swap(nil) != nil {
+			close(starting)
+		}
+	}
+}
+
+// awaitFirstRound waits briefly for the first samples, so that a node that has just started does not report empty queues.
+func (m *Monitor) awaitFirstRound(ctx context.Context) {
+	if starting := m.starting.Load(); starting != nil {
+		select {
+		case <-*starting:
+		case <-ctx.Done():
+		case <-time.After(2 * time.Second):
 		}
 	}
 }
@@ -215,6 +233,9 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 	}
 	if !v.Oldest.IsZero() {
 		s.oldest = v.Oldest.UnixNano()
+	}
+	if old.id == "" && v.Queue > 0 && now.Sub(v.Oldest) > now.Sub(was)+time.Second { // it was restored or has moved here
+		s.queueRate = 0
 	}
 	if s.dropRate > 0 {
 		s.losing = min(old.losing+1, 2)

@@ -91,7 +91,8 @@ func (r *ranked[T]) cut() []rankedValue[T] {
 }
 
 // topClients handles askTopClients on this node, using the last round's samples.
-func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Clients, error) {
+func (m *Monitor) topClients(ctx context.Context, p api.TopClientsParams) (api.Clients, error) {
+	m.awaitFirstRound(ctx)
 	by, now := cmp.Or(conv.Deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
 	top, total := ranked[string]{maxLen: cmp.Or(conv.Deref(p.Limit), defaultTop)}, 0
 	if by == api.ClientFigureReconnects {

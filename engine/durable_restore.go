@@ -464,7 +464,7 @@ func (e *Engine) storeAlarm() {
 	if warning != nil {
 		summary := warning.Error()
 		if e.pager.budget.Load() > 0 {
-			summary += "; until then, long queues drop their oldest message for each new one"
+			summary += "; until then, " + longQueuesFull
 		}
 		e.alarms.Raise(Alarm{ID: storeWarningID, Severity: "warning", Title: "Message store nearly full", Summary: summary})
 	} else {

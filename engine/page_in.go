@@ -192,8 +192,12 @@ func (s *Session) loadPages(ctx context.Context) error {
 	if len(pages) > 0 {
 		err = contents[0].err
 	}
-	if errors.Is(err, ErrPageLost) || err != nil && s.hasGivenUp(pages[0].src) {
+	switch {
+	case errors.Is(err, ErrPageLost):
 		s.losePage(pages[0].of, err)
+		pages, err = nil, nil
+	case err != nil && s.hasGivenUp(pages[0].src):
+		s.losePages(func(p *page) bool { return p.src.file == 0 && p.src.origin == pages[0].src.origin }, errOriginGivenUp)
 		pages, err = nil, nil
 	}
 
@@ -238,6 +242,8 @@ func (e *Engine) groupsOf(contents []pageContent) map[string]*shareGroup {
 	}
 	return groups
 }
+
+var errOriginGivenUp = errors.New("the node that has them has been down for longer than cluster.takeover.wait_home")
 
 // hasGivenUp reports whether s has waited long enough for a node that is down and that no guest will replace.
 func (s *Session) hasGivenUp(src *pageSource) bool {
@@ -538,10 +544,15 @@ func (b *Batch) droppedUnread(s *Session, n int, reason string) {
 
 // losePage drops a page that cannot be read any more, unless it has left the queue of s meanwhile.
 func (s *Session) losePage(p *page, err error) {
+	s.losePages(func(x *page) bool { return x == p }, err)
+}
+
+// losePages drops the pages of s for which unreadable returns true.
+func (s *Session) losePages(unreadable func(*page) bool, err error) {
 	b := s.e.borrowBatch()
 	defer b.release()
 	s.mu.Lock()
-	n := s.discardPages(b, func(x *page) bool { return x == p })
+	n := s.discardPages(b, unreadable)
 	s.lost += int64(n)
 	s.mu.Unlock()
 	if n > 0 {

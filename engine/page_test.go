@@ -166,7 +166,11 @@ func TestLenderThatStaysDown(t *testing.T) {
 		if lost() != 0 || len(s.got) == 60 {
 			t.Fatalf("got %d messages and lost %d, want the queue to wait", len(s.got), lost())
 		}
-		m.until("count of the lost messages", func() bool { m.pass(time.Second); s.work(); return len(s.got)+lost() == 60 })
+		m.until("count of the lost messages", func() bool { m.pass(time.Second); s.work(); return lost() > 0 })
+		if v, _ := m.nodes[1].e.VitalsOf("s"); v.OnDisk != 0 {
+			t.Errorf("%d messages still wait for the node that is down", v.OnDisk)
+		}
+		m.until("the other messages", func() bool { s.work(); return len(s.got)+lost() == 60 })
 		m.nodes[1].expectWarning("queued messages lost", true)
 	})
 }

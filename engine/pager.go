@@ -357,7 +357,7 @@ func (p *pager) reportLoss(b *Batch, owner string, messages int32, err error) {
 	b.counts[MessagesLost] += int64(messages)
 	p.e.alarms.Raise(Alarm{
 		ID: pagesAlarmID, Severity: "critical", Title: "Queued messages are lost", Logged: true,
-		Summary: fmt.Sprintf("messages that were queued on disk for %s cannot be read: %v; check the disk, and restore a backup if you need them", owner, err),
+		Summary: fmt.Sprintf("messages that were queued on disk for %s cannot be read: %v; restore a backup if you need them", owner, err),
 	})
 	if suppressed, ok := mayLog(&p.lossLog, p.e.time()); ok {
 		p.e.log.Error("queued messages lost: their page cannot be read", "queue", owner, "messages", messages, "err", err, loglimit.Key, suppressed)
@@ -371,6 +371,8 @@ func (s *Session) queueName() string {
 	}
 	return fmt.Sprintf("client %.80q", s.clientID)
 }
+
+const longQueuesFull = "long queues drop their oldest message for each new one, unless mqueue_when_full is refuse"
 
 // largeQueuesInterval is the least time between two updates of the alarm for large queues.
 const largeQueuesInterval = int64(5 * time.Second)
@@ -420,9 +422,9 @@ func (p *pager) alarmLargeQueues() {
 	for _, r := range rows {
 		names = append(names, fmt.Sprintf("%s (%d messages, %.1f MB)", r.name, r.messages, float64(r.bytes)/(1<<20)))
 	}
-	effect := "when it is nearly full, long queues will drop their oldest messages"
+	effect := "when it is nearly full, long queues will stop growing"
 	if p.crowded.Load() {
-		effect = "long queues drop their oldest message for each new one"
+		effect = longQueuesFull
 	}
 	p.e.alarms.update(Alarm{
 		ID: queuesAlarmID, Severity: "warning", Title: "Queues are filling the message store",

@@ -72,7 +72,7 @@ func (f *fleet) awaitNoAlert(b *box, pattern string) {
 	}))
 }
 
-var advisedCommand = regexp.MustCompile(`lacewing ctl (.*?)(?:\.(?: |$)|$)`)
+var advisedCommand = regexp.MustCompile(`lacewing ctl (.*?)(?:\\?"|\.(?: |$)|$)`)
 
 // follow runs the first command in the text of an alert.
 func (f *fleet) follow(b *box, alert string) {
@@ -475,6 +475,9 @@ func TestDamageIsRepaired(t *testing.T) {
 	f.awaitAlert(owner, "copy_damaged")
 	a.resume(holder)
 	f.awaitCopies(3, f.boxes...)
+	f.stop(holder)
+	f.start(holder)
+	f.awaitAlert(holder, "copy_damaged")
 }
 
 // TestAdoptionWithDamagedCopy loses a node right after the copy on its first adopter has been damaged.

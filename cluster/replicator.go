@@ -58,11 +58,12 @@ type Replicator struct {
 	own    *hosted
 	wake   chan struct{}
 
-	mu         sync.Mutex
-	conns      map[net.Conn]string // guarded by mu: incoming connections, with the ID of their node
-	guests     map[string]bool     // guarded by mu: the homes that this node is adopting or hosting
-	unfinished map[string]string   // guarded by mu: by home ID, what a guest that makes no progress is waiting for
-	incidents  map[string]incident // guarded by mu: by alarm ID
+	mu               sync.Mutex
+	conns            map[net.Conn]string // guarded by mu: incoming connections, with the ID of their node
+	guests           map[string]bool     // guarded by mu: the homes that this node is adopting or hosting
+	unfinished       map[string]string   // guarded by mu: by home ID, what a guest that makes no progress is waiting for
+	incidents        map[string]incident // guarded by mu: by alarm ID
+	incidentsChanged bool                // guarded by mu
 
 	// Used by the loop only.
 	vacancies map[string]*vacancy  // by home ID
@@ -85,7 +86,7 @@ type Replicator struct {
 func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Replicator, error) {
 	r := &Replicator{
 		c: c, s: c.store.Load(), o: o, wake: make(chan struct{}, 1), stop: func() {},
-		conns: map[net.Conn]string{}, guests: map[string]bool{}, unfinished: map[string]string{}, incidents: map[string]incident{},
+		conns: map[net.Conn]string{}, guests: map[string]bool{}, unfinished: map[string]string{}, incidents: c.readIncidents(),
 		vacancies: map[string]*vacancy{}, unused: map[string]time.Time{}, sizes: map[string]int64{},
 		alarms: replicationAlarms{since: map[string]time.Time{}}, opened: time.Now(),
 	}
@@ -333,5 +334,7 @@ func (r *Replicator) Close() error {
 		r.c.log.Info("closed the store without a quorum; no acknowledged message is affected", "err", err)
 		err = nil
 	}
-	return errors.Join(err, r.copies.Close())
+	err = errors.Join(err, r.copies.Close())
+	r.saveIncidents()
+	return err
 }

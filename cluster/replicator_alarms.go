@@ -1,14 +1,19 @@
 package cluster
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
@@ -40,18 +45,57 @@ type replicationAlarms struct {
 	checked time.Time
 }
 
-// An incident is an alarm about something that has happened. It stays raised for incidentAlarmTime.
+// An incident is an alarm about something that has happened. It stays raised for incidentAlarmTime, also across restarts:
+// a node restarts in order to replace its damaged journal.
 type incident struct {
-	engine.Alarm
-	at time.Time
+	Severity, Title, Summary string
+	At                       time.Time
+}
+
+// incidentsFile is the file in the data directory that has the incidents by alarm ID.
+const incidentsFile = "incidents.json"
+
+// readIncidents returns the incidents from before the start.
+func (c *Cluster) readIncidents() map[string]incident {
+	var found map[string]incident
+	text, err := os.ReadFile(filepath.Join(c.o.Dir, incidentsFile))
+	if err == nil {
+		err = json.Unmarshal(text, &found)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.log.Warn("cannot read the alarms from before the start", "file", incidentsFile, "err", err)
+	}
+	if err != nil || found == nil {
+		return map[string]incident{}
+	}
+	return found
 }
 
 // noteIncident has the loop raise an alarm. It may be called before the node has an engine.
 func (r *Replicator) noteIncident(id, severity, title, summary string) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.incidents[id] = incident{engine.Alarm{ID: id, Severity: severity, Title: title, Summary: summary}, time.Now()}
+	r.incidents[id] = incident{severity, title, summary, time.Now()}
+	r.incidentsChanged = true
+	r.mu.Unlock()
 	wake(r.wake)
+}
+
+// saveIncidents writes the incidents if they have changed. Only Close calls it, so that a bad disk cannot block the loop.
+func (r *Replicator) saveIncidents() {
+	r.mu.Lock()
+	incidents, changed := maps.Clone(r.incidents), r.incidentsChanged
+	r.incidentsChanged = false
+	r.mu.Unlock()
+	if !changed {
+		return
+	}
+	text, err := json.Marshal(incidents)
+	if err == nil {
+		err = atomicfile.WriteFile(filepath.Join(r.c.o.Dir, incidentsFile), text, 0o600)
+	}
+	if err != nil {
+		r.c.log.Warn("cannot save the alarms for the next start", "err", err)
+	}
 }
 
 // noteUnusable reports a copy on this node that has to be replaced.
@@ -89,17 +133,17 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarm(alarmUnfinished, "warning", "The adoption of a lost node's sessions makes no progress", r.describeUnfinishedAdoptions())
 	advice := ""
 	if settings.Recommend && len(members) >= 3 && r.s.FeatureLevel() >= raftstore.HomesLevel {
-		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run: " +
-			"lacewing ctl config set cluster.replication.copies auto. To keep one copy and clear this alarm, set the key to 1."
+		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run " +
+			"\"lacewing ctl config set cluster.replication.copies auto\". To keep one copy and clear this alarm, set the key to 1."
 	}
 	r.setAlarm(alarmRecommended, "notice", "Sessions are not replicated", advice)
 	r.mu.Lock()
 	incidents := maps.Clone(r.incidents)
-	maps.DeleteFunc(r.incidents, func(_ string, i incident) bool { return now.Sub(i.at) >= incidentAlarmTime })
+	maps.DeleteFunc(r.incidents, func(_ string, i incident) bool { return now.Sub(i.At) >= incidentAlarmTime })
 	r.mu.Unlock()
 	for id, i := range incidents {
-		if now.Sub(i.at) < incidentAlarmTime {
-			r.c.raiseAlarm(i.Alarm)
+		if now.Sub(i.At) < incidentAlarmTime {
+			r.c.raise(id, i.Severity, i.Title, i.Summary)
 		} else {
 			r.c.clearAlarm(id)
 		}
@@ -177,6 +221,10 @@ func (r *Replicator) describeStalledAdoption() string {
 		if vac == nil || vac.due.IsZero() {
 			continue
 		}
+		if errors.Is(vac.why, errCopyDamaged) {
+			return fmt.Sprintf("The sessions of %s have not been adopted. The copy on %s is damaged, so they need an intact copy on another node.%s",
+				r.c.nameOf(row.Owner), r.c.o.Node, r.describeMissingVoters(row))
+		}
 		if vac.why != nil {
 			return fmt.Sprintf("The sessions of %s have not been adopted: %v.", r.c.nameOf(row.Owner), vac.why)
 		}
@@ -195,7 +243,7 @@ func (r *Replicator) describeMissingVoters(row raftstore.Home) (text string) {
 		case hasLostCopy(st, node):
 			text += fmt.Sprintf(" The copy on %s is damaged or missing.", name)
 		case !r.c.isAlive(node):
-			advice += fmt.Sprintf(" Start %s. If that node is lost for good, run: lacewing ctl cluster force-leave %[1]s.", name)
+			advice += fmt.Sprintf(" Start %s. If that node is lost for good, run \"lacewing ctl cluster force-leave %[1]s\".", name)
 		case !r.c.canWrite(node):
 			text += fmt.Sprintf(" The disk of %s does not respond.", name)
 		}

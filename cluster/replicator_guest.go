@@ -104,10 +104,12 @@ func (r *Replicator) isServed(v raftstore.View, row raftstore.Home) bool {
 	return up && (row.GraceMillis > 0 || row.Host == r.s.Leader() || !r.c.isGone(row.Host))
 }
 
+var errCopyDamaged = errors.New("this node's copy is damaged")
+
 // checkAdoptable says why this node cannot load its copy of a home, and what to do about it.
 func (r *Replicator) checkAdoptable(st replica.Status) error {
 	if _, damaged := errors.AsType[*store.DamageError](st.Err); damaged {
-		return fmt.Errorf("the copy on %s is damaged, so another node has to adopt them", r.c.o.Node)
+		return errCopyDamaged
 	}
 	need, known := r.sizes[st.Home]
 	if !known { // all of the journal may be live

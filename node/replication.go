@@ -47,6 +47,9 @@ func (n *Node) openReplicator(ctx context.Context, o store.Options) (err error) 
 		HasRoom: func(bytes int64) bool { return n.memory.HasRoom(uint64(bytes)) }, HomeBytes: n.homeBytes,
 		Restart: func(reason error) {
 			n.restarting.Store(true)
+			if damage, ok := errors.AsType[*store.DamageError](reason); ok { // its advice is for a node that cannot start
+				reason = fmt.Errorf("its store is damaged and is being replaced; check the disk: %s", damage.Damage)
+			}
 			n.fail(fmt.Errorf("%w: %w", ErrRestart, reason))
 		},
 	})

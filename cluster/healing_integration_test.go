@@ -511,6 +511,30 @@ func TestAdoptionWithLostCopy(t *testing.T) {
 	f.awaitNoAlert(intact, "adoption_stalled")
 }
 
+// TestHomeWithoutIntactCopy follows the advice for a home whose remaining copies are all damaged.
+func TestHomeWithoutIntactCopy(t *testing.T) {
+	f := startReplicated(t, 3, 3, smallSegments)
+	owner, first, second := f.boxes[0], f.boxes[1], f.boxes[2]
+	f.newAudience(owner, "news", 1).publish(owner, 5)
+	healthy := f.newAudience(first, "other", 1)
+	healthy.publish(first, 5)
+	home := f.homeOf(owner).Id
+	f.awaitCaughtUp(owner)
+	f.cutPower(f.boxes...)
+	f.damageCopy(first, home, "news")
+	f.damageCopy(second, home, "news")
+	f.start(first, second)
+	f.follow(first, f.awaitAlert(first, "adoption_stalled.*force-leave"))
+	testkit.Within(t, adoptionTimeout, "the home is given up", func() bool {
+		return strings.Contains(first.log.String()+second.log.String(), "id=home_lost")
+	})
+	f.awaitNoAlert(first, "adoption_stalled")
+	late := f.newAudience(second, "late", 1)
+	late.publish(first, 5)
+	late.resume(second)
+	healthy.resume(second)
+}
+
 // awaitCaughtUp waits until all copies of a node's home have its whole journal.
 func (f *fleet) awaitCaughtUp(b *box) {
 	f.t.Helper()

@@ -27,6 +27,7 @@ const (
 	alarmStalled         = "adoption_stalled"
 	alarmUnfinished      = "adoption_unfinished"
 	alarmForced          = "replication_forced" // a home continues on a minority of its copies
+	alarmHomeLost        = "home_lost"
 	alarmDamaged         = "copy_damaged"
 	alarmContradicted    = "replication_rolled_back"
 )

@@ -73,6 +73,9 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	}
 	vac.tried, vac.why = now, nil
 	if vac.why = r.checkAdoptable(st); vac.why != nil {
+		if errors.Is(vac.why, errCopyDamaged) && now.Sub(vac.due) > stalledHeartbeats*r.c.o.Heartbeat {
+			r.withdrawVote(ctx, row)
+		}
 		return
 	}
 	if r.isStranded(ctx, st.Home) {
@@ -95,6 +98,30 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 		defer r.mu.Unlock()
 		delete(r.guests, row.ID)
 	})
+}
+
+// withdrawVote records that this node's damaged copy cannot save a home whose owner has been removed. The last such copy
+// retires the home, which would otherwise shut out new clients forever. A home is thus given up only when no member has an
+// intact voting copy, whether that member is up or not.
+func (r *Replicator) withdrawVote(ctx context.Context, row raftstore.Home) {
+	voters := row.Voters()
+	// A member that is down has not listed its clients, and fewer voters would let rulesOut overlook it.
+	isDown := func(node string) bool { return r.isOtherMember(node) && !r.c.isAlive(node) }
+	if r.c.isMember(row.Owner) || !slices.Contains(voters, r.c.self) || slices.ContainsFunc(voters, isDown) {
+		return
+	}
+	if slices.ContainsFunc(voters, r.isOtherMember) {
+		row.Copies = slices.Clone(row.Copies)
+		row.Copies[slices.IndexFunc(row.Copies, func(k raftstore.Copy) bool { return k.Node == r.c.self })].Voter = false
+	} else {
+		row.Adopted, row.Retired = true, true
+	}
+	if err := r.s.PutHome(ctx, row); err != nil {
+		r.logFailure("cannot record that a copy is damaged", row.ID, err)
+	} else if row.Retired {
+		r.noteIncident(alarmHomeLost, "critical", "The sessions of a removed node are lost",
+			"All remaining copies were damaged. Its clients get empty sessions, and its queued messages are lost. Check the disks of the nodes.")
+	}
 }
 
 // isServed reports whether an engine runs on a home, as far as this node can tell. A host that has announced its shutdown

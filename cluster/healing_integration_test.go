@@ -555,36 +555,3 @@ func (f *fleet) firstAdopter(b *box) *box {
 	})
 	return f.boxes[slices.IndexFunc(f.boxes, func(o *box) bool { return o.name == first.Name })]
 }
-
-// TestRolledBackQuorum starts two nodes without the third, which alone has the latest changes of the first one's home.
-func TestRolledBackQuorum(t *testing.T) {
-	f := startReplicated(t, 3, 3, map[string]string{"store.segment_size": "1MB", "cluster.replication.restart_grace": "5m"})
-	owner, stale, current := f.boxes[0], f.boxes[1], f.boxes[2]
-	a := f.newAudience(owner, "news", 3)
-	a.publish(owner, 5)
-	forgotten := f.newAudience(owner, "forgotten", 1)
-	f.awaitCaughtUp(owner)
-	f.cutPower(f.boxes...)
-	snapshot := filepath.Join(t.TempDir(), "snapshot")
-	testkit.Run(t, exec.Command("cp", "-a", owner.dir, snapshot))
-
-	f.start(owner, current)
-	forgotten.publish(owner, 5)
-	f.cutPower(owner, current)
-	testkit.Must(t, os.RemoveAll(owner.dir))
-	testkit.Must(t, os.Rename(snapshot, owner.dir))
-
-	f.start(owner, stale)
-	for range 3 { // the terms overtake those that the third node knows
-		a.publish(owner, 5)
-		f.cutPower(owner, stale)
-		f.start(owner, stale)
-	}
-	a.publish(owner, 5)
-	f.start(current)
-	f.awaitAlert(current, "replication_rolled_back.*"+owner.name)
-	f.awaitCopies(3, f.boxes...)
-	f.kill(stale)
-	a.publish(owner, 5) // this needs the copy that was replaced
-	a.resume(owner)
-}

@@ -31,12 +31,13 @@ func (o Origin) String() string {
 // Config is an immutable snapshot of all values. Its getters accept canonical names and aliases. They panic if the key
 // does not exist or has a different type, because that is a programming error.
 type Config struct {
-	table   *Table
-	set     map[string]entry // explicitly set values, by canonical name with placeholders filled in
-	base    map[string]entry // like set, but without the runtime changes
-	file    string           // path of the configuration file, or ""
-	guessed Release          // see GuessedRelease
-	notices []string
+	table        *Table
+	set          map[string]entry // explicitly set values, by canonical name with placeholders filled in
+	base         map[string]entry // like set, but without the runtime changes
+	file         string           // path of the configuration file, or ""
+	guessed      Release          // see GuessedRelease
+	earlierGuess entry            // see WithoutGuessOfEMQX5
+	notices      []string
 }
 
 // entry is a value together with where it was set.

@@ -31,8 +31,8 @@ func nodeKeys() []Key {
 			Doc: "Memory that the node may use. The lowest of this key, GOMEMLIMIT, the cgroup's limit and the machine's memory applies; 0 leaves it to the other three. When live data exceeds 60% of the limit, the node rejects messages that would have to be queued."},
 		{Name: "plugins.loaded", Aliases: []string{"loaded_plugins"}, Type: String,
 			Doc: "Comma-separated plugins to load at the first start instead of the default set. Plugins that are loaded or unloaded later keep that state across restarts. If this key is not set and the node uses an EMQ configuration file, the list comes from EMQ's data/loaded_plugins. The REST API is always loaded, and so are the modules if the list contains only EMQ X 3.x names."},
-		{Name: "compat.release", Type: Enum, Enum: []string{"documented", string(Release2), string(Release3)}, Default: "documented",
-			Doc: "The EMQ release to emulate where its behavior differed from its documentation. This affects the defaults of management.v3_dialect and management.v2_aggregates, the return codes of refused logins, and which protocol violations by devices are tolerated. If this key is not set and the node uses EMQ configuration files or environment variables, their release applies."},
+		{Name: "compat.release", Type: Enum, Enum: []string{"documented", string(Release2), string(Release3), string(Release4), string(Release5)}, Default: "documented",
+			Doc: "The EMQ release to emulate where its behavior differed from its documentation. This affects the defaults of management.v3_dialect and management.v2_aggregates, the return codes of refused logins, and which protocol violations by devices are tolerated. 4.4 and 5.8 select the conventions of EMQX for ports, metrics, HTTP authentication, web hooks and presence messages. If this key is not set and the node uses EMQ configuration files or environment variables, their release applies."},
 	}
 }
 
@@ -242,9 +242,14 @@ func httpKeys() []Key {
 		return append(keys, tlsKeys(https, "listener")...)
 	}
 	keys := listener("management", "the REST API (used with API keys)", "8080", "2", "2", "listener.api.mgmt")
+	keys[0].Compat = map[Release]string{Release4: "8081"}
 	keys = append(keys,
+		Key{Name: "management.public_metrics", Type: Flag, Default: "off", Compat: map[Release]string{Release4: "on", Release5: "on"},
+			Doc: "Whether /api/v5/prometheus/stats and /api/v4/emqx_prometheus are served without credentials, as in EMQX. /metrics always needs credentials."},
+		Key{Name: "management.bootstrap_file", Type: String,
+			Doc: "File with one API key on each line, as KEY:SECRET or KEY:SECRET:ROLE. Each start creates the keys, or updates their secrets and roles. The roles are administrator (the default), operator, viewer and publisher."},
 		Key{Name: "management.max_row_limit", Type: Integer, Default: "10000", Min: 1, Max: 1000000,
-			Doc: "Default and maximum number of rows in one page of a v3 API response."},
+			Doc: "Default and maximum number of rows in one page of a v3 or v4 API response."},
 		Key{Name: "management.v3_dialect", Type: Enum, Enum: []string{"items", "code"}, Default: "items", Compat: map[Release]string{Release3: "code"},
 			Doc: "Response format of the v3 API: items is the documented format, and code is the format that EMQ X 3.0 to 3.2 actually used."},
 		Key{Name: "management.v2_aggregates", Type: Enum, Enum: []string{"object", "array"}, Default: "object", Compat: map[Release]string{Release2: "array"},
@@ -284,6 +289,8 @@ func mqttKeys() []Key {
 		{Name: "mqtt.acl_file", Aliases: []string{"acl_file"}, Type: String, Default: "etc/acl.conf", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},
 			Doc: "File with this node's access rules (ACL); see docs/guides/access.md. By default, the node looks for acl.conf beside the configuration file, then for etc/acl.conf in the working directory and in the data directory. If none of these exists at startup, the built-in rules apply."},
+		{Name: "mqtt.user_acl", Type: Flag, Default: "on", Hot: true, App: "emqx", Unlisted: true,
+			Doc: "Whether the access rules of users (lacewing ctl acl user) apply. They can be edited while this key is off."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.cache_acl", Datatype: enumWord}},
 			Doc: "Whether each connection caches its ACL decisions."},

@@ -18,6 +18,8 @@ const (
 	Own      Release = ""
 	Release2 Release = "2.3" // 2.0 to 2.3
 	Release3 Release = "3.0" // 3.0 to 3.2
+	Release4 Release = "4.4"
+	Release5 Release = "5.8"
 )
 
 // ignoredEMQKeys are the EMQ keys that have no effect in Lacewing. They configure the Erlang VM, its sockets and log
@@ -246,9 +248,16 @@ func (l *loader) finish(c *Config) {
 	if e := l.set["node.cookie"]; slices.Contains(shippedCookies, e.value.raw) {
 		l.notices = append(l.notices, e.source+": node.cookie is EMQ's publicly known default, so anyone who can reach the cluster port can join the cluster; set your own")
 	}
-	if _, set := l.set["compat.release"]; !set && l.emqRelease != Own && c.Has("compat.release") {
-		l.put(OriginFile, l.emqSource, "compat.release", string(l.emqRelease))
-		c.guessed = l.emqRelease
+	if _, set := l.set["compat.release"]; !set && c.Has("compat.release") {
+		if l.emqRelease != Own {
+			l.put(OriginFile, l.emqSource, "compat.release", string(l.emqRelease))
+			c.guessed = l.emqRelease
+		}
+		if l.emqx5 != "" {
+			c.earlierGuess = l.set["compat.release"]
+			l.put(OriginFile, l.emqx5, "compat.release", string(Release5))
+			c.guessed = Release5
+		}
 	}
 	if len(l.ignored) > 0 {
 		slices.Sort(l.ignored)
@@ -306,11 +315,15 @@ func (l *loader) emqEnviron(vars []string) {
 			if !ok {
 				key = l.table.variableKey(rest)
 			}
-			if _, known := l.find(key); known {
-				l.put(OriginEnvironment, p.prefix+rest, key, given[rest])
+			_, known := l.find(key)
+			if known {
 				l.emqRelease, l.emqSource = p.release, p.prefix+"..."
-			} else if _, known := l.find(laterNames[rest]); known && p.release == Release3 {
-				l.put(OriginEnvironment, p.prefix+rest, laterNames[rest], unquote(given[rest]))
+			}
+			if p.release == Release3 && l.putLaterVariable(rest, key, given) {
+				continue
+			}
+			if known {
+				l.put(OriginEnvironment, p.prefix+rest, key, given[rest])
 			} else if p.release == Release3 && restrictsAccess(rest, given[rest]) {
 				l.fault(p.prefix+rest, "", "this variable restricts access in EMQX, but has no effect in Lacewing; "+
 					"set the corresponding key instead (see lacewing config reference, or run lacewing migrate), and remove the variable")
@@ -326,6 +339,19 @@ func (l *loader) emqEnviron(vars []string) {
 // GuessedRelease returns the value of compat.release that was inferred from EMQ files or variables. guessed is false
 // if the key was set explicitly or nothing was inferred.
 func (c *Config) GuessedRelease() (r Release, guessed bool) { return c.guessed, c.guessed != Own }
+
+// WithoutGuessOfEMQX5 returns a snapshot of what Load read, with the compat.release that Lacewing inferred before it knew
+// the variables of EMQX 5.
+func (c *Config) WithoutGuessOfEMQX5() *Config {
+	if c.guessed != Release5 {
+		return c
+	}
+	out := c.WithoutGuess()
+	if c.earlierGuess.key != nil {
+		out.set["compat.release"], out.guessed = c.earlierGuess, Release(c.earlierGuess.value.raw)
+	}
+	return out
+}
 
 // WithoutGuess returns a snapshot of what Load read, without an inferred compat.release.
 func (c *Config) WithoutGuess() *Config {

@@ -13,7 +13,44 @@ import (
 var laterNames = map[string]string{
 	"AUTHORIZATION__NO_MATCH": "mqtt.acl_nomatch", "AUTHORIZATION__DENY_ACTION": "acl_deny_action",
 	"DASHBOARD__DEFAULT_USERNAME": "dashboard.default_user.login", "DASHBOARD__DEFAULT_PASSWORD": "dashboard.default_user.password",
-	"AUTH__HTTP__AUTH_REQ__URL": "auth.http.auth_req", "AUTH__HTTP__SUPER_REQ__URL": "auth.http.super_req", "AUTH__HTTP__ACL_REQ__URL": "auth.http.acl_req",
+	"API_KEY__BOOTSTRAP_FILE": "management.bootstrap_file", "MANAGEMENT__BOOTSTRAP_APPS_FILE": "management.bootstrap_file",
+	defaultAppID: "management.bootstrap_app.id", defaultAppSecret: "management.bootstrap_app.secret",
+}
+
+const defaultAppID, defaultAppSecret = "MANAGEMENT__DEFAULT_APPLICATION__ID", "MANAGEMENT__DEFAULT_APPLICATION__SECRET"
+
+// emqx5Prefixes begin the variables that only EMQX 5 has.
+const emqx5Prefixes = `API_KEY__ AUTHORIZATION__ DASHBOARD__DEFAULT_USERNAME DASHBOARD__DEFAULT_PASSWORD DASHBOARD__LISTENERS__ LISTENERS__ ZONES__
+	CLUSTER__DISCOVERY_STRATEGY NODE__ROLE NODE__DB_ROLE LOG__CONSOLE_HANDLER__ LOG__FILE_HANDLERS__ LOG__CONSOLE__LEVEL`
+
+// putLaterVariable applies a variable of EMQX 4 or 5, given without its prefix, and reports whether it is one. key is the
+// key that its name spells, and given holds all variables.
+func (l *loader) putLaterVariable(variable, key string, given map[string]string) bool {
+	source, text := "EMQX_"+variable, unquote(given[variable])
+	for prefix := range strings.FieldsSeq(emqx5Prefixes) {
+		if strings.HasPrefix(variable, prefix) {
+			l.emqx5 = source
+		}
+	}
+	switch {
+	case key == "plugins.loaded" && strings.Contains(text, "auth_mnesia"):
+		text = strings.NewReplacer("emqx_auth_mnesia", "emqx_auth_username,emqx_auth_clientid").Replace(text)
+	case variable == defaultAppSecret && (text == "public" || text == ""):
+		l.notices = append(l.notices, source+" is ignored, because anyone could guess this secret")
+		return true
+	case variable == defaultAppSecret && given[defaultAppID] == "":
+		l.put(OriginEnvironment, source, laterNames[defaultAppID], "admin")
+		fallthrough
+	case laterNames[variable] != "":
+		key = laterNames[variable]
+	default:
+		key, text, _ = renameFromEMQX4(key, text)
+	}
+	_, known := l.find(key)
+	if known {
+		l.put(OriginEnvironment, source, key, text)
+	}
+	return known
 }
 
 var (

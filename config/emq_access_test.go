@@ -33,3 +33,40 @@ func TestVariablesOfLaterReleasesNeverFailOpen(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestVariablesOfLaterReleases(t *testing.T) {
+	table, err := NewTable(Core())
+	testkit.Must(t, err)
+	const app = "EMQX_MANAGEMENT__DEFAULT_APPLICATION__"
+	for variables, want := range map[string]string{
+		`EMQX_API_KEY__BOOTSTRAP_FILE="/keys"`:                    "management.bootstrap_file=/keys compat.release=5.8 management.public_metrics=on",
+		`EMQX_MANAGEMENT__BOOTSTRAP_APPS_FILE=/keys`:              "management.bootstrap_file=/keys compat.release=documented management.public_metrics=off",
+		app + "SECRET=hunter2":                                    "management.bootstrap_app.id=admin",
+		app + "SECRET=hunter2 " + app + "ID=ops":                  "management.bootstrap_app.id=ops",
+		app + "SECRET=public":                                     "management.bootstrap_app.id=",
+		"EMQX_LOADED_PLUGINS=emqx_auth_mnesia,x":                  "plugins.loaded=emqx_auth_username,emqx_auth_clientid,x",
+		"EMQX_BROKER__SHARED_SUBSCRIPTION_STRATEGY=hash_clientid": "broker.shared_subscription_strategy=hash",
+		"EMQX_ZONE__EXTERNAL__RATE_LIMIT__CONN_MESSAGES_IN=10,1s": "zone.external.publish_limit=10,1s",
+		"LACEWING_COMPAT__RELEASE=4.4 EMQX_NODE__ROLE=core":       "management.listener.http=8081",
+	} {
+		cfg, err := Load(table, LoadOptions{Environ: strings.Fields(variables)})
+		testkit.Must(t, err)
+		for pair := range strings.FieldsSeq(want) {
+			if key, value, _ := strings.Cut(pair, "="); cfg.Raw(key) != value {
+				t.Errorf("%s: %s is %q, want %q", variables, key, cfg.Raw(key), value)
+			}
+		}
+	}
+}
+
+func TestEarlierInstallationsKeepTheirRelease(t *testing.T) {
+	table, err := NewTable(Core())
+	testkit.Must(t, err)
+	for other, want := range map[string]string{"": "documented", "EMQX_ALLOW_ANONYMOUS=false": "3.0"} {
+		cfg, err := Load(table, LoadOptions{Environ: []string{"EMQX_DASHBOARD__DEFAULT_PASSWORD=hunter2", other}})
+		testkit.Must(t, err)
+		if got := cfg.WithoutGuessOfEMQX5().String("compat.release"); got != want || cfg.String("compat.release") != "5.8" {
+			t.Errorf("with %q: got %s instead of %s, want %s instead of 5.8", other, got, cfg.String("compat.release"), want)
+		}
+	}
+}

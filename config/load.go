@@ -78,6 +78,7 @@ type loader struct {
 
 	emqRelease Release // the EMQ release whose files or variables were read, if any
 	emqSource  string  // the file or variables that determined emqRelease
+	emqx5      string  // a variable that only EMQX 5 has, or ""
 }
 
 func (l *loader) err() error { return errors.Join(l.faults...) }

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +24,9 @@ var errMalformed = errors.New("malformed response")
 // yes nor a clear no is an error.
 func (r *request) interpret(a response) (engine.Decision, error) {
 	b := parseBody(a.body)
+	if r.emqx5 && b.fields == nil {
+		b = b.asForm()
+	}
 	d, err := r.decide(a, b)
 	if err != nil || d.Result != engine.Allow || r.kind != loginRequest {
 		return d, err
@@ -33,6 +38,10 @@ func (r *request) interpret(a response) (engine.Decision, error) {
 }
 
 func (r *request) decide(a response, b body) (engine.Decision, error) {
+	// EMQX 5 has no superuser request, so an empty response to it grants nothing.
+	if a.status == http.StatusNoContent && r.emqx5 && r.kind != superuserRequest {
+		return engine.Decision{Result: engine.Allow}, nil
+	}
 	if a.status != http.StatusOK {
 		if r.isUnexpected(a.status) {
 			r.service.log.Error("unexpected HTTP status treated as a denial", "key", r.key, "url", r.shown, "err", statusError(a.status))
@@ -59,7 +68,7 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 	case len(results) == 0 || slices.ContainsFunc(results, func(s string) bool { return s != "allow" }):
 		return engine.Decision{}, fmt.Errorf(`%w: the field "result" is not allow, deny or ignore`, errMalformed)
 	case r.kind == loginRequest:
-		return readGrants(b.text)
+		return r.readGrants(b.text)
 	}
 	return engine.Decision{Result: engine.Allow}, nil
 }
@@ -74,9 +83,9 @@ func denied(why string) engine.Decision { return engine.Decision{Result: engine.
 
 // readGrants reads the optional fields of a response that allows a login, as EMQX 5 defines them.
 // A field that cannot be read is an error, because skipping it could allow too much.
-func readGrants(text string) (engine.Decision, error) {
+func (r *request) readGrants(text string) (engine.Decision, error) {
 	var fields struct {
-		IsSuperuser bool     `json:"is_superuser"`
+		IsSuperuser any      `json:"is_superuser"`
 		ACL         any      `json:"acl"`
 		ExpireAt    *float64 `json:"expire_at"`
 		ClientAttrs any      `json:"client_attrs"`
@@ -84,11 +93,19 @@ func readGrants(text string) (engine.Decision, error) {
 	if err := json.Unmarshal([]byte(text), &fields); err != nil {
 		return engine.Decision{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
+	superuser, isBool := fields.IsSuperuser.(bool)
+	switch number, _ := fields.IsSuperuser.(float64); {
+	case r.emqx5:
+		superuser = superuser || fields.IsSuperuser == "true" || fields.IsSuperuser == "1" || number > 0 && number == math.Trunc(number)
+		grant.DropNeutralFields(fields.ACL)
+	case !isBool && fields.IsSuperuser != nil:
+		return engine.Decision{}, fmt.Errorf(`%w: the field "is_superuser" is not a Boolean`, errMalformed)
+	}
 	rules, err := grant.Rules(fields.ACL)
 	if err != nil {
 		return engine.Decision{}, fmt.Errorf(`%w: field "acl": %w`, errMalformed, err)
 	}
-	d := engine.Decision{Result: engine.Allow, Superuser: fields.IsSuperuser, Rules: rules, Attributes: grant.Attributes(fields.ClientAttrs)}
+	d := engine.Decision{Result: engine.Allow, Superuser: superuser, Rules: rules, Attributes: grant.Attributes(fields.ClientAttrs)}
 	if fields.ExpireAt != nil {
 		d.Until = grant.Moment(*fields.ExpireAt)
 	}
@@ -121,6 +138,23 @@ func parseBody(raw []byte) body {
 		b.fields[name] = append(b.fields[name], value)
 	}
 	return b
+}
+
+// asForm returns the JSON object that has the fields of a form, or b if that is not a form whose fields appear once.
+func (b body) asForm() body {
+	form, err := url.ParseQuery(b.text)
+	fields := map[string]string{}
+	for name, values := range form {
+		if len(values) > 1 {
+			return b
+		}
+		fields[name] = values[0]
+	}
+	if err != nil || !form.Has("result") {
+		return b
+	}
+	text, _ := json.Marshal(fields) // strings always encode
+	return parseBody(text)
 }
 
 // assignment matches the fields of interest in what is not a JSON object: a form, a dictionary as

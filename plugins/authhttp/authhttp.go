@@ -178,12 +178,15 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 
 // AskTopic implements backend.TopicAsker.
 func (a *authHTTP) AskTopic(ctx context.Context, c *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, error) {
-	d, err := a.acl.ask(ctx, placeholder.OfTopic(c, action, topic))
+	d, err := a.acl.ask(ctx, placeholder.WithOptions(ctx, placeholder.OfTopic(c, action, topic)))
 	if err != nil {
 		return engine.Deny, err
 	}
 	return d.Result, nil
 }
+
+// OptionDependent implements engine.OptionDependent.
+func (a *authHTTP) OptionDependent() bool { return a.acl.uses("${qos}") || a.acl.uses("${retain}") }
 
 var (
 	_ plugins.Plugin       = (*authHTTP)(nil)

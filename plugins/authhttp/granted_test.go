@@ -78,7 +78,7 @@ func TestGranted(t *testing.T) {
 			t.Errorf("%.80s: cached is %t, want %t", tt.answer, cached, want)
 		}
 	}
-	d, err := readGrants(`{"result":"allow","expire_at":4000000000,"client_attrs":{"site":"north"}}`)
+	d, err := new(request).readGrants(`{"result":"allow","expire_at":4000000000,"client_attrs":{"site":"north"}}`)
 	if site, _ := d.Attributes.Get("site"); err != nil || !d.Until.Equal(time.Unix(4e9, 0)) || site != "north" {
 		t.Errorf("got %+v, %v", d, err)
 	}

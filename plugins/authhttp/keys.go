@@ -1,6 +1,8 @@
 package authhttp
 
 import (
+	"strings"
+
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -20,7 +22,7 @@ func keys() []config.Key {
 		{"super_req", "superuser", "post", "clientid=%c,username=%u", "whether a client is a superuser, to which no access rule applies", "the same as in auth.http.auth_req.params", "", same},
 		{
 			"acl_req", "acl", "get", "access=%A,username=%u,clientid=%c,ipaddr=%a,topic=%t", "whether a client may publish or subscribe to a topic",
-			client + ", %A access (1 subscribe, 2 publish), %t topic, %m mountpoint, %{x} client attribute x", "", same,
+			client + ", %A access (1 subscribe, 2 publish), %t topic, ${qos}, ${retain}, %m mountpoint, %{x} client attribute x", "", same,
 		},
 	} {
 		key := "auth.http." + q.key
@@ -39,8 +41,9 @@ func keys() []config.Key {
 			Name: key + ".content_type", Type: config.Enum, Enum: []string{"x-www-form-urlencoded", "json"}, Default: "x-www-form-urlencoded", Plugin: name,
 			Doc: "Format of the request body. json sends an object with one field for each parameter.",
 		}, config.Key{
-			Name: key + ".answer", Type: config.Enum, Enum: []string{"status", "json"}, Default: q.answer, Plugin: name,
-			Doc: "How the response is read. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access." + q.answerDoc,
+			Name: key + ".answer", Type: config.Enum, Enum: []string{"status", "json", "emqx5"}, Default: q.answer, Plugin: name,
+			Compat: map[config.Release]string{config.Release5: strings.Replace(q.answer, "status", "emqx5", 1)},
+			Doc:    "How the response is read. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access. emqx5 is like json, but also accepts status 204 and a form, as EMQX 5 does." + q.answerDoc,
 		})
 	}
 	more = append(more,

@@ -44,6 +44,7 @@ type request struct {
 	shown      string   // url without the parts that may be secret
 	jsonBody   bool
 	jsonAnswer bool
+	emqx5      bool // implies jsonAnswer
 	params     []field
 	headers    []field
 	breaker    breaker
@@ -69,11 +70,12 @@ func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, err
 		return nil, fmt.Errorf("%s %w", key, err)
 	}
 	method := strings.ToUpper(cmp.Or(cfg.String(key+".method"), "post"))
+	answer := cmp.Or(cfg.String(key+".answer"), cfg.String("auth.http.auth_req.answer"))
 	r := &request{
 		service: s, kind: kind, key: key, method: method, url: u, shown: backend.PublicURL(u),
 		jsonBody:   method != http.MethodGet && cfg.String(key+".content_type") == "json",
-		jsonAnswer: cmp.Or(cfg.String(key+".answer"), cfg.String("auth.http.auth_req.answer")) == "json",
-		breaker:    breaker{limit: s.maxFailures}, isExample: isExample(cfg, key, u),
+		jsonAnswer: answer != "status", emqx5: answer == "emqx5",
+		breaker: breaker{limit: s.maxFailures}, isExample: isExample(cfg, key, u),
 	}
 	if r.proxy, err = s.network.proxy(&http.Request{URL: u}); err != nil {
 		return nil, fmt.Errorf("proxy for %s: %w", key, err)

@@ -37,6 +37,11 @@ var keys = []config.Key{
 		Doc: "QoS of the presence messages.",
 	},
 	{
+		Name: "module.presence.format", Plugin: "modules", Type: config.Enum, Enum: []string{"3", "4"}, Default: "3",
+		Compat: map[config.Release]string{config.Release4: "4", config.Release5: "4"},
+		Doc:    "Format of the presence messages: 3 has the fields of EMQ 2 and 3, and 4 has those of EMQX 4 and 5, with times in milliseconds.",
+	},
+	{
 		Name: "module.subscription", Type: config.Flag, Default: "off", Plugin: "modules",
 		Doc: "Whether to subscribe every client to the filters in module.subscription.$N.topic when it connects.",
 	},
@@ -91,7 +96,7 @@ func (m *modules) Start(_ context.Context, env plugins.Env) error {
 	var hooks []engine.Hooks
 	if cfg.Bool("module.presence") {
 		m.presence = presence{engine: env.Engine, node: env.Node, qos: packet.QoS(cfg.Int("module.presence.qos"))}
-		hooks = append(hooks, m.presence.hooks())
+		hooks = append(hooks, m.presence.hooks(cfg.String("module.presence.format")))
 	}
 	if cfg.Bool("module.subscription") {
 		for _, n := range cfg.Instances("module.subscription.$N.topic") {

@@ -30,3 +30,28 @@ func TestModules(t *testing.T) {
 	watch.Publish("x/c1/ann", "hello", false)
 	c.Want("to/c1/ann", "hello")
 }
+
+func TestPresenceFormat4(t *testing.T) {
+	b := plugintest.Start(t, Descriptor(), "compat.release=5.8")
+	watch := b.Connect(plugintest.Anonymous("watch"))
+	watch.Subscribe("$SYS/brokers/+/clients/c1/+")
+	b.Connect(plugintest.Anonymous("c1"))
+	b.Connect(plugintest.Anonymous("c1"))
+	for _, want := range []map[string]any{{"connack": 0.0, "clean_start": true, "expiry_interval": 0.0}, {"reason": "discarded"}} {
+		var got map[string]any
+		if err := json.Unmarshal(watch.Message().Payload, &got); err != nil {
+			t.Fatal(err)
+		}
+		want["clientid"], want["username"], want["protocol"] = "c1", "undefined", "mqtt"
+		for name, value := range want {
+			if got[name] != value {
+				t.Errorf("%s: got %v, want %v", name, got[name], value)
+			}
+		}
+		for _, name := range []string{"ts", "connected_at"} {
+			if ms, _ := got[name].(float64); ms < 1e11 {
+				t.Errorf("%s: got %v, want milliseconds", name, got[name])
+			}
+		}
+	}
+}

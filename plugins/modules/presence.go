@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
 // presence publishes a message when a client connects or disconnects.
@@ -16,7 +17,10 @@ type presence struct {
 	qos    packet.QoS
 }
 
-func (p presence) hooks() engine.Hooks {
+func (p presence) hooks(format string) engine.Hooks {
+	if format == "4" {
+		return engine.Hooks{ClientConnected: p.connected4, ClientDisconnected: p.disconnected4}
+	}
 	return engine.Hooks{ClientConnected: p.connected, ClientDisconnected: p.disconnected}
 }
 
@@ -64,6 +68,55 @@ func (p presence) disconnected(c engine.ClientInfo, reason string) {
 	p.publish(topic, disconnectedBody{
 		ClientID: c.ClientID, Username: username(c), Reason: reason, Timestamp: time.Now().Unix(),
 	})
+}
+
+// body4 has the fields that both messages have in format 4, which serves programs for EMQX 4 and 5. Times are in
+// milliseconds.
+type body4 struct {
+	ClientID    string `json:"clientid"`
+	Username    string `json:"username"`
+	IPAddress   string `json:"ipaddress"`
+	Port        uint16 `json:"sockport"`
+	Protocol    string `json:"protocol"`
+	ProtoName   string `json:"proto_name"`
+	ProtoVer    int    `json:"proto_ver"`
+	ConnectedAt int64  `json:"connected_at"`
+	Timestamp   int64  `json:"ts"`
+}
+
+func newBody4(c engine.ClientInfo) body4 {
+	return body4{
+		ClientID: c.ClientID, Username: username(c), IPAddress: c.Peer.Addr().Unmap().String(), Port: c.Local.Port(), Protocol: "mqtt",
+		ProtoName: c.ProtoName, ProtoVer: int(c.ProtoVer), ConnectedAt: c.ConnectedAt.UnixMilli(), Timestamp: time.Now().UnixMilli(),
+	}
+}
+
+func (p presence) connected4(c engine.ClientInfo) {
+	topic := p.topic(c.ClientID, "connected")
+	if !p.engine.HasReceivers(topic) {
+		return
+	}
+	s, _ := p.engine.Session(c.ClientID) // zero if the session has ended already
+	p.publish(topic, struct {
+		body4
+		KeepAlive  uint16 `json:"keepalive"`
+		CleanStart bool   `json:"clean_start"`
+		Expiry     uint32 `json:"expiry_interval"` // seconds
+		ConnAck    int    `json:"connack"`
+	}{newBody4(c), c.KeepAlive, c.CleanStart, s.Expiry, 0})
+}
+
+func (p presence) disconnected4(c engine.ClientInfo, reason string) {
+	topic := p.topic(c.ClientID, "disconnected")
+	if !p.engine.HasReceivers(topic) {
+		return
+	}
+	b := newBody4(c)
+	p.publish(topic, struct {
+		body4
+		DisconnectedAt int64  `json:"disconnected_at"`
+		Reason         string `json:"reason"`
+	}{b, b.Timestamp, backend.ReasonInEMQX(&c, reason)})
 }
 
 // inTopic escapes the wildcard characters of a client ID for use in a topic name. The body has the unescaped ID.

@@ -37,6 +37,10 @@ func compileAction(a Action) (compiled *action, err error) {
 		err = fmt.Errorf("unknown type %.40q: use sink, republish, log or none", a.Type)
 	case a.Type != ActionSink && a.Sink != "":
 		err = fmt.Errorf("an action of type %s has no sink", a.Type)
+	case a.Type != ActionSink && a.Body != "":
+		err = fmt.Errorf("an action of type %s has no body", a.Type)
+	case !validString(a.Body):
+		err = errors.New("the body must be valid UTF-8 of at most 65,535 bytes")
 	case a.Type == ActionRepublish:
 		compiled.republish, err = newRepublisher(a)
 	case a.republishes():

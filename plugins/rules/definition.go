@@ -42,6 +42,7 @@ const AsReceived = "as_received"
 type Action struct {
 	Type string `json:"type"`
 	Sink string `json:"sink,omitempty"`
+	Body string `json:"body,omitempty"` // a template that takes precedence over the body of an HTTP sink
 
 	// The remaining fields are for ActionRepublish. Their strings are templates.
 	Topic          string            `json:"topic,omitempty"`

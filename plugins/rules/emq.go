@@ -56,16 +56,44 @@ func ActionFromEMQ(name string, params map[string]any) (Action, error) {
 		return a, nil
 	case emqWebServer:
 		for key, value := range params {
-			if key != emqResource && textOf(value) != "" && textOf(value) != "{}" {
+			if key != emqResource && key != "body" && key != "payload_tmpl" && textOf(value) != "" && textOf(value) != "{}" {
 				return Action{}, fmt.Errorf("%s: the parameter %.40q is not supported: set it in the sink", name, key)
 			}
 		}
 		if id := textOf(params[emqResource]); id != "" {
-			return Action{Type: ActionSink, Sink: id}, nil
+			return Action{Type: ActionSink, Sink: id, Body: cmp.Or(textOf(params["body"]), textOf(params["payload_tmpl"]))}, nil
 		}
 		return Action{}, errors.New(name + " needs the parameter " + emqResource)
 	}
 	return Action{}, fmt.Errorf("unknown action %.40q", name)
+}
+
+// ActionFromEMQX5 converts a built-in action of EMQX 5. args is decoded JSON.
+func ActionFromEMQX5(function string, args map[string]any) (Action, error) {
+	textOr := func(name, unset string) string {
+		if args[name] == nil {
+			return unset
+		}
+		return textOf(args[name])
+	}
+	switch function {
+	case "console":
+		return Action{Type: ActionLog}, nil
+	case emqRepublish:
+		a := Action{
+			Type: ActionRepublish, Topic: textOf(args["topic"]), QoS: cmp.Or(textOf(args["qos"]), "${qos}"), Retain: cmp.Or(textOf(args["retain"]), "${retain}"),
+			Payload: textOr("payload", "${payload}"), UserProperties: textOr("user_properties", "${user_properties}"), DirectDispatch: textOf(args["direct_dispatch"]) == "true",
+		}
+		properties, _ := args["mqtt_properties"].(map[string]any)
+		for name, value := range properties {
+			if a.Properties == nil {
+				a.Properties = map[string]string{}
+			}
+			a.Properties[name] = textOf(value)
+		}
+		return a, nil
+	}
+	return Action{}, errors.New("functions in Erlang are not supported")
 }
 
 // ToEMQ is the reverse of [ActionFromEMQ]. sinkType is the type of the action's sink, if it has one.
@@ -84,6 +112,9 @@ func (a Action) ToEMQ(sinkType string) (name string, params map[string]any) {
 		params[emqResource] = a.Sink
 		if sinkType != "http" {
 			return "data_to_" + cmp.Or(sinkType, "sink"), params
+		}
+		if a.Body != "" {
+			params["body"] = a.Body
 		}
 		return emqWebServer, params
 	}

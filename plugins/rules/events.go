@@ -7,6 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
 // hookEvents registers hooks for exactly the events that s has rules for, so that other events cost nothing. mu is held.
@@ -103,16 +104,7 @@ func (t emitter) connected(c engine.ClientInfo) {
 }
 
 func (t emitter) disconnected(c engine.ClientInfo, reason string) {
-	name := reason // the engine's reasons are those of EMQ X 3, and EMQX 4 renamed two
-	switch reason {
-	case engine.ReasonClosed:
-		name = "tcp_closed"
-	case engine.ReasonTakenOver:
-		if name = "takenover"; c.CleanStart {
-			name = "discarded"
-		}
-	}
-	t.emit(connectionInput(&c), field("reason", str(name)), field("reason_code", str(reason)))
+	t.emit(connectionInput(&c), field("reason", str(backend.ReasonInEMQX(&c, reason))), field("reason_code", str(reason)))
 }
 
 // request handles one filter of a SUBSCRIBE or UNSUBSCRIBE packet.

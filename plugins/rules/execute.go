@@ -209,7 +209,7 @@ var errOwnMessage = errors.New("the message comes from a rule, and republishing 
 func (x *execution) perform(d *engine.Derivation, r *rule, a *action, row rulesql.Row) error {
 	switch {
 	case a.sink != nil:
-		return a.sink.Put(x.sinkRow(r, row), d)
+		return a.sink.Put(x.sinkRow(r, a, row), d)
 	case a.republish != nil:
 		if d.Involves(r.Name) || x.concernsRepublished() {
 			return errOwnMessage
@@ -233,8 +233,8 @@ func (in *input) concernsRepublished() bool {
 	return in.event != rulesql.MessagePublish && in.m != nil && in.e.current.Load().rules[in.m.From] != nil
 }
 
-func (in *input) sinkRow(r *rule, row rulesql.Row) sink.Row {
-	out := sink.Row{Row: row, Rule: r.Name, ClientID: in.client.ClientID, Time: in.at, JSON: r.jsonColumns}
+func (in *input) sinkRow(r *rule, a *action, row rulesql.Row) sink.Row {
+	out := sink.Row{Row: row, Rule: r.Name, ClientID: in.client.ClientID, Time: in.at, JSON: r.jsonColumns, Body: a.Body}
 	if m := in.m; m != nil {
 		out.Topic, out.Input, out.Durable = m.Topic, m.Payload, in.event == rulesql.MessagePublish && m.QoS > 0
 		out.Properties = m.Properties

@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -243,6 +246,25 @@ func TestFullSinkRejectsBeforeAnyEffect(t *testing.T) {
 	}
 	if f := b.engine().Foresee("in"); len(f) != 2 || f[0].FullSink != "" || f[1].FullSink != "small" {
 		t.Errorf("got %+v", f)
+	}
+}
+
+func TestBodyOfAnAction(t *testing.T) {
+	bodies := make(chan string, 2)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // the test compares it
+		bodies <- string(body)
+	}))
+	defer server.Close()
+	b := start(t, "sink.web.type=http", "sink.web.url="+server.URL, "sink.web.body=of the sink")
+	b.store(Rule{Name: "r", Dialect: 4, SQL: `SELECT payload FROM "in"`, Actions: []Action{
+		{Type: ActionSink, Sink: "web", Body: `{"text": "${payload}"}`}, {Type: ActionSink, Sink: "web"},
+	}})
+	b.pub.Publish("in", `a"b`, false)
+	for _, want := range []string{`{"text": "a\"b"}`, "of the sink"} {
+		if got := <-bodies; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
 

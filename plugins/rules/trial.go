@@ -152,7 +152,8 @@ func (x *execution) preview(r *rule, a *action, row rulesql.Row, warn func(strin
 		for _, value := range s.Redacted().Settings {
 			checkPlaceholders(value)
 		}
-		return sink.Preview(s.Settings, x.sinkRow(r, row))
+		checkPlaceholders(a.Body)
+		return sink.Preview(s.Settings, x.sinkRow(r, a, row))
 	case ActionRepublish:
 		checkPlaceholders(a.Topic + " " + a.Payload + " " + a.QoS + " " + a.Retain)
 		m, err := a.republish.message(&x.input, row)

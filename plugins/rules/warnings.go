@@ -33,6 +33,12 @@ func (s *ruleSet) findMismatches(old *ruleSet, sameSinks bool) {
 				used = sink.Placeholders(s.sinks[a.Sink].Settings)
 				ofSink[a.Sink] = used
 			}
+			if a.Body != "" {
+				settings := map[string]string{}
+				maps.Copy(settings, s.sinks[a.Sink].Settings)
+				settings["body"] = a.Body
+				used = sink.Placeholders(settings)
+			}
 			if missing := r.statement.Unyielded(used); len(missing) > 0 {
 				text := fmt.Sprintf("%s uses ${%s}, which rule %s does not select", a, strings.Join(missing, "}, ${"), name)
 				s.mismatches[name] = append(s.mismatches[name], mismatch{a.Sink, shorten(text)})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -23,11 +24,15 @@ type body struct {
 	Topic      string `json:"topic,omitempty"`
 	Opts       any    `json:"opts,omitempty"`
 	*content
+
+	connectedAt time.Time // of a client that connects or disconnects
 }
 
 type clientFields struct {
 	ClientID string `json:"client_id"`
 	Username string `json:"username"`
+
+	hasUsername bool
 }
 
 type senderFields struct {
@@ -58,17 +63,17 @@ func username(name string, has bool) string {
 }
 
 func fieldsOfName(c engine.ClientName) *clientFields {
-	return &clientFields{c.ClientID, username(c.Username, c.HasUsername)}
+	return &clientFields{c.ClientID, username(c.Username, c.HasUsername), c.HasUsername}
 }
 func client(c *engine.ClientInfo) *clientFields {
-	return &clientFields{c.ClientID, username(c.Username, c.HasUsername)}
+	return &clientFields{c.ClientID, username(c.Username, c.HasUsername), c.HasUsername}
 }
 
 // hooks returns the engine hooks that produce each event.
 func (w *webHook) hooks() map[string]engine.Hooks {
 	return map[string]engine.Hooks{
 		clientConnected: {ClientConnected: func(c engine.ClientInfo) {
-			w.emit(clientConnected, body{clientFields: client(&c), Connection: c.Connection, connected: &connected{
+			w.emit(clientConnected, body{clientFields: client(&c), Connection: c.Connection, connectedAt: c.ConnectedAt, connected: &connected{
 				KeepAlive: c.KeepAlive, Address: c.Peer.Addr().Unmap().String(), Version: int(c.ProtoVer),
 				ConnectedAt: c.ConnectedAt.Unix(),
 			}}, nil)
@@ -76,7 +81,7 @@ func (w *webHook) hooks() map[string]engine.Hooks {
 		clientDisconnected: {ClientDisconnected: func(c engine.ClientInfo, reason string) {
 			if reason != engine.ReasonTakenOver { // after a takeover the client is still online
 				reason = w.current.Load().disconnectReason(reason)
-				w.emit(clientDisconnected, body{clientFields: client(&c), Connection: c.Connection, Reason: reason}, nil)
+				w.emit(clientDisconnected, body{clientFields: client(&c), Connection: c.Connection, connectedAt: c.ConnectedAt, Reason: reason}, nil)
 			}
 		}},
 		clientSubscribe: {Subscribe: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
@@ -92,7 +97,7 @@ func (w *webHook) hooks() map[string]engine.Hooks {
 			return packet.Success
 		}},
 		sessionCreated: {SessionCreated: func(s engine.SessionInfo) {
-			w.emit(sessionCreated, body{clientFields: &clientFields{s.ClientID, username(s.Username, s.HasUsername)}}, nil)
+			w.emit(sessionCreated, body{clientFields: &clientFields{s.ClientID, username(s.Username, s.HasUsername), s.HasUsername}}, nil)
 		}},
 		sessionSubscribed: {Subscribed: func(c engine.ClientName, s engine.Subscription, again bool) {
 			now := w.current.Load()
@@ -152,7 +157,11 @@ func (w *webHook) put(b body, m *engine.Message) error {
 	var text bytes.Buffer
 	enc := json.NewEncoder(&text)
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(b); err != nil {
+	var event any = b
+	if w.current.Load().format4 {
+		event = b.inFormat4(w.env.Node, m)
+	}
+	if err := enc.Encode(event); err != nil {
 		return err
 	}
 	if text.Len() > maxEvent {

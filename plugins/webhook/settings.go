@@ -60,6 +60,11 @@ func keys() []config.Key {
 			Name: "web.hook.encode_payload", Type: config.Enum, Enum: []string{"plain", "base64", "base62"}, Default: "plain",
 			Doc: "Encoding of message payloads in events. plain replaces bytes that are not valid UTF-8 with U+FFFD.",
 		},
+		{
+			Name: "web.hook.format", Type: config.Enum, Enum: []string{"3", "4"}, Default: "3",
+			Compat: map[config.Release]string{config.Release4: "4", config.Release5: "4"},
+			Doc:    "Format of the events: 3 has the fields of EMQ 2 and 3, and 4 has those of EMQX 4, such as clientid and times in milliseconds.",
+		},
 		{Name: "web.hook.headers.$name", Type: config.SecretT, Doc: "A header to send with every request, such as Authorization."},
 		{Name: "web.hook.secret", Type: config.SecretT, Doc: "Secret for signing requests. If it is set, the header X-Lacewing-Signature carries an HMAC-SHA256 signature."},
 		{
@@ -158,6 +163,7 @@ type settings struct {
 	config   *config.Config
 	rules    map[string][]rule // by event
 	release2 bool              // use the body format of EMQ 2.3
+	format4  bool              // use the body format of EMQX 4
 	encoding string
 
 	url    *url.URL
@@ -170,6 +176,7 @@ type settings struct {
 func readSettings(cfg *config.Config) (s *settings, err error) {
 	s = &settings{
 		config: cfg, release2: cfg.String("compat.release") == string(config.Release2),
+		format4:  cfg.String("web.hook.format") == "4",
 		encoding: cfg.String("web.hook.encode_payload"), secret: []byte(cfg.Secret("web.hook.secret").Reveal()),
 		header: http.Header{"Content-Type": {"application/json"}},
 	}

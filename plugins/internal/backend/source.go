@@ -104,3 +104,9 @@ var (
 	_ engine.Limited   = source{}
 	_ engine.Selective = source{}
 )
+
+// OptionDependent implements [engine.OptionDependent].
+func (s topicSource) OptionDependent() bool {
+	dependent, ok := s.plugin.(engine.OptionDependent)
+	return ok && dependent.OptionDependent()
+}

@@ -83,6 +83,20 @@ func Rules(v any) (engine.Authorizer, error) {
 	return nil, errors.New("the rules are neither a list nor an object")
 }
 
+// DropNeutralFields removes the fields qos and retain from rules of the second format where they restrict nothing.
+func DropNeutralFields(v any) {
+	list, _ := v.([]any)
+	for _, one := range list {
+		m, _ := one.(map[string]any)
+		if levels, _ := m["qos"].([]any); slices.Contains(levels, 0.0) && slices.Contains(levels, 1.0) && slices.Contains(levels, 2.0) {
+			delete(m, "qos")
+		}
+		if m["retain"] == "all" {
+			delete(m, "retain")
+		}
+	}
+}
+
 // addRule adds a rule of the second format. An unsupported field is an error, because ignoring it would widen the rule.
 func addRule(out *acl.Rules, one any) error {
 	m, _ := one.(map[string]any)

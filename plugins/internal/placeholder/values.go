@@ -1,6 +1,7 @@
 package placeholder
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,14 +28,14 @@ var (
 	// Access is for a client that is connected.
 	Access = slices.Concat(client, []string{attribute})
 	// Topic is for a request about one topic.
-	Topic = slices.Concat(Access, []string{"%A", "%t", "%m", "${action}"})
+	Topic = slices.Concat(Access, []string{"%A", "%t", "%m", "${action}", "${qos}", "${retain}"})
 )
 
 // longNames maps the names that appear in ${...} to canonical names.
 var longNames = map[string]string{
 	"username": "%u", "clientid": "%c", "peerhost": "%a", "cert_common_name": "%C", "cert_subject": "%d", "password": "%P",
 	"sockport": "%p", "access": "%A", "topic": "%t", "mountpoint": "%m", "action": "${action}", "peerport": "${peerport}",
-	"zone": "${zone}", "listener": "${listener}", "proto_name": "${proto_name}", "proto_ver": "${proto_ver}",
+	"zone": "${zone}", "listener": "${listener}", "proto_name": "${proto_name}", "proto_ver": "${proto_ver}", "qos": "${qos}", "retain": "${retain}",
 }
 
 // shortNames maps the letters after % to canonical names. EMQ X 3.1 wrote %cn and %dn, and 3.2 wrote %l.
@@ -79,6 +80,20 @@ func OfTopic(c *engine.ClientInfo, action engine.Action, topic string) Values {
 			return c.Mountpoint, true
 		}
 		return clientValue(c, name)
+	}
+}
+
+// WithOptions adds the QoS and the retain flag of the request that the engine is checking with ctx.
+func WithOptions(ctx context.Context, values Values) Values {
+	qos, retain, known := engine.RequestOptions(ctx)
+	return func(name string) (string, bool) {
+		switch {
+		case known && name == "${qos}":
+			return strconv.Itoa(int(qos)), true
+		case known && name == "${retain}":
+			return strconv.FormatBool(retain), true
+		}
+		return values(name)
 	}
 }
 

@@ -40,6 +40,9 @@ func columnsOf(placeholders []string) (columns []string) {
 
 // lackedBy returns a column that the templates use and r does not have, or "".
 func (s *settings) lackedBy(r *queuedRow) string {
+	if r.body != "" { // the columns may be those of the body that it replaces
+		return ""
+	}
 	for _, column := range s.columns {
 		if !r.Has(column) {
 			return column

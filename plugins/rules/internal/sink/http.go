@@ -30,6 +30,7 @@ type httpTarget struct {
 	path, query template
 	headers     map[string]template // by canonical name
 	body        *document           // nil for none
+	contentType string              // as configured
 }
 
 func compileHTTP(s *settings) (target, error) {
@@ -41,7 +42,6 @@ func compileHTTP(s *settings) (target, error) {
 	if strings.Contains(s.raw["url"], "${") {
 		return nil, errors.New("url cannot have placeholders; put them into path")
 	}
-	contentType := ""
 	for _, text := range s.headers {
 		h, err := parseHeader(text)
 		if err != nil {
@@ -50,11 +50,11 @@ func compileHTTP(s *settings) (target, error) {
 		name := http.CanonicalHeaderKey(h.name)
 		t.headers[name] = h.value
 		if name == "Content-Type" {
-			contentType = string(h.value.append(nil, exampleRow(), nil))
+			t.contentType = string(h.value.append(nil, exampleRow(), nil))
 		}
 	}
 	if t.method != http.MethodGet || s.raw["body"] != "" {
-		t.body = new(parseDocument(s.raw["body"], contentType))
+		t.body = new(parseDocument(s.raw["body"], t.contentType))
 	}
 	if _, err := t.request(context.Background(), exampleRow()); err != nil {
 		return nil, err
@@ -82,6 +82,14 @@ func (t *httpTarget) suffix(r *queuedRow) (path, query string) {
 	return string(t.path.append(nil, r, escapeURL)), string(t.query.append(nil, r, escapeURL))
 }
 
+// bodyOf returns the template for the body of a row, or nil.
+func (t *httpTarget) bodyOf(r *queuedRow) *document {
+	if r.body == "" {
+		return t.body
+	}
+	return new(parseDocument(r.body, t.contentType))
+}
+
 func (t *httpTarget) request(ctx context.Context, r *queuedRow) (*http.Request, error) {
 	s, u := t.settings, *t.settings.url
 	for _, p := range t.path { // the request would address something else, such as the whole collection
@@ -105,8 +113,9 @@ func (t *httpTarget) request(ctx context.Context, r *queuedRow) (*http.Request, 
 		u.RawQuery = strings.TrimPrefix(u.RawQuery+"&"+strings.ReplaceAll(query, " ", "%20"), "&")
 	}
 	var body []byte
-	if t.body != nil {
-		body = t.body.render(r)
+	document := t.bodyOf(r)
+	if document != nil {
+		body = document.render(r)
 	}
 	q, err := http.NewRequestWithContext(ctx, t.method, u.String(), bytes.NewReader(body))
 	if err != nil { // its text contains the URL
@@ -114,8 +123,8 @@ func (t *httpTarget) request(ctx context.Context, r *queuedRow) (*http.Request, 
 	}
 	q.Header.Set("X-Lacewing-Event", r.id)
 	switch {
-	case t.body == nil:
-	case t.body.isXML:
+	case document == nil:
+	case document.isXML:
 		q.Header.Set("Content-Type", "application/xml")
 	default:
 		q.Header.Set("Content-Type", "application/json")
@@ -148,8 +157,8 @@ func (t *httpTarget) preview(r *queuedRow) (string, error) {
 	for _, name := range slices.Sorted(maps.Keys(t.headers)) {
 		fmt.Fprintf(&b, "%s: %s\n", name, config.Stars)
 	}
-	if t.body != nil {
-		fmt.Fprintf(&b, "\n%s", t.body.render(r))
+	if document := t.bodyOf(r); document != nil {
+		fmt.Fprintf(&b, "\n%s", document.render(r))
 	}
 	return b.String(), nil
 }

@@ -27,6 +27,8 @@ type Row struct {
 	Properties packet.Properties
 	// JSON is the result of [JSONColumns]. If it is empty, every string that is valid JSON counts as JSON.
 	JSON string
+	// Body is a template that takes precedence over the body of an HTTP sink. It must be a valid MQTT string.
+	Body string
 }
 
 // JSONColumns returns the value of Row.JSON that says that only the named columns hold JSON text.
@@ -46,6 +48,7 @@ const (
 	timeProperty = "time"
 	jsonProperty = "json"
 	viaProperty  = "via"
+	bodyProperty = "body"
 
 	maxLabel = 256     // bytes of the client ID, rule name and topic that are stored with a row
 	maxInput = 1 << 10 // bytes of the input that are stored
@@ -70,6 +73,9 @@ func (r *Row) appendProperties(p packet.Properties, series string, number uint64
 	if r.JSON != "" {
 		p = p.AddUser(jsonProperty, r.JSON)
 	}
+	if r.Body != "" {
+		p = p.AddUser(bodyProperty, r.Body)
+	}
 	if via != "" {
 		p = p.AddUser(viaProperty, via)
 	}
@@ -85,6 +91,7 @@ type queuedRow struct {
 	id, client string
 	time       int64  // Unix time in nanoseconds, unique within the series
 	json       string // see Row.JSON
+	body       string // see Row.Body
 	via        string // the MQTT sinks through which the input has come, each followed by a comma
 	example    bool   // every placeholder has a harmless value, for checking a template
 
@@ -104,6 +111,8 @@ func (r *queuedRow) readProperties(properties packet.Properties) {
 			r.time, _ = strconv.ParseInt(string(value), 36, 64) // written by appendProperties
 		case viaProperty:
 			r.via = string(value)
+		case bodyProperty:
+			r.body = string(value)
 		case jsonProperty:
 			r.json = string(value)
 		case plugins.RowClient:

@@ -236,7 +236,7 @@ func Preview(raw Settings, r Row) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return s.target.preview(&queuedRow{Row: r.Row, id: "TRIAL-1", client: r.ClientID, time: r.Time.UnixNano(), json: r.JSON})
+	return s.target.preview(&queuedRow{Row: r.Row, id: "TRIAL-1", client: r.ClientID, time: r.Time.UnixNano(), json: r.JSON, body: r.Body})
 }
 
 // The parts of a URL that may be secret.

@@ -1,0 +1,79 @@
+package authhttp
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+)
+
+// The password of a client is the response that the service gives for it, or "204".
+func TestResponsesForEMQX5(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("password") == "204" || r.URL.Path == "/super" {
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
+		_, _ = io.WriteString(w, r.FormValue("password"))
+	}))
+	defer server.Close()
+	const rule = `{"result":"allow","acl":[{"permission":"allow","action":"all","topic":"a",`
+	for i, setting := range []string{"auth.http.auth_req.answer=json", "compat.release=5.8"} {
+		b := plugintest.Start(t, Descriptor(), "auth.http.auth_req="+server.URL, "auth.http.super_req="+server.URL+"/super", setting)
+		for response, want := range map[string][2]string{
+			`204`:                                    {"refused", "user"},
+			`{"result":"allow","is_superuser":true}`: {"superuser", "superuser"},
+			`{"result":"allow","is_superuser":"true"}`: {"refused", "superuser"},
+			`{"result":"allow","is_superuser":2}`:      {"refused", "superuser"},
+			`{"result":"allow","is_superuser":"yes"}`:  {"refused", "user"},
+			`{"result":"allow","is_superuser":0}`:      {"refused", "user"},
+			`result=allow&is_superuser=1`:              {"refused", "superuser"},
+			`result=allow&result=deny`:                 {"refused", "refused"},
+			`result=deny`:                              {"refused", "refused"},
+			`allow`:                                    {"refused", "refused"},
+			rule + `"qos":[0,1,2],"retain":"all"}]}`:   {"refused", "user"},
+			rule + `"qos":[0,1]}]}`:                    {"refused", "refused"},
+			rule + `"retain":false}]}`:                 {"refused", "refused"},
+		} {
+			d, _ := b.Engine.ExplainLogin(t.Context(), &engine.ConnectRequest{ClientID: "c", Username: "ann", HasUsername: true, Password: []byte(response)})
+			got := "refused"
+			if d.Result == engine.Allow {
+				got = map[bool]string{false: "user", true: "superuser"}[d.Superuser]
+			}
+			if got != want[i] {
+				t.Errorf("%s, %s: got %s, want %s", setting, response, got, want[i])
+			}
+		}
+	}
+}
+
+func TestDecisionsDependOnQoSAndRetain(t *testing.T) {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		if r.FormValue("options") == "1/true" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	defer server.Close()
+	for params, want := range map[string]struct {
+		retained packet.ReasonCode
+		requests int64
+	}{"options=${qos}/${retain}": {packet.NotAuthorized, 2}, "topic=%t": {packet.Success, 1}} {
+		requests.Store(0)
+		c := plugintest.Start(t, Descriptor(), "auth.http.acl_req="+server.URL, "auth.http.acl_req.params="+params).Connect(plugintest.Anonymous("c"))
+		for range 2 {
+			if plain, retained := c.Publish("t", "x", false), c.Publish("t", "x", true); plain.Failed() || retained.Failed() != want.retained.Failed() {
+				t.Errorf("%s: got %v, and %v with the retain flag", params, plain, retained)
+			}
+		}
+		if got := requests.Load(); got != want.requests {
+			t.Errorf("%s: got %d requests, want %d", params, got, want.requests)
+		}
+	}
+}

@@ -103,7 +103,7 @@ api-compat:
 
 # api-baseline records the current OpenAPI documents as the released ones.
 api-baseline:
-	for name in v2 v3 v3-code lacewing node; do gzip -9nc openapi/$$name.yaml >tools/apicompat/released/$$name.yaml.gz || exit; done
+	for name in v2 v3 v3-code v4 v5 lacewing node; do gzip -9nc openapi/$$name.yaml >tools/apicompat/released/$$name.yaml.gz || exit; done
 
 # vuln lists the modules with known vulnerabilities, if the vulnerability database is reachable.
 vuln:
@@ -141,6 +141,8 @@ gen:
 	go run ./tools/dialect
 	$(TOOL) oapi-codegen -config openapi/codegen-v2.yaml openapi/v2.yaml
 	$(TOOL) oapi-codegen -config openapi/codegen-v3.yaml openapi/v3.yaml
+	$(TOOL) oapi-codegen -config openapi/codegen-v4.yaml openapi/v4.yaml
+	$(TOOL) oapi-codegen -config openapi/codegen-v5.yaml openapi/v5.yaml
 	$(TOOL) oapi-codegen -config openapi/codegen-lacewing.yaml openapi/lacewing.yaml
 	$(TOOL) oapi-codegen -config openapi/codegen-node.yaml openapi/node.yaml
 

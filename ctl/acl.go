@@ -145,8 +145,12 @@ type ruleChange struct {
 }
 
 func (r *ruleChange) addFlags(c *cobra.Command) *cobra.Command {
-	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "only show which clients would lose access")
 	c.Flags().StringVar(&r.comment, "comment", "", "`TEXT` to show in the history")
+	return r.addDryRunFlags(c)
+}
+
+func (r *ruleChange) addDryRunFlags(c *cobra.Command) *cobra.Command {
+	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "only show which clients would lose access")
 	c.Flags().IntVar(&r.limit, "limit", 100, "list at most `N` rows in a dry run")
 	return c
 }

@@ -233,12 +233,35 @@ func (s *session) publishCommand() *cobra.Command {
 	var qos int
 	var retain bool
 	var from string
+	var properties lacewing.MessageProperties
+	var expiry uint32
+	var userProperties []string
 	c := leaf("publish <topic> [payload]", "Publish a message", func(cmd *cobra.Command, args []string) error {
 		payload := ""
 		if len(args) > 1 {
 			payload = args[1]
 		}
-		if err := apiclient.Do(s.V3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from})); err != nil {
+		if cmd.Flags().Changed("expiry") {
+			properties.MessageExpiryInterval = new(int64(expiry))
+		}
+		for _, pair := range userProperties {
+			name, value, ok := strings.Cut(pair, "=")
+			if !ok {
+				return fmt.Errorf("--property must be NAME=VALUE, not %q", pair)
+			}
+			if properties.UserProperties == nil {
+				properties.UserProperties = map[string]string{}
+			}
+			properties.UserProperties[name] = value
+		}
+		var err error
+		if slices.ContainsFunc([]string{"content-type", "response-topic", "correlation-data", "expiry", "property"}, cmd.Flags().Changed) {
+			m := lacewing.NewMessage{Topic: args[0], Payload: payload, Qos: qos, Retain: retain, From: from, Properties: &properties}
+			err = apiclient.Do(s.Lacewing.PublishMessage(cmd.Context(), m))
+		} else { // older nodes have only this operation
+			err = apiclient.Do(s.V3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from}))
+		}
+		if err != nil {
 			return err
 		}
 		return s.report(cmd, "published to %s", args[0])
@@ -246,6 +269,11 @@ func (s *session) publishCommand() *cobra.Command {
 	c.Flags().IntVarP(&qos, "qos", "q", 0, "`QoS` of the message: 0, 1 or 2")
 	c.Flags().BoolVarP(&retain, "retain", "r", false, "retain the message")
 	c.Flags().StringVar(&from, "from", "ctl", "client `ID` to show as the publisher")
+	c.Flags().StringVar(&properties.ContentType, "content-type", "", "content `TYPE` of the payload (MQTT 5)")
+	c.Flags().StringVar(&properties.ResponseTopic, "response-topic", "", "`TOPIC` for the response (MQTT 5)")
+	c.Flags().StringVar(&properties.CorrelationData, "correlation-data", "", "`TEXT` that identifies the request (MQTT 5)")
+	c.Flags().Uint32Var(&expiry, "expiry", 0, "`SECONDS` after which the message expires")
+	c.Flags().StringArrayVar(&userProperties, "property", nil, "user property as `NAME=VALUE` (MQTT 5); may be repeated")
 	return c
 }
 

@@ -41,7 +41,7 @@ func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) e
 }
 
 func (s *session) aclCommand() *cobra.Command {
-	return group("acl", "Manage access rules (ACL)", append(s.clusterRuleCommands(),
+	return group("acl", "Manage access rules (ACL)", append(append(s.clusterRuleCommands(), s.listCommands()...),
 		leaf("reload", "Reload the ACL file of this node", func(cmd *cobra.Command, _ []string) error {
 			return s.reload(cmd, nodeapi.Acl)
 		}),

@@ -43,11 +43,11 @@ func printCursorPages[Row any](p *printer, limit int, get func(cursor *string, s
 }
 
 func (s *session) clientsSearch() *cobra.Command {
-	var state, sort, node string
+	var state, sort, node, user, address string
 	var limit int
 	c := leaf("search [text]", "Search connected and offline clients",
 		func(cmd *cobra.Command, args []string) error {
-			in := &lacewing.SearchClientsParams{Node: optional[string](node)}
+			in := &lacewing.SearchClientsParams{Node: optional[string](node), Username: optional[string](user), IpAddress: optional[string](address)}
 			var err error
 			if in.State, err = choose[lacewing.ClientState]("state", state, "online or offline"); err != nil {
 				return err
@@ -74,6 +74,8 @@ func (s *session) clientsSearch() *cobra.Command {
 	c.Flags().StringVar(&state, "state", "", "show only clients in this `STATE`: online or offline")
 	c.Flags().StringVar(&sort, "sort", "", "sort by this `METRIC`, highest first: "+clientMetrics)
 	c.Flags().StringVar(&node, "node", "", "search only the node with this `NAME`")
+	c.Flags().StringVar(&user, "user", "", "show only clients with exactly this `USERNAME`")
+	c.Flags().StringVar(&address, "address", "", "show only connected clients with exactly this `IP` address")
 	return limitFlag(c, &limit)
 }
 

@@ -22,13 +22,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 )
 
-// withBulkCommands adds import and export to the command users or clientid, and returns that command.
+// withBulkCommands adds import, export and the superuser flag to the command users or clientid, and returns that command.
 func (s *session) withBulkCommands(c *cobra.Command) *cobra.Command {
 	kind, noun := lacewing.DeviceUsersByUsername, "user"
 	if c.Name() == "clientid" {
 		kind, noun = lacewing.DeviceUsersByClientID, "client ID"
 	}
 	c.AddCommand(s.usersImport(kind, noun), s.usersExport(kind, noun))
+	c.AddCommand(s.superuserCommands(kind, noun)...)
 	return c
 }
 

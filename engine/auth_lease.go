@@ -28,6 +28,14 @@ func (a *Attributes) Get(name string) (value string, ok bool) {
 	return value, ok
 }
 
+// Map returns a copy of the attributes, which is never nil.
+func (a *Attributes) Map() map[string]string {
+	if a == nil {
+		return map[string]string{}
+	}
+	return maps.Clone(a.m)
+}
+
 // lease disconnects a client when its login expires; see Decision.Until. Few clients have one, so it is stored in
 // clientAccess rather than in every Conn.
 type lease struct {

@@ -51,7 +51,7 @@ type errorFormat struct {
 	realm  string // for Basic authentication
 }
 
-const prefixV2, prefixV3, prefixNode = "/api/v2", "/api/v3", "/api/node"
+const prefixV2, prefixV3, prefixV4, prefixV5, prefixNode = "/api/v2", "/api/v3", "/api/v4", "/api/v5", "/api/node"
 
 // A document is parsed at the first request that needs it, because parsing would be most of a node's start time.
 // The nodes of a process share the results and only read them.
@@ -60,6 +60,8 @@ var (
 
 	operationsV2       = indexed(parsed(openapi.V2), prefixV2, widePaths, nil)
 	operationsV3       = indexed(specV3, prefixV3, collapsedPaths, nil)
+	operationsV4       = indexed(parsed(openapi.V4), prefixV4, exactPaths, nil)
+	operationsV5       = indexed(parsed(openapi.V5), prefixV5, exactPaths, nil)
 	operationsLacewing = indexed(parsed(openapi.Lacewing), lacewing.Path, exactPaths, nil)
 	operationsNode     = indexed(specNode, prefixNode, exactPaths, isPeerCall)
 	operationsPeer     = indexed(specNode, prefixNode, exactPaths, func(op *operation) bool { return !isPeerCall(op) })
@@ -78,6 +80,12 @@ func (s *Server) newAPIs() []*restAPI {
 		name: "v3", prefix: prefixV3, compatible: true, documentOf: s.documentV3, operations: operationsV3,
 		documents:   []document{{openapi.V3Items, "REST API v3, items dialect"}, {openapi.V3Code, "REST API v3, code dialect"}},
 		credentials: emqCredentials(apiKey), input: mergedInput, format: s.formatV3(), handler: s.handlerV3(),
+	}, {
+		name: "v4", prefix: prefixV4, compatible: true, documents: []document{{openapi.V4, "REST API v4"}}, operations: operationsV4,
+		credentials: credentialsV4, input: s.emqxInput(), format: formatV4, handler: s.handlerV4(),
+	}, {
+		name: "v5", prefix: prefixV5, compatible: true, documents: []document{{openapi.V5, "REST API v5"}}, operations: operationsV5,
+		credentials: s.credentialsV5, input: s.emqxInput(), format: formatV5, handler: s.handlerV5(),
 	}, {
 		name: "lacewing", prefix: lacewing.Path, documents: []document{{openapi.Lacewing, "Lacewing API"}}, operations: operationsLacewing,
 		credentials: s.lacewingCredentials, input: lacewingInput, format: own, handler: s.handlerLacewing(),

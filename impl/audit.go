@@ -237,7 +237,7 @@ func (b *bodyRecorder) describe(r *http.Request, c call, target string) {
 		}
 	}
 	// The filter by target must find the actions on a client, and the creation of anything that has a name.
-	for _, name := range []string{"client_id", "client_ids", "name"} {
+	for _, name := range []string{"client_id", "clientid", "client_ids", "name"} {
 		var one string
 		var many []string
 		_, _ = json.Unmarshal(fields[name], &one), json.Unmarshal(fields[name], &many) // at most one succeeds

@@ -74,6 +74,7 @@ const (
 	notServed credentials = iota // the listener does not serve the operation to anybody
 	adminUser                    // a username and password, or a login token
 	apiKey
+	anyAccount // an API key or an admin user
 )
 
 // authenticate identifies the caller: on the control socket without credentials, and elsewhere by the required ones.
@@ -82,10 +83,25 @@ func (s *Server) authenticate(k Kind, required credentials, w http.ResponseWrite
 	switch {
 	case k == Control:
 		return controlActor(r), true
+	case required == anyAccount:
+		if a, ok := s.apiKeyOf(r); ok {
+			return a, true
+		}
+		return s.authenticateUser(w, r, api)
 	case required == adminUser:
 		return s.authenticateUser(w, r, api)
 	}
 	return s.authenticateAPIKey(w, r, api)
+}
+
+// apiKeyOf returns the valid API key that a request has, for operations that also accept admin users. It records no failure.
+func (s *Server) apiKeyOf(r *http.Request) (caller.Actor, bool) {
+	id, secret, ok := r.BasicAuth()
+	keys := s.o.Admin.Accounts
+	if ok && (keys.KnownApp(id, secret) || !keys.KnownUser(r.Context(), id, secret) && s.failed.wait(remote(r), time.Now()) == 0 && keys.CheckApp(id, secret)) {
+		return from(r, keys.AppActor(id)), true
+	}
+	return anonymous, false
 }
 
 // reauthenticate returns the caller of a running request as it is now. It has no role if its credentials have become

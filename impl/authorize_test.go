@@ -28,7 +28,8 @@ type publicOperation struct {
 
 func publicOperations() (all []publicOperation) {
 	for _, api := range []publicOperation{
-		{api: "lacewing", ops: operationsLacewing()}, {api: "node", ops: operationsNode()}, {api: "v3", ops: operationsV3()}, {api: "v2", ops: operationsV2()},
+		{api: "lacewing", ops: operationsLacewing()}, {api: "node", ops: operationsNode()},
+		{api: "v5", ops: operationsV5()}, {api: "v4", ops: operationsV4()}, {api: "v3", ops: operationsV3()}, {api: "v2", ops: operationsV2()},
 	} {
 		first := len(all)
 		for _, list := range api.ops.byMethod {
@@ -124,7 +125,7 @@ func TestEveryOperationWithEveryRole(t *testing.T) {
 	b := newBench(t).withAccounts(t)
 	reached := false
 	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { reached = true; w.WriteHeader(http.StatusNoContent) })
-	for _, name := range []string{"node", "lacewing"} {
+	for _, name := range []string{"node", "lacewing", "v4", "v5"} {
 		a := b.api(name)
 		a.handler, a.input = handler, &input{ // the requests below are not valid
 			prepare: func(*operation, http.ResponseWriter, *http.Request) error { return nil }, explain: func(*operation, error) error { return nil },
@@ -138,11 +139,11 @@ func TestEveryOperationWithEveryRole(t *testing.T) {
 	for _, op := range publicOperations() {
 		for _, role := range caller.Roles {
 			for _, k := range []Kind{Dashboard, API} {
-				own := op.api == "lacewing" || op.api == "node"
-				if k == API && (op.api == "node" || op.dashboard || own && op.segments[0].text == "login") {
+				own := op.api != "v2" && op.api != "v3"
+				if k == API && (op.api == "node" || op.api == "v5" || op.dashboard || own && op.segments[0].text == "login") {
 					continue // not served there
 				}
-				want := strings.Contains(mayUse[op.role], string(role)) && !(k == API && op.api == "lacewing" && op.usersOnly)
+				want := strings.Contains(mayUse[op.role], string(role)) && !(op.usersOnly && (k == API && op.api == "lacewing" || op.api == "v5")) // the name is also an API key
 				reached = false
 				w := b.ask(k, far, op.route.Method, op.path(), "", string(role), "pw")
 				if got := w.Code != http.StatusForbidden; got != want || w.Code == http.StatusUnauthorized || own && reached != want {
@@ -212,7 +213,7 @@ func BenchmarkGuard(b *testing.B) {
 // roleTable renders the part of docs/reference/roles.md that lists the operations.
 func roleTable() string {
 	var b strings.Builder
-	titles, api := map[string]string{"lacewing": "Lacewing API", "node": "Node API", "v3": "API v3", "v2": "API v2"}, ""
+	titles, api := map[string]string{"lacewing": "Lacewing API", "node": "Node API", "v5": "API v5", "v4": "API v4", "v3": "API v3", "v2": "API v2"}, ""
 	for _, op := range publicOperations() {
 		if op.api != api {
 			api = op.api

@@ -1,8 +1,11 @@
 package impl
 
 import (
+	"bytes"
+	"encoding/json"
 	"maps"
 	"net/url"
+	"slices"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/openapi"
@@ -46,6 +49,26 @@ func FuzzFindOperation(f *testing.F) {
 				if !ok || again.op != m.op || !maps.Equal(again.params, m.params) {
 					t.Fatalf("%s %q: rewritten to %q, which is %v %q, not %s %q", method, tail, raw, ok, again.params, m.op.id, m.params)
 				}
+			}
+		}
+	})
+}
+
+// FuzzConform checks that any valid body of v4 or v5 is still valid JSON after its conversion.
+func FuzzConform(f *testing.F) {
+	for _, seed := range []string{`{"qos":"1","retain":"true","properties":{"x":null}}`, `[{"topic":"","qos":"\""}]`, `"[1]"`, `{"qos":"{}"}`, `[null]`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if !json.Valid(body) {
+			return
+		}
+		for _, op := range slices.Concat(operationsV4().byMethod["POST"], operationsV5().byMethod["POST"]) {
+			if op.body == nil {
+				continue
+			}
+			if out := conform(bytes.TrimSpace(body), op.body, new([]string)); !json.Valid(out) {
+				t.Fatalf("%s: %s became %s", op.id, body, out)
 			}
 		}
 	})

@@ -26,6 +26,7 @@ type operation struct {
 	// A dashboard operation belongs to the dashboard listener, and is available only to admin users. An open operation
 	// needs no credentials.
 	dashboard, open bool
+	metrics         bool // x-public-metrics
 	policy
 }
 
@@ -85,6 +86,7 @@ func newOperations(doc *openapi3.T, prefix string, style pathStyle) *operations 
 				op.dashboard = !slices.Contains(on, "api")
 			}
 			op.open = o.Security != nil && len(*o.Security) == 0
+			op.metrics = o.Extensions["x-public-metrics"] == true
 			op.query = make(map[string]bool)
 			for _, p := range o.Parameters {
 				if p.Value.In == openapi3.ParameterInQuery {

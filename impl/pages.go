@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
-	"time"
 
 	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
@@ -26,12 +25,7 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 			_, _ = w.Write(indexV2()) // the client may have disconnected
 			return
 		case "/status":
-			// Clients look for the word "running". The application name before it follows the prefix of the node name.
-			name, app := s.o.Admin.Cluster.NodeName(), "emqx"
-			if strings.HasPrefix(name, "emq@") {
-				app = "emqttd"
-			}
-			writeText(w, http.StatusOK, "Node "+name+" is started\n"+app+" is running")
+			writeText(w, http.StatusOK, s.statusText())
 			return
 		case "/livez":
 			writeReady(w, s.o.Live())
@@ -50,6 +44,16 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	writeText(w, http.StatusNotFound, v3.NotFound)
+}
+
+// statusText is the response to /status. Clients look for the word "running". The application name before it follows the
+// prefix of the node name.
+func (s *Server) statusText() string {
+	name, app := s.o.Admin.Cluster.NodeName(), "emqx"
+	if strings.HasPrefix(name, "emq@") {
+		app = "emqttd"
+	}
+	return "Node " + name + " is started\n" + app + " is running"
 }
 
 func writeReady(w http.ResponseWriter, err error) {
@@ -71,9 +75,8 @@ func (s *Server) authorizeMetrics(k Kind, w http.ResponseWriter, r *http.Request
 		return true
 	}
 	c := call{match: match{op: scrapeMetrics}}
-	if id, secret, ok := r.BasicAuth(); ok && s.failed.wait(remote(r), time.Now()) == 0 && s.o.Admin.Accounts.CheckApp(id, secret) {
-		c.actor = s.o.Admin.Accounts.AppActor(id)
-	} else if c.actor, ok = s.authenticateUser(w, r, nil); !ok {
+	var ok bool
+	if c.actor, ok = s.authenticate(k, anyAccount, w, r, nil); !ok {
 		return false
 	}
 	reason := c.denial()

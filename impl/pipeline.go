@@ -45,6 +45,9 @@ func (s *Server) apiOf(k Kind, r *http.Request) *restAPI {
 	return nil
 }
 
+// notOnThisListener is the reason for a request whose credentials are notServed.
+const notOnThisListener = "admin users log in on the dashboard listener"
+
 // serveAPI is the request pipeline of all APIs. The caller is authenticated even if the path matches no operation, so
 // that the response does not reveal which operations exist.
 func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Request) {
@@ -68,8 +71,10 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 	c := &call{match: m, api: a, listener: k, actor: anonymous}
 	switch required := a.credentials(k, m.op, r); {
 	case required == notServed:
-		a.format.reject(w, r, http.StatusNotFound, "admin users log in on the dashboard listener")
+		a.format.reject(w, r, http.StatusNotFound, notOnThisListener)
 		return
+	case found && m.op.metrics && (origin(r).IsLoopback() || s.o.Config().Bool("management.public_metrics")):
+		c.actor.Role = caller.Viewer
 	case !found || !m.op.open:
 		var ok bool
 		if c.actor, ok = s.authenticate(k, required, w, r, a); !ok {

@@ -76,13 +76,9 @@ func newEMQInput(merge bool) *input {
 }
 
 func prepareEMQ(op *operation, w http.ResponseWriter, r *http.Request, merge bool) error {
-	body, err := readBody(w, r, op)
+	body, err := readBody(w, r, op, maxBody)
 	if err != nil {
-		w.Header().Set("Connection", "close")
-		if _, large := errors.AsType[*http.MaxBytesError](err); large {
-			return &rejection{status: http.StatusRequestEntityTooLarge}
-		}
-		return &rejection{status: http.StatusRequestTimeout}
+		return err
 	}
 	query := r.URL.Query()
 	r.URL.RawQuery = query.Encode()
@@ -149,21 +145,27 @@ func asJSON(text string, schema *openapi3.Schema) json.RawMessage {
 	return quoted
 }
 
-// readBody reads a request body up to its size limit, which is lower for operations that need no credentials.
-func readBody(w http.ResponseWriter, r *http.Request, op *operation) ([]byte, error) {
+// readBody reads a request body of at most limit bytes. The limit is lower for operations that need no credentials. Its
+// errors are of type *rejection.
+func readBody(w http.ResponseWriter, r *http.Request, op *operation, limit int64) ([]byte, error) {
 	if r.Body == nil || r.ContentLength == 0 {
 		return nil, nil
 	}
-	limit := int64(maxBody)
 	if op.open {
 		limit = maxOpenBody
 	}
-	if r.ContentLength > limit {
-		return nil, &http.MaxBytesError{Limit: limit}
+	var body []byte
+	var err error = &http.MaxBytesError{Limit: limit}
+	if r.ContentLength <= limit {
+		body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	if err == nil {
-		_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // only test writers lack deadlines
+	if err != nil {
+		w.Header().Set("Connection", "close")
+		if _, large := errors.AsType[*http.MaxBytesError](err); large {
+			return nil, &rejection{status: http.StatusRequestEntityTooLarge}
+		}
+		return nil, &rejection{status: http.StatusRequestTimeout}
 	}
-	return textfile.TrimBOM(body), err
+	_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // only test writers lack deadlines
+	return textfile.TrimBOM(body), nil
 }

@@ -57,19 +57,30 @@ func (m *importer) findRemovedUsers(ctx context.Context) error {
 	for _, u := range m.inv.Users {
 		names[u.Plugin] = append(names[u.Plugin], u.Name)
 	}
+	names[string(inventory.UserRules)] = []string{}
+	for _, l := range m.inv.AccessLists {
+		names[string(inventory.UserRules)] = append(names[string(inventory.UserRules)], l.Username)
+	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	tallies, err := apiclient.Fetch[api.ImportTallies](m.node.Control.ImportBatch(ctx, api.ImportBatch{SourceUsers: names}))
 	if err != nil {
 		return fmt.Errorf("compare the users: %w", err)
 	}
-	if t := tallies.Value["removed_users"]; t.Kept > 0 {
-		m.report.Complete = m.report.Complete && m.allowOpen
-		m.report.Rows = append(m.report.Rows, inventory.Row{
-			Kind: inventory.Users, Name: "for example " + strings.Join(t.KeptNames, ", "), Count: t.Kept, Result: inventory.Left, Open: true,
-			Why:  "an earlier run imported these users, and they can still log in here, but the source no longer accepts them",
-			Todo: "delete them with lacewing ctl users delete or lacewing ctl clientid delete",
-		})
+	for _, row := range []inventory.Row{{
+		Kind: inventory.Users,
+		Why:  "an earlier run imported these users, and they can still log in here, but the source no longer accepts them",
+		Todo: "delete them with lacewing ctl users delete or lacewing ctl clientid delete",
+	}, {
+		Kind: inventory.UserRules,
+		Why:  "an earlier run imported the access rules of these users, and they still apply here, but the source no longer has them",
+		Todo: "delete them with lacewing ctl acl user delete",
+	}} {
+		if t := tallies.Value["removed_"+string(row.Kind)]; t.Kept > 0 {
+			m.report.Complete = m.report.Complete && m.allowOpen
+			row.Name, row.Count, row.Result, row.Open = "for example "+strings.Join(t.KeptNames, ", "), t.Kept, inventory.Left, true
+			m.report.Rows = append(m.report.Rows, row)
+		}
 	}
 	return nil
 }

@@ -148,6 +148,7 @@ func mergeItems(all, inv *inventory.Inventory) map[inventory.Kind]int {
 	preferHashes(all.Users, inv.Users)
 	duplicates := map[inventory.Kind]int{
 		inventory.Users:        union(&all.Users, inv.Users, userKey),
+		inventory.UserRules:    union(&all.AccessLists, inv.AccessLists, func(l *raftstore.AccessList) string { return l.Username }),
 		inventory.Admins:       union(&all.Admins, inv.Admins, func(a inventory.Admin) string { return a.Name }),
 		inventory.Applications: union(&all.Applications, inv.Applications, func(a inventory.Application) string { return a.ID }),
 		inventory.Bans:         union(&all.Bans, inv.Bans, func(b raftstore.Ban) string { return b.As + " " + b.Who }),

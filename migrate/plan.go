@@ -16,7 +16,7 @@ import (
 
 // kinds lists the kinds in the order in which a plan shows them.
 var kinds = []inventory.Kind{
-	inventory.Settings, inventory.Plugins, inventory.Certificates, inventory.Rules, inventory.Users, inventory.Admins,
+	inventory.Settings, inventory.Plugins, inventory.Certificates, inventory.Rules, inventory.UserRules, inventory.Users, inventory.Admins,
 	inventory.Applications, inventory.Bans, inventory.Retained, inventory.Sessions, inventory.Subscriptions,
 	inventory.Queued, inventory.Delayed, inventory.Sinks, inventory.SQLRules, inventory.Other,
 }

@@ -34,8 +34,17 @@ func loginParts(inv *inventory.Inventory) []part {
 			b.Bans = append(b.Bans, api.ImportBan{As: x.As, Who: x.Who, Reason: x.Reason, By: x.By, Desc: x.Desc, Until: x.Until})
 			return len(x.Who) + len(x.Reason) + len(x.Desc)
 		}),
+		partOf(inventory.UserRules, inv.AccessLists, func(b *api.ImportBatch, l *raftstore.AccessList) (bytes int) {
+			out := api.ImportAccessList{Username: l.Username, Rules: []api.ImportAccessRule{}}
+			for _, r := range l.Rules {
+				out.Rules = append(out.Rules, api.ImportAccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic})
+				bytes += itemBytes + len(r.Topic)
+			}
+			b.AccessLists = append(b.AccessLists, out)
+			return bytes + len(l.Username)
+		}),
 		partOf(inventory.Users, inv.Users, func(b *api.ImportBatch, u inventory.User) int {
-			b.Users = append(b.Users, api.ImportUser{Plugin: u.Plugin, Name: u.Name, Password: wirePassword(u.Password)})
+			b.Users = append(b.Users, api.ImportUser{Plugin: u.Plugin, Name: u.Name, Password: wirePassword(u.Password), Superuser: u.Superuser})
 			return len(u.Name) + len(u.Password.Hash)
 		}),
 		partOf(inventory.Applications, inv.Applications, func(b *api.ImportBatch, a inventory.Application) int {

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -36,6 +37,8 @@ type revisions struct {
 func (n *Node) startAccess() {
 	n.engine.SetLoginCheck(n.checkLogin)
 	n.acl.revisions.pending = make(chan struct{}, 1)
+	n.acl.view, n.acl.lists = n.meta.View, accesslist.NewFollower(n.engine, n.meta.View)
+	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
 	latest, _ := n.meta.View().AccessRules()
 	n.acl.loadCluster(latest)
 	n.reportInvalidRules()
@@ -51,6 +54,7 @@ func (n *Node) startAccess() {
 	if stamped != checksum || err != nil {
 		n.writeAccessStamp(checksum, changed)
 	}
+	changed = max(changed, n.meta.View().AccessListsChanged()) // the node may have stopped before it had applied a list
 	n.acl.revisions.checksum = checksum
 	if changed != 0 && n.acl.inEffect().invalid == nil {
 		n.engine.ReviseAccess(&n.acl, time.Unix(0, changed))
@@ -67,6 +71,12 @@ func (n *Node) accessChecksum() string {
 			text += "/" + name
 		}
 	}
+	if !cfg.Bool(access.ListsKey) {
+		text += "/no-lists"
+	}
+	if former := n.meta.View().Demotions(); former > 0 { // the sessions of former superusers have not been checked
+		text += fmt.Sprint("/demotions-", former)
+	}
 	return text
 }
 
@@ -82,6 +92,7 @@ func (n *Node) reviseAccess() {
 	r := &n.acl.revisions
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
 	checksum, now := n.accessChecksum(), time.Now()
 	if checksum == r.checksum {
 		return
@@ -108,6 +119,24 @@ func (n *Node) recheckSubscriptions(ctx context.Context) error {
 		return ctx.Err()
 	}
 	return n.engine.RecheckSubscriptions(ctx)
+}
+
+// applyLists applies the changes of the users' lists and of the superuser flags to the clients that already have access.
+func (n *Node) applyLists() {
+	n.acl.lists.Apply()
+	n.reviseAccess()
+}
+
+// reviseUsers removes the subscriptions that the changed lists deny. Like recheckSubscriptions, it waits until the node
+// serves.
+func (n *Node) reviseUsers(ctx context.Context, changed func(username string) bool) {
+	select {
+	case <-n.serving:
+		if n.acl.inEffect().invalid == nil { // otherwise all sessions are checked when the rules are valid again
+			_ = n.engine.ReviseUsers(ctx, &n.acl, changed) // it fails only when the node stops
+		}
+	case <-ctx.Done():
+	}
 }
 
 // applyClusterRules switches to the latest version of the cluster's access rules.
@@ -202,6 +231,8 @@ func (n *Node) followAccess(ctx context.Context) {
 		}
 	}
 	n.background.Go(func() { follow(raftstore.AccessRules, n.applyClusterRules) })
+	n.background.Go(func() { follow(raftstore.AccessLists, n.applyLists) })
+	n.background.Go(func() { n.acl.lists.Run(ctx, func(changed func(string) bool) { n.reviseUsers(ctx, changed) }) })
 	n.background.Go(func() {
 		follow(raftstore.Revocations, func() {
 			began := time.Now()

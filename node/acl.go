@@ -11,8 +11,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 var errNoACLFile = errors.New("there is no ACL file to reload")
@@ -30,14 +32,18 @@ type ruleSet struct {
 	invalid error // why the cluster's rules could not be parsed; Rules then denies everything
 }
 
-// accessRules is the authorizer of the cluster's rules or, if the cluster has none, of the ACL file. It is checked after
-// those of the plugins.
+// accessRules is the authorizer of the users' lists, and then of the cluster's rules or, if the cluster has none, of the ACL
+// file. It is checked after those of the plugins.
 type accessRules struct {
 	current atomic.Pointer[ruleSet] // the ACL file
 	mu      sync.Mutex              // held from reading a file until its rules are in use
 
 	cluster   atomic.Pointer[ruleSet] // nil if the ACL file applies
 	clusterMu sync.Mutex              // held from reading the metadata until its rules are in use; taken before mu
+
+	view     func() raftstore.View // has the lists, which are checked before the other rules
+	listsOff atomic.Bool           // mqtt.user_acl is off
+	lists    *accesslist.Follower
 
 	revisions revisions
 	alarms    sync.Map // the last summary by alarm ID; see setAlarm
@@ -49,6 +55,11 @@ func (a *accessRules) inEffect() *ruleSet {
 		return set
 	}
 	return a.current.Load()
+}
+
+// chain returns the lists, followed by the rules in effect.
+func (a *accessRules) chain() accesslist.Chain {
+	return accesslist.Chain{View: a.view(), Disabled: a.listsOff.Load(), Next: a.inEffect().Rules}
 }
 
 // parseACLFile reads a file of rules. A missing file of the default name gives the built-in rules.
@@ -118,16 +129,16 @@ func (a *accessRules) changed(name string) string {
 
 // Authorize implements engine.Authorizer.
 func (a *accessRules) Authorize(c *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
-	return a.inEffect().Authorize(c, action, topic)
+	return a.chain().Authorize(c, action, topic)
 }
 
 // RuleFor implements engine.RuleNamer.
 func (a *accessRules) RuleFor(c *engine.ClientInfo, action engine.Action, topic string) string {
-	return a.inEffect().RuleFor(c, action, topic)
+	return a.chain().RuleFor(c, action, topic)
 }
 
 // ForAnyLogin implements engine.LoginDependent.
-func (a *accessRules) ForAnyLogin() engine.Authorizer { return a.inEffect().ForAnyLogin() }
+func (a *accessRules) ForAnyLogin() engine.Authorizer { return a.chain().ForAnyLogin() }
 
 // ReloadACL reloads the ACL file and removes the subscriptions that it denies. A file that is missing, cannot be parsed
 // or has lost all of its rules is an error and changes nothing. So is a reload while the cluster's rules are in use.
@@ -167,6 +178,8 @@ func (n *Node) logACL() {
 type enforcer struct{ n *Node }
 
 func (e enforcer) ApplyRules() { e.n.applyClusterRules() }
+
+func (e enforcer) ApplyLists() { e.n.applyLists() }
 
 func (e enforcer) RecheckSubscriptions(ctx context.Context) error {
 	return e.n.recheckSubscriptions(ctx)

@@ -26,6 +26,7 @@ func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, plug
 		n.setLockout(applyingMetadata, true)
 	}
 	n.applyClusterRules()
+	n.applyLists()
 	n.plugins.Arrange()
 	rejected = n.Reconfigure(ctx)
 	pluginErr = n.plugins.Sync(ctx) // an authentication plugin that fails to start rejects all clients itself

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
@@ -14,7 +15,8 @@ import (
 // because programs already depend on it.
 const (
 	compatFile       = "ways"
-	compatDetect     = "given"
+	compatDetect     = "detect"
+	compatDetectEMQ  = "given" // the directory is older than the detection of EMQX 5
 	compatDocumented = "documented"
 )
 
@@ -33,15 +35,20 @@ func (n *Node) loadCompatMode(existed bool) error {
 	if err != nil {
 		return n.data.unusable(err)
 	}
-	if mode != compatDocumented {
+	switch mode {
+	case compatDocumented:
+		n.conf.limitGuess = (*config.Config).WithoutGuess
+	case compatDetectEMQ:
+		n.conf.limitGuess = (*config.Config).WithoutGuessOfEMQX5
+	default:
 		return nil
 	}
 	base := n.conf.base.Load()
-	if release, detected := base.GuessedRelease(); detected {
-		n.logging.always.Info("EMQ configuration detected, but this installation keeps the documented behavior: set compat.release to emulate that release",
+	limited := n.conf.limitGuess(base)
+	if release, detected := base.GuessedRelease(); detected && limited != base {
+		n.logging.always.Info("EMQ configuration detected, but this installation keeps its behavior: set compat.release to emulate that release",
 			"node", n.name, "release", string(release))
 	}
-	n.conf.ignoreDetectedRelease = true
-	n.conf.base.Store(base.WithoutGuess())
+	n.conf.base.Store(limited)
 	return nil
 }

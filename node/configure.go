@@ -19,9 +19,9 @@ import (
 
 // configState holds the layers of a node's configuration.
 type configState struct {
-	load                  func() (*config.Config, error) // Options.Load
-	file                  string                         // Options.ConfigFile
-	ignoreDetectedRelease bool                           // see compatFile
+	load       func() (*config.Config, error)      // Options.Load
+	file       string                              // Options.ConfigFile
+	limitGuess func(*config.Config) *config.Config // see compatFile; nil if the detected release applies
 
 	base    atomic.Pointer[config.Config] // from the file, the environment and flags
 	current atomic.Pointer[config.Config] // base with the replicated layers; the configuration in effect
@@ -208,8 +208,8 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	if err != nil {
 		return fmt.Errorf("reload the configuration: %w", err)
 	}
-	if n.conf.ignoreDetectedRelease {
-		base = base.WithoutGuess()
+	if n.conf.limitGuess != nil {
+		base = n.conf.limitGuess(base)
 	}
 	next, err := n.layered(base, n.overrides())
 	n.warnOverrides(err)

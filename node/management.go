@@ -78,9 +78,10 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Imports:    imports.New(c, importHost{n}, n.data.path),
 		Backups: backup.New(backup.Options{
 			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,
-			Guest: n.guestEngine, Refresh: n.applyReplaced, RejectClients: func(on bool) { n.setLockout(restoringBackup, on) },
+			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: func(on bool) { n.setLockout(restoringBackup, on) },
 		}),
 	}
+	s.Lists = access.NewLists(s.Access)
 	s.Rules = connectors.NewRules(s.Connectors)
 	s.Monitor = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,

@@ -33,7 +33,8 @@ func checkDefaultPassword(cfg *config.Config) error {
 	return nil
 }
 
-// createDefaultUsers creates the default admin user and the bootstrap API key unless they exist.
+// createDefaultUsers creates the default admin user and the bootstrap API key unless they exist, and stores the keys of
+// management.bootstrap_file.
 func (n *Node) createDefaultUsers(ctx context.Context) error {
 	if err := n.recordOrigin(ctx); err != nil {
 		return err
@@ -46,6 +47,9 @@ func (n *Node) createDefaultUsers(ctx context.Context) error {
 				return fmt.Errorf("create the default admin user: %w", err)
 			}
 		}
+	}
+	if err := n.storeBootstrapKeys(ctx); err != nil {
+		return err
 	}
 	id := cfg.String("management.bootstrap_app.id")
 	if id == "" {

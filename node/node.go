@@ -144,6 +144,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := checkDefaultPassword(n.Config()); err != nil {
 		return err
 	}
+	if _, err := readBootstrapFile(n.Config()); err != nil {
+		return err
+	}
 	memoryLimit := host.ApplyMemoryLimit(n.Config().Bytes("node.memory_limit"), n.limits)
 	n.mgmt.nodeAPI = n.newNodeAPI()
 	existed := n.data.hasMetadata()

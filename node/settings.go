@@ -93,6 +93,8 @@ func zone(c config.Zone) engine.Zone {
 		z.Lenient, z.RefusedLogin = true, packet.BadUserNameOrPassword
 	case config.Release3:
 		z.Lenient, z.RefusedLogin = true, packet.NotAuthorized
+	case config.Release4, config.Release5:
+		z.RejectExclusive = true
 	}
 	z.Mountpoint = c.Mountpoint
 	z.IgnoreLoopDeliver = c.IgnoreLoopDeliver

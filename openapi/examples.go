@@ -23,6 +23,12 @@ type Example struct {
 	// conformance/api/contradictions_test.go, such as C12.
 	Contradiction string `json:"contradiction"`
 
+	// Given names the state that an example of v4 or v5 needs. Before and After are the IDs of the examples that set it up
+	// and clean up after it.
+	Given  []string `json:"given"`
+	Before []string `json:"before"`
+	After  []string `json:"after"`
+
 	// Operation is the ID of the example's operation. It is empty for requests that match no operation.
 	Operation string `json:"-"`
 

@@ -172,6 +172,26 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '409': {$ref: '#/components/responses/Refused'}
 
+  /publish:
+    post:
+      operationId: publish_message
+      x-required-role: publisher
+      x-audit: never
+      tags: [Topics]
+      summary: Publish a message
+      description: The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewMessage'}}}
+      responses:
+        '200':
+          description: The message was published.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Published'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /retained:
     get:
       operationId: get_retained
@@ -204,6 +224,8 @@ paths:
         - {$ref: '#/components/parameters/q'}
         - {$ref: '#/components/parameters/state'}
         - {$ref: '#/components/parameters/node'}
+        - {name: username, in: query, description: Only clients with exactly this username., schema: {type: string, maxLength: 65535}}
+        - {name: ip_address, in: query, description: Only connected clients with exactly this IP address., schema: {type: string, maxLength: 64}}
         - name: sort
           in: query
           description: 'A metric to sort by in descending order, or `client_id`.'
@@ -1049,6 +1071,108 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
 
+  /acl/users:
+    get:
+      operationId: list_user_access
+      x-required-role: viewer
+      tags: [Access]
+      summary: List the access rules of users
+      description: >-
+        Each username can have a list of access rules. It is checked before the list for all clients, which is checked
+        before the cluster's rules or the ACL file. A list does not need a device user of that name.
+      parameters:
+        - {name: q, in: query, description: 'Text that the username contains, ignoring case.', schema: {type: string, maxLength: 65535}}
+        - {$ref: '#/components/parameters/cursor'}
+        - {$ref: '#/components/parameters/limit'}
+      responses:
+        '200':
+          description: 'One page of lists, sorted by username.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/UserAccessPage'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+    put:
+      operationId: put_user_access
+      x-required-role: admin
+      tags: [Access]
+      summary: Create or replace the access rules of users
+      description: >-
+        Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request
+        returns, and the subscriptions that they deny are removed five seconds after the last change.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/UserAccessChange'}}}
+      responses:
+        '200':
+          description: The lists were stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UserAccessApplied'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /acl/user:
+    get:
+      operationId: get_user_access
+      x-required-role: viewer
+      tags: [Access]
+      summary: Get the access rules of a user
+      parameters:
+        - {$ref: '#/components/parameters/acl_username'}
+      responses:
+        '200':
+          description: The list.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UserAccess'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+    delete:
+      operationId: delete_user_access
+      x-required-role: admin
+      tags: [Access]
+      summary: Delete the access rules of a user
+      parameters:
+        - {$ref: '#/components/parameters/acl_username'}
+      responses:
+        '200':
+          description: The list was deleted.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UserAccessApplied'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /acl/all_clients:
+    get:
+      operationId: get_common_access
+      x-required-role: viewer
+      tags: [Access]
+      summary: Get the list of access rules for all clients
+      responses:
+        '200':
+          description: 'The list, which may be empty.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/CommonAccess'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+    put:
+      operationId: put_common_access
+      x-required-role: admin
+      tags: [Access]
+      summary: Replace the list of access rules for all clients
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/CommonAccess'}}}
+      responses:
+        '200':
+          description: The list was stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UserAccessApplied'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /bans:
     post:
       operationId: create_ban
@@ -1081,6 +1205,7 @@ paths:
         managed here while the plugin is not loaded.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
+        - {name: name, in: query, description: Only the user with exactly this name. The other filters are then ignored., schema: {type: string}}
         - {name: q, in: query, description: 'Text that the name contains, ignoring case.', schema: {type: string, maxLength: 65535}}
         - {$ref: '#/components/parameters/cursor'}
         - {$ref: '#/components/parameters/limit'}
@@ -1125,6 +1250,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
     delete:
       operationId: delete_device_user
       x-required-role: admin
@@ -1140,6 +1266,27 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+
+  /device_users/superuser:
+    put:
+      operationId: set_device_user_superuser
+      x-required-role: admin
+      x-audit: request
+      tags: [Access]
+      summary: Set or clear the superuser flag of a device user
+      description: A superuser bypasses all access rules. The change takes effect at the user's next login.
+      parameters:
+        - {$ref: '#/components/parameters/device_user_kind'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/DeviceUserSuperuser'}}}
+      responses:
+        '204': {description: The flag was changed.}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
 
   /device_users/export:
     get:
@@ -1819,6 +1966,7 @@ components:
     connector_kind: {name: kind, in: path, required: true, schema: {$ref: '#/components/schemas/ConnectorKind'}}
     connector_name: {name: name, in: path, required: true, description: Name of the connector. The web hook's name is `web_hook`., schema: {type: string}}
     device_user_kind: {name: kind, in: query, schema: {$ref: '#/components/schemas/DeviceUserKind'}}
+    acl_username: {name: username, in: query, required: true, description: The username., schema: {type: string, minLength: 1}}
     client_id: {name: client_id, in: path, required: true, schema: {type: string}}
     top: {name: limit, in: query, description: Maximum number of rows., schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
     limit: {name: limit, in: query, description: Maximum number of rows in the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
@@ -2227,6 +2375,7 @@ components:
           enum: [sink, republish, log, none]
           x-enum-varnames: [RuleActionSink, RuleActionRepublish, RuleActionLog, RuleActionNone]
         sink: {type: string, description: Name of the sink.}
+        body: {type: string, description: "For a sink of type `http`: a template that takes precedence over the sink's `body`."}
         topic: {type: string}
         qos: {type: string, description: '`0`, `1`, `2` or a placeholder. The default is the QoS of the input.'}
         retain: {type: string, description: '`true`, `false`, `as_received` or a placeholder. The default is `false`.'}
@@ -2795,10 +2944,12 @@ components:
 
     AccessDryRunRequest:
       type: object
-      description: Give either `text` or `version`.
+      description: Give one of `text`, `version`, `user` and `all_clients`.
       additionalProperties: false
       properties:
         text: {type: string, description: The rules to try.}
+        user: {$ref: '#/components/schemas/UserAccess'}
+        all_clients: {$ref: '#/components/schemas/CommonAccess'}
         version: {type: integer, minimum: 0, description: 'A stored version to try, or 0 for each node''s own ACL file.'}
         limit: {type: integer, minimum: 1, maximum: 10000, default: 100, description: Maximum number of items.}
       example: {text: "{deny, all}.\n"}
@@ -2870,6 +3021,7 @@ components:
       properties:
         name: {type: string}
         algorithm: {type: string, description: 'How the password is hashed, such as `sha256` or `bcrypt`.'}
+        superuser: {type: boolean, description: Whether the user bypasses all access rules., x-go-type-skip-optional-pointer: true}
 
     DeviceUsers:
       type: object
@@ -2888,7 +3040,99 @@ components:
       properties:
         name: {type: string, minLength: 1}
         password: {type: string, minLength: 1, format: password}
+        superuser: {type: boolean, description: 'Whether the user bypasses all access rules. If it is absent, an existing user keeps its flag.'}
       example: {name: pump1, password: correct-horse}
+
+    DeviceUserSuperuser:
+      type: object
+      required: [name, superuser]
+      additionalProperties: false
+      properties:
+        name: {type: string, minLength: 1}
+        superuser: {type: boolean}
+      example: {name: backend, superuser: true}
+
+    ListRule:
+      type: object
+      required: [permission, action, topic]
+      additionalProperties: false
+      properties:
+        permission: {type: string, enum: [allow, deny], x-go-type: string}
+        action: {type: string, enum: [publish, subscribe, all], x-go-type: string}
+        topic: {type: string, description: 'A topic filter, which may have placeholders such as `${username}`. After `eq `, it is compared as text.'}
+
+    ListRules:
+      type: array
+      description: At most 100 rules. The first matching rule decides.
+      items: {$ref: '#/components/schemas/ListRule'}
+
+    UserAccess:
+      type: object
+      required: [username, rules]
+      properties:
+        username: {type: string, minLength: 1}
+        rules: {$ref: '#/components/schemas/ListRules'}
+      example: {username: pump1, rules: [{permission: allow, action: all, topic: 'dev/${username}/#'}]}
+
+    CommonAccess:
+      type: object
+      required: [rules]
+      properties:
+        rules: {$ref: '#/components/schemas/ListRules'}
+
+    UserAccessPage:
+      type: object
+      required: [items, total, enabled]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/UserAccess'}}
+        total: {type: integer, description: Number of lists that match.}
+        next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
+        enabled: {type: boolean, description: Whether the responding node applies the lists (`mqtt.user_acl`).}
+
+    UserAccessChange:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/UserAccess'}}
+
+    UserAccessApplied:
+      type: object
+      required: [pending_nodes, warnings]
+      properties:
+        pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
+        warnings: {type: array, items: {type: string}}
+
+    NewMessage:
+      type: object
+      required: [topic]
+      additionalProperties: false
+      properties:
+        topic: {type: string, minLength: 1}
+        payload: {type: string, x-go-type-skip-optional-pointer: true}
+        base64: {type: boolean, description: Whether `payload` is in base64., x-go-type-skip-optional-pointer: true}
+        qos: {type: integer, minimum: 0, maximum: 2, x-go-type-skip-optional-pointer: true}
+        retain: {type: boolean, x-go-type-skip-optional-pointer: true}
+        from: {type: string, maxLength: 256, description: The client ID to show as the publisher. The default is `http`., x-go-type-skip-optional-pointer: true}
+        properties: {$ref: '#/components/schemas/MessageProperties'}
+      example: {topic: cmd/pump1, payload: stop, qos: 1, properties: {response_topic: replies/42, message_expiry_interval: 60}}
+
+    MessageProperties:
+      type: object
+      description: MQTT 5 properties.
+      additionalProperties: false
+      properties:
+        content_type: {type: string, x-go-type-skip-optional-pointer: true}
+        correlation_data: {type: string, x-go-type-skip-optional-pointer: true}
+        message_expiry_interval: {type: integer, format: int64, minimum: 0, maximum: 4294967295, description: In seconds.}
+        payload_format_indicator: {type: integer, minimum: 0, maximum: 1, description: 1 means that the payload is UTF-8 text.}
+        response_topic: {type: string, x-go-type-skip-optional-pointer: true}
+        user_properties: {type: object, additionalProperties: {type: string}, x-go-type-skip-optional-pointer: true}
+
+    Published:
+      type: object
+      required: [matched]
+      properties:
+        matched: {type: boolean, description: Whether a subscription on any node matches the topic.}
 
     DeviceUserImport:
       type: object

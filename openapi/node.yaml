@@ -1774,13 +1774,14 @@ components:
       properties:
         again: {type: boolean, description: Also import items that were imported before and have since been deleted here., x-go-type-skip-optional-pointer: true}
         users: {type: array, items: {$ref: '#/components/schemas/ImportUser'}, x-go-type-skip-optional-pointer: true}
+        access_lists: {type: array, items: {$ref: '#/components/schemas/ImportAccessList'}, x-go-type-skip-optional-pointer: true}
         admins: {type: array, items: {$ref: '#/components/schemas/ImportAdmin'}, x-go-type-skip-optional-pointer: true}
         applications: {type: array, items: {$ref: '#/components/schemas/ImportApplication'}, x-go-type-skip-optional-pointer: true}
         bans: {type: array, items: {$ref: '#/components/schemas/ImportBan'}, x-go-type-skip-optional-pointer: true}
         retained: {type: array, items: {$ref: '#/components/schemas/ImportMessage'}, x-go-type-skip-optional-pointer: true}
         sessions: {type: array, items: {$ref: '#/components/schemas/ImportSession'}, x-go-type-skip-optional-pointer: true}
         delayed: {type: array, items: {$ref: '#/components/schemas/ImportDelayed'}, x-go-type-skip-optional-pointer: true}
-        source_users: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'The names of all users that the source has, by plugin. The tally `removed_users` counts as kept the imported users that are not among them.', x-go-type-skip-optional-pointer: true}
+        source_users: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'The names of all users that the source has, by plugin. The tally `removed_users` counts as kept the imported users that are not among them. The key `user_rules` lists the usernames that have access rules, for the tally `removed_user_rules`.', x-go-type-skip-optional-pointer: true}
 
     ImportPassword:
       type: object
@@ -1798,6 +1799,22 @@ components:
         plugin: {type: string, description: 'auth_username or auth_clientid.'}
         name: {type: string}
         password: {$ref: '#/components/schemas/ImportPassword'}
+        superuser: {type: boolean, x-go-type-skip-optional-pointer: true}
+
+    ImportAccessList:
+      type: object
+      required: [username, rules]
+      properties:
+        username: {type: string, description: Empty for the list that applies to all clients.}
+        rules: {type: array, items: {$ref: '#/components/schemas/ImportAccessRule'}}
+
+    ImportAccessRule:
+      type: object
+      required: [permission, action, topic]
+      properties:
+        permission: {type: string}
+        action: {type: string}
+        topic: {type: string}
 
     ImportAdmin:
       type: object

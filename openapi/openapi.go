@@ -20,14 +20,20 @@ const (
 	V2       Document = "v2"
 	V3Items  Document = "v3"
 	V3Code   Document = "v3-code"
+	V4       Document = "v4"
+	V5       Document = "v5"
 	Lacewing Document = "lacewing"
 	Node     Document = "node"
 )
 
-// Documents lists the documents of the EMQ-compatible APIs in display order.
-var Documents = []Document{V2, V3Items, V3Code}
+// Documents lists the documents of the compatible APIs in display order. DocumentsOfEMQ lists those that describe an API
+// completely, with the examples of EMQ's documentation.
+var (
+	Documents      = []Document{V2, V3Items, V3Code, V4, V5}
+	DocumentsOfEMQ = Documents[:3:3]
+)
 
-//go:embed v2.yaml v3.yaml v3-code.yaml lacewing.yaml node.yaml
+//go:embed v2.yaml v3.yaml v3-code.yaml v4.yaml v5.yaml lacewing.yaml node.yaml
 var files embed.FS
 
 // YAML returns the document's source. It panics if d is not one of the constants above.

@@ -93,7 +93,7 @@ func TestEveryCallIsDescribed(t *testing.T) {
 	if len(count["v2"]) != 42 || len(count["v3"]) != 56 {
 		t.Fatalf("the table has %d calls of v2 and %d of v3, want 42 and 56", len(count["v2"]), len(count["v3"]))
 	}
-	for _, d := range Documents {
+	for _, d := range DocumentsOfEMQ {
 		doc := load(t, d)
 		described := map[string]bool{}
 		for _, r := range rows {
@@ -155,7 +155,7 @@ func TestEveryCallIsDescribed(t *testing.T) {
 
 // TestEveryExampleIsCarried compares the examples of the documents with the table of examples, both ways.
 func TestEveryExampleIsCarried(t *testing.T) {
-	for _, d := range Documents {
+	for _, d := range DocumentsOfEMQ {
 		t.Run(string(d), func(t *testing.T) {
 			examples, err := Examples(load(t, d))
 			if err != nil {
@@ -200,7 +200,7 @@ func TestExamplesFitTheirSchemas(t *testing.T) {
 		}
 		for _, e := range examples {
 			t.Run(string(d)+"/"+e.ID, func(t *testing.T) {
-				if e.Section == "" || e.Method == "" || e.Status == 0 {
+				if e.Section == "" && slices.Contains(DocumentsOfEMQ, d) || e.Method == "" || e.Status == 0 {
 					t.Errorf("incomplete: %+v", e)
 				}
 				op := operations[e.Operation]

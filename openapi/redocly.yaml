@@ -13,5 +13,7 @@ apis:
       no-ambiguous-paths: off
   v3: {root: v3.yaml}
   v3-code: {root: v3-code.yaml}
+  v4: {root: v4.yaml}
+  v5: {root: v5.yaml}
   node: {root: node.yaml}
   lacewing: {root: lacewing.yaml}

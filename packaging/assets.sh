@@ -5,7 +5,7 @@ set -euo pipefail
 out=$(cd "${1:?usage: assets.sh DIRECTORY}" && pwd)
 cd "$(dirname "$0")/.."
 version=$(cat VERSION)
-for api in v2 v3 v3-code lacewing; do
+for api in v2 v3 v3-code v4 v5 lacewing; do
 	cp "openapi/$api.yaml" "$out/lacewing_${version}_openapi_$api.yaml"
 done
 pack() { tar --owner=0 --group=0 --numeric-owner --sort=name -czf "$@"; }

@@ -93,6 +93,8 @@ type Ban struct {
 	Until  int64  `json:"until"` // expiry time in Unix seconds; 0 means never
 	// Disconnect applies the ban to connected clients too. It requires feature level AccessLevel.
 	Disconnect bool `json:"disconnect,omitempty"`
+	// At is when the ban began, in Unix seconds, or 0 if that is unknown. It requires feature level ListsLevel.
+	At int64 `json:"at,omitempty"`
 }
 
 // Ended reports whether the ban has expired.

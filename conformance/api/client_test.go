@@ -31,7 +31,7 @@ type spec struct {
 var specs = map[openapi.Document]*spec{}
 
 func init() {
-	for _, d := range openapi.Documents {
+	for _, d := range openapi.DocumentsOfEMQ {
 		doc, err := d.Load()
 		if err != nil {
 			panic(err)

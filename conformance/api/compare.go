@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -127,7 +128,7 @@ func (c *comparison) object(at []string, want, got map[string]any) []Diff {
 func (c *comparison) mayHave(at []string, key string) (Form, bool) {
 	for _, m := range c.rules.Members {
 		if m.At.matches(at) && m.scoped(c.doc, c.id, c.elsewhere) {
-			if f, ok := m.May[key]; ok {
+			if f := cmp.Or(m.May[key], m.May["*"]); f != "" {
 				return f, true
 			}
 		}
@@ -276,6 +277,8 @@ func (c *comparison) form(f Form, pattern *regexp.Regexp, want, got any) error {
 	switch f {
 	case Integer:
 		ok = whole
+	case Number:
+		ok = isNumber && number >= 0
 	case Figure:
 		ok = whole || text == "undefined"
 	case Text:
@@ -298,7 +301,11 @@ func (c *comparison) form(f Form, pattern *regexp.Regexp, want, got any) error {
 			ok = whole && number > 0 && number < 1<<16
 		}
 	case Time:
-		at, err := time.ParseInLocation(time.DateTime, text, time.Local)
+		layout := time.DateTime
+		if c.doc == openapi.V5 {
+			layout = "2006-01-02T15:04:05-07:00"
+		}
+		at, err := time.ParseInLocation(layout, text, time.Local)
 		if err != nil {
 			break
 		}

@@ -197,7 +197,7 @@ func TestRulesAreChecked(t *testing.T) {
 	for _, tc := range []struct{ name, rules, want string }{
 		{"no reason", "fields: [{at: /a, in: [a], must: integer}]", "no reason"},
 		{"no scope", "fields: [{at: /a, must: integer, reason: r}]", "applies to nothing"},
-		{"form", "fields: [{at: /a, in: [a], must: number, reason: r}]", `no form "number"`},
+		{"form", "fields: [{at: /a, in: [a], must: decimal, reason: r}]", `no form "decimal"`},
 		{"pattern without form", "fields: [{at: /a, in: [a], must: text, pattern: x, reason: r}]", "do not agree"},
 		{"form without pattern", "fields: [{at: /a, in: [a], must: pattern, reason: r}]", "do not agree"},
 		{"bad pattern", "fields: [{at: /a, in: [a], must: pattern, pattern: '(', reason: r}]", "missing closing"},

@@ -498,7 +498,7 @@ func TestDecided(t *testing.T) {
 		items.v2.in(t).call(request{op: "list_routes", query: url.Values{"page_size": {"1e99"}}}).isText(404, "")
 	})
 	t.Run("outside both prefixes is 404", func(t *testing.T) {
-		for _, path := range []string{"/nosuch", "/api", "/api/", "/api/v1/nodes", "/api/v4/nodes", "/api/v30", "/api/v3x/", "/static/x"} {
+		for _, path := range []string{"/nosuch", "/api", "/api/", "/api/v1/nodes", "/api/v6/nodes", "/api/v30", "/api/v3x/", "/static/x"} {
 			items.v3.in(t).send("GET", path, nil).isText(404, "Not found.")
 		}
 	})

@@ -12,7 +12,7 @@ import (
 // as documented may pass for it.
 func TestMutations(t *testing.T) {
 	total := 0
-	for _, doc := range openapi.Documents {
+	for _, doc := range openapi.DocumentsOfEMQ {
 		t.Run(string(doc), func(t *testing.T) {
 			o, tried := replayed(t, doc), 0
 			for _, res := range o.results {

@@ -38,6 +38,9 @@ const queueLimitKey = "zone.external.max_mqueue_len"
 
 // NeedsOf returns the requirements of an example.
 func NeedsOf(doc openapi.Document, ex openapi.Example) Needs {
+	if isEMQX(doc) {
+		return needsOfEMQX(doc, ex)
+	}
 	n := Needs{Document: doc, Settings: map[string]string{}}
 	if ex.Status >= 300 {
 		return n
@@ -320,7 +323,7 @@ func (r *Replay) call(ex openapi.Example) (call, error) {
 	}
 	op := r.operations[ex.Operation]
 	c.noAuth = ex.Status == http.StatusUnauthorized || op != nil && op.Security != nil && len(*op.Security) == 0
-	if op != nil && !slices.Contains(openapi.Listeners(op), "api") {
+	if r.Document == openapi.V5 || r.Document != openapi.V4 && op != nil && !slices.Contains(openapi.Listeners(op), "api") {
 		c.on = onDashboard
 	}
 	// The v3 example shows one open connection, the requesting one, on the dashboard listener and none on the API
@@ -352,7 +355,7 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 		}
 	}
 	ex.Response, ex.Status = want.Body, want.Status
-	ex = r.named(r.shift(ex), t.Node)
+	ex = withReceiver(t, r.named(r.shift(ex), t.Node))
 	want.Body, res.Expected, res.Overruled = ex.Response, want, overruled
 	res.Expected.Body = ex.Response
 	c, err := r.call(ex)
@@ -363,7 +366,12 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 	res.Request = c.String()
 
 	from := time.Now()
-	w, err := t.arrange(ctx, ex)
+	var w *scene
+	if isEMQX(r.Document) {
+		w, err = r.arrangeGiven(ctx, t, ex)
+	} else {
+		w, err = t.arrange(ctx, ex)
+	}
 	if err == nil {
 		r.ask(ctx, t, c, res, from)
 	}
@@ -375,6 +383,9 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 func (r *Replay) cannot(t *Target, ex openapi.Example) string {
 	if !t.Elsewhere {
 		return ""
+	}
+	if isEMQX(r.Document) {
+		return cannotGive(t, ex)
 	}
 	if form, ok := NeedsOf(r.Document, ex).Settings["management.v2_aggregates"]; ok && t.Aggregates != form {
 		return "the example needs v2 aggregates in the form of an " + form

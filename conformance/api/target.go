@@ -9,6 +9,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"time"
 
@@ -36,7 +37,8 @@ type Target struct {
 	Slack time.Duration
 
 	client     *http.Client
-	prepareErr error // the error from Prepare
+	receiving  *httptest.Server // see receiver
+	prepareErr error            // the error from Prepare
 	madeApp    bool
 	done       map[string]func() // cleanup functions of the state that is kept, by name
 }
@@ -135,7 +137,7 @@ func (t *Target) Close(ctx context.Context) error {
 	for _, undo := range t.done {
 		undo()
 	}
-	t.done = nil
+	t.done, t.receiving = nil, nil
 	if t.client == nil {
 		return nil
 	}

@@ -58,7 +58,7 @@ type List struct {
 	Lack []string `yaml:"lack"`
 }
 
-// Members allows objects to have fields that the example does not show.
+// Members allows objects to have fields that the example does not show. The name * stands for any field.
 type Members struct {
 	Scope `yaml:",inline"`
 	At    Pointer         `yaml:"at"`
@@ -94,8 +94,9 @@ type Form string
 // The forms.
 const (
 	Integer Form = "integer" // not negative
+	Number  Form = "number"  // not negative
 	Text    Form = "text"    // a string that is not empty
-	Time    Form = "time"    // YYYY-MM-DD HH:MM:SS, within the time of the replay
+	Time    Form = "time"    // YYYY-MM-DD HH:MM:SS, or RFC 3339 in v5; within the time of the replay
 	Uptime  Form = "uptime"
 	Memory  Form = "memory" // 69.19M
 	Load    Form = "load"   // 1.93
@@ -105,7 +106,7 @@ const (
 	Rows    Form = "rows"   // rows with the same fields as the example's first row
 )
 
-var forms = []Form{Integer, Text, Time, Uptime, Memory, Load, Port, Match, Figure, Rows}
+var forms = []Form{Integer, Number, Text, Time, Uptime, Memory, Load, Port, Match, Figure, Rows}
 
 // Pointer is a JSON pointer in which * matches any field or index, and a leading ** matches any number of them.
 type Pointer string

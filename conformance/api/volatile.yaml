@@ -7,6 +7,21 @@
 # elsewhere  if true, the rule applies only to external servers, whose counters and listeners the suite cannot control
 
 fields:
+  # v4 and v5
+  - {at: '**/token', in: [v5.log_in], must: text, reason: a token is random}
+  - {at: '**/id', in: ['v5.publish*'], must: pattern, pattern: '^[0-9A-F]{32}$', reason: a message ID is random}
+  - {at: '**/publish_at', in: [v5.get_retained], must: time, reason: when the message was published}
+  - {at: '**/uptime', in: [v5.list_nodes], must: integer, reason: how long the node has been running}
+  - {at: '**/load1', in: [v5.list_nodes], must: number, reason: load of the machine}
+  - {at: '**/load5', in: [v5.list_nodes], must: number, reason: load of the machine}
+  - {at: '**/load15', in: [v5.list_nodes], must: number, reason: load of the machine}
+  - {at: '**/at', in: ['v5.*ban*'], must: time, reason: when the ban was made}
+  - {at: '', in: [v4.get_prometheus, v5.get_prometheus], must: pattern, pattern: '(?m)^emqx_live_connections_count \d+$', reason: the example shows one of the metrics}
+  - {at: '**/otp_release', in: ['v4.*', 'v5.*'], must: text, elsewhere: true, reason: Erlang version}
+  - {at: '/*', in: [v5.get_metrics, v5.get_current], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '/*/node', in: [v5.get_stats], must: text, elsewhere: true, reason: in the same object as the counters}
+  - {at: '/*/*', in: [v5.get_stats], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+
   # Time
   - {at: '**/connected_at', in: ['*'], must: time, reason: when the client connected}
   - {at: '**/created_at', in: ['*'], must: time, reason: when the session was made}
@@ -100,6 +115,7 @@ lists:
   - {at: /result, in: [v2x.plugin_configs], key: key, more: true, reason: 'settings that EMQ did not have follow the documented ones'}
 
 members:
+  - {at: '', in: [v5.get_metrics], may: {'*': integer}, reason: the example shows some of the counters}
   - at: '**/*'
     in: [v3.*connections*]
     may: {recv_oct: integer, recv_cnt: integer, recv_pkt: integer, recv_msg: integer, send_oct: integer, send_cnt: integer, send_pkt: integer, send_msg: integer, send_pend: integer, mailbox_len: integer, heap_size: integer, reductions: integer}

@@ -977,15 +977,20 @@ type AccessDryRun struct {
 	Warnings       []string `json:"warnings"`
 }
 
-// AccessDryRunRequest Give either `text` or `version`.
+// AccessDryRunRequest Give one of `text`, `version`, `user` and `all_clients`.
 //
 // Example: {"text":"{deny, all}.\n"}
 type AccessDryRunRequest struct {
+	AllClients *CommonAccess `json:"all_clients,omitempty"`
+
 	// Limit Maximum number of items.
 	Limit *int `json:"limit,omitempty"`
 
 	// Text The rules to try.
 	Text *string `json:"text,omitempty"`
+
+	// User Example: {"rules":[{"action":"all","permission":"allow","topic":"dev/${username}/#"}],"username":"pump1"}
+	User *UserAccess `json:"user,omitempty"`
 
 	// Version A stored version to try, or 0 for each node's own ACL file.
 	Version *int `json:"version,omitempty"`
@@ -1546,6 +1551,12 @@ type Clients struct {
 	Total int `json:"total"`
 }
 
+// CommonAccess defines model for CommonAccess.
+type CommonAccess struct {
+	// Rules At most 100 rules. The first matching rule decides.
+	Rules ListRules `json:"rules"`
+}
+
 // Connector defines model for Connector.
 type Connector struct {
 	// Address Absent if this node's configuration does not have the connector.
@@ -1749,6 +1760,9 @@ type DeviceUser struct {
 	// Algorithm How the password is hashed, such as `sha256` or `bcrypt`.
 	Algorithm string `json:"algorithm"`
 	Name      string `json:"name"`
+
+	// Superuser Whether the user bypasses all access rules.
+	Superuser bool `json:"superuser,omitempty"`
 }
 
 // DeviceUserFileError defines model for DeviceUserFileError.
@@ -1806,6 +1820,15 @@ type DeviceUserKind string
 type DeviceUserPassword struct {
 	Name     string `json:"name"`
 	Password string `json:"password"`
+
+	// Superuser Whether the user bypasses all access rules. If it is absent, an existing user keeps its flag.
+	Superuser *bool `json:"superuser,omitempty"`
+}
+
+// DeviceUserSuperuser Example: {"name":"backend","superuser":true}
+type DeviceUserSuperuser struct {
+	Name      string `json:"name"`
+	Superuser bool   `json:"superuser"`
 }
 
 // DeviceUsers Example: {"items":[{"algorithm":"sha256","name":"pump1"}],"plugin_loaded":true,"total":1}
@@ -2004,6 +2027,18 @@ type Link struct {
 	Up    bool `json:"up"`
 }
 
+// ListRule defines model for ListRule.
+type ListRule struct {
+	Action     string `json:"action"`
+	Permission string `json:"permission"`
+
+	// Topic A topic filter, which may have placeholders such as `${username}`. After `eq `, it is compared as text.
+	Topic string `json:"topic"`
+}
+
+// ListRules At most 100 rules. The first matching rule decides.
+type ListRules = []ListRule
+
 // Listener defines model for Listener.
 type Listener struct {
 	// Address The same as `listen_on` in REST API v3.
@@ -2061,6 +2096,20 @@ type Mark struct {
 
 // MarkKind defines model for Mark.Kind.
 type MarkKind string
+
+// MessageProperties MQTT 5 properties.
+type MessageProperties struct {
+	ContentType     string `json:"content_type,omitempty"`
+	CorrelationData string `json:"correlation_data,omitempty"`
+
+	// MessageExpiryInterval In seconds.
+	MessageExpiryInterval *int64 `json:"message_expiry_interval,omitempty"`
+
+	// PayloadFormatIndicator 1 means that the payload is UTF-8 text.
+	PayloadFormatIndicator *int              `json:"payload_format_indicator,omitempty"`
+	ResponseTopic          string            `json:"response_topic,omitempty"`
+	UserProperties         map[string]string `json:"user_properties,omitempty"`
+}
 
 // NewAdminUser defines model for NewAdminUser.
 type NewAdminUser struct {
@@ -2122,6 +2171,22 @@ type NewBridge struct {
 	//
 	// Example: {"address":"hub.example.com:1883","forwards":"sensors/#","proto_ver":"mqttv5","subscription.1.topic":"commands/#"}
 	Settings BridgeSettings `json:"settings"`
+}
+
+// NewMessage Example: {"payload":"stop","properties":{"message_expiry_interval":60,"response_topic":"replies/42"},"qos":1,"topic":"cmd/pump1"}
+type NewMessage struct {
+	// Base64 Whether `payload` is in base64.
+	Base64 bool `json:"base64,omitempty"`
+
+	// From The client ID to show as the publisher. The default is `http`.
+	From    string `json:"from,omitempty"`
+	Payload string `json:"payload,omitempty"`
+
+	// Properties MQTT 5 properties.
+	Properties *MessageProperties `json:"properties,omitempty"`
+	Qos        int                `json:"qos,omitempty"`
+	Retain     bool               `json:"retain,omitempty"`
+	Topic      string             `json:"topic"`
 }
 
 // NodeAccessRules The rules that one node has in effect.
@@ -2380,6 +2445,12 @@ type PluginStates struct {
 	Items []PluginState `json:"items"`
 }
 
+// Published defines model for Published.
+type Published struct {
+	// Matched Whether a subscription on any node matches the topic.
+	Matched bool `json:"matched"`
+}
+
 // Question defines model for Question.
 type Question struct {
 	// Publisher Client ID of the publisher.
@@ -2488,6 +2559,9 @@ type Rule struct {
 
 // RuleAction What a rule does with each row. The fields from `topic` on are for `republish`, and their strings are templates.
 type RuleAction struct {
+	// Body For a sink of type `http`: a template that takes precedence over the sink's `body`.
+	Body *string `json:"body,omitempty"`
+
 	// DirectDispatch Rules do not run on the republished message.
 	DirectDispatch *bool `json:"direct_dispatch,omitempty"`
 
@@ -2929,6 +3003,38 @@ type Troubles struct {
 	Subscriptions int64   `json:"subscriptions"`
 }
 
+// UserAccess Example: {"rules":[{"action":"all","permission":"allow","topic":"dev/${username}/#"}],"username":"pump1"}
+type UserAccess struct {
+	// Rules At most 100 rules. The first matching rule decides.
+	Rules    ListRules `json:"rules"`
+	Username string    `json:"username"`
+}
+
+// UserAccessApplied defines model for UserAccessApplied.
+type UserAccessApplied struct {
+	// PendingNodes Nodes that have not confirmed the change. They apply it as soon as they receive it from the cluster.
+	PendingNodes PendingNodes `json:"pending_nodes"`
+	Warnings     []string     `json:"warnings"`
+}
+
+// UserAccessChange defines model for UserAccessChange.
+type UserAccessChange struct {
+	Items []UserAccess `json:"items"`
+}
+
+// UserAccessPage defines model for UserAccessPage.
+type UserAccessPage struct {
+	// Enabled Whether the responding node applies the lists (`mqtt.user_acl`).
+	Enabled bool         `json:"enabled"`
+	Items   []UserAccess `json:"items"`
+
+	// Next The cursor of the next page. Absent on the last page.
+	Next string `json:"next,omitempty"`
+
+	// Total Number of lists that match.
+	Total int `json:"total"`
+}
+
 // WatchedMessages defines model for WatchedMessages.
 type WatchedMessages struct {
 	// Items Payloads are truncated to 8 KiB.
@@ -2940,6 +3046,9 @@ type WatchedMessages struct {
 	// Next Cursor for the next request.
 	Next string `json:"next"`
 }
+
+// AclUsername defines model for acl_username.
+type AclUsername = string
 
 // AuditAction defines model for audit_action.
 type AuditAction = string
@@ -3003,6 +3112,30 @@ type Refused = Failure
 
 // Wrong defines model for Wrong.
 type Wrong = Failure
+
+// DeleteUserAccessParams defines parameters for DeleteUserAccess.
+type DeleteUserAccessParams struct {
+	// Username The username.
+	Username AclUsername `form:"username" json:"username"`
+}
+
+// GetUserAccessParams defines parameters for GetUserAccess.
+type GetUserAccessParams struct {
+	// Username The username.
+	Username AclUsername `form:"username" json:"username"`
+}
+
+// ListUserAccessParams defines parameters for ListUserAccess.
+type ListUserAccessParams struct {
+	// Q Text that the username contains, ignoring case.
+	Q *string `form:"q,omitempty" json:"q,omitempty"`
+
+	// Cursor The `next` value of the previous page.
+	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
+
+	// Limit Maximum number of rows in the page.
+	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+}
 
 // ListAuditParams defines parameters for ListAudit.
 type ListAuditParams struct {
@@ -3082,6 +3215,12 @@ type SearchClientsParams struct {
 	// Node Query only this node. The default is all nodes.
 	Node *Node `form:"node,omitempty" json:"node,omitempty"`
 
+	// Username Only clients with exactly this username.
+	Username *string `form:"username,omitempty" json:"username,omitempty"`
+
+	// IpAddress Only connected clients with exactly this IP address.
+	IpAddress *string `form:"ip_address,omitempty" json:"ip_address,omitempty"`
+
 	// Sort A metric to sort by in descending order, or `client_id`.
 	Sort *ClientOrder `form:"sort,omitempty" json:"sort,omitempty"`
 
@@ -3118,6 +3257,9 @@ type DeleteDeviceUserParams struct {
 // ListDeviceUsersParams defines parameters for ListDeviceUsers.
 type ListDeviceUsersParams struct {
 	Kind *DeviceUserKind `form:"kind,omitempty" json:"kind,omitempty"`
+
+	// Name Only the user with exactly this name. The other filters are then ignored.
+	Name *string `form:"name,omitempty" json:"name,omitempty"`
 
 	// Q Text that the name contains, ignoring case.
 	Q *string `form:"q,omitempty" json:"q,omitempty"`
@@ -3175,6 +3317,11 @@ type ImportDeviceUsersParamsAlgorithm string
 
 // ImportDeviceUsersParamsSaltPosition defines parameters for ImportDeviceUsers.
 type ImportDeviceUsersParamsSaltPosition string
+
+// SetDeviceUserSuperuserParams defines parameters for SetDeviceUserSuperuser.
+type SetDeviceUserSuperuserParams struct {
+	Kind *DeviceUserKind `form:"kind,omitempty" json:"kind,omitempty"`
+}
 
 // ListEventsParams defines parameters for ListEvents.
 type ListEventsParams struct {
@@ -3308,11 +3455,17 @@ type BrowseTopicsParams struct {
 // PutAccessRulesJSONRequestBody defines body for PutAccessRules for application/json ContentType.
 type PutAccessRulesJSONRequestBody = AccessRulesChange
 
+// PutCommonAccessJSONRequestBody defines body for PutCommonAccess for application/json ContentType.
+type PutCommonAccessJSONRequestBody = CommonAccess
+
 // DryRunAccessRulesJSONRequestBody defines body for DryRunAccessRules for application/json ContentType.
 type DryRunAccessRulesJSONRequestBody = AccessDryRunRequest
 
 // RollBackAccessRulesJSONRequestBody defines body for RollBackAccessRules for application/json ContentType.
 type RollBackAccessRulesJSONRequestBody = AccessRulesRollback
+
+// PutUserAccessJSONRequestBody defines body for PutUserAccess for application/json ContentType.
+type PutUserAccessJSONRequestBody = UserAccessChange
 
 // CreateAdminJSONRequestBody defines body for CreateAdmin for application/json ContentType.
 type CreateAdminJSONRequestBody = NewAdminUser
@@ -3359,6 +3512,9 @@ type AddDeviceUserJSONRequestBody = DeviceUserPassword
 // SetDeviceUserPasswordJSONRequestBody defines body for SetDeviceUserPassword for application/json ContentType.
 type SetDeviceUserPasswordJSONRequestBody = DeviceUserPassword
 
+// SetDeviceUserSuperuserJSONRequestBody defines body for SetDeviceUserSuperuser for application/json ContentType.
+type SetDeviceUserSuperuserJSONRequestBody = DeviceUserSuperuser
+
 // ExplainJSONRequestBody defines body for Explain for application/json ContentType.
 type ExplainJSONRequestBody = Question
 
@@ -3373,6 +3529,9 @@ type SetPluginLoadedJSONRequestBody = PluginLoaded
 
 // ChangePluginSettingsJSONRequestBody defines body for ChangePluginSettings for application/json ContentType.
 type ChangePluginSettingsJSONRequestBody = PluginSettingsChange
+
+// PublishMessageJSONRequestBody defines body for PublishMessage for application/json ContentType.
+type PublishMessageJSONRequestBody = NewMessage
 
 // CreateRuleJSONRequestBody defines body for CreateRule for application/json ContentType.
 type CreateRuleJSONRequestBody = RuleSpec
@@ -3494,6 +3653,25 @@ type ClientInterface interface {
 	// Corresponds with PUT /acl (the `PutAccessRules` operationId).
 	PutAccessRules(ctx context.Context, body PutAccessRulesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// GetCommonAccess Get the list of access rules for all clients
+	//
+	// Corresponds with GET /acl/all_clients (the `GetCommonAccess` operationId).
+	GetCommonAccess(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutCommonAccessWithBody Replace the list of access rules for all clients
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+	PutCommonAccessWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutCommonAccess Replace the list of access rules for all clients
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+	PutCommonAccess(ctx context.Context, body PutCommonAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// DryRunAccessRulesWithBody Show who would lose access
 	//
 	// Checks the subscriptions of all sessions, the wills of connected clients, and the topics that connected clients have recently published to. Nothing is changed.
@@ -3529,6 +3707,41 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /acl/rollback (the `RollBackAccessRules` operationId).
 	RollBackAccessRules(ctx context.Context, body RollBackAccessRulesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteUserAccess Delete the access rules of a user
+	//
+	// Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
+	DeleteUserAccess(ctx context.Context, params *DeleteUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetUserAccess Get the access rules of a user
+	//
+	// Corresponds with GET /acl/user (the `GetUserAccess` operationId).
+	GetUserAccess(ctx context.Context, params *GetUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListUserAccess List the access rules of users
+	//
+	// Each username can have a list of access rules. It is checked before the list for all clients, which is checked before the cluster's rules or the ACL file. A list does not need a device user of that name.
+	//
+	// Corresponds with GET /acl/users (the `ListUserAccess` operationId).
+	ListUserAccess(ctx context.Context, params *ListUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutUserAccessWithBody Create or replace the access rules of users
+	//
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+	PutUserAccessWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutUserAccess Create or replace the access rules of users
+	//
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+	PutUserAccess(ctx context.Context, body PutUserAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListAccessRuleVersions List the versions of the access rules
 	//
@@ -3970,6 +4183,24 @@ type ClientInterface interface {
 	// Corresponds with GET /device_users/imports/{id} (the `GetDeviceUserImport` operationId).
 	GetDeviceUserImport(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// SetDeviceUserSuperuserWithBody Set or clear the superuser flag of a device user
+	//
+	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+	SetDeviceUserSuperuserWithBody(ctx context.Context, params *SetDeviceUserSuperuserParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// SetDeviceUserSuperuser Set or clear the superuser flag of a device user
+	//
+	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+	SetDeviceUserSuperuser(ctx context.Context, params *SetDeviceUserSuperuserParams, body SetDeviceUserSuperuserJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// ListEvents List client events
 	//
 	// Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
@@ -4192,6 +4423,24 @@ type ClientInterface interface {
 	//
 	// Corresponds with PATCH /plugins/{name}/settings (the `ChangePluginSettings` operationId).
 	ChangePluginSettings(ctx context.Context, name string, body ChangePluginSettingsJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PublishMessageWithBody Publish a message
+	//
+	// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /publish (the `PublishMessage` operationId).
+	PublishMessageWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PublishMessage Publish a message
+	//
+	// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /publish (the `PublishMessage` operationId).
+	PublishMessage(ctx context.Context, body PublishMessageJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetRetained Get the retained message of a topic
 	//
@@ -4473,6 +4722,55 @@ func (c *APIClient) PutAccessRules(ctx context.Context, body PutAccessRulesJSONR
 	return c.Client.Do(req)
 }
 
+// GetCommonAccess Get the list of access rules for all clients
+//
+// Corresponds with GET /acl/all_clients (the `GetCommonAccess` operationId).
+func (c *APIClient) GetCommonAccess(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetCommonAccessRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutCommonAccessWithBody Replace the list of access rules for all clients
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+func (c *APIClient) PutCommonAccessWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutCommonAccessRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutCommonAccess Replace the list of access rules for all clients
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+func (c *APIClient) PutCommonAccess(ctx context.Context, body PutCommonAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutCommonAccessRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // DryRunAccessRulesWithBody Show who would lose access
 //
 // Checks the subscriptions of all sessions, the wills of connected clients, and the topics that connected clients have recently published to. Nothing is changed.
@@ -4539,6 +4837,91 @@ func (c *APIClient) RollBackAccessRulesWithBody(ctx context.Context, contentType
 // Corresponds with POST /acl/rollback (the `RollBackAccessRules` operationId).
 func (c *APIClient) RollBackAccessRules(ctx context.Context, body RollBackAccessRulesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewRollBackAccessRulesRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteUserAccess Delete the access rules of a user
+//
+// Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
+func (c *APIClient) DeleteUserAccess(ctx context.Context, params *DeleteUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteUserAccessRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetUserAccess Get the access rules of a user
+//
+// Corresponds with GET /acl/user (the `GetUserAccess` operationId).
+func (c *APIClient) GetUserAccess(ctx context.Context, params *GetUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetUserAccessRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListUserAccess List the access rules of users
+//
+// Each username can have a list of access rules. It is checked before the list for all clients, which is checked before the cluster's rules or the ACL file. A list does not need a device user of that name.
+//
+// Corresponds with GET /acl/users (the `ListUserAccess` operationId).
+func (c *APIClient) ListUserAccess(ctx context.Context, params *ListUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListUserAccessRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutUserAccessWithBody Create or replace the access rules of users
+//
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+func (c *APIClient) PutUserAccessWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutUserAccessRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutUserAccess Create or replace the access rules of users
+//
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+func (c *APIClient) PutUserAccess(ctx context.Context, body PutUserAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutUserAccessRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -5529,6 +5912,44 @@ func (c *APIClient) GetDeviceUserImport(ctx context.Context, id string, reqEdito
 	return c.Client.Do(req)
 }
 
+// SetDeviceUserSuperuserWithBody Set or clear the superuser flag of a device user
+//
+// A superuser bypasses all access rules. The change takes effect at the user's next login.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+func (c *APIClient) SetDeviceUserSuperuserWithBody(ctx context.Context, params *SetDeviceUserSuperuserParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewSetDeviceUserSuperuserRequestWithBody(c.Server, params, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// SetDeviceUserSuperuser Set or clear the superuser flag of a device user
+//
+// A superuser bypasses all access rules. The change takes effect at the user's next login.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+func (c *APIClient) SetDeviceUserSuperuser(ctx context.Context, params *SetDeviceUserSuperuserParams, body SetDeviceUserSuperuserJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewSetDeviceUserSuperuserRequest(c.Server, params, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // ListEvents List client events
 //
 // Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
@@ -6032,6 +6453,44 @@ func (c *APIClient) ChangePluginSettingsWithBody(ctx context.Context, name strin
 // Corresponds with PATCH /plugins/{name}/settings (the `ChangePluginSettings` operationId).
 func (c *APIClient) ChangePluginSettings(ctx context.Context, name string, body ChangePluginSettingsJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewChangePluginSettingsRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PublishMessageWithBody Publish a message
+//
+// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /publish (the `PublishMessage` operationId).
+func (c *APIClient) PublishMessageWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPublishMessageRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PublishMessage Publish a message
+//
+// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /publish (the `PublishMessage` operationId).
+func (c *APIClient) PublishMessage(ctx context.Context, body PublishMessageJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPublishMessageRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -6613,6 +7072,73 @@ func NewPutAccessRulesRequestWithBody(server string, contentType string, body io
 	return req, nil
 }
 
+// NewGetCommonAccessRequest constructs an http.Request for the GetCommonAccess method
+func NewGetCommonAccessRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/acl/all_clients")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPutCommonAccessRequest calls the generic PutCommonAccess builder with application/json body
+func NewPutCommonAccessRequest(server string, body PutCommonAccessJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPutCommonAccessRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPutCommonAccessRequestWithBody constructs an http.Request for the PutCommonAccess method, with any body, and a specified content type
+func NewPutCommonAccessRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/acl/all_clients")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewDryRunAccessRulesRequest calls the generic DryRunAccessRules builder with application/json body
 func NewDryRunAccessRulesRequest(server string, body DryRunAccessRulesJSONRequestBody) (*http.Request, error) {
 	var bodyReader io.Reader
@@ -6684,6 +7210,224 @@ func NewRollBackAccessRulesRequestWithBody(server string, contentType string, bo
 	}
 
 	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewDeleteUserAccessRequest constructs an http.Request for the DeleteUserAccess method
+func NewDeleteUserAccessRequest(server string, params *DeleteUserAccessParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/acl/user")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "username", params.Username, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetUserAccessRequest constructs an http.Request for the GetUserAccess method
+func NewGetUserAccessRequest(server string, params *GetUserAccessParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/acl/user")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "username", params.Username, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListUserAccessRequest constructs an http.Request for the ListUserAccess method
+func NewListUserAccessRequest(server string, params *ListUserAccessParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/acl/users")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Q != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "q", *params.Q, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Cursor != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "cursor", *params.Cursor, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPutUserAccessRequest calls the generic PutUserAccess builder with application/json body
+func NewPutUserAccessRequest(server string, body PutUserAccessJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPutUserAccessRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPutUserAccessRequestWithBody constructs an http.Request for the PutUserAccess method, with any body, and a specified content type
+func NewPutUserAccessRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/acl/users")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
 	if err != nil {
 		return nil, err
 	}
@@ -7728,6 +8472,30 @@ func NewSearchClientsRequest(server string, params *SearchClientsParams) (*http.
 
 		}
 
+		if params.Username != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "username", *params.Username, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.IpAddress != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ip_address", *params.IpAddress, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if params.Sort != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "sort", *params.Sort, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
@@ -8358,6 +9126,18 @@ func NewListDeviceUsersRequest(server string, params *ListDeviceUsersParams) (*h
 
 		}
 
+		if params.Name != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "name", *params.Name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if params.Q != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "q", *params.Q, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
@@ -8776,6 +9556,73 @@ func NewGetDeviceUserImportRequest(server string, id string) (*http.Request, err
 	if err != nil {
 		return nil, err
 	}
+
+	return req, nil
+}
+
+// NewSetDeviceUserSuperuserRequest calls the generic SetDeviceUserSuperuser builder with application/json body
+func NewSetDeviceUserSuperuserRequest(server string, params *SetDeviceUserSuperuserParams, body SetDeviceUserSuperuserJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewSetDeviceUserSuperuserRequestWithBody(server, params, "application/json", bodyReader)
+}
+
+// NewSetDeviceUserSuperuserRequestWithBody constructs an http.Request for the SetDeviceUserSuperuser method, with any body, and a specified content type
+func NewSetDeviceUserSuperuserRequestWithBody(server string, params *SetDeviceUserSuperuserParams, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/device_users/superuser")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Kind != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "kind", *params.Kind, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
 
 	return req, nil
 }
@@ -9838,6 +10685,46 @@ func NewChangePluginSettingsRequestWithBody(server string, name string, contentT
 	return req, nil
 }
 
+// NewPublishMessageRequest calls the generic PublishMessage builder with application/json body
+func NewPublishMessageRequest(server string, body PublishMessageJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPublishMessageRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPublishMessageRequestWithBody constructs an http.Request for the PublishMessage method, with any body, and a specified content type
+func NewPublishMessageRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/publish")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewGetRetainedRequest constructs an http.Request for the GetRetained method
 func NewGetRetainedRequest(server string, params *GetRetainedParams) (*http.Request, error) {
 	var err error
@@ -10872,6 +11759,27 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with PUT /acl (the `PutAccessRules` operationId).
 	PutAccessRulesWithResponse(ctx context.Context, body PutAccessRulesJSONRequestBody, reqEditors ...RequestEditorFn) (*PutAccessRulesResponse, error)
 
+	// GetCommonAccessWithResponse Get the list of access rules for all clients
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /acl/all_clients (the `GetCommonAccess` operationId).
+	GetCommonAccessWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetCommonAccessResponse, error)
+
+	// PutCommonAccessWithBodyWithResponse Replace the list of access rules for all clients
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+	PutCommonAccessWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutCommonAccessResponse, error)
+
+	// PutCommonAccessWithResponse Replace the list of access rules for all clients
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+	PutCommonAccessWithResponse(ctx context.Context, body PutCommonAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*PutCommonAccessResponse, error)
+
 	// DryRunAccessRulesWithBodyWithResponse Show who would lose access
 	//
 	// Checks the subscriptions of all sessions, the wills of connected clients, and the topics that connected clients have recently published to. Nothing is changed.
@@ -10907,6 +11815,47 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with POST /acl/rollback (the `RollBackAccessRules` operationId).
 	RollBackAccessRulesWithResponse(ctx context.Context, body RollBackAccessRulesJSONRequestBody, reqEditors ...RequestEditorFn) (*RollBackAccessRulesResponse, error)
+
+	// DeleteUserAccessWithResponse Delete the access rules of a user
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
+	DeleteUserAccessWithResponse(ctx context.Context, params *DeleteUserAccessParams, reqEditors ...RequestEditorFn) (*DeleteUserAccessResponse, error)
+
+	// GetUserAccessWithResponse Get the access rules of a user
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /acl/user (the `GetUserAccess` operationId).
+	GetUserAccessWithResponse(ctx context.Context, params *GetUserAccessParams, reqEditors ...RequestEditorFn) (*GetUserAccessResponse, error)
+
+	// ListUserAccessWithResponse List the access rules of users
+	//
+	// Each username can have a list of access rules. It is checked before the list for all clients, which is checked before the cluster's rules or the ACL file. A list does not need a device user of that name.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /acl/users (the `ListUserAccess` operationId).
+	ListUserAccessWithResponse(ctx context.Context, params *ListUserAccessParams, reqEditors ...RequestEditorFn) (*ListUserAccessResponse, error)
+
+	// PutUserAccessWithBodyWithResponse Create or replace the access rules of users
+	//
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+	PutUserAccessWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutUserAccessResponse, error)
+
+	// PutUserAccessWithResponse Create or replace the access rules of users
+	//
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+	PutUserAccessWithResponse(ctx context.Context, body PutUserAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*PutUserAccessResponse, error)
 
 	// ListAccessRuleVersionsWithResponse List the versions of the access rules
 	//
@@ -11394,6 +12343,24 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /device_users/imports/{id} (the `GetDeviceUserImport` operationId).
 	GetDeviceUserImportWithResponse(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*GetDeviceUserImportResponse, error)
 
+	// SetDeviceUserSuperuserWithBodyWithResponse Set or clear the superuser flag of a device user
+	//
+	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+	SetDeviceUserSuperuserWithBodyWithResponse(ctx context.Context, params *SetDeviceUserSuperuserParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SetDeviceUserSuperuserResponse, error)
+
+	// SetDeviceUserSuperuserWithResponse Set or clear the superuser flag of a device user
+	//
+	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+	SetDeviceUserSuperuserWithResponse(ctx context.Context, params *SetDeviceUserSuperuserParams, body SetDeviceUserSuperuserJSONRequestBody, reqEditors ...RequestEditorFn) (*SetDeviceUserSuperuserResponse, error)
+
 	// ListEventsWithResponse List client events
 	//
 	// Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
@@ -11654,6 +12621,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with PATCH /plugins/{name}/settings (the `ChangePluginSettings` operationId).
 	ChangePluginSettingsWithResponse(ctx context.Context, name string, body ChangePluginSettingsJSONRequestBody, reqEditors ...RequestEditorFn) (*ChangePluginSettingsResponse, error)
+
+	// PublishMessageWithBodyWithResponse Publish a message
+	//
+	// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /publish (the `PublishMessage` operationId).
+	PublishMessageWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PublishMessageResponse, error)
+
+	// PublishMessageWithResponse Publish a message
+	//
+	// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /publish (the `PublishMessage` operationId).
+	PublishMessageWithResponse(ctx context.Context, body PublishMessageJSONRequestBody, reqEditors ...RequestEditorFn) (*PublishMessageResponse, error)
 
 	// GetRetainedWithResponse Get the retained message of a topic
 	//
@@ -12018,6 +13003,116 @@ func (r PutAccessRulesResponse) ContentType() string {
 	return ""
 }
 
+type GetCommonAccessResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *CommonAccess
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetCommonAccessResponse) GetJSON200() *CommonAccess {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetCommonAccessResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r GetCommonAccessResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetCommonAccessResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetCommonAccessResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetCommonAccessResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PutCommonAccessResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *UserAccessApplied
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PutCommonAccessResponse) GetJSON200() *UserAccessApplied {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PutCommonAccessResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PutCommonAccessResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PutCommonAccessResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PutCommonAccessResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PutCommonAccessResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PutCommonAccessResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PutCommonAccessResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type DryRunAccessRulesResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -12143,6 +13238,254 @@ func (r RollBackAccessRulesResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r RollBackAccessRulesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteUserAccessResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *UserAccessApplied
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r DeleteUserAccessResponse) GetJSON200() *UserAccessApplied {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r DeleteUserAccessResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r DeleteUserAccessResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r DeleteUserAccessResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r DeleteUserAccessResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteUserAccessResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteUserAccessResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteUserAccessResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteUserAccessResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetUserAccessResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *UserAccess
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetUserAccessResponse) GetJSON200() *UserAccess {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r GetUserAccessResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetUserAccessResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetUserAccessResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r GetUserAccessResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetUserAccessResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetUserAccessResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetUserAccessResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListUserAccessResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *UserAccessPage
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListUserAccessResponse) GetJSON200() *UserAccessPage {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListUserAccessResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListUserAccessResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListUserAccessResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListUserAccessResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListUserAccessResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListUserAccessResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PutUserAccessResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *UserAccessApplied
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PutUserAccessResponse) GetJSON200() *UserAccessApplied {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PutUserAccessResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PutUserAccessResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PutUserAccessResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PutUserAccessResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PutUserAccessResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PutUserAccessResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PutUserAccessResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -14112,6 +15455,8 @@ type SetDeviceUserPasswordResponse struct {
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
 }
 
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
@@ -14127,6 +15472,11 @@ func (r SetDeviceUserPasswordResponse) GetJSON403() *Forbidden {
 // GetJSON404 returns the response for an HTTP 404 `application/json` response
 func (r SetDeviceUserPasswordResponse) GetJSON404() *NotFound {
 	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r SetDeviceUserPasswordResponse) GetJSON409() *Refused {
+	return r.JSON409
 }
 
 // GetBody returns the raw response body bytes
@@ -14386,6 +15736,68 @@ func (r GetDeviceUserImportResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetDeviceUserImportResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type SetDeviceUserSuperuserResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r SetDeviceUserSuperuserResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r SetDeviceUserSuperuserResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r SetDeviceUserSuperuserResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r SetDeviceUserSuperuserResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r SetDeviceUserSuperuserResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r SetDeviceUserSuperuserResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r SetDeviceUserSuperuserResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r SetDeviceUserSuperuserResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -15705,6 +17117,68 @@ func (r ChangePluginSettingsResponse) ContentType() string {
 	return ""
 }
 
+type PublishMessageResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Published
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PublishMessageResponse) GetJSON200() *Published {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PublishMessageResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PublishMessageResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PublishMessageResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PublishMessageResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PublishMessageResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PublishMessageResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PublishMessageResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type GetRetainedResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -16933,6 +18407,45 @@ func (c *ClientWithResponses) PutAccessRulesWithResponse(ctx context.Context, bo
 	return ParsePutAccessRulesResponse(rsp)
 }
 
+// GetCommonAccessWithResponse Get the list of access rules for all clients
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /acl/all_clients (the `GetCommonAccess` operationId).
+func (c *ClientWithResponses) GetCommonAccessWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*GetCommonAccessResponse, error) {
+	rsp, err := c.GetCommonAccess(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetCommonAccessResponse(rsp)
+}
+
+// PutCommonAccessWithBodyWithResponse Replace the list of access rules for all clients
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+func (c *ClientWithResponses) PutCommonAccessWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutCommonAccessResponse, error) {
+	rsp, err := c.PutCommonAccessWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutCommonAccessResponse(rsp)
+}
+
+// PutCommonAccessWithResponse Replace the list of access rules for all clients
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /acl/all_clients (the `PutCommonAccess` operationId).
+func (c *ClientWithResponses) PutCommonAccessWithResponse(ctx context.Context, body PutCommonAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*PutCommonAccessResponse, error) {
+	rsp, err := c.PutCommonAccess(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutCommonAccessResponse(rsp)
+}
+
 // DryRunAccessRulesWithBodyWithResponse Show who would lose access
 //
 // Checks the subscriptions of all sessions, the wills of connected clients, and the topics that connected clients have recently published to. Nothing is changed.
@@ -16991,6 +18504,77 @@ func (c *ClientWithResponses) RollBackAccessRulesWithResponse(ctx context.Contex
 		return nil, err
 	}
 	return ParseRollBackAccessRulesResponse(rsp)
+}
+
+// DeleteUserAccessWithResponse Delete the access rules of a user
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
+func (c *ClientWithResponses) DeleteUserAccessWithResponse(ctx context.Context, params *DeleteUserAccessParams, reqEditors ...RequestEditorFn) (*DeleteUserAccessResponse, error) {
+	rsp, err := c.DeleteUserAccess(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteUserAccessResponse(rsp)
+}
+
+// GetUserAccessWithResponse Get the access rules of a user
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /acl/user (the `GetUserAccess` operationId).
+func (c *ClientWithResponses) GetUserAccessWithResponse(ctx context.Context, params *GetUserAccessParams, reqEditors ...RequestEditorFn) (*GetUserAccessResponse, error) {
+	rsp, err := c.GetUserAccess(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetUserAccessResponse(rsp)
+}
+
+// ListUserAccessWithResponse List the access rules of users
+//
+// Each username can have a list of access rules. It is checked before the list for all clients, which is checked before the cluster's rules or the ACL file. A list does not need a device user of that name.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /acl/users (the `ListUserAccess` operationId).
+func (c *ClientWithResponses) ListUserAccessWithResponse(ctx context.Context, params *ListUserAccessParams, reqEditors ...RequestEditorFn) (*ListUserAccessResponse, error) {
+	rsp, err := c.ListUserAccess(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListUserAccessResponse(rsp)
+}
+
+// PutUserAccessWithBodyWithResponse Create or replace the access rules of users
+//
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+func (c *ClientWithResponses) PutUserAccessWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutUserAccessResponse, error) {
+	rsp, err := c.PutUserAccessWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutUserAccessResponse(rsp)
+}
+
+// PutUserAccessWithResponse Create or replace the access rules of users
+//
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are removed five seconds after the last change.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /acl/users (the `PutUserAccess` operationId).
+func (c *ClientWithResponses) PutUserAccessWithResponse(ctx context.Context, body PutUserAccessJSONRequestBody, reqEditors ...RequestEditorFn) (*PutUserAccessResponse, error) {
+	rsp, err := c.PutUserAccess(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutUserAccessResponse(rsp)
 }
 
 // ListAccessRuleVersionsWithResponse List the versions of the access rules
@@ -17803,6 +19387,36 @@ func (c *ClientWithResponses) GetDeviceUserImportWithResponse(ctx context.Contex
 	return ParseGetDeviceUserImportResponse(rsp)
 }
 
+// SetDeviceUserSuperuserWithBodyWithResponse Set or clear the superuser flag of a device user
+//
+// A superuser bypasses all access rules. The change takes effect at the user's next login.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+func (c *ClientWithResponses) SetDeviceUserSuperuserWithBodyWithResponse(ctx context.Context, params *SetDeviceUserSuperuserParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SetDeviceUserSuperuserResponse, error) {
+	rsp, err := c.SetDeviceUserSuperuserWithBody(ctx, params, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseSetDeviceUserSuperuserResponse(rsp)
+}
+
+// SetDeviceUserSuperuserWithResponse Set or clear the superuser flag of a device user
+//
+// A superuser bypasses all access rules. The change takes effect at the user's next login.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /device_users/superuser (the `SetDeviceUserSuperuser` operationId).
+func (c *ClientWithResponses) SetDeviceUserSuperuserWithResponse(ctx context.Context, params *SetDeviceUserSuperuserParams, body SetDeviceUserSuperuserJSONRequestBody, reqEditors ...RequestEditorFn) (*SetDeviceUserSuperuserResponse, error) {
+	rsp, err := c.SetDeviceUserSuperuser(ctx, params, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseSetDeviceUserSuperuserResponse(rsp)
+}
+
 // ListEventsWithResponse List client events
 //
 // Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
@@ -18236,6 +19850,36 @@ func (c *ClientWithResponses) ChangePluginSettingsWithResponse(ctx context.Conte
 		return nil, err
 	}
 	return ParseChangePluginSettingsResponse(rsp)
+}
+
+// PublishMessageWithBodyWithResponse Publish a message
+//
+// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /publish (the `PublishMessage` operationId).
+func (c *ClientWithResponses) PublishMessageWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PublishMessageResponse, error) {
+	rsp, err := c.PublishMessageWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePublishMessageResponse(rsp)
+}
+
+// PublishMessageWithResponse Publish a message
+//
+// The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /publish (the `PublishMessage` operationId).
+func (c *ClientWithResponses) PublishMessageWithResponse(ctx context.Context, body PublishMessageJSONRequestBody, reqEditors ...RequestEditorFn) (*PublishMessageResponse, error) {
+	rsp, err := c.PublishMessage(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePublishMessageResponse(rsp)
 }
 
 // GetRetainedWithResponse Get the retained message of a topic
@@ -18738,6 +20382,86 @@ func ParsePutAccessRulesResponse(rsp *http.Response) (*PutAccessRulesResponse, e
 	return response, nil
 }
 
+// ParseGetCommonAccessResponse parses an HTTP response from a GetCommonAccessWithResponse call
+func ParseGetCommonAccessResponse(rsp *http.Response) (*GetCommonAccessResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetCommonAccessResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest CommonAccess
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePutCommonAccessResponse parses an HTTP response from a PutCommonAccessWithResponse call
+func ParsePutCommonAccessResponse(rsp *http.Response) (*PutCommonAccessResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PutCommonAccessResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest UserAccessApplied
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseDryRunAccessRulesResponse parses an HTTP response from a DryRunAccessRulesWithResponse call
 func ParseDryRunAccessRulesResponse(rsp *http.Response) (*DryRunAccessRulesResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -18826,6 +20550,194 @@ func ParseRollBackAccessRulesResponse(rsp *http.Response) (*RollBackAccessRulesR
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteUserAccessResponse parses an HTTP response from a DeleteUserAccessWithResponse call
+func ParseDeleteUserAccessResponse(rsp *http.Response) (*DeleteUserAccessResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteUserAccessResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest UserAccessApplied
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetUserAccessResponse parses an HTTP response from a GetUserAccessWithResponse call
+func ParseGetUserAccessResponse(rsp *http.Response) (*GetUserAccessResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetUserAccessResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest UserAccess
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListUserAccessResponse parses an HTTP response from a ListUserAccessWithResponse call
+func ParseListUserAccessResponse(rsp *http.Response) (*ListUserAccessResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListUserAccessResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest UserAccessPage
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePutUserAccessResponse parses an HTTP response from a PutUserAccessWithResponse call
+func ParsePutUserAccessResponse(rsp *http.Response) (*PutUserAccessResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PutUserAccessResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest UserAccessApplied
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
@@ -20345,6 +22257,13 @@ func ParseSetDeviceUserPasswordResponse(rsp *http.Response) (*SetDeviceUserPassw
 		}
 		response.JSON404 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
 	}
 
 	return response, nil
@@ -20518,6 +22437,56 @@ func ParseGetDeviceUserImportResponse(rsp *http.Response) (*GetDeviceUserImportR
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseSetDeviceUserSuperuserResponse parses an HTTP response from a SetDeviceUserSuperuserWithResponse call
+func ParseSetDeviceUserSuperuserResponse(rsp *http.Response) (*SetDeviceUserSuperuserResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &SetDeviceUserSuperuserResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
 
 	}
 
@@ -21492,6 +23461,53 @@ func ParseChangePluginSettingsResponse(rsp *http.Response) (*ChangePluginSetting
 	return response, nil
 }
 
+// ParsePublishMessageResponse parses an HTTP response from a PublishMessageWithResponse call
+func ParsePublishMessageResponse(rsp *http.Response) (*PublishMessageResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PublishMessageResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Published
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseGetRetainedResponse parses an HTTP response from a GetRetainedWithResponse call
 func ParseGetRetainedResponse(rsp *http.Response) (*GetRetainedResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -22374,12 +24390,30 @@ type ServerInterface interface {
 	// PutAccessRules Replace the cluster's access rules
 	// (PUT /acl)
 	PutAccessRules(ctx echo.Context) error
+	// GetCommonAccess Get the list of access rules for all clients
+	// (GET /acl/all_clients)
+	GetCommonAccess(ctx echo.Context) error
+	// PutCommonAccess Replace the list of access rules for all clients
+	// (PUT /acl/all_clients)
+	PutCommonAccess(ctx echo.Context) error
 	// DryRunAccessRules Show who would lose access
 	// (POST /acl/dry_run)
 	DryRunAccessRules(ctx echo.Context) error
 	// RollBackAccessRules Return to earlier access rules
 	// (POST /acl/rollback)
 	RollBackAccessRules(ctx echo.Context) error
+	// DeleteUserAccess Delete the access rules of a user
+	// (DELETE /acl/user)
+	DeleteUserAccess(ctx echo.Context, params DeleteUserAccessParams) error
+	// GetUserAccess Get the access rules of a user
+	// (GET /acl/user)
+	GetUserAccess(ctx echo.Context, params GetUserAccessParams) error
+	// ListUserAccess List the access rules of users
+	// (GET /acl/users)
+	ListUserAccess(ctx echo.Context, params ListUserAccessParams) error
+	// PutUserAccess Create or replace the access rules of users
+	// (PUT /acl/users)
+	PutUserAccess(ctx echo.Context) error
 	// ListAccessRuleVersions List the versions of the access rules
 	// (GET /acl/versions)
 	ListAccessRuleVersions(ctx echo.Context) error
@@ -22497,6 +24531,9 @@ type ServerInterface interface {
 	// GetDeviceUserImport Get the progress of an import
 	// (GET /device_users/imports/{id})
 	GetDeviceUserImport(ctx echo.Context, id string) error
+	// SetDeviceUserSuperuser Set or clear the superuser flag of a device user
+	// (PUT /device_users/superuser)
+	SetDeviceUserSuperuser(ctx echo.Context, params SetDeviceUserSuperuserParams) error
 	// ListEvents List client events
 	// (GET /events)
 	ListEvents(ctx echo.Context, params ListEventsParams) error
@@ -22569,6 +24606,9 @@ type ServerInterface interface {
 	// ChangePluginSettings Change some settings of a plugin
 	// (PATCH /plugins/{name}/settings)
 	ChangePluginSettings(ctx echo.Context, name string) error
+	// PublishMessage Publish a message
+	// (POST /publish)
+	PublishMessage(ctx echo.Context) error
 	// GetRetained Get the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx echo.Context, params GetRetainedParams) error
@@ -22657,6 +24697,24 @@ func (w *ServerInterfaceWrapper) PutAccessRules(ctx echo.Context) error {
 	return err
 }
 
+// GetCommonAccess converts echo context to params.
+func (w *ServerInterfaceWrapper) GetCommonAccess(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetCommonAccess(ctx)
+	return err
+}
+
+// PutCommonAccess converts echo context to params.
+func (w *ServerInterfaceWrapper) PutCommonAccess(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PutCommonAccess(ctx)
+	return err
+}
+
 // DryRunAccessRules converts echo context to params.
 func (w *ServerInterfaceWrapper) DryRunAccessRules(ctx echo.Context) error {
 	var err error
@@ -22672,6 +24730,83 @@ func (w *ServerInterfaceWrapper) RollBackAccessRules(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.RollBackAccessRules(ctx)
+	return err
+}
+
+// DeleteUserAccess converts echo context to params.
+func (w *ServerInterfaceWrapper) DeleteUserAccess(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params DeleteUserAccessParams
+	// ------------- Required query parameter "username" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "username", ctx.QueryParams(), &params.Username, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter username: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.DeleteUserAccess(ctx, params)
+	return err
+}
+
+// GetUserAccess converts echo context to params.
+func (w *ServerInterfaceWrapper) GetUserAccess(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params GetUserAccessParams
+	// ------------- Required query parameter "username" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "username", ctx.QueryParams(), &params.Username, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter username: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetUserAccess(ctx, params)
+	return err
+}
+
+// ListUserAccess converts echo context to params.
+func (w *ServerInterfaceWrapper) ListUserAccess(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListUserAccessParams
+	// ------------- Optional query parameter "q" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "q", ctx.QueryParams(), &params.Q, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter q: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListUserAccess(ctx, params)
+	return err
+}
+
+// PutUserAccess converts echo context to params.
+func (w *ServerInterfaceWrapper) PutUserAccess(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PutUserAccess(ctx)
 	return err
 }
 
@@ -23070,6 +25205,20 @@ func (w *ServerInterfaceWrapper) SearchClients(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter node: %s", err))
 	}
 
+	// ------------- Optional query parameter "username" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "username", ctx.QueryParams(), &params.Username, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter username: %s", err))
+	}
+
+	// ------------- Optional query parameter "ip_address" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "ip_address", ctx.QueryParams(), &params.IpAddress, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter ip_address: %s", err))
+	}
+
 	// ------------- Optional query parameter "sort" -------------
 
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "sort", ctx.QueryParams(), &params.Sort, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
@@ -23330,6 +25479,13 @@ func (w *ServerInterfaceWrapper) ListDeviceUsers(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter kind: %s", err))
 	}
 
+	// ------------- Optional query parameter "name" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "name", ctx.QueryParams(), &params.Name, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
 	// ------------- Optional query parameter "q" -------------
 
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "q", ctx.QueryParams(), &params.Q, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
@@ -23492,6 +25648,24 @@ func (w *ServerInterfaceWrapper) GetDeviceUserImport(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.GetDeviceUserImport(ctx, id)
+	return err
+}
+
+// SetDeviceUserSuperuser converts echo context to params.
+func (w *ServerInterfaceWrapper) SetDeviceUserSuperuser(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params SetDeviceUserSuperuserParams
+	// ------------- Optional query parameter "kind" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "kind", ctx.QueryParams(), &params.Kind, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter kind: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.SetDeviceUserSuperuser(ctx, params)
 	return err
 }
 
@@ -23912,6 +26086,15 @@ func (w *ServerInterfaceWrapper) ChangePluginSettings(ctx echo.Context) error {
 	return err
 }
 
+// PublishMessage converts echo context to params.
+func (w *ServerInterfaceWrapper) PublishMessage(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PublishMessage(ctx)
+	return err
+}
+
 // GetRetained converts echo context to params.
 func (w *ServerInterfaceWrapper) GetRetained(ctx echo.Context) error {
 	var err error
@@ -24318,6 +26501,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/groups", wrapper.ListGroups, options.OperationMiddlewares["list_groups"]...)
 	router.GET(options.BaseURL+"/topics", wrapper.BrowseTopics, options.OperationMiddlewares["browse_topics"]...)
 	router.GET(options.BaseURL+"/messages", wrapper.WatchMessages, options.OperationMiddlewares["watch_messages"]...)
+	router.POST(options.BaseURL+"/publish", wrapper.PublishMessage, options.OperationMiddlewares["publish_message"]...)
 	router.GET(options.BaseURL+"/retained", wrapper.GetRetained, options.OperationMiddlewares["get_retained"]...)
 	router.GET(options.BaseURL+"/clients", wrapper.SearchClients, options.OperationMiddlewares["search_clients"]...)
 	router.POST(options.BaseURL+"/clients/actions", wrapper.ActOnClients, options.OperationMiddlewares["act_on_clients"]...)
@@ -24363,11 +26547,18 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/acl/rollback", wrapper.RollBackAccessRules, options.OperationMiddlewares["roll_back_access_rules"]...)
 	router.GET(options.BaseURL+"/acl/versions", wrapper.ListAccessRuleVersions, options.OperationMiddlewares["list_access_rule_versions"]...)
 	router.GET(options.BaseURL+"/acl/versions/:version", wrapper.GetAccessRuleVersion, options.OperationMiddlewares["get_access_rule_version"]...)
+	router.GET(options.BaseURL+"/acl/users", wrapper.ListUserAccess, options.OperationMiddlewares["list_user_access"]...)
+	router.PUT(options.BaseURL+"/acl/users", wrapper.PutUserAccess, options.OperationMiddlewares["put_user_access"]...)
+	router.DELETE(options.BaseURL+"/acl/user", wrapper.DeleteUserAccess, options.OperationMiddlewares["delete_user_access"]...)
+	router.GET(options.BaseURL+"/acl/user", wrapper.GetUserAccess, options.OperationMiddlewares["get_user_access"]...)
+	router.GET(options.BaseURL+"/acl/all_clients", wrapper.GetCommonAccess, options.OperationMiddlewares["get_common_access"]...)
+	router.PUT(options.BaseURL+"/acl/all_clients", wrapper.PutCommonAccess, options.OperationMiddlewares["put_common_access"]...)
 	router.POST(options.BaseURL+"/bans", wrapper.CreateBan, options.OperationMiddlewares["create_ban"]...)
 	router.DELETE(options.BaseURL+"/device_users", wrapper.DeleteDeviceUser, options.OperationMiddlewares["delete_device_user"]...)
 	router.GET(options.BaseURL+"/device_users", wrapper.ListDeviceUsers, options.OperationMiddlewares["list_device_users"]...)
 	router.POST(options.BaseURL+"/device_users", wrapper.AddDeviceUser, options.OperationMiddlewares["add_device_user"]...)
 	router.PUT(options.BaseURL+"/device_users", wrapper.SetDeviceUserPassword, options.OperationMiddlewares["set_device_user_password"]...)
+	router.PUT(options.BaseURL+"/device_users/superuser", wrapper.SetDeviceUserSuperuser, options.OperationMiddlewares["set_device_user_superuser"]...)
 	router.GET(options.BaseURL+"/device_users/export", wrapper.ExportDeviceUsers, options.OperationMiddlewares["export_device_users"]...)
 	router.POST(options.BaseURL+"/device_users/imports", wrapper.ImportDeviceUsers, options.OperationMiddlewares["import_device_users"]...)
 	router.DELETE(options.BaseURL+"/device_users/imports/:id", wrapper.CancelDeviceUserImport, options.OperationMiddlewares["cancel_device_user_import"]...)
@@ -24536,6 +26727,127 @@ func (response PutAccessRules409JSONResponse) VisitPutAccessRulesResponse(w http
 	return err
 }
 
+type GetCommonAccessRequestObject struct {
+}
+
+type GetCommonAccessResponseObject interface {
+	VisitGetCommonAccessResponse(w http.ResponseWriter) error
+}
+
+type GetCommonAccess200JSONResponse CommonAccess
+
+func (response GetCommonAccess200JSONResponse) VisitGetCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetCommonAccess401TextResponse UnauthorizedTextResponse
+
+func (response GetCommonAccess401TextResponse) VisitGetCommonAccessResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetCommonAccess403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetCommonAccess403JSONResponse) VisitGetCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutCommonAccessRequestObject struct {
+	Body *PutCommonAccessJSONRequestBody
+}
+
+type PutCommonAccessResponseObject interface {
+	VisitPutCommonAccessResponse(w http.ResponseWriter) error
+}
+
+type PutCommonAccess200JSONResponse UserAccessApplied
+
+func (response PutCommonAccess200JSONResponse) VisitPutCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutCommonAccess400JSONResponse struct{ WrongJSONResponse }
+
+func (response PutCommonAccess400JSONResponse) VisitPutCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutCommonAccess401TextResponse UnauthorizedTextResponse
+
+func (response PutCommonAccess401TextResponse) VisitPutCommonAccessResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PutCommonAccess403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PutCommonAccess403JSONResponse) VisitPutCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutCommonAccess409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PutCommonAccess409JSONResponse) VisitPutCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DryRunAccessRulesRequestObject struct {
 	Body *DryRunAccessRulesJSONRequestBody
 }
@@ -24689,6 +27001,306 @@ func (response RollBackAccessRules404JSONResponse) VisitRollBackAccessRulesRespo
 type RollBackAccessRules409JSONResponse struct{ RefusedJSONResponse }
 
 func (response RollBackAccessRules409JSONResponse) VisitRollBackAccessRulesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteUserAccessRequestObject struct {
+	Params DeleteUserAccessParams
+}
+
+type DeleteUserAccessResponseObject interface {
+	VisitDeleteUserAccessResponse(w http.ResponseWriter) error
+}
+
+type DeleteUserAccess200JSONResponse UserAccessApplied
+
+func (response DeleteUserAccess200JSONResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteUserAccess400JSONResponse struct{ WrongJSONResponse }
+
+func (response DeleteUserAccess400JSONResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteUserAccess401TextResponse UnauthorizedTextResponse
+
+func (response DeleteUserAccess401TextResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type DeleteUserAccess403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response DeleteUserAccess403JSONResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteUserAccess404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response DeleteUserAccess404JSONResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteUserAccess409JSONResponse struct{ RefusedJSONResponse }
+
+func (response DeleteUserAccess409JSONResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetUserAccessRequestObject struct {
+	Params GetUserAccessParams
+}
+
+type GetUserAccessResponseObject interface {
+	VisitGetUserAccessResponse(w http.ResponseWriter) error
+}
+
+type GetUserAccess200JSONResponse UserAccess
+
+func (response GetUserAccess200JSONResponse) VisitGetUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetUserAccess400JSONResponse struct{ WrongJSONResponse }
+
+func (response GetUserAccess400JSONResponse) VisitGetUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetUserAccess401TextResponse UnauthorizedTextResponse
+
+func (response GetUserAccess401TextResponse) VisitGetUserAccessResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetUserAccess403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetUserAccess403JSONResponse) VisitGetUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetUserAccess404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetUserAccess404JSONResponse) VisitGetUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListUserAccessRequestObject struct {
+	Params ListUserAccessParams
+}
+
+type ListUserAccessResponseObject interface {
+	VisitListUserAccessResponse(w http.ResponseWriter) error
+}
+
+type ListUserAccess200JSONResponse UserAccessPage
+
+func (response ListUserAccess200JSONResponse) VisitListUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListUserAccess400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListUserAccess400JSONResponse) VisitListUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListUserAccess401TextResponse UnauthorizedTextResponse
+
+func (response ListUserAccess401TextResponse) VisitListUserAccessResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListUserAccess403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListUserAccess403JSONResponse) VisitListUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutUserAccessRequestObject struct {
+	Body *PutUserAccessJSONRequestBody
+}
+
+type PutUserAccessResponseObject interface {
+	VisitPutUserAccessResponse(w http.ResponseWriter) error
+}
+
+type PutUserAccess200JSONResponse UserAccessApplied
+
+func (response PutUserAccess200JSONResponse) VisitPutUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutUserAccess400JSONResponse struct{ WrongJSONResponse }
+
+func (response PutUserAccess400JSONResponse) VisitPutUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutUserAccess401TextResponse UnauthorizedTextResponse
+
+func (response PutUserAccess401TextResponse) VisitPutUserAccessResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PutUserAccess403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PutUserAccess403JSONResponse) VisitPutUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutUserAccess409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PutUserAccess409JSONResponse) VisitPutUserAccessResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -27145,6 +29757,20 @@ func (response SetDeviceUserPassword404JSONResponse) VisitSetDeviceUserPasswordR
 	return err
 }
 
+type SetDeviceUserPassword409JSONResponse struct{ RefusedJSONResponse }
+
+func (response SetDeviceUserPassword409JSONResponse) VisitSetDeviceUserPasswordResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ExportDeviceUsersRequestObject struct {
 	Params ExportDeviceUsersParams
 }
@@ -27434,6 +30060,90 @@ func (response GetDeviceUserImport404JSONResponse) VisitGetDeviceUserImportRespo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetDeviceUserSuperuserRequestObject struct {
+	Params SetDeviceUserSuperuserParams
+	Body   *SetDeviceUserSuperuserJSONRequestBody
+}
+
+type SetDeviceUserSuperuserResponseObject interface {
+	VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error
+}
+
+type SetDeviceUserSuperuser204Response struct {
+}
+
+func (response SetDeviceUserSuperuser204Response) VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type SetDeviceUserSuperuser400JSONResponse struct{ WrongJSONResponse }
+
+func (response SetDeviceUserSuperuser400JSONResponse) VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetDeviceUserSuperuser401TextResponse UnauthorizedTextResponse
+
+func (response SetDeviceUserSuperuser401TextResponse) VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type SetDeviceUserSuperuser403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response SetDeviceUserSuperuser403JSONResponse) VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetDeviceUserSuperuser404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response SetDeviceUserSuperuser404JSONResponse) VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetDeviceUserSuperuser409JSONResponse struct{ RefusedJSONResponse }
+
+func (response SetDeviceUserSuperuser409JSONResponse) VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -28951,6 +31661,81 @@ func (response ChangePluginSettings409JSONResponse) VisitChangePluginSettingsRes
 	return err
 }
 
+type PublishMessageRequestObject struct {
+	Body *PublishMessageJSONRequestBody
+}
+
+type PublishMessageResponseObject interface {
+	VisitPublishMessageResponse(w http.ResponseWriter) error
+}
+
+type PublishMessage200JSONResponse Published
+
+func (response PublishMessage200JSONResponse) VisitPublishMessageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PublishMessage400JSONResponse struct{ WrongJSONResponse }
+
+func (response PublishMessage400JSONResponse) VisitPublishMessageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PublishMessage401TextResponse UnauthorizedTextResponse
+
+func (response PublishMessage401TextResponse) VisitPublishMessageResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PublishMessage403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PublishMessage403JSONResponse) VisitPublishMessageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PublishMessage409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PublishMessage409JSONResponse) VisitPublishMessageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetRetainedRequestObject struct {
 	Params GetRetainedParams
 }
@@ -30309,12 +33094,30 @@ type StrictServerInterface interface {
 	// PutAccessRules Replace the cluster's access rules
 	// (PUT /acl)
 	PutAccessRules(ctx context.Context, request PutAccessRulesRequestObject) (PutAccessRulesResponseObject, error)
+	// GetCommonAccess Get the list of access rules for all clients
+	// (GET /acl/all_clients)
+	GetCommonAccess(ctx context.Context, request GetCommonAccessRequestObject) (GetCommonAccessResponseObject, error)
+	// PutCommonAccess Replace the list of access rules for all clients
+	// (PUT /acl/all_clients)
+	PutCommonAccess(ctx context.Context, request PutCommonAccessRequestObject) (PutCommonAccessResponseObject, error)
 	// DryRunAccessRules Show who would lose access
 	// (POST /acl/dry_run)
 	DryRunAccessRules(ctx context.Context, request DryRunAccessRulesRequestObject) (DryRunAccessRulesResponseObject, error)
 	// RollBackAccessRules Return to earlier access rules
 	// (POST /acl/rollback)
 	RollBackAccessRules(ctx context.Context, request RollBackAccessRulesRequestObject) (RollBackAccessRulesResponseObject, error)
+	// DeleteUserAccess Delete the access rules of a user
+	// (DELETE /acl/user)
+	DeleteUserAccess(ctx context.Context, request DeleteUserAccessRequestObject) (DeleteUserAccessResponseObject, error)
+	// GetUserAccess Get the access rules of a user
+	// (GET /acl/user)
+	GetUserAccess(ctx context.Context, request GetUserAccessRequestObject) (GetUserAccessResponseObject, error)
+	// ListUserAccess List the access rules of users
+	// (GET /acl/users)
+	ListUserAccess(ctx context.Context, request ListUserAccessRequestObject) (ListUserAccessResponseObject, error)
+	// PutUserAccess Create or replace the access rules of users
+	// (PUT /acl/users)
+	PutUserAccess(ctx context.Context, request PutUserAccessRequestObject) (PutUserAccessResponseObject, error)
 	// ListAccessRuleVersions List the versions of the access rules
 	// (GET /acl/versions)
 	ListAccessRuleVersions(ctx context.Context, request ListAccessRuleVersionsRequestObject) (ListAccessRuleVersionsResponseObject, error)
@@ -30432,6 +33235,9 @@ type StrictServerInterface interface {
 	// GetDeviceUserImport Get the progress of an import
 	// (GET /device_users/imports/{id})
 	GetDeviceUserImport(ctx context.Context, request GetDeviceUserImportRequestObject) (GetDeviceUserImportResponseObject, error)
+	// SetDeviceUserSuperuser Set or clear the superuser flag of a device user
+	// (PUT /device_users/superuser)
+	SetDeviceUserSuperuser(ctx context.Context, request SetDeviceUserSuperuserRequestObject) (SetDeviceUserSuperuserResponseObject, error)
 	// ListEvents List client events
 	// (GET /events)
 	ListEvents(ctx context.Context, request ListEventsRequestObject) (ListEventsResponseObject, error)
@@ -30504,6 +33310,9 @@ type StrictServerInterface interface {
 	// ChangePluginSettings Change some settings of a plugin
 	// (PATCH /plugins/{name}/settings)
 	ChangePluginSettings(ctx context.Context, request ChangePluginSettingsRequestObject) (ChangePluginSettingsResponseObject, error)
+	// PublishMessage Publish a message
+	// (POST /publish)
+	PublishMessage(ctx context.Context, request PublishMessageRequestObject) (PublishMessageResponseObject, error)
 	// GetRetained Get the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx context.Context, request GetRetainedRequestObject) (GetRetainedResponseObject, error)
@@ -30650,6 +33459,75 @@ func (sh *strictHandler) PutAccessRules(ctx echo.Context) error {
 	return nil
 }
 
+// GetCommonAccess operation middleware
+func (sh *strictHandler) GetCommonAccess(ctx echo.Context) error {
+	var request GetCommonAccessRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetCommonAccess(ctx.Request().Context(), request.(GetCommonAccessRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetCommonAccess")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetCommonAccessResponseObject); ok {
+		return validResponse.VisitGetCommonAccessResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PutCommonAccess operation middleware
+func (sh *strictHandler) PutCommonAccess(ctx echo.Context) error {
+	var request PutCommonAccessRequestObject
+
+	var body PutCommonAccessJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PutCommonAccess(ctx.Request().Context(), request.(PutCommonAccessRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PutCommonAccess")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PutCommonAccessResponseObject); ok {
+		return validResponse.VisitPutCommonAccessResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // DryRunAccessRules operation middleware
 func (sh *strictHandler) DryRunAccessRules(ctx echo.Context) error {
 	var request DryRunAccessRulesRequestObject
@@ -30736,6 +33614,127 @@ func (sh *strictHandler) RollBackAccessRules(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(RollBackAccessRulesResponseObject); ok {
 		return validResponse.VisitRollBackAccessRulesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// DeleteUserAccess operation middleware
+func (sh *strictHandler) DeleteUserAccess(ctx echo.Context, params DeleteUserAccessParams) error {
+	var request DeleteUserAccessRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteUserAccess(ctx.Request().Context(), request.(DeleteUserAccessRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteUserAccess")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(DeleteUserAccessResponseObject); ok {
+		return validResponse.VisitDeleteUserAccessResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetUserAccess operation middleware
+func (sh *strictHandler) GetUserAccess(ctx echo.Context, params GetUserAccessParams) error {
+	var request GetUserAccessRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetUserAccess(ctx.Request().Context(), request.(GetUserAccessRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetUserAccess")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetUserAccessResponseObject); ok {
+		return validResponse.VisitGetUserAccessResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListUserAccess operation middleware
+func (sh *strictHandler) ListUserAccess(ctx echo.Context, params ListUserAccessParams) error {
+	var request ListUserAccessRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListUserAccess(ctx.Request().Context(), request.(ListUserAccessRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListUserAccess")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListUserAccessResponseObject); ok {
+		return validResponse.VisitListUserAccessResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PutUserAccess operation middleware
+func (sh *strictHandler) PutUserAccess(ctx echo.Context) error {
+	var request PutUserAccessRequestObject
+
+	var body PutUserAccessJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PutUserAccess(ctx.Request().Context(), request.(PutUserAccessRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PutUserAccess")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PutUserAccessResponseObject); ok {
+		return validResponse.VisitPutUserAccessResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -32042,6 +35041,54 @@ func (sh *strictHandler) GetDeviceUserImport(ctx echo.Context, id string) error 
 	return nil
 }
 
+// SetDeviceUserSuperuser operation middleware
+func (sh *strictHandler) SetDeviceUserSuperuser(ctx echo.Context, params SetDeviceUserSuperuserParams) error {
+	var request SetDeviceUserSuperuserRequestObject
+
+	request.Params = params
+
+	var body SetDeviceUserSuperuserJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.SetDeviceUserSuperuser(ctx.Request().Context(), request.(SetDeviceUserSuperuserRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "SetDeviceUserSuperuser")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(SetDeviceUserSuperuserResponseObject); ok {
+		return validResponse.VisitSetDeviceUserSuperuserResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // ListEvents operation middleware
 func (sh *strictHandler) ListEvents(ctx echo.Context, params ListEventsParams) error {
 	var request ListEventsRequestObject
@@ -32737,6 +35784,52 @@ func (sh *strictHandler) ChangePluginSettings(ctx echo.Context, name string) err
 	return nil
 }
 
+// PublishMessage operation middleware
+func (sh *strictHandler) PublishMessage(ctx echo.Context) error {
+	var request PublishMessageRequestObject
+
+	var body PublishMessageJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PublishMessage(ctx.Request().Context(), request.(PublishMessageRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PublishMessage")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PublishMessageResponseObject); ok {
+		return validResponse.VisitPublishMessageResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // GetRetained operation middleware
 func (sh *strictHandler) GetRetained(ctx echo.Context, params GetRetainedParams) error {
 	var request GetRetainedRequestObject
@@ -33408,454 +36501,478 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7P0Lkxu3sTcOfxUUz3nKSYqiVqtLnD311PuubolOJEvRyvGpx3YtwRmQRHYI0ABmV4xL3/1f6G5gMEMM",
-	"OdyLbOs4qbKW5AyujUZff/3zqNCrtVZCOTs6+Xm05oavhBMGPvG6lO6cF05q5T+XwhZGrvHj6FQxvRaG",
-	"+4/s1XNm62LJuGXTel1yJ84LreZyMR0zbdi00gupppPReCT9uz/VwmxG45HiKzE6GVEX45EtlmLFfV8r",
-	"/vG1UAu3HJ08ODp+NB65zdo/ap2RajH69GncDE+b7dF9w1eC6TlzS8FqK4wfxavn4ZvTd6/YhdjsGI82",
-	"1xzO3InMcN6qasOMWFey4E6UTChnpLDsaqmtYFMrfpoyadnCCO6EmbBvrWDSMadZoatKFI4pcRXfWgsj",
-	"dSkLXlX9c4CBpHOYa7PibnQykso9eTQaj1ZSyVW9Gp0cxflI5cRCmGRCSpdiez4floL5X5hbcseMKIS8",
-	"FCWsrRE/1cK6vnFBe9daWiNsXbn8WPC3vj7pzbTX/zRiPjoZ/cf95gDcx1/t/VPf3Xt8p+neSlWInp0N",
-	"G8OdpzNYeuaW0jInV6JvVNhgdof8Abrn3x31L4fjZiFyyyE+OtwWvxv4FCu0clwq2zcWauxa+1IrJ6s9",
-	"CzMTc23E/jXBtq6xJkUlhXLnsvTvQMtr7pZNw83v45GnUGlEOTpxphZpZ5l2tVLCs4PzC6n6GoefdrW7",
-	"i9qehR7+7ltp94nt7+Jt8dkJ8+fgSszYUuuLryzz73qeMr0Ss3P/XcN+26OHfw5cldrYHNf1Q5gq8dFN",
-	"2SWv6jjKtRGXUteWrfmid++p0R4aPH5y/OBRlgpLcSkLce65fHuTOu3TLg3blefQ6LdWNNtSyZXMnLc3",
-	"/KPnokzVq5m/Z+bM6CvLpMKZ75gwNpiOqBRzDjzu8dHYTx7Z84Ojo6OEWz/Icus8n/6H75FpfxTh7Pmn",
-	"kFKoK08hvKrgBzuYZ29vgp6fV9I6oUQPWYRfA2Vyi1+VICBIZ5lvlHFVsrU2btzIE6ufnDtxxZo9+Prr",
-	"h7dIxHrec7ml5wsWrKdLXJVDuvwpI0b5wzGXH+OBBkbFXj0fg9wCa+XvlLI0wtoxkwulfXus4FZM2PRP",
-	"U7birlj620dtmBMf3YSdOW4cu5JuyaayPJmO2dQ3djIFYYzaOpl6+cIKboplIBHu2FyKquyjhJ/6jueT",
-	"x48fPs6dTuu4E31HEn8czClhac7gHd+00+uhx/EaR/D4wCP4yZOCXWtlBUjPL7WZybIUIDr7+1co4B58",
-	"jVKg1Or+vyxK1sPm/5LLqjYC+9o+YV4chPNldCVYqYU/7s6fbn0FpBXF9cno03j0jXYvdY3s8nMMzwir",
-	"a1MkIxMfpZcTP41H78W8tuIzDgVEVHbFLTPiX6IANuRZj9Ju6Q/XkltWLLlaiBIG+EHrN1xtOgP0h+3+",
-	"uuKyM7TuKdgehNZs5Y/rnMtKlAzUI8vmRq+QT9MRnbDpe+HM5t6pFymnzPKN1xmE8ifXmQ3jCy5xO79V",
-	"vHZLbeS/t9bx2sN8ZkQplJO8sowbwVbSWr862rAro9UCOv7O//W5d076C/aSV9Jvz6dwfuHcnRaFsPa5",
-	"2byvoV/xka/WFbAg5K0Wzq90YmVHJ9//HLTPk5GtZ76/medIhTAOFgyZeiJejtb1av1gFMW0hvPjbTKq",
-	"eCGupFr8/x8cTfz/j/0lUVfIbpRgxyfs51KozdgfzU8j4GOy8BKuuLz/H6PxKPD92NenH7EFOzo5Ho+s",
-	"sFZq5afheRSNGlYJpwbtWVDralUsRXEhSrjq/Hx/HI+uuFFSLeDTp/FobTxjcBLZVlyjrVsxMlR6BK+L",
-	"K11XnoCtYBxWfjLaZo5xuXOSwVwa69gUWPHUt2SFHTOrjVeUZ5vmRgQmHtrZqcDBQF5ra33XNBhuDN/4",
-	"z7SS/fODB2h2wmstRoryv9gRm2sThQL7FZvLSvRMt9mj/m7CM0lPtFk9bbY3ekfD6YPpLs38AVrpy74e",
-	"AuH0N30lK88LVAk6v3LVxkspJcM3O32VQklRwqqt61klrWet+Z636HRrCP5rbL+UwKcZ3rYliLPSRKpM",
-	"GRUx1JZ9IBBQh/tt00lzTH4e/NanVB78viGDcTxX3X2Mqx6GFgg0GcD2+vwYO9Yzf3/5kaSM7z3ySeDF",
-	"ZSl9V7x6lxz0Oa+s6HLYv8pLwYR0S2HY1IEa5+XFS2H8LED0Tripf2B0Mkp42eQHNdpiKInaRJLVAy9L",
-	"7ZPaYDF8jy0ZbI8QNqZBZU1EeKrh3pxs2xDGI5pmTkS3ThtRMnqCGgHFBZmC4MUSuMJXlukrxU6fvQbu",
-	"MNlvZevZRmBeJz931rKxxQrlm/y+dWfRIfOUI6sqoRGa43j08Z5/794lh/vFXwAj39FZ0oj//C425D99",
-	"B419Su7E7gK99MTEZEuBWfENuxBiDaod3gxjNhMFr61IjiQrxVqo0jKtGFdMfHT+7qvYjBcXQpV+iTVq",
-	"0kp8dCgoefLg/r9zuE+xw2RLZ1pXggMptsxCWzue3OA/Z14O2uHWe3ib9xEZcSnP/CyTbsJerNZu45dH",
-	"aXygUdhKVG8nvKjOlYbvp8mrOTIlaSHXe8pZGN1V8Hi2oUbM+DlDKAt9z395z17I9T29Rg5yb6097RqU",
-	"eLrcjhTi1NTWrPC4sfLjDGgZG7Lq52nvab27jEWJPluDEp5srpayWCKx+WWfiQWZQA/lG74xrbDhMejV",
-	"unas0KuV5+mTrEUyXRkYKnWye5pnoCNtj+S7pZcPkIcVeiXgajuhA1dbB4rfSjhecsfHUUr5ykZeNA4U",
-	"Matl5e5JRa35w4S2/DAvHnlX4DLUxWg88r+MxiNo47y1abuYjJ+ZfWn06llsKH71EluEz099s68UcJtm",
-	"Tf7ZMObk+plt/LWrFFAZbMToZPTCM2I0CLKFcBa4j+fIeMlOaAbNBdiI1WBaPhkdHx0/uXf08N7R8Yej",
-	"v5w8PDo5Ovp/o+RyON664Gab3HZ5Ba9EToeKZPYMxpFnuAwNNEMJcEGDnhhuJCNcbRR5YBTKStp/kKZ1",
-	"IdkJewWOAQUqrtJoMMryzmFy8iHHCVwCZBgNthLf0HQh3DneEee+0fNU4rgeawr7OcyB0Lr8M5d0epbD",
-	"k9TD2O9/s5GN9Ibbt/u0E2VnbvoocB6g8KRnZZ9kis3uHp3tqs9aWbDiulTjRSW6lAuQN0ePiwfzI/GE",
-	"/2X2sPzznx955bdHL34wamm1xPgSXpOcuUYB/j4w/gfjKIGCiQtE0LHXNGw9G7PvfwB9+v/U9//jh9GP",
-	"nyajT+Pw5vE4J7uClp0ZxSGd/KA60nA6iX2Kd7K6fWc+WuqD3xU0IFGyJb9EXmP5SmwdzI5MM5yuvNaV",
-	"0sMubfpAQs21ZePlN6wNuiwHiP3EdOxGOR5N7amUPlwbAAGDO2Fd4L6kCET5FygH+au4hL9K2hJ25mVa",
-	"6cCvMeO24XRorOfbd0XCVFOFtD2m943Fwqu/YBhjs9qxtdEzPqs2rNSgM5eaXZFrWBqGFkO2ElwdpBt3",
-	"tVzchnHKGv1+ZDVZJMBxSu57uNDpel1JlNE7JwYNtLv1ERtIAAwsvDKClxvYqPYm7jku+fAHWnM4fRDv",
-	"YlZ0Bzf7eFsHzatJUi0aA8mu9t7hw2A1GX6X/1dDxTg70tWk2WXrOuCk7Kfra5JgQ3mBKHYSX3st99Df",
-	"M2hxryklFU2Tkw0X1UEC6o0unG3ptDWW7ha9mrO1EVYoN07IlknLDLpkWK0qYS1Km9L2HJxdNo6WkLsn",
-	"qOQA6S7L8E8dqwS3DpQ1v//jPZyfobq4kuBSeMTeyKf7tbkBapx9r6tqxouL65PNcXKyHvxv2dadvCQx",
-	"v6G+w5yesO/8xXk0bmxwnms15ypsdXCV7TXI5dhKfrOdNh/g2+5g/0YOV/TIgptRgiNtLkV54i9/rhgv",
-	"V1KhX37qd8noerFkUy3LYjpms41/ZsrX8vxCbDCKEt8jL65aMLuxTqwovFGFcCBndMWsLi6EY3+YFq6a",
-	"/nHCTlueRggL4kqrzUrXdppq+r6x0XjkRzEaj6h7z1Zd5T+Hdwbq/bBG32KT8PdbbBf+Pl3Lv0Pb8OkZ",
-	"dIA/NL34dfbrBG1sCQBGV3ulxfeaZE2eE5xeGiEoZuKVCyqxmM9F4cKS+k722s/iKSaLxG4GEt8c4xRo",
-	"dFkqC7O/uY4Y1zEnxetK2HNbr9fgduvXQLxAu8FjJtRcm0JgvIGdsFdzL2KOMZRkCuQ9ZQVXbCYYt1Yu",
-	"VMvvFKWsrGa6PaTs6iAJba1Ma+wZWUIoPqv6zL7i41qanLR0OvMcNUhIF2JD8j29AMalQcYGNEc3NLM2",
-	"euWXt7a5p/M2Wtq0YeTfXeIyRMC0/TDNwlDj/Wt+JgqD0aftlbfx+7gUa27tlTbl3mNB7/Z3evMzgPTy",
-	"BR2AupTuBQbZ3nhxQlvZBVJZgesZxGw2jnHx0WHII6PDQky08kJZiIW8FWfDDgNWM48dDrRt8SLNZuhm",
-	"LTRntZXdkDuuN0pIYC/9Pd+6rMcMhVNYX98IOtm5xbiE9uiytw+N6dyRsLLbuBKkGv8aRiFl5Mt3IUKp",
-	"E4fsBcew9YEo2jLJTUy6PckVSWCQKDHwGJ00DDmKZStuL0TZGhlnpaiEI0k3jmB0MvqX1Wrynl+9Edby",
-	"hThkfGuZH53f3rhtIBWWJ2x6eTwds+nlQ//fYBxFj7tnLzcyfmO8fY8YDZHZMSI/aAe7lwwvPSNgBkor",
-	"cXurVug6Z/NMbBNiLSBrhjbZhvQGaSHBYMNsvVpxI//tuXBrj61Ui6qVk9KR+IcPUxiTO9ffLdGahJwl",
-	"nFyNUj9GwNxkI+faXHFTivJ83htw/z/3Xoan/F9TthS8xKVLEnLG5A6VGHx5KQyoIzcZnMzck98q+VMt",
-	"EtYGO5QVoG+SWrTVWCd1LatyZ2So7b7X3C3BMw+hwqxpN+mWLpvhK0UGp13ePFopvz9Wszk3IeoExAmt",
-	"QKMN4egdEWL4QIzAVoeMpODkZ2Yc4jHq9U27pvytwclX44NUPCsy8fXvtAVKCIYgbcrIVUKMamQaV0tZ",
-	"ifZe0M61hPuQQHdtXtKXu/VduCN44WDn27c7hopUlb46bzTxm3tIt+hApaeNcWP8CQSbBDo4dHGBIVoN",
-	"QQ5M09rSQuhJCh0JiZeJvJLEjRAB9cp873sSBKfIhqcULpEENZOEAgHz4B+QytbzuSwgoohNa3Wh9JWi",
-	"N4nFz8SCqzG4V4Kl3B/V9Rr5fiXmruUIoptWAjPz5Fd2QhKD7UVf+IWECwQUMz9oiP2DQQw1ufiVeOtb",
-	"gr9ehubg0/PQJnz6NjT8aTx6ylWvn+UGnofOlu+3uz81slxkgn16lWArnAvOg13jwobPwtMtb2Mu1AYi",
-	"ZeAdzwVKMZdeewOL3PTEH4VpAcm65/jQdMKmc1mJ6YlnNDwE36CaUJNegWE4Ql1Ko9UK1CPD5hVf2Amb",
-	"rqvaaxsnMXMMPndaQBcf0tySW7oiUiLyMmgM08E2BlIOrtBLo1en716NxslnCtFpvnhH7W5FgKFNIToE",
-	"4+b0b/VZsn99t3ZqXn7y8OtH4yH3OO7L1h5ciI2NkU6UmziXH9kUn598c/rmxcTvJik4U7Sa4xzRXxAM",
-	"GvgLBd5wy6Z/gv9N0c0r1QK3i+RtXlxAQKSlvEBsY9xY4kXUqVAgt51426iNjZb1bEI/TAq9Onnw9dcP",
-	"R1FW9E9Yoaw2FtIJ1kY7fX7pGT/cIJePO0HIkweTkIJQ6NWKq9K/+AlCb9ONePzguH8bk/a2T+9P2uYi",
-	"a3qDGU/9UcEkaspjpqMYw10hvilYaMVKO/+IvhBmgPuGwg/9oPrp8gOFT+fZ0BYUAuQy+S2ngWJif6QU",
-	"L2zwQljGSbFipELdGj/bsqXtPXl+hs2V2Z5nVHYyQrvr84iDH802e9baF8aV0rUqkFsNj8LXF30Kf6vx",
-	"ohBrF3zvjS1iv7UNLl2cVP9SfQtGn5y183Nt1o2te3SxXj8u7GltNx/Cce1GQGZp4j13gq2FYVYUWpVt",
-	"MVHXsyqRETHwH5gOGhBurT2Kis8Zjp6FzKKgqzq9ZvH5/PFc8j67SuvlryyDR0PLYVZjVKiOPPt6MHAG",
-	"kUkO42txAce0MTt38+aEFeni+rSFG5Ez116c57WU95B+BFgSfil54UXZSnjWy8Nix4hnvoj7oKvS6zS1",
-	"St4owwto5eIugWKBAIKVrCqJRGe3LWJgUGErwW1txIpSEQZs6xDrakiHz2iolGchbUiEaOuKD/5yPDma",
-	"HE/+7K/th4+yVuFF7i7bWqufalE3awQLEtZi2ERvlIRRGtCsMoneROaMniB7s7RhZQBfBZRUSsNCzW2I",
-	"Jv8Js8V7uwzHvDycHUk1r+Ri6Xa0Dhvt1UulHdsIl1J3T+bein88h33qT4iHn1kFcnQfEcMNnu+hNxlG",
-	"17vmEu13h/NtL7YWOoMs845+gdMRwlUOPiBv/vHhA3s8OcqdjJ6lbEzS7TPRExgHD533XI5n8t/xoHVa",
-	"8ycM3upsE22htEys1m4zkJBxFPDGeY6oz/AsM4DeyXQzZp4hOsuK2hg/GMNd498j7QVdVHZppLroWsv6",
-	"txiHptV5Ke3FAcvdRLpqxfy7YCPdJmr/hGoL2lsLY0iw62RCGn3llq39gYsgMoCGmtk3YsGdvBRbu3To",
-	"chhBvHB3pGZ8KlgKwLnqhL+nVO16U5Lz+FXR3EfHJbJj8GGAjaI5PcPCG7YSlTP5vknszK4gCxoUBeaE",
-	"t/breGkOWkhLS1LRuim4eN4T5tzcO3ATIJdr7VC/GHNa5JXgPt/zdMbVlPHKak/LcXOb6dsJmwpVntM1",
-	"ljzrtX0K0M1wpGASupCFV3JmHCM8YkPbdqH0su5R8mLyvxe6HPOc99Uc711AjgGbeYg9nP40xSRHAHqZ",
-	"woEEAJt9WuCKf3yFPyLySlcrFB/XUWbIuI/yUAUQB4pwN565URN+JnOJ19LugMfeK/CnHFeFfpz46MaM",
-	"w1GdYt/nNKYpJTfvRtDxNMdtX8gC/pZ49shlRMkEM5R29iG5jUckz7WytJ9sZ2k/D0Y0yBmccdUrDEaI",
-	"wZC8/fDB44dPhiRwR7ygQ5CA0qMf3QWRRvYd1edaZXT7kr7dHiKZ6IciZBSAh+BlOcBf4MUSmauXt7Ra",
-	"QACZtD1iVyXmbkhP9kKCENzOsEYHjuGK6drBbSZXYsLeg0O99QwFa6xyo+gsMCxMXIV9i5tA+7TXdx7A",
-	"hzLSLMUQ7FV5VzHYAFvrH8xz4TiiFPKqejuHPLL9FAZJYx0ufsWlk2pxbkQluM1hrukzdtyIChGDgu6y",
-	"KLuElti7b5++f/E6v/8gB5LcNkDYw8dJJB/wfOEnNgdQ0gwPq2ERO8hkySv5lFavuZ1bx43r0ehEJS8F",
-	"+aAHjBHCKzc5FotaHf7OwLd5yauUJXXk56AH9odt9o/iQog19wPfHsjfhVjfg99yg2iyw1BILqWFGMue",
-	"856A6LUdvyeuWJ9g5uRRsPjn7s3zVMPMnC1dKwee4OxVtvbq1J4sxHQpwUMeXsnnUNGjDYDqUClyLUxN",
-	"cd/brV7Jqjrvw0LwXwey9Q+G09ij9/aY4v/dvgF6Rc2G3lvr1515SvmdnRpvs5VtVvZjZGYv5aIOVki6",
-	"raMIG4S+8BnZYyPNRpPafsG2WQns9q0pgxU19JrK2Q1YQPPdHYzizEVmFUbBqyr1gMInrQh0gdSXHS3e",
-	"2AQaL4vPFzULZmHHqxzxO1510Ui1gtzhdZ+xoicEGbvI3qoBdzaj5/TZNdOzR1ikW+7ZCA4YM5obhNtR",
-	"1u/Ly/NKuBD41RFYBS8Z/YqLGjFQW2GC4E8nVJmqFIbRKczz6P0myQbRq9LWjREjCLl5S0JDU8EVt2xe",
-	"V9XAm6gnENHrAyttHSFzMXgsqAYrvsEVnQmhAIqxuhQlmkiz6wpvn3M3nF833uetJBvw5dquKyQEM5DH",
-	"NLx/mHtwp5n2+sbHgCN8AHDzeFRlpag4GtLQk8BbmjkgsoFCrTRcsE34I9AQECqCiitxBcleg8WW3riZ",
-	"fnsuWP13GIqyboEQJTbcSrTbbgxzPnjb+kzgoVUN+RtRM/NSOE0D9LGh1vbBht1awTwa51+07A7bvUDA",
-	"AyVlS2LbkEcHqdmBwknTzpj2DvA9t0JE9vkKCaybAooCADXBBQepIt0Hmn2yZqm8UeGLKGaAxBHZVXdS",
-	"O2+7/ba9Qev5T2FmQEja5vVHMLC0YnS6oN0PWth4x/tsVztQw0KojWa8hIMAiRGiaznKBl7lbS87l/Dv",
-	"xFq3B+L3nE1NXQkIuoK45zmMp7nFJ+y1tA7ukigY2IBuATecbMVUIosdjUcBBX8ElvCLAD82LDTOj/lp",
-	"aMl/+E7M/oaN+U9n2KD/E6BNfkznm8irLasvv+IbCiylWBbK55WW1QrsRF5PRFziliBEYWRGOLORajEB",
-	"86oqZ7651hViamXTiybgdspLYVsyWGOsACz2CZsSTmiImY1dk58Q7VZBdBMINmKdV7WW3O4yRptaKVzn",
-	"EKYDH/xqwAkPJ5amBAcahjJwq+K6v48dxa+epT02Zxq7TjYsjCHdQxpM03wYVbrXcK63t9rPagoxwnCx",
-	"lVItMH44rru/iXD5cOkmbLquzUJMW2b+rXX1+2SFm7JageDsZXzBTSUhJAr42ZhZ3Zi/28I2wDRDM/ZC",
-	"rqcgiNisjEYUCj5TCrkKRPgvXFHCG+sc1pfaMCRIf+gs5LI1vSDyr9FXXjZv8vevYgCuf4nM2iG8es5l",
-	"ZQm3gYPhso5zJZcgsQ0k+hbxBS3dtweAmWaBEP4Wi59cSP81LyHbxl8PqLQnn/xvKV+mB1pfDc6Nl1qd",
-	"0YjCJxgXfnhHowt2VBwjPYgjxQ+nZfkyDpBM2qLqfnValmftgcdHW9+3CPrmqnHUE28QHdRE7GeC00N2",
-	"cU/K8X7nR+qL3Hp6JVX84oC0/jiA3Hy8VvoaTkhGkNgleQdZ26uQKwEpjPGwDRe850avBsTC7Y6D66aw",
-	"P/77P47f/Pl/vnv68P89f/S3D6fZd9Q6J/O/DJl6F+OEKzxgf5dP41j4ptK8jBltdeVvLWgPZOqn3Ion",
-	"j1pL4KXC6yadgRfNdtlZT9oZjKxHHcf9+sqGCcSINNBC/AfP/Lhl/3329huAoABge5oPXf2mVlg0zGn2",
-	"5JFflkETJdlyuIjYOBqbbd0O4w31ElKCPMFCE039gawbE8Xy80EUfhWFiOF0bURAJ85jWe6nvAa9d210",
-	"WRchU0df5WNB5b/Fbv3PM0QvSzf7nyqAB0nplS54RWi+RCgQnoMWLEUURXBkvUbtLBAE5V6lytM5fQKK",
-	"GLdC5uNCN8RPS7Gb1z0Lab5d2MM92b+pQJEYRbz0K0Wir5QD7JrY2e5xnolK9ERqvCBodFlaqqRTVe38",
-	"kHbGBgRRfL/NG7fBH3lV5QmX4jDiXZsGDDwaHxo48WnnzG982ScX22BbOMSUoD08lFy6VXN4DyGRQTyW",
-	"vbqxQfy5wMSUkqL8M1f7ep2fflItBREealUKQ5bb9y/OPgB+wOXDkBcU4GdSb5Z0rOBK6RvhKxRLLYu+",
-	"7A7IOw34Cpas5V6qBWgqKOZ1gOl2+KCimyc3KPqxB+ZtO/uuEyP95uloXy5ZZiIXCDnUyctd8Y/na15c",
-	"CHcO3DBn8jRykTNYNxmHmCvmbz8r3Ekzva3MwTHkDSIsmPOKPkTCR8gNTD0dhyRCbWKibjNqyhHcHuWl",
-	"MCZWrsqsuZzPBUSC4mhjgAMOErOnWymOHAYbdUkaLFUIxN6E7RGv/HHtGciF2GCkk3SWQX7VErw3Xs2E",
-	"E7EExDR/TkDOomKrF2IzZeKnmleIEjelToCTc+bEal1xh9YSCjyEobZXj9IF/xPiEYPL6/pHrxcgILfi",
-	"qM7zC2EDVhmp98A6jQA1d9xycvf5uClDNNstEQ/0pq9Uw3daCyFWP308R5EA8ZKvuQJ96bh+JOIjLxzD",
-	"J5rKgJyA/VTJQoDqtVPhszh+kNWzWYsQwbfNU4yAjSm6xOFFvB4mAFu4C5lFKtrVCQsBd2jZ6GSioHrg",
-	"u7E5sbJH5EM4P0qtx7E0PDayqDYTHHLf3YLw0LlAr28waIp3Zm7haqGNdMtVP2xjmt+75HYpyqQapV3y",
-	"48dPUPybFWazdtPJAaht+YTpZlC7p/NSVuJFcP/mq2HcIJqOAibC8wOH0kWJF/RlBGr/czKEUXd9QYcB",
-	"6PX2M3CyPfd9gI7s/4ql+QBNc0WYaFHs20ZIFXFwfSXHHoyPjo6weTsYqTm3GRlht3/RB0iqzZD2iKVN",
-	"/CO2OQ6z3r13r2D5OvuGlD46efTg2CsOUOruyYfn3/33Q6++7IHxh/RmuL+O0IwK8RFH0c8IrSNLDvgz",
-	"R83eHWFg8E54/D3wS0gRBL90k5sgLEOOOUDJRj1nUxj4NMaoSNPQtH+/pwReptUXjQrPSrPxstH1oZKC",
-	"twfXYpK3kcSNGjJBSlvHykyU4F7bliks9SmHfd9B2WkrNljb+IbVKpbb3OmujkFmWA5tNO5QFv7VDlEe",
-	"jwquClEN9iE1Z+RZ7Kb57m+xw+a7s9h1891zHETzRcRiSdqPA/vUnIwhO4MOo5BIkbMk7eExtAEaWxm3",
-	"IDFCMHmIM7kTyPbU9hQc+4GLBUpKCTYezbhQyTB287vG5RwiBhNTfQaBiTfHeSYqrRZ+oU4Ybyoy/4Fk",
-	"4ymv3fI8fD39I2o7sWJl5zn8XpbTP3Yhl2ksTejkMEJtpmifbr5t2ml9j5b9V8+Bxppf3iWOk6EI5a2q",
-	"pImX42RUaGNE4e4ttbFiG4U++ld2uVPG+505B3hjhnli4jp1bsOkPGwjMI5Q+GvKRzflWXGfzyvNy6Yg",
-	"bK9scqhkHMXZz2xWO0B/bc9/V+g4Va3xtwBcXsDKbaiBDDDt1lHpDuBS+bDyoRzOH2gorHewma87qxwF",
-	"vVBlDKbfAoXRa6Fi4Xu45UNC32jcHzTbqJH7ov0bELj+ikExbYOrEMaRFHqLfA75Vja1Iy2HsgV3Hovz",
-	"h8qNu6SX3gj7xJrQ20y+2GBQoKIB5t946+aQ6pNdu8zDTTSbsL3WuUMmG0xfOEW6wCTp4oBs2b7ycUKV",
-	"WTybdpj9aDxCx5xfC+GutLnwWjxAGWuzO8OzB46B/DG70/RAg9q9IqhkNUuSGKQorPVSGF4NX6khQbmw",
-	"syEgt7+AZ09O5SlLPjf4qf7htoHnokn5AVumtGDIHPXmb54XvRI8AhFQN6xoI3wOcw46THgxLdistLo9",
-	"uMkwGvLAWqBbIX6uEdsoSLNd8LPPw9bsTCrGJ0nZTfIzKvb8QqhzWtULSWI41S85h9si+dzUvg3fpJVx",
-	"m0DQkJIDpyt7PGCcN7ZmIYfJ1TjLp+HDLsqAt4qunwZq/itL/t1KLzytBb/ydZE3ey1nLz6uK654T5Ar",
-	"hHjbfbc7eJANVjdKfPrgq7gK15KKdd0hcI2K44Z3wQGyFkVEKA70shFYxolCeg3AY9ra5NN7QnuHVrNf",
-	"CJeOvE8lFevh9HDmxHp/ITVochwXOp1Bbre8QkmJYO2dOjiBNtt6zDI7rLhGb8pBrbAQeHP4a0U5c+do",
-	"046QVQFoy4v8jcU7s8l5oR962m/D/qvR9TpD54tOmmJvvgGy2+xkF6Ht/jIA8AhWGvhPCHaZhmCOWvmJ",
-	"lPhElmGvhB9DD7oG5b7lf9ufdkGRnNA5BAdDV7efjUHRrMFp2emPkNLI7oFWtlak/hBUl72j7NAP7lrc",
-	"2Gadk4RCnFYvPd346kCqzFwdUeO5cbDC36R1OlcfA8O5h4+VeERmsPkow235MLpWh8mAK24uhg/vDTcX",
-	"2UtYGHnALM/w8VxDnq33QirNhLsSQjF3RS7kITZ9WDhqeRw3JI45LEF2W3UWUSeIEP/StVetqNADeGJi",
-	"tnJI6LYB+r4LSIVpFd3YrfUhy+iH90yvs+VlljqnTqTcMgnPFCZEkC/1yv9yFW0aZe0pBQzW1RYG6K0U",
-	"OPCSWhMl6wcwYachcF1bGhOAuJcaMEnBHW8ZZ0pc0a+Az0KpGq+eZzm8vlLCDF0SxKIumyFl4xV7MlH8",
-	"ekq1oFwP6Le7xhM2LREIXWlCPMcHIFkEJoottPJPpGWOX/j9kA70o/AsJJZ0H13pS3zUNsRIVxEljWC4",
-	"1phyIZvq/rCmgNIdAwFjxD/ODXwCVwosBTjW8Odgp4Cn3rPYmv/0HFv0f542rcaPZNV3wqzyVPSezx3z",
-	"P7cLCIfZKO1ikYJOHGx/Xh+Ejp03r+0W1qGrJbdsDnmlAeENz7WnLH/umV16qXhI5SovwCHd0rwb0/7W",
-	"wMaBffRxMmAV235uvtglzXsFSWA9LDbbJDRS6DXUc5iJpaSEqgrKpHRBQjwnYqUsaf3BVjk02Tar4/cw",
-	"sSbG3A8t762jAqJ5r99XlvkHOlGA/cG/B1Tq0FX2HqkEN545yMDMYFFhOjFvH4R65vRVkrSkTb0ifEEa",
-	"YcHrxdIxFG7DWcX9GI1HlxqFL+pvcObXevM6NOE//JOaoR+wKX9G1rtPRWBIMQdvAOmTRYTKOdbrLFW/",
-	"luoigym+27dLoV3IK4WKSRCVVBeTuwOvxEUaNmsQmfvF4tcJps1AqIgPoZQ9t2yKFvRzraZeEEkCYncG",
-	"3tyWjVqvhRq+FFv2aHh916rcWF+Iy3v9gKnXmoIAu5o++EvPU7dc/7GBqnZNDqhL8pWbagfIkPFGYbNQ",
-	"e6zMuxsEYdINUw3y56gZIaW7siVXZTWgotRBpYdi8OLg4npOX+QibN8hdiKmMco5MVp4GEOfrK1vbMRt",
-	"ub87e9xLH2+EW+oyQ65QLHjP1N/KssAGun7eHr8VVEdGF17BFRo+VQA2DO8PYMw75wX6YU8O3mE+iVaG",
-	"KVmaHUmEFGMbjAlZU2WeeJubnZwlVJffCIx/w2gNzyfxHOUTI8hBPMCuTwb93gLn34irHeWYD07F3BMN",
-	"8AuWdx4uK+2qAn3r2aQ7yvL6rblONeQDCiD21UV+FaDt+KwpOX9X5ZEPJaI8QzxcFh5WgC4UP85IM/Cb",
-	"V2hrK0IG38Lf26C4e04Pq9dapt7SydctmruPhJ5ydUg8UOOyCyEvwbM6sk5XIilGm5AzRcCH6Jnx3ZBr",
-	"OrYtvtoGW0ZnD3cFBBgHh1BPith1Ch8Gb/NN0xNyEHvJwsr1eRA8B5b84iqJDxvj5ySODD6/encaGgUD",
-	"g5PVjgzeGVfhxEfwsdoC9i1lUMxrVxsxYU83DZ6Nuy6viNkUh7DWVvZD30nYU4iuU/V0TdnZlF84ZqVc",
-	"SGfHmMtnC1D2IaNos14KRQgWEEs4dcI6SiMFq1qnpvOynt1hoahQsm1XCaJvdClOi0JY+76u+vIDjf+J",
-	"koWUaErUNeksW/bjUi6yUGOnFBNWr9KMf2oc8cPBB76Ccwr5P3yj67wYD2luOclKV7Wjcq+hCvez1zFL",
-	"8LpHtT/mJL90CbC/f6DH1zxQvQhbdIbP+/OB5TF68o3wxwbgF7IGv7K9Q7nmtROifENZQFyKcdj/PpKL",
-	"yEkdr0MD2jnAJldKe3HeOCrai/B040RSwjxYPduFPQ3hIjXWagRyC5ekP/nQS20Hm2nh+Z681pDSAF0j",
-	"WwgYO1dGpmVBsNaJdFT+zHYRvJOUVujPCHHIqq3zZbiwBKIBXOg471g3SSqIJYVzFG+Apa5KAI1C25M9",
-	"ZJUCU+zbvQbaH9YLcj6rSiNkht83vG9o7W5n5wKieT/yA23eYXB/peFS7bPZw0NpEFAb4QlDar3GLPhl",
-	"TxgnNLG3HHXGL5MUf0hOQ08nteEzWUm3SSWXud2oAjD4ECgbAXpRN9Zmk9WNO+jn/QEHZEDOAinsA9Jv",
-	"+T/b8FdGrPySO+2FGED9GriflVQXh9jx1EU+lWylc/jnb+B7BqePSjOvjfZXwME4k9jFOZR/6u0Ifj20",
-	"5d7rUGknegpgp8QXMPLn2lAA2SbgqOurfK5UF/1+R4kpMMz04R0UUNSHnvFLWlQ1VXXVlrw4KTpDdIFs",
-	"QSEMTZbObD7taC717dm7b1mNkXWH1xREncTmbx9cYD8Vy+eCkoTWcV/uBOYhKaeQEZ1UYFcZeHk+F+dO",
-	"nwOmWy9Dw1hK8HcicB0Pfik97/o95bxd2Nu2IgzSX4kMx2G5oPRzBF/QBnPyeICTjoH3ae35Hsz8an5z",
-	"W/Y2CP9Qqclz6d2VF8tWLRgowuVf2q6XOIwe63W+t2/XGF+9u8zMnpCa4JyLiJCwvH1i5z+DSpl3020r",
-	"YnvriFNeP4B6TFgr5xMV4MlO1XZQIkRI5afR9E3uxt6mRjDPXVX8X9rQjd8vWITC+CCq0TFshJigiYIQ",
-	"s89DlBykvUa65NG+iLk4/tzyvZVl8VIqaZeZuLlKX+3CdAAGPQXnwLmWZYHx690SUMdHj77ea9D8qRY5",
-	"aeADwoOaDcNH0VXSxD+sjb6UCG1fStNAuM2MvqKM3uaa+v8VuhT/l8+KH+qjo+MnEMPxfz9u/t2xvx4f",
-	"f/31PlsLrEwYdd+ykmeo1xkm5+ztWqhXzxnhSaL8G9Bnty0LeStNGokR1yOEn8KOsFntXDfZ4+9iU1Sa",
-	"X4wGRR/3zfEsVMQZSjlCAbwEBpA5GrikRLkJe6uqTbqDMZk6OoZwRiu+YRdKXzGZZzO1qXp0PFqhr6jL",
-	"Puitrt/CeKEeppVdCsL76eRb+s2sZGNH9urjeeCso/vCFfcD8ED8Y+JfOnk4oqeDWRnM1COCaUJsJsCu",
-	"Om9ywnaCGdhCw5iJTSUGaz+0bXt1M/RdTG8fOJIVECLYgfrJc73W4uSvnWmzJFO6eXqBcxghCCbjuuRG",
-	"QuTL4Nsq3YJ+PogQUAg73EhDBAhF8GbZ5glza3jYBu1iH8ZLB2hrSptNEfjB7D9mU//vtKkt7D9iyD4q",
-	"BtMmmLaNDARiUYDfSiuP3BATaCDAT1cqgNVo7VKbjMYNGe86td8qKzJMjNCrzlWQMHZdxO/wYZRGwuRt",
-	"L8TXVzYghaUY0RgCCsuOnu8WoeK6D8Z0aaS+fSE0NNZxZ8a7luzGElfkmNeP73kHuHQ3i3TIJzC+T7IW",
-	"05o6tgZj9IG1pEkfyATU/1QLVaSVPRFIyE/LE4Z04WjCBQgh4K6jDPdrOwTbJ3vKERKSbn+9jX6uT6C5",
-	"mFbTjJjCmtGc1qOwZcFl3xEQsv/1+liy8FPEIrZrXoh7Vqw5uqIx98WO28jDD46OH/VijCUeyig1vfv2",
-	"6etXZ38bnMiNW084tFTLA97sJ+gbHy06F7tybfrshbiTXktZOy+D9hiIACIIK9FD6SWC8x9oQjw4safF",
-	"W7dHD8FDzbgwXlfNpVmFVHNiph+WYgP3NBiD/C2ptWIY1bcJeZr+p6S6JVygh1Vvegd8+nUEjRgad5DC",
-	"bGzJYw0GxZ7QsB2wDunATkFcKfMWAdsfuZsUGQLxW6VWmiDVH7ZeN7hnM6du2D2GSxH8x8+AQDrCO8kE",
-	"BIlZVLouIyQmSuD25P595IUTem9SQJpT652mhNhoXXHl7v8HjHtIuDSOC6MmkypvnaI5uXiOw4EqcbZ5",
-	"Wv15D5zs6BtxFSB0Zxsv3xyEXbviH9PeWhjPtGUHhK4FYa5bznQTHR+uNopuK2nCStob1O4+wIPcR4l5",
-	"rzCa6/MmYgBf0k31ytaNqi36AmkX/LNCuYDHDG91pYpU0EE/GHkJJjtrsHXcADCq9cL+dFg8+troWUVr",
-	"n3GeoHXbNfCtCCigzQVUnYkqoEqLDLGSOz6jgofXxPNql+qi7UiG++PuHb35XZ5Qx/Ul5X945pxFP4j1",
-	"MG5cOyNW/aIAgKPxQVUaEBFgwCj8WwAiE96Z7C6bEAdEF+4uobQZ+kABtZnhk68fPXz86PHjwSXLtovk",
-	"7zGRpjG5HXdCAHDb2iiKyARvaoi9bz0RfDwRo2S/Ko4z6CGznI/hMIo/Axg8Sqe/24Tx98gpZCXjcbjB",
-	"wJPWNjc4q61mtoa0BzC0AVUKoKHtPDpQYEXZk2rRQqXYLjubGIHgTnFOrNZuoCush/Pn1aYeeIz8In2g",
-	"aLuBSVh/09aBkTDAiTYXWDlL5biTx48eHrd9Aw/9zX9ITOZ24Go6h5aXJxN72DyQxnJkfbYk2VBl2EQk",
-	"zzlxd+W89wLKJHFkYLACrzOlPC3bQTkJu/NP5YomVxU0AIXcwLQ/22CO9mDzFsACZFEQYqWKPrujnkfT",
-	"6CR1WuMcp2nUV2OfTNIgaqf3cskmUYbWNqxFlhSyqamI2qmSrCGmDcRlXIgNeEBKPWGnbHopxZUwU2YE",
-	"Ly0GBSCqtPhYiLWjKH0MAqLqNhZejNfAFG+H8Nn/qtg0AK5NwWtZajbTbokA7byymvoLLY7ZhSwu7JjN",
-	"uAI7Cy8oOhgis6hNmExssBlrmjKL84FSdkE6SdDfxiNoY2AwuF/af4b2/Id3SZv+89umXf/xFNumTWkU",
-	"w/Z5GZ4/0SGL3jSF91TLKVeB9YA7qK4EVXPNHA3IYqbczH2tPAvPZsqRZ8Li9qAnlZJXlLOwr+Pn9Chk",
-	"Snoxvsx3uQsJvfKiNxULt2OoL20dQrPEUqsr6WJk6eC17UVG74WHIk2h/8qG8lwxysqrNFCXAaPBxFyq",
-	"nsva5Otyc1csRYlV5K6BbjQsJtsvxVusqRDfsbtA/Mj6CtyAalWTFPHy/ds3rKh4bQ+0GnkNM+sig7/s",
-	"Obfn/2onqCTEUytaWv9YJ5UweSwFhM5VEmmKs/jpSM9iqWZnEr/LnVgRVikU45YCYSduOdisJwMC9PBw",
-	"/Joj1T6yuQUZR+aTxLiHrU54CVFiH0877ak69l0omxOoHzyOIFkYfYU2rrlfKkthJkBIU8hfMlgTaGoE",
-	"XRDTWE9YGooUweIioeyNzaVpGFG481LatT8zGScQZGdQEWZTq5hbGXpt0Abyzo6dVRQT+x1V44sVE7MV",
-	"bbrC7XWsdITJ2bR1wqbPtNen3b0Pm7WYjv1nY0QF8tC959xx/x0pY/defFxLs7n3iqKc/U+kGd97Cazl",
-	"3itVemHKiwx+Q6bvAWnEinsfYPeSqTVUki0XPj3yrT/w/zmeMnJ/xuO2ZQL1S0gVxtFGsK7dXrtAqz9/",
-	"hnxvYCXwf3B7HuTpAQOg93oqKqqL3WE7tg/1IloLel1TnWkorQQJc3BCI3W1KwZTrXDRAIxWegF2LjW0",
-	"enhzuKlQePPF+6Td5tvX0EPz+Rvoiwwb5zuyJUen6dITHlWMPuSKIS0NsFz0Od5aAs+2CQp+Kcnh1Xjr",
-	"Q1QSeRyBlV1xm8b2ZaW5c6rgMCxoNbwUVfcMp9JXaRFJREIZtxiVNqzSi8XgIP9miJ2saJQrtEqC8Jor",
-	"rilUMiQ8H0WV3j4ajHPSaDuiwiAXuLX7eoD7WJTxjAxolsB4d4BAphU9Cat4Jgo/8oAVjVn7RutViNWT",
-	"5qAx6KthYc9dbFRa9bg4SUERaLOZXo72xl0i7jtOzxuJP1NCmP9LmzRR78Wbf/wPHeyKq0XNF6JDWtJC",
-	"rpMTikm1xX4ft4yxqRH2YW7xGlH+RsEj0RjXXxR6rxQdF22YgSwFqsbuQ2d9G9ELp1voql6pfnYnledk",
-	"hhcguYMQ9mDSlxG0M1K82cUEUGu1htjBgnrb1f6tAP/6tfCq343NvHV1E1dMsum9ghwGi3bvQC8iYkwj",
-	"ijfslbNBRC7FGkC0VGe9SSpGnWtb+kp0i9HJyKtLk/f8KrG9J4peXoJvlFSyMG45eAlzrLznhZJUCOFr",
-	"SeF6B0gcL41enb57RYKE//QSGqCxvkejZ58hJS+FoYyET6Q18aS6YOVsuhN+pifRCxsj4G0r1AC3Co1w",
-	"B04N5ECvRdGJU4g2ou9/JlFzVKa59ZiA93OQJUdL7e7/58+has+n5slGHPz0YywG47cOVGDSuEdnL16/",
-	"ePaBhffHwf438boWOz0DnQvv6h9GViirjb3/Hz+M2Hd/e/H+RfvpH+qjo4eCHR9lVJxbtXx1LVidQLwG",
-	"tVDulW8s1M1sl11GKf5CepXHi4HTCduCj0mrjYGoiD5t6SgSlOyqAIwFvwPUPKgVPamod21z2620mnpP",
-	"OZUclsSD46+7YBKRRyWXzfT83uRkCt7LFd+wmQBzHSHKYMShWyIOQ17NO8A41LWfXQgL+phlUllhHGB1",
-	"U/ZJcAxc8kqWoKwHpR2IIiTEHU2OJ0dw130OOsjasjp8CbLEMTwisOsYgh2mgaQO85zGx6YwMRDP/HzG",
-	"flGcp309Z6quqgFYZX4v+tjZhyxSxhRO4TQC7tElB8Hnse5C5NNoGBqz6U/a+n9iPbIxm8YaZmiOIOYz",
-	"ZX/gNNU/UsColzyp+Ddclc3lyqbwzZQVS62tX8WVBlJIGEOoZGEn7LtYhSgOzG2bQQ2FKWIhvm6B/SA8",
-	"hpm0ipORTWn08w8jz0N/GJ2w4weTx56PgyXlQbQaRO77IB6JwL0H8uwMjNG1mMo1xOH8CT6QtN4LS2AU",
-	"yfKi5vT9z7B8oxNYvIMrc3Z13pgNscP0RBpbrlYmVApBnx0qaDbGMbcvn4O8Fc1qdu/DfsP2a3khqg1b",
-	"SQuluJtz1uEc9gZBVbASvftmJIZ3HCri/AhQZRi78Pi26P2WxZBrnZ4EwIAClI7T4KoHFJSwo65VK6aD",
-	"2njQbmNvEzc+j35fX7mcK+y1Z6jBjQycmoIXkFPapTZOKIzYf8T+Lp9O2CkjEmaWbyC53RMVPE6iQsb8",
-	"9itT7XHt/DQPIq+g42ToK7CYW+YQ1zzmqa0CVy2amGLryRrsJJyGk/fo7m2KeluVjcf3EJbZUGk2Efz6",
-	"FsvtTIqZ2OiA2e5P+HVyJxprXr/F4SyWBclVRTks/7Avq+2tChZ58Dg7gRWAvITIroIdyFABAIjLbe3K",
-	"tmPav+kVkVh0tOuo3h21i0RHM4zD7lmdS2GeNTUicwtVZZOWGoi1pMQk2jzIENObGjmXaiHM2mRrbJ79",
-	"7fTe8eMnUHQ714NUbCk+8lIUcsWrbPuAp5znX1WCW95BE7e22o0mzld9bv7n35wB7h+y71fvGEW+pVBW",
-	"rTkEJWquD8yu2YW9cw4JlIeAa7vzmZhrI4a/Y0U1P7dyofoCU2wdzXvN+j775v9mM0UGhUPGLWsaj1sc",
-	"dqU1mXQx2iNuk96W+W3HubhxfOz2Sbu+FfVMuFyNs5DcPjD2DzTDdmwfZOhkseYOQo2f1bJy92Qrdm83",
-	"iHwvVjxEeRxQojGU7t23uA0QwNbU0n6zq5+t+HDtCno7Ms4IIyLJkR58mxOmRj5cywxC/ARwvZDWGnz0",
-	"B0QoDcQy9cvZIJleLwYrhANsDeqAECaXhOSkwUpkIiEuDnI2FduIETHt2tcVLy4+W4QTwd62w5ni0mfw",
-	"OfuTAv1GvPQz7i0asT/IJvM7Ojx+PoBy+nAhmulnL54I1J2pK06BULtY44pvWKGV41K1CSOa2v7zZ9/O",
-	"p2lP7fJsSAoEAW7WMdYlGDltyE1ru4yMAKSQQgzFhMjuf3wsrkqyBH1bfxvewbMs3OHwey1lBdcP9CKQ",
-	"CTrSc11V+godWpNvTt+8mEz7nHXjEDI+9T2Q1TRpOx/BBaPedkyRBwksNSkvRMvMq2/OXrz/wF598+Et",
-	"C04m9odSXMpCjMFA80f2z9PX3744Y39I3FVjRkT4xxGh/IzW2rqFEfbk/v0G+eb4zwh9A1kc96VOL8Tw",
-	"wk/VgTjtvd6NU0sYHZ7JTG4CbN29DHoYex77eyfetW+5bRTtsXhuY09eDMg71xf9vdIcumqVqMrDThYy",
-	"50PCr5101ZC8I7pL4OlxGNqu+djb4BSxas41uQXV6ewGh/ojlIuis/VigVn6c/kxS6W7q+gncRgZv/eS",
-	"r9dCWSztJS1YAYCBXC3zheD6i1PVrsgW/ZwKVdopWwmehljTsAjVMu0+DTeAcCc7ovpLscI2YbZmC23X",
-	"leiXEb1QROeNisWJQvZl1llH6xarwlGld/K4nwfhxAgQOkdk9bWJ3EKhq+OR0XW7mjTFqcZGKFMsli/z",
-	"10MlL0UWiXirWrcfabMH451BNe1kzRsFU+VL6x6YhLwz5Jp+9HffU27Fk0cdMBju2Epbx56gjTk1x802",
-	"TuxIej4k0TnEHw8Fx0nxtwM4dpjKeChazpCM3mb1aCg4vYTweD4u5SypX90HbN/HUmLecX5JmlLk29uJ",
-	"vwXPNdXdx8RIl1pbwX/vT0rZqrTN1kb0sUGlzytdtLKM0wCHPr51IDVsKeRN+ZNowKSC3bgRzWLt24ab",
-	"307pnuYu3Hz5rdvMzoaUgdfiUlTbk8F6+sPwsEsh1sLsttdUvhus4bmUVWlED4JxFYaTAceJ8fzSYns9",
-	"Je4xRDjjCbZOroAXGe5EkrrFOAbyzUQFOH9p+4NAsd0AAH4MUEDw2vDG7vSW8NQ5jGtnDZBOe3bXjDKu",
-	"R6TFWTZ2K8G6T+nf83PxkRcuIOfgUToYVGxeVxWtTQ0RTH7YqSdnx2Z3gZmAdsaR2xJdJhu0+xTc+Ewn",
-	"B2r4iR4sjH4wSIG7L4AMIj1kWItyGzcudZfEAv59GvEgRrB1ZuG3aImIsUWzDRznrLLbrY3oWfU5v+KI",
-	"T3kewZZb5VDog0XYYPyhrjw18IpDRWmQ1MKX/rnzQitbr4BCZrXdnAe6MYLugSRWH5GX0y/gabg0GoP7",
-	"OYm+iKFzXqul4JVbbmKhivOlXCx3l88coA2csuRzRIuohAEUghdq4QW4nVVuO+2pDQESkfej1WYL/QdW",
-	"k716Pk5gSr1aHjwok+ElVlu0qVIkSNmaEZUUWIvCrzIUEVE7PH9Q8rJTPqQw0skCfG5krkW1RBZ5xQQS",
-	"kXZUK8NCmtEcC15wVgrX4GNTVvLwimQ7WGRcJGST2mzz2iEgNq2mapt9v2sAxMKecUkbmgxr1LCOHSzL",
-	"7qzG1A+IQcJYqB8zMHHnQJ5NXDVbQQUv0/NccH7MRGpSwGabWOnm4LTw2BeVIenpDBFB9fX7sV0Z9rpg",
-	"kmED28vUmUi3vxyNfIcRFm8SsW1QBMq7GM5kRFvN/Dpol7cDh7SS+Ry3hlJjDcgofmEmI6hNtbHBuxOi",
-	"UqViUxjbdGg5nGzQ8TNsOiDR+4d2VKbuq10gKUlN5bMi0O1R++N/5lcsCAlJOd/uZZL4ZL+yKLYjMEqo",
-	"5k1erZLb5UxzU7ZuD9gXkIS5heuYBrR0bg3pmusdqD6nKsC3fGXZq+fQL/onYq/+90P6q3Q2OeeU0O2h",
-	"xPbgKQlu0gI+2McnCHqb6wwilOQLpa2TBYZ9IERLG//gxZt/3PNkzZ2cVTC9mFOv53NhTvAeteNGg+em",
-	"WI4poHrMVsIZ38FSWqfNBitZaSMm7AVUvwk4R4W+RCemYFdLXYmmYg1kckAhTrgOyVoGuQOQR+gFLU3I",
-	"8dPgQWCFq6YMEzal9eOe/KB+UB9oiwB83lx60cDTtdOtCv7sVVO9jjbcsj9gRsmLN/9gBa8qyxJSsX/M",
-	"7T9mAiQ1w3u3EZMGlBAlBFgVRpRCOckrm4YifQXlJZzRFbO6uBAOpvQn9oIXy2bzKI4nlJGmpAc8u9II",
-	"kJanH++F03rPPzSdsFOYlTARAB8hqXTIYHh09HACnQEoC0L1QqiELjds+vMPgTX/MDphk8nk0xSefiqs",
-	"LMNoCEzAxiH56dsxWHia4RdcBYzPR8d/CZjqWrOVf47CtVFeHrPHR0e4do+PHlLlwbQOknV6vQaIyW6J",
-	"F6UZFmZDATMtnAQD/5AMmC3xyen/3HuGTdx7x43fnilOIUXWLWWJiBPoVEcaMIJ5Tgg1wwI2sQE/DnT2",
-	"mjuogQLpJxYcubwsKW9iwp7RdQwla7HSaMipCOd0Ew7lhdJX0OZ7DikjJrVE+NPIbW1EyfxpY3yGGy1Y",
-	"xa1jTjQFjXwTrxQk6iBzwGQKoK0xiuokPgPZlIyzPzkUdv5EGTB48v0PKMT9afKDAsN4IZRNPYyna14s",
-	"xb3jyVHi8hm9DicZ8wVjzdDRg8kRPqnXQvG1HJ2MHk6OJg/BAuqWcIPc5wXYeRY5LNn3QF02V150nKIB",
-	"xMywboBEgtxmiccIaZi+UrFaq0UmUlmNEc7IPLDVBoJgqxRtPAavytHJ6K/CpRVu/RVLR8hP6vjoiCp9",
-	"OIJ8TzjS/ZAfhYLI8CqtFm+MnsCaiV/3R0cP+tqLA7z/reK1W2oj/y1KfOnh/pdeajOTZSnQPWnr1Yqb",
-	"DS4E5WX6YbLgKMH6+t+PcPRevOjwtdFJACP7NB6tc7JvkjuImwMWNCWuQnp7qBYaUZr9s8DQWYizIDKR",
-	"Jt39s7Y5K4bfICqNUBs4m0ZA6cZxLNghTQjOCdIe5KCBic/fVOKn2t8KWNF4HmRArM0SBqx0zM2X1nMS",
-	"wJEMUM7gJ8as3jVi93HLplBy5ZsThiX4ptu0+K7eokW4uJ/qcnMXZEjQbZ/akmWsy3f35yAgrO86Dpjf",
-	"ACI+nYyj/UT+ndGoTH+Wc+Tf+Mv+N94TaET73L0XSOBtTnmNU4iQf75xz5nvl2Zzbmr0NulcCuEzKLWN",
-	"gXutg6TncBIDmCZe7FfSy2M5pT4CS6F1gw7O1mMozhgoIpjgKHp9b8K+ocwu2YKGaZ+O52bzvlaf64Bg",
-	"bzGR5Jc4IjiE3OGAYALMnJ8Jz+nkr/twPNr/xjfavdS16p6Os6W+8soKzbbSNtxQPaeC16X0qrjy2swo",
-	"d04iSmY8KkZX1YwXF/1nha4wzgq93oQsWG4qKRqMlu6tlr2fCPAGbqRoTTAC+RvUQmwdF6dZdO0wvuBY",
-	"26h9Lt7rqnrKi4vPenW8D0v2++Xxuc/HDW+bUNkhkO/Nbxqid9urDHxIFMOmTAHoQ8dH4bigXjD3kiQJ",
-	"/yi+Vdyge7VN9a+lTYSlf4YhfBbSi731kF6YUaLne6HTC5ddqNVfRtb3i4eRxmGkwV10feG/Sw33f6a/",
-	"Pu1VEjkd0chKQVKXzsKS7dHZaDNAMzV8JRC/5Pt+W28ybzAx+1+9UjuKgC6Xsck2YxsnlLIrFfjTj5+T",
-	"DPdQ4ZcpF/wVyr+JFCDtNujXM7Z+PvYtWBi9NFLphVdNgU47BWrDpR6udDBg6/g1mCPLHn6G3d8l8QSr",
-	"fy/vAitqCjmPXv7PyabIWQGHOHFTfP/jp/HPwZj//Y8AZrDN0VJbcKLw+83uUARgf+41aGTFwZdcVtT8",
-	"o6O/BFsVpLABcA3eZfQ12HfBFmCdkaASEXwNGUSd1kxX4PgSaq5NIQizp00hz4zgjsDX70a++0ZcRQIZ",
-	"Jtg9yl/2sBKA8wlj/qIU9+tQJ25dp1ABkA8H8hhMmKnkBczi/s8hXODT/YC4nzXCfQiUGIrwcs9ACzFG",
-	"Aypl8JHHL6IvoQ9gwnYQvEykORhToP2dBA7ncZvGzwQywfe4KLtv9AQduFnWnis9BlXsutO7/tYf7+aY",
-	"JVUTbnLIYDdbYLr/ixWca51KLB0YeTSq9Q0pXetUruX5hdj0yxBnodBIjCQoqrrslQjW8u++tbsUCaiL",
-	"HnnATyYVB149/w0JA9Gx/JklgQuxuXtBAPbtDiUBbP9z23egVzwkO0jyd+EiJ1yEukc3lSyIh93/WZbX",
-	"lCpyEsN15QGgiCECQZMBRQvRIwtA+sjvUsDvUsAOKYAo6FrHBz0QAwIjhHImVoyDEERwvMU67O2iTFC1",
-	"SS+CwG1B/FVYH4xq4FNmOqFUwHGjKmTYqXQWIihaHTdeCCRlUbKNcD3yCMxt6xzmtqh5BFfknBPSyPDH",
-	"MbFq4POOmwWUdB/4PMYGDX8eQuAHP42x1YMfr5WT1QFrA7BFAx5HXMQBD2KQ6+huLZd+7C+Q9HJ3+1sl",
-	"2Jov4AgShf5auVnHp8JLKiFdSsewTExkG3BiBvGM++LjWpv9rMPziAzrcDHh00udHXS/9lF+AR39fph/",
-	"TYf5sJP38Z4qt0/foHD5eAxzJXizAjcR2xgs7mthWCUV1djHRimbaUZRXtaLSwqDtvyjNqQe+U5+E0ca",
-	"D0j7UAccc/baT+ngIz7jxQUBsvWEGBjBV5Zxhk8GWbYVqX3CVsLxkjs+9hthIbbZxVCdrRA3O24yS6HM",
-	"qKj4Jgl8a2J38HHf6ZWYsaXWUKbUyHJBgIUA+I7VstFkQWVUI7YExjf4nS4ulL6qRLmAmj5zTTVOQhi6",
-	"bw3jgx2bCaEYQS+Q4AF0RWtAWEs21GeFCAnwrECpZi/viWoTw/foLYCBDlHNrSBjbtlMLGo17paCBvR5",
-	"MHJM2HsMxwgMVeCqtsLeQ8jGtE87f4q7vUdjOYUA+GbLYQkrHsKy/D4DinwT+uyFNQighlXaETQdI9RX",
-	"UQv6qRZm06hBa3x0lOo++yrBe6bWrRV9xSpAe9fsikuHID+K8VJTcmOT3xKTa2bCXfmNh4kBQkOIiU6R",
-	"Bh8cH+VH7vvJD/tJitj88Mk+2OcDma4unHD3LBzUNuNtUDCk4maTyd3JMlbc9i/FgDEePcYebkVaDEWZ",
-	"Mkt32qB80MGhFNO1thZyaALsjV5BQYna1ryqNrHAWCcZocP8n+srBSgoHHPbZ+EsB4ZPh20AyyeUiSzD",
-	"Py1L5PZwRgyGgeLB9/dsYOWo6AE8nGecgA03Yd+qSl4INkUb2PmMKwVFGOdpks3YM8kCEgmsZqW0xPBw",
-	"bULKW8jNZN9akb7tT3QliV+XgpZb2X6Wd4d+yadcfW5T5FOu9oSY+a3DDJgvNTj5KVesyRMdEk7Rjq4k",
-	"AWKQNSQIGxR+jJdeItAE5LYJm3qyPC8CeqmdRgNHKG/LXU/I2FMa0F3SDXXRRzT48y8bYrHtKgmr65d/",
-	"Fhcpcry41mHXS164YDs93G2CHAPYH/QVRYSWtDuhFDEUG5sC4FHMSCU48mAbsdKeUSGSdDvHTNrUSQNp",
-	"rVCOhFG5zCxXg/HdIWPD9gfxtge3TKO7SfRL9bFsOU5ovjvIPQSVEw2M9t37eH7uu1BnL38GCKIkS7lN",
-	"DiNIKpgoGrJyE2UKFbjmarcUJQ6EDxX+Q6KFDeVzsHBTEVHjZDvVKR7IqtJXyJ+m93xLU1C+Ql5pPI2l",
-	"tK42s+Tdr2xQSLcP1QcRePAdHSls/MMvkLTR9EzwoX2B6fBrWG4nYhTwl3W6/EJs3SwHnLX+BI7MSfsZ",
-	"IqDwjHlBNZOID98nNw6W0kXoayhPztcSqphPERUH6+gHQQQPTSdtkCTjpMyhESsu1TgR3gGdfUoZH9Mx",
-	"A+NgE92Owy0xQ5pGFiqe+/spXFKRD29lRUED8UgdZsuNItQ5aNYZdbjH65jcEDSDyReaMIHrO4Rwe8h0",
-	"vF/yjSfEIUjspUC7mA3WsAC84Slhxe1FjhD+KtydUcHRZxU8Jr+hGPRrMLgDZOc6SzhkKMAcze2u85xt",
-	"TEXDopwg3YT9o8vPjGBrIxC2Y5vEvl2X/HZ5zV3d/zjSX0YCGCJV/x6rkU+AvqasMFAuLzqlevYjVyTl",
-	"mIA3A6zEh9dnDf6MnidYE3B2COds2/bQqhR0h2SYqUvUQ5LpgoAhAiD5fmlDhB99a2hDTa9pKk/6/n0j",
-	"AuR1jyk22pvwSbIjdWuW2Qk7bXYe2Sx8D4xTKizX1RQrTt7PpO1CT7tpokf6am0bZRT7xj63FHaDIx9W",
-	"+Vr73LYxJkCEPRHX3EC52G1IAkDkms8BmCN818hgPKqx7OkmVqNqcIXA9huNeFGhzkUx+hE8i3bUwy7O",
-	"n4aEEoCeMeTBGPnQdakQlJDTMCc/I6nAry8QlUebUhgIZ55GuNppn2/RN9Hy0O0sQwXNvfXto4dxYKzS",
-	"4PCnuxRow67uiWeKAJhfJEgD0HfGURAWZz+3xgfvJ7WE85w6NQgDVhcq2Et9hdhl4RRLx8THdTCvIWhq",
-	"DBNA/Dw2lwo8cKWcQ0ElR2DH41houoEjiXESj47+0hiUY3gC5p66mlfUxjYTOC3cW9XwgLuQfbH1UFv5",
-	"88q+ad/PteqVgqloxpcn+t76KjZXZ3YhAxH7YWSIuM10Wsf1dL2uNhCjET0n6dnpO79DhO3szXz/53hh",
-	"DMEC6F7TcOdw1bmowz1tk2s6ZxPBKRyurUZE9s9wezwXjsuqV0gn0PffjlGE05hvchMkNHMfS/QMUdgo",
-	"7LVrp5UxxmyDcgyY1TZkrg3Y9vDWDiL6B1UKujYl7RdYnF7fLcHhHHooDVHQ01VLluVLFFxA6QzU+tWW",
-	"fX8fJyw0r7yAfD1WeP+Ku2I5RCkt+NrVRiRFfL6ybM2LC4iIDCAzVJrIjhvfIW5okJfQ9fDwKATbJRGS",
-	"FQ8ZJsRdo3svwFDNRMKYIUzzRTR7pJg+4HM8PjoK45uwU6oZ9fA4SmcFV77BK6oDH5LGto4eIIv/ujn4",
-	"O5xm35GiVQhbCFAgc266Afq/Ca39O8xQ2iLB2zwmMZ7j3m7neUN8GivqsQ/P3qXhIF5eLyptAcQ6OMUT",
-	"mEELkoVtA0GHVKhiKYqskwW9u7xY8pmssJ7CneQGJl38Eq7spH+5A62WHNmt0tO/geB+8ExfJYWdApdV",
-	"zMBMOBkh++xRh5qdG6v1PhlGK6geDUkW8TUELofyKs90rcDRbB03MAmVRrJr408lFnWBJwjbnLtYbSVj",
-	"lm6Gd5eSbtNLn5wbn0hj4y6kKsdNCYJf2kK9KzniFnx+bXK5/7Of/SeKbhhmHCGdLuRjO50EU0INB8wa",
-	"sYwXRlsEI/CEcmis3Uww/yaBuE7Ye7EW3GExwTAIWxeFEKXtM4bE8vNbd3sma5sq2fTnbQ+ivr9LFAJ3",
-	"gcnEDcA1CVseKmFIy6ZXYnbuv5v2pJj/WqBm4rwPMQo92klZkOGDcdG/+y/B+unPzxjqIDBtyGDYnBdt",
-	"btGB2ccaSsHLcwpCGqQoNwlgWEQEUhD0VYqijuGIdmOdWMWSC1iyg1SMyFk64iw7Rbv3im9Qf0BUz9C+",
-	"YlMwzE9DJO46LQS0A+/zueDla5rk9cMPgJEMcTN0AhZ+Y9nW6WLtcU6kIWxfsKKfTnPAmTxcbdl9Lu83",
-	"oYn56zuEKLYiCtfCrLgCzPRcNPsjf4aUFxvp8nr1nODbbF+s4C97iu7oomsmdSYq8Yt4QJohgJTeJ+a2",
-	"dhec9+0Iyv/ltynFWx54Vg/wSQw6qkY4s+k/qW/0ZfecUhC/gIiCLZ0MbajstJ0sDVhg/0KTGlgo2EwU",
-	"eiUCkHzSwYFnH6P9kmQXGECoymS0XqFQX1X07ioXoOLM5ndm8ethFl46Qgv1797TQ1OGz/Sqs5oFFJRA",
-	"DAJa1hAjmzqFKgn22S6IvtncHYsqxaUsxDlgGO9KaWgcBJ3U3lYoU6UXC1H66XCLhfoCTGpeOPB9f4vo",
-	"l4cd92TYzYHPYwNjIXjTjpnKxRHt1aNXUr0WauGWaX5/W6s+CLD4S7uL87kMuFUZkNN9JR96khmeN+1R",
-	"NVfKr7StuqGJdolGSsumfj3OA01MscAkfIe0IcspWuPJY0ueoxVX3FP10stPTU1CMn0SGkAIicyrkoHO",
-	"7Z0QOlS8DJMFcg+xQmMsLwiZ9xzzTnOU/1MrfG7FPwYyf/L48cPHmdqwv62wuXT992inuxDpf92OBtI6",
-	"m7NxeD29vUFwIEOCIJ2Boc8YXsvyVln8nUloYYzvQn39W8Gjx0J9X2K65WlZ3oyxZ5ONnuUliZjeuDbi",
-	"UuraNhlq1vFNEymQRXTNbO7/FkKMy/QlZgF96oFVjZOGpJ5rk2hXND4ELnGrHkgc05LbJeCgeaV7LkMx",
-	"56lc+cbP0w6noWB1H6DiXQsVAY8M0ab6JAfCosriY40Kezkaj4SqV37V8ROciB+7IoXfCf/cvUsOshls",
-	"UzPDl9DLs7N/jsZb3/732dtvRj/+4uhafq1+S2iDAySFoEzy6opDWYDhpwUJeo/3GCqNS38Unp3902to",
-	"AHgIROcPL0VyPXnE3sin/4UhZrA3MTxeqEJDuggmtzu8BdCPCtAu0BbE1UOIDXqMqDZ7E52Dg0WZhqsN",
-	"oEhisK/C4rrYJD6G1YJNrWLI4owXFwvjudKEvdNVxaYL0TrL5/jmlGLipLOUSCCxbLlWC2HY1DMHqRYI",
-	"C2AdSO1Qxx2r5NcUsUHDANBlJ1cZ79Wr1WfgD1AV1GlW6oAAD3IP4gZWRvByk8iFOdYR6r70MA9Y+YR9",
-	"hM/2Qq5BS4dEzoGs5AX15ZfjBTWUfneGjaZfvQ8dfMozR79djFcLbaRbrmJl8ejWBD1MaSViJghQI1lF",
-	"C13VK8Wm4Wo4981NA1Jk+7cpoXBDxBBUd8Z7ZMKm64pLNcWK5FEDBNQ2yq8OyjC6XmOtw0rrCwagbtRU",
-	"zx7F+bU2KWwJ9D4aj1blY//7kuN/H+A/x8eP6I/HT/CPh1/TN48fHI/Go1lhNms3cAeRqN9Rj/jpzfPH",
-	"8e+zv52mfz9IP+BImo8wnvgRRxU/4tjw41Ma4acc/TchXZZXCEa6rl3AINUmiXgN2zCO0FMNnVCdf8s3",
-	"EzYtpeWzSkxRbQ8It7zqvX/9b+drbaXDGoKZTTJiLj/6n+o5/kGdDFz4M165d6EN/+EstOM/PA9tZZbo",
-	"rao2yHoj+ROOL3C/phY/pTcCiU+JV/dm+4VS0wchiQ4W2G8oF+yT1I/vQFdAUt0ll/jFhXThLwf889GD",
-	"zwL+ma6g0zrEi/gBHN/FXr6UlYD7ye4cjb9E4D60bWHG86AgzXT9CEgm17EQ7RHyoHLLTteBamQndEQW",
-	"XBWiQvU+AS6KEtCyUVgTIDEF0pkGtgtvjFtIz3SzCky/3EbYgz63js3gMi84hVus8nLnxs7djCHM5zei",
-	"4cPueYlchn27uSfhQxvxzkvYsQNmxEqsZl6Tly5K7kBkplbswRO2oms+BrXmkrl+p7ffJr0FuKW10Qsj",
-	"rKVKPdchPs83Me5xr/Uo4CWNWyCLaT05wS1UL8dQDoDhB1w4o9frFtR+u5xPN33K66CUPkUhmVKxlVhp",
-	"s2F/mOJXEyv/LaZ/DNHWtgUVB49EaRa+Iv+qVztWwqDx1umYZUBaItQ1yrvJXlzmISsyUiUKjZYGIO1+",
-	"526ToXWwqyvTPy1a7D74FPt6TyqC3lrnsB3SQtJCX78Uxz7sJMP698Wspz3HMgteKpL9s8bnWv1HKbrk",
-	"TtzzL4+u4178DE5Dosa+KiWXv2aEjW3HIJ0PcbkbNGN44oj4iNp/r4XvJWC6WsbZcrP2QpuTBa9iTBrE",
-	"dHs2FCBjDaSPBNxZf66MrhdLrAo8bhVbHzOn17JgRlwZ6aRajJnRNf5hlxwyH+tZHIwdQ8gNpouUMTm7",
-	"laEXRlEGgRr7Zdw5sVqj0ArpUOWEna1FIecbxpuxj9ORa8Nm2i2zhnuyX9yF9+gfvsVfILoMZqV403UG",
-	"PsKJtf2tWMf9FsWMPR4J9gpCuGaiKSCTHKMPnh53YMoOP1cLo+v1sLSKBnujC0Hg7yVILoTWgKKxWNeE",
-	"ndJ3cB0HCVcrZv1oeYjxkjE7MH9V/xVHeahd+c4RB2hcPWSIaztGi3tAbmhlRf8GOHmOwbHZhiZToUCR",
-	"p8xddLeU1mkMQ96bNGoFlINbC0NlH1VJiF4ERrzi5gKpEH6n7FAgw5i0BFHMAYJxHGO0sC0gS8IVlyvB",
-	"DPh3Qc7jKy/oUgQ0FIK3YNou+QbWIeTYfuUf1sVFVi37G812QNX3KPfiDGlUAaBNoss3/AYVhdaVLkW0",
-	"RWa9pnJRG4B8yJRT60hDUGPoFf746KhbQ208sm5TBU9sxk8DCWPR1uqXcWsCU7+K0wjUkBTREv2Spb+/",
-	"ryXZdVLrmxD2/OAUsqDcEJy+hQGgBN4aQ1IiasxCsNPUT3iKpbusUG5roP5gLHVt+kbrF7kr/mOtqOMH",
-	"j/786OuHTx79eU8Bqa3Bv8EmkpuAfD/+aOIp7S3IpSVKghkr+sOjtLLV8dHeylZDkQDvkvWHI92LYPVr",
-	"LvH5edNegnGDuBZbRm4Ybo2wmAerBQGwdCDkrVbICkv25h8fPkS403ZdnnGUxvRaKAzl1rYv2PZ1HMEd",
-	"ElvTSQ+5NTP5lSDdttf3OiC3VNK6387/QpUEzAOqU5LcC8rOV/7GvxCKzYQXwPynMZV3BCXMWSa4qaQw",
-	"lBmhxBXc9BdCQTnQtEDCmeOutuzx0UO2Elwl3u9KL3TtYpE2qltJMELfeenkKbeyYH6RhXK0/+hKiNS0",
-	"z5nwWi/e1m4whi4uCHht1A2Ac9s7qxdM16kt8jVs0PC0Uq42gyoGgB0zCe9o72kKaYM7y5zOCl04vrs8",
-	"ldBB34n0P7ZLimLiGxIlxTMXtQFcQ4i0gUhTx5a8mnuGBEZTORdo8rqFLQx8OHRa0QJlNrRn7/Kmlwbe",
-	"EOcGgraCyJHpKQ0G1veEPRXcCDNF5BbBSm6XM81NGVkFCeG4RuRGbtwh4uNaGjDIhMDnSi+sp0sAUmwF",
-	"ZJLYnz1Mr+7KKPKsoc7PbRfZSY2wVtI2Yc6fTTI5HiA2fND6DVCYJ1dR1Ea6zejk+x+7/KePWgP7CQS9",
-	"Tb8KUVvDtXJ/JdxSl/1SwwdRVZ6gkZNCtkYEVdJMz+de4JVqUQlm5ULd01SVam30pSxxrQFsSyvH88Hi",
-	"IDz45t/QWO6aNkI/PSRyBUFdYIhs6ONgj1bf7gW5oN3LMObT3Twty2JXrWnQ/rG8dcJ8WKFLweZV8A29",
-	"+/uzF1SP2egrC05+iIGa+mcwW0vxS7kAJHqn2bQ21bSzzRQmV0pDdUfgwcjWJn6ok/D7edMA0hWAPM8E",
-	"m0sFxmAYmBdlhGIrqWonSBBRmx6MK5jsW1kWd37Z+U6gtxz9fAe5aoHvu2ZNJ9fTNQ5iGp+tNG/3gNfK",
-	"IJZcBY75FfhQScGY7DwOaCUJ7AXI8e1aqFfPGWXY7uZz/eXDckflPpLXDrzBj9FElszwK5s9PwCXRRK3",
-	"v6WRnv398pUliyfERpuVVFQaXVcAD4CJSktNdSmVZisOXmS0EC+Es+zR0cNtIn8J429T+e1f3b597On3",
-	"m/tz2RS+9HOO9HT9gz5EoImAvn2yTB5rN5bIbrw410LWbTB6yUUwg+i5JgKEOrUxw+LxUdMnGg59u3Df",
-	"boHtPjg6wlQMCMPDIHNyjHoeMl1Ja0U5bYB4Hzwh19OBQLxvGljkjok+luwfrSuu3P3/6LNQQ7e7E/qb",
-	"CIxHR395Mt6T4f/rwNr6DtcvLlDPgYlb2qABS0WVr3CYWVzgLytRFVGEUww6zAvE+IFIIbvcuAcgc8Gh",
-	"HmT4jBHw4KWlCtTk95qwl3CnN5GJ0rJSXykvelYbMEN4Eh/DX0ZUglv0wfl3nIAzyS+5rDyD7GD5QHF+",
-	"u9RX1utPJhRCg5IGtl1fjEOpJ6TSPn3pG5jxHRI7dtBD4shE27n6qUnRQdEsTEkyAtbwlzbDKlqwg62v",
-	"8OL9n/0/n+6Xhu82xWK4LNIaPNyUU45lnim/tKlPhbDVZ4EYktpUlM8FZWUx6RrtRdKABQ1tshldSK+f",
-	"+86lWvh9PDhcQM/P+/xGj3ZE83YmNvlioUD1GjcXIptg7ocXNdsF+0DOe722tKaAI5KUM1sBNBkkNEaq",
-	"0Y14EIz1KYSEIS4oVytRSu5EtfkvNq2kdbDXdkrcKQ2+zeAH+Wl/JpqCJQbjPcQxfMHVh2Gi1yWkLSZV",
-	"CX65A4DylJlaAekCmQXTC6x2SNWN2a/pNYgoJMiLZhuvABcCo/a42jSEiIEkdOmHQvLWyapiSx6Bt+BG",
-	"1QpouJT2IodM57v6nPyrlRbMg1TwxRZk9csbxJ2o8pBItBMU/x7QSL9fOom/bxNm8IIGNEbK4Oin1WdY",
-	"28Eljl0m556gpAWn9BgNj1geQjpULKEqJ7l2goIKdJUjMhhBcCtfn9LGQx4NcziAMJtp44S/XHK0wRTY",
-	"7MWNOWGX4Pydusv8h1noCQi+JalrHex7TUlgrEiyoKBV1ch3/XlJXnL4bZBaCPT4giW4W6W0EE+5VwkV",
-	"UJ6MHm/YldusxThGtUHFWiMXqBYURjg0+Ky4zRaseQ5dzcRZGMUtXpi3mbCGoyzjMHtDxkJwKqWpQjW3",
-	"BHG34ejMCCiIWIjJbwmkfLsK+m7Zb3gcmL4Uxkgyh/RpqXj3471qagWRvhDAiGO5EBssx1hV7Z9prBgy",
-	"3NZs27sylxUlCQt1KY1WKyjEBDbVii9siFGIBI/FKlER/qu8FExIUGSmF2KDwCzY6RRAPXhgtP/C2q8R",
-	"zYCYdzOS8fYcLRlYwMmZOUzfKivcW1rGIYHKgTAvxKY3HUxsRsMBTXfWLcF16I0uhV9v0hfJhSCfJ6Am",
-	"sNEAZG6Fa/LvsGBRJjAbX+tFfEVq/2USZ8Pewkb3lr3KkQzoPr+Hsm7glJSQNUbLhH7ThIG9jXzoGvnh",
-	"3UJZMa3mQmxigahxA1CIvAtJFLKFkJ8Ef0zKAnCgw65Vz6qbeXwGihxwIyY1s5K1+KWtq/Eua9hELKnt",
-	"wtrvoo7hFxzlqxxUZI0Qg5vVyu30O3jozHF3t5vd6qfP6UpJOb+SGOYwnDQ4/DaEFWo3aGcI5Qz6WZ01",
-	"XLVMUsE4TjIi2TnRTu7IOWoR8RFKlFmbt2rFImrLQLSoz8loM41AYvTznMvKpuFIJOoYow0BYqMHhKLo",
-	"A2xeYpsFB2/SZhZCFSnlNa7KAYJIR0T4dRYta03uM8eZpH2fYpWz/gxaAgxEcTEW1CDXy+8VGg6PKElO",
-	"kSjhGDlWCW4x+Jv4XSfknnuFmNXKs4iogbRSEw6WPTIMKNXi16Fuc19J2gbQg5CREn0uOYWsiTqBGG5P",
-	"TgkvoaS/wEkiN5Ku4RstFHCqJINw+C1nNRg7CwFOHuRtE/aS7Lp+rcbkAQc6jqMlPMdkyF957rSJMJvb",
-	"ml0G4wkmQzdbrxFiCMdqgkzE6qeP51h+83z1k3O/BXYW5o7rcSMQ6bhBXkKVKmbE/K58RNhpq1ddM0rU",
-	"fwcZ9BJOYIQD/1evXPkCDHdw3JbcNug74cXo85qw94JDGIRnZ7HGKp136bIpOu9D9/kiqVsJuGtZDA2w",
-	"IoibQ2uo3N5tewYch8Km9kRNfZkw6SHfqEsrSUzU7QVDAVLLoGAoeDKaVSkWCi8dL70GnKOQ1L99DzSV",
-	"qj2T8vP1F/qlaIlIOV3rPYzxLmub15XwHfWbdwDOJltu5BdRswytSCACXKE9xRz664bUCJ0Z740gKjXx",
-	"uyiSRM9VJ0wkV4kulpkLBZIxORFMxbIxygKaXwyPCzYYmF9GcDCCO+Ene1dF9utKnK1FMewufnCr/e4i",
-	"vpTR3VqHewTvRI6UCoTRmCwIas5KqKQouO+jwdb/tQecIiGBRbISB52jyDPvO2F3xCIkoFUkQ2sv9OdA",
-	"9T4IZHF3SNO+i8+tNod+34OvpZ/K/K+/0/dupv++Vownw9LwEXQfJtW6lV+e0PD+xKdtqjaSV/1k/Z7Q",
-	"V2tl+aUo8eqgrOQYxuWFggb9MAGI8D9YoUrbwAW3Lg4sdAq3TCwH7mdnMcB1RSkJvrOX79++YUXFa5uA",
-	"uE8p12Ia0DBbl5XTmNQAVhmM22oSIL5mMHOEje3NefhgNnd9UmH9f4mj6jvefVZpL/wuXkWEAU8A6EaB",
-	"PSq1+v22uuXb6oPZ0FXlj1olLwVzhs/nLT0gc+x3w0p0Tz5atXYGAsRqCHHnof4KmdYJ3g6EewjgRACm",
-	"U3wSYgZ5Ri9gBVdUcpUqbbI/PDr6yx/7ypHSARxsLUL56RbNQUPsMXgstoqHfqmlua8hSO0A+24UiQAB",
-	"kqS2IaB+iraMbClvKPlV0crR59YXfhOmjmvRTtblN5w/XYj1YZwp+Kd7ONO7+pcntV9aGz76XRv+bWvD",
-	"UCQB3TvXVIytcPV6rzERMxpDghJFT49JrIzlmrCuc6mZ1dEslIBYZdn9GfR/l8Zp6KA/7KZe/0IKYsSo",
-	"InT/sjTCWtLFqLyl0Q7D1K+T2Gilujj3fKffWBwidu1WwCpEY2HQste9ZrWswOUx12bVY/M9k+riA3R3",
-	"l9sZO+nZUpjwLx1PA4Pwy+j3wB5+KOGtQenO/skbWPjHqVRGudOqSVWesA8a8hTBFEb5G75P5KSaWSEw",
-	"w0vwklXCOSjyXVsRPMueUWjT4P81YiCUV2BT39q0n6DunJh2ORFgdX9NToTDyWmXE6HlgabqcGM2q0PI",
-	"n7kUhimBpaK8SBWdC5/Xe+C36Y7sN77pX8J7AFPaQXVfJGZENOFb3NBrMMU9JvxnobIPpTsS6xsjdUOw",
-	"4Jwb/89aWytnoU40h0jSIhQiuDLSOaFIwDHSgYxIBUennr6pcih3VL4olFwl5ogBx8wmMciOXwgVinPk",
-	"PQq/Gjq/5ev6Gh6FX22lAD8ZouCvbJJHeE1y3m/B+weqwFDWFFIVEaWofb1yGAObrmuzENMxhtL5x3Ck",
-	"rQJTwJ7RpO+WYtXLysl8WYf83HjtE5uHhqXt18X7rIFE5oPVbuSHn9kaCLP732QNPJgn91gDh+RdeL3v",
-	"V0UER5/7Yv+NmPmuQRRZM1/KxIIxj5AlIOFMuUYtUOIqSqYTdkqXaAzph4dnvLgIl2wTpgtZQmNWq0pY",
-	"5Fnfvn8d0ZF9U/5Q347t8Ben3y9LRvjfKgu3DHjXE4vTckW9NoMzwU2xDDd5q8KRngdBQiA0oZ7PK6mi",
-	"uS/Vf2MxyE7lq7RFBJwBxz8lw8dDEg/xQl4KlUuJ8aM8a83ot1C0sr2gMMkV4eNBeeu1LPpL7WBs6G0P",
-	"4grsP7hDoUwUsVg/JPEx1GzgrKJo5umfpphB4H9lK75hfL0WXl1SGzQAU8IA7XvPjH46fDaDStwMx4j8",
-	"VVS5bFNxhr29VQLh1vW8vXdfZog0nu32TK9RTc3p9X1iTMMK4ZDPIooXS7lYeh0uwiFoFer1TNiz8DSc",
-	"HnxEWvZvYTRIKnolXRay8YNeh4KfexjWh1geiDnNDFcXbLaB6hmtrAPQ0uiLuRRV2aRBoq7cUxh2M7go",
-	"LY73JYD7DjqGUGPw11CQKqx0X/pZuLfaW/2rx2K9BcgRp9eR4mcbgDjzlNZflnb3QXN4KHtLR0BdN0fo",
-	"CcI6ueJeUCAJm4IdY5G/kD1zSiCxcCRJVOeKHU0e/J/wMMVKwSU0E2wlrZVqkT12xDgGpdV0TkcsyzZa",
-	"NZjIQtUrv1DJV7ONQ0Hs8KvrV3NmntZ2Q0vV5ziDX8dsVlv5m8AuvoXzEubqAhFd4zradUJaN9FSViWr",
-	"xKWoUqzkLfcSlgUyAux7VloMyY2ZRWGbWiJ3AAL3UjkB41UbP7sNPe9PHQgbBBVul75TgycvBO5CtU85",
-	"ZyttBJtDlWnAAPIEKFUtyKY4VeKjSws2bh3Lp1ASo+9kbpPeFAY5jcmiHIs2+aWasLcrCbmvoSS+53H4",
-	"U19JeFVC6PTtCqG/KuESlvY1kNI+0RIJ7jdhW0eyCZvsBSQjxHUOpdH1bGiOHDnNv7JgRAdMZmG89AAx",
-	"5lC8WUTMVMXEau02ACzXKY9nENdbabY2elaJlYXnoTVSpGyoesOp5g1WTZc2/oywFJYVECTvFeXgdVpx",
-	"tYlXO4RtR1ERuhhjAA7UMI7QKAQ0Dain06jyYsEfkjalCTVOpWJTKp87oY56/PIfwvreJYWHPnpuK9yl",
-	"X9IXjyNIyTMM+TCYlHZRjdaajU6+/9EzHDD3fGuFCV9Qxcjvf/RcBh31fbw1gj4CMcCzJRoBSl3UK+Lf",
-	"talGJ6P7fC3vV7wQV1It7v9/lJ1RasMwDIav4scNsocdIeypUMYGgz27iVnKGgtSkxDG7j4syZYSJ9t6",
-	"gMiV1CquLf3f+IhFjN0rWRuO4FM2UI+A9SbNqcYfU4jfAZZk5cIsOa12Lm73TqB0f4q0R9HAilog/zEo",
-	"7L9tvDWvTMNcj3erD8wbppL9/HpMw7Uj4gWKMRoRd6AWnQBm6s6ETJjpTlktREd9Gxhi5sjyi3EF5VYG",
-	"MqO3+tqV85fAYSAXcaOWsvLpd3cyHcBn3BeiUgOZ4cYY8oix/Wl+aCkPDUk8Y74G1y+SlW4vtxyvUc+H",
-	"Y3xXPx3vK9O68dwQJohWOVmvDdIzW9nKfS6+TcoiGILf5ayUaaXfVXKuhRBFJ5BC9cQeGCuEsGyPOUil",
-	"2/JoZeqXA+l0SOJi7Vi5jCpIO3nHqRJzgY+UqsE1MLR4vpEdnjobtEmcRPnGGtZA34N/WBT520lG/9h0",
-	"HHxwg7cXhT76c2P/DFOsnj8BAAD//w==",
+	"7L0Lk9s2sj/6VVDacyu7p2R5ZvzY7Jz6173j165P7NjxOJtT/yQlQSQkYYcCZAKcsTbl734L3Q0QpECK",
+	"moeT+GS3Kh5JJJ6NRj9//cso0+uNVkJZMzr9ZbThJV8LK0r4xLNiWhlRKr4W7nMuTFbKjZVajU5H71eC",
+	"+V8no/FIui8/VKLcjsYjfGUU3h6PSvGhkqXIR6e2rMR4ZLKVWHPX7FqqV0It7Wp0ejwe2e3GvWlsKdVy",
+	"9OnTeMSrXNopz7Df9jDOFNMbUXL3kb18xkyVrRg3bFZtcm7FNNNqIZezMdMlmxV6KdWsa7TURWNs/GMY",
+	"29HJw97h6XJ3dN/ytWB6wSwtlhvFy2f+m7O3L9mF2PaMR5fXHM7CisRw3qhiy0qxKWTGrciZULaUwrCr",
+	"lTaCzYz4MGPSsGUpuBXlhH1vBJOWWc0yXRQis0yJq/DWRpRS5zLjRdE9BxhIPIeFLtfcjk5HUtnHD0dj",
+	"t/9yXa1Hp0dhPlJZsRRlNCGl8w4adL8wu+KWlSIT8lLksLaO3oSxXeOC9q61tKUwVWHTY8HfuvqkN+Ne",
+	"/6MUi9Hp6E/363N4H381989cd+/wnbp7I1UmOnbWbwy3js5g6ZldScOs7D6j2GByh9wBuufeHXUvh+Xl",
+	"UqSWQ3y0uC1uN/AplmlluVSmayzU2LX2pVJWFnsWZi4WuhT71wTbusaaZIUUyk5l7t6BljfcruqG69/7",
+	"OGKiXa2UcOxgeiFVV+PwU1+7fdT21PfwjWul2Wf6Aoh5W3h2wtw5uBJzttL64ivD3LuOp8yuxHzqvqvZ",
+	"b3P0e++JxKpUpUlxXTeEmRIf7Yxd8qIKo9yU4lLqyrANX3buPTXaQYMnj0+OHyapMBeXMhNwYTY3qdU+",
+	"7dKwXXkGjX5vRL0thVzLxHl7zT86LspUtZ67e2bBSn1lmFQ4854JY4PxiHKx4MDjHh2N3eSRPR8fHR1F",
+	"3Po4ya3TfPo71yPT7ijC2XNPIaVQV45CeFHAD2Ywz97dBL2YFtJYoUQHWfhfPWVyg1/lICBIa5hrlHGV",
+	"s40u7biWJ9YfrD212YYdf/31g1skYr3ouNzi8wUL1tElrsohXX5IiFHucCzkx3CggVGxl8/GQciDOyXP",
+	"S2HMmMml0q49lnEjJmz2nzO25jZbudtHbZkVH+2EnVteWnYl7YrNZH46G7OZa+x0BsIYtXU6c/KFEbzM",
+	"Vp5EuGULKYq8ixI+dB3Px48ePXiUOp3Gciu6jiT+OJhTwtKcwzuuaas3Q4/jNY7gyYFH8JMjBbPRyggQ",
+	"4l/oci7zXIDo7O5foYB78A1KgVKr+/8yKFkPm/8LLouqFNjX7glz4iCcr1IXguVauONu3enWV0BaQVyf",
+	"jD6NR99q+0JXyC4/x/BKYXRVZtHIxEfp5MRP49E7saiM+IxDARGVXXHDSvEvkQEbcqxHabtyh2vFDctW",
+	"XC1FDgN8r/VrrratAbrDdn9TcNkaWvsU7A5Ca7Z2x3XBZSFyBuqRYYtSr5FP0xGdsNk7YcvtvTMnUs6Y",
+	"4VunMwjlTq4tt4wvucTt/F7xyq50Kf+9s47XHubTUuRCWckLw3gp2Foa41ZHl+yq1GoJHf/g/vrcOyfd",
+	"BXvJC+m255M/v3DuzrJMGPOs3L6roF/xka83BbAg5K0Gzq+0Ym1Gpz/+4rXP05Gp5q6/ueNImSgtLBgy",
+	"9Ui8HG2q9eZ4FMS0mvPjbTIqeCaupFr+f8dHE/f/E3dJVAWyGyXYySn7JRdqO3ZH89MI+JjMnIQrLu//",
+	"aTSulXff16efsQUzOj0Zj4wwRmrlpuF4FI0aVgmnBu0ZUOsqla1EdiFyuOrcfH8ej654qaRawqdP49Gm",
+	"dIzBSmRbYY12bsXAUOkRvC6udFU4AjaCcVj5yWiXOYblTkkGC1kay2bAimeuJSPMmBldOkV5vq1vRGDi",
+	"vp1eBQ4G8kob47qmwfCy5Fv3mVaye37wAM1OOK2llCL/L3bEFroMQoH5ii1kITqmW+9Rdzf+magn2qyO",
+	"Npsb3dNw/GC8S3N3gNb6sqsHTzjdTV/JwvEClYPOr2yxdVJKzvDNVl+5UFLksGqbal5I41hruucdOt0Z",
+	"gvsa288l8GmGt20O4qwsA1XGjIoYasM+4Amoxf126aQ+Jr8MfutTLA/+WJPBOJyr9j6GVfdD8wQaDWB3",
+	"fX4OHeu5u7/cSGLG9w75JPDiPJeuK168jQ76ghdGtDns3+WlYFqB8Dtzt4YTHC9F6ebgZcgZ7P6MF8WU",
+	"pgQiecRl3Yuj01HE4yY/qdEOo4la2K8ir9da4fxGTU2MhLVjJ57tEwRhfd1gG2LdHrluTPNJWp2QUcBV",
+	"PNk1SyAn3zc5p2PWU6PVTukJxupS5IyeoG5Be0LOJHi2Atb0lWH6SrGzp6+ARU32m/o6aAk46Okv7Y0L",
+	"BmGhXJM/Ni5OOumOfGVRRIRKqzIefbzn3rt3yeGSc7fQyHV0HjXiPr8NDblPP0Bjn6KLub1ALxxFM9nQ",
+	"otZ8yy6E2IB+idfTmM1FxisjIr7AcrERKjdMK8YVEx+tu4ALNufZhVC5W2KN6rwSHy1Ka46guPvvAi51",
+	"7DAigrnWheBA9w3b1A6NRGLEL4mXvYq68x6KFF1kSazScWDDpJ2w5+uN3brlURofqLXGHHXsCc+KqdLw",
+	"/Sx6NUXYJLKkeo/ZG6MLEx7vPCHeyrVLKEt9z315z1zIzT29QTZ2b6Md7ZYodrVZLmnlsb2vXuFx7WrA",
+	"GdAy1mTVzVjf0Xo3D4Pb/C6Dh2Okil2tZLZCYnPLPhdLssMeymlcY445u4bHoNzryrJMr9eOn0ySZtF4",
+	"ZWCo1En/NM9BUdsdyQ8rJ6Qg18v0WsD9ekoHrjIWtM+1sDznlo+DqPSVCbxo7CliXsnC3pOKWnOHCR0K",
+	"fl488C7PZaiL0XjkfhmNR9DGtLFpfUzGzcy8KPX6aWgofPUCW4TPT1yzLxVwm3pN/lkz5uium2/d3a8U",
+	"UBlsxOh09NwxYrRKsqWwBriP48h4009oBvUtXMv2YN8+HZ0cnTy+d/Tg3tHJ+6O/nT44Oj06+r+j6HI4",
+	"2blN59vUdjktM0dOh9ps8gyGkSe4DA00QQl25Z0c/kYqha1KRW4ghQKbdh9k2biQzIS9BO+EAj1babRa",
+	"JXnnMGH9kOMEfgmyznqDDQg8S2GneEdMXaNTL/jsrtlQ1uT3c5gXo3H5Jy7p+Cz7J6mHsdv/eiNrERK3",
+	"r/+0E2Unbvog9R6gdcVnZZ94jM32j860dXitDJiSbax2oyafyyUIvaNH2fHiSDzmf5s/yP/614dOA+9Q",
+	"zo9HDdWaGF/Ea6IzV2vhP3rGfzwO4i7Y2UDeHTt1x1TzMfvxJ1Dq/5/q/p9+Gv38aTL6NPZvnoxTgjKo",
+	"+olRHNLJT6oleseT2Kf9R6vbdeaDu8A7f0ENEzlb8UvkNYavxc7BbMk0w+nKqX4xPfSp9AcSaqotEy6/",
+	"YW3QZTlAUSCmY7bK8mDvj6X0PoaQEDC4FcZ67kuKQJB/gXKQv4pL+CunLWHnTqaVFpwrc25qToceA757",
+	"V0RMNdaKm2N6V5tNnA4O1jk2ryzblHrO58WW5RoU91yzK/JPy5Kh2ZKtBVcHKehtVRu3YRyzRrcfSXUa",
+	"CXAck/seLnS22RQSZfTWiUErcb8+YjwJgJWHF6Xg+RY2qrmJe45LOgaD1hxOHwTdlGu6g+t9vK2D5tQk",
+	"qZa1laavvbf4MJhuht/l/1VTMc6OdDVZ9hncDjgp++n6miRYU54nil7ia67lHvp7Ci3utefEoml0suGi",
+	"OkhAvdGFsyudNsbS3qKXC7YphRHKjiOyZdKwEv1CrFKFMAalTWk6Dk6fjaMh5O6JbDlAuksy/DPLCsGN",
+	"BWXN7f94D+dnqC6uJfg1HrLX8sl+bW6AGmfe6aKY8+zi+mRzEp2s4/8t29rLSyLzG+o7zOoJ+8FdnEfj",
+	"2gbnuFZ9rvxWe3/dXoNciq2kN9vq8j182x7sP8jri25h8HVK8OYtpMhP3eXPFeP5Wioy7LpdKnW1XLGZ",
+	"lnk2G7P51j0z4xs5vRBbDOXE98iVrJbMbI0Va4qxVD4myZa6YEZnF8KyP88yW8z+MmFnDXcnxCZxpdV2",
+	"rSsyIpOmD2bT8ciNYjQeUfeOrdrCffbvDNT7YY2+xybh7zfYLvx9tpHfQNvw6Sl0gD/Uvbh1duv0PVlz",
+	"m4eg1MVeafGdJlmTpwSnF6UQFLjx0nqVWCwWIrN+SV0ne+1n4RSTRaKfgcQhwhqsHzC6JJX52d9cRwzr",
+	"mJLidSHM1FSbDfj+ujUQJ9Bu8ZgJtdBlJjDowUzYy4UTMccYzzID8p6xjCs2F4wbI5eq4fwKUlZSM90d",
+	"UnJ1kIR2VqYx9oQsIRSfF11mX/FxI8uUtHQ2dxzVS0gXYkvyPb0AxqVBxgY0R9c0syn12i1vZVJPp220",
+	"tGnDyL+9xLkPw2l6buqFoca71/xcZCWGwDZX3oTvw1JsuDFXusz3Hgt6t7vTm58BpJcv6ABUubTPMdL3",
+	"xovj20oukEoKXE8hcLT2zouPFuMuGR0WYqKFE8p8QOatOBt6DFj1PHocaLviRZxS0U6dqM9qI8UidVxv",
+	"lBXBXrh7vnFZjxkKp7C+rhH09HODwRHN0SVvHxrT1JKw0m9c8VKNew1DoRLy5VsfJtUKhnaCo996TxRN",
+	"meQmJt2ODI8oOknkGP2MThqGHMWwNTcXIm+MjLNcFMKSpBtGMDod/ctoNXnHr14LY/hSHDK+jUyPzm1v",
+	"2DaQCvNTNrs8ASf/A/dfbxzFMFHHXm5k/Mag/w4xGsLDQ1qA1w76lwwvvVLADJRW4vZWLdNVyuYZ2SbE",
+	"RkDqDm2y8TkW0kCWw5aZar3mpfy348KNPTZSLYtGYkxL4h8+TFGWqXP9wwqtSchZ/MnVKPVjGM5NNnKh",
+	"yyte5iKfLjqj/v/n3gv/lPtrxlaC57h0UVbQmNyhEiNAL0UJ6shNBicT9+T3Sn6oRMTaYIeSAvRN8pt2",
+	"Gmul8SVV7oQMtdv3htsVeOYhXpnV7Ubd0mUzfKXI4NTnzaOVcvtjNFvw0kedgDihFWi0Pia+JUIMH0gp",
+	"sNUhI8k4+ZkZh3iManPTrimJbHAG2PggFc+IRJD/W22AErwhSJd54Co+UDYwjauVLERzL2jnGsK9z+K7",
+	"Ni/pSiD7wd8RPLOw883bHUNFikJfTWtN/OYe0h06UPFpY7ws3QkEmwQ6OHR2gUFdNUEOzBXb0ULoSQod",
+	"8dmfkbwSxY0QAXXKfO86shRnyIZnFC4RRVaThAJR++AfkMpUi4XMIKKIzSp1ofSVojeJxc/FkqsxuFe8",
+	"pdwd1c0G+X4hFrbhCKKbVgIzc+SXt+Iive1FX7iFhAsEFDM3aAhAhEEMNbm4lXjjWoK/Xvjm4NMz3yZ8",
+	"+t43/Gk8esJVp5/lBp6H1pbvt7s/KWW+TAT7dCrBRljrnQd948KGz/3TDW9jKtQGImXgHccFcrGQTnsD",
+	"i9zs1B2FWQYZw1N8aDZhs4UsxOzUMRrug29QTahIr8AwHKEuZanVGtSjki0KvjQTNtsUldM2TkP6Gnxu",
+	"tYAuPqS5FTd0RcRE5GTQEKaDbQykHFyhF6Ven719ORpHnylEp/7iLbW7EwGGNoXgEAyb073V59H+dd3a",
+	"sXn58YOvH46H3OO4Lzt7cCG2JkQ6UYLkQn5kM3x+8u3Z6+cTt5uk4MzQao5zRH+BN2jgLxR4ww2b/Sf8",
+	"b4ZuXqmWuF0kb/PsAgIiDSUnYhvj2hIvgk6FArlpBfcGbWy0quYT+mGS6fXp8ddfPxgFWdE9YYQyujSQ",
+	"07AptdXTS8f44Qa5fNSKhJ4cT3weRKbXa65y9+InCNaNN+LR8Un3Nkbt7Z7eD9qkIms6gxnP3FHBTG5K",
+	"pqajGMJdIb7JW2jFWlv3iL4Q5QD3DYUfukF10+V7iuFOs6EdPAZIqHJbTgNFdIFAKU7Y4JkwjJNixUiF",
+	"ujV+tmNL23vy3AzrK7M5z6DsJIR22+URBz+aqfessS+MK6UrlSG3Gp4KoC+6FP5G41kmNtb73mtbxH5r",
+	"G1y6OKnupfoejD4pa+fn2qwbW/foYr1+XNiTymzf++PajoBM0sQ7bgXbiJIZkWmVN8VEXc2LSEbEVAFg",
+	"OmhAuLX2KCo+ZTh66tObvK5q9YaF59PHc8W77CqNl78yDB71LftZjVGhOnLs63jgDAKTHMbXwgKOaWN6",
+	"d/PmhBXo4vq0hRuRMtdeTNNayjvIgQJAC7eUPHOibCEc6+V+sUPEM1+GfdBF7nSaSkVv5P4FtHJxG+HB",
+	"QADBWhaFRKIzuxYxMKiwteCmKsWaUhEGbOsQ66rPyU9oqJRnIY1PhGjqisd/O5kcTU4mf3XX9oOHSavw",
+	"MnWX7azVh0pU9RrBgvi1GDbRGyVh5CVoVolscyJzRk+QvVkavzIA8gJKKuWCoeY2RJP/hCnrnV36Y54f",
+	"zo6kWhRyubI9rcNGO/VSacu2wsbU3ZE+uOYfp7BP3Vn58DMrQI7uImK4wdM9dCbD6KpvLsF+dzjfdmJr",
+	"phPwNm/pFzgdPlzl4APy+rv379mjyVHqZHQsZW2Sbp6JjsA4eGjacTmey3+Hg9ZqzZ0weKu1TbSF0jCx",
+	"3tjtQELGUcAb0xRRn+NZZoD/k+hmzBxDtIZlVVm6wZTc1v490l7QRWVWpVQXbWtZ9xbj0LSa5tJcHLDc",
+	"daSrVsy9CzbSXaJ2T6imoL2zMCUJdq10zFJf2VVjf+AiCAygpmb2rVhyKy/Fzi4duhylIF7YH6kZnvKW",
+	"AnCuWuHuKVXZzrzoNIhWMPfRcQnsGHwYYKOoT8+w8IadbOlE0nEnxF6T4mlQFJgTQ+/1y0JxDppPS4tS",
+	"0dp5wHjeI+Zc3ztwEyCXa+xQtxhzlqWV4C7f82zO1YzxwmhHy2Fz6+mbCZsJlU/pGoueddo+BegmOJI3",
+	"CV3IzCk5c44RHqGhXbtQfFl3KHkBgcAJXZY5zvtygfcuwNeAzdzHHs4+UM4yoM3M4EACis4+LXDNP77E",
+	"HxH+pa0Vio+bIDMk3EdpvASIA0XMHcfcqAk3k4XEa6k/4LHzCvyQ4qrQjxUf7ZhxOKoz7LuRu70XxsfR",
+	"HDddIQv4W+TZI5cRJRPMUdrZByc3HpE818jrfryb1/3MG9EgZ3DOVacwGHAOfbr3g+NHDx4PSfkOoEWH",
+	"wBHFRz+4CwKN7Duqz7RK6PY5fbs7RDLRD4XpyACUwclyAALBsxUyVydvabWEADJpOsSuQizskJ7MhQQh",
+	"uJlhjQ6ckiumKwu3mVyLCXsHDvXGMxSssU6NorXAsDBhFfYtboQv1FzfhUdASkizFEOwV+Vdh2ADbK17",
+	"MM+E5QiVyIvizQLyyPZTGCSNtbj4FZdWquW0FIXgJgX8ps/ZSS0qBCAMusuC7OJbYm+/f/Lu+av0/oMc",
+	"SHLbAGEPHyeRfMDzmZvYApBREzysgkVswaNFr6RTWp3mNjWWl7ZDoxOFvBTkgx4wRgiv3KZYLGp1+DsD",
+	"3+YlL2KW1JKfvR7YHbbZPYoLITbcDXx3IN8IsbkHv6UGUWeHoZCcSwMxlh3nPULyazp+T222OcXMySNv",
+	"8U/dm9NYw0ycLV0pC57g5FW2cerUnizEeCnBQ+5fSedQ0aM1iutQKXIjSo/isdvqlSyKaRcWgvvak617",
+	"0J/GDr23wxT/7+YN0Clq1vTeWL/2zGPKb+3UeJet7LKynwMzeyGXlbdC0m0dRFgv9PnPyB5raTaY1PYL",
+	"tvVKYLdvytxbUX2vsZxdgwXU393BKM5tYFZ+FLwoYg8ofNKKQBdIfelp8cYm0HBZfL6oWTALW16kiN/y",
+	"og2JqhXkDm+6jBUdIcjYRfJWjXGBdhMzfLph36q9ksZStmOre3w93S1h7ibUqy5zanzkCYd1xyscgBFD",
+	"InWN7jtKupt5Pi2E9fFmLTlZ8JzRr7iXAf+1EZ0IbnwCsylyUTI6/OmrYb8ltEYzK7SxY4QmwkukIRii",
+	"heKKG7aoimLgBdgR/+jUkLU2llDJGDzmNZI13+KKzoVQAENZXIocLbPJdYW3p9wOvyZqp/dObg+4kE3b",
+	"A+NjKMhR698/zCvZax2+vs3TYygfAFo9HhVJ4S2MhgwDUbwvzRzQ6ECPVxru9TrqEmgICBUB1ZW4ghyz",
+	"wdJSZ7hOtxkZnA099qmkN8IHpw03TvWbq2HOB29bl+Xdt6ohbSQohE74p2mAGjjUyD/YnlwpmEftcwwG",
+	"5WG75wl4oIBuSFoc8ugg7d5TOCn4CYviAS7vRmTKPhclAZVTHJMH3yaoZC/MxPtAs4/WLBZzCnwRpRsQ",
+	"dAK7ak+q97bbb1IctJ7/FOUcCEmbtNoKdp1GaFAbsPy4AeJ3ss9k1gNW5iN8NOM5HATIxxBtg1Uy3itt",
+	"8uldwm+Ite4OxO05mzmZA2K9INx6AeOpb/EJc9IK3CVBMDAeVANuONkI5UQWOxqPfAWAERjgLzzq2bCI",
+	"PDfmJ74l9+EHMf8HNuY+nWOD7k9AVPk5nm8kJjeMzfyKbymelUJoKI1YGlYpME859RQxmRuCEEWvlcKW",
+	"W6mWE7DqqnzummtcIWWlTHzReMxSeSlMQwarbSSAQz9hM8JI9aG6oWtyT6K5zItuAjFOjHUa3oqbPht4",
+	"WSmF6+yjg+CDWw044f7E0pTgQMNQBm5VWPd3oaPw1dO4x/pMY9fRhvkxxHtIg6mb96OK9xrO9e5Wu1nN",
+	"IDQZLrZcqiWGLYd1dzcRLh8u3YTNNlW5FLOGd2FnXd0+GWFnrFIgODvVQvCykBCJBfxszIyure5NYRsg",
+	"qqEZcyE3MxBETFJGIwoFVy1Fenki/BeuKMGctQ7rC10yJEh36Ayk0NW9IOpxqa+cbF7DBlyFuF/3ElnT",
+	"fVT3gsvCEFwEB3tpFeZKnkhiG0j0DeLzxgHXHuB0lkssX2Cw8MuFdF/zHJJ83PWAtoLok/st5sv0QOOr",
+	"wSn5UqtzGpH/BOPCD29pdN58i2OkB3Gk+OEsz1+EAZIlXRTtr87y/Lw58PBo4/sGQd9cIw964g2CkupE",
+	"gURMvE9q7sh03u9ziV2gO0/vqw/WgSYQBpCaj9NKX8EJSQgSfZK3l7WdCrkWkDkZDttwwXtR6vWAELz+",
+	"8Lt25vyjb747ef3X//nhyYP/++zhP96fJd9Rm5TM/8InCF6MI65wzL6RT8JY+LbQPA+JdFXhbi1oD2Tq",
+	"J9yIxw8bS+CkwuvmuoHzzrTZWUe2G4ysQx3H/frK+AmEQDjQQtwHx/y4Yf99/uZbQL4AUH+aD139ZaWw",
+	"YJrV7PFDtyyDJkqy5XARsfZv1tu6Gz3sa0XEBHmKRTbq2gtJ7ymK5dNBFH4VhIjhdF0KD4qchtDcT3k1",
+	"aPCm1HmV+QQhfZUOQZX/Fv36n2OITpau9z9WAA+S0gud8YJAhIlQICoILViKKIpQ0Dpt6Un8CUr5ipWn",
+	"KX0Cihg3IvXDQtfET0vRz+ue+uziNtrinqTjWKCIjCJO+pUi0lfyAeZU7Kx/nOeiEB0BIs8liDIzmRuq",
+	"IlQUzbSUZqIIxG78uMsbf04BwacJl8I/wl0bxyk8HB8ar/Gpd+Y3vuyji22wCR5CWdAM78tN3aoVvoOQ",
+	"yA4fSn7d2A7/TGA+TE7JBYmrfbNJTz+qFIPAEpXKRUmW23fPz98DbMHlA5+O5FFvYieatCzjSukbwTpk",
+	"Ky2zrqQSSHf1sA6GrOVOqgVELChkdoDpdviggncpNSj6sQNdbjfprxWa/frJaF8KW2IiF4h01EoHXvOP",
+	"0w3PLoSdAjdMmTxLuUwZrOtER0xRc7efEfa0nt5OwuIY0hURjcw6RR8C8APSB2a8jn3uoi5DfnA9akpN",
+	"3B3lpSjLULUrseZysRAQgIqjDXEVOEhM2m5kVnIYbNAlabBUHRF7E6ZDvHLHtWMgF2KLAVbSGgZpXSvw",
+	"3jg1E07ECoDa3DkBOYsKzV6I7YyJDxUvEJxuRp0AJ+fMivWm4BatJRTvCENtrh5lKf4HhEF6l9f1j14n",
+	"LkFqxVGd5xfCeIg0Uu+BdZYC1Nxxw7fe5VqnxNRkt0Q80Ju+UjXfaSyEWH/4OEWRAGGar7kCXVnAbiTi",
+	"I88swyfqqoic8ARVznxc7LUz8JPwgZBMtN0IHzi4y1NKARuTtYnDiXgdTAC2sA8QRira1QnzcX5o2Wgl",
+	"wKB64LoxKbGyQ+RDFEHK6Mex1Dw2sKgmExxy392C8NC6QK9vMKgLlyZu4WKpS2lX6260yDiteMXNSuRR",
+	"JU6z4iePHqP4N8/K7cbOJgeBxTXCabrjegCaar51YyHDHuLyd2KKX7dWCBos6mXpX9AXshDPvQM6XQbk",
+	"BmGEFCninx84lDY8vqAvA0L9X6MhjNo7DFoUYM43nwHe4vj/MbrS/ysURgQY0TWBwQXBcxcaVoTBdRV8",
+	"Ox4fHR1h82YwRHVqMxLidveiD5CV6yHtEYzrwE9sc+xn3b93L2H5WvuGZ210+vD4xKkuUGjw8ftnP/z3",
+	"A6dA7alfAHndcIMeoSEXIjSOgqcTWsdLwQPvHNV7d4QR0b11AfbgTiFFEO7UTe4ivwwp9gQFM6EymRv4",
+	"LETJyLKmafd+RwHCRKvPayMCy8utk86ujxHl/U24FpO0lSZs1JAJUr4+lqSizH7HGjtSa/y+91B23Irx",
+	"9j6+ZZUKxU57HeYhug6L0Y3GLcrCv5qx2eNRxlUmisFerPqMPA3d1N/9I3RYf3ceuq6/e4aDqL8IIDRR",
+	"+2Fgn+qTMWRn0GXlM0hStqw9PIY2QGMr4wYWiI+i95Eud4JVH1u/fGiB52KekmKCDUczLFQ0jH5+Vzu9",
+	"fahk5CxIQE/x+jjPRaHV0i3UKeN1Pew/k3Q+45VdTf3Xs7+gvhXqhbaew+9lPvtLG2uaxlLHjA4j1HqK",
+	"5sn2+7qdxvfoW3j5DGis/uVt5LoZCs3eqAkb+VlOR5kuS5HZeytdGrELvx88PH0OnfF+d1L/67cj3LGX",
+	"PkadzzF/q83+yPvq1FenWg+A1xjmmPJbcx7P48C9oYqBo8ZqeDX3OnvSG4DeAXwUXumfZ1t0jCoi13rC",
+	"CGX+umJ6XZEYD9e00DyvayB3CoSHKkRBi/nM1tQDzBbN+ffRPNVIchQMEgPcn8aX/YaiAMZSoRi4GtJJ",
+	"DEOvFcdFoYzjwdbd9qxSFPRc5SF1YweCSG+EYj5/BEQrnz46GnfHStfWg325JTXkYHd9qpAkxJWP3onK",
+	"CobLBS+LZCJRXHxnB1zf58GEOqF9ImNnPkdkROpsJl3a0mutwe72bxR1UnURol27TIOb1Juwu9apQyZr",
+	"BGk4RTrDlPzsgNzsrmKFQuVJ9KRmUsdoPEJ/rFsLYa90eTEajxA4W5f9+cQd4B/khutPCgW1tX9FULOt",
+	"lySyQ1I086UoeTF8pYbEYsPO+jjs7nKxHRm8Zyz6XKP1uoebdr2LOsEMTNjSgP161JktPM061SaEvaBu",
+	"WNbEkx3mE7aYXlU2QNquuKmd9Lr0qCwHVp7diey0taxMsbnN8rJdjtV6Z2LdKYIAqFPt0ZrCL4Sa0qpe",
+	"SNJ9qFrOFG6L6HNdadl/E9dhruN/fQIYnK7k8YBx3tiIiRwmVVEvDfoAuyg9ui96/OrCBl8ZcusXeulo",
+	"zYcTXBfntdNg+vzjpuCKd8Q2Q2S/2Xe7Q+BAibW0olAOcFFd+WtJbf3FBPGKVIrZvwt+r43IAh62p5et",
+	"wKJhFMldAhirqcp0MplvzwzODMdy/Uth45F32QHEZjg9nFux2V+2D5och4WOZ5DaLafFU9phc6cOTtdO",
+	"th5yGg8r5dJp8K4UFqqvD3+lKENziq6MAJDmYd2cnlU7OhKbnJb6oaf9rou/l7raJOh82UqK7UwzQXab",
+	"nOzSt91ddAIewboW/wExTjMfw1MpN5Ecn0gy7LVwY+jAcqFMy/Rv+7NtKIAXOoeYcOjq9pNwKIjZ+6pb",
+	"/REuHxmb0LTZSNAYgiG0d5Qt+sFdCxtbr3OUvorT6qSnG18dSJWJqyNoPDeOUfmHNFanqrFgFP/wsRKP",
+	"SAw2HVy6Kx8Gj/owGXDNy4vhw3vNy4vkJSxKecAsz/HxVEOOrXcCeM2FvRJCMXtFkQNDHCmwcNTyOGxI",
+	"GLNfguS26iR+kxch/qUrp1pRWRFwf4XceA8fYHyhhTb8GWbTtEP2NocsoxveU71JFjNa6ZQ6EXPLKCpX",
+	"lD5xYKXX7perYNPIK0cpYCYrdhBnb6WchpPU6uBoN4AJO/P5CtrQmKBkQK4BAReiMAzjTIkr+hXQgChD",
+	"5+WzJIfXV0qUQ5cEkc/zekjJMNWOBCS3nlItKcUH+m2v8YTNcoTdV5rw9fEByBGCiWILjbQjaZjlF24/",
+	"pAX9yD8L+UTtR9f6Eh81NTHSVUS5QhilN6YUWBSSAxUAJnyI/wyJHjg3cMRcKbAU4Fj9n4M9MY56z0Nr",
+	"7tMzbNH9eVa3Gj6SK8WKcp2mond8YZn7uVmu2s9GaRtKYrTCn7vTOSFicFq/1i+sQ1crbtgC0ok9niCe",
+	"a0dZ7twzs3JS8ZA6aU6AQ7qledf+lJ2BjT376OJkwCp2gwv4sk+adwqSwOprbL6NaCTTG6geMhcrSXl0",
+	"BRTlaUPSOE7EcpnT+oOtcmiOdVLH72BidWqBG1raRUrlatOu1q8Mcw+0gj+7Y74PqAuji+Q9UgheOuYg",
+	"PTODRYXpBLgGEOqZ1VdRrpouqzWhWdIIM14tV5ahcOvPKu7HaDy61Ch8UX+DE/4221e+Cffhn9QM/YBN",
+	"uTOy6T8VniGF1MshXhW0iFDx0GqTpOpXUl0kEOz7HeoU0Ye8UqiQ+1JIdTG5O6hUXKRhswaRuVss9rAi",
+	"e11IXanUnkBqI09s3OFFkaaQuhRaA01pLY1pNQwhzVjhZTu8rc5SCWiOQx1iB3gjjk+to8n+4xdvgvs0",
+	"m7AzuOBm4gOb+WKDTp7iJZa1gPK4e6080VSjkj046L5tMskq3oAocnx05D2TdewSOFfc7QxZM7nIfBDv",
+	"IKEwEEdCKHwVQW8NhJZxwzKQE2fYDF0vU61mToKNAuh7A/Vuy7mhN0INP0M7jgx4vWuf3KrcWNEMy3v9",
+	"AMtXmoKG2yYiiG6Yxk70PU7wOmfcRvgGdVEWPEUoirC5L5GYp/1UgqAzh+mUaQZcj5DS49mKq7wYUPju",
+	"oAppIdh5cA1Qqy9SEflvEeIV057lgm5oeBgDFY2pbmz9bwSrtPa4kz5eC7vSeYJcoab5nqm/kXmGDbSj",
+	"MjocnlDEHX2/GVdoMVcef9W/P+BG750XGBY6cnYPc2Y1MtLJRWFJlaCYfG+FStq408Rbi4TkZUPVyekT",
+	"EK2KsVWOT+I5SidSUWTBAIcQeYLgjeR6oazxts3Eu2WBls0QfWT1cqeMEcoKZUNN3WvnPumyFAW4QKY5",
+	"t/wmbZGINUVAzKnHokwUmBgI2vvw5G8P//b4ryd/e7QviZdSMqfY1lSq3OldqbjVY7YWXEWIzD7JWhr2",
+	"/fsX974O8kYYxvH+FGKnNxkx7aiUMnwJ3UmebgbQTXfQ34G1QVO5kd+Kq7pa/82hB/bEOR1ygVi+TCGt",
+	"lULgtrGXAaydUoR8jS5d3EhJjC+NdrnrW0dP6Kl+77YGi8gf5qk6oM4wwtImTm07Oo/yonrgbHvvhDaW",
+	"wqbUa3erVeYaRJS+0A83Agyr85qVoiMKDX9jFooF+Iz1pZM7wWLpJBVYvcYyRRt/O7Xp95HQE64OiXCs",
+	"YxV8rJ8PKRkZqwsR1XyPyJkyvnzY4PhuyDUe245c0KxpgF5ur795T3hHSvR16gv7MJubpuOlkGyjhZWb",
+	"qVecBlbW5CqKRh7j5yhqGT6/fHvmGwXLqpVFD2LFnCt/4oPOXxmAmKeMwUVlq1JM2JNtjd9mr8srQvbg",
+	"Iay1ke3XdRL21HttFRffEBoJ5dOPWS6X0pox5q6bDKyckEG73ayEIssBRK7PrDCWYBPAndCETRitqvkd",
+	"1mP0AcJ9lf6+FaF6/gHMIUDBBHipVHDGrlD4+GhXcIKsAynM/YcnAcvlOJieRtk6v9/BTeYAHdOtKM1o",
+	"mDOCmpkH6Jxrn/cOn2+NVP/yGaR5rBDrpgku1MY1nK2s3bRLcpw8enyDGOUaoufaTTSWuNf1vKPxHAzF",
+	"cwij7UC8OYDTekH9IH7SaUz8VucCsag7TIrvCWaH9A6tRF1DuU583jk8uVwmQWnPKIy8WsfYUNQ4FrgB",
+	"G+oabjjIFOdbXaUNOACIkNKpdVEBhk9diOrs6auAJ3FdouoOU00vXVR5qpUCHIenDTQs+S06x+fdzYL1",
+	"2zoy0/HHugIF4Et8ZTqHct1sZMrG8nWrcSnGfv+7SC5gbLZsAzWq/AA3Xi7NxbSObWguwpOtFabGFfGO",
+	"0mbl+ZIQNGsHN0L++hvEcUHopTKDPbvwfAcCik89ha7xQvVojFeljOvWYTE+aak+r2mXmInAT6C/UohD",
+	"Vm2TrhOLNbpLKFwS5h0Ke0oF6SdwjoLstNJFDvCi6K4yh6ySFye6dq+uPQXrBeggRaERXM3tG0pqtHa3",
+	"s3O+5E43Rhht3mHA0HnJpdrn5oeH4rjhJhYoZuFwxQrBLzsyP6CJZLJuynMahXJE1cmi09DRSVXyuSyk",
+	"3cYy/8JsVQZozSQoQQUJtIrqcpu0irbK83THKJLPOQm5ta/SUyNkqgmUWoq1W3KrnfgP+LAD97OQ6uIQ",
+	"D466SKf8r3WqQM9r+J7B6Ztvqdi+dlfAwYjk2MUU6pN2dgS/Htpy53WotE36aWIylob5Ik4LXVLM+dYX",
+	"+tFX6Zz2dnmmnhqoYJLvQsbKoOokPeOWNCsqSHSzEBkGpBHjeIWoiR3QrKGwOonNpx1NmXqfvv2eVRiM",
+	"f3jRa9TmTfr2wQV2UzF8ISiZexP25U4AwaJ6XwnRSXl2lah/xBdOwZqCetbJ0DD9AkKkMMmW+1AWvWiH",
+	"SslF4/7fmEZQYvwrkeHYL5e7W2qYLl0idgL3hUdCrp6PnOqooe8U2WJxcy/mbpWooVKT49L9pcHzRrFC",
+	"qBLrXtot6D2MHqtNurfvN5iS1e9S2ROF6+N5AnY4LG+X2PlPb4xJR/bsmjA6IK7a+G8S4N8mrIHNgSry",
+	"pNcoNCh30oM+0Wi6JnfjOINaME9dVfxfuqQbv1uwoAOCohodw1qI8TYcEGL2xQZEB2mveTt6tCvIPow/",
+	"tXxvZJ69kEqaVSLUvtBXfehfwKBn4BaeaplnmPK2YxA5evj1XlfAh0qkpIH3CCRfbhk+ik7yOmRyU+pL",
+	"iUWQclnWYL/zUl8R8kp9Tf2/mc7F/+Hz7Kfq6OjkMYR9/p+P23+3PBcnJ19/vc+qsMBgLBx117JSTEBn",
+	"GIRcsDcboV4+Y4Q8jvKvr1Owa1lI2zfj4M2wHj5jBXaEzStr2/mh34htVmh+MRqUsNQ1x3NfsnEo5QgF",
+	"QGQYc25p4JJy6yfsjSq28Q4G0JsQEoAzWvMtu1D6isk0m6nKokPHoxX6irrsAmlte/xKJ9TDtJJLQciQ",
+	"LYgGt5mFrD0wTn2ces46ui9sdt8DRIU/Ju6l0wcjeto7ZMCGOyJAT0TxhJDAaZ1G3gs6ZTINYyY2Fbl6",
+	"3NB2bbP10PuY3j4YTSMgq6AFCpnmeo3FSV87s3pJZnTzdEIsMsKajsZ1yUsJwbKDb6t4C7r5IIKFYoGK",
+	"Whoi6FACwk02T+iswwP2aBe70ABbkKwz2mxK2vMOszGbuX9nxCRI6sIsP1QMZnX+TRNDEsQiD9Qa16i7",
+	"IXrkQCjItlQAq9HYpSYZjWsy7ju13ysjEkyMcE6nyksYfRfxW3wYpRE/edMJBvuV8ZiycTURzBqBZceY",
+	"pwah4roPDlutpb59wZM01nFrxn1LdmOJK3DM60d2vgUE45vFuKUxD95FQAdx9UVTgTF6cqBRAPWBRA7e",
+	"h0qoLC49j7FNblqOMKT1RxMuQMgasy1luFvbIYBn2VEvmxw93ZXZurk+lVfATNx6xJQJhea0DoUtWYbg",
+	"LUVzuV+vX3UAfgpVK8yGZ+KeERuOQRwY6m7GzRoVx0cnDzvRaCPffpCa3n7/5NXL838Mxn7BraeKBVT1",
+	"Dd7sJugbHy06F33puV32QtxJp6VsrJNBOwxEkCUAMBFYpJMKPw00IR6cC9zgrbujh7DRelyY4qMWslx7",
+	"dBpipu9XYgv3NBiD3C2ptSI379ZDO7ifovLrcIEeVufzLfDpVwFnaqhTPkbm2pHHatiqPUHBPUhQ8cDO",
+	"QFzJ0xYB053sE5WjBPFbxVYaL9Uftl43uGcTp27YPYZL4SMvngKBtIR3kgkIPD0rdJUH8HSUwM3p/fvI",
+	"Cyf03iSDzOjGO3Wx2dGm4Mre/xOMe0iGFY4L4+WjesCtMIRUJNThkOY428GBq60zKK58sYX51sk3B1U5",
+	"WPOPcW+NaiAHRsYC2Eoqzu8bsQ2OD1uVim4rWfqV3FPMt7dYyU3idokS015hNNenTcQAkqnr8uqNG1Ub",
+	"9AXSLrhnhbK+cge81ZYqYkEH/WDkJZj0VuttuQFgVJul+XBYJtKm1POC1j7hPEHrtq2B/hGDSJcXUJ8w",
+	"qIAqLkfJcm75nEpjXxN3tVnUlbYjGu7P/Tt687s8oo4bSMoUwpRg9xBa2eedbdZ2hchLhZBPGJZJGcJY",
+	"7Wl/zorvLzXM79wdksR1CjFYNy4GF8rYUpzC0figsmOIdTRgFO4tgMfz70z664CFAZFc0Cc710MfKEfX",
+	"M3z89cMHjx4+ejS4Bm9cxOnRoweP9lpy46D7ltfD4wHvbBSFXIPT1yeHNZ7wrqiAvrbfYtAd+PWdzz6+",
+	"ycE8B1RlH3p5p1A475ChyUKG43CDgUetbW/AUhrN7AxpD/58DRfpMeibCAGgZ4u8Ixewgbe108ezyFYF",
+	"V5+1Yr2xAz12HRdUWrvrAP5KL9J7CgocmCX8D20s2DI9On19z+bzWNw8ffTwwUnThfHACSiHBEnuRqbH",
+	"c2g4oxIhkvUDcchJ0rVMAhgW7os1h5SvuQ/NpxMqLwp3A7saOMcpJ3fVjB2K2J17KpVUXhTQAFQmBg/E",
+	"fIvoM4OtcAB4lMR3CqXXusyjehEsuJPYt45znMXBabUZNcpzqqzeyyXrTE5aW78WSVJIgm4gCLyK0lqZ",
+	"LiF85EJswVGT6wk7Y7NLKa5EOWOl4LnB2AUsUiI+ZmJjKQ0HY5UoENrAi+EamOHt4D+7XxWbeSjZGThX",
+	"c83m2q6w4hAvjKb+fItjdiGzCzNmc67AHMQzCv+HADJqEyYTGqzHGoOB4HygNrOXTiJc2/EI2hiY7eGW",
+	"9p++PffhbdSm+/ymbtd9PMO2aVNq/bV5XoYnSLXIojMPyYNkpHAwDriDqkJgRefU0QB8FgIP2NfKU/8s",
+	"qKQ8nxZ1echE9N4eXMhc8oKSkvZ1/IwehVR+p23k6S77CusUTkOwVMBmzJS4ch8BsmLCXkljDdNraUMA",
+	"7OC17Sy00wl8SQpN95WNyBk+GMxpXlBoDIPWxEKqjsu6TAJ6vUYtAMsiXwO3cVjouFuKN1gkLLxj+uCJ",
+	"yUgM3ADQbEMY9Yt3b16zrOCVOdC45RThpCcP/jJTbqb/amagRcRTKVpa91gr1z16LK4vkiqNF6G56AV4",
+	"FXwR+ijMmFuxJhR2t8NbKRBQ65Zj4jpSnMBc4I9ffaSaRza1IOPAfKJQfL/VES8hSuziaWcdZXR/8HUg",
+	"PfWDYxQki1JfeYwZUeSGomGAkGagJpdY5HJWCrogZlQlG4FCkQDgMV/HMYEZMNf5tq8aNBDodiMoGek0",
+	"rgoZ1V7cOKErB2+TviQ3jnv9K8NmrotZR4B9KTI7zaXZuAObcJRBBkuuEYmsUiFz20+5BnFKO4R6a5JH",
+	"Nk6qbR3qjyfrQ14vBX8PjMMpmz1F3IZ777cbMRu7zwF/4d4zbrn7jjTBe88hZe7eS4oEdz+RWn7vBfC1",
+	"ey89zsEMqGH2jvLp7r0H0ommVpNosFo0UBGPXOvH7j8nM0Yu4nDWd8zEbgm/0+e1gWJT2b1GiUZ/7gC7",
+	"3sBE4f7gZuqF+QEDoPc66pOri/7QJtMFJtaB39BZKXOmtBIkSQJ7CNRlGrCMbkQQixcgvQq9BFugEkOl",
+	"usBZzrG1+ot3Ubv1t6+gh/rzt9BXGmOinV0WLT3BfIYITa4Y0tIAs0mXc7Ihbe3av+CXnJyCdUSDj9wi",
+	"ryzw0Stu4vjHpCg5pWpkwwJ7/UvBbpDgVPoqLsmOAHPjBqPSJSv0cjk4EaIeYhspBYQaraJAxfp+rYvu",
+	"DUlh6LLOUh916RhSp1tyyqAwAWP29QDCgMjDGRnQLNU46MHWjuvjUwmIucjcyH0JDsQEKbVe+3hGWR40",
+	"Bn01LDS8w0YdFicqjgdt1tNL0d64TcRdx+lZrW7sXn4QtRsnMz5//d3/0MEuuFpWfClapCUN5INZoZhU",
+	"O+z3UcMSHFuAH6QWr9YjbhRgEyyBiQSoTTVI1XoTFm2YdS6u/4Hd+866NqKzSkGmi2qtutmdVI6TlTwD",
+	"tQEkwONJV9ZUbzR9vYsRTul6A/GVGfXW1/6t1FNwa+H0zhvbmJNoicNty/WmdwpyGFDbvgOdiIhxnyje",
+	"sJfWePk8FxvAJlWt9SaRHBW+XemrCa3pdLXJO34VGf4jLTOtPtQaMpk3d5zgBOWa33NCSSyE8I2kkMYD",
+	"JI4XpV6fvX1JgoT79AIaoLG+Q4trlxUnLYWhjIRPxBWmnQaSz2e94GwdyXDYGNUzMUIN8OnUEKFdKG6Q",
+	"J74RWSuWIxiofvyFRM1RHiN3YJLiLwG0YqXt/f/4xVeg/FQ/WYuDn34ONfbc1oH+Ter+6Pz5q+dP3zP/",
+	"/tgbHydONWNn56Ci4V3908gIZXRp7v/ppxH74R/P3z1vPv1TdXT0QLCTo4SKc6tmt7b5rBWsWINBy73y",
+	"jYEq9K5BD7ripfgL6VQeJwbO9pSOBFGxLh0JsiwZdQE2En6HCj6gVnSk6961wa9faS2rPVXqUkg1xydf",
+	"t6FqAo+KLpvZ9N7kdAau0zXfsrkAWyHhVWFUpl0hVkVazTvAMtU23l0IA/qYYVIZUVoICaAMHe+VuOSF",
+	"zEFZ90o7EIVPGjyanEyO4K77HHSQNKS1+BJk0mMIiWfXIUzdTwNJHeY5C4/NYGIgnrn5jN2iWEf7esFU",
+	"VRQDoiLcXnSxs/dJNJEZnMJZgKOlSw4C9EM5q8Cn0So1ZrMP2rh/Qm3dMZuFerxojgiYO3/mNNW/UFCt",
+	"kzxd+4quyvpyZTP4ZsayldZQJnatgRQixuALhJkJ+yEUdwwDs7s22JJCObGodMO39UstPPqZNArtenCj",
+	"X34aOR760+iUnRxPHjk+3oYn8tz3OBwJz70H8uwESNq1mMo1xOH0CT6QtN4JQ4Ad0fKi5vTjL7B8o1NY",
+	"vIOrzLd13pAx0mN6Io0tVfcdCrChw9AHHvlY7+blc5CrpF7N9n3YbVV/JS9EsWVracC4Wp+zFucwNwg8",
+	"g5Xo3LdSYmzJoSLOzwCEiIETj26L3m9ZDLnW6YlAHig66iSO7DqmiIiecqGNgBJq47jZxt4mbnwe3b6+",
+	"tCk/3CvHUL0PGzg1RU4gpzQrXVqhMKvhIftGPpmwM0YkzAzfAgCAIyp4nESFhPntN6ba49q5aR5EXl7H",
+	"SdCXZzG3zCGuecxjWwWuWjAxhdajNeglnJqTd+juTYp6U+S1u/kQlllTaTJZ/voWy91sk7nYal8Kx53w",
+	"6+SX1Na8bovDeai2lio2d1iOZlfm3xvlLfLg7rYCCys6CZFdeTtQSXWVIHa5sSu7XnH3plNEQi33tpe8",
+	"P7IZiY5mGIbdsTqXonxal95OLVSRTOyqYeiiyt1o8yBDTGf66EKqpSg3ZbJ0+fk/zu6dPHrsxN9kD1Kx",
+	"lfjIc5HJNS+S7UO1gTT/KqKqHq1aG8YU/bU2+LorxuDZt+eAKors++VbRmF3MdxXYw5eiVroAzOQ+vCJ",
+	"ppBkekjpCTudi4UuxfB3jCgWUyOXqisqxlTBvFev79Nv/08ym2ZQLGbYsrrxsMV+VxqTiRejOeIm6e2Y",
+	"33rOxY2Dc3dP2vWtqOfCpkrHegCAgYGHoBk2AwshiykZLnBQTZV5JQt7TzYCB/tLrHRWUoEQkwMqX9Mb",
+	"exe3BkvYmVrcb3L1k4W0rl2YuCcrj3A0ojzywbc54Y6kY8XKQaioAEDoU3+9j/6A8KiBSMluOWuc5OsF",
+	"gKXLbhwWP2WjeKA4UopMJMTFQc6mGmYhIgbK9PkSkazg2cVnC68iUO1mLFVY+gSGaXfipNuIF27GnSWV",
+	"9gfZJH5Hh8cvB1BOF3ZGPf3kxRPKAOz+5uOm+ljjmm9ZppXlUnWWSXPtfJqlmVU6JAUiELebEOvijZzG",
+	"5+81XUalADSVTAzFzUjuf3gsrEq0BF1bfxvewfMkJOTwey1mBdcP9CIgDjrSC10U+godWpNvz14/n8y6",
+	"nHVjH68+cz2Q1TRqOx3BBaPedUyRBwksNTEvRMvMy2/Pn797z15++/4N804m9udcXMpMjMFA8xf2z7NX",
+	"3z8/Z3+O3FVjRkT4lxEhIY022thlKczp/fs1OtDJXxEeCFJI7ksdX4j+hQ/FgVUgOr0bZ4ZwTByTmdwE",
+	"Nr99GXQw9nRlgV40fddy0yjaYfHcxee8GJCbry+6e6U5tNUqUeSHnSxkzofEfltpiyFJT3SXwNNjP7S+",
+	"+Zjb4BShptw1uQWVP28Hh7ojlIqiM9VyiUgGC/kxSaV1gY9knngdh5Hwe6/4ZiOUwYqp0oAVABjI1Spd",
+	"X7e7dGNls2Qt9ZlQuZm1C2bRsAj5M+4+DjeAcCczouqEkEtfeVVJJFGMy6oQ3TKiE4rovFENXii9mXfV",
+	"/l42KqkAPludXjP1wkkpQOgckdXXRHILha6OR6WuLNakX3GYAcWphkYoTS1UhXXXQyEvRRKtuW3ChZHW",
+	"ezDuDappZoreKJgqXb3iwAzo3pDrUFhNsSdQbaMFmMOpzOpjtDHH5rj51oqejOtDsqw7SkV0AgjFGOUe",
+	"QNxPZTwUUWhIOnG9ejQUnF5EeDwdl3Ie5dB3gf93sZSQ9JxeEnSYprcTf/OeaypxglmZNra2gv9+BcV7",
+	"G9n+m1J0sUGlp4XOGinOcYBDF986kBp2FPK6uFIwYBaoouNG1Iu1bxtufjvFe5q6cNPFKW8zNRxSBl6J",
+	"S1HsTgZofiBmeC7ERpT99prCdYOl0VeyyEvRgfJc+OEkAIRCPL802F46wZtChBOeYGPlGnhRya2I8sYY",
+	"x0C+uSgACzFufxBwuB1QpAADFBDg17/Rn97in5rCuHrrpLTaM30zSrgefbXxsjc9Oj7cUPBAfOSZ9ehC",
+	"eJQOBl5bVEVBa1NBBJMbduzJ6dnsNngV0M44cFuiy2iD+k/Bjc90dKCGn+jBwuj7Eimw/wJIoPZDerfI",
+	"d7H1YnfJsir7U58GMYKdMwu/BUtEiC2ab+E4J5XdduVgx6qn/Iojhuc0AFI3SsbQB0N17uGHqiigfD4v",
+	"115S81+656aZVqZaA4XMK7OderopBd0DUaw+olPHX8DTcGnUBvcpib6IMzSt1Erwwq62oZjHdCWXq/7i",
+	"0gO0gTMWfQ5QFYUoAQLhuVo6Aa63BnyrPbUl0CbyfjTabCAkwWqyl8/GEZSrU8u9B2UyvAB5gzZVjJYp",
+	"GzOisgsbkblVhkIrqsfzBwWhWyVWslJamYHPjcy1qJbILK2YQCJSTy1ELDMdzLHgBWe5sDWGOKVED693",
+	"2MMiwyIhm9TlLq8dgqDTaKoyyffbBkAsex2WtKZJv0Y16+hhWaa3YlU3GgcJY77GzsDEnQN5NnHVZJUZ",
+	"vEynqeD8kIlUp4DNt6Ea0ME56aEvKtXS0Rmipurr92PaMux1ATf9BjaXqTWRdn8pGvneiBLLtLXDCNGF",
+	"9GOdWzDiwLw3olxLVMDhK2D5PiQzF5f3/+MXfwo+3f8TxK3Vp6KrOG1wWPXXIzIW6/21Tto16z9jp/2r",
+	"0om1eSOE6VuIPmr2HzXZP58uuJHDjm1ENdc379WNvE1aVzpD9WO5vu2b81DuGHZkrGF/ngHiPmTh8qyY",
+	"/SUt7t/eAtSyZqJSaVUaHeCi3XNYxMDfveRxLLixHdUNDqm5uQcxGNenjuqaHAr4W6dTpPb3Bwzeeh1p",
+	"hIOC296GSMlSNC1YX3vD1e3AvDk2lqKveoVC8eqg2WGStK23MoLUBflvBmObDa1GlqSUp9i0LwQCZLJb",
+	"TKlXhQmzoz52Nwg9qpWTLM7dinn9Yy2Vo+6UnBqFe3xl0CKAgE8oRo89+ebcrOaal3lDMIV9gVPHDUj6",
+	"NKCVtRvIBN/0oJWdKQ9L9ZVhL59Bv+j6DL263w/pD23UCfEei4tYfSHU4CkJXsb107CPTxBPu9AJpDvJ",
+	"l0obKzOMKEPoqSauy/PX391zZM2tnBcwvQDXoRcLUZ6iiG7GtXGQl9lqTLkaY7YWtnQdrKSxutxiIUFd",
+	"igl7DsXHPH5bpi8xPkKwq5UuRF0wDJLEoII4MFcyxENaEqQoOx1OU+GOmXdOsswWM4a54NK4cU9+Uj+p",
+	"97RFUPujvHRah6Nrq+OadZAT5YuH0oYb9mdMVnv++juW8aIwLCIV85fU/mOSUaBW072NmI+khMghdjMr",
+	"RS6UlbwwcZTjV1Ddx5a6YEZnF8LClP6TPefZqt48ChHEMJKCQFwknl1ZClDEZx/v+dN6zz00m7AzmJUo",
+	"Q/0RhNrTPjnq4dGDCXQGYFOIlA5RWDrfstkvP3mp76fRKZtMJp9m8PQTYWTuR0M4JSYMCXj/GIzH9fAz",
+	"rjzE8sOTv/mSFlqztXuOMkFQFR+zR0dHuHaPjh5Q4de4DJ2xerMBhN92hS2lGdbFRN01rlsHA38fDZit",
+	"8MnZ/9x7ik3ce8tLtz0zur4iYPNc5ghmgzIB0kApGIirallDw5fgIobOXnELJaggs81AjAjPc0rJmrCn",
+	"JOlDrX0s9OzTtfw53fpDeaH0FbT5jkM2WhkbOd1p5KYqRY4gPnyOG013vRV1PTnXxEsFOYDIHDBPC2hr",
+	"jFYA0syBbHLG2X9a1KP+k5Lr8OS7H1A//M/JTwp8bplQJg5eONvwbCXunUyOIm/y6JU/yZiKHEo2j44n",
+	"R/ik3gjFN3J0OnowOZo8AOeKXcENcp9nIHUsU1De74C6TKq68zgGGglJp235LkKkNMRjhCyZvlKhWLZB",
+	"JlIYjckTyDyw1RrdZKcSeDgGL/PR6ejvwsYFxuvS+TDHk6MjKrRkqeJGxJHu+9RLFESGF8k2eGN0xOxN",
+	"3Lo/PDruai8M8P73ild2pUv5b5HjSw/2v/RCl3OZ5wIjH0y1XvNyiwtBKd9umMz7YC1fQtI6CcE/O7G0",
+	"wddGpx5k0Sl7KbU6SkvGzQHjvBJXHjnDF2sOIPnuWWDozIdwEZnIMt7986alPET2IeCVUFs4m6WAyrnj",
+	"UC9Jlj7uz0t7kN4K3gN3U4kPlbsVsKD8wsuAWBrLD1jpAPshjeMkgI/rkfQhBAUBAzaIScoNm0HFq29P",
+	"GVZAne3S4ttqhxbh4n5C+GK3TYakI35qSpahLOrdnwOvdPcdB0ydAhGfTsbRfiL/odSoWn+Wc+Te+Nv+",
+	"N94RHk3z3L0TSOBNTnmNU4hQpq5xx5nv86KYRuY/4tI7zO+pXq+1onbvcNcb/XTst7voPS+gfHmx3tjt",
+	"r8wR3bAgqTrak1CtrTbQXYtT7jCAnf24fQ6wuxWf7/DvGtx6aAGr5P3vOPq3SGQtRpCX22lZYUSLTsEU",
+	"PF2J7IJwExo3qhtOUQS0cJTwr6RTzFKOg4CciR4UukF3HkO9poRizhFQdM6snrBvKXtcNuDnmqfkWbl9",
+	"V6nPdVNibyFZ9de4K3EIqZMCAYuIzjMXTuSRv+2j8nD/G99q+0JXqn1Wzlf6il2tNM220MaLqh2ngle5",
+	"tKPTkRKXYLDZPScBBjwclVIXxZxnF91nhWRZzjK92XqkDV4WUtQ4cG3xNimoEqgeiKbBrFgK5HZQk7px",
+	"XKxmIXyE8SXHGpPNc/FOF8UTnl18VhnynV+yP6TIz30+bnj3+ApbnnxvLnJWwZxcCEzRaTFu+D5yqYxH",
+	"G17ytUA4qx/TM6kfcZ1Mg1/v08+/KTkFJ/0HdQF14U7v2BMQ+gjI5CACG3eqL78zYuqjoi/z3k6ZlQ4m",
+	"A682xYzGdNoewVbvdxZs3XCF8qSM7etaEYQVw8zzWiRvieBePU2/0bJ0ekOnN1lN2Bk2GuBDlQCzLmaL",
+	"UV2WBQoIPnCvSfKvpOml+RZpgePF28XqJcHkSDNGSze4cnwJPvfah0qU21GATvzgHWA8XWxsx0259+ih",
+	"S3U04EnEDPpMpxPCExIn9I0S4KQPvvS41JBf1d/q8W2cRkc+yeOIJ+pWzL3PJdYkLAry3NSiF2CpaEXl",
+	"UfFXvaCgSPTfuYcr5XU/FglwUBP4qo4NRJ8murEi3dMkjcLbHXswW8hL4X0xUVV3cNNQNeKUhbZx+u5C",
+	"uN6J4fktm2gMKjJfsJHmaSkAu6GEImreXHOT89OSmklL7L7P3kd+1brIKtDpyZFXMtGttnAnk3xnSO0F",
+	"L5cd90itQv3TD+GzKGyhtw668jOK3ORCluCbaVdg+pW5aBipD+S+vu+sTQ33f6G/Pu31sXLPXb0BAhxd",
+	"0hpYsj0uT9qMfZJEHSoVzTsIDBtuV7W8cBmabDKthhTRA9J3p7f97sz7qfDLlcq1EnHpgtugX8fYuvnY",
+	"93DBX600K/SSSaLTNxuhXj5jBHMTTGHeEAbxXzp8DdE8eQc/w+7vknh80Fwn74J7IBYPI9HwM7EpivXD",
+	"kO46yu/Hn524TbFwP/4MMKMJuTAKpYr85W6zWxQBVXn2CohJI+oLLgtq/uHR33yoB2g/ACmNdxl9DeFR",
+	"4Ep3CgY4EghYmuKJrNZMFxA3KtRCl5kgNO0mheA9jjUZ70Zw+1ZcBQIZJrQ9TF/2sBJQgQfG/EXJVdeh",
+	"ThLBmvVLgXw4kMdgwowlL2AW96MUBl+IM6nUvPeU6OPOuWOgmRhj/BFha1HAbMBFxxC6CesheBlJczAm",
+	"T/u9BA7ncZfGzwUywXe4KP03elS3q17Wjis9TqbovNPbdoCf7+aYRcVUb3LIYDcbZa7+Fxtur3UqYd1q",
+	"Ho3OsJqUrnUqN3J6IbbdMsS5rz8cAvGzoso7JYKN/Ma1dpciAXXRIQ+4ycTiwMtnvyNhIMRlf2ZJ4EJs",
+	"714QgH27Q0kA2//cXlHoFQ9JD0n+IVykhAtfDv2mkgXxsPu/yPyaUkVKYriuPAAUMUQgqLGJaCE6ZAEA",
+	"dvlDCvhDCuiRAoiCrnV8MG5nQF6BULaUIk5sBKcDFadp12oHi7VeeoHbgPgLZXLKLRytgBlJ+LGYZuqk",
+	"e/IxgElNX6lmx3XsDpKyyNlW2A55BOZ2sKPavTXlhAE8/HGEPBr4vOWlW/DBz2NqzfDnAZxi8NOIejD4",
+	"8UpZWRywNgAoPtz7ONyheaeWSzf250h6+7yURKG/C5/kO8HRcwebw7CAc2AbcGIG8Yz74uNGl/tZh+MR",
+	"CdZhAxSbkzpbdTeaR/k5dPTHYf4tHebDTt7HeyrfPX2Dss3DMdwmIBGSAjcR2xgs7htRskJ6Fzg2SjhD",
+	"c0qSMk5cUhmFGyhKmFIMOvldHGk8IM1D7SsMslduSgcf8TnPLqhUQkdgbin42jDO8EkvyzYSnU/ZWlie",
+	"c8vHbiMMpAbbEOC+kyFmxjXmm9M1c1HwbZQ3Vkcd4OOu0ysxZyutL8yYzUuZL6mUCJRixGAjNFkYEj08",
+	"6itGBbudzi6UvipEvmwGF/mIB9captdaNhdCMQJFJcED6IrWwAf6UAY9WCLQs8Kkm3ZWlaLYhuw3egsK",
+	"tEUREXWOLjdsLpaVGnvAcyWwQCzUhQQjx4S9wyBmz1AFrmoja9wHOs+6tPMnuNt7NJYzyB+vtxyWsOA+",
+	"mcHtM9R3rDOHnbAG+cewSj05xyHBe90VFbXBRxuxUQFdH8pcpipKtqfwD33FCqjDqNkVlxRvphjPNcGO",
+	"1fAQAZtiLuyV23iYGGCn+pTiuAbI8clReuSun/SwH8e11B483leQ7UCmqzMr7D0DB7XJeGt8Wql4uU1A",
+	"XyQZK277l2LAGI8eYQ+3Ii36cumJpTur8Xfp4BD420YbAxAUHpBar6HUa2UqXhTbUPq/lcvfjv3VVwrw",
+	"iTmiTs79WfYMnw7bAJZP+K9Jhn+W58jtVRSbgwff3bOelaOiB4UbHOOEqg0T9r0q5IVgM7SBTedcKZHP",
+	"HLOIMCrGjklmkIdvNMulIYaHa+MRYzxqGvveiPhtd6Ih2JMuDlxuZbpZ3h36JZ9w9blNkU+42hM/5rZO",
+	"ftEJfk+4OjB3r5mTRALEIGuIFzYoaQ8vvUig8TUVJmzmyHKa+bpCZhYMHPSk5bYjZOwJDegu6Ya66CIa",
+	"/PnXDbHYdZX41XXLPw+LFDheWGu/6znPrLedHu42QY4B7A/6CiJCQ9ql6FkSG0PMeS1mxBIcebBLsdaO",
+	"UWGNtyZEizSxkwYiyaFQMKuM6ORqML47ZGzY/iDednzLNNpPol+qj2XHcULz7SF3n4pJNDDad+/j+blv",
+	"qah6xxkg8OAk5dYQQCCpIM6SB7WKlClU4Oqr3VBuJRC+6z+kJxtf2BpLqmehnoNsIoWEA1kU+gr50+ye",
+	"a2kGypeHZQqnMZfGVuU8evcr4xXS3UP1XngefEdHCht//yukOtc9U2GfrnRO+NUvtxW/7cSpa58utxA7",
+	"N8sBZ6077Tlx0n6BCKhm6mYLxw6+j26cK6j9i0Xp3BmY8Y2cOUl8hnjVM6ZVLYjgoWmh7pBkzHNWCOtU",
+	"fHeGuVTjSHiHuokzStmYjRkYB+vodkq6RIAxGhlRBsj9/pIKfHicTEkNR+owW24QoaZdOYQdXsfohmim",
+	"jX6piaADCHdf6me35BtOiMXyTZcC7WLGW8M8bqWjhDU3FylC+Luwd0YFR59V8Jj8zjJDD2RwB8jOVZJw",
+	"yFCAyCa7Xac525jK+Qc5QdoJ+67Nz0rBNqVA1MtdEvt+k/Pb5TV3df/jSH8dCWCIVP1HrEYaROiassJA",
+	"uTxrFdHeD/wYFUoH3gyojO9fndfwrXoRQTXC2aEKBLu2h0YN7zskw0TF8A6SjBcEDBFQLOPXNkS40TeG",
+	"NtT0GqfyxO/fL4UvRtdhig32JnyS7Ejx9hNi41m988hm4XtgnFJhIX3McJROx6rfT4DdQE/9NNEhfTW2",
+	"jXB4XGOfWwq7wZH3q3ytfW7aGHcxAtsR17zMnP67C+QFgNaLBeBa+u9qGYwHNZY92YY68TUsL9h+gxEv",
+	"KNSpKEY3gqfBjnrYxflhSCgB6BlDHgyRD+3Ym6KuSgLaS6NoV40RkPbIRekVBwItpIaxs0+7A3r5lvE8",
+	"L4UxXUOSmyk90TmohwNGdOYhiq2GzXZbLRUEPGBdC6bLXJQQ5z0LFbZmXaNyTTTG04tzCM29ce3//lAp",
+	"PLnvCfQKNXu+SMw3OPgJD4pfnP3XGD54HwOoeryJsaUcMMDR8rDSV4iJ7o+StEx83Hi7I9Z5CvETiMvP",
+	"FhIQJVguF1AD3lJ9trE3IUbohiGA5OHR32pLe4jbwKRcW/GC2tjljmeZfaNq5ngngKHQ+hkFoX1epSDu",
+	"+5lWneoB1fn98nSCW1/FWqZILqQnYjeMBBE3mU7juJ4BQgtXjAeXUnx2us7vEC0kKbLc/yVcGENAEtr3",
+	"Itw5XLUkGC/AmEh+SRmLcAqHq/GhiORnuD2eCctl0am9UJ3K34+1iNOYb3ITRDRzH6uKD9FkKR64bcCW",
+	"Ifhui3IM2Bu3ZMf25TjhrR4i+o6Km1+bkvYLLFZv7pbgcA4dlIaFG+NVi5blSxRcQBv31PrVjuNjHyfM",
+	"NC+cgHw9Vnj/ittsNURbz/jGVgG6jsa64dkFhIp69B2qpm7GtVMVN9TLS+iTeXDUAaZFFYSQuwa/p0e1",
+	"nYuIMUP86vNgD4rBjsAZe3J05Mc3YWdU5v7BSZDOMq5cg1dYkCxk0+0cPahY9tvm4G9xml1HilbBbyFg",
+	"pCx42c5c+F2YM37A1K0dErzNYxICXe71RxXUxKc3AsSG90/fxnEyTl7PCm2gOJaPFohQyw1IFqZZYMrn",
+	"iBFkZNqv/07wbMXnssASsHeSNBl18Wv4+KP+ZU8VHPLwq9o0/LvIegCX/VVUs9JzWcVKmAkn62yXoe5Q",
+	"e3xtzt8nw2glWKmvIPskvIYF0aAi9FNdKfDAG8tLW6MshmfdqcQ61PAE1UzjNhSITtjr6+HdaV2R0EuX",
+	"nBueiIMGL6TKx3Vpw1/bdN+XNXILztAmudz/xc3+E4V9DDOOkE4Xyq7qKMoUakNiOo1hPCu1QZQGRyiH",
+	"BiHOBXNvUk2ICXsnNoIDmE6tWJoqy4TITZcxxE90925PpLNT8e3uhPZB1PeNRCGwD2UnbACuid9yX2FT",
+	"Gja7EvOp+27WkXv/W8HgCfM+xCj0sJeyIPUJA8b/cOyC9dOdnzHUV2S6JINhfV50eYue3S7WkAueTyk6",
+	"a5CiXGfGYXFSyM3QV3F1NozTNFtjxTqUcsRSoKRiBM7SEmfZGdq913yL+gPCnfr2FZuBYX7mQ5Q3cYHh",
+	"HiDUZ4Lnr2iS14/LAEYyxM3QiuT4naWhx4u1xzkRx/Z9wYp+PM0BZ/JwtaX/XN6vYzbT17eP3WyEWm5E",
+	"ueYKSjClwvwfujOknNhIl9fLZ4RrZ7qCKH/dU3RHF109qXNRiF/FA1IPAaT0LjG3sbsQ1fBHRZLdQNQD",
+	"z+oBPolBR7UUttx2n9TX+rJ9Tim7QUCoxY5OhjZUdtbMIgeQtH+hSQ0sFGwuMr0Wvi5V1MGBZx/DIKMs",
+	"IBiAr/Zcar0OBTPw3XUqcseW2z+YxW+HWTjpCC3Uf3hPD82lPtfr1mpmUJ8OwRloWX3wcOwUooo/7Zpc",
+	"5fbuWBRWmZmG4jlduR61g6CV89yI8Sr0cilyNx1u6iinbuHA9f09woIedtyjYdcHPg2aDHq005XiYLJU",
+	"HNFePXotlY9zOh6nteqDkJy/tLs4neQR1TG6ZoGvtuQa2kM25RNPyeZEeR2RdolGSsNmbj1Cea8ZPI7f",
+	"IW3IfIbWePLYkudozRV3VL1y8tPVShYiatXDJPhY0bQq6enc3AWhQ4BfwI7ejeuDIEO40rGmDgFa+bVT",
+	"WPAJB99zLrrtSeP+ElN/lJdK3Mg1RezRl/uKB/wO6kpFp/8apaT2huWBVAuifaJiQMIUnOe3euncmczo",
+	"x/iWuNntlA7gef6F5p2f5fnNrppkXtjTtGwTMlE3pbiUujJ1MqGxPAq2ToLvJjb3fwshhmX6I2GrjZtQ",
+	"I+aGRYJ8rWuTdFu4PwQJc6fUSxjTipsVQNwZxhHIDc7GTK5d49O4wxnZ700XVuYdi0XvPdQcAol1SRoE",
+	"M5aEPhtl5nI0HglVrd2q4yc4QT+3RRC3E+65e5ccpEvYpnqGL6CXp+f/HI13vv3v8zffjn7+1YHToBjp",
+	"7whIcoBk4dVhXlxxqPgw/LQgQe/xf891vgWYQ/b0/J9OxwQsSyA6d3gpFu3xQ/ZaPvkvDJKDvQkB/kJl",
+	"GhJeELfA4q2BnmBA7YG2orqy4PMaU3RCiC/CwaIMxNUWAEIxXFkxUZbeuYyPocxfVioEXc55drEsHReb",
+	"sLe6KNhsKRpneYpvziiqT1pDqRCg/ABWoSjZzDEHqZaI+GAsSPmzCTvD2CnoUaswDMDTtjJV0Pbl+jPw",
+	"hx9AP9Es1x7cH+QkhIQsSsHzbSRHpliHL+nTwTxg5SP24T+bC7kBOwPk6A5kJc+pL7ccz6mh+LtzbDT+",
+	"6p3v4FOaObrtYrxY6lLa1drbdWvHLOhtWJmVclmAGsmum+miWis281fD1DU38yCgzd9mBLAOMU+5uzzw",
+	"Hpmw2abgUs2Y4dtIYQdAPkqd9+o8Oo9DGctC6wsGeH3UVMcehfk1NslvCfQ+Go/W+SP3+4rjf4/xn5OT",
+	"h/THo8f4x4Ov6ZtHxyej8WielduNHbiDSNRvqUf89PrZo/D3+T/O4r+P4w84kvojjCd8xFGFjzg2/PiE",
+	"RvgpRf91UJrhBeLMbirr4WV1GcXs+m0YB1Sxmk5yjcX5+HbCZrk0fF6IGRkVTGi+M3uPF3a60UZaLA+Z",
+	"2KRSLORH91O1wD+ok4ELf84L+9a34T6c+3bch2e+rc7UScd6A/kTRDNwP39iQuYqkPiMeHVnvmJebqdl",
+	"pQ4DiR0s4N9QLtgn2Z/cgW6BpNonl7jFhUzwLwfX9eHxZ8F1jVfQau0jXtwATu5iL1/IQsD9ZHpH4y4R",
+	"uA9NU5hxPMhLM21PCJLJdSxKe4Q8KMrT6/xQteyErtSMq0wUaA6IMKmCBLSqFdwII06BdIZWWHhj3ADx",
+	"pptVYALpLngi9LlzbAZX8MEp3GIBnzs3jvYzBj+f34c/BHfPSeTS79vNfSHvm2CGTsIOHbBSrMV67jR5",
+	"aYPkDkRWVoodP2ZruuZDWG4qHe0Pevt90ptH0tqUelkKY6gI03WIb4dvmmojSjBJdRUxO2PhGTbfOumR",
+	"0LXiatKUBEamL34hDPE+jzVOpVOV+GixbOoeg+p5GNfvwKJaD/YmJtVFwZd/mFN3QSIsuvwFJwUnUCMs",
+	"2EDT6oER0xjdvNfC6uHixg2M2bicpuBGK6gz8i+MGCJYzFJvNo1KI81qZu0kSWmNT5KkwGup2Fqsdbll",
+	"f57hVxMj/y1mf/E5FaaBlAmPBI0PvqIoCqear0WJDhGrQy4RWVKgrFvaGf78Mo3Yk9C8ULEyNABp9odw",
+	"1HmYtwGaQ4sWuv+siD0+VH6BfTum1NUvZasMY0Cw/l2ZKXHPocqM0xxk96zxuUb/QdPMuRX33Muj67js",
+	"P4Mjnqixq0jT5W8ZR2fX2U7nQ1z2Q+MMTw8TH9FC1mkFfwGQ1oZxttpunGJjZcaLEHkKmRuODXnE7BKS",
+	"xDzstjtXpa6WK7zdxw3pYMys3siMleKqlFaq5ZiVusI/zIpDfnM1D4MxYwisw6SwPEAwNPJw/Shyr3Ri",
+	"v4xbK9YbVOwg6TGfsPONyORiy3g99nE8cl2yubarpHOLbHx3IT9851r8FWJIYVaK110nQGKs2JjfiwfJ",
+	"bVHIy+WBYK8gUHMu6vpZ0TF67+ixB1J7+LlalrraDEueqhF22kAj7l6CFGJoDSgaQ7sm7Iy+g+vYa4Fa",
+	"MeNGy30kpww5wOmr+u84ykNl6TvHFaFxdZAhru0YvVIen6WBffA74OQpBsfmW5pMgQJFmjL76G4ljdWY",
+	"bLA3NdwIqIa5ESVVvVU54fYRFvualxdIhfA75YADGYbURMhV8Ai04xCJiW0BWVJZBbkWrARFEOQ8vnaC",
+	"LuU5FNytCLh/cr6FdfCZ9F+5h3V2kTRd/INmu0fW/BZiR0nuxRnSqDw+pUTd1f8GBdU2hc5FsNcnIwvk",
+	"sipFEyoxVJNsSUNQYu0l/vjwqF1Ccjwydlv4aIWELxPSQoM/wi3jzgRmbhVnAY4lqiEouiVLd39fS7Jr",
+	"AWjUiSrpwSlkQakhWH0LA0AJvDGGqELemPkAwpmb8AwrFxqh7M5A3cFY6arsGq1b5Lb4j6XyTo4f/vXh",
+	"1w8eP/zrnvp5O4N/jU1ENwH5R93RxFPaWY9QS5QEE56mB0dxYb+To72F/YYCod4l6/dHuhOn7rdc4fjz",
+	"2kC8AZC4FlsFbuhvDb+YB6sFHq95IOK3VsgKc/b6u/fvA9pzsyzZOEhjeiMUWm+06QqpfxVGcIfEVnfS",
+	"QW71TH4jQN/N9b0OxjdV9O/2hT1XOcFvgeoUpfCDsvOVu/EvhGJz4QQw92lM1W1BCbOGCV4WUpSU/6TE",
+	"Fdz0F0JBNeS4Psy55bYy7NHRA7YWXEURIoVe6sqGGpVUtpfAwn5w0skTbmTG3CILZWn/0d0WqGmfw+2V",
+	"Xr6p7GAIcVwQ8GyqG+CGN3dWL5muYnv9K9ig4cnjXG0HFUwBO2YUAtXc0xi4CneWWZ0UunB8d3kqoYOu",
+	"EwlegkZFZUxvRaKkHIGsKgG9FKLRIHrbshUvFo4hgdFULgSavG5hCz0f9p0WtECJDe3Yu7TppQYxxbmB",
+	"oK0gump2RoOB9T1lTwQvRTlDfCbBcm5Wc83LPLAKEsJxjSjUonYZio8bWYJBxicTFHppHF0CXGojaJnE",
+	"/uRhenlXRpGnNXV+brtILzXCWklTpw58NsnkZIDY8F7r10BhjlxFVpXSbkenP/7c5j9d1OrZjyfoXfpV",
+	"iM3sr5X7a2FXOu+WGt6LonAEjZwUMqACdJpmerFwAq9Uy0IwI5fqnqaifJtSX8oc1xog9bSyPJ2AAcKD",
+	"a/41jeWuacP300EiVxD4CIbImj4O9vp27Z6XC5q9DGM+7c3TMs/6Su2D9o/V/SPmwzKdC7YovG/o7TdP",
+	"n1M5+lJfGQiEgTjBmXsGczIVv5RLKMRhNZtVZTFrbTOFkuaypLJL8GBgaxM31In/fVo3gHQFUO5zwRZS",
+	"gTEYBuZEGaHYWqrKChJE1LYDyQ4m+0bm2Z1fdq4T6C1FPz9ARqrn+7Ze08n1dI2DmMZnq0zePuCVKhEx",
+	"soDglTX4UEnBmPQeB7SSePYC5PhmI9TLZ4zy6Pv5XHf1xNRRuY/k1YMq+jGYyKIZfmWS5wdA8Ujidrc0",
+	"0jPFR6DFE/IHyrVUguJzCwABweS/laayvEqzNQcvMlqIl8Ia9vDowS6Rv4DxN6n89q9u1z729MfN/bls",
+	"Cl/6OUd6uv5BHyLQBNjuLlkmjai95jYDb2TtxbkWfnaNxE0ugjlEmNYRINSpCVlIj47qPtFw6NqF+3YH",
+	"Uvv46AjTlSBUFRMxyDHqeMhsLY0R+ayG2z5+HFAFDoLbfl2Dn7dM9OIjX29gzTcFV/b+n7os1NBtP2xH",
+	"HYHx8Ohvj8d7cDx+G4h6P+D6hQXqODBhS2vMb6mo8B8OM4n+/WUlfyNWeIw0iQFeGD8QKKTPjXsA/h4c",
+	"6kGGz5AlAl5aKsBPfq8JewF3eh29Kw3L9ZVyomexBTOEI/Ex/FWKQnCDPjj3jhVwJvkll4VjkC3ELl4Y",
+	"zcxKXxmnP5W+DiQULjHN8oocKt0hlXbpS9/CjO+Q2LGDDhJHJtrEv4hNihZqBmLaXilgDX9tM6yiBTvY",
+	"+gov3v/F/fPpfl7yflMshpQjrcHDdTX5UOWecrDr8nwITn/uiSEqzUc5j1BVG4EM0F4kS7CgoU02oQvp",
+	"zTPXuVRLt48HhwvoxbTLb/SwJ+K9NbHJFwv4qze4uRDZBHM/vKZjH5QKOe/1xtCaAjZPVM1xDQCEkPQb",
+	"qEbX4oE31sewLCVxQblei1xyK4rtf7FZIY2FvTYz4k5xgHoCJcxN+zPRFCwxGO8hjuELLr4OE70uIe0w",
+	"qULwyx6Y2TNWVgpIF8jMm15gtX06e8gQj69BRPZBXjTfOgU4Exi1x9W2JkQMJKFLH9+3zFhZFGzFA7we",
+	"3KhaAQ3n0lyk8CddV5+TfzVS57mXCr7YetRueb24E1QeEol6S1/cAxrp9ktH8fdNwvReUI+5SllO3bT6",
+	"FCu42Mixy+TCEZQ04JQeo+ERi8BIi4olFCUm145XUIGuUkQGI/Bu5etT2njIo34OBxBmPW2c8JdLjsab",
+	"Auu9uDEnbBOcu1P7zH+I1BCVujAkdW28fa+uiI51h5YUtKpq+a47d89JDr8PUvOBHl+wBHerlObjKfcq",
+	"oQKKENLjNbuy240Yh6g2KNhdyiWqBVkpLBp81twky1I9g67m4tyP4hYvzNtM6sRR5mGYnSFjPjiVUrmh",
+	"ZmOEq11zdFYKKHuaicnvqRSBjWaJhpF+2W94HJi+FGUpyRzSpaXi3Y/3alkpiPSFAEYcy4XYYtHVomj+",
+	"TGPFkOGmZtvclYUsKJFeqEtZarWGcmuWsiONj1EIBI8laVER/ru8FExIUGRmF2KL4EXY6QyAb7hntP/C",
+	"Cs8B8YOYdz2S8e4cDRlYwMmZOEzfKyPsG1rGIYHKnjAvxLYzHUxsR8Nhi3urE+E6dEaXwq836YvkQu0R",
+	"bGnNYKOhXIERts6/w7JkicBsfK0Tvxap/ddJLvd7CxvdWdwuRTKg+/wRyrqFU5JD1hgtE/pNIwb2JvCh",
+	"a2AotMvhhbSaC7ENZeDGNegn8i4kUcgWQn7i/TExC8CBDrtWHauu5/EZKHLAjRhVxovW4te2roa7rGYT",
+	"oXC+9WvfRx3DLzjKVzmolCLhgterldrpt/DQueX2bje70U+X05WScn4jMcx+OHFw+G0IK9Su184QsL0H",
+	"wKJhkvLGcZIRyc6JdnJLzlGDqKhQiNCYtFUrlEqsgS9An5PBZhrA9ujnBZeFicORSNQpS10S7D16QCiK",
+	"3kNLRrZZcPBGbSZRNJBSXuGqHCCItESE32ZpwsbkPnOcSdz3GdYy7M6gJVBNFBdD2RxyvfxRh+XwiJLo",
+	"FIkcjpFlheAGg7+J37VC7rlTiFmlHIsIGkgjNeFg2SPBgGItfuOrs3cVnq4BPQg9LNLnolPI6qgTiOF2",
+	"5BTxEkr685wkcCNpa77RQNanelFY9KLhrAZjZybAyYO8bcJekF3XrdWYPOBAx2G0hHkaDfkrx522AYp2",
+	"V7NL4KDBZOhm6zRCDOFYdZCJWH/4OMUiu9P1B2t/D+zMzx3X40YoQmGDnIQqVciI+UP5CNDsRq/bZpSg",
+	"/w4y6MWcABEl9hVXrrEwPMYqqBpxaTfQSr7T5+zYsayT6O6IEnzjSm6Q1bpzpN7igCja6I5CPb8VV76D",
+	"z30Fe9yPPWFUBIHr60x/ibFStBQ15MUB+BZNeg6wKEjTpbDg0+3UlZ6DMRqukBU3NaKUfzH4cSfsneAQ",
+	"2uOu6FAdnO4waZNpZ+989+ny3jtJ5RuZDQ0aJNimQ6t/3R75nsOJbpydThL+MouJ+Ry6Nq1EcX63F+AH",
+	"HHdQgB/yZu8qoPg+FKScRuaxuzxQxa5sw6Agow+xdfN1QuqlaIj9KfvBOxjjHdKc68B11G2yBIimZFmq",
+	"X8V0UNKKeCLAFdpT9Ke7vlSFkMlBFvLifx2TjmJ28Ma2Qp9SNVRDgVRf2h8TbsH9IWtHA6C4hpBPb1dE",
+	"xMxdYbgU3Ao32Tu6tV3T5xuRDbuzj2+13z7iixndrXW4R5mMdCOpQMEKCbCguq+FstGFpdebuqbKb10w",
+	"QEICK3shDjpHgWfet8L0xNdEQGwko+qyQx59L5DF3SFNuy4+txzq+30H/sNuKnO//kHf/Uz/XaUYj4al",
+	"4SPo80yqTQMzIaLh/XLtLlWXkhfdZP2OULcrZfilyPHqoEz7EJrohIIa0TMCPXE/GKFyU8PENy4OLNEN",
+	"t8wM8DBnODuDQdtrSrNxnb149+Y1ywpemah4x4zyh2Ye4bVxWVmNiTpgacRYxDqp52sGM0e48M48nvfl",
+	"9q5PKqz/r3FUXcf9Z5X2wu3iVUDNcASArkHYo1yrP26rW76t3pdbuqrcUSvkpWC25ItFQw9IHPt+qJT2",
+	"yUdLbW9wS6iCE3Ye6m6Ru4ggG0G4h6BkBBU7wychDpYn9AKWcUXFwqlGNPvzw6O//aWrkDYdwMEWUJSf",
+	"btHEOcTGiMdip+z1lxdg7wtfHyxI9RR5qBUJD2sTpWtiIZUYQRzZUtpQ8puilaPPrS/8Lkwd16KdpBt7",
+	"OH+6EJvDOJOPuejgTG+rX5/Ufm1t+OgPbfj3rQ1DcRx0WV5TMTbCVpu9xkTM0vVJd5QRMCaxMpTp20Jy",
+	"fa6Z0cEsFAGzJdn9OfR/l8Zp6KA7lKza/EoKYsBdo4oVeV4KLEODnm5Zsk2pLaZeXCdZ10h1MXV8p9tY",
+	"7KPQzU4QNkQYYiC+073mlSzA5bHQ5brD5nsu1cV76O4utzN00rGlMOFfO0YMBuGW0e2BOfxQwluDUvjd",
+	"kzew8I9jqYzwAFSdfj9h7zXk3oIpjHKSXJ/ISTUzQmDWouA5K4R1t+j/T9719bZtA/GvQgQYug1e0r72",
+	"LQ0woECwrmuKPRQFRNm0TUQiNZKyqw377gXvjhRlm/4HJ3HSpwK1Qonk3fF4f34/gCsO1RLeUGjTY1r2",
+	"biBQhrDCj1bkBerBhWlbEgFW95ySCIeL07YkwqCqglhBR6xsQxmrWQjDlECKQO9SxeTC42YP/DY9UPzG",
+	"D/0U2QOY0hape5G5/RjCt7ihRxjFHSH8m8BWRS28ZPpGKN1QADvlxv/TaGtlWQVgDqiOHgdyjaWRzglF",
+	"Do6RDnxEIpouvHwTYzR3RFsXqLbJOGIRPbNJXb3j90IFwpnNGYWzkfMTH9dHZBTOlv3CT4Yk+JVNemOP",
+	"FOfdEbyPeAUGOmtov0XkreHxyuEbWNG0ZiaKEZaH+sfwSwekaWCeMaTv5qLOmnIKX7ah5zwe+2TmYWBp",
+	"83fxXDSQxHzvazfaw0eOBsLsfqRo4ME2ORMN3KeXyN/7zkoIXj/2wf5MwnxHCMXGMF9qxEIwj9BSoIlS",
+	"uf5aoMQyeqaX7JoO0dimAg+XfHwfDtm+9Bw630asVZWwaLM+/3UbEb/9UF6pTxM7fHL5fVk+wo/qCw8C",
+	"eMe5xSkFVzZm8ElwM56Hk3zA2qWnwZEQCLepp9NKqhjuS++/keB0hc0tHRFBlCDxTwAPUUmiEs/kQmwk",
+	"S/Zf+Wkwo+dAxDpcUJhkTZiP/pqgGznO00dhbeipP2IJ8R/coUB9RibWf5L4FnhIOKuomrn4tcCuGP8r",
+	"q3nHeNMIf11SHQaAqQmG9j0zo38On81etE37456eBXPrUIo3mLcPSiCFgJ4O9+5llkijbg9negRDoNPN",
+	"FRmm/cidKGcR3Yu5nM39HS5CfGgVOKgu2U14GrQHH5GW/SuMBk9F19JthCG9000gsd1hsO4i5RVzmhmu",
+	"7lnZASPMoOsAbmn0H1Mpqknf2ot35QzZcbc30TJ+7+8AWL2XGgJv5jmQrIWVzrVUhnNruNVnjy98Ahgd",
+	"p5so8WUHTTRe0vJUy9sVzaFSZulQgKvQESKIsE7W3DsK5GFTsWMkrgzdM9cEfAwqSa46V+z15ZufwsNU",
+	"KwWHUClYLa2VarZR7chw7NVWs6IdkWrwou5xvoVqa79QyX+VnUNH7PCj62x05l1rO1qqXOIMfh2xsrXy",
+	"WeBxn0BfwlxdEKIjjqNtGjI4ieaymrBKLESV4n+vpZeQ6soIiO9ZabEkN3YWhW0auNwB3N575QT2WHV+",
+	"dh0977UOnA2Cv7dz/1KDmhcKd4HBVk5ZrY1gU2BOB1wrL4BStYJiioUS31xKQrqmlu+A5iWnmeuiV8BH",
+	"FrEBmiMRmV+qS/ahltDPPaXaDW/j8KfMGdiqCZROn9YJPSvnEpb2FkRpl2uJAvcsYusoNmGTvYNkhDhG",
+	"KY1uy3175Chp/spCEB1wxoXx3gPUmAMhuYg4wIqJunEdgCWuUD4axKpXmjVGl5WoLTwPo9FFygYmJ048",
+	"TqCvE2njzwi1YtkYiuT9RTlknWquuni0Q9l2dBXhFSMswAFe7gj3Q+DpgORbxCsvkliRtylN4O2VihVE",
+	"CX1JL8rk5e/C+j6khId3ZE4r3KWnzMXjF6TiGT75MOifIVHMYM0u3n756g0OhHs+W2HCfxAL6pev3spg",
+	"oj5nWyOQKQgDPDvBIMBEj9ua7Hdrqou3F1e8kVcVH4ulVLOrxRswYjS9df4YgYRq3GGNAFcs9Kl6ZXJe",
+	"BghmmAxzv6ejTOI2F4FK61P68ihsWEleEC8Ga+PfbTg1LTG8rrZ3Jx9MDtM6n/nH29BcuwDKjLU2mh6w",
+	"BEt0nGbLuUQakA5zysmLMNS3gVqbuJHpYFwhmk8GiLzTo/+yFBX9wsFCDtYNS8rW//pvUbK51vfeLwT0",
+	"ERyGCmNwRhNRSb8K1D80hDzXARCms07Ug80K2ctNE79OwSV+vr65/WXEJmIhx0h9hW8puUoHxL/ZtFux",
+	"zkVNAloOLMF2iLZk6ASTbp27vWc9wwhkz1QLNTC8Z72L4xG31/q0+z8dses/3yP2TL9x3nasTBmQvTL7",
+	"Dl0lrNKzsFVGjLWZQHwjTng55y4dEjpR/gcbNtZ1rdVvAyN/ODvXHk7He+WEUbxK6Lx2OvZ/6KW3nt8D",
+	"AAD//w==",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -140,16 +140,21 @@ func (l *Local) Publish(ctx context.Context, m Message) error {
 	_, err := l.o.Engine.PublishStored(ctx, &engine.Message{
 		Topic: m.Topic, Payload: m.Payload, QoS: packet.QoS(m.QoS), Retain: m.Retain, From: m.From,
 	})
+	return PublishError(err, m.Topic)
+}
+
+// PublishError classifies an error of the engine for a message with the given topic. It returns nil for nil.
+func PublishError(err error, name string) error {
 	if code, refused := errors.AsType[packet.ReasonCode](err); refused {
 		if code == packet.TopicNameInvalid {
-			return FailOn(BadTopic, m.Topic, "bad topic")
+			return FailOn(BadTopic, name, "bad topic")
 		}
 		if code == packet.QuotaExceeded {
 			return FailBy(Quota, "the message cannot be stored", err)
 		}
 		return FailBy(PublishRefused, code.Error(), err)
 	}
-	return engineError(err, SessionNotFound, m.Topic)
+	return engineError(err, SessionNotFound, name)
 }
 
 // Storage implements [Node].

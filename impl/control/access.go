@@ -86,7 +86,7 @@ func (h *handlers) testTopic(ctx context.Context, c *engine.ClientInfo, own engi
 	allowed, steps := h.o.Engine().ExplainAccess(ctx, c, action, name)
 	out.Allowed = allowed
 	for _, s := range steps {
-		why := ""
+		why := s.Rule
 		if s.Err != nil {
 			why = s.Err.Error()
 		}

@@ -70,6 +70,7 @@ func New(o Options, c *admin.Cluster) *Monitor {
 	m.watch(q)
 	askHistory.Answer(q, m.ownHistory)
 	askGauges.Answer(q, m.gauges)
+	askLoad.Answer(q, m.load)
 	askState.Answer(q, m.state)
 	m.events = newEventLog(&m.o, m.clock)
 	askEvents.Answer(q, m.events.events)

@@ -86,18 +86,30 @@ func credentialKind(kind *api.DeviceUserKind) access.CredentialKind {
 // ListDeviceUsers implements list_device_users.
 func (h *handlers) ListDeviceUsers(ctx context.Context, r api.ListDeviceUsersRequestObject) (api.ListDeviceUsersResponseObject, error) {
 	p := r.Params
+	if p.Name != nil {
+		found := api.ListDeviceUsers200JSONResponse{Items: []api.DeviceUser{}, PluginLoaded: h.admin.Access.RequirePlugin(ctx, credentialKind(p.Kind)) == nil}
+		if u, err := h.admin.Access.DeviceUser(credentialKind(p.Kind), *p.Name); err == nil {
+			found.Items, found.Total = append(found.Items, u), 1
+		}
+		return found, nil
+	}
 	users, err := h.admin.Access.DeviceUsers(ctx, credentialKind(p.Kind), conv.Deref(p.Q), conv.Deref(p.Cursor), cmp.Or(conv.Deref(p.Limit), 50))
 	return api.ListDeviceUsers200JSONResponse(users), err
 }
 
 // AddDeviceUser implements add_device_user.
 func (h *handlers) AddDeviceUser(ctx context.Context, r api.AddDeviceUserRequestObject) (api.AddDeviceUserResponseObject, error) {
-	return api.AddDeviceUser204Response{}, h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Password, false)
+	return api.AddDeviceUser204Response{}, h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), *r.Body, false)
 }
 
 // SetDeviceUserPassword implements set_device_user_password.
 func (h *handlers) SetDeviceUserPassword(ctx context.Context, r api.SetDeviceUserPasswordRequestObject) (api.SetDeviceUserPasswordResponseObject, error) {
-	return api.SetDeviceUserPassword204Response{}, orNotFound(h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Password, true))
+	return api.SetDeviceUserPassword204Response{}, orNotFound(h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), *r.Body, true))
+}
+
+// SetDeviceUserSuperuser implements set_device_user_superuser.
+func (h *handlers) SetDeviceUserSuperuser(ctx context.Context, r api.SetDeviceUserSuperuserRequestObject) (api.SetDeviceUserSuperuserResponseObject, error) {
+	return api.SetDeviceUserSuperuser204Response{}, orNotFound(h.admin.Access.SetSuperuser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Superuser))
 }
 
 // DeleteDeviceUser implements delete_device_user.

@@ -12,6 +12,8 @@ func MaxBody(r *http.Request, usual int64) int64 {
 	switch strings.TrimPrefix(r.URL.Path, Path) {
 	case "/acl", "/acl/dry_run":
 		return 9 << 20 // 4 MiB of rules, with every character escaped
+	case "/acl/users", "/publish":
+		return 8 << 20
 	case "/device_users/imports":
 		return userfile.MaxSize
 	}

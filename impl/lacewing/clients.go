@@ -41,3 +41,13 @@ func (h *handlers) WatchClient(ctx context.Context, r api.WatchClientRequestObje
 	seen, err := h.admin.Monitor.Packets(ctx, r.ClientId)
 	return api.WatchClient200JSONResponse(seen), err
 }
+
+// PublishMessage implements publish_message.
+func (h *handlers) PublishMessage(ctx context.Context, r api.PublishMessageRequestObject) (api.PublishMessageResponseObject, error) {
+	m, err := h.admin.Clients.Compose(*r.Body)
+	if err != nil {
+		return nil, err
+	}
+	matched, err := h.admin.Clients.Send(ctx, m)
+	return api.PublishMessage200JSONResponse{Matched: matched}, err
+}

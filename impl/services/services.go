@@ -21,6 +21,7 @@ type Set struct {
 	Accounts   *accounts.Service // admin users, API keys and logins
 	Audit      *auditlog.Log
 	Access     *access.Service     // access rules, bans and device users
+	Lists      access.Lists        // the access rules of users
 	Clients    *clients.Service    // connections, sessions, subscriptions and messages
 	Nodes      *nodes.Service      // metrics, alarms, listeners, draining and removal
 	Settings   *settings.Service   // configuration and plugins

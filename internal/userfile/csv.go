@@ -129,7 +129,7 @@ func (f *File) addRow(h *header, line int, cells []string, quoted func(field int
 	case scientific.MatchString(u.Name) || scientific.MatchString(u.Password):
 		f.Fail(line, "a spreadsheet has shortened a long number to the form 1.23E+14; format the column as text and enter the value again")
 	default:
-		return f.add(u, h.columns)
+		return f.add(u, h.columns, cells)
 	}
 	return true
 }
@@ -186,12 +186,19 @@ func unguard(cell string) string {
 
 // WriteCSV writes names and their password hashes. The file begins with a byte order mark, without which Excel does not
 // recognize UTF-8. Every cell is quoted, so that no delimiter in a name can start a new cell.
-func WriteCSV(w io.Writer, kind Kind, users iter.Seq2[string, string]) error {
+func WriteCSV(w io.Writer, kind Kind, users iter.Seq[User]) error {
 	out := bufio.NewWriter(w) // Flush reports the first error
 	quote := func(cell string) string { return `"` + strings.ReplaceAll(guard(cell), `"`, `""`) + `"` }
-	out.WriteString("\ufeff" + string(kind) + ",password_hash\r\n")
-	for name, hash := range users {
-		if _, err := out.WriteString(quote(name) + "," + quote(hash) + "\r\n"); err != nil {
+	heading, flag := "", map[bool]string{}
+	for u := range users {
+		if u.Superuser { // most installations have none, and need no such column
+			heading, flag = ",is_superuser", map[bool]string{false: ",false", true: ",true"}
+			break
+		}
+	}
+	out.WriteString("\ufeff" + string(kind) + ",password_hash" + heading + "\r\n")
+	for u := range users {
+		if _, err := out.WriteString(quote(u.Name) + "," + quote(u.Hash) + flag[u.Superuser] + "\r\n"); err != nil {
 			break
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -106,6 +107,8 @@ func (r *jsonReader) readObject(top bool) error {
 		text, ok := value.(string)
 		if n, is := value.(json.Number); is && !strings.ContainsAny(string(n), ".eE") {
 			text = string(n)
+		} else if flag, is := value.(bool); is && strings.HasSuffix(normalLabel(key), "superuser") {
+			text = strconv.FormatBool(flag)
 		} else if !ok && value != nil {
 			notText = append(notText, len(keys))
 		}
@@ -126,7 +129,7 @@ func (r *jsonReader) readObject(top bool) error {
 	case bad >= 0:
 		r.Fail(line, "the field %.40q must be a string", keys[notText[bad]])
 	default:
-		if r.warnUnused(c, "field", keys); !r.add(c.user(line, values), c) {
+		if r.warnUnused(c, "field", keys); !r.add(c.user(line, values), c, values) {
 			return errTooMany
 		}
 	}
@@ -134,7 +137,7 @@ func (r *jsonReader) readObject(top bool) error {
 }
 
 // WriteJSON writes names and their password hashes as an array with one user on each line.
-func WriteJSON(w io.Writer, kind Kind, users iter.Seq2[string, string]) error {
+func WriteJSON(w io.Writer, kind Kind, users iter.Seq[User]) error {
 	out := bufio.NewWriter(w) // Flush reports the first error
 	quote := func(s string) string {
 		b, _ := json.Marshal(s) // a string can always be encoded
@@ -142,8 +145,12 @@ func WriteJSON(w io.Writer, kind Kind, users iter.Seq2[string, string]) error {
 	}
 	out.WriteString("[")
 	separator := "\n"
-	for name, hash := range users {
-		if _, err := out.WriteString(separator + `  {"` + string(kind) + `": ` + quote(name) + `, "password_hash": ` + quote(hash) + "}"); err != nil {
+	for u := range users {
+		end := "}"
+		if u.Superuser {
+			end = `, "is_superuser": true}`
+		}
+		if _, err := out.WriteString(separator + `  {"` + string(kind) + `": ` + quote(u.Name) + `, "password_hash": ` + quote(u.Hash) + end); err != nil {
 			break
 		}
 		separator = ",\n"

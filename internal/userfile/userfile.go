@@ -40,6 +40,7 @@ type User struct {
 	Password, Hash string
 	// Algorithm, Salt and SaltPosition describe a Hash that is a bare digest.
 	Algorithm, Salt, SaltPosition string
+	Superuser                     bool
 }
 
 // LineError is an error in one line of a file.
@@ -132,11 +133,19 @@ func (f *File) warn(format string, args ...any) {
 	}
 }
 
+// flags holds the ways in which files write a Boolean, in lower case.
+var flags = map[string]bool{
+	"true": true, "t": true, "1": true, "yes": true,
+	"false": false, "f": false, "0": false, "no": false, "": false, "null": false, `\n`: false,
+}
+
 // add checks a row and adds it. It returns false if the file has too many rows to continue.
-func (f *File) add(u User, c columns) bool {
+func (f *File) add(u User, c columns, cells []string) bool {
 	if f.rows++; f.counting {
 		return f.rows <= MaxUsers
 	}
+	superuser, isFlag := flags[strings.ToLower(strings.TrimSpace(c.cell(fieldSuperuser, cells)))]
+	u.Superuser = superuser
 	problem := f.interpret(&u, c)
 	first, repeated := f.lines[u.Name]
 	if !repeated {
@@ -160,10 +169,15 @@ func (f *File) add(u User, c columns) bool {
 		f.Fail(u.Line, "there is a salt, so the password is probably a hash; choose its algorithm, or put hashes into password_hash")
 	case len(u.Password) > maxPassword:
 		f.Fail(u.Line, "the password is longer than %d bytes", maxPassword)
+	case !isFlag:
+		f.Fail(u.Line, "is_superuser must be true or false")
 	case repeated:
 		f.Fail(u.Line, "%s %.100q is also on line %d", f.kind, u.Name, first)
 	default:
 		f.Users = append(f.Users, u)
+		if u.Superuser {
+			f.warn("the file has superusers, which bypass all access rules")
+		}
 		// A client must send the same bytes, so nothing is normalized, but these differences are easy to overlook.
 		if u.Name != strings.TrimSpace(u.Name) || u.Password != strings.TrimSpace(u.Password) || u.Salt != strings.TrimSpace(u.Salt) {
 			f.warn("line %d: the %s, the password or the salt begins or ends with a space", u.Line, f.kind)
@@ -183,6 +197,7 @@ const (
 	fieldAlgorithm
 	fieldSalt
 	fieldSaltPosition
+	fieldSuperuser
 	fieldCount
 )
 
@@ -192,7 +207,8 @@ func (k Kind) labels() [fieldCount][]string {
 	if k == ClientIDs {
 		name = []string{"clientid", "client", "userid", "name"}
 	}
-	return [...][]string{name, {"password", "passwd", "pass", "pwd"}, {"passwordhash", "hash"}, {"algorithm", "hashalgorithm"}, {"salt", "passwordsalt"}, {"saltposition"}}
+	return [...][]string{name, {"password", "passwd", "pass", "pwd"}, {"passwordhash", "hash"}, {"algorithm", "hashalgorithm"}, {"salt", "passwordsalt"}, {"saltposition"},
+		{"issuperuser", "superuser"}}
 }
 
 // normalLabel reduces a heading to its lower-case letters and digits.
@@ -233,14 +249,17 @@ func (c columns) usable() bool {
 	return c[fieldName] >= 0 && (c[fieldPassword] >= 0 || c[fieldHash] >= 0)
 }
 
+// cell returns the value of a field, or "".
+func (c columns) cell(field int, cells []string) string {
+	if i := c[field]; i >= 0 && i < len(cells) {
+		return cells[i]
+	}
+	return ""
+}
+
 // user builds a row from its cells.
 func (c columns) user(line int, cells []string) User {
-	cell := func(field int) string {
-		if i := c[field]; i >= 0 && i < len(cells) {
-			return cells[i]
-		}
-		return ""
-	}
+	cell := func(field int) string { return c.cell(field, cells) }
 	return User{
 		Line: line, Name: cell(fieldName), Password: cell(fieldPassword), Hash: strings.TrimSpace(cell(fieldHash)),
 		Algorithm: cell(fieldAlgorithm), Salt: cell(fieldSalt), SaltPosition: cell(fieldSaltPosition),

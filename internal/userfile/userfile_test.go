@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -126,6 +126,26 @@ func TestDigestsFromDumps(t *testing.T) {
 	}
 }
 
+func TestSuperuserFlag(t *testing.T) {
+	users := []User{{Name: "a", Hash: "$x"}, {Name: "b", Hash: "$y", Superuser: true}}
+	files := []string{"user_id;password;Is Superuser\na;1;\nb;2; TRUE\n"}
+	for _, write := range []func(io.Writer, Kind, iter.Seq[User]) error{WriteCSV, WriteJSON} {
+		var b strings.Builder
+		if err := write(&b, Usernames, slices.Values(users)); err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, b.String())
+	}
+	for _, file := range files {
+		if f := Parse([]byte(file), Usernames, Options{}); len(f.Users) != 2 || f.Users[0].Superuser || !f.Users[1].Superuser || len(f.Warnings) != 1 {
+			t.Errorf("%q: got %+v, errors %v and warnings %q", file, f.Users, f.Errors, f.Warnings)
+		}
+	}
+	if f := Parse([]byte("username,password,is_superuser\na,1,maybe"), Usernames, Options{}); f.ErrorCount != 1 {
+		t.Errorf("an unclear flag gave the errors %v", f.Errors)
+	}
+}
+
 func TestErrorsAreLimitedAndCounted(t *testing.T) {
 	f := Parse([]byte("username,password\n"+strings.Repeat("a,\n", 2*MaxErrors)), Usernames, Options{})
 	if len(f.Errors) != MaxErrors || f.ErrorCount != 2*MaxErrors {
@@ -142,9 +162,9 @@ func FuzzRoundTrip(f *testing.F) {
 		if strings.TrimSpace(name) == "" || strings.ContainsRune(name, utf8.RuneError) || strings.ContainsFunc(name, unicode.IsControl) || scientific.MatchString(name) {
 			return
 		}
-		for i, write := range []func(io.Writer, Kind, iter.Seq2[string, string]) error{WriteCSV, WriteJSON} {
+		for i, write := range []func(io.Writer, Kind, iter.Seq[User]) error{WriteCSV, WriteJSON} {
 			var b bytes.Buffer
-			if err := write(&b, ClientIDs, maps.All(map[string]string{name: "$x"})); err != nil {
+			if err := write(&b, ClientIDs, slices.Values([]User{{Name: name, Hash: "$x"}})); err != nil {
 				t.Fatal(err)
 			}
 			if file := Parse(b.Bytes(), ClientIDs, Options{}); describe(file) != "2:"+name+"=$x" {

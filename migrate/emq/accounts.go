@@ -75,6 +75,11 @@ func (r *reader) firstSeen(category, name string) bool {
 
 // addUser adds a device login. The parameter as is "username" or "clientid".
 func (r *reader) addUser(source, as, name string, p inventory.Password, f outcome) {
+	r.addLogin(source, as, name, p, false, f)
+}
+
+// addLogin is addUser for a source that knows superusers.
+func (r *reader) addLogin(source, as, name string, p inventory.Password, super bool, f outcome) {
 	switch {
 	case as != "username" && as != "clientid":
 		f = malformed
@@ -86,7 +91,7 @@ func (r *reader) addUser(source, as, name string, p inventory.Password, f outcom
 	case !r.firstSeen(as, name):
 		f = duplicate
 	default:
-		r.Users = append(r.Users, inventory.User{Plugin: "auth_" + as, Name: name, Password: p})
+		r.Users = append(r.Users, inventory.User{Plugin: "auth_" + as, Name: name, Password: p, Superuser: super})
 	}
 	r.count(inventory.Users, source, 1, f)
 }
@@ -96,13 +101,10 @@ func (r *reader) loginType() string { return cmp.Or(r.hints["auth.mnesia.as"], "
 // addUser41 adds a login of EMQX 4.1 or early 4.2, which do not record whether it is a username or a client ID.
 func (r *reader) addUser41(source, login string, p inventory.Password, super bool) {
 	f := whole
-	switch {
-	case super:
-		f = changed("these users lose their superuser status", "allow their topics in acl.conf")
-	case r.hints["auth.mnesia.as"] == "":
+	if r.hints["auth.mnesia.as"] == "" {
 		f = changed("the logins are assumed to be usernames", `if they are client IDs, use the whole installation as the source, or add "auth.mnesia.as": "clientid" to the export`)
 	}
-	r.addUser(source, r.loginType(), login, p, f)
+	r.addLogin(source, r.loginType(), login, p, super, f)
 }
 
 func (r *reader) addAdmin(source string, a inventory.Admin) {

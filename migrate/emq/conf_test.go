@@ -79,18 +79,18 @@ func TestKeysPage(t *testing.T) {
 	const path, heading = "../../docs/reference/migration-keys.md", "## Renamed keys and values\n"
 	renamed, none := "", ""
 	for _, k := range keys4 {
-		theirs := strings.NewReplacer("**", "...", "*", "NAME").Replace(k.theirs)
-		if k.ours == "" {
-			none += fmt.Sprintf("| %s | %s |\n", theirs, cmp.Or(k.note, "no equivalent setting"))
+		theirs := strings.NewReplacer("**", "...", "*", "NAME").Replace(k.Theirs)
+		if k.Ours == "" {
+			none += fmt.Sprintf("| %s | %s |\n", theirs, cmp.Or(k.Note, "no equivalent setting"))
 			continue
 		}
-		renamed += fmt.Sprintf("| %s | %s | %s |\n", theirs, strings.ReplaceAll(k.ours, "*", "NAME"), k.note)
+		renamed += fmt.Sprintf("| %s | %s | %s |\n", theirs, strings.ReplaceAll(k.Ours, "*", "NAME"), k.Note)
 		if !slices.ContainsFunc([]string{"auth_req", "mysql", "keyfile"}, func(level string) bool {
-			found, ours, _ := lookup4(strings.ReplaceAll(k.theirs, "*", level))
+			found, ours, _ := lookup4(strings.ReplaceAll(k.Theirs, "*", level))
 			_, canonical, _ := table.Lookup(ours)
-			return found.theirs == k.theirs && canonical == ours
+			return found.Theirs == k.Theirs && canonical == ours
 		}) {
-			t.Errorf("%s does not lead to a key %s", k.theirs, k.ours)
+			t.Errorf("%s does not lead to a key %s", k.Theirs, k.Ours)
 		}
 	}
 	page, err := os.ReadFile(path)

@@ -196,3 +196,12 @@ func FuzzRules(f *testing.F) {
 func FuzzExport(f *testing.F) {
 	fuzz(f, "emqx4-export.json", func(r *reader, text string) { _ = r.readExport(text) }) // a refusal is an answer
 }
+
+func superusers(inv *inventory.Inventory) (names []string) {
+	for _, u := range inv.Users {
+		if u.Superuser {
+			names = append(names, u.Name)
+		}
+	}
+	return names
+}

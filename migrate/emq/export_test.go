@@ -11,7 +11,7 @@ func TestExport(t *testing.T) {
 	equal(t, "logins", logins(inv), "[admin:op clientid:valve username:pump]")
 	equal(t, "plugins", inv.Plugins, "[auth_username auth_clientid]")
 	equal(t, "applications", apiKeys(inv), "[fleet:hush-fleet]")
-	equal(t, "bans", inv.Bans, "[{client_id stolen lost op  4102444800 false}]")
+	equal(t, "bans", inv.Bans, "[{client_id stolen lost op  4102444800 false 0}]")
 	equal(t, "rules", inv.FirstRules, `{allow, {client, "valve"}, pubsub, ["valve/%c"]}.
 {deny, {user, "pump"}, publish, ["tank/drain"]}.
 {allow, {user, "pump"}, publish, ["tank/#"]}.
@@ -29,7 +29,8 @@ func TestExportOf41(t *testing.T) {
 		sha256.Sum256([]byte("salthush-pump")), sha256.Sum256([]byte("hush-valve")))}), "x")
 	equal(t, "logins", logins(inv), "[clientid:valve username:pump]")
 	equal(t, "rules", inv.FirstRules, `{deny, {client, "v\""}, pubsub, ["#"]}.`+"\n"+`{allow, all, publish, ["a"]}.`+"\n")
-	hasRows(t, inv, "lose their superuser status", "users left 1 auth_username: the password")
+	equal(t, "superusers", superusers(inv), "[valve]")
+	hasRows(t, inv, "users left 1 auth_username: the password")
 }
 
 func TestExportedModules(t *testing.T) {

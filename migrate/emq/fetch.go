@@ -46,7 +46,7 @@ type fetcher struct {
 
 // detectAPI detects the API version and lists the nodes.
 func (f *fetcher) detectAPI(ctx context.Context) error {
-	versions := []int{4, 3, 2}
+	versions := []int{3, 4, 2} // a Lacewing node serves all of v3, but only a part of v4
 	if f.api.version != 0 {
 		versions = []int{f.api.version}
 	}

@@ -4,16 +4,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
 // key4 is an EMQX 4 key that has another name in Lacewing, or no equivalent. Keys that are not listed have the same
 // name as in EMQ X 3.
 type key4 struct {
-	theirs string // * matches one segment, and a final ** matches the rest
-	ours   string // with the same wildcards; empty if there is no equivalent
-	note   string
-	value  func(string) string
+	config.KeyOfEMQX4 // Ours is empty if there is no equivalent
 	// matters marks a key without an equivalent that the plan must point out, unless its value is off.
 	matters bool
 	// restricts marks such a key if it makes EMQX reject something that a node would allow.
@@ -21,34 +19,20 @@ type key4 struct {
 }
 
 // keys4 is also the source of the tables in docs/reference/migration-keys.md. The first matching entry applies.
-var keys4 = []key4{
-	{theirs: "zone.*.rate_limit.conn_messages_in", ours: "zone.*.publish_limit"},
-	{theirs: "broker.shared_subscription_strategy", ours: "broker.shared_subscription_strategy", note: "hash_clientid becomes hash", value: replace("hash_clientid", "hash")},
-	{theirs: "listener.ws.external.fail_if_no_subprotocol", ours: "mqtt.websocket_protocol_header", note: "applies to all listeners"},
-	{theirs: "auth.mnesia.password_hash", ours: "auth.user.password_hash", note: "applies to new passwords; sha512 becomes sha256", value: replace("sha512", "sha256")},
-	{theirs: "auth.http.*.url", ours: "auth.http.*"},
-	{theirs: "auth.http.*.headers.content_type", ours: "auth.http.*.content_type", note: "the prefix application/ is removed", value: replace("application/", "")},
-	{theirs: "auth.http.*.headers.content-type", ours: "auth.http.*.content_type", note: "the prefix application/ is removed", value: replace("application/", "")},
-	{theirs: "auth.http.auth_req.headers.*", ours: "auth.http.header.*", note: "applies to all three requests"},
-	{theirs: "auth.http.timeout", ours: "auth.http.request.timeout"},
-	{theirs: "auth.http.connect_timeout", ours: "auth.http.request.connect_timeout"},
-	{theirs: "auth.http.ssl.verify", ours: "auth.http.ssl.verify", note: "true becomes verify_peer", value: verify},
-	{theirs: "auth.mongo.username", ours: "auth.mongo.login"},
-	{theirs: "auth.mongo.ssl.*", ours: "auth.mongo.ssl_opts.*"},
-	{theirs: "auth.mysql.ssl.*", ours: "auth.mysql.ssl_opts.*"},
-	{theirs: "auth.pgsql.ssl.*", ours: "auth.pgsql.ssl_opts.*"},
-	{theirs: "auth.ldap.bind_as_user", ours: "auth.ldap.method", note: "true becomes bind", value: replace("true", "bind", "false", "compare")},
-	{theirs: "web.hook.url", ours: "web.hook.api.url"},
-	{theirs: "web.hook.body.encoding_of_payload_field", ours: "web.hook.encode_payload"},
-	{theirs: "web.hook.ssl.verify", ours: "web.hook.ssl.verify", note: "true becomes verify_peer", value: verify},
-	{theirs: "prometheus.push.gateway.server", ours: "statsd.push.gateway.server"},
-	{theirs: "prometheus.interval", ours: "statsd.interval", note: "a plain number means milliseconds", value: milliseconds},
-	{theirs: "auth_order", ours: "auth.order", note: "mnesia becomes username,clientid", value: replace("none", "", "mnesia", "username,clientid")},
-	{theirs: "coap.bind.udp.1", ours: "coap.port"},
-	{theirs: "coap.bind.dtls.1", ours: "coap.dtls.port"},
-	{theirs: "lwm2m.bind.udp.1", ours: "lwm2m.port"},
-	{theirs: "lwm2m.bind.dtls.1", ours: "lwm2m.dtls.port"},
+var keys4 = func() (all []key4) {
+	for _, k := range config.RenamedInEMQX4() {
+		all = append(all, key4{KeyOfEMQX4: k})
+	}
+	for _, k := range unsupported4 {
+		all = append(all, key4{config.KeyOfEMQX4{Theirs: k.theirs, Note: k.note}, k.matters, k.restricts})
+	}
+	return all
+}()
 
+var unsupported4 = []struct {
+	theirs, note       string
+	matters, restricts bool
+}{
 	{theirs: "zone.*.rate_limit.conn_bytes_in", note: "byte rates are limited per listener, with rate_limit", matters: true},
 	{theirs: "acl_order", note: "access rules are checked in the authentication order, with acl.conf last", matters: true, restricts: true},
 	{theirs: "mqtt.exclusive_subscription", note: "exclusive subscriptions are not supported", matters: true},
@@ -86,8 +70,6 @@ var keys4 = []key4{
 	{theirs: "alarm.**"},
 }
 
-var verify = replace("true", "verify_peer", "false", "verify_none")
-
 func replace(pairs ...string) func(string) string { return strings.NewReplacer(pairs...).Replace }
 
 func milliseconds(text string) string {
@@ -100,29 +82,11 @@ func milliseconds(text string) string {
 // lookup4 returns the entry that matches an EMQX 4 key, and the key's name in Lacewing.
 func lookup4(name string) (k key4, ours string, ok bool) {
 	for _, k := range keys4 {
-		if ours, ok := k.rename(name); ok {
+		if ours, ok := k.Rename(name); ok {
 			return k, ours, true
 		}
 	}
 	return key4{}, "", false
-}
-
-func (k key4) rename(name string) (ours string, ok bool) {
-	ours = k.ours
-	for want := range strings.SplitSeq(k.theirs, ".") {
-		var level string
-		switch level, name, _ = strings.Cut(name, "."); {
-		case level == "":
-			return "", false
-		case want == "**":
-			return ours, true
-		case want == "*":
-			ours = strings.Replace(ours, "*", level, 1)
-		case want != level:
-			return "", false
-		}
-	}
-	return ours, name == ""
 }
 
 // unsupportedKey reports a key that has no equivalent in Lacewing.
@@ -131,7 +95,7 @@ func (r *reader) unsupportedKey(k key4, name, text string) {
 		r.list(inventory.Settings, family(name), notApplicable)
 		return
 	}
-	f := left(k.note, "check whether your clients depend on it")
+	f := left(k.Note, "check whether your clients depend on it")
 	f.open = k.restricts
 	r.list(inventory.Settings, name, f)
 	if level := lastLevel(name); level == "enable_crl_check" || level == "verify_peer_ext_key_usage" || level == "peer_cert_as_clientid" {

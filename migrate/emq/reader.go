@@ -24,10 +24,11 @@ type reader struct {
 	mqtt      string // HOST:PORT of the plain MQTT listener that the API reports
 	loneRules string // the text of the source, if it is an ACL file
 
-	rows    map[inventory.Row]*tally // keyed by the row without its count
-	order   []inventory.Row
-	seen    map[[2]string]bool // users, admins and API keys already added, by category and name
-	dbRules []dbRule
+	rows          map[inventory.Row]*tally // keyed by the row without its count
+	order         []inventory.Row
+	seen          map[[2]string]bool // users, admins and API keys already added, by category and name
+	dbRules       []dbRule
+	listSummaries []ruleSummary // of the rules in AccessLists
 	// sqlRules and resources belong to the rule engine, and have the fields that they have in an export.
 	sqlRules, resources []object
 	stored              bool // the database or an export has been read

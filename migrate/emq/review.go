@@ -62,7 +62,7 @@ func (r *reader) reviewRules() {
 		r.count(inventory.Rules, "acl.conf", 0, changed("not used, because the module emqx_mod_acl_internal is off", ""))
 	}
 	note := func(name string, f outcome) { r.count(inventory.Rules, name, 0, f) }
-	file, database := summarize(r.Rules), summarize(r.FirstRules)
+	file, database := summarize(r.Rules), append(summarize(r.FirstRules), r.listSummaries...)
 	if r.major == 5 { // its file and its database decide alike
 		file, database = nil, append(database, file...)
 	}

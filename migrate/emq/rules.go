@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 const (
@@ -150,8 +151,15 @@ func (r *reader) finishDBRules() {
 		}
 		return order
 	})
+	moved := r.moveToLists(listRules4(r.dbRules))
 	var out strings.Builder
 	for _, g := range r.dbRules {
+		if g.as == "username" && moved[g.who] || g.as == "all" && moved[raftstore.AllClients] {
+			continue
+		}
+		if g.as == "username" {
+			r.noteTextRules(g.source)
+		}
 		rule := fmt.Sprintf("{%s, %s, %s, [\"%s\"]}.\n", g.access, g.subject(), actions[g.action], escape(g.topic))
 		f := changed("these rules are checked before the rules in acl.conf", "")
 		switch {

@@ -57,13 +57,13 @@ func (r *reader) set(source, name, text string, hot bool) {
 	}
 	s, ours := setting{source, name, whole}, name
 	if k, renamed, ok := lookup4(name); ok {
-		if k.ours == "" {
+		if k.Ours == "" {
 			r.unsupportedKey(k, name, text)
 			return
 		}
 		was := text
-		if k.value != nil {
-			text = k.value(text)
+		if k.Value != nil {
+			text = k.Value(text)
 		}
 		if ours = renamed; ours != name || text != was {
 			s.outcome = changed("these keys have different names or values in Lacewing (see docs/reference/migration-keys.md)", "")
@@ -136,6 +136,14 @@ func (r *reader) setDefault(key, value string) {
 }
 
 func (r *reader) compat() { r.setDefault("compat.release", string(r.release())) }
+
+// setFormats selects the events of EMQX 4 and 5. It follows finishPlugins, which must not take these keys for the source's.
+func (r *reader) setFormats() {
+	if r.major >= 4 {
+		r.setDefault("module.presence.format", "4")
+		r.setDefault("web.hook.format", "4")
+	}
+}
 
 // collectLoginKey reports whether a key defines a user or an API key, and if so saves it for finishLogins.
 func (r *reader) collectLoginKey(name, text string) bool {

@@ -101,7 +101,8 @@ func finishAll(readers []*reader) {
 		r.all = readers
 	}
 	for _, step := range []func(*reader){
-		(*reader).finishSettings, (*reader).finishPlugins, (*reader).finishDBRules, (*reader).reviewRules, (*reader).finishSQLRules,
+		(*reader).finishSettings, (*reader).finishPlugins, (*reader).setFormats,
+		(*reader).finishDBRules, (*reader).reviewRules, (*reader).finishSQLRules,
 		(*reader).addMissingKinds, // before finishLogins, because the users in configuration files are not a complete list
 		(*reader).finishLogins, (*reader).reportLackingSources, (*reader).failClosed, (*reader).finishRows,
 	} {

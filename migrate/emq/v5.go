@@ -56,7 +56,6 @@ type reader5 struct {
 	files    object // the same without the API's values, if the API is a source
 	known    bool   // config has every layer, so what it does not set has EMQX's default
 
-	superusers []string // as conditions of access rules
 }
 
 func newReader5(table *config.Table, o Options) *reader5 {
@@ -389,7 +388,7 @@ func (v *reader5) finish(ctx context.Context) (*inventory.Inventory, error) {
 	v.translateSettings()
 	v.translateRuleEngine()
 	v.reportUncovered()
-	for _, step := range []func(*reader){(*reader).finishSettings, (*reader).reviewRules, (*reader).failClosed, (*reader).finishRows} {
+	for _, step := range []func(*reader){(*reader).finishSettings, (*reader).setFormats, (*reader).reviewRules, (*reader).failClosed, (*reader).finishRows} {
 		step(v.reader)
 	}
 	return &v.Inventory, ctx.Err()

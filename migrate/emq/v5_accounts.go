@@ -57,18 +57,17 @@ func (v *reader5) translateAuthentication() {
 	}
 	switch n := len(v.tables[userTable5]); {
 	case builtIn >= 0:
-		v.translateUsers(chain[builtIn], builtIn == 0, whole)
+		v.translateUsers(chain[builtIn], whole)
 	case n > 0 && !v.known && len(chain) == 0:
-		v.translateUsers(nil, false, changed("no source has their authenticator, so EMQX's defaults are assumed: usernames, and SHA-256 with the salt first", withEtc))
+		v.translateUsers(nil, changed("no source has their authenticator, so EMQX's defaults are assumed: usernames, and SHA-256 with the salt first", withEtc))
 	case n > 0:
 		delete(v.tables, userTable5)
 		v.count(inventory.Users, userTable5, n, left("no enabled authenticator uses these users", ""))
 	}
 }
 
-// translateUsers adds the users of the built-in authenticator. isFirst says that no other authenticator can accept a
-// client under the name of one of them.
-func (v *reader5) translateUsers(authenticator object, isFirst bool, result outcome) {
+// translateUsers adds the users of the built-in authenticator.
+func (v *reader5) translateUsers(authenticator object, result outcome) {
 	as, algorithm := authenticator.text("user_id_type"), authenticator.at("password_hash_algorithm")
 	if as != "clientid" {
 		as = "username"
@@ -81,15 +80,7 @@ func (v *reader5) translateUsers(authenticator object, isFirst bool, result outc
 		v.put("authentication", "auth.user.anonymous", "ignore")
 	}
 	add := func(source, name string, p inventory.Password, super bool) {
-		f, before := result, len(v.Users)
-		if super && isFirst {
-			f = changed("each superuser gets an access rule that allows everything", "")
-		} else if super {
-			f = changed("these users lose their superuser status, because another authenticator may accept their names", "allow their topics in acl.conf")
-		}
-		if v.addUser(source, as, name, p, f); super && isFirst && len(v.Users) > before {
-			v.superusers = append(v.superusers, dbRule{as: as, who: name}.subject())
-		}
+		v.addLogin(source, as, name, p, super, result)
 	}
 	if v.take(userTable5, inventory.Users, 5, func(t term.Tuple) {
 		if field(t[1], 0) != "mqtt:global" {

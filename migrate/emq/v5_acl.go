@@ -25,7 +25,8 @@ import (
 // emqx5Rules matches what only an ACL file of EMQX 5 contains, outside of comment lines.
 var emqx5Rules = regexp.MustCompile(`(?m)^[^%\n]*(\{\s*(username|clientid|client_attr|re|qos|retain)\s*,|\}\s*,\s*all\s*,\s*\[|\ball\s*,\s*all\s*,)`)
 
-// translateAuthorization writes one ACL file for the superusers and for all sources of rules, in EMQX's order.
+// translateAuthorization writes one ACL file for all sources of rules, in EMQX's order. Only the rules that become access lists are
+// not in it.
 func (v *reader5) translateAuthorization(ctx context.Context) {
 	settings := v.config.at("authorization")
 	v.put("authorization", "mqtt.acl_nomatch", settings.text("no_match"))
@@ -41,9 +42,6 @@ func (v *reader5) translateAuthorization(ctx context.Context) {
 	}
 	var out strings.Builder
 	out.WriteString("%% Access rules migrated from EMQX 5. The first matching rule applies.\n")
-	for _, who := range v.superusers {
-		fmt.Fprintf(&out, "{allow, %s, pubsub, [\"#\", \"$SYS/#\"]}.\n", who)
-	}
 	// Without acl.conf, the rules that the node already has follow the imported ones.
 	last, lacksFile := len(sources)-1, false
 	if last >= 0 && !v.known && sources[last].text("type") == "file" && sources[last]["path"] == nil {
@@ -52,12 +50,12 @@ func (v *reader5) translateAuthorization(ctx context.Context) {
 			v.count(inventory.Rules, "acl.conf", 0, elsewhere("not in these sources", withEtc))
 		}
 	}
-	for _, source := range sources {
+	for i, source := range sources {
 		switch kind := source.text("type"); kind {
 		case "file":
 			v.writeFileRules(ctx, &out, source)
 		case "built_in_database":
-			v.writeDatabaseRules(ctx, &out)
+			v.writeDatabaseRules(ctx, &out, i == 0)
 		default:
 			out.WriteString(denyAll)
 			v.list(inventory.Rules, kind, changed("the settings of this source of rules are not migrated, so {deny, all} takes its place",
@@ -72,7 +70,8 @@ func (v *reader5) translateAuthorization(ctx context.Context) {
 		v.Rules = denyAll
 		v.count(inventory.Rules, "all rules", 1, missing("all topics are denied, because the rules exceed the size limit of an ACL file", "keep the rules in a database (see docs/guides/databases.md)"))
 	} else if lacksFile {
-		if v.Rules = ""; len(sources)+len(v.superusers) > 0 {
+		v.Rules = ""
+		if len(sources) > 0 {
 			v.FirstRules = out.String()
 		}
 	}
@@ -123,8 +122,9 @@ func (v *reader5) writeFileRules(ctx context.Context, out *strings.Builder, sour
 	}
 }
 
-// writeDatabaseRules writes the rules for client IDs, then those for usernames, and then those for everybody.
-func (v *reader5) writeDatabaseRules(ctx context.Context, out *strings.Builder) {
+// writeDatabaseRules writes the rules for client IDs, then those for usernames, and then those for everybody. isFirst
+// says that no other source precedes the database.
+func (v *reader5) writeDatabaseRules(ctx context.Context, out *strings.Builder, isFirst bool) {
 	const table = "emqx_acl"
 	// The groups are in the order in which EMQX checks them: client IDs, usernames, everybody.
 	var groups [3][]rule5
@@ -161,7 +161,20 @@ func (v *reader5) writeDatabaseRules(ctx context.Context, out *strings.Builder) 
 		out.WriteString(denyAll)
 		v.count(inventory.Rules, "built_in_database", 1, changed("{deny, all} takes the place of these rules, which are not in the sources", withExport).asMissing())
 	}
-	for _, rule := range slices.Concat(groups[:]...) {
+	var candidates []listRule
+	if isFirst && len(groups[0]) == 0 {
+		for _, rule := range slices.Concat(groups[1:]...) {
+			candidates = append(candidates, rule.listRule())
+		}
+	}
+	moved := v.moveToLists(candidates)
+	for i, rule := range slices.Concat(groups[:]...) {
+		if candidates != nil && moved[candidates[i].username] {
+			continue
+		}
+		if i -= len(groups[0]); i >= 0 && i < len(groups[1]) {
+			v.noteTextRules("built_in_database")
+		}
 		who, _ := condition5(rule.who, true)
 		v.writeRule(out, "built_in_database", "a rule for "+cmp.Or(who, "all"), rule)
 	}

@@ -29,33 +29,9 @@ func (v *reader5) translateRuleEngine() {
 }
 
 func builtInAction(o object) (a sqlAction) {
-	args := o.at("args")
-	switch a.name = o.text("function"); a.name {
-	case "console":
-		a.Type = rules.ActionLog
-	case "republish":
-		a.Action = rules.Action{
-			Type: rules.ActionRepublish, Topic: args.text("topic"), QoS: cmp.Or(args.text("qos"), "${qos}"), Retain: cmp.Or(args.text("retain"), "${retain}"),
-			Payload: args.textOr("payload", "${payload}"), UserProperties: args.textOr("user_properties", "${user_properties}"), DirectDispatch: args.is("direct_dispatch"),
-		}
-		for name := range args.at("mqtt_properties") {
-			if a.Properties == nil {
-				a.Properties = map[string]string{}
-			}
-			a.Properties[name] = args.at("mqtt_properties").text(name)
-		}
-	default:
-		a.err = errors.New("functions in Erlang are not supported")
-	}
+	a.name = o.text("function")
+	a.Action, a.err = rules.ActionFromEMQX5(a.name, o.at("args"))
 	return a
-}
-
-// textOr returns a field, which may be empty, or unset if the field is absent.
-func (o object) textOr(name, unset string) string {
-	if o[name] == nil {
-		return unset
-	}
-	return o.text(name)
 }
 
 // sinkAction translates the action TYPE:NAME with its connector. Releases before 5.4 call it a bridge, and have the

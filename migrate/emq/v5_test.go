@@ -98,8 +98,8 @@ func TestEMQX5Files(t *testing.T) {
 		equal(t, "roles", slices.Sorted(slices.Values(roles(inv))), "[chief: full: guest:viewer reader:viewer sender:publisher]")
 		equal(t, "bans", len(inv.Bans), "4") // one of them is a range
 		equal(t, "retained", retained(inv), "map[changed:stored/true cleared:stored/true same:stored/true]")
+		equal(t, "superusers", superusers(inv), "[root]")
 		equal(t, "rules", inv.Rules, `%% Access rules migrated from EMQX 5. The first matching rule applies.
-{allow, {user, "root"}, pubsub, ["#", "$SYS/#"]}.
 {deny, {client, "valve"}, subscribe, [{eq, "public/#"}]}.
 {allow, {user, "pump"}, publish, ["private/${username}-out"]}.
 {deny, all, pubsub, ["private/#"]}.
@@ -305,7 +305,8 @@ func TestEMQX5API(t *testing.T) {
 	equal(t, "retained", retained(inv), "map[changed:new/false same:stored/false]")
 	equal(t, "bans and delayed messages", []int{len(inv.Bans), len(inv.Delayed)}, "[1 1]")
 	_, rules, _ := strings.Cut(inv.Rules, "\n")
-	equal(t, "rules", rules, `{deny, {user, "pump"}, pubsub, [{eq, "#"}]}.`+"\n"+`{allow, all, pubsub, ["#"]}.`+"\n")
+	equal(t, "rules", rules, `{allow, all, pubsub, ["#"]}.`+"\n")
+	equal(t, "lists", []any{len(inv.AccessLists), inv.AccessLists[0].Username, inv.AccessLists[0].Rules}, "[1 pump [{deny all eq #}]]")
 	hasSettings(t, inv, "listener.tcp.external=0.0.0.0:2883", "listener.ssl.external=off", "mqtt.allow_anonymous=false")
 	hasRows(t, inv, "users left 0 stored device passwords")
 

@@ -18,8 +18,9 @@ const (
 	Settings      Kind = "settings"
 	Plugins       Kind = "plugins"
 	Certificates  Kind = "certificates"
-	Rules         Kind = "rules" // access rules
-	Users         Kind = "users" // device logins, by username or client ID
+	Rules         Kind = "rules"      // access rules
+	UserRules     Kind = "user_rules" // the lists of access rules of usernames
+	Users         Kind = "users"      // device logins, by username or client ID
 	Admins        Kind = "admins"
 	Applications  Kind = "applications" // API keys
 	Bans          Kind = "bans"
@@ -64,7 +65,7 @@ type Row struct {
 // Inventory is the content of one source. Readers must maintain these invariants:
 //
 //   - Everything in the source is accounted for by a row.
-//   - For the kinds Users to Delayed, the rows that are not Left add up to the number of items.
+//   - For the kinds UserRules to Delayed, the rows that are not Left add up to the number of items.
 //   - Every kind that the source lists has a row that is not Left, even with a count of 0.
 //   - An item that a node would refuse appears only in a Left row.
 type Inventory struct {
@@ -83,6 +84,7 @@ type Inventory struct {
 	// Complete means that Settings define all of the source's listeners and zones.
 	Complete bool
 
+	AccessLists  []*raftstore.AccessList // checked before FirstRules and Rules
 	Users        []User
 	Admins       []Admin
 	Applications []Application
@@ -121,9 +123,10 @@ type Password struct {
 
 // User is a device login.
 type User struct {
-	Plugin   string // auth_username or auth_clientid
-	Name     string
-	Password Password
+	Plugin    string // auth_username or auth_clientid
+	Name      string
+	Password  Password
+	Superuser bool
 }
 
 // Admin is a user of the console and the REST API.

@@ -27,6 +27,8 @@ const maxBody = 1 << 20
 var apis = map[string][]func() (*openapi3.T, error){
 	"/api/v2":          {sync.OnceValues(openapi.V2.Load)},
 	"/api/v3":          {sync.OnceValues(openapi.V3Items.Load), sync.OnceValues(openapi.V3Code.Load)},
+	"/api/v4":          {sync.OnceValues(openapi.V4.Load)},
+	"/api/v5":          {sync.OnceValues(openapi.V5.Load)},
 	"/api/lacewing/v1": {sync.OnceValues(openapi.Lacewing.Load)},
 	"/api/node":        {sync.OnceValues(openapi.Node.Load)},
 }
@@ -64,7 +66,7 @@ func Middleware(t testing.TB) func(http.Handler) http.Handler {
 // Check returns an error if a response does not match the operation that the request names. It ignores a request that
 // names none, or one that the listener does not serve.
 func Check(method, path string, status int, contentType string, body []byte) error {
-	if status == http.StatusNotFound && notServed.Match(body) {
+	if status == http.StatusNotFound && notServed.Match(body) || status == http.StatusNotImplemented {
 		return nil
 	}
 	var errs []error

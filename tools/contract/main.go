@@ -1,4 +1,4 @@
-// Contract replays the documented examples of REST API v2 and v3 against any server and reports the differences.
+// Contract replays the documented examples of REST API v2 to v5 against any server and reports the differences.
 //
 //	go run ./tools/contract --base http://127.0.0.1:8080 --dashboard http://127.0.0.1:18083
 //
@@ -7,6 +7,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -18,6 +19,7 @@ import (
 	"os"
 	"os/signal"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -63,7 +65,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	f.StringVar(&o.user, "user", "admin", "admin user")
 	f.StringVar(&o.password, "password", "public", "password of the admin user")
 	f.StringVar(&o.app, "app", "", "ID:SECRET of an API key for v3 (default: create a temporary key on the dashboard listener)")
-	f.StringVar(&o.version, "version", "", "API version to replay, v2 or v3 (default: both)")
+	f.StringVar(&o.version, "version", "", "API version to replay, v2, v3, v4 or v5 (default: v2 and v3)")
 	f.StringVar(&o.dialect, "dialect", "", "v3 dialect, items or code (default: detect)")
 	f.StringVar(&o.aggregates, "aggregates", "object", "format of the v2 cluster-wide responses, object or array; examples of the other format are skipped")
 	f.StringVar(&o.only, "only", "*", "IDs of the examples to replay; * matches any text")
@@ -78,8 +80,8 @@ func parse(args []string, help io.Writer) (options, error) {
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))
 	case o.base == "":
 		return o, errors.New("-base is required")
-	case o.version != "" && o.version != "v2" && o.version != "v3":
-		return o, fmt.Errorf("-version %q is neither v2 nor v3", o.version)
+	case !slices.Contains([]string{"", "v2", "v3", "v4", "v5"}, o.version):
+		return o, fmt.Errorf("-version %q is not v2, v3, v4 or v5", o.version)
 	case o.dialect != "" && o.dialect != "items" && o.dialect != "code":
 		return o, fmt.Errorf("-dialect %q is neither items nor code", o.dialect)
 	case o.aggregates != "object" && o.aggregates != "array":
@@ -106,10 +108,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) (int, error) {
 		return exitTrouble, err
 	}
 	report := api.Report{Base: o.base}
-	for _, version := range []string{"v2", "v3"} {
-		if o.version != "" && o.version != version {
-			continue
-		}
+	for _, version := range strings.Fields(cmp.Or(o.version, "v2 v3")) {
 		results, err := o.replay(ctx, version)
 		if err != nil {
 			return exitTrouble, err
@@ -135,7 +134,7 @@ func (o options) replay(ctx context.Context, version string) (results []*api.Res
 		Elsewhere: true, Aggregates: o.aggregates, Slack: o.slack,
 	}
 	t.App, t.Secret, _ = strings.Cut(o.app, ":")
-	t.Document = openapi.V2
+	t.Document = openapi.Document(version)
 	if version == "v3" {
 		if t.Document, err = o.document(ctx, t); err != nil {
 			return nil, err

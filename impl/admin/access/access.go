@@ -20,6 +20,7 @@ type Service struct {
 func New(c *admin.Cluster, e Enforcer) *Service {
 	s := &Service{cluster: c, enforcer: e}
 	s.answerRules(c.Queries)
+	s.answerLists(c.Queries)
 	s.answerUserImports(c.Queries)
 	return s
 }

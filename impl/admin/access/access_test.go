@@ -21,6 +21,7 @@ type fileRules struct {
 	rechecked int
 }
 
+func (e *fileRules) ApplyLists()                                {}
 func (e *fileRules) ApplyRules()                                {}
 func (e *fileRules) CRLDigests() []string                       { return nil }
 func (e *fileRules) RecheckSubscriptions(context.Context) error { e.rechecked++; return nil }

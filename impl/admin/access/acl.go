@@ -18,10 +18,11 @@ import (
 
 // The queries about access rules.
 const (
-	askAccessState  admin.Query[struct{}, nodeState]      = "access_state"
-	askRulesText    admin.Query[struct{}, rulesText]      = "access_rules"
-	askEnforceRules admin.Query[int, nodeState]           = "enforce_rules"
-	askDryRun       admin.Query[dryRun, api.AccessDryRun] = "access_dry_run"
+	askAccessState  admin.Query[struct{}, nodeState]          = "access_state"
+	askRulesText    admin.Query[struct{}, rulesText]          = "access_rules"
+	askEnforceRules admin.Query[int, nodeState]               = "enforce_rules"
+	askDryRun       admin.Query[dryRun, api.AccessDryRun]     = "access_dry_run"
+	askDryRunList   admin.Query[listDryRun, api.AccessDryRun] = "access.dry_run_list"
 )
 
 // nodeState is what decides who gets access on one node.
@@ -43,6 +44,12 @@ type rulesText struct {
 // dryRun asks a node what its clients would lose under the rules in Text, or under its ACL file if Text is empty.
 type dryRun struct {
 	Text  string
+	Limit int
+}
+
+// listDryRun asks a node what its clients would lose if List replaced the stored list of its username.
+type listDryRun struct {
+	List  api.UserAccess
 	Limit int
 }
 
@@ -79,7 +86,7 @@ func parseRules(text []byte) (*acl.Rules, error) {
 	switch {
 	case err != nil:
 		return nil, admin.Fail(admin.BadParam, err.Error())
-	case rules.Len() == 0:
+	case rules.Len() == 0 && string(text) != noRulesText:
 		return nil, errNoRules
 	}
 	return rules, nil
@@ -193,9 +200,20 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	if r.Limit != nil {
 		q.Limit = *r.Limit
 	}
+	given := 0
+	for _, is := range []bool{r.Text != nil, r.Version != nil, r.User != nil, r.AllClients != nil} {
+		if is {
+			given++
+		}
+	}
+	var list *api.UserAccess
 	switch {
-	case (r.Text == nil) == (r.Version == nil):
-		return out, admin.Fail(admin.BadParam, "give either text or version")
+	case given != 1:
+		return out, admin.Fail(admin.BadParam, "give either text or version, or the rules of one list as user or all_clients")
+	case r.User != nil:
+		list = r.User
+	case r.AllClients != nil:
+		list = &api.UserAccess{Username: raftstore.AllClients, Rules: r.AllClients.Rules}
 	case r.Text != nil:
 		q.Text = *r.Text
 	default:
@@ -206,7 +224,13 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 		q.Text = string(v.Text)
 	}
 	out.Items, out.Warnings = []api.AccessLoss{}, []string{}
-	if r.Text != nil || q.Text != "" {
+	ask := askDryRun.With(q)
+	if list != nil {
+		if err := checkList(listFromAPI(*list)); err != nil {
+			return out, err
+		}
+		ask, out.Rules = askDryRunList.With(listDryRun{*list, q.Limit}), len(list.Rules)
+	} else if r.Text != nil || q.Text != "" {
 		rules, err := parseRules([]byte(q.Text))
 		if err != nil {
 			return out, err
@@ -214,7 +238,7 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 		out.Rules, out.Warnings = rules.Len(), append(out.Warnings, rules.Warnings()...)
 	}
 	var results []api.AccessDryRun
-	results, out.UncheckedNodes = admin.Confirm(ctx, s.cluster.Nodes(), askDryRun.With(q))
+	results, out.UncheckedNodes = admin.Confirm(ctx, s.cluster.Nodes(), ask)
 	for _, of := range results {
 		out.Sessions, out.Clients = out.Sessions+of.Sessions, out.Clients+of.Clients
 		out.Subscriptions, out.Topics = out.Subscriptions+of.Subscriptions, out.Topics+of.Topics

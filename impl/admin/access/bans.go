@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -17,7 +18,11 @@ type Ban struct {
 	As, Who, Reason, By, Desc string
 	Until                     int64
 	Disconnect                bool
+	At                        int64 // when the ban began, in Unix seconds; 0 if that is unknown
 }
+
+// The values of Ban.As.
+const BanClientID, BanUsername, BanIPAddress = raftstore.BanClientID, raftstore.BanUsername, raftstore.BanIPAddress
 
 // Bans lists the active bans, sorted by As and Who.
 func (s *Service) Bans(_ context.Context, w admin.Window) (admin.Page[Ban], error) {
@@ -27,10 +32,20 @@ func (s *Service) Bans(_ context.Context, w admin.Window) (admin.Page[Ban], erro
 	})
 }
 
+// ActiveBan returns a ban, and reports whether it exists and has not expired.
+func (s *Service) ActiveBan(as, who string) (Ban, bool) {
+	b, exists := s.cluster.Store.View().Ban(as, who)
+	return Ban(b), exists && !b.Ended(s.cluster.Now())
+}
+
 // Ban adds a ban, or replaces the ban with the same As and Who. A ban that has already expired is accepted, as EMQ X
 // accepts it, but it is logged and recorded in ctx for the response. Errors: BadParam, ConfigRefused.
 func (s *Service) Ban(ctx context.Context, b Ban) error {
 	s.auditBan(ctx, b.As, b.Who, &b)
+	b.At = cmp.Or(b.At, s.cluster.Now().Unix())
+	if s.cluster.Store.RequireLevel(raftstore.ListsLevel) != nil {
+		b.At = 0 // an older node would drop the field
+	}
 	if err := s.cluster.Store.PutBan(ctx, raftstore.Ban(b)); err != nil {
 		return admin.FeatureError(err)
 	}

@@ -29,7 +29,7 @@ func (k CredentialKind) hashKey() string {
 // Credentials returns the client IDs or usernames that have a password. Errors: UnknownPlugin if the plugin is not
 // active.
 func (s *Service) Credentials(ctx context.Context, kind CredentialKind) ([]string, error) {
-	if err := s.requirePlugin(ctx, kind); err != nil {
+	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return nil, err
 	}
 	rows, _ := s.cluster.Store.View().Credentials(string(kind), 0, -1)
@@ -38,7 +38,7 @@ func (s *Service) Credentials(ctx context.Context, kind CredentialKind) ([]strin
 
 // Credential returns the stored hash of one password, without its salt. Errors: UnknownPlugin, CredentialUnknown.
 func (s *Service) Credential(ctx context.Context, kind CredentialKind, id string) (hash string, err error) {
-	if err := s.requirePlugin(ctx, kind); err != nil {
+	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return "", err
 	}
 	c, found := s.cluster.Store.View().Credential(string(kind), id)
@@ -60,14 +60,14 @@ func (s *Service) UpdateCredential(ctx context.Context, kind CredentialKind, id,
 
 // DeleteCredential deletes a password. Errors: UnknownPlugin, CredentialUnknown.
 func (s *Service) DeleteCredential(ctx context.Context, kind CredentialKind, id string) error {
-	if err := s.requirePlugin(ctx, kind); err != nil {
+	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return err
 	}
 	return credentialError(s.cluster.Store.DeleteCredential(ctx, string(kind), id), id)
 }
 
 func (s *Service) putCredential(ctx context.Context, kind CredentialKind, id, password string, when raftstore.When) error {
-	if err := s.requirePlugin(ctx, kind); err != nil {
+	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return err
 	}
 	if id == "" || password == "" {
@@ -80,8 +80,8 @@ func (s *Service) putCredential(ctx context.Context, kind CredentialKind, id, pa
 	return credentialError(s.cluster.Store.PutCredential(ctx, c, when), id)
 }
 
-// requirePlugin returns an error unless the plugin that stores this kind of credentials is active.
-func (s *Service) requirePlugin(ctx context.Context, kind CredentialKind) error {
+// RequirePlugin returns an error unless the plugin that stores this kind of credentials is active.
+func (s *Service) RequirePlugin(ctx context.Context, kind CredentialKind) error {
 	all, err := s.cluster.Local.Plugins(ctx)
 	if err != nil {
 		return err

@@ -95,7 +95,7 @@ func (s *Service) ImportDeviceUsers(ctx context.Context, kind CredentialKind, fi
 		api.ExistingUserSkip: raftstore.SkipExisting, api.ExistingUserReplace: raftstore.ReplaceExisting,
 	}[o.Existing]
 	rows, status, err := s.checkUsers(kind, userfile.Parse(file, kind.fileKind(), o.Options), mode)
-	if s.requirePlugin(ctx, kind) != nil {
+	if s.RequirePlugin(ctx, kind) != nil {
 		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet", kind))
 	}
 	all.mu.Lock()
@@ -139,6 +139,10 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftsto
 	rows = make([]importRow, 0, len(f.Users))
 	for _, u := range f.Users {
 		c, err := importedCredential(string(kind), u)
+		c.Superuser = u.Superuser
+		if err == nil && u.Superuser {
+			err = s.cluster.Store.RequireLevel(raftstore.ListsLevel)
+		}
 		_, exists := view.Credential(string(kind), u.Name)
 		switch {
 		case err != nil:
@@ -252,7 +256,9 @@ func (j *userImport) hashPasswords(ctx context.Context, rows []importRow, algori
 		workers.Go(func() {
 			for i := int(next.Add(1)) - 1; i < len(rows) && ctx.Err() == nil && errs[w] == nil; i = int(next.Add(1)) - 1 {
 				if r := &rows[i]; r.password != "" {
-					r.credential, errs[w] = raftstore.NewCredential(r.credential.Kind, r.credential.ID, algorithm, r.password)
+					was := r.credential
+					r.credential, errs[w] = raftstore.NewCredential(was.Kind, was.ID, algorithm, r.password)
+					r.credential.Superuser = was.Superuser
 				}
 				j.hashed.Add(1)
 			}

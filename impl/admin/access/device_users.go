@@ -10,6 +10,7 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -39,9 +40,10 @@ func (s *Service) DeviceUsers(ctx context.Context, kind CredentialKind, search, 
 	if err != nil {
 		return api.DeviceUsers{}, admin.Fail(admin.BadPage, "invalid cursor")
 	}
-	out := api.DeviceUsers{Items: []api.DeviceUser{}, PluginLoaded: s.requirePlugin(ctx, kind) == nil}
+	out := api.DeviceUsers{Items: []api.DeviceUser{}, PluginLoaded: s.RequirePlugin(ctx, kind) == nil}
 	view, from := s.cluster.Store.View(), ""
-	if search = strings.ToLower(search); search == "" { // there is nothing to count
+	search = strings.ToLower(search)
+	if search == "" { // there is nothing to count
 		from = string(after)
 	}
 	view.EachCredential(string(kind), from, func(c raftstore.Credential) bool {
@@ -52,7 +54,7 @@ func (s *Service) DeviceUsers(ctx context.Context, kind CredentialKind, search, 
 		switch {
 		case c.ID <= string(after) || out.Next != "":
 		case len(out.Items) < limit:
-			out.Items = append(out.Items, api.DeviceUser{Name: c.ID, Algorithm: c.Algorithm()})
+			out.Items = append(out.Items, deviceUser(c))
 		default:
 			out.Next = base64.RawURLEncoding.EncodeToString([]byte(out.Items[limit-1].Name))
 		}
@@ -64,25 +66,95 @@ func (s *Service) DeviceUsers(ctx context.Context, kind CredentialKind, search, 
 	return out, nil
 }
 
-// PutDeviceUser adds a user, or changes the password of an existing one if update is set. Errors: BadParam,
-// CredentialExists, *[MissingError].
-func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, name, password string, update bool) error {
-	audit.Target(ctx, string(kind)+" "+name)
+func deviceUser(c raftstore.Credential) api.DeviceUser {
+	return api.DeviceUser{Name: c.ID, Algorithm: c.Algorithm(), Superuser: c.Superuser}
+}
+
+// DeviceUser returns one user. Error: *[MissingError].
+func (s *Service) DeviceUser(kind CredentialKind, name string) (api.DeviceUser, error) {
+	c, exists := s.cluster.Store.View().Credential(string(kind), name)
+	if !exists {
+		return api.DeviceUser{}, deviceUserError(raftstore.ErrNotFound, kind, name)
+	}
+	return deviceUser(c), nil
+}
+
+// DeviceUserPage returns a page of the users whose name contains like. If superuser is not nil, their flag must equal it.
+// Error: BadPage.
+func (s *Service) DeviceUserPage(kind CredentialKind, like string, superuser *bool, w admin.Window) (admin.Page[api.DeviceUser], error) {
+	view := s.cluster.Store.View()
+	return admin.PageOf(s.cluster, w, func(offset, limit int) (rows []api.DeviceUser, total int, _ error) {
+		if like == "" && superuser == nil {
+			all, total := view.Credentials(string(kind), offset, limit)
+			return conv.Map(all, deviceUser), total, nil
+		}
+		view.EachCredential(string(kind), "", func(c raftstore.Credential) bool {
+			if strings.Contains(c.ID, like) && (superuser == nil || *superuser == c.Superuser) {
+				total++
+				if total > offset && len(rows) < limit {
+					rows = append(rows, deviceUser(c))
+				}
+			}
+			return true
+		})
+		return rows, total, nil
+	})
+}
+
+// PutDeviceUser adds a user, or changes the password of an existing one if update is set. It waits until the reachable nodes
+// know the change. Errors: BadParam, CredentialExists, *[MissingError], ConfigRefused.
+func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword, update bool) error {
+	audit.Target(ctx, string(kind)+" "+u.Name)
 	when := raftstore.IfAbsent
 	if update {
 		when = raftstore.IfPresent
 	}
-	c, err := raftstore.NewCredential(string(kind), name, s.cluster.Config().String(kind.hashKey()), password)
-	if err == nil {
+	c, err := raftstore.NewCredential(string(kind), u.Name, s.cluster.Config().String(kind.hashKey()), u.Password)
+	switch {
+	case err != nil:
+	case u.Superuser == nil:
 		err = s.cluster.Store.PutCredential(ctx, c, when)
+	default:
+		err = s.putWithFlag(ctx, c, *u.Superuser, when, "")
 	}
-	return deviceUserError(err, kind, name)
+	return s.finishUser(ctx, err, kind, u.Name)
+}
+
+// putWithFlag stores a credential together with its superuser flag, and records a change of the flag in the audit log.
+func (s *Service) putWithFlag(ctx context.Context, c raftstore.Credential, superuser bool, when raftstore.When, was raftstore.Hash) error {
+	if old, _ := s.cluster.Store.View().Credential(c.Kind, c.ID); old.Superuser != superuser {
+		audit.Change(ctx, map[string]bool{"superuser": old.Superuser}, map[string]bool{"superuser": superuser})
+	}
+	c.Superuser = superuser
+	return s.cluster.Store.PutDeviceUser(ctx, c, when, was)
+}
+
+// SetSuperuser changes a user's superuser flag, which takes effect at its next login. Errors: *[MissingError], ConfigRefused.
+func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name string, superuser bool) error {
+	audit.Target(ctx, string(kind)+" "+name)
+	for {
+		c, exists := s.cluster.Store.View().Credential(string(kind), name)
+		if !exists {
+			return deviceUserError(raftstore.ErrNotFound, kind, name)
+		}
+		if err := s.putWithFlag(ctx, c, superuser, raftstore.IfPresent, c.Hash); !errors.Is(err, raftstore.ErrNotFound) { // the password may just have changed
+			return s.finishUser(ctx, err, kind, name)
+		}
+	}
 }
 
 // DeleteDeviceUser deletes a user. The nodes then disconnect its clients. Error: *[MissingError].
 func (s *Service) DeleteDeviceUser(ctx context.Context, kind CredentialKind, name string) error {
 	audit.Target(ctx, string(kind)+" "+name)
-	return deviceUserError(s.cluster.Store.DeleteCredential(ctx, string(kind), name), kind, name)
+	return s.finishUser(ctx, s.cluster.Store.DeleteCredential(ctx, string(kind), name), kind, name)
+}
+
+// finishUser waits until the reachable nodes know a change that was stored, so that a device can log in on any of them.
+func (s *Service) finishUser(ctx context.Context, err error, kind CredentialKind, name string) error {
+	if err == nil {
+		s.awaitNodes(ctx)
+	}
+	return deviceUserError(err, kind, name)
 }
 
 func deviceUserError(err error, kind CredentialKind, name string) error {
@@ -101,7 +173,9 @@ func (s *Service) ExportDeviceUsers(w io.Writer, kind CredentialKind, asJSON boo
 	if asJSON {
 		write = userfile.WriteJSON
 	}
-	return write(w, kind.fileKind(), func(yield func(name, hash string) bool) {
-		view.EachCredential(string(kind), "", func(c raftstore.Credential) bool { return yield(c.ID, c.HashText()) })
+	return write(w, kind.fileKind(), func(yield func(userfile.User) bool) {
+		view.EachCredential(string(kind), "", func(c raftstore.Credential) bool {
+			return yield(userfile.User{Name: c.ID, Hash: c.HashText(), Superuser: c.Superuser})
+		})
 	})
 }

@@ -9,8 +9,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // Authorizer is the name of the node's rules in the engine's authorization chain.
@@ -20,6 +22,8 @@ const Authorizer = "internal"
 type Enforcer interface {
 	// ApplyRules puts the latest stored rules into effect.
 	ApplyRules()
+	// ApplyLists puts the latest stored lists and superuser flags into effect.
+	ApplyLists()
 	RulesInEffect() RuleSet
 	// FileRules returns the rules that would apply if the cluster had none.
 	FileRules() *acl.Rules
@@ -68,6 +72,7 @@ func (s *Service) answerRules(q admin.Queries) {
 		return struct{}{}, s.cluster.Engine.RecheckLogins(ctx)
 	})
 	askDryRun.Answer(q, s.dryRunAccess)
+	askDryRunList.Answer(q, s.dryRunList)
 }
 
 func (s *Service) accessState() nodeState {
@@ -98,8 +103,18 @@ func (s *Service) dryRunAccess(ctx context.Context, q dryRun) (out api.AccessDry
 	} else {
 		rules = s.enforcer.FileRules()
 	}
+	return s.preview(ctx, rules, nil, q.Limit)
+}
+
+// dryRunList reports what the clients of this node would lose under another version of one list.
+func (s *Service) dryRunList(ctx context.Context, q listDryRun) (api.AccessDryRun, error) {
+	return s.preview(ctx, s.enforcer.RulesInEffect().Rules, listFromAPI(q.List), q.Limit)
+}
+
+func (s *Service) preview(ctx context.Context, rules *acl.Rules, list *raftstore.AccessList, limit int) (out api.AccessDryRun, err error) {
+	chain := accesslist.Chain{View: s.cluster.Store.View(), Disabled: !s.cluster.Config().Bool(ListsKey), Trial: list, Next: rules}
 	last := ""
-	out.Sessions, err = s.cluster.Engine.PreviewAccess(ctx, Authorizer, rules, func(l engine.AccessLoss) {
+	out.Sessions, err = s.cluster.Engine.PreviewAccess(ctx, Authorizer, chain, func(l engine.AccessLoss) {
 		if l.Client.ClientID != last {
 			out.Clients, last = out.Clients+1, l.Client.ClientID
 		}
@@ -110,7 +125,7 @@ func (s *Service) dryRunAccess(ctx context.Context, q dryRun) (out api.AccessDry
 			action, count = api.LossPublish, &out.Topics
 		}
 		*count++
-		if len(out.Items) < q.Limit {
+		if len(out.Items) < limit {
 			out.Items = append(out.Items, api.AccessLoss{
 				Node: s.cluster.NodeName(), ClientId: l.Client.ClientID, Username: l.Client.Username, Connected: l.Connected,
 				Action: action, Topic: l.Topic, Rule: l.Rule, Certain: l.Certain,

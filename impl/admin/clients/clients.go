@@ -25,6 +25,10 @@ func New(c *admin.Cluster, samples Samples, bans *access.Service) *Service {
 	askSubscriptions.Answer(c.Queries, s.subscriptions)
 	askMatching.Answer(c.Queries, s.matching)
 	askAct.Answer(c.Queries, s.act)
+	askSearchExact.Answer(c.Queries, s.search)
+	askEntries.Answer(c.Queries, s.entries)
+	askSubscribers.Answer(c.Queries, s.subscribers)
+	askChange.Answer(c.Queries, s.change)
 	return s
 }
 

@@ -12,6 +12,9 @@ import (
 // askSearch is the query for one node's part of a client search.
 const askSearch admin.Query[clientSearch, part[api.Client]] = "search"
 
+// askSearchExact is askSearch with Exact, which older nodes would ignore.
+const askSearchExact admin.Query[clientSearch, part[api.Client]] = "clients.search"
+
 // clientSearch holds the arguments of askSearch.
 type clientSearch struct {
 	Text  string
@@ -19,6 +22,7 @@ type clientSearch struct {
 	Sort  api.ClientOrder // "" means by client ID
 	After *position
 	Limit int
+	Exact Filter
 }
 
 // Search searches connected and offline clients.
@@ -28,7 +32,17 @@ func (s *Service) Search(ctx context.Context, p api.SearchClientsParams) (api.Cl
 		return api.Clients{}, err
 	}
 	q := clientSearch{Text: conv.Deref(p.Q), State: api.ClientState(conv.Deref(p.State)), Sort: api.ClientOrder(conv.Deref(p.Sort)), After: after, Limit: admin.RowLimit(p.Limit, 50) + 1}
-	parts, err := askSearch.Ask(ctx, s.cluster, conv.Deref(p.Node), q)
+	if q.Exact.Address, err = ParseAddress(conv.Deref(p.IpAddress)); err != nil {
+		return api.Clients{}, err
+	}
+	if name := conv.Deref(p.Username); name != "" {
+		q.Exact.Usernames = []string{name}
+	}
+	ask := askSearch
+	if !q.Exact.isEmpty() {
+		ask = askSearchExact
+	}
+	parts, err := ask.Ask(ctx, s.cluster, conv.Deref(p.Node), q)
 	if err != nil {
 		return api.Clients{}, err
 	}
@@ -43,12 +57,15 @@ func (s *Service) search(ctx context.Context, q clientSearch) (part[api.Client],
 	out := part[api.Client]{}
 	best := firstRows[engine.ClientLabels]{after: q.After, limit: q.Limit}
 	byID := q.Sort == "" || q.Sort == api.ClientOrderClientId
-	from, whole := "", q.Text != "" || !byID
+	from, whole := "", q.Text != "" || !byID || !q.Exact.isEmpty()
 	if !whole && q.After != nil {
 		from = q.After.Client
 	}
 	sortKey, node := s.samples.SortKey(q.Sort), s.cluster.NodeName()
 	err := s.match(ctx, from, newPattern(q.Text), q.State, func(c engine.ClientLabels) bool {
+		if !q.Exact.matches(&c) {
+			return true
+		}
 		out.Total++
 		at := position{Client: c.ClientID, Node: node}
 		if !byID {

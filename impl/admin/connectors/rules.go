@@ -44,6 +44,14 @@ func (s *Rules) PutRule(ctx context.Context, r rules.Rule, create bool) error {
 			stored.Sinks = append(stored.Sinks, name)
 		}
 	}
+	for _, a := range r.Actions {
+		if sink, _ := e.Sink(a.Sink); a.Body != "" && sink.Settings["type"] != "http" {
+			return invalid(fmt.Errorf("only an action with an HTTP sink can have a body, and sink %s is not one", a.Sink))
+		}
+		if err := s.cluster.Store.RequireLevel(raftstore.ListsLevel); a.Body != "" && err != nil { // an older node would ignore it
+			return admin.FeatureError(err)
+		}
+	}
 	audit.Change(ctx, storedRule(e, r.Name), r)
 	if err = s.cluster.Store.PutRule(ctx, stored, create); errors.Is(err, raftstore.ErrNotFound) {
 		return refuse("a sink of the rule has just been deleted")
@@ -164,7 +172,8 @@ func ruleToAPI(r rules.RuleInfo, stats nodeStats) api.Rule {
 	}
 	for _, a := range r.Actions {
 		action := api.RuleAction{
-			Type: api.RuleActionType(a.Type), Sink: conv.NonZero(a.Sink), Topic: conv.NonZero(a.Topic), Qos: conv.NonZero(a.QoS), Retain: conv.NonZero(a.Retain),
+			Type: api.RuleActionType(a.Type), Sink: conv.NonZero(a.Sink), Body: conv.NonZero(a.Body),
+			Topic: conv.NonZero(a.Topic), Qos: conv.NonZero(a.QoS), Retain: conv.NonZero(a.Retain),
 			Payload: conv.NonZero(a.Payload), UserProperties: conv.NonZero(a.UserProperties), DirectDispatch: conv.NonZero(a.DirectDispatch),
 		}
 		if len(a.Properties) > 0 {
@@ -195,7 +204,8 @@ func origin(fromFile bool) api.RuleOrigin {
 func actionsFromAPI(list *[]api.RuleAction) (out []rules.Action) {
 	for _, a := range conv.Deref(list) {
 		out = append(out, rules.Action{
-			Type: string(a.Type), Sink: conv.Deref(a.Sink), Topic: conv.Deref(a.Topic), QoS: conv.Deref(a.Qos), Retain: conv.Deref(a.Retain), Payload: conv.Deref(a.Payload),
+			Type: string(a.Type), Sink: conv.Deref(a.Sink), Body: conv.Deref(a.Body),
+			Topic: conv.Deref(a.Topic), QoS: conv.Deref(a.Qos), Retain: conv.Deref(a.Retain), Payload: conv.Deref(a.Payload),
 			UserProperties: conv.Deref(a.UserProperties), Properties: conv.Deref(a.Properties), DirectDispatch: conv.Deref(a.DirectDispatch),
 		})
 	}

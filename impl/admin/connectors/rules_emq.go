@@ -1,6 +1,7 @@
 package connectors
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -18,11 +19,11 @@ import (
 
 // This file presents rules and sinks as the rules and resources of EMQ X 3.2.
 
-// newID returns an ID such as rule:3f9a01c2.
-func newID(prefix string) string {
+// NewID returns the prefix followed by eight random hexadecimal digits.
+func NewID(prefix string) string {
 	var b [4]byte
 	rand.Read(b[:]) // never returns an error
-	return prefix + ":" + hex.EncodeToString(b[:])
+	return prefix + hex.EncodeToString(b[:])
 }
 
 // asObject returns decoded JSON that should be an object. Erlang clients write an empty one as [].
@@ -35,20 +36,29 @@ func asObject(what string, v any) (map[string]any, error) {
 }
 
 func ruleFromEMQ(r v3.NewRule) rules.Rule {
-	return rules.Rule{Name: newID("rule"), SQL: conv.Deref(r.Rawsql), Dialect: 3, Description: conv.Deref(r.Description), UndefinedAsText: true}
+	return rules.Rule{Name: NewID("rule:"), SQL: conv.Deref(r.Rawsql), Dialect: 3, Description: conv.Deref(r.Description), UndefinedAsText: true}
+}
+
+// ActionFromEMQ converts an action of a rule in dialect 3 or 4. params is decoded JSON.
+func ActionFromEMQ(name string, params any, dialect int) (rules.Action, error) {
+	fields, err := asObject("params", params)
+	if err != nil {
+		return rules.Action{}, invalid(err)
+	}
+	a, err := rules.ActionFromEMQ(name, fields)
+	if dialect == 4 && fields["target_retain"] == nil { // EMQX 4 then clears the flag
+		a.Retain = ""
+	}
+	return a, invalid(err)
 }
 
 // CreateEMQRule creates a rule in dialect 3.
 func (s *Rules) CreateEMQRule(ctx context.Context, body v3.NewRule) (v3.RuleRow, error) {
 	r := ruleFromEMQ(body)
 	for _, a := range conv.Deref(body.Actions) {
-		params, err := asObject("params", a.Params)
+		action, err := ActionFromEMQ(conv.Deref(a.Name), a.Params, 3)
 		if err != nil {
-			return v3.RuleRow{}, invalid(err)
-		}
-		action, err := rules.ActionFromEMQ(conv.Deref(a.Name), params)
-		if err != nil {
-			return v3.RuleRow{}, invalid(err)
+			return v3.RuleRow{}, err
 		}
 		r.Actions = append(r.Actions, action)
 	}
@@ -125,12 +135,17 @@ func ruleToEMQ(e *rules.Engine, r rules.RuleInfo, stats nodeStats) v3.RuleRow {
 }
 
 func sinkFromEMQ(r v3.NewResource) (rules.Sink, error) {
-	config, err := asObject("config", r.Config)
+	return SinkFromEMQ("", conv.Deref(r.Type), conv.Deref(r.Description), r.Config)
+}
+
+// SinkFromEMQ converts a resource. An empty id is generated, and config is decoded JSON.
+func SinkFromEMQ(id, resourceType, description string, config any) (rules.Sink, error) {
+	fields, err := asObject("config", config)
 	if err != nil {
 		return rules.Sink{}, invalid(err)
 	}
-	sink, err := rules.SinkFromEMQ(newID("resource"), conv.Deref(r.Type), config)
-	sink.Description = conv.Deref(r.Description)
+	sink, err := rules.SinkFromEMQ(cmp.Or(id, NewID("resource:")), resourceType, fields)
+	sink.Description = description
 	return sink, invalid(err)
 }
 
@@ -186,7 +201,7 @@ func (s *Rules) Resource(ctx context.Context, id string) (v3.ResourceRow, error)
 	}
 	status := []v3.ResourceStatus{}
 	for _, c := range sink.Nodes {
-		status = append(status, v3.ResourceStatus{Node: &c.Node, IsAlive: c.State == api.ConnectorRunning || c.State == api.ConnectorConnecting})
+		status = append(status, v3.ResourceStatus{Node: &c.Node, IsAlive: isAlive(c)})
 	}
 	row.Status = &status
 	return row, nil

@@ -8,6 +8,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 func TestRepeatedImportKeepsLocalChanges(t *testing.T) {
@@ -42,4 +43,26 @@ func TestListenerThatAdmitsMoreThanTheSource(t *testing.T) {
 			t.Errorf("got %q, want a reason with %q", got, want)
 		}
 	}
+}
+
+func TestImportFollowsListsAndSuperuserFlags(t *testing.T) {
+	c := admintest.New(t, "a@x")
+	in := &intake{engine: c.Engine, store: c.Store}
+	importWith := func(permission string, superuser bool, want string) {
+		t.Helper()
+		_, err := in.take(t.Context(), &api.ImportBatch{
+			Users:       []api.ImportUser{{Plugin: "auth_username", Name: "u", Password: api.ImportPassword{Algo: "plain", Hash: []byte("pw")}, Superuser: superuser}},
+			AccessLists: []api.ImportAccessList{{Username: "u", Rules: []api.ImportAccessRule{{Permission: permission, Action: "all", Topic: "a"}}}},
+		}, false)
+		testkit.Must(t, err)
+		user, _ := c.Store.View().Credential("auth_username", "u")
+		if got := c.Store.View().AccessList("u").Rules[0].Permission; got != want || user.Superuser != superuser {
+			t.Errorf("got %s and superuser = %v, want %s and %v", got, user.Superuser, want, superuser)
+		}
+	}
+	importWith("allow", true, "allow")
+	importWith("deny", false, "deny")
+	local := &raftstore.AccessList{Username: "u", Rules: []raftstore.AccessRule{{Permission: "deny", Action: "all", Topic: "#"}}}
+	testkit.Must(t, c.Store.EditAccessLists(t.Context(), raftstore.ReplaceLists, local))
+	importWith("allow", false, "deny")
 }

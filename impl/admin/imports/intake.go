@@ -53,12 +53,17 @@ func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile boo
 	work, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
 	each(work, items.Users, b.user)
+	each(work, items.AccessLists, b.accessList)
 	each(work, items.Applications, b.application)
 	each(work, items.Bans, b.ban)
 	each(work, items.Sessions, b.session)
 	each(work, items.Admins, b.admin)
 	for plugin, names := range items.SourceUsers {
-		b.countRemovedUsers(plugin, names)
+		if plugin == userRules {
+			b.countRemovedLists(names)
+		} else {
+			b.countRemovedUsers(plugin, names)
+		}
 	}
 	for _, m := range items.Retained {
 		b.retained(m)

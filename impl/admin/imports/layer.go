@@ -25,6 +25,7 @@ const listenerUnchanged = "an import never moves or closes an existing listener"
 // neverImported lists the prefixes of keys that define the node's identity, storage and administrative access.
 var neverImported = []string{
 	"node.", "cluster.", "store.", "adopt.", "plugins.", "dashboard.", "management.listener.", "management.bootstrap_app.",
+	"management.bootstrap_file",
 }
 
 // OwnConfig is a node's configuration without the imported settings.

@@ -1,12 +1,15 @@
 package imports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
 	"github.com/lacewing-mqtt/lacewing/plugins/authclientid"
 	"github.com/lacewing-mqtt/lacewing/plugins/authusername"
@@ -27,19 +30,68 @@ func (b *batch) user(ctx context.Context, u api.ImportUser) {
 		b.count("users", u.Name, 1, err)
 		return
 	}
-	it := item{id: identify(u.Plugin, u.Name), source: fingerprintOf(b.secret, p.Salt, p.Hash)}
+	c.Superuser = u.Superuser
+	it := item{id: identify(u.Plugin, u.Name), source: userMark(u.Superuser, b.secret, p.Salt, p.Hash)}
 	old, exists := b.store.View().Credential(u.Plugin, u.Name)
 	if exists {
-		it.here = fingerprintOf(old.Salt)
-		it.same = old.Hash == c.Hash || p.Algo == "plain" && !old.Costly() && old.Check(string(p.Hash))
+		it.here = userMark(old.Superuser, old.Salt)
+		it.same = old.Superuser == c.Superuser && (old.Hash == c.Hash || p.Algo == "plain" && !old.Costly() && old.Check(string(p.Hash)))
 	}
 	it.put = func() (fingerprint, error) {
-		if exists {
-			return fingerprintOf(c.Salt), b.store.ReplaceCredential(ctx, c, old.Hash)
+		switch here := userMark(c.Superuser, c.Salt); {
+		case !exists:
+			return here, b.store.PutCredential(ctx, c, raftstore.IfAbsent)
+		case old.Superuser != c.Superuser:
+			return here, b.store.PutDeviceUser(ctx, c, raftstore.IfPresent, old.Hash)
+		default:
+			return here, b.store.ReplaceCredential(ctx, c, old.Hash)
 		}
-		return fingerprintOf(c.Salt), b.store.PutCredential(ctx, c, raftstore.IfAbsent)
 	}
 	b.count("users", u.Name, 1, b.reconcile(it))
+}
+
+// userMark is the fingerprint of a device user. Without the flag, it equals the one in the receipts of earlier releases.
+func userMark(superuser bool, parts ...[]byte) fingerprint {
+	if superuser {
+		parts = append(parts, []byte("superuser"))
+	}
+	return fingerprintOf(parts...)
+}
+
+// userRules is the name of the access rules of users in tallies and receipts.
+const userRules = "user_rules"
+
+func listMark(l *raftstore.AccessList) fingerprint {
+	return fingerprintOf(fmt.Appendf(nil, "%q", l.Rules))
+}
+
+func (b *batch) accessList(ctx context.Context, in api.ImportAccessList) {
+	l, name := &raftstore.AccessList{Username: in.Username}, cmp.Or(in.Username, "(all clients)")
+	for _, r := range in.Rules {
+		l.Rules = append(l.Rules, raftstore.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic})
+	}
+	if _, err := accesslist.Compile(l.Rules); err != nil {
+		b.count(userRules, name, 1, err)
+		return
+	}
+	it, edit := item{id: identify(userRules, l.Username), source: listMark(l)}, raftstore.CreateLists
+	if old := b.store.View().AccessList(l.Username); old != nil {
+		it.here, edit = listMark(old), raftstore.ReplaceLists
+		it.same = it.here == it.source
+	}
+	it.put = func() (fingerprint, error) { return it.source, b.store.EditAccessLists(ctx, edit, l) }
+	b.count(userRules, name, 1, b.reconcile(it))
+}
+
+// countRemovedLists is like countRemovedUsers for the access rules of users.
+func (b *batch) countRemovedLists(atSource []string) {
+	slices.Sort(atSource)
+	b.store.View().EachAccessList(0, func(l *raftstore.AccessList) bool {
+		if _, has := slices.BinarySearch(atSource, l.Username); !has && b.receipts[identify(userRules, l.Username)].here == listMark(l) {
+			b.count("removed_"+userRules, l.Username, 1, errKept)
+		}
+		return true
+	})
 }
 
 // countRemovedUsers counts the users that an earlier import created, that have not changed here since, and that the
@@ -51,7 +103,7 @@ func (b *batch) countRemovedUsers(plugin string, atSource []string) {
 	}
 	all, _ := b.store.View().Credentials(plugin, 0, -1)
 	for _, c := range all {
-		if !has[c.ID] && b.receipts[identify(plugin, c.ID)].here == fingerprintOf(c.Salt) {
+		if !has[c.ID] && b.receipts[identify(plugin, c.ID)].here == userMark(c.Superuser, c.Salt) {
 			b.count("removed_users", c.ID, 1, errKept)
 		}
 	}

@@ -1,0 +1,153 @@
+// Package accesslist enforces the access rules of users: one list for each username, and one for all clients. The lists are
+// rows of the replicated metadata. A [Chain] reads them from there, so a write has nothing to rebuild, and compiles each
+// list when a client first needs it. A [Follower] applies changes to the clients that already have access.
+package accesslist
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// Compile checks and compiles the rules of a list.
+func Compile(rules []raftstore.AccessRule) (*acl.Rules, error) {
+	out := &acl.Rules{}
+	for i, r := range rules {
+		u := acl.Rule{Deny: r.Permission == "deny", Publish: r.Action == "publish" || r.Action == "all", Subscribe: r.Action == "subscribe" || r.Action == "all"}
+		u.Topic, u.Equal = strings.CutPrefix(r.Topic, "eq ")
+		var err error
+		switch {
+		case !u.Deny && r.Permission != "allow":
+			err = fmt.Errorf("the permission must be allow or deny, not %.40q", r.Permission)
+		case !u.Publish && !u.Subscribe:
+			err = fmt.Errorf("the action must be publish, subscribe or all, not %.40q", r.Action)
+		case u.Topic == "": // it would match every topic
+			err = errors.New("the topic is empty")
+		default:
+			err = out.Add(u)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("rule %d: %w", i+1, err)
+		}
+	}
+	return out, nil
+}
+
+// compiled returns the compiled rules of a stored list. A list that this release cannot compile denies everything.
+func compiled(l *raftstore.AccessList) *acl.Rules {
+	if rules, ok := l.Compiled.Load().(*acl.Rules); ok {
+		return rules
+	}
+	rules, err := Compile(l.Rules)
+	if err != nil {
+		rules = &acl.Rules{}
+		_ = rules.Add(acl.Rule{Deny: true, Publish: true, Subscribe: true}) // a rule without a topic is valid
+	}
+	l.Compiled.Store(rules)
+	return rules
+}
+
+// Describe names a list in a message.
+func Describe(username string) string {
+	if username == raftstore.AllClients {
+		return "the list for all clients"
+	}
+	return fmt.Sprintf("the list of user %.100q", username)
+}
+
+// Chain is an authorizer that checks a client's own list, the list for all clients, and then Next.
+type Chain struct {
+	View     raftstore.View
+	Disabled bool                  // the lists are skipped
+	Trial    *raftstore.AccessList // if not nil, it takes the place of the stored list with its username
+	Next     *acl.Rules
+}
+
+func (c Chain) list(username string) *raftstore.AccessList {
+	if c.Trial != nil && c.Trial.Username == username {
+		return c.Trial
+	}
+	return c.View.AccessList(username)
+}
+
+// decide returns the first verdict that check gives for a list of the client, and that list.
+func (c Chain) decide(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict) (engine.Verdict, *raftstore.AccessList) {
+	if c.Disabled || c.Trial == nil && !c.View.HasAccessLists() {
+		return engine.Ignore, nil
+	}
+	verdictOf := func(l *raftstore.AccessList) engine.Verdict {
+		if l == nil {
+			return engine.Ignore
+		}
+		return check(compiled(l))
+	}
+	if client.Username != "" {
+		own := c.list(client.Username)
+		if v := verdictOf(own); v != engine.Ignore {
+			return v, own
+		}
+		// An authenticator that ignores case must not let a client escape its deny rules by another spelling.
+		if client.FoldUsername {
+			for _, l := range c.View.AccessListsFolded(client.Username) {
+				if verdictOf(c.list(l.Username)) == engine.Deny {
+					return engine.Deny, c.list(l.Username)
+				}
+			}
+		}
+	}
+	common := c.list(raftstore.AllClients)
+	return verdictOf(common), common
+}
+
+// Authorize implements engine.Authorizer.
+func (c Chain) Authorize(client *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
+	if v, _ := c.decide(client, func(r *acl.Rules) engine.Verdict { return r.Authorize(client, action, topic) }); v != engine.Ignore {
+		return v
+	}
+	return c.Next.Authorize(client, action, topic)
+}
+
+// RuleFor implements engine.RuleNamer.
+func (c Chain) RuleFor(client *engine.ClientInfo, action engine.Action, topic string) string {
+	v, l := c.decide(client, func(r *acl.Rules) engine.Verdict { return r.Authorize(client, action, topic) })
+	if v == engine.Ignore {
+		return c.Next.RuleFor(client, action, topic)
+	}
+	if _, err := Compile(l.Rules); err != nil {
+		return fmt.Sprintf("%s, which this release cannot read: %v", Describe(l.Username), err)
+	}
+	i := compiled(l).First(client, action, topic)
+	r := l.Rules[i]
+	return fmt.Sprintf("%s, rule %d: %s %s %.200s", Describe(l.Username), i+1, r.Permission, r.Action, r.Topic)
+}
+
+// ForAnyLogin implements engine.LoginDependent.
+func (c Chain) ForAnyLogin() engine.Authorizer { return anyLogin{c, c.Next.ForAnyLogin()} }
+
+// anyLogin is a Chain for a client whose login is unknown.
+type anyLogin struct {
+	chain Chain
+	next  engine.Authorizer
+}
+
+// Authorize implements engine.Authorizer.
+func (a anyLogin) Authorize(client *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
+	byName, _ := a.chain.View.Credential("auth_username", client.Username)
+	byID, _ := a.chain.View.Credential("auth_clientid", client.ClientID)
+	if byName.Superuser || byID.Superuser {
+		return engine.Allow
+	}
+	if v, _ := a.chain.decide(client, func(r *acl.Rules) engine.Verdict { return r.ForAnyLogin().Authorize(client, action, topic) }); v != engine.Ignore {
+		return v
+	}
+	return a.next.Authorize(client, action, topic)
+}
+
+var (
+	_ engine.RuleNamer      = Chain{}
+	_ engine.LoginDependent = Chain{}
+)

@@ -1,0 +1,244 @@
+package access
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// askCatchUp makes a node apply the device users and the access lists that are stored now.
+const askCatchUp admin.Query[struct{}, struct{}] = "access.catch_up"
+
+// askClearCache makes a node clear all cached access decisions.
+const askClearCache admin.Query[struct{}, struct{}] = "access.clear_cache"
+
+// Lists manages the access rules of users. It is safe for concurrent use.
+type Lists struct {
+	cluster *admin.Cluster
+	access  *Service
+}
+
+// NewLists returns the Lists that go with s.
+func NewLists(s *Service) Lists { return Lists{s.cluster, s} }
+
+func (s *Service) answerLists(q admin.Queries) {
+	askCatchUp.Answer(q, func(ctx context.Context, none struct{}) (struct{}, error) {
+		if !s.cluster.Store.Sync(ctx) {
+			return none, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
+		}
+		s.enforcer.ApplyLists()
+		return none, nil
+	})
+	askClearCache.Answer(q, func(_ context.Context, none struct{}) (struct{}, error) {
+		s.cluster.Engine.CleanACLAll()
+		return none, nil
+	})
+}
+
+// awaitNodes waits until a stored change is in effect on the reachable nodes, and returns the other nodes. Those follow
+// the metadata by themselves.
+func (s *Service) awaitNodes(ctx context.Context) (pending []string) {
+	s.enforcer.ApplyLists()
+	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout) // a program that adds many users must not wait long for a hung node
+	defer cancel()
+	_, pending = admin.Confirm(ctx, s.cluster.Peers(), askCatchUp.With(struct{}{}))
+	return pending
+}
+
+// ClearCaches clears the cached access decisions of all clients.
+func (s Lists) ClearCaches(ctx context.Context) error {
+	_, err := askClearCache.TellAll(ctx, s.cluster, struct{}{})
+	return err
+}
+
+func listToAPI(l *raftstore.AccessList) api.UserAccess {
+	return api.UserAccess{Username: l.Username, Rules: conv.Map(l.Rules, func(r raftstore.AccessRule) api.ListRule {
+		return api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
+	})}
+}
+
+func listFromAPI(l api.UserAccess) *raftstore.AccessList {
+	return &raftstore.AccessList{Username: l.Username, Rules: conv.Map(l.Rules, func(r api.ListRule) raftstore.AccessRule {
+		return raftstore.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
+	})}
+}
+
+// checkList returns a BadParam error if a list is invalid.
+func checkList(l *raftstore.AccessList) error {
+	err := admin.FeatureError(raftstore.CheckAccessList(l))
+	if err == nil {
+		_, err = accesslist.Compile(l.Rules)
+	}
+	if err != nil {
+		return admin.Fail(admin.BadParam, accesslist.Describe(l.Username)+": "+err.Error())
+	}
+	return nil
+}
+
+// List returns the access rules of a username or of [raftstore.AllClients]. Error: *[admin.MissingError], with an empty list.
+func (s Lists) List(username string) (api.UserAccess, error) {
+	if l := s.cluster.Store.View().AccessList(username); l != nil {
+		return listToAPI(l), nil
+	}
+	return api.UserAccess{Username: username, Rules: api.ListRules{}}, noList(username)
+}
+
+func noList(username string) error {
+	return admin.NotFound("user %.100q has no access rules", username)
+}
+
+// findLists returns limit of the users' lists whose username matches, after skipping the first offset of them, and the
+// number of all that match. A nil match selects every list.
+func findLists(view raftstore.View, match func(username string) bool, offset, limit int) (rows []api.UserAccess, total int) {
+	rows = []api.UserAccess{}
+	if match == nil {
+		_, total = view.CountAccessLists("")
+		view.EachAccessList(offset, func(l *raftstore.AccessList) bool {
+			rows = append(rows, listToAPI(l))
+			return len(rows) < limit
+		})
+		return rows, total
+	}
+	view.EachAccessList(0, func(l *raftstore.AccessList) bool {
+		if match(l.Username) {
+			total++
+			if total > offset && len(rows) < limit {
+				rows = append(rows, listToAPI(l))
+			}
+		}
+		return true
+	})
+	return rows, total
+}
+
+// Page returns a page of the users' lists whose username contains like. Error: BadPage.
+func (s Lists) Page(like string, w admin.Window) (admin.Page[api.UserAccess], error) {
+	var match func(string) bool
+	if like != "" {
+		match = func(name string) bool { return strings.Contains(name, like) }
+	}
+	return admin.PageOf(s.cluster, w, func(offset, limit int) ([]api.UserAccess, int, error) {
+		rows, total := findLists(s.cluster.Store.View(), match, offset, limit)
+		return rows, total, nil
+	})
+}
+
+// Search returns the page after cursor of the lists whose username contains search, ignoring case. Error: BadPage.
+func (s Lists) Search(search, cursor string, limit int) (api.UserAccessPage, error) {
+	after, err := base64.RawURLEncoding.DecodeString(cursor)
+	if err != nil {
+		return api.UserAccessPage{}, admin.Fail(admin.BadPage, "invalid cursor")
+	}
+	out, view := api.UserAccessPage{Enabled: s.cluster.Config().Bool(ListsKey)}, s.cluster.Store.View()
+	search = strings.ToLower(search)
+	if search == "" {
+		before, _ := view.CountAccessLists(string(after))
+		out.Items, out.Total = findLists(view, nil, before, limit+1)
+	} else {
+		out.Items, _ = findLists(view, func(name string) bool {
+			matches := strings.Contains(strings.ToLower(name), search)
+			if matches {
+				out.Total++
+			}
+			return matches && name > string(after)
+		}, 0, limit+1)
+	}
+	if len(out.Items) > limit {
+		out.Items, out.Next = out.Items[:limit], base64.RawURLEncoding.EncodeToString([]byte(out.Items[limit-1].Username))
+	}
+	return out, nil
+}
+
+// ListsKey is the configuration key that turns the access lists on and off.
+const ListsKey = "mqtt.user_acl"
+
+// Edit changes the given lists, either all or none, and waits until the reachable nodes apply them. Errors: BadParam,
+// CredentialExists, *[admin.MissingError], Quota, ConfigRefused.
+func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.UserAccess) (api.UserAccessApplied, error) {
+	out, before := api.UserAccessApplied{PendingNodes: []string{}, Warnings: []string{}}, s.cluster.Store.View()
+	stored, seen := conv.Map(lists, listFromAPI), map[string]bool{}
+	auditLists(ctx, edit, before, lists)
+	for _, l := range stored {
+		if seen[l.Username] {
+			return out, admin.Fail(admin.BadParam, fmt.Sprintf("user %.100q appears twice", l.Username))
+		}
+		seen[l.Username] = true
+		if err := checkList(l); err != nil && edit != raftstore.RemoveTopics {
+			return out, err
+		}
+	}
+	enabled := s.cluster.Config().Bool(ListsKey)
+	if edit == raftstore.DeleteAllLists && enabled {
+		return out, admin.Fail(admin.BadParam, "the rules are in use: first disable the source built_in_database, which sets "+ListsKey+" to off")
+	}
+	switch err := s.cluster.Store.EditAccessLists(ctx, edit, stored...); {
+	case errors.Is(err, raftstore.ErrExists):
+		view := s.cluster.Store.View()
+		i := max(0, slices.IndexFunc(lists, func(l api.UserAccess) bool { return view.AccessList(l.Username) != nil }))
+		return out, admin.Fail(admin.CredentialExists, fmt.Sprintf("user %.100q already has access rules", lists[i].Username))
+	case errors.Is(err, raftstore.ErrNotFound):
+		return out, noList(lists[0].Username)
+	case errors.Is(err, raftstore.ErrLimit) && slices.ContainsFunc(lists, func(l api.UserAccess) bool { return before.AccessList(l.Username) == nil }):
+		return out, admin.Fail(admin.Quota, "the cluster has reached its limit on the number of lists; delete the rules of other users first")
+	case errors.Is(err, raftstore.ErrLimit):
+		return out, admin.Fail(admin.Quota, fmt.Sprintf("%s would have more than %d rules", accesslist.Describe(lists[0].Username), raftstore.MaxListRules))
+	case err != nil:
+		return out, admin.FeatureError(err)
+	}
+	for _, l := range lists {
+		for _, r := range l.Rules {
+			if name := strings.TrimPrefix(r.Topic, "eq "); len(out.Warnings) == 0 && (strings.HasPrefix(name, "$share/") || strings.HasPrefix(name, "$queue/")) {
+				out.Warnings = append(out.Warnings, fmt.Sprintf("%s: %.100q matches no shared subscription, because the prefix is removed before the rules are checked", accesslist.Describe(l.Username), r.Topic))
+			}
+		}
+	}
+	if !enabled {
+		out.Warnings = append(out.Warnings, ListsKey+" is off, so the access rules of users do not apply")
+	}
+	out.PendingNodes = s.access.awaitNodes(ctx)
+	return out, nil
+}
+
+// auditLists describes an edit for the audit log: the rules of a single list, or the names of several.
+func auditLists(ctx context.Context, edit raftstore.ListEdit, view raftstore.View, lists []api.UserAccess) {
+	if len(lists) != 1 {
+		names := conv.Map(lists, func(l api.UserAccess) string { return l.Username })
+		audit.Target(ctx, strings.TrimSpace("access rules of users "+strings.Join(names, " ")))
+		return
+	}
+	audit.Target(ctx, "access rules: "+accesslist.Describe(lists[0].Username))
+	var before, after any
+	if old := view.AccessList(lists[0].Username); old != nil {
+		before = listToAPI(old).Rules
+	}
+	switch edit {
+	case raftstore.PrependRules:
+		after = map[string]any{"added": lists[0].Rules}
+	case raftstore.RemoveTopics:
+		after = map[string]any{"removed_topics": conv.Map(lists[0].Rules, func(r api.ListRule) string { return r.Topic })}
+	case raftstore.CreateLists, raftstore.ReplaceLists:
+		after = lists[0].Rules
+	}
+	audit.Change(ctx, before, after)
+}
+
+// ListEdit is the kind of change that [Lists.Edit] makes.
+type ListEdit = raftstore.ListEdit
+
+// The kinds of changes, and the username of the list for all clients.
+const (
+	CreateLists, ReplaceLists   = raftstore.CreateLists, raftstore.ReplaceLists
+	DeleteLists, DeleteAllLists = raftstore.DeleteLists, raftstore.DeleteAllLists
+	PrependRules, RemoveTopics  = raftstore.PrependRules, raftstore.RemoveTopics
+	AllClients                  = raftstore.AllClients
+)

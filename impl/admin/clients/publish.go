@@ -1,0 +1,101 @@
+package clients
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+)
+
+// ErrTooLarge is the cause of the error for a message that exceeds mqtt.max_packet_size.
+var ErrTooLarge = errors.New("the message is larger than mqtt.max_packet_size")
+
+// packetOverhead is the size in bytes of a PUBLISH packet without its topic, properties and payload, at most.
+const packetOverhead = 5 + 2 + 2 + 4 + 5
+
+// Message is a message that is ready to be sent.
+type Message = engine.Message
+
+// Compose checks a message and builds it for [Service.Send]. Errors: BadTopic, BadParam.
+func (s *Service) Compose(in api.NewMessage) (m *engine.Message, err error) {
+	if len(in.Topic) > maxTopic || !topic.ValidName(in.Topic) || !packet.ValidText(in.Topic) {
+		return nil, admin.Fail(admin.BadTopic, fmt.Sprintf("%.100q is not a valid topic name", in.Topic))
+	}
+	m = &engine.Message{Topic: in.Topic, Payload: []byte(in.Payload), QoS: packet.QoS(in.Qos), Retain: in.Retain, From: cmp.Or(in.From, "http")}
+	if in.Base64 {
+		if m.Payload, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(in.Payload, "=\r\n")); err != nil {
+			return nil, admin.Fail(admin.BadParam, "the payload is not valid base64: "+err.Error())
+		}
+	}
+	if err := setProperties(m, conv.Deref(in.Properties)); err != nil {
+		return nil, admin.Fail(admin.BadParam, err.Error())
+	}
+	if limit := s.cluster.Config().Bytes("mqtt.max_packet_size"); int64(len(m.Topic)+len(m.Properties)+len(m.Payload)+packetOverhead) > limit {
+		return nil, admin.FailBy(admin.BadParam, fmt.Sprintf("%v, which is %d bytes", ErrTooLarge, limit), ErrTooLarge)
+	}
+	return m, nil
+}
+
+func setProperties(m *engine.Message, in api.MessageProperties) error {
+	isText := func(s string) bool { return len(s) <= packet.MaxString && packet.ValidText(s) }
+	var p packet.Properties
+	switch format := in.PayloadFormatIndicator; {
+	case conv.Deref(format) == 1 && !utf8.Valid(m.Payload):
+		return errors.New("payload_format_indicator is 1, but the payload is not valid UTF-8")
+	case !isText(in.ContentType):
+		return errors.New("content_type is too long or contains an invalid character")
+	case in.ResponseTopic != "" && (!isText(in.ResponseTopic) || !topic.ValidName(in.ResponseTopic)):
+		return errors.New("response_topic is not a valid topic name")
+	case len(in.CorrelationData) > packet.MaxString:
+		return errors.New("correlation_data is longer than 65,535 bytes")
+	case format != nil:
+		p = p.AddPayloadFormat(*format == 1)
+	}
+	if in.ContentType != "" {
+		p = p.AddContentType(in.ContentType)
+	}
+	if in.ResponseTopic != "" {
+		p = p.AddResponseTopic(in.ResponseTopic)
+	}
+	if in.CorrelationData != "" {
+		p = p.AddCorrelationData([]byte(in.CorrelationData))
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.UserProperties)) {
+		if !isText(name) || !isText(in.UserProperties[name]) {
+			return fmt.Errorf("the user property %.40q is too long or contains an invalid character", name)
+		}
+		p = p.AddUser(name, in.UserProperties[name])
+	}
+	m.Properties, m.HasExpiry, m.Expiry = p, in.MessageExpiryInterval != nil, uint32(conv.Deref(in.MessageExpiryInterval))
+	return nil
+}
+
+// Send publishes a message and waits until it is stored. matched reports whether a subscription on any node matches it.
+// Errors: Quota, PublishRefused, BadTopic.
+func (s *Service) Send(ctx context.Context, m *engine.Message) (matched bool, err error) {
+	accepted, err := s.cluster.Engine.PublishStored(ctx, m)
+	if err != nil {
+		return false, admin.PublishError(err, m.Topic)
+	}
+	return accepted > 0 || len(s.cluster.Engine.Receivers(m.Topic)) > 0, nil // an offline session may decline QoS 0
+}
+
+// RetainedMessage returns the whole retained message of a topic. Error: *[admin.MissingError].
+func (s *Service) RetainedMessage(name string) (*engine.Message, error) {
+	if m := s.cluster.Engine.RetainedOf(name); m != nil {
+		return m, nil
+	}
+	return nil, admin.NotFound("the topic %.100q has no retained message", name)
+}

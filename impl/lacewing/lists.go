@@ -1,0 +1,46 @@
+package lacewing
+
+import (
+	"context"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+)
+
+// ListUserAccess implements list_user_access.
+func (h *handlers) ListUserAccess(_ context.Context, r api.ListUserAccessRequestObject) (api.ListUserAccessResponseObject, error) {
+	page, err := h.admin.Lists.Search(conv.Deref(r.Params.Q), conv.Deref(r.Params.Cursor), admin.RowLimit(r.Params.Limit, 50))
+	return api.ListUserAccess200JSONResponse(page), err
+}
+
+// PutUserAccess implements put_user_access.
+func (h *handlers) PutUserAccess(ctx context.Context, r api.PutUserAccessRequestObject) (api.PutUserAccessResponseObject, error) {
+	applied, err := h.admin.Lists.Edit(ctx, access.ReplaceLists, r.Body.Items...)
+	return api.PutUserAccess200JSONResponse(applied), err
+}
+
+// GetUserAccess implements get_user_access.
+func (h *handlers) GetUserAccess(_ context.Context, r api.GetUserAccessRequestObject) (api.GetUserAccessResponseObject, error) {
+	l, err := h.admin.Lists.List(r.Params.Username)
+	return api.GetUserAccess200JSONResponse(l), orNotFound(err)
+}
+
+// DeleteUserAccess implements delete_user_access.
+func (h *handlers) DeleteUserAccess(ctx context.Context, r api.DeleteUserAccessRequestObject) (api.DeleteUserAccessResponseObject, error) {
+	applied, err := h.admin.Lists.Edit(ctx, access.DeleteLists, api.UserAccess{Username: r.Params.Username})
+	return api.DeleteUserAccess200JSONResponse(applied), orNotFound(err)
+}
+
+// GetCommonAccess implements get_common_access.
+func (h *handlers) GetCommonAccess(context.Context, api.GetCommonAccessRequestObject) (api.GetCommonAccessResponseObject, error) {
+	l, _ := h.admin.Lists.List(access.AllClients) // it is empty until it is stored
+	return api.GetCommonAccess200JSONResponse{Rules: l.Rules}, nil
+}
+
+// PutCommonAccess implements put_common_access.
+func (h *handlers) PutCommonAccess(ctx context.Context, r api.PutCommonAccessRequestObject) (api.PutCommonAccessResponseObject, error) {
+	applied, err := h.admin.Lists.Edit(ctx, access.ReplaceLists, api.UserAccess{Username: access.AllClients, Rules: r.Body.Rules})
+	return api.PutCommonAccess200JSONResponse(applied), err
+}

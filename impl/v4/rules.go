@@ -1,0 +1,116 @@
+package v4
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	gen "github.com/lacewing-mqtt/lacewing/gen/v4"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/emqx"
+)
+
+// ofRule marks the error of an operation on a rule or a resource. It returns nil for nil.
+func ofRule(err error) error {
+	if err == nil {
+		return nil
+	}
+	return ruleError{emqx.Classify(err)}
+}
+
+// resource returns a sink as a resource. Programs find theirs by its URL, so that is not masked. Only admins can read it.
+func resource(s connectors.Sink) (row gen.Resource, ok bool) {
+	config, ok := s.ToEMQ()
+	config["url"] = s.Settings["url"]
+	return gen.Resource{Id: s.Name, Type: connectors.EMQWebHook, Description: s.Description, Config: config}, ok
+}
+
+// ListResources handles GET /resources.
+func (h *Handlers) ListResources(ctx context.Context, _ gen.ListResourcesRequestObject) (gen.ListResourcesResponseObject, error) {
+	states, statesErr := h.admin.Rules.Sinks(ctx)
+	all, err := h.admin.Rules.SinkDefinitions(ctx)
+	rows := []gen.Resource{}
+	for _, s := range all {
+		if row, ok := resource(s.Sink); ok {
+			row.Status = new(slices.ContainsFunc(states.Items, func(state api.Sink) bool { return state.Name == s.Name && connectors.IsAlive(state) }))
+			rows = append(rows, row)
+		}
+	}
+	return gen.ListResources200JSONResponse{Data: rows}, cmp.Or(statesErr, err)
+}
+
+// CreateResource handles POST /resources.
+func (h *Handlers) CreateResource(ctx context.Context, r gen.CreateResourceRequestObject) (gen.CreateResourceResponseObject, error) {
+	in := r.Body
+	sink, err := connectors.SinkFromEMQ(in.Id, in.Type, in.Description, in.Config)
+	if err != nil {
+		return nil, ofRule(err)
+	}
+	row, _ := resource(sink)
+	if !r.Params.Test {
+		return gen.CreateResource200JSONResponse{Data: row}, ofRule(h.admin.Rules.PutSink(ctx, sink, true))
+	}
+	result, err := h.admin.Rules.TestSink(ctx, api.SinkSpec{Name: &sink.Name, Type: sink.Settings["type"], Settings: sink.Settings})
+	if result.Error != nil {
+		err = invalid(*result.Error)
+	}
+	return gen.CreateResource200JSONResponse{Data: row}, ofRule(err)
+}
+
+// putRule applies the fields that a request has to a rule, and stores it.
+func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.NewRule, create bool) (out gen.Rule, err error) {
+	r.SQL, r.Description, r.Disabled = cmp.Or(in.Rawsql, r.SQL), conv.Or(in.Description, r.Description), !conv.Or(in.Enabled, !r.Disabled)
+	if in.Actions != nil {
+		r.Actions = nil
+	}
+	for _, action := range conv.Deref(in.Actions) {
+		a, err := connectors.ActionFromEMQ(action.Name, action.Params, 4)
+		if err != nil {
+			return out, err
+		}
+		r.Actions = append(r.Actions, a)
+	}
+	if err := h.admin.Rules.PutRule(ctx, r, create); err != nil {
+		return out, err
+	}
+	stored, err := h.admin.Rules.Definition(ctx, r.Name)
+	sinks, sinksErr := h.admin.Rules.SinkDefinitions(ctx)
+	out = gen.Rule{Id: r.Name, Rawsql: r.SQL, For: append([]string{}, stored.Sources...), Description: r.Description, Enabled: !r.Disabled}
+	out.Actions = conv.Map(r.Actions, func(a connectors.Action) (row gen.RuleAction) {
+		sinkType := ""
+		if i := slices.IndexFunc(sinks, func(s connectors.SinkInfo) bool { return s.Name == a.Sink }); i >= 0 {
+			sinkType = sinks[i].Settings["type"]
+		}
+		row.Name, row.Params = a.ToEMQ(sinkType)
+		return row
+	})
+	return out, cmp.Or(err, sinksErr)
+}
+
+// CreateRule handles POST /rules.
+func (h *Handlers) CreateRule(ctx context.Context, r gen.CreateRuleRequestObject) (gen.CreateRuleResponseObject, error) {
+	rule, err := h.putRule(ctx, connectors.Rule{Name: cmp.Or(r.Body.Id, connectors.NewID("rule:")), Dialect: 4, UndefinedAsText: true}, r.Body, true)
+	return gen.CreateRule200JSONResponse{Data: rule}, ofRule(err)
+}
+
+// UpdateRule handles PUT /rules/{id}.
+func (h *Handlers) UpdateRule(ctx context.Context, r gen.UpdateRuleRequestObject) (gen.UpdateRuleResponseObject, error) {
+	old, err := h.admin.Rules.Definition(ctx, r.Id)
+	if err != nil {
+		return nil, ofRule(err)
+	}
+	rule, err := h.putRule(ctx, old.Rule, r.Body, false)
+	return gen.UpdateRule200JSONResponse{Data: rule}, ofRule(err)
+}
+
+// DeleteRule handles DELETE /rules/{id}.
+func (h *Handlers) DeleteRule(ctx context.Context, r gen.DeleteRuleRequestObject) (gen.DeleteRuleResponseObject, error) {
+	err := h.admin.Rules.DeleteRule(ctx, r.Id)
+	if admin.KindOf(emqx.Classify(err)) == admin.SessionNotFound {
+		err = nil
+	}
+	return gen.DeleteRule200JSONResponse{}, ofRule(err)
+}

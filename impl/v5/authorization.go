@@ -1,0 +1,218 @@
+package v5
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/emqx"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
+)
+
+func listToAPI(l api.UserAccess) gen.UserRules {
+	return gen.UserRules{Username: l.Username, Rules: conv.Map(l.Rules, func(r api.ListRule) gen.AccessRule {
+		return gen.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
+	})}
+}
+
+// editLists stores lists. A rule with a condition that Lacewing cannot check is an error, because it would match more.
+func (h *Handlers) editLists(ctx context.Context, edit access.ListEdit, lists ...gen.UserRules) error {
+	all := make([]api.UserAccess, len(lists))
+	for i, l := range lists {
+		all[i].Username = l.Username
+		for n, r := range l.Rules {
+			if r.Qos != nil && !slices.Equal(slices.Compact(slices.Sorted(slices.Values(*r.Qos))), []int{0, 1, 2}) || r.Retain != nil && r.Retain != "" && r.Retain != "all" {
+				return invalid(fmt.Sprintf(`rule %d: a rule cannot depend on the QoS or the retain flag; omit qos and retain, or give [0, 1, 2] and "all"`, n+1))
+			}
+			all[i].Rules = append(all[i].Rules, api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic})
+		}
+	}
+	_, err := h.admin.Lists.Edit(ctx, edit, all...)
+	return err
+}
+
+// ListUserRules handles GET /authorization/sources/built_in_database/rules/users.
+func (h *Handlers) ListUserRules(_ context.Context, r gen.ListUserRulesRequestObject) (gen.ListUserRulesResponseObject, error) {
+	w := h.window(r.Params.Page, r.Params.Limit)
+	p, err := h.admin.Lists.Page(r.Params.LikeUsername, w)
+	return gen.ListUserRules200JSONResponse{Data: conv.Map(p.Rows, listToAPI), Meta: emqx.Meta(w, p)}, err
+}
+
+// CreateUserRules handles POST /authorization/sources/built_in_database/rules/users.
+func (h *Handlers) CreateUserRules(ctx context.Context, r gen.CreateUserRulesRequestObject) (gen.CreateUserRulesResponseObject, error) {
+	return gen.CreateUserRules204Response{}, h.editLists(ctx, access.CreateLists, *r.Body...)
+}
+
+// GetUserRules handles GET /authorization/sources/built_in_database/rules/users/{username}.
+func (h *Handlers) GetUserRules(_ context.Context, r gen.GetUserRulesRequestObject) (gen.GetUserRulesResponseObject, error) {
+	l, err := h.admin.Lists.List(r.Username)
+	return gen.GetUserRules200JSONResponse(listToAPI(l)), err
+}
+
+// PutUserRules handles PUT /authorization/sources/built_in_database/rules/users/{username}.
+func (h *Handlers) PutUserRules(ctx context.Context, r gen.PutUserRulesRequestObject) (gen.PutUserRulesResponseObject, error) {
+	if cmp.Or(r.Body.Username, r.Username) != r.Username {
+		return nil, invalid("the username in the body differs from the username in the path")
+	}
+	return gen.PutUserRules204Response{}, h.editLists(ctx, access.ReplaceLists, gen.UserRules{Username: r.Username, Rules: r.Body.Rules})
+}
+
+// DeleteUserRules handles DELETE /authorization/sources/built_in_database/rules/users/{username}.
+func (h *Handlers) DeleteUserRules(ctx context.Context, r gen.DeleteUserRulesRequestObject) (gen.DeleteUserRulesResponseObject, error) {
+	return gen.DeleteUserRules204Response{}, h.editLists(ctx, access.DeleteLists, gen.UserRules{Username: r.Username})
+}
+
+// PutCommonRules handles POST /authorization/sources/built_in_database/rules/all.
+func (h *Handlers) PutCommonRules(ctx context.Context, r gen.PutCommonRulesRequestObject) (gen.PutCommonRulesResponseObject, error) {
+	if r.Body.Username != "" {
+		return nil, invalid("these rules apply to all clients, so they cannot have a username")
+	}
+	return gen.PutCommonRules204Response{}, h.editLists(ctx, access.ReplaceLists, gen.UserRules{Username: access.AllClients, Rules: r.Body.Rules})
+}
+
+// DeleteAllRules handles DELETE /authorization/sources/built_in_database/rules.
+func (h *Handlers) DeleteAllRules(ctx context.Context, _ gen.DeleteAllRulesRequestObject) (gen.DeleteAllRulesResponseObject, error) {
+	return gen.DeleteAllRules204Response{}, h.editLists(ctx, access.DeleteAllLists)
+}
+
+// source is a source of access rules with its state.
+type source struct {
+	gen.Source
+	reachable bool
+}
+
+// sources returns the sources in the order in which they are checked.
+func (h *Handlers) sources(ctx context.Context) (all []source, err error) {
+	backends, err := h.admin.Access.Backends(ctx)
+	for _, b := range backends {
+		if b.Authorizes {
+			all = append(all, source{gen.Source{Type: cmp.Or(backendNames[b.Plugin], b.Plugin), Enable: true}, b.Reachable})
+		}
+	}
+	all = append(all, source{gen.Source{Type: builtIn, Enable: h.admin.Cluster.Config().Bool(access.ListsKey)}, true})
+	if h.admin.Access.HasRules() {
+		all = append(all, source{gen.Source{Type: "file", Enable: true}, true})
+	}
+	return all, err
+}
+
+func (h *Handlers) source(ctx context.Context, name string) (source, error) {
+	all, err := h.sources(ctx)
+	if i := slices.IndexFunc(all, func(s source) bool { return s.Type == name }); i >= 0 {
+		return all[i], err
+	}
+	return source{}, cmp.Or(err, admin.NotFound("source %.100q does not exist", name))
+}
+
+// ListSources handles GET /authorization/sources.
+func (h *Handlers) ListSources(ctx context.Context, _ gen.ListSourcesRequestObject) (gen.ListSourcesResponseObject, error) {
+	all, err := h.sources(ctx)
+	return gen.ListSources200JSONResponse{Sources: conv.Map(all, func(s source) gen.Source { return s.Source })}, err
+}
+
+// GetSource handles GET /authorization/sources/{type}.
+func (h *Handlers) GetSource(ctx context.Context, r gen.GetSourceRequestObject) (gen.GetSourceResponseObject, error) {
+	s, err := h.source(ctx, r.Type)
+	return gen.GetSource200JSONResponse(s.Source), err
+}
+
+// GetSourceStatus handles GET /authorization/sources/{type}/status.
+func (h *Handlers) GetSourceStatus(ctx context.Context, r gen.GetSourceStatusRequestObject) (gen.GetSourceStatusResponseObject, error) {
+	s, err := h.source(ctx, r.Type)
+	return gen.GetSourceStatus200JSONResponse(backendStatus(s.reachable)), err
+}
+
+func (h *Handlers) changeSource(ctx context.Context, c gen.SourceChange) error {
+	switch c.Type {
+	case builtIn:
+		return h.admin.Settings.SetConfig(ctx, "", "emqx", access.ListsKey, strconv.FormatBool(conv.Or(c.Enable, true)))
+	case "file":
+		return invalid("the source file cannot be changed through this API; run: lacewing ctl acl import FILE")
+	}
+	return unsupportedBackend(c.Type)
+}
+
+// CreateSource handles POST /authorization/sources.
+func (h *Handlers) CreateSource(ctx context.Context, r gen.CreateSourceRequestObject) (gen.CreateSourceResponseObject, error) {
+	return gen.CreateSource204Response{}, h.changeSource(ctx, *r.Body)
+}
+
+// UpdateSource handles PUT /authorization/sources/{type}.
+func (h *Handlers) UpdateSource(ctx context.Context, r gen.UpdateSourceRequestObject) (gen.UpdateSourceResponseObject, error) {
+	if r.Body.Type != r.Type {
+		return nil, invalid("the type in the body differs from the type in the path")
+	}
+	return gen.UpdateSource204Response{}, h.changeSource(ctx, *r.Body)
+}
+
+// DeleteSource handles DELETE /authorization/sources/{type}.
+func (h *Handlers) DeleteSource(ctx context.Context, r gen.DeleteSourceRequestObject) (gen.DeleteSourceResponseObject, error) {
+	if r.Type != "file" {
+		return nil, invalid("only the source file can be deleted; disable " + builtIn + ", or unload the plugin of another source")
+	}
+	return gen.DeleteSource204Response{}, h.admin.Access.DeleteRules(ctx, caller.Of(ctx).Name)
+}
+
+func (h *Handlers) settings() gen.Settings {
+	cfg := h.admin.Cluster.Config()
+	return gen.Settings{NoMatch: cfg.String("mqtt.acl_nomatch"), DenyAction: cfg.String("acl_deny_action"), Cache: gen.CacheSettings{
+		Enable: new(cfg.Bool("mqtt.cache_acl")), MaxSize: new(cfg.Int("acl_cache_max_size")), Ttl: formatDuration(cfg.Duration("acl_cache_ttl")),
+	}}
+}
+
+// formatDuration writes d in the largest unit that divides it.
+func formatDuration(d time.Duration) string {
+	for i, unit := range []time.Duration{time.Hour, time.Minute, time.Second} {
+		if d%unit == 0 {
+			return fmt.Sprintf("%d%c", d/unit, "hms"[i])
+		}
+	}
+	return fmt.Sprintf("%dms", d.Milliseconds())
+}
+
+// GetSettings handles GET /authorization/settings.
+func (h *Handlers) GetSettings(ctx context.Context, _ gen.GetSettingsRequestObject) (gen.GetSettingsResponseObject, error) {
+	_, err := h.admin.Cluster.Local.Plugins(ctx) // it waits for changes through other nodes
+	return gen.GetSettings200JSONResponse(h.settings()), err
+}
+
+// UpdateSettings handles PUT /authorization/settings.
+func (h *Handlers) UpdateSettings(ctx context.Context, r gen.UpdateSettingsRequestObject) (gen.UpdateSettingsResponseObject, error) {
+	in := r.Body
+	values := map[string]string{"mqtt.acl_nomatch": in.NoMatch, "acl_deny_action": in.DenyAction, "acl_cache_ttl": in.Cache.Ttl}
+	if in.Cache.Enable != nil {
+		values["mqtt.cache_acl"] = strconv.FormatBool(*in.Cache.Enable)
+	}
+	if in.Cache.MaxSize != nil {
+		values["acl_cache_max_size"] = strconv.Itoa(*in.Cache.MaxSize)
+	}
+	var keys []string
+	for key, value := range values { // an invalid value must change nothing
+		if value == "" {
+			continue
+		}
+		if _, _, err := h.admin.Cluster.Config().Update("emqx", key, value); err != nil {
+			return nil, invalid(err.Error())
+		}
+		keys = append(keys, key)
+	}
+	for _, key := range keys {
+		if err := h.admin.Settings.SetConfig(ctx, "", "emqx", key, values[key]); err != nil {
+			return nil, err
+		}
+	}
+	return gen.UpdateSettings200JSONResponse(h.settings()), nil
+}
+
+// ClearCache handles DELETE /authorization/cache.
+func (h *Handlers) ClearCache(ctx context.Context, _ gen.ClearCacheRequestObject) (gen.ClearCacheResponseObject, error) {
+	return gen.ClearCache204Response{}, h.admin.Lists.ClearCaches(ctx)
+}

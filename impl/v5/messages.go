@@ -1,0 +1,114 @@
+package v5
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/emqx"
+)
+
+// The MQTT 5 reason codes that the responses contain.
+const (
+	noMatchingSubscribers       = 16
+	implementationSpecificError = 131
+	topicNameInvalid            = 144
+	quotaExceeded               = 151
+)
+
+// compose builds a message. If it is invalid, compose returns nil and the body of the response.
+func (h *Handlers) compose(in gen.Message) (*clients.Message, gen.PublishResult) {
+	m, err := h.admin.Clients.Compose(api.NewMessage{
+		Topic: in.Topic, Payload: in.Payload, Base64: in.PayloadEncoding == "base64", Qos: in.Qos, Retain: in.Retain,
+		From: "http_api", Properties: new(api.MessageProperties(in.Properties)),
+	})
+	switch {
+	case err == nil:
+		return m, gen.PublishResult{}
+	case admin.KindOf(err) == admin.BadTopic:
+		return nil, result(topicNameInvalid, "topic_name_invalid")
+	case errors.Is(err, clients.ErrTooLarge):
+		return nil, result(quotaExceeded, "packet_too_large")
+	}
+	return nil, result(implementationSpecificError, emqx.Text(err))
+}
+
+func result(code int, message string) gen.PublishResult {
+	return gen.PublishResult{ReasonCode: code, Message: message}
+}
+
+// send publishes a message, and returns the status and the body of the response.
+func (h *Handlers) send(ctx context.Context, m *clients.Message) (int, gen.PublishResult) {
+	switch matched, err := h.admin.Clients.Send(ctx, m); {
+	case err != nil && (admin.KindOf(err) == admin.PublishRefused || admin.KindOf(err) == admin.BadTopic):
+		return http.StatusBadRequest, result(implementationSpecificError, "a plugin rejected the message: "+emqx.Text(err))
+	case err != nil:
+		return http.StatusServiceUnavailable, result(implementationSpecificError, "failed_to_dispatch")
+	case !matched:
+		return http.StatusAccepted, result(noMatchingSubscribers, "no_matching_subscribers")
+	}
+	var id [16]byte
+	rand.Read(id[:]) // never returns an error
+	return http.StatusOK, gen.PublishResult{Id: fmt.Sprintf("%X", id)}
+}
+
+// Publish handles POST /publish.
+func (h *Handlers) Publish(ctx context.Context, r gen.PublishRequestObject) (gen.PublishResponseObject, error) {
+	m, refusal := h.compose(*r.Body)
+	if m == nil {
+		return gen.Publish400JSONResponse(refusal), nil
+	}
+	switch status, body := h.send(ctx, m); status {
+	case http.StatusOK:
+		return gen.Publish200JSONResponse(body), nil
+	case http.StatusAccepted:
+		return gen.Publish202JSONResponse(body), nil
+	case http.StatusBadRequest:
+		return gen.Publish400JSONResponse(body), nil
+	default:
+		return gen.Publish503JSONResponse(body), nil
+	}
+}
+
+// PublishBulk handles POST /publish/bulk.
+func (h *Handlers) PublishBulk(ctx context.Context, r gen.PublishBulkRequestObject) (gen.PublishBulkResponseObject, error) {
+	var all []*clients.Message
+	for _, in := range *r.Body {
+		m, refusal := h.compose(in)
+		if m == nil {
+			return gen.PublishBulk400JSONResponse(refusal), nil
+		}
+		all = append(all, m)
+	}
+	var results gen.PublishResults
+	highest := http.StatusOK
+	for _, m := range all {
+		status, body := h.send(ctx, m)
+		results, highest = append(results, body), max(highest, status)
+	}
+	switch highest {
+	case http.StatusOK:
+		return gen.PublishBulk200JSONResponse(results), nil
+	case http.StatusAccepted:
+		return gen.PublishBulk202JSONResponse(results), nil
+	}
+	var failed gen.PublishBulk503JSONResponse // not 400, which says that nothing was published
+	err := failed.FromPublishResults(results)
+	return failed, err
+}
+
+// GetRetained handles GET /mqtt/retainer/message/{topic}.
+func (h *Handlers) GetRetained(_ context.Context, r gen.GetRetainedRequestObject) (gen.GetRetainedResponseObject, error) {
+	m, err := h.admin.Clients.RetainedMessage(r.Topic)
+	if err != nil {
+		return nil, err
+	}
+	return gen.GetRetained200JSONResponse{Topic: m.Topic, Qos: int(m.QoS), Payload: base64.StdEncoding.EncodeToString(m.Payload), PublishAt: formatTime(m.At)}, nil
+}

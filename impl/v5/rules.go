@@ -1,0 +1,204 @@
+package v5
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"strconv"
+	"strings"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/emqx"
+)
+
+// sinkTypes holds the type of each sink, by name.
+type sinkTypes map[string]string
+
+func (h *Handlers) sinkTypes(ctx context.Context) (sinkTypes, error) {
+	all, err := h.admin.Rules.SinkDefinitions(ctx)
+	types := sinkTypes{}
+	for _, s := range all {
+		types[s.Name] = s.Settings["type"]
+	}
+	return types, err
+}
+
+// find returns the sink that TYPE:NAME stands for. lacewing migrate gives a sink that whole text as its name.
+func (t sinkTypes) find(id string) (name string, found bool) {
+	_, name, _ = strings.Cut(id, ":")
+	if t[id] != "" {
+		name = id
+	}
+	return name, t[name] != ""
+}
+
+// bareName returns the NAME of a sink's TYPE:NAME.
+func (t sinkTypes) bareName(name string) string { return strings.TrimPrefix(name, t[name]+":") }
+
+func (t sinkTypes) ruleToAPI(r connectors.RuleInfo) gen.Rule {
+	out := gen.Rule{Id: r.Name, Name: r.Name, Enable: !r.Disabled, Description: r.Description, Sql: r.SQL, From: append([]string{}, r.Sources...), Actions: []gen.RuleAction{}}
+	for _, a := range r.Actions {
+		switch a.Type {
+		case connectors.ActionSink:
+			out.Actions = append(out.Actions, t[a.Sink]+":"+t.bareName(a.Sink))
+		case connectors.ActionLog:
+			out.Actions = append(out.Actions, map[string]any{"function": "console"})
+		case connectors.ActionRepublish:
+			out.Actions = append(out.Actions, map[string]any{"function": "republish", "args": republishArgs(a)})
+		}
+	}
+	return out
+}
+
+func republishArgs(a connectors.Action) map[string]any {
+	properties := map[string]string{}
+	maps.Copy(properties, a.Properties)
+	args := map[string]any{
+		"topic": a.Topic, "payload": a.Payload, "qos": cmp.Or(a.QoS, "${qos}"), "retain": a.Retain,
+		"user_properties": a.UserProperties, "mqtt_properties": properties, "direct_dispatch": a.DirectDispatch,
+	}
+	if qos, err := strconv.Atoi(a.QoS); err == nil {
+		args["qos"] = qos
+	}
+	if retain, err := strconv.ParseBool(cmp.Or(a.Retain, "false")); err == nil {
+		args["retain"] = retain
+	}
+	return args
+}
+
+func (t sinkTypes) actionFromAPI(in gen.RuleAction) (connectors.Action, error) {
+	if id, isSink := in.(string); isSink {
+		name, found := t.find(id)
+		if !found {
+			return connectors.Action{}, invalid(fmt.Sprintf("the action %.140q does not name a sink as TYPE:NAME; create the sink with: lacewing ctl sinks add", id))
+		}
+		return connectors.Action{Type: connectors.ActionSink, Sink: name}, nil
+	}
+	fields, _ := in.(map[string]any)
+	function, _ := fields["function"].(string)
+	args, _ := fields["args"].(map[string]any)
+	a, err := connectors.ActionFromEMQX5(function, args)
+	if err != nil {
+		return a, invalid(fmt.Sprintf("the function %.40q is not supported: use console or republish", function))
+	}
+	return a, nil
+}
+
+// rule returns one rule.
+func (h *Handlers) rule(ctx context.Context, id string) (gen.Rule, error) {
+	types, err := h.sinkTypes(ctx)
+	if err != nil {
+		return gen.Rule{}, err
+	}
+	r, err := h.admin.Rules.Definition(ctx, id)
+	return types.ruleToAPI(r), err
+}
+
+func (h *Handlers) putRule(ctx context.Context, id string, in *gen.NewRule, create bool) (gen.Rule, error) {
+	types, err := h.sinkTypes(ctx)
+	if err != nil {
+		return gen.Rule{}, err
+	}
+	r := connectors.Rule{Name: id, SQL: in.Sql, Dialect: 5, Description: in.Description, Disabled: !conv.Or(in.Enable, true), UndefinedAsText: true}
+	for _, action := range in.Actions {
+		a, err := types.actionFromAPI(action)
+		if err != nil {
+			return gen.Rule{}, err
+		}
+		r.Actions = append(r.Actions, a)
+	}
+	if old, err := h.admin.Rules.Definition(ctx, id); err == nil { // this API cannot express these options
+		r.KeepStrings, r.DeadLetters = old.KeepStrings, old.DeadLetters
+	}
+	if err := h.admin.Rules.PutRule(ctx, r, create); err != nil {
+		return gen.Rule{}, err
+	}
+	return h.rule(ctx, id)
+}
+
+// ListRules handles GET /rules.
+func (h *Handlers) ListRules(ctx context.Context, r gen.ListRulesRequestObject) (gen.ListRulesResponseObject, error) {
+	types, typesErr := h.sinkTypes(ctx)
+	all, err := h.admin.Rules.Definitions(ctx)
+	w := h.window(r.Params.Page, r.Params.Limit)
+	p, pageErr := emqx.PageOf(h.admin.Cluster, w, all)
+	return gen.ListRules200JSONResponse{Data: conv.Map(p.Rows, types.ruleToAPI), Meta: emqx.Meta(w, p)}, cmp.Or(typesErr, err, pageErr)
+}
+
+// CreateRule handles POST /rules.
+func (h *Handlers) CreateRule(ctx context.Context, r gen.CreateRuleRequestObject) (gen.CreateRuleResponseObject, error) {
+	rule, err := h.putRule(ctx, cmp.Or(r.Body.Id, connectors.NewID("rule_")), r.Body, true)
+	return gen.CreateRule201JSONResponse(rule), err
+}
+
+// GetRule handles GET /rules/{id}.
+func (h *Handlers) GetRule(ctx context.Context, r gen.GetRuleRequestObject) (gen.GetRuleResponseObject, error) {
+	rule, err := h.rule(ctx, r.Id)
+	return gen.GetRule200JSONResponse(rule), err
+}
+
+// PutRule handles PUT /rules/{id}.
+func (h *Handlers) PutRule(ctx context.Context, r gen.PutRuleRequestObject) (gen.PutRuleResponseObject, error) {
+	rule, err := h.putRule(ctx, r.Id, r.Body, false)
+	return gen.PutRule200JSONResponse(rule), err
+}
+
+// DeleteRule handles DELETE /rules/{id}.
+func (h *Handlers) DeleteRule(ctx context.Context, r gen.DeleteRuleRequestObject) (gen.DeleteRuleResponseObject, error) {
+	return gen.DeleteRule204Response{}, h.admin.Rules.DeleteRule(ctx, r.Id)
+}
+
+// addCounters adds the counters of a rule on one node to c.
+func addCounters(c *gen.RuleCounters, s connectors.Stats) {
+	noResult := max(s.Matched-s.Passed-s.Failed, 0)
+	c.Matched, c.Passed, c.Failed = c.Matched+s.Matched, c.Passed+s.Passed, c.Failed+s.Failed+noResult
+	c.FailedException, c.FailedNoResult = c.FailedException+s.Failed, c.FailedNoResult+noResult
+	for _, a := range s.Actions {
+		c.ActionsTotal, c.ActionsSuccess, c.ActionsFailed = c.ActionsTotal+a.Succeeded+a.Failed, c.ActionsSuccess+a.Succeeded, c.ActionsFailed+a.Failed
+	}
+	add := func(sum *float64, rate float64) { *sum = math.Round(100*(*sum+rate)) / 100 }
+	add(&c.MatchedRate, s.Rate)
+	add(&c.MatchedRateLast5m, s.AverageSpeed)
+	add(&c.MatchedRateMax, max(s.MaxSpeed, s.Rate))
+}
+
+// GetRuleMetrics handles GET /rules/{id}/metrics.
+func (h *Handlers) GetRuleMetrics(ctx context.Context, r gen.GetRuleMetricsRequestObject) (gen.GetRuleMetricsResponseObject, error) {
+	nodes, err := h.admin.Rules.Stats(ctx, r.Id)
+	out := gen.GetRuleMetrics200JSONResponse{Id: r.Id, NodeMetrics: make([]gen.NodeRuleCounters, len(nodes))}
+	for i, n := range nodes {
+		out.NodeMetrics[i].Node = n.Node
+		addCounters(&out.NodeMetrics[i].Metrics, n.Value)
+		addCounters(&out.Metrics, n.Value)
+	}
+	return out, err
+}
+
+// ListBridges handles GET /bridges.
+func (h *Handlers) ListBridges(ctx context.Context, _ gen.ListBridgesRequestObject) (gen.ListBridgesResponseObject, error) {
+	all, err := h.admin.Rules.Sinks(ctx)
+	return gen.ListBridges200JSONResponse(conv.Map(all.Items, func(s api.Sink) gen.Bridge {
+		return gen.Bridge{Type: s.Type, Name: sinkTypes{s.Name: s.Type}.bareName(s.Name), Enable: true, Status: connectionState(connectors.IsAlive(s))}
+	})), err
+}
+
+// GetBridgeMetrics handles GET /bridges/{id}/metrics.
+func (h *Handlers) GetBridgeMetrics(ctx context.Context, r gen.GetBridgeMetricsRequestObject) (gen.GetBridgeMetricsResponseObject, error) {
+	types, err := h.sinkTypes(ctx)
+	name, found := types.find(r.Id)
+	if !found {
+		return nil, cmp.Or(err, admin.NotFound("sink %.140q does not exist", r.Id))
+	}
+	s, err := h.admin.Rules.Sink(ctx, name)
+	var c gen.BridgeCounters
+	for _, n := range s.Nodes {
+		c.Queuing, c.Success, c.Failed, c.Dropped = c.Queuing+int64(n.Queue), c.Success+n.Sent, c.Failed+int64(conv.Deref(n.DeadLetters)), c.Dropped+n.Dropped
+	}
+	return gen.GetBridgeMetrics200JSONResponse{Metrics: c}, err
+}

@@ -1,0 +1,117 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+const bootstrapFileKey = "management.bootstrap_file"
+
+// bootstrapKey is one line of the file of API keys.
+type bootstrapKey struct {
+	id, secret string
+	role       string // as the store has it: empty for an admin
+}
+
+// readBootstrapFile returns the API keys that management.bootstrap_file lists.
+func readBootstrapFile(cfg *config.Config) ([]bootstrapKey, error) {
+	if cfg.String(bootstrapFileKey) == "" {
+		return nil, nil
+	}
+	name := cfg.Path(bootstrapFileKey)
+	file, err := os.ReadFile(name)
+	if err != nil {
+		return nil, &StartError{What: "the file of API keys " + name + " cannot be read", Err: startup.Cause(err), Code: ExitConfig}
+	}
+	text, err := config.Text(file)
+	var keys []bootstrapKey
+	if err == nil {
+		keys, err = parseBootstrapKeys(text)
+	}
+	if err != nil {
+		return nil, &StartError{What: "the file of API keys " + name + " is invalid", Err: err, Code: ExitConfig}
+	}
+	return keys, nil
+}
+
+// parseBootstrapKeys parses lines of the form KEY:SECRET or KEY:SECRET:ROLE. Its errors quote nothing, because any part of a
+// mistyped line may be the secret.
+func parseBootstrapKeys(text string) (keys []bootstrapKey, err error) {
+	lines := map[string]int{}
+	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n") {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
+			continue
+		}
+		f := append(strings.Split(line, ":"), "")
+		for j := range f {
+			f[j] = strings.TrimSpace(f[j])
+		}
+		if len(f) < 3 || len(f) > 4 || f[0] == "" || f[1] == "" || strings.ContainsRune(line, 0) {
+			return nil, fmt.Errorf("line %d: expected KEY:SECRET or KEY:SECRET:ROLE", i+1)
+		}
+		k := bootstrapKey{f[0], f[1], strings.ToLower(f[2])}
+		switch {
+		case k.role == "administrator" || k.role == string(caller.Admin):
+			k.role = ""
+		case k.role != "" && !caller.Role(k.role).Valid():
+			return nil, fmt.Errorf("line %d: the role must be administrator, operator, viewer or publisher, and a secret cannot contain a colon", i+1)
+		}
+		if lines[k.id] != 0 {
+			return nil, fmt.Errorf("line %d: the key is also on line %d", i+1, lines[k.id])
+		}
+		keys, lines[k.id] = append(keys, k), i+1
+	}
+	return keys, nil
+}
+
+// storeBootstrapKeys creates the API keys of the file, or updates their secrets and roles.
+func (n *Node) storeBootstrapKeys(ctx context.Context) error {
+	keys, err := readBootstrapFile(n.Config())
+	for _, k := range keys {
+		if err := n.storeBootstrapKey(ctx, k); err != nil {
+			return fmt.Errorf("store API key %s of %s: %w", k.id, bootstrapFileKey, err)
+		}
+	}
+	return err
+}
+
+func (n *Node) storeBootstrapKey(ctx context.Context, k bootstrapKey) error {
+	view := n.meta.View()
+	app, exists := view.Application(k.id)
+	if !exists {
+		app = raftstore.Application{ID: k.id, Name: k.id, Desc: "created at startup (" + bootstrapFileKey + ")", Status: true}
+	} else if secret, err := view.Secret(app); err != nil || secret != k.secret {
+		// The secret of a key cannot be changed. Its other fields survive, so a disabled key stays disabled.
+		if err := n.meta.DeleteApplication(ctx, k.id); err != nil && !errors.Is(err, raftstore.ErrNotFound) {
+			return err
+		}
+	} else if app.Role != k.role {
+		return n.meta.SetApplicationRole(ctx, k.id, k.role, nil)
+	} else {
+		return nil
+	}
+	app.Role, app.Hash = k.role, ""
+	if _, err := n.meta.CreateApplication(ctx, app, k.secret); !errors.Is(err, raftstore.ErrExists) { // another node may be starting too
+		return err
+	}
+	return nil
+}
+
+// applyRestored applies restored metadata. The file of API keys takes precedence over it, as it does at each start, so that a
+// secret that was replaced since the backup does not work again.
+func (n *Node) applyRestored(ctx context.Context) error {
+	err := n.applyReplaced(ctx)
+	if keysErr := n.storeBootstrapKeys(ctx); keysErr != nil {
+		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
+	}
+	return err
+}

@@ -37,6 +37,7 @@ export const views: Record<ViewName, View> = {
 	bridge: { parent: 'connectors' },
 	webhook: { parent: 'connectors' },
 	devices: { section: 'security', icon: 'device' },
+	device: { parent: 'devices' },
 	acl: { section: 'security', icon: 'shield' },
 	bans: { section: 'security', icon: 'ban' },
 	certificates: { section: 'security', icon: 'certificate' },

@@ -4,6 +4,7 @@ import { computed, ref, shallowRef, watch } from 'vue'
 import AccessTest from '../access/AccessTest.vue'
 import { dryRun, summary } from '../access/acl'
 import DryRun from '../access/DryRun.vue'
+import UserLists from '../access/UserLists.vue'
 import { withPending } from '../actions'
 import { lacewing, node, unwrap, type Schemas } from '../api'
 import { ask, attempt, useTask } from '../feedback'
@@ -24,7 +25,7 @@ import Table, { type Column } from '../ui/Table.vue'
 
 type Version = Schemas['AccessRuleVersion']
 const a = t.acl
-const tabs = { rules: a.rules, history: a.history, ...(can('operator') && { test: t.access.may }) }
+const tabs = { rules: a.rules, users: t.lists.tab, history: a.history, ...(can('operator') && { test: t.access.may }) }
 const tab = parameter<keyof typeof tabs>('tab', 'rules', Object.keys(tabs))
 const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/acl', { signal })), 10)
 const versions = poll((signal) => unwrap(lacewing.GET('/acl/versions', { signal })), 30, [() => data.value?.version])
@@ -110,6 +111,7 @@ const examples = ['{allow, all, pubsub, ["devices/%u/#"]}.', '{allow, {user, "ba
 		<Notice v-if="data && !data.consistent" tone="critical">{{ a.differ }}</Notice>
 		<Segments v-model="tab" :label="t.menu.acl" :choices="tabs" tabs />
 		<AccessTest v-if="tab === 'test'" />
+		<UserLists v-else-if="tab === 'users'" />
 		<Card v-else-if="tab === 'history'" flush>
 			<Table :label="a.history" :columns="history" :rows="versions.data.value?.items" :by="(v) => String(v.version)" :none="a.no_history" icon="log">
 				<template #version="{ row }">{{ row.version }} <Badge v-if="row.version === data?.version" tone="good">{{ a.active }}</Badge></template>

@@ -66,7 +66,8 @@ const exportAll = () =>
 	})
 
 const columns = computed((): Column<Schemas['DeviceUser']>[] => [
-	{ id: 'name', head: t.access.kinds[kind.value], name: (u) => u.name, link: (u) => (kind.value === 'username' ? to('clients', '', { q: `user:${u.name}` }) : to('client', u.name)) },
+	{ id: 'name', head: t.access.kinds[kind.value], name: (u) => u.name, link: (u) => to('device', u.name, { kind: kind.value === 'username' ? undefined : kind.value }) },
+	{ id: 'superuser', head: t.menu.acl, text: (u) => (u.superuser ? t.lists.superuser : t.lists.apply), from: 'm' },
 	{ id: 'algorithm', head: d.hash, text: (u) => u.algorithm, from: 'm' },
 ])
 </script>

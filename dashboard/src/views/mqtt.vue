@@ -2,7 +2,7 @@
 // An MQTT test client. It connects over WebSocket to the listener that served this page, as any device would. Without a
 // connection, a user whose role allows it publishes through the REST API.
 import { onUnmounted, reactive, ref, shallowRef } from 'vue'
-import { unwrap, v3 } from '../api'
+import { lacewing, unwrap } from '../api'
 import { plain } from '../format'
 import { can } from '../login'
 import { Client, type Ended, type Message, type Version } from '../mqtt'
@@ -23,6 +23,7 @@ const m = t.mqtt
 const own = reactive({ client: `console-${Math.random().toString(36).slice(2, 8)}`, username: '', password: '', version: '5' })
 const wanted = reactive({ filter: topic || 'hello/#', qos: '0' })
 const sent = reactive({ topic: topic ?? 'hello/world', payload: '{"temp": 21.5}', qos: '0', retain: 'false' })
+const properties = reactive({ content_type: '', response_topic: '', correlation_data: '' })
 
 const maxMessages = 200 // messages kept in the list
 const lines = shallowRef<Line[]>([])
@@ -101,7 +102,7 @@ const publish = () =>
 	run(async () => {
 		const message = { topic: sent.topic, payload: new TextEncoder().encode(sent.payload), qos: Number(sent.qos), retain: sent.retain === 'true' }
 		if (state.value !== 'on') {
-			await unwrap(v3.POST('/mqtt/publish', { body: { ...message, payload: sent.payload, client_id: own.client } }))
+			await unwrap(lacewing.POST('/publish', { body: { ...message, payload: sent.payload, from: own.client, properties } }))
 			keep(message, 'out')
 			return m.published
 		}
@@ -149,6 +150,14 @@ const qos = ['0', '1']
 							<Field v-model="sent.qos" label="QoS" :choices="qos" />
 						</div>
 						<Field v-model="sent.payload" :label="t.client.payload" type="text" :hint="state === 'on' ? '' : m.through_api" mono />
+						<details v-if="state !== 'on'">
+							<summary>{{ m.properties }}</summary>
+							<div class="fields">
+								<Field v-model="properties.content_type" :label="m.content_type" mono />
+								<Field v-model="properties.response_topic" :label="m.response_topic" mono />
+								<Field v-model="properties.correlation_data" :label="m.correlation_data" mono />
+							</div>
+						</details>
 						<div class="bar">
 							<Field v-model="sent.retain" :label="m.retain" type="flag" />
 							<button class="end"><Icon name="send" />{{ m.publish }}</button>

@@ -21,6 +21,7 @@ export default {
 		bridge: 'Bridge',
 		webhook: 'Web hook',
 		devices: 'Device users',
+		device: 'Device user',
 		acl: 'Access rules',
 		bans: 'Bans',
 		certificates: 'Certificates',

@@ -254,6 +254,10 @@ export default {
 		},
 		connection: 'Connection',
 		states: { off: 'Not connected', connecting: 'Connecting', on: 'Online' },
+		properties: 'MQTT 5 properties',
+		content_type: 'Content type',
+		response_topic: 'Response topic',
+		correlation_data: 'Correlation data',
 		through_api: 'Without a connection, the message is published through the REST API.',
 	},
 }

@@ -22,6 +22,7 @@ const zh: typeof en = {
 		bridge: '桥接',
 		webhook: 'Webhook',
 		devices: '设备用户',
+		device: '设备用户',
 		acl: '访问规则',
 		bans: '封禁',
 		certificates: '证书',

@@ -250,6 +250,10 @@ const zh: typeof en = {
 		},
 		connection: '连接',
 		states: { off: '未连接', connecting: '正在连接', on: '在线' },
+		properties: 'MQTT 5 属性',
+		content_type: '内容类型',
+		response_topic: '响应主题',
+		correlation_data: '对比数据',
 		through_api: '未连接时，消息通过 REST API 发布。',
 	},
 }

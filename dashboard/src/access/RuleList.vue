@@ -1,0 +1,86 @@
+<script setup lang="ts">
+// The list of access rules of one username, or the list for all clients. It is edited as text, with one rule on each line.
+import { computed, ref, shallowRef, watch } from 'vue'
+import { withPending } from '../actions'
+import { ApiError, lacewing, orNull, unwrap, type Schemas } from '../api'
+import { showToast, useTask } from '../feedback'
+import { can } from '../login'
+import { poll } from '../poll'
+import { t } from '../texts'
+import Card from '../ui/Card.vue'
+import Field from '../ui/Field.vue'
+import Notice from '../ui/Notice.vue'
+import { dryRun } from './acl'
+import DryRun from './DryRun.vue'
+
+type Rule = Schemas['ListRule']
+const { username } = defineProps<{ username?: string }>()
+const l = t.lists
+
+async function load(signal: AbortSignal): Promise<string> {
+	const list = await (username ? unwrap(lacewing.GET('/acl/user', { params: { query: { username } }, signal })).catch(orNull) : unwrap(lacewing.GET('/acl/all_clients', { signal })))
+	return (list?.rules ?? []).map((r) => `${r.permission} ${r.action} ${r.topic}`).join('\n')
+}
+const stored = poll(load, 10)
+
+// The draft follows the stored rules until it is edited.
+const draft = ref('')
+const base = ref('')
+const edited = computed(() => draft.value !== base.value)
+const restart = () => (draft.value = base.value = stored.data.value ?? '')
+watch(stored.data, () => !edited.value && restart())
+
+function parse(): Rule[] {
+	return draft.value.split('\n').flatMap((line, i) => {
+		const [, permission, action, topic] = /^\s*(allow|deny)\s+(publish|subscribe|all)\s+(\S.*?)\s*$/.exec(line) ?? []
+		if (topic) return [{ permission, action, topic } as Rule]
+		if (line.trim()) throw new ApiError(400, l.invalid(i + 1))
+		return []
+	})
+}
+
+const task = useTask()
+const result = shallowRef<Schemas['AccessDryRun']>()
+watch(draft, () => ([result.value, task.error.value] = [undefined, '']))
+const tryDraft = () =>
+	task.run(async () => {
+		const rules = parse()
+		result.value = await dryRun(username ? { user: { username, rules } } : { all_clients: { rules } })
+	})
+
+function store(rules: Rule[]) {
+	if (!username) return unwrap(lacewing.PUT('/acl/all_clients', { body: { rules } }))
+	if (rules.length) return unwrap(lacewing.PUT('/acl/users', { body: { items: [{ username, rules }] } }))
+	return unwrap(lacewing.DELETE('/acl/user', { params: { query: { username } } })).catch(orNull)
+}
+const save = () =>
+	task.run(async () => {
+		const applied = await store(parse())
+		await stored.refresh()
+		restart()
+		result.value = undefined
+		showToast(applied ? withPending([l.saved, ...applied.warnings].join(' '), applied) : l.saved)
+	})
+</script>
+
+<template>
+	<Card :title="username ? l.of_user : l.of_all">
+		<Notice v-if="stored.error.value" tone="critical">{{ stored.error.value }}</Notice>
+		<Field
+			v-model="draft"
+			:label="t.acl.rules"
+			type="text"
+			:hint="`${l.syntax} ${username ? l.after_user : l.after_all}`"
+			:error="task.error.value"
+			placeholder="allow all dev/${username}/#"
+			:disabled="!can('operator') || stored.data.value === undefined"
+			mono
+		/>
+		<div v-if="can('operator')" class="buttons">
+			<button v-if="edited" type="button" class="plain" @click="restart">{{ t.common.discard }}</button>
+			<button type="button" :disabled="task.busy.value || !edited" @click="tryDraft">{{ t.acl.dry_run }}</button>
+			<button v-if="can('admin')" type="button" class="primary" :disabled="task.busy.value || !edited" @click="save">{{ t.acl.apply }}</button>
+		</div>
+	</Card>
+	<DryRun v-if="result" :result="result" />
+</template>

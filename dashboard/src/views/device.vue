@@ -1,0 +1,43 @@
+<script setup lang="ts">
+// One device user, with its superuser flag and its access rules. A username can have rules without having a password here.
+import RuleList from '../access/RuleList.vue'
+import { lacewing, unwrap, type Schemas } from '../api'
+import { ask } from '../feedback'
+import { can } from '../login'
+import { poll } from '../poll'
+import { parameter, route, to } from '../route'
+import { t } from '../texts'
+import Badge from '../ui/Badge.vue'
+import Notice from '../ui/Notice.vue'
+import Page from '../ui/Page.vue'
+
+const l = t.lists
+const name = route.value.id
+const kind = parameter<Schemas['DeviceUserKind']>('kind', 'username', ['client_id'])
+const { data, error, refresh } = poll(async (signal) => (await unwrap(lacewing.GET('/device_users', { params: { query: { kind: kind.value, name } }, signal }))).items[0] ?? null, 15, [kind])
+
+function setSuperuser(superuser: boolean) {
+	const action = superuser ? l.promote : l.demote
+	return ask({
+		title: action,
+		text: superuser ? l.promote_means : l.demote_means,
+		action,
+		danger: superuser,
+		run: () => unwrap(lacewing.PUT('/device_users/superuser', { params: { query: { kind: kind.value } }, body: { name, superuser } })).then(refresh).then(() => l.flag_saved),
+	})
+}
+</script>
+
+<template>
+	<Page :name="name" parent="devices" :error="error">
+		<template #status><Badge v-if="data?.superuser" tone="warning">{{ l.superuser }}</Badge></template>
+		<template #actions>
+			<a class="button" :href="kind === 'username' ? to('clients', '', { q: `user:${name}` }) : to('client', name)">{{ t.events.clients }}</a>
+			<button v-if="data && can('admin')" type="button" @click="setSuperuser(!data.superuser)">{{ data.superuser ? l.demote : l.promote }}</button>
+		</template>
+		<Notice v-if="data === null">{{ l.no_password }}</Notice>
+		<Notice v-if="data?.superuser" tone="warning">{{ l.bypasses }}</Notice>
+		<RuleList v-if="kind === 'username' && name" :username="name" />
+		<Notice v-else>{{ l.by_username }}</Notice>
+	</Page>
+</template>

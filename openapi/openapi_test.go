@@ -247,7 +247,7 @@ func TestExamplesFitTheirSchemas(t *testing.T) {
 				if err != nil {
 					t.Errorf("response: %v", err)
 				}
-				if media.Examples[e.ID] == nil {
+				if media.Examples[e.ID] == nil && (response.Ref == "" || slices.Contains(DocumentsOfEMQ, d)) { // v4 and v5 share their error responses
 					t.Errorf("is not an example of its response")
 				}
 			})

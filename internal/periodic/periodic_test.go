@@ -2,12 +2,13 @@ package periodic
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestJobsWakeTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		first := <-Next(time.Second)
 		time.Sleep(300 * time.Millisecond)
 		early := Next(time.Second)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -128,7 +127,7 @@ func (s *Server) prepareEMQX(op *operation, w http.ResponseWriter, r *http.Reque
 		return err
 	}
 	if r.URL.RawQuery, err = checkQuery(op, r.URL.RawQuery); err != nil {
-		return admin.Fail(admin.BadParam, err.Error())
+		return err
 	}
 	if op.body == nil {
 		r.Body, r.ContentLength = http.NoBody, 0
@@ -150,7 +149,7 @@ func (s *Server) prepareEMQX(op *operation, w http.ResponseWriter, r *http.Reque
 func checkQuery(op *operation, raw string) (string, error) {
 	query, err := url.ParseQuery(strings.ReplaceAll(raw, ";", "%3B"))
 	if err != nil {
-		return "", errors.New("the query is not percent-encoded correctly")
+		return "", admin.Fail(admin.BadParam, "the query is not percent-encoded correctly")
 	}
 	unsupported, _ := op.route.Operation.Extensions["x-unsupported-parameters"].([]any)
 	for name, values := range query {
@@ -166,7 +165,7 @@ func checkQuery(op *operation, raw string) (string, error) {
 			matches, _ := path.Match(fmt.Sprint(pattern), name) // the patterns are valid
 			return matches
 		}):
-			return "", fmt.Errorf("Lacewing does not implement the parameter %.40s", name)
+			return "", admin.Fail(admin.BadParam, fmt.Sprintf("Lacewing does not implement the parameter %.40s", name))
 		}
 	}
 	return query.Encode(), nil

@@ -19,7 +19,9 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/bcrypt"
+	//lint:ignore SA1019 databases have it
 	"golang.org/x/crypto/md4"
+	//lint:ignore SA1019 databases have it
 	"golang.org/x/crypto/ripemd160"
 )
 

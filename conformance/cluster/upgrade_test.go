@@ -101,7 +101,7 @@ func TestUpgrade(t *testing.T) {
 	r := buildLossRunOf(t, beforePages.build(t), 3, 3, nil)
 	for upgraded, i := range r.random.Perm(len(r.nodes)) {
 		n := r.nodes[i]
-		r.upgrade(t, n, map[string]string{"store.queue_memory": "1"})
+		r.upgrade(t, n, map[string]string{"store.queue_memory": "256KB"})
 		r.must(t, r.awaitRestored())
 		r.must(t, r.gather())
 		if upgraded == 0 {

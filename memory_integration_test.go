@@ -21,7 +21,7 @@ import (
 // within the limit, and accept messages again once the queues have been delivered.
 func TestQueuedMessagesStayWithinTheMemoryLimit(t *testing.T) {
 	const limitMB, sessions, batch = 200, 500, 500
-	settings := testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()})
+	settings := testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir(), "store.queue_memory": "0"})
 	var node *testkit.Process
 	var address string
 	start := func() {

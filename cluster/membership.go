@@ -147,7 +147,8 @@ func (c *Cluster) diagnoseNoLeader(ctx context.Context) string {
 	c.mu.Lock()
 	for _, p := range c.peers {
 		if p.lastError != "" && c.isDown(p, time.Now()) {
-			failed = append(failed, unreachable{p.name, strings.TrimPrefix(p.lastError, "node "+p.name+": ")})
+			parts := strings.SplitN(p.lastError, "node "+p.name+": ", 2) // the note already names the node
+			failed = append(failed, unreachable{p.name, parts[len(parts)-1]})
 		}
 	}
 	c.mu.Unlock()

@@ -24,6 +24,7 @@ export default async function ({ page, step, go, button, link, field, see, error
 		await see(/mosquitto_pub -h 127\.0\.0\.1 -p \d+/)
 		for (const item of ['has the default password', 'Anonymous access is on', 'There are no access rules']) await see(item)
 		same(await page.getByText('No alerts').count(), 0, 'claims that all is well')
+		same(await page.getByText('emqxcl').count(), 0, 'mentions of the default cluster name')
 		await inspect('first run')
 		await until(page.getByText('A message arrived'), () => publish('hello/world', 'first!'))
 		await see('first!')

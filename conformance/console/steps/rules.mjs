@@ -1,10 +1,23 @@
 // Rules and sinks.
+import { same } from '../session.mjs'
+
 export default async function ({ page, main, step, go, button, link, field, row, see, errorAt, publish, until, picture, endpoint }) {
 	const write = async (label, text) => {
 		await field(label).click()
 		await page.keyboard.press('Control+a')
 		await page.keyboard.insertText(text)
 	}
+
+	await step('the form of a sink describes only the chosen type', async () => {
+		await go('sink')
+		const types = { postgresql: /postgres/i, mysql: /mysql/i, influxdb: /influx/i, kafka: /kafka/i, http: /HTTP/, mqtt: /mqtt/i }
+		for (const type of Object.keys(types)) {
+			await field('Type').selectOption(type)
+			const hints = await main.locator('.hint').allTextContents()
+			same(hints.length > 10, true, `${type} has hints`)
+			same(hints.filter((hint) => Object.entries(types).some(([other, name]) => other !== type && name.test(hint))), [], `hints of ${type} about other types`)
+		}
+	})
 
 	await step('a sink is tested and created', async () => {
 		await go('sinks')

@@ -124,6 +124,14 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		}
 	})
 
+	await step('the topic tree does not list wildcards as topics', async () => {
+		await go('topics/plant')
+		await link('7').waitFor()
+		same(await link('#').count(), 0, 'links to the level #')
+		await main.locator('[href$="q=plant%2F"].wildcards').click()
+		await row('reader').filter({ hasText: 'plant/#' }).waitFor()
+	})
+
 	await step('a retained message is shown, deleted and restored', async () => {
 		await go('topics')
 		await button('Expand try').click()

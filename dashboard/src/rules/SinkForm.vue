@@ -35,10 +35,13 @@ const examples: Values = {
 	sql: 'INSERT INTO readings (device, temp) VALUES (${clientid}, ${temp})',
 	line: 'readings,device=${clientid} temp=${temp}',
 }
+
+// The node describes a key once for all types, either with a text about each type or after a prefix such as "HTTP and Kafka: ".
+const describe = ({ key, description }: Schemas['SinkField']) => t.sinks.hints[`${type.value} ${key}`] ?? t.sinks.hints[key] ?? sentence(description.replace(/^(?:[A-Z]\w+(?:, | and )?)+: /, ''))
 const entries = computed(() =>
 	types.data.value?.items
 		.find(({ name }) => name === type.value)
-		?.fields.map((f): Entry => ({ key: f.key.replace(/\.1$/, '.$N'), type: f.secret ? 'secret' : f.type, default: normalize(f.type, f.default ?? ''), description: f.description, choices: f.enum, required: f.required, example: examples[`${type.value} ${f.key}`] ?? examples[f.key] })),
+		?.fields.map((f): Entry => ({ key: f.key.replace(/\.1$/, '.$N'), type: f.secret ? 'secret' : f.type, default: normalize(f.type, f.default ?? ''), description: describe(f), choices: f.enum, required: f.required, example: examples[`${type.value} ${f.key}`] ?? examples[f.key] })),
 )
 const main = computed(() => entries.value?.map(({ key }) => key).filter((key) => !/^(ssl|queue\.|dead_letters\.|timeout|batch_size|pool_size|position_table)/.test(key)))
 

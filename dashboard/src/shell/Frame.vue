@@ -21,7 +21,8 @@ import { allowed, component, isView, menu, views } from './views'
 
 const manual = 'https://github.com/lacewing-mqtt/lacewing/blob/main/docs/README.md'
 const state = can('viewer') ? watchCluster() : undefined // a publisher may not read anything
-const clusterName = computed(() => state?.setup.data.value?.cluster)
+// The name tells clusters apart, which the default name that comes from EMQ does not do.
+const clusterName = computed(() => state?.setup.data.value?.cluster.replace(/^emqxcl$/, ''))
 
 const entries = menu()
 const home = entries[0]!
@@ -57,7 +58,7 @@ watch(
 			<a class="skip button" href="#main" @click.prevent="main!.focus()">{{ t.common.skip }}</a>
 			<a class="brand" :href="to(home)">
 				<Logo />
-				<span><b>Lacewing</b> <bdi v-if="clusterName" class="quiet small" :title="t.shell.cluster_name">{{ clusterName }}</bdi></span>
+				<span><b>Lacewing</b> <bdi v-if="clusterName" class="quiet small" :title="clusterName">{{ t.shell.cluster_name(clusterName) }}</bdi></span>
 			</a>
 			<div v-for="{ section, names } in sections" :key="section">
 				<p v-if="section !== 'top'" :id="`menu-${section}`">{{ t.sections[section] }}</p>

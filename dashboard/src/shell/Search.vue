@@ -5,6 +5,7 @@ import { anywhere } from '../actions'
 import { lacewing, unwrap } from '../api'
 import { to } from '../route'
 import { t } from '../texts'
+import { hasWildcard } from '../topics/filters'
 import Icon, { type IconName } from '../ui/Icon.vue'
 import Name from '../ui/Name.vue'
 import { menu, views } from './views'
@@ -25,7 +26,7 @@ async function search(text: string, signal: AbortSignal): Promise<Result[]> {
 		unwrap(lacewing.GET('/topics', { params: { query: { under, limit: 500 } }, signal })),
 		unwrap(lacewing.GET('/top/topics', { params: { query: { limit: 500 } }, signal })),
 	])
-	const topics = new Set([...levels.items, ...busy.items].map(({ topic }) => topic).filter((topic) => topic.toLowerCase().includes(text.toLowerCase())))
+	const topics = new Set([...levels.items, ...busy.items].map(({ topic }) => topic).filter((topic) => !hasWildcard(topic) && topic.toLowerCase().includes(text.toLowerCase())))
 	return [
 		...clients.items.map(({ client_id }): Result => ({ icon: 'cable', text: client_id, kind: t.menu.client, href: to('client', client_id), untrusted: true })),
 		...[...topics].slice(0, perKind).map((topic): Result => ({ icon: 'tree', text: topic, kind: t.topics.topic, href: to('topics', topic), untrusted: true })),

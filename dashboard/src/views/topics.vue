@@ -8,6 +8,7 @@ import { poll } from '../poll'
 import { route, to } from '../route'
 import { t } from '../texts'
 import Busiest from '../topics/Busiest.vue'
+import { hasWildcard } from '../topics/filters'
 import Live from '../topics/Live.vue'
 import Retained from '../topics/Retained.vue'
 import Card from '../ui/Card.vue'
@@ -18,10 +19,11 @@ import Page from '../ui/Page.vue'
 import Table, { type Column } from '../ui/Table.vue'
 
 type Level = Schemas['TopicLevel']
-type Row = { key: string; depth: number; level?: Level; /** Set on the "Show more" row of a branch. */ more?: { under?: string } }
+/** A row shows a level, or ends the branch `under` with a link to its wildcard subscriptions or with "Show more". */
+type Row = { key: string; depth: number; level?: Level; wildcards?: boolean; under?: string }
 
 const topic = computed(() => (route.value.view === 'topics' ? route.value.id : ''))
-const wild = computed(() => /(^|\/)[+#](\/|$)/.test(topic.value))
+const wild = computed(() => hasWildcard(topic.value))
 const typed = ref('')
 const go = () => (location.hash = to('topics', typed.value.trim()))
 
@@ -45,8 +47,11 @@ const tree = poll(
 function below(under: string | undefined, depth: number): Row[] {
 	const branch = tree.data.value?.get(under)
 	if (!branch) return []
-	const rows = branch.items.flatMap((level): Row[] => [{ key: level.topic, depth, level }, ...(open.has(level.topic) ? below(level.topic, depth + 1) : [])])
-	return branch.next === undefined ? rows : [...rows, { key: under + '\0', depth, more: { under } }]
+	const levels = branch.items.filter(({ level }) => !hasWildcard(level))
+	const rows = levels.flatMap((level): Row[] => [{ key: level.topic, depth, level }, ...(open.has(level.topic) ? below(level.topic, depth + 1) : [])])
+	if (branch.next !== undefined) rows.push({ key: under + '\0more', depth, under })
+	if (levels.length < branch.items.length) rows.push({ key: under + '\0wildcards', depth, under, wildcards: true })
+	return rows
 }
 const rows = computed(() => tree.data.value && below(undefined, 0))
 const branch = computed(() => !!tree.data.value?.get(topic.value)?.items.length)
@@ -88,8 +93,9 @@ const columns: Column<Row>[] = [
 								<a v-if="row.key" :href="to('topics', row.key)"><Name :text="row.level.level" /></a>
 								<Name v-else text="" />
 							</template>
-							<span v-else-if="open.get(row.more!.under)! >= maxRows" class="quiet">{{ t.topics.too_many(count(maxRows)) }}</span>
-							<button v-else type="button" class="plain" @click="more(row.more!.under)">{{ t.topics.more }}</button>
+							<a v-else-if="row.wildcards" class="wildcards small" :href="to('subscriptions', '', { q: row.under === undefined ? '' : row.under + '/' })">{{ t.topics.wildcards }}</a>
+							<span v-else-if="open.get(row.under)! >= maxRows" class="quiet">{{ t.topics.too_many(count(maxRows)) }}</span>
+							<button v-else type="button" class="plain" @click="more(row.under)">{{ t.topics.more }}</button>
 						</span>
 					</template>
 				</Table>
@@ -123,6 +129,7 @@ const columns: Column<Row>[] = [
 .topics .head > form { flex: 1; }
 .branch { display: flex; align-items: center; margin-inline-start: -8px; }
 .branch > a { overflow: hidden; text-overflow: ellipsis; color: var(--ink); }
+.branch > a.wildcards { margin-inline-start: 24px; color: var(--quiet); }
 .branch .twig, .branch button.twig { flex: none; width: 24px; min-width: 0; min-height: 24px; margin-block: -2px; padding: 0; }
 @media (max-width: 1099px) {
 	.split.topics { grid-template-columns: minmax(0, 1fr); }

@@ -69,7 +69,7 @@ export default {
 		audit: 'Who changed what, through the console, the APIs or the command line.',
 	},
 	shell: {
-		cluster_name: 'Cluster name',
+		cluster_name: (name: string) => `Cluster: ${name}`,
 		manual: 'Manual',
 		api: 'API',
 		search: 'Search clients, topics and pages',

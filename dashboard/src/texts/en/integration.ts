@@ -41,6 +41,17 @@ export default {
 		used_by: (rules: string) => `Rules that write to this sink: ${rules}`,
 		unused: 'No rule writes to this sink yet. Add it to a rule as an action.',
 		delete_means: 'A sink can be deleted only if no rule uses it and its queue is empty.',
+		hints: {
+			'postgresql url': 'Address of the database, in the form postgres://USER@HOST:PORT/DATABASE.',
+			'mysql url': 'Address of the database, in the form mysql://USER@HOST:PORT/DATABASE.',
+			'influxdb url': 'The write URL of InfluxDB, including the bucket or database. Use https for TLS.',
+			'kafka url': 'Addresses of the brokers, in the form kafka://HOST:PORT,HOST:PORT.',
+			'http url': 'The URL to send requests to. Use https for TLS.',
+			'mqtt url': 'Address of the remote broker, with the scheme mqtt, mqtts, ws or wss.',
+			'kafka topic': 'Name of the Kafka topic.',
+			'mqtt topic': 'Template of the topic.',
+			ssl: 'Requires TLS.',
+		} as Record<string, string>,
 	},
 	connectors: {
 		queue: 'Queued',

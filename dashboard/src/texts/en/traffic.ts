@@ -137,6 +137,7 @@ export default {
 		},
 		open: (level: string) => `Expand ${level}`,
 		more: 'Show more',
+		wildcards: 'Wildcard subscriptions',
 		too_many: (n: string) => `Only the first ${n} are shown. Enter a topic name to open it directly.`,
 		why: 'Explain delivery',
 		retained_value: 'Retained message',

@@ -70,7 +70,7 @@ const zh: typeof en = {
 		audit: '记录谁通过控制台、API 或命令行做了哪些修改。',
 	},
 	shell: {
-		cluster_name: '集群名称',
+		cluster_name: (name) => `集群：${name}`,
 		manual: '手册',
 		api: 'API',
 		search: '搜索客户端、主题和页面',

@@ -42,6 +42,17 @@ const zh: typeof en = {
 		used_by: (rules) => `写入此数据目标的规则：${rules}`,
 		unused: '还没有规则写入此数据目标。请将其添加为规则的动作。',
 		delete_means: '只有未被规则使用且队列为空的数据目标才能删除。',
+		hints: {
+			'postgresql url': '数据库地址，格式为 postgres://USER@HOST:PORT/DATABASE。',
+			'mysql url': '数据库地址，格式为 mysql://USER@HOST:PORT/DATABASE。',
+			'influxdb url': 'InfluxDB 的写入 URL，包含存储桶或数据库。如需 TLS，请使用 https。',
+			'kafka url': 'Broker 地址，格式为 kafka://HOST:PORT,HOST:PORT。',
+			'http url': '接收请求的 URL。如需 TLS，请使用 https。',
+			'mqtt url': '远程 Broker 的地址，协议为 mqtt、mqtts、ws 或 wss。',
+			'kafka topic': 'Kafka 主题的名称。',
+			'mqtt topic': '主题模板。',
+			ssl: '要求使用 TLS。',
+		},
 	},
 	connectors: {
 		queue: '队列',

@@ -133,6 +133,7 @@ const zh: typeof en = {
 		},
 		open: (level) => `展开 ${level}`,
 		more: '更多…',
+		wildcards: '通配符订阅',
 		too_many: (n) => `超过 ${n} 个，请直接输入主题名。`,
 		why: '诊断投递',
 		retained_value: '保留消息',

@@ -1,0 +1,1 @@
+var e=e=>/(^|\/)[+#](\/|$)/.test(e);export{e as t};

@@ -1,0 +1,3 @@
+// Topic filters.
+
+export const hasWildcard = (filter: string) => /(^|\/)[+#](\/|$)/.test(filter)

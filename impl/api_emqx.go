@@ -157,7 +157,7 @@ func checkQuery(op *operation, raw string) (string, error) {
 		switch {
 		case p != nil && p.Schema.Value.Type.Is(openapi3.TypeArray):
 			if slices.Contains(values, "") { // a program that kicks the clients of one user must not get all clients
-				return "", fmt.Errorf("the parameter %s must not be empty; omit it to list all clients", name)
+				return "", admin.Fail(admin.BadParam, fmt.Sprintf("the parameter %s must not be empty; omit it to list all clients", name))
 			}
 		case len(values) == 1 && values[0] == "":
 			delete(query, name)

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/term"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // erlangWrites returns a directory with the databases of testdata/write.escript.
@@ -56,10 +57,12 @@ func TestDatabases(t *testing.T) {
 		equal(t, "logins", logins(inv), "[clientid:valve username:pump]")
 		equal(t, "retained", retained(inv), "[a on 1 1700000000 text]")
 		equal(t, "bans", inv.Bans, "[{ip_address 192.0.2.7 lost op  4102444800 false 0}]")
-		equal(t, "rules", inv.FirstRules, `{allow, {user, "pump"}, publish, ["a"]}.
-{deny, all, subscribe, ["a"]}.
-{deny, all, publish, ["a"]}.
-`)
+		var lists []any
+		for _, l := range inv.AccessLists {
+			lists = append(lists, l.Username, l.Rules)
+		}
+		equal(t, "access lists", lists, "[pump [{allow publish a}] "+raftstore.AllClients+" [{deny subscribe a} {deny publish a}]]")
+		equal(t, "rules in text form", inv.FirstRules, "")
 		hasRows(t, inv, "in memory only")
 	})
 	t.Run("layouts", func(t *testing.T) {

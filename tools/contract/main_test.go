@@ -181,7 +181,7 @@ func TestFlags(t *testing.T) {
 	for _, tc := range []struct{ name, flags, want string }{
 		{"no base", "", "-base is required"},
 		{"base that is no URL", "--base localhost", "is not a valid URL"},
-		{"version", "--base http://a --version v4", `-version "v4"`},
+		{"version", "--base http://a --version v1", `-version "v1"`},
 		{"dialect", "--base http://a --dialect x", `-dialect "x"`},
 		{"aggregates", "--base http://a --aggregates x", `-aggregates "x"`},
 		{"application", "--base http://a --app x", "-app is not"},

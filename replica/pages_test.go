@@ -104,7 +104,7 @@ func (q *queue) turnPages(isAlive func() bool) error {
 
 // pageFiles returns the paths of the page files on a disk.
 func (d *disk) pageFiles() (paths []string) {
-	d.change(func(files map[string]*file) { paths = slices.Sorted(maps.Keys(files)) })
+	d.set(func(d *disk) { paths = slices.Sorted(maps.Keys(d.names)) })
 	return slices.DeleteFunc(paths, func(p string) bool {
 		return !strings.HasSuffix(p, ".page") || path.Dir(p) != ownDir && path.Dir(p) != copyOfHome
 	})

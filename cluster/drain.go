@@ -247,10 +247,11 @@ func (d *Drain) Remaining() api.ClusterDrain { return d.remaining(true) }
 
 // remaining is Remaining, except that queued events of web hooks and bridges prevent Done only if awaitOutboxes is set.
 func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
-	_, s.Sessions = d.engine.Sessions(0, 0)
+	held := d.engine.GuestStatus()
+	s.Sessions = held.Sessions
 	_, forNodes := d.engine.Moves()
 	s.Delayed, _ = d.engine.Delayed()
-	wills := d.engine.GuestStatus().Connections // taken over from a lost node and not yet published
+	wills := held.Connections // taken over from a lost node and not yet published
 	for _, l := range d.engine.Links() {
 		forNodes += l.Queue
 	}

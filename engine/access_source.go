@@ -366,6 +366,9 @@ type subscribeProgress struct {
 	hooks *hookSet
 	next  int
 	sub   Subscription
+
+	replay *replayRequest // set for a replay subscription
+	reason string         // why that has failed
 }
 
 // postponeSubscribe is like postponePublish, but for a SUBSCRIBE whose progress is x. Decoding has already copied

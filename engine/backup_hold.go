@@ -33,6 +33,10 @@ func (e *Engine) HoldForBackup() (*BackupHold, error) {
 	// Wait for the departures and the delayed messages that have passed their check.
 	e.moves.lockPublications()
 	e.moves.unlockPublications()
+	for _, s := range e.streamSessions() { // and for the bookmarks
+		s.stream.changing.Lock()
+		defer s.stream.changing.Unlock()
+	}
 	e.stepping.Lock()
 	defer e.stepping.Unlock()
 	return h, nil

@@ -64,7 +64,7 @@ func (x *BackupItem) Validate() error {
 }
 
 func validateBackupSession(s *StoredSession) error {
-	if s.ClientID == "" || isLinkID(s.ClientID) || s.Expiry == 0 || s.ExpireAt < 0 || s.WillAt < 0 ||
+	if s.ClientID == "" || isLinkID(s.ClientID) && !isStreamID(s.ClientID) || s.Expiry == 0 || s.ExpireAt < 0 || s.WillAt < 0 ||
 		s.Will != nil && !topic.ValidName(s.Will.Message.Topic) {
 		return fmt.Errorf("invalid session %.80q", s.ClientID)
 	}
@@ -87,7 +87,8 @@ type BackupCounts struct {
 	Dropped  int64 // left out by a restore because their session or share group was gone
 }
 
-// Contents counts the persistent sessions and the messages that a backup would include. It omits Queued.
+// Contents counts the persistent sessions and the messages that a backup would include. It omits Queued. A stream counts as a
+// session unless it is empty.
 func (e *Engine) Contents() (n BackupCounts) {
 	e.eachSession(func(s *Session) {
 		if s.outbox != nil {
@@ -96,6 +97,9 @@ func (e *Engine) Contents() (n BackupCounts) {
 			n.Sessions++
 		}
 	})
+	for _, x := range e.Streams().Local() {
+		n.Sessions += min(x.Messages, 1)
+	}
 	e.retainer.eachBackedUp(func(*retained) { n.Retained++ })
 	waiting, _ := e.Delayed()
 	n.Delayed = int64(waiting)

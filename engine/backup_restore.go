@@ -14,9 +14,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// EndSessions disconnects all clients and ends their sessions without publishing wills. The caller refuses new clients.
+// EndSessions deletes the streams, disconnects all clients, and ends their sessions without publishing wills. The caller refuses new clients.
 func (h *BackupHold) EndSessions() {
 	e := h.e
+	h.endStreams()
 	e.eachSession(func(s *Session) {
 		if !s.ofClient() {
 			return
@@ -32,6 +33,12 @@ func (h *BackupHold) EndSessions() {
 		s.mu.Unlock()
 		e.drop(b, s, ReasonSessionEnded)
 	})
+}
+
+func (h *BackupHold) endStreams() {
+	for _, s := range h.e.streamSessions() {
+		s.endStream()
+	}
 }
 
 // freeSpaceWait is how long DeleteMessages gives the store's cleaner and the garbage collector.
@@ -90,8 +97,10 @@ type restoredDue struct {
 }
 
 // Restore starts a restore, which the caller must close before it releases h. Retained messages get the given stamp,
-// so all nodes of a cluster must use the same one. The engine must have a store.
+// so all nodes of a cluster must use the same one. The engine must have a store. Its streams are deleted; those that
+// are defined and not restored are created again after the hold.
 func (h *BackupHold) Restore(stamp Stamp) *Restore {
+	h.endStreams()
 	h.e.retainer.clock.Observe(h.e.timeline.Wall(h.e.time()), stamp)
 	return &Restore{e: h.e, stamp: stamp}
 }
@@ -227,6 +236,7 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 	}
 	s.timer.Owner = s
 	s.zone.Store(e.storedZone(x.Zone))
+	s.becomeStream()
 	s.subMu.Lock()
 	table.mu.Lock()
 	if _, exists := table.tree.Get(x.ClientID); exists || e.closing.Load() {
@@ -241,6 +251,9 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 	e.makePersistent(s)
 	d := s.persisted.Load()
 	d.seq, d.idsMayCollide = x.Seq, true
+	if s.stream != nil { // readers may know offsets from after the backup, which must not name other messages
+		d.seq += moveSeqGap
+	}
 	s.putSession(b)
 	s.mu.Unlock()
 	if !s.cleanStart {
@@ -266,7 +279,7 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 const maxRemaining = (1<<32 - 1) * int64(time.Second)
 
 // addDelivery adds a delivery as if the session's previous home had forwarded it, so it keeps its packet identifier. An
-// outbox combines the messages of several nodes, and numbers them anew.
+// outbox combines the messages of several nodes, and numbers them anew. So does a stream that has recorded a message meanwhile.
 func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 	s, k := r.current, &b.fanout
 	t := linkproto.Transfer{Kind: linkproto.Queued, Seq: x.Delivery.Seq, QoS: x.Delivery.QoS, Retain: x.Delivery.Retain, IDs: x.Delivery.IDs}
@@ -275,7 +288,7 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 	}
 	var m *refMessage
 	switch n := x.Delivery.Message; {
-	case n != 0 && s.outbox == nil:
+	case n != 0 && s.ofClient():
 		m = r.messages[n-1].ref()
 	case n != 0: // a consumer would have to wait until the numbered message's publication ends
 		m = adoptMessage(b, &r.messages[n-1].Message)
@@ -284,7 +297,7 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 	}
 	if m != nil {
 		k.begin(b, &m.Message, false)
-		k.ref, k.open, k.stored = m, x.Delivery.Message != 0 && s.outbox == nil, m.number.Load() != 0
+		k.ref, k.open, k.stored = m, x.Delivery.Message != 0 && s.ofClient(), m.number.Load() != 0
 		defer k.end()
 	}
 	if m == nil || m.expired(b.now) {
@@ -313,7 +326,7 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 	case t.Kind != linkproto.Recorded:
 		r.counts.Queued++
 	}
-	if t.QoS > 0 && (s.outbox != nil || t.Seq == 0 || t.Seq > d.seq) {
+	if t.QoS > 0 && (s.outbox != nil || t.Seq == 0 || t.Seq > d.seq) || s.stream != nil && t.Seq <= s.queue.lastOffset() {
 		t.Seq = s.number(d)
 	}
 	s.acceptTransfer(b, &arrival{}, k, &t, group)

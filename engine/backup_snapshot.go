@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Snapshot is a copy of an engine's persistent sessions, outboxes, and retained and delayed messages. It shares the
+// Snapshot is a copy of an engine's persistent sessions, streams, outboxes, and retained and delayed messages. It shares the
 // messages with the engine and keeps them in memory until it is closed. It also keeps the page files that it needs.
 type Snapshot struct {
 	e        *Engine
@@ -117,7 +117,7 @@ func (s *Session) copyQueue() (q queueCopy) {
 
 func (p *Snapshot) copySession(s *Session) {
 	e := p.e
-	if !s.ofClient() || s.persisted.Load() == nil {
+	if !s.hasHome() || s.persisted.Load() == nil {
 		return
 	}
 	s.subMu.Lock()
@@ -142,9 +142,10 @@ func (p *Snapshot) copySession(s *Session) {
 	}
 	now := e.time()
 	x := &StoredSession{
-		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, Zone: s.zone.Load().name,
-		CreatedAt: s.createdAt, Expiry: s.expiry, Seq: d.seq, Fence: s.fence,
+		ClientID: s.clientID, CleanStart: s.cleanStart, Zone: s.zone.Load().name, CreatedAt: s.createdAt, Expiry: s.expiry, Seq: d.seq,
+		Fence: s.fence,
 	}
+	x.Username, x.HasUsername = s.storedUser()
 	if s.expireAt != 0 {
 		x.ExpireAt = max(1, s.expireAt-now)
 	} else if s.expiry != packet.SessionNeverExpires {
@@ -160,7 +161,7 @@ func (p *Snapshot) copySession(s *Session) {
 	}
 	for _, u := range s.subs.all() {
 		stored := u.record()
-		stored.Owed = u.feed != nil
+		stored.Owed = stored.Owed || u.feed != nil
 		x.Subscriptions = append(x.Subscriptions, *stored)
 	}
 	q := s.copyQueue()

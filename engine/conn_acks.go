@@ -73,7 +73,7 @@ func (c *Conn) applyAck(b *Batch, kind packet.Type, id uint16, code packet.Reaso
 
 // continueDelivery sends the messages that were waiting for room in the in-flight window. The session's mu is held.
 func (c *Conn) continueDelivery(b *Batch) {
-	if s := c.session; s.queue.n > 0 || s.unsent > 0 || len(s.busyIn) > 0 || !s.feeds.Empty() {
+	if s := c.session; s.queue.n > 0 || s.unsent > 0 || len(s.busyIn) > 0 || !s.feeds.Empty() || s.readers != nil {
 		s.pumpLocked(b, c)
 	}
 }

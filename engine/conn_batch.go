@@ -323,7 +323,7 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 		b.oweRetained(s, &m.Message)
 		return
 	}
-	if s.outbox != nil {
+	if !s.ofClient() {
 		return
 	}
 	hooks := b.e.hooks.Load()

@@ -15,11 +15,17 @@ const manyFilters = 1000
 // offload arranges for work to finish handling the current packet on a separate goroutine. The connection is not read
 // meanwhile.
 func (c *Conn) offload(work func(*Batch) Next) Next {
+	return c.offloadAfter(func(context.Context) {}, work)
+}
+
+// offloadAfter is offload for work that has to wait for a blocking call.
+func (c *Conn) offloadAfter(call func(context.Context), work func(*Batch) Next) Next {
 	hs := c.hs
 	if hs == nil {
 		c.hs = &handshake{}
 	}
-	c.hs.work = func(context.Context) func(*Batch) Next {
+	c.hs.work = func(ctx context.Context) func(*Batch) Next {
+		call(ctx)
 		return func(b *Batch) Next {
 			c.hs = hs
 			return work(b)

@@ -119,13 +119,11 @@ func (e *Engine) restage(b *Batch, s *Session) {
 func (s *Session) record(d *persistedState) *StoredSession {
 	c, clock := s.conn.Load(), &s.e.timeline
 	r := &StoredSession{
-		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, Zone: s.zone.Load().name,
+		ClientID: s.clientID, CleanStart: s.cleanStart, Zone: s.zone.Load().name,
 		CreatedAt: s.createdAt, Expiry: s.expiry, ExpireAt: clock.Wall(s.expireAt), Connected: c != nil, Seq: d.seq, Begun: d.begun,
 		WillAt: clock.Wall(s.willAt), Fence: s.fence,
 	}
-	if s.outbox != nil {
-		r.Username, r.HasUsername = s.outbox.note, s.outbox.note != ""
-	}
+	r.Username, r.HasUsername = s.storedUser()
 	if mv := s.moving.Load(); mv != nil {
 		r.Arrival, r.Departure = mv.records()
 	}
@@ -195,6 +193,8 @@ func (u *sub) record() *StoredSubscription {
 	x := &StoredSubscription{Subscription: u.Subscription}
 	if f := u.feed; f != nil {
 		x.Owed, x.Given = f.owed, f.given
+	} else if u.reader != nil {
+		x.Owed, x.Given = true, u.reader.encode()
 	}
 	return x
 }

@@ -155,10 +155,11 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	}
 	if strings.HasPrefix(x.ClientID, outboxPrefix) {
 		zone = s.makeOutbox()
-	} else if isLinkID(x.ClientID) {
+	} else if isLinkID(x.ClientID) && !isStreamID(x.ClientID) {
 		s.link, zone, r.links = &linkSession{}, e.links.zone, true
 	}
 	s.zone.Store(zone)
+	s.becomeStream()
 	s.timer.Owner = s
 	d := &persistedState{number: x.Number, seq: x.Seq, begun: x.Begun}
 	s.persisted.Store(d)
@@ -179,7 +180,7 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	for _, rel := range x.Releases {
 		s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, r.b.now))
 	}
-	z := zone.load()
+	z := s.policy()
 	var maybe possiblySent
 	if x.Connected && !r.orderly {
 		if maybe.most = z.MaxInflight; maybe.most == 0 {

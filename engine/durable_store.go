@@ -164,7 +164,7 @@ type StoredSession struct {
 type StoredSubscription struct {
 	Subscription
 	Owed  bool   // retained messages remain to be delivered
-	Given string // they have been delivered up to this topic, in name order; "" for none
+	Given string // they have been delivered up to this topic, in name order; "" for none. A replay subscription has its position here.
 }
 
 // StoredArrival is the state of a session's move to this node. MOVE.md describes the protocol. Marked, Done and Later

@@ -88,6 +88,7 @@ type Engine struct {
 	delayed                          delayed
 	durable                          durability
 	pager                            pager
+	streams                          streamTable
 	links                            links
 	homes                            homes
 	handovers                        handovers
@@ -165,6 +166,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.pumps.wake = make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.pager.init(e, o.Store, o.QueueMemory)
+	e.streams.init(e)
 	settings := DefaultSettings()
 	if o.Settings != nil {
 		settings = *o.Settings

@@ -126,7 +126,7 @@ const (
 )
 
 // GuestSessions returns one page of a guest's sessions, for other nodes to adopt. from is "" or the next of the previous
-// page, and next is "" at the end. Sessions with a will come first, because their new home publishes it. The call waits
+// page, and next is "" at the end. Streams and sessions with a will come first, because their new home publishes it. The call waits
 // until the lost connections have been reported, since a move would look like a reconnect.
 func (e *Engine) GuestSessions(ctx context.Context, from string) (clientIDs []string, next string, err error) {
 	for e.lostConns.pending.Load() > 0 {
@@ -149,7 +149,7 @@ func (e *Engine) GuestSessions(ctx context.Context, from string) (clientIDs []st
 		return nil, "", nil
 	}
 	for _, s := range some {
-		if _, hasWill := e.held.of(s); s.ofClient() && hasWill == (pass == passWills) {
+		if _, hasWill := e.held.of(s); s.hasHome() && (hasWill || s.stream != nil) == (pass == passWills) {
 			clientIDs = append(clientIDs, s.clientID)
 		}
 	}
@@ -158,7 +158,7 @@ func (e *Engine) GuestSessions(ctx context.Context, from string) (clientIDs []st
 
 // GuestStatus describes what a guest has not yet handed over.
 type GuestStatus struct {
-	Sessions    int
+	Sessions    int // including streams
 	Moves       int // unfinished arrivals, forwarding stubs and loans
 	Messages    int // queued for other nodes
 	Delayed     int
@@ -176,6 +176,7 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	s.Waiting = e.unconfirmed((*confirmed).complete)
 	s.Connections = e.lostConns.offerCount() + int(e.lostConns.pending.Load())
 	_, s.Sessions = e.Sessions(0, 0)
+	s.Sessions += len(e.streamSessions())
 	arrivals, stubs := e.Moves()
 	s.Moves = arrivals + stubs
 	e.delayed.mu.Lock()

@@ -121,7 +121,7 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 	if cl.Fence == (Fence{}) {
 		return Fence{}, packet.Success
 	}
-	if s := e.sessionOf(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
+	if s := e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
 		a.resumesHere = s.persisted.Load() != nil
 	}
 	if code := e.followClaim(ctx, h, a, cl); code != packet.Success {
@@ -154,7 +154,7 @@ func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 	if !taken {
 		if s = b.e.movedHere(id, f); s == nil {
 			h.Settle(id, f, false, Presence{})
-			if hs.announced && b.e.sessionOf(id) == nil {
+			if hs.announced && b.e.homed(id) == nil {
 				h.Forget(id, f)
 			}
 			return
@@ -183,7 +183,7 @@ func (s *Session) retractIfDead(h Homes, f Fence) {
 // movedHere returns the session that the claim with fence f has moved to this node, or nil. The client need not be
 // connected.
 func (e *Engine) movedHere(clientID string, f Fence) *Session {
-	s := e.sessionOf(clientID)
+	s := e.homed(clientID)
 	if s == nil {
 		return nil
 	}
@@ -268,7 +268,7 @@ func (e *Engine) forgetPresence(s *Session) {
 // Discard ends the client's session if its fence is older than f, because the client has a newer session on another
 // node. It reports whether it did. A connected client is disconnected with reason 0x8E, and the will is not published.
 func (e *Engine) Discard(clientID string, f Fence) bool {
-	s := e.sessionOf(clientID)
+	s := e.homed(clientID)
 	if s == nil || e.halted.Load() {
 		return false
 	}
@@ -319,7 +319,7 @@ func (e *Engine) followClaim(ctx context.Context, h Homes, a *claimRequest, cl C
 	}
 	maybe := cl.Lost && cl.Held == (Fence{}) // it is unknown whether the holder has a session
 	if cl.Holder == "" || maybe {
-		if e.sessionOf(id) != nil {
+		if e.homed(id) != nil {
 			return packet.Success
 		}
 		if to := e.movedTo(id); to != "" { // the registry has missed a move

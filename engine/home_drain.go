@@ -41,7 +41,7 @@ func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, wi
 	var ended []*Session
 	for _, s := range some {
 		next = s.clientID + "\x00"
-		if !s.ofClient() {
+		if !s.hasHome() {
 			continue
 		}
 		if c := s.conn.Load(); c != nil {
@@ -100,7 +100,7 @@ func (e *Engine) mayAdopt() bool {
 // has reconnected elsewhere. If the registry knows no session at all, a replicated engine believes from and corrects cl,
 // because a guest cannot end while it has a session.
 func (e *Engine) isAt(cl *Claim, clientID, from string) bool {
-	if cl.Holder == "" && cl.Held == (Fence{}) && e.replicated.Load() && e.sessionOf(clientID) == nil {
+	if cl.Holder == "" && cl.Held == (Fence{}) && e.replicated.Load() && e.homed(clientID) == nil {
 		cl.Holder = from
 	}
 	return cl.Holder == from && !cl.Lost

@@ -50,6 +50,9 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 	if !topic.ValidFilter(bare) || !x.QoS.Valid() || x.RetainHandling > 2 || x.ID > packet.MaxSubscriptionID {
 		return fmt.Errorf("subscribe %q to %q: %w", id, x.Filter, ErrBadTopic)
 	}
+	if _, _, isReplay := topic.CutReplay(bare); isReplay {
+		return fmt.Errorf("subscribe %q to %q: %w: only the client itself can start a replay", id, x.Filter, ErrBadTopic)
+	}
 	s := e.sessionOf(id)
 	if s == nil {
 		return fmt.Errorf("subscribe %q: %w", id, ErrNotFound)

@@ -92,6 +92,7 @@ const (
 	SessionsCreated   // new sessions of clients
 	SessionsDiscarded // sessions that a new connection with the same client ID replaced
 	DelayedAccepted   // messages that were scheduled for later publication
+	ReplaysRejected   // replay subscriptions that were rejected at MaxStreamReaders
 	NumMetrics
 )
 
@@ -121,6 +122,7 @@ var metricNames = [NumMetrics]string{
 	"access/error", "access/unknown", "access/fail_open", "sessions/rechecked", "sessions/other_user_refused",
 	"sessions/home_waits", "sessions/lost", "messages/lost", "limits/memory_rejected", "limits/delayed_rejected",
 	"messages/no_subscribers", "access/checks", "sessions/created", "sessions/discarded", "messages/delayed",
+	"limits/replays_rejected",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

@@ -234,7 +234,7 @@ func (e *Engine) SetSubackWait(d time.Duration) { e.links.subackWait.Store(int64
 // Links describes all links, sorted by node ID.
 func (e *Engine) Links() (all []LinkInfo) {
 	for _, s := range e.sessionsFrom(LinkPrefix) {
-		if s.outbox != nil {
+		if s.outbox != nil || s.stream != nil {
 			continue
 		}
 		if s.link == nil {

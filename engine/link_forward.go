@@ -258,5 +258,5 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	return next
 }
 
-// isLinkID reports whether a client ID belongs to a link session or an outbox.
+// isLinkID reports whether a client ID belongs to a link session, an outbox or a stream.
 func isLinkID(id string) bool { return strings.HasPrefix(id, LinkPrefix) }

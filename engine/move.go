@@ -134,6 +134,7 @@ type arrival struct {
 	base         uint64        // direct deliveries have greater sequence numbers, forwarded ones do not
 	version      uint64        // the route version that includes the session's subscriptions
 	restored     bool          // the arrival was loaded from the store
+	ofStream     bool          // the session is a stream
 	committed    atomic.Bool   // the old home has confirmed the move
 	direct       atomic.Uint64 // nodes whose marker has arrived; changed with Session.mu held
 	drained      atomic.Uint64 // nodes for which NodeDone has arrived; changed with Session.mu held
@@ -155,7 +156,14 @@ type arrival struct {
 
 // blocked reports whether direct deliveries must wait, because some node has switched to the direct path while its
 // earlier messages may still be on the forwarded path. Session.mu is held.
-func (a *arrival) blocked() bool { return !a.orderAbandoned && a.direct.Load()&^a.drained.Load() != 0 }
+//
+// The offsets of a stream must ascend, and direct deliveries have the higher numbers. They therefore wait for all nodes.
+func (a *arrival) blocked() bool {
+	if a.ofStream {
+		return a.drained.Load() != a.all()
+	}
+	return !a.orderAbandoned && a.direct.Load()&^a.drained.Load() != 0
+}
 
 // holdsBack reports whether a new direct delivery must go to heldBack. To preserve the order, this remains true after
 // the arrival is no longer blocked, until unblock has emptied heldBack. Session.mu is held.
@@ -381,7 +389,7 @@ func (e *Engine) tickMoves(now int64) {
 		switch {
 		case !mv.in.blocked() || mv.in.lastForwarded == 0:
 			mv.in.lastForwarded = now
-		case e.replicated.Load(): // the old home or its guest will forward the rest, so the wait has no limit
+		case e.replicated.Load() || mv.in.ofStream: // the old home or its guest will forward the rest, so the wait has no limit
 			if now-mv.in.lastForwarded >= backlogGrace {
 				stalled++
 			}

@@ -202,6 +202,9 @@ func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.
 		s.comp++
 	default:
 		sl.m = k.refMessage()
+		if s.stream != nil { // its limit of age must not start again
+			sl.at = min(sl.at, sl.m.received())
+		}
 		if sl.qos > 0 && stored != nil {
 			k.store(b)
 		}
@@ -249,6 +252,9 @@ func (s *Session) unused(seq uint64) bool {
 // The number follows those of all earlier transfers and stays below arrival.base, so a restore keeps the order.
 func (s *Session) nextForwardedSeq(in *arrival) uint64 {
 	seq := in.lastForwardedSeq + 1
+	if s.stream != nil { // readers may have seen offsets whose messages have since expired or been removed
+		return max(seq, in.lastOldSeq()+moveSeqGap/4, s.stream.Removed+1)
+	}
 	for !s.unused(seq) {
 		seq++
 	}

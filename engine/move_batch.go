@@ -260,7 +260,7 @@ func (e *Engine) adoptBatch(ctx context.Context, h Homes, ids []string, from str
 		if !e.isAt(&j.claim, ids[i], from) {
 			continue
 		}
-		if s := e.sessionOf(ids[i]); s != nil && s.isUncommitted() { // resolveAll is asking for its outcome
+		if s := e.homed(ids[i]); s != nil && s.isUncommitted() { // resolveAll is asking for its outcome
 			j.code = packet.ServerUnavailable
 			continue
 		}

@@ -151,7 +151,7 @@ func (e *Engine) acceptOffer(j *fetchJob, self string) bool {
 	if !a.adopt || st.Found {
 		e.Discard(a.clientID, j.claim.Held)
 	}
-	return st.Found && e.sessionOf(a.clientID) == nil
+	return st.Found && e.homed(a.clientID) == nil
 }
 
 // callCommit calls CommitMove or CommitMoves on node.
@@ -187,7 +187,7 @@ func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, 
 	}
 	asked := []string{self, node}
 	for hops := 0; err == nil && !a.adopt; hops++ {
-		if st.Moved == self && e.sessionOf(a.clientID) == nil {
+		if st.Moved == self && e.homed(a.clientID) == nil {
 			st.Moved = e.movedTo(a.clientID) // the session has since left this node too
 		}
 		if st.Moved == "" || st.Moved == self {
@@ -235,6 +235,7 @@ func (e *Engine) install(b *Batch, a *claimRequest, in *arrival, st *MoveState) 
 	in.base, in.lastForwardedSeq = st.Seq+moveSeqGap+moveIDOffset, st.Seq
 	in.resolving.Store(true)
 	s := e.sessionFrom(b, a, st)
+	in.ofStream = s.stream != nil
 	s.moving.Store(&moving{in: in})
 	r := &e.sessions
 	s.subMu.Lock()
@@ -242,7 +243,7 @@ func (e *Engine) install(b *Batch, a *claimRequest, in *arrival, st *MoveState) 
 	_, exists := r.tree.Get(a.clientID)
 	limit := e.settings.Load().MaxSessions
 	if exists || store == nil || store.Err() != nil || e.closing.Load() || e.memoryPressure() == MemoryCritical ||
-		limit > 0 && int(r.tree.Total(dimSession)) >= limit {
+		limit > 0 && s.ofClient() && int(r.tree.Total(dimSession)) >= limit {
 		b.counts[SessionsRefused]++
 		r.mu.Unlock()
 		s.subMu.Unlock()
@@ -295,6 +296,7 @@ func (e *Engine) sessionFrom(b *Batch, a *claimRequest, st *MoveState) *Session 
 		zone = e.storedZone(st.Zone)
 	}
 	s.zone.Store(zone)
+	s.becomeStream()
 	if st.Expiry != packet.SessionNeverExpires {
 		s.expireAt = b.now + int64(st.Expiry)*int64(time.Second)
 		if st.ExpireIn > 0 {
@@ -398,7 +400,7 @@ func (e *Engine) commitArrivals(from string, list []confirmedArrival) {
 // resolveArrival determines the outcome of the client's uncommitted arrival, if it has one. Such an arrival remains
 // after a crash or a lost reply. It returns ServerUnavailable if the outcome is still unknown.
 func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.ReasonCode {
-	s := e.sessionOf(clientID)
+	s := e.homed(clientID)
 	if s == nil {
 		return packet.Success
 	}

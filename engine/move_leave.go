@@ -45,7 +45,7 @@ func (e *Engine) releaseSession(ctx context.Context, r MoveRequest) (_ *Session,
 	if code := e.resolveArrival(ctx, r.ClientID); code != packet.Success {
 		return nil, st, fmt.Errorf("%w: the outcome of its previous move is not known yet", errMove)
 	}
-	s := e.sessionOf(r.ClientID)
+	s := e.homed(r.ClientID)
 	if s == nil {
 		st.Moved = e.movedTo(r.ClientID)
 		return nil, st, nil
@@ -68,6 +68,9 @@ func (e *Engine) releaseSession(ctx context.Context, r MoveRequest) (_ *Session,
 // offer waits until the offline session s may move to the node to, and describes it.
 func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error) {
 	e := s.e
+	if s.stream != nil && !e.hasAllLinks() { // its new messages would be held back until that node returns
+		return st, fmt.Errorf("%w: a stream moves only while all nodes are up", errMove)
+	}
 	if err := s.awaitUnblocked(ctx, to); err != nil {
 		return st, err
 	}
@@ -80,10 +83,13 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 	d := s.persisted.Load()
 	if !s.dead && s.conn.Load() == nil && d != nil {
 		st = MoveState{
-			Found: true, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, CreatedAt: s.createdAt,
-			Expiry: s.expiry, Seq: d.seq, Zone: s.zone.Load().name,
+			Found: true, CleanStart: s.cleanStart, CreatedAt: s.createdAt, Expiry: s.expiry, Seq: d.seq, Zone: s.zone.Load().name,
 		}
+		st.Username, st.HasUsername = s.storedUser()
 		now := e.time()
+		if s.stream != nil {
+			s.stream.offered, s.stream.offeredAt = st.Username, now
+		}
 		if s.expireAt != 0 {
 			st.ExpireIn = max(1, s.expireAt-now)
 		}
@@ -97,7 +103,7 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 		}
 		for _, u := range s.subs.all() {
 			x := u.record()
-			x.Owed = u.feed != nil
+			x.Owed = x.Owed || u.feed != nil
 			st.Subscriptions = append(st.Subscriptions, *x)
 		}
 		for id, at := range s.rel.All() {
@@ -148,9 +154,11 @@ func (s *Session) awaitPublished(ctx context.Context) error {
 }
 
 // pause sleeps for one polling interval, or until ctx is done.
-func pause(ctx context.Context) error {
+func pause(ctx context.Context) error { return sleep(ctx, time.Millisecond) }
+
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
-	case <-time.After(time.Millisecond):
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -321,7 +329,7 @@ func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string)
 		}
 		return nil, res, 0
 	}
-	s, link := e.sessionOf(r.ClientID), e.linkSessionOf(r.To)
+	s, link := e.homed(r.ClientID), e.linkSessionOf(r.To)
 	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && e.durable.store.Err() == nil &&
 		!m.refused.has(r.Token) {
 		if res, at = s.depart(b, r, link, self); res.Done {
@@ -370,7 +378,7 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.persisted.Load()
-	if s.dead || old == nil || !s.fence.Before(r.Fence) {
+	if s.dead || old == nil || !s.fence.Before(r.Fence) || s.stream != nil && !s.stream.isAsOffered() {
 		return res, 0
 	}
 	if s.queue.paged.pages > 0 && e.pager.budget.Load() == 0 { // the new home may run a release without pages
@@ -399,6 +407,9 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	out.passed.Store(out.bit(""))
 	next.out = out
 	s.moving.Store(next)
+	if s.stream != nil {
+		s.stream.signal()
+	}
 
 	// The stub is stored as a new session. A restart ignores it and its transfers unless the end of the old session,
 	// which is staged last, was committed too.
@@ -504,13 +515,13 @@ func (s *Session) forwardDelivery(b *Batch, out *departure, p *slot, kind linkpr
 	k.end()
 }
 
-// pruneStub removes the node-local subscriptions of a new or restored stub, because they receive nothing from other
+// pruneStub removes the node-local and the replay subscriptions of a new or restored stub, because they receive nothing from other
 // nodes. The stub stays in its share groups as the last choice, for the nodes that do not know the new home yet.
 func (e *Engine) pruneStub(b *Batch, s *Session) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
-		if crosses(u.Filter) {
+		if crosses(u.Filter) && u.reader == nil {
 			if u.group != nil {
 				e.router.markMoved(u)
 			}

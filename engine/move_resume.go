@@ -30,7 +30,7 @@ func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 	m := &moving{}
 	if a := x.Arrival; a != nil {
 		m.in = &arrival{nodeSet: nodeSet{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, orderAbandoned: a.Free}
-		m.in.restored = true
+		m.in.restored, m.in.ofStream = true, isStreamID(x.ClientID)
 		m.in.lastForwardedSeq = m.in.lastOldSeq()
 		for d := range queue {
 			if d.Seq > a.Base {

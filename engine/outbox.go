@@ -431,8 +431,8 @@ func (s *Session) removeFirst(b *Batch, gone func(*Batch, *slot) bool) bool {
 	return gone(b, p) && s.acknowledge(b, p.state, p.id)
 }
 
-// ofClient reports whether s belongs to a client, and not to another node or an outbox.
-func (s *Session) ofClient() bool { return s.link == nil && s.outbox == nil }
+// ofClient reports whether s belongs to a client, and not to another node, an outbox or a stream.
+func (s *Session) ofClient() bool { return s.hasHome() && s.stream == nil }
 
 // ofClient reports whether c belongs to a client, and not to another node or an outbox.
 func (c *Conn) ofClient() bool { return c.link == nil && c.l.outbox == nil }

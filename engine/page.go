@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"math/rand/v2"
 	"time"
 )
@@ -21,11 +22,12 @@ type page struct {
 	offset, length uint32 // in the file; 0 if the page is borrowed
 	weight         uint32 // its part of the file's size, in proportion to its messages, which pages can share
 
-	first, last uint64   // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
-	oldest      int64    // the instant at which its first delivery was queued
-	expires     int64    // the instant at which all its messages have expired, or 0
-	at          Position // of its newest record
-	next        *lane    // the deliveries in memory between this page and the next, or nil
+	first, last uint64     // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
+	oldest      int64      // the instant at which its first delivery was queued
+	expires     int64      // the instant at which all its messages have expired, or 0
+	at          Position   // of its newest record
+	index       *pageIndex // set in a stream; immutable
+	next        *lane      // the deliveries in memory between this page and the next, or nil
 
 	skip     int32 // entries at its start that have been removed
 	count    int32 // entries after those
@@ -39,6 +41,7 @@ type page struct {
 const (
 	pageShared   = 1 << iota // it may have deliveries of share groups
 	pageScreened             // its session has lost subscriptions or changed its user; see Session.screenPages
+	pageIndexed              // only in a record: the page has an index
 )
 
 // sizePage is the approximate size of a page's record in bytes.
@@ -99,11 +102,14 @@ func (e *Engine) pageRecord(p *page) StoredPage {
 
 // describePage appends what the journal and the next home need to know about p, apart from its ID and its location.
 func (e *Engine) describePage(b []byte, p *page, from loanRef) []byte {
-	b = append(b, p.flags)
+	b = append(b, p.flags|flagIf(p.index != nil, pageIndexed))
 	for _, n := range [...]uint64{uint64(p.priority), p.first, p.last - p.first, uint64(p.skip), uint64(p.count), uint64(p.bytes), uint64(p.weight)} {
 		b = binary.AppendUvarint(b, n)
 	}
 	b = binary.AppendVarint(binary.AppendVarint(b, e.timeline.Wall(p.oldest)), e.timeline.Wall(p.expires))
+	if x := p.index; x != nil {
+		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, x.earliest), x.latest), uint64(x.bloomSize))
+	}
 	b = appendField(b, from.lender)
 	if from.lender != "" {
 		b = binary.AppendUvarint(appendField(binary.AppendUvarint(b, from.lenderLoan), from.origin), from.originLoan)
@@ -121,6 +127,11 @@ func (b *Batch) readPage(c *fields, id uint64) (p *page, from loanRef) {
 	p.oldest = b.e.timeline.Past(oldest, b.now)
 	if expires != 0 {
 		p.expires = max(p.oldest+expires-oldest, 1)
+	}
+	if p.flags&pageIndexed != 0 {
+		p.flags &^= pageIndexed
+		p.index = &pageIndex{earliest: c.int(), latest: c.int(), bloomSize: uint32(c.int32())}
+		c.require(bits.OnesCount32(p.index.bloomSize) == 1 && p.index.bloomSize <= maxBloomSize)
 	}
 	from.lender = string(c.field())
 	if from.lender != "" {

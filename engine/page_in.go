@@ -282,9 +282,7 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 		return nil
 	}
 	du, d := &b.e.durable, s.persisted.Load()
-	if s.pages.loadedAt <= du.store.Committed() {
-		s.queue.lane(int(pages[0].priority)).clearLoaded()
-	}
+	s.clearLoaded(s.queue.lane(int(pages[0].priority)))
 	r := entryReader{b: b, group: func(name string) *shareGroup {
 		if u := s.subs.get(name); u != nil {
 			return u.group
@@ -346,14 +344,7 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 	if taken == 0 {
 		return nil
 	}
-	at := b.stage(s.stagePages(&c, put, gone))
-	s.pages.loadedAt = at
-	for _, m := range loaded {
-		m.at.Store(uint64(at))
-		m.end.Store(uint64(at))
-		du.addUse(m)
-	}
-	du.live.Add(sizeDelivery * int64(len(loaded)))
+	s.noteLoaded(loaded, b.stage(s.stagePages(&c, put, gone)))
 	p := &b.e.pager
 	p.grow(limit - left)
 	p.mu.Lock()
@@ -372,8 +363,24 @@ func (p *page) startAt(b *Batch, rest []entry) {
 	}
 }
 
-// clearLoaded clears slotLoaded in the head of l.
-func (l *lane) clearLoaded() {
+// noteLoaded accounts for deliveries of s that a PageChange has staged at the given position, with their messages. s.mu is held.
+func (s *Session) noteLoaded(messages []*refMessage, at Position) {
+	du := &s.e.durable
+	s.pages.loadedAt = at
+	for _, m := range messages {
+		m.at.Store(uint64(at))
+		m.end.Store(uint64(at))
+		du.addUse(m)
+	}
+	du.live.Add(sizeDelivery * int64(len(messages)))
+}
+
+// clearLoaded clears slotLoaded in the head of a lane of s if those deliveries are committed, so that they need not wait for the
+// next ones. s.mu is held.
+func (s *Session) clearLoaded(l *lane) {
+	if s.pages == nil || s.pages.loadedAt > s.e.durable.store.Committed() {
+		return
+	}
 	for i := range l.slots.n {
 		l.slots.at(i).flags &^= slotLoaded
 	}
@@ -551,10 +558,18 @@ func (s *Session) losePage(p *page, err error) {
 func (s *Session) losePages(unreadable func(*page) bool, err error) {
 	b := s.e.borrowBatch()
 	defer b.release()
+	s.e.sessions.mu.RLock()
 	s.mu.Lock()
-	n := s.discardPages(b, unreadable)
+	n := s.discardPages(b, func(p *page) bool {
+		lost := unreadable(p)
+		if lost && s.stream != nil {
+			s.noteRemoved(b, p.last)
+		}
+		return lost
+	})
 	s.lost += int64(n)
 	s.mu.Unlock()
+	s.e.sessions.mu.RUnlock()
 	if n > 0 {
 		s.e.pager.reportLoss(b, s.queueName(), int32(n), err)
 	}

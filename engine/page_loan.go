@@ -33,8 +33,9 @@ func (l *loan) record() StoredPage { return StoredPage{Data: []byte(l.borrower)}
 
 // The requests between the pagers of two nodes.
 const (
-	requestRead = 'r' // loan and ID of each page; the answer has the place of each, then a page file
-	requestHeld = 'h' // the answer has each loan that is in use, with the IDs of the pages that have been released
+	requestRead   = 'r' // loan and ID of each page; the answer has the place of each, then a page file
+	requestHeld   = 'h' // the answer has each loan that is in use, with the IDs of the pages that have been released
+	requestStream = 's' // a streamRequest
 )
 
 const (
@@ -297,6 +298,8 @@ func (k Backlog) Serve(ctx context.Context, from string, request []byte) ([]byte
 		return k.p.serveRead(ctx, &c)
 	case kind == requestHeld:
 		return k.p.serveHeld(ctx, from)
+	case kind == requestStream:
+		return k.p.e.streams.servePeer(ctx, c.b)
 	}
 	return nil, fmt.Errorf("request for pages: %w", errFields)
 }

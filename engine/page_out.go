@@ -96,6 +96,9 @@ func (s *Session) eachRun(visit func(part *lane, before *page, from, to int, cos
 			if stored && !visit(part, before, from, i, cost) {
 				return
 			}
+			if s.stream != nil && i < part.slots.n { // its pages must precede all its deliveries in memory
+				return
+			}
 			from, cost, stored = i+1, 0, false
 		}
 	}
@@ -171,8 +174,9 @@ type pageWriter struct {
 	file    pageFile
 	known   map[*refMessage]extent // the bodies of messages with several deliveries
 	similar map[pageLook]bool      // of the selected pages
-	x       entry                  // scratch space
-	message Message                // likewise
+	indexer pageIndexer
+	x       entry   // scratch space
+	message Message // likewise
 }
 
 // selectedSpan is a span with its session, and the pages that it has become.
@@ -407,9 +411,13 @@ func (w *pageWriter) encode(sp *selectedSpan, contents []pageContent) {
 		if known.length == 0 {
 			x.body = appendBody(x.body, e.onCurrentClock(&p.m.Message))
 		}
-		if body := w.add(sp, x, &p.m.Message, known, 0); shared {
+		body := w.add(sp, x, &p.m.Message, known, 0)
+		if shared {
 			w.known[p.m] = body
 		}
+	}
+	if n := len(sp.fresh); n > 0 {
+		w.indexer.finish(sp.fresh[n-1], &w.file)
 	}
 }
 
@@ -424,8 +432,14 @@ func (w *pageWriter) add(sp *selectedSpan, x *entry, m *Message, known extent, f
 	}
 	full := p != nil && p.size()+entryOverhead+int64(m.queued()) > w.size
 	if p == nil || full || x.seq != 0 && p.last != 0 && (x.seq <= p.last || x.seq-p.last > moveSeqGap/2) {
+		if p != nil {
+			w.indexer.finish(p, &w.file)
+		}
 		p = &page{id: newPageID(), offset: w.file.beginPage(), priority: sp.priority, oldest: w.e.timeline.FromWall(x.at * int64(time.Millisecond)), expires: 1}
 		sp.fresh = append(sp.fresh, p)
+	}
+	if sp.s.stream != nil {
+		w.indexer.add(p, w.e.onCurrentClock(m))
 	}
 	body = w.file.add(x, known)
 	p.length, p.count, p.bytes = uint32(len(w.file.data))-p.offset, p.count+1, p.bytes+int32(m.queued())

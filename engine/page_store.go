@@ -63,6 +63,11 @@ type PageChange struct {
 	Load    []LoadedDelivery
 	End     []uint64 // sequence numbers of deliveries to remove
 
+	// These record the progress of a stream's consumer together with its results.
+	Record       *StoredSession      // as in Store.PutSession, or nil
+	Subscription *StoredSubscription // as in Store.PutSubscription, or nil
+	Complete     []uint64            // open messages, as in Store.EndPublication
+
 	// If Publisher is not 0, the change also has the effect of Store.PutRelease for that session.
 	Publisher uint64
 	Release   StoredRelease
@@ -74,7 +79,7 @@ type LoadedDelivery struct {
 	Message  *Message
 }
 
-// PageHomes is a [Homes] through which engines can read each other's pages. A session with pages can move only to an
+// PageHomes is a [Homes] through which engines can read each other's pages and streams. A session with pages can move only to an
 // engine that has one.
 type PageHomes interface {
 	Homes

@@ -333,6 +333,28 @@ func (p *pager) pin() (unpin func()) {
 	})
 }
 
+// pinPage returns a copy of a queued page, whose file stays until unpinPages is called. Unlike pin, it holds up nothing else. The
+// page's session is locked.
+func (p *pager) pinPage(x *page) *pageCopy {
+	if x.src.file != 0 {
+		p.mu.Lock()
+		x.src.pages++
+		p.mu.Unlock()
+	}
+	return new(copyPage(x))
+}
+
+func (p *pager) unpinPages(pages ...*pageCopy) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, x := range pages {
+		if x.src.file != 0 {
+			x.src.pages--
+			p.checkFile(x.src)
+		}
+	}
+}
+
 const (
 	pagesAlarmID  = "store_pages"
 	queuesAlarmID = "store_large_queues"
@@ -368,6 +390,9 @@ func (p *pager) reportLoss(b *Batch, owner string, messages int32, err error) {
 func (s *Session) queueName() string {
 	if s.outbox != nil {
 		return "connector " + s.outbox.Name()
+	}
+	if s.stream != nil {
+		return "stream " + s.streamName()
 	}
 	return fmt.Sprintf("client %.80q", s.clientID)
 }
@@ -428,7 +453,7 @@ func (p *pager) alarmLargeQueues() {
 	}
 	p.e.alarms.update(Alarm{
 		ID: queuesAlarmID, Severity: "warning", Title: "Queues are filling the message store",
-		Summary: fmt.Sprintf("the store is %d%% full; %s; the largest queues are those of %s; reconnect or delete their consumers, or raise store.max_bytes",
+		Summary: fmt.Sprintf("the store is %d%% full; %s; the largest queues are those of %s; reconnect or delete their consumers, lower the limits of streams, or raise store.max_bytes",
 			min(100*used/max(capacity, 1), 100), effect, strings.Join(names, ", ")),
 	})
 }

@@ -46,9 +46,11 @@ func (s *Session) startFeed(u *sub, owed bool) {
 	u.feed.owed, u.feed.number = owed, s.feedNumber
 }
 
-// resumeFeed continues the feed of a restored or moved subscription. s.mu is held, or s is not yet shared.
+// resumeFeed continues the feed or the reader of a restored or moved subscription. s.mu is held, or s is not yet shared.
 func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
-	if x.Owed {
+	if at := storedPosition(x); at != nil {
+		s.startReader(u, at)
+	} else if x.Owed {
 		u.feed = &retainedFeed{u: u, cursor: topic.Behind(x.Given), upTo: x.Given, given: x.Given, noted: x.Given, owed: true}
 		s.setDetour(detourFeed, true)
 		s.feeds.Push(&u.feed.place, u.feed)

@@ -12,10 +12,11 @@ import (
 // sub is one subscription of a session. Its options are immutable; a new SUBSCRIBE for the filter replaces it.
 type sub struct {
 	Subscription
-	name string // Subscription.Name, including the mountpoint
-	s    *Session
-	feed *retainedFeed // pending retained messages, or nil; guarded by Session.mu
-	ids  *[]uint32     // the subscription identifier in the form that deliveries use, or nil
+	name   string // Subscription.Name, including the mountpoint
+	s      *Session
+	feed   *retainedFeed // pending retained messages, or nil; guarded by Session.mu
+	reader *reader       // set for a replay subscription, which is not in the router
+	ids    *[]uint32     // the subscription identifier in the form that deliveries use, or nil
 
 	node  *filterNode
 	group *shareGroup // nil for an ordinary subscription
@@ -177,6 +178,9 @@ func (r *router) rowCount() int64 {
 
 // insert adds the subscription n. If old is not nil, it has the same name and session, and n replaces it.
 func (r *router) insert(n, old *sub) {
+	if n.reader != nil {
+		return
+	}
 	filter, local := topic.CutLocal(n.Filter)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -212,6 +216,9 @@ func (r *router) insert(n, old *sub) {
 
 // remove removes the subscription o, which must be present.
 func (r *router) remove(o *sub) {
+	if o.reader != nil {
+		return
+	}
 	_, local := topic.CutLocal(o.Filter)
 	r.mu.Lock()
 	defer r.mu.Unlock()

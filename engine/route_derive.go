@@ -204,28 +204,40 @@ func (b *Batch) endJoined(message, session uint64, id uint16) (end Position) {
 	if len(d.open) == 0 {
 		return 0
 	}
-	d.numbers = d.numbers[:0]
-	for _, m := range d.open {
-		d.numbers = append(d.numbers, m.number.Load())
-	}
+	numbers := d.openNumbers()
 	if message != 0 {
-		d.numbers = append(d.numbers, message)
+		numbers = append(numbers, message)
 	}
+	d.numbers = numbers
 	if joining, ok := store.(JoiningStore); ok {
-		end = joining.EndPublications(d.numbers, session, id, b.wall())
+		end = joining.EndPublications(numbers, session, id, b.wall())
 	} else {
-		for _, number := range d.numbers {
+		for _, number := range numbers {
 			end = store.EndPublication(number, 0, 0, 0)
 		}
 		if session != 0 {
 			end = store.PutRelease(session, id, b.wall())
 		}
 	}
+	d.complete(end)
+	return b.stage(end)
+}
+
+// openNumbers returns the numbers of the joined messages, in scratch space.
+func (d *Derivation) openNumbers() []uint64 {
+	numbers := d.numbers[:0]
+	for _, m := range d.open {
+		numbers = append(numbers, m.number.Load())
+	}
+	return numbers
+}
+
+// complete releases the joined messages, whose publications have ended at the given position.
+func (d *Derivation) complete(end Position) {
 	for _, m := range d.open {
 		m.end.Store(uint64(end))
 		m.unref()
 	}
 	clear(d.open)
 	d.open = d.open[:0]
-	return b.stage(end)
 }

@@ -20,6 +20,7 @@ type Session struct {
 	conn        atomic.Pointer[Conn]           // changed with sessions.mu and mu held
 	link        *linkSession                   // set if the session belongs to another node
 	outbox      *Outbox                        // set if the session belongs to an outbox
+	stream      *stream                        // set if the session belongs to a stream
 	moving      atomic.Pointer[moving]         // set while the session moves between nodes
 	screen      atomic.Pointer[screen]         // set after a recheck has removed subscriptions
 	persisted   atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
@@ -45,6 +46,7 @@ type Session struct {
 	rel          *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
 	busy         *Conn                 // a replaced connection that is still publishing one of those; usually nil
 	feeds        feedList              // subscriptions with undelivered retained messages
+	readers      *sessionReaders       // nil until the session has had a replay subscription
 	fedAhead     map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead
 	feedNumber   uint32                // number of the newest feed
 	carried      int32                 // length of the queue when the last connection ended
@@ -95,6 +97,8 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	s.noteQueued(b, &sl)
 	if s.link != nil {
 		s.limitLink(b)
+	} else if s.stream != nil {
+		s.stream.signal()
 	} else if !s.alarmed {
 		s.alarm(b, z)
 	}
@@ -116,9 +120,9 @@ func (s *Session) waiting(yield func(*slot) bool) {
 const expireEvery = int64(10 * time.Second)
 
 // noteDeadline schedules the removal of a queued message or page that expires at the given instant, so that it expires
-// even if the client stays offline [MQTT-3.3.2-5]. 0 means never. s.mu is held.
+// even if the client stays offline [MQTT-3.3.2-5]. 0 means never. A stream keeps such a message, and its reads skip it. s.mu is held.
 func (s *Session) noteDeadline(at int64) {
-	if at == 0 {
+	if at == 0 || s.stream != nil {
 		return
 	}
 	at += expireEvery
@@ -235,6 +239,9 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		b.ready = append(b.ready, s.busyIn...)
 		clear(s.busyIn)
 		s.busyIn = s.busyIn[:0]
+	}
+	if s.readers != nil {
+		s.wakeReader()
 	}
 	if c.link != nil && c.owesRetained() {
 		b.e.needPump(s)

@@ -38,6 +38,12 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	if s.outbox != nil {
 		return s.outbox.take(b, k, qos)
 	}
+	if qos == 0 && s.stream != nil {
+		if !s.recordsQoS0(b, k) {
+			return true
+		}
+		qos = 1 // so that it is persisted and gets an offset
+	}
 	retain := m.Retain && d.rap // [MQTT-3.3.1-9] [MQTT-3.3.1-12] [MQTT-3.3.1-13]
 	if qos == 0 && mv == nil {
 		// The detour and the screen are read after the connection, because both are set before it.

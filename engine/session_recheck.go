@@ -122,8 +122,11 @@ func (s *Session) contentNames() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// bare returns the filter without the prefix of a local subscription.
+// bare returns the filter without the prefix of a local or a replay subscription.
 func (u *sub) bare() string {
+	if u.reader != nil {
+		return u.reader.filter
+	}
 	filter, _ := topic.CutLocal(u.Filter)
 	return filter
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"sort"
 	"strings"
 	"sync/atomic"
@@ -147,6 +148,15 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 				b.countUnknown(q, "subscription rejected")
 				code, text = unknownCode, unknownText
 			}
+			if !code.Failed() && x.at.replay.isPending() {
+				return c.postponeReplay(b, *p, x)
+			}
+			if text == "" && x.at.reason != "" {
+				text = x.at.reason
+				if c.problemInfo { // [MQTT-3.1.2-29]
+					ack.Reason = cmp.Or(ack.Reason, text)
+				}
+			}
 			x.at = subscribeProgress{}
 		}
 		if code.Failed() {
@@ -167,7 +177,11 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	}
 	b.e.indexSubs(s)
 	answer := ack.Append(nil, c.version)
-	if c.tooLarge(answer) { // a SUBACK has no optional parts to omit
+	if c.tooLarge(answer) { // [MQTT-3.9.2-1]
+		ack.Reason = ""
+		answer = ack.Append(nil, c.version)
+	}
+	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)
 	}
 	w := wait{at: b.staged, kind: packet.TypeSuback}
@@ -188,10 +202,16 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 }
 
 // subscribe handles one filter of a SUBSCRIBE and returns its reason code. at records how far the hooks have run. If
-// b.unknown is set afterwards, the authorization is still unknown and the code is meaningless.
+// b.unknown is set afterwards, the authorization is still unknown and the code is meaningless. So is a success while at.replay is pending.
 func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscribeProgress) packet.ReasonCode {
 	z := c.zone.load()
 	group, filter, shared, ok := topic.ParseShare(f.Filter)
+	replay, filter, err := cutReplay(filter, shared)
+	if err != nil {
+		at.reason = err.Error()
+		return packet.TopicFilterInvalid
+	}
+	at.replay = cmp.Or(at.replay, replay)
 	if !ok || !z.nameFits(filter) || z.RejectExclusive && strings.HasPrefix(f.Filter, "$exclusive/") {
 		return packet.TopicFilterInvalid
 	}
@@ -228,6 +248,9 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	bare, _ := topic.CutLocal(x.Filter)
 	revision := b.e.revocation.revision.Load()
 	if !c.allowed(b, ActionSubscribe, bare, optionsOf(f.QoS, false)) {
+		if replay != nil && b.unknown == nil {
+			at.reason = "the access rules deny the filter"
+		}
 		return packet.NotAuthorized
 	}
 	if hooks := b.e.hooks.Load(); len(hooks.subscribe) > 0 {
@@ -240,7 +263,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		for ; next < len(hooks.subscribe); next++ {
 			if code := hooks.subscribe[next](&info, &x); code.Failed() {
 				if code == packet.NotAuthorized && c.aclLookupPending(b) {
-					*at = subscribeProgress{hooks, next, x}
+					at.hooks, at.next, at.sub = hooks, next, x
 				}
 				return subackCode(code)
 			}
@@ -248,8 +271,15 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		if !x.QoS.Valid() || x.Filter != before && !topic.ValidFilter(x.Filter) {
 			return packet.TopicFilterInvalid
 		}
+		at.hooks, at.next, at.sub = hooks, next, x
 	}
-	if _, code := b.e.addSubOf(b, c.session, c, x); code.Failed() {
+	if replay != nil {
+		var code packet.ReasonCode
+		if code, at.reason = c.admitReplay(b, at.replay, &x); code.Failed() || at.replay.isPending() {
+			return code
+		}
+	}
+	if _, code := b.e.addSubOf(b, c.session, c, x, at.replay); code.Failed() {
 		return code
 	}
 	if b.e.revocation.revision.Load() != revision { // RecheckSubscriptions may have missed the new subscription
@@ -281,11 +311,12 @@ func unsubackCode(code packet.ReasonCode) packet.ReasonCode {
 // addSub adds the subscription x to s, replacing one with the same name [MQTT-3.8.4-3], and prepares the delivery of
 // retained messages. The caller must call indexSubs and feed afterwards.
 func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, code packet.ReasonCode) {
-	return e.addSubOf(b, s, nil, x)
+	return e.addSubOf(b, s, nil, x, nil)
 }
 
-// addSubOf is addSub on behalf of the connection c, which may be nil. It fails if another user has taken s over.
-func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existed bool, code packet.ReasonCode) {
+// addSubOf is addSub on behalf of the connection c, which may be nil. It fails if another user has taken s over. replay is
+// set for a replay subscription.
+func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay *replayRequest) (existed bool, code packet.ReasonCode) {
 	name := x.Name()
 	s.subMu.Lock()
 	if s.closed || c != nil && s.conn.Load() != c && s.names().Username != c.username {
@@ -315,8 +346,12 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existe
 	if x.ID != 0 {
 		u.ids = &[]uint32{x.ID}
 	}
+	if replay != nil && !s.attachReader(u, old, replay.position) {
+		s.subMu.Unlock()
+		return false, packet.UnspecifiedError
+	}
 	// [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]
-	feeds := s.link == nil && x.Share == "" && (x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && !existed)
+	feeds := s.link == nil && replay == nil && x.Share == "" && (x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && !existed)
 	if feeds { // see feedAhead
 		s.mu.Lock()
 		s.setDetour(detourFeed, true)
@@ -371,6 +406,9 @@ func (e *Engine) gaugeRoutes() {
 
 // dropSub removes the subscription u of s from all tables. s.subMu is held.
 func (e *Engine) dropSub(s *Session, u *sub) {
+	if u.reader != nil {
+		u.reader.ended.Store(true)
+	}
 	e.router.remove(u)
 	s.subs.remove(u.name)
 	e.gaugeSub(u, -1)
@@ -383,8 +421,11 @@ func (e *Engine) gaugeSub(u *sub, d int64) {
 		k.routes.Change(u.name, d > 0)
 		return
 	}
-	if u.s.outbox != nil {
+	if !u.s.ofClient() {
 		return
+	}
+	if u.reader != nil {
+		e.streams.countReader(u.reader, d)
 	}
 	e.gauges.subscriptions.add(d)
 	if u.Share != "" {
@@ -423,6 +464,9 @@ func (s *Session) endSub(b *Batch, u *sub) {
 	}
 	if u.feed != nil {
 		s.endFeed(u)
+	}
+	if u.reader != nil {
+		s.endReader(u.reader)
 	}
 	s.forgetBusy(u)
 	b.noteMember(u)
@@ -477,6 +521,10 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 	if !ok {
 		return packet.TopicFilterInvalid
 	}
+	prefix := "" // of a replay subscription
+	if replay, plain, _ := cutReplay(filter, group != ""); replay != nil {
+		prefix, filter = replay.prefix, plain
+	}
 	if c.mountpoint != "" {
 		if rest, local := topic.CutLocal(filter); local {
 			filter = topic.LocalPrefix + c.mountpoint + rest
@@ -493,7 +541,7 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 			}
 		}
 	}
-	if !b.e.cutSub(b, c.session, x.Name()) {
+	if !b.e.cutSub(b, c.session, prefix+x.Name()) {
 		return packet.NoSubscriptionExisted
 	}
 	return packet.Success

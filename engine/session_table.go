@@ -41,7 +41,7 @@ func (e *Engine) indexSession(s *Session) {
 }
 
 func (s *Session) weights() (w ordered.Weights) {
-	if !s.ofClient() { // links and outboxes are not listed
+	if !s.ofClient() { // links, outboxes and streams are not listed
 		return w
 	}
 	w[dimSession] = 1
@@ -220,6 +220,9 @@ func (s *Session) setConn(c *Conn) {
 		s.noteBacklog(old)
 		s.carried = int32(s.queue.n)
 	}
+	if c == nil && s.readers != nil {
+		s.detachReaders()
+	}
 	s.setDetour(detourBacklog, true) // the window is resent first
 	s.conn.Store(c)
 }
@@ -378,6 +381,9 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	}
 	b.forgetMove(s)
 	e.forgetPresence(s)
+	if s.stream != nil {
+		return
+	}
 	hooks := e.hooks.Load()
 	if len(hooks.happened) > 0 && expiry > 0 {
 		for _, h := range hooks.happened {
@@ -420,6 +426,14 @@ func (s *Session) takeAll() (rest []slot) {
 // sessionOf returns the session of a client, or nil.
 func (e *Engine) sessionOf(id string) *Session {
 	if isLinkID(id) {
+		return nil
+	}
+	return e.homed(id)
+}
+
+// homed returns the session of a client or a stream, or nil.
+func (e *Engine) homed(id string) *Session {
+	if isLinkID(id) && !isStreamID(id) {
 		return nil
 	}
 	e.sessions.mu.RLock()

@@ -137,7 +137,7 @@ func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p 
 		rows := make([]row, 0, len(some))
 		e.sessions.mu.RLock()
 		for _, s := range some {
-			if !s.ofClient() {
+			if !s.hasHome() {
 				continue
 			}
 			s.mu.Lock()

@@ -134,17 +134,5 @@ func overlaps(denied, wanted string) bool {
 	if strings.HasPrefix(denied, "$") && !strings.HasPrefix(wanted, "$") {
 		return false
 	}
-	for {
-		d, restD, moreD := strings.Cut(denied, "/")
-		w, restW, moreW := strings.Cut(wanted, "/")
-		switch {
-		case d == "#" || w == "#":
-			return true
-		case d != w && d != "+" && w != "+":
-			return false
-		case !moreD || !moreW:
-			return moreD == moreW || restD == "#" || restW == "#"
-		}
-		denied, wanted = restD, restW
-	}
+	return topic.Overlap(denied, wanted)
 }

@@ -3,6 +3,7 @@ package packet
 import (
 	"encoding/binary"
 	"iter"
+	"slices"
 )
 
 // PropertyID identifies a property of MQTT 5.0. All identifiers of the specification fit one byte.
@@ -302,6 +303,21 @@ func (p Properties) AddCorrelationData(data []byte) Properties {
 // AddUser appends a user property. Names may repeat.
 func (p Properties) AddUser(name, value string) Properties {
 	return appendString(appendString(append(p, byte(PropUser)), name), value)
+}
+
+// AddExceptUser appends the properties in other, except for the user properties that have one of the given names.
+func (p Properties) AddExceptUser(other Properties, names ...string) Properties {
+	for r := (properties{rest: other, allowed: forwarded, repeat: forwarded}); len(r.rest) > 0; {
+		from := r.rest
+		v, err := r.next()
+		if err != nil {
+			break
+		}
+		if v.id != PropUser || !slices.Contains(names, string(v.data)) {
+			p = append(p, from[:len(from)-len(r.rest)]...)
+		}
+	}
+	return p
 }
 
 func appendBool(dst []byte, id PropertyID, v bool) []byte {

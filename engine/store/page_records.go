@@ -11,7 +11,7 @@ import (
 // ChangePages implements [engine.PageStore]. The records go into one group, which is loaded completely or not at all.
 func (j *journal) ChangePages(c *engine.PageChange) engine.Position {
 	g := j.beginRecord()
-	from, records := g.end(), len(c.Put)+len(c.Remove)+2*len(c.Load)+len(c.End)
+	from, records := g.end(), len(c.Put)+len(c.Remove)+2*len(c.Load)+len(c.End)+len(c.Complete)
 	for i := range c.Put {
 		g.buf = appendPage(g.buf, c.Session, &c.Put[i])
 	}
@@ -26,6 +26,16 @@ func (j *journal) ChangePages(c *engine.PageChange) engine.Position {
 	}
 	for _, seq := range c.End {
 		g.buf = appendPair(g.buf, kindDeliveryEnd, c.Session, seq)
+	}
+	for _, message := range c.Complete {
+		g.buf = appendPublicationEnd(g.buf, message, 0, 0, 0)
+		j.endOpen(message)
+	}
+	if c.Record != nil {
+		g.buf, records = appendSession(g.buf, c.Session, c.Record), records+1
+	}
+	if c.Subscription != nil {
+		g.buf, records = appendSubscription(g.buf, c.Session, c.Subscription), records+1
 	}
 	if c.Publisher != 0 {
 		g.buf, records = appendRelease(g.buf, c.Publisher, c.Release.ID, c.Release.At), records+1

@@ -95,6 +95,23 @@ func Covers[F, N text](filter F, other N) bool {
 	return filter[len(filter)-1] == '#' && Levels(filter) <= max(Levels(other), 2)
 }
 
+// Overlap reports whether some name matches both valid filters. A leading wildcard also matches names that begin with $.
+func Overlap(a, b string) bool {
+	for {
+		x, restA, moreA := strings.Cut(a, "/")
+		y, restB, moreB := strings.Cut(b, "/")
+		switch {
+		case x == "#" || y == "#":
+			return true
+		case x != y && x != "+" && y != "+":
+			return false
+		case !moreA || !moreB:
+			return moreA == moreB || restA == "#" || restB == "#"
+		}
+		a, b = restA, restB
+	}
+}
+
 // MatchDollar is like Match, but a leading wildcard also matches names that begin with $. If name is itself a filter,
 // its wildcards are treated as ordinary levels.
 func MatchDollar[F, N text](filter F, name N) bool {
@@ -137,6 +154,8 @@ const (
 	QueuePrefix = "$queue/" // $queue/filter: a shared subscription without a group name (EMQ)
 	LocalPrefix = "$local/" // a message or subscription that stays on this node (EMQ)
 	SysPrefix   = "$SYS/"   // the broker's own status topics
+
+	ReplayPrefix = "$replay/" // $replay/start/filter: a subscription that reads a stream
 )
 
 // QueueGroup is the group that ParseShare gives for $queue filters. No $share group can have this name.
@@ -168,6 +187,17 @@ func CutLocal[S text](s S) (rest S, local bool) {
 		return s[len(LocalPrefix):], true
 	}
 	return s, false
+}
+
+// CutReplay splits a replay subscription into its start and its filter, which may both be invalid. ok is false if s does not
+// have the prefix $replay/.
+func CutReplay(s string) (start, filter string, ok bool) {
+	rest, ok := strings.CutPrefix(s, ReplayPrefix)
+	if !ok {
+		return "", s, false
+	}
+	start, filter, _ = strings.Cut(rest, "/")
+	return start, filter, true
 }
 
 // IsSys reports whether s begins with $SYS/ or is $SYS.

@@ -1,0 +1,479 @@
+package engine
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// This file has the session of a stream: its creation, its filters, its bookmarks and its moves.
+
+// streamPrefix starts the client ID of every stream. It starts with LinkPrefix, which clients may not use.
+const streamPrefix = LinkPrefix + "stream/"
+
+// stream is the state that makes a session a stream. Its fields are guarded by Session.mu.
+type stream struct {
+	streamNote
+	committed uint64        // the offsets up to this one are committed, and nothing is added among them
+	arrived   chan struct{} // closed when the next message enters the queue; nil if nobody waits for that
+	offered   string        // the note that BeginMove has passed on last
+	offeredAt int64
+	definedAt int64 // when it last had a definition, or was first checked for one
+
+	changing sync.Mutex // held while a bookmark or the filters change; taken before Session.subMu
+}
+
+// streamNote is the persistent state of a stream besides its filters and messages. It takes the place of the session's username,
+// so that it is stored, moved and backed up with the session.
+type streamNote struct {
+	ID        string            `json:"id"`
+	Removed   uint64            `json:"removed,omitempty"` // see StreamBatch.Removed
+	Bookmarks map[string]string `json:"bookmarks,omitempty"`
+}
+
+func (n *streamNote) encode() string {
+	text, _ := json.Marshal(n) // it has only strings and a number
+	return string(text)
+}
+
+func isStreamID(clientID string) bool { return strings.HasPrefix(clientID, streamPrefix) }
+
+// hasHome reports whether s is in the registry and can move to another node.
+func (s *Session) hasHome() bool { return s.link == nil && s.outbox == nil }
+
+// becomeStream turns a new session into a stream if its client ID says so. Its username must be a note.
+func (s *Session) becomeStream() {
+	if !isStreamID(s.clientID) {
+		return
+	}
+	s.stream = &stream{}
+	_ = json.Unmarshal([]byte(s.username), &s.stream.streamNote) // without it, readers take the stream for a new one
+	zone := &zoneRef{name: streamPrefix}
+	zone.value.Store(&Zone{MaxQoS: 2})
+	s.zone.Store(zone)
+	s.username, s.hasUsername, s.backlogEpoch = "", false, 0
+}
+
+// storedUser returns the username of s, or the note that takes its place. sessions.mu and s.mu are held.
+func (s *Session) storedUser() (name string, has bool) {
+	switch {
+	case s.outbox != nil:
+		return s.outbox.note, s.outbox.note != ""
+	case s.stream != nil:
+		return s.stream.encode(), true
+	}
+	return s.username, s.hasUsername
+}
+
+func (s *Session) streamName() string { return s.clientID[len(streamPrefix):] }
+
+// streamSessions returns the sessions of all streams, sorted by name.
+func (e *Engine) streamSessions() (all []*Session) {
+	e.sessions.mu.RLock()
+	defer e.sessions.mu.RUnlock()
+	for _, s := range e.sessions.tree.Ascend(anyWeight, streamPrefix) {
+		if s.stream == nil {
+			break
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// recordsQoS0 reports whether a stream can take a message that was published with QoS 0, and counts the message if not. Its
+// publisher has passed no limit, and cannot be slowed down.
+func (s *Session) recordsQoS0(b *Batch, k *fanout) bool {
+	if du := &b.e.durable; du.store.Err() != nil || du.uncommitted() >= maxUncommitted {
+		b.dropped(s, k.refMessage(), DropQueueFull)
+		return false
+	}
+	return true
+}
+
+// signal wakes the reads that wait for a message. Session.mu is held.
+func (st *stream) signal() {
+	if st.arrived != nil {
+		close(st.arrived)
+		st.arrived = nil
+	}
+}
+
+// hasArrived reports whether the stream s is on this node, with all messages that it had on its previous home.
+func (s *Session) hasArrived() bool {
+	mv := s.moving.Load()
+	return mv == nil || mv.out == nil && mv.in.committed.Load() && mv.in.drained.Load()&mv.in.bitOf(mv.in.from) != 0
+}
+
+// isReadable is hasArrived for a stream that may have ended. s.mu is held.
+func (s *Session) isReadable() bool { return !s.dead && s.hasArrived() }
+
+// isAsOffered reports whether the new home's copy of the note is still current. s.mu is held.
+func (st *stream) isAsOffered() bool {
+	if !st.changing.TryLock() {
+		return false
+	}
+	defer st.changing.Unlock()
+	return st.offered == st.encode()
+}
+
+// isOffered reports whether a move may be about to take s away. A change of its note would make that move fail. s.mu is held.
+func (s *Session) isOffered() bool {
+	return s.stream.offeredAt != 0 && s.e.time()-s.stream.offeredAt < int64(moveWait)
+}
+
+// hasAllLinks reports whether every other node is connected.
+func (e *Engine) hasAllLinks() bool {
+	return !slices.ContainsFunc(e.linkSessions(), func(l *Session) bool { return l.conn.Load() == nil })
+}
+
+func (s *Session) describeStream() StreamInfo {
+	info := StreamInfo{Name: s.streamName()}
+	if h := s.e.registry(); h != nil {
+		info.Home = h.Self()
+	}
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	for _, u := range s.subs.all() {
+		info.Filters = append(info.Filters, u.Filter)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := &s.queue
+	info.ID, info.Bookmarks, info.Messages, info.Bytes = s.stream.ID, maps.Clone(s.stream.Bookmarks), int64(q.n), int64(q.bytes)
+	if q.n == 0 {
+		return info
+	}
+	info.FirstOffset, info.LastOffset, info.Oldest = q.firstSeq(), q.lastOffset(), s.e.timeline.Time(q.oldest())
+	if pages, tail := q.streamParts(); tail.n > 0 {
+		info.Newest = s.e.onCurrentClock(&tail.at(tail.n - 1).m.Message).At
+	} else {
+		info.Newest = time.Unix(0, pages[len(pages)-1].index.latest)
+	}
+	return info
+}
+
+const (
+	tendInterval   = time.Second     // between two applications of the filters and limits
+	createInterval = 5 * time.Second // between two checks that all streams exist
+	// undefinedGrace is how long a stream continues to record without a definition. It may have moved to a node that has not yet
+	// learned of it.
+	undefinedGrace = 5 * time.Second
+)
+
+// fire starts the background work.
+func (t *streamTable) fire(*Batch) {
+	e := t.e
+	start := func(running *atomic.Bool, work func()) {
+		if running.CompareAndSwap(false, true) {
+			e.workers.start(func() {
+				defer running.Store(false)
+				work()
+			})
+		}
+	}
+	if len(t.defined()) == 0 && len(e.streamSessions()) == 0 {
+		return
+	}
+	now := e.time()
+	e.wheel.Set(&t.timer, now+int64(tendInterval))
+	start(&t.tending, t.tend)
+	if now >= t.checkAt.Load() {
+		start(&t.creating, t.createMissing)
+	}
+}
+
+// tend applies the definitions to the streams of this engine.
+func (t *streamTable) tend() {
+	for _, s := range t.e.streamSessions() {
+		if err := s.tendStream(t.e.ctx); err != nil && !errors.Is(err, errStreamMoving) {
+			t.logFailure("cannot apply the definition of a stream", s.streamName(), err)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.locators, func(name string, _ *locator) bool { return t.definition(name) == nil })
+	maps.DeleteFunc(t.gaps, func(name string, _ int64) bool { return t.definition(name) == nil })
+}
+
+func (t *streamTable) logFailure(what, name string, err error) {
+	if suppressed, ok := mayLog(&t.failureLog, t.e.time()); ok && t.e.ctx.Err() == nil {
+		t.e.log.Warn(what, "stream", name, "err", err, loglimit.Key, suppressed)
+	}
+}
+
+func (s *Session) tendStream(ctx context.Context) error {
+	e, st := s.e, s.stream
+	if e.streams.definitions.Load() == nil || e.hold.Load() != nil { // a restore changes definitions and streams at different times
+		return nil
+	}
+	d, now := e.streams.definition(s.streamName()), e.time()
+	s.mu.Lock()
+	if d != nil || st.definedAt == 0 {
+		st.definedAt = now
+	}
+	present, stopped, empty := s.isReadable() && !s.isOffered(), now-st.definedAt >= int64(undefinedGrace), s.queue.n == 0
+	s.mu.Unlock()
+	switch {
+	case !present || d == nil && !stopped:
+		return nil
+	case d == nil && empty && s.subs.len.Load() == 0 && s.moving.Load() == nil:
+		return s.deleteStream(ctx)
+	case d == nil:
+		if s.subs.len.Load() > 0 {
+			e.log.Info("stream stopped recording: it is no longer defined", "stream", s.streamName())
+		}
+		return s.applyFilters()
+	}
+	limit := streamLimit{bytes: d.MaxBytes}
+	if d.MaxAge > 0 {
+		limit.older = max(now-int64(d.MaxAge), 0)
+	}
+	_, err := s.trimStream(ctx, limit)
+	return errors.Join(err, s.applyFilters())
+}
+
+// applyFilters gives a stream the subscriptions of its definition, or none. The new ones come first, so that a topic of both sets
+// misses no message.
+func (s *Session) applyFilters() error {
+	e := s.e
+	s.stream.changing.Lock()
+	defer s.stream.changing.Unlock()
+	var filters []string
+	if d := e.streams.definition(s.streamName()); d != nil {
+		filters = d.Filters
+	}
+	s.subMu.Lock()
+	old := s.subs.all()
+	s.subMu.Unlock()
+	b := e.borrowBatch()
+	defer b.release()
+	for _, f := range filters {
+		if slices.ContainsFunc(old, func(u *sub) bool { return u.name == f }) {
+			continue
+		}
+		if _, code := e.addSub(b, s, Subscription{Filter: f, QoS: 2, RetainHandling: packet.RetainSendNever}); code.Failed() {
+			return fmt.Errorf("%w: %s", ErrStore, limitStore)
+		}
+	}
+	for _, u := range old {
+		if !slices.Contains(filters, u.name) {
+			e.cutSub(b, s, u.name)
+		}
+	}
+	return nil
+}
+
+// ensureRecording applies the stream's filters, and waits until they are persisted and known to the nodes that are up.
+func (s *Session) ensureRecording(ctx context.Context) (StreamInfo, error) {
+	e := s.e
+	s.mu.Lock()
+	offered := s.isOffered()
+	s.mu.Unlock()
+	if offered {
+		return StreamInfo{}, errStreamMoving
+	}
+	if e.streams.definition(s.streamName()) != nil {
+		if err := s.applyFilters(); err != nil {
+			return StreamInfo{}, err
+		}
+	}
+	info, version := s.describeStream(), e.routeVersion()
+	if err := e.commitStreams(ctx); err != nil {
+		return info, err
+	}
+	if !pollUntil(ctx, func() bool { return e.links.knownByAll.Load() >= version }) {
+		return info, fmt.Errorf("%w: other nodes have not acknowledged its filters", ErrStreamUnavailable)
+	}
+	return info, nil
+}
+
+// createMissing creates the defined streams that no node has.
+func (t *streamTable) createMissing() {
+	e := t.e
+	next := e.time() + int64(createInterval)
+	t.checkAt.Store(next)
+	missing := slices.DeleteFunc(slices.Clone(t.defined()), func(d StreamDefinition) bool { return e.homed(streamPrefix+d.Name) != nil })
+	if len(missing) == 0 {
+		return
+	}
+	existing, err := e.Streams().List(e.ctx)
+	for _, d := range missing {
+		if slices.ContainsFunc(existing, func(x StreamInfo) bool { return x.Name == d.Name }) {
+			continue
+		}
+		failure := err
+		if failure == nil {
+			failure = t.create(e.ctx, d.Name)
+		}
+		if failure != nil {
+			t.checkAt.CompareAndSwap(next, 0)
+		}
+		if failure != nil && !errors.Is(failure, ErrStreamUnavailable) { // a node that is down is reported elsewhere
+			t.logFailure("cannot create a stream", d.Name, failure)
+		}
+	}
+}
+
+// create creates a defined stream on this node, unless it exists on any.
+//
+// Of two sessions with one client ID, the registry discards the older, which would be the stream with the history. The registry's
+// answer is therefore not enough: while the claim keeps other nodes from creating or moving the stream, each must say that it
+// does not have it.
+func (t *streamTable) create(ctx context.Context, name string) error {
+	e, id := t.e, streamPrefix+name
+	if e.homed(id) != nil {
+		return nil
+	}
+	if _, err := t.search(ctx, name); !errors.Is(err, ErrNoStream) {
+		return err
+	}
+	h := e.registry()
+	switch {
+	case e.draining.Load() || e.refusesClients() || e.hold.Load() != nil || h == nil && len(e.linkSessions()) > 0:
+		return errStreamNotCreated
+	case e.durable.store.Err() != nil:
+		return fmt.Errorf("%w: %w", ErrStore, e.durable.store.Err())
+	case h == nil:
+		_, err := t.add(name, Fence{})
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	cl, err := h.Claim(ctx, id, true)
+	if err != nil || cl.Fence == (Fence{}) {
+		return errStreamNotCreated
+	}
+	var s *Session
+	if cl.Lost || cl.Holder != "" && e.linkSessionOf(cl.Holder) == nil {
+		err = errStreamHomeDown
+	} else if _, err = t.search(ctx, name); errors.Is(err, ErrNoStream) {
+		s, err = t.add(name, cl.Fence)
+	}
+	if s == nil {
+		h.Settle(id, cl.Fence, false, Presence{})
+	} else {
+		s.settle(h, cl.Fence)
+	}
+	return err
+}
+
+// add adds the session of a new stream. It returns nil if the stream exists already, or is no longer defined.
+func (t *streamTable) add(name string, fence Fence) (*Session, error) {
+	e := t.e
+	b := e.borrowBatch()
+	defer b.release()
+	s := &Session{e: e, clientID: streamPrefix + name, createdAt: b.wall(), expiry: packet.SessionNeverExpires, cleanStart: true, fence: fence}
+	s.timer.Owner = s
+	s.becomeStream()
+	s.stream.ID = rand.Text()[:12]
+	e.sessions.mu.Lock()
+	if _, exists := e.sessions.tree.Get(s.clientID); exists || t.definition(name) == nil || e.closing.Load() {
+		e.sessions.mu.Unlock()
+		return nil, nil
+	}
+	e.makePersistent(s)
+	s.mu.Lock()
+	s.putSession(b)
+	s.mu.Unlock()
+	e.indexSession(s)
+	e.sessions.mu.Unlock()
+	e.log.Info("stream created", "stream", name)
+	return s, s.applyFilters()
+}
+
+// deleteStream ends the stream s, and waits until that is persisted.
+func (s *Session) deleteStream(ctx context.Context) error {
+	if !s.endStream() {
+		return errStreamMoving
+	}
+	s.e.log.Info("stream deleted", "stream", s.streamName())
+	s.e.streams.checkAt.Store(0)
+	return s.e.commitStreams(ctx)
+}
+
+// endStream ends the stream s without counting its messages as dropped. It returns false if s has ended or moved away.
+func (s *Session) endStream() bool {
+	e := s.e
+	b := e.borrowBatch()
+	defer b.release()
+	e.sessions.mu.Lock()
+	s.mu.Lock()
+	current, _ := e.sessions.tree.Get(s.clientID)
+	if current == s {
+		s.stream.Removed = max(s.stream.Removed, s.queue.lastOffset()) // in case a crash keeps the session without its pages
+		s.putSession(b)
+		s.discardPages(b, func(*page) bool { return true })
+		s.dead = true
+		s.stream.signal()
+		e.unregister(s)
+	}
+	s.mu.Unlock()
+	e.sessions.mu.Unlock()
+	if current == s {
+		e.terminate(b, s, ReasonSessionEnded)
+	}
+	return current == s
+}
+
+// changeBookmark implements Streams.Advance.
+func (s *Session) changeBookmark(ctx context.Context, key, old string, work func(*Derivation) string) error {
+	if err := s.e.durable.store.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrStore, err)
+	}
+	if err := s.stageBookmark(key, old, work); err != nil {
+		return err
+	}
+	return s.e.commitStreams(ctx)
+}
+
+func (s *Session) stageBookmark(key, old string, work func(*Derivation) string) error {
+	e, st := s.e, s.stream
+	st.changing.Lock()
+	defer st.changing.Unlock()
+	s.mu.Lock()
+	present, current, count := s.isReadable() && !s.isOffered(), st.Bookmarks[key], len(st.Bookmarks)
+	s.mu.Unlock()
+	switch {
+	case !present:
+		return errStreamMoving
+	case e.hold.Load() != nil: // the outboxes and the bookmark are not copied at the same moment
+		return fmt.Errorf("%w: a backup is in progress", ErrStreamUnavailable)
+	case current != old:
+		return ErrBookmarkChanged
+	case old == "" && count >= maxBookmarks:
+		return fmt.Errorf("%w: a stream can have at most %d bookmarks", ErrQuota, maxBookmarks)
+	}
+	b := e.borrowBatch()
+	defer b.release()
+	d := b.beginDerivation(nil, true, false)
+	value := work(d)
+	err := checkBookmark(key, value)
+	e.sessions.mu.RLock()
+	defer e.sessions.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := PageChange{Complete: d.openNumbers()}
+	if stored := s.persisted.Load(); stored != nil && !s.dead && err == nil {
+		if st.Bookmarks == nil {
+			st.Bookmarks = map[string]string{}
+		}
+		st.Bookmarks[key] = value
+		if value == "" {
+			delete(st.Bookmarks, key)
+		}
+		c.Session, c.Record = stored.number, s.record(stored)
+	}
+	d.complete(b.stage(e.pager.store.ChangePages(&c)))
+	return err
+}

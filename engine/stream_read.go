@@ -1,0 +1,445 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"runtime"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// This file reads a stream on its home node. It never loads a page into the queue.
+//
+// The queue of a stream is some pages followed by deliveries in memory, and its offsets ascend. Messages enter only at the end, and
+// leave only at the start. A read therefore needs no other state than a range of offsets, and releases the session's lock between
+// its steps.
+
+// wireQuery is a StreamQuery without defaults, and with times that JSON can always express.
+type wireQuery struct {
+	Filters    []string      `json:"filters,omitempty"`
+	From       uint64        `json:"from"`
+	To         uint64        `json:"to"`
+	Since      int64         `json:"since"`
+	Until      int64         `json:"until"`
+	Backward   bool          `json:"backward,omitempty"`
+	Limit      int           `json:"limit"`
+	MaxBytes   int           `json:"max_bytes"`
+	MaxPayload int           `json:"max_payload"`
+	Wait       time.Duration `json:"wait,omitempty"`
+}
+
+const (
+	defaultReadBytes, maxReadBytes = 256 << 10, 4 << 20
+	maxReadWait                    = 5 * time.Second
+	// streamMessageOverhead is about the size of a StreamMessage.
+	streamMessageOverhead = 200
+)
+
+func newWireQuery(q *StreamQuery) wireQuery {
+	positive := func(n, otherwise int) int { return cmp.Or(max(n, 0), otherwise) }
+	return wireQuery{
+		Filters: q.Filters, From: max(q.From, 1), To: cmp.Or(q.To, math.MaxUint64), Backward: q.Backward,
+		Since: unixNano(q.Since, math.MinInt64), Until: unixNano(q.Until, math.MaxInt64),
+		Limit: positive(q.Limit, math.MaxInt32), MaxPayload: positive(q.MaxPayload, math.MaxInt32),
+		MaxBytes: min(positive(q.MaxBytes, defaultReadBytes), maxReadBytes), Wait: min(max(q.Wait, 0), maxReadWait),
+	}
+}
+
+// unixNano is t.UnixNano for any year, or ifZero for the zero time.
+func unixNano(t time.Time, ifZero int64) int64 {
+	if t.IsZero() {
+		return ifZero
+	}
+	return int64(t.Sub(time.Unix(0, 0))) // Sub saturates
+}
+
+// wireBatch is a StreamBatch without its messages.
+type wireBatch struct {
+	ID        string `json:"id"`
+	Count     int    `json:"count"`
+	Next      uint64 `json:"next"`
+	End       bool   `json:"end,omitempty"`
+	Removed   uint64 `json:"removed,omitempty"`
+	StreamEnd uint64 `json:"stream_end"`
+}
+
+// readStreamMessages decodes about count messages, which alias data. Each is its offset, the size of its payload and its body.
+func readStreamMessages(data []byte, count int) ([]StreamMessage, error) {
+	messages := make([]StreamMessage, 0, min(max(count, 0), len(data)))
+	var x StreamMessage
+	for c := (fields{b: data}); len(c.b) > 0; {
+		x.Offset, x.Size = c.uint(), int(c.int32())
+		if readBody(c.field(), &x.Message) != nil {
+			return nil, fmt.Errorf("messages of a stream: %w", errFields)
+		}
+		messages = append(messages, x)
+	}
+	return messages, nil
+}
+
+// streamParts returns the pages of a stream's queue, and the deliveries that follow them.
+func (q *queue) streamParts() ([]*page, *ring) { return q.first.pages(), &q.first.tail().slots }
+
+// lastOffset returns the highest offset in a stream's queue, or 0.
+func (q *queue) lastOffset() uint64 {
+	switch pages, tail := q.streamParts(); {
+	case tail.n > 0:
+		return tail.at(tail.n - 1).seq
+	case len(pages) > 0:
+		return pages[len(pages)-1].last
+	}
+	return 0
+}
+
+// firstFrom returns the index of the first delivery of a stream's tail whose offset is at least the given one.
+func (r *ring) firstFrom(offset uint64) int {
+	return sort.Search(r.n, func(i int) bool { return r.at(i).seq >= offset })
+}
+
+// commitStream raises stream.committed to the messages that are in the queue now. It stops before a publication that has not ended.
+// arrived is closed when there is more to commit, and is nil if that is so already.
+func (s *Session) commitStream(ctx context.Context) (arrived <-chan struct{}, err error) {
+	st := s.stream
+	s.mu.Lock()
+	if !s.isReadable() {
+		s.mu.Unlock()
+		return nil, errStreamMoving
+	}
+	_, tail := s.queue.streamParts()
+	upTo, i := max(s.queue.lastOffset(), st.Removed), tail.firstFrom(st.committed+1)
+	for i < tail.n && tail.at(i).m.end.Load() != 0 {
+		i++
+	}
+	if i < tail.n {
+		upTo = tail.at(i).seq - 1
+	} else {
+		if st.arrived == nil {
+			st.arrived = make(chan struct{})
+		}
+		arrived = st.arrived
+	}
+	known := upTo <= st.committed
+	s.mu.Unlock()
+	if known {
+		return arrived, nil
+	}
+	if err := s.e.commitStreams(ctx); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st.committed = max(st.committed, upTo)
+	return arrived, nil
+}
+
+// readStream answers a query.
+func (s *Session) readStream(ctx context.Context, q *wireQuery) (wireBatch, []byte, error) {
+	x := &scan{s: s, q: q, from: q.From, to: q.To}
+	for _, f := range q.Filters {
+		if !topic.ValidFilter(f) {
+			return wireBatch{}, nil, ErrBadTopic
+		}
+		x.keys = append(x.keys, appendTopicKeys(nil, f))
+	}
+	// A reader that is catching up does not wait for a commit.
+	s.mu.Lock()
+	committed := s.stream.committed
+	s.mu.Unlock()
+	if !q.Backward || q.To <= committed {
+		if err := x.run(ctx); err != nil || x.isFull() || q.To <= committed {
+			return x.result(), x.data, err
+		}
+	}
+	waiting, cancel := context.WithTimeout(ctx, q.Wait)
+	defer cancel()
+	for tries := 0; ; tries++ {
+		arrived, err := s.commitStream(ctx)
+		if err != nil && committed > 0 && q.Wait == 0 && s.e.durable.store.Err() != nil { // the history stays readable
+			err = nil
+		}
+		if err == nil {
+			err = x.run(ctx)
+		}
+		if err != nil || x.count > 0 || x.isFull() || q.Backward || x.from >= q.To || waiting.Err() != nil {
+			return x.result(), x.data, err
+		}
+		switch {
+		case arrived != nil:
+			select {
+			case <-arrived:
+			case <-waiting.Done():
+			case <-s.e.ctx.Done():
+				return wireBatch{}, nil, errStreamHomeDown
+			}
+			tries = 0
+		case tries < 3: // a publication takes microseconds
+			runtime.Gosched()
+		default:
+			_ = pause(waiting) // checked above
+		}
+	}
+}
+
+// scan is the state of one read.
+type scan struct {
+	s        *Session
+	q        *wireQuery
+	keys     [][]uint64 // for each filter
+	from, to uint64     // the range that is left
+	work     int
+
+	id           string
+	removed, end uint64 // the stream's state at the last step
+	count        int
+	data         []byte
+	body         []byte  // scratch space
+	message      Message // likewise
+}
+
+// A read ends when its work reaches maxScanWork, which takes some tens of milliseconds.
+const (
+	maxScanWork                   = 4096
+	pageWork, stepWork, bloomWork = 64, 8, 1
+
+	stepSlots    = 1024 // deliveries that one step looks at
+	stepPages    = 4096 // pages whose times one step looks at
+	stepSelected = 32   // pages that one step may read
+)
+
+func (x *scan) isFull() bool {
+	return x.count >= x.q.Limit || len(x.data)+x.count*streamMessageOverhead >= x.q.MaxBytes || x.work >= maxScanWork
+}
+
+func (x *scan) result() wireBatch {
+	r := wireBatch{ID: x.id, Count: x.count, Next: x.from, End: x.from >= min(x.to, x.end), Removed: x.removed, StreamEnd: x.end}
+	if x.q.Backward {
+		r.Next = min(x.to, x.end)
+	}
+	return r
+}
+
+// run scans until the batch is full or the committed messages end.
+func (x *scan) run(ctx context.Context) error {
+	s, end := x.s, uint64(0)
+	for {
+		s.mu.Lock()
+		if !s.isReadable() {
+			s.mu.Unlock()
+			return errStreamMoving
+		}
+		end = cmp.Or(end, s.stream.committed+1)
+		x.id, x.end = s.stream.ID, end
+		// A reader infers a gap from Removed and the offsets that it passes. Messages that are removed after this batch has some
+		// must therefore start another batch.
+		overtaken := s.stream.Removed != x.removed && s.stream.Removed >= x.from && x.from != x.q.From && !x.q.Backward
+		if overtaken {
+			x.work = maxScanWork
+		} else if x.from == x.q.From {
+			x.removed = s.stream.Removed
+		}
+		to := min(x.to, end)
+		if x.from >= to || x.isFull() {
+			s.mu.Unlock()
+			return nil
+		}
+		pages, rest := x.step(to)
+		s.mu.Unlock()
+		err := x.readPages(ctx, pages, to, rest)
+		s.e.pager.unpinPages(pages...)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// pass notes that the scan has reached the boundary just below the given offset.
+func (x *scan) pass(boundary uint64) {
+	if x.q.Backward {
+		x.to = max(min(x.to, boundary), x.from)
+	} else {
+		x.from = min(max(x.from, boundary), x.to, x.end)
+	}
+}
+
+// beyond returns the boundary on the far side of the offsets from first to last.
+func (x *scan) beyond(first, last uint64) uint64 {
+	if x.q.Backward {
+		return first
+	}
+	return last + 1
+}
+
+// index returns the n-th index of the range from i to j, in the direction of the scan.
+func (x *scan) index(i, j, n int) int {
+	if x.q.Backward {
+		return j - 1 - n
+	}
+	return i + n
+}
+
+// step scans some deliveries in memory, or selects the next pages, among the offsets below to. It returns the pages pinned, and the
+// boundary that the scan has reached once it has read them. s.mu is held.
+func (x *scan) step(to uint64) (selected []*pageCopy, boundary uint64) {
+	x.work += stepWork
+	pages, tail := x.s.queue.streamParts()
+	split := uint64(0) // the pages have the offsets below this
+	if len(pages) > 0 {
+		split = pages[len(pages)-1].last + 1
+	}
+	if x.q.Backward && to > split || !x.q.Backward && x.from >= split {
+		i, j := tail.firstFrom(x.from), tail.firstFrom(to)
+		now := x.s.e.time()
+		for n := range j - i {
+			p := tail.at(x.index(i, j, n))
+			if n == stepSlots || x.isFull() {
+				return nil, boundary
+			}
+			x.addDelivery(p, now)
+			boundary = x.beyond(p.seq, p.seq)
+		}
+		return nil, x.beyond(split, to-1)
+	}
+	i := sort.Search(len(pages), func(i int) bool { return pages[i].last >= x.from })
+	j := sort.Search(len(pages), func(i int) bool { return pages[i].first >= to })
+	for n := range j - i {
+		p := pages[x.index(i, j, n)]
+		if n == stepPages || len(selected) == stepSelected {
+			return selected, boundary
+		}
+		if p.index.latest >= x.q.Since && p.index.earliest < x.q.Until {
+			selected = append(selected, x.s.e.pager.pinPage(p))
+		}
+		boundary = x.beyond(p.first, p.last)
+	}
+	return selected, x.beyond(0, min(split, to)-1)
+}
+
+// readPages scans the pages that step has selected, and then passes its boundary.
+func (x *scan) readPages(ctx context.Context, pages []*pageCopy, to, boundary uint64) error {
+	t := &x.s.e.streams
+	if len(pages) > 0 {
+		select {
+		case t.scanning <- struct{}{}:
+			defer func() { <-t.scanning }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	for i, wanted := range x.mayMatch(ctx, pages) {
+		p := pages[i]
+		if wanted {
+			if x.isFull() {
+				return nil
+			}
+			x.work += pageWork
+			content := x.s.readStreamPage(ctx, p)
+			if errors.Is(content.err, ErrPageLost) { // the page has left the queue, so the next step finds what has replaced it
+				return nil
+			} else if content.err != nil {
+				return content.err
+			}
+			if !x.addEntries(content.entries, to) {
+				return nil
+			}
+		}
+		x.pass(x.beyond(p.first, p.last))
+	}
+	x.pass(boundary)
+	return nil
+}
+
+// mayMatch reports for each page whether its Bloom filter allows a matching topic. A filter that cannot be read does.
+func (x *scan) mayMatch(ctx context.Context, pages []*pageCopy) []bool {
+	wanted := slices.Repeat([]bool{true}, len(pages))
+	if len(x.keys) == 0 || slices.ContainsFunc(x.keys, func(keys []uint64) bool { return len(keys) == 0 }) {
+		return wanted
+	}
+	for i := 0; i < len(pages); {
+		var parts []FilePart
+		file := pages[i].src.file
+		for _, p := range pages[i:] {
+			if p.src.file != file {
+				break
+			}
+			parts = append(parts, FilePart{int64(p.offset) + int64(p.length), make([]byte, p.index.bloomSize)})
+		}
+		if file != 0 && x.s.e.pager.store.ReadPageFile(ctx, file, parts) == nil {
+			for j, part := range parts {
+				wanted[i+j] = slices.ContainsFunc(x.keys, bloom(part.Data).hasAll)
+			}
+		}
+		i, x.work = i+len(parts), x.work+len(parts)*bloomWork
+	}
+	return wanted
+}
+
+// readStreamPage reads a pinned page of the stream s. After ErrPageLost, the page is no longer in the queue.
+func (s *Session) readStreamPage(ctx context.Context, p *pageCopy) pageContent {
+	e := s.e
+	c := e.pager.read(ctx, []*pageCopy{p})[0]
+	if errors.Is(c.err, ErrPageLost) {
+		s.losePage(p.of, c.err)
+	} else if c.err != nil {
+		c.err = fmt.Errorf("%w: %w", ErrStreamUnavailable, c.err)
+	}
+	return c
+}
+
+// addEntries adds the matching entries of a page that are in the range below to. It returns false if the batch is full before their end.
+func (x *scan) addEntries(entries []entry, to uint64) bool {
+	at := func(offset uint64) int {
+		return sort.Search(len(entries), func(i int) bool { return entries[i].seq >= offset })
+	}
+	i, j := at(x.from), at(to)
+	now, work := x.s.e.timeline.Time(x.s.e.time()), x.work
+	x.work = 0 // the page has been read, so its work must not end the batch
+	defer func() { x.work = work }()
+	for n := range j - i {
+		if x.isFull() {
+			return false
+		}
+		p, m := &entries[x.index(i, j, n)], &x.message
+		_ = readBody(p.body, m) // pager.read has checked it
+		if x.matches(m) && !m.Expired(now) {
+			x.add(p.seq, m, p.body)
+		}
+		x.pass(x.beyond(p.seq, p.seq))
+	}
+	return true
+}
+
+// addDelivery adds a committed delivery if it matches. Session.mu is held.
+func (x *scan) addDelivery(p *slot, now int64) {
+	m := x.s.e.onCurrentClock(&p.m.Message)
+	if x.matches(m) && !p.m.expired(now) && (p.qos < 2 || p.m.decide(commitDelivered)) {
+		x.add(p.seq, m, nil)
+	}
+}
+
+func (x *scan) matches(m *Message) bool {
+	at := m.At.UnixNano()
+	return at >= x.q.Since && at < x.q.Until &&
+		(len(x.q.Filters) == 0 || slices.ContainsFunc(x.q.Filters, func(f string) bool { return topic.Match(f, m.Topic) }))
+}
+
+// add appends m to the batch. body is its encoding, or nil.
+func (x *scan) add(offset uint64, m *Message, body []byte) {
+	size := len(m.Payload)
+	if size > x.q.MaxPayload {
+		cut := *m
+		cut.Payload, m, body = m.Payload[:x.q.MaxPayload], &cut, nil
+	}
+	if body == nil {
+		x.body = appendBody(x.body[:0], m)
+		body = x.body
+	}
+	x.data = appendField(binary.AppendUvarint(binary.AppendUvarint(x.data, offset), uint64(size)), body)
+	x.count++
+}

@@ -1,0 +1,393 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// A reader copies the messages of a stream into the queue of its session, a few at a time, where they become ordinary deliveries.
+// It is in one of three states, and only the owner of that state advances it:
+//
+//   - Parked, it waits for a connection or for room in the queue. Session.wakeReader continues it.
+//   - Running, it has a goroutine that reads the stream.
+//   - Live, it has reached the end of the stream, and the stream's tail hands it new messages.
+//
+// The invariant is that the session has been given exactly the matching messages below position.offset. A change of state does not
+// move that position, so none can miss or repeat a message. The deliveries of a persistent session and the position after them are
+// staged in one step, so a crash cannot do that either.
+
+// reader is the state of a replay subscription. Its fields are guarded by Session.mu.
+type reader struct {
+	s      *Session    // immutable
+	filter string      // immutable; without the prefix, and with the mountpoint
+	ended  atomic.Bool // the subscription has been removed
+	u      *sub
+	position
+	batch StreamBatch // what it has read and not yet queued; the messages may be shared with other readers
+	name  string      // of the stream that the batch is from
+	place list.Node[*reader]
+
+	parked  bool
+	unsaved bool  // it has queued QoS 0 messages since its position was staged
+	savedAt int64 // when that was
+}
+
+// sessionReaders holds the readers of a session. It is guarded by Session.mu.
+type sessionReaders struct {
+	all    map[*reader]struct{}
+	parked list.List[*reader]
+}
+
+// The user properties of a replayed message.
+const (
+	propertyOffset = "lacewing-offset"
+	propertyTime   = "lacewing-time"
+	propertyGap    = "lacewing-gap"
+)
+
+// startReader makes u a replay subscription. s.mu is held, or s is not yet shared.
+func (s *Session) startReader(u *sub, at *position) {
+	_, filter, _ := topic.CutReplay(u.Filter)
+	u.reader = &reader{s: s, filter: filter, u: u, position: *at}
+	if s.readers == nil {
+		s.readers = &sessionReaders{all: map[*reader]struct{}{}}
+	}
+	s.readers.all[u.reader] = struct{}{}
+	u.reader.park()
+}
+
+// attachReader gives u the reader of old, the subscription that it replaces, or else a new one at the given position. It returns false
+// if that is not possible, because old has changed since the position was found unnecessary or was fetched. s.subMu is held.
+func (s *Session) attachReader(u, old *sub, at *position) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old != nil && old.reader != nil {
+		u.reader, old.reader.u = old.reader, u
+	} else if old == nil && at != nil {
+		s.startReader(u, at)
+	}
+	return u.reader != nil
+}
+
+// endReader forgets the reader of a removed subscription. s.mu is held.
+func (s *Session) endReader(r *reader) {
+	if r.parked {
+		s.readers.parked.Remove(&r.place)
+	}
+	delete(s.readers.all, r)
+	r.parked, r.batch = false, StreamBatch{}
+}
+
+// countReader counts a reader that has been added (d = 1) or removed (d = -1).
+func (t *streamTable) countReader(r *reader, d int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.total += int(d)
+	t.readers[r.filter] += d
+	if t.readers[r.filter] == 0 {
+		delete(t.readers, r.filter)
+	}
+}
+
+// isOver reports whether r will deliver nothing more. Session.mu is held.
+func (r *reader) isOver() bool { return r.ended.Load() || r.s.dead }
+
+// park has r wait for a connection or for room. Session.mu is held.
+func (r *reader) park() {
+	if r.s.conn.Load() == nil {
+		r.batch = StreamBatch{}
+	}
+	if !r.isOver() {
+		r.parked = true
+		r.s.readers.parked.Push(&r.place, r)
+	}
+}
+
+// detachReaders frees the memory of the readers of a session that is now offline, and stages their positions. s.mu is held.
+func (s *Session) detachReaders() {
+	for r := range s.readers.all {
+		r.batch = StreamBatch{}
+		if r.unsaved {
+			r.save()
+		}
+	}
+}
+
+// save stages the position of r. Session.mu is held.
+func (r *reader) save() {
+	s := r.s
+	if d := s.persisted.Load(); d != nil && !r.isOver() {
+		d.last = s.e.durable.store.PutSubscription(d.number, r.u.record())
+	}
+	r.unsaved, r.savedAt = false, s.e.time()
+}
+
+// A position that has moved without a stored delivery is staged now and then. Losing it repeats QoS 0 messages, or else only
+// the search.
+const unsavedInterval, idleSaveInterval = int64(time.Second), int64(time.Minute)
+
+// saveIfDue calls save if enough time has passed. Session.mu is held.
+func (r *reader) saveIfDue(now int64) {
+	if age := now - r.savedAt; age >= idleSaveInterval || r.unsaved && age >= unsavedInterval {
+		r.save()
+	}
+}
+
+// The length and size up to which readers fill a queue.
+const replayQueueLen, replayQueueBytes = 256, 256 << 10
+
+// replayLimit returns how far readers may fill the queue of s. They take at most half of its limit, so that they never cause it to
+// drop a message. s.mu is held.
+func (s *Session) replayLimit(z *Zone) (limit queueLimit, open bool) {
+	if mv := s.moving.Load(); s.conn.Load() == nil || mv != nil && (mv.out != nil || mv.in.holdsBack()) {
+		return limit, false // after a move, earlier deliveries may still be on their way
+	}
+	own := s.limit(z)
+	limit = queueLimit{n: replayQueueLen, bytes: replayQueueBytes}
+	if own.n > 0 {
+		limit.n = min(limit.n, (own.n+1)/2)
+	}
+	if own.bytes > 0 {
+		limit.bytes = min(limit.bytes, (own.bytes+1)/2)
+	}
+	if s.e.memoryPressure() != MemoryNormal {
+		limit.n = 1
+	}
+	return limit, s.queue.paged.pages == 0
+}
+
+// wakeReader continues the first parked reader of s if the queue is half empty. That reader then calls it again. s.mu is held.
+func (s *Session) wakeReader() {
+	parked := &s.readers.parked
+	if parked.Empty() {
+		return
+	}
+	if limit, open := s.replayLimit(s.policy()); open && s.queue.n <= limit.n/2 && s.queue.bytes <= limit.bytes/2 {
+		r := parked.First()
+		parked.Remove(&r.place)
+		r.parked = false
+		s.e.workers.start(r.run)
+	}
+}
+
+// The pause after a failure doubles up to maxReaderRetry.
+const maxReaderRetry = time.Second
+
+// run is the goroutine of a running reader. It ends when the reader is parked or live.
+func (r *reader) run() {
+	e := r.s.e
+	t := &e.streams
+	for retry, end := streamRetry, uint64(0); e.ctx.Err() == nil; {
+		at, running, err := r.deliver()
+		if !running {
+			return
+		}
+		name, covered := e.Streams().Covering(r.filter)
+		switch {
+		case err != nil:
+		case !covered:
+			err = ErrNoStream
+		case at.last > 0:
+			err = r.goBack(e.ctx, name, at)
+		case end == 0:
+			end, err = r.fetch(e.ctx, name, at)
+		case t.joinTail(r, name, at, end):
+			return
+		default:
+			end, err = 0, pause(e.ctx)
+		}
+		if err == nil {
+			retry = streamRetry
+			continue
+		}
+		if !errors.Is(err, ErrStreamUnavailable) && !errors.Is(err, ErrNoStream) && !errors.Is(err, ErrStore) { // reported elsewhere
+			t.logFailure("cannot read a stream for a subscriber", name, err)
+		}
+		_ = sleep(e.ctx, retry) // the loop checks the context
+		retry, end = min(2*retry, maxReaderRetry), 0
+	}
+}
+
+// deliver queues the batch of a running reader, and returns its position. running is false if it has been parked instead.
+func (r *reader) deliver() (at position, running bool, err error) {
+	s := r.s
+	for {
+		b := s.e.borrowBatch()
+		s.mu.Lock()
+		progress, err := r.queueSome(b)
+		done := len(r.batch.Messages) == 0
+		running = !r.isOver() && s.conn.Load() != nil && (done || progress || err != nil)
+		at = r.position
+		if !running {
+			r.park()
+		}
+		s.wakeReader()
+		s.mu.Unlock()
+		b.fireHooks()
+		b.release()
+		if done || !running || err != nil {
+			return at, running, err
+		}
+	}
+}
+
+// readMemory is the memory that the readers which are catching up may use for their batches together.
+const readMemory = 32 << 20
+
+// fetch reads the next batch of a running reader. If that reaches the end of the stream, it returns the offset of the end.
+func (r *reader) fetch(ctx context.Context, name string, at position) (end uint64, err error) {
+	t := &r.s.e.streams
+	t.mu.Lock()
+	readers := max(t.total, 1)
+	t.mu.Unlock()
+	q := StreamQuery{Filters: []string{r.filter}, From: at.offset, MaxBytes: min(max(readMemory/readers, 4<<10), 2<<20)}
+	if at.since != 0 {
+		q.Since = time.Unix(0, at.since)
+	}
+	batch, err := t.read(ctx, name, &q, 0)
+	if err != nil {
+		return 0, err
+	}
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	if batch.ID != at.stream {
+		r.restart(name, &batch)
+		return 0, nil
+	}
+	r.batch, r.name = batch, name
+	if !batch.End {
+		return 0, nil
+	}
+	return batch.end, nil
+}
+
+// restart moves r to the start of the stream that has replaced its own. batch is from the new one. Session.mu is held.
+func (r *reader) restart(name string, batch *StreamBatch) {
+	r.position, r.name = position{stream: batch.ID, since: r.since}, name
+	r.noteGap()
+	r.save()
+}
+
+// goBack moves a running reader back by position.last matching messages, or to the oldest.
+func (r *reader) goBack(ctx context.Context, name string, at position) error {
+	q := StreamQuery{Filters: []string{r.filter}, To: at.offset, Backward: true, MaxPayload: 1}
+	for end := false; at.last > 0 && !end && !r.ended.Load(); {
+		q.Limit = at.last
+		batch, err := r.s.e.streams.read(ctx, name, &q, 0)
+		if err != nil {
+			return err
+		}
+		if batch.ID != at.stream { // the next fetch starts the new stream
+			break
+		}
+		if n := len(batch.Messages); n > 0 {
+			at.offset, at.last = batch.Messages[n-1].Offset, at.last-n
+		}
+		q.To, end = batch.Next, batch.End
+	}
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	r.offset, r.last = at.offset, 0
+	r.save()
+	return nil
+}
+
+// advance moves the position of r, and notes a gap if it passes the messages that have been removed. Session.mu is held.
+func (r *reader) advance(offset uint64) {
+	if removed := r.batch.Removed; removed > 0 && r.offset <= removed && offset > removed {
+		r.noteGap()
+	}
+	r.offset = max(r.offset, offset)
+}
+
+func (r *reader) noteGap() {
+	if t := &r.s.e.streams; !r.gap {
+		r.gap = true
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.gaps[r.name]++
+	}
+}
+
+// queueSome queues the first messages of the batch, as far as the queue has room, and reports whether it has taken any. Session.mu
+// is held.
+func (r *reader) queueSome(b *Batch) (progress bool, err error) {
+	s, u, du := r.s, r.u, &b.e.durable
+	z, d := s.policy(), s.persisted.Load()
+	limit, open := s.replayLimit(z)
+	if r.isOver() || !open && len(r.batch.Messages) > 0 {
+		return false, nil
+	}
+	stored := d != nil && u.QoS > 0
+	if stored && len(r.batch.Messages) > 0 && du.store.Err() != nil {
+		return false, ErrStore
+	}
+	if stored && s.queue.n > 0 {
+		s.clearLoaded(s.queue.head())
+	}
+	var change PageChange
+	var loaded []*refMessage
+	rest := r.batch.Messages
+	for ; len(rest) > 0 && !s.queue.full(limit, 0); rest = rest[1:] {
+		x := &rest[0]
+		if x.Offset < r.offset {
+			continue
+		}
+		r.advance(x.Offset)
+		r.offset++
+		if x.At.UnixNano() < r.since || u.NoLocal && x.From == s.clientID {
+			continue
+		}
+		sl := slot{m: b.replayedMessage(x, r.gap), ids: u.ids, qos: u.QoS, at: b.now, flags: flagIf(x.Retain && u.RetainAsPublished, slotRetain)}
+		r.gap, r.unsaved = false, true
+		if stored {
+			sl.seq, sl.flags = s.number(d), sl.flags|flagIf(u.QoS == 2, slotLoaded)
+			du.assignNumber(sl.m)
+			change.Load, loaded = append(change.Load, LoadedDelivery{*sl.record(b), &sl.m.Message}), append(loaded, sl.m)
+		}
+		s.enqueue(b, sl, z)
+	}
+	progress = len(rest) < len(r.batch.Messages)
+	r.batch.Messages = rest
+	if len(rest) == 0 {
+		r.advance(r.batch.Next)
+		r.batch = StreamBatch{}
+	}
+	if len(loaded) > 0 {
+		change.Session, change.Subscription = d.number, u.record()
+		d.last = b.stage(b.e.pager.store.ChangePages(&change))
+		s.noteLoaded(loaded, d.last)
+		r.unsaved, r.savedAt = false, b.now
+	}
+	r.saveIfDue(b.now)
+	if c := s.conn.Load(); c != nil && progress {
+		s.pumpLocked(b, c)
+	}
+	return progress, nil
+}
+
+// replayedMessage returns x with the properties of a replayed message. The caller owns the reference.
+func (b *Batch) replayedMessage(x *StreamMessage, gap bool) *refMessage {
+	var digits [20]byte
+	p := packet.Properties(b.origin[:0]).AddExceptUser(x.Properties, propertyOffset, propertyTime, propertyGap)
+	p = p.AddUser(propertyOffset, string(strconv.AppendUint(digits[:0], x.Offset, 10)))
+	p = p.AddUser(propertyTime, string(strconv.AppendInt(digits[:0], x.At.UnixMilli(), 10)))
+	if gap {
+		p = p.AddUser(propertyGap, "1")
+	}
+	m := x.Message
+	b.origin, m.Properties = p, p
+	b.adoptReceived(&m)
+	if len(m.Payload) >= largePayload { // all live readers share it
+		m.Properties = append([]byte(nil), p...)
+		return (&refMessage{Message: m}).ref()
+	}
+	return newRefMessage(&m, &b.spares)
+}

@@ -1,0 +1,229 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// This file handles a SUBSCRIBE to $replay/START/FILTER, up to the reader's first position.
+
+// replayStart is the parsed START of a replay subscription.
+type replayStart struct {
+	kind   startKind
+	number uint64        // of startOffset and startLast
+	period time.Duration // of startPeriod
+	at     time.Time     // of startTime
+}
+
+type startKind byte
+
+const (
+	startAll startKind = iota
+	startNew
+	startLast
+	startPeriod
+	startTime
+	startOffset
+)
+
+// maxReplayLast is the highest N of last=N.
+const maxReplayLast = 1_000_000
+
+var errReplayStart = errors.New("the start must be all, new, last=N, offset=N, since=PERIOD such as since=15m, or since=TIME such as since=2026-12-26T08:00:00Z")
+
+// parseReplayStart parses the START of a replay subscription.
+func parseReplayStart(text string) (replayStart, error) {
+	key, value, hasValue := strings.Cut(strings.ToLower(text), "=")
+	switch {
+	case key == "all" && !hasValue:
+		return replayStart{kind: startAll}, nil
+	case key == "new" && !hasValue:
+		return replayStart{kind: startNew}, nil
+	case key == "last":
+		n, err := strconv.ParseUint(value, 10, 64)
+		if err != nil || n < 1 || n > maxReplayLast {
+			return replayStart{}, fmt.Errorf("last=N needs a number from 1 to %d", maxReplayLast)
+		}
+		return replayStart{kind: startLast, number: n}, nil
+	case key == "offset":
+		n, err := strconv.ParseUint(value, 10, 63)
+		if err != nil {
+			return replayStart{}, errors.New("offset=N needs a number that is not negative")
+		}
+		return replayStart{kind: startOffset, number: n}, nil
+	case key != "since" || value == "":
+		return replayStart{}, errReplayStart
+	}
+	digits := value[:len(value)-1]
+	unit := map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour}[value[len(digits):]]
+	if n, err := strconv.ParseUint(digits, 10, 64); err == nil && unit > 0 {
+		return replayStart{kind: startPeriod, period: time.Duration(min(n, uint64(math.MaxInt64/unit))) * unit}, nil
+	}
+	at, err := time.Parse(time.RFC3339, strings.ToUpper(value))
+	if err != nil || !strings.HasSuffix(value, "z") {
+		return replayStart{}, errors.New("since= needs a period with one of the units s, m, h and d, or a time in UTC such as 2026-12-26T08:00:00Z")
+	}
+	return replayStart{kind: startTime, at: at}, nil
+}
+
+// replayRequest is a replay subscription that a client has asked for.
+type replayRequest struct {
+	prefix   string // $replay/START/
+	start    replayStart
+	stream   string    // set when the position has to be fetched
+	filter   string    // likewise
+	position *position // the result of fetch
+	err      error     // likewise
+}
+
+// cutReplay splits the filter of a subscription into a replay request and the plain filter. The request is nil for an ordinary
+// subscription.
+func cutReplay(filter string, shared bool) (*replayRequest, string, error) {
+	rest, local := topic.CutLocal(filter)
+	start, plain, isReplay := topic.CutReplay(rest)
+	if !isReplay {
+		return nil, filter, nil
+	}
+	x, err := parseReplayStart(start)
+	if err != nil {
+		return nil, "", err
+	}
+	if !topic.ValidFilter(plain) {
+		return nil, "", errors.New("a topic filter must follow the start, as in $replay/all/sensors/#")
+	}
+	for _, prefix := range [...]string{topic.SharePrefix, topic.QueuePrefix, topic.LocalPrefix, topic.ReplayPrefix} {
+		if shared || local || strings.HasPrefix(plain, prefix) {
+			return nil, "", errors.New("$replay/ cannot be combined with $share/, $queue/, $local/ or itself")
+		}
+	}
+	return &replayRequest{prefix: filter[:len(filter)-len(plain)], start: x}, plain, nil
+}
+
+// replayTimeout is how long a SUBSCRIBE waits for the home of a stream.
+const replayTimeout = 5 * time.Second
+
+// admitReplay completes x, which has passed the access rules and the hooks, as a replay subscription. If r then has a stream but no
+// result, the caller must call fetch and try again.
+func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code packet.ReasonCode, reason string) {
+	t, s, filter := &b.e.streams, c.session, x.Filter
+	if x.Filter = r.prefix + filter; x.Share != "" || len(x.Filter) > packet.MaxString {
+		return packet.TopicFilterInvalid, "a plugin has changed the subscription into one that cannot be replayed"
+	}
+	s.subMu.Lock()
+	old := s.subs.get(x.Filter)
+	s.subMu.Unlock()
+	if old != nil && old.reader != nil { // most clients subscribe again after each connect
+		return packet.Success, ""
+	}
+	name, covered := b.e.Streams().Covering(filter)
+	t.mu.Lock()
+	full := t.total >= MaxStreamReaders
+	t.mu.Unlock()
+	switch {
+	case !covered && t.definitions.Load() == nil && len(b.e.streamSessions())+len(b.e.linkSessions()) > 0:
+		return packet.UnspecifiedError, "this node has not loaded the definitions of the streams yet; try again"
+	case !covered:
+		return packet.ImplementationSpecificError, "no stream records all topics of this filter"
+	case full:
+		b.counts[ReplaysRejected]++
+		return packet.QuotaExceeded, fmt.Sprintf("this node has reached its limit of %d replay subscriptions", MaxStreamReaders)
+	case r.err != nil:
+		return packet.UnspecifiedError, "the stream's home node cannot be reached; try again"
+	}
+	if old != nil && r.position != nil { // an earlier release has stored it as an ordinary subscription
+		b.e.cutSub(b, s, old.name)
+	}
+	r.stream, r.filter = name, filter
+	return packet.Success, ""
+}
+
+// isPending reports whether r, which may be nil, needs a call of fetch.
+func (r *replayRequest) isPending() bool {
+	return r != nil && r.stream != "" && r.position == nil && r.err == nil
+}
+
+// fetch asks the stream's home where the reader starts.
+func (r *replayRequest) fetch(ctx context.Context, e *Engine) {
+	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
+	defer cancel()
+	q := StreamQuery{Limit: 1, MaxPayload: 1}
+	switch r.start.kind {
+	case startPeriod:
+		q.Since = e.timeline.Time(e.time()).Add(-r.start.period)
+	case startTime:
+		q.Since = r.start.at
+	case startNew, startLast, startOffset:
+		q.Backward = true
+	}
+	batch, err := e.streams.read(ctx, r.stream, &q, replayTimeout)
+	if err != nil {
+		r.err = err
+		return
+	}
+	p := &position{stream: batch.ID, offset: batch.end, since: max(unixNano(q.Since, 0), 0)}
+	switch {
+	case r.start.kind == startOffset:
+		p.offset = r.start.number
+	case r.start.kind == startLast:
+		p.last = int(r.start.number)
+	case q.Backward:
+	case len(batch.Messages) > 0:
+		p.offset = batch.Messages[0].Offset
+	default:
+		p.offset = batch.Next
+	}
+	r.position = p
+}
+
+// postponeReplay suspends the connection until the pending replay request of x has its result, and then continues the SUBSCRIBE.
+func (c *Conn) postponeReplay(b *Batch, p packet.Subscribe, x subscribing) Next {
+	e, staged := b.e, b.staged
+	c.flushAcks(b)
+	return c.offloadAfter(func(ctx context.Context) { x.at.replay.fetch(ctx, e) }, func(b *Batch) Next {
+		if c.ended.Load() {
+			return Stop
+		}
+		b.staged = staged
+		next := c.subscribeRest(b, &p, x)
+		if next != Hold {
+			finishPacket(&c.acl)
+		}
+		return next
+	})
+}
+
+// position is how far a reader has got. It is stored in StoredSubscription.Given.
+type position struct {
+	stream string // ID of the stream
+	offset uint64 // the matching messages below this one have been queued
+	since  int64  // messages from before this Unix time in nanoseconds are skipped
+	last   int    // if it is not 0, the reader has yet to go back by this many matching messages
+	gap    bool   // the next message follows a gap
+}
+
+const positionFormat = "at %d since %d last %d gap %t in %q"
+
+func (p *position) encode() string {
+	return fmt.Sprintf(positionFormat, p.offset, p.since, p.last, p.gap, p.stream)
+}
+
+// storedPosition returns the position of a stored replay subscription, or nil. Without a position, a filter that starts with
+// $replay/ is an ordinary one, which an earlier release or an import has added.
+func storedPosition(x *StoredSubscription) *position {
+	if _, filter, isReplay := topic.CutReplay(x.Filter); !isReplay || !x.Owed || x.Share != "" || !topic.ValidFilter(filter) {
+		return nil
+	}
+	p := &position{}
+	if _, err := fmt.Sscanf(x.Given, positionFormat, &p.offset, &p.since, &p.last, &p.gap, &p.stream); err != nil {
+		return nil
+	}
+	return p
+}

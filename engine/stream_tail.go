@@ -1,0 +1,176 @@
+package engine
+
+import (
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// A tail reads the new messages of a stream once for all live readers of this node. It exists while it has readers.
+//
+// The invariant is that each of its readers has been given the matching messages below tail.next. A reader's own position may be
+// lower, because the tail does not visit readers that a batch has nothing for. The tail handles only the usual case: a reader that
+// has no room, and all readers after a gap, leave it and continue on their own.
+type tail struct {
+	t      *streamTable
+	name   string
+	stream string // ID
+
+	mu      sync.Mutex // taken before Session.mu; guards the fields below
+	next    uint64
+	ended   bool
+	trie    topic.Trie[tailFilter, *tailFilter]
+	filters map[*tailFilter]struct{}
+}
+
+// tailFilter holds the live readers that have the same filter.
+type tailFilter struct {
+	filter   string
+	readers  map[*reader]struct{}
+	messages []StreamMessage // those of the current batch that match
+}
+
+// Key returns the filter.
+func (f *tailFilter) Key() string { return f.filter }
+
+const (
+	tailWait  = 2 * time.Second // for a new message; also the interval between two sweeps
+	tailBytes = 1 << 20
+)
+
+// joinTail makes a running reader live, unless the tail has passed its position. The reader has seen the stream end at the given offset.
+func (t *streamTable) joinTail(r *reader, name string, at position, end uint64) bool {
+	t.mu.Lock()
+	l := t.tails[name]
+	isNew := l == nil
+	if isNew {
+		l = &tail{t: t, name: name, stream: at.stream, next: end, filters: map[*tailFilter]struct{}{}}
+		t.tails[name] = l
+	}
+	t.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if isNew {
+		t.e.workers.start(l.run)
+	}
+	if l.ended || l.stream != at.stream || l.next > at.offset {
+		return false
+	}
+	f, _ := l.trie.GetOrInsert(r.filter, func() *tailFilter { return &tailFilter{filter: r.filter, readers: map[*reader]struct{}{}} })
+	f.readers[r], l.filters[f] = struct{}{}, struct{}{}
+	return true
+}
+
+// run is the goroutine of a tail. Only it changes l.next.
+func (l *tail) run() {
+	e := l.t.e
+	l.mu.Lock()
+	from := l.next
+	l.mu.Unlock()
+	for retry, sweptAt := streamRetry, time.Now(); e.ctx.Err() == nil; {
+		batch, err := l.t.read(e.ctx, l.name, &StreamQuery{From: from, MaxBytes: tailBytes, Wait: tailWait}, 0)
+		l.mu.Lock()
+		switch {
+		case err != nil:
+		case batch.ID != l.stream || batch.Removed >= from:
+			l.ended = true
+		default:
+			l.handOut(&batch)
+		}
+		if l.ended || time.Since(sweptAt) >= tailWait {
+			l.sweep()
+			sweptAt = time.Now()
+		}
+		from, l.ended = l.next, len(l.filters) == 0
+		if l.ended {
+			l.t.mu.Lock()
+			delete(l.t.tails, l.name)
+			l.t.mu.Unlock()
+			l.mu.Unlock()
+			return
+		}
+		l.mu.Unlock()
+		if err == nil {
+			retry = streamRetry
+		} else {
+			_ = sleep(e.ctx, retry) // the loop checks the context
+			retry = min(2*retry, maxReaderRetry/4)
+		}
+	}
+}
+
+// handOut gives the messages of a batch to the readers whose filters match. l.mu is held.
+func (l *tail) handOut(batch *StreamBatch) {
+	var matched, found []*tailFilter
+	var name []byte
+	for i := range batch.Messages {
+		m := &batch.Messages[i]
+		name = append(name[:0], m.Topic...)
+		found = l.trie.Match(name, found[:0])
+		for _, f := range found {
+			if f.messages == nil {
+				matched = append(matched, f)
+			}
+			f.messages = append(f.messages, *m)
+		}
+	}
+	for _, f := range matched {
+		for r := range f.readers {
+			if !l.give(r, StreamBatch{Messages: f.messages, Next: batch.Next}) {
+				l.remove(f, r)
+			}
+		}
+		f.messages = nil
+	}
+	l.next = batch.Next
+}
+
+// give queues a batch for a live reader. If it does not fit, give parks the reader with the rest and returns false. l.mu is held.
+func (l *tail) give(r *reader, batch StreamBatch) (live bool) {
+	s := r.s
+	b := s.e.borrowBatch()
+	defer b.release()
+	defer b.fireHooks()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.offset, r.batch = max(r.offset, l.next), batch
+	for progress := true; progress && len(r.batch.Messages) > 0; {
+		progress, _ = r.queueSome(b) // the reader meets the error again when it runs
+	}
+	live = len(r.batch.Messages) == 0
+	if !live {
+		r.park()
+		s.wakeReader()
+	}
+	return live
+}
+
+// sweep updates the positions of the readers, and removes those that should not be live any more. l.mu is held.
+func (l *tail) sweep() {
+	e := l.t.e
+	now := e.time()
+	for f := range l.filters {
+		name, _ := e.Streams().Covering(f.filter)
+		for r := range f.readers {
+			s := r.s
+			s.mu.Lock()
+			r.offset = max(r.offset, l.next)
+			r.saveIfDue(now)
+			if l.ended || name != l.name || r.isOver() || s.conn.Load() == nil {
+				l.remove(f, r)
+				r.park()
+				s.wakeReader()
+			}
+			s.mu.Unlock()
+		}
+	}
+}
+
+func (l *tail) remove(f *tailFilter, r *reader) {
+	delete(f.readers, r)
+	if len(f.readers) == 0 {
+		l.trie.Delete(f.filter)
+		delete(l.filters, f)
+	}
+}

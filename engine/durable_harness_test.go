@@ -59,6 +59,9 @@ func (w *world) boot() {
 			w.t.Fatalf("guest on what a crash has left: %v", err)
 		}
 		w.e, w.b, w.l = g, g.NewBatch(), nil
+		if forcedQueueMemory > 0 {
+			engine.WatchCommits(g)
+		}
 		return
 	}
 	s := engine.DefaultSettings()

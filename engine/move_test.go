@@ -393,8 +393,9 @@ type roamer struct {
 	released map[uint16]bool
 
 	connacked, present bool
-	told               packet.ReasonCode // of the last DISCONNECT
-	padding            int               // spaces at the end of each payload that it publishes
+	told               packet.ReasonCode   // of the last DISCONNECT
+	padding            int                 // spaces at the end of each payload that it publishes
+	observe            func(packet.Packet) // if set, it sees each packet that the client receives
 }
 
 func (m *fabric) roamer(id string) *roamer {
@@ -526,6 +527,9 @@ func (r *roamer) work() {
 }
 
 func (r *roamer) take(p packet.Packet) {
+	if r.observe != nil {
+		r.observe(p)
+	}
 	switch p := p.(type) {
 	case *packet.Connack:
 		r.connacked, r.code, r.present = true, p.Code, p.SessionPresent

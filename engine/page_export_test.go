@@ -7,11 +7,14 @@ import (
 
 var pagerWork sync.Map // by engine: its work at the last call of AwaitPager
 
+// WatchCommits lets AwaitPager notice that a call from another pager is waiting for a commit of e.
+func WatchCommits(e *Engine) { pagerWork.LoadOrStore(e, int64(0)) }
+
 // AwaitPager pages out whatever can be, and waits until the pager is idle or may be waiting for a commit. It reports whether
 // any messages have moved since the last call.
 func AwaitPager(e *Engine) bool {
 	p := &e.pager
-	pagerWork.LoadOrStore(e, int64(0))
+	WatchCommits(e)
 	p.grow(p.budget.Load())
 	for ; ; runtime.Gosched() {
 		p.mu.Lock()

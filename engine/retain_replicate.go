@@ -55,6 +55,9 @@ func replicated(m *Message) bool {
 
 // keepTree creates the hash tree, unless it exists, and adds the current retained messages to it.
 func (r *retainer) keepTree() {
+	if r.tree.Load() != nil { // a tree is large, and every new link asks for one
+		return
+	}
 	l := hashtree.New[*retained]()
 	r.names.Update("$", func(v *retained) *retained {
 		if old := r.tree.Load(); old != nil {

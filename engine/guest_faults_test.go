@@ -20,7 +20,11 @@ var faultSeeds = flag.Int("fault-seeds", 20, "number of runs of TestAdoptionUnde
 // break. One node is lost at some point, and its guest may crash too. QoS 2 messages arrive once and in order. Two
 // more clients form a share group, which gets each message once.
 func TestAdoptionUnderFaults(t *testing.T) {
-	for seed := range *faultSeeds {
+	seeds := *faultSeeds
+	if testing.Short() {
+		seeds /= 4
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) { adoptionUnderFaults(t, rand.New(rand.NewPCG(uint64(seed), 34))) })
 		})

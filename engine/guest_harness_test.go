@@ -230,20 +230,28 @@ func namedWill(delay uint32) func(*packet.Connect) {
 
 // eachPrefix calls f in a bubble with 0, 1, 2 and more records, until f reports that these were all.
 func eachPrefix(t *testing.T, f func(t *testing.T, records int) (last bool)) {
-	runs := 0
-	for last := false; !last && !t.Failed(); runs++ {
+	records := 0
+	for last := false; !last && !t.Failed(); records = nextPrefix(records) {
 		testkit.Bubble(t, func(t *testing.T) {
 			defer func() {
 				if t.Failed() {
-					t.Log(fmt.Sprint("crashed with ", runs, " records"))
+					t.Log(fmt.Sprint("crashed with ", records, " records"))
 				}
 			}()
-			last = f(t, runs)
+			last = f(t, records)
 		})
 	}
-	if runs < 2 && !t.Failed() {
+	if records < 2 && !t.Failed() {
 		t.Error("no records were staged at the crash point")
 	}
+}
+
+// nextPrefix returns the next number of records to crash with. The race detector's run, which is short, needs only a sample.
+func nextPrefix(records int) int {
+	if testing.Short() {
+		return 8*records + 1
+	}
+	return records + 1
 }
 
 // isLastPrefix reports whether that many records are all that w has staged.

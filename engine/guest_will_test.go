@@ -73,7 +73,7 @@ func TestWillSurvivesLossOfHost(t *testing.T) {
 		for steps := range 7 {
 			t.Run(fmt.Sprintf("%s after %d commits", name, steps), func(t *testing.T) {
 				// Between two commits, neither journal has records that depend on the other journal.
-				for records, last := 0, false; !last && !t.Failed(); records++ {
+				for records, last := 0, false; !last && !t.Failed(); records = nextPrefix(records) {
 					testkit.Bubble(t, func(t *testing.T) {
 						c, heir := loseCleanClient(t)
 						c.stepWillHandover(steps)

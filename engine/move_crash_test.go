@@ -279,7 +279,7 @@ func crashAtEveryPoint(t *testing.T, crash func(c *moveScene, node, records int)
 		{"middle of a chain", 4, newHome, (*moveScene).chain, 0, 1, true},
 	} {
 		t.Run(point.name, func(t *testing.T) {
-			for records, last := 0, false; !last && !t.Failed(); records++ {
+			for records, last := 0, false; !last && !t.Failed(); records = nextPrefix(records) {
 				for _, committed := range []bool{false, true} {
 					if committed && records == 0 {
 						continue

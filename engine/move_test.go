@@ -365,9 +365,14 @@ func (m *fabric) pass(d time.Duration) {
 // until works until something holds.
 func (m *fabric) until(what string, done func() bool) {
 	m.t.Helper()
+	idle := time.Duration(0) // the steps grow with it, so that waiting for a timeout is cheap
 	for end := time.Now().Add(30 * time.Second); !done(); {
-		if !m.work() {
-			time.Sleep(200 * time.Microsecond)
+		if m.work() {
+			idle = 0
+		} else {
+			step := min(max(idle/16, 200*time.Microsecond), 20*time.Millisecond)
+			idle += step
+			time.Sleep(step)
 		}
 		if time.Now().After(end) {
 			m.t.Fatalf("no %s in 30 s", what)

@@ -83,7 +83,11 @@ func (w *world) wantOnDisk(id string, least int) {
 
 // A paged queue behaves like a slice, whatever happens to its client and its nodes.
 func TestPagedQueueUnderFaults(t *testing.T) {
-	for seed := range uint64(6) {
+	seeds := uint64(6)
+	if testing.Short() {
+		seeds = 3
+	}
+	for seed := range seeds {
 		nodes, memory := 1+int(seed%2)*2, []int64{1, 8 << 10, 256 << 10}[seed%3]
 		paged(t, nodes, memory, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
 			r := rand.New(rand.NewPCG(seed, 48))

@@ -14,9 +14,9 @@ import (
 
 // This file sizes the queues on disk, and reports on them.
 
-// queueMemory returns the value of store.queue_memory for a node with the given limits, which may be 0. Messages in memory
-// are in the journal, whose garbage would otherwise fill a small store.
-func queueMemory(cfg *config.Config, memoryLimit uint64, storeLimit int64) int64 {
+// queueMemoryBytes returns the value of store.queue_memory for a node with the given memory limit, which may be 0. Messages in
+// memory are in the journal, whose garbage would otherwise fill a small store or a small disk.
+func (n *Node) queueMemoryBytes(cfg *config.Config, memoryLimit uint64) int64 {
 	bytes := cfg.Bytes("store.queue_memory")
 	if !cfg.IsAuto("store.queue_memory") {
 		return bytes
@@ -24,10 +24,23 @@ func queueMemory(cfg *config.Config, memoryLimit uint64, storeLimit int64) int64
 	if memoryLimit > 0 {
 		bytes = int64(min(uint64(bytes), memoryLimit/8))
 	}
-	if storeLimit > 0 {
-		bytes = min(bytes, storeLimit/32)
+	dir := n.data.file(StoreDir)
+	for _, limit := range []int64{n.storeMaxBytes(cfg, dir), diskSize(dir)} {
+		if limit > 0 {
+			bytes = min(bytes, limit/32)
+		}
 	}
 	return bytes
+}
+
+// diskSize returns the size of the file system for a store in dir, or 0 if it is unknown.
+func diskSize(dir string) int64 {
+	if fsys, ok := store.SystemFS().(store.SpaceFS); ok {
+		if _, size, err := fsys.Space(filepath.Dir(dir)); err == nil {
+			return size
+		}
+	}
+	return 0
 }
 
 // minAutoStoreBytes is the least that auto means for store.max_bytes. On a smaller disk, its free space is the limit.
@@ -35,17 +48,13 @@ const minAutoStoreBytes = 1 << 30
 
 // storeMaxBytes returns the value of store.max_bytes for a store in dir.
 func (n *Node) storeMaxBytes(cfg *config.Config, dir string) int64 {
-	bytes := cfg.Bytes("store.max_bytes")
-	fsys, ok := store.SystemFS().(store.SpaceFS)
-	if !ok || !cfg.IsAuto("store.max_bytes") {
-		return bytes
-	}
-	_, size, err := fsys.Space(filepath.Dir(dir))
-	if err != nil || size <= 0 {
+	bytes, size := cfg.Bytes("store.max_bytes"), diskSize(dir)
+	if size <= 0 || !cfg.IsAuto("store.max_bytes") {
 		return bytes
 	}
 	copies := 1
 	if n.cluster != nil { // the disk also holds the copies of other nodes' stores
+		var err error
 		if copies, err = strconv.Atoi(n.replicationSettings().Copies); err != nil {
 			copies = min(len(n.meta.Members()), 5)
 		}

@@ -166,7 +166,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
-	n.queueMemory = queueMemory(cfg, memoryLimit, n.storeMaxBytes(cfg, n.data.file(StoreDir)))
+	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
 	if err := n.startEngine(); err != nil {
 		return err
 	}

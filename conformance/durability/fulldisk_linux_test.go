@@ -5,6 +5,7 @@ package durability
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,7 +28,7 @@ type smallNode struct {
 	address string
 }
 
-func startSmallNode(t *testing.T) *smallNode {
+func startSmallNode(t *testing.T, more map[string]string) *smallNode {
 	t.Helper()
 	mount := t.TempDir()
 	if err := syscall.Mount("tmpfs", mount, "tmpfs", 0, "size=100m"); err != nil {
@@ -38,6 +39,7 @@ func startSmallNode(t *testing.T) *smallNode {
 		program: command(t), data: filepath.Join(mount, "data"),
 		settings: map[string]string{"cluster.listen": "127.0.0.1:0"}, // open, as it is by default
 	}}
+	maps.Copy(n.settings, more)
 	n.restart()
 	t.Cleanup(func() {
 		n.kill()
@@ -93,7 +95,12 @@ func (n *smallNode) dropSessions() {
 // with its share of the acknowledged messages.
 func (n *smallNode) checkRecovery(acknowledged int) {
 	n.t.Helper()
-	testkit.Retry(n.t, func() error { _, err := n.publish(1); return err })
+	testkit.Retry(n.t, func() error {
+		c, _, err := load.Connect(n.address, 5, load.Hello{ID: "publisher", Clean: true})
+		testkit.Must(n.t, err)
+		defer c.Close()
+		return c.Publish("t/0", "last", false)
+	})
 	n.kill()
 	n.restart()
 	rows, err := n.rows("sessions/")
@@ -103,10 +110,16 @@ func (n *smallNode) checkRecovery(acknowledged int) {
 	c, _, err := load.Connect(n.address, 5, load.Hello{ID: "offline0"})
 	testkit.Must(n.t, err)
 	defer c.Close()
-	for range (acknowledged+offlineSessions-1)/offlineSessions + 1 {
+	got := 0
+	for last := false; !last; got++ {
 		p, err := c.Want(wire.TypePublish)
 		testkit.Must(n.t, err)
 		testkit.Must(n.t, c.Acknowledge(p))
+		last = p.Payload == "last"
+	}
+	// If the store still counted as nearly full, the last message has replaced the oldest one.
+	if want := (acknowledged + offlineSessions - 1) / offlineSessions; got < want {
+		n.t.Errorf("got %d messages after the restart, want at least %d", got, want)
 	}
 }
 
@@ -125,11 +138,27 @@ func (n *smallNode) fillDisk() {
 }
 
 func TestStoreFillsDisk(t *testing.T) {
-	n := startSmallNode(t)
+	t.Run("long queues stop growing before the disk is full", func(t *testing.T) {
+		log := fillStore(t, map[string]string{"zone.external.mqueue_when_full": "refuse"})
+		if !strings.Contains(log, "store nearly full") {
+			t.Error("want a warning in the log")
+		}
+	})
+	t.Run("queues in memory fill the disk", func(t *testing.T) {
+		log := fillStore(t, map[string]string{"store.queue_memory": "0"})
+		if before, _, found := strings.Cut(log, "disk full"); !found || !strings.Contains(before, "store nearly full") {
+			t.Error("want a warning in the log, and then an error that names the disk")
+		}
+	})
+}
+
+// fillStore publishes until a message is rejected, checks that the node recovers, and returns its log.
+func fillStore(t *testing.T, settings map[string]string) string {
+	n := startSmallNode(t, settings)
 	acknowledged, err := n.publish(2000)
 	t.Logf("%d MB acknowledged, then: %v", acknowledged/16, err)
 	if err == nil || acknowledged < 50*16 {
-		t.Error("want a rejection after more than 50 MB")
+		t.Errorf("want a rejection after more than 50 MB\n%s", n.process.Output.Tail(2000))
 	}
 	first := n.process
 	if out, err := n.ctl("banned", "add", "client_id", "intruder"); err != nil {
@@ -137,13 +166,11 @@ func TestStoreFillsDisk(t *testing.T) {
 	}
 	n.dropSessions()
 	n.checkRecovery(acknowledged)
-	if before, _, found := strings.Cut(first.Output.String(), "disk full"); !found || !strings.Contains(before, "nearly full") {
-		t.Error("want a warning in the log, and then an error that names the disk")
-	}
+	return first.Output.String()
 }
 
 func TestStartOnFullDisk(t *testing.T) {
-	n := startSmallNode(t)
+	n := startSmallNode(t, nil)
 	acknowledged, err := n.publish(600)
 	testkit.Must(t, err)
 	if out, err := n.ctl("banned", "add", "client_id", "intruder"); err != nil {
@@ -180,7 +207,7 @@ func TestStartOnFullDisk(t *testing.T) {
 }
 
 func TestDataDirectoryDeleted(t *testing.T) {
-	n := startSmallNode(t)
+	n := startSmallNode(t, nil)
 	testkit.Must(t, os.RemoveAll(n.data))
 	testkit.Eventually(t, "messages are rejected", func() bool { _, err := n.publish(1); return err != nil })
 	testkit.Eventually(t, "the log names the deletion", func() bool { return strings.Contains(n.process.Output.String(), "was deleted") })

@@ -13,7 +13,7 @@ const (
 	// maxSegments is the number of files above which small ones are merged, however little they hold.
 	maxSegments = 24
 
-	// kickAfter is the minimum time between two wake-ups of the cleaner.
+	// kickAfter is the minimum time between two wake-ups of the cleaner, unless the store is within a segment of being full.
 	kickAfter = 100 * time.Millisecond
 )
 

@@ -152,7 +152,8 @@ func (d *Disk) measure(now time.Time) {
 		d.pages.capacity.Store(max(used+paged+slack, 1))
 	}
 	d.kickPending = urgent || files >= 2 && (used > minSegments*d.segmentSize() || files > maxSegments)
-	if d.kickPending && !now.Before(d.kickAt) {
+	// Paging writes each message twice, so a fast publisher could use up the last segment within kickAfter.
+	if d.kickPending && (!now.Before(d.kickAt) || min(limitSlack, diskSlack) < size) {
 		d.kickAt, d.kickPending = now.Add(kickAfter), false
 		d.wakeCleaner()
 	}

@@ -27,7 +27,7 @@ durability() {
 # Several rounds of every fault, five nodes, every start order, clock steps and snapshots.
 cluster() {
 	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | quiet
-	env -u LACEWING_CLUSTER_ROUNDS go run ./conformance/cluster/mutants
+	env -u LACEWING_CLUSTER_ROUNDS LACEWING_CLUSTER_FAULT=. go run ./conformance/cluster/mutants
 }
 
 # Many seeds of the simulations of a replicated journal, and of adoptions.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -229,8 +230,18 @@ func (w *world) finish(t *testing.T, what string, least int) {
 // onTheMove reports whether sessions move while faults last: in the long set, or where that is asked for.
 func onTheMove() bool { return *moves || *rounds > 0 }
 
+// variants are the faults that the short set leaves out unless it is given a pattern, because other tests have a fault of each kind.
+var variants = []string{
+	"kill -9 of a follower", "kill -9 of a node until it counts as down", "a pause of the leader",
+	"a pause of a follower until it counts as down", "a partition with followers in the minority", "a leader that cannot send",
+	"a rolling restart",
+}
+
 // chosen reports whether a fault is to be tried: those in the midst of a move only where sessions move.
 func (f fault) chosen() bool {
+	if *rounds == 0 && *only == "" && slices.Contains(variants, f.name) {
+		return false
+	}
 	return regexp.MustCompile(*only).MatchString(f.name) && (onTheMove() || !strings.Contains(f.name, "move") && !strings.Contains(f.name, "comes from"))
 }
 

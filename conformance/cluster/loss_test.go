@@ -101,12 +101,11 @@ func TestNodeLoss(t *testing.T) {
 
 // TestTwoOfFive loses two of five nodes at a time.
 func TestTwoOfFive(t *testing.T) {
-	r := buildLossRun(t, 5, 5, nil)
-	kinds := []loss{twoLost}
-	if *losses > 0 {
-		kinds = append(kinds, adopterDies)
+	if *losses == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_LOSSES to run it")
 	}
-	r.run(t, *losses/10, kinds...)
+	r := buildLossRun(t, 5, 5, nil)
+	r.run(t, *losses/10, twoLost, adopterDies)
 	r.finish(t)
 }
 

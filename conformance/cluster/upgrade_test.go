@@ -99,6 +99,8 @@ func TestUpgrade(t *testing.T) {
 	}
 	needNetwork(t)
 	r := buildLossRunOf(t, beforePages.build(t), 3, 3, nil)
+	// A node whose shutdown is slow hands its bridge over as in a drain, and its queued messages can then be overtaken.
+	r.ledger.RequireOrder(r.outbound.bridged, false)
 	for upgraded, i := range r.random.Perm(len(r.nodes)) {
 		n := r.nodes[i]
 		r.upgrade(t, n, map[string]string{"store.queue_memory": "256KB"})
@@ -114,6 +116,7 @@ func TestUpgrade(t *testing.T) {
 			r.outbound.unblock(r.ledger)
 		}
 	}
+	r.ledger.RequireOrder(r.outbound.bridged, true)
 	r.must(t, r.outbound.block(r))
 	for _, n := range r.nodes {
 		r.must(t, r.poll(n.name+" has written pages", restoreWithin, func() (bool, string) {

@@ -3,6 +3,7 @@ package load
 import (
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,6 +65,8 @@ type Audience struct {
 	Filters []*Interest
 	got     map[string][]int32 // by stream: how often each message has reached the application
 	top     map[string]int     // by stream: highest number so far, plus 1
+
+	orderedFrom int64 // order is checked for the messages that were sent from this value of Ledger.clock on
 }
 
 // Interest is one subscription of an audience. since and until are values of Ledger.clock, and are 0 until the
@@ -241,7 +244,7 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 		return
 	}
 	l.arrived++
-	if n+1 < a.top[name] && !a.Shared && (s.kind == Ordinary || s.kind == Kept) {
+	if n+1 < a.top[name] && !a.Shared && s.sent[n].at >= a.orderedFrom && (s.kind == Ordinary || s.kind == Kept) {
 		l.breach("%s: message %s %d first arrived after message %d", a.Name, name, n, a.top[name]-1)
 	}
 	a.top[name] = max(a.top[name], n+1)
@@ -263,6 +266,16 @@ func (l *Ledger) Recorder(name, prefix string) (a *Audience, deliver func(*wire.
 	a.Filters = []*Interest{{Prefix: prefix, QoS: 2}}
 	l.subscribed(a.Filters[0])
 	return a, func(p *wire.Packet) { l.arrive(a, p) }
+}
+
+// RequireOrder says whether the messages that are sent from now on must reach the audience in order. Earlier ones no longer have to.
+func (l *Ledger) RequireOrder(a *Audience, required bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a.orderedFrom = math.MaxInt64
+	if required {
+		a.orderedFrom = l.clock + 1
+	}
 }
 
 // Duplicates returns how many deliveries to the audience repeated an earlier one.

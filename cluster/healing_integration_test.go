@@ -421,11 +421,16 @@ func TestLeaveWaitsForTheDrain(t *testing.T) {
 func (f *fleet) fillQueue(b *box) {
 	f.t.Helper()
 	f.newAudience(b, "backlog", 1)
-	c := f.visitSoon(b, "filler")
-	for range 100 {
-		testkit.Must(f.t, c.Publish("backlog", 1, false, strings.Repeat("x", 512<<10)))
-	}
-	c.Leave()
+	sent := 0
+	testkit.Within(f.t, 2*adoptionTimeout, "the queue is filled", func() bool {
+		c := f.visitSoon(b, "filler")
+		defer c.Leave()
+		// On a busy machine, this much data can delay the heartbeats until the journal loses its quorum for a moment.
+		for sent < 100 && c.Publish("backlog", 1, false, strings.Repeat("x", 512<<10)) == nil {
+			sent++
+		}
+		return sent == 100
+	})
 }
 
 // damageCopy flips a bit in a node's copy of a home, where the copy has the given text.

@@ -347,7 +347,8 @@ func TestRecoverFromOneCopy(t *testing.T) {
 	f.destroy(f.boxes[0])
 	testkit.Within(t, adoptionTimeout, "the cluster is recovered", func() bool {
 		a, err := survivor.call("POST", "/api/node/cluster/recover", map[string]bool{"force": true})
-		return err == nil && a.status/100 == 2
+		// The recovery restarts the node, which on a busy machine can close the connection before the response.
+		return err == nil && a.status/100 == 2 || strings.Contains(survivor.log.String(), "cluster recovered")
 	})
 	lost.resume(survivor)
 	own.resume(survivor)

@@ -36,8 +36,9 @@ func TestRollingRestart(t *testing.T) {
 			}
 			f.start(f.boxes...)
 			f.agree(3, f.boxes...)
-			load := startLoad(t, f.startBalancer(balancer))
-			for _, b := range f.boxes {
+			address, balancerLog := f.startBalancer(balancer)
+			load := startLoad(t, address)
+			for i, b := range f.boxes {
 				other := f.others(b)[0]
 				logged := len(other.log.String())
 				awaitLog := func(text string) {
@@ -53,6 +54,11 @@ func TestRollingRestart(t *testing.T) {
 					f.kill(b)
 				case "SIGSTOP":
 					f.pause(b)
+					// Its clients stay connected until the load balancer notices, which can be later than the other nodes do.
+					testkit.Eventually(t, "the load balancer closes the connections", func() bool {
+						log, server := balancerLog.String(), fmt.Sprint("Server mqtt/n", i+1)
+						return strings.LastIndex(log, server+" is DOWN") > strings.LastIndex(log, server+" is UP")
+					})
 				}
 				awaitLog("node is down")
 				load.awaitPublished(20)
@@ -90,7 +96,8 @@ func TestAllNodesStopAtOnce(t *testing.T) {
 	}
 	f.start(f.boxes...)
 	f.agree(3, f.boxes...)
-	load := startLoad(t, f.startBalancer("haproxy"))
+	address, _ := f.startBalancer("haproxy")
+	load := startLoad(t, address)
 	for range 3 {
 		var wg sync.WaitGroup
 		for _, b := range f.boxes {
@@ -162,8 +169,8 @@ func manualBlock(t *testing.T, language string) string {
 	return block
 }
 
-// startBalancer runs haproxy or nginx in front of the fleet and returns its address.
-func (f *fleet) startBalancer(program string) string {
+// startBalancer runs haproxy or nginx in front of the fleet and returns its address and its log.
+func (f *fleet) startBalancer(program string) (string, *testkit.Log) {
 	t, dir, address := f.t, f.t.TempDir(), testkit.Address(f.t)
 	pairs := []string{"10.0.0.9:1883", address}
 	for i, b := range f.boxes {
@@ -178,8 +185,8 @@ func (f *fleet) startBalancer(program string) string {
 		args = []string{"-p", dir, "-e", "stderr", "-c", file}
 	}
 	testkit.WriteFile(t, file, []byte(conf))
-	testkit.Serve(t, exec.Command(testkit.Program(t, program), args...), testkit.Listening("tcp", address))
-	return address
+	p := testkit.Serve(t, exec.Command(testkit.Program(t, program), args...), testkit.Listening("tcp", address))
+	return address, &p.Output
 }
 
 // load is one publisher and many subscribers that reconnect whenever their connection fails.

@@ -4,6 +4,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -11,7 +14,7 @@ import (
 // servers. Only integration tests may call it, because "make test" needs nothing but Go.
 func Program(t testing.TB, name string) string {
 	t.Helper()
-	if !Integration {
+	if !isIntegration() {
 		t.Fatalf("this test needs %s, so its file must begin with //go:build integration", name)
 	}
 	postgres, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
@@ -34,8 +37,17 @@ func Missing(t testing.TB, what string) {
 // It skips the test, except in CI, where every test must run.
 func Unavailable(t testing.TB, why string) {
 	t.Helper()
-	if !Integration || os.Getenv("CI") != "" {
+	if !isIntegration() || os.Getenv("CI") != "" {
 		t.Fatal(why)
 	}
 	t.Skip(why)
+}
+
+// isIntegration reports whether the tests were built with the integration tag. A constant in a tagged file would make
+// the linters and the integration tier compile every test that imports this package a second time.
+func isIntegration() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
+		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), "integration")
+	})
 }

@@ -42,17 +42,18 @@ setup:
 
 # race runs the race detector on the packages whose own goroutines share memory. race-all adds whole nodes and the
 # integration tier, which takes several times as long. YAML parsing and bcrypt are slow when instrumented and share nothing,
-# and the same goes for the model tests of the topic indexes.
+# and the same goes for the tests in UNRACED.
 RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
 RACED = ./engine ./engine/transport ./engine/store ./engine/inproc ./engine/topic ./raftstore ./replica ./cluster \
-	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/... ./internal/logbuf ./internal/testkit \
+	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
+UNRACED = ^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors)$$
 race race-all race-compile repeat: export CGO_ENABLED = 1
 race race-all repeat: export GORACE = atexit_sleep_ms=0
 race:
-	$(TEST) $(RACE) -short -skip '^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory)$$' $(RACED)
+	$(TEST) $(RACE) -short -skip '$(UNRACED)' $(RACED)
 race-all: setup
-	$(TEST) $(RACE) -short -tags integration ./cluster ./node ./conformance/connectors ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
+	$(TEST) $(RACE) -short -tags integration ./cluster ./node/... ./conformance/connectors ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
 race-compile:
 	go build $(RACE) $(RACED)
 

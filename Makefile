@@ -221,6 +221,12 @@ bench-cluster:
 bench-backlog:
 	go run ./tools/clusterbench -parts long-queue,many-queues,moved-queue,queue-rates -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
 
+# bench-streams measures streams, and compares their rates with nats-server and RabbitMQ if they are installed.
+# It needs 25 GB of free disk space.
+.PHONY: bench-streams
+bench-streams:
+	go run ./tools/clusterbench -parts stream-rates,stream-costs,long-stream -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
+
 # bench-idle compares the size, memory and CPU time of an idle node with nats-server and mosquitto, in 90 seconds.
 # BENCH_FLAGS are passed to tools/idle.
 .PHONY: bench-idle

@@ -282,7 +282,7 @@ func (s *Session) restoreEntries(b *Batch, pages []*pageCopy, contents []pageCon
 		return nil
 	}
 	du, d := &b.e.durable, s.persisted.Load()
-	s.clearLoaded(s.queue.lane(int(pages[0].priority)))
+	s.clearLoaded()
 	r := entryReader{b: b, group: func(name string) *shareGroup {
 		if u := s.subs.get(name); u != nil {
 			return u.group
@@ -375,14 +375,16 @@ func (s *Session) noteLoaded(messages []*refMessage, at Position) {
 	du.live.Add(sizeDelivery * int64(len(messages)))
 }
 
-// clearLoaded clears slotLoaded in the head of a lane of s if those deliveries are committed, so that they need not wait for the
+// clearLoaded clears slotLoaded in the heads of the lanes of s if those deliveries are committed, so that they need not wait for the
 // next ones. s.mu is held.
-func (s *Session) clearLoaded(l *lane) {
+func (s *Session) clearLoaded() {
 	if s.pages == nil || s.pages.loadedAt > s.e.durable.store.Committed() {
 		return
 	}
-	for i := range l.slots.n {
-		l.slots.at(i).flags &^= slotLoaded
+	for l := range s.queue.lanes {
+		for i := range l.slots.n {
+			l.slots.at(i).flags &^= slotLoaded
+		}
 	}
 }
 

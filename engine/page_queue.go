@@ -123,6 +123,9 @@ func (q *queue) allPages() iter.Seq[*page] {
 	}
 }
 
+// streamParts returns the pages of a stream's queue, and the deliveries that follow them.
+func (q *queue) streamParts() ([]*page, *ring) { return q.first.pages(), &q.first.tail().slots }
+
 // hasPages reports whether the lane of a priority has pages.
 func (q *queue) hasPages(priority int) bool {
 	for l := range q.lanes {

@@ -84,9 +84,6 @@ func readStreamMessages(data []byte, count int) ([]StreamMessage, error) {
 	return messages, nil
 }
 
-// streamParts returns the pages of a stream's queue, and the deliveries that follow them.
-func (q *queue) streamParts() ([]*page, *ring) { return q.first.pages(), &q.first.tail().slots }
-
 // lastOffset returns the highest offset in a stream's queue, or 0.
 func (q *queue) lastOffset() uint64 {
 	switch pages, tail := q.streamParts(); {

@@ -329,8 +329,8 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	if stored && len(r.batch.Messages) > 0 && du.store.Err() != nil {
 		return false, ErrStore
 	}
-	if stored && s.queue.n > 0 {
-		s.clearLoaded(s.queue.head())
+	if stored && !s.queue.full(limit, 0) && len(r.batch.Messages) > 0 {
+		s.clearLoaded()
 	}
 	var change PageChange
 	var loaded []*refMessage

@@ -15,6 +15,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 const (
@@ -70,6 +71,24 @@ func newLossRun(w *world, copies int) *lossRun {
 		s.Roam = throttle(s.Roam)
 	}
 	return r
+}
+
+// addStream has the cluster record the load in a stream, and adds clients that receive it only by replay: one on each node, and one
+// that keeps changing its node. It must be called before r.open.
+func (r *lossRun) addStream() {
+	r.recorded = "t/#"
+	reader := func(c *clientGroup, id string, v wire.Version, prefix string) *load.Subscriber {
+		s := c.subscriber(r.world, id, v, 2, prefix)
+		s.Filters[1].Name = "$replay/all/" + s.Filters[1].Name
+		return s
+	}
+	for i, c := range r.groups {
+		c.node.settings["stream.load.filters"], c.node.settings["stream.load.max_size"] = r.recorded, "16MB"
+		reader(c, fmt.Sprint("reader-", i+1), wire.Version(4+i%2), "t/").Roam = r.failover(c.node)
+	}
+	s := reader(&clientGroup{}, "roaming-reader", 5, "t/p1a/")
+	s.Patience, s.Roam = 60, throttle(r.nodePicker(s, rand.New(rand.NewPCG(r.seed, 20))))
+	r.roamers = append(r.roamers, s)
 }
 
 // addSource makes p publish under prefix at QoS 1 and 2.

@@ -18,7 +18,7 @@ import (
 
 var losses = flag.Int("losses", number("LACEWING_CLUSTER_LOSSES", 0), "number of nodes that TestNodeLoss loses; 0 runs the short set (LACEWING_CLUSTER_LOSSES)")
 
-// buildLossRun starts a loaded cluster with a web hook, a bridge and the default heartbeat.
+// buildLossRun starts a loaded cluster with a web hook, a bridge, a stream and the default heartbeat.
 func buildLossRun(t *testing.T, size, copies int, more map[string]string) *lossRun {
 	t.Helper()
 	return buildLossRunOf(t, command(t), size, copies, more)
@@ -39,6 +39,9 @@ func buildLossRunOf(t *testing.T, program string, size, copies int, more map[str
 			n.volume, n.dir = testkit.NewVolume(t, n.dir, 4<<30), filepath.Join(n.dir, "data")
 			n.settings["node.data_dir"] = n.dir
 		}
+	}
+	if program == command(t) && copies > 1 {
+		r.addStream()
 	}
 	err := r.addOutbound(command(t), t.TempDir())
 	t.Cleanup(r.outbound.close)

@@ -37,6 +37,7 @@ type world struct {
 	roamDuringFaults bool                 // roaming clients keep moving during faults
 	willClients      int                  // number of clients with a will so far
 	audiences        []*load.Audience     // the receivers whose deliveries are checked
+	recorded         string               // the filter of the stream, or ""
 	probes           int
 	metaClients      int           // number of clients that write and read metadata
 	slowest          time.Duration // longest recovery after a fault
@@ -194,6 +195,9 @@ func (w *world) open() error {
 	if err := w.form(); err != nil {
 		return err
 	}
+	if err := w.awaitStream(); err != nil {
+		return err
+	}
 	for _, c := range append(w.groups, &clientGroup{subscribers: w.roamers}) {
 		if err := w.subscribe(c); err != nil {
 			return err
@@ -214,6 +218,25 @@ func (w *world) open() error {
 		w.tasks.Go(func() { w.metadata.run(w.ctx, k) })
 	}
 	return nil
+}
+
+// awaitStream waits until every node can replay the stream, if there is one.
+func (w *world) awaitStream() error {
+	if w.recorded == "" {
+		return nil
+	}
+	return w.poll("the stream exists", load.Patience, func() (bool, string) {
+		for _, n := range w.nodes {
+			c, _, err := load.Connect(n.mqtt(), 5, load.Hello{ID: "stream-probe", Clean: true})
+			if err == nil {
+				err = errors.Join(c.Subscribe("$replay/new/"+w.recorded, 1), c.Bye())
+			}
+			if err != nil {
+				return false, err.Error()
+			}
+		}
+		return true, ""
+	})
 }
 
 // subscribe connects the subscribers of a node and waits for their SUBACKs.

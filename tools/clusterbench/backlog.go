@@ -133,7 +133,7 @@ func (n *node) procValue(file, key string) float64 {
 func (n *node) peakMB() float64 { return n.procValue("status", "VmHWM:") * 1024 / 1e6 }
 
 // startEmpty starts a standalone node or a replicated cluster whose stores may grow large. remove ends it.
-func (b *bench) startEmpty(size int) (nodes []*node, remove func(), err error) {
+func (b *bench) startEmpty(size int, settings ...string) (nodes []*node, remove func(), err error) {
 	seeds := size
 	if size == 1 {
 		seeds = 0
@@ -146,7 +146,7 @@ func (b *bench) startEmpty(size int) (nodes []*node, remove func(), err error) {
 		_ = os.RemoveAll(filepath.Dir(nodes[0].dir)) // the run removes its whole directory at the end
 	}
 	for _, n := range nodes {
-		n.copies, n.settings = size, []string{"store.max_bytes=200GB"}
+		n.copies, n.settings = size, append([]string{"store.max_bytes=200GB"}, settings...)
 	}
 	if err = b.start(nodes...); err == nil && size > 1 {
 		err = b.awaitCopies(nodes)
@@ -287,24 +287,30 @@ func (b *bench) queueRates() error {
 	return nil
 }
 
-func (b *bench) compareQueues(size int) error {
-	nodes, remove, err := b.startEmpty(size)
-	defer remove()
-	all := []*contender{{name: "Lacewing", nodes: nodes}}
-	defer func() {
+// startContenders starts Lacewing with the given settings, and the other brokers that the flags name.
+func (b *bench) startContenders(size int, settings ...string) (all []*contender, stop func(), err error) {
+	nodes, remove, err := b.startEmpty(size, settings...)
+	all = []*contender{{name: "Lacewing", nodes: nodes, stream: lacewingStream}}
+	if b.nats != "" && err == nil {
+		all = append(all, &contender{name: "nats-server", stream: jetStream})
+		err = b.startNATS(all[len(all)-1], b.nats, size)
+	}
+	if b.rabbitMQ != "" && err == nil {
+		all = append(all, &contender{name: "RabbitMQ", stream: rabbitMQStream})
+		err = b.startRabbitMQ(all[len(all)-1], b.rabbitMQ, size)
+	}
+	return all, func() {
 		for _, c := range all {
 			kill(c.nodes...)
 		}
 		kill(b.helpers...)
-	}()
-	if b.nats != "" && err == nil {
-		all = append(all, &contender{name: "nats-server"})
-		err = b.startNATS(all[len(all)-1], b.nats, size)
-	}
-	if b.rabbitMQ != "" && err == nil {
-		all = append(all, &contender{name: "RabbitMQ"})
-		err = b.startRabbitMQ(all[len(all)-1], b.rabbitMQ, size)
-	}
+		remove()
+	}, err
+}
+
+func (b *bench) compareQueues(size int) error {
+	all, stop, err := b.startContenders(size)
+	defer stop()
 	if err != nil {
 		return err
 	}

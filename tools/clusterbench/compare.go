@@ -49,6 +49,7 @@ var rowTitles = [rowCount]struct{ text, format string }{
 
 // A contender is a cluster of three nodes of one broker, and its results.
 type contender struct {
+	stream     streamRound
 	name       string
 	nodes      []*node
 	standalone *node // nil unless the broker is Lacewing

@@ -49,12 +49,12 @@ func main() {
 	routes := flag.Int("routes", 1_000_000, "number of routes in the cluster when a node joins")
 	sessions := flag.Int("sessions", 100_000, "number of persistent sessions on the node that is lost, and in the part many-queues")
 	queued := flag.Int("queued", 1000, "messages for each session in the part many-queues")
-	queueGB := flag.Float64("queue-gb", 20, "size of the queue in the part long-queue, in GB; the part moved-queue uses a twentieth")
+	queueGB := flag.Float64("queue-gb", 20, "size in the parts long-queue and long-stream, in GB; the part moved-queue uses a twentieth")
 	parts := flag.String("parts", "faults,forward,join,resume,broadcast,inside", "comma-separated parts to run")
 	program := flag.String("program", "", "`path` of the Lacewing binary (default: build it from this source tree)")
 	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the part compare")
-	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare and queue-rates")
-	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare and queue-rates")
+	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
+	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, queue-rates and stream-rates")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -74,6 +74,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	}{
 		{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}, {"compare", b.compare},
 		{"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},
+		{"stream-rates", b.streamRates}, {"stream-costs", b.streamCosts}, {"long-stream", b.longStream},
 	}
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a struct {

@@ -72,6 +72,7 @@ mqtt.listeners.tcp.default = %s
 mqtt.durable_queue_type = quorum
 mqtt.prefetch = 128
 mqtt.tcp_listen_options.nodelay = true
+stomp.listeners.tcp.default = %s
 `
 
 // startRabbitMQ expects Erlang's programs next to rabbitmq-server, or in PATH.
@@ -95,7 +96,7 @@ func (b *bench) startRabbitMQ(c *contender, program string, size int) (err error
 	}
 	for i, n := range c.nodes {
 		if err := writeFiles(n.dir, map[string]string{
-			"rabbitmq.conf": fmt.Sprintf(rabbitMQConfig, n.mqtt) + members, "enabled_plugins": "[rabbitmq_mqtt].\n", ".erlang.cookie": "benchmark",
+			"rabbitmq.conf": fmt.Sprintf(rabbitMQConfig, n.mqtt, n.http) + members, "enabled_plugins": "[rabbitmq_mqtt, rabbitmq_stomp].\n", ".erlang.cookie": "benchmark",
 		}); err != nil {
 			return err
 		}

@@ -123,6 +123,9 @@ func readEntries(data []byte) (entries []entry, err error) {
 		} else {
 			x.body = c.field()
 		}
+		if entries == nil && !c.bad { // the others are probably of a similar size
+			entries = make([]entry, 0, len(data)/max(len(data)-len(c.b)-entryOverhead/2, entryOverhead)+1)
+		}
 		entries = append(entries, x)
 	}
 	if c.bad {

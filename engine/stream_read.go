@@ -210,8 +210,11 @@ const (
 	stepSelected = 32   // pages that one step may read
 )
 
+// size returns the memory that the batch takes once it is decoded.
+func (x *scan) size() int { return len(x.data) + x.count*streamMessageOverhead }
+
 func (x *scan) isFull() bool {
-	return x.count >= x.q.Limit || len(x.data)+x.count*streamMessageOverhead >= x.q.MaxBytes || x.work >= maxScanWork
+	return x.count >= x.q.Limit || x.size() >= x.q.MaxBytes || x.work >= maxScanWork
 }
 
 func (x *scan) result() wireBatch {
@@ -332,6 +335,9 @@ func (x *scan) readPages(ctx context.Context, pages []*pageCopy, to, boundary ui
 	for i, wanted := range x.mayMatch(ctx, pages) {
 		p := pages[i]
 		if wanted {
+			if x.count > 0 && x.size()+int(p.size())+int(p.count)*streamMessageOverhead > x.q.MaxBytes {
+				x.work = maxScanWork // the next batch might have to read this page again
+			}
 			if x.isFull() {
 				return nil
 			}
@@ -426,6 +432,9 @@ func (x *scan) matches(m *Message) bool {
 		(len(x.q.Filters) == 0 || slices.ContainsFunc(x.q.Filters, func(f string) bool { return topic.Match(f, m.Topic) }))
 }
 
+// manyMessages is the count from which a batch is expected to fill up.
+const manyMessages = 256
+
 // add appends m to the batch. body is its encoding, or nil.
 func (x *scan) add(offset uint64, m *Message, body []byte) {
 	size := len(m.Payload)
@@ -436,6 +445,9 @@ func (x *scan) add(offset uint64, m *Message, body []byte) {
 	if body == nil {
 		x.body = appendBody(x.body[:0], m)
 		body = x.body
+	}
+	if x.count == manyMessages {
+		x.data = slices.Grow(x.data, min(x.q.MaxBytes, maxPageSize))
 	}
 	x.data = appendField(binary.AppendUvarint(binary.AppendUvarint(x.data, offset), uint64(size)), body)
 	x.count++

@@ -152,10 +152,10 @@ func (s *Session) replayLimit(z *Zone) (limit queueLimit, open bool) {
 	own := s.limit(z)
 	limit = queueLimit{n: replayQueueLen, bytes: replayQueueBytes}
 	if own.n > 0 {
-		limit.n = min(limit.n, (own.n+1)/2)
+		limit.n = min(limit.n, max(own.n/2, 1))
 	}
 	if own.bytes > 0 {
-		limit.bytes = min(limit.bytes, (own.bytes+1)/2)
+		limit.bytes = min(limit.bytes, max(own.bytes/2, 1))
 	}
 	if s.e.memoryPressure() != MemoryNormal {
 		limit.n = 1
@@ -215,6 +215,9 @@ func (r *reader) run() {
 	}
 }
 
+// stepsPerWrite is how often deliver calls queueSome before it releases the session and writes the output.
+const stepsPerWrite = 8
+
 // deliver queues the batch of a running reader, and returns its position. running is false if it has been parked instead.
 func (r *reader) deliver() (at position, running bool, err error) {
 	s := r.s
@@ -222,6 +225,9 @@ func (r *reader) deliver() (at position, running bool, err error) {
 		b := s.e.borrowBatch()
 		s.mu.Lock()
 		progress, err := r.queueSome(b)
+		for steps := 1; steps < stepsPerWrite && progress && len(r.batch.Messages) > 0; steps++ {
+			progress, err = r.queueSome(b)
+		}
 		done := len(r.batch.Messages) == 0
 		running = !r.isOver() && s.conn.Load() != nil && (done || progress || err != nil)
 		at = r.position
@@ -247,7 +253,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 	t.mu.Lock()
 	readers := max(t.total, 1)
 	t.mu.Unlock()
-	q := StreamQuery{Filters: []string{r.filter}, From: at.offset, MaxBytes: min(max(readMemory/readers, 4<<10), 2<<20)}
+	q := StreamQuery{Filters: []string{r.filter}, From: at.offset, MaxBytes: min(max(readMemory/readers, 4<<10), 1<<20)}
 	if at.since != 0 {
 		q.Since = time.Unix(0, at.since)
 	}
@@ -335,7 +341,8 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	var change PageChange
 	var loaded []*refMessage
 	rest := r.batch.Messages
-	for ; len(rest) > 0 && !s.queue.full(limit, 0); rest = rest[1:] {
+	// With more at a time, the queue would be reallocated after each step.
+	for keep := max(len(rest)-longQueue, 0); len(rest) > keep && !s.queue.full(limit, 0); rest = rest[1:] {
 		x := &rest[0]
 		if x.Offset < r.offset {
 			continue

@@ -160,7 +160,7 @@ func TestReplayIsExactlyOnceAcrossCrashes(t *testing.T) {
 func TestSlowReaderLosesNothing(t *testing.T) {
 	withAndWithoutPages(t, 2, func(t *testing.T, c *streamScene) {
 		z, _ := c.nodes[1].e.Zone("external")
-		z.MaxQueueLen = 6
+		z.MaxQueueLen, z.MaxQueueBytes = 6, math.MaxInt
 		testkit.Must(t, c.nodes[1].e.SetZone("external", z))
 		slow, fast := c.replay("slow", 1, "$replay/new/from/#", 1), c.replay("fast", 1, "$replay/new/from/#", 0)
 		var all []string

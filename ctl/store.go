@@ -130,7 +130,12 @@ func printReport(w io.Writer, r *store.Report) error {
 	if r.PageFiles > 0 {
 		fmt.Fprintf(w, "%d more deliveries are in %d page files of %s\n", r.Paged, r.PageFiles, formatSize(r.PageBytes))
 	}
-	if r.Torn > 0 {
+	if errors.Is(r.Flaw, store.ErrBitFlipped) {
+		fmt.Fprintln(w, "one of the last writes has a flipped bit, which the next start corrects; check the disk")
+	}
+	if errors.Is(r.Flaw, store.ErrEndDamaged) {
+		fmt.Fprintf(w, "the last %d bytes are damaged and may have been acknowledged; the next start discards them; check the disk\n", r.Torn)
+	} else if r.Torn > 0 {
 		fmt.Fprintf(w, "the last %d bytes are an incomplete write from when the node stopped; nothing in them was acknowledged\n", r.Torn)
 	}
 	for _, d := range r.Damage {

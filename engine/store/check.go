@@ -19,6 +19,7 @@ type Report struct {
 	Damage  []Damage // empty if the store can be loaded
 	Torn    int      // bytes of an incomplete last write, which is not damage
 	Orderly bool     // the last shutdown was graceful
+	Flaw    error    // ErrBitFlipped, ErrEndDamaged or nil; neither prevents the load
 
 	// Replicated means that the store is a [Log]. If it is damaged, the totals below are not counted.
 	Replicated bool
@@ -80,7 +81,8 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 	}
 	s := r.state.parts()
 	report := &Report{
-		Replicated: r.replicated, Dir: dir, Damage: r.damage, Torn: r.torn, Orderly: s.Orderly && r.torn == 0, Bytes: r.bytes, Records: r.state.records, Sessions: len(s.Sessions),
+		Replicated: r.replicated, Dir: dir, Damage: r.damage, Torn: r.torn, Flaw: r.flaw, Orderly: s.Orderly && r.torn == 0,
+		Bytes: r.bytes, Records: r.state.records, Sessions: len(s.Sessions),
 	}
 	for _, name := range r.void {
 		report.Files = append(report.Files, FileReport{Name: name, Leftover: true})

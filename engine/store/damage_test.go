@@ -179,7 +179,6 @@ func TestFlippedBytes(t *testing.T) {
 	m, whole, _ := small(t)
 	names := m.names()
 	for _, name := range names {
-		last := name == names[len(names)-1]
 		for at := range used(m[name]) + 40 {
 			if at >= len(m[name]) {
 				break
@@ -189,11 +188,8 @@ func TestFlippedBytes(t *testing.T) {
 			got, d, err := load(t, bad.fs())
 			_ = d.Close()
 			if err == nil {
-				if !last && !same(got, whole) {
+				if !same(got, whole) {
 					t.Fatalf("%s, byte %d: different without a word", name, at)
-				}
-				if e := isPrefix(got, whole, len(whole.Sessions[0].Deliveries)-1); e != nil {
-					t.Fatalf("%s, byte %d: %v", name, at, e)
 				}
 				continue
 			}

@@ -139,11 +139,8 @@ func (d *Disk) resume(r *scan) error {
 	}
 	if len(r.files) > 0 {
 		last := r.files[len(r.files)-1]
-		if r.torn > 0 {
-			d.o.Logger.Warn("discarding an incomplete, unacknowledged write at the end of the store", "file", d.join(last.name),
-				"offset", last.used, "bytes", r.torn)
-		}
-		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.segmentSize() && last.head.version == d.version {
+		r.logEnd(last)
+		if r.torn == 0 && r.flaw == nil && r.durable == r.end && int64(last.used) < d.segmentSize() && last.head.version == d.version {
 			return d.reopen(last)
 		}
 		if err := d.rewriteTail(r, last); err != nil {
@@ -176,7 +173,7 @@ func (d *Disk) rewriteTail(r *scan, last *scannedFile) error {
 	}
 	var g *group
 	for off := from; off < last.used; {
-		h, payload, ok := w.group(off, r.seed)
+		h, payload, ok := last.group(&w, off, r.seed)
 		if !ok {
 			return errors.Join(errors.New("the file changed while it was being read"), done())
 		}
@@ -264,6 +261,9 @@ type scan struct {
 	torn    int // bytes after the last intact group that no header marks as committed
 	state   *replay
 
+	flaw     error           // ErrBitFlipped, ErrEndDamaged or nil
+	intactTo engine.Position // the position of the first corrected group, if there is one
+
 	// replicated means that the directory holds a Log. Its groups are then only checked, and state stays empty.
 	replicated bool
 
@@ -289,6 +289,8 @@ type scannedFile struct {
 	records  int64
 	overhead int64 // bytes of the records other than messages
 	bad      bool  // its header is damaged
+
+	corrected map[int][]byte // by offset: the groups that have a flipped bit in the file; set for the last file only
 }
 
 // readDir replays the journal in dir. Damaged parts are recorded in the result and skipped. An error means that the
@@ -419,14 +421,17 @@ func (r *scan) readHeader(f *scannedFile) error {
 	return nil
 }
 
-// recoverSeed finds the checksum seed if every segment header is damaged.
+// recoverSeed finds the checksum seed, and whether the files are a Log, if every segment header is damaged.
 func (r *scan) recoverSeed() error {
 	for _, f := range r.files {
 		if r.known {
 			break
 		}
 		if err := r.withWindow(f, func() error {
-			r.seed, r.known = guessSeed(&r.window)
+			if r.seed, r.known = guessSeed(&r.window); r.known {
+				_, payload, _ := r.window.group(segmentHeaderSize, r.seed)
+				r.replicated = len(payload) > 0 && payload[0] >= logEntry && payload[0] <= logReset
+			}
 			return nil
 		}); err != nil {
 			return err
@@ -480,7 +485,7 @@ func (r *scan) replayFile(f *scannedFile, limit engine.Position, last bool) erro
 		if !last && r.end >= limit {
 			return nil // the rest is void: it was written again in the next file
 		}
-		h, payload, ok := w.group(off, r.seed)
+		h, payload, ok := f.group(w, off, r.seed)
 		if ok && h.start == r.end && h.end() <= limit {
 			if err := r.replayGroup(f, off, h, payload, last); err != nil {
 				return err
@@ -489,9 +494,13 @@ func (r *scan) replayFile(f *scannedFile, limit engine.Position, last bool) erro
 			continue
 		}
 		rest := w.rest(off)
-		if last && r.durable <= r.end {
-			// This is the end of the journal. The rest was being written, and no header marks it as committed.
-			r.torn = rest
+		if last && r.durable <= r.end { // no header marks the rest as committed
+			if rest > 0 && r.correct(f, off) {
+				continue
+			}
+			if r.torn = rest; !r.looksTorn(off, rest) {
+				r.flaw = ErrEndDamaged
+			}
 			return nil
 		}
 		next := r.nextGroup(off, limit)

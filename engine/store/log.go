@@ -24,6 +24,7 @@ type Log struct {
 	d     *Disk // its records are log records, and its positions are the marks
 	files logFiles
 	plain []engine.Position // see plainBases; empty if the log had no plain segments when it was opened
+	flaw  error             // see Flaw
 
 	notify atomic.Pointer[func()]
 	feed   atomic.Pointer[Feed] // the current one, or nil
@@ -33,7 +34,7 @@ type Log struct {
 	broken error // records were staged in an invalid order
 }
 
-// HoldsLog reports whether the directory of d holds a [Log] instead of a plain journal. It reads only file headers.
+// HoldsLog reports whether the directory of d holds a [Log] instead of a plain journal. It normally reads only file headers.
 func (d *Disk) HoldsLog() (bool, error) {
 	r := &scan{fsys: d.o.FS, dir: d.o.Dir}
 	if err := r.listFiles(); err != nil {
@@ -47,7 +48,8 @@ func (d *Disk) HoldsLog() (bool, error) {
 			return r.replicated, err
 		}
 	}
-	return false, nil
+	err := r.recoverSeed()
+	return r.replicated, err
 }
 
 // OpenLog opens the log in o.Dir, or an empty one if there are no files. A log always syncs, whatever o.Durability says.
@@ -82,7 +84,7 @@ func (l *Log) load() error {
 	case len(r.files) > 0 && !r.replicated:
 		return fmt.Errorf("load the log: %s holds a journal that is not replicated", d.o.Dir)
 	}
-	d.version, d.client = logVersion, noop{}
+	d.version, d.client, l.flaw = logVersion, noop{}, r.flaw
 	if err := errors.Join(d.pages.adopt(r.pages), d.resume(r)); err != nil {
 		return fmt.Errorf("load the log: %w", err)
 	}
@@ -142,6 +144,9 @@ func (c logClient) LivePages() int64 {
 	}
 	return c.l.d.pages.Bytes()
 }
+
+// Flaw returns [ErrBitFlipped] or [ErrEndDamaged] if the end of the log was damaged when it was opened, and otherwise nil.
+func (l *Log) Flaw() error { return l.flaw }
 
 // PageFiles returns the page files of this copy. The caller keeps them in step with those of the other copies.
 func (l *Log) PageFiles() *PageFiles { return l.d.pages }

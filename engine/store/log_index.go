@@ -327,7 +327,11 @@ func (r *scan) replayLog() error {
 	for _, f := range r.files {
 		segments = append(segments, segment{base: f.base, version: f.head.version})
 	}
-	x, err := files.index(segments, r.end)
+	end := r.end
+	if r.files[len(r.files)-1].corrected != nil { // only a start writes the corrected groups
+		end = r.intactTo
+	}
+	x, err := files.index(segments, end)
 	if err == nil {
 		_, err = files.replay(r.state, x.state.Base, plainBases(segments), x.runs)
 	}

@@ -157,16 +157,22 @@ func (s *Session) handlePubrec(b *Batch, c *Conn, id uint16, answer packet.Reaso
 // handlePubrel frees the packet ID of a QoS 2 message from the client and sends PUBCOMP [MQTT-4.3.3-11]
 // [MQTT-4.3.3-12]. It reports whether the packet ID was known. s.mu is held.
 func (s *Session) handlePubrel(b *Batch, c *Conn, id uint16) bool {
-	known := s.rel.Remove(id)
-	if d := s.persisted.Load(); d != nil && known {
-		d.last = b.stage(b.e.durable.store.EndRelease(d.number, id))
-	}
+	known := s.endRelease(b, id)
 	code := packet.Success
 	if !known {
 		code = packet.PacketIdentifierNotFound // [MQTT-3.7.2-1]
 	}
 	b.counts[PacketsPubcompSent]++
 	c.answer(b, wait{at: s.storedTo(), kind: packet.TypePubcomp, id: id}, code)
+	return known
+}
+
+// endRelease stops awaiting PUBREL for a packet ID, and reports whether the session was awaiting it. s.mu is held.
+func (s *Session) endRelease(b *Batch, id uint16) bool {
+	known := s.rel.Remove(id)
+	if d := s.persisted.Load(); d != nil && known {
+		d.last = b.stage(b.e.durable.store.EndRelease(d.number, id))
+	}
 	return known
 }
 

@@ -39,6 +39,7 @@ type handshake struct {
 	// releases lists the packet IDs for which the client still expects a PUBREL.
 	resubscribe bool
 	releases    []uint16
+	greeting    []byte // what a link sends in place of a CONNACK
 }
 
 // dispatchHandshake handles a packet that arrives before the connection has a session.
@@ -498,6 +499,9 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if o.newLink {
 		e.linkRestarted(b, c.link.peer)
 	}
+	if c.link != nil {
+		hs.greeting = c.linkGreeting(b, o.present)
+	}
 	c.mu.Lock()
 	if !c.ended.Load() {
 		c.sendConnack(b, hs, z, o.present)
@@ -554,7 +558,7 @@ func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 		w.at = 0
 	}
 	if c.link != nil { // another node accepts any packet in place of a CONNACK
-		c.queueWait(b, w, (*packet.Pingreq)(nil).Append(nil, c.version))
+		c.queueWait(b, w, hs.greeting)
 		return
 	}
 	ack := c.connack(hs, z, present)

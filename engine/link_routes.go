@@ -324,7 +324,8 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 }
 
 // handleRouteControl handles a reserved name in an UNSUBSCRIBE from the peer: a cut request, the start or end of a full
-// route list, a checksum comparison, or a guest's request. handled is false for an ordinary route.
+// route list, a checksum comparison, the identifiers in flight, or a guest's request. handled is false for an ordinary
+// route.
 func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	if !strings.HasPrefix(name, LinkPrefix) {
 		return 0, false
@@ -334,6 +335,10 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	}
 	if code, handled := c.handleConfirmation(b, name); handled {
 		return code, true
+	}
+	if ids, ok := linkproto.ParseInFlight(name); ok {
+		c.forgetStaleIdentifiers(b, ids)
+		return packet.Success, true
 	}
 	s := c.session
 	switch {

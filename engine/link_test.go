@@ -114,6 +114,40 @@ func TestLinkAfterLoss(t *testing.T) {
 	}
 }
 
+// A rollback makes the sender reuse a packet identifier for which its peer still awaits PUBREL.
+func TestLinkAfterRollback(t *testing.T) {
+	for restarts := range 2 {
+		t.Run(fmt.Sprint(restarts, " restarts"), func(t *testing.T) {
+			p := newPair(t)
+			p.up(t)
+			a, b := p.nodes[0], p.nodes[1]
+			s := b.connect(packet.V5, "s", clean)
+			s.say(sub("d", 2))
+			p.quiesce()
+			s.all()
+			publish := func(text string) {
+				a.connect(packet.V5, "p", clean).say(pub("d", text, 2, 1))
+				a.commit()
+			}
+			snapshot := a.m.Crash(0)
+			publish("old")
+			p.carry(0, 1<<20)
+			b.commit()
+			s.want("PUBLISH d=old q2 #1")
+
+			a.m = snapshot
+			p.crash(0, 0)
+			publish("new")
+			for range restarts {
+				p.crash(0, 0)
+			}
+			p.connect()
+			p.up(t)
+			s.want("PUBLISH d=new q2 #2")
+		})
+	}
+}
+
 // What a share group has given to a node that is taken out goes to another member.
 func TestLinkIsDropped(t *testing.T) {
 	p := newPair(t)

@@ -5,6 +5,7 @@ package linkproto
 
 import (
 	"fmt"
+	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -172,7 +173,21 @@ const (
 	bucketEqual   = Prefix + "bucket/"
 	routesEqual   = Prefix + "equal/"
 	cutPrefix     = Prefix + "cut/"
+	inFlight      = Prefix + "inflight/"
 )
+
+// InFlight returns the request that names all QoS 2 packet identifiers that the sender has in flight, as a set of bits.
+// Earlier releases take it for a checksum that differs, which has no effect.
+func InFlight(ids *big.Int) string { return inFlight + ids.Text(16) }
+
+// ParseInFlight decodes the output of InFlight.
+func ParseInFlight(name string) (ids *big.Int, ok bool) {
+	digits, ok := strings.CutPrefix(name, inFlight)
+	if !ok {
+		return nil, false
+	}
+	return new(big.Int).SetString(digits, 16)
+}
 
 // RoutesEqual returns the request that asks the other node whether its copy of the routes has this checksum.
 func RoutesEqual(routes digest.Set) string {

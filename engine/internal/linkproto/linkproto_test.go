@@ -85,6 +85,24 @@ func TestTokenLists(t *testing.T) {
 	}
 }
 
+func FuzzParseInFlight(f *testing.F) {
+	for _, name := range []string{"$node/inflight/0", "$node/inflight/a0", "$node/inflight/", "$node/inflight/x", GuestIdle} {
+		f.Add(name)
+	}
+	f.Fuzz(func(t *testing.T, name string) {
+		ids, ok := ParseInFlight(name)
+		if name == "$node/inflight/a0" && (!ok || ids.Uint64() != 1<<7|1<<5) {
+			t.Errorf("%q is read as %v, %v", name, ids, ok)
+		}
+		if !ok {
+			return
+		}
+		if again, ok := ParseInFlight(InFlight(ids)); !ok || again.Cmp(ids) != 0 {
+			t.Errorf("%q is read as %v, and then as %v, %v", name, ids, again, ok)
+		}
+	})
+}
+
 func FuzzParseBucketEqual(f *testing.F) {
 	for _, name := range []string{BucketEqual(255, 0xab), "$node/bucket/-1/0", "$node/bucket/1", "$node/bucket/1/x", GuestIdle} {
 		f.Add(name)

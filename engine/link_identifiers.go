@@ -1,0 +1,66 @@
+package engine
+
+import (
+	"math/big"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// A node awaits PUBREL only for packet identifiers that its peer has in flight. A rollback of either node breaks this
+// invariant, and the next message with such an identifier would be dropped as a duplicate. Each node therefore begins a
+// resumed link by naming its QoS 2 identifiers in flight, and the peer forgets all others.
+
+// linkGreeting returns the first packet of a link, which takes the place of a CONNACK. The connection is not ready yet,
+// so no delivery and no other request can precede that packet.
+func (c *Conn) linkGreeting(b *Batch, resumed bool) []byte {
+	if !resumed {
+		return (*packet.Pingreq)(nil).Append(nil, packet.V5)
+	}
+	l := &b.e.links
+	p := packet.Unsubscribe{Filters: []string{linkproto.InFlight(c.session.inFlightQoS2())}}
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	p.PacketID = c.link.nextID()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.link.requests = append(c.link.requests, routeRequest{id: p.PacketID, at: b.now})
+	return p.Append(nil, packet.V5)
+}
+
+// inFlightQoS2 returns the packet identifiers of the QoS 2 deliveries that may have been sent, as a set of bits.
+func (s *Session) inFlightQoS2() *big.Int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ids := new(big.Int)
+	for i := range s.window.n {
+		if p := s.window.at(i); p.state == slotWaitRec || p.state == slotWaitComp {
+			ids.SetBit(ids, int(p.id), 1)
+		}
+	}
+	for p := range s.queue.all() { // a restore can leave them in the queue
+		if p.qos == 2 && p.flags&slotSent != 0 {
+			ids.SetBit(ids, int(identifier(p.seq)), 1)
+		}
+	}
+	return ids
+}
+
+// forgetStaleIdentifiers stops awaiting PUBREL for the packet identifiers that the peer does not have in flight.
+func (c *Conn) forgetStaleIdentifiers(b *Batch, inFlight *big.Int) {
+	s := c.session
+	s.mu.Lock()
+	var stale []uint16
+	for id := range s.rel.All() {
+		if inFlight.Bit(int(id)) == 0 && s.conn.Load() == c {
+			stale = append(stale, id)
+		}
+	}
+	for _, id := range stale {
+		s.endRelease(b, id)
+	}
+	s.mu.Unlock()
+	if len(stale) > 0 {
+		b.e.log.Warn("forgetting QoS 2 handshakes that the other node does not know, as after a rollback", "peer_node", c.link.name, "count", len(stale))
+	}
+}

@@ -33,6 +33,9 @@ func (c checkedLog) StoreLogs(entries []*raft.Log) error {
 	return c.BoltStore.StoreLogs(stored)
 }
 
+// errCannotStart is ErrDamaged with the advice for a node that finds it while it starts.
+var errCannotStart = fmt.Errorf("%w: in a cluster, start the node with an empty data directory; otherwise restore a backup", ErrDamaged)
+
 // GetLog implements [raft.LogStore]. An entry that an earlier release has written has no checksum.
 func (c checkedLog) GetLog(index uint64, entry *raft.Log) error {
 	entry.Extensions = nil
@@ -40,7 +43,7 @@ func (c checkedLog) GetLog(index uint64, entry *raft.Log) error {
 		return err
 	}
 	if len(entry.Extensions) > 0 && !bytes.Equal(entry.Extensions, entryChecksum(entry)) {
-		return fmt.Errorf("%w: in a cluster, start the node with an empty data directory; otherwise restore a backup", ErrDamaged)
+		return errCannotStart
 	}
 	entry.Extensions = nil
 	return nil

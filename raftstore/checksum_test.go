@@ -29,6 +29,18 @@ func TestDamagedEntryIsRefused(t *testing.T) {
 	}
 }
 
+func TestEmptiedLogIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	testkit.Must(t, open(t, Options{Dir: dir}).Close())
+	testkit.Must(t, os.Truncate(filepath.Join(dir, "raft", "raft.db"), 0))
+	if s, err := Open(Options{Dir: dir}); !errors.Is(err, ErrDamaged) {
+		if err == nil {
+			s.Close()
+		}
+		t.Fatalf("got %v, want %v", err, ErrDamaged)
+	}
+}
+
 func TestEntryWithoutChecksumIsRead(t *testing.T) {
 	logs, err := openLogs(t.TempDir())
 	testkit.Must(t, err)

@@ -11,6 +11,9 @@ import (
 // HomesLevel is the feature level that the table of homes requires.
 const HomesLevel = 7
 
+// OwnerNameLevel is the feature level that [Home.OwnerName] requires.
+const OwnerNameLevel = 9
+
 // maxHomes limits the table: one home for each member, and as many that are being handed out.
 const maxHomes = 2 * maxMembers
 
@@ -22,6 +25,8 @@ type Home struct {
 	Host   string `json:"host,omitempty"` // ID of the node that runs its engine, or "" if it awaits adoption
 	Term   uint64 `json:"term,omitempty"` // grows with each engine; 0 for a journal that was never replicated
 	Copies []Copy `json:"copies"`         // ordered by node; never modified in place
+	// OwnerName outlasts the owner's member record, for alarms and the status. It may be empty.
+	OwnerName string `json:"owner_name,omitempty"`
 	// GraceMillis is how long the home must not be adopted after its owner's graceful shutdown.
 	GraceMillis int64 `json:"grace_ms,omitempty"`
 

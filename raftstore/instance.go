@@ -16,6 +16,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
@@ -231,7 +232,39 @@ func openSnapshots(path string, hlog hclog.Logger) (raft.SnapshotStore, error) {
 // logFile is raft's database in its directory.
 const logFile = "raft.db"
 
-func openLogs(dir string) (checkedLog, error) { return openLogFile(filepath.Join(dir, logFile)) }
+// openLogs opens raft's database. It creates the database under another name, so that an empty file is always damage.
+// bbolt would take that file for a new database, and the node would forget its votes and what it has acknowledged.
+func openLogs(dir string) (checkedLog, error) {
+	path := filepath.Join(dir, logFile)
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = createLogFile(path)
+	} else if err == nil && info.Size() == 0 {
+		err = fmt.Errorf("%s is empty: %w", path, errCannotStart)
+	}
+	if err != nil {
+		return checkedLog{}, err
+	}
+	return openLogFile(path)
+}
+
+func createLogFile(path string) error {
+	next := path + ".new"
+	if err := os.RemoveAll(next); err != nil {
+		return err
+	}
+	logs, err := openLogFile(next)
+	if err != nil {
+		return err
+	}
+	if err := logs.Close(); err != nil {
+		return err
+	}
+	if err := os.Rename(next, path); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(path))
+}
 
 func openLogFile(path string) (checkedLog, error) {
 	logs, err := raftboltdb.New(raftboltdb.Options{

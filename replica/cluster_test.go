@@ -46,7 +46,7 @@ type cluster struct {
 	delay   map[string]time.Duration
 	pipes   map[*pipe]bool
 	writes  int     // to all connections
-	reports []error // of Options.Unusable
+	reports []error // of Options.Unusable and Options.Flawed
 }
 
 func (c *cluster) unusable() []error {
@@ -101,6 +101,7 @@ func (c *cluster) start(id string) *Node {
 		defer c.mu.Unlock()
 		c.reports = append(c.reports, err)
 	}
+	o.Flawed = o.Unusable
 	var self *Node // guarded by c.mu
 	o.Dial = func(ctx context.Context, to string) (net.Conn, error) {
 		c.mu.Lock()

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 )
@@ -113,28 +112,6 @@ func (g *group) planRepair() {
 	} else if intact && canSpare(g.Copy) { // a damaged leader could not fill a new copy, so it goes first
 		g.fail(g.damage)
 	}
-}
-
-// contradicts reports whether an append from the leader differs from the entries that this copy has on disk as committed.
-// Raft does not check that, because it cannot happen unless a node has been rolled back to an earlier state.
-func (g *group) contradicts(m *pb.Message) bool {
-	if m.GetType() != pb.MsgApp || m.GetTerm() < g.state.Term || m.GetIndex() > g.commit {
-		return false
-	}
-	committed := g.log.State().Commit
-	differs := func(index, term uint64) bool {
-		if index > committed {
-			return false
-		}
-		own, known := g.log.Term(index)
-		return known && own != term
-	}
-	for _, e := range m.GetEntries() {
-		if differs(e.GetIndex(), e.GetTerm()) {
-			return true
-		}
-	}
-	return differs(m.GetIndex(), m.GetLogTerm())
 }
 
 // isLost reports whether err means that a copy will never vote again.

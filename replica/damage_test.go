@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"bytes"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/store"
 )
 
 // flip changes one bit of the oldest segment in a directory, at the given offset.
@@ -117,34 +120,44 @@ func TestLostCopyIsReported(t *testing.T) {
 	})
 }
 
-// The leader is rolled back, and is elected by the follower that lacks the last commits.
-func TestContradictedCopyIsReplaced(t *testing.T) {
-	scenario(t, 3, func(t *testing.T, c *cluster) {
-		c.options.SegmentSize = 1 << 20
-		q := c.replicated(3)
-		c.commit(q, 5, 100)
-		time.Sleep(heartbeat)
-		c.stop("c")
-		earlier := c.disks["a"].image()
-		c.commit(q, 10, 100)
-		old := c.copyID("b")
-		c.powerLoss("b")
-		c.kill("a", func(*disk) *disk { return earlier })
-		c.start("a")
-		c.start("c")
-		q = c.run(c.lead("a"))
-		c.commit(q, 20, 100)
-		c.start("b")
-		c.place(q, c.ids...)
-		c.await("replacement", func() bool {
-			return !slices.Contains([]uint64{0, old}, c.copyID("b")) && c.status("b").Role == Follower
+// The leader is killed right after a commit that one follower lacks, and is elected again by that follower.
+func TestDamagedLastWrite(t *testing.T) {
+	for name, tc := range map[string]struct {
+		mask    byte
+		last    uint64
+		reports []error
+	}{
+		"one bit":      {0x01, 6, []error{store.ErrBitFlipped}},
+		"several bits": {0x0F, 5, []error{store.ErrEndDamaged, ErrContradicted}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, 3, func(t *testing.T, c *cluster) {
+				c.options.SegmentSize = 1 << 20
+				q := c.replicated(3)
+				c.commit(q, 5, 100)
+				time.Sleep(heartbeat)
+				c.stop("b")
+				c.commit(q, 1, 100)
+				time.Sleep(heartbeat / 2) // the other follower hears of the commit, but has not stored that
+				c.kill("a", (*disk).image)
+				c.isolate("c", true)
+				paths := c.disks["a"].segments(ownDir)
+				c.disks["a"].set(func(d *disk) {
+					data := d.names[paths[len(paths)-1]].data
+					data[len(bytes.TrimRight(data, "\x00"))-20] ^= tc.mask
+				})
+				c.start("a")
+				c.start("b")
+				q = c.run(c.lead("a"))
+				c.expect(q, 1, tc.last)
+				c.isolate("c", false)
+				c.place(q, c.ids...)
+				if got := c.unusable(); !slices.Equal(got, tc.reports) {
+					t.Errorf("reported %v, want %v", got, tc.reports)
+				}
+			})
 		})
-		if got := c.unusable(); !slices.Equal(got, []error{ErrContradicted}) {
-			t.Errorf("reported %v", got)
-		}
-		c.stop("c")
-		c.commit(q, 1, 100)
-	})
+	}
 }
 
 func TestResignWithHungDisk(t *testing.T) {

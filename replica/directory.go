@@ -119,6 +119,9 @@ func (n *Node) openGroup(own bool, home string) error {
 	if err != nil {
 		return errors.Join(err, log.Close())
 	}
+	if flaw := log.Flaw(); flaw != nil {
+		n.o.Flawed(g.home, flaw)
+	}
 	n.add(g)
 	return nil
 }

@@ -498,7 +498,7 @@ func (g *group) failing() bool {
 // fail stops a group whose log is damaged or contradicts the other copies. The leader then replaces the copy.
 func (g *group) fail(err error) {
 	g.logger.Error("copy of a journal failed", "err", describe(err))
-	if isLost(err) && g.damage == nil {
+	if (isLost(err) || errors.Is(err, ErrRolledBack)) && g.damage == nil {
 		g.n.o.Unusable(g.home, err)
 	}
 	g.stop(fmt.Errorf("the copy of home %s has failed: %w", g.home, err))

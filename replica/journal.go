@@ -402,7 +402,7 @@ func (g *group) checkQuorum(j *Journal) {
 	var err error
 	switch {
 	case !c.hasQuorum(g.active):
-		err = errSilent
+		err, j.waitingAt = errSilent, g.now // copies that return get the full time to write
 	case len(c.Voters) > 1 && (len(j.batches) > 0 || j.due) && !g.within(j.waitingAt, stallAfter):
 		err = errStalled
 	case !c.hasQuorum(func(id uint64) bool { return id == g.Copy || g.active(id) && g.peerOf(id).flags&flagFull == 0 }):

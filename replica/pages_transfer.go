@@ -130,7 +130,7 @@ func (t *transfer) awaitWork(ctx context.Context, timeout <-chan time.Time) bool
 
 // session opens a connection, and makes requests until there have been none for a while.
 func (t *transfer) session(ctx context.Context) error {
-	conn, a, _, err := t.g.connect(t.node, appendFrame(nil, frameHello, 0, hello{Version: pagesVersion, identity: t.g.identity, Term: t.term}))
+	conn, a, _, err := t.g.connect(t.node, hello{Version: pagesVersion, identity: t.g.identity, Term: t.term}, 0)
 	if conn != nil {
 		defer conn.Close() // every request has had its answer, or is repeated
 		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()

@@ -45,6 +45,8 @@ var (
 	ErrIncomplete = errors.New("this node's copy of the home is incomplete")
 	// ErrContradicted means that the leader lacks entries that this copy has as committed, because a node was rolled back.
 	ErrContradicted = errors.New("the leader's log lacks changes that were committed")
+	// ErrRolledBack means that this copy lacks entries that it has acknowledged to the current leader.
+	ErrRolledBack = errors.New("this node has lost changes that it had stored, as after a rollback to a snapshot")
 	// ErrResigned means that the journal was ended by [Node.Resign].
 	ErrResigned = errors.New("this node has stopped leading the journal")
 	// ErrClosed means that the Node or the Journal has been closed.
@@ -66,9 +68,12 @@ type Options struct {
 
 	// Changed, if set, is called when a role, a membership or a quorum changes. It must not block or call the Node.
 	Changed func()
-	// Unusable, if set, is called with a [*store.DamageError] or ErrContradicted when a copy on this node turns out to
-	// need replacement. It must not block or call the Node.
+	// Unusable, if set, is called with a [*store.DamageError], ErrContradicted or ErrRolledBack when a copy on this node
+	// turns out to need replacement. It must not block or call the Node.
 	Unusable func(home string, err error)
+	// Flawed, if set, is called with the result of [store.Log.Flaw] when a copy opens although its end was damaged. It must
+	// not block or call the Node.
+	Flawed func(home string, err error)
 }
 
 // Node holds this node's own journal and its copies of other homes.
@@ -115,6 +120,9 @@ func Open(o Options) (*Node, error) {
 	}
 	if o.Unusable == nil {
 		o.Unusable = func(string, error) {}
+	}
+	if o.Flawed == nil {
+		o.Flawed = func(string, error) {}
 	}
 	n := &Node{o: o, fs: o.Store.FS, opened: time.Now(), added: make(chan struct{}, 1), gate: make(chan struct{}, 1), groups: map[string]*group{}, unopened: map[string]failure{}}
 	if n.fs == nil {

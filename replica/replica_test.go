@@ -179,6 +179,24 @@ func TestHungDisksAreReported(t *testing.T) {
 	})
 }
 
+func TestReturningCopyIsNotBlamed(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		q := c.replicated(3)
+		c.stop("b")
+		c.stop("c")
+		p := q.publish(1, 1)
+		time.Sleep(2 * stallAfter * heartbeat)
+		c.start("b")
+		c.disks["b"].set(func(d *disk) { d.delay = heartbeat })
+		c.await("the commit", func() bool {
+			if errors.Is(q.Err(), errStalled) {
+				t.Fatal(q.Err())
+			}
+			return q.Committed() >= p
+		})
+	})
+}
+
 func TestOwnerWithAShortLogIsHandedTheLeadership(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		q := c.replicated(3)

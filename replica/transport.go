@@ -33,6 +33,8 @@ type peer struct {
 	flags flags
 	lost  bool // at the last dial, the node had no copy that votes
 
+	differs bool // since the last handshake, it is known to have committed other entries than this copy
+
 	answeredAt time.Time // of its last response
 	acked      uint64    // the last index that it has acknowledged
 	ackedAt    time.Time
@@ -128,6 +130,9 @@ func (g *group) flags() (f flags) {
 func (g *group) send(m *pb.Message) {
 	kind, flags := m.GetType(), g.flags()
 	l, p := g.route(m.GetTo())
+	if p != nil && p.differs {
+		flags |= flagDiffers
+	}
 	if l != nil && len(l.queue) > maxQueued {
 		g.dropped++
 		l = nil
@@ -190,9 +195,10 @@ func (g *group) dial(p *peer) {
 	if j := g.host(); j != nil {
 		h.Create = slices.Contains(j.wanted, p.node)
 	}
-	request := appendFrame(nil, frameHello, g.flags(), h)
+	ownFlags := g.flags()
 	g.tasks.Go(func() {
-		conn, a, flags, err := g.connect(p.node, request)
+		conn, a, flags, err := g.connect(p.node, h, ownFlags)
+		differs := g.differsFrom(a.Committed)
 		var serve func()
 		_ = g.do(func() { // if the group has stopped, the connection is closed below
 			vote := p.vote
@@ -203,6 +209,7 @@ func (g *group) dial(p *peer) {
 			if err != nil {
 				g.noteDialFailure(p, err)
 			} else {
+				p.differs = differs
 				serve = g.addLink(p, conn, a.Copy, flags, true)
 				if vote != nil {
 					g.send(vote)
@@ -239,14 +246,17 @@ func (g *group) noteDialFailure(p *peer, err error) {
 var errRefused = errors.New("the node refuses")
 
 // connect dials a node and performs the handshake.
-func (g *group) connect(node string, request []byte) (conn net.Conn, a answer, f flags, err error) {
+func (g *group) connect(node string, h hello, ownFlags flags) (conn net.Conn, a answer, f flags, err error) {
 	ctx, cancel := context.WithTimeout(g.ctx, g.heartbeats(dialTimeout))
 	defer cancel()
 	if conn, err = g.n.o.Dial(ctx, node); err != nil {
 		return nil, a, 0, err
 	}
+	if h.Version == protocolVersion {
+		h.Committed = g.fingerprint()
+	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	if _, err = conn.Write(request); err == nil {
+	if _, err = conn.Write(appendFrame(nil, frameHello, ownFlags, h)); err == nil {
 		f, err = readJSON(conn, frameAnswer, &a)
 	}
 	if !stop() {
@@ -277,9 +287,12 @@ func (n *Node) Accept(conn net.Conn, from string) {
 		g.servePages(conn, h.Term)
 		return
 	}
+	a.Committed = g.fingerprint()
+	differs := g.differsFrom(h.Committed)
 	var serve func()
 	_ = g.do(func() { // if the group has stopped, the dialer tries again
 		p := g.peer(from)
+		p.differs = differs
 		a.NoVote = !g.config().isVoter(g.Copy)
 		serve = g.addLink(p, conn, h.Copy, flags, false)
 		p.link().push(appendFrame(nil, frameAnswer, g.flags(), a))
@@ -495,8 +508,14 @@ func (g *group) receive(p *peer, m *pb.Message) {
 	case p.flags&flagRelease != 0 && g.damage != nil && m.GetTerm() >= g.state.Term:
 		g.fail(g.damage)
 		return
-	case g.contradicts(m):
+	case g.contradicts(p, m):
 		g.fail(ErrContradicted)
+		return
+	case g.isRolledBack(m):
+		g.fail(ErrRolledBack)
+		return
+	case g.isAhead(m): // raft would count the follower as having the next entries
+		p.differs = true
 		return
 	}
 	g.observe(m, p.flags)

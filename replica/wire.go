@@ -50,6 +50,7 @@ const (
 	flagEssential                   // it is cleaning, and needs followers that are short of space to commit that
 	flagDamaged                     // its copy is damaged, so it can vote but not be replayed
 	flagRelease                     // it leads, and can do without the receiver's damaged copy
+	flagDiffers                     // it has committed other entries than the receiver
 )
 
 // hello opens a connection for one group.
@@ -58,6 +59,8 @@ type hello struct {
 	identity
 	Create bool   `json:"create,omitempty"` // the leader wants a copy on the other node
 	Term   uint64 `json:"term,omitempty"`   // of the leader, with pagesVersion
+
+	Committed fingerprint `json:"committed,omitzero"`
 }
 
 // answer accepts a connection if Copy is set.
@@ -66,6 +69,8 @@ type answer struct {
 	Error      string `json:"error,omitempty"`
 	Superseded bool   `json:"superseded,omitempty"` // the dialer is of an older generation
 	NoVote     bool   `json:"no_vote,omitempty"`    // the node is certain that it has no copy which votes
+
+	Committed fingerprint `json:"committed,omitzero"`
 }
 
 // claim asks for the leadership; see election.

@@ -83,22 +83,22 @@ func (c *Cluster) expireRefusalAlarm(now time.Time) (raised bool) {
 	return raised && !quiet
 }
 
-// setMetadataAlarm raises or clears the alarm about damage to this node's metadata, and reports whether it is raised.
-func (c *Cluster) setMetadataAlarm(now time.Time) (raised bool) {
+// reportMetadataDamage raises the alarm about new damage to this node's metadata. Damage that has been repaired is an
+// incident. Otherwise the alarm stays until a repair succeeds.
+func (c *Cluster) reportMetadataDamage() {
 	switch d := c.store.Load().LastDamage(); {
 	case d == nil:
-		return false
 	case d.RepairErr != nil:
+		c.forgetIncident(alarmMetadata)
 		c.raise(alarmMetadata, "critical", "The metadata on disk is damaged", fmt.Sprintf(
 			"The metadata of %s cannot be repaired: %v. The node may not start again. Check its disk, and make a backup before you stop it.", c.o.Node, d.RepairErr))
-	case now.Sub(d.At) < incidentAlarmTime:
-		c.raise(alarmMetadata, "warning", "The metadata on disk was found damaged", fmt.Sprintf(
-			"The metadata of %s has been written again, and nothing was lost. Check the disk of %[1]s.", c.o.Node))
-	default:
-		c.clearAlarm(alarmMetadata)
-		return false
+	case d != c.metadataDamage:
+		c.metadataDamage = d
+		c.noteIncident(alarmMetadata, incident{
+			Severity: "warning", Title: "The metadata on disk was found damaged",
+			Summary: fmt.Sprintf("The metadata of %s has been written again, and nothing was lost. Check the disk of %[1]s.", c.o.Node),
+		})
 	}
-	return true
 }
 
 func (c *Cluster) raise(id, severity, title, summary string) {

@@ -97,6 +97,11 @@ func (c *Cluster) nameOf(id string) string {
 		if m, ok := s.MemberRecord(id); ok {
 			return m.Name
 		}
+		for _, row := range s.View().Homes() { // a home outlasts the removal of its owner
+			if row.Owner == id && row.OwnerName != "" {
+				return row.OwnerName
+			}
+		}
 	}
 	return id
 }

@@ -83,10 +83,12 @@ type Cluster struct {
 	replicator             atomic.Pointer[Replicator] // nil until the journal is open
 	alarms                 atomic.Pointer[engine.Alarms]
 	refused                refusals
-	boot                   string      // a random ID that identifies this process
-	ready                  atomic.Bool // see Ready
-	left                   atomic.Bool // the node has left its cluster and has not been restarted since
-	rejoining              atomic.Bool // the node was restarted after leaving and has not rejoined yet
+	incidents              incidents
+	metadataDamage         *raftstore.Damage // heartbeat loop only: the last one that it has reported
+	boot                   string            // a random ID that identifies this process
+	ready                  atomic.Bool       // see Ready
+	left                   atomic.Bool       // the node has left its cluster and has not been restarted since
+	rejoining              atomic.Bool       // the node was restarted after leaving and has not rejoined yet
 	adoptions, retirements atomic.Int64
 	hadLeader              atomic.Bool   // this process has seen a leader
 	diskWait               atomic.Int64  // nanoseconds for which the disk has not finished the current probe
@@ -139,6 +141,7 @@ func Listen(o Options) (*Cluster, error) {
 	c := &Cluster{o: o, log: o.Logger, addressHints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
 	c.homes, c.hurry = map[string]*Home{}, make(chan struct{}, 1)
 	c.readied, c.created = make(chan struct{}, 1), time.Now()
+	c.readIncidents()
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
 	alias := ""
@@ -284,6 +287,7 @@ func (c *Cluster) Close() error {
 			c.incoming.Close() // never fails
 		}
 		c.background.Wait()
+		c.saveIncidents()
 		c.http.CloseIdleConnections()
 		if err := errors.Join(errs...); err != nil {
 			c.closeErr = fmt.Errorf("close the cluster port: %w", err)

@@ -313,6 +313,7 @@ func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (mo
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
+	var failures []string
 	for i, target := range targets {
 		part := clientIDs[len(clientIDs)*i/len(targets) : len(clientIDs)*(i+1)/len(targets)]
 		if len(part) == 0 {
@@ -322,15 +323,21 @@ func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (mo
 			left, failure := homeCalls{d.c, d.home}.adopt(ctx, target, part)
 			mu.Lock()
 			defer mu.Unlock()
-			if failure == nil {
-				moved += len(part) - len(left)
-				if len(left) > 0 {
-					failure = fmt.Errorf("%d sessions have not been adopted yet", len(left))
-				}
+			node := d.c.nameOf(d.c.store.Load().View().HostOf(target))
+			if failure != nil {
+				failures = append(failures, fmt.Sprintf("cannot move sessions to %s: %s", cmp.Or(node, target), describeError(failure)))
+				return
 			}
-			err = errors.Join(err, failure)
+			moved += len(part) - len(left)
+			if len(left) > 0 {
+				failures = append(failures, node+" has not accepted all sessions that it was offered (it may be rejecting clients)")
+			}
 		})
 	}
 	wg.Wait()
-	return moved, err
+	if failures == nil {
+		return moved, nil
+	}
+	slices.Sort(failures) // the text is a line of progress, which is printed whenever it changes
+	return moved, errors.New(strings.Join(failures, "; "))
 }

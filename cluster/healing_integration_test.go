@@ -254,6 +254,50 @@ func TestRolledBackNode(t *testing.T) {
 	f.start(owner)
 	a.resume(owner)
 	f.awaitCopies(3, f.boxes...)
+	f.awaitAlert(owner, "replication_rolled_back.*old copy of its data directory")
+}
+
+// TestRolledBackQuorum starts two nodes without the third, which alone has the latest changes of the first one's home.
+func TestRolledBackQuorum(t *testing.T) {
+	f := startReplicated(t, 3, 3, map[string]string{"store.segment_size": "1MB", "cluster.replication.restart_grace": "5m", "cluster.start_wait": "3s"})
+	owner, stale, current := f.boxes[0], f.boxes[1], f.boxes[2]
+	a := f.newAudience(owner, "news", 3)
+	a.publish(owner, 5)
+	forgotten := f.newAudience(owner, "forgotten", 1)
+	f.awaitCaughtUp(owner)
+	f.cutPower(f.boxes...)
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
+	testkit.Run(t, exec.Command("cp", "-a", owner.dir, snapshot))
+
+	f.start(owner, current)
+	forgotten.publish(owner, 5)
+	f.cutPower(owner, current)
+	testkit.Must(t, os.RemoveAll(owner.dir))
+	testkit.Must(t, os.Rename(snapshot, owner.dir))
+
+	f.start(owner, stale)
+	for range 3 { // the terms overtake those that the third node knows
+		a.publish(owner, 5)
+		f.cutPower(owner, stale)
+		f.start(owner, stale)
+	}
+	a.publish(owner, 5)
+	f.start(current)
+	f.awaitAlert(current, "replication_rolled_back.*"+owner.name)
+	f.awaitCopies(3, f.boxes...)
+	f.kill(stale)
+	a.publish(owner, 5) // this needs the copy that was replaced
+	a.resume(owner)
+}
+
+// TestSafeToStopIsConfirmed asks right after another node has stopped responding, long before it counts as down.
+func TestSafeToStopIsConfirmed(t *testing.T) {
+	f := startReplicated(t, 3, 3, smallSegments)
+	f.awaitReplication(f.boxes[0], "it is safe to stop", func(r api.Replication) bool { return r.SafeToStop })
+	f.pause(f.boxes[1])
+	if s, err := f.boxes[0].status(); err != nil || s.Replication.SafeToStop {
+		t.Errorf("got %+v, %v", s.Replication, err)
+	}
 }
 
 // TestAdoptionWaitsForMemory follows the advice to give a node more memory.
@@ -329,9 +373,14 @@ func TestDamagedMetadataIsRepaired(t *testing.T) {
 	}
 	testkit.Must(t, file.Close())
 	f.awaitAlert(b, "metadata_damaged.*nothing was lost")
+	testkit.Within(t, adoptionTimeout, "the alarm is saved", func() bool {
+		_, err := os.Stat(filepath.Join(b.dir, "incidents.json"))
+		return err == nil
+	})
 	f.kill(b)
 	f.start(b)
 	f.agree(3, f.boxes...)
+	f.awaitAlert(b, "metadata_damaged")
 	if !b.hasUser("operator") {
 		t.Error("the user is missing after the repair")
 	}
@@ -512,7 +561,7 @@ func TestAdoptionWithLostCopy(t *testing.T) {
 	f.start(holder)
 	f.follow(intact, f.awaitAlert(intact, "adoption_stalled.*"+holder.name+".*damaged"))
 	a.resume(intact)
-	f.awaitAlert(intact, "replication_forced")
+	f.awaitAlert(intact, "replication_forced.*"+owner.name)
 	f.awaitNoAlert(intact, "adoption_stalled")
 }
 
@@ -538,6 +587,31 @@ func TestHomeWithoutIntactCopy(t *testing.T) {
 	late.publish(first, 5)
 	late.resume(second)
 	healthy.resume(second)
+}
+
+// TestRecoveryNamesItsLosses recovers a cluster on a node that has copies of some homes only.
+func TestRecoveryNamesItsLosses(t *testing.T) {
+	f := startReplicated(t, 4, 3, smallSegments)
+	holds := func(b, owner *box) bool {
+		return slices.ContainsFunc(f.homeOf(owner).Copies, func(c api.HomeCopy) bool { return c.Node == b.name })
+	}
+	survivor := f.boxes[slices.IndexFunc(f.boxes, func(b *box) bool { return !holds(b, f.boxes[0]) })]
+	var alerts []string
+	for _, owner := range f.boxes {
+		if holds(survivor, owner) {
+			alerts = append(alerts, "replication_forced.*"+owner.name)
+		} else {
+			alerts = append(alerts, "home_lost.*"+owner.name)
+		}
+	}
+	f.cutPower(f.others(survivor)...)
+	testkit.Within(t, adoptionTimeout, "the cluster is recovered", func() bool {
+		_, err := f.ctl(survivor, "cluster", "recover", "--force")
+		return err == nil
+	})
+	for _, alert := range alerts {
+		f.awaitAlert(survivor, alert)
+	}
 }
 
 // awaitCaughtUp waits until all copies of a node's home have its whole journal.

@@ -189,8 +189,9 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	} else {
 		c.clearAlarm(alarmRemoved)
 	}
-	refused, damaged := c.expireRefusalAlarm(now), c.setMetadataAlarm(now)
-	return refused || damaged || len(all) > 0
+	c.reportMetadataDamage()
+	refused, recent := c.expireRefusalAlarm(now), c.updateIncidents(now)
+	return refused || recent || len(all) > 0
 }
 
 // removedAfter is how long other nodes must deny this node's membership before it considers itself removed.

@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -72,7 +74,36 @@ const (
 )
 
 // Replication returns the state of all homes. It reads only what this node knows, and does not block.
-func (c *Cluster) Replication() Replication {
+func (c *Cluster) Replication() Replication { return c.replication(nil) }
+
+// ConfirmedReplication is like Replication, but calls the other members before it says that the node is safe to stop,
+// because a member counts as up for some time after its last heartbeat. That takes at most two heartbeat intervals.
+func (c *Cluster) ConfirmedReplication(ctx context.Context) Replication {
+	if r := c.Replication(); !r.SafeToStop {
+		return r
+	}
+	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
+	defer cancel()
+	var calls sync.WaitGroup
+	var mu sync.Mutex
+	silent := map[string]bool{}
+	for _, m := range c.otherMembers() {
+		if !c.isAlive(m.ID) {
+			continue
+		}
+		calls.Go(func() {
+			_, err := c.fetchState(ctx, m.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			silent[m.ID] = err != nil
+		})
+	}
+	calls.Wait()
+	return c.replication(silent)
+}
+
+// replication does not count on the silent members.
+func (c *Cluster) replication(silent map[string]bool) Replication {
 	s := c.store.Load()
 	out := Replication{Setting: c.o.Replication().Copies, Adoptions: c.adoptions.Load(), Retirements: c.retirements.Load()}
 	if s == nil {
@@ -84,7 +115,7 @@ func (c *Cluster) Replication() Replication {
 	racks, up, writable := map[string]string{}, map[string]bool{}, map[string]bool{}
 	for _, m := range members {
 		racks[m.ID], up[m.ID] = m.Rack, m.ID == c.self || c.isAlive(m.ID)
-		writable[m.ID] = c.canWrite(m.ID) && !c.isGone(m.ID)
+		writable[m.ID] = c.canWrite(m.ID) && !c.isGone(m.ID) && !silent[m.ID]
 	}
 	serving := v.HomeLiveness()
 	for _, id := range s.HomeIDs() {
@@ -128,7 +159,7 @@ func (c *Cluster) Replication() Replication {
 	if !keepsMetadataQuorum(members, writable, c.self) {
 		out.Reasons = append(out.Reasons, "The other nodes would not have a quorum for the metadata.")
 	}
-	if reason := c.describeUncertainty(members); reason != "" {
+	if reason := c.describeUncertainty(members, silent); reason != "" {
 		out.Reasons = append(out.Reasons, reason)
 	}
 	out.SafeToStop = len(out.Reasons) == 0
@@ -136,7 +167,7 @@ func (c *Cluster) Replication() Replication {
 }
 
 // describeUncertainty says why this node's metadata may not show the current state of the copies, or returns "".
-func (c *Cluster) describeUncertainty(members []raftstore.Member) string {
+func (c *Cluster) describeUncertainty(members []raftstore.Member, silent map[string]bool) string {
 	s := c.store.Load()
 	leader, epoch := s.Leader(), s.View().Liveness().Epoch
 	switch {
@@ -146,7 +177,7 @@ func (c *Cluster) describeUncertainty(members []raftstore.Member) string {
 		return "The state of the copies cannot be confirmed, because the disk of this node does not respond."
 	case c.diskWaitOf(leader) >= stalledAfter:
 		return fmt.Sprintf("The state of the copies cannot be confirmed, because the disk of the leader %s does not respond.", c.nameOf(leader))
-	case leader == "" || epoch > 0 && !c.HoldsLease(epoch):
+	case leader == "" || silent[leader] || epoch > 0 && !c.HoldsLease(epoch):
 		return "The state of the copies cannot be confirmed, because this node is not in contact with a leader."
 	}
 	return ""

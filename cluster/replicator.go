@@ -58,17 +58,16 @@ type Replicator struct {
 	own    *hosted
 	wake   chan struct{}
 
-	mu               sync.Mutex
-	conns            map[net.Conn]string // guarded by mu: incoming connections, with the ID of their node
-	guests           map[string]bool     // guarded by mu: the homes that this node is adopting or hosting
-	unfinished       map[string]string   // guarded by mu: by home ID, what a guest that makes no progress is waiting for
-	incidents        map[string]incident // guarded by mu: by alarm ID
-	incidentsChanged bool                // guarded by mu
+	mu         sync.Mutex
+	conns      map[net.Conn]string // guarded by mu: incoming connections, with the ID of their node
+	guests     map[string]bool     // guarded by mu: the homes that this node is adopting or hosting
+	unfinished map[string]string   // guarded by mu: by home ID, what a guest that makes no progress is waiting for
 
 	// Used by the loop only.
 	vacancies map[string]*vacancy  // by home ID
 	unused    map[string]time.Time // by home ID: since when the local copy has had no purpose
 	sizes     map[string]int64     // by home ID: the memory that it needs, as its owner last reported
+	lastHomes []raftstore.Home     // see watchLostHomes
 	alarms    replicationAlarms
 
 	opened     time.Time
@@ -86,14 +85,14 @@ type Replicator struct {
 func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Replicator, error) {
 	r := &Replicator{
 		c: c, s: c.store.Load(), o: o, wake: make(chan struct{}, 1), stop: func() {},
-		conns: map[net.Conn]string{}, guests: map[string]bool{}, unfinished: map[string]string{}, incidents: c.readIncidents(),
+		conns: map[net.Conn]string{}, guests: map[string]bool{}, unfinished: map[string]string{},
 		vacancies: map[string]*vacancy{}, unused: map[string]time.Time{}, sizes: map[string]int64{},
 		alarms: replicationAlarms{since: map[string]time.Time{}}, opened: time.Now(),
 	}
 	var err error
 	r.copies, err = replica.Open(replica.Options{
 		Node: c.self, Dir: filepath.Join(c.o.Dir, copiesDir), Store: o.Store, Dial: r.dial, Heartbeat: c.o.Heartbeat / 2, Logger: c.log,
-		Changed: func() { wake(r.wake) }, Unusable: r.noteUnusable,
+		Changed: func() { wake(r.wake) }, Unusable: r.noteUnusable, Flawed: r.noteFlaw,
 	})
 	if err != nil {
 		return nil, err
@@ -191,6 +190,7 @@ func (r *Replicator) run(ctx context.Context) {
 			}
 		}
 		swept := r.sweepClientLists(ctx)
+		r.watchLostHomes()
 		r.updateAlarms()
 		select {
 		case <-ctx.Done():
@@ -211,9 +211,7 @@ func (r *Replicator) nextRound(retry bool) <-chan time.Time {
 	if retry || len(r.vacancies)+len(r.unused)+len(h.lagging) > 0 || !h.unsettled.IsZero() || !h.tooSmall.IsZero() || r.abandoned.Load() || r.awaitsCopies() {
 		return r.c.nextRound(true, replicationInterval)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.c.nextRound(len(r.alarms.since)+len(r.incidents) > 0, r.c.o.Heartbeat)
+	return r.c.nextRound(len(r.alarms.since) > 0, r.c.o.Heartbeat)
 }
 
 // closeForeignConns disconnects the nodes that are no longer members. One that keeps running would otherwise stay the
@@ -334,7 +332,5 @@ func (r *Replicator) Close() error {
 		r.c.log.Info("closed the store without a quorum; no acknowledged message is affected", "err", err)
 		err = nil
 	}
-	err = errors.Join(err, r.copies.Close())
-	r.saveIncidents()
-	return err
+	return errors.Join(err, r.copies.Close())
 }

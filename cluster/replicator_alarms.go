@@ -1,22 +1,16 @@
 package cluster
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
-	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // Alarm IDs.
@@ -29,14 +23,13 @@ const (
 	alarmForced          = "replication_forced" // a home continues on a minority of its copies
 	alarmHomeLost        = "home_lost"
 	alarmDamaged         = "copy_damaged"
-	alarmContradicted    = "replication_rolled_back"
+	alarmRolledBack      = "replication_rolled_back"
 )
 
 const (
 	// alarmHeartbeats is how many heartbeat intervals a condition must last to raise an alarm. Copies are normally placed,
 	// and homes adopted, in less time.
 	alarmHeartbeats    = 10
-	incidentAlarmTime  = time.Hour
 	failureLogInterval = 10 * time.Second
 )
 
@@ -44,75 +37,6 @@ const (
 type replicationAlarms struct {
 	since   map[string]time.Time // by alarm ID: since when its condition has applied
 	checked time.Time
-}
-
-// An incident is an alarm about something that has happened. It stays raised for incidentAlarmTime, also across restarts:
-// a node restarts in order to replace its damaged journal.
-type incident struct {
-	Severity, Title, Summary string
-	At                       time.Time
-}
-
-// incidentsFile is the file in the data directory that has the incidents by alarm ID.
-const incidentsFile = "incidents.json"
-
-// readIncidents returns the incidents from before the start.
-func (c *Cluster) readIncidents() map[string]incident {
-	var found map[string]incident
-	text, err := os.ReadFile(filepath.Join(c.o.Dir, incidentsFile))
-	if err == nil {
-		err = json.Unmarshal(text, &found)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.log.Warn("cannot read the alarms from before the start", "file", incidentsFile, "err", err)
-	}
-	if err != nil || found == nil {
-		return map[string]incident{}
-	}
-	return found
-}
-
-// noteIncident has the loop raise an alarm. It may be called before the node has an engine.
-func (r *Replicator) noteIncident(id, severity, title, summary string) {
-	r.mu.Lock()
-	r.incidents[id] = incident{severity, title, summary, time.Now()}
-	r.incidentsChanged = true
-	r.mu.Unlock()
-	wake(r.wake)
-}
-
-// saveIncidents writes the incidents if they have changed. Only Close calls it, so that a bad disk cannot block the loop.
-func (r *Replicator) saveIncidents() {
-	r.mu.Lock()
-	incidents, changed := maps.Clone(r.incidents), r.incidentsChanged
-	r.incidentsChanged = false
-	r.mu.Unlock()
-	if !changed {
-		return
-	}
-	text, err := json.Marshal(incidents)
-	if err == nil {
-		err = atomicfile.WriteFile(filepath.Join(r.c.o.Dir, incidentsFile), text, 0o600)
-	}
-	if err != nil {
-		r.c.log.Warn("cannot save the alarms for the next start", "err", err)
-	}
-}
-
-// noteUnusable reports a copy on this node that has to be replaced.
-func (r *Replicator) noteUnusable(home string, err error) {
-	owner := "home " + home
-	if row, found := r.s.View().Home(home); found {
-		owner = r.c.nameOf(row.Owner)
-	}
-	if errors.Is(err, replica.ErrContradicted) {
-		r.noteIncident(alarmContradicted, "critical", "Acknowledged messages may be lost", fmt.Sprintf(
-			"The sessions of %s have continued without changes that were committed, because the data directory of a node was rolled back. "+
-				"The copy on %s has those changes, and is moved aside and replaced. Check whether recent messages are missing.", owner, r.c.o.Node))
-		return
-	}
-	r.noteIncident(alarmDamaged, "warning", "A copy of sessions was found damaged", fmt.Sprintf(
-		"The copy of the sessions of %s on %s is replaced as soon as the other copies allow it. Check the disk of %[2]s.", owner, r.c.o.Node))
 }
 
 func (r *Replicator) logFailure(message, home string, err error) {
@@ -138,17 +62,6 @@ func (r *Replicator) updateAlarms() {
 			"\"lacewing ctl config set cluster.replication.copies auto\". To keep one copy and clear this alarm, set the key to 1."
 	}
 	r.setAlarm(alarmRecommended, "notice", "Sessions are not replicated", advice)
-	r.mu.Lock()
-	incidents := maps.Clone(r.incidents)
-	maps.DeleteFunc(r.incidents, func(_ string, i incident) bool { return now.Sub(i.At) >= incidentAlarmTime })
-	r.mu.Unlock()
-	for id, i := range incidents {
-		if now.Sub(i.At) < incidentAlarmTime {
-			r.c.raise(id, i.Severity, i.Title, i.Summary)
-		} else {
-			r.c.clearAlarm(id)
-		}
-	}
 }
 
 // setAlarm raises an alarm once it has had a summary for alarmHeartbeats, and clears it when the summary is empty.
@@ -222,14 +135,16 @@ func (r *Replicator) describeStalledAdoption() string {
 		if vac == nil || vac.due.IsZero() {
 			continue
 		}
+		const newClients = " Until the adoption, new persistent clients may be rejected too."
 		if errors.Is(vac.why, errCopyDamaged) {
-			return fmt.Sprintf("The sessions of %s have not been adopted. The copy on %s is damaged, so they need an intact copy on another node.%s",
-				r.c.nameOf(row.Owner), r.c.o.Node, r.describeMissingVoters(row))
+			return fmt.Sprintf("The sessions of %s have not been adopted. The copy on %s is damaged, so they need an intact copy on another node.%s%s",
+				r.c.nameOf(row.Owner), r.c.o.Node, newClients, r.describeMissingVoters(row))
 		}
 		if vac.why != nil {
-			return fmt.Sprintf("The sessions of %s have not been adopted: %v.", r.c.nameOf(row.Owner), vac.why)
+			return fmt.Sprintf("The sessions of %s have not been adopted: %v.%s", r.c.nameOf(row.Owner), vac.why, newClients)
 		}
-		return fmt.Sprintf("The sessions of %s have not been adopted, which needs a quorum of their copies.%s", r.c.nameOf(row.Owner), r.describeMissingVoters(row))
+		return fmt.Sprintf("The sessions of %s have not been adopted, which needs a quorum of their copies.%s%s",
+			r.c.nameOf(row.Owner), newClients, r.describeMissingVoters(row))
 	}
 	return ""
 }

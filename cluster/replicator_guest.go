@@ -82,8 +82,7 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 		if vac.why = r.copies.Force(st.Home); vac.why != nil {
 			return
 		}
-		r.noteIncident(alarmForced, "critical", "Sessions were recovered from a single copy", fmt.Sprintf(
-			"All other copies of the sessions of %s are damaged or were removed. Their most recent messages may be lost or delivered twice.", r.c.nameOf(row.Owner)))
+		r.noteForced(st.Home)
 	}
 	r.mu.Lock()
 	r.guests[st.Home] = true
@@ -116,11 +115,11 @@ func (r *Replicator) withdrawVote(ctx context.Context, row raftstore.Home) {
 	} else {
 		row.Adopted, row.Retired = true, true
 	}
+	owner := r.c.nameOf(row.Owner) // the write may delete the row with the name
 	if err := r.s.PutHome(ctx, row); err != nil {
 		r.logFailure("cannot record that a copy is damaged", row.ID, err)
 	} else if row.Retired {
-		r.noteIncident(alarmHomeLost, "critical", "The sessions of a removed node are lost",
-			"All remaining copies were damaged. Its clients get empty sessions, and its queued messages are lost. Check the disks of the nodes.")
+		r.noteLost(owner)
 	}
 }
 

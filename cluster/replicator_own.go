@@ -97,11 +97,13 @@ func (r *Replicator) openOwn(ctx context.Context) (*hosted, error) {
 		lost = errAdopted
 	case r.isRetired(ctx, id):
 		lost = errRetired
+		r.noteRolledBack()
 	case r.isStranded(ctx, id):
 		r.c.log.Warn("continuing with this node's copy of its sessions alone", "reason", errStranded)
 		if err := r.copies.Force(id); err != nil {
 			return nil, err
 		}
+		r.noteForced(id)
 	}
 	if lost != nil { // before Own, which would campaign
 		if id, err = r.replaceHome(lost); err != nil {
@@ -261,7 +263,11 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 			return nil
 		}
 	}
-	return r.maintain(ctx, h, raftstore.Home{ID: h.id, Owner: r.c.self})
+	name := row.OwnerName
+	if r.s.FeatureLevel() >= raftstore.OwnerNameLevel {
+		name = r.c.o.Node
+	}
+	return r.maintain(ctx, h, raftstore.Home{ID: h.id, Owner: r.c.self, OwnerName: name})
 }
 
 // CheckSafeStart returns an error until a starting node can accept clients without risking their sessions and messages:

@@ -2,10 +2,18 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
+
+// ConfirmStatus updates a result of Status that says that the node is safe to stop; see [Cluster.ConfirmedReplication].
+func (c *Cluster) ConfirmStatus(ctx context.Context, s *api.ClusterStatus) {
+	if s.Replication != nil && s.Replication.SafeToStop {
+		s.Replication = replicationOut(c.ConfirmedReplication(ctx))
+	}
+}
 
 // replicationOut converts the state of replication to its form in the node API.
 func replicationOut(r Replication) *api.Replication {

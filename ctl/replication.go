@@ -66,7 +66,9 @@ func withReplication(status json.RawMessage, r *nodeapi.Replication) (json.RawMe
 func (s *session) printReplication(cmd *cobra.Command, node string, r *nodeapi.Replication) error {
 	out := cmd.OutOrStdout()
 	copies := fmt.Sprintf("%d copies of each home", r.Copies)
-	if r.Copies == 1 {
+	if r.Copies == 1 && hasCopies(r) {
+		copies = "being reduced to one copy of each home"
+	} else if r.Copies == 1 {
 		copies = "off"
 	}
 	if _, err := fmt.Fprintf(out, "\nreplication: %s (cluster.replication.copies = %s)\n", copies, clean(r.Setting)); err != nil {

@@ -38,6 +38,15 @@ func (m *members) Status() (api.ClusterStatus, error) {
 	return s, err
 }
 
+// ConfirmedStatus implements control.Members.
+func (m *members) ConfirmedStatus(ctx context.Context) (api.ClusterStatus, error) {
+	s, err := m.Status()
+	if err == nil {
+		m.cluster.ConfirmStatus(ctx, &s)
+	}
+	return s, err
+}
+
 // linkStates returns the state of the link to each other home, by home ID.
 func (n *Node) linkStates() map[string]api.ClusterMemberLink {
 	out := map[string]api.ClusterMemberLink{}
@@ -128,7 +137,7 @@ func (m *members) awaitSafeLeave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, safeLeaveTimeout)
 	defer cancel()
 	for {
-		err := m.checkSafeLeave()
+		err := m.checkSafeLeave(ctx)
 		if err == nil || m.drain.Status() == nil {
 			return err
 		}
@@ -141,12 +150,12 @@ func (m *members) awaitSafeLeave(ctx context.Context) error {
 }
 
 // checkSafeLeave returns an error if the cluster would lose something if the node left now.
-func (m *members) checkSafeLeave() error {
+func (m *members) checkSafeLeave(ctx context.Context) error {
 	if s := m.drain.Remaining(); len(m.cluster.Peers()) > 0 && !s.Done {
 		return fmt.Errorf("%w: the node still has %d sessions, %d messages for other nodes, web hooks or bridges, and %d delayed messages: drain the node first, or leave with --now and the cluster loses them",
 			cluster.ErrRefused, s.Sessions, s.Messages, s.Delayed)
 	}
-	if s := m.cluster.Replication(); m.replicator.Replicated() && !s.SafeToStop {
+	if s := m.cluster.ConfirmedReplication(ctx); m.replicator.Replicated() && !s.SafeToStop {
 		return fmt.Errorf("%w: replicated sessions would become unavailable: wait until all copies are current, or leave with --now. %s",
 			cluster.ErrRefused, strings.Join(s.Reasons, " "))
 	}

@@ -36,8 +36,8 @@ func refusedBy(err error) api.RefusedJSONResponse {
 }
 
 // ClusterStatus implements cluster_status.
-func (h *handlers) ClusterStatus(context.Context, api.ClusterStatusRequestObject) (api.ClusterStatusResponseObject, error) {
-	s, err := h.o.Members.Status()
+func (h *handlers) ClusterStatus(ctx context.Context, _ api.ClusterStatusRequestObject) (api.ClusterStatusResponseObject, error) {
+	s, err := h.o.Members.ConfirmedStatus(ctx)
 	if err != nil {
 		return api.ClusterStatus409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}

@@ -74,6 +74,8 @@ var ErrNoListener = errors.New("no such MQTT listener")
 // Members manages the node's cluster membership. Each change has taken effect when its method returns.
 type Members interface {
 	Status() (api.ClusterStatus, error)
+	// ConfirmedStatus is like Status, but calls the other nodes before it says that this node is safe to stop.
+	ConfirmedStatus(ctx context.Context) (api.ClusterStatus, error)
 	Join(ctx context.Context, address string, force bool) error
 	Leave(ctx context.Context, now bool) error
 	ForceLeave(ctx context.Context, name string) error

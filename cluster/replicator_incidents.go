@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/replica"
+)
+
+// This file reports the damage and the losses that have happened to replicated sessions.
+
+// ownerOf returns the name of a home's owner, as the owners of an incident.
+func (r *Replicator) ownerOf(home string) []string {
+	if row, found := r.s.View().Home(home); found {
+		return []string{r.c.nameOf(row.Owner)}
+	}
+	return []string{"home " + home}
+}
+
+// noteUnusable reports a copy on this node that has to be replaced.
+func (r *Replicator) noteUnusable(home string, err error) {
+	switch {
+	case errors.Is(err, replica.ErrContradicted):
+		r.c.noteIncident(alarmRolledBack, incident{
+			Severity: "critical", Title: "Acknowledged messages may be lost", Owners: r.ownerOf(home),
+			Summary: fmt.Sprintf("The sessions of %s have continued without changes that were committed, because the data directory of a node "+
+				"was rolled back or damaged. The copy on %s has those changes, and is moved aside and replaced. Check whether recent messages are missing.",
+				ownersMark, r.c.o.Node),
+		})
+	case errors.Is(err, replica.ErrRolledBack):
+		r.noteRolledBack()
+	default:
+		r.c.noteIncident(alarmDamaged, incident{
+			Severity: "warning", Title: damagedTitle, Owners: r.ownerOf(home),
+			Summary: fmt.Sprintf("The copy of the sessions of %s on %s is replaced as soon as the other copies allow it. Check the disk of %[2]s.", ownersMark, r.c.o.Node),
+		})
+	}
+}
+
+const damagedTitle = "A copy of sessions was found damaged"
+
+// noteFlaw reports a copy on this node whose last writes before a crash were damaged.
+func (r *Replicator) noteFlaw(home string, err error) {
+	severity, outcome := "warning", "had a flipped bit, which has been corrected."
+	if errors.Is(err, store.ErrEndDamaged) {
+		severity, outcome = "error", "has lost its last write. If the other copies did not restore it, acknowledged messages are missing."
+	}
+	r.c.noteIncident(alarmDamaged, incident{
+		Severity: severity, Title: damagedTitle, Owners: r.ownerOf(home),
+		Summary: fmt.Sprintf("The copy of the sessions of %s on %s %s Check the disk of %[2]s.", ownersMark, r.c.o.Node, outcome),
+	})
+}
+
+// noteRolledBack reports that this node has forgotten changes which the other nodes still have.
+func (r *Replicator) noteRolledBack() {
+	r.c.noteIncident(alarmRolledBack, incident{
+		Severity: "warning", Title: "The data directory is out of date",
+		Summary: r.c.o.Node + " was started on an old copy of its data directory, or its disk has lost writes. It continues with the data " +
+			"of the other nodes. To replace a node, start it with an empty data directory instead of a snapshot.",
+	})
+}
+
+// noteForced reports a home that continues from this node's copy alone.
+func (r *Replicator) noteForced(home string) {
+	r.c.noteIncident(alarmForced, incident{
+		Severity: "critical", Title: "Sessions were recovered from a single copy", Owners: r.ownerOf(home),
+		Summary: "All other copies of the sessions of " + ownersMark + " are damaged or were removed. Their most recent messages may be lost or delivered twice.",
+	})
+}
+
+// noteLost reports a home that has been given up.
+func (r *Replicator) noteLost(owner string) {
+	r.c.log.Error("sessions lost: no member has an intact copy of the home", "peer_node", owner)
+	r.c.noteIncident(alarmHomeLost, incident{
+		Severity: "critical", Title: "The sessions of a removed node are lost", Owners: []string{owner},
+		Summary: "No member has an intact copy of the sessions of " + ownersMark + ". Their clients get empty sessions, and their queued messages are lost.",
+	})
+}
+
+// watchLostHomes reports the replicated homes that the metadata has given up since the last call, because their last
+// voter has been removed.
+func (r *Replicator) watchLostHomes() {
+	v := r.s.View()
+	if !v.UsesHomes() || r.abandoned.Load() { // the node has left its cluster
+		r.lastHomes = nil
+		return
+	}
+	hasRecord := func(node string) bool {
+		_, found := r.s.MemberRecord(node)
+		return found
+	}
+	for _, old := range r.lastHomes {
+		if row, found := v.Home(old.ID); old.Replicated() && (!found || row.Retired) && !slices.ContainsFunc(old.Voters(), hasRecord) {
+			r.noteLost(cmp.Or(old.OwnerName, old.Owner))
+		}
+	}
+	r.lastHomes = v.Homes()
+}

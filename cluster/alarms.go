@@ -107,7 +107,7 @@ func (c *Cluster) raise(id, severity, title, summary string) {
 
 func (c *Cluster) raiseAlarm(alarm engine.Alarm) {
 	if a := c.alarms.Load(); a != nil {
-		a.Raise(alarm)
+		a.Update(alarm)
 	}
 }
 

@@ -614,6 +614,41 @@ func TestRecoveryNamesItsLosses(t *testing.T) {
 	}
 }
 
+// TestLastVoterIsReplaced replaces all nodes, one at a time, while one home has no copy that could be adopted.
+func TestLastVoterIsReplaced(t *testing.T) {
+	f := startReplicated(t, 3, 3, map[string]string{"store.segment_size": "1MB", "cluster.start_wait": "1s"})
+	owner := f.boxes[0]
+	home := f.homeOf(owner).Id
+	f.cutPower(f.boxes...)
+	for _, b := range f.others(owner) {
+		testkit.Must(t, os.RemoveAll(filepath.Join(b.dir, "replicas", home+".copy")))
+	}
+	f.start(f.others(owner)...)
+	for _, b := range f.boxes {
+		f.destroy(b)
+		f.start(b)
+		f.agree(3, f.boxes...)
+	}
+	f.awaitAlert(owner, "home_lost.*"+owner.name)
+}
+
+// TestDrainNamesRefusingNodes drains a node while both others are draining too.
+func TestDrainNamesRefusingNodes(t *testing.T) {
+	f := newFleet(t, 3, nil)
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+	last := f.boxes[2]
+	f.newAudience(last, "news", 4)
+	for _, b := range f.boxes {
+		f.must(b, "POST", "/api/node/cluster/drain", nil)
+	}
+	want := regexp.MustCompile("^" + f.boxes[0].name + " has not accepted .*; " + f.boxes[1].name + " has not accepted .*$")
+	testkit.Within(t, adoptionTimeout, "the progress names both nodes on one line", func() bool {
+		s, err := last.status()
+		return err == nil && s.Drain != nil && s.Drain.Note != nil && want.MatchString(*s.Drain.Note)
+	})
+}
+
 // awaitCaughtUp waits until all copies of a node's home have its whole journal.
 func (f *fleet) awaitCaughtUp(b *box) {
 	f.t.Helper()

@@ -188,7 +188,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 	}
 	for id := range was.Up {
 		if up[id] == "" {
-			c.log.Info("node is marked down", "peer_node", names[id], "id", id, "epoch", was.Epoch+1)
+			c.log.Info("node is marked down", "peer_node", c.nameOf(id), "id", id, "epoch", was.Epoch+1)
 		}
 	}
 	for id, boot := range up {

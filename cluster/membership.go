@@ -543,6 +543,11 @@ func (c *Cluster) Recover(ctx context.Context) error {
 		return err
 	}
 	c.log.Warn("cluster recovered: this node is now its only member")
+	for _, row := range s.View().Homes() {
+		if row.Replicated() && !slices.Contains(row.Voters(), c.self) {
+			c.noteLost(c.nameOf(row.Owner))
+		}
+	}
 	for _, m := range s.MemberRecords() {
 		if m.ID != c.self {
 			if err := s.DropRow(ctx, m.ID); err != nil {

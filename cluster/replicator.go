@@ -190,7 +190,7 @@ func (r *Replicator) run(ctx context.Context) {
 			}
 		}
 		swept := r.sweepClientLists(ctx)
-		r.watchLostHomes()
+		r.watchLostHomes(ctx)
 		r.updateAlarms()
 		select {
 		case <-ctx.Done():

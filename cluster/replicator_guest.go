@@ -119,7 +119,7 @@ func (r *Replicator) withdrawVote(ctx context.Context, row raftstore.Home) {
 	if err := r.s.PutHome(ctx, row); err != nil {
 		r.logFailure("cannot record that a copy is damaged", row.ID, err)
 	} else if row.Retired {
-		r.noteLost(owner)
+		r.c.noteLost(owner)
 	}
 }
 

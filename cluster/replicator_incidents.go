@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
@@ -72,9 +74,9 @@ func (r *Replicator) noteForced(home string) {
 }
 
 // noteLost reports a home that has been given up.
-func (r *Replicator) noteLost(owner string) {
-	r.c.log.Error("sessions lost: no member has an intact copy of the home", "peer_node", owner)
-	r.c.noteIncident(alarmHomeLost, incident{
+func (c *Cluster) noteLost(owner string) {
+	c.log.Error("sessions lost: no member has an intact copy of the home", "peer_node", owner)
+	c.noteIncident(alarmHomeLost, incident{
 		Severity: "critical", Title: "The sessions of a removed node are lost", Owners: []string{owner},
 		Summary: "No member has an intact copy of the sessions of " + ownersMark + ". Their clients get empty sessions, and their queued messages are lost.",
 	})
@@ -82,9 +84,9 @@ func (r *Replicator) noteLost(owner string) {
 
 // watchLostHomes reports the replicated homes that the metadata has given up since the last call, because their last
 // voter has been removed.
-func (r *Replicator) watchLostHomes() {
-	v := r.s.View()
-	if !v.UsesHomes() || r.abandoned.Load() { // the node has left its cluster
+func (r *Replicator) watchLostHomes(ctx context.Context) {
+	// Without a leader, the tables may be in the middle of a replay. Cluster.Recover reports its own losses.
+	if !r.s.HasLeader() || r.abandoned.Load() {
 		r.lastHomes = nil
 		return
 	}
@@ -92,10 +94,15 @@ func (r *Replicator) watchLostHomes() {
 		_, found := r.s.MemberRecord(node)
 		return found
 	}
+	isLost := func(old raftstore.Home) bool {
+		row, found := r.s.View().Home(old.ID)
+		return old.Replicated() && (!found || row.Retired) && !slices.ContainsFunc(old.Voters(), hasRecord)
+	}
+	current := r.s.View().Homes()
 	for _, old := range r.lastHomes {
-		if row, found := v.Home(old.ID); old.Replicated() && (!found || row.Retired) && !slices.ContainsFunc(old.Voters(), hasRecord) {
-			r.noteLost(cmp.Or(old.OwnerName, old.Owner))
+		if isLost(old) && r.s.Sync(ctx) && isLost(old) {
+			r.c.noteLost(cmp.Or(old.OwnerName, old.Owner))
 		}
 	}
-	r.lastHomes = v.Homes()
+	r.lastHomes = current
 }

@@ -69,13 +69,13 @@ func (a *Alarms) Raise(al Alarm) {
 	a.publish(al, "alert")
 }
 
-// update raises an alarm, or replaces its summary if it is already raised.
-func (a *Alarms) update(al Alarm) {
+// Update raises an alarm, or replaces its severity, title and summary if it is already raised.
+func (a *Alarms) Update(al Alarm) {
 	a.Raise(al)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if raised, ok := a.raised[al.ID]; ok {
-		raised.Summary = al.Summary
+		raised.Severity, raised.Title, raised.Summary = al.Severity, al.Title, al.Summary
 		a.raised[al.ID] = raised
 	}
 }

@@ -451,7 +451,7 @@ func (p *pager) alarmLargeQueues() {
 	if p.crowded.Load() {
 		effect = longQueuesFull
 	}
-	p.e.alarms.update(Alarm{
+	p.e.alarms.Update(Alarm{
 		ID: queuesAlarmID, Severity: "warning", Title: "Queues are filling the message store",
 		Summary: fmt.Sprintf("the store is %d%% full; %s; the largest queues are those of %s; reconnect or delete their consumers, lower the limits of streams, or raise store.max_bytes",
 			min(100*used/max(capacity, 1), 100), effect, strings.Join(names, ", ")),

@@ -24,6 +24,7 @@ tags:
   - {name: Troubles, description: Alerts that need an operator's attention.}
   - {name: Clients, description: 'Connected and offline clients, their state and their events.'}
   - {name: Topics, description: 'Topics, subscriptions and retained messages.'}
+  - {name: Streams, description: 'Recorded messages, which clients can replay and programs can query.'}
   - {name: Rules, description: 'SQL rules over messages and events, and the sinks to which they write.'}
   - {name: History, description: Metrics of the last seven days.}
   - {name: Cluster, description: 'The nodes and their state.'}
@@ -406,6 +407,239 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
 
+  /streams:
+    get:
+      operationId: list_streams
+      x-required-role: viewer
+      tags: [Streams]
+      summary: List streams
+      description: >-
+        Returns the streams of the cluster and those of this node's configuration file, and also streams that have
+        messages but no definition. A stream whose home node does not respond is listed as `unavailable`.
+      parameters:
+        - name: covering
+          in: query
+          description: A topic or topic filter. Only the stream that records all of it is returned, if there is one.
+          schema: {type: string, minLength: 1, maxLength: 4096}
+          example: sensors/+/temp
+      responses:
+        '200':
+          description: 'The streams, sorted by name.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/StreamList'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+    post:
+      operationId: create_stream
+      x-required-role: admin
+      tags: [Streams]
+      summary: Create a stream
+      description: >-
+        The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if
+        a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without
+        streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/StreamSpec'}}}
+      responses:
+        '201':
+          description: The stream.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Stream'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /streams/{name}:
+    get:
+      operationId: get_stream
+      x-required-role: viewer
+      tags: [Streams]
+      summary: Get a stream
+      description: The response is 503 while the stream's home node is unreachable.
+      parameters:
+        - {$ref: '#/components/parameters/stream_name'}
+      responses:
+        '200':
+          description: The stream.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Stream'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+    put:
+      operationId: put_stream
+      x-required-role: admin
+      tags: [Streams]
+      summary: Create a stream or replace its definition
+      description: >-
+        Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream
+        from a configuration file cannot be changed (409).
+      parameters:
+        - {$ref: '#/components/parameters/stream_name'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/StreamSpec'}}}
+      responses:
+        '200':
+          description: The stream.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Stream'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+    delete:
+      operationId: delete_stream
+      x-required-role: admin
+      tags: [Streams]
+      summary: Delete a stream and its messages
+      description: A stream cannot be deleted while a configuration file defines it (409).
+      parameters:
+        - {$ref: '#/components/parameters/stream_name'}
+      responses:
+        '204': {description: The stream was deleted.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /streams/{name}/purge:
+    post:
+      operationId: purge_stream
+      x-required-role: admin
+      x-audit: request
+      tags: [Streams]
+      summary: Remove messages from a stream
+      description: Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+      parameters:
+        - {$ref: '#/components/parameters/stream_name'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/StreamPurge'}}}
+      responses:
+        '200':
+          description: The messages were removed.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StreamPurged'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+
+  /streams/{name}/messages:
+    get:
+      operationId: list_stream_messages
+      x-required-role: operator
+      x-audit: coalesce
+      tags: [Streams]
+      summary: Query the messages of a stream
+      description: >-
+        Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or
+        empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent.
+        To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed
+        are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+      parameters:
+        - {$ref: '#/components/parameters/stream_name'}
+        - {$ref: '#/components/parameters/stream_filter'}
+        - {$ref: '#/components/parameters/stream_since'}
+        - {$ref: '#/components/parameters/stream_until'}
+        - {$ref: '#/components/parameters/stream_offset'}
+        - name: order
+          in: query
+          description: '`asc` returns the oldest message first, and `desc` the newest.'
+          schema: {type: string, enum: [asc, desc], x-enum-varnames: [StreamOldestFirst, StreamNewestFirst], default: asc}
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/cursor'}
+        - name: max_payload
+          in: query
+          description: 'Longer payloads are truncated to this number of bytes. 0 returns complete payloads.'
+          schema: {type: integer, minimum: 0, maximum: 268435455, default: 65536}
+        - name: wait
+          in: query
+          description: 'How long to wait for a message if there is none, in seconds. It needs the order `asc`.'
+          schema: {type: integer, minimum: 0, maximum: 5, default: 0}
+      responses:
+        '200':
+          description: The page.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StreamMessages'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /streams/{name}/export:
+    get:
+      operationId: export_stream
+      x-required-role: operator
+      x-audit: always
+      tags: [Streams]
+      summary: Download the messages of a stream
+      description: >-
+        Returns all matching messages with complete payloads, oldest first, up to the one that was newest when the export
+        began. If the export fails after the response has begun, the connection is aborted. That includes the case that
+        the stream's limits remove messages before the export has reached them.
+      parameters:
+        - {$ref: '#/components/parameters/stream_name'}
+        - {$ref: '#/components/parameters/stream_filter'}
+        - {$ref: '#/components/parameters/stream_since'}
+        - {$ref: '#/components/parameters/stream_until'}
+        - {$ref: '#/components/parameters/stream_offset'}
+        - name: format
+          in: query
+          description: >-
+            `jsonl` gives one `StreamMessage` per line. `csv` gives the columns `offset`, `time`, `topic`, `client_id`,
+            `payload` and `encoding`, which is `text`, or `base64` for a binary payload. Text that a spreadsheet would
+            run as a formula gets a leading apostrophe.
+          schema: {type: string, enum: [jsonl, csv], x-enum-varnames: [StreamFormatJSONL, StreamFormatCSV], default: jsonl}
+      responses:
+        '200':
+          description: The file.
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /streams/{name}/series:
+    get:
+      operationId: get_stream_series
+      x-required-role: operator
+      x-audit: coalesce
+      tags: [Streams]
+      summary: Aggregate a numeric field over time
+      description: >-
+        Divides the period into equal intervals, and returns the count, minimum, maximum and average of each interval
+        that has values. The period defaults to the times of the stream's oldest and newest messages. To zoom in, repeat
+        the request with a shorter period; only the messages of that period are read. The stream is read from the newest
+        message backward for at most 5 seconds.
+      parameters:
+        - {$ref: '#/components/parameters/stream_name'}
+        - {$ref: '#/components/parameters/stream_filter'}
+        - {$ref: '#/components/parameters/stream_since'}
+        - {$ref: '#/components/parameters/stream_until'}
+        - {$ref: '#/components/parameters/stream_offset'}
+        - name: field
+          in: query
+          description: >-
+            A dotted path in a JSON payload, such as `motor.temp`. An array element is written `values[1]`, counted from 1
+            as in rules, and a key with special characters is written in double quotes. Without `field`, the payload itself
+            is the number. A string that contains a number counts as that number, `true` as 1, and `false` as 0.
+          schema: {type: string, maxLength: 1024}
+          example: temp
+        - name: points
+          in: query
+          description: The maximum number of intervals. An interval is a whole number of milliseconds.
+          schema: {type: integer, minimum: 1, maximum: 2000, default: 200}
+      responses:
+        '200':
+          description: The series.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StreamSeries'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /rules:
     get:
       operationId: list_rules
@@ -471,11 +705,13 @@ paths:
       x-required-role: admin
       x-audit: coalesce
       tags: [Rules]
-      summary: Try a rule on live traffic
+      summary: Try a rule on live traffic or on recorded messages
       description: >-
         Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit`
         inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials
-        run at once.
+        run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match
+        the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless
+        one stream covers the FROM clause.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/RuleTrial'}}}
@@ -544,6 +780,62 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
+
+  /rules/{name}/backfill:
+    post:
+      operationId: start_backfill
+      x-required-role: admin
+      x-audit: request
+      tags: [Rules]
+      summary: Run a rule on recorded messages
+      description: >-
+        Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row
+        is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are
+        not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full,
+        and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already
+        has a running backfill, or unless one stream covers its FROM clause.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the rule., schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/BackfillPeriod'}}}
+      responses:
+        '202':
+          description: The backfill has started.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Backfill'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+    get:
+      operationId: get_backfill
+      x-required-role: admin
+      tags: [Rules]
+      summary: Get the latest backfill of a rule
+      description: The response is 404 if the rule has none.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the rule., schema: {type: string}}
+      responses:
+        '200':
+          description: The backfill.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Backfill'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+    delete:
+      operationId: cancel_backfill
+      x-required-role: admin
+      tags: [Rules]
+      summary: Cancel a backfill, or forget one that has ended
+      description: Rows that the backfill has already queued are still sent.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the rule., schema: {type: string}}
+      responses:
+        '204': {description: The rule has no backfill any more.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
 
   /sinks:
     get:
@@ -1978,6 +2270,11 @@ components:
     audit_since: {name: since, in: query, description: Only entries at or after this time., schema: {type: string, format: date-time}}
     audit_until: {name: until, in: query, description: Only entries before this time., schema: {type: string, format: date-time}}
     audit_after: {name: after, in: query, description: Only replicated entries whose `seq` is greater. Use it to collect new entries periodically., schema: {type: integer, format: int64, minimum: 0}}
+    stream_name: {name: name, in: path, required: true, description: Name of the stream., schema: {type: string}, example: plant}
+    stream_filter: {name: filter, in: query, description: A topic filter. The default is the whole stream., schema: {type: string, minLength: 1, maxLength: 4096}, example: sensors/+/temp}
+    stream_since: {name: since, in: query, description: Only messages that were accepted at or after this time., schema: {type: string, format: date-time}}
+    stream_until: {name: until, in: query, description: Only messages that were accepted before this time., schema: {type: string, format: date-time}}
+    stream_offset: {name: offset, in: query, description: Only messages with at least this offset., schema: {type: integer, format: int64, minimum: 0}}
     cursor: {name: cursor, in: query, description: The `next` value of the previous page., schema: {type: string, maxLength: 262144}}
     q:
       name: q
@@ -2346,6 +2643,144 @@ components:
         series: {type: array, items: {$ref: '#/components/schemas/Series'}}
         marks: {type: array, items: {$ref: '#/components/schemas/Mark'}}
 
+    StreamSpec:
+      type: object
+      required: [filters]
+      additionalProperties: false
+      properties:
+        name: {type: string, description: 'Up to 64 letters, digits, `_` and `-`. It may be omitted if the path has it.'}
+        filters: {type: array, minItems: 1, maxItems: 100, items: {type: string}, description: The topic filters to record. They cannot start with `$`.}
+        max_age: {type: string, description: 'Older messages are removed. It is a duration such as `12h` or `30d`, or `0` for no limit. The default is `7d`.'}
+        max_size: {type: string, description: 'The oldest messages are removed above this size, such as `500MB`. `0` means no limit. The default is `1GB`.'}
+      example: {name: plant, filters: ['sensors/#'], max_age: 30d, max_size: 1GB}
+
+    Stream:
+      type: object
+      required: [name, filters, max_age, max_size, max_age_seconds, max_size_bytes, source, state, messages, bytes, first_offset, last_offset, readers, gaps]
+      properties:
+        name: {type: string}
+        filters: {type: array, items: {type: string}, description: Empty if the stream has no definition.}
+        max_age: {type: string}
+        max_size: {type: string}
+        max_age_seconds: {type: integer, format: int64, description: 0 means no limit.}
+        max_size_bytes: {type: integer, format: int64, description: 0 means no limit.}
+        source:
+          type: string
+          description: Where the stream is defined. A definition in a configuration file is read-only. `none` means that the definition was removed and the messages remain.
+          enum: [api, file, none]
+          x-enum-varnames: [StreamFromAPI, StreamFromFile, StreamUndefined]
+        state:
+          type: string
+          description: >-
+            `stopped`: the stream exists and does not record. `pending`: it is defined and has not been created yet.
+            `unavailable`: its home node does not respond, so its counts are unknown.
+          enum: [recording, stopped, pending, unavailable]
+          x-enum-varnames: [StreamRecording, StreamStopped, StreamPending, StreamUnavailable]
+        problem: {type: string, description: Why the stream does not work as it is defined.}
+        node: {type: string, description: Name of the stream's home node.}
+        messages: {type: integer, format: int64}
+        bytes: {type: integer, format: int64, description: 'Size of the topics, payloads and properties.'}
+        first_offset: {type: integer, format: int64, description: 0 if the stream is empty.}
+        last_offset: {type: integer, format: int64, description: 0 if the stream is empty.}
+        oldest: {type: string, format: date-time, description: Absent if the stream is empty.}
+        newest: {type: string, format: date-time, description: Absent if the stream is empty.}
+        readers: {type: integer, format: int64, description: Replay subscriptions on all nodes.}
+        gaps: {type: integer, format: int64, description: 'How often messages were removed before a reader had reached them, since each node started.'}
+      example:
+        {name: plant, filters: ['sensors/#'], max_age: 30d, max_size: 1GB, max_age_seconds: 2592000, max_size_bytes: 1073741824, source: api, state: recording,
+         node: lacewing@10.0.0.1, messages: 86400, bytes: 4320000, first_offset: 1, last_offset: 86400, oldest: '2026-12-25T08:00:00Z',
+         newest: '2026-12-26T07:59:59Z', readers: 2, gaps: 0}
+
+    StreamList:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Stream'}}
+
+    StreamPurge:
+      type: object
+      description: An empty object removes all messages.
+      additionalProperties: false
+      properties:
+        before: {type: integer, format: int64, minimum: 0, description: Removes only the messages with a lower offset.}
+      example: {before: 1000}
+
+    StreamPurged:
+      type: object
+      required: [removed]
+      properties:
+        removed: {type: integer, format: int64, description: Number of removed messages.}
+      example: {removed: 999}
+
+    StreamMessage:
+      type: object
+      description: A `StoredMessage` with its offset and its MQTT 5 properties.
+      required: [offset, topic, payload, size, qos, retain, at]
+      properties:
+        offset: {type: integer, format: int64, description: 'Offsets increase, and may skip numbers.'}
+        topic: {type: string}
+        payload: {type: string, format: byte, description: The payload in Base64. It is truncated if it is shorter than `size`.}
+        size: {type: integer, description: 'Size of the complete payload, in bytes.'}
+        qos: {type: integer, minimum: 0, maximum: 2}
+        retain: {type: boolean}
+        from: {type: string, description: Client ID of the publisher., x-go-type-skip-optional-pointer: true}
+        at: {type: string, format: date-time, description: When the message was accepted.}
+        properties: {$ref: '#/components/schemas/StreamMessageProperties'}
+      example: {offset: 17, topic: sensors/1/temp, payload: eyJ0ZW1wIjoyMS41fQ==, size: 13, qos: 1, retain: false, from: pump1, at: '2026-12-26T07:59:59.25Z'}
+
+    StreamMessageProperties:
+      type: object
+      description: 'MQTT 5 properties, exactly as they were published.'
+      properties:
+        content_type: {type: string, x-go-type-skip-optional-pointer: true}
+        correlation_data: {type: string, format: byte, description: In Base64., x-go-type-skip-optional-pointer: true}
+        message_expiry_interval: {type: integer, format: int64, description: 'In seconds, counted from `at`.'}
+        payload_format_indicator: {type: integer, description: 1 means that the payload is UTF-8 text., x-go-type-skip-optional-pointer: true}
+        response_topic: {type: string, x-go-type-skip-optional-pointer: true}
+        user_properties: {type: array, items: {$ref: '#/components/schemas/UserProperty'}, description: In their original order. A key can repeat., x-go-type-skip-optional-pointer: true}
+
+    UserProperty:
+      type: object
+      required: [key, value]
+      properties:
+        key: {type: string}
+        value: {type: string}
+
+    StreamMessages:
+      type: object
+      required: [items, stream_id, removed_offset]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/StreamMessage'}}
+        next: {type: string, description: The cursor of the next page. It is absent at the end.}
+        next_offset: {type: integer, format: int64, description: 'For the order `asc`: the `offset` with which to continue, also at the end.'}
+        stream_id: {type: string, description: 'It changes if the stream is deleted and created again, which restarts the offsets.'}
+        removed_offset: {type: integer, format: int64, description: 'The highest offset that limits, a purge or damage have removed, or 0.'}
+
+    StreamSeries:
+      type: object
+      required: [since, until, interval_ms, points, skipped, truncated]
+      properties:
+        since: {type: string, format: date-time, description: The start of the first interval.}
+        until: {type: string, format: date-time, description: 'The end of the period, exclusive.'}
+        interval_ms: {type: integer, format: int64, description: The length of an interval.}
+        points: {type: array, items: {$ref: '#/components/schemas/StreamPoint'}, description: 'The intervals that have values, oldest first.'}
+        skipped: {type: integer, format: int64, description: Matching messages that have no number in the field.}
+        truncated: {type: boolean, description: 'The time ran out, so the oldest part of the period is missing.'}
+        reached: {type: string, format: date-time, description: 'If `truncated` is set: the time of the oldest matching message that was read. Pass it as `until` to get the rest.'}
+      example:
+        {since: '2026-12-26T07:00:00Z', until: '2026-12-26T08:00:00Z', interval_ms: 18000, skipped: 0, truncated: false,
+         points: [{at: '2026-12-26T07:00:00Z', count: 18, min: 21, max: 22.5, avg: 21.5}]}
+
+    StreamPoint:
+      type: object
+      required: [at, count, min, max, avg]
+      properties:
+        at: {type: string, format: date-time, description: The start of the interval.}
+        count: {type: integer, format: int64}
+        min: {type: number, format: double}
+        max: {type: number, format: double}
+        avg: {type: number, format: double}
+
     RuleDialect:
       type: integer
       minimum: 3
@@ -2495,6 +2930,8 @@ components:
         actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}}
         seconds: {type: integer, minimum: 1, maximum: 10, default: 10}
         limit: {type: integer, minimum: 1, maximum: 100, default: 20}
+        since: {type: string, format: date-time, description: Runs the rule on the recorded messages from this time on.}
+        until: {type: string, format: date-time, description: 'The end of that period, exclusive. It needs `since`.'}
       example: {sql: 'SELECT payload.temp AS temp FROM "sensors/#"', actions: [{type: sink, sink: db}], seconds: 5}
 
     RuleTrialResult:
@@ -2503,6 +2940,7 @@ components:
       properties:
         matched: {type: integer, format: int64, description: 'Inputs that matched the FROM clause, including those beyond the limit.'}
         items: {type: array, items: {$ref: '#/components/schemas/RuleTrialItem'}, description: Oldest first.}
+        truncated: {type: boolean, description: A trial on recorded messages ran out of time before it reached the limit or the end of the period.}
 
     RuleTrialItem:
       type: object
@@ -2523,6 +2961,31 @@ components:
       properties:
         action: {type: string, description: 'Names the action, such as `sink db`.'}
         text: {type: string, description: What the action would send.}
+
+    BackfillPeriod:
+      type: object
+      required: [since, until]
+      properties:
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time, description: 'The end of the period, exclusive. Messages that are recorded after the start of the backfill are never included.'}
+      example: {since: '2026-12-01T00:00:00Z', until: '2026-12-26T08:00:00Z'}
+
+    Backfill:
+      type: object
+      required: [state, stream, since, until, offset, matched, failed, rows]
+      properties:
+        state: {type: string, enum: [running, done, failed], x-enum-varnames: [BackfillRunning, BackfillDone, BackfillFailed]}
+        stream: {type: string, description: Name of the stream that it reads.}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
+        offset: {type: integer, format: int64, description: The messages below this offset have been processed.}
+        reached: {type: string, format: date-time, description: The time of the last processed message. It shows the progress between `since` and `until`.}
+        matched: {type: integer, format: int64, description: Messages that matched the FROM clause.}
+        failed: {type: integer, format: int64, description: Messages on which the statement or an action failed.}
+        rows: {type: integer, format: int64, description: 'Rows that were queued, summed over the sinks.'}
+        paused: {type: string, description: Why a running backfill is waiting.}
+        error: {type: string, description: Why the backfill failed.}
+      example: {state: running, stream: plant, since: '2026-12-01T00:00:00Z', until: '2026-12-26T08:00:00Z', offset: 52001, reached: '2026-12-09T17:20:00Z', matched: 52000, failed: 0, rows: 1730}
 
     SinkSettings:
       type: object

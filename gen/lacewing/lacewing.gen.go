@@ -115,6 +115,27 @@ func (e AuditResult) Valid() bool {
 	}
 }
 
+// Defines values for BackfillState.
+const (
+	BackfillDone    BackfillState = "done"
+	BackfillFailed  BackfillState = "failed"
+	BackfillRunning BackfillState = "running"
+)
+
+// Valid indicates whether the value is a known member of the BackfillState enum.
+func (e BackfillState) Valid() bool {
+	switch e {
+	case BackfillDone:
+		return true
+	case BackfillFailed:
+		return true
+	case BackfillRunning:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for BridgeSource.
 const (
 	BridgeFromAPI    BridgeSource = "api"
@@ -754,6 +775,51 @@ func (e StepStage) Valid() bool {
 	}
 }
 
+// Defines values for StreamSource.
+const (
+	StreamFromAPI   StreamSource = "api"
+	StreamFromFile  StreamSource = "file"
+	StreamUndefined StreamSource = "none"
+)
+
+// Valid indicates whether the value is a known member of the StreamSource enum.
+func (e StreamSource) Valid() bool {
+	switch e {
+	case StreamFromAPI:
+		return true
+	case StreamFromFile:
+		return true
+	case StreamUndefined:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for StreamState.
+const (
+	StreamPending     StreamState = "pending"
+	StreamRecording   StreamState = "recording"
+	StreamStopped     StreamState = "stopped"
+	StreamUnavailable StreamState = "unavailable"
+)
+
+// Valid indicates whether the value is a known member of the StreamState enum.
+func (e StreamState) Valid() bool {
+	switch e {
+	case StreamPending:
+		return true
+	case StreamRecording:
+		return true
+	case StreamStopped:
+		return true
+	case StreamUnavailable:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for TroubleKind.
 const (
 	TroubleKindAlarm           TroubleKind = "alarm"
@@ -928,6 +994,42 @@ func (e ImportDeviceUsersParamsSaltPosition) Valid() bool {
 	case SaltPrefix:
 		return true
 	case SaltSuffix:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for ExportStreamParamsFormat.
+const (
+	StreamFormatCSV   ExportStreamParamsFormat = "csv"
+	StreamFormatJSONL ExportStreamParamsFormat = "jsonl"
+)
+
+// Valid indicates whether the value is a known member of the ExportStreamParamsFormat enum.
+func (e ExportStreamParamsFormat) Valid() bool {
+	switch e {
+	case StreamFormatCSV:
+		return true
+	case StreamFormatJSONL:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for ListStreamMessagesParamsOrder.
+const (
+	StreamNewestFirst ListStreamMessagesParamsOrder = "desc"
+	StreamOldestFirst ListStreamMessagesParamsOrder = "asc"
+)
+
+// Valid indicates whether the value is a known member of the ListStreamMessagesParamsOrder enum.
+func (e ListStreamMessagesParamsOrder) Valid() bool {
+	switch e {
+	case StreamNewestFirst:
+		return true
+	case StreamOldestFirst:
 		return true
 	default:
 		return false
@@ -1242,6 +1344,47 @@ type AuditEntry struct {
 
 // AuditResult `denied`: the credentials or the role were insufficient. `unknown`: the action began, but the node stopped or left the cluster before it recorded the result.
 type AuditResult string
+
+// Backfill Example: {"failed":0,"matched":52000,"offset":52001,"reached":"2026-12-09T17:20:00Z","rows":1730,"since":"2026-12-01T00:00:00Z","state":"running","stream":"plant","until":"2026-12-26T08:00:00Z"}
+type Backfill struct {
+	// Error Why the backfill failed.
+	Error *string `json:"error,omitempty"`
+
+	// Failed Messages on which the statement or an action failed.
+	Failed int64 `json:"failed"`
+
+	// Matched Messages that matched the FROM clause.
+	Matched int64 `json:"matched"`
+
+	// Offset The messages below this offset have been processed.
+	Offset int64 `json:"offset"`
+
+	// Paused Why a running backfill is waiting.
+	Paused *string `json:"paused,omitempty"`
+
+	// Reached The time of the last processed message. It shows the progress between `since` and `until`.
+	Reached *time.Time `json:"reached,omitempty"`
+
+	// Rows Rows that were queued, summed over the sinks.
+	Rows  int64         `json:"rows"`
+	Since time.Time     `json:"since"`
+	State BackfillState `json:"state"`
+
+	// Stream Name of the stream that it reads.
+	Stream string    `json:"stream"`
+	Until  time.Time `json:"until"`
+}
+
+// BackfillState defines model for Backfill.State.
+type BackfillState string
+
+// BackfillPeriod Example: {"since":"2026-12-01T00:00:00Z","until":"2026-12-26T08:00:00Z"}
+type BackfillPeriod struct {
+	Since time.Time `json:"since"`
+
+	// Until The end of the period, exclusive. Messages that are recorded after the start of the backfill are never included.
+	Until time.Time `json:"until"`
+}
 
 // BanApplied defines model for BanApplied.
 type BanApplied struct {
@@ -2712,7 +2855,13 @@ type RuleTrial struct {
 	Dialect *RuleDialect `json:"dialect,omitempty"`
 	Limit   *int         `json:"limit,omitempty"`
 	Seconds *int         `json:"seconds,omitempty"`
-	Sql     string       `json:"sql"`
+
+	// Since Runs the rule on the recorded messages from this time on.
+	Since *time.Time `json:"since,omitempty"`
+	Sql   string     `json:"sql"`
+
+	// Until The end of that period, exclusive. It needs `since`.
+	Until *time.Time `json:"until,omitempty"`
 }
 
 // RuleTrialItem Long payloads and requests are shortened to 4 KiB. A warning says if rows are omitted.
@@ -2735,6 +2884,9 @@ type RuleTrialResult struct {
 
 	// Matched Inputs that matched the FROM clause, including those beyond the limit.
 	Matched int64 `json:"matched"`
+
+	// Truncated A trial on recorded messages ran out of time before it reached the limit or the end of the period.
+	Truncated *bool `json:"truncated,omitempty"`
 }
 
 // Series defines model for Series.
@@ -2903,6 +3055,190 @@ type StoredMessage struct {
 	Topic string `json:"topic"`
 }
 
+// Stream Example: {"bytes":4320000,"filters":["sensors/#"],"first_offset":1,"gaps":0,"last_offset":86400,"max_age":"30d","max_age_seconds":2592000,"max_size":"1GB","max_size_bytes":1073741824,"messages":86400,"name":"plant","newest":"2026-12-26T07:59:59Z","node":"lacewing@10.0.0.1","oldest":"2026-12-25T08:00:00Z","readers":2,"source":"api","state":"recording"}
+type Stream struct {
+	// Bytes Size of the topics, payloads and properties.
+	Bytes int64 `json:"bytes"`
+
+	// Filters Empty if the stream has no definition.
+	Filters []string `json:"filters"`
+
+	// FirstOffset 0 if the stream is empty.
+	FirstOffset int64 `json:"first_offset"`
+
+	// Gaps How often messages were removed before a reader had reached them, since each node started.
+	Gaps int64 `json:"gaps"`
+
+	// LastOffset 0 if the stream is empty.
+	LastOffset int64  `json:"last_offset"`
+	MaxAge     string `json:"max_age"`
+
+	// MaxAgeSeconds 0 means no limit.
+	MaxAgeSeconds int64  `json:"max_age_seconds"`
+	MaxSize       string `json:"max_size"`
+
+	// MaxSizeBytes 0 means no limit.
+	MaxSizeBytes int64  `json:"max_size_bytes"`
+	Messages     int64  `json:"messages"`
+	Name         string `json:"name"`
+
+	// Newest Absent if the stream is empty.
+	Newest *time.Time `json:"newest,omitempty"`
+
+	// Node Name of the stream's home node.
+	Node *string `json:"node,omitempty"`
+
+	// Oldest Absent if the stream is empty.
+	Oldest *time.Time `json:"oldest,omitempty"`
+
+	// Problem Why the stream does not work as it is defined.
+	Problem *string `json:"problem,omitempty"`
+
+	// Readers Replay subscriptions on all nodes.
+	Readers int64 `json:"readers"`
+
+	// Source Where the stream is defined. A definition in a configuration file is read-only. `none` means that the definition was removed and the messages remain.
+	Source StreamSource `json:"source"`
+
+	// State `stopped`: the stream exists and does not record. `pending`: it is defined and has not been created yet. `unavailable`: its home node does not respond, so its counts are unknown.
+	State StreamState `json:"state"`
+}
+
+// StreamSource Where the stream is defined. A definition in a configuration file is read-only. `none` means that the definition was removed and the messages remain.
+type StreamSource string
+
+// StreamState `stopped`: the stream exists and does not record. `pending`: it is defined and has not been created yet. `unavailable`: its home node does not respond, so its counts are unknown.
+type StreamState string
+
+// StreamList defines model for StreamList.
+type StreamList struct {
+	Items []Stream `json:"items"`
+}
+
+// StreamMessage A `StoredMessage` with its offset and its MQTT 5 properties.
+//
+// Example: {"at":"2026-12-26T07:59:59.25Z","from":"pump1","offset":17,"payload":"eyJ0ZW1wIjoyMS41fQ==","qos":1,"retain":false,"size":13,"topic":"sensors/1/temp"}
+type StreamMessage struct {
+	// At When the message was accepted.
+	At time.Time `json:"at"`
+
+	// From Client ID of the publisher.
+	From string `json:"from,omitempty"`
+
+	// Offset Offsets increase, and may skip numbers.
+	Offset int64 `json:"offset"`
+
+	// Payload The payload in Base64. It is truncated if it is shorter than `size`.
+	Payload []byte `json:"payload"`
+
+	// Properties MQTT 5 properties, exactly as they were published.
+	Properties *StreamMessageProperties `json:"properties,omitempty"`
+	Qos        int                      `json:"qos"`
+	Retain     bool                     `json:"retain"`
+
+	// Size Size of the complete payload, in bytes.
+	Size  int    `json:"size"`
+	Topic string `json:"topic"`
+}
+
+// StreamMessageProperties MQTT 5 properties, exactly as they were published.
+type StreamMessageProperties struct {
+	ContentType string `json:"content_type,omitempty"`
+
+	// CorrelationData In Base64.
+	CorrelationData []byte `json:"correlation_data,omitempty"`
+
+	// MessageExpiryInterval In seconds, counted from `at`.
+	MessageExpiryInterval *int64 `json:"message_expiry_interval,omitempty"`
+
+	// PayloadFormatIndicator 1 means that the payload is UTF-8 text.
+	PayloadFormatIndicator int    `json:"payload_format_indicator,omitempty"`
+	ResponseTopic          string `json:"response_topic,omitempty"`
+
+	// UserProperties In their original order. A key can repeat.
+	UserProperties []UserProperty `json:"user_properties,omitempty"`
+}
+
+// StreamMessages defines model for StreamMessages.
+type StreamMessages struct {
+	Items []StreamMessage `json:"items"`
+
+	// Next The cursor of the next page. It is absent at the end.
+	Next *string `json:"next,omitempty"`
+
+	// NextOffset For the order `asc`: the `offset` with which to continue, also at the end.
+	NextOffset *int64 `json:"next_offset,omitempty"`
+
+	// RemovedOffset The highest offset that limits, a purge or damage have removed, or 0.
+	RemovedOffset int64 `json:"removed_offset"`
+
+	// StreamId It changes if the stream is deleted and created again, which restarts the offsets.
+	StreamId string `json:"stream_id"`
+}
+
+// StreamPoint defines model for StreamPoint.
+type StreamPoint struct {
+	// At The start of the interval.
+	At    time.Time `json:"at"`
+	Avg   float64   `json:"avg"`
+	Count int64     `json:"count"`
+	Max   float64   `json:"max"`
+	Min   float64   `json:"min"`
+}
+
+// StreamPurge An empty object removes all messages.
+//
+// Example: {"before":1000}
+type StreamPurge struct {
+	// Before Removes only the messages with a lower offset.
+	Before *int64 `json:"before,omitempty"`
+}
+
+// StreamPurged Example: {"removed":999}
+type StreamPurged struct {
+	// Removed Number of removed messages.
+	Removed int64 `json:"removed"`
+}
+
+// StreamSeries Example: {"interval_ms":18000,"points":[{"at":"2026-12-26T07:00:00Z","avg":21.5,"count":18,"max":22.5,"min":21}],"since":"2026-12-26T07:00:00Z","skipped":0,"truncated":false,"until":"2026-12-26T08:00:00Z"}
+type StreamSeries struct {
+	// IntervalMs The length of an interval.
+	IntervalMs int64 `json:"interval_ms"`
+
+	// Points The intervals that have values, oldest first.
+	Points []StreamPoint `json:"points"`
+
+	// Reached If `truncated` is set: the time of the oldest matching message that was read. Pass it as `until` to get the rest.
+	Reached *time.Time `json:"reached,omitempty"`
+
+	// Since The start of the first interval.
+	Since time.Time `json:"since"`
+
+	// Skipped Matching messages that have no number in the field.
+	Skipped int64 `json:"skipped"`
+
+	// Truncated The time ran out, so the oldest part of the period is missing.
+	Truncated bool `json:"truncated"`
+
+	// Until The end of the period, exclusive.
+	Until time.Time `json:"until"`
+}
+
+// StreamSpec Example: {"filters":["sensors/#"],"max_age":"30d","max_size":"1GB","name":"plant"}
+type StreamSpec struct {
+	// Filters The topic filters to record. They cannot start with `$`.
+	Filters []string `json:"filters"`
+
+	// MaxAge Older messages are removed. It is a duration such as `12h` or `30d`, or `0` for no limit. The default is `7d`.
+	MaxAge *string `json:"max_age,omitempty"`
+
+	// MaxSize The oldest messages are removed above this size, such as `500MB`. `0` means no limit. The default is `1GB`.
+	MaxSize *string `json:"max_size,omitempty"`
+
+	// Name Up to 64 letters, digits, `_` and `-`. It may be omitted if the path has it.
+	Name *string `json:"name,omitempty"`
+}
+
 // Subscription defines model for Subscription.
 type Subscription struct {
 	ClientId  string `json:"client_id"`
@@ -3035,6 +3371,12 @@ type UserAccessPage struct {
 	Total int `json:"total"`
 }
 
+// UserProperty defines model for UserProperty.
+type UserProperty struct {
+	Key   string `json:"key"`
+	Value string `json:"value"`
+}
+
 // WatchedMessages defines model for WatchedMessages.
 type WatchedMessages struct {
 	// Items Payloads are truncated to 8 KiB.
@@ -3097,6 +3439,21 @@ type Q = string
 
 // State defines model for state.
 type State = ClientState
+
+// StreamFilter defines model for stream_filter.
+type StreamFilter = string
+
+// StreamName defines model for stream_name.
+type StreamName = string
+
+// StreamOffset defines model for stream_offset.
+type StreamOffset = int64
+
+// StreamSince defines model for stream_since.
+type StreamSince = time.Time
+
+// StreamUntil defines model for stream_until.
+type StreamUntil = time.Time
 
 // Top defines model for top.
 type Top = int
@@ -3393,6 +3750,87 @@ type GetRetainedParams struct {
 	Topic string `form:"topic" json:"topic"`
 }
 
+// ListStreamsParams defines parameters for ListStreams.
+type ListStreamsParams struct {
+	// Covering A topic or topic filter. Only the stream that records all of it is returned, if there is one.
+	Covering *string `form:"covering,omitempty" json:"covering,omitempty"`
+}
+
+// ExportStreamParams defines parameters for ExportStream.
+type ExportStreamParams struct {
+	// Filter A topic filter. The default is the whole stream.
+	Filter *StreamFilter `form:"filter,omitempty" json:"filter,omitempty"`
+
+	// Since Only messages that were accepted at or after this time.
+	Since *StreamSince `form:"since,omitempty" json:"since,omitempty"`
+
+	// Until Only messages that were accepted before this time.
+	Until *StreamUntil `form:"until,omitempty" json:"until,omitempty"`
+
+	// Offset Only messages with at least this offset.
+	Offset *StreamOffset `form:"offset,omitempty" json:"offset,omitempty"`
+
+	// Format `jsonl` gives one `StreamMessage` per line. `csv` gives the columns `offset`, `time`, `topic`, `client_id`, `payload` and `encoding`, which is `text`, or `base64` for a binary payload. Text that a spreadsheet would run as a formula gets a leading apostrophe.
+	Format *ExportStreamParamsFormat `form:"format,omitempty" json:"format,omitempty"`
+}
+
+// ExportStreamParamsFormat defines parameters for ExportStream.
+type ExportStreamParamsFormat string
+
+// ListStreamMessagesParams defines parameters for ListStreamMessages.
+type ListStreamMessagesParams struct {
+	// Filter A topic filter. The default is the whole stream.
+	Filter *StreamFilter `form:"filter,omitempty" json:"filter,omitempty"`
+
+	// Since Only messages that were accepted at or after this time.
+	Since *StreamSince `form:"since,omitempty" json:"since,omitempty"`
+
+	// Until Only messages that were accepted before this time.
+	Until *StreamUntil `form:"until,omitempty" json:"until,omitempty"`
+
+	// Offset Only messages with at least this offset.
+	Offset *StreamOffset `form:"offset,omitempty" json:"offset,omitempty"`
+
+	// Order `asc` returns the oldest message first, and `desc` the newest.
+	Order *ListStreamMessagesParamsOrder `form:"order,omitempty" json:"order,omitempty"`
+
+	// Limit Maximum number of rows in the page.
+	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+
+	// Cursor The `next` value of the previous page.
+	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
+
+	// MaxPayload Longer payloads are truncated to this number of bytes. 0 returns complete payloads.
+	MaxPayload *int `form:"max_payload,omitempty" json:"max_payload,omitempty"`
+
+	// Wait How long to wait for a message if there is none, in seconds. It needs the order `asc`.
+	Wait *int `form:"wait,omitempty" json:"wait,omitempty"`
+}
+
+// ListStreamMessagesParamsOrder defines parameters for ListStreamMessages.
+type ListStreamMessagesParamsOrder string
+
+// GetStreamSeriesParams defines parameters for GetStreamSeries.
+type GetStreamSeriesParams struct {
+	// Filter A topic filter. The default is the whole stream.
+	Filter *StreamFilter `form:"filter,omitempty" json:"filter,omitempty"`
+
+	// Since Only messages that were accepted at or after this time.
+	Since *StreamSince `form:"since,omitempty" json:"since,omitempty"`
+
+	// Until Only messages that were accepted before this time.
+	Until *StreamUntil `form:"until,omitempty" json:"until,omitempty"`
+
+	// Offset Only messages with at least this offset.
+	Offset *StreamOffset `form:"offset,omitempty" json:"offset,omitempty"`
+
+	// Field A dotted path in a JSON payload, such as `motor.temp`. An array element is written `values[1]`, counted from 1 as in rules, and a key with special characters is written in double quotes. Without `field`, the payload itself is the number. A string that contains a number counts as that number, `true` as 1, and `false` as 0.
+	Field *string `form:"field,omitempty" json:"field,omitempty"`
+
+	// Points The maximum number of intervals. An interval is a whole number of milliseconds.
+	Points *int `form:"points,omitempty" json:"points,omitempty"`
+}
+
 // SearchSubscriptionsParams defines parameters for SearchSubscriptions.
 type SearchSubscriptionsParams struct {
 	// ClientId Only results for this client ID.
@@ -3545,6 +3983,9 @@ type TryRuleJSONRequestBody = RuleTrial
 // PutRuleJSONRequestBody defines body for PutRule for application/json ContentType.
 type PutRuleJSONRequestBody = RuleSpec
 
+// StartBackfillJSONRequestBody defines body for StartBackfill for application/json ContentType.
+type StartBackfillJSONRequestBody = BackfillPeriod
+
 // CreateSinkJSONRequestBody defines body for CreateSink for application/json ContentType.
 type CreateSinkJSONRequestBody = SinkSpec
 
@@ -3553,6 +3994,15 @@ type TestSinkJSONRequestBody = SinkSpec
 
 // PutSinkJSONRequestBody defines body for PutSink for application/json ContentType.
 type PutSinkJSONRequestBody = SinkSpec
+
+// CreateStreamJSONRequestBody defines body for CreateStream for application/json ContentType.
+type CreateStreamJSONRequestBody = StreamSpec
+
+// PutStreamJSONRequestBody defines body for PutStream for application/json ContentType.
+type PutStreamJSONRequestBody = StreamSpec
+
+// PurgeStreamJSONRequestBody defines body for PurgeStream for application/json ContentType.
+type PurgeStreamJSONRequestBody = StreamPurge
 
 // RequestEditorFn is the function signature for the RequestEditor callback function
 type RequestEditorFn func(ctx context.Context, req *http.Request) error
@@ -4492,18 +4942,18 @@ type ClientInterface interface {
 	// Corresponds with POST /rules/test (the `TestRule` operationId).
 	TestRule(ctx context.Context, body TestRuleJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// TryRuleWithBody Try a rule on live traffic
+	// TryRuleWithBody Try a rule on live traffic or on recorded messages
 	//
-	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /rules/trial (the `TryRule` operationId).
 	TryRuleWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// TryRule Try a rule on live traffic
+	// TryRule Try a rule on live traffic or on recorded messages
 	//
-	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -4541,6 +4991,38 @@ type ClientInterface interface {
 	//
 	// Corresponds with PUT /rules/{name} (the `PutRule` operationId).
 	PutRule(ctx context.Context, name string, body PutRuleJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// CancelBackfill Cancel a backfill, or forget one that has ended
+	//
+	// Rows that the backfill has already queued are still sent.
+	//
+	// Corresponds with DELETE /rules/{name}/backfill (the `CancelBackfill` operationId).
+	CancelBackfill(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetBackfill Get the latest backfill of a rule
+	//
+	// The response is 404 if the rule has none.
+	//
+	// Corresponds with GET /rules/{name}/backfill (the `GetBackfill` operationId).
+	GetBackfill(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// StartBackfillWithBody Run a rule on recorded messages
+	//
+	// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+	StartBackfillWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// StartBackfill Run a rule on recorded messages
+	//
+	// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+	StartBackfill(ctx context.Context, name string, body StartBackfillJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetSetup Get the client addresses and their protection
 	//
@@ -4630,6 +5112,102 @@ type ClientInterface interface {
 	//
 	// Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 	PutSink(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListStreams List streams
+	//
+	// Returns the streams of the cluster and those of this node's configuration file, and also streams that have messages but no definition. A stream whose home node does not respond is listed as `unavailable`.
+	//
+	// Corresponds with GET /streams (the `ListStreams` operationId).
+	ListStreams(ctx context.Context, params *ListStreamsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// CreateStreamWithBody Create a stream
+	//
+	// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /streams (the `CreateStream` operationId).
+	CreateStreamWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// CreateStream Create a stream
+	//
+	// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /streams (the `CreateStream` operationId).
+	CreateStream(ctx context.Context, body CreateStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteStream Delete a stream and its messages
+	//
+	// A stream cannot be deleted while a configuration file defines it (409).
+	//
+	// Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
+	DeleteStream(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetStream Get a stream
+	//
+	// The response is 503 while the stream's home node is unreachable.
+	//
+	// Corresponds with GET /streams/{name} (the `GetStream` operationId).
+	GetStream(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutStreamWithBody Create a stream or replace its definition
+	//
+	// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+	PutStreamWithBody(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutStream Create a stream or replace its definition
+	//
+	// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+	PutStream(ctx context.Context, name StreamName, body PutStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ExportStream Download the messages of a stream
+	//
+	// Returns all matching messages with complete payloads, oldest first, up to the one that was newest when the export began. If the export fails after the response has begun, the connection is aborted. That includes the case that the stream's limits remove messages before the export has reached them.
+	//
+	// Corresponds with GET /streams/{name}/export (the `ExportStream` operationId).
+	ExportStream(ctx context.Context, name StreamName, params *ExportStreamParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListStreamMessages Query the messages of a stream
+	//
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+	//
+	// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
+	ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PurgeStreamWithBody Remove messages from a stream
+	//
+	// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+	PurgeStreamWithBody(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PurgeStream Remove messages from a stream
+	//
+	// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+	PurgeStream(ctx context.Context, name StreamName, body PurgeStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetStreamSeries Aggregate a numeric field over time
+	//
+	// Divides the period into equal intervals, and returns the count, minimum, maximum and average of each interval that has values. The period defaults to the times of the stream's oldest and newest messages. To zoom in, repeat the request with a shorter period; only the messages of that period are read. The stream is read from the newest message backward for at most 5 seconds.
+	//
+	// Corresponds with GET /streams/{name}/series (the `GetStreamSeries` operationId).
+	GetStreamSeries(ctx context.Context, name StreamName, params *GetStreamSeriesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// SearchSubscriptions Search subscriptions
 	//
@@ -6611,9 +7189,9 @@ func (c *APIClient) TestRule(ctx context.Context, body TestRuleJSONRequestBody, 
 	return c.Client.Do(req)
 }
 
-// TryRuleWithBody Try a rule on live traffic
+// TryRuleWithBody Try a rule on live traffic or on recorded messages
 //
-// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 //
 // Takes any type of body and a specified content type.
 //
@@ -6630,9 +7208,9 @@ func (c *APIClient) TryRuleWithBody(ctx context.Context, contentType string, bod
 	return c.Client.Do(req)
 }
 
-// TryRule Try a rule on live traffic
+// TryRule Try a rule on live traffic or on recorded messages
 //
-// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -6711,6 +7289,78 @@ func (c *APIClient) PutRuleWithBody(ctx context.Context, name string, contentTyp
 // Corresponds with PUT /rules/{name} (the `PutRule` operationId).
 func (c *APIClient) PutRule(ctx context.Context, name string, body PutRuleJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPutRuleRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// CancelBackfill Cancel a backfill, or forget one that has ended
+//
+// Rows that the backfill has already queued are still sent.
+//
+// Corresponds with DELETE /rules/{name}/backfill (the `CancelBackfill` operationId).
+func (c *APIClient) CancelBackfill(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewCancelBackfillRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetBackfill Get the latest backfill of a rule
+//
+// The response is 404 if the rule has none.
+//
+// Corresponds with GET /rules/{name}/backfill (the `GetBackfill` operationId).
+func (c *APIClient) GetBackfill(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetBackfillRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// StartBackfillWithBody Run a rule on recorded messages
+//
+// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+func (c *APIClient) StartBackfillWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewStartBackfillRequestWithBody(c.Server, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// StartBackfill Run a rule on recorded messages
+//
+// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+func (c *APIClient) StartBackfill(ctx context.Context, name string, body StartBackfillJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewStartBackfillRequest(c.Server, name, body)
 	if err != nil {
 		return nil, err
 	}
@@ -6910,6 +7560,222 @@ func (c *APIClient) PutSinkWithBody(ctx context.Context, name string, contentTyp
 // Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 func (c *APIClient) PutSink(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPutSinkRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListStreams List streams
+//
+// Returns the streams of the cluster and those of this node's configuration file, and also streams that have messages but no definition. A stream whose home node does not respond is listed as `unavailable`.
+//
+// Corresponds with GET /streams (the `ListStreams` operationId).
+func (c *APIClient) ListStreams(ctx context.Context, params *ListStreamsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListStreamsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// CreateStreamWithBody Create a stream
+//
+// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /streams (the `CreateStream` operationId).
+func (c *APIClient) CreateStreamWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewCreateStreamRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// CreateStream Create a stream
+//
+// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /streams (the `CreateStream` operationId).
+func (c *APIClient) CreateStream(ctx context.Context, body CreateStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewCreateStreamRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteStream Delete a stream and its messages
+//
+// A stream cannot be deleted while a configuration file defines it (409).
+//
+// Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
+func (c *APIClient) DeleteStream(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteStreamRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetStream Get a stream
+//
+// The response is 503 while the stream's home node is unreachable.
+//
+// Corresponds with GET /streams/{name} (the `GetStream` operationId).
+func (c *APIClient) GetStream(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetStreamRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutStreamWithBody Create a stream or replace its definition
+//
+// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+func (c *APIClient) PutStreamWithBody(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutStreamRequestWithBody(c.Server, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutStream Create a stream or replace its definition
+//
+// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+func (c *APIClient) PutStream(ctx context.Context, name StreamName, body PutStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutStreamRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ExportStream Download the messages of a stream
+//
+// Returns all matching messages with complete payloads, oldest first, up to the one that was newest when the export began. If the export fails after the response has begun, the connection is aborted. That includes the case that the stream's limits remove messages before the export has reached them.
+//
+// Corresponds with GET /streams/{name}/export (the `ExportStream` operationId).
+func (c *APIClient) ExportStream(ctx context.Context, name StreamName, params *ExportStreamParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewExportStreamRequest(c.Server, name, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListStreamMessages Query the messages of a stream
+//
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+//
+// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
+func (c *APIClient) ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListStreamMessagesRequest(c.Server, name, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PurgeStreamWithBody Remove messages from a stream
+//
+// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+func (c *APIClient) PurgeStreamWithBody(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPurgeStreamRequestWithBody(c.Server, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PurgeStream Remove messages from a stream
+//
+// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+func (c *APIClient) PurgeStream(ctx context.Context, name StreamName, body PurgeStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPurgeStreamRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetStreamSeries Aggregate a numeric field over time
+//
+// Divides the period into equal intervals, and returns the count, minimum, maximum and average of each interval that has values. The period defaults to the times of the stream's oldest and newest messages. To zoom in, repeat the request with a shorter period; only the messages of that period are read. The stream is read from the newest message backward for at most 5 seconds.
+//
+// Corresponds with GET /streams/{name}/series (the `GetStreamSeries` operationId).
+func (c *APIClient) GetStreamSeries(ctx context.Context, name StreamName, params *GetStreamSeriesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetStreamSeriesRequest(c.Server, name, params)
 	if err != nil {
 		return nil, err
 	}
@@ -11037,6 +11903,121 @@ func NewPutRuleRequestWithBody(server string, name string, contentType string, b
 	return req, nil
 }
 
+// NewCancelBackfillRequest constructs an http.Request for the CancelBackfill method
+func NewCancelBackfillRequest(server string, name string) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/rules/%s/backfill", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetBackfillRequest constructs an http.Request for the GetBackfill method
+func NewGetBackfillRequest(server string, name string) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/rules/%s/backfill", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewStartBackfillRequest calls the generic StartBackfill builder with application/json body
+func NewStartBackfillRequest(server string, name string, body StartBackfillJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewStartBackfillRequestWithBody(server, name, "application/json", bodyReader)
+}
+
+// NewStartBackfillRequestWithBody constructs an http.Request for the StartBackfill method, with any body, and a specified content type
+func NewStartBackfillRequestWithBody(server string, name string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/rules/%s/backfill", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewGetSetupRequest constructs an http.Request for the GetSetup method
 func NewGetSetupRequest(server string) (*http.Request, error) {
 	var err error
@@ -11309,6 +12290,649 @@ func NewPutSinkRequestWithBody(server string, name string, contentType string, b
 	}
 
 	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewListStreamsRequest constructs an http.Request for the ListStreams method
+func NewListStreamsRequest(server string, params *ListStreamsParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Covering != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "covering", *params.Covering, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewCreateStreamRequest calls the generic CreateStream builder with application/json body
+func NewCreateStreamRequest(server string, body CreateStreamJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewCreateStreamRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewCreateStreamRequestWithBody constructs an http.Request for the CreateStream method, with any body, and a specified content type
+func NewCreateStreamRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewDeleteStreamRequest constructs an http.Request for the DeleteStream method
+func NewDeleteStreamRequest(server string, name StreamName) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetStreamRequest constructs an http.Request for the GetStream method
+func NewGetStreamRequest(server string, name StreamName) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPutStreamRequest calls the generic PutStream builder with application/json body
+func NewPutStreamRequest(server string, name StreamName, body PutStreamJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPutStreamRequestWithBody(server, name, "application/json", bodyReader)
+}
+
+// NewPutStreamRequestWithBody constructs an http.Request for the PutStream method, with any body, and a specified content type
+func NewPutStreamRequestWithBody(server string, name StreamName, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewExportStreamRequest constructs an http.Request for the ExportStream method
+func NewExportStreamRequest(server string, name StreamName, params *ExportStreamParams) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams/%s/export", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Filter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", *params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Since != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "since", *params.Since, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Until != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "until", *params.Until, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Offset != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "offset", *params.Offset, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Format != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "format", *params.Format, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListStreamMessagesRequest constructs an http.Request for the ListStreamMessages method
+func NewListStreamMessagesRequest(server string, name StreamName, params *ListStreamMessagesParams) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams/%s/messages", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Filter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", *params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Since != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "since", *params.Since, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Until != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "until", *params.Until, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Offset != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "offset", *params.Offset, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Order != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "order", *params.Order, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Cursor != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "cursor", *params.Cursor, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.MaxPayload != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "max_payload", *params.MaxPayload, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Wait != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "wait", *params.Wait, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPurgeStreamRequest calls the generic PurgeStream builder with application/json body
+func NewPurgeStreamRequest(server string, name StreamName, body PurgeStreamJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPurgeStreamRequestWithBody(server, name, "application/json", bodyReader)
+}
+
+// NewPurgeStreamRequestWithBody constructs an http.Request for the PurgeStream method, with any body, and a specified content type
+func NewPurgeStreamRequestWithBody(server string, name StreamName, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams/%s/purge", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewGetStreamSeriesRequest constructs an http.Request for the GetStreamSeries method
+func NewGetStreamSeriesRequest(server string, name StreamName, params *GetStreamSeriesParams) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/streams/%s/series", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Filter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", *params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Since != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "since", *params.Since, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Until != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "until", *params.Until, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Offset != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "offset", *params.Offset, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Field != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "field", *params.Field, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Points != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "points", *params.Points, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
 
 	return req, nil
 }
@@ -12694,18 +14318,18 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /rules/test (the `TestRule` operationId).
 	TestRuleWithResponse(ctx context.Context, body TestRuleJSONRequestBody, reqEditors ...RequestEditorFn) (*TestRuleResponse, error)
 
-	// TryRuleWithBodyWithResponse Try a rule on live traffic
+	// TryRuleWithBodyWithResponse Try a rule on live traffic or on recorded messages
 	//
-	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /rules/trial (the `TryRule` operationId).
 	TryRuleWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TryRuleResponse, error)
 
-	// TryRuleWithResponse Try a rule on live traffic
+	// TryRuleWithResponse Try a rule on live traffic or on recorded messages
 	//
-	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+	// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -12747,6 +14371,42 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with PUT /rules/{name} (the `PutRule` operationId).
 	PutRuleWithResponse(ctx context.Context, name string, body PutRuleJSONRequestBody, reqEditors ...RequestEditorFn) (*PutRuleResponse, error)
+
+	// CancelBackfillWithResponse Cancel a backfill, or forget one that has ended
+	//
+	// Rows that the backfill has already queued are still sent.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /rules/{name}/backfill (the `CancelBackfill` operationId).
+	CancelBackfillWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*CancelBackfillResponse, error)
+
+	// GetBackfillWithResponse Get the latest backfill of a rule
+	//
+	// The response is 404 if the rule has none.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /rules/{name}/backfill (the `GetBackfill` operationId).
+	GetBackfillWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*GetBackfillResponse, error)
+
+	// StartBackfillWithBodyWithResponse Run a rule on recorded messages
+	//
+	// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+	StartBackfillWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*StartBackfillResponse, error)
+
+	// StartBackfillWithResponse Run a rule on recorded messages
+	//
+	// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+	StartBackfillWithResponse(ctx context.Context, name string, body StartBackfillJSONRequestBody, reqEditors ...RequestEditorFn) (*StartBackfillResponse, error)
 
 	// GetSetupWithResponse Get the client addresses and their protection
 	//
@@ -12846,6 +14506,114 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 	PutSinkWithResponse(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*PutSinkResponse, error)
+
+	// ListStreamsWithResponse List streams
+	//
+	// Returns the streams of the cluster and those of this node's configuration file, and also streams that have messages but no definition. A stream whose home node does not respond is listed as `unavailable`.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /streams (the `ListStreams` operationId).
+	ListStreamsWithResponse(ctx context.Context, params *ListStreamsParams, reqEditors ...RequestEditorFn) (*ListStreamsResponse, error)
+
+	// CreateStreamWithBodyWithResponse Create a stream
+	//
+	// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /streams (the `CreateStream` operationId).
+	CreateStreamWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*CreateStreamResponse, error)
+
+	// CreateStreamWithResponse Create a stream
+	//
+	// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /streams (the `CreateStream` operationId).
+	CreateStreamWithResponse(ctx context.Context, body CreateStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*CreateStreamResponse, error)
+
+	// DeleteStreamWithResponse Delete a stream and its messages
+	//
+	// A stream cannot be deleted while a configuration file defines it (409).
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
+	DeleteStreamWithResponse(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*DeleteStreamResponse, error)
+
+	// GetStreamWithResponse Get a stream
+	//
+	// The response is 503 while the stream's home node is unreachable.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /streams/{name} (the `GetStream` operationId).
+	GetStreamWithResponse(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*GetStreamResponse, error)
+
+	// PutStreamWithBodyWithResponse Create a stream or replace its definition
+	//
+	// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+	PutStreamWithBodyWithResponse(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutStreamResponse, error)
+
+	// PutStreamWithResponse Create a stream or replace its definition
+	//
+	// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+	PutStreamWithResponse(ctx context.Context, name StreamName, body PutStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*PutStreamResponse, error)
+
+	// ExportStreamWithResponse Download the messages of a stream
+	//
+	// Returns all matching messages with complete payloads, oldest first, up to the one that was newest when the export began. If the export fails after the response has begun, the connection is aborted. That includes the case that the stream's limits remove messages before the export has reached them.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /streams/{name}/export (the `ExportStream` operationId).
+	ExportStreamWithResponse(ctx context.Context, name StreamName, params *ExportStreamParams, reqEditors ...RequestEditorFn) (*ExportStreamResponse, error)
+
+	// ListStreamMessagesWithResponse Query the messages of a stream
+	//
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
+	ListStreamMessagesWithResponse(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*ListStreamMessagesResponse, error)
+
+	// PurgeStreamWithBodyWithResponse Remove messages from a stream
+	//
+	// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+	PurgeStreamWithBodyWithResponse(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PurgeStreamResponse, error)
+
+	// PurgeStreamWithResponse Remove messages from a stream
+	//
+	// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+	PurgeStreamWithResponse(ctx context.Context, name StreamName, body PurgeStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*PurgeStreamResponse, error)
+
+	// GetStreamSeriesWithResponse Aggregate a numeric field over time
+	//
+	// Divides the period into equal intervals, and returns the count, minimum, maximum and average of each interval that has values. The period defaults to the times of the stream's oldest and newest messages. To zoom in, repeat the request with a shorter period; only the messages of that period are read. The stream is read from the newest message backward for at most 5 seconds.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /streams/{name}/series (the `GetStreamSeries` operationId).
+	GetStreamSeriesWithResponse(ctx context.Context, name StreamName, params *GetStreamSeriesParams, reqEditors ...RequestEditorFn) (*GetStreamSeriesResponse, error)
 
 	// SearchSubscriptionsWithResponse Search subscriptions
 	//
@@ -17640,6 +19408,178 @@ func (r PutRuleResponse) ContentType() string {
 	return ""
 }
 
+type CancelBackfillResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r CancelBackfillResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r CancelBackfillResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r CancelBackfillResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r CancelBackfillResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r CancelBackfillResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r CancelBackfillResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetBackfillResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Backfill
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetBackfillResponse) GetJSON200() *Backfill {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetBackfillResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetBackfillResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r GetBackfillResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetBackfillResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetBackfillResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetBackfillResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type StartBackfillResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON202 the response for an HTTP 202 `application/json` response
+	JSON202 *Backfill
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON202 returns the response for an HTTP 202 `application/json` response
+func (r StartBackfillResponse) GetJSON202() *Backfill {
+	return r.JSON202
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r StartBackfillResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r StartBackfillResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r StartBackfillResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r StartBackfillResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r StartBackfillResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r StartBackfillResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r StartBackfillResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r StartBackfillResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type GetSetupResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -18067,6 +20007,557 @@ func (r PutSinkResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r PutSinkResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListStreamsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *StreamList
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListStreamsResponse) GetJSON200() *StreamList {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListStreamsResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListStreamsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListStreamsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListStreamsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListStreamsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListStreamsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type CreateStreamResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON201 the response for an HTTP 201 `application/json` response
+	JSON201 *Stream
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON201 returns the response for an HTTP 201 `application/json` response
+func (r CreateStreamResponse) GetJSON201() *Stream {
+	return r.JSON201
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r CreateStreamResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r CreateStreamResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r CreateStreamResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r CreateStreamResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r CreateStreamResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r CreateStreamResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r CreateStreamResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteStreamResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r DeleteStreamResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r DeleteStreamResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r DeleteStreamResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteStreamResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteStreamResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteStreamResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteStreamResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetStreamResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Stream
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetStreamResponse) GetJSON200() *Stream {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetStreamResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetStreamResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r GetStreamResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetStreamResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetStreamResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetStreamResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PutStreamResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Stream
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PutStreamResponse) GetJSON200() *Stream {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PutStreamResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PutStreamResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PutStreamResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PutStreamResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PutStreamResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PutStreamResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PutStreamResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ExportStreamResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ExportStreamResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ExportStreamResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ExportStreamResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ExportStreamResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ExportStreamResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ExportStreamResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ExportStreamResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ExportStreamResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListStreamMessagesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *StreamMessages
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListStreamMessagesResponse) GetJSON200() *StreamMessages {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListStreamMessagesResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListStreamMessagesResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ListStreamMessagesResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ListStreamMessagesResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ListStreamMessagesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListStreamMessagesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListStreamMessagesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListStreamMessagesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PurgeStreamResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *StreamPurged
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PurgeStreamResponse) GetJSON200() *StreamPurged {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PurgeStreamResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PurgeStreamResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r PurgeStreamResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r PurgeStreamResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PurgeStreamResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PurgeStreamResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PurgeStreamResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetStreamSeriesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *StreamSeries
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetStreamSeriesResponse) GetJSON200() *StreamSeries {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r GetStreamSeriesResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetStreamSeriesResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetStreamSeriesResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r GetStreamSeriesResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r GetStreamSeriesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetStreamSeriesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetStreamSeriesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetStreamSeriesResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -19972,9 +22463,9 @@ func (c *ClientWithResponses) TestRuleWithResponse(ctx context.Context, body Tes
 	return ParseTestRuleResponse(rsp)
 }
 
-// TryRuleWithBodyWithResponse Try a rule on live traffic
+// TryRuleWithBodyWithResponse Try a rule on live traffic or on recorded messages
 //
-// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -19987,9 +22478,9 @@ func (c *ClientWithResponses) TryRuleWithBodyWithResponse(ctx context.Context, c
 	return ParseTryRuleResponse(rsp)
 }
 
-// TryRuleWithResponse Try a rule on live traffic
+// TryRuleWithResponse Try a rule on live traffic or on recorded messages
 //
-// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once.
+// Runs an unsaved rule on the messages and events of all nodes, and sends nothing. The response comes when `limit` inputs have matched the FROM clause or after `seconds`. Repeat the request to watch for longer. At most 8 trials run at once. With `since`, the rule runs instead on the first `limit` recorded messages of that period that match the FROM clause, and `seconds` limits the search. Such inputs have no address. The response is then 409 unless one stream covers the FROM clause.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -20060,6 +22551,66 @@ func (c *ClientWithResponses) PutRuleWithResponse(ctx context.Context, name stri
 		return nil, err
 	}
 	return ParsePutRuleResponse(rsp)
+}
+
+// CancelBackfillWithResponse Cancel a backfill, or forget one that has ended
+//
+// Rows that the backfill has already queued are still sent.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /rules/{name}/backfill (the `CancelBackfill` operationId).
+func (c *ClientWithResponses) CancelBackfillWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*CancelBackfillResponse, error) {
+	rsp, err := c.CancelBackfill(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseCancelBackfillResponse(rsp)
+}
+
+// GetBackfillWithResponse Get the latest backfill of a rule
+//
+// The response is 404 if the rule has none.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /rules/{name}/backfill (the `GetBackfill` operationId).
+func (c *ClientWithResponses) GetBackfillWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*GetBackfillResponse, error) {
+	rsp, err := c.GetBackfill(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetBackfillResponse(rsp)
+}
+
+// StartBackfillWithBodyWithResponse Run a rule on recorded messages
+//
+// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+func (c *ClientWithResponses) StartBackfillWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*StartBackfillResponse, error) {
+	rsp, err := c.StartBackfillWithBody(ctx, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseStartBackfillResponse(rsp)
+}
+
+// StartBackfillWithResponse Run a rule on recorded messages
+//
+// Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full, and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already has a running backfill, or unless one stream covers its FROM clause.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
+func (c *ClientWithResponses) StartBackfillWithResponse(ctx context.Context, name string, body StartBackfillJSONRequestBody, reqEditors ...RequestEditorFn) (*StartBackfillResponse, error) {
+	rsp, err := c.StartBackfill(ctx, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseStartBackfillResponse(rsp)
 }
 
 // GetSetupWithResponse Get the client addresses and their protection
@@ -20225,6 +22776,186 @@ func (c *ClientWithResponses) PutSinkWithResponse(ctx context.Context, name stri
 		return nil, err
 	}
 	return ParsePutSinkResponse(rsp)
+}
+
+// ListStreamsWithResponse List streams
+//
+// Returns the streams of the cluster and those of this node's configuration file, and also streams that have messages but no definition. A stream whose home node does not respond is listed as `unavailable`.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /streams (the `ListStreams` operationId).
+func (c *ClientWithResponses) ListStreamsWithResponse(ctx context.Context, params *ListStreamsParams, reqEditors ...RequestEditorFn) (*ListStreamsResponse, error) {
+	rsp, err := c.ListStreams(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListStreamsResponse(rsp)
+}
+
+// CreateStreamWithBodyWithResponse Create a stream
+//
+// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /streams (the `CreateStream` operationId).
+func (c *ClientWithResponses) CreateStreamWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*CreateStreamResponse, error) {
+	rsp, err := c.CreateStreamWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseCreateStreamResponse(rsp)
+}
+
+// CreateStreamWithResponse Create a stream
+//
+// The stream records on all reachable nodes when the request returns. The response is 409 if the name is in use, if a filter overlaps a filter of another stream, if there are 100 streams, or if a node runs a release without streams. A stream can be created only while every node is up or has been adopted; otherwise the response is 503.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /streams (the `CreateStream` operationId).
+func (c *ClientWithResponses) CreateStreamWithResponse(ctx context.Context, body CreateStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*CreateStreamResponse, error) {
+	rsp, err := c.CreateStream(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseCreateStreamResponse(rsp)
+}
+
+// DeleteStreamWithResponse Delete a stream and its messages
+//
+// A stream cannot be deleted while a configuration file defines it (409).
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
+func (c *ClientWithResponses) DeleteStreamWithResponse(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*DeleteStreamResponse, error) {
+	rsp, err := c.DeleteStream(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteStreamResponse(rsp)
+}
+
+// GetStreamWithResponse Get a stream
+//
+// The response is 503 while the stream's home node is unreachable.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /streams/{name} (the `GetStream` operationId).
+func (c *ClientWithResponses) GetStreamWithResponse(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*GetStreamResponse, error) {
+	rsp, err := c.GetStream(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetStreamResponse(rsp)
+}
+
+// PutStreamWithBodyWithResponse Create a stream or replace its definition
+//
+// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+func (c *ClientWithResponses) PutStreamWithBodyWithResponse(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutStreamResponse, error) {
+	rsp, err := c.PutStreamWithBody(ctx, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutStreamResponse(rsp)
+}
+
+// PutStreamWithResponse Create a stream or replace its definition
+//
+// Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream from a configuration file cannot be changed (409).
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /streams/{name} (the `PutStream` operationId).
+func (c *ClientWithResponses) PutStreamWithResponse(ctx context.Context, name StreamName, body PutStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*PutStreamResponse, error) {
+	rsp, err := c.PutStream(ctx, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutStreamResponse(rsp)
+}
+
+// ExportStreamWithResponse Download the messages of a stream
+//
+// Returns all matching messages with complete payloads, oldest first, up to the one that was newest when the export began. If the export fails after the response has begun, the connection is aborted. That includes the case that the stream's limits remove messages before the export has reached them.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /streams/{name}/export (the `ExportStream` operationId).
+func (c *ClientWithResponses) ExportStreamWithResponse(ctx context.Context, name StreamName, params *ExportStreamParams, reqEditors ...RequestEditorFn) (*ExportStreamResponse, error) {
+	rsp, err := c.ExportStream(ctx, name, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseExportStreamResponse(rsp)
+}
+
+// ListStreamMessagesWithResponse Query the messages of a stream
+//
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
+func (c *ClientWithResponses) ListStreamMessagesWithResponse(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*ListStreamMessagesResponse, error) {
+	rsp, err := c.ListStreamMessages(ctx, name, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListStreamMessagesResponse(rsp)
+}
+
+// PurgeStreamWithBodyWithResponse Remove messages from a stream
+//
+// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+func (c *ClientWithResponses) PurgeStreamWithBodyWithResponse(ctx context.Context, name StreamName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PurgeStreamResponse, error) {
+	rsp, err := c.PurgeStreamWithBody(ctx, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePurgeStreamResponse(rsp)
+}
+
+// PurgeStreamWithResponse Remove messages from a stream
+//
+// Removes all messages, or those before an offset. The stream continues to record, and never reuses an offset.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /streams/{name}/purge (the `PurgeStream` operationId).
+func (c *ClientWithResponses) PurgeStreamWithResponse(ctx context.Context, name StreamName, body PurgeStreamJSONRequestBody, reqEditors ...RequestEditorFn) (*PurgeStreamResponse, error) {
+	rsp, err := c.PurgeStream(ctx, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePurgeStreamResponse(rsp)
+}
+
+// GetStreamSeriesWithResponse Aggregate a numeric field over time
+//
+// Divides the period into equal intervals, and returns the count, minimum, maximum and average of each interval that has values. The period defaults to the times of the stream's oldest and newest messages. To zoom in, repeat the request with a shorter period; only the messages of that period are read. The stream is read from the newest message backward for at most 5 seconds.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /streams/{name}/series (the `GetStreamSeries` operationId).
+func (c *ClientWithResponses) GetStreamSeriesWithResponse(ctx context.Context, name StreamName, params *GetStreamSeriesParams, reqEditors ...RequestEditorFn) (*GetStreamSeriesResponse, error) {
+	rsp, err := c.GetStreamSeries(ctx, name, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetStreamSeriesResponse(rsp)
 }
 
 // SearchSubscriptionsWithResponse Search subscriptions
@@ -23852,6 +26583,136 @@ func ParsePutRuleResponse(rsp *http.Response) (*PutRuleResponse, error) {
 	return response, nil
 }
 
+// ParseCancelBackfillResponse parses an HTTP response from a CancelBackfillWithResponse call
+func ParseCancelBackfillResponse(rsp *http.Response) (*CancelBackfillResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &CancelBackfillResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetBackfillResponse parses an HTTP response from a GetBackfillWithResponse call
+func ParseGetBackfillResponse(rsp *http.Response) (*GetBackfillResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetBackfillResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Backfill
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseStartBackfillResponse parses an HTTP response from a StartBackfillWithResponse call
+func ParseStartBackfillResponse(rsp *http.Response) (*StartBackfillResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &StartBackfillResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 202:
+		var dest Backfill
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON202 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseGetSetupResponse parses an HTTP response from a GetSetupWithResponse call
 func ParseGetSetupResponse(rsp *http.Response) (*GetSetupResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -24155,6 +27016,425 @@ func ParsePutSinkResponse(rsp *http.Response) (*PutSinkResponse, error) {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListStreamsResponse parses an HTTP response from a ListStreamsWithResponse call
+func ParseListStreamsResponse(rsp *http.Response) (*ListStreamsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListStreamsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest StreamList
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseCreateStreamResponse parses an HTTP response from a CreateStreamWithResponse call
+func ParseCreateStreamResponse(rsp *http.Response) (*CreateStreamResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &CreateStreamResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 201:
+		var dest Stream
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON201 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteStreamResponse parses an HTTP response from a DeleteStreamWithResponse call
+func ParseDeleteStreamResponse(rsp *http.Response) (*DeleteStreamResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteStreamResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetStreamResponse parses an HTTP response from a GetStreamWithResponse call
+func ParseGetStreamResponse(rsp *http.Response) (*GetStreamResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetStreamResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Stream
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePutStreamResponse parses an HTTP response from a PutStreamWithResponse call
+func ParsePutStreamResponse(rsp *http.Response) (*PutStreamResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PutStreamResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Stream
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseExportStreamResponse parses an HTTP response from a ExportStreamWithResponse call
+func ParseExportStreamResponse(rsp *http.Response) (*ExportStreamResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ExportStreamResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListStreamMessagesResponse parses an HTTP response from a ListStreamMessagesWithResponse call
+func ParseListStreamMessagesResponse(rsp *http.Response) (*ListStreamMessagesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListStreamMessagesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest StreamMessages
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePurgeStreamResponse parses an HTTP response from a PurgeStreamWithResponse call
+func ParsePurgeStreamResponse(rsp *http.Response) (*PurgeStreamResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PurgeStreamResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest StreamPurged
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetStreamSeriesResponse parses an HTTP response from a GetStreamSeriesWithResponse call
+func ParseGetStreamSeriesResponse(rsp *http.Response) (*GetStreamSeriesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetStreamSeriesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest StreamSeries
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
@@ -24621,7 +27901,7 @@ type ServerInterface interface {
 	// TestRule Run a statement on a sample input
 	// (POST /rules/test)
 	TestRule(ctx echo.Context) error
-	// TryRule Try a rule on live traffic
+	// TryRule Try a rule on live traffic or on recorded messages
 	// (POST /rules/trial)
 	TryRule(ctx echo.Context) error
 	// DeleteRule Delete a rule
@@ -24633,6 +27913,15 @@ type ServerInterface interface {
 	// PutRule Create or replace a rule
 	// (PUT /rules/{name})
 	PutRule(ctx echo.Context, name string) error
+	// CancelBackfill Cancel a backfill, or forget one that has ended
+	// (DELETE /rules/{name}/backfill)
+	CancelBackfill(ctx echo.Context, name string) error
+	// GetBackfill Get the latest backfill of a rule
+	// (GET /rules/{name}/backfill)
+	GetBackfill(ctx echo.Context, name string) error
+	// StartBackfill Run a rule on recorded messages
+	// (POST /rules/{name}/backfill)
+	StartBackfill(ctx echo.Context, name string) error
 	// GetSetup Get the client addresses and their protection
 	// (GET /setup)
 	GetSetup(ctx echo.Context) error
@@ -24657,6 +27946,33 @@ type ServerInterface interface {
 	// PutSink Create or replace a sink
 	// (PUT /sinks/{name})
 	PutSink(ctx echo.Context, name string) error
+	// ListStreams List streams
+	// (GET /streams)
+	ListStreams(ctx echo.Context, params ListStreamsParams) error
+	// CreateStream Create a stream
+	// (POST /streams)
+	CreateStream(ctx echo.Context) error
+	// DeleteStream Delete a stream and its messages
+	// (DELETE /streams/{name})
+	DeleteStream(ctx echo.Context, name StreamName) error
+	// GetStream Get a stream
+	// (GET /streams/{name})
+	GetStream(ctx echo.Context, name StreamName) error
+	// PutStream Create a stream or replace its definition
+	// (PUT /streams/{name})
+	PutStream(ctx echo.Context, name StreamName) error
+	// ExportStream Download the messages of a stream
+	// (GET /streams/{name}/export)
+	ExportStream(ctx echo.Context, name StreamName, params ExportStreamParams) error
+	// ListStreamMessages Query the messages of a stream
+	// (GET /streams/{name}/messages)
+	ListStreamMessages(ctx echo.Context, name StreamName, params ListStreamMessagesParams) error
+	// PurgeStream Remove messages from a stream
+	// (POST /streams/{name}/purge)
+	PurgeStream(ctx echo.Context, name StreamName) error
+	// GetStreamSeries Aggregate a numeric field over time
+	// (GET /streams/{name}/series)
+	GetStreamSeries(ctx echo.Context, name StreamName, params GetStreamSeriesParams) error
 	// SearchSubscriptions Search subscriptions
 	// (GET /subscriptions)
 	SearchSubscriptions(ctx echo.Context, params SearchSubscriptionsParams) error
@@ -26197,6 +29513,54 @@ func (w *ServerInterfaceWrapper) PutRule(ctx echo.Context) error {
 	return err
 }
 
+// CancelBackfill converts echo context to params.
+func (w *ServerInterfaceWrapper) CancelBackfill(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.CancelBackfill(ctx, name)
+	return err
+}
+
+// GetBackfill converts echo context to params.
+func (w *ServerInterfaceWrapper) GetBackfill(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetBackfill(ctx, name)
+	return err
+}
+
+// StartBackfill converts echo context to params.
+func (w *ServerInterfaceWrapper) StartBackfill(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StartBackfill(ctx, name)
+	return err
+}
+
 // GetSetup converts echo context to params.
 func (w *ServerInterfaceWrapper) GetSetup(ctx echo.Context) error {
 	var err error
@@ -26287,6 +29651,291 @@ func (w *ServerInterfaceWrapper) PutSink(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.PutSink(ctx, name)
+	return err
+}
+
+// ListStreams converts echo context to params.
+func (w *ServerInterfaceWrapper) ListStreams(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListStreamsParams
+	// ------------- Optional query parameter "covering" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "covering", ctx.QueryParams(), &params.Covering, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter covering: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListStreams(ctx, params)
+	return err
+}
+
+// CreateStream converts echo context to params.
+func (w *ServerInterfaceWrapper) CreateStream(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.CreateStream(ctx)
+	return err
+}
+
+// DeleteStream converts echo context to params.
+func (w *ServerInterfaceWrapper) DeleteStream(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name StreamName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.DeleteStream(ctx, name)
+	return err
+}
+
+// GetStream converts echo context to params.
+func (w *ServerInterfaceWrapper) GetStream(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name StreamName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetStream(ctx, name)
+	return err
+}
+
+// PutStream converts echo context to params.
+func (w *ServerInterfaceWrapper) PutStream(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name StreamName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PutStream(ctx, name)
+	return err
+}
+
+// ExportStream converts echo context to params.
+func (w *ServerInterfaceWrapper) ExportStream(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name StreamName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ExportStreamParams
+	// ------------- Optional query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// ------------- Optional query parameter "since" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "since", ctx.QueryParams(), &params.Since, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter since: %s", err))
+	}
+
+	// ------------- Optional query parameter "until" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "until", ctx.QueryParams(), &params.Until, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter until: %s", err))
+	}
+
+	// ------------- Optional query parameter "offset" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "offset", ctx.QueryParams(), &params.Offset, runtime.BindQueryParameterOptions{Type: "integer", Format: "int64"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter offset: %s", err))
+	}
+
+	// ------------- Optional query parameter "format" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "format", ctx.QueryParams(), &params.Format, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter format: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ExportStream(ctx, name, params)
+	return err
+}
+
+// ListStreamMessages converts echo context to params.
+func (w *ServerInterfaceWrapper) ListStreamMessages(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name StreamName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListStreamMessagesParams
+	// ------------- Optional query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// ------------- Optional query parameter "since" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "since", ctx.QueryParams(), &params.Since, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter since: %s", err))
+	}
+
+	// ------------- Optional query parameter "until" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "until", ctx.QueryParams(), &params.Until, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter until: %s", err))
+	}
+
+	// ------------- Optional query parameter "offset" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "offset", ctx.QueryParams(), &params.Offset, runtime.BindQueryParameterOptions{Type: "integer", Format: "int64"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter offset: %s", err))
+	}
+
+	// ------------- Optional query parameter "order" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "order", ctx.QueryParams(), &params.Order, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter order: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
+	}
+
+	// ------------- Optional query parameter "max_payload" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "max_payload", ctx.QueryParams(), &params.MaxPayload, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter max_payload: %s", err))
+	}
+
+	// ------------- Optional query parameter "wait" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "wait", ctx.QueryParams(), &params.Wait, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter wait: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListStreamMessages(ctx, name, params)
+	return err
+}
+
+// PurgeStream converts echo context to params.
+func (w *ServerInterfaceWrapper) PurgeStream(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name StreamName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PurgeStream(ctx, name)
+	return err
+}
+
+// GetStreamSeries converts echo context to params.
+func (w *ServerInterfaceWrapper) GetStreamSeries(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name StreamName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params GetStreamSeriesParams
+	// ------------- Optional query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// ------------- Optional query parameter "since" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "since", ctx.QueryParams(), &params.Since, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter since: %s", err))
+	}
+
+	// ------------- Optional query parameter "until" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "until", ctx.QueryParams(), &params.Until, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter until: %s", err))
+	}
+
+	// ------------- Optional query parameter "offset" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "offset", ctx.QueryParams(), &params.Offset, runtime.BindQueryParameterOptions{Type: "integer", Format: "int64"})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter offset: %s", err))
+	}
+
+	// ------------- Optional query parameter "field" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "field", ctx.QueryParams(), &params.Field, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter field: %s", err))
+	}
+
+	// ------------- Optional query parameter "points" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "points", ctx.QueryParams(), &params.Points, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter points: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetStreamSeries(ctx, name, params)
 	return err
 }
 
@@ -26511,6 +30160,15 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/subscriptions", wrapper.SearchSubscriptions, options.OperationMiddlewares["search_subscriptions"]...)
 	router.GET(options.BaseURL+"/events", wrapper.ListEvents, options.OperationMiddlewares["list_events"]...)
 	router.GET(options.BaseURL+"/history", wrapper.GetHistory, options.OperationMiddlewares["get_history"]...)
+	router.GET(options.BaseURL+"/streams", wrapper.ListStreams, options.OperationMiddlewares["list_streams"]...)
+	router.POST(options.BaseURL+"/streams", wrapper.CreateStream, options.OperationMiddlewares["create_stream"]...)
+	router.DELETE(options.BaseURL+"/streams/:name", wrapper.DeleteStream, options.OperationMiddlewares["delete_stream"]...)
+	router.GET(options.BaseURL+"/streams/:name", wrapper.GetStream, options.OperationMiddlewares["get_stream"]...)
+	router.PUT(options.BaseURL+"/streams/:name", wrapper.PutStream, options.OperationMiddlewares["put_stream"]...)
+	router.POST(options.BaseURL+"/streams/:name/purge", wrapper.PurgeStream, options.OperationMiddlewares["purge_stream"]...)
+	router.GET(options.BaseURL+"/streams/:name/messages", wrapper.ListStreamMessages, options.OperationMiddlewares["list_stream_messages"]...)
+	router.GET(options.BaseURL+"/streams/:name/export", wrapper.ExportStream, options.OperationMiddlewares["export_stream"]...)
+	router.GET(options.BaseURL+"/streams/:name/series", wrapper.GetStreamSeries, options.OperationMiddlewares["get_stream_series"]...)
 	router.GET(options.BaseURL+"/rules", wrapper.ListRules, options.OperationMiddlewares["list_rules"]...)
 	router.POST(options.BaseURL+"/rules", wrapper.CreateRule, options.OperationMiddlewares["create_rule"]...)
 	router.POST(options.BaseURL+"/rules/test", wrapper.TestRule, options.OperationMiddlewares["test_rule"]...)
@@ -26518,6 +30176,9 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.DELETE(options.BaseURL+"/rules/:name", wrapper.DeleteRule, options.OperationMiddlewares["delete_rule"]...)
 	router.GET(options.BaseURL+"/rules/:name", wrapper.GetRule, options.OperationMiddlewares["get_rule"]...)
 	router.PUT(options.BaseURL+"/rules/:name", wrapper.PutRule, options.OperationMiddlewares["put_rule"]...)
+	router.DELETE(options.BaseURL+"/rules/:name/backfill", wrapper.CancelBackfill, options.OperationMiddlewares["cancel_backfill"]...)
+	router.GET(options.BaseURL+"/rules/:name/backfill", wrapper.GetBackfill, options.OperationMiddlewares["get_backfill"]...)
+	router.POST(options.BaseURL+"/rules/:name/backfill", wrapper.StartBackfill, options.OperationMiddlewares["start_backfill"]...)
 	router.GET(options.BaseURL+"/sinks", wrapper.ListSinks, options.OperationMiddlewares["list_sinks"]...)
 	router.POST(options.BaseURL+"/sinks", wrapper.CreateSink, options.OperationMiddlewares["create_sink"]...)
 	router.POST(options.BaseURL+"/sinks/test", wrapper.TestSink, options.OperationMiddlewares["test_sink"]...)
@@ -32274,6 +35935,212 @@ func (response PutRule409JSONResponse) VisitPutRuleResponse(w http.ResponseWrite
 	return err
 }
 
+type CancelBackfillRequestObject struct {
+	Name string `json:"name"`
+}
+
+type CancelBackfillResponseObject interface {
+	VisitCancelBackfillResponse(w http.ResponseWriter) error
+}
+
+type CancelBackfill204Response struct {
+}
+
+func (response CancelBackfill204Response) VisitCancelBackfillResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type CancelBackfill401TextResponse UnauthorizedTextResponse
+
+func (response CancelBackfill401TextResponse) VisitCancelBackfillResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type CancelBackfill403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response CancelBackfill403JSONResponse) VisitCancelBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CancelBackfill404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response CancelBackfill404JSONResponse) VisitCancelBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetBackfillRequestObject struct {
+	Name string `json:"name"`
+}
+
+type GetBackfillResponseObject interface {
+	VisitGetBackfillResponse(w http.ResponseWriter) error
+}
+
+type GetBackfill200JSONResponse Backfill
+
+func (response GetBackfill200JSONResponse) VisitGetBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetBackfill401TextResponse UnauthorizedTextResponse
+
+func (response GetBackfill401TextResponse) VisitGetBackfillResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetBackfill403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetBackfill403JSONResponse) VisitGetBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetBackfill404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetBackfill404JSONResponse) VisitGetBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StartBackfillRequestObject struct {
+	Name string `json:"name"`
+	Body *StartBackfillJSONRequestBody
+}
+
+type StartBackfillResponseObject interface {
+	VisitStartBackfillResponse(w http.ResponseWriter) error
+}
+
+type StartBackfill202JSONResponse Backfill
+
+func (response StartBackfill202JSONResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(202)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StartBackfill400JSONResponse struct{ WrongJSONResponse }
+
+func (response StartBackfill400JSONResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StartBackfill401TextResponse UnauthorizedTextResponse
+
+func (response StartBackfill401TextResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type StartBackfill403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response StartBackfill403JSONResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StartBackfill404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response StartBackfill404JSONResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StartBackfill409JSONResponse struct{ RefusedJSONResponse }
+
+func (response StartBackfill409JSONResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetSetupRequestObject struct {
 }
 
@@ -32743,6 +36610,700 @@ func (response PutSink403JSONResponse) VisitPutSinkResponse(w http.ResponseWrite
 type PutSink409JSONResponse struct{ RefusedJSONResponse }
 
 func (response PutSink409JSONResponse) VisitPutSinkResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreamsRequestObject struct {
+	Params ListStreamsParams
+}
+
+type ListStreamsResponseObject interface {
+	VisitListStreamsResponse(w http.ResponseWriter) error
+}
+
+type ListStreams200JSONResponse StreamList
+
+func (response ListStreams200JSONResponse) VisitListStreamsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreams400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListStreams400JSONResponse) VisitListStreamsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreams401TextResponse UnauthorizedTextResponse
+
+func (response ListStreams401TextResponse) VisitListStreamsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListStreams403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListStreams403JSONResponse) VisitListStreamsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateStreamRequestObject struct {
+	Body *CreateStreamJSONRequestBody
+}
+
+type CreateStreamResponseObject interface {
+	VisitCreateStreamResponse(w http.ResponseWriter) error
+}
+
+type CreateStream201JSONResponse Stream
+
+func (response CreateStream201JSONResponse) VisitCreateStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(201)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateStream400JSONResponse struct{ WrongJSONResponse }
+
+func (response CreateStream400JSONResponse) VisitCreateStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateStream401TextResponse UnauthorizedTextResponse
+
+func (response CreateStream401TextResponse) VisitCreateStreamResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type CreateStream403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response CreateStream403JSONResponse) VisitCreateStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateStream409JSONResponse struct{ RefusedJSONResponse }
+
+func (response CreateStream409JSONResponse) VisitCreateStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteStreamRequestObject struct {
+	Name StreamName `json:"name"`
+}
+
+type DeleteStreamResponseObject interface {
+	VisitDeleteStreamResponse(w http.ResponseWriter) error
+}
+
+type DeleteStream204Response struct {
+}
+
+func (response DeleteStream204Response) VisitDeleteStreamResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type DeleteStream401TextResponse UnauthorizedTextResponse
+
+func (response DeleteStream401TextResponse) VisitDeleteStreamResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type DeleteStream403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response DeleteStream403JSONResponse) VisitDeleteStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteStream404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response DeleteStream404JSONResponse) VisitDeleteStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteStream409JSONResponse struct{ RefusedJSONResponse }
+
+func (response DeleteStream409JSONResponse) VisitDeleteStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStreamRequestObject struct {
+	Name StreamName `json:"name"`
+}
+
+type GetStreamResponseObject interface {
+	VisitGetStreamResponse(w http.ResponseWriter) error
+}
+
+type GetStream200JSONResponse Stream
+
+func (response GetStream200JSONResponse) VisitGetStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStream401TextResponse UnauthorizedTextResponse
+
+func (response GetStream401TextResponse) VisitGetStreamResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetStream403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetStream403JSONResponse) VisitGetStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStream404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetStream404JSONResponse) VisitGetStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutStreamRequestObject struct {
+	Name StreamName `json:"name"`
+	Body *PutStreamJSONRequestBody
+}
+
+type PutStreamResponseObject interface {
+	VisitPutStreamResponse(w http.ResponseWriter) error
+}
+
+type PutStream200JSONResponse Stream
+
+func (response PutStream200JSONResponse) VisitPutStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutStream400JSONResponse struct{ WrongJSONResponse }
+
+func (response PutStream400JSONResponse) VisitPutStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutStream401TextResponse UnauthorizedTextResponse
+
+func (response PutStream401TextResponse) VisitPutStreamResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PutStream403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PutStream403JSONResponse) VisitPutStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutStream409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PutStream409JSONResponse) VisitPutStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ExportStreamRequestObject struct {
+	Name   StreamName `json:"name"`
+	Params ExportStreamParams
+}
+
+type ExportStreamResponseObject interface {
+	VisitExportStreamResponse(w http.ResponseWriter) error
+}
+
+type ExportStream200ApplicationoctetStreamResponse struct {
+	Body          io.Reader
+	ContentLength int64
+}
+
+func (response ExportStream200ApplicationoctetStreamResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if response.ContentLength != 0 {
+		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
+	}
+	w.WriteHeader(200)
+
+	if closer, ok := response.Body.(io.ReadCloser); ok {
+		defer closer.Close()
+	}
+	_, err := io.Copy(w, response.Body)
+	return err
+}
+
+type ExportStream400JSONResponse struct{ WrongJSONResponse }
+
+func (response ExportStream400JSONResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ExportStream401TextResponse UnauthorizedTextResponse
+
+func (response ExportStream401TextResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ExportStream403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ExportStream403JSONResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ExportStream404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ExportStream404JSONResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ExportStream409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ExportStream409JSONResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreamMessagesRequestObject struct {
+	Name   StreamName `json:"name"`
+	Params ListStreamMessagesParams
+}
+
+type ListStreamMessagesResponseObject interface {
+	VisitListStreamMessagesResponse(w http.ResponseWriter) error
+}
+
+type ListStreamMessages200JSONResponse StreamMessages
+
+func (response ListStreamMessages200JSONResponse) VisitListStreamMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreamMessages400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListStreamMessages400JSONResponse) VisitListStreamMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreamMessages401TextResponse UnauthorizedTextResponse
+
+func (response ListStreamMessages401TextResponse) VisitListStreamMessagesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListStreamMessages403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListStreamMessages403JSONResponse) VisitListStreamMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreamMessages404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ListStreamMessages404JSONResponse) VisitListStreamMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreamMessages409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ListStreamMessages409JSONResponse) VisitListStreamMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PurgeStreamRequestObject struct {
+	Name StreamName `json:"name"`
+	Body *PurgeStreamJSONRequestBody
+}
+
+type PurgeStreamResponseObject interface {
+	VisitPurgeStreamResponse(w http.ResponseWriter) error
+}
+
+type PurgeStream200JSONResponse StreamPurged
+
+func (response PurgeStream200JSONResponse) VisitPurgeStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PurgeStream400JSONResponse struct{ WrongJSONResponse }
+
+func (response PurgeStream400JSONResponse) VisitPurgeStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PurgeStream401TextResponse UnauthorizedTextResponse
+
+func (response PurgeStream401TextResponse) VisitPurgeStreamResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PurgeStream403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PurgeStream403JSONResponse) VisitPurgeStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PurgeStream404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PurgeStream404JSONResponse) VisitPurgeStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStreamSeriesRequestObject struct {
+	Name   StreamName `json:"name"`
+	Params GetStreamSeriesParams
+}
+
+type GetStreamSeriesResponseObject interface {
+	VisitGetStreamSeriesResponse(w http.ResponseWriter) error
+}
+
+type GetStreamSeries200JSONResponse StreamSeries
+
+func (response GetStreamSeries200JSONResponse) VisitGetStreamSeriesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStreamSeries400JSONResponse struct{ WrongJSONResponse }
+
+func (response GetStreamSeries400JSONResponse) VisitGetStreamSeriesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStreamSeries401TextResponse UnauthorizedTextResponse
+
+func (response GetStreamSeries401TextResponse) VisitGetStreamSeriesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetStreamSeries403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetStreamSeries403JSONResponse) VisitGetStreamSeriesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStreamSeries404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetStreamSeries404JSONResponse) VisitGetStreamSeriesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStreamSeries409JSONResponse struct{ RefusedJSONResponse }
+
+func (response GetStreamSeries409JSONResponse) VisitGetStreamSeriesResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -33325,7 +37886,7 @@ type StrictServerInterface interface {
 	// TestRule Run a statement on a sample input
 	// (POST /rules/test)
 	TestRule(ctx context.Context, request TestRuleRequestObject) (TestRuleResponseObject, error)
-	// TryRule Try a rule on live traffic
+	// TryRule Try a rule on live traffic or on recorded messages
 	// (POST /rules/trial)
 	TryRule(ctx context.Context, request TryRuleRequestObject) (TryRuleResponseObject, error)
 	// DeleteRule Delete a rule
@@ -33337,6 +37898,15 @@ type StrictServerInterface interface {
 	// PutRule Create or replace a rule
 	// (PUT /rules/{name})
 	PutRule(ctx context.Context, request PutRuleRequestObject) (PutRuleResponseObject, error)
+	// CancelBackfill Cancel a backfill, or forget one that has ended
+	// (DELETE /rules/{name}/backfill)
+	CancelBackfill(ctx context.Context, request CancelBackfillRequestObject) (CancelBackfillResponseObject, error)
+	// GetBackfill Get the latest backfill of a rule
+	// (GET /rules/{name}/backfill)
+	GetBackfill(ctx context.Context, request GetBackfillRequestObject) (GetBackfillResponseObject, error)
+	// StartBackfill Run a rule on recorded messages
+	// (POST /rules/{name}/backfill)
+	StartBackfill(ctx context.Context, request StartBackfillRequestObject) (StartBackfillResponseObject, error)
 	// GetSetup Get the client addresses and their protection
 	// (GET /setup)
 	GetSetup(ctx context.Context, request GetSetupRequestObject) (GetSetupResponseObject, error)
@@ -33361,6 +37931,33 @@ type StrictServerInterface interface {
 	// PutSink Create or replace a sink
 	// (PUT /sinks/{name})
 	PutSink(ctx context.Context, request PutSinkRequestObject) (PutSinkResponseObject, error)
+	// ListStreams List streams
+	// (GET /streams)
+	ListStreams(ctx context.Context, request ListStreamsRequestObject) (ListStreamsResponseObject, error)
+	// CreateStream Create a stream
+	// (POST /streams)
+	CreateStream(ctx context.Context, request CreateStreamRequestObject) (CreateStreamResponseObject, error)
+	// DeleteStream Delete a stream and its messages
+	// (DELETE /streams/{name})
+	DeleteStream(ctx context.Context, request DeleteStreamRequestObject) (DeleteStreamResponseObject, error)
+	// GetStream Get a stream
+	// (GET /streams/{name})
+	GetStream(ctx context.Context, request GetStreamRequestObject) (GetStreamResponseObject, error)
+	// PutStream Create a stream or replace its definition
+	// (PUT /streams/{name})
+	PutStream(ctx context.Context, request PutStreamRequestObject) (PutStreamResponseObject, error)
+	// ExportStream Download the messages of a stream
+	// (GET /streams/{name}/export)
+	ExportStream(ctx context.Context, request ExportStreamRequestObject) (ExportStreamResponseObject, error)
+	// ListStreamMessages Query the messages of a stream
+	// (GET /streams/{name}/messages)
+	ListStreamMessages(ctx context.Context, request ListStreamMessagesRequestObject) (ListStreamMessagesResponseObject, error)
+	// PurgeStream Remove messages from a stream
+	// (POST /streams/{name}/purge)
+	PurgeStream(ctx context.Context, request PurgeStreamRequestObject) (PurgeStreamResponseObject, error)
+	// GetStreamSeries Aggregate a numeric field over time
+	// (GET /streams/{name}/series)
+	GetStreamSeries(ctx context.Context, request GetStreamSeriesRequestObject) (GetStreamSeriesResponseObject, error)
 	// SearchSubscriptions Search subscriptions
 	// (GET /subscriptions)
 	SearchSubscriptions(ctx context.Context, request SearchSubscriptionsRequestObject) (SearchSubscriptionsResponseObject, error)
@@ -36114,6 +40711,104 @@ func (sh *strictHandler) PutRule(ctx echo.Context, name string) error {
 	return nil
 }
 
+// CancelBackfill operation middleware
+func (sh *strictHandler) CancelBackfill(ctx echo.Context, name string) error {
+	var request CancelBackfillRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.CancelBackfill(ctx.Request().Context(), request.(CancelBackfillRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "CancelBackfill")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(CancelBackfillResponseObject); ok {
+		return validResponse.VisitCancelBackfillResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetBackfill operation middleware
+func (sh *strictHandler) GetBackfill(ctx echo.Context, name string) error {
+	var request GetBackfillRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetBackfill(ctx.Request().Context(), request.(GetBackfillRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetBackfill")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetBackfillResponseObject); ok {
+		return validResponse.VisitGetBackfillResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// StartBackfill operation middleware
+func (sh *strictHandler) StartBackfill(ctx echo.Context, name string) error {
+	var request StartBackfillRequestObject
+
+	request.Name = name
+
+	var body StartBackfillJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.StartBackfill(ctx.Request().Context(), request.(StartBackfillRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "StartBackfill")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(StartBackfillResponseObject); ok {
+		return validResponse.VisitStartBackfillResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // GetSetup operation middleware
 func (sh *strictHandler) GetSetup(ctx echo.Context) error {
 	var request GetSetupRequestObject
@@ -36373,6 +41068,301 @@ func (sh *strictHandler) PutSink(ctx echo.Context, name string) error {
 	return nil
 }
 
+// ListStreams operation middleware
+func (sh *strictHandler) ListStreams(ctx echo.Context, params ListStreamsParams) error {
+	var request ListStreamsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListStreams(ctx.Request().Context(), request.(ListStreamsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListStreams")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListStreamsResponseObject); ok {
+		return validResponse.VisitListStreamsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// CreateStream operation middleware
+func (sh *strictHandler) CreateStream(ctx echo.Context) error {
+	var request CreateStreamRequestObject
+
+	var body CreateStreamJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.CreateStream(ctx.Request().Context(), request.(CreateStreamRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "CreateStream")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(CreateStreamResponseObject); ok {
+		return validResponse.VisitCreateStreamResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// DeleteStream operation middleware
+func (sh *strictHandler) DeleteStream(ctx echo.Context, name StreamName) error {
+	var request DeleteStreamRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteStream(ctx.Request().Context(), request.(DeleteStreamRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteStream")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(DeleteStreamResponseObject); ok {
+		return validResponse.VisitDeleteStreamResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetStream operation middleware
+func (sh *strictHandler) GetStream(ctx echo.Context, name StreamName) error {
+	var request GetStreamRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetStream(ctx.Request().Context(), request.(GetStreamRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetStream")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetStreamResponseObject); ok {
+		return validResponse.VisitGetStreamResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PutStream operation middleware
+func (sh *strictHandler) PutStream(ctx echo.Context, name StreamName) error {
+	var request PutStreamRequestObject
+
+	request.Name = name
+
+	var body PutStreamJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PutStream(ctx.Request().Context(), request.(PutStreamRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PutStream")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PutStreamResponseObject); ok {
+		return validResponse.VisitPutStreamResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ExportStream operation middleware
+func (sh *strictHandler) ExportStream(ctx echo.Context, name StreamName, params ExportStreamParams) error {
+	var request ExportStreamRequestObject
+
+	request.Name = name
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ExportStream(ctx.Request().Context(), request.(ExportStreamRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ExportStream")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ExportStreamResponseObject); ok {
+		return validResponse.VisitExportStreamResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListStreamMessages operation middleware
+func (sh *strictHandler) ListStreamMessages(ctx echo.Context, name StreamName, params ListStreamMessagesParams) error {
+	var request ListStreamMessagesRequestObject
+
+	request.Name = name
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListStreamMessages(ctx.Request().Context(), request.(ListStreamMessagesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListStreamMessages")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListStreamMessagesResponseObject); ok {
+		return validResponse.VisitListStreamMessagesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PurgeStream operation middleware
+func (sh *strictHandler) PurgeStream(ctx echo.Context, name StreamName) error {
+	var request PurgeStreamRequestObject
+
+	request.Name = name
+
+	var body PurgeStreamJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PurgeStream(ctx.Request().Context(), request.(PurgeStreamRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PurgeStream")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PurgeStreamResponseObject); ok {
+		return validResponse.VisitPurgeStreamResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetStreamSeries operation middleware
+func (sh *strictHandler) GetStreamSeries(ctx echo.Context, name StreamName, params GetStreamSeriesParams) error {
+	var request GetStreamSeriesRequestObject
+
+	request.Name = name
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetStreamSeries(ctx.Request().Context(), request.(GetStreamSeriesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetStreamSeries")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetStreamSeriesResponseObject); ok {
+		return validResponse.VisitGetStreamSeriesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // SearchSubscriptions operation middleware
 func (sh *strictHandler) SearchSubscriptions(ctx echo.Context, params SearchSubscriptionsParams) error {
 	var request SearchSubscriptionsRequestObject
@@ -36501,478 +41491,554 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L0Lk9s2sj/6VVDacyu7p2R5ZvzY7Jz6173j165P7NjxOJtT/yQlQSQkYYcCZAKcsTbl734L3Q0QpECK",
-	"moeT+GS3Kh5JJJ6NRj9//cso0+uNVkJZMzr9ZbThJV8LK0r4xLNiWhlRKr4W7nMuTFbKjZVajU5H71eC",
-	"+V8no/FIui8/VKLcjsYjfGUU3h6PSvGhkqXIR6e2rMR4ZLKVWHPX7FqqV0It7Wp0ejwe2e3GvWlsKdVy",
-	"9OnTeMSrXNopz7Df9jDOFNMbUXL3kb18xkyVrRg3bFZtcm7FNNNqIZezMdMlmxV6KdWsa7TURWNs/GMY",
-	"29HJw97h6XJ3dN/ytWB6wSwtlhvFy2f+m7O3L9mF2PaMR5fXHM7CisRw3qhiy0qxKWTGrciZULaUwrCr",
-	"lTaCzYz4MGPSsGUpuBXlhH1vBJOWWc0yXRQis0yJq/DWRpRS5zLjRdE9BxhIPIeFLtfcjk5HUtnHD0dj",
-	"t/9yXa1Hp0dhPlJZsRRlNCGl8w4adL8wu+KWlSIT8lLksLaO3oSxXeOC9q61tKUwVWHTY8HfuvqkN+Ne",
-	"/6MUi9Hp6E/363N4H381989cd+/wnbp7I1UmOnbWbwy3js5g6ZldScOs7D6j2GByh9wBuufeHXUvh+Xl",
-	"UqSWQ3y0uC1uN/AplmlluVSmayzU2LX2pVJWFnsWZi4WuhT71wTbusaaZIUUyk5l7t6BljfcruqG69/7",
-	"OGKiXa2UcOxgeiFVV+PwU1+7fdT21PfwjWul2Wf6Aoh5W3h2wtw5uBJzttL64ivD3LuOp8yuxHzqvqvZ",
-	"b3P0e++JxKpUpUlxXTeEmRIf7Yxd8qIKo9yU4lLqyrANX3buPTXaQYMnj0+OHyapMBeXMhNwYTY3qdU+",
-	"7dKwXXkGjX5vRL0thVzLxHl7zT86LspUtZ67e2bBSn1lmFQ4854JY4PxiHKx4MDjHh2N3eSRPR8fHR1F",
-	"3Po4ya3TfPo71yPT7ijC2XNPIaVQV45CeFHAD2Ywz97dBL2YFtJYoUQHWfhfPWVyg1/lICBIa5hrlHGV",
-	"s40u7biWJ9YfrD212YYdf/31g1skYr3ouNzi8wUL1tElrsohXX5IiFHucCzkx3CggVGxl8/GQciDOyXP",
-	"S2HMmMml0q49lnEjJmz2nzO25jZbudtHbZkVH+2EnVteWnYl7YrNZH46G7OZa+x0BsIYtXU6c/KFEbzM",
-	"Vp5EuGULKYq8ixI+dB3Px48ePXiUOp3Gciu6jiT+OJhTwtKcwzuuaas3Q4/jNY7gyYFH8JMjBbPRyggQ",
-	"4l/oci7zXIDo7O5foYB78A1KgVKr+/8yKFkPm/8LLouqFNjX7glz4iCcr1IXguVauONu3enWV0BaQVyf",
-	"jD6NR99q+0JXyC4/x/BKYXRVZtHIxEfp5MRP49E7saiM+IxDARGVXXHDSvEvkQEbcqxHabtyh2vFDctW",
-	"XC1FDgN8r/VrrratAbrDdn9TcNkaWvsU7A5Ca7Z2x3XBZSFyBuqRYYtSr5FP0xGdsNk7YcvtvTMnUs6Y",
-	"4VunMwjlTq4tt4wvucTt/F7xyq50Kf+9s47XHubTUuRCWckLw3gp2Foa41ZHl+yq1GoJHf/g/vrcOyfd",
-	"BXvJC+m255M/v3DuzrJMGPOs3L6roF/xka83BbAg5K0Gzq+0Ym1Gpz/+4rXP05Gp5q6/ueNImSgtLBgy",
-	"9Ui8HG2q9eZ4FMS0mvPjbTIqeCaupFr+f8dHE/f/E3dJVAWyGyXYySn7JRdqO3ZH89MI+JjMnIQrLu//",
-	"aTSulXff16efsQUzOj0Zj4wwRmrlpuF4FI0aVgmnBu0ZUOsqla1EdiFyuOrcfH8ej654qaRawqdP49Gm",
-	"dIzBSmRbYY12bsXAUOkRvC6udFU4AjaCcVj5yWiXOYblTkkGC1kay2bAimeuJSPMmBldOkV5vq1vRGDi",
-	"vp1eBQ4G8kob47qmwfCy5Fv3mVaye37wAM1OOK2llCL/L3bEFroMQoH5ii1kITqmW+9Rdzf+magn2qyO",
-	"Npsb3dNw/GC8S3N3gNb6sqsHTzjdTV/JwvEClYPOr2yxdVJKzvDNVl+5UFLksGqbal5I41hruucdOt0Z",
-	"gvsa288l8GmGt20O4qwsA1XGjIoYasM+4Amoxf126aQ+Jr8MfutTLA/+WJPBOJyr9j6GVfdD8wQaDWB3",
-	"fX4OHeu5u7/cSGLG9w75JPDiPJeuK168jQ76ghdGtDns3+WlYFqB8Dtzt4YTHC9F6ebgZcgZ7P6MF8WU",
-	"pgQiecRl3Yuj01HE4yY/qdEOo4la2K8ir9da4fxGTU2MhLVjJ57tEwRhfd1gG2LdHrluTPNJWp2QUcBV",
-	"PNk1SyAn3zc5p2PWU6PVTukJxupS5IyeoG5Be0LOJHi2Atb0lWH6SrGzp6+ARU32m/o6aAk46Okv7Y0L",
-	"BmGhXJM/Ni5OOumOfGVRRIRKqzIefbzn3rt3yeGSc7fQyHV0HjXiPr8NDblPP0Bjn6KLub1ALxxFM9nQ",
-	"otZ8yy6E2IB+idfTmM1FxisjIr7AcrERKjdMK8YVEx+tu4ALNufZhVC5W2KN6rwSHy1Ka46guPvvAi51",
-	"7DAigrnWheBA9w3b1A6NRGLEL4mXvYq68x6KFF1kSazScWDDpJ2w5+uN3brlURofqLXGHHXsCc+KqdLw",
-	"/Sx6NUXYJLKkeo/ZG6MLEx7vPCHeyrVLKEt9z315z1zIzT29QTZ2b6Md7ZYodrVZLmnlsb2vXuFx7WrA",
-	"GdAy1mTVzVjf0Xo3D4Pb/C6Dh2Okil2tZLZCYnPLPhdLssMeymlcY445u4bHoNzryrJMr9eOn0ySZtF4",
-	"ZWCo1En/NM9BUdsdyQ8rJ6Qg18v0WsD9ekoHrjIWtM+1sDznlo+DqPSVCbxo7CliXsnC3pOKWnOHCR0K",
-	"fl488C7PZaiL0XjkfhmNR9DGtLFpfUzGzcy8KPX6aWgofPUCW4TPT1yzLxVwm3pN/lkz5uium2/d3a8U",
-	"UBlsxOh09NwxYrRKsqWwBriP48h4009oBvUtXMv2YN8+HZ0cnTy+d/Tg3tHJ+6O/nT44Oj06+r+j6HI4",
-	"2blN59vUdjktM0dOh9ps8gyGkSe4DA00QQl25Z0c/kYqha1KRW4ghQKbdh9k2biQzIS9BO+EAj1babRa",
-	"JXnnMGH9kOMEfgmyznqDDQg8S2GneEdMXaNTL/jsrtlQ1uT3c5gXo3H5Jy7p+Cz7J6mHsdv/eiNrERK3",
-	"r/+0E2Unbvog9R6gdcVnZZ94jM32j860dXitDJiSbax2oyafyyUIvaNH2fHiSDzmf5s/yP/614dOA+9Q",
-	"zo9HDdWaGF/Ea6IzV2vhP3rGfzwO4i7Y2UDeHTt1x1TzMfvxJ1Dq/5/q/p9+Gv38aTL6NPZvnoxTgjKo",
-	"+olRHNLJT6oleseT2Kf9R6vbdeaDu8A7f0ENEzlb8UvkNYavxc7BbMk0w+nKqX4xPfSp9AcSaqotEy6/",
-	"YW3QZTlAUSCmY7bK8mDvj6X0PoaQEDC4FcZ67kuKQJB/gXKQv4pL+CunLWHnTqaVFpwrc25qToceA757",
-	"V0RMNdaKm2N6V5tNnA4O1jk2ryzblHrO58WW5RoU91yzK/JPy5Kh2ZKtBVcHKehtVRu3YRyzRrcfSXUa",
-	"CXAck/seLnS22RQSZfTWiUErcb8+YjwJgJWHF6Xg+RY2qrmJe45LOgaD1hxOHwTdlGu6g+t9vK2D5tQk",
-	"qZa1laavvbf4MJhuht/l/1VTMc6OdDVZ9hncDjgp++n6miRYU54nil7ia67lHvp7Ci3utefEoml0suGi",
-	"OkhAvdGFsyudNsbS3qKXC7YphRHKjiOyZdKwEv1CrFKFMAalTWk6Dk6fjaMh5O6JbDlAuksy/DPLCsGN",
-	"BWXN7f94D+dnqC6uJfg1HrLX8sl+bW6AGmfe6aKY8+zi+mRzEp2s4/8t29rLSyLzG+o7zOoJ+8FdnEfj",
-	"2gbnuFZ9rvxWe3/dXoNciq2kN9vq8j182x7sP8jri25h8HVK8OYtpMhP3eXPFeP5Wioy7LpdKnW1XLGZ",
-	"lnk2G7P51j0z4xs5vRBbDOXE98iVrJbMbI0Va4qxVD4myZa6YEZnF8KyP88yW8z+MmFnDXcnxCZxpdV2",
-	"rSsyIpOmD2bT8ciNYjQeUfeOrdrCffbvDNT7YY2+xybh7zfYLvx9tpHfQNvw6Sl0gD/Uvbh1duv0PVlz",
-	"m4eg1MVeafGdJlmTpwSnF6UQFLjx0nqVWCwWIrN+SV0ne+1n4RSTRaKfgcQhwhqsHzC6JJX52d9cRwzr",
-	"mJLidSHM1FSbDfj+ujUQJ9Bu8ZgJtdBlJjDowUzYy4UTMccYzzID8p6xjCs2F4wbI5eq4fwKUlZSM90d",
-	"UnJ1kIR2VqYx9oQsIRSfF11mX/FxI8uUtHQ2dxzVS0gXYkvyPb0AxqVBxgY0R9c0syn12i1vZVJPp220",
-	"tGnDyL+9xLkPw2l6buqFoca71/xcZCWGwDZX3oTvw1JsuDFXusz3Hgt6t7vTm58BpJcv6ABUubTPMdL3",
-	"xovj20oukEoKXE8hcLT2zouPFuMuGR0WYqKFE8p8QOatOBt6DFj1PHocaLviRZxS0U6dqM9qI8UidVxv",
-	"lBXBXrh7vnFZjxkKp7C+rhH09HODwRHN0SVvHxrT1JKw0m9c8VKNew1DoRLy5VsfJtUKhnaCo996TxRN",
-	"meQmJt2ODI8oOknkGP2MThqGHMWwNTcXIm+MjLNcFMKSpBtGMDod/ctoNXnHr14LY/hSHDK+jUyPzm1v",
-	"2DaQCvNTNrs8ASf/A/dfbxzFMFHHXm5k/Mag/w4xGsLDQ1qA1w76lwwvvVLADJRW4vZWLdNVyuYZ2SbE",
-	"RkDqDm2y8TkW0kCWw5aZar3mpfy348KNPTZSLYtGYkxL4h8+TFGWqXP9wwqtSchZ/MnVKPVjGM5NNnKh",
-	"yyte5iKfLjqj/v/n3gv/lPtrxlaC57h0UVbQmNyhEiNAL0UJ6shNBicT9+T3Sn6oRMTaYIeSAvRN8pt2",
-	"Gmul8SVV7oQMtdv3htsVeOYhXpnV7Ubd0mUzfKXI4NTnzaOVcvtjNFvw0kedgDihFWi0Pia+JUIMH0gp",
-	"sNUhI8k4+ZkZh3iManPTrimJbHAG2PggFc+IRJD/W22AErwhSJd54Co+UDYwjauVLERzL2jnGsK9z+K7",
-	"Ni/pSiD7wd8RPLOw883bHUNFikJfTWtN/OYe0h06UPFpY7ws3QkEmwQ6OHR2gUFdNUEOzBXb0ULoSQod",
-	"8dmfkbwSxY0QAXXKfO86shRnyIZnFC4RRVaThAJR++AfkMpUi4XMIKKIzSp1ofSVojeJxc/FkqsxuFe8",
-	"pdwd1c0G+X4hFrbhCKKbVgIzc+SXt+Iive1FX7iFhAsEFDM3aAhAhEEMNbm4lXjjWoK/Xvjm4NMz3yZ8",
-	"+t43/Gk8esJVp5/lBp6H1pbvt7s/KWW+TAT7dCrBRljrnQd948KGz/3TDW9jKtQGImXgHccFcrGQTnsD",
-	"i9zs1B2FWQYZw1N8aDZhs4UsxOzUMRrug29QTahIr8AwHKEuZanVGtSjki0KvjQTNtsUldM2TkP6Gnxu",
-	"tYAuPqS5FTd0RcRE5GTQEKaDbQykHFyhF6Ven719ORpHnylEp/7iLbW7EwGGNoXgEAyb073V59H+dd3a",
-	"sXn58YOvH46H3OO4Lzt7cCG2JkQ6UYLkQn5kM3x+8u3Z6+cTt5uk4MzQao5zRH+BN2jgLxR4ww2b/Sf8",
-	"b4ZuXqmWuF0kb/PsAgIiDSUnYhvj2hIvgk6FArlpBfcGbWy0quYT+mGS6fXp8ddfPxgFWdE9YYQyujSQ",
-	"07AptdXTS8f44Qa5fNSKhJ4cT3weRKbXa65y9+InCNaNN+LR8Un3Nkbt7Z7eD9qkIms6gxnP3FHBTG5K",
-	"pqajGMJdIb7JW2jFWlv3iL4Q5QD3DYUfukF10+V7iuFOs6EdPAZIqHJbTgNFdIFAKU7Y4JkwjJNixUiF",
-	"ujV+tmNL23vy3AzrK7M5z6DsJIR22+URBz+aqfessS+MK6UrlSG3Gp4KoC+6FP5G41kmNtb73mtbxH5r",
-	"G1y6OKnupfoejD4pa+fn2qwbW/foYr1+XNiTymzf++PajoBM0sQ7bgXbiJIZkWmVN8VEXc2LSEbEVAFg",
-	"OmhAuLX2KCo+ZTh66tObvK5q9YaF59PHc8W77CqNl78yDB71LftZjVGhOnLs63jgDAKTHMbXwgKOaWN6",
-	"d/PmhBXo4vq0hRuRMtdeTNNayjvIgQJAC7eUPHOibCEc6+V+sUPEM1+GfdBF7nSaSkVv5P4FtHJxG+HB",
-	"QADBWhaFRKIzuxYxMKiwteCmKsWaUhEGbOsQ66rPyU9oqJRnIY1PhGjqisd/O5kcTU4mf3XX9oOHSavw",
-	"MnWX7azVh0pU9RrBgvi1GDbRGyVh5CVoVolscyJzRk+QvVkavzIA8gJKKuWCoeY2RJP/hCnrnV36Y54f",
-	"zo6kWhRyubI9rcNGO/VSacu2wsbU3ZE+uOYfp7BP3Vn58DMrQI7uImK4wdM9dCbD6KpvLsF+dzjfdmJr",
-	"phPwNm/pFzgdPlzl4APy+rv379mjyVHqZHQsZW2Sbp6JjsA4eGjacTmey3+Hg9ZqzZ0weKu1TbSF0jCx",
-	"3tjtQELGUcAb0xRRn+NZZoD/k+hmzBxDtIZlVVm6wZTc1v490l7QRWVWpVQXbWtZ9xbj0LSa5tJcHLDc",
-	"daSrVsy9CzbSXaJ2T6imoL2zMCUJdq10zFJf2VVjf+AiCAygpmb2rVhyKy/Fzi4duhylIF7YH6kZnvKW",
-	"AnCuWuHuKVXZzrzoNIhWMPfRcQnsGHwYYKOoT8+w8IadbOlE0nEnxF6T4mlQFJgTQ+/1y0JxDppPS4tS",
-	"0dp5wHjeI+Zc3ztwEyCXa+xQtxhzlqWV4C7f82zO1YzxwmhHy2Fz6+mbCZsJlU/pGoueddo+BegmOJI3",
-	"CV3IzCk5c44RHqGhXbtQfFl3KHkBgcAJXZY5zvtygfcuwNeAzdzHHs4+UM4yoM3M4EACis4+LXDNP77E",
-	"HxH+pa0Vio+bIDMk3EdpvASIA0XMHcfcqAk3k4XEa6k/4LHzCvyQ4qrQjxUf7ZhxOKoz7LuRu70XxsfR",
-	"HDddIQv4W+TZI5cRJRPMUdrZByc3HpE818jrfryb1/3MG9EgZ3DOVacwGHAOfbr3g+NHDx4PSfkOoEWH",
-	"wBHFRz+4CwKN7Duqz7RK6PY5fbs7RDLRD4XpyACUwclyAALBsxUyVydvabWEADJpOsSuQizskJ7MhQQh",
-	"uJlhjQ6ckiumKwu3mVyLCXsHDvXGMxSssU6NorXAsDBhFfYtboQv1FzfhUdASkizFEOwV+Vdh2ADbK17",
-	"MM+E5QiVyIvizQLyyPZTGCSNtbj4FZdWquW0FIXgJgX8ps/ZSS0qBCAMusuC7OJbYm+/f/Lu+av0/oMc",
-	"SHLbAGEPHyeRfMDzmZvYApBREzysgkVswaNFr6RTWp3mNjWWl7ZDoxOFvBTkgx4wRgiv3KZYLGp1+DsD",
-	"3+YlL2KW1JKfvR7YHbbZPYoLITbcDXx3IN8IsbkHv6UGUWeHoZCcSwMxlh3nPULyazp+T222OcXMySNv",
-	"8U/dm9NYw0ycLV0pC57g5FW2cerUnizEeCnBQ+5fSedQ0aM1iutQKXIjSo/isdvqlSyKaRcWgvvak617",
-	"0J/GDr23wxT/7+YN0Clq1vTeWL/2zGPKb+3UeJet7LKynwMzeyGXlbdC0m0dRFgv9PnPyB5raTaY1PYL",
-	"tvVKYLdvytxbUX2vsZxdgwXU393BKM5tYFZ+FLwoYg8ofNKKQBdIfelp8cYm0HBZfL6oWTALW16kiN/y",
-	"og2JqhXkDm+6jBUdIcjYRfJWjXGBdhMzfLph36q9ksZStmOre3w93S1h7ibUqy5zanzkCYd1xyscgBFD",
-	"InWN7jtKupt5Pi2E9fFmLTlZ8JzRr7iXAf+1EZ0IbnwCsylyUTI6/OmrYb8ltEYzK7SxY4QmwkukIRii",
-	"heKKG7aoimLgBdgR/+jUkLU2llDJGDzmNZI13+KKzoVQAENZXIocLbPJdYW3p9wOvyZqp/dObg+4kE3b",
-	"A+NjKMhR698/zCvZax2+vs3TYygfAFo9HhVJ4S2MhgwDUbwvzRzQ6ECPVxru9TrqEmgICBUB1ZW4ghyz",
-	"wdJSZ7hOtxkZnA099qmkN8IHpw03TvWbq2HOB29bl+Xdt6ohbSQohE74p2mAGjjUyD/YnlwpmEftcwwG",
-	"5WG75wl4oIBuSFoc8ugg7d5TOCn4CYviAS7vRmTKPhclAZVTHJMH3yaoZC/MxPtAs4/WLBZzCnwRpRsQ",
-	"dAK7ak+q97bbb1IctJ7/FOUcCEmbtNoKdp1GaFAbsPy4AeJ3ss9k1gNW5iN8NOM5HATIxxBtg1Uy3itt",
-	"8uldwm+Ite4OxO05mzmZA2K9INx6AeOpb/EJc9IK3CVBMDAeVANuONkI5UQWOxqPfAWAERjgLzzq2bCI",
-	"PDfmJ74l9+EHMf8HNuY+nWOD7k9AVPk5nm8kJjeMzfyKbymelUJoKI1YGlYpME859RQxmRuCEEWvlcKW",
-	"W6mWE7DqqnzummtcIWWlTHzReMxSeSlMQwarbSSAQz9hM8JI9aG6oWtyT6K5zItuAjFOjHUa3oqbPht4",
-	"WSmF6+yjg+CDWw044f7E0pTgQMNQBm5VWPd3oaPw1dO4x/pMY9fRhvkxxHtIg6mb96OK9xrO9e5Wu1nN",
-	"IDQZLrZcqiWGLYd1dzcRLh8u3YTNNlW5FLOGd2FnXd0+GWFnrFIgODvVQvCykBCJBfxszIyure5NYRsg",
-	"qqEZcyE3MxBETFJGIwoFVy1Fenki/BeuKMGctQ7rC10yJEh36Ayk0NW9IOpxqa+cbF7DBlyFuF/3ElnT",
-	"fVT3gsvCEFwEB3tpFeZKnkhiG0j0DeLzxgHXHuB0lkssX2Cw8MuFdF/zHJJ83PWAtoLok/st5sv0QOOr",
-	"wSn5UqtzGpH/BOPCD29pdN58i2OkB3Gk+OEsz1+EAZIlXRTtr87y/Lw58PBo4/sGQd9cIw964g2CkupE",
-	"gURMvE9q7sh03u9ziV2gO0/vqw/WgSYQBpCaj9NKX8EJSQgSfZK3l7WdCrkWkDkZDttwwXtR6vWAELz+",
-	"8Lt25vyjb747ef3X//nhyYP/++zhP96fJd9Rm5TM/8InCF6MI65wzL6RT8JY+LbQPA+JdFXhbi1oD2Tq",
-	"J9yIxw8bS+CkwuvmuoHzzrTZWUe2G4ysQx3H/frK+AmEQDjQQtwHx/y4Yf99/uZbQL4AUH+aD139ZaWw",
-	"YJrV7PFDtyyDJkqy5XARsfZv1tu6Gz3sa0XEBHmKRTbq2gtJ7ymK5dNBFH4VhIjhdF0KD4qchtDcT3k1",
-	"aPCm1HmV+QQhfZUOQZX/Fv36n2OITpau9z9WAA+S0gud8YJAhIlQICoILViKKIpQ0Dpt6Un8CUr5ipWn",
-	"KX0Cihg3IvXDQtfET0vRz+ue+uziNtrinqTjWKCIjCJO+pUi0lfyAeZU7Kx/nOeiEB0BIs8liDIzmRuq",
-	"IlQUzbSUZqIIxG78uMsbf04BwacJl8I/wl0bxyk8HB8ar/Gpd+Y3vuyji22wCR5CWdAM78tN3aoVvoOQ",
-	"yA4fSn7d2A7/TGA+TE7JBYmrfbNJTz+qFIPAEpXKRUmW23fPz98DbMHlA5+O5FFvYieatCzjSukbwTpk",
-	"Ky2zrqQSSHf1sA6GrOVOqgVELChkdoDpdviggncpNSj6sQNdbjfprxWa/frJaF8KW2IiF4h01EoHXvOP",
-	"0w3PLoSdAjdMmTxLuUwZrOtER0xRc7efEfa0nt5OwuIY0hURjcw6RR8C8APSB2a8jn3uoi5DfnA9akpN",
-	"3B3lpSjLULUrseZysRAQgIqjDXEVOEhM2m5kVnIYbNAlabBUHRF7E6ZDvHLHtWMgF2KLAVbSGgZpXSvw",
-	"3jg1E07ECoDa3DkBOYsKzV6I7YyJDxUvEJxuRp0AJ+fMivWm4BatJRTvCENtrh5lKf4HhEF6l9f1j14n",
-	"LkFqxVGd5xfCeIg0Uu+BdZYC1Nxxw7fe5VqnxNRkt0Q80Ju+UjXfaSyEWH/4OEWRAGGar7kCXVnAbiTi",
-	"I88swyfqqoic8ARVznxc7LUz8JPwgZBMtN0IHzi4y1NKARuTtYnDiXgdTAC2sA8QRira1QnzcX5o2Wgl",
-	"wKB64LoxKbGyQ+RDFEHK6Mex1Dw2sKgmExxy392C8NC6QK9vMKgLlyZu4WKpS2lX6260yDiteMXNSuRR",
-	"JU6z4iePHqP4N8/K7cbOJgeBxTXCabrjegCaar51YyHDHuLyd2KKX7dWCBos6mXpX9AXshDPvQM6XQbk",
-	"BmGEFCninx84lDY8vqAvA0L9X6MhjNo7DFoUYM43nwHe4vj/MbrS/ysURgQY0TWBwQXBcxcaVoTBdRV8",
-	"Ox4fHR1h82YwRHVqMxLidveiD5CV6yHtEYzrwE9sc+xn3b93L2H5WvuGZ210+vD4xKkuUGjw8ftnP/z3",
-	"A6dA7alfAHndcIMeoSEXIjSOgqcTWsdLwQPvHNV7d4QR0b11AfbgTiFFEO7UTe4ivwwp9gQFM6EymRv4",
-	"LETJyLKmafd+RwHCRKvPayMCy8utk86ujxHl/U24FpO0lSZs1JAJUr4+lqSizH7HGjtSa/y+91B23Irx",
-	"9j6+ZZUKxU57HeYhug6L0Y3GLcrCv5qx2eNRxlUmisFerPqMPA3d1N/9I3RYf3ceuq6/e4aDqL8IIDRR",
-	"+2Fgn+qTMWRn0GXlM0hStqw9PIY2QGMr4wYWiI+i95Eud4JVH1u/fGiB52KekmKCDUczLFQ0jH5+Vzu9",
-	"fahk5CxIQE/x+jjPRaHV0i3UKeN1Pew/k3Q+45VdTf3Xs7+gvhXqhbaew+9lPvtLG2uaxlLHjA4j1HqK",
-	"5sn2+7qdxvfoW3j5DGis/uVt5LoZCs3eqAkb+VlOR5kuS5HZeytdGrELvx88PH0OnfF+d1L/67cj3LGX",
-	"PkadzzF/q83+yPvq1FenWg+A1xjmmPJbcx7P48C9oYqBo8ZqeDX3OnvSG4DeAXwUXumfZ1t0jCoi13rC",
-	"CGX+umJ6XZEYD9e00DyvayB3CoSHKkRBi/nM1tQDzBbN+ffRPNVIchQMEgPcn8aX/YaiAMZSoRi4GtJJ",
-	"DEOvFcdFoYzjwdbd9qxSFPRc5SF1YweCSG+EYj5/BEQrnz46GnfHStfWg325JTXkYHd9qpAkxJWP3onK",
-	"CobLBS+LZCJRXHxnB1zf58GEOqF9ImNnPkdkROpsJl3a0mutwe72bxR1UnURol27TIOb1Juwu9apQyZr",
-	"BGk4RTrDlPzsgNzsrmKFQuVJ9KRmUsdoPEJ/rFsLYa90eTEajxA4W5f9+cQd4B/khutPCgW1tX9FULOt",
-	"lySyQ1I086UoeTF8pYbEYsPO+jjs7nKxHRm8Zyz6XKP1uoebdr2LOsEMTNjSgP161JktPM061SaEvaBu",
-	"WNbEkx3mE7aYXlU2QNquuKmd9Lr0qCwHVp7diey0taxMsbnN8rJdjtV6Z2LdKYIAqFPt0ZrCL4Sa0qpe",
-	"SNJ9qFrOFG6L6HNdadl/E9dhruN/fQIYnK7k8YBx3tiIiRwmVVEvDfoAuyg9ui96/OrCBl8ZcusXeulo",
-	"zYcTXBfntdNg+vzjpuCKd8Q2Q2S/2Xe7Q+BAibW0olAOcFFd+WtJbf3FBPGKVIrZvwt+r43IAh62p5et",
-	"wKJhFMldAhirqcp0MplvzwzODMdy/Uth45F32QHEZjg9nFux2V+2D5och4WOZ5DaLafFU9phc6cOTtdO",
-	"th5yGg8r5dJp8K4UFqqvD3+lKENziq6MAJDmYd2cnlU7OhKbnJb6oaf9rou/l7raJOh82UqK7UwzQXab",
-	"nOzSt91ddAIewboW/wExTjMfw1MpN5Ecn0gy7LVwY+jAcqFMy/Rv+7NtKIAXOoeYcOjq9pNwKIjZ+6pb",
-	"/REuHxmb0LTZSNAYgiG0d5Qt+sFdCxtbr3OUvorT6qSnG18dSJWJqyNoPDeOUfmHNFanqrFgFP/wsRKP",
-	"SAw2HVy6Kx8Gj/owGXDNy4vhw3vNy4vkJSxKecAsz/HxVEOOrXcCeM2FvRJCMXtFkQNDHCmwcNTyOGxI",
-	"GLNfguS26iR+kxch/qUrp1pRWRFwf4XceA8fYHyhhTb8GWbTtEP2NocsoxveU71JFjNa6ZQ6EXPLKCpX",
-	"lD5xYKXX7perYNPIK0cpYCYrdhBnb6WchpPU6uBoN4AJO/P5CtrQmKBkQK4BAReiMAzjTIkr+hXQgChD",
-	"5+WzJIfXV0qUQ5cEkc/zekjJMNWOBCS3nlItKcUH+m2v8YTNcoTdV5rw9fEByBGCiWILjbQjaZjlF24/",
-	"pAX9yD8L+UTtR9f6Eh81NTHSVUS5QhilN6YUWBSSAxUAJnyI/wyJHjg3cMRcKbAU4Fj9n4M9MY56z0Nr",
-	"7tMzbNH9eVa3Gj6SK8WKcp2mond8YZn7uVmu2s9GaRtKYrTCn7vTOSFicFq/1i+sQ1crbtgC0ok9niCe",
-	"a0dZ7twzs3JS8ZA6aU6AQ7qledf+lJ2BjT376OJkwCp2gwv4sk+adwqSwOprbL6NaCTTG6geMhcrSXl0",
-	"BRTlaUPSOE7EcpnT+oOtcmiOdVLH72BidWqBG1raRUrlatOu1q8Mcw+0gj+7Y74PqAuji+Q9UgheOuYg",
-	"PTODRYXpBLgGEOqZ1VdRrpouqzWhWdIIM14tV5ahcOvPKu7HaDy61Ch8UX+DE/4221e+Cffhn9QM/YBN",
-	"uTOy6T8VniGF1MshXhW0iFDx0GqTpOpXUl0kEOz7HeoU0Ye8UqiQ+1JIdTG5O6hUXKRhswaRuVss9rAi",
-	"e11IXanUnkBqI09s3OFFkaaQuhRaA01pLY1pNQwhzVjhZTu8rc5SCWiOQx1iB3gjjk+to8n+4xdvgvs0",
-	"m7AzuOBm4gOb+WKDTp7iJZa1gPK4e6080VSjkj046L5tMskq3oAocnx05D2TdewSOFfc7QxZM7nIfBDv",
-	"IKEwEEdCKHwVQW8NhJZxwzKQE2fYDF0vU61mToKNAuh7A/Vuy7mhN0INP0M7jgx4vWuf3KrcWNEMy3v9",
-	"AMtXmoKG2yYiiG6Yxk70PU7wOmfcRvgGdVEWPEUoirC5L5GYp/1UgqAzh+mUaQZcj5DS49mKq7wYUPju",
-	"oAppIdh5cA1Qqy9SEflvEeIV057lgm5oeBgDFY2pbmz9bwSrtPa4kz5eC7vSeYJcoab5nqm/kXmGDbSj",
-	"MjocnlDEHX2/GVdoMVcef9W/P+BG750XGBY6cnYPc2Y1MtLJRWFJlaCYfG+FStq408Rbi4TkZUPVyekT",
-	"EK2KsVWOT+I5SidSUWTBAIcQeYLgjeR6oazxts3Eu2WBls0QfWT1cqeMEcoKZUNN3WvnPumyFAW4QKY5",
-	"t/wmbZGINUVAzKnHokwUmBgI2vvw5G8P//b4ryd/e7QviZdSMqfY1lSq3OldqbjVY7YWXEWIzD7JWhr2",
-	"/fsX974O8kYYxvH+FGKnNxkx7aiUMnwJ3UmebgbQTXfQ34G1QVO5kd+Kq7pa/82hB/bEOR1ygVi+TCGt",
-	"lULgtrGXAaydUoR8jS5d3EhJjC+NdrnrW0dP6Kl+77YGi8gf5qk6oM4wwtImTm07Oo/yonrgbHvvhDaW",
-	"wqbUa3erVeYaRJS+0A83Agyr85qVoiMKDX9jFooF+Iz1pZM7wWLpJBVYvcYyRRt/O7Xp95HQE64OiXCs",
-	"YxV8rJ8PKRkZqwsR1XyPyJkyvnzY4PhuyDUe245c0KxpgF5ur795T3hHSvR16gv7MJubpuOlkGyjhZWb",
-	"qVecBlbW5CqKRh7j5yhqGT6/fHvmGwXLqpVFD2LFnCt/4oPOXxmAmKeMwUVlq1JM2JNtjd9mr8srQvbg",
-	"Iay1ke3XdRL21HttFRffEBoJ5dOPWS6X0pox5q6bDKyckEG73ayEIssBRK7PrDCWYBPAndCETRitqvkd",
-	"1mP0AcJ9lf6+FaF6/gHMIUDBBHipVHDGrlD4+GhXcIKsAynM/YcnAcvlOJieRtk6v9/BTeYAHdOtKM1o",
-	"mDOCmpkH6Jxrn/cOn2+NVP/yGaR5rBDrpgku1MY1nK2s3bRLcpw8enyDGOUaoufaTTSWuNf1vKPxHAzF",
-	"cwij7UC8OYDTekH9IH7SaUz8VucCsag7TIrvCWaH9A6tRF1DuU583jk8uVwmQWnPKIy8WsfYUNQ4FrgB",
-	"G+oabjjIFOdbXaUNOACIkNKpdVEBhk9diOrs6auAJ3FdouoOU00vXVR5qpUCHIenDTQs+S06x+fdzYL1",
-	"2zoy0/HHugIF4Et8ZTqHct1sZMrG8nWrcSnGfv+7SC5gbLZsAzWq/AA3Xi7NxbSObWguwpOtFabGFfGO",
-	"0mbl+ZIQNGsHN0L++hvEcUHopTKDPbvwfAcCik89ha7xQvVojFeljOvWYTE+aak+r2mXmInAT6C/UohD",
-	"Vm2TrhOLNbpLKFwS5h0Ke0oF6SdwjoLstNJFDvCi6K4yh6ySFye6dq+uPQXrBeggRaERXM3tG0pqtHa3",
-	"s3O+5E43Rhht3mHA0HnJpdrn5oeH4rjhJhYoZuFwxQrBLzsyP6CJZLJuynMahXJE1cmi09DRSVXyuSyk",
-	"3cYy/8JsVQZozSQoQQUJtIrqcpu0irbK83THKJLPOQm5ta/SUyNkqgmUWoq1W3KrnfgP+LAD97OQ6uIQ",
-	"D466SKf8r3WqQM9r+J7B6Ztvqdi+dlfAwYjk2MUU6pN2dgS/Htpy53WotE36aWIylob5Ik4LXVLM+dYX",
-	"+tFX6Zz2dnmmnhqoYJLvQsbKoOokPeOWNCsqSHSzEBkGpBHjeIWoiR3QrKGwOonNpx1NmXqfvv2eVRiM",
-	"f3jRa9TmTfr2wQV2UzF8ISiZexP25U4AwaJ6XwnRSXl2lah/xBdOwZqCetbJ0DD9AkKkMMmW+1AWvWiH",
-	"SslF4/7fmEZQYvwrkeHYL5e7W2qYLl0idgL3hUdCrp6PnOqooe8U2WJxcy/mbpWooVKT49L9pcHzRrFC",
-	"qBLrXtot6D2MHqtNurfvN5iS1e9S2ROF6+N5AnY4LG+X2PlPb4xJR/bsmjA6IK7a+G8S4N8mrIHNgSry",
-	"pNcoNCh30oM+0Wi6JnfjOINaME9dVfxfuqQbv1uwoAOCohodw1qI8TYcEGL2xQZEB2mveTt6tCvIPow/",
-	"tXxvZJ69kEqaVSLUvtBXfehfwKBn4BaeaplnmPK2YxA5evj1XlfAh0qkpIH3CCRfbhk+ik7yOmRyU+pL",
-	"iUWQclnWYL/zUl8R8kp9Tf2/mc7F/+Hz7Kfq6OjkMYR9/p+P23+3PBcnJ19/vc+qsMBgLBx117JSTEBn",
-	"GIRcsDcboV4+Y4Q8jvKvr1Owa1lI2zfj4M2wHj5jBXaEzStr2/mh34htVmh+MRqUsNQ1x3NfsnEo5QgF",
-	"QGQYc25p4JJy6yfsjSq28Q4G0JsQEoAzWvMtu1D6isk0m6nKokPHoxX6irrsAmlte/xKJ9TDtJJLQciQ",
-	"LYgGt5mFrD0wTn2ces46ui9sdt8DRIU/Ju6l0wcjeto7ZMCGOyJAT0TxhJDAaZ1G3gs6ZTINYyY2Fbl6",
-	"3NB2bbP10PuY3j4YTSMgq6AFCpnmeo3FSV87s3pJZnTzdEIsMsKajsZ1yUsJwbKDb6t4C7r5IIKFYoGK",
-	"Whoi6FACwk02T+iswwP2aBe70ABbkKwz2mxK2vMOszGbuX9nxCRI6sIsP1QMZnX+TRNDEsQiD9Qa16i7",
-	"IXrkQCjItlQAq9HYpSYZjWsy7ju13ysjEkyMcE6nyksYfRfxW3wYpRE/edMJBvuV8ZiycTURzBqBZceY",
-	"pwah4roPDlutpb59wZM01nFrxn1LdmOJK3DM60d2vgUE45vFuKUxD95FQAdx9UVTgTF6cqBRAPWBRA7e",
-	"h0qoLC49j7FNblqOMKT1RxMuQMgasy1luFvbIYBn2VEvmxw93ZXZurk+lVfATNx6xJQJhea0DoUtWYbg",
-	"LUVzuV+vX3UAfgpVK8yGZ+KeERuOQRwY6m7GzRoVx0cnDzvRaCPffpCa3n7/5NXL838Mxn7BraeKBVT1",
-	"Dd7sJugbHy06F33puV32QtxJp6VsrJNBOwxEkCUAMBFYpJMKPw00IR6cC9zgrbujh7DRelyY4qMWslx7",
-	"dBpipu9XYgv3NBiD3C2ptSI379ZDO7ifovLrcIEeVufzLfDpVwFnaqhTPkbm2pHHatiqPUHBPUhQ8cDO",
-	"QFzJ0xYB053sE5WjBPFbxVYaL9Uftl43uGcTp27YPYZL4SMvngKBtIR3kgkIPD0rdJUH8HSUwM3p/fvI",
-	"Cyf03iSDzOjGO3Wx2dGm4Mre/xOMe0iGFY4L4+WjesCtMIRUJNThkOY428GBq60zKK58sYX51sk3B1U5",
-	"WPOPcW+NaiAHRsYC2Eoqzu8bsQ2OD1uVim4rWfqV3FPMt7dYyU3idokS015hNNenTcQAkqnr8uqNG1Ub",
-	"9AXSLrhnhbK+cge81ZYqYkEH/WDkJZj0VuttuQFgVJul+XBYJtKm1POC1j7hPEHrtq2B/hGDSJcXUJ8w",
-	"qIAqLkfJcm75nEpjXxN3tVnUlbYjGu7P/Tt687s8oo4bSMoUwpRg9xBa2eedbdZ2hchLhZBPGJZJGcJY",
-	"7Wl/zorvLzXM79wdksR1CjFYNy4GF8rYUpzC0figsmOIdTRgFO4tgMfz70z664CFAZFc0Cc710MfKEfX",
-	"M3z89cMHjx4+ejS4Bm9cxOnRoweP9lpy46D7ltfD4wHvbBSFXIPT1yeHNZ7wrqiAvrbfYtAd+PWdzz6+",
-	"ycE8B1RlH3p5p1A475ChyUKG43CDgUetbW/AUhrN7AxpD/58DRfpMeibCAGgZ4u8Ixewgbe108ezyFYF",
-	"V5+1Yr2xAz12HRdUWrvrAP5KL9J7CgocmCX8D20s2DI9On19z+bzWNw8ffTwwUnThfHACSiHBEnuRqbH",
-	"c2g4oxIhkvUDcchJ0rVMAhgW7os1h5SvuQ/NpxMqLwp3A7saOMcpJ3fVjB2K2J17KpVUXhTQAFQmBg/E",
-	"fIvoM4OtcAB4lMR3CqXXusyjehEsuJPYt45znMXBabUZNcpzqqzeyyXrTE5aW78WSVJIgm4gCLyK0lqZ",
-	"LiF85EJswVGT6wk7Y7NLKa5EOWOl4LnB2AUsUiI+ZmJjKQ0HY5UoENrAi+EamOHt4D+7XxWbeSjZGThX",
-	"c83m2q6w4hAvjKb+fItjdiGzCzNmc67AHMQzCv+HADJqEyYTGqzHGoOB4HygNrOXTiJc2/EI2hiY7eGW",
-	"9p++PffhbdSm+/ymbtd9PMO2aVNq/bV5XoYnSLXIojMPyYNkpHAwDriDqkJgRefU0QB8FgIP2NfKU/8s",
-	"qKQ8nxZ1echE9N4eXMhc8oKSkvZ1/IwehVR+p23k6S77CusUTkOwVMBmzJS4ch8BsmLCXkljDdNraUMA",
-	"7OC17Sy00wl8SQpN95WNyBk+GMxpXlBoDIPWxEKqjsu6TAJ6vUYtAMsiXwO3cVjouFuKN1gkLLxj+uCJ",
-	"yUgM3ADQbEMY9Yt3b16zrOCVOdC45RThpCcP/jJTbqb/amagRcRTKVpa91gr1z16LK4vkiqNF6G56AV4",
-	"FXwR+ijMmFuxJhR2t8NbKRBQ65Zj4jpSnMBc4I9ffaSaRza1IOPAfKJQfL/VES8hSuziaWcdZXR/8HUg",
-	"PfWDYxQki1JfeYwZUeSGomGAkGagJpdY5HJWCrogZlQlG4FCkQDgMV/HMYEZMNf5tq8aNBDodiMoGek0",
-	"rgoZ1V7cOKErB2+TviQ3jnv9K8NmrotZR4B9KTI7zaXZuAObcJRBBkuuEYmsUiFz20+5BnFKO4R6a5JH",
-	"Nk6qbR3qjyfrQ14vBX8PjMMpmz1F3IZ777cbMRu7zwF/4d4zbrn7jjTBe88hZe7eS4oEdz+RWn7vBfC1",
-	"ey89zsEMqGH2jvLp7r0H0ommVpNosFo0UBGPXOvH7j8nM0Yu4nDWd8zEbgm/0+e1gWJT2b1GiUZ/7gC7",
-	"3sBE4f7gZuqF+QEDoPc66pOri/7QJtMFJtaB39BZKXOmtBIkSQJ7CNRlGrCMbkQQixcgvQq9BFugEkOl",
-	"usBZzrG1+ot3Ubv1t6+gh/rzt9BXGmOinV0WLT3BfIYITa4Y0tIAs0mXc7Ihbe3av+CXnJyCdUSDj9wi",
-	"ryzw0Stu4vjHpCg5pWpkwwJ7/UvBbpDgVPoqLsmOAHPjBqPSJSv0cjk4EaIeYhspBYQaraJAxfp+rYvu",
-	"DUlh6LLOUh916RhSp1tyyqAwAWP29QDCgMjDGRnQLNU46MHWjuvjUwmIucjcyH0JDsQEKbVe+3hGWR40",
-	"Bn01LDS8w0YdFicqjgdt1tNL0d64TcRdx+lZrW7sXn4QtRsnMz5//d3/0MEuuFpWfClapCUN5INZoZhU",
-	"O+z3UcMSHFuAH6QWr9YjbhRgEyyBiQSoTTVI1XoTFm2YdS6u/4Hd+866NqKzSkGmi2qtutmdVI6TlTwD",
-	"tQEkwONJV9ZUbzR9vYsRTul6A/GVGfXW1/6t1FNwa+H0zhvbmJNoicNty/WmdwpyGFDbvgOdiIhxnyje",
-	"sJfWePk8FxvAJlWt9SaRHBW+XemrCa3pdLXJO34VGf4jLTOtPtQaMpk3d5zgBOWa33NCSSyE8I2kkMYD",
-	"JI4XpV6fvX1JgoT79AIaoLG+Q4trlxUnLYWhjIRPxBWmnQaSz2e94GwdyXDYGNUzMUIN8OnUEKFdKG6Q",
-	"J74RWSuWIxiofvyFRM1RHiN3YJLiLwG0YqXt/f/4xVeg/FQ/WYuDn34ONfbc1oH+Ter+6Pz5q+dP3zP/",
-	"/tgbHydONWNn56Ci4V3908gIZXRp7v/ppxH74R/P3z1vPv1TdXT0QLCTo4SKc6tmt7b5rBWsWINBy73y",
-	"jYEq9K5BD7ripfgL6VQeJwbO9pSOBFGxLh0JsiwZdQE2En6HCj6gVnSk6961wa9faS2rPVXqUkg1xydf",
-	"t6FqAo+KLpvZ9N7kdAau0zXfsrkAWyHhVWFUpl0hVkVazTvAMtU23l0IA/qYYVIZUVoICaAMHe+VuOSF",
-	"zEFZ90o7EIVPGjyanEyO4K77HHSQNKS1+BJk0mMIiWfXIUzdTwNJHeY5C4/NYGIgnrn5jN2iWEf7esFU",
-	"VRQDoiLcXnSxs/dJNJEZnMJZgKOlSw4C9EM5q8Cn0So1ZrMP2rh/Qm3dMZuFerxojgiYO3/mNNW/UFCt",
-	"kzxd+4quyvpyZTP4ZsayldZQJnatgRQixuALhJkJ+yEUdwwDs7s22JJCObGodMO39UstPPqZNArtenCj",
-	"X34aOR760+iUnRxPHjk+3oYn8tz3OBwJz70H8uwESNq1mMo1xOH0CT6QtN4JQ4Ad0fKi5vTjL7B8o1NY",
-	"vIOrzLd13pAx0mN6Io0tVfcdCrChw9AHHvlY7+blc5CrpF7N9n3YbVV/JS9EsWVracC4Wp+zFucwNwg8",
-	"g5Xo3LdSYmzJoSLOzwCEiIETj26L3m9ZDLnW6YlAHig66iSO7DqmiIiecqGNgBJq47jZxt4mbnwe3b6+",
-	"tCk/3CvHUL0PGzg1RU4gpzQrXVqhMKvhIftGPpmwM0YkzAzfAgCAIyp4nESFhPntN6ba49q5aR5EXl7H",
-	"SdCXZzG3zCGuecxjWwWuWjAxhdajNeglnJqTd+juTYp6U+S1u/kQlllTaTJZ/voWy91sk7nYal8Kx53w",
-	"6+SX1Na8bovDeai2lio2d1iOZlfm3xvlLfLg7rYCCys6CZFdeTtQSXWVIHa5sSu7XnH3plNEQi33tpe8",
-	"P7IZiY5mGIbdsTqXonxal95OLVSRTOyqYeiiyt1o8yBDTGf66EKqpSg3ZbJ0+fk/zu6dPHrsxN9kD1Kx",
-	"lfjIc5HJNS+S7UO1gTT/KqKqHq1aG8YU/bU2+LorxuDZt+eAKors++VbRmF3MdxXYw5eiVroAzOQ+vCJ",
-	"ppBkekjpCTudi4UuxfB3jCgWUyOXqisqxlTBvFev79Nv/08ym2ZQLGbYsrrxsMV+VxqTiRejOeIm6e2Y",
-	"33rOxY2Dc3dP2vWtqOfCpkrHegCAgYGHoBk2AwshiykZLnBQTZV5JQt7TzYCB/tLrHRWUoEQkwMqX9Mb",
-	"exe3BkvYmVrcb3L1k4W0rl2YuCcrj3A0ojzywbc54Y6kY8XKQaioAEDoU3+9j/6A8KiBSMluOWuc5OsF",
-	"gKXLbhwWP2WjeKA4UopMJMTFQc6mGmYhIgbK9PkSkazg2cVnC68iUO1mLFVY+gSGaXfipNuIF27GnSWV",
-	"9gfZJH5Hh8cvB1BOF3ZGPf3kxRPKAOz+5uOm+ljjmm9ZppXlUnWWSXPtfJqlmVU6JAUiELebEOvijZzG",
-	"5+81XUalADSVTAzFzUjuf3gsrEq0BF1bfxvewfMkJOTwey1mBdcP9CIgDjrSC10U+godWpNvz14/n8y6",
-	"nHVjH68+cz2Q1TRqOx3BBaPedUyRBwksNTEvRMvMy2/Pn797z15++/4N804m9udcXMpMjMFA8xf2z7NX",
-	"3z8/Z3+O3FVjRkT4lxEhIY022thlKczp/fs1OtDJXxEeCFJI7ksdX4j+hQ/FgVUgOr0bZ4ZwTByTmdwE",
-	"Nr99GXQw9nRlgV40fddy0yjaYfHcxee8GJCbry+6e6U5tNUqUeSHnSxkzofEfltpiyFJT3SXwNNjP7S+",
-	"+Zjb4BShptw1uQWVP28Hh7ojlIqiM9VyiUgGC/kxSaV1gY9knngdh5Hwe6/4ZiOUwYqp0oAVABjI1Spd",
-	"X7e7dGNls2Qt9ZlQuZm1C2bRsAj5M+4+DjeAcCczouqEkEtfeVVJJFGMy6oQ3TKiE4rovFENXii9mXfV",
-	"/l42KqkAPludXjP1wkkpQOgckdXXRHILha6OR6WuLNakX3GYAcWphkYoTS1UhXXXQyEvRRKtuW3ChZHW",
-	"ezDuDappZoreKJgqXb3iwAzo3pDrUFhNsSdQbaMFmMOpzOpjtDHH5rj51oqejOtDsqw7SkV0AgjFGOUe",
-	"QNxPZTwUUWhIOnG9ejQUnF5EeDwdl3Ie5dB3gf93sZSQ9JxeEnSYprcTf/OeaypxglmZNra2gv9+BcV7",
-	"G9n+m1J0sUGlp4XOGinOcYBDF986kBp2FPK6uFIwYBaoouNG1Iu1bxtufjvFe5q6cNPFKW8zNRxSBl6J",
-	"S1HsTgZofiBmeC7ERpT99prCdYOl0VeyyEvRgfJc+OEkAIRCPL802F46wZtChBOeYGPlGnhRya2I8sYY",
-	"x0C+uSgACzFufxBwuB1QpAADFBDg17/Rn97in5rCuHrrpLTaM30zSrgefbXxsjc9Oj7cUPBAfOSZ9ehC",
-	"eJQOBl5bVEVBa1NBBJMbduzJ6dnsNngV0M44cFuiy2iD+k/Bjc90dKCGn+jBwuj7Eimw/wJIoPZDerfI",
-	"d7H1YnfJsir7U58GMYKdMwu/BUtEiC2ab+E4J5XdduVgx6qn/Iojhuc0AFI3SsbQB0N17uGHqiigfD4v",
-	"115S81+656aZVqZaA4XMK7OderopBd0DUaw+olPHX8DTcGnUBvcpib6IMzSt1Erwwq62oZjHdCWXq/7i",
-	"0gO0gTMWfQ5QFYUoAQLhuVo6Aa63BnyrPbUl0CbyfjTabCAkwWqyl8/GEZSrU8u9B2UyvAB5gzZVjJYp",
-	"GzOisgsbkblVhkIrqsfzBwWhWyVWslJamYHPjcy1qJbILK2YQCJSTy1ELDMdzLHgBWe5sDWGOKVED693",
-	"2MMiwyIhm9TlLq8dgqDTaKoyyffbBkAsex2WtKZJv0Y16+hhWaa3YlU3GgcJY77GzsDEnQN5NnHVZJUZ",
-	"vEynqeD8kIlUp4DNt6Ea0ME56aEvKtXS0Rmipurr92PaMux1ATf9BjaXqTWRdn8pGvneiBLLtLXDCNGF",
-	"9GOdWzDiwLw3olxLVMDhK2D5PiQzF5f3/+MXfwo+3f8TxK3Vp6KrOG1wWPXXIzIW6/21Tto16z9jp/2r",
-	"0om1eSOE6VuIPmr2HzXZP58uuJHDjm1ENdc379WNvE1aVzpD9WO5vu2b81DuGHZkrGF/ngHiPmTh8qyY",
-	"/SUt7t/eAtSyZqJSaVUaHeCi3XNYxMDfveRxLLixHdUNDqm5uQcxGNenjuqaHAr4W6dTpPb3Bwzeeh1p",
-	"hIOC296GSMlSNC1YX3vD1e3AvDk2lqKveoVC8eqg2WGStK23MoLUBflvBmObDa1GlqSUp9i0LwQCZLJb",
-	"TKlXhQmzoz52Nwg9qpWTLM7dinn9Yy2Vo+6UnBqFe3xl0CKAgE8oRo89+ebcrOaal3lDMIV9gVPHDUj6",
-	"NKCVtRvIBN/0oJWdKQ9L9ZVhL59Bv+j6DL263w/pD23UCfEei4tYfSHU4CkJXsb107CPTxBPu9AJpDvJ",
-	"l0obKzOMKEPoqSauy/PX391zZM2tnBcwvQDXoRcLUZ6iiG7GtXGQl9lqTLkaY7YWtnQdrKSxutxiIUFd",
-	"igl7DsXHPH5bpi8xPkKwq5UuRF0wDJLEoII4MFcyxENaEqQoOx1OU+GOmXdOsswWM4a54NK4cU9+Uj+p",
-	"97RFUPujvHRah6Nrq+OadZAT5YuH0oYb9mdMVnv++juW8aIwLCIV85fU/mOSUaBW072NmI+khMghdjMr",
-	"RS6UlbwwcZTjV1Ddx5a6YEZnF8LClP6TPefZqt48ChHEMJKCQFwknl1ZClDEZx/v+dN6zz00m7AzmJUo",
-	"Q/0RhNrTPjnq4dGDCXQGYFOIlA5RWDrfstkvP3mp76fRKZtMJp9m8PQTYWTuR0M4JSYMCXj/GIzH9fAz",
-	"rjzE8sOTv/mSFlqztXuOMkFQFR+zR0dHuHaPjh5Q4de4DJ2xerMBhN92hS2lGdbFRN01rlsHA38fDZit",
-	"8MnZ/9x7ik3ce8tLtz0zur4iYPNc5ghmgzIB0kApGIirallDw5fgIobOXnELJaggs81AjAjPc0rJmrCn",
-	"JOlDrX0s9OzTtfw53fpDeaH0FbT5jkM2WhkbOd1p5KYqRY4gPnyOG013vRV1PTnXxEsFOYDIHDBPC2hr",
-	"jFYA0syBbHLG2X9a1KP+k5Lr8OS7H1A//M/JTwp8bplQJg5eONvwbCXunUyOIm/y6JU/yZiKHEo2j44n",
-	"R/ik3gjFN3J0OnowOZo8AOeKXcENcp9nIHUsU1De74C6TKq68zgGGglJp235LkKkNMRjhCyZvlKhWLZB",
-	"JlIYjckTyDyw1RrdZKcSeDgGL/PR6ejvwsYFxuvS+TDHk6MjKrRkqeJGxJHu+9RLFESGF8k2eGN0xOxN",
-	"3Lo/PDruai8M8P73ild2pUv5b5HjSw/2v/RCl3OZ5wIjH0y1XvNyiwtBKd9umMz7YC1fQtI6CcE/O7G0",
-	"wddGpx5k0Sl7KbU6SkvGzQHjvBJXHjnDF2sOIPnuWWDozIdwEZnIMt7986alPET2IeCVUFs4m6WAyrnj",
-	"UC9Jlj7uz0t7kN4K3gN3U4kPlbsVsKD8wsuAWBrLD1jpAPshjeMkgI/rkfQhBAUBAzaIScoNm0HFq29P",
-	"GVZAne3S4ttqhxbh4n5C+GK3TYakI35qSpahLOrdnwOvdPcdB0ydAhGfTsbRfiL/odSoWn+Wc+Te+Nv+",
-	"N94RHk3z3L0TSOBNTnmNU4hQpq5xx5nv86KYRuY/4tI7zO+pXq+1onbvcNcb/XTst7voPS+gfHmx3tjt",
-	"r8wR3bAgqTrak1CtrTbQXYtT7jCAnf24fQ6wuxWf7/DvGtx6aAGr5P3vOPq3SGQtRpCX22lZYUSLTsEU",
-	"PF2J7IJwExo3qhtOUQS0cJTwr6RTzFKOg4CciR4UukF3HkO9poRizhFQdM6snrBvKXtcNuDnmqfkWbl9",
-	"V6nPdVNibyFZ9de4K3EIqZMCAYuIzjMXTuSRv+2j8nD/G99q+0JXqn1Wzlf6il2tNM220MaLqh2ngle5",
-	"tKPTkRKXYLDZPScBBjwclVIXxZxnF91nhWRZzjK92XqkDV4WUtQ4cG3xNimoEqgeiKbBrFgK5HZQk7px",
-	"XKxmIXyE8SXHGpPNc/FOF8UTnl18VhnynV+yP6TIz30+bnj3+ApbnnxvLnJWwZxcCEzRaTFu+D5yqYxH",
-	"G17ytUA4qx/TM6kfcZ1Mg1/v08+/KTkFJ/0HdQF14U7v2BMQ+gjI5CACG3eqL78zYuqjoi/z3k6ZlQ4m",
-	"A682xYzGdNoewVbvdxZs3XCF8qSM7etaEYQVw8zzWiRvieBePU2/0bJ0ekOnN1lN2Bk2GuBDlQCzLmaL",
-	"UV2WBQoIPnCvSfKvpOml+RZpgePF28XqJcHkSDNGSze4cnwJPvfah0qU21GATvzgHWA8XWxsx0259+ih",
-	"S3U04EnEDPpMpxPCExIn9I0S4KQPvvS41JBf1d/q8W2cRkc+yeOIJ+pWzL3PJdYkLAry3NSiF2CpaEXl",
-	"UfFXvaCgSPTfuYcr5XU/FglwUBP4qo4NRJ8murEi3dMkjcLbHXswW8hL4X0xUVV3cNNQNeKUhbZx+u5C",
-	"uN6J4fktm2gMKjJfsJHmaSkAu6GEImreXHOT89OSmklL7L7P3kd+1brIKtDpyZFXMtGttnAnk3xnSO0F",
-	"L5cd90itQv3TD+GzKGyhtw668jOK3ORCluCbaVdg+pW5aBipD+S+vu+sTQ33f6G/Pu31sXLPXb0BAhxd",
-	"0hpYsj0uT9qMfZJEHSoVzTsIDBtuV7W8cBmabDKthhTRA9J3p7f97sz7qfDLlcq1EnHpgtugX8fYuvnY",
-	"93DBX600K/SSSaLTNxuhXj5jBHMTTGHeEAbxXzp8DdE8eQc/w+7vknh80Fwn74J7IBYPI9HwM7EpivXD",
-	"kO46yu/Hn524TbFwP/4MMKMJuTAKpYr85W6zWxQBVXn2CohJI+oLLgtq/uHR33yoB2g/ACmNdxl9DeFR",
-	"4Ep3CgY4EghYmuKJrNZMFxA3KtRCl5kgNO0mheA9jjUZ70Zw+1ZcBQIZJrQ9TF/2sBJQgQfG/EXJVdeh",
-	"ThLBmvVLgXw4kMdgwowlL2AW96MUBl+IM6nUvPeU6OPOuWOgmRhj/BFha1HAbMBFxxC6CesheBlJczAm",
-	"T/u9BA7ncZfGzwUywXe4KP03elS3q17Wjis9TqbovNPbdoCf7+aYRcVUb3LIYDcbZa7+Fxtur3UqYd1q",
-	"Ho3OsJqUrnUqN3J6IbbdMsS5rz8cAvGzoso7JYKN/Ma1dpciAXXRIQ+4ycTiwMtnvyNhIMRlf2ZJ4EJs",
-	"714QgH27Q0kA2//cXlHoFQ9JD0n+IVykhAtfDv2mkgXxsPu/yPyaUkVKYriuPAAUMUQgqLGJaCE6ZAEA",
-	"dvlDCvhDCuiRAoiCrnV8MG5nQF6BULaUIk5sBKcDFadp12oHi7VeeoHbgPgLZXLKLRytgBlJ+LGYZuqk",
-	"e/IxgElNX6lmx3XsDpKyyNlW2A55BOZ2sKPavTXlhAE8/HGEPBr4vOWlW/DBz2NqzfDnAZxi8NOIejD4",
-	"8UpZWRywNgAoPtz7ONyheaeWSzf250h6+7yURKG/C5/kO8HRcwebw7CAc2AbcGIG8Yz74uNGl/tZh+MR",
-	"CdZhAxSbkzpbdTeaR/k5dPTHYf4tHebDTt7HeyrfPX2Dss3DMdwmIBGSAjcR2xgs7htRskJ6Fzg2SjhD",
-	"c0qSMk5cUhmFGyhKmFIMOvldHGk8IM1D7SsMslduSgcf8TnPLqhUQkdgbin42jDO8EkvyzYSnU/ZWlie",
-	"c8vHbiMMpAbbEOC+kyFmxjXmm9M1c1HwbZQ3Vkcd4OOu0ysxZyutL8yYzUuZL6mUCJRixGAjNFkYEj08",
-	"6itGBbudzi6UvipEvmwGF/mIB9captdaNhdCMQJFJcED6IrWwAf6UAY9WCLQs8Kkm3ZWlaLYhuw3egsK",
-	"tEUREXWOLjdsLpaVGnvAcyWwQCzUhQQjx4S9wyBmz1AFrmoja9wHOs+6tPMnuNt7NJYzyB+vtxyWsOA+",
-	"mcHtM9R3rDOHnbAG+cewSj05xyHBe90VFbXBRxuxUQFdH8pcpipKtqfwD33FCqjDqNkVlxRvphjPNcGO",
-	"1fAQAZtiLuyV23iYGGCn+pTiuAbI8clReuSun/SwH8e11B483leQ7UCmqzMr7D0DB7XJeGt8Wql4uU1A",
-	"XyQZK277l2LAGI8eYQ+3Ii36cumJpTur8Xfp4BD420YbAxAUHpBar6HUa2UqXhTbUPq/lcvfjv3VVwrw",
-	"iTmiTs79WfYMnw7bAJZP+K9Jhn+W58jtVRSbgwff3bOelaOiB4UbHOOEqg0T9r0q5IVgM7SBTedcKZHP",
-	"HLOIMCrGjklmkIdvNMulIYaHa+MRYzxqGvveiPhtd6Ih2JMuDlxuZbpZ3h36JZ9w9blNkU+42hM/5rZO",
-	"ftEJfk+4OjB3r5mTRALEIGuIFzYoaQ8vvUig8TUVJmzmyHKa+bpCZhYMHPSk5bYjZOwJDegu6Ya66CIa",
-	"/PnXDbHYdZX41XXLPw+LFDheWGu/6znPrLedHu42QY4B7A/6CiJCQ9ql6FkSG0PMeS1mxBIcebBLsdaO",
-	"UWGNtyZEizSxkwYiyaFQMKuM6ORqML47ZGzY/iDednzLNNpPol+qj2XHcULz7SF3n4pJNDDad+/j+blv",
-	"qah6xxkg8OAk5dYQQCCpIM6SB7WKlClU4Oqr3VBuJRC+6z+kJxtf2BpLqmehnoNsIoWEA1kU+gr50+ye",
-	"a2kGypeHZQqnMZfGVuU8evcr4xXS3UP1XngefEdHCht//yukOtc9U2GfrnRO+NUvtxW/7cSpa58utxA7",
-	"N8sBZ6077Tlx0n6BCKhm6mYLxw6+j26cK6j9i0Xp3BmY8Y2cOUl8hnjVM6ZVLYjgoWmh7pBkzHNWCOtU",
-	"fHeGuVTjSHiHuokzStmYjRkYB+vodkq6RIAxGhlRBsj9/pIKfHicTEkNR+owW24QoaZdOYQdXsfohmim",
-	"jX6piaADCHdf6me35BtOiMXyTZcC7WLGW8M8bqWjhDU3FylC+Luwd0YFR59V8Jj8zjJDD2RwB8jOVZJw",
-	"yFCAyCa7Xac525jK+Qc5QdoJ+67Nz0rBNqVA1MtdEvt+k/Pb5TV3df/jSH8dCWCIVP1HrEYaROiassJA",
-	"uTxrFdHeD/wYFUoH3gyojO9fndfwrXoRQTXC2aEKBLu2h0YN7zskw0TF8A6SjBcEDBFQLOPXNkS40TeG",
-	"NtT0GqfyxO/fL4UvRtdhig32JnyS7Ejx9hNi41m988hm4XtgnFJhIX3McJROx6rfT4DdQE/9NNEhfTW2",
-	"jXB4XGOfWwq7wZH3q3ytfW7aGHcxAtsR17zMnP67C+QFgNaLBeBa+u9qGYwHNZY92YY68TUsL9h+gxEv",
-	"KNSpKEY3gqfBjnrYxflhSCgB6BlDHgyRD+3Ym6KuSgLaS6NoV40RkPbIRekVBwItpIaxs0+7A3r5lvE8",
-	"L4UxXUOSmyk90TmohwNGdOYhiq2GzXZbLRUEPGBdC6bLXJQQ5z0LFbZmXaNyTTTG04tzCM29ce3//lAp",
-	"PLnvCfQKNXu+SMw3OPgJD4pfnP3XGD54HwOoeryJsaUcMMDR8rDSV4iJ7o+StEx83Hi7I9Z5CvETiMvP",
-	"FhIQJVguF1AD3lJ9trE3IUbohiGA5OHR32pLe4jbwKRcW/GC2tjljmeZfaNq5ngngKHQ+hkFoX1epSDu",
-	"+5lWneoB1fn98nSCW1/FWqZILqQnYjeMBBE3mU7juJ4BQgtXjAeXUnx2us7vEC0kKbLc/yVcGENAEtr3",
-	"Itw5XLUkGC/AmEh+SRmLcAqHq/GhiORnuD2eCctl0am9UJ3K34+1iNOYb3ITRDRzH6uKD9FkKR64bcCW",
-	"Ifhui3IM2Bu3ZMf25TjhrR4i+o6Km1+bkvYLLFZv7pbgcA4dlIaFG+NVi5blSxRcQBv31PrVjuNjHyfM",
-	"NC+cgHw9Vnj/ittsNURbz/jGVgG6jsa64dkFhIp69B2qpm7GtVMVN9TLS+iTeXDUAaZFFYSQuwa/p0e1",
-	"nYuIMUP86vNgD4rBjsAZe3J05Mc3YWdU5v7BSZDOMq5cg1dYkCxk0+0cPahY9tvm4G9xml1HilbBbyFg",
-	"pCx42c5c+F2YM37A1K0dErzNYxICXe71RxXUxKc3AsSG90/fxnEyTl7PCm2gOJaPFohQyw1IFqZZYMrn",
-	"iBFkZNqv/07wbMXnssASsHeSNBl18Wv4+KP+ZU8VHPLwq9o0/LvIegCX/VVUs9JzWcVKmAkn62yXoe5Q",
-	"e3xtzt8nw2glWKmvIPskvIYF0aAi9FNdKfDAG8tLW6MshmfdqcQ61PAE1UzjNhSITtjr6+HdaV2R0EuX",
-	"nBueiIMGL6TKx3Vpw1/bdN+XNXILztAmudz/xc3+E4V9DDOOkE4Xyq7qKMoUakNiOo1hPCu1QZQGRyiH",
-	"BiHOBXNvUk2ICXsnNoIDmE6tWJoqy4TITZcxxE90925PpLNT8e3uhPZB1PeNRCGwD2UnbACuid9yX2FT",
-	"Gja7EvOp+27WkXv/W8HgCfM+xCj0sJeyIPUJA8b/cOyC9dOdnzHUV2S6JINhfV50eYue3S7WkAueTyk6",
-	"a5CiXGfGYXFSyM3QV3F1NozTNFtjxTqUcsRSoKRiBM7SEmfZGdq913yL+gPCnfr2FZuBYX7mQ5Q3cYHh",
-	"HiDUZ4Lnr2iS14/LAEYyxM3QiuT4naWhx4u1xzkRx/Z9wYp+PM0BZ/JwtaX/XN6vYzbT17eP3WyEWm5E",
-	"ueYKSjClwvwfujOknNhIl9fLZ4RrZ7qCKH/dU3RHF109qXNRiF/FA1IPAaT0LjG3sbsQ1fBHRZLdQNQD",
-	"z+oBPolBR7UUttx2n9TX+rJ9Tim7QUCoxY5OhjZUdtbMIgeQtH+hSQ0sFGwuMr0Wvi5V1MGBZx/DIKMs",
-	"IBiAr/Zcar0OBTPw3XUqcseW2z+YxW+HWTjpCC3Uf3hPD82lPtfr1mpmUJ8OwRloWX3wcOwUooo/7Zpc",
-	"5fbuWBRWmZmG4jlduR61g6CV89yI8Sr0cilyNx1u6iinbuHA9f09woIedtyjYdcHPg2aDHq005XiYLJU",
-	"HNFePXotlY9zOh6nteqDkJy/tLs4neQR1TG6ZoGvtuQa2kM25RNPyeZEeR2RdolGSsNmbj1Cea8ZPI7f",
-	"IW3IfIbWePLYkudozRV3VL1y8tPVShYiatXDJPhY0bQq6enc3AWhQ4BfwI7ejeuDIEO40rGmDgFa+bVT",
-	"WPAJB99zLrrtSeP+ElN/lJdK3Mg1RezRl/uKB/wO6kpFp/8apaT2huWBVAuifaJiQMIUnOe3euncmczo",
-	"x/iWuNntlA7gef6F5p2f5fnNrppkXtjTtGwTMlE3pbiUujJ1MqGxPAq2ToLvJjb3fwshhmX6I2GrjZtQ",
-	"I+aGRYJ8rWuTdFu4PwQJc6fUSxjTipsVQNwZxhHIDc7GTK5d49O4wxnZ700XVuYdi0XvPdQcAol1SRoE",
-	"M5aEPhtl5nI0HglVrd2q4yc4QT+3RRC3E+65e5ccpEvYpnqGL6CXp+f/HI13vv3v8zffjn7+1YHToBjp",
-	"7whIcoBk4dVhXlxxqPgw/LQgQe/xf891vgWYQ/b0/J9OxwQsSyA6d3gpFu3xQ/ZaPvkvDJKDvQkB/kJl",
-	"GhJeELfA4q2BnmBA7YG2orqy4PMaU3RCiC/CwaIMxNUWAEIxXFkxUZbeuYyPocxfVioEXc55drEsHReb",
-	"sLe6KNhsKRpneYpvziiqT1pDqRCg/ABWoSjZzDEHqZaI+GAsSPmzCTvD2CnoUaswDMDTtjJV0Pbl+jPw",
-	"hx9AP9Es1x7cH+QkhIQsSsHzbSRHpliHL+nTwTxg5SP24T+bC7kBOwPk6A5kJc+pL7ccz6mh+LtzbDT+",
-	"6p3v4FOaObrtYrxY6lLa1drbdWvHLOhtWJmVclmAGsmum+miWis281fD1DU38yCgzd9mBLAOMU+5uzzw",
-	"Hpmw2abgUs2Y4dtIYQdAPkqd9+o8Oo9DGctC6wsGeH3UVMcehfk1NslvCfQ+Go/W+SP3+4rjf4/xn5OT",
-	"h/THo8f4x4Ov6ZtHxyej8WielduNHbiDSNRvqUf89PrZo/D3+T/O4r+P4w84kvojjCd8xFGFjzg2/PiE",
-	"RvgpRf91UJrhBeLMbirr4WV1GcXs+m0YB1Sxmk5yjcX5+HbCZrk0fF6IGRkVTGi+M3uPF3a60UZaLA+Z",
-	"2KRSLORH91O1wD+ok4ELf84L+9a34T6c+3bch2e+rc7UScd6A/kTRDNwP39iQuYqkPiMeHVnvmJebqdl",
-	"pQ4DiR0s4N9QLtgn2Z/cgW6BpNonl7jFhUzwLwfX9eHxZ8F1jVfQau0jXtwATu5iL1/IQsD9ZHpH4y4R",
-	"uA9NU5hxPMhLM21PCJLJdSxKe4Q8KMrT6/xQteyErtSMq0wUaA6IMKmCBLSqFdwII06BdIZWWHhj3ADx",
-	"pptVYALpLngi9LlzbAZX8MEp3GIBnzs3jvYzBj+f34c/BHfPSeTS79vNfSHvm2CGTsIOHbBSrMV67jR5",
-	"aYPkDkRWVoodP2ZruuZDWG4qHe0Pevt90ptH0tqUelkKY6gI03WIb4dvmmojSjBJdRUxO2PhGTbfOumR",
-	"0LXiatKUBEamL34hDPE+jzVOpVOV+GixbOoeg+p5GNfvwKJaD/YmJtVFwZd/mFN3QSIsuvwFJwUnUCMs",
-	"2EDT6oER0xjdvNfC6uHixg2M2bicpuBGK6gz8i+MGCJYzFJvNo1KI81qZu0kSWmNT5KkwGup2Fqsdbll",
-	"f57hVxMj/y1mf/E5FaaBlAmPBI0PvqIoCqear0WJDhGrQy4RWVKgrFvaGf78Mo3Yk9C8ULEyNABp9odw",
-	"1HmYtwGaQ4sWuv+siD0+VH6BfTum1NUvZasMY0Cw/l2ZKXHPocqM0xxk96zxuUb/QdPMuRX33Muj67js",
-	"P4Mjnqixq0jT5W8ZR2fX2U7nQ1z2Q+MMTw8TH9FC1mkFfwGQ1oZxttpunGJjZcaLEHkKmRuODXnE7BKS",
-	"xDzstjtXpa6WK7zdxw3pYMys3siMleKqlFaq5ZiVusI/zIpDfnM1D4MxYwisw6SwPEAwNPJw/Shyr3Ri",
-	"v4xbK9YbVOwg6TGfsPONyORiy3g99nE8cl2yubarpHOLbHx3IT9851r8FWJIYVaK110nQGKs2JjfiwfJ",
-	"bVHIy+WBYK8gUHMu6vpZ0TF67+ixB1J7+LlalrraDEueqhF22kAj7l6CFGJoDSgaQ7sm7Iy+g+vYa4Fa",
-	"MeNGy30kpww5wOmr+u84ykNl6TvHFaFxdZAhru0YvVIen6WBffA74OQpBsfmW5pMgQJFmjL76G4ljdWY",
-	"bLA3NdwIqIa5ESVVvVU54fYRFvualxdIhfA75YADGYbURMhV8Ai04xCJiW0BWVJZBbkWrARFEOQ8vnaC",
-	"LuU5FNytCLh/cr6FdfCZ9F+5h3V2kTRd/INmu0fW/BZiR0nuxRnSqDw+pUTd1f8GBdU2hc5FsNcnIwvk",
-	"sipFEyoxVJNsSUNQYu0l/vjwqF1Ccjwydlv4aIWELxPSQoM/wi3jzgRmbhVnAY4lqiEouiVLd39fS7Jr",
-	"AWjUiSrpwSlkQakhWH0LA0AJvDGGqELemPkAwpmb8AwrFxqh7M5A3cFY6arsGq1b5Lb4j6XyTo4f/vXh",
-	"1w8eP/zrnvp5O4N/jU1ENwH5R93RxFPaWY9QS5QEE56mB0dxYb+To72F/YYCod4l6/dHuhOn7rdc4fjz",
-	"2kC8AZC4FlsFbuhvDb+YB6sFHq95IOK3VsgKc/b6u/fvA9pzsyzZOEhjeiMUWm+06QqpfxVGcIfEVnfS",
-	"QW71TH4jQN/N9b0OxjdV9O/2hT1XOcFvgeoUpfCDsvOVu/EvhGJz4QQw92lM1W1BCbOGCV4WUpSU/6TE",
-	"Fdz0F0JBNeS4Psy55bYy7NHRA7YWXEURIoVe6sqGGpVUtpfAwn5w0skTbmTG3CILZWn/0d0WqGmfw+2V",
-	"Xr6p7GAIcVwQ8GyqG+CGN3dWL5muYnv9K9ig4cnjXG0HFUwBO2YUAtXc0xi4CneWWZ0UunB8d3kqoYOu",
-	"EwlegkZFZUxvRaKkHIGsKgG9FKLRIHrbshUvFo4hgdFULgSavG5hCz0f9p0WtECJDe3Yu7TppQYxxbmB",
-	"oK0gump2RoOB9T1lTwQvRTlDfCbBcm5Wc83LPLAKEsJxjSjUonYZio8bWYJBxicTFHppHF0CXGojaJnE",
-	"/uRhenlXRpGnNXV+brtILzXCWklTpw58NsnkZIDY8F7r10BhjlxFVpXSbkenP/7c5j9d1OrZjyfoXfpV",
-	"iM3sr5X7a2FXOu+WGt6LonAEjZwUMqACdJpmerFwAq9Uy0IwI5fqnqaifJtSX8oc1xog9bSyPJ2AAcKD",
-	"a/41jeWuacP300EiVxD4CIbImj4O9vp27Z6XC5q9DGM+7c3TMs/6Su2D9o/V/SPmwzKdC7YovG/o7TdP",
-	"n1M5+lJfGQiEgTjBmXsGczIVv5RLKMRhNZtVZTFrbTOFkuaypLJL8GBgaxM31In/fVo3gHQFUO5zwRZS",
-	"gTEYBuZEGaHYWqrKChJE1LYDyQ4m+0bm2Z1fdq4T6C1FPz9ARqrn+7Ze08n1dI2DmMZnq0zePuCVKhEx",
-	"soDglTX4UEnBmPQeB7SSePYC5PhmI9TLZ4zy6Pv5XHf1xNRRuY/k1YMq+jGYyKIZfmWS5wdA8Ujidrc0",
-	"0jPFR6DFE/IHyrVUguJzCwABweS/laayvEqzNQcvMlqIl8Ia9vDowS6Rv4DxN6n89q9u1z729MfN/bls",
-	"Cl/6OUd6uv5BHyLQBNjuLlkmjai95jYDb2TtxbkWfnaNxE0ugjlEmNYRINSpCVlIj47qPtFw6NqF+3YH",
-	"Uvv46AjTlSBUFRMxyDHqeMhsLY0R+ayG2z5+HFAFDoLbfl2Dn7dM9OIjX29gzTcFV/b+n7os1NBtP2xH",
-	"HYHx8Ohvj8d7cDx+G4h6P+D6hQXqODBhS2vMb6mo8B8OM4n+/WUlfyNWeIw0iQFeGD8QKKTPjXsA/h4c",
-	"6kGGz5AlAl5aKsBPfq8JewF3eh29Kw3L9ZVyomexBTOEI/Ex/FWKQnCDPjj3jhVwJvkll4VjkC3ELl4Y",
-	"zcxKXxmnP5W+DiQULjHN8oocKt0hlXbpS9/CjO+Q2LGDDhJHJtrEv4hNihZqBmLaXilgDX9tM6yiBTvY",
-	"+gov3v/F/fPpfl7yflMshpQjrcHDdTX5UOWecrDr8nwITn/uiSEqzUc5j1BVG4EM0F4kS7CgoU02oQvp",
-	"zTPXuVRLt48HhwvoxbTLb/SwJ+K9NbHJFwv4qze4uRDZBHM/vKZjH5QKOe/1xtCaAjZPVM1xDQCEkPQb",
-	"qEbX4oE31sewLCVxQblei1xyK4rtf7FZIY2FvTYz4k5xgHoCJcxN+zPRFCwxGO8hjuELLr4OE70uIe0w",
-	"qULwyx6Y2TNWVgpIF8jMm15gtX06e8gQj69BRPZBXjTfOgU4Exi1x9W2JkQMJKFLH9+3zFhZFGzFA7we",
-	"3KhaAQ3n0lyk8CddV5+TfzVS57mXCr7YetRueb24E1QeEol6S1/cAxrp9ktH8fdNwvReUI+5SllO3bT6",
-	"FCu42Mixy+TCEZQ04JQeo+ERi8BIi4olFCUm145XUIGuUkQGI/Bu5etT2njIo34OBxBmPW2c8JdLjsab",
-	"Auu9uDEnbBOcu1P7zH+I1BCVujAkdW28fa+uiI51h5YUtKpq+a47d89JDr8PUvOBHl+wBHerlObjKfcq",
-	"oQKKENLjNbuy240Yh6g2KNhdyiWqBVkpLBp81twky1I9g67m4tyP4hYvzNtM6sRR5mGYnSFjPjiVUrmh",
-	"ZmOEq11zdFYKKHuaicnvqRSBjWaJhpF+2W94HJi+FGUpyRzSpaXi3Y/3alkpiPSFAEYcy4XYYtHVomj+",
-	"TGPFkOGmZtvclYUsKJFeqEtZarWGcmuWsiONj1EIBI8laVER/ru8FExIUGRmF2KL4EXY6QyAb7hntP/C",
-	"Cs8B8YOYdz2S8e4cDRlYwMmZOEzfKyPsG1rGIYHKnjAvxLYzHUxsR8Nhi3urE+E6dEaXwq836YvkQu0R",
-	"bGnNYKOhXIERts6/w7JkicBsfK0Tvxap/ddJLvd7CxvdWdwuRTKg+/wRyrqFU5JD1hgtE/pNIwb2JvCh",
-	"a2AotMvhhbSaC7ENZeDGNegn8i4kUcgWQn7i/TExC8CBDrtWHauu5/EZKHLAjRhVxovW4te2roa7rGYT",
-	"oXC+9WvfRx3DLzjKVzmolCLhgterldrpt/DQueX2bje70U+X05WScn4jMcx+OHFw+G0IK9Su184QsL0H",
-	"wKJhkvLGcZIRyc6JdnJLzlGDqKhQiNCYtFUrlEqsgS9An5PBZhrA9ujnBZeFicORSNQpS10S7D16QCiK",
-	"3kNLRrZZcPBGbSZRNJBSXuGqHCCItESE32ZpwsbkPnOcSdz3GdYy7M6gJVBNFBdD2RxyvfxRh+XwiJLo",
-	"FIkcjpFlheAGg7+J37VC7rlTiFmlHIsIGkgjNeFg2SPBgGItfuOrs3cVnq4BPQg9LNLnolPI6qgTiOF2",
-	"5BTxEkr685wkcCNpa77RQNanelFY9KLhrAZjZybAyYO8bcJekF3XrdWYPOBAx2G0hHkaDfkrx522AYp2",
-	"V7NL4KDBZOhm6zRCDOFYdZCJWH/4OMUiu9P1B2t/D+zMzx3X40YoQmGDnIQqVciI+UP5CNDsRq/bZpSg",
-	"/w4y6MWcABEl9hVXrrEwPMYqqBpxaTfQSr7T5+zYsayT6O6IEnzjSm6Q1bpzpN7igCja6I5CPb8VV76D",
-	"z30Fe9yPPWFUBIHr60x/ibFStBQ15MUB+BZNeg6wKEjTpbDg0+3UlZ6DMRqukBU3NaKUfzH4cSfsneAQ",
-	"2uOu6FAdnO4waZNpZ+989+ny3jtJ5RuZDQ0aJNimQ6t/3R75nsOJbpydThL+MouJ+Ry6Nq1EcX63F+AH",
-	"HHdQgB/yZu8qoPg+FKScRuaxuzxQxa5sw6Agow+xdfN1QuqlaIj9KfvBOxjjHdKc68B11G2yBIimZFmq",
-	"X8V0UNKKeCLAFdpT9Ke7vlSFkMlBFvLifx2TjmJ28Ma2Qp9SNVRDgVRf2h8TbsH9IWtHA6C4hpBPb1dE",
-	"xMxdYbgU3Ao32Tu6tV3T5xuRDbuzj2+13z7iixndrXW4R5mMdCOpQMEKCbCguq+FstGFpdebuqbKb10w",
-	"QEICK3shDjpHgWfet8L0xNdEQGwko+qyQx59L5DF3SFNuy4+txzq+30H/sNuKnO//kHf/Uz/XaUYj4al",
-	"4SPo80yqTQMzIaLh/XLtLlWXkhfdZP2OULcrZfilyPHqoEz7EJrohIIa0TMCPXE/GKFyU8PENy4OLNEN",
-	"t8wM8DBnODuDQdtrSrNxnb149+Y1ywpemah4x4zyh2Ye4bVxWVmNiTpgacRYxDqp52sGM0e48M48nvfl",
-	"9q5PKqz/r3FUXcf9Z5X2wu3iVUDNcASArkHYo1yrP26rW76t3pdbuqrcUSvkpWC25ItFQw9IHPt+qJT2",
-	"yUdLbW9wS6iCE3Ye6m6Ru4ggG0G4h6BkBBU7wychDpYn9AKWcUXFwqlGNPvzw6O//aWrkDYdwMEWUJSf",
-	"btHEOcTGiMdip+z1lxdg7wtfHyxI9RR5qBUJD2sTpWtiIZUYQRzZUtpQ8puilaPPrS/8Lkwd16KdpBt7",
-	"OH+6EJvDOJOPuejgTG+rX5/Ufm1t+OgPbfj3rQ1DcRx0WV5TMTbCVpu9xkTM0vVJd5QRMCaxMpTp20Jy",
-	"fa6Z0cEsFAGzJdn9OfR/l8Zp6KA7lKza/EoKYsBdo4oVeV4KLEODnm5Zsk2pLaZeXCdZ10h1MXV8p9tY",
-	"7KPQzU4QNkQYYiC+073mlSzA5bHQ5brD5nsu1cV76O4utzN00rGlMOFfO0YMBuGW0e2BOfxQwluDUvjd",
-	"kzew8I9jqYzwAFSdfj9h7zXk3oIpjHKSXJ/ISTUzQmDWouA5K4R1t+j/T9719bZtA/GvQgQYug1e0r72",
-	"LQ0woECwrmuKPRQFRNm0TUQiNZKyqw377gXvjhRlm/4HJ3HSpwK1Qonk3fF4f34/gCsO1RLeUGjTY1r2",
-	"biBQhrDCj1bkBerBhWlbEgFW95ySCIeL07YkwqCqglhBR6xsQxmrWQjDlECKQO9SxeTC42YP/DY9UPzG",
-	"D/0U2QOY0hape5G5/RjCt7ihRxjFHSH8m8BWRS28ZPpGKN1QADvlxv/TaGtlWQVgDqiOHgdyjaWRzglF",
-	"Do6RDnxEIpouvHwTYzR3RFsXqLbJOGIRPbNJXb3j90IFwpnNGYWzkfMTH9dHZBTOlv3CT4Yk+JVNemOP",
-	"FOfdEbyPeAUGOmtov0XkreHxyuEbWNG0ZiaKEZaH+sfwSwekaWCeMaTv5qLOmnIKX7ah5zwe+2TmYWBp",
-	"83fxXDSQxHzvazfaw0eOBsLsfqRo4ME2ORMN3KeXyN/7zkoIXj/2wf5MwnxHCMXGMF9qxEIwj9BSoIlS",
-	"uf5aoMQyeqaX7JoO0dimAg+XfHwfDtm+9Bw630asVZWwaLM+/3UbEb/9UF6pTxM7fHL5fVk+wo/qCw8C",
-	"eMe5xSkFVzZm8ElwM56Hk3zA2qWnwZEQCLepp9NKqhjuS++/keB0hc0tHRFBlCDxTwAPUUmiEs/kQmwk",
-	"S/Zf+Wkwo+dAxDpcUJhkTZiP/pqgGznO00dhbeipP2IJ8R/coUB9RibWf5L4FnhIOKuomrn4tcCuGP8r",
-	"q3nHeNMIf11SHQaAqQmG9j0zo38On81etE37456eBXPrUIo3mLcPSiCFgJ4O9+5llkijbg9negRDoNPN",
-	"FRmm/cidKGcR3Yu5nM39HS5CfGgVOKgu2U14GrQHH5GW/SuMBk9F19JthCG9000gsd1hsO4i5RVzmhmu",
-	"7lnZASPMoOsAbmn0H1Mpqknf2ot35QzZcbc30TJ+7+8AWL2XGgJv5jmQrIWVzrVUhnNruNVnjy98Ahgd",
-	"p5so8WUHTTRe0vJUy9sVzaFSZulQgKvQESKIsE7W3DsK5GFTsWMkrgzdM9cEfAwqSa46V+z15ZufwsNU",
-	"KwWHUClYLa2VarZR7chw7NVWs6IdkWrwou5xvoVqa79QyX+VnUNH7PCj62x05l1rO1qqXOIMfh2xsrXy",
-	"WeBxn0BfwlxdEKIjjqNtGjI4ieaymrBKLESV4n+vpZeQ6soIiO9ZabEkN3YWhW0auNwB3N575QT2WHV+",
-	"dh0977UOnA2Cv7dz/1KDmhcKd4HBVk5ZrY1gU2BOB1wrL4BStYJiioUS31xKQrqmlu+A5iWnmeuiV8BH",
-	"FrEBmiMRmV+qS/ahltDPPaXaDW/j8KfMGdiqCZROn9YJPSvnEpb2FkRpl2uJAvcsYusoNmGTvYNkhDhG",
-	"KY1uy3175Chp/spCEB1wxoXx3gPUmAMhuYg4wIqJunEdgCWuUD4axKpXmjVGl5WoLTwPo9FFygYmJ048",
-	"TqCvE2njzwi1YtkYiuT9RTlknWquuni0Q9l2dBXhFSMswAFe7gj3Q+DpgORbxCsvkliRtylN4O2VihVE",
-	"CX1JL8rk5e/C+j6khId3ZE4r3KWnzMXjF6TiGT75MOifIVHMYM0u3n756g0OhHs+W2HCfxAL6pev3spg",
-	"oj5nWyOQKQgDPDvBIMBEj9ua7Hdrqou3F1e8kVcVH4ulVLOrxRswYjS9df4YgYRq3GGNAFcs9Kl6ZXJe",
-	"BghmmAxzv6ejTOI2F4FK61P68ihsWEleEC8Ga+PfbTg1LTG8rrZ3Jx9MDtM6n/nH29BcuwDKjLU2mh6w",
-	"BEt0nGbLuUQakA5zysmLMNS3gVqbuJHpYFwhmk8GiLzTo/+yFBX9wsFCDtYNS8rW//pvUbK51vfeLwT0",
-	"ERyGCmNwRhNRSb8K1D80hDzXARCms07Ug80K2ctNE79OwSV+vr65/WXEJmIhx0h9hW8puUoHxL/ZtFux",
-	"zkVNAloOLMF2iLZk6ASTbp27vWc9wwhkz1QLNTC8Z72L4xG31/q0+z8dses/3yP2TL9x3nasTBmQvTL7",
-	"Dl0lrNKzsFVGjLWZQHwjTng55y4dEjpR/gcbNtZ1rdVvAyN/ODvXHk7He+WEUbxK6Lx2OvZ/6KW3nt8D",
-	"AAD//w==",
+	"7P0Lk9s2lgeKfxWUZv6Vmf3Lcnf7kaS3tu5tvybe2LHjbk+2NkmJEAlJmKYAhSBb1rj83W/hnAMQpECK",
+	"6ofz2MxUOS2JxPPg4Dx/5+Mo1au1VkKVZnT6cbTmBV+JUhTwiaf5tDKiUHwl7OdMmLSQ61JqNTodXSwF",
+	"c79ORuORtF/+UoliOxqP8JWRf3s8KsQvlSxENjoti0qMRyZdihW3za6keiXUolyOTo/Ho3K7tm+aspBq",
+	"Mfr0aTziVSbLKU+x3/YwzhTTa1Fw+5G9fMZMlS4ZNyyp1hkvxTTVai4XyZjpgiW5XkiVdI2WumiMjX/w",
+	"Yzs6edg7PF3sju47vhJMz1lJi2VH8fKZ++bs7Ut2KbY949HFNYczL0VkOG9UvmWFWOcy5aXImFBlIYVh",
+	"m6U2giVG/JIwadiiELwUxYS9N4LJkpWapTrPRVoyJTb+rbUopM5kyvO8ew4wkHAOc12seDk6HUlVPn44",
+	"Gtv9l6tqNTo98vORqhQLUQQTUjrroEH7CyuXvGSFSIW8EhmsraU3YcqucUF711raQpgqL+Njwd+6+qQ3",
+	"w17/Woj56HT0l/v1ObyPv5r7Z7a7d/hO3b2RKhUdO+s2hpeWzmDpWbmUhpWy+4xig9Edsgfonn131L0c",
+	"JS8WIrYc4kOJ22J3A59iqVYll8p0jYUau9a+VKqU+Z6FmYm5LsT+NcG2rrEmaS6FKqcys+9Ay2teLuuG",
+	"69/7OGKkXa2UsOxgeilVV+PwU1+7fdT21PXwrW2l2Wf8Agh5m392wuw52IgZW2p9+YVh9l3LU5KNmE3t",
+	"dzX7bY5+7z0RWZWqMDGua4eQKPGhTNgVzys/ynUhrqSuDFvzRefeU6MdNHjy+OT4YZQKM3ElUwEXZnOT",
+	"Wu3TLg3blWfQ6Hsj6m3J5UpGzttr/sFyUaaq1czeM3NW6I1hUuHMeyaMDYYjysScA497dDS2k0f2fHx0",
+	"dBRw6+Mot47z6e9tj0zbowhnzz6FlEJdWQrheQ4/mME8e3cT9HyaS1MKJTrIwv3qKJMb/CoDAUGWhtlG",
+	"GVcZW+uiHNfyxOqXsjwt0zU7/uqrB7dIxHrecbmF5wsWrKNLXJVDuvwlIkbZwzGXH/yBBkbFXj4beyEP",
+	"7pQsK4QxYyYXStv2WMqNmLDkPxK24mW6tLeP2rJSfCgn7LzkRck2slyyRGanyZgltrHTBIQxaus0sfKF",
+	"EbxIl45EeMnmUuRZFyX80nU8Hz969OBR7HSakpei60jij4M5JSzNObyDTReCr6ZzmUdlrjNW6rVMGf6+",
+	"Q/V2sTdLnQuG7dgpiw98tc5hZEIZXZj7///7pVitO1aDeu5YkodHXz8e7xWyaRL7OX1slOucq/LWDgQN",
+	"Rc/nJiZYwIW+EsbwhZVcLXHxkuWCmxKZC77YRTrU7E0kUhpgnyTmxwe0vBGFYDxNxdoK3Z9HOqNB9klF",
+	"fYO8c0mp1Ouhl9g1Lq6TAy+uT5ZEzVorI0D1faGLmcwyAQqnlVqFAlLka9SdpFb3/2VQHx3GNV5wmVeF",
+	"wL527yWrRMGtVFhWkGlhL8nS3ol6A+fOK7mT0afx6DtdvtAVChmfY3iFMLoq0mBk4oO02tWn8eidmFdG",
+	"fMahgGLHNtywQvxLpHB52wtb6XJpr6QlNyxdcrUQGQzwQuvXXG1bA7RX1P11zmVraG1S3R2E1mxlL7k5",
+	"l7nIGBgVDJsXeoXnhS62CUveibLY3juzRz1hhm+tpi2Uve/KYsv4gkvczveKV+VSF/LfO+t47WE+LUQm",
+	"VCl5bhgvBFtJY+zq6IJtCq0W0PEP9q/PvXPSiqVXPJd2ez658wvn7ixNhTHPiu27Cvr1d8xHUp0MnF9Z",
+	"ipUZnf740dlsTkemmtn+ZpbbpKIoYcHwsgmUstG6Wq2PR165qW8klMFGOU/FRqrF/3t8NLH/P7GXV5Uj",
+	"u1GCnZyyj5lQ27E9mp9GwMdkarmduLr/l9G4Nnm5vj79jC2Y0enJeGSEMVIrOw3Lo2jUsEo4NWjPwNVT",
+	"qXQp0kuRgYBo5/vzeLThhZJqAZ8+jUfrwjKGUiLb8mu0c4N7hkqPEM/XVW4J2CDnN8Bq28zRL3dMnp7L",
+	"wpQsAVac2JaMMGNmdAGXyLaWI4GJu3Z6zR4wkFfaGNs1DYYXBd/az7SS3fODB4IbzSr+2X+yIzbXhRel",
+	"zRdWHBMd0633qLsb90zQE21WR5vNje5pOHww3KWZPUArfdXVgyOc7qY3Mre8QGVgKVNlvrWyfYbyabuv",
+	"TCgpMli1dTXLpbGsNd7zDp3uDMF+je1nEvg0w9s2A3FYFp4qQ0ZFDLVhVXME1OJ+u3RSH5OPg9/6FMqp",
+	"P9ZkMPbnqr2PftXd0ByBBgPYXZ+ffcd6Zu8vO5KQ8b1DPgm8OMuk7Yrnb4ODPue5EW0O+w95JZhWIKgn",
+	"9taw6taVKOwcnOaVwO4nPM+nNKWkIcnjdTM6HQU8bvKTGu0wmqCF/Yal1UornN+oab8gYe3Yimf7BEFY",
+	"XzvYhli3R64b03yitlpkFHAVT3ZFVOTk+yb33oiinhqtdkwHNKUuRMboCeoWbA7ImQRPl8CavjBMbxQ7",
+	"e/oKWNRkvzrSQUvAQU8/tjfOu1GEsk3+2Lg46aRb8pV5HhAqrcp49OGefe/eFYdLzt5CI9vRedCI/fzW",
+	"N2Q//QCNfQou5vYCvbAUzWTD9rDiW3YpxBqsMng9jdlMpLwyIuALLBNroTLDtGJcMfGhtBdwzmY8vRQq",
+	"s0us0QimxIcSpTVLUNz+O4dLHTsMiGCmdS440H3DortDI4EY8THysjPs7LyHIkUXWRKrtBzYMFlO2PPV",
+	"utza5VEaH6htLRlapiY8zadKw/dJ8GqMsElkifUesjdGFyY83nlCnMVgl1AW+p798p65lOt7eo1s7N5a",
+	"W9otUOxqs1yyZYVW8nqFx7WDDmdAy1iTVTdjfUfr3TwMdvO7zISWkSq2Wcp0icRml30mFuS9OJTT2MYs",
+	"c7YNj8FqoauSpXq1svxkElWRw5WBoVIn/dM8B0VtdyQ/LK2Qglwv1SsB9+spHbjKlKB9rkTJM17ysReV",
+	"vjCeF40dRcwqmZf3pKLW7GFCN5ybF/e8y3EZ6mI0HtlfRuMRtDFtbFofk7EzMy8KvXrqG/JfvcAW4fMT",
+	"2+xLBdymXpN/1ow5uOtmW3v3KwVUBhsxOh09t4wYbflsIUoD3MdyZLzpJzSD+hauZXuwdZyOTo5OHt87",
+	"enDv6OTi6OvTB0enR0f/Owouh5Od23S2jW2X1TIz5HSozUbPoB95hMvQQCOUUC6d8cndSIUoq0KR81Sh",
+	"wKbtB1k0LiQzYS/Bp6dAz1Yabb1R3jlMWD/kOIHdinwazmADAs9ClFO8I6a20akTfHbXbChrcvs5zKLV",
+	"uPwjl3R4lt2T1MPY7n+9kbUIidvXf9qJsiM3vZd6D9C6wrOyTzzGZvtHZ9o6vFYGHDBlqHajJp/JBQi9",
+	"o0fp8fxIPOZfzx5kX3750GrgHcr58aihWhPjC3hNcOZqLfxHx/iPx17cBTsbyLtjq+6YajZmP/4ESv3/",
+	"r7r/l59GP3+ajD6N3Zsn45igDKp+ZBSHdPKTaone4ST2af/B6nadee9kcyEToIaJjC35FfIaw1di52C2",
+	"ZJrhdGVVv5Ae+lT6Awk11pbxl9+wNuiyHKAoENMxW1Vy7yULpfQ+hhARMHgpTOm4LykCXv4FykH+Kq7g",
+	"r4y2hJ1bmVaW4JKccVNzOnKF7N4VAVMNteLmmN7VZhOrg4N1js2qkq0LPeOzfMsyDYp7ptmGojpkwdBs",
+	"yVaCq4MU9LaqjdswDlmj3Y+oOo0EOA7JfQ8XOluvc4kyeuvEoJW4Xx8xjgTQQ5IXgmdb2KjmJu45LvHI",
+	"JVpzOH0Qqlas6A6u9/G2DppVk6Ra1Faavvbe4sNguhl+l/9nTcU4O9LVZNFncDvgpOyn62uSYE15jih6",
+	"ia+5lnvo7ym0uNeeE4qmwcmGi+ogAfVGF86udNoYS3uLXs7ZuhBGqHIckC2ThhXoF2KVyoUxKG2Sw3t3",
+	"T/tsHA0hd0882AHSXZThnzlXslXW7P6P93B+huriSoJf4yF7LZ/s1+YGqHHmnc7zGU8vr082J8HJOv6/",
+	"sq29vCQwv6G+w0o9YT/Yi/NoXNvgLNeqz5Xbauev22uQi7GV+GaXuriAb9uD/Ya8vugWBl+nBG/eXIrs",
+	"1F7+XDGeraQiw67dpUJXiyVLtMzSZMxmW/tMwtdyeim2GACN75ErWS2Y2ZpSrCgyWblIvrLQOTM6vRQl",
+	"+1uSlnny9wk7a7g7IaKPK622K12REZk0fTCbjkd2FKPxiLq3bLXM7Wf3zkC9H9boPTYJf7/BduHvs7X8",
+	"FtqGT0+hA/yh7sWus12n92TNbR6CQud7pcV3mmRNHhOcXhRCULjTy9KpxGI+F2npltR2std+VkfToEWi",
+	"n4GEgfUarB8wuiiVudnfXEf06xiT4nUuzNRU6zX4/ro1ECvQbvGYCTXXRSow6MFM2Mu5FTHHGAWWAHkn",
+	"LOWKzQTjxsiFaji/vJQV1Ux3hxRdHSShnZVpjD0iSwjFZ3mX2Vd8WMsiJi2dzSxHdRLSpdiSfE8vgHFp",
+	"kLEBzdFBBFahV3Z5KxN7Om6jpU0bRv7tJc5cGE7Tc1MvDDXevebnIi0wvqu58sZ/75dizY3Z6CLbeyzo",
+	"3e5Ob34GkF7+QAegymT5HOPjb7w4rq3oAqmowPUUwq1r77z4UGK0MqPDQkw0t0KZC2O+FWdDjwGrnkeP",
+	"A21XvAgTkdoJR/VZbSQmxY7rjXKJ2At7zzcu6zGTPtQUAnnR088NBkc0Rxe9fWhM05KElX7jipNq7GsY",
+	"ChWRL9+6MKlWCoEVHN3WO6JoyiQ3Mel25EUF0Ukiw5wBdNIw5CiGrbi5FFljZJxlIhclSbp+BKPT0b+M",
+	"VpN3fPMaAywPGd9axkdnt9dvG0iF2SlLrk7Ayf/A/uuMoxhcbdnLjYzfGADaIUZDUoUPEXXaQf+S4aVX",
+	"CJiB0krc3qqluorZPAPbhFgLSHijTTYuM0kayA3aMlOtVryQ/7ZcuLHHRqpF3kgna0n8w4cpiiJ2rn9Y",
+	"ojUJOYs7uRqlfgzDuclGznWx4UUmsum8M1fmf+69cE/ZvxK2FDzDpQty6cbkDpUYAXolClBHbjI4Gbkn",
+	"3yv5SyUC1gY7FBWgb5IVuNNYK/k1qnJHZKjdvte8XIJnHuKVWd1u0C1dNsNXigxOfd48Wim7P0azOS9c",
+	"1AmIE1qBRusySVoixPCBFAJbHTKSlJOfmXGIx6jWN+2aUi8H502OD1LxjIikxrzVBijBGYJ0kXmu4gJl",
+	"PdPYLGUumntBO9cQ7l2mwbV5SVfa5Q/ujuBpCTvfvN0xVCTP9WZaa+I395Du0IEKTxvjRWFPINgk0MGh",
+	"00sM6qoJcmDewI4WQk9S6IjLmQ7klSBuhAioU+Z715HbmyAbTihcIoisJgkFovbBPyCVqeZzmUJEEUsq",
+	"dan0RtGbxOJnYsHVGNwrzlJuj+p6jXw/F/Oy4Qiim1YCM7Pkl7XiIp3tRV/ahYQLBBQzO2gIQIRBDDW5",
+	"2JV4Y1uCv1645uDTM9cmfHrvGv40Hj3h6eVc5nnL5UujOYWEjDJd2r8fnUDknsvwsR+P7eZw/BkjKI5P",
+	"7h19fXH85emJi6Ao9MaMTo+/fHA0pryY4NHjiyP7HD1K6V6jolIKJ4r5MEGyEmXG+BZOHl8cfeVa2LGW",
+	"7rm7ZzR5ur2j94tbiZ2kF5eG04g3ghmsQAEqwNgXSgdDeMmnYME7u4Qbkh6Dbl+8e/OapTmvjBjYSVee",
+	"lr0JfYbRTGAei0/PQo/XTAjF1oVOhTGDZ7XmLt1kdy84ox2vd0QatuGybEYvByYQR3Wx8Vve4qQQVEDd",
+	"WN3UwOpnlnpjKMNYL0CpmYlyYyeXAKFS3C2QXDLcyoMEv+Oqxc5c2Pkvlagsb7USrOUfV3QDG6kuzcAl",
+	"9alsw8blkykd36mPWaYhTo1ofRjDcZzjnW/FffMMW3MfiRX9/Kk+zvtTFXGpgHfyzMTtsC5J7hp3kM8d",
+	"xQGNfcaey4zzCYfuNAYcGjY4dhu5Gb8FiI0WS93D+w5jbAdufUc+4QUIPJlPtIdhj5n4YK8weSUmrMly",
+	"eCHqu8ylQgLTK0rXiD/B9mG0k0qV5lXW4hQH7FVja+LrrjqDBW7gPm+NY7/z+Ekhs0UkYrXTkmtEWToP",
+	"eN+4sOFz93QjZCYWLwobAe9YRpqJuVRWp0/4WianVp5LUgCLmeJDyYQlc5mL5NRKy9xFkKKtqyLjGMaS",
+	"CnUlC63cFTfP+cJMWLLOq4VU+D6QEnxutYA0hILTkhvSc0JJiK9lHWuKbQzlRjCRF4Venb19ORoHnynO",
+	"tP7iLbW7E8aMhnEf1eI3p3urz4P961I9Qx/p4wdfPRwPUUZxX3b24FJsjQ/XJWyMufzAEnx+8t3Z6+cT",
+	"u5tkpUvQ9YtzRKe3s8rjLxQ9yg1L/gP+l2Cskr2LYbvIaMTTS4jqp/uS2hjX7mThDYNoVTKtDBVvUhwt",
+	"q9mEfpikenV6/NVXD0be4GGC9Pm/jIDtlXp6ZbUXUIOuHrXSeSbHE5fMl+rViqvMvghi1IdwIx4dn3Rv",
+	"Y9De7un9RZtYeGhnRP4ZgQbUODp0FH3OBgTpOjejWOnSPqIvRTEgBoFi6O2guunyghKR4mxoB4oLsoJB",
+	"/MKBIrCUpxSrMfNUGMbJOsjIDnhr/GzHIbT35NkZ1npfh9QfsTyVXWFdEAxi6j1r7AvjSulKpcithuez",
+	"6csuq3WjcZe+3zKo73cZgeaIk+peqvfguYi57D7XZt3YRUUX6/WDm59UZnvhjms7jD9KE+94CRIRMyLV",
+	"qiW76GqWB4IL5rsB0yF56bbao9SumPfjqcvRdZJXqdfMPx8/nkve5RxovPyFYfCoa9nNaoxWwSPLvo4H",
+	"zsAzyWF8zS/gmDamdzdvTlieLq5PW7gRMZ/j5TRuansHibyop5aa8fRS6U0uLOvlbrF92g5f+H3QeSZM",
+	"ySoVvOF1WnTV8DKAAoQouJXMc4lEZ3bdOuAVYCvBTVWA4WLgtg5xETo4poiZlZIF0bCQS7xOaoPn8dcn",
+	"k6PJyeRLe20/eBh1bS5id9nOWqGeXS+qVMytxbCJ3iiTMCvAPNhjyqEnyGkqjVsZUHrA0koJzWh+HGgZ",
+	"iCVr+i7dMc8OZ0dSzXO5WJY9rcNGz6oSnE1bUYbU3ZEDv+IfprBP3dAy8DPLQY7uImK4weM9dGZ06qpv",
+	"Lt4JdTjftmJrqiM691v6BU6Hi7k8+IC8/v7igj2aHMVORsdS1n7V5pnoiO6Gh6Ydl+O5/Lc/aK3W7AmD",
+	"t1rbRFsoDROrdbkdSMg4CnhjGiPqczzLDGwDkW7GDKxIhqVVUdjBFLysg1RIe8E4C7MspLpsu3y6txiH",
+	"ptU0k+bygOWuTSlaMfsuOPp2iRrsJ01Be2dhChLsWpgChd6Uy8b+wEXgGUBNzew7seClvBI7u3TochSC",
+	"eGF/uoF/ylkKwEBbCntPqarsBPeIo3Z5nxUdF8+OwREPNor69Ay0krYhPyLIGZ3oyk2Kp0FRdGmIutwv",
+	"C4WJ1C63OsinboNZ4HkPmHN978BNgFyusUPdYsxZGleCuwKokhlXCeO50ZaW/ebW0zcTlgiVTekaC561",
+	"2j5lmUQ4kjMJXcrUKjkzjmGKvqFdu1B4WXcoeR5GxwpdJbOc9+Uc711ALgTHrwugT34hBwAYixM4kACg",
+	"uE8LXPEPL/FHxDBra4Xiw9rLDJEYiDjoDxhaEW7RMjdqws5kLvFa6o/a77wCf4lxVeinFB/KMeNwVBPs",
+	"uwFAshfBEfw0pivuDn8LwlMo7oEy4mYo7exDEh6PSJ5rgJM83gUneeaMaJD4PuOqUxj0gIIOs+TB8aMH",
+	"j4fglngXyyFIlOHR9z5vTyP7jio4W3YDoenb3SF2+TM7sKZSQBayshwgGYHXzTJXK29ptYAoaGk6xK5c",
+	"zMshPZlLCUJwEyYEoxAKrpiu0L0gV2LC3kFUWOMZijhcxUbRWuAuT1d8cQOQvOb6zh2MX0SapUC4vSrv",
+	"ykfMYWvdg3kmSo7+G57nb+aQDL2fwiDzucXFyac6LUQuuIlh/upzdlKLCh7Nie4yL7u4ltjb90/ePX8V",
+	"33+QA0luGyDs4eMkkg94PrUTmwMofoSHVbCILWTc4JU4LoPV3Kbg0OrQ6EQurwQFUg0YI+QIbGMsFrU6",
+	"/J1BgM4Vz0OW1JKfnR7YnXvQPYpLIdbcDnx3IN8Ksb4Hv8UGUac4o5CcSQOJAh3nPQBxbkYvnZbp+hTT",
+	"/4+cxT92b05DDTNytnSlSghnil5la6tO7UmlD5cSwrzcK/FEYHp0eqivvVqLwkFR7ba6kXk+7QL0Adxh",
+	"Ilv7YB20ENV7O0zx/27eAJ2iZk3vjfVrzzyk/NZOjXfZyi4r+9kzsxdyUTkrJN3WXoR1Qp/7jOyxlma9",
+	"SW2/YFuvBHb7psicFdX1GsrZNeJN/d0djOK89MzKjYLneegBhU9aEXIQqS89Ld7YBOovi8+X+gFm4ZLH",
+	"IhLs1200fK0AAGPdZazoyKPBLqK3aghut5td6HLm+1btlTQlpey3usfX491SuYWIetVlTg2PPEHw73iF",
+	"PbqvRwOpCzuMou5mnk1zUbqg6ZacLHjG6FfcSw/93wixBzc+IbLlmSgYHf741bDfElrHRuXalGPE18NL",
+	"pCEYooViww2bV3k+8ALsCASEaDdtSoLWZPCY00hWfBvEuxXC6PxKZGiZja4rvD3l5fBronZ67ySoggvZ",
+	"tD0wLoaCHLXu/cO8kr3W4evbPF35jAPqlYxHeVR486Mhw0CQtEIzB0hV0OOVhnu9Th0AGgJCxRAlJTaQ",
+	"KD1YWuoM1+k2I4Ozocc+FfVGuAjr4capfnM1zPngbeuyvPv4Vsh99Aoh98GLqAYONfIPtidXCuZR+xy9",
+	"QXnY7jkCHiigG5IWhzw6SLt3FE4KfsSieIDLuxGZss9FSTVqKI7J1V2hSEcnzIT7QLMP1iwUc3J8EaUb",
+	"EHQ8u2pPqve2229SHLSe/xTFDAhJm7jaCnadRmhQu2rHcQOJ9mSfyawHcdNF+GjGMzgIkFQo2garaLxX",
+	"3OTTu4TfEmvdHYjdc5ZYmQNivSBnaA7jqW/xCbPSCtwlXjAwDhkKbjjZyEdAFjsaj1zxJ4yPvXTQncMi",
+	"8uyYn7iW7IcfxOwbbMx+OscG7Z8AC/ZzON9ATG4Ym/mGbykpg0JoCAtDGlYpME9Z9RQLCzQEIYpeK0RZ",
+	"bKVaTMCqq7KZba5xhRSVMuFF44C35ZUwDRmstpFACaIJSwjo2+Wb+K7JPYnmMie6CQTqMqXV8Jbc9NnA",
+	"60BtFx0EH+xqwAl3J5amBAcahjJwq/y617Hc/qunYY/1mcaugw1zYwj3kAZTN+9GFe41nOvdrbazSiC/",
+	"Bi62TKoF5t74dbc3ES4fLt2EJeuqWIik4V3YWVe7T0aUCasUCM5WtRC8yCVEYgE/GzOja6t7U9iGOgvQ",
+	"jLmU6wQEEROV0YhCwVVLkV6OCP+FK0pYna3D+kIXDAkSkgEgD7zuBaH7C72xsnmNfbPxcb/2JbKmu9Sk",
+	"OZe5IcwjDvbSys+VPJHENpDoG8TnjAO2PQCbLhZYG4gK8lxK+zXPIFPVXg9oKwg+2d9CvkwPNL4ajCsj",
+	"tTqnEblPMC788JZG58y3OEZ6EEeKH86y7IUfIFnSRd7+6izLzpsD9482vm8Q9M01cq8n3iAoqc52i8TE",
+	"O2SODriO/T6X0AW68/S+qlUdkDh+ALH5WK30FZyQiCDRJ3k7WduqkCsB6f/+sA0XvOeFXg0IwesPv2vD",
+	"vzz69vuT11/+zw9PHvzvs4ffXJxF31HrmMz/wmW5X44DrnDMvpVP/Fj4NtfcJ3fYm/sLw6A9kKmfcCMe",
+	"P2wsgZUKr5uwDc4702ZnHSnbMLLe5LMvjJuAD4QDLcR+sMyPG/bf52++g0QuqExD86Grv6gU1sotNXv8",
+	"0C7LoImSbDlcRKz9m/W27kYPu4JHIUGeYqWouoBQ1HuKYvl0EIVvvBBxQK6acMj+cRzo/ZRXI9+vC51V",
+	"qcty1Zt4CKr8t+jX/yxDtLJ0vf+hAniQlJ7rlOeEhE+EAlFBaMFSRFEE5dlpS4+CKFHecqg8TekTUMS4",
+	"EanvF7omflqKfl731EFktCGD9yBnhAJFYBSx0q8Ugb6SDTCnYmf94zwXuegIEHkuQZRJZGaogGSeN9NS",
+	"mokiELvx4y5v/DlWzSROuBT+4e/aME7h4fjQeI1PvTO/8WUfXGyDTfAQyoJmeFdp9Fat8B2ERHZ4X+31",
+	"xnb4ZwLzYTJKLohc7et1fPpBuTNER6pUJgqy3L57fn4B2DtXD1w6koNuC51osmQpV0rfCJsoXWqZdiWV",
+	"AGaDwyYyZC23Ui2kh0MN2wNMt8MH5b1LsUHRjx0QqbtJf63Q7NdPRvtS2CITuUS4vhamxYp/mK55einK",
+	"KXDDmMmzkIuYwbpOdMQUNXv7GVGe1tPbSVgcQ7oiQmqWVtGHAHwPV4WwDWOXu6gLD3JRj5pSE3dHeSWK",
+	"wpeejKy5nM8FBKDiaH1cBQ4SkUcamZUcBut1SRosFcbG3oTpEK/sce0YyKXYYoCVLA2DtK4leG+smgkn",
+	"Ygloo/acgJyFqWDJpdgmTPxS8RwRVhPqBDg5Z6VYrXNeorWE4h1hqM3VoyzFv0IYpHN5Xf/odYLrxFYc",
+	"1Xl+KYzD+ST1HlhnIUDNHTd8612udUpMjXZLxAO96Y2q+U5jIcTqlw9TFAmw1sA1V6ArCxgSuz/wtGT4",
+	"RF0QmxMorsqYi4u9NoxMFAMXkom2a+ECB3d5SiFgY9I2cVgRr4MJwBb2oZpJRbs6YS7ODy0brQQYVA9s",
+	"NyYmVnaIfAiFS7A0OJaax3oW1WSCQ+67WxAeWhfo9Q0Gdc36yC2cL3Qhy+WqG/I4TCtecrNEbAsqwm6W",
+	"/OTRYxT/ZmmxXZfJ5CDE00Y4TXdcD+ArzrZ2LGTYw+IynYUxrlvwCg0W9bL0L+gLmYvnzgEdr2V1gzBC",
+	"ihRxzw8cSrvGi6AvfZmVL4MhjNo7DFoUFE5pPgO8xfL/Y3Sl/6ev7gtY2CtCNPWC53Ecsae3aunx+Ojo",
+	"CJs3g+ssxDYjIm53L/oAWbke0h7BuA78xDbHbtb9e/cSlq+1b3jWRqcPj0+s6gLVch9fPPvhvx9YBWpP",
+	"ER7I64Yb9AgNuWvCfHJATLZ1B8SE6HFH9d4dYUR0b3GbPQBMSBGd8EvD7yK3DDH2BFWfobymHXjio2Rk",
+	"UdO0fb+jim6k1ee1EYFlxdZKZ9cHOnT+JlyLDrQjv1FDJkj5+lhXkTL7LWvsSK1x+95D2WErxtn7+JZV",
+	"ylfs7nWY++g6rKg6GrcoK4ZCNB6lXKViOCBRfUae+m7q777xHdbfnfuu6+8IvKj+wiOpBe37gX2qT8aQ",
+	"nUGXlcsgidmy9vAY2gCNrYwbWCAuit5FutxJwZXQ+uVCCxwXc5QUEqw/mn6hgmH087va6e1CJQNnQQQ/",
+	"kdfHeSZyrRZ2oU4Z95lX7G8knSe8KpdT93Xyd9S3fNHr1nP4vcySv7cLJtBY6pjRYYRaT9E82b6v22l8",
+	"j76Fl8+Axupf3gaum6H1RRqFzQM/y+ko1UUh0vLeUhdG7KJMeQ9Pn0NnvN+d1P/67Qh37KWLUeczzN9q",
+	"sz/yvlr11arWA+A1hjmm3Nach/M4cG+o7O2osRpOzb3OnvQGoHcAH/lX+ufZFh2Dsv61njBCmd+FI4Vl",
+	"9fFwTXPNs7qQf6dAeKhC5LWYz2xNPcBs0Zx/H81ToT9LwSAxwP1pEB/eYGUbU1K1M7ga4kkMQ68VDyt5",
+	"sHW3PasYBT1XmU/d2IEg0muhmMsfAdHKpY+Oxt2x0rX1YF9uSY2b211k0ScJceWid4LauP5ywcsimkgU",
+	"VpDbqRDj8mB8ses+kbEznyMwInU2E6/P7LRWb3f7N4o6seI+wa5dxcFN6k3YXevYIWtjcuoUU/LTA3Kz",
+	"uyruCpVF0ZOaSR2j8Qj9sXYtRLnRxeVoPMLqD7rozyfuAP8gN1x/Uiiorf0rgpptvSSBHZKima9EwfPh",
+	"KzUkFht21sVhd9c878jgPWPB5xpy3j7ctOtd1glmYMKWBuzXo85s4WnaqTYh7AV1w9ImKPown3CJ6VVF",
+	"A6Rtw03tpNeFQ2U5sHz6TmRnWcvKFJvbrJHe5VitdybUnQIIgDrVHq0p/FKoKa3qpSTdh0q+TeG2CD6v",
+	"fZV/940HpmvE/7oEMDhd0eMB47yxERM5TKwsbBz0wUP8ghMFPX51dZ4vDLn1c72wtObCCa4LVt5pMH3+",
+	"YZ1zxTtimyGy3+y73SFwoMCCkEEoB7ioNu5aUlt3MUG8opwzpet3we+1Fqkv6uDoZSuw8iVFcheAoGqq",
+	"Ip5M5tozgzPDN5AZvhBlOPIuO4BYD6eH81Ks99eehSbHfqHDGcR2y2rxlHbY3KmD07WjrfucxsPqkXUa",
+	"vCsly+bhrxRlaE7RleEB0hysm9WzakdHZJPjUj/0tN918Y9CV+sInS9aSbGdaSbIbqOTXbi2u0Gh4REs",
+	"zvRXiHFKXAxPpexEMnwiyrBXwo6hA8uFMi3jv+3PtqEAXugcYsKhq9tPwqEgZuerbvVHuHxkbELTZiNB",
+	"YwiG0N5RtugHd81vbL3OQfoqTquTnm58dSBVRq4Or/HcOEblG2lKHSsphlH8w8dKPCIy2Hhw6a586D3q",
+	"w2TAFS8uhw/vNS8uo5ewKOQBszzHx2MNWbbeCeDlkPfLDUUODHGkwMJRy2O/IX7Mbgmi26qj+E1OhPiX",
+	"rqxqRbWxCBydcuMdfIBx1YLa8GeYTdMO2Vsfsox2eE/1OlqRb6lj6kTILYOoXFG4xIGlXtlfNt6mkVWW",
+	"UsBMlu8gzt5KTSgrqdXB0XYAE3bm8hW0oTFB3ZtMAwIuRGEYxpkSG/oV0IAoQ+flsyiH1xsliqFLgsjn",
+	"WT2k3loJ7awUUVxJtaAUH+i3vcYTlmRYO0ZpKhKDD0COEEwUW2ikHUnDSn5p90OWoB+5ZyGfqP3oSl/h",
+	"o6YmRrqKXCUNiNIbUwpsXaAE1hQw4X38p0/0wLmBI2ajwFKAY3V/DvbEWOo9963ZT8+wRfvnWd2q/0iu",
+	"lFIUqzgVvePzktmfa0CScDZKl76u0+CKJBAxOK1f6xfWoaslN2wO6cQOTxDPtaUse+6ZWVqpeEixTyvA",
+	"Id3SvGt/ys7Axo59dHEyYBW7wQV80SfNWwVJYAlRNtsGNJLqNZTAmomlpDy6HCrLtSFpLCdimcxo/cFW",
+	"OTTHOqrjdzCxOrXADi3uIqWa63FX6xeG2QdawZ/dMd8HFDfTefQeyQUvLHOQjpnBosJ0PFwDCPWs1Jsg",
+	"V00X1YrQLGmEKa8Wy5KhcOvOKu7HaDy60ih8UX+DE/7W21euCfvhn9QM/YBN2TOy7j8VjiH51MshXhW0",
+	"iFAF7GodpepXUl1GEOz7HeoU0Ye8Mihskkt1Obk7qFRcpGGzBpG5Wyx2sCJ7XUhdqdSOQGojT2jc4Xke",
+	"p5C6nmcDTWkljWk1DCHNWKZsO7ytzlIJaI5DHWIHeCOMT62jyf760ZngPiUTdgYXXCJ+YYmrmGvlKV5g",
+	"WQuo8b7XyhNMNag7h4Pu26YYYEuJiCLHR0fOM1nHLoFzxd7OkDWTidQF8Q4SCj1xRITCVwH01kBoGTss",
+	"AzlxhiXoeplqlVgJNgig7w3Uuy3nhl4LNfwM7Tgy4PWufbKrcmNF0y/v9QMsX2kKGm6biCC6YRo60fc4",
+	"weuc8TLAN6iLsuApQlGEzVyd3yzupxIEnTlMp4wz4HqElB7Pllxl+YDqrQeV+fTBzoMLWZf6MhaR/xYh",
+	"XjHtWc7phoaHMVDRmOrG1v9GsEprjzvp47UolzqLkKuWWbpv6m9klmID7aiMDodntpKKfL8pV2gxVw5/",
+	"1b0/4EbvnRcYFjpydg9zZjUy0slFUZIqQTH5zgoVtXHHibcWCcnLhqqT1ScgWhVjqyyfxHMUT6SiyIIB",
+	"DiHyBMEb0fVCWeNtm4l3ywItmyH6yOrljhkjVClU6QvDXzv3SReFyMEFMs14yW/SFolYUwTEnDosykiB",
+	"iYGgvQ9Pvn749eMvT75+tC+Jl1Iyp9jWVKrM6l2xuNVjthJcBYjMLslaGvb+4sW9r7y84YdxvD+F2OpN",
+	"Rkw7KqUMX0J7kqfrAXTTHfR3YIHrWG7kd2JzZhlLPJXgYOiBPXFOh1wgJV/EkNYKIXDb2EsP1k4pQq5G",
+	"l85vpCSGl0YtMnGlDp7wAPQEWpOfO7ZmLb8V2wM9VQcUy0dY2sipbUfnUV5UD5xt753QxlJYF3plb7XK",
+	"XIOI4hf64UaAYcXK06Kr8C7+xkooFuAy1hdW7gSLpZVUYPUayxRs/PXGH7NM9ZHQE64OiXCsYxVcrJ8L",
+	"KRmZUudC1QMPyJkyvlzY4PhuyDUc245c0KxpgF5up785T3hHSvR1iuS7MJubpuPFkGyDhZXrqVOchtb5",
+	"VUE08hg/B1HL8Pnl2zPXaHe5WY9YMePKnXiv81cGIOYpY3BelVUhJuzJtsZvK6/LK3z24CGstZHt13US",
+	"9tR7bU7//ZrQSCiffswyuZClGWPuuknBygkZtNv1UiiyHEDkelIKUxJsArgTmrAJo2U1u8N6jC5AuK/S",
+	"33di87oOpRjKHDwUjIeXigVn7AqFj492BSfIOpDC3H944rFcjr3paZSusvsd3GQG0DHdilJCw0wIambm",
+	"oXOufd47fL41Uv3LZ5DmsUSsmya4UBvXMFmW5bpdkuPk0eMbxCjXED3XbqKxxL2u5x2N52AonkMYbQfi",
+	"zQGc1gnqB/GTTmPidzoTiEXdYVK8IJgd0ju0EnUN5TrxeefwZHIRBaU9ozDyahViQ1HjWOAGbKgruOEg",
+	"U5xvdRU34AAgQkyn1nkFGD51Iaqzp688nsR1iao7TDW+dEHlqVYKcBieNtCw5LboHJ+3NwvWb+vITMcf",
+	"6woUgC/xhekcynWzkSkby9WtxqUYu/3vIjmPsdmyDdSo8gPceJk0l9M6tqG5CE+2pTA1rohzlJa154g8",
+	"e3OPeEhea6mYu0EsF4ReKjPYswvPdyCguNRT6BovVIfGuClkWLcOi/HJkurzmnaJmQD8BPorhDhk1dbx",
+	"OrFYoxvr6ft5+8KeUkH6CZwjLzstdZ4BvCi6q8whq+TEia7dq2tPwXoBOkieawRXs/uGkhqt3e3snCu5",
+	"040RRpt3GDB0VnCp9rn54aEwbriJBYpZOFyxXPCrjswPaCKarBvznAahHEF1suA0dHRSFXwmc1luQ5l/",
+	"brYqBbRmEpSgggRaRXWxjVpFW+V5umMUyecchdzaV+mpETLVBEotxMoueamt+A/4sAP3M5fq8hAPjrqM",
+	"p/yvdKxAz2v4nsHpm22p2L62V8DBiOTYxRTqk3Z2BL8e2nLndah0GfXThGQsDXNFnOa6oJjzrSv0ozfx",
+	"nPZ2eaaeGqhgku9Cxkqh6iQ9Y5c0zStIdCshMgxII8Tx8lETO6BZQ2F1IptPOxoz9T59+55VGIx/eNFr",
+	"1OZN/PbBBbZTMXwuKJl77fflTgDBgnpfEdFJOXYVqX/E51bBmoJ61snQMP0CQqQwyZa7UBY9b4dKyXnj",
+	"/l+bRlBi+CuR4dgtl71bapguXSB2AneFR3yunouc6qihbxXZfH5zL+ZulaihUpPl0v2lwbNGsUKoEmtf",
+	"2i3oPYweq3W8t/drTMnqd6nsicJ18TweOxyWt0vs/KczxsQje3ZNGB0QV238NwnwbxPWwOZAFXnSaxQa",
+	"lDvpQJ9oNF2Tu3GcQS2Yx64q/i9d0I3fLVjQAUFRjY5hLcQ4Gw4IMftiA4KDtNe8HTzaFWTvxx9bvjcy",
+	"S19IJc0yEmqf600f+hcw6ATcwlMtsxRT3nYMIkcPv9rrCvilEjFp4AKB5Istw0fRSV6HTK4LfSWxCFIm",
+	"ixrsd1boDSGv1NfU/5PqTPwXn6U/VUdHJ48h7PO/Pmz/3fJcnJx89dU+q8Icg7Fw1F3LSjEBnWEQcs7e",
+	"rIV6+YwR8jjKv65Owa5lIW7fDIM3/Xq4jBXYETaryrKdH/qt2Ka55pejQQlLXXM8dyUbh1KOUABEhjHn",
+	"JQ1cUm79hL1R+TbcQQ9640MCcEYrvmWXSm+YjLOZqsg7dDxaoS+oyy6Q1rbHr7BCPUwruhSEDNmCaLCb",
+	"mcvaA2PVx6njrKP7okzvO4Ao/8fEvnT6YERPO4cM2HBHBOiJKJ4QEjit08h7QadMqmHMxKYCV48d2q5t",
+	"th56H9PbB6NpBGQVtEAh41yvsTjxayeplyShm6cTYpER1nQwriteSAiWHXxbhVvQzQcRLBQLVNTSEEGH",
+	"EhButHlCZx0esEe72IUG2IJkTWizKWnPOczGLLH/TYhJkNSFWX6oGCR1/k0TQxLEIgfUGtaouyF65EAo",
+	"yLZUAKvR2KUmGY1rMu47te+VEREmRjinU+UkjL6L+C0+jNKIm7zpBIP9wjhM2bCaCGaNwLJjzFODUHHd",
+	"B4et1lLfvuBJGuu4NeO+JbuxxOU55vUjO98CgvHNYtzimAfvAqCDsPqiqcAYPTnQKID6QCQH75dKqDQs",
+	"PY+xTXZaljBk6Y4mXICQNVa2lOFubYcAnmVHvWxy9HRXZuvm+lReATNx6xFTJhSa0zoUtmgZgrcUzWV/",
+	"vX7VAfjJV60wa56Ke0asOQZxYKi7GTdrVBwfnTzsRKMNfPteanr7/smrl+ffDMZ+wa2nigVU9Q3e7Cbo",
+	"Gx8tOhd96bld9kLcSaulrEsrg3YYiCBLAGAisEgnFX4aaEI8OBe4wVt3Rw9ho/W4MMVHzWWxcug0xEwv",
+	"lmIL9zQYg+wtqbUiN+/WQTvYn4Ly63CBHlbn8y3w6VceZ2qoUz5E5tqRx2rYqj1BwT1IUOHAzkBcyeIW",
+	"AdOd7BOUowTxW4VWGifVH7ZeN7hnI6du2D2GS+EiL54CgbSEd5IJCDw9zXWVefB0lMDN6f37yAsn9N4k",
+	"hczoxjt1sdnROueqvP8XGPeQDCscF8bLB/WAW2EIsUiowyHNcbaDA1dbZ1BsXLGF2dbKNwdVOVjxD2Fv",
+	"jWogB0bGAthKLM7vW7H1jo+yKhTdVrJwK7mnmG9vsZKbxO0SJca9wmiuj5uIASRT1+XVGzeqNugLpF2w",
+	"zwpVusod8FZbqggFHfSDkZdg0lutt+UGgFGtF+aXwzKR1oWe5bT2EecJWrfLGugfMYh0cQn1Cb0KqMJy",
+	"lCzjJZ9Raexr4q42i7rSdgTD/bl/R29+lwfUcQNJmUKYIuweQiv7vLPN2q4QeakQ8gnDMilDGKs97c9Z",
+	"cf3Fhvm9vUOiuE4+BuvGxeB8GVuKUzgaH1R2DLGOBozCvgXweO6dSX8dMD8gkgv6ZOd66APl6HqGj796",
+	"+ODRw0ePBtfgDYs4PXr04NFeS24YdN/yejg84J2NopBrcPq65LDGE84V5dHX9lsMugO/vnfZxzc5mOeA",
+	"quxCL+8UCucdMjSZS38cbjDwoLXtDVhKo5mdIe3Bn6/hIh0GfRMhAPRskXXkAjbwtnb6eBbYquDqK0ux",
+	"WpcDPXYdF1Rcu+sA/oov0gUFBQ7MEv5GmxJsmQ6dvr5ns1kobp4+evjgpOnCeGAFlEOCJHcj08M5NJxR",
+	"kRDJ+oEw5CTqWiYBDAv3hZpDzNfch+bTCZUXhLuBXQ2c45STu2zGDgXszj4VSyrPc2gAKhODB2K2RfSZ",
+	"wVY4ADyK4jv50mtd5lE99xbcSehbxzkmYXBabUYN8pyqUu/lknUmJ62tW4soKURBNxAEXgVprUwXED5y",
+	"KbbgqMn0hJ2x5EqKjSgSVgieGYxdwCIl4kMq1iWl4WCsEgVCG3jRXwMJ3g7us/1VscRBySbgXM00m+ly",
+	"iRWHeG409edaHLNLmV6aMZtxBeYgnlL4PwSQUZswGd9gPdYQDATnA7WZnXQS4NqOR9DGwGwPu7T/dO3Z",
+	"D2+DNu3nN3W79uMZtk2bUuuvzfMyPEGqRRadeUgOJCOGg3HAHVTlAis6x44G4LMQeMC+Vp66Z0El5dk0",
+	"r8tDRqL39uBCZpLnlJS0r+Nn9Cik8lttI4t32VdYJ7caQkkFbMZMiY39CJAVE/ZKmtIwvZKlD4AdvLad",
+	"hXY6gS9Joem+shE5wwWDWc0LCo1h0JqYS9VxWRdRQK/XqAVgWeRr4DYOCx23S/EGi4T5d0wfPDEZiYEb",
+	"AJqtD6N+8e7Na5bmvDIHGresIhz15MFfZsrN9F/NDLSAeCpFS2sfa+W6B4+F9UVipfECNBc9B6+CK0If",
+	"hBnzUqwIhd3u8FYKBNS65Zi4jhQnMBe441cfqeaRjS3I2DOfIBTfbXXAS4gSu3jaWUcZ3R9cHUhH/eAY",
+	"Bcmi0BuHMSPyzFA0DBBSAmpygUUuk0LQBZFQlWwECkUCgMdcHccIZsBMZ9u+atBAoNu1oGSk07AqZFB7",
+	"cW2Frgy8TfqK3Dj29S8MS2wXSUeAfSHScppJs7YHNuIogwyWTCMSWaV85rabcg3iFHcI9dYkD2ycVNva",
+	"1x+P1oe8Xgr+HhiHU5Y8RdyGexfbtUjG9rPHX7j3jJfcfkea4L3nkDJ37yVFgtufSC2/9wL42r2XDucg",
+	"AWpI3lE+3b0LIJ1gajWJeqtFAxXxyLZ+bP85SRi5iP1Z3zET2yX8Xp/XBop1Ve41SjT6swfY9gYmCvsH",
+	"N1MnzA8YAL3XUZ9cXfaHNpkuMLEO/IbOSpmJ0kqQJAnswVOXacAy2hFBLJ6H9Mr1AmyBSgyV6jxnOcfW",
+	"6i/eBe3W376CHurP30FfcYyJdnZZsPQE8+kjNLliSEsDzCZdzsmGtLVr/4JfMnIK1hENLnKLvLLARzfc",
+	"hPGPUVFyStXIhgX2upe83SDCqfQmLMmOAHPjBqPSBcv1YjE4EaIeYhspBYQarYJAxfp+rYvuDUlh6LLO",
+	"Uh916RhSp1tyyqAwAWP29QDCgMj8GRnQLNU46MHWDuvjUwmImUjtyF0JDsQEKbReuXhGWRw0Br0ZFhre",
+	"YaP2ixMUx4M26+nFaG/cJuKu4/SsVjd2Lz+I2g2TGZ+//v5/6GDnXC0qvhAt0pIG8sFKoZhUO+z3UcMS",
+	"HFqAH8QWr9YjbhRg4y2BkQSodTVI1XrjF22YdS6s/4Hdu866NqKzSkGq82qlutmdVJaTFTwFtQEkwONJ",
+	"V9ZUbzR9vYsBTulqDfGVKfXW1/6t1FOwa2H1zhvbmKNoicNty/WmdwpyGFDbvgOtiIhxnyjesJelcfJ5",
+	"JtaATapa600iOSp8u9JXE1rT6mqTd3wTGP4DLTOuPtQaMpk3d5zgBOWa3bNCSSiE8LWkkMYDJI4XhV6d",
+	"vX1JgoT99AIaoLG+Q4trlxUnLoWhjIRPhBWmrQaSzZJecLaOZDhsjOqZGKEG+HRqiNAuFDfIE1+LtBXL",
+	"4Q1UP34kUXOUhcgdmKT40YNWLHV5/68fXQXKT/WTtTj46WdfY89uHejfpO6Pzp+/ev70grn3x874OLGq",
+	"GTs7BxUN7+qfRkYoowtz/y8/jdgP3zx/97z59E/V0dEDwU6OIirOrZrd2uazVrBiDQYt98o3BqrQ2wYd",
+	"6IqT4i+lVXmsGJjsKR0JomJdOhJkWTLqAmwk/A4VfECt6EjXvWuDX7/SWlR7qtTFkGqOT75qQ9V4HhVc",
+	"Nsn03uQ0Adfpim/ZTICtkPCqMCqzXCJWRVzNO8Ay1TbeXQoD+phhUhlRlBASQBk6zitxxXOZgbLulHYg",
+	"Cpc0eDQ5mRzBXfc56CBqSGvxJcikxxASx659mLqbBpI6zDPxjyUwMRDP7HzGdlFKS/t6zlSV5wOiIuxe",
+	"dLGziyiaSAKnMPFwtHTJQYC+L2fl+TRapcYs+UUb+x9fW3fMEl+PF80RHnPnb5ym+ncKqrWSp21f0VVZ",
+	"X64sgW8Sli61hjKxKw2kEDAGVyDMTNgPvrijH1i5a4MtKJQTi0o3fFsfa+HRzaRRaNeBG338aWR56E+j",
+	"U3ZyPHlk+Xgbnshx32N/JBz3HsizIyBp12Iq1xCH4yf4QNJ6JwwBdgTLi5rTjx9h+UansHgHV5lv67w+",
+	"Y6TH9EQaW6zuOxRgQ4ehCzxysd7Ny+cgV0m9mu37sNuq/kpeinzLVtKAcbU+Zy3OYW4QeAYr0blvhcTY",
+	"kkNFnJ8BCBEDJx7dFr3fshhyrdMTgDxQdNRJGNl1TBERPeVCGwEl1MZxs429TcQLJ76rlKmtX95Cnuoi",
+	"CysYUdC5lRugBJUajrTXdZV3AAJiHiaVaeAlW4tC6mzMxIc0r4y8QgxMJUSGIn6KRttrlHHsZT6WiF+W",
+	"MafjK3t7OIc9XEsUJoLXglnqohQKUzgesm/lkwk7Y3RemeFbQDuwJwgeJ7koYmv8jdkxcO3sNA86S06h",
+	"ixwmx09vmR1ek6eFhhlcNW9P860Ha9BLOPW11WGoaFLUmzyrfeuH3A81lUaRAa5vnt1NrZmJrXZ1fyw7",
+	"G2jl9AlN0TofdviW5+zym4IrZqUwywUsw5mJOaA7lVhVRgQjcRdtUNsFecYBAb/jHoPPuS92F6v1d1iK",
+	"bFfi5RvlHCIQbVAKrGtpBXS2cWa4gspaQeh4g052gxLsm1YP9KX020EK/YHleAxohn7YHatzJYqndeXz",
+	"2ELl0by6GgUwKJyOJie6hzqzd+dSLUSxLqKV48+/Obt38uix1T6iPUjFluIDz0QqVzyPtg/FHuIcNQ+K",
+	"qrRKnRiT95c64auuEI9n350DqCteKC/fMop6DNHWGnNwOuxcH5gA1gcPNYUc30Mqf5RTPJnD3zEin0+N",
+	"XKiuoCRTeetqvb5Pv/uvaDLToFBYv2V1436L3a40JhMuRnPETdLbsX72nIsbx0bvnrTrG7HPRRmr3Ovw",
+	"FwbGfYJi3ozrhCSyaLTGQSVtZpXMy3uyEbfZX+Gms5ANRPgcUHic3ti7uDVWxc7Uwn6jqx+tY3btutA9",
+	"SZEEYxKk8Q+WLwj2JR6qVwwCpQX8R5d57UIkDohOGwhUbZezhqm+XvxdvOrJYeFrZRCOFQaqkYWKuDhI",
+	"/lRCzqtbUCXRVehkOU8vP1t0G2GaN0PZ/NJHIGS781btRrywM+6saLU/xinyO/qbPh5AOV3QJfX0oxeP",
+	"r8Kw+5sLW+tjjSu+ZalWJZeqs0qdbedTEmdW8YggCADdrn2okbMxG5c+2fTYFQLAbFIxFLYkuv/+Mb8q",
+	"wRJ0bf1tOGfPo4icw++1kBVcP86OcFDoSM91nusN+hMn3529fj5JunylY5cukNgeyGgdtB0PoINR7/oF",
+	"yYEHhrKQF6Jh7OV358/fXbCX3128Yc7Hx/6WiSuZijHYx/7O/nn26v3zc/a3wFs4ZkSEfx8RENVorU25",
+	"KIQ5vX+/Bmc6+RLRmSCD577U4YXoXvglP7AIR6dz6cwQjIxlMpObVC1oXwYdjD1e2KG3mIFtuWmT7jA4",
+	"78KjXg6ARtCX3b3SHNpqlcizw04WMudDQu9LWeZDcs7oLoGnx25offMxt8EpfEm/a3ILqj7fjs21Ryhm",
+	"rzDVYoFAEnP5IUqldX2VaJp+HQYTCTtY8vVaKIMFa6UBKwAwkM0yXt64u3JmVabRUvaJUJlJ2vXKaFgE",
+	"vBp2H0Z7QLSZGVFxSIAyqJyqJKIg0kWVi24Z0QpFdN6oBDJUPs26Sq8vGoVsAB6vzm6aOuGkECB0jsjo",
+	"bgK5hSKHx6NCVyV8Y5YcZkBhwr4RyhL0RXnt9ZDLKxEFy24blWGk9R6Me2Oamom6N4plixcPOTABvTfi",
+	"3de1U+wJFDtp4RVxqnL7GK3eoYFwti1FT8L7IUnuHZU6OvGbQoh4h9/upjIeCug0JJu7Xj0aCk4vIDxe",
+	"dhBBIfiqdfnDqEanDx+cHAGkB3meMS2S/F22NTAaT/V8DsAix+PRgq8NLF7Ogx++evzwCP1FU6C00YMj",
+	"qqxnP0+9f+nk0dcnR+5JXNDR8T+ejOovpjSy46MvH3z58PgrKKVGZlvfD4kuzhqAyWOj09HJ0cnje8cn",
+	"904eXxx9efro69NHX/9vPzSkBtt4+Oqji6OvTo+OTo+O/hcWl2ewLie14keRaVg6/3SE1uVoHgbNpY9m",
+	"YHPNuOnxaRbSHBKO7bav031M0RuCr1y9QXDXSodYPVz7aZJEu8OjVmfSMGHHMHAiSF4xjEc9L4WqLfgU",
+	"PA3g/c58zxluF1vyLDTkr8ZdsflDYf/53c3Yn5k48E7z/Oz2jZet0ge5TerT19FpeBJvq09/iAelNXSb",
+	"o+iwd9fU3bcX16g23UjGgaa/MJhe3+lDcJzljsa5N2mVWr5O2qrjebvQkOucbxuYOLvlCIdg0e/FV6+X",
+	"xQ2UnQUMa1gsMaNsp5Y8GjSzgaA85CEuzLD2EUKRkI6I5INSofAGrkOT688vsC384r2LoIFwZVNG7UGJ",
+	"FaPXIktOw4WCiEHK5HcbjvfShCWECJecNvcey/5xfBigDNNCgLC1FeWEJZXiV1yCmw9eDQg+7ARsiwD2",
+	"DvVkMKmMF4JV6lJRRQ+3gPVVOR7RPGrEOhD6fZcHLe27oF385ty3jp/f+j7cWgc9daib7lKteXTAOXeZ",
+	"8w7nDJNyYTMDJjgeuWca12nzqqmPIl2M3eLdrRjHUFC8icJrG3jdpYaesaShkBDSsoRMczthoEj7MVpP",
+	"PIz36hD2JiePrNCGuoqPifTS65dhfKTY/vfR//5wvHn5L719ff7weP79f/1XECPpNAGCpMLb8vhBJHjy",
+	"PsQJfooH2HRUI3U6sWVAWOqrJYvcsS42HFKwS+p5A98bJpXlGobCklf2eriUa4L1NYPz8A7RCx1kVq0d",
+	"ShdEjdFR4A5RLLGblgxSFIcXjmzQ+E3KR/5WtU3Pe25F7dxdqN2Q+vZhHzPxgadlvvXwtCDs+2TVGDYS",
+	"JKlP49bY4cSe1snt04yXPBbc5IhwL1kN77az5Gykd7ptWolxCS+Tw87aFB+dSpeRv9vbcVty8ifRsPcX",
+	"L+59hSXsRzeqjNqsp/vxRvXue5PEXypKotXgleU5IoFawfJSbAHtqBBrwYeHyL03oiDC3t7Ea9p/dMzt",
+	"XOs9aH0qmhMCdYGrwmgPzm6fw5IhxIAxZYURdcSz2LD5TuX5BUXXwV6whJuUBNsE30gaVW80OEClAg9l",
+	"bnSr60Gp2SDtd47HznopF0thSieUAPmjuXfMOFtXxQKsyxlf2SsccLepWXDFHw3VgmBfyJjfotXSlc7Y",
+	"1RMzYZk+Su9OYOcLLpUrzVkIMG5gHAvOwez31jooxnpUO4vVzeXfaoqU2y8CUdgIFht1YKGW2w0Xf/jV",
+	"YmA5QOCRAw0OK/5hYKurgeUrYxHAOCJsA/vE+fSsraW3vVDqLUlboTmBkC+IPBEt26kgLZHaxdkdHx0d",
+	"7doxfRBe2yCA7WpXuag2z9lTy1muN4BNaOkneiz6BKRP/WuStfN2kFpHp19//fXODPyPPdWayRAQLtCh",
+	"6Amum+7trMN9GxldeAamgLH9FVjIXWDZj1F1xxuo4TCcHE8eeWo//oqI+eRk8oio9eQY0l8wR6OrKXtN",
+	"WZ0Z9qIOrCYKo3yKxsveUL6z3o0ZRfHfAJ+TcuqiPKBHhPExd7vtuqbCqggYXzxm+jqB8CGHi4WqoZk5",
+	"wsPnLPGr6Co24d2GOS7I/mhMECkO6V2kGWKEG0d71oS95cZQ4YYEdiKxt+FClC7CqzwgYyaeqrPDmWGd",
+	"rsGfPR1Fke+CSTYrV7hSMBR3NHcgbDdLA7hw600h/1SW0C/8OpgwxvVDhWRpDCFexhJq92cWiUhi0TXT",
+	"iGC3XK/jxsnyR6Fe9HAxergQhQMNLc/R5R6MOfwabr2Gp26HS3S6rXZhCUvtDZpQyoQiIJFg4bZJ/poc",
+	"UMYAGKP7GMtu8V6Z3WSaoiZgXnuhvFRcV1L1kXnHJ0sACUseHGUJVhs7whpk3ouygxj2ZRaHlgidN7ur",
+	"5vhJZICMz/SVoPAL+e8wR/rR0dHrJ8kERtXy7uyM6/gfT+ID60vsf/ywndc/ZsmUItjuXT+Vv12bkggq",
+	"SvmB2yIWm94XWuOx1+PGGuw2viH4m0ugx26wfJQswzwogBFY8kJkzaID60J0hQMpPc112kBaD3EWuuJ3",
+	"DrRT7QSmu4Ua14k8OYaqo2WoXqx923Bz3Tbc0x7VNgKcd1sI9YBc+EpciXx3Mt6DOkCryIRYi6I/byG3",
+	"3cBhSJcyzwrRUWw6d8OJ1DHynkxpsL04kwmMD62IAlPKFWidBS9FAF/LOBrwZyKHkoxh+4Pql0MN9T2Z",
+	"G3gpYJ1h90Y/yqZ7agrj6lcAmu2ZvhlF9HmkxVn0Qqt7aXpPS+2NndA+HqWD67/NqzyntamA34InJcix",
+	"7Nnsdg0toJ3a/Et0GWxQ/ym48ZkODtTwEz3YR3VRIAX2XwC7K8wBZV5kuyX+wrTBRVX0I7AOYgQ7Zxad",
+	"KU4y9hAnsy0c52jQ96VUWRjRaFn1lG84lhKd+rrY41EmzeUU0yfog8EKz/hDlVtq4DkvVi5i0X1pn5um",
+	"WplqBRQyq8x26ujGSmtwDwSQgVgkO/wCw5/spVEnnk0pBBTLHU0rtRQ8L5db8J+udLGdLuViGcuM+nl8",
+	"QFTsGQs++4oZuSigEsNztcilWR4g6JypLdWOoizARpuNQk2wmuzls3FQUbZgnLlMwsnwyJQGbaqwaKds",
+	"zAjd9WYtUrvKlkVo1RO9YsSVcHXfHQmlhSxlCrmnlLaE4bkyjQfoduiZ3glaiLXGGlwQU4DqZibKupQ5",
+	"BbkMVz17WKRfJGSTutjltUMK+TSaqkz0/XYijD2KwZLWNDn22p1jHT0sy3TxrD1FQUgYI8Y11CV7IM8m",
+	"rhrDCaDLdBrDCPSAqDUS7WzrRno4NL7vS1dlT2dYvFVfvx/TlmGvW/fTbWBzmVoTafcXo5H3RhRnUKC3",
+	"bRXFVMofa4jDEQfmvRYFWDncV8DyXXBDJq7u//WjOwWf7v8F4HPqU0GxFbtmVpe42Ucsr6QpATy9fdIO",
+	"Kdvj33MR+P2r0lny80aFrm8BF6TZf9Bk/3y6qp4cdmwDqrl+1E/dyNtolkEnYmAo17dzVF1FeYThMKVh",
+	"f0ug8D/4eXmaJ3+Pi/u3twDXcozS3UuZtzk39MMNogP2Fi7G9anxViaH1h2uUR279te7uXd2tysX1hfA",
+	"H5Ikig/HOv8BEVQG+MKj5QCpxESYRvKVyx65nVJ3lof2+5VWO1ZvDEYvazoKygqD8JnA2IZGdMTJ9Ck2",
+	"TeDhSKMELzTcG0yzoz52NwjTmisr1pzbFXPKz0oqSzYxITnAXPjCoDkCi16hDD92ZyfjZjnTvMgaUjHs",
+	"Cxx5bkDNoAEtyxJi8IBvdFVsO1OuNNcXhr18Bv1i/rHv1f5+SH+YKBbRLeAHVupLoQZPSfAC9KhGH58A",
+	"ZmuuI9X+JF8obUqZYuQvlt9q1rZ5/vr7e5aseSlnOUzPlyzR87koTlE/MOPaMsmLdDkmvMoxW4mysB0s",
+	"pSl1scUoP12ICXt+JYqtr2GX6isEKRBss9S5Lx9OUQlW9kXOTtlwYM8F27JVIO0LYAp2OTosLfOEIR6+",
+	"NHbck5/UT+qCtgi8acWVVXksXZeavXt+fgE/XT0AYzJGVRq34Yb9DaMjnr/+nqU8zw0LSMX8Pbb/CLTq",
+	"qdV0byMGPyJonNIsLUQmVCl5bkKooS8MhK8UOmdGp5eihCn9B3vO02W9eYTTg1gOOTkCJZ5dWQiwAiQf",
+	"7rnTes8+lEzYGcxKFOAL0RWFrUALABD78OjBBDqDglvocwMoFJ1tWfLxJydy/jQ6ZZPJ5FMCTz8RRmZu",
+	"NBSrZfyQ4OIZg+W6Hj4GUkGZ6YcnXzNAuWGl1mxlnyM0TLQDjNmjoyNcu0dHDyyh5KKulwhJonq9hirH",
+	"QUF6l7+UY64PKM7uhUxvFAz8IhgwW+KTyf/ce4pN3HvLC7s9Cd2dQXH3TGZhYDvSQCGcR7Auj19AnjZ0",
+	"9orbYRG6rwE/Bs8ygqWdsKekZqwqUzK5ULrwkLXunG7dobxUegNtvuMleW9q7cSeRm6qQmRYyIjPcKNJ",
+	"0CiFDw+EJl4qcJ4gc0CsWqCtMZogyCwAZJMxzv6jRCXuPwhgGE++/QGV0/+Y/KQg8TUVyoQIAmdrni7F",
+	"vZPJUZDSPXrlTjLmPFAxh9Hp6HhyhE/qtVB8LUenoweTo8kDCDUtl3CD3OcpiDyLWIzWO6AuE9LEFwaB",
+	"YcZhsRUPvN0WLoOqnIZ4DAQGbhQ7e/oKMkkMMpHcaMRUpNAqaLXOIlvyVgVKfwxeZqPT0T9EicLlO58j",
+	"TEfITurk6CiIXYV7s+ZI9x38NAoi+8SUsBu4MTqAcyZ23R8eHXe15wd4/73iVbnUhfy3yPClB/tfeqGL",
+	"mcwygfADplqteLHFhSDYeztM5hKhS74AlzJJ4D9bmbjB10anrtCk1TRjOn0AzY6bA54BJTaueoiLivM5",
+	"SvZZYOjM4agQmcgi3P3zppnew+tg0S+htqFndYweaGyEwHd8GBF7SZme9qYSv1Q+NsXFcVdFYW9eP2Cl",
+	"fekTaSwnwfQns1Ul/4AVEzHRaY11WblhSS6VYN+dskJwQzggTVp8W+3QIlzcT6jG2m2TISmon5qSZSvs",
+	"9y7PgdP4+44DIqqCiE8n42g/kf9QaFRxPss5sm98vf+Nd1STp3nuIGHPqRqeU17jFGI5V9u45cz3eZ5P",
+	"A9sjcekd5vdUr1ZaUbt3uOuNfjr22170jhdQoAFlXP6qHNEOC4Lggj1BrJo8Z7V18FqccocB7OzH7XOA",
+	"3a34fId/19rXQwsQW/d/5OjfIpG1GEFWbKdFheE0Opbt/HQp0kuqHdFMG55D765iOkr4G2kVs5jXwlcP",
+	"JcAEvEF3HnPR+KlQZVAsO2OlnrDvCEFfNkrwNU/Js2L7rlKf66bE3jyG9a9xV+IQYicFUIOwQtFMWJFH",
+	"/raPysP9b3ynyxe6Uu2zcr7UG7ZZapptro0TVTtOBa8yWY5OR0pcUbpT+5z4Uuj+qBQ6z2c8vew+KyTL",
+	"cpbq9dZVG+FFLkVdC68t3kYF1QY2hjMrFgK5HQTANo5LqZmPXcFUkt1z8U7n+ROeXn5WGfKdW7I/pcjP",
+	"fT5uePeA+afUnnxvLnJW3pycC8RFaDFu+D7w54xHa17wlaC45fhM6kdsJ1PvVPz0829KTqGcrz+pa+t3",
+	"eseegOWfgEwOIrBxp/ryOyOmPir6Y97bMbPSwWTg1KaQ0ZhO2yPY6t3Ogq0brlAelbFdRgCV8XIwVV4k",
+	"b4ngTj2Nv9GydDpDpzNZTdgZNuqhWZQAsy5CtiLGuSt646IGmyT/Sppemm+RFjhenF2sXhJEKDZjtHSD",
+	"K4djaTppX/ulEsW2Tgz5xTnAOIWkuwCQx48ePXgUcVPuPXroUh0NeBLrJn2m0wmxEZET+kYJiBDwjnwr",
+	"n4FZb7b1q/pbPb6N02jJJ3oc8UTdirn3uYSIEXto0HNTi15Q0EQrgU5F/FXPKSIT/XeISuR0PxYIcOt1",
+	"vmWbOjARfZroxgp0TxM1Cm937MFsLq+E88U4F5hz02D/UQtt4/TdhXC9E0D0WzbREMjfH9hI8xTy9y3l",
+	"FoG55ibnpyU1k5bYfZ9dBH5VLDTq6fTkyCmZ6Fab25NJvjOk9pwXi457pFah/umG8FkUNt9bB125GQVu",
+	"ciEL8M2YMUNsQZcg/OtyUT9SF0V+fd9Zmxruf6S/Pu31sXLHXZ0BwkN2OeyXHpcnbcY+SaIOlQrm7QWG",
+	"NS+Xtbxw5ZtsMq2GFNFTqPBOb/vdmfdT4R9XKtfKT/K26Ncytm4+9h4u+M1Ss1wvmCQ6fbMW6uUzRrVm",
+	"vCnMGcIg/kv7ryGaJ+vgZ9j9XRKPC5rr5F1wD4TiYSAafiY2RbF+GE9eR/n9+LMVtykW7sefAWsiIhcG",
+	"oVSBv9xudosiAERyr4AYNaK+4DKn5h8efe1CPUD7QZBMuMvoawiPAle6VTBSB6tTxxOVWjOdQ9yoUHNd",
+	"pILSkJsUgvc47OAdCW7fiY0nkGFC28P4ZQ8rseHGYQf9keSq61AniWC8UQuM0GuA5IYSZih5AbO4H+RP",
+	"4DMf40rNhaNEF/TOLQNNHcYVFbiigFlfGx5D6Cash+BlIM3BmBzt9xI4nMddGj8XyATf4aL03+gBXHK9",
+	"rB1XepjJ0Xmnt+0AP9/NMbOTO0Qzetizm3DInJ/x/7Dh9lqnEtat5tHoDKtJ6Vqnci2nl2LbLUOcQyi4",
+	"CQLx07zKOiWCtfzWtnaXIgF10SEP2MmE4sDLZ78jYcDHZX9mSeBSbO9eEIB9u0NJANv/3F5R6BUPSQ9J",
+	"/ilcxIQLIvcbSxbEw+5/lNk1pYqYxHBdeQAoYohAUINS00J0yAIEO/mnFPCnFNApBRAFXev4YNzOgLwC",
+	"ocpCijCrEpwOhC/VshSix0EvnMBtQPxVTECGlD1avnAjFXHFHFcr3ZOPAVHwN6rZcR27g6RMtRni8gjM",
+	"7WBHtX1ryqkQ7/DHEW9p4PMlL+yCD34eU2uGPw/IGIOfRsiFwY8j7t7wtYGq3sO9j8MdmndqubRjf46k",
+	"t89LSRT6u/BJvhMcPXewOfaMhmwDTswgnnFffFjrYj/rsDwiwjpKjwMXQSFtHuXn0NGfh/m3dJgPO3kf",
+	"7qls9/QNyjb3x3AbwWOICtxEbGOwuK9FwXLpXODYKIEczShJylhxSaUUbqAoYUox6OR3caTxgDQPtZ3E",
+	"f5+/+Y69slM6+IjPeHpZrfsCcwvBV4Zxhk86WbaR6HzKVqLkGS/52G6EgdTg0ge472SImXENOAd1m0TO",
+	"t0HeWB11gI/bTjdixpZaX5oxmxUyA4g6lUHtewo2QpOFIdFjB0yYp5dKb3KRLZrBRS7iYackFFUmdUWh",
+	"LF3RGrhAH8qgB0sEelaYtNNOq0LkW5/9Rm/NQfeoIyLqHF1u2EwsKjV2VceVSEuXAzcDI8eEvcMgZsdQ",
+	"BSG/hlnjLtA56dLOn+Bu79FYziB/vN5yrALAXTKD3We7I0HmsBXWIP8YVqkn59gneK+6oqLW+GgjNsqX",
+	"uCd03t16z7GqiblWC6vMbbikeDPFeKYJ86yGh/DYFDNRbuzGw8SgpIxLKQ7x4o9PjuIjt/3Eh/0Yq36i",
+	"Z/bBY0LgvS1HrU5LUd4zvtRpPYC6SItUvNhGoC+ijBW3/Y9iwBiPHmEPtyItvuAyr4poONtZXZaIDg4h",
+	"z621MQBB4apC65VQ5ZhVpuJ5vmUzkfLKiHYufzv2V28UlKDhCHk5c2fZMXw6bANYPoHPRhn+WZYht1dB",
+	"bA4V1FDCs3JU9Cw5AeMEFJsJe69yeSlYgjaw6YwrJbLEMosAo2JsmWQKefhGs0waYni4Ng4xxkG2sfdG",
+	"hG/bEw3BnnRx4HIr083y7tAv+YSrz22KfMLVnvgxu3XyD53g94SrA3P3mjlJJEAMsoY4YYOS9vDSCwQa",
+	"KrRuJiyxZDklYtaFSbyBg54sedkRMvaEBnSXdENddBEN/vzrhljsukrc6trln/lF8hzPr7Xb9YynpbOd",
+	"Hu42QY4B7A/68iJCQ9ql6FkSG+sis17MCCU48mAXYqUtoyr0Zd0AiX/ShE4aiCSXgK1RGdHJ1WB8d8jY",
+	"sP1BvO34lmm0n0T/qD6WHccJzbeH3F0qJtHAaN+9j+fnfkm1mTvOACEXRym3hgACSQVxlhyoVaBMoQJX",
+	"X+2GciuB8EuoPULpyXB27IVvdTjjkLhePkN7co0U4g9knusN8qfknm0poaomCMvkT2MmTVkVs+DdL4xT",
+	"SHcP1YVwPPiOjhQ2fvErpDrXPb8ja1RHOif86kvzi9924tS1T5ddiJ2b5YCz1p32HDlpHyECqpm62cKx",
+	"g++DG2ez1EYwLJ4MJUf4WmL5FATLTppFx+HQtFB3SDLmmSs7QuW8x4HwbkURllDKRjJmYByso9tdoT24",
+	"zWhkrgS8vZ/cJeX58DiakuqP1GG2XC9CTbtyCDu8jsEN0Uwb/aMmgg4g3H2pn92Srz8hdaUqsIsZZw1z",
+	"uJVQNYqbyxgh/EOUd0YFR59V8Jj8zjJDD2RwB8jOVZRwyFCAyCa7Xcc5GwoKdb0EQMb8vs3PCsHWhUDU",
+	"y10Se7/O+O3ymru6/3Gkv44EMESq/jNWIw4idE1ZYaBcHpT/GGaSCF5A3gyojBevzmv4Vj0PoBrh7FD5",
+	"g13bw9Ow+zskw3N7fItGbx0kGS4IGCKgUsevbYiwo28MbajpNUzlCd+/XwhX+b/DFOvtTfgk2ZHC7SfE",
+	"xrN655HNwvfAOKW64rnMKMNRWh2rfj8CdgM99dNEh/TV2DbC4bGNfW4p7AZH3q3ytfa5aWPcxQhsR1zz",
+	"IrX67y6QFwBaz+eAa+m+q2Uw7tVY9mTrqxPWsLxg+/VGPK9Qx6IY7QieejvqYRfnL0NCCUDPGPKgj3xo",
+	"x97kdUkU0F4aFcNqjIC4Ry5IrzgQaCE2jJ192h3Qy7eMZ1khjOkaklxP6YnOQT0cMKIzB1Fcathsu9VS",
+	"QcADFtXAqvJYbtOX90q6RmWbaIynF+cQmntj2//9oVI4ct8T6OULBv0hMd/g4Ec8KG5x9l9j+OB9DKDq",
+	"8SaGlnLAAEfLw1JvEBPdHSVZMvFh7eyOWGTKx08gLj+bS0CUYJmczwXABmNVorEzIQbohj6A5OHR17Wl",
+	"3cdtYFJuWfGc2tjljmdp+UbVzPFOAEOh9TMKQvu8SkHY9zOtOtUDXZWp/u2isFxfJ7j1VaxliuhCOiK2",
+	"w4gQcZPpNI7rGSC0cMW4dymFZ6fr/A7RQqIiy/2P/sIYApLQvhfhzuGqJcE4AcYE8kvMWIRTOFyN9xUs",
+	"P8Pt8UyUXOad2gsVyfz9WIs4jfkmN0FAM/fBHj1Ik6V44LYBW/rguy3KMVT4HO3YrhYovNVDRGBGugkl",
+	"7RdYSr2+W4LDOXRQGlaNDFctWJY/ouAC2rij1i92HB/7OGGqeW4F5OuxwvsbXqbLIdp6ytdl5aHraKxr",
+	"nl5CqKhD31lTma5x7VTFDXXyEvpkHhx1gGlRBSHkrt7v6VBtZyJgzBC/+tzbg0KwI3DGnhwdufFN2FnJ",
+	"VtqU7MGJl85SrmyDGyxI5rPpdo4eVCz7bXPwtzjNriNFq+C2EDBS5rxoZy78LswZP2Dq1g4J3uYx8YEu",
+	"9/qjCmri02sBYsPF07dhnIyV19NcGyiO5aIFAtRyA5KFaRaYcjliBBkZ9+u/Ezxd8pnMsf7snSRNBl38",
+	"Gj7+oH/ZUwWHPPyqNg3/LrIewGW/CQpmOi6rWAEz4WSd7TLUHWqPr835+2QYrQQr9AayT/xrWBANylE/",
+	"1ZUCD7wpeVHWKIv+WXsqsQg2PEE103jpq1NH7PX18O60rojvpUvO9U+EQYOXUmXjurThr22678sauQVn",
+	"aJNc7n+0s/9EYR/DjCOk0/marzqIMoXakJhOYxhPC20QpcESyqFBiDPB7JtUE2LC3om14ACmUyuWpkpT",
+	"ITLTZQxxE9292yPp7FT5uzuhfRD1fStRCOxD2fEbgGvittxV2JSGJRsxm9rvko7c+98KBo+f9yFGoYe9",
+	"lAWpTxgw/qdjF6yf9vyMob4i0wUZDOvzootb9Ox2sYZM8GxK0VmDFOU6Mw6Lk0Juht6E1dkwTtNsTSlW",
+	"vpQjlgIlFcNzlpY4y87Q7r3iW9QfEO7Uta9YAob5xIUor8MCwz1AqM8Ez17RJK8flwGMZIiboRXJ8TtL",
+	"Qw8Xa49zIozt+wMr+uE0B5zJw9WW/nN5v47ZjF/fLnazEWq5FsWKKyjBFAvzf2jPkLJiI11eL58Rrp3p",
+	"CqL8dU/RHV109aTORS5+FQ9IPQSQ0rvE3MbuQlTDnxVJdgNRDzyrB/gkBh3VQpTFtvukvtZX7XNK2Q0C",
+	"Qi12dDK0obKzZhY5gKT9C01qYKFgM5HqlXB1qYIODjz7GAYZZAHBAFy150LrlS+Yge+uYpE7ZbH9k1n8",
+	"dpiFlY7QQv2n9/TQXOpzvWqtZgr16RCcgZbVBQ+HTiGq+NOuyVVs745FYZWZqS+e05XrUTsIWjnPjRiv",
+	"XC8WIrPT4aaOcuoWDmzf7xEW9LDjHgy7PvBx0GTQo62uFAaTxeKI9urRK6lcnNPxOK5VH4Tk/Ee7i+NJ",
+	"HkEdo2sW+GpLrr49ZFMu8ZRsTpTXEWiXaKQ0LLHr4ct7JfA4foe0IbMErfHksSXP0Yorbql6aeWnzVLm",
+	"ImjVwSS4WNG4Kuno3NwFoUOAn8eO3o3rgyBDuNKxpg4BWrm1U1jwCQffcy667Unj/hJTf5aXitzINUXs",
+	"0Zf7igf8DupKBaf/GqWk9oblgVQLon2kYkDEFJxlt3rp3JnM6Mb4lrjZ7ZQO4Fn2B807P8uym1010byw",
+	"p3HZxmeirgtxJXVl6mRCU/Ig2DoKvhvZ3P8rhOiX6c+ErTZuQo2Y6xcJ8rWuTdJt4f4QJMydUi9+TEtu",
+	"lgBxZxhHIDc4G4lc2canYYcJ2e9NF1bmHYtFFw5qDoHEuiQNghmLQp+NUnM1Go+EqlZ21fETnKCf2yKI",
+	"3Qn73L0rDtIlbFM9wxfQy9Pzf47GO9/+9/mb70Y//+rAaVCM9HcEJDlAsnDqMM83HCo+DD8tSNB7/N8z",
+	"nW0B5pA9Pf+n1TEByxKIzh5eikV7/JC9lk/+E4PkYG98gL9QqYaEF8QtKPHWQE8woPZAW0FdWfB5jSk6",
+	"wccX4WBRBuJqCwChGK6smCgK51zGx1DmLyrlgy5nPL1cFJaLTdhbnecsWYjGWZ7imwlF9cnSUCoEKD+A",
+	"VSgKlljmINUCER9MCVJ+MmFnGDsFPWrlhwF42qWMFbR9ufoM/OEH0E80y7QD9wc5CSEh80LwbBvIkTHW",
+	"4Ur6dDAPWPmAfbjP5lKuwc4AOboDWclz6ssux3NqKPzuHBsNv3rnOvgUZ452uxjPF7qQ5XLl7Lq1Yxb0",
+	"NqzMSrksQI1k1011Xq0US9zVMLXNJQ4EtPlbQgDrEPOU2csD75EJS9Y5lyphhm8DhR0A+Sh13qnz6Dz2",
+	"ZSxzrS8Z4PVRUx175OfX2CS3JdD7aDxaZY/s70uO/x7jf05OHtIfjx7jHw++om8eHZ+MxqNZWmzX5cAd",
+	"RKJ+Sz3ip9fPHvm/z785C/8+Dj/gSOqPMB7/EUflP+LY8OMTGuGnGP3XQWmG54gzu65KBy+riyBm123D",
+	"2KOK1XSSaSzOx7cTlmTS8FkuEjIqGN98Z/Yez8vpWhtZYnnIyCYVYi4/2J+qOf5BnQxc+HOel29dG/bD",
+	"uWvHfnjm2upMnbSs15M/QTQD93MnxmeuAoknxKs78xWzYjstKnUYSOxgAf+GcsE+yf7kDnQLJNU+ucQu",
+	"LmSC/3FwXR8efxZc13AFS61dxIsdwMld7OULmQu4n0zvaOwlAvehaQozlgc5aabtCUEyuY5FaY+QB0V5",
+	"ep0fqpad0JWacpWKHM0BASaVl4CWtYIbYMQpkM7QCgtvjBsg3nSzCkwg3QVPhD53js3gCj44hVss4HPn",
+	"xtF+xuDm8/vwh+DuWYlcun27uS/koglmaCVs3wErxEqsZlaTl6WX3IHIikqx48dsRde8D8uNpaP9SW+/",
+	"T3pzSFrrQi8KYQwVYboO8e3wTVOtRQEmqa4iZmfMP8NmWys9ErpWWE2aksDI9MUvhSHe57DGqXSqEh9K",
+	"LJu6x6B67sf1O7Co1oO9iUl1nvPFn+bUXZCIEl3+gpOC46kRFmygafXAiGmMbt5rYXVwceMGxmxYTlNw",
+	"oxXUGfkXRgwRLGah1+tGpZFmNbN2kqQsjUuSpMBrqdhKrHSxZX9L8KuJkf8Wyd9dToVpIGXCI17jg68o",
+	"isKq5itRoEOk1D6XiCwpUNYt7gx/fhVH7IloXqhYGRqANPtDOOo8zNsAzaFF891/VsQeFyo/x74tU+rq",
+	"l7JVhjEgWP+uzJSwZ19lxmoOsnvW+Fyjf69pZrwU9+zLo+u47D+DI56osatI09VvGUdn19lO50Nc9UPj",
+	"DE8PEx/QQtZpBX8BkNaGcbbcrq1iU8qU5z7yFDI3LBtyiNkFJIk52G17rgpdLZZ4u48b0sGYlXotU1aI",
+	"TSFLqRZjVugK/zBLDvnN1cwPxowhsA6TwjIPwdDIw3WjyJzSif0yXpZitUbFDpIeswk7X4tUzreM12Mf",
+	"hyPXBZvpchl1bpGN7y7kh+9ti79CDCnMSvG66whITCnW5vfiQbJb5PNyuSfYDQRqzkRdPys4RheWHnsg",
+	"tYefq0Whq/Ww5KkaYacNNGLvJUghhtaAojG0a8LO6Du4jp0WqBUzdrTcRXJKnwMcv6r/gaM8VJa+c1wR",
+	"GlcHGeLajtEr5fBZGtgHvwNOHmNwbLalyeQoUMQps4/ultKUGpMN9qaGGwHVMNeioKq3KiPcPsJiX/Hi",
+	"EqkQfqcccCBDn5oIuQoOgXbsIzGxLSBLKqsgV4IVoAiCnMdXVtClPIec2xUB90/Gt7AOLpP+C/uwTi+j",
+	"potvaLZ7ZM3vIHaU5F6cIY3K4VNK1F3db1BQbZ3rTHh7fTSyQC6qQjShEn01yZY0BCXWXuKPD4/aJSTH",
+	"I1NucxetEPFlQlqo90fYZdyZQGJXMfFwLEENQdEtWdr7+1qSXQtAo05UiQ9OIQuKDaHUtzAAlMAbYwgq",
+	"5I2ZCyBM7IQTrFxohCp3BmoPxlJXRddo7SK3xX8slXdy/PDLh189ePzwyz3183YG/xqbCG4C8o/ao4mn",
+	"tLMeoZYoCUY8TQ+OwsJ+J0d7C/sNBUK9S9bvjnQnTt1vucLx57WBOAMgcS229NzQ3RpuMQ9WCxxe80DE",
+	"b62QFWbs9fcXFx7tuVmWbOylMb0WCq032nSF1L/yI7hDYqs76SC3eia/EaDv5vpeB+ObKvp3+8Keq4zg",
+	"t0B1ClL4Qdn5wt74l0KxmbACmP00puq2oISVhgle5FIUlP+kxAZu+kuhoBpyWB/mvORlZdijowdsJbgK",
+	"IkRyvdBV6WtUUtleAgv7wUonT7iRKbOLLFRJ+4/uNk9N+xxur/TiTVUOhhDHBQHPproBbnhzZ/WC6Sq0",
+	"17+CDRqePM7VdlDBFLBjBiFQzT0NgatwZ1mpo0IXju8uTyV00HUiwUvQqKiM6a1IlJQjkFYFoJdCNBpE",
+	"b5dsyfO5ZUhgNJVzgSavW9hCx4ddpzktUGRDO/YubnqpQUxxbiBoK4iuSs5oMLC+p+yJ4IUoEsRnEizj",
+	"ZjnTvMg8qyAhHNeIQi1ql6H4sJYFGGRcMkGuF8bSJcClNoKWSeyPHqaXd2UUeVpT5+e2i/RSI6yVNHXq",
+	"wGeTTE4GiA0XWr8GCrPkKtKqkOV2dPrjz23+00Wtjv04gt6lX4XYzO5aub8S5VJn3VLDhchzS9DISSED",
+	"ykOnaabncyvwSrXIBTNyoe5pKsq3LvSVzHCtAVJPq5LHEzBAeLDNv6ax3DVtuH46SGQDgY9giKzp42Cv",
+	"b9fuObmg2csw5tPePC2ztK/UPmj/WN0/YD4s1Zlg89z5ht5++/Q5laMv9MZAIAzECSb2GczJVPxKLqAQ",
+	"R6lZUhV50tpmCiXNZEFll+BBz9YmdqgT9/u0bgDpCqDcZ4LNpQJjMAzMijJCsZVUVSlIEFHbDiQ7mOwb",
+	"maV3ftnZTqC3GP38ABmpju+X9ZpO/j/2vrbJbRvJ/6ug5l//8u6dotE4Y9du8mrirG+95YfE41xebKVM",
+	"SIQk3JAAA4CStVf73a/Q3QBBidRQ43nOvLJHoggCbHQ3+uH3u9pZ4yClcWvM5NsbvFYGESMLKF4pIYdK",
+	"B4zx3u2AUZKgXkAcP1RCvfmRUR/9fj3Xz57YtVWOUbz2oIp+iSGyZIbPbOf+AVA88ri9lUZ5pvoIjHhC",
+	"/4AppRJUn1sACAg2/y010fIqzUoOWWSMEC+Es+x08u2ukL+G529L+fWbbn9/HOnJct9WTOGx73OUp6tv",
+	"9CEOTYTt7vNluhG1S+5mkI1ssjhXws9ukLgpRTCFCtOmAoQGtbEL6cWkGRMDh/6+YG93ILVPJhNsV4JS",
+	"VWzEoMSo1yFZKa0VedbAbZ+8jKgCB8Ftv2vAz7dC9OILLytY86rgyh3/v74INQy7H7ajqcA4nfz15egS",
+	"HI/7gaj3K65fXKCeDRNfaYP5LRUR/+FjdqJ/P67mb8QKT5EmscAL6weihOxL4x6AvwebelDgM3aJQJaW",
+	"CPgp7zVmr8GmN9W70rJcr5V3PYsNhCG8iI/gf0YUglvMwfnfOAF7kq+4LLyC3ELs4oXVzC712vrzkwk8",
+	"kEBcYtv0ihyY7lBK+85L72HGNyjsOECPiKMSbeNfpCFFB5yB2LZnBKzhXYdhFS3YwdFX+OHx//p//n2c",
+	"G74/FIsl5ShrcHHDJh9Z7qkHu6HnQ3D68yAMCTUf9TwCqzYCGWC8SBqIoGFMtuMspKsf/eBSLfx7PLhc",
+	"QM8/9+WNTvdUvG9NbPxoAX91hS8XKptg7odzOu6DUqHkva4srSlg8yRsjiUAEELTb5Qa3bgHIVifwrIY",
+	"0oKyLEUuuRPF5nuWFdI6eNc2I+2UFqh3oIT5ad+STMESQ/Ae6hgeMfk6TPSqgrSjpArBV3tgZs+YqRWI",
+	"LohZCL3Aaod29tghnppBRPZBXTTd+APwTGDVHlebRhCxkISMPv7eMetkUbAlj/B6YFG1AhnOpb3owp/0",
+	"Q92m/mq1zvPgFTxaPmq/vMHdiUcecon2Ul98AzLSn5dO6u/bghmyoAFzlbqc+mX1FTK4uCSxy+TcC5S0",
+	"kJQeYeARSWCkw4MlkBJTaiccUEGuuoQMniCkla8uaaMhl4Y5HCCYzbRxwo9XHG0IBTbv4qs14bbAeZu6",
+	"L/yHSA0J1YUlr6sK8b2GER15hxZUtKoa/66/d897Dg9D1EKhxyP24K5V0kI95aWHUAEkhHR5o67cphKj",
+	"WNUGhN1GLvBYMDPCYcCn5LaTlupHGGoqzsNTXKPBvM6mTnzKPD5mb8lYKE6lVm7gbExwtRuNzowA2tOZ",
+	"GD8kKgKXzBIDI/t9v+F1YHoljJEUDuk7paLtR7tqagWVvlDAiM9yITZIuloU7a/pWbFkuH2ybb+VuSyo",
+	"kV6olTRalUC35qg70oYahSjwSEmLB+H/kivBhISDTHYhNghehINmAHzDg6L9H2R4jogfpLybJxntztFS",
+	"gAWSnB2b6RdlhftAyzikUDkI5oXY9LaDic3RcNjivexEuA691aXw7deMRX6hDgi2tGbwooGuwArX9N8h",
+	"LVlHYTb+rBe/FqX9bprLw7uFF91LbtclMnD2eSpl3cAuyaFrjJYJ86aJAvsQ9dAVMBS26fBiW82F2EQa",
+	"uFED+om6C0UUuoVQn4R8TKoC8EGHmVWvqpt53IJEDrCICTNeshZ3HV2NtqxRE5E434W13ycdww0c9asc",
+	"RKVIuODNanW96Z/gonPH3c2+7NY4fUlXasq5JzXM4XHS4vDrcFbovuF0hoDtewAsWiGpEBwnH5HinBgn",
+	"d5QctYiKCkSE1nZHtSJVYgN8Aec5GWOmEWyPvp5zWdi0HIlcHWO0Idh7zIBQFX2Alkxis5DgTe7ZiaKB",
+	"kvIWV+UAR2TLRbif1IStyd1ynUk69hlyGfZ30BKoJrqLkTaHUi9PPCyHV5Qku0jksI0cKwS3WPxN+m6r",
+	"5J77AzGrlVcR8QTSak042PfoUEDpKb4K7Ox9xNMNoAehhyXnuWQXsqbqBGq4vTgluoSa/oImidpIukZv",
+	"tJD1iS8KSS9ayWoIds4EJHlQt43Za4rr+rUaUQYc5Dg+LWGeJo/8zGunTYSi3T3ZdeCgwWTIsvUGIYZo",
+	"rKbIRJS/f/mMJLufy9+dewjqLMwd1+OrUITiC/IeqlSxI+bp8BGh2a0ut8Mo8fw7KKCXagJElLiMXLnB",
+	"wggYq3DUSKnd4FTysz5nJ15lPU9sR9LgmzK5QVfrzpb6CR+Iqo1uqNTzvViHAW7bBAfcj0vKqAgCN/BM",
+	"P8ZaKVqKBvLiAHyLtjxHWBSUaSMc5HR7z0p/g2A0mJAltw2iVPhhzOOO2UfBobTHm+jIDk42TLrOtrOP",
+	"Yfhueu+dpvJKzoYWDRJs06HsX9cnvuewo1t7p1eEHyeZWOih25aVpM7v+gr8QOMOKvBD3RxSBVTfh46U",
+	"P5EF7K4AVLHr2zAgZAwltn6+3kldiZbb3xU/+AjPeIMy5wfwA/WHLAGiqZOW6k5CB4ZWJAgBrtAlpD/9",
+	"/FI1QiZHXyi4/01NOrrZMRu7VfrUxaEaCVIDtT823EL6QzaJBkBxjSWfIa6IiJm7zrAR3Ak/2Ruy2v7W",
+	"55WYDbPZJ9c67j7hSxXdtQ14yWEyORtJBQes2AALR/dSKJcYLF1WDafKfXcMUJAgyl6Ig/ZR1JnHTtg9",
+	"9TUJEBv5qNr0+KOfBKq4G5RpP8Rt+6Fh3I+QP+yXMv/tk3zvV/ofa8V48lga/oTzPJOqamEmJDJ8uV+7",
+	"K9VG8qJfrD8S6natLF+JHE0HddrH0kTvFDSIngnoif/CCpXbBia+ZTiQohusTAZ4mBnOzmLRdkltNn6w",
+	"1x8/vGOzgtc2Ie/IqH8oCwivLWPlNDbqQKQRaxGbpp6/MJg5woWHPh4E18igyyQbRS8o8AlZJ3geZo8d",
+	"TeGxjZhpk6cAduAfcYDvkDrH/5exlyOZDi5TnAqDO9IRQnAzW47ZeT1btlZGacbzHAqLd0wxxKi8Pa5V",
+	"AdDYygu4EbxkM+992e0H6NBQZnPTCgrE7i40lB94v4qihfZvZR3BQrwYYEYUXkCu1ZORvmYj/clsyEL7",
+	"PVbIlWDO8PlczvwUoUJpa5Pt14L7kWO2FSEGrvfW+kRSoCgRQENG2TNCsISzDtRoI8baGV4JZcG845jE",
+	"ZlwRdzpRZrM/nU7++uc+XnHamIMDwuhOXmPEd0jIFbfLDgv44+s3CDzgB/uVezgvGmUeUH6S7lXklUkB",
+	"1VFddceN7pWsTG77+PQgIj9Xkp3OrP5w/XQhqsM0UyhB6dFMP9V3L2p3HRyYPAUHHnZwALiCMIP7VXEC",
+	"yoBP+exiLotiuEcRfjHAq+ihz/ohjPkg/AMCKIzT5moDrE0PjfQqzgC2xFybhcACDGo/JsjE63cPLDud",
+	"nIawa7KkSnR6A/dPOq5PhcW59eiv8IoeGsEVeX1xj0BK6CoOw15cMw1RkPC+n1kIgVxkjFPnlg5ZgI4g",
+	"B6cIx5h9QLqBwOnjNdaFrCqRE3SL0Wsvs6TRtJoJor3lM6Ot9T6I4XYZ7EqhbdLRMWY97k1ldF7PRI5+",
+	"TOvU6B/BmyP/3AvlXyR0WsyWWlvBMkChASJ3bXKpFsWGsNvCYle8thCfwgIhvybP6Pn9REosQeAK4TXn",
+	"tdcAgBAPVY3pvpQNhdW+1Em4lihg81HQka33gQ0laB7AVMQ25JYi6g3/SGf3h39ALO6Ftrh+py5M6ycQ",
+	"2tumhR2qpjp69f/ghUoYEQ/BoQMjQQMpzqxwdXVpbhxBZwKGBDW4jihcGFmnN4AVlWuvcEKWM8EZ7jTQ",
+	"5zD+TdZawAD9nRF1dUf5jggjTARsGNum1AKGOSqjHXYSXwV7xuvPz17F9Nc+hKZKu9NTCA0z2Fc614ZN",
+	"a1lABc9cm7KnhOFcqotPMNxNvs44SM8rhQnfdcsDPIRfRv8O7MGHKvzVIEQqf+VXFKyM0qgawVupBk1q",
+	"zD5pgJKBzC612Psx8SSsmRUCQTgEz1khnDeYwL4Rin+9otCmgWhvwnjAgEdWvl+gblyY9tXEwOrep5qY",
+	"w8VpX01Mq0iYSO5HbFqHriyzEoYpgYzXbCqaWpnbLYbxr+mG8nL+1ndRDANT2iN1j7JUNVakWHyhV1CK",
+	"l1SkvArkq4RIQ6pvhNIN/Vxzbvw/lbZWTouAMwcHtVngilsb6ZxQ5OAY6QSFGNibOcu8fGeYdeaOWJhF",
+	"AP9A5Yg9ocwmbaKOXwgV+BO7C2TujZxfs7m+QoHMvSVz85NpzsUN1MsVxfnyDOzPGDowek1oMggk2zav",
+	"dEjOqtosREZHYX8ZPmmLAxjUM1aouKUoe1U5nTzqAKEUzT6pebixtP25lL5sLon54BM26sNbjtbC7P5I",
+	"2dyDdXJPuHZIa7w/990rIZjctmF/IGnaKwhFZ5o2VWIhGUvgf4AJolxzLFBiHT3TMTsjIxq7ruHiKZ9d",
+	"BCPbdFICkMMoBAH9vX75+DYS2Phb+U19PbnfO5ffx+Uj/FF94VYC9mpuMcS5h+JXw7VfFS+ATQtw1HSz",
+	"BnA4pkj8EVJplou5VBKgE/3mw4D8GgZa6pLw7mICHVcsB5IG5H7jlmW1ipjYfVECWoBLNuMZoYdD3KKB",
+	"ER+zDwGriB4Q5oPBVgQj0gEyEjtB/BkZXSAjiEG03XpshbLa2OP/PHairHowjCAv4bfzVwDb32yLml+M",
+	"vcERXPee8MhDoGSOghN2XBClvaHVvREVFKEgPTfZYgQeOsowNJgVvLLJJ/5USsgC8EyJzHqTezKZNC9w",
+	"SICGLk42MvFCzECR5Qj5hWlD0TSGSstqCB4uuWVTIRTjua6cyL9H3IO1tLstzS+62GsoFARj39QhGW5+",
+	"J+EgnNbenfbIQ0LhxQ7ai7v2b8BJOpXcrerjkO7ucArBiAGkxv4a5SiZh2Fn4iN9BqtwwOmUbOkf6XyK",
+	"U/buh/f1O5KgQyRmYI3Ri8m3JBONY/DMJl5Lm86o+4R7IwIxuQud81BOqwfpkMSed1YW7xT+NAfX5oS5",
+	"YeLLTFC/lj+5YieTN5Pwv3hs1aV0bve0mtjTazqXXpfU3b15nTyZ12s2r+lxE7O24YD21Yb3WHypNILx",
+	"7z2Gen94lzMNgj9+XqDsK74pNM9tm+lq5D3JwFMSKk29BVRi7S+KXjU+CZuKBVcRfI8+xDK1hnotKn30",
+	"Txc14Vw1gX0AC5zCEcf759y1W1RmPHAVtSwFNTQi6GtyMG4wfOiB/LhgR1CHlLub+m9w4XXs69HQy4lh",
+	"a/gPoHv0gOshOXHA9Xo+B7TdHbzhzCuCImMLuRJY95fhShG4SgYInoVUYsyymV2FK/EdF3WpLMvw7tmI",
+	"ZU6WAv7VlZz5/2BxzmeZ+z9ILpHTNhNqpnOpFtnIuwqzpReUzIkvDvMv2ZRb8fI0I6rPqVTcbIJoj9kn",
+	"8cWF3KOtjOC5XQoREGihQReOc9qUdcGR1ZOzgnB0uD+CGl0tRR9Gsv8hd63oAmEsH313BIt2NDoSqi79",
+	"lg9/z+zKb/t2nMGrAX/hNytuAJ6yURKvYZB/nH94//Zo1Prs1fl/H/12aIRCz5xw35AVbyl3ms13R7iM",
+	"R7uxkE7NPpeFeColBDdarxH9cJdUb7/XFMoJebHmGzsAbGfLLFxKq5ki7lZ8AR5RiIsQiRVo6+eROFPP",
+	"qUkcEKUMO2Xv5A/+0zAWVDxzpBunKIVdemWrDRNl5TaMF26p68US65kb6k5dFHo9Zq+0clLVhMaWIe9i",
+	"FhEVIY2KwZVGVVHCNVNeA6DRwGbYT5ruG9d6BOz6eCmptgyCnVERIYiAY9maS5eN2btoKCF6Cvz9GyaV",
+	"E2bFsXLW35KaZgAKIUYrI24tRnYagk+vMSSVqVEsl0ABAi+TXfuJzWsDc9UqWOrTyV/3xWL7SUD/6NaK",
+	"21kWudTAkUEHJ6BfkaMD9sX/NAvnCmFdn6YHeoseRc/tLFHz+Je/70Fa/gM842tgbQpa/j08En722xCK",
+	"VXCIjg7gYt1ZvLfIrBWcQyyqMbUCnkt0DKVlqi6nGP+cbpywYzaJ673jX/ataMm/fKZrutf15YsX374c",
+	"+etk6Zf2+cu/nH774vQFgsrhZ5O4wn6bLrAod3tOf9drQOlA3A7pyFkI4pCmGZRWwJIZ1OCYvXFQnGcT",
+	"khMQsL5p+QG65zNJ5nLZHG4+JHEZRW71mFDxvsqq/+xf8JVN+gEIeltGHcqM9gDoEEEMnPWiTYYWJ2+9",
+	"ImgxQ0WJaY/Yr4OmFzu0IAaD+jAYtRpL5MNvO2IgZiHufRQEnvJuwiAwdH4p/zTQMDw20pIuDsM2cfvQ",
+	"zTO0vaa9cSx4XP3tGHIlQ2CBMJSkcpqJ32teRHePQKZSNwLoCkaMFPeIkTZHN24lDCFrQl1/9Bpjqy6x",
+	"7cA2pGHJNERiWH8wjnUDMcpB3gtuz3XiyFhwe/+ldcmkGjGzC1QFfiRHv9xbdRj2+4Y4qA9TCql0eN5S",
+	"GpCb53nDQ9l+GigXWnND+PuBPz9a0v7o/Tm+ryc/djuTlmuIZlfceYFinP3j/MP74FiNmK1nSzjRlNpp",
+	"M3airLIxO1OMG8M3TBQIniBtKLVmGQrhP09+y0YozqG99cTfSKoAUIqM6RcCCXqYrcRM8oLNltzwGRzE",
+	"krtKxXJdTwvBfq81uIO/Uj47m0tR5AR4Rs/NpLOimBOgGLmSFKFHYnIOKPmOS8iRk6/ZcIXABfjpiGVe",
+	"ncO57oQ8+jkvLH4yaVeM7KkTgcfsKxI5mTw/HUDKBXqdNELjH0d1Ai8magV/cvXHzEIk15ayKGSyXTrJ",
+	"w7RUznY7mM8nqYv5fAJ/Bi/z5E68TNravY2B/tsnL9PbybPFwogF5hFUXQoDxVOiIGDjLXKmr3Y162l8",
+	"Gf2W8hwCQKEyPf2JF1eK3oscuTDn80Kq2L6aFixR7+WbH7GHnSrCzlp3RI5rhDHEypaoKWN2byFXQnWx",
+	"8PinPG/N6JIyNahGw34I2xDlxefs23wxTn20H/P8Ul0B47cXtAXj6HWjruSs70ECdPd1PwQGvqi6CRly",
+	"Q8mwfyTxxRGSZRMkz/6D1Lv/lpV8w3hVCW4YVxtsaJYB1hLee8+Mfj98NpeY16FEvEkoZFh05Ua1ZkuK",
+	"O9TmBwrgQjwxvfhxnh5wb7dn2gNZv69J2+nqmBTToBLe0IMfy+WXcrH0vm5kYNXKe8/OyNmYvQpXw+7B",
+	"S6Rl/xJGgydNVQkd7Wi6ot9eprDw0OiHgxM7VxdsuoHgVIsUAsoX6QM0HpF5DXu/ujfftM18uk9A8Xlf",
+	"ywVCel2+aZyujgbv1pvcWmGl+xivgt1qv2qIFT/OvdX00esqSvx0A5FRL2ktNARcu0EbzeGm7NtnUAXG",
+	"HZX6COtkyeMxJGJR0yG4OemGynLYklQYxBWbjE/+f7g4oPN4IzQVrJTWSrXo3HakOAaxnmztjibun1TH",
+	"heB/8hFExndTAA9qz/xQ2w0tVR8QBHw7YtPaylhE8sj3S5irC0J0BXO0b4e0LNFSFjkrxEoUNqFt2ekH",
+	"gECNMwKKaqy0iJgeiV/Ca2q53OiRIRTKrDZGKFds/Ow2dL3fdTv5XXTIG1x1ANqSc0zyYg4WwbBCercn",
+	"ZbuzLX8wem1F387cFT2qH4n8dNxPAJdqzD6UEuj25oT55XUcftVjA2u1neC7Dif0XjmXsLRvQZQucy1R",
+	"4B5ElwmKTXjJ3kEyQlxlUxqIYQ11EKGp65mFpvCVYLwQxnsPEPS0/gQbfAd2pqgeopAQLeWqQZujRhGl",
+	"WWX0tBAlxongbnSQQi8Uwn+lVLUTsF9zaePXyIRr2Qw4DPxBOaAolFxtommH7rHoKsIQI6yutUtwU4mN",
+	"OUaslU5Ls2BY8jalCWErqVgGlbTCjmmgng6yT2F9b1LCwxg91grf0l1iy+ATpOIZHvkwZmZ/ZzGrjXQb",
+	"UI/Jmh1998/fvMKBBMkvVpjwQaEXEr/9zf/arPp1K/QGqhB7gWtzDALkelaXpL9rUxx9d3TMK3lc8JlY",
+	"S7U4Xp2AEqPp7cS0YfoUwhUQOmIhMuU3k/MyIDVEeUgxN+901ANE0heBSvGWGrgv5BNJBogHg92QbofV",
+	"tCEttMW+lzwwOUyjS4vdQ01jhHzjCiuHkTW+MnpheImfg7lKRgkRwN1hzn9+GyjWVsJ0kak0tLWIbOU0",
+	"PQhoA4BiSUbCDtndcd7BKSHmqwpOmk+xnG/SBfm7tE6bzVF3zBy79Zr3A++r9XoQiW3317+KKVtqfeHd",
+	"T+CgxdsQnhTOKBeF9KtALDL++7ggTgda4I11omzJRAD96Jr4WUox+qezV2//PGK5WMkZ4HiQQzXlKr0h",
+	"/qbrbUV4KP/GkTMZlmA/UX9y64ZKuaucx9/P6QuhMNAJSoEeE2zKFMynSe4Hv+madvPTETv76Q0yEDcv",
+	"zquorSlDzqbnvUPUmhV6EV5V6OdcL3Wc8HrJXXpLiHT/G1TlTJelVt+0bMnp8wHx909av+PKi+PRiyG+",
+	"zRvlhFG8wB98O+j88F6vvZL+vwAAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -50,6 +50,7 @@ var exceptions = map[string][]string{
 	"impl/diagnosis":              {"impl/admin", "impl/diagnosis/history"},
 	"impl/admin/...":              {"impl/admin"},
 	"impl/admin/clients":          {"impl/admin/access"},
+	"impl/admin/connectors":       {"impl/admin/streams"},
 	"impl/admin/imports":          {"impl/admin/access", "impl/admin/accounts"},
 	"impl/services":               {"impl/admin", "impl/admin/...", "impl/diagnosis"},
 	"impl/control":                {"impl/peer"},

@@ -293,6 +293,15 @@ func parseDuration(text string, bare time.Duration) (time.Duration, error) {
 	return sum, nil
 }
 
+// ParseBytes parses a size in the syntax of the configuration file, such as 64KB.
+func ParseBytes(text string) (int64, error) {
+	n, err := parseBytes(text)
+	if err != nil {
+		return 0, fmt.Errorf("%q %w", text, err)
+	}
+	return n, nil
+}
+
 func parseBytes(text string) (int64, error) {
 	bad := errors.New("is not a size such as 512, 64KB or 1MB")
 	s := strings.ToUpper(strings.TrimSpace(text))

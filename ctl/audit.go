@@ -45,6 +45,12 @@ func parsePast(text string) (*time.Time, error) {
 	if text == "" {
 		return nil, nil
 	}
+	if strings.EqualFold(text, "now") {
+		return new(time.Now().UTC()), nil
+	}
+	if t, err := time.Parse(time.RFC3339, text); err == nil { // keeps the fraction of a second
+		return new(t.UTC()), nil
+	}
 	_, notNumber := strconv.ParseInt(text, 10, 64)
 	if d, err := parseDuration(text); err == nil && notNumber != nil {
 		return new(time.Now().Add(-d).UTC()), nil

@@ -33,6 +33,7 @@ func (s *session) rulesCommand() *cobra.Command {
 		}),
 		s.testRuleCommand(),
 		s.tryRuleCommand(),
+		s.backfillCommand(),
 		s.deadLettersCommand(api.KindRule),
 	)
 }
@@ -337,7 +338,8 @@ const maxTrialSeconds, maxTrialInputs = 10, 100
 func (s *session) tryRuleCommand() *cobra.Command {
 	var flags ruleFlags
 	var seconds, limit int
-	c := leaf("try <sql>", "Try a rule on live traffic without sending anything", func(cmd *cobra.Command, args []string) error {
+	var when period
+	c := leaf("try <sql>", "Try a rule on live or recorded messages without sending anything", func(cmd *cobra.Command, args []string) error {
 		sql, err := readStatement(cmd, args[0])
 		if err != nil {
 			return err
@@ -345,10 +347,20 @@ func (s *session) tryRuleCommand() *cobra.Command {
 		if seconds < 1 || limit < 1 {
 			return errors.New("--seconds and --limit must be at least 1")
 		}
+		since, until, err := when.parse()
+		if err != nil {
+			return err
+		}
+		if since != nil {
+			if limit > maxTrialInputs {
+				return fmt.Errorf("with --since, --limit must be at most %d", maxTrialInputs)
+			}
+			seconds = min(seconds, maxTrialSeconds) // another request would find the same messages
+		}
 		result := api.RuleTrialResult{Items: []api.RuleTrialItem{}}
 		for left := seconds; left > 0 && len(result.Items) < limit; left -= maxTrialSeconds {
 			a, err := apiclient.Fetch[api.RuleTrialResult](s.Lacewing.TryRule(cmd.Context(), api.RuleTrial{
-				Sql: sql, Dialect: &flags.dialect, Actions: flags.actions(),
+				Sql: sql, Dialect: &flags.dialect, Actions: flags.actions(), Since: since, Until: until,
 				Seconds: new(min(left, maxTrialSeconds)), Limit: new(min(limit-len(result.Items), maxTrialInputs)),
 			}))
 			if err == nil && !s.json {
@@ -358,6 +370,10 @@ func (s *session) tryRuleCommand() *cobra.Command {
 				return err
 			}
 			result.Matched, result.Items = result.Matched+a.Value.Matched, append(result.Items, a.Value.Items...)
+			result.Truncated = a.Value.Truncated
+		}
+		if orZero(result.Truncated) {
+			printWarnings(cmd, []string{"the time ran out before the end of the period"})
 		}
 		if s.json {
 			raw, _ := json.Marshal(result) // it was decoded from JSON
@@ -366,6 +382,7 @@ func (s *session) tryRuleCommand() *cobra.Command {
 		return s.report(cmd, "inputs that matched the FROM clause: %d; nothing was sent", result.Matched)
 	})
 	flags.addAll(c)
+	when.addFlags(c)
 	c.Flags().IntVar(&seconds, "seconds", 10, "stop after `N` seconds")
 	c.Flags().IntVar(&limit, "limit", 20, "stop after `N` inputs")
 	return c

@@ -29,6 +29,7 @@ type policy struct {
 	redact     bool        // x-redact
 	audit      auditMode   // x-audit
 	auditFirst bool        // x-audit-first
+	untimed    bool        // x-untimed
 	usersOnly  bool        // the operation's own security requirements do not list API keys
 }
 
@@ -36,6 +37,7 @@ func policyOf(method string, o *openapi3.Operation) (p policy) {
 	text := func(name string) string { s, _ := o.Extensions[name].(string); return s }
 	p.role, p.self, p.audit = caller.Role(text("x-required-role")), text("x-allow-self"), auditMode(text("x-audit"))
 	p.redact, p.auditFirst = o.Extensions["x-redact"] == true, o.Extensions["x-audit-first"] == true
+	p.untimed = o.Extensions["x-untimed"] == true
 	switch {
 	case p.audit != "":
 	case method == http.MethodGet:

@@ -51,6 +51,10 @@ const notOnThisListener = "admin users log in on the dashboard listener"
 // serveAPI is the request pipeline of all APIs. The caller is authenticated even if the path matches no operation, so
 // that the response does not reveal which operations exist.
 func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Request) {
+	m, found := a.operations().find(r.Method, r.URL.EscapedPath())
+	if found && k == API && m.op.dashboard && !s.o.OneListener() {
+		m, found = match{}, false
+	}
 	// Catch up before authenticating, because credentials and roles are part of the metadata.
 	if !a.operator {
 		ctx, cancel := context.WithTimeout(r.Context(), s.timeout)
@@ -58,16 +62,15 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 		if !s.catchUp(ctx) {
 			w.Header().Set(staleHeader, "true")
 		}
+		if found && m.op.untimed {
+			ctx = r.Context()
+		}
 		ctx, omitted := admin.WithAbsent(ctx)
 		w, r = &partialWriter{w, omitted}, r.WithContext(ctx)
 	} else if k != Control {
 		s.catchUp(r.Context())
 	}
 
-	m, found := a.operations().find(r.Method, r.URL.EscapedPath())
-	if found && k == API && m.op.dashboard && !s.o.OneListener() {
-		m, found = match{}, false
-	}
 	c := &call{match: m, api: a, listener: k, actor: anonymous}
 	switch required := a.credentials(k, m.op, r); {
 	case required == notServed:

@@ -12,6 +12,14 @@ func (n *Node) guestEngine(home string) *engine.Engine {
 	return n.cluster.GuestEngine(home)
 }
 
+// rejectDuringRestore starts or stops rejecting clients. The first client that returns must find the restored streams.
+func (n *Node) rejectDuringRestore(on bool) {
+	if !on && n.isLockedOut(restoringBackup) {
+		_ = n.mgmt.services.Streams.Refresh(n.backgroundCtx) // the service repeats it, and raises an alarm
+	}
+	n.setLockout(restoringBackup, on)
+}
+
 func (n *Node) backupMetrics() []impl.Metric {
 	s := n.mgmt.services.Backups.Stats()
 	count := func(result string, v int64) impl.Metric {

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -143,6 +144,9 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 			return fmt.Errorf("apply configuration: zone %s: %w", name, err)
 		}
 	}
+	if err := streams.CheckReload(old, next, n.meta.View()); err != nil {
+		return fmt.Errorf("apply configuration: %w", err)
+	}
 	aclChanged := old.Path(access.FileKey) != next.Path(access.FileKey)
 	var oldRules *ruleSet
 	if aclChanged {
@@ -172,6 +176,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 	n.monitor.Configure(next)
 	if n.mgmt.services != nil { // otherwise it reads the configuration when it is created
 		n.mgmt.services.Monitor.Configure()
+		n.mgmt.services.Streams.Reconfigured()
 	}
 	n.reviseAccess()
 	if aclChanged {

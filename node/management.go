@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
@@ -75,14 +76,15 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Nodes:      nodes.New(c, (*members)(n), controlled{n}),
 		Settings:   settings.New(c, controlled{n}),
 		Connectors: connectors.New(c),
+		Streams:    streams.New(c, n.prepareForStreams),
 		Imports:    imports.New(c, importHost{n}, n.data.path),
 		Backups: backup.New(backup.Options{
 			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,
-			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: func(on bool) { n.setLockout(restoringBackup, on) },
+			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: n.rejectDuringRestore,
 		}),
 	}
 	s.Lists = access.NewLists(s.Access)
-	s.Rules = connectors.NewRules(s.Connectors)
+	s.Rules = connectors.NewRules(s.Connectors, s.Streams)
 	s.Monitor = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
 		Certificates: n.certificateExpiries, Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,

@@ -82,6 +82,17 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 	}
 	n := (*Node)(m)
 	alone := len(m.cluster.Peers()) == 0
+	if alone {
+		streams := n.mgmt.services.Streams
+		defer func() {
+			if !m.cluster.WillRestart() {
+				streams.Resume(context.WithoutCancel(ctx))
+			}
+		}()
+		if err := streams.Suspend(ctx); err != nil {
+			return fmt.Errorf("%w: %w", cluster.ErrRefused, err)
+		}
+	}
 	if err := n.setJoining(true); err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
@@ -147,6 +148,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if _, err := readBootstrapFile(n.Config()); err != nil {
 		return err
 	}
+	if err := streams.CheckConfig(n.Config()); err != nil {
+		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
+	}
 	memoryLimit := host.ApplyMemoryLimit(n.Config().Bytes("node.memory_limit"), n.limits)
 	n.mgmt.nodeAPI = n.newNodeAPI()
 	existed := n.data.hasMetadata()
@@ -201,6 +205,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if loaded, _, _ := n.conf.progress.get(); loaded.outdated() { // the metadata has changed during the start
 		_, _ = n.applyMetadata(ctx, false) // followMetadata repeats this, and reports the errors
 	}
+	n.mgmt.services.Streams.Start(ctx)
 	if err := n.listeners.Serve(); err != nil {
 		return err
 	}
@@ -216,6 +221,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.background.Go(func() { n.mgmt.services.Accounts.OIDC().Run(background) })
 	n.background.Go(func() { n.mgmt.services.Monitor.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Rules.Run(background) })
+	n.background.Go(func() { n.mgmt.services.Streams.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Access.Run(background) })
 	n.background.Go(func() { n.followMetadata(background) })
 	n.followAccess(background)

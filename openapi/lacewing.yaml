@@ -495,8 +495,13 @@ paths:
       description: A stream cannot be deleted while a configuration file defines it (409).
       parameters:
         - {$ref: '#/components/parameters/stream_name'}
+        - name: keep_messages
+          in: query
+          description: Deletes only the definition. The stream stops recording, and keeps its messages.
+          schema: {type: boolean, default: false}
       responses:
         '204': {description: The stream was deleted.}
+        '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -535,7 +540,8 @@ paths:
         Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or
         empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent.
         To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed
-        are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+        are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers
+        further ones with 409.
       parameters:
         - {$ref: '#/components/parameters/stream_name'}
         - {$ref: '#/components/parameters/stream_filter'}
@@ -569,6 +575,7 @@ paths:
   /streams/{name}/export:
     get:
       operationId: export_stream
+      x-untimed: true
       x-required-role: operator
       x-audit: always
       tags: [Streams]

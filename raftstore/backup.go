@@ -142,7 +142,7 @@ func (s *Store) localize(st *state, from *backupRecord) error {
 		a.Sealed = s.dir.seal.Load().seal(secret, a.ID)
 		st.apps = st.apps.put(a.ID, a)
 	}
-	if err := s.mayRestoreAccess(st); err != nil {
+	if err := firstOf(s.mayRestoreAccess(st), s.localizeStreams(st)); err != nil {
 		return err
 	}
 	st.config = reassigned(st.config, from, s.NodeID(), s.Members())

@@ -55,6 +55,8 @@ const (
 
 	cmdEditLists kind = 41 // requires feature level ListsLevel
 
+	cmdChangeStream kind = 48 // requires feature level StreamsLevel
+
 	skippable kind = 0x80
 )
 
@@ -238,6 +240,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(putAccessRules)
 	case cmdEditLists:
 		d.body = new(editLists)
+	case cmdChangeStream:
+		d.body = new(changeStream)
 	case cmdDropPluginConfig:
 		d.body = new(dropPluginConfig)
 	case cmdPutMember:

@@ -82,6 +82,8 @@ func (s *Store) LogLevel() int {
 	switch {
 	case s.fsm.view().lists.used:
 		return ListsLevel
+	case s.fsm.view().streams.version > 0:
+		return StreamsLevel
 	case s.fsm.view().banLengths.len() > 0:
 		return BanRangeLevel
 	case s.fsm.view().access.used:
@@ -122,10 +124,10 @@ func (s *Store) IsEmpty() bool {
 }
 
 // HasOwn reports whether the metadata contains anything that an operator has added: more than one user, API keys, bans,
-// configuration values, plugin configurations, credentials or access lists.
+// configuration values, plugin configurations, credentials, access lists or streams.
 func (s *Store) HasOwn() bool {
 	v := s.fsm.view()
-	return v.users.len() > 1 || v.lists.byName.len() > 0 || v.apps.len()+v.rules.rules.len()+v.rules.sinks.len()+v.bans.len()+v.config.len()+v.plugins.len()+v.creds.len() > v.countLogouts()
+	return v.users.len() > 1 || v.lists.byName.len()+v.streams.byName.len() > 0 || v.apps.len()+v.rules.rules.len()+v.rules.sinks.len()+v.bans.len()+v.config.len()+v.plugins.len()+v.creds.len() > v.countLogouts()
 }
 
 // Form bootstraps a cluster from nodes that have none, including this one. The caller must make sure that no other node

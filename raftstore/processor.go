@@ -77,6 +77,8 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		out, ch = n.putAccessRules(b)
 	case *editLists:
 		out, ch = n.lists.edit(b)
+	case *changeStream:
+		out, ch = n.streams.apply(b)
 	case *dropPluginConfig:
 		out, ch = n.dropPluginConfig(b)
 	case *putMember:

@@ -64,6 +64,12 @@ const (
 	recAccessList record = 28
 )
 
+// These records are written only by clusters that have used a command of feature level StreamsLevel.
+const (
+	recStreamsVersion record = 32
+	recStream         record = 33
+)
+
 // maxRecord is the maximum size of a record that is read.
 const maxRecord = 16 << 20
 
@@ -163,6 +169,7 @@ func (s *state) write(w *streamWriter) {
 	s.creds.walk(0, func(_ string, c Credential) bool { return w.record(recCredential, c) })
 	s.access.write(w)
 	s.lists.write(w)
+	s.streams.write(w)
 	s.members.walk(0, func(_ string, m Member) bool { return w.record(recMember, m) })
 	if s.key.ID != "" {
 		w.record(recClusterKey, s.key)
@@ -261,6 +268,8 @@ func (s *state) read(t record, j []byte) error {
 		return s.access.read(t, j)
 	case recListMarks, recAccessList:
 		return s.lists.read(t, j)
+	case recStreamsVersion, recStream:
+		return s.streams.read(t, j)
 	case recMember:
 		return readInto(j, func(m Member) { s.members = s.members.put(m.ID, m) })
 	case recClusterKey:

@@ -21,6 +21,7 @@ const (
 	Bans
 	Config
 	Rules // rules and sinks
+	Streams
 	PluginStates
 	PluginConfigs
 	Credentials
@@ -124,6 +125,7 @@ type state struct {
 	creds         tree[Credential]
 	access        accessTable
 	lists         listTable
+	streams       streamTable
 	credSpellings tree[string] // by kind, prepared name and name, where the two differ: the name
 	members       tree[Member] // by node ID
 	key           clusterKey

@@ -386,7 +386,7 @@ func startNodeWithAllMetrics(t *testing.T) string {
 	settings := testkit.NodeSettings(map[string]string{
 		"node.data_dir": filepath.Join(t.TempDir(), "data"), "plugins.loaded": "dashboard,retainer,delayed_publish,coap,auth_http",
 		"auth.http.auth_req": "http://" + testkit.Address(t), "auth.http.acl_req": "http://" + testkit.Address(t),
-		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "coap.port": "127.0.0.1:0",
+		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "stream.idle.filters": "idle", "coap.port": "127.0.0.1:0",
 		"listener.ssl.external": "127.0.0.1:0", "os_mon.procmem_high_watermark": "0%", "os_mon.mem_check_interval": "1s",
 	})
 	p := testkit.Start(t, exec.Command(testkit.Lacewing(t), testkit.SetFlags(settings)...))

@@ -31,6 +31,8 @@ type collection struct {
 	defaults object
 	plugin   string // the plugin that must be loaded, if any
 	usedBy   string // the section that the field of the same name in a stored object refers to, if any
+	// exclusive means that a new object may conflict with one that is deleted, so deletions come first.
+	exclusive bool
 
 	// These are for objects with settings.
 	address   string                            // the setting that must not change while a secret is kept
@@ -85,10 +87,12 @@ func (c *collection) read(ctx context.Context, from *cluster) error {
 	})
 	for _, o := range all {
 		name, _ := o["name"].(string)
-		if source, has := o["source"]; has && source != "api" {
-			c.readOnly[name] = true
-		} else {
+		switch o["source"] {
+		case "api", nil:
 			c.stored[name] = o
+		case "none": // a stream that has messages and no definition
+		default:
+			c.readOnly[name] = true
 		}
 	}
 	return err
@@ -133,6 +137,10 @@ func (c *collection) export(e *exporter) *yaml.Node {
 func (c *collection) plan(ctx context.Context, p *planner, want *value) {
 	remain := maps.Clone(c.readOnly)
 	p.remain[c.section] = remain
+	deletion := phaseDelete
+	if c.exclusive {
+		deletion = phaseMakeRoom
+	}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(c.stored))) {
 		if want != nil && want.fields[name] == nil {
 			users, _ := c.stored[name][c.usedBy].([]any)
@@ -142,7 +150,7 @@ func (c *collection) plan(ctx context.Context, p *planner, want *value) {
 			if p.Prune && hasQueued(c.stored[name]) {
 				p.warn("%s %s has queued messages, which remain unsent until a %[1]s has that name again", c.kind, name)
 			}
-			p.prune(Change{Kind: c.kind, Name: name, phase: phaseDelete, run: func(ctx context.Context) error {
+			p.prune(Change{Kind: c.kind, Name: name, phase: deletion, run: func(ctx context.Context) error {
 				return apiclient.Do(c.remove(p.Lacewing, ctx, name))
 			}})
 		}

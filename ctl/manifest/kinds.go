@@ -12,11 +12,46 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	recorded "github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	ruleengine "github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
+
+func streams() *collection {
+	var checked []recorded.Definition
+	return &collection{
+		section: "streams", kind: "stream", spec: "StreamSpec", exclusive: true,
+		list: func(c *api.APIClient, ctx context.Context, _ ...api.RequestEditorFn) (*http.Response, error) {
+			resp, err := c.ListStreams(ctx, nil)
+			if err == nil && resp.StatusCode == http.StatusNotFound { // the node's release has no streams
+				resp.Body.Close()
+				resp.StatusCode, resp.Body = http.StatusOK, http.NoBody
+			}
+			return resp, err
+		},
+		// As with a configuration file, leaving a stream out does not delete its messages.
+		remove: func(c *api.APIClient, ctx context.Context, name string, _ ...api.RequestEditorFn) (*http.Response, error) {
+			return c.DeleteStream(ctx, name, &api.DeleteStreamParams{KeepMessages: new(true)})
+		},
+		check: func(_ context.Context, p *planner, d *draft) {
+			def := recorded.Definition{Name: d.name, MaxAge: recorded.DefaultMaxAge, MaxSize: recorded.DefaultMaxSize}
+			err := json.NewDecoder(d.body()).Decode(&def)
+			if err == nil {
+				err = recorded.Check(append(checked, def)...)
+			}
+			if err != nil {
+				p.fail(d.source.line, "%v", err)
+				return
+			}
+			checked = append(checked, def)
+		},
+		put: func(ctx context.Context, c *cluster, d *draft) (*http.Response, error) {
+			return c.Lacewing.PutStreamWithBody(ctx, d.name, jsonType, d.body())
+		},
+	}
+}
 
 func sinks() *collection {
 	return &collection{

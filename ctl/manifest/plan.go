@@ -44,6 +44,7 @@ const (
 	phaseSettings
 	phaseLoad
 	phaseLoadedSettings
+	phaseMakeRoom
 	phasePut
 	phaseDelete
 	phaseUnload

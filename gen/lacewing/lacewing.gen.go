@@ -3756,6 +3756,12 @@ type ListStreamsParams struct {
 	Covering *string `form:"covering,omitempty" json:"covering,omitempty"`
 }
 
+// DeleteStreamParams defines parameters for DeleteStream.
+type DeleteStreamParams struct {
+	// KeepMessages Deletes only the definition. The stream stops recording, and keeps its messages.
+	KeepMessages *bool `form:"keep_messages,omitempty" json:"keep_messages,omitempty"`
+}
+
 // ExportStreamParams defines parameters for ExportStream.
 type ExportStreamParams struct {
 	// Filter A topic filter. The default is the whole stream.
@@ -5143,7 +5149,7 @@ type ClientInterface interface {
 	// A stream cannot be deleted while a configuration file defines it (409).
 	//
 	// Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
-	DeleteStream(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*http.Response, error)
+	DeleteStream(ctx context.Context, name StreamName, params *DeleteStreamParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetStream Get a stream
 	//
@@ -5179,7 +5185,7 @@ type ClientInterface interface {
 
 	// ListStreamMessages Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
 	//
 	// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 	ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -7630,8 +7636,8 @@ func (c *APIClient) CreateStream(ctx context.Context, body CreateStreamJSONReque
 // A stream cannot be deleted while a configuration file defines it (409).
 //
 // Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
-func (c *APIClient) DeleteStream(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*http.Response, error) {
-	req, err := NewDeleteStreamRequest(c.Server, name)
+func (c *APIClient) DeleteStream(ctx context.Context, name StreamName, params *DeleteStreamParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteStreamRequest(c.Server, name, params)
 	if err != nil {
 		return nil, err
 	}
@@ -7716,7 +7722,7 @@ func (c *APIClient) ExportStream(ctx context.Context, name StreamName, params *E
 
 // ListStreamMessages Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
 //
 // Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 func (c *APIClient) ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -12389,7 +12395,7 @@ func NewCreateStreamRequestWithBody(server string, contentType string, body io.R
 }
 
 // NewDeleteStreamRequest constructs an http.Request for the DeleteStream method
-func NewDeleteStreamRequest(server string, name StreamName) (*http.Request, error) {
+func NewDeleteStreamRequest(server string, name StreamName, params *DeleteStreamParams) (*http.Request, error) {
 	var err error
 
 	var pathParam0 string
@@ -12412,6 +12418,33 @@ func NewDeleteStreamRequest(server string, name StreamName) (*http.Request, erro
 	queryURL, err := serverURL.Parse(operationPath)
 	if err != nil {
 		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.KeepMessages != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "keep_messages", *params.KeepMessages, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
 	}
 
 	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
@@ -14541,7 +14574,7 @@ type ClientWithResponsesInterface interface {
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
-	DeleteStreamWithResponse(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*DeleteStreamResponse, error)
+	DeleteStreamWithResponse(ctx context.Context, name StreamName, params *DeleteStreamParams, reqEditors ...RequestEditorFn) (*DeleteStreamResponse, error)
 
 	// GetStreamWithResponse Get a stream
 	//
@@ -14581,7 +14614,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListStreamMessagesWithResponse Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -20133,12 +20166,19 @@ func (r CreateStreamResponse) ContentType() string {
 type DeleteStreamResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r DeleteStreamResponse) GetJSON400() *Wrong {
+	return r.JSON400
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22830,8 +22870,8 @@ func (c *ClientWithResponses) CreateStreamWithResponse(ctx context.Context, body
 // Returns a wrapper object for the known response body format(s).
 //
 // Corresponds with DELETE /streams/{name} (the `DeleteStream` operationId).
-func (c *ClientWithResponses) DeleteStreamWithResponse(ctx context.Context, name StreamName, reqEditors ...RequestEditorFn) (*DeleteStreamResponse, error) {
-	rsp, err := c.DeleteStream(ctx, name, reqEditors...)
+func (c *ClientWithResponses) DeleteStreamWithResponse(ctx context.Context, name StreamName, params *DeleteStreamParams, reqEditors ...RequestEditorFn) (*DeleteStreamResponse, error) {
+	rsp, err := c.DeleteStream(ctx, name, params, reqEditors...)
 	if err != nil {
 		return nil, err
 	}
@@ -22900,7 +22940,7 @@ func (c *ClientWithResponses) ExportStreamWithResponse(ctx context.Context, name
 
 // ListStreamMessagesWithResponse Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams at once, and answers further ones with 409.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -27133,6 +27173,13 @@ func ParseDeleteStreamResponse(rsp *http.Response) (*DeleteStreamResponse, error
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -27954,7 +28001,7 @@ type ServerInterface interface {
 	CreateStream(ctx echo.Context) error
 	// DeleteStream Delete a stream and its messages
 	// (DELETE /streams/{name})
-	DeleteStream(ctx echo.Context, name StreamName) error
+	DeleteStream(ctx echo.Context, name StreamName, params DeleteStreamParams) error
 	// GetStream Get a stream
 	// (GET /streams/{name})
 	GetStream(ctx echo.Context, name StreamName) error
@@ -29692,8 +29739,17 @@ func (w *ServerInterfaceWrapper) DeleteStream(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
 	}
 
+	// Parameter object where we will unmarshal all parameters from the context
+	var params DeleteStreamParams
+	// ------------- Optional query parameter "keep_messages" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "keep_messages", ctx.QueryParams(), &params.KeepMessages, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter keep_messages: %s", err))
+	}
+
 	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.DeleteStream(ctx, name)
+	err = w.Handler.DeleteStream(ctx, name, params)
 	return err
 }
 
@@ -36758,7 +36814,8 @@ func (response CreateStream409JSONResponse) VisitCreateStreamResponse(w http.Res
 }
 
 type DeleteStreamRequestObject struct {
-	Name StreamName `json:"name"`
+	Name   StreamName `json:"name"`
+	Params DeleteStreamParams
 }
 
 type DeleteStreamResponseObject interface {
@@ -36771,6 +36828,20 @@ type DeleteStream204Response struct {
 func (response DeleteStream204Response) VisitDeleteStreamResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteStream400JSONResponse struct{ WrongJSONResponse }
+
+func (response DeleteStream400JSONResponse) VisitDeleteStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteStream401TextResponse UnauthorizedTextResponse
@@ -41140,10 +41211,11 @@ func (sh *strictHandler) CreateStream(ctx echo.Context) error {
 }
 
 // DeleteStream operation middleware
-func (sh *strictHandler) DeleteStream(ctx echo.Context, name StreamName) error {
+func (sh *strictHandler) DeleteStream(ctx echo.Context, name StreamName, params DeleteStreamParams) error {
 	var request DeleteStreamRequestObject
 
 	request.Name = name
+	request.Params = params
 
 	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
 		return sh.ssi.DeleteStream(ctx.Request().Context(), request.(DeleteStreamRequestObject))
@@ -41932,113 +42004,114 @@ var swaggerSpec = []string{
 	"ykOnaabncyvwSrXIBTNyoe5pKsq3LvSVzHCtAVJPq5LHEzBAeLDNv6ax3DVtuH46SGQDgY9giKzp42Cv",
 	"b9fuObmg2csw5tPePC2ztK/UPmj/WN0/YD4s1Zlg89z5ht5++/Q5laMv9MZAIAzECSb2GczJVPxKLqAQ",
 	"R6lZUhV50tpmCiXNZEFll+BBz9YmdqgT9/u0bgDpCqDcZ4LNpQJjMAzMijJCsZVUVSlIEFHbDiQ7mOwb",
-	"maV3ftnZTqC3GP38ABmpju+X9ZpO/j/2vrbJbRvJ/6ug5l//8u6dotE4Y9du8mrirG+95YfE41xebKVM",
-	"SIQk3JAAA4CStVf73a/Q3QBBidRQ43nOvLJHoggCbHQ3+uH3u9pZ4yClcWvM5NsbvFYGESMLKF4pIYdK",
-	"B4zx3u2AUZKgXkAcP1RCvfmRUR/9fj3Xz57YtVWOUbz2oIp+iSGyZIbPbOf+AVA88ri9lUZ5pvoIjHhC",
-	"/4AppRJUn1sACAg2/y010fIqzUoOWWSMEC+Es+x08u2ukL+G529L+fWbbn9/HOnJct9WTOGx73OUp6tv",
-	"9CEOTYTt7vNluhG1S+5mkI1ssjhXws9ukLgpRTCFCtOmAoQGtbEL6cWkGRMDh/6+YG93ILVPJhNsV4JS",
-	"VWzEoMSo1yFZKa0VedbAbZ+8jKgCB8Ftv2vAz7dC9OILLytY86rgyh3/v74INQy7H7ajqcA4nfz15egS",
-	"HI/7gaj3K65fXKCeDRNfaYP5LRUR/+FjdqJ/P67mb8QKT5EmscAL6weihOxL4x6AvwebelDgM3aJQJaW",
-	"CPgp7zVmr8GmN9W70rJcr5V3PYsNhCG8iI/gf0YUglvMwfnfOAF7kq+4LLyC3ELs4oXVzC712vrzkwk8",
-	"kEBcYtv0ihyY7lBK+85L72HGNyjsOECPiKMSbeNfpCFFB5yB2LZnBKzhXYdhFS3YwdFX+OHx//p//n2c",
-	"G74/FIsl5ShrcHHDJh9Z7qkHu6HnQ3D68yAMCTUf9TwCqzYCGWC8SBqIoGFMtuMspKsf/eBSLfx7PLhc",
-	"QM8/9+WNTvdUvG9NbPxoAX91hS8XKptg7odzOu6DUqHkva4srSlg8yRsjiUAEELTb5Qa3bgHIVifwrIY",
-	"0oKyLEUuuRPF5nuWFdI6eNc2I+2UFqh3oIT5ad+STMESQ/Ae6hgeMfk6TPSqgrSjpArBV3tgZs+YqRWI",
-	"LohZCL3Aaod29tghnppBRPZBXTTd+APwTGDVHlebRhCxkISMPv7eMetkUbAlj/B6YFG1AhnOpb3owp/0",
-	"Q92m/mq1zvPgFTxaPmq/vMHdiUcecon2Ul98AzLSn5dO6u/bghmyoAFzlbqc+mX1FTK4uCSxy+TcC5S0",
-	"kJQeYeARSWCkw4MlkBJTaiccUEGuuoQMniCkla8uaaMhl4Y5HCCYzbRxwo9XHG0IBTbv4qs14bbAeZu6",
-	"L/yHSA0J1YUlr6sK8b2GER15hxZUtKoa/66/d897Dg9D1EKhxyP24K5V0kI95aWHUAEkhHR5o67cphKj",
-	"WNUGhN1GLvBYMDPCYcCn5LaTlupHGGoqzsNTXKPBvM6mTnzKPD5mb8lYKE6lVm7gbExwtRuNzowA2tOZ",
-	"GD8kKgKXzBIDI/t9v+F1YHoljJEUDuk7paLtR7tqagWVvlDAiM9yITZIuloU7a/pWbFkuH2ybb+VuSyo",
-	"kV6olTRalUC35qg70oYahSjwSEmLB+H/kivBhISDTHYhNghehINmAHzDg6L9H2R4jogfpLybJxntztFS",
-	"gAWSnB2b6RdlhftAyzikUDkI5oXY9LaDic3RcNjivexEuA691aXw7deMRX6hDgi2tGbwooGuwArX9N8h",
-	"LVlHYTb+rBe/FqX9bprLw7uFF91LbtclMnD2eSpl3cAuyaFrjJYJ86aJAvsQ9dAVMBS26fBiW82F2EQa",
-	"uFED+om6C0UUuoVQn4R8TKoC8EGHmVWvqpt53IJEDrCICTNeshZ3HV2NtqxRE5E434W13ycdww0c9asc",
-	"RKVIuODNanW96Z/gonPH3c2+7NY4fUlXasq5JzXM4XHS4vDrcFbovuF0hoDtewAsWiGpEBwnH5HinBgn",
-	"d5QctYiKCkSE1nZHtSJVYgN8Aec5GWOmEWyPvp5zWdi0HIlcHWO0Idh7zIBQFX2Alkxis5DgTe7ZiaKB",
-	"kvIWV+UAR2TLRbif1IStyd1ynUk69hlyGfZ30BKoJrqLkTaHUi9PPCyHV5Qku0jksI0cKwS3WPxN+m6r",
-	"5J77AzGrlVcR8QTSak042PfoUEDpKb4K7Ox9xNMNoAehhyXnuWQXsqbqBGq4vTgluoSa/oImidpIukZv",
-	"tJD1iS8KSS9ayWoIds4EJHlQt43Za4rr+rUaUQYc5Dg+LWGeJo/8zGunTYSi3T3ZdeCgwWTIsvUGIYZo",
-	"rKbIRJS/f/mMJLufy9+dewjqLMwd1+OrUITiC/IeqlSxI+bp8BGh2a0ut8Mo8fw7KKCXagJElLiMXLnB",
-	"wggYq3DUSKnd4FTysz5nJ15lPU9sR9LgmzK5QVfrzpb6CR+Iqo1uqNTzvViHAW7bBAfcj0vKqAgCN/BM",
-	"P8ZaKVqKBvLiAHyLtjxHWBSUaSMc5HR7z0p/g2A0mJAltw2iVPhhzOOO2UfBobTHm+jIDk42TLrOtrOP",
-	"Yfhueu+dpvJKzoYWDRJs06HsX9cnvuewo1t7p1eEHyeZWOih25aVpM7v+gr8QOMOKvBD3RxSBVTfh46U",
-	"P5EF7K4AVLHr2zAgZAwltn6+3kldiZbb3xU/+AjPeIMy5wfwA/WHLAGiqZOW6k5CB4ZWJAgBrtAlpD/9",
-	"/FI1QiZHXyi4/01NOrrZMRu7VfrUxaEaCVIDtT823EL6QzaJBkBxjSWfIa6IiJm7zrAR3Ak/2Ruy2v7W",
-	"55WYDbPZJ9c67j7hSxXdtQ14yWEyORtJBQes2AALR/dSKJcYLF1WDafKfXcMUJAgyl6Ig/ZR1JnHTtg9",
-	"9TUJEBv5qNr0+KOfBKq4G5RpP8Rt+6Fh3I+QP+yXMv/tk3zvV/ofa8V48lga/oTzPJOqamEmJDJ8uV+7",
-	"K9VG8qJfrD8S6natLF+JHE0HddrH0kTvFDSIngnoif/CCpXbBia+ZTiQohusTAZ4mBnOzmLRdkltNn6w",
-	"1x8/vGOzgtc2Ie/IqH8oCwivLWPlNDbqQKQRaxGbpp6/MJg5woWHPh4E18igyyQbRS8o8AlZJ3geZo8d",
-	"TeGxjZhpk6cAduAfcYDvkDrH/5exlyOZDi5TnAqDO9IRQnAzW47ZeT1btlZGacbzHAqLd0wxxKi8Pa5V",
-	"AdDYygu4EbxkM+992e0H6NBQZnPTCgrE7i40lB94v4qihfZvZR3BQrwYYEYUXkCu1ZORvmYj/clsyEL7",
-	"PVbIlWDO8PlczvwUoUJpa5Pt14L7kWO2FSEGrvfW+kRSoCgRQENG2TNCsISzDtRoI8baGV4JZcG845jE",
-	"ZlwRdzpRZrM/nU7++uc+XnHamIMDwuhOXmPEd0jIFbfLDgv44+s3CDzgB/uVezgvGmUeUH6S7lXklUkB",
-	"1VFddceN7pWsTG77+PQgIj9Xkp3OrP5w/XQhqsM0UyhB6dFMP9V3L2p3HRyYPAUHHnZwALiCMIP7VXEC",
-	"yoBP+exiLotiuEcRfjHAq+ihz/ohjPkg/AMCKIzT5moDrE0PjfQqzgC2xFybhcACDGo/JsjE63cPLDud",
-	"nIawa7KkSnR6A/dPOq5PhcW59eiv8IoeGsEVeX1xj0BK6CoOw15cMw1RkPC+n1kIgVxkjFPnlg5ZgI4g",
-	"B6cIx5h9QLqBwOnjNdaFrCqRE3SL0Wsvs6TRtJoJor3lM6Ot9T6I4XYZ7EqhbdLRMWY97k1ldF7PRI5+",
-	"TOvU6B/BmyP/3AvlXyR0WsyWWlvBMkChASJ3bXKpFsWGsNvCYle8thCfwgIhvybP6Pn9REosQeAK4TXn",
-	"tdcAgBAPVY3pvpQNhdW+1Em4lihg81HQka33gQ0laB7AVMQ25JYi6g3/SGf3h39ALO6Ftrh+py5M6ycQ",
-	"2tumhR2qpjp69f/ghUoYEQ/BoQMjQQMpzqxwdXVpbhxBZwKGBDW4jihcGFmnN4AVlWuvcEKWM8EZ7jTQ",
-	"5zD+TdZawAD9nRF1dUf5jggjTARsGNum1AKGOSqjHXYSXwV7xuvPz17F9Nc+hKZKu9NTCA0z2Fc614ZN",
-	"a1lABc9cm7KnhOFcqotPMNxNvs44SM8rhQnfdcsDPIRfRv8O7MGHKvzVIEQqf+VXFKyM0qgawVupBk1q",
-	"zD5pgJKBzC612Psx8SSsmRUCQTgEz1khnDeYwL4Rin+9otCmgWhvwnjAgEdWvl+gblyY9tXEwOrep5qY",
-	"w8VpX01Mq0iYSO5HbFqHriyzEoYpgYzXbCqaWpnbLYbxr+mG8nL+1ndRDANT2iN1j7JUNVakWHyhV1CK",
-	"l1SkvArkq4RIQ6pvhNIN/Vxzbvw/lbZWTouAMwcHtVngilsb6ZxQ5OAY6QSFGNibOcu8fGeYdeaOWJhF",
-	"AP9A5Yg9ocwmbaKOXwgV+BO7C2TujZxfs7m+QoHMvSVz85NpzsUN1MsVxfnyDOzPGDowek1oMggk2zav",
-	"dEjOqtosREZHYX8ZPmmLAxjUM1aouKUoe1U5nTzqAKEUzT6pebixtP25lL5sLon54BM26sNbjtbC7P5I",
-	"2dyDdXJPuHZIa7w/990rIZjctmF/IGnaKwhFZ5o2VWIhGUvgf4AJolxzLFBiHT3TMTsjIxq7ruHiKZ9d",
-	"BCPbdFICkMMoBAH9vX75+DYS2Phb+U19PbnfO5ffx+Uj/FF94VYC9mpuMcS5h+JXw7VfFS+ATQtw1HSz",
-	"BnA4pkj8EVJplou5VBKgE/3mw4D8GgZa6pLw7mICHVcsB5IG5H7jlmW1ipjYfVECWoBLNuMZoYdD3KKB",
-	"ER+zDwGriB4Q5oPBVgQj0gEyEjtB/BkZXSAjiEG03XpshbLa2OP/PHairHowjCAv4bfzVwDb32yLml+M",
-	"vcERXPee8MhDoGSOghN2XBClvaHVvREVFKEgPTfZYgQeOsowNJgVvLLJJ/5USsgC8EyJzHqTezKZNC9w",
-	"SICGLk42MvFCzECR5Qj5hWlD0TSGSstqCB4uuWVTIRTjua6cyL9H3IO1tLstzS+62GsoFARj39QhGW5+",
-	"J+EgnNbenfbIQ0LhxQ7ai7v2b8BJOpXcrerjkO7ucArBiAGkxv4a5SiZh2Fn4iN9BqtwwOmUbOkf6XyK",
-	"U/buh/f1O5KgQyRmYI3Ri8m3JBONY/DMJl5Lm86o+4R7IwIxuQud81BOqwfpkMSed1YW7xT+NAfX5oS5",
-	"YeLLTFC/lj+5YieTN5Pwv3hs1aV0bve0mtjTazqXXpfU3b15nTyZ12s2r+lxE7O24YD21Yb3WHypNILx",
-	"7z2Gen94lzMNgj9+XqDsK74pNM9tm+lq5D3JwFMSKk29BVRi7S+KXjU+CZuKBVcRfI8+xDK1hnotKn30",
-	"Txc14Vw1gX0AC5zCEcf759y1W1RmPHAVtSwFNTQi6GtyMG4wfOiB/LhgR1CHlLub+m9w4XXs69HQy4lh",
-	"a/gPoHv0gOshOXHA9Xo+B7TdHbzhzCuCImMLuRJY95fhShG4SgYInoVUYsyymV2FK/EdF3WpLMvw7tmI",
-	"ZU6WAv7VlZz5/2BxzmeZ+z9ILpHTNhNqpnOpFtnIuwqzpReUzIkvDvMv2ZRb8fI0I6rPqVTcbIJoj9kn",
-	"8cWF3KOtjOC5XQoREGihQReOc9qUdcGR1ZOzgnB0uD+CGl0tRR9Gsv8hd63oAmEsH313BIt2NDoSqi79",
-	"lg9/z+zKb/t2nMGrAX/hNytuAJ6yURKvYZB/nH94//Zo1Prs1fl/H/12aIRCz5xw35AVbyl3ms13R7iM",
-	"R7uxkE7NPpeFeColBDdarxH9cJdUb7/XFMoJebHmGzsAbGfLLFxKq5ki7lZ8AR5RiIsQiRVo6+eROFPP",
-	"qUkcEKUMO2Xv5A/+0zAWVDxzpBunKIVdemWrDRNl5TaMF26p68US65kb6k5dFHo9Zq+0clLVhMaWIe9i",
-	"FhEVIY2KwZVGVVHCNVNeA6DRwGbYT5ruG9d6BOz6eCmptgyCnVERIYiAY9maS5eN2btoKCF6Cvz9GyaV",
-	"E2bFsXLW35KaZgAKIUYrI24tRnYagk+vMSSVqVEsl0ABAi+TXfuJzWsDc9UqWOrTyV/3xWL7SUD/6NaK",
-	"21kWudTAkUEHJ6BfkaMD9sX/NAvnCmFdn6YHeoseRc/tLFHz+Je/70Fa/gM842tgbQpa/j08En722xCK",
-	"VXCIjg7gYt1ZvLfIrBWcQyyqMbUCnkt0DKVlqi6nGP+cbpywYzaJ673jX/ataMm/fKZrutf15YsX374c",
-	"+etk6Zf2+cu/nH774vQFgsrhZ5O4wn6bLrAod3tOf9drQOlA3A7pyFkI4pCmGZRWwJIZ1OCYvXFQnGcT",
-	"khMQsL5p+QG65zNJ5nLZHG4+JHEZRW71mFDxvsqq/+xf8JVN+gEIeltGHcqM9gDoEEEMnPWiTYYWJ2+9",
-	"ImgxQ0WJaY/Yr4OmFzu0IAaD+jAYtRpL5MNvO2IgZiHufRQEnvJuwiAwdH4p/zTQMDw20pIuDsM2cfvQ",
-	"zTO0vaa9cSx4XP3tGHIlQ2CBMJSkcpqJ32teRHePQKZSNwLoCkaMFPeIkTZHN24lDCFrQl1/9Bpjqy6x",
-	"7cA2pGHJNERiWH8wjnUDMcpB3gtuz3XiyFhwe/+ldcmkGjGzC1QFfiRHv9xbdRj2+4Y4qA9TCql0eN5S",
-	"GpCb53nDQ9l+GigXWnND+PuBPz9a0v7o/Tm+ryc/djuTlmuIZlfceYFinP3j/MP74FiNmK1nSzjRlNpp",
-	"M3airLIxO1OMG8M3TBQIniBtKLVmGQrhP09+y0YozqG99cTfSKoAUIqM6RcCCXqYrcRM8oLNltzwGRzE",
-	"krtKxXJdTwvBfq81uIO/Uj47m0tR5AR4Rs/NpLOimBOgGLmSFKFHYnIOKPmOS8iRk6/ZcIXABfjpiGVe",
-	"ncO57oQ8+jkvLH4yaVeM7KkTgcfsKxI5mTw/HUDKBXqdNELjH0d1Ai8magV/cvXHzEIk15ayKGSyXTrJ",
-	"w7RUznY7mM8nqYv5fAJ/Bi/z5E68TNravY2B/tsnL9PbybPFwogF5hFUXQoDxVOiIGDjLXKmr3Y162l8",
-	"Gf2W8hwCQKEyPf2JF1eK3oscuTDn80Kq2L6aFixR7+WbH7GHnSrCzlp3RI5rhDHEypaoKWN2byFXQnWx",
-	"8PinPG/N6JIyNahGw34I2xDlxefs23wxTn20H/P8Ul0B47cXtAXj6HWjruSs70ECdPd1PwQGvqi6CRly",
-	"Q8mwfyTxxRGSZRMkz/6D1Lv/lpV8w3hVCW4YVxtsaJYB1hLee8+Mfj98NpeY16FEvEkoZFh05Ua1ZkuK",
-	"O9TmBwrgQjwxvfhxnh5wb7dn2gNZv69J2+nqmBTToBLe0IMfy+WXcrH0vm5kYNXKe8/OyNmYvQpXw+7B",
-	"S6Rl/xJGgydNVQkd7Wi6ot9eprDw0OiHgxM7VxdsuoHgVIsUAsoX6QM0HpF5DXu/ujfftM18uk9A8Xlf",
-	"ywVCel2+aZyujgbv1pvcWmGl+xivgt1qv2qIFT/OvdX00esqSvx0A5FRL2ktNARcu0EbzeGm7NtnUAXG",
-	"HZX6COtkyeMxJGJR0yG4OemGynLYklQYxBWbjE/+f7g4oPN4IzQVrJTWSrXo3HakOAaxnmztjibun1TH",
-	"heB/8hFExndTAA9qz/xQ2w0tVR8QBHw7YtPaylhE8sj3S5irC0J0BXO0b4e0LNFSFjkrxEoUNqFt2ekH",
-	"gECNMwKKaqy0iJgeiV/Ca2q53OiRIRTKrDZGKFds/Ow2dL3fdTv5XXTIG1x1ANqSc0zyYg4WwbBCercn",
-	"ZbuzLX8wem1F387cFT2qH4n8dNxPAJdqzD6UEuj25oT55XUcftVjA2u1neC7Dif0XjmXsLRvQZQucy1R",
-	"4B5ElwmKTXjJ3kEyQlxlUxqIYQ11EKGp65mFpvCVYLwQxnsPEPS0/gQbfAd2pqgeopAQLeWqQZujRhGl",
-	"WWX0tBAlxongbnSQQi8Uwn+lVLUTsF9zaePXyIRr2Qw4DPxBOaAolFxtommH7rHoKsIQI6yutUtwU4mN",
-	"OUaslU5Ls2BY8jalCWErqVgGlbTCjmmgng6yT2F9b1LCwxg91grf0l1iy+ATpOIZHvkwZmZ/ZzGrjXQb",
-	"UI/Jmh1998/fvMKBBMkvVpjwQaEXEr/9zf/arPp1K/QGqhB7gWtzDALkelaXpL9rUxx9d3TMK3lc8JlY",
-	"S7U4Xp2AEqPp7cS0YfoUwhUQOmIhMuU3k/MyIDVEeUgxN+901ANE0heBSvGWGrgv5BNJBogHg92QbofV",
-	"tCEttMW+lzwwOUyjS4vdQ01jhHzjCiuHkTW+MnpheImfg7lKRgkRwN1hzn9+GyjWVsJ0kak0tLWIbOU0",
-	"PQhoA4BiSUbCDtndcd7BKSHmqwpOmk+xnG/SBfm7tE6bzVF3zBy79Zr3A++r9XoQiW3317+KKVtqfeHd",
-	"T+CgxdsQnhTOKBeF9KtALDL++7ggTgda4I11omzJRAD96Jr4WUox+qezV2//PGK5WMkZ4HiQQzXlKr0h",
-	"/qbrbUV4KP/GkTMZlmA/UX9y64ZKuaucx9/P6QuhMNAJSoEeE2zKFMynSe4Hv+madvPTETv76Q0yEDcv",
-	"zquorSlDzqbnvUPUmhV6EV5V6OdcL3Wc8HrJXXpLiHT/G1TlTJelVt+0bMnp8wHx909av+PKi+PRiyG+",
-	"zRvlhFG8wB98O+j88F6vvZL+vwAAAP//",
+	"maV3ftnZTqC3GP38ABmpju+X9ZpO/j/2vm3JbRxJ+1UQ9ccfntlVq1TusmMOV9Xu8Y4nfOh2eXYuJjpM",
+	"iIIkbJEAGwAlazbm3TeQmQBBiVRRZdWxfWWXRBEEmMhM5OH7bnbWOEhp3Bkz+fYGr5VBxMgCildKyKHS",
+	"AWO8dztglCSoFxDHD5VQb35k1Ee/X8/1syd2bZVTFK89qKJfYogsmeEz27l/ABSPPG5vpVGeqT4CI57Q",
+	"P2BKqQTV5xYAAoLNf0tNtLxKs5JDFhkjxAvhLDuffL8r5K/h+dtSfnzT7e+PI32z3HcVU3jq+xzl6eYb",
+	"fYhDE2G7+3yZbkTtkrscspFNFudG+NkNEjelCKZQYdpUgNCgNnYhvZg0Y2Lg0N8X7O0OpPbZZILtSlCq",
+	"io0YlBj1OiQrpbViljVw22cvI6rAQXDb7xrw860QvfjCywrWvCq4cqf/ry9CDcPuh+1oKjDOJ398OboG",
+	"x+NhIOr9A9cvLlDPhomvtMH8loqI//AxO9G/n1bzN2KFp0iTWOCF9QNRQvalcQ/A34NNPSjwGbtEIEtL",
+	"BPyU9xqz12DTm+pdadlMr5V3PYsNhCG8iI/gf0YUglvMwfnfOAF7kq+4LLyC3ELs4oXVzC712vrzkwk8",
+	"kEBcYtv0ihyY7lBK+85L72HGtyjsOECPiKMSbeNfpCFFB5yB2LZnBKzhfYdhFS3YwdFX+OHp//p//n06",
+	"M3x/KBZLylHW4OKGTT6y3FMPdkPPh+D0l0EYEmo+6nkEVm0EMsB4kTQQQcOYbMdZSFc/+sGlWvj3eHC5",
+	"gJ5/7ssbne+peN+a2PjJAv7qCl8uVDbB3A/ndNwHpULJe11ZWlPA5knYHEsAIISm3yg1unEPQrA+hWUx",
+	"pAVlWYqZ5E4Umz+zrJDWwbu2GWmntEC9AyXMT/uOZAqWGIL3UMfwhMnXYaI3FaQdJVUIvtoDM3vBTK1A",
+	"dEHMQugFVju0s8cO8dQMIrIP6qLpxh+Ac4FVe1xtGkHEQhIy+vh7x6yTRcGWPMLrgUXVCmR4Ju1VF/6k",
+	"H+ou9VerdZ4Hr+DJ8lH75Q3uTjzykEu0l/riO5CR/rx0Un/fFsyQBQ2Yq9Tl1C+rr5DBxSWJXSbnXqCk",
+	"haT0CAOPSAIjHR4sgZSYUjvhgApy1SVk8AQhrXxzSRsNuTTM4QDBbKaNE3664mhDKLB5F1+tCbcFztvU",
+	"feE/RGpIqC4seV1ViO81jOjIO7SgolXV+Hf9vXvec3gcohYKPZ6wB3dUSQv1lNceQgWQENLljbpym0qM",
+	"YlUbEHYbucBjQW6Ew4BPyW0nLdWPMNRUXIanOKLBPGZTJz7lLD5mb8lYKE6lVm7gbExwtRuNzowA2tNc",
+	"jB8TFYFLZomBkf2+3/A6ML0SxkgKh/SdUtH2o101tYJKXyhgxGe5EhskXS2K9tf0rFgy3D7Ztt/KXBbU",
+	"SC/UShqtSqBbc9QdaUONQhR4pKTFg/B/yZVgQsJBJrsSGwQvwkEzAL7hQdH+DzI8R8QPUt7Nk4x252gp",
+	"wAJJzo7N9HdlhftAyzikUDkI5pXY9LaDic3JcNjivexEuA691aXw7deMRX6hDgi2tGbwooGuwArX9N8h",
+	"LVlHYTb+rBe/FqX9fprLw7uFF91LbtclMnD2+VbKuoFdMoOuMVomzJsmCuxD1EM3wFDYpsOLbTVXYhNp",
+	"4EYN6CfqLhRR6BZCfRLyMakKwAcdZla9qm7mcQcSOcAiJsx4yVrcd3Q12rJGTUTifBfWfp90DDdw1K9y",
+	"EJUi4YI3q9X1pn+Ciy4dd7f7slvj9CVdqSnngdQwh8dJi8OP4azQfcPpDAHb9wBYtEJSIThOPiLFOTFO",
+	"7ig5ahEVFYgIre2OakWqxAb4As5zMsZMI9gefT3nsrBpORK5OsZoQ7D3mAGhKvoALZnEZiHBm9yzE0UD",
+	"JeUtrsoBjsiWi/AwqQlbk7vjOpN07AvkMuzvoCVQTXQXI20OpV6+8bAcXlGS7CIxg23kWCG4xeJv0ndb",
+	"JffcH4hZrbyKiCeQVmvCwb5HhwJKT/FVYGfvI55uAD0IPSw5zyW7kDVVJ1DD7cUp0SXU9Bc0SdRG0jV6",
+	"o4WsT3xRSHrRSlZDsDMXkORB3TZmrymu69dqRBlwkOP4tIR5mjzyM6+dNhGKdvdk14GDBpMhy9YbhBii",
+	"sZoiE1H++uUzkux+Ln917jGoszB3XI+vQhGKL8h7qFLFjphvh48IzW51uR1GieffQQG9VBMgosR15MoN",
+	"FkbAWIWjRkrtBqeSn/UlO/Mq63liO5IG35TJDbpad7bUT/hAVG10S6We78U6DHDXJjjgflxTRkUQuIFn",
+	"+inWStFSNJAXB+BbtOU5wqKgTBvhIKfbe1b6CwSjwYQsuW0QpcIPYx53zD4KDqU93kRHdnCyYdJ1tp19",
+	"DMN303vvNJVXMh9aNEiwTYeyfx1PfC9hR7f2Tq8IP00ysdBDty0rSZ3f8Qr8QOMOKvBD3RxSBVTfh46U",
+	"P5EF7K4AVLHr2zAgZAwltn6+3kldiZbb3xU/+AjPeIsy5wfwA/WHLAGiqZOW6l5CB4ZWJAgBrtA1pD/9",
+	"/FI1QiZHXyi4/01NOrrZMRu7VfrUxaEaCVIDtT823EL6QzaJBkBxjSWfIa6IiJm7zrAR3Ak/2Vuy2v7W",
+	"l5XIh9nss6OOu0/4UkV3tAGvOUwmZyOp4IAVG2Dh6F4K5RKDpcuq4VR56I4BChJE2Qtx0D6KOvPUCbun",
+	"viYBYiMfVZsef/STQBV3izLth7hrPzSM+xHyh/1S5r/9Jt/7lf7HWjGePJaGP+E8z6SqWpgJiQxf79fu",
+	"SrWRvOgX64+Eul0ry1dihqaDOu1jaaJ3ChpEzwT0xH9hhZrZBia+ZTiQohusTAZ4mBnOzmLRdkltNn6w",
+	"1x8/vGN5wWubkHdk1D+UBYTXlrFyGht1INKItYhNU88fGMwc4cJDHw+Ca2TQZZKNohcU+ISsE3wWZo8d",
+	"TeGxjci1maUAduAfcYDvkHqG/y9jL0cyHVymOBUGd6QjhOAmX47ZZZ0vWyujNOOzGRQW75hiiFF5e1yr",
+	"AqCxlRdwI3jJcu992e0H6NBQZnPbCgrE7j40lB94v4qihfZvZR3BQrwYYEYUXsBMq29G+shG+pPZkIX2",
+	"e6yQK8Gc4fO5zP0UoUJpa5Pt14L7kWO2FSEGrvfW+kRSoCgRQENG2TNCsISzDtRoI8baBV4JZcG845jE",
+	"cq6IO50os9nvzid//H0frzhtzMEBYXQnjxjxHRJyxe2ywwL+9PoNAg/4wX7lHs6LRpkHlJ+kexV5ZVJA",
+	"dVRX3XGjByUrk7s+Pj2KyM+NZKczqz9cP12J6jDNFEpQejTTT/X9i9p9Bwcm34IDjzs4AFxBmMH9qjgB",
+	"ZcCnPL+ay6IY7lGEXwzwKnros34IYz4K/4AACuO0udoAa9NjI72KM4AtMddmIbAAg9qPCTLx+O6BZeeT",
+	"8xB2TZZUiU5v4OFJx/FUWJxbj/4Kr+ixEVyR1xf3CKSEbuIw7MU10xAFCe/7mYUQyFXGOHVu6ZAF6Ahy",
+	"cIpwjNkHpBsInD5eY13JqhIzgm4xeu1lljSaVrkg2lueG22t90EMt8tgVwptk46OMetxbyqjZ3UuZujH",
+	"tE6N/hG8OfLPvVD+RUKnRb7U2gqWAQoNELlrM5NqUWwIuy0sdsVrC/EpLBDya/KMnt9PpMQSBK4QXnNe",
+	"ew0ACPFQ1ZjuS9lQWO1LnYRriQJ2Ngo6svU+sKEEzQOYitiG3FJEveEf6ez+8A+IxYPQFsd36sK0fgKh",
+	"vWta2KFqqqNX/zdeqIQR8RAcOjASNJDizApXV9fmxhF0JmBIUIPriMKFkXV6A1hRM+0VTshyJjjDnQb6",
+	"Esa/zVoLGKC/M6Ku7infEWGEiYANY9uUWsAwR2W0w07im2DPeP352auY/tqH0FRpd3oKoWEG+0rn2rBp",
+	"LQuo4JlrU/aUMFxKdfUJhrvN1xkH6XmlMOH7bnmAh/DL6N+BPfhQhb8ahEjlr/yKgpVRGlUjeCvVoEmN",
+	"2ScNUDKQ2aUWez8mnoQ1s0IgCIfgM1YI5w0msG+E4l+vKLRpINqbMB4w4JGV7xeoWxemfTUxsLoPqSbm",
+	"cHHaVxPTKhImkvsRm9ahK8ushGFKIOM1m4qmVuZui2H8a7qlvJy/9X0Uw8CU9kjdkyxVjRUpFl/oDZTi",
+	"NRUprwL5KiHSkOoboXRDP9ecG/9Ppa2V0yLgzMFBLQ9ccWsjnROKHBwjnaAQA3szZ5mX7wyzztwRC7MI",
+	"4B+oHLEnlNmkTdTxK6ECf2J3gcyDkfMjm+sbFMg8WDI3P5nmXNxAvdxQnK/PwP6MoQOj14Qmg0CybfNK",
+	"h+Ssqs1CZHQU9pfhk7Y4gEE9Y4WKW4qyV5XTyaMOEErR7JOahxtL259L6cvmkpgPPmGjPrzjaC3M7reU",
+	"zT1YJ/eEa4e0xvtz34MSgsldG/ZHkqa9gVB0pmlTJRaSsQT+B5ggyjXHAiXW0TMdswsyorHrGi6e8vwq",
+	"GNmmkxKAHEYhCOjv9fePbyOBjb+V39THyf3eu/w+LR/ht+oLtxKwN3OLIc49FL8arv2qeAFsWoCjpps1",
+	"gMMxReKPkEqzmZhLJQE60W8+DMivYaClLgnvLibQccVmQNKA3G/csqxWERO7L0pAC3DNZrwg9HCIWzQw",
+	"4mP2IWAV0QPCfDDYimBEOkBGYieIPyOjC2QEMYi2W4+tUFYbe/qfp06UVQ+GEeQl/Hb+CmD7221R84ux",
+	"NziC694THnkMlMxRcMKOC6K0N7S6N6KCIhSk5zZbjMBDRxmGBrOCVzb5xJ9KCVkAnimRWW9yzyaT5gUO",
+	"CdDQxclGJl6IHBTZDCG/MG0omsZQaVkNwcMlt2wqhGJ8pisnZn9G3IO1tLstzS+62GsoFARj39YhGW5+",
+	"L+EgnNbenfbEQ0LhxQ7ai7v2b8BJOpXcrerjkO7ucArBiAGkxv4a5SiZh2Fn4iN9BquwC6eHt7YNnl5q",
+	"UhOFg2jvqHakWowSFhjvGMdG7F6AQVF9TtKKHeTSRItOJmiqdSG4OuhATeZ/50j9G0/yNgdwXCD/5tJ3",
+	"duCWGFhE9WLyPQl94/k8s4lb1uZr6j7CH0Hib9+FGaRUH8tx/CAlmTgsnaXTO5VNzcm8OUJvmPiSC2pI",
+	"80dzbNXyfgD8L57LdSmd2z2OJw7DkQ7ex5K6+/cfJt/8hyP7D+l5GtPSwVx+tWdxKr5UGtkG9p6zvcO/",
+	"SwoH0S0/L1D2Fd8Ums9sm8pr5F3lQMQSSmm9vVRi7S+KxwZ8EjYVC64iuiB9iHV4DbdcVProgC9qAvJq",
+	"MheAhjiFM5z3Kbhr9+DkPJAxtSwFdWwiqm1y8m9AiuiB/LhgR1CHlLub+i9w4ZH8p2GXE4XY8B9Ae+wB",
+	"10P25YDr9XwOcMI7HmDmFUGRsYVcCSxszHClCD0mA4jSQioxZlluV+FKfMdFXSrLMrx7NmKZk6WAf3Ul",
+	"c/8frD76LGf+D5JLJO3NhMq19yazkXcV8qUXlMyJLw4TTNmUW/HyPCMu06lU3GyCaI/ZJ/HFheSqrYzg",
+	"M7sUIkDsQgcynFe1KeuCI20pZwUBBXF/xja6Woo+n9X/kLtuZ/UEFu1kdCJUXfotH/7O7cpv+3YgxasB",
+	"f+F3K24Af7NREq9hkL9dfnj/9mTU+uzV5X+f/HJoCEbnTrjvyIq3lDvN5k8nuIwnu8GeTs0+l4X45kaD",
+	"G63XCO+4yxq432sK9ZK8WPON3Y8m5L9ENOJg0zvsxLVEoinGcMUX4CKFSBDRdoH6fh6pQvWc2uIBQ8uw",
+	"c/ZO/uA/DWNBjTdHgnWKy9il177aMFFWbsN44Za6XiyxgrshK9VFoddj9korJ1VN+HMZMk1mEUMSEscY",
+	"Tmp0F6WYM+VVAloRbP/9pOm+cfFHrOLW4qWk6zII70bNhLAJjmVrLl02Zu+i5YR4sfhSSbNhUjlhVhxr",
+	"hf0tqU0IwB9ifDYi9WIsq6E09SpEUmEeRa/9uGfP/xBeAFlqfIqAkRBoquzaz3peG1gIrYJdP5/8cV9o",
+	"up8T9bdu27jNs0gtB24PukMBDIzcIrBG/qdZOIUI6/rsArB99JgFbvPEKOBf/r4H2YQP8IyvgcQq2IT3",
+	"8Ej42S9DGGfBfTo5gJp2Z/HeItFYcCWxxsjUCmg/0Y2Ulqm6nGI4eLpxwo7ZJK73jjfat6Il//KZrule",
+	"15cvXnz/cuSvk6Vf2ucv/3D+/YvzF4ixh59N4gr7PbzAGuXtOf1VrwG0BGFMpCPXIohDmnVRWgFpaNCR",
+	"Y/bGQa2iTThfQMD6puUH6J7PJJnLdXO4/QDGdYzB1VMCCfwqH+Bn/4Jv7AAcACi4ZfGh6moPnhDx5cDJ",
+	"MBps6Pjypi1iODNUlK3Abk52GRvWIGKD+jBYvBo7BsJvOyImZiEefMwEnvJ+giYw9OxaOm5gpXhqHC5d",
+	"lI5tHvuhm2dot1F741hwx/q7U+RKhjAEQUpJ5TQTv9a8iL4gYW6lbgSwN4wYKe4RI22ObtxKGAIahTaH",
+	"6FLGzmUiH4JtSMOSaYg8uf4IEMsoYkyEvBfcnuvEkbHgE/9L65JJNWJmF7cL/EiOTru36jDsn5u8Tx/E",
+	"FjIL8VlLaUCpAp81tJztp4HqqTU3REdA7vGLaEn7Y/2X+L6++bHbicWZhth3xZ0XKMbZ3y4/vA+O1YjZ",
+	"Ol/CcafUTpuxE2WVjdmFYtwYvmGiQCwJaUPlOctQCP959ks2QnEO3b5n/kZSBbxWJJC/EshXxGwlcskL",
+	"li+54Tmc0pK7SsVmup4Wgv1aa3AH/0Hp/WwuRTEj/Dd6biadFcWc8NXIlaR4PvK0cyANcFxCyQD5mg11",
+	"ClyAn45Y5tU5HPrOyKOHlCJ8MmkX0Owpm4HH7KuZOZs8Px/AUQZ6nTRC4x9HdQIvJmoFf6z1Z9BCJNeW",
+	"sihksl06udS0VK4nmfp8krqYzyfwZ/Ayz+7Fy6St3dsn6b/95mV6O3mxWBixwKyDqkthoJZMFITzvMVV",
+	"9dWuZj2NL6PfUl5CdCgU6qc/8eJKsX4xQ2rQ+byQKnbzpvVb1Ir65kds6acCuYvWHZHyG1EdsdAnasqY",
+	"C1zIlVBdpET+KS9bM7qmag+K87A9xDa8gfE5+zZfjGqf7IeAv1ZXwPjtBW2hWnrdqCuZ9z1IQDI/9kNg",
+	"VIyKvZAwOFRQ+0cSXxwBezYh9ew/SL37b1nJN4xXleCGcbXB/m4ZUD7hvffM6NfDZ3ONeR3KS5yEQoZF",
+	"V25Va7akuENtfqDoLgQb04uf5ukB93Z7pj0I/vt61p2uTkkxDapoDpAEsXtgKRdL7+tGQlqtvPfsjMzH",
+	"7FW4GnYPXiIt+5cwGjxpqmHo6M7TFf32OoWFh0Y/HJzYubpi0w0Ep1ocGVDNSR+g8YhEdNgK1735pm0i",
+	"2H0Cis/7Wi4Q4ez6TeN0dTJ4t97m1gor3UcAFuxW+1VDrPhp7q0GVkBXUeKnG4iMeklrgUPg2g3aaA43",
+	"Zd8+g5ox7qgwSFgnSx6PIRGamw7BzUk3FNrDlqQyIq7YZHz2/8PFAazIG6GpYKW0VqpF57YjxTGIBGZr",
+	"dzRx/6SWLgT/k48gMr6bAnhUe+aH2m5oqfpwMeDbEZvWVsaSkye+X8JcXRCiG5ijfTukZYmWspixQqxE",
+	"YRMWm532CAjUOCOgBMdKiwDykQcnvKaWy40eGSYr89oYoVyx8bPb0PV+1+0kf9Ehb2DmAXdMzjEDjAla",
+	"xAYLud+efO7OtvzB6LUVfTtzV/So2iTS9XE/AVyqMftQSmAfnBMEmtdx+FWPDazVdoLvGE7og3IuYWnf",
+	"gihd51qiwD2KphsUm/CSvYNkhLjJpjQQwxrqIEKP2zMLPfIrwXghjPceIOhp/Qk2+A7sQlGxRCEhWspV",
+	"A75HfTNKs8roaSFKjBPB3egghV4ohP9KqWonYL/OpI1fIzGwZTlQOviDcgCVKLnaRNMOzXTRVYQhRliL",
+	"a5fgphI5dYxYK50WcsGw5G1KE8JWUrEM6m6FHdNAPQ11n8L63qaEhzF6rBW+pfuE2sEnSMUzPPJhRNX+",
+	"ziKvjXQbUI/Jmp386Z+/eIUDCZK/W2HCB4VeSPz2F/9rs+rXrdAqqULsBa6dYRBgpvO6JP1dm+LkTyen",
+	"vJKnBc/FWqrF6eoMlBhNbyemDdOnEK6A0BELkSm/mZyXAakhykOKuXmnox5clr4IVAo/1aCfIb1KMkA8",
+	"GOyGdDuspg1poS0ywuSByWEaXVsaHyogIwIeV1hnjCT6ldELw0v8HMxVMkqIAO4Oc/nz28A4txKmi1um",
+	"YfFFoC+n6UFAGwAyTTISNgzvjvMOTgkxX1Vw0nyKzfgmXZC/Suu02Zx0x8yxebF5P/C+Wq8Hgel2f/0P",
+	"MWVLra+8+wmUvHgbgtfCGc1EIf0qEKmO/z4uiNOBJXljnShbMhEwULomfpEyrv7u4tXb34/YTKxkDrAm",
+	"5FBNuUpviL/pelsRLcu/caSQhiWgXQIZ4tC/wB0zWCmY3Lphlu4q5/H3c/pKKAx0glKgxwSbMgXzaZL7",
+	"wW+6pt38dMQufnqDhMzNi/MqamvKkLPpee8QtWaFXoRXFdpb10sdJ7xecpfeEiLd/wZVmeuy1Oq7li05",
+	"fz4g/v5J63dceXE8eTHEt3mjnDCKF/iD7wedH97rtVfS/xcAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

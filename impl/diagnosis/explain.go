@@ -130,6 +130,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 		from = cmp.Or(to, m.o.Node)
 		m.explainRules(&w)
 	}
+	recorded := !w.Ended && m.explainRecording(&w)
 	if !w.Ended { // other clients may get the message even if the receiver does not
 		if out.Receivers, err = m.receivers(ctx, w.Message, from); err != nil {
 			return out, err
@@ -138,9 +139,10 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 			return out, err
 		}
 	}
-	if q.Receiver == nil && !w.Ended && out.Receivers == 0 {
+	if q.Receiver == nil && !w.Ended && out.Receivers == 0 && !recorded {
 		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, "", "no subscriber can currently receive %s", w.Message.Topic)
 	}
+	w.Later = w.Later || q.Receiver == nil && out.Receivers == 0 && recorded
 	out.Steps = w.Steps // never empty
 	switch {
 	case w.Ended:
@@ -153,6 +155,15 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 		out.Arrives = api.ExplanationArrives("yes")
 	}
 	return out, nil
+}
+
+// explainRecording reports whether a stream records the message, and adds a step if so.
+func (m *Monitor) explainRecording(w *messagePath) bool {
+	name, recorded := m.o.Engine.Streams().Covering(w.Message.Topic)
+	if recorded {
+		w.step(m, api.StepStageRoutes, api.StepOutcomeNote, "", "stream %s records the message, so clients can read it through a $replay/ subscription", name)
+	}
+	return recorded
 }
 
 func (m *Monitor) identity(node string) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 )
 
@@ -27,6 +28,7 @@ type Set struct {
 	Settings   *settings.Service   // configuration and plugins
 	Connectors *connectors.Service // bridges, running connectors and dead letters
 	Rules      *connectors.Rules   // rules and sinks
+	Streams    *streams.Service    // recorded messages
 	Backups    *backup.Service
 	Imports    *imports.Service   // lacewing migrate
 	Monitor    *diagnosis.Monitor // alerts, events, history and explanations

@@ -184,11 +184,13 @@ func unguard(cell string) string {
 	return cell
 }
 
+// QuoteCell returns text as a quoted CSV cell that a spreadsheet does not run as a formula.
+func QuoteCell(text string) string { return `"` + strings.ReplaceAll(guard(text), `"`, `""`) + `"` }
+
 // WriteCSV writes names and their password hashes. The file begins with a byte order mark, without which Excel does not
 // recognize UTF-8. Every cell is quoted, so that no delimiter in a name can start a new cell.
 func WriteCSV(w io.Writer, kind Kind, users iter.Seq[User]) error {
 	out := bufio.NewWriter(w) // Flush reports the first error
-	quote := func(cell string) string { return `"` + strings.ReplaceAll(guard(cell), `"`, `""`) + `"` }
 	heading, flag := "", map[bool]string{}
 	for u := range users {
 		if u.Superuser { // most installations have none, and need no such column
@@ -198,7 +200,7 @@ func WriteCSV(w io.Writer, kind Kind, users iter.Seq[User]) error {
 	}
 	out.WriteString("\ufeff" + string(kind) + ",password_hash" + heading + "\r\n")
 	for u := range users {
-		if _, err := out.WriteString(quote(u.Name) + "," + quote(u.Hash) + flag[u.Superuser] + "\r\n"); err != nil {
+		if _, err := out.WriteString(QuoteCell(u.Name) + "," + QuoteCell(u.Hash) + flag[u.Superuser] + "\r\n"); err != nil {
 			break
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
@@ -140,4 +141,17 @@ func CheckSink(s Sink) error {
 		return err
 	}
 	return sink.Check(s.Settings)
+}
+
+// Filters returns the topic filters of the messages on which a rule runs. It returns nil if the rule runs only on events,
+// or is invalid.
+func (r Rule) Filters() []string {
+	s, err := rulesql.Compile(r.SQL, rulesql.Dialect(r.Dialect))
+	switch {
+	case err != nil || !slices.Contains(s.Events, rulesql.MessagePublish):
+		return nil
+	case len(s.Filters) == 0:
+		return []string{"#"}
+	}
+	return s.Filters
 }

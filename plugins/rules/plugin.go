@@ -79,7 +79,7 @@ func (e *Engine) Start(_ context.Context, env plugins.Env) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.load(f)
-	e.stops = []func(){outbox.Go(e.run), outbox.Go(e.serveQueues)}
+	e.stops = []func(){outbox.Go(e.run), outbox.Go(e.serveQueues), outbox.Go(e.runBackfills)}
 	return nil
 }
 

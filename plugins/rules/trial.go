@@ -111,7 +111,25 @@ func (x *execution) try(r *rule) {
 	if r.trial.room.Add(-1) < 0 {
 		return
 	}
-	o := Outcome{At: time.Now(), Input: x.snapshot(r.statement.Dialect)}
+	o := x.outcome(r, time.Now())
+	r.trial.mu.Lock()
+	defer r.trial.mu.Unlock()
+	r.trial.outcomes = append(r.trial.outcomes, o)
+}
+
+// Rehearse returns a function that tells what a rule would do with a recorded message.
+func (e *Engine) Rehearse(def Rule) (func(*engine.Message) Outcome, error) {
+	r, err := compile(def)
+	return func(m *engine.Message) Outcome {
+		var x execution
+		x.setRecorded(e, r, m)
+		return x.outcome(r, m.At)
+	}, err
+}
+
+// outcome runs a rule on the input, and renders its actions without carrying them out.
+func (x *execution) outcome(r *rule, at time.Time) Outcome {
+	o := Outcome{At: at, Input: x.snapshot(r.statement.Dialect)}
 	rows := o.evaluate(&x.evaluator, r.statement)
 	for _, value := range rows[:min(len(rows), maxTrialRows)] {
 		row := rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}
@@ -129,9 +147,7 @@ func (x *execution) try(r *rule) {
 	if len(o.Rows) < len(rows) {
 		o.Warnings = append(o.Warnings, fmt.Sprintf("%d of %d rows are not shown, because they are too many or too large", len(rows)-len(o.Rows), len(rows)))
 	}
-	r.trial.mu.Lock()
-	defer r.trial.mu.Unlock()
-	r.trial.outcomes = append(r.trial.outcomes, o)
+	return o
 }
 
 // preview returns what an action would send for a row.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -23,6 +24,7 @@ import (
 type Rules struct {
 	cluster    *admin.Cluster
 	connectors *Service
+	streams    *streams.Service
 }
 
 // The queries between nodes.
@@ -35,8 +37,8 @@ const (
 )
 
 // NewRules returns a Rules, and registers its queries.
-func NewRules(connectors *Service) *Rules {
-	s, q := &Rules{connectors.cluster, connectors}, connectors.cluster.Queries
+func NewRules(connectors *Service, recorded *streams.Service) *Rules {
+	s, q := &Rules{connectors.cluster, connectors, recorded}, connectors.cluster.Queries
 	askRefresh.Answer(q, func(ctx context.Context, _ struct{}) (bool, error) {
 		_, err := s.current(ctx)
 		return true, err

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
@@ -61,7 +63,8 @@ func readTrial(e *rules.Engine, r trialRead) (trialReport, error) {
 	return trialReport{outcomes, matched}, nil
 }
 
-// TryRule runs an unsaved rule on the traffic of all nodes. It returns when it has enough inputs or the time is over.
+// TryRule runs an unsaved rule on the traffic of all nodes, or on recorded messages. It returns when it has enough inputs
+// or the time is over.
 func (s *Rules) TryRule(ctx context.Context, t api.RuleTrial) (api.RuleTrialResult, error) {
 	r := rules.Rule{
 		Name: "trial:" + rand.Text()[:8], SQL: t.Sql, Dialect: cmp.Or(conv.Deref(t.Dialect), defaultDialect), Actions: actionsFromAPI(t.Actions), KeepStrings: true,
@@ -70,6 +73,12 @@ func (s *Rules) TryRule(ctx context.Context, t api.RuleTrial) (api.RuleTrialResu
 	out := api.RuleTrialResult{Items: []api.RuleTrialItem{}}
 	if err := rules.CheckRule(r); err != nil {
 		return out, invalid(err)
+	}
+	switch {
+	case t.Since != nil:
+		return s.tryOnHistory(ctx, r, streams.Selection{Since: t.Since, Until: t.Until}, limit, duration)
+	case t.Until != nil:
+		return out, invalid(errors.New("until needs since"))
 	}
 	_, err := askStartTrial.TellAll(ctx, s.cluster, trialStart{r, limit, duration + trialGrace})
 	for end := time.Now().Add(duration); err == nil && len(out.Items) < limit && time.Now().Before(end); {
@@ -93,16 +102,20 @@ func (s *Rules) collect(ctx context.Context, read trialRead, out *api.RuleTrialR
 	for _, node := range reports {
 		matched += node.Value.Matched
 		for _, o := range node.Value.Outcomes {
-			item := api.RuleTrialItem{
-				At: o.At.UTC(), Node: node.Node, Input: o.Input, Rows: orEmpty(o.Rows), Error: conv.NonZero(o.Error),
-				Warnings: orEmpty(o.Warnings), Requests: []api.RuleRequest{},
-			}
-			for _, r := range o.Requests {
-				item.Requests = append(item.Requests, api.RuleRequest{Action: r.Action, Text: r.Text})
-			}
-			out.Items = append(out.Items, item)
+			out.Items = append(out.Items, outcomeToAPI(node.Node, o))
 		}
 	}
 	out.Matched = max(out.Matched, matched)
 	return err
+}
+
+func outcomeToAPI(node string, o rules.Outcome) api.RuleTrialItem {
+	item := api.RuleTrialItem{
+		At: o.At.UTC(), Node: node, Input: o.Input, Rows: orEmpty(o.Rows), Error: conv.NonZero(o.Error),
+		Warnings: orEmpty(o.Warnings), Requests: []api.RuleRequest{},
+	}
+	for _, r := range o.Requests {
+		item.Requests = append(item.Requests, api.RuleRequest{Action: r.Action, Text: r.Text})
+	}
+	return item
 }

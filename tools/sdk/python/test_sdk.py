@@ -41,6 +41,15 @@ class TestSDK(unittest.TestCase):
         self.assertEqual(caught.exception.status, 404)
         self.assertIn("message", caught.exception.body)
 
+    def test_streams(self):
+        client = lacewing.Client(API, APP)
+        client.put_stream("sdk-python", {"filters": ["recorded/python/#"]})
+        self.addCleanup(client.delete_stream, "sdk-python")
+        client.publish_message({"topic": "recorded/python/1", "payload": '{"temp": 21.5}', "qos": 1})
+        self.assertEqual(len(client.list_stream_messages("sdk-python", filter="recorded/+/#", wait=5)["items"]), 1)
+        self.assertEqual(client.get_stream_series("sdk-python", field="temp")["points"][0]["avg"], 21.5)
+        self.assertIn(b"recorded/python/1", client.export_stream("sdk-python", format="csv"))
+
     def test_token(self):
         url = os.environ["LACEWING_DASHBOARD"]
         login = lacewing.Client(url).log_in({"username": USER[0], "password": USER[1]})

@@ -197,9 +197,10 @@ type Sink struct {
 	status atomic.Pointer[status] // written under Set.changing
 	purged bool                   // since the consumer last started; guarded by Set.changing
 
-	series   string // new at each start
-	count    atomic.Uint64
-	lastTime atomic.Int64
+	series string // new at each start
+	count  atomic.Uint64
+	// The latest results of uniqueTime. Recorded messages have their own, because they alternate with live ones.
+	lastTime, lastRecordedTime atomic.Int64
 
 	lacked atomic.Pointer[lack] // the latest row that was sent without a column that the templates use
 }
@@ -310,6 +311,9 @@ func (k *Sink) Full() bool {
 	return k.fill(l, k.queue.Info()) >= 1
 }
 
+// HalfFull reports whether the queue has used more than half of a limit.
+func (k *Sink) HalfFull() bool { return k.fill(&k.status.Load().limits, k.queue.Info()) > 0.5 }
+
 // fill returns the part of the nearer limit that the queue has used.
 func (k *Sink) fill(l *limits, i engine.OutboxInfo) float64 {
 	bytes := l.bytes
@@ -339,8 +343,25 @@ func (k *Sink) Put(r Row, d *engine.Derivation) error {
 		k.queue.Drop(1, errFull)
 		return errFull
 	}
+	err = k.put(&r, d, via, &k.lastTime)
+	if err != nil && !(d.Refusable() && errors.Is(err, engine.ErrStore)) {
+		k.queue.Drop(1, err)
+	}
+	return err
+}
+
+// PutRecorded is Put for a row from a recorded message. The caller has checked HalfFull, and counts or repeats a row that fails.
+func (k *Sink) PutRecorded(r Row, d *engine.Derivation) error {
+	via, err := k.checkLoop(&r)
+	if err != nil {
+		return err
+	}
+	return k.put(&r, d, via, &k.lastRecordedTime)
+}
+
+func (k *Sink) put(r *Row, d *engine.Derivation, via string, lastTime *atomic.Int64) (err error) {
 	buf := buffers.Get().(*[]byte)
-	b := r.appendProperties((*buf)[:0], k.series, k.count.Add(1), k.uniqueTime(r.Time), via)
+	b := r.appendProperties((*buf)[:0], k.series, k.count.Add(1), uniqueTime(lastTime, r.Time), via)
 	split := len(b)
 	b = r.AppendStored(b)
 	if len(b) > maxRow {
@@ -348,9 +369,6 @@ func (k *Sink) Put(r Row, d *engine.Derivation) error {
 	} else {
 		// With QoS 2, a row is sent only after it is committed, and moves to another node exactly once.
 		err = d.Put(k.queue.Outbox, &engine.Message{Topic: rowTopic, QoS: 2, Properties: b[:split], Payload: b[split:]})
-	}
-	if err != nil && !(d.Refusable() && errors.Is(err, engine.ErrStore)) {
-		k.queue.Drop(1, err)
 	}
 	if cap(b) <= 64<<10 {
 		*buf = b
@@ -361,16 +379,16 @@ func (k *Sink) Put(r Row, d *engine.Derivation) error {
 
 // uniqueTime returns t in nanoseconds, or slightly more if an earlier row has that time. InfluxDB keeps only one point for
 // each time and set of tags.
-func (k *Sink) uniqueTime(t time.Time) int64 {
+func uniqueTime(lastTime *atomic.Int64, t time.Time) int64 {
 	if t.IsZero() {
 		t = time.Now()
 	}
 	for {
-		last, next := k.lastTime.Load(), t.UnixNano()
+		last, next := lastTime.Load(), t.UnixNano()
 		if next <= last && last-next < int64(time.Second) { // a larger difference is a step of the clock, or a delayed message
 			next = last + 1
 		}
-		if k.lastTime.CompareAndSwap(last, next) {
+		if lastTime.CompareAndSwap(last, next) {
 			return next
 		}
 	}

@@ -63,3 +63,14 @@ func TestLacewing(t *testing.T) {
 		t.Errorf("got %s, want 404", got.Status())
 	}
 }
+
+func TestStreams(t *testing.T) {
+	client := must(lacewing.NewClientWithResponses(api+"/api/lacewing/v1", lacewing.WithRequestEditorFn(as("LACEWING_APP"))))
+	stream := must(client.PutStreamWithResponse(t.Context(), "sdk-go", lacewing.StreamSpec{Filters: []string{"recorded/go/#"}}))
+	if stream.JSON200 == nil || stream.JSON200.State != lacewing.StreamRecording {
+		t.Errorf("got %s, want a stream that records", stream.Body)
+	}
+	if got := must(client.DeleteStreamWithResponse(t.Context(), "sdk-go", nil)); got.StatusCode() != 204 {
+		t.Errorf("got %s, want 204", got.Body)
+	}
+}

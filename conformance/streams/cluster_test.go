@@ -1,0 +1,94 @@
+package streams
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+func TestStreamsInACluster(t *testing.T) {
+	t.Parallel()
+	settings := []string{"stream.file.filters=f/#", "cluster.replication.restart_grace=0"}
+	nodes, server := testnode.Cluster(t, settings, settings, settings), newReceiver(t)
+	await(t, nodes[0], "state recording", "streams", "show", "file")
+	run(t, nodes[1], "created stream plant", "streams", "add", "plant", "s/#")
+	for _, n := range nodes {
+		testnode.Connect(t, n.Address(), "p").Say("s/1", 2, n.Name()[:2])
+		await(t, nodes[0], n.Name()[:2], "streams", "read", "s/#")
+	}
+
+	// Of overlapping streams that are created at once, only one exists.
+	var created atomic.Int32
+	var calls sync.WaitGroup
+	for _, n := range nodes {
+		calls.Go(func() {
+			if check(t, n, "created stream", "streams", "add", n.Name()[:2], "race/#") == nil {
+				created.Add(1)
+			}
+		})
+	}
+	calls.Wait()
+	existing := 0
+	for _, n := range nodes {
+		existing += len(n.Engine().Streams().Local())
+	}
+	if created.Load() != 1 || existing != 3 {
+		t.Errorf("%d of the overlapping streams were created, and the nodes have %d streams in total", created.Load(), existing)
+	}
+
+	a, err := apiclient.Fetch[api.Stream](nodes[0].API.Lacewing.GetStream(t.Context(), "plant"))
+	testkit.Must(t, err)
+	i := slices.IndexFunc(nodes, func(n *testnode.Broker) bool { return n.Name() == *a.Value.Node })
+	home, other, third := nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]
+	out, _ := follow(t, other, "s/#")
+	awaitPayloads(t, out, "n1 n2 n3")
+	run(t, other, "created sink", "sinks", "add", "web", "http", "url="+server.url, "queue.max_len=2")
+	run(t, other, "web", "sinks", "stop", "web")
+	run(t, other, "created rule", "rules", "add", "r", `SELECT payload FROM "s/1"`, "--sink", "web")
+	run(t, third, "started", "rules", "backfill", "r", "--since", "1h", "--until", "now")
+	await(t, other, "rows 2 paused", "rules", "backfill", "r")
+
+	// The reader and the backfill continue without the stream's home.
+	testkit.Eventually(t, "the home is replicated", func() bool {
+		row, _ := other.Store().View().Home(other.Store().View().HomeOf(home.Store().NodeID()))
+		return len(row.Voters()) == 3
+	})
+	home.Stop()
+	testnode.Connect(t, third.Address(), "p").Say("s/2", 2, "after")
+	awaitPayloads(t, out, "n1 n2 n3 after")
+	await(t, other, "web", "sinks", "start", "web")
+	run(t, third, "matched 3 failed 0 rows 3", "rules", "backfill", "r", "--wait")
+	server.await(t, 3)
+
+	await(t, third, "deleted stream plant", "streams", "delete", "plant")
+	run(t, other, "stream plant does not exist", "streams", "show", "plant")
+}
+
+func TestJoinWithStreams(t *testing.T) {
+	t.Parallel()
+	start := func(name string) *testnode.Broker {
+		b := testnode.Start(t, "node.name="+name+"@127.0.0.1", "node.cookie=a cookie of this test", "cluster.listen="+testkit.Address(t),
+			"cluster.replication.copies=1", "stream.s.filters=s/#")
+		testnode.Connect(t, b.Address(), name).Say("s/1", 1, name)
+		return b
+	}
+	old, joining := start("old"), start("new")
+	join := []string{"cluster", "join", "old@" + old.Settings["cluster.listen"]}
+	run(t, joining, "stream s of this node has messages", join...)
+	read(t, joining, "new", "s/#")
+	run(t, joining, "removed 1 message", "streams", "purge", "s")
+	run(t, joining, "joined the cluster", join...)
+	await(t, joining, "node old@127.0.0.1", "streams", "show", "s")
+	reader := testnode.Connect(t, joining.Address(), "reader")
+	testkit.Retry(t, func() error { return reader.Subscribe("$replay/all/s/#", 1) })
+	reader.Want("s/1", 1, "old")
+	if local := joining.Engine().Streams().Local(); len(local) > 0 {
+		t.Errorf("the node that joined has its own stream: %+v", local)
+	}
+}

@@ -1,0 +1,111 @@
+package streams
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+func TestLifeOfAStream(t *testing.T) {
+	t.Parallel()
+	b := testnode.Start(t)
+	run(t, b, "records s/#, t (max age: 30d, max size: 1GB)", "streams", "add", "plant", "s/#", "t", "--max-age", "30d")
+	for want, args := range map[string][]string{
+		"stream plant already exists":    {"add", "plant", "x"},
+		"overlap":                        {"add", "other", "+/1"},
+		"must not start with $":          {"add", "other", "$SYS/#"},
+		"not a valid topic filter":       {"add", "other", "a/#/b"},
+		"the name must have":             {"add", "a.b", "x"},
+		`max_age "30" has no unit`:       {"add", "other", "x", "--max-age", "30"},
+		`max_size "-1" is not a size`:    {"set", "plant", "--max-size", "-1"},
+		"stream other does not exist":    {"set", "other", "--max-size", "1MB"},
+		"stream missing does not exist":  {"delete", "missing"},
+		"stream unknown does not exist":  {"purge", "unknown"},
+		"no stream records all of +/1":   {"read", "+/1"},
+		"since must be earlier than":     {"read", "t", "--since", "now", "--until", "1h"},
+		`--since: "soon" is not a valid`: {"read", "t", "--since", "soon"},
+	} {
+		run(t, b, want, append([]string{"streams"}, args...)...)
+	}
+	p := testnode.Connect(t, b.Address(), "p")
+	p.Say("s/1", 1, "a", "b")
+	p.Say("u", 1, "unrecorded")
+	run(t, b, "stream plant records the message", "explain", "s/1", "--from", "p")
+	if check(t, b, "no subscriber", "explain", "s/1", "--from", "p") == nil {
+		t.Error("explain calls a recorded topic unsubscribed")
+	}
+	run(t, b, "records s/#, u (max age: 30d, max size: no limit)", "streams", "set", "plant", "--filter", "s/#", "--filter", "u", "--max-size", "0")
+	p.Say("u", 2, "c")
+	p.Say("t", 1, "unrecorded")
+
+	b.Restart()
+	testnode.Connect(t, b.Address(), "reader", "$replay/all/s/+").Want("s/1", 2, "a", "b")
+	run(t, b, "messages 3", "streams", "show", "plant")
+	run(t, b, "readers 1", "streams", "show", "plant")
+	read(t, b, "a b c", "#", "--stream", "plant")
+	run(t, b, "removed 0 messages", "streams", "purge", "plant", "--before", "0")
+	run(t, b, "removed 1 message from", "streams", "purge", "plant", "--before", "2")
+	read(t, b, "b", "s/#")
+
+	backup := filepath.Join(t.TempDir(), "backup")
+	run(t, b, "backed up", "backup", "--full", backup)
+	run(t, b, "deleted stream plant", "streams", "delete", "plant")
+	run(t, b, "no streams", "streams", "list")
+	run(t, b, "restored", "restore", "--replace", backup)
+	testnode.Connect(t, b.Address(), "p").Say("s/1", 1, "d")
+	testnode.Connect(t, b.Address(), "reader", "$replay/all/s/+").Want("s/1", 2, "b", "d")
+	run(t, b, "removed 3 messages", "streams", "purge", "plant")
+}
+
+func TestStreamsInTheConfiguration(t *testing.T) {
+	t.Parallel()
+	for want, settings := range map[string][]string{
+		"stream.a.filters is not set": {"stream.a.max_age=1h"},
+		"overlap":                     {"stream.a.filters=x/#", "stream.b.filters=y, +/1"},
+	} {
+		if err := testnode.Prepare(t, settings...).Start(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", settings, err, want)
+		}
+	}
+
+	b := testnode.Start(t, "stream.file.filters=f/#")
+	testnode.Connect(t, b.Address(), "p").Say("f/1", 1, "first")
+	read(t, b, "first", "f/#")
+	run(t, b, "read-only", "streams", "set", "file", "--max-age", "1h")
+	run(t, b, "read-only", "streams", "delete", "file")
+	run(t, b, "overlap", "streams", "add", "api", "f/1")
+	run(t, b, "created", "streams", "add", "api", "a/#")
+
+	// The file takes precedence, and a stream that has left it keeps its messages.
+	delete(b.Settings, "stream.file.filters")
+	b.Restart("stream.next.filters=a/1")
+	run(t, b, "overlap", "streams", "show", "api")
+	await(t, b, "state stopped problem - source none", "streams", "show", "file")
+	read(t, b, "first", "#", "--stream", "file")
+	await(t, b, "stream_conflict", "alarms")
+	run(t, b, "deleted stream file", "streams", "delete", "file")
+}
+
+func TestApplyStreams(t *testing.T) {
+	t.Parallel()
+	b, file := testnode.Start(t), filepath.Join(t.TempDir(), "lacewing.yaml")
+	apply := func(want, streams string, flags ...string) {
+		t.Helper()
+		testkit.Must(t, os.WriteFile(file, []byte("version: 1\nstreams: "+streams), 0o600))
+		run(t, b, want, append([]string{"apply", file}, flags...)...)
+	}
+	apply("overlap", `{a: {filters: [x]}, b: {filters: ["#"]}}`)
+	run(t, b, "no streams", "streams", "list")
+	apply("stream a", `{a: {filters: ["x/#"], max_age: 0}}`)
+	run(t, b, `streams: a: filters: - x/# max_age: "0" max_size: 1GB`, "export")
+	testnode.Connect(t, b.Address(), "p").Say("x/1", 1, "kept")
+
+	apply("stream b", `{b: {filters: ["x/#"]}}`, "--prune")
+	run(t, b, "source none", "streams", "show", "a")
+	apply("stream a", `{a: {filters: ["x/#"]}}`, "--prune")
+	read(t, b, "kept", "x/#")
+}

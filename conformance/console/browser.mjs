@@ -10,10 +10,11 @@ import integration from './steps/integration.mjs'
 import looks from './steps/looks.mjs'
 import roles from './steps/roles.mjs'
 import rules from './steps/rules.mjs'
+import streams from './steps/streams.mjs'
 import traffic from './steps/traffic.mjs'
 
 const [program, address, remote, endpoint] = process.argv.slice(2)
 const session = await open(program, address)
-for (const steps of [firstRun, traffic, integration, rules, looks, cluster, roles, access]) await steps({ ...session, remote, endpoint })
+for (const steps of [firstRun, traffic, integration, rules, streams, looks, cluster, roles, access]) await steps({ ...session, remote, endpoint })
 await session.browser.close()
 process.exit(session.failed ? 1 : 0)

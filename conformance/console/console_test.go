@@ -188,6 +188,26 @@ func valve(t *testing.T, n *node.Node) {
 	}
 }
 
+// publishReadings publishes the messages that steps/streams.mjs expects in its stream.
+func publishReadings(t *testing.T, n *node.Node) {
+	t.Helper()
+	c := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + n.Addr("mqtt:tcp external")).SetClientID("boiler"))
+	wait := func(token paho.Token) {
+		t.Helper()
+		if !token.WaitTimeout(patience) || token.Error() != nil {
+			t.Fatalf("publish readings: timed out or failed: %v", token.Error())
+		}
+	}
+	wait(c.Connect())
+	defer c.Disconnect(0)
+	for i := 1; i <= 3000; i++ {
+		token := c.Publish("boiler/1", 1, false, fmt.Sprintf(`{"n":%d,"flow rate":[5,7]}`, i))
+		if i%100 == 0 { // also spreads the readings over time
+			wait(token)
+		}
+	}
+}
+
 // loadBalancer serves the consoles of the nodes in turn, below a path, and returns its URL.
 func loadBalancer(t *testing.T, nodes []*node.Node) string {
 	t.Helper()
@@ -230,8 +250,11 @@ func endpoint(t *testing.T) string {
 	return server.URL
 }
 
-// lastStepWithoutClients is the last step of steps/first-run.mjs.
-const lastStepWithoutClients = "empty views say what to do"
+// The steps after which the Go test acts.
+const (
+	lastStepWithoutClients = "empty views say what to do" // the last one of steps/first-run.mjs
+	stepThatRecords        = "one click records a topic"  // the first one of steps/streams.mjs
+)
 
 func TestConsole(t *testing.T) {
 	t.Parallel()
@@ -261,9 +284,12 @@ func TestConsole(t *testing.T) {
 				t.Error(step.Error)
 			}
 		})
-		if step.Name == lastStepWithoutClients {
+		switch step.Name {
+		case lastStepWithoutClients:
 			people(t, nodes)
 			valve(t, nodes[2])
+		case stepThatRecords:
+			publishReadings(t, nodes[0])
 		}
 	}
 	if err := cmd.Wait(); err != nil && !t.Failed() || steps < 40 {

@@ -107,8 +107,12 @@ export function orNull(fault: ApiError): null {
 /** Downloads a response as a file. */
 export async function download(call: Promise<Answer<Blob>>, name: string): Promise<Blob> {
 	const blob = await unwrap(call)
+	saveBlob(blob, name)
+	return blob
+}
+
+export function saveBlob(blob: Blob, name: string) {
 	const link = Object.assign(document.createElement('a'), { href: URL.createObjectURL(blob), download: name })
 	link.click()
 	setTimeout(() => URL.revokeObjectURL(link.href), 60_000)
-	return blob
 }

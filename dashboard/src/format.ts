@@ -4,8 +4,10 @@ import { locale } from './texts'
 const none = '–'
 const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 })
 const fine = new Intl.NumberFormat(locale, { maximumFractionDigits: 1 })
+const precise = new Intl.NumberFormat(locale, { maximumFractionDigits: 3, maximumSignificantDigits: 3, roundingPriority: 'morePrecision' })
 const time = new Intl.DateTimeFormat(locale, { timeStyle: 'medium' })
 const exact = new Intl.DateTimeFormat(locale, { hour: '2-digit', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3 })
+const day = new Intl.DateTimeFormat(locale, { month: 'short', day: 'numeric' })
 const date = new Intl.DateTimeFormat(locale, { dateStyle: 'medium', timeStyle: 'medium' })
 
 const unit = (name: string, maximumFractionDigits = 0) => new Intl.NumberFormat(locale, { style: 'unit', unit: name, unitDisplay: 'short', maximumFractionDigits })
@@ -15,6 +17,9 @@ export const count = (n?: number) => (n === undefined ? none : whole.format(n))
 
 /** Formats a rate per second, with one decimal below 10. */
 export const rate = (n?: number) => (n === undefined ? none : n > 0 && n < 0.1 ? '<' + fine.format(0.1) : (n < 10 ? fine : whole).format(n))
+
+/** Formats a number from a payload, which can have any magnitude. */
+export const reading = (n?: number) => (n === undefined ? none : precise.format(n))
 
 export const share = (n?: number) => (n === undefined ? none : `${whole.format(n * 100)}%`)
 
@@ -32,15 +37,26 @@ export function span(seconds?: number): string {
 /** Formats the time elapsed since `at`. */
 export const since = (at?: string) => (at === undefined ? none : span((Date.now() - Date.parse(at)) / 1000))
 
+const isToday = (d: Date) => d.toDateString() === new Date().toDateString()
+
 /** Formats a timestamp or Unix seconds, with the date unless it is today. */
 export function moment(at?: string | number): string {
 	if (at === undefined) return none
 	const d = new Date(typeof at === 'number' ? at * 1000 : at)
-	return (d.toDateString() === new Date().toDateString() ? time : date).format(d)
+	return (isToday(d) ? time : date).format(d)
 }
 
-/** Formats a time of day with milliseconds. */
-export const clock = (at: string) => exact.format(new Date(at))
+/** Formats the period between two timestamps. It ends now if the second is absent. */
+export function timeRange(since: string, until?: string): string {
+	const [from, to] = [new Date(since), until ? new Date(until) : new Date()]
+	return date.formatRange(from, to < from ? from : to)
+}
+
+/** Formats a time with milliseconds, and with the day unless it is today. */
+export function clock(at: string): string {
+	const d = new Date(at)
+	return isToday(d) ? exact.format(d) : `${day.format(d)} ${exact.format(d)}`
+}
 
 export function bytes(n?: number): string {
 	if (n === undefined) return none

@@ -41,3 +41,29 @@ export function poll<T>(question: (signal: AbortSignal) => Promise<T>, seconds =
 	refresh()
 	return { data, error, refresh }
 }
+
+/**
+ * Makes a request that is too expensive to poll, and repeats it only when a source in `when` changes. `data` keeps the
+ * previous response while `busy` is set, and is cleared by a failure.
+ */
+export function load<T>(question: (signal: AbortSignal) => Promise<T>, when: WatchSource[]) {
+	const data = shallowRef<T>()
+	const error = ref('')
+	const busy = ref(false)
+	let asked: AbortController | undefined
+
+	async function refresh() {
+		asked?.abort()
+		const mine = (asked = new AbortController())
+		busy.value = true
+		const result = await question(mine.signal).then((answer) => ({ answer, message: '' }), ({ message }: Error) => ({ answer: undefined, message }))
+		if (mine.signal.aborted) return
+		data.value = result.answer
+		error.value = result.message
+		busy.value = false
+	}
+
+	onUnmounted(() => asked?.abort())
+	watch(when, refresh, { immediate: true })
+	return { data, error, busy, refresh }
+}

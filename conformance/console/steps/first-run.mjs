@@ -39,7 +39,7 @@ export default async function ({ page, step, go, button, link, field, see, error
 	})
 
 	await step('empty views say what to do', async () => {
-		const empty = { clients: 'Connect one', subscriptions: 'Subscribe with', queues: 'No messages are queued', rules: 'Create one', sinks: 'Create one', connectors: 'Create one', devices: 'Add one', bans: 'Add a ban', keys: 'No API keys yet', 'acl?tab=history': 'no versions yet' }
+		const empty = { clients: 'Connect one', subscriptions: 'Subscribe with', queues: 'No messages are queued', streams: 'Create one', rules: 'Create one', sinks: 'Create one', connectors: 'Create one', devices: 'Add one', bans: 'Add a ban', keys: 'No API keys yet', 'acl?tab=history': 'no versions yet' }
 		for (const [view, words] of Object.entries(empty)) {
 			await go(view)
 			await see(words)

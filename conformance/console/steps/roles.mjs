@@ -14,7 +14,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		}
 	}
 	const offered = (names) => main.getByRole('button', { name: names }).allInnerTexts()
-	const forAdmins = /^(Add (user|API key|device user|entry)|Import|Export|Edit|Reset$|Apply|Save|Load|Unload|Change role|Show secret|Require login|Purge|Roll back)/
+	const forAdmins = /^(Add (user|API key|device user|entry)|Import|Export|Edit|Reset$|Apply|Save|Load|Unload|Change role|Show secret|Require login|Purge|Roll back|New stream|Record history)/
 
 	await step('admin users are added with roles, changed and deleted', async () => {
 		await go('admins')
@@ -64,7 +64,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 	await step('a viewer can read every page in the menu, and is offered no change', async () => {
 		await logOut()
 		await logIn('vera', password)
-		await visitAll(['client/reader', 'topics/plant%2F7%2Fspeed', 'plugins/emqx_auth_pgsql', 'webhook?tab=settings', 'start'], async (view) => {
+		await visitAll(['client/reader', 'topics/plant%2F7%2Fspeed', 'topics/news?tab=history', 'stream/boiler', 'plugins/emqx_auth_pgsql', 'webhook?tab=settings', 'start'], async (view) => {
 			same([...(await offered(forAdmins)), ...(await offered(/^(Kick|Ban|Add ban|Lift ban|End session|Drain|Stop|Delete|Dry run|Publish|Start trace|Reload)/))], [], `buttons on ${view}`)
 		})
 		await go('audit')
@@ -89,7 +89,10 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 	await step('an operator is offered no change of configuration', async () => {
 		await logOut()
 		await logIn('otto', password)
-		await visitAll(['client/reader', 'topics/plant%2F7%2Fspeed', 'webhook?tab=dead_letters', 'start'], async (view) => same(await offered(forAdmins), [], `buttons on ${view}`))
+		await visitAll(['client/reader', 'topics/plant%2F7%2Fspeed', 'topics/news?tab=history', 'webhook?tab=dead_letters', 'start'], async (view) => same(await offered(forAdmins), [], `buttons on ${view}`))
+		await go('stream/boiler')
+		await see('Recorded messages')
+		same([await offered(forAdmins), await offered('Delete')], [['Export'], []], 'buttons on a stream, whose messages an operator may export')
 	})
 
 	await step('an operator kicks, bans and dry-runs', async () => {

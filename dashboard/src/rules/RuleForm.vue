@@ -10,6 +10,7 @@ import Editor from '../ui/Editor.vue'
 import Field from '../ui/Field.vue'
 import Notice from '../ui/Notice.vue'
 import Actions from './Actions.vue'
+import Backfill from './Backfill.vue'
 import Try from './Try.vue'
 
 const { rule } = defineProps<{ rule?: Schemas['Rule'] }>()
@@ -68,6 +69,9 @@ const save = () =>
 				<button class="primary end" :disabled="busy">{{ rule ? t.common.save : t.common.create }}</button>
 			</div>
 		</form>
-		<Try ref="trying" :sql="draft.sql" :dialect="Number(draft.dialect)" :actions="actions" @invalid="showInvalid" />
+		<div class="stack">
+			<Try ref="trying" :sql="draft.sql" :dialect="Number(draft.dialect)" :actions="actions" @invalid="showInvalid" />
+			<Backfill v-if="rule" :rule="rule" />
+		</div>
 	</div>
 </template>

@@ -1,9 +1,9 @@
 <script setup lang="ts">
-// Runs an unsaved rule on a sample message, or on live traffic. Neither sends anything.
+// Runs an unsaved rule on a sample message, on live traffic or on recorded messages. Nothing is sent.
 import { reactive, ref, shallowRef, watch } from 'vue'
 import { lacewing, unwrap, type Schemas } from '../api'
 import { useTask } from '../feedback'
-import { clock, count, plain, sentence } from '../format'
+import { count, sentence } from '../format'
 import { poll } from '../poll'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
@@ -11,14 +11,15 @@ import Editor from '../ui/Editor.vue'
 import Field from '../ui/Field.vue'
 import Icon from '../ui/Icon.vue'
 import Json from '../ui/Json.vue'
-import Name from '../ui/Name.vue'
 import Notice from '../ui/Notice.vue'
 import Segments from '../ui/Segments.vue'
+import TrialItems from './TrialItems.vue'
+import TryHistory from './TryHistory.vue'
 
 const props = defineProps<{ sql: string; dialect: number; actions: Schemas['RuleAction'][] }>()
 const emit = defineEmits<{ /** The statement does not compile. */ invalid: [fault: Error] }>()
 const r = t.rules
-const mode = ref<'sample' | 'live'>('sample')
+const mode = ref<'sample' | 'live' | 'history'>('sample')
 
 const example = (/\bFROM\s+"([^"$][^"]*)"/i.exec(props.sql)?.[1] ?? '').replace(/[+#]/g, '1')
 const input = reactive({ topic: example, clientid: 'sensor-1', payload: '{"temp": 23.5, "humidity": 48}' })
@@ -75,25 +76,13 @@ poll(trial, 0.5, [running])
 				<Json v-for="(row, i) in result.rows.slice(0, 20)" :key="i" :text="JSON.stringify(row)" />
 			</template>
 		</template>
+		<TryHistory v-else-if="mode === 'history'" :sql="sql" :dialect="dialect" :actions="actions" @invalid="emit('invalid', $event)" />
 		<template v-else>
 			<div class="bar">
 				<span class="quiet" role="status">{{ running || seen.length ? r.matched_so_far(count(matched)) : r.trial_about }}</span>
 				<button type="button" class="end" @click="running = !running"><Icon :name="running ? 'pause' : 'play'" />{{ running ? r.stop_trial : r.start_trial }}</button>
 			</div>
-			<ul v-if="seen.length" class="stack trial" tabindex="0" :aria-label="r.modes.live">
-				<li v-for="(item, i) in seen" :key="i" class="stack tight">
-					<p><span class="quiet small">{{ clock(item.at) }}</span> <Name :text="String(item.input.topic ?? item.input.event ?? '')" whole /></p>
-					<p v-if="item.error" class="critical">{{ plain(item.error) }}</p>
-					<p v-else-if="!item.rows.length" class="quiet">{{ r.no_rows }}</p>
-					<p v-for="warning in item.warnings" :key="warning" class="warning">{{ plain(warning) }}</p>
-					<Json v-for="(row, k) in item.rows" :key="k" :text="JSON.stringify(row)" />
-					<p v-for="(request, k) in item.requests" :key="k" class="quiet"><Icon name="arrow" /> {{ request.action }}: <Name :text="request.text" whole lines /></p>
-				</li>
-			</ul>
+			<TrialItems :label="r.modes.live" :items="seen" />
 		</template>
 	</Card>
 </template>
-
-<style>
-.trial { max-height: 480px; overflow-y: auto; }
-</style>

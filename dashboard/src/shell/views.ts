@@ -25,6 +25,8 @@ export const views: Record<ViewName, View> = {
 	clients: { section: 'traffic', icon: 'cable' },
 	client: { parent: 'clients' },
 	topics: { section: 'traffic', icon: 'tree', persists: true },
+	streams: { section: 'traffic', icon: 'history' },
+	stream: { parent: 'streams' },
 	subscriptions: { section: 'traffic', icon: 'rss' },
 	queues: { section: 'traffic', icon: 'layers' },
 	explain: { section: 'traffic', icon: 'route' },

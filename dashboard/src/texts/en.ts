@@ -4,9 +4,10 @@ import integration from './en/integration'
 import monitoring from './en/monitoring'
 import security from './en/security'
 import settings from './en/settings'
+import streams from './en/streams'
 import traffic from './en/traffic'
 
-const en = { ...frame, ...integration, ...monitoring, ...security, ...settings, ...traffic }
+const en = { ...frame, ...integration, ...monitoring, ...security, ...settings, ...streams, ...traffic }
 
 export default en
 export type Texts = typeof en

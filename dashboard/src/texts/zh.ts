@@ -4,6 +4,7 @@ import integration from './zh/integration'
 import monitoring from './zh/monitoring'
 import security from './zh/security'
 import settings from './zh/settings'
+import streams from './zh/streams'
 import traffic from './zh/traffic'
 
-export default { ...frame, ...integration, ...monitoring, ...security, ...settings, ...traffic }
+export default { ...frame, ...integration, ...monitoring, ...security, ...settings, ...streams, ...traffic }

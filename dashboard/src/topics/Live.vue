@@ -1,8 +1,8 @@
 <script setup lang="ts">
 // The live messages of a topic filter, and a plot of one numeric field with a line for each topic.
 import { computed, ref } from 'vue'
-import { count, fromBase64, parseJson, plain, utf8 } from '../format'
-import { locale, t } from '../texts'
+import { count, fromBase64, plain, reading } from '../format'
+import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Chart from '../ui/Chart.vue'
 import Icon from '../ui/Icon.vue'
@@ -20,7 +20,7 @@ const decoded = computed(() =>
 	messages.value.map((m) => {
 		if (!cache.has(m)) {
 			const raw = fromBase64(m.payload)
-			cache.set(m, { ...m, raw, fields: numericFields(parseJson(utf8(raw))) })
+			cache.set(m, { ...m, raw, fields: numericFields(raw) })
 		}
 		return cache.get(m)!
 	}),
@@ -39,8 +39,6 @@ const plot = computed(() => {
 		lines: topics.slice(0, plotted).map((topic) => ({ label: plain(topic), values: points.map((m) => (m.topic === topic ? m.fields.get(field.value!)! : null)) })),
 	}
 })
-const digits = new Intl.NumberFormat(locale, { maximumFractionDigits: 3 })
-const format = (n?: number) => (n === undefined ? '–' : digits.format(n))
 </script>
 
 <template>
@@ -51,7 +49,7 @@ const format = (n?: number) => (n === undefined ? '–' : digits.format(n))
 				<option v-for="name in fields" :key="name" :value="name">{{ plain(name) || t.client.payload }}</option>
 			</select>
 		</template>
-		<Chart :label="field || t.client.payload" :times="plot.times" :lines="plot.lines" :format="format" :height="160" readings />
+		<Chart :label="field || t.client.payload" :times="plot.times" :lines="plot.lines" :format="reading" :height="160" readings />
 	</Card>
 	<Card :title="t.topics.live" flush>
 		<template #actions>

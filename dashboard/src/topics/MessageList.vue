@@ -2,6 +2,7 @@
 // Messages, newest first, above the full payload of the chosen or the newest one.
 import { computed, shallowRef } from 'vue'
 import { clock, preview } from '../format'
+import { route, to } from '../route'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Icon from '../ui/Icon.vue'
@@ -19,14 +20,16 @@ export interface Line {
 	qos: number
 	retain: boolean
 	way?: 'in' | 'out'
+	/** The publisher's client ID. */
+	from?: string
 }
-const props = defineProps<{ lines: Line[]; none: string }>()
+const props = defineProps<{ lines: Line[]; none: string; /** Whether the lines come from a stream, and their numbers are offsets. */ recorded?: boolean }>()
 
 const pinned = shallowRef<Line>()
 const shown = computed(() => props.lines.length > 0 && (pinned.value ?? props.lines[0]!))
 const columns: Column<Line>[] = [
 	{ id: 'at', head: t.events.at },
-	{ id: 'topic', head: t.topics.topic, name: (m) => m.topic },
+	{ id: 'topic', head: t.topics.topic, name: (m) => m.topic, link: props.recorded ? (m) => to('topics', m.topic, { ...route.value.query, tab: 'history' }) : undefined },
 	{ id: 'payload', head: t.client.payload, name: (m) => preview(m.raw), from: 'm' },
 ]
 </script>
@@ -35,7 +38,8 @@ const columns: Column<Line>[] = [
 	<div v-if="shown" class="body">
 		<Payload :raw="shown.raw" :size="shown.size">
 			<Name :text="shown.topic" whole /> <Badge>QoS {{ shown.qos }}</Badge> <Badge v-if="shown.retain">{{ t.mqtt.retained }}</Badge>
-			<button v-if="pinned" type="button" class="plain end" @click="pinned = undefined">{{ t.topics.follow }}</button>
+			<span v-if="recorded" class="quiet small end">{{ t.streams.offset }} {{ shown.number }}<template v-if="shown.from"> · <Name :text="shown.from" whole /></template></span>
+			<button v-else-if="pinned" type="button" class="plain end" @click="pinned = undefined">{{ t.topics.follow }}</button>
 		</Payload>
 	</div>
 	<Table :label="t.mqtt.messages" :columns="columns" :rows="lines" :by="(m) => String(m.number)" :chosen="shown ? String(shown.number) : ''" :none="none" icon="inbox" limited>

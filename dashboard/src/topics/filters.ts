@@ -1,3 +1,17 @@
 // Topic filters.
 
 export const hasWildcard = (filter: string) => /(^|\/)[+#](\/|$)/.test(filter)
+
+/** Returns the filter that matches the topics that two filters both match, or undefined if there are none. */
+export function intersect(a: string, b: string): string | undefined {
+	if (a.startsWith('$') !== b.startsWith('$')) return undefined // a wildcard does not match a leading $
+	const [left, right] = [a.split('/'), b.split('/')]
+	const shared: string[] = []
+	for (let i = 0; i < Math.max(left.length, right.length); i++) {
+		const [x, y] = [left[i], right[i]]
+		if (x === '#' || y === '#') return [...shared, ...(x === '#' ? right : left).slice(i)].join('/')
+		if (x === undefined || y === undefined || (x !== y && x !== '+' && y !== '+')) return undefined
+		shared.push(x === '+' ? y : x)
+	}
+	return shared.join('/')
+}

@@ -1,6 +1,7 @@
 // Live messages from all nodes. The broker captures them for the console, so no subscription or device password is needed.
 import { ref, shallowRef } from 'vue'
 import { lacewing, unwrap, type Schemas } from '../api'
+import { parseJson, utf8 } from '../format'
 import { poll } from '../poll'
 
 const kept = 1000
@@ -22,11 +23,26 @@ export function watchMessages(filter: string) {
 	return { messages, missed, paused, error: poll(fetchNew, 1, [paused]).error }
 }
 
-/** Returns the numbers in a JSON value by their dotted paths. A bare number has the empty path. */
-export function numericFields(value: unknown, path = '', found = new Map<string, number>()): Map<string, number> {
-	if (typeof value === 'number') found.set(path, value)
-	else if (value && typeof value === 'object' && path.split('.').length < 5) {
-		for (const [key, inner] of Object.entries(value)) if (found.size < 50) numericFields(inner, path ? `${path}.${key}` : key, found)
+const maxFields = 200
+const maxDepth = 8
+const maxElements = 32 // of an array, so that a long one does not crowd out the fields after it
+
+/**
+ * Returns the numbers in a payload, including those in strings, by their paths. A path is written as in rules and in the
+ * API, such as motor.temp, values[1] or "flow rate". A bare number has the empty path.
+ */
+export function numericFields(payload: Uint8Array): Map<string, number> {
+	const found = new Map<string, number>()
+	function visit(value: unknown, path: string, depth: number) {
+		if (found.size >= maxFields || depth > maxDepth) return
+		const number = typeof value === 'string' && /^[-+.\de]+$/i.test(value.trim()) ? Number(value) : value
+		if (Number.isFinite(number)) found.set(path, number as number)
+		else if (Array.isArray(value)) value.slice(0, maxElements).forEach((inner, i) => visit(inner, `${path}[${i + 1}]`, depth + 1))
+		else if (value && typeof value === 'object') {
+			for (const [key, inner] of Object.entries(value)) visit(inner, (path && path + '.') + (/^[\p{L}_][\p{L}\d_]*$/u.test(key) ? key : JSON.stringify(key)), depth + 1)
+		}
 	}
+	const text = utf8(payload)?.trim() // also removes a byte order mark
+	visit(parseJson(text) ?? text, '', 0) // devices also send numbers that JSON does not allow, such as 05 and +1.5
 	return found
 }

@@ -35,11 +35,15 @@ const props = withDefaults(
 		counts?: boolean
 		/** Whether the values are irregular readings: gaps are bridged, and the scale need not start at zero. */
 		readings?: boolean
+		/** Draws the second and third lines as the lower and upper edges of a band around the first. */
+		band?: boolean
+		/** The ends of the time axis, in Unix seconds. Without them, the axis fits the data. */
+		period?: [number, number]
 		zooms?: boolean
 		/** Hides the legend, for a chart whose value is shown elsewhere. */
 		bare?: boolean
 	}>(),
-	{ height: 140, marks: () => [], whole: undefined },
+	{ height: 140, marks: () => [], whole: undefined, period: undefined },
 )
 const emit = defineEmits<{ zoom: [from: number, to: number] }>()
 
@@ -50,16 +54,18 @@ let plot: uPlot | undefined
 
 const css = (name: string) => getComputedStyle(document.documentElement).getPropertyValue(name)
 const colorOf = (line: Line, i: number) => `--series-${(line.color ?? i) % 6}`
+const isEdge = (i: number) => !!props.band && i > 0
 const data = () => [props.times, ...props.lines.map(({ values }) => values)] as uPlot.AlignedData
 
 const seconds = new Intl.DateTimeFormat(locale, { timeStyle: 'medium', hourCycle: 'h23' })
+const fractions = new Intl.DateTimeFormat(locale, { minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3 })
 const minutes = new Intl.DateTimeFormat(locale, { timeStyle: 'short', hourCycle: 'h23' })
 const days = new Intl.DateTimeFormat(locale, { month: 'short', day: 'numeric' })
 function tick(at: number, gap: number): string {
-	const date = new Date(at * 1000)
-	return (gap < 60 ? seconds : gap >= 86400 || date.getHours() + date.getMinutes() === 0 ? days : minutes).format(date)
+	const date = new Date(Math.round(at * 1000))
+	return (gap < 1 ? fractions : gap < 60 ? seconds : gap >= 86400 || date.getHours() + date.getMinutes() === 0 ? days : minutes).format(date)
 }
-const timeSteps = [1, 2, 5, 10, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200, 86400, 172800]
+const timeSteps = [0.001, 0.005, 0.02, 0.1, 0.5, 1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200, ...[1, 2, 7, 14, 30, 90, 365].map((n) => n * 86400)]
 const wholeSteps = Array.from({ length: 13 }, (_, power) => [1, 2, 5].map((n) => n * 10 ** power)).flat()
 
 function draw() {
@@ -72,18 +78,26 @@ function draw() {
 		gradient.addColorStop(1, color + '00')
 		return gradient
 	}
+	const seriesOf = (line: Line, i: number): uPlot.Series => {
+		const color = css(colorOf(line, i))
+		if (isEdge(i)) return { stroke: color + '55', width: 0.5, points: { show: false } }
+		// A band has dots while its values are far apart, so that a single value is visible.
+		const points = { show: () => !!props.band && props.times.length <= 60, size: 5, fill: color }
+		return { stroke: color, fill: props.readings ? undefined : fill(color), width: 1.75, spanGaps: props.readings, points }
+	}
 	const options: uPlot.Options = {
 		width: place.value.clientWidth,
 		height: props.height,
 		padding: [6, 16, 0, 0],
 		legend: { show: false },
 		cursor: { y: false, sync: props.readings ? undefined : { key: 'history' }, points: { size: 6 }, drag: { x: !!props.zooms, y: false, setScale: false } },
-		scales: { y: props.readings ? {} : { range: (_, __, max) => [0, props.whole ?? Math.max(max, 1) * 1.12] } },
+		scales: { x: props.period ? { range: () => props.period! } : {}, y: props.readings ? {} : { range: (_, __, max) => [0, props.whole ?? Math.max(max, 1) * 1.12] } },
 		axes: [
-			{ ...axis, grid: { show: false }, size: 22, gap: 4, incrs: timeSteps, space: (_, __, from, to) => (to - from < 240 ? 76 : 48), values: (_, splits, __, ___, gap) => splits.map((at) => tick(at, gap)) },
+			{ ...axis, grid: { show: false }, size: 22, gap: 4, incrs: timeSteps, space: (_, __, from, to) => (to - from < 240 || props.period ? 76 : 48), values: (_, splits, __, ___, gap) => splits.map((at) => tick(at, gap)) },
 			{ ...axis, grid: { stroke: css('--line'), width: 1 }, size: (_, values) => 12 + 6.5 * Math.max(2, ...(values ?? []).map((text) => text.length)), gap: 6, space: 24, ...(!props.readings && { incrs: props.counts ? wholeSteps : [0.1, 0.2, 0.5, ...wholeSteps] }), values: (_, splits) => splits.map((v) => props.format(v)) },
 		],
-		series: [{}, ...props.lines.map((line, i) => ({ stroke: css(colorOf(line, i)), fill: props.readings ? undefined : fill(css(colorOf(line, i))), width: 1.75, spanGaps: props.readings, points: { show: false } }))],
+		series: [{}, ...props.lines.map(seriesOf)],
+		bands: props.band ? [{ series: [3, 2], fill: css(colorOf(props.lines[0]!, 0)) + '33' }] : [],
 		hooks: {
 			setCursor: [(u) => (pointed.value = u.cursor.idx ?? undefined)],
 			draw: [(u) => (area.value = { left: u.bbox.left / devicePixelRatio, width: u.bbox.width / devicePixelRatio })],
@@ -141,9 +155,9 @@ const shown = (line: Line) => (pointed.value === undefined ? latest(line) : prop
 		<div ref="place" :style="{ height: `${height}px` }" role="img" :aria-label="`${label}: ${lines.map((line) => `${line.label} ${latest(line)}`).join(', ')}`"></div>
 		<ul v-if="!bare || pointed !== undefined" class="legend small" :class="{ floating: bare }">
 			<li v-for="(line, i) in lines" :key="line.label">
-				<i :style="{ background: `var(${colorOf(line, i)})` }"></i><span class="quiet">{{ line.label }}:</span> <b>{{ shown(line) }}</b>
+				<i :class="{ edge: isEdge(i) }" :style="{ background: `var(${colorOf(line, i)})` }"></i><span class="quiet">{{ line.label }}:</span> <b>{{ shown(line) }}</b>
 			</li>
-			<li v-if="pointed !== undefined" class="quiet">{{ moment(times[pointed]) }}</li>
+			<li v-if="pointed !== undefined || band" class="quiet">{{ moment(times.at(pointed ?? -1)) }}</li>
 		</ul>
 	</div>
 </template>
@@ -160,6 +174,7 @@ const shown = (line: Line) => (pointed.value === undefined ? latest(line) : prop
 .legend b { font-variant-numeric: tabular-nums; }
 .legend.floating { top: 100%; margin: 0; }
 .legend i { display: inline-block; width: 8px; height: 8px; margin-inline-end: 6px; border-radius: 2px; }
+.legend i.edge { opacity: 0.3; }
 .chart .u-select { background: color-mix(in srgb, var(--accent) 15%, transparent); }
 .chart .u-hz .u-cursor-x { border-right: 1px solid var(--edge); }
 </style>

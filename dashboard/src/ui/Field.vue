@@ -7,7 +7,7 @@ import Icon from './Icon.vue'
 
 export interface FieldProps {
 	label: string
-	/** A configuration type, such as flag, secret or duration, or one of text (several lines), sql, date and radio. */
+	/** A configuration type, such as flag, secret or duration, or one of text (several lines), sql, date, datetime-local and radio. */
 	type?: string
 	/** The allowed values, or their labels by value. */
 	choices?: string[] | Record<string, string>
@@ -93,6 +93,7 @@ const toggle = (value: string) => (model.value = (listed.value.includes(value) ?
 			</template>
 			<Editor v-else-if="type === 'sql'" v-model="model" language="sql" :label="label" :readonly="disabled" :example="placeholder" compact />
 			<textarea v-else-if="type === 'text'" v-model="model" v-bind="typing" rows="4"></textarea>
+			<input v-else-if="type === 'datetime-local'" v-model="model" v-bind="shared" type="datetime-local" step="1" max="9999-01-01T00:00" />
 			<input v-else v-model="model" v-bind="typing" :type="type === 'date' ? 'date' : 'text'" :inputmode="type === 'integer' ? 'numeric' : undefined" />
 		</div>
 		<div class="below">

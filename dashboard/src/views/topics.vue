@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The topic tree, which loads one branch at a time, beside the live and retained messages of the chosen topic.
+// The topic tree, which loads one branch at a time, beside the live, retained and recorded messages of the chosen topic.
 import { computed, reactive, ref, watch } from 'vue'
 import { unwrap, lacewing, type Schemas } from '../api'
 import { count, plain, rate } from '../format'
@@ -11,6 +11,7 @@ import Busiest from '../topics/Busiest.vue'
 import { hasWildcard } from '../topics/filters'
 import Live from '../topics/Live.vue'
 import Retained from '../topics/Retained.vue'
+import Tabs from '../topics/Tabs.vue'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
 import Icon from '../ui/Icon.vue'
@@ -24,8 +25,11 @@ type Row = { key: string; depth: number; level?: Level; wildcards?: boolean; und
 
 const topic = computed(() => (route.value.view === 'topics' ? route.value.id : ''))
 const wild = computed(() => hasWildcard(topic.value))
+const filter = computed(() => (wild.value ? topic.value : topic.value + '/#'))
+// The tab and the time range stay as they are, so that the user can compare topics.
+const linkTo = (name: string) => to('topics', name, { ...route.value.query, field: undefined })
 const typed = ref('')
-const go = () => (location.hash = to('topics', typed.value.trim()))
+const go = () => (location.hash = linkTo(typed.value.trim()))
 
 // The expanded branches, each with the number of rows to load. The way to the chosen topic is always expanded.
 const page = 100
@@ -90,7 +94,7 @@ const columns: Column<Row>[] = [
 									<Icon :name="open.has(row.key) ? 'expanded' : 'collapsed'" />
 								</button>
 								<span v-else class="twig"></span>
-								<a v-if="row.key" :href="to('topics', row.key)"><Name :text="row.level.level" /></a>
+								<a v-if="row.key" :href="linkTo(row.key)"><Name :text="row.level.level" /></a>
 								<Name v-else text="" />
 							</template>
 							<a v-else-if="row.wildcards" class="wildcards small" :href="to('subscriptions', '', { q: row.under === undefined ? '' : row.under + '/' })">{{ t.topics.wildcards }}</a>
@@ -110,10 +114,10 @@ const columns: Column<Row>[] = [
 						<a v-if="can('operator')" class="button" :href="to('mqtt', '', { topic })">{{ t.mqtt.publish }}</a>
 					</template>
 				</div>
-				<template v-if="can('operator')">
-					<Live :filter="wild ? topic : topic + '/#'" />
+				<Tabs v-if="can('operator')" :topic="topic" :filter="filter">
+					<Live :filter="filter" />
 					<Retained v-if="!wild" :topic="topic" :branch="branch" @changed="tree.refresh" />
-				</template>
+				</Tabs>
 				<Card v-else flush><Empty icon="shield" :text="t.topics.no_payloads" /></Card>
 			</div>
 			<Busiest v-else :limit="20" />

@@ -1,1 +1,0 @@
-var e=e=>/(^|\/)[+#](\/|$)/.test(e);export{e as t};

@@ -1,0 +1,125 @@
+// The actions on streams, and the queries of their messages.
+import { lacewing, unwrap, type Schemas } from '../api'
+import { ask, type DialogField } from '../feedback'
+import { count, fromBase64, plain, span } from '../format'
+import { t } from '../texts'
+import { normalize } from '../units'
+import type { Bounds } from './period'
+
+export type Stream = Schemas['Stream']
+
+/** The messages of a stream that a chart, a list or an export is about. */
+export interface Selection extends Bounds {
+	name: string
+	/** The default is the whole stream. */
+	filter?: string
+}
+
+const s = t.streams
+const pathOf = ({ name }: { name: string }) => ({ path: { name } })
+
+/** Returns the parameters of a route that reads messages. */
+export const paramsOf = <Query extends object>({ name, ...selection }: Selection, query: Query) => ({ path: { name }, query: { ...selection, ...query } })
+
+export const ageLimit = (stream: Stream) => (stream.max_age_seconds ? span(stream.max_age_seconds) : s.no_limit)
+export const sizeLimit = (stream: Stream) => (stream.max_size_bytes ? normalize('bytesize', stream.max_size).replace(/(?=[KMG]?B$)(?<=\d)/, ' ') : s.no_limit)
+
+export const pageSize = 50
+
+/** Returns a page of messages, newest first. The node ends a long search with an empty page, so this continues it. */
+export async function fetchMessages(selection: Selection, signal: AbortSignal, cursor?: string) {
+	for (;;) {
+		const { items, next } = await unwrap(lacewing.GET('/streams/{name}/messages', { params: paramsOf(selection, { order: 'desc' as const, limit: pageSize, cursor }), signal }))
+		if (items.length || !next) return { next, items: items.map((m) => ({ ...m, number: m.offset, raw: fromBase64(m.payload) })) }
+		cursor = next
+	}
+}
+
+const seriesPoints = 300
+const seriesRequests = 3
+
+/**
+ * Aggregates a field. The node reads backward and stops after a few seconds, so this requests the missing intervals a few
+ * more times. The interval in which the node stopped is incomplete, and is requested again.
+ */
+export async function fetchSeries(selection: Selection, field: string, signal: AbortSignal) {
+	const request = (part: Selection, points: number) => unwrap(lacewing.GET('/streams/{name}/series', { params: paramsOf(part, { field: field || undefined, points }), signal }))
+	let series = await request(selection, seriesPoints)
+	const start = Date.parse(series.since)
+	let end = Date.parse(series.until) // of the part that was requested last
+	for (let n = 1; n < seriesRequests && series.truncated && series.reached; n++) {
+		const missing = Math.floor((Date.parse(series.reached) - start) / series.interval_ms) + 1
+		const boundary = start + missing * series.interval_ms
+		if (boundary >= end) break // the same request would get no further
+		end = boundary
+		const { points, skipped, truncated, reached } = await request({ ...selection, since: series.since, until: new Date(end).toISOString() }, missing)
+		series = { ...series, points: [...points, ...series.points.filter(({ at }) => Date.parse(at) >= end)], skipped: series.skipped + skipped, truncated, reached }
+	}
+	return series
+}
+
+type Definition = Record<'filters' | 'max_age' | 'max_size', string>
+
+const definitionFields = (stream?: Stream): Record<keyof Definition, DialogField<keyof Definition>> => ({
+	filters: { label: s.filters, type: 'text', value: stream?.filters.join('\n'), placeholder: 'sensors/#', hint: s.filters_about, required: true, mono: true, blame: /filter|overlap/i },
+	max_age: { label: s.max_age, type: 'duration', value: normalize('duration', stream?.max_age || '7d'), hint: s.max_age_about, required: true, blame: /max_age/ },
+	max_size: { label: s.max_size, type: 'bytesize', value: normalize('bytesize', stream?.max_size || '1GB'), hint: s.max_size_about, required: true, blame: /max_size/ },
+})
+const specOf = ({ filters, max_age, max_size }: Definition) => ({ filters: filters.split('\n').map((line) => line.trim()).filter(Boolean), max_age, max_size })
+
+export const create = () =>
+	ask({
+		title: s.new,
+		action: t.common.create,
+		fields: { name: { label: t.common.name, required: true, mono: true, check: (name) => !/^[\w-]{1,64}$/.test(name) && s.name_rule, blame: /already exists/ }, ...definitionFields() },
+		async run({ name, ...definition }) {
+			await unwrap(lacewing.POST('/streams', { body: { name, ...specOf(definition) } }))
+			return s.created(name)
+		},
+	})
+
+export const change = (stream: Stream) =>
+	ask({
+		title: s.change_title(stream.name),
+		text: s.change_means,
+		action: t.common.save,
+		fields: definitionFields(stream),
+		async run(definition) {
+			await unwrap(lacewing.PUT('/streams/{name}', { params: pathOf(stream), body: specOf(definition) }))
+			return t.common.saved
+		},
+	})
+
+export const purge = (stream: Stream) =>
+	ask({
+		title: s.purge_title(stream.name),
+		text: s.purge_means,
+		action: t.connectors.purge,
+		danger: true,
+		fields: { before: { label: s.before, type: 'integer', placeholder: t.common.optional, hint: s.before_about(stream.first_offset, stream.last_offset), check: (text) => !/^(\d{1,15})?$/.test(text) && s.not_an_offset } },
+		async run({ before }) {
+			const { removed } = await unwrap(lacewing.POST('/streams/{name}/purge', { params: pathOf(stream), body: before ? { before: Number(before) } : {} }))
+			return s.purged(removed, count(removed))
+		},
+	})
+
+export const remove = (stream: Stream) =>
+	ask({
+		title: t.access.delete_title(stream.name),
+		text: s.delete_means,
+		action: t.common.delete,
+		danger: true,
+		async run() {
+			await unwrap(lacewing.DELETE('/streams/{name}', { params: pathOf(stream) }))
+			return t.access.deleted(stream.name)
+		},
+	})
+
+/** Creates a stream with the default limits and a name that follows the filter, and returns the message about it. */
+export async function record(filter: string, existing: Stream[]): Promise<string> {
+	const base = filter.match(/\w+/g)?.join('-').slice(0, 60) ?? 'history'
+	let name = base
+	for (let n = 2; existing.some((other) => other.name === name); n++) name = `${base}-${n}`
+	const stream = await unwrap(lacewing.POST('/streams', { body: { name, filters: [filter] } }))
+	return s.recording(name, plain(filter), ageLimit(stream), sizeLimit(stream))
+}

@@ -1,0 +1,69 @@
+<script setup lang="ts">
+// One stream with its limits, its actions and its messages.
+import { computed, useTemplateRef } from 'vue'
+import { lacewing, unwrap } from '../api'
+import { bytes, count, moment, sentence, since } from '../format'
+import { can } from '../login'
+import { poll } from '../poll'
+import { route, to } from '../route'
+import History from '../streams/History.vue'
+import { ageLimit, change, purge, remove, sizeLimit } from '../streams/streams'
+import StreamState from '../streams/StreamState.vue'
+import { t } from '../texts'
+import Card from '../ui/Card.vue'
+import Empty from '../ui/Empty.vue'
+import Facts, { type Fact } from '../ui/Facts.vue'
+import Name from '../ui/Name.vue'
+import Notice from '../ui/Notice.vue'
+import Page from '../ui/Page.vue'
+
+const s = t.streams
+const name = route.value.id
+// Unlike the route of one stream, the list also describes a stream whose home node is down.
+const { data: stream, error, refresh } = poll(async (signal) => (await unwrap(lacewing.GET('/streams', { signal }))).items.find((other) => other.name === name) ?? null)
+const history = useTemplateRef('history')
+
+async function run(action: typeof change) {
+	if (!(await action(stream.value!))) return
+	if (action === remove) return void (location.hash = to('streams'))
+	await refresh()
+	history.value?.refresh()
+}
+
+const tiles = computed((): Fact[] => {
+	const now = stream.value!
+	return [
+		{ name: t.mqtt.messages, value: count(now.messages), note: now.node && s.home(now.node) },
+		{ name: s.size, value: bytes(now.bytes), note: s.limit(sizeLimit(now)) },
+		{ name: s.oldest, value: since(now.oldest), about: moment(now.oldest), note: s.limit(ageLimit(now)) },
+		{ name: s.readers, value: count(now.readers), about: s.readers_about },
+		{ name: s.gaps, value: count(now.gaps), about: s.gaps_about, bad: now.gaps > 0 },
+	]
+})
+</script>
+
+<template>
+	<Page :name="name" parent="streams" :error="error">
+		<template #status><StreamState v-if="stream" :stream="stream" /></template>
+		<template v-if="stream && can('admin')" #actions>
+			<button v-if="stream.source !== 'file'" type="button" @click="run(change)">{{ t.common.edit }}</button>
+			<button type="button" class="danger" @click="run(purge)">{{ t.connectors.purge }}</button>
+			<button v-if="stream.source !== 'file'" type="button" class="danger" @click="run(remove)">{{ t.common.delete }}</button>
+		</template>
+		<template v-if="stream">
+			<p v-if="stream.filters.length" class="bar">
+				<span class="quiet">{{ s.filters }}</span>
+				<a v-for="filter in stream.filters" :key="filter" :href="to('topics', filter, { tab: 'history' })"><Name :text="filter" whole /></a>
+			</p>
+			<Notice v-if="stream.problem" tone="warning">{{ sentence(stream.problem) }}</Notice>
+			<Notice v-if="stream.source !== 'api'">{{ stream.source === 'file' ? t.common.from_file : s.undefined }}</Notice>
+			<Notice v-if="stream.state === 'unavailable'" tone="critical">{{ s.unavailable }}</Notice>
+			<template v-else>
+				<Facts :facts="tiles" tiles />
+				<History v-if="can('operator')" ref="history" :stream="stream" />
+				<Card v-else flush><Empty icon="shield" :text="t.topics.no_payloads" /></Card>
+			</template>
+		</template>
+		<Card v-else flush><Empty :text="stream === null ? t.shell.no_view : t.common.loading" /></Card>
+	</Page>
+</template>

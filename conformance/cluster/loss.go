@@ -79,7 +79,8 @@ func (r *lossRun) addStream() {
 	r.recorded = "t/#"
 	reader := func(c *clientGroup, id string, v wire.Version, prefix string) *load.Subscriber {
 		s := c.subscriber(r.world, id, v, 2, prefix)
-		s.Filters[1].Name = "$replay/all/" + s.Filters[1].Name
+		f := s.Filters[1]
+		f.Name, f.Interest.MinQoS = "$replay/all/"+f.Name, 2
 		return s
 	}
 	for i, c := range r.groups {

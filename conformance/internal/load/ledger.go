@@ -74,6 +74,7 @@ type Audience struct {
 type Interest struct {
 	Prefix string // topic prefix; the suites use only prefix filters
 	QoS    byte
+	MinQoS byte  // a replay delivers every message with the QoS of its subscription
 	since  int64 // when the SUBACK arrived
 	until  int64 // when the UNSUBACK arrived
 }
@@ -225,8 +226,8 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 		l.breach("%s: message %s %d was published after UNSUBACK", a.Name, name, n)
 	}
 	qos := min(s.qos, x.QoS)
-	if p.QoS != qos {
-		l.breach("%s: message %s %d with QoS %d, want %d", a.Name, name, n, p.QoS, qos)
+	if want := max(qos, x.MinQoS); p.QoS != want {
+		l.breach("%s: message %s %d with QoS %d, want %d", a.Name, name, n, p.QoS, want)
 	}
 	if due := s.sent[n].due; !due.IsZero() && time.Now().Before(due) {
 		l.breach("%s: message %s %d came %v before it was due", a.Name, name, n, time.Until(due).Round(time.Millisecond))

@@ -76,28 +76,42 @@ func appendBody(b []byte, m *Message) []byte {
 	return appendField(appendField(b, m.Payload), m.Properties)
 }
 
+// bodyView is a decoded body whose fields alias it. Unlike a Message, it takes no allocation.
+type bodyView struct {
+	flags                                      byte
+	at                                         int64
+	expiry                                     uint32
+	topic, from, username, payload, properties []byte
+}
+
+func (v *bodyView) read(body []byte) error {
+	c := fields{b: body}
+	v.flags, v.at, v.expiry = c.byte(), c.int(), uint32(c.uint())
+	v.topic, v.from, v.username, v.payload, v.properties = c.field(), c.field(), c.field(), c.field(), c.field()
+	if c.bad || len(c.b) > 0 || !packet.QoS(v.flags&qosBits).Valid() {
+		return errPageFormat
+	}
+	return nil
+}
+
 // readBody decodes a body into m, whose slices then alias it. It keeps the strings of m that do not change, because the
 // messages of a page often have the same ones.
 func readBody(body []byte, m *Message) error {
-	c := fields{b: body}
-	text := func(old string) string {
-		if s := c.field(); string(s) != old {
+	var v bodyView
+	err := v.read(body)
+	text := func(old string, s []byte) string {
+		if string(s) != old {
 			return string(s)
 		}
 		return old
 	}
-	flags := c.byte()
-	at, expiry := c.int(), c.uint()
 	*m = Message{
-		QoS: packet.QoS(flags & qosBits), Retain: flags&bodyRetain != 0, Sys: flags&bodySys != 0, Inside: flags&bodyInside != 0,
-		HasUsername: flags&bodyHasUsername != 0, HasExpiry: flags&bodyHasExpiry != 0, At: time.Unix(0, at), Expiry: uint32(expiry),
-		Topic: text(m.Topic), From: text(m.From), Username: text(m.Username), Payload: c.field(), Properties: c.field(),
+		QoS: packet.QoS(v.flags & qosBits), Retain: v.flags&bodyRetain != 0, Sys: v.flags&bodySys != 0, Inside: v.flags&bodyInside != 0,
+		HasUsername: v.flags&bodyHasUsername != 0, HasExpiry: v.flags&bodyHasExpiry != 0, At: time.Unix(0, v.at), Expiry: v.expiry,
+		Topic: text(m.Topic, v.topic), From: text(m.From, v.from), Username: text(m.Username, v.username), Payload: v.payload,
+		Properties: v.properties,
 	}
-	c.require(m.QoS.Valid() && len(c.b) == 0)
-	if c.bad {
-		return errPageFormat
-	}
-	return nil
+	return err
 }
 
 // readEntries decodes a page. The entries with entryRef lack their bodies.
@@ -275,4 +289,11 @@ func (c *fields) int32() int32 {
 	return int32(v)
 }
 
-func (c *fields) field() []byte { return c.take(c.uint()) }
+func (c *fields) field() []byte {
+	if b := c.b; len(b) > 0 && b[0] < 0x80 && int(b[0]) < len(b) { // most are short
+		end := 1 + int(b[0])
+		c.b = b[end:]
+		return b[1:end:end]
+	}
+	return c.take(c.uint())
+}

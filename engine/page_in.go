@@ -51,14 +51,14 @@ func (p *pager) read(ctx context.Context, pages []*pageCopy) []pageContent {
 	for origin, indexes := range origins {
 		p.readBorrowed(ctx, origin, pages, indexes, out)
 	}
-	var m Message
+	var v bodyView
 	for i := range out {
 		c, x := &out[i], pages[i]
 		if c.err == nil && len(c.entries) != int(x.skip+x.count) {
 			c.err = errPageFormat
 		}
 		for j := 0; c.err == nil && j < len(c.entries); j++ {
-			c.err = readBody(c.entries[j].body, &m)
+			c.err = v.read(c.entries[j].body)
 		}
 		if c.err == nil {
 			c.entries = c.entries[x.skip:]

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -123,9 +124,9 @@ type streamTable struct {
 	mu       sync.Mutex // a leaf lock; guards the fields below
 	locators map[string]*locator
 	tails    map[string]*tail
-	readers  map[string]int64 // replay subscriptions, by filter
-	total    int              // of readers
-	gaps     map[string]int64 // by stream
+	readers  map[readerKey]int64 // replay subscriptions
+	total    int                 // of readers
+	gaps     map[string]int64    // by stream
 }
 
 // maxScans is the number of reads that use the disk at a time, so that queues keep their share of it.
@@ -133,7 +134,7 @@ const maxScans = 4
 
 func (t *streamTable) init(e *Engine) {
 	t.e, t.timer.Owner, t.scanning = e, t, make(chan struct{}, maxScans)
-	t.locators, t.tails, t.readers, t.gaps = map[string]*locator{}, map[string]*tail{}, map[string]int64{}, map[string]int64{}
+	t.locators, t.tails, t.readers, t.gaps = map[string]*locator{}, map[string]*tail{}, map[readerKey]int64{}, map[string]int64{}
 }
 
 // Define replaces this node's definitions. It does not block. In the background, the node creates the streams that no
@@ -270,17 +271,15 @@ type StreamReaders struct {
 // Readers returns this node's counts, by stream.
 func (k Streams) Readers() map[string]StreamReaders {
 	t := k.t
-	all, filters := map[string]StreamReaders{}, map[string]int64{}
+	all := map[string]StreamReaders{}
 	t.mu.Lock()
 	for name, n := range t.gaps {
 		all[name] = StreamReaders{Gaps: n}
 	}
-	for filter, n := range t.readers {
-		filters[filter] = n
-	}
+	readers := maps.Clone(t.readers)
 	t.mu.Unlock()
-	for filter, n := range filters {
-		if name, ok := k.Covering(filter); ok {
+	for key, n := range readers {
+		if name, defined := t.streamOf(key); defined {
 			all[name] = StreamReaders{all[name].Readers + n, all[name].Gaps}
 		}
 	}

@@ -50,7 +50,7 @@ func FuzzReplayFilter(f *testing.F) {
 		if r.prefix+plain != filter || r.start.period < 0 {
 			t.Fatalf("got %+v and %q", r, plain)
 		}
-		at := position{stream: plain, offset: r.start.number, since: int64(r.start.period), gap: len(plain)%2 == 0}
+		at := position{name: "s", stream: plain, offset: r.start.number, since: int64(r.start.period), gap: len(plain)%2 == 0}
 		if got := storedPosition(&StoredSubscription{Subscription{Filter: filter}, true, at.encode()}); got == nil || *got != at {
 			t.Fatalf("got %+v, want %+v", got, at)
 		}
@@ -59,7 +59,7 @@ func FuzzReplayFilter(f *testing.F) {
 
 func FuzzStreamMessages(f *testing.F) {
 	x := scan{q: &wireQuery{MaxPayload: 2}}
-	x.add(7, &Message{Topic: "a", Payload: []byte("payload")}, nil)
+	x.add(7, &Message{Topic: "a", Payload: []byte("payload")})
 	f.Add(x.data, 1)
 	f.Fuzz(func(t *testing.T, data []byte, count int) {
 		if messages, _ := readStreamMessages(data, count); cap(messages) > 2*len(data) {

@@ -196,8 +196,7 @@ type scan struct {
 	removed, end uint64 // the stream's state at the last step
 	count        int
 	data         []byte
-	body         []byte  // scratch space
-	message      Message // likewise
+	body         []byte // scratch space
 }
 
 // A read ends when its work reaches maxScanWork, which takes some tens of milliseconds.
@@ -401,17 +400,25 @@ func (x *scan) addEntries(entries []entry, to uint64) bool {
 		return sort.Search(len(entries), func(i int) bool { return entries[i].seq >= offset })
 	}
 	i, j := at(x.from), at(to)
-	now, work := x.s.e.timeline.Time(x.s.e.time()), x.work
+	now, work := x.s.e.timeline.Wall(x.s.e.time()), x.work
 	x.work = 0 // the page has been read, so its work must not end the batch
 	defer func() { x.work = work }()
 	for n := range j - i {
 		if x.isFull() {
 			return false
 		}
-		p, m := &entries[x.index(i, j, n)], &x.message
-		_ = readBody(p.body, m) // pager.read has checked it
-		if x.matches(m) && !m.Expired(now) {
-			x.add(p.seq, m, p.body)
+		p := &entries[x.index(i, j, n)]
+		var v bodyView
+		_ = v.read(p.body) // pager.read has checked it
+		expired := v.flags&bodyHasExpiry != 0 && now-v.at >= int64(v.expiry)*int64(time.Second)
+		switch {
+		case expired || !queryMatches(x.q, v.at, v.topic):
+		case len(v.payload) > x.q.MaxPayload:
+			var m Message
+			_ = readBody(p.body, &m) // likewise
+			x.add(p.seq, &m)
+		default:
+			x.addBody(p.seq, len(v.payload), p.body)
 		}
 		x.pass(x.beyond(p.seq, p.seq))
 	}
@@ -421,34 +428,33 @@ func (x *scan) addEntries(entries []entry, to uint64) bool {
 // addDelivery adds a committed delivery if it matches. Session.mu is held.
 func (x *scan) addDelivery(p *slot, now int64) {
 	m := x.s.e.onCurrentClock(&p.m.Message)
-	if x.matches(m) && !p.m.expired(now) && (p.qos < 2 || p.m.decide(commitDelivered)) {
-		x.add(p.seq, m, nil)
+	if queryMatches(x.q, m.At.UnixNano(), m.Topic) && !p.m.expired(now) && (p.qos < 2 || p.m.decide(commitDelivered)) {
+		x.add(p.seq, m)
 	}
 }
 
-func (x *scan) matches(m *Message) bool {
-	at := m.At.UnixNano()
-	return at >= x.q.Since && at < x.q.Until &&
-		(len(x.q.Filters) == 0 || slices.ContainsFunc(x.q.Filters, func(f string) bool { return topic.Match(f, m.Topic) }))
+func queryMatches[S string | []byte](q *wireQuery, at int64, name S) bool {
+	return at >= q.Since && at < q.Until && (len(q.Filters) == 0 || slices.ContainsFunc(q.Filters, func(f string) bool { return topic.Match(f, name) }))
+}
+
+// add appends m to the batch.
+func (x *scan) add(offset uint64, m *Message) {
+	size := len(m.Payload)
+	if size > x.q.MaxPayload {
+		cut := *m
+		cut.Payload, m = m.Payload[:x.q.MaxPayload], &cut
+	}
+	x.body = appendBody(x.body[:0], m)
+	x.addBody(offset, size, x.body)
 }
 
 // manyMessages is the count from which a batch is expected to fill up.
 const manyMessages = 256
 
-// add appends m to the batch. body is its encoding, or nil.
-func (x *scan) add(offset uint64, m *Message, body []byte) {
-	size := len(m.Payload)
-	if size > x.q.MaxPayload {
-		cut := *m
-		cut.Payload, m, body = m.Payload[:x.q.MaxPayload], &cut, nil
-	}
-	if body == nil {
-		x.body = appendBody(x.body[:0], m)
-		body = x.body
-	}
+func (x *scan) addBody(offset uint64, payloadSize int, body []byte) {
 	if x.count == manyMessages {
 		x.data = slices.Grow(x.data, min(x.q.MaxBytes, maxPageSize))
 	}
-	x.data = appendField(binary.AppendUvarint(binary.AppendUvarint(x.data, offset), uint64(size)), body)
+	x.data = appendField(binary.AppendUvarint(binary.AppendUvarint(x.data, offset), uint64(payloadSize)), body)
 	x.count++
 }

@@ -27,11 +27,11 @@ import (
 type reader struct {
 	s      *Session    // immutable
 	filter string      // immutable; without the prefix, and with the mountpoint
+	first  string      // immutable; the name of the stream at its start
 	ended  atomic.Bool // the subscription has been removed
 	u      *sub
 	position
 	batch StreamBatch // what it has read and not yet queued; the messages may be shared with other readers
-	name  string      // of the stream that the batch is from
 	place list.Node[*reader]
 
 	parked  bool
@@ -55,7 +55,7 @@ const (
 // startReader makes u a replay subscription. s.mu is held, or s is not yet shared.
 func (s *Session) startReader(u *sub, at *position) {
 	_, filter, _ := topic.CutReplay(u.Filter)
-	u.reader = &reader{s: s, filter: filter, u: u, position: *at}
+	u.reader = &reader{s: s, filter: filter, first: at.name, u: u, position: *at}
 	if s.readers == nil {
 		s.readers = &sessionReaders{all: map[*reader]struct{}{}}
 	}
@@ -90,10 +90,22 @@ func (t *streamTable) countReader(r *reader, d int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.total += int(d)
-	t.readers[r.filter] += d
-	if t.readers[r.filter] == 0 {
-		delete(t.readers, r.filter)
+	key := readerKey{r.filter, r.first}
+	t.readers[key] += d
+	if t.readers[key] == 0 {
+		delete(t.readers, key)
 	}
+}
+
+// readerKey is the filter of a reader, and a stream that has covered it.
+type readerKey struct{ filter, stream string }
+
+// streamOf returns the stream to read: the one that covers the filter, or else the previous one, whose filters have been narrowed.
+func (t *streamTable) streamOf(k readerKey) (name string, defined bool) {
+	if name, covered := t.e.Streams().Covering(k.filter); covered {
+		return name, true
+	}
+	return k.stream, t.definition(k.stream) != nil
 }
 
 // isOver reports whether r will deliver nothing more. Session.mu is held.
@@ -189,10 +201,10 @@ func (r *reader) run() {
 		if !running {
 			return
 		}
-		name, covered := e.Streams().Covering(r.filter)
+		name, defined := t.streamOf(readerKey{r.filter, at.name})
 		switch {
 		case err != nil:
-		case !covered:
+		case !defined:
 			err = ErrNoStream
 		case at.last > 0:
 			err = r.goBack(e.ctx, name, at)
@@ -267,7 +279,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 		r.restart(name, &batch)
 		return 0, nil
 	}
-	r.batch, r.name = batch, name
+	r.batch = batch
 	if !batch.End {
 		return 0, nil
 	}
@@ -276,7 +288,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 
 // restart moves r to the start of the stream that has replaced its own. batch is from the new one. Session.mu is held.
 func (r *reader) restart(name string, batch *StreamBatch) {
-	r.position, r.name = position{stream: batch.ID, since: r.since}, name
+	r.position = position{name: name, stream: batch.ID, since: r.since}
 	r.noteGap()
 	r.save()
 }

@@ -168,7 +168,7 @@ func (r *replayRequest) fetch(ctx context.Context, e *Engine) {
 		r.err = err
 		return
 	}
-	p := &position{stream: batch.ID, offset: batch.end, since: max(unixNano(q.Since, 0), 0)}
+	p := &position{name: r.stream, stream: batch.ID, offset: batch.end, since: max(unixNano(q.Since, 0), 0)}
 	switch {
 	case r.start.kind == startOffset:
 		p.offset = r.start.number
@@ -202,17 +202,18 @@ func (c *Conn) postponeReplay(b *Batch, p packet.Subscribe, x subscribing) Next 
 
 // position is how far a reader has got. It is stored in StoredSubscription.Given.
 type position struct {
-	stream string // ID of the stream
+	name   string // of the stream
+	stream string // its ID
 	offset uint64 // the matching messages below this one have been queued
 	since  int64  // messages from before this Unix time in nanoseconds are skipped
 	last   int    // if it is not 0, the reader has yet to go back by this many matching messages
 	gap    bool   // the next message follows a gap
 }
 
-const positionFormat = "at %d since %d last %d gap %t in %q"
+const positionFormat = "at %d since %d last %d gap %t in %q %q"
 
 func (p *position) encode() string {
-	return fmt.Sprintf(positionFormat, p.offset, p.since, p.last, p.gap, p.stream)
+	return fmt.Sprintf(positionFormat, p.offset, p.since, p.last, p.gap, p.name, p.stream)
 }
 
 // storedPosition returns the position of a stored replay subscription, or nil. Without a position, a filter that starts with
@@ -222,7 +223,7 @@ func storedPosition(x *StoredSubscription) *position {
 		return nil
 	}
 	p := &position{}
-	if _, err := fmt.Sscanf(x.Given, positionFormat, &p.offset, &p.since, &p.last, &p.gap, &p.stream); err != nil {
+	if _, err := fmt.Sscanf(x.Given, positionFormat, &p.offset, &p.since, &p.last, &p.gap, &p.name, &p.stream); err != nil {
 		return nil
 	}
 	return p

@@ -148,16 +148,15 @@ func (l *tail) give(r *reader, batch StreamBatch) (live bool) {
 
 // sweep updates the positions of the readers, and removes those that should not be live any more. l.mu is held.
 func (l *tail) sweep() {
-	e := l.t.e
-	now := e.time()
+	now := l.t.e.time()
 	for f := range l.filters {
-		name, _ := e.Streams().Covering(f.filter)
+		name, defined := l.t.streamOf(readerKey{f.filter, l.name})
 		for r := range f.readers {
 			s := r.s
 			s.mu.Lock()
 			r.offset = max(r.offset, l.next)
 			r.saveIfDue(now)
-			if l.ended || name != l.name || r.isOver() || s.conn.Load() == nil {
+			if l.ended || !defined || name != l.name || r.isOver() || s.conn.Load() == nil {
 				l.remove(f, r)
 				r.park()
 				s.wakeReader()

@@ -141,13 +141,16 @@ func TestStreamLimits(t *testing.T) {
 func TestStreamFollowsItsDefinition(t *testing.T) {
 	withAndWithoutPages(t, 2, func(t *testing.T, c *streamScene) {
 		c.send(1, "from/a=1", "other=no")
-		c.define(engine.StreamDefinition{Name: "s", Filters: []string{"other"}})
+		r := c.replay("r", 1, "$replay/all/from/#", 1)
+		c.define(engine.StreamDefinition{Name: "s", Filters: []string{"other", "from/b"}})
 		c.must(func(ctx context.Context) error { _, err := c.streams(1).Ensure(ctx, "s"); return err })
-		c.send(1, "from/a=no", "other=2")
+		c.await("a sweep of the tail", func() bool { time.Sleep(3 * time.Second); return len(r.got) > 0 })
+		c.send(1, "from/a=no", "other=2", "from/b=3")
+		c.want(r, "1", "3") // although the stream no longer covers its filter
 		c.define()
 		c.wait(7 * time.Second)
 		c.send(1, "other=no")
-		if got := c.recorded(1); !slices.Equal(got, []string{"1", "2"}) {
+		if got := c.recorded(1); !slices.Equal(got, []string{"1", "2", "3"}) {
 			t.Errorf("got %q", got)
 		}
 		if _, total := c.nodes[0].e.Sessions(0, 0); total > 0 || c.nodes[0].e.DropSession(engine.LinkPrefix+"stream/s") == nil {

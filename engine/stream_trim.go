@@ -94,15 +94,15 @@ func (s *Session) trimOnce(limit *streamLimit, read *pageCopy, content pageConte
 	if read == nil || read.of != p || !read.isCurrent() || content.err != nil {
 		return 0, e.pager.pinPage(p), nil
 	}
-	var m Message
+	var v bodyView
 	entries, size := content.entries, 0
 	for ; removed < len(entries); removed++ {
 		x := &entries[removed]
 		if !limit.removes(x.seq, p.oldest+(x.at-entries[0].at)*int64(time.Millisecond), q.bytes-size) {
 			break
 		}
-		_ = readBody(x.body, &m) // pager.read has checked it
-		size += m.queued()
+		_ = v.read(x.body) // pager.read has checked it
+		size += len(v.topic) + len(v.payload) + len(v.properties)
 	}
 	limit.reached = removed < len(entries)
 	if removed == 0 {

@@ -129,6 +129,9 @@ func describeViolation(err error) string {
 	what := ""
 	if se, ok := errors.AsType[*openapi3.SchemaError](re.Err); ok {
 		what = ": " + se.Reason
+		if se.SchemaField == "format" && se.Schema.Format == "date-time" { // the reason would quote a regular expression
+			what = ": it must be a time such as 2026-12-26T08:00:00Z; in a URL, write + as %2B"
+		}
 		if at := se.JSONPointer(); len(at) > 0 {
 			what = fmt.Sprintf(" at %v%s", at, what)
 		}

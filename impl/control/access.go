@@ -68,6 +68,7 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 		filter = rest
 	}
 	filter, _ = topic.CutLocal(filter)
+	_, filter, _ = topic.CutReplay(filter)
 	out.Subscribe = h.testTopic(ctx, &client, d.Rules, engine.ActionSubscribe, client.Mountpoint+filter)
 	return out, nil
 }

@@ -157,6 +157,21 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	return out, nil
 }
 
+// explainReplay reports whether one of the receiver's subscriptions replays the message, and adds a step if so.
+func (m *Monitor) explainReplay(w *messagePath, connected bool, subs []engine.SubscriptionInfo) bool {
+	stream, recorded := m.o.Engine.Streams().Covering(w.Message.Topic)
+	i := slices.IndexFunc(subs, func(u engine.SubscriptionInfo) bool {
+		_, filter, isReplay := topic.CutReplay(u.Filter)
+		return isReplay && topic.ValidFilter(filter) && topic.Match(filter, w.Message.Topic)
+	})
+	if !recorded || i < 0 {
+		return false
+	}
+	w.Later = w.Later || !connected
+	w.step(m, api.StepStageRoutes, api.StepOutcomePasses, w.Message.Receiver, "the client's subscription %s gets the message from stream %s, after the earlier ones", subs[i].Name(), stream)
+	return true
+}
+
 // explainRecording reports whether a stream records the message, and adds a step if so.
 func (m *Monitor) explainRecording(w *messagePath) bool {
 	name, recorded := m.o.Engine.Streams().Covering(w.Message.Topic)
@@ -451,6 +466,9 @@ func (m *Monitor) ownReceive(ctx context.Context, c probe) (w messagePath, err e
 		if filter, _ := topic.CutLocal(u.Filter); topic.Match(filter, c.Topic) {
 			matches = append(matches, u.Name())
 		}
+	}
+	if len(matches) == 0 && m.explainReplay(&w, s.Connected, subs) {
+		return w, err
 	}
 	if len(matches) == 0 {
 		m.unmatched(ctx, &w, subs)

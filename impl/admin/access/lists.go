@@ -197,8 +197,9 @@ func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.U
 	}
 	for _, l := range lists {
 		for _, r := range l.Rules {
-			if name := strings.TrimPrefix(r.Topic, "eq "); len(out.Warnings) == 0 && (strings.HasPrefix(name, "$share/") || strings.HasPrefix(name, "$queue/")) {
-				out.Warnings = append(out.Warnings, fmt.Sprintf("%s: %.100q matches no shared subscription, because the prefix is removed before the rules are checked", accesslist.Describe(l.Username), r.Topic))
+			prefix, _, _ := strings.Cut(strings.TrimPrefix(r.Topic, "eq "), "/")
+			if kind := removedPrefixes[prefix]; kind != "" && len(out.Warnings) == 0 {
+				out.Warnings = append(out.Warnings, fmt.Sprintf("%s: %.100q matches no %s subscription, because the prefix is removed before the rules are checked", accesslist.Describe(l.Username), r.Topic, kind))
 			}
 		}
 	}
@@ -242,3 +243,6 @@ const (
 	PrependRules, RemoveTopics  = raftstore.PrependRules, raftstore.RemoveTopics
 	AllClients                  = raftstore.AllClients
 )
+
+// removedPrefixes names the kinds of subscription whose first level the access rules do not see.
+var removedPrefixes = map[string]string{"$share": "shared", "$queue": "shared", "$replay": "replay"}

@@ -15,6 +15,7 @@ import (
 func (s *session) backfillCommand() *cobra.Command {
 	var when period
 	var wait, cancel bool
+	var offset int64
 	c := leaf("backfill <name>", "Fill a rule's sinks from recorded messages", func(cmd *cobra.Command, args []string) error {
 		name := args[0]
 		if cancel {
@@ -27,11 +28,11 @@ func (s *session) backfillCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if (since == nil) != (until == nil) {
+		if (since == nil) != (until == nil) || since == nil && offset != 0 {
 			return errors.New("a backfill needs both --since and --until; end it where the rule's live rows begin, or those are written twice")
 		}
 		if since != nil {
-			a, err := apiclient.Fetch[api.Backfill](s.Lacewing.StartBackfill(cmd.Context(), name, api.BackfillPeriod{Since: *since, Until: *until}))
+			a, err := apiclient.Fetch[api.Backfill](s.Lacewing.StartBackfill(cmd.Context(), name, api.BackfillPeriod{Since: *since, Until: *until, Offset: &offset}))
 			if err != nil || !wait {
 				return s.show(cmd, a.Raw, err, func() error {
 					return s.report(cmd, "started the backfill of rule %s; to watch it, run: lacewing ctl rules backfill %[1]s", name)
@@ -41,9 +42,10 @@ func (s *session) backfillCommand() *cobra.Command {
 		return s.showBackfill(cmd, name, wait)
 	})
 	when.addFlags(c)
+	c.Flags().Int64Var(&offset, "offset", 0, "continue a failed backfill at its `OFFSET`")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until all rows are queued")
 	c.Flags().BoolVar(&cancel, "cancel", false, "cancel the backfill")
-	for _, other := range []string{"since", "until", "wait"} {
+	for _, other := range []string{"since", "until", "offset", "wait"} {
 		c.MarkFlagsMutuallyExclusive("cancel", other)
 	}
 	return c
@@ -73,6 +75,7 @@ func (s *session) showBackfill(cmd *cobra.Command, name string, wait bool) error
 	err = s.show(cmd, raw, err, func() error {
 		return s.printPairs(cmd, [][2]any{
 			{"state", b.State}, {"stream", b.Stream}, {"since", localTime(&b.Since)}, {"until", localTime(&b.Until)}, {"reached", localTime(b.Reached)},
+			{"offset", b.Offset},
 			{"matched", b.Matched}, {"failed", b.Failed}, {"rows", b.Rows}, {"paused", orDash(b.Paused)}, {"error", orDash(b.Error)},
 		})
 	})

@@ -316,6 +316,9 @@ func saveTo(name string, from io.ReadCloser) error {
 // writeSecretFile replaces a file with what write makes of a download. A signal closes the download instead of ending
 // the program, so that no temporary file with secrets remains.
 func writeSecretFile(name string, download io.Closer, write func(io.Writer) error) error {
+	if info, err := os.Stat(name); err == nil && info.IsDir() {
+		return errors.New("it is a directory")
+	}
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	defer context.AfterFunc(interrupted, func() {

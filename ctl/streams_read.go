@@ -184,13 +184,13 @@ func (r *streamReader) print() error {
 			return err
 		}
 		switch {
-		case previous.StreamId == "":
-		case page.StreamId != previous.StreamId:
-			fmt.Fprintln(notes, "warning: the stream was deleted and created again; continuing at its beginning")
+		case previous.StreamId == "" && orZero(r.params.Offset) == 0:
+		case previous.StreamId != "" && page.StreamId != previous.StreamId:
+			fmt.Fprintln(notes, "warning: the stream was restored or created again; continuing at its beginning")
 			previous, r.params.Offset = api.StreamMessages{}, nil
 			continue
 		case page.RemovedOffset > previous.RemovedOffset && page.RemovedOffset >= orZero(r.params.Offset):
-			fmt.Fprintf(notes, "warning: the stream has removed messages up to offset %d before they were read\n", page.RemovedOffset)
+			warnOfGap(r.cmd, page.RemovedOffset)
 		}
 		for i := 0; i < len(page.Items) && r.left != 0; i++ {
 			r.printMessage(out, page.Items[i])
@@ -211,6 +211,10 @@ func (r *streamReader) print() error {
 		fmt.Fprintln(notes, "no messages")
 	}
 	return nil
+}
+
+func warnOfGap(cmd *cobra.Command, removed int64) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "warning: the stream has removed messages up to offset %d before they were read\n", removed)
 }
 
 // printMessage writes one line. The caller's Flush reports errors.
@@ -246,6 +250,15 @@ func (s *session) exportStreamCommand() *cobra.Command {
 		name, err := s.findStream(cmd.Context(), &flags, args[0])
 		if err != nil {
 			return err
+		}
+		if flags.offset > 0 {
+			a, err := apiclient.Fetch[api.StreamMessages](s.Lacewing.ListStreamMessages(cmd.Context(), name, &api.ListStreamMessagesParams{Limit: new(1)}))
+			if err != nil {
+				return err
+			}
+			if a.Value.RemovedOffset >= flags.offset {
+				warnOfGap(cmd, a.Value.RemovedOffset)
+			}
 		}
 		body, err := apiclient.Stream(s.Lacewing.ExportStream(cmd.Context(), name, &p))
 		if err != nil {

@@ -251,8 +251,8 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 	e.makePersistent(s)
 	d := s.persisted.Load()
 	d.seq, d.idsMayCollide = x.Seq, true
-	if s.stream != nil { // readers may know offsets from after the backup, which must not name other messages
-		d.seq += moveSeqGap
+	if s.stream != nil {
+		s.branchStream(b, d)
 	}
 	s.putSession(b)
 	s.mu.Unlock()

@@ -170,7 +170,7 @@ func (r *router) subscribers(filter string) int {
 	}
 	node.mu.Lock()
 	defer node.mu.Unlock()
-	n := len(node.subs()) - int(node.far)
+	n := len(node.subs()) - int(node.far+node.hidden)
 	for _, g := range node.groups.all() {
 		n += len(g.members)
 	}

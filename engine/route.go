@@ -103,6 +103,7 @@ type filterNode struct {
 	global int32 // all other client subscriptions
 	plain  int32 // unshared client subscriptions that are announced to other nodes
 	far    int32 // subscriptions of other nodes, shared or not
+	hidden int32 // the part of local and global that belongs to outboxes and streams
 }
 
 // subs returns the unshared subscriptions. n.mu is held.
@@ -271,6 +272,9 @@ func (r *router) count(u *sub, local bool, d int32) {
 		if node.global += d; node.global == max(d, 0) {
 			r.row(u.Filter, d > 0)
 		}
+	}
+	if u.s.link == nil && !u.s.ofClient() {
+		node.hidden += d
 	}
 	if u.group != nil {
 		u.s.shared.Add(d) // before the connection is read, so that updateMemberships cannot miss u

@@ -200,7 +200,7 @@ func (k Streams) Covering(filter string) (name string, ok bool) {
 // StreamInfo describes a stream.
 type StreamInfo struct {
 	Name    string
-	ID      string   // random, so it changes if the stream is deleted and created again
+	ID      string   // random, and new if the stream is deleted and created again, or restored from a backup
 	Home    string   // ID of the engine that has the stream; "" without a registry
 	Filters []string // what it records now, sorted; empty if it has stopped
 

@@ -65,6 +65,23 @@ func (s *Session) becomeStream() {
 	s.username, s.hasUsername, s.backlogEpoch = "", false, 0
 }
 
+// branchStream separates a stream that a backup restores from the original, which may have continued. It gets a new ID with the
+// same origin, so that programs notice, and the readers from the backup keep their positions. Its next offsets also grow with its
+// age, so that they rarely repeat those of the original or of an earlier restore. s.mu is held.
+func (s *Session) branchStream(b *Batch, d *persistedState) {
+	age := min(max(time.Duration(b.wall()-s.createdAt), 0), 10*365*24*time.Hour)
+	d.seq += moveSeqGap + uint64(age.Microseconds())
+	s.createdAt, s.stream.ID = b.wall(), originOf(s.stream.ID)+"."+newStreamID()
+}
+
+func newStreamID() string { return rand.Text()[:12] }
+
+// originOf returns the part of a stream's ID that a restore keeps.
+func originOf(id string) string {
+	origin, _, _ := strings.Cut(id, ".")
+	return origin
+}
+
 // storedUser returns the username of s, or the note that takes its place. sessions.mu and s.mu are held.
 func (s *Session) storedUser() (name string, has bool) {
 	switch {
@@ -376,7 +393,7 @@ func (t *streamTable) add(name string, fence Fence) (*Session, error) {
 	s := &Session{e: e, clientID: streamPrefix + name, createdAt: b.wall(), expiry: packet.SessionNeverExpires, cleanStart: true, fence: fence}
 	s.timer.Owner = s
 	s.becomeStream()
-	s.stream.ID = rand.Text()[:12]
+	s.stream.ID = newStreamID()
 	e.sessions.mu.Lock()
 	if _, exists := e.sessions.tree.Get(s.clientID); exists || t.definition(name) == nil || e.closing.Load() {
 		e.sessions.mu.Unlock()

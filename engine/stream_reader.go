@@ -275,7 +275,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 	}
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	if batch.ID != at.stream {
+	if originOf(batch.ID) != at.stream {
 		r.restart(name, &batch)
 		return 0, nil
 	}
@@ -288,7 +288,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 
 // restart moves r to the start of the stream that has replaced its own. batch is from the new one. Session.mu is held.
 func (r *reader) restart(name string, batch *StreamBatch) {
-	r.position = position{name: name, stream: batch.ID, since: r.since}
+	r.position = position{name: name, stream: originOf(batch.ID), since: r.since}
 	r.noteGap()
 	r.save()
 }
@@ -302,7 +302,7 @@ func (r *reader) goBack(ctx context.Context, name string, at position) error {
 		if err != nil {
 			return err
 		}
-		if batch.ID != at.stream { // the next fetch starts the new stream
+		if originOf(batch.ID) != at.stream { // the next fetch starts the new stream
 			break
 		}
 		if n := len(batch.Messages); n > 0 {
@@ -344,7 +344,7 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 		return false, nil
 	}
 	stored := d != nil && u.QoS > 0
-	if stored && len(r.batch.Messages) > 0 && du.store.Err() != nil {
+	if stored && len(r.batch.Messages) > 0 && du.store.Err() != nil && du.uncommitted() >= fullStoreLoad { // like loading, it uses the reserve
 		return false, ErrStore
 	}
 	if stored && !s.queue.full(limit, 0) && len(r.batch.Messages) > 0 {

@@ -107,6 +107,8 @@ func cutReplay(filter string, shared bool) (*replayRequest, string, error) {
 	return &replayRequest{prefix: filter[:len(filter)-len(plain)], start: x}, plain, nil
 }
 
+var errBeyondEnd = errors.New("the offset is beyond the end of the stream, which may have been restored or created again")
+
 // replayTimeout is how long a SUBSCRIBE waits for the home of a stream.
 const replayTimeout = 5 * time.Second
 
@@ -135,6 +137,8 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 	case full:
 		b.counts[ReplaysRejected]++
 		return packet.QuotaExceeded, fmt.Sprintf("this node has reached its limit of %d replay subscriptions", MaxStreamReaders)
+	case r.err == errBeyondEnd:
+		return packet.ImplementationSpecificError, r.err.Error()
 	case r.err != nil:
 		return packet.UnspecifiedError, "the stream's home node cannot be reached; try again"
 	}
@@ -168,8 +172,10 @@ func (r *replayRequest) fetch(ctx context.Context, e *Engine) {
 		r.err = err
 		return
 	}
-	p := &position{name: r.stream, stream: batch.ID, offset: batch.end, since: max(unixNano(q.Since, 0), 0)}
+	p := &position{name: r.stream, stream: originOf(batch.ID), offset: batch.end, since: max(unixNano(q.Since, 0), 0)}
 	switch {
+	case r.start.kind == startOffset && r.start.number > batch.end: // waiting for it could take forever
+		p, r.err = nil, errBeyondEnd
 	case r.start.kind == startOffset:
 		p.offset = r.start.number
 	case r.start.kind == startLast:
@@ -203,7 +209,7 @@ func (c *Conn) postponeReplay(b *Batch, p packet.Subscribe, x subscribing) Next 
 // position is how far a reader has got. It is stored in StoredSubscription.Given.
 type position struct {
 	name   string // of the stream
-	stream string // its ID
+	stream string // the origin of its ID
 	offset uint64 // the matching messages below this one have been queued
 	since  int64  // messages from before this Unix time in nanoseconds are skipped
 	last   int    // if it is not 0, the reader has yet to go back by this many matching messages

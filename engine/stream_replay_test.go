@@ -26,7 +26,7 @@ func TestReplayStartsAndContinuesLive(t *testing.T) {
 			{"all/from/#", "1 2 3 4 5 6 7"}, {"ALL/from/a", "1 3 4 6"}, {"new/from/+", "6 7"}, {"last=2/from/a", "3 4 6"},
 			{"last=1000000/from/b", "2 5 7"}, {"last=1/from/c", ""}, {"since=59m/from/#", "4 5 6 7"}, {"since=99999999999d/from/b", "2 5 7"},
 			{"since=" + middle + "/from/a", "4 6"}, {"since=2200-01-01T00:00:00Z/from/#", ""}, {"since=0001-01-02T00:00:00Z/from/b", "2 5 7"},
-			{"offset=7/from/#", "7"}, {"offset=0/from/b", "2 5 7"}, {"offset=3/from/a", "3 4 6"},
+			{"offset=6/from/b", "7"}, {"offset=0/from/b", "2 5 7"}, {"offset=3/from/a", "3 4 6"},
 		}
 		var readers []*replayer
 		for i, tc := range cases {
@@ -67,6 +67,7 @@ func TestReplayRefusals(t *testing.T) {
 		check(packet.TopicFilterInvalid, "cannot be combined", "$share/g/$replay/all/from/a", "$local/$replay/all/from/a", "$replay/all/$queue/from/a")
 		check(packet.NotAuthorized, "", "$replay/all/from/secret", "$replay/all/other/secret")
 		check(packet.ImplementationSpecificError, "no stream", "$replay/all/#", "$replay/all/+/a", "$replay/all/$SYS/#")
+		check(packet.ImplementationSpecificError, "beyond the end", "$replay/offset=2/from/a")
 		c.crash(0, 0)
 		check(packet.UnspecifiedError, "cannot be reached", "$replay/all/from/a")
 		if got := c.nodes[1].e.SubscriptionsOf("r"); len(got) > 0 {

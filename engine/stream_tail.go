@@ -15,7 +15,7 @@ import (
 type tail struct {
 	t      *streamTable
 	name   string
-	stream string // ID
+	stream string // the origin of its ID
 
 	mu      sync.Mutex // taken before Session.mu; guards the fields below
 	next    uint64
@@ -73,7 +73,7 @@ func (l *tail) run() {
 		l.mu.Lock()
 		switch {
 		case err != nil:
-		case batch.ID != l.stream || batch.Removed >= from:
+		case originOf(batch.ID) != l.stream || batch.Removed >= from:
 			l.ended = true
 		default:
 			l.handOut(&batch)

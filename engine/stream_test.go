@@ -147,6 +147,9 @@ func TestStreamFollowsItsDefinition(t *testing.T) {
 		c.await("a sweep of the tail", func() bool { time.Sleep(3 * time.Second); return len(r.got) > 0 })
 		c.send(1, "from/a=no", "other=2", "from/b=3")
 		c.want(r, "1", "3") // although the stream no longer covers its filter
+		if got := c.nodes[0].e.Receivers("other"); len(got) > 0 {
+			t.Errorf("the stream is listed as a client: %v", got)
+		}
 		c.define()
 		c.wait(7 * time.Second)
 		c.send(1, "other=no")
@@ -316,13 +319,20 @@ func TestStreamInBackup(t *testing.T) {
 		c.sendNumbers(0, 100, 101)
 		c.recorded(0)
 
-		h = c.holdAll(t)[0]
-		h.EndSessions()
-		restore := h.Restore(c.nodes[0].e.NextStamp())
-		c.must(func(ctx context.Context) error { return restore.Add(ctx, items) })
-		restore.Close()
-		h.Release()
-		all = append(all, c.sendNumbers(0, 21, 22)...)
+		for n := 21; n <= 22; n++ { // recorded checks that no offset is used again
+			before := c.streams(0).Local()[0].ID
+			c.pass(time.Second)
+			h = c.holdAll(t)[0]
+			h.EndSessions()
+			restore := h.Restore(c.nodes[0].e.NextStamp())
+			c.must(func(ctx context.Context) error { return restore.Add(ctx, items) })
+			restore.Close()
+			h.Release()
+			all = append(all[:20], c.sendNumbers(0, n, n)...)
+			if got := c.recorded(0); !slices.Equal(got, all) || c.streams(0).Local()[0].ID == before {
+				t.Errorf("got %q and %+v", got, c.streams(0).Local())
+			}
+		}
 		c.resume(r.roamer, 0)
 		c.want(r, all...)
 	})

@@ -85,6 +85,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 	}
 	s.Lists = access.NewLists(s.Access)
 	s.Rules = connectors.NewRules(s.Connectors, s.Streams)
+	s.Backfills = connectors.NewBackfills(s.Rules)
 	s.Monitor = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
 		Certificates: n.certificateExpiries, Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,

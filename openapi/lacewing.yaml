@@ -2760,7 +2760,7 @@ components:
         items: {type: array, items: {$ref: '#/components/schemas/StreamMessage'}}
         next: {type: string, description: The cursor of the next page. It is absent at the end.}
         next_offset: {type: integer, format: int64, description: 'For the order `asc`: the `offset` with which to continue, also at the end.'}
-        stream_id: {type: string, description: 'It changes if the stream is deleted and created again, which restarts the offsets.'}
+        stream_id: {type: string, description: 'It changes if the stream is deleted and created again, or restored from a backup. Earlier offsets may then no longer apply.'}
         removed_offset: {type: integer, format: int64, description: 'The highest offset that limits, a purge or damage have removed, or 0.'}
 
     StreamSeries:
@@ -2975,6 +2975,7 @@ components:
       properties:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time, description: 'The end of the period, exclusive. Messages that are recorded after the start of the backfill are never included.'}
+        offset: {type: integer, format: int64, minimum: 0, description: 'The lowest offset. To continue a failed backfill, pass its `offset`.'}
       example: {since: '2026-12-01T00:00:00Z', until: '2026-12-26T08:00:00Z'}
 
     Backfill:

@@ -53,6 +53,9 @@ func TestLifeOfAStream(t *testing.T) {
 	run(t, b, "removed 0 messages", "streams", "purge", "plant", "--before", "0")
 	run(t, b, "removed 1 message from", "streams", "purge", "plant", "--before", "2")
 	read(t, b, "b", "s/#")
+	run(t, b, "removed messages up to offset 1 ", "streams", "read", "s/#", "--offset", "1")
+	run(t, b, "removed messages up to offset 1 ", "streams", "export", "s/#", "-", "--offset", "1")
+	run(t, b, "is a directory", "streams", "export", "s/#", t.TempDir())
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	run(t, b, "backed up", "backup", "--full", backup)

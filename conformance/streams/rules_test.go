@@ -97,6 +97,7 @@ func TestBackfill(t *testing.T) {
 	run(t, b, "matched 41 failed 1 rows 120", "rules", "backfill", "r", "--wait")
 	server.await(t, 120)
 	read(t, b, "", "s/republished")
+	run(t, b, "matched 2 failed 0 rows 6", append(start, "--offset", "40", "--wait")...)
 
 	run(t, b, "web", "sinks", "stop", "web")
 	restart := func() {

@@ -610,7 +610,7 @@ func (d *Disk) fault(err error) {
 	hint := fmt.Sprintf("check the disk (the write is retried every %v)", d.o.RetryInterval)
 	switch {
 	case isNoSpace(err):
-		hint = "the disk is full: free disk space, or delete sessions or retained messages"
+		hint = "the disk is full: free disk space, or delete sessions, retained messages or streams"
 	case errors.Is(err, errDeleted):
 		hint = "stop the node, restore the data directory from a backup if you have one, and start the node again"
 	}

@@ -203,10 +203,10 @@ func (e fullError) Unwrap() error { return engine.ErrStoreFull }
 func (d *Disk) fullErr() error {
 	switch {
 	case d.diskFull:
-		return fullError(fmt.Sprintf("the disk that holds %s is full; free disk space, or delete sessions or retained messages",
+		return fullError(fmt.Sprintf("the disk that holds %s is full; free disk space, or delete sessions, retained messages or streams",
 			filepath.Clean(d.o.Dir)))
 	case d.atLimit:
-		return fullError(fmt.Sprintf("the store has reached its limit of %d bytes; raise store.max_bytes, or delete sessions or retained messages",
+		return fullError(fmt.Sprintf("the store has reached its limit of %d bytes; raise store.max_bytes, or delete sessions, retained messages or streams",
 			d.o.MaxBytes))
 	}
 	return nil
@@ -225,10 +225,10 @@ func (d *Disk) updateWarning(live, used, limitSlack, diskSlack int64) {
 	case low == warned:
 		return
 	case low:
-		err := fmt.Errorf("the disk that holds %s is nearly full; free disk space, or delete sessions or retained messages",
+		err := fmt.Errorf("the disk that holds %s is nearly full; free disk space, or delete sessions, retained messages or streams",
 			filepath.Clean(d.o.Dir))
 		if limitSlack < diskSlack {
-			err = fmt.Errorf("the store is close to its limit of %d bytes; raise store.max_bytes, or delete sessions or retained messages",
+			err = fmt.Errorf("the store is close to its limit of %d bytes; raise store.max_bytes, or delete sessions, retained messages or streams",
 				d.o.MaxBytes)
 		}
 		d.warning.Store(&err)

@@ -113,17 +113,17 @@ func (h *handlers) ListSinkTypes(context.Context, api.ListSinkTypesRequestObject
 
 // StartBackfill implements start_backfill.
 func (h *handlers) StartBackfill(ctx context.Context, r api.StartBackfillRequestObject) (api.StartBackfillResponseObject, error) {
-	backfill, err := h.admin.Rules.StartBackfill(ctx, r.Name, *r.Body)
+	backfill, err := h.admin.Backfills.StartBackfill(ctx, r.Name, *r.Body)
 	return api.StartBackfill202JSONResponse(backfill), err
 }
 
 // GetBackfill implements get_backfill.
 func (h *handlers) GetBackfill(ctx context.Context, r api.GetBackfillRequestObject) (api.GetBackfillResponseObject, error) {
-	backfill, err := h.admin.Rules.Backfill(ctx, r.Name)
+	backfill, err := h.admin.Backfills.Backfill(ctx, r.Name)
 	return api.GetBackfill200JSONResponse(backfill), err
 }
 
 // CancelBackfill implements cancel_backfill.
 func (h *handlers) CancelBackfill(ctx context.Context, r api.CancelBackfillRequestObject) (api.CancelBackfillResponseObject, error) {
-	return api.CancelBackfill204Response{}, h.admin.Rules.CancelBackfill(ctx, r.Name)
+	return api.CancelBackfill204Response{}, h.admin.Backfills.CancelBackfill(ctx, r.Name)
 }

@@ -28,7 +28,8 @@ type Set struct {
 	Settings   *settings.Service   // configuration and plugins
 	Connectors *connectors.Service // bridges, running connectors and dead letters
 	Rules      *connectors.Rules   // rules and sinks
-	Streams    *streams.Service    // recorded messages
+	Backfills  connectors.Backfills
+	Streams    *streams.Service // recorded messages
 	Backups    *backup.Service
 	Imports    *imports.Service   // lacewing migrate
 	Monitor    *diagnosis.Monitor // alerts, events, history and explanations

@@ -2,16 +2,12 @@ package connectors
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
-	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
@@ -55,127 +51,4 @@ func (s *Rules) tryOnHistory(ctx context.Context, r rules.Rule, period streams.S
 	})
 	out.Matched, out.Truncated = int64(len(out.Items)), new(late || !complete)
 	return out, err
-}
-
-// storedBackfill is a backfill together with the place where it is stored.
-type storedBackfill struct {
-	rules.Backfill
-	stream, rule, bookmark string
-}
-
-// backfills returns the backfills of all reachable streams, and whether all streams were reachable.
-func (s *Rules) backfills(ctx context.Context) (all []storedBackfill, complete bool) {
-	existing, err := s.streams.Existing(ctx)
-	for _, info := range existing {
-		all = append(all, backfillsOf(info)...)
-	}
-	return all, err == nil
-}
-
-func backfillsOf(info engine.StreamInfo) (all []storedBackfill) {
-	for key, bookmark := range info.Bookmarks {
-		if rule, ours := strings.CutPrefix(key, rules.BackfillPrefix); ours {
-			all = append(all, storedBackfill{rules.ParseBackfill(bookmark), info.Name, rule, bookmark})
-		}
-	}
-	return all
-}
-
-// findBackfill returns the backfill of a rule.
-func (s *Rules) findBackfill(ctx context.Context, name string) (storedBackfill, error) {
-	all, complete := s.backfills(ctx)
-	if i := slices.IndexFunc(all, func(b storedBackfill) bool { return b.rule == name }); i >= 0 {
-		return all[i], nil
-	}
-	if !complete {
-		return storedBackfill{}, admin.Fail(admin.NodeDown, "cannot look up the backfill of rule "+name+" while a node is down; try again")
-	}
-	return storedBackfill{}, notFound("a backfill of rule " + name)
-}
-
-func (s *Rules) deleteBackfill(ctx context.Context, b storedBackfill) error {
-	return s.cluster.Engine.Streams().SetBookmark(ctx, b.stream, rules.BackfillPrefix+b.rule, b.bookmark, "")
-}
-
-// StartBackfill starts to run the sink actions of a rule on the recorded messages of a period.
-func (s *Rules) StartBackfill(ctx context.Context, name string, period api.BackfillPeriod) (out api.Backfill, err error) {
-	audit.Target(ctx, "rule "+name)
-	q, err := streams.Selection{Since: &period.Since, Until: &period.Until}.Query()
-	if err != nil {
-		return out, err
-	}
-	e, err := s.current(ctx)
-	if err != nil {
-		return out, err
-	}
-	r, exists := e.Rule(name)
-	switch {
-	case !exists:
-		return out, notFound("rule " + name)
-	case r.Disabled:
-		return out, refuse("rule %s is disabled: enable it first", name)
-	case r.Problem != "":
-		return out, refuse("%s", r.Problem)
-	case len(r.Sinks()) == 0:
-		return out, refuse("rule %s has no sink action, and a backfill skips all other actions", name)
-	}
-	stream, _, err := s.streamOf(r.Rule)
-	if err != nil {
-		return out, err
-	}
-	info, err := s.cluster.Engine.Streams().Info(ctx, stream)
-	if err != nil {
-		return out, streams.Translate(stream, err)
-	}
-
-	// An earlier version of the rule may have read another stream. If that one is unreachable, its backfill fails by itself.
-	errRunning := refuse("rule %s already has a running backfill: wait for it, or cancel it", name)
-	earlier, _ := s.backfills(ctx)
-	if slices.ContainsFunc(earlier, func(b storedBackfill) bool { return b.rule == name && b.State == rules.BackfillRunning }) {
-		return out, errRunning
-	}
-	for _, b := range earlier {
-		// A stream has room for a limited number of bookmarks, so those of deleted rules are removed too.
-		if _, exists := e.Rule(b.rule); b.rule == name && b.stream != stream || !exists && b.stream == stream && b.State != rules.BackfillRunning {
-			if err := s.deleteBackfill(ctx, b); err != nil && !errors.Is(err, engine.ErrBookmarkChanged) {
-				return out, streams.Translate(b.stream, err)
-			}
-		}
-	}
-	key, b := rules.BackfillPrefix+name, rules.NewBackfill(r.Rule, info, q.Since, q.Until)
-	if old := info.Bookmarks[key]; old != "" && rules.ParseBackfill(old).State == rules.BackfillRunning {
-		return out, errRunning
-	}
-	if err = s.cluster.Engine.Streams().SetBookmark(ctx, stream, key, info.Bookmarks[key], b.Bookmark()); errors.Is(err, engine.ErrBookmarkChanged) {
-		return out, errRunning
-	}
-	return backfillToAPI(stream, b), streams.Translate(stream, err)
-}
-
-// Backfill returns the latest backfill of a rule.
-func (s *Rules) Backfill(ctx context.Context, name string) (api.Backfill, error) {
-	b, err := s.findBackfill(ctx, name)
-	return backfillToAPI(b.stream, b.Backfill), err
-}
-
-// CancelBackfill ends and forgets the backfill of a rule.
-func (s *Rules) CancelBackfill(ctx context.Context, name string) error {
-	audit.Target(ctx, "rule "+name)
-	for {
-		b, err := s.findBackfill(ctx, name)
-		if err != nil {
-			return err
-		}
-		audit.Change(ctx, backfillToAPI(b.stream, b.Backfill), nil)
-		if err = s.deleteBackfill(ctx, b); !errors.Is(err, engine.ErrBookmarkChanged) || ctx.Err() != nil { // each step changes the bookmark
-			return streams.Translate(b.stream, err)
-		}
-	}
-}
-
-func backfillToAPI(stream string, b rules.Backfill) api.Backfill {
-	return api.Backfill{
-		State: api.BackfillState(b.State), Stream: stream, Since: b.Since, Until: b.Until, Offset: int64(b.Offset), Reached: conv.NonZero(b.Reached),
-		Matched: b.Matched, Failed: b.Failed, Rows: b.Rows, Paused: conv.NonZero(b.Paused), Error: conv.NonZero(b.Error),
-	}
 }

@@ -159,7 +159,7 @@ func (s *Service) Messages(ctx context.Context, name string, p api.ListStreamMes
 }
 
 func errReplaced(name string) error {
-	return unavailable("stream %s was deleted and created again during the query", name)
+	return unavailable("stream %s was restored or created again during the query", name)
 }
 
 // A cursor is a prefix for the direction, followed by the offset at which the previous page ended.

@@ -70,7 +70,7 @@ const tones = { running: 'info', done: 'good', failed: 'critical' } as const
 				<span class="quiet small">{{ share(progress) }}{{ job.reached ? ' · ' + b.reached(moment(job.reached)) : '' }}</span>
 			</div>
 			<Notice v-if="job.paused" tone="warning">{{ b.paused }} {{ sentence(job.paused) }}</Notice>
-			<Notice v-if="job.error" tone="critical">{{ sentence(job.error) }} {{ job.reached ? b.resume(moment(job.reached)) : '' }}</Notice>
+			<Notice v-if="job.error" tone="critical">{{ sentence(job.error) }} {{ job.reached ? b.resume(moment(job.reached), job.offset) : '' }}</Notice>
 			<Facts :facts="facts" />
 		</template>
 		<p v-else class="quiet">{{ b.about }} {{ obstacle }}</p>

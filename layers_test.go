@@ -69,6 +69,7 @@ var exceptions = map[string][]string{
 	"node":                        {"node/..."},
 	"node/internal/...":           {"node/..."},
 	"internal/audit":              {"internal/caller"},
+	"internal/servertest":         {"internal/testkit"},
 	"internal/userfile":           {"internal/textfile", "internal/lazyregexp"},
 	"internal/certfile":           {"internal/textfile"},
 	"openapi/openapitest":         {"openapi"},

@@ -14,13 +14,14 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
 // directory is a slapd that a test runs.
 type directory struct {
-	*plugintest.Process
+	*servertest.Process
 	clear, secure string // addresses
 	certificates  string // folder
 }
@@ -68,7 +69,7 @@ dbnosync
 	if err := os.WriteFile(file, []byte(edit(text)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d.Process = plugintest.Run(t, testkit.Listening("tcp", d.clear), program, "-f", file, "-h", "ldap://"+d.clear+" ldaps://"+d.secure, "-d", "0")
+	d.Process = servertest.Run(t, testkit.Listening("tcp", d.clear), program, "-f", file, "-h", "ldap://"+d.clear+" ldaps://"+d.secure, "-d", "0")
 	entries, err := os.ReadFile("testdata/clients.ldif")
 	if err != nil {
 		t.Fatal(err)

@@ -14,10 +14,10 @@ import (
 
 	"github.com/go-ldap/ldap/v3"
 
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 // ruleSpoiler forwards requests to the server. While it is on, it damages the DN of each search for topics, so that the

@@ -19,10 +19,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 // server starts a MongoDB server.
@@ -30,7 +30,7 @@ func server(t testing.TB, args ...string) (addr string, db *mongo.Database) {
 	t.Helper()
 	port := strconv.Itoa(testkit.Port(t))
 	addr = "127.0.0.1:" + port
-	plugintest.Run(t, testkit.Listening("tcp", addr), testkit.Program(t, "mongod"),
+	servertest.Run(t, testkit.Listening("tcp", addr), testkit.Program(t, "mongod"),
 		append(args, "--bind_ip=127.0.0.1", "--port="+port, "--nounixsocket", "--dbpath="+t.TempDir(), "--wiredTigerCacheSizeGB=0.25")...)
 	client, err := mongo.Connect(options.Client().SetHosts([]string{addr}).SetDirect(true).SetServerSelectionTimeout(time.Minute))
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 func ignoreCaseAndAccents() *options.CreateCollectionOptionsBuilder {

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
@@ -282,7 +283,7 @@ func TestSentinel(t *testing.T) {
 	address := fmt.Sprint("127.0.0.1:", at)
 	sentinel := redis.NewSentinelClient(&redis.Options{Addr: address, Password: "two"})
 	t.Cleanup(func() { sentinel.Close() })
-	plugintest.Run(t, func() error { return sentinel.Ping(t.Context()).Err() }, testkit.Program(t, "redis-server"), file, "--sentinel", "--port", fmt.Sprint(at), "--bind", "127.0.0.1")
+	servertest.Run(t, func() error { return sentinel.Ping(t.Context()).Err() }, testkit.Program(t, "redis-server"), file, "--sentinel", "--port", fmt.Sprint(at), "--bind", "127.0.0.1")
 
 	master.hash(t, "mqtt_user:ann", "password", "p")
 	b := broker(t, address, shippedLogin, "auth.redis.sentinel=pumps", "auth.redis.password=one", "auth.redis.sentinel_password=two")

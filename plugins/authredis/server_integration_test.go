@@ -13,13 +13,14 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
 // server is a redis-server that a test runs.
 type server struct {
-	*plugintest.Process
+	*servertest.Process
 	*redis.Client        // of the test
 	address       string // a socket or 127.0.0.1:PORT
 }
@@ -40,7 +41,7 @@ func start(t testing.TB, o redis.Options, port int, args ...string) *server {
 		args = append(args, "--port", "0")
 		tcp = "--tls-port"
 	}
-	s.Process = plugintest.Run(t, func() error { return s.Ping(t.Context()).Err() },
+	s.Process = servertest.Run(t, func() error { return s.Ping(t.Context()).Err() },
 		program, append([]string{"--dir", dir, "--unixsocket", filepath.Join(dir, "s"), tcp, strconv.Itoa(port), "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning"}, args...)...)
 	return s
 }

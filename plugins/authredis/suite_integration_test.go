@@ -8,10 +8,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 func TestFailsClosed(t *testing.T) {

@@ -23,8 +23,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 // broker is a process of the real binary.

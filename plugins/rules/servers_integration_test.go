@@ -17,9 +17,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 // pipe is a rule on the topic name, and a sink of the same name, in the real binary.
@@ -351,7 +350,7 @@ func TestSinksWithHTTPAndMosquitto(t *testing.T) {
 		address := testkit.Address(t)
 		_, port, _ := net.SplitHostPort(address)
 		file := testkit.WriteFile(t, filepath.Join(t.TempDir(), "conf"), []byte("listener "+port+" 127.0.0.1\nallow_anonymous true\n"))
-		plugintest.Run(t, testkit.Listening("tcp", address), testkit.Program(t, "mosquitto"), "-c", file)
+		servertest.Run(t, testkit.Listening("tcp", address), testkit.Program(t, "mosquitto"), "-c", file)
 		there, err := testclient.Dial(address, packet.Connect{ClientID: "there", CleanStart: true})
 		testkit.Must(t, err)
 		defer there.Leave()

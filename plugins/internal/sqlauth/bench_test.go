@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/plugins/authusername"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 // BenchmarkLogins has clients connect at once: with the users of the node itself, and with a database whose answers take 20 ms.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 func (k kind) placeholderForms(t *testing.T, s *servertest.Server) {

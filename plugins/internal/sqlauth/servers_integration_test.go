@@ -16,9 +16,9 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 // killedConnections ends all connections of the pool just after they were used, as a restart of the server does.

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/plugins/authmysql"
 	"github.com/lacewing-mqtt/lacewing/plugins/authpgsql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 var kinds = []kind{

@@ -16,10 +16,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
 func TestPostgreSQL(t *testing.T) {
@@ -176,7 +175,7 @@ func TestMosquitto(t *testing.T) {
 	_, port, _ := net.SplitHostPort(address)
 	file := filepath.Join(t.TempDir(), "conf")
 	testkit.Must(t, os.WriteFile(file, []byte("listener "+port+" 127.0.0.1\nallow_anonymous true\n"), 0o600))
-	plugintest.Run(t, testkit.Listening("tcp", address), testkit.Program(t, "mosquitto"), "-c", file)
+	servertest.Run(t, testkit.Listening("tcp", address), testkit.Program(t, "mosquitto"), "-c", file)
 	there, err := testclient.Dial(address, packet.Connect{Version: packet.V311, ClientID: "there", CleanStart: true})
 	testkit.Must(t, err)
 	defer there.Leave()

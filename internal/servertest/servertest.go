@@ -22,7 +22,6 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
 // unprivileged returns the attributes that run a process as the user nobody, because some servers refuse to run as
@@ -70,7 +69,7 @@ func run(t testing.TB, dir, name string, args ...string) {
 
 // Server is a database server.
 type Server struct {
-	*plugintest.Process
+	*Process
 	Addr string // 127.0.0.1:port
 	DB   *sql.DB
 
@@ -80,7 +79,7 @@ type Server struct {
 // start starts the server and waits until it answers a ping.
 func (s *Server) start(c *exec.Cmd) {
 	s.t.Helper()
-	s.Process = plugintest.RunCommand(s.t, func() error {
+	s.Process = RunCommand(s.t, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		return s.DB.PingContext(ctx)

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
 // InfluxDB starts a server of version 1 without a database. query runs a statement on the database iot, and returns the
@@ -20,7 +19,7 @@ func InfluxDB(t testing.TB) (address string, query func(string) [][]any) {
 	file := testkit.WriteFile(t, filepath.Join(dir, "conf"), fmt.Appendf(nil, "reporting-enabled = false\nbind-address = %q\n"+
 		"[meta]\ndir = %q\n[data]\ndir = %q\nwal-dir = %q\n[http]\nbind-address = %q\n[monitor]\nstore-enabled = false\n[ifql]\nenabled = false\n",
 		testkit.Address(t), dir+"/meta", dir+"/data", dir+"/wal", address))
-	plugintest.Run(t, testkit.Listening("tcp", address), testkit.Program(t, "influxd"), "-config", file)
+	Run(t, testkit.Listening("tcp", address), testkit.Program(t, "influxd"), "-config", file)
 	return address, func(q string) (values [][]any) {
 		t.Helper()
 		a, err := http.PostForm("http://"+address+"/query?db=iot", url.Values{"q": {q}})

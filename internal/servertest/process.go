@@ -1,4 +1,4 @@
-package plugintest
+package servertest
 
 import (
 	"os/exec"

@@ -56,7 +56,7 @@ func (w *world) checkGrowth() {
 // retained checks that a new subscriber on each node gets the retained messages that any node has acknowledged.
 func (w *world) retained() {
 	for _, n := range w.nodes {
-		if err := load.Observe(w.ledger, n.mqtt(), "r/", nil); err != nil {
+		if err := load.Observe(w.ledger, n.mqtt(), load.Login{}, "r/", nil); err != nil {
 			w.ledger.Broken("%s: %v", n.name, err)
 		}
 	}

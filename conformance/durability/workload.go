@@ -276,7 +276,7 @@ func (w *workload) catchUp() error {
 
 // observe checks the retained messages as a new subscriber sees them.
 func (w *workload) observe(address string) error {
-	return load.Observe(w.ledger, address, "r/", w.gone)
+	return load.Observe(w.ledger, address, load.Login{}, "r/", w.gone)
 }
 
 // settle stops the load, lets every subscriber receive its messages, and records the missing ones in the ledger. The

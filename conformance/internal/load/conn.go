@@ -3,6 +3,7 @@ package load
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -118,9 +119,13 @@ func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, sess
 	if err != nil {
 		return nil, false, err
 	}
+	if h.Login.TLS != nil {
+		nc = tls.Client(nc, h.Login.TLS)
+	}
 	d.track(address, nc)
 	defer d.track("", nil)
 	l = &Conn{nc: nc, r: bufio.NewReader(nc), v: v}
+	_ = nc.SetReadDeadline(time.Now().Add(Patience)) // for the TLS handshake; the write reports a closed connection
 	if err = l.Write(h.bytes(v)); err == nil {
 		var p *wire.Packet
 		if p, err = l.Want(wire.TypeConnack); err == nil && p.Code != 0 {

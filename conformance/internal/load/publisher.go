@@ -16,6 +16,7 @@ import (
 // [MQTT-4.6.0-1].
 type Publisher struct {
 	ID      string
+	Login   Login
 	Version wire.Version
 	Window  int
 	Pause   time.Duration // delay between messages; may be 0
@@ -138,7 +139,7 @@ func (p *Publisher) Resumed(t time.Time) bool {
 
 // session connects, and publishes until that connection ends.
 func (p *Publisher) session(ctx context.Context, address string) {
-	l, present, err := p.dialer.connect(address, p.Version, Hello{ID: p.ID})
+	l, present, err := p.dialer.connect(address, p.Version, Hello{ID: p.ID, Login: p.Login})
 	if err != nil {
 		return
 	}

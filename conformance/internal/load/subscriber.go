@@ -16,10 +16,12 @@ import (
 // QoS 2 state across connections.
 type Subscriber struct {
 	ID       string
+	Login    Login
 	Version  wire.Version
 	Window   uint16 // receive maximum
 	Batch    int    // number of acknowledgements that are sent together; 0 sends each immediately
 	Patience int    // number of packets after which it drops its connection; 0 means never
+	Work     func() // if not nil, is called for each message before it is acknowledged
 	Audience *Audience
 	Filters  []*Filter
 	Ledger   *Ledger
@@ -249,7 +251,7 @@ func (s *Subscriber) Run(ctx context.Context) {
 
 // session connects, and receives messages until that connection ends or the client roams.
 func (s *Subscriber) session(ctx context.Context, address string) {
-	l, present, err := s.dialer.connect(address, s.Version, Hello{ID: s.ID, Window: s.Window})
+	l, present, err := s.dialer.connect(address, s.Version, Hello{ID: s.ID, Login: s.Login, Window: s.Window})
 	if err != nil {
 		again(ctx)
 		return
@@ -383,6 +385,9 @@ func (s *Subscriber) hand(p *wire.Packet) {
 		return
 	}
 	s.Ledger.arrive(s.Audience, p)
+	if s.Work != nil {
+		s.Work()
+	}
 }
 
 // owe queues an acknowledgement, and sends the queued ones when there are s.Batch of them.
@@ -398,9 +403,9 @@ func (s *Subscriber) owe(l *Conn, ack []byte) error {
 
 // Observe reads all retained messages that a new subscriber gets below a prefix and checks them against the ledger.
 // Each topic must have its last acknowledged value or a later one. Topics in gone must have no retained message.
-func Observe(l *Ledger, address, prefix string, gone map[string]bool) error {
+func Observe(l *Ledger, address string, login Login, prefix string, gone map[string]bool) error {
 	marks := l.marks(prefix)
-	c, _, err := Connect(address, 5, Hello{ID: "observer", Clean: true})
+	c, _, err := Connect(address, 5, Hello{ID: "observer", Login: login, Clean: true})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,10 @@
 package load
 
-import "github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+import (
+	"crypto/tls"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+)
 
 // MQTT 5.0 reason codes that the suites check for.
 const (
@@ -8,10 +12,17 @@ const (
 	codeNotFound = 0x92 // packet identifier not found
 )
 
+// Login is how a client identifies itself and the broker. The zero value is an anonymous client without TLS.
+type Login struct {
+	User, Password string
+	TLS            *tls.Config
+}
+
 // Hello describes a CONNECT. Keep-alive is off, because the suite closes connections itself. Unless Clean is set, an
 // MQTT 5.0 session has an expiry interval of one hour.
 type Hello struct {
 	ID        string
+	Login     Login
 	Clean     bool
 	Window    uint16 // Receive Maximum; 0 omits the property
 	Will      *wire.Publish
@@ -19,7 +30,8 @@ type Hello struct {
 }
 
 func (h Hello) bytes(v wire.Version) []byte {
-	s := wire.Session{V: v, ID: h.ID, Resume: !h.Clean}
+	s := wire.Session{V: v, ID: h.ID, Resume: !h.Clean, User: h.Login.User, Pass: h.Login.Password}
+	s.HasUser, s.HasPass = s.User != "", s.Pass != ""
 	if !h.Clean {
 		s.Props = append(s.Props, wire.Num(wire.PropSessionExpiry, 3600))
 	}

@@ -1,0 +1,212 @@
+//go:build linux && integration
+
+package fleet
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+const adminPassword = "a password of this suite"
+
+// site is the server side of a fleet: three nodes behind HAProxy, PostgreSQL, and mosquitto as the remote end of a bridge.
+type site struct {
+	t        *testing.T
+	dir      string
+	nodes    []*node
+	balancer string // the address for clients
+	remote   string // the address of mosquitto
+	tls      *tls.Config
+	database *servertest.Server
+
+	faults       atomic.Int64 // grows at the beginning and at the end of each node fault, so it is odd during one
+	databaseDown atomic.Bool  // stays set until the sinks have had time to reconnect
+	log          logCounts
+}
+
+// node is a broker, which outlives its processes.
+type node struct {
+	*site
+	name, dir          string
+	mqtt, health, http string
+	settings           map[string]string
+	process            *testkit.Process
+}
+
+// newSite starts the servers. The nodes have default settings, except for addresses, credentials and the features in use.
+func newSite(t *testing.T) *site {
+	s := &site{t: t, dir: t.TempDir(), balancer: testkit.Address(t), remote: testkit.Address(t), database: servertest.PostgreSQL(t)}
+	s.database.Exec("CREATE TABLE readings (topic text, qos int, payload text)")
+	s.startRemote()
+
+	ca := testkit.NewCA(t)
+	certFile, keyFile := ca.Issue(t, testkit.LeafTemplate("broker")).Write(t, s.dir)
+	s.tls = &tls.Config{RootCAs: ca.Pool(), ServerName: "127.0.0.1"}
+	var seeds []string
+	for i := range 3 {
+		n := &node{site: s, name: fmt.Sprintf("n%d@127.0.0.1", i+1), dir: s.path(fmt.Sprint("n", i+1)),
+			mqtt: testkit.Address(t), health: testkit.Address(t), http: testkit.Address(t)}
+		port := testkit.Port(t)
+		seeds = append(seeds, fmt.Sprint(n.name, ":", port))
+		n.settings = testkit.NodeSettings(map[string]string{
+			"node.name": n.name, "node.data_dir": n.dir, "node.cookie": "a cookie of this suite",
+			"cluster.discovery": "static", "cluster.listen": fmt.Sprint("127.0.0.1:", port),
+			"management.listener.http": n.health, "dashboard.listener.http": n.http, "dashboard.default_user.password": adminPassword,
+			"listener.tcp.external": "off", "listener.ssl.external": n.mqtt, "listener.ssl.external.proxy_protocol": "on",
+			"listener.ssl.external.certfile": certFile, "listener.ssl.external.keyfile": keyFile,
+			"mqtt.allow_anonymous": "false",
+			"plugins.loaded":       "dashboard,management,modules,recon,retainer,delayed_publish,bridge_mqtt,auth_username",
+
+			"rule.readings.sql": `SELECT topic, qos, payload FROM "t/#"`, "rule.readings.sink": "db",
+			"sink.db.type": "postgresql", "sink.db.url": "postgres://root@" + s.database.Addr + "/mqtt",
+			"sink.db.sql":        "INSERT INTO readings VALUES (${topic}, ${qos}, ${payload})",
+			"bridge.hub.address": s.remote, "bridge.hub.forwards": bridged + "#",
+			"stream.readings.filters": "t/#", "stream.readings.max_size": "16MB",
+		})
+		s.nodes = append(s.nodes, n)
+	}
+	for _, n := range s.nodes {
+		n.settings["cluster.static.seeds"] = strings.Join(seeds, ",")
+		n.start()
+	}
+	s.awaitHealthy()
+	s.importUsers()
+	s.startBalancer()
+	return s
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+
+// write creates a file and returns its path.
+func (s *site) write(name, text string) string {
+	testkit.Must(s.t, os.WriteFile(s.path(name), []byte(text), 0o600))
+	return s.path(name)
+}
+
+func (s *site) startRemote() {
+	_, port, _ := strings.Cut(s.remote, ":")
+	file := s.write("mosquitto.conf", "listener "+port+" 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 0\n")
+	testkit.Serve(s.t, exec.Command(testkit.Program(s.t, "mosquitto"), "-c", file), testkit.Listening("tcp", s.remote))
+}
+
+// startBalancer starts HAProxy as the manual configures it. The clients send no keep-alive, so the timeouts are longer.
+func (s *site) startBalancer() {
+	text := fmt.Sprintf(`global
+    maxconn %d
+defaults
+    mode tcp
+    timeout connect 3s
+    timeout client 24h
+    timeout server 24h
+    retries 3
+    option redispatch
+listen mqtt
+    bind %s
+    balance leastconn
+    option httpchk GET /readyz
+    default-server inter 1s fall 2 rise 2 on-marked-down shutdown-sessions
+`, *devices*2, s.balancer)
+	for i, n := range s.nodes {
+		_, port, _ := strings.Cut(n.health, ":")
+		text += fmt.Sprintf("    server n%d %s send-proxy-v2 check addr 127.0.0.1 port %s\n", i+1, n.mqtt, port)
+	}
+	testkit.Serve(s.t, exec.Command(testkit.Program(s.t, "haproxy"), "-db", "-f", s.write("haproxy.cfg", text)), func() error {
+		c, _, err := load.Connect(s.balancer, 5, load.Hello{ID: "probe", Login: s.login(0), Clean: true})
+		if err != nil {
+			return err
+		}
+		return c.Bye()
+	})
+}
+
+// login returns the credentials of a device. Number 0 stands for the back end.
+func (s *site) login(device int) load.Login {
+	return load.Login{User: fmt.Sprint("user-", device), Password: fmt.Sprint("password-of-", device), TLS: s.tls}
+}
+
+func (s *site) importUsers() {
+	lines := []string{"username,password"}
+	for i := range *devices + 1 {
+		lines = append(lines, s.login(i).User+","+s.login(i).Password)
+	}
+	testkit.Must(s.t, s.nodes[0].ctl("users", "import", s.write("users.csv", strings.Join(lines, "\n"))))
+}
+
+// awaitHealthy waits for what an operator would wait for before the next node may stop.
+func (s *site) awaitHealthy() {
+	testkit.Must(s.t, testkit.Poll(s.t.Context(), patience, func() error {
+		for _, n := range s.nodes {
+			var status api.ClusterStatus
+			if err := n.call("GET", "/api/node/cluster", &status); err != nil {
+				return err
+			}
+			r := status.Replication
+			if r == nil || !r.SafeToStop || r.Copies != len(s.nodes) || len(r.Homes) != len(s.nodes) ||
+				slices.ContainsFunc(r.Homes, func(h api.Home) bool { return h.State != api.HomeServing || h.UnderReplicated }) {
+				return fmt.Errorf("%s reports %+v", n.name, r)
+			}
+		}
+		return nil
+	}))
+}
+
+// start starts the node's process, and does not wait for it.
+func (n *node) start() {
+	cmd := exec.Command(*program, testkit.SetFlags(n.settings)...)
+	cmd.Stdout = &logReader{site: n.site}
+	if *logs != "" {
+		f, err := os.OpenFile(filepath.Join(*logs, n.name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		testkit.Must(n.t, err)
+		n.t.Cleanup(func() { _ = f.Close() }) // the log is only an aid
+		cmd.Stdout = io.MultiWriter(cmd.Stdout, f)
+	}
+	n.process = testkit.Start(n.t, cmd)
+}
+
+func (n *node) ctl(args ...string) error {
+	if out, err := exec.Command(*program, append([]string{"ctl", "--data-dir", n.dir}, args...)...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: ctl %s: %w: %s", n.name, strings.Join(args, " "), err, out)
+	}
+	return nil
+}
+
+// call makes an API request, and decodes the response unless into is nil.
+func (n *node) call(method, path string, into any) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+n.http+path, nil)
+	if err != nil {
+		return err
+	}
+	request.SetBasicAuth("admin", adminPassword)
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	body, err := io.ReadAll(response.Body)
+	switch err = errors.Join(err, response.Body.Close()); {
+	case err != nil || response.StatusCode/100 != 2:
+		return errors.Join(err, fmt.Errorf("%s: %s %s: %s: %.300s", n.name, method, path, response.Status, body))
+	case into == nil:
+		return nil
+	}
+	return json.Unmarshal(body, into)
+}

@@ -31,7 +31,6 @@ func breakingChanges(t *testing.T, old, current []byte) (found []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		describeLinesAsArrays(spec.Spec)
 		return spec
 	}
 	report, sources, err := diff.GetWithOperationsSourcesMap(diff.NewConfig(), parse(old), parse(current))
@@ -43,23 +42,6 @@ func breakingChanges(t *testing.T, old, current []byte) (found []string) {
 		found = append(found, fmt.Sprintf("%s %s: %s", c.GetOperation(), c.GetPath(), c.GetUncolorizedText(checker.NewDefaultLocalizer())))
 	}
 	return found
-}
-
-// describeLinesAsArrays gives each response that is a sequence of JSON lines an array schema. Released documents have the
-// schema of one line instead, which describes the same bytes. The fields of the lines are still compared.
-func describeLinesAsArrays(doc *openapi3.T) {
-	for _, path := range doc.Paths.Map() {
-		for _, operation := range path.Operations() {
-			for _, response := range operation.Responses.Map() {
-				lines := response.Value.Content["application/x-ndjson"]
-				if lines != nil && lines.Schema != nil && !lines.Schema.Value.Type.Is("array") {
-					array := openapi3.NewArraySchema()
-					array.Items = lines.Schema
-					lines.Schema = array.NewRef()
-				}
-			}
-		}
-	}
 }
 
 func gunzip(t *testing.T, path string) []byte {

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 )
@@ -57,10 +58,12 @@ func (c *chain[T]) setOrder(names []string) (changed bool) {
 
 // store sorts entries and makes them the current chain. c.mu is held.
 func (c *chain[T]) store(entries []chainEntry[T]) {
-	slices.SortFunc(entries, func(a, b chainEntry[T]) int {
+	// A generic sort would be compiled again in every package that imports this one.
+	sort.Slice(entries, func(i, j int) bool {
+		a, b := entries[i], entries[j]
 		aSequence, aRank := c.sortKey(a)
 		bSequence, bRank := c.sortKey(b)
-		return cmp.Or(cmp.Compare(bSequence, aSequence), cmp.Compare(aRank, bRank), cmp.Compare(b.number, a.number))
+		return cmp.Or(cmp.Compare(bSequence, aSequence), cmp.Compare(aRank, bRank), cmp.Compare(b.number, a.number)) < 0
 	})
 	c.entries.Store(&entries)
 }

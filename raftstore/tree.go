@@ -3,13 +3,14 @@ package raftstore
 // tree is a persistent weight-balanced tree that maps string keys to values in byte order. put and drop copy one path
 // and leave the old tree unchanged, so a snapshot of a table is a copy of its root. Every subtree knows its size, so
 // reading a page does not visit the rows before it. The zero value is an empty tree.
-type tree[V any] struct{ root *branch[V] }
+type tree[V any] struct{ root *branch }
 
-type branch[V any] struct {
-	left, right *branch[V]
+// branch is not generic, because every package that can reach a Store would compile its methods again for each table.
+type branch struct {
+	left, right *branch
 	size        int
 	key         string
-	value       V
+	value       any
 }
 
 // A subtree may be at most weight times as large as its sibling; ratio decides
@@ -23,18 +24,8 @@ const (
 func (t tree[V]) len() int { return t.root.count() }
 
 func (t tree[V]) get(key string) (V, bool) {
-	for b := t.root; b != nil; {
-		switch {
-		case key < b.key:
-			b = b.left
-		case key > b.key:
-			b = b.right
-		default:
-			return b.value, true
-		}
-	}
-	var none V
-	return none, false
+	value, ok := t.root.get(key).(V)
+	return value, ok
 }
 
 func (t tree[V]) put(key string, value V) tree[V] { return tree[V]{t.root.put(key, value)} }
@@ -42,21 +33,12 @@ func (t tree[V]) put(key string, value V) tree[V] { return tree[V]{t.root.put(ke
 func (t tree[V]) drop(key string) tree[V] { return tree[V]{t.root.drop(key)} }
 
 // rank returns how many keys are below key.
-func (t tree[V]) rank(key string) int {
-	n := 0
-	for b := t.root; b != nil; {
-		if key <= b.key {
-			b = b.left
-		} else {
-			n += b.left.count() + 1
-			b = b.right
-		}
-	}
-	return n
-}
+func (t tree[V]) rank(key string) int { return t.root.rank(key) }
 
 // walk calls f for the entries in order, skipping the first skip of them, until f returns false.
-func (t tree[V]) walk(skip int, f func(key string, value V) bool) { t.root.walk(skip, f) }
+func (t tree[V]) walk(skip int, f func(key string, value V) bool) {
+	t.root.walk(skip, func(key string, value any) bool { return f(key, value.(V)) })
+}
 
 // from calls f for the entries whose key begins with prefix, in order.
 func (t tree[V]) from(prefix string, f func(key string, value V)) {
@@ -69,14 +51,42 @@ func (t tree[V]) from(prefix string, f func(key string, value V)) {
 	})
 }
 
-func (b *branch[V]) count() int {
+func (b *branch) count() int {
 	if b == nil {
 		return 0
 	}
 	return b.size
 }
 
-func (b *branch[V]) walk(skip int, f func(string, V) bool) bool {
+// get returns the value of key, or nil.
+func (b *branch) get(key string) any {
+	for b != nil {
+		switch {
+		case key < b.key:
+			b = b.left
+		case key > b.key:
+			b = b.right
+		default:
+			return b.value
+		}
+	}
+	return nil
+}
+
+func (b *branch) rank(key string) int {
+	n := 0
+	for b != nil {
+		if key <= b.key {
+			b = b.left
+		} else {
+			n += b.left.count() + 1
+			b = b.right
+		}
+	}
+	return n
+}
+
+func (b *branch) walk(skip int, f func(string, any) bool) bool {
 	if b == nil || skip >= b.size {
 		return true
 	}
@@ -90,12 +100,12 @@ func (b *branch[V]) walk(skip int, f func(string, V) bool) bool {
 	return b.right.walk(max(0, skip-l-1), f)
 }
 
-func join[V any](l *branch[V], key string, value V, r *branch[V]) *branch[V] {
-	return &branch[V]{left: l, right: r, size: l.count() + r.count() + 1, key: key, value: value}
+func join(l *branch, key string, value any, r *branch) *branch {
+	return &branch{left: l, right: r, size: l.count() + r.count() + 1, key: key, value: value}
 }
 
 // balance joins two subtrees of which one has changed by one entry.
-func balance[V any](l *branch[V], key string, value V, r *branch[V]) *branch[V] {
+func balance(l *branch, key string, value any, r *branch) *branch {
 	ln, rn := l.count(), r.count()
 	switch {
 	case ln+rn <= 1:
@@ -115,7 +125,7 @@ func balance[V any](l *branch[V], key string, value V, r *branch[V]) *branch[V] 
 	return join(l, key, value, r)
 }
 
-func (b *branch[V]) put(key string, value V) *branch[V] {
+func (b *branch) put(key string, value any) *branch {
 	switch {
 	case b == nil:
 		return join(nil, key, value, nil)
@@ -128,7 +138,7 @@ func (b *branch[V]) put(key string, value V) *branch[V] {
 	}
 }
 
-func (b *branch[V]) drop(key string) *branch[V] {
+func (b *branch) drop(key string) *branch {
 	switch {
 	case b == nil:
 		return nil
@@ -158,7 +168,11 @@ func (b *branch[V]) drop(key string) *branch[V] {
 // diff calls f, in order, for each key that only one of the trees has, or whose values are not the same. It skips the
 // subtrees that both share, so for two versions of one tree its cost depends on the number of changes.
 func (t tree[V]) diff(other tree[V], same func(a, b V) bool, f func(key string)) {
-	a, b := rest[V]{next: t.root}, rest[V]{next: other.root}
+	diffBranches(t.root, other.root, func(a, b any) bool { return same(a.(V), b.(V)) }, f)
+}
+
+func diffBranches(one, other *branch, same func(a, b any) bool, f func(key string)) {
+	a, b := rest{next: one}, rest{next: other}
 	for {
 		switch {
 		case a.next == b.next:
@@ -185,15 +199,15 @@ func (t tree[V]) diff(other tree[V], same func(a, b V) bool, f func(key string))
 
 // rest is what remains of a walk: the subtree next, and then, from the last to the first, each of parents with its right
 // subtree.
-type rest[V any] struct {
-	next    *branch[V]
-	parents []*branch[V]
+type rest struct {
+	next    *branch
+	parents []*branch
 }
 
-func (r *rest[V]) descend() { r.parents, r.next = append(r.parents, r.next), r.next.left }
+func (r *rest) descend() { r.parents, r.next = append(r.parents, r.next), r.next.left }
 
 // first returns the entry that follows r.next, or nil.
-func (r *rest[V]) first() *branch[V] {
+func (r *rest) first() *branch {
 	if len(r.parents) == 0 {
 		return nil
 	}
@@ -201,7 +215,7 @@ func (r *rest[V]) first() *branch[V] {
 }
 
 // pop removes the first entry. r.next must be nil.
-func (r *rest[V]) pop() *branch[V] {
+func (r *rest) pop() *branch {
 	b := r.first()
 	r.parents, r.next = r.parents[:len(r.parents)-1], b.right
 	return b

@@ -10,7 +10,7 @@ import (
 )
 
 // balanced reports whether sizes are right and no subtree outweighs its sibling.
-func (b *branch[V]) balanced() bool {
+func (b *branch) balanced() bool {
 	if b == nil {
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"container/heap"
 	"encoding/binary"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -313,7 +314,7 @@ func (l *Tree[R]) Entries(leaf int, now int64) []Entry {
 		list = append(list, Entry{digest.Text(c.Key), c.Deleted, 0, true, c.Key})
 	}
 	l.mu.Unlock()
-	slices.SortFunc(list, func(a, b Entry) int { return cmp.Compare(a.Hash, b.Hash) })
+	sort.Slice(list, func(i, j int) bool { return list[i].Hash < list[j].Hash }) // a generic sort would be compiled by every importer
 	return list
 }
 

@@ -122,7 +122,7 @@ type logReader struct {
 	partial []byte // the last line, until it is complete
 }
 
-var problemLine = regexp.MustCompile(`(?m)^.*? level=(WARN|ERROR) msg=("[^"]*"|\S+).*$`)
+var problemLine = regexp.MustCompile(`(?m)^.*? level=(WARNING|ERROR) msg=("[^"]*"|\S+).*$`)
 
 // Write implements [io.Writer].
 func (r *logReader) Write(p []byte) (int, error) {

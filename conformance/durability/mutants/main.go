@@ -41,4 +41,28 @@ var mutations = []mutants.Mutation{
 		New:  "return h, payload, true",
 		Test: "TestDamage",
 	},
+	{
+		Name:    "page file deleted before the commit",
+		File:    "engine/page_tidy.go",
+		Old:     "p.e.Sync(ctx)",
+		New:     "ctx.Err()",
+		Package: "./engine",
+		Test:    "TestLoadedPageWaitsForItsCommit",
+	},
+	{
+		Name:    "page delivered before the commit",
+		File:    "engine/page_in.go",
+		Old:     "sl.flags |= slotLoaded",
+		New:     "",
+		Package: "./engine",
+		Test:    "TestLoadedPageWaitsForItsCommit",
+	},
+	{
+		Name:    "page file deleted before the sync",
+		File:    "engine/store/page_files.go",
+		Old:     "return w.synced >= to, w.failing",
+		New:     "return true, false",
+		Package: "./engine/store",
+		Test:    "TestPowerLossAfterRemovalOfPageFile",
+	},
 }

@@ -4,6 +4,7 @@ package mutants
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -28,6 +29,8 @@ type Mutation struct {
 	File     string // relative to the module root
 	Old, New string // Old must occur exactly once in File
 	Test     string
+	// Package is set if Test is a unit test of that package instead of a test of the suite. Any failure then detects the bug.
+	Package string
 }
 
 // Suite is a test package and the mutations that it must detect.
@@ -41,7 +44,9 @@ type Suite struct {
 // mutation no longer matches the source.
 func (s Suite) Main() {
 	times := flag.Int("times", 3, "number of runs per mutation")
+	only := flag.String("only", "", "try only the mutations whose names contain this `text`")
 	flag.Parse()
+	s.Mutations = slices.DeleteFunc(s.Mutations, func(m Mutation) bool { return !strings.Contains(m.Name, *only) })
 	if err := s.run(*times); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
 		os.Exit(1)
@@ -55,11 +60,16 @@ func (s Suite) run(times int) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	for _, name := range s.tests() { // a test that fails without a mutation proves nothing
-		if out, err := s.attempt(root, name, nil); err != nil {
-			return fmt.Errorf("%s fails without a mutation:\n%s", name, out)
+	passed := map[string]bool{}
+	for _, m := range s.Mutations { // a test that fails without a mutation proves nothing
+		if passed[m.Test] {
+			continue
 		}
-		fmt.Printf("%-42s %-16s passes\n", "no mutation", name)
+		if out, err := s.attempt(root, m, nil); err != nil {
+			return fmt.Errorf("%s fails without a mutation:\n%s", m.Test, out)
+		}
+		passed[m.Test] = true
+		fmt.Printf("%-42s %-16s passes\n", "no mutation", m.Test)
 	}
 	survived := 0
 	for i, m := range s.Mutations {
@@ -69,13 +79,13 @@ func (s Suite) run(times int) error {
 		}
 		for n := range times {
 			begun := time.Now()
-			out, err := s.attempt(root, m.Test, env)
+			out, err := s.attempt(root, m, env)
 			verdict := "found"
 			switch {
 			case err == nil:
 				verdict = "NOT FOUND"
 				survived++
-			case !bytes.Contains(out, []byte(Sign)):
+			case !bytes.Contains(out, []byte(Sign)) && (m.Package == "" || !bytes.Contains(out, []byte("--- FAIL"))):
 				return fmt.Errorf("%s: %s fails without reporting a violated guarantee:\n%s", m.Name, m.Test, out)
 			}
 			fmt.Printf("%-42s %-16s run %d: %s (%v)\n", m.Name, m.Test, n+1, verdict, time.Since(begun).Round(time.Millisecond))
@@ -88,20 +98,9 @@ func (s Suite) run(times int) error {
 	return nil
 }
 
-// tests returns the names of the tests that must detect a mutation, without duplicates.
-func (s Suite) tests() []string {
-	var names []string
-	for _, m := range s.Mutations {
-		if !slices.Contains(names, m.Test) {
-			names = append(names, m.Test)
-		}
-	}
-	return names
-}
-
-// attempt runs one test of the suite.
-func (s Suite) attempt(root, name string, env []string) ([]byte, error) {
-	test := exec.Command("go", "test", "-tags=integration", "-count=1", "-timeout=10m", "-run", "^"+name+"$", s.Package)
+// attempt runs the test for m.
+func (s Suite) attempt(root string, m Mutation, env []string) ([]byte, error) {
+	test := exec.Command("go", "test", "-tags=integration", "-count=1", "-timeout=10m", "-run", "^"+m.Test+"$", cmp.Or(m.Package, s.Package))
 	test.Dir, test.Env = root, append(os.Environ(), env...)
 	return test.CombinedOutput()
 }
@@ -138,6 +137,9 @@ func (s Suite) build(m Mutation, root, dir string) ([]string, error) {
 	}
 	if err := os.WriteFile(overlay, replace, 0o600); err != nil {
 		return nil, err
+	}
+	if m.Package != "" {
+		return []string{"GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + overlay}, nil
 	}
 	var env []string
 	for name, pkg := range s.Programs {

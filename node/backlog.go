@@ -22,7 +22,7 @@ func (n *Node) queueMemoryBytes(cfg *config.Config, memoryLimit uint64) int64 {
 		return bytes
 	}
 	if memoryLimit > 0 {
-		bytes = int64(min(uint64(bytes), memoryLimit/8))
+		bytes = int64(min(uint64(bytes), memoryLimit/16)) // with its buffers and an adoption, paging takes four times the budget
 	}
 	dir := n.data.file(StoreDir)
 	for _, limit := range []int64{n.storeMaxBytes(cfg, dir), diskSize(dir)} {

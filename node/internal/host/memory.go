@@ -35,6 +35,16 @@ const (
 	recheckInterval = 2 * time.Second
 )
 
+// Paging turns messages into garbage all the time, and the runtime would let that grow as large as the live data. While queues
+// move to or from disk, the garbage is therefore collected at a share of the live data, or at a minimum in bytes.
+const (
+	pagingGarbageShare = 1.0 / 6
+	minPagingGarbage   = 32 << 20
+	pagingInterval     = 100 * time.Millisecond
+	// pagingPause is how long paging may pause before it counts as finished.
+	pagingPause = 10 * time.Second
+)
+
 const memoryAlarmID = "memory_limit"
 
 // ApplyMemoryLimit returns the memory that the process may use: the lowest of the configured limit (0 for none),
@@ -85,14 +95,20 @@ type MemoryGuard struct {
 	limit   uint64
 	read    func() (live, allocated uint64)
 	collect func()
+	paged   func() int64 // messages that have moved to or from disk
 
-	pressure engine.MemoryPressure
-	recheck  time.Time // when to collect again under pressure
+	pressure  engine.MemoryPressure
+	recheck   time.Time // when to collect again under pressure
+	lastPaged int64
+	pagedAt   time.Time // when lastPaged changed
 }
 
 // NewMemoryGuard returns a guard for the given limit in bytes. A limit of 0 disables it.
 func NewMemoryGuard(e *engine.Engine, limit uint64) *MemoryGuard {
-	return &MemoryGuard{engine: e, limit: limit, read: readMemory, collect: runtime.GC}
+	return &MemoryGuard{engine: e, limit: limit, read: readMemory, collect: runtime.GC, paged: func() int64 {
+		s := e.Backlog().Stats()
+		return s.PagedOut + s.PagedIn
+	}}
 }
 
 // Limit returns the limit in bytes.
@@ -121,7 +137,7 @@ func (g *MemoryGuard) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-			wait := g.sample()
+			wait := min(g.limitPagingGarbage(), g.sample())
 			if wait == maxInterval {
 				wait = periodic.Until(wait)
 			}
@@ -144,6 +160,20 @@ func (g *MemoryGuard) sample() time.Duration {
 	g.setPressure(live)
 	headroom := (max(live, highShare) + garbageShare - allocated) * float64(g.limit)
 	return min(max(time.Duration(headroom/fillRate*float64(time.Second)), minInterval), maxInterval)
+}
+
+// limitPagingGarbage collects the garbage of paging if there is enough, and returns the time until its next call.
+func (g *MemoryGuard) limitPagingGarbage() time.Duration {
+	if paged := g.paged(); paged != g.lastPaged {
+		g.lastPaged, g.pagedAt = paged, time.Now()
+	}
+	if time.Since(g.pagedAt) > pagingPause {
+		return maxInterval
+	}
+	if live, allocated := g.read(); float64(allocated-live) > max(pagingGarbageShare*float64(live), minPagingGarbage) {
+		g.collect()
+	}
+	return pagingInterval
 }
 
 func (g *MemoryGuard) shares() (live, allocated float64) {

@@ -38,3 +38,31 @@ func TestMemoryGuardFollowsLiveData(t *testing.T) {
 		}
 	})
 }
+
+func TestGarbageIsCollectedEarlyOnlyWhilePaging(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		g := &MemoryGuard{}
+		for _, step := range []struct {
+			name          string
+			pause         time.Duration
+			paged         int64
+			live, garbage uint64 // in MiB
+			want          bool
+		}{
+			{"before any paging", 0, 0, 600, 300, false},
+			{"a small heap", 0, 1, 20, 20, false},
+			{"little garbage", 0, 2, 600, 50, false},
+			{"between two rounds", time.Second, 2, 600, 300, true},
+			{"after paging", time.Minute, 2, 600, 300, false},
+		} {
+			collected := false
+			g.read = func() (uint64, uint64) { return step.live << 20, (step.live + step.garbage) << 20 }
+			g.paged, g.collect = func() int64 { return step.paged }, func() { collected = true }
+			time.Sleep(step.pause)
+			g.limitPagingGarbage()
+			if collected != step.want {
+				t.Errorf("%s: collected is %t, want %t", step.name, collected, step.want)
+			}
+		}
+	})
+}

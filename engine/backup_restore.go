@@ -41,7 +41,7 @@ func (h *BackupHold) endStreams() {
 	}
 }
 
-// freeSpaceWait is how long DeleteMessages gives the store's cleaner and the garbage collector.
+// freeSpaceWait is how long a restore gives the store's cleaner and the garbage collector.
 const freeSpaceWait = 15 * time.Second
 
 // DeleteMessages removes the retained and delayed messages, and the unsent messages of all outboxes. If the store or the
@@ -109,6 +109,11 @@ func (h *BackupHold) Restore(stamp Stamp) *Restore {
 // if the store is full or failing, and under memory pressure.
 func (r *Restore) Add(ctx context.Context, items []BackupItem) error {
 	e := r.e
+	if e.pager.live.Load() > 0 { // paging leaves garbage in the journal, which can fill the store for a moment
+		limited, cancel := context.WithTimeout(ctx, freeSpaceWait)
+		pollUntil(limited, func() bool { return !errors.Is(e.durable.store.Err(), ErrStoreFull) })
+		cancel()
+	}
 	if err := e.durable.store.Err(); err != nil {
 		return fmt.Errorf("%w: %w", ErrStore, err)
 	}

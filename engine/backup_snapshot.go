@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -33,6 +34,7 @@ type retainedCopy struct {
 
 // ownerCopy is a session, or the named outbox if session is nil.
 type ownerCopy struct {
+	s       *Session
 	session *StoredSession
 	outbox  string
 	queueCopy
@@ -74,7 +76,7 @@ func (p *Snapshot) copyOutboxes() {
 		lockOutboxes(all)
 		for _, o := range all {
 			if q := o.s.copyQueue(); len(q.slots)+len(q.pages) > 0 {
-				p.queues = append(p.queues, ownerCopy{outbox: o.Name(), queueCopy: q})
+				p.queues = append(p.queues, ownerCopy{s: o.s, outbox: o.Name(), queueCopy: q})
 			}
 		}
 		for _, o := range all {
@@ -168,7 +170,7 @@ func (p *Snapshot) copySession(s *Session) {
 	if len(q.pages) > 0 {
 		q.allowed = s.currentFilters()
 	}
-	p.queues = append(p.queues, ownerCopy{session: x, queueCopy: q})
+	p.queues = append(p.queues, ownerCopy{s: s, session: x, queueCopy: q})
 }
 
 // addShared adds the messages that have changed their member, except for those that a copied session has.
@@ -229,7 +231,7 @@ func (p *Snapshot) Items(name string) iter.Seq[*BackupItem] {
 		for i := 0; more && i < len(p.queues); i++ {
 			p.emitQueue(&p.queues[i], numbers, emit)
 		}
-		p.each(&p.orphans, func(sl *slot, _ bool) bool {
+		p.each("a share group", &p.orphans, func(sl *slot, _ bool) bool {
 			return sl.group == nil || sl.qos == 0 || emit(BackupItem{Kind: BackupShared, Name: sl.group.subscription(), Message: p.message(sl.m)})
 		})
 		for _, sl := range p.shared {
@@ -248,9 +250,13 @@ func (p *Snapshot) Items(name string) iter.Seq[*BackupItem] {
 func (p *Snapshot) Err() error { return p.err }
 
 // each is queueCopy.each, and records its error.
-func (p *Snapshot) each(q *queueCopy, visit func(sl *slot, paged bool) bool) {
-	if p.err == nil {
-		p.err = q.each(p.e.ctx, p.e, visit)
+func (p *Snapshot) each(owner string, q *queueCopy, visit func(sl *slot, repeated bool) bool) {
+	if p.err != nil {
+		return
+	}
+	if err := q.each(p.e.ctx, p.e, visit); err != nil {
+		p.err = fmt.Errorf("queue of %s: %w", owner, err)
+		p.e.pager.fail("cannot back up queued messages", p.err)
 	}
 }
 
@@ -264,8 +270,8 @@ const soleOwnerRefs = 3
 type messageNumbers struct {
 	last     uint64
 	inMemory map[*refMessage]uint64
-	paged    map[pagedMessage]uint64 // 0 after the first occurrence
-	bytes    int                     // of the paged messages that have a number
+	paged    map[pagedMessage]uint64
+	bytes    int // of the paged messages that have a number
 }
 
 // pagedMessage identifies a large message that has been read from a page.
@@ -275,30 +281,23 @@ type pagedMessage struct {
 	from, properties string
 }
 
-// maxNumberedBytes limits the paged messages that get a number, because a restore keeps those in memory.
-const maxNumberedBytes = 64 << 20
+// These limit the paged messages that get a number, because a restore keeps those and their deliveries in memory.
+const minNumberedPayload, maxNumberedBytes = 1 << 10, 64 << 20
 
 // of returns the number of m, or 0 if it is not worth one. fresh reports that m has not been emitted with it yet.
-func (n *messageNumbers) of(m *refMessage, paged bool) (number uint64, fresh bool) {
+func (n *messageNumbers) of(m *refMessage, repeated bool) (number uint64, fresh bool) {
 	switch {
-	case !paged:
+	case !repeated:
 		if number = n.inMemory[m]; number != 0 || m.refs.Load() <= soleOwnerRefs {
 			return number, false
 		}
 		n.inMemory[m] = n.last + 1
-	case len(m.Payload) < largePayload:
+	case len(m.Payload) < minNumberedPayload:
 		return 0, false
 	default:
 		key := pagedMessage{m.content(), m.At.UnixNano(), m.From, string(m.Properties)}
-		number, seen := n.paged[key]
-		if number != 0 || n.bytes >= maxNumberedBytes {
+		if number = n.paged[key]; number != 0 || n.bytes >= maxNumberedBytes {
 			return number, false
-		}
-		if !seen {
-			if len(n.paged) < maxSharedPayloads {
-				n.paged[key] = 0
-			}
-			return 0, false
 		}
 		n.paged[key], n.bytes = n.last+1, n.bytes+len(m.Payload)
 	}
@@ -313,7 +312,7 @@ func (p *Snapshot) emitQueue(q *ownerCopy, numbers *messageNumbers, emit func(Ba
 	} else {
 		emit(BackupItem{Kind: BackupOutbox, Name: q.outbox})
 	}
-	p.each(&q.queueCopy, func(sl *slot, paged bool) bool {
+	p.each(q.s.queueName(), &q.queueCopy, func(sl *slot, repeated bool) bool {
 		x := BackupItem{Kind: BackupDelivery, Sent: sl.qos > 0 && sl.flags&slotSent != 0, Delivery: StoredDelivery{
 			Seq: sl.seq, QoS: sl.qos, Retain: sl.flags&slotRetain != 0, Recorded: sl.m == nil,
 		}}
@@ -324,7 +323,7 @@ func (p *Snapshot) emitQueue(q *ownerCopy, numbers *messageNumbers, emit func(Ba
 			x.Delivery.Share = sl.group.subscription()
 		}
 		if sl.m != nil {
-			number, fresh := numbers.of(sl.m, paged)
+			number, fresh := numbers.of(sl.m, repeated)
 			x.Delivery.Message = number
 			if fresh {
 				emit(BackupItem{Kind: BackupMessage, Message: p.message(sl.m)})

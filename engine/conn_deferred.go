@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"math"
+	"slices"
+	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -16,6 +18,9 @@ type deferred struct {
 	head int // index in list of the first waiting packet
 	off  int // offset of that packet in buf
 }
+
+// spareDeferred holds empty queues. A publisher that waits for its acknowledgments needs a new one for each commit.
+var spareDeferred = sync.Pool{New: func() any { return new(deferred) }}
 
 // wait describes one deferred packet. The packet is sent when the store has committed position at. A SUBACK also waits
 // until the other nodes know the new routes.
@@ -52,7 +57,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 			c.afterSend(w.kind)
 			return
 		}
-		c.wait = new(deferred)
+		c.wait = spareDeferred.Get().(*deferred)
 		du := &b.e.durable
 		du.mu.Lock()
 		du.pending = append(du.pending, c)
@@ -144,7 +149,7 @@ func (q *deferred) trim() {
 // compact discards the packets that have been sent. It is needed because the queue never becomes empty under load.
 func (q *deferred) compact() {
 	q.buf = q.buf[:copy(q.buf, q.buf[q.off:])]
-	q.list = q.list[:copy(q.list, q.list[q.head:])]
+	q.list = slices.Delete(q.list, 0, q.head)
 	for i := range q.list {
 		q.list[i].end -= q.off
 	}
@@ -294,6 +299,8 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 		q.trim()
 	} else {
 		c.wait = nil
+		*q = deferred{buf: q.buf[:0], list: q.list[:0]}
+		spareDeferred.Put(q)
 	}
 	c.mu.Unlock()
 	if len(refusals) > 0 && !c.rejectUnstored(b, refusals) {

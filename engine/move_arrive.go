@@ -202,7 +202,7 @@ func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.
 		s.comp++
 	default:
 		sl.m = k.refMessage()
-		if s.stream != nil { // its limit of age must not start again
+		if s.stream != nil || !begun && !d.Retain { // the age of a queue must not start again; a retained message is older than that
 			sl.at = min(sl.at, sl.m.received())
 		}
 		if sl.qos > 0 && stored != nil {

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"math"
+
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -33,18 +35,42 @@ func (o *Outbox) PassOn(peer string) (waited int) {
 func (o *Outbox) passOn() int {
 	s := o.s
 	s.mu.Lock()
-	via := o.via
+	via, paged := o.via, s.queue.paged.pages > 0
 	s.mu.Unlock()
 	if via == nil || s.e.durable.store.Err() != nil {
 		return 0
 	}
+	room := int64(math.MaxInt64)
+	if paged { // a link keeps its messages in memory, so it gets only a part of them at a time
+		room = max(s.e.pager.budget.Load()/8, minLinkRoom) - via.undeliveredBytes()
+	}
 	return o.remove(via, func(b *Batch, sl *slot) bool {
+		if room <= 0 {
+			return false
+		}
+		room -= int64(sl.m.queued())
 		k := &b.fanout
 		k.begin(b, &sl.m.Message, false)
 		defer k.end()
 		k.ref, k.stored = sl.m.ref(), sl.seq != 0
 		return o.via == via && o.crossLocked(b, k, sl)
 	})
+}
+
+// minLinkRoom is the least that an outbox with pages may have on a link, in bytes.
+const minLinkRoom = 1 << 20
+
+// undeliveredBytes returns the size of the queued and the unacknowledged messages of s.
+func (s *Session) undeliveredBytes() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bytes := int64(s.queue.bytes)
+	for i := range s.window.n {
+		if m := s.window.at(i).m; m != nil {
+			bytes += int64(m.queued())
+		}
+	}
+	return bytes
 }
 
 // Hold stops forwarding until the next call to [Outbox.PassOn]. Call it while the consumer is on another node that is not

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math/bits"
 	"math/rand/v2"
@@ -11,7 +12,7 @@ import (
 // them. PAGING.md explains the design; read it before you change these files.
 //
 // This file has a page and its record. page_queue.go places pages in a queue, and page_format.go encodes their content.
-// pager.go owns the background work, which page_out.go, page_in.go, page_tidy.go and page_loan.go carry out.
+// pager.go owns the background work, which page_out.go, page_read.go, page_in.go, page_tidy.go and page_loan.go carry out.
 
 // A page is a run of one queue's deliveries whose messages are in a page file. Its location never changes: a rewrite
 // replaces it with a new page. The other fields are guarded by the lock of its holder, which is Session.mu in a queue,
@@ -20,6 +21,7 @@ type page struct {
 	id             uint64 // random, so that it needs no counter and stays the same on other nodes
 	src            *pageSource
 	offset, length uint32 // in the file; 0 if the page is borrowed
+	originFile     uint32 // if it is lent or borrowed: the low bits of the number of its file
 	weight         uint32 // its part of the file's size, in proportion to its messages, which pages can share
 
 	first, last uint64     // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
@@ -57,6 +59,7 @@ type pageSource struct {
 	pages    int
 	live     int64    // bytes of the file that belong to those pages, by their weights
 	released []uint64 // borrowed pages that are no longer needed, and that the lender has not been told of
+	since    int64    // the instant at which the first page was borrowed
 	lost     bool     // the origin has left the cluster
 }
 
@@ -65,6 +68,16 @@ type pageSource struct {
 type loanRef struct {
 	lender, origin         string
 	lenderLoan, originLoan uint64 // the number that the session had there
+}
+
+// fileKey identifies a page file of any node. Only the pages of one file can share a message.
+type fileKey struct {
+	origin string
+	file   uint64
+}
+
+func (p *page) fileKey() fileKey {
+	return fileKey{p.src.origin, cmp.Or(p.src.file, uint64(p.originFile))}
 }
 
 func newPageID() uint64 { return rand.Uint64() | 1 } // a record with the ID 0 describes a loan
@@ -92,11 +105,11 @@ func (m *Message) expiresAt() int64 {
 	return m.received() + int64(m.Expiry)*int64(time.Second)
 }
 
-// pageRecord returns the stored form of p.
-func (e *Engine) pageRecord(p *page) StoredPage {
+// pageRecord returns the stored form of p, whose Data is appended to the empty slice buf.
+func (e *Engine) pageRecord(buf []byte, p *page) StoredPage {
 	return StoredPage{
 		ID: p.id, File: p.src.file, Offset: int64(p.offset), Length: int64(p.length), Messages: int(p.count),
-		Data: e.describePage(nil, p, p.src.loanRef),
+		Data: e.describePage(buf, p, p.src.loanRef),
 	}
 }
 
@@ -113,6 +126,7 @@ func (e *Engine) describePage(b []byte, p *page, from loanRef) []byte {
 	b = appendField(b, from.lender)
 	if from.lender != "" {
 		b = binary.AppendUvarint(appendField(binary.AppendUvarint(b, from.lenderLoan), from.origin), from.originLoan)
+		b = binary.AppendUvarint(b, uint64(p.originFile))
 	}
 	return b
 }
@@ -136,6 +150,7 @@ func (b *Batch) readPage(c *fields, id uint64) (p *page, from loanRef) {
 	from.lender = string(c.field())
 	if from.lender != "" {
 		from.lenderLoan, from.origin, from.originLoan = c.uint(), string(c.field()), c.uint()
+		p.originFile = uint32(c.uint())
 	}
 	return p, from
 }

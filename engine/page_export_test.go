@@ -50,6 +50,9 @@ func StopCopying(e *Engine) { SetCrowded(e, true) }
 // SetCrowded has the engine act as if its store were nearly full.
 func SetCrowded(e *Engine, crowded bool) { e.pager.crowded.Store(crowded) }
 
+// CheckSpace does what the pager does regularly in a store that is filling up.
+func CheckSpace(e *Engine) { e.pager.checkSpace() }
+
 // PageOutAll pages out whatever can be, however little memory it takes.
 func PageOutAll(e *Engine) {
 	w := e.pager.newWriter()

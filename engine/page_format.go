@@ -114,8 +114,8 @@ func readBody(body []byte, m *Message) error {
 	return err
 }
 
-// readEntries decodes a page. The entries with entryRef lack their bodies.
-func readEntries(data []byte) (entries []entry, err error) {
+// appendEntries decodes a page. The entries with entryRef lack their bodies.
+func appendEntries(entries []entry, data []byte) ([]entry, error) {
 	c := fields{b: data}
 	for previous := (entry{}); len(c.b) > 0; {
 		x := entry{flags: c.byte()}
@@ -136,9 +136,6 @@ func readEntries(data []byte) (entries []entry, err error) {
 			x.ref = extent{uint32(c.int32()), uint32(c.int32())}
 		} else {
 			x.body = c.field()
-		}
-		if entries == nil && !c.bad { // the others are probably of a similar size
-			entries = make([]entry, 0, len(data)/max(len(data)-len(c.b)-entryOverhead/2, entryOverhead)+1)
 		}
 		entries = append(entries, x)
 	}
@@ -226,7 +223,7 @@ func readPageIn(file []byte, at extent) ([]entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	entries, err := readEntries(data)
+	entries, err := appendEntries(nil, data)
 	for i := range entries {
 		if x := &entries[i]; x.flags&entryRef != 0 && err == nil {
 			x.body, err = slice(x.ref)

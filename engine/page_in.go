@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// This file reads pages, and turns the first pages of a queue back into ordinary deliveries.
+// This file turns the first pages of a queue back into ordinary deliveries.
 
 const (
 	maxLoaders = 4
@@ -22,90 +22,6 @@ const (
 	// fullStoreLoad takes its place while the store is full, because the deliveries are then written into its reserve.
 	fullStoreLoad = 64 << 10
 )
-
-// pageContent is the result of reading a page.
-type pageContent struct {
-	entries []entry // without the skipped ones
-	err     error
-}
-
-// read reads pages from their files or their origins.
-func (p *pager) read(ctx context.Context, pages []*pageCopy) []pageContent {
-	out := make([]pageContent, len(pages))
-	files, origins := map[uint64][]int{}, map[string][]int{}
-	for i, x := range pages {
-		if x.src.file != 0 {
-			files[x.src.file] = append(files[x.src.file], i)
-		} else {
-			origins[x.src.origin] = append(origins[x.src.origin], i)
-		}
-	}
-	for file, indexes := range files {
-		// After damage, each page is read alone to find out which of them it affects.
-		if err := p.readFile(ctx, file, pages, indexes, out); errors.Is(err, ErrPageLost) && len(indexes) > 1 {
-			for i := range indexes {
-				_ = p.readFile(ctx, file, pages, indexes[i:i+1], out) // it is in out
-			}
-		}
-	}
-	for origin, indexes := range origins {
-		p.readBorrowed(ctx, origin, pages, indexes, out)
-	}
-	var v bodyView
-	for i := range out {
-		c, x := &out[i], pages[i]
-		if c.err == nil && len(c.entries) != int(x.skip+x.count) {
-			c.err = errPageFormat
-		}
-		for j := 0; c.err == nil && j < len(c.entries); j++ {
-			c.err = v.read(c.entries[j].body)
-		}
-		if c.err == nil {
-			c.entries = c.entries[x.skip:]
-		}
-	}
-	return out
-}
-
-// readFile reads the pages with the given indexes, which are in one file, into out.
-func (p *pager) readFile(ctx context.Context, file uint64, pages []*pageCopy, indexes []int, out []pageContent) (err error) {
-	defer func() {
-		for _, i := range indexes {
-			out[i].err = err
-		}
-	}()
-	var parts []FilePart
-	for _, i := range indexes {
-		parts = append(parts, FilePart{int64(pages[i].offset), make([]byte, pages[i].length)})
-	}
-	if err := p.store.ReadPageFile(ctx, file, parts); err != nil {
-		return err
-	}
-	var more []FilePart
-	bodies, size := map[extent][]byte{}, pages[indexes[0]].src.size
-	for j, i := range indexes {
-		if out[i].entries, err = readEntries(parts[j].Data); err != nil {
-			return err
-		}
-		for k := range out[i].entries {
-			x := &out[i].entries[k]
-			if x.flags&entryRef == 0 {
-				continue
-			}
-			if size > 0 && int64(x.ref.offset)+int64(x.ref.length) > size {
-				return errPageFormat
-			}
-			if x.body = bodies[x.ref]; x.body == nil {
-				x.body = make([]byte, x.ref.length)
-				bodies[x.ref], more = x.body, append(more, FilePart{int64(x.ref.offset), x.body})
-			}
-		}
-	}
-	if len(more) == 0 {
-		return nil
-	}
-	return p.store.ReadPageFile(ctx, file, more)
-}
 
 // readAhead requests the next page of s if its consumer will need it soon. s.mu is held.
 func (s *Session) readAhead() {
@@ -187,7 +103,9 @@ func (s *Session) loadPages(ctx context.Context) error {
 		}
 	}
 	s.mu.Unlock()
-	contents := e.pager.read(ctx, pages)
+	reader := pageReaders.Get().(*pageReader)
+	defer pageReaders.Put(reader)
+	contents := reader.read(ctx, &e.pager, pages)
 	var err error
 	if len(pages) > 0 {
 		err = contents[0].err
@@ -619,8 +537,8 @@ func (q *queueCopy) addQueue(from *queue, skip, limit int) {
 }
 
 // each calls visit for each delivery, in order, until it returns false. A delivery from a page is valid only during the
-// call, and its share group is good only for its name.
-func (q *queueCopy) each(ctx context.Context, e *Engine, visit func(sl *slot, paged bool) bool) error {
+// call, and its share group is good only for its name. repeated says that its page file has the message for several pages.
+func (q *queueCopy) each(ctx context.Context, e *Engine, visit func(sl *slot, repeated bool) bool) error {
 	next := 0
 	slots := func(to int) bool {
 		for ; next < to; next++ {
@@ -644,7 +562,7 @@ func (q *queueCopy) each(ctx context.Context, e *Engine, visit func(sl *slot, pa
 		b.begin()
 		for j := range c.entries {
 			sl := r.slot(&c.entries[j])
-			more := p.flags&pageScreened != 0 && !q.allowed.covers(sl.m.Topic) || visit(&sl, true)
+			more := p.flags&pageScreened != 0 && !q.allowed.covers(sl.m.Topic) || visit(&sl, c.entries[j].flags&entryRef != 0)
 			b.unref(sl.m)
 			if !more {
 				return nil

@@ -57,6 +57,7 @@ func (p *pager) addLoan(owner uint64, borrower string, pages []*page) *loan {
 	l := &loan{borrower: borrower, pages: make(map[uint64]*page, len(pages))}
 	for _, x := range pages {
 		l.pages[x.id] = x
+		p.stats.LentMessages += int(x.count)
 	}
 	p.loans[owner] = l
 	p.stats.Lent += len(pages)
@@ -72,6 +73,7 @@ func (p *pager) takeBack(owner uint64, ids []uint64) {
 		for _, id := range some {
 			if x := l.pages[id]; x != nil {
 				gone = append(gone, x)
+				p.stats.LentMessages -= int(x.count)
 				delete(l.pages, id)
 			}
 		}
@@ -127,7 +129,7 @@ func (p *pager) nodeGone(peer string) {
 // sourceOf returns the source for pages that are borrowed as ref says. p.mu is held.
 func (p *pager) sourceOf(ref loanRef) *pageSource {
 	if p.borrowed[ref] == nil {
-		p.borrowed[ref] = &pageSource{loanRef: ref}
+		p.borrowed[ref] = &pageSource{loanRef: ref, since: p.e.time()}
 	}
 	return p.borrowed[ref]
 }
@@ -150,6 +152,8 @@ func (l *lender) add(b *Batch, x *page) {
 	ref := loanRef{self, self, l.owner, l.owner}
 	if x.src.file == 0 {
 		ref.origin, ref.originLoan = x.src.origin, x.src.originLoan
+	} else {
+		x.originFile = uint32(x.src.file)
 	}
 	l.pages, l.pending = append(l.pages, x), b.e.describePage(binary.AppendUvarint(l.pending, x.id), x, ref)
 	if len(l.pending) >= maxTransferBytes {
@@ -472,24 +476,34 @@ func (p *pager) settleLoans(borrower string, complete map[uint64]bool, answer []
 	}
 }
 
+// Sessions keep sharing their messages only if their pages are copied together. Copying therefore waits until no session
+// has arrived from the same origin for copyDelay, but for at most maxCopyDelay.
+const copyDelay, maxCopyDelay = int64(time.Second), int64(20 * time.Second)
+
 // copyBorrowed copies borrowed pages into one file of this node, and reports whether it has copied any. An engine that is
 // handing its sessions over leaves that to their next home, and one whose store is nearly full reads them when it needs them.
 func (p *pager) copyBorrowed() bool {
 	e := p.e
-	origins := map[string]bool{}
+	origins, arriving, overdue, now := map[string]bool{}, map[string]bool{}, map[string]bool{}, e.time()
 	p.mu.Lock()
 	before := p.stats.Borrowed
 	for _, src := range p.borrowed {
 		origins[src.origin] = origins[src.origin] || src.lost
+		arriving[src.origin] = arriving[src.origin] || now-src.since < copyDelay
+		overdue[src.origin] = overdue[src.origin] || now-src.since > maxCopyDelay
 	}
 	p.mu.Unlock()
 	if before == 0 || e.draining.Load() || p.crowded.Load() || e.ctx.Err() != nil {
 		return false
 	}
 	for origin, lost := range origins {
-		origins[origin] = lost || origin == e.id || e.isLinkUp(origin)
+		origins[origin] = (lost || origin == e.id || e.isLinkUp(origin)) && (!arriving[origin] || overdue[origin])
+	}
+	if !slices.Contains(slices.Collect(maps.Values(origins)), true) {
+		return false
 	}
 	w := p.newWriter()
+	defer w.recycle()
 	if err := w.rewrite(e.ctx, func(x *page) bool { return x.src.file == 0 && origins[x.src.origin] }); err != nil {
 		p.fail("cannot copy queued messages from their previous home node", err)
 		return false

@@ -6,7 +6,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -109,17 +111,19 @@ func (p *pager) pageOut() (unfinished bool) {
 	defer p.e.Progress() // acknowledgments may be waiting for the round
 	defer p.rounds.Add(1)
 	type candidate struct {
-		s    *Session
-		cost int64
+		s      *Session
+		number uint64
+		cost   int64
 	}
-	var all []candidate
 	budget, counted, total, consumers := p.budget.Load(), p.inMemory.Load(), int64(0), 0
 	if budget == 0 || counted < budget/2 {
 		return false
 	}
-	for _, s := range p.tracked() {
-		c := candidate{s: s}
+	tracked := p.tracked()
+	all := make([]candidate, 0, len(tracked))
+	for _, s := range tracked {
 		s.mu.Lock()
+		c := candidate{s: s, number: s.pages.owner}
 		if s.queue.n == 0 {
 			s.untrack()
 		} else if s.isConsuming() {
@@ -139,10 +143,13 @@ func (p *pager) pageOut() (unfinished bool) {
 	if total < budget/4 {
 		return false
 	}
-	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(b.cost, a.cost) })
+	// Queues of a similar size have the same order in each round, so a merge reads the earlier files sequentially.
+	slices.SortFunc(all, func(a, b candidate) int {
+		return cmp.Or(bits.Len64(uint64(b.cost))-bits.Len64(uint64(a.cost)), cmp.Compare(a.number, b.number))
+	})
 	for len(all) > 0 && total > budget/16 {
 		w, selected := p.newWriter(), int64(0)
-		for i := 0; i < len(all) && total-selected > budget/16 && (w.room > 0 || len(w.known) > 0 && w.sharedRoom > 0); i++ {
+		for i := 0; i < len(all) && total-selected > budget/16 && (w.hasRoom(false) || len(w.known) > 0 && w.hasRoom(true)); i++ {
 			cost, complete := w.selectRuns(all[i].s)
 			selected += cost
 			if complete {
@@ -158,6 +165,7 @@ func (p *pager) pageOut() (unfinished bool) {
 		}
 		total -= selected
 		p.inMemory.Add(-w.freed)
+		w.recycle()
 	}
 	return false
 }
@@ -173,38 +181,61 @@ type pageWriter struct {
 
 	file    pageFile
 	known   map[*refMessage]extent // the bodies of messages with several deliveries
-	similar map[pageLook]bool      // of the selected pages
 	indexer pageIndexer
 	x       entry   // scratch space
 	message Message // likewise
+
+	runs   arena[slot]
+	copies arena[pageCopy]
 }
+
+// maxSpans bounds the memory of a writer, which needs more for a small page than the page takes in the file.
+const maxSpans = 16 << 10
+
+var pageWriters = sync.Pool{New: func() any { return new(pageWriter) }}
 
 // selectedSpan is a span with its session, and the pages that it has become.
 type selectedSpan struct {
 	span
-	s     *Session
-	cost  int64
-	fresh []*page
+	s        *Session
+	cost     int64
+	fresh    []*page
+	fromFile int // in a rewrite: the same for the pages of one old file
 }
 
 func (p *pager) newWriter() *pageWriter {
-	size := p.fileSize()
-	return &pageWriter{
-		pager: p, size: p.pageSize(), room: size, sharedRoom: 256 * size, known: map[*refMessage]extent{}, similar: map[pageLook]bool{},
-	}
+	w, size := pageWriters.Get().(*pageWriter), p.fileSize()
+	w.pager, w.size, w.room, w.sharedRoom = p, p.pageSize(), size, 256*size
+	w.known = map[*refMessage]extent{}
+	return w
 }
 
-// takeRoom reserves room for messages of the given size, and reports whether there was any. shared says that the file
-// probably has them already.
-func (w *pageWriter) takeRoom(size int64, shared bool) bool {
-	room := &w.room
+// recycle passes the buffers of w on to a later writer.
+func (w *pageWriter) recycle() {
+	w.runs.reset()
+	w.copies.reset()
+	*w = pageWriter{spans: emptied(w.spans), file: pageFile{data: w.file.data[:0]}, runs: w.runs, copies: w.copies}
+	pageWriters.Put(w)
+}
+
+// hasRoom reports whether the file can take more messages. shared says that it probably has them already.
+func (w *pageWriter) hasRoom(shared bool) bool {
 	if shared {
-		room, size = &w.sharedRoom, max(size, 256*entryOverhead) // the entries alone must not fill another file
+		return w.sharedRoom > 0
 	}
-	if *room <= 0 {
+	return w.room > 0 && len(w.spans) < maxSpans
+}
+
+// takeRoom reserves room for messages of the given size, and reports whether there was any.
+func (w *pageWriter) takeRoom(size int64, shared bool) bool {
+	switch {
+	case !w.hasRoom(shared):
 		return false
+	case shared:
+		w.sharedRoom -= max(size, 256*entryOverhead) // the entries alone must not fill another file
+	default:
+		w.room -= size
 	}
-	*room -= size
 	return true
 }
 
@@ -227,7 +258,7 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 				w.known[p.m] = extent{}
 			}
 			if sp.run == nil {
-				sp.run = make([]slot, 0, min(to-from, int(max(w.room, 0)/size)+1))
+				sp.run = w.runs.take(min(to-from, int(max(w.room, 0)/size)+1))[:0]
 			}
 			p.m.ref()
 			sp.run, sp.cost, bytes = append(sp.run, *p), sp.cost+p.cost(), bytes+size
@@ -260,56 +291,36 @@ func (w *pageWriter) mergeable(l *lane, last *page, bytes int64) (merged []pageC
 			from = i
 		}
 	}
-	for _, p := range list[from:] {
-		merged = append(merged, copyPage(p))
+	merged = w.copies.take(len(list) - from)
+	for i, p := range list[from:] {
+		merged[i] = copyPage(p)
 		w.room -= int64(p.weight)
 	}
 	return merged
 }
 
-// pageLook is what pages with the same messages have in common.
-type pageLook struct {
-	count, bytes int32
-	oldest       int64
-}
-
-// selectPages selects the pages of s for which wanted returns true, from the last to the first, to write them again.
-func (w *pageWriter) selectPages(s *Session, wanted func(*page) bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for l := range s.queue.lanes {
-		for _, p := range slices.Backward(l.pages()) {
-			if !wanted(p) {
-				continue
-			}
-			look := pageLook{p.count, p.bytes, p.oldest}
-			if w.takeRoom(p.size(), w.similar[look]) {
-				w.similar[look] = p.bytes/p.count >= minSharedBody
-				w.spans = append(w.spans, selectedSpan{s: s, span: span{priority: p.priority, before: p, pages: []pageCopy{copyPage(p)}}})
-			}
-		}
-	}
-}
-
 // readStep is the size of the old pages that a writer has in memory at a time.
-const readStep = 4 << 20
+const readStep = 2 << 20
 
-// encodeSpans builds the file. It leaves out the pages that cannot be read, and all that follow if the file turns out to be
-// too large. The error is that of a span with nothing else to write.
+// encodeSpans builds the file. It leaves out the pages that cannot be read, and further merges and old files once the file
+// is large. The error is that of a span with nothing else to write.
 func (w *pageWriter) encodeSpans(ctx context.Context) error {
-	w.file.data = make([]byte, 0, max(w.fileSize()-w.room, 0)+w.size)
+	w.file.data = slices.Grow(w.file.data, int(max(w.fileSize()-w.room, 0)+w.size))
+	reader := pageReaders.Get().(*pageReader)
+	defer pageReaders.Put(reader)
+	var old []*pageCopy
 	for rest := w.spans; len(rest) > 0; {
-		var old []*pageCopy
+		old = old[:0]
 		n := 0
-		for size := int64(0); n < len(rest) && size < readStep; n++ {
-			if int64(len(w.file.data)) > 2*w.fileSize() {
+		for size := int64(0); n < len(rest) && size < readStep && rest[n].fromFile == rest[0].fromFile; n++ {
+			if len(rest[n].run) > 0 && int64(len(w.file.data)) > 2*w.fileSize() {
 				rest[n].pages = nil
 			}
 			for i := range rest[n].pages {
 				old, size = append(old, &rest[n].pages[i]), size+rest[n].pages[i].size()
 			}
 		}
-		contents := w.read(ctx, old)
+		contents := reader.read(ctx, w.pager, old)
 		for i := range rest[:n] {
 			sp := &rest[i]
 			mine := contents[:len(sp.pages)]
@@ -323,6 +334,9 @@ func (w *pageWriter) encodeSpans(ctx context.Context) error {
 				sp.pages, mine = nil, nil
 			}
 			w.encode(sp, mine)
+		}
+		if n < len(rest) && rest[n].fromFile != rest[0].fromFile && int64(len(w.file.data)) > w.fileSize()/2 {
+			break // the next old file might not fit
 		}
 		rest = rest[n:]
 	}
@@ -476,7 +490,7 @@ func (s *Session) replaceSpan(sp *selectedSpan, src *pageSource) bool {
 		}
 	}
 	du.live.Add(-sizeDelivery * int64(len(c.End)))
-	var gone []*page
+	gone := make([]*page, 0, 16) // on the stack
 	for i := range sp.pages {
 		gone = append(gone, sp.pages[i].of)
 	}

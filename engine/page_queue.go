@@ -34,9 +34,17 @@ func (l *lane) after(p *page) *lane {
 		return l
 	}
 	if p.next == nil {
-		p.next = &lane{priority: l.priority}
+		p.next = &lane{priority: l.priority, slots: ring{buf: make([]slot, 2)}} // one of many queues gets few in a round
 	}
 	return p.next
+}
+
+// following returns the number of deliveries between p and the next page.
+func (p *page) following() int {
+	if p.next == nil {
+		return 0
+	}
+	return p.next.len()
 }
 
 // tail returns the part of l that new deliveries enter.
@@ -77,10 +85,14 @@ func (l *lane) absorb(other *lane) {
 // parts yields the parts of q that are in memory, in order, each with the page that precedes it in its lane.
 func (q *queue) parts(yield func(part *lane, before *page) bool) {
 	for l := range q.lanes {
+		list := l.pages()
+		if last := len(list) - 1; last > 0 && l.len()+list[last].following() == q.inMemory() {
+			list = list[last:] // as usual, nothing lies between the pages, which can be many
+		}
 		if !yield(l, nil) {
 			return
 		}
-		for _, p := range l.pages() {
+		for _, p := range list {
 			if p.next != nil && !yield(p.next, p) {
 				return
 			}

@@ -12,10 +12,10 @@ import (
 // those of API callers, and holds no lock meanwhile.
 type PageStore interface {
 	Store
-	// ChangePages stages c as one step, so a crash preserves all of it or nothing.
+	// ChangePages stages c as one step, so a crash preserves all of it or nothing. It does not retain c.
 	ChangePages(c *PageChange) Position
 	// WritePageFile stores data as a new file, and returns its number, which is not 0. The file is as durable as a
-	// committed change by then. A start deletes the files that no stored page refers to.
+	// committed change by then. A start deletes the files that no stored page refers to. It does not retain data.
 	WritePageFile(ctx context.Context, data []byte) (file uint64, err error)
 	// ReadPageFile fills the given parts of a file. If the data has been destroyed, the error wraps ErrPageLost.
 	ReadPageFile(ctx context.Context, file uint64, parts []FilePart) error

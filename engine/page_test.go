@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -388,16 +389,17 @@ func TestPagedBroadcastIsStoredOnce(t *testing.T) {
 			t.Errorf("on the first node: %+v", s)
 		}
 		target := m.nodes[1].e
-		engine.SetCrowded(target, true)
+		before := m.nodes[0].e.Backlog().Stats().FileBytes
 		for _, r := range all {
 			go target.AdoptAll(t.Context(), []string{r.id}, "n0")
 		}
 		m.until("the moves", func() bool { return m.nodes[0].e.Contents().Sessions == 2 && target.Backlog().Stats().Borrowed > 0 })
-		m.pass(time.Second)
-		engine.SetCrowded(target, false)
+		if lent := m.nodes[0].e.Backlog().Stats().LentMessages; lent < queues*messages/2 {
+			t.Errorf("got %d lent messages", lent)
+		}
 		m.atRest()
-		if s := target.Backlog().Stats(); s.Borrowed > 0 || s.WrittenBytes > mostWritten {
-			t.Errorf("on the second node: %+v", s)
+		if s := target.Backlog().Stats(); s.Borrowed > 0 || s.WrittenBytes > before+messages*size {
+			t.Errorf("got %+v on the second node, and %d bytes on the first", s, before)
 		}
 		all[7].enter(1)
 		m.until("the broadcast", func() bool { all[7].work(); return len(all[7].got) >= messages })
@@ -491,6 +493,41 @@ func TestSlowPageFilesDelayOnlyTheirPublishers(t *testing.T) {
 			case <-time.After(time.Millisecond):
 			}
 			w.commit()
+		}
+	})
+}
+
+// Until a load is committed, a crash returns its messages to their page. They must not have been sent, and the file must exist.
+func TestLoadedPageWaitsForItsCommit(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w := &world{t: t, m: store.NewMemory(false), clock: time.Now()}
+		disk := stalledPages{w.m, make(chan struct{}, 1)}
+		w.wrapped = disk
+		w.boot()
+		w.e.Backlog().SetMemory(1 << 20)
+		defer func() { testkit.Must(t, w.e.Close(t.Context())) }()
+		s, p := w.connect(packet.V5, "s"), w.connect(packet.V5, "p")
+		s.say(sub("t", 1))
+		w.commit()
+		s.hangUp()
+		p.say(pub("t", "x", 1, 1))
+		w.commit()
+		disk.proceed <- struct{}{}
+		engine.PageOutAll(w.e)
+		s = w.connect(packet.V5, "s")
+		w.commit()
+		s.all()
+
+		close(disk.proceed)
+		synctest.Wait()
+		if got, stats := s.all(), w.e.Backlog().Stats(); len(got) > 0 || stats.PagedIn != 1 || stats.Files != 1 {
+			t.Fatalf("before the commit: sent %v, with %+v", got, stats)
+		}
+		w.commit()
+		synctest.Wait()
+		s.want("PUBLISH t=x q1 #1")
+		if files := w.e.Backlog().Stats().Files; files != 0 {
+			t.Errorf("%d page files are left after the commit", files)
 		}
 	})
 }

@@ -70,7 +70,7 @@ func (p *pager) tidy() (unfinished bool) {
 			unfinished = true
 		}
 	}
-	p.alarmLargeQueues()
+	p.checkSpace()
 	return unfinished
 }
 
@@ -209,12 +209,12 @@ func (p *pager) excessGarbage() int64 {
 
 // compact writes the pages of the emptiest files into a new one, if there is too much garbage.
 func (p *pager) compact(ctx context.Context) error {
-	w, chosen := p.newWriter(), map[*pageSource]bool{}
+	chosen := map[*pageSource]bool{}
 	p.mu.Lock()
 	if p.pins == 0 && p.e.guest == nil && len(p.unused) == 0 && p.excessGarbage() > 0 {
 		lent := p.lentFiles()
 		files := slices.SortedFunc(maps.Values(p.files), func(a, b *pageSource) int { return cmp.Compare(a.live*b.size, b.live*a.size) })
-		for room := w.room; len(files) > 0 && room > 0 && files[0].live < files[0].size-files[0].size/16; files = files[1:] {
+		for room := p.fileSize(); len(files) > 0 && room > 0 && files[0].live < files[0].size-files[0].size/16; files = files[1:] {
 			if src := files[0]; !lent[src] {
 				chosen[src], room = true, room-src.live
 			}
@@ -224,27 +224,62 @@ func (p *pager) compact(ctx context.Context) error {
 	if len(chosen) == 0 {
 		return nil
 	}
+	w := p.newWriter()
+	defer w.recycle()
 	return w.rewrite(ctx, func(x *page) bool { return chosen[x.src] })
 }
 
-// rewrite writes queued pages for which wanted returns true into one new file, as many as fit.
+// maxRewrittenFiles bounds the pages that one rewrite selects.
+const maxRewrittenFiles = 8
+
+// rewrite writes queued pages for which wanted returns true into one new file, beginning at the ends of their queues. It takes
+// all or none of those in an old file, so that the messages that they share stay shared.
 func (w *pageWriter) rewrite(ctx context.Context, wanted func(*page) bool) error {
 	w.size = 2 * maxPageSize // a page is not split, even if it was written with a larger budget
+	var files []fileKey
 	for _, s := range w.tracked() {
 		if s.persisted.Load() != nil {
-			w.selectPages(s, wanted)
+			files = w.selectPages(s, wanted, files)
 		}
 	}
+	slices.SortFunc(w.spans, func(a, b selectedSpan) int {
+		return cmp.Or(cmp.Compare(a.fromFile, b.fromFile), cmp.Compare(a.pages[0].offset, b.pages[0].offset), cmp.Compare(a.pages[0].oldest, b.pages[0].oldest))
+	})
 	return w.write(ctx)
+}
+
+// selectPages selects the wanted pages of s that are in the given files. It adds to those files while there is room.
+func (w *pageWriter) selectPages(s *Session, wanted func(*page) bool, files []fileKey) []fileKey {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.queue.lanes {
+		for _, p := range slices.Backward(l.pages()) {
+			if !wanted(p) {
+				continue
+			}
+			i := slices.Index(files, p.fileKey())
+			if i < 0 && len(files) < maxRewrittenFiles && w.hasRoom(false) {
+				i, files = len(files), append(files, p.fileKey())
+			}
+			if i >= 0 {
+				w.room = max(w.room-p.size(), 0)
+				sp := span{priority: p.priority, before: p, pages: append(w.copies.take(1)[:0], copyPage(p))}
+				w.spans = append(w.spans, selectedSpan{s: s, span: sp, fromFile: i})
+			}
+		}
+	}
+	return files
 }
 
 // restage is Rewrite for the records of pages and loans. It visits the holders in the order in which a page can pass
 // through them, so that it misses none.
 func (p *pager) restage(before Position) {
 	old := func(all []*page) []*page { return slices.DeleteFunc(all, func(x *page) bool { return x.at > before }) }
+	var queued []*page
 	for _, s := range p.tracked() {
 		s.mu.Lock()
-		for some := range slices.Chunk(old(slices.Collect(s.queue.allPages())), maxPagesPerChange) {
+		queued = slices.AppendSeq(queued[:0], s.queue.allPages())
+		for some := range slices.Chunk(old(queued), maxPagesPerChange) {
 			s.stagePages(&PageChange{}, some, nil)
 		}
 		s.mu.Unlock()

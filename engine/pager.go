@@ -1,12 +1,9 @@
 package engine
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +38,7 @@ type BacklogStats struct {
 	FileBytes int64
 	LiveBytes int64 // the part of FileBytes that is in use
 
+	LentMessages      int   // in the lent pages
 	PagedOut, PagedIn int64 // messages that have moved to disk, and back
 	WrittenBytes      int64 // to page files, including rewrites
 	Failures          int64 // failed attempts to read or write pages
@@ -68,6 +66,8 @@ type pager struct {
 	stuck     atomic.Bool   // the last round could not write
 	crowded   atomic.Bool   // the store is nearly full
 	largest   atomic.Int64  // bytes of the largest queue at the last check of a store that is more than half full
+	donor     atomic.Int64  // the same for the queues that can give up space; see page_space.go
+	ceiling   atomic.Int64  // the bytes in use above which they do, or 0
 	live      atomic.Int64  // bytes of page files that are in use
 	checkedAt atomic.Int64  // when the alarm for large queues was last updated
 
@@ -88,6 +88,10 @@ type pager struct {
 	pins     int                                 // readers of copied pages; nothing is deleted or given back to a lender meanwhile
 	payloads map[uint64]weak.Pointer[refMessage] // by hash; see sharePayload
 	stats    BacklogStats
+
+	// Scratch space of stagePages.
+	change       PageChange
+	descriptions arena[byte]
 }
 
 // sessionPages is the pager's state of one session. It is guarded by Session.mu.
@@ -286,13 +290,18 @@ func (p *pager) checkFile(src *pageSource) {
 // stagePages stages c together with the new records of the pages in put and the removal of those in gone. The holder of
 // these pages is locked, and so is p.mu.
 func (p *pager) stagePages(c *PageChange, put, gone []*page) Position {
+	records, ids := append(p.change.Put, c.Put...), append(p.change.Remove, c.Remove...)
 	for _, x := range put {
-		c.Put = append(c.Put, p.e.pageRecord(x))
+		records = append(records, p.e.pageRecord(p.descriptions.take(sizePage)[:0], x))
 	}
 	for _, x := range gone {
-		c.Remove = append(c.Remove, x.id)
+		ids = append(ids, x.id)
 	}
-	at := p.store.ChangePages(c)
+	p.change = *c
+	p.change.Put, p.change.Remove = records, ids
+	at := p.store.ChangePages(&p.change)
+	p.change = PageChange{Put: emptied(records), Remove: ids[:0]}
+	p.descriptions.reset()
 	for _, x := range put {
 		if x.at == 0 {
 			p.retain(x)
@@ -395,65 +404,4 @@ func (s *Session) queueName() string {
 		return "stream " + s.streamName()
 	}
 	return fmt.Sprintf("client %.80q", s.clientID)
-}
-
-const longQueuesFull = "long queues drop their oldest message for each new one, unless mqueue_when_full is refuse"
-
-// largeQueuesInterval is the least time between two updates of the alarm for large queues.
-const largeQueuesInterval = int64(5 * time.Second)
-
-// noteSpace follows the store's state: an error or a warning, or else nil.
-func (p *pager) noteSpace(err, warning error) {
-	changed := p.crowded.Swap(warning != nil || errors.Is(err, ErrStoreFull)) != p.crowded.Load()
-	if now := p.e.clock.Load(); p.store != nil && (changed || now-p.checkedAt.Load() >= largeQueuesInterval) {
-		p.checkedAt.Store(now)
-		p.start(&p.tidying)
-	}
-}
-
-// longQueueBytes returns the size at which a queue stops growing while the store is nearly full.
-func (p *pager) longQueueBytes() int {
-	capacity, _ := p.store.PageSpace()
-	return int(min(cmp.Or(capacity/32, fallbackQueueBytes), fallbackQueueBytes))
-}
-
-// alarmLargeQueues raises or clears the alarm that names the largest queues of a store that is more than half full.
-func (p *pager) alarmLargeQueues() {
-	capacity, _ := p.store.PageSpace()
-	used := p.live.Load() + p.e.durable.live.Load()
-	type row struct {
-		name            string
-		messages, bytes int
-	}
-	var rows []row
-	if capacity > 0 && 2*used > capacity || p.crowded.Load() {
-		for _, s := range p.tracked() {
-			s.mu.Lock()
-			if n := len(rows); s.queue.n > 0 && (n < 3 || s.queue.bytes > rows[n-1].bytes) {
-				rows = append(rows, row{s.queueName(), s.queue.n, s.queue.bytes})
-			}
-			s.mu.Unlock()
-			slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(b.bytes, a.bytes) })
-			rows = rows[:min(len(rows), 3)]
-		}
-	}
-	if len(rows) == 0 {
-		p.largest.Store(0)
-		p.e.alarms.Clear(queuesAlarmID)
-		return
-	}
-	p.largest.Store(int64(rows[0].bytes))
-	var names []string
-	for _, r := range rows {
-		names = append(names, fmt.Sprintf("%s (%d messages, %.1f MB)", r.name, r.messages, float64(r.bytes)/(1<<20)))
-	}
-	effect := "when it is nearly full, long queues will stop growing"
-	if p.crowded.Load() {
-		effect = longQueuesFull
-	}
-	p.e.alarms.Update(Alarm{
-		ID: queuesAlarmID, Severity: "warning", Title: "Queues are filling the message store",
-		Summary: fmt.Sprintf("the store is %d%% full; %s; the largest queues are those of %s; reconnect or delete their consumers, lower the limits of streams, or raise store.max_bytes",
-			min(100*used/max(capacity, 1), 100), effect, strings.Join(names, ", ")),
-	})
 }

@@ -30,12 +30,16 @@ func (s *Session) reportedQueueLen(z *Zone) int {
 	return max(z.MaxQueueLen, 0)
 }
 
+// hasAutoBytes reports whether the engine chooses the limit on the size of the zone's queues.
+func (z *Zone) hasAutoBytes() bool {
+	return z.MaxQueueBytes == DefaultQueueBytes || z.MaxQueueLen == DefaultQueueLen && z.MaxQueueBytes == 0
+}
+
 // limit returns the limit of the queue of s. s.mu is held.
 func (s *Session) limit(z *Zone) queueLimit {
 	q, connected := &s.queue, s.conn.Load() != nil
 	limit := queueLimit{n: max(z.MaxQueueLen, 0), bytes: z.MaxQueueBytes}
-	autoLen := z.MaxQueueLen == DefaultQueueLen
-	autoBytes := z.MaxQueueBytes == DefaultQueueBytes || autoLen && z.MaxQueueBytes == 0
+	autoLen, autoBytes := z.MaxQueueLen == DefaultQueueLen, z.hasAutoBytes()
 	if !autoLen && !autoBytes {
 		return limit
 	}
@@ -49,7 +53,7 @@ func (s *Session) limit(z *Zone) queueLimit {
 	switch {
 	case !autoBytes:
 	case paged && crowded: // each new message replaces an old one, so that one queue cannot fill the store
-		limit.bytes = max(p.longQueueBytes(), q.bytes)
+		limit.bytes = max(p.longQueueBytes(), int(p.donor.Load()/4), q.bytes)
 	case s.outbox != nil:
 		limit.bytes = s.outbox.DefaultMaxBytes()
 	case paged && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned):

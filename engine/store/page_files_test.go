@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -120,7 +121,7 @@ func TestCheckAndRepairPages(t *testing.T) {
 	if _, err := loadDir(t, dir); !errors.As(err, new(*DamageError)) {
 		t.Errorf("got %v from a store without one of its files", err)
 	}
-	if r, err := Repair(dir); err != nil || len(r.Damage) != 3 || r.Paged != 4 {
+	if r, err := Repair(dir); err != nil || len(r.Damage) != 2 || !strings.Contains(r.Damage[1].String(), "7 queued") || r.Paged != 4 {
 		t.Fatalf("got %+v, %v", r, err)
 	}
 	if r, err := Check(dir); err != nil || len(r.Damage) != 0 || r.Paged != 4 || r.PageFiles != 1 {

@@ -105,6 +105,7 @@ func (r *Report) checkPages(ids []uint64, pages []engine.StoredPage) (intact []e
 	slices.SortFunc(pages, func(a, b engine.StoredPage) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Offset, b.Offset))
 	})
+	damaged, lost := uint64(0), 0 // the last file with damage, and its unreadable messages
 	for _, p := range pages {
 		if p.File != 0 {
 			err = files.Read(p.File, []engine.FilePart{{Offset: p.Offset, Data: make([]byte, p.Length)}})
@@ -114,7 +115,11 @@ func (r *Report) checkPages(ids []uint64, pages []engine.StoredPage) (intact []e
 			intact = append(intact, p)
 			r.Paged += p.Messages
 		case IsUnreadable(err):
-			r.Damage, err = append(r.Damage, Damage{pageFileName(p.File), p.Offset, count(p.Messages, "queued message")}), nil
+			if p.File != damaged {
+				r.Damage, damaged, lost = append(r.Damage, Damage{pageFileName(p.File), p.Offset, ""}), p.File, 0
+			}
+			lost += p.Messages
+			r.Damage[len(r.Damage)-1].Lost, err = count(lost, "queued message"), nil
 		default:
 			return nil, err
 		}

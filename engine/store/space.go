@@ -146,11 +146,12 @@ func (d *Disk) measure(now time.Time) {
 	urgent := d.slack < size || d.stuck || d.pressed || d.converting() || d.isSettling()
 	d.mu.Unlock()
 
-	d.updateFull(limitSlack, diskSlack)
-	d.updateWarning(min(live, used)+min(livePages(d.client), paged), used+paged, limitSlack, diskSlack)
+	// The client reads the capacity when it learns of a new state.
 	if slack := min(limitSlack, diskSlack); slack < maxLength {
 		d.pages.capacity.Store(max(used+paged+slack, 1))
 	}
+	d.updateFull(limitSlack, diskSlack)
+	d.updateWarning(min(live, used)+min(livePages(d.client), paged), used+paged, limitSlack, diskSlack)
 	d.kickPending = urgent || files >= 2 && (used > minSegments*d.segmentSize() || files > maxSegments)
 	// Paging writes each message twice, so a fast publisher could use up the last segment within kickAfter.
 	if d.kickPending && (!now.Before(d.kickAt) || min(limitSlack, diskSlack) < size) {

@@ -252,9 +252,7 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 	_, forNodes := d.engine.Moves()
 	s.Delayed, _ = d.engine.Delayed()
 	wills := held.Connections // taken over from a lost node and not yet published
-	for _, l := range d.engine.Links() {
-		forNodes += l.Queue
-	}
+	forNodes += held.Messages
 	outbound := d.outboxLength()
 	s.Messages = forNodes + outbound + wills
 	var down []string
@@ -266,6 +264,8 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 	switch {
 	case forNodes > 0 && len(down) > 0:
 		s.Note = new("messages are queued for nodes that are down: " + strings.Join(down, ", "))
+	case d.engine.Backlog().Stats().Lent > 0:
+		s.Note = new("other nodes are copying long queues, unless their stores are nearly full (see lacewing ctl alerts)")
 	case outbound > 0:
 		s.Note = new(fmt.Sprintf("%d messages for web hooks or bridges stay on this node until their receivers accept them "+
 			"(see lacewing ctl webhook list and lacewing ctl bridges list)", outbound))

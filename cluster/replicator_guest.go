@@ -292,14 +292,15 @@ func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Ho
 
 // guestProgress tracks when a guest last came closer to being empty.
 type guestProgress struct {
-	least int // the fewest items that the guest has had left
-	at    time.Time
+	least    int // the fewest items that the guest has had left
+	sessions int // at that time
+	at       time.Time
 }
 
-// update returns for how long the guest has made no progress.
+// update returns for how long the guest has made no progress. A session that moves can leave many messages to be copied.
 func (p *guestProgress) update(s engine.GuestStatus, now time.Time) time.Duration {
-	if left := s.Sessions + s.Moves + s.Messages + s.Delayed + s.Outbound + s.Connections + len(s.Waiting); left < p.least {
-		p.least, p.at = left, now
+	if left := s.Sessions + s.Moves + s.Messages + s.Delayed + s.Outbound + s.Connections + len(s.Waiting); left < p.least || s.Sessions < p.sessions {
+		p.least, p.sessions, p.at = left, s.Sessions, now
 	}
 	return now.Sub(p.at)
 }

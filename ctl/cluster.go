@@ -115,7 +115,7 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 			err = errors.Join(err, failed)
 		}
 	}()
-	lastLine, least, lastProgress := "", -1, time.Now()
+	lastLine, least, sessions, lastProgress := "", -1, 0, time.Now()
 	for {
 		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
 		d := a.Value.Drain
@@ -143,8 +143,9 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 				return err
 			}
 		}
-		if left := d.Sessions + d.Messages + d.Delayed; least < 0 || left < least {
-			least, lastProgress = left, time.Now()
+		// A session that moves can leave many messages to be copied.
+		if left := d.Sessions + d.Messages + d.Delayed; least < 0 || left < least || d.Sessions < sessions {
+			least, sessions, lastProgress = left, d.Sessions, time.Now()
 		} else if time.Since(lastProgress) > drainStallTimeout {
 			return fmt.Errorf("the drain made no progress for %v and was canceled (%s); to leave anyway and lose what remains, run: lacewing ctl cluster leave --now", drainStallTimeout, line)
 		}

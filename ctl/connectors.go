@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -79,9 +80,14 @@ func (s *session) connectorsList(kind lacewing.ConnectorKind, short, empty strin
 		if err != nil {
 			return err
 		}
-		p := s.table(cmd, empty, "NAME", "NODE", "STATE", "ADDRESS", "QUEUE", "OUT/S", "IN/S", "DROPPED", "DEAD", "LATE", "LAST ERROR")
+		p := s.table(cmd, empty, "NAME", "NODE", "STATE", "ADDRESS", "QUEUE", "OUT/S", "IN/S", "DROPPED", "DEAD", "LATE", "SIZE", "AGE", "LAST ERROR")
 		for _, c := range all {
-			err := p.row(c, c.Name, c.Node, connectorState(c.State), orDash(c.Address), c.Queue, decimal(&c.Out), decimal(&c.In), c.Dropped, *cmp.Or(c.DeadLetters, new(0)), c.Late, orDash(c.Error))
+			var age *float64
+			if c.Oldest != nil {
+				age = new(max(time.Since(*c.Oldest), 0).Seconds())
+			}
+			err := p.row(c, c.Name, c.Node, connectorState(c.State), orDash(c.Address), c.Queue, decimal(&c.Out), decimal(&c.In), c.Dropped, *cmp.Or(c.DeadLetters, new(0)), c.Late,
+				formatSize(c.QueueBytes), seconds(age), orDash(c.Error))
 			if err != nil {
 				return err
 			}

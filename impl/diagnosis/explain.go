@@ -634,7 +634,7 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 			return
 		}
 		say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: the client has %d unacknowledged messages, and the limit is %d", r.Waiting, m.queueDetails(id), s.Inflight, s.MaxInflight).Advice =
-			sprintfPtr("check why the client is not acknowledging messages")
+			sprintfPtr("if the queue does not shrink, check why the client acknowledges messages too slowly")
 	case engine.FateReplaces:
 		w.Later = true
 		say(api.StepStageQueue, api.StepOutcomeUnsure, "the queue is full (%d messages): each new message evicts the oldest, QoS 0 first, so this message may be evicted too", r.Waiting).Advice =

@@ -32,6 +32,7 @@ type authHTTP struct {
 	policy  *backend.Policy
 	limits  engine.AuthLimits
 	service *service
+	engine  *engine.Engine
 
 	auth, super, acl *request // nil: turned off
 	anonymous        backend.Anonymous
@@ -41,6 +42,7 @@ type authHTTP struct {
 // Start implements plugins.Plugin.
 func (a *authHTTP) Start(_ context.Context, env plugins.Env) (err error) {
 	cfg := env.Config
+	a.engine = env.Engine
 	a.policy = backend.NewPolicy(env, name, "auth.http")
 	if a.service, err = newService(cfg, env.Logger, a.network); err != nil {
 		return err
@@ -113,7 +115,15 @@ func (a *authHTTP) Health() []plugins.Outage {
 }
 
 // Strict implements plugins.Strict: the service decides about every client.
-func (a *authHTTP) Strict() bool { return a.auth != nil && a.anonymous.Refuses() }
+func (a *authHTTP) Strict() bool {
+	return a.auth != nil && a.anonymous.Refuses() && (!a.auth.emqx5 || a.isLast())
+}
+
+// isLast reports whether no other authenticator is called after this one.
+func (a *authHTTP) isLast() bool {
+	order := a.engine.AuthOrder()
+	return len(order) == 0 || order[len(order)-1] == name
+}
 
 // Blocking implements engine.Blocking.
 func (a *authHTTP) Blocking() bool { return true }
@@ -155,6 +165,9 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 	switch {
 	case err != nil:
 		return a.policy.LoginFailed(ctx, r, err)
+	case d.Result == engine.Ignore && a.auth.emqx5 && a.isLast():
+		// Services for EMQX 5 answer ignore for an unknown user, and rely on the broker to reject it.
+		return denied("the HTTP service answered ignore, and no other authenticator follows")
 	case d.Result != engine.Allow:
 		return d
 	case !d.Until.IsZero() && !d.Until.After(time.Now()):

@@ -1,14 +1,17 @@
 package authhttp
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -74,6 +77,52 @@ func TestDecisionsDependOnQoSAndRetain(t *testing.T) {
 		}
 		if got := requests.Load(); got != want.requests {
 			t.Errorf("%s: got %d requests, want %d", params, got, want.requests)
+		}
+	}
+}
+
+type allowAll struct{}
+
+func (allowAll) Authenticate(context.Context, *engine.ConnectRequest) engine.Decision {
+	return engine.Decision{Result: engine.Allow}
+}
+
+func TestIgnoreOfTheLastAuthenticatorRejectsAsInEMQX5(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"result":"ignore"}`)
+	}))
+	defer server.Close()
+	login := &engine.ConnectRequest{ClientID: "c", Username: "ann", HasUsername: true, Password: []byte("x")}
+	for answer, want := range map[string]engine.Verdict{"json": engine.Allow, "emqx5": engine.Deny} {
+		b := plugintest.Start(t, Descriptor(), "auth.http.auth_req="+server.URL, "auth.http.auth_req.answer="+answer, "mqtt.allow_anonymous=true")
+		if d, _ := b.Engine.ExplainLogin(t.Context(), login); d.Result != want {
+			t.Errorf("%s: got %v, want %v", answer, d.Result, want)
+		}
+		b.Engine.AddAuthenticator("next", 0, allowAll{})
+		b.Engine.SetAuthOrder(name, "next")
+		if d, steps := b.Engine.ExplainLogin(t.Context(), login); d.Result != engine.Allow || len(steps) != 2 {
+			t.Errorf("%s: got %+v, want the next authenticator to allow the login", answer, steps)
+		}
+	}
+}
+
+func TestDefaultRequestsOfEMQX(t *testing.T) {
+	table, err := config.NewTable(config.Core(), keys())
+	testkit.Must(t, err)
+	for _, c := range []struct{ release, key, want string }{
+		{"3.0", "super_req", "http://127.0.0.1:8991/mqtt/superuser"},
+		{"4.4", "super_req", ""},
+		{"5.8", "super_req", ""},
+		{"3.0", "acl_req.method", "get"},
+		{"4.4", "acl_req.method", "post"},
+		{"4.4", "acl_req.params", "access=%A,username=%u,clientid=%c,ipaddr=%a,topic=%t,mountpoint=%m"},
+	} {
+		cfg, err := config.Load(table, config.LoadOptions{
+			Set: []string{"compat.release=" + c.release}, Environ: []string{"EMQX_AUTH__HTTP__AUTH_REQ__URL=http://auth.example/login"},
+		})
+		testkit.Must(t, err)
+		if got := cfg.String("auth.http." + c.key); got != c.want {
+			t.Errorf("%s with %s: got %q, want %q", c.key, c.release, got, c.want)
 		}
 	}
 }

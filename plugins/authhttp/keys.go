@@ -46,6 +46,16 @@ func keys() []config.Key {
 			Doc:    "How the response is read. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access. emqx5 is like json, but also accepts status 204 and a form, as EMQX 5 does." + q.answerDoc,
 		})
 	}
+	for i := range documented {
+		switch k := &documented[i]; k.Name {
+		case "auth.http.super_req": // EMQX 4 and 5 do not send it, so an unrelated server could answer 200 at the sample URL
+			k.Compat[config.Release4], k.Compat[config.Release5] = "", ""
+		case "auth.http.acl_req.method":
+			k.Compat = map[config.Release]string{config.Release4: "post"}
+		case "auth.http.acl_req.params":
+			k.Compat = map[config.Release]string{config.Release4: k.Default + ",mountpoint=%m"}
+		}
+	}
 	more = append(more,
 		backend.AnonymousKey(name, "auth.http.anonymous"),
 		backend.FailOpenKey(name, "auth.http"),

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -41,8 +42,28 @@ func (q slice[F]) count(total *int) bool {
 	return *total > q.Offset && *total <= q.Offset+q.Limit
 }
 
+// checkQuorum fails with NodeDown on a node without a quorum. The other nodes may still serve clients, so such a node cannot
+// tell that a client does not exist, or that a list is complete.
+func checkQuorum(c *admin.Cluster) error {
+	if c.Store.HasLeader() || len(c.Peers()) == 0 {
+		return nil
+	}
+	return admin.Fail(admin.NodeDown, "this node has no quorum, so it may not know the clients of other nodes; repeat the request later or on another node")
+}
+
+// confirmAbsence returns err, unless err says that a client does not exist and this node cannot know that.
+func (s *Service) confirmAbsence(err error) error {
+	if admin.KindOf(err) == admin.ClientOffline {
+		return cmp.Or(checkQuorum(s.cluster), err)
+	}
+	return err
+}
+
 // filtered returns one page of the list of a node, or of all nodes if node is "". An unknown node has no rows.
 func filtered[F, T any](ctx context.Context, c *admin.Cluster, q admin.Query[slice[F], rows[T]], node string, f F, w admin.Window) (admin.Page[T], error) {
+	if err := checkQuorum(c); err != nil && node == "" {
+		return admin.Page[T]{}, err
+	}
 	p, err := admin.List(ctx, c, node, w, func(ctx context.Context, n admin.Node, offset, limit int) ([]T, int, error) {
 		r, err := q.With(slice[F]{f, offset, limit})(ctx, n)
 		return r.Rows, r.Total, err
@@ -121,7 +142,7 @@ func (s *Service) Entry(ctx context.Context, id string) (Entry, error) {
 		return r.Rows, err
 	})
 	if err == nil && len(found) == 0 {
-		err = unknownClient(id)
+		err = s.confirmAbsence(unknownClient(id))
 	}
 	if err != nil {
 		return Entry{}, err
@@ -252,6 +273,9 @@ func (s *Service) subscribers(ctx context.Context, q slice[SubscriptionFilter]) 
 // ListRoutes returns a page of the routes of one node, or of all nodes if node is "". If filter is not empty, only its routes
 // are listed. Error: BadPage.
 func (s *Service) ListRoutes(ctx context.Context, node, filter string, w admin.Window) (admin.Page[admin.Route], error) {
+	if err := checkQuorum(s.cluster); err != nil && node == "" {
+		return admin.Page[admin.Route]{}, err
+	}
 	p, err := admin.List(ctx, s.cluster, node, w, func(ctx context.Context, n admin.Node, offset, limit int) ([]admin.Route, int, error) {
 		if filter == "" {
 			return n.Routes(ctx, offset, limit)

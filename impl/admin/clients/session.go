@@ -24,7 +24,7 @@ type subscriptionChange struct {
 // EndSession disconnects a client and deletes its session, on whichever node has it. Error: ClientOffline if there is no
 // session.
 func (s *Service) EndSession(ctx context.Context, id string) error {
-	return s.cluster.OnOwner(ctx, admin.ClientOffline, func(ctx context.Context, n admin.Node) error {
+	err := s.cluster.OnOwner(ctx, admin.ClientOffline, func(ctx context.Context, n admin.Node) error {
 		wasConnected := n.Kick(ctx, id) == nil // so that the disconnect has the reason "kicked"
 		done, err := askAct.With(action{api.EndSession, []string{id}})(ctx, n)
 		if err == nil && done == 0 && !wasConnected {
@@ -32,6 +32,7 @@ func (s *Service) EndSession(ctx context.Context, id string) error {
 		}
 		return err
 	})
+	return s.confirmAbsence(err)
 }
 
 // ChangeSubscriptions adds or removes subscriptions of a session, and returns them with their node. Nothing changes if any of
@@ -57,7 +58,7 @@ func (s *Service) ChangeSubscriptions(ctx context.Context, id string, all []Subs
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, s.confirmAbsence(err)
 	}
 	out, node := make([]Subscription, len(all)), <-owners
 	for i, u := range all {

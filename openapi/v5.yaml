@@ -1597,14 +1597,14 @@ paths:
       operationId: put_rule
       x-required-role: admin
       tags: [Rules]
-      summary: Create or replace a rule
+      summary: Create or change a rule
       parameters:
         - {$ref: '#/components/parameters/rule_id'}
       requestBody:
         required: true
         content:
           application/json:
-            schema: {$ref: '#/components/schemas/NewRule'}
+            schema: {$ref: '#/components/schemas/RuleChange'}
             examples:
               v5.put_rule.request: {$ref: '#/components/examples/v5.put_rule.request'}
       responses:
@@ -1842,7 +1842,7 @@ components:
         load5: {type: number, format: double}
         load15: {type: number, format: double}
         max_fds: {type: integer, format: int64}
-        memory_total: {type: string}
+        memory_total: {type: string, description: The memory that the node may use.}
         memory_used: {type: string}
         process_available: {type: integer}
         process_used: {type: integer}
@@ -2230,6 +2230,16 @@ components:
         enable: {type: boolean, description: The default is `true`., x-go-type-skip-optional-pointer: false}
         description: {type: string}
         actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}}
+
+    RuleChange:
+      type: object
+      description: An omitted field keeps its value. A new rule needs `sql`, and is enabled by default.
+      properties:
+        id: {type: string, description: It is ignored.}
+        sql: {type: string, x-go-type-skip-optional-pointer: false}
+        enable: {type: boolean, x-go-type-skip-optional-pointer: false}
+        description: {type: string, x-go-type-skip-optional-pointer: false}
+        actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}, x-go-type-skip-optional-pointer: false}
 
     Rule:
       type: object

@@ -375,6 +375,17 @@ type Rule struct {
 // RuleAction A sink as `TYPE:NAME`, or an object whose `function` is `console` or `republish`. The `args` of `republish` are `topic`, `payload`, `qos`, `retain`, `user_properties`, `mqtt_properties` and `direct_dispatch`.
 type RuleAction = interface{}
 
+// RuleChange An omitted field keeps its value. A new rule needs `sql`, and is enabled by default.
+type RuleChange struct {
+	Actions     *[]RuleAction `json:"actions,omitempty"`
+	Description *string       `json:"description,omitempty"`
+	Enable      *bool         `json:"enable,omitempty"`
+
+	// Id It is ignored.
+	Id  string  `json:"id,omitempty"`
+	Sql *string `json:"sql,omitempty"`
+}
+
 // RuleCounters `matched` counts the inputs that match the FROM clause, `failed.exception` errors, and `failed.no_result` inputs without rows. Rates are per second.
 type RuleCounters struct {
 	ActionsFailed     int64   `json:"actions.failed"`
@@ -420,19 +431,21 @@ type RunningNode struct {
 	Edition     string `json:"edition"`
 
 	// LiveConnections Connected clients.
-	LiveConnections  int64   `json:"live_connections"`
-	Load1            float64 `json:"load1"`
-	Load15           float64 `json:"load15"`
-	Load5            float64 `json:"load5"`
-	MaxFds           int64   `json:"max_fds"`
-	MemoryTotal      string  `json:"memory_total"`
-	MemoryUsed       string  `json:"memory_used"`
-	Node             string  `json:"node"`
-	NodeStatus       string  `json:"node_status"`
-	OtpRelease       string  `json:"otp_release"`
-	ProcessAvailable int     `json:"process_available"`
-	ProcessUsed      int     `json:"process_used"`
-	Role             string  `json:"role"`
+	LiveConnections int64   `json:"live_connections"`
+	Load1           float64 `json:"load1"`
+	Load15          float64 `json:"load15"`
+	Load5           float64 `json:"load5"`
+	MaxFds          int64   `json:"max_fds"`
+
+	// MemoryTotal The memory that the node may use.
+	MemoryTotal      string `json:"memory_total"`
+	MemoryUsed       string `json:"memory_used"`
+	Node             string `json:"node"`
+	NodeStatus       string `json:"node_status"`
+	OtpRelease       string `json:"otp_release"`
+	ProcessAvailable int    `json:"process_available"`
+	ProcessUsed      int    `json:"process_used"`
+	Role             string `json:"role"`
 
 	// Uptime In milliseconds.
 	Uptime  int64  `json:"uptime"`
@@ -823,7 +836,7 @@ type PublishBulkJSONRequestBody = PublishBulkJSONBody
 type CreateRuleJSONRequestBody = NewRule
 
 // PutRuleJSONRequestBody defines body for PutRule for application/json ContentType.
-type PutRuleJSONRequestBody = NewRule
+type PutRuleJSONRequestBody = RuleChange
 
 // ChangePwdJSONRequestBody defines body for ChangePwd for application/json ContentType.
 type ChangePwdJSONRequestBody = PasswordChange
@@ -1229,7 +1242,7 @@ type ServerInterface interface {
 	// GetRule Get a rule
 	// (GET /rules/{id})
 	GetRule(ctx echo.Context, id RuleId) error
-	// PutRule Create or replace a rule
+	// PutRule Create or change a rule
 	// (PUT /rules/{id})
 	PutRule(ctx echo.Context, id RuleId) error
 	// GetRuleMetrics Get a rule's counters
@@ -6186,7 +6199,7 @@ type StrictServerInterface interface {
 	// GetRule Get a rule
 	// (GET /rules/{id})
 	GetRule(ctx context.Context, request GetRuleRequestObject) (GetRuleResponseObject, error)
-	// PutRule Create or replace a rule
+	// PutRule Create or change a rule
 	// (PUT /rules/{id})
 	PutRule(ctx context.Context, request PutRuleRequestObject) (PutRuleResponseObject, error)
 	// GetRuleMetrics Get a rule's counters

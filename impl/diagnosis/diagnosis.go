@@ -41,6 +41,8 @@ type Options struct {
 	ClusterStatus func() (nodeapi.ClusterStatus, error)
 	// CopiesBytes returns the disk space of the copies that the node stores for other nodes. It may be nil.
 	CopiesBytes func() int64
+	// MemoryLimit is the memory that the node may use, in bytes, or 0 if that is unknown.
+	MemoryLimit int64
 	// DefaultPassword reports whether an admin user still has the default password.
 	DefaultPassword func() bool
 	// Plugins provides the node's plugins and rules. It may be nil.

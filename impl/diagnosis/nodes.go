@@ -28,7 +28,7 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 	s := nodeReport{NodeState: api.NodeState{
 		Node: m.o.Node, Running: true, Release: conv.NonZero(info.Release), Uptime: new(int64(info.Uptime.Seconds())), Clients: new(int64(info.Clients)),
 		Sessions: new(m.o.Engine.Stats().Sessions.Count), Durability: conv.NonZero(api.NodeStateDurability(store.Durability)), DiskUsed: new(store.Bytes),
-		DiskPages: new(store.PageBytes), DiskReserved: new(store.Reserved),
+		DiskPages: new(store.PageBytes), DiskReserved: new(store.Reserved), MemoryLimit: conv.NonZero(m.o.MemoryLimit),
 	}}
 	if m.o.CopiesBytes != nil {
 		s.DiskCopies = new(m.o.CopiesBytes())

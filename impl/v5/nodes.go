@@ -1,6 +1,7 @@
 package v5
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -42,6 +43,14 @@ func (h *Handlers) ChangePwd(ctx context.Context, r gen.ChangePwdRequestObject) 
 
 // ListNodes handles GET /nodes.
 func (h *Handlers) ListNodes(ctx context.Context, _ gen.ListNodesRequestObject) (gen.ListNodesResponseObject, error) {
+	states, err := h.admin.Monitor.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	memoryLimits := map[string]int64{} // monitors raise an alert when memory_used is close to memory_total
+	for _, s := range states.Items {
+		memoryLimits[s.Node] = conv.Deref(s.MemoryLimit)
+	}
 	all, err := emqx.Nodes(ctx, h.admin)
 	return gen.ListNodes200JSONResponse(conv.Map(all, func(n emqx.Node) (row gen.Node) {
 		if !n.Running {
@@ -52,7 +61,7 @@ func (h *Handlers) ListNodes(ctx context.Context, _ gen.ListNodesRequestObject) 
 		_ = row.FromRunningNode(gen.RunningNode{ // likewise
 			Node: n.Name, NodeStatus: "running", Role: "core", Version: release, Edition: "Opensource", Uptime: n.Uptime.Milliseconds(),
 			Connections: n.Sessions, LiveConnections: int64(n.Clients), Load1: load(0), Load5: load(1), Load15: load(2), MaxFds: n.MaxFiles,
-			MemoryTotal: admin.FormatBytes(n.MemoryTotal), MemoryUsed: admin.FormatBytes(n.MemoryUsed),
+			MemoryTotal: admin.FormatBytes(cmp.Or(memoryLimits[n.Name], n.MemoryTotal)), MemoryUsed: admin.FormatBytes(n.MemoryUsed),
 			ProcessAvailable: emqx.ProcessAvailable, ProcessUsed: n.Tasks, OtpRelease: otpRelease,
 		})
 		return row

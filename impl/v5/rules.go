@@ -100,26 +100,33 @@ func (h *Handlers) rule(ctx context.Context, id string) (gen.Rule, error) {
 	return types.ruleToAPI(r), err
 }
 
-func (h *Handlers) putRule(ctx context.Context, id string, in *gen.NewRule, create bool) (gen.Rule, error) {
+// putRule applies the fields that a request has to a rule, and stores it.
+func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.RuleChange, create bool) (gen.Rule, error) {
 	types, err := h.sinkTypes(ctx)
 	if err != nil {
 		return gen.Rule{}, err
 	}
-	r := connectors.Rule{Name: id, SQL: in.Sql, Dialect: 5, Description: in.Description, Disabled: !conv.Or(in.Enable, true), UndefinedAsText: true}
-	for _, action := range in.Actions {
+	if in.Sql != nil && *in.Sql != r.SQL { // an unchanged statement keeps its dialect
+		r.SQL, r.Dialect, r.UndefinedAsText = *in.Sql, 5, true
+	}
+	if r.SQL == "" {
+		return gen.Rule{}, invalid(fmt.Sprintf("rule %.140q needs the field sql", r.Name))
+	}
+	r.Description, r.Disabled = conv.Or(in.Description, r.Description), !conv.Or(in.Enable, !r.Disabled)
+	if in.Actions != nil {
+		r.Actions = nil
+	}
+	for _, action := range conv.Deref(in.Actions) {
 		a, err := types.actionFromAPI(action)
 		if err != nil {
 			return gen.Rule{}, err
 		}
 		r.Actions = append(r.Actions, a)
 	}
-	if old, err := h.admin.Rules.Definition(ctx, id); err == nil { // this API cannot express these options
-		r.KeepStrings, r.DeadLetters = old.KeepStrings, old.DeadLetters
-	}
 	if err := h.admin.Rules.PutRule(ctx, r, create); err != nil {
 		return gen.Rule{}, err
 	}
-	return h.rule(ctx, id)
+	return h.rule(ctx, r.Name)
 }
 
 // ListRules handles GET /rules.
@@ -133,7 +140,9 @@ func (h *Handlers) ListRules(ctx context.Context, r gen.ListRulesRequestObject) 
 
 // CreateRule handles POST /rules.
 func (h *Handlers) CreateRule(ctx context.Context, r gen.CreateRuleRequestObject) (gen.CreateRuleResponseObject, error) {
-	rule, err := h.putRule(ctx, cmp.Or(r.Body.Id, connectors.NewID("rule_")), r.Body, true)
+	in := r.Body
+	change := gen.RuleChange{Sql: &in.Sql, Enable: in.Enable, Description: &in.Description, Actions: &in.Actions}
+	rule, err := h.putRule(ctx, connectors.Rule{Name: cmp.Or(in.Id, connectors.NewID("rule_"))}, &change, true)
 	return gen.CreateRule201JSONResponse(rule), err
 }
 
@@ -145,7 +154,12 @@ func (h *Handlers) GetRule(ctx context.Context, r gen.GetRuleRequestObject) (gen
 
 // PutRule handles PUT /rules/{id}.
 func (h *Handlers) PutRule(ctx context.Context, r gen.PutRuleRequestObject) (gen.PutRuleResponseObject, error) {
-	rule, err := h.putRule(ctx, r.Id, r.Body, false)
+	old, err := h.admin.Rules.Definition(ctx, r.Id)
+	if err != nil && admin.KindOf(emqx.Classify(err)) != admin.SessionNotFound {
+		return nil, err
+	}
+	old.Name = r.Id
+	rule, err := h.putRule(ctx, old.Rule, r.Body, false)
 	return gen.PutRule200JSONResponse(rule), err
 }
 

@@ -193,6 +193,15 @@ func conform(value json.RawMessage, schema *openapi3.Schema, unknown *[]string) 
 			items[i] = conform(items[i], schema.Items.Value, unknown)
 		}
 		out = items
+	case value[0] == '{' && schema.AdditionalProperties.Schema != nil && schema.AdditionalProperties.Schema.Value.Type.Is(openapi3.TypeString):
+		var fields map[string]json.RawMessage
+		_ = json.Unmarshal(value, &fields) // it is an object
+		for name, v := range fields {
+			if !strings.ContainsRune(`"{[n`, rune(v[0])) { // a number or a Boolean, as in user_properties
+				fields[name] = json.RawMessage(`"` + string(v) + `"`)
+			}
+		}
+		out = fields
 	case len(schema.Properties) > 0 && value[0] == '{':
 		var fields map[string]json.RawMessage
 		_ = json.Unmarshal(value, &fields) // it is an object

@@ -907,13 +907,14 @@ components:
       type: object
       properties:
         topic: {type: string, description: 'Topics, separated by commas.'}
-        topics: {type: string, description: 'Topics, separated by commas. It takes precedence over `topic`.'}
+        topics: {type: string, description: 'Topics, separated by commas. It is ignored if `topic` is given.'}
         payload: {description: A value that is not a string is published as its JSON text., x-go-type: json.RawMessage}
         encoding: {type: string, enum: [plain, base64], x-go-type: string}
         qos: {type: integer, minimum: 0, maximum: 2}
         retain: {type: boolean}
         clientid: {type: string, description: A label for the sender.}
         properties: {$ref: '#/components/schemas/Properties'}
+        user_properties: {type: object, additionalProperties: {type: string}, description: 'More user properties. For the same name, `properties` takes precedence.'}
 
     NewSubscription:
       type: object
@@ -921,7 +922,7 @@ components:
       properties:
         clientid: {type: string}
         topic: {type: string, description: 'Topics, separated by commas.'}
-        topics: {type: string, description: 'Topics, separated by commas. It takes precedence over `topic`.'}
+        topics: {type: string, description: 'Topics, separated by commas. It is ignored if `topic` is given.'}
         qos: {type: integer, minimum: 0, maximum: 2}
 
     Unsubscription:

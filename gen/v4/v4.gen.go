@@ -155,8 +155,11 @@ type Message struct {
 	// Topic Topics, separated by commas.
 	Topic string `json:"topic,omitempty"`
 
-	// Topics Topics, separated by commas. It takes precedence over `topic`.
+	// Topics Topics, separated by commas. It is ignored if `topic` is given.
 	Topics string `json:"topics,omitempty"`
+
+	// UserProperties More user properties. For the same name, `properties` takes precedence.
+	UserProperties map[string]string `json:"user_properties,omitempty"`
 }
 
 // Meta defines model for Meta.
@@ -213,7 +216,7 @@ type NewSubscription struct {
 	// Topic Topics, separated by commas.
 	Topic string `json:"topic,omitempty"`
 
-	// Topics Topics, separated by commas. It takes precedence over `topic`.
+	// Topics Topics, separated by commas. It is ignored if `topic` is given.
 	Topics string `json:"topics,omitempty"`
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -20,13 +21,17 @@ var errNoTopic = admin.Fail(admin.BadTopic, "no topic is valid")
 // Publish handles POST /mqtt/publish.
 func (h *Handlers) Publish(ctx context.Context, r gen.PublishRequestObject) (gen.PublishResponseObject, error) {
 	in := r.Body
+	if len(in.UserProperties) > 0 {
+		maps.Copy(in.UserProperties, in.Properties.UserProperties)
+		in.Properties.UserProperties = in.UserProperties
+	}
 	message := api.NewMessage{
 		Payload: string(in.Payload), Base64: in.Encoding == "base64", Qos: in.Qos, Retain: in.Retain, From: in.Clientid,
 		Properties: new(api.MessageProperties(in.Properties)),
 	}
 	_ = json.Unmarshal(in.Payload, &message.Payload) // any value but a string stays JSON text
 	var all []*clients.Message
-	for _, message.Topic = range admin.SplitTopics(cmp.Or(in.Topics, in.Topic)) {
+	for _, message.Topic = range admin.SplitTopics(cmp.Or(in.Topic, in.Topics)) {
 		switch m, err := h.admin.Clients.Compose(message); {
 		case err == nil:
 			all = append(all, m)
@@ -59,7 +64,7 @@ func (h *Handlers) changeSubscriptions(ctx context.Context, id, topics string, q
 
 // Subscribe handles POST /mqtt/subscribe.
 func (h *Handlers) Subscribe(ctx context.Context, r gen.SubscribeRequestObject) (gen.SubscribeResponseObject, error) {
-	return gen.Subscribe200JSONResponse{}, h.changeSubscriptions(ctx, r.Body.Clientid, cmp.Or(r.Body.Topics, r.Body.Topic), r.Body.Qos, false)
+	return gen.Subscribe200JSONResponse{}, h.changeSubscriptions(ctx, r.Body.Clientid, cmp.Or(r.Body.Topic, r.Body.Topics), r.Body.Qos, false)
 }
 
 // Unsubscribe handles POST /mqtt/unsubscribe.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v4"
@@ -60,13 +61,41 @@ func (h *Handlers) CreateResource(ctx context.Context, r gen.CreateResourceReque
 	return gen.CreateResource200JSONResponse{Data: row}, ofRule(err)
 }
 
+// deleteRedundantParams deletes the method and the headers of an action that only repeat the settings of its sink. They
+// belong to the action in EMQX 4, so programs send them even with their default values.
+func deleteRedundantParams(params map[string]any, settings map[string]string) {
+	if method, _ := params["method"].(string); strings.EqualFold(method, cmp.Or(settings["method"], "post")) {
+		delete(params, "method")
+	}
+	sent := map[string]any{"content-type": "application/json"}
+	for key, value := range settings {
+		if name, ok := strings.CutPrefix(key, "headers."); ok {
+			sent[strings.ToLower(name)] = value
+		}
+	}
+	headers, _ := params["headers"].(map[string]any)
+	for name, value := range headers {
+		if sent[strings.ToLower(name)] == value {
+			delete(headers, name)
+		}
+	}
+}
+
 // putRule applies the fields that a request has to a rule, and stores it.
 func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.NewRule, create bool) (out gen.Rule, err error) {
 	r.SQL, r.Description, r.Disabled = cmp.Or(in.Rawsql, r.SQL), conv.Or(in.Description, r.Description), !conv.Or(in.Enabled, !r.Disabled)
 	if in.Actions != nil {
 		r.Actions = nil
 	}
+	sinks, err := h.admin.Rules.SinkDefinitions(ctx)
+	if err != nil {
+		return out, err
+	}
 	for _, action := range conv.Deref(in.Actions) {
+		params, _ := action.Params.(map[string]any)
+		if i := slices.IndexFunc(sinks, func(s connectors.SinkInfo) bool { return params["$resource"] == s.Name }); i >= 0 {
+			deleteRedundantParams(params, sinks[i].Settings)
+		}
 		a, err := connectors.ActionFromEMQ(action.Name, action.Params, 4)
 		if err != nil {
 			return out, err
@@ -77,7 +106,6 @@ func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.NewRu
 		return out, err
 	}
 	stored, err := h.admin.Rules.Definition(ctx, r.Name)
-	sinks, sinksErr := h.admin.Rules.SinkDefinitions(ctx)
 	out = gen.Rule{Id: r.Name, Rawsql: r.SQL, For: append([]string{}, stored.Sources...), Description: r.Description, Enabled: !r.Disabled}
 	out.Actions = conv.Map(r.Actions, func(a connectors.Action) (row gen.RuleAction) {
 		sinkType := ""
@@ -87,7 +115,7 @@ func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.NewRu
 		row.Name, row.Params = a.ToEMQ(sinkType)
 		return row
 	})
-	return out, cmp.Or(err, sinksErr)
+	return out, err
 }
 
 // CreateRule handles POST /rules.

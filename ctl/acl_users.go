@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -157,7 +158,7 @@ func parseListsFile(file []byte) (lists []lacewing.UserAccess, err error) {
 		err = errors.New("there is text after the array")
 	}
 	if err != nil {
-		return nil, fmt.Errorf(`expected a JSON array of {"username": NAME, "rules": [...]}: %w`, err)
+		return nil, fmt.Errorf(`expected a JSON array of {"username": NAME, "rules": [...]}: %w`, locateListsError(text, err))
 	}
 	seen := map[string]bool{}
 	for i, l := range lists {
@@ -170,6 +171,23 @@ func parseListsFile(file []byte) (lists []lacewing.UserAccess, err error) {
 		seen[l.Username] = true
 	}
 	return lists, nil
+}
+
+// locateListsError adds the line to an error of the JSON decoder, and removes the names of Go types.
+func locateListsError(text string, err error) error {
+	line := func(offset int64) int { return 1 + strings.Count(text[:min(int(offset), len(text))], "\n") }
+	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("line %d: %w", line(max(e.Offset-1, 0)), err)
+	}
+	switch e, wrongType := errors.AsType[*json.UnmarshalTypeError](err); {
+	case strings.TrimSpace(text) == "":
+		return errors.New("the file is empty")
+	case wrongType && strings.TrimSpace(text)[0] == '{':
+		return errors.New(`the file has an object; if it is a response of EMQX's API, import its field "data"`)
+	case wrongType:
+		return fmt.Errorf("line %d: unexpected %s in %s", line(e.Offset), e.Value, cmp.Or(e.Field, "the file"))
+	}
+	return err
 }
 
 func (s *session) aclUserImport(cmd *cobra.Command, args []string) error {

@@ -21,3 +21,15 @@ func TestPathOfAPasswordFileIsNotAPassword(t *testing.T) {
 		t.Errorf("got %v, want a configuration error about the file", err)
 	}
 }
+
+func TestEmptyDefaultPasswordNamesItsVariable(t *testing.T) {
+	const variable = "EMQX_DASHBOARD__DEFAULT_PASSWORD"
+	cfg, err := config.Load(node.Table(), config.LoadOptions{
+		Set:     testkit.Pairs(testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()})),
+		Environ: []string{variable + "="},
+	})
+	testkit.Must(t, err)
+	if _, err := run(t, node.Options{Config: cfg}); err == nil || !strings.Contains(err.Error(), variable) {
+		t.Errorf("got %v, want an error that names %s", err, variable)
+	}
+}

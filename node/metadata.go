@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +45,9 @@ func (n *Node) createDefaultUsers(ctx context.Context) error {
 		if _, exists := n.meta.View().User(login); !exists {
 			err := n.meta.CreateUser(ctx, login, cfg.Secret("dashboard.default_user.password").Reveal(), "administrator")
 			if err != nil && !errors.Is(err, raftstore.ErrExists) {
-				return fmt.Errorf("create the default admin user: %w", err)
+				const key = "dashboard.default_user.password"
+				_, source := cfg.Origin(key)
+				return fmt.Errorf("create the default admin user %q with %s (%s): %w", login, key, cmp.Or(source, "default"), err)
 			}
 		}
 	}

@@ -835,11 +835,13 @@ paths:
       x-required-role: admin
       tags: [Rules]
       summary: Cancel a backfill, or forget one that has ended
-      description: Rows that the backfill has already queued are still sent.
+      description: >-
+        A running backfill gets the state `failed` and keeps its position, so that it can be resumed. Rows that it has
+        already queued are still sent.
       parameters:
         - {name: name, in: path, required: true, description: Name of the rule., schema: {type: string}}
       responses:
-        '204': {description: The rule has no backfill any more.}
+        '204': {description: The rule has no running backfill any more.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -2278,7 +2280,7 @@ components:
     audit_until: {name: until, in: query, description: Only entries before this time., schema: {type: string, format: date-time}}
     audit_after: {name: after, in: query, description: Only replicated entries whose `seq` is greater. Use it to collect new entries periodically., schema: {type: integer, format: int64, minimum: 0}}
     stream_name: {name: name, in: path, required: true, description: Name of the stream., schema: {type: string}, example: plant}
-    stream_filter: {name: filter, in: query, description: A topic filter. The default is the whole stream., schema: {type: string, minLength: 1, maxLength: 4096}, example: sensors/+/temp}
+    stream_filter: {name: filter, in: query, description: 'A topic filter. The default is the whole stream. A level that is one space is refused, because that is what an unescaped `+` becomes.', schema: {type: string, minLength: 1, maxLength: 4096}, example: sensors/+/temp}
     stream_since: {name: since, in: query, description: Only messages that were accepted at or after this time., schema: {type: string, format: date-time}}
     stream_until: {name: until, in: query, description: Only messages that were accepted before this time., schema: {type: string, format: date-time}}
     stream_offset: {name: offset, in: query, description: Only messages with at least this offset., schema: {type: integer, format: int64, minimum: 0}}
@@ -2684,6 +2686,7 @@ components:
           enum: [recording, stopped, pending, unavailable]
           x-enum-varnames: [StreamRecording, StreamStopped, StreamPending, StreamUnavailable]
         problem: {type: string, description: Why the stream does not work as it is defined.}
+        warnings: {type: array, items: {type: string}, description: 'Probable mistakes in the definition, such as a size that the store of the responding node cannot hold.'}
         node: {type: string, description: Name of the stream's home node.}
         messages: {type: integer, format: int64}
         bytes: {type: integer, format: int64, description: 'Size of the topics, payloads and properties.'}
@@ -2975,7 +2978,7 @@ components:
       properties:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time, description: 'The end of the period, exclusive. Messages that are recorded after the start of the backfill are never included.'}
-        offset: {type: integer, format: int64, minimum: 0, description: 'The lowest offset. To continue a failed backfill, pass its `offset`.'}
+        offset: {type: integer, format: int64, minimum: 0, description: 'The lowest offset. To resume a failed or canceled backfill, pass its `since`, `until` and `offset`.'}
       example: {since: '2026-12-01T00:00:00Z', until: '2026-12-26T08:00:00Z'}
 
     Backfill:
@@ -2990,6 +2993,7 @@ components:
         reached: {type: string, format: date-time, description: The time of the last processed message. It shows the progress between `since` and `until`.}
         matched: {type: integer, format: int64, description: Messages that matched the FROM clause.}
         failed: {type: integer, format: int64, description: Messages on which the statement or an action failed.}
+        last_failure: {type: string, description: The offset and the error of the latest message that is counted in `failed`.}
         rows: {type: integer, format: int64, description: 'Rows that were queued, summed over the sinks.'}
         paused: {type: string, description: Why a running backfill is waiting.}
         error: {type: string, description: Why the backfill failed.}

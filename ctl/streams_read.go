@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 )
 
 const (
@@ -37,13 +39,30 @@ func (p *period) addFlags(c *cobra.Command) {
 }
 
 func (p *period) parse() (since, until *time.Time, err error) {
-	if since, err = parsePast(p.since); err != nil {
+	if since, err = parseStreamTime(p.since); err != nil {
 		return nil, nil, fmt.Errorf("--since: %w", err)
 	}
-	if until, err = parsePast(p.until); err != nil {
+	if until, err = parseStreamTime(p.until); err != nil {
 		return nil, nil, fmt.Errorf("--until: %w", err)
 	}
 	return since, until, nil
+}
+
+// minUnixMillis is in the year 1973 as Unix milliseconds, and in 5138 as seconds.
+const minUnixMillis = 100_000_000_000
+
+// parseStreamTime is like [parsePast], and also accepts the Unix milliseconds that replayed messages and rules have.
+func parseStreamTime(text string) (*time.Time, error) {
+	if err := streams.CheckPeriod(text); err != nil {
+		return nil, err
+	}
+	switch n, err := strconv.ParseInt(text, 10, 64); {
+	case err != nil || n < minUnixMillis:
+		return parsePast(text)
+	case n < 1000*minUnixMillis:
+		return new(time.UnixMilli(n).UTC()), nil
+	}
+	return nil, fmt.Errorf("%s is too large for Unix seconds or milliseconds", text)
 }
 
 // streamSelection holds the flags that choose messages.

@@ -65,6 +65,9 @@ func parseReplayStart(text string) (replayStart, error) {
 	digits := value[:len(value)-1]
 	unit := map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour}[value[len(digits):]]
 	if n, err := strconv.ParseUint(digits, 10, 64); err == nil && unit > 0 {
+		if strings.HasSuffix(text, "M") {
+			return replayStart{}, errors.New("the unit M is ambiguous; write minutes as in since=6m, and months in days, as in since=180d")
+		}
 		return replayStart{kind: startPeriod, period: time.Duration(min(n, uint64(math.MaxInt64/unit))) * unit}, nil
 	}
 	at, err := time.Parse(time.RFC3339, strings.ToUpper(value))

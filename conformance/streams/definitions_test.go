@@ -115,3 +115,19 @@ func TestApplyStreams(t *testing.T) {
 	apply("stream a", `{a: {filters: ["x/#"]}}`, "--prune")
 	read(t, b, "kept", "x/#")
 }
+
+func TestAmbiguousUnitsAreRefused(t *testing.T) {
+	t.Parallel()
+	b := testnode.Start(t)
+	run(t, b, "created", "streams", "add", "s", "s/#", "--max-age", "6m", "--max-size", "500B")
+	run(t, b, "updated", "streams", "set", "s", "--max-age", "1H30M", "--max-size", "1073741824")
+	run(t, b, `max_age "6M" is ambiguous`, "streams", "set", "s", "--max-age", "6M")
+	run(t, b, `max_size "10" has no unit`, "streams", "set", "s", "--max-size", "10")
+	run(t, b, `"6M" is ambiguous`, "streams", "read", "s/#", "--since", "6M")
+	if testnode.Connect(t, b.Address(), "reader").Subscribe("$replay/since=6M/s/#", 1) == nil {
+		t.Error("since=6M was accepted")
+	}
+	if err := testnode.Prepare(t, "stream.a.filters=a", "stream.a.max_age=6M").Start(); err == nil || !strings.Contains(err.Error(), "ambiguous") {
+		t.Errorf("in the configuration: got %v", err)
+	}
+}

@@ -48,6 +48,9 @@ func TestPages(t *testing.T) {
 		t.Errorf("got %+v", m)
 	}
 	read(t, b, "2 3", "s/a", "--since", all[4].At.Format(time.RFC3339Nano), "--until", all[8].At.Format(time.RFC3339Nano))
+	read(t, b, "6", "s/a", "--last", "1", "--since", fmt.Sprint(all[0].At.UnixMilli()))
+	read(t, b, "", "s/a", "--until", fmt.Sprint(all[0].At.UnixMilli()))
+	run(t, b, "too large for Unix", "streams", "read", "s/a", "--since", fmt.Sprint(all[0].At.UnixNano()))
 	read(t, b, "5 6", "s/a", "--last", "2")
 	read(t, b, "", "s/a", "--last", "0")
 	read(t, b, "6", "s/a", "--offset", "12", "--last", "9")

@@ -3,7 +3,9 @@ package streams
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -31,14 +33,33 @@ var Keys = []config.Key{
 // Definition describes a stream. Its limits are in the syntax of the configuration file.
 type Definition = raftstore.Stream
 
+var looksLikeMonths = regexp.MustCompile(`^\s*[\d.]+\s*M($|[^sS])`)
+
+// CheckPeriod refuses a duration such as 6M. Units ignore case, so it would mean minutes to someone who expects months.
+func CheckPeriod(text string) error {
+	if looksLikeMonths.MatchString(text) {
+		return fmt.Errorf("%q is ambiguous; write minutes as in 6m, and months in days, as in 180d", text)
+	}
+	return nil
+}
+
+// minPlainSize is the smallest size limit that needs no unit. A forgotten unit would remove nearly all messages.
+const minPlainSize = 1 << 20
+
 // parse converts a definition for the engine.
 func parse(d Definition) (out engine.StreamDefinition, err error) {
 	out.Name, out.Filters = d.Name, d.Filters
+	if err := CheckPeriod(d.MaxAge); err != nil {
+		return out, fmt.Errorf("stream %s: max_age %w", d.Name, err)
+	}
 	if out.MaxAge, err = config.ParseDuration(d.MaxAge); err != nil {
 		return out, fmt.Errorf("stream %s: max_age %w", d.Name, err)
 	}
 	if out.MaxAge > 0 && out.MaxAge < time.Second {
 		return out, fmt.Errorf("stream %s: max_age must be at least 1s, or 0 for no limit", d.Name)
+	}
+	if n, err := strconv.Atoi(d.MaxSize); err == nil && n > 0 && n < minPlainSize {
+		return out, fmt.Errorf("stream %s: max_size %q has no unit; write a size such as %dB, %[3]dMB or %[3]dGB", d.Name, d.MaxSize, n)
 	}
 	if out.MaxBytes, err = config.ParseBytes(d.MaxSize); err != nil {
 		return out, fmt.Errorf("stream %s: max_size %w", d.Name, err)

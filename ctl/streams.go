@@ -62,6 +62,7 @@ func (s *session) showStream(cmd *cobra.Command, args []string) error {
 	a, err := apiclient.Fetch[api.Stream](s.Lacewing.GetStream(cmd.Context(), args[0]))
 	return s.show(cmd, a.Raw, err, func() error {
 		st := a.Value
+		printWarnings(cmd, orZero(st.Warnings))
 		return s.printPairs(cmd, [][2]any{
 			{"name", st.Name}, {"state", st.State}, {"problem", orDash(st.Problem)}, {"source", st.Source}, {"filters", joinFilters(st)},
 			{"max age", limitText(st.MaxAge, st.MaxAgeSeconds)}, {"max size", limitText(st.MaxSize, st.MaxSizeBytes)}, {"node", orDash(st.Node)},
@@ -110,6 +111,7 @@ func (s *session) addStreamCommand() *cobra.Command {
 }
 
 func (s *session) reportStream(cmd *cobra.Command, verb string, st api.Stream) error {
+	printWarnings(cmd, orZero(st.Warnings))
 	return s.report(cmd, "%s stream %s, which records %s (max age: %s, max size: %s)", verb, st.Name, joinFilters(st),
 		limitText(st.MaxAge, st.MaxAgeSeconds), limitText(st.MaxSize, st.MaxSizeBytes))
 }

@@ -131,3 +131,17 @@ func TestAmbiguousUnitsAreRefused(t *testing.T) {
 		t.Errorf("in the configuration: got %v", err)
 	}
 }
+
+func TestWarningsAboutDefinitions(t *testing.T) {
+	t.Parallel()
+	b := testnode.Start(t, "store.max_bytes=100MB")
+	run(t, b, "created", "streams", "add", "a", "a/#", "--max-size", "30MB")
+	if check(t, b, "warning", "streams", "show", "a") == nil {
+		t.Error("a stream that fits has a warning")
+	}
+	run(t, b, "add up to 60 MB, which is more than half of store.max_bytes (100 MB)", "streams", "add", "b", "b/#", "--max-size", "30MB")
+	run(t, b, "add up to 60 MB", "streams", "show", "a")
+	run(t, b, "has no size limit", "streams", "set", "b", "--max-size", "0")
+	run(t, b, "contains a comma", "streams", "set", "a", "--filter", "a/1,a/2")
+	run(t, b, "trailing space", "streams", "set", "a", "--filter", "a/1 ")
+}

@@ -59,10 +59,14 @@ func (s *Service) define(c *catalog) error {
 	if err == nil {
 		err = s.engine.Define(defs)
 	}
-	if err == nil {
-		s.defined = c
+	if err != nil {
+		return err
 	}
-	return err
+	s.defined = c
+	if total, store, exceeded := s.compareWithStore(c); exceeded {
+		s.cluster.Log.Warn("streams can fill the store: lower their max_size or raise store.max_bytes", "streams_mb", int64(total), "store_mb", int64(store))
+	}
+	return nil
 }
 
 // Start applies the definitions before the node accepts clients. A node that is alone also waits until its streams record.

@@ -127,6 +127,10 @@ func (s *Service) describe(c *catalog, name string, info engine.StreamInfo, miss
 		out.Source = api.StreamFromFile
 	} else if why := c.ignored[name]; why != nil {
 		out.Problem = new(why.Error())
+		return out
+	}
+	if warnings := s.warningsOf(c, limits); len(warnings) > 0 {
+		out.Warnings = &warnings
 	}
 	return out
 }

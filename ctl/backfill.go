@@ -14,19 +14,26 @@ import (
 
 func (s *session) backfillCommand() *cobra.Command {
 	var when period
-	var wait, cancel bool
+	var wait, cancel, resume bool
 	var offset int64
 	c := leaf("backfill <name>", "Fill a rule's sinks from recorded messages", func(cmd *cobra.Command, args []string) error {
 		name := args[0]
 		if cancel {
-			if err := apiclient.Do(s.Lacewing.CancelBackfill(cmd.Context(), name)); err != nil {
-				return err
-			}
-			return s.report(cmd, "canceled the backfill of rule %s; the rows that it has queued are still sent", name)
+			return s.cancelBackfill(cmd, name)
 		}
 		since, until, err := when.parse()
 		if err != nil {
 			return err
+		}
+		if resume {
+			b, err := s.fetchBackfill(cmd, name, false)
+			if err != nil {
+				return err
+			}
+			if b.State != api.BackfillFailed {
+				return fmt.Errorf("the backfill of rule %s is %s; only a failed or canceled one can be resumed", name, b.State)
+			}
+			since, until, offset = &b.Since, &b.Until, b.Offset
 		}
 		if (since == nil) != (until == nil) || since == nil && offset != 0 {
 			return errors.New("a backfill needs both --since and --until; end it where the rule's live rows begin, or those are written twice")
@@ -42,13 +49,31 @@ func (s *session) backfillCommand() *cobra.Command {
 		return s.showBackfill(cmd, name, wait)
 	})
 	when.addFlags(c)
-	c.Flags().Int64Var(&offset, "offset", 0, "continue a failed backfill at its `OFFSET`")
+	c.Flags().Int64Var(&offset, "offset", 0, "start at `OFFSET`")
+	c.Flags().BoolVar(&resume, "resume", false, "continue a failed or canceled backfill where it stopped")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until all rows are queued")
 	c.Flags().BoolVar(&cancel, "cancel", false, "cancel the backfill")
 	for _, other := range []string{"since", "until", "offset", "wait"} {
 		c.MarkFlagsMutuallyExclusive("cancel", other)
 	}
+	for _, other := range []string{"since", "until", "offset", "cancel"} {
+		c.MarkFlagsMutuallyExclusive("resume", other)
+	}
 	return c
+}
+
+func (s *session) cancelBackfill(cmd *cobra.Command, name string) error {
+	b, err := s.fetchBackfill(cmd, name, false)
+	if err != nil {
+		return err
+	}
+	if err := apiclient.Do(s.Lacewing.CancelBackfill(cmd.Context(), name)); err != nil {
+		return err
+	}
+	if b.State != api.BackfillRunning {
+		return s.report(cmd, "removed the backfill of rule %s, which had ended at offset %d", name, b.Offset)
+	}
+	return s.report(cmd, "canceled the backfill of rule %s; the rows that it has queued are still sent, and --resume continues it", name)
 }
 
 // fetchBackfill returns the state of a backfill. With wait, it returns when the backfill has ended.
@@ -80,7 +105,7 @@ func (s *session) showBackfill(cmd *cobra.Command, name string, wait bool) error
 		})
 	})
 	if b.Failed > 0 {
-		printWarnings(cmd, []string{fmt.Sprintf("the rule failed on %s; see lacewing ctl rules show %s", count(int(b.Failed), "message"), name)})
+		printWarnings(cmd, []string{fmt.Sprintf("the rule failed on %s, most recently at %s", count(int(b.Failed), "message"), clean(orZero(b.LastFailure)))})
 	}
 	if wait && b.State == api.BackfillFailed {
 		return errors.New("the backfill failed: " + clean(orZero(b.Error)))

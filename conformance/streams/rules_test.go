@@ -93,6 +93,13 @@ func TestBackfill(t *testing.T) {
 	await(t, b, "matched 18 failed 1 rows 53 paused the queue of sink web is more than half full", start[:3]...)
 	run(t, b, "already has a running backfill", start...)
 	b.Restart()
+	run(t, b, "most recently at offset 1: the payload is not valid JSON", start[:3]...)
+
+	// It also continues there after it was canceled.
+	run(t, b, "only a failed or canceled one", "rules", "backfill", "r", "--resume")
+	run(t, b, "canceled", "rules", "backfill", "r", "--cancel")
+	run(t, b, "error it was canceled", start[:3]...)
+	run(t, b, "started the backfill", "rules", "backfill", "r", "--resume")
 	run(t, b, "web", "sinks", "start", "web")
 	run(t, b, "matched 41 failed 1 rows 120", "rules", "backfill", "r", "--wait")
 	server.await(t, 120)
@@ -107,6 +114,7 @@ func TestBackfill(t *testing.T) {
 	}
 	restart()
 	run(t, b, "canceled", "rules", "backfill", "r", "--cancel")
+	run(t, b, "removed the backfill", "rules", "backfill", "r", "--cancel")
 	run(t, b, "does not exist", start[:3]...)
 	restart()
 	run(t, b, "updated rule", "rules", "update", "r", strings.Replace(sql, "item", "item AS part", 1))
@@ -118,4 +126,8 @@ func TestBackfill(t *testing.T) {
 	if a, err := apiclient.Fetch[api.Backfill](b.API.Lacewing.GetBackfill(t.Context(), "r")); err != nil || a.Value.State != api.BackfillFailed {
 		t.Errorf("got %+v, %v", a.Value, err)
 	}
+	run(t, b, "the stream has removed messages", "rules", "backfill", "r", "--resume", "--wait")
+	run(t, b, "created", "streams", "add", "other", "o")
+	run(t, b, "updated rule", "rules", "update", "r", `SELECT payload FROM "o"`)
+	run(t, b, "now reads stream other", "rules", "backfill", "r", "--resume")
 }

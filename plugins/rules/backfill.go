@@ -56,6 +56,8 @@ type Backfill struct {
 	Rows    int64     `json:"rows,omitempty"`
 	Paused  string    `json:"paused,omitempty"`
 	Error   string    `json:"error,omitempty"`
+	// LastFailure outlasts the rule's list of errors, which a restart clears.
+	LastFailure string `json:"last_failure,omitempty"`
 }
 
 // NewBackfill returns the initial state for running a rule on the selected period of a stream.
@@ -75,6 +77,22 @@ func ParseBackfill(bookmark string) (b Backfill) {
 func (b Backfill) Bookmark() string {
 	text, _ := json.Marshal(b) // its times are in a valid range
 	return string(text)
+}
+
+// Canceled returns the state in which a canceled backfill keeps its position.
+func (b Backfill) Canceled() Backfill { return b.failed("it was canceled") }
+
+// Resuming returns the new backfill b with the progress of old, if b has the same period and starts where old has failed.
+// Otherwise it returns b.
+func (b Backfill) Resuming(old Backfill) Backfill {
+	if old.State != BackfillFailed || b.Offset == 0 || b.Offset != old.Offset || !b.Since.Equal(old.Since) || !b.Until.Equal(old.Until) {
+		return b
+	}
+	if !slices.Equal(b.Rule, old.Rule) { // the message at the position may have other rows now
+		old.Queued = 0
+	}
+	old.State, old.Rule, old.Error = BackfillRunning, b.Rule, ""
+	return old
 }
 
 func (b Backfill) failed(why string) Backfill {
@@ -265,6 +283,7 @@ func (b *Backfill) queue(d *engine.Derivation, r *rule, in *recordedInput) bool 
 	}
 	if failure != nil {
 		b.Failed++
+		b.LastFailure = fmt.Sprintf("offset %d: %.300s", in.offset, failure)
 		in.report(r, failure)
 	}
 	b.Offset, b.Queued, b.Matched, b.Reached = in.offset+1, 0, b.Matched+1, in.at.UTC()

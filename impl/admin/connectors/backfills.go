@@ -99,6 +99,9 @@ func (s Backfills) StartBackfill(ctx context.Context, name string, period api.Ba
 		return out, errRunning
 	}
 	for _, b := range earlier {
+		if b.rule == name && b.stream != stream && conv.Deref(period.Offset) > 0 && uint64(*period.Offset) == b.Offset {
+			return out, refuse("offset %d belongs to stream %s, but rule %s now reads stream %s: start a new backfill", b.Offset, b.stream, name, stream)
+		}
 		// A stream has room for a limited number of bookmarks, so those of deleted rules are removed too.
 		if _, exists := e.Rule(b.rule); b.rule == name && b.stream != stream || !exists && b.stream == stream && b.State != rules.BackfillRunning {
 			if err := s.deleteBackfill(ctx, b); err != nil && !errors.Is(err, engine.ErrBookmarkChanged) {
@@ -108,8 +111,12 @@ func (s Backfills) StartBackfill(ctx context.Context, name string, period api.Ba
 	}
 	key, b := rules.BackfillPrefix+name, rules.NewBackfill(r.Rule, info, q.Since, q.Until)
 	b.Offset = uint64(conv.Deref(period.Offset))
-	if old := info.Bookmarks[key]; old != "" && rules.ParseBackfill(old).State == rules.BackfillRunning {
-		return out, errRunning
+	if bookmark := info.Bookmarks[key]; bookmark != "" {
+		old := rules.ParseBackfill(bookmark)
+		if old.State == rules.BackfillRunning {
+			return out, errRunning
+		}
+		b = b.Resuming(old)
 	}
 	if err = s.rules.cluster.Engine.Streams().SetBookmark(ctx, stream, key, info.Bookmarks[key], b.Bookmark()); errors.Is(err, engine.ErrBookmarkChanged) {
 		return out, errRunning
@@ -123,16 +130,24 @@ func (s Backfills) Backfill(ctx context.Context, name string) (api.Backfill, err
 	return backfillToAPI(b.stream, b.Backfill), err
 }
 
-// CancelBackfill ends and forgets the backfill of a rule.
+// CancelBackfill stops the running backfill of a rule at its position, or forgets one that has ended.
 func (s Backfills) CancelBackfill(ctx context.Context, name string) error {
 	audit.Target(ctx, "rule "+name)
-	for {
+	for wasRunning := false; ; {
 		b, err := s.findBackfill(ctx, name)
 		if err != nil {
 			return err
 		}
-		audit.Change(ctx, backfillToAPI(b.stream, b.Backfill), nil)
-		if err = s.deleteBackfill(ctx, b); !errors.Is(err, engine.ErrBookmarkChanged) || ctx.Err() != nil { // each step changes the bookmark
+		switch {
+		case b.State == rules.BackfillRunning:
+			wasRunning = true
+			audit.Change(ctx, backfillToAPI(b.stream, b.Backfill), backfillToAPI(b.stream, b.Canceled()))
+			err = s.rules.cluster.Engine.Streams().SetBookmark(ctx, b.stream, rules.BackfillPrefix+name, b.bookmark, b.Canceled().Bookmark())
+		case !wasRunning:
+			audit.Change(ctx, backfillToAPI(b.stream, b.Backfill), nil)
+			err = s.deleteBackfill(ctx, b)
+		}
+		if !errors.Is(err, engine.ErrBookmarkChanged) || ctx.Err() != nil { // each step changes the bookmark
 			return streams.Translate(b.stream, err)
 		}
 	}
@@ -142,5 +157,6 @@ func backfillToAPI(stream string, b rules.Backfill) api.Backfill {
 	return api.Backfill{
 		State: api.BackfillState(b.State), Stream: stream, Since: b.Since, Until: b.Until, Offset: int64(b.Offset), Reached: conv.NonZero(b.Reached),
 		Matched: b.Matched, Failed: b.Failed, Rows: b.Rows, Paused: conv.NonZero(b.Paused), Error: conv.NonZero(b.Error),
+		LastFailure: conv.NonZero(b.LastFailure),
 	}
 }

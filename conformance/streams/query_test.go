@@ -60,7 +60,7 @@ func TestPages(t *testing.T) {
 	awaitPayloads(t, out, `6 "live\x1b"`)
 
 	for _, bad := range []api.ListStreamMessagesParams{
-		{Filter: new("a/#/b")}, {Filter: new("\xff")}, {Limit: new(1001)}, {Cursor: new("x")}, {Offset: new(int64(-1))},
+		{Filter: new("a/#/b")}, {Filter: new("s/ ")}, {Filter: new("\xff")}, {Limit: new(1001)}, {Cursor: new("x")}, {Offset: new(int64(-1))},
 		{Cursor: new("from-3"), Order: new(api.StreamNewestFirst)}, {Wait: new(1), Order: new(api.StreamNewestFirst)},
 	} {
 		if got := status(b.API.Lacewing.ListStreamMessages(t.Context(), "s", &bad)); got != http.StatusBadRequest {
@@ -86,7 +86,7 @@ func TestSeries(t *testing.T) {
 	p := testnode.Connect(t, b.Address(), "p")
 	publish(t, p, "t", n, `{"motor":{"temp":%d}}`)
 	p.Say("t", 1, "text", `{"motor":{}}`)
-	p.Say("large", 1, "1.7e308", "1.7e308", "-1.7e308", "1.7e308")
+	p.Say("large", 1, "1.7e308", "1.7e308", "-1.7e308", "1.7e308", "1e400")
 
 	if got := series(api.GetStreamSeriesParams{Filter: new("large"), Points: new(1)}).Points; len(got) != 1 || got[0].Avg != 0.85e308 {
 		t.Errorf("large values: got %+v", got)
@@ -134,6 +134,10 @@ func TestExport(t *testing.T) {
 		if got := strings.Join(rows[i+1][2:], " "); got != "'=t '@p "+want {
 			t.Errorf("row %d: got %.100q, want %.100q", i+1, got, want)
 		}
+	}
+	testnode.Connect(t, b.Address(), "p").Say("sim", 1, "89490200001234567890", "-0.30000000000000004")
+	if got := export("exported 2 messages", "sim", "sim.csv"); !strings.Contains(got, `,"89490200001234567890",`) || !strings.Contains(got, ",-0.30000000000000004,") {
+		t.Errorf("got %q, want a quoted identifier and a plain number", got)
 	}
 	if got := export("exported 0 messages", "none", "none.jsonl"); got != "" {
 		t.Errorf("got %q", got)

@@ -2,6 +2,7 @@ package rulesql
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"unsafe"
@@ -89,6 +90,9 @@ func (f *NumberField) Read(payload []byte) (float64, bool) {
 	}
 	switch v.Kind() {
 	case Int, Float:
+		if math.Abs(v.Float()) == math.MaxFloat64 { // what the parser makes of a number out of range, such as the hex ID 1e400
+			return 0, false
+		}
 		return v.Float(), true
 	case Bool:
 		return float64(v.n), true

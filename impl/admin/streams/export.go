@@ -104,7 +104,13 @@ func writeCSV(w io.Writer, m *engine.StreamMessage) error {
 	return err
 }
 
+// maxExactDigits is the precision of a spreadsheet. A longer string of digits is an identifier, such as that of a SIM card.
+const maxExactDigits = 15
+
 func isNumber(payload []byte) bool {
+	if len(payload) > maxExactDigits && !bytes.ContainsAny(payload, "-.") {
+		return false
+	}
 	return len(payload) > 0 && len(bytes.Trim(payload, "-.0123456789")) == 0 && json.Valid(payload)
 }
 

@@ -42,6 +42,9 @@ func checkFilter(filter string) error {
 	if !topic.ValidFilter(filter) || !utf8.ValidString(filter) {
 		return invalid("%.140q is not a valid topic filter", filter)
 	}
+	if strings.Contains("/"+filter+"/", "/ /") {
+		return invalid("the filter %.140q has a level that is only a space; use the wildcard +, which is written %%2B in a URL", filter)
+	}
 	return nil
 }
 

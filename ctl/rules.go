@@ -374,6 +374,8 @@ func (s *session) tryRuleCommand() *cobra.Command {
 		}
 		if orZero(result.Truncated) {
 			printWarnings(cmd, []string{"the time ran out before the end of the period"})
+		} else if since != nil && len(result.Items) == limit {
+			printWarnings(cmd, []string{fmt.Sprintf("stopped after the first %s of the period; to see others, change --limit or --since", count(limit, "input"))})
 		}
 		if s.json {
 			raw, _ := json.Marshal(result) // it was decoded from JSON

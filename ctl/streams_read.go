@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 )
@@ -88,9 +90,23 @@ func (s *session) findStream(ctx context.Context, f *streamSelection, filter str
 		return "", err
 	}
 	if len(a.Value.Items) == 0 {
-		return "", fmt.Errorf("no stream records all of %s; see lacewing ctl streams list, and choose a narrower filter or use --stream", filter)
+		return "", fmt.Errorf("no stream records all of %s; %s", filter, s.suggestStream(ctx, filter))
 	}
 	return a.Value.Items[0].Name, nil
+}
+
+// suggestStream says what to do about a filter that no stream covers.
+func (s *session) suggestStream(ctx context.Context, filter string) string {
+	a, _ := apiclient.Fetch[api.StreamList](s.Lacewing.ListStreams(ctx, nil)) // without the list, the advice is general
+	for _, st := range a.Value.Items {
+		if st.Name == filter {
+			return "for the whole stream of that name, use '#' --stream " + st.Name
+		}
+		if slices.ContainsFunc(st.Filters, func(f string) bool { return topic.Overlap(f, filter) }) {
+			return fmt.Sprintf("for the part that is within %s, add --stream %s", clean(joinFilters(st)), st.Name)
+		}
+	}
+	return "see lacewing ctl streams list"
 }
 
 func (s *session) readStreamCommand() *cobra.Command {

@@ -26,6 +26,8 @@ func TestLifeOfAStream(t *testing.T) {
 		"stream missing does not exist":  {"delete", "missing"},
 		"stream unknown does not exist":  {"purge", "unknown"},
 		"no stream records all of +/1":   {"read", "+/1"},
+		"use '#' --stream plant":         {"read", "plant"},
+		"s/#, t, add --stream plant":     {"read", "#"},
 		"since must be earlier than":     {"read", "t", "--since", "now", "--until", "1h"},
 		`--since: "soon" is not a valid`: {"read", "t", "--since", "soon"},
 	} {

@@ -25,6 +25,7 @@ func TestTrialOnHistory(t *testing.T) {
 	run(t, b, `row {"clientid":"p","t":1,"offline":true}`, "rules", "try", sql, "--since", "1h")
 	run(t, b, "error the payload is not valid JSON", "rules", "try", sql, "--since", "1h")
 	run(t, b, "FROM clause: 2;", "rules", "try", sql, "--since", "1h", "--limit", "2")
+	run(t, b, "stopped after the first 2 inputs", "rules", "try", sql, "--since", "1h", "--limit", "2")
 	run(t, b, "FROM clause: 0;", "rules", "try", sql, "--since", "2h", "--until", "1h")
 	run(t, b, "until needs since", "rules", "try", sql, "--until", "1h")
 	run(t, b, "no single stream records all of s/a, t", "rules", "try", `SELECT 1 FROM "s/a", "t"`, "--since", "1h")

@@ -44,6 +44,7 @@ func (n *Node) streamMetrics() (out []impl.Metric) {
 	}
 	running, refused := n.mgmt.services.Streams.QueryStats()
 	return append(out,
+		impl.Metric{Name: "lacewing_streams", Help: "Streams that are defined on this node.", Value: float64(len(streams.Definitions()))},
 		impl.Metric{Name: "lacewing_stream_queries", Help: "Queries and exports of streams that this node is running.", Value: float64(running)},
 		impl.Metric{Name: "lacewing_stream_queries_refused_total", Help: "Queries of streams that were refused because too many were running.", Counter: true, Value: float64(refused)})
 }

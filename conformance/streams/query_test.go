@@ -10,7 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -186,4 +188,43 @@ func TestStalledExports(t *testing.T) {
 		running, _ := b.Services().Streams.QueryStats()
 		return running == 0
 	})
+}
+
+// Two readers scan the pages in both directions while purges remove them.
+func TestPurgeUnderRunningReads(t *testing.T) {
+	t.Parallel()
+	const n, format = 3000, "%2000d"
+	b := testnode.Start(t, "stream.s.filters=#", "store.queue_memory=1MB")
+	publish(t, testnode.Connect(t, b.Address(), "p"), "t", n, format)
+	testkit.Eventually(t, "the stream has pages", func() bool { return b.Engine().Backlog().Stats().Files > 0 })
+	streams := b.Engine().Streams()
+	var readers sync.WaitGroup
+	t.Cleanup(readers.Wait)
+	for _, backward := range []bool{false, true} {
+		readers.Go(func() {
+			for t.Context().Err() == nil {
+				batch, err := streams.Read(context.Background(), "s", engine.StreamQuery{Backward: backward, MaxBytes: 4 << 20})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if backward {
+					slices.Reverse(batch.Messages)
+				}
+				previous := uint64(0)
+				for i, m := range batch.Messages {
+					hasHiddenGap := m.Offset > max(previous, batch.Removed)+1 && (i > 0 || !backward)
+					if hasHiddenGap || m.Offset <= previous || string(m.Payload) != fmt.Sprintf(format, m.Offset) {
+						t.Errorf("offset %d with payload %s follows %d; removed up to %d", m.Offset, strings.TrimSpace(string(m.Payload)), previous, batch.Removed)
+						return
+					}
+					previous = m.Offset
+				}
+			}
+		})
+	}
+	for before := uint64(1); before <= n+1; before += 50 {
+		_, err := streams.Purge(t.Context(), "s", before)
+		testkit.Must(t, err)
+	}
 }

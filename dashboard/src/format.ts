@@ -5,6 +5,7 @@ const none = '–'
 const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 })
 const fine = new Intl.NumberFormat(locale, { maximumFractionDigits: 1 })
 const precise = new Intl.NumberFormat(locale, { maximumFractionDigits: 3, maximumSignificantDigits: 3, roundingPriority: 'morePrecision' })
+const scientific = new Intl.NumberFormat(locale, { notation: 'scientific' })
 const time = new Intl.DateTimeFormat(locale, { timeStyle: 'medium' })
 const exact = new Intl.DateTimeFormat(locale, { hour: '2-digit', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3 })
 const day = new Intl.DateTimeFormat(locale, { month: 'short', day: 'numeric' })
@@ -18,8 +19,11 @@ export const count = (n?: number) => (n === undefined ? none : whole.format(n))
 /** Formats a rate per second, with one decimal below 10. */
 export const rate = (n?: number) => (n === undefined ? none : n > 0 && n < 0.1 ? '<' + fine.format(0.1) : (n < 10 ? fine : whole).format(n))
 
+/** Whether a number is too large or too small to be written without an exponent. */
+export const isExtreme = (n: number) => n !== 0 && (Math.abs(n) >= 1e15 || Math.abs(n) < 1e-6)
+
 /** Formats a number from a payload, which can have any magnitude. */
-export const reading = (n?: number) => (n === undefined ? none : precise.format(n))
+export const reading = (n?: number) => (n === undefined ? none : (isExtreme(n) ? scientific : precise).format(n))
 
 export const share = (n?: number) => (n === undefined ? none : `${whole.format(n * 100)}%`)
 
@@ -58,12 +62,17 @@ export function clock(at: string): string {
 	return isToday(d) ? exact.format(d) : `${day.format(d)} ${exact.format(d)}`
 }
 
-export function bytes(n?: number): string {
+function size(n: number | undefined, base: number, kilo: string): string {
 	if (n === undefined) return none
 	let i = 0
-	for (; n >= 1000 && i < 4; i++) n /= 1000
-	return `${(i && n < 10 ? fine : whole).format(n)} ${['B', 'kB', 'MB', 'GB', 'TB'][i]}`
+	for (; n >= base && i < 4; i++) n /= base
+	return `${(i && n < 10 ? fine : whole).format(n)} ${['B', kilo, 'MB', 'GB', 'TB'][i]}`
 }
+
+export const bytes = (n?: number) => size(n, 1000, 'kB')
+
+/** Formats a size in the units of the configuration, so that it can be compared with a limit. */
+export const binaryBytes = (n?: number) => size(n, 1024, 'KB')
 
 /** Splits text into printable parts and the code points of control characters, which are invisible or change the text direction. */
 export function pieces(text: string): { text: string; code: boolean }[] {

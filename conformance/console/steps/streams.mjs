@@ -143,4 +143,21 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await row('boiler').waitFor()
 		same(await row('yard').count(), 0, 'rows of the deleted stream')
 	})
+
+	await step('a stream shows its warnings, its size in the units of its limit, and any field of any magnitude', async () => {
+		await button('New stream').click()
+		await answer('Create', { Name: 'probe', 'Topic filters': 'probe', 'Maximum size': '900' })
+		await publish('probe', '{"rare":3.4e38}')
+		for (let n = 0; n < 50; n++) await publish('probe', 'x'.repeat(1019))
+		await go('stream/probe')
+		await see('more than half of store.max_bytes', main)
+		await tile('Size', '50 KB')
+		await button('Other field').click()
+		await answer('Plot', { 'Path in the JSON payload': 'rare' })
+		await chart('rare: Average 3.4E38').waitFor()
+		await inspect('stream with a warning')
+		await button('Delete').click()
+		await answer('Delete')
+		await row('boiler').waitFor()
+	})
 }

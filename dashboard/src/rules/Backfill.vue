@@ -3,7 +3,7 @@
 import { computed } from 'vue'
 import { lacewing, orNull, unwrap, type Schemas } from '../api'
 import { ask, attempt } from '../feedback'
-import { count, moment, sentence, share, timeRange } from '../format'
+import { count, moment, plain, sentence, share, timeRange } from '../format'
 import { poll } from '../poll'
 import { to } from '../route'
 import { boundsFields } from '../streams/period'
@@ -39,6 +39,11 @@ async function forget() {
 	await unwrap(lacewing.DELETE('/rules/{name}/backfill', { params }))
 	await refresh()
 }
+async function resume() {
+	const { since, until, offset } = job.value!
+	await unwrap(lacewing.POST('/rules/{name}/backfill', { params, body: { since, until, offset } }))
+	await refresh()
+}
 const cancel = () => ask({ title: b.stop_title, text: b.stop_means, action: b.stop, danger: true, run: forget })
 
 /** The share of the period that has been processed. Only the part in which the stream has messages counts. */
@@ -70,14 +75,16 @@ const tones = { running: 'info', done: 'good', failed: 'critical' } as const
 				<span class="quiet small">{{ share(progress) }}{{ job.reached ? ' · ' + b.reached(moment(job.reached)) : '' }}</span>
 			</div>
 			<Notice v-if="job.paused" tone="warning">{{ b.paused }} {{ sentence(job.paused) }}</Notice>
-			<Notice v-if="job.error" tone="critical">{{ sentence(job.error) }} {{ job.reached ? b.resume(moment(job.reached), job.offset) : '' }}</Notice>
+			<Notice v-if="job.error" tone="critical">{{ sentence(job.error) }} {{ job.reached ? b.stopped_at(moment(job.reached)) : '' }}</Notice>
 			<Facts :facts="facts" />
+			<p v-if="job.last_failure" class="quiet small">{{ b.last_failure(plain(job.last_failure)) }}</p>
 		</template>
 		<p v-else class="quiet">{{ b.about }} {{ obstacle }}</p>
 		<div class="buttons">
 			<button v-if="job?.state === 'running'" type="button" class="danger" @click="cancel">{{ b.stop }}</button>
 			<template v-else>
 				<button v-if="job" type="button" @click="attempt(forget)">{{ b.dismiss }}</button>
+				<button v-if="job?.state === 'failed'" type="button" :disabled="!!obstacle" :title="obstacle" @click="attempt(resume)">{{ b.resume }}</button>
 				<a v-if="unrecorded" class="button" :href="to('streams')" target="_blank">{{ t.menu.streams }}</a>
 				<button type="button" :disabled="!!obstacle" :title="obstacle" @click="start">{{ b.title }}</button>
 			</template>

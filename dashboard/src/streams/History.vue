@@ -16,7 +16,7 @@ import Export from './Export.vue'
 import { boundsOf } from './period'
 import PeriodPicker from './PeriodPicker.vue'
 import Series from './Series.vue'
-import { fetchMessages, pageSize, type Selection, type Stream } from './streams'
+import { chooseField, fetchMessages, pageSize, type Selection, type Stream } from './streams'
 
 const props = defineProps<{ stream: Stream; filter?: string }>()
 const s = t.streams
@@ -24,6 +24,7 @@ const name = props.stream.name
 
 const period = parameter('period', '1d')
 const zoom = parameter('zoom', '')
+const field = parameter('field', '')
 const now = ref(Date.now())
 function refresh() {
 	now.value = Date.now()
@@ -77,8 +78,11 @@ const exporting = ref(false)
 		</Empty>
 	</Card>
 	<template v-else>
-		<Series v-if="fields.length" :selection="shown" :fields="fields" :oldest="stream.oldest" @zoom="zoom = $event" />
-		<Notice v-else>{{ s.no_fields }}</Notice>
+		<Series v-if="fields.length || field" :selection="shown" :fields="fields" :oldest="stream.oldest" @zoom="zoom = $event" />
+		<Notice v-else>
+			{{ s.no_fields }}
+			<template #actions><button type="button" @click="chooseField">{{ s.other_field }}</button></template>
+		</Notice>
 		<Card :title="s.recorded" :aria-busy="busy" flush>
 			<template #actions><span class="quiet small">{{ busy ? t.common.loading : s.page(count(cursors.length + 1)) }}</span></template>
 			<MessageList :key="page?.items[0]?.offset" :lines="page?.items ?? []" :none="cursors.length ? s.no_older : s.none_in_period" recorded />

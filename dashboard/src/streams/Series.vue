@@ -10,7 +10,7 @@ import Chart, { type Line } from '../ui/Chart.vue'
 import Empty from '../ui/Empty.vue'
 import Notice from '../ui/Notice.vue'
 import { between } from './period'
-import { fetchSeries, type Selection } from './streams'
+import { chooseField, fetchSeries, type Selection } from './streams'
 
 const props = defineProps<{ selection: Selection; fields: string[]; /** The time of the stream's oldest message. */ oldest?: string }>()
 const emit = defineEmits<{ zoom: [period: string] }>()
@@ -52,6 +52,7 @@ const zoom = (from: number, to: number) => emit('zoom', between(Math.floor(from 
 			<select v-model="field" :aria-label="t.topics.field">
 				<option v-for="name in new Set([...fields, field])" :key="name" :value="name">{{ labelOf(name) }}</option>
 			</select>
+			<button type="button" @click="chooseField">{{ s.other_field }}</button>
 		</template>
 		<Notice v-if="error" tone="critical">
 			{{ error }}

@@ -1,7 +1,8 @@
 // The actions on streams, and the queries of their messages.
 import { lacewing, unwrap, type Schemas } from '../api'
 import { ask, type DialogField } from '../feedback'
-import { count, fromBase64, plain, span } from '../format'
+import { count, fromBase64, plain, sentence, span } from '../format'
+import { refine } from '../route'
 import { t } from '../texts'
 import { normalize } from '../units'
 import type { Bounds } from './period'
@@ -58,6 +59,15 @@ export async function fetchSeries(selection: Selection, field: string, signal: A
 	return series
 }
 
+/** Asks for a field to plot, because the newest payloads need not have all fields. */
+export const chooseField = () =>
+	ask({
+		title: s.other_field,
+		action: t.topics.plot,
+		fields: { path: { label: s.field_path, hint: s.field_path_about, required: true, mono: true } },
+		run: async ({ path }) => refine({ field: path.trim() }),
+	})
+
 type Definition = Record<'filters' | 'max_age' | 'max_size', string>
 
 const definitionFields = (stream?: Stream): Record<keyof Definition, DialogField<keyof Definition>> => ({
@@ -67,14 +77,16 @@ const definitionFields = (stream?: Stream): Record<keyof Definition, DialogField
 })
 const specOf = ({ filters, max_age, max_size }: Definition) => ({ filters: filters.split('\n').map((line) => line.trim()).filter(Boolean), max_age, max_size })
 
+const withWarnings = (message: string, { warnings = [] }: Stream) => [message, ...warnings.map(sentence)].join(' ')
+
 export const create = () =>
 	ask({
 		title: s.new,
 		action: t.common.create,
 		fields: { name: { label: t.common.name, required: true, mono: true, check: (name) => !/^[\w-]{1,64}$/.test(name) && s.name_rule, blame: /already exists/ }, ...definitionFields() },
 		async run({ name, ...definition }) {
-			await unwrap(lacewing.POST('/streams', { body: { name, ...specOf(definition) } }))
-			return s.created(name)
+			const stream = await unwrap(lacewing.POST('/streams', { body: { name, ...specOf(definition) } }))
+			return withWarnings(s.created(name), stream)
 		},
 	})
 
@@ -121,5 +133,5 @@ export async function record(filter: string, existing: Stream[]): Promise<string
 	let name = base
 	for (let n = 2; existing.some((other) => other.name === name); n++) name = `${base}-${n}`
 	const stream = await unwrap(lacewing.POST('/streams', { body: { name, filters: [filter] } }))
-	return s.recording(name, plain(filter), ageLimit(stream), sizeLimit(stream))
+	return withWarnings(s.recording(name, plain(filter), ageLimit(stream), sizeLimit(stream)), stream)
 }

@@ -4,7 +4,7 @@
 import 'uplot/dist/uPlot.min.css'
 import uPlot from 'uplot'
 import { computed, onMounted, onUnmounted, ref, useTemplateRef, watch } from 'vue'
-import { moment } from '../format'
+import { isExtreme, moment } from '../format'
 import { locale } from '../texts'
 import { dark } from '../theme'
 import Icon from './Icon.vue'
@@ -55,7 +55,12 @@ let plot: uPlot | undefined
 const css = (name: string) => getComputedStyle(document.documentElement).getPropertyValue(name)
 const colorOf = (line: Line, i: number) => `--series-${(line.color ?? i) % 6}`
 const isEdge = (i: number) => !!props.band && i > 0
-const data = () => [props.times, ...props.lines.map(({ values }) => values)] as uPlot.AlignedData
+/** The unit in which values are plotted. uPlot finds no ticks for extreme ones, such as the 3.4e38 of a broken sensor. */
+const unit = computed(() => {
+	const largest = props.readings ? props.lines.flatMap(({ values }) => values).reduce((max: number, v) => Math.max(max, Math.abs(v ?? 0)), 0) : 0
+	return isExtreme(largest) ? 10 ** Math.max(-300, Math.floor(Math.log10(largest))) : 1
+})
+const data = () => [props.times, ...props.lines.map(({ values }) => values.map((v) => v && v / unit.value))] as uPlot.AlignedData
 
 const seconds = new Intl.DateTimeFormat(locale, { timeStyle: 'medium', hourCycle: 'h23' })
 const fractions = new Intl.DateTimeFormat(locale, { minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3 })
@@ -94,7 +99,7 @@ function draw() {
 		scales: { x: props.period ? { range: () => props.period! } : {}, y: props.readings ? {} : { range: (_, __, max) => [0, props.whole ?? Math.max(max, 1) * 1.12] } },
 		axes: [
 			{ ...axis, grid: { show: false }, size: 22, gap: 4, incrs: timeSteps, space: (_, __, from, to) => (to - from < 240 || props.period ? 76 : 48), values: (_, splits, __, ___, gap) => splits.map((at) => tick(at, gap)) },
-			{ ...axis, grid: { stroke: css('--line'), width: 1 }, size: (_, values) => 12 + 6.5 * Math.max(2, ...(values ?? []).map((text) => text.length)), gap: 6, space: 24, ...(!props.readings && { incrs: props.counts ? wholeSteps : [0.1, 0.2, 0.5, ...wholeSteps] }), values: (_, splits) => splits.map((v) => props.format(v)) },
+			{ ...axis, grid: { stroke: css('--line'), width: 1 }, size: (_, values) => 12 + 6.5 * Math.max(2, ...(values ?? []).map((text) => text.length)), gap: 6, space: 24, ...(!props.readings && { incrs: props.counts ? wholeSteps : [0.1, 0.2, 0.5, ...wholeSteps] }), values: (_, splits) => splits.map((v) => props.format(v * unit.value)) },
 		],
 		series: [{}, ...props.lines.map(seriesOf)],
 		bands: props.band ? [{ series: [3, 2], fill: css(colorOf(props.lines[0]!, 0)) + '33' }] : [],

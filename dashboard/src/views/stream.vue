@@ -2,7 +2,7 @@
 // One stream with its limits, its actions and its messages.
 import { computed, useTemplateRef } from 'vue'
 import { lacewing, unwrap } from '../api'
-import { bytes, count, moment, sentence, since } from '../format'
+import { binaryBytes, count, moment, sentence, since } from '../format'
 import { can } from '../login'
 import { poll } from '../poll'
 import { route, to } from '../route'
@@ -34,7 +34,7 @@ const tiles = computed((): Fact[] => {
 	const now = stream.value!
 	return [
 		{ name: t.mqtt.messages, value: count(now.messages), note: now.node && s.home(now.node) },
-		{ name: s.size, value: bytes(now.bytes), note: s.limit(sizeLimit(now)) },
+		{ name: s.size, value: binaryBytes(now.bytes), note: s.limit(sizeLimit(now)) },
 		{ name: s.oldest, value: since(now.oldest), about: moment(now.oldest), note: s.limit(ageLimit(now)) },
 		{ name: s.readers, value: count(now.readers), about: s.readers_about },
 		{ name: s.gaps, value: count(now.gaps), about: s.gaps_about, bad: now.gaps > 0 },
@@ -56,6 +56,7 @@ const tiles = computed((): Fact[] => {
 				<a v-for="filter in stream.filters" :key="filter" :href="to('topics', filter, { tab: 'history' })"><Name :text="filter" whole /></a>
 			</p>
 			<Notice v-if="stream.problem" tone="warning">{{ sentence(stream.problem) }}</Notice>
+			<Notice v-for="warning in stream.warnings" :key="warning" tone="warning">{{ sentence(warning) }}</Notice>
 			<Notice v-if="stream.source !== 'api'">{{ stream.source === 'file' ? t.common.from_file : s.undefined }}</Notice>
 			<Notice v-if="stream.state === 'unavailable'" tone="critical">{{ s.unavailable }}</Notice>
 			<template v-else>

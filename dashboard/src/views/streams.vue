@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The streams with their filters, contents and limits.
 import { lacewing, unwrap } from '../api'
-import { bytes, count, moment } from '../format'
+import { binaryBytes, count, moment } from '../format'
 import { can } from '../login'
 import { poll } from '../poll'
 import { to } from '../route'
@@ -21,7 +21,7 @@ const columns: Column<Stream>[] = [
 	{ id: 'state', head: t.clients.state },
 	{ id: 'filters', head: s.filters, name: (r) => r.filters.join(', ') || undefined, from: 'm' },
 	{ id: 'messages', head: t.mqtt.messages, text: (r) => count(known(r)?.messages), numeric: true },
-	{ id: 'bytes', head: s.size, text: (r) => bytes(known(r)?.bytes), numeric: true, from: 'm' },
+	{ id: 'bytes', head: s.size, text: (r) => binaryBytes(known(r)?.bytes), numeric: true, from: 'm' },
 	{ id: 'readers', head: s.readers, about: s.readers_about, text: (r) => count(r.readers), numeric: true, from: 'm' },
 	{ id: 'oldest', head: s.oldest, text: (r) => moment(r.oldest), from: 'l' },
 	{ id: 'max_age', head: s.max_age, text: ageLimit, from: 'l' },

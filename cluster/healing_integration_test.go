@@ -97,23 +97,26 @@ func (f *fleet) awaitRetired(b *box, homes int) {
 	f.awaitReplication(b, "the home is retired", func(r api.Replication) bool { return len(r.Homes) == homes })
 }
 
+// awaitDeleted waits until a node has deleted its copy of a home.
+func (f *fleet) awaitDeleted(b *box, home string) {
+	f.t.Helper()
+	testkit.Within(f.t, adoptionTimeout, b.name+" deletes the old journal", func() bool {
+		_, err := os.Stat(filepath.Join(b.dir, "replicas", home+".copy"))
+		return os.IsNotExist(err)
+	})
+}
+
 func TestRetiredJournalIsDeleted(t *testing.T) {
 	f := startReplicated(t, 3, 3, smallSegments)
 	owner := f.boxes[0]
-	old := f.homeOf(owner).Id + ".copy"
-	awaitDeleted := func(b *box) {
-		testkit.Within(t, adoptionTimeout, b.name+" deletes the old journal", func() bool {
-			_, err := os.Stat(filepath.Join(b.dir, "replicas", old))
-			return os.IsNotExist(err)
-		})
-	}
+	old := f.homeOf(owner).Id
 	f.kill(owner)
 	for _, b := range f.others(owner) { // after this, no copy can tell the old journal that it was adopted
-		awaitDeleted(b)
+		f.awaitDeleted(b, old)
 	}
 	f.start(owner)
 	f.awaitCopies(3, f.boxes...)
-	awaitDeleted(owner)
+	f.awaitDeleted(owner, old)
 }
 
 // TestKilledNodeIsAdoptedAtOnce kills a follower, and then the leader. With the long heartbeat, the order of the log lines
@@ -231,6 +234,32 @@ func TestRemovedNodeRejoins(t *testing.T) {
 	}
 	a.publish(first, 5)
 	a.resume(first)
+}
+
+// TestRemovedNodeIsDiscoveredAgain lets discovery admit a node that still has the journal of a retired home. A node asks for
+// that if the leader's last message has told it of its removal or, as here, if it has lost its metadata.
+func TestRemovedNodeIsDiscoveredAgain(t *testing.T) {
+	for name, wait := range map[string]string{"while it starts": "5s", "after its start": "1ms"} {
+		t.Run(name, func(t *testing.T) {
+			f := startReplicated(t, 3, 3, smallSegments)
+			first, removed := f.boxes[0], f.boxes[2]
+			home := f.homeOf(removed).Id
+			a := f.newAudience(removed, "news", 2)
+			a.publish(removed, 5)
+			f.kill(removed)
+			for _, b := range f.others(removed) {
+				f.awaitDeleted(b, home)
+			}
+			if out, err := f.ctl(first, "cluster", "force-leave", removed.name); err != nil {
+				t.Fatalf("force-leave: %v: %s", err, out)
+			}
+			testkit.Must(t, os.RemoveAll(filepath.Join(removed.dir, "raft")))
+			removed.settings["cluster.start_wait"] = wait
+			f.start(removed)
+			f.awaitCopies(3, f.boxes...)
+			a.resume(removed)
+		})
+	}
 }
 
 // TestRolledBackNode starts a node on a snapshot of its data directory whose home has been retired since.

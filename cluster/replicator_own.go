@@ -32,6 +32,7 @@ var (
 	errAdopted   = errors.New("another node has adopted this node's sessions")
 	errAbandoned = errors.New("this node's sessions have stayed in the cluster that it left")
 	errStranded  = errors.New("all other copies of the sessions are unusable or have been removed from the cluster")
+	errForgotten = errors.New("this node's home was retired while the node was not a member")
 	errRetired   = errors.New("the data directory is older than the node's last home, as after a rollback to a snapshot")
 )
 
@@ -165,11 +166,13 @@ func (r *Replicator) lead(ctx context.Context, id string, j *replica.Journal) er
 	if !r.s.HasLeader() { // the start has already waited for the other nodes
 		timeout = min(timeout, r.c.o.Heartbeat)
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	election, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	switch err := j.Lead(ctx); {
+	switch err := j.Lead(election); {
 	case errors.Is(err, replica.ErrAdopted):
 		return errAdopted
+	case err != nil && r.isForgotten(ctx, id):
+		return errForgotten
 	case err != nil:
 		r.c.log.Warn("starting without a quorum for this node's sessions: persistent clients are rejected until there is one", "err", err)
 	}
@@ -181,6 +184,20 @@ func (r *Replicator) lead(ctx context.Context, id string, j *replica.Journal) er
 func (r *Replicator) isRetired(ctx context.Context, home string) bool {
 	retired := func() bool { return hasOtherHome(r.s.View(), r.c.self, home) && r.statusOf(home).Own }
 	return retired() && r.s.Sync(ctx) && retired()
+}
+
+// isForgotten reports whether the cluster has neither a row nor a copy of the node's own home, as when a node returns after
+// it was removed. A missing row alone proves nothing, because the metadata may have been lost.
+func (r *Replicator) isForgotten(ctx context.Context, home string) bool {
+	forgotten := func() bool {
+		if _, found := r.s.View().Home(home); found {
+			return false
+		}
+		st := r.statusOf(home)
+		voters := slices.DeleteFunc(slices.Clone(st.Copies), func(k replica.Copy) bool { return !k.Voter || !r.isOtherMember(k.Node) })
+		return len(voters) > 0 && !slices.ContainsFunc(voters, func(k replica.Copy) bool { return !k.Lost })
+	}
+	return forgotten() && r.s.Sync(ctx) && r.s.IsMember() && forgotten()
 }
 
 // isStranded reports whether this node has the only voting copy of a home that is left on a member. The voters can never
@@ -250,6 +267,12 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 		return nil
 	case r.isRetired(ctx, h.id):
 		r.giveUp(errRetired)
+		return nil
+	case r.isForgotten(ctx, h.id):
+		if err := r.c.writeID(abandonedFile, h.id); err != nil { // the next start may not hear from the other nodes in time
+			return err
+		}
+		r.giveUp(errForgotten)
 		return nil
 	case r.isStranded(ctx, h.id):
 		r.giveUp(errStranded)

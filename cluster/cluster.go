@@ -90,11 +90,12 @@ type Cluster struct {
 	left                   atomic.Bool       // the node has left its cluster and has not been restarted since
 	rejoining              atomic.Bool       // the node was restarted after leaving and has not rejoined yet
 	adoptions, retirements atomic.Int64
-	hadLeader              atomic.Bool   // this process has seen a leader
-	diskWait               atomic.Int64  // nanoseconds for which the disk has not finished the current probe
-	hurry                  chan struct{} // asks for heartbeats ahead of their time
-	campaigning            atomic.Bool   // see replaceLeader
-	readied                chan struct{} // tells the liveness loop that a node has become ready
+	hadLeader              atomic.Bool       // this process has seen a leader
+	diskWait               atomic.Int64      // nanoseconds for which no probe of the disk has succeeded
+	diskRequests           chan chan<- error // unbuffered; see confirmDisk
+	hurry                  chan struct{}     // asks for heartbeats ahead of their time
+	campaigning            atomic.Bool       // see replaceLeader
+	readied                chan struct{}     // tells the liveness loop that a node has become ready
 	created                time.Time
 
 	mu           sync.Mutex
@@ -139,6 +140,7 @@ func Listen(o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{o: o, log: o.Logger, addressHints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
+	c.diskRequests = make(chan chan<- error)
 	c.homes, c.hurry = map[string]*Home{}, make(chan struct{}, 1)
 	c.readied, c.created = make(chan struct{}, 1), time.Now()
 	c.readIncidents()

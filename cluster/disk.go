@@ -4,14 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// This file detects a disk that hangs. Such a disk reports no error, and neither heartbeats nor commits need it.
+// This file detects a disk that hangs or rejects all writes. Neither heartbeats nor commits need the disk, so its node would
+// keep leading. Both faults count as a hung disk: no write succeeds.
 
 const (
 	// probeFile is the file in the data directory that a member of a cluster writes once per heartbeat interval.
@@ -22,14 +27,19 @@ const (
 	hungAfter = 10 * time.Second
 )
 
-var errDiskHung = errors.New("the disk of the data directory does not finish its writes")
+var errDiskHung = errors.New("the disk of the data directory hangs or rejects writes")
+
+// diskFaults are the errors of a disk that cannot be used. A full disk is not among them, because its node can free space,
+// and its sessions would only fill the next disk.
+var diskFaults = []error{syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENOTCONN, fs.ErrPermission, fs.ErrNotExist}
 
 // diskLoop watches the disk until ctx ends. It counts intervals instead of measuring the time, because a pause of the
 // process is not the fault of the disk.
 func (c *Cluster) diskLoop(ctx context.Context) {
-	probes := make(chan struct{})
-	defer close(probes)
-	c.background.Go(func() { c.probeDisk(probes) })
+	due := make(chan struct{}, 1)
+	var written atomic.Bool // since the last round
+	written.Store(true)
+	c.background.Go(func() { c.probeLoop(ctx, due, &written) })
 	s := c.store.Load()
 	for {
 		restarted := s.Watch(raftstore.Leadership)
@@ -41,15 +51,15 @@ func (c *Cluster) diskLoop(ctx context.Context) {
 		case <-c.nextRound(!s.IsAlone() || c.diskWait.Load() > 0, min(c.o.Heartbeat, stalledAfter)):
 		}
 		wasHung := c.isDiskHung()
-		select {
-		case probes <- struct{}{}:
+		if written.Swap(false) {
 			c.diskWait.Store(0)
-		default:
+		} else {
 			c.diskWait.Add(int64(min(c.o.Heartbeat, stalledAfter)))
 		}
+		wake(due)
 		hung := c.isDiskHung()
 		if hung && !wasHung {
-			c.log.Error("disk hangs: this node stops leading until it responds", "dir", c.o.Dir, "for", hungAfter)
+			c.log.Error("disk hangs or fails: this node stops leading until it responds", "dir", c.o.Dir, "for", hungAfter)
 		} else if wasHung && !hung {
 			c.log.Warn("disk responds again", "dir", c.o.Dir)
 		}
@@ -60,26 +70,67 @@ func (c *Cluster) diskLoop(ctx context.Context) {
 	}
 }
 
-// probeDisk writes and syncs a byte for each value from probes, unless the node is alone. A write that fails does not
-// hang, and the stores report their own failures.
-func (c *Cluster) probeDisk(probes <-chan struct{}) {
-	path, files := filepath.Join(c.o.Dir, probeFile), store.SystemFS()
-	for range probes {
-		if len(c.otherMembers()) == 0 {
-			continue
+// probeLoop probes the disk when that is due and for confirmDisk, until ctx ends. It sets written after each success.
+func (c *Cluster) probeLoop(ctx context.Context, due <-chan struct{}, written *atomic.Bool) {
+	for failures := 0; ; {
+		var result chan<- error
+		select {
+		case <-ctx.Done():
+			return
+		case <-due:
+		case result = <-c.diskRequests:
 		}
-		f, err := files.Open(path)
-		if err != nil {
-			f, err = files.Create(path)
-		}
+		err := c.probeDisk()
 		if err == nil {
-			_, err = f.WriteAt([]byte{'\n'}, 0)
-			err = errors.Join(err, f.Sync(), f.Close())
+			failures = 0
+			written.Store(true)
+		} else if failures++; failures == 2 { // one probe can fail while the metadata is being replaced
+			c.log.Error("cannot write to the data directory", "err", err)
 		}
-		if err != nil {
-			c.log.Debug("cannot probe the disk", "err", err)
+		if result != nil {
+			result <- err
 		}
 	}
+}
+
+// confirmDisk returns nil once a write that began after the call has succeeded. It waits for two heartbeat intervals at most.
+func (c *Cluster) confirmDisk(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
+	defer cancel()
+	result := make(chan error, 1)
+	for requests := c.diskRequests; ; requests = nil {
+		select {
+		case requests <- result:
+		case err := <-result:
+			return err
+		case <-ctx.Done():
+			return errDiskHung
+		}
+	}
+}
+
+// probeDisk writes and syncs a byte, unless the node is alone. It returns an error if the data directory cannot be used.
+func (c *Cluster) probeDisk() error {
+	if len(c.otherMembers()) == 0 {
+		return nil
+	}
+	path, files := filepath.Join(c.o.Dir, probeFile), store.SystemFS()
+	f, err := files.Open(path)
+	if err != nil {
+		_ = files.Remove(path) // it may belong to another user; Create reports any other problem
+		f, err = files.Create(path)
+	}
+	if err == nil {
+		_, err = f.WriteAt([]byte{'\n'}, 0)
+		err = errors.Join(err, f.Sync(), f.Close())
+	}
+	if slices.ContainsFunc(diskFaults, func(fault error) bool { return errors.Is(err, fault) }) {
+		return err
+	}
+	if err != nil {
+		c.log.Debug("cannot probe the disk", "err", err)
+	}
+	return c.store.Load().CheckLogFile()
 }
 
 func (c *Cluster) isDiskHung() bool { return time.Duration(c.diskWait.Load()) >= hungAfter }
@@ -116,9 +167,9 @@ func (c *Cluster) setDiskAlarm(node string, wait time.Duration) {
 		c.clearAlarm(alarmDiskHung + node)
 		return
 	}
-	c.raise(alarmDiskHung+node, "critical", "The disk of "+node+" hangs", fmt.Sprintf(
-		"A write to its data directory has not finished for %.0f seconds or more. Check that volume: the node recovers by itself when the disk "+
-			"responds. If the disk is lost, stop the node and start it with an empty data directory.", hungAfter.Seconds()))
+	c.raise(alarmDiskHung+node, "critical", "The disk of "+node+" hangs or fails", fmt.Sprintf(
+		"No write to its data directory has succeeded for %.0f seconds or more. Check that volume: the node recovers by itself when the disk "+
+			"accepts writes. If the disk or its files are lost, stop the node and start it with an empty data directory.", hungAfter.Seconds()))
 }
 
 // stepAside has the other nodes adopt the homes that this node hosts, if they can. It is for a node whose disk hangs.

@@ -145,13 +145,7 @@ func TestKilledNodeIsAdoptedAtOnce(t *testing.T) {
 
 // TestHungDisk freezes the file system of the metadata leader.
 func TestHungDisk(t *testing.T) {
-	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "", "cluster.start_wait": "10s", "store.segment_size": "1MB"})
-	volumes := map[*box]*testkit.Volume{}
-	for _, b := range f.boxes {
-		volumes[b] = testkit.NewVolume(t, filepath.Dir(b.dir), 256<<20)
-	}
-	f.start(f.boxes...)
-	f.awaitCopies(3, f.boxes...)
+	f, volumes := startOnVolumes(t)
 	hung := f.leader(f.boxes[0])
 	other := f.others(hung)[0]
 	a := f.newAudience(hung, "news", 3)

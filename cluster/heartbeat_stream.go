@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -20,6 +21,12 @@ const streamLevel = 9
 
 // streamIdleTimeout ends a stream whose dialer has disappeared.
 const streamIdleTimeout = 2 * time.Minute
+
+// The requests on a heartbeatStream. A node treats one that it does not know as askState.
+const (
+	askState = '\n'
+	askDisk  = 'd' // the node writes to its disk before it answers
+)
 
 // A heartbeatStream is a connection on which each byte asks for the other node's state. The answer is a heartbeatReply
 // in one line of JSON. That takes a fraction of the traffic and CPU time of an HTTP request.
@@ -52,12 +59,38 @@ func (c *Cluster) sendHeartbeat(ctx context.Context, m raftstore.Member, p *peer
 		c.background.Go(stream.read)
 		p.stream = stream
 	}
-	state, err := p.stream.ask(ctx)
+	state, err := p.stream.ask(ctx, askState)
 	if err != nil {
 		p.closeStream()
 		return api.PeerState{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return state, nil
+}
+
+// confirmMember returns nil if a member responds now and, unless its release is too old for that, has just written to its disk.
+func (c *Cluster) confirmMember(ctx context.Context, m raftstore.Member) error {
+	if m.ID == c.self {
+		return c.confirmDisk(ctx)
+	}
+	if m.Level < streamLevel {
+		_, err := c.fetchState(ctx, m.ID)
+		return err
+	}
+	conn, err := c.dialNode(ctx, m.ID, Heartbeat)                                             // the regular heartbeats must not wait for a disk
+	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Verdict == noService { // its record may be outdated
+		_, err = c.fetchState(ctx, m.ID)
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	stream := &heartbeatStream{conn: conn, replies: make(chan heartbeatReply, 1)}
+	var reader sync.WaitGroup
+	reader.Go(stream.read)
+	defer reader.Wait()
+	defer conn.Close() // nothing is lost
+	_, err = stream.ask(ctx, askDisk)
+	return err
 }
 
 func (p *peer) closeStream() {
@@ -85,8 +118,8 @@ func (s *heartbeatStream) read() {
 }
 
 // ask sends a heartbeat. After an error the stream must be closed, because a late reply would pass for a current one.
-func (s *heartbeatStream) ask(ctx context.Context) (api.PeerState, error) {
-	if _, err := s.conn.Write([]byte{'\n'}); err != nil {
+func (s *heartbeatStream) ask(ctx context.Context, request byte) (api.PeerState, error) {
+	if _, err := s.conn.Write([]byte{request}); err != nil {
 		return api.PeerState{}, err
 	}
 	select {
@@ -122,6 +155,9 @@ func (c *Cluster) answerHeartbeats(conn net.Conn, caller string) {
 		}
 		var reply heartbeatReply
 		state, err := c.State(caller)
+		if err == nil && request[0] == askDisk {
+			err = c.confirmDisk(c.ctx)
+		}
 		reply.HeardMs, state.HeardMs = state.HeardMs, nil
 		text, _ := json.Marshal(state) // it has no field that can fail
 		if err != nil {

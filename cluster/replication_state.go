@@ -76,10 +76,10 @@ const (
 // Replication returns the state of all homes. It reads only what this node knows, and does not block.
 func (c *Cluster) Replication() Replication { return c.replication(nil) }
 
-// ConfirmedReplication is like Replication, but calls the other members before it says that the node is safe to stop,
-// because a member counts as up for some time after its last heartbeat. That takes at most two heartbeat intervals.
+// ConfirmedReplication is like Replication, but has each member write to its disk before it says that the node is safe to
+// stop, because heartbeats show a failure only after some time. That takes at most two heartbeat intervals.
 func (c *Cluster) ConfirmedReplication(ctx context.Context) Replication {
-	if r := c.Replication(); !r.SafeToStop {
+	if r := c.Replication(); !r.SafeToStop || len(c.otherMembers()) == 0 {
 		return r
 	}
 	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
@@ -87,12 +87,12 @@ func (c *Cluster) ConfirmedReplication(ctx context.Context) Replication {
 	var calls sync.WaitGroup
 	var mu sync.Mutex
 	silent := map[string]bool{}
-	for _, m := range c.otherMembers() {
-		if !c.isAlive(m.ID) {
+	for _, m := range c.store.Load().Members() {
+		if m.ID != c.self && !c.isAlive(m.ID) {
 			continue
 		}
 		calls.Go(func() {
-			_, err := c.fetchState(ctx, m.ID)
+			err := c.confirmMember(ctx, m)
 			mu.Lock()
 			defer mu.Unlock()
 			silent[m.ID] = err != nil
@@ -173,11 +173,13 @@ func (c *Cluster) describeUncertainty(members []raftstore.Member, silent map[str
 	switch {
 	case len(members) < 2:
 		return ""
-	case !c.canWrite(c.self):
+	case !c.canWrite(c.self) || silent[c.self]:
 		return "The state of the copies cannot be confirmed, because the disk of this node does not respond."
 	case c.diskWaitOf(leader) >= stalledAfter:
 		return fmt.Sprintf("The state of the copies cannot be confirmed, because the disk of the leader %s does not respond.", c.nameOf(leader))
-	case leader == "" || silent[leader] || epoch > 0 && !c.HoldsLease(epoch):
+	case silent[leader]:
+		return fmt.Sprintf("The state of the copies cannot be confirmed, because the leader %s or its disk does not respond.", c.nameOf(leader))
+	case leader == "" || epoch > 0 && !c.HoldsLease(epoch):
 		return "The state of the copies cannot be confirmed, because this node is not in contact with a leader."
 	}
 	return ""

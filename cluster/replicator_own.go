@@ -346,11 +346,13 @@ const catchUpTimeout = 5 * time.Minute
 // CheckReady returns an error if a load balancer should not send clients to this node, which must have been started.
 func (r *Replicator) CheckReady() error {
 	row, _ := r.s.View().Home(r.own.id)
-	switch {
+	switch err := r.own.journal.Err(); {
 	case r.c.isDiskHung():
 		return errDiskHung
-	case !r.own.home.open.Load() || errors.Is(r.own.journal.Err(), replica.ErrNoQuorum) || row.Replicated() && !r.s.HasLeader() && r.c.QuorumLost():
+	case !r.own.home.open.Load() || errors.Is(err, replica.ErrNoQuorum) || row.Replicated() && !r.s.HasLeader() && r.c.QuorumLost():
 		return errors.New("the node rejects persistent clients, because it has no quorum for its replicated sessions")
+	case err != nil && row.Replicated() && !errors.Is(err, engine.ErrStoreFull): // a full store needs its clients to empty it
+		return errors.New("the node rejects persistent clients, because it cannot write to its message store")
 	}
 	return r.checkCaughtUp()
 }

@@ -56,6 +56,9 @@ func (g *diskGuard) checkFile() error {
 	return err
 }
 
+// CheckLogFile returns an error if raft's database has been deleted or replaced, so that the node cannot store metadata.
+func (s *Store) CheckLogFile() error { return s.run.Load().disk.checkFile() }
+
 // guardedLog is a log store that reports to a diskGuard.
 type guardedLog struct {
 	raft.LogStore

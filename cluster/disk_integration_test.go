@@ -1,0 +1,83 @@
+//go:build linux && integration
+
+package cluster_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// startOnVolumes starts three replicated nodes, each on its own file system.
+func startOnVolumes(t *testing.T) (*fleet, map[*box]*testkit.Volume) {
+	t.Helper()
+	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "", "cluster.start_wait": "10s", "store.segment_size": "1MB"})
+	volumes := map[*box]*testkit.Volume{}
+	for _, b := range f.boxes {
+		volumes[b] = testkit.NewVolume(t, filepath.Dir(b.dir), 256<<20)
+	}
+	f.start(f.boxes...)
+	f.awaitCopies(3, f.boxes...)
+	return f, volumes
+}
+
+// TestDiskRejectsWrites makes the files of the metadata leader read-only, and then follows the advice to repair the volume.
+func TestDiskRejectsWrites(t *testing.T) {
+	f, _ := startOnVolumes(t)
+	broken := f.leader(f.boxes[0])
+	other := f.others(broken)[0]
+	a := f.newAudience(broken, "news", 3)
+	a.publish(broken, 5)
+	chattr := func(mode string) {
+		_ = exec.Command(testkit.Program(t, "chattr"), "-R", mode, broken.dir).Run() // it fails for the control socket
+	}
+	chattr("+i")
+	a.publish(other, 5)
+	a.resume(other)
+	f.awaitAlert(other, "disk_hung.*"+broken.name)
+	if broken.isReady() {
+		t.Error("the node that cannot write is ready")
+	}
+
+	chattr("-i")
+	f.awaitCopies(3, f.boxes...)
+	f.awaitNoAlert(other, "disk_fault|under_replicated")
+	a.publish(broken, 5)
+	a.resume(broken)
+}
+
+// TestDeletedMetadata follows the advice to start the node with an empty data directory.
+func TestDeletedMetadata(t *testing.T) {
+	f := startReplicated(t, 3, 3, smallSegments)
+	other := f.leader(f.boxes[0])
+	broken := f.others(other)[0]
+	a := f.newAudience(broken, "news", 3)
+	a.publish(broken, 5)
+	testkit.Must(t, os.Remove(filepath.Join(broken.dir, "raft", "raft.db")))
+	f.awaitAlert(other, "disk_hung.*"+broken.name+".*start it with an empty data directory")
+	f.stop(broken)
+	testkit.Must(t, os.RemoveAll(broken.dir))
+	f.start(broken)
+	f.awaitCopies(3, f.boxes...)
+	f.awaitNoAlert(other, "disk_hung")
+	a.resume(broken)
+}
+
+// TestSafeToStopConfirmsDisks asks right after a disk has begun to hang, before any heartbeat shows that.
+func TestSafeToStopConfirmsDisks(t *testing.T) {
+	f, volumes := startOnVolumes(t)
+	for _, hung := range f.boxes {
+		f.awaitReplication(f.boxes[0], "it is safe to stop", func(r api.Replication) bool { return r.SafeToStop })
+		testkit.Must(t, volumes[hung].Freeze())
+		s, err := f.boxes[0].status()
+		testkit.Must(t, volumes[hung].Thaw())
+		testkit.Must(t, err)
+		if s.Replication.SafeToStop {
+			t.Errorf("it is safe to stop while the disk of %s hangs", hung.name)
+		}
+	}
+}

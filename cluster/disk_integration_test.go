@@ -81,3 +81,33 @@ func TestSafeToStopConfirmsDisks(t *testing.T) {
 		}
 	}
 }
+
+// TestDeletedCopiesAreRebuilt deletes the copies on a running node, which then cannot write them either.
+func TestDeletedCopiesAreRebuilt(t *testing.T) {
+	f := startReplicated(t, 3, 3, smallSegments)
+	owner, holder := f.boxes[0], f.boxes[1]
+	a := f.newAudience(owner, "news", 3)
+	testkit.Must(t, os.Rename(filepath.Join(holder.dir, "replicas"), filepath.Join(t.TempDir(), "deleted")))
+	a.publish(owner, 5)
+	f.awaitAlert(holder, "copy_damaged.*"+owner.name)
+	f.awaitCaughtUp(owner)
+	f.awaitCopies(3, f.boxes...)
+	f.destroy(owner)
+	a.resume(holder)
+}
+
+// TestEmptiedJournal starts a node on files that no longer show that they were replicated.
+func TestEmptiedJournal(t *testing.T) {
+	f := startReplicated(t, 3, 3, smallSegments)
+	owner := f.boxes[0]
+	a := f.newAudience(owner, "news", 3)
+	a.publish(owner, 5)
+	f.stop(owner)
+	files, _ := filepath.Glob(filepath.Join(owner.dir, "store", "*.log")) // the pattern is valid
+	for _, path := range files {
+		testkit.Must(t, os.Truncate(path, 0))
+	}
+	f.start(owner)
+	a.resume(owner)
+	f.awaitCopies(3, f.boxes...)
+}

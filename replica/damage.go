@@ -95,7 +95,7 @@ func (g *group) planRepair() {
 	for _, p := range g.peers {
 		if damaged := p.flags&flagDamaged != 0; !damaged {
 			intact = intact || c.isVoter(p.copy) && g.active(p.copy)
-		} else if g.replacing == raft.None && c.isMember(p.copy) && g.active(p.copy) {
+		} else if g.replacing == raft.None && c.isMember(p.copy) && g.within(p.answeredAt, silentAfter) { // the damage may keep it from writing
 			g.replacing = p.copy
 		}
 	}

@@ -254,6 +254,11 @@ func (n *Node) Disown() error {
 			return err
 		}
 		if d != nil {
+			// A replicated journal looks like a plain one if none of its headers and records is left.
+			if _, err := d.Load(); isDamage(err) {
+				_ = d.Close() // it can only repeat the error
+				return n.setAside(n.o.Store.Dir, ownName)
+			}
 			return d.Close()
 		}
 	}

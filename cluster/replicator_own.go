@@ -68,7 +68,7 @@ func (c *Cluster) readID(name string) (string, error) {
 	}
 	id, err := uuid.Parse(strings.TrimSpace(string(b)))
 	if err != nil {
-		return "", fmt.Errorf("the file %s in the data directory is damaged: %w", name, err)
+		return "", fmt.Errorf("the file %s in the data directory is damaged: %w; if sessions are replicated, start the node with an empty data directory", name, err)
 	}
 	return id.String(), nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -29,15 +30,36 @@ func TestDamagedEntryIsRefused(t *testing.T) {
 	}
 }
 
-func TestEmptiedLogIsRefused(t *testing.T) {
-	dir := t.TempDir()
-	testkit.Must(t, open(t, Options{Dir: dir}).Close())
-	testkit.Must(t, os.Truncate(filepath.Join(dir, "raft", "raft.db"), 0))
-	if s, err := Open(Options{Dir: dir}); !errors.Is(err, ErrDamaged) {
-		if err == nil {
-			s.Close()
-		}
-		t.Fatalf("got %v, want %v", err, ErrDamaged)
+func TestDamagedFilesAreRefused(t *testing.T) {
+	cut := func(size int) func([]byte) []byte { return func(b []byte) []byte { return b[:size] } }
+	for _, c := range []struct {
+		name, file string
+		change     func([]byte) []byte
+	}{
+		{"empty log", "raft/raft.db", cut(0)},
+		{"log without its header", "raft/raft.db", cut(100)},
+		{"truncated log", "raft/raft.db", cut(2*os.Getpagesize() + 100)},
+		{"erased pages", "raft/raft.db", erasePages},
+		{"keys out of order", "raft/raft.db", replacing("\x00\x00\x00\x02\x86", "\x00\x00\x01\x02\x86")}, // index 2, and the start of its entry
+		{"empty node ID", "node_id", cut(0)},
+		{"empty key", "seal.key", cut(0)},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := t.TempDir()
+			s := open(t, Options{Dir: dir})
+			testkit.Must(t, s.SetConfig(t.Context(), Cluster, "key", strings.Repeat("x", 2000))) // the log gets a page of its own
+			testkit.Must(t, s.Close())
+			path := filepath.Join(dir, c.file)
+			data, err := os.ReadFile(path)
+			testkit.Must(t, err)
+			testkit.WriteFile(t, path, c.change(data))
+			if s, err := Open(Options{Dir: dir}); !errors.Is(err, errCannotStart) {
+				if err == nil {
+					s.Close()
+				}
+				t.Fatalf("got %v, want %v", err, errCannotStart)
+			}
+		})
 	}
 }
 

@@ -69,7 +69,7 @@ func (d *dataDir) fill() error {
 		return err
 	}
 	if d.nodeID = strings.TrimSpace(string(id)); d.nodeID == "" || len(d.nodeID) > maxName {
-		return fmt.Errorf("%s does not contain a valid node ID", filepath.Join(d.path, "node_id"))
+		return fmt.Errorf("%s does not contain a valid node ID: %w", filepath.Join(d.path, "node_id"), errCannotStart)
 	}
 	key, err := d.readOrCreate("seal.key", newSealKey)
 	if err != nil {
@@ -77,7 +77,7 @@ func (d *dataDir) fill() error {
 	}
 	seal, err := newSealer(key)
 	if err != nil {
-		return fmt.Errorf("read %s: %w", filepath.Join(d.path, "seal.key"), err)
+		return fmt.Errorf("read %s: %w: %w", filepath.Join(d.path, "seal.key"), err, errCannotStart)
 	}
 	d.seal.Store(seal)
 	return nil

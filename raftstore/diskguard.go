@@ -18,6 +18,7 @@ type diskGuard struct {
 	info fs.FileInfo // of raft.db when it was opened
 
 	logErr, voteErr atomic.Pointer[error]
+	repairing       atomic.Bool // see guardedLog.FirstIndex
 }
 
 func newDiskGuard(path string) (*diskGuard, error) {
@@ -63,6 +64,15 @@ func (s *Store) CheckLogFile() error { return s.run.Load().disk.checkFile() }
 type guardedLog struct {
 	raft.LogStore
 	guard *diskGuard
+}
+
+// FirstIndex implements [raft.LogStore]. During a repair it leaves raft nothing to compact, because a snapshot fails if the
+// compaction meets a damaged page.
+func (l guardedLog) FirstIndex() (uint64, error) {
+	if l.guard.repairing.Load() {
+		return maxIndex, nil
+	}
+	return l.LogStore.FirstIndex()
 }
 
 // StoreLog implements [raft.LogStore].

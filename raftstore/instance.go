@@ -241,6 +241,8 @@ func openLogs(dir string) (checkedLog, error) {
 		err = createLogFile(path)
 	} else if err == nil && info.Size() == 0 {
 		err = fmt.Errorf("%s is empty: %w", path, errCannotStart)
+	} else if err == nil {
+		err = checkPages(path)
 	}
 	if err != nil {
 		return checkedLog{}, err

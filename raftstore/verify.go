@@ -111,18 +111,18 @@ func (s *Store) verify(r *instance) error {
 	if err := compareWithDisk(r.disk.path); err != nil {
 		return err
 	}
-	return catchFaults(r.verifyLog)
+	return r.verifyLog()
 }
 
 // catchFaults turns a panic into an error. bbolt panics, or reads beyond its mapping, when a page is damaged.
-func catchFaults(read func() error) (err error) {
+func catchFaults(use func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("read the raft log: %v", p)
+			err = fmt.Errorf("damaged page in the raft log: %v", p)
 		}
 	}()
-	return read()
+	return use()
 }
 
 // snapshotIndex returns the last index of the newest snapshot that raft has taken or installed, or 0.
@@ -194,17 +194,14 @@ func (r *instance) readEntry(index uint64) (*raft.Log, error) {
 
 // entriesAfter returns the end of the log.
 func (r *instance) entriesAfter(index uint64) (entries []*raft.Log, err error) {
-	err = catchFaults(func() error {
-		for i := index + 1; i <= r.raft.LastIndex(); i++ {
-			entry, err := r.readEntry(i)
-			if err != nil {
-				return err
-			}
-			entries = append(entries, entry)
+	for i := index + 1; i <= r.raft.LastIndex(); i++ {
+		entry, err := r.readEntry(i)
+		if err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	return entries, err
+		entries = append(entries, entry)
+	}
+	return entries, nil
 }
 
 // repair replaces all files with a snapshot of the tables in memory, and a log of the entries that follow it. The node
@@ -215,6 +212,8 @@ func (s *Store) repair(ctx context.Context, r *instance) error {
 			return err
 		}
 	}
+	r.disk.repairing.Store(true)
+	defer r.disk.repairing.Store(false)
 	meta, err := r.takeSnapshot()
 	if err != nil {
 		// Raft refuses until a command has followed the start and the last change of the members. This one changes nothing.

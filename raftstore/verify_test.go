@@ -30,6 +30,12 @@ func replacing(old, with string) func([]byte) []byte {
 	return func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(old), []byte(with)) }
 }
 
+// erasePages zeroes all pages of a database but the two that describe it.
+func erasePages(b []byte) []byte {
+	clear(b[2*os.Getpagesize():])
+	return b
+}
+
 func TestDamageIsRepaired(t *testing.T) {
 	flip := func(b []byte) []byte { b[0] ^= 1; return b }
 	for _, c := range []struct {
@@ -38,6 +44,7 @@ func TestDamageIsRepaired(t *testing.T) {
 	}{
 		{"entry", "raft/raft.db", replacing("in the log", "in the lof")},
 		{"entry before the snapshot", "raft/raft.db", replacing("in the snapshot", "in the snapshou")},
+		{"pages", "raft/raft.db", erasePages},
 		{"term", "raft/raft.db", replacing("CurrentTerm\x00", "CurrentTerm\x01")},
 		{"snapshot", "raft/snapshots/*/state.bin", replacing("in the snapshot", "in the snapshou")},
 		{"snapshot's description", "raft/snapshots/*/meta.json", flip},

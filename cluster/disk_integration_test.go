@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -110,4 +112,21 @@ func TestEmptiedJournal(t *testing.T) {
 	f.start(owner)
 	a.resume(owner)
 	f.awaitCopies(3, f.boxes...)
+}
+
+// TestStopWithHungDisk checks the node's last words, because the kernel keeps its process until the volume is thawed.
+func TestStopWithHungDisk(t *testing.T) {
+	f := newFleet(t, 1, map[string]string{"node.shutdown_timeout": "1s", "store.segment_size": "1MB"})
+	b := f.boxes[0]
+	volume := testkit.NewVolume(t, filepath.Dir(b.dir), 256<<20)
+	cmd := exec.Command(testkit.Lacewing(t), testkit.SetFlags(b.settings)...) // the stand-in of f.start is not supervised
+	cmd.Stdout, cmd.Stderr = &b.log, &b.log
+	testkit.Start(t, cmd)
+	f.newAudience(b, "news", 1)
+	testkit.Must(t, volume.Freeze())
+	defer volume.Thaw() // before the node is killed
+	testkit.Must(t, cmd.Process.Signal(syscall.SIGTERM))
+	testkit.Within(t, adoptionTimeout, "the node gives up", func() bool {
+		return strings.Contains(b.log.String(), "shutdown did not finish")
+	})
 }

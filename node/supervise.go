@@ -30,16 +30,42 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 		supervisor.Stopping(n.ShutdownTimeout())
 	}
 	n.logging.always.Info("stopping")
-	err := errors.Join(failure, n.shutdown(ctx))
+	err := n.shutdownOrAbandon(ctx)
 	close(done)
-	helpers.Wait()
-	if errors.Is(err, context.DeadlineExceeded) {
+	if !errors.Is(err, errShutdownStuck) { // otherwise a reload may be stuck too, and the node must not be restarted
+		helpers.Wait()
+		err = errors.Join(failure, err)
+	}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errShutdownStuck) {
 		return &StartError{What: fmt.Sprintf("shutdown did not finish within node.shutdown_timeout (%s)", n.ShutdownTimeout()), Err: err, Code: ExitForced}
 	}
 	if err == nil {
 		n.logging.always.Info("stopped")
 	}
 	return err
+}
+
+// closeGrace is how long the stores may take to close after node.shutdown_timeout has expired.
+const closeGrace = 10 * time.Second
+
+var errShutdownStuck = errors.New("the node cannot close its files; check the disk of the data directory")
+
+// shutdownOrAbandon shuts the node down. A write to a disk that hangs cannot be canceled, so once ctx has ended, it waits only
+// for a limited time. After errShutdownStuck, the process must exit.
+func (n *Node) shutdownOrAbandon(ctx context.Context) error {
+	result := make(chan error, 1)
+	go func() { result <- n.shutdown(ctx) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(n.ShutdownTimeout() + closeGrace):
+		return errShutdownStuck
+	}
 }
 
 // feedWatchdog resets systemd's watchdog until done is closed, except while an event loop is stuck.

@@ -41,6 +41,8 @@ func TestDiskRejectsWrites(t *testing.T) {
 	a.publish(other, 5)
 	a.resume(other)
 	f.awaitAlert(other, "disk_hung.*"+broken.name)
+	f.awaitAlert(other, "under_replicated.*Check the disk of "+broken.name)
+	f.awaitNoAlert(other, "no_majority|replication_no_quorum")
 	if broken.isReady() {
 		t.Error("the node that cannot write is ready")
 	}

@@ -180,8 +180,8 @@ func TestLostQuorumAlerts(t *testing.T) {
 	a.publish(left, 5)
 	f.cutPower(f.others(left)...)
 	f.awaitAlert(left, "under_replicated")
-	f.awaitAlert(left, "no_majority")
-	f.awaitAlert(left, "messages that must be persisted are rejected")
+	f.awaitAlert(left, "no_majority.*Start the nodes that are down")
+	f.awaitAlert(left, "messages that must be persisted are rejected.*start")
 	if all, _ := left.alerts(); strings.Contains(all, "disk") {
 		t.Errorf("an alert blames the disk:\n%s", all)
 	}
@@ -601,7 +601,7 @@ func TestHomeWithoutIntactCopy(t *testing.T) {
 	f.damageCopy(first, home, "news")
 	f.damageCopy(second, home, "news")
 	f.start(first, second)
-	f.follow(first, f.awaitAlert(first, "adoption_stalled.*force-leave"))
+	f.follow(first, f.awaitAlert(first, "adoption_stalled.*discards these sessions.*force-leave"))
 	testkit.Within(t, adoptionTimeout, "the home is given up", func() bool {
 		return strings.Contains(first.log.String()+second.log.String(), "id=home_lost")
 	})

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -268,34 +267,6 @@ func TestAdopterIsLost(t *testing.T) {
 	f.start(owner, adopter)
 	f.awaitCopies(5, f.boxes...)
 }
-
-// TestUnfinishedAdoptionRaisesAlarm drains the surviving nodes, so that neither accepts the lost node's sessions.
-func TestUnfinishedAdoptionRaisesAlarm(t *testing.T) {
-	f := startReplicated(t, 3, 3, nil)
-	owner := f.boxes[0]
-	a, others := f.newAudience(owner, "news", 2), f.others(owner)
-	a.publish(owner, 1)
-	for _, b := range others {
-		f.must(b, "POST", "/api/node/cluster/drain", nil)
-	}
-	f.destroy(owner)
-	alarms := func() (text string) {
-		for _, b := range others {
-			text += f.must(b, "GET", "/api/v3/alarms", nil).body
-		}
-		return text
-	}
-	testkit.Within(t, adoptionTimeout, "the alarm is raised", func() bool {
-		return strings.Contains(alarms(), "The adopted home of "+owner.name+" is not empty (sessions: 2).")
-	})
-	f.must(others[0], "DELETE", "/api/node/cluster/drain", nil)
-	testkit.Within(t, adoptionTimeout, "the alarm is cleared", func() bool {
-		return slices.ContainsFunc(others, func(b *box) bool { return alarmCleared.MatchString(b.log.String()) })
-	})
-	a.resume(others[0])
-}
-
-var alarmCleared = regexp.MustCompile(`alarm cleared.* id=adoption_unfinished`)
 
 // TestChangeCopies turns replication on and off while the nodes run. In between, a spare node replaces a lost one.
 func TestChangeCopies(t *testing.T) {

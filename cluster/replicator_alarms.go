@@ -98,9 +98,15 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	if len(owners) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The sessions of %s have fewer than %d current copies. "+
+	disks := ""
+	for _, m := range members {
+		if r.c.diskWaitOf(m.ID) >= stalledAfter {
+			disks += " Check the disk of " + m.Name + "."
+		}
+	}
+	return fmt.Sprintf("The sessions of %s have fewer than %d current copies.%s "+
 		"Before you stop another node, start or replace the nodes that are down, and wait until all copies have caught up.",
-		strings.Join(slices.Compact(owners), ", "), wanted)
+		strings.Join(slices.Compact(owners), ", "), wanted, disks)
 }
 
 func (r *Replicator) describeRackRisk(members []raftstore.Member) string {
@@ -137,7 +143,8 @@ func (r *Replicator) describeStalledAdoption() string {
 		}
 		const newClients = " Until the adoption, new persistent clients may be rejected too."
 		if errors.Is(vac.why, errCopyDamaged) {
-			return fmt.Sprintf("The sessions of %s have not been adopted. The copy on %s is damaged, so they need an intact copy on another node.%s%s",
+			return fmt.Sprintf("The sessions of %s have not been adopted. The copy on %s is damaged, so they need an intact copy on another node. "+
+				"If no member has one, removing %[1]s discards these sessions and their queued messages.%[3]s%[4]s",
 				r.c.nameOf(row.Owner), r.c.o.Node, newClients, r.describeMissingVoters(row))
 		}
 		if vac.why != nil {
@@ -199,7 +206,14 @@ func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus) str
 	}
 	owner := r.c.nameOf(row.Owner)
 	if len(left) > 0 {
-		return fmt.Sprintf("The adopted home of %s is not empty (%s).", owner, strings.Join(left, "; "))
+		advice := " Start or remove any other node that is down."
+		if s.Sessions > 0 {
+			advice += ` If a node is draining, run "lacewing ctl cluster drain --stop" on it. If the nodes are short of memory or disk space, add some.`
+		}
+		if s.Outbound > 0 {
+			advice += ` Check the remote brokers with "lacewing ctl bridges list".`
+		}
+		return fmt.Sprintf("The adopted home of %s is not empty (%s).%s", owner, strings.Join(left, "; "), advice)
 	}
 	var nodes []string
 	for _, id := range s.Waiting {
@@ -208,6 +222,7 @@ func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus) str
 		}
 		nodes = append(nodes, r.c.nameOf(id))
 	}
-	return fmt.Sprintf("The adopted home of %s is empty, but these nodes have not confirmed that they have its retained messages: %s.",
+	return fmt.Sprintf("The adopted home of %s is empty, but these nodes have not confirmed that they have its retained messages: %s. "+
+		"Start or remove the nodes that are down, and use the same retainer limits on all nodes.",
 		owner, strings.Join(nodes, ", "))
 }

@@ -20,7 +20,7 @@ const maxMembers = 9
 
 var (
 	errNotElected = fmt.Errorf("%w: this node has not been elected yet; start the nodes that hold the other copies", ErrNoQuorum)
-	errSilent     = fmt.Errorf("%w: too few of its copies are reachable and can write", ErrNoQuorum)
+	errSilent     = fmt.Errorf("%w: too few of its copies are reachable and can write; start or repair the nodes that hold them", ErrNoQuorum)
 	errStalled    = fmt.Errorf("%w: its copies answer, but do not finish their writes; check the disks of their nodes", ErrNoQuorum)
 	errCopiesFull = fmt.Errorf("%w: the disks that hold its other copies are full; free disk space on those nodes", engine.ErrStoreFull)
 )

@@ -128,6 +128,12 @@ func worstFirst(list []api.Trouble) {
 func (m *Monitor) activeAlerts() []api.Trouble {
 	found := m.latest.Load().alerts
 	out := append(m.alarms(found), found...)
+	if slices.ContainsFunc(out, func(t api.Trouble) bool { return conv.Deref(t.Name) == "disk_hung" && conv.Deref(t.Node) == m.o.Node }) {
+		// The node has no quorum because of its own disk, and these alerts would blame the other nodes.
+		out = slices.DeleteFunc(out, func(t api.Trouble) bool {
+			return t.Kind == api.TroubleKindNoMajority || conv.Deref(t.Name) == "replication_no_quorum"
+		})
+	}
 	worstFirst(out)
 	return out
 }
@@ -168,11 +174,14 @@ func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 				t.Figures["copies"] = float64(r.Copies)
 				t.Message = "The node is down. The other nodes take over its persistent sessions and queued messages if they have a quorum of the copies."
 			}
+			t.Message += ` Start the node, or check its network. If it is lost for good, run "lacewing ctl cluster force-leave ` + node + `".`
 		case of("disk_hung."): // every node reports it
 			t.Kind, t.Node, name = api.TroubleKindDiskFault, new(strings.TrimPrefix(a.ID, "disk_hung.")), "disk_hung"
 		case a.ID == "cluster_no_leader":
 			t.Kind, name = api.TroubleKindNoMajority, ""
-			t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed."
+			t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed. " +
+				"Start the nodes that are down, or repair the network. " +
+				`Only if they are lost for good, run "lacewing ctl cluster recover --force" on one surviving node, which can lose recent changes.`
 		case of("plugin_"):
 			t.Kind = api.TroubleKindPluginUnhealthy
 			if _, rest, ok := strings.Cut(a.ID, "."); ok {

@@ -37,7 +37,7 @@ func TestSimulation(t *testing.T) {
 		})
 	}
 	t.Logf("%d runs: %v", runs, total)
-	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "rollbacks", "discards", "electable copies", "stored pages"} {
+	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "rollbacks", "flipped bits", "hung disks", "discards", "electable copies", "stored pages"} {
 		if runs >= 10 && total[what] == 0 {
 			t.Errorf("the runs had no %s", what)
 		}

@@ -18,7 +18,7 @@ import (
 
 const (
 	maxPageSize, minPageSize = 256 << 10, 192
-	maxPageFile              = 16 << 20
+	maxPageFile              = 8 << 20
 	maxReadAhead             = 4 << 20
 	minReadAhead             = 1 << 10
 )

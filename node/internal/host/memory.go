@@ -39,7 +39,7 @@ const (
 // move to or from disk, the garbage is therefore collected at a share of the live data, or at a minimum in bytes.
 const (
 	pagingGarbageShare = 1.0 / 6
-	minPagingGarbage   = 32 << 20
+	minPagingGarbage   = 16 << 20
 	pagingInterval     = 100 * time.Millisecond
 	// pagingPause is how long paging may pause before it counts as finished.
 	pagingPause = 10 * time.Second

@@ -50,7 +50,7 @@ func TestGarbageIsCollectedEarlyOnlyWhilePaging(t *testing.T) {
 			want          bool
 		}{
 			{"before any paging", 0, 0, 600, 300, false},
-			{"a small heap", 0, 1, 20, 20, false},
+			{"a small heap", 0, 1, 20, 10, false},
 			{"little garbage", 0, 2, 600, 50, false},
 			{"between two rounds", time.Second, 2, 600, 300, true},
 			{"after paging", time.Minute, 2, 600, 300, false},

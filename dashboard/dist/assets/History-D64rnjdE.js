@@ -1,1 +1,0 @@
-export{t as default}from"./History-DH85Vfb_.js";

@@ -120,10 +120,19 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 		h.unsettled = now
 	}
 	lagging := map[string]time.Time{}
+	// A copy that lags can still vote, so it is reported only after a delay. One that is lost is reported at once.
+	lost := map[string]bool{}
+	for i, k := range st.Copies {
+		if k.Lost && k.Voter || i > 0 && st.Copies[i-1].Node == k.Node { // it is being replaced
+			lost[k.Node] = true
+		}
+	}
 	var copies []raftstore.Copy
 	for _, k := range st.Copies {
 		row := raftstore.Copy{Node: k.Node, Voter: k.Voter}
-		if !k.Current && k.Node != r.c.self {
+		if lost[k.Node] {
+			row.Behind = true
+		} else if !k.Current && k.Node != r.c.self {
 			if lagging[k.Node] = h.lagging[k.Node]; lagging[k.Node].IsZero() {
 				lagging[k.Node] = now
 			}
@@ -133,6 +142,10 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 		copies = append(copies, row)
 	}
 	h.lagging = lagging
+	if len(lost) > 0 {
+		h.unsettled = time.Time{} // the delay below starts when the new copy has become a voter
+		return copies
+	}
 	// A new voter cannot stand for election until it knows that it is one, which takes a moment.
 	if !st.Settled && now.Sub(h.unsettled) < behindDelay && len(stored.Copies) > 0 {
 		return stored.Copies

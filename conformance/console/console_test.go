@@ -179,13 +179,18 @@ func valve(t *testing.T, n *node.Node) {
 		t.Fatal(err)
 	}
 	c, err := net.Dial("udp", n.Addr("coap:udp"))
-	if err == nil {
-		defer c.Close()
-		_, err = c.Write([]byte("\x50\x01\x00\x01\xb4mqtt\x47c=valve")) // GET /mqtt?c=valve
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
+	defer c.Close()
+	id := uint16(0)
+	testkit.Eventually(t, "the valve is connected", func() bool { // a cluster refuses it during an election
+		if _, connected := n.Engine().Client("valve"); connected {
+			return true
+		}
+		id++
+		_, err := c.Write(append([]byte{0x50, 1, byte(id >> 8), byte(id)}, "\xb4mqtt\x47c=valve"...)) // GET /mqtt?c=valve
+		testkit.Must(t, err)
+		return false
+	})
 }
 
 // publishReadings publishes the messages that steps/streams.mjs expects in its stream.

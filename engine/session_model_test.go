@@ -26,7 +26,7 @@ type modelSession struct {
 // each QoS 2 message exactly once, in order, and the tables agree with the model.
 func TestSessionModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(t, zone(func(z *Zone) { z.MaxInflight, z.MaxQueueLen, z.RetryInterval = 3, 0, 0 }))
+		w := newWorld(t, zone(func(z *Zone) { z.MaxInflight, z.MaxQueueLen, z.RetryInterval, z.SessionExpiry = 3, 0, 0, 2*time.Hour }))
 		defer w.e.Close(t.Context())
 		v := rapid.SampledFrom(versions).Draw(rt, "version")
 		pubs := w.connect(v, "publisher")

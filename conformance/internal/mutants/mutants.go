@@ -54,6 +54,9 @@ func (s Suite) Main() {
 }
 
 func (s Suite) run(times int) error {
+	if len(s.Mutations) == 0 {
+		return errors.New("no mutation matches -only")
+	}
 	root := testkit.Root()
 	dir, err := os.MkdirTemp("", "lacewing-mutants-")
 	if err != nil {

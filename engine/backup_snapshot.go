@@ -32,11 +32,10 @@ type retainedCopy struct {
 	m     *refMessage
 }
 
-// ownerCopy is a session, or the named outbox if session is nil.
+// ownerCopy is a copy of s. For an outbox, session is nil.
 type ownerCopy struct {
 	s       *Session
 	session *StoredSession
-	outbox  string
 	queueCopy
 }
 
@@ -76,7 +75,7 @@ func (p *Snapshot) copyOutboxes() {
 		lockOutboxes(all)
 		for _, o := range all {
 			if q := o.s.copyQueue(); len(q.slots)+len(q.pages) > 0 {
-				p.queues = append(p.queues, ownerCopy{s: o.s, outbox: o.Name(), queueCopy: q})
+				p.queues = append(p.queues, ownerCopy{s: o.s, queueCopy: q})
 			}
 		}
 		for _, o := range all {
@@ -310,7 +309,7 @@ func (p *Snapshot) emitQueue(q *ownerCopy, numbers *messageNumbers, emit func(Ba
 	if q.session != nil {
 		emit(BackupItem{Kind: BackupSession, Session: q.session})
 	} else {
-		emit(BackupItem{Kind: BackupOutbox, Name: q.outbox})
+		emit(BackupItem{Kind: BackupOutbox, Name: q.s.outbox.Name()})
 	}
 	p.each(q.s.queueName(), &q.queueCopy, func(sl *slot, repeated bool) bool {
 		x := BackupItem{Kind: BackupDelivery, Sent: sl.qos > 0 && sl.flags&slotSent != 0, Delivery: StoredDelivery{

@@ -34,7 +34,7 @@ func (l *lane) after(p *page) *lane {
 		return l
 	}
 	if p.next == nil {
-		p.next = &lane{priority: l.priority, slots: ring{buf: make([]slot, 2)}} // one of many queues gets few in a round
+		p.next = &lane{priority: l.priority, slots: ring{buf: make([]slot, 2)}} // with many queues, each tail gets only a message or two
 	}
 	return p.next
 }

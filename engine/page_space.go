@@ -11,7 +11,7 @@ import (
 
 // This file shares a nearly full store among the queues. Long queues stop growing; see Session.limit. Shorter ones still grow,
 // and beyond a ceiling the largest queue of a client, called the donor, drops its oldest pages to make up for that. The ceiling
-// is above what was in use when the store became nearly full, so a disk that other files fill up costs no queued message.
+// is above what was in use when the store became nearly full, so the donor pays only for the growth since then.
 
 const longQueuesFull = "long queues drop their oldest message for each new one, unless mqueue_when_full is refuse"
 

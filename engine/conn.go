@@ -311,8 +311,10 @@ func (c *Conn) parsePackets(b *Batch, p []byte) Next {
 			}
 		}
 		tail := c.tail
-		c.tail = nil
+		c.tail, b.assembly = nil, assembly{buf: tail}
 		next = c.handlePacket(b, h, tail[n:size])
+		handled := b.assembly // it is not released while a blocking call or further packets need the buffer
+		b.assembly = assembly{}
 		if next != ReadOn {
 			if next == Hold { // the rest of the input waits for the blocking call
 				c.tail = append(append([]byte(nil), tail[size:]...), p...)
@@ -323,7 +325,7 @@ func (c *Conn) parsePackets(b *Batch, p []byte) Next {
 		if len(tail) > size {
 			c.tail = tail[size:]
 		} else {
-			bufpool.Put(tail)
+			handled.release()
 		}
 	}
 	ahead := b.lookAhead && c.link == nil && c.mountpoint == ""

@@ -70,8 +70,9 @@ type Batch struct {
 	ackCount  int    // number of packets in acks
 	ackConn   *Conn  // connection that acks belongs to; nil if acks is empty
 	spares    spares // free list of messages
-	unsampled int64  // messages to skip before the next sample for the busiest topics
-	weight    int64  // number of messages that the sample represents
+	assembly  assembly
+	unsampled int64 // messages to skip before the next sample for the busiest topics
+	weight    int64 // number of messages that the sample represents
 
 	derivation Derivation  // of the current message
 	cause      *Derivation // publishes the next injected message, if that is derived

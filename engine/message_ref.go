@@ -1,9 +1,12 @@
 package engine
 
 import (
+	"bytes"
 	"math/bits"
 	"sync"
 	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
 )
 
 // refMessage is the single copy of a message that all queues, windows and outputs share. It is reference-counted and
@@ -11,7 +14,7 @@ import (
 type refMessage struct {
 	refs   atomic.Int32
 	passed atomic.Bool // the Predecessor has received it too
-	buf    []byte      // backs Payload and Properties; nil if the message is not pooled
+	buf    []byte      // backs Payload, and usually Properties; nil if the message is not pooled
 
 	// The message's state in the store.
 	number  atomic.Uint64 // 0 if it was never staged
@@ -93,6 +96,42 @@ func newRefMessage(m *Message, from *spares) *refMessage {
 	s.Properties = s.buf[len(m.Payload):]
 	s.refs.Store(1)
 	return s
+}
+
+// assembly is the buffer of a packet that arrived in several reads, while that packet is handled. A large message takes the buffer
+// over, which saves a copy. The assembly then holds a reference, because the handler still reads the packet.
+type assembly struct {
+	buf   []byte // from bufpool
+	owner *refMessage
+}
+
+// adopt returns m as a message that owns the buffer, with a reference for the caller. It returns nil unless the payload of m is the end
+// of the buffer, and a copy would take as much memory.
+func (a *assembly) adopt(m *Message) *refMessage {
+	n := len(m.Payload)
+	class := messageClass(n)
+	if a.owner != nil || class >= messageClasses || cap(a.buf) != 1<<(class+minMessageBits) || &m.Payload[n-1] != &a.buf[len(a.buf)-1] {
+		return nil
+	}
+	s, _ := messagePools[class].Get().(*refMessage)
+	if s == nil {
+		s = new(refMessage)
+	}
+	bufpool.Put(s.buf) // in exchange, so that neither pool runs empty
+	s.Message, s.buf = *m, a.buf
+	s.Payload, s.Properties = m.Payload[:n:n], bytes.Clone(m.Properties)
+	s.refs.Store(2)
+	a.owner = s
+	return s
+}
+
+// release recycles the buffer, or leaves that to its owner.
+func (a *assembly) release() {
+	if a.owner != nil {
+		a.owner.unref()
+	} else {
+		bufpool.Put(a.buf)
+	}
 }
 
 // keepMessage copies m into memory of the exact size, for long-term storage. The copy is never pooled.

@@ -359,8 +359,8 @@ func (r *entryReader) slot(x *entry) slot {
 	return sl
 }
 
-// largePayload is the size from which the sessions that load the same payload share its memory, as they did before it was
-// paged out.
+// largePayload is the size from which a payload is worth not copying. The sessions that load the same one share its memory, as they
+// did before it was paged out.
 const largePayload = 32 << 10
 
 // maxSharedPayloads bounds the table of those payloads.

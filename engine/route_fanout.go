@@ -8,7 +8,7 @@ import (
 type fanout struct {
 	m          *Message
 	ref        *refMessage // a shared copy of m; nil until a receiver needs one
-	spares     *spares     // the Batch's spares
+	batch      *Batch
 	now        int64
 	generation uint64 // the router's generation at the match; set by callers of Session.deliver
 	frames     [fanoutFrames]frame
@@ -33,7 +33,7 @@ const fanoutFrames = 12 // two protocol versions, two RETAIN flags, three QoS le
 
 // begin resets k for the message m.
 func (k *fanout) begin(b *Batch, m *Message, count bool) {
-	k.m, k.now, k.count, k.spares = m, b.now, count, &b.spares
+	k.m, k.now, k.count, k.batch = m, b.now, count, b
 	k.open, k.stored, k.final, k.crossed, k.several, k.group = false, false, false, false, false, nil
 	k.made = 0
 }
@@ -49,8 +49,11 @@ func (k *fanout) end() {
 
 // refMessage returns a copy of the message that can be kept. k owns the reference.
 func (k *fanout) refMessage() *refMessage {
+	if k.ref == nil && len(k.m.Payload) >= largePayload {
+		k.ref = k.batch.assembly.adopt(k.m)
+	}
 	if k.ref == nil {
-		k.ref = newRefMessage(k.m, k.spares)
+		k.ref = newRefMessage(k.m, &k.batch.spares)
 	}
 	return k.ref
 }

@@ -1,0 +1,51 @@
+package engine
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// A queued message that has taken over its input buffer must not be overwritten by later input.
+func TestAssembledMessagesStayIntact(t *testing.T) {
+	w := newWorld(t)
+	s := w.connect(packet.V5, "s", func(c *packet.Connect) { c.ReceiveMaximum = 1 })
+	s.subscribe("t", 1)
+	p := w.connect(packet.V5, "p")
+	for round := range 3 { // later rounds use recycled buffers
+		var input []byte
+		var payloads []string
+		for i, size := range []int{largePayload - 1, largePayload, largePayload + 1, 50_000, 50_000, 65_530, 10, 50_000, 900_000, 900_000} {
+			payloads = append(payloads, strings.Repeat(string(rune('A'+10*round+i)), size))
+			input = (&packet.Publish{Topic: []byte("t"), QoS: 1, PacketID: uint16(i + 1), Payload: []byte(payloads[i])}).Append(input, packet.V5)
+		}
+		for part := range slices.Chunk(input, 7000) {
+			p.raw(part)
+		}
+		for _, payload := range payloads {
+			s.expect("t", payload, 1)
+		}
+	}
+}
+
+func TestAssemblyHasOneOwner(t *testing.T) {
+	a := assembly{buf: bufpool.Get(50_000)[:50_000]}
+	m := &Message{Properties: a.buf[5:10], Payload: a.buf[10:]}
+	if a.adopt(m.Clone()) != nil {
+		t.Fatal("a message with its own payload took the buffer")
+	}
+	owner := a.adopt(m)
+	if owner == nil || &owner.Payload[0] != &m.Payload[0] || !slices.Equal(owner.Properties, m.Properties) {
+		t.Fatal("the message in the buffer did not take it")
+	}
+	if a.adopt(m) != nil {
+		t.Error("a second message took the buffer")
+	}
+	a.release()
+	if got := owner.refs.Load(); got != 1 {
+		t.Errorf("got %d references after the release, want 1", got)
+	}
+}

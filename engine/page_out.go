@@ -107,23 +107,26 @@ func (s *Session) eachRun(visit func(part *lane, before *page, from, to int, cos
 }
 
 // pageOut is one round of paging out. If enough memory is in use, it pages the largest queues until little is left.
+// Otherwise it pages only long tails.
 func (p *pager) pageOut() (unfinished bool) {
 	defer p.e.Progress() // acknowledgments may be waiting for the round
 	defer p.rounds.Add(1)
 	type candidate struct {
-		s      *Session
-		number uint64
-		cost   int64
+		s        *Session
+		number   uint64
+		cost     int64
+		longTail bool
 	}
+	longTails := p.longTails.Swap(false)
 	budget, counted, total, consumers := p.budget.Load(), p.inMemory.Load(), int64(0), 0
-	if budget == 0 || counted < budget/2 {
+	if budget == 0 || counted < budget/2 && !longTails {
 		return false
 	}
 	tracked := p.tracked()
 	all := make([]candidate, 0, len(tracked))
 	for _, s := range tracked {
 		s.mu.Lock()
-		c := candidate{s: s, number: s.pages.owner}
+		c := candidate{s: s, number: s.pages.owner, longTail: s.hasLongTail()}
 		if s.queue.n == 0 {
 			s.untrack()
 		} else if s.isConsuming() {
@@ -140,16 +143,17 @@ func (p *pager) pageOut() (unfinished bool) {
 	}
 	p.share.Store(readAheadShare(budget, consumers))
 	p.inMemory.Add(total - counted)
-	if total < budget/4 {
-		return false
+	floor := budget / 16
+	if total < budget/4 || counted < budget/2 {
+		all, floor = slices.DeleteFunc(all, func(c candidate) bool { return !c.longTail }), 0
 	}
 	// Queues of a similar size have the same order in each round, so a merge reads the earlier files sequentially.
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(bits.Len64(uint64(b.cost))-bits.Len64(uint64(a.cost)), cmp.Compare(a.number, b.number))
 	})
-	for len(all) > 0 && total > budget/16 {
+	for len(all) > 0 && total > floor {
 		w, selected := p.newWriter(), int64(0)
-		for i := 0; i < len(all) && total-selected > budget/16 && (w.hasRoom(false) || len(w.known) > 0 && w.hasRoom(true)); i++ {
+		for i := 0; i < len(all) && total-selected > floor && (w.hasRoom(false) || len(w.known) > 0 && w.hasRoom(true)); i++ {
 			cost, complete := w.selectRuns(all[i].s)
 			selected += cost
 			if complete {

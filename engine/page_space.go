@@ -13,7 +13,7 @@ import (
 // and beyond a ceiling the largest queue of a client, called the donor, drops its oldest pages to make up for that. The ceiling
 // is above what was in use when the store became nearly full, so the donor pays only for the growth since then.
 
-const longQueuesFull = "long queues drop their oldest message for each new one, unless mqueue_when_full is refuse"
+const longQueuesFull = "long queues drop their oldest messages, and the largest one also makes room for the others, unless mqueue_when_full is refuse"
 
 // largeQueuesInterval is the least time between two updates of the alarm for large queues.
 const largeQueuesInterval = int64(5 * time.Second)

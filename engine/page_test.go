@@ -531,3 +531,25 @@ func TestLoadedPageWaitsForItsCommit(t *testing.T) {
 		}
 	})
 }
+
+func TestLongTailIsPagedOutBeforeMemoryIsShort(t *testing.T) {
+	paged(t, 2, 64<<20, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		home := m.nodes[0]
+		p.padding = 30_000
+		p.publishMany(1)
+		engine.PageOutAll(home.e)
+		forcePaging(t, 0) // from here on, only the engine starts a round
+		p.publishMany(10)
+		m.pass(2 * time.Second)
+		if v, _ := home.e.VitalsOf("s"); v.OnDisk != 1 {
+			t.Errorf("got %d messages on disk, want 1, because the tail is short", v.OnDisk)
+		}
+		p.publishMany(40)
+		m.pass(2 * time.Second)
+		synctest.Wait()
+		home.wantOnDisk("s", 51)
+		forcePaging(t, 64<<20)
+		s.enter(1)
+		s.drain(p)
+	})
+}

@@ -64,6 +64,7 @@ type pager struct {
 	share     atomic.Int64  // bytes that each consumer may read ahead
 	rounds    atomic.Uint64 // finished rounds of paging out
 	stuck     atomic.Bool   // the last round could not write
+	longTails atomic.Bool   // the next round is due even if memory is not short; see Session.hasLongTail
 	crowded   atomic.Bool   // the store is nearly full
 	largest   atomic.Int64  // bytes of the largest queue at the last check of a store that is more than half full
 	donor     atomic.Int64  // the same for the queues that can give up space; see page_space.go
@@ -162,7 +163,7 @@ func (p *pager) work(t *task) {
 
 func (p *pager) retryLater() { p.e.wheel.Set(&p.timer, p.e.time()+int64(retryInterval)) }
 
-// fire repeats the unfinished tasks and the loads that have failed.
+// fire repeats the unfinished tasks and the loads that have failed, and has long tails paged out.
 func (p *pager) fire(*Batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -171,6 +172,9 @@ func (p *pager) fire(*Batch) {
 			t.pausing = false
 			p.startLocked(t)
 		}
+	}
+	if p.longTails.Load() {
+		p.startLocked(&p.pagingOut)
 	}
 	for _, s := range p.retries {
 		p.want(s)
@@ -217,11 +221,25 @@ func (s *Session) noteQueued(b *Batch, sl *slot) {
 	if s.e.pager.store == nil || s.link != nil || s.persisted.Load() == nil {
 		return
 	}
-	x := s.track()
+	p, x := &s.e.pager, s.track()
 	x.pinned = x.pinned && s.queue.n > 1 || sl.mustStay()
-	if s.e.pager.grow(sl.cost()) {
+	if p.grow(sl.cost()) {
 		b.awaitsRound = true
 	}
+	if sl.qos > 0 && s.hasLongTail() && !p.longTails.Swap(true) {
+		s.e.wheel.Set(&p.timer, b.now+int64(longTailDelay))
+	}
+}
+
+// A tail of more than longTail bytes of memory is paged out after longTailDelay. The delay limits the rounds, which visit all queues.
+const longTail, longTailDelay = 1 << 20, time.Second
+
+// hasLongTail reports whether many deliveries follow the pages of an offline client in a cluster. A move would forward and
+// store them before the client got its first page. s.mu is held.
+func (s *Session) hasLongTail() bool {
+	q := &s.queue
+	return q.paged.pages > 0 && s.e.links.on.Load() && q.bytes-q.paged.bytes+q.inMemory()*deliveryOverhead > longTail &&
+		s.ofClient() && !s.isConsuming() && !s.pages.pinned
 }
 
 // minStallMemory is the least memory in use at which publishers are slowed down.

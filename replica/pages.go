@@ -305,7 +305,7 @@ func (j *Journal) deleteGarbage(term uint64) {
 }
 
 // verifiedFiles is how many page files of a copy one round verifies. A long queue must not delay the next round for the log.
-const verifiedFiles = 4
+const verifiedFiles = 8
 
 // verifyPages checks the next few page files, and has those replaced that are damaged. Only verifyLoop calls it.
 func (g *group) verifyPages(pace func(bytes int) error) error {

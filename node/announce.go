@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // announce logs what an operator needs to know about a node that has just started, regardless of the log level.
@@ -124,14 +125,11 @@ func (n *Node) warnAnonymous(cfg *config.Config) {
 	}
 }
 
-// defaultPassword is the password of the default admin user unless another is configured.
-const defaultPassword = "public"
-
 func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	login := cfg.String("dashboard.default_user.login")
-	if user, ok := n.meta.View().User(login); ok && user.Check(defaultPassword) {
+	if user, ok := n.meta.View().User(login); ok && user.Check(raftstore.DefaultPassword) {
 		n.logging.always.Info("admin user has the default password: until it is changed, it works only from this machine",
-			"username", login, "password", defaultPassword)
+			"username", login, "password", raftstore.DefaultPassword)
 	}
 }
 

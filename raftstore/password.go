@@ -19,9 +19,13 @@ import (
 // whose hundreds of nodes would otherwise spend half of their CPU time in bcrypt.
 var cheapHashes string
 
-// passwordCost returns the bcrypt cost of new hashes. A check then takes about 50 ms.
-func passwordCost() int {
-	if cheapHashes != "" {
+// DefaultPassword is the well-known password of the initial admin user.
+const DefaultPassword = "public"
+
+// passwordCost returns the bcrypt cost of a new hash. A check then takes about 50 ms. No cost can protect the default password, which
+// is anybody's first guess, and which each start checks for.
+func passwordCost(password string) int {
+	if cheapHashes != "" || password == DefaultPassword {
 		return bcrypt.MinCost
 	}
 	return 10
@@ -30,7 +34,7 @@ func passwordCost() int {
 // HashPassword returns the salted hash of an admin user's password. bcrypt reads only 72 bytes, so it is given a digest
 // of the password.
 func HashPassword(password string) (Hash, error) {
-	h, err := bcrypt.GenerateFromPassword(digest(password), passwordCost())
+	h, err := bcrypt.GenerateFromPassword(digest(password), passwordCost(password))
 	if err != nil {
 		return "", fmt.Errorf("hash password: %w", err)
 	}

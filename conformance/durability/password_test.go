@@ -12,6 +12,7 @@ import (
 // Test binaries may hash passwords cheaply (see raftstore.cheapHashes). The real binary must not.
 func TestBinaryStoresFullCostHashes(t *testing.T) {
 	b := &broker{program: command(t), data: filepath.Join(t.TempDir(), "data")}
+	b.settings = map[string]string{"dashboard.default_user.password": "not the default"}
 	_, err := b.start()
 	testkit.Must(t, err)
 	testkit.Must(t, b.stop())

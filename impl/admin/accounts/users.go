@@ -16,7 +16,7 @@ import (
 const (
 	adminUser = "admin"
 	// defaultPassword is well known, so it is only accepted from loopback addresses.
-	defaultPassword = "public"
+	defaultPassword = raftstore.DefaultPassword
 )
 
 // User is an admin user. Passwords are never returned.

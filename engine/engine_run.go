@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // stallLimit is the gap between two ticks above which the process is assumed to have been suspended. Packets that
@@ -15,7 +16,7 @@ const stallLimit = time.Second
 // Run performs the engine's background work until ctx is done, and then returns nil. That work includes timers, $SYS
 // topics, large sets of retained messages, and acknowledgements that wait for the store.
 func (e *Engine) Run(ctx context.Context) error {
-	tick := time.NewTicker(timerwheel.Tick)
+	tick := time.NewTimer(periodic.Until(timerwheel.Tick))
 	defer tick.Stop()
 	var wg sync.WaitGroup
 	wg.Go(func() { e.followCommits(ctx) })
@@ -26,6 +27,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
+			tick.Reset(periodic.Until(timerwheel.Tick))
 			now := e.now()
 			if t := e.timeline.Instant(now); t-e.clock.Load() > int64(stallLimit) {
 				e.woke.Store(t)

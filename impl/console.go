@@ -1,9 +1,9 @@
 package impl
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
-	"mime"
 	"net/http"
 	"path"
 	"strings"
@@ -20,6 +20,13 @@ const mqttPath = "/mqtt"
 // console maps URL paths to the console's static files.
 type console map[string]func() docFile
 
+// consoleTypes has the content types by extension. Package mime would load the tables of the system, which take memory and differ
+// between machines.
+var consoleTypes = map[string]string{
+	".html": htmlType, ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".txt": "text/plain; charset=utf-8",
+	".svg": "image/svg+xml", ".woff2": "font/woff2",
+}
+
 // newConsole indexes the static files. Each file is read and compressed on first use.
 func newConsole(files fs.FS) (console, error) {
 	c := console{}
@@ -30,10 +37,7 @@ func newConsole(files fs.FS) (console, error) {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		kind := mime.TypeByExtension(path.Ext(name))
-		if kind == "" {
-			kind = "application/octet-stream"
-		}
+		kind := cmp.Or(consoleTypes[path.Ext(name)], "application/octet-stream")
 		c["/"+name] = once(kind, func() ([]byte, error) { return fs.ReadFile(files, name) })
 		return nil
 	})

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Health is a Plugin that depends on something external, such as a database, a service or the cluster leader. The
@@ -63,13 +64,11 @@ type healthWatch struct {
 func (s *Set) watchHealth(e *entry, h Health) *healthWatch {
 	w := &healthWatch{set: s, plugin: e.Name, ended: make(chan struct{})}
 	go func() {
-		tick := time.NewTicker(healthInterval)
-		defer tick.Stop()
 		for {
 			select {
 			case <-w.ended:
 				return
-			case now := <-tick.C:
+			case now := <-periodic.Next(healthInterval):
 				w.update(h.Health(), now)
 			}
 		}

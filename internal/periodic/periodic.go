@@ -4,9 +4,14 @@ package periodic
 
 import "time"
 
-var origin = time.Now()
+// origin is a whole second, so that the moments are the same in each run with a simulated clock. Add keeps the monotonic reading, which
+// Truncate would remove.
+var origin = func() time.Time {
+	now := time.Now()
+	return now.Add(-time.Duration(now.Nanosecond()))
+}()
 
-// Until returns the time until the next multiple of period since the start of the process. It is above 0 and at most period.
+// Until returns the time until the next multiple of period since the origin. It is above 0 and at most period.
 func Until(period time.Duration) time.Duration {
 	elapsed := time.Since(origin) % period
 	if elapsed < 0 { // a simulated clock can be before the origin

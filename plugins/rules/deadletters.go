@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -82,7 +83,7 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 
 // serveQueues runs the rules on their queued inputs, and maintains the alarms of their dead letters.
 func (e *Engine) serveQueues(ctx context.Context) {
-	for busy := false; ctx.Err() == nil && (busy || outbox.Pause(ctx, time.Second)); {
+	for busy := false; ctx.Err() == nil && (busy || outbox.Pause(ctx, periodic.Until(time.Second))); {
 		e.mu.Lock()
 		for _, o := range e.env.Engine.Outboxes() { // restored, adopted, or left by a rule that is gone
 			if name, ours := strings.CutPrefix(o.Name(), plugins.QueueName(plugins.KindRule, "")); ours {

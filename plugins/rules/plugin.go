@@ -21,6 +21,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -142,8 +143,6 @@ func (e *Engine) Refresh() {
 
 // run follows the metadata, and keeps the rates and alarms up to date.
 func (e *Engine) run(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	for {
 		e.mu.Lock()
 		changed := e.watch
@@ -153,7 +152,7 @@ func (e *Engine) run(ctx context.Context) {
 			return
 		case <-changed:
 			e.Refresh()
-		case now := <-tick.C:
+		case now := <-periodic.Next(time.Second):
 			e.maintain(now)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/httpsender"
@@ -62,7 +63,7 @@ func (w *webHook) Start(ctx context.Context, env plugins.Env) error {
 		return err
 	}
 	w.unwatch = outbox.Go(func(ctx context.Context) {
-		for outbox.Pause(ctx, time.Second) {
+		for outbox.Pause(ctx, periodic.Until(time.Second)) {
 			w.queue.Look(time.Now())
 			w.syncSender()
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -195,8 +196,7 @@ func (l *Log) unreplicated() []Entry {
 // Run replicates the entries that could not be replicated at once, writes the counts of repeated requests, and on the
 // leader deletes expired entries. It returns when ctx ends.
 func (l *Log) Run(ctx context.Context) {
-	retry, window := time.NewTicker(time.Second), time.NewTicker(repeatWindow)
-	defer retry.Stop()
+	window := time.NewTicker(repeatWindow)
 	defer window.Stop()
 	for {
 		select {
@@ -213,7 +213,7 @@ func (l *Log) Run(ctx context.Context) {
 					l.cluster.Log.Warn("cannot delete expired audit entries", "err", err)
 				}
 			}
-		case <-retry.C:
+		case <-periodic.Next(time.Second):
 		case <-l.wake:
 		}
 		l.updateAlarm(l.commit(ctx))

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
@@ -46,7 +47,7 @@ func Open(env plugins.Env) *Set {
 	s := &Set{env: env, sinks: map[string]*Sink{}}
 	s.reconcile()
 	s.unwatch = outbox.Go(func(ctx context.Context) {
-		for outbox.Pause(ctx, time.Second) {
+		for outbox.Pause(ctx, periodic.Until(time.Second)) {
 			s.reconcile()
 		}
 	})

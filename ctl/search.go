@@ -74,7 +74,7 @@ func (s *session) clientsSearch() *cobra.Command {
 	c.Flags().StringVar(&state, "state", "", "show only clients in this `STATE`: online or offline")
 	c.Flags().StringVar(&sort, "sort", "", "sort by this `METRIC`, highest first: "+clientMetrics)
 	c.Flags().StringVar(&node, "node", "", "search only the node with this `NAME`")
-	c.Flags().StringVar(&user, "user", "", "show only clients with exactly this `USERNAME`")
+	c.Flags().StringVar(&user, "username", "", "show only clients with exactly this `USERNAME`")
 	c.Flags().StringVar(&address, "address", "", "show only connected clients with exactly this `IP` address")
 	return limitFlag(c, &limit)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -169,5 +170,19 @@ func TestCommandWaitsForStartingNode(t *testing.T) {
 	got := slices.Compact([]string{<-bodies, <-bodies, <-bodies})
 	if len(got) != 1 || !strings.Contains(got[0], "hello") {
 		t.Errorf("the attempts sent %q, want the same body each time", got)
+	}
+}
+
+// A flag with the name of a global one would hide it, and the command could then not reach every node.
+func TestNoFlagHidesAGlobalFlag(t *testing.T) {
+	root := Command()
+	for rest := slices.Clone(root.Commands()); len(rest) > 0; rest = append(rest[1:], rest[0].Commands()...) {
+		c := rest[0]
+		root.PersistentFlags().VisitAll(func(global *pflag.Flag) {
+			replaced := global.Name == "user" && c.Flag("admin") != nil
+			if c.Flag(global.Name) != global && !replaced {
+				t.Errorf("%s hides --%s", c.CommandPath(), global.Name)
+			}
+		})
 	}
 }

@@ -268,8 +268,8 @@ func TestListsWithCtl(t *testing.T) {
 	run(t, b, "2 deny all #", "acl", "user", "show", "pump")
 	run(t, b, `the list of user "pump", rule 2`, "auth", "test", "--user", "pump", "--client", "p", "--topic", "b")
 	run(t, b, `the list of user "pump", rule 2`, "explain", "b", "--from", "p")
-	run(t, b, "p pump", "clients", "search", "--user", "pump", "--address", "127.0.0.1")
-	run(t, b, "no clients match", "clients", "search", "--user", "pum")
+	run(t, b, "p pump", "clients", "search", "--username", "pump", "--address", "127.0.0.1")
+	run(t, b, "no clients match", "clients", "search", "--username", "pum")
 
 	// The node stops before the list has settled, so it checks the session after the restart.
 	dir := t.TempDir()

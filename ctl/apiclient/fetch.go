@@ -128,6 +128,7 @@ var sentences = map[string]string{
 	"Cannot delete admin": "the user admin cannot be deleted",
 
 	"Username or password undefined": "the username and the password must not be empty",
+	"no such API operation":          "no such API operation: the node probably runs an older release than this command",
 }
 
 // AlreadyExists reports whether the request tried to create something that exists.

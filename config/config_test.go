@@ -27,7 +27,7 @@ func file(t testing.TB, text string) string {
 }
 
 func TestPrecedence(t *testing.T) {
-	conf := file(t, "\ufeff# comment\r\n\r\nnode.name = file@h\r\nlog.level=info\nmqtt.max_clientid_len = 100\nzone.external.max_inflight = 1\n")
+	conf := file(t, "\ufeff# comment\r\n\r\n\ufeffnode.name = file@h\r\nlog.level=info\nmqtt.max_clientid_len = 100\nzone.external.max_inflight = 1\n")
 	c := load(t, config.LoadOptions{
 		File:    conf,
 		Environ: []string{"PATH=/bin", "LACEWING_LOG__LEVEL=debug", "LACEWING_MQTT__MAX_CLIENTID_LEN=200", "LACEWING_SERVICE_HOST=10.0.0.1", "LACEWING_PORT=tcp://10.0.0.1:1883"},

@@ -8,11 +8,12 @@ import (
 )
 
 // Text returns the text of a file that was saved as UTF-8 or UTF-16, with or without a byte
-// order mark. Line ends become LF. Bytes that are not valid UTF-8 are left unchanged.
+// order mark. Line ends become LF. Bytes that are not valid UTF-8 are left unchanged. Files that were
+// concatenated can have further marks at the start of lines, which are removed too.
 func Text(file []byte) (string, error) {
 	text := textfile.Decode(file)
 	if strings.ContainsRune(text, 0) {
 		return "", errors.New("not a text file: it contains zero bytes")
 	}
-	return text, nil
+	return strings.ReplaceAll(text, "\n\ufeff", "\n"), nil
 }

@@ -197,6 +197,10 @@ func (c *Config) Listeners() []Listener {
 			if l.Type, l.Name, l.Address = typ, name, c.String(p); l.Address == "" || l.Address == "off" {
 				continue
 			}
+			// Rules that were written for this listener's earlier default, which was IPv4 only, must not let IPv6 clients in.
+			if origin, _ := c.Origin(p); p == "listener.tcp.external" && origin == OriginDefault && deniesOnlyIPv4(l.Access) {
+				l.Address = "0.0.0.0:1883"
+			}
 			if typ == "ssl" || typ == "wss" {
 				t := c.TLS(p)
 				t.MaxRecordSize = int(c.Bytes(p + ".max_record_size"))
@@ -209,6 +213,12 @@ func (c *Config) Listeners() []Listener {
 		}
 	}
 	return out
+}
+
+// deniesOnlyIPv4 reports whether rules deny some addresses, but none of IPv6.
+func deniesOnlyIPv4(rules []AccessRule) bool {
+	return slices.ContainsFunc(rules, func(r AccessRule) bool { return !r.Allow }) &&
+		!slices.ContainsFunc(rules, func(r AccessRule) bool { return !r.Allow && !r.Net.Addr().Is4() })
 }
 
 // parseKeepAlive parses tcp_keepalive, which is "off" or "idle,interval,probes".

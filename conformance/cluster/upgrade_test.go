@@ -101,12 +101,19 @@ func TestUpgrade(t *testing.T) {
 	r := buildLossRunOf(t, beforePages.build(t), 3, 3, nil)
 	// A node whose shutdown is slow hands its bridge over as in a drain, and its queued messages can then be overtaken.
 	r.ledger.RequireOrder(r.outbound.bridged, false)
+	for _, line := range []string{
+		"admins|add|watcher|a password of this suite|--role|viewer", `rules|add|copy|SELECT payload FROM "ruled/in"|--republish|ruled/out`,
+	} {
+		testkit.Run(t, r.nodes[0].ctl(line))
+	}
+	audit := testkit.Run(t, r.nodes[0].ctl("audit|export"))
 	for upgraded, i := range r.random.Perm(len(r.nodes)) {
 		n := r.nodes[i]
 		r.upgrade(t, n, map[string]string{"store.queue_memory": "256KB"})
 		r.must(t, r.awaitRestored())
 		r.must(t, r.gather())
 		if upgraded == 0 {
+			n.checkNewFeaturesAreRefused(t)
 			r.must(t, r.outbound.block(r))
 			paged, err := n.pagedOut()
 			r.must(t, err)
@@ -114,6 +121,13 @@ func TestUpgrade(t *testing.T) {
 				t.Errorf("%s has written pages, which the other nodes cannot store", n.name)
 			}
 			r.outbound.unblock(r.ledger)
+		}
+	}
+	for _, n := range r.nodes {
+		for line, want := range map[string]string{"admins|list": "viewer", "rules|show|copy": "ruled/out", "audit|export": audit} {
+			if got := testkit.Run(t, n.ctl(line)); want == "" || !strings.Contains(got, want) {
+				t.Errorf("%s: %s: got %q, want %q in it", n.name, line, got, want)
+			}
 		}
 	}
 	r.ledger.RequireOrder(r.outbound.bridged, true)
@@ -128,6 +142,26 @@ func TestUpgrade(t *testing.T) {
 	r.run(t, 0, lostDisk)
 	r.finish(t)
 	r.broken(t)
+}
+
+// ctl returns a command of the node's own release. Its arguments are separated by "|".
+func (n *node) ctl(line string) *exec.Cmd {
+	return exec.Command(n.program, append([]string{"ctl", "--data-dir", n.dir}, strings.Split(line, "|")...)...)
+}
+
+// checkNewFeaturesAreRefused checks that n, the only upgraded node, accepts only what the others understand.
+func (n *node) checkNewFeaturesAreRefused(t *testing.T) {
+	for _, line := range []string{
+		"config|set|zone.external.mqueue_when_full|refuse", "config|set|zone.internal.max_mqueue_len|auto", "rules|update|copy|--dead-letters",
+		`rules|add|early|SELECT try_int(payload) AS n FROM "early"|--republish|late`,
+		"sinks|add|early|http|url=http://127.0.0.1:1/|queue.max_len=0",
+	} {
+		if out, err := n.ctl(line).CombinedOutput(); err == nil || !strings.Contains(string(out), "upgrade it first") {
+			t.Errorf("%s: got %q, want a refusal that names an older node", line, out)
+		}
+	}
+	testkit.Run(t, n.ctl("config|set|mqtt.max_topic_levels|50"))
+	testkit.Run(t, n.ctl("rules|update|copy|--description|changed"))
 }
 
 // pagedOut reports whether n has moved queued messages to disk since its start.

@@ -31,6 +31,8 @@ type Statement struct {
 	Foreach bool
 	// UsesJQ is set if the statement calls jq, and so waits for another process.
 	UsesJQ bool
+	// Calls has the name of the function of each call.
+	Calls []string
 
 	columns, do   []column
 	where, incase expr // nil if absent

@@ -48,9 +48,9 @@ func (s *Rules) PutRule(ctx context.Context, r rules.Rule, create bool) error {
 		if sink, _ := e.Sink(a.Sink); a.Body != "" && sink.Settings["type"] != "http" {
 			return invalid(fmt.Errorf("only an action with an HTTP sink can have a body, and sink %s is not one", a.Sink))
 		}
-		if err := s.cluster.Store.RequireLevel(raftstore.ListsLevel); a.Body != "" && err != nil { // an older node would ignore it
-			return admin.FeatureError(err)
-		}
+	}
+	if err := s.requireSupport(newFeatureOfRule(r)); err != nil {
+		return err
 	}
 	audit.Change(ctx, storedRule(e, r.Name), r)
 	if err = s.cluster.Store.PutRule(ctx, stored, create); errors.Is(err, raftstore.ErrNotFound) {

@@ -31,6 +31,9 @@ func (s *Rules) PutSink(ctx context.Context, sink rules.Sink, create bool) error
 	if sink, err = complete(e, sink); err != nil {
 		return err
 	}
+	if err := s.requireSupport(newFeatureOfSink(sink)); err != nil {
+		return err
+	}
 	audit.Change(ctx, storedSink(e, sink.Name), sink.Redacted())
 	definition, _ := json.Marshal(sink) // strings always encode
 	return s.finish(ctx, what, s.cluster.Store.PutSink(ctx, sink.Name, definition, create))

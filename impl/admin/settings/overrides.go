@@ -98,6 +98,7 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string) (ou
 	if s.cluster.Config().Has(key) {
 		nodes = slices.DeleteFunc(nodes, func(n admin.Node) bool { return slices.Contains(out.PendingNodes, n.Name()) })
 		out.Values, _ = admin.Confirm(ctx, nodes, askValue.With(key))
+		out.Values = slices.DeleteFunc(out.Values, func(v api.NodeValue) bool { return v.Node == "" }) // its release lacks the key
 		if len(out.Values) > 0 {
 			audit.Change(ctx, before, s.shownValue(key, out.Values[0].Value))
 		}

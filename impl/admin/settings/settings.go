@@ -4,6 +4,7 @@ package settings
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -69,11 +70,34 @@ func (s *Service) SetConfig(ctx context.Context, node, app, key, value string) e
 		return admin.StoreError(err)
 	}
 	err = s.reconfigure(ctx, node, nodes)
+	if err == nil {
+		err = s.checkOlderNodes(ctx, nodes, scope, canonical)
+	}
 	if err == nil || admin.KindOf(err) == admin.NodeDown {
 		return err
 	}
 	err = errors.Join(err, s.restore(ctx, before, scope, nodes, canonical), s.reconfigure(ctx, node, nodes))
 	return admin.Fail(admin.ConfigRefused, err.Error())
+}
+
+// checkOlderNodes returns an error if one of nodes runs an older release, and has ignored the stored value of key because it does not
+// know the key or the value.
+func (s *Service) checkOlderNodes(ctx context.Context, nodes []admin.Node, scope, key string) error {
+	levels := map[string]int{}
+	for _, m := range s.cluster.Store.Members() {
+		levels[m.ID] = m.Level
+	}
+	older := slices.DeleteFunc(slices.Clone(nodes), func(n admin.Node) bool { return levels[n.ID()] >= levels[s.cluster.Store.NodeID()] })
+	applied := func(o config.Override) bool {
+		return o.Key == key && (scope == raftstore.Cluster || o.Origin == config.OriginNode)
+	}
+	overrides, errs := admin.OnEach(ctx, older, askOverrides.With(struct{}{}))
+	for i, n := range older {
+		if errs[i] == nil && !slices.ContainsFunc(overrides[i], applied) { // SetConfig skips a node that does not respond
+			return fmt.Errorf("node %s %w that does not support this value of %s: upgrade it first", n.Name(), raftstore.ErrOlderNode, key)
+		}
+	}
+	return nil
 }
 
 // restore rolls a key back to its previous value. A cluster-wide value has replaced the per-node values, so those are

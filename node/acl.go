@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -163,7 +164,11 @@ func (n *Node) logACL() {
 	case set.version > 0:
 		log.Info("using the cluster's access rules", "version", set.version, "rules", set.Len())
 	case set.file == "":
-		log.Info("no ACL file: using the built-in access rules", "key", access.FileKey, "looked_for", absolute(access.DefaultFile))
+		places := absolute(access.DefaultFile)
+		if main := n.Config().File(); main != "" {
+			places += ", " + absolute(filepath.Join(filepath.Dir(main), "acl.conf"))
+		}
+		log.Info("no ACL file: using the built-in access rules", "key", access.FileKey, "looked_for", places)
 	case set.Len() == 0:
 		log.Warn("ACL file contains no rules: acl_nomatch applies unless a plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	default:

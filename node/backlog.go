@@ -79,6 +79,9 @@ func (n *Node) followPagingLevel(ctx context.Context) {
 	for {
 		changed := n.meta.Watch(raftstore.Members)
 		if bytes, known := n.pagingMemory(); known {
+			if bytes == 0 && n.engine.Backlog().Stats().Memory > 0 {
+				n.log.Warn("a node runs an older release: until it is upgraded, queues stay in memory, and offline clients keep 1000 messages by default")
+			}
 			n.engine.Backlog().SetMemory(bytes)
 		}
 		select {

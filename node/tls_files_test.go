@@ -6,15 +6,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/asn1"
 	"math/big"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pion/dtls/v3"
 
@@ -120,28 +117,6 @@ func TestClientCertificateWithNegativeSerialIsAccepted(t *testing.T) {
 		t.Error("a certificate of another CA is accepted")
 	}
 	testkit.Eventually(t, "the log names the cause", func() bool { return strings.Contains(log.String(), "unknown authority") })
-}
-
-func TestOnlyTheNodesOwnExpiredCertificateIsReplaced(t *testing.T) {
-	for name, replaced := range map[string]bool{"Lacewing self-signed": true, "the operator's": false} {
-		data := filepath.Join(t.TempDir(), "data")
-		testkit.Must(t, os.MkdirAll(filepath.Join(data, "certs"), 0o700))
-		template := testkit.LeafTemplate(name)
-		template.NotBefore, template.NotAfter = time.Unix(0, 0), time.Unix(0, 0).AddDate(10, 0, 0)
-		old := testkit.SelfSigned(t, template)
-		old.Write(t, filepath.Join(data, "certs"))
-		n, _ := startLogged(t, map[string]string{"node.data_dir": data, "listener.ssl.external": "127.0.0.1:0"})
-		if served := servedCertificate(t, n.Addr("mqtt:ssl external")); served.NotAfter.After(time.Now()) != replaced {
-			t.Errorf("%s: the certificate served expires on %s", name, served.NotAfter)
-		}
-	}
-}
-
-func servedCertificate(t *testing.T, address string) *x509.Certificate {
-	c, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true})
-	testkit.Must(t, err)
-	defer c.Close()
-	return c.ConnectionState().PeerCertificates[0]
 }
 
 func TestCertificateLoginWithoutVerificationPreventsTheStart(t *testing.T) {

@@ -254,6 +254,7 @@ func (b *bench) movedQueue() error {
 	if err := fill("moved"); err != nil {
 		return err
 	}
+	time.Sleep(3 * time.Second) // a real queue grows slowly, so its newest messages have had time to move to disk
 	first, err := drainQueue(nodes[1].mqtt, "moved", count)
 	if err != nil {
 		return err

@@ -131,3 +131,26 @@ func TestEndedSessionStaysEnded(t *testing.T) {
 		t.Errorf("the owner knows %d clients, want none", got)
 	}
 }
+
+func TestOutboxEndsWithItsNode(t *testing.T) {
+	h, n := three(t)
+	r := n[0].reg
+	kept, ended := r.outboxFor("b"), r.outboxFor("c")
+	h.kill(n[2])
+	h.mark(n[0], n[1])
+	h.settled(n[0], n[1])
+	r.forgetRemovedNodes()
+	if r.outboxFor("c") != ended {
+		t.Fatal("the outbox for a member that is down has been dropped")
+	}
+	h.mu.Lock()
+	h.gone["c"] = true
+	h.mu.Unlock()
+	h.poll("the outbox for the removed node is dropped", func() bool {
+		r.forgetRemovedNodes()
+		return r.outboxFor("c") != ended
+	})
+	if r.outboxFor("b") != kept {
+		t.Error("the outbox for a running member has been dropped")
+	}
+}

@@ -742,11 +742,12 @@ func (r *Registry) publishDueWills() (scheduled bool) {
 	return scheduled
 }
 
-// forgetRemovedNodes drops the entries of nodes that are no longer members.
+// forgetRemovedNodes drops the entries and the outboxes of nodes that are no longer members.
 func (r *Registry) forgetRemovedNodes() {
 	v := r.view.Load()
 	members := r.o.Members()
 	isRemoved := func(node string) bool { return !slices.Contains(members, node) }
+	r.dropOutboxes(isRemoved)
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()

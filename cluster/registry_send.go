@@ -14,6 +14,7 @@ import (
 type outbox struct {
 	r    *Registry
 	node string
+	stop context.CancelFunc // ends its goroutines
 
 	mu      sync.Mutex
 	reports map[reportKey]HomeReport // guarded by mu: only the latest of each class for a client
@@ -67,12 +68,31 @@ func (r *Registry) outboxFor(node string) *outbox {
 		b = &outbox{r: r, node: node, reports: map[reportKey]HomeReport{}, wakeReports: make(chan struct{}, 1), wakeClaims: make(chan struct{}, 1), changed: make(chan struct{})}
 		b.epoch = r.view.Load().epoch
 		r.outboxes[node] = b
-		if r.ctx.Err() == nil {
-			r.background.Go(b.sendReports)
-			r.background.Go(b.sendClaims)
+		ctx, stop := context.WithCancel(r.ctx)
+		b.stop = stop
+		if ctx.Err() == nil {
+			r.background.Go(func() { b.sendReports(ctx.Done()) })
+			r.background.Go(func() { b.sendClaims(ctx.Done()) })
 		}
 	}
 	return b
+}
+
+// dropOutboxes ends the outboxes for removed nodes. Each adoption retires a home, so they would accumulate. An outbox stays until it
+// has been rerouted for a view without its node. From then on, it has no report that another node needs, and put accepts none.
+func (r *Registry) dropOutboxes(isRemoved func(node string) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	v := r.view.Load()
+	for node, b := range r.outboxes {
+		b.mu.Lock()
+		rerouted := b.epoch == v.epoch
+		b.mu.Unlock()
+		if _, up := v.up[node]; !up && rerouted && node != r.o.Self && isRemoved(node) {
+			b.stop()
+			delete(r.outboxes, node)
+		}
+	}
 }
 
 func wake(c chan struct{}) {
@@ -208,11 +228,11 @@ func (b *outbox) acknowledge(batch map[reportKey]HomeReport, resync bool) {
 	wake(b.wakeReports)
 }
 
-func (b *outbox) sendReports() {
+func (b *outbox) sendReports(stopped <-chan struct{}) {
 	r := b.r
 	for {
 		select {
-		case <-r.ctx.Done():
+		case <-stopped:
 			return
 		case <-b.wakeReports:
 		}
@@ -246,7 +266,7 @@ func (b *outbox) sendReports() {
 		r.stats.failedCalls.Add(1)
 		r.log.Debug("cannot deliver registry reports", "id", b.node, "err", err)
 		select {
-		case <-r.ctx.Done():
+		case <-stopped:
 			return
 		case <-time.After(retryPause):
 		}
@@ -283,11 +303,11 @@ func (b *outbox) claim(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant
 	return HomeGrant{}, cmp.Or(errors.Join(ctx.Err(), b.r.ctx.Err()), errNotOwner)
 }
 
-func (b *outbox) sendClaims() {
+func (b *outbox) sendClaims(stopped <-chan struct{}) {
 	r := b.r
 	for {
 		select {
-		case <-r.ctx.Done():
+		case <-stopped:
 			return
 		case <-b.wakeClaims:
 		}

@@ -221,7 +221,7 @@ func (b *bench) manyQueues() error {
 		return err
 	}
 	begin, count := time.Now(), b.sessions*b.queued
-	if _, err := fillQueues(n.mqtt, size, func(i int) (string, bool) { return names[i%len(names)], i < count }); err != nil {
+	if _, err := fillQueues(n.mqtt, size, func(i int) (string, bool) { return names[i/b.burst%len(names)], i < count }); err != nil {
 		return err
 	}
 	pages, err := n.metric("lacewing_store_pages")

@@ -33,7 +33,7 @@ type bench struct {
 	seconds         time.Duration
 	routes          int
 	sessions        int
-	queued          int
+	queued, burst   int
 	queueGB         float64
 	work            string // directory for the binaries and the nodes' data
 	program, mqload string
@@ -48,6 +48,7 @@ func main() {
 	seconds := flag.Float64("seconds", 1.5, "length of each messaging round, in seconds")
 	routes := flag.Int("routes", 1_000_000, "number of routes in the cluster when a node joins")
 	sessions := flag.Int("sessions", 100_000, "number of persistent sessions on the node that is lost, and in the part many-queues")
+	burst := flag.Int("burst", 1, "messages that each session gets at a time in the part many-queues")
 	queued := flag.Int("queued", 1000, "messages for each session in the part many-queues")
 	queueGB := flag.Float64("queue-gb", 20, "size in the parts long-queue and long-stream, in GB; the part moved-queue uses a twentieth")
 	parts := flag.String("parts", "faults,forward,join,resume,broadcast,inside", "comma-separated parts to run")
@@ -59,7 +60,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	b := &bench{ctx: ctx, rounds: *rounds, seconds: time.Duration(*seconds * float64(time.Second)), routes: *routes, sessions: *sessions}
-	b.queued, b.queueGB = *queued, *queueGB
+	b.queued, b.burst, b.queueGB = *queued, max(*burst, 1), *queueGB
 	b.program, b.baseline, b.rabbitMQ, b.nats = *program, *baseline, *rabbitMQ, *nats
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "clusterbench:", err)

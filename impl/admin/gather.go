@@ -254,3 +254,14 @@ func Each[T any](ctx context.Context, c *Cluster, ask func(context.Context, Node
 	of, err := Gather(ctx, c, c.Nodes(), BroadcastTimeout, ask)
 	return conv.Map(of, func(o NodeResult[T]) Of[T] { return Of[T]{o.node.Name(), o.Value} }), err
 }
+
+// CatchUp repeats sync, which is the Sync of the metadata store, until it succeeds. Sync gives a busy leader only a second, which suits a
+// read that can be marked as stale. A change would fail instead, so it gets ChangeTimeout. Without a leader, each call fails at once.
+func CatchUp(ctx context.Context, sync func(context.Context) bool) bool {
+	for tries := ChangeTimeout / time.Second; !sync(ctx); tries-- {
+		if tries == 1 || ctx.Err() != nil {
+			return false
+		}
+	}
+	return true
+}

@@ -32,10 +32,6 @@ const staleHeader = "X-Cluster-Stale"
 // than none.
 const syncWait = 400 * time.Millisecond
 
-// syncTries is how often Sync is tried for a change. Sync gives up after a second, and the calling node waits up to
-// ten.
-const syncTries = 10
-
 // Latest brings the local metadata up to date, or marks the response as stale.
 func (h *Handlers) Latest(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, syncWait)
@@ -259,10 +255,8 @@ func (h *Handlers) PeerSettings(ctx context.Context, r api.PeerSettingsRequestOb
 // PeerReconfigure implements peer_reconfigure. The change that the caller stored may not have been replicated to this
 // node yet.
 func (h *Handlers) PeerReconfigure(ctx context.Context, _ api.PeerReconfigureRequestObject) (api.PeerReconfigureResponseObject, error) {
-	for try := 1; !h.Sync(ctx); try++ {
-		if try == syncTries || ctx.Err() != nil {
-			return nil, &admin.Error{Kind: admin.NodeDown, Message: "the change has not been replicated to this node yet"}
-		}
+	if !admin.CatchUp(ctx, h.Sync) {
+		return nil, &admin.Error{Kind: admin.NodeDown, Message: "the change has not been replicated to this node yet"}
 	}
 	return api.PeerReconfigure204Response{}, h.do(func(n admin.Node) error { return n.Reconfigure(ctx) })
 }

@@ -128,7 +128,7 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		v.Rules, out.Rules, out.Warnings = rules.Len(), rules.Len(), append(out.Warnings, rules.Warnings()...)
 	}
 	for err = raftstore.ErrExists; errors.Is(err, raftstore.ErrExists); { // another change may be stored first
-		if !s.cluster.Store.Sync(ctx) {
+		if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 			return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so the rules cannot be changed")
 		}
 		latest, _ := s.cluster.Store.View().AccessRules()

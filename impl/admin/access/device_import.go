@@ -84,7 +84,7 @@ func (s *Service) ImportDeviceUsers(ctx context.Context, kind CredentialKind, fi
 	if err := admin.FeatureError(s.cluster.Store.RequireAccessLevel()); err != nil {
 		return api.DeviceUserImport{}, err
 	}
-	if !o.DryRun && !s.cluster.Store.Sync(ctx) {
+	if !o.DryRun && !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return api.DeviceUserImport{}, admin.Fail(admin.NoLeader, "the cluster has no leader, so users cannot be imported")
 	}
 	all := &s.imports

@@ -65,7 +65,7 @@ func (a *attempts) try(ctx context.Context) (*Backup, error) {
 	s := a.s
 	a.isLast = !time.Now().Before(a.deadline)
 	b := &Backup{Manifest: Manifest{Created: time.Now().UTC().Truncate(time.Second), Release: s.o.Release}}
-	if !s.o.Cluster.Store.Sync(ctx) {
+	if !admin.CatchUp(ctx, s.o.Cluster.Store.Sync) {
 		if !a.o.Partial {
 			return nil, unavailable("the cluster has no leader")
 		}
@@ -125,7 +125,7 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 		return err
 	}
 	b.held = time.Since(holdStart)
-	if len(b.Warnings) == 0 && !a.s.o.Cluster.Store.Sync(ctx) {
+	if len(b.Warnings) == 0 && !admin.CatchUp(ctx, a.s.o.Cluster.Store.Sync) {
 		return unavailable("the cluster has no leader")
 	}
 	return c.checkUnchanged()

@@ -65,7 +65,7 @@ func (s *Service) isInterrupted() bool {
 
 // Accept makes all nodes accept clients after an incomplete restore.
 func (s *Service) Accept(ctx context.Context) error {
-	if !s.o.Cluster.Store.Sync(ctx) {
+	if !admin.CatchUp(ctx, s.o.Cluster.Store.Sync) {
 		return unavailable("the cluster has no leader; nothing has changed")
 	}
 	states, err := askBusy.TellAll(ctx, s.o.Cluster, struct{}{})

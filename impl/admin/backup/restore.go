@@ -13,12 +13,13 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
 // Restore restores a backup on the cluster, which must be empty unless replace is set. It returns when everything is
 // persisted. The error says whether the cluster has changed.
 func (s *Service) Restore(ctx context.Context, file io.Reader, replace bool) (Summary, error) {
-	if !s.o.Cluster.Store.Sync(ctx) {
+	if !admin.CatchUp(ctx, s.o.Cluster.Store.Sync) {
 		return Summary{}, unavailable("the cluster has no leader; nothing has changed")
 	}
 	c, err := s.begin(ctx, rand.Text())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -34,10 +35,8 @@ type intake struct {
 func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile bool) (api.ImportTallies, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for try := 1; !in.store.Sync(ctx); try++ { // Sync can time out before a busy leader responds
-		if try == 5 {
-			return nil, raftstore.ErrNoLeader
-		}
+	if !admin.CatchUp(ctx, in.store.Sync) {
+		return nil, raftstore.ErrNoLeader
 	}
 	// Finish even if the caller disconnects, so that no item is left without its receipt.
 	ctx = context.WithoutCancel(ctx)

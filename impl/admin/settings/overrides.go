@@ -54,7 +54,7 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string) (ou
 	for _, n := range nodes {
 		scopes = append(scopes, n.ID())
 	}
-	if !s.cluster.Store.Sync(ctx) {
+	if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so settings cannot be changed")
 	}
 	subject, steps := key, []storeStep(nil)

@@ -59,7 +59,7 @@ func (s *Service) SetPluginLoaded(ctx context.Context, name string, loaded bool)
 	if !slices.ContainsFunc(known, func(p admin.Plugin) bool { return p.Name == name }) {
 		return out, admin.NotFound("plugin %s is not built into this node", name)
 	}
-	if !s.cluster.Store.Sync(ctx) {
+	if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so plugins cannot be loaded or unloaded")
 	}
 	act := func(ctx context.Context, n admin.Node) (struct{}, error) {

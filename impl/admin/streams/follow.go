@@ -44,7 +44,7 @@ func (s *Service) checkCurrent(ctx context.Context) error {
 	if err := store.RequireLevel(raftstore.StreamsLevel); err != nil { // first, because it lasts long and needs no call
 		return err
 	}
-	if !store.Sync(ctx) {
+	if !admin.CatchUp(ctx, store.Sync) {
 		return errors.New("the cluster has no leader")
 	}
 	if store.View().RestoreIncomplete() {

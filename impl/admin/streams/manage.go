@@ -252,7 +252,7 @@ func (s *Service) otherFileStreams(ctx context.Context, name string) (all []Defi
 func (s *Service) change(ctx context.Context, write func(raftstore.View) error) error {
 	err := raftstore.ErrStreamsChanged
 	for errors.Is(err, raftstore.ErrStreamsChanged) {
-		if !s.cluster.Store.Sync(ctx) {
+		if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 			return admin.StoreError(raftstore.ErrNoLeader)
 		}
 		err = write(s.cluster.Store.View())

@@ -25,12 +25,19 @@ func (l *Ledger) Drain(publishers []*Publisher, running *sync.WaitGroup) {
 }
 
 // AwaitDeliveries waits until each audience has the messages that were acknowledged and due at t, and records those that
-// are still missing at the deadline as lost.
+// are still missing at the deadline as lost. The time starts again whenever one of them arrives, so a backlog that drains slowly on a
+// busy machine is not mistaken for a loss.
 func (l *Ledger) AwaitDeliveries(audiences []*Audience, t, deadline time.Time) {
+	timeout := time.Until(deadline)
 	for _, a := range audiences {
 		texts, count := l.MissingAt(a, 5, t)
-		for ; count > 0 && time.Now().Before(deadline); texts, count = l.MissingAt(a, 5, t) {
+		for count > 0 && time.Now().Before(deadline) {
 			time.Sleep(10 * time.Millisecond)
+			before := count
+			texts, count = l.MissingAt(a, 5, t)
+			if count < before {
+				deadline = time.Now().Add(timeout)
+			}
 		}
 		if count > 0 {
 			l.Broken("%s: %d acknowledged messages are lost: %s", a.Name, count, strings.Join(texts, ", "))

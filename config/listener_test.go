@@ -85,10 +85,12 @@ func TestMaxSessionExpiryFollowsAnExplicitExpiry(t *testing.T) {
 func TestIPv4RulesKeepTheDefaultListenerOnIPv4(t *testing.T) {
 	const key = "listener.tcp.external"
 	for text, want := range map[string]string{
-		key + ".access.1 = deny 0.0.0.0/0":                                   "0.0.0.0:1883",
-		key + ".access.1 = deny 0.0.0.0/0\n" + key + " = 1883":               "1883",
-		key + ".access.1 = deny 10.0.0.0/8\n" + key + ".access.2 = deny all": "1883",
-		key + ".access.1 = allow 10.0.0.0/8":                                 "1883",
+		key + ".access.1 = deny 0.0.0.0/0":                                       "0.0.0.0:1883",
+		key + ".access.1 = deny 0.0.0.0/0\n" + key + " = 1883":                   "1883",
+		key + ".access.1 = deny 10.0.0.0/8\n" + key + ".access.2 = deny all":     "1883",
+		key + ".access.1 = deny 0.0.0.0/0\n" + key + ".access.2 = deny fd00::/8": "0.0.0.0:1883",
+		key + ".access.1 = deny 0.0.0.0/0\n" + key + ".access.2 = deny ::/0":     "1883",
+		key + ".access.1 = allow 10.0.0.0/8":                                     "1883",
 	} {
 		if got := load(t, config.LoadOptions{File: file(t, text)}).Listeners()[0].Address; got != want {
 			t.Errorf("%q: got the address %s, want %s", text, got, want)

@@ -198,7 +198,7 @@ func (c *Config) Listeners() []Listener {
 				continue
 			}
 			// Rules that were written for this listener's earlier default, which was IPv4 only, must not let IPv6 clients in.
-			if origin, _ := c.Origin(p); p == "listener.tcp.external" && origin == OriginDefault && deniesOnlyIPv4(l.Access) {
+			if origin, _ := c.Origin(p); p == "listener.tcp.external" && origin == OriginDefault && overlooksIPv6(l.Access) {
 				l.Address = "0.0.0.0:1883"
 			}
 			if typ == "ssl" || typ == "wss" {
@@ -215,10 +215,10 @@ func (c *Config) Listeners() []Listener {
 	return out
 }
 
-// deniesOnlyIPv4 reports whether rules deny some addresses, but none of IPv6.
-func deniesOnlyIPv4(rules []AccessRule) bool {
-	return slices.ContainsFunc(rules, func(r AccessRule) bool { return !r.Allow }) &&
-		!slices.ContainsFunc(rules, func(r AccessRule) bool { return !r.Allow && !r.Net.Addr().Is4() })
+// overlooksIPv6 reports whether rules deny some IPv4 addresses, and have no rule that denies the rest of IPv6.
+func overlooksIPv6(rules []AccessRule) bool {
+	return slices.ContainsFunc(rules, func(r AccessRule) bool { return !r.Allow && r.Net.Addr().Is4() }) &&
+		!slices.ContainsFunc(rules, func(r AccessRule) bool { return !r.Allow && !r.Net.Addr().Is4() && r.Net.Bits() <= 0 })
 }
 
 // parseKeepAlive parses tcp_keepalive, which is "off" or "idle,interval,probes".

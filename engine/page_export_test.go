@@ -71,3 +71,10 @@ func DenyQueuedMessages(e *Engine, id string) {
 	defer b.release()
 	e.sessionOf(id).removeMessages(b, false, func(string) bool { return true })
 }
+
+// PageableBytes runs a round of paging out, and returns the memory that further rounds could free.
+func PageableBytes(e *Engine) int64 {
+	e.pager.longTails.Store(true)
+	e.pager.pageOut()
+	return e.pager.inMemory.Load()
+}

@@ -407,9 +407,15 @@ func (p *pager) serveHeld(ctx context.Context, lender string) (answer []byte, er
 	return answer, p.e.await(ctx, p.store.ChangePages(&PageChange{}))
 }
 
+// pausePerLoan lengthens the pause between two calls of serveLoans, each of which visits all loans.
+const pausePerLoan = 20 * time.Microsecond
+
 // serveLoans copies some borrowed pages, and asks the borrowers which of this node's pages they still need.
 func (p *pager) serveLoans() (unfinished bool) {
 	e := p.e
+	if e.time() < p.lendingDue {
+		return true
+	}
 	copied := p.copyBorrowed()
 	for began := time.Now(); copied && time.Since(began) < retryInterval; {
 		copied = p.copyBorrowed()
@@ -427,6 +433,8 @@ func (p *pager) serveLoans() (unfinished bool) {
 	if copied { // go on without a pause
 		unfinished = false
 		p.startLocked(&p.lending)
+	} else if pause := pausePerLoan * time.Duration(len(p.loans)+len(p.borrowed)); pause > retryInterval {
+		p.lendingDue = e.time() + int64(pause)
 	}
 	p.mu.Unlock()
 	for borrower, loans := range byBorrower {

@@ -28,6 +28,10 @@ func (p *pager) pageSize() int64 {
 	return min(max(cmp.Or(p.budget.Load()/256, minPageSize), minPageSize), maxPageSize)
 }
 
+// shortQueue returns the bytes of memory below which a client's queue gets no first page: at most 1 KiB. The page's record would
+// take about as much, and the session would then need a loan to move.
+func (p *pager) shortQueue() int64 { return p.pageSize() / 256 }
+
 // fileSize returns the bytes at which a page file is full.
 func (p *pager) fileSize() int64 {
 	_, size := p.store.PageSpace()
@@ -136,8 +140,9 @@ func (p *pager) pageOut() (unfinished bool) {
 			c.cost += cost
 			return true
 		})
+		short := s.ofClient() && s.queue.paged.pages == 0 && c.cost < p.shortQueue()
 		s.mu.Unlock()
-		if c.cost > 0 {
+		if c.cost > 0 && !short {
 			all, total = append(all, c), total+c.cost
 		}
 	}

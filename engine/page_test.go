@@ -154,6 +154,21 @@ func TestBorrowedPagesFollowChainedMoves(t *testing.T) {
 	})
 }
 
+func TestShortQueueStaysInMemory(t *testing.T) {
+	paged(t, 1, 64<<20, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
+		p.publishMany(1)
+		if got := engine.PageableBytes(m.nodes[0].e); got != 0 {
+			t.Errorf("a round would page %d bytes of a queue with one small message", got)
+		}
+		p.publishMany(20)
+		if engine.PageableBytes(m.nodes[0].e) == 0 {
+			t.Error("a round would page nothing of a queue with 21 messages")
+		}
+		s.enter(0)
+		s.drain(p)
+	})
+}
+
 func TestLenderThatStaysDown(t *testing.T) {
 	paged(t, 2, 1, "from/p", func(t *testing.T, m *fabric, s, p *roamer) {
 		p.publishMany(60)

@@ -74,6 +74,7 @@ type pager struct {
 
 	pagingOut, tidying, lending task
 	timer                       timer // ends the pauses of the tasks
+	lendingDue                  int64 // the end of a long pause of lending; only that task uses it
 	failureLog, lossLog         loglimit.Limiter
 
 	mu       sync.Mutex            // taken after Session.mu, and before the store's mutex; guards the fields below

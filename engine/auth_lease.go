@@ -47,7 +47,7 @@ type lease struct {
 
 func (x *lease) fire(b *Batch) {
 	if until := min(x.until, b.e.timeline.FromWall(x.wall)); b.now < until {
-		b.e.wheel.Set(&x.timer, until)
+		b.e.setTimer(&x.timer, until)
 		return
 	}
 	x.c.end(b, ending{reason: ReasonLoginExpired, code: packet.MaximumConnectTime})
@@ -66,7 +66,7 @@ func (c *Conn) applyLogin(d Decision) {
 	if timed {
 		next = &lease{c: c, until: c.l.e.timeline.Instant(d.Until), wall: d.Until.UnixNano()}
 		next.timer.Owner = next
-		c.l.e.wheel.Set(&next.timer, next.until)
+		c.l.e.setTimer(&next.timer, next.until)
 	}
 	a := cacheOf(&c.acl)
 	h := a.ensureAccess()
@@ -107,7 +107,7 @@ func (c *Conn) recheckLease(b *Batch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if h.lease != nil {
-		b.e.wheel.Set(&h.lease.timer, b.now)
+		b.e.setTimer(&h.lease.timer, b.now)
 	}
 }
 

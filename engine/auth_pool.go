@@ -169,7 +169,7 @@ func (d *authPool) submit(b *Batch, q *suspension, work func(context.Context) fu
 	d.e.suspended.mu.Lock()
 	defer d.e.suspended.mu.Unlock()
 	q.pool, q.work, q.state, q.due = d, work, waitBackoff, b.now+int64(q.lookup.backoff)
-	d.e.wheel.Set(&q.timer, q.due)
+	d.e.setTimer(&q.timer, q.due)
 	return Hold
 }
 
@@ -197,7 +197,7 @@ func (d *authPool) enqueue(b *Batch, q *suspension, work func(context.Context) f
 	}
 	q.pool, q.work, q.state, q.due = d, work, waitQueued, b.now+int64(l.QueueTimeout)
 	d.push(q)
-	d.e.wheel.Set(&q.timer, q.due)
+	d.e.setTimer(&q.timer, q.due)
 	var first *suspension
 	if free {
 		d.busy++
@@ -294,7 +294,7 @@ func (d *authPool) pop(now int64, l AuthLimits) *suspension {
 	d.unlink(q)
 	q.state, q.due = waitRunning, now+int64(l.Timeout)
 	q.ctx, q.cancel = context.WithCancelCause(d.ctx)
-	d.e.wheel.Set(&q.timer, q.due)
+	d.e.setTimer(&q.timer, q.due)
 	return q
 }
 

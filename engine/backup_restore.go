@@ -270,7 +270,7 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 	s.subMu.Unlock()
 	e.indexSubs(s)
 	if s.expireAt != 0 {
-		e.wheel.Set(&s.timer, s.expireAt)
+		e.setTimer(&s.timer, s.expireAt)
 	}
 	if x.Will != nil {
 		r.wills = append(r.wills, restoredDue{s, restoredWill(x.Will), min(x.WillAt, maxRemaining)})
@@ -419,7 +419,7 @@ func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
 		w.s.mu.Unlock()
 		e.restage(b, w.s)
 		e.renewPresence(w.s)
-		e.wheel.Set(&w.s.timer, b.now+w.after)
+		e.setTimer(&w.s.timer, b.now+w.after)
 	}
 	for _, x := range r.shared {
 		g, k := e.router.groupNamed(x.Name), &b.fanout

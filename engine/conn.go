@@ -109,7 +109,7 @@ func (c *Conn) fire(b *Batch) {
 		c.putRecord(b)
 	}
 	if c.suspended.Load() { // the broker is the cause of the silence, and the wait has its own timeout
-		b.e.wheel.Set(&c.timer, b.now+int64(suspendedCheckInterval))
+		b.e.setTimer(&c.timer, b.now+int64(suspendedCheckInterval))
 		return
 	}
 	excused = excused || c.link != nil && c.link.feeding.Load()
@@ -119,7 +119,7 @@ func (c *Conn) fire(b *Batch) {
 		if due := max(since, woke) + int64(c.zone.load().IdleTimeout); c.zone.load().IdleTimeout == 0 {
 			return
 		} else if b.now < due {
-			b.e.wheel.Set(&c.timer, due)
+			b.e.setTimer(&c.timer, due)
 			return
 		}
 		c.end(b, ending{reason: ReasonIdle})
@@ -133,7 +133,7 @@ func (c *Conn) fire(b *Batch) {
 		due = b.now + timeout
 	}
 	if b.now < due {
-		b.e.wheel.Set(&c.timer, due)
+		b.e.setTimer(&c.timer, due)
 		return
 	}
 	// [MQTT-3.1.2-24] [MQTT-3.1.2-22]
@@ -169,7 +169,7 @@ func (c *Conn) SetKeepAlive(seconds uint16) {
 	c.keepAlive = seconds
 	c.lastSeen.Store(now)
 	if seconds > 0 {
-		c.l.e.wheel.Set(&c.timer, now+c.keepAliveTimeout())
+		c.l.e.setTimer(&c.timer, now+c.keepAliveTimeout())
 	}
 }
 

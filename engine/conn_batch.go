@@ -162,6 +162,7 @@ func (q *sessionQueue) pop() *Session {
 
 // finish ends a round.
 func (b *Batch) finish() {
+	used := b.now != 0
 	b.begin()
 	b.fireHooks()
 	for again := true; again; again = len(b.ready)+len(b.members) > 0 { // a write can give a member room
@@ -181,6 +182,9 @@ func (b *Batch) finish() {
 		b.sweep()
 	}
 	b.now, b.described = 0, nil
+	if used {
+		b.e.resumeTicks()
+	}
 }
 
 // want asks the store to commit everything that this round waits for.

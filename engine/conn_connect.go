@@ -508,7 +508,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	}
 	c.mu.Unlock()
 	if c.keepAlive > 0 {
-		e.wheel.Set(&c.timer, b.now+c.keepAliveTimeout())
+		e.setTimer(&c.timer, b.now+c.keepAliveTimeout())
 	} else {
 		e.wheel.Stop(&c.timer)
 		if t, ok := c.t.(KeepAliver); ok {
@@ -516,7 +516,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		}
 	}
 	if recordLater {
-		e.wheel.Set(&c.timer, b.now+int64(recordDelay))
+		e.setTimer(&c.timer, b.now+int64(recordDelay))
 	}
 	if c.ofClient() {
 		if !o.present {

@@ -202,6 +202,9 @@ func (e *Engine) releaseCommitted() {
 	conns, sessions, callers := du.pending, du.blocked, du.callers
 	du.pending, du.blocked, du.callers = nil, nil, nil
 	du.mu.Unlock()
+	if len(conns)+len(sessions)+len(callers) == 0 {
+		return
+	}
 	refused := du.store.Refused() // read first, so that a commit between the two reads takes precedence
 	committed := du.store.Committed()
 	b := e.borrowBatch()
@@ -283,7 +286,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	pump := c.ready && !ready
 	if pump && c.keepAlive > 0 { // if the timer fired during the wait, it was set again only for the idle timeout
 		c.lastSeen.Store(b.now)
-		b.e.wheel.Set(&c.timer, b.now+c.keepAliveTimeout())
+		b.e.setTimer(&c.timer, b.now+c.keepAliveTimeout())
 	}
 	var refusals []wait
 	if refused > committed {

@@ -78,7 +78,7 @@ func tokenDelay(bucket tokenbucket.Bucket, limit RateLimit, now int64) int64 {
 func (c *Conn) holdUntil(b *Batch, until int64) Next {
 	b.counts[RateHolds]++
 	c.limits.until.Store(until)
-	b.e.wheel.Set(&c.timer, min(until, b.now+holdCheckInterval))
+	b.e.setTimer(&c.timer, min(until, b.now+holdCheckInterval))
 	return Hold
 }
 
@@ -99,7 +99,7 @@ func (c *Conn) continueHold(b *Batch, l *connLimits, timeout int64) bool {
 		c.endHold(b, l)
 		return false
 	}
-	b.e.wheel.Set(&c.timer, min(until, b.now+holdCheckInterval))
+	b.e.setTimer(&c.timer, min(until, b.now+holdCheckInterval))
 	return true
 }
 

@@ -331,7 +331,7 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 	s.rel = s.rel.Put(id, b.now)
 	if z.AwaitRelTimeout > 0 && !s.armed {
 		s.armed = true
-		b.e.wheel.Set(&s.timer, b.now+int64(z.AwaitRelTimeout))
+		b.e.setTimer(&s.timer, b.now+int64(z.AwaitRelTimeout))
 	}
 	return false, packet.Success
 }

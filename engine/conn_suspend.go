@@ -110,7 +110,7 @@ func (q *suspension) fire(b *Batch) {
 		return
 	}
 	if b.now < q.due {
-		b.e.wheel.Set(&q.timer, q.due)
+		b.e.setTimer(&q.timer, q.due)
 		p.mu.Unlock()
 		return
 	}

@@ -285,11 +285,11 @@ func (r *restorer) register(s *Session, connected bool) {
 	e.sessions.mu.Unlock()
 	for _, at := range []int64{s.expireAt, s.willAt} {
 		if at != 0 {
-			e.wheel.Set(&s.timer, at)
+			e.setTimer(&s.timer, at)
 		}
 	}
 	if timeout := int64(s.policy().AwaitRelTimeout); timeout > 0 && s.rel.Len() > 0 {
-		e.wheel.Set(&s.timer, now+timeout)
+		e.setTimer(&s.timer, now+timeout)
 	}
 }
 

@@ -116,6 +116,7 @@ type Engine struct {
 	sweepDue                         int64
 	sweeps                           atomic.Uint32
 	stepping                         sync.Mutex
+	idleTimer                        atomic.Pointer[time.Timer] // the timer of Run while its tick is postponed; see runTick
 	closing                          atomic.Bool
 	halted                           atomic.Bool   // see Halt
 	stopped                          chan struct{} // closed by Halt

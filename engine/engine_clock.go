@@ -31,21 +31,8 @@ func (c *Clock) Pass(e *Engine, d time.Duration) {
 
 // idleTime returns how long Advance has nothing to do after now, at most one minute.
 func (e *Engine) idleTime(now int64) time.Duration {
-	e.stepping.Lock()
-	defer e.stepping.Unlock()
 	if e.durable.store != nil || e.links.on.Load() { // the store and the links need every tick
 		return 0
 	}
-	next := e.wheel.Next(now + int64(time.Minute))
-	s := e.settings.Load()
-	if s.SysHeartbeat > 0 {
-		next = min(next, e.heartbeatDue)
-	}
-	if s.SysInterval > 0 {
-		next = min(next, e.sysDue)
-	}
-	if at := e.delayed.next.Load(); at > 0 {
-		next = min(next, at)
-	}
-	return time.Duration(next - now)
+	return time.Duration(e.nextDeadline(now+int64(time.Minute)) - now)
 }

@@ -9,9 +9,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
-// stallLimit is the gap between two ticks above which the process is assumed to have been suspended. Packets that
-// clients sent in the meantime may still be unread, so all keep-alive periods restart.
-const stallLimit = time.Second
+const (
+	// stallLimit is the unplanned gap between two ticks above which the process is assumed to have been suspended. Packets
+	// that clients sent in the meantime may still be unread, so all keep-alive periods restart.
+	stallLimit = time.Second
+	// idleTick is the interval between ticks while the engine has nothing to do. Waking the Go scheduler is most of what an
+	// idle process costs.
+	idleTick = time.Second
+)
 
 // Run performs the engine's background work until ctx is done, and then returns nil. That work includes timers, $SYS
 // topics, large sets of retained messages, and acknowledgements that wait for the store.
@@ -22,23 +27,69 @@ func (e *Engine) Run(ctx context.Context) error {
 	wg.Go(func() { e.followCommits(ctx) })
 	defer wg.Wait()
 	e.ReportLostConnections()
-	for {
+	for allowedGap := stallLimit; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			tick.Reset(periodic.Until(timerwheel.Tick))
 			now := e.now()
-			if t := e.timeline.Instant(now); t-e.clock.Load() > int64(stallLimit) {
+			if t := e.timeline.Instant(now); t-e.clock.Load() > int64(allowedGap) {
 				e.woke.Store(t)
 			}
-			e.Advance(now)
+			allowedGap = stallLimit + e.runTick(tick, now)
 		case <-e.pumps.wake:
 			e.stepping.Lock()
 			e.runPumps(1)
 			e.stepping.Unlock()
 		}
 	}
+}
+
+// runTick calls Advance and sets tick for the next call. It returns idleTick if that call may be postponed, and otherwise 0.
+//
+// No work waits for a postponed tick: idleTimer is set before Advance and nextDeadline look for work, so they see all that
+// was added earlier, and whoever adds work later calls resumeTicks.
+func (e *Engine) runTick(tick *time.Timer, now time.Time) time.Duration {
+	if e.links.on.Load() || e.replicated.Load() || e.guest != nil { // the state of a cluster is polled
+		e.idleTimer.Store(nil)
+		tick.Reset(periodic.Until(timerwheel.Tick))
+		e.Advance(now)
+		return 0
+	}
+	tick.Reset(periodic.Until(idleTick))
+	e.idleTimer.Store(tick)
+	e.Advance(now)
+	// The margin of stallLimit ensures that no timer expires during a stall that is too short to be noticed.
+	if horizon := e.clock.Load() + int64(idleTick+stallLimit); e.nextDeadline(horizon) < horizon {
+		e.resumeTicks()
+		return 0
+	}
+	return idleTick
+}
+
+// resumeTicks brings a postponed tick forward, because there may be new work for Advance.
+func (e *Engine) resumeTicks() {
+	if tick := e.idleTimer.Load(); tick != nil && e.idleTimer.CompareAndSwap(tick, nil) {
+		tick.Reset(periodic.Until(timerwheel.Tick))
+	}
+}
+
+// nextDeadline returns when the next timer, $SYS publication or delayed message is due, or horizon if that is earlier.
+func (e *Engine) nextDeadline(horizon int64) int64 {
+	e.stepping.Lock()
+	defer e.stepping.Unlock()
+	next := e.wheel.Next(horizon)
+	s := e.settings.Load()
+	if s.SysHeartbeat > 0 {
+		next = min(next, e.heartbeatDue)
+	}
+	if s.SysInterval > 0 {
+		next = min(next, e.sysDue)
+	}
+	if at := e.delayed.next.Load(); at > 0 {
+		next = min(next, at)
+	}
+	return next
 }
 
 // followCommits reacts to the store's progress. It has its own goroutine, so that timers never delay acknowledgements.
@@ -60,6 +111,12 @@ type timer = timerwheel.Timer[timerOwner]
 // A timerOwner is called, with no lock held, when its timer fires. It may set the timer again.
 type timerOwner interface {
 	fire(b *Batch)
+}
+
+// setTimer schedules t to fire at when, unless it is already scheduled to fire earlier.
+func (e *Engine) setTimer(t *timer, when int64) {
+	e.wheel.Set(t, when)
+	e.resumeTicks()
 }
 
 // Advance performs the background work that is due at now. Tests and programs with their own main loop call it instead

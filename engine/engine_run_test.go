@@ -10,6 +10,42 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
+// An engine whose clients are silent ticks rarely, and still meets a deadline that arises between two ticks.
+func TestIdleEngineTicksRarely(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var reads atomic.Int64
+		w := newWorld(t, func(o *Options) {
+			o.Now = func() time.Time {
+				reads.Add(1)
+				return time.Now()
+			}
+		})
+		go w.e.Run(t.Context())
+		w.connect(packet.V5, "silent", func(c *packet.Connect) { c.KeepAlive = 3600 })
+		time.Sleep(35 * time.Second) // until after the timeout for CONNECT and a heartbeat in $SYS
+		reads.Store(0)
+		time.Sleep(20 * time.Second)
+		if n := reads.Load(); n > 25 {
+			t.Errorf("the idle engine read the clock %d times in 20 s, want about 20", n)
+		}
+
+		for delay := 50 * time.Millisecond; delay < 4*time.Second; delay += 370 * time.Millisecond {
+			fired, begun := make(timerSignal, 1), time.Now()
+			w.e.setTimer(&timer{Owner: fired}, w.e.time()+int64(delay))
+			<-fired
+			if late := time.Since(begun) - delay; late < 0 || late > 200*time.Millisecond {
+				t.Errorf("a timer of %v fired %v late", delay, late)
+			}
+			time.Sleep(1300 * time.Millisecond)
+		}
+	})
+}
+
+// timerSignal is a timer's owner that reports when it fires.
+type timerSignal chan struct{}
+
+func (s timerSignal) fire(*Batch) { s <- struct{}{} }
+
 // A process that did not run for a while, or whose clock was set, does not blame its clients for silence: they get
 // their keep alive anew.
 func TestStallIsNoSilence(t *testing.T) {

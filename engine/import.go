@@ -198,7 +198,7 @@ func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence)
 		if !x.Ends.IsZero() {
 			const century = 100 * 365 * 24 * time.Hour
 			s.expireAt = b.now + int64(min(max(x.Ends.Sub(e.timeline.Time(b.now)), time.Second), century))
-			e.wheel.Set(&s.timer, s.expireAt)
+			e.setTimer(&s.timer, s.expireAt)
 		}
 	}
 	s.putSession(b)

@@ -46,7 +46,7 @@ func (e *Engine) Alarms() *Alarms { return &e.alarms }
 // Raise raises an alarm. It does nothing if an alarm with the same ID is already raised.
 func (a *Alarms) Raise(al Alarm) {
 	if al.RaisedAt.IsZero() {
-		al.RaisedAt = a.e.timeline.Time(a.e.clock.Load())
+		al.RaisedAt = a.e.timeline.Time(a.e.time())
 	}
 	a.mu.Lock()
 	if _, exists := a.raised[al.ID]; exists {
@@ -100,7 +100,7 @@ func (a *Alarms) Clear(id string) bool {
 	al, exists := a.raised[id]
 	if exists {
 		delete(a.raised, id)
-		al.ClearedAt = a.e.timeline.Time(a.e.clock.Load())
+		al.ClearedAt = a.e.timeline.Time(a.e.time())
 		a.history = append(a.history, al)
 		if over := len(a.history) - a.e.settings.Load().AlarmHistory; over > 0 {
 			a.history = slices.Delete(a.history, 0, over)

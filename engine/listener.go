@@ -213,7 +213,7 @@ func (l *Listener) Accept(info ConnInfo, t Transport) (*Conn, error) {
 	c.timer.Owner = c
 	c.lastSeen.Store(now)
 	if idle := st.zone.load().IdleTimeout; idle > 0 {
-		e.wheel.Set(&c.timer, now+int64(idle))
+		e.setTimer(&c.timer, now+int64(idle))
 	}
 	return c, nil
 }

@@ -143,6 +143,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		du.addUse(copied)
 	}
 	d.push(delayedMessage{at, copied})
+	e.resumeTicks()
 	e.count(DelayedAccepted)
 	return nil
 }

@@ -272,10 +272,10 @@ func (e *Engine) install(b *Batch, a *claimRequest, in *arrival, st *MoveState) 
 	e.gaugeRoutes()
 	e.indexSubs(s)
 	if s.expireAt != 0 {
-		e.wheel.Set(&s.timer, s.expireAt)
+		e.setTimer(&s.timer, s.expireAt)
 	}
 	if s.willAt != 0 {
-		e.wheel.Set(&s.timer, s.willAt)
+		e.setTimer(&s.timer, s.willAt)
 	}
 	in.version = e.routeVersion()
 	e.moves.mu.Lock()

@@ -162,7 +162,7 @@ func (p *pager) work(t *task) {
 	t.running = false
 }
 
-func (p *pager) retryLater() { p.e.wheel.Set(&p.timer, p.e.time()+int64(retryInterval)) }
+func (p *pager) retryLater() { p.e.setTimer(&p.timer, p.e.time()+int64(retryInterval)) }
 
 // fire repeats the unfinished tasks and the loads that have failed, and has long tails paged out.
 func (p *pager) fire(*Batch) {
@@ -228,7 +228,7 @@ func (s *Session) noteQueued(b *Batch, sl *slot) {
 		b.awaitsRound = true
 	}
 	if sl.qos > 0 && s.hasLongTail() && !p.longTails.Swap(true) {
-		s.e.wheel.Set(&p.timer, b.now+int64(longTailDelay))
+		s.e.setTimer(&p.timer, b.now+int64(longTailDelay))
 	}
 }
 

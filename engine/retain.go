@@ -72,7 +72,7 @@ func (r *retainer) until(n *retained, at int64) {
 // arm starts the expiry timer of n, if it has one.
 func (r *retainer) arm(n *retained) {
 	if n.expiry != nil {
-		r.e.wheel.Set(&n.expiry.timer, n.expiry.at)
+		r.e.setTimer(&n.expiry.timer, n.expiry.at)
 	}
 }
 
@@ -331,7 +331,7 @@ type retainedExpiry struct {
 
 func (x *retainedExpiry) fire(b *Batch) {
 	if b.now < x.at {
-		b.e.wheel.Set(&x.timer, x.at)
+		b.e.setTimer(&x.timer, x.at)
 		return
 	}
 	x.r.expire(b, x.n)

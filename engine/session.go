@@ -128,7 +128,7 @@ func (s *Session) noteDeadline(at int64) {
 	at += expireEvery
 	if s.sweepAt == 0 || at < s.sweepAt {
 		s.sweepAt = at
-		s.e.wheel.Set(&s.timer, at)
+		s.e.setTimer(&s.timer, at)
 	}
 }
 
@@ -356,7 +356,7 @@ func (s *Session) armRetry(b *Batch, c *Conn, z *Zone) {
 	if c.version != packet.V5 && z.RetryInterval > 0 {
 		d = min(d, int64(z.RetryInterval))
 	}
-	b.e.wheel.Set(&s.timer, b.now+d)
+	b.e.setTimer(&s.timer, b.now+d)
 }
 
 // deadlines checks instants against now, and remembers the earliest one that is not due yet.
@@ -410,7 +410,7 @@ func (s *Session) fire(b *Batch) {
 	s.armed = a.next != 0
 	s.mu.Unlock()
 	if a.next != 0 {
-		b.e.wheel.Set(&s.timer, a.next)
+		b.e.setTimer(&s.timer, a.next)
 	}
 	if w != nil {
 		receipt := b.beginWillReceipt(s)

@@ -283,11 +283,11 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 	s.lastLogin = c.summarizeLogin()
 	if expiry != packet.SessionNeverExpires {
 		s.expireAt = b.now + int64(expiry)*int64(time.Second)
-		e.wheel.Set(&s.timer, s.expireAt)
+		e.setTimer(&s.timer, s.expireAt)
 	}
 	if w != nil && (w.delay > 0 && !c.skipsWillDelay(x) || x.postponeWill) {
 		s.will, s.willAt = w, b.now+int64(w.delay)*int64(time.Second)
-		e.wheel.Set(&s.timer, s.willAt)
+		e.setTimer(&s.timer, s.willAt)
 		w = nil
 	}
 	if d := s.persisted.Load(); d != nil {

@@ -106,7 +106,7 @@ func (e *Engine) endHold(s *Session, publish bool) {
 	live := held && !s.dead && s.conn.Load() == nil && s.will == nil
 	if live && publish {
 		s.will, s.willAt = h.w, h.at
-		e.wheel.Set(&s.timer, s.willAt)
+		e.setTimer(&s.timer, s.willAt)
 	}
 	if live {
 		s.putSession(b)

@@ -203,7 +203,7 @@ func (t *streamTable) fire(*Batch) {
 		return
 	}
 	now := e.time()
-	e.wheel.Set(&t.timer, now+int64(tendInterval))
+	e.setTimer(&t.timer, now+int64(tendInterval))
 	start(&t.tending, t.tend)
 	if now >= t.checkAt.Load() {
 		start(&t.creating, t.createMissing)

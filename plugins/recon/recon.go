@@ -104,6 +104,7 @@ func (r *Recon) run(ctx context.Context, every time.Duration) {
 func (r *Recon) Collect() int64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
+	runtime.GC() // pooled buffers survive one collection
 	debug.FreeOSMemory()
 	runtime.ReadMemStats(&after)
 	r.mu.Lock()

@@ -22,7 +22,7 @@ var (
 	duration = flag.Duration("duration", 0, "how long the load runs; 0 skips the test")
 	devices  = flag.Int("devices", 3000, "number of devices")
 	program  = flag.String("program", "", "path of the Lacewing binary (default: build it from this source tree)")
-	logs     = flag.String("logs", "", "directory that keeps the logs of the nodes")
+	logs     = flag.String("logs", "", "directory that keeps the logs of the nodes, and their heap profiles after the load")
 	seed     = flag.Uint64("seed", 1, "seed of the random choices")
 )
 

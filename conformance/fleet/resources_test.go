@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,7 +21,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// usage is what a node uses. Sizes are in MiB, and the heap is measured after a garbage collection.
+// usage is what a node uses. Sizes are in MiB, and the heap is measured after a garbage collection. The descriptors exclude
+// open client connections, because each fault moves clients to the nodes that stay up.
 type usage struct {
 	resident, heap, goroutines, descriptors, disk int
 }
@@ -55,8 +57,6 @@ func (n *node) usage() usage {
 	testkit.Must(n.t, n.call("POST", "/api/node/vm/gc", nil))
 	testkit.Must(n.t, n.call("GET", "/api/node/vm", &vm))
 	proc := fmt.Sprint("/proc/", n.process.Cmd.Process.Pid)
-	descriptors, err := os.ReadDir(proc + "/fd")
-	testkit.Must(n.t, err)
 	statm, err := os.ReadFile(proc + "/statm")
 	testkit.Must(n.t, err)
 	var size, pages, disk int
@@ -69,7 +69,30 @@ func (n *node) usage() usage {
 		}
 		return nil
 	})
-	return usage{pages * os.Getpagesize() >> 20, int(vm.Memory.Used) >> 20, int(vm.Scheduler.Goroutines), len(descriptors), disk >> 20}
+	return usage{pages * os.Getpagesize() >> 20, int(vm.Memory.Used) >> 20, int(vm.Scheduler.Goroutines), n.otherDescriptors(proc), disk >> 20}
+}
+
+// otherDescriptors counts the descriptors of the node's process that are not established MQTT connections. A socket that only the
+// client has closed is counted.
+func (n *node) otherDescriptors(proc string) (count int) {
+	sockets, err := os.ReadFile(proc + "/net/tcp")
+	testkit.Must(n.t, err)
+	const localAddress, state, inode, established = 1, 3, 9, "01"
+	port := fmt.Sprintf(":%04X", netip.MustParseAddrPort(n.mqtt).Port())
+	clients := map[string]bool{}
+	for line := range strings.Lines(string(sockets)) {
+		if f := strings.Fields(line); strings.HasSuffix(f[localAddress], port) && f[state] == established {
+			clients["socket:["+f[inode]+"]"] = true
+		}
+	}
+	descriptors, err := filepath.Glob(proc + "/fd/*")
+	testkit.Must(n.t, err)
+	for _, d := range descriptors {
+		if target, err := os.Readlink(d); err == nil && !clients[target] { // after an error, it has been closed
+			count++
+		}
+	}
+	return count
 }
 
 // sample logs and returns the usage of each node.
@@ -103,6 +126,9 @@ func (r *run) checkReleased(idle []usage) {
 		}
 	}
 	for i, u := range r.sample("released") {
+		if n := r.nodes[i]; *logs != "" {
+			testkit.Must(r.t, n.ctl("vm", "profile", "heap", "-o", filepath.Join(*logs, filepath.Base(n.dir)+"-heap.pprof")))
+		}
 		if !u.within(idle[i]) {
 			r.t.Errorf("%s uses %v after the load, and used %v before", r.nodes[i].name, u, idle[i])
 		}

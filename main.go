@@ -184,6 +184,7 @@ func detachOutput(root *cobra.Command) *logbuf.Writer {
 
 func (s *starter) run(cmd *cobra.Command, _ []string) error {
 	stderr := detachOutput(cmd.Root())
+	cmd.Root().ResetCommands() // a running node would keep them, with their flags and help texts
 	set := s.set
 	if s.dataDir != "" {
 		set = append(set[:len(set):len(set)], "node.data_dir="+s.dataDir)
@@ -209,6 +210,12 @@ func (s *starter) run(cmd *cobra.Command, _ []string) error {
 	return supervise(ctx, stderr, node.Options{Config: cfg, Load: load, ConfigFile: s.file, Output: s.stdout, Release: version()})
 }
 
+// releaseGarbage returns the garbage of a start to the operating system. An idle node would otherwise keep it for minutes.
+func releaseGarbage() {
+	runtime.GC() // pooled buffers survive one collection
+	debug.FreeOSMemory()
+}
+
 // supervise runs a node until ctx ends, a signal arrives or the node fails. SIGTERM or SIGINT starts a graceful
 // shutdown, and a second one exits at once. SIGHUP reloads the ACL file and the certificates. A node that has lost its
 // replicated sessions to another node is restarted within the process.
@@ -229,7 +236,7 @@ func supervise(ctx context.Context, stderr *logbuf.Writer, o node.Options) error
 		if err != nil {
 			return err
 		}
-		go debug.FreeOSMemory() // an idle node would otherwise keep the garbage of its start for minutes
+		go releaseGarbage()
 		if err := n.Supervise(ctx, reload); !errors.Is(err, node.ErrRestart) {
 			return err
 		}

@@ -2,8 +2,9 @@ package config
 
 import (
 	"net"
-	"regexp"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // EMQX 4 and 5 use the same prefix for their variables as EMQ X 3, with other keys. Ignoring one that restricts access
@@ -55,16 +56,16 @@ func (l *loader) putLaterVariable(variable, key string, given map[string]string)
 
 var (
 	// authVariable matches the variables that configure authentication or access rules, whatever their value is.
-	authVariable = regexp.MustCompile(`(^|__)AUTHENTICATION|^AUTHORIZATION($|__SOURCES)|^PSK_AUTHENTICATION|^AUTH__|^(AUTH|ACL)_ORDER$`)
+	authVariable = lazyregexp.New(`(^|__)AUTHENTICATION|^AUTHORIZATION($|__SOURCES)|^PSK_AUTHENTICATION|^AUTH__|^(AUTH|ACL)_ORDER$`)
 	// harmlessAuthKeys are the keys of EMQX 4 below auth that only tune a connection or a hash.
 	harmlessAuthKeys = patterns(`auth.http.timeout auth.http.connect_timeout auth.http.enable_pipelining auth.mnesia.password_hash auth.jwt.signature_format`)
 	// restrictingVariable matches the variables that restrict clients unless they have an empty, false or disabled value.
-	restrictingVariable = regexp.MustCompile(`__(MOUNTPOINT|ACCESS_RULES(__\d+)?|VERIFY|FAIL_IF_NO_PEER_CERT|ENABLE_CRL_CHECK|VERIFY_PEER_EXT_KEY_USAGE|` +
+	restrictingVariable = lazyregexp.New(`__(MOUNTPOINT|ACCESS_RULES(__\d+)?|VERIFY|FAIL_IF_NO_PEER_CERT|ENABLE_CRL_CHECK|VERIFY_PEER_EXT_KEY_USAGE|` +
 		`PEER_CERT_AS_(USERNAME|CLIENTID)|USE_USERNAME_AS_CLIENTID|CHECK_ORIGIN_ENABLE)$`)
-	clientSection  = regexp.MustCompile(`^(LISTENERS?|ZONES?|MQTT|GATEWAY|DASHBOARD__LISTENERS)__`)
-	listenerSwitch = regexp.MustCompile(`^(DASHBOARD__LISTENERS__\w+?|LISTENERS__(?:TCP|SSL|WS|WSS)__DEFAULT)__(BIND|ENABLED?|ENABLE_AUTHN)$`)
+	clientSection  = lazyregexp.New(`^(LISTENERS?|ZONES?|MQTT|GATEWAY|DASHBOARD__LISTENERS)__`)
+	listenerSwitch = lazyregexp.New(`^(DASHBOARD__LISTENERS__\w+?|LISTENERS__(?:TCP|SSL|WS|WSS)__DEFAULT)__(BIND|ENABLED?|ENABLE_AUTHN)$`)
 	// wholeSection matches the variables whose value is a whole listener or zone, which may contain any of the above.
-	wholeSection = regexp.MustCompile(`^(LISTENERS|ZONES|MQTT|GATEWAY)(__[A-Z0-9_]+)?$`)
+	wholeSection = lazyregexp.New(`^(LISTENERS|ZONES|MQTT|GATEWAY)(__[A-Z0-9_]+)?$`)
 )
 
 // restrictsAccess reports whether an unknown variable, given without its prefix, makes EMQX 4 or 5 reject or confine
@@ -72,7 +73,7 @@ var (
 func restrictsAccess(variable, text string) bool {
 	variable, text = strings.ToUpper(variable), strings.ToLower(unquote(text))
 	key := strings.ToLower(strings.ReplaceAll(variable, "__", "."))
-	if m := listenerSwitch.FindStringSubmatch(variable); m != nil {
+	if m := listenerSwitch().FindStringSubmatch(variable); m != nil {
 		host, _, _ := net.SplitHostPort(text) // a bare port has no host
 		switch m[2] {
 		case "BIND":
@@ -83,12 +84,12 @@ func restrictsAccess(variable, text string) bool {
 		return text == "false"
 	}
 	switch {
-	case authVariable.MatchString(variable):
+	case authVariable().MatchString(variable):
 		return !isIgnoredEMQKey(key, Release3) && !matchesAny(harmlessAuthKeys, key)
-	case clientSection.MatchString(variable) && restrictingVariable.MatchString(variable):
+	case clientSection().MatchString(variable) && restrictingVariable().MatchString(variable):
 		return !isPermissive[strings.Trim(text, `[]" `)]
 	}
-	return wholeSection.MatchString(variable) && strings.HasPrefix(text, "{")
+	return wholeSection().MatchString(variable) && strings.HasPrefix(text, "{")
 }
 
 var isPermissive = map[string]bool{"": true, "false": true, "off": true, "disabled": true, "verify_none": true, "allow all": true}

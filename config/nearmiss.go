@@ -1,20 +1,21 @@
 package config
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // serviceVariable matches the variables that Kubernetes and Docker links derive from a service name. NAME_PORT is not
 // included, because only its value identifies it.
-var serviceVariable = regexp.MustCompile(`(^|_)(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$`)
+var serviceVariable = lazyregexp.New(`(^|_)(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$`)
 
-var serviceAddress = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+var serviceAddress = lazyregexp.New(`^(tcp|udp|sctp)://`)
 
 // isServiceVariable reports whether an orchestrator set a variable. A service called
 // lacewing-coap gets LACEWING_COAP_PORT, which is not meant as coap.port.
 func isServiceVariable(name, value string) bool {
-	return !strings.Contains(name, "__") && (serviceVariable.MatchString(name) || strings.HasSuffix(name, "PORT") && serviceAddress.MatchString(value))
+	return !strings.Contains(name, "__") && (serviceVariable().MatchString(name) || strings.HasSuffix(name, "PORT") && serviceAddress().MatchString(value))
 }
 
 // Bounds of the search for a near miss.

@@ -5,9 +5,10 @@ import (
 	"io"
 	"log/slog"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // Stars is the mask that is displayed in place of a secret.
@@ -41,15 +42,15 @@ var (
 
 // The parts of a URL that may contain a secret: the query and the user information.
 var (
-	queries = regexp.MustCompile(`(://[^\s"'?]*\?)[^\s"']*`)
-	logins  = regexp.MustCompile(`(://)[^\s"']*@`)
+	queries = lazyregexp.New(`(://[^\s"'?]*\?)[^\s"']*`)
+	logins  = lazyregexp.New(`(://)[^\s"']*@`)
 )
 
 // Hide masks secrets in text from an outside source, such as a database error. It masks every configured secret, and
 // the user information and query of every URL.
 func (c *Config) Hide(text string) string {
-	text = queries.ReplaceAllString(text, "${1}"+Stars)
-	text = logins.ReplaceAllString(text, "${1}"+Stars+"@")
+	text = queries().ReplaceAllString(text, "${1}"+Stars)
+	text = logins().ReplaceAllString(text, "${1}"+Stars+"@")
 	var secrets []string
 	for _, k := range c.table.keys {
 		if k.Type != SecretT {
@@ -72,23 +73,23 @@ func (c *Config) Hide(text string) string {
 
 // Parts of a URL, for maskURL. The last two apply to the text after "://".
 var (
-	urlScheme = regexp.MustCompile(`^["']?[a-zA-Z][a-zA-Z0-9+.-]*://`)
+	urlScheme = lazyregexp.New(`^["']?[a-zA-Z][a-zA-Z0-9+.-]*://`)
 	// secretOptions include the passwords of a key file and of a proxy in a MongoDB connection string.
-	secretOptions = regexp.MustCompile(`(?i)([?&;](?:\w*password|authMechanismProperties)=)[^&;\s]+`)
-	urlPassword   = regexp.MustCompile(`^([^\s/:\[]*:).+@`)
-	hostAndPort   = regexp.MustCompile(`^[^\s/:]*:\d+[/?,]`)
+	secretOptions = lazyregexp.New(`(?i)([?&;](?:\w*password|authMechanismProperties)=)[^&;\s]+`)
+	urlPassword   = lazyregexp.New(`^([^\s/:\[]*:).+@`)
+	hostAndPort   = lazyregexp.New(`^[^\s/:]*:\d+[/?,]`)
 )
 
 // maskURL returns a value that is a URL, or a list of URLs, with stars in place of the passwords. The rest stays
 // readable, because operators need to see which server is in use. Other values are returned unchanged.
 func maskURL(text string) string {
-	if !urlScheme.MatchString(text) {
+	if !urlScheme().MatchString(text) {
 		return text
 	}
-	parts := strings.SplitAfter(secretOptions.ReplaceAllString(text, "${1}"+Stars), "://")
+	parts := strings.SplitAfter(secretOptions().ReplaceAllString(text, "${1}"+Stars), "://")
 	for i, part := range parts[1:] {
-		if !hostAndPort.MatchString(part) {
-			parts[i+1] = urlPassword.ReplaceAllString(part, "${1}"+Stars+"@")
+		if !hostAndPort().MatchString(part) {
+			parts[i+1] = urlPassword().ReplaceAllString(part, "${1}"+Stars+"@")
 		}
 	}
 	return strings.Join(parts, "")

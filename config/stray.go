@@ -2,8 +2,9 @@ package config
 
 import (
 	"errors"
-	"regexp"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // Values have no comment or quoting syntax, because topic filters and passwords may contain any character. This file
@@ -12,10 +13,10 @@ import (
 
 var (
 	// hashComment matches a # comment, but not the topic filters "#" and "a/#".
-	hashComment = regexp.MustCompile(`\s#|^#\s`)
+	hashComment = lazyregexp.New(`\s#|^#\s`)
 	// anyComment also matches the comments of INI files, C and Erlang.
-	anyComment = regexp.MustCompile(`\s(#|;|//|%[%\s])`)
-	urlStart   = regexp.MustCompile(`^[` + quotes + `]?[a-zA-Z][a-zA-Z0-9+.-]*://`)
+	anyComment = lazyregexp.New(`\s(#|;|//|%[%\s])`)
+	urlStart   = lazyregexp.New(`^[` + quotes + `]?[a-zA-Z][a-zA-Z0-9+.-]*://`)
 )
 
 // quotes include those that word processors substitute.
@@ -31,7 +32,7 @@ func rejectStrayText(k *Key, text string) error {
 	switch {
 	case k.Type == List:
 		for _, item := range splitList(text) {
-			if anyComment.MatchString(item) || len(item) > 1 && item[0] == '#' {
+			if anyComment().MatchString(item) || len(item) > 1 && item[0] == '#' {
 				return errComment
 			}
 			if item = strings.Trim(item, "[]"); strings.Trim(item, quotes) != item {
@@ -43,10 +44,10 @@ func rejectStrayText(k *Key, text string) error {
 			return errComment
 		}
 	case k.Type == String || k.Type == SecretT:
-		if !urlStart.MatchString(text) {
+		if !urlStart().MatchString(text) {
 			return nil
 		}
-		if anyComment.MatchString(text) {
+		if anyComment().MatchString(text) {
 			return errComment
 		}
 		if strings.TrimLeft(text, quotes) != text {
@@ -63,7 +64,7 @@ func describeStrayText(k *Key, text string) string {
 		return ""
 	}
 	switch text = strings.TrimSpace(text); {
-	case hashComment.MatchString(text):
+	case hashComment().MatchString(text):
 		return "the # and the text after it are part of the value; a comment needs its own line"
 	case len(text) > 1 && strings.TrimLeft(text, quotes) != text && strings.TrimRight(text, quotes) != text:
 		return "the quotes are part of the value; remove them unless they are meant to be"

@@ -218,13 +218,23 @@ func (t *Table) variableKey(variable string) string {
 
 // wildLevel returns the index of the first placeholder among the levels of name, or -1.
 func wildLevel(name string) int {
-	return slices.IndexFunc(strings.Split(name, "."), func(l string) bool { return strings.HasPrefix(l, "$") })
+	i := 0
+	for level := range strings.SplitSeq(name, ".") {
+		if strings.HasPrefix(level, "$") {
+			return i
+		}
+		i++
+	}
+	return -1
 }
 
+// instanceName replaces the first placeholder of pattern with instance.
 func instanceName(pattern, instance string) string {
-	levels := strings.Split(pattern, ".")
-	levels[wildLevel(pattern)] = instance
-	return strings.Join(levels, ".")
+	before, rest, _ := strings.Cut(pattern, "$")
+	if end := strings.IndexByte(rest, '.'); end >= 0 {
+		return before + instance + rest[end:]
+	}
+	return before + instance
 }
 
 // nearest returns the known name that is most similar to name, or "" if none is close.

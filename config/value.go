@@ -147,7 +147,7 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 		}
 	}
 	if err != nil {
-		if err != errComment && hashComment.MatchString(text) {
+		if err != errComment && hashComment().MatchString(text) {
 			err = fmt.Errorf("%w (a comment needs its own line)", err)
 		}
 		if k.Type == SecretT {

@@ -10,7 +10,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
@@ -52,25 +51,15 @@ func classifyErrors[F ~func(echo.Context, any) (any, error)](f F, _ string) F {
 }
 
 func (s *Server) handlerV4() http.Handler {
-	return onFirstRequest(func() http.Handler {
-		e, h := s.newRouter(), v4.New(s.o.Admin)
-		gen4.RegisterHandlersWithBaseURL(e, gen4.NewStrictHandler(h, []gen4.StrictMiddlewareFunc{classifyErrors[gen4.StrictHandlerFunc]}), prefixV4)
-		return e
-	})
+	e, h := s.newRouter(), v4.New(s.o.Admin)
+	gen4.RegisterHandlersWithBaseURL(e, gen4.NewStrictHandler(h, []gen4.StrictMiddlewareFunc{classifyErrors[gen4.StrictHandlerFunc]}), prefixV4)
+	return e
 }
 
 func (s *Server) handlerV5() http.Handler {
-	return onFirstRequest(func() http.Handler {
-		e, h := s.newRouter(), v5.New(s.o.Admin, s.statusText)
-		gen5.RegisterHandlersWithBaseURL(e, gen5.NewStrictHandler(h, []gen5.StrictMiddlewareFunc{classifyErrors[gen5.StrictHandlerFunc]}), prefixV5)
-		return e
-	})
-}
-
-// onFirstRequest defers building a handler, because most installations never call these APIs.
-func onFirstRequest(build func() http.Handler) http.Handler {
-	handler := sync.OnceValue(build)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })
+	e, h := s.newRouter(), v5.New(s.o.Admin, s.statusText)
+	gen5.RegisterHandlersWithBaseURL(e, gen5.NewStrictHandler(h, []gen5.StrictMiddlewareFunc{classifyErrors[gen5.StrictHandlerFunc]}), prefixV5)
+	return e
 }
 
 var (

@@ -75,24 +75,30 @@ func (s *Server) newAPIs() []*restAPI {
 	own := s.lacewingFormat()
 	return []*restAPI{{
 		name: "v2", prefix: prefixV2, compatible: true, documents: []document{{openapi.V2, "REST API v2"}}, operations: operationsV2,
-		credentials: emqCredentials(adminUser), input: emqInput, format: formatV2, handler: s.handlerV2(),
+		credentials: emqCredentials(adminUser), input: emqInput, format: formatV2, handler: onFirstRequest(s.handlerV2),
 	}, {
 		name: "v3", prefix: prefixV3, compatible: true, documentOf: s.documentV3, operations: operationsV3,
 		documents:   []document{{openapi.V3Items, "REST API v3, items dialect"}, {openapi.V3Code, "REST API v3, code dialect"}},
-		credentials: emqCredentials(apiKey), input: mergedInput, format: s.formatV3(), handler: s.handlerV3(),
+		credentials: emqCredentials(apiKey), input: mergedInput, format: s.formatV3(), handler: onFirstRequest(s.handlerV3),
 	}, {
 		name: "v4", prefix: prefixV4, compatible: true, documents: []document{{openapi.V4, "REST API v4"}}, operations: operationsV4,
-		credentials: credentialsV4, input: s.emqxInput(), format: formatV4, handler: s.handlerV4(),
+		credentials: credentialsV4, input: s.emqxInput(), format: formatV4, handler: onFirstRequest(s.handlerV4),
 	}, {
 		name: "v5", prefix: prefixV5, compatible: true, documents: []document{{openapi.V5, "REST API v5"}}, operations: operationsV5,
-		credentials: s.credentialsV5, input: s.emqxInput(), format: formatV5, handler: s.handlerV5(),
+		credentials: s.credentialsV5, input: s.emqxInput(), format: formatV5, handler: onFirstRequest(s.handlerV5),
 	}, {
 		name: "lacewing", prefix: lacewing.Path, documents: []document{{openapi.Lacewing, "Lacewing API"}}, operations: operationsLacewing,
-		credentials: s.lacewingCredentials, input: lacewingInput, format: own, handler: s.handlerLacewing(),
+		credentials: s.lacewingCredentials, input: lacewingInput, format: own, handler: onFirstRequest(s.handlerLacewing),
 	}, {
 		name: "node", prefix: prefixNode, operator: true, documents: []document{{openapi.Node, "Node API (dashboard listener)"}}, operations: operationsNode,
 		credentials: func(Kind, *operation, *http.Request) credentials { return adminUser }, input: nodeInput, format: own, handler: s.o.NodeAPI,
 	}}
+}
+
+// onFirstRequest returns a handler that is built at its first request, so that an API that nobody uses takes no memory.
+func onFirstRequest(build func() http.Handler) http.Handler {
+	handler := sync.OnceValue(build)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })
 }
 
 // PeerHandler returns the handler for the calls of other members, whom the cluster port has authenticated. It validates

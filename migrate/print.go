@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"unicode/utf16"
 
 	"github.com/lacewing-mqtt/lacewing/ctl"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
@@ -88,15 +88,15 @@ func sanitize(text string) string {
 }
 
 var (
-	urlCredentials = regexp.MustCompile(`://[^/\s]*@`)
-	placeholder    = regexp.MustCompile(`^://(USER|ADMIN):PASSWORD@$`)
+	urlCredentials = lazyregexp.New(`://[^/\s]*@`)
+	placeholder    = lazyregexp.New(`^://(USER|ADMIN):PASSWORD@$`)
 )
 
 // stripCredentials removes the username and password from every URL in text. It keeps the placeholders that to-do texts
 // use.
 func stripCredentials(text string) string {
-	return urlCredentials.ReplaceAllStringFunc(text, func(found string) string {
-		if placeholder.MatchString(found) {
+	return urlCredentials().ReplaceAllStringFunc(text, func(found string) string {
+		if placeholder().MatchString(found) {
 			return found
 		}
 		return "://"

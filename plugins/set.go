@@ -68,8 +68,9 @@ type Set struct {
 }
 
 type entry struct {
-	Descriptor
-	now atomic.Pointer[state] // nil if the plugin is inactive; written under Set.lifecycle
+	Descriptor                         // without Keys, which the configuration has too
+	mayHaveRules bool                  // see Set.hasRules
+	now          atomic.Pointer[state] // nil if the plugin is inactive; written under Set.lifecycle
 
 	standIn *standIn // nil unless the plugin is restarting or has failed; guarded by Set.lifecycle
 	failed  atomic.Pointer[Outage]
@@ -101,7 +102,9 @@ func NewSet(opt Options, descriptors ...Descriptor) *Set {
 		if d.Name == "" || d.Name != BareName(d.Name) || s.entries[d.Name] != nil {
 			panic("plugins: the name " + strconv.Quote(d.Name) + " is repeated, empty or begins with emq_ or emqx_")
 		}
-		s.entries[d.Name] = &entry{Descriptor: d}
+		e := &entry{Descriptor: d, mayHaveRules: slices.ContainsFunc(d.Keys, isRulesKey)}
+		e.Keys = nil
+		s.entries[d.Name] = e
 		s.order = append(s.order, d.Name)
 	}
 	return s

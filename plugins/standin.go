@@ -42,12 +42,15 @@ func (s *standIn) AskTopic(ctx context.Context, _ *engine.ClientInfo, _ engine.A
 // OnFailure implements engine.TopicSource.
 func (*standIn) OnFailure() engine.Verdict { return engine.Deny }
 
+// isRulesKey reports whether only a source of access rules has the key k.
+func isRulesKey(k config.Key) bool { return strings.HasSuffix(k.Name, ".acl_fail_open") }
+
 // hasRules reports whether a plugin is a source of access rules. If it does not run, that is
 // unknown, and any plugin that can be one counts: clients that log in by certificate or at
 // another plugin must not escape its rules.
 func (s *Set) hasRules(e *entry) bool {
 	if e.running() == nil {
-		return slices.ContainsFunc(e.Keys, func(k config.Key) bool { return strings.HasSuffix(k.Name, ".acl_fail_open") })
+		return e.mayHaveRules
 	}
 	return slices.ContainsFunc(s.opt.Engine.AccessWaits(), func(w engine.AuthWait) bool { return w.Name == e.Name })
 }

@@ -133,13 +133,13 @@ func (t *repeats) each(now int64, minCount int, f func(who string, n int, r *rep
 type activity struct {
 	clock        *steadyClock
 	seed         maphash.Seed
-	seen         [1 << 16]uint32 // fingerprints of recent client IDs; only a returning client gets a table entry
-	mu           sync.Mutex      // guards seen
-	reconnects   repeats         // by client ID
-	users        repeats         // rejected logins by username, or by client ID if there is none
-	peers        repeats         // rejected logins by address
-	deniedTopics repeats         // denied publishes and subscriptions by client ID
-	remoteSeen   atomic.Bool     // a client has connected from another machine, so this is not a local development node
+	seen         []uint32    // fingerprints of recent client IDs; only a returning client gets a table entry
+	mu           sync.Mutex  // guards seen
+	reconnects   repeats     // by client ID
+	users        repeats     // rejected logins by username, or by client ID if there is none
+	peers        repeats     // rejected logins by address
+	deniedTopics repeats     // denied publishes and subscriptions by client ID
+	remoteSeen   atomic.Bool // a client has connected from another machine, so this is not a local development node
 }
 
 // happened is the engine hook for client events.
@@ -194,6 +194,9 @@ func (h *activity) seenBefore(id string) bool {
 	fingerprint := uint32(sum>>32) | 1
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.seen == nil {
+		h.seen = make([]uint32, 1<<16)
+	}
 	p := &h.seen[sum%uint64(len(h.seen))]
 	was := *p == fingerprint
 	*p = fingerprint

@@ -3,8 +3,9 @@ package audit
 import (
 	"bytes"
 	"encoding/json"
-	"regexp"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // Stars replaces a secret.
@@ -14,26 +15,26 @@ var (
 	// secretName matches the names of fields and configuration keys whose values are or may contain secrets. A dotted
 	// key that ends in password_hash names an algorithm, so only the plain field matches. A sink's path is part of
 	// its URL.
-	secretName = regexp.MustCompile(`(?i)(passw(or)?d|pwd|passcode|passphrase|secret|token|cookie|authorization|(private|api|access|secret)[_-]?key|\.params)$` +
+	secretName = lazyregexp.New(`(?i)(passw(or)?d|pwd|passcode|passphrase|secret|token|cookie|authorization|(private|api|access|secret)[_-]?key|\.params)$` +
 		`|^(password_)?hash$|(^|[._])headers$|\.headers?\.|^(sink\..+\.)?path$`)
-	urlText = regexp.MustCompile(`://[^\s"]*`)
+	urlText = lazyregexp.New(`://[^\s"]*`)
 	// settingMark is the text with which the metrics history marks a changed setting.
-	settingMark = regexp.MustCompile(`^(\S+) changed to `)
+	settingMark = lazyregexp.New(`^(\S+) changed to `)
 )
 
 // IsSecret reports whether a field or configuration key with this name may hold a secret.
-func IsSecret(name string) bool { return secretName.MatchString(name) }
+func IsSecret(name string) bool { return secretName().MatchString(name) }
 
 // MaskText masks everything but the scheme, host and port of each URL in text. The path is masked too, because the
 // URLs of many web hooks are secret by their path.
 func MaskText(text string) string {
-	if m := settingMark.FindStringSubmatch(text); m != nil && IsSecret(m[1]) {
+	if m := settingMark().FindStringSubmatch(text); m != nil && IsSecret(m[1]) {
 		return m[0] + Stars
 	}
 	if !strings.Contains(text, "://") {
 		return text
 	}
-	return urlText.ReplaceAllStringFunc(text, func(url string) string {
+	return urlText().ReplaceAllStringFunc(text, func(url string) string {
 		host, rest := url[len("://"):], ""
 		if i := strings.IndexAny(host, "/?#"); i >= 0 {
 			host, rest = host[:i], host[i:]

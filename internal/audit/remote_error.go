@@ -2,22 +2,22 @@ package audit
 
 import (
 	"context"
-	"regexp"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // Another system's error text can quote a payload or a password in any form, so masking cannot make it safe. A viewer
 // gets only the parts of it that are known to be harmless.
 
 // errorClass matches the codes of PostgreSQL, MySQL, HTTP and Kafka, and the usual failures of a connection.
-var errorClass = regexp.MustCompile(`\(SQLSTATE \w{5}\)|Error \d{4,5} \(\w{5}\)|(?:the \w+ )?(?:status|answered) [1-5]\d\d\b|` +
+var errorClass = lazyregexp.New(`\(SQLSTATE \w{5}\)|Error \d{4,5} \(\w{5}\)|(?:the \w+ )?(?:status|answered) [1-5]\d\d\b|` +
 	`\b(?:UNKNOWN_TOPIC_OR_PARTITION|MESSAGE_TOO_LARGE|NOT_ENOUGH_REPLICAS|[A-Z]{4,7}_AUTH(?:ORIZ|ENTIC)ATION_FAILED)\b|` +
 	`connection refused|connection reset|no such host|no route to host|network is unreachable|i/o timeout|deadline exceeded|` +
 	`certificate has expired|signed by unknown authority|not authorized|bad user name or password|the queue is full`)
 
-var sqlState = regexp.MustCompile(`SQLSTATE (\w\w)|\((\w\w)\w{3}\)`)
+var sqlState = lazyregexp.New(`SQLSTATE (\w\w)|\((\w\w)\w{3}\)`)
 
 // sqlClasses names the common classes of SQLSTATE codes.
 var sqlClasses = map[string]string{
@@ -29,7 +29,7 @@ const hiddenDetails = "the details need the role operator"
 
 // ErrorClass returns the code and the class of an error from another system, without any value that it quotes.
 func ErrorClass(text string) string {
-	all := errorClass.FindAllString(text, -1)
+	all := errorClass().FindAllString(text, -1)
 	if len(all) == 0 {
 		return ""
 	}
@@ -37,7 +37,7 @@ func ErrorClass(text string) string {
 	if last := all[len(all)-1]; strings.Contains(last, "SQLSTATE") && !strings.HasPrefix(class, "Error") { // it follows the quoted value
 		class = strings.Trim(last, "()")
 	}
-	if m := sqlState.FindStringSubmatch(class); m != nil && sqlClasses[m[1]+m[2]] != "" {
+	if m := sqlState().FindStringSubmatch(class); m != nil && sqlClasses[m[1]+m[2]] != "" {
 		class += ", " + sqlClasses[m[1]+m[2]]
 	}
 	return class

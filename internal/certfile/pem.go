@@ -5,19 +5,19 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 )
 
 const beginMarker = "-----BEGIN "
 
 var (
-	marker      = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9 #]+)-----`)
-	commentLine = regexp.MustCompile(`(?m)^[ \t]*#.*$`)
+	marker      = lazyregexp.New(`-----(BEGIN|END) ([A-Z0-9 #]+)-----`)
+	commentLine = lazyregexp.New(`(?m)^[ \t]*#.*$`)
 	// bareBase64 matches the first line of an encoded DER sequence.
-	bareBase64 = regexp.MustCompile(`(^|[^A-Za-z0-9+/])M[A-Za-z0-9+/]{59}`)
+	bareBase64 = lazyregexp.New(`(^|[^A-Za-z0-9+/])M[A-Za-z0-9+/]{59}`)
 )
 
 // Blocks returns the PEM blocks of a file. It returns no blocks and no error for data that
@@ -28,7 +28,7 @@ var (
 // blocks that share a line. Lines that begin with # are comments.
 func Blocks(data []byte) ([]*pem.Block, error) {
 	text := strings.ReplaceAll(textfile.Decode(data), `\n`, " ") // as copied from JSON
-	text = commentLine.ReplaceAllString(text, "")
+	text = commentLine().ReplaceAllString(text, "")
 	if !strings.Contains(text, "-----BEGIN") && !strings.Contains(text, "-----END") {
 		return nil, nil
 	}
@@ -40,7 +40,7 @@ func Blocks(data []byte) ([]*pem.Block, error) {
 	}
 	var blocks []*pem.Block
 	done := 0 // where the previous block ends
-	for markers := marker.FindAllStringSubmatchIndex(text, -1); len(markers) > 0; markers = markers[2:] {
+	for markers := marker().FindAllStringSubmatchIndex(text, -1); len(markers) > 0; markers = markers[2:] {
 		begin := markers[0]
 		kind, before := text[begin[4]:begin[5]], text[done:begin[0]]
 		if text[begin[2]:begin[3]] == "END" {
@@ -81,7 +81,7 @@ func checkText(text string) error {
 	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' && !strings.ContainsRune("\x00\t\n\f\r\x1a", r) }) {
 		return errors.New("contains binary data that is damaged or in an unsupported format")
 	}
-	if bareBase64.MatchString(commentLine.ReplaceAllString(text, "")) {
+	if bareBase64().MatchString(commentLine().ReplaceAllString(text, "")) {
 		return errors.New("contains base64 data without valid BEGIN and END lines")
 	}
 	return nil

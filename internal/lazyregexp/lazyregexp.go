@@ -1,5 +1,5 @@
-// Package lazyregexp compiles regular expressions when they are first used. It is meant for package variables with counted
-// repetitions such as {1,200}, which take a copy of the repeated part for each count, and so up to 300 KB each.
+// Package lazyregexp compiles regular expressions when they are first used. It is meant for package variables, which every
+// process would otherwise compile and keep. A counted repetition such as {1,200} makes an expression as large as 300 KB.
 package lazyregexp
 
 import (

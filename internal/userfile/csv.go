@@ -6,10 +6,11 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // maxTitleLines is how many lines with text may precede the header.
@@ -58,7 +59,7 @@ func (f *File) findHeader(text string) (h header, found bool) {
 }
 
 // scientific matches what a spreadsheet makes of a long number, such as an IMEI.
-var scientific = regexp.MustCompile(`^\d([.,]\d+)?E\+\d\d$`)
+var scientific = lazyregexp.New(`^\d([.,]\d+)?E\+\d\d$`)
 
 func (f *File) readCSV(text string) {
 	h, found := f.findHeader(text)
@@ -126,7 +127,7 @@ func (f *File) addRow(h *header, line int, cells []string, quoted func(field int
 		f.Fail(line, "the password begins or ends with a space; remove the space, or enclose the password in quotes")
 	case strings.ContainsFunc(u.Name, unicode.IsControl) || strings.Contains(u.Password, "\n"):
 		f.Fail(line, "a value contains a line break or a control character; check the quotes, or use JSON")
-	case scientific.MatchString(u.Name) || scientific.MatchString(u.Password):
+	case scientific().MatchString(u.Name) || scientific().MatchString(u.Password):
 		f.Fail(line, "a spreadsheet has shortened a long number to the form 1.23E+14; format the column as text and enter the value again")
 	default:
 		return f.add(u, h.columns, cells)
@@ -136,14 +137,14 @@ func (f *File) addRow(h *header, line int, cells []string, quoted func(field int
 
 // isHeader reports whether the cells of a row name the required columns.
 func (k Kind) isHeader(cells []string) bool {
-	if !slices.ContainsFunc(cells, passwordHeading.MatchString) { // much faster than what follows
+	if !slices.ContainsFunc(cells, passwordHeading().MatchString) { // much faster than what follows
 		return false
 	}
 	c, _ := k.findColumns(cells)
 	return c.usable()
 }
 
-var passwordHeading = regexp.MustCompile(`(?i)^\W*(pass|pwd|hash)`)
+var passwordHeading = lazyregexp.New(`(?i)^\W*(pass|pwd|hash)`)
 
 // lineFinder finds the offsets of lines. It is fast when the lines are requested in about ascending order.
 type lineFinder struct {

@@ -6,12 +6,12 @@ package userfile
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 )
 
@@ -103,10 +103,10 @@ func Parse(data []byte, kind Kind, o Options) *File {
 var tooManyRows = fmt.Sprintf("the file has more than %d rows; split it", MaxUsers)
 
 // jsonStart matches the beginning of a JSON list of users, but not a title such as "[Devices]".
-var jsonStart = regexp.MustCompile(`^\s*[\[{]\s*([\[\]{}"]|$)`)
+var jsonStart = lazyregexp.New(`^\s*[\[{]\s*([\[\]{}"]|$)`)
 
 func isJSON(text string, kind Kind) bool {
-	if jsonStart.MatchString(text) {
+	if jsonStart().MatchString(text) {
 		return true
 	}
 	if start := strings.TrimSpace(text); !strings.HasPrefix(start, "[") && !strings.HasPrefix(start, "{") {

@@ -159,7 +159,7 @@ func FuzzRoundTrip(f *testing.F) {
 		f.Add(name)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
-		if strings.TrimSpace(name) == "" || strings.ContainsRune(name, utf8.RuneError) || strings.ContainsFunc(name, unicode.IsControl) || scientific.MatchString(name) {
+		if strings.TrimSpace(name) == "" || strings.ContainsRune(name, utf8.RuneError) || strings.ContainsFunc(name, unicode.IsControl) || scientific().MatchString(name) {
 			return
 		}
 		for i, write := range []func(io.Writer, Kind, iter.Seq[User]) error{WriteCSV, WriteJSON} {

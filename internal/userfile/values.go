@@ -2,7 +2,6 @@ package userfile
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
@@ -13,13 +12,13 @@ var (
 	// errors are translated, and all translations but those of #N/A end in ! or ?.
 	formulaError = lazyregexp.New(`^(#[¡¿]?[\p{Lu}/0_. ]{3,16}[!?]|#(N/[ADB]|N\.A\.|NV|NAME|GETTING_DATA|SAKNAS|Н/Д|I/T)|#{3,}|(Err|Fehler) ?:5\d\d)$`)
 	// noValue matches what databases and scripts write for a missing value.
-	noValue = regexp.MustCompile(`(?i)^(null|\\N|\(null\)|<null>|\[null\]|nil|<nil>|none|nan|n/a|undefined)$`)
+	noValue = lazyregexp.New(`(?i)^(null|\\N|\(null\)|<null>|\[null\]|nil|<nil>|none|nan|n/a|undefined)$`)
 	// hexDigest matches the lengths of MD5, SHA-1 and SHA-2, also with the prefix that a dump gives binary columns.
 	hexDigest = lazyregexp.New(`^(?:\\{1,2}x|0x)?((?i:[0-9a-f]{32}|[0-9a-f]{40}|[0-9a-f]{56}|[0-9a-f]{64}|[0-9a-f]{96}|[0-9a-f]{128}))$`)
 	// base64Digest matches the lengths of MD5, SHA-1, SHA-256 and SHA-512.
 	base64Digest = lazyregexp.New(`^([A-Za-z0-9+/]{22}==|[A-Za-z0-9+/]{27}=|[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)$`)
 	// masked matches what an export shows in place of a password.
-	masked = regexp.MustCompile(`^[*•●]{3,}$`)
+	masked = lazyregexp.New(`^[*•●]{3,}$`)
 	// labeledHash matches the hashes of crypt, MySQL, LDAP, PostgreSQL, Django, Spring and Werkzeug.
 	labeledHash = lazyregexp.New(`^(\$(1|2[abxy]?|5|6|7|y|apr1|argon2(i|d|id)|scrypt|pbkdf2[\w-]*)\$\S{20,}|\*[0-9A-F]{40}|\{(S?SHA\d*|S?MD5|CRYPT)\}\S{13,}|(SCRAM-SHA-256|pbkdf2_sha\d+|PBKDF2)\$\S{20,}|` +
 		`md5[0-9a-f]{32}|\{(bcrypt|scrypt|pbkdf2|argon2|sha256|SHA-\d+)(@\w+)?\}\S{20,}|(scrypt|pbkdf2:sha\d+)(:\d+)*\$\S{20,})$`)
@@ -36,7 +35,7 @@ type Options struct {
 // interpret applies the options to a row, and checks that its password is one. It returns the problem, or "".
 func (f *File) interpret(u *User, c columns) string {
 	for _, cell := range []*string{&u.Hash, &u.Salt, &u.Algorithm, &u.SaltPosition} {
-		if noValue.MatchString(strings.TrimSpace(*cell)) {
+		if noValue().MatchString(strings.TrimSpace(*cell)) {
 			*cell = ""
 		}
 	}
@@ -44,9 +43,9 @@ func (f *File) interpret(u *User, c columns) string {
 	switch {
 	case formulaError().MatchString(u.Name) || formulaError().MatchString(password) || formulaError().MatchString(u.Salt):
 		return "a value is a spreadsheet's error text; fix the formula, or format the column as text and enter the value again"
-	case noValue.MatchString(password) && u.Hash == "":
+	case noValue().MatchString(password) && u.Hash == "":
 		return "the password is a marker for a missing value; enter a password, or remove the line"
-	case noValue.MatchString(password):
+	case noValue().MatchString(password):
 		u.Password = ""
 	case strings.Contains(u.Name+u.Password, "\ufeff"):
 		return "a value contains a byte order mark; if you joined two files, put a line break between them"
@@ -80,7 +79,7 @@ func (f *File) checkHash(u *User, c columns) string {
 	case salted && u.SaltPosition == "" && u.Algorithm != "":
 		f.warn("the salts are taken to precede the passwords; if they follow them, choose the salt position suffix")
 	case u.Algorithm == "plain":
-	case masked.MatchString(u.Password):
+	case masked().MatchString(u.Password):
 		return "the password is masked; export the file again with the passwords or their hashes"
 	case labeledHash().MatchString(u.Password):
 		return "the password is a hash; put hashes into password_hash"

@@ -9,11 +9,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // Limits for requests to the old broker.
@@ -47,12 +48,12 @@ type client struct {
 	failures int
 }
 
-var apiSuffix = regexp.MustCompile(`(/api(?:/v([2-5]))?)?/*$`)
+var apiSuffix = lazyregexp.New(`(/api(?:/v([2-5]))?)?/*$`)
 
 // newClient returns a client for the API version at the end of the URL path, or with version 0 if there is none.
 func newClient(address *url.URL) *client {
 	path := address.EscapedPath()
-	end := apiSuffix.FindStringSubmatch(path)
+	end := apiSuffix().FindStringSubmatch(path)
 	version, _ := strconv.Atoi(end[2]) // a digit, or empty for 0
 	return &client{
 		base: address.Scheme + "://" + address.Host + strings.TrimSuffix(path, end[0]), user: address.User, version: version,

@@ -26,9 +26,9 @@ type line struct {
 var (
 	keyName = lazyregexp.New(`^[a-z][a-z0-9]*[._][^\s=]{1,200}$`)
 	// emqx5Syntax matches sections and keys that occur only in EMQX 5 files.
-	emqx5Syntax = regexp.MustCompile(`(?m)^\s*((node|cluster|dashboard|authorization|mqtt|listeners|retainer|log)\s*[=:]?\s*\{|listeners\.(tcp|ssl|ws|wss)\b|authentication\b|authorization\.|cluster\.discovery_strategy)`)
-	emqx4Keys   = regexp.MustCompile(`^(modules\.loaded_file|node\.backtrace_depth|alarm\.|auth\.mnesia\.|management\.default_application\.)|\.strict_mode$`)
-	emq2Keys    = regexp.MustCompile(`^mqtt\.(plugins|listener|client|broker)\.`)
+	emqx5Syntax = lazyregexp.New(`(?m)^\s*((node|cluster|dashboard|authorization|mqtt|listeners|retainer|log)\s*[=:]?\s*\{|listeners\.(tcp|ssl|ws|wss)\b|authentication\b|authorization\.|cluster\.discovery_strategy)`)
+	emqx4Keys   = lazyregexp.New(`^(modules\.loaded_file|node\.backtrace_depth|alarm\.|auth\.mnesia\.|management\.default_application\.)|\.strict_mode$`)
+	emq2Keys    = lazyregexp.New(`^mqtt\.(plugins|listener|client|broker)\.`)
 )
 
 // The keys that name the lists of loaded plugins and modules.
@@ -102,9 +102,9 @@ func majorOf(files []string, lines []line) int {
 		return slices.ContainsFunc(files, func(f string) bool { return strings.HasPrefix(filepath.Base(f), prefix) })
 	}
 	switch {
-	case has(emqx4Keys), named("emqx_auth_mnesia"):
+	case has(emqx4Keys()), named("emqx_auth_mnesia"):
 		return 4
-	case !named("emqx") && (has(emq2Keys) || named("emq")):
+	case !named("emqx") && (has(emq2Keys()) || named("emq")):
 		return 2
 	}
 	return 3
@@ -116,7 +116,7 @@ func (r *reader) readLines(path string) (all []line, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if emqx5Syntax.MatchString(text[:min(len(text), sniffSize)]) {
+	if emqx5Syntax().MatchString(text[:min(len(text), sniffSize)]) {
 		return nil, errEMQX5
 	}
 	for _, l := range parseLines(filepath.Base(path), text) {

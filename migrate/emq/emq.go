@@ -9,10 +9,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/mnesia"
 )
 
@@ -22,7 +22,7 @@ var (
 	errEMQX5 = errors.New("the source belongs to EMQX 5")
 )
 
-var looksLikeRules = regexp.MustCompile(`(?m)\A\s*%|^[ \t]*\{\s*(allow|deny)\b`)
+var looksLikeRules = lazyregexp.New(`(?m)\A\s*%|^[ \t]*\{\s*(allow|deny)\b`)
 
 func (r *reader) readPath(path string) error {
 	switch name := filepath.Base(path); {
@@ -35,8 +35,8 @@ func (r *reader) readPath(path string) error {
 	switch start := strings.TrimSpace(text); {
 	case err != nil:
 		return err
-	case looksLikeRules.MatchString(text[:min(len(text), sniffSize)]):
-		if emqx5Rules.MatchString(text) {
+	case looksLikeRules().MatchString(text[:min(len(text), sniffSize)]):
+		if emqx5Rules().MatchString(text) {
 			return errEMQX5
 		}
 		r.loneRules = text

@@ -8,11 +8,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
@@ -98,8 +98,8 @@ func (f *fetcher) members(nodes []object) {
 		f.nodes = append(f.nodes, url.PathEscape(name))
 		if version := strings.TrimPrefix(n.text("version"), "v"); version != "" {
 			f.Broker = brand(f.major) + " " + version
-			f.FragileSessions = f.FragileSessions || len(nodes) > 1 && release30.MatchString(version)
-			f.UnflaggedRetained = f.UnflaggedRetained || withoutRetainFlag.MatchString(version)
+			f.FragileSessions = f.FragileSessions || len(nodes) > 1 && release30().MatchString(version)
+			f.UnflaggedRetained = f.UnflaggedRetained || withoutRetainFlag().MatchString(version)
 		}
 	}
 	f.Nodes = len(nodes)
@@ -114,8 +114,8 @@ func (f *fetcher) members(nodes []object) {
 }
 
 var (
-	release30         = regexp.MustCompile(`^3\.0\b`)
-	withoutRetainFlag = regexp.MustCompile(`^3\.2\.[3-8]\b`)
+	release30         = lazyregexp.New(`^3\.0\b`)
+	withoutRetainFlag = lazyregexp.New(`^3\.2\.[3-8]\b`)
 )
 
 // checkCall reports whether an API call succeeded, and adds a row if it did not.

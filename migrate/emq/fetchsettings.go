@@ -84,7 +84,7 @@ func (f *fetcher) readSettings(ctx context.Context, path, source string, before 
 	for _, o := range rows {
 		name, text := o.text("key"), o.optional("value")
 		if was, ok := before[settingKey{source, name}]; ok {
-			if was != text && !ownKey.MatchString(name) {
+			if was != text && !ownKey().MatchString(name) {
 				f.list(inventory.Settings, name, left("the nodes have different values; the first node's value is migrated", "check which value is correct"))
 			}
 			continue

@@ -19,7 +19,7 @@ type ruleSummary struct {
 // summarize returns the rules of a text in acl.conf syntax that name topics. Comments that start with # are not Erlang,
 // but a node accepts them.
 func summarize(text string) (all []ruleSummary) {
-	text = ruleToken.ReplaceAllStringFunc(text, func(token string) string {
+	text = ruleToken().ReplaceAllStringFunc(text, func(token string) string {
 		if token[0] == '#' {
 			return ""
 		}
@@ -94,7 +94,7 @@ func (r *reader) reviewRules() {
 func (r *reader) reviewMountpoints(rules []ruleSummary) {
 	if !r.anySource(func(o *reader) bool {
 		return slices.ContainsFunc(sorted(o.Settings), func(key string) bool {
-			return lastLevel(key) == "mountpoint" && instance.MatchString(key) && o.Settings[key] != ""
+			return lastLevel(key) == "mountpoint" && instance().MatchString(key) && o.Settings[key] != ""
 		})
 	}) {
 		return

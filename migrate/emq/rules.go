@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -40,10 +40,10 @@ func (r *reader) readRuleFile() {
 var (
 	// ruleToken matches the dot that ends a rule, and the comments and strings in which a dot does not count. It
 	// accepts # comments too, because users copy that style from EMQ's other files.
-	ruleToken = regexp.MustCompile(`[%#].*|"(\\.|[^"\\\n])*"|'[^'\n]*'|\.`)
-	comments  = regexp.MustCompile(`^(\s|[%#].*)*`)
-	addresses = regexp.MustCompile(`\{\s*ipaddrs\s*,\s*\[([^\]]*)\]\s*\}`)
-	quoted    = regexp.MustCompile(`"[^"]*"`)
+	ruleToken = lazyregexp.New(`[%#].*|"(\\.|[^"\\\n])*"|'[^'\n]*'|\.`)
+	comments  = lazyregexp.New(`^(\s|[%#].*)*`)
+	addresses = lazyregexp.New(`\{\s*ipaddrs\s*,\s*\[([^\]]*)\]\s*\}`)
+	quoted    = lazyregexp.New(`"[^"]*"`)
 )
 
 // addACLFile adds the text of an acl.conf. If the file does not parse as a whole, each rule is translated separately.
@@ -56,13 +56,13 @@ func (r *reader) addACLFile(name, text string) {
 	var out strings.Builder
 	from, n := 0, 1
 	take := func(to int) {
-		before := comments.FindString(text[from:to])
+		before := comments().FindString(text[from:to])
 		if rule := text[from+len(before) : to]; rule != "" {
 			out.WriteString(r.translateRule(name, n+strings.Count(before, "\n"), rule))
 		}
 		from, n = to, n+strings.Count(text[from:to], "\n")
 	}
-	for _, at := range ruleToken.FindAllStringIndex(text, -1) {
+	for _, at := range ruleToken().FindAllStringIndex(text, -1) {
 		if text[at[0]] == '.' {
 			take(at[1])
 		}
@@ -73,8 +73,8 @@ func (r *reader) addACLFile(name, text string) {
 
 // translateRule returns the replacement for the rule that starts on line n. An unreadable rule fails closed.
 func (r *reader) translateRule(name string, n int, rule string) string {
-	ours := addresses.ReplaceAllStringFunc(rule, func(list string) string { // ipaddrs is EMQX 4.3 syntax
-		return "{'or', [{ipaddr, " + strings.Join(quoted.FindAllString(list, -1), "}, {ipaddr, ") + "}]}"
+	ours := addresses().ReplaceAllStringFunc(rule, func(list string) string { // ipaddrs is EMQX 4.3 syntax
+		return "{'or', [{ipaddr, " + strings.Join(quoted().FindAllString(list, -1), "}, {ipaddr, ") + "}]}"
 	}) + "\n"
 	switch index := fmt.Sprintf("%s:%d", name, n); {
 	case isRule(ours):

@@ -2,11 +2,11 @@ package emq
 
 import (
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -18,11 +18,11 @@ type setting struct {
 }
 
 var (
-	ownKey     = regexp.MustCompile(`^(node|cluster|log|rpc|store)\.`)
-	loginKey   = regexp.MustCompile(`^auth\.(user\.\d+\.(username|password)|client\.\d+\.(clientid|password))$|^management\.default_application\.(id|secret)$`)
-	loginKey20 = regexp.MustCompile(`^auth\.(username|client)\.([^.]+)$`) // EMQ 2.0: the key contains the name, and the value is the password
-	loginKey41 = regexp.MustCompile(`^auth\.mnesia\.\d+\.(login|password|is_superuser)$`)
-	instance   = regexp.MustCompile(`^(listener)\.\w+\.[^.]+\.|^(zone)\.[^.]+\.`)
+	ownKey     = lazyregexp.New(`^(node|cluster|log|rpc|store)\.`)
+	loginKey   = lazyregexp.New(`^auth\.(user\.\d+\.(username|password)|client\.\d+\.(clientid|password))$|^management\.default_application\.(id|secret)$`)
+	loginKey20 = lazyregexp.New(`^auth\.(username|client)\.([^.]+)$`) // EMQ 2.0: the key contains the name, and the value is the password
+	loginKey41 = lazyregexp.New(`^auth\.mnesia\.\d+\.(login|password|is_superuser)$`)
+	instance   = lazyregexp.New(`^(listener)\.\w+\.[^.]+\.|^(zone)\.[^.]+\.`)
 
 	notApplicable = left("not applicable: they tune Erlang, or features that work differently in Lacewing", "")
 )
@@ -37,10 +37,10 @@ func lastLevel(key string) string { return key[strings.LastIndexByte(key, '.')+1
 
 // family returns a pattern, such as zone.*.x, under which a row groups similar keys.
 func family(name string) string {
-	if strings.HasPrefix(name, "sysmon.") || ownKey.MatchString(name) {
+	if strings.HasPrefix(name, "sysmon.") || ownKey().MatchString(name) {
 		return name[:strings.IndexByte(name, '.')] + ".*"
 	}
-	return instance.ReplaceAllString(name, "$1$2.*.")
+	return instance().ReplaceAllString(name, "$1$2.*.")
 }
 
 // set translates one EMQ setting. hot is true if the value comes from the API's hot configuration.
@@ -51,7 +51,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 	if r.collectLoginKey(name, text) {
 		return
 	}
-	if ownKey.MatchString(name) {
+	if ownKey().MatchString(name) {
 		r.list(inventory.Settings, family(name), left("each node has its own name, cookie, data directory, cluster and log settings", ""))
 		return
 	}
@@ -147,7 +147,7 @@ func (r *reader) setFormats() {
 
 // collectLoginKey reports whether a key defines a user or an API key, and if so saves it for finishLogins.
 func (r *reader) collectLoginKey(name, text string) bool {
-	if m := loginKey20.FindStringSubmatch(name); m != nil && r.major == 2 {
+	if m := loginKey20().FindStringSubmatch(name); m != nil && r.major == 2 {
 		if _, _, ours := r.table.Lookup(name); ours {
 			return false
 		}
@@ -155,7 +155,7 @@ func (r *reader) collectLoginKey(name, text string) bool {
 		r.logins[name+field], r.logins[name+".password"] = m[2], text
 		return true
 	}
-	if !loginKey.MatchString(name) && !loginKey41.MatchString(name) {
+	if !loginKey().MatchString(name) && !loginKey41().MatchString(name) {
 		return false
 	}
 	r.logins[name] = text

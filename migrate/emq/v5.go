@@ -121,7 +121,7 @@ func (v *reader5) readSource(source string) error {
 	}
 	name, dir := filepath.Base(source), filepath.Dir(source)
 	switch i := slices.Index(layerFiles[:], name); {
-	case i < 0 && looksLikeRules.MatchString(text[:min(len(text), sniffSize)]):
+	case i < 0 && looksLikeRules().MatchString(text[:min(len(text), sniffSize)]):
 		v.aclText = cmp.Or(v.aclText, &text)
 	case i == layerCluster, i >= layerClusterOverride, i < 0 && filepath.Ext(name) == ".hocon":
 		if filepath.Base(dir) == "configs" {

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/term"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
@@ -23,7 +23,7 @@ import (
 // anything that the later sources allow. Each such change is reported in the plan.
 
 // emqx5Rules matches what only an ACL file of EMQX 5 contains, outside of comment lines.
-var emqx5Rules = regexp.MustCompile(`(?m)^[^%\n]*(\{\s*(username|clientid|client_attr|re|qos|retain)\s*,|\}\s*,\s*all\s*,\s*\[|\ball\s*,\s*all\s*,)`)
+var emqx5Rules = lazyregexp.New(`(?m)^[^%\n]*(\{\s*(username|clientid|client_attr|re|qos|retain)\s*,|\}\s*,\s*all\s*,\s*\[|\ball\s*,\s*all\s*,)`)
 
 // translateAuthorization writes one ACL file for all sources of rules, in EMQX's order. Only the rules that become access lists are
 // not in it.
@@ -325,11 +325,11 @@ func combine5(kind string, list term.List, allow bool) (who string, exact bool) 
 	return "{'" + kind + "', [" + strings.Join(parts, ", ") + "]}", exact
 }
 
-var literalPattern = regexp.MustCompile(`^\^([\w@:-]+)\$$`)
+var literalPattern = lazyregexp.New(`^\^([\w@:-]+)\$$`)
 
 // literalOf returns the name that a regular expression stands for, if it is one name between ^ and $.
 func literalOf(pattern string) (name string, ok bool) {
-	if m := literalPattern.FindStringSubmatch(pattern); m != nil {
+	if m := literalPattern().FindStringSubmatch(pattern); m != nil {
 		return m[1], true
 	}
 	return "", false

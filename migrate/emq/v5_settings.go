@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/term"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
@@ -85,11 +85,11 @@ func (v *reader5) zoneValue(zone, key string) string {
 	return cmp.Or(asObject(v.config.at("zones")[zone]).at("mqtt").text(key), v.config.at("mqtt").text(key))
 }
 
-var notInName = regexp.MustCompile(`[^a-z0-9_]`)
+var notInName = lazyregexp.New(`[^a-z0-9_]`)
 
 // name5 returns Lacewing's name for a listener or zone. The names external and internal have defaults of their own.
 func name5(name string) string {
-	ours := notInName.ReplaceAllString(strings.ToLower(name), "_")
+	ours := notInName().ReplaceAllString(strings.ToLower(name), "_")
 	switch {
 	case name == "default":
 		return "external"

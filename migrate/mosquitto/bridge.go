@@ -3,18 +3,18 @@ package mosquitto
 import (
 	"cmp"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
 var (
-	notInKey  = regexp.MustCompile(`[^a-z0-9_]`)
-	topicWord = regexp.MustCompile(`"[^"]*"|\S+`)
+	notInKey  = lazyregexp.New(`[^a-z0-9_]`)
+	topicWord = lazyregexp.New(`"[^"]*"|\S+`)
 	protocols = map[string]string{"mqttv31": "mqttv3", "mqttv311": "mqttv4", "mqttv50": "mqttv5"}
 )
 
@@ -44,7 +44,7 @@ func (r *reader) isBridge(c *dbClient) bool {
 
 func (r *reader) bridge(b section) {
 	label := "connection " + b.word("connection")
-	name := notInKey.ReplaceAllString(strings.ToLower(b.word("connection")), "_")
+	name := notInKey().ReplaceAllString(strings.ToLower(b.word("connection")), "_")
 	for name == "mqtt" || r.inv.Settings["bridge."+name+".address"] != "" { // bridge.mqtt. is the prefix of the key aliases
 		name += "_"
 	}
@@ -141,7 +141,7 @@ func (r *reader) bridgeTopics(b section, key string) {
 	var in, out bridgeDirection
 	for _, o := range b.all("topic") {
 		words := [5]string{1: "out", 2: "0"}
-		for i, word := range topicWord.FindAllString(o.value, len(words)) {
+		for i, word := range topicWord().FindAllString(o.value, len(words)) {
 			if i > 0 && word[0] == '#' {
 				break
 			}

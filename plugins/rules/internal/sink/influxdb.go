@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/httpsender"
 )
@@ -94,7 +94,7 @@ func (t *influxDB) start(k *Sink) (consumer, error) {
 }
 
 // noPoints matches the objections of versions 2 and 3 to a request without points.
-var noPoints = regexp.MustCompile(`(?i)requires points|(write|body|payload|request) (was|is) empty|empty (write|body|payload|request)|no (data|points)`)
+var noPoints = lazyregexp.New(`(?i)requires points|(write|body|payload|request) (was|is) empty|empty (write|body|payload|request)|no (data|points)`)
 
 // connect writes no points, which checks the credentials and the database. If lenient is set, a rejection is no error.
 func (t *influxDB) connect(ctx context.Context, lenient bool) (writer, error) {
@@ -103,7 +103,7 @@ func (t *influxDB) connect(ctx context.Context, lenient bool) (writer, error) {
 		return nil, err
 	}
 	w := &influxWriter{t, httpsender.NewClient(secure, t.settings.timeout, 1)}
-	if err = w.write(ctx, nil); err == nil || is[rejection](err) && (lenient || noPoints.MatchString(err.Error())) {
+	if err = w.write(ctx, nil); err == nil || is[rejection](err) && (lenient || noPoints().MatchString(err.Error())) {
 		return w, nil
 	}
 	w.close()

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
 
@@ -45,8 +45,8 @@ func splitLine(text string, separator byte, quotes bool, n int) (parts []string)
 }
 
 var (
-	fieldLiteral = regexp.MustCompile(`^(-?\d+i|\d+u|-?\d+(\.\d*)?([eE][-+]?\d+)?|[tTfF]|true|false|True|False|TRUE|FALSE)$`)
-	quotedField  = regexp.MustCompile(`^"([^"\\]|\\.)*"$`)
+	fieldLiteral = lazyregexp.New(`^(-?\d+i|\d+u|-?\d+(\.\d*)?([eE][-+]?\d+)?|[tTfF]|true|false|True|False|TRUE|FALSE)$`)
+	quotedField  = lazyregexp.New(`^"([^"\\]|\\.)*"$`)
 )
 
 func parseLine(text string) (*lineTemplate, error) {
@@ -79,13 +79,13 @@ func parseLine(text string) (*lineTemplate, error) {
 			return nil, fmt.Errorf("%s; the field %.40q has not", form, field)
 		}
 		f, value := linePair{key: parseTemplate(pair[0])}, pair[1]
-		if quotedField.MatchString(value) {
+		if quotedField().MatchString(value) {
 			f.format, value = '"', value[1:len(value)-1]
 		} else if strings.HasSuffix(value, "}f") || strings.HasSuffix(value, "}i") || strings.HasSuffix(value, "}u") {
 			f.format, value = value[len(value)-1], value[:len(value)-1]
 		}
 		f.value = parseTemplate(value)
-		if _, sole := f.value.sole(); !sole && f.format != '"' && (f.format != 0 || !fieldLiteral.MatchString(value)) {
+		if _, sole := f.value.sole(); !sole && f.format != '"' && (f.format != 0 || !fieldLiteral().MatchString(value)) {
 			return nil, fmt.Errorf("line: the value of the field %.40q must be a placeholder, a number, a boolean or a quoted string", field)
 		}
 		t.fields = append(t.fields, f)
@@ -107,7 +107,7 @@ var (
 	nameEscaper        = strings.NewReplacer(",", `\,`, " ", `\ `, "=", `\=`)
 	stringEscaper      = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 	// The protocol cannot express these in a measurement, key or tag value.
-	inexpressible = regexp.MustCompile(`[\x00-\x1f]|\\([ ,=\\]|$)`)
+	inexpressible = lazyregexp.New(`[\x00-\x1f]|\\([ ,=\\]|$)`)
 )
 
 // appendName appends a measurement, key or tag value. It appends nothing if one of its values is missing.
@@ -123,7 +123,7 @@ func appendName(dst []byte, t template, r *queuedRow, escaper *strings.Replacer)
 			return dst[:start], nil
 		}
 		text := r.Format(v)
-		if !utf8.ValidString(text) || inexpressible.MatchString(text) {
+		if !utf8.ValidString(text) || inexpressible().MatchString(text) {
 			return nil, unfitf("the value %.40q of ${%s} cannot be a name or tag in line protocol", text, p.Name)
 		}
 		dst = append(dst, escaper.Replace(text)...)
@@ -217,7 +217,7 @@ func (f *linePair) appendMembers(dst []byte, r *queuedRow, object rulesql.Value,
 		switch {
 		case isMissing(v), key == "time": // InfluxDB reserves that name
 			continue
-		case key == "" || len(key) > maxMemberName || !utf8.ValidString(key) || inexpressible.MatchString(key) || strings.Contains(key, `"`):
+		case key == "" || len(key) > maxMemberName || !utf8.ValidString(key) || inexpressible().MatchString(key) || strings.Contains(key, `"`):
 			return nil, unfitf("%.40q cannot be the name of a field", key)
 		case v.Kind() == rulesql.Object:
 			if dst, err = f.appendMembers(dst, r, v, key+"_", room); err != nil {

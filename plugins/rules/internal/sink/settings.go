@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -95,7 +95,7 @@ var standalone = sync.OnceValue(func() *config.Config {
 	return cfg
 })
 
-var numberedHeader = regexp.MustCompile(`^header\.\d+$`)
+var numberedHeader = lazyregexp.New(`^header\.\d+$`)
 
 // parse validates settings. Relative file names are resolved as in base.
 func parse(base *config.Config, raw Settings) (*settings, error) {
@@ -110,7 +110,7 @@ func parse(base *config.Config, raw Settings) (*settings, error) {
 		value, pattern := raw[key], key
 		if name, ok := strings.CutPrefix(key, "headers."); ok {
 			pattern, value = "header.$N", name+": "+value
-		} else if numberedHeader.MatchString(key) {
+		} else if numberedHeader().MatchString(key) {
 			pattern = "header.$N"
 		}
 		switch {
@@ -163,7 +163,7 @@ func reword(err error) error {
 func (s *settings) parseURL() error {
 	text, hosts := strings.TrimSpace(s.raw["url"]), ""
 	// A list of servers is not a valid host, so only its first entry is parsed.
-	if m := hostList.FindStringSubmatch(text); m != nil && (s.kind.name == "kafka" || s.kind.name == "postgresql") {
+	if m := hostList().FindStringSubmatch(text); m != nil && (s.kind.name == "kafka" || s.kind.name == "postgresql") {
 		text, hosts = m[1]+m[2]+m[4], m[3]
 	}
 	u, err := url.Parse(text)
@@ -180,7 +180,7 @@ func (s *settings) parseURL() error {
 	return nil
 }
 
-var hostList = regexp.MustCompile(`^(\w+://(?:[^/?]*@)?)([^/?,@]*)(,[^/?@]*)([/?].*)?$`)
+var hostList = lazyregexp.New(`^(\w+://(?:[^/?]*@)?)([^/?,@]*)(,[^/?@]*)([/?].*)?$`)
 
 // secure reports whether the keys under ssl apply.
 func (s *settings) secure() bool {
@@ -241,15 +241,15 @@ func Preview(raw Settings, r Row) (string, error) {
 
 // The parts of a URL that may be secret.
 var (
-	urlPassword  = regexp.MustCompile(`^(\s*\w+://[^:/?@]*:).*@`)
-	secretOption = regexp.MustCompile(`(?i)([?&](?:p|code|sig|\w*(?:password|token|secret|key|signature))=)[^&]*`)
+	urlPassword  = lazyregexp.New(`^(\s*\w+://[^:/?@]*:).*@`)
+	secretOption = lazyregexp.New(`(?i)([?&](?:p|code|sig|\w*(?:password|token|secret|key|signature))=)[^&]*`)
 )
 
 func redactURL(text string) string {
 	if u, err := url.Parse(strings.TrimSpace(text)); err != nil || u.User != nil {
-		text = urlPassword.ReplaceAllString(text, "${1}"+config.Stars+"@")
+		text = urlPassword().ReplaceAllString(text, "${1}"+config.Stars+"@")
 	}
-	return secretOption.ReplaceAllString(text, "${1}"+config.Stars)
+	return secretOption().ReplaceAllString(text, "${1}"+config.Stars)
 }
 
 func isSecret(key string) bool {

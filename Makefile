@@ -18,6 +18,9 @@ unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,
 # bcrypt cheap in the test binaries.
 TEST = go test -vet=off -shuffle=on -count=1 -p 4 -parallel 4 -timeout 30m -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
 
+# Property tests try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
+test integration race race-all: export RAPID_SEED ?= 1
+
 # test runs the core tests, which need only Go. The slow packages are named first so that they start first.
 test: test-binary
 	$(TEST) ./node ./engine ./cluster ./conformance/... ./raftstore ./engine/... ./...

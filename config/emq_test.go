@@ -200,3 +200,11 @@ func TestUnknownZone(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestUnusedZone(t *testing.T) {
+	const text = "zone.externl.allow_anonymous = false\nzone.plant.allow_anonymous = false\nlistener.ssl.external.zone = plant\n"
+	got := load(t, config.LoadOptions{File: file(t, text)}).Notices()
+	if len(got) != 1 || !strings.Contains(got[0], ":1: zone.externl.allow_anonymous has no effect") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -25,7 +25,7 @@ func (l *loader) validate(c *Config) {
 			}
 		}
 	}
-	l.noteUndefinedZones(c)
+	l.noteMismatchedZones(c)
 	for _, pair := range [][2]string{
 		{"mqtt.mqueue.low_watermark", "mqtt.mqueue.high_watermark"},
 		{"os_mon.cpu_low_watermark", "os_mon.cpu_high_watermark"},
@@ -41,13 +41,21 @@ func (l *loader) validate(c *Config) {
 	}
 }
 
-// noteUndefinedZones adds a notice for each listener whose zone has no settings, because the name may be misspelled.
-func (l *loader) noteUndefinedZones(c *Config) {
-	for _, name := range sortedKeys(c.set) {
-		e := c.set[name]
-		if !strings.HasPrefix(name, "listener.") || !strings.HasSuffix(name, ".zone") || slices.Contains(c.Zones(), e.value.raw) {
-			continue
+// noteMismatchedZones adds a notice for each listener whose zone has no settings, and for each setting of a zone that no
+// listener uses, because the name may be misspelled.
+func (l *loader) noteMismatchedZones(c *Config) {
+	used, names := map[string]bool{"external": true, "internal": true}, sortedKeys(c.set)
+	for _, name := range names {
+		if e := c.set[name]; strings.HasSuffix(e.key.Name, ".zone") {
+			used[e.value.raw] = true
+			if !slices.Contains(c.Zones(), e.value.raw) {
+				l.notices = append(l.notices, e.source+": zone "+e.value.raw+" has no settings, so the defaults apply")
+			}
 		}
-		l.notices = append(l.notices, e.source+": zone "+e.value.raw+" has no settings, so the defaults apply")
+	}
+	for _, name := range names {
+		if e := c.set[name]; strings.HasPrefix(e.key.Name, "zone.$name.") && !used[e.key.instanceOf(name)] {
+			l.notices = append(l.notices, e.source+": "+name+" has no effect, because no listener in this configuration uses that zone")
+		}
 	}
 }

@@ -22,6 +22,8 @@ func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
 // sysTick publishes the $SYS topics that are due. e.stepping is held.
 func (e *Engine) sysTick(now int64) {
 	s := e.settings.Load()
+	// An interval may have been shortened.
+	e.heartbeatDue, e.sysDue = min(e.heartbeatDue, now+int64(s.SysHeartbeat)), min(e.sysDue, now+int64(s.SysInterval))
 	if s.SysHeartbeat > 0 && now >= e.heartbeatDue {
 		e.heartbeatDue = now + int64(s.SysHeartbeat)
 		e.publishSys("uptime", []byte(FormatUptime(time.Duration(now-e.started))), false)

@@ -92,3 +92,23 @@ func TestMosquittoSysTopics(t *testing.T) {
 		t.Error("a value is still retained after the topics were turned off")
 	}
 }
+
+func TestShorterSysIntervalAppliesAtOnce(t *testing.T) {
+	for _, name := range []string{"uptime", "stats/connections/count"} {
+		w := newWorld(t, settings(func(s *Settings) { s.SysInterval, s.SysHeartbeat = time.Hour, time.Hour }))
+		w.pass(time.Second)
+		p := w.connect(packet.V311, "p")
+		p.subscribe("$SYS/brokers/+/"+name, 0)
+		s := w.e.Settings()
+		s.SysInterval, s.SysHeartbeat = 2*time.Second, 2*time.Second
+		if err := w.e.Configure(s); err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			w.pass(time.Second)
+		}
+		if p.next() == nil {
+			t.Errorf("%s was not published within the new interval", name)
+		}
+	}
+}

@@ -83,6 +83,8 @@ func (l *loader) readLines(path string) (out []line, ok bool) {
 			one = line{n: n, fault: fmt.Sprintf("the line is longer than %d bytes", maxLine)}
 		case !utf8.ValidString(s):
 			one = line{n: n, fault: "the line is not valid UTF-8"}
+		case !ok && slices.Contains(mosquittoOptions, strings.Fields(s)[0]):
+			one = line{n: n, fault: "expected key = value; lacewing migrate reads mosquitto's configuration files"}
 		case !ok:
 			one = line{n: n, fault: "expected key = value"}
 		}
@@ -261,3 +263,6 @@ func locate(name, main, data string) string {
 	}
 	return ""
 }
+
+// mosquittoOptions are options of which nearly every mosquitto.conf has one.
+var mosquittoOptions = []string{"listener", "allow_anonymous", "persistence", "password_file", "include_dir"}

@@ -154,6 +154,7 @@ func TestParseErrors(t *testing.T) {
 		want string
 	}{
 		{"{allow, all}", 1, "expected a period"},
+		{"user ha\ntopic readwrite home/#", 1, "lacewing migrate"},
 		{"\n% x\n{allow}.", 3, "a rule is"},
 		{"{permit, all}.", 1, "allow or deny"},
 		{"{allow, nobody}.", 1, "instead of all"},

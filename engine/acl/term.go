@@ -93,6 +93,9 @@ func (s *scanner) statement() (*term, error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.isAtom("user") || t.isAtom("topic") || t.isAtom("pattern") {
+		return nil, s.fail("expected a rule such as {allow, all}; lacewing migrate reads mosquitto's ACL files")
+	}
 	if s.peek() != '.' {
 		return nil, s.fail("expected a period after the rule that begins on line %d", t.line)
 	}

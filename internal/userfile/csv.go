@@ -54,6 +54,10 @@ func (f *File) findHeader(text string) (h header, found bool) {
 			return h, true
 		}
 	}
+	if strings.Contains(text, ":$6$") || strings.Contains(text, ":$7$") || strings.Contains(text, ":$argon2id$") {
+		f.Fail(1, "the file has no header line, and looks like a password file of mosquitto; import it with lacewing migrate run FILE")
+		return h, false
+	}
 	f.Fail(1, "the file has no header line with the columns %s and password (or password_hash), such as: %[1]s,password", f.kind)
 	return h, false
 }

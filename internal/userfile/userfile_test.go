@@ -51,6 +51,7 @@ func TestAcceptedFiles(t *testing.T) {
 var rejected = []struct{ file, want string }{
 	{"", "1 the file has no header"},
 	{"a,hunter2\n", "1 the file has no header"},
+	{"a:$7$101$c2FsdA==$aGFzaA==\n", "1 the file has no header line, and looks like a password file of mosquitto"},
 	{"clientid,password\na,hunter2\n", "1 the file has no header line with the columns username"},
 	{"PK\x03\x04", "1 the file is a workbook"},
 	{"username,password\n,\n", "1 the file contains no users"},

@@ -73,7 +73,7 @@ func rootCommand(stdout io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lacewing",
 		Short: "An MQTT broker with the management APIs of EMQ 2.3 and EMQ X 3.0",
-		Long: `An MQTT broker with the management APIs of EMQ 2.3 and EMQ X 3.0.
+		Long: `An MQTT broker with the management APIs of EMQ 2.3 and EMQ X 3.0, and parts of those of EMQX 4 and 5.
 
 Without a command, lacewing runs a node in the foreground. SIGTERM or SIGINT shuts it down
 gracefully, and SIGHUP reloads the ACL file and the certificates.

@@ -163,7 +163,7 @@ func streamKeys(p, what string) []Key {
 		{Name: p + ".mountpoint", Type: String, Check: checkMountpoint,
 			Doc: "Prefix that is added to every topic that this listener's clients use, and removed from the messages they receive. " + mountpointDoc},
 		{Name: p + ".rate_limit", Type: Rate, Default: "0",
-			Doc: "Maximum bytes per second read from one connection, optionally followed by a comma and a burst size. Reading pauses at the limit. 0 means no limit."},
+			Doc: "Maximum bytes per second read from one connection, optionally followed by a comma and a burst size. It limits the average: data that has already been read is processed, and reading then pauses for correspondingly longer. 0 means no limit."},
 		{Name: p + ".access.$N", Type: Access,
 			Doc: accessDoc},
 		{Name: p + ".proxy_protocol", Type: Flag, Default: "off",
@@ -457,7 +457,7 @@ func monitorKeys() []Key {
 	}
 	return []Key{
 		k("os_mon.cpu_check_interval", Duration, "60s", "Interval between CPU usage checks."),
-		k("os_mon.cpu_high_watermark", Percent, "80%", "CPU usage above which the alarm cpu_high_watermark is raised."),
+		k("os_mon.cpu_high_watermark", Percent, "80%", "CPU usage of all programs on the machine above which the alarm cpu_high_watermark is raised."),
 		k("os_mon.cpu_low_watermark", Percent, "60%", "CPU usage below which the alarm cpu_high_watermark is cleared."),
 		k("os_mon.mem_check_interval", Duration, "60s", "Interval between memory usage checks."),
 		k("os_mon.sysmem_high_watermark", Percent, "70%", "System memory usage above which the alarm system_memory_high_watermark is raised."),

@@ -146,7 +146,7 @@ func TestEMQX5(t *testing.T) {
 	for range 2 {
 		out, err := command(append([]string{"run"}, args...)...)
 		says(t, fmt.Sprint(err, out), "<nil>", "users 2 2 0 0 0", "admins 2 2 0 0 0", "applications 3 3 0 0 0", "bans 4 4 0 0 0", "retained 3 3 0 0 0",
-			"They do not have all of the broker's settings, sessions.")
+			"The sources do not have all of the broker's settings, sessions.")
 	}
 	for _, login := range [][3]string{{"c", "", ""}, {"c", "pump", "wrong"}, {"c", "nobody", "x"}, {"stolen", "pump", "hush-pump"}} {
 		if _, err := device(t, n, login[0], login[1], login[2]); err == nil {

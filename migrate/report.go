@@ -199,7 +199,7 @@ func (r *report) print(w io.Writer) error {
 	switch uncovered := r.uncovered(); {
 	case !r.Complete:
 	case uncovered != "":
-		p.line("Everything in these sources was imported, except the rows marked left. They do not have all of the broker's %s.", uncovered)
+		p.line("Everything in these sources was imported, except the rows marked left. The sources do not have all of the broker's %s.", uncovered)
 	case slices.ContainsFunc(r.Links, (*link).losesMessages):
 		p.line("The import is complete, but the bridge has lost messages.")
 	default:

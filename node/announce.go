@@ -90,7 +90,7 @@ func (n *Node) announceAPI() {
 	if url == "" {
 		return
 	}
-	log.Info("REST API available: v3 needs an API key, v2 needs an admin user", "url", url)
+	log.Info("REST API available: v3 to v5 need an API key, v2 needs an admin user", "url", url)
 	if _, keys := n.meta.View().Applications(0, 0); keys == 0 {
 		command := "lacewing ctl"
 		if n.data.path != "data" {

@@ -119,7 +119,7 @@ func (m *Monitor) sampleDue() time.Duration {
 }
 
 func (m *Monitor) checkCPU(cfg *config.Config, share float64) {
-	m.updateAlarm("cpu_high_watermark", "High CPU usage", "CPU usage", share,
+	m.updateAlarm("cpu_high_watermark", "High CPU usage on the machine", "CPU usage", share,
 		cfg.Float("os_mon.cpu_high_watermark"), cfg.Float("os_mon.cpu_low_watermark"))
 }
 

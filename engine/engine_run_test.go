@@ -56,7 +56,7 @@ func TestStallIsNoSilence(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- w.e.Run(ctx) }()
 		c := w.connect(packet.V5, "c", func(c *packet.Connect) { c.KeepAlive = 10 })
-		time.Sleep(time.Second)
+		time.Sleep(1550 * time.Millisecond) // between two ticks, so that the same one notices the stall in each run
 		slept.Store(int64(time.Hour))
 		time.Sleep(14 * time.Second)
 		if c.isClosed() {

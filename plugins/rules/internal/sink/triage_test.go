@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -82,16 +81,14 @@ func TestRowIsBlamedIfOthersAreAccepted(t *testing.T) {
 }
 
 func TestRowsWaitWhileAllAreRejected(t *testing.T) {
-	var status atomic.Int64
-	status.Store(http.StatusBadRequest)
-	server := startPointServer(t, func(string) int { return int(status.Load()) })
-	h := start(t, Settings{"type": "influxdb", "url": server.url, "line": "m n=${n}"})
+	broken := startPointServer(t, func(string) int { return http.StatusBadRequest })
+	h := start(t, Settings{"type": "influxdb", "url": broken.url, "line": "m n=${n}"})
 	h.putNumbers(0, 5)
 	h.awaitOutage("400")
 	h.steer(plugins.Skip)
-	h.steer(plugins.Stop)
-	status.Store(0)
-	h.steer(plugins.Start)
+	// If the first server recovered, it could accept a request that the sink has abandoned and sends again.
+	server := startPointServer(t, func(string) int { return 0 })
+	h.change(Settings{"url": server.url})
 	h.wantDeadLetters("skipped by an operator: the server answered 400")
 	server.want(t, "n=1", "n=2", "n=3", "n=4")
 }

@@ -171,6 +171,7 @@ type Registry struct {
 	shards [shardCount]homeShard
 	fences atomic.Uint64 // the Count of the last fence issued
 	tokens atomic.Uint64
+	rounds atomic.Uint64 // orders the requests for pulls and the starts of pulls
 	stats  homeCounters
 
 	scheduled chan struct{} // tells the will loop about a new will
@@ -185,7 +186,10 @@ type Registry struct {
 	stop       context.CancelFunc
 }
 
-var _ engine.Homes = (*Registry)(nil)
+var (
+	_ engine.Homes        = (*Registry)(nil)
+	_ engine.ClaimChecker = (*Registry)(nil)
+)
 
 // NewRegistry starts a registry, which runs until Close.
 func NewRegistry(o RegistryOptions) *Registry {
@@ -275,6 +279,8 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 			var g HomeGrant
 			g, err = r.askOwner(ctx, v, HomeClaim{clientID, token})
 			switch {
+			case errors.Is(err, errNotOwner):
+				token = r.newToken() // the outbox abandons a late grant for the old token, which a retry must not share
 			case err != nil:
 			case g.State == Granted && g.Lost && durable && r.o.Home(g.Holder).Replicated():
 				r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: clientID, Fence: g.Fence})
@@ -301,6 +307,11 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 		case <-time.After(pause):
 		}
 	}
+}
+
+// IsClaimValid implements [engine.ClaimChecker].
+func (r *Registry) IsClaimValid(clientID string, f engine.Fence) bool {
+	return r.view.Load().claimsSince[shardOf(clientID)] <= f.Epoch
 }
 
 func (r *Registry) newToken() string {
@@ -345,7 +356,7 @@ func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence
 		if to == "" || v.up[r.o.Self].Boot != r.o.Boot {
 			return
 		}
-		if p.Will == nil && to == v.owner(n) {
+		if p.Will == nil && to == v.owner(n) && r.IsClaimValid(clientID, f) {
 			return // the owner remembers the claim if this node dies before it is settled
 		}
 		if b := r.outboxFor(to); b.put(rep, v.epoch) && b.await(ctx, rep) && r.view.Load() == v {

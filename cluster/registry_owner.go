@@ -55,6 +55,7 @@ type homeView struct {
 	up           map[string]raftstore.Incarnation
 	incarnations map[string]unique.Handle[incarnation]
 	top          [shardCount][2]string // each shard's owner and the next node in line, or ""
+	claimsSince  [shardCount]uint64    // the epoch since which each shard's owner has known this node's claims
 	superseded   chan struct{}         // closed when a newer view replaces this one
 }
 
@@ -80,6 +81,18 @@ func newHomeView(m raftstore.Liveness) *homeView {
 		}
 	}
 	return v
+}
+
+// follow sets claimsSince for the node self, whose previous view was old. An owner forgets a claim when it loses the shard,
+// or when it or the claiming node begins a new incarnation. Either may have happened in an epoch that self has skipped.
+func (v *homeView) follow(old *homeView, self string) {
+	consecutive := v.epoch == old.epoch+1 && v.up[self] == old.up[self]
+	for n := range v.claimsSince {
+		v.claimsSince[n] = v.epoch
+		if owner := v.owner(n); consecutive && owner == old.owner(n) && v.up[owner] == old.up[owner] {
+			v.claimsSince[n] = old.claimsSince[n]
+		}
+	}
 }
 
 func (v *homeView) owner(n int) string { return v.top[n][0] }
@@ -136,6 +149,7 @@ type homeShard struct {
 	wills      map[string]*homeWill       // wills that this node will publish for failed nodes
 	connecting map[string]*homeWill       // announced wills of clients that are still connecting
 	awaiting   map[string]bool            // running nodes whose sessions still have to be pulled
+	round      uint64                     // pulls that began before this value of Registry.rounds do not count
 	fresh      bool                       // the shard is newly owned, so claims wait for the pulls
 	until      time.Time                  // when claims stop waiting for the pulls
 	unsure     map[string]bool            // members, up or down, that may have sessions that this node does not know
@@ -190,6 +204,14 @@ func (r *Registry) newWill(p engine.Presence, f engine.Fence, home unique.Handle
 func (r *Registry) newEntry(p engine.Presence, f engine.Fence, home unique.Handle[incarnation]) homeEntry {
 	return homeEntry{fence: f, home: home, will: r.newWill(p, f, home), transient: p.Transient}
 }
+
+// presumedEntry returns an entry for a home that may have got the session under the fence f, but has not said so. Its epoch is
+// 0, below all fences that are issued, because a presumption must never cause a real session to be discarded.
+func presumedEntry(f engine.Fence, home unique.Handle[incarnation]) homeEntry {
+	return homeEntry{fence: engine.Fence{Count: f.Count}, home: home}
+}
+
+func (e homeEntry) isPresumed() bool { return e.fence.Epoch == 0 && e.fence.Count != 0 }
 
 // instant returns the current time on r.clock, and makes its conversions follow a step of the wall clock.
 func (r *Registry) instant() int64 {
@@ -334,7 +356,8 @@ func (r *Registry) applyReport(from string, p HomeReport) {
 	e, known := sh.entries[p.ClientID]
 	switch p.Kind {
 	case ReportEnded:
-		if known && e.home.Value().node == from && !p.Fence.Before(e.fence) {
+		earlier := p.Fence.Before(e.fence) || e.isPresumed() && p.Fence.Count < e.fence.Count
+		if known && e.home.Value().node == from && !earlier {
 			delete(sh.entries, p.ClientID)
 		}
 	case ReportPresent:
@@ -381,6 +404,9 @@ func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string
 		return
 	}
 	e, known := sh.entries[p.ClientID]
+	if e.isPresumed() && e.home.Value().node == p.Home {
+		known = false // the report has the real fence, by which merge recognizes a will that was taken over
+	}
 	switch {
 	case known && p.Fence.Before(e.fence):
 		return // a newer session exists
@@ -458,6 +484,7 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 	} else if v.epoch == old.epoch && maps.Equal(v.up, old.up) {
 		return
 	}
+	v.follow(old, r.o.Self)
 	r.view.Store(v)
 	close(old.superseded)
 	if v.epoch == 0 || v.epoch <= old.epoch { // the node has left its cluster, so all state is obsolete
@@ -495,9 +522,7 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 	for _, p := range handOff {
 		r.sendReport(p)
 	}
-	for node := range v.up {
-		r.startPull(node)
-	}
+	r.startPulls(v)
 	if old.epoch > 0 {
 		r.log.Info("registry shards reassigned", "epoch", v.epoch, "up", len(v.up))
 	}
@@ -529,6 +554,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	backsUp := v.top[n][1] == self
 	owner := v.owner(n)
 	now := r.now()
+	lostTrack := sh.forget(func(node string) bool { return removed[node] })
 	for id, w := range sh.connecting {
 		e, known := sh.entries[id]
 		switch {
@@ -543,9 +569,9 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 		if !owns || v.up[c.node] != old.up[c.node] {
 			delete(sh.claims, id)
 			// A node that failed with an unsettled claim may have the session without having reported it.
-			if inc, was := old.incarnations[c.node]; owns && consecutive && was {
+			if inc, was := old.incarnations[c.node]; owns && consecutive && was && !removed[c.node] {
 				if e, known := sh.entries[id]; !known {
-					sh.put(id, homeEntry{fence: c.grant.Fence, home: inc})
+					sh.put(id, presumedEntry(c.grant.Fence, inc))
 				} else if e.transient && e.fence.Before(c.grant.Fence) { // the new session may be persistent
 					e.transient = false
 					sh.put(id, e)
@@ -556,10 +582,6 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	for id, e := range sh.entries {
 		home := e.home.Value()
 		up := v.isUp(e.home)
-		if removed[home.node] { // a removed node is responsible for its own clients and their wills
-			delete(sh.entries, id)
-			continue
-		}
 		if !up && e.will != nil {
 			w := e.will
 			e.will = nil
@@ -634,12 +656,33 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	default:
 		sh.awaiting, sh.unsure, sh.fresh = nil, nil, false
 	}
-	for node := range removed {
-		if removed[node] {
-			delete(sh.unsure, node)
-		}
+	if lostTrack {
+		r.search(v, n)
 	}
 	return handOff
+}
+
+// forget drops what the shard knows about removed nodes, which are responsible for their own clients and wills. It reports
+// whether such a node may have had a persistent session. The caller holds sh.mu.
+func (sh *homeShard) forget(isRemoved func(node string) bool) (lostTrack bool) {
+	for node := range sh.unsure {
+		if isRemoved(node) {
+			delete(sh.unsure, node)
+			lostTrack = true
+		}
+	}
+	return sh.dropEntries(func(home incarnation) bool { return isRemoved(home.node) }) || lostTrack
+}
+
+// dropEntries deletes the entries of the matching homes, and reports whether any was persistent. The caller holds sh.mu.
+func (sh *homeShard) dropEntries(matches func(home incarnation) bool) (persistent bool) {
+	for id, e := range sh.entries {
+		if matches(e.home.Value()) {
+			delete(sh.entries, id)
+			persistent = persistent || !e.transient
+		}
+	}
+	return persistent
 }
 
 // willInterval is the time between two rounds of willLoop while a will is scheduled or a replicated home is down.
@@ -744,24 +787,27 @@ func (r *Registry) publishDueWills() (scheduled bool) {
 
 // forgetRemovedNodes drops the entries and the outboxes of nodes that are no longer members.
 func (r *Registry) forgetRemovedNodes() {
+	r.viewMu.Lock()
+	defer r.viewMu.Unlock()
 	v := r.view.Load()
 	members := r.o.Members()
-	isRemoved := func(node string) bool { return !slices.Contains(members, node) }
+	isRemoved := func(node string) bool { // one that is still up is left to the next view
+		_, up := v.up[node]
+		return !up && !slices.Contains(members, node)
+	}
 	r.dropOutboxes(isRemoved)
+	searches := false
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		for id, e := range sh.entries {
-			if !v.isUp(e.home) && isRemoved(e.home.Value().node) {
-				delete(sh.entries, id)
-			}
-		}
-		for node := range sh.unsure {
-			if isRemoved(node) {
-				delete(sh.unsure, node)
-			}
+		if sh.forget(isRemoved) {
+			r.search(v, n)
+			searches = true
 		}
 		maps.DeleteFunc(sh.doubted, func(node string, _ time.Time) bool { return !sh.unsure[node] })
 		sh.mu.Unlock()
+	}
+	if searches {
+		r.startPulls(v)
 	}
 }

@@ -21,6 +21,14 @@ import (
 //
 // A shard is awaiting a node until the node's last page has been merged (finishPull). Until then, a missing entry does not
 // show that the client has no session.
+//
+// The homes are pulled at different times, and sessions move between them meanwhile. Three more rules ensure that a session
+// is not overlooked, however late its new home's report is:
+//
+//   - The owner knows the move's claim, or the new home's page lists the move. A home checks its claim after it has made the
+//     move visible to pulls, and gives the move up if the owner has changed (IsClaimValid).
+//   - A listed move only says where to look. It never outranks a session (presumedEntry).
+//   - If a home turns out to lack a session that it was believed to have, all homes are pulled again (search).
 
 const retryPause = 50 * time.Millisecond // between retries of a call to another registry
 
@@ -44,6 +52,37 @@ func (r *Registry) startPull(node string) {
 	r.background.Go(func() { r.pull(node, p) })
 }
 
+func (r *Registry) startPulls(v *homeView) {
+	for node := range v.up {
+		r.startPull(node)
+	}
+}
+
+// await makes the shard wait for a pull from the node that begins after this call. The caller holds sh.mu.
+func (r *Registry) await(sh *homeShard, node string) {
+	if sh.awaiting == nil {
+		sh.awaiting = map[string]bool{}
+	}
+	sh.awaiting[node], sh.round = true, r.rounds.Add(1)
+}
+
+// search makes shard n, if this node owns it, unsure about all running homes until they have been pulled again. The caller
+// holds the shard's lock, and calls startPulls afterward.
+func (r *Registry) search(v *homeView, n int) {
+	if v.owner(n) != r.o.Self {
+		return
+	}
+	sh := &r.shards[n]
+	if sh.unsure == nil {
+		sh.unsure = map[string]bool{}
+	}
+	for node := range v.up {
+		sh.unsure[node] = true
+		r.await(sh, node)
+	}
+	sh.until = r.now().Add(shardWait)
+}
+
 // pullAgain pulls a node's sessions again for all shards that track them.
 func (r *Registry) pullAgain(node string) {
 	v := r.view.Load()
@@ -53,10 +92,7 @@ func (r *Registry) pullAgain(node string) {
 		}
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		if sh.awaiting == nil {
-			sh.awaiting = map[string]bool{}
-		}
-		sh.awaiting[node] = true
+		r.await(sh, node)
 		sh.mu.Unlock()
 	}
 	r.startPull(node)
@@ -82,9 +118,10 @@ func (r *Registry) pull(node string, p *homePull) {
 			}
 			continue
 		}
+		round := r.rounds.Load()
 		err := r.pullPages(v, node, want)
 		if err == nil {
-			r.finishPull(v, node, want)
+			r.finishPull(v, node, want, round)
 			continue
 		}
 		r.log.Debug("cannot pull sessions from node", "id", node, "err", err)
@@ -185,19 +222,18 @@ func (r *Registry) trackReports(node string, want *ShardSet, begin bool) {
 
 // finishPull marks the shards as complete for a node. It deletes the entries from the node's earlier incarnations,
 // which the node no longer has.
-func (r *Registry) finishPull(v *homeView, node string, want ShardSet) {
-	inc := v.incarnations[node]
+func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uint64) {
+	inc, searches := v.incarnations[node].Value(), false
 	for n := range r.shards {
 		if !want.has(n) {
 			continue
 		}
 		sh := &r.shards[n]
 		sh.mu.Lock()
-		if r.view.Load() == v && sh.epoch == v.epoch {
-			for id, e := range sh.entries {
-				if e.home != inc && e.home.Value().node == node {
-					delete(sh.entries, id)
-				}
+		if r.view.Load() == v && sh.epoch == v.epoch && sh.round <= round {
+			if sh.dropEntries(func(home incarnation) bool { return home.node == node && home != inc }) {
+				r.search(v, n)
+				searches = true
 			}
 			delete(sh.unsure, node)
 			if len(sh.unsure) == 0 {
@@ -209,6 +245,9 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet) {
 			}
 		}
 		sh.mu.Unlock()
+	}
+	if searches {
+		r.startPulls(v)
 	}
 }
 
@@ -283,7 +322,7 @@ func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 	if !up {
 		inc = unique.Make(incarnation{node: m.To})
 	}
-	sh.put(m.ClientID, homeEntry{fence: m.Fence, home: inc})
+	sh.put(m.ClientID, presumedEntry(m.Fence, inc))
 }
 
 // ServePull returns a page of this node's sessions in the wanted shards, starting at the client ID begin.

@@ -40,7 +40,8 @@ type Presence struct {
 }
 
 // Homes is the cluster's client registry. It records the home node of each client, so that a client ID has at most one
-// session and one connection in the cluster. Its methods are safe for concurrent use. See also [BatchHomes].
+// session and one connection in the cluster. Its methods are safe for concurrent use. See also [BatchHomes] and
+// [ClaimChecker].
 type Homes interface {
 	// Self returns the ID of this node.
 	Self() string
@@ -68,6 +69,18 @@ type Homes interface {
 	// BeginMove and CommitMove call the Engine methods of the same names on the node with the given ID.
 	BeginMove(ctx context.Context, node string, r MoveRequest) (MoveState, error)
 	CommitMove(ctx context.Context, node string, r MoveCommit) (MoveResult, error)
+}
+
+// ClaimChecker is a [Homes] that can lose a claim before it is settled, for example with the node that granted it.
+type ClaimChecker interface {
+	// IsClaimValid reports whether other claims for the client ID still wait for the one with fence f. If the claim is lost
+	// later, the registry finds its outcome through [Engine.ClaimsFrom] and [Engine.MovedFrom]. It does not block.
+	IsClaimValid(clientID string, f Fence) bool
+}
+
+func isClaimValid(h Homes, clientID string, f Fence) bool {
+	checker, ok := h.(ClaimChecker)
+	return !ok || checker.IsClaimValid(clientID, f)
 }
 
 // MoveRequest asks a client's home node for its session.

@@ -112,24 +112,31 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	cl, err := h.Claim(ctx, id, a.durable)
-	if err != nil {
-		e.log.Debug("cannot claim client ID in the registry", "clientid", id, "err", err)
-		return Fence{}, packet.ServerUnavailable
-	}
-	e.log.Debug("client ID claimed in the registry", "clientid", id, "fence", cl.Fence, "holder", cl.Holder, "held", cl.Held, "lost", cl.Lost)
-	if cl.Fence == (Fence{}) {
-		return Fence{}, packet.Success
-	}
-	if s := e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
-		a.resumesHere = s.persisted.Load() != nil
-	}
-	if code := e.followClaim(ctx, h, a, cl); code != packet.Success {
+	for {
+		cl, err := h.Claim(ctx, id, a.durable)
+		if err != nil {
+			e.log.Debug("cannot claim client ID in the registry", "clientid", id, "err", err)
+			return Fence{}, packet.ServerUnavailable
+		}
+		e.log.Debug("client ID claimed in the registry", "clientid", id, "fence", cl.Fence, "holder", cl.Holder, "held", cl.Held, "lost", cl.Lost)
+		if cl.Fence == (Fence{}) {
+			return Fence{}, packet.Success
+		}
+		if s := e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
+			a.resumesHere = s.persisted.Load() != nil
+		}
+		code := e.followClaim(ctx, h, a, cl)
+		// A lost claim does not justify a new session, because the old one may have moved while it was searched for.
+		valid := isClaimValid(h, id, cl.Fence)
+		if code == packet.Success && (valid || e.movedHere(id, cl.Fence) != nil) {
+			return cl.Fence, packet.Success
+		}
 		h.Settle(id, cl.Fence, false, Presence{})
-		a.mayRetry = true
-		return Fence{}, code
+		if valid {
+			a.mayRetry = true
+			return Fence{}, code
+		}
 	}
-	return cl.Fence, packet.Success
 }
 
 // claimRequest describes the client for which a claim is made.

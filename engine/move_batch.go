@@ -111,6 +111,7 @@ type fetchJob struct {
 	claim   Claim
 	state   MoveState // the old home's offer
 	session *Session  // the uncommitted copy
+	token   string    // of its move
 
 	// The outcome; see tryFetch.
 	code   packet.ReasonCode

@@ -90,7 +90,6 @@ func (e *Engine) completeMoves(ctx context.Context, h Homes, node string, jobs [
 	var random [12]byte
 	rand.Read(random[:]) // never fails
 	name := hex.EncodeToString(random[:])
-	var commits []MoveCommit
 	var version uint64
 	b := e.borrowBatch()
 	for i, j := range jobs {
@@ -102,10 +101,21 @@ func (e *Engine) completeMoves(ctx context.Context, h Homes, node string, jobs [
 		in.self, _ = slices.BinarySearch(nodes, self)
 		if j.session, j.code = e.install(b, j.request, in, &j.state); j.session != nil {
 			defer in.resolving.Store(false)
-			commits, version = append(commits, MoveCommit{ClientID: j.request.clientID, Fence: in.fence, To: self, Token: in.token, Nodes: nodes}), in.version
+			j.token, version = in.token, in.version
 		}
 	}
 	b.release()
+	var commits []MoveCommit
+	for _, j := range jobs {
+		switch id, f := j.request.clientID, j.claim.Fence; {
+		case j.session == nil:
+		case isClaimValid(h, id, f): // checked after install, so a registry that loses the claim later sees the arrival
+			commits = append(commits, MoveCommit{ClientID: id, Fence: f, To: self, Token: j.token, Nodes: nodes})
+		default:
+			e.abandon(j.session)
+			j.session, j.code = nil, packet.ServerUnavailable
+		}
+	}
 	if jobs = slices.DeleteFunc(jobs, func(j *fetchJob) bool { return j.session == nil }); len(jobs) == 0 {
 		return
 	}

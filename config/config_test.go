@@ -90,6 +90,7 @@ func TestFaults(t *testing.T) {
 		"mqtt.max_topic_alias =",
 		"node.name = \xff@h",
 		"node.process_limit = 5",
+		"allow_anonymous false",
 	}, "\n"))
 	_, err := config.Load(coreTable(t), config.LoadOptions{
 		File:    conf,
@@ -110,6 +111,7 @@ func TestFaults(t *testing.T) {
 		conf + ":16: listener.tcp.external.access.one: unknown key; did you mean listener.tcp.external.access.$N?",
 		conf + `:17: mqtt.max_topic_alias: "" is not a whole number`,
 		conf + ":18: the line is not valid UTF-8",
+		conf + ":20: expected key = value; lacewing migrate reads mosquitto's configuration files",
 		`LACEWING_NODE__NAME: node.name: "nohost" is not of the form name@host`,
 		"LACEWING_NO__SUCH: no.such: unknown key",
 		"--set acl_nomatch: expected key=value",

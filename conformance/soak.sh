@@ -30,10 +30,11 @@ cluster() {
 	env -u LACEWING_CLUSTER_ROUNDS LACEWING_CLUSTER_FAULT=. go run ./conformance/cluster/mutants
 }
 
-# Many seeds of the simulations of a replicated journal, and of adoptions.
+# Many seeds of the simulations of a replicated journal, of adoptions, and of the client registry.
 simulation() {
 	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | quiet
 	go test -count=1 -timeout=3h -run '^TestAdoptionUnderFaults$' ./engine -fault-seeds "${LACEWING_ADOPTION_RUNS:-1000}"
+	go test -count=1 -timeout=3h -run '^TestSessionsSurviveChangesOfOwners$' ./cluster -seeds "${LACEWING_REGISTRY_RUNS:-1000}"
 }
 
 # 200 nodes that are lost from a replicated cluster under load, and a run with one copy that must report losses.

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -32,7 +31,7 @@ var simSeeds = flag.Int("seeds", 20, "number of runs of TestSessionsSurviveChang
 func TestSessionsSurviveChangesOfOwners(t *testing.T) {
 	for seed := range uint64(*simSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { newSimulation(t, seed).run() })
+			testkit.Bubble(t, func(t *testing.T) { newSimulation(t, seed).run() })
 		})
 	}
 }

@@ -296,7 +296,11 @@ type scannedFile struct {
 // readDir replays the journal in dir. Damaged parts are recorded in the result and skipped. An error means that the
 // journal cannot be read at all.
 func readDir(fsys FS, dir string, log *slog.Logger) (*scan, error) {
-	r := &scan{state: newReplay(), fsys: fsys, dir: dir, log: log, loggedAt: time.Now()}
+	return readDirInto(newReplay(), fsys, dir, log)
+}
+
+func readDirInto(state *replay, fsys FS, dir string, log *slog.Logger) (*scan, error) {
+	r := &scan{state: state, fsys: fsys, dir: dir, log: log, loggedAt: time.Now()}
 	if err := r.listFiles(); err != nil {
 		return nil, err
 	}
@@ -320,6 +324,9 @@ func readDir(fsys FS, dir string, log *slog.Logger) (*scan, error) {
 		}
 	}
 	r.state.rollBackOpen()
+	if state.restart() {
+		return readDirInto(state, fsys, dir, log)
+	}
 	if lost := r.state.missing(); lost != (missing{}) {
 		r.lose(r.files[0], 0, lost.String())
 	}

@@ -303,6 +303,9 @@ func (f logFiles) replay(into *replay, base Point, plain []engine.Position, runs
 		}
 	}
 	into.rollBackOpen()
+	if into.restart() {
+		return f.replay(into, base, plain, runs)
+	}
 	return end, nil
 }
 

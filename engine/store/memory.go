@@ -66,10 +66,12 @@ func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	}
 	m.loaded = true
 	r := newReplay()
-	if err := r.all(m.data, m.base); err != nil {
-		return nil, fmt.Errorf("load the store: %w", err)
+	for again := true; again; again = r.restart() {
+		if err := r.all(m.data, m.base); err != nil {
+			return nil, fmt.Errorf("load the store: %w", err)
+		}
+		r.rollBackOpen()
 	}
-	r.rollBackOpen()
 	if lost := r.missing(); lost != (missing{}) {
 		return nil, fmt.Errorf("load the store: lost: %v", lost)
 	}

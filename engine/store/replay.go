@@ -13,14 +13,15 @@ import (
 // large message bodies.
 //
 // After old segments have been deleted, a record may precede the rewritten session or message that it refers to. Replay
-// then creates a placeholder. A placeholder that is never filled means that data was lost; see missing.
+// then creates a placeholder. A placeholder that is never filled means that data was lost; see missing and restart.
 type replay struct {
 	sessions map[uint64]*session
 	messages map[uint64]*message
 	retained map[string]*topicStack
 	cleared  map[string]cleared // tombstones by topic; the topic may have a retained message again
 	delayed  map[uint64]*delayed
-	open     []*message // messages whose publication is open
+	open     []*message      // messages whose publication is open
+	pinned   map[uint64]bool // messages that stay even while nothing refers to them; see restart
 
 	pages     []engine.StoredPage // in no order
 	pageIndex map[pageKey]int
@@ -342,7 +343,7 @@ func (l *replay) unref(m *message) {
 	if m == nil {
 		return
 	}
-	if m.refs--; m.refs == 0 && m.open == nil {
+	if m.refs--; m.refs == 0 && m.open == nil && !l.pinned[m.number] {
 		delete(l.messages, m.number)
 		if l.latest == m {
 			l.latest = nil
@@ -556,4 +557,25 @@ func (l *replay) missing() (lost missing) {
 		}
 	}
 	return lost
+}
+
+// restart reports whether the records have to be applied a second time, and if so, resets l for that.
+//
+// Replay drops a message with its last reference, but does not see the references in deleted segments. The cleaner stages a
+// shared message once, and then its deliveries session by session. If the first delivery ends before the next one is staged,
+// the message is dropped too early and seems to be missing. The second pass keeps exactly those messages. Keeping all in the
+// first pass would take as much memory as the journal has bytes.
+func (l *replay) restart() bool {
+	if l.pinned != nil || l.missing().messages == 0 {
+		return false
+	}
+	pinned := map[uint64]bool{}
+	for number, m := range l.messages {
+		if !m.exists() {
+			pinned[number] = true
+		}
+	}
+	*l = *newReplay()
+	l.pinned = pinned
+	return true
 }

@@ -22,6 +22,8 @@ type fixture struct {
 
 	staging sync.Mutex // held while staging, because the model is not safe for concurrent use
 	over    bool       // the store is stopping, so nothing is rewritten anymore
+
+	onRewrite func(before engine.Position) // if set, it replaces the rewrite of the whole model; guarded by staging
 }
 
 func newFixture(t T, medium *Medium) *fixture {
@@ -46,10 +48,14 @@ func (w *fixture) start() *engine.Stored {
 	}
 	w.compare(got)
 	w.client = NewClient()
-	w.client.OnRewrite = func(engine.Position) bool {
+	w.client.OnRewrite = func(before engine.Position) bool {
 		w.staging.Lock()
 		defer w.staging.Unlock()
-		if !w.over {
+		switch {
+		case w.over:
+		case w.onRewrite != nil:
+			w.onRewrite(before)
+		default:
 			w.rewrite()
 		}
 		return !w.over
@@ -431,6 +437,7 @@ var clauses = []struct {
 		w.start()
 	}},
 	{"cleaning keeps the live data and nothing else", cleaning},
+	{"a shared message survives a delivery that ends during cleaning", deliveryEndsDuringCleaning},
 }
 
 func everyField(w *fixture) {
@@ -470,7 +477,6 @@ func everyField(w *fixture) {
 	w.restart()
 }
 
-// cleaning writes many times as much as stays live.
 func cleaning(w *fixture) {
 	w.putSession(1, sessionOf("a"))
 	w.putSession(2, sessionOf("b"))
@@ -479,6 +485,35 @@ func cleaning(w *fixture) {
 	w.putMessage(2, text("t", "retained"), false)
 	w.putRetained(2, "t", engine.Stamp{Time: 3})
 	w.clearRetained("u", engine.Stamp{Time: 4})
+	w.cleanAndRestart()
+}
+
+// deliveryEndsDuringCleaning stages a shared message once for two sessions, as the engine does. The first session's delivery
+// ends before the second one is rewritten, so for a moment only a record that is about to be deleted refers to the message.
+func deliveryEndsDuringCleaning(w *fixture) {
+	w.staging.Lock()
+	oldest := w.s.Staged()
+	w.putSession(1, sessionOf("a"))
+	w.putSession(2, sessionOf("b"))
+	w.publish(1, 1, 1, 2)
+	w.onRewrite = func(before engine.Position) {
+		w.putSession(1, engine.StoredSession{ClientID: "a", Seq: w.state(true).Sessions[0].Seq})
+		if oldest > before {
+			return
+		}
+		oldest = w.s.Staged()
+		w.putMessage(1, text("t", "1"), false)
+		w.putDelivery(1, deliveryOf(1, 1))
+		w.endDelivery(1, 1)
+		w.putSession(2, sessionOf("b"))
+		w.putDelivery(2, deliveryOf(1, 1))
+	}
+	w.staging.Unlock()
+	w.cleanAndRestart()
+}
+
+// cleanAndRestart writes many times as much as stays live, through session 1.
+func (w *fixture) cleanAndRestart() {
 	w.commit()
 	payload := string(make([]byte, 200))
 	for i := range uint64(2000) {

@@ -84,7 +84,7 @@ func (r *Registry) reset() {
 func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed map[string]bool, members []string, handOff []HomeReport) []HomeReport {
 	self := r.o.Self
 	// If this node was down or has skipped an epoch, its entries may be outdated.
-	consecutive := v.epoch == old.epoch+1 && v.up[self] == old.up[self]
+	consecutive := v.isConsecutive(old, self)
 	owns, owned := v.owner(n) == self, consecutive && old.owner(n) == self
 	backsUp := v.top[n][1] == self
 	owner := v.owner(n)

@@ -766,7 +766,8 @@ func TestClaimerDies(t *testing.T) {
 	h.kill(n[2])
 	h.mark(n[0], n[1])
 	h.settled(n[0], n[1])
-	if c, err := n[1].reg.Claim(ctx, id, true); err != nil || c.Holder != "c" || !c.Lost || c.Held.Count != f.Fence.Count {
+	f.Fence.Epoch = 0 // the entry is only presumed
+	if c, err := n[1].reg.Claim(ctx, id, true); err != nil || c.Holder != "c" || !c.Lost || c.Held != f.Fence {
 		t.Fatalf("got %+v, %v, want c, lost, with fence %v", c, err, f.Fence)
 	}
 }
@@ -815,7 +816,10 @@ func TestMovedAndDead(t *testing.T) {
 			}
 			for id, m := range moved {
 				c, err := n[1].reg.Claim(ctx, id, true)
-				if err != nil || c.Holder != want || c.Lost || c.Held.Count != m.Fence.Count {
+				if unsure {
+					m.Fence.Epoch = 0 // the entry is only presumed
+				}
+				if err != nil || c.Holder != want || c.Lost || c.Held != m.Fence {
 					t.Errorf("%s, owner %s: got %+v, %v, want %s with fence %v", id, n[1].reg.view.Load().owner(shardOf(id)), c, err, want, m.Fence)
 				}
 			}
@@ -860,7 +864,8 @@ func TestMovedBefore(t *testing.T) {
 			h.settled(append([]*room{back}, rest...)...)
 			for id, f := range ids {
 				c, err := n[1].reg.Claim(ctx, id, true)
-				if err != nil || c.Holder != "c" || c.Held.Count != f.Count || c.Lost != down {
+				f.Epoch = 0 // the entry is only presumed
+				if err != nil || c.Holder != "c" || c.Held != f || c.Lost != down {
 					t.Errorf("%s, owner %s: got %+v, %v, want c with fence %v, lost: %v", id, n[1].reg.view.Load().owner(shardOf(id)), c, err, f, down)
 				}
 			}

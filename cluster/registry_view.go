@@ -78,10 +78,15 @@ func newHomeView(m raftstore.Liveness) *homeView {
 	return v
 }
 
+// isConsecutive reports whether the node self has gone from old to v without skipping an epoch or changing its incarnation.
+func (v *homeView) isConsecutive(old *homeView, self string) bool {
+	return v.epoch == old.epoch+1 && v.up[self] == old.up[self]
+}
+
 // follow sets claimsSince for the node self, whose previous view was old. An owner forgets a claim when it loses the shard,
 // or when it or the claiming node begins a new incarnation. Either may have happened in an epoch that self has skipped.
 func (v *homeView) follow(old *homeView, self string) {
-	consecutive := v.epoch == old.epoch+1 && v.up[self] == old.up[self]
+	consecutive := v.isConsecutive(old, self)
 	for n := range v.claimsSince {
 		v.claimsSince[n] = v.epoch
 		if owner := v.owner(n); consecutive && owner == old.owner(n) && v.up[owner] == old.up[owner] {

@@ -75,7 +75,7 @@ func TestOldDevices(t *testing.T) {
 	}
 	stop(t, n)
 
-	// As a release before has left it.
+	// The first release created no RSA certificate.
 	for _, name := range []string{"cert-rsa.pem", "key-rsa.pem"} {
 		if err := os.Remove(filepath.Join(data, "certs", name)); err != nil {
 			t.Fatal(err)

@@ -1,11 +1,14 @@
 package transport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -19,6 +22,10 @@ type TLS struct {
 	// Others are the files of additional certificates. A client gets the first certificate that matches the server
 	// name that it asks for and has a key type that it supports.
 	Others []KeyPair
+	// Fallback, if set, returns more certificates for clients that support none of the above. It is called when the first
+	// such client connects after the files were loaded, so it can create a key on demand. Other handshakes may have to wait
+	// for it.
+	Fallback func() []tls.Certificate
 	// CAFile holds the CA certificates that client certificates are verified against. If it is empty, the system's
 	// are used. It also supplies intermediate certificates that CertFile lacks.
 	CAFile string
@@ -98,14 +105,14 @@ func (o TLS) Config() (*tls.Config, error) {
 		certs = append(certs, pairs...)
 	}
 	cfg := &tls.Config{
-		Certificates:           certs,
 		MinVersion:             o.MinVersion,
 		MaxVersion:             o.MaxVersion,
 		SessionTicketsDisabled: o.NoTickets,
 		VerifyConnection:       o.VerifyConnection,
 	}
-	if len(certs) > 1 { // crypto/tls calls this if the client sends a server name, and otherwise chooses by key type
-		cfg.GetCertificate = func(h *tls.ClientHelloInfo) (*tls.Certificate, error) { return usable(h, certs), nil }
+	setCertificates(cfg, certs)
+	if o.Fallback != nil {
+		addFallback(cfg, o.Fallback)
 	}
 	if cfg.MinVersion == 0 {
 		cfg.MinVersion = tls.VersionTLS12
@@ -138,8 +145,32 @@ func (o TLS) Config() (*tls.Config, error) {
 	return cfg, nil
 }
 
+// setCertificates makes cfg choose among certs.
+func setCertificates(cfg *tls.Config, certs []tls.Certificate) {
+	cfg.Certificates = certs
+	if len(certs) > 1 { // crypto/tls calls this if the client sends a server name, and otherwise chooses by key type
+		cfg.GetCertificate = func(h *tls.ClientHelloInfo) (*tls.Certificate, error) { return cmp.Or(usable(h, certs), &certs[0]), nil }
+	}
+}
+
+// addFallback makes cfg use the certificates of fallback if it has no usable one. That takes a second configuration, because
+// crypto/tls does not call GetCertificate for a client that sends no server name, as many old devices do.
+func addFallback(cfg *tls.Config, fallback func() []tls.Certificate) {
+	extended := sync.OnceValue(func() *tls.Config {
+		next := cfg.Clone()
+		setCertificates(next, slices.Concat(cfg.Certificates, fallback()))
+		return next
+	})
+	cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+		if usable(h, cfg.Certificates) != nil {
+			return nil, nil // selects cfg itself
+		}
+		return extended(), nil
+	}
+}
+
 // usable returns the first certificate that is valid for the requested server name and whose key type the client
-// supports. If there is none, the key type alone decides, because many devices do not check the name.
+// supports. If there is none, the key type alone decides, because many devices do not check the name. The result may be nil.
 func usable(h *tls.ClientHelloInfo, certs []tls.Certificate) *tls.Certificate {
 	nameless := *h
 	nameless.ServerName = ""
@@ -150,7 +181,7 @@ func usable(h *tls.ClientHelloInfo, certs []tls.Certificate) *tls.Certificate {
 			}
 		}
 	}
-	return &certs[0]
+	return nil
 }
 
 // oldSuites returns all cipher suites except RC4. Clients limited to TLS 1.1 often support only RSA key exchange or

@@ -3,6 +3,7 @@ package certs
 import (
 	"crypto/tls"
 	"fmt"
+	"net"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -44,9 +45,21 @@ func LoadCluster(cfg *config.Config) (*Bundle, error) {
 // Config returns the current configuration.
 func (b *Bundle) Config() *tls.Config { return b.current.Load() }
 
-// ServerConfig returns a configuration for a TLS server that picks up reloads.
-func (b *Bundle) ServerConfig() *tls.Config {
-	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return b.Config(), nil }}
+// Listener is like [tls.NewListener], but each connection gets the current configuration.
+func (b *Bundle) Listener(inner net.Listener) net.Listener { return bundleListener{inner, b} }
+
+type bundleListener struct {
+	net.Listener
+	bundle *Bundle
+}
+
+// Accept implements [net.Listener].
+func (l bundleListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return tls.Server(c, l.bundle.Config()), nil
 }
 
 // Reload reloads the files. After an error the previous configuration stays in use.

@@ -2,7 +2,15 @@ package certs
 
 import (
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io/fs"
 	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,5 +32,83 @@ func TestOnlyTheNodesOwnExpiredCertificateIsReplaced(t *testing.T) {
 		if pair.Leaf.NotAfter.After(time.Now()) != replaced {
 			t.Errorf("%s: the certificate expires on %s", name, pair.Leaf.NotAfter)
 		}
+	}
+}
+
+// serveSelfSigned starts a TLS server with the certificates of s, and returns a function that connects to it.
+func serveSelfSigned(t *testing.T, s Source, settings config.TLS) (handshake func(*tls.Config) (*x509.Certificate, error)) {
+	files, err := s.Resolve("listener.ssl.external", settings)
+	testkit.Must(t, err)
+	bundle, err := Load(files)
+	testkit.Must(t, err)
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	var server sync.WaitGroup
+	t.Cleanup(func() { socket.Close(); server.Wait() })
+	server.Go(func() {
+		l := bundle.Listener(socket)
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			_ = c.(*tls.Conn).Handshake() // the client reports a failure
+			c.Close()
+		}
+	})
+	return func(client *tls.Config) (*x509.Certificate, error) {
+		client = client.Clone()
+		client.InsecureSkipVerify = true
+		c, err := tls.Dial("tcp", socket.Addr().String(), client)
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close()
+		return c.ConnectionState().PeerCertificates[0], nil
+	}
+}
+
+var rsaOnly = &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256}}
+
+func TestRSACertificateIsCreatedOnDemand(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	s := Source{Dir: t.TempDir(), Log: log, Always: log}
+	ordinary := serveSelfSigned(t, s, config.TLS{})
+	restricted := serveSelfSigned(t, s, config.TLS{Versions: []string{"tlsv1.2"}, Ciphers: []string{"ECDHE-RSA-AES128-GCM-SHA256"}})
+	_, err := ordinary(&tls.Config{ServerName: "another.example"})
+	testkit.Must(t, err)
+	if _, err := os.Stat(filepath.Join(s.Dir, "key-rsa.pem")); !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("looking for an RSA key that nobody has needed: got %v, want %v", err, fs.ErrNotExist)
+	}
+
+	var certs [2]*x509.Certificate
+	var errs [2]error
+	var clients sync.WaitGroup
+	clients.Go(func() { certs[0], errs[0] = ordinary(rsaOnly) })
+	clients.Go(func() { certs[1], errs[1] = restricted(&tls.Config{}) })
+	clients.Wait()
+	testkit.Must(t, errors.Join(errs[:]...))
+	if certs[0].PublicKeyAlgorithm != x509.RSA || !certs[0].Equal(certs[1]) {
+		t.Errorf("got the certificates %v and %v, want the same RSA certificate", certs[0].SerialNumber, certs[1].SerialNumber)
+	}
+	if cert, err := ordinary(&tls.Config{}); err != nil || cert.PublicKeyAlgorithm != x509.ECDSA {
+		t.Errorf("a later client does not get the ECDSA certificate (error: %v)", err)
+	}
+}
+
+func TestUnusableRSACertificateIsLogged(t *testing.T) {
+	var output testkit.Log
+	log := slog.New(slog.NewTextHandler(&output, nil))
+	s := Source{Dir: t.TempDir(), Log: log, Always: log}
+	for _, name := range []string{"cert-rsa.pem", "key-rsa.pem"} {
+		testkit.Must(t, os.WriteFile(filepath.Join(s.Dir, name), []byte("damaged"), 0o600))
+	}
+	handshake := serveSelfSigned(t, s, config.TLS{})
+	for range 2 {
+		if _, err := handshake(rsaOnly); err == nil {
+			t.Error("a client that needs RSA has connected")
+		}
+	}
+	if _, err := handshake(&tls.Config{}); err != nil {
+		t.Errorf("a client that supports ECDSA: %v", err)
+	}
+	if n := strings.Count(output.String(), "cannot use an RSA certificate"); n != 1 {
+		t.Errorf("got %d warnings, want 1:\n%s", n, &output)
 	}
 }

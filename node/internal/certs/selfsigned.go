@@ -6,6 +6,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -14,6 +15,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
@@ -28,14 +30,22 @@ func (s Source) useSelfSigned(t *transport.TLS) error {
 	if err := ensureSelfSigned(t.CertFile, t.KeyFile, s.Host, newECDSA); err != nil {
 		return fmt.Errorf("create a self-signed certificate: %w", err)
 	}
-	fallback := transport.KeyPair{CertFile: filepath.Join(s.Dir, "cert-rsa.pem"), KeyFile: filepath.Join(s.Dir, "key-rsa.pem")}
-	if err := ensureSelfSigned(fallback.CertFile, fallback.KeyFile, s.Host, newRSA); err != nil {
-		// Not fatal: the operator may have mounted a read-only directory with cert.pem and key.pem.
-		s.Log.Warn("cannot create an RSA certificate for older devices", "err", err)
-		return nil
-	}
-	t.Others = []transport.KeyPair{fallback}
+	t.Fallback = s.loadRSA
 	return nil
+}
+
+// loadRSA returns the self-signed RSA certificate, and creates it if necessary. It is not created at startup, because an RSA key
+// takes more CPU time than the rest of a start, and few nodes ever need one.
+func (s Source) loadRSA() (pairs []tls.Certificate) {
+	certFile, keyFile := filepath.Join(s.Dir, "cert-rsa.pem"), filepath.Join(s.Dir, "key-rsa.pem")
+	err := ensureSelfSigned(certFile, keyFile, s.Host, newRSA)
+	if err == nil {
+		pairs, err = certfile.LoadPairs(certFile, keyFile, "")
+	}
+	if err != nil { // the operator may have mounted a read-only directory with cert.pem and key.pem
+		s.Log.Warn("cannot use an RSA certificate for older devices: fix the cause and reload the certificates", "err", err)
+	}
+	return pairs
 }
 
 func newECDSA() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
@@ -54,9 +64,14 @@ func isExpiredSelfSigned(certFile string) bool {
 	return err == nil && chain[0].Issuer.CommonName == selfSignedName && time.Now().After(chain[0].NotAfter)
 }
 
+// creating keeps two listeners from writing the key of one pair and the certificate of another.
+var creating sync.Mutex
+
 // ensureSelfSigned creates a private key and a certificate for this machine, unless a valid pair exists. The
 // certificate provides encryption for trials. Clients that verify the server need one from a CA.
 func ensureSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Signer, error)) error {
+	creating.Lock()
+	defer creating.Unlock()
 	if checkReadable(certFile) == nil && checkReadable(keyFile) == nil && !isExpiredSelfSigned(certFile) {
 		return nil
 	}

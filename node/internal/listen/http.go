@@ -2,7 +2,6 @@ package listen
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"log"
 	"log/slog"
@@ -155,7 +154,7 @@ func (h *httpServers) listenAt(at string, s httpSpec) (*httpListener, error) {
 		if l.cert, err = certs.Load(*s.tls); err != nil {
 			return nil, errors.Join(err, socket.Close())
 		}
-		socket = tls.NewListener(socket, l.cert.ServerConfig())
+		socket = l.cert.Listener(socket)
 	}
 	h.serve(l, socket, s.handler)
 	return l, nil

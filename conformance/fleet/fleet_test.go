@@ -89,6 +89,23 @@ func TestFleet(t *testing.T) {
 	r.sample("drained")
 	r.removeFleet()
 	r.checkReleased(idle)
+	r.checkStores()
+}
+
+// checkStores stops all nodes and checks their stores, including that of the first node, which no fault has stopped.
+func (r *run) checkStores() {
+	r.faults.Add(1) // the last nodes lose their quorum, and may log that
+	for _, n := range r.nodes {
+		testkit.Must(r.t, n.process.Stop())
+		r.checkStore(n)
+	}
+}
+
+// checkStore checks the store of a stopped node. A start would hide damage, because the other copies replace a damaged store.
+func (r *run) checkStore(n *node) {
+	if err := n.ctl("store", "check"); err != nil {
+		r.t.Error(err)
+	}
 }
 
 // injectFaults lets the load run for its duration, in 24 steps with one sample each. The first node is spared, so that its figures
@@ -98,8 +115,14 @@ func (r *run) injectFaults() {
 		name string
 		do   func(*node)
 	}{
-		{"restart", func(n *node) { testkit.Must(r.t, n.process.Stop()) }},
-		{"kill", func(n *node) { n.process.Kill() }},
+		{"restart", func(n *node) {
+			testkit.Must(r.t, n.process.Stop())
+			r.checkStore(n)
+		}},
+		{"kill", func(n *node) {
+			n.process.Kill()
+			r.checkStore(n)
+		}},
 		{"wipe", func(n *node) {
 			n.process.Kill()
 			testkit.Must(r.t, os.RemoveAll(n.dir))

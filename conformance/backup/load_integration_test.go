@@ -212,27 +212,89 @@ func newService(t *testing.T) *service {
 	return s
 }
 
-// receive returns the numbers of each publisher's messages in a session's queue.
-func receive(t *testing.T, p *process, id string) (got [publishers][]int64) {
+// resume connects a client whose session must exist.
+func resume(t *testing.T, p *process, id string) *testclient.Client {
 	t.Helper()
 	c := dial(t, p, id)
-	defer c.Leave()
 	if !c.Ack.SessionPresent {
 		t.Fatalf("session %s is missing", id)
 	}
 	testkit.Must(t, c.Subscribe("end/"+id, 2))
+	return c
+}
+
+// parse returns the publisher and the number of a message.
+func parse(t *testing.T, m testclient.Message) (publisher int, n int64) {
+	t.Helper()
+	_, err := fmt.Sscanf(m.Payload, "%d:%d", &publisher, &n)
+	testkit.Must(t, err)
+	return publisher, n
+}
+
+// readQueue calls f for each message that is queued for the client now.
+func readQueue(t *testing.T, c *testclient.Client, id string, f func(testclient.Message)) {
+	t.Helper()
 	c.Begin("end/"+id, 2, false, "end")
 	for {
 		m, err := c.Message()
 		testkit.Must(t, err)
 		if m.Payload == "end" {
-			return got
+			return
 		}
-		var i, n int64
-		_, err = fmt.Sscanf(m.Payload, "%d:%d", &i, &n)
-		testkit.Must(t, err)
-		got[i] = append(got[i], n)
+		f(m)
 	}
+}
+
+// checkQueue checks that a session has the wanted messages of each publisher once and in order.
+func checkQueue(t *testing.T, p *process, id string, want progress) {
+	t.Helper()
+	c := resume(t, p, id)
+	defer c.Leave()
+	var last progress
+	readQueue(t, c, id, func(m testclient.Message) {
+		i, n := parse(t, m)
+		if n <= last[i] || last[i] < want[i] && n != last[i]+1 {
+			t.Fatalf("session %s has message %d of publisher %d after %d", id, n, i, last[i])
+		}
+		last[i] = n
+	})
+	for i := range want {
+		if last[i] < want[i] {
+			t.Fatalf("session %s has %d messages of publisher %d, want at least %d", id, last[i], i, want[i])
+		}
+	}
+}
+
+// checkShareGroup checks that the members of the share group together get each wanted message once. They all stay connected until
+// then, because a member that has reached the end of its own queue takes over messages of the others.
+func checkShareGroup(t *testing.T, nodes []*process, want progress) {
+	t.Helper()
+	members := map[string]*testclient.Client{}
+	for s := subscribers; s < subscribers+3; s++ {
+		id := fmt.Sprint("s", s)
+		members[id] = resume(t, nodes[s%len(nodes)], id)
+		defer members[id].Leave()
+	}
+	var got progress
+	seen := map[string]bool{}
+	count := func(m testclient.Message) {
+		if i, n := parse(t, m); n <= want[i] {
+			if seen[m.Payload] {
+				t.Fatalf("the share group has message %d of publisher %d twice", n, i)
+			}
+			seen[m.Payload] = true
+			got[i]++
+		}
+	}
+	testkit.Retry(t, func() error {
+		for id, c := range members {
+			readQueue(t, c, id, count)
+		}
+		if got != want {
+			return fmt.Errorf("the share group has %v messages of the publishers, want %v", got, want)
+		}
+		return nil
+	})
 }
 
 // verify restores a backup, and checks that it has everything that was acknowledged before it began.
@@ -254,35 +316,18 @@ func verify(t *testing.T, nodes []*process, hooks *service, file string, want pr
 		}
 		awaitReady(t, nodes)
 	}
-	var shared [publishers]map[int64]int
-	for i := range shared {
-		shared[i] = map[int64]int{}
+	for s := range subscribers {
+		checkQueue(t, nodes[s%len(nodes)], fmt.Sprint("s", s), want)
 	}
-	for s := range subscribers + 3 {
-		for i, got := range receive(t, nodes[s%len(nodes)], fmt.Sprint("s", s)) {
-			for k, n := range got {
-				if s >= subscribers {
-					shared[i][n]++
-				} else if k > 0 && n <= got[k-1] || int64(k) < want[i] && n != int64(k+1) {
-					t.Fatalf("session s%d has message %d of publisher %d in place %d", s, n, i, k+1)
-				}
-			}
-			if s < subscribers && int64(len(got)) < want[i] {
-				t.Fatalf("session s%d has %d messages of publisher %d, want at least %d", s, len(got), i, want[i])
-			}
-		}
-	}
+	checkShareGroup(t, nodes, want)
 	extras := int64(0)
 	for i, last := range want {
 		extras += last / batch
-		for n := int64(1); n <= last; n++ {
-			if shared[i][n] != 1 {
-				t.Fatalf("the share group has message %d of publisher %d %d times", n, i, shared[i][n])
-			}
+		for n := int64(batch); n <= last; n += batch {
 			testkit.Eventually(t, fmt.Sprintf("the web hook gets event %d:%d", i, n), func() bool {
 				hooks.mu.Lock()
 				defer hooks.mu.Unlock()
-				return n%batch != 0 || hooks.got[fmt.Sprintf("%d:%d", i, n)]
+				return hooks.got[fmt.Sprintf("%d:%d", i, n)]
 			})
 		}
 		c := testnode.Connect(t, nodes[i%len(nodes)].mqtt, "reader", fmt.Sprint("state/", i))

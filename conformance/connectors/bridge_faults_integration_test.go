@@ -49,7 +49,7 @@ func TestMosquittoRejectsOneMessage(t *testing.T) {
 func TestMosquittoWithoutQoS2(t *testing.T) {
 	t.Parallel()
 	far := startMosquitto(t, "max_qos 1")
-	b := startStoppedBridge(t, far.address, packet.V311)
+	b := startStoppedBridge(t, far.address, packet.V311, "ack_timeout=200ms")
 	connect(t, b.Address(), "here").Say("t/x", 2, numbers(0, 30)...)
 	there := connect(t, far.address, "there", "t/x")
 	b.act(api.ActionStart, "")

@@ -59,8 +59,17 @@ var refusals = map[string]struct {
 	"acknowledgement 0x83, v5": {packet.V5, reaction{code: packet.ImplementationSpecificError}},
 }
 
+// ackTimeout returns the setting for a bridge whose remote broker reacts in this way. A short timeout also expires on a busy machine,
+// which discards the evidence against a message, so only silence gets one.
+func (r reaction) ackTimeout() string {
+	if r.silence {
+		return "ack_timeout=200ms"
+	}
+	return "ack_timeout=1h"
+}
+
 func startStoppedBridge(t *testing.T, address string, v packet.Version, keys ...string) *broker {
-	b := start(t, bridge(address, append([]string{fmt.Sprint("proto_ver=mqttv", int(v)), "forwards=t/#", "ack_timeout=200ms"}, keys...)...)...)
+	b := start(t, bridge(address, append([]string{fmt.Sprint("proto_ver=mqttv", int(v)), "forwards=t/#"}, keys...)...)...)
 	b.act(api.ActionStop, "")
 	return b
 }
@@ -75,7 +84,7 @@ func TestBadMessageBecomesDeadLetter(t *testing.T) {
 				}
 				return r
 			})
-			b := startStoppedBridge(t, far.address, c.version, "mountpoint=site/")
+			b := startStoppedBridge(t, far.address, c.version, c.ackTimeout(), "mountpoint=site/")
 			here := connect(t, b.Address(), "pump")
 			here.Say("t/x", 1, "a", "bad 1", "b")
 			here.Say("t/y", 2, "c", "bad 2", "bad 3", "d")
@@ -110,7 +119,7 @@ func TestOutageKeepsQueue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			far := newStrictBroker(t, c.version, func(*packet.Publish) reaction { return c.reaction })
-			b := startStoppedBridge(t, far.address, c.version, "max_inflight=4")
+			b := startStoppedBridge(t, far.address, c.version, c.ackTimeout(), "max_inflight=4")
 			connect(t, b.Address(), "pump").Say("t/x", 2, numbers(0, 8)...)
 			b.act(api.ActionStart, "")
 			far.awaitAttempts(14)
@@ -138,7 +147,7 @@ func TestOutageKeepsQueue(t *testing.T) {
 func TestUnsupportedQoS(t *testing.T) {
 	t.Parallel()
 	far := newStrictBroker(t, packet.V311, func(p *packet.Publish) reaction { return reaction{silence: p.QoS == 2} })
-	b := startStoppedBridge(t, far.address, packet.V311)
+	b := startStoppedBridge(t, far.address, packet.V311, "ack_timeout=200ms")
 	here := connect(t, b.Address(), "pump")
 	here.Say("t/x", 2, "a", "b")
 	b.act(api.ActionStart, "")

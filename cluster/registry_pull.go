@@ -26,7 +26,8 @@ import (
 // is not overlooked, however late its new home's report is:
 //
 //   - The owner knows the move's claim, or the new home's page lists the move. A home checks its claim after it has made the
-//     move visible to pulls, and gives the move up if the owner has changed (IsClaimValid).
+//     move visible to pulls, and gives the move up if the owner has changed (IsClaimValid). For a new session, the check and
+//     the creation are one step.
 //   - A listed move only says where to look. It never outranks a session (presumedEntry).
 //   - If a home turns out to lack a session that it was believed to have, all homes are pulled again (search).
 

@@ -106,7 +106,7 @@ func (s *simulation) start(id string) {
 			return raftstore.Home{ID: id, Copies: []raftstore.Copy{{Node: "a", Voter: true}, {Node: "b", Voter: true}}}
 		},
 	})
-	h.engine.SetHomes(h.registry)
+	h.engine.SetHomes(simRegistry{h.registry, s})
 	s.homes[id] = h
 	go h.engine.Run(t.Context())
 	t.Cleanup(func() {
@@ -291,6 +291,17 @@ func (s *simulation) run() {
 	if total != len(clientIDs) {
 		s.t.Errorf("%d clients have %d sessions", len(clientIDs), total)
 	}
+}
+
+// simRegistry delays the step after a claim, which waits for the connection's event loop.
+type simRegistry struct {
+	*Registry
+	s *simulation
+}
+
+func (r simRegistry) Announce(ctx context.Context, clientID string, f engine.Fence, p engine.Presence) {
+	r.Registry.Announce(ctx, clientID, f, p)
+	r.s.lag()
 }
 
 // simCalls carries the calls of one home.

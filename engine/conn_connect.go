@@ -470,6 +470,11 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		}
 		o, code = c.openRechecked(b, hs, o.otherUser)
 	}
+	if o.claimLost {
+		c.settle(b, hs, false)
+		hs.claim = Fence{}
+		return c.claimHome(b, hs)
+	}
 	c.settle(b, hs, code == packet.Success)
 	if code != packet.Success {
 		if c.ended.Load() {

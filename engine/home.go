@@ -74,7 +74,8 @@ type Homes interface {
 // ClaimChecker is a [Homes] that can lose a claim before it is settled, for example with the node that granted it.
 type ClaimChecker interface {
 	// IsClaimValid reports whether other claims for the client ID still wait for the one with fence f. If the claim is lost
-	// later, the registry finds its outcome through [Engine.ClaimsFrom] and [Engine.MovedFrom]. It does not block.
+	// later, the registry finds its outcome through [Engine.ClaimsFrom] and [Engine.MovedFrom]. It must not block or call the
+	// engine, which may hold a lock.
 	IsClaimValid(clientID string, f Fence) bool
 }
 

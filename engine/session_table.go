@@ -82,6 +82,7 @@ type openResult struct {
 	will      *will    // the will that was waiting for its delay
 	otherUser *Session // another user's session that must be rechecked first; nothing was changed
 	rejected  bool     // Zone.RejectOtherUser rejected the client
+	claimLost bool     // the registry has forgotten the client's claim; nothing was changed
 }
 
 // open attaches c to its existing session or to a new one [MQTT-3.1.2-4] [MQTT-3.1.2-5] [MQTT-3.1.2-6]. Other
@@ -117,6 +118,9 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 				return openResult{otherUser: s}, packet.Success
 			}
 		}
+	} else if hs.claim != (Fence{}) && !isClaimValid(e.registry(), id, hs.claim) {
+		// Checked under r.mu, so a registry that loses the claim later finds the new session.
+		return openResult{claimLost: true}, packet.Success
 	} else if limit := e.settings.Load().MaxSessions; limit > 0 && int(r.tree.Total(dimSession)) >= limit && c.link == nil {
 		b.counts[SessionsRefused]++
 		return o, packet.QuotaExceeded

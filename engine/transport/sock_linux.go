@@ -251,6 +251,9 @@ func (s *sock) input(events uint32) {
 	case errno != 0:
 		s.end(fmt.Errorf("read: %w", errno))
 		return
+	case n == 0 && s.phase == handshaking && s.early.tls.noteInput():
+		s.hold() // the running step may complete the handshake, and packets may follow; the EOF is read again afterward
+		return
 	case n == 0:
 		s.end(nil)
 		return

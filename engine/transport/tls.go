@@ -6,6 +6,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -22,10 +24,8 @@ type TLS struct {
 	// Others are the files of additional certificates. A client gets the first certificate that matches the server
 	// name that it asks for and has a key type that it supports.
 	Others []KeyPair
-	// Fallback, if set, returns more certificates for clients that support none of the above. It is called when the first
-	// such client connects after the files were loaded, so it can create a key on demand. Other handshakes may have to wait
-	// for it.
-	Fallback func() []tls.Certificate
+	// OnDemand, if set, is like one more of Others, whose files need not exist yet.
+	OnDemand *OnDemand
 	// CAFile holds the CA certificates that client certificates are verified against. If it is empty, the system's
 	// are used. It also supplies intermediate certificates that CertFile lacks.
 	CAFile string
@@ -49,6 +49,14 @@ type TLS struct {
 
 // A KeyPair names a certificate chain file and its private key file.
 type KeyPair struct{ CertFile, KeyFile string }
+
+// OnDemand is a certificate that is created when the first client connects that supports no other one.
+type OnDemand struct {
+	KeyPair
+	// Create writes the files, and reports whether it has succeeded. It is called at most once for each loaded
+	// configuration. Other handshakes may have to wait for it.
+	Create func() bool
+}
 
 // certificates holds the current TLS configuration, which is replaced atomically.
 type certificates struct {
@@ -96,8 +104,15 @@ func (o TLS) Config() (*tls.Config, error) {
 	if o.CertFile == "" || o.KeyFile == "" {
 		return nil, errors.New("tls: a certificate file and a key file are required")
 	}
+	files, pending := append([]KeyPair{{o.CertFile, o.KeyFile}}, o.Others...), false
+	if o.OnDemand != nil {
+		_, err := os.Stat(o.OnDemand.CertFile)
+		if pending = errors.Is(err, fs.ErrNotExist); !pending {
+			files = append(files, o.OnDemand.KeyPair)
+		}
+	}
 	var certs []tls.Certificate
-	for _, p := range append([]KeyPair{{o.CertFile, o.KeyFile}}, o.Others...) {
+	for _, p := range files {
 		pairs, err := certfile.LoadPairs(p.CertFile, p.KeyFile, o.CAFile)
 		if err != nil {
 			return nil, err
@@ -111,8 +126,8 @@ func (o TLS) Config() (*tls.Config, error) {
 		VerifyConnection:       o.VerifyConnection,
 	}
 	setCertificates(cfg, certs)
-	if o.Fallback != nil {
-		addFallback(cfg, o.Fallback)
+	if pending {
+		o.createOnDemand(cfg)
 	}
 	if cfg.MinVersion == 0 {
 		cfg.MinVersion = tls.VersionTLS12
@@ -149,23 +164,32 @@ func (o TLS) Config() (*tls.Config, error) {
 func setCertificates(cfg *tls.Config, certs []tls.Certificate) {
 	cfg.Certificates = certs
 	if len(certs) > 1 { // crypto/tls calls this if the client sends a server name, and otherwise chooses by key type
-		cfg.GetCertificate = func(h *tls.ClientHelloInfo) (*tls.Certificate, error) { return cmp.Or(usable(h, certs), &certs[0]), nil }
+		cfg.GetCertificate = func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return cmp.Or(usable(h, certs), &certs[0]), nil
+		}
 	}
 }
 
-// addFallback makes cfg use the certificates of fallback if it has no usable one. That takes a second configuration, because
-// crypto/tls does not call GetCertificate for a client that sends no server name, as many old devices do.
-func addFallback(cfg *tls.Config, fallback func() []tls.Certificate) {
-	extended := sync.OnceValue(func() *tls.Config {
+// createOnDemand makes cfg create and use o.OnDemand if it has no usable certificate. That takes a second configuration,
+// because crypto/tls does not call GetCertificate for a client that sends no server name, as many old devices do.
+func (o TLS) createOnDemand(cfg *tls.Config) {
+	extended := sync.OnceValues(func() (*tls.Config, error) {
+		if !o.OnDemand.Create() {
+			return cfg, nil // the handshake fails with its own cause, which may be another one
+		}
+		pairs, err := certfile.LoadPairs(o.OnDemand.CertFile, o.OnDemand.KeyFile, o.CAFile)
+		if err != nil {
+			return nil, err
+		}
 		next := cfg.Clone()
-		setCertificates(next, slices.Concat(cfg.Certificates, fallback()))
-		return next
+		setCertificates(next, slices.Concat(cfg.Certificates, pairs))
+		return next, nil
 	})
 	cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		if usable(h, cfg.Certificates) != nil {
 			return nil, nil // selects cfg itself
 		}
-		return extended(), nil
+		return extended()
 	}
 }
 
@@ -203,7 +227,9 @@ func oldSuites() (ids []uint16) {
 func CipherSuite(name string) (id uint16, ok bool) {
 	for _, list := range [][]*tls.CipherSuite{tls.CipherSuites(), tls.InsecureCipherSuites()} {
 		for _, s := range list {
-			if strings.EqualFold(s.Name, name) || strings.EqualFold(openSSLName(s.Name), name) {
+			// OpenSSL has no other names for the suites of TLS 1.3. Its AES128-GCM-SHA256 is TLS_RSA_WITH_AES_128_GCM_SHA256.
+			older := slices.Contains(s.SupportedVersions, tls.VersionTLS12)
+			if strings.EqualFold(s.Name, name) || older && strings.EqualFold(openSSLName(s.Name), name) {
 				return s.ID, true
 			}
 		}

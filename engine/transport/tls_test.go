@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
@@ -84,5 +85,47 @@ func TestCertificateIsChosenByNameAndKeyType(t *testing.T) {
 		if got := conn.ConnectionState().PeerCertificates[0]; !slices.Equal(got.Raw, c.want) {
 			t.Errorf("name %q, only RSA %t: got the %v certificate of %v", c.name, c.onlyRSA, got.PublicKeyAlgorithm, got.DNSNames)
 		}
+	}
+}
+
+func TestOpenSSLNamesOfCipherSuites(t *testing.T) {
+	for name, want := range map[string]uint16{
+		"AES128-GCM-SHA256":           tls.TLS_RSA_WITH_AES_128_GCM_SHA256,
+		"aes256-gcm-sha384":           tls.TLS_RSA_WITH_AES_256_GCM_SHA384,
+		"DES-CBC3-SHA":                tls.TLS_RSA_WITH_3DES_EDE_CBC_SHA,
+		"ECDHE-RSA-CHACHA20-POLY1305": tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+		"TLS_AES_128_GCM_SHA256":      tls.TLS_AES_128_GCM_SHA256,
+	} {
+		if got, _ := transport.CipherSuite(name); got != want {
+			t.Errorf("%s: got %s, want %s", name, tls.CipherSuiteName(got), tls.CipherSuiteName(want))
+		}
+	}
+}
+
+// TestPeerClosesDuringTheLastHandshakeStep checks that a device loses nothing if it sends its packets and closes at once.
+func TestPeerClosesDuringTheLastHandshakeStep(t *testing.T) {
+	k, d, closed := newKeys(t), newDriver(t, transport.Options{Loops: 1}), make(chan struct{})
+	release := sync.OnceFunc(func() { close(closed) })
+	defer release()
+	l := open(t, d, transport.ListenOptions{Address: "127.0.0.1:0", TLS: &transport.TLS{
+		CertFile: k.cert, KeyFile: k.key, CAFile: k.ca, RequireCert: true,
+		VerifyConnection: func(tls.ConnectionState) error { <-closed; return nil },
+	}})
+	plain := open(t, d, transport.ListenOptions{Address: "127.0.0.1:0"})
+	serveMirror(t, l)
+	serveMirror(t, plain)
+
+	socket := dial(t, l)
+	c := tls.Client(socket, k.withCert)
+	_, err := io.WriteString(c, "reading")
+	testkit.Must(t, err)
+	testkit.Must(t, socket.(*net.TCPConn).CloseWrite())
+	other := dial(t, plain)
+	for range 4 { // each echo takes a round of the loop, in which it also reads from the first socket
+		echoes(t, other, "", "x")
+	}
+	release()
+	if got, _ := io.ReadAll(c); !strings.HasSuffix(string(got), "reading") { // the connection may end without an alert
+		t.Errorf("got %q, want the echo", got)
 	}
 }

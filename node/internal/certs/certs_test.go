@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -36,7 +37,7 @@ func TestOnlyTheNodesOwnExpiredCertificateIsReplaced(t *testing.T) {
 }
 
 // serveSelfSigned starts a TLS server with the certificates of s, and returns a function that connects to it.
-func serveSelfSigned(t *testing.T, s Source, settings config.TLS) (handshake func(*tls.Config) (*x509.Certificate, error)) {
+func serveSelfSigned(t *testing.T, s Source, settings config.TLS) (_ *Bundle, handshake func(*tls.Config) (*x509.Certificate, error)) {
 	files, err := s.Resolve("listener.ssl.external", settings)
 	testkit.Must(t, err)
 	bundle, err := Load(files)
@@ -52,7 +53,7 @@ func serveSelfSigned(t *testing.T, s Source, settings config.TLS) (handshake fun
 			c.Close()
 		}
 	})
-	return func(client *tls.Config) (*x509.Certificate, error) {
+	return bundle, func(client *tls.Config) (*x509.Certificate, error) {
 		client = client.Clone()
 		client.InsecureSkipVerify = true
 		c, err := tls.Dial("tcp", socket.Addr().String(), client)
@@ -69,8 +70,8 @@ var rsaOnly = &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{t
 func TestRSACertificateIsCreatedOnDemand(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	s := Source{Dir: t.TempDir(), Log: log, Always: log}
-	ordinary := serveSelfSigned(t, s, config.TLS{})
-	restricted := serveSelfSigned(t, s, config.TLS{Versions: []string{"tlsv1.2"}, Ciphers: []string{"ECDHE-RSA-AES128-GCM-SHA256"}})
+	_, ordinary := serveSelfSigned(t, s, config.TLS{})
+	_, restricted := serveSelfSigned(t, s, config.TLS{Versions: []string{"tlsv1.2"}, Ciphers: []string{"ECDHE-RSA-AES128-GCM-SHA256"}})
 	_, err := ordinary(&tls.Config{ServerName: "another.example"})
 	testkit.Must(t, err)
 	if _, err := os.Stat(filepath.Join(s.Dir, "key-rsa.pem")); !errors.Is(err, fs.ErrNotExist) {
@@ -92,14 +93,12 @@ func TestRSACertificateIsCreatedOnDemand(t *testing.T) {
 	}
 }
 
-func TestUnusableRSACertificateIsLogged(t *testing.T) {
+func TestFailureToCreateTheRSACertificateIsLogged(t *testing.T) {
 	var output testkit.Log
 	log := slog.New(slog.NewTextHandler(&output, nil))
 	s := Source{Dir: t.TempDir(), Log: log, Always: log}
-	for _, name := range []string{"cert-rsa.pem", "key-rsa.pem"} {
-		testkit.Must(t, os.WriteFile(filepath.Join(s.Dir, name), []byte("damaged"), 0o600))
-	}
-	handshake := serveSelfSigned(t, s, config.TLS{})
+	testkit.Must(t, os.Mkdir(filepath.Join(s.Dir, "key-rsa.pem"), 0o700)) // not even root can replace that with a file
+	_, handshake := serveSelfSigned(t, s, config.TLS{})
 	for range 2 {
 		if _, err := handshake(rsaOnly); err == nil {
 			t.Error("a client that needs RSA has connected")
@@ -108,7 +107,40 @@ func TestUnusableRSACertificateIsLogged(t *testing.T) {
 	if _, err := handshake(&tls.Config{}); err != nil {
 		t.Errorf("a client that supports ECDSA: %v", err)
 	}
-	if n := strings.Count(output.String(), "cannot use an RSA certificate"); n != 1 {
+	if n := strings.Count(output.String(), "cannot create an RSA certificate"); n != 1 {
 		t.Errorf("got %d warnings, want 1:\n%s", n, &output)
+	}
+}
+
+func TestReloadRejectsADamagedRSACertificate(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	s := Source{Dir: t.TempDir(), Log: log, Always: log}
+	bundle, handshake := serveSelfSigned(t, s, config.TLS{})
+	_, err := handshake(rsaOnly)
+	testkit.Must(t, err)
+	testkit.Must(t, os.Truncate(filepath.Join(s.Dir, "cert-rsa.pem"), 300))
+	if err := bundle.Reload(); err == nil {
+		t.Error("the reload has succeeded")
+	}
+	if _, err := handshake(rsaOnly); err != nil {
+		t.Errorf("the previous certificate is no longer in use: %v", err)
+	}
+}
+
+func TestOnlyTheNodesOwnCertificateIsReplacedWithoutItsKey(t *testing.T) {
+	for name, want := range map[string]bool{selfSignedName: true, "the operator's": false} {
+		var output testkit.Log
+		log := slog.New(slog.NewTextHandler(&output, nil))
+		s := Source{Dir: t.TempDir(), Log: log, Always: log}
+		old := testkit.SelfSigned(t, testkit.LeafTemplate(name))
+		certFile, keyFile := old.Write(t, s.Dir)
+		testkit.Must(t, os.Remove(keyFile))
+		_, failure := s.Resolve("listener.ssl.external", config.TLS{})
+		now, err := os.ReadFile(certFile)
+		testkit.Must(t, err)
+		replaced, logged := !bytes.Equal(now, old.PEM()), strings.Contains(output.String(), "certificate replaced")
+		if replaced != want || logged != want || (failure == nil) != want {
+			t.Errorf("%s: replaced %t, logged %t, error %v", name, replaced, logged, failure)
+		}
 	}
 }

@@ -6,11 +6,12 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"io/fs"
 	"math/big"
 	"net"
 	"os"
@@ -24,28 +25,25 @@ import (
 )
 
 // useSelfSigned points t at the node's self-signed certificates: one with an ECDSA key, which is small and fast,
-// and one with an RSA key for older devices that support nothing else.
+// and one with an RSA key for older devices that support nothing else. The RSA key is created on demand, because it
+// takes more CPU time than the rest of a start, and few nodes ever need it.
 func (s Source) useSelfSigned(t *transport.TLS) error {
 	t.CertFile, t.KeyFile = filepath.Join(s.Dir, "cert.pem"), filepath.Join(s.Dir, "key.pem")
-	if err := ensureSelfSigned(t.CertFile, t.KeyFile, s.Host, newECDSA); err != nil {
+	if err := s.ensureSelfSigned(t.CertFile, t.KeyFile, newECDSA); err != nil {
 		return fmt.Errorf("create a self-signed certificate: %w", err)
 	}
-	t.Fallback = s.loadRSA
+	files := transport.KeyPair{CertFile: filepath.Join(s.Dir, "cert-rsa.pem"), KeyFile: filepath.Join(s.Dir, "key-rsa.pem")}
+	create := func() bool {
+		err := s.ensureSelfSigned(files.CertFile, files.KeyFile, newRSA)
+		if err != nil { // not fatal: the operator may have mounted a read-only directory with cert.pem and key.pem
+			s.Log.Warn("cannot create an RSA certificate for older devices", "err", err)
+		}
+		return err == nil
+	}
+	if isMissing(files.CertFile) || create() { // an existing certificate may have to be renewed
+		t.OnDemand = &transport.OnDemand{KeyPair: files, Create: create}
+	}
 	return nil
-}
-
-// loadRSA returns the self-signed RSA certificate, and creates it if necessary. It is not created at startup, because an RSA key
-// takes more CPU time than the rest of a start, and few nodes ever need one.
-func (s Source) loadRSA() (pairs []tls.Certificate) {
-	certFile, keyFile := filepath.Join(s.Dir, "cert-rsa.pem"), filepath.Join(s.Dir, "key-rsa.pem")
-	err := ensureSelfSigned(certFile, keyFile, s.Host, newRSA)
-	if err == nil {
-		pairs, err = certfile.LoadPairs(certFile, keyFile, "")
-	}
-	if err != nil { // the operator may have mounted a read-only directory with cert.pem and key.pem
-		s.Log.Warn("cannot use an RSA certificate for older devices: fix the cause and reload the certificates", "err", err)
-	}
-	return pairs
 }
 
 func newECDSA() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
@@ -57,24 +55,50 @@ const selfSignedName = "Lacewing self-signed"
 // and its certificate must still be valid after the clock has been set.
 const releaseYear = 2026
 
-// isExpiredSelfSigned reports whether a file has an expired certificate that the node made.
-// An operator's certificate in the same place is never replaced.
-func isExpiredSelfSigned(certFile string) bool {
-	chain, err := certfile.LoadAuthorities(certFile)
-	return err == nil && chain[0].Issuer.CommonName == selfSignedName && time.Now().After(chain[0].NotAfter)
+func isMissing(name string) bool {
+	_, err := os.Stat(name)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// reasonToReplace says why an existing certificate must be replaced, or returns "". Only a certificate that the node made
+// is ever replaced. The listener reports files that are unreadable or damaged.
+func reasonToReplace(certFile, keyFile string) string {
+	switch chain, err := certfile.LoadAuthorities(certFile); {
+	case err != nil || chain[0].Issuer.CommonName != selfSignedName:
+		return ""
+	case isMissing(keyFile):
+		return "its key file is missing"
+	case time.Now().After(chain[0].NotAfter):
+		return "it has expired"
+	}
+	return ""
 }
 
 // creating keeps two listeners from writing the key of one pair and the certificate of another.
 var creating sync.Mutex
 
-// ensureSelfSigned creates a private key and a certificate for this machine, unless a valid pair exists. The
-// certificate provides encryption for trials. Clients that verify the server need one from a CA.
-func ensureSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Signer, error)) error {
+// ensureSelfSigned creates a certificate if there is none, or if it has to be replaced.
+func (s Source) ensureSelfSigned(certFile, keyFile string, newKey func() (crypto.Signer, error)) error {
 	creating.Lock()
 	defer creating.Unlock()
-	if checkReadable(certFile) == nil && checkReadable(keyFile) == nil && !isExpiredSelfSigned(certFile) {
+	reason := reasonToReplace(certFile, keyFile)
+	if reason == "" && !isMissing(certFile) {
 		return nil
 	}
+	if err := writeSelfSigned(certFile, keyFile, s.Host, newKey); err != nil {
+		return err
+	}
+	if reason == "" {
+		s.Log.Info("self-signed certificate created", "file", certFile)
+	} else {
+		s.Log.Warn("self-signed certificate replaced: clients that trust the old one need the new file", "file", certFile, "reason", reason)
+	}
+	return nil
+}
+
+// writeSelfSigned creates a private key and a certificate for this machine. The certificate provides encryption for trials.
+// Clients that verify the server need one from a CA.
+func writeSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Signer, error)) error {
 	if err := os.MkdirAll(filepath.Dir(certFile), 0o700); err != nil {
 		return err
 	}

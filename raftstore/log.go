@@ -27,8 +27,9 @@ func raftLogger(to *slog.Logger, alone bool) hclog.Logger {
 	return l
 }
 
-// connectionEnds are the errors of a connection that one side has closed.
-var connectionEnds = []error{net.ErrClosed, raft.ErrTransportShutdown, syscall.ECONNRESET, syscall.EPIPE}
+// routineErrors need no operator. Most are those of a connection that one side has closed. After ErrLogNotFound, the leader
+// sends a snapshot to the follower, as it does after each restore. Anywhere else, raft panics with that error.
+var routineErrors = []error{net.ErrClosed, raft.ErrTransportShutdown, syscall.ECONNRESET, syscall.EPIPE, raft.ErrLogNotFound}
 
 type sink struct {
 	to      *slog.Logger
@@ -39,14 +40,14 @@ type sink struct {
 // Accept logs one line.
 func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
-	aboutPeer, closed := false, false
+	aboutPeer, routine := false, false
 	args = slices.Clone(args)
 	for i := 0; i+1 < len(args); i += 2 {
 		switch args[i] {
 		case "error":
 			args[i] = "err"
 			err, is := args[i+1].(error)
-			closed = is && slices.ContainsFunc(connectionEnds, func(end error) bool { return errors.Is(err, end) })
+			routine = is && slices.ContainsFunc(routineErrors, func(r error) bool { return errors.Is(err, r) })
 		case "time", "level", "msg": // slog uses these keys itself
 			args[i] = "raft_" + args[i].(string)
 		case "peer", "target", "server-id":
@@ -55,7 +56,7 @@ func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	}
 	switch {
 	case aboutPeer: // package cluster logs a node that is down, once
-	case closed: // one of the two nodes is shutting down
+	case routine:
 	case level >= hclog.Error:
 		s.limited.Error("raft: "+msg, args...)
 		return

@@ -12,10 +12,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node that stops ends its connections: raft calls that errors on both sides, operators should not read of them.
+// Raft reports routine events as errors, such as the closed connections of a node that stops.
 func TestRaftLines(t *testing.T) {
 	for err, want := range map[error]string{
 		raft.ErrTransportShutdown: "DEBUG",
+		raft.ErrLogNotFound:       "DEBUG",
 		net.ErrClosed:             "DEBUG",
 		&net.OpError{Op: "read", Err: syscall.ECONNRESET}: "DEBUG",
 		&net.OpError{Op: "write", Err: syscall.EPIPE}:     "DEBUG",

@@ -44,6 +44,7 @@ export async function open(program, address) {
 				await work()
 			} catch (fault) {
 				error = `${fault.message}\n${fault.stack.match(/steps\/.*/)?.[0] ?? ''}`
+				error += `\nThe page shows: ${await page.evaluate(() => document.querySelector('main')?.innerText.replaceAll(/\s+/g, ' ').slice(0, 1000)).catch(String)}`
 				await picture('failed ' + name)
 				await page.keyboard.press('Escape')
 			}

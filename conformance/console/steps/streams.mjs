@@ -50,25 +50,29 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 	})
 
 	await step('a truncated series is continued, or the chart says that it is incomplete', async () => {
-		// A real query runs out of time only after about a million messages, so this cuts off the next response.
-		async function truncateAt(index) {
-			const truncate = async (route) => {
-				const series = await (await route.fetch()).json()
-				await route.fulfill({ json: { ...series, points: series.points.slice(index), truncated: true, reached: series.points.at(index).at } })
-			}
-			await page.route('**/series?*', truncate, { times: 1 })
-		}
-		await truncateAt(2)
+		// A real query runs out of time only after about a million messages, so truncateAt cuts off the next response.
+		// The route stays until the page is quiet, because Chromium can stall a request during which interception ends.
+		const truncateAt = []
+		await page.route('**/series?*', async (route) => {
+			const index = truncateAt.pop()
+			if (index === undefined) return route.continue()
+			const series = await (await route.fetch()).json()
+			await route.fulfill({ json: { ...series, points: series.points.slice(index), truncated: true, reached: series.points.at(index).at } })
+		})
+		const complete = main.locator('.series[aria-busy=false]').getByText('3,000 values from 1 to 3,000')
+		truncateAt.push(2)
 		await Promise.all([page.waitForResponse(/series\?.*until=/), button('Refresh').click()])
-		await main.locator('.series[aria-busy=false]').getByText('3,000 values from 1 to 3,000').waitFor()
+		await complete.waitFor()
 		same(await page.getByText('The chart is incomplete').count(), 0, 'warnings')
 
-		await truncateAt(-1)
+		truncateAt.push(-1)
 		await button('Refresh').click()
 		await see('The chart is incomplete')
 		await button('Show the missing part').click()
 		await chart(/^n: .*Maximum (?!3,000)[\d,]+$/).waitFor()
 		await button('Reset zoom').click()
+		await complete.waitFor()
+		await page.unroute('**/series?*')
 	})
 
 	await step('history is exported into a chosen file, or as a download', async () => {

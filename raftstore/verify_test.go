@@ -22,8 +22,13 @@ func overwrite(t *testing.T, pattern string, change func([]byte) []byte) {
 	f, err := os.OpenFile(paths[0], os.O_WRONLY, 0)
 	testkit.Must(t, err)
 	defer f.Close()
-	_, err = f.WriteAt(change(data), 0)
-	testkit.Must(t, err)
+	// Only the changed bytes are written, because the others would undo what raft has written meanwhile.
+	for i, b := range change(bytes.Clone(data)) {
+		if b != data[i] {
+			_, err = f.WriteAt([]byte{b}, int64(i))
+			testkit.Must(t, err)
+		}
+	}
 }
 
 func replacing(old, with string) func([]byte) []byte {
@@ -97,13 +102,18 @@ func TestRepairedMembersGoOn(t *testing.T) {
 	w := newWires()
 	stores := w.three(t)
 	w.lead(t, nil, func(l *Store) error { return l.SetConfig(t.Context(), Cluster, "key", "value 777") })
+	// A repair compacts the log, so a node that lacked the entry by then would get a snapshot instead.
 	for _, s := range stores {
 		testkit.Eventually(t, "the node has the write", func() bool { return s.Sync(t.Context()) })
-		overwrite(t, filepath.Join(s.raftDir(), logFile), replacing("value 777", "value 677"))
-		s.verifyAndRepair(t.Context())
-		if s.LastDamage() == nil || s.LastDamage().RepairErr != nil {
-			t.Fatalf("got %+v, want damage that is repaired", s.LastDamage())
-		}
+	}
+	for _, s := range stores {
+		testkit.Eventually(t, "the cluster has a leader again", func() bool { return s.Sync(t.Context()) })
+		testkit.Eventually(t, "the damage is found", func() bool { // a concurrent write can move the entry to another page
+			overwrite(t, filepath.Join(s.raftDir(), logFile), replacing("value 777", "value 677"))
+			s.verifyAndRepair(t.Context())
+			return s.LastDamage() != nil
+		})
+		testkit.Must(t, s.LastDamage().RepairErr)
 	}
 	w.lead(t, nil, func(l *Store) error { return l.SetConfig(t.Context(), Cluster, "other", "value") })
 	for _, s := range stores {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"time"
 
@@ -231,7 +232,7 @@ func (s *Store) repair(ctx context.Context, r *instance) error {
 		return fmt.Errorf("stop raft: %w", err)
 	}
 	next := r.disk.path + ".new"
-	err = errors.Join(r.writeLog(next, meta.Index, s.NodeID()), r.logs.Close())
+	err = errors.Join(r.writeLog(next, meta, s.NodeID()), r.logs.Close())
 	if err == nil {
 		err = s.replaceRaftFiles(next, meta.ID)
 	}
@@ -252,14 +253,18 @@ func (r *instance) takeSnapshot() (*raft.SnapshotMeta, error) {
 }
 
 // writeLog creates a database with the term and the entries that follow a snapshot. Raft must have stopped.
-func (r *instance) writeLog(path string, snapshot uint64, self string) error {
-	if r.snapshotIndex() != snapshot {
+func (r *instance) writeLog(path string, snapshot *raft.SnapshotMeta, self string) error {
+	if r.snapshotIndex() != snapshot.Index {
 		return errors.New("another snapshot has arrived during the repair")
 	}
-	entries, err := r.entriesAfter(snapshot)
+	entries, err := r.entriesAfter(snapshot.Index)
 	if err = errors.Join(err, os.RemoveAll(path)); err != nil {
 		return err
 	}
+	// A follower that has later entries looks for the term of the snapshot's last entry only in its log, and without one
+	// rejects every append that follows the snapshot. The placeholder is never applied, because the snapshot covers it,
+	// and never replicated, because its predecessor is missing.
+	entries = slices.Insert(entries, 0, &raft.Log{Index: snapshot.Index, Term: snapshot.Term, Type: raft.LogNoop})
 	logs, err := openLogFile(path)
 	if err != nil {
 		return err

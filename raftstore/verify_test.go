@@ -77,6 +77,10 @@ func TestDamageIsRepaired(t *testing.T) {
 			if found == nil || found.RepairErr != nil {
 				t.Fatalf("got %+v, want damage that is repaired", found)
 			}
+			r := s.run.Load()
+			if _, err := r.readEntry(r.snapshotIndex()); err != nil {
+				t.Errorf("a leader could not match this log at the snapshot: %v", err)
+			}
 			testkit.Must(t, s.AwaitLeader(ctx, time.Minute))
 			testkit.Must(t, s.SetConfig(ctx, Cluster, "later", "after the repair"))
 			s.verifyAndRepair(ctx)

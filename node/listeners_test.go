@@ -75,7 +75,7 @@ func TestOldDevices(t *testing.T) {
 	}
 	stop(t, n)
 
-	// The first release created no RSA certificate.
+	// The data directory now has only the ECDSA certificate.
 	for _, name := range []string{"cert-rsa.pem", "key-rsa.pem"} {
 		if err := os.Remove(filepath.Join(data, "certs", name)); err != nil {
 			t.Fatal(err)

@@ -106,7 +106,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return &snapshot{f.current.Load().state}, nil
 }
 
-// Restore replaces the state with a snapshot from [indexedSnapshots]. It rejects a snapshot that is older than the
+// Restore replaces the state with a snapshot from [snapshotStore]. It rejects a snapshot that is older than the
 // state, because raft installs any snapshot that arrives, even a delayed copy of one that the leader has sent again.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close() // read-only, so the error does not matter
@@ -120,33 +120,6 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	f.advance(s, index, ^changes(0))
 	return nil
-}
-
-// indexedSnapshots is a snapshot store whose readers carry the snapshot's last log index. Raft does not pass that index
-// to the state machine.
-type indexedSnapshots struct{ raft.SnapshotStore }
-
-type indexedReader struct {
-	io.ReadCloser
-	index uint64
-}
-
-// Open implements [raft.SnapshotStore].
-func (s indexedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	meta, r, err := s.SnapshotStore.Open(id)
-	if err != nil {
-		return nil, nil, err
-	}
-	return meta, indexedReader{r, meta.Index}, nil
-}
-
-// indexOf returns the last log index of a snapshot that raft passes to Restore.
-func indexOf(r io.ReadCloser) uint64 {
-	if w, is := r.(raft.ReadCloserWrapper); is {
-		r = w.WrappedReadCloser()
-	}
-	s, _ := r.(indexedReader)
-	return s.index
 }
 
 // wake notifies the watchers of the changed tables. The new state must already be visible.
@@ -191,7 +164,6 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 func (s *snapshot) Release() {}
 
 var (
-	_ raft.FSM           = (*fsm)(nil)
-	_ raft.FSMSnapshot   = (*snapshot)(nil)
-	_ raft.SnapshotStore = indexedSnapshots{}
+	_ raft.FSM         = (*fsm)(nil)
+	_ raft.FSMSnapshot = (*snapshot)(nil)
 )

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -208,25 +207,6 @@ func (s *Store) raftConfig(hlog hclog.Logger, single bool) *raft.Config {
 		s.o.tune(cfg)
 	}
 	return cfg
-}
-
-// openSnapshots opens the snapshot store, and deletes the partial snapshots of a crash, which raft would keep forever.
-// Raft must not be running.
-func openSnapshots(path string, hlog hclog.Logger) (raft.SnapshotStore, error) {
-	dir := filepath.Join(path, "snapshots")
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), ".tmp") {
-			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-				return nil, err
-			}
-		}
-	}
-	files, err := raft.NewFileSnapshotStoreWithLogger(path, 2, hlog)
-	return indexedSnapshots{files}, err
 }
 
 // logFile is raft's database in its directory.

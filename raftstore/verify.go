@@ -225,15 +225,23 @@ func (s *Store) repair(ctx context.Context, r *instance) error {
 			return err
 		}
 	}
-	if _, err := r.entriesAfter(meta.Index); err != nil { // raft could not start again
+	if _, err := r.entriesAfter(r.snapshotIndex()); err != nil { // raft could not start again
 		return err
 	}
+	return s.restartFromSnapshot(r, meta)
+}
+
+// restartFromSnapshot stops raft, replaces its files with one snapshot and a new log, and starts it again.
+func (s *Store) restartFromSnapshot(r *instance, taken *raft.SnapshotMeta) error {
 	if err := r.shutdown(); err != nil {
 		return fmt.Errorf("stop raft: %w", err)
 	}
 	next := r.disk.path + ".new"
-	err = errors.Join(r.writeLog(next, meta, s.NodeID()), r.logs.Close())
+	meta, err := r.findLastSnapshot(taken)
 	if err == nil {
+		err = r.writeLog(next, meta, s.NodeID())
+	}
+	if err = errors.Join(err, r.logs.Close()); err == nil {
 		err = s.replaceRaftFiles(next, meta.ID)
 	}
 	s.fsm.reset(false)
@@ -252,11 +260,27 @@ func (r *instance) takeSnapshot() (*raft.SnapshotMeta, error) {
 	return meta, content.Close()
 }
 
+// findLastSnapshot returns an intact snapshot at raft's last snapshot index. That is the one that the repair has taken, unless
+// later ones, such as the leader's, have outdated it or made raft delete it. Raft must have stopped.
+func (r *instance) findLastSnapshot(taken *raft.SnapshotMeta) (*raft.SnapshotMeta, error) {
+	list, err := r.snapshots.List()
+	if err != nil {
+		return nil, fmt.Errorf("read the snapshots: %w", err)
+	}
+	index := r.snapshotIndex()
+	for _, meta := range slices.Insert(list, 0, taken) {
+		if meta.Index != index {
+			continue
+		}
+		if _, content, err := r.snapshots.Open(meta.ID); err == nil { // this compares its checksum, and raft logs an error
+			return meta, content.Close()
+		}
+	}
+	return nil, fmt.Errorf("no intact snapshot at index %d", index)
+}
+
 // writeLog creates a database with the term and the entries that follow a snapshot. Raft must have stopped.
 func (r *instance) writeLog(path string, snapshot *raft.SnapshotMeta, self string) error {
-	if r.snapshotIndex() != snapshot.Index {
-		return errors.New("another snapshot has arrived during the repair")
-	}
 	entries, err := r.entriesAfter(snapshot.Index)
 	if err = errors.Join(err, os.RemoveAll(path)); err != nil {
 		return err

@@ -128,3 +128,31 @@ func TestRepairedMembersGoOn(t *testing.T) {
 		})
 	}
 }
+
+// Until a repair has stopped raft, more snapshots can arrive, and raft keeps only the last two.
+func TestRepairSurvivesLaterSnapshots(t *testing.T) {
+	for name, later := range map[string][]string{"at the same index": nil, "at a later index": {"second"}} {
+		t.Run(name, func(t *testing.T) {
+			s, ctx := open(t, Options{}), t.Context()
+			testkit.Must(t, s.SetConfig(ctx, Cluster, "first", "value"))
+			r := s.run.Load()
+			taken, err := r.takeSnapshot()
+			testkit.Must(t, err)
+			for _, key := range later {
+				testkit.Must(t, s.SetConfig(ctx, Cluster, key, "value"))
+			}
+			for range 2 {
+				testkit.Must(t, r.raft.Snapshot().Error())
+			}
+			testkit.Must(t, s.SetConfig(ctx, Cluster, "last", "value"))
+
+			s.restartMu.Lock()
+			err = s.restartFromSnapshot(r, taken)
+			s.restartMu.Unlock()
+			testkit.Must(t, err)
+			if got, want := reopen(t, s).fsm.view().config.len(), 2+len(later); got != want {
+				t.Errorf("got %d settings, want %d", got, want)
+			}
+		})
+	}
+}

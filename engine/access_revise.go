@@ -411,7 +411,6 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 // so the claim to the client ID is released meanwhile.
 func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 	c.settle(b, hs, false)
-	hs.claim = Fence{}
 	x := b.e.newSubject(c.describeAdmitted(hs), c.loginRules())
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		// If the session has just moved here, messages that are still to arrive would miss the check.

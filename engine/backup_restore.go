@@ -123,11 +123,26 @@ func (r *Restore) Add(ctx context.Context, items []BackupItem) error {
 	if err := e.pager.awaitRound(ctx); err != nil {
 		return err
 	}
+	for len(items) > 0 {
+		added, err := r.claimAndAdd(ctx, items)
+		if err != nil && !errors.Is(err, errClaimLost) {
+			return err
+		}
+		items = items[added:]
+	}
+	return e.Sync(ctx)
+}
+
+// claimAndAdd adds items until one fails, and returns how many it has added. It leaves no claim unsettled.
+func (r *Restore) claimAndAdd(ctx context.Context, items []BackupItem) (added int, err error) {
+	e := r.e
 	fences, err := e.claimSessions(ctx, items)
 	b := e.borrowBatch()
 	for i := range items {
 		if err == nil {
-			err = r.add(b, &items[i], fences[i])
+			if err = r.add(b, &items[i], fences[i]); err == nil {
+				added++
+			}
 		}
 		if h := e.registry(); h != nil && fences[i] != (Fence{}) {
 			if err == nil {
@@ -140,10 +155,7 @@ func (r *Restore) Add(ctx context.Context, items []BackupItem) error {
 	b.fireHooks()
 	b.release()
 	e.gaugeRoutes()
-	if err != nil {
-		return err
-	}
-	return e.Sync(ctx)
+	return added, err
 }
 
 // restoreClaims is the number of claims that a restore makes concurrently.
@@ -244,13 +256,19 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 	s.becomeStream()
 	s.subMu.Lock()
 	table.mu.Lock()
-	if _, exists := table.tree.Get(x.ClientID); exists || e.closing.Load() {
+	var err error
+	switch _, exists := table.tree.Get(x.ClientID); {
+	case exists:
+		err = fmt.Errorf("session %.80q: %w", x.ClientID, ErrExists)
+	case e.closing.Load():
+		err = ErrClosed
+	case e.isClaimLost(x.ClientID, claim):
+		err = errClaimLost
+	}
+	if err != nil {
 		table.mu.Unlock()
 		s.subMu.Unlock()
-		if exists {
-			return fmt.Errorf("session %.80q: %w", x.ClientID, ErrExists)
-		}
-		return ErrClosed
+		return err
 	}
 	s.mu.Lock()
 	e.makePersistent(s)

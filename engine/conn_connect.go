@@ -465,14 +465,12 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if o.otherUser != nil {
 		if hs.recheck == nil { // release the claim during the recheck, which can be slow; it is made again afterwards
 			c.settle(b, hs, false)
-			hs.claim = Fence{}
 			return c.recheckSession(b, hs, o.otherUser)
 		}
 		o, code = c.openRechecked(b, hs, o.otherUser)
 	}
 	if o.claimLost {
 		c.settle(b, hs, false)
-		hs.claim = Fence{}
 		return c.claimHome(b, hs)
 	}
 	c.settle(b, hs, code == packet.Success)

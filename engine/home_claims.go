@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -139,6 +140,15 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 	}
 }
 
+// errClaimLost means that a session was not created, and that its client ID has to be claimed again.
+var errClaimLost = errors.New("the registry has lost the claim")
+
+// isClaimLost reports whether the registry has forgotten the claim under which a session is about to be created. sessions.mu
+// is held until that session is in the table, so a registry that loses the claim later finds the session.
+func (e *Engine) isClaimLost(clientID string, claim Fence) bool {
+	return claim != (Fence{}) && !isClaimValid(e.registry(), clientID, claim)
+}
+
 // claimRequest describes the client for which a claim is made.
 type claimRequest struct {
 	clientID       string
@@ -153,6 +163,7 @@ type claimRequest struct {
 // settle ends the claim of c. taken reports whether c got its session.
 func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 	f := hs.claim
+	hs.claim = Fence{}
 	h := b.e.registry()
 	if h == nil || f == (Fence{}) {
 		return

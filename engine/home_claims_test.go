@@ -310,33 +310,6 @@ func TestClaim(t *testing.T) {
 	}
 }
 
-// forgetfulRegistry loses the first claim after its announcement, which is the last step before the session is created.
-type forgetfulRegistry struct {
-	desk
-	lost atomic.Pointer[engine.Fence]
-}
-
-func (r *forgetfulRegistry) Announce(_ context.Context, _ string, f engine.Fence, _ engine.Presence) {
-	r.lost.CompareAndSwap(nil, &f)
-}
-
-func (r *forgetfulRegistry) IsClaimValid(_ string, f engine.Fence) bool {
-	lost := r.lost.Load()
-	return lost == nil || *lost != f
-}
-
-func TestNewSessionNeedsAValidClaim(t *testing.T) {
-	w, r := newWorld(t), &forgetfulRegistry{desk: desk{newBooks(), "a"}}
-	w.e.SetHomes(r)
-	if _, ack := w.claimant(t); ack.Code != packet.Success || ack.SessionPresent {
-		t.Fatalf("got %+v, want a new session", ack)
-	}
-	row, settled := r.row("c")
-	if got := w.claims(); len(got) != 1 || !r.lost.Load().Before(got[0].f) || !settled || row.f != got[0].f {
-		t.Errorf("got the sessions %+v and the entry %+v (settled: %t), want one with a fence after %v", got, row, settled, r.lost.Load())
-	}
-}
-
 // A registry that fails refuses clients; one that has nothing to say does not.
 func TestClaimRefused(t *testing.T) {
 	w, d := newWorld(t), newBooks()

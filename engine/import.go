@@ -133,7 +133,11 @@ func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Sess
 			return nil, fmt.Errorf("%w: %w", errNoRegistry, err)
 		}
 		if cl.Fence == (Fence{}) || cl.Holder == "" && e.movedTo(x.ClientID) == "" {
-			return e.ensureSession(x, cl.Fence)
+			s, err := e.ensureSession(x, cl.Fence)
+			if errors.Is(err, errClaimLost) {
+				continue
+			}
+			return s, err
 		}
 		h.Settle(x.ClientID, cl.Fence, false, Presence{})
 		if !cl.Lost {
@@ -175,6 +179,8 @@ func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence)
 			return nil, ErrQuota
 		case store != nil && store.Err() != nil:
 			return nil, ErrStore
+		case e.isClaimLost(x.ClientID, claim):
+			return nil, errClaimLost
 		}
 		s = &Session{
 			e: e, clientID: x.ClientID, createdAt: b.wall(), expiry: packet.SessionNeverExpires,

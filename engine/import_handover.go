@@ -117,11 +117,7 @@ const handoverMoveWait = 10 * time.Second
 // this node or moves it here, and returns its topic filters. If the client has a mountpoint, each filter is returned
 // with and without it, because the predecessor's listener may or may not add the mountpoint.
 func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
-	claim, code := h.e.claim(ctx, &h.request)
-	if code != packet.Success {
-		return nil, code
-	}
-	if h.s, err = h.e.ensureSession(&ImportedSession{ClientID: h.request.clientID, Username: h.username}, claim); err != nil {
+	if h.s, err = h.claimSession(ctx); err != nil {
 		return nil, err
 	}
 	s := h.s
@@ -154,6 +150,20 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 		}
 	}
 	return filters, nil
+}
+
+// claimSession makes this node the client's home, and returns its existing session or a new one.
+func (h *Handover) claimSession(ctx context.Context) (*Session, error) {
+	for {
+		claim, code := h.e.claim(ctx, &h.request)
+		if code != packet.Success {
+			return nil, code
+		}
+		s, err := h.e.ensureSession(&ImportedSession{ClientID: h.request.clientID, Username: h.username}, claim)
+		if !errors.Is(err, errClaimLost) {
+			return s, err
+		}
+	}
 }
 
 // Add queues messages after those of earlier calls and ahead of all others. It returns when they are persisted. Under

@@ -118,8 +118,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 				return openResult{otherUser: s}, packet.Success
 			}
 		}
-	} else if hs.claim != (Fence{}) && !isClaimValid(e.registry(), id, hs.claim) {
-		// Checked under r.mu, so a registry that loses the claim later finds the new session.
+	} else if e.isClaimLost(id, hs.claim) {
 		return openResult{claimLost: true}, packet.Success
 	} else if limit := e.settings.Load().MaxSessions; limit > 0 && int(r.tree.Total(dimSession)) >= limit && c.link == nil {
 		b.counts[SessionsRefused]++

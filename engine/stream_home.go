@@ -399,6 +399,10 @@ func (t *streamTable) add(name string, fence Fence) (*Session, error) {
 		e.sessions.mu.Unlock()
 		return nil, nil
 	}
+	if e.isClaimLost(s.clientID, fence) { // another node may have created the stream meanwhile
+		e.sessions.mu.Unlock()
+		return nil, errStreamNotCreated
+	}
 	e.makePersistent(s)
 	s.mu.Lock()
 	s.putSession(b)

@@ -60,7 +60,7 @@ func clusterKeys() []Key {
 			Doc: "How long a starting node waits for the cluster before it accepts clients without it."},
 		{Name: "cluster.link.max_queue_bytes", Type: Bytesize, Default: "256MB", Min: 0,
 			Doc: "Maximum size of the QoS 1 and 2 messages queued for each other node, in memory and on disk. At the limit, an alarm is raised and messages destined for that node are rejected with reason code 0x97. 0 means no limit."},
-		{Name: "cluster.link.suback_wait", Type: Duration, Default: "100ms", Min: 0,
+		{Name: "cluster.link.suback_wait", Type: Duration, Default: "1s", Min: 0,
 			Doc: "How long a SUBACK is delayed until every connected node has acknowledged the subscription. A node that takes longer is not waited for again until it catches up. Until then, a new subscriber may miss messages published on that node."},
 		{Name: "cluster.minority.connect", Type: Enum, Enum: []string{"refuse_persistent", "refuse_all", "allow"}, Default: "refuse_persistent",
 			Doc: "Which clients a node accepts while it has no quorum and so cannot tell whether they have a session on another node. refuse_persistent accepts only clients that do not ask for a persistent session, refuse_all accepts none, and allow accepts all. If a client has two sessions after the partition heals, the session with the later claim is kept, and a session without a claim is discarded."},

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -81,7 +82,7 @@ func adoptionUnderFaults(t *testing.T, r *rand.Rand) {
 			if r.IntN(2) == 0 {
 				c.cut(i, j)
 			} else {
-				c.pass(200 * time.Millisecond) // moves stop waiting for nodes that are slow to acknowledge routes
+				c.pass(engine.DefaultSubackWait + 100*time.Millisecond) // moves stop waiting for nodes that are slow to acknowledge routes
 			}
 		}
 		time.Sleep(time.Millisecond) // on the bubble's clock; a move polls at this interval

@@ -26,7 +26,7 @@ const LinkPrefix = linkproto.Prefix
 // The defaults of SetLinkQueue and SetSubackWait.
 const (
 	DefaultLinkQueue  = 256 << 20
-	DefaultSubackWait = 100 * time.Millisecond
+	DefaultSubackWait = time.Second // less than moveWait, so that a frozen node does not fail the moves between others
 )
 
 // links holds the engine's state for all links.

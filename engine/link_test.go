@@ -226,9 +226,9 @@ func TestSubackWaitsForNodes(t *testing.T) {
 	p.quiesce()
 	s.want("SUBACK 0x0")
 	s.say(sub("e/#", 0), &packet.Pingreq{})
-	b.pass(50 * time.Millisecond)
+	b.pass(900 * time.Millisecond) // a busy node can take that long
 	s.want()
-	b.pass(100 * time.Millisecond)
+	b.pass(200 * time.Millisecond)
 	s.want("SUBACK 0x0", "PINGRESP")
 	if l := b.e.Links()[0]; !l.Late {
 		t.Errorf("link %+v, want late", l)

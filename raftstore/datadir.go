@@ -28,6 +28,9 @@ const dirFormat = 1
 // a clear message, instead of failing on a log entry that they cannot read.
 const homesFormat = 2
 
+// sealKeyFile is binary, unlike the other small files.
+const sealKeyFile = "seal.key"
+
 // dataDir is a data directory that this process has locked.
 type dataDir struct {
 	path   string
@@ -71,13 +74,13 @@ func (d *dataDir) fill() error {
 	if d.nodeID = strings.TrimSpace(string(id)); d.nodeID == "" || len(d.nodeID) > maxName {
 		return fmt.Errorf("%s does not contain a valid node ID: %w", filepath.Join(d.path, "node_id"), errCannotStart)
 	}
-	key, err := d.readOrCreate("seal.key", newSealKey)
+	key, err := d.readOrCreate(sealKeyFile, newSealKey)
 	if err != nil {
 		return err
 	}
 	seal, err := newSealer(key)
 	if err != nil {
-		return fmt.Errorf("read %s: %w: %w", filepath.Join(d.path, "seal.key"), err, errCannotStart)
+		return fmt.Errorf("read %s: %w: %w", filepath.Join(d.path, sealKeyFile), err, errCannotStart)
 	}
 	d.seal.Store(seal)
 	return nil
@@ -85,7 +88,7 @@ func (d *dataDir) fill() error {
 
 // reseal replaces this node's sealing key with the cluster's.
 func (d *dataDir) reseal(to *sealer) error {
-	if err := atomicfile.WriteFile(filepath.Join(d.path, "seal.key"), to.key, 0o600); err != nil {
+	if err := atomicfile.WriteFile(filepath.Join(d.path, sealKeyFile), to.key, 0o600); err != nil {
 		return fmt.Errorf("write the data directory: %w", err)
 	}
 	d.seal.Store(to)
@@ -152,5 +155,5 @@ func (d *dataDir) release() error { return d.lock.Close() }
 
 // files returns the content of the small files that the next start needs, by name. The caller holds Store.restartMu.
 func (d *dataDir) files() map[string][]byte {
-	return map[string][]byte{"format": []byte(strconv.Itoa(d.format) + "\n"), "node_id": []byte(d.nodeID), "seal.key": d.seal.Load().key}
+	return map[string][]byte{"format": []byte(strconv.Itoa(d.format) + "\n"), "node_id": []byte(d.nodeID), sealKeyFile: d.seal.Load().key}
 }

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -57,8 +58,15 @@ func (g *diskGuard) checkFile() error {
 	return err
 }
 
-// CheckLogFile returns an error if raft's database has been deleted or replaced, so that the node cannot store metadata.
-func (s *Store) CheckLogFile() error { return s.run.Load().disk.checkFile() }
+// CheckLogFile returns an error if raft's database has been deleted, replaced or so damaged that the node cannot store metadata.
+func (s *Store) CheckLogFile() error {
+	r := s.run.Load()
+	_, err := r.logs.LastIndex() // reads the pages that the next append needs
+	if err = cmp.Or(err, r.disk.err()); errors.Is(err, errDamagedPage) {
+		return err
+	}
+	return r.disk.checkFile()
+}
 
 // guardedLog is a log store that reports to a diskGuard.
 type guardedLog struct {

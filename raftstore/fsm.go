@@ -21,6 +21,8 @@ type fsm struct {
 	// shown is the state that readers see. It equals current, or is ahead of it if later entries are known to be
 	// committed before raft has applied them.
 	shown atomic.Pointer[indexedState]
+	// restored is the index of the last snapshot that raft has restored, or 0. The log may lack any entry up to it.
+	restored atomic.Uint64
 
 	mu    sync.Mutex
 	watch [tableCount]chan struct{} // guarded by mu
@@ -62,6 +64,7 @@ func (f *fsm) show(next *indexedState, ch changes) {
 // keep seeing the previous state until raft has caught up.
 func (f *fsm) reset(forget bool) {
 	f.current.Store(&indexedState{state: &state{}})
+	f.restored.Store(0)
 	if forget {
 		f.shown.Store(f.current.Load())
 		f.wake(^changes(0))
@@ -119,6 +122,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return fmt.Errorf("restore metadata: the snapshot %w", err)
 	}
 	f.advance(s, index, ^changes(0))
+	f.restored.Store(index)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,15 +23,15 @@ import (
 // instance is raft from one start to its shutdown. A store replaces its instance when raft has to drop its log or
 // change its timeouts, neither of which it can do while running.
 type instance struct {
-	raft      *raft.Raft
-	transport *trackingTransport
-	logs      checkedLog
-	snapshots raft.SnapshotStore
-	disk      *diskGuard
-	single    bool // the node is the only member; see Store.IsAlone
-	observing sync.WaitGroup
-	over      chan struct{} // closed when raft has stopped and answers no more requests
-	once      sync.Once
+	raft       *raft.Raft
+	transport  *trackingTransport
+	logs       checkedLog
+	snapshots  raft.SnapshotStore
+	disk       *diskGuard
+	single     bool // the node is the only member; see Store.IsAlone
+	background sync.WaitGroup
+	over       chan struct{} // closed when raft has stopped and answers no more requests
+	once       sync.Once
 	// settled is the last term in which this node, as leader, has applied everything that earlier leaders committed.
 	settled  atomic.Uint64
 	verified map[string]*raft.SnapshotMeta // by ID, as each snapshot was first seen; guarded by Store.restartMu
@@ -65,7 +66,7 @@ func (r *instance) submit(put func() raft.Future) <-chan error {
 const closeWait = 10 * time.Second
 
 func (r *instance) shutdown() error {
-	defer r.observing.Wait()
+	defer r.background.Wait()
 	defer r.once.Do(func() { close(r.over) })
 	r.transport.Close() // calls to other nodes would block the shutdown
 	stopped := make(chan error, 1)
@@ -108,7 +109,8 @@ func (s *Store) startRaft(form bool) error {
 		return errors.Join(err, r.logs.Close())
 	}
 	s.run.Store(r)
-	r.observing.Go(func() { s.observe(r) })
+	r.background.Go(func() { s.observe(r) })
+	r.background.Go(func() { r.forwardRequests(s.fsm) })
 	return nil
 }
 
@@ -172,7 +174,10 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 			return err
 		}
 	}
-	r.transport = &trackingTransport{Transport: transport, acks: map[raft.ServerID]followerAck{}, suspended: &s.suspended, idle: newIdleGate(s.o.Heartbeat)}
+	r.transport = &trackingTransport{
+		Transport: transport, incoming: make(chan raft.RPC), idle: newIdleGate(s.o.Heartbeat), suspended: &s.suspended,
+		acks: map[raft.ServerID]followerAck{},
+	}
 	stable := &retryingStore{StableStore: r.logs, log: loglimit.Logger(s.log, 1, errorLogInterval), guard: r.disk}
 	logs := guardedLog{r.logs, r.disk}
 	if s.o.wrapLog != nil {
@@ -249,6 +254,7 @@ func createLogFile(path string) error {
 }
 
 func openLogFile(path string) (checkedLog, error) {
+	header := &logHeader{}
 	logs, err := raftboltdb.New(raftboltdb.Options{
 		Path: path,
 		BoltOptions: &bbolt.Options{
@@ -256,13 +262,18 @@ func openLogFile(path string) (checkedLog, error) {
 			// The file is small, so rebuilding the free list at startup is cheaper than writing it with every entry.
 			NoFreelistSync: true,
 			FreelistType:   bbolt.FreelistMapType,
+			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+				header.file, err = os.OpenFile(name, flag, mode)
+				return header.file, err
+			},
 		},
 		MsgpackUseNewTimeFormat: true,
 	})
 	if err != nil {
 		return checkedLog{}, fmt.Errorf("open the raft log: %w", err)
 	}
-	return checkedLog{logs}, nil
+	intact, markDamaged := context.WithCancelCause(context.Background())
+	return checkedLog{logs, header, intact, markDamaged}, nil
 }
 
 // server returns a node's entry in raft's configuration. Its raft address is its ID; the network address is in the

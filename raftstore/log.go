@@ -29,7 +29,7 @@ func raftLogger(to *slog.Logger, alone bool) hclog.Logger {
 
 // routineErrors need no operator. Most are those of a connection that one side has closed. After ErrLogNotFound, the leader
 // sends a snapshot to the follower, as it does after each restore. Where that error is fatal, raft also panics.
-var routineErrors = []error{net.ErrClosed, raft.ErrTransportShutdown, syscall.ECONNRESET, syscall.EPIPE, raft.ErrLogNotFound}
+var routineErrors = []error{net.ErrClosed, io.ErrClosedPipe, raft.ErrTransportShutdown, syscall.ECONNRESET, syscall.EPIPE, raft.ErrLogNotFound}
 
 type sink struct {
 	to      *slog.Logger

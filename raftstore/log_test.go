@@ -3,6 +3,7 @@ package raftstore
 import (
 	"bytes"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"strings"
@@ -17,6 +18,7 @@ func TestRaftLines(t *testing.T) {
 	for err, want := range map[error]string{
 		raft.ErrTransportShutdown: "DEBUG",
 		raft.ErrLogNotFound:       "DEBUG",
+		io.ErrClosedPipe:          "DEBUG",
 		net.ErrClosed:             "DEBUG",
 		&net.OpError{Op: "read", Err: syscall.ECONNRESET}: "DEBUG",
 		&net.OpError{Op: "write", Err: syscall.EPIPE}:     "DEBUG",

@@ -556,10 +556,9 @@ func TestLateSnapshot(t *testing.T) {
 	if again == nil {
 		t.Fatal("no snapshot was sent")
 	}
-	if err := again(); err == nil {
-		t.Error("the old snapshot is taken")
-	}
-	if behind.Sync(ctx) && behind.View().Config(Cluster)["later"] != "v" {
+	applied := behind.fsm.index()
+	t.Log("result of the late snapshot:", again()) // it is acknowledged, unless the term has changed
+	if behind.fsm.index() < applied || behind.View().Config(Cluster)["later"] != "v" {
 		t.Error("the node has gone back")
 	}
 	write("last")

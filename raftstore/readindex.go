@@ -22,6 +22,7 @@ type Transport interface {
 // that was paused would find such responses in its buffers and wrongly conclude that it still leads.
 type trackingTransport struct {
 	Transport
+	incoming  chan raft.RPC
 	idle      *idleGate
 	suspended *atomic.Bool // see Store.Suspend
 

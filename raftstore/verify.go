@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,22 +46,30 @@ type Damage struct {
 // LastDamage returns the latest damage that was found in the files since the store was opened, or nil.
 func (s *Store) LastDamage() *Damage { return s.damage.Load() }
 
-// verifyLoop checks the files again and again, until ctx ends.
+// verifyLoop checks the files at an interval, and as soon as raft meets a damaged page, until ctx ends.
 func (s *Store) verifyLoop(ctx context.Context) {
+	var handled <-chan struct{}
 	for last, took := time.Now(), time.Duration(0); ; {
 		restarted := s.Watch(Leadership)
 		interval := verifyAfter * s.o.Heartbeat
 		if s.IsAlone() {
 			interval = verifyAloneAfter * s.o.Heartbeat
 		}
+		damaged := s.run.Load().logs.intact.Done()
+		if damaged == handled { // its repair has failed, and is repeated at the interval
+			damaged = nil
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-restarted:
+			continue
+		case <-damaged:
+			handled = damaged
 		case <-time.After(max(interval, verifyRest*took) - time.Since(last)):
-			took = s.verifyAndRepair(ctx)
-			last = time.Now()
 		}
+		took = s.verifyAndRepair(ctx)
+		last = time.Now()
 	}
 }
 
@@ -99,7 +108,10 @@ func (s *Store) verify(r *instance) error {
 	for name, want := range s.dir.files() {
 		path := filepath.Join(s.dir.path, name)
 		got, err := os.ReadFile(path)
-		if err == nil && !bytes.Equal(bytes.TrimSpace(got), bytes.TrimSpace(want)) {
+		if name != sealKeyFile {
+			got, want = bytes.TrimSpace(got), bytes.TrimSpace(want)
+		}
+		if err == nil && !bytes.Equal(got, want) {
 			err = fmt.Errorf("%s has changed", path)
 		}
 		if err = errors.Join(err, compareWithDisk(path)); err != nil {
@@ -112,15 +124,18 @@ func (s *Store) verify(r *instance) error {
 	if err := compareWithDisk(r.disk.path); err != nil {
 		return err
 	}
-	return r.verifyLog()
+	err := r.verifyLog()
+	return cmp.Or(context.Cause(r.logs.intact), err)
 }
+
+var errDamagedPage = errors.New("damaged page in the raft log")
 
 // catchFaults turns a panic into an error. bbolt panics, or reads beyond its mapping, when a page is damaged.
 func catchFaults(use func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("damaged page in the raft log: %v", p)
+			err = fmt.Errorf("%w: %v", errDamagedPage, p)
 		}
 	}()
 	return use()
@@ -250,7 +265,7 @@ func (s *Store) restartFromSnapshot(r *instance, taken *raft.SnapshotMeta) error
 
 func (r *instance) takeSnapshot() (*raft.SnapshotMeta, error) {
 	var taken raft.SnapshotFuture
-	if err := <-r.submit(func() raft.Future { taken = r.raft.Snapshot(); return taken }); err != nil {
+	if err := r.awaitUnlessBlocked(func() raft.Future { taken = r.raft.Snapshot(); return taken }); err != nil {
 		return nil, fmt.Errorf("take a snapshot: %w", err)
 	}
 	meta, content, err := taken.Open()
@@ -258,6 +273,24 @@ func (r *instance) takeSnapshot() (*raft.SnapshotMeta, error) {
 		return nil, fmt.Errorf("read the new snapshot: %w", err)
 	}
 	return meta, content.Close()
+}
+
+// awaitUnlessBlocked makes a request of raft, and gives up if raft cannot write a vote. It then answers nothing; see retryingStore.
+func (r *instance) awaitUnlessBlocked(put func() raft.Future) error {
+	var answer <-chan error
+	for {
+		if err := r.disk.voteErr.Load(); err != nil {
+			return *err
+		}
+		if answer == nil {
+			answer = r.submit(put)
+		}
+		select {
+		case err := <-answer:
+			return err
+		case <-time.After(betweenTries):
+		}
+	}
 }
 
 // findLastSnapshot returns an intact snapshot at raft's last snapshot index. That is the one that the repair has taken, unless
@@ -285,10 +318,6 @@ func (r *instance) writeLog(path string, snapshot *raft.SnapshotMeta, self strin
 	if err = errors.Join(err, os.RemoveAll(path)); err != nil {
 		return err
 	}
-	// A follower that has later entries looks for the term of the snapshot's last entry only in its log, and without one
-	// rejects every append that follows the snapshot. The placeholder is never applied, because the snapshot covers it,
-	// and never replicated, because its predecessor is missing.
-	entries = slices.Insert(entries, 0, &raft.Log{Index: snapshot.Index, Term: snapshot.Term, Type: raft.LogNoop})
 	logs, err := openLogFile(path)
 	if err != nil {
 		return err

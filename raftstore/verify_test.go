@@ -2,10 +2,13 @@ package raftstore
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -24,7 +27,7 @@ func overwrite(t *testing.T, pattern string, change func([]byte) []byte) {
 	defer f.Close()
 	// Only the changed bytes are written, because the others would undo what raft has written meanwhile.
 	for i, b := range change(bytes.Clone(data)) {
-		if b != data[i] {
+		if i >= len(data) || b != data[i] {
 			_, err = f.WriteAt([]byte{b}, int64(i))
 			testkit.Must(t, err)
 		}
@@ -41,6 +44,16 @@ func erasePages(b []byte) []byte {
 	return b
 }
 
+// erasingHeader zeroes some of the two pages that describe a database.
+func erasingHeader(pages ...int) func([]byte) []byte {
+	return func(b []byte) []byte {
+		for _, page := range pages {
+			clear(b[page*os.Getpagesize():][:os.Getpagesize()])
+		}
+		return b
+	}
+}
+
 func TestDamageIsRepaired(t *testing.T) {
 	flip := func(b []byte) []byte { b[0] ^= 1; return b }
 	for _, c := range []struct {
@@ -50,12 +63,16 @@ func TestDamageIsRepaired(t *testing.T) {
 		{"entry", "raft/raft.db", replacing("in the log", "in the lof")},
 		{"entry before the snapshot", "raft/raft.db", replacing("in the snapshot", "in the snapshou")},
 		{"pages", "raft/raft.db", erasePages},
+		{"header", "raft/raft.db", erasingHeader(0, 1)},
+		{"first page of the header", "raft/raft.db", erasingHeader(0)},
+		{"second page of the header", "raft/raft.db", erasingHeader(1)},
 		{"term", "raft/raft.db", replacing("CurrentTerm\x00", "CurrentTerm\x01")},
 		{"snapshot", "raft/snapshots/*/state.bin", replacing("in the snapshot", "in the snapshou")},
 		{"snapshot's description", "raft/snapshots/*/meta.json", flip},
 		{"snapshot's members", "raft/snapshots/*/meta.json", replacing(`"Suffrage":0`, `"Suffrage":1`)},
 		{"node ID", "node_id", flip},
 		{"key", "seal.key", flip},
+		{"white space in the key", "seal.key", func(b []byte) []byte { return append(b, '\n') }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -76,10 +93,6 @@ func TestDamageIsRepaired(t *testing.T) {
 			found := s.LastDamage()
 			if found == nil || found.RepairErr != nil {
 				t.Fatalf("got %+v, want damage that is repaired", found)
-			}
-			r := s.run.Load()
-			if _, err := r.readEntry(r.snapshotIndex()); err != nil {
-				t.Errorf("a leader could not match this log at the snapshot: %v", err)
 			}
 			testkit.Must(t, s.AwaitLeader(ctx, time.Minute))
 			testkit.Must(t, s.SetConfig(ctx, Cluster, "later", "after the repair"))
@@ -146,13 +159,57 @@ func TestRepairSurvivesLaterSnapshots(t *testing.T) {
 			}
 			testkit.Must(t, s.SetConfig(ctx, Cluster, "last", "value"))
 
-			s.restartMu.Lock()
-			err = s.restartFromSnapshot(r, taken)
-			s.restartMu.Unlock()
-			testkit.Must(t, err)
+			func() {
+				s.restartMu.Lock()
+				defer s.restartMu.Unlock() // raft panics if it finds no snapshot
+				testkit.Must(t, s.restartFromSnapshot(r, taken))
+			}()
 			if got, want := reopen(t, s).fsm.view().config.len(), 2+len(later); got != want {
 				t.Errorf("got %d settings, want %d", got, want)
 			}
 		})
 	}
 }
+
+// The regular check of a single node is ten minutes away.
+func TestWriteToADamagedHeaderStartsARepair(t *testing.T) {
+	s := open(t, Options{})
+	testkit.Must(t, s.SetConfig(t.Context(), Cluster, "before", "value"))
+	overwrite(t, filepath.Join(s.raftDir(), logFile), erasingHeader(0, 1))
+	testkit.Retry(t, func() error { return s.SetConfig(t.Context(), Cluster, "after", "value") })
+	testkit.Eventually(t, "the damage is reported", func() bool { return s.LastDamage() != nil })
+	testkit.Must(t, s.LastDamage().RepairErr)
+	if got := reopen(t, s).fsm.view().config.len(); got != 2 {
+		t.Errorf("got %d settings, want 2", got)
+	}
+}
+
+func TestDamagedEndOfTheLogCountsAsADiskFault(t *testing.T) {
+	s := open(t, Options{})
+	testkit.Must(t, s.CheckLogFile())
+	s.restartMu.Lock() // prevents the repair
+	defer s.restartMu.Unlock()
+	r := s.run.Load()
+	overwrite(t, r.disk.path, erasePages)
+	if err := s.CheckLogFile(); !errors.Is(err, errDamagedPage) {
+		t.Errorf("got %v, want %v", err, errDamagedPage)
+	}
+}
+
+// A repair that waited for raft would never report its failure.
+func TestRepairGivesUpWhileRaftCannotVote(t *testing.T) {
+	s := open(t, Options{})
+	r, release := s.run.Load(), make(blockedFuture)
+	defer close(release)
+	err := r.awaitUnlessBlocked(func() raft.Future {
+		r.disk.voteErr.Store(&errDamagedPage)
+		return release
+	})
+	if !errors.Is(err, errDamagedPage) {
+		t.Errorf("got %v, want %v", err, errDamagedPage)
+	}
+}
+
+type blockedFuture chan error
+
+func (f blockedFuture) Error() error { return <-f }

@@ -145,7 +145,7 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 	if o.TLS != nil {
 		c, err := loadCertificates(*o.TLS)
 		if err != nil {
-			return nil, fmt.Errorf("listener %s: %w", o.Name, err)
+			return nil, err
 		}
 		ln.tls = c
 	}

@@ -24,7 +24,7 @@ func LoadPairs(certFile, keyFile, caFile string) ([]tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := load("key file", keyFile, parseKeys)
+	keys, err := LoadKeys(keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -39,6 +39,11 @@ func LoadPairs(certFile, keyFile, caFile string) ([]tls.Certificate, error) {
 		return nil, fmt.Errorf("certificate file %s and key file %s: %w", certFile, keyFile, err)
 	}
 	return pairs, nil
+}
+
+// LoadKeys loads the private keys of a file, at least one.
+func LoadKeys(keyFile string) ([]crypto.Signer, error) {
+	return load("key file", keyFile, parseKeys)
 }
 
 // ParsePairs is LoadPairs for the contents of the two files.

@@ -144,3 +144,49 @@ func TestOnlyTheNodesOwnCertificateIsReplacedWithoutItsKey(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyWithoutACertificateIsNeverOverwritten(t *testing.T) {
+	for name, damaged := range map[string]bool{"intact": false, "damaged": true} {
+		t.Run(name, func(t *testing.T) {
+			var output testkit.Log
+			log := slog.New(slog.NewTextHandler(&output, nil))
+			s := Source{Dir: t.TempDir(), Log: log, Always: log}
+			certFile, keyFile := testkit.SelfSigned(t, testkit.LeafTemplate("the operator's")).Write(t, s.Dir)
+			testkit.Must(t, os.Remove(certFile))
+			if damaged {
+				testkit.Must(t, os.Truncate(keyFile, 100))
+			}
+			before, err := os.ReadFile(keyFile)
+			testkit.Must(t, err)
+
+			_, err = s.Resolve("listener.ssl.external", config.TLS{})
+			if err == nil {
+				_, err = tls.LoadX509KeyPair(certFile, keyFile)
+			}
+			if (err != nil) != damaged || damaged && !strings.Contains(err.Error(), keyFile) {
+				t.Errorf("got the error %v, want one that names the key file only if that is damaged", err)
+			}
+			if logged := strings.Contains(output.String(), "certificate replaced"); logged == damaged {
+				t.Errorf("want a warning only if the certificate is replaced, got:\n%s", &output)
+			}
+			if after, err := os.ReadFile(keyFile); err != nil || !bytes.Equal(after, before) {
+				t.Errorf("the key file has changed (error: %v)", err)
+			}
+		})
+	}
+}
+
+func TestDanglingLinksAreNotReplaced(t *testing.T) {
+	for _, name := range []string{"cert.pem", "key.pem"} {
+		log := slog.New(slog.DiscardHandler)
+		s := Source{Dir: t.TempDir(), Log: log, Always: log}
+		link := filepath.Join(s.Dir, name)
+		testkit.Must(t, os.Symlink("unmounted/"+name, link))
+		if _, err := s.Resolve("listener.ssl.external", config.TLS{}); err == nil || !strings.Contains(err.Error(), link) {
+			t.Errorf("got the error %v, want one that names %s", err, link)
+		}
+		if _, err := os.Readlink(link); err != nil {
+			t.Errorf("the link was replaced: %v", err)
+		}
+	}
+}

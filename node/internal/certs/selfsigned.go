@@ -55,15 +55,18 @@ const selfSignedName = "Lacewing self-signed"
 // and its certificate must still be valid after the clock has been set.
 const releaseYear = 2026
 
+// isMissing reports whether a name is free. A dangling symbolic link is not, because its volume may not be mounted yet.
 func isMissing(name string) bool {
-	_, err := os.Stat(name)
+	_, err := os.Lstat(name)
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// reasonToReplace says why an existing certificate must be replaced, or returns "". Only a certificate that the node made
+// reasonToReplace says why an earlier certificate must be replaced, or returns "". Only a certificate that the node made
 // is ever replaced. The listener reports files that are unreadable or damaged.
 func reasonToReplace(certFile, keyFile string) string {
 	switch chain, err := certfile.LoadAuthorities(certFile); {
+	case isMissing(certFile) && !isMissing(keyFile):
+		return "its file is missing"
 	case err != nil || chain[0].Issuer.CommonName != selfSignedName:
 		return ""
 	case isMissing(keyFile):
@@ -85,7 +88,11 @@ func (s Source) ensureSelfSigned(certFile, keyFile string, newKey func() (crypto
 	if reason == "" && !isMissing(certFile) {
 		return nil
 	}
-	if err := writeSelfSigned(certFile, keyFile, s.Host, newKey); err != nil {
+	key, err := ensureKey(keyFile, newKey)
+	if err != nil {
+		return err
+	}
+	if err := writeSelfSigned(certFile, s.Host, key); err != nil {
 		return err
 	}
 	if reason == "" {
@@ -96,16 +103,33 @@ func (s Source) ensureSelfSigned(certFile, keyFile string, newKey func() (crypto
 	return nil
 }
 
-// writeSelfSigned creates a private key and a certificate for this machine. The certificate provides encryption for trials.
-// Clients that verify the server need one from a CA.
-func writeSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Signer, error)) error {
-	if err := os.MkdirAll(filepath.Dir(certFile), 0o700); err != nil {
-		return err
+// ensureKey loads a private key, or creates it if there is none. A key is never overwritten, because it may be the
+// operator's only copy.
+func ensureKey(keyFile string, newKey func() (crypto.Signer, error)) (crypto.Signer, error) {
+	if !isMissing(keyFile) {
+		keys, err := certfile.LoadKeys(keyFile)
+		if err != nil {
+			return nil, err
+		}
+		return keys[0], nil
+	}
+	if err := os.MkdirAll(filepath.Dir(keyFile), 0o700); err != nil {
+		return nil, err
 	}
 	key, err := newKey()
 	if err != nil {
-		return err
+		return nil, err
 	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, err
+	}
+	return key, atomicfile.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600)
+}
+
+// writeSelfSigned creates a certificate for this machine. It provides encryption for trials. Clients that verify the
+// server need one from a CA.
+func writeSelfSigned(certFile, host string, key crypto.Signer) error {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
 		return err
@@ -130,13 +154,6 @@ func writeSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Signe
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
-		return err
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		return err
 	}
 	return atomicfile.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), 0o644)

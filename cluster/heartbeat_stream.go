@@ -3,6 +3,7 @@ package cluster
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -67,7 +68,8 @@ func (c *Cluster) sendHeartbeat(ctx context.Context, m raftstore.Member, p *peer
 	return state, nil
 }
 
-// confirmMember returns nil if a member responds now and, unless its release is too old for that, has just written to its disk.
+// confirmMember returns nil if a member responds now and, unless its release is too old for that, has just written to its disk
+// and has current metadata.
 func (c *Cluster) confirmMember(ctx context.Context, m raftstore.Member) error {
 	if m.ID == c.self {
 		return c.confirmDisk(ctx)
@@ -89,8 +91,21 @@ func (c *Cluster) confirmMember(ctx context.Context, m raftstore.Member) error {
 	reader.Go(stream.read)
 	defer reader.Wait()
 	defer conn.Close() // nothing is lost
-	_, err = stream.ask(ctx, askDisk)
-	return err
+	return stream.confirm(ctx, c.store.Load().AppliedIndex())
+}
+
+// confirm has the other node write to its disk, and waits until it has applied the metadata up to the given index. A node
+// that cannot follow the log still answers heartbeats, but adds nothing to a quorum.
+func (s *heartbeatStream) confirm(ctx context.Context, index uint64) error {
+	state, err := s.ask(ctx, askDisk)
+	timeout := pollWhile(ctx, func() bool {
+		if err != nil || uint64(state.Applied) >= index {
+			return false
+		}
+		state, err = s.ask(ctx, askState)
+		return true
+	})
+	return cmp.Or(err, timeout)
 }
 
 func (p *peer) closeStream() {

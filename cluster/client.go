@@ -69,7 +69,7 @@ func (c *Cluster) dialNode(ctx context.Context, id string, p Purpose) (net.Conn,
 		if err == nil && peer.ID != id {
 			conn.Close()
 			c.rememberAddress(peer)
-			err = fmt.Errorf("address %s now belongs to node %s", address, peer.Node)
+			err = fmt.Errorf("address %s now belongs to node %s with another ID, %s", address, peer.Node, peer.ID)
 		}
 		if err == nil {
 			return conn, nil

@@ -146,7 +146,8 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	var all []status
 	c.mu.Lock()
 	for id, p := range c.peers {
-		down := members[id] && c.isDown(p, now)
+		// If no heartbeat has failed, it is this node that was paused.
+		down := members[id] && c.isDown(p, now) && p.lastError != ""
 		all = append(all, status{name: p.name, down: down, since: p.lastSeen})
 		if members[id] {
 			all[len(all)-1].disk = c.peerDiskWait(p)

@@ -205,6 +205,11 @@ func TestPausedNode(t *testing.T) {
 		a, err := paused.call("GET", "/api/v3/nodes/"+paused.name+"/sessions", nil)
 		return err == nil && a.status == 200 && !strings.Contains(a.body, `"c1"`)
 	})
+	for line := range strings.Lines(paused.log.String()) {
+		if strings.Contains(line, `"node is down"`) && strings.Contains(line, `err=""`) {
+			t.Errorf("the node takes its own pause for another node's failure: %s", line)
+		}
+	}
 }
 
 // When a node is killed, only the clients that have a persistent session on it wait. Its clients are reported as

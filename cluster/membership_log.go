@@ -29,14 +29,14 @@ func (l *memberLog) update(self string, members []raftstore.Member) {
 		next[m.ID] = m
 		switch {
 		case !known && l.known != nil && m.ID != self:
-			l.log.Warn("cluster member added", "peer_node", m.Name, "address", m.Address, "voter", m.Voter)
+			l.log.Warn("cluster member added", "peer_node", m.Name, "address", m.Address, "voter", m.Voter, "id", m.ID)
 		case known && was.Voter != m.Voter:
 			l.log.Warn("cluster member changed its role", "peer_node", m.Name, "voter", m.Voter)
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(l.known)) {
 		if _, stays := next[id]; !stays {
-			l.log.Warn("cluster member removed", "peer_node", l.known[id].Name)
+			l.log.Warn("cluster member removed", "peer_node", l.known[id].Name, "id", id)
 		}
 	}
 	l.known = next

@@ -146,7 +146,7 @@ func printReport(w io.Writer, r *store.Report) error {
 	case r.Saved != "":
 		_, err = fmt.Fprintf(w, "repaired; the original files are in %s\n", r.Saved)
 	case len(r.Damage) == 0:
-		_, err = fmt.Fprintln(w, "no damage")
+		_, err = fmt.Fprintln(w, "the metadata and the copies of other nodes' stores are not checked\nno damage")
 	}
 	return err
 }

@@ -230,7 +230,7 @@ func (s *Service) checkPossible(ctx context.Context, view raftstore.View, d Defi
 	}
 	existing, err := s.Existing(ctx)
 	if err != nil && !slices.ContainsFunc(existing, func(info engine.StreamInfo) bool { return info.Name == d.Name }) {
-		return unavailable("stream %s cannot be created or changed until every node is up or has been adopted; nothing has changed", d.Name)
+		return unavailable("stream %s cannot be created or changed until every node is up or has been adopted (see lacewing ctl cluster status); nothing has changed", d.Name)
 	}
 	return nil
 }

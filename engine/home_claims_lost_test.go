@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -82,6 +83,9 @@ func TestNewSessionNeedsAValidClaim(t *testing.T) {
 			got := w.claims()
 			if len(got) != c.sessions {
 				t.Errorf("got the sessions %+v, want %d", got, c.sessions)
+			}
+			if !slices.ContainsFunc(got, func(s entry) bool { return r.lost.Before(s.f) }) {
+				t.Errorf("got the sessions %+v, want one with a fence after %v", got, r.lost)
 			}
 			for _, s := range got {
 				if s.f == r.lost {

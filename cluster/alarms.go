@@ -92,7 +92,7 @@ func (c *Cluster) reportMetadataDamage() {
 		c.forgetIncident(alarmMetadata)
 		c.raise(alarmMetadata, "critical", "The metadata on disk is damaged", fmt.Sprintf(
 			"The metadata of %s cannot be repaired: %v. The node may not start again. Check its disk, and make a backup before you stop it. "+
-				"In a cluster, then start it with an empty data directory.", c.o.Node, d.RepairErr))
+				"If other nodes have current copies of its sessions, restart it with an empty data directory.", c.o.Node, d.RepairErr))
 	case d != c.metadataDamage:
 		c.metadataDamage = d
 		c.noteIncident(alarmMetadata, incident{

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -81,4 +82,15 @@ func TestKinds(t *testing.T) {
 			t.Errorf("%v is no NoLeader", err)
 		}
 	}
+}
+
+func TestCatchUpOutlastsAnElection(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		for leaderless, want := range map[time.Duration]bool{0: true, 2 * time.Second: true, ChangeTimeout: false} {
+			start := time.Now()
+			if got := CatchUp(t.Context(), func(context.Context) bool { return time.Since(start) >= leaderless }); got != want {
+				t.Errorf("without a leader for %v: got %v, want %v", leaderless, got, want)
+			}
+		}
+	})
 }

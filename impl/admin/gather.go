@@ -256,11 +256,19 @@ func Each[T any](ctx context.Context, c *Cluster, ask func(context.Context, Node
 }
 
 // CatchUp repeats sync, which is the Sync of the metadata store, until it succeeds. Sync gives a busy leader only a second, which suits a
-// read that can be marked as stale. A change would fail instead, so it gets ChangeTimeout. Without a leader, each call fails at once.
+// read that can be marked as stale. A change would fail instead, so it gets ChangeTimeout. Without a leader, each call fails at once,
+// and the pauses between them add up to the time of an election.
 func CatchUp(ctx context.Context, sync func(context.Context) bool) bool {
+	pace := time.NewTicker(300 * time.Millisecond)
+	defer pace.Stop()
 	for tries := ChangeTimeout / time.Second; !sync(ctx); tries-- {
-		if tries == 1 || ctx.Err() != nil {
+		if tries == 1 {
 			return false
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-pace.C:
 		}
 	}
 	return true

@@ -44,7 +44,8 @@ func (s *Service) checkCurrent(ctx context.Context) error {
 	if err := store.RequireLevel(raftstore.StreamsLevel); err != nil { // first, because it lasts long and needs no call
 		return err
 	}
-	if !admin.CatchUp(ctx, store.Sync) {
+	// A node that starts without a leader must not wait for an election here.
+	if current := store.Sync(ctx) || store.HasLeader() && admin.CatchUp(ctx, store.Sync); !current {
 		return errors.New("the cluster has no leader")
 	}
 	if store.View().RestoreIncomplete() {

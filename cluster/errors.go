@@ -56,15 +56,23 @@ func formatUnreachable(failed []unreachable) string {
 // maxFailureReasons limits the distinct reasons that are logged during one outage.
 const maxFailureReasons = 8
 
+const minReasonAge = 3 * time.Second
+
 // failureLog decides when to log an error because the node has no cluster or no leader. Each distinct reason is logged
-// once per outage, and none during bootstrapGrace.
+// once per outage, and none during bootstrapGrace. After the first, a reason must last for minReasonAge, because the steps
+// that end an outage are reasons too.
 type failureLog struct {
-	since  time.Time // start of the outage, or zero
-	logged map[string]bool
+	since       time.Time // start of the outage, or zero
+	logged      map[string]bool
+	latest      string // the reason of the last call
+	latestSince time.Time
 }
 
 // isNew reports whether to log a reason now. An empty reason ends the outage.
 func (p *failureLog) isNew(reason string, now time.Time) bool {
+	if reason != p.latest {
+		p.latest, p.latestSince = reason, now
+	}
 	switch {
 	case reason == "":
 		*p = failureLog{}
@@ -73,6 +81,8 @@ func (p *failureLog) isNew(reason string, now time.Time) bool {
 		p.since, p.logged = now, map[string]bool{}
 		return false
 	case now.Sub(p.since) < bootstrapGrace || p.logged[reason] || len(p.logged) >= maxFailureReasons:
+		return false
+	case len(p.logged) > 0 && now.Sub(p.latestSince) < minReasonAge:
 		return false
 	}
 	p.logged[reason] = true

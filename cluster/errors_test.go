@@ -24,7 +24,8 @@ func TestFailureLog(t *testing.T) {
 		{bootstrapGrace / 2, "a", false},
 		{bootstrapGrace, "a", true},
 		{time.Second, "a", false},
-		{time.Second, "b", true},
+		{time.Second, "b", false},
+		{minReasonAge, "b", true},
 		{time.Hour, "a", false},
 		{time.Second, "", false},
 		{time.Second, "a", false},
@@ -37,7 +38,7 @@ func TestFailureLog(t *testing.T) {
 	}
 	told := 0
 	for i := range 100 {
-		if p.isNew(fmt.Sprint(i), now) {
+		if now = now.Add(minReasonAge); p.isNew(fmt.Sprint(i/2), now) {
 			told++
 		}
 	}

@@ -42,6 +42,7 @@ type peer struct {
 	dialing  bool
 	dialAt   time.Time // earliest time of the next attempt
 	failures int
+	refusals int         // those of the failures in which the node has answered
 	vote     *pb.Message // waits for the connection that is being dialed
 	dialLog  loglimit.Limiter
 }
@@ -233,10 +234,17 @@ func (g *group) noteSuperseded() {
 	}
 }
 
+// quietRefusals is how many refusals are not logged. The copies of a home are created and deleted one after the other, so a node
+// may refuse for a few heartbeat intervals.
+const quietRefusals = 10
+
 func (g *group) noteDialFailure(p *peer, err error) {
 	// A node that is down is reported elsewhere, but not one that is up and refuses.
 	p.failures++
-	if errors.Is(err, errRefused) {
+	if !errors.Is(err, errRefused) {
+		return
+	}
+	if p.refusals++; p.refusals > quietRefusals {
 		if _, ok := p.dialLog.AllowAt(g.now, time.Minute); ok {
 			g.logger.Warn("cannot reach a copy of a journal", "peer", p.node, "err", err)
 		}
@@ -355,7 +363,7 @@ func (g *group) addLink(p *peer, conn net.Conn, id uint64, f flags, dialed bool)
 	if p.copy != id {
 		p.answeredAt = time.Time{}
 	}
-	p.links, p.copy, p.failures = append(p.links, l), id, 0
+	p.links, p.copy, p.failures, p.refusals = append(p.links, l), id, 0, 0
 	g.noteFlags(p, f)
 	return func() {
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })

@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"bytes"
+	"io"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -26,4 +28,20 @@ func TestSimultaneousSnapshotsDoNotShareFiles(t *testing.T) {
 			t.Errorf("got %d snapshots and the error %v, want %d", len(list), err, len(sinks))
 		}
 	})
+}
+
+// The transport drops most late snapshots, but not one that arrives in a new term.
+func TestRestoreNeverGoesBack(t *testing.T) {
+	var data bytes.Buffer
+	w := newStreamWriter(&data)
+	new(state).write(w)
+	testkit.Must(t, w.end())
+	f := newFSM()
+	restore := func(index uint64) error {
+		return f.Restore(indexedReader{io.NopCloser(bytes.NewReader(data.Bytes())), index})
+	}
+	testkit.Must(t, restore(10))
+	if err := restore(9); err == nil || f.index() != 10 {
+		t.Errorf("got %v at index %d, want an error at index 10", err, f.index())
+	}
 }

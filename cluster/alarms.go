@@ -17,6 +17,7 @@ const (
 	alarmDown     = "node_down."      // followed by the member's name
 	alarmRemoved  = "cluster_removed" // this node was removed from its cluster
 	alarmMetadata = "metadata_damaged"
+	alarmStale    = "metadata_stale"
 	alarmDiskHung = "disk_hung." // followed by the member's name
 )
 

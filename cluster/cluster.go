@@ -84,6 +84,7 @@ type Cluster struct {
 	alarms                 atomic.Pointer[engine.Alarms]
 	refused                refusals
 	incidents              incidents
+	staleness              staleness
 	metadataDamage         *raftstore.Damage // heartbeat loop only: the last one that it has reported
 	boot                   string            // a random ID that identifies this process
 	ready                  atomic.Bool       // see Ready

@@ -30,7 +30,7 @@ const (
 var errDiskHung = errors.New("the disk of the data directory hangs or rejects writes")
 
 // diskFaults are the errors of a disk that cannot be used. A full disk is not among them, because its node can free space,
-// and its sessions would only fill the next disk.
+// and its sessions would only fill the next disk. It counts only once it keeps the node from following the metadata.
 var diskFaults = []error{syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENOTCONN, fs.ErrPermission, fs.ErrNotExist}
 
 // diskLoop watches the disk until ctx ends. It counts intervals instead of measuring the time, because a pause of the
@@ -130,7 +130,11 @@ func (c *Cluster) probeDisk() error {
 	if err != nil {
 		c.log.Debug("cannot probe the disk", "err", err)
 	}
-	return c.store.Load().CheckLogFile()
+	s := c.store.Load()
+	if err := s.WriteErr(); err != nil && c.isStale() {
+		return err
+	}
+	return s.CheckLogFile()
 }
 
 func (c *Cluster) isDiskHung() bool { return time.Duration(c.diskWait.Load()) >= hungAfter }
@@ -168,7 +172,7 @@ func (c *Cluster) setDiskAlarm(node string, wait time.Duration) {
 		return
 	}
 	c.raise(alarmDiskHung+node, "critical", "The disk of "+node+" hangs or fails", fmt.Sprintf(
-		"No write to its data directory has succeeded for %.0f seconds or more. Check that volume: the node recovers by itself when the disk "+
+		"No write to its data directory has succeeded for %.0f seconds or more. Check that volume and its free space: the node recovers by itself when the disk "+
 			"accepts writes. If the disk or its files are lost, stop the node and start it with an empty data directory.", hungAfter.Seconds()))
 }
 

@@ -3,6 +3,7 @@
 package cluster_test
 
 import (
+	"crypto/rand"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -52,6 +54,44 @@ func TestDiskRejectsWrites(t *testing.T) {
 	f.awaitNoAlert(other, "disk_fault|under_replicated")
 	a.publish(broken, 5)
 	a.resume(broken)
+}
+
+// TestFullDiskAdmitsNoBannedClient bans a client while a follower has no space for the change.
+func TestFullDiskAdmitsNoBannedClient(t *testing.T) {
+	f, _ := startOnVolumes(t)
+	other := f.leader(f.boxes[0])
+	full := f.others(other)[0]
+	a := f.newAudience(full, "news", 3)
+	a.publish(full, 5)
+	filler := filepath.Join(filepath.Dir(full.dir), "filler")
+	ban := func(id string) {
+		f.must(other, "POST", "/api/v3/banned", map[string]string{"as": "client_id", "who": id})
+	}
+	testkit.Within(t, adoptionTimeout, "the metadata needs a new block", func() bool {
+		testkit.FillDisk(t, filler) // each time, because the node frees space
+		ban(strings.Repeat(rand.Text(), 8))
+		return strings.Contains(full.log.String(), "raft.db: no space left")
+	})
+	ban("intruder")
+	checkRejected := func() {
+		t.Helper()
+		if c, err := full.visit("intruder", func(c *packet.Connect) { c.CleanStart, c.SessionExpiry = true, 0 }); err == nil {
+			c.Close()
+			t.Fatal("the banned client was admitted")
+		}
+	}
+	testkit.Within(t, adoptionTimeout, "the node is not ready", func() bool { return !full.isReady() })
+	checkRejected()
+	f.awaitAlert(other, "metadata_stale.*no space left")
+	f.awaitAlert(other, "disk_hung.*"+full.name)
+	a.resume(other)
+
+	testkit.Must(t, os.Remove(filler))
+	f.awaitCopies(3, f.boxes...)
+	f.awaitNoAlert(other, "metadata_stale|disk_hung")
+	a.publish(full, 5)
+	a.resume(full)
+	checkRejected()
 }
 
 // TestDeletedMetadata follows the advice to start the node with an empty data directory.

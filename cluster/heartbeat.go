@@ -45,6 +45,7 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 			if p := c.beginPoll(m); p != nil {
 				calls.Go(func() {
 					c.poll(ctx, m, p)
+					c.updateStaleness()
 					c.actOnGone()
 				})
 			}
@@ -191,6 +192,7 @@ func (c *Cluster) updateAlarms() (pending bool) {
 		c.clearAlarm(alarmRemoved)
 	}
 	c.reportMetadataDamage()
+	c.updateStaleness() // the member that was ahead may have been removed
 	refused, recent := c.expireRefusalAlarm(now), c.updateIncidents(now)
 	return refused || recent || len(all) > 0
 }

@@ -15,6 +15,7 @@ const (
 	awaitingReplication                           // see awaitSafeStart
 	restoringBackup                               // a restore is in progress, or was interrupted
 	applyingMetadata                              // see applyMetadata
+	staleMetadata                                 // the node cannot follow the changes of the other nodes
 )
 
 // lockout is the set of reasons that currently apply.

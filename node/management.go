@@ -131,6 +131,9 @@ func (n *Node) checkReady() error {
 	if n.isLockedOut(applyingMetadata) {
 		return errors.New("the node does not accept clients until it has applied the cluster's settings")
 	}
+	if n.isLockedOut(staleMetadata) {
+		return errors.New("the node does not accept clients until it has caught up with the cluster's metadata")
+	}
 	if n.isLockedOut(awaitingReplication) {
 		return errors.New("the node does not accept clients until it is part of its replicated cluster")
 	}

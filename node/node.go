@@ -195,6 +195,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
+		n.cluster.OnStale(func(stale bool) { n.setLockout(staleMetadata, stale) })
 		n.replicator.Start(n.home)
 		isNew := n.replicator.HasNewHome()
 		n.setLockout(awaitingReplication, isNew) // before the registry lets other nodes hand sessions to this one

@@ -58,6 +58,9 @@ func (g *diskGuard) checkFile() error {
 	return err
 }
 
+// WriteErr returns an [ErrDisk] if the last write to raft's database has failed.
+func (s *Store) WriteErr() error { return s.run.Load().disk.err() }
+
 // CheckLogFile returns an error if raft's database has been deleted, replaced or so damaged that the node cannot store metadata.
 func (s *Store) CheckLogFile() error {
 	r := s.run.Load()

@@ -36,7 +36,7 @@ func (s *Store) do(ctx context.Context, k kind, body any) error {
 		return err
 	}
 	// Raft reports a failed write as a lost leadership. Name the real cause.
-	return cmp.Or(s.run.Load().disk.err(), err)
+	return cmp.Or(s.WriteErr(), err)
 }
 
 // isOutcome reports whether err is the result of applying a command, or says that the store is closed.

@@ -123,19 +123,7 @@ func (n *smallNode) checkRecovery(acknowledged int) {
 	}
 }
 
-// fillDisk takes all free space, as another program would.
-func (n *smallNode) fillDisk() {
-	n.t.Helper()
-	f, err := os.OpenFile(filepath.Join(n.mount, "filler"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	testkit.Must(n.t, err)
-	defer f.Close()
-	for block := make([]byte, 1<<20); err == nil; {
-		_, err = f.Write(block)
-	}
-	if !errors.Is(err, syscall.ENOSPC) {
-		n.t.Fatal(err)
-	}
-}
+func (n *smallNode) fillDisk() { testkit.FillDisk(n.t, filepath.Join(n.mount, "filler")) }
 
 func TestStoreFillsDisk(t *testing.T) {
 	t.Run("long queues stop growing before the disk is full", func(t *testing.T) {

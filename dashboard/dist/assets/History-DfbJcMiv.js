@@ -1,1 +1,0 @@
-export{t as default}from"./History-C-Ls_dJC.js";

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"math"
@@ -458,13 +459,13 @@ func (e *Engine) storeAlarm() {
 		e.alarms.Clear(storeAlarmID)
 	}
 	var warning error
-	if w, ok := store.(interface{ Warning() error }); ok && err == nil {
+	if w, ok := store.(interface{ Warning() error }); ok && (err == nil || errors.Is(err, ErrStoreFull)) {
 		warning = w.Warning()
 	}
 	e.pager.noteSpace(err, warning)
-	if warning != nil {
+	if warning != nil && err == nil {
 		summary := warning.Error()
-		if e.pager.budget.Load() > 0 {
+		if e.pager.budget.Load() > 0 && e.pager.shedding.Load() {
 			summary += "; until then, " + longQueuesFull
 		}
 		e.alarms.Raise(Alarm{ID: storeWarningID, Severity: "warning", Title: "Message store nearly full", Summary: summary})

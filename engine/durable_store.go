@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -113,6 +114,10 @@ type Position uint64
 
 // ErrStoreFull is wrapped by the error of Store.Err while the store is at its size limit or its disk is full.
 var ErrStoreFull error = storeFull{}
+
+// ErrOtherFiles is wrapped by the warning of a store that is nearly full because other files have taken its space. The queues
+// of clients then keep all their messages, and grow until the store is full.
+var ErrOtherFiles = errors.New("other files take most of it")
 
 type storeFull struct{}
 

@@ -48,7 +48,10 @@ func StopPager(e *Engine) {
 func StopCopying(e *Engine) { SetCrowded(e, true) }
 
 // SetCrowded has the engine act as if its store were nearly full.
-func SetCrowded(e *Engine, crowded bool) { e.pager.crowded.Store(crowded) }
+func SetCrowded(e *Engine, crowded bool) {
+	e.pager.crowded.Store(crowded)
+	e.pager.shedding.Store(crowded)
+}
 
 // CheckSpace does what the pager does regularly in a store that is filling up.
 func CheckSpace(e *Engine) { e.pager.checkSpace() }

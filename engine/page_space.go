@@ -12,6 +12,8 @@ import (
 // This file shares a nearly full store among the queues. Long queues stop growing; see Session.limit. Shorter ones still grow,
 // and beyond a ceiling the largest queue of a client, called the donor, drops its oldest pages to make up for that. The ceiling
 // is above what was in use when the store became nearly full, so the donor pays only for the growth since then.
+//
+// No client's queue drops anything if other files have filled the disk, because they would only take that space too.
 
 const longQueuesFull = "long queues drop their oldest messages, and the largest one also makes room for the others, unless mqueue_when_full is refuse"
 
@@ -21,8 +23,9 @@ const largeQueuesInterval = int64(5 * time.Second)
 // minAlarmingBytes is the size below which the queues cannot be the reason why a disk is full.
 const minAlarmingBytes = 512 << 10
 
-// noteSpace follows the store's state: an error or a warning, or else nil.
+// noteSpace follows the store's state. err and warning may be nil.
 func (p *pager) noteSpace(err, warning error) {
+	p.shedding.Store(warning != nil && !errors.Is(warning, ErrOtherFiles))
 	changed := p.crowded.Swap(warning != nil || errors.Is(err, ErrStoreFull)) != p.crowded.Load()
 	if now := p.e.clock.Load(); p.store != nil && (changed || p.donor.Load() > 0 && p.excess() > 0 || now-p.checkedAt.Load() >= largeQueuesInterval) {
 		p.checkedAt.Store(now)
@@ -75,7 +78,7 @@ func (p *pager) checkSpace() {
 		largest = rows[0].bytes
 	}
 	p.largest.Store(int64(largest))
-	if queued < minAlarmingBytes {
+	if queued < minAlarmingBytes || p.crowded.Load() && !p.shedding.Load() {
 		p.e.alarms.Clear(queuesAlarmID)
 		return
 	}
@@ -122,7 +125,7 @@ func (s *Session) mayDonate() bool {
 // takeSpace has donor, which may be nil, drop pages if the store has grown beyond its ceiling.
 func (p *pager) takeSpace(donor *Session, capacity int64) {
 	// A restore applies no limits, and a guest's queues do not stay in its store.
-	if !p.crowded.Load() || p.e.guest != nil || p.e.hold.Load() != nil {
+	if !p.shedding.Load() || p.e.guest != nil || p.e.hold.Load() != nil {
 		p.ceiling.Store(0)
 		return
 	}

@@ -66,6 +66,7 @@ type pager struct {
 	stuck     atomic.Bool   // the last round could not write
 	longTails atomic.Bool   // the next round is due even if memory is not short; see Session.hasLongTail
 	crowded   atomic.Bool   // the store is nearly full
+	shedding  atomic.Bool   // and its own data is the cause, so the long queues of clients stop growing
 	largest   atomic.Int64  // bytes of the largest queue at the last check of a store that is more than half full
 	donor     atomic.Int64  // the same for the queues that can give up space; see page_space.go
 	ceiling   atomic.Int64  // the bytes in use above which they do, or 0

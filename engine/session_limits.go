@@ -44,7 +44,7 @@ func (s *Session) limit(z *Zone) queueLimit {
 		return limit
 	}
 	p := &s.e.pager
-	paged, crowded := s.mayPage(), p.crowded.Load()
+	paged, crowded := s.mayPage(), p.shedding.Load() || s.outbox != nil && p.crowded.Load()
 	// In a nearly full store, a queue that is far smaller than the largest one is not the cause, and may still grow.
 	if autoLen && !connected && (!paged || crowded && int64(q.bytes) >= p.largest.Load()/4) {
 		// A backlog that was within the limit while the client was connected must not be cut when it disconnects.

@@ -157,6 +157,19 @@ func fillStore(t *testing.T, settings map[string]string) string {
 	return first.Output.String()
 }
 
+func TestOtherFilesCauseNoDrops(t *testing.T) {
+	n := startSmallNode(t, nil)
+	filler := filepath.Join(n.mount, "filler")
+	testkit.Must(t, os.WriteFile(filler, make([]byte, 60<<20), 0o600))
+	acknowledged, err := n.publish(1000)
+	if err == nil {
+		t.Error("the node has acknowledged more than its disk holds")
+	}
+	testkit.Must(t, os.Remove(filler))
+	n.dropSessions()
+	n.checkRecovery(acknowledged)
+}
+
 func TestStartOnFullDisk(t *testing.T) {
 	n := startSmallNode(t, nil)
 	acknowledged, err := n.publish(600)

@@ -40,8 +40,9 @@ const (
 // space is the committer's view of the disk.
 type space struct {
 	spaceFS  SpaceFS // nil if the free space is unknown; the store then has no spare files
-	headroom int64   // free bytes that the store does not use
-	free     int64   // at the last reading
+	diskSize int64
+	headroom int64 // free bytes that the store does not use
+	free     int64 // at the last reading
 	freeAt   time.Time
 	denied   bool // an allocation has failed despite the reading, for example because of a quota
 	refillAt time.Time
@@ -60,7 +61,7 @@ func (d *Disk) fitDisk() {
 	if err != nil || size <= 0 {
 		return // some network and FUSE file systems report nothing
 	}
-	d.spaceFS, d.free, d.headroom = fsys, free, min(size/diskShare, maxHeadroom)
+	d.spaceFS, d.free, d.diskSize, d.headroom = fsys, free, size, min(size/diskShare, maxHeadroom)
 	d.o.SegmentSize = min(d.o.SegmentSize, max(size/diskShare, minScaledSegment))
 }
 
@@ -222,13 +223,21 @@ func (d *Disk) updateWarning(live, used, limitSlack, diskSlack int64) {
 	if warned {
 		margin += d.o.SegmentSize / 2
 	}
+	// While the warning lasts, its cause changes only a segment beyond the threshold, so that it does not flap.
+	wasDisplaced, bias := errors.Is(d.Warning(), engine.ErrOtherFiles), int64(0)
+	if wasDisplaced {
+		bias = d.o.SegmentSize
+	}
+	displaced := diskSlack-bias < limitSlack && capacity+reserveSegments*d.o.SegmentSize+d.headroom-bias < d.diskSize/2
 	switch low := capacity-live < margin; {
-	case low == warned:
+	case low == warned && (!low || displaced == wasDisplaced):
 		return
 	case low:
 		err := fmt.Errorf("the disk that holds %s is nearly full; free disk space, or delete sessions, retained messages or streams",
 			filepath.Clean(d.o.Dir))
-		if limitSlack < diskSlack {
+		if displaced {
+			err = fmt.Errorf("the disk that holds %s is nearly full, and %w; free disk space", filepath.Clean(d.o.Dir), engine.ErrOtherFiles)
+		} else if limitSlack < diskSlack {
 			err = fmt.Errorf("the store is close to its limit of %d bytes; raise store.max_bytes, or delete sessions, retained messages or streams",
 				d.o.MaxBytes)
 		}

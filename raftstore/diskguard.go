@@ -58,8 +58,11 @@ func (g *diskGuard) checkFile() error {
 	return err
 }
 
-// WriteErr returns an [ErrDisk] if the last write to raft's database has failed.
-func (s *Store) WriteErr() error { return s.run.Load().disk.err() }
+// WriteErr returns an [ErrDisk] if the last write to raft's database has failed, or the leader's snapshot cannot be stored.
+func (s *Store) WriteErr() error {
+	r := s.run.Load()
+	return cmp.Or(r.disk.err(), r.snapshots.errAfter(s.AppliedIndex()))
+}
 
 // CheckLogFile returns an error if raft's database has been deleted, replaced or so damaged that the node cannot store metadata.
 func (s *Store) CheckLogFile() error {

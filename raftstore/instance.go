@@ -26,7 +26,7 @@ type instance struct {
 	raft       *raft.Raft
 	transport  *trackingTransport
 	logs       checkedLog
-	snapshots  raft.SnapshotStore
+	snapshots  *snapshotStore
 	disk       *diskGuard
 	single     bool // the node is the only member; see Store.IsAlone
 	background sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -18,11 +19,18 @@ import (
 type snapshotStore struct {
 	raft.SnapshotStore
 	createMu sync.Mutex
+	failure  atomic.Pointer[snapshotFailure] // the latest one
+}
+
+// snapshotFailure is the reason why the snapshot at an index could not be written.
+type snapshotFailure struct {
+	index uint64
+	err   error
 }
 
 // openSnapshots opens the snapshot store, and deletes the partial snapshots of a crash, which raft would keep forever.
 // Raft must not be running.
-func openSnapshots(path string, hlog hclog.Logger) (raft.SnapshotStore, error) {
+func openSnapshots(path string, hlog hclog.Logger) (*snapshotStore, error) {
 	dir := filepath.Join(path, "snapshots")
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -45,8 +53,42 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
 	time.Sleep(time.Millisecond)
-	return s.SnapshotStore.Create(version, index, term, members, membersIndex, t)
+	note := func(err error) error {
+		if err != nil {
+			s.failure.Store(&snapshotFailure{index, err})
+		}
+		return err
+	}
+	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, t)
+	if err != nil {
+		return nil, note(err)
+	}
+	return guardedSink{sink, note}, nil
 }
+
+// errAfter returns an [ErrDisk] if a snapshot with changes after the given index could not be written. The node's own
+// snapshots never count, because it does not need them to follow the leader.
+func (s *snapshotStore) errAfter(applied uint64) error {
+	if f := s.failure.Load(); f != nil && f.index > applied {
+		return diskError{f.err}
+	}
+	return nil
+}
+
+// guardedSink passes the result of each write through note.
+type guardedSink struct {
+	raft.SnapshotSink
+	note func(error) error
+}
+
+// Write implements [raft.SnapshotSink].
+func (s guardedSink) Write(p []byte) (int, error) {
+	n, err := s.SnapshotSink.Write(p)
+	return n, s.note(err)
+}
+
+// Close implements [raft.SnapshotSink].
+func (s guardedSink) Close() error { return s.note(s.SnapshotSink.Close()) }
 
 // indexedReader carries a snapshot's last log index, which raft does not pass to the state machine.
 type indexedReader struct {

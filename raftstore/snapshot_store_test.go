@@ -2,7 +2,9 @@ package raftstore
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"os"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -43,5 +45,20 @@ func TestRestoreNeverGoesBack(t *testing.T) {
 	testkit.Must(t, restore(10))
 	if err := restore(9); err == nil || f.index() != 10 {
 		t.Errorf("got %v at index %d, want an error at index 10", err, f.index())
+	}
+}
+
+func TestFailedSnapshotCountsUntilItIsApplied(t *testing.T) {
+	dir := t.TempDir()
+	snapshots, err := openSnapshots(dir, hclog.NewNullLogger())
+	testkit.Must(t, err)
+	sink, err := snapshots.Create(raft.SnapshotVersionMax, 7, 2, raft.Configuration{}, 1, nil)
+	testkit.Must(t, err)
+	testkit.Must(t, os.RemoveAll(dir))
+	if sink.Close() == nil {
+		t.Fatal("a snapshot was written to a deleted directory")
+	}
+	if behind, current := snapshots.errAfter(6), snapshots.errAfter(7); !errors.Is(behind, ErrDisk) || current != nil {
+		t.Errorf("got %v at index 6 and %v at index 7, want ErrDisk and nil", behind, current)
 	}
 }

@@ -246,6 +246,7 @@ func (c *Cluster) SetAlarms(a *engine.Alarms) { c.alarms.Store(a) }
 
 // Start begins discovery, heartbeats and membership maintenance in the background.
 func (c *Cluster) Start(s *raftstore.Store) {
+	c.restoreStaleness()
 	c.store.Store(s)
 	c.prepareRejoin(s)
 	c.background.Go(func() { c.reconcileLoop(c.ctx) })

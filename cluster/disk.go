@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -21,6 +22,8 @@ import (
 const (
 	// probeFile is the file in the data directory that a member of a cluster writes once per heartbeat interval.
 	probeFile = "probe"
+	// probeCurrent and probeStale are its contents. They have the same size, so that a full disk can take either.
+	probeCurrent, probeStale = "\n", "s"
 	// stalledAfter is how long a write may take before the node's copies no longer count as current.
 	stalledAfter = time.Second
 	// hungAfter is how long a write may take before the node stops leading.
@@ -109,19 +112,36 @@ func (c *Cluster) confirmDisk(ctx context.Context) error {
 	}
 }
 
+// checkCopies returns an error if a copy of another node's journal has no space. Such a copy is current, but its journal
+// rejects messages as soon as the quorum depends on it.
+func (c *Cluster) checkCopies() error {
+	if r := c.replicator.Load(); r != nil {
+		for _, st := range r.copies.Status() {
+			if !st.Own && errors.Is(st.Err, engine.ErrStoreFull) {
+				return st.Err
+			}
+		}
+	}
+	return nil
+}
+
 // probeDisk writes and syncs a byte, unless the node is alone. It returns an error if the data directory cannot be used.
 func (c *Cluster) probeDisk() error {
 	if len(c.otherMembers()) == 0 {
 		return nil
 	}
 	path, files := filepath.Join(c.o.Dir, probeFile), store.SystemFS()
+	content, stale := probeCurrent, c.isStale()
+	if stale {
+		content = probeStale
+	}
 	f, err := files.Open(path)
 	if err != nil {
 		_ = files.Remove(path) // it may belong to another user; Create reports any other problem
 		f, err = files.Create(path)
 	}
 	if err == nil {
-		_, err = f.WriteAt([]byte{'\n'}, 0)
+		_, err = f.WriteAt([]byte(content), 0)
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if slices.ContainsFunc(diskFaults, func(fault error) bool { return errors.Is(err, fault) }) {
@@ -131,7 +151,7 @@ func (c *Cluster) probeDisk() error {
 		c.log.Debug("cannot probe the disk", "err", err)
 	}
 	s := c.store.Load()
-	if err := s.WriteErr(); err != nil && c.isStale() {
+	if err := s.WriteErr(); err != nil && stale {
 		return err
 	}
 	return s.CheckLogFile()

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -56,6 +57,87 @@ func TestDiskRejectsWrites(t *testing.T) {
 	a.resume(broken)
 }
 
+// fillerOf returns the path of the file that fills a node's volume.
+func fillerOf(b *box) string { return filepath.Join(filepath.Dir(b.dir), "filler") }
+
+// makeStale fills a follower's volume, bans the client "intruder" on the leader, and waits until the follower is not ready.
+func (f *fleet) makeStale(follower, leader *box) {
+	f.t.Helper()
+	ban := func(id string) {
+		f.must(leader, "POST", "/api/v3/banned", map[string]string{"as": "client_id", "who": id})
+	}
+	testkit.Within(f.t, adoptionTimeout, "the metadata needs a new block", func() bool {
+		testkit.FillDisk(f.t, fillerOf(follower)) // each time, because the node frees space
+		ban(strings.Repeat(rand.Text(), 8))
+		return strings.Contains(follower.log.String(), "raft.db: no space left")
+	})
+	ban("intruder")
+	testkit.Within(f.t, adoptionTimeout, "the node is not ready", func() bool { return !follower.isReady() })
+}
+
+// admits reports whether a client with a clean session can connect.
+func (b *box) admits(id string) bool {
+	c, err := b.visit(id, func(c *packet.Connect) { c.CleanStart, c.SessionExpiry = true, 0 })
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
+
+// TestStaleNodeWithOneCopy has no adoption to take the stale node out of the registry.
+func TestStaleNodeWithOneCopy(t *testing.T) {
+	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "1", "store.segment_size": "1MB"})
+	for _, b := range f.boxes {
+		testkit.NewVolume(t, filepath.Dir(b.dir), 256<<20)
+	}
+	f.start(f.boxes...)
+	f.awaitCopies(1, f.boxes...)
+	leader := f.leader(f.boxes[0])
+	full, other := f.others(leader)[0], f.others(leader)[1]
+	f.makeStale(full, leader)
+
+	f.stop(other) // its return begins an epoch that the stale node cannot store
+	f.start(other)
+	testkit.Within(t, adoptionTimeout, "the node is ready", other.isReady)
+	for range 20 {
+		id := rand.Text()
+		testkit.Within(t, adoptionTimeout, "a healthy node admits a new client", func() bool { return other.admits(id) })
+	}
+
+	f.awaitAlert(leader, "disk_hung.*"+full.name)
+	for _, b := range f.boxes {
+		f.kill(b)
+	}
+	testkit.Must(t, os.Remove(fillerOf(full)))
+	f.start(full)
+	f.awaitAlert(full, "metadata_stale")
+	if full.admits("intruder") {
+		t.Error("the banned client was admitted after a restart")
+	}
+	f.start(leader, other)
+	testkit.Within(t, adoptionTimeout, "the node admits clients again", func() bool { return full.admits("guest") })
+}
+
+// TestSafeToStopCountsNoFullCopy leaves a follower enough space for its metadata, but not for its copies.
+func TestSafeToStopCountsNoFullCopy(t *testing.T) {
+	f, _ := startOnVolumes(t)
+	leader := f.leader(f.boxes[0])
+	full := f.others(leader)[0]
+	a := f.newAudience(leader, "news", 1)
+	f.awaitReplication(leader, "it is safe to stop", func(r api.Replication) bool { return r.SafeToStop })
+	var disk syscall.Statfs_t
+	testkit.Must(t, syscall.Statfs(full.dir, &disk))
+	testkit.Must(t, os.WriteFile(fillerOf(full), make([]byte, int(disk.Bavail)*int(disk.Bsize)-8<<20), 0o600))
+	copyIsFull := regexp.MustCompile("disk full.*/replicas/")
+	testkit.Within(t, adoptionTimeout, "a copy is full", func() bool {
+		a.publish(leader, 20)
+		return copyIsFull.MatchString(full.log.String())
+	})
+	f.awaitReplication(leader, "it is not safe to stop", func(r api.Replication) bool { return !r.SafeToStop })
+	testkit.Must(t, os.Remove(fillerOf(full)))
+	f.awaitReplication(leader, "it is safe to stop", func(r api.Replication) bool { return r.SafeToStop })
+}
+
 // TestFullDiskAdmitsNoBannedClient bans a client while a follower has no space for the change.
 func TestFullDiskAdmitsNoBannedClient(t *testing.T) {
 	f, _ := startOnVolumes(t)
@@ -63,30 +145,19 @@ func TestFullDiskAdmitsNoBannedClient(t *testing.T) {
 	full := f.others(other)[0]
 	a := f.newAudience(full, "news", 3)
 	a.publish(full, 5)
-	filler := filepath.Join(filepath.Dir(full.dir), "filler")
-	ban := func(id string) {
-		f.must(other, "POST", "/api/v3/banned", map[string]string{"as": "client_id", "who": id})
-	}
-	testkit.Within(t, adoptionTimeout, "the metadata needs a new block", func() bool {
-		testkit.FillDisk(t, filler) // each time, because the node frees space
-		ban(strings.Repeat(rand.Text(), 8))
-		return strings.Contains(full.log.String(), "raft.db: no space left")
-	})
-	ban("intruder")
+	f.makeStale(full, other)
 	checkRejected := func() {
 		t.Helper()
-		if c, err := full.visit("intruder", func(c *packet.Connect) { c.CleanStart, c.SessionExpiry = true, 0 }); err == nil {
-			c.Close()
+		if full.admits("intruder") {
 			t.Fatal("the banned client was admitted")
 		}
 	}
-	testkit.Within(t, adoptionTimeout, "the node is not ready", func() bool { return !full.isReady() })
 	checkRejected()
 	f.awaitAlert(other, "metadata_stale.*no space left")
 	f.awaitAlert(other, "disk_hung.*"+full.name)
 	a.resume(other)
 
-	testkit.Must(t, os.Remove(filler))
+	testkit.Must(t, os.Remove(fillerOf(full)))
 	f.awaitCopies(3, f.boxes...)
 	f.awaitNoAlert(other, "metadata_stale|disk_hung")
 	a.publish(full, 5)

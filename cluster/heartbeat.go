@@ -291,6 +291,7 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	if r := c.replicator.Load(); r != nil && c.ready.Load() {
 		out.HomeBytes = &map[string]int64{r.own.id: r.o.HomeBytes()}
 	}
+	stale := c.isStale()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out.Roll = c.roster
@@ -303,11 +304,12 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	if gone != nil {
 		out.Gone = &gone
 	}
-	if c.ready.Load() {
+	// A stale node that lacks the current liveness table cannot serve its registry shards, so it must be marked down.
+	epoch := s.View().Liveness().Epoch
+	if c.ready.Load() && (!stale || epoch >= c.lease.epoch) {
 		out.Boot = &c.boot
 	}
-	epoch := int64(s.View().Liveness().Epoch)
-	out.Marks = &epoch
+	out.Marks = new(int64(epoch))
 	if p := c.peers[caller]; p != nil {
 		ms := time.Since(p.lastReady).Milliseconds() + 1
 		out.HeardMs = &ms

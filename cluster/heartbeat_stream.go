@@ -171,7 +171,7 @@ func (c *Cluster) answerHeartbeats(conn net.Conn, caller string) {
 		var reply heartbeatReply
 		state, err := c.State(caller)
 		if err == nil && request[0] == askDisk {
-			err = c.confirmDisk(c.ctx)
+			err = cmp.Or(c.confirmDisk(c.ctx), c.checkCopies())
 		}
 		reply.HeardMs, state.HeardMs = state.HeardMs, nil
 		text, _ := json.Marshal(state) // it has no field that can fail

@@ -178,7 +178,7 @@ func (c *Cluster) describeUncertainty(members []raftstore.Member, silent map[str
 	case c.diskWaitOf(leader) >= stalledAfter:
 		return fmt.Sprintf("The state of the copies cannot be confirmed, because the disk of the leader %s does not respond.", c.nameOf(leader))
 	case silent[leader]:
-		return fmt.Sprintf("The state of the copies cannot be confirmed, because the leader %s or its disk does not respond.", c.nameOf(leader))
+		return fmt.Sprintf("The state of the copies cannot be confirmed, because the leader %s or its disk does not respond, or that disk is full.", c.nameOf(leader))
 	case leader == "" || epoch > 0 && !c.HoldsLease(epoch):
 		return "The state of the copies cannot be confirmed, because this node is not in contact with a leader."
 	}

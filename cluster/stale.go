@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 )
@@ -17,11 +19,13 @@ type metadataProgress struct {
 	applied   uint64 // by this node
 	newest    uint64 // the highest index that another member has reported as applied
 	hasLeader bool
+	complete  bool // newest covers the leader's index, or there is no other member
 	writeErr  error
 }
 
 // staleness decides whether the node's metadata is stale. Only a node that is behind another one can be stale, so the most
-// current node keeps serving even if all disks are full. Once it is stale, it stays so until it has caught up.
+// current node keeps serving even if all disks are full. Once it is stale, it stays so until it has caught up with a
+// leader. The probe file carries that state across a restart.
 type staleness struct {
 	mu         sync.Mutex // guards the fields, and orders the calls of notify
 	stale      bool
@@ -39,7 +43,12 @@ func (s *staleness) update(p metadataProgress, now time.Time) {
 		s.stuckSince = now
 	}
 	stuck := !s.stuckSince.IsZero() && now.Sub(s.stuckSince) >= stuckAfter
-	s.stale, s.applied = behind && (s.stale || stuck || p.writeErr != nil), p.applied
+	if s.stale {
+		s.stale = behind || !p.complete
+	} else {
+		s.stale = behind && (stuck || p.writeErr != nil)
+	}
+	s.applied = p.applied
 }
 
 // OnStale calls notify at once and whenever the node's metadata becomes stale or current. The cluster must have been started.
@@ -49,6 +58,14 @@ func (c *Cluster) OnStale(notify func(stale bool)) {
 	defer c.staleness.mu.Unlock()
 	c.staleness.notify = notify
 	notify(c.staleness.stale)
+}
+
+// restoreStaleness makes the node stale if it was so when it stopped.
+func (c *Cluster) restoreStaleness() {
+	content, _ := os.ReadFile(filepath.Join(c.o.Dir, probeFile)) // a node that has always been alone has no such file
+	c.staleness.mu.Lock()
+	defer c.staleness.mu.Unlock()
+	c.staleness.stale = string(content) == probeStale
 }
 
 func (c *Cluster) isStale() bool {
@@ -81,14 +98,15 @@ func (c *Cluster) updateStaleness() {
 
 func (c *Cluster) metadataProgress() metadataProgress {
 	var newest uint64
-	members := c.otherMembers()
+	s, members := c.store.Load(), c.otherMembers()
+	leader, complete := s.Leader(), len(members) == 0 || s.Leads()
 	c.mu.Lock()
 	for _, m := range members {
 		if p := c.peers[m.ID]; p != nil && p.state.You { // otherwise its index belongs to the log of another cluster
 			newest = max(newest, uint64(p.state.Applied))
+			complete = complete || m.ID == leader && p.state.Leader != nil && *p.state.Leader == leader
 		}
 	}
 	c.mu.Unlock()
-	s := c.store.Load()
-	return metadataProgress{applied: s.AppliedIndex(), newest: newest, hasLeader: s.HasLeader(), writeErr: s.WriteErr()}
+	return metadataProgress{applied: s.AppliedIndex(), newest: newest, hasLeader: s.HasLeader(), complete: complete, writeErr: s.WriteErr()}
 }

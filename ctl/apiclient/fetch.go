@@ -120,7 +120,7 @@ const codeUnknownError = 102
 var sentences = map[string]string{
 	"already_started":     "the plugin is already loaded",
 	"not_started":         "the plugin is not loaded",
-	"no_leader":           "the cluster has no leader to confirm the change, which may still take effect later; check that a quorum of its nodes is running",
+	"no_leader":           "the cluster has no leader to confirm the change, which may still take effect later; check that a quorum of its nodes is running and has free disk space",
 	"nodedown":            "a node that this request needs is down or unreachable",
 	"bad_topic":           "the topic name or filter is not valid",
 	"session_not_found":   "the client has no session",

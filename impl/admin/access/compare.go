@@ -20,7 +20,8 @@ var differences = []struct {
 	alarm, title, advice string
 	describe             func(nodeState) (key, text string)
 }{
-	{"access_rules_differ", "The nodes have different access rules", "To give all nodes the same rules, run: lacewing ctl acl import FILE",
+	{"access_rules_differ", "The nodes have different access rules",
+		"Resolve any metadata_stale alarm first. To give all nodes the same rules, run: lacewing ctl acl import FILE",
 		func(s nodeState) (key, text string) {
 			return s.Rules.Digest + s.NoMatch, fmt.Sprintf("%s rules with checksum %.8s, acl_nomatch %s",
 				strings.ReplaceAll(string(s.Rules.Source), "_", "-"), s.Rules.Digest, s.NoMatch)

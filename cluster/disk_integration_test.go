@@ -123,14 +123,18 @@ func TestSafeToStopCountsNoFullCopy(t *testing.T) {
 	f, _ := startOnVolumes(t)
 	leader := f.leader(f.boxes[0])
 	full := f.others(leader)[0]
-	a := f.newAudience(leader, "news", 1)
+	f.newAudience(leader, "news", 1)
 	f.awaitReplication(leader, "it is safe to stop", func(r api.Replication) bool { return r.SafeToStop })
 	var disk syscall.Statfs_t
 	testkit.Must(t, syscall.Statfs(full.dir, &disk))
 	testkit.Must(t, os.WriteFile(fillerOf(full), make([]byte, int(disk.Bavail)*int(disk.Bsize)-8<<20), 0o600))
 	copyIsFull := regexp.MustCompile("disk full.*/replicas/")
+	publisher := f.visitSoon(leader, "publisher")
+	defer publisher.Leave()
+	// A copy is full when it has used up its current segment. The messages are large enough to get there in a few commits,
+	// and small enough to leave most of the reserve, so that the copy stays current.
 	testkit.Within(t, adoptionTimeout, "a copy is full", func() bool {
-		a.publish(leader, 20)
+		testkit.Must(t, publisher.Publish("news", 1, false, strings.Repeat("x", 64<<10)))
 		return copyIsFull.MatchString(full.log.String())
 	})
 	f.awaitReplication(leader, "it is not safe to stop", func(r api.Replication) bool { return !r.SafeToStop })

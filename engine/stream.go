@@ -206,7 +206,7 @@ type StreamInfo struct {
 
 	Messages, Bytes         int64
 	FirstOffset, LastOffset uint64    // 0 if it is empty
-	Oldest, Newest          time.Time // zero if it is empty
+	Oldest, Newest          time.Time // the range of Message.At; zero if it is empty
 	Bookmarks               map[string]string
 }
 

@@ -171,12 +171,8 @@ func (s *Session) describeStream() StreamInfo {
 	if q.n == 0 {
 		return info
 	}
-	info.FirstOffset, info.LastOffset, info.Oldest = q.firstSeq(), q.lastOffset(), s.e.timeline.Time(q.oldest())
-	if pages, tail := q.streamParts(); tail.n > 0 {
-		info.Newest = s.e.onCurrentClock(&tail.at(tail.n - 1).m.Message).At
-	} else {
-		info.Newest = time.Unix(0, pages[len(pages)-1].index.latest)
-	}
+	info.FirstOffset, info.LastOffset = q.firstSeq(), q.lastOffset()
+	info.Oldest, info.Newest = s.streamPeriod()
 	return info
 }
 

@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"math"
 	"math/bits"
 	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -13,10 +15,40 @@ import (
 // A filter holds one key for each whole topic, and one for each pair of depth and level. The pairs also serve a topic filter such as
 // +/42/temp. The hash function is part of the file format.
 
-// pageIndex describes the messages of a stream's page, including the skipped ones.
+// pageIndex describes the messages of a stream's page. Its filter includes the skipped ones.
 type pageIndex struct {
 	earliest, latest int64  // of Message.At, as Unix times in nanoseconds
 	bloomSize        uint32 // bytes of the filter; it does not apply to a borrowed page
+}
+
+// narrowed returns a copy of x with the times of the entries that remain in its page. Reads may still be using x.
+func (x pageIndex) narrowed(rest []entry) *pageIndex {
+	x.earliest, x.latest = math.MaxInt64, math.MinInt64
+	var v bodyView
+	for i := range rest {
+		_ = v.read(rest[i].body) // pager.read has checked it
+		x.earliest, x.latest = min(x.earliest, v.at), max(x.latest, v.at)
+	}
+	return &x
+}
+
+// periodSlots is how many messages streamPeriod examines at each end of those in memory. It bounds the time that publishers wait.
+const periodSlots = 1 << 15
+
+// streamPeriod returns the earliest and the latest Message.At of a stream that is not empty. Those need not belong to its first and
+// last message, because each time comes from the node that accepted the message. s.mu is held.
+func (s *Session) streamPeriod() (oldest, newest time.Time) {
+	earliest, latest := int64(math.MaxInt64), int64(math.MinInt64)
+	pages, tail := s.queue.streamParts()
+	for _, p := range pages {
+		earliest, latest = min(earliest, p.index.earliest), max(latest, p.index.latest)
+	}
+	skew := s.e.timeline.Skew()
+	for i := range min((tail.n+1)/2, periodSlots) {
+		front, back := tail.at(i).m.received()+skew, tail.at(tail.n-1-i).m.received()+skew
+		earliest, latest = min(earliest, front, back), max(latest, front, back)
+	}
+	return time.Unix(0, earliest), time.Unix(0, latest)
 }
 
 // A bloom is a Bloom filter whose size is a power of two. Each key sets four bits.

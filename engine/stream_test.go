@@ -138,6 +138,34 @@ func TestStreamLimits(t *testing.T) {
 	})
 }
 
+// Messages from other nodes are older than their arrival, and can arrive in any order of time.
+func TestStreamPeriodCoversItsMessages(t *testing.T) {
+	withAndWithoutPages(t, 1, func(t *testing.T, c *streamScene) {
+		c.sendNumbers(0, 0, 0)
+		start := c.read(0, engine.StreamQuery{})[0].At
+		c.pass(time.Minute)
+		for n := range 40 {
+			at := start.Add(time.Duration(n*7%41-5) * time.Second)
+			_, err := c.nodes[0].e.Publish(&engine.Message{Topic: "from/x", QoS: 1, At: at})
+			testkit.Must(t, err)
+		}
+		c.wait(2 * time.Second)
+		byTime := func(a, b engine.StreamMessage) int { return a.At.Compare(b.At) }
+		for n := range 40 {
+			if n%10 == 9 {
+				c.crash(0, 0)
+				c.back(0)
+			}
+			all, info := c.read(0, engine.StreamQuery{}), c.streams(0).Local()[0]
+			oldest, newest := slices.MinFunc(all, byTime).At, slices.MaxFunc(all, byTime).At
+			if !info.Oldest.Equal(oldest) || !info.Newest.Equal(newest) {
+				t.Fatalf("%d messages: got %v to %v, want %v to %v", len(all), info.Oldest, info.Newest, oldest, newest)
+			}
+			c.must(func(ctx context.Context) error { _, err := c.streams(0).Purge(ctx, "s", all[1].Offset); return err })
+		}
+	})
+}
+
 func TestStreamFollowsItsDefinition(t *testing.T) {
 	withAndWithoutPages(t, 2, func(t *testing.T, c *streamScene) {
 		c.send(1, "from/a=1", "other=no")

@@ -114,6 +114,7 @@ func (s *Session) trimOnce(limit *streamLimit, read *pageCopy, content pageConte
 		s.stagePages(&PageChange{}, nil, []*page{p})
 	} else {
 		p.startAt(b, entries[removed:])
+		p.index = p.index.narrowed(entries[removed:])
 		s.stagePages(&PageChange{}, []*page{p}, nil)
 	}
 	return removed, nil, nil

@@ -46,7 +46,7 @@ func (s *Service) Series(ctx context.Context, name string, p api.GetStreamSeries
 	complete, err := s.scan(ctx, name, q, seriesTime, func(m *engine.StreamMessage) bool {
 		reached = m.At
 		if v, ok := field.Read(m.Payload); ok {
-			// Times need not increase with the offset, so a message can lie just outside the default period.
+			// A message can lie outside the default period, for example after a step of the clock.
 			intervals[max(0, min((m.At.UnixMilli()-since)/width, int64(len(intervals)-1)))].add(v)
 		} else {
 			out.Skipped++

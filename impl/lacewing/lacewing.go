@@ -43,7 +43,8 @@ func errorHandler(log *slog.Logger) echo.HTTPErrorHandler {
 			return
 		}
 		status, message := failure(err)
-		disconnected := errors.Is(err, context.Canceled) && c.Request().Context().Err() != nil
+		// A client that leaves cancels the work, or fails the write of the response.
+		disconnected := errors.Is(c.Request().Context().Err(), context.Canceled) && (errors.Is(err, context.Canceled) || c.Response().Committed)
 		if status == http.StatusInternalServerError && !disconnected {
 			log.Error("Lacewing API request failed", "path", c.Request().URL.Path, "err", err)
 		}

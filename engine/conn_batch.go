@@ -21,18 +21,19 @@ type Batch struct {
 	// awaitsRound says that the current packet has added to queues that the pager cannot write fast enough.
 	awaitsRound bool
 
-	counts  [NumMetrics]int64 // counted in this round
-	swept   uint32            // value of Engine.sweeps at the last sweep
-	now     int64             // instant at which the round began; 0 between rounds
-	touched []*Conn           // connections with output that this Batch will write
-	urgent  []*Conn           // touched connections with enough output to be written early
-	feeds   sessionQueue      // sessions that are ready for more retained messages
-	ready   []*sub            // members of share groups that have room again
-	members []*sub            // members of share groups that have joined, left, connected or disconnected
-	vec     [][]byte          // scratch: argument of Transport.Write
-	staged  Position          // store position that the response to the current packet waits for
-	receipt receipt           // publisher of the next injected message, if it has a receipt
-	wanted  Position          // highest store position that anything in this round waits for
+	counts    [NumMetrics]int64   // counted in this round
+	swept     uint32              // value of Engine.sweeps at the last sweep
+	now       int64               // instant at which the round began; 0 between rounds
+	touched   []*Conn             // connections with output that this Batch will write
+	urgent    []*Conn             // touched connections with enough output to be written early
+	feeds     sessionQueue        // sessions that are ready for more retained messages
+	ready     []*sub              // members of share groups that have room again
+	members   []*sub              // members of share groups that have joined, left, connected or disconnected
+	oversized []oversizedDelivery // deliveries of share groups that their members cannot take
+	vec       [][]byte            // scratch: argument of Transport.Write
+	staged    Position            // store position that the response to the current packet waits for
+	receipt   receipt             // publisher of the next injected message, if it has a receipt
+	wanted    Position            // highest store position that anything in this round waits for
 
 	topics      *topicCache    // match results by topic; nil until first used
 	cacheMisses int            // misses of that cache during the current read
@@ -166,7 +167,7 @@ func (b *Batch) finish() {
 	used := b.now != 0
 	b.begin()
 	b.fireHooks()
-	for again := true; again; again = len(b.ready)+len(b.members) > 0 { // a write can give a member room
+	for again := true; again; again = len(b.ready)+len(b.members)+len(b.oversized) > 0 { // a write can give a member room
 		b.balanceGroups()
 		if b.e.links.pending.Load() {
 			b.e.sendRoutes(b)

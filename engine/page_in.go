@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,24 +91,24 @@ func (p *pager) load() {
 	}
 }
 
-// loadPages turns the first pages of s back into deliveries. After an error the request stands, and has to be repeated.
+// loadLimit returns the memory that one step may load.
+func (p *pager) loadLimit() int64 {
+	if p.store.Err() != nil {
+		return min(p.share.Load(), fullStoreLoad)
+	}
+	return min(p.share.Load(), maxLoad)
+}
+
+// loadPages turns the first pages of s back into deliveries, or does a step of its search. After an error the request stands, and
+// has to be repeated.
 func (s *Session) loadPages(ctx context.Context) error {
 	e := s.e
-	limit := min(e.pager.share.Load(), maxLoad)
-	if e.durable.store.Err() != nil {
-		limit = min(limit, fullStoreLoad)
-	}
+	limit := e.pager.loadLimit()
 	var pages []*queue.PageCopy
 	s.mu.Lock()
+	search := s.pages.search
 	if s.queue.Len() > 0 {
-		for size, list := int64(0), s.queue.Head().Pages(); len(pages) < len(list) && size < limit; {
-			p := list[len(pages)]
-			size += p.Cost() * int64(p.Count)
-			if len(pages) > 0 && size > limit {
-				break
-			}
-			pages = append(pages, new(queue.CopyPage(p)))
-		}
+		pages = s.nextPages(search, limit)
 	}
 	s.mu.Unlock()
 	reader := pageReaders.Get().(*pageReader)
@@ -126,16 +127,27 @@ func (s *Session) loadPages(ctx context.Context) error {
 		pages, err = nil, nil
 	}
 
+	var sifted *siftedPages
+	if search != nil && err == nil {
+		sifted, err = search.sift(ctx, pages, contents)
+		defer sifted.close()
+	}
+
 	b, groups := e.borrowBatch(), e.groupsOf(contents)
 	var foreign []slot
 	s.subMu.Lock()
 	s.mu.Lock()
-	s.pages.loading = err != nil
-	if err == nil {
-		s.pages.failingAt = 0
-		foreign = s.restoreEntries(b, pages, contents, groups, limit)
-	} else if s.pages.failingAt == 0 {
-		s.pages.failingAt = b.now
+	s.pages.loading, s.pages.search = err != nil && search == nil, nil
+	if err != nil && search != nil { // its group repeats it, so that the queue's own consumer is not held up meanwhile
+		s.pages.searchAt = b.now + int64(retryInterval)
+	}
+	switch {
+	case err != nil:
+		s.pages.failingAt = cmp.Or(s.pages.failingAt, b.now)
+	case search != nil:
+		s.pages.failingAt, foreign = 0, s.liftEntries(b, sifted, groups)
+	default:
+		s.pages.failingAt, foreign = 0, s.restoreEntries(b, pages, contents, groups, limit)
 	}
 	s.resumeConsumers(b)
 	s.mu.Unlock()
@@ -150,7 +162,35 @@ func (s *Session) loadPages(ctx context.Context) error {
 		s.readAhead()
 		s.mu.Unlock()
 	}
+	if err != nil && search != nil {
+		e.pager.fail("cannot take the messages of a share group out of a queue on disk", fmt.Errorf("%s: %w", s.queueName(), err))
+		return nil
+	}
 	return err
+}
+
+// maxSiftedPages bounds the pages in one step of a search, because each is looked up in its lane.
+const maxSiftedPages = 64
+
+// nextPages returns the pages to read next, which are in one lane: the first ones, or the first that x has to search if it is not
+// nil. s.mu is held.
+func (s *Session) nextPages(x *backlogSearch, limit int64) (pages []*queue.PageCopy) {
+	size := int64(0)
+	for l := range s.queue.Lanes {
+		for _, p := range l.Pages() {
+			if x != nil && !x.mayBeIn(p) {
+				continue
+			}
+			if size += p.Cost() * int64(p.Count); len(pages) > 0 && size > limit || x != nil && len(pages) == maxSiftedPages {
+				break
+			}
+			pages = append(pages, new(queue.CopyPage(p)))
+		}
+		if x == nil || len(pages) > 0 {
+			break
+		}
+	}
+	return pages
 }
 
 // groupsOf returns the share groups that the entries are for, by name. A group without members is nil.
@@ -197,65 +237,102 @@ func (s *Session) resumeConsumers(b *Batch) {
 	}
 }
 
-// restoreEntries moves entries that take up to limit bytes of memory from the given pages to the head of their lane, as
-// far as those pages are still its first ones. The deliveries of groups that s has left are staged too, but returned instead
-// of queued, and the caller passes them to the other members. s.subMu and s.mu are held.
-func (s *Session) restoreEntries(b *Batch, pages []*queue.PageCopy, contents []pageContent, groups map[string]*shareGroup, limit int64) (foreign []slot) {
-	if len(pages) == 0 || pages[0].Of.Gone {
-		return nil
-	}
-	du, d := &b.e.durable, s.persisted.Load()
+// A pageLoad turns entries into deliveries at the head of their lane. The deliveries of groups that the session has left are staged
+// too, but not queued, and the caller passes them to the other members. The session's subMu and mu are held while it is used.
+type pageLoad struct {
+	entryReader
+	s      *Session
+	groups map[string]*shareGroup // see groupsOf
+	screen *screen                // the session's filters, once they have been needed
+
+	change  PageChange
+	loaded  []*refMessage
+	foreign []slot
+	entries int
+	cost    int64
+}
+
+// beginLoad returns a load into the queue of s. s.subMu and s.mu are held.
+func (s *Session) beginLoad(b *Batch, groups map[string]*shareGroup) *pageLoad {
 	s.clearLoaded()
-	r := entryReader{b: b, group: func(name string) *shareGroup {
+	return &pageLoad{s: s, groups: groups, entryReader: entryReader{b: b, group: func(name string) *shareGroup {
 		if u := s.subs.get(name); u != nil {
 			return u.group
 		}
 		return nil
-	}}
-	var c PageChange
+	}}}
+}
+
+// add loads the entry x of p, and returns the size of its message. The delivery gets the given flags.
+func (l *pageLoad) add(p *page, x *pagefile.Entry, flags uint8) (size int) {
+	s, b, sl := l.s, l.b, l.slot(x)
+	size = sl.Msg.Size()
+	l.entries, l.cost = l.entries+1, l.cost+int64(size+queue.DeliveryOverhead)
+	var former *shareGroup
+	if sl.Group == nil && sl.QoS > 0 && x.MayChangeMember() {
+		former = l.groups[string(x.Share)]
+	}
+	screened := p.Flags&queue.PageScreened != 0
+	if screened && l.screen == nil {
+		l.screen = s.currentFilters()
+	}
+	if former != nil {
+		sl.Group = former.handle()
+	} else if screened && !l.screen.covers(sl.Msg.Topic) {
+		b.dropped(s, sl.Msg, DropDenied)
+		sl.Msg.Unref()
+		return size
+	}
+	if s.persisted.Load() == nil {
+		sl.Seq = 0
+	}
+	if sl.Seq != 0 {
+		b.e.durable.assignNumber(sl.Msg)
+		l.change.Load = append(l.change.Load, LoadedDelivery{*recordOf(&sl, b), b.e.onCurrentClock(&sl.Msg.Message)})
+		l.loaded = append(l.loaded, sl.Msg)
+	}
+	if former != nil {
+		l.foreign = append(l.foreign, sl)
+		return size
+	}
+	sl.Flags |= queue.Loaded
+	sl.Flags |= flags
+	s.queue.PushLoaded(p, &sl)
+	s.noteDeadline(sl.Msg.ExpiresAt())
+	return size
+}
+
+// finish stages the deliveries together with the changes to their pages, and returns those for other members.
+func (l *pageLoad) finish(put, gone []*page) (foreign []slot) {
+	if l.entries == 0 {
+		return nil
+	}
+	l.s.noteLoaded(l.loaded, l.b.stage(l.s.stagePages(&l.change, put, gone)))
+	p := &l.b.e.pager
+	p.grow(l.cost)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stats.PagedIn += int64(l.entries)
+	return l.foreign
+}
+
+// restoreEntries loads entries that take up to limit bytes of memory from the given pages, as far as those are still the first of
+// their lane. It returns the deliveries for other members. s.subMu and s.mu are held.
+func (s *Session) restoreEntries(b *Batch, pages []*queue.PageCopy, contents []pageContent, groups map[string]*shareGroup, limit int64) (foreign []slot) {
+	if len(pages) == 0 || pages[0].Of.Gone {
+		return nil
+	}
+	l := s.beginLoad(b, groups)
 	var put, gone []*page
-	var loaded []*refMessage
-	taken, left := 0, limit
 	for i, old := range pages {
 		p := old.Of
-		if contents[i].err != nil || p.Gone || s.queue.Lane(int(p.Priority)).Pages()[0] != p || left <= 0 {
+		if contents[i].err != nil || p.Gone || s.queue.Lane(int(p.Priority)).Pages()[0] != p || l.cost >= limit {
 			break
 		}
-		var allowed *screen
-		if p.Flags&queue.PageScreened != 0 {
-			allowed = s.currentFilters()
-		}
 		entries, n, size := contents[i].entries[p.Skip-old.Skip:], 0, 0
-		for ; n < len(entries) && left > 0; n++ {
-			sl := r.slot(&entries[n])
-			size, left = size+sl.Msg.Size(), left-int64(sl.Msg.Size()+queue.DeliveryOverhead)
-			var former *shareGroup
-			if sl.Group == nil && len(entries[n].Share) > 0 && sl.QoS > 0 && (sl.QoS == 1 || sl.Flags&queue.Sent == 0) { // [MQTT-4.8.2-5]
-				former = groups[string(entries[n].Share)]
-			}
-			if former != nil {
-				sl.Group = former.handle()
-			} else if allowed != nil && !allowed.covers(sl.Msg.Topic) {
-				b.dropped(s, sl.Msg, DropDenied)
-				sl.Msg.Unref()
-				continue
-			}
-			if d == nil {
-				sl.Seq = 0
-			}
-			if sl.Seq != 0 {
-				du.assignNumber(sl.Msg)
-				c.Load, loaded = append(c.Load, LoadedDelivery{*recordOf(&sl, b), b.e.onCurrentClock(&sl.Msg.Message)}), append(loaded, sl.Msg)
-			}
-			if former != nil {
-				foreign = append(foreign, sl)
-				continue
-			}
-			sl.Flags |= queue.Loaded
-			s.queue.PushLoaded(p, &sl)
-			s.noteDeadline(sl.Msg.ExpiresAt())
+		for ; n < len(entries) && l.cost < limit; n++ {
+			size += l.add(p, &entries[n], 0)
 		}
-		taken += n
 		s.queue.SkipEntries(p, int32(n), int32(size))
 		if p.Gone {
 			gone = append(gone, p)
@@ -264,16 +341,45 @@ func (s *Session) restoreEntries(b *Batch, pages []*queue.PageCopy, contents []p
 			put = append(put, p)
 		}
 	}
-	if taken == 0 {
-		return nil
+	return l.finish(put, gone)
+}
+
+// liftEntries loads the entries that a search has found, and replaces their pages with those that have the other entries. It stops at
+// a page that has changed, and returns the deliveries for other members. s.subMu and s.mu are held.
+func (s *Session) liftEntries(b *Batch, found *siftedPages, groups map[string]*shareGroup) (foreign []slot) {
+	l, x := s.beginLoad(b, groups), found.search
+	var put, gone []*page
+	for i := range found.pages {
+		part := &found.pages[i]
+		sp := &found.writer.spans[i]
+		p := sp.Before
+		if !sp.Pages[0].IsCurrent() {
+			break
+		}
+		// The group's earlier deliveries come first.
+		if _, next := s.queue.Lane(int(p.Priority)).Lift(x.group.handle(), x.mayBeIn, x.wantsDelivery); next != p {
+			break
+		}
+		if len(part.wanted) == 0 {
+			p.MarkSorted(part.others, x.name, x.sort)
+			continue
+		}
+		for j := range part.wanted {
+			l.add(p, &part.wanted[j], queue.Lifted)
+		}
+		if len(sp.fresh) == 0 {
+			s.queue.RemovePages(func(other *page) bool { return other == p })
+		} else {
+			s.queue.Replace(&sp.Span, sp.fresh) // it succeeds, because the page is current
+		}
+		for _, fresh := range sp.fresh {
+			fresh.Source = found.file
+			fresh.MarkSorted(nil, x.name, x.sort)
+			s.noteDeadline(fresh.Expires)
+		}
+		put, gone = append(put, sp.fresh...), append(gone, p)
 	}
-	s.noteLoaded(loaded, b.stage(s.stagePages(&c, put, gone)))
-	p := &b.e.pager
-	p.grow(limit - left)
-	p.mu.Lock()
-	p.stats.PagedIn += int64(taken)
-	p.mu.Unlock()
-	return foreign
+	return l.finish(put, gone)
 }
 
 // startPageAt updates the bounds of p after its first entries have been loaded, so that a restore sorts it after them.

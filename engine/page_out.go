@@ -47,15 +47,10 @@ func readAheadShare(budget int64, consumers int) int64 {
 	return min(max(budget/4/int64(max(consumers, 1)), minReadAhead), maxReadAhead)
 }
 
-// mustStay reports whether the queued delivery p can never be paged out. The messages of a share group that keeps an order
-// change their member all at once, and a Handover has to find its copies.
+// mustStay reports whether the queued delivery p can never be paged out. A Handover has to find its copies, and a restore could
+// not order a page with deliveries that have overtaken others.
 func mustStay(p *slot) bool {
-	if p.Group != nil {
-		if strategy := groupOf(p).strategy.Load(); strategy != nil && strategy.keepsOrder() {
-			return true
-		}
-	}
-	return p.Flags&queue.Copied != 0 || isImported(&p.Msg.Message)
+	return p.Flags&(queue.Copied|queue.Lifted) != 0 || isImported(&p.Msg.Message)
 }
 
 // isConsuming reports whether the front of the queue of s may be needed soon: by its client, by the consumer of its outbox, or by
@@ -368,20 +363,10 @@ func (w *pageWriter) write(ctx context.Context) error {
 		}
 	}()
 	unread := w.encodeSpans(ctx)
-	w.weigh()
-	if len(w.file.Data) == 0 {
-		return unread
+	src, err := w.writeFile(ctx)
+	if src == nil {
+		return cmp.Or(err, unread)
 	}
-	id, err := w.store.WritePageFile(ctx, w.file.Data)
-	if err != nil {
-		return fmt.Errorf("write a page file: %w", err)
-	}
-	src := &pagefile.Source{File: id, Size: int64(len(w.file.Data)), Pages: 1} // the extra page keeps it until the end
-	w.mu.Lock()
-	w.files[id] = src
-	w.stats.FileBytes += src.Size
-	w.stats.WrittenBytes += src.Size
-	w.mu.Unlock()
 	paged := 0
 	// From last to first, because replacing a run moves the deliveries after it to another part of the queue.
 	for i := len(w.spans) - 1; i >= 0; i-- {
@@ -391,11 +376,36 @@ func (w *pageWriter) write(ctx context.Context) error {
 		}
 	}
 	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.stats.PagedOut += int64(paged)
+	w.mu.Unlock()
+	w.releaseFile(src)
+	return unread
+}
+
+// writeFile stores the encoded spans as a file, which stays at least until releaseFile is called. It returns nil if there are none.
+func (w *pageWriter) writeFile(ctx context.Context) (*pagefile.Source, error) {
+	w.weigh()
+	if len(w.file.Data) == 0 {
+		return nil, nil
+	}
+	id, err := w.store.WritePageFile(ctx, w.file.Data)
+	if err != nil {
+		return nil, fmt.Errorf("write a page file: %w", err)
+	}
+	src := &pagefile.Source{File: id, Size: int64(len(w.file.Data)), Pages: 1}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.files[id] = src
+	w.stats.FileBytes += src.Size
+	w.stats.WrittenBytes += src.Size
+	return src, nil
+}
+
+func (w *pageWriter) releaseFile(src *pagefile.Source) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	src.Pages--
 	w.checkFile(src)
-	return unread
 }
 
 // encode appends the entries of the pages of sp and then its run to the file, and sets sp.fresh.
@@ -461,6 +471,7 @@ func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *Message, known 
 	p.Length, p.Count, p.Bytes = uint32(len(w.file.Data))-p.Offset, p.Count+1, p.Bytes+int32(message.Size(m))
 	p.First, p.Last = cmp.Or(p.First, x.Seq), max(p.Last, x.Seq)
 	p.Flags |= flags | flagIf(len(x.Share) > 0, queue.PageShared)
+	p.NoteEntry(x)
 	if at := message.ExpiresAt(m); at == 0 || p.Expires == 0 {
 		p.Expires = 0
 	} else {

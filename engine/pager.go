@@ -102,12 +102,15 @@ type pager struct {
 
 // sessionPages is the pager's state of one session. It is guarded by Session.mu.
 type sessionPages struct {
-	owner     uint64   // the session's number in the records of its pages
-	loadedAt  Position // the deliveries with queue.Loaded may be sent once this is committed
-	failingAt int64    // since when its next page cannot be read, or 0
-	listed    bool     // it is in pager.sessions
-	loading   bool     // its next page has been requested
-	pinned    bool     // its queue has messages that must stay in memory; see mustStay
+	owner     uint64         // the session's number in the records of its pages
+	loadedAt  Position       // the deliveries with queue.Loaded may be sent once this is committed
+	failingAt int64          // since when its next page cannot be read, or 0
+	search    *backlogSearch // what the loader is to look for in place of the next page, or nil
+	searchAt  int64          // when a search that has failed may be repeated
+	sorting   []*shareGroup  // the groups that have not finished sorting its queue; see share_order.go
+	listed    bool           // it is in pager.sessions
+	loading   bool           // its next page has been requested
+	pinned    bool           // its queue has messages that must stay in memory; see mustStay
 }
 
 // retryInterval is the pause before background work on pages is repeated.

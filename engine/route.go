@@ -28,10 +28,11 @@ type sub struct {
 	offline bool
 	// moved says that a member is a forwarding stub, or that a node has no other members. Guarded by node.mu.
 	moved bool
-	// saturated and backlog are the fields of a node's groupState. Guarded by node.mu.
-	saturated, backlog bool
+	// saturated, backlog, persistent and maxPacket are the fields of a node's groupState. Guarded by node.mu.
+	saturated, backlog, persistent bool
 	// busy says that the member had no room for a message, and holds that it is in group.holders. Guarded by group.mu.
 	busy, holds bool
+	maxPacket   uint32
 	// keys identifies a node's connected members in a group that hashes, in the form of groupState.members. Guarded by
 	// node.mu.
 	keys *string

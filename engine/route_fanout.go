@@ -21,6 +21,7 @@ type fanout struct {
 	several    bool        // the message has more than one receiver
 	group      *shareGroup // the share group of the current delivery, which a link reports; usually nil
 	offer      offer       // the terms on which a share group offers the message; usually zero
+	tooLarge   bool        // a member of the share group has found the message too large
 	final      bool        // a QoS 2 delivery was not persisted, so the publication cannot be revoked
 }
 

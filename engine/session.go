@@ -204,6 +204,9 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 			s.dropFront(b)
 			continue
 		}
+		if f.Group != nil && s.awaitsSort(f) {
+			break
+		}
 		if f.Seq != 0 && f.QoS == 2 {
 			if f.Msg.Outcome.Load() != message.Revoked && !s.mayBegin(b, f.Seq) {
 				break
@@ -215,6 +218,10 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		}
 		k.begin(b, &f.Msg.Message, !isUncounted(&f.Msg.Message))
 		k.ref = f.Msg
+		if f.Group != nil && c.maxPacket > 0 && s.setAsideIfTooLarge(b, c, k) {
+			k.ref = nil
+			continue
+		}
 		out := s.begin(b, c, k, f, z)
 		k.ref = nil
 		if out == dropped {

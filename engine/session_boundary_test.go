@@ -64,7 +64,8 @@ var insideSession = map[string]sessionAccess{
 
 // deliveryChanges are the methods in package queue that add or remove deliveries or pages.
 var deliveryChanges = map[string][]string{
-	"Queue":  {"Push", "Pop", "PopOf", "Evict", "Remove", "PushPage", "PushLoaded", "SkipEntries", "RemovePages", "Replace"},
+	"Queue":  {"Push", "Pop", "PopOf", "TakeOf", "Evict", "Remove", "PushPage", "PushLoaded", "SkipEntries", "RemovePages", "Replace"},
+	"Lane":   {"Lift"},
 	"Window": {"Push", "PushNumbered", "Free"},
 }
 

@@ -64,6 +64,7 @@ func groupOf(sl *slot) *shareGroup {
 // shares is the engine's state for all share groups.
 type shares struct {
 	strategies atomic.Pointer[map[string]SharedStrategy] // by group name
+	sorts      atomic.Uint32                             // the number of the latest sort of any group
 
 	mu      sync.Mutex // a leaf lock
 	watched []*shareGroup
@@ -224,6 +225,12 @@ type memberFilter struct {
 	onlyNodes bool       // only other nodes
 	notFull   bool       // no node whose members are all offline with full queues
 	ready     bool       // only available members that are not known to lack room
+
+	persistent      bool // only members that keep a backlog on disk
+	noVolatileNodes bool // no node that lacks such a member
+	size            int  // only members that accept this packetSize
+
+	narrowed bool // set by admits once one of those three has excluded a member
 }
 
 // admits reports whether m may be chosen. node.mu and the group's mu are held.
@@ -233,6 +240,8 @@ func (f *memberFilter) admits(m *sub) bool {
 	case f.notFull && m.saturated && m.offline:
 	case f.noNodes && m.s.kind == kindLink, f.onlyNodes && m.s.kind != kindLink:
 	case f.localOnly && m.counter() == nil, f.noStubs && m.moved:
+	case f.persistent && !m.isPersistent(), f.noVolatileNodes && m.s.kind == kindLink && !m.persistent, f.size > m.sizeLimit():
+		f.narrowed = true
 	default:
 		return !slices.Contains(f.not, m.s)
 	}
@@ -246,7 +255,7 @@ func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRa
 	defer g.node.mu.Unlock()
 	strategy := g.applied
 	if strategy.hashes() {
-		return g.ownerOf(m, f)
+		return g.owners.of(m, f)
 	}
 	n := len(g.members)
 	if n == 0 {
@@ -311,7 +320,7 @@ func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRa
 		}
 	}
 	if strategy == SharedSticky && best != nil { // keep the backlog in one queue
-		if owner, rank := g.ownerOf(nil, f); owner != nil {
+		if owner, rank := g.owners.of(nil, f); owner != nil {
 			return owner, rank
 		}
 	}
@@ -348,13 +357,33 @@ func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bo
 	if passed {
 		b.e.noteHandedOn(k, g)
 	}
+	f.size = packetSize(k.m)
 	if !g.applied.keepsOrder() && (b.joinPagedBacklog(k, g, f) || b.offerToReady(k, g, f) || b.addToBacklog(k, g, f)) {
 		return true
 	}
 	for {
 		u, _ := g.choose(b, k, f)
+		if u == nil && f.size > 0 && !k.tooLarge { // the limits are estimates, so a member decides, and counts the message
+			f.size, f.noNodes = 0, f.noNodes || k.crossed
+			continue
+		}
 		if u == nil {
 			return false
+		}
+		// A sticky group can choose a member whose connect has not been reported yet.
+		if g.applied == SharedSticky && u != g.chosen {
+			if g.chosen = u; len(g.holders) > 0 && !passed {
+				g.changes.Add(1)
+				b.balance(g, false)
+				u, _ = g.choose(b, k, f)
+				g.chosen = u
+			}
+			if u == nil {
+				continue
+			}
+		}
+		if g.applied.keepsOrder() && b.deliverBehindSort(k, g, u, &f) {
+			return true
 		}
 		if b.offer(k, offer{to: u, passed: passed}) {
 			g.addHolder(u)
@@ -376,7 +405,10 @@ func (g *shareGroup) refusesMessage(b *Batch, m *Message, refuses func(delivery)
 		b.balance(g, false)
 	}
 	if g.applied.keepsOrder() {
-		u, _ := g.pick(b, m, &memberFilter{})
+		u, _ := g.pick(b, m, &memberFilter{size: packetSize(m)})
+		if u != nil && g.isBehind(u) {
+			u = cmp.Or(g.unsortedHolderOf(m, nil), u)
+		}
 		return u != nil && refuses(u.delivery())
 	}
 	g.node.mu.Lock()
@@ -404,8 +436,15 @@ func (b *Batch) redispatchLocked(k *fanout, g *shareGroup, s *Session, sl slot, 
 	k.begin(b, &sl.Msg.Message, !isUncounted(&sl.Msg.Message))
 	k.ref, k.generation = sl.Msg.Ref(), b.e.router.generation.Load()
 	k.stored = sl.Seq != 0 // the delivery of s still keeps it in the store
-	defer k.end()
+	k.tooLarge = reason == DropTooLarge
+	defer func() {
+		k.tooLarge = false
+		k.end()
+	}()
 	if g.strategy.Load() == nil || !b.deliverSharedLocked(k, g, memberFilter{not: []*Session{s}}) { // see remoteGroup
+		if reason == DropTooLarge {
+			b.counts[OutputTooLarge]++
+		}
 		b.dropped(s, sl.Msg, reason)
 		return false
 	}

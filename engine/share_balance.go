@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
@@ -18,19 +20,20 @@ import (
 // each member gets its messages in order. Nodes tell each other when all their members are busy. A node with a backlog
 // passes half of it at a time to a node that is not.
 //
-// With the strategies that keep an order, the invariant is:
+// While the group has a persistent member, only such members become holders, unless their queues are full. The strategies that keep
+// an order have another invariant; see share_order.go.
 //
-//	All unsent messages of a key are in the queue of the key's member.
-//
-// After a change of the members, the backlog is redistributed before the next message is accepted.
-//
-// Both invariants hold because every delivery and every pass happens under the group's mu. A pass also holds the locks
+// The invariants hold because every delivery and every pass happens under the group's mu. A pass also holds the locks
 // of both sessions, so that a move, a backup or a compaction finds the message in exactly one of them.
 
 // groupBacklog is the part of a share group that shareGroup.mu guards.
 type groupBacklog struct {
 	holders      []*sub         // members whose queues may have unsent messages of the group, oldest first
-	owners       []keyOwner     // the members of a group that keeps an order
+	owners       *keyOwners     // the members of a group that keeps an order
+	sort         groupSort      // the progress of its backlog toward those members
+	chosen       *sub           // the member that got the last message of a sticky group
+	ration       int            // how many messages the next pass may give to a node without a persistent member
+	rationedAt   int64          // when such a node last got some
 	applied      SharedStrategy // the strategy at the last balance
 	generation   uint64         // the router's generation before the members were last read; see Session.screens
 	seen         uint32         // shareGroup.changes at the last balance
@@ -38,6 +41,9 @@ type groupBacklog struct {
 	allBusy      bool           // a search found no ready member, and nothing has changed since
 	onDisk       bool           // the backlog continues in pages, so new messages must join it even if a member has room
 	watched      bool           // the group is in shares.watched
+
+	persistentHere      bool // a local member is persistent
+	persistentElsewhere bool // none is, but another node has one
 }
 
 // An offer is a delivery of a share group that the member may decline.
@@ -67,26 +73,118 @@ const maxPassToNode = 8192
 // searches the queue. Beyond it, the session keeps its messages until it ends.
 const maxBacklogSearch = 1 << 26
 
-// hasUnsent reports whether s has a message of g that another member could take. s.mu is held.
-func (s *Session) hasUnsent(g *shareGroup) bool {
-	return s.queue.Paged().Shared > 0 || s.hasUnsentInMemory(g)
+// hasUnsent reports whether the session of the member u has a message of its group that another member could take. s.mu is held.
+func (s *Session) hasUnsent(u *sub) bool {
+	return s.hasUnsentInMemory(u.group) || s.queue.Paged().Pages > 0 && s.queue.HasBehindHead(u.group.handle(), u.name)
 }
 
 func (s *Session) hasUnsentInMemory(g *shareGroup) bool {
 	return int64(s.shared.Load())*int64(s.queue.InMemory()) <= maxBacklogSearch && s.queue.FirstOf(g.handle()) != nil
 }
 
-// continuesOnDisk reports whether the backlog of the holder h continues in pages that will be loaded as members take
-// it. That is not so while too many other messages precede them, or while they cannot be read.
-func (h *sub) continuesOnDisk() bool {
+// hasPages reports whether the backlog of the holder h continues in pages or behind them, and whether those can be read.
+func (h *sub) hasPages() (paged, readable bool) {
 	s := h.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.queue.Paged().Shared == 0 {
-		return false
+	if s.queue.Paged().Pages == 0 || !s.queue.HasBehindHead(h.group.handle(), h.name) {
+		return false, false
 	}
 	s.readAhead()
-	return s.pages.loading && s.pages.failingAt == 0 || s.queue.FirstOf(h.group.handle()) != nil
+	return true, s.pages.failingAt == 0 || s.queue.FirstOf(h.group.handle()) != nil
+}
+
+// takeBacklog visits the unsent messages that x looks for, in order, and reports whether none is left. If they continue in pages,
+// it has those read, and the group is balanced again afterward. The group's mu and s.mu are held.
+func (s *Session) takeBacklog(x backlogSearch, visit func(*slot) queue.Verdict) (complete bool) {
+	for s.queue.TakeOf(x.group.handle(), visit) {
+		if s.queue.Paged().Pages == 0 {
+			return true
+		}
+		found, blocked, room := 0, false, s.e.pager.loadLimit()
+		for l := range s.queue.Lanes {
+			n, next := l.Lift(x.group.handle(), x.mayBeIn, func(p *slot) bool {
+				wanted := room > 0 && x.wantsDelivery(p)
+				if wanted {
+					room -= int64(p.Msg.Size() + queue.DeliveryOverhead)
+				}
+				return wanted
+			})
+			found, blocked = found+n, blocked || next != nil
+		}
+		if found > 0 {
+			continue
+		}
+		if blocked {
+			s.requestSearch(x)
+		}
+		return !blocked
+	}
+	s.readAhead()
+	return false
+}
+
+// requestSearch has the next pages that x needs read. Loading the first pages is preferred, because it rewrites none. The group's mu
+// and s.mu are held.
+func (s *Session) requestSearch(x backlogSearch) {
+	s.e.watch(x.group) // a load notifies only the groups that the session is still a member of
+	s.readAhead()
+	if !s.pages.loading && s.e.time() >= s.pages.searchAt {
+		s.pages.search = &x
+		s.requestPage()
+	}
+}
+
+// An oversizedDelivery has left the queue of s, and waits for the end of the round to be given to another member.
+type oversizedDelivery struct {
+	s  *Session
+	sl slot
+}
+
+// setAsideIfTooLarge removes the first delivery of the queue, whose message is that of k, if it exceeds the Maximum Packet Size of c
+// and may change its member. s.mu is held.
+func (s *Session) setAsideIfTooLarge(b *Batch, c *Conn, k *fanout) bool {
+	p := s.queue.Front()
+	if s.kind == kindLink || p.QoS == 0 || !p.Matches(p.Group) || !c.findsTooLarge(b, k, p) {
+		return false
+	}
+	b.oversized = append(b.oversized, oversizedDelivery{s, s.queue.Pop()})
+	return true
+}
+
+// findsTooLarge reports whether the delivery p, whose message is that of k, exceeds the Maximum Packet Size of c.
+func (c *Conn) findsTooLarge(b *Batch, k *fanout, p *slot) bool {
+	return c.foresee(b, k, &delivery{ids: p.IDs}, p.QoS, len(k.m.Payload)) == FateTooLarge
+}
+
+// awaitsSort reports whether the queued delivery p of a share group may belong to another member. s.mu is held.
+func (s *Session) awaitsSort(p *slot) bool {
+	return s.pages != nil && p.Flags&queue.Kept == 0 && slices.Contains(s.pages.sorting, groupOf(p)) && p.Matches(p.Group)
+}
+
+// markSorting records whether g is sorting the queue of s. s.mu is held.
+func (s *Session) markSorting(g *shareGroup, on bool) {
+	if x := s.pages; x != nil {
+		x.sorting = slices.DeleteFunc(x.sorting, func(other *shareGroup) bool { return other == g })
+		if on {
+			x.sorting = append(x.sorting, g)
+		}
+	}
+}
+
+// markSorting records that a sort of g begins, or that none is running. It then continues the deliveries that have waited.
+func (q sessionEdit) markSorting(g *shareGroup, on bool) {
+	s := q.session
+	s.markSorting(g, on)
+	if !on {
+		s.afterPass(q.b)
+		return
+	}
+	for p := range s.queue.All() {
+		if p.Group == g.handle() {
+			p.Flags &^= queue.Kept
+		}
+	}
 }
 
 // isStale reports whether g needs a balance before its next delivery. The newest holder's disconnect counts at once,
@@ -150,10 +248,12 @@ func (b *Batch) offer(k *fanout, o offer) bool {
 // is not sent back for that. g.mu is held.
 func (b *Batch) offerToReady(k *fanout, g *shareGroup, f memberFilter) bool {
 	f.ready, f.localOnly = true, k.crossed
+	// Such a node would keep in memory what its members have no room for, so it gets the backlog in rations.
+	f.noVolatileNodes = g.persistentHere && k.m.QoS > 0 && len(g.holders) > 0
 	for !g.allBusy {
 		u, _ := g.pick(b, k.m, &f)
 		if u == nil {
-			g.allBusy = !k.crossed && len(f.not) == 0
+			g.allBusy = !k.crossed && len(f.not) == 0 && !f.narrowed
 			return false
 		}
 		if b.offer(k, offer{to: u, need: needRoom}) {
@@ -166,14 +266,30 @@ func (b *Batch) offerToReady(k *fanout, g *shareGroup, f memberFilter) bool {
 	return false
 }
 
-// addToBacklog queues the message of k for a member whose queue is not full, if there is one. g.mu is held.
+// addToBacklog queues the message of k for a member whose queue is not full, if there is one. It prefers persistent members. g.mu is
+// held.
 func (b *Batch) addToBacklog(k *fanout, g *shareGroup, f memberFilter) bool {
 	f.notFull = true
+	if k.m.QoS > 0 && (g.persistentHere || g.persistentElsewhere && !k.crossed) {
+		onDisk := f
+		onDisk.persistent = true
+		if b.queueForMember(k, g, onDisk) {
+			return true
+		}
+	}
+	return b.queueForMember(k, g, f)
+}
+
+// queueForMember is addToBacklog for the members that f admits.
+func (b *Batch) queueForMember(k *fanout, g *shareGroup, f memberFilter) bool {
 	for tried := range maxSpaceSearch {
 		u, rank := g.choose(b, k, f)
 		if h := g.newestHolder(k, &f, rank); h != nil {
 			u = h
 		} else if tried > 0 && k.crossed && (u == nil || u.s.kind == kindLink) {
+			if f.persistent {
+				return false
+			}
 			// The local queues are full. Only a node that has not said so may get the message, or it would circle.
 			b.saturate(g)
 			f.onlyNodes, f.noStubs, f.ready = true, true, true
@@ -242,9 +358,13 @@ func (g *shareGroup) newestHolder(k *fanout, f *memberFilter, rank memberRank) *
 	if len(g.holders) == 0 {
 		return nil
 	}
-	h := g.holders[len(g.holders)-1]
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
+	i := len(g.holders) - 1
+	for f.persistent && i > 0 && !g.holders[i].isPersistent() {
+		i--
+	}
+	h := g.holders[i]
 	isMember := int(h.pos) < len(g.members) && g.members[h.pos].u == h
 	if !isMember || h.s.kind == kindLink || h.rank() > rank || !f.admits(h) || k.crossed && h.counter() == nil {
 		return nil
@@ -262,7 +382,7 @@ func (b *Batch) noteBacklog(g *shareGroup, u *sub) {
 	if !b.e.links.on.Load() {
 		return
 	}
-	if connected && u.s.kind != kindLink {
+	if u.s.kind != kindLink && (connected || g.allBusy && g.hasConnectedMember()) {
 		b.saturate(g)
 	}
 	b.e.watch(g)
@@ -280,7 +400,7 @@ func (g *shareGroup) addHolder(u *sub) {
 // that session. g.mu is held.
 func (g *shareGroup) renewHolder(u *sub) {
 	u.s.mu.Lock()
-	holds := u.s.hasUnsent(g)
+	holds := u.s.hasUnsent(u)
 	u.s.mu.Unlock()
 	if !holds {
 		return
@@ -288,6 +408,9 @@ func (g *shareGroup) renewHolder(u *sub) {
 	if i := slices.IndexFunc(g.holders, func(h *sub) bool { return h.s == u.s }); i >= 0 && !u.holds {
 		g.holders[i].holds, u.holds = false, true
 		g.holders[i] = u
+	}
+	if !u.holds && g.applied.keepsOrder() { // its messages have to be sorted
+		g.changes.Add(1)
 	}
 	g.addHolder(u)
 	g.dropHolders(func(h *sub) bool { return h.s == u.s && h != u })
@@ -307,13 +430,21 @@ func (b *Batch) noteMember(u *sub) {
 	}
 }
 
-// balanceGroups handles b.members and b.ready. No lock of a group or a session is held.
+// balanceGroups handles b.oversized, b.members and b.ready. No lock of a group or a session is held.
 func (b *Batch) balanceGroups() {
+	for i := 0; i < len(b.oversized); i++ {
+		x := b.oversized[i]
+		x.s.discardDeliveries(b, []slot{x.sl}, DropTooLarge)
+	}
+	if len(b.oversized) > 0 {
+		b.oversized = nil
+		b.fireHooks()
+	}
 	for i := 0; i < len(b.members); i++ {
 		u, g := b.members[i], b.members[i].group
 		g.mu.Lock()
 		g.renewHolder(u)
-		if len(g.holders) > 0 || g.backlog { // otherwise the next message does it
+		if len(g.holders) > 0 || g.backlog || g.sort.isRunning() { // otherwise the next message does it
 			b.balance(g, true)
 		}
 		g.mu.Unlock()
@@ -322,7 +453,7 @@ func (b *Batch) balanceGroups() {
 		u, g := b.ready[i], b.ready[i].group
 		g.mu.Lock()
 		u.busy, g.allBusy = false, false
-		if !g.applied.keepsOrder() {
+		if !g.applied.keepsOrder() || g.sort.isRunning() {
 			b.balance(g, false)
 		}
 		g.mu.Unlock()
@@ -391,14 +522,11 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	e := b.e
 	g.generation, g.onDisk = e.router.generation.Load(), false
 	if now := g.changes.Load(); now != g.seen || g.applied == "" {
-		g.seen, g.applied, g.allBusy = now, *g.strategy.Load(), false
-		g.dropHolders(func(h *sub) bool { return h.isDrained(g) })
-		if g.applied.keepsOrder() {
-			g.listOwners()
-		}
-		b.announceBacklog(g)
+		g.seen, g.allBusy = now, false
+		g.notePersistentMembers(e)
+		b.applyMembers(g)
 	}
-	if len(g.holders) == 0 {
+	if len(g.holders) == 0 && !g.sort.isRunning() {
 		return
 	}
 	g.holderOnline = false // keeps the deliveries below from starting another balance
@@ -411,23 +539,37 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	if e.guest != nil || e.closing.Load() || e.halted.Load() || !g.hasAvailableMember() {
 		return
 	}
+	// A full store frees space only if its messages are consumed, so they still pass to the members that have room.
+	full := e.isStoreFull()
 	if store := e.durable.store; store != nil && store.Err() != nil {
 		e.watch(g)
-		return
+		if !full {
+			return
+		}
 	}
 	if g.applied.keepsOrder() {
-		for i := range len(g.holders) { // those that this loop adds have only their own keys
-			b.redistribute(g, g.holders[i])
-		}
-		g.dropHolders(func(h *sub) bool { return h.isDrained(g) })
-		b.announceBacklog(g)
+		b.continueSort(g, full)
 		return
 	}
 	var served []*Session
-	g.dropHolders(func(h *sub) bool { return !g.onDisk && (b.relieve(g, h) || toNodes && b.passToNode(g, h, &served)) })
+	g.dropHolders(func(h *sub) bool {
+		return !g.onDisk && (b.relieve(g, h) || !g.onDisk && !full && b.rehouse(g, h, toNodes) || toNodes && b.passToNode(g, h, &served))
+	})
 	if len(g.holders) > 0 && (e.links.on.Load() && g.hasNodes() || e.hold.Load() != nil) {
 		e.watch(g)
 	}
+}
+
+// isStoreFull reports whether the store works, but has reached its limit.
+func (e *Engine) isStoreFull() bool {
+	return e.durable.store != nil && errors.Is(e.durable.store.Err(), ErrStoreFull)
+}
+
+// hasConnectedMember reports whether a client on this node is connected, and takes messages from other nodes too.
+func (g *shareGroup) hasConnectedMember() bool {
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	return g.online > 0
 }
 
 func (g *shareGroup) hasAvailableMember() bool {
@@ -461,11 +603,10 @@ func (h *sub) isDrained(g *shareGroup) bool {
 	s := h.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.hasUnsent(g) || s.kind == kindLink && s.conn.Load() != nil || !g.applied.keepsOrder() && s.hasRoom(s.policy())
+	return !s.hasUnsent(h) || s.kind == kindLink && s.conn.Load() != nil || !g.applied.keepsOrder() && s.hasRoom(s.policy())
 }
 
-// relieve passes the backlog of h to local members: as much as they have room for, and if h is not connected, the rest
-// to their queues. It reports whether nothing is left. g.mu is held.
+// relieve passes as much of the backlog of h to local members as they have room for. It reports whether nothing is left. g.mu is held.
 func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
 	if h.isDrained(g) {
 		return true
@@ -483,27 +624,28 @@ func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
 			f.not = append(f.not, u.s)
 		}
 	}
-	g.onDisk = h.continuesOnDisk()
-	if g.onDisk { // members take it from there, which saves writing it again
+	_, g.onDisk = h.hasPages() // members take it from there, which saves writing it again
+	return false
+}
+
+// rehouse passes the backlog of h to the queues of other local members: to connected ones if h is not connected, and with all, also
+// to persistent ones if h is not persistent. It reports whether nothing is left. g.mu is held.
+func (b *Batch) rehouse(g *shareGroup, h *sub, all bool) (drained bool) {
+	persistent, offline := h.s.persisted.Load() != nil, h.s.conn.Load() == nil
+	if !offline && (persistent || !all || !g.persistentHere) {
 		return false
 	}
-	f.ready = false
-	for h.s.conn.Load() == nil && len(f.not) <= maxSpaceSearch {
+	f := memberFilter{not: []*Session{h.s}, noNodes: true, persistent: persistent || g.persistentHere} // what waits must be on disk
+	for !drained && len(f.not) <= maxSpaceSearch {
 		u, rank := g.pick(b, nil, &f)
-		if rank != rankAvailable {
+		if u == nil || rank != rankAvailable && (persistent || !g.persistentHere) {
 			break
 		}
 		f.not = append(f.not, u.s)
-		if h.s.persisted.Load() != nil && u.s.persisted.Load() == nil { // what waits must stay on disk
-			continue
-		}
 		drained = b.passRun(h, offer{to: u, need: needSpace}, -1)
 		b.noteBacklog(g, u)
-		if drained {
-			return true
-		}
 	}
-	return false
+	return drained
 }
 
 // passToNode passes a part of the backlog of h to a node that has room and is not yet in served. It leaves half if h is
@@ -524,16 +666,40 @@ func (b *Batch) passToNode(g *shareGroup, h *sub, served *[]*Session) (drained b
 		n = (n + 1) / 2
 	}
 	h.s.mu.Unlock()
+	g.node.mu.Lock()
+	rationed := !u.persistent && h.isPersistent()
+	g.node.mu.Unlock()
+	if rationed {
+		n = min(n, g.nextRation(b.now))
+	}
 	return b.passRun(h, offer{to: u, need: needRoom}, min(n, maxPassToNode))
 }
 
+// A node that has room again within rationPeriod gets twice as many messages, and any other half as many.
+const rationPeriod = int64(500 * time.Millisecond)
+
+// nextRation returns how many messages may leave the disk for a node that keeps them in memory. That is about what its members
+// consume in a second. g.mu is held.
+func (g *shareGroup) nextRation(now int64) int {
+	if now-g.rationedAt < rationPeriod {
+		g.ration *= 2
+	} else {
+		g.ration /= 2
+	}
+	g.ration, g.rationedAt = min(max(g.ration, 1), maxPassToNode), now
+	return g.ration
+}
+
 // passRun passes up to n messages from the front of the backlog of h until the member declines, or all of them if n is
-// negative. It reports whether nothing is left. The group's mu is held.
+// negative. It skips those that the member cannot take, and reports whether nothing is left. The group's mu is held.
 func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 	from, to, g := h.s, o.to.s, h.group
 	if from == to {
 		return false
 	}
+	g.node.mu.Lock()
+	limit := o.to.sizeLimit()
+	g.node.mu.Unlock()
 	// Sessions have no lock order, so never wait for one while holding the other.
 	for from.mu.Lock(); !to.mu.TryLock(); from.mu.Lock() {
 		from.mu.Unlock()
@@ -541,57 +707,79 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 	}
 	defer from.mu.Unlock()
 	defer to.mu.Unlock()
-	p := from.queue.FirstOf(g.handle())
-	for ; p != nil && n != 0 && b.e.hold.Load() == nil && b.pass(from, p, o); n-- {
-		from.queue.PopOf(g.handle()).Msg.Unref()
-		p = from.queue.FirstOf(g.handle())
-	}
+	drained = from.takeBacklog(searchAll(h), func(p *slot) queue.Verdict {
+		switch {
+		case n == 0 || b.e.hold.Load() != nil:
+			return queue.Stopped
+		case packetSize(&p.Msg.Message) > limit, p.QoS == 0 && to.conn.Load() == nil:
+			return queue.Skipped
+		case !b.pass(from, p, o):
+			return queue.Stopped
+		}
+		n--
+		return queue.Taken
+	})
 	from.afterPass(b)
-	return p == nil && from.queue.Paged().Shared == 0
+	return drained
 }
 
-// redistribute passes the unsent messages of h to the available members that they now belong to. g.mu is held.
-func (b *Batch) redistribute(g *shareGroup, h *sub) {
-	from := h.s
-	if from.kind == kindLink && from.conn.Load() != nil {
-		return
-	}
-	ownerOf := func(m *Message) (*sub, memberRank) { return g.ownerOf(m, nil) }
-	if g.applied == SharedSticky {
-		if from.conn.Load() != nil {
-			return
-		}
-		u, rank := g.pick(b, nil, &memberFilter{})
-		ownerOf = func(*Message) (*sub, memberRank) { return u, rank }
-	}
+// redistribute passes the unsent messages that x looks for to the members that they belong to, and reports whether none is left.
+// offerTo returns the offer for such a member. The group's mu is held.
+func (b *Batch) redistribute(x backlogSearch, offerTo func(*sub) offer) (sorted bool) {
+	from, g := x.holder, x.group
 	for {
-		var locked *Session // a session that could not be locked; the messages after that stay, to keep their order
+		var locked *Session     // a session that could not be locked
+		var declined []*Session // their later messages stay too, to keep their order
 		from.mu.Lock()
-		from.readAhead() // it has such pages only if the group's strategy has changed
-		passed := from.queue.Remove(func(p *slot) bool {
-			if locked != nil || !p.Matches(g.handle()) {
-				return false
+		throttled := from.queue.Paged().Pages > 0
+		sorted = from.dead || from.takeBacklog(x, func(p *slot) queue.Verdict {
+			u := x.newOwner(&p.Msg.Message)
+			if u == nil {
+				p.Flags |= queue.Kept
+				return queue.Ignored
 			}
-			u, rank := ownerOf(&p.Msg.Message)
-			if rank != rankAvailable || u.s == from {
-				return false
+			p.Flags &^= queue.Kept
+			if slices.Contains(declined, u.s) {
+				return queue.Skipped
 			}
 			if !u.s.mu.TryLock() {
 				locked = u.s
-				return false
+				return queue.Stopped
 			}
 			defer u.s.mu.Unlock()
-			g.addHolder(u)
-			return b.pass(from, p, offer{to: u, need: needNothing})
+			o := offerTo(u)
+			if o.need == needRoom && u.busy || throttled && u.s.isBehindSort(o) || !b.pass(from, p, o) {
+				if o.need != needRoom || !u.busy { // no event will say when it can take more
+					b.e.watch(g)
+				}
+				declined = append(declined, u.s)
+				return queue.Skipped
+			}
+			if u.s.kind == kindLink || u.s.queue.Len() > 0 {
+				g.addHolder(u)
+			}
+			return queue.Taken
 		})
-		unrefAll(passed)
+		from.markSorting(g, !sorted)
 		from.afterPass(b)
 		from.mu.Unlock()
 		if locked == nil {
-			return
+			return sorted
 		}
 		locked.awaitLock()
 	}
+}
+
+// minLinkShare is the least size of the queue up to which a sort fills a link with messages from pages.
+const minLinkShare = 1 << 20
+
+// isBehindSort reports whether s would need too much memory for the offer of another message from a page. s.mu is held.
+func (s *Session) isBehindSort(o offer) bool {
+	p := &s.e.pager
+	if s.kind == kindLink {
+		return int64(s.queue.Bytes()+s.queue.Len()*queue.DeliveryOverhead) > max(p.budget.Load()/8, minLinkShare)
+	}
+	return o.need == needNothing && p.inMemory.Load() > max(p.budget.Load(), minStallMemory) && p.grow(0)
 }
 
 // awaitLock returns once s.mu has been free.

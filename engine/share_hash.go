@@ -14,6 +14,15 @@ type keyOwner struct {
 	u    *sub
 	id   uint64
 	rank memberRank
+
+	sizeLimit  int
+	persistent bool
+}
+
+// keyOwners assigns keys to members. It is immutable.
+type keyOwners struct {
+	strategy SharedStrategy
+	list     []keyOwner
 }
 
 // hashText is 64-bit FNV-1a.
@@ -34,52 +43,59 @@ func mix(x uint64) uint64 {
 
 func memberID(clientID string) uint64 { return mix(hashText(clientID)) }
 
-// listOwners rebuilds g.owners from the members. g.mu is held.
-func (g *shareGroup) listOwners() {
+// listOwners returns the members of g as candidates for its keys. g.mu is held.
+func (g *shareGroup) listOwners() *keyOwners {
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
-	clear(g.owners)
-	g.owners = g.owners[:0]
+	list := make([]keyOwner, 0, len(g.members))
 	for i := range g.members {
 		u := g.members[i].u
-		x := keyOwner{u, memberID(u.s.clientID), u.rank()}
+		x := keyOwner{u, memberID(u.s.clientID), u.rank(), u.sizeLimit(), u.isPersistent()}
 		if u.keys == nil || len(*u.keys) < 16 { // a client, or a node that does not name its members
 			for range min(max(u.weight, 1), maxNamedMembers) {
-				g.owners = append(g.owners, x)
+				list = append(list, x)
 				x.id = mix(x.id + 1)
 			}
 			continue
 		}
 		for ids := *u.keys; len(ids) >= 16; ids = ids[16:] {
 			x.id, _ = strconv.ParseUint(ids[:16], 16, 64) // a malformed ID only skews the distribution
-			g.owners = append(g.owners, x)
+			list = append(list, x)
 		}
 	}
 	// While no member is connected, the keys stay with the members that have a backlog, so that each key has one queue.
-	if slices.ContainsFunc(g.owners, func(x keyOwner) bool { return x.rank == rankOffline && (x.u.holds || x.u.backlog) }) {
-		for i := range g.owners {
-			if x := &g.owners[i]; x.rank == rankOffline && !x.u.holds && !x.u.backlog {
+	if slices.ContainsFunc(list, func(x keyOwner) bool { return x.rank == rankOffline && (x.u.holds || x.u.backlog) }) {
+		for i := range list {
+			if x := &list[i]; x.rank == rankOffline && !x.u.holds && !x.u.backlog {
 				x.rank = rankMoved
 			}
 		}
 	}
+	return &keyOwners{g.applied, list}
 }
 
-// ownerOf returns the member for the key of m, among those with the best rank. g.mu is held, and so is node.mu unless f
-// is nil, which admits all members.
-func (g *shareGroup) ownerOf(m *Message, f *memberFilter) (owner *sub, rank memberRank) {
-	key := "" // all messages of a sticky group have the same key
-	switch g.applied {
+// hashOf returns the hash of the key of m.
+func (o *keyOwners) hashOf(m *Message) uint64 {
+	switch o.strategy {
 	case SharedHash:
-		key = m.From
+		return hashText(m.From)
 	case SharedHashTopic:
-		key = m.Topic
+		return hashText(m.Topic)
 	}
-	hash, best := hashText(key), uint64(0)
+	return hashText("") // all messages of a sticky group have the same key
+}
+
+// of returns the member for the key of m, among those with the best rank. If f is nil, those are the members that can take m.
+// Otherwise they are those that f admits, and the group's mu and node.mu are held.
+func (o *keyOwners) of(m *Message, f *memberFilter) (owner *sub, rank memberRank) {
+	hash, best, size := o.hashOf(m), uint64(0), 0
+	if f == nil {
+		size = packetSize(m)
+	}
 	rank = rankNone
-	for i := range g.owners {
-		x := &g.owners[i]
-		if score := mix(hash ^ x.id); (x.rank < rank || x.rank == rank && score > best) && (f == nil || f.admits(x.u)) {
+	for i := range o.list {
+		x := &o.list[i]
+		if score := mix(hash ^ x.id); (x.rank < rank || x.rank == rank && score > best) && size <= x.sizeLimit && (f == nil || f.admits(x.u)) {
 			owner, rank, best = x.u, x.rank, score
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -20,20 +21,24 @@ import (
 // property offlineProperty. Its value is movedValue if all its members are forwarding stubs. Earlier releases ignore the
 // property and treat the node as one connected member.
 //
-// Three more user properties, which earlier releases ignore too, complete the state of a group.
+// More user properties, which earlier releases ignore too, complete the state of a group.
 
 // groupState is what a node tells the others about its members of a share group.
 type groupState struct {
-	weight    uint32
-	saturated bool   // no connected member has room; if none is connected, all queues are full
-	backlog   bool   // in a group that keeps an order, no member is connected, and one of them has unsent messages
-	members   string // in a group that hashes, the memberID of each connected member, as 16 hexadecimal digits
+	weight     uint32
+	saturated  bool   // no connected member has room; if none is connected, all queues are full
+	backlog    bool   // in a group that keeps an order, no member is connected, and one of them has unsent messages
+	persistent bool   // a member is connected, and the same or another one is persistent
+	maxPacket  uint32 // the highest sizeLimit of the connected members, or 0 if one has none
+	members    string // in a group that hashes, the memberID of each connected member, as 16 hexadecimal digits
 }
 
 const (
-	saturatedProperty = "saturated"
-	backlogProperty   = "backlog"
-	membersProperty   = "members"
+	saturatedProperty  = "saturated"
+	backlogProperty    = "backlog"
+	persistentProperty = "persistent"
+	maxPacketProperty  = "max-packet"
+	membersProperty    = "members"
 )
 
 // maxNamedMembers is the number of connected members up to which a node names them. Each change sends the whole list.
@@ -73,6 +78,7 @@ func (g *shareGroup) state() groupState {
 		return groupState{weight: movedWeight}
 	}
 	x := groupState{weight: roundedWeight(g.online), saturated: g.saturated}
+	x.persistent, x.maxPacket = g.describeMembers()
 	if g.strategy.Load().hashes() && g.online <= maxNamedMembers {
 		var ids strings.Builder
 		for i := range g.members {
@@ -98,6 +104,12 @@ func groupStateOf(p *packet.Subscribe) groupState {
 			x.saturated = true
 		case u.Name == backlogProperty:
 			x.backlog = true
+		case u.Name == persistentProperty:
+			x.persistent = true
+		case u.Name == maxPacketProperty:
+			if n, err := strconv.ParseUint(u.Value, 10, 31); err == nil {
+				x.maxPacket = uint32(n)
+			}
 		case u.Name == membersProperty:
 			x.members = u.Value
 		}
@@ -120,6 +132,12 @@ func (x groupState) encode(p *packet.Subscribe) {
 	}
 	if x.backlog {
 		p.User = append(p.User, packet.UserProperty{Name: backlogProperty})
+	}
+	if x.persistent {
+		p.User = append(p.User, packet.UserProperty{Name: persistentProperty})
+	}
+	if x.maxPacket > 0 {
+		p.User = append(p.User, packet.UserProperty{Name: maxPacketProperty, Value: strconv.Itoa(int(x.maxPacket))})
 	}
 	if x.members != "" {
 		p.User = append(p.User, packet.UserProperty{Name: membersProperty, Value: x.members})
@@ -242,6 +260,7 @@ func (s *Session) setMemberState(b *Batch, name string, x groupState) bool {
 	}
 	u.node.mu.Lock()
 	u.moved, u.saturated, u.backlog, u.keys = x.weight == movedWeight, x.saturated, x.backlog, &x.members
+	u.persistent, u.maxPacket = x.persistent || x.weight == offlineWeight, x.maxPacket
 	u.offline = u.moved || x.weight == offlineWeight
 	weight := int32(min(x.weight, maxWeight))
 	if u.offline {

@@ -58,6 +58,12 @@ type Entry struct {
 	Ref   Extent // with EntryRef: where the body is
 }
 
+// MayChangeMember reports whether another member of its share group may take x. That excludes a QoS 2 delivery that may have been
+// sent [MQTT-4.8.2-5].
+func (x *Entry) MayChangeMember() bool {
+	return len(x.Share) > 0 && (x.Flags&EntrySent == 0 || x.Flags&QoSBits == 1)
+}
+
 // Extent is a range of a file.
 type Extent struct{ Offset, Length uint32 }
 

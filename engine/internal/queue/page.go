@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
@@ -22,6 +23,7 @@ type Page struct {
 	Expires     int64            // the instant at which all its messages have expired, or 0
 	StoredAt    message.Position // of its newest record
 	Index       *pagefile.Index  // set in a stream; immutable
+	Shares      *[]Share         // with PageShared: the groups that can take deliveries from it, or nil if that is not known
 	next        *Lane            // the deliveries in memory between this page and the next, or nil
 
 	Skip     int32 // entries at its start that have been removed
@@ -38,6 +40,47 @@ const (
 	PageScreened             // its session has lost subscriptions or changed its user; see Session.screenPages
 	PageIndexed              // only in a record: the page has an index
 )
+
+// Share names a share group that has deliveries in a page. It is not stored.
+type Share struct {
+	Name   string
+	Sorted uint32 // the sort of the group that has found that they all stay in this queue, or 0
+}
+
+// MayHave reports whether p may have a delivery that the named share group can take. If sort is not 0, the deliveries that this
+// sort has left do not count.
+func (p *Page) MayHave(name string, sort uint32) bool {
+	return p.Flags&PageShared != 0 && (p.Shares == nil ||
+		slices.ContainsFunc(*p.Shares, func(x Share) bool { return x.Name == name && (sort == 0 || x.Sorted != sort) }))
+}
+
+// NoteEntry adds the share group of x, an entry of p, to p.Shares.
+func (p *Page) NoteEntry(x *pagefile.Entry) {
+	if len(x.Share) == 0 {
+		return
+	}
+	if p.Shares == nil {
+		p.Shares = new([]Share)
+	}
+	if x.MayChangeMember() && !slices.ContainsFunc(*p.Shares, func(s Share) bool { return s.Name == string(x.Share) }) {
+		*p.Shares = append(*p.Shares, Share{Name: string(x.Share)})
+	}
+}
+
+// MarkSorted records that a sort of the named group leaves all entries in p, which are given.
+func (p *Page) MarkSorted(entries []pagefile.Entry, name string, sort uint32) {
+	if p.Shares == nil {
+		p.Shares = new([]Share)
+		for i := range entries {
+			p.NoteEntry(&entries[i])
+		}
+	}
+	if i := slices.IndexFunc(*p.Shares, func(x Share) bool { return x.Name == name }); i >= 0 {
+		(*p.Shares)[i].Sorted = sort
+	}
+	// A search without a sort takes every entry, so those that the page had have been skipped.
+	*p.Shares = slices.DeleteFunc(*p.Shares, func(x Share) bool { return sort == 0 && x.Name == name })
+}
 
 // FileKey identifies a page file of any node. Only the pages of one file can share a message.
 type FileKey struct {

@@ -314,7 +314,7 @@ func (l *Lane) findRun(run []Slot) int {
 search:
 	for i := 0; i+len(run) <= l.slots.n; i++ {
 		for j := range run {
-			if p, x := l.slots.At(i+j), &run[j]; p.Msg != x.Msg || p.Seq != x.Seq || (p.Flags^x.Flags)&^Loaded != 0 {
+			if p, x := l.slots.At(i+j), &run[j]; p.Msg != x.Msg || p.Seq != x.Seq || (p.Flags^x.Flags)&^(Loaded|Kept) != 0 {
 				continue search
 			}
 		}

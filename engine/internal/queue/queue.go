@@ -125,6 +125,13 @@ func (l *Lane) take(i int) (s Slot) {
 	}
 	s, *l.slots.At(i) = *l.slots.At(i), Slot{}
 	x.holes++
+	l.trimHoles()
+	return s
+}
+
+// trimHoles removes the holes at the front of l, and all others once they are half of it. l has a search.
+func (l *Lane) trimHoles() {
+	x := l.search
 	for l.slots.n > 0 && l.slots.At(0).Msg == nil {
 		l.slots.pop()
 		x.holes--
@@ -133,7 +140,6 @@ func (l *Lane) take(i int) (s Slot) {
 	if x.holes >= l.Len() {
 		l.compact(func(*Slot) bool { return false })
 	}
-	return s
 }
 
 // compact removes the holes, and the slots for which gone returns true.

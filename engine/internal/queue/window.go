@@ -40,6 +40,8 @@ const (
 	Copied             // during a Handover: the predecessor also had this message for the client
 	Fed                // queued by a feed of retained messages
 	Loaded             // it has returned from a page, and that may not be committed yet
+	Lifted             // it has overtaken pages, so it must not return to one; see Queue.Lift
+	Kept               // its share group has found that it belongs to this member
 )
 
 // RetainFlag returns Retain if retain is set.

@@ -1,0 +1,91 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+)
+
+// A share group's messages can wait behind any number of others in the pages of their holder. This file takes them out of those
+// pages: a loader reads the pages, and writes the other entries to a new file. One change then replaces the pages and loads the
+// group's deliveries into the head of the queue, where other members find them.
+
+// A backlogSearch says which messages of a share group have to leave the queue of a holder. It is immutable.
+type backlogSearch struct {
+	group  *shareGroup
+	holder *Session
+	name   string // of the subscription
+
+	// In a group that keeps an order, those are only the messages whose keys belong to other members.
+	sort   uint32 // the number of that sort; 0 for all messages
+	owners *keyOwners
+}
+
+func searchAll(h *sub) backlogSearch { return backlogSearch{group: h.group, holder: h.s, name: h.name} }
+
+func (x *backlogSearch) mayBeIn(p *page) bool { return p.MayHave(x.name, x.sort) }
+
+// wants reports whether m, which is a message of the group, has to leave the holder.
+func (x *backlogSearch) wants(m *Message) bool { return x.sort == 0 || x.newOwner(m) != nil }
+
+func (x *backlogSearch) wantsDelivery(p *slot) bool { return x.wants(&p.Msg.Message) }
+
+// newOwner returns the available member that m belongs to in a sort, unless that is the holder.
+func (x *backlogSearch) newOwner(m *Message) *sub {
+	if u, rank := x.owners.of(m, nil); rank == rankAvailable && u.s != x.holder {
+		return u
+	}
+	return nil
+}
+
+// siftedPages is the result of a step of a search. The writer has a span for each page.
+type siftedPages struct {
+	search *backlogSearch
+	pages  []siftedPage
+	writer *pageWriter
+	file   *pagefile.Source // nil if no page had to be rewritten
+}
+
+type siftedPage struct{ wanted, others []pagefile.Entry }
+
+// sift divides the entries of the given pages, up to the first page that could not be read. If a page has entries of both kinds, it
+// writes those that stay. The caller closes the result, also after an error.
+func (x *backlogSearch) sift(ctx context.Context, pages []*queue.PageCopy, contents []pageContent) (found *siftedPages, err error) {
+	w := x.holder.e.pager.newWriter()
+	w.size = 2 * maxPageSize // as in a rewrite
+	found = &siftedPages{search: x, writer: w}
+	var m Message
+	for i, p := range pages {
+		if contents[i].err != nil {
+			break
+		}
+		var part siftedPage
+		for _, entry := range contents[i].entries {
+			wanted := entry.MayChangeMember() && string(entry.Share) == x.name
+			if wanted {
+				_ = pagefile.ReadBody(entry.Body, &m) // pager.read has checked it
+				wanted = x.wants(&m)
+			}
+			if wanted {
+				part.wanted = append(part.wanted, entry)
+			} else {
+				part.others = append(part.others, entry)
+			}
+		}
+		sp := selectedSpan{s: x.holder, Span: queue.Span{Priority: p.Priority, Before: p.Of, Pages: []queue.PageCopy{*p}}}
+		if len(part.wanted) > 0 {
+			w.encode(&sp, []pageContent{{entries: part.others}})
+		}
+		w.spans, found.pages = append(w.spans, sp), append(found.pages, part)
+	}
+	found.file, err = w.writeFile(ctx)
+	return found, err
+}
+
+func (f *siftedPages) close() {
+	if f.file != nil {
+		f.writer.releaseFile(f.file)
+	}
+	f.writer.recycle()
+}

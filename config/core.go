@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // enumWord is the datatype that the EMQ API documentation gives some Flag keys.
@@ -102,7 +104,7 @@ const (
 	addressDoc        = "Listen address for %s. A port alone listens on all IPv4 and IPv6 addresses. With port 0, the system chooses a port, which is logged. off disables the listener."
 	acceptorsDoc      = "Number of connections that the listener can accept concurrently."
 	maxHTTPClientsDoc = "Maximum number of concurrent connections. At the limit, a new connection replaces the one that has been idle longest."
-	mountpointDoc     = "%c stands for the client ID and %u for the username. A client is refused if the substituted value contains + or #."
+	mountpointDoc     = "End it with a slash. ${clientid} or %c stands for the client ID, and ${username} or %u for the username. A client is refused if the substituted value contains /, + or #. Any other placeholder refuses all clients."
 	accessDoc         = "Rule that allows or denies connections by source address, for example allow 10.0.0.0/8. Rules are checked in numerical order, and the first match decides. If no rule matches, the connection is allowed. Behind a proxy, the rules see the proxy's address, and bans see the client's."
 )
 
@@ -162,6 +164,8 @@ func streamKeys(p, what string) []Key {
 			Doc: "Zone whose settings apply to this listener's clients."},
 		{Name: p + ".mountpoint", Type: String, Check: checkMountpoint,
 			Doc: "Prefix that is added to every topic that this listener's clients use, and removed from the messages they receive. " + mountpointDoc},
+		{Name: p + ".tenant", Type: String, Check: checkTenant,
+			Doc: "Tenant that all clients of this listener belong to. They are refused while it does not exist. Authenticators see their client IDs and usernames with the prefix NAME:."},
 		{Name: p + ".rate_limit", Type: Rate, Default: "0",
 			Doc: "Maximum bytes per second read from one connection, optionally followed by a comma and a burst size. It limits the average: data that has already been read is processed, and reading then pauses for correspondingly longer. 0 means no limit."},
 		{Name: p + ".access.$N", Type: Access,
@@ -283,6 +287,8 @@ func mqttKeys() []Key {
 		{Name: "mqtt.allow_anonymous", Aliases: []string{"allow_anonymous"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.allow_anonymous", Datatype: enumWord}},
 			Doc: "Whether a client is accepted when no authentication plugin decides its login. Changing this key does not disconnect clients."},
+		{Name: "tenants.required", Type: Flag, Default: "off", Hot: true,
+			Doc: "Whether a client that belongs to no tenant is refused. It does not apply in a zone with enable_acl = off. Changing this key does not disconnect clients."},
 		{Name: "mqtt.acl_nomatch", Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{"allow", "deny"}, Default: "allow", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_nomatch", Datatype: enumWord}},
 			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it."},
@@ -418,7 +424,7 @@ func zoneKeys() []Key {
 		z(Key{Name: "mqueue_store_qos0", Type: Flag, Default: "true", Datatype: enumWord, V2: v2("mqtt.mqueue.store_qos0", enumWord),
 			Doc: "Whether QoS 0 messages are queued for offline clients."}),
 		z(Key{Name: "mountpoint", Type: String, Check: checkMountpoint,
-			Doc: "Prefix that is added to every topic that this zone's clients use. The listener's mountpoint comes first. " + mountpointDoc}),
+			Doc: "Prefix that is added to every topic that this zone's clients use. A listener's mountpoint replaces it. " + mountpointDoc}),
 		z(Key{Name: "use_username_as_clientid", Type: Flag, Default: "off",
 			Doc: "Whether the username replaces the client ID."}),
 		z(Key{Name: "session_user_mismatch", Type: Enum, Enum: []string{"recheck", "reject"}, Default: "recheck",
@@ -489,6 +495,13 @@ func checkMountpoint(s string) error {
 		return errors.New("must not contain the wildcards + and #")
 	}
 	return nil
+}
+
+func checkTenant(s string) error {
+	if s == "" {
+		return nil
+	}
+	return tenantname.Check(s)
 }
 
 func checkKeepAlive(s string) error {

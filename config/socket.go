@@ -184,6 +184,7 @@ func (c *Config) limits(p string) Listener {
 		MaxConnRate:    c.Int(p + ".max_conn_rate"),
 		Zone:           c.String(p + ".zone"),
 		Mountpoint:     c.String(p + ".mountpoint"),
+		Tenant:         c.String(p + ".tenant"),
 		Access:         c.Access(p),
 		ReceiveBuffer:  c.Bytes(p + ".recbuf"),
 		SendBuffer:     c.Bytes(p + ".sndbuf"),

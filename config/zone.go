@@ -117,6 +117,7 @@ type Listener struct {
 	MaxConnRate          int // connections per second; 0 is no limit
 	Zone                 string
 	Mountpoint           string
+	Tenant               string
 	ByteRate             float64 // bytes per second read from one connection; 0 is no limit
 	ByteBurst            int64
 	Access               []AccessRule // the first match decides; without a match the connection is allowed

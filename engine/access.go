@@ -63,6 +63,9 @@ type ConnectRequest struct {
 	PeerCert    *PeerCert
 	Listener    string
 	Zone        string
+	// Tenant is ListenerOptions.Tenant. If it is set, ClientID and a nonempty Username already have its prefix. An
+	// authenticator that takes a name from other data, and looks it up, must add the prefix itself.
+	Tenant string
 }
 
 // Decision is the result of an Authenticator. Apart from Code and Why, the fields after Result apply only to Allow.
@@ -78,6 +81,10 @@ type Decision struct {
 	// Mountpoint, if not empty, replaces the mountpoint of the listener and the zone. It must not contain +, # or U+0000.
 	// It has no effect in a re-authentication.
 	Mountpoint string
+	// Tenant, if not empty, assigns the client to that tenant. A re-authentication must name it again.
+	Tenant string
+	// AnyUsername means that the authenticator has not verified the username, so a tenant's prefix in it proves nothing.
+	AnyUsername bool
 	// ExactUsername and ExactClientID mean that the authenticator compared the name byte for byte, or did not use it.
 	// Otherwise it may have accepted another spelling, as many databases do, so deny rules and bans are applied to all
 	// spellings of the name (ignoring case, accents, blanks and width).

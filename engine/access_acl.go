@@ -132,7 +132,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 	settings := e.settings.Load()
 	cache := c.acl.Load()
 	if len(entries) == 0 && cache == nil {
-		return settings.ACLNoMatch == Allow
+		return settings.ACLNoMatch == Allow && (c.tenant != nil || !e.tenants.reserves(topic))
 	}
 	cfg := &settings.ACLCache
 	cached := cfg.Enabled && cfg.Size > 0
@@ -198,6 +198,9 @@ func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
 	allow bool, until int64, q *aclLookup) {
 	until = math.MaxInt64
+	if c, key.topic, allow = e.forRules(c, key.topic); !allow {
+		return false, until, nil
+	}
 	v := Ignore
 	if cache := p.Load(); cache != nil && cache.access.Load() != nil {
 		v = cache.granted(c, key)

@@ -45,8 +45,8 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}
 			loss.Connected = x.conn != nil
 			loss.Certain = q == nil && (x.complete || anyLogin != nil && !x.allowedBy(anyLogin, loss.Action, checked))
-			if namer != nil {
-				loss.Rule = namer.RuleFor(&x.info, loss.Action, checked)
+			if c, name, ok := e.forRules(&x.info, checked); ok && namer != nil {
+				loss.Rule = namer.RuleFor(c, loss.Action, name)
 			}
 			report(loss)
 		}

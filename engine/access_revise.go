@@ -208,6 +208,7 @@ func (e *Engine) subjectOf(s *Session) *subject {
 	e.sessions.mu.RLock()
 	c, l := s.conn.Load(), s.lastLogin
 	info := ClientInfo{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, Zone: s.zone.Load().name}
+	info.Mountpoint, info.Tenant = s.mountpoint(), e.tenants.of(s.clientID).nameOrEmpty()
 	e.sessions.mu.RUnlock()
 	switch {
 	case c != nil:
@@ -230,7 +231,7 @@ func (x *subject) bypassesRules() bool {
 
 // allowedBy reports whether rules, as the only entry of the chain, would allow the action.
 func (x *subject) allowedBy(rules Authorizer, action Action, name string) bool {
-	return cmp.Or(rules.Authorize(&x.info, action, name), x.e.settings.Load().ACLNoMatch) == Allow
+	return cmp.Or(x.e.Evaluate(rules, &x.info, action, name), x.e.settings.Load().ACLNoMatch) == Allow
 }
 
 // suspects returns the subscriptions of s that rules does not allow and that are not exempt.

@@ -514,6 +514,9 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 	if z, ok := e.Zone(c.Zone); ok && !z.EnableACL {
 		return true, nil
 	}
+	if c, topic, allowed = e.forRules(c, topic); !allowed {
+		return false, []AccessStep{{Name: "tenants", Verdict: Deny, Rule: "the topic is outside the client's tenant"}}
+	}
 	key := newACLKey(topic, action)
 	addStep := func(name string, v Verdict, began time.Time, err error) bool {
 		steps = append(steps, AccessStep{Name: name, Verdict: v, Took: e.now().Sub(began), Err: err})

@@ -97,6 +97,10 @@ func (c *Conn) applyAuthStep(b *Batch, hs *handshake, step AuthStep) Next {
 		}
 		step.Decision.Result = Allow
 		return c.admit(b, hs, step.Decision)
+	case !c.keepsTenant(&step.Decision):
+		c.hs = nil
+		c.end(b, ending{reason: ReasonAuth, code: packet.NotAuthorized, detail: "the re-authentication does not confirm the client's tenant"})
+		return Stop
 	}
 	c.hs = nil
 	c.applyLogin(step.Decision)
@@ -144,8 +148,9 @@ func (c *Conn) handleAuth(b *Batch, flags byte, body []byte) Next {
 			Peer: c.info.Peer, Local: c.info.Local, ProtoVer: c.version,
 			ProtoName: c.l.options().protoName(c.version), CleanStart: c.cleanStart,
 			KeepAlive: c.keepAlive, PeerCert: c.info.PeerCert,
-			Listener: c.l.name(), Zone: c.zone.name,
+			Listener: c.l.name(), Zone: c.zone.Load().name,
 		}}
+		c.restoreLoginNames(&hs.req)
 		hs.connect.AuthMethod = a.Method
 		hs.exchange = m.Begin(&hs.req)
 		c.hs = hs

@@ -30,7 +30,7 @@ func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decisio
 	}
 	d = Decision{Result: Deny, Why: "no authenticator recognized the client"}
 	if anonymous {
-		d.Result, d.ExactUsername, d.ExactClientID = Allow, true, true
+		d.Result, d.ExactUsername, d.ExactClientID, d.AnyUsername = Allow, true, true, true
 	}
 	return d, append(steps, LoginStep{Decision: d})
 }

@@ -17,7 +17,7 @@ type Conn struct {
 	l    *Listener
 	t    Transport
 	info ConnInfo
-	zone *zoneRef
+	zone connZone // the listener's, until a tenant's replaces it at the login
 
 	// These fields are set while CONNECT is handled, before other goroutines can find the connection through its
 	// session. They are constant afterwards, unless noted.
@@ -43,7 +43,9 @@ type Conn struct {
 	foldClientID bool
 	receiving    uint8 // see Receiving; changed by the driver
 	account      Account
-	mounted      int // number of topic levels that the mountpoint adds
+	tenantSource tenantSource
+	tenant       *tenant // nil if the client has none; set with mu held
+	mounted      int     // number of topic levels that the mountpoint adds
 	mountpoint   string
 	method       string // enhanced authentication method, if any
 	will         *will  // guarded by mu
@@ -68,6 +70,7 @@ type Conn struct {
 	wait           *deferred         // packets that wait for a store commit; usually nil
 	aliasOut       map[string]uint16 // topic aliases set by the broker
 	expiry         uint32            // session expiry interval in seconds
+	counted        uint32            // the low bits of sent.messages at the last countSent
 	replies        int32             // upper bound on the bytes in out that are not deliveries
 	writing        bool              // a goroutine is in Transport.Write
 	blocked        bool              // the transport is full
@@ -255,6 +258,9 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 		c.received.packets.Add(n)
 		if messages != 0 {
 			b.lookAhead, b.cacheMisses = b.cacheMisses >= manyCacheMisses, 0
+			if c.tenant != nil {
+				c.tenant.messagesIn.Add(messages)
+			}
 			if c.received.messages.Add(messages) == messages && c.ended.Load() {
 				c.noteLateBacklog()
 			}

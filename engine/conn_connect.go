@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // handshake holds the state that a connection needs only between CONNECT and CONNACK, or during a re-authentication. An
@@ -22,6 +23,7 @@ type handshake struct {
 	assigned        bool // the broker generated the client ID
 	certNameMissing bool // the listener takes usernames from certificates, but this client has no such name
 	certName        bool // the username comes from a verified certificate
+	namesOpen       bool // the login may yet add a tenant's prefix to the names, so bans of names do not apply so far
 	exchange        AuthExchange
 	data            []byte // authentication data for the CONNACK
 	why             string // reason for a refusal, shown to operators
@@ -30,7 +32,8 @@ type handshake struct {
 	fallback  func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
 	pool      *authPool         // runs work; if nil, work gets its own goroutine
 	lookup    *aclLookup        // the ACL lookup that work performs, if any
-	recheck   *recheck          // set when the client resumes another user's session
+	recheck   *recheck          // set when the client resumes a session of another user or mountpoint
+	straying  *Session          // see strayingSession
 	waited    bool              // the client has waited in an auth pool, possibly for long
 	outwaited bool              // the client has waited for its previous connection; see findSessionAfter
 	reclaims  bool              // the registry has lost the client's previous claim
@@ -100,6 +103,9 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	if code := c.checkConnect(hs, z); code != packet.Success {
 		return c.refuse(b, code)
 	}
+	if !c.addListenerTenant(hs) {
+		return c.refuse(b, packet.NotAuthorized)
+	}
 	if c.banned(hs) {
 		return c.refuse(b, packet.Banned)
 	}
@@ -117,8 +123,15 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 
 // banned reports whether the client's ID, username or address is banned.
 func (c *Conn) banned(hs *handshake) bool {
+	if hs.namesOpen {
+		return c.bannedAs("", "")
+	}
+	return c.bannedAs(hs.req.ClientID, hs.req.Username)
+}
+
+func (c *Conn) bannedAs(clientID, username string) bool {
 	check := c.l.e.banCheck.Load()
-	return check != nil && c.zone.load().EnableBan && (*check)(hs.req.ClientID, hs.req.Username, c.info.Peer.Addr().Unmap())
+	return check != nil && c.zone.load().EnableBan && (*check)(clientID, username, c.info.Peer.Addr().Unmap())
 }
 
 // bannedFolded reports whether a ban matches another spelling of the client's username or ID. It checks only names that
@@ -157,7 +170,7 @@ func (hs *handshake) fillRequest(c *Conn) {
 	hs.req = ConnectRequest{
 		ClientID: p.ClientID, Username: p.Username, HasUsername: p.HasUsername,
 		Peer: c.info.Peer, Local: c.info.Local, ProtoVer: p.Version, ProtoName: c.l.options().protoName(p.Version), CleanStart: p.CleanStart,
-		KeepAlive: p.KeepAlive, PeerCert: c.info.PeerCert, Listener: c.l.name(), Zone: c.zone.name,
+		KeepAlive: p.KeepAlive, PeerCert: c.info.PeerCert, Listener: c.l.name(), Zone: c.zone.Load().name,
 	}
 	if p.HasPassword {
 		hs.req.Password = append([]byte{}, p.Password...)
@@ -188,13 +201,18 @@ func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 		}
 		r.ClientID, hs.assigned = newClientID(), true // [MQTT-3.1.3-6] [MQTT-3.2.2-16]
 	}
-	if limit := z.MaxClientIDLen; limit > 0 && len(r.ClientID) > max(limit, 23) { // [MQTT-3.1.3-5]
+	if !z.clientIDFits(r.ClientID) {
 		return packet.ClientIdentifierNotValid
 	}
 	if z.StrictMode && p.Version == packet.V31 && len(r.ClientID) > 23 {
 		return packet.ClientIdentifierNotValid
 	}
 	return z.checkWill(p.Will)
+}
+
+// clientIDFits reports whether a client ID is within the zone's limit [MQTT-3.1.3-5].
+func (z *Zone) clientIDFits(id string) bool {
+	return z.MaxClientIDLen <= 0 || len(id) <= max(z.MaxClientIDLen, 23)
 }
 
 // nameFits reports whether a topic name or filter is within the zone's limits on length and levels.
@@ -388,6 +406,8 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 			return c.refuse(b, packet.Banned)
 		}
 	}
+	sentID, sentUsername := r.ClientID, r.Username
+	r.ClientID = tenantname.Trim(r.Tenant, r.ClientID) // joinTenant adds the prefix last
 	if d.ClientID != "" {
 		r.ClientID, hs.assigned = d.ClientID, hs.assigned && p.ClientID == ""
 	}
@@ -401,7 +421,12 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	c.foldUsername, c.foldClientID = d.Folds()
 	c.foldClientID = c.foldClientID || c.foldUsername && z.UseUsernameAsID
-	if (d.ClientID != "" || d.Username != "") && c.banned(hs) || c.bannedFolded(hs) {
+	if code := c.joinTenant(hs, &d); code != packet.Success {
+		return c.refuse(b, code)
+	}
+	z = c.zone.load()
+	if hs.namesOpen && c.tenant == nil && c.bannedAs(sentID, sentUsername) ||
+		(d.ClientID != "" || d.Username != "" || c.tenant != nil) && c.bannedAs(r.ClientID, r.Username) || c.bannedFolded(hs) {
 		return c.refuse(b, packet.Banned)
 	}
 	c.cleanStart, c.superuser, c.method = p.CleanStart, d.Superuser, p.AuthMethod
@@ -413,7 +438,10 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	c.receiveMax, c.maxPacket = p.ReceiveMaximum, p.MaximumPacketSize
 	c.problemInfo = p.Version == packet.V5 && !p.NoProblemInfo
-	if code := c.mount(b, z, r, d.Mountpoint); code != packet.Success {
+	if code := c.mount(b, hs, z, d.Mountpoint); code != packet.Success {
+		return c.refuse(b, code)
+	}
+	if code := c.precheckConnections(b, hs); code != packet.Success {
 		return c.refuse(b, code)
 	}
 	if p.Version == packet.V5 {
@@ -425,12 +453,12 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	c.expiry = c.sessionExpiry(p, z)
 	var w *will
 	if p.Will != nil {
-		w = newWill(p.Will, c.mountpoint, r)
+		w = c.newWill(p.Will, r)
 		w.local = c.loginDenies(w, func() ClientInfo { return c.describeAdmitted(hs) })
 	}
 	c.mu.Lock()
 	c.connectedAt, c.will = b.now, w
-	c.limits = newLimits(c.l.options(), z)
+	c.limits = c.newLimits()
 	c.mu.Unlock()
 	if c.maxPacket > 0 { // the CONNACK itself may exceed the client's limit [MQTT-3.1.2-24]
 		if ack := c.connack(hs, z, false); c.tooLarge(ack.Append(nil, c.version)) {
@@ -438,7 +466,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 		}
 	}
 
-	if from := e.handovers.from.Load(); from != nil && c.ofClient() {
+	if from := e.handovers.from.Load(); from != nil && c.ofClient() && c.tenant == nil {
 		if e.rejects(r.ClientID, c.claimant()) {
 			return c.refuseOtherUser(b, hs)
 		}
@@ -467,6 +495,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if s := c.sessionToRevise(b, hs); s != nil {
 		return c.reviseBeforeResume(b, hs, s)
 	}
+	hs.straying = c.strayingSession(hs)
 	o, code := e.open(b, c, hs)
 	if o.otherUser != nil {
 		if hs.recheck == nil { // release the claim during the recheck, which can be slow; it is made again afterwards
@@ -501,6 +530,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if o.old != nil { // [MQTT-3.1.4-2] [MQTT-3.1.4-3]
 		o.old.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver})
 	}
+	c.resumeBucket()
 	if o.orphan != nil {
 		e.terminate(b, o.orphan, o.reason)
 	}
@@ -596,7 +626,7 @@ func (c *Conn) connack(hs *handshake, z *Zone, present bool) packet.Connack {
 		ack.RetainUnavailable = !z.RetainAvailable
 		ack.MaximumPacketSize = z.announcedSize()
 		if hs.assigned { // [MQTT-3.1.3-7]
-			ack.AssignedClientID = hs.req.ClientID
+			ack.AssignedClientID = c.tenant.own(hs.req.ClientID)
 		}
 		ack.TopicAliasMaximum = c.aliasMaxIn
 		ack.WildcardUnavailable = !z.WildcardSubscription
@@ -605,7 +635,7 @@ func (c *Conn) connack(hs *handshake, z *Zone, present bool) packet.Connack {
 			ack.ServerKeepAlive = packet.Some(z.ServerKeepAlive)
 		}
 		if p.RequestResponse { // [MQTT-3.1.2-28]
-			ack.ResponseInformation = responseTopic(hs.req.ClientID)
+			ack.ResponseInformation = responseTopic(c.tenant.own(hs.req.ClientID))
 		}
 		ack.AuthMethod, ack.AuthData = p.AuthMethod, hs.data // [MQTT-4.12.0-5] [MQTT-4.12.0-6]
 	}

@@ -26,6 +26,7 @@ func (c *Conn) end(b *Batch, x ending) {
 	e := b.e
 	e.wheel.Stop(&c.timer)
 	c.endLease()
+	c.keepBucket(b)
 	if c.suspended.Load() {
 		e.suspended.remove(c)
 	}

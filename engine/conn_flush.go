@@ -48,6 +48,9 @@ func (c *Conn) queueMany(b *Batch, p []byte, n int) {
 func (c *Conn) flush(b *Batch) {
 	c.mu.Lock()
 	c.touched = false
+	if c.tenant != nil {
+		c.countSent()
+	}
 	if c.writing || c.blocked && !c.closing {
 		c.mu.Unlock()
 		return

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"hash/maphash"
 	"sync/atomic"
 	"time"
 
@@ -9,25 +10,42 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// connLimits are the rate limits of one connection. Only the goroutine that parses its input uses the buckets.
+// connLimits are the rate limits of one connection. Only the goroutine that parses its input charges the buckets.
 //
 // Bytes are charged after they were read, and the connection is not read until the debt is paid. Messages are checked
 // one by one, because a single read may contain any number of them.
 type connLimits struct {
-	bytes, messages, publish                 RateLimit
-	byteTokens, messageTokens, publishTokens tokenbucket.Bucket
-	bytesPaid                                int64        // instant at which the byte debt is paid off
-	until                                    atomic.Int64 // nothing is read before this instant; 0 if there is no hold
-	throttled                                atomic.Bool  // input waits in Conn.tail until then
-	heldAt, answeredAt                       int64        // when the timer last found a hold, and last sent PINGRESP; see keepWaiting
+	bytes, messages, publish, ofTenant RateLimit
+	byteTokens, messageTokens          tokenbucket.Bucket
+	publishTokens                      sharedBucket  // passes to the client's next connection; see keptBuckets
+	key                                uint64        // of publishTokens in keptBuckets
+	tenantTokens                       *sharedBucket // nil without a tenant
+	bytesPaid                          int64         // instant at which the byte debt is paid off
+	until                              atomic.Int64  // nothing is read before this instant; 0 if there is no hold
+	throttled                          atomic.Bool   // input waits in Conn.tail until then
+	heldAt, answeredAt                 int64         // when the timer last found a hold, and last sent PINGRESP; see keepWaiting
 }
 
 // newLimits returns the limits of a connection, or nil if there are none.
-func newLimits(o *ListenerOptions, z *Zone) *connLimits {
-	if !o.ByteLimit.Limited() && !o.MessageLimit.Limited() && !z.PublishLimit.Limited() {
+func (c *Conn) newLimits() *connLimits {
+	o, z, ofTenant := c.l.options(), c.zone.load(), c.tenantLimit()
+	if !o.ByteLimit.Limited() && !o.MessageLimit.Limited() && !z.PublishLimit.Limited() && !ofTenant.Limited() {
 		return nil
 	}
-	return &connLimits{bytes: o.ByteLimit, messages: o.MessageLimit, publish: z.PublishLimit}
+	l := &connLimits{bytes: o.ByteLimit, messages: o.MessageLimit, publish: z.PublishLimit, ofTenant: ofTenant}
+	l.key = maphash.String(topicSeed, c.clientID())
+	if c.tenant != nil {
+		l.tenantTokens = &c.tenant.publishTokens
+	}
+	return l
+}
+
+// tenantLimit returns the publish limit of the client's tenant, if any.
+func (c *Conn) tenantLimit() RateLimit {
+	if c.tenant == nil {
+		return RateLimit{}
+	}
+	return c.tenant.definition.Load().PublishLimit
 }
 
 // updateLimits applies changed limits to an admitted connection. The caller parses its input.
@@ -42,16 +60,15 @@ func (c *Conn) updateLimits() {
 		return
 	}
 	c.limitsSeen.Store(version)
-	old, next := c.limits, newLimits(c.l.options(), c.zone.load())
-	if old == nil || next == nil || old.bytes != next.bytes || old.messages != next.messages || old.publish != next.publish {
-		c.limits = next
+	if c.limits == nil || c.limits.outdated(c) {
+		c.limits = c.newLimits()
 	}
 }
 
 // outdated reports whether l differs from the limits that apply to c now.
 func (l *connLimits) outdated(c *Conn) bool {
 	o := c.l.options()
-	return l.bytes != o.ByteLimit || l.messages != o.MessageLimit || l.publish != c.zone.load().PublishLimit
+	return l.bytes != o.ByteLimit || l.messages != o.MessageLimit || l.publish != c.zone.load().PublishLimit || l.ofTenant != c.tenantLimit()
 }
 
 func (l *connLimits) chargeBytes(now int64, n int) {
@@ -60,12 +77,13 @@ func (l *connLimits) chargeBytes(now int64, n int) {
 
 func (l *connLimits) chargeMessage(now int64) {
 	l.messageTokens.Spend(now, l.messages, 1)
-	l.publishTokens.Spend(now, l.publish, 1)
+	l.publishTokens.spend(now, l.publish)
+	l.tenantTokens.spend(now, l.ofTenant)
 }
 
 // messageDelay returns how long the next message has to wait.
 func (l *connLimits) messageDelay(now int64) int64 {
-	return max(tokenDelay(l.messageTokens, l.messages, now), tokenDelay(l.publishTokens, l.publish, now))
+	return max(tokenDelay(l.messageTokens, l.messages, now), l.publishTokens.delay(now, l.publish), l.tenantTokens.delay(now, l.ofTenant))
 }
 
 // tokenDelay returns the time until the bucket has a token, without spending one: bucket is a copy. A bucket whose
@@ -131,6 +149,9 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 	if c.ended.Load() { // it may have ended before it was suspended
 		b.e.suspended.remove(c)
 		return Stop
+	}
+	if l.tenantTokens.delay(b.now, l.ofTenant) > 0 {
+		c.tenant.reach(b, quotaPublish)
 	}
 	until := max(l.bytesPaid, b.now+l.messageDelay(b.now))
 	l.throttled.Store(true) // from here on, the buckets belong to the timer's goroutine

@@ -47,7 +47,11 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 		if len(c.mountpoint)+len(name) > packet.MaxString {
 			return c.fail(b, packet.TopicNameInvalid)
 		}
-		b.name = append(append(b.name[:0], c.mountpoint...), name...)
+		b.name = b.name[:0]
+		if at := mountOffset(b.e, c.mountpoint, name); at > 0 {
+			b.name, name = append(b.name, name[:at]...), name[at:]
+		}
+		b.name = append(append(b.name, c.mountpoint...), name...)
 		name = b.name
 	}
 	en := b.lookup(name)

@@ -80,7 +80,7 @@ func (c *Conn) putRecord(b *Batch) Position {
 		du.live.Add(sizeSession)
 	}
 	x := &StoredSession{
-		ClientID: s.clientID, Username: c.username, HasUsername: c.hasUsername, CleanStart: c.cleanStart, Zone: c.zone.name,
+		ClientID: s.clientID, Username: c.username, HasUsername: c.hasUsername, CleanStart: c.cleanStart, Zone: c.zone.Load().name,
 		CreatedAt: s.createdAt, Connected: true, Fence: fence,
 	}
 	if w := c.recordedWill(); w != nil {

@@ -70,7 +70,10 @@ type Engine struct {
 	woke                             atomic.Int64 // when the last stall ended (see stallLimit); keep-alives restart from it
 	settings                         atomic.Pointer[Settings]
 	zones                            zoneTable
-	limitsVersion                    atomic.Uint32 // incremented when a rate limit may have changed
+	limitsVersion                    atomic.Uint32 // incremented when a zone, a listener or a tenant has changed
+	buckets                          keptBuckets
+	mountpoints                      mountpoints
+	tenants                          tenantTable
 	shares                           shares
 	hooks                            hookTable
 	authenticators                   chain[authEntry]

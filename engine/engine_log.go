@@ -55,7 +55,7 @@ func (c *Conn) logFailedLogin(b *Batch, hs *handshake, code packet.ReasonCode) {
 
 // rejectOversized closes a connection whose next packet exceeds the zone's size limit, and says which setting applies.
 func (c *Conn) rejectOversized(b *Batch, kind packet.Type, size, limit int) {
-	key := "zone." + c.zone.name + ".max_packet_size"
+	key := "zone." + c.zone.Load().name + ".max_packet_size"
 	if suppressed, ok := mayLog(&b.e.failureLogs.oversized, b.now); ok {
 		b.e.log.Warn("client disconnected: packet too large", "clientid", clipName(c.clientID()), "peer", c.info.Peer,
 			"packet", kind.String(), "size", size, "limit", limit, "key", key, loglimit.Key, suppressed)

@@ -130,6 +130,7 @@ func (e *Engine) Advance(now time.Time) {
 	t := max(e.timeline.Instant(now), e.clock.Load())
 	e.clock.Store(t)
 	e.followWallClock(now)
+	e.reviewMountpoints()
 	e.tickQuorum()
 	e.ReportLostConnections()
 	due := e.wheel.Advance(t, nil)

@@ -64,6 +64,7 @@ type Settings struct {
 	QueueHighMark    float64 // fraction of a queue's limit that raises queue_high_watermark.{clientid}
 	QueueLowMark     float64 // fraction at which that alarm is cleared
 	MaxSessions      int     // connected and offline sessions; further clients get 0x97. No configuration key sets it.
+	TenantRequired   bool    // refuses a client without a tenant, unless its zone does not check access rules
 	MaxSubscriptions int     // subscriptions of all sessions together; further ones get 0x97
 	MaxOutput        int     // pending bytes per connection before messages are queued; 0 means 1 MiB
 	AlarmHistory     int     // number of cleared alarms to remember

@@ -15,6 +15,11 @@ type zoneRef struct {
 
 func (r *zoneRef) load() *Zone { return r.value.Load() }
 
+// connZone is the zone of a connection, which its timer may read while the login changes it.
+type connZone struct{ atomic.Pointer[zoneRef] }
+
+func (z *connZone) load() *Zone { return z.Load().load() }
+
 // zoneTable holds all zones by name.
 type zoneTable struct {
 	mu sync.Mutex

@@ -49,7 +49,7 @@ func (e *Engine) registry() Homes {
 // claimHome makes this node the home of the connecting client, on another goroutine, and then continues the handshake.
 func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
-	a := claimRequest{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
+	a := claimRequest{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone.Load(), who: c.claimant()}
 	persistent := c.expiry > 0
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		if hs.reclaims {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -56,6 +57,9 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 	}()
 	if err := x.validate(); err != nil {
 		return done, err
+	}
+	if t := cmp.Or(e.tenants.resembled(x.ClientID), e.tenants.resembled(x.Username)); t != nil {
+		return done, fmt.Errorf("%w: the prefix %q belongs to a tenant", packet.ClientIdentifierNotValid, t.prefix)
 	}
 	if len(x.Queue) > 0 && e.memoryPressure() != MemoryNormal {
 		return done, e.rejectForMemory()

@@ -116,7 +116,7 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 			Version: p.Version, ClientID: p.ClientID, CleanStart: p.CleanStart, SessionExpiry: p.SessionExpiry,
 			Username: p.Username, HasUsername: p.HasUsername, Password: hs.req.Password, HasPassword: p.HasPassword,
 		},
-		e: e, request: claimRequest{clientID: id, durable: true, zone: c.zone, who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
+		e: e, request: claimRequest{clientID: id, durable: true, zone: c.zone.Load(), who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
 		link: outboxPrefix + from.Link,
 	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {

@@ -23,6 +23,7 @@ type ClientInfo struct {
 	Listener    string // name of the listener
 	Protocol    string // the listener's protocol, such as "mqtt:tcp"
 	Mountpoint  string // "" if there is none
+	Tenant      string // "" if there is none; otherwise ClientID and Username have its prefix, and Mountpoint is within it
 	Superuser   bool
 	Bridge      bool // the client set the bridge bit of the protocol level
 	PeerCert    *PeerCert

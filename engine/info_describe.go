@@ -14,8 +14,8 @@ func (c *Conn) describeTo(info *ClientInfo) {
 	*info = ClientInfo{
 		ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername,
 		Peer: c.info.Peer, Local: c.info.Local, CleanStart: c.cleanStart, ProtoName: o.protoName(c.version), ProtoVer: c.version,
-		Zone: c.zone.name, Listener: o.Name, Protocol: o.Protocol,
-		Mountpoint: c.mountpoint, Superuser: c.superuser, Bridge: c.bridge, PeerCert: c.info.PeerCert,
+		Zone: c.zone.Load().name, Listener: o.Name, Protocol: o.Protocol,
+		Mountpoint: c.mountpoint, Tenant: c.tenant.nameOrEmpty(), Superuser: c.superuser, Bridge: c.bridge, PeerCert: c.info.PeerCert,
 		Attributes: c.attributes(), Connection: c.number, FoldUsername: c.foldUsername, FoldClientID: c.foldClientID,
 	}
 	info.Counters.BytesReceived = c.received.bytes.Load()
@@ -48,7 +48,7 @@ func (c *Conn) describeRefused(hs *handshake) ClientInfo {
 func (c *Conn) describeAdmitted(hs *handshake) ClientInfo {
 	info := c.describeRefused(hs)
 	info.Mountpoint, info.Superuser, info.Bridge, info.Attributes = c.mountpoint, c.superuser, c.bridge, c.attributes()
-	info.FoldUsername, info.FoldClientID = c.foldUsername, c.foldClientID
+	info.FoldUsername, info.FoldClientID, info.Tenant = c.foldUsername, c.foldClientID, c.tenant.nameOrEmpty()
 	return info
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -57,7 +58,14 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 	if s == nil {
 		return fmt.Errorf("subscribe %q: %w", id, ErrNotFound)
 	}
-	if !s.policy().nameFits(x.Filter) {
+	mountpoint, known := s.knownMountpoint()
+	if t := e.tenants.of(id); t != nil && !known {
+		mountpoint = t.topics
+	}
+	if !isMounted(mountpoint, x.Filter) {
+		return fmt.Errorf("subscribe %q to %q: %w: the filter must begin with the client's mountpoint %q", id, x.Filter, ErrBadTopic, mountpoint)
+	}
+	if !s.policy().nameFits(strings.Replace(x.Filter, mountpoint, "", 1)) {
 		return fmt.Errorf("subscribe %q to %q: %w", id, x.Filter, ErrBadTopic)
 	}
 	b := e.borrowBatch()

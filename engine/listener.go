@@ -43,6 +43,7 @@ type ListenerOptions struct {
 	MaxConnRate    int    // connections per second; 0 means no limit
 	Zone           string // if empty, DefaultZoneName
 	Mountpoint     string // takes precedence over the zone's mountpoint
+	Tenant         string // if not empty, all of its clients belong to this tenant, and are refused while it does not exist
 	// ByteLimit and MessageLimit limit the rate at which each connection may send. A connection that exceeds a limit is
 	// not read until it is within the limit again.
 	ByteLimit    RateLimit
@@ -146,6 +147,7 @@ func (l *Listener) Remove() {
 	if key := (listenerKey{o.Protocol, o.Name}); t.m[key] == l {
 		delete(t.m, key)
 	}
+	l.e.limitsVersion.Add(1)
 }
 
 // Info returns the listener's options and counters.
@@ -209,7 +211,8 @@ func (l *Listener) Accept(info ConnInfo, t Transport) (*Conn, error) {
 		return nil, ErrListenerFull
 	}
 	l.accepted.Add(1)
-	c := &Conn{l: l, t: t, info: info, zone: st.zone, connectedAt: now}
+	c := &Conn{l: l, t: t, info: info, connectedAt: now}
+	c.zone.Store(st.zone)
 	c.timer.Owner = c
 	c.lastSeen.Store(now)
 	if idle := st.zone.load().IdleTimeout; idle > 0 {

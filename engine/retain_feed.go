@@ -89,7 +89,7 @@ func (s *Session) feedAhead(b *Batch, m *Message) {
 	fed := false
 	for _, node := range b.e.router.trie.Match([]byte(m.Topic), nil) {
 		for _, name := range [...]string{node.filter, topic.LocalPrefix + node.filter} {
-			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !s.skips(u.feed, m.Topic) {
+			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.HiddenInTenant(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) {
 				b.e.deliverRetained(b, s, u, r, nil)
 				fed = true
 			}
@@ -228,6 +228,7 @@ func (s *Session) lookUpChunk(f *retainedFeed) {
 	if len(chunk) > 0 {
 		upTo = chunk[len(chunk)-1].Msg.Topic
 	}
+	chunk = slices.DeleteFunc(chunk, func(r *retained.Entry) bool { return topic.HiddenInTenant(filter, r.Msg.Topic) })
 	if s.persisted.Load() == nil {
 		slices.SortStableFunc(chunk, func(a, b *retained.Entry) int { return a.Msg.At.Compare(b.Msg.At) })
 	}

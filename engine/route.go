@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -340,6 +342,9 @@ func (r *router) match(b *Batch, en *topicEntry) {
 	}
 	en.empty()
 	nodes := r.nodes(b, en.exact)
+	if strings.HasPrefix(en.topic, topic.TenantPrefix) {
+		nodes = slices.DeleteFunc(nodes, func(n *filterNode) bool { return topic.HiddenInTenant(n.filter, en.topic) })
+	}
 	several := len(nodes) > 1
 	for _, node := range nodes {
 		node.mu.Lock()

@@ -9,8 +9,13 @@ import (
 // callPublishHooks calls the hooks until one consumes or rejects m. n is the index of that hook.
 func callPublishHooks(hooks []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
 	for n, g := range hooks {
+		from := m.Topic
 		if handled, code = g(m); handled || code.Failed() {
 			return handled, code, n
+		}
+		if m.Topic != from && leavesTenant(from, m) {
+			m.Topic = from
+			return false, packet.NotAuthorized, n
 		}
 	}
 	return false, packet.Success, 0

@@ -31,6 +31,7 @@ type Session struct {
 	stream      *stream                        // the state of a kindStream, or nil
 	moving      atomic.Pointer[moving]         // set while the session moves between nodes
 	screen      atomic.Pointer[screen]         // set after a recheck has removed subscriptions
+	mounting    atomic.Pointer[mounting]       // nil while it is unknown; see Session.mountpoint
 	persisted   atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
 	username    string                         // this and the next two are from the last connection; guarded by sessions.mu
 	hasUsername bool

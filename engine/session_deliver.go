@@ -275,6 +275,10 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	if !c.ready {
 		return waiting
 	}
+	if (c.mountpoint != "" || strings.HasPrefix(k.m.Topic, "$")) && !c.mayReceive(k.m.Topic) {
+		b.dropped(c.session, k.refMessage(), DropDenied)
+		return dropped
+	}
 	var head []byte
 	var at int
 	var fresh bool // head introduces a new topic alias
@@ -355,7 +359,7 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		b.origin = append(appendOrigin(b.origin[:0], b.e.onCurrentClock(m), k.group, with, false), m.Properties...)
 		p.Properties = b.origin
 	}
-	name := strings.TrimPrefix(m.Topic, c.mountpoint)
+	name := m.Topic[len(c.mountpoint):] // the caller has checked mayReceive
 	p.TopicAlias, p.SubscriptionIDs = 0, nil
 	if c.version == packet.V5 {
 		alias, known := c.alias(m.Topic)
@@ -393,6 +397,9 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 		return FateNone, qos, waiting
 	}
 	if c != nil {
+		if !c.mayReceive(k.m.Topic) {
+			return FateNone, qos, waiting
+		}
 		direct := s.queue.Len() == 0 && s.unsent == 0 && (qos == 0 || !s.windowFull(c, z))
 		out := c.foresee(b, k, d, qos, size)
 		if out != FateQueued && (direct || out == FateTooLarge) {

@@ -13,9 +13,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// A client can resume another user's session by connecting with the same client ID. Before it gets the session, every
-// subscription and undelivered message is rechecked against the new client's access rules and mountpoint, and whatever
-// the client may not receive is removed. The recheck can wait for ACL sources, so it works on a copy of the filters and
+// A client can resume another user's session by connecting with the same client ID, or a session from another
+// mountpoint. Before it gets the session, every subscription and undelivered message is rechecked against the new
+// client's access rules and mountpoint, and whatever the client may not receive is removed.
+//
+// The recheck can wait for ACL sources, so it works on a copy of the filters and
 // topics. The session and its current connection are not changed until the recheck is complete.
 
 // Claimant identifies a client that wants to resume or replace the session of a client ID.
@@ -178,6 +180,10 @@ func (x *screen) covers(name string) bool {
 // The removals are staged before the new username, so a crash cannot leave the new user with the old content.
 func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult, code packet.ReasonCode) {
 	e, r := b.e, hs.recheck
+	resumed := "session resumed by another user: removed unauthorized subscriptions and messages"
+	if sameUser(s.names().Username, c.username) {
+		resumed = "session resumed under another mountpoint: removed unauthorized subscriptions and messages"
+	}
 	s.subMu.Lock() // held until the other user's connection can no longer subscribe
 	kept := &screen{generation: math.MaxUint64}
 	var removed []*sub
@@ -222,8 +228,7 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	b.fireHooks()
 	if len(removed)+messages > 0 {
 		if suppressed, ok := mayLog(&e.rechecks, b.now); ok {
-			e.log.Warn("session resumed by another user: removed unauthorized subscriptions and messages",
-				"clientid", s.clientID, "username", c.username, "peer", c.info.Peer,
+			e.log.Warn(resumed, "clientid", s.clientID, "username", c.username, "peer", c.info.Peer,
 				"subscriptions", len(removed), "messages", messages, loglimit.Key, suppressed)
 		}
 	}

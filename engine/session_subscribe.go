@@ -239,12 +239,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		if len(c.mountpoint)+len(filter) > packet.MaxString-len(f.Filter)+len(filter) {
 			return packet.TopicFilterInvalid
 		}
-		if rest, local := topic.CutLocal(filter); local {
-			x.Filter = topic.LocalPrefix + c.mountpoint + rest
-		} else {
-			x.Filter = c.mountpoint + filter
-		}
-		if !topic.ValidFilter(x.Filter) {
+		if x.Filter = topic.MountFilter(c.mountpoint, filter); !topic.ValidFilter(x.Filter) {
 			return packet.TopicFilterInvalid
 		}
 	}
@@ -273,6 +268,10 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		}
 		if !x.QoS.Valid() || x.Filter != before && !topic.ValidFilter(x.Filter) {
 			return packet.TopicFilterInvalid
+		}
+		if !isMounted(c.mountpoint, x.Filter) {
+			at.reason = "a plugin has moved the filter out of the client's mountpoint"
+			return packet.NotAuthorized
 		}
 		at.hooks, at.next, at.sub = hooks, next, x
 	}
@@ -340,7 +339,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		z := s.policy()
 		limit := e.settings.Load().MaxSubscriptions
 		if z.MaxSubscriptions > 0 && int(s.subs.len.Load()) >= z.MaxSubscriptions ||
-			limit > 0 && e.gauges.subscriptions.count.Load() >= int64(limit) {
+			limit > 0 && e.gauges.subscriptions.count.Load() >= int64(limit) || !e.reserveSubscription(b, s) {
 			s.subMu.Unlock()
 			return false, packet.QuotaExceeded
 		}
@@ -540,14 +539,7 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 	if replay, plain, _ := cutReplay(filter, group != ""); replay != nil {
 		prefix, filter = replay.prefix, plain
 	}
-	if c.mountpoint != "" {
-		if rest, local := topic.CutLocal(filter); local {
-			filter = topic.LocalPrefix + c.mountpoint + rest
-		} else {
-			filter = c.mountpoint + filter
-		}
-	}
-	x := Subscription{Filter: filter, Share: group}
+	x := Subscription{Filter: topic.MountFilter(c.mountpoint, filter), Share: group}
 	if hooks := b.e.hooks.Load().unsubscribe; len(hooks) > 0 {
 		info := c.describe()
 		for _, g := range hooks {

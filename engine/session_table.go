@@ -189,7 +189,7 @@ type openResult struct {
 	orphan    *Session // the session that the new one replaces
 	reason    string   // why the orphan ends
 	newLink   bool     // a new session was created for another node
-	otherUser *Session // another user's session that must be rechecked first; nothing was changed
+	otherUser *Session // a session of another user or mountpoint that must be rechecked first; nothing was changed
 	rejected  bool     // Zone.RejectOtherUser rejected the client
 	claimLost bool     // the registry has forgotten the client's claim; nothing was changed
 }
@@ -214,12 +214,16 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	if c.ofClient() && (c.expiry > 0 || s != nil && s.persisted.Load() != nil) && e.lacksQuorum() {
 		return o, packet.ServerUnavailable
 	}
+	if code := c.checkTenant(b, hs, s); code != packet.Success {
+		return o, code
+	}
 	owner, hasOwner := c.sessionOwner()
 	if s != nil {
 		o.old, o.present, o.reason = s.checkResume(b, hs.connect.CleanStart)
 		o.present = o.present || c.info.Replaces && o.old != nil && o.old.l == c.l
 		o.imported = s.isImportedOnly()
-		if c.ofClient() && !sameUser(s.username, owner) {
+		mountpoint, known := s.knownMountpoint()
+		if c.ofClient() && (!sameUser(s.username, owner) || known && mountpoint != c.mountpoint || s == hs.straying) {
 			if s.rejects(c.claimant(), b.now) {
 				return openResult{rejected: true}, packet.NotAuthorized
 			}
@@ -257,7 +261,8 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	c.session = s // before the connection can be found
 	s.mu.Lock()
 	s.takeWill(b) // [MQTT-3.1.3-9]
-	s.zone.Store(c.zone)
+	s.zone.Store(c.zone.Load())
+	s.noteMountpoint(c)
 	s.cleanStart = hs.connect.CleanStart
 	if s.link != nil {
 		s.link.epoch = owner // LinkOptions.Hello has it as the username
@@ -314,7 +319,7 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 		e.durable.end(orphan)
 		e.held.drop(orphan)
 	}
-	s := e.newSession(&StoredSession{ClientID: id, CreatedAt: b.wall()}, c.zone)
+	s := e.newSession(&StoredSession{ClientID: id, CreatedAt: b.wall()}, c.zone.Load())
 	if c.expiry > 0 && e.durable.store != nil {
 		e.makePersistent(s)
 	}

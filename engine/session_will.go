@@ -46,15 +46,16 @@ func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
 		return false
 	}
 	info := describe()
-	return a.granted(&info, newACLKey(w.m.Topic, ActionPublish)) == Deny
+	client, name, ok := c.l.e.forRules(&info, w.m.Topic)
+	return !ok || a.granted(client, newACLKey(name, ActionPublish)) == Deny
 }
 
 // newWill copies the will of a CONNECT.
-func newWill(w *packet.Will, mountpoint string, r *ConnectRequest) *will {
+func (c *Conn) newWill(w *packet.Will, r *ConnectRequest) *will {
 	return &will{
 		delay: w.Delay,
 		m: Message{
-			Topic: mountpoint + w.Topic, Payload: append([]byte(nil), w.Payload...), QoS: w.QoS, Retain: w.Retain,
+			Topic: c.l.e.MountTopic(c.mountpoint, w.Topic), Payload: append([]byte(nil), w.Payload...), QoS: w.QoS, Retain: w.Retain,
 			From: r.ClientID, Username: r.Username, HasUsername: r.HasUsername,
 			HasExpiry: w.HasExpiry, Expiry: w.Expiry, Properties: append([]byte(nil), w.Properties...),
 		},
@@ -88,7 +89,7 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	c.mu.Unlock()
 	var next *will
 	if ready && w != nil {
-		next = newWill(w, c.mountpoint, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
+		next = c.newWill(w, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
 		next.local = c.loginDenies(next, c.describe)
 	}
 	c.mu.Lock()

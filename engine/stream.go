@@ -66,7 +66,7 @@ func CheckStreams(all []StreamDefinition) error {
 				return fmt.Errorf("%w: stream %q is defined twice", ErrBadSetting, d.Name)
 			}
 			for _, f := range d.Filters {
-				if j := slices.IndexFunc(other.Filters, func(g string) bool { return topic.Overlap(f, g) }); j >= 0 {
+				if j := slices.IndexFunc(other.Filters, func(g string) bool { return topic.Collide(f, g) }); j >= 0 {
 					return fmt.Errorf("%w: %.80q of stream %q and %.80q of stream %q", ErrStreamOverlap, f, d.Name, other.Filters[j], other.Name)
 				}
 			}
@@ -90,8 +90,8 @@ func (d *StreamDefinition) problem() string {
 		if !topic.ValidFilter(f) || !packet.ValidText(f) || len(f) > packet.MaxString {
 			return fmt.Sprintf("%.80q is not a valid topic filter", f)
 		}
-		if f[0] == '$' {
-			return fmt.Sprintf("the filter %.80q must not start with $", f)
+		if f[0] == '$' && !strings.HasPrefix(f, topic.TenantPrefix) {
+			return fmt.Sprintf("the filter %.80q must not start with $, except for $tenant/", f)
 		}
 	}
 	return ""
@@ -186,11 +186,11 @@ func (t *streamTable) definition(name string) *StreamDefinition {
 
 // Covering returns the stream that has a filter which matches every topic that the given filter matches.
 func (k Streams) Covering(filter string) (name string, ok bool) {
-	if !topic.ValidFilter(filter) || filter[0] == '$' {
+	if !topic.ValidFilter(filter) {
 		return "", false
 	}
 	for _, d := range k.t.defined() {
-		if slices.ContainsFunc(d.Filters, func(f string) bool { return topic.Covers(f, filter) }) {
+		if slices.ContainsFunc(d.Filters, func(f string) bool { return topic.Includes(f, filter) }) {
 			return d.Name, true
 		}
 	}

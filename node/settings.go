@@ -29,6 +29,7 @@ func engineSettings(cfg *config.Config) engine.Settings {
 		Concurrent: cfg.Int("auth.max_concurrent"), Queue: cfg.Int("auth.max_queue_len"),
 		QueueTimeout: cfg.Duration("auth.queue_timeout"), Timeout: cfg.Duration("auth.timeout"),
 	}
+	s.TenantRequired = cfg.Bool("tenants.required")
 	s.SysInterval = cfg.Duration("broker.sys_interval")
 	s.SysHeartbeat = cfg.Duration("broker.sys_heartbeat")
 	s.SysMosquitto = cfg.Bool("broker.sys_mosquitto")

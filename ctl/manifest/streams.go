@@ -57,7 +57,7 @@ func filtersOf(stream object) (all []string) {
 // overlap returns a stream other than the named one, and its filter that overlaps filter. Both are "" if there is none.
 func (s streamFilters) overlap(name, filter string) (stream, its string) {
 	for _, other := range slices.Sorted(maps.Keys(s)) {
-		if i := slices.IndexFunc(s[other], func(f string) bool { return other != name && topic.Overlap(f, filter) }); i >= 0 {
+		if i := slices.IndexFunc(s[other], func(f string) bool { return other != name && topic.Collide(f, filter) }); i >= 0 {
 			return other, s[other][i]
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // kind distinguishes literal text from each type of placeholder.
@@ -34,10 +35,10 @@ func (p *part) value(c *engine.ClientInfo) (text string, folded bool) {
 	switch p.kind {
 	case username:
 		if c.HasUsername {
-			return c.Username, c.FoldUsername
+			return tenantname.Trim(c.Tenant, c.Username), c.FoldUsername
 		}
 	case clientID:
-		return c.ClientID, c.FoldClientID
+		return tenantname.Trim(c.Tenant, c.ClientID), c.FoldClientID
 	case attribute:
 		text, _ = c.Attributes.Get(p.text)
 	case certCommonName:

@@ -28,8 +28,9 @@ const (
 	// slashes.
 	Searching = within | slashes | dollar
 	// Mounting is for a mountpoint, the prefix of all of a client's topics. A value must not start it with $, which
-	// would reach $SYS or give the topics a special meaning.
-	Mounting = within | slashes
+	// would reach $SYS or give the topics a special meaning. It must be a single level, so that the mountpoint of
+	// client "a" does not contain that of client "a/b".
+	Mounting = within
 	// Rewriting is for the replacement of a client's topic or filter.
 	Rewriting = within | slashes
 	// Making is for a topic or filter that the broker generates for a client.

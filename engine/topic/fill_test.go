@@ -20,7 +20,7 @@ func TestFill(t *testing.T) {
 		{"dev/%c", "a+", "", no, no, no, no, no},
 		{"dev/%c", "a/#", "", no, no, no, no, no},
 		{"dev/%c", "a\x00", "", no, no, no, no, no},
-		{"dev/%c", "a/b", "", no, "dev/a/b", "dev/a/b", "dev/a/b", no},
+		{"dev/%c", "a/b", "", no, "dev/a/b", no, "dev/a/b", no},
 		{"%c/#", "$SYS", "", "$SYS/#", "$SYS/#", no, no, no},
 		{"m/%c", "$SYS", "", "m/$SYS", "m/$SYS", "m/$SYS", "m/$SYS", "m/$SYS"},
 		{"u/%u", "pump", "", no, no, no, no, no},

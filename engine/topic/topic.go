@@ -74,9 +74,9 @@ func Levels[S text](s S) int {
 }
 
 // Match reports whether the valid filter matches the valid name. A filter that begins with a wildcard does not match a
-// name that begins with $ [MQTT-4.7.2-1].
+// name that begins with $ [MQTT-4.7.2-1]; see also [HiddenInTenant].
 func Match[F, N text](filter F, name N) bool {
-	if len(filter) > 0 && len(name) > 0 && name[0] == '$' && (filter[0] == '+' || filter[0] == '#') {
+	if len(filter) > 0 && len(name) > 0 && name[0] == '$' && (filter[0] == '+' || filter[0] == '#' || HiddenInTenant(filter, name)) {
 		return false
 	}
 	return MatchDollar(filter, name)
@@ -111,6 +111,16 @@ func Overlap(a, b string) bool {
 		a, b = restA, restB
 	}
 }
+
+// Collide is like Overlap, but a leading wildcard does not match names that begin with $, as in [Match].
+func Collide(a, b string) bool { return isDollar(a) == isDollar(b) && Overlap(a, b) }
+
+// Includes is like Covers, but a leading wildcard does not match names that begin with $, as in [Match].
+func Includes(filter, other string) bool {
+	return isDollar(filter) == isDollar(other) && Covers(filter, other)
+}
+
+func isDollar(s string) bool { return strings.HasPrefix(s, "$") }
 
 // MatchDollar is like Match, but a leading wildcard also matches names that begin with $. If name is itself a filter,
 // its wildcards are treated as ordinary levels.

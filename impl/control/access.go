@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"time"
@@ -39,22 +38,12 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 	if !out.Allowed {
 		return out, nil
 	}
-	if d.ClientID != "" {
-		client.ClientID = d.ClientID
+	if err := h.o.Engine().ExplainAdmission(&client, d); err != nil {
+		out.Allowed = false
+		out.Login = append(out.Login, h.answer("mountpoint", engine.Deny, err.Error(), 0))
+		return out, nil
 	}
-	if d.Username != "" {
-		client.Username, client.HasUsername = d.Username, true
-	}
-	zone, _ := h.o.Engine().Zone(client.Zone) // it always exists
-	if template := cmp.Or(d.Mountpoint, zone.Mountpoint); template != "" {
-		owner := topic.Owner{ClientID: client.ClientID, Username: cmp.Or(client.Username, "%u")}
-		filled, ok := topic.Fill(nil, template, owner, topic.Mounting)
-		if !ok {
-			out.Allowed = false
-			out.Login = append(out.Login, h.answer("mountpoint", engine.Deny, "the client ID or username cannot be used in "+template, 0))
-			return out, nil
-		}
-		client.Mountpoint = string(filled)
+	if client.Mountpoint != "" {
 		out.Login = append(out.Login, h.answer("mountpoint", engine.Allow, "topics get the prefix "+client.Mountpoint, 0))
 	}
 	if in.Topic == nil {
@@ -62,7 +51,7 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 	}
 	client.Superuser, client.Attributes = d.Superuser, d.Attributes
 	client.FoldUsername, client.FoldClientID = d.Folds()
-	out.Publish = h.testTopic(ctx, &client, d.Rules, engine.ActionPublish, client.Mountpoint+*in.Topic)
+	out.Publish = h.testTopic(ctx, &client, d.Rules, engine.ActionPublish, h.o.Engine().MountTopic(client.Mountpoint, *in.Topic))
 	filter := *in.Topic
 	if _, rest, _, ok := topic.ParseShare(filter); ok {
 		filter = rest
@@ -77,7 +66,7 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 func (h *handlers) testTopic(ctx context.Context, c *engine.ClientInfo, own engine.Authorizer, action engine.Action, name string) *api.TopicTested {
 	out := &api.TopicTested{Answers: []api.AccessAnswer{}}
 	if own != nil && !c.Superuser {
-		v := own.Authorize(c, action, name)
+		v := h.o.Engine().Evaluate(own, c, action, name)
 		out.Answers = append(out.Answers, h.answer("login", v, "", 0))
 		if v != engine.Ignore {
 			out.Allowed = v == engine.Allow

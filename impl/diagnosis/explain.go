@@ -299,7 +299,7 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 		return w, nil
 	}
 	w.Message.From = id
-	w.Message.Topic = c.Mountpoint + w.Message.Topic
+	w.Message.Topic = e.MountTopic(c.Mountpoint, w.Message.Topic)
 	if c.Mountpoint != "" {
 		w.step(m, api.StepStageRewrite, api.StepOutcomeNote, id, "the client's mountpoint is %s, so the topic becomes %s", c.Mountpoint, w.Message.Topic)
 	}

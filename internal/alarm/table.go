@@ -52,6 +52,21 @@ var (
 	})
 )
 
+// Mountpoints and tenants.
+var (
+	MountpointInvalid = declare("mountpoint_invalid", Definition{
+		Severity: Critical, Title: "A mountpoint has an unknown placeholder: its clients are refused",
+		Cause:  "The mountpoint of a listener or zone has a placeholder other than `${username}`, `${clientid}`, `%u` and `%c`.",
+		Advice: "[Mountpoints](../reference/access-rules.md#mountpoints)",
+	})
+	TenantQuota = declare("tenant_quota", Definition{
+		Severity: Warning, Title: "Tenant {subject} has reached a quota",
+		Lifetime: time.Minute,
+		Cause:    "A tenant has reached a quota on this node within the last minute. The alarm names the quota.",
+		Advice:   "`lacewing ctl tenants show NAME`",
+	})
+)
+
 // Resources.
 var (
 	CPUHighWatermark = declare("cpu_high_watermark", Definition{

@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/grant"
 )
@@ -33,6 +34,9 @@ func (r *request) interpret(a response) (engine.Decision, error) {
 	}
 	if d.Mountpoint, err = b.mountpoint(); err != nil {
 		return engine.Decision{}, fmt.Errorf(`%w: the field "mountpoint" %w`, errMalformed, err)
+	}
+	if d.Tenant, err = b.stringField("tenant"); err != nil {
+		return engine.Decision{}, fmt.Errorf(`%w: the field "tenant" %w`, errMalformed, err)
 	}
 	return d, nil
 }
@@ -59,8 +63,12 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 	case a.redirected && strings.HasPrefix(http.DetectContentType([]byte(b.text)), "text/html"):
 		return engine.Decision{}, fmt.Errorf("%w: a redirect led to an HTML page, such as a sign-in page", errMalformed)
 	case !r.jsonAnswer:
-		if r.kind == loginRequest && b.fields["acl"] != nil {
-			r.service.log.Error("access rules in the HTTP response are not applied: set auth.http.auth_req.answer = json to apply them")
+		switch { // a restriction is never dropped
+		case r.kind != loginRequest:
+		case b.fields["acl"] != nil || b.fields["expire_at"] != nil:
+			return r.readGrants(b.text)
+		case b.hasStray("acl") || b.hasStray("expire_at"):
+			return engine.Decision{}, fmt.Errorf(`%w: the field "acl" or "expire_at" is not in a valid JSON object`, errMalformed)
 		}
 		return engine.Decision{Result: engine.Allow}, nil
 	case b.fields == nil:
@@ -95,6 +103,8 @@ func (r *request) readGrants(text string) (engine.Decision, error) {
 	}
 	superuser, isBool := fields.IsSuperuser.(bool)
 	switch number, _ := fields.IsSuperuser.(float64); {
+	case !r.jsonAnswer: // the superuser request decides that
+		superuser = false
 	case r.emqx5:
 		superuser = superuser || fields.IsSuperuser == "true" || fields.IsSuperuser == "1" || number > 0 && number == math.Trunc(number)
 		grant.DropNeutralFields(fields.ACL)
@@ -161,23 +171,37 @@ func (b body) asForm() body {
 // Python prints it, or JSON that is truncated or follows a warning.
 var assignment = regexp.MustCompile(`(?i)\b(result|is_superuser)[\\"']*\s*[:=][\s\\"']*(\w+)`)
 
-// strayMountpoint matches a mountpoint with a value in what is not a JSON object.
-var strayMountpoint = regexp.MustCompile(`(?i)\bmountpoint[\\"']*\s*[:=]\s*[\\"']*[^\s\\"'&,}]`)
+// strayField matches a field that restricts a client, with a value, in what is not a JSON object.
+var strayField = regexp.MustCompile(`(?i)\b(mountpoint|tenant|acl|expire_at)[\\"']*\s*[:=]\s*[\\"']*[^\s\\"'&,}]`)
 
-// mountpoint returns the mountpoint that the response gives the client, as in EMQX 4. One that cannot be applied is an
-// error, because the client would otherwise share its topics with other tenants.
-func (b body) mountpoint() (mountpoint string, err error) {
-	switch values := b.fields["mountpoint"]; {
-	case b.fields == nil && strayMountpoint.MatchString(b.text):
+// hasStray reports whether b seems to have the field, but is not a JSON object.
+func (b body) hasStray(name string) bool {
+	return b.fields == nil && slices.ContainsFunc(strayField.FindAllStringSubmatch(b.text, -1), func(m []string) bool { return strings.EqualFold(m[1], name) })
+}
+
+// stringField returns an optional field that confines a client. A field that cannot be read is an error.
+func (b body) stringField(name string) (value string, err error) {
+	switch values := b.fields[name]; {
+	case b.hasStray(name):
 		return "", errors.New("is not in a valid JSON object")
-	case len(values) == 0:
-		return "", nil
 	case len(values) > 1:
 		return "", errors.New("appears twice")
-	case json.Unmarshal(values[0], &mountpoint) != nil:
+	case len(values) == 1 && json.Unmarshal(values[0], &value) != nil:
 		return "", errors.New("is not a string")
-	case strings.ContainsAny(mountpoint, "+#\x00\uFFFD") || strings.HasPrefix(mountpoint, "$") || strings.Contains(mountpoint, "${"):
-		return "", errors.New("begins with $, or contains a wildcard, an invalid character or a placeholder other than %c and %u")
+	}
+	return value, nil
+}
+
+// mountpoint returns the mountpoint that the response gives the client, as in EMQX 4. One that cannot be applied is an
+// error, because the client would otherwise share its topics with other customers.
+func (b body) mountpoint() (string, error) {
+	mountpoint, err := b.stringField("mountpoint")
+	switch {
+	case err != nil:
+		return "", err
+	case strings.ContainsAny(mountpoint, "+#\x00\uFFFD") || topic.UnknownPlaceholder(mountpoint) != "" ||
+		strings.HasPrefix(mountpoint, "$") && !strings.HasPrefix(mountpoint, "${"):
+		return "", errors.New("begins with $, or contains a wildcard, an invalid character or a placeholder other than those for the client ID and the username")
 	case len(mountpoint) > maxMountpoint:
 		return "", fmt.Errorf("is longer than %d bytes", maxMountpoint)
 	}

@@ -212,7 +212,7 @@ func TestCausesAreLogged(t *testing.T) {
 	s := newScript(t)
 	for want, handler := range map[string]http.HandlerFunc{
 		"404 Not Found": reply(404, ""), "302 Found": redirect(302, "/sign-in"), "429 Too Many": reply(429, ""), "500 Internal": reply(500, ""),
-		"limit of 1048576 bytes": reply(200, strings.Repeat("x", maxBody+1)), "answer = json": reply(200, `{"result":"allow","acl":[]}`),
+		"limit of 1048576 bytes": reply(200, strings.Repeat("x", maxBody+1)), "valid JSON object": reply(200, `{"result":"allow","acl":[`),
 	} {
 		b, log := startLogged(t, systemNetwork(), "auth.http.auth_req="+s.URL+"/auth?key=hidden", "auth.http.auth_req.method=get")
 		s.set("/auth", handler)

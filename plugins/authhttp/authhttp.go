@@ -174,7 +174,7 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 		return denied("expire_at in the HTTP response is in the past")
 	}
 	// How the service compares names is unknown, so the engine folds them for denials and bans.
-	d.ExactClientID = !a.auth.uses("%c")
+	d.ExactClientID, d.AnyUsername = !a.auth.uses("%c"), !a.auth.uses("%u")
 	if d.Superuser {
 		return d
 	}

@@ -6,7 +6,9 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -36,5 +38,30 @@ func TestMountpointOfALogin(t *testing.T) {
 				t.Errorf("answer = %s, %s: got %v, want %v", answer, response, code, packet.ServerUnavailable)
 			}
 		}
+	}
+}
+
+func TestRestrictionsApplyWithEveryAnswer(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, r.FormValue("password"))
+	}))
+	defer server.Close()
+	b := plugintest.Start(t, Descriptor(), "auth.http.auth_req="+server.URL, "auth.http.auth_req.answer=status")
+	testkit.Must(t, b.Engine.SetTenants([]engine.Tenant{{Name: "acme"}}))
+	denied := b.Connect(plugintest.User("c", "ann", `{"result":"allow","is_superuser":true,"acl":[{"permission":"deny","action":"all","topic":"#"}]}`))
+	if code := denied.Publish("t", "x", false); code != packet.NotAuthorized {
+		t.Errorf("a denied topic: got %v, want %v", code, packet.NotAuthorized)
+	}
+	for response, want := range map[string]packet.ReasonCode{
+		`{"expire_at":1000000000}`: packet.NotAuthorized, `{"expire_at":4000000000}`: packet.Success, `expire_at=1000000000`: packet.ServerUnavailable,
+		`{"acl":"all"}`: packet.ServerUnavailable, `{"tenant":"acme"}`: packet.Success, `{"tenant":"corp"}`: packet.NotAuthorized,
+		`{"tenant":7}`: packet.ServerUnavailable, `tenant=acme`: packet.ServerUnavailable,
+	} {
+		if _, code := b.Login(plugintest.User("d", "ann", response)); code != want {
+			t.Errorf("%s: got %v, want %v", response, code, want)
+		}
+	}
+	if info, _ := b.Engine.Client("acme:d"); info.Username != "acme:ann" {
+		t.Errorf("got the client %+v, want acme:ann", info)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -45,6 +46,7 @@ type authJWT struct {
 	set          *keySet          // nil: none
 	fromUsername bool
 	aclClaim     string
+	tenantClaim  string
 	anonymous    backend.Anonymous
 
 	checks        []check
@@ -94,7 +96,7 @@ func (a *authJWT) configure(cfg *config.Config) error {
 		return errors.New("auth_jwt has no key to verify tokens with: set auth.jwt.secret, auth.jwt.pubkey or auth.jwt.jwks")
 	}
 	a.fromUsername = cfg.String("auth.jwt.from") == "username"
-	a.aclClaim = cfg.String("auth.jwt.acl_claim_name")
+	a.aclClaim, a.tenantClaim = cfg.String("auth.jwt.acl_claim_name"), cfg.String("auth.jwt.tenant_claim")
 	a.anonymous = backend.Anonymous(cfg.String("auth.jwt.anonymous"))
 	return a.readChecks(cfg)
 }
@@ -145,7 +147,7 @@ func (a *authJWT) Authenticate(ctx context.Context, r *engine.ConnectRequest) en
 
 func (a *authJWT) tokenOf(r *engine.ConnectRequest) (string, bool) {
 	if a.fromUsername {
-		return r.Username, r.Username != ""
+		return tenantname.Trim(r.Tenant, r.Username), r.Username != ""
 	}
 	return string(r.Password), len(r.Password) > 0
 }

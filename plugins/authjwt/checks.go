@@ -97,6 +97,13 @@ func (a *authJWT) bindsToClient() bool {
 	})
 }
 
+// bindsToUsername reports whether a token is valid only for one username.
+func (a *authJWT) bindsToUsername() bool {
+	return slices.ContainsFunc(a.checks, func(c check) bool {
+		return !slices.ContainsFunc(c.accepted, func(t placeholder.Text) bool { return !t.Uses("%u") })
+	})
+}
+
 func (a *authJWT) checkClaims(claims map[string]any, r *engine.ConnectRequest) error {
 	for _, c := range a.checks {
 		claim, ok := findClaim(claims, c.claim)

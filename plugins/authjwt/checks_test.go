@@ -205,3 +205,19 @@ func FuzzParseToken(f *testing.F) {
 		}
 	})
 }
+
+func TestTenantClaim(t *testing.T) {
+	a := plugin(t, "auth.jwt.secret=secret", "auth.jwt.tenant_claim=org.name")
+	if d, _ := a.Screen(ann(hs(t, claims{"org": claims{"name": "acme"}}))); d.Tenant != "acme" || !d.AnyUsername {
+		t.Errorf("got %+v, want the tenant acme and an unverified username", d)
+	}
+	for _, bad := range []any{"", 7, []string{"acme"}, nil} {
+		if accepts(t, a, claims{"org.name": bad}) {
+			t.Errorf("a token with the tenant %#v is accepted", bad)
+		}
+	}
+	a = plugin(t, "auth.jwt.secret=secret", "auth.jwt.verify_claims.sub=%u")
+	if d, _ := a.Screen(ann(hs(t, claims{"sub": "ann"}))); d.Result != engine.Allow || d.AnyUsername {
+		t.Errorf("got %+v, want a verified username", d)
+	}
+}

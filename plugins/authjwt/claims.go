@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/grant"
 )
 
@@ -35,11 +36,18 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 		}
 	}
 	d.Attributes = grant.Attributes(t.claims["client_attrs"])
-	if a.fromUsername && strings.HasPrefix(r.Username, t.signed) { // the token must not appear as a username in lists and logs
+	if a.tenantClaim != "" {
+		claim, found := findClaim(t.claims, a.tenantClaim)
+		if d.Tenant, _ = claim.(string); found && d.Tenant == "" {
+			return refused(fmt.Errorf("claim %s of the token is not the name of a tenant", a.tenantClaim))
+		}
+	}
+	d.AnyUsername = !a.bindsToUsername()
+	if a.fromUsername && strings.HasPrefix(tenantname.Trim(r.Tenant, r.Username), t.signed) { // the token must not appear as a username in lists and logs
 		d.Username = r.ClientID
 		for _, claim := range []string{"sub", "username"} {
 			if s, ok := t.claims[claim].(string); ok && s != "" {
-				d.Username = s
+				d.Username, d.AnyUsername = s, false
 			}
 		}
 	}

@@ -63,6 +63,10 @@ func keys() []config.Key {
 			Name: "auth.jwt.acl_claim_name", Type: config.String, Default: "acl", Plugin: name,
 			Doc: "Name of the claim that holds access rules.",
 		},
+		{
+			Name: "auth.jwt.tenant_claim", Type: config.String, Plugin: name,
+			Doc: "Name of the claim that holds the client's tenant. A token without the claim names no tenant; see tenants.required.",
+		},
 		backend.AnonymousKey(name, "auth.jwt.anonymous"),
 	}, tlsKeys...)
 }

@@ -56,7 +56,7 @@ func (a *authLDAP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 	// The username is still folded for deny rules and bans, which may have been written with the spelling that clients use.
 	return engine.Decision{
 		Result: engine.Allow, Username: a.search.storedUsername(entry, r.Username),
-		ExactUsername: !a.search.uses("%u"), ExactClientID: !a.search.uses("%c"),
+		ExactUsername: !a.search.uses("%u"), ExactClientID: !a.search.uses("%c"), AnyUsername: !a.search.uses("%u"),
 	}
 }
 

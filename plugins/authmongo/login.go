@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -45,6 +46,7 @@ func (a *authMongo) Authenticate(ctx context.Context, r *engine.ConnectRequest) 
 	}
 	d.ExactUsername = a.userSelector.matchesExactly(user, "%u", values)
 	d.ExactClientID = a.userSelector.matchesExactly(user, "%c", values)
+	d.AnyUsername = !slices.ContainsFunc(a.userSelector, func(c condition) bool { return c.value.Uses("%u") })
 	if !d.ExactUsername {
 		d.Username = a.userSelector.storedUsername(user)
 	}

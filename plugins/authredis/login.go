@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -70,8 +71,9 @@ func (a *authRedis) checkPassword(ctx context.Context, r reply, given []byte) (e
 	if !right {
 		return backend.Refused("the password is wrong"), nil
 	}
+	verifies := slices.ContainsFunc(a.login.args, func(t placeholder.Text) bool { return t.Uses("%u") })
 	exact := !a.login.isScript() // Redis compares keys byte for byte, but a script may change the case first
-	return engine.Decision{Result: engine.Allow, ExactUsername: exact, ExactClientID: exact}, nil
+	return engine.Decision{Result: engine.Allow, ExactUsername: exact, ExactClientID: exact, AnyUsername: !verifies}, nil
 }
 
 func isSuperuser(r reply) (bool, error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -23,7 +24,7 @@ type scram struct{ store *raftstore.Store }
 
 // Begin implements engine.AuthMethod.
 func (s scram) Begin(r *engine.ConnectRequest) engine.AuthExchange {
-	return &exchange{store: s.store, connect: r.Username, hasConnect: r.HasUsername}
+	return &exchange{store: s.store, connect: r.Username, hasConnect: r.HasUsername, tenant: r.Tenant}
 }
 
 // PasswordOnly implements engine.PasswordOnly.
@@ -35,6 +36,7 @@ type exchange struct {
 	store      *raftstore.Store
 	connect    string // the username in CONNECT; if present, it must match the SCRAM username
 	hasConnect bool
+	tenant     string // of the listener
 
 	step       int
 	user       string
@@ -82,7 +84,10 @@ func (e *exchange) first(text string) engine.AuthStep {
 		return failed
 	}
 	user, ok := unescape(fields[0][2:])
-	if !ok || user == "" || e.hasConnect && raftstore.Prepared(e.connect) != raftstore.Prepared(user) {
+	if !ok || user == "" {
+		return failed
+	}
+	if user = tenantname.Add(e.tenant, user); e.hasConnect && raftstore.Prepared(e.connect) != raftstore.Prepared(user) {
 		return failed
 	}
 	e.find(user)

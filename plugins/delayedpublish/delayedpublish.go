@@ -18,7 +18,7 @@ import (
 )
 
 // Prefix begins the topics that the plugin handles.
-const Prefix = "$delayed/"
+const Prefix = topic.DelayedPrefix
 
 // MaxDelay is the longest delay in seconds. A larger number is read as a Unix time, which may be at most MaxDelay
 // seconds in the future.
@@ -79,8 +79,8 @@ func (d *Delayed) Configure(_ context.Context, cfg *config.Config) error {
 // Stop removes the hook. Pending messages have been acknowledged, so they stay in the store and published once
 // the plugin is active again.
 func (d *Delayed) Stop(context.Context) error {
-	d.remove()
 	d.engine.DisableDelayed()
+	d.remove()
 	return nil
 }
 

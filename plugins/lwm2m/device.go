@@ -17,6 +17,7 @@ import (
 // device is an LwM2M client, from its first registration request onward.
 type device struct {
 	deviceKey
+	storedName string // the endpoint name with the prefix of its tenant, if any
 	registration
 	g        *gateway
 	client   *coapnet.Client
@@ -71,7 +72,7 @@ func (d *device) register(r *coapnet.Request, reg report) {
 			d.g.locations[d.location] = d
 		}
 		if d.identity.Name != "" {
-			d.g.proven[d.endpoint] = d
+			d.g.proven[d.storedName] = d
 		}
 		r.Respond(coapnet.NewMessage(codes.Created, nil).WithStrings(message.LocationPath, "rd", d.location))
 		d.publish(registrations, reg.message("register"))
@@ -121,7 +122,7 @@ func (d *device) Heard() {
 }
 
 // MayTakeOver implements coapnet.PersistentDevice. Only a device that has proven its endpoint name may.
-func (d *device) MayTakeOver() bool { return d.identity.Name == d.endpoint }
+func (d *device) MayTakeOver() bool { return d.g.tenants.provenName(d.identity) == d.endpoint }
 
 // TimedOut implements coapnet.PersistentDevice.
 func (d *device) TimedOut() {
@@ -165,8 +166,8 @@ func (d *device) unlist() {
 		delete(d.g.devices, d.deviceKey)
 	}
 	delete(d.g.locations, d.location)
-	if d.g.proven[d.endpoint] == d {
-		delete(d.g.proven, d.endpoint)
+	if d.g.proven[d.storedName] == d {
+		delete(d.g.proven, d.storedName)
 	}
 }
 

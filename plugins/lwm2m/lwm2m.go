@@ -41,7 +41,8 @@ type gateway struct {
 	objects   *object.Definitions
 	devices   map[deviceKey]*device
 	locations map[string]*device // the registered devices, by location
-	proven    map[string]*device // the registered devices that DTLS has authenticated, by endpoint name
+	proven    map[string]*device // the registered devices that DTLS has authenticated, by stored name
+	tenants   tenants
 }
 
 type deviceKey struct {
@@ -53,7 +54,7 @@ func (g *gateway) Start(_ context.Context, env plugins.Env) (err error) {
 	if g.settings, err = readSettings(env.Config); err != nil {
 		return err
 	}
-	g.objects = object.Core()
+	g.objects, g.tenants = object.Core(), readTenants(env)
 	if dir := env.Config.Path("lwm2m.xml_dir"); dir != "" {
 		switch objects, err := object.Load(dir); {
 		case errors.Is(err, fs.ErrNotExist): // EMQ's file names a directory that has only the built-in objects
@@ -94,7 +95,7 @@ func (g *gateway) handle(r *coapnet.Request) {
 
 func (g *gateway) register(r *coapnet.Request) {
 	reg, err := g.defaults().updatedBy(r, g)
-	if name := r.Peer.Identity().Name; reg.v11 && reg.index("ep") < 0 && name != "" { // LwM2M 1.1 lets DTLS name the device
+	if name := g.tenants.provenName(r.Peer.Identity()); reg.v11 && reg.index("ep") < 0 && name != "" { // LwM2M 1.1 lets DTLS name the device
 		reg.parameters = append(reg.parameters, "ep="+name)
 	}
 	key := deviceKey{reg.parameter("ep"), r.Peer.Identity()}
@@ -113,6 +114,7 @@ func (g *gateway) register(r *coapnet.Request) {
 		d := g.devices[key]
 		if d == nil {
 			d = &device{g: g, deviceKey: key, registration: reg.registration, origin: r.Peer.Addr()}
+			d.storedName = g.tenants.storedName(key)
 			d.client, g.devices[key] = g.net.NewClient(d), d
 			g.evictUnproven(d)
 		}
@@ -127,7 +129,7 @@ func (g *gateway) evictUnproven(d *device) {
 		return
 	}
 	for _, unproven := range []coapnet.Identity{{}, {Secure: true}} {
-		if other := g.devices[deviceKey{d.endpoint, unproven}]; other != nil && other.location != "" {
+		if other := g.devices[deviceKey{d.endpoint, unproven}]; other != nil && other.location != "" && other.storedName == d.storedName {
 			other.retire("an authenticated device has registered the name", other.client.Discard)
 		}
 	}
@@ -137,13 +139,13 @@ func (g *gateway) evictUnproven(d *device) {
 // or to an authenticated device cannot be used with another identity. This check knows only the devices of this node;
 // the engine protects the sessions of the whole cluster.
 func (g *gateway) mayUseEndpoint(k deviceKey) bool {
-	if k.identity.Name == k.endpoint {
+	if g.tenants.provenName(k.identity) == k.endpoint || k.identity.Name == k.endpoint {
 		return true
 	}
-	if d := g.proven[k.endpoint]; d != nil && d.identity != k.identity {
+	if d := g.proven[g.tenants.storedName(k)]; d != nil && d.identity != k.identity {
 		return false
 	}
-	return !(g.matchEndpoint && k.identity.Name != "") && !g.net.HasKey(k.endpoint)
+	return !(g.matchEndpoint && k.identity.Name != "") && !g.net.HasKey(g.tenants.identityFor(k))
 }
 
 // newLocation returns an unused location with 60 random bits. It is short because constrained devices have little room

@@ -28,7 +28,7 @@ func (g *gateway) sender(p *coapnet.Peer) *device {
 		return c.Device().(*device)
 	}
 	identity := p.Identity()
-	return g.devices[deviceKey{identity.Name, identity}]
+	return g.devices[deviceKey{g.tenants.provenName(identity), identity}]
 }
 
 // publishSent publishes the values of a Send as a notification. The device may delete them once it has the response, so

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -49,7 +50,7 @@ var keys = []config.Key{
 	},
 	{
 		Name: "module.subscription.$N.topic", Type: config.String, Plugin: "modules", Check: checkFilter,
-		Doc: "Topic filter to which every client is subscribed. A level that is %c or %u is replaced by the client ID or the username. A client is not subscribed if that value is missing or contains + or #.",
+		Doc: "Topic filter to which every client is subscribed, within its mountpoint. A level that is %c or %u is replaced by the client ID or the username. A client is not subscribed if that value is missing or contains + or #.",
 	},
 	{
 		Name: "module.subscription.$N.qos", Type: config.Integer, Default: "1", Max: 2, Plugin: "modules",
@@ -61,7 +62,7 @@ var keys = []config.Key{
 	},
 	{
 		Name: "module.rewrite.rule.$N", Type: config.String, Plugin: "modules", Check: checkRule,
-		Doc: "Rewrite rule: a topic filter, a regular expression and a destination, separated by spaces. In the destination, $1, $2 and so on are the groups of the expression, %c is the client ID and %u is the username. The first rule whose filter matches a topic applies. If its expression does not match, the topic is unchanged.",
+		Doc: "Rewrite rule: a topic filter, a regular expression and a destination, separated by spaces. In the destination, $1, $2 and so on are the groups of the expression, %c is the client ID and %u is the username. The first rule whose filter matches a topic applies. If its expression does not match, the topic is unchanged. Rules see topics with their mountpoint.",
 	},
 }
 
@@ -162,7 +163,7 @@ func (m *modules) subscribe(c engine.ClientInfo) {
 		}
 		// A name with a slash adds levels to the filter. The client a/b could use that to read the topics of the client
 		// a, so such a subscription must pass the access rules.
-		if topic.Levels(s.Filter) == levels {
+		if topic.Levels(s.Filter) == levels+strings.Count(c.Mountpoint, "/") {
 			m.add(c.ClientID, s)
 			continue
 		}
@@ -179,7 +180,7 @@ func (m *modules) subscribe(c engine.ClientInfo) {
 // isAutomatic reports whether subscribe gives the client the subscription x regardless of the access rules.
 func (m *modules) isAutomatic(c *engine.ClientInfo, x engine.Subscription) bool {
 	for _, s := range m.subscriptions {
-		if levels := topic.Levels(s.Filter); fill(&s, c) && topic.Levels(s.Filter) == levels && s.Name() == x.Name() {
+		if levels := topic.Levels(s.Filter); fill(&s, c) && topic.Levels(s.Filter) == levels+strings.Count(c.Mountpoint, "/") && s.Name() == x.Name() {
 			return true
 		}
 	}
@@ -192,21 +193,17 @@ func (m *modules) add(clientID string, s engine.Subscription) {
 	}
 }
 
-func owner(c *engine.ClientInfo) topic.Owner {
-	return topic.Owner{ClientID: c.ClientID, Username: c.Username}
-}
-
-// fill replaces the placeholders in a subscription. It returns false and leaves s unchanged if the client has no usable
-// value for one of them.
+// fill replaces the placeholders in a subscription, and adds the client's mountpoint. It returns false and leaves s
+// unchanged if the client has no usable value for a placeholder.
 func fill(s *engine.Subscription, c *engine.ClientInfo) bool {
-	o := owner(c)
+	o := c.OwnNames()
 	rest, local := topic.CutLocal(s.Filter)
 	filter, ok := topic.Fill(nil, rest, o, topic.Making)
 	group, fits := topic.Fill(nil, s.Share, o, topic.Grouping)
 	if !ok || !fits {
 		return false
 	}
-	s.Filter, s.Share = string(filter), string(group)
+	s.Filter, s.Share = c.Mountpoint+string(filter), string(group)
 	if local {
 		s.Filter = topic.LocalPrefix + s.Filter
 	}

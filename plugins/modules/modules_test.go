@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -54,4 +56,17 @@ func TestPresenceFormat4(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAutomaticSubscriptionIsMounted(t *testing.T) {
+	b := plugintest.Start(t, Descriptor(), "module.subscription=on", "module.subscription.1.topic=cmd/%c")
+	backend := b.Connect(plugintest.Anonymous("backend"))
+	z := engine.DefaultZone()
+	z.Mountpoint = "south/"
+	testkit.Must(t, b.Engine.SetZone(engine.DefaultZoneName, z))
+	c := b.Connect(plugintest.Anonymous("d"))
+	backend.Publish("cmd/d", "shared", false)
+	backend.Publish("south/cmd/d", "own", false)
+	c.Want("cmd/d", "own")
+	c.WantNothing("only its own topic is subscribed")
 }

@@ -107,7 +107,9 @@ func (m *modules) rewrite(t string, o topic.Owner) (to string, ok bool) {
 func (m *modules) destination(msg *engine.Message) (to string, code packet.ReasonCode) {
 	var o topic.Owner
 	if !msg.Inside { // otherwise From is not a client ID
-		o = topic.Owner{ClientID: msg.From, Username: msg.Username}
+		c := engine.ClientInfo{ClientID: msg.From, Username: msg.Username}
+		c.Tenant, _ = topic.TenantOf(msg.Topic)
+		o = c.OwnNames()
 	}
 	to, ok := m.rewrite(msg.Topic, o)
 	if !ok {
@@ -143,7 +145,7 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			return false, packet.Success, ""
 		},
 		Subscribe: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
-			to, ok := m.rewrite(s.Filter, owner(c))
+			to, ok := m.rewrite(s.Filter, c.OwnNames())
 			if !ok {
 				return packet.Success
 			}
@@ -157,7 +159,7 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			return packet.Success
 		},
 		Unsubscribing: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
-			if to, ok := m.rewrite(s.Filter, owner(c)); ok && topic.ValidFilter(to) {
+			if to, ok := m.rewrite(s.Filter, c.OwnNames()); ok && topic.ValidFilter(to) {
 				s.Filter = to
 			}
 			return packet.Success

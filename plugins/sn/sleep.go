@@ -82,7 +82,8 @@ func (d *device) ping(m message) {
 // finishWakeup sends a device back to sleep after it has fetched its messages. If its session still has messages, they
 // are being persisted, so it waits briefly for them.
 func (d *device) finishWakeup() {
-	if v, _ := d.g.env.Engine.VitalsOf(d.clientID); v.Queue+v.Inflight > 0 && !d.overdue() {
+	info, _ := d.client.Info() // it has the stored client ID
+	if v, _ := d.g.env.Engine.VitalsOf(info.ClientID); v.Queue+v.Inflight > 0 && !d.overdue() {
 		if d.timer == nil {
 			d.startTimer(lingerTime)
 		}

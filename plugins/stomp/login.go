@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // guest is the well-known login and passcode of the default user, so it does not authenticate anyone.
@@ -77,7 +78,7 @@ func (l *logins) after(r *engine.ConnectRequest) engine.Decision {
 
 func (l *logins) isDefault(r *engine.ConnectRequest) bool {
 	sum := sha256.Sum256(r.Password)
-	return subtle.ConstantTimeCompare(sum[:], l.passcode[:]) == 1 && r.HasUsername && r.Username == l.login
+	return subtle.ConstantTimeCompare(sum[:], l.passcode[:]) == 1 && r.HasUsername && tenantname.Trim(r.Tenant, r.Username) == l.login
 }
 
 // rule is an authenticator that ignores the clients of other listeners.

@@ -66,7 +66,7 @@ func (c *conn) mayPublish(p *packet.Publish) error {
 		return inproc.ErrClosed
 	}
 	answer := make(chan packet.ReasonCode, 1)
-	c.engine.CheckAccess(&info, engine.ActionPublish, info.Mountpoint+string(p.Topic), func(code packet.ReasonCode) { answer <- code })
+	c.engine.CheckAccess(&info, engine.ActionPublish, c.engine.MountTopic(info.Mountpoint, string(p.Topic)), func(code packet.ReasonCode) { answer <- code })
 	select {
 	case code := <-answer:
 		return refusal(code)

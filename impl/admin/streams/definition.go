@@ -178,7 +178,7 @@ func find(defs []Definition, name string) (Definition, bool) {
 func (c *catalog) covering(filters ...string) string {
 	for _, d := range c.active {
 		isMissing := func(inner string) bool {
-			return !slices.ContainsFunc(d.Filters, func(outer string) bool { return topic.Covers(outer, inner) })
+			return !slices.ContainsFunc(d.Filters, func(outer string) bool { return topic.Includes(outer, inner) })
 		}
 		if !slices.ContainsFunc(filters, isMissing) {
 			return d.Name

@@ -47,6 +47,7 @@ func engineOptions(l config.Listener, bound net.Addr) engine.ListenerOptions {
 		MaxConnRate:        l.MaxConnRate,
 		Zone:               l.Zone,
 		Mountpoint:         l.Mountpoint,
+		Tenant:             l.Tenant,
 		ByteLimit:          engine.RateLimit{Rate: l.ByteRate, Burst: float64(l.ByteBurst)},
 		PeerCertAsUsername: engine.PeerCertUse(l.PeerCertAsUsername),
 		PeerCertLogin:      l.PeerCertLogin && l.CheckCertLogin() == nil,

@@ -235,7 +235,7 @@ func (c *Client) unsubscribed(filter string) {
 func (c *Client) May(action engine.Action, topic string, then func(codes.Code)) {
 	c.add(step{then: then, begin: func() bool {
 		info, _ := c.conn.Info()
-		c.e.engine.CheckAccess(&info, action, info.Mountpoint+topic, func(code packet.ReasonCode) {
+		c.e.engine.CheckAccess(&info, action, c.e.engine.MountTopic(info.Mountpoint, topic), func(code packet.ReasonCode) {
 			c.e.post(func() { c.pump(func() { c.finish(responseCode(code)) }) })
 		})
 		return true

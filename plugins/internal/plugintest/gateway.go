@@ -158,7 +158,7 @@ func (n *network) open(cfg *config.Config, s config.Socket, serve func(*plugins.
 	}
 	var err error
 	p.engineListener, err = n.Engine.AddListener(engine.ListenerOptions{
-		Name: s.Key, Protocol: s.Protocol, ProtoName: s.Title, MaxConnections: l.MaxConnections, Mountpoint: l.Mountpoint,
+		Name: s.Key, Protocol: s.Protocol, ProtoName: s.Title, MaxConnections: l.MaxConnections, Mountpoint: l.Mountpoint, Tenant: l.Tenant,
 	})
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -78,6 +78,7 @@ func (p *Plugin) checkLogin(ctx context.Context, values placeholder.Values, give
 	return engine.Decision{
 		Result: engine.Allow, Username: username, ExactClientID: !p.login.Uses("%c"),
 		ExactUsername: !p.login.Uses("%u") || username != "" && !p.Database.Folds,
+		AnyUsername:   !p.login.Uses("%u") && username == "",
 	}, nil
 }
 

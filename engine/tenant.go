@@ -1,0 +1,237 @@
+package engine
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
+)
+
+// Tenant is a customer whose clients are separate from all others. The engine stores their client IDs and usernames with the
+// prefix NAME:, and their topics under the mountpoint $tenant/NAME/. The clients never see these prefixes.
+//
+// The quotas apply to this engine alone, and 0 means no limit. They never refuse a session or a message that comes from
+// another node.
+type Tenant struct {
+	Name             string
+	MaxConnections   int
+	MaxSessions      int
+	MaxSubscriptions int
+	PublishLimit     RateLimit // for all of its clients together
+	MaxStorage       int64     // in bytes
+	Zone             string    // if not empty, replaces the listener's zone after the login
+	Deleting         bool      // its clients are refused, and its prefixes stay reserved; see Engine.PurgeTenant
+}
+
+// TenantUsage is what a tenant uses on one engine.
+type TenantUsage struct {
+	Name                                 string
+	Connections, Sessions, Subscriptions int64
+	Retained, StorageBytes               int64 // as last measured
+	MessagesIn, MessagesOut              int64 // PUBLISH packets from and to its clients
+	Rejected                             int64 // requests that a quota has refused
+}
+
+// tenant is the engine's state for one Tenant. The methods that say so accept a nil tenant, which stands for all other clients.
+type tenant struct {
+	name       string
+	prefix     string // NAME:
+	topics     string // $tenant/NAME/
+	mounting   mounting
+	definition atomic.Pointer[Tenant]
+	removed    atomic.Bool
+
+	publishTokens                     sharedBucket
+	messagesIn, messagesOut, rejected atomic.Int64
+	retained, storageBytes            atomic.Int64
+
+	reachedUntil [quotaKinds]atomic.Int64 // the instant until which each quota counts as reached
+	timer        timer                    // updates the alarm
+}
+
+// own returns a stored client ID or username as the client knows it. t may be nil.
+func (t *tenant) own(name string) string {
+	if t == nil {
+		return name
+	}
+	return strings.TrimPrefix(name, t.prefix)
+}
+
+// nameOrEmpty returns the name of t, which may be nil.
+func (t *tenant) nameOrEmpty() string {
+	if t == nil {
+		return ""
+	}
+	return t.name
+}
+
+// isClosed reports whether the clients of t are refused.
+func (t *tenant) isClosed() bool { return t.removed.Load() || t.definition.Load().Deleting }
+
+// tenantTable holds the tenants by name.
+type tenantTable struct {
+	mu     sync.Mutex                         // serializes SetTenants
+	byName atomic.Pointer[map[string]*tenant] // immutable; nil while there are no tenants
+}
+
+func (x *tenantTable) exist() bool { return x.byName.Load() != nil }
+
+func (x *tenantTable) all() map[string]*tenant {
+	if m := x.byName.Load(); m != nil {
+		return *m
+	}
+	return nil
+}
+
+// of returns the tenant whose prefix a stored client ID or username has, or nil.
+func (x *tenantTable) of(name string) *tenant {
+	if !x.exist() {
+		return nil
+	}
+	return x.all()[tenantname.Prefix(name)]
+}
+
+// resembled is like of, but also accepts another spelling of the prefix, which a database may treat as the same.
+func (x *tenantTable) resembled(name string) *tenant {
+	if t := x.of(name); t != nil || !x.exist() {
+		return t
+	}
+	return x.of(fold.Name(name))
+}
+
+// ofTopic returns the tenant that a topic, filter or mountpoint belongs to, or nil.
+func (x *tenantTable) ofTopic(name string) *tenant {
+	owner, _ := topic.TenantOf(name)
+	return x.all()[owner]
+}
+
+// reserves reports whether a topic or filter is closed to clients without a tenant, unless they bypass the access rules.
+func (x *tenantTable) reserves(name string) bool {
+	_, under := topic.TenantOf(name)
+	return under && x.exist()
+}
+
+// SetTenants replaces the tenants. If any is invalid, it changes nothing. Lowering a quota disconnects nobody. To delete a tenant,
+// set Deleting, call [Engine.PurgeTenant], and only then leave it out.
+func (e *Engine) SetTenants(all []Tenant) error {
+	x := &e.tenants
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	old, next := x.all(), make(map[string]*tenant, len(all))
+	for _, d := range all {
+		if err := tenantname.Check(d.Name); err != nil {
+			return fmt.Errorf("%w: tenant name %.40q %w", ErrBadSetting, d.Name, err)
+		}
+		if next[d.Name] != nil {
+			return fmt.Errorf("%w: tenant %q is defined twice", ErrBadSetting, d.Name)
+		}
+		if min(d.MaxConnections, d.MaxSessions, d.MaxSubscriptions) < 0 || d.MaxStorage < 0 || !(min(d.PublishLimit.Rate, d.PublishLimit.Burst) >= 0) {
+			return fmt.Errorf("%w: the quotas of tenant %q must not be negative", ErrBadSetting, d.Name)
+		}
+		t := old[d.Name]
+		if t == nil {
+			t = &tenant{name: d.Name, prefix: d.Name + tenantname.Separator, topics: topic.TenantPrefix + d.Name + "/"}
+			t.mounting.prefix, t.timer.Owner = t.topics, t
+		}
+		next[d.Name] = t
+	}
+	for _, d := range all {
+		next[d.Name].definition.Store(&d)
+	}
+	if len(next) > 0 {
+		x.byName.Store(&next)
+	} else {
+		x.byName.Store(nil)
+	}
+	for name, t := range old {
+		if next[name] == nil {
+			t.removed.Store(true)
+			e.wheel.Stop(&t.timer)
+			e.alarms.Clear(alarm.TenantQuota.IDFor(name))
+		}
+	}
+	if len(old) > 0 != (len(next) > 0) { // see reserves
+		e.CleanACLAll()
+	}
+	e.limitsVersion.Add(1)
+	return nil
+}
+
+// HasTenant reports whether the named tenant exists.
+func (e *Engine) HasTenant(name string) bool { return e.tenants.all()[name] != nil }
+
+// TenantUsage returns the usage of the named tenants that exist, or without names that of all tenants, sorted by name.
+func (e *Engine) TenantUsage(names ...string) []TenantUsage {
+	all := e.tenants.all()
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(all))
+	}
+	usage := make([]TenantUsage, 0, len(names))
+	for _, name := range names {
+		t := all[name]
+		if t == nil {
+			continue
+		}
+		u := TenantUsage{
+			Name: name, Retained: t.retained.Load(), StorageBytes: t.storageBytes.Load(),
+			MessagesIn: t.messagesIn.Load(), MessagesOut: t.messagesOut.Load(), Rejected: t.rejected.Load(),
+		}
+		e.sessions.mu.RLock()
+		u.Connections, u.Sessions, u.Subscriptions = e.sessions.sum(dimConnected, t.prefix), e.sessions.sum(dimSession, t.prefix), e.sessions.sum(dimSubs, t.prefix)
+		e.sessions.mu.RUnlock()
+		usage = append(usage, u)
+	}
+	return usage
+}
+
+// sum returns the total weight of the sessions whose client ID has the prefix. r.mu is held.
+func (r *sessionTable) sum(dim int, prefix string) int64 {
+	return r.tree.Rank(dim, prefixEnd(prefix)) - r.tree.Rank(dim, prefix)
+}
+
+// prefixEnd returns the first string after those with the prefix, whose last byte is ASCII.
+func prefixEnd(prefix string) string {
+	return prefix[:len(prefix)-1] + string(rune(prefix[len(prefix)-1]+1))
+}
+
+// OwnNames returns the client ID and the username as the client knows them, which is without the prefix of its tenant.
+func (c *ClientInfo) OwnNames() topic.Owner {
+	return topic.Owner{ClientID: tenantname.Trim(c.Tenant, c.ClientID), Username: tenantname.Trim(c.Tenant, c.Username)}
+}
+
+// forRules returns a client and a topic or filter as the access rules see them: the client with its tenant, and the topic without
+// that tenant's prefix. ok is false if the topic is beyond the client's reach, whatever the rules say.
+func (e *Engine) forRules(c *ClientInfo, name string) (_ *ClientInfo, _ string, ok bool) {
+	if c.Tenant == "" {
+		// The author of a restored will has only its mountpoint, and its will can be due before SetTenants is called.
+		owner, _ := topic.TenantOf(c.Mountpoint)
+		if owner == "" || owner != tenantname.Prefix(c.ClientID) {
+			owner = e.tenants.of(c.ClientID).nameOrEmpty()
+		}
+		if owner == "" {
+			return c, name, !e.tenants.reserves(name)
+		}
+		own := *c
+		own.Tenant, c = owner, &own
+	}
+	delay := topic.DelayLen(name)
+	start := delay + len(topic.TenantPrefix) + len(c.Tenant) + 1
+	if owner, _ := topic.TenantOf(name); owner != c.Tenant || start > len(name) {
+		return c, name, false
+	}
+	return c, name[:delay] + name[start:], true
+}
+
+// leavesTenant reports whether a hook has moved a client's message from a tenant's topic to a topic outside that tenant.
+func leavesTenant(from string, m *Message) bool {
+	was, inTenant := topic.TenantOf(from)
+	is, _ := topic.TenantOf(m.Topic)
+	return inTenant && is != was && !m.Inside
+}

@@ -1,0 +1,85 @@
+package topic
+
+import "strings"
+
+// TenantPrefix begins the topics of all tenants: $tenant/NAME/topic.
+const TenantPrefix = "$tenant/"
+
+// DelayedPrefix begins the topic of a delayed message: $delayed/seconds/topic.
+const DelayedPrefix = "$delayed/"
+
+// DelayLen returns the length of the prefix $delayed/seconds/ of name, or 0 if name has none.
+func DelayLen[S text](name S) int {
+	if len(name) < len(DelayedPrefix) || string(name[:len(DelayedPrefix)]) != DelayedPrefix {
+		return 0
+	}
+	for i := len(DelayedPrefix); i < len(name); i++ {
+		if name[i] == '/' {
+			return i + 1
+		}
+	}
+	return 0
+}
+
+// TenantOf returns the level that follows $tenant/ in a name or filter, which may also be that of a delayed message. ok is
+// false if s is not under $tenant/.
+func TenantOf(s string) (tenant string, ok bool) {
+	rest, ok := strings.CutPrefix(s[DelayLen(s):], TenantPrefix)
+	if !ok {
+		return "", false
+	}
+	tenant, _, _ = strings.Cut(rest, "/")
+	return tenant, true
+}
+
+// HiddenInTenant applies [MQTT-4.7.2-1] to the topics of a tenant. It reports whether filter has a wildcard, and name a $,
+// directly after the same prefix $tenant/NAME/.
+func HiddenInTenant[F, N text](filter F, name N) bool {
+	if len(name) < len(TenantPrefix) || string(name[:len(TenantPrefix)]) != TenantPrefix {
+		return false
+	}
+	for i := 0; i+1 < min(len(filter), len(name)) && filter[i] == name[i]; i++ {
+		if name[i] == '/' && i >= len(TenantPrefix) {
+			return name[i+1] == '$' && (filter[i+1] == '+' || filter[i+1] == '#')
+		}
+	}
+	return false
+}
+
+// MountFilter adds a mountpoint to a filter that has no prefix other than $local/.
+func MountFilter(mountpoint, filter string) string {
+	if rest, local := CutLocal(filter); local && mountpoint != "" {
+		return LocalPrefix + mountpoint + rest
+	}
+	return mountpoint + filter
+}
+
+var longPlaceholders = strings.NewReplacer("${username}", "%u", "${clientid}", "%c")
+
+// FillMountpoint returns the mountpoint that template gives a client. ${username} and ${clientid} are like %u and %c. ok is
+// false if a name is not acceptable for [Mounting].
+func FillMountpoint(template string, o Owner) (mountpoint string, ok bool) {
+	if o.Username == "" && !strings.Contains(template, "${username}") {
+		o.Username = "%u" // clients without a username share one mountpoint, as in EMQ
+	}
+	if strings.Contains(template, "${") {
+		template = longPlaceholders.Replace(template)
+	}
+	filled, ok := Fill(nil, template, o, Mounting)
+	return string(filled), ok
+}
+
+// UnknownPlaceholder returns the first placeholder in a mountpoint that FillMountpoint does not replace, or "". Besides
+// ${...}, it recognizes the short placeholders that other settings accept, such as %a, unless they begin a word.
+func UnknownPlaceholder(template string) string {
+	for i := 0; i+1 < len(template); i++ {
+		switch rest := template[i:]; {
+		case strings.HasPrefix(rest, "${username}"), strings.HasPrefix(rest, "${clientid}"):
+		case strings.HasPrefix(rest, "${"):
+			return strings.SplitAfter(rest, "}")[0]
+		case rest[0] == '%' && strings.Contains("aACdelmpPrt", rest[1:2]) && (len(rest) == 2 || strings.Contains("/-_.:%", rest[2:3])):
+			return rest[:2]
+		}
+	}
+	return ""
+}

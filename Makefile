@@ -252,7 +252,7 @@ bench-backlog:
 # It needs 25 GB of free disk space.
 .PHONY: bench-streams
 bench-streams:
-	go run ./tools/clusterbench -parts stream-rates,stream-costs,long-stream -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
+	go run ./tools/clusterbench -parts stream-rates,stream-costs,stream-catch-up,long-stream -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
 
 # bench-idle compares the size, memory and CPU time of an idle node with nats-server and mosquitto if they are installed.
 # It takes 90 seconds. BENCH_FLAGS are passed to tools/clusterbench.

@@ -47,6 +47,7 @@ type durability struct {
 	messages atomic.Uint64 // the last message number that was assigned
 	live     atomic.Int64  // estimated bytes of all live records
 	progress chan struct{} // signals that the store has made progress; capacity 1
+	started  Position      // where the journal ended at the start
 	restored chan struct{} // closed when the restore has finished
 	// rewritten is the position up to which the store may discard records. If a message that was staged before it gets
 	// another delivery, the message is staged again.

@@ -24,7 +24,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 		return fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	du := &e.durable
-	du.store = store
+	du.store, du.started = store, store.Staged()
 	du.restored = make(chan struct{})
 	defer close(du.restored)
 	du.sessions.Store(stored.LastSession)

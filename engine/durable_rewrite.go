@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 )
 
@@ -178,8 +179,17 @@ func (s *Session) persistDeadlines(b *Batch, before Position) {
 		}
 	}
 	s.eachStored(func(p *slot) {
-		if m := p.Msg; m != nil && m.HasExpiry && m.EndedAt.Load() != 0 && Position(m.StoredAt.Load()) <= before {
+		m := p.Msg
+		if m == nil || m.EndedAt.Load() == 0 || m.Outcome.Load() == message.Revoked && s.stream != nil {
+			return
+		}
+		// A stream shows the times of its messages, and limits their age. Those from before the start keep their times.
+		recorded := s.stream != nil && Position(m.EndedAt.Load()) > e.durable.started
+		if (m.HasExpiry || recorded) && Position(m.StoredAt.Load()) <= before {
 			e.putMessage(b, m, false)
+		}
+		if s.stream != nil {
+			d.last = e.durable.store.PutDelivery(d.number, recordOf(p, b))
 		}
 	})
 }

@@ -78,7 +78,7 @@ func (e *Engine) followWallClock(now time.Time) {
 }
 
 // applyClockStep updates everything that is tied to wall time: logins that expire at a fixed date, and the persisted
-// deadlines, which a restart would otherwise read against the wrong clock.
+// deadlines and pages, which a restart would otherwise read against the wrong clock.
 func (e *Engine) applyClockStep() {
 	var before Position
 	store := e.durable.store
@@ -99,6 +99,9 @@ func (e *Engine) applyClockStep() {
 			s.persistDeadlines(b, before)
 		}
 		b.release()
+	}
+	if e.pager.store != nil {
+		e.pager.restage(before)
 	}
 	if store != nil && e.rewriteRetained(before, func(r *retained.Entry) bool { return r.Expiry != nil }) {
 		b := e.borrowBatch()

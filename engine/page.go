@@ -22,20 +22,40 @@ func newPageID() uint64 { return rand.Uint64() | 1 } // a record with the ID 0 d
 
 // pageRecord returns the stored form of p, whose Data is appended to the empty slice buf.
 func (e *Engine) pageRecord(buf []byte, p *page) StoredPage {
-	return StoredPage{
-		ID: p.ID, File: p.Source.File, Offset: int64(p.Offset), Length: int64(p.Length), Messages: int(p.Count),
-		Data: e.describePage(buf, p, p.Source.LoanRef),
+	skew := e.timeline.Skew()
+	data := e.describePageAt(buf, p, p.Source.LoanRef, skew)
+	if shift := p.Shift(skew); shift != 0 { // earlier releases ignore it
+		data = binary.AppendVarint(data, shift)
 	}
+	return StoredPage{ID: p.ID, File: p.Source.File, Offset: int64(p.Offset), Length: int64(p.Length), Messages: int(p.Count), Data: data}
+}
+
+// readPageRecord decodes the Data of a stored page. The caller checks c.Bad.
+func (b *Batch) readPageRecord(c *pagefile.Fields, id uint64) (p *page, from pagefile.LoanRef) {
+	p, from = b.readPage(c, id)
+	if len(c.Rest) > 0 {
+		shift := c.Int()
+		if p.Skew -= shift; p.Index != nil {
+			*p.Index = p.Index.Shifted(-shift)
+		}
+	}
+	return p, from
 }
 
 // describePage appends what the journal and the next home need to know about p, apart from its ID and its location.
 func (e *Engine) describePage(b []byte, p *page, from pagefile.LoanRef) []byte {
+	return e.describePageAt(b, p, from, e.timeline.Skew())
+}
+
+// describePageAt is describePage for the given skew of the timeline.
+func (e *Engine) describePageAt(b []byte, p *page, from pagefile.LoanRef, skew int64) []byte {
 	b = append(b, p.Flags|flagIf(p.Index != nil, queue.PageIndexed))
 	for _, n := range [...]uint64{uint64(p.Priority), p.First, p.Last - p.First, uint64(p.Skip), uint64(p.Count), uint64(p.Bytes), uint64(p.Weight)} {
 		b = binary.AppendUvarint(b, n)
 	}
 	b = binary.AppendVarint(binary.AppendVarint(b, e.timeline.Wall(p.Oldest)), e.timeline.Wall(p.Expires))
-	if x := p.Index; x != nil {
+	if p.Index != nil {
+		x := p.Index.Shifted(p.Shift(skew))
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, x.Earliest), x.Latest), uint64(x.BloomSize))
 	}
 	b = pagefile.AppendField(b, from.Lender)
@@ -57,8 +77,10 @@ func (b *Batch) readPage(c *pagefile.Fields, id uint64) (p *page, from pagefile.
 	if expires != 0 {
 		p.Expires = max(p.Oldest+expires-oldest, 1)
 	}
+	p.Skew = oldest - p.Oldest // if its time is implausible, all its messages count as new
 	if p.Flags&queue.PageIndexed != 0 {
-		p.Flags &^= queue.PageIndexed
+		// A clock that is set after a start has usually been wrong only since that start, so earlier history keeps its times.
+		p.Flags, p.Fixed, p.Skew = p.Flags&^queue.PageIndexed, true, 0
 		p.Index = &pagefile.Index{Earliest: c.Int(), Latest: c.Int(), BloomSize: uint32(c.Int32())}
 		c.Require(bits.OnesCount32(p.Index.BloomSize) == 1 && p.Index.BloomSize <= pagefile.MaxBloomSize)
 	}

@@ -81,3 +81,21 @@ func PageableBytes(e *Engine) int64 {
 	e.pager.pageOut()
 	return e.pager.inMemory.Load()
 }
+
+// TendStreams applies the limits of the streams.
+func TendStreams(e *Engine) { e.streams.tend() }
+
+// HasLiveReaders reports whether a reader has reached the end of a stream.
+func HasLiveReaders(e *Engine) bool {
+	e.streams.mu.Lock()
+	defer e.streams.mu.Unlock()
+	return len(e.streams.tails) > 0
+}
+
+// ScanCacheSize returns the bytes that are cached for the scans of streams.
+func ScanCacheSize(e *Engine) int64 {
+	c := &e.streams.shared
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.size
+}

@@ -326,7 +326,7 @@ func (s *Session) restoreEntries(b *Batch, pages []*queue.PageCopy, contents []p
 	var put, gone []*page
 	for i, old := range pages {
 		p := old.Of
-		if contents[i].err != nil || p.Gone || s.queue.Lane(int(p.Priority)).Pages()[0] != p || l.cost >= limit {
+		if contents[i].err != nil || contents[i].skew != b.e.timeline.Skew() || p.Gone || s.queue.Lane(int(p.Priority)).Pages()[0] != p || l.cost >= limit {
 			break
 		}
 		entries, n, size := contents[i].entries[p.Skip-old.Skip:], 0, 0
@@ -353,7 +353,7 @@ func (s *Session) liftEntries(b *Batch, found *siftedPages, groups map[string]*s
 		part := &found.pages[i]
 		sp := &found.writer.spans[i]
 		p := sp.Before
-		if !sp.Pages[0].IsCurrent() {
+		if !sp.Pages[0].IsCurrent() || found.writer.skew != b.e.timeline.Skew() {
 			break
 		}
 		// The group's earlier deliveries come first.
@@ -566,7 +566,7 @@ func (q sessionEdit) dropEntries(p *page, n, bytes int32, rest []pagefile.Entry)
 	if rest != nil {
 		startPageAt(p, q.b, rest)
 		if p.Index != nil {
-			p.Index = p.Index.Narrowed(rest)
+			p.Index = new(p.Index.Narrowed(rest).Shifted(-p.Shift(s.e.timeline.Skew())))
 		}
 	}
 	s.stagePages(&PageChange{}, []*page{p}, nil)

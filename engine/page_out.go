@@ -170,6 +170,7 @@ func (p *pager) pageOut() (unfinished bool) {
 // pageWriter writes one page file.
 type pageWriter struct {
 	*pager
+	skew       int64 // the timeline's when the writer began
 	size       int64 // of a page
 	room       int64 // estimated bytes that may still be selected
 	sharedRoom int64 // the same for messages that the file already has, which take time but little space
@@ -203,7 +204,7 @@ type selectedSpan struct {
 func (p *pager) newWriter() *pageWriter {
 	w, size := pageWriters.Get().(*pageWriter), p.fileSize()
 	w.pager, w.size, w.room, w.sharedRoom = p, p.pageSize(), size, 256*size
-	w.known = map[*refMessage]pagefile.Extent{}
+	w.known, w.skew = map[*refMessage]pagefile.Extent{}, p.e.timeline.Skew()
 	return w
 }
 
@@ -281,7 +282,7 @@ func (w *pageWriter) mergeable(l *queue.Lane, last *page, bytes int64) (merged [
 	for i := len(list) - 1; i >= 0; i-- {
 		p := list[i]
 		bytes, largest = bytes+p.Size(), max(largest, p.Size())
-		if bytes > w.size || p.Source.File == 0 || p.Flags&queue.PageScreened != 0 || p != last && p.Following() > 0 {
+		if bytes > w.size || p.Source.File == 0 || p.Fixed || p.Flags&queue.PageScreened != 0 || p != last && p.Following() > 0 {
 			break
 		}
 		if 4*largest <= bytes {
@@ -388,6 +389,9 @@ func (w *pageWriter) writeFile(ctx context.Context) (*pagefile.Source, error) {
 	if len(w.file.Data) == 0 {
 		return nil, nil
 	}
+	if w.skew != w.e.timeline.Skew() { // its times are from both sides of the step
+		return nil, errors.New("write a page file: the system clock has changed meanwhile")
+	}
 	id, err := w.store.WritePageFile(ctx, w.file.Data)
 	if err != nil {
 		return nil, fmt.Errorf("write a page file: %w", err)
@@ -462,6 +466,9 @@ func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *Message, known 
 			w.indexer.Finish(p.Index, &w.file)
 		}
 		p = &page{ID: newPageID(), Offset: w.file.BeginPage(), Priority: sp.Priority, Oldest: w.e.timeline.FromWall(x.At * int64(time.Millisecond)), Expires: 1}
+		if p.Fixed = len(sp.Run) == 0 && sp.Pages[0].Fixed; !p.Fixed {
+			p.Skew = w.skew
+		}
 		sp.fresh = append(sp.fresh, p)
 	}
 	if sp.s.kind.has(hasOffsets) {

@@ -47,6 +47,7 @@ var pageReaders = sync.Pool{New: func() any { return new(pageReader) }}
 // pageContent is the result of reading a page.
 type pageContent struct {
 	entries []pagefile.Entry // without the skipped ones
+	skew    int64            // the timeline's, to which their times have been corrected
 	err     error
 }
 
@@ -82,6 +83,7 @@ func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy
 		p.readBorrowed(ctx, origin, pages, indexes, out)
 	}
 	var v pagefile.Body
+	skew := p.e.timeline.Skew()
 	for i := range out {
 		c, x := &out[i], pages[i]
 		if c.err == nil && len(c.entries) != int(x.Skip+x.Count) {
@@ -90,8 +92,12 @@ func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy
 		for j := 0; c.err == nil && j < len(c.entries); j++ {
 			c.err = v.Read(c.entries[j].Body)
 		}
-		if c.err == nil {
-			c.entries = c.entries[x.Skip:]
+		if c.skew = skew; c.err != nil {
+			continue
+		}
+		c.entries = c.entries[x.Skip:]
+		if shift := x.Shift(skew); shift != 0 {
+			pagefile.ShiftTimes(c.entries, shift)
 		}
 	}
 	return out

@@ -60,6 +60,7 @@ func (x *backlogSearch) sift(ctx context.Context, pages []*queue.PageCopy, conte
 		if contents[i].err != nil {
 			break
 		}
+		w.skew = contents[i].skew
 		var part siftedPage
 		for _, entry := range contents[i].entries {
 			wanted := entry.MayChangeMember() && string(entry.Share) == x.name

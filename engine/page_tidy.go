@@ -325,7 +325,7 @@ func (p *pager) restorePages(b *Batch, stored []StoredPage) (r restoredPages, er
 			continue
 		}
 		c := pagefile.Fields{Rest: x.Data}
-		pg, from := b.readPage(&c, x.ID)
+		pg, from := b.readPageRecord(&c, x.ID)
 		if c.Bad || (x.File == 0) == (from.Lender == "") {
 			return r, fmt.Errorf("page %x of session %d: %w", x.ID, x.Session, pagefile.ErrFields)
 		}

@@ -119,6 +119,7 @@ type streamTable struct {
 	creating    atomic.Bool   // createMissing is running
 	checkAt     atomic.Int64  // when createMissing is due
 	scanning    chan struct{} // has an element for each read that uses the disk
+	shared      sharedScans
 	failureLog  loglimit.Limiter
 
 	mu       sync.Mutex // a leaf lock; guards the fields below
@@ -134,6 +135,7 @@ const maxScans = 4
 
 func (t *streamTable) init(e *Engine) {
 	t.e, t.timer.Owner, t.scanning = e, t, make(chan struct{}, maxScans)
+	t.shared.init(e)
 	t.locators, t.tails, t.readers, t.gaps = map[string]*locator{}, map[string]*tail{}, map[readerKey]int64{}, map[string]int64{}
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -141,18 +140,20 @@ func (s *Session) describeStream() StreamInfo {
 		info.Home = h.Self()
 	}
 	s.subMu.Lock()
-	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
 		info.Filters = append(info.Filters, u.Filter)
 	}
+	s.subMu.Unlock()
 	s.view(func(v sessionView) {
 		n, bytes := v.queueSize()
 		info.ID, info.Bookmarks, info.Messages, info.Bytes = s.stream.ID, maps.Clone(s.stream.Bookmarks), int64(n), int64(bytes)
 		if n > 0 {
 			info.FirstOffset, info.LastOffset = v.offsets()
-			info.Oldest, info.Newest = s.e.streamPeriod(v)
 		}
 	})
+	if info.Messages > 0 {
+		info.Oldest, info.Newest = s.streamPeriod(info.LastOffset)
+	}
 	return info
 }
 
@@ -467,23 +468,4 @@ func (s *Session) stageBookmark(key, old string, work func(*Derivation) string) 
 		d.complete(b.stage(e.pager.store.ChangePages(&c)))
 	})
 	return err
-}
-
-// periodSlots is how many messages streamPeriod examines at each end of those in memory. It bounds the time that publishers wait.
-const periodSlots = 1 << 15
-
-// streamPeriod returns the earliest and the latest Message.At of a stream that is not empty. Those need not belong to its first and
-// last message, because each time comes from the node that accepted the message.
-func (e *Engine) streamPeriod(v sessionView) (oldest, newest time.Time) {
-	earliest, latest := int64(math.MaxInt64), int64(math.MinInt64)
-	pages, tail := v.streamParts()
-	for _, p := range pages {
-		earliest, latest = min(earliest, p.Index.Earliest), max(latest, p.Index.Latest)
-	}
-	skew := e.timeline.Skew()
-	for i := range min((tail.Len()+1)/2, periodSlots) {
-		front, back := tail.At(i).Msg.Received()+skew, tail.At(tail.Len()-1-i).Msg.Received()+skew
-		earliest, latest = min(earliest, front, back), max(latest, front, back)
-	}
-	return time.Unix(0, earliest), time.Unix(0, latest)
 }

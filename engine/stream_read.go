@@ -178,6 +178,8 @@ type scan struct {
 	keys     [][]uint64 // for each filter
 	from, to uint64     // the range that is left
 	work     int
+	yield    int // what the last page has added to the size
+	place    scanPlace
 
 	id           string
 	removed, end uint64 // the stream's state at the last step
@@ -214,6 +216,7 @@ func (x *scan) result() wireBatch {
 // run scans until the batch is full or the committed messages end.
 func (x *scan) run(ctx context.Context) error {
 	s, end := x.s, uint64(0)
+	defer s.e.streams.shared.leave(x)
 	for {
 		var pages []*queue.PageCopy
 		var to, rest uint64
@@ -303,6 +306,7 @@ func (x *scan) step(v sessionView, to uint64) (selected []*queue.PageCopy, bound
 		}
 		return nil, x.beyond(split, to-1)
 	}
+	skew := x.s.e.timeline.Skew()
 	i := sort.Search(len(pages), func(i int) bool { return pages[i].Last >= x.from })
 	j := sort.Search(len(pages), func(i int) bool { return pages[i].First >= to })
 	for n := range j - i {
@@ -310,7 +314,7 @@ func (x *scan) step(v sessionView, to uint64) (selected []*queue.PageCopy, bound
 		if n == stepPages || len(selected) == stepSelected {
 			return selected, boundary
 		}
-		if p.Index.Latest >= x.q.Since && p.Index.Earliest < x.q.Until {
+		if index := p.Index.Shifted(p.Shift(skew)); index.Latest >= x.q.Since && index.Earliest < x.q.Until {
 			selected = append(selected, x.s.e.pager.pinPage(p))
 		}
 		boundary = x.beyond(p.First, p.Last)
@@ -321,33 +325,39 @@ func (x *scan) step(v sessionView, to uint64) (selected []*queue.PageCopy, bound
 // readPages scans the pages that step has selected, and then passes its boundary.
 func (x *scan) readPages(ctx context.Context, pages []*queue.PageCopy, to, boundary uint64) error {
 	t := &x.s.e.streams
-	if len(pages) > 0 {
-		select {
-		case t.scanning <- struct{}{}:
-			defer func() { <-t.scanning }()
-		case <-ctx.Done():
-			return ctx.Err()
+	shared := len(pages) > 0 && !x.q.Backward && t.shared.advance(x, pages[0].First)
+	wanted := slices.Repeat([]bool{true}, len(pages))
+	if len(pages) > 0 && !shared {
+		if err := t.beginScanning(ctx); err != nil {
+			return err
 		}
+		defer t.endScanning()
+		x.applyBloomFilters(ctx, pages, wanted)
 	}
-	for i, wanted := range x.mayMatch(ctx, pages) {
-		p := pages[i]
-		if wanted {
-			if x.count > 0 && x.size()+int(p.Size())+int(p.Count)*streamMessageOverhead > x.q.MaxBytes {
-				x.work = maxScanWork // the next batch might have to read this page again
+	for i, p := range pages {
+		if wanted[i] {
+			if x.count > 0 && x.size()+x.yield > x.q.MaxBytes {
+				x.work = maxScanWork // the next batch would probably have to read this page again
 			}
 			if x.isFull() {
 				return nil
 			}
-			x.work += pageWork
-			content := x.s.readStreamPage(ctx, p)
+			var content pageContent
+			if shared {
+				content = t.shared.read(ctx, x, p)
+			} else {
+				content, x.work = x.s.readStreamPage(ctx, p), x.work+pageWork
+			}
 			if errors.Is(content.err, ErrPageLost) { // the page has left the queue, so the next step finds what has replaced it
 				return nil
 			} else if content.err != nil {
 				return content.err
 			}
+			before := x.size()
 			if !x.addEntries(content.entries, to) {
 				return nil
 			}
+			x.yield = x.size() - before
 		}
 		x.pass(x.beyond(p.First, p.Last))
 	}
@@ -355,11 +365,32 @@ func (x *scan) readPages(ctx context.Context, pages []*queue.PageCopy, to, bound
 	return nil
 }
 
-// mayMatch reports for each page whether its Bloom filter allows a matching topic. A filter that cannot be read does.
-func (x *scan) mayMatch(ctx context.Context, pages []*queue.PageCopy) []bool {
-	wanted := slices.Repeat([]bool{true}, len(pages))
-	if len(x.keys) == 0 || slices.ContainsFunc(x.keys, func(keys []uint64) bool { return len(keys) == 0 }) {
-		return wanted
+// beginScanning waits until the caller may use the disk. After success, it must call endScanning.
+func (t *streamTable) beginScanning(ctx context.Context) error {
+	select {
+	case t.scanning <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (t *streamTable) endScanning() { <-t.scanning }
+
+// isSelective reports whether a Bloom filter can exclude a page.
+func (x *scan) isSelective() bool {
+	return len(x.keys) > 0 && !slices.ContainsFunc(x.keys, func(keys []uint64) bool { return len(keys) == 0 })
+}
+
+// bloomPart returns the place of the Bloom filter of a page, with a buffer for it.
+func bloomPart(p *queue.PageCopy) FilePart {
+	return FilePart{int64(p.Offset) + int64(p.Length), make([]byte, p.Index.BloomSize)}
+}
+
+// applyBloomFilters clears wanted for each page whose Bloom filter can be read and allows no matching topic.
+func (x *scan) applyBloomFilters(ctx context.Context, pages []*queue.PageCopy, wanted []bool) {
+	if !x.isSelective() {
+		return
 	}
 	for i := 0; i < len(pages); {
 		var parts []FilePart
@@ -368,7 +399,7 @@ func (x *scan) mayMatch(ctx context.Context, pages []*queue.PageCopy) []bool {
 			if p.Source.File != file {
 				break
 			}
-			parts = append(parts, FilePart{int64(p.Offset) + int64(p.Length), make([]byte, p.Index.BloomSize)})
+			parts = append(parts, bloomPart(p))
 		}
 		if file != 0 && x.s.e.pager.store.ReadPageFile(ctx, file, parts) == nil {
 			for j, part := range parts {
@@ -377,7 +408,6 @@ func (x *scan) mayMatch(ctx context.Context, pages []*queue.PageCopy) []bool {
 		}
 		i, x.work = i+len(parts), x.work+len(parts)*bloomWork
 	}
-	return wanted
 }
 
 // readStreamPage reads a pinned page of the stream s. After ErrPageLost, the page is no longer in the queue.
@@ -455,4 +485,36 @@ func (x *scan) addBody(offset uint64, payloadSize int, body []byte) {
 	}
 	x.data = pagefile.AppendField(binary.AppendUvarint(binary.AppendUvarint(x.data, offset), uint64(payloadSize)), body)
 	x.count++
+}
+
+// periodStep is the number of pages or messages that streamPeriod examines each time it holds the lock that publishers need.
+const periodStep = 1024
+
+// streamPeriod returns the earliest and the latest Message.At of the offsets up to last, or zero times if there are none. Those need
+// not belong to the first and the last message, because each time comes from the node that accepted the message.
+func (s *Session) streamPeriod(last uint64) (oldest, newest time.Time) {
+	earliest, latest, skew := int64(math.MaxInt64), int64(math.MinInt64), s.e.timeline.Skew()
+	for from, more := uint64(0), true; more && from <= last; runtime.Gosched() {
+		s.view(func(v sessionView) {
+			pages, tail := v.streamParts()
+			pages = pages[sort.Search(len(pages), func(i int) bool { return pages[i].Last >= from }):]
+			for _, p := range pages[:min(len(pages), periodStep)] {
+				index := p.Index.Shifted(p.Shift(skew))
+				earliest, latest, from = min(earliest, index.Earliest), max(latest, index.Latest), p.Last+1
+			}
+			if len(pages) > 0 {
+				return
+			}
+			first := tail.FirstFrom(from)
+			for i := first; i < min(tail.Len(), first+periodStep); i++ {
+				at := tail.At(i).Msg.Received() + skew
+				earliest, latest, from = min(earliest, at), max(latest, at), tail.At(i).Seq+1
+			}
+			more = first+periodStep < tail.Len()
+		})
+	}
+	if earliest > latest {
+		return oldest, newest
+	}
+	return time.Unix(0, earliest), time.Unix(0, latest)
 }

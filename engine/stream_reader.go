@@ -45,6 +45,10 @@ type reader struct {
 type sessionReaders struct {
 	all    map[*reader]struct{}
 	parked list.List[*reader]
+
+	// While other messages keep the queue long, the readers take turns with them; see Session.replayLimit.
+	turn    queue.Limit // what they may still add in this turn
+	through int64       // Session.enqueued after their newest delivery
 }
 
 // The user properties of a replayed message.
@@ -154,36 +158,60 @@ func (r *reader) saveIfDue(now int64) {
 	}
 }
 
-// The length and size up to which readers fill a queue.
-const replayQueueLen, replayQueueBytes = 256, 256 << 10
+// The length and size up to which readers fill a queue, and the most that they add to a longer one in a turn.
+const (
+	replayQueueLen, replayQueueBytes = 256, 256 << 10
+	replayTurnLen, replayTurnBytes   = 16 << 10, 4 << 20
+)
 
-// replayLimit returns how far readers may fill the queue of s. They take at most half of its limit, so that they never cause it to
-// drop a message. s.mu is held.
-func (s *Session) replayLimit(z *Zone) (limit queue.Limit, open bool) {
+// replayLimit returns how far readers may fill the queue of s, and whether it is worth waking one. s.mu is held.
+//
+// They keep a short queue filled to at most half of its limit. If other messages make it longer, the readers get a turn whenever their
+// own deliveries have left it. In a turn, they add as much as is queued, but take at most half of the room that is left. They thus
+// get about half of the deliveries, and never fill the queue.
+func (s *Session) replayLimit(z *Zone) (limit queue.Limit, open, due bool) {
 	if mv := s.moving.Load(); s.conn.Load() == nil || mv != nil && (mv.out != nil || mv.in.holdsBack()) {
-		return limit, false // after a move, earlier deliveries may still be on their way
+		return limit, false, false // after a move, earlier deliveries may still be on their way
 	}
-	own := s.limit(z)
-	limit = queue.Limit{Len: replayQueueLen, Bytes: replayQueueBytes}
-	if own.Len > 0 {
-		limit.Len = min(limit.Len, max(own.Len/2, 1))
+	own, x, n, bytes := s.limit(z), s.readers, s.queue.Len(), s.queue.Bytes()
+	// within limits want to half of the room that a queue of the given length and size has left.
+	within := func(want queue.Limit, n, bytes int) queue.Limit {
+		if own.Len > 0 {
+			want.Len = min(want.Len, (own.Len-n)/2)
+		}
+		if own.Bytes > 0 {
+			want.Bytes = min(want.Bytes, (own.Bytes-bytes)/2)
+		}
+		return want
 	}
-	if own.Bytes > 0 {
-		limit.Bytes = min(limit.Bytes, max(own.Bytes/2, 1))
-	}
-	if s.e.memoryPressure() != MemoryNormal {
+	limit = within(queue.Limit{Len: replayQueueLen, Bytes: replayQueueBytes}, 0, 0)
+	limit.Len, limit.Bytes = max(limit.Len, 1), max(limit.Bytes, 1)
+	pressed := s.e.memoryPressure() != MemoryNormal
+	if pressed {
 		limit.Len = 1
 	}
-	return limit, s.queue.Paged().Pages == 0
+	switch {
+	case n <= limit.Len/2 && bytes <= limit.Bytes/2:
+		x.turn = queue.Limit{}
+		return limit, true, true
+	case pressed || int(s.queue.Head().Priority()) > z.DefaultPriority && z.QueuePriorities != nil: // theirs would not leave in order
+		x.turn = queue.Limit{}
+	case s.enqueued-int64(n) >= x.through:
+		x.turn = queue.Limit{Len: min(n, replayTurnLen), Bytes: min(max(bytes, replayQueueBytes), replayTurnBytes)}
+	}
+	if x.turn = within(x.turn, n, bytes); x.turn.Len > 0 && x.turn.Bytes > 0 {
+		return queue.Limit{Len: n + x.turn.Len, Bytes: bytes + x.turn.Bytes}, true, true
+	}
+	return limit, true, false
 }
 
-// wakeReader continues the first parked reader of s if the queue is half empty. That reader then calls it again. s.mu is held.
+// wakeReader continues the first parked reader of s if the queue has room for it. That reader then calls it again. s.mu is held.
 func (s *Session) wakeReader() {
 	parked := &s.readers.parked
 	if parked.Empty() {
 		return
 	}
-	if limit, open := s.replayLimit(s.policy()); open && s.queue.Len() <= limit.Len/2 && s.queue.Bytes() <= limit.Bytes/2 {
+	if _, _, due := s.replayLimit(s.policy()); due {
 		r := parked.First()
 		parked.Remove(&r.place)
 		r.parked = false
@@ -269,7 +297,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 	t.mu.Unlock()
 	q := StreamQuery{Filters: []string{r.filter}, From: at.offset, MaxBytes: min(max(readMemory/readers, 4<<10), 1<<20)}
 	if at.since != 0 {
-		q.Since = time.Unix(0, at.since)
+		q.Since, q.Limit = time.Unix(0, at.since), 1 // it selects only the first message
 	}
 	batch, err := t.read(ctx, name, &q, 0)
 	if err != nil {
@@ -284,6 +312,11 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 	r.batch = batch
 	if !batch.End {
 		return 0, nil
+	}
+	if r.since != 0 && len(batch.Messages) == 0 && r.since <= t.e.timeline.Wall(t.e.time()) { // the next message is the first
+		r.advance(batch.Next)
+		r.since = 0
+		r.save()
 	}
 	return batch.end, nil
 }
@@ -341,7 +374,7 @@ func (r *reader) noteGap() {
 func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	s, u, du := r.s, r.u, &b.e.durable
 	z, d := s.policy(), s.persisted.Load()
-	limit, open := s.replayLimit(z)
+	limit, open, _ := s.replayLimit(z)
 	if r.isOver() || !open && len(r.batch.Messages) > 0 {
 		return false, nil
 	}
@@ -363,17 +396,25 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 		}
 		r.advance(x.Offset)
 		r.offset++
-		if x.At.UnixNano() < r.since || u.NoLocal && x.From == s.clientID {
+		if x.At.UnixNano() < r.since && r.since != 0 {
 			continue
 		}
-		sl := slot{Msg: b.replayedMessage(x, r.gap), IDs: u.ids, QoS: u.QoS, At: b.now, Flags: flagIf(x.Retain && u.RetainAsPublished, queue.Retain)}
-		r.gap, r.unsaved = false, true
+		if r.since = 0; u.NoLocal && x.From == s.clientID {
+			continue
+		}
+		sl := slot{IDs: u.ids, QoS: u.QoS, At: b.now, Flags: flagIf(x.Retain && u.RetainAsPublished, queue.Retain)}
+		if r.unsaved = true; !r.prepare(b, x, &sl) {
+			continue
+		}
 		if stored {
 			sl.Seq, sl.Flags = s.number(d), sl.Flags|flagIf(u.QoS == 2, queue.Loaded)
 			du.assignNumber(sl.Msg)
 			change.Load, loaded = append(change.Load, LoadedDelivery{*recordOf(&sl, b), &sl.Msg.Message}), append(loaded, sl.Msg)
 		}
+		turn := &s.readers.turn
+		turn.Len, turn.Bytes = turn.Len-1, turn.Bytes-sl.Msg.Size()
 		s.enqueue(b, sl, z)
+		s.readers.through = s.enqueued
 	}
 	progress = len(rest) < len(r.batch.Messages)
 	r.batch.Messages = rest
@@ -394,12 +435,40 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	return progress, nil
 }
 
-// replayedMessage returns x with the properties of a replayed message. The caller owns the reference.
-func (b *Batch) replayedMessage(x *StreamMessage, gap bool) *refMessage {
+// prepare sets the message of the delivery sl to x. If that is too large for the client with the properties of a replayed message, it
+// leaves them out. If it is too large even then, prepare drops it, notes a gap, and returns false. Session.mu is held.
+func (r *reader) prepare(b *Batch, x *StreamMessage, sl *slot) bool {
+	c := r.s.conn.Load()
+	fits := func() bool {
+		if c == nil || c.maxPacket == 0 {
+			return true
+		}
+		b.fed.begin(b, &sl.Msg.Message, false)
+		return !c.findsTooLarge(b, &b.fed, sl)
+	}
+	if sl.Msg = b.replayedMessage(x, true, r.gap); fits() {
+		r.gap = false
+		return true
+	}
+	sl.Msg.Unref()
+	if sl.Msg = b.replayedMessage(x, false, false); fits() { // the next message reports an earlier gap
+		return true
+	}
+	b.counts[OutputTooLarge]++
+	b.dropped(r.s, sl.Msg, DropTooLarge)
+	sl.Msg.Unref()
+	r.noteGap()
+	return false
+}
+
+// replayedMessage returns x as a replayed message, with or without its position and the mark of a gap. The caller owns the reference.
+func (b *Batch) replayedMessage(x *StreamMessage, position, gap bool) *refMessage {
 	var digits [20]byte
 	p := packet.Properties(b.origin[:0]).AddExceptUser(x.Properties, propertyOffset, propertyTime, propertyGap)
-	p = p.AddUser(propertyOffset, string(strconv.AppendUint(digits[:0], x.Offset, 10)))
-	p = p.AddUser(propertyTime, string(strconv.AppendInt(digits[:0], x.At.UnixMilli(), 10)))
+	if position {
+		p = p.AddUser(propertyOffset, string(strconv.AppendUint(digits[:0], x.Offset, 10)))
+		p = p.AddUser(propertyTime, string(strconv.AppendInt(digits[:0], x.At.UnixMilli(), 10)))
+	}
 	if gap {
 		p = p.AddUser(propertyGap, "1")
 	}

@@ -214,7 +214,7 @@ type position struct {
 	name   string // of the stream
 	stream string // the origin of its ID
 	offset uint64 // the matching messages below this one have been queued
-	since  int64  // messages from before this Unix time in nanoseconds are skipped
+	since  int64  // if it is not 0, the reader has yet to find the first message from this Unix time in nanoseconds on
 	last   int    // if it is not 0, the reader has yet to go back by this many matching messages
 	gap    bool   // the next message follows a gap
 }

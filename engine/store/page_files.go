@@ -264,10 +264,10 @@ type blockReader struct {
 
 // read fills into from the given offset of the content.
 func (r *blockReader) read(off int64, into []byte) error {
-	for len(into) > 0 {
+	for ahead := cap(r.w.buf); len(into) > 0; ahead = 0 {
 		block, skip := off/blockData, int(off%blockData)
 		blocks := min((skip+len(into)+blockData-1)/blockData, blocksPerStep)
-		r.w.step = max(blocks*blockSize, cap(r.w.buf)) // a small page must not cost a large read
+		r.w.step = max(blocks*blockSize, ahead) // a small page, or the end of a large one, must not cost a large read
 		raw := r.w.at(int(block*blockSize), blocks*blockSize)
 		for range blocks {
 			n := min(len(raw), blockSize) - (blockSize - blockData)

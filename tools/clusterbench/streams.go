@@ -119,6 +119,44 @@ func (b *bench) longStream() error {
 	return nil
 }
 
+// streamCatchUp measures what a node reads for devices that have each missed a few messages of every page of a stream.
+func (b *bench) streamCatchUp() error {
+	const devices, perDevice, size = 500, 1200, 200
+	nodes, remove, err := b.startEmpty(1, streamSettings...)
+	defer remove()
+	if err == nil {
+		err = b.awaitStream(nodes[0])
+	}
+	if err != nil {
+		return err
+	}
+	n := nodes[0]
+	if _, err := fillQueues(n.MQTT, size, func(i int) (string, bool) { return fmt.Sprintf("s/%d/state", i%devices), i < devices*perDevice }); err != nil {
+		return err
+	}
+	fmt.Printf("%d devices with %d KB each, on interleaved topics:\n", devices, perDevice*size/1000)
+	for _, returning := range []int{1, devices} {
+		before, begin, results := n.procValue("io", "rchar:"), time.Now(), make(chan error)
+		for i := range returning {
+			go func() {
+				time.Sleep(rand.N(time.Duration(returning-1)*2*time.Millisecond + 1)) // they return within a second
+				_, err := timeReplay(n.MQTT, fmt.Sprintf("$replay/all/s/%d/#", i), perDevice, devices)
+				results <- err
+			}()
+		}
+		for range returning {
+			if failure := <-results; err == nil {
+				err = failure
+			}
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Printf("  %d catching up: %.0f MB read in %.1f s\n", returning, (n.procValue("io", "rchar:")-before)/1e6, time.Since(begin).Seconds())
+	}
+	return nil
+}
+
 // recordFor publishes on a topic for fillTime, and returns the number of messages and their rate.
 func recordFor(address, topic string) (n int, rate float64, err error) {
 	begin, due := time.Now(), false

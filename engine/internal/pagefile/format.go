@@ -118,6 +118,23 @@ func ReadBody(body []byte, m *message.Message) error {
 	return err
 }
 
+// ShiftTimes adds shift nanoseconds to the times of the entries, whose bodies are valid. It gives them new bodies.
+func ShiftTimes(entries []Entry, shift int64) {
+	size := 0
+	for i := range entries {
+		size += len(entries[i].Body) + binary.MaxVarintLen64
+	}
+	data := make([]byte, 0, size)
+	for i := range entries {
+		x, from := &entries[i], len(data)
+		c := Fields{Rest: x.Body}
+		data = append(data, c.Byte())
+		data = binary.AppendVarint(data, c.Int()+shift)
+		data = append(data, c.Rest...)
+		x.At, x.Body = x.At+shift/int64(time.Millisecond), data[from:len(data):len(data)]
+	}
+}
+
 // AppendEntries decodes a page. The entries with EntryRef lack their bodies.
 func AppendEntries(entries []Entry, data []byte) ([]Entry, error) {
 	c := Fields{Rest: data}

@@ -32,6 +32,12 @@ func (x Index) Narrowed(rest []Entry) *Index {
 	return &x
 }
 
+// Shifted returns x with shift nanoseconds added to its times.
+func (x Index) Shifted(shift int64) Index {
+	x.Earliest, x.Latest = x.Earliest+shift, x.Latest+shift
+	return x
+}
+
 // A Bloom is a Bloom filter whose size is a power of two. Each key sets four bits.
 type Bloom []byte
 

@@ -21,6 +21,7 @@ type Page struct {
 	First, Last uint64           // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
 	Oldest      int64            // the instant at which its first delivery was queued; only the next page bounds its last
 	Expires     int64            // the instant at which all its messages have expired, or 0
+	Skew        int64            // the timeline's skew at which the wall times in its content and its index were right; see Shift
 	StoredAt    message.Position // of its newest record
 	Index       *pagefile.Index  // set in a stream; immutable
 	Shares      *[]Share         // with PageShared: the groups that can take deliveries from it, or nil if that is not known
@@ -31,6 +32,7 @@ type Page struct {
 	Bytes    int32 // their size in the queue
 	Priority int32
 	Flags    uint8
+	Fixed    bool // its times do not follow the steps of the clock
 	Gone     bool // it has left its queue
 }
 
@@ -40,6 +42,18 @@ const (
 	PageScreened             // its session has lost subscriptions or changed its user; see Session.screenPages
 	PageIndexed              // only in a record: the page has an index
 )
+
+// Shift returns what has to be added to the wall times in p, because the clock has been set since it was written. skew is the
+// timeline's. The origin of a borrowed page corrects it.
+func (p *Page) Shift(skew int64) int64 {
+	switch {
+	case p.Source.File == 0:
+		return 0
+	case p.Fixed:
+		return -p.Skew
+	}
+	return skew - p.Skew
+}
 
 // Share names a share group that has deliveries in a page. It is not stored.
 type Share struct {

@@ -83,11 +83,21 @@ export default async function ({ page, main, step, go, button, link, field, row,
 		await see('Someone else has changed or deleted this')
 		await page.reload()
 		await field('Enabled').check()
+		// Delete must not send the version from before a save that is still under way.
+		let release
+		const released = new Promise((resolve) => (release = resolve))
+		await page.route(`**/${path}`, async (route) => {
+			if (route.request().method() === 'PUT') await released
+			await route.continue()
+		})
 		await button('Save').click()
-		await see('Saved')
-		await page.reload() // Delete sends the version that the page has polled, which may lag behind the save
+		same(await button('Delete').isDisabled(), true, 'Delete is disabled during the save')
+		release()
 		await button('Delete').click()
 		await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
+		await page.waitForURL((url) => !url.href.includes('rule/shared'))
+		await page.unroute(`**/${path}`)
+		same(await call('GET', path), 404, 'status of the deleted rule')
 		await row('hot').waitFor()
 	})
 }

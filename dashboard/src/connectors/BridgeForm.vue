@@ -49,6 +49,7 @@ function settings(): Values {
 }
 
 const { busy, error, run } = useTask()
+defineExpose({ busy })
 const nameError = computed(() => (!bridge && /already exists|bridge name|^Invalid name/i.test(error.value)) || error.value === t.common.name_rule)
 const save = () =>
 	run(async () => {

@@ -29,6 +29,7 @@ const showInvalid = (fault: Error) => (invalid.value = { message: fault.message,
 watch([() => draft.sql, () => draft.dialect, actions], () => (invalid.value = undefined))
 
 const { busy, error, run } = useTask()
+defineExpose({ busy })
 const nameError = computed(() => !rule && (/already exists/.test(error.value) || error.value === t.common.name_rule))
 const save = () =>
 	run(async () => {

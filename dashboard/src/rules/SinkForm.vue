@@ -50,6 +50,7 @@ const main = computed(() => entries.value?.map(({ key }) => key).filter((key) =>
 const spec = () => ({ name: name.value || undefined, type: type.value, description: description.value, settings: withoutEmpty({ ...values.value, sql: values.value.sql?.replace(/\s*\n\s*/g, ' ') ?? '' }) })
 
 const { busy, error, run } = useTask()
+defineExpose({ busy })
 const nameError = computed(() => !sink && (/already exists/.test(error.value) || error.value === t.common.name_rule))
 const save = () =>
 	run(async () => {

@@ -1,5 +1,6 @@
 <script setup lang="ts">
 // One bridge, or without a name in the address, the form for a new one.
+import { useTemplateRef } from 'vue'
 import { ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
 import BridgeForm from '../connectors/BridgeForm.vue'
 import ConnectorPage from '../connectors/ConnectorPage.vue'
@@ -14,6 +15,9 @@ import Page from '../ui/Page.vue'
 const name = route.value.id
 const params = { path: { name } }
 const { data, error, refresh } = poll(async (signal) => (name ? unwrap(lacewing.GET('/bridges/{name}', { params, signal })).catch(orNull) : null), 30)
+
+// Delete names the version in `data`, so it has to wait for a save that is under way.
+const form = useTemplateRef('form')
 
 function saved(now: Schemas['Bridge']) {
 	data.value = now
@@ -37,8 +41,8 @@ const remove = (seen: Schemas['Bridge']) =>
 <template>
 	<Page v-if="!name" :title="t.connectors.new_bridge" :about="t.about.bridge" parent="connectors"><BridgeForm /></Page>
 	<ConnectorPage v-else kind="bridge" :name="name" parent="connectors" settings>
-		<template #actions><button v-if="data && data.source !== 'file'" type="button" class="danger" @click="remove(data)">{{ t.common.delete }}</button></template>
-		<BridgeForm v-if="data" :bridge="data" @saved="saved" />
+		<template #actions><button v-if="data && data.source !== 'file'" type="button" class="danger" :disabled="form?.busy" @click="remove(data)">{{ t.common.delete }}</button></template>
+		<BridgeForm v-if="data" ref="form" :bridge="data" @saved="saved" />
 		<Card v-else flush><Empty :text="error || (data === null ? t.connectors.not_defined : t.common.loading)" /></Card>
 	</ConnectorPage>
 </template>

@@ -1,6 +1,6 @@
 <script setup lang="ts">
 // One rule with its counters and errors, or without a name in the address, the editor for a new one.
-import { computed } from 'vue'
+import { computed, useTemplateRef } from 'vue'
 import { ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
 import DeadLetters from '../connectors/DeadLetters.vue'
 import { ask } from '../feedback'
@@ -21,6 +21,9 @@ const r = t.rules
 const name = route.value.id
 const params = { path: { name } }
 const { data, error, refresh } = poll(async (signal) => (name ? unwrap(lacewing.GET('/rules/{name}', { params, signal })).catch(orNull) : null), 3)
+
+// Delete names the version in `data`, so it has to wait for a save that is under way.
+const form = useTemplateRef('form')
 
 function saved(now: Schemas['Rule']) {
 	data.value = now
@@ -61,12 +64,12 @@ const errors: Column<Schemas['RuleError']>[] = [
 	<Page v-if="!name" :title="r.new" :about="t.about.rules" parent="rules"><RuleForm /></Page>
 	<Page v-else :name="name" parent="rules" :error="error">
 		<template #status><RuleState v-if="data" :rule="data" /></template>
-		<template #actions><button v-if="data?.source === 'api'" type="button" class="danger" @click="remove(data)">{{ t.common.delete }}</button></template>
+		<template #actions><button v-if="data?.source === 'api'" type="button" class="danger" :disabled="form?.busy" @click="remove(data)">{{ t.common.delete }}</button></template>
 		<template v-if="data">
 			<Notice v-if="data.problem" tone="critical">{{ sentence(data.problem) }}</Notice>
 			<Notice v-for="warning in data.warnings" :key="warning" tone="warning">{{ sentence(warning) }}</Notice>
 			<Facts :facts="tiles" tiles />
-			<RuleForm :rule="data" @saved="saved" />
+			<RuleForm ref="form" :rule="data" @saved="saved" />
 			<Card v-if="data.errors?.length" :title="t.connectors.errors" flush>
 				<Table :label="t.connectors.errors" :columns="errors" :rows="data.errors" :by="(e) => e.at + e.node" limited />
 			</Card>

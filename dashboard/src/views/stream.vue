@@ -1,6 +1,6 @@
 <script setup lang="ts">
 // One stream with its limits, its actions and its messages.
-import { computed, useTemplateRef } from 'vue'
+import { computed, ref, useTemplateRef } from 'vue'
 import { lacewing, unwrap } from '../api'
 import { binaryBytes, count, moment, sentence, since } from '../format'
 import { can } from '../login'
@@ -22,11 +22,15 @@ const name = route.value.id
 // Unlike the route of one stream, the list also describes a stream whose home node is down.
 const { data: stream, error, refresh } = poll(async (signal) => (await unwrap(lacewing.GET('/streams', { signal }))).items.find((other) => other.name === name) ?? null)
 const history = useTemplateRef('history')
+// Edit and Delete name the version in `stream`, so they have to wait for the one that a change has made.
+const outdated = ref(false)
 
 async function run(action: typeof change) {
 	if (!(await action(stream.value!))) return
 	if (action === remove) return void (location.hash = to('streams'))
+	outdated.value = true
 	await refresh()
+	outdated.value = false
 	history.value?.refresh()
 }
 
@@ -46,9 +50,9 @@ const tiles = computed((): Fact[] => {
 	<Page :name="name" parent="streams" :error="error">
 		<template #status><StreamState v-if="stream" :stream="stream" /></template>
 		<template v-if="stream && can('admin')" #actions>
-			<button v-if="stream.source !== 'file'" type="button" @click="run(change)">{{ t.common.edit }}</button>
+			<button v-if="stream.source !== 'file'" type="button" :disabled="outdated" @click="run(change)">{{ t.common.edit }}</button>
 			<button type="button" class="danger" @click="run(purge)">{{ t.connectors.purge }}</button>
-			<button v-if="stream.source !== 'file'" type="button" class="danger" @click="run(remove)">{{ t.common.delete }}</button>
+			<button v-if="stream.source !== 'file'" type="button" class="danger" :disabled="outdated" @click="run(remove)">{{ t.common.delete }}</button>
 		</template>
 		<template v-if="stream">
 			<p v-if="stream.filters.length" class="bar">

@@ -17,14 +17,34 @@ import (
 type diskGuard struct {
 	path string      // of raft.db
 	info fs.FileInfo // of raft.db when it was opened
+	file *os.File    // owned by bbolt
+
+	reserved atomic.Int64 // the bytes of the file that have disk blocks
 
 	logErr, voteErr atomic.Pointer[error]
 	repairing       atomic.Bool // see guardedLog.FirstIndex
 }
 
-func newDiskGuard(path string) (*diskGuard, error) {
+func newDiskGuard(path string, file *os.File) (*diskGuard, error) {
 	info, err := os.Stat(path)
-	return &diskGuard{path: path, info: info}, err
+	g := &diskGuard{path: path, info: info, file: file}
+	g.reserve()
+	return g, err
+}
+
+// logReserve is the disk space that raft.db owns beyond its end. It takes a few thousand changes, such as bans, after other
+// files have filled the disk.
+const logReserve = 4 << 20
+
+// reserve allocates logReserve if that is possible. A write that lacks space reports it.
+func (g *diskGuard) reserve() {
+	info, err := g.file.Stat()
+	if err != nil {
+		return
+	}
+	if size := info.Size() + logReserve; size > g.reserved.Load() && allocate(g.file, size) == nil {
+		g.reserved.Store(size)
+	}
 }
 
 // err returns an [ErrDisk] while writes fail, and nil otherwise.
@@ -97,6 +117,7 @@ func (l guardedLog) StoreLogs(entries []*raft.Log) error {
 	err := l.guard.checkFile()
 	if err == nil {
 		err = l.LogStore.StoreLogs(entries)
+		l.guard.reserve()
 	}
 	return l.guard.note(&l.guard.logErr, err)
 }

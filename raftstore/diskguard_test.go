@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -59,5 +60,33 @@ func TestDeletedDirectoryRejectsWrites(t *testing.T) {
 	testkit.Must(t, os.Rename(s.raftDir(), s.raftDir()+".moved"))
 	if err := s.SetConfig(t.Context(), Cluster, "key", "value"); !errors.Is(err, ErrDisk) || !strings.Contains(err.Error(), "deleted") {
 		t.Errorf("got %v, want an error that names the deletion", err)
+	}
+}
+
+// A member whose log is full cannot apply a removal, but has the cluster apply it.
+func TestRemovalsPassThroughAFullMember(t *testing.T) {
+	w := newWires()
+	w.three(t)
+	var full atomic.Bool
+	leader := w.leader(t, nil)
+	var s *Store
+	for _, other := range w.stores {
+		if other != leader {
+			s = other
+		}
+	}
+	testkit.Must(t, s.Close())
+	s = w.open(t, Options{Dir: s.dir.path, WriteWait: time.Second, wrapLog: func(l raft.LogStore) raft.LogStore { return fullLog{l, &full} }})
+	testkit.Retry(t, func() error { return s.PutBan(t.Context(), Ban{As: BanClientID, Who: "forgiven"}) })
+	full.Store(true)
+	testkit.Retry(t, func() error { return s.PutBan(t.Context(), Ban{As: BanClientID, Who: "intruder"}) })
+	if _, banned := w.leader(t, s).View().Ban(BanClientID, "intruder"); !banned {
+		t.Error("the leader lacks the ban")
+	}
+	if err := s.DeleteUser(t.Context(), "nobody"); !errors.Is(err, ErrNotFound) {
+		t.Errorf("got %v, want the leader's result %v", err, ErrNotFound)
+	}
+	if err := s.SetConfig(t.Context(), Cluster, "key", "value"); !errors.Is(err, ErrDisk) {
+		t.Errorf("a change that the caller may read back: got %v, want %v", err, ErrDisk)
 	}
 }

@@ -25,8 +25,8 @@ const (
 	betweenTries = 20 * time.Millisecond
 )
 
-// do has the leader apply a command and returns the command's error, if any. On success, this node has applied it too.
-// Retries after a leader change use the same request ID, so the command takes effect only once.
+// do has the leader apply a command and returns the command's error, if any. On success, this node has applied it too,
+// unless it is a removal and the disk fails. Retries after a leader change use the same request ID, so the command takes effect only once.
 func (s *Store) do(ctx context.Context, k kind, body any) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -37,6 +37,15 @@ func (s *Store) do(ctx context.Context, k kind, body any) error {
 	}
 	// Raft reports a failed write as a lost leadership. Name the real cause.
 	return cmp.Or(s.WriteErr(), err)
+}
+
+// isRemoval reports whether the command only deletes something or takes access away, so that its caller need not read it back.
+func (k kind) isRemoval() bool {
+	switch k {
+	case cmdPutBan, cmdDeleteBan, cmdDeleteUser, cmdDeleteApplication, cmdDeleteCredential:
+		return true
+	}
+	return false
 }
 
 // isOutcome reports whether err is the result of applying a command, or says that the store is closed.
@@ -67,10 +76,14 @@ func (s *Store) retry(ctx context.Context, k kind, body any, c *condition) error
 		}
 		a, err := s.propose(within, entry)
 		if err == nil {
-			if err := s.awaitIndex(within, a.Index); err != nil {
-				return timeoutError(ctx, err)
-			}
 			out := outcome(a.Outcome)
+			// A node that cannot store the command still passes a removal on, and reports the leader's result.
+			passedOn := func() bool { return k.isRemoval() && out != forgotten && s.WriteErr() != nil }
+			if !passedOn() {
+				if err := s.awaitIndex(within, a.Index); err != nil && !passedOn() {
+					return timeoutError(ctx, err)
+				}
+			}
 			if c != nil { // if an attempt had been applied, its outcome would be known for as many requests as usual
 				c.spent, tried = out != forgotten, tried && s.fsm.view().clock > since+2*recentRequests
 			}

@@ -189,7 +189,7 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 		}
 	}
 	var err error
-	if r.disk, err = newDiskGuard(filepath.Join(path, logFile)); err != nil {
+	if r.disk, err = newDiskGuard(filepath.Join(path, logFile), r.logs.header.file); err != nil {
 		return err
 	}
 	list, err := snapshots.List()
@@ -297,12 +297,14 @@ func createLogFile(path string) error {
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-func openLogFile(path string) (checkedLog, error) {
+func openLogFile(path string) (checkedLog, error) { return openLogDatabase(path, false) }
+
+func openLogDatabase(path string, readOnly bool) (checkedLog, error) {
 	header := &logHeader{}
 	logs, err := raftboltdb.New(raftboltdb.Options{
 		Path: path,
 		BoltOptions: &bbolt.Options{
-			Timeout: time.Second,
+			Timeout: time.Second, ReadOnly: readOnly,
 			// The file is small, so rebuilding the free list at startup is cheaper than writing it with every entry.
 			NoFreelistSync: true,
 			FreelistType:   bbolt.FreelistMapType,

@@ -176,15 +176,16 @@ func TestStartOnFullDisk(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	n.fillDisk()
-	// Metadata can be written until raft's file has to grow.
-	for i := 0; ; i++ {
-		out, err := n.ctl("banned", "add", "client_id", fmt.Sprint(i, strings.Repeat("x", 1<<10)))
-		if err != nil {
-			if !strings.Contains(out, "no space left") {
-				t.Errorf("the error does not name the disk: %s", out)
-			}
-			break
+	// Metadata can be written until the reserve of raft's log is used up.
+	for i, size := 0, 60<<10; size > 0; i++ {
+		out, err := n.ctl("banned", "add", "client_id", fmt.Sprint(i, strings.Repeat("x", size)))
+		if err == nil {
+			continue
 		}
+		if i < 10 || !strings.Contains(out, "no space left") {
+			t.Fatalf("after %d bans, want an error that names the disk: %.300s", i, out)
+		}
+		size /= 8
 	}
 	// Every start appends a small entry to raft's log, until one does not fit.
 	for starts := 0; starts < 3 || !strings.Contains(n.Process.Output.String(), "no space left"); starts++ {

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
+	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // This file detects a disk that hangs or rejects all writes. Neither heartbeats nor commits need the disk, so its node would
@@ -112,6 +113,9 @@ func (c *Cluster) confirmDisk(ctx context.Context) error {
 		}
 	}
 }
+
+// CopyDirs returns the directories in which the data directory of a stopped node has the copies of other nodes' stores.
+func CopyDirs(dir string) ([]string, error) { return replica.CopyDirs(filepath.Join(dir, copiesDir)) }
 
 // checkCopies returns an error if a copy of another node's journal has no space. Such a copy is current, but its journal
 // rejects messages as soon as the quorum depends on it.

@@ -68,7 +68,7 @@ func (f *fleet) makeStale(follower, leader *box) {
 	}
 	testkit.Within(f.t, adoptionTimeout, "the metadata needs a new block", func() bool {
 		testkit.FillDisk(f.t, fillerOf(follower)) // each time, because the node frees space
-		ban(strings.Repeat(rand.Text(), 8))
+		ban(strings.Repeat(rand.Text(), 2000))    // a few dozen use up the reserve of the log
 		return strings.Contains(follower.Log.String(), "raft.db: no space left")
 	})
 	ban("intruder")
@@ -94,7 +94,35 @@ func TestStaleNodeWithOneCopy(t *testing.T) {
 	f.awaitCopies(1, f.boxes...)
 	leader := f.leader(f.boxes[0])
 	full, other := f.others(leader)[0], f.others(leader)[1]
+	visit := func(id string) <-chan struct{} {
+		c := f.visitSoon(full, id)
+		t.Cleanup(func() { c.Close() })
+		return c.Over()
+	}
+	awaitEnd := func(what string, over <-chan struct{}) {
+		testkit.Within(t, adoptionTimeout, what, func() bool {
+			select {
+			case <-over:
+				return true
+			default:
+				return false
+			}
+		})
+	}
+	early, intruder := visit("early"), visit("intruder")
+	for i := range 50 { // the reserve of the log takes these
+		testkit.FillDisk(t, fillerOf(full))
+		f.must(full, "POST", "/api/v3/banned", map[string]string{"as": "client_id", "who": strings.Repeat("x", 1000+i)})
+	}
+	f.must(full, "POST", "/api/lacewing/v1/bans", map[string]any{"type": "client_id", "value": "early", "disconnect": true})
+	awaitEnd("the full node disconnects a banned client", early)
+	if full.admits("early") || !full.admits("guest") {
+		t.Error("the full node does not reject exactly the banned client")
+	}
 	f.makeStale(full, leader)
+	awaitEnd("the stale node disconnects its clients", intruder)
+	f.must(full, "DELETE", "/api/lacewing/v1/bans?type=client_id&value=early", nil)
+	testkit.Within(t, adoptionTimeout, "the ban has been lifted through the stale node", func() bool { return leader.admits("early") })
 
 	f.stop(other) // its return begins an epoch that the stale node cannot store
 	f.start(other)

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -9,8 +10,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +21,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -47,7 +51,7 @@ func (s *session) backupCommand() *cobra.Command {
 		return s.report(cmd, "backed up the metadata to %s; the file contains secrets", name)
 	})
 	c.Flags().BoolVar(&full, "full", false, "include sessions, queues, and retained and delayed messages")
-	c.Flags().BoolVar(&partial, "partial", false, "accept a full backup that lacks the data of nodes that are down")
+	c.Flags().BoolVar(&partial, "partial", false, "accept a full backup that lacks the data of nodes that are down or of damaged files")
 	c.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for an adoption or for the messages between nodes")
 	return c
 }
@@ -85,11 +89,12 @@ func saveBackup(cmd *cobra.Command, name string, request func(context.Context) (
 	defer cancel()
 	var refusal, failure, err error
 	write := func(w io.Writer) error {
-		var download io.ReadCloser
-		if download, refusal = request(ctx); refusal != nil {
+		var body io.ReadCloser
+		if body, refusal = request(ctx); refusal != nil {
 			return refusal
 		}
-		defer download.Close()    // opened for reading only
+		defer body.Close() // opened for reading only
+		download := &downloadReader{body: body}
 		out := bufio.NewWriter(w) // it remembers a failed write, which would otherwise look like a failed download
 		if failure = verify(io.TeeReader(download, out)); failure == nil {
 			_, failure = io.Copy(out, download)
@@ -97,6 +102,9 @@ func saveBackup(cmd *cobra.Command, name string, request func(context.Context) (
 		if err := out.Flush(); err != nil {
 			failure = nil
 			return err
+		}
+		if failure != nil {
+			failure = cmp.Or(download.findCause(), failure)
 		}
 		return failure
 	}
@@ -115,11 +123,43 @@ func saveBackup(cmd *cobra.Command, name string, request func(context.Context) (
 	case refusal != nil:
 		return "", refusal
 	case failure != nil:
-		return "", fmt.Errorf("the backup was interrupted, and %s: %w; `lacewing ctl alarms` may show the cause", result, failure)
+		return "", fmt.Errorf("the backup was interrupted, and %s: %w", result, failure)
 	case err != nil:
 		return "", fmt.Errorf("cannot write %s: %w", name, err)
 	}
 	return name, nil
+}
+
+// downloadReader reads a response that the node may abort. It replaces the error of the broken connection with the node's cause.
+type downloadReader struct {
+	body  io.ReadCloser
+	tail  []byte // the last bytes
+	cause error
+}
+
+// maxAbortLine is the most bytes of the line with which a node ends a failed download.
+const maxAbortLine = len(admin.AbortMarker) + utf8.UTFMax*admin.MaxAbortCause + 1
+
+func (d *downloadReader) Read(p []byte) (int, error) {
+	n, err := d.body.Read(p)
+	d.tail = append(d.tail, p[max(n-maxAbortLine, 0):n]...)
+	d.tail = slices.Delete(d.tail, 0, max(len(d.tail)-maxAbortLine, 0))
+	if err == nil || err == io.EOF {
+		return n, err
+	}
+	if i := bytes.LastIndex(d.tail, []byte(admin.AbortMarker)); i >= 0 {
+		d.cause = errors.New(Visible(clean(string(bytes.TrimSpace(d.tail[i+len(admin.AbortMarker):])))))
+		return n, d.cause
+	}
+	return n, fmt.Errorf("%w; the node's log may show the cause", err)
+}
+
+func (d *downloadReader) Close() error { return d.body.Close() }
+
+// findCause returns the node's cause, or nil. It is for a reader that has met invalid data, which may be the start of that line.
+func (d *downloadReader) findCause() error {
+	_, _ = io.CopyN(io.Discard, d, int64(maxAbortLine)) // Read notes the cause
+	return d.cause
 }
 
 const gzipMagic = "\x1f\x8b"

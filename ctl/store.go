@@ -5,23 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 func (s *session) storeCommand() *cobra.Command {
-	check := leaf("check", "Check the store of a stopped node for damage", func(cmd *cobra.Command, _ []string) error {
-		return s.offlineStore(cmd, store.Check)
+	check := leaf("check", "Check the store, the metadata and the copies of a stopped node for damage", func(cmd *cobra.Command, _ []string) error {
+		return s.offlineStore(cmd, checkDataDir)
 	})
 	repair := leaf("repair", "Repair the damaged store of a stopped node", func(cmd *cobra.Command, _ []string) error {
-		return s.offlineStore(cmd, store.Repair)
+		return s.offlineStore(cmd, func(dir string) (r dataReport, err error) {
+			r.Report, err = store.Repair(filepath.Join(dir, node.StoreDir))
+			return r, err
+		})
 	})
 	for _, c := range []*cobra.Command{check, repair} {
 		c.Annotations = map[string]string{offline: "yes"}
@@ -42,7 +50,7 @@ func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 		if v.MaxBytes > 0 {
 			limit = formatSize(v.MaxBytes)
 		}
-		fmt.Fprintf(w, "on disk         %s (limit %s), about %s in use\n", formatSize(v.Bytes), limit, formatSize(v.LiveBytes))
+		fmt.Fprintf(w, "on disk         %s (limit %s), of which at most %s is in use\n", formatSize(v.Bytes), limit, formatSize(min(v.LiveBytes, v.Bytes)))
 		fmt.Fprintf(w, "journal         %s in %s\n", formatSize(v.Bytes-orZero(v.PageBytes)), count(v.Segments, "file"))
 		if v.PageBytes != nil { // older releases do not report these
 			fmt.Fprintf(w, "long queues     %s in page files\n", formatSize(*v.PageBytes))
@@ -77,8 +85,52 @@ func formatSize(n int64) string {
 // errDamaged makes a check that found damage exit with an error.
 var errDamaged = errors.New("the store is damaged; to repair it, run: lacewing ctl store repair")
 
+// dataReport is the result of a check or a repair. A repair concerns only the node's own store.
+type dataReport struct {
+	*store.Report
+	Metadata *raftstore.CheckReport `json:",omitempty"`
+	Copies   []copyReport           `json:",omitempty"`
+}
+
+// copyReport describes the copy of another node's store.
+type copyReport struct {
+	Dir          string
+	Bytes        int64
+	MissingPages int // page files; a copy that was behind gets them from the others
+	Damage       []string
+}
+
+func checkDataDir(dir string) (r dataReport, err error) {
+	if r.Report, err = store.Check(filepath.Join(dir, node.StoreDir)); err != nil {
+		return r, err
+	}
+	if r.Metadata, err = raftstore.Check(dir); err != nil {
+		return r, err
+	}
+	copies, err := cluster.CopyDirs(dir)
+	if err != nil {
+		return r, err
+	}
+	for _, path := range copies {
+		found, err := store.Check(path)
+		if err != nil {
+			return r, err
+		}
+		c := copyReport{Dir: path, Bytes: found.Bytes}
+		for _, d := range found.Damage {
+			if _, err := os.Stat(filepath.Join(path, d.File)); errors.Is(err, fs.ErrNotExist) && filepath.Ext(d.File) == ".page" {
+				c.MissingPages++
+			} else {
+				c.Damage = append(c.Damage, d.String())
+			}
+		}
+		r.Copies = append(r.Copies, c)
+	}
+	return r, nil
+}
+
 // offlineStore runs a check or a repair and prints its report.
-func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.Report, error)) error {
+func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (dataReport, error)) error {
 	if s.where.URL != "" {
 		return errors.New("this command works on local files, so it does not support --url; use --data-dir")
 	}
@@ -86,8 +138,8 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.
 	if err != nil {
 		return err
 	}
-	r, err := run(filepath.Join(dir, node.StoreDir))
-	if errors.Is(err, store.ErrInUse) {
+	r, err := run(dir)
+	if errors.Is(err, store.ErrInUse) || errors.Is(err, raftstore.ErrInUse) {
 		return fmt.Errorf("a node is running in the data directory %s; stop it first", dir)
 	}
 	if err != nil {
@@ -107,17 +159,26 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.
 	return damageError(r)
 }
 
-func damageError(r *store.Report) error {
+// damageError says what to do about the damage that is left, or returns nil.
+func damageError(r dataReport) error {
+	var errs []error
 	switch {
 	case len(r.Damage) == 0 || r.Saved != "":
-		return nil
 	case r.Replicated:
-		return errors.New("the store is damaged; it is replicated, so start the node, and its sessions are restored from the other copies")
+		errs = append(errs, errors.New("the store is damaged; it is replicated, so start the node, and its sessions are restored from the other copies"))
+	default:
+		errs = append(errs, errDamaged)
 	}
-	return errDamaged
+	if r.Metadata != nil && len(r.Metadata.Damage) > 0 {
+		errs = append(errs, errors.New("the metadata is damaged; if the node does not start, use an empty data directory, and let it rejoin its cluster or restore a backup"))
+	}
+	if slices.ContainsFunc(r.Copies, func(c copyReport) bool { return len(c.Damage) > 0 }) {
+		errs = append(errs, errors.New("a copy of another node's store is damaged; start the node, and the copy is replaced from the others"))
+	}
+	return errors.Join(errs...)
 }
 
-func printReport(w io.Writer, r *store.Report) error {
+func printReport(w io.Writer, r dataReport) error {
 	for _, f := range r.Files {
 		note := ""
 		if f.Leftover {
@@ -141,12 +202,28 @@ func printReport(w io.Writer, r *store.Report) error {
 	for _, d := range r.Damage {
 		fmt.Fprintf(w, "damaged: %s\n", d)
 	}
+	if m := r.Metadata; m != nil {
+		fmt.Fprintf(w, "metadata: snapshots %d, log entries %d\n", m.Snapshots, m.Entries)
+		for _, d := range m.Damage {
+			fmt.Fprintf(w, "damaged: %s\n", d)
+		}
+	}
+	for _, c := range r.Copies {
+		name := filepath.Base(c.Dir)
+		fmt.Fprintf(w, "copy %s: %s\n", name, formatSize(c.Bytes))
+		if c.MissingPages > 0 {
+			fmt.Fprintf(w, "it lacks %s, which it gets from the other copies\n", count(c.MissingPages, "page file"))
+		}
+		for _, d := range c.Damage {
+			fmt.Fprintf(w, "damaged: %s: %s\n", name, d)
+		}
+	}
 	var err error
 	switch {
 	case r.Saved != "":
 		_, err = fmt.Fprintf(w, "repaired; the original files are in %s\n", r.Saved)
-	case len(r.Damage) == 0:
-		_, err = fmt.Fprintln(w, "the metadata and the copies of other nodes' stores are not checked\nno damage")
+	case damageError(r) == nil:
+		_, err = fmt.Fprintln(w, "no damage")
 	}
 	return err
 }

@@ -286,21 +286,26 @@ func (s *session) exportStreamCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if flags.offset > 0 {
-			a, err := apiclient.Fetch[api.StreamMessages](s.Lacewing.ListStreamMessages(cmd.Context(), name, &api.ListStreamMessagesParams{Limit: new(1)}))
-			if err != nil {
-				return err
-			}
-			if a.Value.RemovedOffset >= flags.offset {
-				warnOfGap(cmd, a.Value.RemovedOffset)
-			}
+		oldest, err := apiclient.Fetch[api.StreamMessages](s.Lacewing.ListStreamMessages(cmd.Context(), name, &api.ListStreamMessagesParams{Limit: new(1)}))
+		if err != nil {
+			return err
 		}
-		body, err := apiclient.Stream(s.Lacewing.ExportStream(cmd.Context(), name, &p))
+		response, err := s.Lacewing.ExportStream(cmd.Context(), name, &p)
+		body, err := apiclient.Stream(response, err)
 		if err != nil {
 			return err
 		}
 		defer body.Close() // opened for reading only
-		return s.saveExport(cmd, args[1], &exportProgress{body: body, csv: orZero(p.Format) == api.StreamFormatCSV, progress: newProgress(cmd)})
+		switch lost, removed := response.Header.Get(streams.LostHeader), oldest.Value.RemovedOffset; {
+		case lost != "":
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the export may be incomplete: the stream has lost messages to a damaged page, the last at offset %s\n", clean(lost))
+		case removed > 0 && removed >= flags.offset && flags.offset > 0:
+			warnOfGap(cmd, removed)
+		case removed > 0 && flags.offset == 0 && (p.Since == nil || len(oldest.Value.Items) == 0 || p.Since.Before(oldest.Value.Items[0].At)):
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: the stream no longer has its messages up to offset %d\n", removed)
+		}
+		download := &exportProgress{body: &downloadReader{body: body}, csv: orZero(p.Format) == api.StreamFormatCSV, progress: newProgress(cmd)}
+		return s.saveExport(cmd, args[1], download)
 	})
 	flags.addFlags(c)
 	c.Flags().StringVar(&format, "format", "", "`FORMAT` of the file: jsonl or csv")
@@ -321,7 +326,7 @@ func (s *session) saveExport(cmd *cobra.Command, file string, download *exportPr
 	download.progress.end()
 	switch {
 	case download.err != nil:
-		return fmt.Errorf("the export was interrupted, and %s: %w; the node's log may show the cause", result, download.err)
+		return fmt.Errorf("the export was interrupted, and %s: %w", result, download.err)
 	case err != nil || file == "-":
 		return err
 	}

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"net/netip"
+	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
@@ -51,6 +52,21 @@ func (e *Engine) RecheckLogins(ctx context.Context) error {
 		}
 	})
 	return ctx.Err()
+}
+
+// DisconnectClients tells all connected clients to use another server (0x9C), and returns their number. Their wills are published and
+// their persistent sessions remain.
+func (e *Engine) DisconnectClients(ctx context.Context, why string) int64 {
+	var count atomic.Int64
+	e.eachClientSession(ctx, func(s *Session) {
+		if c := s.conn.Load(); c != nil && !c.ended.Load() {
+			b := e.borrowBatch()
+			defer b.release()
+			c.end(b, ending{reason: ReasonKicked, code: packet.UseAnotherServer, text: why, detail: why})
+			count.Add(1)
+		}
+	})
+	return count.Load()
 }
 
 // certificateRevoked applies the LoginCheck to the certificate of a connecting client. It also notes which calls to

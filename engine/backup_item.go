@@ -24,7 +24,7 @@ const (
 	BackupSession BackupKind = 4
 	// BackupOutbox starts an outbox: Name.
 	BackupOutbox BackupKind = 5
-	// BackupMessage is a message that several deliveries refer to: Message. They are numbered from 1 in each part.
+	// BackupMessage is a message that several deliveries refer to: Message. They are numbered from 1 in each part and round.
 	BackupMessage BackupKind = 6
 	// BackupDelivery belongs to the last session or outbox: Delivery, Sent. Message is set unless Delivery.Message is the
 	// number of a BackupMessage or Delivery.Recorded is set.
@@ -33,6 +33,11 @@ const (
 	BackupShared BackupKind = 8
 	// BackupDelayed is a delayed message: Message, Due.
 	BackupDelayed BackupKind = 9
+	// BackupResume continues the deliveries of an earlier session of the part: its client ID as Name. An outbox is continued by
+	// another BackupOutbox.
+	BackupResume BackupKind = 10
+	// BackupRoundEnd says that no later delivery refers to the numbered messages so far. It has no fields.
+	BackupRoundEnd BackupKind = 11
 )
 
 // BackupItem is one element of a backup. [Snapshot.Items] produces them, and [Restore.Add] consumes them.

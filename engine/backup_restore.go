@@ -83,10 +83,12 @@ type Restore struct {
 	stamp  Stamp
 	counts BackupCounts
 
-	current  *Session      // the session or outbox that receives deliveries
-	messages []*refMessage // the numbered messages of the current part
-	wills    []restoredDue // for Finish
-	shared   []BackupItem  // likewise
+	current  *Session            // the session or outbox that receives deliveries
+	sessions map[string]*Session // those of the current part, by client ID
+	messages []*refMessage       // the numbered messages of the current round
+	sharing  []*Session          // the sessions with deliveries of those
+	wills    []restoredDue       // for Finish
+	shared   []BackupItem        // likewise
 }
 
 // restoredDue is a will with the time that remains of its delay.
@@ -102,12 +104,65 @@ type restoredDue struct {
 func (h *BackupHold) Restore(stamp Stamp) *Restore {
 	h.endStreams()
 	h.e.retainer.clock.Observe(h.e.timeline.Wall(h.e.time()), stamp)
-	return &Restore{e: h.e, stamp: stamp}
+	return &Restore{e: h.e, stamp: stamp, sessions: map[string]*Session{}}
 }
 
 // Add restores valid items, which it keeps, and returns when they are persisted. It fails if a session exists already,
 // if the store is full or failing, and under memory pressure.
 func (r *Restore) Add(ctx context.Context, items []BackupItem) error {
+	for {
+		end := slices.IndexFunc(items, func(x BackupItem) bool { return x.Kind == BackupRoundEnd })
+		if end < 0 {
+			return r.addBatch(ctx, items)
+		}
+		if err := r.addBatch(ctx, items[:end]); err != nil {
+			return err
+		}
+		if err := r.endRound(ctx); err != nil {
+			return err
+		}
+		items = items[end+1:]
+	}
+}
+
+// endRound moves the deliveries of the numbered messages to disk together, because only the pages of one file can share a message.
+func (r *Restore) endRound(ctx context.Context) error {
+	p, seen := &r.e.pager, map[*Session]bool{}
+	sessions := slices.DeleteFunc(r.sharing, func(s *Session) (repeated bool) {
+		repeated, seen[s] = seen[s], true
+		return repeated
+	})
+	isIdle := func() bool { // a round of the pager could take some of the queues and leave the others
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return !p.pagingOut.running
+	}
+	if !pollUntil(ctx, isIdle) {
+		return ctx.Err()
+	}
+	b := r.e.borrowBatch()
+	r.endMessages(b)
+	b.release()
+	if err := r.e.Sync(ctx); err != nil {
+		return err
+	}
+	for len(sessions) > 0 && p.budget.Load() > 0 {
+		w := p.newWriter()
+		sessions = slices.DeleteFunc(sessions, func(s *Session) bool {
+			_, complete := w.selectRuns(s)
+			return complete
+		})
+		if err := w.write(ctx); err != nil { // the messages are in the journal, and the pager tries again
+			p.fail("cannot move queued messages to disk", err)
+			break
+		}
+		w.recycle()
+	}
+	return nil
+}
+
+// addBatch is Add for items of one round.
+func (r *Restore) addBatch(ctx context.Context, items []BackupItem) error {
 	e := r.e
 	if e.pager.live.Load() > 0 { // paging leaves garbage in the journal, which can fill the store for a moment
 		limited, cancel := context.WithTimeout(ctx, freeSpaceWait)
@@ -207,6 +262,8 @@ func (r *Restore) add(b *Batch, x *BackupItem, claim Fence) error {
 		r.endPart(b)
 	case BackupSession:
 		return r.addSession(b, x.Session, claim)
+	case BackupResume:
+		r.current = r.sessions[x.Name]
 	case BackupOutbox:
 		r.current = r.e.outbox(b, x.Name).s
 	case BackupMessage:
@@ -233,16 +290,22 @@ func adoptMessage(b *Batch, m *Message) *refMessage {
 	return own.Ref()
 }
 
-// endPart completes the publications of the numbered messages. They are open until then, because the store would
-// otherwise forget a message whose first delivery ends before the next one is staged.
 func (r *Restore) endPart(b *Batch) {
-	for _, m := range r.messages {
+	r.endMessages(b)
+	r.current = nil
+	clear(r.sessions)
+}
+
+// endMessages completes the publications of the numbered messages. They are open until then, because the store would
+// otherwise forget a message whose first delivery ends before the next one is staged.
+func (r *Restore) endMessages(b *Batch) {
+	for _, m := range slices.Backward(r.messages) { // the store ends its newest publication fastest
 		if number := m.Number.Load(); number != 0 {
 			m.EndedAt.Store(uint64(b.stage(r.e.durable.store.EndPublication(number, 0, 0, b.wall()))))
 		}
 		m.Unref()
 	}
-	r.current, r.messages = nil, nil
+	r.messages, r.sharing = nil, nil
 }
 
 func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
@@ -270,7 +333,7 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 	if x.Will != nil {
 		r.wills = append(r.wills, restoredDue{s, restoredWill(x.Will), min(x.WillAt, maxRemaining)})
 	}
-	r.current = s
+	r.current, r.sessions[x.ClientID] = s, s
 	r.counts.Sessions++
 	return nil
 }
@@ -287,9 +350,13 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 		t.Kind = linkproto.Sent
 	}
 	var m *refMessage
+	shared := x.Delivery.Message != 0 && s.kind != kindOutbox
 	switch n := x.Delivery.Message; {
-	case n != 0 && s.kind.has(isClient):
+	case shared:
 		m = r.messages[n-1].Ref()
+		if len(r.sharing) == 0 || r.sharing[len(r.sharing)-1] != s {
+			r.sharing = append(r.sharing, s)
+		}
 	case n != 0: // a consumer would have to wait until the numbered message's publication ends
 		m = adoptMessage(b, &r.messages[n-1].Message)
 	case x.Message != nil:
@@ -297,7 +364,7 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 	}
 	if m != nil {
 		k.begin(b, &m.Message, false)
-		k.ref, k.open, k.stored = m, x.Delivery.Message != 0 && s.kind.has(isClient), m.Number.Load() != 0
+		k.ref, k.open, k.stored = m, shared, m.Number.Load() != 0
 		defer k.end()
 	}
 	if m == nil || m.IsExpired(b.now) {

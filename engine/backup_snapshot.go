@@ -1,12 +1,8 @@
 package engine
 
 import (
-	"cmp"
-	"fmt"
-	"iter"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -17,6 +13,12 @@ import (
 // Snapshot is a copy of an engine's persistent sessions, streams, outboxes, and retained and delayed messages. It shares the
 // messages with the engine and keeps them in memory until it is closed. It also keeps the page files that it needs.
 type Snapshot struct {
+	// Partial makes [Snapshot.Items] leave out the pages that it cannot read, instead of failing.
+	Partial bool
+	// Sequential makes it yield each queue in one piece, without [BackupResume] and [BackupRoundEnd]. A message on disk is then
+	// repeated for each of its queues.
+	Sequential bool
+
 	e        *Engine
 	retained []retainedCopy
 	queues   []ownerCopy
@@ -24,7 +26,9 @@ type Snapshot struct {
 	shared   []slot    // messages of share groups that are in no copied session
 	delayed  []delayedMessage
 	unpin    func()
-	err      error
+
+	err       error
+	omissions []Omission
 }
 
 // retainedCopy is a retained message, or a tombstone if m is nil.
@@ -162,138 +166,6 @@ func (p *Snapshot) addShared(list []slot) {
 			sl.Msg.Unref()
 		}
 	}
-}
-
-// Items yields the retained messages and tombstones in topic order, and then a part with the given name. An item is
-// valid until the next one is yielded. The items are incomplete if [Snapshot.Err] returns an error afterward.
-func (p *Snapshot) Items(name string) iter.Seq[*BackupItem] {
-	return func(yield func(*BackupItem) bool) {
-		var item BackupItem
-		more := true
-		emit := func(x BackupItem) bool {
-			item = x
-			more = more && p.err == nil && yield(&item)
-			return more
-		}
-		slices.SortFunc(p.retained, func(a, b retainedCopy) int { return strings.Compare(a.topic, b.topic) })
-		for _, r := range p.retained {
-			x := BackupItem{Kind: BackupRetained, Stamp: r.stamp}
-			if r.m == nil {
-				x.Message = &Message{Topic: r.topic}
-			} else {
-				x.Message = p.message(r.m)
-			}
-			if !emit(x) {
-				return
-			}
-		}
-		emit(BackupItem{Kind: BackupPart, Name: name})
-		numbers := &messageNumbers{inMemory: map[*refMessage]uint64{}, paged: map[pagedMessage]uint64{}}
-		for i := 0; more && i < len(p.queues); i++ {
-			p.emitQueue(&p.queues[i], numbers, emit)
-		}
-		p.each("a share group", &p.orphans, func(sl *slot, _ bool) bool {
-			return sl.Group == nil || sl.QoS == 0 || emit(BackupItem{Kind: BackupShared, Name: groupOf(sl).subscription(), Message: p.message(sl.Msg)})
-		})
-		for _, sl := range p.shared {
-			emit(BackupItem{Kind: BackupShared, Name: groupOf(&sl).subscription(), Message: p.message(sl.Msg)})
-		}
-		slices.SortFunc(p.delayed, func(a, b delayedMessage) int {
-			return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.m.Number.Load(), b.m.Number.Load()))
-		})
-		for _, x := range p.delayed {
-			emit(BackupItem{Kind: BackupDelayed, Message: p.message(x.m), Due: p.e.timeline.Wall(x.due)})
-		}
-	}
-}
-
-// Err returns the reason why Items has ended early, or nil.
-func (p *Snapshot) Err() error { return p.err }
-
-// each is queueCopy.each, and records its error.
-func (p *Snapshot) each(owner string, q *queueCopy, visit func(sl *slot, repeated bool) bool) {
-	if p.err != nil {
-		return
-	}
-	if err := q.each(p.e.ctx, p.e, visit); err != nil {
-		p.err = fmt.Errorf("queue of %s: %w", owner, err)
-		p.e.pager.fail("cannot back up queued messages", p.err)
-	}
-}
-
-func (p *Snapshot) message(m *refMessage) *Message { return p.e.onCurrentClock(&m.Message) }
-
-// soleOwnerRefs is the most references that a message with one delivery usually has: those of its slot, of the snapshot,
-// and of a barrier or the restore. It only decides whether a message is worth a number.
-const soleOwnerRefs = 3
-
-// messageNumbers decides which messages are emitted once, as items of their own, and numbers them.
-type messageNumbers struct {
-	last     uint64
-	inMemory map[*refMessage]uint64
-	paged    map[pagedMessage]uint64
-	bytes    int // of the paged messages that have a number
-}
-
-// pagedMessage identifies a large message that has been read from a page.
-type pagedMessage struct {
-	content          content
-	at               int64
-	from, properties string
-}
-
-// These limit the paged messages that get a number, because a restore keeps those and their deliveries in memory.
-const minNumberedPayload, maxNumberedBytes = 1 << 10, 64 << 20
-
-// of returns the number of m, or 0 if it is not worth one. fresh reports that m has not been emitted with it yet.
-func (n *messageNumbers) of(m *refMessage, repeated bool) (number uint64, fresh bool) {
-	switch {
-	case !repeated:
-		if number = n.inMemory[m]; number != 0 || m.Refs() <= soleOwnerRefs {
-			return number, false
-		}
-		n.inMemory[m] = n.last + 1
-	case len(m.Payload) < minNumberedPayload:
-		return 0, false
-	default:
-		key := pagedMessage{contentOf(&m.Message), m.At.UnixNano(), m.From, string(m.Properties)}
-		if number = n.paged[key]; number != 0 || n.bytes >= maxNumberedBytes {
-			return number, false
-		}
-		n.paged[key], n.bytes = n.last+1, n.bytes+len(m.Payload)
-	}
-	n.last++
-	return n.last, true
-}
-
-// emitQueue emits a session or an outbox with its deliveries.
-func (p *Snapshot) emitQueue(q *ownerCopy, numbers *messageNumbers, emit func(BackupItem) bool) {
-	if q.session != nil {
-		emit(BackupItem{Kind: BackupSession, Session: q.session})
-	} else {
-		emit(BackupItem{Kind: BackupOutbox, Name: q.s.outbox.Name()})
-	}
-	p.each(q.s.queueName(), &q.queueCopy, func(sl *slot, repeated bool) bool {
-		x := BackupItem{Kind: BackupDelivery, Sent: sl.QoS > 0 && sl.Flags&queue.Sent != 0, Delivery: StoredDelivery{
-			Seq: sl.Seq, QoS: sl.QoS, Retain: sl.Flags&queue.Retain != 0, Recorded: sl.Msg == nil,
-		}}
-		if sl.IDs != nil {
-			x.Delivery.IDs = *sl.IDs
-		}
-		if sl.Group != nil {
-			x.Delivery.Share = groupOf(sl).subscription()
-		}
-		if sl.Msg != nil {
-			number, fresh := numbers.of(sl.Msg, repeated)
-			x.Delivery.Message = number
-			if fresh {
-				emit(BackupItem{Kind: BackupMessage, Message: p.message(sl.Msg)})
-			} else if number == 0 {
-				x.Message = p.message(sl.Msg)
-			}
-		}
-		return emit(x)
-	})
 }
 
 func (p *Snapshot) dropQueues() {

@@ -159,6 +159,9 @@ func (v sessionView) window(yield func(*slot) bool) {
 // queued yields the queued deliveries that are in memory, in order.
 func (v sessionView) queued(yield func(*slot) bool) { v.session.queue.All()(yield) }
 
+// pages yields the pages of the queue.
+func (v sessionView) pages(yield func(*page) bool) { v.session.queue.AllPages()(yield) }
+
 // front yields the deliveries that have their message, in the order in which they are sent, up to the first page.
 func (v sessionView) front(yield func(*slot) bool) {
 	for p := range v.window {

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"context"
+	"time"
+
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl"
 )
@@ -18,6 +21,27 @@ func (n *Node) rejectDuringRestore(on bool) {
 		_ = n.mgmt.services.Streams.Refresh(n.backgroundCtx) // the service repeats it, and raises an alarm
 	}
 	n.setLockout(restoringBackup, on)
+}
+
+const (
+	firstPageCheck    = 30 * time.Second // after the start
+	pageCheckInterval = time.Hour        // between the end of one check and the next
+	pageCheckRate     = 8 << 20          // bytes per second
+)
+
+// checkPages looks for damaged page files until ctx ends. Such a file would otherwise fail every full backup until a client reads it.
+func (n *Node) checkPages(ctx context.Context) {
+	wait := func(d time.Duration) error {
+		select {
+		case <-ctx.Done():
+		case <-time.After(d):
+		}
+		return ctx.Err()
+	}
+	pace := func(bytes int) error { return wait(time.Duration(bytes) * time.Second / pageCheckRate) }
+	for pause := firstPageCheck; wait(pause) == nil; pause = pageCheckInterval {
+		_ = n.engine.Backlog().CheckPages(ctx, pace) // it fails only when the node stops
+	}
 }
 
 func (n *Node) backupMetrics() []impl.Metric {

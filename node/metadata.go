@@ -106,3 +106,38 @@ func (n *Node) followMetadata(ctx context.Context) {
 		}
 	}
 }
+
+// staleRecheck is how often a node with stale metadata looks for connected clients.
+const staleRecheck = 250 * time.Millisecond
+
+// followStaleness has the node reject clients while its metadata is stale. If its disk is the cause, it also disconnects them, because
+// it cannot learn which of them have been banned or deleted.
+func (n *Node) followStaleness(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	n.cluster.OnStale(func(stale bool) {
+		n.setLockout(staleMetadata, stale)
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	n.background.Go(func() {
+		for {
+			var again <-chan time.Time // a login may have begun before the lockout
+			if n.isLockedOut(staleMetadata) {
+				again = time.After(staleRecheck)
+				if err := n.meta.WriteErr(); err != nil {
+					if count := n.engine.DisconnectClients(ctx, "the node cannot store changes of bans and users"); count > 0 {
+						n.log.Error("clients disconnected: the node cannot store metadata", "clients", count, "err", err)
+					}
+				}
+			}
+			select {
+			case <-changed:
+			case <-again:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+}

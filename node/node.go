@@ -186,6 +186,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.memory = host.NewMemoryGuard(n.engine, func() uint64 { return host.ApplyMemoryLimit(configuredMemory) })
 	n.background.Go(func() { n.followPagingLevel(background, cfg) })
 	n.background.Go(func() { n.memory.Run(background) })
+	n.background.Go(func() { n.checkPages(background) })
 	if err := n.startManagement(); err != nil {
 		return err
 	}
@@ -207,7 +208,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
-		n.cluster.OnStale(func(stale bool) { n.setLockout(staleMetadata, stale) })
+		n.followStaleness(background)
 		n.replicator.Start(n.home)
 		isNew := n.replicator.HasNewHome()
 		n.setLockout(awaitingReplication, isNew) // before the registry lets other nodes hand sessions to this one

@@ -598,8 +598,9 @@ paths:
       summary: Download the messages of a stream
       description: >-
         Returns all matching messages with complete payloads, oldest first, up to the one that was newest when the export
-        began. If the export fails after the response has begun, the connection is aborted. That includes the case that
-        the stream's limits remove messages before the export has reached them.
+        began. If the export fails after the response has begun, a last line gives the cause, and the connection is
+        aborted. That includes the case that the stream's limits remove messages before the export has reached them. If
+        the stream has lost messages to a damaged page, the header `X-Stream-Lost` has the last offset that is missing.
       parameters:
         - {$ref: '#/components/parameters/stream_name'}
         - {$ref: '#/components/parameters/stream_filter'}
@@ -1055,11 +1056,14 @@ paths:
         Streams a backup of the whole cluster: metadata, persistent sessions with their queues, retained and delayed
         messages, and the queues of web hooks, bridges and sinks. It includes every message that was acknowledged before
         the request and has not been delivered yet. The backup contains secrets, so store it securely. If the backup
-        fails after the response has begun, the connection is aborted. Restore the file with `lacewing ctl restore`.
+        fails after the response has begun, a last line gives the cause, and the connection is aborted. Restore the
+        file with `lacewing ctl restore`.
       parameters:
         - name: partial
           in: query
-          description: Accept a backup that lacks the data of nodes that are down. The header `X-Cluster-Partial` names them.
+          description: >-
+            Accept a backup that lacks the data of nodes that are down, which the header `X-Cluster-Partial` names, or of
+            damaged files. `lacewing ctl restore --check` names everything that is missing.
           schema: {type: boolean, default: false}
         - name: wait
           in: query

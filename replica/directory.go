@@ -41,6 +41,17 @@ func checkHome(home string) error {
 func (n *Node) copyDir(home string) string    { return filepath.Join(n.o.Dir, escape(home)+copySuffix) }
 func (n *Node) damagedDir(name string) string { return filepath.Join(n.o.Dir, name+damagedSuffix) }
 
+// CopyDirs returns the directories of the copies in the Options.Dir of a stopped node.
+func CopyDirs(dir string) (dirs []string, err error) {
+	names, err := store.SystemFS().List(dir)
+	for _, name := range names {
+		if strings.HasSuffix(name, copySuffix) {
+			dirs = append(dirs, filepath.Join(dir, name))
+		}
+	}
+	return dirs, ignoreMissing(err)
+}
+
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

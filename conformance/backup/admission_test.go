@@ -92,24 +92,17 @@ func TestImportedListenersFollowTheMetadata(t *testing.T) {
 }
 
 func TestIncompleteRestoreSurvivesRestarts(t *testing.T) {
-	from, file := testnode.Start(t), filepath.Join(t.TempDir(), "backup")
-	subscribeOffline(t, from.Address(), "meter", "#")
-	p := testnode.Connect(t, from.Address(), "publisher")
-	for range 40 {
-		p.Say("large", 1, strings.Repeat("x", 500<<10))
-	}
-	succeed(t, dirOf(from), "40 queued", "backup", "--full", file)
-	small := []string{"store.max_bytes=8MB", "cluster.replication.copies=1"}
+	plain := []string{"cluster.replication.copies=1"}
 	for name, start := range map[string]func(*testing.T) []*testnode.Broker{
-		"one node": func(t *testing.T) []*testnode.Broker { return []*testnode.Broker{testnode.Start(t, small...)} },
-		"cluster":  func(t *testing.T) []*testnode.Broker { return testnode.Cluster(t, small, small, small) },
+		"one node": func(t *testing.T) []*testnode.Broker { return []*testnode.Broker{testnode.Start(t, plain...)} },
+		"cluster":  func(t *testing.T) []*testnode.Broker { return testnode.Cluster(t, plain, plain, plain) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodes := start(t)
 			last := nodes[len(nodes)-1]
 			fail(t, dirOf(last), "no incomplete restore", "restore", "--accept")
-			fail(t, dirOf(last), "the restore is incomplete", "restore", file)
-			last.Restart("store.max_bytes=1GB")
+			failRestore(t, nodes...)
+			last.Restart()
 			for _, b := range nodes {
 				if _, err := testclient.Dial(b.Address(), hello("new")); !errors.Is(err, packet.ServerUnavailable) {
 					t.Errorf("%s: got %v, want %v", b.Name(), err, packet.ServerUnavailable)

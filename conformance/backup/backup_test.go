@@ -24,7 +24,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-var update = flag.Bool("update", false, "write testdata/format1.backup")
+var update = flag.Bool("update", false, "write testdata/format2.backup")
 
 // runCtl runs lacewing ctl against the node with the given data directory.
 func runCtl(dir string, args ...string) (string, error) {
@@ -116,9 +116,6 @@ func TestSingleNode(t *testing.T) {
 	succeed(t, t.TempDir(), contents, "restore", "--check", file)
 	good, err := os.ReadFile(file)
 	testkit.Must(t, err)
-	if *update {
-		testkit.WriteFile(t, "testdata/format1.backup", good)
-	}
 
 	bystander := testnode.Connect(t, to.Address(), "bystander")
 	flipped := slices.Clone(good)
@@ -194,16 +191,19 @@ func TestOneBackupAtATime(t *testing.T) {
 	testkit.Retry(t, func() error { _, err := runCtl(dirOf(b), "backup", "--full", file); return err })
 }
 
-func TestIncompleteRestoreRejectsClients(t *testing.T) {
-	from, file := testnode.Start(t), filepath.Join(t.TempDir(), "backup")
-	subscribeOffline(t, from.Address(), "meter", "#")
-	p := testnode.Connect(t, from.Address(), "publisher")
-	for range 40 {
-		p.Say("large", 1, strings.Repeat("x", 500<<10))
+// failRestore makes a restore fail after it has begun: the nodes have room for it, but their memory fills up meanwhile.
+func failRestore(t *testing.T, nodes ...*testnode.Broker) {
+	t.Helper()
+	for _, b := range nodes {
+		b.Engine().SetMemoryPressure(engine.MemoryHigh)
+		defer b.Engine().SetMemoryPressure(engine.MemoryNormal)
 	}
-	succeed(t, dirOf(from), "40 queued", "backup", "--full", file)
-	to := testnode.Start(t, "store.max_bytes=8MB")
-	fail(t, dirOf(to), "the restore is incomplete", "restore", file)
+	fail(t, dirOf(nodes[len(nodes)-1]), "the restore is incomplete", "restore", "testdata/format1.backup")
+}
+
+func TestIncompleteRestoreRejectsClients(t *testing.T) {
+	to := testnode.Start(t)
+	failRestore(t, to)
 	if _, err := testclient.Dial(to.Address(), hello("meter")); !errors.Is(err, packet.ServerUnavailable) {
 		t.Errorf("got %v, want %v", err, packet.ServerUnavailable)
 	}

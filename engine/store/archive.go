@@ -17,11 +17,13 @@ import (
 // ArchiveMagic starts every archive.
 const ArchiveMagic = "LACEBACK"
 
+// ArchiveVersion is the newest format. Version 1 lacks [engine.BackupResume] and [engine.BackupRoundEnd].
+const ArchiveVersion = 2
+
 const (
-	archiveVersion = 1
-	frameHeader    = 12
-	frameTarget    = 256 << 10           // a frame ends after the item that reaches this size
-	maxFrame       = 256<<20 + 2*(1<<20) // the largest MQTT packet, after a frame that is nearly full
+	frameHeader = 12
+	frameTarget = 256 << 10           // a frame ends after the item that reaches this size
+	maxFrame    = 256<<20 + 2*(1<<20) // the largest MQTT packet, after a frame that is nearly full
 
 	archiveSent = 1 << 6 // a flag of deliveries, in place of deliveryOpen
 )
@@ -33,19 +35,34 @@ var archiveCRC = crc32.MakeTable(crc32.Castagnoli)
 
 // ArchiveWriter writes an archive.
 type ArchiveWriter struct {
-	w     io.Writer
-	frame []byte // starts with room for the header
-	crc   uint32 // of all payloads so far
-	begun bool
+	w       io.Writer
+	frame   []byte // starts with room for the header
+	crc     uint32 // of all payloads so far
+	begun   bool
+	version int
 }
 
-// NewArchiveWriter returns a writer for an archive, which is complete only after [ArchiveWriter.Close].
-func NewArchiveWriter(w io.Writer) *ArchiveWriter {
-	return &ArchiveWriter{w: w, frame: make([]byte, frameHeader)}
+// NewArchiveWriter returns a writer for an archive of the newest version, which is complete only after [ArchiveWriter.Close].
+func NewArchiveWriter(w io.Writer) *ArchiveWriter { return NewArchiveWriterVersion(w, ArchiveVersion) }
+
+// NewArchiveWriterVersion is [NewArchiveWriter] for a reader that may not know the newest version.
+func NewArchiveWriterVersion(w io.Writer, version int) *ArchiveWriter {
+	return &ArchiveWriter{w: w, frame: make([]byte, frameHeader), version: version}
+}
+
+// versionOf returns the first version that has the given kind of item.
+func versionOf(kind engine.BackupKind) int {
+	if kind >= engine.BackupResume {
+		return 2
+	}
+	return 1
 }
 
 // Write adds an item.
 func (a *ArchiveWriter) Write(x *engine.BackupItem) error {
+	if versionOf(x.Kind) > a.version {
+		return fmt.Errorf("a backup of format version %d cannot hold an item of kind %d", a.version, x.Kind)
+	}
 	if a.frame = appendItem(a.frame, x); len(a.frame) < frameTarget {
 		return nil
 	}
@@ -70,7 +87,7 @@ func (a *ArchiveWriter) flush() error {
 	}
 	if !a.begun {
 		a.begun = true
-		if _, err := a.w.Write(append([]byte(ArchiveMagic), archiveVersion)); err != nil {
+		if _, err := a.w.Write(append([]byte(ArchiveMagic), byte(a.version))); err != nil {
 			return err
 		}
 	}
@@ -87,8 +104,10 @@ func appendItem(b []byte, x *engine.BackupItem) []byte {
 	switch x.Kind {
 	case engine.BackupNote:
 		return append(appendUint(appendText(b, x.Name), uint64(len(x.Data))), x.Data...)
-	case engine.BackupPart, engine.BackupOutbox:
+	case engine.BackupPart, engine.BackupOutbox, engine.BackupResume:
 		return appendText(b, x.Name)
+	case engine.BackupRoundEnd:
+		return b
 	case engine.BackupSession:
 		b = appendUint(appendSession(b, 0, x.Session), uint64(len(x.Session.Subscriptions)))
 		for i := range x.Session.Subscriptions {
@@ -124,17 +143,18 @@ func appendItem(b []byte, x *engine.BackupItem) []byte {
 
 // ArchiveReader reads and verifies an archive.
 type ArchiveReader struct {
-	r      io.Reader
-	frame  bytes.Buffer
-	rest   []byte // the unread items of frame
-	start  int64  // offset of frame
-	offset int64  // bytes read
-	crc    uint32
-	err    error
+	r       io.Reader
+	frame   bytes.Buffer
+	rest    []byte // the unread items of frame
+	start   int64  // offset of frame
+	offset  int64  // bytes read
+	crc     uint32
+	err     error
+	version int
 
 	inPart   bool
 	hasQueue bool   // a session or an outbox of this part has begun
-	messages uint64 // the numbered messages of this part
+	messages uint64 // the numbered messages of this round
 }
 
 // NewArchiveReader returns a reader for the archive in r.
@@ -142,6 +162,9 @@ func NewArchiveReader(r io.Reader) *ArchiveReader { return &ArchiveReader{r: r} 
 
 // Offset returns the number of bytes that have been read.
 func (a *ArchiveReader) Offset() int64 { return a.offset }
+
+// Version returns the format version of the archive, once an item has been read.
+func (a *ArchiveReader) Version() int { return a.version }
 
 // Next returns the next item, which is valid and belongs to the caller. It returns [io.EOF] only at the end of a complete
 // archive. Other errors wrap [ErrArchive] or come from the underlying reader.
@@ -155,7 +178,7 @@ func (a *ArchiveReader) Next() (x engine.BackupItem, err error) {
 	c := cursor{b: a.rest}
 	x = c.item()
 	a.rest = c.b
-	if c.bad {
+	if c.bad || versionOf(x.Kind) > a.version {
 		err = errRecord
 	} else if err = x.Validate(); err == nil {
 		err = a.checkOrder(&x)
@@ -177,6 +200,8 @@ func (a *ArchiveReader) checkOrder(x *engine.BackupItem) error {
 		a.hasQueue = true
 	case engine.BackupMessage:
 		a.messages++
+	case engine.BackupRoundEnd:
+		a.messages = 0
 	case engine.BackupDelivery:
 		if !a.hasQueue || x.Delivery.Message > a.messages {
 			return errors.New("a delivery lacks its session or its message")
@@ -206,10 +231,13 @@ func (a *ArchiveReader) readMagic() error {
 		return err
 	case !bytes.HasPrefix(head, []byte(ArchiveMagic)):
 		return fmt.Errorf("%w: the file is not a full Lacewing backup", ErrArchive)
-	case err == nil && head[len(ArchiveMagic)] != archiveVersion:
-		return fmt.Errorf("%w: the file has format version %d, and this release reads version %d", ErrArchive, head[len(ArchiveMagic)], archiveVersion)
+	case err != nil:
+		return err
 	}
-	return err
+	if a.version = int(head[len(ArchiveMagic)]); a.version < 1 || a.version > ArchiveVersion {
+		return fmt.Errorf("%w: the file has format version %d, and this release reads versions 1 to %d", ErrArchive, a.version, ArchiveVersion)
+	}
+	return nil
 }
 
 func (a *ArchiveReader) readFrame() error {
@@ -253,8 +281,10 @@ func (c *cursor) item() engine.BackupItem {
 	case engine.BackupNote:
 		x.Name, x.Data = string(c.text()), bytes.Clone(c.text())
 		return x
-	case engine.BackupPart, engine.BackupOutbox:
+	case engine.BackupPart, engine.BackupOutbox, engine.BackupResume:
 		x.Name = string(c.text())
+		return x
+	case engine.BackupRoundEnd:
 		return x
 	case engine.BackupSession:
 		x.Session = c.archivedSession()

@@ -34,6 +34,8 @@ func archiveItems() []engine.BackupItem {
 		{Kind: engine.BackupDelivery, Delivery: engine.StoredDelivery{Seq: 8, QoS: 1, Message: 1, IDs: []uint32{7}, Share: "$share/g/a/#"}},
 		{Kind: engine.BackupOutbox, Name: "hook"},
 		{Kind: engine.BackupDelivery, Message: m, Delivery: engine.StoredDelivery{Retain: true}},
+		{Kind: engine.BackupRoundEnd},
+		{Kind: engine.BackupResume, Name: "c"},
 		{Kind: engine.BackupShared, Name: "$share/g/a/#", Message: m},
 		{Kind: engine.BackupDelayed, Message: m, Due: 2e18},
 	}
@@ -51,6 +53,17 @@ func writeArchive(t testing.TB, items []engine.BackupItem) []byte {
 		t.Fatal(err)
 	}
 	return b.Bytes()
+}
+
+func TestArchiveOfVersion1HasNoRounds(t *testing.T) {
+	if NewArchiveWriterVersion(io.Discard, 1).Write(&engine.BackupItem{Kind: engine.BackupRoundEnd}) == nil {
+		t.Error("the writer has accepted the end of a round")
+	}
+	data := writeArchive(t, archiveItems())
+	data[len(ArchiveMagic)] = 1
+	if _, err := readArchive(data); !errors.Is(err, ErrArchive) {
+		t.Errorf("got %v, want %v", err, ErrArchive)
+	}
 }
 
 func readArchive(data []byte) (items []engine.BackupItem, err error) {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -46,7 +47,7 @@ type journal struct {
 	completed []*group // completed groups
 	size      int64    // bytes of the completed groups
 	pool      []*group
-	open      []openPublication // for each publishing goroutine, one message and those derived from it
+	open      []openPublication // sorted by message: a few for each publishing goroutine, and many during a restore
 	quiet     chan struct{}     // signaled when a publication ends; nil if nobody waits
 	closed    bool
 }
@@ -161,28 +162,33 @@ func (j *journal) stopStaging(orderly bool) {
 	j.mu.Unlock()
 }
 
+// findOpen returns the place of message in j.open, and whether it is there. The caller holds j.mu.
+func (j *journal) findOpen(message uint64) (int, bool) {
+	if n := len(j.open); n == 0 || j.open[n-1].message < message {
+		return n, false
+	} else if j.open[n-1].message == message {
+		return n - 1, true
+	}
+	return slices.BinarySearchFunc(j.open, message, func(o openPublication, message uint64) int { return cmp.Compare(o.message, message) })
+}
+
 // isOpen reports whether the publication of message is open. The caller holds j.mu.
 func (j *journal) isOpen(message uint64) bool {
-	for i := len(j.open) - 1; i >= 0; i-- {
-		if j.open[i].message == message {
-			return true
-		}
-	}
-	return false
+	_, open := j.findOpen(message)
+	return open
 }
 
 // endOpen records the end of a publication. The caller holds j.mu.
 func (j *journal) endOpen(message uint64) {
-	for i := range j.open {
-		if j.open[i].message == message {
-			j.open = slices.Delete(j.open, i, i+1)
-			if j.quiet != nil {
-				select {
-				case j.quiet <- struct{}{}:
-				default:
-				}
-			}
-			return
+	i, open := j.findOpen(message)
+	if !open {
+		return
+	}
+	j.open = slices.Delete(j.open, i, i+1)
+	if j.quiet != nil {
+		select {
+		case j.quiet <- struct{}{}:
+		default:
 		}
 	}
 }
@@ -249,9 +255,9 @@ func (j *journal) PutMessage(message uint64, m *engine.Message, open bool) engin
 	before := len(g.buf)
 	g.buf = appendMessage(g.buf, message, m, open)
 	g.bodies += len(g.buf) - before
-	switch known := j.isOpen(message); {
+	switch i, known := j.findOpen(message); {
 	case open && !known && !j.closed:
-		j.open = append(j.open, openPublication{message, g.end()})
+		j.open = slices.Insert(j.open, i, openPublication{message, g.end()})
 	case !open && known:
 		j.endOpen(message)
 	}

@@ -309,6 +309,27 @@ func (d *Disk) ReadPageFile(_ context.Context, file uint64, parts []engine.FileP
 	return d.pages.Read(file, parts)
 }
 
+// VerifyPageFiles calls [PageFiles.Verify] for each page file, and failed for those with an error. It returns the first error of
+// pace. It does nothing in a replicated store, whose copies are verified and replaced by their group.
+func (d *Disk) VerifyPageFiles(pace func(bytes int) error, failed func(file uint64, err error)) (stopped error) {
+	for _, id := range d.pages.IDs() {
+		if d.feed.Load() != nil {
+			break
+		}
+		err := d.pages.Verify(id, func(bytes int) error {
+			stopped = pace(bytes)
+			return stopped
+		})
+		if stopped != nil {
+			break
+		}
+		if _, exists := d.pages.dataSize(id); err != nil && exists {
+			failed(id, err)
+		}
+	}
+	return stopped
+}
+
 // RemovePageFiles implements [engine.PageStore]. It syncs the journal first, because a committed change need not be on disk
 // yet, and a power loss must not bring back a page without its file.
 func (d *Disk) RemovePageFiles(ctx context.Context, files []uint64) error {

@@ -206,3 +206,9 @@ func FeatureError(err error) error {
 func describeInvalid(err error) string {
 	return strings.TrimPrefix(err.Error(), raftstore.ErrInvalid.Error()+": ")
 }
+
+// A download that fails after its response has begun ends with AbortMarker and the cause, of at most MaxAbortCause characters.
+const (
+	AbortMarker   = "\nlacewing: download failed: "
+	MaxAbortCause = 1000
+)

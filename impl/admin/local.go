@@ -163,7 +163,7 @@ func (l *Local) Storage(context.Context) (Storage, error) {
 	d := func(h engine.Histogram) Distribution { return Distribution{Counts: h.Counts[:], Sum: h.Sum} }
 	s := Storage{
 		Durability: st.Durability, Promise: durabilityGuarantees[st.Durability],
-		Bytes: st.Bytes, MaxBytes: st.MaxBytes, LiveBytes: st.Live, PageBytes: st.PageBytes, ReservedBytes: st.Reserved, Segments: st.Segments,
+		Bytes: st.Bytes, MaxBytes: st.MaxBytes, LiveBytes: min(st.Live, st.Bytes), PageBytes: st.PageBytes, ReservedBytes: st.Reserved, Segments: st.Segments,
 		Staged: int64(st.Staged), Committed: int64(st.Committed), Commits: st.Commits, Changes: st.Records,
 		CommittedBytes: st.CommittedBytes, Syncs: st.Syncs, SyncTime: st.SyncTime, RewrittenBytes: st.Rewrites, Faults: st.Faults,
 		GroupSizes: d(st.GroupSizes), CommitTimes: d(st.CommitTimes),

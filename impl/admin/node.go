@@ -112,7 +112,7 @@ type Storage struct {
 	Promise    string // what an acknowledged message survives in this mode
 	Fault      string // why the store rejects writes, or ""
 
-	Bytes, MaxBytes, LiveBytes int64 // size on disk; size limit, or 0; estimated live data
+	Bytes, MaxBytes, LiveBytes int64 // size on disk; size limit, or 0; upper estimate of the live part of Bytes
 	PageBytes, ReservedBytes   int64 // of this node only: the part of Bytes in page files; space for future writes
 	Segments                   int
 	Staged, Committed          int64 // bytes of all changes so far; the committed part of them

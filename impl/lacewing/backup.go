@@ -8,6 +8,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
@@ -56,7 +57,7 @@ func (r backupResponse) VisitCreateBackupResponse(w http.ResponseWriter) error {
 	w.WriteHeader(http.StatusOK)
 	if err := b.Write(ctx, out); err != nil {
 		audit.Fail(ctx, err)
-		panic(http.ErrAbortHandler) // an incomplete backup must not look like a complete response
+		out.abort(err)
 	}
 	return nil
 }
@@ -70,4 +71,12 @@ type downloadWriter struct {
 func (d downloadWriter) Write(p []byte) (int, error) {
 	_ = d.conn.SetWriteDeadline(time.Now().Add(downloadTimeout)) // the write reports a broken connection
 	return d.w.Write(p)
+}
+
+// abort ends the download with a line that has the cause, and breaks the connection. An incomplete download must not look like a
+// complete response.
+func (d downloadWriter) abort(cause error) {
+	_, _ = fmt.Fprintf(d, "%s%.*s\n", admin.AbortMarker, admin.MaxAbortCause, cause.Error()) // the client may have gone
+	_ = d.conn.Flush()
+	panic(http.ErrAbortHandler)
 }

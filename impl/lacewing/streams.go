@@ -74,8 +74,11 @@ type streamExport struct {
 // VisitExportStreamResponse implements the generated response interface.
 func (x streamExport) VisitExportStreamResponse(w http.ResponseWriter) error {
 	out, begun := downloadWriter{w, http.NewResponseController(w)}, false
-	err := x.streams.Export(x.ctx, x.request.Name, x.request.Params, func() io.Writer {
+	err := x.streams.Export(x.ctx, x.request.Name, x.request.Params, func(lost uint64) io.Writer {
 		h := w.Header()
+		if lost > 0 {
+			h.Set(streams.LostHeader, fmt.Sprint(lost))
+		}
 		h.Set("Content-Type", "application/octet-stream")
 		h.Set("Content-Disposition", fmt.Sprintf(`attachment; filename="%s.%s"`, x.request.Name, conv.Or(x.request.Params.Format, api.StreamFormatJSONL)))
 		h.Set("Cache-Control", "no-store")
@@ -87,7 +90,7 @@ func (x streamExport) VisitExportStreamResponse(w http.ResponseWriter) error {
 		return out
 	})
 	if err != nil && begun {
-		panic(http.ErrAbortHandler) // an incomplete export must not look like a complete response
+		out.abort(err)
 	}
 	_ = out.conn.SetWriteDeadline(time.Now().Add(downloadTimeout)) // for the end of the response, long after the last message
 	return err

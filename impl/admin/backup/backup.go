@@ -16,7 +16,6 @@ import (
 // Level is the feature level that all members need.
 const Level = 8
 
-// The IDs of the alarms.
 // Options are the components of the local node. All are required.
 type Options struct {
 	Cluster *admin.Cluster
@@ -29,6 +28,10 @@ type Options struct {
 	Refresh func(context.Context) error
 	// RejectClients makes the node reject all connecting clients, or accept them again.
 	RejectClients func(bool)
+	// MemoryRoom returns the bytes of memory that the data of an empty node may take, or 0 if there is no limit.
+	MemoryRoom func() int64
+	// CopiesBytes returns the disk space of the copies that the node stores for other nodes.
+	CopiesBytes func() int64
 }
 
 // Service makes and restores backups, and takes part in those that other nodes coordinate. It is safe for concurrent

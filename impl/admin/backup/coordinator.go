@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
@@ -30,6 +31,7 @@ type coordinator struct {
 	id      string
 	homes   []home // sorted by name
 	missing []missingHome
+	version int    // the newest archive format that all of them know
 	stop    func() // ends the renewals
 }
 
@@ -70,13 +72,13 @@ func (s *Service) begin(ctx context.Context, id string) (*coordinator, error) {
 	if len(s.o.Cluster.Members()) > 1 && s.o.Cluster.Store.FeatureLevel() < Level {
 		return nil, admin.Refuse(admin.UpgradeRequired, "full backups need feature level %d on all nodes; finish the rolling upgrade first", Level)
 	}
-	c, homes := &coordinator{s: s, id: id, stop: func() {}}, s.servedHomes()
-	_, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)
+	c, homes := &coordinator{s: s, id: id, version: store.ArchiveVersion, stop: func() {}}, s.servedHomes()
+	replies, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)
 	busy := false
 	for i, err := range errs {
 		busy = busy || admin.KindOf(err) == admin.ConfigRefused
 		if err == nil {
-			c.homes = append(c.homes, homes[i])
+			c.homes, c.version = append(c.homes, homes[i]), min(c.version, max(replies[i].Version, 1))
 		}
 	}
 	if busy {
@@ -146,7 +148,7 @@ func (c *coordinator) end(complete bool) error {
 func (c *coordinator) call(ctx context.Context, to home, r request, timeout time.Duration) (reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r.Job, r.Home, r.Name = c.id, to.id, to.name
+	r.Job, r.Home, r.Name, r.Version = c.id, to.id, to.name, c.version
 	for _, h := range c.homes {
 		r.Homes = append(r.Homes, h.id)
 	}

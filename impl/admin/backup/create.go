@@ -22,7 +22,7 @@ const firstHoldLimit = 4 * time.Second
 
 // CreateOptions configure [Service.Create].
 type CreateOptions struct {
-	// Partial accepts a backup that lacks the data that cannot be reached.
+	// Partial accepts a backup that lacks the data that cannot be reached or read.
 	Partial bool
 	// Wait limits the time for adoptions, elections and the messages between nodes.
 	Wait time.Duration
@@ -123,7 +123,10 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 	for _, p := range problems {
 		b.Warnings = append(b.Warnings, "messages may be missing: "+p)
 	}
-	if _, err = c.await(ctx, maxStepWait, stepSnapshot, stepRelease); err != nil {
+	if _, err = c.all(ctx, request{Step: stepSnapshot, Partial: a.o.Partial}); err != nil {
+		return err
+	}
+	if _, err = c.all(ctx, request{Step: stepRelease}); err != nil {
 		return err
 	}
 	b.held = time.Since(holdStart)
@@ -136,7 +139,7 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 // Write writes the backup to w and releases it. After an error, w has an incomplete file that no restore accepts.
 func (b *Backup) Write(ctx context.Context, w io.Writer) error {
 	s := b.c.s
-	err := b.write(ctx, store.NewArchiveWriter(clientWriter{w}))
+	err := b.write(ctx, store.NewArchiveWriterVersion(clientWriter{w}, b.c.version))
 	complete := err == nil && len(b.Warnings) == 0
 	_ = b.c.end(complete) // the file does not depend on the nodes any more
 	if err != nil {
@@ -195,6 +198,10 @@ func (b *Backup) write(ctx context.Context, w *store.ArchiveWriter) error {
 	}
 	for _, s := range sources {
 		for ; s.err == nil; s.advance() {
+			if s.item.Kind == engine.BackupNote && s.item.Name == noteWarning {
+				b.Warnings = append(b.Warnings, string(s.item.Data))
+				b.c.s.o.Cluster.Log.Warn("backup is partial", "missing", string(s.item.Data))
+			}
 			if err := w.Write(&s.item); err != nil {
 				return err
 			}

@@ -11,11 +11,15 @@ import (
 )
 
 // A backup file is an archive of package store. It starts with the manifest and the metadata, which are notes with these
-// names. The retained messages and one part for each node follow.
+// names. The retained messages and one part for each node follow. A part ends with warnings if the node could not read everything.
 const (
 	noteManifest = "manifest"
 	noteMetadata = "metadata"
+	noteWarning  = "warning"
 )
+
+// maxWarnings limits the warnings that are read from a file.
+const maxWarnings = 10_000
 
 // Magic starts every full backup.
 const Magic = store.ArchiveMagic
@@ -51,12 +55,11 @@ func (n noteWriter) Write(p []byte) (int, error) {
 // Verify reads a backup to its end and describes it. It copies the metadata to the given writer, in the format of a
 // metadata backup. If the file is invalid, the error wraps [store.ErrArchive].
 func Verify(r io.Reader, metadata io.Writer) (Summary, error) {
-	return scan(r, metadata, func(*engine.StoredSession) {})
+	return scan(store.NewArchiveReader(r), metadata, func(string, *engine.BackupItem) {})
 }
 
-// scan is Verify, and also calls found for each session.
-func scan(r io.Reader, metadata io.Writer, found func(*engine.StoredSession)) (sum Summary, err error) {
-	a := store.NewArchiveReader(r)
+// scan is Verify, and also calls found for each session and each of its deliveries.
+func scan(a *store.ArchiveReader, metadata io.Writer, found func(clientID string, x *engine.BackupItem)) (sum Summary, err error) {
 	x, err := a.Next()
 	if err != nil && err != io.EOF {
 		return sum, err
@@ -65,9 +68,13 @@ func scan(r io.Reader, metadata io.Writer, found func(*engine.StoredSession)) (s
 		return sum, fmt.Errorf("%w: the file has no manifest", store.ErrArchive)
 	}
 	metadataBytes, deliveries := 0, &sum.Queued
+	sessions, current := map[string]bool{}, "" // the client IDs of this part and of this queue
 	for x, err = a.Next(); err == nil; x, err = a.Next() {
 		switch x.Kind {
 		case engine.BackupNote:
+			if x.Name == noteWarning && len(sum.Warnings) < maxWarnings {
+				sum.Warnings = append(sum.Warnings, string(x.Data))
+			}
 			if x.Name != noteMetadata {
 				continue
 			}
@@ -79,13 +86,23 @@ func scan(r io.Reader, metadata io.Writer, found func(*engine.StoredSession)) (s
 			}
 		case engine.BackupSession:
 			sum.Sessions++
-			deliveries = &sum.Queued
-			found(x.Session)
+			current = x.Session.ClientID
+			deliveries, sessions[current] = &sum.Queued, true
+			found(current, &x)
+		case engine.BackupPart:
+			clear(sessions)
+		case engine.BackupResume:
+			if deliveries, current = &sum.Queued, x.Name; !sessions[x.Name] {
+				return sum, fmt.Errorf("%w: the file continues the session %.80q, which it does not have", store.ErrArchive, x.Name)
+			}
 		case engine.BackupOutbox:
-			deliveries = &sum.Outbound
+			deliveries, current = &sum.Outbound, ""
 		case engine.BackupDelivery:
 			if !x.Delivery.Recorded {
 				*deliveries++
+			}
+			if current != "" {
+				found(current, &x)
 			}
 		case engine.BackupShared:
 			sum.Queued++

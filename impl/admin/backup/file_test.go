@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -44,5 +45,19 @@ func TestFailedDownloadNamesTheClient(t *testing.T) {
 	err := store.NewArchiveWriter(clientWriter{w}).Close()
 	if !errors.Is(err, io.ErrClosedPipe) || !strings.Contains(err.Error(), "the client stopped reading") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestRestoreOfRetainedMessagesLacksMemory(t *testing.T) {
+	var estimate engine.RestoreEstimate
+	for range 100 {
+		estimate.Add(&engine.BackupItem{Kind: engine.BackupRetained, Message: &engine.Message{Topic: "t", Payload: make([]byte, 1<<20)}})
+	}
+	if got := shortages("n1", estimate.Total(), 0, room{Store: 101 << 20, Disk: 1, Memory: 101 << 20}); got != nil {
+		t.Errorf("with enough room: got %q", got)
+	}
+	got := shortages("n1", estimate.Total(), 200<<20, room{Disk: 250 << 20, Memory: 60 << 20})
+	if len(got) != 2 || !strings.Contains(got[0], "51 MB is missing") || !strings.Contains(got[1], "101 MB of memory and has room for 60 MB, so 41 MB is missing") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -36,6 +36,7 @@ const (
 	stepRead       step = "read"
 
 	stepContents step = "contents"
+	stepRoom     step = "room"
 	stepReject   step = "reject"
 	stepMetadata step = "metadata"
 	stepInstall  step = "install"
@@ -60,6 +61,8 @@ type request struct {
 	Stamp    engine.Stamp  `json:",omitzero"`
 	Complete bool          `json:",omitempty"` // of stepEnd: the whole backup or restore has succeeded
 	Mark     bool          `json:",omitempty"` // of stepInstall: the coordinator will remove the mark of an incomplete restore
+	Version  int           `json:",omitempty"` // of stepSnapshot: the archive format; an earlier release sends none
+	Partial  bool          `json:",omitempty"` // of stepSnapshot: leave out what cannot be read
 }
 
 type reply struct {
@@ -67,6 +70,8 @@ type reply struct {
 	Data    []byte              `json:",omitempty"`
 	Stamp   engine.Stamp        `json:",omitzero"`
 	Counts  engine.BackupCounts `json:",omitzero"`
+	Version int                 `json:",omitempty"` // of stepBegin: the newest archive format of the node; an earlier release sends none
+	Room    room                `json:",omitzero"`
 }
 
 const (
@@ -106,7 +111,7 @@ var errNoJob = unavailable("it has restarted, or has lost contact with the coord
 
 func (s *Service) handleStep(ctx context.Context, r request) (reply, error) {
 	if r.Step == stepBegin {
-		return reply{}, s.beginJob(r.Job, r.Home)
+		return reply{Version: store.ArchiveVersion}, s.beginJob(r.Job, r.Home)
 	}
 	s.mu.Lock()
 	j := s.jobs[r.Home]
@@ -248,6 +253,8 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 		out.Data, err = j.read()
 	case stepContents:
 		out.Counts = j.e.Contents()
+	case stepRoom:
+		out.Room = j.measureRoom()
 	case stepReject:
 		j.s.mu.Lock()
 		j.rejects = true
@@ -283,7 +290,7 @@ func (j *job) runHeld(ctx context.Context, r *request) (out reply, err error) {
 	case stepArrivals:
 		err = j.hold.AwaitArrivals(ctx, r.Homes)
 	case stepSnapshot:
-		err = j.startSnapshot(r.Name)
+		err = j.startSnapshot(r.Name, max(r.Version, 1), r.Partial)
 	case stepRelease:
 		j.hold.Release()
 	case stepEvict:
@@ -324,7 +331,7 @@ func (j *job) runRestoring(ctx context.Context, r *request) (out reply, err erro
 }
 
 // startSnapshot copies the engine, and encodes the copy as fast as stepRead fetches it.
-func (j *job) startSnapshot(name string) error {
+func (j *job) startSnapshot(name string, version int, partial bool) error {
 	if j.out != nil {
 		return errOrder
 	}
@@ -332,25 +339,48 @@ func (j *job) startSnapshot(name string) error {
 	if err != nil {
 		return err
 	}
+	snapshot.Partial, snapshot.Sequential = partial, version < 2
 	r, w := io.Pipe()
 	j.out = r
 	context.AfterFunc(j.ctx, func() { w.CloseWithError(errNoJob) })
 	j.worker.Go(func() {
 		defer snapshot.Close()
-		a := store.NewArchiveWriter(w)
-		for x := range snapshot.Items(name) {
-			if err := a.Write(x); err != nil {
-				w.CloseWithError(err)
-				return
-			}
-		}
-		if err := snapshot.Err(); err != nil { // without its end, the archive is not valid
-			w.CloseWithError(err)
-			return
-		}
-		w.CloseWithError(a.Close())
+		w.CloseWithError(writeSnapshot(store.NewArchiveWriterVersion(w, version), snapshot, name))
 	})
 	return nil
+}
+
+// maxOmissions is the number of queues that the warnings of one node name.
+const maxOmissions = 100
+
+// writeSnapshot writes the items of a snapshot, and a warning for each queue that it could not read completely.
+func writeSnapshot(a *store.ArchiveWriter, snapshot *engine.Snapshot, name string) error {
+	for x := range snapshot.Items(name) {
+		if err := a.Write(x); err != nil {
+			return err
+		}
+	}
+	if err := snapshot.Err(); err != nil { // without its end, the archive is not valid
+		return fmt.Errorf("%w; a partial backup saves the rest", err)
+	}
+	var warnings []string
+	omissions, unnamed := snapshot.Omissions(), int64(0)
+	for i, o := range omissions {
+		if i < maxOmissions {
+			warnings = append(warnings, fmt.Sprintf("on node %s, %d messages of %s are missing: %v", name, o.Messages, o.Queue, o.Err))
+		} else {
+			unnamed += o.Messages
+		}
+	}
+	if unnamed > 0 {
+		warnings = append(warnings, fmt.Sprintf("on node %s, %d messages of %d more queues are missing", name, unnamed, len(omissions)-maxOmissions))
+	}
+	for _, text := range warnings {
+		if _, err := io.WriteString(noteWriter{a, noteWarning}, text); err != nil {
+			return err
+		}
+	}
+	return a.Close()
 }
 
 // read returns the next chunk of the snapshot, which is empty at the end.

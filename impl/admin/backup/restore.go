@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, replace bool) (Su
 	if err != nil {
 		return Summary{}, refused("%v; nothing has changed", err)
 	}
-	r := &restore{c: c, replace: replace, newest: map[string]engine.Fence{}}
+	r := &restore{c: c, replace: replace, newest: map[string]engine.Fence{}, sizes: map[string]int{}}
 	err = r.run(ctx, file)
 	if ended := c.end(err == nil); err == nil && ended != nil {
 		err = refused("the data is restored, but a node may reject clients until you run lacewing ctl restore --accept: %v", ended)
@@ -49,6 +50,7 @@ type restore struct {
 	c       *coordinator
 	replace bool
 	sum     Summary
+	sizes   map[string]int          // by client ID: the approximate bytes of a session with its queue
 	newest  map[string]engine.Fence // by client ID; after a partition, two nodes can have a session for one client
 	unfit   []string                // why nodes cannot apply the restored settings
 }
@@ -56,15 +58,16 @@ type restore struct {
 func (r *restore) run(ctx context.Context, file io.Reader) error {
 	c := r.c
 	// The file is stored first, because nothing may change before its end has been verified.
-	spool, err := os.CreateTemp(c.s.o.Dir, "restore-*")
+	temp, err := os.CreateTemp(c.s.o.Dir, "restore-*")
 	if err != nil {
 		return refused("cannot store the uploaded file: %v; nothing has changed", err)
 	}
-	if os.Remove(spool.Name()) != nil { // Windows cannot remove an open file
-		defer os.Remove(spool.Name())
+	if os.Remove(temp.Name()) != nil { // Windows cannot remove an open file
+		defer os.Remove(temp.Name())
 	}
-	defer spool.Close()
-	leader, err := r.prepare(ctx, io.TeeReader(file, spool))
+	defer temp.Close()
+	stored := &spool{file: temp}
+	leader, err := r.prepare(ctx, file, stored)
 	if err != nil {
 		return refused("%v; nothing has changed", err)
 	}
@@ -72,7 +75,7 @@ func (r *restore) run(ctx context.Context, file io.Reader) error {
 	if _, err := c.call(ctx, leader, request{Step: stepInstall, Mark: true}, callTimeout); err != nil {
 		return refused("cannot restore the metadata: %v; no sessions or messages have changed", err)
 	}
-	if err := r.load(ctx, io.NewSectionReader(spool, 0, 1<<62)); err != nil {
+	if err := r.load(ctx, stored.reader()); err != nil {
 		return refused("the restore is incomplete: %v. Clients are rejected until you repeat it with --replace, or accept it with --accept", err)
 	}
 	if err := c.s.o.Cluster.Store.EndRestore(ctx); err != nil {
@@ -81,9 +84,9 @@ func (r *restore) run(ctx context.Context, file io.Reader) error {
 	return nil
 }
 
-// prepare verifies the file and the cluster, gives the metadata to the leader, and has all nodes reject clients. It
+// prepare stores and verifies the file, checks the cluster, gives the metadata to the leader, and has all nodes reject clients. It
 // returns the leader's home.
-func (r *restore) prepare(ctx context.Context, file io.Reader) (leader home, err error) {
+func (r *restore) prepare(ctx context.Context, file io.Reader, stored *spool) (leader home, err error) {
 	c := r.c
 	if len(c.missing) > 0 {
 		return leader, fmt.Errorf("a restore needs all nodes, but %s is down", strings.Join(c.missingNames(), ", "))
@@ -100,15 +103,22 @@ func (r *restore) prepare(ctx context.Context, file io.Reader) (leader home, err
 	}
 	leader = c.homes[i]
 	metadata := bufio.NewWriterSize(&nodeWriter{ctx, c, leader, stepMetadata}, chunkSize)
-	r.sum, err = scan(file, metadata, func(s *engine.StoredSession) {
-		if f, seen := r.newest[s.ClientID]; !seen || f.Before(s.Fence) {
-			r.newest[s.ClientID] = s.Fence
+	archive := store.NewArchiveReader(io.TeeReader(file, stored))
+	r.sum, err = scan(archive, metadata, func(clientID string, x *engine.BackupItem) {
+		if r.sizes[clientID] += itemLoad; x.Message != nil {
+			r.sizes[clientID] += len(x.Message.Payload)
+		}
+		if f, seen := r.newest[clientID]; x.Session != nil && (!seen || f.Before(x.Session.Fence)) {
+			r.newest[clientID] = x.Session.Fence
 		}
 	})
-	if err != nil {
+	if err := cmp.Or(err, stored.err()); err != nil {
 		return leader, err
 	}
-	if err := metadata.Flush(); err != nil {
+	if archive.Version() > c.version {
+		return leader, fmt.Errorf("the file has format version %d, which a node cannot read; finish the rolling upgrade first", archive.Version())
+	}
+	if err := cmp.Or(metadata.Flush(), r.checkRoom(ctx, stored)); err != nil {
 		return leader, err
 	}
 	if _, err := c.all(ctx, request{Step: stepReject}); err != nil {
@@ -167,7 +177,7 @@ func total(replies []reply) (n engine.BackupCounts) {
 }
 
 // load restores everything but the metadata.
-func (r *restore) load(ctx context.Context, file io.Reader) (err error) {
+func (r *restore) load(ctx context.Context, file *store.ArchiveReader) (err error) {
 	c := r.c
 	if r.unfit, err = c.await(ctx, maxStepWait, stepRefresh); err != nil {
 		return err
@@ -188,7 +198,7 @@ func (r *restore) load(ctx context.Context, file io.Reader) (err error) {
 	if _, err := c.all(ctx, request{Step: stepLoad, Stamp: stamp}); err != nil {
 		return err
 	}
-	superseded, err := r.distribute(ctx, store.NewArchiveReader(file))
+	superseded, err := r.send(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -214,78 +224,84 @@ func (r *restore) require(ctx context.Context, steps ...step) error {
 	return err
 }
 
-// target is a node that receives items.
-type target struct {
-	buffer *bufio.Writer
-	w      *store.ArchiveWriter
-	load   int // approximate bytes of its sessions
+// send sends each item to its nodes. It returns the number of messages in superseded sessions.
+func (r *restore) send(ctx context.Context, a *store.ArchiveReader) (superseded int64, err error) {
+	c := r.c
+	buffers, writers := make([]*bufio.Writer, len(c.homes)), make([]*store.ArchiveWriter, len(c.homes))
+	for i, h := range c.homes {
+		buffers[i] = bufio.NewWriterSize(&nodeWriter{ctx, c, h, stepWrite}, chunkSize)
+		writers[i] = store.NewArchiveWriterVersion(buffers[i], c.version)
+	}
+	superseded, err = r.distribute(a, func(i int, x *engine.BackupItem) error { return writers[i].Write(x) })
+	for i := 0; err == nil && i < len(writers); i++ {
+		err = cmp.Or(writers[i].Close(), buffers[i].Flush())
+	}
+	return superseded, err
 }
 
 // itemLoad is the approximate memory that a session or a delivery needs besides the payload.
 const itemLoad = 128
 
-// distribute sends each item to its nodes. If the cluster has the backup's nodes, each gets its own part. Otherwise each
-// session goes to the node that has received the least. It returns the number of messages in superseded sessions.
-func (r *restore) distribute(ctx context.Context, a *store.ArchiveReader) (superseded int64, err error) {
-	c := r.c
-	all, names := make([]*target, len(c.homes)), c.names()
-	for i, h := range c.homes {
-		buffer := bufio.NewWriterSize(&nodeWriter{ctx, c, h, stepWrite}, chunkSize)
-		all[i] = &target{buffer: buffer, w: store.NewArchiveWriter(buffer)}
-	}
+// nowhere takes the place of a home's index for a superseded session.
+const nowhere = -1
+
+// distribute calls give for each item and the index of each home that gets it, and decides the same way every time. If the cluster has
+// the backup's nodes, each gets its own part. Otherwise each session goes to the node that has received the least. It returns the number
+// of messages in superseded sessions.
+func (r *restore) distribute(a *store.ArchiveReader, give func(home int, x *engine.BackupItem) error) (superseded int64, err error) {
+	names := r.c.names()
+	loads := make([]int, len(names)) // the approximate bytes of the sessions of each home
+	placed := map[string]int{}       // the homes of the sessions of the current part
+	wanted := maps.Clone(r.newest)
 	sameNodes, parts := slices.Equal(r.sum.Nodes, names), 0
-	var heir, current *target // they receive the current part and the current queue
+	var heir, current int // they receive the current part and the current queue
 	var x engine.BackupItem
 	for x, err = a.Next(); err == nil; x, err = a.Next() {
-		to := all
+		to, everyone := current, false
 		switch x.Kind {
 		case engine.BackupNote:
 			continue
 		case engine.BackupPart:
-			heir = all[parts%len(all)]
-			if slices.Contains(names, x.Name) {
-				heir = all[slices.Index(names, x.Name)]
+			if heir = slices.Index(names, x.Name); heir < 0 {
+				heir = parts % len(names)
 			}
-			parts++
+			parts, everyone = parts+1, true
+			clear(placed)
 		case engine.BackupShared, engine.BackupDelayed:
-			to = []*target{heir}
+			to = heir
 		case engine.BackupOutbox:
-			current, to = heir, []*target{heir}
+			current, to = heir, heir
 		case engine.BackupSession:
-			current = heir
-			if !sameNodes {
-				current = slices.MinFunc(all, func(a, b *target) int { return a.load - b.load })
+			id := x.Session.ClientID
+			if fence, ok := wanted[id]; !ok || fence != x.Session.Fence {
+				to = nowhere
+			} else {
+				if to = heir; !sameNodes {
+					to = slices.Index(loads, slices.Min(loads))
+				}
+				loads[to] += r.sizes[id]
+				delete(wanted, id)
 			}
-			if f, wanted := r.newest[x.Session.ClientID]; !wanted || f != x.Session.Fence {
-				current = nil
-				continue
-			}
-			delete(r.newest, x.Session.ClientID)
-			fallthrough
+			current, placed[id] = to, to
+		case engine.BackupResume:
+			current, to = placed[x.Name], placed[x.Name]
 		case engine.BackupDelivery:
-			if current == nil {
+			if to == nowhere {
 				superseded++
-				continue
 			}
-			current.load += itemLoad
-			if x.Message != nil {
-				current.load += len(x.Message.Payload)
-			}
-			to = []*target{current}
+		default:
+			everyone = true
 		}
-		for _, t := range to {
-			if err := t.w.Write(&x); err != nil {
-				return 0, err
+		for i := range names {
+			if everyone || i == to {
+				if err := give(i, &x); err != nil {
+					return 0, err
+				}
 			}
 		}
 	}
 	if err != io.EOF {
 		return 0, err
-	}
-	for _, t := range all {
-		if err := cmp.Or(t.w.Close(), t.buffer.Flush()); err != nil {
-			return 0, err
-		}
 	}
 	return superseded, nil
 }

@@ -22,9 +22,12 @@ import (
 // exportRetryTime is how long an export waits for a stream that is moving or being adopted.
 const exportRetryTime = 30 * time.Second
 
+// LostHeader is the response header of an export that lacks messages. Its value is the last offset that is missing.
+const LostHeader = "X-Stream-Lost"
+
 // Export writes the selected messages that a stream has at the time of the call. It calls open for the destination once the
-// request is known to be valid. An error after that means that the output is incomplete.
-func (s *Service) Export(ctx context.Context, name string, p api.ExportStreamParams, open func() io.Writer) error {
+// request is known to be valid, with the last offset that damage has taken out of the selection, or 0. An error after that means that the output is incomplete.
+func (s *Service) Export(ctx context.Context, name string, p api.ExportStreamParams, open func(lost uint64) io.Writer) error {
 	audit.Target(ctx, "stream "+name)
 	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).Query()
 	if err != nil {
@@ -39,14 +42,27 @@ func (s *Service) Export(ctx context.Context, name string, p api.ExportStreamPar
 	if err != nil {
 		return Translate(name, err)
 	}
-
-	if err = s.export(ctx, info, q, conv.Deref(p.Format), open()); err != nil && ctx.Err() == nil {
-		s.cluster.Log.Warn("export of a stream failed", "stream", name, "err", err) // the caller sees only an aborted connection
+	removed, lost, err := s.findLoss(ctx, name, q.From)
+	if err != nil {
+		return err
+	}
+	if err = s.export(ctx, info, removed, q, conv.Deref(p.Format), open(lost)); err != nil && ctx.Err() == nil {
+		s.cluster.Log.Warn("export of a stream failed", "stream", name, "err", err)
 	}
 	return err
 }
 
-func (s *Service) export(ctx context.Context, info engine.StreamInfo, q engine.StreamQuery, format api.ExportStreamParamsFormat, w io.Writer) (err error) {
+// findLoss returns the highest offset that a stream has removed. lost is the same offset if it is not below from, and older messages
+// are left. Only damage does that, because limits and purges remove the oldest messages.
+func (s *Service) findLoss(ctx context.Context, name string, from uint64) (removed, lost uint64, err error) {
+	b, err := s.readWithRetry(ctx, name, &engine.StreamQuery{Limit: 1, MaxPayload: 1})
+	if err == nil && len(b.Messages) > 0 && b.Messages[0].Offset < b.Removed && b.Removed >= from {
+		lost = b.Removed
+	}
+	return b.Removed, lost, err
+}
+
+func (s *Service) export(ctx context.Context, info engine.StreamInfo, removed uint64, q engine.StreamQuery, format api.ExportStreamParamsFormat, w io.Writer) (err error) {
 	name, out := info.Name, bufio.NewWriterSize(w, 64<<10)
 	lines := json.NewEncoder(out)
 	write := func(m *engine.StreamMessage) error { return lines.Encode(messageToAPI(m)) }
@@ -56,15 +72,22 @@ func (s *Service) export(ctx context.Context, info engine.StreamInfo, q engine.S
 	}
 	q.To, q.MaxBytes = info.LastOffset+1, scanBytes
 	for b, first := (engine.StreamBatch{End: info.Messages == 0}), true; !b.End; first = false {
-		from, removed := q.From, b.Removed
+		from := q.From
 		switch b, err = s.readWithRetry(ctx, name, &q); {
 		case err != nil:
 			return err
 		case b.ID != info.ID:
 			return errReplaced(name)
-		case !first && b.Removed > removed && b.Removed >= from:
-			return refuse("stream %s has removed messages that the export had not reached", name)
+		case b.Removed > removed && b.Removed >= from:
+			if _, lost, err := s.findLoss(ctx, name, from); err != nil {
+				return err
+			} else if lost > 0 {
+				return refuse("a page of stream %s is damaged, and its messages, which end at offset %d, are lost; repeat the export to get the rest", name, lost)
+			} else if !first {
+				return refuse("stream %s has removed messages that the export had not reached", name)
+			}
 		}
+		removed = b.Removed
 		for i := range b.Messages {
 			if err := write(&b.Messages[i]); err != nil {
 				return err

@@ -146,6 +146,17 @@ func (g *MemoryGuard) Live() uint64 {
 	return live
 }
 
+// idleMemory is about the most live data that a node has without sessions and messages.
+const idleMemory = 16 << 20
+
+// RoomWhenEmpty returns how much data the node could take without memory pressure if it had none, or 0 if it has no limit.
+func (g *MemoryGuard) RoomWhenEmpty() int64 {
+	if g.Limit() == 0 {
+		return 0
+	}
+	return max(int64(highShare*float64(g.Limit()))-int64(min(g.Live(), idleMemory)), 1)
+}
+
 // HasRoom reports whether the given amount of additional live data would stay below the critical level.
 func (g *MemoryGuard) HasRoom(bytes uint64) bool {
 	return g.Limit() == 0 || float64(g.Live()+bytes) < criticalShare*float64(g.Limit())

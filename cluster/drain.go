@@ -320,7 +320,7 @@ func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (mo
 			continue
 		}
 		wg.Go(func() {
-			left, failure := homeCalls{d.c, d.home}.adopt(ctx, target, part)
+			answer, failure := homeCalls{d.c, d.home}.adopt(ctx, target, part)
 			mu.Lock()
 			defer mu.Unlock()
 			node := d.c.nameOf(d.c.store.Load().View().HostOf(target))
@@ -328,8 +328,11 @@ func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (mo
 				failures = append(failures, fmt.Sprintf("cannot move sessions to %s: %s", cmp.Or(node, target), describeError(failure)))
 				return
 			}
-			moved += len(part) - len(left)
-			if len(left) > 0 {
+			moved += len(part) - len(answer.Left)
+			if answer.MissingBytes > 0 {
+				failures = append(failures, fmt.Sprintf("a long queue or a stream stays on this node, because the store of %s lacks %d MB for it "+
+					"(raise its store.max_bytes, or shorten the queue)", node, (answer.MissingBytes-1)>>20+1))
+			} else if len(answer.Left) > 0 {
 				failures = append(failures, node+" has not accepted all sessions that it was offered (it may be rejecting clients)")
 			}
 		})

@@ -159,7 +159,7 @@ func (h homeCalls) BeginMove(ctx context.Context, node string, m engine.MoveRequ
 func moveStateIn(a api.PeerMoveState) engine.MoveState {
 	s := engine.MoveState{
 		Found: a.Found, Rejected: a.Rejected, Moved: a.Moved, CleanStart: a.CleanStart, CreatedAt: a.CreatedAt, Expiry: uint32(a.Expiry), Seq: uint64(a.Seq),
-		Zone: a.Zone, ExpireIn: a.ExpireIn, Will: willIn(a.Will), WillIn: a.WillIn,
+		Zone: a.Zone, ExpireIn: a.ExpireIn, Will: willIn(a.Will), WillIn: a.WillIn, Size: a.Size,
 	}
 	s.Username, s.HasUsername = textIn(a.Username)
 	for _, x := range a.Subscriptions {
@@ -189,7 +189,7 @@ func MoveRequestIn(from string, b api.PeerMoveRequest) engine.MoveRequest {
 func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	a := api.PeerMoveState{
 		Found: s.Found, Rejected: s.Rejected, Moved: s.Moved, Username: textOut(s.Username, s.HasUsername), CleanStart: s.CleanStart, CreatedAt: s.CreatedAt,
-		Expiry: int64(s.Expiry), Seq: int64(s.Seq), Zone: s.Zone, ExpireIn: s.ExpireIn, Will: willOut(s.Will), WillIn: s.WillIn,
+		Expiry: int64(s.Expiry), Seq: int64(s.Seq), Zone: s.Zone, ExpireIn: s.ExpireIn, Will: willOut(s.Will), WillIn: s.WillIn, Size: s.Size,
 	}
 	for _, x := range s.Subscriptions {
 		a.Subscriptions = append(a.Subscriptions, api.PeerMoveSubscription{
@@ -203,12 +203,11 @@ func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	return a
 }
 
-// adopt asks another home to take over the given sessions. It returns those that were not moved.
-func (h homeCalls) adopt(ctx context.Context, node string, clients []string) (left []string, err error) {
+// adopt asks another home to take over the given sessions. The answer has those that were not moved.
+func (h homeCalls) adopt(ctx context.Context, node string, clients []string) (a api.PeerAdopted, err error) {
 	body := api.PeerAdoption{Clients: clients}
-	var a api.PeerAdopted
 	err = h.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveAdopt(ctx, body) })
-	return a.Left, err
+	return a, err
 }
 
 // CommitMove implements HomeCalls.

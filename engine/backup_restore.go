@@ -439,7 +439,7 @@ func (r *Restore) addDelayed(b *Batch, x *BackupItem) {
 	e.putMessage(b, m, false)
 	b.stage(e.durable.store.PutDelayed(m.Number.Load(), x.Due))
 	e.durable.addUse(m)
-	e.delayed.push(delayedMessage{e.timeline.FromWall(x.Due), m})
+	e.delayed.push(delayedMessage{due: e.timeline.FromWall(x.Due), m: m})
 	r.counts.Delayed++
 }
 

@@ -57,7 +57,7 @@ func (h *BackupHold) Snapshot() (*Snapshot, error) {
 	p.orphans = e.pager.copyOrphans()
 	e.delayed.mu.Lock()
 	for _, x := range e.delayed.waiting {
-		p.delayed = append(p.delayed, delayedMessage{x.due, x.m.Ref()})
+		p.delayed = append(p.delayed, delayedMessage{due: x.due, m: x.m.Ref()})
 	}
 	e.delayed.mu.Unlock()
 	e.retainer.eachBackedUp(func(v *retained.Entry) {

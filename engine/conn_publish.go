@@ -245,17 +245,10 @@ func (c *Conn) rejectTopic(b *Batch, p *packet.Publish) Next {
 
 // exceededLimit returns the limit that prevents the broker from accepting m, if any.
 func (b *Batch) exceededLimit(m *Message, en *topicEntry, publisher qos2Packet) limit {
-	switch {
-	case b.cannotPersist(m, en, publisher):
+	if b.cannotPersist(m, en, publisher) {
 		return limitStore
-	case b.linkFull(m, en):
-		return limitLink
-	case b.exceedsMemory(m, en):
-		return limitMemory
-	case b.meetsFullQueue(m, en):
-		return limitQueue
 	}
-	return ""
+	return b.lacksRoom(m, en)
 }
 
 // rejectAtLimit rejects a message for which there is no room. An MQTT 5 client gets QuotaExceeded. Other connections

@@ -63,9 +63,10 @@ type durability struct {
 
 // Approximate record sizes in bytes.
 const (
-	sizeSession  = 128
-	sizeDelivery = 32
-	sizeMessage  = 96
+	sizeSession      = 128
+	sizeDelivery     = 32
+	sizeSubscription = 32
+	sizeMessage      = 96
 )
 
 // storedSize returns the approximate size of m in the store, in bytes.
@@ -185,7 +186,7 @@ func (u *sub) record() *StoredSubscription {
 }
 
 // stored returns the approximate size of u in the store, in bytes.
-func (u *sub) stored() int64 { return int64(32 + len(u.name)) }
+func (u *sub) stored() int64 { return int64(sizeSubscription + len(u.name)) }
 
 // number assigns the next sequence number of s. It skips numbers whose packet identifier is in use in the window. s.mu
 // is held.
@@ -519,24 +520,18 @@ func (b *Batch) cannotPersist(m *Message, en *topicEntry, publisher qos2Packet) 
 	if store == nil || m.QoS == 0 || store.Err() == nil {
 		return false
 	}
-	if publisher.isPersisted() || m.Retain && b.e.retainer.options.Load() != nil {
-		return true
-	}
 	b.route(en)
-	if len(en.links) > 0 {
-		return true
+	if !publisher.isPersisted() && (!m.Retain || b.e.retainer.options.Load() == nil) && len(en.links) == 0 && !persistsFor(en.deliveries, en.groups) {
+		return false
 	}
-	for i := range en.deliveries {
-		if d := &en.deliveries[i]; d.qos > 0 && d.s.persisted.Load() != nil {
-			return true
-		}
-	}
-	for _, g := range en.groups {
-		if g.durable() {
-			return true
-		}
-	}
-	return false
+	b.e.space.pressed.Store(true)
+	return true
+}
+
+// persistsFor reports whether a QoS 1 or 2 message for these receivers is stored.
+func persistsFor(deliveries []delivery, groups []*shareGroup) bool {
+	return slices.ContainsFunc(deliveries, func(d delivery) bool { return d.qos > 0 && d.s.persisted.Load() != nil }) ||
+		slices.ContainsFunc(groups, (*shareGroup).durable)
 }
 
 // durable reports whether any member of the group is a persistent session.

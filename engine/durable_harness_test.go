@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -27,12 +28,14 @@ type world struct {
 	b          *engine.Batch
 	mu         sync.Mutex
 	clock      time.Time
-	warnings   testkit.Log // of all its engines
-	hold       bool        // wills of restored sessions
+	warnings   testkit.Log            // of all its engines
+	zones      map[string]engine.Zone // in addition to the default one, or in its place
+	hold       bool                   // wills of restored sessions
 	replicated bool
-	wrapped    engine.Store         // if set, the engine uses it in place of m, which it wraps
-	host       *engine.Engine       // if set, the engine is its guest
-	prepare    func(*engine.Engine) // if set, called for each new engine before it advances
+	wrapped    engine.Store                     // if set, the engine uses it in place of m, which it wraps
+	wrap       func(*store.Memory) engine.Store // if set, it sets wrapped at each start
+	host       *engine.Engine                   // if set, the engine is its guest
+	prepare    func(*engine.Engine)             // if set, called for each new engine before it advances
 }
 
 func newWorld(t rapid.TB) *world {
@@ -69,12 +72,17 @@ func (w *world) boot() {
 	z := engine.DefaultZone()
 	z.SessionExpiry = 2 * time.Hour // the simulated clock is slow to pass a week
 	z.RetryInterval, z.MaxInflight, z.MaxQueueLen = 0, 4, 0
+	zones := map[string]engine.Zone{"external": z}
+	maps.Copy(zones, w.zones)
+	if w.wrap != nil {
+		w.wrapped = w.wrap(w.m)
+	}
 	journal := w.wrapped
 	if journal == nil {
 		journal = w.m
 	}
 	e, err := engine.New(engine.Options{
-		ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: map[string]engine.Zone{"external": z}, Store: journal,
+		ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: zones, Store: journal,
 		HoldWills: w.hold, Replicated: w.replicated, QueueMemory: forcedQueueMemory,
 		Logger: slog.New(slog.NewTextHandler(&w.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})

@@ -86,7 +86,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 		}
 		m := r.message(x.StoredMessage)
 		du.addUse(m)
-		e.delayed.push(delayedMessage{m.Received() + x.Due - m.At.UnixNano(), m})
+		e.delayed.push(delayedMessage{due: m.Received() + x.Due - m.At.UnixNano(), m: m})
 		delayed++
 	}
 	if sessions+retained+delayed > 0 {
@@ -429,4 +429,5 @@ func (r *restorer) retained(x *StoredMessage) {
 	}
 	e.durable.addUse(n.Msg)
 	e.retainer.table.Restore(n)
+	e.retainer.account(n, nil)
 }

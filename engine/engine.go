@@ -101,7 +101,7 @@ type Engine struct {
 	held                             heldWills
 	lostConns                        lostConnections
 	losses                           losses
-	memory                           atomic.Int32 // a MemoryPressure
+	space                            space
 	moves                            moves
 	hold                             atomic.Pointer[BackupHold] // set during a backup or restore
 	listeners                        listenerTable
@@ -175,6 +175,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.pumps.wake = make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.pager.init(e, o.Store, o.QueueMemory)
+	e.space.init(e)
 	e.streams.init(e)
 	settings := DefaultSettings()
 	if o.Settings != nil {

@@ -14,64 +14,131 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-func TestMemoryPressureRejectsOnlyWhatWouldBeQueued(t *testing.T) {
+func TestMemoryPressureStopsOnlyTheLargestHolders(t *testing.T) {
 	w := newWorld(t)
-	offline, online := w.connect(packet.V5, "offline"), w.connect(packet.V5, "online")
-	offline.say(sub("queued", 1), sub("$share/g/shared", 1))
-	online.say(sub("live", 1))
-	p := w.connect(packet.V5, "p", clean)
-	retained := func(topic, payload string) *packet.Publish {
-		m := pub(topic, payload, 1, 1)
+	z, _ := w.e.Zone(engine.DefaultZoneName)
+	z.MaxQueueLen = engine.DefaultQueueLen
+	testkit.Must(t, w.e.SetZone(engine.DefaultZoneName, z))
+	long, short, online := w.connect(packet.V5, "long"), w.connect(packet.V5, "short"), w.connect(packet.V5, "online")
+	long.say(sub("long/#", 1), sub("$share/g/shared", 1))
+	short.say(sub("short", 1))
+	online.say(sub("long/live", 1))
+	w.commit()
+	long.hangUp()
+	short.hangUp()
+	hog, modest := w.connect(packet.V5, "hog", clean), w.connect(packet.V5, "modest", clean)
+	retained := func(topic string, size int) *packet.Publish {
+		m := pub(topic, strings.Repeat("x", size), 1, 1)
 		m.Retain = true
 		return m
 	}
-	p.say(pub("queued", "before", 1, 1), retained("old", "1"))
+	for i := range 2000 {
+		hog.say(sub(fmt.Sprint("filter/", i), 0))
+	}
+	hog.say(pub("long/1", strings.Repeat("x", 900_000), 1, 1), retained("large", 900_000), retained("small", 1))
+	testkit.Must(t, w.e.Delay(&engine.Message{From: "hog", Payload: make([]byte, 900_000)}, "t", w.now().Add(time.Hour)))
 	w.commit()
-	offline.hangUp()
-	p.all()
+	hog.all()
+	modest.all()
 	online.all()
 
 	w.e.SetMemoryPressure(engine.MemoryHigh)
 	for _, tc := range []struct {
-		m    *packet.Publish
+		from *wire
+		p    packet.Packet
 		want string
 	}{
-		{pub("queued", "x", 1, 1), "PUBACK #1 0x97"},
-		{pub("queued", "x", 2, 1), "PUBREC #1 0x97"},
-		{pub("shared", "x", 1, 1), "PUBACK #1 0x97"},
-		{retained("new", "x"), "PUBACK #1 0x97"},
-		{retained("old", "2"), "PUBACK #1 0x10"},
-		{pub("live", "x", 1, 1), "PUBACK #1"},
+		{modest, pub("long/1", "x", 1, 1), "PUBACK #1 0x97"},
+		{modest, pub("long/1", "x", 2, 1), "PUBREC #1 0x97"},
+		{modest, pub("shared", "x", 1, 1), "PUBACK #1 0x97"},
+		{hog, retained("new", 1), "PUBACK #1 0x97"},
+		{hog, retained("small", 1000), "PUBACK #1 0x97"},
+		{hog, retained("small", 2), "PUBACK #1 0x10"},
+		{hog, retained("large", 800_000), "PUBACK #1 0x10"},
+		{modest, retained("new", 1000), "PUBACK #1 0x10"},
+		{modest, pub("short", "x", 1, 1), "PUBACK #1"},
+		{modest, pub("long/live", "x", 1, 1), "PUBACK #1"},
 	} {
-		p.say(tc.m)
+		tc.from.say(tc.p)
 		w.commit()
-		p.want(tc.want)
+		tc.from.want(tc.want)
 	}
-	online.want("PUBLISH live=x q1 #1")
-	p.say(pub("queued", "x", 0, 0))
+	online.want("PUBLISH long/live=x q1 #1")
+	hog.say(sub("more", 0), sub("filter/1", 1))
+	modest.say(sub("more", 0))
+	if w.commit(); len(w.e.SubscriptionsOf("hog")) != 2000 || len(w.e.SubscriptionsOf("modest")) != 1 {
+		t.Error("want a new subscription only for the modest client")
+	}
+	modest.all()
+	modest.say(pub("long/1", "x", 0, 0))
 	old := w.connect(packet.V311, "old", clean)
-	old.say(pub("queued", "x", 1, 1))
+	old.say(pub("long/1", "x", 1, 1))
 	if !old.closed {
 		t.Error("an MQTT 3.1.1 publisher was not disconnected")
 	}
-	if err := w.e.Delay(&engine.Message{}, "t", w.now()); !errors.Is(err, engine.ErrQuota) {
+	if err := w.e.Delay(&engine.Message{From: "hog"}, "t", w.now().Add(time.Hour)); !errors.Is(err, engine.ErrQuota) {
 		t.Errorf("Delay: got %v, want ErrQuota", err)
 	}
-	if s, _ := w.e.Session("offline"); s.QueueLen+s.Inflight != 1 {
-		t.Errorf("the offline session has %d messages, want the one from before", s.QueueLen+s.Inflight)
+	testkit.Must(t, w.e.Delay(&engine.Message{From: "modest"}, "t", w.now().Add(time.Hour)))
+	if s, _ := w.e.Session("long"); s.QueueLen+s.Inflight != 2 {
+		t.Errorf("the long queue has %d messages, want its first and the one that another client wanted", s.QueueLen+s.Inflight)
 	}
-	if n := w.e.Metrics()[engine.MemoryRejected]; n != 7 {
-		t.Errorf("%d rejections are counted, want 7", n)
+	if n := w.e.Metrics()[engine.MemoryRejected]; n != 8 {
+		t.Errorf("%d rejections are counted, want 8", n)
+	}
+	if text := w.e.Usage().Memory.Summary(); !strings.Contains(text, `delayed messages of client "hog" (880 KB)`) {
+		t.Errorf("got the summary %q", text)
 	}
 
 	w.e.SetMemoryPressure(engine.MemoryNormal)
-	p.say(pub("queued", "after", 1, 1))
+	modest.say(pub("long/1", "after", 1, 1))
 	w.commit()
-	p.want("PUBACK #1")
+	modest.want("PUBACK #1")
+}
+
+// A client cannot evade the rule by changing its ID.
+func TestMemoryPressureStopsCrowds(t *testing.T) {
+	w := newWorld(t)
+	retain := func(i int) error {
+		_, err := w.e.Publish(&engine.Message{Topic: fmt.Sprint(i), From: fmt.Sprint(i), Payload: []byte("x"), QoS: 1, Retain: true})
+		return err
+	}
+	for i := range 1000 {
+		testkit.Must(t, retain(i))
+		w.connect(packet.V5, fmt.Sprint(i)).hangUp()
+	}
+	w.e.SetMemoryPressure(engine.MemoryCritical)
+	if retain(1000) == nil || retain(0) != nil {
+		t.Error("want only the known topic retained")
+	}
+	unknown, known := w.connect(packet.V5, "new", clean), w.connect(packet.V5, "0", func(c *packet.Connect) { c.CleanStart = true })
+	w.commit()
+	unknown.want("CONNACK 0x97 false")
+	known.want("CONNACK 0x0 false")
+}
+
+// A queue in memory that shares its topic with another subscriber cannot reject, so it replaces its oldest messages.
+func TestMemoryPressureBoundsQueueOfSharedTopic(t *testing.T) {
+	w := newWorld(t)
+	z, _ := w.e.Zone(engine.DefaultZoneName)
+	z.MaxQueueLen = engine.DefaultQueueLen
+	testkit.Must(t, w.e.SetZone(engine.DefaultZoneName, z))
+	w.connect(packet.V5, "stalled", clean).say(sub("t", 1))
+	live := w.connect(packet.V5, "live", clean)
+	live.say(sub("t", 0))
+	w.e.SetMemoryPressure(engine.MemoryHigh)
+	for range 300 {
+		_, err := w.e.Publish(&engine.Message{Topic: "t", QoS: 1, Payload: make([]byte, 10_000)})
+		testkit.Must(t, err)
+		live.all()
+	}
+	if s, _ := w.e.Session("stalled"); s.QueueLen > 120 || w.e.Metrics()[engine.MessagesDropped] != int64(300-s.QueueLen-s.Inflight) {
+		t.Errorf("%d messages are queued, and %d dropped", s.QueueLen, w.e.Metrics()[engine.MessagesDropped])
+	}
 }
 
 func TestMemoryPressureBoundsSlowConsumers(t *testing.T) {
-	for pressure, most := range map[engine.MemoryPressure]int{engine.MemoryHigh: 60, engine.MemoryCritical: 1} {
+	for pressure, most := range map[engine.MemoryPressure]int{engine.MemoryHigh: 44, engine.MemoryCritical: 1} {
 		w := newWorld(t)
 		w.connect(packet.V5, "slow", clean).say(sub("t", 1))
 		w.e.SetMemoryPressure(pressure)
@@ -137,9 +204,9 @@ func TestMemoryPressureBoundsUpgradedMessages(t *testing.T) {
 	w.commit()
 	offline.hangUp()
 	w.e.SetMemoryPressure(engine.MemoryHigh)
-	w.connect(packet.V5, "p", clean).say(pub("t", "x", 0, 0))
-	if s, _ := w.e.Session("offline"); s.QueueLen != 0 || w.e.Metrics()[engine.MemoryRejected] != 1 {
-		t.Errorf("%d messages are queued and %d counted, want 0 and 1", s.QueueLen, w.e.Metrics()[engine.MemoryRejected])
+	w.connect(packet.V5, "p", clean).say(pub("t", strings.Repeat("x", 64<<10), 0, 0), pub("t", "x", 0, 0))
+	if s, _ := w.e.Session("offline"); s.QueueLen != 1 || w.e.Metrics()[engine.MemoryRejected] != 1 {
+		t.Errorf("%d messages are queued and %d counted, want 1 and 1", s.QueueLen, w.e.Metrics()[engine.MemoryRejected])
 	}
 }
 
@@ -173,7 +240,7 @@ func TestMemoryPressureRejectsImports(t *testing.T) {
 	w := newWorld(t)
 	w.e.SetMemoryPressure(engine.MemoryHigh)
 	for qos := range packet.QoS(2) {
-		m := &engine.Message{Topic: "t", Payload: []byte("x"), QoS: qos}
+		m := &engine.Message{Topic: "t", Payload: make([]byte, 64<<10), QoS: qos}
 		_, err := w.e.ImportSession(t.Context(), engine.ImportedSession{ClientID: "c", Queue: []*engine.Message{m}})
 		if _, exists := w.e.Session("c"); exists || !errors.Is(err, engine.ErrQuota) {
 			t.Errorf("ImportSession with QoS %d: got %v, session %v; want ErrQuota and no session", qos, err, exists)

@@ -158,6 +158,7 @@ func (e *Engine) Advance(now time.Time) {
 	}
 	e.tickLinks(t)
 	e.tickShares()
+	e.space.tick(t)
 	e.tickLosses(t)
 	e.releaseCommitted()
 	e.sysTick(t)

@@ -110,6 +110,7 @@ type MoveState struct {
 	WillIn                  int64       // nanoseconds until the will is due
 	Subscriptions           []StoredSubscription
 	Releases                []StoredRelease
+	Size                    int64 // the bytes that the new home must have room for, unless the client is connecting; 0 if unknown
 }
 
 // MoveCommit asks a client's home node to hand the session over.

@@ -67,10 +67,10 @@ func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, wi
 var errAdopt = errors.New("session cannot be adopted at the moment")
 
 // Adopt moves the session of an offline client from the node named from to this node. It does nothing if the session is
-// no longer there. After an error, the caller should retry.
+// no longer there. After an error, the caller should retry; see also [Engine.MissingRoom].
 func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 	h := e.registry()
-	if h == nil || !e.mayAdopt() {
+	if h == nil || !e.mayAdopt() || e.MissingRoom(clientID) > 0 {
 		return errAdopt
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
@@ -188,7 +188,7 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open = true
-	x := delayedMessage{b.e.timeline.FromWall(due), message.Keep(m)}
+	x := delayedMessage{due: b.e.timeline.FromWall(due), m: message.Keep(m)}
 	k.ref = x.m
 	d.mu.Lock()
 	if du.store != nil {

@@ -62,7 +62,7 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 		return done, fmt.Errorf("%w: the prefix %q belongs to a tenant", packet.ClientIdentifierNotValid, t.prefix)
 	}
 	if len(x.Queue) > 0 && e.memoryPressure() != MemoryNormal {
-		return done, e.rejectForMemory()
+		return done, e.rejectAt(limitMemory)
 	}
 	s, err := e.importedSession(ctx, &x)
 	if s == nil || !s.isImportedOnly() {

@@ -199,7 +199,7 @@ func (h *Handover) claimSession(ctx context.Context) (*Session, error) {
 // [MemoryCritical] it queues nothing and returns [ErrQuota].
 func (h *Handover) Add(ctx context.Context, list []*packet.Publish) error {
 	if len(list) > 0 && h.e.memoryPressure() == MemoryCritical {
-		return h.e.rejectForMemory()
+		return h.e.rejectAt(limitMemory)
 	}
 	h.stripped = h.stripped || slices.ContainsFunc(list, func(p *packet.Publish) bool { return !strings.HasPrefix(string(p.Topic), h.mountpoint) })
 	queue := make([]*Message, len(list))

@@ -179,11 +179,11 @@ func (e *Engine) storeAlarm() {
 	if w, ok := store.(interface{ Warning() error }); ok && (err == nil || errors.Is(err, ErrStoreFull)) {
 		warning = w.Warning()
 	}
-	e.pager.noteSpace(err, warning)
+	e.space.noteStore(err, warning)
 	if warning != nil && err == nil {
 		summary := warning.Error()
-		if e.pager.budget.Load() > 0 && e.pager.shedding.Load() {
-			summary += "; until then, " + longQueuesFull
+		if !e.space.displaced.Load() {
+			summary += "; until then, " + largestGiveWay
 		}
 		e.alarms.Raise(alarm.StoreNearlyFull.New(summary))
 	} else {

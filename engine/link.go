@@ -46,6 +46,8 @@ type links struct {
 	epoch      atomic.Uint64 // the current backlog epoch; see link_backlog.go
 	restoredAt int64         // when the restore ended
 
+	refusals refusals
+
 	overtakingLog, lateLog loglimit.Limiter
 
 	sending sync.Mutex // serializes route requests; taken before router.mu and Conn.mu
@@ -59,12 +61,13 @@ type links struct {
 
 // linkSession is the additional state of a link session.
 type linkSession struct {
-	routes  digest.Set  // checksum of the peer's routes, which are the session's subscriptions; guarded by Session.subMu
-	full    atomic.Bool // the session is counted in links.full
-	guest   atomic.Bool // the peer is a guest, so it takes over no delayed messages or outboxes
-	epoch   string      // see LinkOptions.Epoch; guarded by sessions.mu
-	backlog backlog
-	outage  linkOutage
+	routes   digest.Set  // checksum of the peer's routes, which are the session's subscriptions; guarded by Session.subMu
+	full     atomic.Bool // the session is counted in links.full
+	guest    atomic.Bool // the peer is a guest, so it takes over no delayed messages or outboxes
+	epoch    string      // see LinkOptions.Epoch; guarded by sessions.mu
+	refusals peerRefusals
+	backlog  backlog
+	outage   linkOutage
 }
 
 // linkConn is the additional state of a link's connection.
@@ -78,6 +81,7 @@ type linkConn struct {
 	// Guarded by links.sending.
 	begun bool
 	id    uint16 // packet identifier of the last route request
+	told  announced
 
 	// Guarded by links.mu.
 	resync    bool           // the peer's copy of the routes differs, so all of them must be sent
@@ -86,6 +90,7 @@ type linkConn struct {
 	up        bool           // the peer has had all routes at some point on this connection
 	halfOpen  bool           // this connection has created the link session, and the peer may not have its own yet
 	late      bool           // an acknowledgment is overdue, so SUBACKs do not wait for the peer
+	room      int64          // what the peer has announced; see refusals.roomOfPeers
 	confirmed confirmed      // used by a guest only
 
 	received map[string]struct{} // routes received since RoutesBegin; used by Feed only
@@ -215,6 +220,7 @@ func (e *Engine) DropLink(peer string) {
 		c.end(b, ending{reason: ReasonSessionEnded, code: packet.AdministrativeAction, endSession: true})
 	}
 	e.drop(b, s, ReasonSessionEnded)
+	s.forgetRefusals()
 	e.nodeGone(b, peer)
 	e.dropOrphanedOffers()
 }
@@ -251,6 +257,7 @@ func (e *Engine) Links() (all []LinkInfo) {
 
 // add registers a link connection whose session is open. created says that the session is new. sessions.mu is held.
 func (l *links) add(c *Conn, created bool) {
+	c.session.forgetRefusals()
 	l.mu.Lock()
 	c.link.halfOpen = created
 	l.conns = append(slices.Clone(l.conns), c)
@@ -274,6 +281,7 @@ func (e *Engine) dropLinkConn(c *Conn) {
 	was := c.link.retains && slices.Contains(l.conns, c)
 	l.conns = slices.DeleteFunc(slices.Clone(l.conns), func(o *Conn) bool { return o == c })
 	c.link.up = false
+	l.updateRoom()
 	l.updateKnown()
 	l.mu.Unlock()
 	if was {
@@ -349,13 +357,4 @@ func (e *Engine) tickLinks(now int64) {
 			c.compareRetained(b)
 		}
 	}
-}
-
-// linkFull reports whether m would be queued for a peer whose link session is full.
-func (b *Batch) linkFull(m *Message, en *topicEntry) bool {
-	if m.QoS == 0 || b.e.links.full.Load() == 0 {
-		return false
-	}
-	b.route(en)
-	return slices.ContainsFunc(en.links, func(d delivery) bool { return d.s.link.full.Load() })
 }

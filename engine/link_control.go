@@ -30,7 +30,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	if p.QoS != 2 {
 		return c.fail(b, packet.ProtocolError)
 	}
-	if store := e.durable.store; store.Err() != nil { // the peer keeps the message and sends it again
+	if !e.overdraw(int64(len(m.Payload))) { // the peer keeps the message and sends it again
 		return c.rejectAtLimit(b, p, limitStore)
 	}
 	publisher := c.qos2Packet(p)

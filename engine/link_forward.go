@@ -185,11 +185,8 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	publisher := c.qos2Packet(p)
 	b.peer = c.link.peer
 	defer func() { b.peer = "" }()
-	if b.cannotPersist(m, en, publisher) { // the peer keeps the message and sends it again
-		return c.rejectAtLimit(b, p, limitStore)
-	}
-	if b.exceedsMemory(m, en) {
-		return c.rejectAtLimit(b, p, limitMemory)
+	if m.QoS > 0 && (b.e.durable.store.Err() != nil || b.e.isShort()) && !b.admitForwarded(m, en, publisher) {
+		return c.rejectAtLimit(b, p, limitStore) // the peer keeps the message and sends it again
 	}
 	if m.Retain && message.StateOf(m).Stamp != (Stamp{}) {
 		b.e.retainer.merge(b, m)
@@ -202,6 +199,16 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		sh.Unref()
 	}
 	return ReadOn
+}
+
+// admitForwarded reports whether a node that is short of space takes a QoS 1 or 2 message from a peer. It does unless its store is
+// failing or has used up its reserve.
+func (b *Batch) admitForwarded(m *Message, en *topicEntry, publisher qos2Packet) bool {
+	b.watchReceivers(m, en)
+	if b.e.storeFails() {
+		return !b.cannotPersist(m, en, publisher)
+	}
+	return !persistsFor(b.crossed(en)) || b.e.overdraw(storedSize(m))
 }
 
 // crossed returns the receivers of a message from a peer: the local subscribers, or only the share group that the peer

@@ -289,7 +289,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	}
 	a, wasUp := k.requests[0], k.up
 	k.requests, k.halfOpen = k.requests[1:], false
-	// The peer's store rejects writes. Everything is retried on the next connection.
+	// The peer's store is failing. Everything is retried on the next connection.
 	if slices.ContainsFunc(codes, packet.ReasonCode.Failed) {
 		l.mu.Unlock()
 		c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy})
@@ -324,7 +324,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 }
 
 // handleRouteControl handles a reserved name in an UNSUBSCRIBE from the peer: a cut request, the start or end of a full
-// route list, a checksum comparison, the identifiers in flight, or a guest's request. handled is false for an ordinary
+// route list, a checksum comparison, a refusal, the identifiers in flight, or a guest's request. handled is false for an ordinary
 // route.
 func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	if !strings.HasPrefix(name, LinkPrefix) {
@@ -335,6 +335,9 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	}
 	if code, handled := c.handleConfirmation(b, name); handled {
 		return code, true
+	}
+	if c.handleRefusal(name) {
+		return packet.Success, true
 	}
 	if ids, ok := linkproto.ParseInFlight(name); ok {
 		c.forgetStaleIdentifiers(b, ids)

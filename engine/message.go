@@ -24,6 +24,8 @@ const (
 	limitLink    limit = "the queue for another node is full"
 	limitMemory  limit = "the node is near its memory limit"
 	limitQueue   limit = "the queue of a subscriber is full"
+	limitShare   limit = "the publisher or a subscriber has reached its share of the message store"
+	limitPeer    limit = "another node has no room for the message"
 	limitDelayed limit = "the limit on the number or size of delayed messages is reached"
 
 	limitRetainedSize  limit = "the payload of the retained message exceeds retainer.max_payload_size"
@@ -31,7 +33,7 @@ const (
 )
 
 // hookLimits are the limits at which Engine.Delay rejects a message. message.Flags.Rejected is an index into them.
-var hookLimits = [...]limit{"", limitStore, limitMemory, limitDelayed, limitRetainedSize, limitRetainedCount}
+var hookLimits = [...]limit{"", limitStore, limitMemory, limitDelayed, limitRetainedSize, limitRetainedCount, limitShare}
 
 func setExceeded(m *Message, l limit) {
 	message.FlagsOf(m).Rejected = uint8(slices.Index(hookLimits[:], l))

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"container/heap"
 	"fmt"
 	"sync"
@@ -12,7 +13,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// DelayedOptions limits the delayed messages that are waiting. A limit of 0 means no limit.
+// DelayedOptions limits the delayed messages that are waiting. A limit of 0 means no limit. One publisher gets about
+// three quarters of a limit, so that a reserve stays for the others.
 type DelayedOptions struct {
 	MaxMessages int   // further messages are rejected
 	MaxBytes    int64 // total size of topics, payloads and properties
@@ -24,18 +26,24 @@ type delayed struct {
 	next    atomic.Int64                   // the instant at which the first message is due, or 0
 	target  atomic.Pointer[string]         // the node that takes over the messages during a drain, or nil
 
+	ledger *ledger // of the waiting messages
+
 	mu         sync.Mutex
 	waiting    delayedHeap
 	publishing *delayedMessage // popped, but not yet removed from the store
-	bytes      int64
 	refused    int64
 	most       int // the highest length of waiting
 }
 
 // delayedMessage is a message and the instant at which it is due.
 type delayedMessage struct {
-	due int64
-	m   *refMessage // its number orders messages that are due at the same time
+	due   int64
+	m     *refMessage // its number orders messages that are due at the same time
+	group string      // of its publisher, if that was on this node
+}
+
+func (x delayedMessage) owner() owner {
+	return owner{cmp.Or(x.group, tenantPrefixOf(x.m.Topic)), x.m.From}
 }
 
 // delayedHeap is a min-heap ordered by due time.
@@ -84,8 +92,8 @@ func (e *Engine) Delayed() (waiting int, refused int64) {
 // then returns handled, or a failure code if Delay fails. The publisher is acknowledged once the copy is persisted.
 // When the copy is due, it passes through the hooks, the retainer and routing. Its expiry interval counts from m.At.
 //
-// The error is [ErrBadTopic], or [ErrQuota] if delayed messages are disabled, a limit is reached, the store is failing,
-// or memory is under pressure.
+// The error is [ErrBadTopic], or [ErrQuota] if delayed messages are disabled, the store is failing, or the publisher
+// has reached its share of their limits, of the store or of memory.
 func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	if !topic.ValidName(name) || !m.QoS.Valid() {
 		return ErrBadTopic
@@ -99,9 +107,11 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		setExceeded(m, limitStore)
 		return ErrQuota
 	}
-	if e.memoryPressure() != MemoryNormal && !message.FlagsOf(m).Unattended {
-		e.count(MemoryRejected)
-		setExceeded(m, limitMemory)
+	who := owner{cmp.Or(tenantPrefixOf(name), e.groupOfClient(m.From)), m.From}
+	_, _, has := d.ledger.of(who)
+	if l := e.space.lacksRoomFor(who.group, name, has.plus(amountOf(m)), du.store != nil, true); l != "" && !message.FlagsOf(m).Unattended {
+		e.countRejection(l, name)
+		setExceeded(m, l)
 		return ErrQuota
 	}
 	var unretained limit
@@ -125,19 +135,21 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		copied.At = e.timeline.Time(e.time())
 	}
 	at := e.timeline.Instant(due)
-	size := int64(copied.Size())
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	if o.MaxMessages > 0 && len(d.waiting) >= o.MaxMessages || o.MaxBytes > 0 && d.bytes+size > o.MaxBytes {
+	total, _, _ := d.ledger.of(who)
+	if o.MaxBytes > 0 && total.bytes+int64(copied.Size()) > o.MaxBytes || !d.ledger.admits(who, amount{int64(o.MaxMessages), o.MaxBytes}) {
 		d.refused++
+		d.mu.Unlock()
+		e.space.notePoolLimit(poolDelayed, d.ledger, who)
 		e.count(DelayedRejected)
 		if suppressed, ok := mayLog(&e.delayedFullLog, e.clock.Load()); ok {
-			e.log.Warn("delayed message rejected: limit reached", "clientid", m.From, "topic", name, "messages", len(d.waiting),
-				"max_messages", o.MaxMessages, "bytes", d.bytes, "max_bytes", o.MaxBytes, loglimit.Key, suppressed)
+			e.log.Warn("delayed message rejected: limit reached", "clientid", m.From, "topic", name, "messages", total.n,
+				"max_messages", o.MaxMessages, "bytes", total.bytes, "max_bytes", o.MaxBytes, loglimit.Key, suppressed)
 		}
 		setExceeded(m, limitDelayed)
 		return ErrQuota
 	}
+	defer d.mu.Unlock()
 	du.assignNumber(copied)
 	if du.store != nil {
 		copied.StoredAt.Store(uint64(du.store.PutMessage(copied.Number.Load(), &copied.Message, false)))
@@ -145,7 +157,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		message.StateOf(m).Staged = du.store.PutDelayed(copied.Number.Load(), e.timeline.Wall(at))
 		du.addUse(copied)
 	}
-	d.push(delayedMessage{at, copied})
+	d.push(delayedMessage{at, copied, who.group})
 	e.resumeTicks()
 	e.count(DelayedAccepted)
 	return nil
@@ -155,7 +167,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 func (d *delayed) push(x delayedMessage) {
 	heap.Push(&d.waiting, x)
 	d.most = max(d.most, len(d.waiting))
-	d.bytes += int64(x.m.Size())
+	d.ledger.add(x.owner(), x.m.Topic, amountOf(&x.m.Message))
 	d.next.Store(d.waiting[0].due)
 }
 
@@ -210,7 +222,7 @@ func (d *delayed) pop(now int64) (delayedMessage, bool) {
 	}
 	x := heap.Pop(&d.waiting).(delayedMessage)
 	d.publishing = &x
-	d.bytes -= int64(x.m.Size())
+	d.ledger.add(x.owner(), x.m.Topic, amountOf(&x.m.Message).negated())
 	d.next.Store(0)
 	if len(d.waiting) > 0 {
 		d.next.Store(d.waiting[0].due)

@@ -144,6 +144,7 @@ func (o *nodeSet) all() uint64 { return 1<<len(o.nodes) - 1 }
 
 // arrival is the state of a move on the new home.
 type arrival struct {
+	size int64 // see MoveState.Size; immutable
 	nodeSet
 	from         string        // node ID of the old home
 	token        string        // identifies the move
@@ -254,7 +255,7 @@ func (c *Conn) handleCutRequest(b *Batch, name string) (code packet.ReasonCode, 
 	if !ok {
 		return packet.TopicFilterInvalid, true
 	}
-	if store := b.e.durable.store; store.Err() != nil {
+	if b.e.storeFails() {
 		return packet.QuotaExceeded, true
 	}
 	b.e.cut(b, from, c.session, token)

@@ -226,6 +226,13 @@ func (e *Engine) runFetchQueue(h Homes, node string, q *fetchQueue) {
 // AdoptAll is [Engine.Adopt] for many clients. It uses batches if the registry is a [BatchHomes]. It returns the clients
 // for which the caller should retry.
 func (e *Engine) AdoptAll(ctx context.Context, clientIDs []string, from string) (left []string) {
+	clientIDs = slices.DeleteFunc(slices.Clone(clientIDs), func(id string) bool {
+		tooLarge := e.MissingRoom(id) > 0
+		if tooLarge {
+			left = append(left, id)
+		}
+		return tooLarge
+	})
 	for ids := range slices.Chunk(clientIDs, MaxMoveBatch) {
 		h, done := e.registry(), make([]bool, len(ids))
 		if _, ok := h.(BatchHomes); !ok {

@@ -245,6 +245,14 @@ func (e *Engine) installArrival(b *Batch, a *claimRequest, in *arrival, st *Move
 	kind := kindOf(a.clientID)
 	in.base, in.lastForwardedSeq, in.ofStream = st.Seq+moveSeqGap+moveIDOffset, st.Seq, kind.has(hasOffsets)
 	in.resolving.Store(true)
+	if in.size = st.Size; a.adopt && st.Size > smallSession {
+		adoptions := &e.space.adoptions
+		adoptions.reserving.Lock()
+		defer adoptions.reserving.Unlock()
+		if !adoptions.fits(e, a.clientID, st.Size) {
+			return nil, packet.QuotaExceeded
+		}
+	}
 	x := &sessionSeed{zone: a.zone, arrival: in, StoredSession: StoredSession{
 		ClientID: a.clientID, CreatedAt: st.CreatedAt, Username: st.Username, HasUsername: st.HasUsername, CleanStart: st.CleanStart,
 		Expiry: st.Expiry, Seq: in.base, Will: st.Will, Subscriptions: st.Subscriptions, Releases: st.Releases,

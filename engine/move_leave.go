@@ -93,6 +93,9 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 				Found: true, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, CreatedAt: x.CreatedAt, Zone: x.Zone,
 				Expiry: x.Expiry, ExpireIn: x.expireIn, Seq: x.Seq, Will: x.Will, WillIn: x.willIn, Subscriptions: x.Subscriptions, Releases: x.Releases,
 			}
+			if f := r.footprint(); e.guest == nil { // the queues of a lost node have no other place
+				st.Size = f.disk + f.elsewhere
+			}
 			if x.Will != nil {
 				r.lendWill(now + int64(willLendTime))
 			}
@@ -309,7 +312,7 @@ func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string)
 		return nil, res, 0
 	}
 	s, link := e.homed(r.ClientID), e.linkSessionOf(r.To)
-	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && e.durable.store.Err() == nil &&
+	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && !e.storeFails() &&
 		!m.refused.has(r.Token) {
 		if res, at = s.depart(b, r, link, self); res.Done {
 			return s, res, at

@@ -220,7 +220,7 @@ func (o *Outbox) put(m, cause *Message, transfer bool) error {
 			return fmt.Errorf("%w: %w", ErrStore, err)
 		}
 	}
-	if p := e.memoryPressure(); p != MemoryNormal && !transfer && o.s.rejectsMessages(p) {
+	if !transfer && o.lacksMemory() {
 		e.count(MemoryRejected)
 		return fmt.Errorf("%w: %s", ErrStore, limitMemory)
 	}

@@ -104,7 +104,7 @@ func (o *Outbox) cross(link sessionEdit, k *fanout, sl *slot) bool {
 
 // handleOutbox receives a message that another node's outbox has forwarded.
 func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string) Next {
-	if p.QoS > 0 && b.e.durable.store.Err() != nil { // the other node keeps the message
+	if p.QoS > 0 && !b.e.overdraw(storedSize(m)) { // the other node keeps the message
 		return c.rejectAtLimit(b, p, limitStore)
 	}
 	o := b.e.outbox(b, name)

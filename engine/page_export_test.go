@@ -45,16 +45,7 @@ func StopPager(e *Engine) {
 }
 
 // StopCopying keeps borrowed pages on their lender, as a nearly full store does.
-func StopCopying(e *Engine) { SetCrowded(e, true) }
-
-// SetCrowded has the engine act as if its store were nearly full.
-func SetCrowded(e *Engine, crowded bool) {
-	e.pager.crowded.Store(crowded)
-	e.pager.shedding.Store(crowded)
-}
-
-// CheckSpace does what the pager does regularly in a store that is filling up.
-func CheckSpace(e *Engine) { e.pager.checkSpace() }
+func StopCopying(e *Engine) { e.space.nearlyFull.Store(true) }
 
 // PageOutAll pages out whatever can be, however little memory it takes.
 func PageOutAll(e *Engine) {
@@ -98,4 +89,9 @@ func ScanCacheSize(e *Engine) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.size
+}
+
+// AddReplays has the engine count n replay subscriptions for a client.
+func AddReplays(e *Engine, clientID string, n int64) {
+	e.space.replays.add(owner{clientID: clientID}, "", amount{n: n})
 }

@@ -27,6 +27,9 @@ const (
 	fullStoreLoad = 64 << 10
 )
 
+// burstBytes is the size of unacknowledged messages that is normal during a burst.
+const burstBytes = 64 << 10
+
 // readAhead requests the next page of s if its consumer will need it soon. s.mu is held.
 func (s *Session) readAhead() {
 	if s.queue.Paged().Pages == 0 {
@@ -39,9 +42,20 @@ func (s *Session) readAhead() {
 	first, share := l.Pages()[0], s.e.pager.share.Load()
 	// Unacknowledged messages take memory too, and unlike others they are not shared with other sessions.
 	unacknowledged := int64(s.window.Live()) * (first.Cost() - queue.DeliveryOverhead)
-	if int64(l.Len())*first.Cost() < share/2 && unacknowledged < max(share, backlogBytes) {
-		s.requestPage()
+	if s.pages.loading || int64(l.Len())*first.Cost() >= share/2 || unacknowledged >= max(share, burstBytes) {
+		return
 	}
+	// The messages in memory may be larger than those in the page. The next round would then page out what has been loaded.
+	var head int64
+	for sl, p := range s.queue.Walk {
+		if p != nil {
+			break
+		}
+		if head += int64(sl.Msg.Size() + queue.DeliveryOverhead); head >= share {
+			return
+		}
+	}
+	s.requestPage()
 }
 
 // requestPage has the first page of the queue loaded. s.mu is held.

@@ -503,7 +503,7 @@ func (p *pager) copyBorrowed() bool {
 		overdue[src.Origin] = overdue[src.Origin] || now-src.Since > maxCopyDelay
 	}
 	p.mu.Unlock()
-	if before == 0 || e.draining.Load() || p.crowded.Load() || e.ctx.Err() != nil {
+	if before == 0 || e.draining.Load() || e.space.nearlyFull.Load() || e.missingDisk(e.usedDisk()) > 0 || e.ctx.Err() != nil {
 		return false
 	}
 	for origin, lost := range origins {

@@ -7,54 +7,8 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
-
-// smallStore has room for a megabyte.
-type smallStore struct{ *store.Memory }
-
-func (smallStore) PageSpace() (capacity, fileSize int64) { return 1 << 20, 0 }
-
-func TestLargestQueueGivesUpSpace(t *testing.T) {
-	for _, refuse := range []bool{false, true} {
-		testkit.Bubble(t, func(t *testing.T) {
-			w := &world{t: t, m: store.NewMemory(false), clock: time.Now()}
-			w.wrapped = smallStore{w.m}
-			w.boot()
-			w.e.Backlog().SetMemory(4 << 20)
-			defer func() { testkit.Must(t, w.e.Close(t.Context())) }()
-			z := engine.DefaultZone()
-			z.RefuseWhenFull = refuse
-			testkit.Must(t, w.e.SetZone("external", z))
-			fill := func(id string, n uint16) {
-				s, p := w.connect(packet.V5, id), w.connect(packet.V5, "to-"+id)
-				s.say(sub(id, 1))
-				w.commit()
-				s.hangUp()
-				for i := range n {
-					p.say(pub(id, fmt.Sprintf("%10000d", i), 1, i+1))
-					w.commit()
-				}
-				engine.PageOutAll(w.e)
-			}
-			fill("forgotten", 85)
-			engine.SetCrowded(w.e, true)
-			engine.CheckSpace(w.e)
-			w.wantOnDisk("forgotten", 85)
-			fill("other", 15)
-			engine.CheckSpace(w.e)
-
-			forgotten, _ := w.e.VitalsOf("forgotten")
-			other, _ := w.e.VitalsOf("other")
-			dropped := w.e.Metrics()[engine.MessagesDropped]
-			if refuse && forgotten.Queue != 85 || !refuse && (other.Queue != 15 || dropped < 10 || dropped > 15 || int(dropped)+forgotten.Queue != 85) {
-				t.Errorf("refuse is %t: got queues of %d and %d messages, and %d dropped", refuse, forgotten.Queue, other.Queue, dropped)
-			}
-		})
-	}
-}
 
 func TestBackupHasPagedBroadcastOnce(t *testing.T) {
 	paged(t, 1, 64<<20, "from/p", func(t *testing.T, m *fabric, _, p *roamer) {

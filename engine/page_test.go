@@ -207,11 +207,6 @@ func TestQueueLimitsWithPages(t *testing.T) {
 			setZone(t, w, engine.DefaultQueueLen)
 			p.publishMany(1500)
 			w.wantOnDisk("s", 1400)
-			engine.SetCrowded(w.e, true)
-			p.publishMany(100)
-			if v, _ := w.e.VitalsOf("s"); v.Queue != 1500 || v.Dropped != 100 {
-				t.Errorf("got %d queued and %d dropped in a nearly full store, want 1500 and 100", v.Queue, v.Dropped)
-			}
 		})
 	})
 	t.Run("explicit", func(t *testing.T) {

@@ -73,7 +73,6 @@ func (p *pager) tidy() (unfinished bool) {
 			unfinished = true
 		}
 	}
-	p.checkSpace()
 	return unfinished
 }
 
@@ -129,7 +128,7 @@ func (p *pager) countDropped(s *Session, pages []*page) {
 // if that has to wait.
 func (p *pager) handOn(o *orphan) bool {
 	e := p.e
-	if e.ctx.Err() != nil || e.hold.Load() != nil || e.durable.store.Err() != nil || p.awaitRound(e.ctx) != nil {
+	if e.ctx.Err() != nil || e.hold.Load() != nil || e.storeFails() || p.awaitRound(e.ctx) != nil {
 		return false
 	}
 	p.mu.Lock()

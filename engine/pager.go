@@ -68,13 +68,8 @@ type pager struct {
 	rounds    atomic.Uint64 // finished rounds of paging out
 	stuck     atomic.Bool   // the last round could not write
 	longTails atomic.Bool   // the next round is due even if memory is not short; see Session.hasLongTail
-	crowded   atomic.Bool   // the store is nearly full
-	shedding  atomic.Bool   // and its own data is the cause, so the long queues of clients stop growing
-	largest   atomic.Int64  // bytes of the largest queue at the last check of a store that is more than half full
-	donor     atomic.Int64  // the same for the queues that can give up space; see page_space.go
-	ceiling   atomic.Int64  // the bytes in use above which they do, or 0
 	live      atomic.Int64  // bytes of page files that are in use
-	checkedAt atomic.Int64  // when the alarm for large queues was last updated
+	elsewhere atomic.Int64  // the part of live that is borrowed
 
 	pagingOut, tidying, lending task
 	timer                       timer // ends the pauses of the tasks
@@ -150,9 +145,11 @@ func (p *pager) startLocked(t *task) {
 
 // work is the goroutine of a task.
 func (p *pager) work(t *task) {
-	select {
-	case <-p.e.durable.restored:
-	case <-p.e.ctx.Done():
+	if restored := p.e.durable.restored; restored != nil {
+		select {
+		case <-restored:
+		case <-p.e.ctx.Done():
+		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -300,6 +297,7 @@ func (p *pager) countPage(x *page, sign int) {
 	p.stats.Pages += sign
 	if x.Source.File == 0 {
 		p.stats.Borrowed += sign
+		p.elsewhere.Add(int64(sign) * int64(x.Weight))
 	}
 }
 

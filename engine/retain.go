@@ -52,9 +52,30 @@ func (r *retainer) persists(o *RetainerOptions) bool {
 
 // apply is retained.Table.Apply with the journal of b.
 func (r *retainer) apply(b *Batch, name string, decide func(old *retained.Entry) (retained.Change, bool)) (replaced *retained.Entry) {
-	replaced = r.table.Apply(retainedJournal{b}, name, decide)
+	var added *retained.Entry
+	replaced = r.table.Apply(retainedJournal{b}, name, func(old *retained.Entry) (retained.Change, bool) {
+		c, ok := decide(old)
+		if ok {
+			added = c.Entry
+		}
+		return c, ok
+	})
+	r.account(added, replaced)
 	r.e.gauges.retained.set(int64(r.table.Len()))
 	return replaced
+}
+
+// account books a change of the table. Either entry may be nil.
+func (r *retainer) account(added, removed *retained.Entry) {
+	if added != nil && removed != nil && added.Msg.From == removed.Msg.From && added.Msg.Size() == removed.Msg.Size() {
+		return
+	}
+	if added != nil {
+		r.e.space.retained.add(ownerOf(&added.Msg.Message), added.Key(), amountOf(&added.Msg.Message))
+	}
+	if removed != nil {
+		r.e.space.retained.add(ownerOf(&removed.Msg.Message), removed.Key(), amountOf(&removed.Msg.Message).negated())
+	}
 }
 
 // retainedJournal implements retained.Journal.
@@ -147,10 +168,12 @@ func (r *retainer) put(b *Batch, m *Message) {
 		}
 		return
 	}
-	if m.QoS == 0 && !message.FlagsOf(m).Unattended && !admitted && r.lacksMemory(m) {
-		b.counts[MemoryRejected]++
-		r.refuse(b, m, string(limitMemory))
-		return
+	if m.QoS == 0 && !message.FlagsOf(m).Unattended && !admitted {
+		if l := r.lacksRoom(m, true); l != "" {
+			r.e.countRejection(l, m.Topic)
+			r.refuse(b, m, string(l))
+			return
+		}
 	}
 	n := &retained.Entry{Msg: message.Keep(m)}
 	switch {
@@ -304,7 +327,7 @@ func (e *Engine) CleanRetained(filter string) int {
 }
 
 // Retain makes m the retained message of its topic without publishing it, for example during an import. It fails if m
-// exceeds a limit of [RetainerOptions]. Under memory pressure, a message for a new topic fails with [ErrQuota].
+// exceeds a limit of [RetainerOptions]. If its publisher has reached its share of disk or memory, it fails with [ErrQuota].
 func (e *Engine) Retain(m *Message) error {
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
 		return ErrBadTopic
@@ -312,8 +335,8 @@ func (e *Engine) Retain(m *Message) error {
 	if e.retainer.options.Load() == nil {
 		return errors.New("retained messages are disabled")
 	}
-	if e.retainer.lacksMemory(m) {
-		return e.rejectForMemory()
+	if l := e.retainer.lacksRoom(m, true); l != "" {
+		return e.rejectAt(l)
 	}
 	b := e.borrowBatch()
 	defer b.release()

@@ -139,7 +139,7 @@ func (s *Session) mayQueueFeed(z *Zone, size int) bool {
 	if w := &s.window; w.Len() > 0 && w.At(w.Len()-1).State != queue.Free && w.At(w.Len()-1).Flags&queue.Fed == 0 {
 		others++ // other messages can also keep just the window full
 	}
-	if others == 0 || s.queueClosed(s.e.memoryPressure()) || s.isFull(q, z, size, 0) {
+	if others == 0 || s.queueClosed(false) || s.isFull(q, z, size, 0) {
 		return false
 	}
 	if z.MaxQueueBytes <= 0 { // the queue may grow on disk, but not for this

@@ -32,13 +32,13 @@ type linkRetained struct {
 	differ  int      // buckets that differed in the last comparison
 	seen    [hashtree.Buckets]bool
 
-	refused  map[uint16]refusal // leaves that cannot converge because of this node's limits
+	refused  map[uint16]leafBackoff // leaves that cannot converge because of this node's limits
 	alarmed  bool
 	repaired int // repairs since the last logRepairs
 }
 
-// refusal holds the backoff of a leaf that cannot converge.
-type refusal struct {
+// leafBackoff holds the pause of a leaf that cannot converge.
+type leafBackoff struct {
 	until int64
 	pause time.Duration
 }
@@ -104,7 +104,7 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 	if v := r.table.Get(m.Topic); v != nil && stamp.Compare(v.Changed()) <= 0 { // the fast path for duplicates
 		return mergeKnown
 	}
-	if r.persists(o) && r.e.durable.store.Err() != nil || r.lacksMemory(m) {
+	if r.persists(o) && r.e.durable.store.Err() != nil || r.lacksRoom(m, false) != "" {
 		return mergeLater
 	}
 	n, why := r.takeOver(b, m, o)
@@ -355,7 +355,7 @@ func (c *Conn) refuseLeaf(b *Batch, leaf uint16) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.refused == nil {
-		k.refused = map[uint16]refusal{}
+		k.refused = map[uint16]leafBackoff{}
 	}
 	x := k.refused[leaf]
 	if x.until > b.now {

@@ -109,7 +109,7 @@ func (d *Derivation) Put(o *Outbox, m *Message) error {
 		if store := b.e.durable.store; store != nil && store.Err() != nil && (d.refusable || b.e.durable.uncommitted() >= maxUncommitted) {
 			return fmt.Errorf("%w: %s", ErrStore, limitStore)
 		}
-		if p := b.e.memoryPressure(); p != MemoryNormal && o.s.rejectsMessages(p) {
+		if o.lacksMemory() {
 			b.e.count(MemoryRejected)
 			return fmt.Errorf("%w: %s", ErrStore, limitMemory)
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -79,7 +80,7 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 		b.name = append(b.name[:0], m.Topic...)
 		en = b.lookupCrossed(b.name)
 	}
-	r.StoreFault, r.LinkFull = b.cannotPersist(m, en, qos2Packet{}), b.linkFull(m, en)
+	r.StoreFault, r.LinkFull = b.cannotPersist(m, en, qos2Packet{}), b.refusalOfLinks(m, en)
 	if r.Retained = m.Retain && e.retainer.options.Load() != nil; r.Retained {
 		r.NotRetained = string(e.retainer.foresee(m, size))
 	}
@@ -133,10 +134,10 @@ func (r *retainer) foresee(m *Message, size int) limit {
 		return ""
 	case store != nil && store.Err() != nil && !o.Volatile && !isSys(m.Topic):
 		return limitStore
-	case r.e.memoryPressure() != MemoryNormal && r.table.Get(m.Topic) == nil:
-		return limitMemory
 	}
-	return r.exceeded(m.Topic, size)
+	sized := *m
+	sized.Payload = make([]byte, size)
+	return cmp.Or(r.lacksRoom(&sized, true), r.exceeded(m.Topic, size))
 }
 
 // candidate is a member of a share group, with its weight.
@@ -263,4 +264,12 @@ func (z *Zone) ForeseePublish(name string, qos packet.QoS, retain bool, size int
 		return packet.PacketTooLarge
 	}
 	return packet.Success
+}
+
+// refusalOfLinks reports whether m would be rejected because of another node.
+func (b *Batch) refusalOfLinks(m *Message, en *topicEntry) bool {
+	b.route(en)
+	return m.QoS > 0 && slices.ContainsFunc(en.links, func(d delivery) bool {
+		return d.s.link.full.Load() || d.s.refusalOfPeer(b, m.Topic, "") == refusing
+	})
 }

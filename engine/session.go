@@ -30,6 +30,7 @@ type Session struct {
 	outbox      *Outbox                        // the state of a kindOutbox, or nil
 	stream      *stream                        // the state of a kindStream, or nil
 	moving      atomic.Pointer[moving]         // set while the session moves between nodes
+	bound       atomic.Pointer[bound]          // set while it is above its share of disk or memory; changed with mu held
 	screen      atomic.Pointer[screen]         // set after a recheck has removed subscriptions
 	mounting    atomic.Pointer[mounting]       // nil while it is unknown; see Session.mountpoint
 	persisted   atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
@@ -106,6 +107,9 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	s.enqueued++
 	s.noteDeadline(sl.Msg.ExpiresAt())
 	s.noteQueued(b, &sl)
+	if z.RefuseWhenFull && s.e.links.on.Load() && s.refuses(z, sl.Msg.Size()) {
+		s.e.links.refusals.watch(s, sl.Msg.Size())
+	}
 	switch {
 	case s.kind == kindLink:
 		s.limitLink(b)

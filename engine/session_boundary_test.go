@@ -36,7 +36,8 @@ var insideSession = map[string]sessionAccess{
 	"session_append.go":    usesState | changesDeliveries,
 	"session_deliver.go":   usesState | takesLock | changesDeliveries,
 	"session_kind.go":      usesState,
-	"session_limits.go":    usesState | takesLock | changesDeliveries,
+	"session_limits.go":    usesState | changesDeliveries,
+	"session_space.go":     usesState | takesLock,
 	"session_subscribe.go": usesState | takesLock,
 	"session_table.go":     usesState | takesLock,
 	"session_take.go":      usesState | takesLock | changesDeliveries,
@@ -49,12 +50,11 @@ var insideSession = map[string]sessionAccess{
 	"durable_rewrite.go": usesState | takesLock,
 
 	// The pager.
-	"pager.go":      usesState,
-	"page_in.go":    usesState | takesLock | changesDeliveries,
-	"page_loan.go":  usesState | takesLock,
-	"page_out.go":   usesState | takesLock | changesDeliveries,
-	"page_space.go": usesState | takesLock,
-	"page_tidy.go":  usesState | takesLock,
+	"pager.go":     usesState,
+	"page_in.go":   usesState | takesLock | changesDeliveries,
+	"page_loan.go": usesState | takesLock,
+	"page_out.go":  usesState | takesLock | changesDeliveries,
+	"page_tidy.go": usesState | takesLock,
 
 	// What fills a queue as its consumer makes room: retained messages, the backlog of a share group, and a replay.
 	"retain_feed.go":   usesState | takesLock,

@@ -151,11 +151,13 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 		b.dropped(s, sl.Msg, DropOffline)
 		return true
 	}
-	// A message that was published with QoS 0 has not passed exceedsMemory, even if the zone upgrades its delivery.
-	if (sl.QoS == 0 || k.m.QoS == 0) && s.queueClosed(b.e.memoryPressure()) && !isImported(k.m) &&
-		(sl.Group == nil || groupOf(sl).control == "") {
-		b.dropped(s, sl.Msg, DropMemory)
-		return true
+	if b.e.memoryPressure() != MemoryNormal && s.queueClosed(d != nil) && !isImported(k.m) && (sl.Group == nil || groupOf(sl).control == "") {
+		// A message that was published with QoS 0 has not passed lacksRoom, even if the zone upgrades its delivery.
+		if sl.QoS == 0 || k.m.QoS == 0 {
+			b.dropped(s, sl.Msg, DropMemory)
+			return true
+		}
+		s.boundMemory()
 	}
 	if offered && k.offer.passed && c == nil {
 		s.carried++
@@ -254,6 +256,9 @@ func (s *Session) openMax(c *Conn, z *Zone) int {
 	n := min(queue.MaxOpen, int(c.receiveMax))
 	if z.MaxInflight > 0 {
 		n = min(n, z.MaxInflight)
+	}
+	if x := s.bound.Load(); x != nil && x.oneAtATime {
+		return 1
 	}
 	return n
 }

@@ -1,11 +1,10 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"math"
-	"slices"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -40,23 +39,29 @@ func (z *Zone) hasAutoBytes() bool {
 
 // limit returns the limit of the queue of s. s.mu is held.
 func (s *Session) limit(z *Zone) queue.Limit {
+	limit := s.zoneLimit(z)
+	if x := s.bound.Load(); x != nil {
+		lower := func(a, b int) int { return min(cmp.Or(max(a, 0), b), cmp.Or(b, a)) }
+		limit.Len, limit.Bytes = lower(limit.Len, x.limit.Len), lower(limit.Bytes, x.limit.Bytes)
+	}
+	return limit
+}
+
+// zoneLimit is limit while there is enough space. s.mu is held.
+func (s *Session) zoneLimit(z *Zone) queue.Limit {
 	q, connected := &s.queue, s.conn.Load() != nil
 	limit := queue.Limit{Len: max(z.MaxQueueLen, 0), Bytes: z.MaxQueueBytes}
 	autoLen, autoBytes := z.MaxQueueLen == DefaultQueueLen, z.hasAutoBytes()
 	if !autoLen && !autoBytes {
 		return limit
 	}
-	p := &s.e.pager
-	paged, crowded := s.mayPage(), p.shedding.Load() || s.kind == kindOutbox && p.crowded.Load()
-	// In a nearly full store, a queue that is far smaller than the largest one is not the cause, and may still grow.
-	if autoLen && !connected && (!paged || crowded && int64(q.Bytes()) >= p.largest.Load()/4) {
+	paged := s.mayPage()
+	if autoLen && !connected && !paged {
 		// A backlog that was within the limit while the client was connected must not be cut when it disconnects.
 		limit.Len = max(offlineQueueLen+int(s.carried), q.Len())
 	}
 	switch {
 	case !autoBytes:
-	case paged && crowded: // each new message replaces an old one, so that one queue cannot fill the store
-		limit.Bytes = max(p.longQueueBytes(), int(p.donor.Load()/4), q.Bytes())
 	case s.outbox != nil:
 		limit.Bytes = s.outbox.DefaultMaxBytes()
 	case paged && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned):
@@ -97,9 +102,10 @@ func (s *Session) isFull(q *queue.Queue, z *Zone, size int, qos packet.QoS) bool
 // makeSpace evicts deliveries from q until sl fits, and returns false if it has dropped sl instead. s.mu is held.
 func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z *Zone) bool {
 	limit := s.limitFor(z, sl.QoS) // only once: it can be the queue's current size, and would shrink with each eviction
+	keepsAll := s.kind.has(isClient) && z.keepsAll()
 	for priority != queue.ImportedPriority && q.Full(limit, sl.Msg.Size()) {
-		old, paged, ok := q.Evict(priority, sl.QoS, z.RefuseWhenFull)
-		if !ok && z.RefuseWhenFull && sl.QoS > 0 { // nobody could be refused; see Zone.RefuseWhenFull
+		old, paged, ok := q.Evict(priority, sl.QoS, keepsAll)
+		if !ok && keepsAll && sl.QoS > 0 { // nobody could be refused; see Zone.RefuseWhenFull
 			break
 		}
 		if !ok {
@@ -128,35 +134,10 @@ func (s *Session) countOverflow(b *Batch, sl *slot) {
 	b.dropped(s, sl.Msg, DropQueueFull)
 }
 
-// refusesMessage reports whether s has a full queue in a zone with RefuseWhenFull. QoS 0 messages give way, so a queue
-// that holds one is not full.
-func (s *Session) refusesMessage(m *Message, qos packet.QoS) bool {
-	z := s.policy()
-	if !z.RefuseWhenFull || qos == 0 {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.refuses(z, message.Size(m))
-}
-
-// refuses is refusesMessage for a QoS 1 or 2 message of the given size. s.mu is held.
+// refuses reports whether s has no room for a QoS 1 or 2 message of the given size in a zone with RefuseWhenFull. QoS 0 messages give
+// way, so a queue that holds one is not full. s.mu is held.
 func (s *Session) refuses(z *Zone, size int) bool {
-	return z.RefuseWhenFull && s.queue.QoS0() == 0 && s.isFull(&s.queue, z, size, 1)
-}
-
-// meetsFullQueue reports whether m has to be rejected because of Zone.RefuseWhenFull.
-func (b *Batch) meetsFullQueue(m *Message, en *topicEntry) bool {
-	if m.QoS == 0 || !b.e.zones.refusing.Load() {
-		return false
-	}
-	b.route(en)
-	refuses := func(d delivery) bool {
-		z := d.s.policy()
-		return !d.skipsOwn(z, m.From) && d.s.refusesMessage(m, d.effectiveQoS(z, m))
-	}
-	return slices.ContainsFunc(en.deliveries, refuses) ||
-		slices.ContainsFunc(en.groups, func(g *shareGroup) bool { return g.refusesMessage(b, m, refuses) })
+	return z.RefuseWhenFull && s.queue.QoS0() == 0 && s.queue.Full(s.zoneLimit(z), size)
 }
 
 // alarm raises the queue alarm if the queue is above the high watermark. s.mu is held.
@@ -194,32 +175,6 @@ func (s *Session) clearQueueAlarm(b *Batch, z *Zone) {
 	}
 }
 
-// queueClosed reports whether the queue of s may not grow under the given pressure. s.mu is held.
-func (s *Session) queueClosed(p MemoryPressure) bool {
-	if p == MemoryNormal {
-		return false
-	}
-	if s.conn.Load() == nil || p == MemoryCritical && s.queue.Len() > 0 {
-		return true
-	}
-	// Unacknowledged messages stay in memory too. A peer acknowledges at once, so its window does not count.
-	bytes := s.queue.Bytes() - s.queue.Paged().Bytes
-	for i := 0; s.kind != kindLink && i < s.window.Len() && bytes < backlogBytes; i++ {
-		if m := s.window.At(i).Msg; m != nil {
-			bytes += m.Size()
-		}
-	}
-	return bytes >= backlogBytes
-}
-
-// rejectsMessages is queueClosed for callers that hold no lock. A session that has moved away forwards its messages.
-func (s *Session) rejectsMessages(p MemoryPressure) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	mv := s.moving.Load()
-	return !s.dead && (mv == nil || mv.out == nil) && s.queueClosed(p)
-}
-
 // limitLink marks the link session s as full and raises an alarm if its queue has reached the limit. s.mu is held.
 func (s *Session) limitLink(b *Batch) {
 	l := &b.e.links
@@ -250,4 +205,7 @@ func (v sessionView) limit() queue.Limit { return v.session.limit(v.session.poli
 func (v sessionView) hasRoomFor(size int) bool { return !v.session.queue.Full(v.limit(), size) }
 
 // refuses reports whether a QoS 1 or 2 message of the given size would be rejected; see Zone.RefuseWhenFull.
-func (v sessionView) refuses(size int) bool { return v.session.refuses(v.session.policy(), size) }
+func (v sessionView) refuses(size int) bool {
+	x := v.session.bound.Load()
+	return x != nil && x.refusal == refusing || v.session.refuses(v.session.policy(), size)
+}

@@ -13,15 +13,27 @@ import (
 
 // subTable holds the subscriptions of a session by name. It is a sorted slice up to fewSubs entries, and then a tree.
 type subTable struct {
-	len  atomic.Int32 // may be read without Session.subMu
-	list []*sub
-	tree *subTree
+	len   atomic.Int32 // may be read without Session.subMu
+	bytes atomic.Int32 // of their names, in units of subNameUnit
+	list  []*sub
+	tree  *subTree
 }
 
 // subTree lets a session hold the tree in one word.
 type subTree struct{ ordered.Map[string, *sub] }
 
 const fewSubs = 64
+
+// subNameUnit lets 32 bits count the names of a session's subscriptions.
+const subNameUnit = 16
+
+// countName accounts for a name that has been added or removed, if the length is no longer before.
+func (t *subTable) countName(name string, before int32) {
+	t.bytes.Add((t.len.Load() - before) * int32((len(name)+subNameUnit-1)/subNameUnit))
+}
+
+// nameBytes returns about the size of all names.
+func (t *subTable) nameBytes() int64 { return int64(t.bytes.Load()) * subNameUnit }
 
 func (t *subTable) find(name string) (int, bool) {
 	i := sort.Search(len(t.list), func(i int) bool { return t.list[i].name >= name })
@@ -40,6 +52,7 @@ func (t *subTable) get(name string) *sub {
 }
 
 func (t *subTable) put(u *sub) {
+	defer t.countName(u.name, t.len.Load())
 	if t.tree == nil && len(t.list) >= fewSubs {
 		t.tree = &subTree{new(ordered.Tree[string, *sub])}
 		for _, o := range t.list {
@@ -64,6 +77,7 @@ func (t *subTable) put(u *sub) {
 }
 
 func (t *subTable) remove(name string) {
+	defer t.countName(name, t.len.Load())
 	if t.tree != nil {
 		t.tree.Delete(name)
 		t.len.Store(int32(t.tree.Len()))
@@ -331,7 +345,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		s.subMu.Unlock()
 		return true, packet.Success
 	}
-	if store := e.durable.store; store != nil && store.Err() != nil && s.persisted.Load() != nil && !(existed && old.Subscription == x) {
+	if s.persisted.Load() != nil && e.cannotStore(s.kind == kindLink) && !(existed && old.Subscription == x) {
 		s.subMu.Unlock()
 		return false, packet.QuotaExceeded
 	}
@@ -339,7 +353,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		z := s.policy()
 		limit := e.settings.Load().MaxSubscriptions
 		if z.MaxSubscriptions > 0 && int(s.subs.len.Load()) >= z.MaxSubscriptions ||
-			limit > 0 && e.gauges.subscriptions.count.Load() >= int64(limit) || !e.reserveSubscription(b, s) {
+			limit > 0 && e.gauges.subscriptions.count.Load() >= int64(limit) || s.lacksRoomToSubscribe() || !e.reserveSubscription(b, s) {
 			s.subMu.Unlock()
 			return false, packet.QuotaExceeded
 		}

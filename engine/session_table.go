@@ -240,8 +240,8 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	if c.link != nil && !hs.connect.CleanStart && !o.present { // the session ended after the nodes agreed to resume it
 		return openResult{}, packet.ServerUnavailable
 	}
-	if store := e.durable.store; !o.present && c.expiry > 0 &&
-		(store != nil && store.Err() != nil || c.ofClient() && e.memoryPressure() == MemoryCritical) {
+	if !o.present && (c.expiry > 0 && e.cannotStore(c.link != nil) ||
+		c.ofClient() && (s == nil || c.expiry > 0 && s.persisted.Load() == nil) && c.lacksRoomForSession()) {
 		b.counts[SessionsRefused]++
 		return openResult{}, packet.QuotaExceeded
 	}

@@ -30,6 +30,7 @@ type reader struct {
 	s      *Session    // immutable
 	filter string      // immutable; without the prefix, and with the mountpoint
 	first  string      // immutable; the name of the stream at its start
+	owner  owner       // immutable
 	ended  atomic.Bool // the subscription has been removed
 	u      *sub
 	position
@@ -61,7 +62,7 @@ const (
 // startReader makes u a replay subscription. s.mu is held, or s is not yet shared.
 func (s *Session) startReader(u *sub, at *position) {
 	_, filter, _ := topic.CutReplay(u.Filter)
-	u.reader = &reader{s: s, filter: filter, first: at.name, u: u, position: *at}
+	u.reader = &reader{s: s, filter: filter, first: at.name, owner: owner{sessionView{s}.group(), s.clientID}, u: u, position: *at}
 	if s.readers == nil {
 		s.readers = &sessionReaders{all: map[*reader]struct{}{}}
 	}
@@ -96,6 +97,7 @@ func (t *streamTable) countReader(r *reader, d int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.total += int(d)
+	t.e.space.replays.add(r.owner, "", amount{n: d})
 	key := readerKey{r.filter, r.first}
 	t.readers[key] += d
 	if t.readers[key] == 0 {

@@ -129,17 +129,16 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 		return packet.Success, ""
 	}
 	name, covered := b.e.Streams().Covering(filter)
-	t.mu.Lock()
-	full := t.total >= MaxStreamReaders
-	t.mu.Unlock()
+	who, pool := owner{b.e.groupOfClient(s.clientID), s.clientID}, &b.e.space.replays
 	switch {
 	case !covered && t.definitions.Load() == nil && len(b.e.streamSessions())+len(b.e.linkSessions()) > 0:
 		return packet.UnspecifiedError, "this node has not loaded the definitions of the streams yet; try again"
 	case !covered:
 		return packet.ImplementationSpecificError, "no stream records all topics of this filter"
-	case full:
+	case !pool.admits(who, amount{n: MaxStreamReaders}):
+		b.e.space.notePoolLimit(poolReplays, pool, who)
 		b.counts[ReplaysRejected]++
-		return packet.QuotaExceeded, fmt.Sprintf("this node has reached its limit of %d replay subscriptions", MaxStreamReaders)
+		return packet.QuotaExceeded, fmt.Sprintf("the client has reached its share of the %d replay subscriptions of this node", MaxStreamReaders)
 	case r.err == errBeyondEnd:
 		return packet.ImplementationSpecificError, r.err.Error()
 	case r.err != nil:

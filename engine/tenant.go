@@ -34,7 +34,7 @@ type Tenant struct {
 type TenantUsage struct {
 	Name                                 string
 	Connections, Sessions, Subscriptions int64
-	Retained, StorageBytes               int64 // as last measured
+	Retained, StorageBytes               int64 // see Engine.Usage
 	MessagesIn, MessagesOut              int64 // PUBLISH packets from and to its clients
 	Rejected                             int64 // requests that a quota has refused
 }
@@ -50,7 +50,6 @@ type tenant struct {
 
 	publishTokens                     sharedBucket
 	messagesIn, messagesOut, rejected atomic.Int64
-	retained, storageBytes            atomic.Int64
 
 	reachedUntil [quotaKinds]atomic.Int64 // the instant until which each quota counts as reached
 	timer        timer                    // updates the alarm
@@ -161,6 +160,9 @@ func (e *Engine) SetTenants(all []Tenant) error {
 		e.CleanACLAll()
 	}
 	e.limitsVersion.Add(1)
+	if len(old)+len(next) > 0 {
+		e.space.dueAt.Store(1)
+	}
 	return nil
 }
 
@@ -173,6 +175,10 @@ func (e *Engine) TenantUsage(names ...string) []TenantUsage {
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(all))
 	}
+	var stored map[string]groupUsage
+	if len(all) > 0 {
+		stored = e.Usage().groups
+	}
 	usage := make([]TenantUsage, 0, len(names))
 	for _, name := range names {
 		t := all[name]
@@ -180,7 +186,7 @@ func (e *Engine) TenantUsage(names ...string) []TenantUsage {
 			continue
 		}
 		u := TenantUsage{
-			Name: name, Retained: t.retained.Load(), StorageBytes: t.storageBytes.Load(),
+			Name: name, Retained: stored[t.topics].retained, StorageBytes: stored[t.topics].disk,
 			MessagesIn: t.messagesIn.Load(), MessagesOut: t.messagesOut.Load(), Rejected: t.rejected.Load(),
 		}
 		e.sessions.mu.RLock()

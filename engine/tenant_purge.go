@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"container/heap"
 	"context"
 	"fmt"
 	"slices"
@@ -59,7 +58,7 @@ func (e *Engine) PurgeTenant(ctx context.Context, name string) error {
 		}
 		b.release()
 	}
-	e.purgeDelayed(t.topics)
+	e.deleteDelayed(func(x delayedMessage) bool { return strings.HasPrefix(x.m.Topic, t.topics) })
 	for from := t.topics; ctx.Err() == nil; {
 		var found []*retained.Entry
 		if found, _ = e.retainer.table.Range(from, prefixEnd(t.topics), 0, feedChunk, nil); len(found) == 0 {
@@ -85,28 +84,5 @@ func (e *Engine) purgeSession(b *Batch, s *Session) {
 		return isOffline(r)
 	}) {
 		e.terminate(b, s, ReasonSessionEnded)
-	}
-}
-
-// purgeDelayed removes the delayed messages whose topics have the prefix.
-func (e *Engine) purgeDelayed(prefix string) {
-	d, du := &e.delayed, &e.durable
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.waiting = slices.DeleteFunc(d.waiting, func(x delayedMessage) bool {
-		if !strings.HasPrefix(x.m.Topic, prefix) {
-			return false
-		}
-		d.bytes -= int64(x.m.Size())
-		if du.store != nil {
-			du.store.EndDelayed(x.m.Number.Load())
-			du.dropUse(x.m)
-		}
-		return true
-	})
-	heap.Init(&d.waiting)
-	d.next.Store(0)
-	if len(d.waiting) > 0 {
-		d.next.Store(d.waiting[0].due)
 	}
 }

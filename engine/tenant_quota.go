@@ -37,10 +37,8 @@ func (t *tenant) refuse(b *Batch, q quota) packet.ReasonCode {
 	return packet.QuotaExceeded
 }
 
-// noteStorage records a measurement of t. The alarm names max_storage for as long as full is set. It takes only leaf locks.
-func (t *tenant) noteStorage(e *Engine, bytes, retained int64, full bool) {
-	t.storageBytes.Store(bytes)
-	t.retained.Store(retained)
+// noteStorage has the alarm name max_storage for as long as full is set. It takes only leaf locks.
+func (t *tenant) noteStorage(e *Engine, full bool) {
 	until := int64(0)
 	if full {
 		until = math.MaxInt64

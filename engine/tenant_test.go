@@ -286,14 +286,7 @@ func TestTenantQuotas(t *testing.T) {
 	if got := w.alarmSummary("tenant_quota.acme"); !strings.Contains(got, "max_connections, max_sessions, max_subscriptions") {
 		t.Errorf("got the alarm %q", got)
 	}
-	acme := w.e.tenants.all()["acme"]
-	acme.noteStorage(w.e, 10, 1, true)
 	w.pass(2 * time.Minute)
-	if got, u := w.alarmSummary("tenant_quota.acme"), w.e.TenantUsage()[0]; !strings.Contains(got, "reached max_storage on") || u.StorageBytes != 10 || u.Retained != 1 {
-		t.Errorf("got the alarm %q and %+v", got, u)
-	}
-	acme.noteStorage(w.e, 0, 0, false)
-	w.pass(time.Second)
 	if got := w.alarmSummary("tenant_quota.acme"); got != "" {
 		t.Errorf("the alarm is still raised: %s", got)
 	}

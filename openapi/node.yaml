@@ -2102,6 +2102,7 @@ components:
       required: [left]
       properties:
         left: {type: array, items: {type: string}, description: The clients whose sessions could not be moved now.}
+        missing_bytes: {type: integer, format: int64, description: What the store lacks for the largest of those sessions. Absent if room is not the cause., x-go-type-skip-optional-pointer: true}
 
     PeerHomeReport:
       type: object
@@ -2229,6 +2230,7 @@ components:
         will_in: {type: integer, format: int64, description: Nanoseconds until the will is due., x-go-type-skip-optional-pointer: true}
         subscriptions: {type: array, items: {$ref: '#/components/schemas/PeerMoveSubscription'}, x-go-type-skip-optional-pointer: true}
         releases: {type: array, items: {$ref: '#/components/schemas/PeerMoveRelease'}, x-go-type-skip-optional-pointer: true}
+        size: {type: integer, format: int64, description: The bytes that the session takes in a store. A node that adopts it must have room for them., x-go-type-skip-optional-pointer: true}
 
     PeerMoveSubscription:
       type: object

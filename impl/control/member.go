@@ -153,5 +153,5 @@ func (h *handlers) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptR
 		return api.PeerMoveAdopt503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
 	left := call.Engine.AdoptAll(ctx, request.Body.Clients, call.From)
-	return api.PeerMoveAdopt200JSONResponse{Left: append([]string{}, left...)}, nil
+	return api.PeerMoveAdopt200JSONResponse{Left: append([]string{}, left...), MissingBytes: call.Engine.MissingRoom(left...)}, nil
 }

@@ -34,8 +34,8 @@ var (
 		Advice:  "[Troubleshooting](../guides/troubleshooting.md#disk-writes-fail)",
 	})
 	StoreLargeQueues = declare("store_large_queues", Definition{
-		Severity: Warning, Title: "Queues are filling the message store",
-		Cause:  "The store is more than half full. The alarm names its three largest queues.",
+		Severity: Warning, Title: "Message store is filling up",
+		Cause:  "The store is more than half full. The alarm names its largest groups and holders.",
 		Advice: "[Long queues](../guides/long-queues.md)",
 	})
 	StoreNearlyFull = declare("store_nearly_full", Definition{
@@ -76,10 +76,16 @@ var (
 		Advice: "`os_mon.cpu_high_watermark`",
 	})
 	MemoryLimit = declare("memory_limit", Definition{
-		Severity: Critical, Title: "Near the memory limit: rejecting messages for offline and slow clients",
+		Severity: Critical, Title: "Near the memory limit: the largest holders cannot grow",
 		Alert: "memory_high", Hides: []*Definition{ProcessMemoryHighWatermark, SystemMemoryHighWatermark},
 		Cause:  "The memory in use after garbage collection exceeds 60% of the limit.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-node-is-near-its-memory-limit)",
+	})
+	PoolLimit = declare("pool_limit", Definition{
+		Severity: Warning, Title: "A client has reached its share of {subject}",
+		Lifetime: 10 * time.Minute,
+		Cause:    "Delayed messages or replay subscriptions were refused within the last ten minutes. The alarm names the client that has the most.",
+		Advice:   "[Long queues](../guides/long-queues.md#when-the-store-or-the-memory-fills-up)",
 	})
 	ProcessMemoryHighWatermark = declare("process_memory_high_watermark", Definition{
 		Severity: Warning, Title: "High broker memory usage",

@@ -153,6 +153,9 @@ func (s *Ref) Decide(outcome uint32) bool {
 	return s.Outcome.Load() == outcome || s.Outcome.CompareAndSwap(Pending, outcome) || s.Outcome.Load() == outcome
 }
 
+// Memory returns the bytes that the content of s takes, including the unused part of its buffer.
+func (s *Ref) Memory() int { return max(s.Size(), cap(s.buf)+len(s.Topic)) }
+
 func (s *Ref) Ref() *Ref {
 	s.refs.Add(1)
 	return s

@@ -113,13 +113,13 @@ func (p *Page) Size() int64 { return int64(p.Bytes) + int64(p.Count)*pagefile.En
 // Cost returns the memory that one delivery of p takes on average once it is loaded.
 func (p *Page) Cost() int64 { return int64(p.Bytes)/int64(p.Count) + DeliveryOverhead }
 
-// DeliveryOverhead is about what a queued message takes in memory besides its content, and slotSize what each further
+// DeliveryOverhead is about what a queued message takes in memory besides its content, and SlotSize what each further
 // delivery of it adds.
-const DeliveryOverhead, slotSize = 400, 64
+const DeliveryOverhead, SlotSize = 400, 64
 
 // Cost returns the delivery's part of the memory that it and its message take.
 func (p *Slot) Cost() int64 {
-	return slotSize + int64(p.Msg.Size()+DeliveryOverhead-slotSize)/int64(max(p.Msg.Uses.Load(), 1))
+	return SlotSize + int64(p.Msg.Size()+DeliveryOverhead-SlotSize)/int64(max(p.Msg.Uses.Load(), 1))
 }
 
 // Detach takes p out of a queue that is discarded as a whole.

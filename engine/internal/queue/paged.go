@@ -363,11 +363,3 @@ func (q *Queue) LastOffset() uint64 {
 	}
 	return 0
 }
-
-// Weight returns the bytes that the pages of q take in this store.
-func (q *Queue) Weight() (bytes int64) {
-	for x := range q.AllPages() {
-		bytes += int64(x.Weight)
-	}
-	return bytes
-}

@@ -23,8 +23,9 @@ const (
 	highShare     = 0.60
 	criticalShare = 0.75
 	hysteresis    = 0.05
-	// garbageShare is how much may be allocated above the live data, or above highShare, before a collection is forced.
-	garbageShare = 0.10
+	// garbageShare is how much may be allocated above the live data, or above highShare, before a collection is forced. Live data
+	// can pass highShare by as much, which must leave room for small clients below criticalShare.
+	garbageShare = 0.06
 	// runtimeShare is the soft limit of the Go runtime.
 	runtimeShare = 0.90
 )
@@ -93,7 +94,7 @@ func readMemory() (live, allocated uint64) {
 	return allocated - objects + min(objects, s[5].Value.Uint64()), allocated
 }
 
-// A MemoryGuard makes an engine reject queued messages before the process runs out of memory.
+// A MemoryGuard tells an engine to restrict its clients before the process runs out of memory.
 type MemoryGuard struct {
 	engine    *engine.Engine
 	limit     atomic.Uint64
@@ -238,7 +239,7 @@ func (g *MemoryGuard) setPressure(live float64) {
 		g.engine.Alarms().Clear(alarm.MemoryLimit.ID())
 		return
 	}
-	g.engine.Alarms().Raise(alarm.MemoryLimit.New(fmt.Sprintf("Live data takes %.0f%% of the limit of %d MB. Messages are accepted again below %.0f%%. "+
-		"Let clients receive their queued messages, delete unused sessions, or give the node more memory.",
-		live*100, g.Limit()>>20, (highShare-hysteresis)*100)))
+	g.engine.Alarms().Update(alarm.MemoryLimit.New(fmt.Sprintf("Live data takes %.0f%% of the limit of %d MB. Until it is below %.0f%%, the largest holders cannot grow; %s. "+
+		"Let clients receive their queued messages, delete unused sessions or retained messages, or give the node more memory.",
+		live*100, g.Limit()>>20, (highShare-hysteresis)*100, cmp.Or(g.engine.Usage().Memory.Summary(), "no session or message takes any"))))
 }

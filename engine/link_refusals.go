@@ -1,0 +1,299 @@
+package engine
+
+import (
+	"maps"
+	"math/bits"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+)
+
+// A node cannot reject a message from a peer, because its publisher has been acknowledged. It therefore tells its peers which of its
+// routes refuse messages, and they reject the publishers. What was already sent is accepted. Earlier releases ignore these requests.
+
+// refusals is the state of those announcements.
+type refusals struct {
+	announcing task
+	dueAt      atomic.Int64 // when the watched sessions are asked again; 0 if there is nothing to announce or withdraw
+	room       atomic.Int64 // what the peers are told of census.roomForPeers
+	peers      atomic.Int32 // the number of link sessions whose peer has refusing routes
+	peerRoom   atomic.Int64 // the least room that a connected peer has announced, or 0
+
+	mu      sync.Mutex       // a leaf
+	watched map[*Session]int // the sessions that may refuse, each with the size of its last message
+}
+
+// peerRefusals has the refusing routes of a peer. They remain while it is down, so that no backlog builds up for them.
+type peerRefusals struct {
+	mu     sync.RWMutex // taken before filterNode.mu
+	routes map[string]refusal
+}
+
+// announced is what one side of a link has told the other.
+type announced struct {
+	routes map[string]refusal
+	room   int64
+}
+
+// watch has the peers told if s refuses messages of the given size. The caller may hold s.mu.
+func (r *refusals) watch(s *Session, size int) {
+	if !s.e.links.on.Load() || s.kind == kindLink {
+		return
+	}
+	r.mu.Lock()
+	before, known := r.watched[s]
+	if r.watched == nil {
+		r.watched = map[*Session]int{}
+	}
+	r.watched[s] = max(before, size)
+	r.mu.Unlock()
+	if !known {
+		s.e.pager.start(&r.announcing)
+	}
+}
+
+// watchReceivers watches those receivers of a message from a peer that would have refused it.
+func (b *Batch) watchReceivers(m *Message, en *topicEntry) {
+	size := message.Size(m)
+	check := func(s *Session) {
+		if s.kind != kindLink && s.refusalToPeers(size) != accepting {
+			b.e.links.refusals.watch(s, size)
+		}
+	}
+	deliveries, groups := b.crossed(en)
+	for _, d := range deliveries {
+		check(d.s)
+	}
+	for _, g := range groups {
+		g.node.mu.Lock()
+		members := slices.Clone(g.members[:min(len(g.members), maxShareScan)])
+		g.node.mu.Unlock()
+		for _, x := range members {
+			check(x.s)
+		}
+	}
+}
+
+// setRoom has the peers told of room. It is rounded down to a power of two, so that it rarely changes.
+func (r *refusals) setRoom(e *Engine, room int64) {
+	if room > 0 {
+		room = 1 << (bits.Len64(uint64(room)) - 1)
+	}
+	if r.room.Swap(room) != room && e.links.on.Load() {
+		e.pager.start(&r.announcing)
+	}
+}
+
+// roomOfPeers returns the size beyond which a client must not grow what is copied to all nodes: retained messages and subscriptions.
+func (r *refusals) roomOfPeers() int64 {
+	if room := r.peerRoom.Load(); room > 0 {
+		return room
+	}
+	return fair.Unlimited
+}
+
+func (r *refusals) tick(e *Engine, now int64) {
+	if due := r.dueAt.Load(); due != 0 && now >= due || due == 0 && r.room.Load() != 0 && e.links.on.Load() {
+		e.pager.start(&r.announcing)
+	}
+}
+
+// announceRefusals tells the peers what has changed.
+func (e *Engine) announceRefusals() (unfinished bool) {
+	l, r := &e.links, &e.links.refusals
+	began := e.time()
+	now := announced{refusingRoutes(r.ask()), r.room.Load()}
+	b := e.borrowBatch()
+	defer b.release()
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	l.mu.Lock()
+	conns := l.conns
+	l.mu.Unlock()
+	for _, c := range conns {
+		if c.link.begun {
+			c.sendRouteBatches(b, now.changesSince(c.link.told), false, groupState{}, 0)
+			c.link.told = now
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.dueAt.Store(0); len(r.watched) > 0 || now.room > 0 {
+		r.dueAt.Store(began + 10*(e.time()-began))
+	}
+	return false
+}
+
+// ask returns the watched sessions that still refuse messages, and forgets the others.
+func (r *refusals) ask() map[*Session]refusal {
+	r.mu.Lock()
+	watched := maps.Clone(r.watched)
+	r.mu.Unlock()
+	answers := make(map[*Session]refusal, len(watched))
+	for s, size := range watched {
+		if answers[s] = s.refusalToPeers(size); answers[s] != accepting {
+			continue
+		}
+		r.mu.Lock()
+		delete(r.watched, s)
+		r.mu.Unlock()
+		if s.refusalToPeers(size) != accepting { // it has filled up again, while watch still took it for known
+			r.watch(s, size)
+		}
+	}
+	return answers
+}
+
+// refusingRoutes returns the routes of this node that do not accept messages, given the answers of the watched sessions.
+func refusingRoutes(answers map[*Session]refusal) map[string]refusal {
+	routes, seen := map[string]refusal{}, map[string]bool{}
+	for s, answer := range answers {
+		if answer == accepting {
+			continue
+		}
+		s.subMu.Lock()
+		for _, u := range s.subs.all() {
+			name := Subscription{Filter: u.Filter, Share: u.Share}.Name()
+			if u.node == nil || u.QoS == 0 || !crosses(u.Filter) {
+				continue
+			}
+			if answer == refusing && (u.group == nil || u.group.strategy.Load().keepsOrder()) { // no other member could take its messages
+				routes[name], seen[name] = refusing, true
+			} else if !seen[name] {
+				if seen[name] = true; u.leastRefusal(answers) != accepting {
+					routes[name] = u.leastRefusal(answers)
+				}
+			}
+		}
+		s.subMu.Unlock()
+	}
+	return routes
+}
+
+// leastRefusal returns the most accepting answer among the local subscribers behind the route of u.
+func (u *sub) leastRefusal(answers map[*Session]refusal) refusal {
+	u.node.mu.Lock()
+	defer u.node.mu.Unlock()
+	list, least := u.node.subs(), refusing
+	if u.group != nil {
+		list = u.group.members
+	}
+	for _, x := range list {
+		if x.far || !x.crosses {
+			continue
+		}
+		if least = min(least, answers[x.s]); least == accepting || x.qos == 0 {
+			return accepting
+		}
+	}
+	return least
+}
+
+// changesSince returns the requests that turn old into a.
+func (a announced) changesSince(old announced) (names []string) {
+	if a.room != old.room {
+		names = append(names, linkproto.Room(a.room))
+	}
+	add := func(route string, r refusal) {
+		if name, ok := linkproto.Refusal(route, byte(r)); ok {
+			names = append(names, name)
+		}
+	}
+	for route, r := range a.routes {
+		if old.routes[route] != r {
+			add(route, r)
+		}
+	}
+	for route := range old.routes {
+		if a.routes[route] == accepting {
+			add(route, accepting)
+		}
+	}
+	return names
+}
+
+// handleRefusal handles an announcement of the peer. It returns false if name is none.
+func (c *Conn) handleRefusal(name string) bool {
+	l := &c.l.e.links
+	if room, ok := linkproto.ParseRoom(name); ok {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		c.link.room = room
+		l.updateRoom()
+		return true
+	}
+	route, answer, ok := linkproto.ParseRefusal(name)
+	if ok {
+		c.session.changeRefusals(func(routes map[string]refusal) {
+			if routes[route] = min(refusal(answer), refusing); answer == byte(accepting) {
+				delete(routes, route)
+			}
+		})
+	}
+	return ok
+}
+
+// updateRoom recomputes peerRoom. l.mu is held.
+func (l *links) updateRoom() {
+	var least int64
+	for _, c := range l.conns {
+		if room := c.link.room; room > 0 && (least == 0 || room < least) {
+			least = room
+		}
+	}
+	l.refusals.peerRoom.Store(least)
+}
+
+// changeRefusals changes the refusing routes of the link session s.
+func (s *Session) changeRefusals(change func(map[string]refusal)) {
+	p := &s.link.refusals
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.routes == nil {
+		p.routes = map[string]refusal{}
+	}
+	before := min(len(p.routes), 1)
+	change(p.routes)
+	s.e.links.refusals.peers.Add(int32(min(len(p.routes), 1) - before))
+}
+
+// forgetRefusals is for a link that has a new connection, on which the peer announces everything again, or that has ended.
+func (s *Session) forgetRefusals() {
+	s.changeRefusals(func(routes map[string]refusal) { clear(routes) })
+}
+
+// refusalOfPeer returns the answer of the peer of the link session s to a message for the share group with the given route, or else
+// for its ordinary subscribers of a topic.
+func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
+	p := &s.link.refusals
+	p.mu.RLock()
+	if group != "" || len(p.routes) == 0 {
+		defer p.mu.RUnlock()
+		return p.routes[group]
+	}
+	worst := accepting
+	nodes := b.e.router.trie.Match([]byte(topic), nil)
+	open := nodes[:0]
+	for _, node := range nodes {
+		r := p.routes[node.filter]
+		if worst = max(worst, r); r == accepting {
+			open = append(open, node)
+		}
+	}
+	p.mu.RUnlock()
+	if worst == reluctant && slices.ContainsFunc(open, func(node *filterNode) bool { return node.hasSubscriber(s) }) {
+		return accepting
+	}
+	return worst
+}
+
+// hasSubscriber reports whether s has an unshared subscription to the filter of n.
+func (n *filterNode) hasSubscriber(s *Session) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.ContainsFunc(n.subs(), func(x member) bool { return x.s == s })
+}

@@ -1,0 +1,244 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+)
+
+// This file has a session's side of the rule for space: what it takes, and how it gives way. See SPACE.md.
+
+// A refusal says how a subscriber answers a QoS 1 or 2 message. Other nodes are told these values.
+type refusal byte
+
+const (
+	accepting refusal = iota
+	reluctant         // it would soon drop older messages, so the message is rejected unless someone else wants it
+	refusing          // the message is rejected for all subscribers
+)
+
+// A bound restricts a session that has reached its share of disk or memory. It is immutable.
+type bound struct {
+	refusal    refusal     // for lack of disk
+	limit      queue.Limit // lowers the limit of the queue
+	oneAtATime bool        // the window has room for one delivery
+}
+
+// holderName returns the kind and the name under which an operator sees s.
+func (s *Session) holderName() (kind, name string) {
+	switch s.kind {
+	case kindOutbox:
+		return HolderConnector, s.outbox.Name()
+	case kindStream:
+		return HolderStream, s.streamName()
+	case kindLink:
+		return HolderNode, strings.TrimPrefix(s.clientID, LinkPrefix)
+	}
+	return HolderClient, s.clientID
+}
+
+// group returns the name of the session's group.
+func (v sessionView) group() string {
+	s := v.session
+	if !s.kind.has(isClient) {
+		kind, name := s.holderName()
+		return kind + " " + name
+	}
+	return groupOfMountpoint(s.mountpoint())
+}
+
+func groupOfMountpoint(mountpoint string) string {
+	return cmp.Or(tenantPrefixOf(mountpoint), mountpoint)
+}
+
+// keepsAll reports whether the zone's queues refuse messages when space is short, and never drop one.
+func (z *Zone) keepsAll() bool { return z.RefuseWhenFull || z.MaxQueueLen == 0 && z.MaxQueueBytes == 0 }
+
+// sampledSlots is the number of queued deliveries from which footprint extrapolates, so that its time does not grow with the queue.
+const sampledSlots = 256
+
+// footprint measures the subscriptions and messages of the session.
+func (v sessionView) footprint() (f footprint) {
+	s, q := v.session, &v.session.queue
+	if d := s.persisted.Load(); d != nil {
+		f.disk = d.subs
+	}
+	f.memory = s.subscriptionBytes()
+	if s.readers != nil {
+		f.memory += int64(len(s.readers.all)) * replayMemory
+	}
+	for p := range v.window {
+		f.add(slotFootprint(p))
+	}
+	f.fixed, f.connected, f.messages = f.disk, s.conn.Load() != nil, int64(q.Len()+s.window.Live())
+
+	var sample footprint
+	var seen, sampled int64
+	for p := range q.All() {
+		sample.add(slotFootprint(p))
+		if seen, sampled = seen+1, sampled+int64(p.Msg.Size())+sizeMessage; seen == sampledSlots {
+			break
+		}
+	}
+	if seen > 0 {
+		scale := float64(int64(q.Bytes()-q.Paged().Bytes)+int64(q.InMemory())*sizeMessage) / float64(sampled)
+		f.disk, f.memory = f.disk+int64(scale*float64(sample.disk)), f.memory+int64(scale*float64(sample.memory))
+	}
+	for x := range q.AllPages() {
+		f.disk, f.memory = f.disk+sizePage, f.memory+sizePage
+		if x.Source.File != 0 {
+			f.disk += int64(x.Weight)
+		} else {
+			f.elsewhere += int64(x.Weight)
+		}
+	}
+	if s.kind == kindLink || s.kind == kindOutbox || s.kind.has(isClient) && s.policy().keepsAll() {
+		f.fixed = f.disk
+	}
+	return f
+}
+
+// dropOldest drops queued messages of about the given size on disk, lowest priority first, and returns that size.
+func (q sessionEdit) dropOldest(bytes int64) (freed int64) {
+	s, b := q.session, q.b
+	unwanted := map[*page]bool{}
+	for _, x := range byPriority(&s.queue) {
+		if freed < bytes && x.Source.File != 0 { // a borrowed page takes no space here
+			unwanted[x], freed = true, freed+int64(x.Weight)+sizePage
+		}
+	}
+	n := s.discardPages(b, func(x *page) bool { return unwanted[x] })
+	s.dropped += int64(n)
+	b.droppedUnread(s, n, DropQueueFull)
+	if freed < bytes {
+		s.discard(b, func(p *slot) bool {
+			if freed >= bytes || p.Seq == 0 || isImported(&p.Msg.Message) {
+				return false
+			}
+			freed += slotFootprint(p).disk
+			s.countOverflow(b, p)
+			return true
+		})
+	}
+	return freed
+}
+
+// offsetAfter returns the offset that follows the oldest messages of a stream with about the given size on disk, and that size.
+func (v sessionView) offsetAfter(bytes int64) (offset uint64, size int64) {
+	pages, tail := v.streamParts()
+	for _, x := range pages {
+		if size >= bytes || x.Source.File == 0 { // the stream is still being copied, and its start takes no space here
+			return offset, size
+		}
+		offset, size = x.Last+1, size+int64(x.Weight)+sizePage
+	}
+	for i := 0; i < tail.Len() && size < bytes; i++ {
+		offset, size = tail.At(i).Seq+1, size+slotFootprint(tail.At(i)).disk
+	}
+	return offset, size
+}
+
+// bind replaces the session's bound. stopped and closed say that it has reached its share of disk, and its share level of memory.
+func (v sessionView) bind(stopped, closed bool, level int64) {
+	s, x := v.session, bound{}
+	if old := s.bound.Load(); closed && old != nil && s.kind != kindOutbox {
+		x.limit = old.limit // see boundMemory
+	}
+	x.oneAtATime = closed && s.kind.has(isClient) && s.windowBytes() >= level
+	switch {
+	case !stopped:
+	case s.kind == kindOutbox: // its own setting says whether it drops or rejects
+		x.limit.Bytes = max(s.queue.Bytes(), 1)
+	case s.kind == kindLink || s.policy().keepsAll():
+		x.refusal = refusing
+	case s.conn.Load() != nil:
+		x.refusal = reluctant
+	}
+	if x == (bound{}) {
+		s.bound.Store(nil)
+	} else {
+		s.bound.Store(&x)
+	}
+}
+
+// boundMemory makes new messages replace the oldest ones in the closed queue of s. It leaves room for those that other nodes have
+// sent before they learn of the refusal. s.mu is held.
+func (s *Session) boundMemory() {
+	var x bound
+	if old := s.bound.Load(); old != nil {
+		x = *old
+	}
+	if q := &s.queue; x.limit == (queue.Limit{}) && s.kind != kindLink {
+		x.limit = queue.Limit{Len: q.Len() + max(q.Len()/8, 1024), Bytes: q.Bytes() + max(q.Bytes()/8, 1<<20)}
+		s.bound.Store(&x)
+	}
+}
+
+// windowBytes returns the size of the unacknowledged messages. s.mu is held.
+func (s *Session) windowBytes() (bytes int64) {
+	for p := range (sessionView{s}).window {
+		if p.Msg != nil {
+			bytes += int64(p.Msg.Size())
+		}
+	}
+	return bytes
+}
+
+// queueClosed reports whether s has reached its share of memory. persisted says that the next message is stored, so that it could
+// move to disk. s.mu is held.
+func (s *Session) queueClosed(persisted bool) bool {
+	if s.e.memoryPressure() == MemoryNormal {
+		return false
+	}
+	if persisted && s.mayPage() && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned) && !s.e.pager.stuck.Load() {
+		return false // Options.QueueMemory bounds these queues
+	}
+	q := &s.queue
+	bytes := int64(q.Bytes()-q.Paged().Bytes) + int64(q.InMemory())*queue.DeliveryOverhead
+	if s.kind != kindLink { // a peer acknowledges at once
+		bytes += s.windowBytes()
+	}
+	return (q.InMemory() > 0 || bytes >= burstBytes) && bytes >= s.e.space.limitsOf(sessionView{s}.group()).memory.level
+}
+
+// refusal returns the answer of s to a QoS 1 or 2 message of the given size, and the limit that causes it.
+func (s *Session) refusal(size int) (refusal, limit) {
+	z, x := s.policy(), s.bound.Load()
+	if x == nil && !z.RefuseWhenFull && s.e.memoryPressure() == MemoryNormal {
+		return accepting, ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch mv := s.moving.Load(); {
+	case s.dead || mv != nil && mv.out != nil: // it forwards its messages
+	case s.refuses(z, size):
+		return refusing, limitQueue
+	case x != nil && x.refusal == refusing:
+		return refusing, limitShare
+	case s.queueClosed(true):
+		if s.kind == kindLink || s.kind == kindStream || s.kind.has(isClient) && z.keepsAll() {
+			return refusing, limitMemory
+		}
+		return reluctant, limitMemory
+	case x != nil && x.refusal == reluctant:
+		return reluctant, limitShare
+	}
+	return accepting, ""
+}
+
+// refusalToPeers is refusal for the messages of other nodes, which do not see that the store is full.
+func (s *Session) refusalToPeers(size int) refusal {
+	if s.persisted.Load() != nil && errors.Is(s.e.durable.store.Err(), ErrStoreFull) && !s.status().dead {
+		return refusing
+	}
+	r, _ := s.refusal(size)
+	return r
+}
+
+// lacksMemory reports whether the outbox has reached its share of memory.
+func (o *Outbox) lacksMemory() bool {
+	_, l := o.s.refusal(0)
+	return l == limitMemory
+}

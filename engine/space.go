@@ -1,0 +1,162 @@
+package engine
+
+import (
+	"errors"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// The files space*.go apply one rule to a shortage of disk or memory: whoever holds the most gives way. SPACE.md describes it. This
+// file has the state, and decides when the holders are measured.
+
+// space is the engine's state around that rule.
+type space struct {
+	e      *Engine
+	limits atomic.Pointer[spaceLimits] // nil while there is plenty of room
+	memory atomic.Int32                // a MemoryPressure
+
+	retained, delayed, replays ledger
+
+	nearlyFull atomic.Bool  // the store warns, or is full
+	displaced  atomic.Bool  // other files are the cause
+	pressed    atomic.Bool  // the full store has had no room for a message since the last pass
+	overdrawn  atomic.Int64 // bytes that the full store has accepted from other nodes
+
+	// A pass is due when the bytes in use leave this range, or at dueAt. Unless they exceed urgent, it waits until restsUntil.
+	low, high, urgent atomic.Int64
+	dueAt, restsUntil atomic.Int64
+
+	measuring task
+	usage     atomic.Pointer[Usage] // of the last pass, or nil
+	adoptions adoptions
+
+	mu sync.Mutex // held during a pass, before all other locks; guards the fields below
+	// ceilings has the capacity of the last pass under the key "", and the quotas under their groups; see ceiling.
+	ceilings   map[string]int64
+	held       map[*Session]int64 // the size of each stream after the last pass
+	freshUntil int64              // until then, Usage does not measure again
+}
+
+func (sp *space) init(e *Engine) {
+	sp.e, e.delayed.ledger = e, &sp.delayed
+	sp.measuring.run = func() (unfinished bool) {
+		sp.mu.Lock()
+		defer sp.mu.Unlock()
+		sp.measure(e.memoryPressure())
+		return false
+	}
+	e.links.refusals.announcing.run = e.announceRefusals
+	sp.high.Store(math.MaxInt64)
+}
+
+// usableDisk returns the bytes that the store's holders share, or 0 if there is no limit. It is a little above the level at which
+// the store warns, so that the alarm comes first. The rest is for garbage, and for what arrives between two passes.
+func (e *Engine) usableDisk() int64 {
+	if e.pager.store == nil {
+		return 0
+	}
+	capacity, fileSize := e.pager.store.PageSpace()
+	spare := max(capacity/5, 2*fileSize)
+	return max(capacity-spare+spare/8, (capacity+3)/4)
+}
+
+// usedDisk returns the live bytes in this node's store.
+func (e *Engine) usedDisk() int64 {
+	return e.durable.live.Load() + e.pager.live.Load() - e.pager.elsewhere.Load()
+}
+
+// missingDisk returns by how much a store of the given size is too large for planned work, which must not make any holder give way.
+func (e *Engine) missingDisk(size int64) int64 {
+	usable := e.usableDisk()
+	if usable == 0 {
+		return 0
+	}
+	return size - (usable - usable/8)
+}
+
+// watchedDisk returns the bytes in use from which the holders of a store are measured, and the largest are named in an alarm.
+func watchedDisk(usable int64) int64 { return usable / 8 * 5 }
+
+// diskStep returns by how much the store may grow between two passes.
+func diskStep(usable int64) int64 { return min(usable/64, 16<<20) }
+
+// noteStore follows the store's state. err and warning may be nil.
+func (sp *space) noteStore(err, warning error) {
+	full := errors.Is(err, ErrStoreFull)
+	if !full {
+		sp.overdrawn.Store(0)
+	}
+	sp.displaced.Store(errors.Is(warning, ErrOtherFiles))
+	if now := full || warning != nil; sp.nearlyFull.Swap(now) != now {
+		sp.dueAt.Store(1)
+	}
+	sp.check()
+}
+
+// check starts a pass if one is due.
+func (sp *space) check() {
+	e := sp.e
+	if e.guest != nil { // its queues do not stay in its store
+		return
+	}
+	used, now, due := e.usedDisk(), e.clock.Load(), sp.dueAt.Load()
+	if due == 0 { // there was plenty of room
+		if usable := e.usableDisk(); used <= sp.high.Load() && (usable == 0 || used < watchedDisk(usable)) {
+			return
+		}
+	} else if now < due && sp.low.Load() <= used && used <= sp.high.Load() && !sp.pressed.Load() {
+		return
+	}
+	if used > sp.urgent.Load() || e.time() >= sp.restsUntil.Load() {
+		e.pager.start(&sp.measuring)
+	}
+}
+
+// schedule sets the conditions for the next pass. step is the change of the store that needs one, or 0 if none does. interval is the
+// longest time until then, or 0. took is the duration of the last pass, which visits all sessions and must not keep a CPU busy.
+func (sp *space) schedule(used, step int64, interval, took time.Duration) {
+	if step == 0 {
+		step = math.MaxInt64 / 8
+	}
+	sp.low.Store(used - step)
+	sp.high.Store(used + step)
+	sp.urgent.Store(used + 2*step)
+	now, due := sp.e.time(), int64(0)
+	if interval > 0 {
+		due = now + int64(max(interval, 20*took))
+	}
+	sp.restsUntil.Store(now + int64(4*took))
+	sp.dueAt.Store(due)
+}
+
+// overdraw reports whether the store takes size more bytes from another node. A full store takes them from its reserve, because their
+// publisher has been acknowledged, and refusing them would close the link for everyone.
+func (e *Engine) overdraw(size int64) bool {
+	err := e.durable.store.Err()
+	if !errors.Is(err, ErrStoreFull) {
+		return err == nil
+	}
+	if size == 0 {
+		return true
+	}
+	e.space.pressed.Store(true)
+	reserve := int64(minReserve)
+	if p := e.pager.store; p != nil {
+		_, fileSize := p.PageSpace()
+		reserve = max(reserve, fileSize/2) // the store keeps two files free, and needs one for cleaning
+	}
+	return e.space.overdrawn.Add(size) <= reserve
+}
+
+// minReserve is the reserve of a store that does not say how large its files are.
+const minReserve = 64 << 10
+
+// cannotStore reports whether a new session or subscription is refused because of the store. A link gets them from the reserve.
+func (e *Engine) cannotStore(ofLink bool) bool {
+	return e.durable.store != nil && (e.storeFails() || !ofLink && e.durable.store.Err() != nil)
+}
+
+// storeFails reports whether the store cannot even take the small records that keep links working and let sessions leave.
+func (e *Engine) storeFails() bool { return !e.overdraw(0) }

@@ -1,0 +1,221 @@
+package engine
+
+import (
+	"fmt"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+)
+
+// This file applies the limits of the last pass to what clients ask for. A node that has room leaves each function at its first check.
+
+// spaceLimits is the result of a pass. It is immutable.
+type spaceLimits struct {
+	groups      map[string]*groupLimits
+	retained    int64 // the memory up to which retained messages may grow before the next pass
+	connections bool  // clients without a session are refused
+}
+
+type groupLimits struct{ disk, memory resourceLimit }
+
+// A resourceLimit is a group's share of disk or memory.
+type resourceLimit struct {
+	level    int64 // a holder of this size may not grow
+	sessions bool  // the group gets no new persistent sessions
+	messages bool  // its small publishers together may not add retained or delayed messages
+}
+
+var noLimits = groupLimits{resourceLimit{level: fair.Unlimited}, resourceLimit{level: fair.Unlimited}}
+
+// limitsOf returns the limits of a group. One that has appeared since the last pass gets those of the clients without a group.
+func (sp *space) limitsOf(group string) *groupLimits {
+	l := sp.limits.Load()
+	if l == nil {
+		return &noLimits
+	}
+	if g := l.groups[group]; g != nil {
+		return g
+	}
+	return l.groups[""]
+}
+
+// isShort reports whether any receiver of a message may refuse it.
+func (e *Engine) isShort() bool {
+	return e.space.limits.Load() != nil || e.zones.refusing.Load() || e.links.full.Load() > 0 || e.links.refusals.peers.Load() > 0
+}
+
+// lacksRoom returns the limit at which the QoS 1 or 2 message m has to be rejected because of its receivers, if any.
+func (b *Batch) lacksRoom(m *Message, en *topicEntry) limit {
+	if m.QoS == 0 || !b.e.isShort() {
+		return ""
+	}
+	l := b.refusalOfReceivers(m, en)
+	if l == "" && m.Retain {
+		l = b.e.retainer.lacksRoom(m, true)
+	}
+	b.e.countRejection(l, m.Topic)
+	return l
+}
+
+// countRejection counts a request for a topic or mountpoint that is rejected at the limit l, which may be none.
+func (e *Engine) countRejection(l limit, topic string) {
+	if l == limitMemory {
+		e.count(MemoryRejected)
+	} else if t := e.tenants.ofTopic(topic); l == limitShare && t != nil {
+		t.rejected.Add(1)
+	}
+}
+
+// refusalOfReceivers asks the subscribers of m. An acknowledgment covers all of them, so one that refuses decides for all.
+func (b *Batch) refusalOfReceivers(m *Message, en *topicEntry) (why limit) {
+	b.route(en)
+	size := message.Size(m)
+	var worst refusal
+	wanted := m.Retain || b.derives(en)
+	note := func(r refusal, l limit) {
+		if wanted = wanted || r == accepting; r > worst {
+			worst, why = r, l
+		}
+	}
+	ask := func(d delivery, route string) (refusal, limit) {
+		z := d.s.policy()
+		if d.effectiveQoS(z, m) == 0 {
+			return accepting, ""
+		}
+		if d.s.kind != kindLink {
+			return d.s.refusal(size)
+		}
+		if d.s.link.full.Load() {
+			return refusing, limitLink
+		}
+		if r, l := d.s.refusal(size); r != accepting {
+			return r, l
+		}
+		return d.s.refusalOfPeer(b, m.Topic, route), limitPeer
+	}
+	for _, d := range en.deliveries {
+		if !d.skipsOwn(d.s.policy(), m.From) {
+			note(ask(d, ""))
+		}
+	}
+	for _, d := range en.links {
+		note(ask(d, ""))
+	}
+	for _, g := range en.groups {
+		least, reason := refusing, limit("")
+		if !g.refusesMessage(b, m, func(d delivery) bool {
+			r, l := ask(d, g.subscription())
+			if r <= least {
+				least, reason = r, l
+			}
+			return r != accepting
+		}) {
+			least = accepting
+		}
+		note(least, reason)
+	}
+	if worst == reluctant && wanted {
+		return ""
+	}
+	return why
+}
+
+// retainedGranule is the unit in which a retained message grows, so that a value of varying length can always be replaced.
+const retainedGranule = 64
+
+// lacksRoom returns the limit that keeps m from being retained, if any. A message that replaces one of the same size always has room.
+// own says that m was published on this node.
+func (r *retainer) lacksRoom(m *Message, own bool) limit {
+	sp := &r.e.space
+	limits, room := sp.limits.Load(), int64(fair.Unlimited)
+	if own && replicated(m) {
+		room = r.e.links.refusals.roomOfPeers()
+	}
+	o := r.options.Load()
+	if limits == nil && room == fair.Unlimited || len(m.Payload) == 0 || m.Sys || o == nil {
+		return ""
+	}
+	growth := amountOf(m)
+	if old := r.table.Get(m.Topic); old != nil {
+		if message.Size(m)/retainedGranule <= old.Msg.Size()/retainedGranule {
+			return ""
+		}
+		if old.Msg.From == m.From {
+			growth = growth.plus(amountOf(&old.Msg.Message).negated())
+		}
+	}
+	who := ownerOf(m)
+	total, _, has := sp.retained.of(who)
+	if has = has.plus(growth); has.memory() > room {
+		return limitPeer
+	} else if limits != nil && total.memory() > limits.retained {
+		return limitMemory
+	}
+	return sp.lacksRoomFor(who.group, m.Topic, has, r.persists(o), own)
+}
+
+// lacksRoomFor returns the limit that keeps a publisher from having that many retained or delayed messages, if any. group is "" if
+// only their topic is known.
+func (sp *space) lacksRoomFor(group, topic string, x amount, stored, own bool) limit {
+	limits := sp.limits.Load()
+	if limits == nil {
+		return ""
+	}
+	if group == "" {
+		group = mountpointIn(limits.groups, topic)
+	}
+	g := sp.limitsOf(group)
+	if g.memory.messages || x.memory() > g.memory.level {
+		return limitMemory
+	}
+	if !own && tenantPrefixOf(group) != "" { // a quota never refuses what another node has accepted
+		g = sp.limitsOf("")
+	}
+	if stored && (g.disk.messages || x.disk() > g.disk.level) {
+		return limitShare
+	}
+	return ""
+}
+
+// lacksRoomToSubscribe reports whether the subscriptions of the client s have reached its share of this or another node.
+func (s *Session) lacksRoomToSubscribe() bool {
+	sp := &s.e.space
+	bytes := s.subscriptionBytes()
+	if bytes >= s.e.links.refusals.roomOfPeers() {
+		return true
+	}
+	if sp.limits.Load() == nil {
+		return false
+	}
+	var g *groupLimits
+	s.view(func(v sessionView) { g = sp.limitsOf(v.group()) })
+	return bytes >= g.memory.level || s.persisted.Load() != nil && int64(s.subs.len.Load())*sizeSubscription+s.subs.nameBytes() >= g.disk.level
+}
+
+// lacksRoomForSession reports whether the client c is refused because it needs a further session.
+func (c *Conn) lacksRoomForSession() bool {
+	sp := &c.l.e.space
+	limits := sp.limits.Load()
+	if limits == nil || c.expiry == 0 {
+		return limits != nil && limits.connections
+	}
+	g := sp.limitsOf(groupOfMountpoint(c.mountpoint))
+	if g.disk.sessions {
+		c.l.e.countRejection(limitShare, c.mountpoint)
+	}
+	return g.disk.sessions || g.memory.sessions || c.l.e.memoryPressure() == MemoryCritical
+}
+
+// rejectAt counts a message that the program cannot add at the limit l, and returns the error for it.
+func (e *Engine) rejectAt(l limit) error {
+	e.countRejection(l, "")
+	return fmt.Errorf("%w: %s", ErrQuota, l)
+}
+
+// groupOfClient returns the group of a client of this node, or "".
+func (e *Engine) groupOfClient(clientID string) (group string) {
+	if s := e.sessionOf(clientID); s != nil {
+		s.view(func(v sessionView) { group = v.group() })
+	}
+	return group
+}

@@ -1,0 +1,62 @@
+package engine
+
+import (
+	"sync"
+	"time"
+)
+
+// A drain is planned work, so it must not make any holder give way. This node therefore takes a long queue only if it has room for it.
+// A client that connects always gets its session, because its pages can stay on the other node until it has consumed them.
+
+// smallSession is the size up to which a session is adopted even by a store that larger holders have filled.
+const smallSession = 64 << 10
+
+// adoptionPause is how long a session that did not fit is not tried again. Each attempt holds its will and its stream's limits back.
+const adoptionPause = int64(10 * time.Second)
+
+// adoptions has the sessions that did not fit recently.
+type adoptions struct {
+	reserving sync.Mutex // held from the check of a session until its arrival is listed
+
+	mu      sync.Mutex // a leaf; guards the fields below
+	missing map[string]int64
+	until   int64
+}
+
+// MissingRoom returns how many bytes the store lacks for the largest of these sessions that [Engine.Adopt] or [Engine.AdoptAll] has
+// recently left on its node for that reason, or 0.
+func (e *Engine) MissingRoom(clientIDs ...string) (bytes int64) {
+	a := &e.space.adoptions
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if e.time() >= a.until {
+		a.missing = nil
+	}
+	for _, id := range clientIDs {
+		bytes = max(bytes, a.missing[id])
+	}
+	return bytes
+}
+
+// fits reports whether the store has room for a session of the given size besides those that are on their way. reserving is held.
+func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
+	size += e.durable.live.Load() + e.pager.live.Load()
+	e.moves.mu.Lock()
+	for _, s := range e.moves.arriving {
+		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.hasArrived() {
+			size += mv.in.size
+		}
+	}
+	e.moves.mu.Unlock()
+	missing := e.missingDisk(size)
+	if missing <= 0 {
+		return true
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.missing == nil {
+		a.missing, a.until = map[string]int64{}, e.time()+adoptionPause
+	}
+	a.missing[clientID] = missing
+	return false
+}

@@ -1,0 +1,392 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+)
+
+// This file has the pass that measures all holders, asks package fair for their shares, and makes those above them give way.
+
+// A holder is something that takes space: a session, or the retained or delayed messages of one publisher.
+type holder struct {
+	footprint
+	kind, name string   // see Holder
+	s          *Session // nil for messages
+	limited    bool
+}
+
+// A holderGroup is the clients of a tenant or a mountpoint, all other clients, or one stream, connector or link.
+type holderGroup struct {
+	name    string
+	clients bool
+	quota   int64
+	holders []holder
+	// Sessions without their content, and the messages of small publishers, each count as one holder. Otherwise a client could
+	// evade the rule by changing its ID.
+	sessions, messages footprint
+	retained           int64
+	groupLimits
+}
+
+// all yields the holders of g, including its two crowds.
+func (g *holderGroup) all(yield func(*footprint) bool) {
+	for i := range g.holders {
+		if !yield(&g.holders[i].footprint) {
+			return
+		}
+	}
+	_ = yield(&g.sessions) && yield(&g.messages)
+}
+
+func (g *holderGroup) sum() (f footprint) {
+	for x := range g.all {
+		f.add(*x)
+	}
+	return f
+}
+
+// A census is the result of measuring.
+type census struct {
+	groups        []*holderGroup
+	byName        map[string]*holderGroup // the groups of clients
+	total         footprint
+	retained      amount
+	smallestQuota int64
+	judged        bool // the holders that have reached their share are marked
+}
+
+// clientGroup returns the group of clients with the given name, and adds it if necessary.
+func (c *census) clientGroup(name string) *holderGroup {
+	g := c.byName[name]
+	if g == nil {
+		g = &holderGroup{name: name, clients: true}
+		c.byName[name], c.groups = g, append(c.groups, g)
+	}
+	return g
+}
+
+// takeCensus measures all holders. No lock other than sp.mu is held.
+func (sp *space) takeCensus() *census {
+	e, c := sp.e, &census{byName: map[string]*holderGroup{}}
+	c.clientGroup("")
+	for _, t := range e.tenants.all() {
+		quota := t.definition.Load().MaxStorage
+		if c.clientGroup(t.topics).quota = quota; quota > 0 {
+			c.smallestQuota = min(cmp.Or(c.smallestQuota, quota), quota)
+		}
+	}
+	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+		for _, s := range some {
+			h := holder{s: s}
+			h.kind, h.name = s.holderName()
+			var group string
+			s.view(func(v sessionView) { h.footprint, group = v.footprint(), v.group() })
+			if !s.kind.has(isClient) {
+				c.groups = append(c.groups, &holderGroup{name: h.kind + " " + h.name, holders: []holder{h}})
+				continue
+			}
+			g := c.clientGroup(group)
+			g.holders = append(g.holders, h)
+			g.sessions.add(s.ownFootprint())
+		}
+	}
+	c.retained = c.addMessages(&sp.retained, HolderRetained, e.retainer.persists(e.retainer.options.Load()))
+	c.addMessages(&sp.delayed, HolderDelayed, true)
+	for _, g := range c.groups {
+		c.total.add(g.sum())
+	}
+	return c
+}
+
+// crowdFraction is the denominator of the part of a pool below which a publisher is no holder of its own.
+const crowdFraction = 256
+
+// addMessages adds the accounts of a ledger, and returns their sum.
+func (c *census) addMessages(l *ledger, kind string, stored bool) amount {
+	total, _, _ := l.of(owner{})
+	l.each(func(o owner, a account) {
+		g := c.clientGroup(cmp.Or(o.group, mountpointIn(c.byName, a.topic)))
+		f := footprint{memory: a.memory(), messages: a.n}
+		if stored {
+			f.disk, f.fixed = a.disk(), a.disk()
+		}
+		if kind == HolderRetained {
+			g.retained += a.n
+		}
+		if f.memory < total.memory()/crowdFraction {
+			g.messages.add(f)
+		} else {
+			g.holders = append(g.holders, holder{footprint: f, kind: kind, name: o.clientID})
+		}
+	})
+	return total
+}
+
+// mountpointIn returns the longest key of groups that ends in a slash and begins a topic, or "".
+func mountpointIn[G any](groups map[string]*G, topic string) string {
+	for i := len(topic); i >= 0 && len(groups) > 1; {
+		if i = strings.LastIndexByte(topic[:i], '/'); groups[topic[:i+1]] != nil {
+			return topic[:i+1]
+		}
+	}
+	return ""
+}
+
+// measure is one pass. It sets the limits for the given memory pressure. sp.mu is held.
+func (sp *space) measure(pressure MemoryPressure) {
+	e := sp.e
+	began, used, usable := e.time(), e.usedDisk(), e.usableDisk()
+	c := sp.takeCensus()
+	used = min(used, e.usedDisk())
+	for _, g := range c.groups {
+		g.groupLimits = noLimits
+	}
+
+	var step int64
+	var interval time.Duration
+	if usable > 0 && (used >= watchedDisk(usable) || sp.nearlyFull.Load()) {
+		step, interval = max(diskStep(usable), 1), time.Second
+	}
+	short := interval > 0
+	if quota := c.smallestQuota; quota > 0 {
+		step, interval = min(cmp.Or(step, quota), max(quota/16, 1)), cmp.Or(interval, 5*time.Second)
+	}
+	if e.hold.Load() != nil && e.refusesClients() || interval == 0 { // a restore applies no limits
+		sp.ceilings, sp.held = nil, nil
+	} else {
+		sp.divideDisk(c, cmp.Or(usable, unlimitedDisk), used)
+	}
+	limits := &spaceLimits{groups: make(map[string]*groupLimits, len(c.byName)), retained: fair.Unlimited}
+	if pressure != MemoryNormal {
+		interval = 100 * time.Millisecond
+		limits.retained = c.retained.memory() + c.divideMemory(pressure)
+	}
+	limits.connections = pressure == MemoryCritical && c.hasManySessions()
+	for _, g := range c.groups {
+		limits.groups[g.name] = new(g.groupLimits)
+		g.bindSessions(pressure)
+	}
+	if interval == 0 {
+		limits = nil
+	}
+	sp.limits.Store(limits)
+	sp.report(c, short)
+	e.links.refusals.setRoom(e, c.roomForPeers())
+	sp.schedule(e.usedDisk(), step, interval, time.Duration(e.time()-began))
+}
+
+// unlimitedDisk stands for the capacity of a store without a limit.
+const unlimitedDisk = 1 << 50
+
+// ceiling returns the size down to which holders give way under a limit. If they were already above the limit when it began to
+// apply, they pay only for their growth since then. A restart, an upgrade, a lower quota and a shrinking disk thus drop nothing.
+func (sp *space) ceiling(key string, limit, used int64, next map[string]int64) int64 {
+	n := used + diskStep(limit)
+	if before, ok := sp.ceilings[key]; ok {
+		n = min(n, before)
+	}
+	next[key] = max(n, limit)
+	return next[key]
+}
+
+// divideDisk sets the groups' limits for the store, and takes away what exceeds them.
+func (sp *space) divideDisk(c *census, usable, used int64) {
+	displaced := sp.displaced.Load()
+	if sp.pressed.Swap(false) && !displaced { // everyone is being rejected, so the largest must now pay in full
+		sp.ceilings = map[string]int64{"": usable}
+	}
+	ceilings, held := map[string]int64{}, map[*Session]int64{}
+	groups := make([]fair.Group, len(c.groups))
+	for i, g := range c.groups {
+		x := &groups[i]
+		x.Quota, x.Holders = g.quota, make([]fair.Holder, 0, len(g.holders)+2)
+		for f := range g.all {
+			if displaced && g.clients { // other files would only take the space that a queue gave up
+				f.fixed = f.disk
+			}
+			x.Holders = append(x.Holders, fair.Holder{Size: f.disk, Fixed: f.fixed})
+		}
+		if len(g.holders) == 1 && g.holders[0].kind == HolderStream {
+			h := &g.holders[0]
+			before, known := sp.held[h.s]
+			if x.History, x.Holders, x.Held = true, x.Holders[:1], before; !known {
+				x.Held = h.disk
+			}
+		}
+	}
+	// Nobody here can free the rest, such as tombstones and the pages of sessions that have moved away.
+	rest := used - c.total.disk
+	if rest > diskStep(usable) {
+		groups, rest = append(groups, fair.Group{Holders: []fair.Holder{{Size: rest, Fixed: rest}}}), 0
+	}
+	stop := fair.Stop(usable-rest, groups)
+	for i, g := range c.groups {
+		if g.quota > 0 {
+			groups[i].Quota = sp.ceiling(g.name, g.quota, g.sum().disk, ceilings)
+		}
+	}
+	keep := fair.Keep(sp.ceiling("", usable, used, ceilings)-rest, groups)
+	for i, g := range c.groups {
+		if !displaced || !g.clients {
+			g.disk = resourceLimit{level: stop[i], sessions: g.sessions.disk >= stop[i], messages: g.messages.disk >= stop[i]}
+		}
+		for k := range g.holders {
+			h := &g.holders[k]
+			if excess := h.disk - max(keep[i], h.fixed); excess > 0 {
+				h.limited, h.disk = true, h.disk-h.s.giveWay(excess)
+			}
+			if groups[i].History {
+				held[h.s] = h.disk
+			} else if h.disk >= g.disk.level && h.disk > 0 && (h.s == nil || h.fixed == h.disk || h.connected) {
+				h.limited, h.stopped = true, true
+			}
+		}
+	}
+	sp.ceilings, sp.held = ceilings, held
+}
+
+// giveWay drops about that many bytes of the oldest messages of s, and returns how many it has freed.
+func (s *Session) giveWay(bytes int64) (freed int64) {
+	if s.kind != kindStream {
+		b := s.e.borrowBatch()
+		defer b.release()
+		s.edit(b, func(q sessionEdit) { freed = q.dropOldest(bytes) })
+		return freed
+	}
+	var limit streamLimit
+	s.view(func(v sessionView) { limit.before, freed = v.offsetAfter(bytes) })
+	if _, err := s.trimStream(s.e.ctx, limit); err != nil {
+		if !errors.Is(err, errStreamMoving) {
+			s.e.streams.logFailure("cannot shorten a stream", s.streamName(), err)
+		}
+		return 0
+	}
+	return freed
+}
+
+// Under memory pressure, every holder may still grow to one of these sizes, so that small clients keep working.
+const (
+	leastMemoryHigh     = 64 << 10
+	leastMemoryCritical = 4 << 10
+	// leastCrowd is the memory below which many small holders cannot be the cause of the pressure.
+	leastCrowd = 256 << 10
+)
+
+// divideMemory sets the groups' limits for memory, and returns the bytes by which they may grow. What the holders have is not taken
+// away. They divide the space up to the next level of pressure, so only the smaller ones still grow.
+func (c *census) divideMemory(pressure MemoryPressure) (growth int64) {
+	growth, least, crowd := c.total.memory/8, int64(leastMemoryHigh), c.total.memory/4
+	if pressure == MemoryCritical {
+		growth, least, crowd = c.total.memory/32, leastMemoryCritical, c.total.memory/8
+	}
+	crowd = max(crowd, leastCrowd)
+	groups := make([]fair.Group, len(c.groups))
+	for i, g := range c.groups {
+		for f := range g.all {
+			groups[i].Holders = append(groups[i].Holders, fair.Holder{Size: f.memory})
+		}
+	}
+	for i, level := range fair.Keep(growth, groups) {
+		g := c.groups[i]
+		g.memory = resourceLimit{level: max(min(level, growth), least), sessions: g.sessions.memory >= crowd, messages: g.messages.memory >= crowd}
+		for k := range g.holders {
+			h := &g.holders[k]
+			h.closed = h.memory >= g.memory.level
+		}
+	}
+	return max(growth, least)
+}
+
+// hasManySessions reports whether the sessions of all groups together are a cause of critical memory pressure.
+func (c *census) hasManySessions() bool {
+	var sum int64
+	for _, g := range c.groups {
+		sum += g.sessions.memory
+	}
+	return sum >= max(c.total.memory/8, leastCrowd)
+}
+
+// roomForPeers returns the size beyond which a client of another node must not grow what is copied to this one, or 0 for no limit.
+func (c *census) roomForPeers() (room int64) {
+	for _, g := range c.byName {
+		if g.quota == 0 { // each node has its own quotas
+			room = max(room, min(g.disk.level, g.memory.level), 1)
+		}
+	}
+	if room == fair.Unlimited {
+		return 0
+	}
+	return room
+}
+
+// bindSessions passes the limits of g to those of its sessions that have reached them.
+func (g *holderGroup) bindSessions(pressure MemoryPressure) {
+	for i := range g.holders {
+		h := &g.holders[i]
+		if h.s == nil || !h.stopped && !h.closed && h.s.bound.Load() == nil {
+			continue
+		}
+		h.s.view(func(v sessionView) { v.bind(h.stopped, h.closed && pressure != MemoryNormal, g.memory.level) })
+		if h.stopped {
+			h.s.e.links.refusals.watch(h.s, 0)
+		}
+	}
+}
+
+// footprint is what a holder takes, in bytes. A message that several holders share is divided among them.
+type footprint struct {
+	disk      int64
+	fixed     int64 // the part of disk that cannot be dropped
+	elsewhere int64 // in pages that are still on another node
+	memory    int64
+	messages  int64
+
+	connected bool
+	stopped   bool // it has reached the level of its group on disk
+	closed    bool // the same for memory
+}
+
+func (f *footprint) add(x footprint) {
+	f.disk, f.fixed, f.memory, f.messages = f.disk+x.disk, f.fixed+x.fixed, f.memory+x.memory, f.messages+x.messages
+}
+
+// The memory of a session with its connection, and of a subscription and a replay without their filters, in bytes.
+const sessionMemory, subscriptionMemory, replayMemory = 1536, 350, 1300
+
+// ownFootprint returns what s takes without its subscriptions and messages.
+func (s *Session) ownFootprint() footprint {
+	f := footprint{memory: sessionMemory}
+	if s.persisted.Load() != nil {
+		f.disk, f.fixed = sizeSession, sizeSession
+	}
+	return f
+}
+
+// subscriptionBytes returns the memory of the subscriptions of s.
+func (s *Session) subscriptionBytes() int64 {
+	return int64(s.subs.len.Load())*subscriptionMemory + s.subs.nameBytes()
+}
+
+// slotFootprint returns a delivery's part of what it and its message take.
+func slotFootprint(p *slot) (f footprint) {
+	if f.memory = queue.SlotSize; p.Msg != nil {
+		f.memory += int64(p.Msg.Memory()+queue.DeliveryOverhead-queue.SlotSize) / int64(max(p.Msg.Refs(), 1))
+	}
+	if p.Seq != 0 {
+		if f.disk = sizeDelivery; p.Msg != nil {
+			f.disk += storedSize(&p.Msg.Message) / int64(max(p.Msg.Uses.Load(), 1))
+		}
+	}
+	return f
+}
+
+// byPriority returns pages in the order in which they are dropped.
+func byPriority(q *queue.Queue) []*page {
+	return slices.SortedStableFunc(q.AllPages(), func(x, y *page) int { return cmp.Compare(x.Priority, y.Priority) })
+}

@@ -1,0 +1,235 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+)
+
+// This file tells operators who holds the space.
+
+// Usage describes the largest users of an engine's disk and memory.
+type Usage struct {
+	At           time.Time // when it was measured
+	Disk, Memory ResourceUsage
+
+	groups map[string]groupUsage // of all clients
+}
+
+type groupUsage struct{ disk, retained int64 }
+
+// ResourceUsage describes the users of disk or memory. All sizes are real sizes in bytes.
+type ResourceUsage struct {
+	Capacity int64 // what all holders share; 0 for memory, and for a store without a limit
+	Used     int64 // what they have together
+	// Groups and Holders have up to MaxUsageRows rows, largest first.
+	Groups  []HolderGroup
+	Holders []Holder
+}
+
+// MaxUsageRows is the length of the lists in a ResourceUsage.
+const MaxUsageRows = 20
+
+// A HolderGroup is a set of holders that get one fair share together.
+type HolderGroup struct {
+	// Name is the topic prefix of a tenant, or a mountpoint, and "" for all other clients. For a stream, a connector or a link to
+	// another node, it is the kind and the name of that holder, such as "stream events".
+	Name    string
+	Bytes   int64
+	Holders int
+}
+
+// The kinds of holders.
+const (
+	HolderClient    = "client"    // the queue and the subscriptions of a client
+	HolderRetained  = "retained"  // the retained messages that a client has published
+	HolderDelayed   = "delayed"   // the delayed messages that a client has published
+	HolderStream    = "stream"    // the messages of a stream
+	HolderConnector = "connector" // the queue of a sink, a bridge or a web hook
+	HolderNode      = "node"      // the queue for another node, and its routes
+)
+
+// A Holder is something that takes disk or memory. A message that several holders share is divided among them.
+type Holder struct {
+	Kind     string
+	Name     string // a client ID, the name of a stream or connector, or the ID of a node
+	Group    string // see HolderGroup.Name
+	Bytes    int64
+	Messages int64
+	Limited  bool // it has reached its fair share, so it drops or refuses messages
+}
+
+// String describes h for an alarm.
+func (h Holder) String() string {
+	name := h.Kind + " " + h.Name
+	switch h.Kind {
+	case HolderClient:
+		name = fmt.Sprintf("client %.80q", h.Name)
+	case HolderRetained, HolderDelayed:
+		name = fmt.Sprintf("%s messages of client %.80q", h.Kind, h.Name)
+	}
+	return fmt.Sprintf("%s (%s)", name, formatBytes(h.Bytes))
+}
+
+// Summary names the largest groups and holders in one sentence without a full stop, or returns "" if there are none.
+func (u ResourceUsage) Summary() string {
+	const named = 3
+	var groups, holders []string
+	for _, g := range u.Groups[:min(len(u.Groups), named)] {
+		name := "clients without a mountpoint"
+		if g.Name != "" {
+			name = fmt.Sprintf("%.80q", g.Name)
+		}
+		groups = append(groups, fmt.Sprintf("%s (%s)", name, formatBytes(g.Bytes)))
+	}
+	for _, h := range u.Holders[:min(len(u.Holders), named)] {
+		holders = append(holders, h.String())
+	}
+	switch {
+	case holders == nil && groups == nil:
+		return ""
+	case holders == nil:
+		return "the largest groups are " + strings.Join(groups, ", ")
+	case len(groups) < 2:
+		return "the largest holders are " + strings.Join(holders, ", ")
+	}
+	return "the largest groups are " + strings.Join(groups, ", ") + ", and the largest holders are " + strings.Join(holders, ", ")
+}
+
+func formatBytes(n int64) string {
+	if n < 1<<20 {
+		return fmt.Sprintf("%d KB", (n+1023)>>10)
+	}
+	return fmt.Sprintf("%.1f MB", float64(n)/(1<<20))
+}
+
+// Usage returns the largest users of disk and memory. Measuring visits all sessions, so the result may be a second old, and older on
+// a node with many sessions.
+func (e *Engine) Usage() Usage {
+	sp := &e.space
+	sp.mu.Lock()
+	defer sp.mu.Unlock()
+	if now := e.time(); sp.usage.Load() == nil || now >= sp.freshUntil {
+		sp.usage.Store(sp.takeCensus().usage(e))
+		sp.freshUntil = now + max(int64(time.Second), 20*(e.time()-now))
+	}
+	return *sp.usage.Load()
+}
+
+func (c *census) usage(e *Engine) *Usage {
+	u := &Usage{At: e.timeline.Time(e.time()), groups: make(map[string]groupUsage, len(c.byName))}
+	u.Disk.Capacity = e.usableDisk()
+	var limited []Holder // the last pass knows that, and a plain measurement does not
+	if last := e.space.usage.Load(); last != nil && !c.judged && e.space.limits.Load() != nil {
+		limited = slices.Concat(last.Disk.Holders, last.Memory.Holders)
+	}
+	for _, g := range c.groups {
+		sum := g.sum()
+		u.Disk.addGroup(HolderGroup{g.name, sum.disk, len(g.holders)})
+		u.Memory.addGroup(HolderGroup{g.name, sum.memory, len(g.holders)})
+		if g.clients {
+			u.groups[g.name] = groupUsage{sum.disk, g.retained}
+		}
+		for _, h := range g.holders {
+			u.Disk.addHolder(Holder{h.kind, h.name, g.name, h.disk, h.messages, h.limited})
+			u.Memory.addHolder(Holder{h.kind, h.name, g.name, h.memory, h.messages, h.closed})
+		}
+	}
+	for _, was := range limited {
+		for _, rows := range [][]Holder{u.Disk.Holders, u.Memory.Holders} {
+			if i := slices.IndexFunc(rows, func(h Holder) bool { return h.Kind == was.Kind && h.Name == was.Name }); i >= 0 && was.Limited {
+				rows[i].Limited = true
+			}
+		}
+	}
+	return u
+}
+
+func (u *ResourceUsage) addGroup(g HolderGroup) {
+	u.Used += g.Bytes
+	u.Groups = insertLargest(u.Groups, g, func(g HolderGroup) int64 { return g.Bytes })
+}
+
+func (u *ResourceUsage) addHolder(h Holder) {
+	u.Holders = insertLargest(u.Holders, h, func(h Holder) int64 { return h.Bytes })
+}
+
+// insertLargest adds x to a list of the largest rows, if it belongs there.
+func insertLargest[T any](rows []T, x T, size func(T) int64) []T {
+	if n := size(x); n <= 0 || len(rows) == MaxUsageRows && n <= size(rows[len(rows)-1]) {
+		return rows
+	}
+	i, _ := slices.BinarySearchFunc(rows, size(x)-1, func(r T, n int64) int { return cmp.Compare(n, size(r)) })
+	rows = slices.Insert(rows, i, x)
+	return rows[:min(len(rows), MaxUsageRows)]
+}
+
+// minAlarmingBytes is the size below which the holders cannot be the reason why a disk is full.
+const minAlarmingBytes = 512 << 10
+
+const largestGiveWay = "the largest holders give way: streams and queues lose their oldest messages, and others refuse new ones"
+
+// report keeps the result of a pass for Usage, and updates the alarms. short says that the store is filling up. sp.mu is held.
+func (sp *space) report(c *census, short bool) {
+	e := sp.e
+	c.judged = true
+	u := c.usage(e)
+	sp.usage.Store(u)
+	sp.freshUntil = e.time() + int64(time.Second)
+	for _, t := range e.tenants.all() {
+		if g := c.byName[t.topics]; g != nil {
+			limited := g.disk.sessions || g.disk.messages || slices.ContainsFunc(g.holders, func(h holder) bool { return h.limited })
+			t.noteStorage(e, g.quota > 0 && limited && g.sum().disk > g.quota/2)
+		}
+	}
+	if !short || u.Disk.Used < minAlarmingBytes || sp.displaced.Load() {
+		e.alarms.Clear(alarm.StoreLargeQueues.ID())
+		return
+	}
+	effect := "when it is nearly full, " + largestGiveWay
+	if slices.ContainsFunc(u.Disk.Holders, func(h Holder) bool { return h.Limited }) {
+		effect = largestGiveWay
+	}
+	e.alarms.Update(alarm.StoreLargeQueues.New(fmt.Sprintf("the store holds %s of the %s that it can share; %s; %s; "+
+		"reconnect or delete their consumers, lower the limits of streams, or raise store.max_bytes",
+		formatBytes(u.Disk.Used), formatBytes(u.Disk.Capacity), u.Disk.Summary(), effect)))
+}
+
+// notePoolLimit raises the alarm for a pool that has refused who. The tick clears it.
+func (sp *space) notePoolLimit(pool string, l *ledger, who owner) {
+	now := sp.e.time()
+	if last := l.refusedAt.Swap(now); last != 0 && now-l.reportedAt.Load() < int64(5*time.Second) {
+		return
+	}
+	l.reportedAt.Store(now)
+	var largest owner
+	var most amount
+	l.each(func(o owner, a account) {
+		if a.memory() > most.memory() {
+			largest, most = o, a.amount
+		}
+	})
+	total, _, _ := l.of(who)
+	sp.e.alarms.Update(alarm.PoolLimit.NewFor(pool, fmt.Sprintf("client %.80q was refused; of the %d on this node, client %.80q has the most: %d",
+		who.clientID, total.n, largest.clientID, most.n)))
+}
+
+// The subjects of the alarm for a pool.
+const poolDelayed, poolReplays = "delayed_messages", "replay_subscriptions"
+
+// tick does the periodic work.
+func (sp *space) tick(now int64) {
+	sp.check()
+	sp.e.links.refusals.tick(sp.e, now)
+	clearAlarm := func(pool string, l *ledger) {
+		if at := l.refusedAt.Load(); at != 0 && now-at > int64(alarm.PoolLimit.Lifetime) && l.refusedAt.CompareAndSwap(at, 0) {
+			sp.e.alarms.Clear(alarm.PoolLimit.IDFor(pool))
+		}
+	}
+	clearAlarm(poolDelayed, &sp.delayed)
+	clearAlarm(poolReplays, &sp.replays)
+}

@@ -29,7 +29,7 @@ type refusals struct {
 
 // peerRefusals has the refusing routes of a peer. They remain while it is down, so that no backlog builds up for them.
 type peerRefusals struct {
-	mu     sync.RWMutex // taken before filterNode.mu
+	mu     sync.RWMutex // a leaf
 	routes map[string]refusal
 }
 
@@ -271,12 +271,13 @@ func (s *Session) forgetRefusals() {
 func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
 	p := &s.link.refusals
 	p.mu.RLock()
-	if group != "" || len(p.routes) == 0 {
-		defer p.mu.RUnlock()
-		return p.routes[group]
+	worst, none := p.routes[group], len(p.routes) == 0
+	p.mu.RUnlock()
+	if group != "" || none {
+		return worst
 	}
-	worst := accepting
 	nodes := b.e.router.trie.Match([]byte(topic), nil)
+	p.mu.RLock()
 	open := nodes[:0]
 	for _, node := range nodes {
 		r := p.routes[node.filter]

@@ -131,6 +131,11 @@ func (b *bench) streamCatchUp() error {
 		return err
 	}
 	n := nodes[0]
+	for i := range devices { // the number of replay subscriptions decides how much each reads at a time
+		if err := subscribeOffline(n.MQTT, fmt.Sprint("offline-", i), fmt.Sprintf("$replay/new/s/%d/#", i)); err != nil {
+			return err
+		}
+	}
 	if _, err := fillQueues(n.MQTT, size, func(i int) (string, bool) { return fmt.Sprintf("s/%d/state", i%devices), i < devices*perDevice }); err != nil {
 		return err
 	}

@@ -100,7 +100,12 @@ func (d *Drain) run(ctx context.Context) {
 	d.engine.Drain(true)
 	defer d.engine.Drain(false)
 	defer d.engine.GiveDelayed("")
-	shortestOutbox, progressed := d.outboxLength(), time.Now()
+	shortestOutbox, progressed, idle := d.outboxLength(), time.Now(), false
+	defer func() {
+		if idle {
+			d.engine.Streams().AnnounceIdle(context.WithoutCancel(ctx), false)
+		}
+	}()
 	for {
 		d.engine.GiveDelayed(d.delayedTarget())
 		_, err := d.moveSessions(ctx, d.engine.RedirectClients)
@@ -113,6 +118,10 @@ func (d *Drain) run(ctx context.Context) {
 		s := d.remaining(time.Since(progressed) < outboxGrace)
 		if err != nil && !s.Done {
 			s.Note = new(err.Error())
+		}
+		if s.Done && !idle { // first, because the node may leave as soon as the drain is complete
+			idle = true
+			d.engine.Streams().AnnounceIdle(ctx, true)
 		}
 		d.mu.Lock()
 		s.Since = d.state.Since
@@ -129,15 +138,16 @@ func (d *Drain) run(ctx context.Context) {
 	}
 }
 
-// HandOver prepares a graceful shutdown. It disconnects the clients and moves their sessions to the other nodes, so
-// that they can resume at once instead of waiting for this node. Offline sessions stay, because nobody waits for them.
-// So does any session that has not moved when ctx ends. The engine accepts no clients afterwards.
+// HandOver prepares a graceful shutdown. It moves the streams to the other nodes, so that they continue to record. It then
+// disconnects the clients and moves their sessions, so that they can resume at once instead of waiting for this node. Offline
+// sessions stay, because nobody waits for them. So does anything that has not moved when ctx ends. The engine accepts no clients
+// afterwards.
 //
 // A move cannot complete without all other nodes, so the handover is skipped or ends early if one of them is down.
 func (d *Drain) HandOver(ctx context.Context) {
 	if !d.allLinksUp() {
 		if len(d.c.Peers()) > 0 {
-			d.c.log.Info("sessions are not handed over, because another node is unreachable")
+			d.c.log.Info("sessions and streams are not handed over, because another node is unreachable")
 		}
 		return
 	}
@@ -153,20 +163,72 @@ func (d *Drain) HandOver(ctx context.Context) {
 
 	began := time.Now()
 	d.engine.Drain(true)
+	streams := d.moveStreams(ctx)
 	moved, err := d.moveSessions(ctx, d.engine.DisconnectForShutdown)
 	if err != nil {
 		d.c.log.Warn("some sessions were not handed over; their clients can resume them when this node is back",
 			"moved", moved, "err", cmp.Or(context.Cause(ctx), err))
 	}
-	if moved == 0 {
+	if moved+streams == 0 && len(d.engine.Streams().Definitions()) == 0 {
 		return
 	}
 	// A moved session holds back new messages until those that were routed through this node have arrived.
 	if cause := pollWhile(ctx, d.isForwarding); cause != nil {
 		d.c.log.Warn("forwarding to other nodes has not finished; moved sessions may get no messages until this node is back", "err", cause)
-	} else if err == nil {
-		d.c.log.Info("sessions handed over", "moved", moved, "took", time.Since(began).Round(time.Millisecond))
+		return
 	}
+	d.engine.Streams().AnnounceIdle(ctx, true)
+	if cause := pollWhile(ctx, func() bool { return streams > 0 && d.engine.Backlog().Stats().Lent > 0 }); cause != nil {
+		d.c.log.Warn("copying streams to other nodes has not finished; their older messages are unavailable until this node is back", "err", cause)
+	}
+	if err == nil && moved+streams > 0 {
+		d.c.log.Info("sessions handed over", "moved", moved, "streams", streams, "took", time.Since(began).Round(time.Millisecond))
+	}
+}
+
+// streamMoveRounds is how often a shutdown offers a stream to each node. A move fails if the stream changes meanwhile, but
+// also whenever the other nodes are stopping too.
+const streamMoveRounds = 3
+
+// moveStreams moves each stream to the node that has the fewest, and returns how many have moved.
+func (d *Drain) moveStreams(ctx context.Context) (moved int) {
+	var left []string
+	for _, s := range d.engine.Streams().Local() {
+		left = append(left, s.Name)
+	}
+	if len(left) == 0 {
+		return 0
+	}
+	all, _ := d.engine.Streams().List(ctx) // an incomplete list only makes the spread less even
+	counts := map[string]int{}
+	for _, s := range all {
+		counts[s.Home]++
+	}
+	failure := errors.New("all other nodes are down")
+	adopts := func(target, name string) bool {
+		_, err := d.distribute(ctx, []string{engine.StreamClientID(name)}, []string{target})
+		if err != nil {
+			failure = err
+			return false
+		}
+		counts[target]++
+		moved++
+		return true
+	}
+	for round := 0; round < streamMoveRounds && len(left) > 0; round++ {
+		resume := time.Now().Add(time.Duration(round) * drainInterval)
+		_ = pollWhile(ctx, func() bool { return time.Now().Before(resume) }) // the calls report the end of ctx
+		left = slices.DeleteFunc(left, func(name string) bool {
+			targets := d.targets()
+			slices.SortStableFunc(targets, func(a, b string) int { return cmp.Compare(counts[a], counts[b]) })
+			return slices.ContainsFunc(targets, func(target string) bool { return adopts(target, name) })
+		})
+	}
+	if len(left) > 0 {
+		d.c.log.Warn("some streams were not handed over; they record no QoS 0 messages until this node is back",
+			"streams", strings.Join(left, ","), "err", cmp.Or(context.Cause(ctx), failure))
+	}
+	return moved
 }
 
 // pollWhile waits until cond is false. If ctx ends first, it returns the cause.

@@ -291,3 +291,7 @@ func (c *linkConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	return err
 }
+
+// CatchUpWait is how long the publishers of a node that was stalled or cut off wait for the other nodes' routes. It is enough to
+// open the links again.
+const CatchUpWait = 3 * time.Second

@@ -65,11 +65,18 @@ func (s *session) showStream(cmd *cobra.Command, args []string) error {
 		printWarnings(cmd, orZero(st.Warnings))
 		return s.printPairs(cmd, [][2]any{
 			{"name", st.Name}, {"state", st.State}, {"problem", orDash(st.Problem)}, {"source", st.Source}, {"filters", joinFilters(st)},
-			{"max age", limitText(st.MaxAge, st.MaxAgeSeconds)}, {"max size", limitText(st.MaxSize, st.MaxSizeBytes)}, {"node", orDash(st.Node)},
+			{"max age", limitText(st.MaxAge, st.MaxAgeSeconds)}, {"max size", limitText(st.MaxSize, st.MaxSizeBytes)}, {"replay", replayText(st)}, {"node", orDash(st.Node)},
 			{"messages", st.Messages}, {"size", formatSize(st.Bytes)}, {"first offset", st.FirstOffset}, {"last offset", st.LastOffset},
 			{"oldest", localTime(st.Oldest)}, {"newest", localTime(st.Newest)}, {"readers", st.Readers}, {"gaps", st.Gaps},
 		})
 	})
+}
+
+func replayText(st api.Stream) string {
+	if st.Source == api.StreamUndefined || st.Replay != nil && !*st.Replay { // an earlier release omits the field
+		return "off"
+	}
+	return "on"
 }
 
 func limitText(text string, value int64) string {
@@ -79,11 +86,15 @@ func limitText(text string, value int64) string {
 	return text
 }
 
-// addLimitFlags adds the flags for a stream's limits, and returns a function that copies those that were given.
-func addLimitFlags(c *cobra.Command, maxAge, maxSize string) func(*api.StreamSpec) {
+// addSettingFlags adds the flags for a stream's limits and replay, and returns a function that copies those that were given.
+func addSettingFlags(c *cobra.Command, maxAge, maxSize string) func(*api.StreamSpec) {
 	c.Flags().StringVar(&maxAge, "max-age", maxAge, "remove messages that are older than `DURATION`; 0 means no limit")
 	c.Flags().StringVar(&maxSize, "max-size", maxSize, "remove the oldest messages above `SIZE`; 0 means no limit")
+	replay := c.Flags().Bool("replay", true, "let MQTT clients read the stream; turn it off with --replay=false")
 	return func(spec *api.StreamSpec) {
+		if c.Flags().Changed("replay") {
+			spec.Replay = replay
+		}
 		if c.Flags().Changed("max-age") {
 			spec.MaxAge = &maxAge
 		}
@@ -94,10 +105,10 @@ func addLimitFlags(c *cobra.Command, maxAge, maxSize string) func(*api.StreamSpe
 }
 
 func (s *session) addStreamCommand() *cobra.Command {
-	var applyLimits func(*api.StreamSpec)
+	var applySettings func(*api.StreamSpec)
 	c := leaf("add <name> <filter>...", "Start recording the messages of topic filters", func(cmd *cobra.Command, args []string) error {
 		spec := api.StreamSpec{Name: &args[0], Filters: args[1:]}
-		applyLimits(&spec)
+		applySettings(&spec)
 		a, err := apiclient.Fetch[api.Stream](s.Lacewing.CreateStream(cmd.Context(), spec))
 		if err != nil {
 			return err
@@ -106,23 +117,27 @@ func (s *session) addStreamCommand() *cobra.Command {
 	})
 	checkFirstTwo := c.Args
 	c.Args = func(cmd *cobra.Command, args []string) error { return checkFirstTwo(cmd, args[:min(len(args), 2)]) }
-	applyLimits = addLimitFlags(c, streams.DefaultMaxAge, streams.DefaultMaxSize)
+	applySettings = addSettingFlags(c, streams.DefaultMaxAge, streams.DefaultMaxSize)
 	return c
 }
 
 func (s *session) reportStream(cmd *cobra.Command, verb string, st api.Stream) error {
 	printWarnings(cmd, orZero(st.Warnings))
-	return s.report(cmd, "%s stream %s, which records %s (max age: %s, max size: %s)", verb, st.Name, joinFilters(st),
-		limitText(st.MaxAge, st.MaxAgeSeconds), limitText(st.MaxSize, st.MaxSizeBytes))
+	note := ""
+	if replayText(st) == "off" {
+		note = "; clients cannot replay it"
+	}
+	return s.report(cmd, "%s stream %s, which records %s (max age: %s, max size: %s)%s", verb, st.Name, joinFilters(st),
+		limitText(st.MaxAge, st.MaxAgeSeconds), limitText(st.MaxSize, st.MaxSizeBytes), note)
 }
 
 func (s *session) setStreamCommand() *cobra.Command {
 	var spec api.StreamSpec
-	var applyLimits func(*api.StreamSpec)
-	c := leaf("set <name>", "Change a stream's filters or limits", func(cmd *cobra.Command, args []string) error {
-		applyLimits(&spec)
-		if spec.Filters == nil && spec.MaxAge == nil && spec.MaxSize == nil {
-			return errors.New("give at least one of --filter, --max-age and --max-size")
+	var applySettings func(*api.StreamSpec)
+	c := leaf("set <name>", "Change a stream's filters, limits or replay", func(cmd *cobra.Command, args []string) error {
+		applySettings(&spec)
+		if spec.Filters == nil && spec.MaxAge == nil && spec.MaxSize == nil && spec.Replay == nil {
+			return errors.New("give at least one of --filter, --max-age, --max-size and --replay")
 		}
 		old, err := apiclient.Fetch[api.Stream](s.Lacewing.GetStream(cmd.Context(), args[0]))
 		if err != nil {
@@ -141,7 +156,7 @@ func (s *session) setStreamCommand() *cobra.Command {
 		return s.reportStream(cmd, "updated", a.Value)
 	})
 	c.Flags().StringArrayVar(&spec.Filters, "filter", nil, "record `FILTER` instead of the current filters (can be repeated)")
-	applyLimits = addLimitFlags(c, "", "")
+	applySettings = addSettingFlags(c, "", "")
 	return c
 }
 

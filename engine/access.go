@@ -16,12 +16,18 @@ type Action byte
 const (
 	ActionPublish Action = iota + 1
 	ActionSubscribe
+	// ActionReplay is checked in addition to ActionSubscribe for a replay subscription, with the topic from [ReplayName]. Only a
+	// [ReplayAware] authorizer is asked, and the action is allowed unless one denies it.
+	ActionReplay
 )
 
-// String returns "publish" or "subscribe".
+// String returns "publish", "subscribe" or "replay".
 func (a Action) String() string {
-	if a == ActionSubscribe {
+	switch a {
+	case ActionSubscribe:
 		return "subscribe"
+	case ActionReplay:
+		return "replay"
 	}
 	return "publish"
 }

@@ -132,7 +132,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 	settings := e.settings.Load()
 	cache := c.acl.Load()
 	if len(entries) == 0 && cache == nil {
-		return settings.ACLNoMatch == Allow && (c.tenant != nil || !e.tenants.reserves(topic))
+		return (settings.ACLNoMatch == Allow && (c.tenant != nil || !e.tenants.reserves(topic))) || action == ActionReplay
 	}
 	cfg := &settings.ACLCache
 	cached := cfg.Enabled && cfg.Size > 0
@@ -198,7 +198,7 @@ func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
 	allow bool, until int64, q *aclLookup) {
 	until = math.MaxInt64
-	if c, key.topic, allow = e.forRules(c, key.topic); !allow {
+	if c, key.topic, allow = e.forAction(c, key.action, key.topic); !allow {
 		return false, until, nil
 	}
 	v := Ignore
@@ -208,7 +208,7 @@ func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Poin
 	for i := 0; i < len(entries) && v == Ignore; i++ {
 		l := &entries[i].value
 		if l.source == nil {
-			v = l.Authorize(c, key.action, key.topic)
+			v = verdictOf(l.Authorizer, c, key.action, key.topic)
 			continue
 		}
 		var end int64
@@ -218,7 +218,7 @@ func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Poin
 		until = min(until, end)
 	}
 	if v == Ignore {
-		v = e.settings.Load().ACLNoMatch
+		v = e.noMatch(key.action)
 	}
 	return v == Allow, until, nil
 }

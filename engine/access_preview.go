@@ -37,31 +37,32 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 		if x.bypassesRules() {
 			return
 		}
-		check := func(loss AccessLoss, checked string) {
-			allow, _, q := e.evaluateChain(entries, &x.acl, &x.info, newACLKey(checked, loss.Action), e.time())
+		check := func(loss AccessLoss, k accessCheck) bool {
+			allow, _, q := e.evaluateChain(entries, &x.acl, &x.info, newACLKey(k.name, k.action), e.time())
 			if allow {
-				return
+				return true
 			}
 			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}
 			loss.Connected = x.conn != nil
-			loss.Certain = q == nil && (x.complete || anyLogin != nil && !x.allowedBy(anyLogin, loss.Action, checked))
-			if c, name, ok := e.forRules(&x.info, checked); ok && namer != nil {
-				loss.Rule = namer.RuleFor(c, loss.Action, name)
+			loss.Certain = q == nil && (x.complete || anyLogin != nil && !x.allowedBy(anyLogin, k.action, k.name))
+			if c, name, ok := e.forAction(&x.info, k.action, k.name); ok && namer != nil {
+				loss.Rule = namer.RuleFor(c, k.action, name)
 			}
 			report(loss)
+			return false
 		}
 		published := x.copyConnectionCache()
 		for _, u := range x.suspects(s, candidate) {
-			check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, u.bare())
+			u.isAllowed(func(k accessCheck) bool { return check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, k) })
 		}
 		for _, name := range published {
 			if !x.allowedBy(candidate, ActionPublish, name) {
-				check(AccessLoss{Action: ActionPublish, Topic: name}, name)
+				check(AccessLoss{Action: ActionPublish, Topic: name}, accessCheck{ActionPublish, name})
 			}
 		}
 		if will := x.info.WillTopic; will != "" && !x.allowedBy(candidate, ActionPublish, will) {
 			if allow, q := e.permitted(&x.info, &x.acl, ActionPublish, will, e.time()); allow || q != nil {
-				check(AccessLoss{Action: ActionPublish, Will: true, Topic: will}, will)
+				check(AccessLoss{Action: ActionPublish, Will: true, Topic: will}, accessCheck{ActionPublish, will})
 			}
 		}
 	})

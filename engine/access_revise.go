@@ -231,7 +231,7 @@ func (x *subject) bypassesRules() bool {
 
 // allowedBy reports whether rules, as the only entry of the chain, would allow the action.
 func (x *subject) allowedBy(rules Authorizer, action Action, name string) bool {
-	return cmp.Or(x.e.Evaluate(rules, &x.info, action, name), x.e.settings.Load().ACLNoMatch) == Allow
+	return cmp.Or(x.e.Evaluate(rules, &x.info, action, name), x.e.noMatch(action)) == Allow
 }
 
 // suspects returns the subscriptions of s that rules does not allow and that are not exempt.
@@ -243,18 +243,18 @@ func (x *subject) suspects(s *Session, rules Authorizer) []*sub {
 	subs := s.subs.all()
 	s.subMu.Unlock()
 	return slices.DeleteFunc(subs, func(u *sub) bool {
-		return x.allowedBy(rules, ActionSubscribe, u.bare()) ||
+		return u.isAllowed(func(k accessCheck) bool { return x.allowedBy(rules, k.action, k.name) }) ||
 			slices.ContainsFunc(x.e.revocation.exemptions.get(), func(l chainEntry[func(*ClientInfo, Subscription) bool]) bool {
 				return l.value(&x.info, u.Subscription)
 			})
 	})
 }
 
-// maySubscribe evaluates the whole chain. known is false if an ACL source has failed, or would have to be queried and
+// may evaluates the whole chain. known is false if an ACL source has failed, or would have to be queried and
 // wait is false.
-func (x *subject) maySubscribe(ctx context.Context, filter string, wait bool) (allow, known bool) {
+func (x *subject) may(ctx context.Context, k accessCheck, wait bool) (allow, known bool) {
 	for {
-		allow, q := x.e.permitted(&x.info, &x.acl, ActionSubscribe, filter, x.e.time())
+		allow, q := x.e.permitted(&x.info, &x.acl, k.action, k.name, x.e.time())
 		if q == nil {
 			forgetVerdicts(&x.acl)
 			return allow, true
@@ -279,12 +279,15 @@ func (x *subject) maySubscribe(ctx context.Context, filter string, wait bool) (a
 func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool) bool {
 	var denied []*sub
 	for _, u := range x.suspects(s, r.rules) {
-		allow, known := x.maySubscribe(ctx, u.bare(), wait)
-		if !known {
-			return false
-		}
-		if !allow {
-			denied = append(denied, u)
+		for k := range u.checks {
+			allow, known := x.may(ctx, k, wait)
+			if !known {
+				return false
+			}
+			if !allow {
+				denied = append(denied, u)
+				break
+			}
 		}
 	}
 	if len(denied) > 0 {
@@ -292,7 +295,7 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 			return false
 		}
 		x.revoke(s, denied, func(name string) bool {
-			allow, _ := x.maySubscribe(ctx, name, wait)
+			allow, _ := x.may(ctx, accessCheck{ActionSubscribe, name}, wait)
 			return allow
 		})
 	}
@@ -325,13 +328,13 @@ func (x *subject) revoke(s *Session, denied []*sub, allowed func(topic string) b
 	if len(removed) == 0 {
 		return
 	}
-	gone, drop := &screen{}, map[string]bool{}
+	gone, replayed, drop := &screen{}, replayedBy(removed), map[string]bool{}
 	for _, u := range removed {
 		gone.filters = append(gone.filters, u.bare())
 	}
 	for _, name := range s.contentNames() {
 		if !topic.HasWildcard(name) && gone.covers(name) && !kept.covers(name) {
-			drop[name] = !allowed(name)
+			drop[name] = replayed.covers(name) || !allowed(name)
 		}
 	}
 	b = e.borrowBatch() // a new round, because allowed may have waited

@@ -130,14 +130,19 @@ func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
 	if rules == nil {
 		return Ignore
 	}
-	return rules.Authorize(c, key.action, key.topic)
+	return verdictOf(rules, c, key.action, key.topic)
+}
+
+// concerns reports whether s has to be queried for an action of client c.
+func (s *source) concerns(c *ClientInfo, action Action) bool {
+	return (action != ActionReplay || s.rules != nil) && (s.selective == nil || s.selective.Concerns(c))
 }
 
 // cachedResult returns the verdict of s for client c, whose cache is in p, and the instant at which it expires. If s
 // has to be queried first, it returns the lookup in q instead.
 func (s *source) cachedResult(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
 	v Verdict, until int64, q *aclLookup) {
-	if s.selective != nil && !s.selective.Concerns(c) {
+	if !s.concerns(c, key.action) {
 		return Ignore, math.MaxInt64, nil
 	}
 	a := cacheOf(p)
@@ -150,7 +155,7 @@ func (s *source) cachedResult(p *atomic.Pointer[aclCache], c *ClientInfo, key ac
 		}
 		a.mu.Unlock()
 		if r.rules != nil {
-			v = r.rules.Authorize(c, key.action, key.topic)
+			v = verdictOf(r.rules, c, key.action, key.topic)
 		}
 		return v, r.until, nil
 	}
@@ -514,7 +519,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 	if z, ok := e.Zone(c.Zone); ok && !z.EnableACL {
 		return true, nil
 	}
-	if c, topic, allowed = e.forRules(c, topic); !allowed {
+	if c, topic, allowed = e.forAction(c, action, topic); !allowed {
 		return false, []AccessStep{{Name: "tenants", Verdict: Deny, Rule: "the topic is outside the client's tenant"}}
 	}
 	key := newACLKey(topic, action)
@@ -535,8 +540,8 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		var v Verdict
 		var err error
 		if s := l.value.source; s == nil {
-			v = l.value.Authorize(c, action, topic)
-		} else if s.selective == nil || s.selective.Concerns(c) {
+			v = verdictOf(l.value.Authorizer, c, action, topic)
+		} else if s.concerns(c, action) {
 			v, err = s.evaluate(ctx, c, key)
 		}
 		if addStep(l.name, v, began, err) {
@@ -545,6 +550,9 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 			}
 			return v == Allow, steps
 		}
+	}
+	if action == ActionReplay { // ACLNoMatch does not apply
+		return true, steps
 	}
 	v := e.settings.Load().ACLNoMatch
 	addStep("", v, e.now(), nil)
@@ -563,7 +571,7 @@ func (s *source) evaluate(ctx context.Context, c *ClientInfo, key aclKey) (Verdi
 	case r.err != nil:
 		return Deny, r.err
 	case r.rules != nil:
-		return r.rules.Authorize(c, key.action, key.topic), nil
+		return verdictOf(r.rules, c, key.action, key.topic), nil
 	}
 	return r.verdict, nil
 }

@@ -289,6 +289,7 @@ func (c *Conn) holdIfOutputFull(b *Batch) bool {
 // parse handles the complete packets in c.tail followed by p, and leaves the remaining input in c.tail.
 func (c *Conn) parse(b *Batch, p []byte) Next {
 	b.prefetchInflight(c.version, p)
+	b.hasRoutes = false
 	next := c.parsePackets(b, p)
 	c.flushAcks(b)
 	return next

@@ -20,6 +20,7 @@ type Batch struct {
 	shard *counterShard // where Flush adds counts
 	// awaitsRound says that the current packet has added to queues that the pager cannot write fast enough.
 	awaitsRound bool
+	hasRoutes   bool // Engine.hasCurrentRoutes has been true since the current input was read
 
 	counts    [NumMetrics]int64   // counted in this round
 	swept     uint32              // value of Engine.sweeps at the last sweep
@@ -331,7 +332,11 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 	}
 	if to.kind == kindLink {
 		b.oweRetained(s, &m.Message)
+		b.e.streams.noteUnsent(s, m.Topic, reason)
 		return
+	}
+	if to.kind == kindStream && reason == DropMemory { // the session is locked, so the gap cannot be marked here
+		b.e.streams.addUnsent(unsentKey{stream: s.streamName()})
 	}
 	if !to.kind.has(isClient) {
 		return

@@ -356,6 +356,9 @@ type caller struct {
 // hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
 // or ctx.Err(), in which case the message may or may not have been persisted.
 func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, err error) {
+	if err := e.awaitRouteLease(ctx); err != nil {
+		return 0, err
+	}
 	b := e.borrowBatch()
 	b.staged = 0
 	inside := *m

@@ -92,6 +92,11 @@ func (z *Zone) checkPublish(qos packet.QoS, retain bool) packet.ReasonCode {
 // the message, and en is the cache entry for its topic. first is the index of the first hook to call, which is nonzero
 // when the message continues after an ACL lookup.
 func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first int) Next {
+	if p.QoS > 0 && !b.hasRoutes && first == 0 {
+		if b.hasRoutes = b.e.hasCurrentRoutes(); !b.hasRoutes {
+			return c.publishAfterCatchUp(b, p, en.topic)
+		}
+	}
 	if t := &b.e.waitingWills; t.clients.Load() > 0 && first == 0 && t.pending(c.session.clientID) != nil {
 		return c.publishAfterWill(b, p, en.topic)
 	}

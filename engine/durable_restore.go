@@ -68,6 +68,9 @@ func (e *Engine) restore(store Store, hold bool) error {
 	}
 	e.pager.finishRestore(pages)
 	e.resumeMoves(b)
+	if !stored.Orderly || r.links { // other nodes do not queue QoS 0 messages for a node that is down
+		e.streams.markGaps(onlyQoS0, "its node was down")
+	}
 	r.dropPassed()
 	e.dropOrphanedOffers()
 	retained := 0

@@ -47,6 +47,7 @@ type links struct {
 	restoredAt int64         // when the restore ended
 
 	refusals refusals
+	lease    routeLease
 
 	overtakingLog, lateLog loglimit.Limiter
 
@@ -65,6 +66,7 @@ type linkSession struct {
 	full     atomic.Bool // the session is counted in links.full
 	guest    atomic.Bool // the peer is a guest, so it takes over no delayed messages or outboxes
 	epoch    string      // see LinkOptions.Epoch; guarded by sessions.mu
+	idle     atomic.Bool // see Streams.AnnounceIdle
 	refusals peerRefusals
 	backlog  backlog
 	outage   linkOutage
@@ -76,6 +78,7 @@ type linkConn struct {
 	name     string
 	retains  bool // the peer replicates retained messages with this node
 	retained linkRetained
+	catchUp  linkCatchUp
 	feeding  atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	// Guarded by links.sending.
@@ -141,6 +144,7 @@ func (e *Engine) beginLinks() error {
 	l.epoch.Store(restoredEpoch)
 	l.subackWait.Store(int64(DefaultSubackWait))
 	l.knownByAll.Store(math.MaxUint64)
+	l.lease.until.Store(math.MaxInt64)
 	z := Zone{
 		IdleTimeout: 5 * time.Second, KeepAliveBackoff: 0.75, WildcardSubscription: true, SharedSubscription: true,
 		RetainAvailable: true, MaxQoS: 2,
@@ -169,6 +173,7 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 	if err != nil {
 		return nil, err
 	}
+	e.streams.noteLinkOpened(o)
 	c.link = &linkConn{peer: o.Peer, name: o.Name, retains: o.Retained}
 	return c, nil
 }
@@ -214,6 +219,7 @@ func (e *Engine) DropLink(peer string) {
 	if s == nil || e.halted.Load() {
 		return
 	}
+	e.streams.noteLinkLoss(s, anyQoS)
 	b := e.borrowBatch()
 	defer b.release()
 	if c := s.conn.Load(); c != nil {
@@ -279,6 +285,7 @@ func (e *Engine) dropLinkConn(c *Conn) {
 	l := &e.links
 	l.mu.Lock()
 	was := c.link.retains && slices.Contains(l.conns, c)
+	carried := !c.link.halfOpen && slices.Contains(l.conns, c)
 	l.conns = slices.DeleteFunc(slices.Clone(l.conns), func(o *Conn) bool { return o == c })
 	c.link.up = false
 	l.updateRoom()
@@ -286,6 +293,9 @@ func (e *Engine) dropLinkConn(c *Conn) {
 	l.mu.Unlock()
 	if was {
 		l.retaining.Add(-1)
+	}
+	if carried {
+		e.streams.noteLinkLoss(c.session, onlyQoS0)
 	}
 	c.dropRetained(e)
 	e.Progress()
@@ -330,6 +340,7 @@ func (e *Engine) tickLinks(now int64) {
 	if late > 0 {
 		e.Progress()
 	}
+	e.tickRouteLease(conns)
 	e.tickMoves(now)
 	if len(conns) == 0 || now-l.pingedAt < linkPingInterval {
 		return
@@ -342,16 +353,10 @@ func (e *Engine) tickLinks(now int64) {
 	if probe {
 		l.probedAt = now
 	}
-	b := e.borrowBatch()
-	defer b.release()
-	for _, c := range conns {
-		c.mu.Lock()
-		if c.ready { // bypass output that waits for the store, which may take longer than the keep-alive
-			c.queue(b, (*packet.Pingreq)(nil).Append(nil, packet.V5))
-		}
-		c.mu.Unlock()
-	}
+	e.pingLinks(conns...)
 	if probe {
+		b := e.borrowBatch()
+		defer b.release()
 		e.probeRoutes(b)
 		for _, c := range conns {
 			c.compareRetained(b)

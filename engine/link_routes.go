@@ -357,6 +357,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 			}
 		}
 		c.link.received = nil
+		c.link.catchUp.hasRoutes.Store(true)
 	default:
 		s.subMu.Lock()
 		equal := name == linkproto.RoutesEqual(s.link.routes)
@@ -364,6 +365,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 		if !equal {
 			return packet.NoSubscriptionExisted, true
 		}
+		c.link.catchUp.hasRoutes.Store(true)
 	}
 	return packet.Success, true
 }
@@ -396,6 +398,7 @@ func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 		}
 		return c.handleRouteAck(b, p.PacketID, p.Codes)
 	case packet.TypePingresp:
+		c.link.catchUp.answers.Add(1)
 		return ReadOn
 	}
 	return c.fail(b, packet.ProtocolError)

@@ -30,7 +30,7 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher qos2Packet) (n int
 	if m.Retain && !en.crossed {
 		b.e.retainer.put(b, m)
 	}
-	locked := m.QoS > 0 && b.e.moves.on.Load()
+	locked := b.e.moves.on.Load() && (m.QoS > 0 || !en.sys && len(b.e.streams.defined()) > 0) // a stream that moves misses no QoS 0 message
 	if locked {
 		b.publishLock.RLock()
 	}

@@ -74,19 +74,19 @@ func (c *Conn) refuseOtherUser(b *Batch, hs *handshake) Next {
 // recheck is the state of checking another user's session against one client's access rules.
 type recheck struct {
 	client  ClientInfo
-	pending []string        // filters and topics that are still to be checked
-	allowed map[string]bool // results by filter or topic
-	cleared *Session        // the session from which everything denied has been removed
+	pending []accessCheck // of the filters and topics that are still to be checked
+	allowed map[accessCheck]bool
+	cleared *Session // the session from which everything denied has been removed
 }
 
 // recheckSession checks the content of s against the client's access rules, and then calls findSession again.
 func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
-	r := &recheck{client: c.describeAdmitted(hs), allowed: map[string]bool{}}
+	r := &recheck{client: c.describeAdmitted(hs), allowed: map[accessCheck]bool{}}
 	hs.recheck = r
 	st := s.status()
 	size := st.queued - st.paged + st.inflight + int(s.subs.len.Load())
 	if size <= manyFilters && s.moving.Load() == nil {
-		r.pending = s.contentNames()
+		r.pending = s.contentChecks()
 		return c.checkPending(b, hs)
 	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
@@ -95,7 +95,7 @@ func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 		defer cancel()
 		for s.moving.Load() != nil && pause(ctx) == nil {
 		}
-		r.pending = s.contentNames()
+		r.pending = s.contentChecks()
 		return func(b *Batch) Next { return c.checkPending(b, hs) }
 	})
 }
@@ -122,6 +122,21 @@ func (s *Session) contentNames() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
+// contentChecks returns what the access rules must allow for the subscriptions and undelivered messages of s.
+func (s *Session) contentChecks() (checks []accessCheck) {
+	for _, name := range s.contentNames() {
+		checks = append(checks, accessCheck{ActionSubscribe, name})
+	}
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	for _, u := range s.subs.all() {
+		if u.reader != nil {
+			checks = append(checks, accessCheck{ActionReplay, replayName(u.Filter)})
+		}
+	}
+	return checks
+}
+
 // bare returns the filter without the prefix of a local or a replay subscription.
 func (u *sub) bare() string {
 	if u.reader != nil {
@@ -136,15 +151,15 @@ func (u *sub) bare() string {
 func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 	r := hs.recheck
 	for ; len(r.pending) > 0; r.pending = r.pending[1:] {
-		name := r.pending[0]
-		if !strings.HasPrefix(name, c.mountpoint) {
-			r.allowed[name] = false
+		k := r.pending[0]
+		if k.action == ActionSubscribe && !strings.HasPrefix(k.name, c.mountpoint) {
+			r.allowed[k] = false
 			continue
 		}
-		allow, q := b.e.permitted(&r.client, &c.acl, ActionSubscribe, name, b.now)
+		allow, q := b.e.permitted(&r.client, &c.acl, k.action, k.name, b.now)
 		switch {
 		case q == nil:
-			r.allowed[name] = allow
+			r.allowed[k] = allow
 			forgetVerdicts(&c.acl)
 		case q.failed:
 			b.countUnknown(q, "client refused")
@@ -188,7 +203,7 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	kept := &screen{generation: math.MaxUint64}
 	var removed []*sub
 	for _, u := range s.subs.all() {
-		if r.allowed[u.bare()] {
+		if u.isAllowed(func(k accessCheck) bool { return r.allowed[k] }) {
 			kept.filters = append(kept.filters, u.bare())
 		} else {
 			removed = append(removed, u)
@@ -207,8 +222,12 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 		}
 		s.screen.Store(&screen{e.router.generation.Load(), kept.filters})
 	}
+	replayed := replayedBy(removed)
 	messages := s.removeMessages(b, false, func(name string) bool {
-		allow, checked := r.allowed[name]
+		if replayed.covers(name) && !kept.covers(name) {
+			return true
+		}
+		allow, checked := r.allowed[accessCheck{ActionSubscribe, name}]
 		return !allow && (checked || !kept.covers(name)) // a message that arrived during the recheck needs an allowed filter
 	})
 	r.cleared = s

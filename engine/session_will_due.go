@@ -276,9 +276,15 @@ func (r *restorer) dropRepeatedWills(sessions []*StoredSession) {
 // publishAfterWill suspends the connection until the wills of its client ID have been published, and then continues with the current
 // message, whose topic is name.
 func (c *Conn) publishAfterWill(b *Batch, p *packet.Publish, name string) Next {
+	e := b.e
+	return c.publishAfter(b, p, name, func(ctx context.Context) { e.waitingWills.await(ctx, c.session.clientID) })
+}
+
+// publishAfter suspends the current message, whose topic is name, during a blocking call. No hook has seen the message yet.
+func (c *Conn) publishAfter(b *Batch, p *packet.Publish, name string, call func(context.Context)) Next {
 	e, then := b.e, c.continuePublish(b, p, name, 0)
 	c.flushAcks(b)
-	return c.offloadAfter(func(ctx context.Context) { e.waitingWills.await(ctx, c.session.clientID) }, func(b *Batch) Next {
+	return c.offloadAfter(call, func(b *Batch) Next {
 		if c.ended.Load() {
 			return Stop
 		}

@@ -22,7 +22,8 @@ import (
 // change these files.
 //
 // This file has the API. stream_call.go finds a stream's home, where stream_home.go and stream_trim.go keep it, and stream_read.go
-// reads it. stream_replay.go, stream_reader.go and stream_tail.go deliver it to subscribers.
+// reads it. stream_place.go chooses that home, and stream_gap.go marks where messages may be missing.
+// stream_replay.go, stream_reader.go and stream_tail.go deliver it to subscribers.
 
 // The limits of streams.
 const (
@@ -49,6 +50,7 @@ type StreamDefinition struct {
 	Filters  []string
 	MaxAge   time.Duration // 0 means no limit
 	MaxBytes int64         // of topics, payloads and properties; 0 means no limit
+	NoReplay bool          // clients cannot read the stream; [Streams.Read] still can
 }
 
 // CheckStreams validates a complete set of definitions. The error wraps [ErrStreamOverlap] or [ErrBadSetting].
@@ -117,10 +119,12 @@ type streamTable struct {
 	timer       timer
 	tending     atomic.Bool   // tend is running
 	creating    atomic.Bool   // createMissing is running
+	reporting   atomic.Bool   // reportUnsent is running
 	checkAt     atomic.Int64  // when createMissing is due
 	scanning    chan struct{} // has an element for each read that uses the disk
 	shared      sharedScans
 	failureLog  loglimit.Limiter
+	gapLog      loglimit.Limiter
 
 	mu       sync.Mutex // a leaf lock; guards the fields below
 	locators map[string]*locator
@@ -128,6 +132,8 @@ type streamTable struct {
 	readers  map[readerKey]int64 // replay subscriptions
 	total    int                 // of readers
 	gaps     map[string]int64    // by stream
+	unsent   map[unsentKey]bool  // what reportUnsent has to report
+	ceded    map[string]int64    // by stream: since when this node has left its creation to another
 }
 
 // maxScans is the number of reads that use the disk at a time, so that queues keep their share of it.
@@ -137,6 +143,7 @@ func (t *streamTable) init(e *Engine) {
 	t.e, t.timer.Owner, t.scanning = e, t, make(chan struct{}, maxScans)
 	t.shared.init(e)
 	t.locators, t.tails, t.readers, t.gaps = map[string]*locator{}, map[string]*tail{}, map[readerKey]int64{}, map[string]int64{}
+	t.unsent, t.ceded = map[unsentKey]bool{}, map[string]int64{}
 }
 
 // Define replaces this node's definitions. It does not block. In the background, the node creates the streams that no
@@ -197,6 +204,12 @@ func (k Streams) Covering(filter string) (name string, ok bool) {
 		}
 	}
 	return "", false
+}
+
+// AllowsReplay reports whether the named stream is defined, and clients may read it.
+func (k Streams) AllowsReplay(name string) bool {
+	d := k.t.definition(name)
+	return d != nil && !d.NoReplay
 }
 
 // StreamInfo describes a stream.
@@ -267,7 +280,7 @@ func (k Streams) List(ctx context.Context) (all []StreamInfo, err error) {
 // StreamReaders counts the replay subscriptions of a stream on one node.
 type StreamReaders struct {
 	Readers int64
-	Gaps    int64 // how often messages were removed before a reader had reached them
+	Gaps    int64 // how often the stream may have missed messages, or has removed some that a reader had not reached
 }
 
 // Readers returns this node's counts, by stream.
@@ -330,7 +343,8 @@ type StreamBatch struct {
 	End      bool   // the range has no further messages at present
 	Removed  uint64 // the highest offset that has been removed by a limit, a purge or damage
 
-	end uint64 // the stream's committed offsets are below this
+	end  uint64   // the stream's committed offsets are below this
+	gaps []uint64 // the entries of streamNote.Gaps that a forward read has passed
 }
 
 // Read returns the next messages that match q. They belong to the caller. It returns only committed messages, and none
@@ -352,7 +366,7 @@ func (t *streamTable) read(ctx context.Context, name string, q *StreamQuery, tim
 	}
 	x := answer.Batch
 	messages, err := readStreamMessages(answer.data, x.Count)
-	return StreamBatch{ID: x.ID, Messages: messages, Next: x.Next, End: x.End, Removed: x.Removed, end: x.StreamEnd}, err
+	return StreamBatch{ID: x.ID, Messages: messages, Next: x.Next, End: x.End, Removed: x.Removed, end: x.StreamEnd, gaps: answer.Gaps}, err
 }
 
 // SetBookmark changes a bookmark from old to value, and waits until that is persisted. A bookmark is a text of up to 8 KiB that is

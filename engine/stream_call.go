@@ -18,7 +18,7 @@ import (
 
 // The operations of a streamRequest.
 const (
-	opList     = "list" // the only one without a name
+	opList     = "list" // has no name
 	opFind     = "find"
 	opInfo     = "info"
 	opEnsure   = "ensure"
@@ -26,6 +26,8 @@ const (
 	opPurge    = "purge"
 	opDelete   = "delete"
 	opBookmark = "bookmark"
+	opGap      = "gap"  // the caller has dropped messages for the stream; without a name, for any stream
+	opIdle     = "idle" // see Streams.AnnounceIdle; has no name
 )
 
 // streamRequest is a call to a stream's home. Between nodes it is JSON, after the byte requestStream.
@@ -37,6 +39,8 @@ type streamRequest struct {
 	Key    string    `json:"key,omitempty"`
 	Old    string    `json:"old,omitempty"`
 	Value  string    `json:"value,omitempty"`
+	From   string    `json:"from,omitempty"` // the caller of opIdle
+	Idle   bool      `json:"idle,omitempty"`
 }
 
 // streamAnswer is the result of a streamRequest. Between nodes it is a field with JSON, followed by data.
@@ -47,6 +51,8 @@ type streamAnswer struct {
 	List   []StreamInfo `json:"list,omitempty"`
 	Batch  wireBatch    `json:"batch,omitzero"`
 	Purged int64        `json:"purged,omitempty"`
+	Gaps   []uint64     `json:"gaps,omitempty"` // see StreamBatch.gaps
+	Open   bool         `json:"open,omitempty"` // with List: the node is a candidate for new streams
 
 	from string // the node that has answered
 	data []byte // the messages of Batch
@@ -217,7 +223,7 @@ func (t *streamTable) askPeers(ctx context.Context, r *streamRequest) iter.Seq2[
 
 // ask sends r to another node.
 func (t *streamTable) ask(ctx context.Context, node string, r *streamRequest) (answer streamAnswer, err error) {
-	if r.Op == opRead || r.Op == opFind || r.Op == opList {
+	if r.Op == opRead || r.Op == opFind || r.Op == opList || r.Op == opGap || r.Op == opIdle {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, streamCallTimeout+r.Query.Wait)
 		defer cancel()
@@ -268,7 +274,15 @@ func (t *streamTable) serve(ctx context.Context, r *streamRequest) (answer strea
 	s := e.homed(streamPrefix + r.Name)
 	switch {
 	case r.Op == opList:
-		return streamAnswer{List: e.Streams().Local()}, nil
+		return streamAnswer{List: e.Streams().Local(), Open: t.isOpen()}, nil
+	case r.Op == opGap:
+		t.handleGapReport(r.Name)
+		return answer, nil
+	case r.Op == opIdle:
+		if l := e.linkSessionOf(r.From); l != nil {
+			l.link.idle.Store(r.Idle)
+		}
+		return answer, nil
 	case s == nil && e.movedTo(streamPrefix+r.Name) == "":
 		return answer, ErrNoStream
 	case s == nil || !s.hasArrived():
@@ -282,6 +296,9 @@ func (t *streamTable) serve(ctx context.Context, r *streamRequest) (answer strea
 		answer.Info, err = s.ensureRecording(ctx)
 	case opRead:
 		answer.Batch, answer.data, err = s.readStream(ctx, &r.Query)
+		if !r.Query.Backward {
+			answer.Gaps = s.gapsBetween(r.Query.From, answer.Batch.Next)
+		}
 	case opPurge:
 		answer.Purged, err = s.trimStream(ctx, streamLimit{before: r.Before})
 		if err == nil {

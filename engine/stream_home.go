@@ -31,6 +31,8 @@ type stream struct {
 	offeredAt int64
 	definedAt int64 // when it last had a definition, or was first checked for one
 
+	seenQoS0 atomic.Bool // HasQoS0 is set; it can be read without a lock
+
 	changing sync.Mutex // held while a bookmark or the filters change; taken before Session.subMu
 }
 
@@ -40,10 +42,12 @@ type streamNote struct {
 	ID        string            `json:"id"`
 	Removed   uint64            `json:"removed,omitempty"` // see StreamBatch.Removed
 	Bookmarks map[string]string `json:"bookmarks,omitempty"`
+	Gaps      []uint64          `json:"gaps,omitempty"` // ascending; messages may be missing just before each of these offsets
+	HasQoS0   bool              `json:"qos0,omitempty"` // it has recorded a message that was published with QoS 0
 }
 
 func (n *streamNote) encode() string {
-	text, _ := json.Marshal(n) // it has only strings and a number
+	text, _ := json.Marshal(n) // it has no type that can fail
 	return string(text)
 }
 
@@ -61,7 +65,9 @@ func branchStream(x *StoredSession, now int64) {
 	age := min(max(time.Duration(now-x.CreatedAt), 0), 10*365*24*time.Hour)
 	note := &newStream(x.Username).streamNote
 	note.ID = originOf(note.ID) + "." + newStreamID()
-	x.Seq, x.CreatedAt, x.Username = x.Seq+moveSeqGap+uint64(age.Microseconds()), now, note.encode()
+	x.Seq += moveSeqGap + uint64(age.Microseconds())
+	note.addGap(x.Seq + 1) // the messages since the backup
+	x.CreatedAt, x.Username = now, note.encode()
 }
 
 func newStreamID() string { return rand.Text()[:12] }
@@ -87,12 +93,22 @@ func (e *Engine) streamSessions() (all []*Session) {
 	return all
 }
 
-// recordsQoS0 reports whether a stream can take a message that was published with QoS 0, and counts the message if not. Its
-// publisher has passed no limit, and cannot be slowed down.
+// recordsQoS0 reports whether a stream can take a message that was published with QoS 0. If not, it counts the message and marks a
+// gap. The publisher has passed no limit, and cannot be slowed down.
 func (s *Session) recordsQoS0(b *Batch, k *fanout) bool {
 	if du := &b.e.durable; du.store.Err() != nil || du.uncommitted() >= maxUncommitted {
 		b.dropped(s, k.refMessage(), DropQueueFull)
+		s.markGap(b, anyQoS, "the store could not take a QoS 0 message")
 		return false
+	}
+	if !s.stream.seenQoS0.Load() {
+		s.update(b, func(r recordEdit) {
+			if !s.stream.HasQoS0 && !r.hasEnded() {
+				s.stream.HasQoS0 = true
+				r.save()
+			}
+		})
+		s.stream.seenQoS0.Store(true)
 	}
 	return true
 }
@@ -182,6 +198,9 @@ func (t *streamTable) fire(*Batch) {
 	now := e.time()
 	e.setTimer(&t.timer, now+int64(tendInterval))
 	start(&t.tending, t.tend)
+	if t.hasUnsent() {
+		start(&t.reporting, t.reportUnsent)
+	}
 	if now >= t.checkAt.Load() {
 		start(&t.creating, t.createMissing)
 	}
@@ -197,6 +216,7 @@ func (t *streamTable) tend() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.locators, func(name string, _ *locator) bool { return t.definition(name) == nil })
+	maps.DeleteFunc(t.ceded, func(name string, _ int64) bool { return t.definition(name) == nil })
 	maps.DeleteFunc(t.gaps, func(name string, _ int64) bool { return t.definition(name) == nil })
 }
 
@@ -253,6 +273,9 @@ func (s *Session) applyFilters() error {
 	s.subMu.Unlock()
 	b := e.borrowBatch()
 	defer b.release()
+	if len(old) == 0 && len(filters) > 0 && s.hasRecorded() {
+		s.markGap(b, anyQoS, "it had stopped recording")
+	}
 	for _, f := range filters {
 		if slices.ContainsFunc(old, func(u *sub) bool { return u.name == f }) {
 			continue
@@ -267,6 +290,12 @@ func (s *Session) applyFilters() error {
 		}
 	}
 	return nil
+}
+
+// hasRecorded reports whether the stream s has ever had a message.
+func (s *Session) hasRecorded() (has bool) {
+	s.view(func(v sessionView) { has = v.status().queued > 0 || s.stream.Removed > 0 })
+	return has
 }
 
 // ensureRecording applies the stream's filters, and waits until they are persisted and known to the nodes that are up.
@@ -319,7 +348,7 @@ func (t *streamTable) createMissing() {
 	}
 }
 
-// create creates a defined stream on this node, unless it exists on any.
+// create creates a defined stream on this node, unless it exists on any, or another node is about to create it.
 //
 // Of two sessions with one client ID, the registry discards the older, which would be the stream with the history. The registry's
 // answer is therefore not enough: while the claim keeps other nodes from creating or moving the stream, each must say that it
@@ -341,6 +370,8 @@ func (t *streamTable) create(ctx context.Context, name string) error {
 	case h == nil:
 		_, err := t.add(name, Fence{})
 		return err
+	case t.cedes(ctx, name, h.Self()):
+		return errStreamNotCreated
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()

@@ -109,11 +109,12 @@ func (t *streamTable) countReader(r *reader, d int64) {
 type readerKey struct{ filter, stream string }
 
 // streamOf returns the stream to read: the one that covers the filter, or else the previous one, whose filters have been narrowed.
+// A stream that does not allow replay counts as not defined, so its readers wait.
 func (t *streamTable) streamOf(k readerKey) (name string, defined bool) {
 	if name, covered := t.e.Streams().Covering(k.filter); covered {
-		return name, true
+		k.stream = name
 	}
-	return k.stream, t.definition(k.stream) != nil
+	return k.stream, t.e.Streams().AllowsReplay(k.stream)
 }
 
 // isOver reports whether r will deliver nothing more. Session.mu is held.
@@ -354,11 +355,12 @@ func (r *reader) goBack(ctx context.Context, name string, at position) error {
 	return nil
 }
 
-// advance moves the position of r, and notes a gap if it passes the messages that have been removed. Session.mu is held.
+// advance moves the position of r, and notes a gap if it passes messages that are missing. Session.mu is held.
 func (r *reader) advance(offset uint64) {
 	if removed := r.batch.Removed; removed > 0 && r.offset <= removed && offset > removed {
 		r.noteGap()
 	}
+	r.gap = r.gap || r.batch.hasGap(r.offset, offset) // the stream's home has counted it
 	r.offset = max(r.offset, offset)
 }
 

@@ -115,12 +115,22 @@ var errBeyondEnd = errors.New("the offset is beyond the end of the stream, which
 // replayTimeout is how long a SUBSCRIBE waits for the home of a stream.
 const replayTimeout = 5 * time.Second
 
-// admitReplay completes x, which has passed the access rules and the hooks, as a replay subscription. If r then has a stream but no
-// result, the caller must call fetch and try again.
+// admitReplay completes x, whose filter has passed the access rules and the hooks, as a replay subscription. If r then has a stream
+// but no result, the caller must call fetch and try again. It may set b.unknown, like Conn.allowed.
 func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code packet.ReasonCode, reason string) {
 	t, s, filter := &b.e.streams, c.session, x.Filter
 	if x.Filter = r.prefix + filter; x.Share != "" || len(x.Filter) > packet.MaxString {
 		return packet.TopicFilterInvalid, "a plugin has changed the subscription into one that cannot be replayed"
+	}
+	if !c.allowed(b, ActionReplay, replayName(x.Filter), 0) {
+		if b.unknown == nil {
+			reason = "the access rules deny replay"
+		}
+		return packet.NotAuthorized, reason
+	}
+	name, covered := b.e.Streams().Covering(filter)
+	if covered && !b.e.Streams().AllowsReplay(name) {
+		return packet.NotAuthorized, "replay is turned off for the stream that records these topics"
 	}
 	s.subMu.Lock()
 	old := s.subs.get(x.Filter)
@@ -128,7 +138,6 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 	if old != nil && old.reader != nil { // most clients subscribe again after each connect
 		return packet.Success, ""
 	}
-	name, covered := b.e.Streams().Covering(filter)
 	who, pool := owner{b.e.groupOfClient(s.clientID), s.clientID}, &b.e.space.replays
 	switch {
 	case !covered && t.definitions.Load() == nil && len(b.e.streamSessions())+len(b.e.linkSessions()) > 0:

@@ -363,6 +363,9 @@ func TestStreamInBackup(t *testing.T) {
 		}
 		c.resume(r.roamer, 0)
 		c.want(r, all...)
+		if !slices.Equal(r.gaps, []string{"22"}) {
+			t.Errorf("gaps before %q, want one before the first message after the restore", r.gaps)
+		}
 	})
 }
 

@@ -180,9 +180,9 @@ func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) error {
 // Evaluate returns the verdict of rules alone on a full topic or filter. As in the authorization chain, the rules see a tenant's
 // topic without the prefix, and cannot allow a topic of another tenant.
 func (e *Engine) Evaluate(rules Authorizer, c *ClientInfo, action Action, name string) Verdict {
-	c, name, ok := e.forRules(c, name)
+	c, name, ok := e.forAction(c, action, name)
 	if !ok {
 		return Deny
 	}
-	return rules.Authorize(c, action, name)
+	return verdictOf(rules, c, action, name)
 }

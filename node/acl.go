@@ -132,6 +132,9 @@ func (a *accessRules) Authorize(c *engine.ClientInfo, action engine.Action, topi
 	return a.chain().Authorize(c, action, topic)
 }
 
+// DecidesReplay implements engine.ReplayAware.
+func (a *accessRules) DecidesReplay() bool { return true }
+
 // RuleFor implements engine.RuleNamer.
 func (a *accessRules) RuleFor(c *engine.ClientInfo, action engine.Action, topic string) string {
 	return a.chain().RuleFor(c, action, topic)

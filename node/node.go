@@ -292,6 +292,7 @@ func (n *Node) startEngine() error {
 	}
 	n.engine.SetLinkQueue(cfg.Bytes("cluster.link.max_queue_bytes"))
 	n.engine.SetSubackWait(cfg.Duration("cluster.link.suback_wait"))
+	n.engine.SetCatchUpWait(cluster.CatchUpWait)
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
 	}

@@ -40,7 +40,7 @@ func (n *Node) streamMetrics() (out []impl.Metric) {
 	}
 	for _, name := range names {
 		add("lacewing_stream_readers", "Replay subscriptions to the stream on this node.", name, false, readers[name].Readers)
-		add("lacewing_stream_gaps_total", "Times that messages were removed from the stream before a reader on this node had reached them.", name, true, readers[name].Gaps)
+		add("lacewing_stream_gaps_total", "Times that the stream may have missed messages while it was on this node, or removed messages before a reader on this node had reached them.", name, true, readers[name].Gaps)
 	}
 	running, refused := n.mgmt.services.Streams.QueryStats()
 	return append(out,

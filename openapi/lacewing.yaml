@@ -2967,6 +2967,7 @@ components:
         filters: {type: array, minItems: 1, maxItems: 100, items: {type: string}, description: The topic filters to record. They cannot start with `$`.}
         max_age: {type: string, description: 'Older messages are removed. It is a duration such as `12h` or `30d`, or `0` for no limit. The default is `7d`.'}
         max_size: {type: string, description: 'The oldest messages are removed above this size, such as `500MB`. `0` means no limit. The default is `1GB`.'}
+        replay: {type: boolean, description: 'Whether MQTT clients may read the stream through `$replay/` subscriptions. The default is `true`.'}
       example: {name: plant, filters: ['sensors/#'], max_age: 30d, max_size: 1GB}
 
     Stream:
@@ -2979,6 +2980,7 @@ components:
         max_size: {type: string}
         max_age_seconds: {type: integer, format: int64, description: 0 means no limit.}
         max_size_bytes: {type: integer, format: int64, description: 0 means no limit.}
+        replay: {type: boolean, description: Whether MQTT clients may read the stream. Absent if the stream has no definition.}
         source:
           type: string
           description: Where the stream is defined. A definition in a configuration file is read-only. `none` means that the definition was removed and the messages remain.
@@ -3001,7 +3003,7 @@ components:
         oldest: {type: string, format: date-time, description: Absent if the stream is empty.}
         newest: {type: string, format: date-time, description: Absent if the stream is empty.}
         readers: {type: integer, format: int64, description: Replay subscriptions on all nodes.}
-        gaps: {type: integer, format: int64, description: 'How often messages were removed before a reader had reached them, since each node started.'}
+        gaps: {type: integer, format: int64, description: 'How often the stream may have missed messages, or removed messages before a reader had reached them, since each node started.'}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`. Absent if the stream has no definition.', x-go-type-skip-optional-pointer: true}
       example:
         {name: plant, filters: ['sensors/#'], max_age: 30d, max_size: 1GB, max_age_seconds: 2592000, max_size_bytes: 1073741824, source: api, state: recording,

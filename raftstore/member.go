@@ -81,10 +81,10 @@ func (s *Store) FeatureLevel() int {
 // that has never had peers or imported data, so a node of any release can join it.
 func (s *Store) LogLevel() int {
 	switch {
+	case s.fsm.view().streams.version > 0:
+		return s.fsm.view().streams.level()
 	case s.fsm.view().lists.used:
 		return ListsLevel
-	case s.fsm.view().streams.version > 0:
-		return StreamsLevel
 	case tree.Len(s.fsm.view().banLengths) > 0:
 		return BanRangeLevel
 	case s.fsm.view().access.used:

@@ -10,6 +10,9 @@ import (
 // StreamsLevel is the feature level that streams require.
 const StreamsLevel = 9
 
+// NoReplayLevel is the feature level that [Stream.NoReplay] requires, because an older node would not enforce it.
+const NoReplayLevel = 10
+
 // ErrStreamsChanged means that another change of the streams came first. Nothing has changed.
 var ErrStreamsChanged = errors.New("the streams were changed at the same time")
 
@@ -19,6 +22,16 @@ type Stream struct {
 	Filters []string `json:"filters"`
 	MaxAge  string   `json:"max_age"`
 	MaxSize string   `json:"max_size"`
+
+	NoReplay bool `json:"no_replay,omitempty"`
+}
+
+// level returns the feature level that d requires.
+func (d Stream) level() int {
+	if d.NoReplay {
+		return NoReplayLevel
+	}
+	return StreamsLevel
 }
 
 // maxStreamText is the largest total size of a stream's fields, in bytes.
@@ -62,7 +75,7 @@ func (s *Store) DeleteStream(ctx context.Context, checked View, name string) err
 }
 
 func (s *Store) changeStream(ctx context.Context, c changeStream) error {
-	if err := firstOf(checkName("name", c.Stream.Name, maxName), s.RequireLevel(StreamsLevel)); err != nil {
+	if err := firstOf(checkName("name", c.Stream.Name, maxName), s.RequireLevel(c.Stream.level())); err != nil {
 		return err
 	}
 	err := s.do(ctx, cmdChangeStream, c)
@@ -83,6 +96,15 @@ func (t *streamTable) apply(c *changeStream) (outcome, changes) {
 		t.byName = tree.Put(t.byName, c.Stream.Name, c.Stream)
 	}
 	return done, changed(Streams)
+}
+
+// level returns the feature level that a table which has been used requires.
+func (t *streamTable) level() int {
+	level := StreamsLevel
+	for _, def := range all(t.byName) {
+		level = max(level, def.level())
+	}
+	return level
 }
 
 func (t *streamTable) write(w *streamWriter) {
@@ -107,5 +129,5 @@ func (s *Store) localizeStreams(st *state) error {
 		return nil
 	}
 	st.streams.version = now + requestsAhead
-	return s.RequireLevel(StreamsLevel)
+	return s.RequireLevel(st.streams.level())
 }

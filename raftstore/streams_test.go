@@ -43,3 +43,13 @@ func TestStreams(t *testing.T) {
 		t.Error("the stream was not deleted")
 	}
 }
+
+func TestStreamWithoutReplayNeedsItsLevel(t *testing.T) {
+	s, err := Open(Options{Dir: t.TempDir()})
+	testkit.Must(t, err)
+	defer s.Close()
+	testkit.Must(t, s.PutStream(t.Context(), s.View(), Stream{Name: "s", Filters: []string{"#"}, NoReplay: true}))
+	if got := s.LogLevel(); got != NoReplayLevel {
+		t.Errorf("a node of level %d could join, and would allow replay", got)
+	}
+}

@@ -2,6 +2,8 @@ package streams
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,7 +16,7 @@ import (
 
 func TestStreamsInACluster(t *testing.T) {
 	t.Parallel()
-	settings := []string{"stream.file.filters=f/#", "cluster.replication.restart_grace=0"}
+	settings := []string{"stream.file.filters=f/#", "cluster.replication.restart_grace=0", "cluster.handover_timeout=0"}
 	nodes, server := testnode.Cluster(t, settings, settings, settings), newReceiver(t)
 	await(t, nodes[0], "state recording", "streams", "show", "file")
 	run(t, nodes[1], "created stream plant", "streams", "add", "plant", "s/#")
@@ -69,6 +71,43 @@ func TestStreamsInACluster(t *testing.T) {
 
 	await(t, third, "deleted stream plant", "streams", "delete", "plant")
 	run(t, other, "stream plant does not exist", "streams", "show", "plant")
+}
+
+func TestGracefulShutdownLeavesNoHole(t *testing.T) {
+	t.Parallel()
+	settings := []string{"stream.s.filters=s/#", "cluster.replication.copies=1"}
+	nodes := testnode.Cluster(t, settings, settings, settings)
+	await(t, nodes[0], "state recording", "streams", "show", "s")
+	isHome := func(n *testnode.Broker) bool { return len(n.Engine().Streams().Local()) > 0 }
+	i := slices.IndexFunc(nodes, isHome)
+	home, other := nodes[i], nodes[(i+1)%3]
+	run(t, other, "created stream", "streams", "add", "second", "t/#")
+	run(t, other, "created stream", "streams", "add", "third", "u/#")
+	if !isHome(other) || !isHome(nodes[(i+2)%3]) {
+		t.Error("three streams were not spread over three nodes")
+	}
+
+	p := testnode.Connect(t, other.Address(), "p", "s/#")
+	var sent []string
+	send := func() {
+		sent = append(sent, strconv.Itoa(len(sent)))
+		p.Say("s/1", 0, sent[len(sent)-1])
+		p.Want("s/1", 0, sent[len(sent)-1])
+	}
+	out, _ := follow(t, other, "s/#")
+	send()
+	awaitPayloads(t, out, "0")
+	var stopped atomic.Bool
+	go func() {
+		defer stopped.Store(true)
+		home.Stop()
+	}()
+	for !stopped.Load() {
+		send()
+	}
+	send()
+	awaitPayloads(t, out, strings.Join(sent, " "))
+	run(t, other, "gaps 0", "streams", "show", "s")
 }
 
 func TestJoinWithStreams(t *testing.T) {

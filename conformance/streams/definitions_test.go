@@ -49,7 +49,7 @@ func TestLifeOfAStream(t *testing.T) {
 	run(t, b, "messages 3", "streams", "show", "plant")
 	run(t, b, "readers 1", "streams", "show", "plant")
 	run(t, b, "gets the message from stream plant", "explain", "s/1", "--to", "reader")
-	run(t, b, "matches no replay subscription", "acl", "all-clients", "set", "deny subscribe $replay/#", "deny subscribe secret/#")
+	run(t, b, "matches no replay subscription", "acl", "all-clients", "set", "deny subscribe $replay/s/#", "deny subscribe secret/#")
 	run(t, b, "subscribe is denied", "auth", "test", "--client", "x", "--topic", "$replay/all/secret/1")
 	read(t, b, "a b c", "#", "--stream", "plant")
 	run(t, b, "removed 0 messages", "streams", "purge", "plant", "--before", "0")
@@ -116,6 +116,35 @@ func TestApplyStreams(t *testing.T) {
 	run(t, b, "source none", "streams", "show", "a")
 	apply("stream a", `{a: {filters: ["x/#"]}}`, "--prune")
 	read(t, b, "kept", "x/#")
+}
+
+func TestReplayCanBeDenied(t *testing.T) {
+	t.Parallel()
+	b, file := testnode.Start(t, "stream.file.filters=f/#", "stream.file.replay=off"), filepath.Join(t.TempDir(), "lacewing.yaml")
+	want := func(allowed bool, filter string) {
+		t.Helper()
+		if err := testnode.Connect(t, b.Address(), "reader").Subscribe(filter, 1); (err == nil) != allowed {
+			t.Errorf("%s: got %v", filter, err)
+		}
+	}
+	want(false, "$replay/all/f/#")
+	run(t, b, "clients cannot replay it", "streams", "add", "s", "s/#", "--replay=false")
+	run(t, b, "clients cannot replay it", "streams", "set", "s", "--max-age", "1d")
+	run(t, b, "replay off", "streams", "show", "s")
+	run(t, b, "replay: false", "export")
+	testnode.Connect(t, b.Address(), "p").Say("s/1", 1, "kept")
+	want(false, "$replay/all/s/#")
+	read(t, b, "kept", "s/#")
+	testkit.Must(t, os.WriteFile(file, []byte(`{version: 1, streams: {s: {filters: ["s/#"], replay: true}}}`), 0o600))
+	run(t, b, "stream s", "apply", file)
+	want(true, "$replay/all/s/#")
+
+	run(t, b, "", "acl", "all-clients", "set", "deny subscribe $replay/+/s/door")
+	want(false, "$replay/all/s/#")
+	want(true, "$replay/all/s/1")
+	want(true, "s/door")
+	run(t, b, "subscribe is denied", "auth", "test", "--client", "x", "--topic", "$replay/all/s/door")
+	run(t, b, "subscribe is allowed", "auth", "test", "--client", "x", "--topic", "$replay/all/s/1")
 }
 
 func TestAmbiguousUnitsAreRefused(t *testing.T) {

@@ -25,6 +25,9 @@
 //   - If the client's authenticator accepts other spellings of a name (ignoring case, accents, blanks and width), a
 //     deny rule applies to those spellings too.
 //
+// Only a topic that begins with $replay/ decides whether a client may replay what it may subscribe to. In a deny rule, such a
+// topic matches like {overlap, Filter}.
+//
 // Once built, Rules are safe for concurrent use.
 package acl
 
@@ -126,12 +129,16 @@ type rule struct {
 	selector selector
 	publish  bool
 	subscr   bool
-	topics   []pattern // nil matches every topic
+	topics   []pattern // nil matches every topic, but no replay
+	replays  bool      // it matches every replay
 }
 
 func (u *rule) matches(c *engine.ClientInfo, action engine.Action, name string) bool {
-	if action == engine.ActionPublish && !u.publish || action == engine.ActionSubscribe && !u.subscr || !u.selector.is(c) {
+	if action == engine.ActionPublish && !u.publish || action != engine.ActionPublish && !u.subscr || !u.selector.is(c) {
 		return false
+	}
+	if action == engine.ActionReplay {
+		return u.replays || slices.ContainsFunc(u.topics, func(p pattern) bool { return p.namesReplay() && p.matches(c, name) })
 	}
 	for i := range u.topics {
 		if u.topics[i].matches(c, name) {
@@ -211,6 +218,7 @@ func Parse(name string, r io.Reader) (*Rules, error) {
 }
 
 var (
-	_ engine.Authorizer = (*Rules)(nil)
-	_ engine.RuleNamer  = (*Rules)(nil)
+	_ engine.Authorizer  = (*Rules)(nil)
+	_ engine.RuleNamer   = (*Rules)(nil)
+	_ engine.ReplayAware = (*Rules)(nil)
 )

@@ -16,6 +16,7 @@ func (r *Rules) ForAnyLogin() engine.Authorizer {
 		switch {
 		case !slices.ContainsFunc(u.topics, dependsOnLogin):
 		case allow:
+			u.replays = slices.ContainsFunc(u.topics, func(p pattern) bool { return p.namesReplay() })
 			u.topics = nil
 		default:
 			u.topics = slices.DeleteFunc(slices.Clone(u.topics), dependsOnLogin)

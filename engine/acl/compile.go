@@ -106,6 +106,9 @@ func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {
 		c.warnings = append(c.warnings, t.fault("%s in %s is literal text because it is not a whole level; "+
 			"write ${username} or ${clientid} within a level, or ${%%} for a literal %%", stray, clip(t)))
 	}
+	if warning := ReplayWarning(t.word); warning != "" {
+		c.warnings = append(c.warnings, t.fault("%s", warning))
+	}
 	p.setParts(parts)
 	return p, nil
 }

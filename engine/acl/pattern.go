@@ -36,6 +36,7 @@ func (p *pattern) setParts(parts []part) (open bool) {
 	}
 	open = p.text == "" || p.text[0] == '+' || p.text[0] == '#'
 	p.noSys = open && !p.deny
+	p.overlap = p.overlap || p.deny && !p.equal && p.namesReplay() // a wider filter must not get around the rule
 	return open
 }
 

@@ -111,6 +111,9 @@ func (c Chain) Authorize(client *engine.ClientInfo, action engine.Action, topic 
 	return c.Next.Authorize(client, action, topic)
 }
 
+// DecidesReplay implements engine.ReplayAware.
+func (c Chain) DecidesReplay() bool { return true }
+
 // RuleFor implements engine.RuleNamer.
 func (c Chain) RuleFor(client *engine.ClientInfo, action engine.Action, topic string) string {
 	v, l := c.decide(client, func(r *acl.Rules) engine.Verdict { return r.Authorize(client, action, topic) })
@@ -146,6 +149,9 @@ func (a anyLogin) Authorize(client *engine.ClientInfo, action engine.Action, top
 	}
 	return a.next.Authorize(client, action, topic)
 }
+
+// DecidesReplay implements engine.ReplayAware.
+func (a anyLogin) DecidesReplay() bool { return true }
 
 var (
 	_ engine.RuleNamer      = Chain{}

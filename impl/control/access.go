@@ -57,8 +57,13 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 		filter = rest
 	}
 	filter, _ = topic.CutLocal(filter)
-	_, filter, _ = topic.CutReplay(filter)
+	start, filter, isReplay := topic.CutReplay(filter)
 	out.Subscribe = h.testTopic(ctx, &client, d.Rules, engine.ActionSubscribe, client.Mountpoint+filter)
+	if isReplay && out.Subscribe.Allowed {
+		if replay := h.testTopic(ctx, &client, d.Rules, engine.ActionReplay, engine.ReplayName(start, client.Mountpoint+filter)); !replay.Allowed {
+			out.Subscribe = replay
+		}
+	}
 	return out, nil
 }
 

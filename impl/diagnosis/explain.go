@@ -165,7 +165,7 @@ func (m *Monitor) explainReplay(w *messagePath, connected bool, subs []engine.Su
 		_, filter, isReplay := topic.CutReplay(u.Filter)
 		return isReplay && topic.ValidFilter(filter) && topic.Match(filter, w.Message.Topic)
 	})
-	if !recorded || i < 0 {
+	if !recorded || i < 0 || !m.o.Engine.Streams().AllowsReplay(stream) {
 		return false
 	}
 	w.Later = w.Later || !connected
@@ -176,7 +176,9 @@ func (m *Monitor) explainReplay(w *messagePath, connected bool, subs []engine.Su
 // explainRecording reports whether a stream records the message, and adds a step if so.
 func (m *Monitor) explainRecording(w *messagePath) bool {
 	name, recorded := m.o.Engine.Streams().Covering(w.Message.Topic)
-	if recorded {
+	if recorded && !m.o.Engine.Streams().AllowsReplay(name) {
+		w.step(m, api.StepStageRoutes, api.StepOutcomeNote, "", "stream %s records the message, but its replay is turned off", name)
+	} else if recorded {
 		w.step(m, api.StepStageRoutes, api.StepOutcomeNote, "", "stream %s records the message, so clients can read it through a $replay/ subscription", name)
 	}
 	return recorded

@@ -68,14 +68,15 @@ export const chooseField = () =>
 		run: async ({ path }) => refine({ field: path.trim() }),
 	})
 
-type Definition = Record<'filters' | 'max_age' | 'max_size', string>
+type Definition = Record<'filters' | 'max_age' | 'max_size' | 'replay', string>
 
 const definitionFields = (stream?: Stream): Record<keyof Definition, DialogField<keyof Definition>> => ({
 	filters: { label: s.filters, type: 'text', value: stream?.filters.join('\n'), placeholder: 'sensors/#', hint: s.filters_about, required: true, mono: true, blame: /filter|overlap/i },
 	max_age: { label: s.max_age, type: 'duration', value: normalize('duration', stream?.max_age || '7d'), hint: s.max_age_about, required: true, blame: /max_age/ },
 	max_size: { label: s.max_size, type: 'bytesize', value: normalize('bytesize', stream?.max_size || '1GB'), hint: s.max_size_about, required: true, blame: /max_size/ },
+	replay: { label: s.replay, type: 'flag', value: String(stream?.replay ?? true), hint: s.replay_about },
 })
-const specOf = ({ filters, max_age, max_size }: Definition) => ({ filters: filters.split('\n').map((line) => line.trim()).filter(Boolean), max_age, max_size })
+const specOf = ({ filters, max_age, max_size, replay }: Definition) => ({ filters: filters.split('\n').map((line) => line.trim()).filter(Boolean), max_age, max_size, replay: replay === 'true' })
 
 const withWarnings = (message: string, { warnings = [] }: Stream) => [message, ...warnings.map(sentence)].join(' ')
 

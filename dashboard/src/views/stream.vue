@@ -40,7 +40,7 @@ const tiles = computed((): Fact[] => {
 		{ name: t.mqtt.messages, value: count(now.messages), note: now.node && s.home(now.node) },
 		{ name: s.size, value: binaryBytes(now.bytes), note: s.limit(sizeLimit(now)) },
 		{ name: s.oldest, value: since(now.oldest), about: moment(now.oldest), note: s.limit(ageLimit(now)) },
-		{ name: s.readers, value: count(now.readers), about: s.readers_about },
+		{ name: s.readers, value: count(now.readers), about: s.readers_about, note: now.replay === false ? s.replay_off : undefined },
 		{ name: s.gaps, value: count(now.gaps), about: s.gaps_about, bad: now.gaps > 0 },
 	]
 })

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -220,6 +221,9 @@ func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.U
 			if kind := removedPrefixes[prefix]; kind != "" && len(out.Warnings) == 0 {
 				out.Warnings = append(out.Warnings, fmt.Sprintf("%s: %.100q matches no %s subscription, because the prefix is removed before the rules are checked", accesslist.Describe(l.Username), r.Topic, kind))
 			}
+			if warning := acl.ReplayWarning(strings.TrimPrefix(r.Topic, "eq ")); warning != "" && len(out.Warnings) == 0 {
+				out.Warnings = append(out.Warnings, accesslist.Describe(l.Username)+": "+warning)
+			}
 		}
 	}
 	if !enabled {
@@ -284,4 +288,4 @@ const (
 )
 
 // removedPrefixes names the kinds of subscription whose first level the access rules do not see.
-var removedPrefixes = map[string]string{"$share": "shared", "$queue": "shared", "$replay": "replay"}
+var removedPrefixes = map[string]string{"$share": "shared", "$queue": "shared"}

@@ -28,6 +28,8 @@ var Keys = []config.Key{
 		Doc: "Age at which messages are removed from the stream. 0 means no limit."},
 	{Name: "stream.$name.max_size", Type: config.Bytesize, Default: DefaultMaxSize, Hot: true,
 		Doc: "Size of the topics, payloads and properties above which the oldest messages are removed from the stream. 0 means no limit."},
+	{Name: "stream.$name.replay", Type: config.Flag, Default: "on", Hot: true,
+		Doc: "Whether MQTT clients may read the stream through $replay/ subscriptions. The API, the console and rules can read it in either case."},
 }
 
 // Definition describes a stream. Its limits are in the syntax of the configuration file.
@@ -48,7 +50,7 @@ const minPlainSize = 1 << 20
 
 // parse converts a definition for the engine.
 func parse(d Definition) (out engine.StreamDefinition, err error) {
-	out.Name, out.Filters = d.Name, d.Filters
+	out.Name, out.Filters, out.NoReplay = d.Name, d.Filters, d.NoReplay
 	if err := CheckPeriod(d.MaxAge); err != nil {
 		return out, fmt.Errorf("stream %s: max_age %w", d.Name, err)
 	}
@@ -91,7 +93,9 @@ func Check(defs ...Definition) error {
 func readFile(cfg *config.Config) (defs []Definition) {
 	for _, name := range cfg.Instances("stream.$name.filters") {
 		p := "stream." + name + "."
-		defs = append(defs, Definition{Name: name, Filters: cfg.List(p + "filters"), MaxAge: cfg.Raw(p + "max_age"), MaxSize: cfg.Raw(p + "max_size")})
+		defs = append(defs, Definition{
+			Name: name, Filters: cfg.List(p + "filters"), MaxAge: cfg.Raw(p + "max_age"), MaxSize: cfg.Raw(p + "max_size"), NoReplay: !cfg.Bool(p + "replay"),
+		})
 	}
 	return defs
 }
@@ -123,7 +127,7 @@ func CheckReload(old, next *config.Config, view raftstore.View) error {
 func isSame(a, b Definition) bool {
 	x, _ := parse(a) // an invalid limit counts as none
 	y, _ := parse(b)
-	return x.Name == y.Name && slices.Equal(x.Filters, y.Filters) && x.MaxAge == y.MaxAge && x.MaxBytes == y.MaxBytes
+	return x.Name == y.Name && slices.Equal(x.Filters, y.Filters) && x.MaxAge == y.MaxAge && x.MaxBytes == y.MaxBytes && x.NoReplay == y.NoReplay
 }
 
 // catalog holds the definitions that apply on a node. It is immutable.

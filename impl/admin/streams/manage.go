@@ -124,7 +124,7 @@ func (s *Service) describe(c *catalog, name string, info engine.StreamInfo, miss
 	}
 	limits, _ := parse(d) // the error of a stored definition is its problem
 	out.Filters, out.MaxAge, out.MaxSize, out.Etag = d.Filters, d.MaxAge, d.MaxSize, admin.ETag(s.cluster.Store.View(), d)
-	out.MaxAgeSeconds, out.MaxSizeBytes = int64(limits.MaxAge/time.Second), limits.MaxBytes
+	out.MaxAgeSeconds, out.MaxSizeBytes, out.Replay = int64(limits.MaxAge/time.Second), limits.MaxBytes, new(!d.NoReplay)
 	out.Source, out.Problem = api.StreamFromAPI, conv.NonZero(s.problemOf(d, out.State, info))
 	if c.isInFile(name) {
 		out.Source = api.StreamFromFile
@@ -173,8 +173,9 @@ func (s *Service) SaveStream(ctx context.Context, name string, spec api.StreamSp
 		old, exists := view.Stream(name)
 		d := Definition{
 			Name: name, Filters: spec.Filters,
-			MaxAge:  strings.TrimSpace(conv.Or(spec.MaxAge, cmp.Or(old.MaxAge, DefaultMaxAge))),
-			MaxSize: strings.TrimSpace(conv.Or(spec.MaxSize, cmp.Or(old.MaxSize, DefaultMaxSize))),
+			MaxAge:   strings.TrimSpace(conv.Or(spec.MaxAge, cmp.Or(old.MaxAge, DefaultMaxAge))),
+			MaxSize:  strings.TrimSpace(conv.Or(spec.MaxSize, cmp.Or(old.MaxSize, DefaultMaxSize))),
+			NoReplay: !conv.Or(spec.Replay, !old.NoReplay),
 		}
 		if err := Check(d); err != nil {
 			return invalid("%v", err)

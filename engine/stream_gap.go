@@ -1,0 +1,217 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// This file marks the places at which a stream may have missed messages. A mark is the offset that the next message gets. It is
+// staged before that message, so no reader can pass it unnoticed.
+//
+// A node that drops a message knows that, and reports it to the stream's home. Nobody knows what a crash or a broken link has
+// lost, but only QoS 0 messages can be lost in that way. Those events therefore mark only the streams that have recorded such messages.
+
+// lossKind says which messages may have been lost.
+type lossKind bool
+
+const (
+	onlyQoS0 lossKind = false
+	anyQoS   lossKind = true
+)
+
+// maxStreamGaps limits the marks of one stream.
+const maxStreamGaps = 256
+
+// addGap adds a mark, and reports whether it is new. At the limit, the mark that is closest to its successor gives way. Readers
+// are then told of that gap a little later.
+func (n *streamNote) addGap(offset uint64) bool {
+	if len(n.Gaps) > 0 && n.Gaps[len(n.Gaps)-1] >= offset {
+		return false
+	}
+	gaps := append(slices.DeleteFunc(n.Gaps, func(at uint64) bool { return at <= n.Removed }), offset)
+	if len(gaps) > maxStreamGaps {
+		closest := 0
+		for i := range len(gaps) - 1 {
+			if gaps[i+1]-gaps[i] < gaps[closest+1]-gaps[closest] {
+				closest = i
+			}
+		}
+		gaps = slices.Delete(gaps, closest, closest+1)
+	}
+	n.Gaps = gaps
+	return true
+}
+
+// gapsBetween returns the marks of the stream s from the offset from up to, but not including, the offset to.
+func (s *Session) gapsBetween(from, to uint64) (gaps []uint64) {
+	s.view(func(sessionView) {
+		for _, at := range s.stream.Gaps {
+			if from <= at && at < to {
+				gaps = append(gaps, at)
+			}
+		}
+	})
+	return gaps
+}
+
+// hasGap reports whether a reader passes a mark if it moves from one offset to the message with another.
+func (b *StreamBatch) hasGap(from, to uint64) bool {
+	i, _ := slices.BinarySearch(b.gaps, from)
+	return i < len(b.gaps) && b.gaps[i] <= to
+}
+
+// markGap marks the end of the stream s, and counts that. A forwarding stub passes a known loss on to the new home.
+func (s *Session) markGap(b *Batch, lost lossKind, cause string) {
+	e, name, added := s.e, s.streamName(), false
+	s.update(b, func(r recordEdit) {
+		switch mv := s.moving.Load(); {
+		case r.hasEnded() || lost == onlyQoS0 && !s.stream.HasQoS0:
+		case mv != nil && mv.out != nil:
+			e.streams.addUnsent(unsentKey{mv.out.to, name})
+		case s.stream.addGap(r.newest() + 1):
+			added = true
+			r.save()
+		}
+	})
+	if !added {
+		return
+	}
+	t := &e.streams
+	if e.guest != nil { // nobody reads a guest's counts
+		t = &e.guest.host.streams
+	}
+	t.mu.Lock()
+	t.gaps[name]++
+	t.mu.Unlock()
+	if suppressed, ok := mayLog(&t.gapLog, t.e.time()); ok {
+		e.log.Warn("stream may have missed messages", "stream", name, "cause", cause, loglimit.Key, suppressed)
+	}
+}
+
+// markGaps calls markGap for all streams of this engine.
+func (t *streamTable) markGaps(lost lossKind, cause string) {
+	b := t.e.borrowBatch()
+	defer b.release()
+	for _, s := range t.e.streamSessions() {
+		s.markGap(b, lost, cause)
+	}
+}
+
+// noteLinkLoss handles the end of a link's connection, or with anyQoS, of its session l.
+func (t *streamTable) noteLinkLoss(l *Session, lost lossKind) {
+	if !l.link.idle.Load() && !l.link.guest.Load() && !t.e.closing.Load() { // after a shutdown, the restore marks the gap
+		t.markGaps(lost, "the link to another node was lost")
+	}
+}
+
+// noteLinkOpened handles a new connection to a peer. Unless it resumes the link, the peer's queue for this node is lost.
+func (t *streamTable) noteLinkOpened(o LinkOptions) {
+	if l := t.e.linkSessionOf(o.Peer); l != nil {
+		if !o.Resume {
+			t.noteLinkLoss(l, anyQoS)
+		}
+		l.link.idle.Store(false)
+	}
+}
+
+// AnnounceIdle tells the other nodes that this node has no clients and has sent them all its messages, or that this is no longer so.
+// Their streams get no gap if its links close meanwhile. A node that does not answer is skipped, and marks a gap.
+func (k Streams) AnnounceIdle(ctx context.Context, idle bool) {
+	t := k.t
+	h := t.e.registry()
+	if h == nil || len(t.defined()) == 0 {
+		return
+	}
+	if idle {
+		if t.report(ctx); t.hasUnsent() {
+			return
+		}
+	}
+	for range t.askPeers(ctx, &streamRequest{Op: opIdle, From: h.Self(), Idle: idle}) {
+	}
+}
+
+// unsentKey stands for the dropped messages of a stream that were meant for a node. Only that node knows whether it has the stream.
+type unsentKey struct {
+	node   string // "" for this node
+	stream string // "" if this node had no definitions yet
+}
+
+// noteUnsent handles a message that the link session l has dropped. It takes only a leaf lock.
+func (t *streamTable) noteUnsent(l *Session, name, reason string) {
+	if reason == DropExpired { // a read would skip it anyway
+		return
+	}
+	key := unsentKey{node: strings.TrimPrefix(l.clientID, LinkPrefix)}
+	all := t.definitions.Load()
+	if all == nil {
+		t.addUnsent(key)
+		return
+	}
+	for _, d := range *all {
+		if slices.ContainsFunc(d.Filters, func(f string) bool { return topic.Match(f, name) }) {
+			key.stream = d.Name
+			t.addUnsent(key)
+			return
+		}
+	}
+}
+
+func (t *streamTable) addUnsent(key unsentKey) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unsent[key] = true
+}
+
+func (t *streamTable) hasUnsent() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.unsent) > 0
+}
+
+func (t *streamTable) reportUnsent() { t.report(t.e.ctx) }
+
+// report tells the nodes about the messages that were dropped for them. It keeps the entries of those that cannot be reached.
+func (t *streamTable) report(ctx context.Context) {
+	t.mu.Lock()
+	keys := slices.Collect(maps.Keys(t.unsent))
+	t.mu.Unlock()
+	for _, key := range keys {
+		l := t.e.linkSessionOf(key.node)
+		if l != nil && l.conn.Load() == nil {
+			continue
+		}
+		t.mu.Lock()
+		delete(t.unsent, key) // first, so that a drop during the call is reported too
+		t.mu.Unlock()
+		if key.node == "" {
+			t.handleGapReport(key.stream)
+		} else if l != nil {
+			// Any other error is from a release without marks.
+			if _, err := t.ask(ctx, key.node, &streamRequest{Op: opGap, Name: key.stream}); errors.Is(err, ErrStreamUnavailable) {
+				t.addUnsent(key)
+			}
+		}
+	}
+}
+
+// handleGapReport marks a gap because messages for the named stream were dropped on their way to this node.
+func (t *streamTable) handleGapReport(name string) {
+	const cause = "a node has dropped messages for it"
+	e := t.e
+	if name == "" {
+		t.markGaps(onlyQoS0, cause)
+	} else if s := e.homed(streamPrefix + name); s != nil {
+		b := e.borrowBatch()
+		defer b.release()
+		s.markGap(b, anyQoS, cause)
+	} else if node := e.movedTo(streamPrefix + name); node != "" {
+		t.addUnsent(unsentKey{node, name})
+	}
+}

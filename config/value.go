@@ -211,6 +211,15 @@ func (k *Key) checkRange(n float64, unit string) error {
 
 // parseRate parses an amount per second with an optional burst size ("100,500"), or EMQ's form with an amount and a
 // period. For example, "10,1m" allows ten at once and then one every six seconds.
+// ParseRate parses a rate in the syntax of the configuration file, such as 100,500.
+func ParseRate(text string) (perSecond float64, burst int64, err error) {
+	var v value
+	if err := v.parseRate(text); err != nil {
+		return 0, 0, fmt.Errorf("%q %w", text, err)
+	}
+	return v.frac, v.num2, nil
+}
+
 func (v *value) parseRate(text string) error {
 	amount, second, both := strings.Cut(text, ",")
 	second = strings.TrimSpace(second)

@@ -74,7 +74,7 @@ variable LACEWING_PASSWORD, or from a prompt.`,
 	c.AddCommand(
 		s.statusCommand(), s.clusterCommand(), s.brokerCommand(), s.clientsCommand(), s.eventsCommand(), s.sessionsCommand(), s.subscriptionsCommand(),
 		s.routesCommand("routes"), s.topicsCommand(), s.publishCommand(),
-		s.streamsCommand(), s.rulesCommand(), s.sinksCommand(), s.bridgesCommand(), s.webhookCommand(),
+		s.streamsCommand(), s.tenantsCommand(), s.rulesCommand(), s.sinksCommand(), s.bridgesCommand(), s.webhookCommand(),
 		s.pluginsCommand(), s.listenersCommand(), s.certificatesCommand(), s.configCommand(), s.adminsCommand(), s.apiKeysCommand(), s.auditCommand(),
 		s.withBulkCommands(s.usersCommand()), s.withBulkCommands(s.clientidCommand()), s.bannedCommand(), s.authCommand(), s.aclCommand(), s.alarmsCommand(),
 		s.logCommand(), s.traceCommand(), s.vmCommand(), s.retainerCommand(), s.storeCommand(), s.backupCommand(), s.restoreCommand(), s.reloadCommand(),

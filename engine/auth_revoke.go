@@ -25,7 +25,8 @@ const (
 // Login describes how a client logged in.
 type Login struct {
 	ClientID, Username         string
-	FoldClientID, FoldUsername bool // as in ClientInfo
+	Tenant                     string // "" if there is none
+	FoldClientID, FoldUsername bool   // as in ClientInfo
 	Addr                       netip.Addr
 	Account                    Account   // from the Decision
 	PeerCert                   *PeerCert // nil if there is none
@@ -90,7 +91,7 @@ func (c *Conn) recheckLogin(b *Batch) {
 		return
 	}
 	why := (*check)(Login{
-		ClientID: c.session.clientID, Username: c.username, FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
+		ClientID: c.session.clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
 		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, PeerCert: c.info.PeerCert, EnableBan: c.zone.load().EnableBan,
 	})
 	if why == "" || c.ended.Load() {

@@ -197,6 +197,8 @@ func (n *Node) checkLogin(l engine.Login) string {
 		_, exists = view.Credential("auth_clientid", l.ClientID)
 	}
 	switch {
+	case n.lacksTenant(l):
+		return "a tenant with the client's prefix was added"
 	case !exists:
 		return "the client's user was deleted"
 	case l.EnableBan && view.Disconnects(l.ClientID, l.Username, l.FoldClientID, l.FoldUsername, l.Addr, time.Now()):

@@ -15,10 +15,12 @@ func (n *Node) guestEngine(home string) *engine.Engine {
 	return n.cluster.GuestEngine(home)
 }
 
-// rejectDuringRestore starts or stops rejecting clients. The first client that returns must find the restored streams.
+// rejectDuringRestore starts or stops rejecting clients. The first client that returns must find the restored streams
+// and tenants.
 func (n *Node) rejectDuringRestore(on bool) {
 	if !on && n.isLockedOut(restoringBackup) {
 		_ = n.mgmt.services.Streams.Refresh(n.backgroundCtx) // the service repeats it, and raises an alarm
+		_ = n.mgmt.services.Tenants.Refresh()                // the service repeats it, and logs the error
 	}
 	n.setLockout(restoringBackup, on)
 }

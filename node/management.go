@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/tenants"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
@@ -77,6 +78,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Settings:   settings.New(c, controlled{n}),
 		Connectors: connectors.New(c),
 		Streams:    streams.New(c, n.prepareForStreams),
+		Tenants:    tenants.New(c),
 		Imports:    imports.New(c, importHost{n}, n.data.path),
 		Backups: backup.New(backup.Options{
 			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,

@@ -190,6 +190,10 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.startManagement(); err != nil {
 		return err
 	}
+	if err := n.mgmt.services.Tenants.Refresh(); err != nil { // before a gateway accepts clients
+		return err
+	}
+	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
 	n.startInheritingPlugins(ctx, background)
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)

@@ -12,7 +12,7 @@ info:
     * Each operation names the role that it requires in `x-required-role`. A caller without that role gets 403.
     * Errors have the body `{"code": ..., "message": ...}`. The code is stable, and the message is not.
     * A request that changes something gets 400 if the name of a field or parameter looks misspelled. Other unknown names are ignored where the schema allows them, and each is named in a `Warning` header. An object that `GET` has returned can be sent back: its read-only fields are ignored.
-    * Rules, sinks, bridges, streams and access rules have an ETag, in the header `ETag` and in the field `etag`. Send it as `If-Match` to change or delete the object only if nobody else has changed it. Send `If-None-Match: *` to create an object only if it does not exist. The check and the change are one step for the whole cluster.
+    * Rules, sinks, bridges, streams, tenants and access rules have an ETag, in the header `ETag` and in the field `etag`. Send it as `If-Match` to change or delete the object only if nobody else has changed it. Send `If-None-Match: *` to create an object only if it does not exist. The check and the change are one step for the whole cluster.
     * A list that has the parameter `cursor` is paged. Pass the `next` of each page as `cursor`, until `next` is absent.
     * The response header `X-Cluster-Partial` lists nodes that did not respond and are missing from the result.
     * Later releases may add fields. Clients must ignore fields that they do not know.
@@ -32,6 +32,7 @@ tags:
   - {name: Cluster, description: 'The nodes and their state.'}
   - {name: Connectors, description: 'Web hooks, bridges and sinks, which deliver events and messages to other systems.'}
   - {name: Access, description: 'Access rules (ACL), device users and bans.'}
+  - {name: Tenants, description: 'Customers whose clients and topics are separate from each other.'}
   - {name: Overrides, description: 'Settings and plugin states that were changed at runtime.'}
   - {name: Locks, description: 'Locks with a lease, with which programs take turns at changing the cluster.'}
   - {name: Login, description: Login tokens for admin users in a browser.}
@@ -414,6 +415,102 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
+
+  /tenants:
+    get:
+      operationId: list_tenants
+      x-required-role: viewer
+      tags: [Tenants]
+      summary: List tenants
+      description: Returns all tenants with their quotas and their usage.
+      responses:
+        '200':
+          description: 'The tenants, sorted by name.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/TenantList'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+    post:
+      operationId: create_tenant
+      x-required-role: admin
+      tags: [Tenants]
+      summary: Create a tenant
+      description: >-
+        The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if
+        there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TenantSpec'}}}
+      responses:
+        '201':
+          description: The tenant.
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/Tenant'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /tenants/{tenant}:
+    get:
+      operationId: get_tenant
+      x-required-role: viewer
+      tags: [Tenants]
+      summary: Get a tenant
+      description: Returns a tenant with its quotas and its usage.
+      parameters:
+        - {$ref: '#/components/parameters/tenant_name'}
+      responses:
+        '200':
+          description: The tenant.
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/Tenant'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+    put:
+      operationId: put_tenant
+      x-required-role: admin
+      tags: [Tenants]
+      summary: Create a tenant or change its quotas
+      description: A field that is omitted keeps its value. Lowering a quota disconnects no client.
+      parameters:
+        - {$ref: '#/components/parameters/tenant_name'}
+        - {$ref: '#/components/parameters/if_match'}
+        - {$ref: '#/components/parameters/if_none_match'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TenantSpec'}}}
+      responses:
+        '200':
+          description: The tenant.
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/Tenant'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+        '412': {$ref: '#/components/responses/Stale'}
+    delete:
+      operationId: delete_tenant
+      x-required-role: admin
+      tags: [Tenants]
+      summary: Delete a tenant and its data
+      description: >-
+        Disconnects the tenant's clients without their wills, and deletes its sessions, retained and delayed messages, device
+        users, access lists and bans. The response is 409 while a filter of a stream names the tenant.
+      parameters:
+        - {$ref: '#/components/parameters/tenant_name'}
+        - {$ref: '#/components/parameters/if_match'}
+      responses:
+        '202': {description: 'The clients of the tenant are refused, and it is listed with `deleting` until every node has removed its data.'}
+        '204': {description: The tenant was deleted.}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+        '412': {$ref: '#/components/responses/Stale'}
 
   /streams:
     get:
@@ -2509,6 +2606,7 @@ components:
     audit_since: {name: since, in: query, description: Only entries at or after this time., schema: {type: string, format: date-time}}
     audit_until: {name: until, in: query, description: Only entries before this time., schema: {type: string, format: date-time}}
     audit_after: {name: after, in: query, description: Only replicated entries whose `seq` is greater. Use it to collect new entries periodically., schema: {type: integer, format: int64, minimum: 0}}
+    tenant_name: {name: tenant, in: path, required: true, description: Name of the tenant., schema: {type: string}, example: acme}
     stream_name: {name: name, in: path, required: true, description: Name of the stream., schema: {type: string}, example: plant}
     stream_filter: {name: filter, in: query, description: 'A topic filter, such as `sensors/+/temp`. The default is the whole stream. A level that is one space is refused, because that is what an unescaped `+` becomes.', schema: {type: string, minLength: 1, maxLength: 4096}}
     stream_since: {name: since, in: query, description: Only messages that were accepted at or after this time., schema: {type: string, format: date-time}}
@@ -2957,6 +3055,63 @@ components:
         series: {type: array, items: {$ref: '#/components/schemas/Series'}}
         marks: {type: array, items: {$ref: '#/components/schemas/Mark'}}
 
+    TenantSpec:
+      type: object
+      description: The quotas apply to each node. 0 means no limit, and is the default.
+      x-strict: true
+      x-read-as: Tenant
+      properties:
+        name: {type: string, description: '3 to 32 lowercase letters, digits and `-`, beginning with a letter. It may be omitted if the path has it.'}
+        max_connections: {type: integer, minimum: 0, maximum: 2147483647, description: Connected clients.}
+        max_sessions: {type: integer, minimum: 0, maximum: 2147483647, description: Sessions of connected and offline clients.}
+        max_subscriptions: {type: integer, minimum: 0, maximum: 2147483647, description: 'Subscriptions, including replays.'}
+        publish_limit: {type: string, maxLength: 64, description: 'Messages per second from all its clients, optionally with a burst size, such as `500,1000`.'}
+        max_storage: {type: string, maxLength: 64, description: 'Size of its queued, retained and delayed messages, such as `2GB`.'}
+        zone: {type: string, maxLength: 255, description: "The zone that replaces the listener's zone after the login, or empty for none."}
+      example: {name: acme, max_connections: 5000, max_storage: 2GB}
+
+    Tenant:
+      type: object
+      description: '`usage` is the sum over the nodes. `highest` has the highest values of any one node, to which the quotas apply.'
+      required: [name, max_connections, max_sessions, max_subscriptions, publish_limit, max_storage, max_storage_bytes, zone, deleting, usage, highest, etag]
+      properties:
+        name: {type: string}
+        max_connections: {type: integer, description: 0 means no limit.}
+        max_sessions: {type: integer, description: 0 means no limit.}
+        max_subscriptions: {type: integer, description: 0 means no limit.}
+        publish_limit: {type: string}
+        max_storage: {type: string}
+        max_storage_bytes: {type: integer, format: int64, description: 0 means no limit.}
+        zone: {type: string, description: Empty if the clients keep the zone of their listener.}
+        deleting: {type: boolean, description: 'Its clients are refused, and some node may still have its data.'}
+        usage: {$ref: '#/components/schemas/TenantUsage'}
+        highest: {$ref: '#/components/schemas/TenantUsage'}
+        etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`.'}
+      example:
+        {name: acme, max_connections: 5000, max_sessions: 0, max_subscriptions: 0, publish_limit: '0', max_storage: 2GB, max_storage_bytes: 2147483648,
+         zone: '', deleting: false, etag: '"5d41402abc4b2a76b9719d91"',
+         usage: {connections: 120, sessions: 150, subscriptions: 300, retained: 150, storage_bytes: 1048576, messages_in: 86400, messages_out: 86400, rejected: 0},
+         highest: {connections: 120, sessions: 150, subscriptions: 300, retained: 150, storage_bytes: 1048576, messages_in: 86400, messages_out: 86400, rejected: 0}}
+
+    TenantUsage:
+      type: object
+      required: [connections, sessions, subscriptions, retained, storage_bytes, messages_in, messages_out, rejected]
+      properties:
+        connections: {type: integer, format: int64}
+        sessions: {type: integer, format: int64}
+        subscriptions: {type: integer, format: int64}
+        retained: {type: integer, format: int64, description: 'Retained messages, each counted once although every node has a copy.'}
+        storage_bytes: {type: integer, format: int64, description: 'What counts toward `max_storage`, as measured a few seconds ago.'}
+        messages_in: {type: integer, format: int64, description: Messages from its clients since each node started.}
+        messages_out: {type: integer, format: int64, description: Messages to its clients since each node started.}
+        rejected: {type: integer, format: int64, description: Requests that a quota has refused since each node started.}
+
+    TenantList:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Tenant'}}
+
     StreamSpec:
       type: object
       required: [filters]
@@ -2964,7 +3119,7 @@ components:
       x-read-as: Stream
       properties:
         name: {type: string, description: 'Up to 64 letters, digits, `_` and `-`. It may be omitted if the path has it.'}
-        filters: {type: array, minItems: 1, maxItems: 100, items: {type: string}, description: The topic filters to record. They cannot start with `$`.}
+        filters: {type: array, minItems: 1, maxItems: 100, items: {type: string}, description: The topic filters to record. They cannot start with `$` unless they start with `$tenant/`.}
         max_age: {type: string, description: 'Older messages are removed. It is a duration such as `12h` or `30d`, or `0` for no limit. The default is `7d`.'}
         max_size: {type: string, description: 'The oldest messages are removed above this size, such as `500MB`. `0` means no limit. The default is `1GB`.'}
         replay: {type: boolean, description: 'Whether MQTT clients may read the stream through `$replay/` subscriptions. The default is `true`.'}

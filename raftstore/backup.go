@@ -37,7 +37,7 @@ const restoreWait = 60 * time.Second
 // Restore replaces all metadata with a backup. A backup that is damaged, truncated or from a newer release changes
 // nothing. Each member gets the rows of the backup's node with its ID or its name, or else those of the node that wrote
 // the backup. Errors: [ErrInvalid], [ErrNewer], [ErrNoLeader], [ErrNotLeader].
-func (s *Store) Restore(r io.Reader) error { return s.restore(r, s.View().RestoreIncomplete()) }
+func (s *Store) Restore(r io.Reader) error { return s.restore(r, false) }
 
 // restoringName is a pseudo-plugin like upgradedName. Its state is true while a full restore is incomplete.
 const restoringName = "$restoring"
@@ -77,16 +77,16 @@ func readBackup(r io.Reader) (*state, *backupRecord, error) {
 	return st, from, nil
 }
 
-func (s *Store) restore(r io.Reader, incomplete bool) error {
+func (s *Store) restore(r io.Reader, full bool) error {
 	st, from, err := readBackup(r)
 	if err != nil {
 		return err
 	}
-	if err := s.localize(st, from); err != nil {
+	if err := firstOf(s.localizeTenants(st, full), s.localize(st, from)); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
 	}
 	st.states = tree.Delete(st.states, pairKey(Cluster, restoringName))
-	if incomplete {
+	if full || s.View().RestoreIncomplete() {
 		st.states = tree.Put(st.states, pairKey(Cluster, restoringName), true)
 	}
 	var b bytes.Buffer

@@ -57,6 +57,8 @@ const (
 
 	cmdChangeStream kind = 48 // requires feature level StreamsLevel
 
+	cmdChangeTenant kind = 56 // requires feature level TenantsLevel
+
 	skippable kind = 0x80
 )
 
@@ -242,6 +244,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(editLists)
 	case cmdChangeStream:
 		d.body = new(changeStream)
+	case cmdChangeTenant:
+		d.body = new(changeTenant)
 	case cmdDropPluginConfig:
 		d.body = new(dropPluginConfig)
 	case cmdPutMember:

@@ -35,12 +35,13 @@ var (
 type outcome uint8
 
 const (
-	done      outcome = 0
-	exists    outcome = 1
-	notFound  outcome = 2
-	tooMany   outcome = 3
-	forgotten outcome = 4 // the request is too old to be recognized; never stored
-	lastAdmin outcome = 22
+	done        outcome = 0
+	exists      outcome = 1
+	notFound    outcome = 2
+	tooMany     outcome = 3
+	forgotten   outcome = 4 // the request is too old to be recognized; never stored
+	lastAdmin   outcome = 22
+	prefixInUse outcome = 56
 )
 
 func (o outcome) err() error {
@@ -55,6 +56,8 @@ func (o outcome) err() error {
 		return ErrLimit
 	case lastAdmin:
 		return ErrLastAdmin
+	case prefixInUse:
+		return ErrPrefixInUse
 	case forgotten:
 		return ErrForgotten
 	default:

@@ -81,6 +81,8 @@ func (s *Store) FeatureLevel() int {
 // that has never had peers or imported data, so a node of any release can join it.
 func (s *Store) LogLevel() int {
 	switch {
+	case s.fsm.view().tenants.version > 0:
+		return TenantsLevel
 	case s.fsm.view().streams.version > 0:
 		return s.fsm.view().streams.level()
 	case s.fsm.view().lists.used:
@@ -125,10 +127,10 @@ func (s *Store) IsEmpty() bool {
 }
 
 // HasOwn reports whether the metadata contains anything that an operator has added: more than one user, API keys, bans,
-// configuration values, plugin configurations, credentials, access lists or streams.
+// configuration values, plugin configurations, credentials, access lists, streams or tenants.
 func (s *Store) HasOwn() bool {
 	v := s.fsm.view()
-	return tree.Len(v.users) > 1 || tree.Len(v.lists.byName)+tree.Len(v.streams.byName) > 0 || tree.Len(v.apps)+tree.Len(v.rules.rules)+tree.Len(v.rules.sinks)+tree.Len(v.bans)+tree.Len(v.config)+tree.Len(v.plugins)+tree.Len(v.creds) > v.countCredentials(logoutKind)+v.countCredentials(lockKind)+v.countCredentials(secretKind)
+	return tree.Len(v.users) > 1 || tree.Len(v.lists.byName)+tree.Len(v.streams.byName)+tree.Len(v.tenants.byName) > 0 || tree.Len(v.apps)+tree.Len(v.rules.rules)+tree.Len(v.rules.sinks)+tree.Len(v.bans)+tree.Len(v.config)+tree.Len(v.plugins)+tree.Len(v.creds) > v.countCredentials(logoutKind)+v.countCredentials(lockKind)+v.countCredentials(secretKind)
 }
 
 // Form bootstraps a cluster from nodes that have none, including this one. The caller must make sure that no other node

@@ -81,6 +81,8 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		out, ch = n.lists.edit(b)
 	case *changeStream:
 		out, ch = n.streams.apply(b)
+	case *changeTenant:
+		out, ch = n.changeTenant(b)
 	case *dropPluginConfig:
 		out, ch = n.dropPluginConfig(b)
 	case *putMember:

@@ -72,6 +72,12 @@ const (
 	recStream         record = 33
 )
 
+// These records are written only by clusters that have used a command of feature level TenantsLevel.
+const (
+	recTenantsVersion record = 40
+	recTenant         record = 41
+)
+
 // maxRecord is the maximum size of a record that is read.
 const maxRecord = 16 << 20
 
@@ -172,6 +178,7 @@ func (s *state) write(w *streamWriter) {
 	s.access.write(w)
 	s.lists.write(w)
 	s.streams.write(w)
+	s.tenants.write(w)
 	tree.Walk(s.members, 0, func(_ string, m Member) bool { return w.record(recMember, m) })
 	if s.key.ID != "" {
 		w.record(recClusterKey, s.key)
@@ -272,6 +279,8 @@ func (s *state) read(t record, j []byte) error {
 		return s.lists.read(t, j)
 	case recStreamsVersion, recStream:
 		return s.streams.read(t, j)
+	case recTenantsVersion, recTenant:
+		return s.tenants.read(t, j)
 	case recMember:
 		return readInto(j, func(m Member) { s.members = tree.Put(s.members, m.ID, m) })
 	case recClusterKey:

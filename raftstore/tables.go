@@ -23,6 +23,7 @@ const (
 	Config
 	Rules // rules and sinks
 	Streams
+	Tenants
 	PluginStates
 	PluginConfigs
 	Credentials
@@ -127,6 +128,7 @@ type state struct {
 	access        accessTable
 	lists         listTable
 	streams       streamTable
+	tenants       tenantTable
 	credSpellings tree.Map[string] // by kind, prepared name and name, where the two differ: the name
 	members       tree.Map[Member] // by node ID
 	key           clusterKey

@@ -380,8 +380,8 @@ func TestManualKeys(t *testing.T) {
 	}
 }
 
-// startNodeWithAllMetrics starts a node and returns its URL. Some metrics exist only with a bridge, a rule, a UDP listener,
-// a certificate, an external authenticator or an active alarm.
+// startNodeWithAllMetrics starts a node and returns its URL. Some metrics exist only with a bridge, a rule, a tenant, a UDP
+// listener, a certificate, an external authenticator or an active alarm.
 func startNodeWithAllMetrics(t *testing.T) string {
 	settings := testkit.NodeSettings(map[string]string{
 		"node.data_dir": filepath.Join(t.TempDir(), "data"), "plugins.loaded": "dashboard,retainer,delayed_publish,coap,auth_http",
@@ -393,6 +393,9 @@ func startNodeWithAllMetrics(t *testing.T) string {
 	address, err := p.Match(&p.Stdout, `listener="http dashboard" address=(\S+)`)
 	testkit.Must(t, err)
 	base := "http://admin:public@" + address
+	resp, err := http.Post(base+"/api/lacewing/v1/tenants", "application/json", strings.NewReader(`{"name": "idle"}`))
+	testkit.Must(t, err)
+	resp.Body.Close()
 	testkit.Eventually(t, "the memory alarm", func() bool { return strings.Contains(get(t, base+"/metrics"), "process_memory_high_watermark") })
 	return base
 }

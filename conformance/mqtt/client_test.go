@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"os"
@@ -13,7 +14,7 @@ import (
 )
 
 var (
-	runID   = strconv.FormatUint(uint64(rand.Uint32())|1<<31, 36)
+	runID   = cmp.Or(os.Getenv("LACEWING_CONFORMANCE_RUN_ID"), strconv.FormatUint(uint64(rand.Uint32())|1<<31, 36))
 	counter atomic.Uint64
 )
 

@@ -47,7 +47,7 @@ type collection struct {
 	// arrange, if set, checks the objects against each other, and adds the changes that must precede theirs.
 	arrange func(*planner, *collection, []*draft)
 	put     func(context.Context, *cluster, *draft) (*http.Response, error)
-	remove  func(*api.APIClient, context.Context, string, ...api.RequestEditorFn) (*http.Response, error)
+	remove  func(*api.APIClient, context.Context, string, ...api.RequestEditorFn) (*http.Response, error) // nil if objects are never pruned
 
 	stored   map[string]object // what the API can change
 	readOnly map[string]object // what is defined in the configuration of a node
@@ -179,7 +179,9 @@ func (c *collection) plan(ctx context.Context, p *planner, want *value) {
 		deletion = phaseMakeRoom
 	}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(c.stored))) {
-		if want != nil && want.fields[name] == nil {
+		if want != nil && want.fields[name] == nil && c.remove == nil {
+			p.warn("the file does not list %s %s, which only this command deletes: lacewing ctl %s delete %[2]s", c.kind, name, c.section)
+		} else if want != nil && want.fields[name] == nil {
 			users, _ := c.stored[name][c.usedBy].([]any)
 			if p.Prune && len(users) > 0 && p.root.fields[c.usedBy] == nil {
 				p.fail(want.line, "%s %s cannot be deleted, because these %s use it: %s", c.kind, name, c.usedBy, jsonText(users))

@@ -24,4 +24,5 @@ export const alarmViews = new Map<string, ViewName>([
 	['rule_placeholders', 'rules'],
 	['sink_conflict', 'sinks'],
 	['sink_unreadable', 'sinks'],
+	['tenant_quota', 'tenants'],
 ])

@@ -3649,7 +3649,7 @@ type StreamSeries struct {
 
 // StreamSpec Example: {"filters":["sensors/#"],"max_age":"30d","max_size":"1GB","name":"plant"}
 type StreamSpec struct {
-	// Filters The topic filters to record. They cannot start with `$`.
+	// Filters The topic filters to record. They cannot start with `$` unless they start with `$tenant/`.
 	Filters []string `json:"filters"`
 
 	// MaxAge Older messages are removed. It is a duration such as `12h` or `30d`, or `0` for no limit. The default is `7d`.
@@ -3682,6 +3682,90 @@ type Subscriptions struct {
 	Items []Subscription `json:"items"`
 	Next  *string        `json:"next,omitempty"`
 	Total int            `json:"total"`
+}
+
+// Tenant `usage` is the sum over the nodes. `highest` has the highest values of any one node, to which the quotas apply.
+//
+// Example: {"deleting":false,"etag":"\"5d41402abc4b2a76b9719d91\"","highest":{"connections":120,"messages_in":86400,"messages_out":86400,"rejected":0,"retained":150,"sessions":150,"storage_bytes":1048576,"subscriptions":300},"max_connections":5000,"max_sessions":0,"max_storage":"2GB","max_storage_bytes":2147483648,"max_subscriptions":0,"name":"acme","publish_limit":"0","usage":{"connections":120,"messages_in":86400,"messages_out":86400,"rejected":0,"retained":150,"sessions":150,"storage_bytes":1048576,"subscriptions":300},"zone":""}
+type Tenant struct {
+	// Deleting Its clients are refused, and some node may still have its data.
+	Deleting bool `json:"deleting"`
+
+	// Etag The ETag with its quotes, to send as `If-Match`.
+	Etag    string      `json:"etag"`
+	Highest TenantUsage `json:"highest"`
+
+	// MaxConnections 0 means no limit.
+	MaxConnections int `json:"max_connections"`
+
+	// MaxSessions 0 means no limit.
+	MaxSessions int    `json:"max_sessions"`
+	MaxStorage  string `json:"max_storage"`
+
+	// MaxStorageBytes 0 means no limit.
+	MaxStorageBytes int64 `json:"max_storage_bytes"`
+
+	// MaxSubscriptions 0 means no limit.
+	MaxSubscriptions int         `json:"max_subscriptions"`
+	Name             string      `json:"name"`
+	PublishLimit     string      `json:"publish_limit"`
+	Usage            TenantUsage `json:"usage"`
+
+	// Zone Empty if the clients keep the zone of their listener.
+	Zone string `json:"zone"`
+}
+
+// TenantList defines model for TenantList.
+type TenantList struct {
+	Items []Tenant `json:"items"`
+}
+
+// TenantSpec The quotas apply to each node. 0 means no limit, and is the default.
+//
+// Example: {"max_connections":5000,"max_storage":"2GB","name":"acme"}
+type TenantSpec struct {
+	// MaxConnections Connected clients.
+	MaxConnections *int `json:"max_connections,omitempty"`
+
+	// MaxSessions Sessions of connected and offline clients.
+	MaxSessions *int `json:"max_sessions,omitempty"`
+
+	// MaxStorage Size of its queued, retained and delayed messages, such as `2GB`.
+	MaxStorage *string `json:"max_storage,omitempty"`
+
+	// MaxSubscriptions Subscriptions, including replays.
+	MaxSubscriptions *int `json:"max_subscriptions,omitempty"`
+
+	// Name 3 to 32 lowercase letters, digits and `-`, beginning with a letter. It may be omitted if the path has it.
+	Name *string `json:"name,omitempty"`
+
+	// PublishLimit Messages per second from all its clients, optionally with a burst size, such as `500,1000`.
+	PublishLimit *string `json:"publish_limit,omitempty"`
+
+	// Zone The zone that replaces the listener's zone after the login, or empty for none.
+	Zone *string `json:"zone,omitempty"`
+}
+
+// TenantUsage defines model for TenantUsage.
+type TenantUsage struct {
+	Connections int64 `json:"connections"`
+
+	// MessagesIn Messages from its clients since each node started.
+	MessagesIn int64 `json:"messages_in"`
+
+	// MessagesOut Messages to its clients since each node started.
+	MessagesOut int64 `json:"messages_out"`
+
+	// Rejected Requests that a quota has refused since each node started.
+	Rejected int64 `json:"rejected"`
+
+	// Retained Retained messages, each counted once although every node has a copy.
+	Retained int64 `json:"retained"`
+	Sessions int64 `json:"sessions"`
+
+	// StorageBytes What counts toward `max_storage`, as measured a few seconds ago.
+	StorageBytes  int64 `json:"storage_bytes"`
+	Subscriptions int64 `json:"subscriptions"`
 }
 
 // TopicLevel defines model for TopicLevel.
@@ -3889,6 +3973,9 @@ type StreamSince = time.Time
 
 // StreamUntil defines model for stream_until.
 type StreamUntil = time.Time
+
+// TenantName defines model for tenant_name.
+type TenantName = string
 
 // Top defines model for top.
 type Top = int
@@ -4477,6 +4564,12 @@ type PutStreamJSONRequestBody = StreamSpec
 
 // PurgeStreamJSONRequestBody defines body for PurgeStream for application/json ContentType.
 type PurgeStreamJSONRequestBody = StreamPurge
+
+// CreateTenantJSONRequestBody defines body for CreateTenant for application/json ContentType.
+type CreateTenantJSONRequestBody = TenantSpec
+
+// PutTenantJSONRequestBody defines body for PutTenant for application/json ContentType.
+type PutTenantJSONRequestBody = TenantSpec
 
 // RequestEditorFn is the function signature for the RequestEditor callback function
 type RequestEditorFn func(ctx context.Context, req *http.Request) error
@@ -5768,6 +5861,63 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /subscriptions (the `SearchSubscriptions` operationId).
 	SearchSubscriptions(ctx context.Context, params *SearchSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListTenants List tenants
+	//
+	// Returns all tenants with their quotas and their usage.
+	//
+	// Corresponds with GET /tenants (the `ListTenants` operationId).
+	ListTenants(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// CreateTenantWithBody Create a tenant
+	//
+	// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /tenants (the `CreateTenant` operationId).
+	CreateTenantWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// CreateTenant Create a tenant
+	//
+	// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /tenants (the `CreateTenant` operationId).
+	CreateTenant(ctx context.Context, body CreateTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteTenant Delete a tenant and its data
+	//
+	// Disconnects the tenant's clients without their wills, and deletes its sessions, retained and delayed messages, device users, access lists and bans. The response is 409 while a filter of a stream names the tenant.
+	//
+	// Corresponds with DELETE /tenants/{tenant} (the `DeleteTenant` operationId).
+	DeleteTenant(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetTenant Get a tenant
+	//
+	// Returns a tenant with its quotas and its usage.
+	//
+	// Corresponds with GET /tenants/{tenant} (the `GetTenant` operationId).
+	GetTenant(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutTenantWithBody Create a tenant or change its quotas
+	//
+	// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+	PutTenantWithBody(ctx context.Context, tenant TenantName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutTenant Create a tenant or change its quotas
+	//
+	// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+	PutTenant(ctx context.Context, tenant TenantName, body PutTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// TopClients List the top clients by a metric
 	//
@@ -8535,6 +8685,133 @@ func (c *APIClient) GetStreamSeries(ctx context.Context, name StreamName, params
 // Corresponds with GET /subscriptions (the `SearchSubscriptions` operationId).
 func (c *APIClient) SearchSubscriptions(ctx context.Context, params *SearchSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewSearchSubscriptionsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListTenants List tenants
+//
+// Returns all tenants with their quotas and their usage.
+//
+// Corresponds with GET /tenants (the `ListTenants` operationId).
+func (c *APIClient) ListTenants(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListTenantsRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// CreateTenantWithBody Create a tenant
+//
+// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /tenants (the `CreateTenant` operationId).
+func (c *APIClient) CreateTenantWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewCreateTenantRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// CreateTenant Create a tenant
+//
+// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /tenants (the `CreateTenant` operationId).
+func (c *APIClient) CreateTenant(ctx context.Context, body CreateTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewCreateTenantRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteTenant Delete a tenant and its data
+//
+// Disconnects the tenant's clients without their wills, and deletes its sessions, retained and delayed messages, device users, access lists and bans. The response is 409 while a filter of a stream names the tenant.
+//
+// Corresponds with DELETE /tenants/{tenant} (the `DeleteTenant` operationId).
+func (c *APIClient) DeleteTenant(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteTenantRequest(c.Server, tenant)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetTenant Get a tenant
+//
+// Returns a tenant with its quotas and its usage.
+//
+// Corresponds with GET /tenants/{tenant} (the `GetTenant` operationId).
+func (c *APIClient) GetTenant(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetTenantRequest(c.Server, tenant)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutTenantWithBody Create a tenant or change its quotas
+//
+// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+func (c *APIClient) PutTenantWithBody(ctx context.Context, tenant TenantName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutTenantRequestWithBody(c.Server, tenant, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutTenant Create a tenant or change its quotas
+//
+// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+func (c *APIClient) PutTenant(ctx context.Context, tenant TenantName, body PutTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutTenantRequest(c.Server, tenant, body)
 	if err != nil {
 		return nil, err
 	}
@@ -14222,6 +14499,188 @@ func NewSearchSubscriptionsRequest(server string, params *SearchSubscriptionsPar
 	return req, nil
 }
 
+// NewListTenantsRequest constructs an http.Request for the ListTenants method
+func NewListTenantsRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/tenants")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewCreateTenantRequest calls the generic CreateTenant builder with application/json body
+func NewCreateTenantRequest(server string, body CreateTenantJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewCreateTenantRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewCreateTenantRequestWithBody constructs an http.Request for the CreateTenant method, with any body, and a specified content type
+func NewCreateTenantRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/tenants")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewDeleteTenantRequest constructs an http.Request for the DeleteTenant method
+func NewDeleteTenantRequest(server string, tenant TenantName) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "tenant", tenant, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/tenants/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetTenantRequest constructs an http.Request for the GetTenant method
+func NewGetTenantRequest(server string, tenant TenantName) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "tenant", tenant, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/tenants/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPutTenantRequest calls the generic PutTenant builder with application/json body
+func NewPutTenantRequest(server string, tenant TenantName, body PutTenantJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPutTenantRequestWithBody(server, tenant, "application/json", bodyReader)
+}
+
+// NewPutTenantRequestWithBody constructs an http.Request for the PutTenant method, with any body, and a specified content type
+func NewPutTenantRequestWithBody(server string, tenant TenantName, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "tenant", tenant, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/tenants/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewTopClientsRequest constructs an http.Request for the TopClients method
 func NewTopClientsRequest(server string, params *TopClientsParams) (*http.Request, error) {
 	var err error
@@ -15887,6 +16346,69 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /subscriptions (the `SearchSubscriptions` operationId).
 	SearchSubscriptionsWithResponse(ctx context.Context, params *SearchSubscriptionsParams, reqEditors ...RequestEditorFn) (*SearchSubscriptionsResponse, error)
+
+	// ListTenantsWithResponse List tenants
+	//
+	// Returns all tenants with their quotas and their usage.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /tenants (the `ListTenants` operationId).
+	ListTenantsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListTenantsResponse, error)
+
+	// CreateTenantWithBodyWithResponse Create a tenant
+	//
+	// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /tenants (the `CreateTenant` operationId).
+	CreateTenantWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*CreateTenantResponse, error)
+
+	// CreateTenantWithResponse Create a tenant
+	//
+	// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /tenants (the `CreateTenant` operationId).
+	CreateTenantWithResponse(ctx context.Context, body CreateTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*CreateTenantResponse, error)
+
+	// DeleteTenantWithResponse Delete a tenant and its data
+	//
+	// Disconnects the tenant's clients without their wills, and deletes its sessions, retained and delayed messages, device users, access lists and bans. The response is 409 while a filter of a stream names the tenant.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /tenants/{tenant} (the `DeleteTenant` operationId).
+	DeleteTenantWithResponse(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*DeleteTenantResponse, error)
+
+	// GetTenantWithResponse Get a tenant
+	//
+	// Returns a tenant with its quotas and its usage.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /tenants/{tenant} (the `GetTenant` operationId).
+	GetTenantWithResponse(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*GetTenantResponse, error)
+
+	// PutTenantWithBodyWithResponse Create a tenant or change its quotas
+	//
+	// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+	PutTenantWithBodyWithResponse(ctx context.Context, tenant TenantName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutTenantResponse, error)
+
+	// PutTenantWithResponse Create a tenant or change its quotas
+	//
+	// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+	PutTenantWithResponse(ctx context.Context, tenant TenantName, body PutTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*PutTenantResponse, error)
 
 	// TopClientsWithResponse List the top clients by a metric
 	//
@@ -22350,6 +22872,302 @@ func (r SearchSubscriptionsResponse) ContentType() string {
 	return ""
 }
 
+type ListTenantsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *TenantList
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListTenantsResponse) GetJSON200() *TenantList {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListTenantsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListTenantsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListTenantsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListTenantsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListTenantsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type CreateTenantResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON201 the response for an HTTP 201 `application/json` response
+	JSON201 *Tenant
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON201 returns the response for an HTTP 201 `application/json` response
+func (r CreateTenantResponse) GetJSON201() *Tenant {
+	return r.JSON201
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r CreateTenantResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r CreateTenantResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r CreateTenantResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r CreateTenantResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r CreateTenantResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r CreateTenantResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r CreateTenantResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteTenantResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r DeleteTenantResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r DeleteTenantResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r DeleteTenantResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r DeleteTenantResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteTenantResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteTenantResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteTenantResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteTenantResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetTenantResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Tenant
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetTenantResponse) GetJSON200() *Tenant {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetTenantResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetTenantResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r GetTenantResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetTenantResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetTenantResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetTenantResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PutTenantResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Tenant
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PutTenantResponse) GetJSON200() *Tenant {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PutTenantResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PutTenantResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r PutTenantResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PutTenantResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PutTenantResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PutTenantResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PutTenantResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PutTenantResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type TopClientsResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -24854,6 +25672,111 @@ func (c *ClientWithResponses) SearchSubscriptionsWithResponse(ctx context.Contex
 		return nil, err
 	}
 	return ParseSearchSubscriptionsResponse(rsp)
+}
+
+// ListTenantsWithResponse List tenants
+//
+// Returns all tenants with their quotas and their usage.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /tenants (the `ListTenants` operationId).
+func (c *ClientWithResponses) ListTenantsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListTenantsResponse, error) {
+	rsp, err := c.ListTenants(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListTenantsResponse(rsp)
+}
+
+// CreateTenantWithBodyWithResponse Create a tenant
+//
+// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /tenants (the `CreateTenant` operationId).
+func (c *ClientWithResponses) CreateTenantWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*CreateTenantResponse, error) {
+	rsp, err := c.CreateTenantWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseCreateTenantResponse(rsp)
+}
+
+// CreateTenantWithResponse Create a tenant
+//
+// The response is 409 if the name is in use, if a session, user, ban or message already has the tenant's prefix, if there are 10,000 tenants, or if a node runs a release without tenants. It is 503 while a node is down.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /tenants (the `CreateTenant` operationId).
+func (c *ClientWithResponses) CreateTenantWithResponse(ctx context.Context, body CreateTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*CreateTenantResponse, error) {
+	rsp, err := c.CreateTenant(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseCreateTenantResponse(rsp)
+}
+
+// DeleteTenantWithResponse Delete a tenant and its data
+//
+// Disconnects the tenant's clients without their wills, and deletes its sessions, retained and delayed messages, device users, access lists and bans. The response is 409 while a filter of a stream names the tenant.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /tenants/{tenant} (the `DeleteTenant` operationId).
+func (c *ClientWithResponses) DeleteTenantWithResponse(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*DeleteTenantResponse, error) {
+	rsp, err := c.DeleteTenant(ctx, tenant, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteTenantResponse(rsp)
+}
+
+// GetTenantWithResponse Get a tenant
+//
+// Returns a tenant with its quotas and its usage.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /tenants/{tenant} (the `GetTenant` operationId).
+func (c *ClientWithResponses) GetTenantWithResponse(ctx context.Context, tenant TenantName, reqEditors ...RequestEditorFn) (*GetTenantResponse, error) {
+	rsp, err := c.GetTenant(ctx, tenant, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetTenantResponse(rsp)
+}
+
+// PutTenantWithBodyWithResponse Create a tenant or change its quotas
+//
+// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+func (c *ClientWithResponses) PutTenantWithBodyWithResponse(ctx context.Context, tenant TenantName, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutTenantResponse, error) {
+	rsp, err := c.PutTenantWithBody(ctx, tenant, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutTenantResponse(rsp)
+}
+
+// PutTenantWithResponse Create a tenant or change its quotas
+//
+// A field that is omitted keeps its value. Lowering a quota disconnects no client.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /tenants/{tenant} (the `PutTenant` operationId).
+func (c *ClientWithResponses) PutTenantWithResponse(ctx context.Context, tenant TenantName, body PutTenantJSONRequestBody, reqEditors ...RequestEditorFn) (*PutTenantResponse, error) {
+	rsp, err := c.PutTenant(ctx, tenant, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutTenantResponse(rsp)
 }
 
 // TopClientsWithResponse List the top clients by a metric
@@ -29715,6 +30638,233 @@ func ParseSearchSubscriptionsResponse(rsp *http.Response) (*SearchSubscriptionsR
 	return response, nil
 }
 
+// ParseListTenantsResponse parses an HTTP response from a ListTenantsWithResponse call
+func ParseListTenantsResponse(rsp *http.Response) (*ListTenantsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListTenantsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest TenantList
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseCreateTenantResponse parses an HTTP response from a CreateTenantWithResponse call
+func ParseCreateTenantResponse(rsp *http.Response) (*CreateTenantResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &CreateTenantResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 201:
+		var dest Tenant
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON201 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteTenantResponse parses an HTTP response from a DeleteTenantWithResponse call
+func ParseDeleteTenantResponse(rsp *http.Response) (*DeleteTenantResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteTenantResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 202:
+		break // No content-type
+
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetTenantResponse parses an HTTP response from a GetTenantWithResponse call
+func ParseGetTenantResponse(rsp *http.Response) (*GetTenantResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetTenantResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Tenant
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePutTenantResponse parses an HTTP response from a PutTenantWithResponse call
+func ParsePutTenantResponse(rsp *http.Response) (*PutTenantResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PutTenantResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Tenant
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseTopClientsResponse parses an HTTP response from a TopClientsWithResponse call
 func ParseTopClientsResponse(rsp *http.Response) (*TopClientsResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -30223,6 +31373,21 @@ type ServerInterface interface {
 	// SearchSubscriptions Search subscriptions
 	// (GET /subscriptions)
 	SearchSubscriptions(ctx echo.Context, params SearchSubscriptionsParams) error
+	// ListTenants List tenants
+	// (GET /tenants)
+	ListTenants(ctx echo.Context) error
+	// CreateTenant Create a tenant
+	// (POST /tenants)
+	CreateTenant(ctx echo.Context) error
+	// DeleteTenant Delete a tenant and its data
+	// (DELETE /tenants/{tenant})
+	DeleteTenant(ctx echo.Context, tenant TenantName) error
+	// GetTenant Get a tenant
+	// (GET /tenants/{tenant})
+	GetTenant(ctx echo.Context, tenant TenantName) error
+	// PutTenant Create a tenant or change its quotas
+	// (PUT /tenants/{tenant})
+	PutTenant(ctx echo.Context, tenant TenantName) error
 	// TopClients List the top clients by a metric
 	// (GET /top/clients)
 	TopClients(ctx echo.Context, params TopClientsParams) error
@@ -32405,6 +33570,72 @@ func (w *ServerInterfaceWrapper) SearchSubscriptions(ctx echo.Context) error {
 	return err
 }
 
+// ListTenants converts echo context to params.
+func (w *ServerInterfaceWrapper) ListTenants(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListTenants(ctx)
+	return err
+}
+
+// CreateTenant converts echo context to params.
+func (w *ServerInterfaceWrapper) CreateTenant(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.CreateTenant(ctx)
+	return err
+}
+
+// DeleteTenant converts echo context to params.
+func (w *ServerInterfaceWrapper) DeleteTenant(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "tenant" -------------
+	var tenant TenantName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "tenant", ctx.Param("tenant"), &tenant, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter tenant: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.DeleteTenant(ctx, tenant)
+	return err
+}
+
+// GetTenant converts echo context to params.
+func (w *ServerInterfaceWrapper) GetTenant(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "tenant" -------------
+	var tenant TenantName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "tenant", ctx.Param("tenant"), &tenant, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter tenant: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetTenant(ctx, tenant)
+	return err
+}
+
+// PutTenant converts echo context to params.
+func (w *ServerInterfaceWrapper) PutTenant(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "tenant" -------------
+	var tenant TenantName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "tenant", ctx.Param("tenant"), &tenant, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter tenant: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PutTenant(ctx, tenant)
+	return err
+}
+
 // TopClients converts echo context to params.
 func (w *ServerInterfaceWrapper) TopClients(ctx echo.Context) error {
 	var err error
@@ -32670,6 +33901,11 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/streams/:name/purge", wrapper.PurgeStream, options.OperationMiddlewares["purge_stream"]...)
 	router.GET(options.BaseURL+"/streams/:name/series", wrapper.GetStreamSeries, options.OperationMiddlewares["get_stream_series"]...)
 	router.GET(options.BaseURL+"/subscriptions", wrapper.SearchSubscriptions, options.OperationMiddlewares["search_subscriptions"]...)
+	router.GET(options.BaseURL+"/tenants", wrapper.ListTenants, options.OperationMiddlewares["list_tenants"]...)
+	router.POST(options.BaseURL+"/tenants", wrapper.CreateTenant, options.OperationMiddlewares["create_tenant"]...)
+	router.DELETE(options.BaseURL+"/tenants/:tenant", wrapper.DeleteTenant, options.OperationMiddlewares["delete_tenant"]...)
+	router.GET(options.BaseURL+"/tenants/:tenant", wrapper.GetTenant, options.OperationMiddlewares["get_tenant"]...)
+	router.PUT(options.BaseURL+"/tenants/:tenant", wrapper.PutTenant, options.OperationMiddlewares["put_tenant"]...)
 	router.GET(options.BaseURL+"/top/clients", wrapper.TopClients, options.OperationMiddlewares["top_clients"]...)
 	router.GET(options.BaseURL+"/top/topics", wrapper.TopTopics, options.OperationMiddlewares["top_topics"]...)
 	router.GET(options.BaseURL+"/topics", wrapper.BrowseTopics, options.OperationMiddlewares["browse_topics"]...)
@@ -40324,6 +41560,369 @@ func (response SearchSubscriptions404JSONResponse) VisitSearchSubscriptionsRespo
 	return err
 }
 
+type ListTenantsRequestObject struct {
+}
+
+type ListTenantsResponseObject interface {
+	VisitListTenantsResponse(w http.ResponseWriter) error
+}
+
+type ListTenants200JSONResponse TenantList
+
+func (response ListTenants200JSONResponse) VisitListTenantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTenants401TextResponse UnauthorizedTextResponse
+
+func (response ListTenants401TextResponse) VisitListTenantsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListTenants403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListTenants403JSONResponse) VisitListTenantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateTenantRequestObject struct {
+	Body *CreateTenantJSONRequestBody
+}
+
+type CreateTenantResponseObject interface {
+	VisitCreateTenantResponse(w http.ResponseWriter) error
+}
+
+type CreateTenant201JSONResponse Tenant
+
+func (response CreateTenant201JSONResponse) VisitCreateTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(201)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateTenant400JSONResponse struct{ WrongJSONResponse }
+
+func (response CreateTenant400JSONResponse) VisitCreateTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateTenant401TextResponse UnauthorizedTextResponse
+
+func (response CreateTenant401TextResponse) VisitCreateTenantResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type CreateTenant403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response CreateTenant403JSONResponse) VisitCreateTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateTenant409JSONResponse struct{ RefusedJSONResponse }
+
+func (response CreateTenant409JSONResponse) VisitCreateTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteTenantRequestObject struct {
+	Tenant TenantName `json:"tenant"`
+}
+
+type DeleteTenantResponseObject interface {
+	VisitDeleteTenantResponse(w http.ResponseWriter) error
+}
+
+type DeleteTenant202Response struct {
+}
+
+func (response DeleteTenant202Response) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+	w.WriteHeader(202)
+	return nil
+}
+
+type DeleteTenant204Response struct {
+}
+
+func (response DeleteTenant204Response) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type DeleteTenant400JSONResponse struct{ WrongJSONResponse }
+
+func (response DeleteTenant400JSONResponse) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteTenant401TextResponse UnauthorizedTextResponse
+
+func (response DeleteTenant401TextResponse) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type DeleteTenant403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response DeleteTenant403JSONResponse) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteTenant404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response DeleteTenant404JSONResponse) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteTenant409JSONResponse struct{ RefusedJSONResponse }
+
+func (response DeleteTenant409JSONResponse) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetTenantRequestObject struct {
+	Tenant TenantName `json:"tenant"`
+}
+
+type GetTenantResponseObject interface {
+	VisitGetTenantResponse(w http.ResponseWriter) error
+}
+
+type GetTenant200JSONResponse Tenant
+
+func (response GetTenant200JSONResponse) VisitGetTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetTenant401TextResponse UnauthorizedTextResponse
+
+func (response GetTenant401TextResponse) VisitGetTenantResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetTenant403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetTenant403JSONResponse) VisitGetTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetTenant404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetTenant404JSONResponse) VisitGetTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutTenantRequestObject struct {
+	Tenant TenantName `json:"tenant"`
+	Body   *PutTenantJSONRequestBody
+}
+
+type PutTenantResponseObject interface {
+	VisitPutTenantResponse(w http.ResponseWriter) error
+}
+
+type PutTenant200JSONResponse Tenant
+
+func (response PutTenant200JSONResponse) VisitPutTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutTenant400JSONResponse struct{ WrongJSONResponse }
+
+func (response PutTenant400JSONResponse) VisitPutTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutTenant401TextResponse UnauthorizedTextResponse
+
+func (response PutTenant401TextResponse) VisitPutTenantResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PutTenant403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PutTenant403JSONResponse) VisitPutTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutTenant404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PutTenant404JSONResponse) VisitPutTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutTenant409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PutTenant409JSONResponse) VisitPutTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TopClientsRequestObject struct {
 	Params TopClientsParams
 }
@@ -40922,6 +42521,21 @@ type StrictServerInterface interface {
 	// SearchSubscriptions Search subscriptions
 	// (GET /subscriptions)
 	SearchSubscriptions(ctx context.Context, request SearchSubscriptionsRequestObject) (SearchSubscriptionsResponseObject, error)
+	// ListTenants List tenants
+	// (GET /tenants)
+	ListTenants(ctx context.Context, request ListTenantsRequestObject) (ListTenantsResponseObject, error)
+	// CreateTenant Create a tenant
+	// (POST /tenants)
+	CreateTenant(ctx context.Context, request CreateTenantRequestObject) (CreateTenantResponseObject, error)
+	// DeleteTenant Delete a tenant and its data
+	// (DELETE /tenants/{tenant})
+	DeleteTenant(ctx context.Context, request DeleteTenantRequestObject) (DeleteTenantResponseObject, error)
+	// GetTenant Get a tenant
+	// (GET /tenants/{tenant})
+	GetTenant(ctx context.Context, request GetTenantRequestObject) (GetTenantResponseObject, error)
+	// PutTenant Create a tenant or change its quotas
+	// (PUT /tenants/{tenant})
+	PutTenant(ctx context.Context, request PutTenantRequestObject) (PutTenantResponseObject, error)
 	// TopClients List the top clients by a metric
 	// (GET /top/clients)
 	TopClients(ctx context.Context, request TopClientsRequestObject) (TopClientsResponseObject, error)
@@ -44616,6 +46230,173 @@ func (sh *strictHandler) SearchSubscriptions(ctx echo.Context, params SearchSubs
 	return nil
 }
 
+// ListTenants operation middleware
+func (sh *strictHandler) ListTenants(ctx echo.Context) error {
+	var request ListTenantsRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListTenants(ctx.Request().Context(), request.(ListTenantsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListTenants")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListTenantsResponseObject); ok {
+		return validResponse.VisitListTenantsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// CreateTenant operation middleware
+func (sh *strictHandler) CreateTenant(ctx echo.Context) error {
+	var request CreateTenantRequestObject
+
+	var body CreateTenantJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.CreateTenant(ctx.Request().Context(), request.(CreateTenantRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "CreateTenant")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(CreateTenantResponseObject); ok {
+		return validResponse.VisitCreateTenantResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// DeleteTenant operation middleware
+func (sh *strictHandler) DeleteTenant(ctx echo.Context, tenant TenantName) error {
+	var request DeleteTenantRequestObject
+
+	request.Tenant = tenant
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteTenant(ctx.Request().Context(), request.(DeleteTenantRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteTenant")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(DeleteTenantResponseObject); ok {
+		return validResponse.VisitDeleteTenantResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetTenant operation middleware
+func (sh *strictHandler) GetTenant(ctx echo.Context, tenant TenantName) error {
+	var request GetTenantRequestObject
+
+	request.Tenant = tenant
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetTenant(ctx.Request().Context(), request.(GetTenantRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetTenant")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetTenantResponseObject); ok {
+		return validResponse.VisitGetTenantResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PutTenant operation middleware
+func (sh *strictHandler) PutTenant(ctx echo.Context, tenant TenantName) error {
+	var request PutTenantRequestObject
+
+	request.Tenant = tenant
+
+	var body PutTenantJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PutTenant(ctx.Request().Context(), request.(PutTenantRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PutTenant")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PutTenantResponseObject); ok {
+		return validResponse.VisitPutTenantResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // TopClients operation middleware
 func (sh *strictHandler) TopClients(ctx echo.Context, params TopClientsParams) error {
 	var request TopClientsRequestObject
@@ -44719,618 +46500,639 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7P0Lc9vIsT8Mf5UpJm85yZ+iJfmyu/rXqfeRb4lPfFtJzp7K7j7EEBiKiMAZGgOIZhx/96emu+cCYECC",
-	"kuzd7Mk5lbVIAnPt6enrrz+NUrVcKSlkpUcnn0YrXvKlqEQJn3haTGstSsmXwnzOhE7LfFXlSo5ORhcL",
-	"weyvk9F4lJsvP9Si3IzGI3xl5N4ej0rxoc5LkY1OqrIW45FOF2LJTbPLXL4S8rJajE6OxqNqszJv6qrM",
-	"5eXo8+fxiNdZXk15iv22h3EqmVqJkpuP7OUzput0wbhmSb3KeCWmqZLz/DIZM1WypFCXuUz6RktdNMbG",
-	"P7qxHR4/3Do8VXZH94YvBVNzVtFimVG8fGa/OX33kl2JzZbxqPKGw5lXIjKct7LYsFKsijzllciYkFWZ",
-	"C83WC6UFS7T4kLBcs8tS8EqUE/ZeC5ZXrFIsVUUh0opJsXZvrUSZqyxPeVH0zwEGEs5hrsolr0Yno1xW",
-	"jx+Oxmb/82W9HJ0cuvnkshKXogwmJFXWQ4PmF1YteMVKkYr8WmSwtobehK76xgXt3WhpS6HrooqPBX/r",
-	"65PeDHv9fSnmo5PR7+77c3gff9X3T013Z/iO717nMhU9O2s3hleGzmDpWbXINavy/jOKDUZ3yBygA/Pu",
-	"qH85Kl5eithyiI8VbovZDXyKpUpWPJe6byzU2I32pZZVXuxYmJmYq1LsXhNs6wZrkha5kNU0z8w70PKK",
-	"VwvfsP99G0eMtKukFIYdTK9y2dc4/LSt3W3U9tT28FfTSrPP+AUQ8jb37ISZc7AWM7ZQ6uqeZuZdw1OS",
-	"tZhNzXee/TZHv/OeiKxKXeoY1zVDSKT4WCXsmhe1G+WqFNe5qjVb8cvevadGe2jw+PHx0cMoFWbiOk8F",
-	"XJjNTWq1T7s0bFeeQaPvtfDbUuTLPHLeXvOPhosyWS9n5p6Zs1KtNcslznzLhLHBcESZmHPgcY8Ox2by",
-	"yJ6PDg8PA259FOXWhUqvBtCLecyMR3zky1UBF8VqVWzujDLi18X3ZuJMGY4ALMA8hQRLMzaEyosCftCD",
-	"r45u92o+LXJdCSl6qNP+ag8I1/hVBnJKXmlmGmVcZmylymrsxZrlh6o6qdIVO/r22wd3eJbUvOeODbcN",
-	"FqynS1yVfbr8EJHmzBmd5x8dXwF+yV4+GztZE662LCuF1mOWX0pl2mMp12LCkj8lbMmrdGEuQblhlfhY",
-	"Tdh5xcuKrfNqwZI8O0nGLDGNnSQgE1JbJ4kRc7TgZbqwJMIrNs9FkfVRwoc+LvH40aMHj2JMQle8En2c",
-	"AX8czLBhac7hHWy6FHw5nedFVPQ7ZZVa5SnD3wOC0kJqVer7/+d+JZarpHMezDasF6oQDHuYsFNWiGtR",
-	"4ALlmikpmF7xFPh8Kea1NnQ8EymvtXBPrc2/XLJaCp3ylchY8n8S85Ra9p81mk3PMj88/O7xeKf+QAuz",
-	"mynR/BpsaVVwWd3ZIaOhqPlcx2QmkFWWQmt+aYRyQ7C8YoXgukKGhS/2LRY1exthmwa4Tch044ONXYtS",
-	"MJ6mYmX0ia8jeNIgtwl82wb5xYXASq2G3s83uJOP97yTPxsS1SsltQCt/oUqZ3mWCdCljUAuJJCiuYCN",
-	"Wpgref8fGlXtYZzoBc+LuhTYV/euM/oh3HSlYSKZEubircw9q9Zw7pz+Phl9Ho/eqOqFqlF++hrDK4VW",
-	"dZkGIxMfc6M4fh6PzpCZfb2hgM7K1tzw0X+IFAQCIwRIVS3MNbfgmqULLi9FBgO8UOo1l5vWAM21d39V",
-	"8Lw1tDapdgehFFuai3PO80JkDOwlms1LtcTzQpflhCVnoio3B6fmqCdM841h8EKaO7QqN4xf8lxO2Nsi",
-	"EyUrhWFhwszJ0GGGnA3Ghze0mcl7yetqocr8n531vvF0npYiE7LKeaEZLwVb5lqbVVQlW5dKXu41wB/M",
-	"G1+bEnIjwV/zIjfb/dnyAzjHp2kqtH5Wbs5q6NfdWZ9Iy9TAD/JKLPXo5MdP1rx1MtL1zPQ3M9wrFWUF",
-	"C4uXV6C/jlb1cnU0cnqgv+FQThwVPBXrXF7+P0eHE/P/x+YyrAtkX1Kw4xP2KRNyMzZH/fMI+GKeGu4p",
-	"ru//bjT21kHb1+efsQU9Ojkej7TQOlfSTMPwPBo1rBJODdrTcJXVMl2I9EpkIMSa+f48Hq15KXN5CZ8+",
-	"j0er0jCaKkc26NaoIxE4Bk2P0B2i6sIcCI03iQbW3Wa2brljMv88L3XFEmDtiWlJCz1mWpVwKW28rAuX",
-	"gm1nq4UIBvJKaW26psHwsuQb85lWsn9+8EBwQ1ZlLrL/yw7ZXJVO3Nf3jMgoeqbr96i/G/tM0BNtVk+b",
-	"zY3e0nD4YLhLM3OAluq6rwdLOP1Nr/PC8AyZgVFRVsXG6B8ZytDtvjIhc5HBqq3qWZFrw6rjPXfotDME",
-	"8zW2n+XA9y1TAsE8Lx1VhgyNGHTDAGkJqMUlu3Tij8mnwW99DuXeHz0ZjN25au+jW3U7NEugwQC66/Oz",
-	"61jNzH1oRhIyvjPkk8CLsyw3XfHiXXDQ57zQos1h/5xfC9Ba1JwlhsEblfBalGYOVjtMYPcTXhRTmlLS",
-	"0AzwWhqdjAIeN/lJjjqMJmhhtw1uuVQS5zdqmnpI+Dsy4t4uwRLW1wy2ISbukBPHNJ+oWRsZBVztk67I",
-	"i5x81+Tea1H6qdFqx/RUXalSZIyeoG7BLoKcSfB0AazpnmZqLdnp01fAoia71ZseWgIOevKpvXHO4ySk",
-	"afLHxsVJJ92Qb14UAaHSqoxHHw/MewfXHC45cwuNTEfnQSPm8zvXkPn0AzT2ObiY2wv0wlA0yxv2kSXf",
-	"sCshVmA5wuspVMAtX2CZWAmZGY3daOLiY2Uu4ILNeHolZGaWWKG9UIqPFUp/hqC4+e8cLnXsMCCCmVKF",
-	"4ED3DeN3h0YCMeJT5GVrfOq8hyJFH1kSqzQcWLO8mrDny1W1McsjFT7g7UEZWs8mPC2mUsH3SfBqjLBJ",
-	"ZIn1HrI3RhcmPN57QqwFoksol+rAfHmgr/LVgVohGztYKUO7JYpdbZZL9rbQoeBXeOx9mTgDWkZPVv2M",
-	"9YzWu3kYzOb3mTINI5VsvcjTBRKbWfaZuCRHz76cxjRmmLNpeAyiuKorlqrl0vCTSVTlDlcGhkqdbJ/m",
-	"OSh+3ZH8sDBCCnK9VC0F3K8ndOBqXYE2uxQVz3jFx05UuqcdLxpbipjVeVEd5JJaM4cJPZZ2XtzxLstl",
-	"qIvReGR+GY1H0Ma0sWnbmIyZmX5RquVT15D76gW2CJ+fmGZfSuA2fk3+5hlzcNfNNubulxKoDDZidDJ6",
-	"bhgxuj3Ypag0cB/DkfGmn9AM/C3sZXuwnZyMjg+PHx8cPjg4PL44/O7kweHJ4eHfR8HlcNy9TXsIR5MV",
-	"PTEtJ2NWy0yQEGt+AS4hrlFwkpm3D9Ua1n6IZWcMq9ClFaMyZ8hmUTWPMgC3bBEWR6sUIcNqYS1p9jos",
-	"RVWXkpzcEqVFZT7kZeM21BP2EnyvEowGUpEmG2PcwzSFfc4yGOHI92StTyBtXYpqihfU1DQ6tVJXd82G",
-	"8kVLTJ8GbmIgeUQkhJCR2CepB9h/v5FefsXt285q6FhFxAwncu+h8oUHdZdsjs1uH51uGxCU1OChqkKd",
-	"H80IWX4JEvfoUXo0PxSP+XezB9k33zw06n+PZeBo1NDriesGjC448N4E8KO9dY7GTtYGoyEI22Oja+l6",
-	"NmY//gQWhf9fff93P41+/jwZfR7bN4/HMSkd7AyRUezTyU+yJfeHk9hleghWt+/MOy+kDW0BHVBkbMGv",
-	"kdcAx2sfzOBQi4pfxnnl8wt+iSYuw7A/1KoSeozeL5kBE305P3gN4tFtjqXTcAcRtlF8Q4LcZtDY86TE",
-	"2tLu6h/WBokKA9Qk4np6Iyvu/JihjrKNI0XEK14JXVn2T2qQk/6BdJHBi2v4KyOaYOdmM/MK9nPGtWe1",
-	"5FjqXlYBVw9tAs0xnXmjES8FA9skm9UVW5VqxmfFhmUKzBaZQpcfXk1o3GVLweVe5om2oQG3YRzyZrMf",
-	"UWMCEuA4PG872ODpalXkqKG0jiza3LdrY9qSAPqbilLwbIPhDo1NvNF5JULCDqyHrV/iuMExjYfW0V4D",
-	"24FYynJJwofv+q4OuFFOc3npbWPb2nuHD4PBbLgQ83/96cHZkYacl9vMnHuc0N3n6Yak7yneEuNWom+u",
-	"5Q66fwottmX+gGnAJbyX5H+ry7RzZTbH0t6Fl3O2KoUWshoHlBlEI7BaFkJrlKQppqG7bduMRw0BfkdM",
-	"4h6Sa/QuObU+f6MFmy0e77hUGOrhyxwcRg/Z6/zJbjU5rh+bsRu+dcC1GUlwXs0vpqm0csMPfj5TRTHj",
-	"6dVOS2wvgR0Hx+zofwsBbGUsgQUUtT5WqQn7wdzeh2NvBjUszJ9ASxTkgt1tE43xmDi7qPJr8YTLiKU0",
-	"Lsgizc64BId2CkHl2YSdzsxGIRfG0KBaXkm1lrdXxKkP229U2mq8FWHCWa7JkLZNI8d58UIrxlFowCh5",
-	"ssBZL02Pvi247ukdv9h+8z3h8sI8Bv6kaAxMuMQ4UhQPxcdVXuIlN1BZ5kUt4rFMDV5ifrVPu/k115rU",
-	"52B5e6hMlRe0CM1J/YXCRTCeBGgqB/f+PBfZiZFzzY5ky1ySB8fwglLVlwuWqDxLkzGbbcwzCV/l0yux",
-	"waQQfI9iUOQl0xtdiSVla0gb3VyVqmBapVeiYn9I0qpI/jhhp404CYhy5lLJzVLV5C0ikx74R8YjM4rR",
-	"eETdm5u8Ksxn+85AAx+s0XtsEv5+i+3C36er/K/QNnx6Ch3gD74Xs85mnd6T26Z5mktV7CTBM0VqFY/p",
-	"CC9KISj28mVlzU9iPhdpZZfUdLLTUB5EB4PpcTsRhslGCsycMLooldnZ394e49YxprCqQuiprlcrcPL3",
-	"8xNzODfIzIWcqzIVGC2lJ+zl3GhTYwxJTYC8E5ZyyWaCca3zS9nwcjsuE7UCdYcUXR0koc7K7OKcQvJZ",
-	"0effIdazi1ddic1NeRX6nYLQzVItzfLWOvZ03BlDmzaM/NtLnNn4vTbjswtDjfev+blISwwMba68dt+7",
-	"pVhxrdeqzHYeC3q3v9PbnwGkl9/QAaizvHqOOUO3XhzbVnSBZFQBeAopKD4MR3ysMIPDyk7ERAujJNjU",
-	"jjvxKm4xFvt5bPGUd4XYMDmznYTpz2ojWTN2XG+VX8lemHu+cVmPWe6i272HyMgUEAXVyk2J3T40pukQ",
-	"ic1LNeY1jKGMaDHvbHxlK63KqCd26y1RNGWS2xiAenJFgzBEkWEeFXpjGXIUzZZcXwUC/RwWOROFqEif",
-	"ciMYnYz+oZWcnPH1a/S87TO+VR4fndlet20gFWYnLLk+hmieB+a/1hGBmR6GvdzKov3LOh8hbL1HU4Qs",
-	"NxfYbhXg7fuFN24pYPmkkuLutixVdcy5EdjixAo1NaIwbVNFcw3Jmhum6+WSl/k/zRXQIDCdy8uikd/b",
-	"UmqHD1OUZYyp/LBAqy2yNcs2FKocGOx3Gyqaq3LNy0xk03lv8uL/HLywT5m/ErYQPMOlC5KbxxR0kWPc",
-	"+rUoQRe6zeDyyCX9XuYfahHwVdihqPR+mzTtTmMtNIKoVenTDgUf+l7xagEnD7IsmG836Dawfw1bKTKw",
-	"bjcSIC3nmmnF5ry0sW0gyygJRhubU9eSX4YPpBTY6pCRpJyiWRiHqK96dduuKRd+cCL7eC/9UotIkuA7",
-	"pYESrFVUlZnjKjYc3zGN9SIvRHMvaOcarNfmR92Yl/Tlwf9gLygOdiG8GL1ogQFpRaHWU28GuH0oRI8t",
-	"zqYV8LI0JxAMIuhIVOkVho56ghyY7dRRgehJClCzIBaBsBREpxEB9QqcZz1gCwmy4YSCsoI8DxKPINcI",
-	"/HC51PV8nqcQt8gSsjXSm8TiZ+KSyzG4Ma1nyBzV1Qr5fiHmVcPhSjdtDszMkF/Wir62hh91ZRYSLhDQ",
-	"Cs2gIcwZBjHU3mNW4q1pCf56YZuDT89sm/DpvW3483j0hKdX87woWm4dGs0JpJFV6cL8/egY4oNtXqL5",
-	"eARmPPwZ47SOjg8Ov7s4+ubk2MZplWqtRydH3zw4HFM2X/Do0cWheY4epcTXUVlLiRPFLL4gxZJsma6F",
-	"48cXh9/aFjoOgR1394wmT7d39H6xK9FJ1bPyWSOqEWawBO2rBEtjKB0M4SWfxyOjsE3nlPoTV5dgC+Cy",
-	"Ap5lZumS5tFhQeKjs56DsCUyww0THE0Sna7b7d75Qov0GPT44uzta5YWvC2o9s+wL7XVzM3JvTOBqX8u",
-	"oxXdyzMhJFuVKhVaD17SFbcZel1C4IzIzZNDrtma51UzQSMw/liSj43fMDa/F7ryY7VTA3unXqi1JrwJ",
-	"dQnq3ExUazO5BE4JpRYAvSfDFQA8bZ14DOzMZtZ8qEVtGLsRnw3zuqbrX+fySg9cUpf9O2xcLqfdMj1/",
-	"xjMFobh00IZxO8u2zlwr9ptn2Jr9SHzw58+el+zO7qZTYxg3z3TcAm19Kje4AF0KPw5o7JKcbTKxy9G2",
-	"pzG4HmCDY1ehnfE7AFxq8fMdjHc/rrrt+BZqbdgP5aCzCwX3ndF8AxUp5TIV5m974sZsxTW6J4n6x5b0",
-	"8Rhge0mUNrc7ZPek0x5f2QWIhpnDiIE1HjPx0Vz2+bWYsCZ/5KXwt74PxNEAMqHmzdvHPIzm7FymRZ21",
-	"2NoehNWgox1ue3fzA+3I3qimW8TbtIa3O9rEOi0DPhHmLgTOm3w1tSayn7dIwo29fcLvIrTWOrgHG2oh",
-	"vR2NtRYh5QvaasejSlW82GZXmXGJ2T1FAZ1F45l6LOPYeHTvyjy7jCSF/PIhpn1OHC2qysZbbXWlw8zO",
-	"7dONwNBYTggcbnjHSBKZmOdSZBPwKCcnRptKMARhig8lE5bM80IkJ0Y64zZLBM3cNdnFMV9EyOu8VNIK",
-	"mPOCX+oJS1ZFfZlLfB/YE3xutYB8CdWWBddkZQj1EL7KfT4JtjH0OoaJvCjV8vTdy9E4+Ey5JP6Ld9Ru",
-	"J1UJz7WL3XSb009r58H+9Rl+wiCcxw++fTgeYgrCfenswZXYaJeSQ1Bh8/wjS/D5yZvT188nZjeJMyUY",
-	"W4RzxPgr65DDXyhJw1D6n+D/EozINcIobBeZbHl6BZl7JDBSG2MfryScTwBturqVheq8CaNFPZvQD5NU",
-	"LU+Ovv32wciZG80TFurndyO49ys1vTaHCYwQ149aKbuTo4lN2E/VcsllZl4EPeJjuBGPjo77tzFor8s+",
-	"Pigdy8Lozbo7JfAiDytIR9HlZUIujI0wEEtVmUfUlSgHhMNRnpwZVD9dXlCycXMicWihU4lIIqB/4EAR",
-	"Z9NRSilWBU+FZpxs84ys8HfGzzq+4L6T1xIgkOE3pu1NMT2KeMQYXPVFFkOwovYb2dgsxqVUtUyRhQ1P",
-	"ZFdXfV6sRuMWB6jlYNvtQgZjDk6qn0Legycz5sL/RXfw1tKRb/CG2UZPar25sAe7Fdy5iRLKGa9AHmda",
-	"pEq2JGdVz4pAbMbsd2BPJK3fVXuU6B1zkT61iB1W+qvUirnn4wd5wftMP42X72kGj9qW7azGaL0/NIzu",
-	"aOAMHDsdxgHdAo5pY7bu5u0Jy9HFzWkLNyIWmHA1jZvEzwDWA006lWI8vZJqXQjDpLldbJfEyy/dPqgi",
-	"M0pwLYM3nPknjGklDGUI3V7mRZEj0emu+xW8d2wpuK5LMDAO3NYhcQQWQDLiDiHoALTBFTlePN4xcfTd",
-	"8eRwcjz5xlzwDx5G4x8uY7deZ63QJOUXNZfMrsWwid4KVyArwYy/xepJT1BkRa7tyoDKDfoLwZugm2Cg",
-	"ES0G3eC6tMc8258d5XJe5JeLakvrsNGzugKn8EZUIXX3IOIs+ccp7FM/cB38zAqQuPuIGK71eA+9+A6q",
-	"3jYX5yzen28bATdVEXX5Hf0Cp8OG/+99QF5/f3HBHk0OYyejZym9nt48Ez1ZR/DQtOdyPM//6Q5aqzVz",
-	"wuCt1jbRFuaaieWq2gwkZBwFvDGNEfU5nmUGlqlIN2MGBlfN0roszWBKXnnrCOk5GIylF2Uur9qu2f4t",
-	"xqEpOc1yfbXHcntDnpLMvAsO+S5Rg/WuKZJ3FqYkaa+FMFSqdbVo7A9cBI4BeGpmb8Qlr/Jr0dmlfZej",
-	"FMQLt6fBuaesTQFMU5Uw95Ssq16orzgmqPMt03HxKRCqZGuwZvjTM9Ch0AYAi+Bo9ZalaFI8DYpC0MNy",
-	"FdtlodA0aZFWAnSVNrQVnveAOft7B24C5HKNHeoXY07TuLrcF2WZzLhMMBXFJ1foYPp6whIhsyldY8Gz",
-	"vMw0ZT9GOJI1Hl3lqdF8ZhxjmV1DXQtSeFn3aH4OVM8IXRUznPflHO9dwFqGAA2by5V8ICcB+FUSOJAA",
-	"+bxLNVzyjy/xR0RIbauK4uPKyQyRWKU4BCCY+REg2jA3asLMZJ7jtbTdX9F7BX6IcVXopxIfqzHjcFQT",
-	"7LsBR7YTczpMNoppxua3IIyM4pMoQ5xSqHaVYBiPSJ5rQJU97kKVPbPmNoDBmXHZKww6B5BFMHtw9OjB",
-	"4yEoZs4buQ92dnj0XWyKo5FdRxX8kt1sCfq2O8S+uIMe5MkUcAaNLAe4huCgNszVyFtKXkKqRK57xK5C",
-	"zKshPemrHITgJmgYRguVXDJVo3MrX4oJO4PozcYzFJa8HOBv6HMKxxc3gOBto2hkO/f5eVmq8ql5EOIu",
-	"CVU4Iv5ShOtOHTnFu2DpImKx0f5JPBMVR68jL4q3c0A12U2ZAGHS4v4UtjAlsNpIdQN1zo69iOEwIekO",
-	"dDKPbYm9e//k7PmrON2A/Ejy3gAhER8nUX7A86mZ2ByqEEV4Xw2L2KoBELwSB1gyGt8U3LA9mqAo8mtB",
-	"gZIDxggJSJsYa0ZtEH9n4JG65kXIylpyt9Uf+xOb+kdxJcSKm4F3B/JXIVYH8FtsEB4qBIXrLNeQhdTD",
-	"J4JyFc3oxJMqXZ0gjs+h9SnE7ttpqJlGjpiqZQX+u+gVuDJq2A5MnHApIYzTvhLPsqVHp/uGs9QrUVpA",
-	"y26r67wopn2wgFBhgcjWPOjjgqL6co+x/5/Nm6NXRPX03li/9sxDym/t1LjLVrqs7GfHzF7kly5wjW55",
-	"J/paYdF+RvbopWBnitstEPuVwG7flpm1vtpeQ/k8Fk7wBUZxXjlmZUfBiyL0scInJQl/kNSeLS3e2nTq",
-	"Louvl1fWH4RwYb5ulx+681CEBkTuFwpIYC8ReB0VDfTcWzlnprLNbSIWHErNtn19leuKQHJaC4SvxxeG",
-	"KnBFFMc+Q3HIlKgcUscz7qoiOOAxX+srDq/As2khKpu20dIABM8Y/YrU5sowNZJ8IJSBkGdDiP745bXb",
-	"xusDJAulqzHiCOM11xB50fay5prN66IYeEX3hCJDyKvSFUGIYyyv1bWWfBMEvZZCq+JaZGhzjq4rvD3l",
-	"1fCLzDv+O/n54EbXbd+SjSMhZ7V9fz8n7Fa7982tubai2h4l7MajIipeutGQySNIm6OZA3Q8WCikAsnD",
-	"Jy8BDQGhYuifFGvAiRgsz/WGLPUbyMGNssXyFvWz2ByP4Wa37YZ4mPPe29bnU3AR9qVNjHTqCU0DFNyh",
-	"7ouBlnKlA2J3XY+9vXzYFloqHqhHaBJqhzw6yHhhyZzsFxGD6R4e/UaIzi4PLNUupIAuWwiPYp6tzBVu",
-	"Bs0+WLNQGivwRRTCQB5zPKs9qa1X3m6L6aD1/JsoZ0BNSse1azBbNWKk2sXSjhqw+8e7LIJb4MVtqJNi",
-	"PIPTAInVom2Piwa+xS1aW5fwr8RfuwMxe84SI3gkWOyt2MD1mQVX+YQZkQUuFCcdaAsECddc3kiLQj47",
-	"Go9sUVCMlL+yOOXDQhPNmJ/YlsyHH8TsL9iY+XSODZo/AQX053C+gTTfsKXzNd9QbhiFDREeEMBUgfXN",
-	"aNFjl6Hj5kthfKWoyk0uLydgtJbZzDTXuEfKWurwtrFVRvJroRuCmDflQE3ICUuoqolNe3Ndk/cVrYFW",
-	"fhOIy6kro4guuN5m4vcpGzYiCj6Y1YATbk8sTQkONAxl4Fa5dfdZHe6rp2GP/kxj18GG2TGEe0iD8c3b",
-	"UYV7Dee6u9VmVgmk+cHtluXyElMA3bqb6wiXD5duwpJVXV6KpOE86ayr2SctqoTVEqRnowEJXhY5RJ8B",
-	"PxszrbxToSlxI56YacaoEglIIzoqqBGFgieaotssEf4DV5SwwVuH9YUqGRIkpAUBFobvBesUlWptBHSP",
-	"Mrd2AdDmJXIW2AzJOc8LTTiEHMzBtZsrOVqJbSDRN4jP2jBMe1BZo7xEFDGqZniVm695Bgnz5npAk0bw",
-	"yfwW8mV6oPHVYGytXMlzGpH9BOPCD+9odNY6jWOkB3Gk+OE0y164AZKjQBTtr06z7Lw5cPdo4/sGQd/e",
-	"cOCUxVvEXPmk20hmiUUn6oEs2u1SCj28nad3lfzsgQVzA4jNx6imr+CE7AlwaAVuo0dCNlRw2IZL3/NS",
-	"LQdEGG6PLmxDYD366/fHr7/5nx+ePPj7s4d/uTiNviNXMcH/hQXbuBoHXOGI/TV/4sbCN4XiWQhNfE8z",
-	"aA9k6idci8cPG0tgpMKb4kaAb1K32VkPcgSMbGsa6j1tJ+Di/EAfMB8M8+Oa/ff52zfOGmTnQ1d/WcuU",
-	"k/v38UOzLIMmSrLlcBHRu2/9tnYjpm21yJAgT7DMpq+qGHUOo1g+HUThaydE7JG1KmwZo3jdid2U58v8",
-	"rEqV1alNtlfreIRt/k+xPVzKMEQjS/v9DxXAvaT0QqW8oLI/RCgQ9IRmLEkURQjavSb/KJAcwSeEytOU",
-	"PhG6Zpiy4BbaEz8txXZe99Qi9bSdqzsAfEKBIrCMGOk3F4G+kg2w+mJn28d5LgrRE//yPAdRJskzTRW9",
-	"i6KZn9PMmIHQlB+7vPHnWOm2OOFSdIu7a8MwjIfjfcNRPm+d+a0v++Bi+8qJjUMyFrOWRbhRfv/W7oJn",
-	"AhODMkqoiFztq1V8+kFtV4TxQlQvNN+ePT+/APyx6wc2L8vCV4a+vrxiKZdS3QqfLV2oPO1LpAHoGIvP",
-	"pslkbqRaQKlgBQWGDLTfDh+Uc4LFBkU/9sCWd7MfW5Hnr5/cBLf5CiFLW9A6S/5xuuLplaimwA1jds8y",
-	"v4xZrX3GJ+bqmdtPi+rET6+TuTmGvE2EFa6Mog/5BQ6yD9FjxjaJU5UOa8ePmnI0u6O8FmXp6nZH1jyf",
-	"zwXE1+JoXfgHDhIBkBopphwG63RJGiy+Tb0J3SNemePaM5ArsfGONshvW4ALx6iZcCIWgLhszgnIWZgT",
-	"l1yJTcLEh5oXBBZAnQAn56wSy1XBK7SWUDgnDLW5epSu+XuI8rR+r5sfvV6Mr9iKozrPr4S2WMek3gPr",
-	"LAWoueNGCEBfBABl6Ea7JeKB3tRaer7TWAix/PBxiiIB1ja64Qr0pUMDasJHnlYMnxgzXacLANMm+HmZ",
-	"MRv2e+N09ygOOORKbVbCxkV2eUopYGPSNnEYEa+HCTig8z5wxVzSrk6YDWNEy0YrvwfVA9ONjomVPSIf",
-	"woG3YNQtj3UsqskEh9x3dyA8tC7QmxsMnkG9kDjmOC8uVZlXi2U/7HuYX73geoEoN0hziV7w40ePUfyb",
-	"peVmVcUxkPoBA8Kon/7wI8CYnW3MWMiwh8Xsegtx3bS6Jxos/LJsX9AXeSGeWy90vHDnLYIeKaDFPj9w",
-	"KN2achkOAEpGTemeE/SoK/b2TTCwUXvfQbeC8m3NZ4DjmFvhCL3s/9eovotcXmKVgCVhPTtx9ChSk23P",
-	"aFLh5thX6f1ofHh4iOPRg6skxfY0IrX3790AkdsPaadi1op2xabd5LdTwktY9hYV4MkdnTw8OjaKUJ6N",
-	"TkaPL5798N8PjDq2o4QgpMvDfXyIZuEVAdlZdDnTukWXQ0jMQ7/nhxg+vrU03w5UOaSkXky54TebXYYY",
-	"s1tyucHK5GbgiQu8yUt/Fsz7cWNFDMD1uTdJsKzcGFnv5uit1nuFa9GDouY2asgECQYBS1ITYIJhtD15",
-	"SHbftxB42Iq21kO+YbWk2lmT7e53F1KIxehH4xZlxdDNxiOLfTXQ1eDPyFPXjf/uL65D/92569p/R6Bo",
-	"/gsHDxm07wb22Z+MITuDDjCbbhOzjO1gNbQBClsZNyBWbMqBDZ75IlXTQluaDVSwXMxSUkiw7mi6hQqG",
-	"MYTf3YHE1WKgdyFxefe+jV0N3CIRwFruWc1MFEpemk08Ydyl0LE/kB6S8LpaTO3XyR9Rs0yd36L5HH6f",
-	"Z8kf2+VxaCw+iHfYIfJT1E827307je/Ri/LyGdC//+Vd4KQKriiUEUererk6Cp1GJ6NUlaVIq4OFKrXo",
-	"guc5d9U279R4t29s++t3I6mylzYvgM8w167NfcmVbHTxecEvB+Cj7PSyNSFKAn0gUlvO/3oeTri7TzOe",
-	"XgmJWZnuQau/32R/tiYA9EBbuVfuaM5t4Zk4x48NTWmEWo8NyLIka8RjPHTTQvHMDBRrOPcKvzdlUL9e",
-	"oLzW/LcdFCqtbMgepBy48zVWCdFYRU9XVN4VrrN4tsnQq9BB7O5t327PKsbxn8vM5dh00KjUSkhmE31A",
-	"HAyq1PWGjHv7ya4kIA9g3l/W2mVzcWnjl5xQEFw6eIlEM76CNe/WCbMJS0x8rMxdUGwTc3sTbwIzWm8z",
-	"bUaAIobV253l8Z8onsVKvAW75hTLPhhjm2WJigd7xSsfE68hmJxnGTP6GoUWlcLc4tKWVoRSorMNoplU",
-	"vKr15Cf5k/wXM72yf7Fz+I79i70WHACT//WT/NfBwYH7n3k2sbo7DSdh/2IPDw/Zv9ipNZJptsy1Ng2o",
-	"ktHjE4Zv01CmICe4Vy9slRQIrsQUcFX6Gg22zZUoCh8WTG4P27QdmMPobrZ//v2rAL7bZTQY3gblU+34",
-	"vK8c3z+i90N8eSMSB3Ncl0pe2hbmqpyBiR5ff2Bfh4KF97Cile8e5oAB3LZGkm1IqmoKmaXY0ENqCCnG",
-	"t4B5v63ldY2F7+baH3yynvvCTGCtRwc7rxa2vaWoFiqbmqHQamODj2gwUFTDtIXFLOB44zvaNkElsKcw",
-	"To2vfxfuOcZV1Fr4jTSipH/ylAIn7czFSsjMZ44o6d5U16Is+Cp41YbQ0i/aRWEiOPM9TQ/YFsxYp2Yy",
-	"YRtdZxXyJpJqEQEUFWIcIzh/ULKa1XlRsdztqq54EZRht520qrNTMZdIhVpqBtzl02Wu4RoJBzuriyuH",
-	"S2/IxweexlLLJUtsjnvS3jIKCO3uBKr9Yw9xrEqqJAIud3zNtlYoo9f6Rs7VUsxUtmGi0IItVEERlOa5",
-	"8J1poSx7sfQCFSrWXFuuh1E7utFgpdQVlLyH1AxwNWWUbutYBUAUTSmNPlw8rJ+sSkgO42wNWfczwcTH",
-	"VIjMN1CvLkueianl/mEbPr6X23HiwSq4kSnAVCl4VZfCEx0G7jQna/k9zpdCezCkBHcBY0BsIytIYESU",
-	"1CmVADDtHR0b8nKJbWAdfzk/eKOksF8RtS2F4yOVUtOCQ5SracIyMSD93KiBisHPbd4LOLfmlePj8BXD",
-	"IcjgGHSw5HJjrxFkDMffWUZlscvMm2YDTY9gmAjrt2nfPd7QppFH/kaxULj2xrR8dfqhVmW9xKft3Jai",
-	"4hmvODnrza6TnYhB1BGgkUwMN8C60ua+xbjgil8J5xeyp1ytVnR0bBcU042gPjU4Ulim1jK4eq55XvAZ",
-	"LiG+RuRkqFyUUGo9gMtE+pBCZNrfByTKQquBet26tn39kalF3G5fn/BII3LMXW0IgYm3U9CSu03AXty+",
-	"OcCVEd4F0Klh9SP0bBd8hZFNyIHRWOOZ5YhKijmuFzToQ9eR29AfwELM3+F5NwNuHV/o9h8W2CdykkD+",
-	"piMRrJX107eJGR5xQqMjOBtFjyMN9ntwAH0mXmLXZ24bzZdU8eUN7mTw2HmwmfhgY0PNVy+CTTWf36jq",
-	"Be1r0PTbYGvN169he9+o6tRtrvn6FPfjud1fHMp7bYf11m2z+XQmePYWd9p8PDe7/Te32eYriEx77fc7",
-	"6CNMIsjEK7vt9sMr5Vbnldn9M7f5MCskgDO//zgeRwPm47uADpxB1fxwodQrooRgrQkKmx54zeXmzJMD",
-	"PudIAhf6e0sVOHtHGbRTnjqMenAdB7f0OlpXFYvp4O3yJSpFSLZU3L7yupBZFFK3mZw/Go8wYNUcDVGt",
-	"VXllGAAQmCq340n1gD9SnOJ2UCBwyG1fEfTZ+SUJAjUo5/NalLwYvlJDMlZhZ222aq9a2ofgdMqCz740",
-	"IEgGjcCHKw8UAjE+RnK+joSFuL6maa8nCGEPqRvQOPcOmq0QJqNswHk3RB1VWlTOnTXCd6S+Vd78T8mL",
-	"IUxEf+Sp35nQHRRAwHmoNbwi+JWQU1rVq5w4UongRVMQWYLPFMUffOMgzBsJkhbIA05X9HjAOG/tc0AO",
-	"86u15vVAD7qaTBDrhoGZvpD0PU3R14W6xDJZGPV909J2vV6W5x9XBZe8JwUVsrD1LhMkxHeX7FJUjUwv",
-	"0HHW1nYmN9Z6BhJfPjdqvHsXwhNXInUlQC3VbiAPVypKuC1B/tB1GYcmse3pwfhkqCldiioceZ+DVayG",
-	"U+V5JVY7vV/Y5NgtdDiD2G698NXXbhkBclPQsOioHLLOfiX3e+OZaplXTdZVS8IJmmKkmoP3tqDk41EY",
-	"xxYhjrjvA3raHZn251LVq8j5uGxBM/VCCeBlEZ3spW27v/oXPIL1x38PKSyJTdGopZlIhk/EC+cJM4Ye",
-	"JFLC+4n/thtRgfIzoXNI+YWu7h5ogXJUbShyqz9ClSfvP8aaNPLvhyDg7hxli35w19zG+nUOQJRwWr30",
-	"dOuLD6kycvE5d86tUxD+kutKxarmY5L28LESj4gMNp472JVuXcD0MAl2ycur4cN7zcur2OC0KPM9ZnmO",
-	"j8caMtdBL/y0LbFYrSkwfEiAGywctTx2G+LGbJcguq0qij5sRY9/qNroe2NrXBcBXJ0FsdO2JnUbvBvB",
-	"EtrX02qfZTTDe6pWm9hCLlRMGQq5ZZB0KUqbF75QS/PL2ol4WW0oBQIHik4RlTupPG4kPJ/7agYwsWYx",
-	"TBuAMUF15UxBURcIsteMMynW9Ctg2ZLd9OWzKIdXaxmLp4gvCVb4yvyQthbFbIMOiPI6l5eE4AD9ttd4",
-	"wpIMKxRLRaWI8QGAgICJYgsNVIlcs4pfmf3IK9Du7LMAF9F+dKmu8VHtiZGuIlsyVaIzEW3pvgwurCnU",
-	"PnPpfS6PH+cGkXFrCW5QHKv9c3BonKHec9ea+fQMWzR/nvpW3UeKbatEuYxT0RmfV8z87GExw9mg9RQT",
-	"vgaXnoWEsKl/bbuQD12BSRogoywaPp5rdMfkUDy2LrIBwTagvyLd0rx9gFtnYGPLPvo4GbCKbux4DE3P",
-	"awFGsRKyMqySzTYBjaRqBYXWZ2KRE0xKIXhmaLIJjGo4EcvyrGG9HoijFbVQ9DAxnzluhhaPWeXpVX/s",
-	"6z3NzAOt3L7+lN49AAFVEb1HCsFLie5vZGawqDCdwIFdgwi5DqBIVFkvqRYDjTDl9eWiYijc2rOK+zEa",
-	"j64VCl/U32Bz9GrzyjZhPvyNmqEfsClzRlbbT4VlSA5ZZ0icGepTsHLQQ4yqX+XyKlKpbXuEM7lXkFcG",
-	"RWGLXF5NvlyhD1ykYbMGkblfLLbQkf2FE+e80GLci5RlCcSbqELTFC+K4UVZV6KESIlmw+ASwmL4m+Ft",
-	"9ZYERGMi6hAdcMUw/dAnC/3+kzUgfk4m7BQuuER8YMmYHPdGnuIllm+sxMdqd/5WMNWxR5DHQW/bphgo",
-	"Z4WokUeHhzZW0+eUgDPE3M4AipCJ1OZoDhIKHXFEhMJXAQD0QPhQMywNkCeaJRheMoUIBhnmR2/Nw7qr",
-	"yC21EnL4GepEacHrfftkVuXWiqZb3ptHc79SeEMFYaGzzehklOYjAis3A2sX+j6iOuB4CozKJ1aF2rB/",
-	"qBk7enh0zJRkaX7wYNRJxomAx1CcKV+t0EfbKj2+vbZ4zHUEKezZEoOASiOaGaK5EnTTQUCHCxCJwqLa",
-	"eQ9FRbXr8KkPPadVSw0Cv+a5hWYzr0Po1zwIXEHgDwlhIkaMLoW5sJWL0GN5tWc24j6Q5XGzHMiHNFlw",
-	"2/la9HbN+ogsKLkQy20TRYZROklQq8VIRHpbdM/o1hl3BdH/1mNmnrlj2ywuiRRrNAi1uEDPMiV5lqBR",
-	"Lan4lZjCek0GRPdHK6nEKhljJTZHiBYd2VdMebyrWEpXo9gRvQ6rG4lbN9/fnkPS1t2YO1LGfNuADos4",
-	"DZMudiRNeMDEKgD39KWZUcZARS0IFYqHKAvazGHMSfbEANsR2jiiBZdZYXGQMNIgrtSQcrFt3c8UCgQ+",
-	"039HkXxVQiF/EMquYnAU74glQGBoPif9BR7GfFyt61t7dhv5S6097qUPDF2JkKrKs3TX1N/mWYoNtLN4",
-	"emLd3b2mIdwd/JDS1lay7w/Qd7bOC8yuPYB1+wUqNOAYyf1ckaGFACmsjT7qOYwTr1eYKYICDUusFJiU",
-	"jamARorEcxRHESI39ABnP3n54Y3oeiGnf9cWcfs1pZZHBeMf/HLHbjZZCVlNLXzFjYF/VFmKAhzL04xX",
-	"/DZt0QU3xaI1U1svJiLwDCzI9fD4u4ffPf7m+LtHuxDsCI9sim1Nc5nlKa9iadZHbCm4DKqtWYTBXLP3",
-	"Fy8OvnXamBvG0W78PL1SUotpTxXk4UtoTvJ0NYBu+nNUg1t1IChEh37fiPWpYSxxHI29cTd3iCP7XCAV",
-	"v4zVGiiFwG0zYjLlHhA+jq3Ur4pbmdDCS8MrlFzKvSc8ADqU1uTnnq1Z5X8Vmz39+MNnGmg7rVPbzuYk",
-	"UKAtJae23gltINFVqZbmVqv1DYgofqHvbyIdJMWItBQ9IUv4m1HQIOMEtbZLo5WDP8dIKrB6jWUKNv5m",
-	"44/Z7beR0BMuW1q+DzWzmZw2InCkK1VA+C61FFAsIRrZpNDxl6HIcGydq79ZkhTDg6wBy4YQ9UD+7Yuf",
-	"E0ZJ3hZuKlZQKljYfDW1lqNhxvInXAY56GP8HOSqw+eX705to+BaqvJiCyLrjEt7qJ3Rs9aQuUCIWPMa",
-	"00yebHx9guqm7MChY+3DPRtoVjs0y9O0yq/FE9rwlnppDgXC/Hft+dEawO9XhMpLuJJjluWXeaXHiOGo",
-	"U3AHAZLcZrUQkkyskJKWVJDZCC4J8Ls24UNHi3oW9fcGeFsDim7Yp/vyye3vO5aNlgXXyNoHtwqzIRTP",
-	"botg295njROPDzv8xNvVWoxXFIVGj4pm64Vq2YVC3LhVqS5LvoSNySsN3sFWvYvjR49vLidYYnHwhaP/",
-	"98fTg7/zg38eHnw3Pfj509H48cPPvx/9uswyMOqeu+K1N3MN3XUHje3g9hvb2KsnmNm2ZWnATcmFvv/w",
-	"2GFbHzlfzShdZvd7bp8ZQGn3684JDTOhFNGZgxK/8f3QEyTlC4y+fAZANQvE/m6CrbfrvCSLqlold0mc",
-	"AWT5jZtoLPHWWK2OErw3NPk+F3MPAvgeN7PV3fa6f3q9b29UJrCEYI8P7oJgx0kVVTLIKPRAkJ3Dk+WX",
-	"0UpdpwQqUS9DrHxqHMsMgtNxCRIRIGfyjarjNj1IPIuZWVRRV5SWTb2cPn3l8HVvzDR7s1LiS+dd321I",
-	"xDAOfKCt0W7ROT5vJBHKEYsjdeKPvnAw4O3e071DuSk6I+FJ4ajsUozt/veRnKs51DIX+WKgA+Jeslxf",
-	"TX0wYHMRnmwqoT3Oso0sqnyoBYXCzF0FGArzyiWzN4jhgtBLrQeHQsHzPYjQFjwPukbBylanWZd5JXy5",
-	"5PUCkowrgCpaYSrEMl5lEvorhdhn1aAKaQ+oLi+h3rSbN51NOO7mPThHTtY2MgyUW8L4Dr3PKlmxsm/3",
-	"3H7hegFaclEoLDZh9g0le1q7u9m5uLsvrJlAm7dfobys5LncFRcHD4UJOs3aSIjJw6URpa57cGCgiSjc",
-	"YCzUKIh9dHksKjwNPZ3UJZ/lRV5tQh1xrjcytTm/1xC1oOZzNJSrchM1lLeqqvcH9VOQVrQEwa7C/o0Y",
-	"42bhqFIszZJXyqiLUC9r4H4WubzaJ+RBXsWxS5cqVlf9NXzP4PTNkGWsSmWugL0rNGIXU8j97u0IAR/2",
-	"bLn3OpSqirruQjLONbO19+eqpOSuja3PrtZxVM52Vf1+ekEvTV+lAFCxCbgEljQtaohlwMKYQBphXQMX",
-	"ZtgpIjAUZjyy+bSjMev/03fvWY1Zb+A4PzQUejQw/wWtPzp+++ACm6loPhcER7ly+/JFCiTYeupx0Ula",
-	"dhUpW8/nRsGagnrWy9AwzxFiihGnj9vYTzVvxxbn88b9v9KNKP7wVyLDsV0uKH3tyhaoso1tYpG7bKhx",
-	"MwWgUYu/mN/esd0t7j9UajJcGgu/dwZxhtWZM4vxAzhU5lZk5qVxG999ID3Wq3hv71eYgb3dy7bLJEAB",
-	"sA4GAZa3T+z8mzXexUNhu7aOHsj/dj2MHMphTFgDXRhV5MlWI+IgJDULgk+j6ZvcrcNOvGAeu6r4P1RJ",
-	"N36/YEEHBEU1OoZeiLG2PBBidoWLBAdpp8cjeLQvK82NP7Z8b/MsfZHLXC8iuWmFWm+rhoCRTRApMFV5",
-	"lmKGe8cgcvjw253eoQ+1KHsiA+Enho9i3ITPMViV6jrHyvBZXvriZ7NSrQk72l9T//9UZeK/+Cz9qT48",
-	"PH4MeRL/9XHzz5Yz6/j42293WRXmGL2Mo+5bVgoT6Y2Myefs7UrIl88YVWJE+dfWbe1aFuJ27jDbwa2H",
-	"TfGEHWGzuqracBB/FZu0UPxqWChh3xyxRuYelCMkFGbAJK2KBp4T0uaEvZXFJtxBB9vtokRwRku+YVdS",
-	"rfuCKuuy6NHxaIXuUZd9RavaTuDSCPUwrehSUKWcTrUDOS9y77Ez6uPUctbRfVGl9y3EvftjYl46eTCi",
-	"p60DD2y4IypwhFWNIIZ+6kElt8Lm61TBmIlNBa5BM7RRpBSCHfo2prerrJAWkIbXKpIT53qNxYlfO4lf",
-	"koRunt6SM4xq7wXjuuZlDtklg2+rcAv6+SAWT8KCvV4aolJKVBgs2jxVqxoe4U672FcdpVWiKqHNpix3",
-	"62Ads8T8mxCTIKkL0+JRMUh8wmoT+hDEIlu4SvqXJ7espjOwNE5bKoDVaOxSk4zGnoy3ndr3UosIE6O6",
-	"T1NpJYxtF/E7fBilETt53Vsc6562NbbC6sqYZgnLjmFwDULFdR+c5+Glvl3xtDTWcWvG25bs1hKX45g3",
-	"D/Z9BxXdbhf2GIc4OgtwjayGZPZA12CMnuxpFEB9IJK0/qEWMhUBLieGu5lpGcLIK3s04QKENOuqpQz3",
-	"aztU8K6BmRXCNqgeLAst5A6uT+VmEbrCj5hSh9Gc1qOwRcuyvqMAP/Przauwwk+uiq9e8VQcaLHiGNeD",
-	"uWF63KzZe3R4/LC3OlcQC+Kkpnfvn7x6ef6XwUjQuPVUwVUj+Bm82U/Qtz5adC624Vn02QtxJ42WsqqM",
-	"DNpjIIK0OkgkYTMhpC2EP9CEuDd4RoO3dkcPkcR+XJgTK+d5ubRgdMRMLxZiA/c0GIPMLamUJDfvxmIo",
-	"mZ9c2US6QPewDZnhAp9+5VDnhzrlQ5z+jjzmQex3xIlvwYUPB3YK4koWtwjo/uxYWmleAgqEjTMiK42V",
-	"6vdbr1vcs5FTN+wew6WwEThPgUBawjvJBFRMMi1UnblikiiB65P795EXTui9SQpQIo135qqE1OzRyWhV",
-	"cFnd/x2Me0hKMo4LUyi8rNUOQ4hFzu2ProazHRzL3DqDYm2Lz842Rr7Zq+rrkn8Me2tUR94zWBpQzWKh",
-	"n38VG+f4qOpS0m2Vl3Yl9Xai3Vq8+Tah3ESJca8wmuvjJmIopaPKaLzVO6XRF0i7YJ4VsrKVjOGttlQR",
-	"CjroByMvQY+404m1BjcAjGp1qT/sl7q7KtWsoLWPOE/Qul35wqcI9qfKq1xeBiqgZLV0IAIs4xWfUejV",
-	"DStHUSiercOO2xEM9+ftO3r7uzygjltIyhTCFGH3EIq7zTvLGxhgEKkrEVsRw3gJUgOr3+9OY7L9xYb5",
-	"vblDogCKLgYrwiNd3JaVn128VhSrQTXj9w7HQ2OdAljEAaMwbwEarn2np0aejYpyAyK5YJvs7Ic+UI72",
-	"M3z87cMHjx4+2pmu42OtgqL2jx49eLTTkhvmYbS8HrZqWGejKAofnL42X7DxhHVFObDV3RaD/sCv7y1c",
-	"x20O5jnUhbOhl18UO+4MGVpe5O443GLgQWubW7CURjOdIe2ooOnRoR00fwNSB/RskfWkhzYAKjt9PAts",
-	"VXD1VZVYrqqBHrueCyqu3fUgZcYX6YKCAgfCavxF6Qpsmba+pr9ns1kobp48evjguOnCeEDBxYODJLuZ",
-	"DOEcGs6oSIikfyAMOYm6lkkAA47Y8O/GfM3b4O96MWmDcDewq4FznNK0F83YoYDdmadiKCxFAQ1AOSXw",
-	"QMw2CNc22AoHCIFRQETMqt1iHlVzZ8GdhL51nGMSBqd5M2qQ+lZXaieX9Mm9tLZ2LaKkEEWpwlKRsgfB",
-	"Y8k3LFMTdsqS61ysRZmwUvBMY+wClmcWH1OxqigzC2OVKBBaw4vuGkjwdrCfza+SJRY5PgHnaqbYTFUL",
-	"rMDOC62oP9vimF3l6ZUesxmXYA7iKaWBQAAZtQmTcQ36sYboWTgfQ6ROOglg7McjaGNgdpBZ2r/Z9syH",
-	"d0Gb5vNb3675eIpt06Z4/bV5XobnzLXIojc1zaJKxYCj9riD6kKcIj5S5GgAoBmh7exq5al9FlRSnk0p",
-	"2SeuMu0CUs5yXlAS266On9GjgO5gtI0s3uW2CuFU2QkfGTMp1lDeLS91NWGvcl1pppZ55QJgB69tb8Vw",
-	"UfEelvP8gpN3Pa80VD8yXK9STAsJEFi+gtCtAsn7wG5Io+qXGRDrykajGdXPjIqi5qAAV9YD6RcLyXuN",
-	"agjL5aquboC0PCx23ezF2zK/zKV/R28rh0BWamBHgFvv4rhfnL19zdKC13pP65rRxKOuRPhLT7me/qOZ",
-	"MhlQby1pac1jLfyF4LGwRHPE5R7ir6k5EBhxjDDO2Vbmo/JLm1wgBOYdB+X15NqBvcKef3+mmzwjtiBj",
-	"x/2CXAC71QEzI0rsY6qnaVzCokLMnvrhjIJoU6q1RYUTRaYt0JAhpAT09FKAMScpBd1QCd6KBO2NBACP",
-	"GREZuFFX5pqpLBKY8wI8kjqXV0Cgm5WgbKgTxl1rtLv8SgBCVCoycHepa/IjmdfvaZaYLpKeCP9SpNU0",
-	"y/UKCgB1PXWQQpMpxA6tpUMTsFP2sItxj1SQcdWl3MDIihAFkBT23+dv30RHe0NYiB3QIicseYpYIgcX",
-	"m5VIxuazwwQ5eMYrbr4jVfTgOeTsHbykUHTzE9kFDl4AXzt4abE3EqCG5IwS+g4ugHSCqXkSdWaTBo7x",
-	"oWn9yPznOLEVEd1Z79ipzRJ+r869hWTVk9wUWkUa/ZkDbHoDG4n5g+up1SYGDIDei0M1E1Jof2yV7oP/",
-	"7MEUCfyHrWlIJQWJssAeHHXpBpCyGREEAzoQzkJdgjFSDi0Y5jnLObbmvzgL2vXfvoIe/Oc30Fcc96Sd",
-	"3hYsPQFzuxBRLqkw5gC7TZ93tCHudQ1w8EtGXkkfUmFDx8gtDHx0zXUYgBmVZW3dt2GRxfYlZ7iIcCq1",
-	"tqVSRCkIEnbcYFSqZIW6vBycieGH2EbvAaFGySBS0t+vZHEZmEPRZx6mPnwla9LnW3LKoDgFrXf1AMKA",
-	"yNwZGdBs2Ydf+LqRBgOb4UpOzURqRm5LfiFOTanU0gZU5uVeY1DrYbHpPUZytzhur6lNP70Y7Y3bRNx3",
-	"nJ55fad7+UHYcJhN+fz19/9DB7vg8rLml6JFWrmGhLRKSCh422K/jxqm6NAE/SC2eF6RuVWEjzNFRjKw",
-	"VvUgXe+tW7Rh5sGw3hh2bzvr24i7q0eUqqJeyn7+mEvD+kqegp4BIuPRpC/Pa2v8f38t7TFeayLb2v5d",
-	"onOaNTQK862N41Fc5OFGcU8svQIgRgK3704jWmLAKopF7GWlrVyP9a6tZOuXnUR5VBS7UlsTRNvoeJMz",
-	"vg48FoF2Glc7vGZNdtluGWwEbc8OjDATCi98lVMs5h6SyotSLU/fvSQBxHyCkpo/01htydMe81NcekPZ",
-	"Cp/wjuIENJdslmwFGuzJ4qPa2ljxTAs5wBnlwcD7EAkhwX0l0lYQirOs/fiJRNRRFkLPYHblJ4e2sVDV",
-	"/d9/whC8PPvsn/Ri5OefHaSL2TrQ28lMMDp//ur50wtm3x9bq+nEqHTs9BxUO7zjfxppIbUq9f3f/TRi",
-	"P/zl+dnz5tM/1YeHDwQ7PoyoRndqL2zb/VpRlr7sQ75TLtJjQx2mQYsaZKX/q9yoSkZ8TCasA7QGQEy5",
-	"rhwoOwYs5BWF+ZI1GiBQ4Xeo8QfqSE+e8Ze2VG5Xdsu+IP1tUEtHx9+2sZYcjwrunGR6MDlJwOe75Bs2",
-	"E2DkJOw1DCetFgiyEVcP97BotY1+V0KDHqdZLrUoK4hloNQi606BWr6g5FtlH4jCZjseTo4nh3DlfQ06",
-	"iBrgWnwJIAAw9sWyaxdfb6eBpA7zTNxjCUwMxDozn7FZlMrQvpozWRfFgHAOsxc74KnsnWr+vYgioyRw",
-	"MBOHtkz3HiQbuBqYjnWjgWvMkg9Km38sszJ/2+ADsmw4/KA/cJr9HylA2Aixpn1Jt6e/b1kC3yQsXSil",
-	"zcIuFVBHwCtsVVE9YT9Qugf3A6u65tySwlIXIr1qYYl98nKonYnD6wvMU6NPP40MW/1pdMKOjyaPDGtv",
-	"Qy1ZhnzkToll6APZeAQg8EZ85gaSdfxQD6G2gLTOhCbwkWB5UQn78RMs3+gEFu/nzkR3RCy01WeX/bLF",
-	"ikXKX7NBTOiAqq3o/LRBVDZuvXkf7eX28avZviL7DfSv8itRbNgy12Cn9eesxUz0LYLoYCV6963MMU5m",
-	"X6nn5wCQ7dFd0fsdSyY3Oj0BYAVFeh2HUWpHu6Dj4kB1R802djYRr7Z8VkvtDWnO2J6qMgvLF1IAvREl",
-	"oP6kHI4y2Xe794BhYk4p1WjiFVuJMlfZmImPaVHr/BohXqUQGUr9Kdp/b1BSYyvzMUT8sor5L1+Z28MG",
-	"H8C1RCEveC3ohSorITEd5SH7a/5kwk4ZnVem+QaQG8wJgsdJVIqYLX9lJhFcOzPNvc6S1fEih8ny0ztm",
-	"hzfkaaGNB1fNmeZc68EabCUcf2312C6aFPW2yHycwD73g6fSKMrBzS293TShmdgoW/TPsLOBBlOXnBUt",
-	"8mWGb3hOl9+UXDIjhRkuYBjOTMwBqarCknIiGIm9aIPCbsgz9gheHm+xAZ27SrexQr/7pfv2JZG+lda3",
-	"AoELlcCi1kZmZ2troCuppiWEwTfopBvfYN40qqE1T3XiHbYHyeMxoBm6YfeszrUon5plmUNZythCFdEc",
-	"QY9omPrX0QpF9xBmx2AssQgSZ8Pn0ejPNVMzwCtCNLWEp0sxydSS51InPang8lKUqzKPZUee/+X04PjR",
-	"Y6PBREeZS7YQH3km0nzJi2j7UA8lzpWLoCpbq1aa1sX2Wml82Rdx8uzNOYAd46X08h2jKNAQfa4xB6sa",
-	"z9WeCXFSfKympS+e1ANnbRFUzOOYoqJbm+cS1u2K2N1G/ZvVshBat3bTZeZTfqp7d7BIsg3uawo52/sU",
-	"96mmyJ2Gv6NFMZ/q/FL2BZnp2hmdPX08ffNf0eS0QaHNjuR8445ELVU1JhMuRnPEzaPTMQpv4Q23jnXv",
-	"cpub2/bPRYUVOtu4nYinMTCOF4wTzThdSAqMBr/sVbVqVudFdZA34nC3F7HqrVUFAVPDV/k5vbFzcT32",
-	"SGdqYb/R1Y8Wct1lJf31hjtuybIlXJwAF2KwkEc4QvHYz3IQyjEAilpWaUNe9og2HIiAb/bT49/fLJ4y",
-	"Xllpv3DEKgivCwMPyUxI1yCoX1TE1+m8UKfa1khnBU+vvlq0IhVVaIYmuqWPYBL3J0KbjXhhZtxbNW93",
-	"zFrs5IEf8NMelNOHheOnH735XKWX7m82DHEbb17yDUuVNKJgb51g087nJM4t4xFeENC7WbnQMWv71zYf",
-	"t+lJLQWgI6ViKA5OdP/dY25VgiXo2/q7cJqfRyFeh1+sISu4edwkAevQkZ6rolBr9PNO3py+fj5J+nzY",
-	"Y5t/kpgeyHMQtB0PiIRRd/215FgFa2XIC9E6+fLN+fOzC/byzcVbZn2v7A+ZuM5TMQYj5R/Z305fvX9+",
-	"zv4QeHHHjIjwjyNCNhutlK4uS6FP7t/3aF/H3yDcF6SE3c9VeCPbFz4Ue1YB6nX6nWpSrwyTmdymHEr7",
-	"Muhh7PHKMkOrpFgqNf82fQU9joAuBO/VAPgNddVL5Bc0rba6K4psv8OG/DqmaPWJG1VeFUPyGul6gafH",
-	"dmjb5qPvgnm4SqI3ZCCVWMUyK82pitmRdH15iWAl8/xjlHB9zacoFIQPXIpEiCz4aiWkZiA65BqsM8BT",
-	"1ovNZL9y5nWVqtjJS4TMdNIuk0jDInDfsPswMAcCCvWIatICXEZt1TcRBSov60L0i41GTqIjiEPBcvTx",
-	"XBxd0brZ0QAEo8+gm1p5pRQgh47IGaIDUYaCw8ejUtUVfKMXHGZAkeCuEcpERZzOGi/MIr8WUUD2trEf",
-	"Rur3YHv4WTMZ/FbhivECNXuCHGxNanDlNCV7AgV1WphYvGJLpSv2GL0RoZVktqnEFlCFfYAUeqrB9GKE",
-	"hWUIbI0AO5XxUNCwIYgBfvVoKDi9gPB41UMEpeDLTm1+MGM8fHB8CLAxFBGAqbfkhzStgTF/quZzAK85",
-	"Go8u+UrD4hU8+OHbxw8P0Y83BUobPTikgp7m89T5/Y4ffXd8aJ/EBR0d/fnJyH8xpZEdHX7z4JuHR99C",
-	"BUcyp7t+SJqxFgpMUGyV+v/m5NF3J4+++/t2+FEFPovw1UcXh9+eHB6eHB7+HRaXZ7Aux14XpCBCjdA4",
-	"I7T6R1NtaC7baAY2V4+bnrhm/d4B/om7MSi0MuM1EI6tigpe97wFor634cHRWW/8wa6eh2tuTdptd3jY",
-	"6sza5geuOJ6DGOCpmldChi0bXQ4Q4Ja51oF3CDHrBdS48C4jchFxhqTHFjwLnUXLcV8qydAyGfzLLYo7",
-	"/3GgqiYv6PaNgoNUe7nmPCfp6TTkKnfVp2NIg7Jw+q1txLj6y5Lv2osbFOxv5I5B0/c0wlH0IuZaLvmF",
-	"xrkzx5pavkmWteXfXSjVVcE3DQypbrnXQek8pp1+EzikTdpKPoYTmBEFk7oB0w1lkp3VEPym2GVip0Gz",
-	"wwLoGaUGtiT7oJk1RKIiK7Oxtd4LDiV9esLw98obRFnGx+P7zy+wLfzivY0Rgxh9XUWNbYlRSFYiS07C",
-	"hYIwWcLdsOSGN/yEJYTfmJw0KQ+LtXJ8GIBH01KA2LoR1YQlteTXPAdHNrwaHLewEzDcQmkGqP6EGZi8",
-	"FKyWV5Lq79gF9ELHeETz8PiSoD65Lvda2rOgXfzm3LWOn9+5PuxaBz1tNXK/K9UM8O9sUJ+1Ono6ClHT",
-	"AS2sVW/MFihsGbnJQr5Qe2Xm91gZrIjir7PgkuneY51LJky3B8oL7ovxyD7TEE6at7LnWiRm9Ev1d2Im",
-	"Rf3gNnYO08DrPuvDKUsaemjixVGcsCup20kxbwUk8x4Zf3L8yMjqqKK6EGWntHwThiuLzX8f/v2Ho/XL",
-	"f6jN6/OHR/Pv/+u/gpBlqwAS2h0KFkcPIrHM9yFs93M83q0nksCaQgy3xCqCLbHtC6vgw+X0PgHxLXxv",
-	"Tq5hcZoSB8y9ZtojxHA9OMN2H3OAjanwRoHcpjlgsCI4xiRLzKYlg+wDw2vSNmj8NpVpf61GBsd77sTa",
-	"0F2obtJL+7CPmfjI06rYOORryIF2aegx2DWAn5jG7fLDiT31sBXTjFc8FmtoiXAnWQ3vtreadaR3um1a",
-	"GawJr5L9ztoUH53mFmuj29tRW8xzJ1Gz9xcvDr5llfhY3aJebbdU9823bif8w0tJ6fEK/PO8wAguIwVf",
-	"iQ0AqZViJfjwiNX3WpRE2Jvb+M+3Hx19N9f6FiBQGc3agpLjdamVq/sAYW9QjagZ1EbUEc8zpeC6vmvk",
-	"BQW7wl6whOuUpPAE30gaBbUUuMJzCb7qQqtW14O0NFBNesdjZr3ILxdCV1YoAfJHK/+Ycbaqy0twKmR8",
-	"aa5wMOhQs2DIORw4FNQzyIfTotXKVuXpqtSZMEwfVQ2rXfBLnkuyIoF8TGyBsxlPr+rVhD3nZZEDAiVe",
-	"2+airow0IhVUCBYl1h3Y7eC3cLB++J1V7b8O3imKTt0tK1GkERY8toDFhi0Ol5P49eXAkqTATAcacZb8",
-	"48BWlwNL6MYi93FE2Ab2ifPZsraGMHeWc2iJ5JLikLExomNE7Le6Skv2trGhR4eHh107twscbRtZsF1l",
-	"q6c5kwAcb84KtXbUGT0/2ySpz9vXJGvn2yG1jk6+++67zgzcj1sqxrcstTepKWK76d9OH6bfyMTEMzAF",
-	"nP9vwYNigyF/jOpFzoEBh+H4aPLIUfvRt0TMx8eTR0Stx0eQtoa5VX1NmftsZeZx2EiIIAqjPKjGy86R",
-	"0lnvxoyiGJSAEUy5sFEesEXWcXGi3XZtU2FlFswLGDN1kwSWkMPFohvRdB9h9nOWuFW0VePwEsTcNGR/",
-	"NCbI8IC0TFIhXb5AKXg2Ye+41lQ8JoGdSMy1eSkqay+p9sh0i6fYdTgzrNMN+LOjoyj4ZTDJZvUcW46K",
-	"jEZzi8N4u/SdC7velKpDpVHdwq+CCWM+DlRpz7Um1N1YbvzujEARSQi8Yfof7Jbtddw4We4o+EUPF2ML",
-	"F+pGkPV5iGM+34Znt+Gs7TCCXodgF3y0Us4SCxWTyOqHNAkXSvL7ZI9qKcD77MdY4plzZnXz3EpPo7x0",
-	"gqCTkH3BZheveXS8ACjA5MFhlmBRw0MsdeicTx1cwG+yeM5P6PPqrpplGZEBMj5T14IicPJ/hvAFjw4P",
-	"Xz9JJjCqllOsM66jPz+JD2wbDMfjh20UjjFLphTXeHAb4I3b+mBYtShVfWnoB5u6nzQdQ90VAMTHAZl5",
-	"lrx3BQGiDdZ8aaZlK7Oa8xiMI5blsS0gzFWliNuacGxxGsLfLEIHdoOF9fIqzKoEnJIFN6pHoxzLqhR9",
-	"QWxSTQuVNmpQhEAufVFne5rZOikedqHGPi2wwKQPNGz5xYqyxZAcbq2ah3u6RTOPIHreVe0OgFR9Ja5F",
-	"0Z2M85UP0HUyIVai3J4BVJhu4Pymi7zIStHjzCzscCIV3pzPOtfYXpwvBraTVniJrvIlKM0lr0SAq804",
-	"+h9mooBitWH7A+aP5lCxIwcK7zGswG7f2A7/a5+awri2qyXN9vS2GUXMEUiLs+gd7Htp+skr5Wy10D4e",
-	"pb0rY87roqC1qeGKAEdQkLG9ZbPb1QWBdrz1mugy2KDtp+DWZzo4UMNP9GAX20WJFLj9AuiuMIf6GyLr",
-	"Fj8NE4gv63I7NPQgRtA5s+gLsvK6A0yabeA4R7MXrnKZhXG4hlVP+ZpjkeUpQH/m1QYg0fXVFPOA6IPG",
-	"2vf4Q10YauAFL5c2ztZ+aZ6bpkrqegkUMqv1ZmrpxgiYcA8EWKZTiAYOv8CgPXNp+BTOKQUuYyG4aS0X",
-	"ghfVYgPu36UqN9NFfrmI5Rj+PN4jlvuUBZ9dLaFClFCj5rm8LHK92EM2O5UbqqpH+bSNNhsl7GA12ctn",
-	"46DWdsl4I3F5YAxSgzZlWM44b8wIQyP0SqRmlQ2LUHJLnJIW16Kkwk+WhNIyr/IUstApNAGDyvM0Hlbe",
-	"o/06H24pVgqrE0LoASrBmahwLhWW8p8VWBljmEK8hUW6RUI2qcourx1S4qzRlHlsQEaXOYrBknqaHDud",
-	"07KOLSxL9/GsHeWSSBizYvtARX9Pnk1cNYY6QpfpNAZC6pCaPUT2bOMUjL1rdri+VF1t6QzLWqub96Pb",
-	"MuxNKyLbDWwuU2si7f5iNPJei/IUSpe3bbWYE/yjx1AdcWDeK1GC7cV+BSzfxmZk4vr+7z/ZU/D5/u8A",
-	"jMufCgoN6WKs3U30NOr++aUETwwE1tkqYjOVbW4TjuFypLeR86tcV1B3os0L9im55t6znW7ft95yzTvW",
-	"lC4Zc3UwAGcICmKP7SVgV88IzuTfsmKnuQbMy7dZ1FvUd74TqKZm/0GT25e8r6jWfrwvOHo3jPxqWjB8",
-	"e+/I39z6pkshfaCvoebUjvRzmClEPJr9IVl+qKoJBALwtEj+GFeo7m51buQ5J+mGkvQLrumHW5DvzqL5",
-	"uD4eH2uyb817D8zbR5EuDqKzu31p8+Br2a0KYT45Phzr/AdEvBoQLBEtRUvVhcL0sm9tVtndlFnFXI9t",
-	"27PseDswsaPydBSUtAfxPoGxDQ35iZPpU2ya6kYgjRKjHR4FQLOjProbhAgItREcz82KWfVymUtDNjE1",
-	"JMCHuafR4IMFF1FLGtuzk3G9mCleZg29A/YFjjzXoMjRgBZVBUGawDf6qoWeSlsW8p5mL59BvwhV4Ho1",
-	"v+/THyaQRrQ3+IFV6krIwVMSvARNtdHHZ4BFnKtIpdmcX0qlqzzFOHYs/dgsa/b89fcHhqx5lc8KmJ6r",
-	"VqXmc1GeoAamx972y8t0MSZ84TFbiqo0HSxyczNvMAxUlWLCnl+LcuPu7lRdI56JYOuFKhya1hiDe4x2",
-	"gZydsmTByA/mdqOimxfAP2Bz91haFQnDUii5NuOe/CR/khe0ReBFLa+NUmnoulLs7Pn5Bfx0/QAkNAy7",
-	"1XbDNfsDBhk9f/09S3lRaBaQiv5jbP8RK9tRq+7fRoyORZBPqVhaikzIKueFDqHh7mmIbypVwbRKr0QF",
-	"U/oTe87Thd88wkRD2JeCHMA5nt28xGD6xNzIeFoPzEPJhJ3CrEQJUqyqKa4JWgCM74eHDybQGRR7RF8r",
-	"wDapbMOSTz9BlYufRidsMpmM2U9WxqdvPid2rzJIGdGVuS/G7RQQUuSho1NHGjASG/Ck1VIg8DANy6Wi",
-	"WdsvJxxsVbIVL/lSGKmxUOoK3bErUUDB5rcgO1DKhAWSK4WTy9c+NQZ4OQMtQlNuHRQ4NOueIw8iOT75",
-	"AWWzhC0gNB+KsVLwDEwj+fPzCwQKL0VVl9JorlyymUC1bcbTK8z8cEk1Fk08GBusD0jwY0SDH7NZmWeQ",
-	"KoieKjzQHCQTQkeCHeMSxOqxNbbhKFlivkzIrOq95iwx0nkyYecCIu+bigzomLArEO4GcWfoESf7EBVC",
-	"lwpoRBRakHEfKlfB+YWGTZNvlBTY7gn7EzYNwWu+8pZrLw8KtkAWDpHWQqRXIV6/GRhAzkqBIAb2Kmvw",
-	"F6I1UDAoikCTM9HSToK3LMReGGHMhlFAHKLhH4khO6AG8zOsEr0yZuBut4+5oEjo9cLJrdrvxP8cPMWB",
-	"HbzjpWEBCclnIP0TREGehalAuNelsNEGFr0YWq8L7OwVN1OhIgDo3eRZRsQ1YU+t17PWFZGZJTx7F2ws",
-	"4zcnBkmQV3RovI3BcHyua3OCoE4inyEzIWG2Ei5GGZp4KcFri/SKRAdHcYyGRDLuAWvKGGd/qtAU8yeq",
-	"Q4C3i/kBTUx/mvwkAXQhFVKHgDanK54uxMHx5DCAExm9srcFZolRrajRyehocohPqpWQfJWPTkYPJoeT",
-	"BxDvXi1ASrnPUxCrL2OBomdwunWIC3mPTuI4rOWm+1KVgqrjmu4xiE5eS3b69BXk3mm8qAqtEGcZLyhs",
-	"1Wf9Lnirwra7KV5mo5PRn0WFCsyZw6dAioQ5Hh8eBgH0IJv5W+++rVKBDHKXKBx2A1JJD47bxKz7w8Oj",
-	"vvbcAO+/l7yuFqrM/ykyfOnB7pdeqHKWZ5lAH7yul0tebnAhqDqOZ5pGluKXEMtCWt7PqM0Gd+foxBbS",
-	"/jwerWKWuaCCC24O+PekWNviZCTj+JxSjL01u25hvYhM8jLc/fOms82hvWFNUSE3YUjHGO1T2AhhwbkQ",
-	"RfaSUAaMNCQ+1C7uzSaT1GVp7ic3YKlcZTXD1LIME0b1Rlb8I1aExtTQFdadNzyxyKVgb07M1aYJlqpJ",
-	"i+/qDi2CBPCESrjeNRmSheRzU3tp5R58yXNgrWLbjgOirIMaSSfjcDeR/1AqVKO/yjkyb3y3+40zKvnX",
-	"PHeQYG3VWccpb3AKsVy9adxw5vu8KKaBB4G4dIf5PVXLpZLU7hfc9UY/PfttLnrLCyjCiTLkf1GOCLKR",
-	"EaxDcRKg04qCeRv/jThlhwF09uPuOUB3K77e4e9axLfQAsTt/i85+ndIZC1GkJWbaVljUJyKoVM8NZoD",
-	"lZhqwjzMoXfC4dJYGWmdG+U/5nv06iz6/UlxbT9mU4JSIatiE/gGKzVhb6iqTt6o8Ns8Jc/KzVktv9ZN",
-	"ib25uha/xF2JQ4idFECsw0KGM2FEnvzXfVQe7n7jjapeqFq2z8r5Qq2N5kqzLZS2omrPqeB1llejk5EU",
-	"15Rz2T4nSFUKf9R8LnzOIRycUhXFjKdX/SeHJFvOUrXa2HpklEpmxcO2sBsVW6mKMcUekyHbJqtBqH3j",
-	"8FSKuXg0zG7rnpIzVRRPeHr1VSXKM7tk/5Epv/ZpueVNZNR1iFck8r29AFo7B0YhEFemxcbh+8CDOB45",
-	"mxPGNMRm4h8xnUydG/7zz78qqYXSUP9DXRu30x3rAhqrgUz2IrBxrzLzb0ZM26jot3mLx4xMe5OBVaJC",
-	"RqN7LZHgHbI7C84G9AREJW4bnESFPi3IoBPQWwK5VVbjb7TsntbsaQ1YE2t2d9Z8KcDIi3jiWAHElsWz",
-	"kcBNkn+V66003yItcPVZK5lfEoTP12O0e4PzkGM929y89qEW5cbnp32wLldOaSY2ZOrxo0cPHkUc4zuP",
-	"HvoKRgOexMqKX+l0YnxO94S+lQL9HDZ0xMhnYOSbbdyq/lqPb+M0vkKnT/c44om6E+Pv8xz8jObQoB/H",
-	"i15Q8kxJgf4r/FXNKcoaPcaI6mY1QRYIcKtVsWFrH2yMrlJ0KgaaqI6aiDcd6zCb59fCemaCSDtw2mD/",
-	"k9D3xzt+u8QeXzsWMDe34/DGVEFybtpXFjxDV1FjcONofwnJvRMs92u2BmnUkn7D9qCn6PIFnBJvGbrN",
-	"4WyJ5KSC9l+WF0EZNyx97g7B8aHVYNGDNzfHntx0eJQKXl72XFJeP/ubHcJX0QZdbz10ZWcURH2IvAQ3",
-	"kB4zhJ21OAe/LIt2I7VpJzd307Wp4f4n+uvzTncut6zbWjdczLfFutriXaXN2CWm+Mi/YN5OGlnxauGF",
-	"kWvXZJNpNUSULXWSv6go0Z35dir87Yr85vazFHNH9GsYWz8few/Sw3qhWKEuWU50+nYl5MtnjKqsOTub",
-	"tbJBOKNyX0NwWtbDz7D7L0k8Nga0l3fBPRDKnoHc+ZXYFIWuYgKKD1r98Wcjy1No548/A2ROROgMIgMD",
-	"17zZ7BZFAMLvTukzaqF9wfOCmn94+J2NKgHVChGM4S6zeRTKAjojuADBiHGKSNGsUoqpAsKghZyrMhUE",
-	"tdCkELzHYQe/kOD2RqwdgQwT2h7GL3tYiTXXFivttyRX3YQ6n7qou6AMJ4FwAckNJcxQ8gJmcd8nXDWt",
-	"ovFNuacxBFoDFg43PDQVE9aiZxvSB8NMoKMEGZn9BWQ3PwtH5vRwxLsGA7PEu/2mDhDy/XL1XNVhwlTv",
-	"Xd02Hvy8Nx03Da+/FVPqTUiZrK4NUr4T8r2Pz3yKK/wXlsJsChLRLkFSUmVSInHgwbm8JFrv0HfIr/NA",
-	"GYExWda9lT/DddKl8nOBd/gZnulfA5nf/S1hJrePYv9wy26ueeCR/1/s1LjRpYLB2I73oqP4lqdylU+v",
-	"xKZfBD6HxBwdpEWlRZ31CrSr/K+mtS8p0VIXPeKsmUwozb589m8ky7osma8syF6JzZeXY2HfvqAgi+1/",
-	"7YgB6BUPyRaS/I9sHJONidxvLRgTD7v/Kc8+7w4VcIS49bb2BR5olD0XNSEz37kkaonm1y+I3l6wpBW+",
-	"9d7fTKKMSYs3lQWBtIYIg1+SvP4jAf7vkgBvc3wwunFA9pWQVZmLEN8AnLEEuNlycqAnVl1aZUuD6iOZ",
-	"gFxlc7RctXXMuSe0CaPZke8VCxatZbNjH9OIpEw1v+KyKMxt7wAe89aUp9WwUAL3OGJLDny+4qVZ8MHP",
-	"YwLi8OcBBWzw0wgvNfhxRD4evjbzSuwTlTE80OOLOl3M2J8j6e2K3iAK/beI1TizULywOeaMhmwDTswg",
-	"nnFffFypcjfrMDwiwjoqh3kbwYFvHuXn0NF/DvOv6TDvd/I+Hsise/oG4b64Y7iJwCZFlS0itjE4C1ei",
-	"ZEVuQ4MIgADfmVEqqTbikkwpDEtSWqlk0Mm/xZHGA9I81GYS/33+9g17Zaa09xHHejbbEhYIHYEq31hZ",
-	"tgEJcMKWouIZr/jYbIQGkI7KpQF18mj12IPrQj1QUfBNo36zjcbCx02nazFjC6UC6AZ0v+byioIw0Vyl",
-	"SfTolHPg6ZVU60Jkl82gSxt91Sk1mokivxalLTZq6IrWwAZAEpYNWKGojmZupp3WpSg2LkeY3pqD7uEj",
-	"xTySAddsJi5rOWYcrdWQ+HsJoC0QF8prHWB/UIKUTSWegQVsws4w+8NyXEHI/SHAi80QSfpMN0+QHHao",
-	"NKcA9eJpAoPSuM0JM4RgtiwAYDDSXKbWLnE7hNKIADgQogECfmFdqMzmcEcnxA4OIJ6WXkUawMQwhHNp",
-	"VJaIRamusO9GrCoByrpKLF1I+liZ8kKZXhVb85zifyXjmSJcWQ8QFRQmr9YCSkdlZta5B3zoGatpOT7Q",
-	"x4djD+T+4DGVYriraBaVVqI6QMCUJov3lftyyWGobX01ysKpmtZvxEw2Hj3CHu5ELn3B86IuowHFp75W",
-	"JZ1AwvNdKa0BdopCtpdqKWQ1ZrWueVFs2EwAKwmMHhmUP25lX6i1hLqEHIHEZ5Yp2KuFzuuAy0Xq3Va6",
-	"J3yn3/gHG4M+M2fJIhWqvvMBtLfNmLJt3Z9weWHej5zuC1+x4eWzsQvdHrOX7xjPslJoiNkvIfi3Z2yI",
-	"vLcj/GwLqOhgs6JZKnPvFfn8129VDBwkc7xY5MAYL5eT6bN8+k0bM1d+k0ofVQxqhPY5uZ5wuX9i0K8q",
-	"OwFmsEOrNasSOtIMyYGwAbT6S8axznD998wqiAqyp1mGUqwMwqWRKoz+4GJdwIDVWgH2Xhb5lWAJ+nWm",
-	"My6lyADEKkDBGxvhLwUUJq1YlmuS05ATW0zKAHY7LoB9wQiwJ1x+ba/ZEy53ROqbHcl/06gNT7jcE5DB",
-	"MzW4RlHfGWS8tboRITGgCB7oX1pUVS4vQY7OdTUlGlWlTpw9lp6seNUTnP+EBvQl6Ya66CMah973Cwaz",
-	"dr36dnWBq7pFcmKTW2u76xm3BaluwtKQYwBXg7568PoINg+1XJc66LWTUJ+kYKtSLJURLkt15RsgbTXX",
-	"YTwBJATmAJhWa9HL1WB8X5CxYfuDeNvRHdPodhL9rYYDdHz8NN8t5G7xNYgGRruUBzw/9yuBtN9zBqio",
-	"TJRyPa4jqDsI0GrRcAPbD5pW/I2tCSIDCL+CYpWEOQNnx9zjE/ay0l4ZQPeXh39zB7Io1Br5U3JgWkqo",
-	"DCZCzLrTmOW6qstZ8O49be1n3UN1ISwP/kJHChu/+AXwa3zPZ2Q870HlgF/tclfi153/fuPTdSEiN8se",
-	"Z60fy4ZTvHYHyMaeu087I89RfQ/un/VCacG0qiE+TLOEr3IszYlVjRKmpBdL8Ai1gBXJHswzW9LSnGgo",
-	"xu4ldCOYsITycB1irMsqtAXd4W6jkRGdgHBvryzHleMB7e6A7an92Z2Y9gFD9Onr/r74bYakd8KBdpPx",
-	"LjyPfjnYnRev7YNRX1tTvoW/B9Mw11cxQvizqL4YFRx+VTFk8m8G97Enu9tDkq6jhEPWAASv63Yd52w2",
-	"Nd9JDXk1Yd+3+Vkp2KoUCJ4/YT+AT6aD3422A5LnAwEil7oSPEKa71cZv1se9aWkCBzpLyNHDJHN/xOg",
-	"FseXvKHEMVC6D+o7DjNsBC8gTwfA7otX5756hMWUB2EfzlzU0Ga09adh91+QDM/NsS8bvfWQZLggYM6A",
-	"Uoy/tDnDjL4xtKFeoDD1Onz/fikKxbN+he7UWa3wSbJGhdtPjuBTv/PInuF7LPsgr3mRZ4RIkRtNzb8f",
-	"QT6EnrbTRI/U1tg2AmU0jX1t6e0WR96u8o32uWmp7MJHt1OMeJkaLbqL8Qr1dOZziHyw33nZjTtlmD3Z",
-	"uHrxvmIDWJCdKdCp5bHQbTOCp84au9/F+WGIVwf0kyEPunCvtmum8DUvG5hAUJnHA0bFHYxBPuGeqFux",
-	"YXT2qTsg7/zsG1K+mtITvYN6OGBEp7Z6RaVgs81W5xKivLDgH1NlJkqIG0lc/eakb1SmidFQrzBSzFvT",
-	"/r8fRJkl9x1+QOea+k3CAcPBj/hh7OLsvsbwwfsYNar7r7DQ3g7lYdBisVBrtuTSn+0cvM/WeolVhF3Q",
-	"GJYFY/Mc4MVYls/nAipKYNnZsTVEBsDXLkDs4eF33l7vgtUQRKWqeUFtdLnjaVq9lZ45fhEseWj9lCJv",
-	"v65SEPb9TMle9UDVVap+vZB8N9cJ7nwVvUwRXUhLxGYYESJuMp3GcT0FuD4uGXeOqfDs9J3fIVpIE8Vb",
-	"FKTFnPzoa/6b9j+Mfm4c+0/u1yGoV+2LEy4lLlsiji+gxfut/X8WFc5xfz3fjvhrXC/PRMXzole9gWf+",
-	"ncxQnMZ8m6sioJn7YOgepOpSlkTbMp67kOQNCjpgyNyQgdzWoYO3thAR2KduQ0m7JZpKrb4sweEceigN",
-	"kksaqxYsy29RsgF13VLrvY5HZRerTBUvjAQ9GqzeNch6zat0MUSdT/mqqh3QMY11xdMrCKC3cIorKiM8",
-	"9r5b3FArUKGz58FhD/QqlTZE7urcq7YGwkwEjBmi+p87g1GIXgk+3+PDQzu+CTut2FLpij04duIblaFc",
-	"Y8Fkl2PcOXpQUfnXzcHf4TT7jhStgt1CAL2b87Kdz/VvYe/4ARNaOyR4N8ck4k/10TUH20MZPCmqlQAh",
-	"4uLpuzA4x4j3aaE0lPK1IQpB/RsNcoZulsO1ebQENx4PJjgTPF3wWV7k1ZfC7Qi7+CUCC4L+8y31FCms",
-	"QHpL8r9FZhjECayD8v6W50pWwkw4GXP77HrDzff9JK7K3aZ8JQUr1Rry9dxrWMzZrDV7qmoJbn9d8bLy",
-	"eN3uWXNiIZgAn6B6z7yivYoa+/3wvmi9OtdLnwzsngjjFq9ymY19WfZf2u6/Lc/uDjywTXK5/8nM/jPF",
-	"mgyzrJBC6LNAgkBXqGuPCYia8bRUGjGNDKHsGwc5E0xA1W2oNTZhZ2IlOEDPea1U12kqRKb7LCl2ot17",
-	"PwIAYpbixlkrrqu/5iggbsOkcxuAa2K3/J52sTHJWsym5rukB63k14JY5+a9j0Xp4VbKgmRRjFn/j1cY",
-	"TKfm/IyZrtSKqdJVCvdkdIdu4T7WkAmeTSkkbJAS7XOJxTWI66o0F09Y9RdDRfVGV2LpSoRzyG0l9cNx",
-	"lpaoy07RaL7kG9QtENveti9ZAlb9xEZJW61mF+r9M8GzVzTJmwd1ACMZ4qNohYH8mwF3hIu1w7MRBhT+",
-	"ho0A4TQHnMl9NP8h5/K+DxSNX982YLQR37kS5ZJLKO0ZyzR4aM6QNGIjXV4vnxEKrO6L3PxlT9EXuuj8",
-	"pM7BZP0LuE/8EEBK///Y+9rmtnHkz6+C8tVVdu8Ux06c/GdnX3kyk/9mL5lk4uzuVW1NhRAJSViTAAcA",
-	"7Wiv9rtfobsBghIpUY7lp/GbmViiiKdGo9EPv9+QmdtZXUiJeOS2W89+3XGvXi2ggZEMXpYhljFqGxvh",
-	"zHJ4F7/XF6t7mIovBORwrN3X0PfKTruYHAA3+i90xYEvg01FrisR2E+TBnbUC5iXmRQpQQcI3IMZratI",
-	"y4a/rfpSgpxZPiqSu6NIvOWEnu3HsOyueBFnulqZzRw4kRHqhqY1ZDOnwSTilVxlfjXL21FfyHP4JdI3",
-	"DhWmtEGHlSrsTmJZqedzUfihctumVg0bFb7tvyH49m6qIOl2qwz6GQng/u3vWGkGW1/y0tb79zWhSAzQ",
-	"JDww6zlWpCRMmlekmF21eOP7UIWFmlnyVVERSnIrReemZZmfj0gwS/yB8BnKhiwy9OlTFJiiURVXAJa0",
-	"8HbX5UKWInlrgIkJCar9V9Ag53Yfgg5ZhZGhYT2ZEDIb4bhHVkeCDgxzp5ByFDu/YV8M+6Emm0lOHwlO",
-	"e07rViK23LM3MUzdA2bTZPdfF+xI6nMGixeuBD20Uj0u5KK41kNnb/Zk6ONH0mbXwy/Fi+KBlsyfFsW3",
-	"HTW9RWyv+22bWDZbG3EhdWPbykfreJLh3Qtz3rO4vxdBjNP0WCW2CvnQYpPHSYIisSuL9Kpxvwvm8Bof",
-	"YOzTgtsFgIlaxhERE/ZGJiv/8i9pgxn5/e0QKvGezaLPAbMTgRSHLA2CWeyFfjzI7cXB5ECopoJcVvgL",
-	"dtCvqyaIXwn/3NMLDtYlLFM7wjfQyuuzvx9M1j7969mHn/1t7JaBI4EO/x5B9o6wLMJVmZeXHHiVxu8W",
-	"FOhxcTHTKIVBbChd9rdM+nkHM2rb5eAtNXkjdmdobEAYQv+ngXDgdtLS1u1JGSdpt+N90JKc6mIJmL/s",
-	"9dnfmTaI/AyKwy8e5Si+OmHv5Q9/xuRJ2F+xMkSoXEOlFAJlODz5MQsAQKPgXVBSAuliOIcTykyJmWY4",
-	"MLRjuVoiXvEC4bSFMSGxAB/De5tpVEzGnfL8fG78SXTIPuqyZNlcdPTxF/xlRtme0lmqoYELLCDsCsMy",
-	"r+ClmiPEiHVwU8sO2Slm0UGLWsVuAPuEk1VP7BUFbM86HkFMNSt0oEECWxfxkUsjeLFM7gJ96j+QHw4c",
-	"ADDzyREQ/rbnsoaNCsXdI4+Dn6gtPx0/0YvSz87wpelHn0IDA9CpfrkYL+faSLeogt++DcrD3VtpJWIR",
-	"FEgj+e1zXTaVYlk43r/412UTijZ0v8uIjgSy3wpvAKAtcMiyuuRSZczyZeJ0AZhHwmoILhlMHIh89aXW",
-	"5wxQIOlVA2sUx9dZpLAk0PrB5KAqXvrvFxz/e4z/e/78hP7x8hX+48V39MnL4+cHk4Npbpa1G7mCKNQf",
-	"qUX86/2PL+O/z/5ymv77OP0De9L+Cf2Jf2Kv4p/YN/zzB+rhf/rkv01PtLxEVPa6cQGMXZsklzsswySC",
-	"2rVyUmhk4ebLQ5YV0vJpKTJyDNn4+sGyT166L7W20iEPfM8iGTGTX/1XzQz/QY2MnPgzXrqP4R3+j7Pw",
-	"Hv/Hj+FdgzW3XvVG8SdCA9B+YcfEkmcQ8Yx09WCha2GWX0yjdoM2H31J+0bbbtvt7Pne7IlNtqWfXIAQ",
-	"eDjY5CfHN4JNns6g0zpkO/kOPN/HWr6RpYDzyW7sjT9E4Dy0XWPG66BgzaxGulBMruIV3GKo99AXrgSw",
-	"VGs7Yag85yoXJbp0EhC0aAEtWidFAlGowDpDTzr8YtKhvKCTVWDl8Tp2J7S5tm1G893hEPbFpnh044oh",
-	"jOd+xLRw9bxFLsO6fXs863MXS9Nb2LEBZkQlqqkwUJ4SLHcQMtModvyKVXTMx5TsvjLFR3m7n/IWoNtq",
-	"o+fIhDC7qvCt6U3b1MKAW3GI8vOUxWfYdOmtR4Jz49AcMw1gBkEZBrkv+bmwpPsCXwaRzCvx1SHB/Ban",
-	"+Fns1z3wired/Ra3+Kzk80eX+Dq6iMO0DcHpghOlESZspHt8x2x5zGzf6vYL+ISTDsRxSjwuuNUKWLn+",
-	"hRlhhMNqdF13eLm63J+rxbPS2VA8S0n3UrFKVNos2R8y/OjQyn+L7I+hnsZ2oFnhkXjjg48oE8ZfzSth",
-	"MKjldKwjI08KkKD2+yx/uuiHeuq5eeHFylIHpN2ehtPW514H2hJNWmz+RqGeQpnEDNv2SmmoXapUGqeA",
-	"YP6HqpLSliMnm785yOFR43Od9uNNs+BOPPU/Prj3aRckt0Pkhxd3Gapp3RVOO0lcbEZfGl9EKL6iL20w",
-	"TfkNYK9bxtliWfsrkJM5L2MOMtT3eIUVoN0NlBIGfHi/A41u5gu0AyYdO2LCnK5lzoy4NNJJNZ8woxv8",
-	"h11wqJBvprEzdgIpliHqEkA8OrXboRdFuJ5iu4w7J6oar4BQGlscsrNa5HK2ZLzt+yTtuTZsqt2iN5RJ",
-	"3sB9WBq/+DfeQjYxjErxtukeHCInantf4oV+iWItN48Cewkpu1PR8lIm2+izl8cN2O+j9lVPZffc6KYe",
-	"F1hsIZ1WgWv8eQZF6PA2kG9M6ztkp/QZHOPh9qgVs77vPGTxylg33n/E/zf2clcbfO84NdSvAaHEuZ1g",
-	"NCvg/XSClvdAr/epOzZd0mBKNET65XSTdl9I6zQWoWyFE7ACOKdrYYhbXhUEFEmkARU35yiF8D3hBoAY",
-	"xnJWqGEJkMeTmIWL7wKxJDYQWQkk+AOVXPLKG8hU/wLcrRbCRgVfwjwELIYn/mGdn/e6PP5Co91io/4M",
-	"ecNkL+MIqVcBEFXinTd8dzA58MekLkT08/dmlch5Y0QXmzNyNq9YUUAv+ha/PDlaJWqeHFi3LEOmSk8M",
-	"FEqJYxwDeBJXB5D5WcwivE/C1CuGLVJ/ml/JIlyBYGkLmPo7p1AF9ZJO6mvoAFrunT4kfLBAOQlB98wP",
-	"OEP6XyuUW+uo3xgL3Zih3vpJXr02IE3s8+OT/zr57sWrk//awh271vn3+IrkJKC4qt+auEsH2Xe1RLuw",
-	"J0L14igltX1+tJXUdizy7j5Vf9jSg8CIOBuPvpPWcUhaiy2iNgynRpjMnS8JASB8JMS8VqgKC/b+l8+f",
-	"I7x4NzNqEm0zXQuFXh9th8op3sUe7FHY2kYGxK0dyR1Blu/O71VA5f1hmi5rz9TDE/ucdmhgaMo10qH3",
-	"cM3eNdbCpKvcCLYQZXq1wFFeJWPtw4xZWTWl40roxoawI5pi/oBC8uRQ/wO2HAHqEE+8vwVENgC43WK5",
-	"blsgZNlcOKj1jYnuuTfyMj8oUWQx822hy0IYf5jCV0TeQqkkl1wCqIf/Bg7V4kJabZbfM+kgcR4cVErH",
-	"yKmmTBaumOPncIf3Z7AOwYVwf9HTfyGfHN1gGjWBwEOc9wlmKAHsJz47iQGKhaiIw//tDKliIuVMKbht",
-	"X3LIPgklLn1nK8EVln1hLg3cu9xCYop2RoYEvQcQXeTM/05aVmrrVun1/eZYZt7ssG15VIafpv7ffzWA",
-	"FAUCvgRcdmeZvlRo9AIoXWwbMbFn3DDx1S82vDhAA+ci0uFHGLMn+BagfCBSS0w2pHzH46MjFh9AAD0I",
-	"PeGKh8nCDVGQ4/vk6ATnIKQNtXPcA5HHz4XfBvsjsIS33zB9ZdtmD1QZL0s/y7osbCtmN5/dcm0D3QJU",
-	"HTa+131efK2uBCTbCn9rgkOeKyqX9vt3jTPfiwjj8J6ddGc8ykbw7X3WbGoEP48LgmElCLjyqsWS9tu6",
-	"9sdMQzri7Y/o7kTKX2gu62VB8RuFBH03V4p/Z4sitD6/mUS67FaUBpgiipsoaoa5u+Q26IbidyDZXruz",
-	"P8DZ98X/O/tjPPBAW+KJFk5JyxrVBnhXCWNAn15B2Acq12I3IZ0RjSSbnBcgu/7mzc4a9ML7Uy4kDeu4",
-	"T0H4YQfHDWKlP1Ek5prCxm3TeiE3pQhG2SH74GfgUtKeWeU77jEvcB4P2SmctJy9PHrhj/NaRIAxOCv6",
-	"dpoilf8N+2xP+QIoUkpc8vKmHfkjDiTrZFn+/o4lMM3W9qE3+TbtwrEksHQIzTGaNnT6/KTinM+lSmH0",
-	"QAifWOb0uVBsKkoNxJt6wqTKy6ZA89gywU0phSETVolL8JyeC2UnK8SwZ467xvoNlW51alw3LgAZENZn",
-	"APMGcsUfuJU58wstlKOVwbTHuAm3JT6+0/MPjTsYf5z4CYEMU/UNxF/dy5meM924zsL6BRoP4MbVchRT",
-	"KshAUorSXdMUShpXljnd68TG/u1VPcylGt4pc6kO2VtHMhdhpFAoqd4+bwzQj0BVEFRC+zOgnPkjEJJX",
-	"5Exg6sE1LGHwa4VGS5qgngUdWLv+a3VLMoJjg8CFgiqX7JQ6A/P7PftBcCNMhhjJghXcLqaamyK6Xiio",
-	"gXNEKe9t6iYdxZMWq6DUc+vlEkziTgEwhVF6N9PbfYWcX7fSefOH1QZphLkCvU1l+Dfm6X0+wg37Wev3",
-	"IGFeXEXeGOmWB9//89dV/TMkrUH9BIFel1+llegLJ8MvnlXCLXQx7JP9LMrSwsnm9Spgi0Roc830bOYN",
-	"AanmpWBWztVTTUz9tdEXksxXgLzXyvF+aAP0D86lek992bekhHYGBOYSytEg6aOVlp1zcYfWMjj6uq2M",
-	"U0UKebLi4mlZ5MNJN2cYW4VzJVVFaDXPypCx9/H/vP4JF21q9KUFyw7dMP4Z9NopfiHnSIisWdaYMltZ",
-	"ZirwK6Qh9mV4MCq5Q9/Vw/D9l/YFKFfghZoKNpMKEm+gY96wEYpVUjVOkFmilgPY8jDYD7LI9370+Uag",
-	"tT75+QdgPYVTwLVzeni1SM5OKmRy8PLoxuqK0g3eKIOMDiWUFFSQ2Urhm8ON2wFj0EG9gDh+qIV6+yMj",
-	"9LrNWm/Ymt6s9bw0PkNh28AB8jWmIyTjfWJ7dxOA1pM17k9wlG7KYcfsEqjxNpVUdKnVJQBxIsjOQkMt",
-	"t/KmcMUh0xezcebC+Uvvi3WRfwP978r89R/r/v3Y0uOpflPx24e+61Gerr7tdzd2IgHXkJ3Tz41VcZdD",
-	"VmibP3clJqyWU4uSs6ZQE9jGbKjRNo7y8qhtE1M2/HvhLF4jxzo+OkKACYrCcSNCgirE2CpprSiyljjr",
-	"+FXE8tuJOOt9S2O24ioTX3lVwwrUJVfu2f8Yyg2CZjf7lduc+ZOjP72abHE03w38+3/g/MUJGtg+cUlb",
-	"9i5witLV1Op+Hq+HBbmGrF8pLwTGTjCPO0rIpnTaHdDyYVOPSjmJdf0Qpw3BTcw4PGRv4IRv6y2lZYW+",
-	"VN4sLTHEihF0/68Q5uTAtKq0E7An+QWXpVeXKxjavLSa2YW+tP5uRaqHKEht7BDmUwKpPUrp0F3qZxjx",
-	"HoUdGxgQcVSi3aSK1PnoFtqKNsHBz+Ft51womrCd817gh8/+n//ff54Vhm922mIRMMoaPAyh+BbtFNYX",
-	"kc9aJn4kljsLwpCw8BNKTaUvBMEHomdJGvC1DSBHnTld/+gbl2ru13HnqIeefRnK2DvZUKO8MrDDB0vP",
-	"o2tcXKgwgbGPlaxWb22CnaK0aV1bmlNIDwniogoQCCz/iyqEUqIxrEhu/RQM1ZAWlFUlCsmdKJd/pgA1",
-	"PJ2RdkpLinuwuf2wb0imYIopwM6Nu+mo8Q0yVMBArypIa0qqFPxiAynMaYSkAzELbhmY7QBAFhN70mMQ",
-	"8XRRF02X/jqcC8zp4WrZCiKm8NOhj793IY7II+A9nKhagQwX0p73BW19UzepvzpgZzxYBQ9U6HB6g7kT",
-	"rzxkEm2krXwKMjKcEZxEObuCGfJPAwsK4VIMy+prZF91SUptmz+na4GBRkUErtLhNdPLVAgChesqyFWf",
-	"kEEPQkLv1SVtMubRMIYdBLMdNg744YqjDW7Cdi2+WROuCpw/Uzc5AxFbLyGmtGR11cHbF9eDOIPnVDzY",
-	"pk9uQFvxlsP9ELWQYv+ALbhrlbRQybb1EiouhFmGwrdWXbllLSaxnsgfodrIOV4LciMcOnwqbnsppX+E",
-	"pqbiLPTiGg/M64ThwV4WsZuDxTqhLJDAt7QpsL4prRpBz7wRlMZ8eJ+IA10ySnSMbLb9xlfg6AthjCR3",
-	"yNAtFc/+iE8MNZZQOoZ9ORdLyDfgZdn9mvqKxZrdm213VWayJOgzoS6k0aoCqnRHeDY2ZDNEga/rchku",
-	"wv8tLwQTEi4y2blYItwsNpoBVCkPihaT/VuMRlLebU8m62O05GCBAGjPZvqbssJ9oGkcUyIaBPNcLAcB",
-	"PMTyYHxe7UYuYZyHwbo++PZb2iK7UAfeGJozWGggF7TCtYgpSCLeUxKLPxtkjUFpvx04sLC2sNCDxPR9",
-	"IgN3n8ciwiXskgLQO2iaMIqaKLAPUQ9dAfVulbw+Ahqci2UkbZ+0KcKou1BEAbUB9UmIx6QqADs67lj1",
-	"qrodxw1I5IgTMeGxT+bitr2r8Sxr1UQAx0TYwlCPPSQd4w84QgoYhVTgZacWJrBxtbPVt9If4aEzx91+",
-	"F7vTzlAIluAQ7kj1aOhOWpZ7HcYKvTfczpAmbQPkYMclFZzjZCOSnxP95I6Coxa5SCyWMfR7tZB6niqS",
-	"sRIQ7nMy+kwjPDp9PeOytGmqEpk6xmhDZHMYAaH65VASmfhmIcCbvLMX9xAl5R3Oyg6GyIqJ0MXl3Epk",
-	"2HsUX3/OSWdwN5x1krZ9CstfDCMZEQ0CmouRyJZCL4/MqLvnlyS7SBSwjRwrBbeYJk76biU5n/sLMWuU",
-	"VxHxBtIpYtjZ9uhRQOktvuYuX/T4iHogGAnvObnPJbuQtVknkO3txSnRJQS3EjRJ1EbStXqjw2dHDM5U",
-	"c5zqM3B25gKCPKjbDtkb8uv6uZpQBBzkOPaWWCqSLj/x2mkZyUPWb3Y9yNUwGDrZBp0QYzRWm2Qiqt++",
-	"fpkaWczFl+o35+6DOgtjx/n4JtzXuEDeQpUq1s48Xj4iIZrV1aobJd5/Rzn0Uk2AyH7DzmG/JikmYYAy",
-	"gKtGSrYOt5Jf9Bk79irreXJ2JNBKabUj4AmtbamP2CHKNtpfJXxo4KaP4IC/uCWNikhL6OEHmStFU9FC",
-	"D+6AM9iV5whPiTJthIOY7uBd6SdwRsMRsuC2xQAOP4xx3EP2SXBI7fFHdKEFFXzgPpSut0DtU2h+7SDo",
-	"h/OqZT42aZCAdnctT78+8T2DHd3ZO4Mi/DApvEO13aqsJHl+15fgBxp3JN1e2WL2hfw+NKT8jSygLQeI",
-	"wHXbhr2GrFpKsfXj9UbqhTDbuPo+QR/3KHO+Ad/QsMsSoHLvDtaRoRkJQoAzdFUuPv82qp8gEgEy/9sM",
-	"dTSzYzR2JfVpJSOTcAaoUhWAdvDtDSGQyDbQALwbMeUz+BWR42DdGDaCO+EHu6dT27/6rBb5TQPYwJA2",
-	"CF+q6K6twS2XyeRuJBVcsGKpLFzdK6FccmDpqm6ZTO+6YYCCBF72Uuy0j6LOfOaE3ZBfkwBik42qzYA9",
-	"+lmgitujTPsmbtoODe1+gvjhsJT5bx/le7PS/9QoxpNuafgT7vNMqrqDrpDI8FjYjJ6SH5JxI3k5LOSf",
-	"iDWpUZZfiAIPEqrQj4mK3kRoGRkS8EnAbROqsC3NV+cYyXUVzpwMWAoyHKvFFO6Kim58Y28+fXjP8pI3",
-	"NiFfjLA7gaGjc3Q5jWU74HfEzMS2xOc7BiNHuqdQ1YOgHBnUnGSTaBMFPljrBC/C6LG+KXTbiFybIgUS",
-	"B2uJA+yH1AX+u4qVHclwcJpaBCF4I10oBDf5AqCEFp2ZUZrxooA047WDGTxW/nRuVAnURsqLuxG8Yrm3",
-	"xexqB3r0lVnuW12B2N2GvvINb1ZYNNF+VS4jyIgXA4yPwgIUWj0e2dd8ZH82Szqv/R4rAUDT8NlM5gww",
-	"ONc32WaduBlxZrNa3A5w9ylSvEb5AJxHiqwRrwDcgyB/G5GvT/FJSBnmPVeoBLoPGy7YH06O/vTHvrw1",
-	"/zVt09HOYjQ1r9EbPMYdi5uH2zCkB1uLAMO7is25gcGwVe0BKyipbEWW0JQeC5VXv0/pTsnK0U1fre6F",
-	"V+hKstMb8R+vn85FvZtmCukpA5rpY3P7onbbjoOjR8fB/XYcAPMrRne/yYdA0fEpz89nsiw3EinH4rLw",
-	"NIKbJBTKGPfPEpgDYAUjgvg2q1i6AFzgb9+VKA5Zqw+I53azpTJAsPxDGMe9sDkIOnFtWrlaAr/vfaNH",
-	"jiOA7TbTZi4w8SPCKQOo4/WbHpadHJ0Ed28ytUr0Whp3T0quTz3GsQ3oxrBE940KmSzKuEcgFHUVY2Qj",
-	"1hpsxrjeTyw4W84zxqliTIfoQ487hZMvhdCP429Ac53LuvZqDnKMjL70MkuaTatcEJIyz4221ts3httF",
-	"OLNKbZNKklRVdsS9NrpoclGgjdS5n/ou+KPO93uu/EKCLs4XWlvBMkC/8YP0o5JqXi4JTy5Mds2BtSAk",
-	"Jvk5eUL99wOpMPWBKwQAnTVeAwAnGGRTpvtStmTHm0I24dlCWj4tfXdJV3bWAwtZ8JiAI2NNlU4otazf",
-	"0eQPp42OJhCLO6Etrt9gDMP6CEI7zmx8fuNqqgcj4HeeIIWe+OCG2tHnNJIM2wrX1Ftj8gh2E7ArqLB2",
-	"Qo5JwhhdiCWYeoX2CidEVxMk5N4D+gza32eOBzQwXJHR1LcUZ4lAx0TVjV50CmKgC6U22mEF81Uwb7z+",
-	"/OJVzHDORSjmtGu1jMiAA/WsM23YtJElZA7NtKkGUifOpDr/DM3tczljIwNLCgO+7VIL6ISfRr8GducL",
-	"G/5qFBKWf/IbEmUmqceOYLVUi2IF5EzAd6QNC6X9vk28ZWtmhUDwD8ELVgrnD8yWQYUUhTYtiHzrIgSu",
-	"dDrlhwVq78K0KRcHZvcu5eLsLk6bcnE6ycn5QuTn3vyaNqEazACPmBAFI3dbzNG52SQcv0x7igD6V99G",
-	"Eg4MaYPUPcgU2ZgJY3FBr6AUt2TCECZpBP8k1TdB6YY6shk3/n+1tlZOy4BvBxe1PHCFXxrpnFBk4Bjp",
-	"BLkY2NsZy7x8Zxjf5o5I00QAHUHliLWozCblqUCjE/jz+xNz7oycX/NxfYXEnDtL3+0H096LW4iZXcS5",
-	"J9aLwr091vsLOhKMviRMG4Sz7R62dGXO6sbMRUYXY/8Y9juYC5AkDsoaM2NajsgexU73kEhpGI0AUvrw",
-	"YmmHozZDcWMS+tH3bdSON+zDhdH9nuLGO2voAeftmAJ9fwu8U0JwdNPH/D0JCF9BKHoDwqkSC2FfgiAE",
-	"ZBLl2kuCEpfRTj1kp3SkxtpveHjK8/Nw5LaxKICTmASXoH/X3z69i4Q7/lV+U19PlPnW5fdhWQy/V8u4",
-	"E+q9mpEMXu+xKNrw7Dd5D2DTAig2vayFPY4BE3+hVJoVYiYVRIdh86F7/hIaWuiKUPdiqJ54h4E4Arnq",
-	"uGVZoyIy95DPgCZgy2Y8JQxz8GK0YOYTZpt8AU1Zoaw29tn/fuZEVWeH7EPAUqKuw0jRKYtgSTpAWmKl",
-	"ir9Lo3FkwJCiEGVf1RwEKfxu/gZ0/f3WyfkRb/SU4LQP+ErutkmPnpUoN2HDBUna6Gfd6F5BOQkiss86",
-	"JzDQUYShyq3ktU0+aZlqsU+JYPoT9/joqF3AMd4aejjZx5TjkYMeKxB3DGOIoq1OlZY14ElccMumQijG",
-	"C107UfwZwRd6WWRf9hHqkF8I2t7XjRlefiu+IRzWxp32wP1DYWFH7cX142/ERTqV3JU05xD77rEJ4QwD",
-	"XI/NydBRMncD8MQuDTGC46ttC+qXnqiJwkHIeVQ7Us0nKzlasRp8EOVQ1F+SGGMrtAQOePD9jJdWxCNo",
-	"qnUpuNrpPk2n/9qN+nce8W3v3zhBfuXSNdtxS4zMqHp59IKEvjVvntjEKutSSPXf4K9B4vdvwoxSqvfl",
-	"Nr6TkkwMlt4c7bU0p/Zi3t6gl0x8zQXVwfmbOVaIASW+/1e8lutKOrd+G08Mhmu6d1+X1N2+/XD0aD9c",
-	"s/2QXqcxRh2Oy2+2LJ6Jr7VGyoON12xv8K8z04Fzy48LlH3Nl6Xmhe3yiU28qRzYYEJerT8vlbj0D8Vr",
-	"A/aETcWcqwhxSB9iUl5LcBeVPhrg80ZNGAfaO1ZKJdhcBjzpvK0HTWILfo9Ky/gULnne6OCuWw2U80AZ",
-	"1TlKqJIUsXcTz0ALpUQ99h2DgwaVTBVHREvqvy+1dQk3iWacFbziXlPUfE4wjgvBC2FY9n+f4go/faet",
-	"yyJADoxZz2Y28SVW0lqp5uuK5ifo2zXZdOMeJ2618T+ASuEdnoeA0A7P41z1WKWZV05lRrLjRTXDmSJY",
-	"nQywW714HbIstxdZKmW6bCplWYZvzyYsc7IS8H9dy9z/A9OjvsjC/0F7BcsOMqFy7S3cbOLNl3zhFzFz",
-	"4qvDmFc25Va8OsmI8nUqFTfLsN0O2Wfx1YXor62N4IVdCBGwh6EYG+7Q2lRNybEAgrOSEJS4v/cbXS8G",
-	"nTr+h9z1G9AHMGkHkwOhmsqrofB3bi+8Kuo6d7xq8g8+veAGgElbxfUGGvnr2Yef3x1MOp+9Pvv7wa+7",
-	"uoV07oR7SpZF58Ch0Xx/gNN4sO6A6j1tZrIUj6Y9mPb6EnEv1+kUN1tyIaGTl5d8aTfDLPkvEaa5SIPL",
-	"3bNrK8NqCr7sNSqU5JF3ivjM4Eh5HjlU9YwQAgBczLAT9l7+4D8NbUESOkdWevIV2YVX+NowUdVuyXjp",
-	"FrqZLzDFvGVx1WWpLw/Za62cVA0B82VIwZnFAwpi2ejianUXRb0z5VUCHlxY+/xZ03vj5E9Yza3FR0nX",
-	"ZeAGjpoJESQcyy65dNkhex9Pc3Bhi6+1NEsmlRPmgmMys38l1TMBKkZ0DEcIY/SvtVyvXoVIyhwkh7pv",
-	"9/j5d2EByHrAXgS4iMDfZS/9qGeNgYnQKtgaJ0d/2uQtHyaL/b2fbdzmWeTcA1MMTbSAkkamGpxG/qdZ",
-	"uBkJ64bOBaBBGTgWuM2TQwH/8u/d6Uz4AH18A+xe4Uz4GbqEn/06hooXLLaDHTh71ybvHTKwBfMWk6BM",
-	"o4APFU1baZlqqim6qKdLJ+whO4rzvWYhD81oxb9+oWf65/XVy5cvXk38c7LyU/v81XcnL16evETwQfzs",
-	"KM6w38NzTKJeHdNf9CXgtyCii3RkWgRxSMM9SitgUw068pC9dZBMaRMyHBCwoWH5BvrHc5SMZdsY9u9U",
-	"2UalXD8k9MRvsgF+8Qt8ZQNgB6TFlRMfEsE2QCsRkRDcVuOBDSVp/miL4NZ0Yeo4m3M6l7GiDrxIqA/D",
-	"iddgSUP4bY8Xx8zFnffjQC9vx5EDTRdbecqBruOhkdv0cV12Cf7Hbp7t5VCQlSlKSKGE96Dcw3G5tqMs",
-	"2GnDdTXyQgaXCMFuSeU0E781vIxGIuGSpfYF8F1MGGn0CSM1j/bdhTAEzQoFGtHWjDXXRNcE+5OapTMj",
-	"Mgv7u0FM+Yj+GTJrcN9eJhaOBWP531pXTKoJM+vYZmBgcrTm/XEPzf65DVINwZAhFxMvOtoEkid40RKZ",
-	"dnsDmV6X3BCBA9nNL+MROxyYOMP1ejRwV6OghQZHfc2dFyjG2V/PPvwcLK4kHabSTptDSoU5VYwbw5dM",
-	"lIiwIW3ImWcZCuE/j3/NJijOoU752L9IqoBwi5T75wIZnpitRS55yfIFNzyH61vyVqlYoZtpKdhvjQY7",
-	"8R+Ui5DNpCgLwsijfjPprChnhEFHNiYFH5DZngPNguMS8hvICG3JZuAB/HTCMq/n4TZ4TKY+xD/hk6NB",
-	"74/v1VA+z/HR85MRJG6g30kBtHZy1B6wDlEJ+Outv4uWInm2kmUpk93RSzanpXIDgd7nR6mp+fwI/gzW",
-	"5vGtWJu0kwcLOv23j9amPy9P53Mj5hgRUU0lDKS5iZKAsFfIvL7Z5GymcTGGD8Yz8BKFGoL0J15cKcwg",
-	"CuROnc0gKkFlx2luGdXMvv0RsQdA38L+Tt6InOgIdIlJSFExRpf/XF4I1cfa5Ht51hnRloRCyA7EOhbb",
-	"EivGfg5m/gXv9sFmjPytugLa705oB+jTq0Jdy3yoIwHq/bo7gd4xSkRDRuWQ3O27JL46wjptXevZ/yJt",
-	"7r9lFV8yXteCG8bVEgvRZQA+hXUfGNFvu49my2k6lrg5cYmM87LsVWt2pLhHbX4gLy84HdOHH+YtAvd2",
-	"d6QDFAebiuudrp+RYhqVbB2wE2Jhw0LOF960jYy9Wnlj2RmZH7LX4WnYPfiItOzfwmgwnCm/oqeMUNf0",
-	"220KCy+Pvjm4uXN1zqZLcFJ1SEQg05Q+wMMjMvVhzV7/5pt2mXI3CSj2942cI8zb9k3jdH0werfuc2uF",
-	"mR5iSAvnVnepwWf8MPdWi3+g6yjx0yV4SL2kdVAscO5GbTSHm3Jon0E+G3eUtCSskxWPt46IXU533vZi",
-	"G2oAYEtSihNX7Ojw+H+GhwOqkj+EpmI4Q+CzrklxjGLJWdkdrf8/yfMLQYDkI/CQr4cC7tWe+aGxS5qq",
-	"IQAP+HbCpo2VMR3mge+XMFYXhOgKx9GmHdI5iRayLFgpLkRpE5qftdIN8Ms4IyD7x0qLmPqRKCgsU8fk",
-	"RosMg5Z5Y4xQrlz60S3peb/r1oLAaJC3yPsAkCZnGAnGQC2CmIUY8EBcd21b/mD0pRVDO3Nd9CjrJPIZ",
-	"cj8AnKpD9qGSgFg5I6w2r+Pwq4EzsFGrgb7rMELvlHEJU/sORGmbaYkCdy8KglBswiJ7A8kIcZVNacBl",
-	"NdZAhPK7JxbK9y8E46Uw3noAH6f1N9hgO7BTRUkTpQTnKFctSiDV9CjNaqOnpajQTwRvo4sUWqHg7auk",
-	"apyA/VpIG79G5mSLaYBwUQ7oFxVXy3i0Q51fNBWhiQnmCdsFmKnE3h0d1EqnCV3QLFmb0gS3lVQsg5xg",
-	"YQ+poYFav89hfvcp4aGNgdMKV+k2MYGwB6l4hi7vxuTt3yzyxki3BPWYzNnB9//81SscCJT8zQoTPij1",
-	"XOK3v/pfm4th3QpVnCr4XuDZAp0Ahc6bivR3Y8qD7w+e8Vo+K3kuLqWaP7s4BiVGw1tzYcPwyWMrwHXE",
-	"gmfKbybnZUBq8PKQYm7XdDIAIDPkgUpxslqYNmScSRqIF4N1l27PqWlDFGiFrTHpMBlMk61p+yETMkL1",
-	"cYU50EtopDZ6bniFn8NxlbQSPIDrzZz98i5Q8l0I00e306YKIyKZ09QR0AYAoZO0hLXM6+28h1tCDE9B",
-	"kq4Fa6Dgy3RC/iKt02Z50O8zx8LKdn1gvTrLgwh667/+h5iyhdbn3vwEzmJ8DeGA4YgKUUo/C8Qz5L9P",
-	"k5GpznJpnag6MhHgWfoGfppS0v7h9PW7P05YIS5kDogrZFBNuUpfiL/pW60I6+VXHDm2YQpol0CkONRW",
-	"cMcMZgwmr26pt/vSevJzG6J+UBZKGHI4O1HCHD8XjLLgiWMUQy/xqEsahJf2NuY77/S5UOhVBQ1EcwIH",
-	"2BTO6u675lD7tDbH7U8n7PTjW6THbqXE68OV+YV40ICQgYuclXoe5CLU+V4udJzdywV36SvBrf4f0Mu5",
-	"riqtnnYOrl0No5cjn34v3ELjcfN8RDjhs9bvufK76+DlmB69VU4YxUv8wYtR16Gf9aU/c/5/AAAA//8=",
+	"7P0Jc+PIkT8Mf5UKrt8Y23+KLamPmdE/Nt5Hfdm97msktWdjZ+YhikCRhAVWsVGA2HS7v/sTlZl1ACiQ",
+	"oKQez3qP8LRIAnVmZeX5y8+jVK3WSgpZ6dHZ59Gal3wlKlHCJ54W01qLUvKVMJ8zodMyX1e5kqOz0dVS",
+	"MPvrZDQe5ebLj7Uot6PxCF8ZubfHo1J8rPNSZKOzqqzFeKTTpVhx0+wql6+FXFTL0dnJeFRt1+ZNXZW5",
+	"XIy+fBmPeJ3l1ZSn2G97GOeSqbUoufnIXj1nuk6XjGuW1OuMV2KaKjnPF8mYqZIlhVrkMukbLXXRGBv/",
+	"5MZ2fPpo5/BU2R3dW74STM1ZRYtlRvHquf3m/P0rdi22O8ajylsOZ16JyHDeyWLLSrEu8pRXImNCVmUu",
+	"NNsslRYs0eJjwnLNFqXglSgn7IMWLK9YpViqikKkFZNi495aizJXWZ7youifAwwknMNclStejc5Guaye",
+	"PBqNzf7nq3o1Ojt288llJRaiDCYkVdZDg+YXVi15xUqRivxGZLC2ht6ErvrGBe3damlLoeuiio8Ff+vr",
+	"k94Me/1dKeajs9G/PfDn8AH+qh+cm+4u8B3fvc5lKnp21m4MrwydwdKzaplrVuX9ZxQbjO6QOUBH5t1R",
+	"/3JUvFyI2HKITxVui9kNfIqlSlY8l7pvLNTYrfalllVe7FmYmZirUuxfE2zrFmuSFrmQ1TTPzDvQ8ppX",
+	"S9+w/30XR4y0q6QUhh1Mr3PZ1zj8tKvdXdT2zPbwF9NKs8/4BRDyNvfshJlzsBEztlTq+hvNzLuGpyQb",
+	"MZua7zz7bY5+7z0RWZW61DGua4aQSPGpStgNL2o3ynUpbnJVa7bmi969p0Z7aPD0yenJoygVZuImTwVc",
+	"mM1NarVPuzRsV55Dox+08NtS5Ks8ct7e8E+GizJZr2bmnpmzUm00yyXOfMeEscFwRJmYc+Bxj4/HZvLI",
+	"nk+Oj48Dbn0S5daFSq8H0It5zIxHfOKrdQEXxXpdbO+NMuLXxQ9m4kwZjgAswDyFBEszNoTKiwJ+0IOv",
+	"jm73aj4tcl0JKXqo0/5qDwjX+FUGckpeaWYaZVxmbK3KauzFmtXHqjqr0jU7+e67h/d4ltS8544Ntw0W",
+	"rKdLXJVDuvwYkebMGZ3nnxxfAX7JXj0fO1kTrrYsK4XWY5YvpDLtsZRrMWHJHxO24lW6NJeg3LJKfKom",
+	"7LLiZcU2ebVkSZ6dJWOWmMbOEpAJqa2zxIg5WvAyXVoS4RWb56LI+ijhYx+XePL48cPHMSahK16JPs6A",
+	"Pw5m2LA0l/AONl0KvprO8yIq+p2zSq3zlOHvAUFpIbUq9YP/86ASq3XSOQ9mGzZLVQiGPUzYOSvEjShw",
+	"gXLNlBRMr3kKfL4U81obOp6JlNdauKc25l8uWS2FTvlaZCz5P4l5Sq36zxrNpmeZHx1//2S8V3+ghdnP",
+	"lGh+Dba0Lris7u2Q0VDUfK5jMhPIKiuhNV8YodwQLK9YIbiukGHhi32LRc3eRdimAe4SMt34YGM3ohSM",
+	"p6lYG33i1xE8aZC7BL5dg/zqQmAlJJfVAILDB1v3YAqtRugNnz6Q4iq1Hior3EI+OD1QPvhiBq/XSmoB",
+	"FoaXqpzlWSZArzfKgZBwLIwwYFTUXMkHf9Oo9g/jii95XtSlwL66967RVeHWLQ1Dy5QwQkBl7ny1gS1x",
+	"toTJ6Mt49FZVL1WNstyvMbxSaFWXaTAy8Sk3SuyX8egCGeuvNxTQn9mGG57+N5GCcGIEEqmqpblyl1yz",
+	"dMnlQmQwwCul3nC5bQ3QXMEP1gXPW0Nrk2p3EEqxlbnE5zwvRMbAdqPZvFQrPLt0cU9YciGqcnt0bthO",
+	"wjTfmstGSHOfV+WW8QXP5YS9KzJRslIYdirMnAwdZshlYXwoLZiZfJC8rpaqzP/eWe9bT+dZKTIhq5wX",
+	"mvFSsFWutVlFVbJNqeTioAH+aN74tSkhN9rEDS9ys91fLD+Ac3yepkLr5+X2ooZ+HTv7TBqvBn6QV2Kl",
+	"R2c/fbamtrORrmemv5nheakoK1hYZGuBLj1a16v1ycjppJ73ocw6KngqNrlc/D8nxxPz/6eGTdYFsi8p",
+	"2OkZ+5wJuR2bo/5lBHwxTw0nFzcP/m009pZK29eXX7AFPTo7HY+00DpX0kzD8DwaNawSTg3a03Ct1jJd",
+	"ivRaZCBQm/n+Mh5teClzuYBPX8ajdWkYTZUjG3Rr1LksHIOmR+g+U3VhDoTGW00D624zW7fcMf1jnpe6",
+	"Ygmw9sS0pIUeM61KuCC3Xu6GS8G2s9NaBQN5rbQ2XdNgeFnyrflMK9k/P3gguK2rMhfZ/2XHbK5Kp3ro",
+	"b4z4Knqm6/eovxv7TNATbVZPm82N3tFw+GC4SzNzgFbqpq8HSzj9TW/ywvAMmYGBU1bF1uhCGcrz7b4y",
+	"IXORwaqt61mRa8Oq4z136LQzBPM1tp/lwPctUwIlIS8dVYYMjRh0wxhqCajFJbt04o/J58FvfQklop88",
+	"GYzduWrvo1t1OzRLoMEAuuvzi+tYzcx9aEYSMr4L5JPAi7MsN13x4n1w0Oe80KLNYf+U3wjQoNScJYbB",
+	"G/X0RpRmDlZTTWD3E14UU5pS0hAa8VoanY0CHjf5WY46jCZoYb89cLVSEuc3apqdSPg7MeLePsES1tcM",
+	"tiEm7pETxzSfqIkdGQVc7ZOu+I2cfN/kPmhR+qnRasd0Zl2pUmSMnqBuwUaDnEnwdAms6RvN1Eay82ev",
+	"gUVN9qtaPbQEHPTsc3vjnPdLSNPkT42Lk066Id+8KAJCpVUZjz4dmfeObjhccuYWGpmOLoNGzOf3riHz",
+	"6Udo7EtwMbcX6KWhaJY3bDUrvmXXQqzBioXXU2gMsHyBZWItZKaZkoxLJj5V5gIu2Iyn10JmZokV2i6l",
+	"+FSh9GcIipv/zuFSxw4DIpgpVQgOdN8wxHdoJBAjPkdetoawznsoUvSRJbFKw4E1y6sJe7FaV1uzPFLh",
+	"A942laElb8LTYioVfJ8Er8YIm0SWWO8he2N0YcLjvSfEKqddQlmoI/Plkb7O10dqjWzsaK0M7ZYodrVZ",
+	"Ltn+QueGX+Gx96viDGgZPVn1M9YLWu/mYTCb32dWNYxUss0yT5dIbGbZZ2JBTqdDOY1pzDBn0/AYRHFV",
+	"VyxVq5XhJ5Oo+h+uDAyVOtk9zUtQ/Loj+XFphBTkeqlaCbhfz+jA1boCbXYlKp7xio+dqPSNdrxobCli",
+	"VudFdZRLas0cJvSe2nlxx7ssl6EuRuOR+WU0HkEb08am7WIyZmb6ZalWz1xD7quX2CJ8fmqafSWB2/g1",
+	"+atnzMFdN9uau19KoDLYiNHZ6IVhxOiCYQtRaeA+hiPjTT+hGfhb2Mv2YMc5G50enz45On54dHx6dfz9",
+	"2cPjs+Pj/xoFl8Np9zbtIRxNFv3EtJyMWS0zQUKs+QW4hLhBwUlm3lZVa1j7IVamMaxCl1aMypwhm0XV",
+	"PMoA3LJFWBytUoQMq6W16tnrsBRVXUpyuEuUFpX5kJeN21BP2CvwA0swGkhFmmyMcQ/TFA45y2AQJD+Y",
+	"tT6BtLUQ1RQvqKlpdGqlru6aDeWLlpg+D9zEQPKISAghI7FPUg+w/34jvfyK27eb1dCxiogZTuQ+QOUL",
+	"D+o+2Ryb3T063TYgKKnBW1aFOj+aEbJ8ARL36HF6Mj8WT/j3s4fZt98+Mup/j2XgZNTQ64nrBowuOPDe",
+	"BPCTvXVOxk7WBqMhCNtjo2vpejZmP/0MFoX/X/3g334e/fJlMvoytm+ejmNSOtgZIqM4pJOfZUvuDyex",
+	"z/QQrG7fmXceURtmAzqgyNiS3yCvAY7XPpjBoRYVX8R55YsrvkATl2HYH2tVCT1GT5zMgIm+mh+9AfHo",
+	"LsfSabiDCNsoviFB7jJoHHhSYm1pd/UPa4NEhQFqEnE9vZUVdz7VUEfZxZEi4hWvhK4s+yc1yEn/QLrI",
+	"4MUN/JURTbBLs5l5Bfs549qzWnJydS+rgKuHNoHmmC680YiXgoFtks3qiq1LNeOzYssyBWaLTKH7Ea8m",
+	"NO6ylSDny20NDbgN45A3m/2IGhOQAMfhedvDBs/X6yJHDaV1ZNHmvlsb05YE0PdVlIJnWwy9aGzirc4r",
+	"ERJ2YL19/RLHLY5pPMyP9hrYDsR1lisSPnzX93XAjXKay4W3je1q7z0+DAaz4ULM//WnB2dHGnJe7jJz",
+	"HnBC95+nW5K+p3hLjDuJvrmWe+j+GbTYlvkDpgGX8EGS/50u086V2RxLexdezdm6FFrIahxQZhAZwWpZ",
+	"CK1Rkqb4iu627TIeNQT4PfGRB0iu0bvk3MYfGC3YbPF4z6XCUA9f5eAwesTe5E/3q8lx/diM3fCtI67N",
+	"SILzan4xTaWVG37w84UqihlPr/daYnsJ7DQ4Zif/UwhgJ2MJLKCo9bFKTdiP5vY+HnszqGFh/gRaoiAX",
+	"7H6baIzHxNlFld+Ip1xGLKVxQRZpdsYlOLRTCHDPJux8ZjYKuTCGKdXyWqqNvLsiTn3YfqPSVuOtCBPO",
+	"ck2GtF0aOc6LF1oxjkIDRuyTBc56aXr0bcF1T+/4xe6b7ymXV+Yx8CdF43HCJcaRongoPq3zEi+5gcoy",
+	"L2oRj3Jp8BLzq33aza+51qQ+B8vbQ2WqvKJFaE7qzxQugvEkQFM5uPfnucjOjJxrdiRb5ZI8OIYXlKpe",
+	"LFmi8ixNxmy2Nc8kfJ1Pr8UWE1TwPYpBkQumt7oSK8ockTbSuipVwbRKr0XFfp+kVZH8YcLOG3ESEHHN",
+	"pZLblarJW0QmPfCPjEdmFKPxiLo3N3lVmM/2nYEGPlijD9gk/P0O24W/z9f5X6Bt+PQMOsAffC9mnc06",
+	"fSC3TfM0l6rYS4IXitQqHtMRXpZCUBzoq8qan8R8LtLKLqnpZK+hPIjQAtPjbiIME58UmDlhdFEqs7O/",
+	"uz3GrWNMYVWF0FNdr9fg5O/nJ+ZwbpGZCzlXZSowWkpP2Ku50abGGB6bAHknLOWSzQTjWucL2fByOy4T",
+	"tQJ1hxRdHSShzsrs45xC8lnR598h1rOPV12L7W15FfqdgjDSUq3M8tY69nTcGUObNoz820uc2fi9NuOz",
+	"C0ON96/5pUhLDFJtrrx237ulWHOtN6rM9h4Lere/07ufAaSXf6EDUGd59QLzl+68OLat6ALJqALwDNJh",
+	"fBiO+FRhNomVnYiJFkZJsGkm9+JV3GEs9vPY4SnvCrFhomg7IdSf1UbiaOy43inXk70093zjsh6z3EXa",
+	"ew+RkSkgCqoVHxy7fWhM0yESm5dqzGsYQxnRYt7b+MpWipdRT+zWW6JoyiR3MQD15K0GYYgiw5wu9MYy",
+	"5Ciarbi+DgT6OSxyJgpRkT7lRjA6G/1NKzm54Js36Hk7ZHzrPD46s71u20AqzM5YcnMK0TwPzX+tIwKz",
+	"Tgx7uZNF+5/rfIQQ+h5NETLuXJC9VYB37xfeuKWA5ZNKivvbslTVMedGYIsTa9TUiMK0TVvNNSSObpmu",
+	"Vyte5n83V0CDwHQuF0Uj17il1A4fpijLGFP5cYlWW2Rrlm0oVDkw2O8uVDRX5YaXmcim895Eyv88emmf",
+	"Mn8lbCl4hksXJFqPKegix7j1G1GCLnSXweWRS/qDzD/WIuCrsENR6f0uKeOdxlrICFGr0uc9Cj70vebV",
+	"Ek4eZFkw327QbWD/GrZSZGDdbSRAWs4104rNeWlj20CWURKMNja/ryW/DB9IKbDVISNJOUWzMA5RX/X6",
+	"rl1TXv7gpPrxQfqlFpGExfdKAyVYq6gqM8dVbDi+YxqbZV6I5l7QzjVYr83VujUv6cvJ/9FeUBzsQngx",
+	"etECA9KKQm2m3gxw91CIHlucTSvgZWlOIBhE0JGo0msMHfUEOTDzqqMC0ZMUoGYBNQJhKYhOIwLqFTgv",
+	"eoAfEmTDCQVlBXkeJB5BrhH44XKp6/k8TyFukSVka6Q3icXPxILLMbgxrWfIHNX1Gvl+IeZVw+FKN20O",
+	"zMyQX9aKvraGH3VtFhIuENAKzaAhzBkGMdTeY1binWkJ/nppm4NPz22b8OmDbfjLePSUp9fzvChabh0a",
+	"zRmkkVXp0vz9+BTig22OpPl4AmY8/BnjtE5Oj46/vzr59uzUxmmVaqNHZyffPjweU2Zh8OjJ1bF5jh6l",
+	"JNxRWUuJE8WMwiDdk2yZroXTJ1fH39kWOg6BPXf3jCZPt3f0frEr0UnVs/JZI6oRZrAC7asES2MoHQzh",
+	"JV/GI6OwTeeU+hNXl2AL4LICnmVm6RL40WFB4qOznoOwJTLDDRMcTRKdrtvt3vlCi/QY9Pjy4t0blha8",
+	"Laj2z7AvzdbMzcm9M4Gpfy67Ft3LMyEkW5cqFVoPXtI1txl6XULgjMjNk0Ou2YbnVTNBIzD+WJKPjd8w",
+	"Nr8XuvJjtVMDe6deqo0m7Au1AHVuJqqNmVwCp4RSC4Dek+EKAJ62TjwGdmYzaz7WojaM3YjPhnnd0PWv",
+	"c3mtBy6py0QeNi6XX2+Znj/jmYJQXDpow7idZVsXrhX7zXNszX4kPvjLF89L9mea06kxjJtnOm6Btj6V",
+	"W1yADk4ABzR2Cdc2sdnli9vTGFwPsMGxq9DO+D2AP7X4+R7GexhX3XV8C7Ux7Ify4dmVgvvOaL6BipRy",
+	"mQrztz1xY7bmGt2TRP1jS/p4DLC9JEqbux2yB9Jpj6/sCkTDzOHVwBqPmfhkLvv8RkxYkz/yUvhb3wfi",
+	"aAC8UPPm7WMeRnN2LtOizlps7QDCatDRHre9u/mBdmRvVNMd4m1aw9sfbWKdlgGfCHMXAudNvp5aE9kv",
+	"OyThxt4+5fcRWmsd3IMNtZDejsZai9byFW2141GlKl7ssqvMuMTsnqKAzqLxTD2WcWw8undlni0iSSH/",
+	"/BDTPieOFlVl4612utJhZpf26UZgaCwnBA43vGMkiUzMcymyCXiUkzOjTSUYgjDFh5IJS+Z5IZIzI51x",
+	"myWCZu6a7OKYLyLkTV4qaQXMecEXesKSdVEvconvA3uCz60WkC+h2rLkmqwMoR7C17nPJ8E2hl7HMJGX",
+	"pVqdv381GgefKZfEf/Ge2u2kKuG5drGbbnP6ae0y2L8+w08YhPPk4XePxkNMQbgvnT24FlvtUnIItmye",
+	"f2IJPj95e/7mxcTsJnGmBGOLcI4Yf2UdcvgLJWkYSv8j/F+CEblGGIXtIpMtT68hc48ERmpj7OOVhPMJ",
+	"oE1Xt7JQnTdhtKxnE/phkqrV2cl33z0cOXOjecLCDv3bCO79Sk1vzGECI8TN41bK7uRkYhP2U7VacZmZ",
+	"F0GP+BRuxOOT0/5tDNrrso+PSseyMHqz7s4JSMlDHNJRdHmZkAtjIwzESlXmEXUtygHhcJQnZwbVT5dX",
+	"lGzcnEgcdeZcIpII6B84UMT8dJRSinXBU6EZJ9s8Iyv8vfGzji+47+S1BAhk+I1pe1NMjyIeMQZXfZHF",
+	"EKyo/UY2NotxKVUtU2RhwxPZ1XWfF6vRuMUkajnY9ruQwZiDk+qnkA/gyYy58P+pO3hn6cg3eMtso6e1",
+	"3l7Zg90K7txGCeWCVyCPMy1SJVuSs6pnRSA2Y/Y7sCeS1u+rPUr0jrlIn1nEDgcupdbMPR8/yEveZ/pp",
+	"vPyNZvCobdnOaozW+2PD6E4GzsCx02Ec0C3gmDZm527enbAcXdyetnAjYoEJ19O4SfwCYD3QpFMpxtNr",
+	"qTaFMEya28V2Sbx84fZBFZlRgmsZvOHMP2FMK+E5Q+j2Ki+KHIlOd92v4L1jK8F1XYKBceC2DokjsGCW",
+	"EXcIQQegDa7I8eLxjomT708nx5PTybfmgn/4KBr/sIjdep21QpOUX9RcMrsWwyZ6J1yBrAQz/g6rJz1B",
+	"kRW5tisDKjfoLwRvgm6CgUa0GHSD69Ie8+xwdpTLeZEvltWO1mGjZ3UFTuGtqELq7kHEWfFPU9infuA6",
+	"+JkVIHH3ETFc6/EeevEdVL1rLs5ZfDjfNgJuqiLq8nv6BU6HDf8/+IC8+eHqij2eHMdORs9Sej29eSZ6",
+	"so7goWnP5XiZ/90dtFZr5oTBW61toi3MNROrdbUdSMg4CnhjGiPqSzzLDCxTkW7GDAyumqV1WZrBlLzy",
+	"1hHSczAYSy/LXF63XbP9W4xDU3Ka5fr6gOX2hjwlmXkXHPJdogbrXVMk7yxMSdJeC2GoVJtq2dgfuAgc",
+	"A/DUzN6KBa/yG9HZpUOXoxTEC3enwbmnrE0BTFOVMPeUrKteqK84PqnzLdNx8SkQqmQbsGb40zPQodAG",
+	"AIvgaPWWyGhSPA2KQtDD0hm7ZaHQNGmRVgJ0lTa0FZ73gDn7ewduAuRyjR3qF2PO07i63Bdlmcy4TDAV",
+	"xSdX6GD6esISIbMpXWPBs7zMNGU/RjiSNR5d56nRfGYcY5ldQ10LUnhZ92h+DlTPCF0VM5z31RzvXcB9",
+	"hgANm8uVfCQnAfhVEjiQAD+9TzVc8U+v8EdESG2riuLT2skMkVilOAQgmPkRrNowN2rCzGSe47W021/R",
+	"ewV+jHFV6KcSn6ox43BUE+y7AUe2F/86TDaKacbmtyCMjOKTKEOcUqj2lYMYj0iea0CVPelClT235jaA",
+	"wZlx2SsMOgeQRTB7ePL44ZMhKGbOG3kIjnd49F1siqORfUcV/JLdbAn6tjvEvriDHuTJFHAGjSwHuIbg",
+	"oDbM1chbSi4gVSLXPWJXIebVkJ70dQ5CcBM0DKOFSi6ZqtG5la/EhF1A9GbjGQpLXg3wN/Q5heOLG0Dw",
+	"tlE0sr37/KIsVfnMPAhxl4QqHBF/KcJ1r46c4l2wchGx2Gj/JJ6LiqPXkRfFuzmgmuynTIAwaXF/CluY",
+	"ElhtpNKCumSnXsRwmJB0BzqZx7bE3n94evHidZxuQH4keW+AkIiPkyg/4PnUTGwOFZEivK+GRWzVIwhe",
+	"iQMsGY1vCm7YHk1QFPmNoEDJAWOEBKRtjDWjNoi/M/BI3fAiZGUtudvqj/2JTf2juBZizc3AuwP5ixDr",
+	"I/gtNggPFYLCdZZryELq4RNB6YxmdOJZla7PEMfn2PoUYvftNNRMI0dM1bIC/130ClwbNWwPJk64lBDG",
+	"aV+JZ9nSo9NDw1nqtSgtoGW31U1eFNM+WECo9kBkax70cUFRfbnH2P/35s3RK6J6em+sX3vmIeW3dmrc",
+	"ZStdVvaLY2Yv84ULXKNb3om+Vli0n5E9einYmeL2C8R+JbDbd2Vmra+211A+j4UTfIVRXFaOWdlR8KII",
+	"fazwSUnCHyS1Z0eLdzadusvi18sr6w9CuDJft0sh3XsoQgMi9ysFJLBXCLyOigZ67q2cM1PZ9i4RCw6l",
+	"Zte+vs51RSA5rQXC1+MLQ9XAIopjn6E4ZEpUmqnjGXdVERzwmK87FodX4Nm0EJVN22hpAIJnjH5FanMl",
+	"oRpJPhDKQMizIUR//PLab+P1AZKF0tUYcYTxmmuIvGh72XDN5nVRDLyie0KRIeRV6YogxDGW1+paK74N",
+	"gl5LoVVxIzK0OUfXFd6e8mr4ReYd/538fHCj67ZvycaRkLPavn+YE3an3fv21lxb3e2AcnrjUREVL91o",
+	"yOQRpM3RzAE6HiwUUoHk4ZOXgIaAUDH0T4oN4EQMlud6Q5b6DeTgRtlheYv6WWyOx3Cz225DPMz54G3r",
+	"8ym4CPvSJkY69YSmAQruUPfFQEu50gGxu67H3l4+bAstFQ/UIzQJtUMeHWS8sGRO9ouIwfQAj34jRGef",
+	"B5bqKFJAly3KRzHPVuYKN4NmH6xZKI0V+CIKYSCPOZ7VntTOK2+/xXTQev5VlDOgJqXj2jWYrRoxUu3C",
+	"bScN2P3TfRbBHfDiNtRJMZ7BaYDEatG2x0UD3+IWrZ1L+Bfir92BmD1niRE8Eiw8V2zh+syCq3zCjMgC",
+	"F4qTDrQFgoRrLm+kRSGfHY1HtkApRspfW5zyYaGJZsxPbUvmw49i9mdszHy6xAbNn4AC+ks430Cab9jS",
+	"+YZvKTeMwoYIDwhgqsD6ZrToscvQcfOlML5SVOU2l4sJGK1lNjPNNe6RspY6vG1slZH8RuiGIOZNOVCf",
+	"csISqmpi095c1+R9RWugld8E4nLqyiiiS653mfh9yoaNiIIPZjXghNsTS1OCAw1DGbhVbt19Vof76lnY",
+	"oz/T2HWwYXYM4R7SYHzzdlThXsO57m61mVUCaX5wu2W5XGAKoFt3cx3h8uHSTViyrsuFSBrOk866mn3S",
+	"okpYLUF6NhqQ4GWRQ/QZ8LMx08o7FZoSN+KJmWaMKpGANKKjghpRKHiiKbrNEuHfcEUJG7x1WF+qkiFB",
+	"QloQYGH4XrBOUak2RkD3KHMbFwBtXiJngc2QnPO80IRDyMEcXLu5kqOV2AYSfYP4rA3DtAeVNcoFoohR",
+	"ZcXr3HzNM0iYN9cDmjSCT+a3kC/TA42vBmNr5Upe0ojsJxgXfnhPo7PWaRwjPYgjxQ/nWfbSDZAcBaJo",
+	"f3WeZZfNgbtHG983CPruhgOnLN4h5son3UYySyw6UQ9k0X6XUujh7Ty9r/xoDyyYG0BsPkY1fQ0n5ECA",
+	"QytwGz0SsqGCwzZc+p6XajUgwnB3dGEbAuvxX344ffPtf/749OF/PX/056vz6DtyHRP8X1qwjetxwBVO",
+	"2F/yp24sfFsonoXQxN9oBu2BTP2Ua/HkUWMJjFR4W9wI8E3qNjvrQY6Ake1MQ/1G2wm4OD/QB8wHw/y4",
+	"Zv9x+e6tswbZ+dDVX9Yy5eT+ffLILMugiZJsOVxE9O5bv63diGlbLTIkyDMss+mrKkadwyiWTwdR+MYJ",
+	"EQdkrQpbxihed2I/5fkyP+tSZXVqk+3VJh5hm/9d7A6XMgzRyNJ+/0MF8CApvVApL6jsDxEKBD2hGUsS",
+	"RRGCdq/JPwokR/AJofI0pU+ErhmmLLiF9sRPS7Gb1z2zSD1t5+oeAJ9QoAgsI0b6zUWgr2QDrL7Y2e5x",
+	"XopC9MS/vMhBlEnyTFN18aJo5uc0M2YgNOWnLm/8JVa6LU64FN3i7towDOPR+NBwlC87Z37nyz642H7l",
+	"xMYhGYtZyyLsCl/ci7vgucDEoIwSKiJX+3odn35Q2xVhvBDVC823Fy8urwB/7Oahzcuy8JWhry+vWMql",
+	"VHfCZ0uXKk/7EmkAOsbis2kymRupFlAqWEGBIQPtt8MH5ZxgsUHRjz2w5d3sx1bk+Zunt8FtvkbI0ha0",
+	"zop/mq55ei2qKXDDmN2zzBcxq7XP+MRcPXP7aVGd+el1MjfHkLeJsMKVUfQhv8BB9iF6zNgmcarSYe34",
+	"UVOOZneUN6IsXd3uyJrn87mA+FocrQv/wEEiAFIjxZTDYJ0uSYPFt6k3oXvEK3NcewZyLbbe0Qb5bUtw",
+	"4Rg1E07EEhCXzTkBOQtz4pJrsU2Y+FjzgsACqBPg5JxVYrUueIXWEgrnhKE2V4/SNX8HUZ7W73X7o9eL",
+	"8RVbcVTn+bXQFuuY1HtgnaUANXfcCAHoiwCgDN1ot0Q80JvaSM93GgshVh8/TVEkwNpGt1yBvnRoQE34",
+	"xNOK4RNjput0CWDaBD8vM2bDfm+d7h7FAYdcqe1a2LjILk8pBWxM2iYOI+L1MAEHdN4HrphL2tUJs2GM",
+	"aNlo5fegemC60TGxskfkQzjwFoy65bGORTWZ4JD77h6Eh9YFenuDwXOoFxLHHOfFQpV5tVz1w76H+dVL",
+	"rpeIcoM0l+glP338BMW/WVpu11UcA6kfMCCM+ukPPwKM2dnWjIUMe1jMrrcQ122re6LBwi/L7gV9mRfi",
+	"hfVCxwt33iHokQJa7PMDh9KtKZfhAKBk1JTuOUGPumJv3wYDG7X3HXQrKN/WfAY4jrkVTtDL/n+N6rvM",
+	"5QKrBKwI69mJoyeRmmwHRpMKN8e+Su8n4+PjYxyPHlwlKbanEam9f+8GiNx+SHsVs1a0KzbtJr+bEl7B",
+	"sreoAE/u6OzRyalRhPJsdDZ6cvX8x/94aNSxPSUEIV0e7uNjNAuvCcjOosuZ1i26HEJiHvs9P8bw8Z2l",
+	"+fagyiEl9WLKDb/Z7DLEmN2Kyy1WJjcDT1zgTV76s2DejxsrYgCuL7xJgmXl1sh6t0dvtd4rXIseFDW3",
+	"UUMmSDAIWJKaABMMo+3JQ7L7voPAw1a0tR7yLasl1c6a7Ha/u5BCLEY/GrcoK4ZuNh5Z7KuBrgZ/Rp65",
+	"bvx3f3Yd+u8uXdf+OwJF8184eMigfTewL/5kDNkZdIDZdJuYZWwPq6ENUNjKuAGxYlMObPDMV6maFtrS",
+	"bKCC5WKWkkKCdUfTLVQwjCH87h4krhYDvQ+Jy7v3bexq4BaJANZyz2pmolByYTbxjHGXQsd+T3pIwutq",
+	"ObVfJ39AzTJ1fovmc/h9niV/aJfHobH4IN5hh8hPUT/dfvDtNL5HL8qr50D//pf3gZMquKJQRhyt69X6",
+	"JHQanY1SVZYirY6WqtSiC57n3FW7vFPj/b6x3a/fj6TKXtm8AD7DXLs29yVXstHF5wVfDMBH2etla0KU",
+	"BPpApLac//UynHB3n2Y8vRYSszLdg1Z/v83+7EwA6IG2cq/c05zbwjNxjp8amtIItR4bkGVJ1ojHeOim",
+	"heKZGSjWcO4Vfm/LoH67QHmt+e86KFRa2ZA9SDlw52usEqKxip6uqLwrXGfxbJOhV6GD2D3Yvt2eVYzj",
+	"v5CZy7HpoFGptZDMJvqAOBhUqesNGff2k31JQB7AvL+stcvm4tLGLzmhILh08BKJZnwFa96tE2YTlpj4",
+	"VJm7oNgl5vYm3gRmtN5m2owARQyrtzvL499RPIuVeAt2zSmWfTDGNssSFQ/2mlc+Jl5DMDnPMmb0NQot",
+	"KoW5xaUtrQilRGdbRDOpeFXryc/yZ/kPZnpl/2CX8B37B3sjOAAm/+Nn+Y+joyP3P/NsYnV3Gk7C/sEe",
+	"HR+zf7BzayTTbJVrbRpQJaPHJwzfpqFMQU5wr17ZKikQXIkp4Kr0NRpsm2tRFD4smNwetmk7MIfR3Wz/",
+	"8ofXAXy3y2gwvA3Kp9rxeV85vn9C74f48kYkDua4KZVc2BbmqpyBiR5ff2hfh4KF32BFK989zAEDuG2N",
+	"JNuQVNUUMkuxoUfUEFKMbwHzflvL6xoL3821P/hkPfeFmcBajw52Xi1teytRLVU2NUOh1cYGH9NgoKiG",
+	"aQuLWcDxxne0bYJKYE9hnBpf/z7cc4yrqLXwG2lESf/kOQVO2pmLtZCZzxxR0r2pbkRZ8HXwqg2hpV+0",
+	"i8JEcOZvND1gWzBjnZrJhG10nVXIm0iqRQRQVIhxjOD8QclqVudFxXK3q7riRVCG3XbSqs5OxVwiFWqp",
+	"GXCXT1e5hmskHOysLq4dLr0hHx94GkstlyyxOe5Je8soILS7E6j2jz3EsSqpkgi43PE121qhjF7rG7lU",
+	"KzFT2ZaJQgu2VAVFUJrnwnemhbLsxdILVKjYcG25Hkbt6EaDlVLXUPIeUjPA1ZRRuq1jFQBRNKU0+nDx",
+	"sH6yKiE5jLMNZN3PBBOfUiEy30C9XpQ8E1PL/cM2fHwvt+PEg1VwI1OAqVLwqi6FJzoM3GlO1vJ7nC+F",
+	"9mBICe4CxoDYRtaQwIgoqVMqAWDaOzk15OUS28A6/mp+9FZJYb8ialsJx0cqpaYFhyhX04RlYkD6uVED",
+	"FYOf27wXcG7NK6en4SuGQ5DBMehgxeXWXiPIGE6/t4zKYpeZN80Gmh7BMBHWb9O+e7yhTSOP/Y1ioXDt",
+	"jWn56vRjrcp6hU/bua1ExTNecXLWm10nOxGDqCNAI5kYboB1pc19i3HBFb8Wzi9kT7lar+no2C4ophtB",
+	"fWpwpLBMbWRw9dzwvOAzXEJ8jcjJULkoodR6AJeJ9CGFyLS/D0iUhVYD9bp1bfv6I1OLuN2+PuGRRuSY",
+	"u9oQAhNvp6Ald5uAvbh9c4ArI7wLoFPD6kfo2S74GiObkAOjscYzyxGVFHNcL2jQh64jt6E/gIWYv8Pz",
+	"bgbcOr7Q7d8ssE/kJIH8TUciWCvrp28TMzzihEZHcDaKHkca7PfgAPpMvMKuL9w2mi+p4stb3Mngsctg",
+	"M/HBxoaar14Gm2o+v1XVS9rXoOl3wdaar9/A9r5V1bnbXPP1Oe7HC7u/OJQP2g7rndtm8+lC8Owd7rT5",
+	"eGl2+69us81XEJn2xu930EeYRJCJ13bb7YfXyq3Oa7P7F27zYVZIABd+/3E8jgbMx/cBHTiDqvnhSqnX",
+	"RAnBWhMUNj3whsvthScHfM6RBC70D5YqcPaOMminPHUY9eAmDm7pdbSuKhbTwdvlS1SKkGypuHvldSGz",
+	"KKRuMzl/NB5hwKo5GqLaqPLaMAAgMFXuxpPqAX+kOMXdoEDgkNu9Iuiz80sSBGpQzueNKHkxfKWGZKzC",
+	"ztps1V61tA/B6ZwFn31pQJAMGoEP1x4oBGJ8jOR8EwkLcX1N015PEMIeUjegcR4cNFshTEbZgPNuiDqq",
+	"tKice2uE70l9q7z5n5IXQ5iI/shTvzOhOyiAgPNQa3hF8Gshp7Sq1zlxpBLBi6YgsgSfKYo/+MZBmDcS",
+	"JC2QB5yu6PGAcd7Z54Ac5jdrzeuBHnQ1mSDWDQMzfSHpbzRFXxdqgWWyMOr7tqXter0sLz6tCy55Twoq",
+	"ZGHrfSZIiO8u2UJUjUwv0HE21nYmt9Z6BhJfPjdqvHsXwhPXInUlQC3VbiEPVypKuC1B/tB1GYcmse3p",
+	"wfhkqCktRBWOvM/BKtbDqfKyEuu93i9scuwWOpxBbLde+uprd4wAuS1oWHRUDlnnsJL7vfFMtcyrJuuq",
+	"JeEETTFSzcF7W1Dy8SiMY4sQR9z3AT3tj0z7U6nqdeR8LFrQTL1QAnhZRCe7sG33V/+CR7D++O8ghSWx",
+	"KRq1NBPJ8Il44TxhxtCDREp4P/Hf9iMqUH4mdA4pv9DV/QMtUI6qDUVu9Ueo8uT9x1iTRv79EATcvaNs",
+	"0Q/umttYv84BiBJOq5ee7nzxIVVGLj7nzrlzCsKfc12pWNV8TNIePlbiEZHBxnMHu9KtC5geJsGueHk9",
+	"fHhveHkdG5wWZX7ALC/x8VhD5jrohZ+2JRarDQWGDwlwg4WjlsduQ9yY7RJEt1VF0Yet6PE3VRt9b2yN",
+	"6yKAq7MgdtrWpG6DdyNYQvt6Wh+yjGZ4z9R6G1vIpYopQyG3DJIuRWnzwpdqZX7ZOBEvqw2lQOBA0Smi",
+	"ci+Vx42E53NfzQAm1iyGaQMwJqiunCko6gJB9ppxJsWGfgUsW7Kbvnoe5fBqI2PxFPElwQpfmR/SzqKY",
+	"bdABUd7kckEIDtBve40nLMmwQrFUVIoYHwAICJgottBAlcg1q/i12Y+8Au3OPgtwEe1HV+oGH9WeGOkq",
+	"siVTJToT0Zbuy+DCmkLtM5fe5/L4cW4QGbeR4AbFsdo/B4fGGeq9dK2ZT8+xRfPnuW/VfaTYtkqUqzgV",
+	"XfB5xczPHhYznA1aTzHha3DpWUgIm/rXdgv50BWYpAEyyqLh47lGd0wOxWPrIhsQbAP6K9ItzdsHuHUG",
+	"Nrbso4+TAavoxo7H0PS8FmAUKyErwyrZbBvQSKrWUGh9JpY5waQUgmeGJpvAqIYTsSzPGtbrgThaUQtF",
+	"DxPzmeNmaPGYVZ5e98e+fqOZeaCV29ef0nsAIKAqovdIIXgp0f2NzAwWFaYTOLBrECE3ARSJKusV1WKg",
+	"Eaa8XiwrhsKtPau4H6Px6Eah8EX9DTZHr7evbRPmw1+pGfoBmzJnZL37VFiG5JB1hsSZoT4FKwc9xKj6",
+	"dS6vI5Xadkc4k3sFeWVQFLbI5fXk6xX6wEUaNmsQmfvFYgsd2V84cc4LLca9SFmWQLyJKjRN8aIYXpR1",
+	"LUqIlGg2DC4hLIa/Hd5Wb0lANCaiDtEBVwzTD32y0O8+WwPil2TCzuGCS8RHlozJcW/kKV5i+cZKfKr2",
+	"528FUx17BHkc9K5tioFyVogaeXJ8bGM1fU4JOEPM7QygCJlIbY7mIKHQEUdEKHwdAEAPhA81w9IAeaJZ",
+	"guElU4hgkGF+9M48rPuK3FJrIYefoU6UFrzet09mVe6saLrlvX0092uFN1QQFjrbjs5GaT4isHIzsHah",
+	"7xOqA46nwKh8Yl2oLfubmrGTRyenTEmW5kcPR51knAh4DMWZ8vUafbSt0uO7a4vHXEeQwp6tMAioNKKZ",
+	"IZprQTcdBHS4AJEoLKqd91BUVLsOn/vQc1q11CDwa55baDbzOoR+zYPAFQT+kBAmYsToUpgLW7kIPZZX",
+	"B2YjHgJZHjfLgXxIkwW3na9Fb9esj8iCkgux3DZRZBilkwS1WoxEpHdF94zunHFXEP3vPGbmmXu2zeKS",
+	"SLFBg1CLC/QsU5JnCRrVkopfiyms12RAdH+0kkqskjFWYnOEaNGRfcWUJ/uKpXQ1ij3R67C6kbh18/3d",
+	"OSRt3a25I2XMtw3osIjTMOliT9KEB0ysAnBPX5oZZQxU1IJQoXiIsqDNHMacZE8MsB2hjSNacpkVFgcJ",
+	"Iw3iSg0pF7vW/UKhQOAz/fcUyVclFPIHoew6BkfxnlgCBIbmc9Jf4GHMx9W6vrNnt5G/1NrjXvrA0JUI",
+	"qao8S/dN/V2epdhAO4unJ9bd3Wsawt3BDyltbSX7/gB9Z+e8wOzaA1h3WKBCA46R3M8VGVoIkMLa6KOe",
+	"wzjxeoWZIijQsMRKgUnZmApopEg8R3EUIXJDD3D2k5cf3oiuF3L6920Rt19TanlUMP7BL3fsZpOVkNXU",
+	"wlfcGvhHlaUowLE8zXjF79IWXXBTLFoztfViIgLPwIJcj06/f/T9k29Pv3+8D8GO8Mim2NY0l1me8iqW",
+	"Zn3CVoLLoNqaRRjMNftw9fLoO6eNuWGc7MfP02sltZj2VEEevoTmJE/XA+imP0c1uFUHgkJ06Pet2Jwb",
+	"xhLH0TgYd3OPOHLIBVLxRazWQCkEbpsRkyn3gPBxbKV+VdzJhBZeGl6h5FIePOEB0KG0Jr/0bM06/4vY",
+	"HujHHz7TQNtpndp2NieBAu0oObXzTmgDia5LtTK3Wq1vQUTxC/1wE+kgKUakpegJWcLfjIIGGSeotS2M",
+	"Vg7+HCOpwOo1linY+NuNP2a330VCT7lsafk+1MxmctqIwJGuVAHhu9RSQLGEaGSTQsdfhyLDsXWu/mZJ",
+	"UgwPsgYsG0LUA/l3KH5OGCV5V7ipWEGpYGHz9dRajoYZy59yGeSgj/FzkKsOn1+9P7eNgmupyosdiKwz",
+	"Lu2hdkbPWkPmAiFizWtMM3m69fUJqtuyA4eOdQj3bKBZ7dEsz9MqvxFPacNb6qU5FAjz37XnR2sAf1gT",
+	"Ki/hSo5Zli/ySo8Rw1Gn4A4CJLnteikkmVghJS2pILMRXBLgd23Ch46W9Szq7w3wtgYU3bBP9+WT29/3",
+	"LBstC66RtQ/uFGZDKJ79FsG2vc8aJ54cd/iJt6u1GK8oCo0eFc02S9WyC4W4cetSLUq+go3JKw3ewVa9",
+	"i9PHT24vJ1hicfCFo//3p/Oj/+JHfz8++n569Mvnk/GTR19+N/ptmWVg1D13xRtv5hq66w4a28HtN7ax",
+	"V08ws23L0oCbkgv94NGpw7Y+cb6aUbrKHvTcPjOA0u7XnRMaZkIpojMHJX7r+6EnSMoXGH31HIBqloj9",
+	"3QRbb9d5SZZVtU7ukzgDyPJbN9FY4p2xWh0l+GBo8kMu5h4E8ANuZqu7HXT/9Hrf3qpMYAnBHh/cFcGO",
+	"kyqqZJBR6IEgO4cnyxfRSl3nBCpRr0KsfGocywyC03EFEhEgZ/KtquM2PUg8i5lZVFFXlJZNvZw/e+3w",
+	"dW/NNHuzUuJL513fbUjEMA58oK3RbtElPm8kEcoRiyN14o++cDDg7X6je4dyW3RGwpPCUdmlGNv97yM5",
+	"V3OoZS7yxUAHxL1kub6e+mDA5iI83VZCe5xlG1lU+VALCoWZuwowFOaVS2ZvEMMFoZdaDw6Fgud7EKEt",
+	"eB50jYKVrU6zKfNK+HLJmyUkGVcAVbTGVIhVvMok9FcKcciqQRXSHlBdXkK9aTdvOptw3M17cI6crG1k",
+	"GCi3hPEd+pBVsmJl3+65/cL1ArTkolBYbMLsG0r2tHb3s3Nxd19YM4E277BCeVnJc7kvLg4eChN0mrWR",
+	"EJOHSyNK3fTgwEATUbjBWKhREPvo8lhUeBp6OqlLPsuLvNqGOuJcb2Vqc35vIGpBzedoKFflNmoob1VV",
+	"7w/qpyCtaAmCfYX9GzHGzcJRpViZJa+UURehXtbA/SxyeX1IyIO8jmOXrlSsrvob+J7B6Zshy1iXylwB",
+	"B1doxC6mkPvd2xECPhzYcu91KFUVdd2FZJxrZmvvz1VJyV1bW59dbeKonO2q+v30gl6avkoBoGITcAks",
+	"aVrUEMuAhTGBNMK6Bi7MsFNEYCjMeGTzaUdj1v9n7z+wGrPewHF+bCj0ZGD+C1p/dPz2wQU2U9F8LgiO",
+	"cu325asUSLD11OOik7TsKlK2ns+NgjUF9ayXoWGeI8QUI04ft7Gfat6OLc7njft/rRtR/OGvRIZju1xQ",
+	"+tqVLVBlG9vEInfZUONmCkCjFn8xv7tju1vcf6jUZLg0Fn7vDOICqzNnFuMHcKjMrcjMS+M2vvtAeqzX",
+	"8d4+rDEDe7eXbZ9JgAJgHQwCLG+f2PlXa7yLh8J2bR09kP/tehg5lMOYsAa6MKrIk51GxEFIahYEn0bT",
+	"N7k7h514wTx2VfG/qZJu/H7Bgg4Iimp0DL0QY215IMTsCxcJDtJej0fwaF9Wmht/bPne5Vn6Mpe5XkZy",
+	"0wq12VUNASObIFJgqvIsxQz3jkHk+NF3e71DH2tR9kQGwk8MH8W4CZ9jsC7VTY6V4bO89MXPZqXaEHa0",
+	"v6b+/6nKxL/zWfpzfXx8+gTyJP790/bvLWfW6el33+2zKswxehlH3besFCbSGxmTz9m7tZCvnjOqxIjy",
+	"r63b2rUsxO3cYbaDWw+b4gk7wmZ1VbXhIP4itmmh+PWwUMK+OWKNzAMoR0gozIBJWhUNPCekzQl7J4tt",
+	"uIMOtttFieCMVnzLrqXa9AVV1mXRo+PRCn1DXfYVrWo7gUsj1MO0oktBlXI61Q7kvMi9x86oj1PLWUcP",
+	"RJU+sBD37o+Jeens4Yietg48sOGOqMARVjWCGPqpB5XcCZuvUwVjJjYVuAbN0EaRUgh26LuY3r6yQlpA",
+	"Gl6rSE6c6zUWJ37tJH5JErp5ekvOMKq9F4zrhpc5ZJcMvq3CLejng1g8CQv2emmISilRYbBo81StaniE",
+	"O+1iX3WUVomqhDabstytg3XMEvNvQkyCpC5Mi0fFIPEJq03oQxCLbOEq6V+e3LGazsDSOG2pAFajsUtN",
+	"Mhp7Mt51aj9ILSJMjOo+TaWVMHZdxO/xYZRG7OR1b3Gsb7StsRVWV8Y0S1h2DINrECqu++A8Dy/17Yun",
+	"pbGOWzPetWR3lrgcx7x9sO97qOh2t7DHOMTRRYBrZDUkswe6BmP05ECjAOoDkaT1j7WQqQhwOTHczUzL",
+	"EEZe2aMJFyCkWVctZbhf26GCdw3MrBC2QfVgWWgh93B9KjeL0BV+xJQ6jOa0HoUtWpb1PQX4mV9vX4UV",
+	"fnJVfPWap+JIizXHuB7MDdPjZs3ek+PTR73VuYJYECc1vf/w9PWryz8PRoLGracKrhrBz+DNfoK+89Gi",
+	"c7ELz6LPXog7abSUdWVk0B4DEaTVQSIJmwkhbSH8gSbEg8EzGry1O3qIJPbjwpxYOc/LlQWjI2Z6tRRb",
+	"uKfBGGRuSaUkuXm3FkPJ/OTKJtIFeoBtyAwX+PRrhzo/1Ckf4vR35DEPYr8nTnwHLnw4sHMQV7K4RUD3",
+	"Z8fSSvMSUCBsnBFZaaxUf9h63eGejZy6YfcYLoWNwHkGBNIS3kkmoGKSaaHqzBWTRAlcnz14gLxwQu9N",
+	"UoASabwzV1Ds37y0LrisHvwbjHtISjKOC1MovKzVDkOIRc4djq6Gsx0cy9w6g2Jji8/Otka+Oajq64p/",
+	"CntrVEc+MFgaUM1ioZ9/EVvn+KjqUtJtlZd2JfVuot1ZvPkuodxEiXGvMJrr4yZiKKWjymi81Xul0RdI",
+	"u2CeFbKylYzhrbZUEQo66AcjL0GPuNOJtQY3AIxqvdAfD0vdXZdqVtDaR5wnaN2ufOFTBPtT5XUuF4EK",
+	"KFktHYgAy3jFZxR6dcvKURSKZ+uw43YEw/1l947e/S4PqOMOkjKFMEXYPYTi7vLO8gYGGETqSsRWxDBe",
+	"gtTA6vf705hsf7Fh/mDukCiAoovBivBIF7dl5WcXrxXFalDN+L3j8dBYpwAWccAozFuAhmvf6amRZ6Oi",
+	"3IBILtglO/uhD5Sj/QyffPfo4eNHj/em6/hYq6Co/ePHDx/vteSGeRgtr4etGtbZKIrCB6evzRdsPGFd",
+	"UQ5sdb/FoD/w6wcL13GXg3kJdeFs6OVXxY67QIaWF7k7DncYeNDa9g4spdFMZ0h7Kmh6dGgHzd+A1AE9",
+	"W2Q96aENgMpOH88DWxVcfVUlVutqoMeu54KKa3c9SJnxRbqioMCBsBp/VroCW6atr+nv2WwWiptnjx89",
+	"PG26MB5ScPHgIMluJkM4h4YzKhIi6R8IQ06irmUSwIAjNvy7MV/zLvi7XkzaINwN7GrgHKc07WUzdihg",
+	"d+apGApLUUADUE4JPBCzLcK1DbbCAUJgFBARs2p3mEfV3FlwJ6FvHeeYhMFp3owapL7VldrLJX1yL62t",
+	"XYsoKURRqrBUpOxB8FjxLcvUhJ2z5CYXG1EmrBQ80xi7gOWZxadUrCvKzMJYJQqE1vCiuwYSvB3sZ/Or",
+	"ZIlFjk/AuZopNlPVEiuw80Ir6s+2OGbXeXqtx2zGJZiDeEppIBBARm3CZFyDfqwhehbOxxCpk04CGPvx",
+	"CNoYmB1klvavtj3z4X3Qpvn8zrdrPp5j27QpXn9tnpfhOXMtsuhNTbOoUjHgqAPuoLoQ54iPFDkaAGhG",
+	"aDv7WnlmnwWVlGdTSvaJq0z7gJSznBeUxLav4+f0KKA7GG0ji3e5q0I4VXbCR8ZMig2Ud8tLXU3Y61xX",
+	"mqlVXrkA2MFr21sxXFS8h+W8uOLkXc8rDdWPDNerFNNCAgSWryB0p0DyPrAb0qj6ZQbEurLRaEb1M6Oi",
+	"qDkowJX1QPrFQvLeoBrCcrmuq1sgLQ+LXTd78a7MF7n07+hd5RDISg3sCHDrXRz3y4t3b1ha8FofaF0z",
+	"mnjUlQh/6SnX0781UyYD6q0lLa15rIW/EDwWlmiOuNxD/DU1BwIjjhHGOdvKfFR+aZsLhMC856C8nlw7",
+	"sFfY8+/PdJNnxBZk7LhfkAtgtzpgZkSJfUz1PI1LWFSI2VM/nFEQbUq1sahwosi0BRoyhJSAnl4KMOYk",
+	"paAbKsFbkaC9kQDgMSMiAzfqylwzlUUCc16CR1Ln8hoIdLsWlA11xrhrjXaXXwtAiEpFBu4udUN+JPP6",
+	"N5olpoukJ8K/FGk1zXK9hgJAXU8dpNBkCrFDa+nQBOyUPexi3CMVZFx1KTcwsiJEASSF/cflu7fR0d4S",
+	"FmIPtMgZS54hlsjR1XYtkrH57DBBjp7zipvvSBU9egE5e0evKBTd/ER2gaOXwNeOXlnsjQSoIbmghL6j",
+	"KyCdYGqeRJ3ZpIFjfGxaPzH/OU1sRUR31jt2arOEP6hLbyFZ9yQ3hVaRRn/mAJvewEZi/uB6arWJAQOg",
+	"9+JQzYQU2h9bpfvgP3swRQL/YWsaUklBoiywB0ddugGkbEYEwYAOhLNQCzBGyqEFwzxnucTW/BcXQbv+",
+	"29fQg//8FvqK456009uCpSdgbhciyiUVxhxgt+nzjjbEva4BDn7JyCvpQyps6Bi5hYGPbrgOAzCjsqyt",
+	"+zYssti+5AwXEU6lNrZUiigFQcKOG4xKlaxQi8XgTAw/xDZ6Dwg1SgaRkv5+JYvLwByKPvMw9eErWZM+",
+	"35JTBsUpaL2vBxAGRObOyIBmyz78wjeNNBjYDFdyaiZSM3Jb8gtxakqlVjagMi8PGoPaDItN7zGSu8Vx",
+	"e01t+unFaG/cJuK+4/Tc6zvdyw/ChsNsyhdvfvhPOtgFl4uaL0SLtHINCWmVkFDwtsV+HzdM0aEJ+mFs",
+	"8bwic6cIH2eKjGRgretBut47t2jDzINhvTHs3nbWtxH3V48oVUW9kv38MZeG9ZU8BT0DRMaTSV+e1874",
+	"//5a2mO81kS2s/37ROc0a2gU5jsbx6O4yMON4p5YegVAjARu351GtMSAVRSL2KtKW7ke611bydYvO4ny",
+	"qCh2pbYmiLbR8SYXfBN4LALtNK52eM2a7LLdMtgI2p4dGWEmFF74OqdYzAMklZelWp2/f0UCiPkEJTV/",
+	"obHakqc95qe49IayFT7hHcUJaC7ZLNkJNNiTxUe1tbHimRZygDPKg4H3IRJCgvtapK0gFGdZ++kziaij",
+	"LISewezKzw5tY6mqB7/7jCF4efbFP+nFyC+/OEgXs3Wgt5OZYHT54vWLZ1fMvj+2VtOJUenY+SWodnjH",
+	"/zzSQmpV6gf/9vOI/fjnFxcvmk//XB8fPxTs9DiiGt2rvbBt92tFWfqyD/leuUiPDXWYBi1qkJX+r3Oj",
+	"KhnxMZmwDtAaADHlunKg7BiwkFcU5kvWaIBAhd+hxh+oIz15xl/bUrlb2S37gvR3QS2dnH7XxlpyPCq4",
+	"c5Lp0eQsAZ/vim/ZTICRk7DXMJy0WiLIRlw9PMCi1Tb6XQsNepxmudSirCCWgVKLrDsFavmCkm+VfSAK",
+	"m+14PDmdHMOV92vQQdQA1+JLAAGAsS+WXbv4ejsNJHWYZ+IeS2BiINaZ+YzNolSG9tWcybooBoRzmL3Y",
+	"A09l71Tz71UUGSWBg5k4tGW69yDZwNXAdKwbDVxjlnxU2vxjmZX52wYfkGXD4Qf9ntPs/0ABwkaINe1L",
+	"uj39fcsS+CZh6VIpbRZ2pYA6Al5hq4rqCfuR0j24H1jVNeeWFJa6FOl1C0vss5dD7UwcXl9gnhp9/nlk",
+	"2OrPozN2ejJ5bFh7G2rJMuQTd0osQx/IxiMAgbfiM7eQrOOHegi1BaR1ITSBjwTLi0rYT59h+UZnsHi/",
+	"dCa6J2KhrT677JcdVixS/poNYkIHVG1F56cNorJx68376CC3j1/N9hXZb6B/nV+LYstWuQY7rT9nLWai",
+	"7xBEByvRu29ljnEyh0o9vwSAbI/vi97vWTK51ekJACso0us0jFI72QcdFweqO2m2sbeJeLXli1pqb0hz",
+	"xvZUlVlYvpAC6I0oAfUn5XCUyb7bvQcME3NKqUYTr9halLnKxkx8Sota5zcI8SqFyFDqT9H+e4uSGjuZ",
+	"jyHiV1XMf/na3B42+ACuJQp5wWtBL1VZCYnpKI/YX/KnE3bO6LwyzbeA3GBOEDxOolLEbPkbM4ng2plp",
+	"HnSWrI4XOUyWn94zO7wlTwttPLhqzjTnWg/WYCfh+Gurx3bRpKh3RebjBA65HzyVRlEObm/p7aYJzcRW",
+	"2aJ/hp0NNJi65KxokS8zfMNzuvym5JIZKcxwAcNwZmIOSFUVlpQTwUjsRRsUdkOecUDw8niHDejSVbqN",
+	"Ffo9LN23L4n0nbS+FQhcqAQWtTYyO9tYA11JNS0hDL5BJ934BvOmUQ2teaoT77A7SB6PAc3QDbtndW5E",
+	"+cwsyxzKUsYWqojmCHpEw9S/jlYouocwOwZjiUWQOBs+j0Z/rpmaAV4RoqklPF2JSaZWPJc66UkFlwtR",
+	"rss8lh15+efzo9PHT4wGEx1lLtlSfOKZSPMVL6LtQz2UOFcugqpsrVppWhe7a6XxVV/EyfO3lwB2jJfS",
+	"q/eMokBD9LnGHKxqPFcHJsRJ8amalr54Ug+ctUVQMY9jiopubZ5LWLcrYncb9W9Wy0Jo3dpNl5lP+anu",
+	"3cEiyS64rynkbB9S3KeaInca/o4WxXyq84XsCzLTtTM6e/p49vbfo8lpg0KbHcn5xh2JWqpqTCZcjOaI",
+	"m0enYxTewRvuHOve5Ta3t+1figordLZxOxFPY2AcLxgnmnG6kBQYDX45qGrVrM6L6ihvxOHuLmLVW6sK",
+	"AqaGr/ILemPv4nrskc7Uwn6jqx8t5LrPSvrbDXfckWVLuDgBLsRgIY9whOKxn+UglGMAFLWs0oa8HBBt",
+	"OBAB3+ynx7+/XTxlvLLSYeGIVRBeFwYekpmQrkFQv6iIr9N5oU61rZHOCp5e/2rRilRUoRma6JY+gknc",
+	"nwhtNuKlmXFv1bz9MWuxkwd+wM8HUE4fFo6ffvTmc5Veur/ZMMRdvHnFtyxV0oiCvXWCTTtfkji3jEd4",
+	"QUDvdu1Cx6ztX9t83KYntRSAjpSKoTg40f13j7lVCZagb+vvw2l+GYV4HX6xhqzg9nGTBKxDR3quikJt",
+	"0M87eXv+5sUk6fNhj23+SWJ6IM9B0HY8IBJG3fXXkmMVrJUhL0Tr5Ku3ly8urtirt1fvmPW9st9n4iZP",
+	"xRiMlH9gfz1//eHFJft94MUdMyLCP4wI2Wy0VrpalEKfPXjg0b5Ov0W4L0gJe5Cr8Ea2L3wsDqwC1Ov0",
+	"O9ekXhkmM7lLOZT2ZdDD2OOVZYZWSbFUav5t+gp6HAFdCN7rAfAb6rqXyK9oWm11VxTZYYcN+XVM0eoT",
+	"N6q8KobkNdL1Ak+P7dB2zUffB/NwlURvyUAqsY5lVppTFbMj6XqxQLCSef4pSri+5lMUCsIHLkUiRJZ8",
+	"vRZSMxAdcg3WGeApm+V2clg587pKVezkJUJmOmmXSaRhEbhv2H0YmAMBhXpENWkBLqO26puIApWXdSH6",
+	"xUYjJ9ERxKFgOfp4Lo6uaN3saACC0WfQTa28UgqQQ0fkDNGBKEPB4eNRqeoKvtFLDjOgSHDXCGWiIk5n",
+	"jRdmkd+IKCB729gPI/V7sDv8rJkMfqdwxXiBmgNBDnYmNbhympI9hYI6LUwsXrGV0hV7gt6I0Eoy21Zi",
+	"B6jCIUAKPdVgejHCwjIEtkaAncp4KGjYEMQAv3o0FJxeQHi86iGCUvBVpzY/mDEePTw9BtgYigjA1Fvy",
+	"Q5rWwJg/VfM5gNecjEcLvtaweAUPfvjuyaNj9ONNgdJGD4+poKf5PHV+v9PH358e2ydxQUcnf3o68l9M",
+	"aWQnx98+/PbRyXdQwZHM6a4fkmashQITFFul/r89e/z92ePv/2s3/KgCn0X46uOr4+/Ojo/Pjo//CxaX",
+	"Z7Aup14XpCBCjdA4I7T6R1NtaC67aAY2V4+bnrhm/d4B/on7MSi0MuM1EI6tigpe97wFon6w4cHRWW/8",
+	"wb6eh2tuTdptd3jc6sza5geuOJ6DGOCpmldChi0bXQ4Q4Fa51oF3CDHrBdS48C4jchFxhqTHljwLnUWr",
+	"cV8qydAyGfzrLYo7/3GgqiYv6PaNgoNUB7nmPCfp6TTkKvfVp2NIg7Jw+q1txLj6y5Lv24tbFOxv5I5B",
+	"099ohKPoRcy1XPIrjXNvjjW1fJssa8u/u1Cq64JvGxhS3XKvg9J5TDv9JnBIm7SVfAwnMCMKJnULphvK",
+	"JHurIfhNscvEzoNmhwXQM0oNbEn2QTMbiERFVmZja70XHEr69IThH5Q3iLKMj8f3n19iW/jFBxsjBjH6",
+	"uooa2xKjkKxFlpyFCwVhsoS7YckNb/gJSwi/MTlrUh4Wa+X4MACPpqUAsXUrqglLaslveA6ObHg1OG5h",
+	"J2C4hdIMUP0JMzB5KVgtryXV37EL6IWO8Yjm4fElQX1yXR60tBdBu/jNpWsdP793fdi1DnraaeR+X6oZ",
+	"4N/ZoD5rdfR0FKKmA1pYq96YLVDYMnKThXypDsrM77EyWBHFX2fBJdO9xzqXTJhuD5QX3BfjkX2mIZw0",
+	"b2XPtUjM6Jfq78VMivrBXewcpoE3fdaHc5Y09NDEi6M4YVdSt5Ni3gpI5j0y/uT0sZHVUUV1IcpOafk2",
+	"DFcW2/84/q8fTzav/qa2by4fncx/+Pd/D0KWrQJIaHcoWJw8jMQyP4Cw3S/xeLeeSAJrCjHcEqsItsS2",
+	"r6yCD5fT+wTEd/C9ObmGxWlKHDD3mmmPEMP14AzbQ8wBNqbCGwVym+aAwYrgGJMsMZuWDLIPDK9J26Dx",
+	"u1Sm/a0aGRzvuRdrQ3ehukkv7cM+ZuITT6ti65CvIQfapaHHYNcAfmIat8sPJ/bUw1ZMM17xWKyhJcK9",
+	"ZDW8295q1pHe6bZpZbAmvEoOO2tTfHSaW6yNbm8nbTHPnUTNPly9PPqOVeJTdYd6td1S3bffur3wD68k",
+	"pccr8M/zAiO4jBR8LbYApFaKteDDI1Y/aFESYW/v4j/ffXT0/VzrO4BAZTRrC0qO16VWru4DhL1BNaJm",
+	"UBtRRzzPlILr+q6RlxTsCnvBEq5TksITfCNpFNRS4ArPJfiqC61aXQ/S0kA16R2PmfUyXyyFrqxQAuSP",
+	"Vv4x42xdlwtwKmR8Za5wMOhQs2DIOR44FNQzyIfTotXKVuXpqtSZMEwfVQ2rXfAFzyVZkUA+JrbA2Yyn",
+	"1/V6wl7wssgBgRKvbXNRV0YakQoqBIsS6w7sd/BbOFg//M6q9l8H7xVFp+6XlSjSCAseW8BiwxaHy0n8",
+	"ZjGwJCkw04FGnBX/NLDV1cASurHIfRwRtoF94nx2rK0hzL3lHFoiuaQ4ZGyM6BgR+62u0pK9bWzoyfHx",
+	"cdfO7QJH20YWbFfZ6mnOJADHm7NCbRx1Rs/PLknqy+41ydr5dkito7Pvv/++MwP3446K8S1L7W1qithu",
+	"+rfTh+k3MjHxDEwB5/878KDYYMifonqRc2DAYTg9mTx21H7yHRHz6enkMVHr6QmkrWFuVV9T5j5bm3kc",
+	"NxIiiMIoD6rxsnOkdNa7MaMoBiVgBFMubJQH7JB1XJxot13bVFiZBfMCxkzdJoEl5HCx6EY03UeY/Zwl",
+	"bhVt1Ti8BDE3DdkfjQkyPCAtk1RIly9QCp5N2HuuNRWPSWAnEnNtLkRl7SXVAZlu8RS7DmeGdboFf3Z0",
+	"FAW/DCbZrJ5jy1GR0WhucRjvlr5zZdebUnWoNKpb+HUwYczHgSrtudaEuhvLjd+fESgiCYG3TP+D3bK9",
+	"jhsnyx0Fv+jhYuzgQt0Isj4Pcczn2/DsNpy1HUbQ6xDsgo9WyllioWISWf2QJuFCSX6X2FwLUCAbP1VC",
+	"clk9SA6opwLc0X6MpaY5d1c3E670VMxLJyo6GdqXdHYRnSenSwALTB4eZwmWPTzGYojOPdVBDvw2i2cF",
+	"hV6x7rpaphIZIOMzdSMoRif/ewhw8Pj4+M3TZAKjarnNOuM6+dPT+MB2AXU8edTG6RizZEqRj0d3gea4",
+	"q5eGVctS1QtDRtjUg6TpOuquAGBCDsjdswdgX5ggWmnNl2ZatnarObHBOGJ5ILtCxlzdirg1CscWpyH8",
+	"zWJ4YDdYei+vwrxLQDJZcqOcNAq2rEvRF+Ym1bRQaaNKRQj10heXdqAhrpMEYhdq7BMHC0wLQdOXX6wo",
+	"4wzJ4c7Ke7inO3T3CObnfVX3uAJ2GXGb1WjEJ+BUXa88cC46TllCqrRHTrG6NdXiAqluy5QUVEeyUgH0",
+	"0cdaVVx7xTS4hEALhvIEtkwdBL6Mfh49zh6dPDo+5bP00eyUf/tk9v23J99n35/8PBqNR9Q92QypxIfh",
+	"6QBgQFxwagRhG8hkv1O1j26yaIxATWgHNR9OHh+HFf/xY6VKvgiCmR599/jbJ5CzFhLJQ9ClDK9uDOux",
+	"D5FyzdovsGEjZ/uwqWZnpyePvn303cMnj76jn5t9+vApnoJ4YWMcCd5hdGyECevK+Q0u19+VNKOPhYtb",
+	"4ugaVrTj7njXAUglOi+088WCG4NS06DgonY5ypF8tK+Tw/WlQa27eAQe0A/WvNehoiGxLj3hNG537tCG",
+	"JdS+qJzmlt9nMFCbEd9mCv31AJqnJQYIYs/OAZuHNL0zJs7S77UQa/jCvEPKRF42socHBdO36aW19bG1",
+	"bM++udOxfaWZjf3ZtOvjyZyOUv8ddB9ObrrNbu/kxgasXtQ99OGlZc66T5JkbYpDtpM3kl9b99yuK6F1",
+	"A4TMvMMS9zKFZ1amsfTVLMtmr5Jv9/k0d7ONS/oFKyHZHjkow3Moin8PvXuGE3eeIjO26NYEsgBxPqLg",
+	"20ZcplN5TkmNCavNPepTt3bznYZ8GArIqFDcdupxfeqhIcGHp2hfTbkWUQDE5CgZs5lY5BJAfaxNFp68",
+	"g7LVYZE9ONe+uAm5LYoCI5+QFsbM+s6KrR3brC51FdFLxyfHx8eDdirOaa8sP6VCYJByqRuwDN9ofMLX",
+	"wockEdDTPaiHVFK0hnH6+HGMJe9S9ohbRZS98N6IgDI3TvoBgazTGNbumwZqVrAzd4xAbkqL/TDo6h77",
+	"9MJo10dBqFeUcg2MHMibpMQ792wl327PxIQ844FOrItfmW55US3B8gC1vnAAS4iPS9V6aFx2yJkHuSh3",
+	"ymaQTmYLRKgNLzOWBBwY0TtXguvaKP2czcXGxi8wvlBDx9xmp4f6WprCTSDYtIUat0PtmTfPR4twA5qK",
+	"ygtqnaevxY0ouufUresAZ2ImxFqUuyE2CtMNUEW6zIusFD3RwoUdTqSEugsKzzW2FzcrBsEJLVlVV/kK",
+	"vNIlr0TI2zkG+M1EoTat9gfMv//4hCuAhmI8F2XrWMXXwj41hXHt9vu1jumuGfXS8Sxq5Pa9NAPRjQBJ",
+	"wVDQPlqi9gR4RWx0dVHQ2tRgYQXBM4BE27HZ7fL9QDs+PIzoMtig3afgziax4EANN4gNF+9LpMDd9tPu",
+	"CnMocOnE5x6ErkVd7q69NIgRdM4sBltah5hDJJ5t4ThH4QGuc5mFia7mPpnyDUQuSTWF2hp5tYWaY/p6",
+	"ikAb9EGbg2J/qAtDDbzg5comstovzXNG69D1CihkVuvt1NJNKYgvB8VCpiBJhV9gVtxoPApQtqaUGYyV",
+	"1qe1XApzOW6BMa9UuZ0ajTIG4vPL+IBk6XMWfHbFegtRQhHYF3JhZNsDXBvncktl6wmwqtFmo0Y8rCZ7",
+	"9RzijbCePAAZ7NDt+5J8GrSJamgzz4RmhLkHei1Ss8qGRVijbA9ywo0oqbKyJaG0zKs8BZg3iv3HrO08",
+	"jedt97iXXZB0KdYKy/+DsINe5kxUOBdQQDBfaLjHeQeLdIuEbFKVXV47pIZ4oynz2ADIFHMUgyX1NDl2",
+	"Tl3LOnawLN3Hs/bUI47o/QOksgN5NnHVGKznIM3D16CabZ0mcHBRzIEKBxyPSt2+nzuLrNYrYzdwjwDa",
+	"7C9GIx+0KM/TlCp5h8FQCLr1ky9SMuLAvNeihOAG+xWwfJv8kImbB7/7bE/Blwf/BmjX/lRQ7kUXxPx+",
+	"0pPRdZ4vJIQ6QuaaLdM9U9n2LvkODoRsFzm/znUFhR3bvOCQmubuPdvp7n07B5DICArWnjWlS8ZcHYHJ",
+	"AsNLx/YSsKtnBGcKILVip7kGzMt3WVRKR5s6ULldi0t5ZW/h2fvBQm72HzS5e8n7qlYfxvuCo3dLq3PT",
+	"JuTbe09Og9Y3XQrpq6oSak7tVDoHSkrEo9nvk9XHqppApD1Pi+QPcYXq/lbnVqHpJN0QCl7BNf1wB/J1",
+	"vvS+SxTXxwNQT4ZzeGzbV77po0iXaNDZ3T5cOnCx71eFELANH451/iNCSg/IRmjjIVsci1I08Vu+s7At",
+	"A8MqQ+iamACRx8sz+u1ZdcIJ0ZJXeTpCmx9VQcklS2BsQ3Nq4mT6DJumwoxIo8Roh4fZ0+yoj+4GIcRg",
+	"bQTHS7NiVr1c5dKQTUwNCQBYv9Fo8AGsEdKSxvbsZFwvZ4qXWUPvgH2BI881KHI0oGVVQRYk8I2Uxwue",
+	"nUt2/v4VuxbbbzR79Rzd7oAF6Ho1vx/SHyI0RbQ3+IFV6lrIwVMSvARNtdHHF6g7MFfdTp7nfCGVrvIU",
+	"/SjmWPBW3fAXb344MmTNq3xWwPRcOWg1n4vyDDUwPfahU7xMl2Mq4DNmK1GVpoNlbm7mLeZZqlJM2Auw",
+	"BNu7O1U3CBgq2GapCgdXPcaIGqNdIGcnGCpw20C0mlHRzQvgCrLgOCytioRhrdFcm3FPfpY/yyvaIghT",
+	"Lm+MUmnoulLs4sXlFfx08xAkNMxr1XbDNfs9Rva8ePMDS3lRoI+USEX/Ibb/WIzKUavu30Z0pWIVDalY",
+	"WopMyCrnhQ6x17/RkEBUqoJplV6LCqb0R/aCp0u/eQQ6jriqBbmCcjy7eYnZ6om5kfG0HpmHkgk7h1mJ",
+	"EqRYVVPiELQARbQeHT+cQGdlqUqNkSWAi6yyLUs+/wxlJH8enbHJZDJmP1sZn775kti9ygCTQVfmvhi3",
+	"MRZIkYeOzh1pwEhsRpFWK4GVfWhYDuvF2n45FZpSJVvzkq+EkRoLpa4x3nktikJkE/YOZAfCJLBI7aVw",
+	"cvnGY08AL2egRWgCrzEDBy9HjjyI5PjkR5TNEraE3PcJO7elmXEayZ9eXCXklqnqUhrNlUs2E6i2zXh6",
+	"jdAKDrXClusKxgbrAxL8GMutjdmszDP0+UKApVE+wMWGJ5uDiEI4xLB1XIJ8PbZWNxwuS8yXCdlXfXw6",
+	"S4yYnkzYpYAc96ZGA8ombA8klkGGF8aek6HIzAJKMgGxiEILsvJDjWg4yNCwafKtkgLbPWN/xKYhTczX",
+	"uHbt5UFpVMC7IBpbivQ6rIxnBgbFXaRAuEB7pzUYDREdaBoUr6/JT2yJKMHrFoIGjVRmExYg488wksTQ",
+	"H5CF+RlWiV4ZMwhst4+59EPo9coJsNrvxH8ePcOBHb3npeEFCQlqoAYQGGCehaAbuNelsHH9tk4QtF4X",
+	"2NlrbqZC5fYwSphnGVHZhD2z0cO1rojeLAXaS2FrbwBzdJAWeUWnxxsbxt53BoGVfIZchaTaSrhsYGji",
+	"lQSHPNIrEh2cyTFaFMnKBzwqY5z9sUKbzB+p4h9eM+YHtDX9cfKzBHjDVEgdQseer3m6FEenk+MAuHP0",
+	"2l4biMdCVZlHZ6OTyTE+qdZC8nU+Ohs9nBxPHkJmebUEceUBT0G+XsRSMi/gmOuwAsM3dBLHYdV03QcK",
+	"Yrkb7DoVz85LZpjW+bPXgHKj8cYqtMKKRnhTYave37tEfGQB5j0jOLgr41U2Ohv9SVSoyVw4JEikSJjj",
+	"6fFxkKoOQpq//h7YepDIKffJxGE3IJ70IKZPzLo/Oj7pa88N8MEHyetqqcr87yLDlx7uf+mlKmd5lgmM",
+	"Zdf1asXLLS4E1aH1TNMIVXwBWSOk7v2Cam1wiY7ORje52FDuVsxEF9RKxc0BR58UG1sGnIQdj96EWa5m",
+	"1y2Atg+VC3b/sul1c7jq0Ekm5DZMjRijoQobIdR1lwzIXhGenxGLxMfaZZhZ2Ia6LM1F5QYslathbpha",
+	"liE0k97Kin9igPaLIExrVUK0lGYJhEq9PTN3nCYA6CYtvq87tAiiwFOVbb8GGZKp5EtTjWll+X/Nc2DN",
+	"Y7uOA9YzA32STsbxfiL/sVSoT/8q58i88f3+Ny6ouH7z3F1guFKLU97iFILIDY0bzvyAF8U0cCUQl+4w",
+	"v2dqtVKS2v2Ku97op2e/zUVveQEFrxEW3T+VI4JsZCTsUJwEkPKiYN7YfytO2WEAnf24fw7Q3Ypf7/B3",
+	"TeM7aAEyZP+HHP17JLIWI8jK7bSsMblMxXAgnxnNweYDNQAV59C7Db7CGsSbvCh01Anp9VoMACANtv2Y",
+	"Bd9IhayKbeAkrNSEvaX6tbnTk7rX5PNye1HLX+umxN5cBcl/xl2JQ4idFAjm26i6yAyzzITMf9tH5dH+",
+	"N96q6qWqZfusXC7VxmiuNNtCaSuq9pwKXmeQECXFDaEbtc8JUpXCHzWfC4/uAwenVEUx4+l1/8khyRaj",
+	"OW3lbwJtseJhW9iNiq2AleVyeMmibWFhIKm9cXgqxVxgGuLIdE/JhSqKpzy9/lUlygu7ZP8rU/7ap+WO",
+	"N5FR1zHzBcn37gJo7TwZhUAE1xYbh+8DV+J45GxOGNwQm4l/xHQydf74L7/8pqQWAnz6X+raup3uWBfQ",
+	"ag1kchCBjXuVmf9mxLSLiv41b/GYkelgMrBKVMhodK8lEtxEdmfB64CegKjEbaOUwJguMgvn7wT0lkBu",
+	"ldX4Gy27pzV7WgPWxJrdnTVfCjDyYuUurLVpC9DbkOAmyb/O9U6ab5EW+PyslcwvCRaq02O0e4MXkWss",
+	"D2le+1iLcutTFT9a3yunFEWXsPX48cNYrtTeo4e+gtGAJzEn7Vc6nRio0z2h76RAP4eNITHyGRj5Zlu3",
+	"qr/V49s4ja/R6dM9jnii7sX4+yIHh6M5NOjH8aIXsxl37MqFK6k5hVuj6xjx060myAIBDjJ1Nz7qGH2m",
+	"6F0MNFEdNRFvO9ZhNs9vhM9z8lmCXFsn7CT0/fGO3y6xx9eOBczN7YA8HBmUZsRyqABTqauoMbhxtL+G",
+	"5N6JmvstW4M0akn/wvagZ+jyBURQbxm6y+FsieSkgvZflldBwfRrIdbaH4LTY6vBogdvbo49uenwKBW8",
+	"XPRcUl4/+6sdwq+iDbreeujKzigI/xB5CW4gPWZY4MUiCv5zWbQbqc0/ub2brk0NDz7TX1/2unO5Zd3W",
+	"uuGCvy2q9A7vKm3GPjHFhwAG83bSyJpXSy+M3Lgmm0yrIaLYDPyTSHznL78mGe6hwn9dkd/cfpZi7ol+",
+	"DWPr52MfQHrYLBUr1ILlRKfv1kK+es4INcPZ2ayVDeGE3NcQpZb18DPs/msSjw0G7eVdcA+Esmcgd/5K",
+	"bIpiWDETxUev/vSLkeUpxvOnXwCcNiJ0BiGCgWvebHaLIiBZfa/0GbXQvuR5Qc0/Ov7eRpWAaoW1guAu",
+	"swkVypZOQtwGQhjhFJGiWaUUUwXEQws5V2UqCEWjSSF4j8MOfiXB7a3YOAIZJrQ9il/2sBIbri0q+b+S",
+	"XHUb6nzmou48eVr4EiC5oYQZSl7ALB74zKumVTS+Kd9ojIXWgDrLK8CTmLAWPduQPhhmAh0lyMjsLyC7",
+	"+Vk4MqeHI941GJgl3t03dVCLzi9Xz1UdZk713tVt48EvB9Nx0/D6r2JKvQ0pk9W1Qcr3Qr4P8JnPcYX/",
+	"ylKYzUUi2qXiD5VyBPuNRh6cywXReoe+Q36dB8oIjMmy7p38Ga6TLpVfCrzDL/BM/xbI/P5vCTO5QxT7",
+	"Rzt2c8MDj/z/YKfGrS4VDMZ2vBcdxXc8let8ei22/SLwJWTo6CA/Ki3qrFegXed/Ma19TYmWuugRZ81k",
+	"Qmn21fP/RrKsS5f5lQXZa7H9+nIs7NtXFGSx/V87YgB6xUOygyT/VzaOycZE7ncWjImHPficZ1/2hwo4",
+	"Qtx5W/tSijTKnouaaiDduyRqiea3L4jeXbCkFb7z3t9OooxJi7eVBYG0hgiDX5O8/lcC/J8lAd7l+GB0",
+	"44DsKyGrMhch0AE4Y6lwRcvJgZ5YtXD1AUD1kQF8JZS8EevKAm4i7ITR7Mj3iqWBN7LZsY9pRFKm6tpx",
+	"WRTmdnAAj3lrytNqWCiBexxrNAx8vuKlWfDBz2MC4vDnAQ5s8NOIMzX4cawxNHxt5pU4JCpjeKDHV3W6",
+	"mLG/QNLbF71BFPrfIlbjwpa0gc0xZzRkG3BiBvGMB+LTWpX7WYfhERHWUbnaMZGKa82j/AI6+t/D/Fs6",
+	"zIedvE9HMuuevkEAMO4YbiP4SVFli4htDM7CtShZkdvQIEIiwHdmlEqqjbgkUwrDkpRWKhl08t/iSOMB",
+	"aR5qM4n/uHz3lr02Uzr4iGPl2F0JCwCT4GrMWlm2AQlwxlai4hmv+NhshAa0jsqlAXXyaPVeRH4bjYWP",
+	"m043YsaWSgUYDuh+zeU1BWGiuUqT6NEpnMjTa6k2hcgWzaBLG31lWltyjKucCSHNqPIbUZLgAXRFa2AD",
+	"IAnUBqxQ6BRmuZl2Wpei2LocYXprDrqHjxTzSAZcs5lY1HLMOFqrIfF3AegtEBfKax2AgHika8RHAAvY",
+	"hF1g9ofluIIK4YVILzZDJOkz3TxFctij0pwD5ounCQxK4zYnzBCC2bIAgMFIc5nauMTtEEojAuBAiAaI",
+	"/IUVmDObwx2dEDs6gnhaehVpABPDENelUcMxFqW6xr4bsaqELOuqT3VLu7VX5s9qA4WWocIVzyn+VzKe",
+	"KQKY9UhRDqZqJqqNgCLNmYBSEQ7woWespuX4QJ8cB1UlHj6hkob3Fc2i0kpUR4ic0mTxvkZ+LjkMta2v",
+	"Rlk41a3+FzGTjUePsYd7kUtf8ryoy2hA8Tkzz4NNhU4gAfuuldaAP0Uh2yu1ErIas1rXUFZjJoCVBEYP",
+	"cygn7ewLtZGF4oDlXxcF9RFcLXReB1wuUu+30j3le/3GP9oY9Jk5SxayUPWdD6C9XcaUXev+lMsr837k",
+	"dF/5yoevno9d6PaYvXrPeJaVQkPMfgnBvz1jQwi+PeFnO9BFB5sVzVKZe6/I5799q2LgIJnjxSIHxni5",
+	"nEyf5dNv2jAE2SgyXDHxaZ2XfU6up1wenhj0m8pOgBns0WrNqoSONENyIGwArf4z41hnuP4HZhVEBdnz",
+	"LEMpVgbh0kgVRn9wsS5gwGqtAPsgi/xasAT9OtMZl1JkAGIVwOGNjfCXAgqTVizLNclpyIktOGWAvx0X",
+	"wL5iBNhTLn9tr9lTLvdE6psdyf+lURuecnkgIINnanCNor4zyHhrdSNCYkARPNC/tKiqXC5Ajs51ZavF",
+	"qVInzh5LT1a86gnOf0oD+pp0Q130EY2D8fsnBrN2vfp2dYGrukVyYpNba7vrGbe1vm7D0pBjAFeDvnrw",
+	"+gg2D7VclzrotZNQn6Rgq1KslBEuS3XtGyBtNddhPAEkBOYAmFZr0cvVYHxfkbFh+4N428k90+huEv1X",
+	"DQfo+PhpvjvI3eJrEA2M9ikPeH4eVFQbt+cMUHWZKOV6XEdQd6jYH8HiBrYfNK34G1sTRAYQvunfYc7A",
+	"2TH3+IT5IsPs1XN0f3n4N3cgi0JtkD8lR6alBGxFFmvWncYs11VdzoJ3v9HWftY9VFfC8uCvdKSw8at/",
+	"An6N7/mCjOc9qBzwq13uSvy2899vfbquRORmOeCs9WPZcIrX7gDZ2HP3eW/kOarvwf2zWSotmFY1xIdp",
+	"lvB1nhhxO8HyRglT0osleIRawIpkD+aZrWBqTjTP5TiQ0I1gwhLKw3WIsS6rkOJosJYSjYzoBIR7e2U5",
+	"rhwPaHcH7EDtz+7EtA8Yok9f9/fFv2ZIeiccaD8Z78Pz6JeD3Xnx2j4Y9bU15VscfDANc30dI4Q/ieqr",
+	"UcHxryqGTP6bwX0cyO4OkKTrKOGQNQDB67pdxzmbTc13UkNeTdgPbX5WCrYuBaLoT9iP4JPp4Hej7YDk",
+	"+UCAyKWuBI+Q5od1xu+XR30tKQJH+s+RI4bI5v8boBbHl7ylxDFQug8KPQ4zbAQvIE8HwO6r15e+jITF",
+	"lAdhH85c1NBmtPVnYfdfkQwvzbEvG731kGS4IGDOgJqM/2xzhhl9Y2hDvUBh6nX4/oNSFIpn/QrdubNa",
+	"4ZNkjQq3nxzB537nkT3D91j/Qd7wIs8IkQLKivv3I8iH0NNumuiR2hrbRqCMprFfW3q7w5G3q3yrfW5a",
+	"Krvw0e0UI16mRovuYrxCYZ35HCIf7HdeduNOGWZPt4zc3UHFBrAgO1OgU8tjodtmBM+cNfawi/PjEK8O",
+	"6CdDHnThXm3XTOGLXzYwgaBEjweMijsYg3zCA1G3YsPo7FN3QN752TekfD2lJ3oH9WjAiM5t9YpKwWab",
+	"rc4lRHlh5T+mykyUEDeSuELOSd+oTBOjoV5hpJh3pv3/fhBlltz3+AGda+pfEg4YDn7ED2MXZ/81hg8+",
+	"wKhR3X+FhfZ2KA+DFoul2rAVl/5s5+B9ttZLLCfsgsawPhib5wAvxrJ8PhdQUQLrz46tITIAvnYBYo+O",
+	"v/f2eheshiAqVc0LaqPLHc/T6p30zPGrYMlD6+cUefvrKgVh38+V7FUPVF2l6rcLyXd7neDeV9HLFNGF",
+	"tERshhEh4ibTaRzXc4Dr45Jx55j6/9j71ia3caPdv4KaU6ecnKMdj+3xvnk3n2bt3cR57bXX4ySnKrVl",
+	"QiQkIUMCXAAcWUnlv59CdwMEJVKixqO57XzZ9UgUcWs0Gn15nnTvDO3fMbeQLoq3KOkW890/juKZ4d//",
+	"69EvnW3/7/jtGNSr9YMTDiWu1kyclkCLD3v7/yQcjnH/e37o8U0cL6+F47IcvN7AM/fJDcWpz19zVCQy",
+	"8xQc3aOuulQlse4ZlzEleYWGDjgyV+QgDzx08KstQgT+qa+RpN0WjdP1YQUOxzAgaVBc0pm1ZFoeomUD",
+	"1/UgrU82Iiq7VGWueekt6KPR17uOWC+5yxdjrvM5r10TgY6przXPLyCBPsAp1sQnPGljt7igwaDCYM+L",
+	"kwHoVaI2RO0aw6uBA2EqEsUMWf0/RIdRil4JMd/nJyehf8fszLFKW8dePI/mG/FRLpE5OdYYb2w9oFa+",
+	"2xr8Aw5zaEvRLIQlBNC7GTfr9Vz3wt/xdyxo3RDB69kmPfHUNrvmm+2pDK0o6lqAEfHp1Yc0Oceb93mp",
+	"LXD6hhSFhP/Ggp1hu7y4oY6W4Mb7kwk+Cp4v+FSW0h0KtyNt4jYSC5L25RY+RUorUK0n+V5UhkGewDLh",
+	"+Q86VzEDI+HkzB3y64133w+LuDa7XflaCWb0Eur14s+Q1dnPNXulGwVhf+u4cS1ed3zW71hIJsAniPiZ",
+	"O1qrXmd/272D8tXFVoZs4PhEmrd4IVUxafnZb9vvv63O7hoisF1xefpvP/r/UK7JOM8KXQjbKpAk0RUI",
+	"7rEA0TKeG20R08gLyr55kFPBBNBvA9fYMfsoasEBeq69ldomz4Uo7JAnJQx089zvAQDxU3HlqpXY1P9I",
+	"NBC3YdLFBcA5CUv+xMbcmGwppp/9Z9kAWsldQayL497Ho3S6VbKgWBRz1h+jwuA69ftnwqzTNdMmMoW3",
+	"YnSNYeEh1VAIXnymlLBRl+i2llhcgrmujT94UtZfTBW1K+tEFSnCOdS20vUjapY1U5edodO84iu8WyC2",
+	"fXi/Yhl49bOQJR1uNbtQ718LXrylQV49qQMUyZgYxVoayD0D7kgna0dkI00ofMBOgHSYI/bkPjf/Mfvy",
+	"aZso2n98h4TRTn5nLUzFFVB79lUanPo9pLzZSIfXm9eEAmuHMjdvdxcd6KBrB3UOLutbCJ+0XQArfcjM",
+	"7awupEQ8ctttZr/uuVevFtDASAYvyxDLGLWNjXBmNbyL3+nL9T1MxRcCcjg27mvoe2VnXUwOgBv9J7ri",
+	"wJfBpiLXlQjsp0kDe+oFzMtMipSgAwTuwYzWVaRlw99WfSlBzqweFcndUSTeckLP9mNYdl+8iHNdrc1m",
+	"DpzICHVD0xqymdNgEvFKrjO/mtXtqC/kOfwc6RuHClPaoMNaFXYnsazU87ko/FC5bVOrho0K3/ZfEXx7",
+	"P1WQdLtVBv2MBHD/9nesNIOtL3lp5/37mlAkBmgSHpj1HCtSEibNK1LMrlu88X2owkLNLPmqqAgluZWi",
+	"c9OyzM9HJJgl/kD4DGVDFhn69CkKTNGoiisAS1p4u2u5kKVI3hpgYkKCav8VNMi5PYSgQ1ZhZGjYTCaE",
+	"zEY47pHVkaADw9wppBzFzm/ZF8N+qMl2ktNHgtOe07qViB337G0MU/eA2TTZ/dcFO5L6nMHihStBD61U",
+	"jwu5KK710DmYPRn6+IG02fXwS/GieKAl82dF8XVHTW8R26t+2yaWzdZGXErd2Lby0TqeZHj3wpz3LO5v",
+	"RRDjND1Wia1DPrTY5HGSoEjsyiK9btzvgzm8wQcY+7TgdgFgopZxRMSEvZHJyr/8c9pgRn5/O4RKfGCz",
+	"6FPA7EQgxSFLg2AWe6Efj3J7eTQ5EqqpIJcV/oId9Mu6CeJXwj/3zSUH6xKWqR3hj9DKq/O/HU02Pv3L",
+	"+fuf/G3sloEjgQ7/HkH2jrAswlWZl0sOvErjdwsK9Li4mGmUwiA2lC77Wyb9vIMZtety8IaavBG7MzQ2",
+	"IAyh/9NAOHA7aWmb9qSMk7Tf8T5oSU51sQLMX/bq/G9MG0R+BsXhF49yFL89Ze/k93/E5EnYX7EyRKhc",
+	"Q6UUAmU4PPkxCwBAo+BdUFIC6WI4hxPKTImZZjgwtGO5WiFe8QLhtIUxIbEAH8N7m2lUTMad8vxibvxJ",
+	"dMw+6LJk2Vx09PFn/GVG2Z7SWaqhgQssIOwKwzKv4KWaI8SIdXBTy47ZGWbRQYtaxW4A+4STVU/sFQXs",
+	"wDoeQUw1K3SgQQJbF/GRSyN4sUruAn3qP5AfDhwAMPPJERD+theyho0Kxd0jj4MfqC0/HT/Qi9LPzvGl",
+	"6UcfQwMD0Kl+uRgv59pIt6iC374NysPdW2klYhEUSCP57XNdNpViWTjeP/vXZROKNnS/y4iOBLLfCm8A",
+	"oC1wzLK65FJlzPJV4nQBmEfCagguGUwciHz1pdYXDFAg6VUDaxTH11mksCTQ+tHkqCpe+u8XHP/7DP/3",
+	"/Pkp/ePlt/iPF3+gT14+e340OZrmZlW7kSuIQv2BWsS/3r1+Gf99/uez9N/P0j+wJ+2f0J/4J/Yq/ol9",
+	"wz+/px7+p0/+2/REy0tEZa8bF8DYtUlyucMyTCKoXSsnhUYWbr46ZlkhLZ+WIiPHkI2vHyz75KX7XGsr",
+	"HfLA9yySETP5xX/VzPAf1MjIiT/npfsQ3uH/OA/v8X+8Du8arLn1qjeKPxEagPYLOyaWPIOIZ6SrBwtd",
+	"C7P6bBq1H7T56EvaV9p2u25nzw9mT2yzLf3kAoTAw8EmP312I9jk6Qw6rUO2k+/A80Os5Y+yFHA+2a29",
+	"8YcInIe2a8x4HRSsmfVIF4rJVbyCOwz1HvrCtQCWam0nDJXnXOWiRJdOAoIWLaBF66RIIAoVWGfoSYdf",
+	"TDqUF3SyCqw83sTuhDY3ts1ovjscwqHYFE9uXDGE8dyPmBaunrfIZVi3r49nfepiaXoLOzbAjKhENRUG",
+	"ylOC5Q5CZhrFnn3LKjrmY0p2X5nio7zdT3kL0G210XNkQphdVfg29KZtamHArThE+XnG4jNsuvLWI8G5",
+	"cWiOmQYwg6AMg9yX/EJY0n2BL4NI5pX44pBgfodT/Dz26x54xdvOfo1bfFby+aNLfBNdxGHahuB0wYnS",
+	"CBM20j2+Z7Y8ZrbvdPsFfMJJB+I4JR4X3GoFrFz/xIwwwmE1uq47vFxd7s/14lnpbCiepaR7qVglKm1W",
+	"7HcZfnRs5b9E9vtQT2M70KzwSLzxwUeUCeOv5pUwGNRyOtaRkScFSFD7fZY/XPZDPfXcvPBiZakD0u5O",
+	"w2nrc68DbYkmLTZ/o1BPoUxihm17pTTULlUqjVNAMP9DVUlpy5GTzd8c5PCo8blO+/GmWXAnvvE/Prr3",
+	"aRckt0Pkh5d3Gapp0xVOO0lcbkdfGl9EKL6gL20wTflHwF63jLPFqvZXICdzXsYcZKjv8QorQLsbKCUM",
+	"+PB+BxrdzBdoB0w6dsSEOV3LnBmxNNJJNZ8woxv8h11wqJBvprEzdgIpliHqEkA8OrXboRdFuJ5iu4w7",
+	"J6oar4BQGlscs/Na5HK2Yrzt+yTtuTZsqt2iN5RJ3sBDWBo/+zfeQjYxjErxtukeHCInantf4oV+iWIt",
+	"N48Cu4SU3aloeSmTbfTJy+MW7PdR+6qnsntudFOPCyy2kE7rwDX+PIMidHgbyDem9R2zM/oMjvFwe9SK",
+	"Wd93HrJ4Zawb7z/i/4S93NcGPzhODfVrQChxbicYzQp4P52g5T3Q633qjk1XNJgSDZF+Od2m3RfSOo1F",
+	"KDvhBKwAzulaGOKWVwUBRRJpQMXNBUohfE+4ASCGsZwValgC5PEkZuHiu0AsiQ1EVgIJ/kAll7zyBjLV",
+	"vwB3q4WwUcFXMA8Bi+GJf1jnF70ujz/TaHfYqD9B3jDZyzhC6lUARJV45w3fHU2O/DGpCxH9/L1ZJXLe",
+	"GNHF5oyczWtWFNCLvsEvT0/WiZonR9atypCp0hMDhVLiGMcAnsT1AWR+FrMI75Mw9Yphi9Sf5leyCNcg",
+	"WNoCpv7OKVRBvaST+ho6gJZ7pw8JHyxQTkLQPfMDzpD+1wrlNjrqN8ZCN2aot36S168NSBP7/Nnpf53+",
+	"4cW3p/+1gzt2o/Pv8BXJSUBxVb81cZcOsu9qiXZhT4TqxUlKavv8ZCep7Vjk3UOq/rClB4ERcTYefSet",
+	"45C0FltEbRhOjTCZe18SAkD4SIh5rVAVFuzdz58+RXjxbmbUJNpmuhYKvT7aDpVTvI09OKCwtY0MiFs7",
+	"kjuCLN+d36uAyvvDNF3WnqmHJw457dDA0JRrpEPv4Zq9a6yFSVe5EWwhyvRqgaO8Ssba+xmzsmpKx5XQ",
+	"jQ1hRzTF/AGF5Mmh/gdsOQLUIZ54fwuIbABwu8Vy3bZAyLK5cFDrGxPdc2/kZX5Qoshi5ttCl4Uw/jCF",
+	"r4i8hVJJllwCqIf/Bg7V4lJabVbfMekgcR4cVErHyKmmTBaumOMXcIf3Z7AOwYVwf9HTfyKfHN1gGjWB",
+	"wEOc9wlmKAHsJz47iQGKhaiIw//NDKliIuVMKbhtX3LMPgollr6zleAKy74wlwbuXW4hMUU7I0OC3gOI",
+	"LnLmfyctK7V16/T6fnOsMm922LY8KsNPU//vPxtAigIBXwEuu7NMLxUavQBKF9tGTOwZN0x88YsNLw7Q",
+	"wLmIdPgRxuwJvgUoH4jUEpMNKd/x2ckJiw8ggB6EnnDFw2ThhijI8X16copzENKG2jnugcjjF8Jvg8MR",
+	"WMLbb5i+sm2zB6qMl6WfZV0WthWzm89uubaB7gCqDhvf6z4vvlZXApJthb81wSHPFZVL+/27wZnvRYRx",
+	"eM9eujMeZSP49j5pNjWCX8QFwbASBFx51WJJ+21d+2OmIR3x5jW6O5HyF5rLellQ/EYhQd/PleLf2aII",
+	"bc5vJpEuuxWlAaaI4iaKmmHultwG3VD8BiTba3f2Ozj7Pvt/Z7+PBx5oSzzRwilpWaPaAO86YQzo0ysI",
+	"+0DlWuwmpDOikWST8wJk19+82XmDXnh/yoWkYR33KQg/7OC4Qaz0J4rEXFPYuG1aL+SmFMEoO2bv/Qws",
+	"Je2Zdb7jHvMC5/GYncFJy9nLkxf+OK9FBBiDs6JvpylS+V+xzw6UL4AipcSSlzftyB9xIFkny/K3dyyB",
+	"abaxD73Jt20XjiWBpUNojtG0odPnBxXnfC5VCqMHQvjEMqcvhGJTUWog3tQTJlVeNgWax5YJbkopDJmw",
+	"SizBc3ohlJ2sEcOeO+4a6zdUutWpcd24AGRAWJ8BzBvIFb/nVubML7RQjlYG0x7jJtyV+PhWz9837mj8",
+	"ceInBDJM1VcQf3UvZ3rOdOM6C+sXaDyAG1erUUypIANJKUp3TVMoaVxZ5nSvExv7d1D1MJdqeKfMpTpm",
+	"bxzJXISRQqGkevu8MUA/AlVBUAntz4By5o9ASF6RM4GpB9ewhMGvFRotaYJ6FnRg7fqv1S3JCI4NAhcK",
+	"qlyyM+oMzO937HvBjTAZYiQLVnC7mGpuiuh6oaAGzhGlvLepm3QUT1qsglLPrZdLMIk7BcAURundTG8O",
+	"FXJ+1UrnzR9WW6QR5gr0NpXh35in9/kIN+wnrd+BhHlxFXljpFsdffePX9b1z5C0BvUTBHpTfpVWoi+c",
+	"DL94Wgm30MWwT/aTKEsLJ5vXq4AtEqHNNdOzmTcEpJqXglk5V99oYuqvjb6UZL4C5L1WjvdDG6B/cC7V",
+	"O+rLoSUltDMgMEsoR4Okj1Za9s7FHVrL4OjrtjJOFSnkyYqLp2WRDyfdnGNsFc6VVBWh1TwrQ8beh/95",
+	"9QMu2tTopQXLDt0w/hn02il+KedIiKxZ1pgyW1tmKvArpCH2ZXgwKrlj39Xj8P3n9gUoV+CFmgo2kwoS",
+	"b6Bj3rARilVSNU6QWaJWA9jyMNj3ssgPfvT5RqC1Pvn5O2A9hVPAtXN6fLVIzl4qZHL08uTG6orSDd4o",
+	"g4wOJZQUVJDZSuGb463bAWPQQb2AOL6vhXrzmhF63XatN2xNb9d6XhqforBt4QD5EtMRkvE+sb27CUDr",
+	"yRr3JzhKN+WwY3YJ1HibSiq61OoSgDgRZGehoZZbeVO44pDpi9k4c+H8pffFpsj/CP3vyvz1H+v+/djS",
+	"46l+U/Hbh77rUZ6uvu33N3YiAdeQndPPjVVxl0NWaJs/dyUmrJZTi5KzplAT2MZsqNE2jvLypG0TUzb8",
+	"e+Es3iDHenZyggATFIXjRoQEVYixVdJaUWQtcdazbyOW317EWe9aGrM1V5n4wqsaVqAuuXJP/9dQbhA0",
+	"u92v3ObMn57897eTHY7mu4F//3ecvzhBA9snLmnL3gVOUbqaWt3P4/WwINeQ9SvlhcDYCeZxRwnZlk67",
+	"B1o+bOpRKSexrh/itCG4iRmHx+xHOOHbektpWaGXypulJYZYMYLu/xXCnByYVpV2AvYkv+Sy9OpyDUOb",
+	"l1Yzu9BL6+9WpHqIgtTGDmE+JZDao5QO3aV+ghEfUNixgQERRyXaTapInY9uoa1oExz8HN52zoWiCds7",
+	"7wV++PTf/n//eVoYvt1pi0XAKGvwMITiW7RTWF9EPmuZ+JFY7jwIQ8LCTyg1lb4UBB+IniVpwNc2gBx1",
+	"7nT92jcu1dyv495RDz37PJSxd7qlRnltYMcPlp5H17i4UGECYx8rWa3e2gY7RWnTurY0p5AeEsRFFSAQ",
+	"WP4XVQilRGNYkdz6KRiqIS0oq0oUkjtRrv5IAWp4OiPtlJYU92Bz+2HfkEzBFFOAnRt301HjG2SogIFe",
+	"VZA2lFQp+OUWUpizCEkHYhbcMjDbAYAsJvakxyDi6aIumq78dTgXmNPD1aoVREzhp0Mff+9CHJFHwHs4",
+	"UbUCGS6kvegL2vqmblJ/dcDOeLAKHqjQ4fQGcydeecgk2kpb+Q3IyHBGcBLl7ApmyD8NLCiESzEsq6+Q",
+	"fdUlKbVt/pyuBQYaFRG4SofXTC9TIQgUrqsgV31CBj0ICb1Xl7TJmEfDGPYQzHbYOOCHK442uAnbtfhq",
+	"TbgucP5M3eYMRGy9hJjSktVVB29fXA/iDJ5T8WCbPrkFbcVbDvdD1EKK/QO24K5V0kIl285LqLgUZhUK",
+	"31p15Va1mMR6In+EaiPneC3IjXDo8Km47aWUfg1NTcV56MU1HpjXCcODvSxiNweLdUJZIIFvaVNgfVNa",
+	"NYKeeSMojfn4PhEHumSU6BjZbvuNr8DRl8IYSe6QoVsqnv0RnxhqLKF0DPtyIVaQb8DLsvs19RWLNbs3",
+	"2+6qzGRJ0GdCXUqjVQVU6Y7wbGzIZogCX9flKlyE/yQvBRMSLjLZhVgh3Cw2mgFUKQ+KFpP9W4xGUt5t",
+	"TyabY7TkYIEAaM9m+quywr2naRxTIhoE80KsBgE8xOpofF7tVi5hnIfBuj749mvaIrtQB94YmjNYaCAX",
+	"tMK1iClIIt5TEos/G2SNQWm/HTiwsLaw0IPE9H0iA3efxyLCFeySAtA7aJowipoosPdRD10B9W6dvD4C",
+	"GlyIVSRtn7Qpwqi7UEQBtQH1SYjHpCoAOzruWPWquh3HDUjkiBMx4bFP5uK2vavxLGvVRADHRNjCUI89",
+	"JB3jDzhCChiFVOBlpxYmsHG1s9W30h/goXPH3WEXu9POUAiW4BDuSPVo6E5alnsdxgq9N9zOkCZtC+Rg",
+	"xyUVnONkI5KfE/3kjoKjFrlILJYx9Hu1kHqeKpKxEhDuczL6TCM8On0947K0aaoSmTrGaENkcxgBofrl",
+	"UBKZ+GYhwJu8sxf3ECXlLc7KHobImonQxeXcSWTYexRff85JZ3A3nHWStn0Gy18MIxkRDQKai5HIlkIv",
+	"j8yo++eXJLtIFLCNHCsFt5gmTvpuLTmf+wsxa5RXEfEG0ili2Nv26FFA6S2+5i5f9PiIeiAYCe85uc8l",
+	"u5C1WSeQ7e3FKdElBLcSNEnURtK1eqPDZ0cMzlRznOozcHbmAoI8qNuO2Y/k1/VzNaEIOMhx7C2xVCRd",
+	"fuK10yqSh2ze7HqQq2EwdLINOiHGaKw2yURUv375PDWymIvP1a/O3Qd1FsaO8/FVuK9xgbyFKlWsnXm8",
+	"fERCNKurdTdKvP+OcuilmgCR/Yadw35NUkzCAGUAV42UbB1uJT/rc/bMq6znydmRQCul1Y6AJ7SxpT5g",
+	"hyjb6HCV8KGBmz6CA/7ijjQqIi2hhx9krhRNRQs9uAfOYFeeIzwlyrQRDmK6g3elH8AZDUfIgtsWAzj8",
+	"MMZxj9lHwSG1xx/RhRZU8IH7ULreArWPofmNg6AfzquW+dikQQLa3bc8/frE9xx2dGfvDIrww6TwDtV2",
+	"67KS5PldX4IfaNyRdHtli9kX8vvQkPI3soC2HCACN20b9gqyainF1o/XG6mXwuzi6vsIfTygzPkGfEPD",
+	"LkuAyr07WEeGZiQIAc7QVbn4/NuofoJIBMj8bzPU0cyO0di11Ke1jEzCGaBKVQDawbc3hEAi20AD8G7E",
+	"lM/gV0SOg01j2AjuhB/sgU5t/+rzWuQ3DWADQ9oifKmiu7YGd1wmk7uRVHDBiqWycHWvhHLJgaWrumUy",
+	"veuGAQoSeNlLsdc+ijrzqRN2S35NAohNNqo2A/boJ4Eq7oAy7Zu4aTs0tPsR4ofDUua/fZTv7Ur/Y6MY",
+	"T7ql4U+4zzOp6g66QiLDY2Ezekp+SMaN5OWwkH8k1qRGWX4pCjxIqEI/Jip6E6FlZEjAJwG3TajCtjRf",
+	"nWMk11U4czJgKchwrBZTuCsquvGN/fjx/TuWl7yxCflihN0JDB2do8tpLNsBvyNmJrYlPn9gMHKkewpV",
+	"PQjKkUHNSTaJNlHgg7VO8CKMHuubQreNyLUpUiBxsJY4wH5IXeC/q1jZkQwHp6lFEII30oVCcJMvAEpo",
+	"0ZkZpRkvCkgz3jiYwWPlT+dGlUBtpLy4G8ErlntbzK53oEdfmdWh1RWI3W3oK9/wdoVFE+1XZRlBRrwY",
+	"YHwUFqDQ6vHIvuYj+5NZ0Xnt91gJAJqGz2YyZ4DBubnJtuvE7Ygz29XiboC7j5HiNcoH4DxSZI14BeAe",
+	"BPnbiHx9hk9CyjDvuUIl0H3YcMF+d3ry37/vy1vzX9M2He0sRlPzGr3BY9yxuHm4DUN6sLUIMLyr2Jxb",
+	"GAxb1R6wgpLKVmQJTemxUHn1+5TulKyc3PTV6l54ha4kO70R//H66ULU+2mmkJ4yoJk+NLcvarftODh5",
+	"dBzcb8cBML9idPerfAgUHZ/y/GImy3IrkXIsLgtPI7hJQqGMcf8sgTkAVjAiiG+ziqULwAX+9l2J4pi1",
+	"+oB4brdbKgMEy9+HcdwLm4OgEzemlasV8PveN3rkOALYbjNt5gITPyKcMoA6Xr/pYdnpyWlw9yZTq0Sv",
+	"pXH3pOT61GMc24BuDEt036iQyaKMewRCUVcxRrZircFmjOv9xIKz5SJjnCrGdIg+9LhTOPlSCP04/gY0",
+	"14Wsa6/mIMfI6KWXWdJsWuWCkJR5brS13r4x3C7CmVVqm1SSpKqyI+610UWTiwJtpM791HfBH3W+33Pl",
+	"FxJ0cb7Q2gqWAfqNH6QflVTzckV4cmGyaw6sBSExyc/JE+q/H0iFqQ9cIQDorPEaADjBIJsy3ZeyJTve",
+	"FrIJzxbS8mnpu0u6srMeWMiCxwQcGRuqdEKpZf2OJn84bXU0gVjcCW1x/QZjGNYHENpxZuPzG1dTPRgB",
+	"v/EEKfTEBzfUnj6nkWTYVrim3hmTR7CbgF1BhbUTckwSxuhCrMDUK7RXOCG6miAh9x7Q59D+IXM8oIHh",
+	"ioymvqU4SwQ6Jqpu9KJTEANdKLXRDiuYr4J54/XnZ69ihnMuQjGn3ahlRAYcqGedacOmjSwhc2imTTWQ",
+	"OnEu1cUnaO6QyxkbGVhSGPBtl1pAJ/w0+jWwe1/Y8FejkLD8k1+RKDNJPXYEq6VaFCsgZwK+I21YKO33",
+	"beItWzMrBIJ/CF6wUjh/YLYMKqQotGlB5FsXIXCl0yk/LFAHF6ZtuTgwu3cpF2d/cdqWi9NJTs4XIr/w",
+	"5te0CdVgBnjEhCgYudtijs7NJuH4ZTpQBNC/+jaScGBIW6TuQabIxkwYiwt6BaW4IxOGMEkj+CepvglK",
+	"N9SRzbjx/6u1tXJaBnw7uKjlgSt8aaRzQpGBY6QT5GJgb2Ys8/KdYXybOyJNEwF0BJUj1qIym5SnAo1O",
+	"4M/vT8y5M3J+zcf1FRJz7ix9tx9Mey9uIWb2EeeeWC8K9+5Y78/oSDB6SZg2CGfbPWzpypzVjZmLjC7G",
+	"/jHsdzAXIEkclDVmxrQckT2Kne4hkdIwGgGk9OHF0g5HbYbixiT0o+/bqB1v2IcLo/stxY331tADztsx",
+	"Bfr+FninhODkpo/5exIQvoJQ9AaEUyUWwr4EQQjIJMq1lwQlltFOPWZndKTG2m94eMrzi3DktrEogJOY",
+	"BJegf9dfP76NhDv+VX5TX0+U+dbl92FZDL9Vy7gT6r2akQxe77Eo2vDsV3kPYNMCKDa9rIU9jgETf6FU",
+	"mhViJhVEh2HzoXt+CQ0tdEWoezFUT7zDQByBXHXcsqxREZl7yGdAE7BjM54Rhjl4MVow8wmzTb6ApqxQ",
+	"Vhv79P8+daKqs2P2PmApUddhpOiURbAkHSAtsVLF36XRODJgSFGIsq9qDoIUfjd/Bbr+Yevk/Ii3ekpw",
+	"2gd8JXfbpEfPSpSbsOGCJG31s251r6CcBBE5ZJ0TGOgowlDlVvLaJp+0TLXYp0Qw/Yn77OSkXcAx3hp6",
+	"ONnHlOORgx4rEHcMY4iirU6VljXgSVxwy6ZCKMYLXTtR/BHBF3pZZF/2EeqQXwjaPtSNGV5+K74hHNbW",
+	"nfbA/UNhYUftxc3jb8RFOpXctTTnEPvusQnhDANcj+3J0FEy9wPwxC4NMYLjq20L6peeqInCQch5VDtS",
+	"zSdrOVqxGnwQ5VDUn5MYYyu0BA549N2Ml1bEI2iqdSm42us+Taf/xo36Nx7xbe/fOEF+5dI123NLjMyo",
+	"ennygoS+NW+e2MQq61JI9d/gr0HiD2/CjFKq9+U2vpeSTAyW3hztjTSn9mLe3qBXTHzJBdXB+Zs5VogB",
+	"Jb7/V7yW60o6t3kbTwyGa7p3X5fU3b79cPJoP1yz/ZBepzFGHY7Lr7YsnoovtUbKg63XbG/wbzLTgXPL",
+	"jwuUfc1XpeaF7fKJTbypHNhgQl6tPy+VWPqH4rUBe8KmYs5VhDikDzEpryW4i0ofDfB5oyaMA+0dK6US",
+	"bC4DnnTe1oMmsQW/R6VlfAqXPG90cNetBsp5oIzqHCVUSYrYu4lnoIVSoh77jsFBg0qmiiOiJfXfl9q6",
+	"hJtEM84KXnGvKWo+JxjHheCFMCz7f9/gCn/zVluXRYAcGLOezWziS6yktVLNNxXND9C3a7Lpxj1O3Grj",
+	"fwCVwns8DwGhPZ7HueqxSjOvnMqMZMeLaoYzRbA6GWC3evE6ZlluL7NUynTZVMqyDN+eTVjmZCXg/7qW",
+	"uf8Hpkd9loX/g/YKlh1kQuXaW7jZxJsv+cIvYubEF4cxr2zKrfj2NCPK16lU3KzCdjtmn8QXF6K/tjaC",
+	"F3YhRMAehmJsuENrUzUlxwIIzkpCUOL+3m90vRh06vgfctdvQB/BpB1NjoRqKq+Gwt+5vfSqqOvc8arJ",
+	"P/jNJTcATNoqrh+hkb+cv//p7dGk89mr878d/bKvW0jnTrhvyLLoHDg0mu+OcBqPNh1QvafNTJbi0bQH",
+	"014vEfdyk05xuyUXEjp5ueQrux1myX+JMM1FGlzunl07GVZT8GWvUaEkj7xTxGcGR8rzyKGqZ4QQAOBi",
+	"hp2yd/J7/2loC5LQObLSk6/ILrzC14aJqnYrxku30M18gSnmLYurLku9PGavtHJSNQTMlyEFZxYPKIhl",
+	"o4ur1V0U9c6UVwl4cGHt8ydN742TP2E1txYfJV2XgRs4aiZEkHAsW3LpsmP2Lp7m4MIWX2ppVkwqJ8wl",
+	"x2Rm/0qqZwJUjOgYjhDG6F9ruV69CpGUOUgOdd/us+d/CAtA1gP2IsBFBP4uu/SjnjUGJkKrYGucnvz3",
+	"Nm/5MFnsb/1s4zbPIucemGJoogWUNDLV4DTyP83CzUhYN3QuAA3KwLHAbZ4cCviXf+9eZ8J76OOPwO4V",
+	"zoSfoEv42S9jqHjBYjvag7N3Y/LeIgNbMG8xCco0CvhQ0bSVlqmmmqKLerpywh6zkzjfGxby0IxW/Mtn",
+	"eqZ/Xr99+fLFtxP/nKz81D7/9g+nL16evkTwQfzsJM6w38NzTKJeH9Of9RLwWxDRRToyLYI4pOEepRWw",
+	"qQYdeczeOEimtAkZDgjY0LB8A/3jOUnGsmsMh3eq7KJSrh8SeuJX2QA/+wW+sgGwB9Li2okPiWBboJWI",
+	"SAhuq/HAhpI0f7RFcGu6MHWczTmdy1hRB14k1IfhxGuwpCH8tseLY+bizvtxoJe348iBpoudPOVA1/HQ",
+	"yG36uC67BP9jN8/ucijIyhQlpFDCe1Du4bjc2FEW7LThuhp5KYNLhGC3pHKaiV8bXkYjkXDJUvsC+C4m",
+	"jDT6hJGaR/vuUhiCZoUCjWhrxppromuC/UnN0pkRmYX93SCmfET/DJk1uG+XiYVjwVj+l9YVk2rCzCa2",
+	"GRiYHK15f9xDs39sg1RDMGTIxcSLjjaB5AletESm3d5ApteSGyJwILv5ZTxihwMT57hejwbuehS00OCo",
+	"r7nzAsU4+8v5+5+CxZWkw1TaaXNMqTBninFj+IqJEhE2pA058yxDIfzHs1+yCYpzqFN+5l8kVUC4Rcr9",
+	"C4EMT8zWIpe8ZPmCG57D9S15q1Ss0M20FOzXRoOd+HfKRchmUpQFYeRRv5l0VpQzwqAjG5OCD8hsz4Fm",
+	"wXEJ+Q1khLZkM/AAfjphmdfzcBt8RqY+xD/hk5NB74/v1VA+z7OT56cjSNxAv5MCaO3kqD1gHaIS8Ndb",
+	"fxctRfJsJctSJrujl2xOS+UGAr3PT1JT8/kJ/BmszWe3Ym3STh4s6PTfPlqb/rw8m8+NmGNERDWVMJDm",
+	"JkoCwl4j8/pqk7OZxsUYPhjPwUsUagjSn3hxpTCDKJA7dTaDqASVHae5ZVQz++Y1Yg+AvoX9nbwROdER",
+	"6BKTkKJijC7/ubwUqo+1yffyvDOiHQmFkB2IdSy2JVaM/RzM/Ave7aPtGPk7dQW0353QDtCnV4W6lvlQ",
+	"RwLU+3V3Ar1jlIiGjMohudt3SXxxhHXautaz/0Pa3H/LKr5ivK4FN4yrFRaiywB8Cus+MKJf9x/NjtN0",
+	"LHFz4hIZ52U5qNbsSHGP2nxPXl5wOqYPP8xbBO7t7kgHKA62Fdc7obg/NsdEgOnZtNTaWzE8LfVvkGOi",
+	"z0n7iZo6oJBgE9sSfGkMd6kY2sV5iYtHn1w5ZXefdFsrrAWos8Z6K3HKAaQm3FRSsBoX5++JZbURM/ll",
+	"IwN3cnJy0k7ymCRcehj8ip0kLh6TtoA9bCB5FufqQMmz+PLbSJ6lYW2V4oed/OLCwo7aFUmKCwnU03/j",
+	"P7amz76WNg+11h3xDhgxCWuvNGwpy+DtKCiLVTobtpCdtPwz9AhfJbloE1aIS5lD9anxr0ECr1JaAsee",
+	"8qF8+bAjkkz44GsIFJ+tVPTn8saNsp/rAF86mNn4vF8BhekjBw2+hHwlsOoTyglNCmMwIAjzKtU8o6in",
+	"6LJCkWcQE6G447AHBvNzqd3H/Nyh/NywMKqd0T133A7S7NgErK5vIzEZ/J8DBsOfhDuMwJ7choq+J6m4",
+	"+6ncHam4Z3RJ35lL+1YvoWqMcZQNViRKWWnSJb15s9cmIrdvOpw8mg43z9zZtTW8uRpJBIOiuooBouun",
+	"dACOKmBNbQ1M+pTzhbAON4g/Q7USrBLOyPyYvQpPg0cCH5GW/UsYDQcs7bMeaBZd0293OYEwIOebg2go",
+	"VxdsugIDvUPMCNcJ+gD3emQ/RxyUfofGdNXxaGwTZezvj3KO0Nm7HRFO10ejPSCHPBzCTA+xTgdfYHep",
+	"IQ/nYforWkw5XUeJn64g68RLWgcZEOdut/NC108dOjqG9hkY09xRIYiwTlY8RnIiHxSZqW2wMNRVw5ak",
+	"shGu2Mnxs/8dbVpCqq34ik3FcNb1J12TM2YU8+ja7mhzqpLaqZBYlXwEWUeb6VX3as9839gVTdXQ4QXf",
+	"Tti0sTKWGDzw/RLG6oIQ7e3i275DOifRQpYFK8WlKG1CnbrhLYM7qjMCKios3F/1rL38hmXqhDHw6oqG",
+	"f94YI5QrV350K3re77qNxFoMcrRsZgA6LWeYXYvJrwgMHfJqB3JlN7bl90YvrRjamZuiR5n8kSOe+wHg",
+	"VB2z95UEFoAZ4V97HYdfDZyBjVpPnrwOx/6dctjD1L4FUdrlrkeBuxcgCyg2YZG9gWSEuMqmNJAGMNZA",
+	"BEiTJxYg0S4F46Uw3nqAvBErLoUJtgM7U5SIXkpIOOGqRV4nL63SrDZ6WooKY+/wNgpOoRUKGRSVVI23",
+	"jlUBoObh64XfgM5iaRUEHwOiYMXVKh7tgJ0STUVoYoK1l3YBZqoSAFYYk36UTotkoFmyNqUJqQBSsQzq",
+	"LIU9poYG8FM+hfk9pISHNgZOK1yl2wwtYA9S8QxdJgEteO4CNNMWgfVvFnljpFuBekzm7Oi7f/ziFQ7c",
+	"f/5qhQkflHou8dtf/K/N5bBuBQegCvFseLbAwGqh86Yi/d2Y8ui7o6e8lk9LnoulVPOnl89AidHwNlwQ",
+	"MHzKghHglWUh2u83k/MyIDXEFkgxt2s6GQDlHIrqp9jDbTwMWTyTBuLFYDNNpufUtCGzbo0BP+kwGUyT",
+	"naXQoboswp9zhXWlK2ikNnpueIWfw3GVtBKyKjabOf/5baA5vxSmj8K0Lb9ElGenqSOgDQCWNGkJ8aE2",
+	"23kHt4ToUYbCRwvWQMFX6YT8WVqnzeqoPw8JwWra9YH16iwPopJv/vrvYsoWWl9489PIIoyRsJVxRIUo",
+	"pZ8F4m7136cFnoRds7JOVB2ZCJCXfQM/wygBzvHvzl69/X03jtBGDtoX4m/6ZLixTlfCBPdBkAWYEJAk",
+	"wq7ztoIj8jLI0oS+p3JHzpAeiYhwzF6qymYuFU4z7UTI8A018dwxg5VeybvfXwpjZNErB291fmFDtiZE",
+	"Egn7G1cgSrHjF4KRD9phc5gyF4/TpEF4aW9jvvNOXwiF2TCg5Wje4ZCcgj3Qfdcc/OIb69j+dMLOPrxh",
+	"F2KVSqLXuWtrCHl8A4IMqU2s1PMgewGfabnQcXaXC+7SV0I61H9A9+e6qrT6pnM47mt8vRz59DvhFhqP",
+	"tOcjnHWftH7Hld/BRy/H9OiNcsIoXuIPXoy6cv2kl/5c+/8BAAD//w==",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/tenants"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 )
 
@@ -31,6 +32,7 @@ type Set struct {
 	Rules       *connectors.Rules   // rules and sinks
 	Backfills   connectors.Backfills
 	Streams     *streams.Service // recorded messages
+	Tenants     *tenants.Service
 	Backups     *backup.Service
 	Imports     *imports.Service   // lacewing migrate
 	Monitor     *diagnosis.Monitor // alerts, events, history and explanations

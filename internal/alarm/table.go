@@ -61,9 +61,9 @@ var (
 	})
 	TenantQuota = declare("tenant_quota", Definition{
 		Severity: Warning, Title: "Tenant {subject} has reached a quota",
-		Lifetime: time.Minute,
-		Cause:    "A tenant has reached a quota on this node within the last minute. The alarm names the quota.",
-		Advice:   "`lacewing ctl tenants show NAME`",
+		Lifetime: time.Minute, Page: "tenants",
+		Cause:  "A tenant has reached a quota on this node within the last minute. The alarm names the quota.",
+		Advice: "[Tenants](../guides/tenants.md#quotas)",
 	})
 )
 

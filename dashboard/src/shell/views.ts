@@ -40,6 +40,7 @@ export const views: Record<ViewName, View> = {
 	webhook: { parent: 'connectors' },
 	devices: { section: 'security', icon: 'device' },
 	device: { parent: 'devices' },
+	tenants: { section: 'security', icon: 'users' },
 	acl: { section: 'security', icon: 'shield' },
 	bans: { section: 'security', icon: 'ban' },
 	certificates: { section: 'security', icon: 'certificate' },

@@ -7,6 +7,7 @@ import { count } from '../format'
 import { can } from '../login'
 import Clients from '../parts/Clients.vue'
 import NodeSelect from '../parts/NodeSelect.vue'
+import TenantSelect from '../parts/TenantSelect.vue'
 import { poll } from '../poll'
 import { parameter, to } from '../route'
 import { t } from '../texts'
@@ -19,10 +20,13 @@ import Segments from '../ui/Segments.vue'
 const size = 50
 const q = parameter('q', '')
 const node = parameter('node', '')
+const tenant = parameter('tenant', '')
 const state = parameter<Schemas['ClientState']>('state', 'all', ['online', 'offline'])
 const sort = parameter<Schemas['ClientOrder']>('sort', 'queue')
-const search = computed(() => ({ q: anywhere(q.value), state: state.value, node: node.value || undefined }))
-const filtered = computed(() => !!(q.value || node.value) || state.value !== 'all')
+// The client IDs of a tenant have its prefix, so a search within a tenant covers only client IDs.
+const pattern = () => (tenant.value ? `id:${tenant.value}:*${q.value.replace(/^id:/, '').replace(`${tenant.value}:`, '')}` : anywhere(q.value))
+const search = computed(() => ({ q: pattern(), state: state.value, node: node.value || undefined }))
+const filtered = computed(() => !!(q.value || node.value || tenant.value) || state.value !== 'all')
 
 const cursors = ref<string[]>([])
 const chosen = ref(can('operator') ? new Set<string>() : undefined)
@@ -30,7 +34,7 @@ function restart() {
 	cursors.value = []
 	chosen.value &&= new Set()
 }
-watch([q, node, state, sort], restart, { flush: 'sync' })
+watch([q, node, tenant, state, sort], restart, { flush: 'sync' })
 
 // The response remembers its search, so that a bulk action never pairs a new search with the count of the previous one.
 const { data, error, refresh } = poll(
@@ -39,7 +43,7 @@ const { data, error, refresh } = poll(
 		return { ...asked, ...(await unwrap(lacewing.GET('/clients', { params: { query: { ...asked.search, sort: sort.value, cursor: cursors.value.at(-1), limit: size } }, signal }))) }
 	},
 	5,
-	[q, node, state, sort, () => cursors.value.at(-1)],
+	[q, node, tenant, state, sort, () => cursors.value.at(-1)],
 )
 
 /** The number of clients that an action applies to: the selection, or else all matches of an active search or filter. */
@@ -57,6 +61,7 @@ async function start(action: Action) {
 			<template #head>
 				<SearchBox v-model="q" :label="t.clients.search" :hint="t.clients.how" />
 				<Segments v-model="state" :label="t.clients.state" :choices="t.clients.states" />
+				<TenantSelect v-model="tenant" />
 				<NodeSelect v-model="node" all />
 			</template>
 			<template #actions>

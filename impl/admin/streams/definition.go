@@ -23,7 +23,7 @@ const (
 // Keys are the configuration keys that define streams.
 var Keys = []config.Key{
 	{Name: "stream.$name.filters", Type: config.List, Hot: true,
-		Doc: "Topic filters whose messages the stream records. They cannot start with $, and must not overlap the filters of another stream."},
+		Doc: "Topic filters whose messages the stream records. They cannot start with $, except for $tenant/, and must not overlap the filters of another stream."},
 	{Name: "stream.$name.max_age", Type: config.Duration, Default: DefaultMaxAge, Hot: true,
 		Doc: "Age at which messages are removed from the stream. 0 means no limit."},
 	{Name: "stream.$name.max_size", Type: config.Bytesize, Default: DefaultMaxSize, Hot: true,

@@ -1,6 +1,23 @@
 // The English texts of access control, users and the audit log.
 
 export default {
+	tenants: {
+		tenant: 'Tenant',
+		all: 'All tenants',
+		none: 'There are no tenants. Add one with the command “lacewing ctl tenants add”.',
+		active: 'Active',
+		deleting: 'Deleting',
+		connections: 'Connections',
+		sessions: 'Sessions',
+		subscriptions: 'Subscriptions',
+		storage_bytes: 'Storage',
+		quota_about: 'The total of all nodes. The bar compares the fullest node with the quota.',
+		per_node: (limit: string) => `${limit} per node`,
+		fullest: (used: string) => `${used} on the fullest node`,
+		publish_limit: 'Publish limit',
+		rejected: 'Rejected',
+		rejected_about: 'Requests that a quota has refused since each node started',
+	},
 	access: {
 		note: 'Note',
 		you: 'you',

@@ -2,6 +2,23 @@
 import type en from '../en/security'
 
 const zh: typeof en = {
+	tenants: {
+		tenant: '租户',
+		all: '所有租户',
+		none: '还没有租户。请使用命令“lacewing ctl tenants add”添加。',
+		active: '正常',
+		deleting: '删除中',
+		connections: '连接数',
+		sessions: '会话数',
+		subscriptions: '订阅数',
+		storage_bytes: '存储',
+		quota_about: '所有节点的总和。进度条显示用量最高的节点占配额的比例。',
+		per_node: (limit: string) => `每个节点 ${limit}`,
+		fullest: (used: string) => `用量最高的节点：${used}`,
+		publish_limit: '发布速率限制',
+		rejected: '已拒绝',
+		rejected_about: '各节点启动以来因配额而被拒绝的请求数',
+	},
 	access: {
 		note: '备注',
 		you: '您',

@@ -1,0 +1,231 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
+	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
+)
+
+// TenantsLevel is the feature level that tenants require.
+const TenantsLevel = 10
+
+// MaxTenants is the maximum number of tenants.
+const MaxTenants = 10_000
+
+// ErrPrefixInUse means that a device user, a ban or an access list already has the prefix of a new tenant.
+var ErrPrefixInUse = errors.New("the prefix is in use")
+
+// Tenant is the definition of a tenant. The store does not interpret its quotas.
+type Tenant struct {
+	Name             string     `json:"name"`
+	MaxConnections   int        `json:"max_connections,omitempty"`
+	MaxSessions      int        `json:"max_sessions,omitempty"`
+	MaxSubscriptions int        `json:"max_subscriptions,omitempty"`
+	PublishLimit     TenantRate `json:"publish_limit,omitzero"`
+	MaxStorage       TenantSize `json:"max_storage,omitzero"`
+	Zone             string     `json:"zone,omitempty"`
+	Deleting         bool       `json:"deleting,omitempty"`
+}
+
+// TenantRate is a rate limit as it was written, and its value.
+type TenantRate struct {
+	Text      string  `json:"text"`
+	PerSecond float64 `json:"per_second"`
+	Burst     int64   `json:"burst"`
+}
+
+// TenantSize is a size as it was written, and its value.
+type TenantSize struct {
+	Text  string `json:"text"`
+	Bytes int64  `json:"bytes"`
+}
+
+// TenantQuotas is a change of a tenant. A nil field keeps its value.
+type TenantQuotas struct {
+	MaxConnections   *int        `json:"max_connections,omitempty"`
+	MaxSessions      *int        `json:"max_sessions,omitempty"`
+	MaxSubscriptions *int        `json:"max_subscriptions,omitempty"`
+	PublishLimit     *TenantRate `json:"publish_limit,omitempty"`
+	MaxStorage       *TenantSize `json:"max_storage,omitempty"`
+	Zone             *string     `json:"zone,omitempty"`
+}
+
+// With returns t after a change.
+func (t Tenant) With(q TenantQuotas) Tenant {
+	replace(&t.MaxConnections, q.MaxConnections)
+	replace(&t.MaxSessions, q.MaxSessions)
+	replace(&t.MaxSubscriptions, q.MaxSubscriptions)
+	replace(&t.PublishLimit, q.PublishLimit)
+	replace(&t.MaxStorage, q.MaxStorage)
+	replace(&t.Zone, q.Zone)
+	return t
+}
+
+func replace[T any](field, value *T) {
+	if value != nil {
+		*field = *value
+	}
+}
+
+type tenantTable struct {
+	version uint64 // counts the changes; 0 if the log has had no command for tenants
+	byName  tree.Map[Tenant]
+}
+
+// tenantStep is a step in the life of a tenant. Numbers are never reused.
+type tenantStep uint8
+
+const (
+	createTenant tenantStep = 1
+	updateTenant tenantStep = 2
+	closeTenant  tenantStep = 3
+	removeTenant tenantStep = 4
+)
+
+// changeTenant is the body of cmdChangeTenant.
+type changeTenant struct {
+	Step   tenantStep   `json:"step"`
+	Name   string       `json:"name"`
+	Quotas TenantQuotas `json:"quotas,omitzero"`
+	Max    int          `json:"max,omitempty"`
+}
+
+// Tenants returns the tenants, sorted by name.
+func (v View) Tenants() []Tenant { return all(v.s.tenants.byName) }
+
+// Tenant returns a tenant.
+func (v View) Tenant(name string) (Tenant, bool) { return tree.Get(v.s.tenants.byName, name) }
+
+// TenantsVersion returns a number that differs after each change of the tenants.
+func (v View) TenantsVersion() uint64 { return v.s.tenants.version }
+
+// CreateTenant adds a tenant. Errors: [ErrExists], [ErrPrefixInUse], [ErrLimit], [ErrInvalid], [ErrOlderNode].
+func (s *Store) CreateTenant(ctx context.Context, name string, q TenantQuotas) error {
+	return s.changeTenant(ctx, changeTenant{Step: createTenant, Name: name, Quotas: q, Max: MaxTenants})
+}
+
+// UpdateTenant changes the quotas of a tenant. The error is [ErrNotFound] also for a tenant that is being deleted.
+func (s *Store) UpdateTenant(ctx context.Context, name string, q TenantQuotas) error {
+	return s.changeTenant(ctx, changeTenant{Step: updateTenant, Name: name, Quotas: q})
+}
+
+// CloseTenant marks a tenant as being deleted, which cannot be undone. Error: [ErrNotFound].
+func (s *Store) CloseTenant(ctx context.Context, name string) error {
+	return s.changeTenant(ctx, changeTenant{Step: closeTenant, Name: name})
+}
+
+// RemoveTenant removes a closed tenant, together with the device users, bans and access lists that have its prefix.
+// Error: [ErrNotFound].
+func (s *Store) RemoveTenant(ctx context.Context, name string) error {
+	return s.changeTenant(ctx, changeTenant{Step: removeTenant, Name: name})
+}
+
+func (s *Store) changeTenant(ctx context.Context, c changeTenant) error {
+	if err := tenantname.Check(c.Name); err != nil {
+		return invalid("the name of a tenant %v", err)
+	}
+	if err := s.RequireLevel(TenantsLevel); err != nil {
+		return err
+	}
+	return s.do(ctx, cmdChangeTenant, c)
+}
+
+func (s *state) changeTenant(c *changeTenant) (outcome, changes) {
+	s.tenants.version++ // even a refused command is in the log
+	t, there := tree.Get(s.tenants.byName, c.Name)
+	switch {
+	case c.Step == createTenant && there:
+		return exists, 0
+	case c.Step == createTenant && full(s.tenants.byName, c.Name, c.Max):
+		return tooMany, 0
+	case c.Step == createTenant && len(s.tenantRows(c.Name)) > 0:
+		return prefixInUse, 0
+	case c.Step != createTenant && !there, c.Step == updateTenant && t.Deleting, c.Step == removeTenant && !t.Deleting:
+		return notFound, 0
+	case c.Step == removeTenant:
+		ch := changed(Tenants)
+		for _, row := range s.tenantRows(c.Name) {
+			ch |= row.remove()
+		}
+		s.tenants.byName = tree.Delete(s.tenants.byName, c.Name)
+		return done, ch
+	}
+	t.Name, t.Deleting = c.Name, c.Step == closeTenant
+	s.tenants.byName = tree.Put(s.tenants.byName, c.Name, t.With(c.Quotas))
+	return done, changed(Tenants)
+}
+
+// tenantRow is a row of another table whose name has the prefix of a tenant.
+type tenantRow struct {
+	what, name string
+	remove     func() changes
+}
+
+func (s *state) tenantRows(tenant string) (rows []tenantRow) {
+	prefix := tenant + tenantname.Separator
+	for _, kind := range [...]string{"auth_username", "auth_clientid"} {
+		tree.WalkPrefix(s.creds, pairKey(kind, prefix), func(_ string, c Credential) {
+			rows = append(rows, tenantRow{"the device user", c.ID, func() changes {
+				_, ch := s.deleteCredential(kind, c.ID)
+				return ch
+			}})
+		})
+	}
+	for _, as := range [...]string{BanClientID, BanUsername} {
+		tree.WalkPrefix(s.bans, pairKey(as, prefix), func(key string, b Ban) {
+			rows = append(rows, tenantRow{"the ban of", b.Who, func() changes {
+				_, ch := s.deleteBan(key)
+				return ch
+			}})
+		})
+	}
+	tree.WalkPrefix(s.lists.byName, prefix, func(username string, _ *AccessList) {
+		rows = append(rows, tenantRow{"the access list of", username, func() changes {
+			s.lists.drop(username)
+			return changed(AccessLists)
+		}})
+	})
+	return rows
+}
+
+// TenantData describes one device user, ban or access list that has the prefix of the named tenant, or returns "".
+func (v View) TenantData(tenant string) string {
+	if rows := v.s.tenantRows(tenant); len(rows) > 0 {
+		return fmt.Sprintf("%s %.80q", rows[0].what, rows[0].name)
+	}
+	return ""
+}
+
+func (t *tenantTable) write(w *streamWriter) {
+	if t.version > 0 {
+		w.record(recTenantsVersion, t.version)
+	}
+	tree.Walk(t.byName, 0, func(_ string, def Tenant) bool { return w.record(recTenant, def) })
+}
+
+func (t *tenantTable) read(r record, j []byte) error {
+	if r == recTenantsVersion {
+		return readInto(j, func(version uint64) { t.version = version })
+	}
+	return readInto(j, func(def Tenant) { t.byName = tree.Put(t.byName, def.Name, def) })
+}
+
+// localizeTenants gives the tenants of a backup a new version. Unless the restore also replaces all sessions and messages, it
+// must not drop a tenant, whose data would then belong to the clients without one.
+func (s *Store) localizeTenants(st *state, replacesData bool) error {
+	now := s.fsm.view().tenants
+	for _, t := range all(now.byName) {
+		if _, kept := tree.Get(st.tenants.byName, t.Name); !kept && !replacesData {
+			return invalid("the backup does not have the tenant %s; delete that tenant first, or restore a full backup", t.Name)
+		}
+	}
+	if now.version == 0 && tree.Len(st.tenants.byName) == 0 {
+		st.tenants.version = 0
+		return nil
+	}
+	st.tenants.version = now.version + requestsAhead
+	return s.RequireLevel(TenantsLevel)
+}

@@ -73,7 +73,7 @@ variable LACEWING_PASSWORD, or from a prompt.`,
 	f.BoolVar(&s.json, "json", false, "print JSON instead of text")
 	c.AddCommand(
 		s.statusCommand(), s.clusterCommand(), s.brokerCommand(), s.clientsCommand(), s.eventsCommand(), s.sessionsCommand(), s.subscriptionsCommand(),
-		s.routesCommand("routes"), s.topicsCommand(), s.publishCommand(),
+		s.routesCommand("routes"), s.topicsCommand(), s.publishCommand(), s.delayedCommand(),
 		s.streamsCommand(), s.tenantsCommand(), s.rulesCommand(), s.sinksCommand(), s.bridgesCommand(), s.webhookCommand(),
 		s.pluginsCommand(), s.listenersCommand(), s.certificatesCommand(), s.configCommand(), s.adminsCommand(), s.apiKeysCommand(), s.auditCommand(),
 		s.withBulkCommands(s.usersCommand()), s.withBulkCommands(s.clientidCommand()), s.bannedCommand(), s.authCommand(), s.aclCommand(), s.alarmsCommand(),

@@ -32,13 +32,13 @@ func (s *session) listStreams(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	p := s.table(cmd, "no streams", "NAME", "STATE", "SOURCE", "FILTERS", "MESSAGES", "SIZE", "OLDEST", "READERS", "NODE")
+	p := s.table(cmd, "no streams", "NAME", "STATE", "SOURCE", "FILTERS", "MESSAGES", "SIZE", "OLDEST", "READERS", "NODE", "ON DISK")
 	for _, st := range a.Value.Items {
 		messages, size := fmt.Sprint(st.Messages), formatSize(st.Bytes)
 		if st.State == api.StreamUnavailable {
 			messages, size = "-", "-"
 		}
-		if err := p.row(st, st.Name, st.State, st.Source, joinFilters(st), messages, size, localTime(st.Oldest), st.Readers, orDash(st.Node)); err != nil {
+		if err := p.row(st, st.Name, st.State, st.Source, joinFilters(st), messages, size, localTime(st.Oldest), st.Readers, orDash(st.Node), sizeOrDash(st.DiskBytes)); err != nil {
 			return err
 		}
 		if st.Problem != nil {
@@ -68,6 +68,7 @@ func (s *session) showStream(cmd *cobra.Command, args []string) error {
 			{"max age", limitText(st.MaxAge, st.MaxAgeSeconds)}, {"max size", limitText(st.MaxSize, st.MaxSizeBytes)}, {"replay", replayText(st)}, {"node", orDash(st.Node)},
 			{"messages", st.Messages}, {"size", formatSize(st.Bytes)}, {"first offset", st.FirstOffset}, {"last offset", st.LastOffset},
 			{"oldest", localTime(st.Oldest)}, {"newest", localTime(st.Newest)}, {"readers", st.Readers}, {"gaps", st.Gaps},
+			{"size on disk", sizeOrDash(st.DiskBytes)},
 		})
 	})
 }

@@ -49,11 +49,17 @@ func alertSubject(t *lacewing.Trouble) string {
 // clientMetrics lists the metrics by which clients can be sorted.
 const clientMetrics = "queue, age, dropped, ack_time, in, out or reconnects"
 
+// topMetrics lists the metrics of the command top.
+const topMetrics = "disk, memory, " + clientMetrics
+
 func (s *session) topCommand() *cobra.Command {
 	var by, node string
 	limit := 20
 	run := func(cmd *cobra.Command, _ []string) error {
-		metric, err := choose[lacewing.ClientFigure]("metric", by, clientMetrics)
+		if resource := strings.ToLower(by); resource == "disk" || resource == "memory" {
+			return s.showUsage(cmd, resource, node, limit)
+		}
+		metric, err := choose[lacewing.ClientFigure]("metric", by, topMetrics)
 		if err != nil {
 			return err
 		}
@@ -68,10 +74,13 @@ func (s *session) topCommand() *cobra.Command {
 				return err
 			}
 		}
-		return p.end()
+		if err := p.end(); err != nil || s.json || cmd.Flags().Changed("by") {
+			return err
+		}
+		return s.showLargeHolders(cmd, node)
 	}
-	c := leaf("top", "List the top clients by queue length or another metric", run)
-	c.Flags().StringVar(&by, "by", "queue", "`METRIC` to rank by: "+clientMetrics)
+	c := leaf("top", "List the top clients, or the largest holders of disk or memory", run)
+	c.Flags().StringVar(&by, "by", "queue", "`METRIC` to rank by: "+topMetrics)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum `NUMBER` of rows")
 	c.Flags().StringVar(&node, "node", "", "show only the node with this `NAME`")
 	return c

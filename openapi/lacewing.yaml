@@ -74,7 +74,9 @@ paths:
       x-required-role: viewer
       tags: [Clients]
       summary: List the top clients by a metric
-      description: Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
+      description: >-
+        Returns the clients with the highest value of one metric. Clients whose value is zero are omitted. The ranking by `queue`,
+        `age` or `dropped` is current for up to 100,000 sessions per node. Any other ranking can be about ten seconds old.
       parameters:
         - name: by
           in: query
@@ -86,6 +88,28 @@ paths:
         '200':
           description: 'The clients, highest value first.'
           content: {application/json: {schema: {$ref: '#/components/schemas/Clients'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+
+  /usage:
+    get:
+      operationId: get_usage
+      x-required-role: viewer
+      tags: [Cluster]
+      summary: List the largest holders of disk and memory
+      description: >-
+        Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or
+        delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is
+        divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on
+        a node with many sessions.
+      parameters:
+        - {$ref: '#/components/parameters/node'}
+      responses:
+        '200':
+          description: The usage of the nodes.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Usage'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -198,6 +222,64 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '409': {$ref: '#/components/responses/Refused'}
+
+  /delayed:
+    get:
+      operationId: list_delayed
+      x-required-role: viewer
+      tags: [Topics]
+      summary: List delayed messages
+      description: Returns the delayed messages of all nodes that are due first. Payloads are not included.
+      parameters:
+        - {$ref: '#/components/parameters/delayed_filter'}
+        - {$ref: '#/components/parameters/delayed_publisher'}
+        - {$ref: '#/components/parameters/top'}
+      responses:
+        '200':
+          description: 'The messages, earliest first.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/DelayedMessages'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+    delete:
+      operationId: delete_delayed
+      x-required-role: operator
+      tags: [Topics]
+      summary: Delete delayed messages
+      description: >-
+        Deletes the matching messages on all nodes, so that they are never published. At least one of `filter` and `client_id` is
+        required. If a node does not confirm the deletion, the response is 503 and names that node. The other nodes have then
+        deleted their messages, and the request can be repeated.
+      parameters:
+        - {$ref: '#/components/parameters/delayed_filter'}
+        - {$ref: '#/components/parameters/delayed_publisher'}
+      responses:
+        '200':
+          description: Every node has deleted its matching messages.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DelayedDeleted'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+
+  /delayed/payloads:
+    get:
+      operationId: list_delayed_payloads
+      x-required-role: operator
+      x-audit: coalesce
+      tags: [Topics]
+      summary: List delayed messages with their payloads
+      description: Returns the same messages as `list_delayed`, with their payloads. Reading them does not change them.
+      parameters:
+        - {$ref: '#/components/parameters/delayed_filter'}
+        - {$ref: '#/components/parameters/delayed_publisher'}
+        - {$ref: '#/components/parameters/top'}
+      responses:
+        '200':
+          description: 'The messages, earliest first.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/DelayedMessages'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
 
   /retained:
     get:
@@ -2595,6 +2677,8 @@ components:
     connector_name: {name: name, in: path, required: true, description: Name of the connector. The web hook's name is `web_hook`., schema: {type: string}}
     device_user_kind: {name: kind, in: query, schema: {$ref: '#/components/schemas/DeviceUserKind'}}
     acl_username: {name: username, in: query, required: true, description: The username., schema: {type: string, minLength: 1}}
+    delayed_filter: {name: filter, in: query, description: 'A filter for the topic on which a message will be published, without `$delayed/SECONDS/`. `#` does not match topics that begin with `$`.', schema: {type: string, minLength: 1, maxLength: 65535}}
+    delayed_publisher: {name: client_id, in: query, description: Client ID of the publisher., schema: {type: string, minLength: 1, maxLength: 65535}}
     client_id: {name: client_id, in: path, required: true, schema: {type: string}}
     top: {name: limit, in: query, description: Maximum number of rows., schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
     limit: {name: limit, in: query, description: Maximum number of rows in the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
@@ -2887,6 +2971,113 @@ components:
         missed: {type: integer, format: int64, description: Number of matching messages since the cursor that are not in `items`.}
         next: {type: string, description: Cursor for the next request.}
 
+    DelayedMessage:
+      type: object
+      required: [topic, size, qos, retain, at, due, node]
+      properties:
+        topic: {type: string, description: The topic on which the message will be published.}
+        payload: {type: string, format: byte, description: 'The payload in Base64, truncated to at most 64 KiB, and to less in a long list. Only `list_delayed_payloads` returns it.'}
+        size: {type: integer, description: 'Size of the complete payload, in bytes.'}
+        qos: {type: integer, minimum: 0, maximum: 2}
+        retain: {type: boolean}
+        from: {type: string, description: Client ID of the publisher.}
+        at: {type: string, format: date-time, description: When the message was accepted.}
+        due: {type: string, format: date-time, description: When the message will be published.}
+        node: {type: string, description: Name of the node that holds the message.}
+
+    DelayedMessages:
+      type: object
+      required: [items, total, missing]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/DelayedMessage'}}
+        total: {type: integer, description: Number of matching messages on the nodes that responded.}
+        missing: {type: array, items: {type: string}, description: 'Names of the nodes that are down, or whose release cannot list delayed messages.'}
+      example:
+        items: [{topic: valves/7/close, size: 2, qos: 1, retain: false, from: scheduler, at: '2026-12-26T08:00:00Z', due: '2026-12-26T09:00:00Z', node: lacewing@10.0.0.1}]
+        total: 1
+        missing: []
+
+    DelayedDeleted:
+      type: object
+      required: [deleted]
+      properties:
+        deleted: {type: integer, description: Number of deleted messages.}
+      example: {deleted: 250}
+
+    Usage:
+      type: object
+      required: [items, missing]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/NodeUsage'}, description: Sorted by node name.}
+        missing: {type: array, items: {type: string}, description: 'Names of the nodes that are down, or whose release cannot report its usage.'}
+      example:
+        items:
+          - node: lacewing@10.0.0.1
+            at: '2026-12-26T08:00:00Z'
+            disk:
+              capacity: 7086696038
+              used: 5368709120
+              groups: [{kind: tenant, name: acme, bytes: 4294967296, holders: 120}, {kind: stream, name: plant, bytes: 1073741824, holders: 1}]
+              holders:
+                - {kind: client, name: archiver, group_kind: tenant, group: acme, bytes: 4290000000, messages: 9000000, limited: true}
+                - {kind: stream, name: plant, group_kind: stream, group: plant, bytes: 1073741824, messages: 5000000, limited: false}
+            memory:
+              capacity: 0
+              used: 2097152
+              groups: [{kind: tenant, name: acme, bytes: 2097152, holders: 120}]
+              holders: [{kind: delayed, name: scheduler, group_kind: tenant, group: acme, bytes: 1048576, messages: 4000, limited: false}]
+        missing: [lacewing@10.0.0.2]
+
+    NodeUsage:
+      type: object
+      required: [node, at, disk, memory]
+      properties:
+        node: {type: string}
+        at: {type: string, format: date-time, description: When the usage was measured.}
+        disk: {$ref: '#/components/schemas/ResourceUsage'}
+        memory: {$ref: '#/components/schemas/ResourceUsage'}
+
+    ResourceUsage:
+      type: object
+      description: All sizes are in bytes and include overhead. A message that several holders share is divided among them.
+      required: [capacity, used, groups, holders]
+      properties:
+        capacity: {type: integer, format: int64, description: 'What all holders share. It is 0 for memory, and for a store without a limit.'}
+        used: {type: integer, format: int64, description: What all holders have together.}
+        groups: {type: array, items: {$ref: '#/components/schemas/HolderGroup'}, description: Largest first.}
+        holders: {type: array, items: {$ref: '#/components/schemas/Holder'}, description: Largest first.}
+
+    HolderGroupKind:
+      type: string
+      description: '`clients` is the group of all clients that have neither a tenant nor a mountpoint. Each stream, connector and queue for another node is its own group.'
+      enum: [clients, tenant, mountpoint, stream, connector, node]
+      x-enum-varnames: [GroupOfClients, GroupOfTenant, GroupOfMountpoint, GroupOfStream, GroupOfConnector, GroupOfNode]
+
+    HolderGroup:
+      type: object
+      required: [kind, name, bytes, holders]
+      properties:
+        kind: {$ref: '#/components/schemas/HolderGroupKind'}
+        name: {type: string, description: Empty for the kind `clients`.}
+        bytes: {type: integer, format: int64}
+        holders: {type: integer, description: Number of holders in the group.}
+
+    Holder:
+      type: object
+      required: [kind, name, group_kind, group, bytes, messages, limited]
+      properties:
+        kind:
+          type: string
+          description: '`retained` and `delayed` are the messages of one publisher. `node` is the queue for another node.'
+          enum: [client, retained, delayed, stream, connector, node]
+          x-enum-varnames: [HolderClient, HolderRetained, HolderDelayed, HolderStream, HolderConnector, HolderNode]
+        name: {type: string, description: 'A client ID, or the name of a stream, connector or node. A node that is no longer a member has its ID instead.'}
+        group_kind: {$ref: '#/components/schemas/HolderGroupKind'}
+        group: {type: string, description: Name of the holder's group.}
+        bytes: {type: integer, format: int64}
+        messages: {type: integer, format: int64}
+        limited: {type: boolean, description: 'Whether the holder has reached its fair share, so that it drops or rejects messages.'}
+
     Queue:
       type: object
       required: [items, total]
@@ -3153,6 +3344,12 @@ components:
         node: {type: string, description: Name of the stream's home node.}
         messages: {type: integer, format: int64}
         bytes: {type: integer, format: int64, description: 'Size of the topics, payloads and properties.'}
+        disk_bytes:
+          type: integer
+          format: int64
+          description: >-
+            Size on the disk of the home node, including overhead. It can be a few seconds old. Absent if it is unknown: the stream is
+            not among the node's 20 largest groups or holders (see `get_usage`), or the node is down or runs an older release.
         first_offset: {type: integer, format: int64, description: 0 if the stream is empty.}
         last_offset: {type: integer, format: int64, description: 0 if the stream is empty.}
         oldest: {type: string, format: date-time, description: Absent if the stream is empty.}
@@ -3162,7 +3359,7 @@ components:
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`. Absent if the stream has no definition.', x-go-type-skip-optional-pointer: true}
       example:
         {name: plant, filters: ['sensors/#'], max_age: 30d, max_size: 1GB, max_age_seconds: 2592000, max_size_bytes: 1073741824, source: api, state: recording,
-         node: lacewing@10.0.0.1, messages: 86400, bytes: 4320000, first_offset: 1, last_offset: 86400, oldest: '2026-12-25T08:00:00Z',
+         node: lacewing@10.0.0.1, messages: 86400, bytes: 4320000, disk_bytes: 8640000, first_offset: 1, last_offset: 86400, oldest: '2026-12-25T08:00:00Z',
          newest: '2026-12-26T07:59:59Z', readers: 2, gaps: 0}
 
     StreamList:

@@ -20,7 +20,7 @@ func TestStreamsInACluster(t *testing.T) {
 	nodes, server := testnode.Cluster(t, settings, settings, settings), newReceiver(t)
 	await(t, nodes[0], "state recording", "streams", "show", "file")
 	run(t, nodes[1], "created stream plant", "streams", "add", "plant", "s/#")
-	run(t, nodes[2], "more than half of store.max_bytes", "streams", "set", "plant", "--max-size", "1TB")
+	run(t, nodes[2], "may not fit into the", "streams", "set", "plant", "--max-size", "1TB")
 	for _, n := range nodes {
 		testnode.Connect(t, n.Address(), "p").Say("s/1", 2, n.Name()[:2])
 		await(t, nodes[0], n.Name()[:2], "streams", "read", "s/#")

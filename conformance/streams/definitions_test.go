@@ -166,12 +166,12 @@ func TestAmbiguousUnitsAreRefused(t *testing.T) {
 func TestWarningsAboutDefinitions(t *testing.T) {
 	t.Parallel()
 	b := testnode.Start(t, "store.max_bytes=100MB")
-	run(t, b, "created", "streams", "add", "a", "a/#", "--max-size", "30MB")
+	run(t, b, "created", "streams", "add", "a", "a/#", "--max-size", "20MB")
 	if check(t, b, "warning", "streams", "show", "a") == nil {
 		t.Error("a stream that fits has a warning")
 	}
-	run(t, b, "add up to 60 MB, which is more than half of store.max_bytes (100 MB)", "streams", "add", "b", "b/#", "--max-size", "30MB")
-	run(t, b, "add up to 60 MB", "streams", "show", "a")
+	run(t, b, "add up to 40 MB, which can take twice as much on disk and may not fit into the", "streams", "add", "b", "b/#", "--max-size", "20MB")
+	run(t, b, "add up to 40 MB", "streams", "show", "a")
 	run(t, b, "has no size limit", "streams", "set", "b", "--max-size", "0")
 	run(t, b, "contains a comma", "streams", "set", "a", "--filter", "a/1,a/2")
 	run(t, b, "trailing space", "streams", "set", "a", "--filter", "a/1 ")

@@ -30,7 +30,9 @@ const pluginViews = new Map<string, ViewName>([
 
 /** Returns the view that deals with an alarm. Alarms about queues are shared by all connectors, but sinks have their own view. */
 function alarmView(id: string): ViewName | undefined {
-	const view = alarmViews.get(id.split('.')[0]!)
+	const alarm = id.split('.')[0]!
+	if (alarm === 'store_large_queues' || alarm === 'pool_limit') return 'usage'
+	const view = alarmViews.get(alarm)
 	return view === 'connectors' && /[./]sink\//.test(id) ? 'sinks' : view
 }
 
@@ -46,6 +48,9 @@ export function next({ kind, client_id, username, topic, name = '' }: Alert): { 
 			return username ? { href: to('events', '', { username }), text: step.user } : { href: to('events', '', { kind: 'refused_login' }), text: step.events }
 		case 'refused_topics':
 			return client_id ? { href: to('explain', '', { publisher: client_id, topic }), text: step.why } : { href: to('events', '', { kind: 'refused_publish' }), text: step.events }
+		case 'disk_full':
+		case 'memory_high':
+			return { href: to('usage', '', { resource: kind === 'memory_high' ? 'memory' : undefined }), text: step.page(t.menu.usage) }
 		case 'certificate_ends':
 			return { href: to('certificates'), text: step.certificates }
 		case 'plugin_unhealthy':

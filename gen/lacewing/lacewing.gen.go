@@ -619,6 +619,66 @@ func (e FigureUnit) Valid() bool {
 	}
 }
 
+// Defines values for HolderKind.
+const (
+	HolderClient    HolderKind = "client"
+	HolderConnector HolderKind = "connector"
+	HolderDelayed   HolderKind = "delayed"
+	HolderNode      HolderKind = "node"
+	HolderRetained  HolderKind = "retained"
+	HolderStream    HolderKind = "stream"
+)
+
+// Valid indicates whether the value is a known member of the HolderKind enum.
+func (e HolderKind) Valid() bool {
+	switch e {
+	case HolderClient:
+		return true
+	case HolderConnector:
+		return true
+	case HolderDelayed:
+		return true
+	case HolderNode:
+		return true
+	case HolderRetained:
+		return true
+	case HolderStream:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for HolderGroupKind.
+const (
+	GroupOfClients    HolderGroupKind = "clients"
+	GroupOfConnector  HolderGroupKind = "connector"
+	GroupOfMountpoint HolderGroupKind = "mountpoint"
+	GroupOfNode       HolderGroupKind = "node"
+	GroupOfStream     HolderGroupKind = "stream"
+	GroupOfTenant     HolderGroupKind = "tenant"
+)
+
+// Valid indicates whether the value is a known member of the HolderGroupKind enum.
+func (e HolderGroupKind) Valid() bool {
+	switch e {
+	case GroupOfClients:
+		return true
+	case GroupOfConnector:
+		return true
+	case GroupOfMountpoint:
+		return true
+	case GroupOfNode:
+		return true
+	case GroupOfStream:
+		return true
+	case GroupOfTenant:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for HomeState.
 const (
 	HomeAdopted  HomeState = "adopted"
@@ -2027,6 +2087,49 @@ type DeadLetters struct {
 	Total int `json:"total"`
 }
 
+// DelayedDeleted Example: {"deleted":250}
+type DelayedDeleted struct {
+	// Deleted Number of deleted messages.
+	Deleted int `json:"deleted"`
+}
+
+// DelayedMessage defines model for DelayedMessage.
+type DelayedMessage struct {
+	// At When the message was accepted.
+	At time.Time `json:"at"`
+
+	// Due When the message will be published.
+	Due time.Time `json:"due"`
+
+	// From Client ID of the publisher.
+	From *string `json:"from,omitempty"`
+
+	// Node Name of the node that holds the message.
+	Node string `json:"node"`
+
+	// Payload The payload in Base64, truncated to at most 64 KiB, and to less in a long list. Only `list_delayed_payloads` returns it.
+	Payload *[]byte `json:"payload,omitempty"`
+	Qos     int     `json:"qos"`
+	Retain  bool    `json:"retain"`
+
+	// Size Size of the complete payload, in bytes.
+	Size int `json:"size"`
+
+	// Topic The topic on which the message will be published.
+	Topic string `json:"topic"`
+}
+
+// DelayedMessages Example: {"items":[{"at":"2026-12-26T08:00:00Z","due":"2026-12-26T09:00:00Z","from":"scheduler","node":"lacewing@10.0.0.1","qos":1,"retain":false,"size":2,"topic":"valves/7/close"}],"missing":[],"total":1}
+type DelayedMessages struct {
+	Items []DelayedMessage `json:"items"`
+
+	// Missing Names of the nodes that are down, or whose release cannot list delayed messages.
+	Missing []string `json:"missing"`
+
+	// Total Number of matching messages on the nodes that responded.
+	Total int `json:"total"`
+}
+
 // DescribedSetting defines model for DescribedSetting.
 type DescribedSetting struct {
 	// App The application name under which REST API v3 changes the key. Absent if it cannot.
@@ -2405,6 +2508,47 @@ type History struct {
 	// Step Seconds between two values.
 	Step int `json:"step"`
 }
+
+// Holder defines model for Holder.
+type Holder struct {
+	Bytes int64 `json:"bytes"`
+
+	// Group Name of the holder's group.
+	Group string `json:"group"`
+
+	// GroupKind `clients` is the group of all clients that have neither a tenant nor a mountpoint. Each stream, connector and queue for another node is its own group.
+	GroupKind HolderGroupKind `json:"group_kind"`
+
+	// Kind `retained` and `delayed` are the messages of one publisher. `node` is the queue for another node.
+	Kind HolderKind `json:"kind"`
+
+	// Limited Whether the holder has reached its fair share, so that it drops or rejects messages.
+	Limited  bool  `json:"limited"`
+	Messages int64 `json:"messages"`
+
+	// Name A client ID, or the name of a stream, connector or node. A node that is no longer a member has its ID instead.
+	Name string `json:"name"`
+}
+
+// HolderKind `retained` and `delayed` are the messages of one publisher. `node` is the queue for another node.
+type HolderKind string
+
+// HolderGroup defines model for HolderGroup.
+type HolderGroup struct {
+	Bytes int64 `json:"bytes"`
+
+	// Holders Number of holders in the group.
+	Holders int `json:"holders"`
+
+	// Kind `clients` is the group of all clients that have neither a tenant nor a mountpoint. Each stream, connector and queue for another node is its own group.
+	Kind HolderGroupKind `json:"kind"`
+
+	// Name Empty for the kind `clients`.
+	Name string `json:"name"`
+}
+
+// HolderGroupKind `clients` is the group of all clients that have neither a tenant nor a mountpoint. Each stream, connector and queue for another node is its own group.
+type HolderGroupKind string
 
 // Home A node's journal, with the persistent sessions and queued messages in it.
 type Home struct {
@@ -2794,6 +2938,19 @@ type NodeState struct {
 // NodeStateDurability defines model for NodeState.Durability.
 type NodeStateDurability string
 
+// NodeUsage defines model for NodeUsage.
+type NodeUsage struct {
+	// At When the usage was measured.
+	At time.Time `json:"at"`
+
+	// Disk All sizes are in bytes and include overhead. A message that several holders share is divided among them.
+	Disk ResourceUsage `json:"disk"`
+
+	// Memory All sizes are in bytes and include overhead. A message that several holders share is divided among them.
+	Memory ResourceUsage `json:"memory"`
+	Node   string        `json:"node"`
+}
+
 // NodeValue defines model for NodeValue.
 type NodeValue struct {
 	Node string `json:"node"`
@@ -3024,6 +3181,21 @@ type Replication struct {
 	//
 	// Example: auto
 	Setting string `json:"setting"`
+}
+
+// ResourceUsage All sizes are in bytes and include overhead. A message that several holders share is divided among them.
+type ResourceUsage struct {
+	// Capacity What all holders share. It is 0 for memory, and for a store without a limit.
+	Capacity int64 `json:"capacity"`
+
+	// Groups Largest first.
+	Groups []HolderGroup `json:"groups"`
+
+	// Holders Largest first.
+	Holders []Holder `json:"holders"`
+
+	// Used What all holders have together.
+	Used int64 `json:"used"`
 }
 
 // Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. An `admin` can do everything.
@@ -3469,10 +3641,13 @@ type StoredMessage struct {
 	Topic string `json:"topic"`
 }
 
-// Stream Example: {"bytes":4320000,"filters":["sensors/#"],"first_offset":1,"gaps":0,"last_offset":86400,"max_age":"30d","max_age_seconds":2592000,"max_size":"1GB","max_size_bytes":1073741824,"messages":86400,"name":"plant","newest":"2026-12-26T07:59:59Z","node":"lacewing@10.0.0.1","oldest":"2026-12-25T08:00:00Z","readers":2,"source":"api","state":"recording"}
+// Stream Example: {"bytes":4320000,"disk_bytes":8640000,"filters":["sensors/#"],"first_offset":1,"gaps":0,"last_offset":86400,"max_age":"30d","max_age_seconds":2592000,"max_size":"1GB","max_size_bytes":1073741824,"messages":86400,"name":"plant","newest":"2026-12-26T07:59:59Z","node":"lacewing@10.0.0.1","oldest":"2026-12-25T08:00:00Z","readers":2,"source":"api","state":"recording"}
 type Stream struct {
 	// Bytes Size of the topics, payloads and properties.
 	Bytes int64 `json:"bytes"`
+
+	// DiskBytes Size on the disk of the home node, including overhead. It can be a few seconds old. Absent if it is unknown: the stream is not among the node's 20 largest groups or holders (see `get_usage`), or the node is down or runs an older release.
+	DiskBytes *int64 `json:"disk_bytes,omitempty"`
 
 	// Etag The ETag with its quotes, to send as `If-Match`. Absent if the stream has no definition.
 	Etag string `json:"etag,omitempty"`
@@ -3849,6 +4024,15 @@ type Troubles struct {
 	Subscriptions int64   `json:"subscriptions"`
 }
 
+// Usage Example: {"items":[{"at":"2026-12-26T08:00:00Z","disk":{"capacity":7086696038,"groups":[{"bytes":4294967296,"holders":120,"kind":"tenant","name":"acme"},{"bytes":1073741824,"holders":1,"kind":"stream","name":"plant"}],"holders":[{"bytes":4290000000,"group":"acme","group_kind":"tenant","kind":"client","limited":true,"messages":9000000,"name":"archiver"},{"bytes":1073741824,"group":"plant","group_kind":"stream","kind":"stream","limited":false,"messages":5000000,"name":"plant"}],"used":5368709120},"memory":{"capacity":0,"groups":[{"bytes":2097152,"holders":120,"kind":"tenant","name":"acme"}],"holders":[{"bytes":1048576,"group":"acme","group_kind":"tenant","kind":"delayed","limited":false,"messages":4000,"name":"scheduler"}],"used":2097152},"node":"lacewing@10.0.0.1"}],"missing":["lacewing@10.0.0.2"]}
+type Usage struct {
+	// Items Sorted by node name.
+	Items []NodeUsage `json:"items"`
+
+	// Missing Names of the nodes that are down, or whose release cannot report its usage.
+	Missing []string `json:"missing"`
+}
+
 // UserAccess Example: {"rules":[{"action":"all","permission":"allow","topic":"dev/${username}/#"}],"username":"pump1"}
 type UserAccess struct {
 	// Etag The ETag with its quotes, to send as `If-Match`. It is ignored in a request body.
@@ -3937,6 +4121,12 @@ type ConnectorName = string
 
 // Cursor defines model for cursor.
 type Cursor = string
+
+// DelayedFilter defines model for delayed_filter.
+type DelayedFilter = string
+
+// DelayedPublisher defines model for delayed_publisher.
+type DelayedPublisher = string
 
 // Limit defines model for limit.
 type Limit = int
@@ -4141,6 +4331,39 @@ type ListDeadLettersParams struct {
 
 	// Cursor The `next` value of the previous page.
 	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
+}
+
+// DeleteDelayedParams defines parameters for DeleteDelayed.
+type DeleteDelayedParams struct {
+	// Filter A filter for the topic on which a message will be published, without `$delayed/SECONDS/`. `#` does not match topics that begin with `$`.
+	Filter *DelayedFilter `form:"filter,omitempty" json:"filter,omitempty"`
+
+	// ClientId Client ID of the publisher.
+	ClientId *DelayedPublisher `form:"client_id,omitempty" json:"client_id,omitempty"`
+}
+
+// ListDelayedParams defines parameters for ListDelayed.
+type ListDelayedParams struct {
+	// Filter A filter for the topic on which a message will be published, without `$delayed/SECONDS/`. `#` does not match topics that begin with `$`.
+	Filter *DelayedFilter `form:"filter,omitempty" json:"filter,omitempty"`
+
+	// ClientId Client ID of the publisher.
+	ClientId *DelayedPublisher `form:"client_id,omitempty" json:"client_id,omitempty"`
+
+	// Limit Maximum number of rows.
+	Limit *Top `form:"limit,omitempty" json:"limit,omitempty"`
+}
+
+// ListDelayedPayloadsParams defines parameters for ListDelayedPayloads.
+type ListDelayedPayloadsParams struct {
+	// Filter A filter for the topic on which a message will be published, without `$delayed/SECONDS/`. `#` does not match topics that begin with `$`.
+	Filter *DelayedFilter `form:"filter,omitempty" json:"filter,omitempty"`
+
+	// ClientId Client ID of the publisher.
+	ClientId *DelayedPublisher `form:"client_id,omitempty" json:"client_id,omitempty"`
+
+	// Limit Maximum number of rows.
+	Limit *Top `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
 // DeleteDeviceUserParams defines parameters for DeleteDeviceUser.
@@ -4443,6 +4666,12 @@ type BrowseTopicsParams struct {
 
 	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+}
+
+// GetUsageParams defines parameters for GetUsage.
+type GetUsageParams struct {
+	// Node Query only this node. The default is all nodes.
+	Node *Node `form:"node,omitempty" json:"node,omitempty"`
 }
 
 // PutAccessRulesJSONRequestBody defines body for PutAccessRules for application/json ContentType.
@@ -5143,6 +5372,27 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /connectors/{kind}/{name}/dead_letters/retry (the `RetryDeadLetters` operationId).
 	RetryDeadLetters(ctx context.Context, kind ConnectorKind, name ConnectorName, body RetryDeadLettersJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteDelayed Delete delayed messages
+	//
+	// Deletes the matching messages on all nodes, so that they are never published. At least one of `filter` and `client_id` is required. If a node does not confirm the deletion, the response is 503 and names that node. The other nodes have then deleted their messages, and the request can be repeated.
+	//
+	// Corresponds with DELETE /delayed (the `DeleteDelayed` operationId).
+	DeleteDelayed(ctx context.Context, params *DeleteDelayedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListDelayed List delayed messages
+	//
+	// Returns the delayed messages of all nodes that are due first. Payloads are not included.
+	//
+	// Corresponds with GET /delayed (the `ListDelayed` operationId).
+	ListDelayed(ctx context.Context, params *ListDelayedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListDelayedPayloads List delayed messages with their payloads
+	//
+	// Returns the same messages as `list_delayed`, with their payloads. Reading them does not change them.
+	//
+	// Corresponds with GET /delayed/payloads (the `ListDelayedPayloads` operationId).
+	ListDelayedPayloads(ctx context.Context, params *ListDelayedPayloadsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// DeleteDeviceUser Delete a device user
 	//
@@ -5921,7 +6171,7 @@ type ClientInterface interface {
 
 	// TopClients List the top clients by a metric
 	//
-	// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
+	// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted. The ranking by `queue`, `age` or `dropped` is current for up to 100,000 sessions per node. Any other ranking can be about ten seconds old.
 	//
 	// Corresponds with GET /top/clients (the `TopClients` operationId).
 	TopClients(ctx context.Context, params *TopClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -5946,6 +6196,13 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /troubles (the `ListTroubles` operationId).
 	ListTroubles(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetUsage List the largest holders of disk and memory
+	//
+	// Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
+	//
+	// Corresponds with GET /usage (the `GetUsage` operationId).
+	GetUsage(ctx context.Context, params *GetUsageParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 }
 
 // GetAccessRules Get the access rules
@@ -7067,6 +7324,57 @@ func (c *APIClient) RetryDeadLettersWithBody(ctx context.Context, kind Connector
 // Corresponds with POST /connectors/{kind}/{name}/dead_letters/retry (the `RetryDeadLetters` operationId).
 func (c *APIClient) RetryDeadLetters(ctx context.Context, kind ConnectorKind, name ConnectorName, body RetryDeadLettersJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewRetryDeadLettersRequest(c.Server, kind, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteDelayed Delete delayed messages
+//
+// Deletes the matching messages on all nodes, so that they are never published. At least one of `filter` and `client_id` is required. If a node does not confirm the deletion, the response is 503 and names that node. The other nodes have then deleted their messages, and the request can be repeated.
+//
+// Corresponds with DELETE /delayed (the `DeleteDelayed` operationId).
+func (c *APIClient) DeleteDelayed(ctx context.Context, params *DeleteDelayedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteDelayedRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListDelayed List delayed messages
+//
+// Returns the delayed messages of all nodes that are due first. Payloads are not included.
+//
+// Corresponds with GET /delayed (the `ListDelayed` operationId).
+func (c *APIClient) ListDelayed(ctx context.Context, params *ListDelayedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListDelayedRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListDelayedPayloads List delayed messages with their payloads
+//
+// Returns the same messages as `list_delayed`, with their payloads. Reading them does not change them.
+//
+// Corresponds with GET /delayed/payloads (the `ListDelayedPayloads` operationId).
+func (c *APIClient) ListDelayedPayloads(ctx context.Context, params *ListDelayedPayloadsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListDelayedPayloadsRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -8824,7 +9132,7 @@ func (c *APIClient) PutTenant(ctx context.Context, tenant TenantName, body PutTe
 
 // TopClients List the top clients by a metric
 //
-// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
+// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted. The ranking by `queue`, `age` or `dropped` is current for up to 100,000 sessions per node. Any other ranking can be about ten seconds old.
 //
 // Corresponds with GET /top/clients (the `TopClients` operationId).
 func (c *APIClient) TopClients(ctx context.Context, params *TopClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -8880,6 +9188,23 @@ func (c *APIClient) BrowseTopics(ctx context.Context, params *BrowseTopicsParams
 // Corresponds with GET /troubles (the `ListTroubles` operationId).
 func (c *APIClient) ListTroubles(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewListTroublesRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetUsage List the largest holders of disk and memory
+//
+// Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
+//
+// Corresponds with GET /usage (the `GetUsage` operationId).
+func (c *APIClient) GetUsage(ctx context.Context, params *GetUsageParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetUsageRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -11097,6 +11422,228 @@ func NewRetryDeadLettersRequestWithBody(server string, kind ConnectorKind, name 
 	}
 
 	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewDeleteDelayedRequest constructs an http.Request for the DeleteDelayed method
+func NewDeleteDelayedRequest(server string, params *DeleteDelayedParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/delayed")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Filter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", *params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.ClientId != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "client_id", *params.ClientId, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListDelayedRequest constructs an http.Request for the ListDelayed method
+func NewListDelayedRequest(server string, params *ListDelayedParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/delayed")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Filter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", *params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.ClientId != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "client_id", *params.ClientId, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListDelayedPayloadsRequest constructs an http.Request for the ListDelayedPayloads method
+func NewListDelayedPayloadsRequest(server string, params *ListDelayedPayloadsParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/delayed/payloads")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Filter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", *params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.ClientId != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "client_id", *params.ClientId, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
 
 	return req, nil
 }
@@ -14942,6 +15489,60 @@ func NewListTroublesRequest(server string) (*http.Request, error) {
 	return req, nil
 }
 
+// NewGetUsageRequest constructs an http.Request for the GetUsage method
+func NewGetUsageRequest(server string, params *GetUsageParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/usage")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Node != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "node", *params.Node, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 func (c *APIClient) applyEditors(ctx context.Context, req *http.Request, additionalEditors []RequestEditorFn) error {
 	for _, r := range c.RequestEditors {
 		if err := r(ctx, req); err != nil {
@@ -15538,6 +16139,33 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with POST /connectors/{kind}/{name}/dead_letters/retry (the `RetryDeadLetters` operationId).
 	RetryDeadLettersWithResponse(ctx context.Context, kind ConnectorKind, name ConnectorName, body RetryDeadLettersJSONRequestBody, reqEditors ...RequestEditorFn) (*RetryDeadLettersResponse, error)
+
+	// DeleteDelayedWithResponse Delete delayed messages
+	//
+	// Deletes the matching messages on all nodes, so that they are never published. At least one of `filter` and `client_id` is required. If a node does not confirm the deletion, the response is 503 and names that node. The other nodes have then deleted their messages, and the request can be repeated.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /delayed (the `DeleteDelayed` operationId).
+	DeleteDelayedWithResponse(ctx context.Context, params *DeleteDelayedParams, reqEditors ...RequestEditorFn) (*DeleteDelayedResponse, error)
+
+	// ListDelayedWithResponse List delayed messages
+	//
+	// Returns the delayed messages of all nodes that are due first. Payloads are not included.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /delayed (the `ListDelayed` operationId).
+	ListDelayedWithResponse(ctx context.Context, params *ListDelayedParams, reqEditors ...RequestEditorFn) (*ListDelayedResponse, error)
+
+	// ListDelayedPayloadsWithResponse List delayed messages with their payloads
+	//
+	// Returns the same messages as `list_delayed`, with their payloads. Reading them does not change them.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /delayed/payloads (the `ListDelayedPayloads` operationId).
+	ListDelayedPayloadsWithResponse(ctx context.Context, params *ListDelayedPayloadsParams, reqEditors ...RequestEditorFn) (*ListDelayedPayloadsResponse, error)
 
 	// DeleteDeviceUserWithResponse Delete a device user
 	//
@@ -16412,7 +17040,7 @@ type ClientWithResponsesInterface interface {
 
 	// TopClientsWithResponse List the top clients by a metric
 	//
-	// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
+	// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted. The ranking by `queue`, `age` or `dropped` is current for up to 100,000 sessions per node. Any other ranking can be about ten seconds old.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -16445,6 +17073,15 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /troubles (the `ListTroubles` operationId).
 	ListTroublesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListTroublesResponse, error)
+
+	// GetUsageWithResponse List the largest holders of disk and memory
+	//
+	// Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /usage (the `GetUsage` operationId).
+	GetUsageWithResponse(ctx context.Context, params *GetUsageParams, reqEditors ...RequestEditorFn) (*GetUsageResponse, error)
 }
 
 type GetAccessRulesResponse struct {
@@ -19028,6 +19665,171 @@ func (r RetryDeadLettersResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r RetryDeadLettersResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteDelayedResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *DelayedDeleted
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r DeleteDelayedResponse) GetJSON200() *DelayedDeleted {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r DeleteDelayedResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r DeleteDelayedResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteDelayedResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteDelayedResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteDelayedResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteDelayedResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListDelayedResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *DelayedMessages
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListDelayedResponse) GetJSON200() *DelayedMessages {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListDelayedResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListDelayedResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListDelayedResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListDelayedResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListDelayedResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListDelayedResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListDelayedPayloadsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *DelayedMessages
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListDelayedPayloadsResponse) GetJSON200() *DelayedMessages {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListDelayedPayloadsResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListDelayedPayloadsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListDelayedPayloadsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListDelayedPayloadsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListDelayedPayloadsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListDelayedPayloadsResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -23395,6 +24197,68 @@ func (r ListTroublesResponse) ContentType() string {
 	return ""
 }
 
+type GetUsageResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Usage
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetUsageResponse) GetJSON200() *Usage {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r GetUsageResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetUsageResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetUsageResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r GetUsageResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetUsageResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetUsageResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetUsageResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 // GetAccessRulesWithResponse Get the access rules
 //
 // Returns the cluster's rules, or the rules of the responding node if the nodes use their own ACL files. It also says which rules each node has in effect.
@@ -24324,6 +25188,51 @@ func (c *ClientWithResponses) RetryDeadLettersWithResponse(ctx context.Context, 
 		return nil, err
 	}
 	return ParseRetryDeadLettersResponse(rsp)
+}
+
+// DeleteDelayedWithResponse Delete delayed messages
+//
+// Deletes the matching messages on all nodes, so that they are never published. At least one of `filter` and `client_id` is required. If a node does not confirm the deletion, the response is 503 and names that node. The other nodes have then deleted their messages, and the request can be repeated.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /delayed (the `DeleteDelayed` operationId).
+func (c *ClientWithResponses) DeleteDelayedWithResponse(ctx context.Context, params *DeleteDelayedParams, reqEditors ...RequestEditorFn) (*DeleteDelayedResponse, error) {
+	rsp, err := c.DeleteDelayed(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteDelayedResponse(rsp)
+}
+
+// ListDelayedWithResponse List delayed messages
+//
+// Returns the delayed messages of all nodes that are due first. Payloads are not included.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /delayed (the `ListDelayed` operationId).
+func (c *ClientWithResponses) ListDelayedWithResponse(ctx context.Context, params *ListDelayedParams, reqEditors ...RequestEditorFn) (*ListDelayedResponse, error) {
+	rsp, err := c.ListDelayed(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListDelayedResponse(rsp)
+}
+
+// ListDelayedPayloadsWithResponse List delayed messages with their payloads
+//
+// Returns the same messages as `list_delayed`, with their payloads. Reading them does not change them.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /delayed/payloads (the `ListDelayedPayloads` operationId).
+func (c *ClientWithResponses) ListDelayedPayloadsWithResponse(ctx context.Context, params *ListDelayedPayloadsParams, reqEditors ...RequestEditorFn) (*ListDelayedPayloadsResponse, error) {
+	rsp, err := c.ListDelayedPayloads(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListDelayedPayloadsResponse(rsp)
 }
 
 // DeleteDeviceUserWithResponse Delete a device user
@@ -25781,7 +26690,7 @@ func (c *ClientWithResponses) PutTenantWithResponse(ctx context.Context, tenant 
 
 // TopClientsWithResponse List the top clients by a metric
 //
-// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
+// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted. The ranking by `queue`, `age` or `dropped` is current for up to 100,000 sessions per node. Any other ranking can be about ten seconds old.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -25837,6 +26746,21 @@ func (c *ClientWithResponses) ListTroublesWithResponse(ctx context.Context, reqE
 		return nil, err
 	}
 	return ParseListTroublesResponse(rsp)
+}
+
+// GetUsageWithResponse List the largest holders of disk and memory
+//
+// Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /usage (the `GetUsage` operationId).
+func (c *ClientWithResponses) GetUsageWithResponse(ctx context.Context, params *GetUsageParams, reqEditors ...RequestEditorFn) (*GetUsageResponse, error) {
+	rsp, err := c.GetUsage(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetUsageResponse(rsp)
 }
 
 // ParseGetAccessRulesResponse parses an HTTP response from a GetAccessRulesWithResponse call
@@ -27772,6 +28696,126 @@ func ParseRetryDeadLettersResponse(rsp *http.Response) (*RetryDeadLettersRespons
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteDelayedResponse parses an HTTP response from a DeleteDelayedWithResponse call
+func ParseDeleteDelayedResponse(rsp *http.Response) (*DeleteDelayedResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteDelayedResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest DelayedDeleted
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListDelayedResponse parses an HTTP response from a ListDelayedWithResponse call
+func ParseListDelayedResponse(rsp *http.Response) (*ListDelayedResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListDelayedResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest DelayedMessages
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListDelayedPayloadsResponse parses an HTTP response from a ListDelayedPayloadsWithResponse call
+func ParseListDelayedPayloadsResponse(rsp *http.Response) (*ListDelayedPayloadsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListDelayedPayloadsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest DelayedMessages
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
 
 	}
 
@@ -31032,6 +32076,53 @@ func ParseListTroublesResponse(rsp *http.Response) (*ListTroublesResponse, error
 	return response, nil
 }
 
+// ParseGetUsageResponse parses an HTTP response from a GetUsageWithResponse call
+func ParseGetUsageResponse(rsp *http.Response) (*GetUsageResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetUsageResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Usage
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
 	// GetAccessRules Get the access rules
@@ -31169,6 +32260,15 @@ type ServerInterface interface {
 	// RetryDeadLetters Retry dead letters
 	// (POST /connectors/{kind}/{name}/dead_letters/retry)
 	RetryDeadLetters(ctx echo.Context, kind ConnectorKind, name ConnectorName) error
+	// DeleteDelayed Delete delayed messages
+	// (DELETE /delayed)
+	DeleteDelayed(ctx echo.Context, params DeleteDelayedParams) error
+	// ListDelayed List delayed messages
+	// (GET /delayed)
+	ListDelayed(ctx echo.Context, params ListDelayedParams) error
+	// ListDelayedPayloads List delayed messages with their payloads
+	// (GET /delayed/payloads)
+	ListDelayedPayloads(ctx echo.Context, params ListDelayedPayloadsParams) error
 	// DeleteDeviceUser Delete a device user
 	// (DELETE /device_users)
 	DeleteDeviceUser(ctx echo.Context, params DeleteDeviceUserParams) error
@@ -31400,6 +32500,9 @@ type ServerInterface interface {
 	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx echo.Context) error
+	// GetUsage List the largest holders of disk and memory
+	// (GET /usage)
+	GetUsage(ctx echo.Context, params GetUsageParams) error
 }
 
 // ServerInterfaceWrapper converts echo contexts to parameters.
@@ -32248,6 +33351,95 @@ func (w *ServerInterfaceWrapper) RetryDeadLetters(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.RetryDeadLetters(ctx, kind, name)
+	return err
+}
+
+// DeleteDelayed converts echo context to params.
+func (w *ServerInterfaceWrapper) DeleteDelayed(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params DeleteDelayedParams
+	// ------------- Optional query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// ------------- Optional query parameter "client_id" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "client_id", ctx.QueryParams(), &params.ClientId, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter client_id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.DeleteDelayed(ctx, params)
+	return err
+}
+
+// ListDelayed converts echo context to params.
+func (w *ServerInterfaceWrapper) ListDelayed(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListDelayedParams
+	// ------------- Optional query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// ------------- Optional query parameter "client_id" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "client_id", ctx.QueryParams(), &params.ClientId, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter client_id: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListDelayed(ctx, params)
+	return err
+}
+
+// ListDelayedPayloads converts echo context to params.
+func (w *ServerInterfaceWrapper) ListDelayedPayloads(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListDelayedPayloadsParams
+	// ------------- Optional query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// ------------- Optional query parameter "client_id" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "client_id", ctx.QueryParams(), &params.ClientId, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter client_id: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListDelayedPayloads(ctx, params)
 	return err
 }
 
@@ -33741,6 +34933,24 @@ func (w *ServerInterfaceWrapper) ListTroubles(ctx echo.Context) error {
 	return err
 }
 
+// GetUsage converts echo context to params.
+func (w *ServerInterfaceWrapper) GetUsage(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params GetUsageParams
+	// ------------- Optional query parameter "node" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "node", ctx.QueryParams(), &params.Node, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter node: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetUsage(ctx, params)
+	return err
+}
+
 // This is a simple interface which specifies echo.Route addition functions which
 // are present on both echo.Echo and echo.Group, since we want to allow using
 // either of them for path registration
@@ -33833,6 +35043,9 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/connectors/:kind/:name/dead_letters", wrapper.ListDeadLetters, options.OperationMiddlewares["list_dead_letters"]...)
 	router.POST(options.BaseURL+"/connectors/:kind/:name/dead_letters/delete", wrapper.DeleteDeadLetters, options.OperationMiddlewares["delete_dead_letters"]...)
 	router.POST(options.BaseURL+"/connectors/:kind/:name/dead_letters/retry", wrapper.RetryDeadLetters, options.OperationMiddlewares["retry_dead_letters"]...)
+	router.DELETE(options.BaseURL+"/delayed", wrapper.DeleteDelayed, options.OperationMiddlewares["delete_delayed"]...)
+	router.GET(options.BaseURL+"/delayed", wrapper.ListDelayed, options.OperationMiddlewares["list_delayed"]...)
+	router.GET(options.BaseURL+"/delayed/payloads", wrapper.ListDelayedPayloads, options.OperationMiddlewares["list_delayed_payloads"]...)
 	router.DELETE(options.BaseURL+"/device_users", wrapper.DeleteDeviceUser, options.OperationMiddlewares["delete_device_user"]...)
 	router.GET(options.BaseURL+"/device_users", wrapper.ListDeviceUsers, options.OperationMiddlewares["list_device_users"]...)
 	router.POST(options.BaseURL+"/device_users", wrapper.AddDeviceUser, options.OperationMiddlewares["add_device_user"]...)
@@ -33910,6 +35123,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/top/topics", wrapper.TopTopics, options.OperationMiddlewares["top_topics"]...)
 	router.GET(options.BaseURL+"/topics", wrapper.BrowseTopics, options.OperationMiddlewares["browse_topics"]...)
 	router.GET(options.BaseURL+"/troubles", wrapper.ListTroubles, options.OperationMiddlewares["list_troubles"]...)
+	router.GET(options.BaseURL+"/usage", wrapper.GetUsage, options.OperationMiddlewares["get_usage"]...)
 
 }
 
@@ -37028,6 +38242,189 @@ func (response RetryDeadLetters409JSONResponse) VisitRetryDeadLettersResponse(w 
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteDelayedRequestObject struct {
+	Params DeleteDelayedParams
+}
+
+type DeleteDelayedResponseObject interface {
+	VisitDeleteDelayedResponse(w http.ResponseWriter) error
+}
+
+type DeleteDelayed200JSONResponse DelayedDeleted
+
+func (response DeleteDelayed200JSONResponse) VisitDeleteDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteDelayed400JSONResponse struct{ WrongJSONResponse }
+
+func (response DeleteDelayed400JSONResponse) VisitDeleteDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteDelayed401TextResponse UnauthorizedTextResponse
+
+func (response DeleteDelayed401TextResponse) VisitDeleteDelayedResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type DeleteDelayed403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response DeleteDelayed403JSONResponse) VisitDeleteDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDelayedRequestObject struct {
+	Params ListDelayedParams
+}
+
+type ListDelayedResponseObject interface {
+	VisitListDelayedResponse(w http.ResponseWriter) error
+}
+
+type ListDelayed200JSONResponse DelayedMessages
+
+func (response ListDelayed200JSONResponse) VisitListDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDelayed400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListDelayed400JSONResponse) VisitListDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDelayed401TextResponse UnauthorizedTextResponse
+
+func (response ListDelayed401TextResponse) VisitListDelayedResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListDelayed403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListDelayed403JSONResponse) VisitListDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDelayedPayloadsRequestObject struct {
+	Params ListDelayedPayloadsParams
+}
+
+type ListDelayedPayloadsResponseObject interface {
+	VisitListDelayedPayloadsResponse(w http.ResponseWriter) error
+}
+
+type ListDelayedPayloads200JSONResponse DelayedMessages
+
+func (response ListDelayedPayloads200JSONResponse) VisitListDelayedPayloadsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDelayedPayloads400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListDelayedPayloads400JSONResponse) VisitListDelayedPayloadsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDelayedPayloads401TextResponse UnauthorizedTextResponse
+
+func (response ListDelayedPayloads401TextResponse) VisitListDelayedPayloadsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListDelayedPayloads403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListDelayedPayloads403JSONResponse) VisitListDelayedPayloadsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -42180,6 +43577,81 @@ func (response ListTroubles403JSONResponse) VisitListTroublesResponse(w http.Res
 	return err
 }
 
+type GetUsageRequestObject struct {
+	Params GetUsageParams
+}
+
+type GetUsageResponseObject interface {
+	VisitGetUsageResponse(w http.ResponseWriter) error
+}
+
+type GetUsage200JSONResponse Usage
+
+func (response GetUsage200JSONResponse) VisitGetUsageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetUsage400JSONResponse struct{ WrongJSONResponse }
+
+func (response GetUsage400JSONResponse) VisitGetUsageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetUsage401TextResponse UnauthorizedTextResponse
+
+func (response GetUsage401TextResponse) VisitGetUsageResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetUsage403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetUsage403JSONResponse) VisitGetUsageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetUsage404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetUsage404JSONResponse) VisitGetUsageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
 	// GetAccessRules Get the access rules
@@ -42317,6 +43789,15 @@ type StrictServerInterface interface {
 	// RetryDeadLetters Retry dead letters
 	// (POST /connectors/{kind}/{name}/dead_letters/retry)
 	RetryDeadLetters(ctx context.Context, request RetryDeadLettersRequestObject) (RetryDeadLettersResponseObject, error)
+	// DeleteDelayed Delete delayed messages
+	// (DELETE /delayed)
+	DeleteDelayed(ctx context.Context, request DeleteDelayedRequestObject) (DeleteDelayedResponseObject, error)
+	// ListDelayed List delayed messages
+	// (GET /delayed)
+	ListDelayed(ctx context.Context, request ListDelayedRequestObject) (ListDelayedResponseObject, error)
+	// ListDelayedPayloads List delayed messages with their payloads
+	// (GET /delayed/payloads)
+	ListDelayedPayloads(ctx context.Context, request ListDelayedPayloadsRequestObject) (ListDelayedPayloadsResponseObject, error)
 	// DeleteDeviceUser Delete a device user
 	// (DELETE /device_users)
 	DeleteDeviceUser(ctx context.Context, request DeleteDeviceUserRequestObject) (DeleteDeviceUserResponseObject, error)
@@ -42548,6 +44029,9 @@ type StrictServerInterface interface {
 	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx context.Context, request ListTroublesRequestObject) (ListTroublesResponseObject, error)
+	// GetUsage List the largest holders of disk and memory
+	// (GET /usage)
+	GetUsage(ctx context.Context, request GetUsageRequestObject) (GetUsageResponseObject, error)
 }
 
 type StrictHandlerFunc func(ctx echo.Context, request any) (any, error)
@@ -44059,6 +45543,81 @@ func (sh *strictHandler) RetryDeadLetters(ctx echo.Context, kind ConnectorKind, 
 		return err
 	} else if validResponse, ok := response.(RetryDeadLettersResponseObject); ok {
 		return validResponse.VisitRetryDeadLettersResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// DeleteDelayed operation middleware
+func (sh *strictHandler) DeleteDelayed(ctx echo.Context, params DeleteDelayedParams) error {
+	var request DeleteDelayedRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteDelayed(ctx.Request().Context(), request.(DeleteDelayedRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteDelayed")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(DeleteDelayedResponseObject); ok {
+		return validResponse.VisitDeleteDelayedResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListDelayed operation middleware
+func (sh *strictHandler) ListDelayed(ctx echo.Context, params ListDelayedParams) error {
+	var request ListDelayedRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListDelayed(ctx.Request().Context(), request.(ListDelayedRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListDelayed")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListDelayedResponseObject); ok {
+		return validResponse.VisitListDelayedResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListDelayedPayloads operation middleware
+func (sh *strictHandler) ListDelayedPayloads(ctx echo.Context, params ListDelayedPayloadsParams) error {
+	var request ListDelayedPayloadsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListDelayedPayloads(ctx.Request().Context(), request.(ListDelayedPayloadsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListDelayedPayloads")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListDelayedPayloadsResponseObject); ok {
+		return validResponse.VisitListDelayedPayloadsResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -46495,644 +48054,700 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 	return nil
 }
 
+// GetUsage operation middleware
+func (sh *strictHandler) GetUsage(ctx echo.Context, params GetUsageParams) error {
+	var request GetUsageRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetUsage(ctx.Request().Context(), request.(GetUsageRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetUsage")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetUsageResponseObject); ok {
+		return validResponse.VisitGetUsageResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // Base64 encoded, compressed with deflate, json marshaled OpenAPI spec.
 // Stored as a slice of fixed-width chunks rather than one concatenated
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7P0Jc+PIkT8Mf5UKrt8Y23+KLamPmdE/Nt5Hfdm97msktWdjZ+YhikCRhAVWsVGA2HS7v/sTlZl1ACiQ",
-	"oKQez3qP8LRIAnVmZeX5y8+jVK3WSgpZ6dHZ59Gal3wlKlHCJ54W01qLUvKVMJ8zodMyX1e5kqOz0dVS",
-	"MPvrZDQe5ebLj7Uot6PxCF8ZubfHo1J8rPNSZKOzqqzFeKTTpVhx0+wql6+FXFTL0dnJeFRt1+ZNXZW5",
-	"XIy+fBmPeJ3l1ZSn2G97GOeSqbUoufnIXj1nuk6XjGuW1OuMV2KaKjnPF8mYqZIlhVrkMukbLXXRGBv/",
-	"5MZ2fPpo5/BU2R3dW74STM1ZRYtlRvHquf3m/P0rdi22O8ajylsOZ16JyHDeyWLLSrEu8pRXImNCVmUu",
-	"NNsslRYs0eJjwnLNFqXglSgn7IMWLK9YpViqikKkFZNi495aizJXWZ7youifAwwknMNclStejc5Guaye",
-	"PBqNzf7nq3o1Ojt288llJRaiDCYkVdZDg+YXVi15xUqRivxGZLC2ht6ErvrGBe3damlLoeuiio8Ff+vr",
-	"k94Me/1dKeajs9G/PfDn8AH+qh+cm+4u8B3fvc5lKnp21m4MrwydwdKzaplrVuX9ZxQbjO6QOUBH5t1R",
-	"/3JUvFyI2HKITxVui9kNfIqlSlY8l7pvLNTYrfalllVe7FmYmZirUuxfE2zrFmuSFrmQ1TTPzDvQ8ppX",
-	"S9+w/30XR4y0q6QUhh1Mr3PZ1zj8tKvdXdT2zPbwF9NKs8/4BRDyNvfshJlzsBEztlTq+hvNzLuGpyQb",
-	"MZua7zz7bY5+7z0RWZW61DGua4aQSPGpStgNL2o3ynUpbnJVa7bmi969p0Z7aPD0yenJoygVZuImTwVc",
-	"mM1NarVPuzRsV55Dox+08NtS5Ks8ct7e8E+GizJZr2bmnpmzUm00yyXOfMeEscFwRJmYc+Bxj4/HZvLI",
-	"nk+Oj48Dbn0S5daFSq8H0It5zIxHfOKrdQEXxXpdbO+NMuLXxQ9m4kwZjgAswDyFBEszNoTKiwJ+0IOv",
-	"jm73aj4tcl0JKXqo0/5qDwjX+FUGckpeaWYaZVxmbK3KauzFmtXHqjqr0jU7+e67h/d4ltS8544Ntw0W",
-	"rKdLXJVDuvwYkebMGZ3nnxxfAX7JXj0fO1kTrrYsK4XWY5YvpDLtsZRrMWHJHxO24lW6NJeg3LJKfKom",
-	"7LLiZcU2ebVkSZ6dJWOWmMbOEpAJqa2zxIg5WvAyXVoS4RWb56LI+ijhYx+XePL48cPHMSahK16JPs6A",
-	"Pw5m2LA0l/AONl0KvprO8yIq+p2zSq3zlOHvAUFpIbUq9YP/86ASq3XSOQ9mGzZLVQiGPUzYOSvEjShw",
-	"gXLNlBRMr3kKfL4U81obOp6JlNdauKc25l8uWS2FTvlaZCz5P4l5Sq36zxrNpmeZHx1//2S8V3+ghdnP",
-	"lGh+Dba0Lris7u2Q0VDUfK5jMhPIKiuhNV8YodwQLK9YIbiukGHhi32LRc3eRdimAe4SMt34YGM3ohSM",
-	"p6lYG33i1xE8aZC7BL5dg/zqQmAlJJfVAILDB1v3YAqtRugNnz6Q4iq1Hior3EI+OD1QPvhiBq/XSmoB",
-	"FoaXqpzlWSZArzfKgZBwLIwwYFTUXMkHf9Oo9g/jii95XtSlwL66967RVeHWLQ1Dy5QwQkBl7ny1gS1x",
-	"toTJ6Mt49FZVL1WNstyvMbxSaFWXaTAy8Sk3SuyX8egCGeuvNxTQn9mGG57+N5GCcGIEEqmqpblyl1yz",
-	"dMnlQmQwwCul3nC5bQ3QXMEP1gXPW0Nrk2p3EEqxlbnE5zwvRMbAdqPZvFQrPLt0cU9YciGqcnt0bthO",
-	"wjTfmstGSHOfV+WW8QXP5YS9KzJRslIYdirMnAwdZshlYXwoLZiZfJC8rpaqzP/eWe9bT+dZKTIhq5wX",
-	"mvFSsFWutVlFVbJNqeTioAH+aN74tSkhN9rEDS9ys91fLD+Ac3yepkLr5+X2ooZ+HTv7TBqvBn6QV2Kl",
-	"R2c/fbamtrORrmemv5nheakoK1hYZGuBLj1a16v1ycjppJ73ocw6KngqNrlc/D8nxxPz/6eGTdYFsi8p",
-	"2OkZ+5wJuR2bo/5lBHwxTw0nFzcP/m009pZK29eXX7AFPTo7HY+00DpX0kzD8DwaNawSTg3a03Ct1jJd",
-	"ivRaZCBQm/n+Mh5teClzuYBPX8ajdWkYTZUjG3Rr1LksHIOmR+g+U3VhDoTGW00D624zW7fcMf1jnpe6",
-	"Ygmw9sS0pIUeM61KuCC3Xu6GS8G2s9NaBQN5rbQ2XdNgeFnyrflMK9k/P3gguK2rMhfZ/2XHbK5Kp3ro",
-	"b4z4Knqm6/eovxv7TNATbVZPm82N3tFw+GC4SzNzgFbqpq8HSzj9TW/ywvAMmYGBU1bF1uhCGcrz7b4y",
-	"IXORwaqt61mRa8Oq4z136LQzBPM1tp/lwPctUwIlIS8dVYYMjRh0wxhqCajFJbt04o/J58FvfQklop88",
-	"GYzduWrvo1t1OzRLoMEAuuvzi+tYzcx9aEYSMr4L5JPAi7MsN13x4n1w0Oe80KLNYf+U3wjQoNScJYbB",
-	"G/X0RpRmDlZTTWD3E14UU5pS0hAa8VoanY0CHjf5WY46jCZoYb89cLVSEuc3apqdSPg7MeLePsES1tcM",
-	"tiEm7pETxzSfqIkdGQVc7ZOu+I2cfN/kPmhR+qnRasd0Zl2pUmSMnqBuwUaDnEnwdAms6RvN1Eay82ev",
-	"gUVN9qtaPbQEHPTsc3vjnPdLSNPkT42Lk066Id+8KAJCpVUZjz4dmfeObjhccuYWGpmOLoNGzOf3riHz",
-	"6Udo7EtwMbcX6KWhaJY3bDUrvmXXQqzBioXXU2gMsHyBZWItZKaZkoxLJj5V5gIu2Iyn10JmZokV2i6l",
-	"+FSh9GcIipv/zuFSxw4DIpgpVQgOdN8wxHdoJBAjPkdetoawznsoUvSRJbFKw4E1y6sJe7FaV1uzPFLh",
-	"A942laElb8LTYioVfJ8Er8YIm0SWWO8he2N0YcLjvSfEKqddQlmoI/Plkb7O10dqjWzsaK0M7ZYodrVZ",
-	"Ltn+QueGX+Gx96viDGgZPVn1M9YLWu/mYTCb32dWNYxUss0yT5dIbGbZZ2JBTqdDOY1pzDBn0/AYRHFV",
-	"VyxVq5XhJ5Oo+h+uDAyVOtk9zUtQ/Loj+XFphBTkeqlaCbhfz+jA1boCbXYlKp7xio+dqPSNdrxobCli",
-	"VudFdZRLas0cJvSe2nlxx7ssl6EuRuOR+WU0HkEb08am7WIyZmb6ZalWz1xD7quX2CJ8fmqafSWB2/g1",
-	"+atnzMFdN9uau19KoDLYiNHZ6IVhxOiCYQtRaeA+hiPjTT+hGfhb2Mv2YMc5G50enz45On54dHx6dfz9",
-	"2cPjs+Pj/xoFl8Np9zbtIRxNFv3EtJyMWS0zQUKs+QW4hLhBwUlm3lZVa1j7IVamMaxCl1aMypwhm0XV",
-	"PMoA3LJFWBytUoQMq6W16tnrsBRVXUpyuEuUFpX5kJeN21BP2CvwA0swGkhFmmyMcQ/TFA45y2AQJD+Y",
-	"tT6BtLUQ1RQvqKlpdGqlru6aDeWLlpg+D9zEQPKISAghI7FPUg+w/34jvfyK27eb1dCxiogZTuQ+QOUL",
-	"D+o+2Ryb3T063TYgKKnBW1aFOj+aEbJ8ARL36HF6Mj8WT/j3s4fZt98+Mup/j2XgZNTQ64nrBowuOPDe",
-	"BPCTvXVOxk7WBqMhCNtjo2vpejZmP/0MFoX/X/3g334e/fJlMvoytm+ejmNSOtgZIqM4pJOfZUvuDyex",
-	"z/QQrG7fmXceURtmAzqgyNiS3yCvAY7XPpjBoRYVX8R55YsrvkATl2HYH2tVCT1GT5zMgIm+mh+9AfHo",
-	"LsfSabiDCNsoviFB7jJoHHhSYm1pd/UPa4NEhQFqEnE9vZUVdz7VUEfZxZEi4hWvhK4s+yc1yEn/QLrI",
-	"4MUN/JURTbBLs5l5Bfs549qzWnJydS+rgKuHNoHmmC680YiXgoFtks3qiq1LNeOzYssyBWaLTKH7Ea8m",
-	"NO6ylSDny20NDbgN45A3m/2IGhOQAMfhedvDBs/X6yJHDaV1ZNHmvlsb05YE0PdVlIJnWwy9aGzirc4r",
-	"ERJ2YL19/RLHLY5pPMyP9hrYDsR1lisSPnzX93XAjXKay4W3je1q7z0+DAaz4ULM//WnB2dHGnJe7jJz",
-	"HnBC95+nW5K+p3hLjDuJvrmWe+j+GbTYlvkDpgGX8EGS/50u086V2RxLexdezdm6FFrIahxQZhAZwWpZ",
-	"CK1Rkqb4iu627TIeNQT4PfGRB0iu0bvk3MYfGC3YbPF4z6XCUA9f5eAwesTe5E/3q8lx/diM3fCtI67N",
-	"SILzan4xTaWVG37w84UqihlPr/daYnsJ7DQ4Zif/UwhgJ2MJLKCo9bFKTdiP5vY+HnszqGFh/gRaoiAX",
-	"7H6baIzHxNlFld+Ip1xGLKVxQRZpdsYlOLRTCHDPJux8ZjYKuTCGKdXyWqqNvLsiTn3YfqPSVuOtCBPO",
-	"ck2GtF0aOc6LF1oxjkIDRuyTBc56aXr0bcF1T+/4xe6b7ymXV+Yx8CdF43HCJcaRongoPq3zEi+5gcoy",
-	"L2oRj3Jp8BLzq33aza+51qQ+B8vbQ2WqvKJFaE7qzxQugvEkQFM5uPfnucjOjJxrdiRb5ZI8OIYXlKpe",
-	"LFmi8ixNxmy2Nc8kfJ1Pr8UWE1TwPYpBkQumt7oSK8ockTbSuipVwbRKr0XFfp+kVZH8YcLOG3ESEHHN",
-	"pZLblarJW0QmPfCPjEdmFKPxiLo3N3lVmM/2nYEGPlijD9gk/P0O24W/z9f5X6Bt+PQMOsAffC9mnc06",
-	"fSC3TfM0l6rYS4IXitQqHtMRXpZCUBzoq8qan8R8LtLKLqnpZK+hPIjQAtPjbiIME58UmDlhdFEqs7O/",
-	"uz3GrWNMYVWF0FNdr9fg5O/nJ+ZwbpGZCzlXZSowWkpP2Ku50abGGB6bAHknLOWSzQTjWucL2fByOy4T",
-	"tQJ1hxRdHSShzsrs45xC8lnR598h1rOPV12L7W15FfqdgjDSUq3M8tY69nTcGUObNoz820uc2fi9NuOz",
-	"C0ON96/5pUhLDFJtrrx237ulWHOtN6rM9h4Lere/07ufAaSXf6EDUGd59QLzl+68OLat6ALJqALwDNJh",
-	"fBiO+FRhNomVnYiJFkZJsGkm9+JV3GEs9vPY4SnvCrFhomg7IdSf1UbiaOy43inXk70093zjsh6z3EXa",
-	"ew+RkSkgCqoVHxy7fWhM0yESm5dqzGsYQxnRYt7b+MpWipdRT+zWW6JoyiR3MQD15K0GYYgiw5wu9MYy",
-	"5Ciarbi+DgT6OSxyJgpRkT7lRjA6G/1NKzm54Js36Hk7ZHzrPD46s71u20AqzM5YcnMK0TwPzX+tIwKz",
-	"Tgx7uZNF+5/rfIQQ+h5NETLuXJC9VYB37xfeuKWA5ZNKivvbslTVMedGYIsTa9TUiMK0TVvNNSSObpmu",
-	"Vyte5n83V0CDwHQuF0Uj17il1A4fpijLGFP5cYlWW2Rrlm0oVDkw2O8uVDRX5YaXmcim895Eyv88emmf",
-	"Mn8lbCl4hksXJFqPKegix7j1G1GCLnSXweWRS/qDzD/WIuCrsENR6f0uKeOdxlrICFGr0uc9Cj70vebV",
-	"Ek4eZFkw327QbWD/GrZSZGDdbSRAWs4104rNeWlj20CWURKMNja/ryW/DB9IKbDVISNJOUWzMA5RX/X6",
-	"rl1TXv7gpPrxQfqlFpGExfdKAyVYq6gqM8dVbDi+YxqbZV6I5l7QzjVYr83VujUv6cvJ/9FeUBzsQngx",
-	"etECA9KKQm2m3gxw91CIHlucTSvgZWlOIBhE0JGo0msMHfUEOTDzqqMC0ZMUoGYBNQJhKYhOIwLqFTgv",
-	"eoAfEmTDCQVlBXkeJB5BrhH44XKp6/k8TyFukSVka6Q3icXPxILLMbgxrWfIHNX1Gvl+IeZVw+FKN20O",
-	"zMyQX9aKvraGH3VtFhIuENAKzaAhzBkGMdTeY1binWkJ/nppm4NPz22b8OmDbfjLePSUp9fzvChabh0a",
-	"zRmkkVXp0vz9+BTig22OpPl4AmY8/BnjtE5Oj46/vzr59uzUxmmVaqNHZyffPjweU2Zh8OjJ1bF5jh6l",
-	"JNxRWUuJE8WMwiDdk2yZroXTJ1fH39kWOg6BPXf3jCZPt3f0frEr0UnVs/JZI6oRZrAC7asES2MoHQzh",
-	"JV/GI6OwTeeU+hNXl2AL4LICnmVm6RL40WFB4qOznoOwJTLDDRMcTRKdrtvt3vlCi/QY9Pjy4t0blha8",
-	"Laj2z7AvzdbMzcm9M4Gpfy67Ft3LMyEkW5cqFVoPXtI1txl6XULgjMjNk0Ou2YbnVTNBIzD+WJKPjd8w",
-	"Nr8XuvJjtVMDe6deqo0m7Au1AHVuJqqNmVwCp4RSC4Dek+EKAJ62TjwGdmYzaz7WojaM3YjPhnnd0PWv",
-	"c3mtBy6py0QeNi6XX2+Znj/jmYJQXDpow7idZVsXrhX7zXNszX4kPvjLF89L9mea06kxjJtnOm6Btj6V",
-	"W1yADk4ABzR2Cdc2sdnli9vTGFwPsMGxq9DO+D2AP7X4+R7GexhX3XV8C7Ux7Ify4dmVgvvOaL6BipRy",
-	"mQrztz1xY7bmGt2TRP1jS/p4DLC9JEqbux2yB9Jpj6/sCkTDzOHVwBqPmfhkLvv8RkxYkz/yUvhb3wfi",
-	"aAC8UPPm7WMeRnN2LtOizlps7QDCatDRHre9u/mBdmRvVNMd4m1aw9sfbWKdlgGfCHMXAudNvp5aE9kv",
-	"OyThxt4+5fcRWmsd3IMNtZDejsZai9byFW2141GlKl7ssqvMuMTsnqKAzqLxTD2WcWw8undlni0iSSH/",
-	"/BDTPieOFlVl4612utJhZpf26UZgaCwnBA43vGMkiUzMcymyCXiUkzOjTSUYgjDFh5IJS+Z5IZIzI51x",
-	"myWCZu6a7OKYLyLkTV4qaQXMecEXesKSdVEvconvA3uCz60WkC+h2rLkmqwMoR7C17nPJ8E2hl7HMJGX",
-	"pVqdv381GgefKZfEf/Ge2u2kKuG5drGbbnP6ae0y2L8+w08YhPPk4XePxkNMQbgvnT24FlvtUnIItmye",
-	"f2IJPj95e/7mxcTsJnGmBGOLcI4Yf2UdcvgLJWkYSv8j/F+CEblGGIXtIpMtT68hc48ERmpj7OOVhPMJ",
-	"oE1Xt7JQnTdhtKxnE/phkqrV2cl33z0cOXOjecLCDv3bCO79Sk1vzGECI8TN41bK7uRkYhP2U7VacZmZ",
-	"F0GP+BRuxOOT0/5tDNrrso+PSseyMHqz7s4JSMlDHNJRdHmZkAtjIwzESlXmEXUtygHhcJQnZwbVT5dX",
-	"lGzcnEgcdeZcIpII6B84UMT8dJRSinXBU6EZJ9s8Iyv8vfGzji+47+S1BAhk+I1pe1NMjyIeMQZXfZHF",
-	"EKyo/UY2NotxKVUtU2RhwxPZ1XWfF6vRuMUkajnY9ruQwZiDk+qnkA/gyYy58P+pO3hn6cg3eMtso6e1",
-	"3l7Zg90K7txGCeWCVyCPMy1SJVuSs6pnRSA2Y/Y7sCeS1u+rPUr0jrlIn1nEDgcupdbMPR8/yEveZ/pp",
-	"vPyNZvCobdnOaozW+2PD6E4GzsCx02Ec0C3gmDZm527enbAcXdyetnAjYoEJ19O4SfwCYD3QpFMpxtNr",
-	"qTaFMEya28V2Sbx84fZBFZlRgmsZvOHMP2FMK+E5Q+j2Ki+KHIlOd92v4L1jK8F1XYKBceC2DokjsGCW",
-	"EXcIQQegDa7I8eLxjomT708nx5PTybfmgn/4KBr/sIjdep21QpOUX9RcMrsWwyZ6J1yBrAQz/g6rJz1B",
-	"kRW5tisDKjfoLwRvgm6CgUa0GHSD69Ie8+xwdpTLeZEvltWO1mGjZ3UFTuGtqELq7kHEWfFPU9infuA6",
-	"+JkVIHH3ETFc6/EeevEdVL1rLs5ZfDjfNgJuqiLq8nv6BU6HDf8/+IC8+eHqij2eHMdORs9Sej29eSZ6",
-	"so7goWnP5XiZ/90dtFZr5oTBW61toi3MNROrdbUdSMg4CnhjGiPqSzzLDCxTkW7GDAyumqV1WZrBlLzy",
-	"1hHSczAYSy/LXF63XbP9W4xDU3Ka5fr6gOX2hjwlmXkXHPJdogbrXVMk7yxMSdJeC2GoVJtq2dgfuAgc",
-	"A/DUzN6KBa/yG9HZpUOXoxTEC3enwbmnrE0BTFOVMPeUrKteqK84PqnzLdNx8SkQqmQbsGb40zPQodAG",
-	"AIvgaPWWyGhSPA2KQtDD0hm7ZaHQNGmRVgJ0lTa0FZ73gDn7ewduAuRyjR3qF2PO07i63Bdlmcy4TDAV",
-	"xSdX6GD6esISIbMpXWPBs7zMNGU/RjiSNR5d56nRfGYcY5ldQ10LUnhZ92h+DlTPCF0VM5z31RzvXcB9",
-	"hgANm8uVfCQnAfhVEjiQAD+9TzVc8U+v8EdESG2riuLT2skMkVilOAQgmPkRrNowN2rCzGSe47W021/R",
-	"ewV+jHFV6KcSn6ox43BUE+y7AUe2F/86TDaKacbmtyCMjOKTKEOcUqj2lYMYj0iea0CVPelClT235jaA",
-	"wZlx2SsMOgeQRTB7ePL44ZMhKGbOG3kIjnd49F1siqORfUcV/JLdbAn6tjvEvriDHuTJFHAGjSwHuIbg",
-	"oDbM1chbSi4gVSLXPWJXIebVkJ70dQ5CcBM0DKOFSi6ZqtG5la/EhF1A9GbjGQpLXg3wN/Q5heOLG0Dw",
-	"tlE0sr37/KIsVfnMPAhxl4QqHBF/KcJ1r46c4l2wchGx2Gj/JJ6LiqPXkRfFuzmgmuynTIAwaXF/CluY",
-	"ElhtpNKCumSnXsRwmJB0BzqZx7bE3n94evHidZxuQH4keW+AkIiPkyg/4PnUTGwOFZEivK+GRWzVIwhe",
-	"iQMsGY1vCm7YHk1QFPmNoEDJAWOEBKRtjDWjNoi/M/BI3fAiZGUtudvqj/2JTf2juBZizc3AuwP5ixDr",
-	"I/gtNggPFYLCdZZryELq4RNB6YxmdOJZla7PEMfn2PoUYvftNNRMI0dM1bIC/130ClwbNWwPJk64lBDG",
-	"aV+JZ9nSo9NDw1nqtSgtoGW31U1eFNM+WECo9kBkax70cUFRfbnH2P/35s3RK6J6em+sX3vmIeW3dmrc",
-	"ZStdVvaLY2Yv84ULXKNb3om+Vli0n5E9einYmeL2C8R+JbDbd2Vmra+211A+j4UTfIVRXFaOWdlR8KII",
-	"fazwSUnCHyS1Z0eLdzadusvi18sr6w9CuDJft0sh3XsoQgMi9ysFJLBXCLyOigZ67q2cM1PZ9i4RCw6l",
-	"Zte+vs51RSA5rQXC1+MLQ9XAIopjn6E4ZEpUmqnjGXdVERzwmK87FodX4Nm0EJVN22hpAIJnjH5FanMl",
-	"oRpJPhDKQMizIUR//PLab+P1AZKF0tUYcYTxmmuIvGh72XDN5nVRDLyie0KRIeRV6YogxDGW1+paK74N",
-	"gl5LoVVxIzK0OUfXFd6e8mr4ReYd/538fHCj67ZvycaRkLPavn+YE3an3fv21lxb3e2AcnrjUREVL91o",
-	"yOQRpM3RzAE6HiwUUoHk4ZOXgIaAUDH0T4oN4EQMlud6Q5b6DeTgRtlheYv6WWyOx3Cz225DPMz54G3r",
-	"8ym4CPvSJkY69YSmAQruUPfFQEu50gGxu67H3l4+bAstFQ/UIzQJtUMeHWS8sGRO9ouIwfQAj34jRGef",
-	"B5bqKFJAly3KRzHPVuYKN4NmH6xZKI0V+CIKYSCPOZ7VntTOK2+/xXTQev5VlDOgJqXj2jWYrRoxUu3C",
-	"bScN2P3TfRbBHfDiNtRJMZ7BaYDEatG2x0UD3+IWrZ1L+Bfir92BmD1niRE8Eiw8V2zh+syCq3zCjMgC",
-	"F4qTDrQFgoRrLm+kRSGfHY1HtkApRspfW5zyYaGJZsxPbUvmw49i9mdszHy6xAbNn4AC+ks430Cab9jS",
-	"+YZvKTeMwoYIDwhgqsD6ZrToscvQcfOlML5SVOU2l4sJGK1lNjPNNe6RspY6vG1slZH8RuiGIOZNOVCf",
-	"csISqmpi095c1+R9RWugld8E4nLqyiiiS653mfh9yoaNiIIPZjXghNsTS1OCAw1DGbhVbt19Vof76lnY",
-	"oz/T2HWwYXYM4R7SYHzzdlThXsO57m61mVUCaX5wu2W5XGAKoFt3cx3h8uHSTViyrsuFSBrOk866mn3S",
-	"okpYLUF6NhqQ4GWRQ/QZ8LMx08o7FZoSN+KJmWaMKpGANKKjghpRKHiiKbrNEuHfcEUJG7x1WF+qkiFB",
-	"QloQYGH4XrBOUak2RkD3KHMbFwBtXiJngc2QnPO80IRDyMEcXLu5kqOV2AYSfYP4rA3DtAeVNcoFoohR",
-	"ZcXr3HzNM0iYN9cDmjSCT+a3kC/TA42vBmNr5Upe0ojsJxgXfnhPo7PWaRwjPYgjxQ/nWfbSDZAcBaJo",
-	"f3WeZZfNgbtHG983CPruhgOnLN4h5son3UYySyw6UQ9k0X6XUujh7Ty9r/xoDyyYG0BsPkY1fQ0n5ECA",
-	"QytwGz0SsqGCwzZc+p6XajUgwnB3dGEbAuvxX344ffPtf/749OF/PX/056vz6DtyHRP8X1qwjetxwBVO",
-	"2F/yp24sfFsonoXQxN9oBu2BTP2Ua/HkUWMJjFR4W9wI8E3qNjvrQY6Ake1MQ/1G2wm4OD/QB8wHw/y4",
-	"Zv9x+e6tswbZ+dDVX9Yy5eT+ffLILMugiZJsOVxE9O5bv63diGlbLTIkyDMss+mrKkadwyiWTwdR+MYJ",
-	"EQdkrQpbxihed2I/5fkyP+tSZXVqk+3VJh5hm/9d7A6XMgzRyNJ+/0MF8CApvVApL6jsDxEKBD2hGUsS",
-	"RRGCdq/JPwokR/AJofI0pU+ErhmmLLiF9sRPS7Gb1z2zSD1t5+oeAJ9QoAgsI0b6zUWgr2QDrL7Y2e5x",
-	"XopC9MS/vMhBlEnyTFN18aJo5uc0M2YgNOWnLm/8JVa6LU64FN3i7towDOPR+NBwlC87Z37nyz642H7l",
-	"xMYhGYtZyyLsCl/ci7vgucDEoIwSKiJX+3odn35Q2xVhvBDVC823Fy8urwB/7Oahzcuy8JWhry+vWMql",
-	"VHfCZ0uXKk/7EmkAOsbis2kymRupFlAqWEGBIQPtt8MH5ZxgsUHRjz2w5d3sx1bk+Zunt8FtvkbI0ha0",
-	"zop/mq55ei2qKXDDmN2zzBcxq7XP+MRcPXP7aVGd+el1MjfHkLeJsMKVUfQhv8BB9iF6zNgmcarSYe34",
-	"UVOOZneUN6IsXd3uyJrn87mA+FocrQv/wEEiAFIjxZTDYJ0uSYPFt6k3oXvEK3NcewZyLbbe0Qb5bUtw",
-	"4Rg1E07EEhCXzTkBOQtz4pJrsU2Y+FjzgsACqBPg5JxVYrUueIXWEgrnhKE2V4/SNX8HUZ7W73X7o9eL",
-	"8RVbcVTn+bXQFuuY1HtgnaUANXfcCAHoiwCgDN1ot0Q80JvaSM93GgshVh8/TVEkwNpGt1yBvnRoQE34",
-	"xNOK4RNjput0CWDaBD8vM2bDfm+d7h7FAYdcqe1a2LjILk8pBWxM2iYOI+L1MAEHdN4HrphL2tUJs2GM",
-	"aNlo5fegemC60TGxskfkQzjwFoy65bGORTWZ4JD77h6Eh9YFenuDwXOoFxLHHOfFQpV5tVz1w76H+dVL",
-	"rpeIcoM0l+glP338BMW/WVpu11UcA6kfMCCM+ukPPwKM2dnWjIUMe1jMrrcQ122re6LBwi/L7gV9mRfi",
-	"hfVCxwt33iHokQJa7PMDh9KtKZfhAKBk1JTuOUGPumJv3wYDG7X3HXQrKN/WfAY4jrkVTtDL/n+N6rvM",
-	"5QKrBKwI69mJoyeRmmwHRpMKN8e+Su8n4+PjYxyPHlwlKbanEam9f+8GiNx+SHsVs1a0KzbtJr+bEl7B",
-	"sreoAE/u6OzRyalRhPJsdDZ6cvX8x/94aNSxPSUEIV0e7uNjNAuvCcjOosuZ1i26HEJiHvs9P8bw8Z2l",
-	"+fagyiEl9WLKDb/Z7DLEmN2Kyy1WJjcDT1zgTV76s2DejxsrYgCuL7xJgmXl1sh6t0dvtd4rXIseFDW3",
-	"UUMmSDAIWJKaABMMo+3JQ7L7voPAw1a0tR7yLasl1c6a7Ha/u5BCLEY/GrcoK4ZuNh5Z7KuBrgZ/Rp65",
-	"bvx3f3Yd+u8uXdf+OwJF8184eMigfTewL/5kDNkZdIDZdJuYZWwPq6ENUNjKuAGxYlMObPDMV6maFtrS",
-	"bKCC5WKWkkKCdUfTLVQwjCH87h4krhYDvQ+Jy7v3bexq4BaJANZyz2pmolByYTbxjHGXQsd+T3pIwutq",
-	"ObVfJ39AzTJ1fovmc/h9niV/aJfHobH4IN5hh8hPUT/dfvDtNL5HL8qr50D//pf3gZMquKJQRhyt69X6",
-	"JHQanY1SVZYirY6WqtSiC57n3FW7vFPj/b6x3a/fj6TKXtm8AD7DXLs29yVXstHF5wVfDMBH2etla0KU",
-	"BPpApLac//UynHB3n2Y8vRYSszLdg1Z/v83+7EwA6IG2cq/c05zbwjNxjp8amtIItR4bkGVJ1ojHeOim",
-	"heKZGSjWcO4Vfm/LoH67QHmt+e86KFRa2ZA9SDlw52usEqKxip6uqLwrXGfxbJOhV6GD2D3Yvt2eVYzj",
-	"v5CZy7HpoFGptZDMJvqAOBhUqesNGff2k31JQB7AvL+stcvm4tLGLzmhILh08BKJZnwFa96tE2YTlpj4",
-	"VJm7oNgl5vYm3gRmtN5m2owARQyrtzvL499RPIuVeAt2zSmWfTDGNssSFQ/2mlc+Jl5DMDnPMmb0NQot",
-	"KoW5xaUtrQilRGdbRDOpeFXryc/yZ/kPZnpl/2CX8B37B3sjOAAm/+Nn+Y+joyP3P/NsYnV3Gk7C/sEe",
-	"HR+zf7BzayTTbJVrbRpQJaPHJwzfpqFMQU5wr17ZKikQXIkp4Kr0NRpsm2tRFD4smNwetmk7MIfR3Wz/",
-	"8ofXAXy3y2gwvA3Kp9rxeV85vn9C74f48kYkDua4KZVc2BbmqpyBiR5ff2hfh4KF32BFK989zAEDuG2N",
-	"JNuQVNUUMkuxoUfUEFKMbwHzflvL6xoL3821P/hkPfeFmcBajw52Xi1teytRLVU2NUOh1cYGH9NgoKiG",
-	"aQuLWcDxxne0bYJKYE9hnBpf/z7cc4yrqLXwG2lESf/kOQVO2pmLtZCZzxxR0r2pbkRZ8HXwqg2hpV+0",
-	"i8JEcOZvND1gWzBjnZrJhG10nVXIm0iqRQRQVIhxjOD8QclqVudFxXK3q7riRVCG3XbSqs5OxVwiFWqp",
-	"GXCXT1e5hmskHOysLq4dLr0hHx94GkstlyyxOe5Je8soILS7E6j2jz3EsSqpkgi43PE121qhjF7rG7lU",
-	"KzFT2ZaJQgu2VAVFUJrnwnemhbLsxdILVKjYcG25Hkbt6EaDlVLXUPIeUjPA1ZRRuq1jFQBRNKU0+nDx",
-	"sH6yKiE5jLMNZN3PBBOfUiEy30C9XpQ8E1PL/cM2fHwvt+PEg1VwI1OAqVLwqi6FJzoM3GlO1vJ7nC+F",
-	"9mBICe4CxoDYRtaQwIgoqVMqAWDaOzk15OUS28A6/mp+9FZJYb8ialsJx0cqpaYFhyhX04RlYkD6uVED",
-	"FYOf27wXcG7NK6en4SuGQ5DBMehgxeXWXiPIGE6/t4zKYpeZN80Gmh7BMBHWb9O+e7yhTSOP/Y1ioXDt",
-	"jWn56vRjrcp6hU/bua1ExTNecXLWm10nOxGDqCNAI5kYboB1pc19i3HBFb8Wzi9kT7lar+no2C4ophtB",
-	"fWpwpLBMbWRw9dzwvOAzXEJ8jcjJULkoodR6AJeJ9CGFyLS/D0iUhVYD9bp1bfv6I1OLuN2+PuGRRuSY",
-	"u9oQAhNvp6Ald5uAvbh9c4ArI7wLoFPD6kfo2S74GiObkAOjscYzyxGVFHNcL2jQh64jt6E/gIWYv8Pz",
-	"bgbcOr7Q7d8ssE/kJIH8TUciWCvrp28TMzzihEZHcDaKHkca7PfgAPpMvMKuL9w2mi+p4stb3Mngsctg",
-	"M/HBxoaar14Gm2o+v1XVS9rXoOl3wdaar9/A9r5V1bnbXPP1Oe7HC7u/OJQP2g7rndtm8+lC8Owd7rT5",
-	"eGl2+69us81XEJn2xu930EeYRJCJ13bb7YfXyq3Oa7P7F27zYVZIABd+/3E8jgbMx/cBHTiDqvnhSqnX",
-	"RAnBWhMUNj3whsvthScHfM6RBC70D5YqcPaOMminPHUY9eAmDm7pdbSuKhbTwdvlS1SKkGypuHvldSGz",
-	"KKRuMzl/NB5hwKo5GqLaqPLaMAAgMFXuxpPqAX+kOMXdoEDgkNu9Iuiz80sSBGpQzueNKHkxfKWGZKzC",
-	"ztps1V61tA/B6ZwFn31pQJAMGoEP1x4oBGJ8jOR8EwkLcX1N015PEMIeUjegcR4cNFshTEbZgPNuiDqq",
-	"tKice2uE70l9q7z5n5IXQ5iI/shTvzOhOyiAgPNQa3hF8Gshp7Sq1zlxpBLBi6YgsgSfKYo/+MZBmDcS",
-	"JC2QB5yu6PGAcd7Z54Ac5jdrzeuBHnQ1mSDWDQMzfSHpbzRFXxdqgWWyMOr7tqXter0sLz6tCy55Twoq",
-	"ZGHrfSZIiO8u2UJUjUwv0HE21nYmt9Z6BhJfPjdqvHsXwhPXInUlQC3VbiEPVypKuC1B/tB1GYcmse3p",
-	"wfhkqCktRBWOvM/BKtbDqfKyEuu93i9scuwWOpxBbLde+uprd4wAuS1oWHRUDlnnsJL7vfFMtcyrJuuq",
-	"JeEETTFSzcF7W1Dy8SiMY4sQR9z3AT3tj0z7U6nqdeR8LFrQTL1QAnhZRCe7sG33V/+CR7D++O8ghSWx",
-	"KRq1NBPJ8Il44TxhxtCDREp4P/Hf9iMqUH4mdA4pv9DV/QMtUI6qDUVu9Ueo8uT9x1iTRv79EATcvaNs",
-	"0Q/umttYv84BiBJOq5ee7nzxIVVGLj7nzrlzCsKfc12pWNV8TNIePlbiEZHBxnMHu9KtC5geJsGueHk9",
-	"fHhveHkdG5wWZX7ALC/x8VhD5jrohZ+2JRarDQWGDwlwg4WjlsduQ9yY7RJEt1VF0Yet6PE3VRt9b2yN",
-	"6yKAq7MgdtrWpG6DdyNYQvt6Wh+yjGZ4z9R6G1vIpYopQyG3DJIuRWnzwpdqZX7ZOBEvqw2lQOBA0Smi",
-	"ci+Vx42E53NfzQAm1iyGaQMwJqiunCko6gJB9ppxJsWGfgUsW7Kbvnoe5fBqI2PxFPElwQpfmR/SzqKY",
-	"bdABUd7kckEIDtBve40nLMmwQrFUVIoYHwAICJgottBAlcg1q/i12Y+8Au3OPgtwEe1HV+oGH9WeGOkq",
-	"siVTJToT0Zbuy+DCmkLtM5fe5/L4cW4QGbeR4AbFsdo/B4fGGeq9dK2ZT8+xRfPnuW/VfaTYtkqUqzgV",
-	"XfB5xczPHhYznA1aTzHha3DpWUgIm/rXdgv50BWYpAEyyqLh47lGd0wOxWPrIhsQbAP6K9ItzdsHuHUG",
-	"Nrbso4+TAavoxo7H0PS8FmAUKyErwyrZbBvQSKrWUGh9JpY5waQUgmeGJpvAqIYTsSzPGtbrgThaUQtF",
-	"DxPzmeNmaPGYVZ5e98e+fqOZeaCV29ef0nsAIKAqovdIIXgp0f2NzAwWFaYTOLBrECE3ARSJKusV1WKg",
-	"Eaa8XiwrhsKtPau4H6Px6Eah8EX9DTZHr7evbRPmw1+pGfoBmzJnZL37VFiG5JB1hsSZoT4FKwc9xKj6",
-	"dS6vI5Xadkc4k3sFeWVQFLbI5fXk6xX6wEUaNmsQmfvFYgsd2V84cc4LLca9SFmWQLyJKjRN8aIYXpR1",
-	"LUqIlGg2DC4hLIa/Hd5Wb0lANCaiDtEBVwzTD32y0O8+WwPil2TCzuGCS8RHlozJcW/kKV5i+cZKfKr2",
-	"528FUx17BHkc9K5tioFyVogaeXJ8bGM1fU4JOEPM7QygCJlIbY7mIKHQEUdEKHwdAEAPhA81w9IAeaJZ",
-	"guElU4hgkGF+9M48rPuK3FJrIYefoU6UFrzet09mVe6saLrlvX0092uFN1QQFjrbjs5GaT4isHIzsHah",
-	"7xOqA46nwKh8Yl2oLfubmrGTRyenTEmW5kcPR51knAh4DMWZ8vUafbSt0uO7a4vHXEeQwp6tMAioNKKZ",
-	"IZprQTcdBHS4AJEoLKqd91BUVLsOn/vQc1q11CDwa55baDbzOoR+zYPAFQT+kBAmYsToUpgLW7kIPZZX",
-	"B2YjHgJZHjfLgXxIkwW3na9Fb9esj8iCkgux3DZRZBilkwS1WoxEpHdF94zunHFXEP3vPGbmmXu2zeKS",
-	"SLFBg1CLC/QsU5JnCRrVkopfiyms12RAdH+0kkqskjFWYnOEaNGRfcWUJ/uKpXQ1ij3R67C6kbh18/3d",
-	"OSRt3a25I2XMtw3osIjTMOliT9KEB0ysAnBPX5oZZQxU1IJQoXiIsqDNHMacZE8MsB2hjSNacpkVFgcJ",
-	"Iw3iSg0pF7vW/UKhQOAz/fcUyVclFPIHoew6BkfxnlgCBIbmc9Jf4GHMx9W6vrNnt5G/1NrjXvrA0JUI",
-	"qao8S/dN/V2epdhAO4unJ9bd3Wsawt3BDyltbSX7/gB9Z+e8wOzaA1h3WKBCA46R3M8VGVoIkMLa6KOe",
-	"wzjxeoWZIijQsMRKgUnZmApopEg8R3EUIXJDD3D2k5cf3oiuF3L6920Rt19TanlUMP7BL3fsZpOVkNXU",
-	"wlfcGvhHlaUowLE8zXjF79IWXXBTLFoztfViIgLPwIJcj06/f/T9k29Pv3+8D8GO8Mim2NY0l1me8iqW",
-	"Zn3CVoLLoNqaRRjMNftw9fLoO6eNuWGc7MfP02sltZj2VEEevoTmJE/XA+imP0c1uFUHgkJ06Pet2Jwb",
-	"xhLH0TgYd3OPOHLIBVLxRazWQCkEbpsRkyn3gPBxbKV+VdzJhBZeGl6h5FIePOEB0KG0Jr/0bM06/4vY",
-	"HujHHz7TQNtpndp2NieBAu0oObXzTmgDia5LtTK3Wq1vQUTxC/1wE+kgKUakpegJWcLfjIIGGSeotS2M",
-	"Vg7+HCOpwOo1linY+NuNP2a330VCT7lsafk+1MxmctqIwJGuVAHhu9RSQLGEaGSTQsdfhyLDsXWu/mZJ",
-	"UgwPsgYsG0LUA/l3KH5OGCV5V7ipWEGpYGHz9dRajoYZy59yGeSgj/FzkKsOn1+9P7eNgmupyosdiKwz",
-	"Lu2hdkbPWkPmAiFizWtMM3m69fUJqtuyA4eOdQj3bKBZ7dEsz9MqvxFPacNb6qU5FAjz37XnR2sAf1gT",
-	"Ki/hSo5Zli/ySo8Rw1Gn4A4CJLnteikkmVghJS2pILMRXBLgd23Ch46W9Szq7w3wtgYU3bBP9+WT29/3",
-	"LBstC66RtQ/uFGZDKJ79FsG2vc8aJ54cd/iJt6u1GK8oCo0eFc02S9WyC4W4cetSLUq+go3JKw3ewVa9",
-	"i9PHT24vJ1hicfCFo//3p/Oj/+JHfz8++n569Mvnk/GTR19+N/ptmWVg1D13xRtv5hq66w4a28HtN7ax",
-	"V08ws23L0oCbkgv94NGpw7Y+cb6aUbrKHvTcPjOA0u7XnRMaZkIpojMHJX7r+6EnSMoXGH31HIBqloj9",
-	"3QRbb9d5SZZVtU7ukzgDyPJbN9FY4p2xWh0l+GBo8kMu5h4E8ANuZqu7HXT/9Hrf3qpMYAnBHh/cFcGO",
-	"kyqqZJBR6IEgO4cnyxfRSl3nBCpRr0KsfGocywyC03EFEhEgZ/KtquM2PUg8i5lZVFFXlJZNvZw/e+3w",
-	"dW/NNHuzUuJL513fbUjEMA58oK3RbtElPm8kEcoRiyN14o++cDDg7X6je4dyW3RGwpPCUdmlGNv97yM5",
-	"V3OoZS7yxUAHxL1kub6e+mDA5iI83VZCe5xlG1lU+VALCoWZuwowFOaVS2ZvEMMFoZdaDw6Fgud7EKEt",
-	"eB50jYKVrU6zKfNK+HLJmyUkGVcAVbTGVIhVvMok9FcKcciqQRXSHlBdXkK9aTdvOptw3M17cI6crG1k",
-	"GCi3hPEd+pBVsmJl3+65/cL1ArTkolBYbMLsG0r2tHb3s3Nxd19YM4E277BCeVnJc7kvLg4eChN0mrWR",
-	"EJOHSyNK3fTgwEATUbjBWKhREPvo8lhUeBp6OqlLPsuLvNqGOuJcb2Vqc35vIGpBzedoKFflNmoob1VV",
-	"7w/qpyCtaAmCfYX9GzHGzcJRpViZJa+UURehXtbA/SxyeX1IyIO8jmOXrlSsrvob+J7B6Zshy1iXylwB",
-	"B1doxC6mkPvd2xECPhzYcu91KFUVdd2FZJxrZmvvz1VJyV1bW59dbeKonO2q+v30gl6avkoBoGITcAks",
-	"aVrUEMuAhTGBNMK6Bi7MsFNEYCjMeGTzaUdj1v9n7z+wGrPewHF+bCj0ZGD+C1p/dPz2wQU2U9F8LgiO",
-	"cu325asUSLD11OOik7TsKlK2ns+NgjUF9ayXoWGeI8QUI04ft7Gfat6OLc7njft/rRtR/OGvRIZju1xQ",
-	"+tqVLVBlG9vEInfZUONmCkCjFn8xv7tju1vcf6jUZLg0Fn7vDOICqzNnFuMHcKjMrcjMS+M2vvtAeqzX",
-	"8d4+rDEDe7eXbZ9JgAJgHQwCLG+f2PlXa7yLh8J2bR09kP/tehg5lMOYsAa6MKrIk51GxEFIahYEn0bT",
-	"N7k7h514wTx2VfG/qZJu/H7Bgg4Iimp0DL0QY215IMTsCxcJDtJej0fwaF9Wmht/bPne5Vn6Mpe5XkZy",
-	"0wq12VUNASObIFJgqvIsxQz3jkHk+NF3e71DH2tR9kQGwk8MH8W4CZ9jsC7VTY6V4bO89MXPZqXaEHa0",
-	"v6b+/6nKxL/zWfpzfXx8+gTyJP790/bvLWfW6el33+2zKswxehlH3besFCbSGxmTz9m7tZCvnjOqxIjy",
-	"r63b2rUsxO3cYbaDWw+b4gk7wmZ1VbXhIP4itmmh+PWwUMK+OWKNzAMoR0gozIBJWhUNPCekzQl7J4tt",
-	"uIMOtttFieCMVnzLrqXa9AVV1mXRo+PRCn1DXfYVrWo7gUsj1MO0oktBlXI61Q7kvMi9x86oj1PLWUcP",
-	"RJU+sBD37o+Jeens4Yietg48sOGOqMARVjWCGPqpB5XcCZuvUwVjJjYVuAbN0EaRUgh26LuY3r6yQlpA",
-	"Gl6rSE6c6zUWJ37tJH5JErp5ekvOMKq9F4zrhpc5ZJcMvq3CLejng1g8CQv2emmISilRYbBo81StaniE",
-	"O+1iX3WUVomqhDabstytg3XMEvNvQkyCpC5Mi0fFIPEJq03oQxCLbOEq6V+e3LGazsDSOG2pAFajsUtN",
-	"Mhp7Mt51aj9ILSJMjOo+TaWVMHZdxO/xYZRG7OR1b3Gsb7StsRVWV8Y0S1h2DINrECqu++A8Dy/17Yun",
-	"pbGOWzPetWR3lrgcx7x9sO97qOh2t7DHOMTRRYBrZDUkswe6BmP05ECjAOoDkaT1j7WQqQhwOTHczUzL",
-	"EEZe2aMJFyCkWVctZbhf26GCdw3MrBC2QfVgWWgh93B9KjeL0BV+xJQ6jOa0HoUtWpb1PQX4mV9vX4UV",
-	"fnJVfPWap+JIizXHuB7MDdPjZs3ek+PTR73VuYJYECc1vf/w9PWryz8PRoLGracKrhrBz+DNfoK+89Gi",
-	"c7ELz6LPXog7abSUdWVk0B4DEaTVQSIJmwkhbSH8gSbEg8EzGry1O3qIJPbjwpxYOc/LlQWjI2Z6tRRb",
-	"uKfBGGRuSaUkuXm3FkPJ/OTKJtIFeoBtyAwX+PRrhzo/1Ckf4vR35DEPYr8nTnwHLnw4sHMQV7K4RUD3",
-	"Z8fSSvMSUCBsnBFZaaxUf9h63eGejZy6YfcYLoWNwHkGBNIS3kkmoGKSaaHqzBWTRAlcnz14gLxwQu9N",
-	"UoASabwzV1Ds37y0LrisHvwbjHtISjKOC1MovKzVDkOIRc4djq6Gsx0cy9w6g2Jji8/Otka+Oajq64p/",
-	"CntrVEc+MFgaUM1ioZ9/EVvn+KjqUtJtlZd2JfVuot1ZvPkuodxEiXGvMJrr4yZiKKWjymi81Xul0RdI",
-	"u2CeFbKylYzhrbZUEQo66AcjL0GPuNOJtQY3AIxqvdAfD0vdXZdqVtDaR5wnaN2ufOFTBPtT5XUuF4EK",
-	"KFktHYgAy3jFZxR6dcvKURSKZ+uw43YEw/1l947e/S4PqOMOkjKFMEXYPYTi7vLO8gYGGETqSsRWxDBe",
-	"gtTA6vf705hsf7Fh/mDukCiAoovBivBIF7dl5WcXrxXFalDN+L3j8dBYpwAWccAozFuAhmvf6amRZ6Oi",
-	"3IBILtglO/uhD5Sj/QyffPfo4eNHj/em6/hYq6Co/ePHDx/vteSGeRgtr4etGtbZKIrCB6evzRdsPGFd",
-	"UQ5sdb/FoD/w6wcL13GXg3kJdeFs6OVXxY67QIaWF7k7DncYeNDa9g4spdFMZ0h7Kmh6dGgHzd+A1AE9",
-	"W2Q96aENgMpOH88DWxVcfVUlVutqoMeu54KKa3c9SJnxRbqioMCBsBp/VroCW6atr+nv2WwWiptnjx89",
-	"PG26MB5ScPHgIMluJkM4h4YzKhIi6R8IQ06irmUSwIAjNvy7MV/zLvi7XkzaINwN7GrgHKc07WUzdihg",
-	"d+apGApLUUADUE4JPBCzLcK1DbbCAUJgFBARs2p3mEfV3FlwJ6FvHeeYhMFp3owapL7VldrLJX1yL62t",
-	"XYsoKURRqrBUpOxB8FjxLcvUhJ2z5CYXG1EmrBQ80xi7gOWZxadUrCvKzMJYJQqE1vCiuwYSvB3sZ/Or",
-	"ZIlFjk/AuZopNlPVEiuw80Ir6s+2OGbXeXqtx2zGJZiDeEppIBBARm3CZFyDfqwhehbOxxCpk04CGPvx",
-	"CNoYmB1klvavtj3z4X3Qpvn8zrdrPp5j27QpXn9tnpfhOXMtsuhNTbOoUjHgqAPuoLoQ54iPFDkaAGhG",
-	"aDv7WnlmnwWVlGdTSvaJq0z7gJSznBeUxLav4+f0KKA7GG0ji3e5q0I4VXbCR8ZMig2Ud8tLXU3Y61xX",
-	"mqlVXrkA2MFr21sxXFS8h+W8uOLkXc8rDdWPDNerFNNCAgSWryB0p0DyPrAb0qj6ZQbEurLRaEb1M6Oi",
-	"qDkowJX1QPrFQvLeoBrCcrmuq1sgLQ+LXTd78a7MF7n07+hd5RDISg3sCHDrXRz3y4t3b1ha8FofaF0z",
-	"mnjUlQh/6SnX0781UyYD6q0lLa15rIW/EDwWlmiOuNxD/DU1BwIjjhHGOdvKfFR+aZsLhMC856C8nlw7",
-	"sFfY8+/PdJNnxBZk7LhfkAtgtzpgZkSJfUz1PI1LWFSI2VM/nFEQbUq1sahwosi0BRoyhJSAnl4KMOYk",
-	"paAbKsFbkaC9kQDgMSMiAzfqylwzlUUCc16CR1Ln8hoIdLsWlA11xrhrjXaXXwtAiEpFBu4udUN+JPP6",
-	"N5olpoukJ8K/FGk1zXK9hgJAXU8dpNBkCrFDa+nQBOyUPexi3CMVZFx1KTcwsiJEASSF/cflu7fR0d4S",
-	"FmIPtMgZS54hlsjR1XYtkrH57DBBjp7zipvvSBU9egE5e0evKBTd/ER2gaOXwNeOXlnsjQSoIbmghL6j",
-	"KyCdYGqeRJ3ZpIFjfGxaPzH/OU1sRUR31jt2arOEP6hLbyFZ9yQ3hVaRRn/mAJvewEZi/uB6arWJAQOg",
-	"9+JQzYQU2h9bpfvgP3swRQL/YWsaUklBoiywB0ddugGkbEYEwYAOhLNQCzBGyqEFwzxnucTW/BcXQbv+",
-	"29fQg//8FvqK456009uCpSdgbhciyiUVxhxgt+nzjjbEva4BDn7JyCvpQyps6Bi5hYGPbrgOAzCjsqyt",
-	"+zYssti+5AwXEU6lNrZUiigFQcKOG4xKlaxQi8XgTAw/xDZ6Dwg1SgaRkv5+JYvLwByKPvMw9eErWZM+",
-	"35JTBsUpaL2vBxAGRObOyIBmyz78wjeNNBjYDFdyaiZSM3Jb8gtxakqlVjagMi8PGoPaDItN7zGSu8Vx",
-	"e01t+unFaG/cJuK+4/Tc6zvdyw/ChsNsyhdvfvhPOtgFl4uaL0SLtHINCWmVkFDwtsV+HzdM0aEJ+mFs",
-	"8bwic6cIH2eKjGRgretBut47t2jDzINhvTHs3nbWtxH3V48oVUW9kv38MZeG9ZU8BT0DRMaTSV+e1874",
-	"//5a2mO81kS2s/37ROc0a2gU5jsbx6O4yMON4p5YegVAjARu351GtMSAVRSL2KtKW7ke611bydYvO4ny",
-	"qCh2pbYmiLbR8SYXfBN4LALtNK52eM2a7LLdMtgI2p4dGWEmFF74OqdYzAMklZelWp2/f0UCiPkEJTV/",
-	"obHakqc95qe49IayFT7hHcUJaC7ZLNkJNNiTxUe1tbHimRZygDPKg4H3IRJCgvtapK0gFGdZ++kziaij",
-	"LISewezKzw5tY6mqB7/7jCF4efbFP+nFyC+/OEgXs3Wgt5OZYHT54vWLZ1fMvj+2VtOJUenY+SWodnjH",
-	"/zzSQmpV6gf/9vOI/fjnFxcvmk//XB8fPxTs9DiiGt2rvbBt92tFWfqyD/leuUiPDXWYBi1qkJX+r3Oj",
-	"KhnxMZmwDtAaADHlunKg7BiwkFcU5kvWaIBAhd+hxh+oIz15xl/bUrlb2S37gvR3QS2dnH7XxlpyPCq4",
-	"c5Lp0eQsAZ/vim/ZTICRk7DXMJy0WiLIRlw9PMCi1Tb6XQsNepxmudSirCCWgVKLrDsFavmCkm+VfSAK",
-	"m+14PDmdHMOV92vQQdQA1+JLAAGAsS+WXbv4ejsNJHWYZ+IeS2BiINaZ+YzNolSG9tWcybooBoRzmL3Y",
-	"A09l71Tz71UUGSWBg5k4tGW69yDZwNXAdKwbDVxjlnxU2vxjmZX52wYfkGXD4Qf9ntPs/0ABwkaINe1L",
-	"uj39fcsS+CZh6VIpbRZ2pYA6Al5hq4rqCfuR0j24H1jVNeeWFJa6FOl1C0vss5dD7UwcXl9gnhp9/nlk",
-	"2OrPozN2ejJ5bFh7G2rJMuQTd0osQx/IxiMAgbfiM7eQrOOHegi1BaR1ITSBjwTLi0rYT59h+UZnsHi/",
-	"dCa6J2KhrT677JcdVixS/poNYkIHVG1F56cNorJx68376CC3j1/N9hXZb6B/nV+LYstWuQY7rT9nLWai",
-	"7xBEByvRu29ljnEyh0o9vwSAbI/vi97vWTK51ekJACso0us0jFI72QcdFweqO2m2sbeJeLXli1pqb0hz",
-	"xvZUlVlYvpAC6I0oAfUn5XCUyb7bvQcME3NKqUYTr9halLnKxkx8Sota5zcI8SqFyFDqT9H+e4uSGjuZ",
-	"jyHiV1XMf/na3B42+ACuJQp5wWtBL1VZCYnpKI/YX/KnE3bO6LwyzbeA3GBOEDxOolLEbPkbM4ng2plp",
-	"HnSWrI4XOUyWn94zO7wlTwttPLhqzjTnWg/WYCfh+Gurx3bRpKh3RebjBA65HzyVRlEObm/p7aYJzcRW",
-	"2aJ/hp0NNJi65KxokS8zfMNzuvym5JIZKcxwAcNwZmIOSFUVlpQTwUjsRRsUdkOecUDw8niHDejSVbqN",
-	"Ffo9LN23L4n0nbS+FQhcqAQWtTYyO9tYA11JNS0hDL5BJ934BvOmUQ2teaoT77A7SB6PAc3QDbtndW5E",
-	"+cwsyxzKUsYWqojmCHpEw9S/jlYouocwOwZjiUWQOBs+j0Z/rpmaAV4RoqklPF2JSaZWPJc66UkFlwtR",
-	"rss8lh15+efzo9PHT4wGEx1lLtlSfOKZSPMVL6LtQz2UOFcugqpsrVppWhe7a6XxVV/EyfO3lwB2jJfS",
-	"q/eMokBD9LnGHKxqPFcHJsRJ8amalr54Ug+ctUVQMY9jiopubZ5LWLcrYncb9W9Wy0Jo3dpNl5lP+anu",
-	"3cEiyS64rynkbB9S3KeaInca/o4WxXyq84XsCzLTtTM6e/p49vbfo8lpg0KbHcn5xh2JWqpqTCZcjOaI",
-	"m0enYxTewRvuHOve5Ta3t+1figordLZxOxFPY2AcLxgnmnG6kBQYDX45qGrVrM6L6ihvxOHuLmLVW6sK",
-	"AqaGr/ILemPv4nrskc7Uwn6jqx8t5LrPSvrbDXfckWVLuDgBLsRgIY9whOKxn+UglGMAFLWs0oa8HBBt",
-	"OBAB3+ynx7+/XTxlvLLSYeGIVRBeFwYekpmQrkFQv6iIr9N5oU61rZHOCp5e/2rRilRUoRma6JY+gknc",
-	"nwhtNuKlmXFv1bz9MWuxkwd+wM8HUE4fFo6ffvTmc5Veur/ZMMRdvHnFtyxV0oiCvXWCTTtfkji3jEd4",
-	"QUDvdu1Cx6ztX9t83KYntRSAjpSKoTg40f13j7lVCZagb+vvw2l+GYV4HX6xhqzg9nGTBKxDR3quikJt",
-	"0M87eXv+5sUk6fNhj23+SWJ6IM9B0HY8IBJG3fXXkmMVrJUhL0Tr5Ku3ly8urtirt1fvmPW9st9n4iZP",
-	"xRiMlH9gfz1//eHFJft94MUdMyLCP4wI2Wy0VrpalEKfPXjg0b5Ov0W4L0gJe5Cr8Ea2L3wsDqwC1Ov0",
-	"O9ekXhkmM7lLOZT2ZdDD2OOVZYZWSbFUav5t+gp6HAFdCN7rAfAb6rqXyK9oWm11VxTZYYcN+XVM0eoT",
-	"N6q8KobkNdL1Ak+P7dB2zUffB/NwlURvyUAqsY5lVppTFbMj6XqxQLCSef4pSri+5lMUCsIHLkUiRJZ8",
-	"vRZSMxAdcg3WGeApm+V2clg587pKVezkJUJmOmmXSaRhEbhv2H0YmAMBhXpENWkBLqO26puIApWXdSH6",
-	"xUYjJ9ERxKFgOfp4Lo6uaN3saACC0WfQTa28UgqQQ0fkDNGBKEPB4eNRqeoKvtFLDjOgSHDXCGWiIk5n",
-	"jRdmkd+IKCB729gPI/V7sDv8rJkMfqdwxXiBmgNBDnYmNbhympI9hYI6LUwsXrGV0hV7gt6I0Eoy21Zi",
-	"B6jCIUAKPdVgejHCwjIEtkaAncp4KGjYEMQAv3o0FJxeQHi86iGCUvBVpzY/mDEePTw9BtgYigjA1Fvy",
-	"Q5rWwJg/VfM5gNecjEcLvtaweAUPfvjuyaNj9ONNgdJGD4+poKf5PHV+v9PH358e2ydxQUcnf3o68l9M",
-	"aWQnx98+/PbRyXdQwZHM6a4fkmashQITFFul/r89e/z92ePv/2s3/KgCn0X46uOr4+/Ojo/Pjo//CxaX",
-	"Z7Aup14XpCBCjdA4I7T6R1NtaC67aAY2V4+bnrhm/d4B/on7MSi0MuM1EI6tigpe97wFon6w4cHRWW/8",
-	"wb6eh2tuTdptd3jc6sza5geuOJ6DGOCpmldChi0bXQ4Q4Fa51oF3CDHrBdS48C4jchFxhqTHljwLnUWr",
-	"cV8qydAyGfzrLYo7/3GgqiYv6PaNgoNUB7nmPCfp6TTkKvfVp2NIg7Jw+q1txLj6y5Lv24tbFOxv5I5B",
-	"099ohKPoRcy1XPIrjXNvjjW1fJssa8u/u1Cq64JvGxhS3XKvg9J5TDv9JnBIm7SVfAwnMCMKJnULphvK",
-	"JHurIfhNscvEzoNmhwXQM0oNbEn2QTMbiERFVmZja70XHEr69IThH5Q3iLKMj8f3n19iW/jFBxsjBjH6",
-	"uooa2xKjkKxFlpyFCwVhsoS7YckNb/gJSwi/MTlrUh4Wa+X4MACPpqUAsXUrqglLaslveA6ObHg1OG5h",
-	"J2C4hdIMUP0JMzB5KVgtryXV37EL6IWO8Yjm4fElQX1yXR60tBdBu/jNpWsdP793fdi1DnraaeR+X6oZ",
-	"4N/ZoD5rdfR0FKKmA1pYq96YLVDYMnKThXypDsrM77EyWBHFX2fBJdO9xzqXTJhuD5QX3BfjkX2mIZw0",
-	"b2XPtUjM6Jfq78VMivrBXewcpoE3fdaHc5Y09NDEi6M4YVdSt5Ni3gpI5j0y/uT0sZHVUUV1IcpOafk2",
-	"DFcW2/84/q8fTzav/qa2by4fncx/+Pd/D0KWrQJIaHcoWJw8jMQyP4Cw3S/xeLeeSAJrCjHcEqsItsS2",
-	"r6yCD5fT+wTEd/C9ObmGxWlKHDD3mmmPEMP14AzbQ8wBNqbCGwVym+aAwYrgGJMsMZuWDLIPDK9J26Dx",
-	"u1Sm/a0aGRzvuRdrQ3ehukkv7cM+ZuITT6ti65CvIQfapaHHYNcAfmIat8sPJ/bUw1ZMM17xWKyhJcK9",
-	"ZDW8295q1pHe6bZpZbAmvEoOO2tTfHSaW6yNbm8nbTHPnUTNPly9PPqOVeJTdYd6td1S3bffur3wD68k",
-	"pccr8M/zAiO4jBR8LbYApFaKteDDI1Y/aFESYW/v4j/ffXT0/VzrO4BAZTRrC0qO16VWru4DhL1BNaJm",
-	"UBtRRzzPlILr+q6RlxTsCnvBEq5TksITfCNpFNRS4ArPJfiqC61aXQ/S0kA16R2PmfUyXyyFrqxQAuSP",
-	"Vv4x42xdlwtwKmR8Za5wMOhQs2DIOR44FNQzyIfTotXKVuXpqtSZMEwfVQ2rXfAFzyVZkUA+JrbA2Yyn",
-	"1/V6wl7wssgBgRKvbXNRV0YakQoqBIsS6w7sd/BbOFg//M6q9l8H7xVFp+6XlSjSCAseW8BiwxaHy0n8",
-	"ZjGwJCkw04FGnBX/NLDV1cASurHIfRwRtoF94nx2rK0hzL3lHFoiuaQ4ZGyM6BgR+62u0pK9bWzoyfHx",
-	"cdfO7QJH20YWbFfZ6mnOJADHm7NCbRx1Rs/PLknqy+41ydr5dkito7Pvv/++MwP3446K8S1L7W1qithu",
-	"+rfTh+k3MjHxDEwB5/878KDYYMifonqRc2DAYTg9mTx21H7yHRHz6enkMVHr6QmkrWFuVV9T5j5bm3kc",
-	"NxIiiMIoD6rxsnOkdNa7MaMoBiVgBFMubJQH7JB1XJxot13bVFiZBfMCxkzdJoEl5HCx6EY03UeY/Zwl",
-	"bhVt1Ti8BDE3DdkfjQkyPCAtk1RIly9QCp5N2HuuNRWPSWAnEnNtLkRl7SXVAZlu8RS7DmeGdboFf3Z0",
-	"FAW/DCbZrJ5jy1GR0WhucRjvlr5zZdebUnWoNKpb+HUwYczHgSrtudaEuhvLjd+fESgiCYG3TP+D3bK9",
-	"jhsnyx0Fv+jhYuzgQt0Isj4Pcczn2/DsNpy1HUbQ6xDsgo9WyllioWISWf2QJuFCSX6X2FwLUCAbP1VC",
-	"clk9SA6opwLc0X6MpaY5d1c3E670VMxLJyo6GdqXdHYRnSenSwALTB4eZwmWPTzGYojOPdVBDvw2i2cF",
-	"hV6x7rpaphIZIOMzdSMoRif/ewhw8Pj4+M3TZAKjarnNOuM6+dPT+MB2AXU8edTG6RizZEqRj0d3gea4",
-	"q5eGVctS1QtDRtjUg6TpOuquAGBCDsjdswdgX5ggWmnNl2ZatnarObHBOGJ5ILtCxlzdirg1CscWpyH8",
-	"zWJ4YDdYei+vwrxLQDJZcqOcNAq2rEvRF+Ym1bRQaaNKRQj10heXdqAhrpMEYhdq7BMHC0wLQdOXX6wo",
-	"4wzJ4c7Ke7inO3T3CObnfVX3uAJ2GXGb1WjEJ+BUXa88cC46TllCqrRHTrG6NdXiAqluy5QUVEeyUgH0",
-	"0cdaVVx7xTS4hEALhvIEtkwdBL6Mfh49zh6dPDo+5bP00eyUf/tk9v23J99n35/8PBqNR9Q92QypxIfh",
-	"6QBgQFxwagRhG8hkv1O1j26yaIxATWgHNR9OHh+HFf/xY6VKvgiCmR599/jbJ5CzFhLJQ9ClDK9uDOux",
-	"D5FyzdovsGEjZ/uwqWZnpyePvn303cMnj76jn5t9+vApnoJ4YWMcCd5hdGyECevK+Q0u19+VNKOPhYtb",
-	"4ugaVrTj7njXAUglOi+088WCG4NS06DgonY5ypF8tK+Tw/WlQa27eAQe0A/WvNehoiGxLj3hNG537tCG",
-	"JdS+qJzmlt9nMFCbEd9mCv31AJqnJQYIYs/OAZuHNL0zJs7S77UQa/jCvEPKRF42socHBdO36aW19bG1",
-	"bM++udOxfaWZjf3ZtOvjyZyOUv8ddB9ObrrNbu/kxgasXtQ99OGlZc66T5JkbYpDtpM3kl9b99yuK6F1",
-	"A4TMvMMS9zKFZ1amsfTVLMtmr5Jv9/k0d7ONS/oFKyHZHjkow3Moin8PvXuGE3eeIjO26NYEsgBxPqLg",
-	"20ZcplN5TkmNCavNPepTt3bznYZ8GArIqFDcdupxfeqhIcGHp2hfTbkWUQDE5CgZs5lY5BJAfaxNFp68",
-	"g7LVYZE9ONe+uAm5LYoCI5+QFsbM+s6KrR3brC51FdFLxyfHx8eDdirOaa8sP6VCYJByqRuwDN9ofMLX",
-	"wockEdDTPaiHVFK0hnH6+HGMJe9S9ohbRZS98N6IgDI3TvoBgazTGNbumwZqVrAzd4xAbkqL/TDo6h77",
-	"9MJo10dBqFeUcg2MHMibpMQ792wl327PxIQ844FOrItfmW55US3B8gC1vnAAS4iPS9V6aFx2yJkHuSh3",
-	"ymaQTmYLRKgNLzOWBBwY0TtXguvaKP2czcXGxi8wvlBDx9xmp4f6WprCTSDYtIUat0PtmTfPR4twA5qK",
-	"ygtqnaevxY0ouufUresAZ2ImxFqUuyE2CtMNUEW6zIusFD3RwoUdTqSEugsKzzW2FzcrBsEJLVlVV/kK",
-	"vNIlr0TI2zkG+M1EoTat9gfMv//4hCuAhmI8F2XrWMXXwj41hXHt9vu1jumuGfXS8Sxq5Pa9NAPRjQBJ",
-	"wVDQPlqi9gR4RWx0dVHQ2tRgYQXBM4BE27HZ7fL9QDs+PIzoMtig3afgziax4EANN4gNF+9LpMDd9tPu",
-	"CnMocOnE5x6ErkVd7q69NIgRdM4sBltah5hDJJ5t4ThH4QGuc5mFia7mPpnyDUQuSTWF2hp5tYWaY/p6",
-	"ikAb9EGbg2J/qAtDDbzg5comstovzXNG69D1CihkVuvt1NJNKYgvB8VCpiBJhV9gVtxoPApQtqaUGYyV",
-	"1qe1XApzOW6BMa9UuZ0ajTIG4vPL+IBk6XMWfHbFegtRQhHYF3JhZNsDXBvncktl6wmwqtFmo0Y8rCZ7",
-	"9RzijbCePAAZ7NDt+5J8GrSJamgzz4RmhLkHei1Ss8qGRVijbA9ywo0oqbKyJaG0zKs8BZg3iv3HrO08",
-	"jedt97iXXZB0KdYKy/+DsINe5kxUOBdQQDBfaLjHeQeLdIuEbFKVXV47pIZ4oynz2ADIFHMUgyX1NDl2",
-	"Tl3LOnawLN3Hs/bUI47o/QOksgN5NnHVGKznIM3D16CabZ0mcHBRzIEKBxyPSt2+nzuLrNYrYzdwjwDa",
-	"7C9GIx+0KM/TlCp5h8FQCLr1ky9SMuLAvNeihOAG+xWwfJv8kImbB7/7bE/Blwf/BmjX/lRQ7kUXxPx+",
-	"0pPRdZ4vJIQ6QuaaLdM9U9n2LvkODoRsFzm/znUFhR3bvOCQmubuPdvp7n07B5DICArWnjWlS8ZcHYHJ",
-	"AsNLx/YSsKtnBGcKILVip7kGzMt3WVRKR5s6ULldi0t5ZW/h2fvBQm72HzS5e8n7qlYfxvuCo3dLq3PT",
-	"JuTbe09Og9Y3XQrpq6oSak7tVDoHSkrEo9nvk9XHqppApD1Pi+QPcYXq/lbnVqHpJN0QCl7BNf1wB/J1",
-	"vvS+SxTXxwNQT4ZzeGzbV77po0iXaNDZ3T5cOnCx71eFELANH451/iNCSg/IRmjjIVsci1I08Vu+s7At",
-	"A8MqQ+iamACRx8sz+u1ZdcIJ0ZJXeTpCmx9VQcklS2BsQ3Nq4mT6DJumwoxIo8Roh4fZ0+yoj+4GIcRg",
-	"bQTHS7NiVr1c5dKQTUwNCQBYv9Fo8AGsEdKSxvbsZFwvZ4qXWUPvgH2BI881KHI0oGVVQRYk8I2Uxwue",
-	"nUt2/v4VuxbbbzR79Rzd7oAF6Ho1vx/SHyI0RbQ3+IFV6lrIwVMSvARNtdHHF6g7MFfdTp7nfCGVrvIU",
-	"/SjmWPBW3fAXb344MmTNq3xWwPRcOWg1n4vyDDUwPfahU7xMl2Mq4DNmK1GVpoNlbm7mLeZZqlJM2Auw",
-	"BNu7O1U3CBgq2GapCgdXPcaIGqNdIGcnGCpw20C0mlHRzQvgCrLgOCytioRhrdFcm3FPfpY/yyvaIghT",
-	"Lm+MUmnoulLs4sXlFfx08xAkNMxr1XbDNfs9Rva8ePMDS3lRoI+USEX/Ibb/WIzKUavu30Z0pWIVDalY",
-	"WopMyCrnhQ6x17/RkEBUqoJplV6LCqb0R/aCp0u/eQQ6jriqBbmCcjy7eYnZ6om5kfG0HpmHkgk7h1mJ",
-	"EqRYVVPiELQARbQeHT+cQGdlqUqNkSWAi6yyLUs+/wxlJH8enbHJZDJmP1sZn775kti9ygCTQVfmvhi3",
-	"MRZIkYeOzh1pwEhsRpFWK4GVfWhYDuvF2n45FZpSJVvzkq+EkRoLpa4x3nktikJkE/YOZAfCJLBI7aVw",
-	"cvnGY08AL2egRWgCrzEDBy9HjjyI5PjkR5TNEraE3PcJO7elmXEayZ9eXCXklqnqUhrNlUs2E6i2zXh6",
-	"jdAKDrXClusKxgbrAxL8GMutjdmszDP0+UKApVE+wMWGJ5uDiEI4xLB1XIJ8PbZWNxwuS8yXCdlXfXw6",
-	"S4yYnkzYpYAc96ZGA8ombA8klkGGF8aek6HIzAJKMgGxiEILsvJDjWg4yNCwafKtkgLbPWN/xKYhTczX",
-	"uHbt5UFpVMC7IBpbivQ6rIxnBgbFXaRAuEB7pzUYDREdaBoUr6/JT2yJKMHrFoIGjVRmExYg488wksTQ",
-	"H5CF+RlWiV4ZMwhst4+59EPo9coJsNrvxH8ePcOBHb3npeEFCQlqoAYQGGCehaAbuNelsHH9tk4QtF4X",
-	"2NlrbqZC5fYwSphnGVHZhD2z0cO1rojeLAXaS2FrbwBzdJAWeUWnxxsbxt53BoGVfIZchaTaSrhsYGji",
-	"lQSHPNIrEh2cyTFaFMnKBzwqY5z9sUKbzB+p4h9eM+YHtDX9cfKzBHjDVEgdQseer3m6FEenk+MAuHP0",
-	"2l4biMdCVZlHZ6OTyTE+qdZC8nU+Ohs9nBxPHkJmebUEceUBT0G+XsRSMi/gmOuwAsM3dBLHYdV03QcK",
-	"Yrkb7DoVz85LZpjW+bPXgHKj8cYqtMKKRnhTYave37tEfGQB5j0jOLgr41U2Ohv9SVSoyVw4JEikSJjj",
-	"6fFxkKoOQpq//h7YepDIKffJxGE3IJ70IKZPzLo/Oj7pa88N8MEHyetqqcr87yLDlx7uf+mlKmd5lgmM",
-	"Zdf1asXLLS4E1aH1TNMIVXwBWSOk7v2Cam1wiY7ORje52FDuVsxEF9RKxc0BR58UG1sGnIQdj96EWa5m",
-	"1y2Atg+VC3b/sul1c7jq0Ekm5DZMjRijoQobIdR1lwzIXhGenxGLxMfaZZhZ2Ia6LM1F5QYslathbpha",
-	"liE0k97Kin9igPaLIExrVUK0lGYJhEq9PTN3nCYA6CYtvq87tAiiwFOVbb8GGZKp5EtTjWll+X/Nc2DN",
-	"Y7uOA9YzA32STsbxfiL/sVSoT/8q58i88f3+Ny6ouH7z3F1guFKLU97iFILIDY0bzvyAF8U0cCUQl+4w",
-	"v2dqtVKS2v2Ku97op2e/zUVveQEFrxEW3T+VI4JsZCTsUJwEkPKiYN7YfytO2WEAnf24fw7Q3Ypf7/B3",
-	"TeM7aAEyZP+HHP17JLIWI8jK7bSsMblMxXAgnxnNweYDNQAV59C7Db7CGsSbvCh01Anp9VoMACANtv2Y",
-	"Bd9IhayKbeAkrNSEvaX6tbnTk7rX5PNye1HLX+umxN5cBcl/xl2JQ4idFAjm26i6yAyzzITMf9tH5dH+",
-	"N96q6qWqZfusXC7VxmiuNNtCaSuq9pwKXmeQECXFDaEbtc8JUpXCHzWfC4/uAwenVEUx4+l1/8khyRaj",
-	"OW3lbwJtseJhW9iNiq2AleVyeMmibWFhIKm9cXgqxVxgGuLIdE/JhSqKpzy9/lUlygu7ZP8rU/7ap+WO",
-	"N5FR1zHzBcn37gJo7TwZhUAE1xYbh+8DV+J45GxOGNwQm4l/xHQydf74L7/8pqQWAnz6X+raup3uWBfQ",
-	"ag1kchCBjXuVmf9mxLSLiv41b/GYkelgMrBKVMhodK8lEtxEdmfB64CegKjEbaOUwJguMgvn7wT0lkBu",
-	"ldX4Gy27pzV7WgPWxJrdnTVfCjDyYuUurLVpC9DbkOAmyb/O9U6ab5EW+PyslcwvCRaq02O0e4MXkWss",
-	"D2le+1iLcutTFT9a3yunFEWXsPX48cNYrtTeo4e+gtGAJzEn7Vc6nRio0z2h76RAP4eNITHyGRj5Zlu3",
-	"qr/V49s4ja/R6dM9jnii7sX4+yIHh6M5NOjH8aIXsxl37MqFK6k5hVuj6xjx060myAIBDjJ1Nz7qGH2m",
-	"6F0MNFEdNRFvO9ZhNs9vhM9z8lmCXFsn7CT0/fGO3y6xx9eOBczN7YA8HBmUZsRyqABTqauoMbhxtL+G",
-	"5N6JmvstW4M0akn/wvagZ+jyBURQbxm6y+FsieSkgvZflldBwfRrIdbaH4LTY6vBogdvbo49uenwKBW8",
-	"XPRcUl4/+6sdwq+iDbreeujKzigI/xB5CW4gPWZY4MUiCv5zWbQbqc0/ub2brk0NDz7TX1/2unO5Zd3W",
-	"uuGCvy2q9A7vKm3GPjHFhwAG83bSyJpXSy+M3Lgmm0yrIaLYDPyTSHznL78mGe6hwn9dkd/cfpZi7ol+",
-	"DWPr52MfQHrYLBUr1ILlRKfv1kK+es4INcPZ2ayVDeGE3NcQpZb18DPs/msSjw0G7eVdcA+Esmcgd/5K",
-	"bIpiWDETxUev/vSLkeUpxvOnXwCcNiJ0BiGCgWvebHaLIiBZfa/0GbXQvuR5Qc0/Ov7eRpWAaoW1guAu",
-	"swkVypZOQtwGQhjhFJGiWaUUUwXEQws5V2UqCEWjSSF4j8MOfiXB7a3YOAIZJrQ9il/2sBIbri0q+b+S",
-	"XHUb6nzmou48eVr4EiC5oYQZSl7ALB74zKumVTS+Kd9ojIXWgDrLK8CTmLAWPduQPhhmAh0lyMjsLyC7",
-	"+Vk4MqeHI941GJgl3t03dVCLzi9Xz1UdZk713tVt48EvB9Nx0/D6r2JKvQ0pk9W1Qcr3Qr4P8JnPcYX/",
-	"ylKYzUUi2qXiD5VyBPuNRh6cywXReoe+Q36dB8oIjMmy7p38Ga6TLpVfCrzDL/BM/xbI/P5vCTO5QxT7",
-	"Rzt2c8MDj/z/YKfGrS4VDMZ2vBcdxXc8let8ei22/SLwJWTo6CA/Ki3qrFegXed/Ma19TYmWuugRZ81k",
-	"Qmn21fP/RrKsS5f5lQXZa7H9+nIs7NtXFGSx/V87YgB6xUOygyT/VzaOycZE7ncWjImHPficZ1/2hwo4",
-	"Qtx5W/tSijTKnouaaiDduyRqiea3L4jeXbCkFb7z3t9OooxJi7eVBYG0hgiDX5O8/lcC/J8lAd7l+GB0",
-	"44DsKyGrMhch0AE4Y6lwRcvJgZ5YtXD1AUD1kQF8JZS8EevKAm4i7ITR7Mj3iqWBN7LZsY9pRFKm6tpx",
-	"WRTmdnAAj3lrytNqWCiBexxrNAx8vuKlWfDBz2MC4vDnAQ5s8NOIMzX4cawxNHxt5pU4JCpjeKDHV3W6",
-	"mLG/QNLbF71BFPrfIlbjwpa0gc0xZzRkG3BiBvGMB+LTWpX7WYfhERHWUbnaMZGKa82j/AI6+t/D/Fs6",
-	"zIedvE9HMuuevkEAMO4YbiP4SVFli4htDM7CtShZkdvQIEIiwHdmlEqqjbgkUwrDkpRWKhl08t/iSOMB",
-	"aR5qM4n/uHz3lr02Uzr4iGPl2F0JCwCT4GrMWlm2AQlwxlai4hmv+NhshAa0jsqlAXXyaPVeRH4bjYWP",
-	"m043YsaWSgUYDuh+zeU1BWGiuUqT6NEpnMjTa6k2hcgWzaBLG31lWltyjKucCSHNqPIbUZLgAXRFa2AD",
-	"IAnUBqxQ6BRmuZl2Wpei2LocYXprDrqHjxTzSAZcs5lY1HLMOFqrIfF3AegtEBfKax2AgHika8RHAAvY",
-	"hF1g9ofluIIK4YVILzZDJOkz3TxFctij0pwD5ounCQxK4zYnzBCC2bIAgMFIc5nauMTtEEojAuBAiAaI",
-	"/IUVmDObwx2dEDs6gnhaehVpABPDENelUcMxFqW6xr4bsaqELOuqT3VLu7VX5s9qA4WWocIVzyn+VzKe",
-	"KQKY9UhRDqZqJqqNgCLNmYBSEQ7woWespuX4QJ8cB1UlHj6hkob3Fc2i0kpUR4ic0mTxvkZ+LjkMta2v",
-	"Rlk41a3+FzGTjUePsYd7kUtf8ryoy2hA8Tkzz4NNhU4gAfuuldaAP0Uh2yu1ErIas1rXUFZjJoCVBEYP",
-	"cygn7ewLtZGF4oDlXxcF9RFcLXReB1wuUu+30j3le/3GP9oY9Jk5SxayUPWdD6C9XcaUXev+lMsr837k",
-	"dF/5yoevno9d6PaYvXrPeJaVQkPMfgnBvz1jQwi+PeFnO9BFB5sVzVKZe6/I5799q2LgIJnjxSIHxni5",
-	"nEyf5dNv2jAE2SgyXDHxaZ2XfU6up1wenhj0m8pOgBns0WrNqoSONENyIGwArf4z41hnuP4HZhVEBdnz",
-	"LEMpVgbh0kgVRn9wsS5gwGqtAPsgi/xasAT9OtMZl1JkAGIVwOGNjfCXAgqTVizLNclpyIktOGWAvx0X",
-	"wL5iBNhTLn9tr9lTLvdE6psdyf+lURuecnkgIINnanCNor4zyHhrdSNCYkARPNC/tKiqXC5Ajs51ZavF",
-	"qVInzh5LT1a86gnOf0oD+pp0Q130EY2D8fsnBrN2vfp2dYGrukVyYpNba7vrGbe1vm7D0pBjAFeDvnrw",
-	"+gg2D7VclzrotZNQn6Rgq1KslBEuS3XtGyBtNddhPAEkBOYAmFZr0cvVYHxfkbFh+4N428k90+huEv1X",
-	"DQfo+PhpvjvI3eJrEA2M9ikPeH4eVFQbt+cMUHWZKOV6XEdQd6jYH8HiBrYfNK34G1sTRAYQvunfYc7A",
-	"2TH3+IT5IsPs1XN0f3n4N3cgi0JtkD8lR6alBGxFFmvWncYs11VdzoJ3v9HWftY9VFfC8uCvdKSw8at/",
-	"An6N7/mCjOc9qBzwq13uSvy2899vfbquRORmOeCs9WPZcIrX7gDZ2HP3eW/kOarvwf2zWSotmFY1xIdp",
-	"lvB1nhhxO8HyRglT0osleIRawIpkD+aZrWBqTjTP5TiQ0I1gwhLKw3WIsS6rkOJosJYSjYzoBIR7e2U5",
-	"rhwPaHcH7EDtz+7EtA8Yok9f9/fFv2ZIeiccaD8Z78Pz6JeD3Xnx2j4Y9bU15VscfDANc30dI4Q/ieqr",
-	"UcHxryqGTP6bwX0cyO4OkKTrKOGQNQDB67pdxzmbTc13UkNeTdgPbX5WCrYuBaLoT9iP4JPp4Hej7YDk",
-	"+UCAyKWuBI+Q5od1xu+XR30tKQJH+s+RI4bI5v8boBbHl7ylxDFQug8KPQ4zbAQvIE8HwO6r15e+jITF",
-	"lAdhH85c1NBmtPVnYfdfkQwvzbEvG731kGS4IGDOgJqM/2xzhhl9Y2hDvUBh6nX4/oNSFIpn/QrdubNa",
-	"4ZNkjQq3nxzB537nkT3D91j/Qd7wIs8IkQLKivv3I8iH0NNumuiR2hrbRqCMprFfW3q7w5G3q3yrfW5a",
-	"Krvw0e0UI16mRovuYrxCYZ35HCIf7HdeduNOGWZPt4zc3UHFBrAgO1OgU8tjodtmBM+cNfawi/PjEK8O",
-	"6CdDHnThXm3XTOGLXzYwgaBEjweMijsYg3zCA1G3YsPo7FN3QN752TekfD2lJ3oH9WjAiM5t9YpKwWab",
-	"rc4lRHlh5T+mykyUEDeSuELOSd+oTBOjoV5hpJh3pv3/fhBlltz3+AGda+pfEg4YDn7ED2MXZ/81hg8+",
-	"wKhR3X+FhfZ2KA+DFoul2rAVl/5s5+B9ttZLLCfsgsawPhib5wAvxrJ8PhdQUQLrz46tITIAvnYBYo+O",
-	"v/f2eheshiAqVc0LaqPLHc/T6p30zPGrYMlD6+cUefvrKgVh38+V7FUPVF2l6rcLyXd7neDeV9HLFNGF",
-	"tERshhEh4ibTaRzXc4Dr45Jx55j6/9j71ia3caPdv4KaU6ecnKMdj+3xvnk3n2bt3cR57bXX4ySnKrVl",
-	"QiQkIUMCXAAcWUnlv59CdwMEJVKixqO57XzZ9UgUcWs0Gn15nnTvDO3fMbeQLoq3KOkW890/juKZ4d//",
-	"69EvnW3/7/jtGNSr9YMTDiWu1kyclkCLD3v7/yQcjnH/e37o8U0cL6+F47IcvN7AM/fJDcWpz19zVCQy",
-	"8xQc3aOuulQlse4ZlzEleYWGDjgyV+QgDzx08KstQgT+qa+RpN0WjdP1YQUOxzAgaVBc0pm1ZFoeomUD",
-	"1/UgrU82Iiq7VGWueekt6KPR17uOWC+5yxdjrvM5r10TgY6przXPLyCBPsAp1sQnPGljt7igwaDCYM+L",
-	"kwHoVaI2RO0aw6uBA2EqEsUMWf0/RIdRil4JMd/nJyehf8fszLFKW8dePI/mG/FRLpE5OdYYb2w9oFa+",
-	"2xr8Aw5zaEvRLIQlBNC7GTfr9Vz3wt/xdyxo3RDB69kmPfHUNrvmm+2pDK0o6lqAEfHp1Yc0Oceb93mp",
-	"LXD6hhSFhP/Ggp1hu7y4oY6W4Mb7kwk+Cp4v+FSW0h0KtyNt4jYSC5L25RY+RUorUK0n+V5UhkGewDLh",
-	"+Q86VzEDI+HkzB3y64133w+LuDa7XflaCWb0Eur14s+Q1dnPNXulGwVhf+u4cS1ed3zW71hIJsAniPiZ",
-	"O1qrXmd/272D8tXFVoZs4PhEmrd4IVUxafnZb9vvv63O7hoisF1xefpvP/r/UK7JOM8KXQjbKpAk0RUI",
-	"7rEA0TKeG20R08gLyr55kFPBBNBvA9fYMfsoasEBeq69ldomz4Uo7JAnJQx089zvAQDxU3HlqpXY1P9I",
-	"NBC3YdLFBcA5CUv+xMbcmGwppp/9Z9kAWsldQayL497Ho3S6VbKgWBRz1h+jwuA69ftnwqzTNdMmMoW3",
-	"YnSNYeEh1VAIXnymlLBRl+i2llhcgrmujT94UtZfTBW1K+tEFSnCOdS20vUjapY1U5edodO84iu8WyC2",
-	"fXi/Yhl49bOQJR1uNbtQ718LXrylQV49qQMUyZgYxVoayD0D7kgna0dkI00ofMBOgHSYI/bkPjf/Mfvy",
-	"aZso2n98h4TRTn5nLUzFFVB79lUanPo9pLzZSIfXm9eEAmuHMjdvdxcd6KBrB3UOLutbCJ+0XQArfcjM",
-	"7awupEQ8ctttZr/uuVevFtDASAYvyxDLGLWNjXBmNbyL3+nL9T1MxRcCcjg27mvoe2VnXUwOgBv9J7ri",
-	"wJfBpiLXlQjsp0kDe+oFzMtMipSgAwTuwYzWVaRlw99WfSlBzqweFcndUSTeckLP9mNYdl+8iHNdrc1m",
-	"DpzICHVD0xqymdNgEvFKrjO/mtXtqC/kOfwc6RuHClPaoMNaFXYnsazU87ko/FC5bVOrho0K3/ZfEXx7",
-	"P1WQdLtVBv2MBHD/9nesNIOtL3lp5/37mlAkBmgSHpj1HCtSEibNK1LMrlu88X2owkLNLPmqqAgluZWi",
-	"c9OyzM9HJJgl/kD4DGVDFhn69CkKTNGoiisAS1p4u2u5kKVI3hpgYkKCav8VNMi5PYSgQ1ZhZGjYTCaE",
-	"zEY47pHVkaADw9wppBzFzm/ZF8N+qMl2ktNHgtOe07qViB337G0MU/eA2TTZ/dcFO5L6nMHihStBD61U",
-	"jwu5KK710DmYPRn6+IG02fXwS/GieKAl82dF8XVHTW8R26t+2yaWzdZGXErd2Lby0TqeZHj3wpz3LO5v",
-	"RRDjND1Wia1DPrTY5HGSoEjsyiK9btzvgzm8wQcY+7TgdgFgopZxRMSEvZHJyr/8c9pgRn5/O4RKfGCz",
-	"6FPA7EQgxSFLg2AWe6Efj3J7eTQ5EqqpIJcV/oId9Mu6CeJXwj/3zSUH6xKWqR3hj9DKq/O/HU02Pv3L",
-	"+fuf/G3sloEjgQ7/HkH2jrAswlWZl0sOvErjdwsK9Li4mGmUwiA2lC77Wyb9vIMZtety8IaavBG7MzQ2",
-	"IAyh/9NAOHA7aWmb9qSMk7Tf8T5oSU51sQLMX/bq/G9MG0R+BsXhF49yFL89Ze/k93/E5EnYX7EyRKhc",
-	"Q6UUAmU4PPkxCwBAo+BdUFIC6WI4hxPKTImZZjgwtGO5WiFe8QLhtIUxIbEAH8N7m2lUTMad8vxibvxJ",
-	"dMw+6LJk2Vx09PFn/GVG2Z7SWaqhgQssIOwKwzKv4KWaI8SIdXBTy47ZGWbRQYtaxW4A+4STVU/sFQXs",
-	"wDoeQUw1K3SgQQJbF/GRSyN4sUruAn3qP5AfDhwAMPPJERD+theyho0Kxd0jj4MfqC0/HT/Qi9LPzvGl",
-	"6UcfQwMD0Kl+uRgv59pIt6iC374NysPdW2klYhEUSCP57XNdNpViWTjeP/vXZROKNnS/y4iOBLLfCm8A",
-	"oC1wzLK65FJlzPJV4nQBmEfCagguGUwciHz1pdYXDFAg6VUDaxTH11mksCTQ+tHkqCpe+u8XHP/7DP/3",
-	"/Pkp/ePlt/iPF3+gT14+e340OZrmZlW7kSuIQv2BWsS/3r1+Gf99/uez9N/P0j+wJ+2f0J/4J/Yq/ol9",
-	"wz+/px7+p0/+2/REy0tEZa8bF8DYtUlyucMyTCKoXSsnhUYWbr46ZlkhLZ+WIiPHkI2vHyz75KX7XGsr",
-	"HfLA9yySETP5xX/VzPAf1MjIiT/npfsQ3uH/OA/v8X+8Du8arLn1qjeKPxEagPYLOyaWPIOIZ6SrBwtd",
-	"C7P6bBq1H7T56EvaV9p2u25nzw9mT2yzLf3kAoTAw8EmP312I9jk6Qw6rUO2k+/A80Os5Y+yFHA+2a29",
-	"8YcInIe2a8x4HRSsmfVIF4rJVbyCOwz1HvrCtQCWam0nDJXnXOWiRJdOAoIWLaBF66RIIAoVWGfoSYdf",
-	"TDqUF3SyCqw83sTuhDY3ts1ovjscwqHYFE9uXDGE8dyPmBaunrfIZVi3r49nfepiaXoLOzbAjKhENRUG",
-	"ylOC5Q5CZhrFnn3LKjrmY0p2X5nio7zdT3kL0G210XNkQphdVfg29KZtamHArThE+XnG4jNsuvLWI8G5",
-	"cWiOmQYwg6AMg9yX/EJY0n2BL4NI5pX44pBgfodT/Dz26x54xdvOfo1bfFby+aNLfBNdxGHahuB0wYnS",
-	"CBM20j2+Z7Y8ZrbvdPsFfMJJB+I4JR4X3GoFrFz/xIwwwmE1uq47vFxd7s/14lnpbCiepaR7qVglKm1W",
-	"7HcZfnRs5b9E9vtQT2M70KzwSLzxwUeUCeOv5pUwGNRyOtaRkScFSFD7fZY/XPZDPfXcvPBiZakD0u5O",
-	"w2nrc68DbYkmLTZ/o1BPoUxihm17pTTULlUqjVNAMP9DVUlpy5GTzd8c5PCo8blO+/GmWXAnvvE/Prr3",
-	"aRckt0Pkh5d3Gapp0xVOO0lcbkdfGl9EKL6gL20wTflHwF63jLPFqvZXICdzXsYcZKjv8QorQLsbKCUM",
-	"+PB+BxrdzBdoB0w6dsSEOV3LnBmxNNJJNZ8woxv8h11wqJBvprEzdgIpliHqEkA8OrXboRdFuJ5iu4w7",
-	"J6oar4BQGlscs/Na5HK2Yrzt+yTtuTZsqt2iN5RJ3sBDWBo/+zfeQjYxjErxtukeHCInantf4oV+iWIt",
-	"N48Cu4SU3aloeSmTbfTJy+MW7PdR+6qnsntudFOPCyy2kE7rwDX+PIMidHgbyDem9R2zM/oMjvFwe9SK",
-	"Wd93HrJ4Zawb7z/i/4S93NcGPzhODfVrQChxbicYzQp4P52g5T3Q633qjk1XNJgSDZF+Od2m3RfSOo1F",
-	"KDvhBKwAzulaGOKWVwUBRRJpQMXNBUohfE+4ASCGsZwValgC5PEkZuHiu0AsiQ1EVgIJ/kAll7zyBjLV",
-	"vwB3q4WwUcFXMA8Bi+GJf1jnF70ujz/TaHfYqD9B3jDZyzhC6lUARJV45w3fHU2O/DGpCxH9/L1ZJXLe",
-	"GNHF5oyczWtWFNCLvsEvT0/WiZonR9atypCp0hMDhVLiGMcAnsT1AWR+FrMI75Mw9Yphi9Sf5leyCNcg",
-	"WNoCpv7OKVRBvaST+ho6gJZ7pw8JHyxQTkLQPfMDzpD+1wrlNjrqN8ZCN2aot36S168NSBP7/Nnpf53+",
-	"4cW3p/+1gzt2o/Pv8BXJSUBxVb81cZcOsu9qiXZhT4TqxUlKavv8ZCep7Vjk3UOq/rClB4ERcTYefSet",
-	"45C0FltEbRhOjTCZe18SAkD4SIh5rVAVFuzdz58+RXjxbmbUJNpmuhYKvT7aDpVTvI09OKCwtY0MiFs7",
-	"kjuCLN+d36uAyvvDNF3WnqmHJw457dDA0JRrpEPv4Zq9a6yFSVe5EWwhyvRqgaO8Ssba+xmzsmpKx5XQ",
-	"jQ1hRzTF/AGF5Mmh/gdsOQLUIZ54fwuIbABwu8Vy3bZAyLK5cFDrGxPdc2/kZX5Qoshi5ttCl4Uw/jCF",
-	"r4i8hVJJllwCqIf/Bg7V4lJabVbfMekgcR4cVErHyKmmTBaumOMXcIf3Z7AOwYVwf9HTfyKfHN1gGjWB",
-	"wEOc9wlmKAHsJz47iQGKhaiIw//NDKliIuVMKbhtX3LMPgollr6zleAKy74wlwbuXW4hMUU7I0OC3gOI",
-	"LnLmfyctK7V16/T6fnOsMm922LY8KsNPU//vPxtAigIBXwEuu7NMLxUavQBKF9tGTOwZN0x88YsNLw7Q",
-	"wLmIdPgRxuwJvgUoH4jUEpMNKd/x2ckJiw8ggB6EnnDFw2ThhijI8X16copzENKG2jnugcjjF8Jvg8MR",
-	"WMLbb5i+sm2zB6qMl6WfZV0WthWzm89uubaB7gCqDhvf6z4vvlZXApJthb81wSHPFZVL+/27wZnvRYRx",
-	"eM9eujMeZSP49j5pNjWCX8QFwbASBFx51WJJ+21d+2OmIR3x5jW6O5HyF5rLellQ/EYhQd/PleLf2aII",
-	"bc5vJpEuuxWlAaaI4iaKmmHultwG3VD8BiTba3f2Ozj7Pvt/Z7+PBx5oSzzRwilpWaPaAO86YQzo0ysI",
-	"+0DlWuwmpDOikWST8wJk19+82XmDXnh/yoWkYR33KQg/7OC4Qaz0J4rEXFPYuG1aL+SmFMEoO2bv/Qws",
-	"Je2Zdb7jHvMC5/GYncFJy9nLkxf+OK9FBBiDs6JvpylS+V+xzw6UL4AipcSSlzftyB9xIFkny/K3dyyB",
-	"abaxD73Jt20XjiWBpUNojtG0odPnBxXnfC5VCqMHQvjEMqcvhGJTUWog3tQTJlVeNgWax5YJbkopDJmw",
-	"SizBc3ohlJ2sEcOeO+4a6zdUutWpcd24AGRAWJ8BzBvIFb/nVubML7RQjlYG0x7jJtyV+PhWz9837mj8",
-	"ceInBDJM1VcQf3UvZ3rOdOM6C+sXaDyAG1erUUypIANJKUp3TVMoaVxZ5nSvExv7d1D1MJdqeKfMpTpm",
-	"bxzJXISRQqGkevu8MUA/AlVBUAntz4By5o9ASF6RM4GpB9ewhMGvFRotaYJ6FnRg7fqv1S3JCI4NAhcK",
-	"qlyyM+oMzO937HvBjTAZYiQLVnC7mGpuiuh6oaAGzhGlvLepm3QUT1qsglLPrZdLMIk7BcAURundTG8O",
-	"FXJ+1UrnzR9WW6QR5gr0NpXh35in9/kIN+wnrd+BhHlxFXljpFsdffePX9b1z5C0BvUTBHpTfpVWoi+c",
-	"DL94Wgm30MWwT/aTKEsLJ5vXq4AtEqHNNdOzmTcEpJqXglk5V99oYuqvjb6UZL4C5L1WjvdDG6B/cC7V",
-	"O+rLoSUltDMgMEsoR4Okj1Za9s7FHVrL4OjrtjJOFSnkyYqLp2WRDyfdnGNsFc6VVBWh1TwrQ8beh/95",
-	"9QMu2tTopQXLDt0w/hn02il+KedIiKxZ1pgyW1tmKvArpCH2ZXgwKrlj39Xj8P3n9gUoV+CFmgo2kwoS",
-	"b6Bj3rARilVSNU6QWaJWA9jyMNj3ssgPfvT5RqC1Pvn5O2A9hVPAtXN6fLVIzl4qZHL08uTG6orSDd4o",
-	"g4wOJZQUVJDZSuGb463bAWPQQb2AOL6vhXrzmhF63XatN2xNb9d6XhqforBt4QD5EtMRkvE+sb27CUDr",
-	"yRr3JzhKN+WwY3YJ1HibSiq61OoSgDgRZGehoZZbeVO44pDpi9k4c+H8pffFpsj/CP3vyvz1H+v+/djS",
-	"46l+U/Hbh77rUZ6uvu33N3YiAdeQndPPjVVxl0NWaJs/dyUmrJZTi5KzplAT2MZsqNE2jvLypG0TUzb8",
-	"e+Es3iDHenZyggATFIXjRoQEVYixVdJaUWQtcdazbyOW317EWe9aGrM1V5n4wqsaVqAuuXJP/9dQbhA0",
-	"u92v3ObMn57897eTHY7mu4F//3ecvzhBA9snLmnL3gVOUbqaWt3P4/WwINeQ9SvlhcDYCeZxRwnZlk67",
-	"B1o+bOpRKSexrh/itCG4iRmHx+xHOOHbektpWaGXypulJYZYMYLu/xXCnByYVpV2AvYkv+Sy9OpyDUOb",
-	"l1Yzu9BL6+9WpHqIgtTGDmE+JZDao5QO3aV+ghEfUNixgQERRyXaTapInY9uoa1oExz8HN52zoWiCds7",
-	"7wV++PTf/n//eVoYvt1pi0XAKGvwMITiW7RTWF9EPmuZ+JFY7jwIQ8LCTyg1lb4UBB+IniVpwNc2gBx1",
-	"7nT92jcu1dyv495RDz37PJSxd7qlRnltYMcPlp5H17i4UGECYx8rWa3e2gY7RWnTurY0p5AeEsRFFSAQ",
-	"WP4XVQilRGNYkdz6KRiqIS0oq0oUkjtRrv5IAWp4OiPtlJYU92Bz+2HfkEzBFFOAnRt301HjG2SogIFe",
-	"VZA2lFQp+OUWUpizCEkHYhbcMjDbAYAsJvakxyDi6aIumq78dTgXmNPD1aoVREzhp0Mff+9CHJFHwHs4",
-	"UbUCGS6kvegL2vqmblJ/dcDOeLAKHqjQ4fQGcydeecgk2kpb+Q3IyHBGcBLl7ApmyD8NLCiESzEsq6+Q",
-	"fdUlKbVt/pyuBQYaFRG4SofXTC9TIQgUrqsgV31CBj0ICb1Xl7TJmEfDGPYQzHbYOOCHK442uAnbtfhq",
-	"TbgucP5M3eYMRGy9hJjSktVVB29fXA/iDJ5T8WCbPrkFbcVbDvdD1EKK/QO24K5V0kIl285LqLgUZhUK",
-	"31p15Va1mMR6In+EaiPneC3IjXDo8Km47aWUfg1NTcV56MU1HpjXCcODvSxiNweLdUJZIIFvaVNgfVNa",
-	"NYKeeSMojfn4PhEHumSU6BjZbvuNr8DRl8IYSe6QoVsqnv0RnxhqLKF0DPtyIVaQb8DLsvs19RWLNbs3",
-	"2+6qzGRJ0GdCXUqjVQVU6Y7wbGzIZogCX9flKlyE/yQvBRMSLjLZhVgh3Cw2mgFUKQ+KFpP9W4xGUt5t",
-	"TyabY7TkYIEAaM9m+quywr2naRxTIhoE80KsBgE8xOpofF7tVi5hnIfBuj749mvaIrtQB94YmjNYaCAX",
-	"tMK1iClIIt5TEos/G2SNQWm/HTiwsLaw0IPE9H0iA3efxyLCFeySAtA7aJowipoosPdRD10B9W6dvD4C",
-	"GlyIVSRtn7Qpwqi7UEQBtQH1SYjHpCoAOzruWPWquh3HDUjkiBMx4bFP5uK2vavxLGvVRADHRNjCUI89",
-	"JB3jDzhCChiFVOBlpxYmsHG1s9W30h/goXPH3WEXu9POUAiW4BDuSPVo6E5alnsdxgq9N9zOkCZtC+Rg",
-	"xyUVnONkI5KfE/3kjoKjFrlILJYx9Hu1kHqeKpKxEhDuczL6TCM8On0947K0aaoSmTrGaENkcxgBofrl",
-	"UBKZ+GYhwJu8sxf3ECXlLc7KHobImonQxeXcSWTYexRff85JZ3A3nHWStn0Gy18MIxkRDQKai5HIlkIv",
-	"j8yo++eXJLtIFLCNHCsFt5gmTvpuLTmf+wsxa5RXEfEG0ili2Nv26FFA6S2+5i5f9PiIeiAYCe85uc8l",
-	"u5C1WSeQ7e3FKdElBLcSNEnURtK1eqPDZ0cMzlRznOozcHbmAoI8qNuO2Y/k1/VzNaEIOMhx7C2xVCRd",
-	"fuK10yqSh2ze7HqQq2EwdLINOiHGaKw2yURUv375PDWymIvP1a/O3Qd1FsaO8/FVuK9xgbyFKlWsnXm8",
-	"fERCNKurdTdKvP+OcuilmgCR/Yadw35NUkzCAGUAV42UbB1uJT/rc/bMq6znydmRQCul1Y6AJ7SxpT5g",
-	"hyjb6HCV8KGBmz6CA/7ijjQqIi2hhx9krhRNRQs9uAfOYFeeIzwlyrQRDmK6g3elH8AZDUfIgtsWAzj8",
-	"MMZxj9lHwSG1xx/RhRZU8IH7ULreArWPofmNg6AfzquW+dikQQLa3bc8/frE9xx2dGfvDIrww6TwDtV2",
-	"67KS5PldX4IfaNyRdHtli9kX8vvQkPI3soC2HCACN20b9gqyainF1o/XG6mXwuzi6vsIfTygzPkGfEPD",
-	"LkuAyr07WEeGZiQIAc7QVbn4/NuofoJIBMj8bzPU0cyO0di11Ke1jEzCGaBKVQDawbc3hEAi20AD8G7E",
-	"lM/gV0SOg01j2AjuhB/sgU5t/+rzWuQ3DWADQ9oifKmiu7YGd1wmk7uRVHDBiqWycHWvhHLJgaWrumUy",
-	"veuGAQoSeNlLsdc+ijrzqRN2S35NAohNNqo2A/boJ4Eq7oAy7Zu4aTs0tPsR4ofDUua/fZTv7Ur/Y6MY",
-	"T7ql4U+4zzOp6g66QiLDY2Ezekp+SMaN5OWwkH8k1qRGWX4pCjxIqEI/Jip6E6FlZEjAJwG3TajCtjRf",
-	"nWMk11U4czJgKchwrBZTuCsquvGN/fjx/TuWl7yxCflihN0JDB2do8tpLNsBvyNmJrYlPn9gMHKkewpV",
-	"PQjKkUHNSTaJNlHgg7VO8CKMHuubQreNyLUpUiBxsJY4wH5IXeC/q1jZkQwHp6lFEII30oVCcJMvAEpo",
-	"0ZkZpRkvCkgz3jiYwWPlT+dGlUBtpLy4G8ErlntbzK53oEdfmdWh1RWI3W3oK9/wdoVFE+1XZRlBRrwY",
-	"YHwUFqDQ6vHIvuYj+5NZ0Xnt91gJAJqGz2YyZ4DBubnJtuvE7Ygz29XiboC7j5HiNcoH4DxSZI14BeAe",
-	"BPnbiHx9hk9CyjDvuUIl0H3YcMF+d3ry37/vy1vzX9M2He0sRlPzGr3BY9yxuHm4DUN6sLUIMLyr2Jxb",
-	"GAxb1R6wgpLKVmQJTemxUHn1+5TulKyc3PTV6l54ha4kO70R//H66ULU+2mmkJ4yoJk+NLcvarftODh5",
-	"dBzcb8cBML9idPerfAgUHZ/y/GImy3IrkXIsLgtPI7hJQqGMcf8sgTkAVjAiiG+ziqULwAX+9l2J4pi1",
-	"+oB4brdbKgMEy9+HcdwLm4OgEzemlasV8PveN3rkOALYbjNt5gITPyKcMoA6Xr/pYdnpyWlw9yZTq0Sv",
-	"pXH3pOT61GMc24BuDEt036iQyaKMewRCUVcxRrZircFmjOv9xIKz5SJjnCrGdIg+9LhTOPlSCP04/gY0",
-	"14Wsa6/mIMfI6KWXWdJsWuWCkJR5brS13r4x3C7CmVVqm1SSpKqyI+610UWTiwJtpM791HfBH3W+33Pl",
-	"FxJ0cb7Q2gqWAfqNH6QflVTzckV4cmGyaw6sBSExyc/JE+q/H0iFqQ9cIQDorPEaADjBIJsy3ZeyJTve",
-	"FrIJzxbS8mnpu0u6srMeWMiCxwQcGRuqdEKpZf2OJn84bXU0gVjcCW1x/QZjGNYHENpxZuPzG1dTPRgB",
-	"v/EEKfTEBzfUnj6nkWTYVrim3hmTR7CbgF1BhbUTckwSxuhCrMDUK7RXOCG6miAh9x7Q59D+IXM8oIHh",
-	"ioymvqU4SwQ6Jqpu9KJTEANdKLXRDiuYr4J54/XnZ69ihnMuQjGn3ahlRAYcqGedacOmjSwhc2imTTWQ",
-	"OnEu1cUnaO6QyxkbGVhSGPBtl1pAJ/w0+jWwe1/Y8FejkLD8k1+RKDNJPXYEq6VaFCsgZwK+I21YKO33",
-	"beItWzMrBIJ/CF6wUjh/YLYMKqQotGlB5FsXIXCl0yk/LFAHF6ZtuTgwu3cpF2d/cdqWi9NJTs4XIr/w",
-	"5te0CdVgBnjEhCgYudtijs7NJuH4ZTpQBNC/+jaScGBIW6TuQabIxkwYiwt6BaW4IxOGMEkj+CepvglK",
-	"N9SRzbjx/6u1tXJaBnw7uKjlgSt8aaRzQpGBY6QT5GJgb2Ys8/KdYXybOyJNEwF0BJUj1qIym5SnAo1O",
-	"4M/vT8y5M3J+zcf1FRJz7ix9tx9Mey9uIWb2EeeeWC8K9+5Y78/oSDB6SZg2CGfbPWzpypzVjZmLjC7G",
-	"/jHsdzAXIEkclDVmxrQckT2Kne4hkdIwGgGk9OHF0g5HbYbixiT0o+/bqB1v2IcLo/stxY331tADztsx",
-	"Bfr+FninhODkpo/5exIQvoJQ9AaEUyUWwr4EQQjIJMq1lwQlltFOPWZndKTG2m94eMrzi3DktrEogJOY",
-	"BJegf9dfP76NhDv+VX5TX0+U+dbl92FZDL9Vy7gT6r2akQxe77Eo2vDsV3kPYNMCKDa9rIU9jgETf6FU",
-	"mhViJhVEh2HzoXt+CQ0tdEWoezFUT7zDQByBXHXcsqxREZl7yGdAE7BjM54Rhjl4MVow8wmzTb6ApqxQ",
-	"Vhv79P8+daKqs2P2PmApUddhpOiURbAkHSAtsVLF36XRODJgSFGIsq9qDoIUfjd/Bbr+Yevk/Ii3ekpw",
-	"2gd8JXfbpEfPSpSbsOGCJG31s251r6CcBBE5ZJ0TGOgowlDlVvLaJp+0TLXYp0Qw/Yn77OSkXcAx3hp6",
-	"ONnHlOORgx4rEHcMY4iirU6VljXgSVxwy6ZCKMYLXTtR/BHBF3pZZF/2EeqQXwjaPtSNGV5+K74hHNbW",
-	"nfbA/UNhYUftxc3jb8RFOpXctTTnEPvusQnhDANcj+3J0FEy9wPwxC4NMYLjq20L6peeqInCQch5VDtS",
-	"zSdrOVqxGnwQ5VDUn5MYYyu0BA549N2Ml1bEI2iqdSm42us+Taf/xo36Nx7xbe/fOEF+5dI123NLjMyo",
-	"ennygoS+NW+e2MQq61JI9d/gr0HiD2/CjFKq9+U2vpeSTAyW3hztjTSn9mLe3qBXTHzJBdXB+Zs5VogB",
-	"Jb7/V7yW60o6t3kbTwyGa7p3X5fU3b79cPJoP1yz/ZBepzFGHY7Lr7YsnoovtUbKg63XbG/wbzLTgXPL",
-	"jwuUfc1XpeaF7fKJTbypHNhgQl6tPy+VWPqH4rUBe8KmYs5VhDikDzEpryW4i0ofDfB5oyaMA+0dK6US",
-	"bC4DnnTe1oMmsQW/R6VlfAqXPG90cNetBsp5oIzqHCVUSYrYu4lnoIVSoh77jsFBg0qmiiOiJfXfl9q6",
-	"hJtEM84KXnGvKWo+JxjHheCFMCz7f9/gCn/zVluXRYAcGLOezWziS6yktVLNNxXND9C3a7Lpxj1O3Grj",
-	"fwCVwns8DwGhPZ7HueqxSjOvnMqMZMeLaoYzRbA6GWC3evE6ZlluL7NUynTZVMqyDN+eTVjmZCXg/7qW",
-	"uf8Hpkd9loX/g/YKlh1kQuXaW7jZxJsv+cIvYubEF4cxr2zKrfj2NCPK16lU3KzCdjtmn8QXF6K/tjaC",
-	"F3YhRMAehmJsuENrUzUlxwIIzkpCUOL+3m90vRh06vgfctdvQB/BpB1NjoRqKq+Gwt+5vfSqqOvc8arJ",
-	"P/jNJTcATNoqrh+hkb+cv//p7dGk89mr878d/bKvW0jnTrhvyLLoHDg0mu+OcBqPNh1QvafNTJbi0bQH",
-	"014vEfdyk05xuyUXEjp5ueQrux1myX+JMM1FGlzunl07GVZT8GWvUaEkj7xTxGcGR8rzyKGqZ4QQAOBi",
-	"hp2yd/J7/2loC5LQObLSk6/ILrzC14aJqnYrxku30M18gSnmLYurLku9PGavtHJSNQTMlyEFZxYPKIhl",
-	"o4ur1V0U9c6UVwl4cGHt8ydN742TP2E1txYfJV2XgRs4aiZEkHAsW3LpsmP2Lp7m4MIWX2ppVkwqJ8wl",
-	"x2Rm/0qqZwJUjOgYjhDG6F9ruV69CpGUOUgOdd/us+d/CAtA1gP2IsBFBP4uu/SjnjUGJkKrYGucnvz3",
-	"Nm/5MFnsb/1s4zbPIucemGJoogWUNDLV4DTyP83CzUhYN3QuAA3KwLHAbZ4cCviXf+9eZ8J76OOPwO4V",
-	"zoSfoEv42S9jqHjBYjvag7N3Y/LeIgNbMG8xCco0CvhQ0bSVlqmmmqKLerpywh6zkzjfGxby0IxW/Mtn",
-	"eqZ/Xr99+fLFtxP/nKz81D7/9g+nL16evkTwQfzsJM6w38NzTKJeH9Of9RLwWxDRRToyLYI4pOEepRWw",
-	"qQYdeczeOEimtAkZDgjY0LB8A/3jOUnGsmsMh3eq7KJSrh8SeuJX2QA/+wW+sgGwB9Li2okPiWBboJWI",
-	"SAhuq/HAhpI0f7RFcGu6MHWczTmdy1hRB14k1IfhxGuwpCH8tseLY+bizvtxoJe348iBpoudPOVA1/HQ",
-	"yG36uC67BP9jN8/ucijIyhQlpFDCe1Du4bjc2FEW7LThuhp5KYNLhGC3pHKaiV8bXkYjkXDJUvsC+C4m",
-	"jDT6hJGaR/vuUhiCZoUCjWhrxppromuC/UnN0pkRmYX93SCmfET/DJk1uG+XiYVjwVj+l9YVk2rCzCa2",
-	"GRiYHK15f9xDs39sg1RDMGTIxcSLjjaB5AletESm3d5ApteSGyJwILv5ZTxihwMT57hejwbuehS00OCo",
-	"r7nzAsU4+8v5+5+CxZWkw1TaaXNMqTBninFj+IqJEhE2pA058yxDIfzHs1+yCYpzqFN+5l8kVUC4Rcr9",
-	"C4EMT8zWIpe8ZPmCG57D9S15q1Ss0M20FOzXRoOd+HfKRchmUpQFYeRRv5l0VpQzwqAjG5OCD8hsz4Fm",
-	"wXEJ+Q1khLZkM/AAfjphmdfzcBt8RqY+xD/hk5NB74/v1VA+z7OT56cjSNxAv5MCaO3kqD1gHaIS8Ndb",
-	"fxctRfJsJctSJrujl2xOS+UGAr3PT1JT8/kJ/BmszWe3Ym3STh4s6PTfPlqb/rw8m8+NmGNERDWVMJDm",
-	"JkoCwl4j8/pqk7OZxsUYPhjPwUsUagjSn3hxpTCDKJA7dTaDqASVHae5ZVQz++Y1Yg+AvoX9nbwROdER",
-	"6BKTkKJijC7/ubwUqo+1yffyvDOiHQmFkB2IdSy2JVaM/RzM/Ave7aPtGPk7dQW0353QDtCnV4W6lvlQ",
-	"RwLU+3V3Ar1jlIiGjMohudt3SXxxhHXautaz/0Pa3H/LKr5ivK4FN4yrFRaiywB8Cus+MKJf9x/NjtN0",
-	"LHFz4hIZ52U5qNbsSHGP2nxPXl5wOqYPP8xbBO7t7kgHKA62Fdc7obg/NsdEgOnZtNTaWzE8LfVvkGOi",
-	"z0n7iZo6oJBgE9sSfGkMd6kY2sV5iYtHn1w5ZXefdFsrrAWos8Z6K3HKAaQm3FRSsBoX5++JZbURM/ll",
-	"IwN3cnJy0k7ymCRcehj8ip0kLh6TtoA9bCB5FufqQMmz+PLbSJ6lYW2V4oed/OLCwo7aFUmKCwnU03/j",
-	"P7amz76WNg+11h3xDhgxCWuvNGwpy+DtKCiLVTobtpCdtPwz9AhfJbloE1aIS5lD9anxr0ECr1JaAsee",
-	"8qF8+bAjkkz44GsIFJ+tVPTn8saNsp/rAF86mNn4vF8BhekjBw2+hHwlsOoTyglNCmMwIAjzKtU8o6in",
-	"6LJCkWcQE6G447AHBvNzqd3H/Nyh/NywMKqd0T133A7S7NgErK5vIzEZ/J8DBsOfhDuMwJ7choq+J6m4",
-	"+6ncHam4Z3RJ35lL+1YvoWqMcZQNViRKWWnSJb15s9cmIrdvOpw8mg43z9zZtTW8uRpJBIOiuooBouun",
-	"dACOKmBNbQ1M+pTzhbAON4g/Q7USrBLOyPyYvQpPg0cCH5GW/UsYDQcs7bMeaBZd0293OYEwIOebg2go",
-	"VxdsugIDvUPMCNcJ+gD3emQ/RxyUfofGdNXxaGwTZezvj3KO0Nm7HRFO10ejPSCHPBzCTA+xTgdfYHep",
-	"IQ/nYforWkw5XUeJn64g68RLWgcZEOdut/NC108dOjqG9hkY09xRIYiwTlY8RnIiHxSZqW2wMNRVw5ak",
-	"shGu2Mnxs/8dbVpCqq34ik3FcNb1J12TM2YU8+ja7mhzqpLaqZBYlXwEWUeb6VX3as9839gVTdXQ4QXf",
-	"Tti0sTKWGDzw/RLG6oIQ7e3i275DOifRQpYFK8WlKG1CnbrhLYM7qjMCKios3F/1rL38hmXqhDHw6oqG",
-	"f94YI5QrV350K3re77qNxFoMcrRsZgA6LWeYXYvJrwgMHfJqB3JlN7bl90YvrRjamZuiR5n8kSOe+wHg",
-	"VB2z95UEFoAZ4V97HYdfDZyBjVpPnrwOx/6dctjD1L4FUdrlrkeBuxcgCyg2YZG9gWSEuMqmNJAGMNZA",
-	"BEiTJxYg0S4F46Uw3nqAvBErLoUJtgM7U5SIXkpIOOGqRV4nL63SrDZ6WooKY+/wNgpOoRUKGRSVVI23",
-	"jlUBoObh64XfgM5iaRUEHwOiYMXVKh7tgJ0STUVoYoK1l3YBZqoSAFYYk36UTotkoFmyNqUJqQBSsQzq",
-	"LIU9poYG8FM+hfk9pISHNgZOK1yl2wwtYA9S8QxdJgEteO4CNNMWgfVvFnljpFuBekzm7Oi7f/ziFQ7c",
-	"f/5qhQkflHou8dtf/K/N5bBuBQegCvFseLbAwGqh86Yi/d2Y8ui7o6e8lk9LnoulVPOnl89AidHwNlwQ",
-	"MHzKghHglWUh2u83k/MyIDXEFkgxt2s6GQDlHIrqp9jDbTwMWTyTBuLFYDNNpufUtCGzbo0BP+kwGUyT",
-	"naXQoboswp9zhXWlK2ikNnpueIWfw3GVtBKyKjabOf/5baA5vxSmj8K0Lb9ElGenqSOgDQCWNGkJ8aE2",
-	"23kHt4ToUYbCRwvWQMFX6YT8WVqnzeqoPw8JwWra9YH16iwPopJv/vrvYsoWWl9489PIIoyRsJVxRIUo",
-	"pZ8F4m7136cFnoRds7JOVB2ZCJCXfQM/wygBzvHvzl69/X03jtBGDtoX4m/6ZLixTlfCBPdBkAWYEJAk",
-	"wq7ztoIj8jLI0oS+p3JHzpAeiYhwzF6qymYuFU4z7UTI8A018dwxg5VeybvfXwpjZNErB291fmFDtiZE",
-	"Egn7G1cgSrHjF4KRD9phc5gyF4/TpEF4aW9jvvNOXwiF2TCg5Wje4ZCcgj3Qfdcc/OIb69j+dMLOPrxh",
-	"F2KVSqLXuWtrCHl8A4IMqU2s1PMgewGfabnQcXaXC+7SV0I61H9A9+e6qrT6pnM47mt8vRz59DvhFhqP",
-	"tOcjnHWftH7Hld/BRy/H9OiNcsIoXuIPXoy6cv2kl/5c+/8BAAD//w==",
+	"7P0Jc9tIkj8Mf5UKzrzRM/OnaEq+9Y+N95GvHW/7akme3thuP0QRKJIYgVU0ChDN8fi7P1GZWQfAAglK",
+	"cm/vMRvbFkmgzqzMrDx++XWQquVKSSErPTj9Oljxki9FJUr4xNNiUmtRSr4U5nMmdFrmqypXcnA6uFwI",
+	"Zn8dDYaD3Hz5uRblZjAc4CsD9/ZwUIrPdV6KbHBalbUYDnS6EEtuml3m8o2Q82oxOD0eDqrNyrypqzKX",
+	"88G3b8MBr7O8mvAU+20P40wytRIlNx/Z6xdM1+mCcc2SepXxSkxSJWf5PBkyVbKkUPNcJl2jpS4aY+Nf",
+	"3NjGJw92Dk+V26N7x5eCqRmraLHMKF6/sN+cfXjNrsRmx3hUecPhzCoRGc57WWxYKVZFnvJKZEzIqsyF",
+	"ZuuF0oIlWnxOWK7ZvBS8EuWIfdSC5RWrFEtVUYi0YlKs3VsrUeYqy1NeFN1zgIGEc5ipcsmrwekgl9Wj",
+	"B4Oh2f98WS8Hp2M3n1xWYi7KYEJSZR00aH5h1YJXrBSpyK9FBmtr6E3oqmtc0N6NlrYUui6q+Fjwt64+",
+	"6c2w1z+WYjY4Hfzhnj+H9/BXfe/MdHeO7/judS5T0bGzdmN4ZegMlp5Vi1yzKu8+o9hgdIfMAToy7w66",
+	"l6Pi5VzElkN8qXBbzG7gUyxVsuK51F1jocZutC+1rPJiz8JMxUyVYv+aYFs3WJO0yIWsJnlm3oGWV7xa",
+	"+Ib977s4YqRdJaUw7GBylcuuxuGnXe3uorbntocfTSvNPuMCIORt7tkRM+dgLaZsodTVD5qZdw1PSdZi",
+	"OjHfefbbHP1eORFZlbrUMa5rhpBI8aVK2DUvajfKVSmuc1VrtuLzzr2nRjto8OTRyfGDKBVmouAbkU1m",
+	"eRHlvWcMf2EzVeKZUKs8ZUqy9SI3MosthdZ8Ltg6Lwo2FWxVT4tcL0Q2ZOu8Wqi6YskfqZt7Fy+fv3/3",
+	"4uJeMmLJHxKWKaGZVBVb8ipdYNsaz99UzHMJLbDkj53Cj4bdMe1HDx/efzjcK6rtGtiRR5bhOZyAQAi6",
+	"Zzs3JDgztxvcdZ4K0Giap6jVHx2jfsfmBTT6UQt/bop8mUcY4lv+xYg5Juvl1CgCM1aqtWa5xFXYQZHY",
+	"YDiiTMw4CKGH46FZCZSfx+PxOBCnx1FxWqj0qseBNo+Z8YgvfLkqQJKvVsXmzo5uXJ7/ZCbOlGHZwKPN",
+	"U8hRaMaGk/CigB90b9m+3b2aTYpcV0KKDvZhf7UcjGv8KgNFMq80M40yLjO2UmU19Hrn8nNVnVbpih0/",
+	"eXL/DpmdmnUoQeG2wYJ1dImrckiXn2NcbFWKWf7FMX57nIfuMgC6R5aVQushy+dSmfZYyrUYseQvCXIo",
+	"o6XIDavEl2rELipeVsSh8uw0GbLENHaagNJObZ0mRg/VgpfpwpIIr9gsF0XWRQmf97CM7SnrileiizPg",
+	"j70lKizNBbyDTZeCL3fIBxQI+HtAUFpIrUp97//cq8RylWydB7MN64UqBMMeRuyMFeJaFLhAuWZKCqZX",
+	"PAVBXIpZrQ0dT0XKay3cU2vzL5eslkKnfCUylvyfxDyllt1nbbfYeDB++mg/Y6aF2c+UaH4NtrQquKzu",
+	"7JDRUNRspmNKLSiTJKY1EiyvWCG4rpBh4Ytdi0XN3uY2RAPcdQtw44ONXYtSMJ6mYmUufL/NzYAGuUsj",
+	"3zXI766lV0JyWfUgOHywJQdTaDVCb/j0gRRXqVVfXeEG+sHJgfrBNzN4vVJSCzABvVLlNM8yAYYXc3sT",
+	"Eo6FUQbyFIwu9/6u0S7Tjyu+4nlRlwL72pa7KS8KkLqlYWhOq+VFodawJc7YMxp8Gw7eqeqVqlGX+y2G",
+	"Vwqt6jINRia+5LqCsZwjY/3thgIGDrbmhqf/XaSgnBiFRKpqYUTugmuWLriciwwGeKnUWy43rQEaEXxv",
+	"VfC8NbQ2qW4PQim2NEJ8xvNCZAyMa5rNSrXEs0uCe8SSc1GVm6Mzw3YSpvnGCBshjTyvyg3jc57LEXtf",
+	"ZKJkpTDsVJg5GTrMkMvC+FBbMDP5KHldLVSZ/2NrvW88neelyISscl5oxkvBlrnWZhVVydalkvODBviz",
+	"eeO3poTc3CaueZGb7f5m+QGc47M0FVq/KDfnNfTr2NlXul5p4Ad5JZZ6cPrLV2sLPR3oemr6mxqel4qy",
+	"goVFthYYOwarerk6Hjijged9qLMOCp6KdS7n/8/xeGT+78SwybpA9iUFOzllXzMhN0Nz1L8NgC/mqeHk",
+	"4vreHwZDb0q2fX37hC3owenJcKCF1rmSZhqG59GoYZVwangjBrFay3Qh0iuRgUJt5vtpOFjzUuZyDp++",
+	"DQer0jCaKkc26NZoS1g4Bk2PkDxTdWEOhEappoF1t5mtW+7Y/WOWl7piCbD2xLSkhR4yrUoQkBuvd4NQ",
+	"sO3sNCfCQN4orU3XNBhelnxjPtNKds8PHgikdVXmIvu/bOzMGbCWPxj1VXRM1+9Rdzf2maAn2qyONpsb",
+	"vaPh8MFwl6bmAC3VdVcPlnC6m17nheEZMgMLtKyKjbkLZQ0jjOsrEzIXGawaWT5yOY/3vEWnW0MwX2P7",
+	"WQ583zIluCTkpaPKkKERg25Yqy0BtbjkNp34Y/K191vfQo3oF08GQ3eu2vvoVt0OzRJoMIDt9fnkOlZT",
+	"Iw/NSELGd458EnhxluWmK158CA76jBdatDnsv+bXAm5QasYSw+DN9fRalGYO9qaawO4nvCgmNKWkoTSi",
+	"WBqcDgIeN/pVDrYYTdDCfoPtcqkkzm/QNDuR8nds1L19iiWsrxlsQ03coycOaT5RHwgyChDto231Gzn5",
+	"vsl91KL0U6PVjt2ZdaVKkTF6groFGw1yJsHTBbCmHzRTa8nOnr8BFjXaf9XqoCXgoKdf2xvn3JNCmiZ/",
+	"aQhOOumGfPOiCAiVVmU4+HJk3ju65iDkjBQamI4ugkbM5w+uIfPpZ2jsWyCY2wv0ylA0yxu2miXfsCsh",
+	"VmDFQvEUGgMsX2CZWAmZaaYk45KJL5URwAWb8vRKyMwssULbpRRfKtT+DEFx898ZCHXsMCCCqVKF4ED3",
+	"DU/JFo0EasTXyMvWELb1HqoUXWRJrNJwYM3yasReLlfVxiyPVPiAt01laMkb8bSYSAXfJ8GrMcImlSXW",
+	"e8jeWGj/7zwh9nK6TShzdWS+PNJX+epIrZCNHa2Uod0S1a42yyXbX2hJ9ys89I5vnAEtoyerbsZ6Tuvd",
+	"PAxm87vMqoaRWpdHZfcFXBQdWsNuTmMaM8zZNOzdJKlaLg0/GUWv/+HKwFCpk93TvICL3/ZIfl4YJQW5",
+	"XqqWAuTrKR24Wldwm12Kime84kOnKv2gHS8aWoqY1nlRHeWSWjOHCd3bdl7c8S7LZaiLwXBgfhkMB9DG",
+	"pLFpu5iMmZl+Varlc9eQ++oVtgifn5lmX0vgNn5N/uYZcyDrphsj+6UEKoONGJwOXhpGjC4YNheVBu5j",
+	"ODJK+hHNwEthr9uDHed0cDI+eXQ0vn80PrkcPz29Pz4dj/9jEAiHk21p2kE4miz6iWk5GbJaZoKUWPML",
+	"cAlxjYqTzLytqtaw9n2sTENYhW1aMVfmDNksXs2jDMAtW4TF0SpFyLBaWKueFYelqOpSUkSERG1RmQ95",
+	"2ZCGesReg6NegtFAKrrJxhh3v5vCIWcZDILkB7PWJ9C25qKaoICamEYnVuvaXrO+fNES09eemxhoHhEN",
+	"IWQk9knqAfbfb6TXX3H7drMaOlYRNcOp3Adc+cKDuk83x2Z3j063DQhKavCWVeGdH80IWT4HjXvwMD2e",
+	"jcUj/nR6P3v8+IG5/ndYBo4HjXs9cd2A0QUH3psAfrFS53jodG0wGoKyPTR3LV1Ph+yXX8Gi8P+r7/3h",
+	"18Gnb6PBt6F982QY09LBzhAZxSGd/Cpben84iX2mh2B1u86884jaOCi4A4qMLfg18hrgeO2DGRxqUfF5",
+	"nFe+vORzNHEZhv25VpXQQ/TEyQyY6OvZ0VtQj25zLN0Ntxdhm4tvSJC7DBoHnpRYW9qJ/n5tkKrQ45pE",
+	"XE9vZMWdTzW8o+ziSBH1ildCV5b90zXIaf9AusjgxTX8lRFNsAuzmXkF+znl2rNacnJtC6uAq4c2geaY",
+	"zr3RiJeCgW2STeuKrUo15dNiwzIFZotMofsRRRMad9lSkPPlpoYG3IZhyJvNfkSNCUiAw/C87WGDZ6tV",
+	"keMNpXVk0ea++zamLQmg76soBc82GHrR2MQbnVciJOzAevu6NY4bHNN4HCbtNbAdCLwtl6R8+K7v6oCb",
+	"y2ku5942tqu9D/gwGMz6KzH/158enB3dkPNyl5nzgBO6/zzdkPQ9xVti3En0zbXcQ/fPocW2zh8wDRDC",
+	"B2n+txKmWyKzOZb2LryesVUptJDVMKDMIDKC1bIQWqMmTfEV29u2y3jUUOD3BLAeoLlGZcmZjT8wt2Cz",
+	"xcM9QoXhPXyZg8PoAXubP9t/TY7fj83YDd864tqMJDiv5hfTVFq54Qc/n6uimPL0aq8ltpPAToJjdvw/",
+	"hQB2MpbAAoq3PlapEfvZSO/x0JtBDQvzJ9ASBblg99tEYzwmzi6q/Fo84zJiKY0rskizUy7BoZ1CBkI2",
+	"YmdTs1HIhTFMqZZXUq3l7S/i1IftN6ptNd6KMOEs12RI23Ujx3nxQivGUWnAlAqywFkvTcd9W3Dd0Tt+",
+	"sVvyPePy0jwG/qRoPE64xDhSVA/Fl1VeopDreVnmRS3iUS4NXmJ+tU+7+TXXmq7PwfJ2UJkqL2kRmpP6",
+	"K4WLYDwJ0FQO7v1ZLrJTo+eaHcmWuSQPjuEFparnC5aoPEuTIZtuzDMJX+WTK7HBDCJ8j2JQ5Jzpja7E",
+	"klJ7pA2Fr0pVMK3SK1GxPyVpVSR/HrGzRpwEhMRzqeRmqWryFpFJD/wjw4EZxWA4oO6NJK8K89m+09PA",
+	"B2v0EZuEv99ju/D32Sr/EdqGT8+hA/zB92LW2azTR3LbNE9zqYq9JHiu6FrFY3eEV6UQFAf6urLmJzGb",
+	"ibSyS2o62WsoDyK0wPS4mwjDzDQFZk4YXZTK7Oxvb49x6xi7sKpC6ImuVytw8nfzE3M4N8jMhZypMhUY",
+	"LaVH7PXM3KaGGB6bAHknLOWSTQXjWudz2fByOy4TtQJtDym6OkhCWyuzj3MKyadFl3+HWM8+XnUlNjfl",
+	"Veh3CsJIS7U0y1vr2NNxZwxtWj/yby9xZuP32ozPLgw13r3mFyItMUi1ufLafe+WYsW1Xqsy23ss6N3u",
+	"Tm9/BpBe/hsdgDrLq5eYYHbrxbFtRRdIRi8AzyFfyYfhiC8VZpNY3YmYaGEuCTbN5E68ijuMxX4eOzzl",
+	"20psmMnbztj1Z7WR2Rs7rrdKxmWvjJxvCOshy12kvfcQGZ0CoqBa8cEx6UNjmvTR2LxWY17DGMrILeaD",
+	"ja9s5eCZ64ndeksUTZ3kNgagjsTiIAxRZJh0h95YhhxFsyXXV4FCP4NFzkQhKrpPuREMTgd/10qOzvn6",
+	"LXreDhnfKo+Pzmyv2zbQCrNTllyfQDTPffNf64jArBPDXm5l0f7PdT5CCH3HTRFSIl2Qvb0A794vlLil",
+	"gOWTSoq727JU1THnRmCLEyu8qRGFaZtXnGvI7N0wXS+XvMz/YURAg8B0LudFIxm8dantP0xRljGm8vMC",
+	"rbbI1izbUHjlwGC/21DRTJVrXmYim8w6M13//eiVfcr8lbCF4BkuXZAJP6Sgixzj1q9FCXeh2wwujwjp",
+	"jzL/XIuAr8IORbX32+T0bzXWgq6IWpW+7rngQ98rXi3g5EGWBfPtBt0G9q9+K0UG1t1GAqTlXDOt2IyX",
+	"NrYNdBklwWhj8/ta+kv/gZQCW+0zkpRTNAvjEPVVr27bNQEn9EY9GB50v9QikrD4QWmgBGsVVWXmuIoN",
+	"x3dMY73IC9HcC9q5Buu1uVo35iVdoAk/WwHFwS6EgtGrFhiQVhRqPfFmgNuHQnTY4mxaAS9LcwLBIIKO",
+	"RJVeYeioJ8iemVdbVyB6kgLULOJJoCwF0WlEQJ0K53kHMkeCbDihoKwgz4PUI8g1Aj9cLnU9m+UpxC2y",
+	"hGyN9Cax+KmYczkEN6b1DJmjuloh3y/ErGo4XEnS5sDMDPllrehra/hRV2YhQYDArdAMGsKcYRB97T1m",
+	"Jd6bluCvV7Y5+PTCtgmfPtqGvw0Hz3h6NcuLouXWodGcQhpZlS7M3w9PID7Y5kiaj8dgxsOfMU7r+ORo",
+	"/PTy+PHpiY3TKtVaD06PH98fDymzMHj0+HJsnqNHKQl3UNZS4kQxozBI9yRbpmvh5NHl+IltYcshsEd2",
+	"T2nyJL2j8sWuxFaqntXPGlGNMIMl3L5KsDSG2kEfXvJtODAXtsmMUn/i1yXYAhBWwLPMLF0CPzosLKaE",
+	"tZ6DsiUyww0THE0Sna7b7c75Qov0GPT46vz9W5YWvK2ods+wK83WzM3pvVOBqX8uuxbdy1MhJFuVKhVa",
+	"917SFbcZetuEwBmRmyeHXLM1z6tmgkZg/LEkHxu/YWx+L3Tlx2qnBvZOvVBrTeAkag7Xuamo1mZyCZwS",
+	"Si0Aek/6XwDwtG3FY2BnNrPmcy1qw9iN+myY1zWJf53LK91zSV0mcr9xufx6y/T8Gc8UhOLSQevH7Szb",
+	"Onet2G9eYGv2I/HBT988L9mfaU6nxjBunum4Bdr6VG4gAB2cAA5o6BKubWKzyxe3pzEQD7DBMVFoZ/wB",
+	"0Lla/HwP4z2Mq+46voVaG/ZD+fDsUoG8Mzff4IqUcpkK87c9cUO24hrdk0T9Q0v6eAywvSRKm7sdsgfS",
+	"aYev7BJUw8xh18AaD5n4YoR9fi1GrMkfeSm81PeBOBoAL9SsKX3Mw2jOzmVa1FmLrR1AWA062uO2d5If",
+	"aEd2RjXdIt6mNbz90SbWaRnwiTB3IXDe5KuJNZF92qEJN/b2Gb+L0Frr4O5tqIX0djTWWrSW72irHQ4q",
+	"VfFil11lyiVm9xQFdBaNZ+qwjGPj0b0r82weSQr5zw8x7XLiaFFVNt5qpysdZnZhn24EhsZyQuBwwztG",
+	"k8jELJciG4FHOTk1t6kEQxAm+FAyYsksL0RyarQzbrNE0Mxdk10c80WEvM5LJa2COSv4XI9YsirqeS7x",
+	"fWBP8LnVAvIlvLYsuCYrQ3gP4avc55NgG33FMUzkVamWZx9eD4bBZ8ol8V98oHa3UpXwXLvYTbc53bR2",
+	"Eexfl+EnDMJ5dP/Jg2EfUxDuy9YeXImNdik5hCs3y7+wBJ8fvTt7+3JkdpM4U4KxRThHjL+yDjn8hZI0",
+	"DKX/Bf6XYESuUUZhu8hky9MryNwjhZHaGPp4JeF8AmjT1a0sVOdNGCzq6Yh+GKVqeXr85Mn9gTM3mics",
+	"7NAfBiD3KzW5NocJjBDXD1spu6PjkU3YT9VyyWVmXoR7xJdwIx4en3RvY9DeNvv4rHQsC6Mz687B7TkM",
+	"SjqKLi8TcmFshIFYqso8oq4QiG5PCAvlyZlBddPlJSUbNycSR505k4gkAvcPHCiCsjpKKcWq4KnQjJNt",
+	"npEV/s742ZYvuOvktRQIZPiNaXtTTMdFPGIMrroiiyFYUfuNbGwW41KqWqbIwvonsqurLi9Wo3GLSdRy",
+	"sO13IYMxByfVTSEfwZMZc+H/p+7grbUj3+ANs42e1XpzaQ92K7hzEyWUc16BPs60SJVsac6qnhaB2ozZ",
+	"78CeSFu/q/YOAb6s1KoJfrl9kBe8y/TTePkHzeBR27Kd1RCt92PD6I57zsCx034c0C3gkDZm527enrAc",
+	"XdyctnAjYoEJV5O4SfwcYD3QpFMpxtMrqdaFMEzaoba6JF4+d/ugisxcgmsZvOHMP2FMKwFuQ+j2Mi+K",
+	"HIlOb7tfwXvHloLrugQDY89t7RNHYMEsI+4Qgg5AG1yRo+Dxjonjpyej8ehk9NgI+PsPovEP85jU21or",
+	"NEn5Rc0ls2vRb6K3whXISjDj77B60hMUWZFruzJw5Yb7C8GboJugpxEtBt3gunQwwIezo1zOiny+qHa0",
+	"Dhs9rStwCm9EFVJ3ByLOkn+ZwD51A9fBz6wAjbuLiEGsx3voxHdQ9a65OGfx4XzbKLipilyXP9AvcDps",
+	"+P/BB+TtT5eX7OFoHDsZHUvp7+nNM9GRdQQPTTqE40X+D3fQWq2ZEwZvtbaJtjDXTCxX1aYnIeMo4I1J",
+	"jKgv8CwzsExFuhkyMLhqltZlaQZT8spbR+ieg8FYelHm8qrtmu3eYhyakpMs11cHLLc35CnJzLvgkN8m",
+	"arDeNVXyrYUpSdtrIQyVal0tGvsDgsAxAE/N7J2Y8yq/Flu7dOhylIJ44e40OPeUtSmAaaoSRk7JuuqE",
+	"+orjkzrfMh0XnwKhSrYGa4Y/PT0dCm0AsAiOVmcNkybF06AoBD2sbbJbFwpNkxZpJUBXaUNb4XkPmLOX",
+	"OyAJkMs1dqhbjTlL49flrijLZMplgqkoPrlCB9PXI5YImU1IjAXP8jLTlP0Y4UjWeHSVp+bmM+UYy+wa",
+	"2rYghcK64+bnQPWM0lUxw3lfz1DuAu4zBGjYXK7kMzkJwK+SwIEE+Ol9V8Ml//Iaf0SE1PZVUXxZOZ0h",
+	"EqsUhwAEMz+CVRvmRk2YmcxyFEu7/RWdIvBzjKtCP5X4Ug0Zh6OaYN8NOLK9+NdhslHsZmx+C8LIKD6J",
+	"MsQphWpfvY7hgPS5BlTZo22oshfW3AYwOFMuO5VB5wCyCGb3jx/ef9QHxcx5Iw/B8Q6PvotNcTSy76iC",
+	"X3I7W4K+3R5iV9xBB/JkCjiDRpcDXENwUBvmavQtJeeQKpHrDrWrELOqT0/6KgcluAkahtFCJZdM1ejc",
+	"ypdixM4herPxDIUlL3v4G7qcwvHFDSB42yga2d59flmWqnxuHoS4S0IVjqi/FOG6946coixYuohYbLR7",
+	"Ei9ExdHryIvi/QxQTfZTJkCYtLg/hS1MCKw2UmlBXbATr2I4TEiSgU7nsS2xDx+fnb98E6cb0B9J3+uh",
+	"JOLjpMr3eD41E5tByaoI76thEVv1CIJX4gBL5sY3ATdsx01QFPm1oEDJHmOEBKRNjDXjbRB/Z+CRuuZF",
+	"yMpaere9P3YnNnWP4kqIFTcD3x7Ij0KsjuC32CA8VAgq11muIQupg08EpTOa0YmnVbo6RRyfsfUpxOTt",
+	"JLyZRo6YqmUF/ruoCFyZa9geTJxwKSGM074Sz7KlRyeHhrPUK1FaQMvtVtd5UUy6YAGx/A9uOpT8cXFB",
+	"0ftyh7H/H03J0amienpvrF975iHlt3ZquM1WtlnZJ8fMXuVzF7hGUt6pvlZZtJ+RPXot2Jni9ivEfiWw",
+	"2/dlZq2vttdQP4+FE3yHUVxUjlnZUfCiCH2s8ElJwh+ka8+OFm9tOnXC4rfLK+sOQrg0X7dLId15KEID",
+	"Ivc7BSSw1wi8jhcN9NxbPWeqss1tIhYcSs2ufX2T64pAcloLhK/HF4bKtUUujl2G4pApUWmmLc+4q4rg",
+	"gMd8Ybg4vALPJoWobNpG6wYgeMboV6Q2VxKqkeQDoQyEPBtC9MeF134brw+QLJSuhogjjGKuofKi7WXN",
+	"NZvVRdFTRHeEIkPIq9IVQYhjLK+9ay35Jgh6LYVWxbXI0OYcXVd4e8Kr/oLMO/638vPBja7bviUbR0LO",
+	"avv+YU7YnXbvm1tzbXW3A+odDgdFVL10oyGTR5A2RzMH6HiwUEgFmodPXgIaAkLF0D8p1oAT0Vuf6wxZ",
+	"6jaQgxtlh+Ut6mexOR79zW67DfEw54O3rcun4CLsS5sY6a4nNA244PZ1X/S0lCsdELvreujt5f220FJx",
+	"z3uEJqW2z6O9jBeWzMl+ETGYHuDRb4To7PPAUh1FCuiyRfko5tnqXOFm0OyDNQu1sQJfRCUM9DHHs9qT",
+	"2iny9ltMe63n30Q5BWpSOn67BrNVI0aqXbjtuAG7f7LPIrgDXtyGOinGMzgNkFgt2va4aOBb3KK1cwl/",
+	"JP66PRCz5ywxikeCheeKDYjPLBDlI2ZUFhAoTjvQFggSxFzeSItCPjsYDmwFWYyUv7I45f1CE82Yn9mW",
+	"zIefxfSv2Jj5dIENmj8BBfRTON9Am2/Y0vmabyg3jMKGCA8IYKrA+mZu0UOXoePmS2F8pajKTS7nIzBa",
+	"y2xqmmvIkbKWOpQ2tspIfi10QxHzphyoTzliCVU1sWlvrmvyvqI10OpvAnE5dWUuoguud5n4fcqGjYiC",
+	"D2Y14ITbE0tTggMNQ+m5VW7dfVaH++p52KM/09h1sGF2DOEe0mB883ZU4V7Dud7eajOrBNL8QLpluZxj",
+	"CqBbdyOOcPlw6UYsWdXlXCQN58nWupp90qJKWC1BezY3IMHLIofoM+BnQ6aVdyo0NW7EEzPNmKtEAtqI",
+	"jipqRKHgiaboNkuEf8cVJWzw1mF9pUqGBAlpQYCF4XvBOkWlWhsF3aPMrV0AtHmJnAU2Q3LG80ITDiEH",
+	"c3Dt5kqOVmIbSPQN4rM2DNMeVNYo54giRpUVr3LzNc8gYd6IBzRpBJ/MbyFfpgcaX/XG1sqVvKAR2U8w",
+	"LvzwgUZnrdM4RnoQR4ofzrLslRsgOQpE0f7qLMsumgN3jza+bxD07Q0H7rJ4i5grn3QbySyx6EQdkEX7",
+	"XUqhh3fr6X3lRztgwdwAYvMxV9M3cEIOBDi0Cre5R0I2VHDY+mvfs1ItDy2tvRcC6+GPP528ffzvPz+7",
+	"/x8vHvz18iz6jlzFFP9XFmzjahhwhWP2Y/7MjYVvCsWzEJr4B82gPdCpn3EtHj1oLIHRCm+KGwG+Sd1m",
+	"Zx3IETCynWmoP2g7ARfnB/cB88EwP67Zv128f+esQXY+JPrLWqac3L+PHphl6TVR0i37q4jefeu3dTti",
+	"2laLDAnyFMts+qqKUecwquWTXhS+dkrEAVmrwpYxited2E95vszPqlRZndpke7WOR9jm/xC7w6UMQzS6",
+	"tN//8AJ4kJZeqJQXVPaHCAWCntCMJYmiCEG70+QfBZIj+ITw8jShT4SuGaYsuIX2xE9LsZvXPbdIPW3n",
+	"6h4An1ChCCwjRvvNRXBfyXpYfbGz3eO8EIXoiH95mYMqk+SZpuriRdHMz2lmzEBoyi/bvPFTrHRbnHAp",
+	"usXJ2jAM48Hw0HCUbztnfmthHwi23zixsU/GYtayCLvCF3fiLnghCr4R2QukxVbmdGa/PXk43tr7zL/S",
+	"PXR4ZGcUZzv2gVrdMda3PhbhBkoIIs1ghkt/Jp3Vok/b5iY09TpI9htrN3ElIczx98rCQhVZ49J0uJ5g",
+	"1ZtA8jekPq/QvI/Sn9QCxTCeVTIO93FW5LoaMaiHlJi/Jxlu84Sa1wllC9oadN9DhegWwb+ptKzQPx6i",
+	"quykrX75KjCFLSkIojKrnZ1y/4lrF0EKKidXXQAKdHQaPz71PyLZQ9XmrC4AT2pHiSTY2GO/X4SYj1t0",
+	"4usnX/PiWuh7j++lhdICqhlRIVise0w8dxtE/1C50eBHEdnheo2dSR0eysC+n6k1lrHBZEhy7LGUS6Ou",
+	"miPC6Ig0GGt/D9RekQPQG7mcB74A2R6pK7h0sBjyyxInOcxUzSjDL8LmV6v46QmKjSOuJMJM4lk6f3lx",
+	"CYCY1/dtorDFUw6DT/KKFvo2Pux0ofK0K7MTsMwsYKgmH66Q9RJgk5Ad9t/O/oNyURmxQdGPHXU0ttPx",
+	"W6lQb5/dpJDAFWJot7DelvzLZMXTK1FNiHFtO+LKfB5zo3oIAkweN7Jei+rUT28LSmAIQAKIc1+xspaQ",
+	"8OYwZBHObGhRBVTpwN/8qAk0YHuU16Is8ywTHbHFWT6bCUj4wNG6eEQcJCLyNTAPOAzWGTdpsPg29SZ0",
+	"hxw3+mPHQK7Exkd+QML1AmIK9JBOxAJKAJhzAhd/5EvJldgkTHyueUHoNdQJXC04q8RyVfAKzfeUXwBD",
+	"ba4e4Qf8EdIObCDGzY9eJ+hkbMXRvsyvhLbg+2RvBl2+FGB3HTZi0rpC0ggyIq4nIfFAb2otPd9pLIRY",
+	"fv4yQcmGxfZuuAJd+BwA4/OFpxXDJ4ZM1+kCqjtQPRSZMZuHcmP8lWhhClBtNithA/W3eUopYGPSNnEY",
+	"LaqDCbjKG11ov7mkXR0xG1ePpvZWwikqpqYbHdPcOpQrrE/RqutheaxjUU0m2Efe3cFttiVAb27BfgEF",
+	"rOJFMHgxV2VeLZbddUhCwI8FNzqrp7lEL/jJw0doj5im5WZVxUH5uhFswjDU7nhYAD2fbsxYyNOE1VU7",
+	"K0PetNw0WtD9suxe0Fd5IV7asKh4JelbROFThKV9vudQtoucZjgAqGE4ITkn6FFXffRxMLBBe9/B2Ica",
+	"eOMZ4DhGKhxj2Nf/ZVJVoHNC2ZolFR/YoasfnN4g3BxjwQRgvB+Ox2Mcj+5dti+2p7GrQOfe9VDI/ZD2",
+	"Wgpb6RdW5abJ76aE17DsLSrAkzs4fXB8Mh6jB2Xw6PLFz/92/8efTt7uqWkL+C0gj8fop1wRsqqFOzWt",
+	"W7hTxGge+z0fYz7Tzlqxe2BOkZI6QU77Sza7DDFmt+RyA8WbYeCJiwTNS38WzPtxe0AMUfylt5GzrNwY",
+	"Xe/mcOI2nALXogPW021UnwkSLg/cXCyCj2G0HYmxdt93EHjYirbuLL5htaRijqPd8WAuxn0h0itgHE3K",
+	"isFtDgcWjLGn79ufkeeuG//dX12H/rsL17X/jlA6/RcOrzho3w3smz8ZfXYGIzJs/mfM+LSH1dAGKGxl",
+	"2MD8sjlwNprzu5TxDJ07NnLOcjFLSSHBuqPpFioYRh9+dwcaV4uB3oXG5ePNbDJF4KePIKhzz2qmolBy",
+	"bjbxlHGX083+RPeQhNfVYmK/Tv6MN8vUmZqbz+H3eZb8uV2vjcbis0r6HSI/Rf1s89G30/geDd+vXwD9",
+	"+18+BFETgYhCHXGwqper4zCK4XSQqrIUaXW0UKUW22iuLn5iV7jEcH+wxu7X70ZTZa9tohqfYvJ3m/tS",
+	"bJO5i88KPu8B2LU37KOJmRXcByLFTv2vF+GEt/dpytMrIREmwD1o7+832Z+dGWkdWIvulTua8w7juL8p",
+	"DfDWYyOELcka9RgP3aRQPDMDNe3foaHazeF3i9zamv+ug0KmZ0P2oOWAzNdYtkpjWVddUb1xEGfx9Me+",
+	"otBhvt/A0t2cVYzjv5SZS/rcgkdUKyGZzTwFdTAom9qZw+TtJ/uyUn1Fjc4Fd5Ih5dIG1DqlIBA6KESi",
+	"KcjBmm8XrrQZtEx8qYwsKHapuZ2ZoIEZrbOZNiNAFcPe253l8R+onsVqjga75i6WXbj6Nu0fLx7sDa98",
+	"kpaG7CaeZczc1yjWtRRGiktb6xdqW083CK9V8arWo1/lr/KfzPTK/sku4Dv2T/ZWcEDw/+ev8p9HR0fu",
+	"/82zib2703AS9k/2YDxm/2Rn1kimGXljzA7S4yOGb9NQJqAnuFcvbdkuiPZHTBJV+qJBts2VKAqfp0Ju",
+	"D9u0HZgrGtFs/+KnN0E9CZdiZ3gb1PO24/PBW/j+Mb0fFjwxKnEwx3Wp5Ny2MFPlFEz0+Pp9+zpU0P0B",
+	"Syz67mEOmFFki/bZhqSqJgB1gA09oIaQYnwLCETRWl7XWPhurv3BJ+u5rxQI1nqM+OLVwra3FNVCZRMz",
+	"FFptbPAhDQaqPJm2sLoSHG98R9smeGEk32YC49T4+tNwzzHQr9bCb6RRJf2TZxTJb2cuVkJmPpVRSfem",
+	"uhZlwVfBqzang37RLi0AqwX8oOkB24IZ68RMJmxj21mFvIm0WoSkxgsxjhGcP6hZTeu8qFjudlVXvHBV",
+	"1X0nSVhsPbHVxSIl06kZiN+aLHMNYiQc7LQurlyhFEM+PhMihnUiWWJBV5L2llGGwvZO4LV/6DH3VUml",
+	"rSAGDF+zrRXK3Gt9IxdqKaYq2zBRaBEEjZjnwncmhbLsxdILlExac225HoaR6kaDlVJXZu0xVxBcTRnh",
+	"PzhWAZh5E8J1CRcPC/qrErKVOVsDDMxUMPElFSLzDdSreckzMbHcP2zDJ5xw52mHg1Vwo1OAqVLwqi6F",
+	"JzqMJG1O1vJ7nC/FmmKMI+4CBiXaRlaQUY+w3ROqSWPaOz4x5OUyrcE6/np29E5JYb8ialsKx0cqpSYF",
+	"h7QL04RlYkD6ubkGKgY/t3kvAK+bV05OwlcMhyCDY9DBksuNFSPIGE6eWkZlwTTNm2YDTY9gmAgLimrf",
+	"PUpo08hDL1EsNruVmJavTj7XqqyX+LSd21JUPOMVt1ERU1vRMWMQBgvwWCPDDeBbkLeYqFLxK+H8QvaU",
+	"q9WKjo7tgpKMEGWuBkcKBGYEouea5wWf4hLia0ROhspFaVTuEL8Z6UMKkWkvD0iVhVaD63VLbPuCWBNb",
+	"AqItPuGRRiizE22IyYzSKWjJSROwF7clB7gyQlkAnRpWP0DPdsFXGGqLHBiNNZ5ZDqjGpeN6QYM+lwq5",
+	"Df0BLMT8HZ53M+DW8YVu/26R5iInCfRvOhLBWlk/fZuY4RGnNDqCs2ldONJgv3tndGXiNXZ97rbRfEkl",
+	"yN7hTgaPXQSbiQ82NtR89SrYVPP5nape0b4GTb8PttZ8/Ra2952qztzmmq/PcD9e2v3FoXzUdljv3Tab",
+	"T+eCZ+9xp83HC7Pbf3Obbb6CUOm3fr+DPsKstky8sdtuP7xRbnXemN0/d5sPs0ICOPf7j+NxNGA+fgjo",
+	"wBlUzQ+XSr0hSgjWmmoz0ANvudyce3LA5xxJ4EL/ZKkCZ+8og3bKU4e5HlzH0Zb9HW37Kha7g7fraakU",
+	"MULTQ8ribmJ3FMWEzKIY7020mMFwgBkU5miIaq3KK8MAgMBUuRvgsAONmALnd6PUgUNu94qgz84vSRCo",
+	"QSAE16LkRf+V6gOhADtr4RM6r6VdkIJnLPjsa9WCZtAIfLjyyFUQ42M05+tIWIjra5J2eoIQh5e6gRvn",
+	"TeNSy0Z9iYaqo0oLEx0vGRYkq+3Jxa68+Z+y6UPcou5UCL8zoTsowCT12J8oIviVkBNa1aucOFKJaHoT",
+	"UFmCzxR2G3zjamo0MvYtshScrujxgHHe2ueAHOZ3a83rwMJ1RQIh1g0DM80p3diMbkwHKtQc6zZiYPVN",
+	"a612elleflkVXPIOTASABdH7TJCQcFSyuagaUfQUuEu2M7mx1jPQ+PKZuca7dyE8cSVSV5PaUu0GgCGk",
+	"IgSIEvQPXZdxrCzbnu4NmIk3pbmoOuL/Gw5WsepPlReVWO31fmGTQ7fQ4Qxiu/XKlwO9ZQTITVEso6Ny",
+	"UG/ttJjdQa+d8Uy1zKsm66olAddNMFLN1ZuwVTKGgzCOLUIccd8H9LQ/Mu1fS1WvIudj3sIK7MS2QWER",
+	"nezctt2dqgKPwHFK/gg5lYnNGaylmUiGT8QruQozhg5obAKgi/+2H+KHAAOgc8CggK7uHvmHQBNsKHKr",
+	"PypzQt5/jDVpAML0gWTfO8oW/eCuuY316xyg+uG0Ounp1oIPqXJXVsOtc+L+mutKIbBpc6SIGtJ/rMQj",
+	"IoONp3tta7cuYLqfBrvk5VX/4b3l5VVscFqU+QGzvMDHYw0ZcdBZD8HW/K3WFBjeJ8ANFo5aHroNcWO2",
+	"SxDdVghq31FcqQf+VA++hbHzP+gd7Al+mfS5buCYgebtpeMqCkSUUOR4RnjwlCGEAUENaBQ1A9eSzyRk",
+	"iVG+wLDoEf5C06VLeWjfDG2fiCZi+gsr+zr0ne0Ms112E5zyc9sHfjz3PeEXL1x/+PnC9kqvB33jN+9g",
+	"BN/IvLTPxYybCPZICygOYRXcsFkjez0+TV7BzQfw0vA6pGMJr4ETNCzAdQAgXvsq6SJ2HDyD98rhJgwD",
+	"BCSbumKNlLYMk4dF4iRbYNZmtq9fsFzqSvAeuYZN4LOAwIdOaljdJSifZfei+7h2KCGHnFlKZtmlHdMj",
+	"NjehfXJDtOmbHdr4Hvooz8rhiIXFCw5Zcru6drZ7ljQOZ+Z6t8wAVgJIqiiadwiIcZUipyCBSkguKybB",
+	"1eahrEfsJU8XEXI0TCrOacDFWGmm1tJvRJP1gPiGDgcN3OzbMx9Ym/ez564b+uLS9kaf34ad0neOBdlG",
+	"giHQV44J/VXFzzRdg/+u6lLyYmgdvSLA8rYI39qvYbOyEWZJt69Kq0NEuhnec7XaxIT6QsUMc/Ekcy1K",
+	"C5q1UEvzy9qZG7LabAMEsRVbFSYPNjjkHTnqPnXeDMBxP0xhgzEBIECmoOIlJHxpxpkUa/oVCn0Qeb5+",
+	"ERXnai1jsX3xJcHyx5kfUhSipQN8D9xKck7wdtBve41HLMnUWianhrNDt/QA4OPBRLGF9pmr+JXZj7wC",
+	"S6N9FrD02o8u1TU+qj0x0rWIfDuYKTwkv67PZoc1hcLQDvvEgZzh3CBKew0J6jRW+2fvMG1DvReuNfPp",
+	"BbZo/jzzrbqPFGddiXIZp6JzPquY+dnXDAhng548TD5ugT50iyVITp741/YpJEtyjwKeri0VhucaQwPy",
+	"iumFqousR+An2FKRbmnePth6a2BDyz7iMoVYxXYeUwxq3MvcQs2ZkJVR29l0E9BIqlYbCMYQi5wwJAvB",
+	"M0OTzaoRhhOxLM8antSeIMMHIGUEsFpmaPH8CZ5ededh/KCZeaCVZ96Nd3QAWroqonKkELyUGIqFzAwW",
+	"FaYTBFPVYM5YBziNqqyXVKiORpjyer6oWFMM434MhoNrhYYA6q+3a3S1eWObMB/+Rs3QD9iUOSOr3afC",
+	"MiQHO9on5hlte7By0EOMqt/k8ipSxnp3tg25+pFXCulw34pcXo2+XxVEXKR+swZFvNtEY3H1u6vKE+RG",
+	"F4ywJRDvLgndJLwo4hRCxN4ueAJRe82GITwB7pty07+tznrp6NhCe9YW8nyYCu8TV//41TqzviUjdgYC",
+	"LhGfWTKkIDKjT/ESa9tX4ku1X5MPpjr05bVw0Lu2KVaxgDB3jsdjmzfg8xsdrgcgxmUitXgBvZRCRxwR",
+	"pfBNUB2nZ20FMywNeJAagX+EnEA0nQyxOnbmBN9VFLFaCdn/DG1FDMPrXftkVuXWRk+3vDfPLHqjUEIF",
+	"KQrTzeB0kOYDquRkBtYG8TkmnJ4F2c4GmVgVasP+rqbs+MHxCVOSpfnR/cFWYmgEWZNyHvhqhfFC6COM",
+	"4wZtZTzEwhgATiVbYkAqmDgM0VwJknQQXOiCFaM1I+y8+5aMWDgbYge0aKvQNAQhz3KLW21ehzDkWRBE",
+	"iaiIEkIWjRpdCiOwlYsWZ3l1YGb8IfWc4i4i0A9pshBCYlv1a9ZFZEE9ulietSgyjBhNgkKWRiPSuyJN",
+	"B7fO/i6I/nceM/PMHfsJcUmkWKNzosUFOpYpybMEHTxJxa/EBNZr1CPTLFpmchjD5YRWHCHa0jG+nOSj",
+	"fZUkt28UezKpYHUjOVTm+9tzSNq6G3NHQm9pO3NhESdhAuCeBD6PJl8FlQ9sA1bHwItaELYatxQL2sx+",
+	"zEl25KPYEdqY1gWXWWFBYjHqLX6pocvFrnU/V6gQeNSZXU+fpZUqL00/oJRdxaCRPhBLgCSFfEb3F3gY",
+	"sSG0rm8dZdTIpW3tcSd9YBhlhFRVnqX7pv4+z1JsoJ1R2pF35eSahtQriImRtvCsfb/HfWfnvMAF2AGk",
+	"eVjQXAOrnkKhKjK0EDiS9RdHo1jixOsvzBTNRxB0pUCAEExLN1oknqM4xCqFRPUIPCObOrwRXS/k9B/a",
+	"Km73Tanl3cdYPL/cMckmKyGriYVSujEInSpLUUCQ0yTjFb9NWyTgJljRc2KLaUYUnp7Vih+cPH3w9NHj",
+	"k6cP92FzEqjmBNua5DLLU17FID+O2VJwGZSidvikmn28fHX0xN3G3DCO9yOD6pWSWviCljddQnOSJ6se",
+	"dNONlxBI1Z4ARVv0+06szwxjiWM6HVyUYI86cogAqfg8VoitFAK3zajJlAdHWG0Ur2g6uY0JLRQa/kLJ",
+	"pTx4wj3qKtCafOrYmlX+o9gcGFPWf6bBbad1atvIAgRQt6Me706Z0K6ysCrV0ki1Wt+AiOIC/XATaS8t",
+	"RqSl6Aifxd/MBQ2yH/HWNje3cvDnGE0FVq+xTMHG32z8Mbv9LhJ6xmUbxNuFPVtUARudPtCVKiCVhFoK",
+	"KJbQ9SxAwfD7UGQ4ti3RX2jF/AMYxGINWNYV3YGHfiiWWxixf1vow1i13WBh89XEWo76GcufcRngoQzx",
+	"c4CbAp9ffzizjYJrqcqLHXjlUy7toXZGz1pDFh1FQMxqTHl8tvHF26qbsgOH1HgI92wgK+65WZ6lVX4t",
+	"ntGGt66X5lBgDbRte340KuPjikqWEOj+kGX5PK/0EPGEdQruIEA13awWQpKJFYJvkgqy7MElAX7XZm2F",
+	"waKeRv29AfZjj4qE9ukubBP7+55lo2XBNbL2wZ3KbAgLt98i2Lb3WePEo+1iAt6u1mK8oig0elQ0Wy9U",
+	"yy4UYpiuSjUv+RI2Jq80eAdbxQBPHj66uZ5gicVB6Q7+31/Ojv6DH/1jfPR0cvTp6/Hw0YNvfxz8vswy",
+	"MOoOWREUUui7664egKtF1tjGznuCmW1blwYMr1zoew9OHGr/sQdxT5fZvQ7pM4VqA91354SGmRBcwdTV",
+	"WbqxfOgI2AWMaAucVSmmF1gYqVmroV0EM1lU1Sq5S+IM6jTcuInGEu+MG966BB9cdOEQwdxRm+EAyWzv",
+	"bgfJn07v2zuVCayv3uGDu6SaTHQVVTLIbvegxFuHJ8vn0TLGZwRwVC/DQmLUONZgB6fjEjQiQHHmG1XH",
+	"bXqQBB0zs6iirggihHo5e/7GYb3fmGl2ZkjGl867vtvwvGFOUk9bo92iC3zeaCKUrxxHjcYfHeg9Yr//",
+	"oDuHclOkYMI2xFHZpRja/e8iOVeQtWUuolDFfrGwWa6vJj4YsLkIzzaVL0rhI4sqH2pBoTAzVx6Twrxy",
+	"yawEMVwQeql171AoeL6jOoEFcoWuUbGypTvXZV4J7aJq1gsAvKiovA8w4WW8BD/0VwpxyKqtbMh2rBBO",
+	"WUG9IztvF12dS0ilhHPkdG2jw2DtG4jE0IesklUru3bP7ReuFyD3F4XCmjxm31Czp7W7m52Lu/vCEjm0",
+	"eYdVEc9KDPnf6XOBh8Jk0WbhWMSH49KoUtcdmGTQRBT6NhZqFMQ+unhoFZ6Gjk7qkk/zIq824R1xpjcy",
+	"tfgT1xC1oGYzNJSrchM1lKMw7JFgRkFa0apGhZjtrF7XiDFuVtUtxdIseaXMdRGKCffczyKXV4eEPMir",
+	"OI72knKz2nlz5nsGp2+KLGNVKiMCDi5fj11MIDmhsyMEHzqw5U5xKFUVdd2FZJxrtuY5cL6ZKinReEOW",
+	"O8CmiQYn11VPekEvTVfVGrhiE4gWLGla1BDLUEEoNZBGWGPHhRluFbTpW/Iisvm0ozHr//MPH1mNGdjg",
+	"OB8bCj3umYuJ1h8dlz55ZWN8NZ8JgkZeuX35LsV6KPSjQ3WSll1FypXxmblgTeB61snQMOceYooRM5bb",
+	"2E81a8cW57OG/F/pRhR/+CuR4dAuF9R4cyV0VNnG2bIokjbUuJkCEE5KFLPbO7YbDSJ76yn/DZeegHVr",
+	"axDnIqVkBm4xPThIUWZeGrZrjfSkx3oV7+3jCtFAdnvZ9pkEKADWQfLA8napnR9vUGuxdpUWl4Lrujyo",
+	"0mKu98bpnAtUnj/aumteKBz0Wgc7jq8X1sszo4uI5+aa/c0aPOPhw9v2oY6SPe16VjmUsxqxRnUANCuM",
+	"dhpee03QFrGh0XRN7tahOv4yExPv/O+qJC2pWxkjpoLqLbEur/hZ+ycofvtCbALms59+/KNdWeVu/LHl",
+	"e59n6atc5noRyS0v1HpXNSOMBoPoionKsxQRaraMSOMHT/Z61D7XouyIpoSfGD6KsSY+L2NVqus8AyjD",
+	"LC99Ne1pqdZU+8GL9v9/qjLxL3ya/lqPxyePILfkX75s/tFyAJ6cPHmyzxIzw4hvHHXXslJoTWc0UT5j",
+	"71dCvn7BKC0P7wwIFYq00cc3EGaIuPWwCZywI2xaV1UbzulHsUkLxa/6hV92zfHCbP4hlCMkFFbCxLaK",
+	"Bp4TUjbVXA120JXdcJE1OKMl37ArqdZdgah1WXTci2mFfqAuu6ogtx3npbkIwbSiS0GV7raqFclZkXsv",
+	"p7lyTyxnHdwTVXrPlqhxf4zMS6f3B/S0dXqC3XtABQqxKiHkHUw8KPTOsjc6VTBmYlOBO9UMbRApZWSH",
+	"vovp7SsLqAWkLraK3MW5XmNx4mIn8UuSkOTpLBnHqJh7MK5rXuaQkdNbWoVb0M0HsfjhCjwHXoOkUohU",
+	"2DPaPFWb7J8VQLvYVd2sVWIyoc0mlBrrlB5adAVkEqSpIqwNXqYSn+TbhC4GVdIWnpT+5dEtq+H1LG3X",
+	"1gpgNRq71CSjoSfjXaf2o9QiwsSobuNEWg1jlyD+gA+jNmInrzuLW/6gbY1MyQRPF5StNausNoGhgw1C",
+	"xXXvnRvjtb59Mcg01mFrxruW7NYal+OYNw+Q/gAVWW8XKhqHKDwPcAntrdLsga7BgD860JCCd6gI6Mzn",
+	"WshUBLjaGCJopmUII6/s0QQBCKnpVcuA0H1DpIK1DczLEHZJdWBRaSH3cH1E3yToKT9iSrdGE2THJTda",
+	"ufwDBUWaX29ZqNzhjugVT8WRFiuOsVCYT6db5eCPxycPOqtrBvEzTmv68PHZm9cXf+1dyQG3nm5qGuFj",
+	"4M1ugr710aJzcZMq27iT5payqowO2mFUg1RESL5hUyEkhETxMutpdj0Y/KrBW7dH7wuAIwAI5BHLWV4u",
+	"LZgsMdPLhdiAnAYDmpGSSklyjW8sBqL5yZU9JgF6WC3zD8Cn37iqMX0DGcI6O1v6mC9Csye2fkddl3Bg",
+	"Z6CuZHGLgO7OKA6KwoP6LUPLltXqD1uvW8jZyKnrJ8dwKWzU0nMgkJbyTjoBFYNOC1Vnrhg0auD69N49",
+	"5IUjem+UAhRY452ZKiGdfXA6WBVcVvf+AOPuk8aN48K0E69rtUM3YtGGh6Oj4mx7x3+3zqBY2+Lx043R",
+	"bw6q2r7kX8LejqHC5s0CzAGVNBYu+6PYOGdRVZeSpFVe2pXUu4l2yb+8xh8bwzvMiP6tmxLjnnR0ccTN",
+	"6lAKT5XRGLUPSqP/lHbBPCtkRZYiBm+1tYpQ0UHfIXlWRjshwFquExjVaq4/H5buvCrVtKC1jzic0CNQ",
+	"+cLlCNaryqtczoMroGS1dMALLOMVn1K42g0rP1L4orW34nYEw/20e0dvL8sD6riFpkxhXxF2D+HLuzza",
+	"vIHhCdHNErGRMfSZYEhA++qR+mX7iw3zJyNDogDILm4twiNdrJvVn12MWxTfQjVjHsfDvvFhAaxxj1GY",
+	"twDN3r7TUePWRpK5AZFesEt39kPvqUf7GT568uD+wwcP96Y4+fg0bxl99PDh/Yd7Lblh7krLU2Srfm5t",
+	"FGUugKPc5lg2nrDuOweWvt9i0B0s95OFOLnNwbyAuq42XPW7Yr+eI0PLi9wdh1sMPGhtcwuW0mhma0h7",
+	"KmD76g6utE4Dhgju2SLrSKltAExv9fEisFWB6KsqsVxVPb2cB7nfOpCu44t0SYGUPaFI/qp0BbZMWx/b",
+	"y9lsGqqbpw8f3D9pujDuU0B278DS7eyPcA4NZ1QkrNQ/EIbpRN3xpIABR2z4xGP++V2QgZ2Y8kGIINjV",
+	"IKCAUtsXzXirBh7nMopcUxTQAJRDBA/EdIMQd72tcICqGAU0xkzkHeZRNXMW3FEYj4BzTMKAPm9GDdIF",
+	"60rt5ZI+IZrW1q5FnBRCZ3V0tYzowfKGVv5g8gNYEQTA+C0EN+fdhnBZ/yimUjtoowXH0Mosv86NGOVL",
+	"BTYIDJ9skQVf8bTDQcuhRGKzXStvxqDrouN8CONEQyuGBvqCohBX1dPqNneI4s2RQL0fXSHq0QHU4wFn",
+	"o7iXHTCyt+kt1lE8nHJrdcH+Uqk5aI43sQW5naQu3XruBpE9j0LO4fBkBxzPkm9YpgwhJte5WIsyYaXg",
+	"mcZApApS+sSXVKwqSrNESqasBg0vOv0kQbXFfja/SpbYkkQJeP0zxaaqWiCh8UIr6s+2OGRXeXqlh2zK",
+	"JdgpeUqnB6JBqU2YjGvQjzWEwsP5mGPi1OagPtJwAG30TPUzS/s325758CFo03x+79s1H8+wbdoUb1hp",
+	"ntj+CbAtAunMM7UQcTEUuAOUo7oQZwh2FjkFgE5I521fK8/ts2Ar4dmEMvfid/l9FTqynBeUkbqv4xf0",
+	"KEC1mGtwFu8SyynG5Q+VDMVHhkyKtWcm7E2uK83UMq8cO+69tgB/FFtaUfEOWfjyklPYR15pKKtpxHGl",
+	"mBYS8Ox8acpbZYV0IVfRVb9bmUXgOhtaulblFQOwcsSUneWyQ40to3i6b/F+zHK5qqsblPDol4hi9uJ9",
+	"mc9z6d/Ru+pskfsE2BEURHJJGa/O379lacFrfaDZV38u4j5u+EtPuJ78vZn/HFBvLWlpzWMtMJXgsTUv",
+	"pU1ijcSChGCKagYERhwjTFqwJZ+prucmF4hne8cRth2Js2BIs+ffn+kmz4gtyNBxvyCxx251wMyIEruY",
+	"6lkaV/1RugbUD2cUdO5SrS3EoygybVHDDCElYEAqEWI9KQVJqASlItWMQQLAMhFiuQJutK31TVUW0fhe",
+	"oQaXyysg0M1KUGrjKSDCY2u0u/xKANxbKjLwwxrtFPc8l1c/aJaYLpKOdJ1SpNUky/UKKktuu5AhHy5T",
+	"CARcSwcNYqfsMVTjrtIgfXKbcgPrP+KNQIbnv128fxcd7Q0xXvbgBJ2y5DkCAx1dblYiGZrPDuDn6AWv",
+	"uPmObCRHLyEB9+g15ZWYn8hgdfQK+NrRawukQwVDzik79+gSSCeYmidRZ89rgJKPTevH5j8niS217c76",
+	"lgPFLOFP6sKb7lYdmYqhua7RnznApjcw3pk/uJ7Ya26PAdB7cdx1gv3tDvrTXVi+HQBBgWO7NQ2ppCBV",
+	"FtiDoy7dQEU3I4IoVYeoW6g5WMll36IGnrNcYGv+i/OgXf/tG+jBf34HfcVBjNq5qsHSE8q+i13mkiqu",
+	"9zAodrntG+retmUYfsnIXe5jfWxMI8UrAB9dcx1GBkd1WVtQuF+agH3JWdQinEqtbQ0+UVKtnWzYYFSq",
+	"ZIWaz3unVfkhtqG4QKlRMgjh9fKVTIE9E6K6/BbUB0yIHorpKb0CaLTe1wMoAyJzZ6RHs2UXGOnbRk4b",
+	"bIarZToVqRm5rSWLoFOlUksb6ZuXB41BrfslmnR4b9ziuL2mNv30YrQ3bBNx13F64e8728IP4tnD1OiX",
+	"b3/6dzrYBZfzGq1KIWnlGrJLKyFZLrfY78OGjyT0jdyPLZ6/yNwq9MzZyCPplKu6113vvVu0fnbrsJAt",
+	"dm8769qIuyt0maqiXspu/phLw/pKnsI9A1TG41FX0ubOxBS/7UFdgeUKQpVT6m1X+3cJtWvW0FyYb+21",
+	"iYKc9/fWeGLpVAAxRL0tO41qiZHUqBax15W2en0mVlBSQLaWnVR5vChua21NRHxzxxud83XgSgtup/Fr",
+	"h79Zk8NgK6yEKjBkR0aZCZUXvsopSPgATeVVqZZnH16TAmI+Qa32TzRWW0u/w/wU195Qt8InfARDAjeX",
+	"bJrsRA3tSMnFxqiUrhayh5fUI/t3wYsCWsVKpK3oKGdZ++UrqaiDLMSRwlTprw46Z6Gqe3/8irGhefbN",
+	"P+nVyG+fHD6T2Tq4t5OZYHDx8s3L55fMvj+0VtORudKxswu42qGM/3WghdSq1Pf+8OuA/fzXl+cvm0//",
+	"Wo/H9wU7GUeuRndqL2zb/Vrhv76GS75XL9JDQx2mQQsBZrV/LNFm1MdkxLZQEwFVLdeVq7CAkTR5RfHn",
+	"ZI0GPGP4HYpHw3WkAzTge1sqd192y67skV24accnT9rAaY5HBTInmRyNThNwDi35hk0FGDkJSBHjnKsF",
+	"VSKMX9X6W7TaRr8roeEep1kutSgrCLKhnDfr57vmRZ7BJd9e9oEobOryeHQyGoPI+y3oIGqAa/ElwPPA",
+	"oCzLrl3ih50GkjrMM3GPJTAxUOvMfIa25qOheVkXRY84I7MXe7DmrEw1/15GYY4SOJiJg04nuQdZMK64",
+	"umPdaOAasuSz0uYfy6zM3zYqhiwbDgzsT5xm/2eKXDdKrGlfkvT08pYl8E3C0oVS2iysdYl6XmHL1esR",
+	"+9m5L93Aqm1zbknx0guRXrWAAb96PdTOxIFvBuapwddfB4at/jo4ZSfHo4eGtbdx0yxDPnanxDL0nmw8",
+	"gvZ5Iz5zA806fqj7UFtAWudCE5JQsLx4CfvlKyzf4BQW79PWRPeE0rSvzy4ta4cViy5/scKf+czQAzg/",
+	"bXSfTahoyqOD3D5+NdsisttA/ya/EsWGLXMNdlp/zlrMRN8iuhNWonPfyhwDuA7Vej4F6IoP74re71gz",
+	"udHpCdBnKATxJAyfPN6HAxlHnTxutrG3CVtJpm1vl9ob0pyxPVVlFtYipcwOo0pAYXPZHwWiS7p3INti",
+	"sjMVXOMVW4kyV9mQiS9pUev8GqNQpBAZav0p2n9vUB9nJ/MxRPy6ivkv3xjpYYMPQCxRLBaKBb1QZSUk",
+	"5kk9YD/mz0bsjNF5ZZpvAIbFnCB4nFSliNnyd2YSwbUz0zzoLNk7XuQwWX56x+zwhjwttPHgqjnTnGs9",
+	"WIOdhOPFVoftoklR74vs8KCjJpVG4Tdubundzl+bio2yFTwPCOtyWYPRin1m+IbnbPObkktmtDDDBQzD",
+	"mYoZwM5Vroa7G4kVtEGVRuQZB0TVD3fYgC5EGQ0fRriJw/LQu7Kb30vrW4HAhUqsQK01OjtbWwNdSQVq",
+	"IT+jQSfb8Q3mTXM1tOaprXiH3dkbeAxohm7YHatzLcrnZllmUGM2tlBFNHnVw5Om/nW0QpEcwrQtDDoU",
+	"QUZ3+Dwa/blmagrgYxiMmPB0KUaZWvJc6qQDo0DORbkq81ja7sVfz45OHj4yN5joKHPJFuILz0SaL3kR",
+	"bR+KG8W5chGUWGwVPtS62F34kC+7Ik5evLsA5HIUSq8/MApPDqEkG3OwV+OZOjBTU4ov1aT0ldA6sKMs",
+	"tI95HHOndGvzHJKCXRG723j/ZrUshNat3XSQEZQ47d7trZLswu6bAJjAIZW6qglyp/7vaFHMJjqfy64g",
+	"M107o7Onj+fv/iWaNdkr5t6RnG/ckailqsZkwsVojrh5dLaMwjt4w62TMLa5zc1t+xeiwnK7bRBeBHrp",
+	"GWAOxolmADlkq0aDXw4qQTet86I6yhtxuLsr0nUWnoOAqf6r/JLe2Lu4HhRna2phv9HVj1Zl3mcl/f2G",
+	"O+5I/ybApgCwpLeSRwBX8djPshdkOaADW1ZpQ14OiDbsWc7C7KcvZnGzeMp4mbTDwhGrILwuDDwkMyGJ",
+	"Qbh+UUVud+eFovNG44U4k4KnV79ZtCJVSGmGJrqljwCMd2fom414ZWbcWQJzf8xa7OSBH/DrAZTTBdLk",
+	"px+VfK5s0/ZvNgxxF29e8g1LlTSqYGfRb9POtyTOLeMRXhDQu1m50DFr+9c2UbzpSS0FwHaloi9AU3T/",
+	"3WNuVYIl6Nr6u3CaX0TxmvsL1pAV3DxukhCf6EjPVFGoNfp5R+/O3r4cJV0+7KHNP0lMD+Q5CNqOB0TC",
+	"qLf9teRYBWtlyAvROvn63cXL80v2+t3le2Z9r+xPmbjOUzEEI+Wf2d/O3nx8ecH+FHhxh4yI8M8Dgtwb",
+	"rJSu5qXQp/fueRi6k8eIQwe5ivdyFUpk+8Ln4sCSXp1OvzNN1yvDZEa3qW3UFgYdjD1eJqpvySNLpebf",
+	"pq+gwxGwjad91QMXRl11EvklTat93RVFdthhQ34du2h1qRtVXhV9Em5JvMDTQzu0XfPRd8E8XFngGzKQ",
+	"SqxiKb/mVMXsSLqezxFFZ5Z/iRKuL+AWxSjxgUuRCJEFX62E1AxUh1yDdQZ4ynqxGR10u1R1larYyUuE",
+	"zHTSrnlqEz0RqTvsPgzMgYBCPaAC04DjUtvrm4hWHSjrQnSrjUZPoiOIQ8lEmnellOuK1s2OBrBBfQbd",
+	"xOorpQA9dEDOEB2oMhQcPhyUqq7gG0g2HTjYCNcIpUgjgGyNArPIr0W0ukLb2A8j9XuwO/ysiVJwq3DF",
+	"eLWpA9E3diY1uNq4kj2D6lgtsDZesaXSFXuE3ojQSjLdVGIH2schCB8dpZ06wevCmiK24IedyrAvml0f",
+	"KAu/ejQUnF5AeLzqIIJS8GVLH4BRDU4f3D8ZA54RVE2hL588eoBfUpgAJoqTc9J0ARb+iZrNAGrpeDiY",
+	"85WGFS148AO0A869CZDf4P6YSvaazxPnDDx5+PRkbJ/EVR4c/+uzgf/Cjux4/Pj+4wfHT6BGK9nYXT+k",
+	"4lizBWYtDk4HJ+OTR0fHJ0cnjy7Hj08fPj19+PQ/doPlKnBkhK8+vBw/OR2PT8fj/4AV55h3feIviBRZ",
+	"qBHIaYCugGj+Dc1lFyHBjuth0z3XrNDdtxLOzt5Q6YfaANQz4CUg6KR3nfi0/deVRTDnbCbWFvOfqaKN",
+	"4ZFrVssrqdby1Ab5CL60OA8+dsX09YNmJ2NWUNI6pnwb/m3vPH/SQrBkLqoJwPgnf3Ywj2GRB1/OQTJM",
+	"9qDQqJ7LdTdGmRbsBU2bykRD5ELeqipxsPHGHcvOGI59Pfe//TaPervDcasz69/oC5bAVzqOZqxmlZBh",
+	"y+Y+DPACy1zrwMOGRTwEFP3xbjdys3GGJ5UteBY63JbDrnScvnWD+PdbFMcu4yh0Tda53TcqX1Id5N70",
+	"jLej05AJ31Wfjn/3ymTqtlgSn48UENw+h9G96OVj2ZF/B03/oD3vjFc9IqHynca5N0+dWr5JproVd9s4",
+	"yauCbxoAcdv1r3ulRJl2ut0IkHpqS5sZTmBGFEzqBkw31Ov2ljrxm2KXiZ0FzfZLQmCUXtm6HQXNrCGa",
+	"F1mZjU/2kQRQ46wjleGg3EvUB31Og//8CtvCLz7aODvIc9BV1GCZmEvdSmRJQ8hDqDFhl1hyQ4VoxBIC",
+	"Z01Om5SH1as5PgyowmkpQPXfiGrEklrya55DMAC8Ghy3sBMwfkPdFSiHh1msvBRWGQkX0OtowwHNw4PH",
+	"whXUdXnQ0p4H7eI3F651/PzB9WHXOuhpp6PgQ6mmAG5pAyOt5dbTUVgSAaAAWwUYbcXWlqOAvAxG57o9",
+	"YKZVUbw4C4TMthzbEjIhZAFQXiAvhgP7TEM5aUplz7VIzei+Gd2JqRnvWLexFZkG3nZZcM5Y0rjLJ14d",
+	"xQm7GuNbafqtoG7ecSUanTw0Vxu85rswb3fHexyGfIvNv43/4+fj9eu/q83biwfHs5/+5V+CsG97iSYo",
+	"S1Qsju9H4sHvQejzt+EhlbysOclwSyyrekgtr9ubMfrr6V0K4nv43pxcw+I0JV8YuWbao3IAuneW8iEm",
+	"FRuX4g0r7raGAZ/gXJQsMZuW9LKx9C/S3aDx25Tq/r0aahzvuROLzfZCbScOtQ/7kIkvPK2KjYO1hzxy",
+	"l8ofw1QECI9J3LfRn9hTD/0xyXjFY/Galgj3klX/bjvL+0d6J2nTygJOeJUcdtYm+Ogkt3gl270dt9U8",
+	"dxI1+3j56ugJq8SX6hYFvA0RITrKpIM4D4BM3weh8VoSxICCGAdeYBSc0YKvxAYsQqVYCd4/6vejFiUR",
+	"9uY2MQi7j46+G7G+A+VXRjPfDOtN61IrV9QFQgeh1FgzMJCoI56rSwGKXWLkFdnAYC9YwnVKWniCbySN",
+	"ankKwglyCf7+QqtW171uaXA16RyPmfUiny+ErqxSAuSPnpIh42xVl3NwzGR8aUQ4GHSoWTDkjHsOBe8Z",
+	"5Adr0WplS25tX6kzYZg+XjXs7YLPeS7JigT6MbEFzqY8vapXI/aSl0UO8LIoto2grow2IhWUTBclFhXZ",
+	"HyRhsZ798LdWtVscfFAU4btfV6JoLawAb9HIDVvsryfx63nPGs3ATHsacZb8S89Wlz1riseyH3BE2Ab2",
+	"ifPZsbaGMPfWammp5JJiubExomMsx2HvKi3d28bXHo/H4223gAu+bRtZsF1lSyM6kwAcb84KtXbUGT0/",
+	"uzSpb7vXJGvnLCK1Dk6fPn26NQP3Yzc+c9tSexOQWNtN93b6VIdGNiuegQkU8XgCDicbUPpL9F7k/D1w",
+	"GE6ORw8dtR8/IWI+ORk9JGo9OYbUP8xP62rKyLOVmce4kVRCFEa5ZI2Xnd9pa70bM4rieAIAOOUTR3nA",
+	"Dl3Hxdput2ubCssuYW7FkKmbJAGFHC4WIYqm+wizn7HEraItCYlCEPP7kP3RmCBLBlJbQ+hptLrxbMQ+",
+	"cK2pMlQCO5EYsTkXlbWXVAdkC8bTFLc4M6zTDfizo6MogGgwyWZpLFtrjoxGM4tlebsUqEu73pTuRHWP",
+	"3cKvggljTpPZqmWuNSEXx/AF9mdVikhS5Q1TKGG3bK/DxslyR8EvergYO7jQdhRel0M95iJvOMIbvu0t",
+	"RtDpENwGcK2Us8RCOTSy+iFNgkBJ/pjYfBW4QDZ+qoTksrqXHFAsCbij/RhL73Puru1swtJTMS+dquh0",
+	"aF/j3kXFHp8sAHAxuT/OEqxpOsZKp849tYW++DiLZ1aFXrHtdbVMJTJAxqfqWlCcU/6PECTi4Xj89lky",
+	"glG13GZb4zr+12fxge0CO3n0oI11MmTJhKJHj24Db3JbLw2rFqWq54aMsKl7SdN1tL0CgKvZI//RHoB9",
+	"oZZopTVfmmnZwszmxAbjiOXS7Aq7c0Vp4tYoHFuchvA3i4OC3WBdzbwKAzAADWbBzeWkUY1pVYquUEGp",
+	"JoVKGyVoQricrti+Aw1xW4k0dqGGPvmywNQaNH35xYoyzpAcbn15D/d0x909gpt6V6V7LoFdRtxmGMdi",
+	"wWd1vfTgw+g4ZQldpT36jL1bU6E90Oo2TEkbr1OpAD7qc60qrv3FNBBCcAuG2iO2BiUEvgx+HTzMHhw/",
+	"GJ/wafpgesIfP5o+fXz8NHt6/OtgMBxQ92QzpPo9hqcDCARxwYlRhG3cl/1O1T4YzCJaAjWhHdR8OH44",
+	"dnGR2n6sVMnnQezXgycPHz+CvL+QSO7DXcrw6sawHvqIMtes/QIbNnq2jzJrdnZy/ODxgyf3Hz14Qj83",
+	"+/TRZjwF9cLGiRJExmAMFSxIrv0Ol+sfSprRx0LuLXFsG1a04+4o6wDoE50X2vliwY1B6X1QTVW7PO9I",
+	"Tt/3yYP71qDWXTwCD+hHa97boqI+sS4d4TRud27RhiXUrqic5pbfZTBQmxHfZArdNRWapyUGqmLPzgGb",
+	"hzS9MybO0u+VECv4wrxDl4m8bGRg90pIaNNLa+tja9mefXOnY/tKMxv6s2nXx5M5HaVuGXQXTm6SZjd3",
+	"cmMD9l60fehDoWXOuk80ZW2KQ7aTNxKIW3Jul0hoSYCQmW+xxL1M4bnVaSx9NWsuWlHyeJ9PczfbuKBf",
+	"sMyZ7ZHDZXhW5FLcRe+e4cSdp8iMLUI4AVVAnI8o+KYRl+muPCd0jQlLST7oum7t5jsN/TBUkPFCcdOp",
+	"x+9T9w0J3j9B+2rKtYiCSCZHyZBNxTyXAIxkbbLw5C0uW1sssgMr3BeIIbdFUWDkE9LCkFnfWbGxY5vW",
+	"pa4i99Lh8Xg87rVTcU57afkpVfmDtFXdgLb4QeMTAMeAv6g5uV88MIpUUrSGcfLwYYwl77rsEbeKXPZC",
+	"uREBtm6c9AMCWScxvOK3DeSxYGduGYHc1Ba7oeTVHfbpldFtHwUhh1HaOjByIG/SEm/ds9V8t3smJuQZ",
+	"D3RiXfzKdMuLagGWB6iXhgNYQHxcqlZ947JDztzLRblTN4OUPFtkQ615mbEk4MCIgLoUXNfm0t9MtuBz",
+	"1XfMbXZ6cEG+hnITKDZtpcbtUHvmzfPRItyApqL6glrl6RtxLYrtc+rWtYczMRNiJcrdMCWF6QaoIl3k",
+	"RVaKjmjhwg5nm/n54sa5xvbiZsUgOKGlq+oqX4JXuuSVCHk7xwC/qSjUutV+j/l3H59wBdBQjOeibB2r",
+	"+FrYpyYwrt1+v9Yx3TWjTjqeRo3cvpdmILpRICkYCtpHS9SeAK+Ija4uClqbGiysvqAp5pbu2OzWaULa",
+	"8eFhRJfBBu0+Bbc2iQUHqr9BrL96XyIF7rafbq8wh+q1Tn3uQDmb1+Xu+lW9GMHWmcVgS+sQc6jO0w0c",
+	"5yjEwlUuszBZ2MiTCV9D5JJUE6hPgkVMIQMPwUrogzYHxf5QF4YaeMHLpU0Gtl+a58ytQ9dLoJBprTcT",
+	"SzelIL4cFFyZgCYVfoFJhIPhIEAqm1B29aqo57mc1HIhjHDcAGNeqnIzMTfKGBDSp+EBCednLPjsKnEX",
+	"ooQKzy/l3Oi2B7g2zuSGKWBUBPrVaDMIeJcMVpO9fgHxRjBLrL+1427fleTToE28hjbzTGhGmHugVyI1",
+	"q2xYhDXKdqBPXIuSyhVbEkrLvMpTgMqj2H/MfM/TeO57h3vZBUmXYqXKysX2o5c5ExXOBS4gmC/U3+O8",
+	"g0W6RUI2qcptXhuadhAKfU9T5rEesDPmKAZL6mly6Jy6lnXsYFm6i2ftKTYeuff30MoO5NnEVWPQqL1u",
+	"Hr6O13TjbgIHFxbteeGA41Gpm/dza5XVemXsBu5RQJv9xWjEXRTDYCLcuVjcUJAnbrh8s0D54/GTR4+e",
+	"Phrff+JLhf/is/FPnj54+ujxydNHQW1vcBigyBlU9k7bNFi5BsL8eN+Ae11b/2cznOBT8HBjMGP8Hw3V",
+	"ezvg46Q9JvqM624RMsyeIHSrV3uf2mbtLMp0kV/D9kdnYnu3mf2N7t2c2p9d9+Tl8v0/bPXvlwELsz28",
+	"/+jJ4/HT4xNwLIFYbO7iOLZ5J+Onj48fnhy0c/GVd66bQ5adDHA7J/4gnLXhL1ldmGV3M6c5fNuBjmAe",
+	"psgdUGlbD5wMtksYdMBFXygogDilC7lVt3oxxXcqEx+7grLd8OJ1l2xItspscBQvBSAIgB0KC8nZqioU",
+	"H4PyFGwptb0P3TBDzvInO8o4yxHlWZoK3Q5iJKzEX3xtqQEHfXElSmjQfgVaps23ysT1vT9+tYL3270/",
+	"2C0v7QmAdK/t2hN3g4iA0Tr5XEJ0NSTLEv44m6psc5sUK4cduYtY3uS6gnq8bfVjmUtrYDzep2m492yn",
+	"u/ftDLB9I+CFe9aUiNNoq4GVFCPah1bvtKtn7uoUs25vukbzNC/fZlEpA3bisEB3LS6lsr6DZ+8Gwr7Z",
+	"f9Dk7iV/Dot02ytycPRu6OhqmqF9ex+IXbW+2aaQrmJYobGmnb3rsKSJeDT7U7L8XFUjSO7haZH8OW7D",
+	"ubvVuVE2DF2oCImm4Jp+uAX5uvCdLr0d18fXDRj1VyqxbV+wrIsiXW7T1u52wYlCVM9+6wvibOLDsc5/",
+	"xkoAPRKg2jD2FmmoFE3YrScWbatnJHeIONYhnHfnCCy3IpjReVB5OnJS28jmXLIExtY3jS9Ops+x6ZlF",
+	"FjI0Soy2f2YPzY762N4gRIatzV31wqyYtWgtc2nIJmb5CHCzf9BoYwY0KDLMDB2KE9eLqeJl1jB1wL7A",
+	"kecabEc0oEVVQeI18I2Ux+tUnkl29uE1uxKbHzR7/QIjfQDC1fVqfj+kPwTWixiM4AdWqSshe09J8BKM",
+	"Y40+vkG5mJna7uRFzudS6SpP0XVrjgUnW7HN03z59qcjQ9a8yqcFTM9V8VezmShP0eijhz5a01xfhlR3",
+	"bciWoipNB4vcSOYNpnarUozYS3A+WdmdqmvEeRZG4yxclYEhBvGJa1EiZyf0QPAUQ4BsqqQ2L4D32erf",
+	"LK2KhGGJ6FybcY9+lb/KS9oiyIwor0WGdF0pdv7y4hJ+ur4PGhqm0mu74Zr9CYMJX779iaW8KDAsg0hF",
+	"/zm2/1hD0FGr7t5GjN7A4kdSsbQUmZBVzgsdlsz4QUPOYqkKplV6JSqY0l/YS54u/OZRrQiEwy7I+5zj",
+	"2c1LBMhIjETG03pkHkpG7AxmJUrQYlVNuYrQAtQ+fDC+P4LOylKVGoPZAM5eZRuWfP0Vqv/+Ojhlo9Fo",
+	"yH61tyz65lti9wrxyXRl5MWwDetCtkPo6MyRBozEJjFqtRRYkI2G5eClrLuJU31AVbIVL/lSGK2xUOoK",
+	"UyxWoihENmLvQXcgGBRbYKMUTi9fe7gb4OUMbhGa8LLMwMGxmiMPIj0++Rl1s4QtAG5jxM5sRX2cRvKv",
+	"Ly8T8gRXdSlFZgHkQO5PeXqFaC4OKMdWWQzGBusDGvwQq2QO2bTMMwwzgfu+uXzAhRhPNgcVheDjYeu4",
+	"BP16aA39OFyWmC8Tcun4lBiWGDU9GbELAbAazRsN2LdgeyCXFZJKMd2FbNNmFlBJD4hFFFqQYxFK+8NB",
+	"hoZNk++UFNjuKfsLNg2ZqYBi12wvDypaA8QO0dhCpFdhQVMzMKjJJQWivFqZ1mA0RHRw06AUIU2hKZaI",
+	"EhS3EKdstDKbIwVJxoaRJIb+gCzMz7BK9MqQQS6NfcxlPEOvl06B1X4n/v3oOQ7s6AMvDS9ISFELLupZ",
+	"noU4P7jXpbCpRLa8G7ReF9jZG155KEBMTOBZRlQ2Ys9twkKtK6I3S4FWKGysBDBHB2mRV3R6vH1z6N31",
+	"EMvNp8hVSKuthAMggCZeS4gBQnpFooMzOUQnBjkWgEdljLO/VGgG/gsVakUxY35A8/ZfRr9KsP2kQuoQ",
+	"8ftsxdOFODoZjQO85cEbKzYQAoqK6Q9OB8ejMT6pVkLyVT44HdwfjUf3AcyiWoC6co+noF/PY1ng53DM",
+	"dVg45wc6iQ61Ec9lBw5RHppnUKAB9MBasrPnbwBYS6PEKrTCQnQoqbBVH2KyQFh7AR4Fozg4kfE6G5wO",
+	"/lVUeJM5dwC+SJEwx5PxOEDHACXNi797towvcsp9OnHYDagnHYUuRmbdH4yPu9pzA7z3UfK6Wqgy/4fI",
+	"8KX7+196pcppnmUC02d0vVzycoMLQeXDPdM0ShWfQ6IaXfc+4bU2EKKD08F1LtaULhrzCgQlrnFzILZA",
+	"ijUjgiNlxwPGYWK92XVb98BH5wa7f9F09LtyGNBJJuQmzMYaoqEKG6FiGS7/mL0mxFWjFonPtUtqtUgx",
+	"dVkaQeUGLJX9G5haliEanN7Iin9hANKOuG8rNG8angjRme9OjYzThNvfpMUP9RYtgirwTGWb70GGZCr5",
+	"1rzGtIBFvuc5sOaxXccBy1DCfZJOxng/kf9cKrxP/ybnyLzxdP8b5+iRb527c4yQbHHKG5xCULmhccOZ",
+	"7/GimATeS+LSW8zvuVoulaR2v+OuN/rp2G8j6C0voHhZgr/8T+WIoBsZDTtUJ6G2RFEw71+8EafcYgBb",
+	"+3H3HGB7K367w79tGt9BC5CU/z/k6N8hkbUYQVZuJmWN+awqBj373NwcbApiA8N1Br3beE8sHb/Oi0JH",
+	"4x78vRZjjugG237M4v2kQlbFJohLqNSIvaOy47m7J22LyRfl5ryWv5WkxN5c4d//DFmJQ4idFIgfXqu6",
+	"yAyzzITMf99H5cH+N96p6pWqZfusXCzU2txcabaF0lZV7TgVvM4gB1OKawJUa58TpCqFP2o+Ex5QDA5O",
+	"qYpiytOr7pNDmi0GkBPAiiCcKKsetpXdqNoK8HwONoAs2haJCnA0GoenUszFwiJ01fYpOVdF8YynV7+p",
+	"Rnlul+x/dcrf+rTcUhKZ6zom2yH53l4BrZ0noxAIGt1i4/B94EocDpzNCYMbYjPxj5hOJs4f/+3T70pr",
+	"IYy5/6WujdvpLesCWq2BTA4isGHnZea/GDHtoqL/nlI8ZmQ6mAzsJSpkNLrTEgluIruz4HVAT0BU47ZR",
+	"SmBMF5mtIOIU9JZCbi+r8Tdadk9r9rQGrJE1uztrvhRg5MWCi1giGexPvHJhcU2Sf5PrnTTfIi3w+Vkr",
+	"mV8SrC+qh2j3Bi8ilcvJzWufa1FufMjiZ+t75ZQV7XJEHz68H0vP3Hv00Fcw6PEkpsH+RqcTA3W2T+h7",
+	"KdDPYWNIjH5mYxjtqv5ej2/jNL5Bp8/2ccQTdSfG35c5OBzNoUE/jle9mE3yZZcuXEnNKMMDXcdYssHe",
+	"BFmgwAE4wNonOqDPFL2LwU1UR03Emy3rMJvl18KnVvrEZK6tE3YU+v74lt8uscfXjgXMze2APBwZVNTF",
+	"KtaAjKurqDG4cbS/h+a+FTX3e7YGabwl/Te2Bz1Hly+AEHvL0G0OZ0slpytot7C89GIL0FG0PwQnY3uD",
+	"RQ/ezBx7ctPhUYLKbXEh5e9nf7ND+E1ug663DrqyMwrCP0ReghtIDxnWlLIgpv+5LNqN1Ka83dxN16aG",
+	"e1/pr2973bncsm5r3XDB3xbIfod3lTZjn5riQwCDeTttZMWrhVdGrl2TTabVUFEs6MdxJL7z029Jhnuo",
+	"8L+vym+kn6WYO6Jfw9i6+dhH0B7WC8UKNWc50en7lZCvXzAC6nF2NmtlQwQz9zVEqWUd/Ay7/57EY4NB",
+	"O3kXyIFQ9wz0zt+ITVEMK2ai+OjVXz4ZXZ5iPH/5BHjYEaUzCBEMXPNms1sUAfgYe7XPqIX2Fc8Lav7B",
+	"+KmNKoGrFZYnA1lmEyqUrdaGUDEEasRdfdFKKaYKiIcWcqbKVBBwT5NCUI7DDn4nxe2dWDsC6ae0PYgL",
+	"e1iJNde2EMJ/J73qJtT53EXdefK0iElAcn0JM9S8gFnc85lXTatofFN+0BgLrQHomlcAYTNiLXq2IX0w",
+	"zAQ6SpCR2V9Ad/OzcGROD0e8azAwS7y7JXVQ/tIvV4eoDjOnOmV123jw6WA6bhpe/7uYUm9CymR1bZDy",
+	"nZDvPXzma/zCf2kpzOYiEe1SvZlKOYL9QSMPzuWcaH2LvkN+nQeXERiTZd07+TOIk20qvxAow8/xTP8e",
+	"yPzupYSZ3CEX+wc7dnPNA4/8/2Cnxo2ECgZjO96LjuJbnspVPrkSm24V+AIydHSQH5UWddap0K7yH01r",
+	"31OjpS461FkzmVCbff3iv5Au69JlfmNF9kpsvr8eC/v2HRVZbP+3jhiAXvGQ7CDJ/9WNY7oxkfutFWPi",
+	"Yfe+5tm3/aECjhB3SmtfvZVG2SGoqezanWuilmh+/4ro7RVLWuFb7/3NNMqYtnhTXRBIq48y+D3J6381",
+	"wP9ZGuBtjg9GN/bIvhKyKnMRAh2AM5Zq5bScHOiJVXNXkgSuPjJAzIUqW2JVWYxfhJ0wNzvyvWI18rVs",
+	"duxjGpGUqaB/XBeFuR0cwGPemvC06hdK4B7HsjA9n694aRa89/OYgNj/ecBb6v00Qtv1fhzLmvVfm1kl",
+	"DonK6B/o8V2dLmbsL5H09kVvEIX+l4jVOLdVtGBzzBkN2QacmF484574slLlftZheESEdVSuXFWkyGPz",
+	"KL+Ejv73MP+eDvNhJ+/Lkcy2T18vABh3DDcR/KToZYuIbQjOwpUoWZHb0CBCIsB3ppRKqo26JFMKw5KU",
+	"VioZdPJf4kjjAWkeajOJf7t4/469MVM6+IhjsepdCQsAk+DKWltdtgEJcMqWouIZr/jQbIQGtI7KpQFt",
+	"5dHqvUVAbDQWPm46XYspWygVYDig+zWXVxSEieYqTarHVq1Wnl5JtS5ENm8GXdroK9PagmNc5VQIaUaV",
+	"X4uSFA+gK1oDGwBJoDZghUKnMMvNtNO6FMXG5QjTWzO4e/hIMY9kwDWbinkth4yjtRoSf+eA3gJxobzW",
+	"AQiIB9dHfASwgI3YOWZ/WI4rqPZmiPRiM0SSLtPNMySHPVeaM8B88TSBQWnc5oQZQjBbFkVK9KXmdgA4",
+	"EKIBIn9h0ffM5nBHJ8SOjiCell5FGsDEMMR1aZSNjUWprrDvRqwqgVk7RMztapLtlfmrWkNtdyiqx3OK",
+	"/5WMZ4owrT1SlIOpmor/j723bW4jN9aG/wpKTz3lJDctybbsk2w+yfZu4nPstdfSnr2rUlsekAOSiGaA",
+	"WQAjmknlv9+F7gYGQ86QQ1nU2+rLrkUOB2+NRqNfrsstBPDC5wLYaSLgQ09f/Zu7O/rqOCGyefGKWFSv",
+	"K5tFT5xwTwkptaXiI3rWWCoOXV29r3aqcKLKfyBustHBS2zhWuzSH7gsatOZUHzK/PPgU6EdSFjilbYW",
+	"8KcoZbvUpVBuxGpbA5PPWIAqSZweflMerlZf6IUqNAf6kLooqI3kaKH9OuBwUXa7l+413xo3/iXkoI/9",
+	"XgqQhbpvf4DsbXKmbJr311yd+9937O7zhmz13dtRTN0esXefGM9zIyzk7BtI/u3pG0LwbUk/24AuOtit",
+	"6KfKn3uFnN59r2ISIJniwaIG5njFmsymyqffteEFssVr7pj4WknTF+R6zdXuhUF3qjoBRrDlVutnJQ2k",
+	"eZEDYwNk9TbzWMc4/ztWFXQasqd5jlasStKlUSr8/SHmuoADa2UG2M+qkBeCZRjX+TLmSokcQKwSOLyR",
+	"N/4mgMJkNculJTsNNXEAp0wg/7sNsD1mgL3m6qajZq+52pKp71dEPmjUhtdc7QjI0Cg1OEbxvjPIeRvu",
+	"RoTEgCZ4cv+ywjmpZmBHS+sCQaU2Nov+WHrScdeTnP+aOrRPuaEm+oQmwvjdYjLrelQ/zC5o1ThJ0WyK",
+	"cx1WPeeBXvAqKg01Bmg1aKsHr49g8/CWG0sHm9tJep+kZCsjSu2NS6MvmhfQbVXaNJ8ACgIlAKbVVvRq",
+	"NejfHhUbvn+Qbnt2zTK6WUQfajrAWoyfxrtB3AO+BsnAwbbLA+6fI0d03D17gAitOiW3wXWE6w7xixIs",
+	"buL7QddKc2JbgsgAwfftR8wZ2Dv+HD9kDa85e/cWw18N/FvckEWhF6ifsqf+TRn4igLWbNyNubSuNuPk",
+	"t09s8J+tb6pzEXTwnrYUvvz8FvBrmpY/k/O8B5UDvg3T7cTdrn+/8u46Fx0nyw57rR/LhlO+9hqQTdh3",
+	"/96aeY7X9+T8QQoUq2vID7Ms45XMvLmdIaNaxrRqzBLcQivAiuQP5nkgTfY7mks1Six0b5iwjOpwI2Js",
+	"rCqkPBqkb6OekZyAcR+OrKiVuxPa4wbb8fYXVuJLHzBE3329OS8eZkr6WjrQdjHehufRbwfH/dLc9sGp",
+	"b4MrP+Dgg2uY24suQfibcHuTguMbNUMO7xncx47qbgdLuu4UHPIGIHjdetPdmi2U5kerQbpD9tOqPjOC",
+	"VUYgiv4h+wViMmv43eg7IHs+MSCksk7wDtH8ucr59eqofVkR2NPbsSOG2OaPCWrd+JJXtDgGWvcJt+ww",
+	"x0byA9TpANh9/v6soZEImPJg7MOe63S0+dv6m7T5PYrhmd/2ptVaj0imExK47W7fneF73+ra0ChQWnqd",
+	"/v7IiELzvP9Cdxq9VvgkeaPS5adA8Gmz8qie4XPkf1CXvJA5IVJIf1Nrft+BfAgtbZaJHquttWwEyuhf",
+	"dtPW2zds+TDLV1rntqdyHT56tcSIm4m/Ra9jvAKxznQKmQ/hs8Z24/EyzF4vGYW7E8YG8CBHV2C8lnel",
+	"bvsevIne2N0Ozt+GRHXgfjLkwZjutRqaKRq+3RYmEFD0NIBR3QHGpJ5wR9Strm6srdN6h5rgZ1+XZPWF",
+	"nujt1MmAHp0G9gqnYbH9UksFWV7I/Me0yYWBvJEscsdnfb3yrzgYGhVGifno33//IMqCuG+JA8bQ1IOE",
+	"A4aN3xGHCZOz/RjDB48wa9T2H2Gpvx3oYdBjMdcLVnLV7G0J0efgvUQG85g0hvxgbCoBXozlcjoVwCiB",
+	"lNej4IhMgK9jgtjJ8V8af31MVkMQFVfzgt6xrh1PJ+6japTjXrDk4e2nlHl7s5eCtO23WvVeD3TtJvru",
+	"QvJd/U5w7bPY2BSdExmE2HejQ4jbSqe1XU8Bro8rxmNgKt07fft3yC2kjeItCrrFfPePg3hm+Pf/dvBr",
+	"a9v/O347BPVq9eCEQ4mrFROnIdDi/d7+vwn3JnCj73jPDz2+iePlrXBcFr3XG3jmPrmhOIuM9Fc+KhKZ",
+	"OQJH96CrLlVJrHrGZUxJXqKhA47MJTnIAw8d/GqDEIF/6lskabtF43S1X4HDMfRIGhSXtGYtmZaHaNnA",
+	"dT1I65O1iMo2VTnRvPAW9MHg611LrBfcTeZDrvMTXrk6Ah1TXys+uYAE+gCnWBGf8KiJ3eKCBoMKgz0v",
+	"jnugV4naELVrDK8GDoSxSBQzZPV/Hx1GKXolxHyfHx+H/h2yU8dKbR178Tyab8RHuUDm5FhjvLb1gFr5",
+	"bmvwTzjMvi1FsxCWEEDvptys1nPdC3/HL1jQuiaC17NNOuKpTXbN082pDI0o6kqAEXH+5lOanOPN+0mh",
+	"LXD6hhSFhP/Ggp1h27y4oY6W4Ma7kwk+Cz6Z87EspNsXbkfaxG0kFiTtyw18ipRWoBpP8r2oDIM8gUXC",
+	"8x90rmIGRsLJmdvn1xvuvu8XcW22u/K1EszoBdTrxZ8hq7Ofa/ZG1wrC/tZx4xq87vis37GQTIBPEPEz",
+	"d7RWnc7+pnt75auLrfTZwPGJNG/xQqp81PCz37bff1Od3TVEYNvicvRvP/r/UK7JMM8KXQibKpAk0RUI",
+	"7rEA0TI+MdoippEXlF3zIMeCCaDfBq6xQ/ZZVIID9FxzK7X1ZCJEbvs8KWGg6+d+BwCIn4orV63Epv5H",
+	"ooG4CZMuLgDOSVjyJzbmxmQLMf7iP8t60EruCmJdHPcuHqWTjZIFxaKYs/4YFQbXqd8/I2adrpg2kSm8",
+	"EaNrDAv3qYZc8PwLpYQNukQ3tcTiEsx1bfzBk7L+YqqoXVonykgRzqG2la4fUbOsmLrsFJ3mJV/i3QKx",
+	"7cP7FcvAq5+FLOlwq9mGev9W8Pw9DfLqSR2gSIbEKFbSQO4ZcEc6WVsiG2lC4QN2AqTDHLAnd7n5D9mX",
+	"R02iaPfxHRJGW/mdlTAlV0Dt2VVpcOL3kPJmIx1e794SCqzty9y83V20p4OuGdQZuKxvIXzSdAGs9D4z",
+	"t7W6kBLxyG23nv264169WkADIxm8KEIsY9A2NsKZZf8u/qAvV/cwFV8IyOFYu6+h75WdtjE5AG70n+iK",
+	"A18GG4uJLkVgP00a2FEvYF5mUqQEHSBwD2a0LiMtG/627EoJcmb5qEjujiLxlhN6th/DsrviRZzpcmU2",
+	"J8CJjFA3NK0hmzkNJhGv5Crzq1nejvoinKAhNSmtmusYDErLT5pCrFg5AtUyDb84eP0LwS3y0egpyxDJ",
+	"jNjcmhQjVGY4LMjgIICN6GWYaDWVBuMZ0HWp1aiNAiQte3n8An1AgGHTeLVA/SHLHfo5MJ4xR5AiKHbB",
+	"LMl1AKXg76BghQEnRn/Ry1ua4V21Ha3MF5yfIdou/CLM9t4vC9AcjrIzX+H7iFgJJ0WYWOnsuiDdC59w",
+	"NDTa4FrJbj0H1v1rwNVYbaNdft4gQNUiXKA/pTfi7WjztyqXdyDiTeP/ENaw58RMnB7Ayr0Sm7sH5KJX",
+	"lNbUvUyvOApOl0HuIqgMbIp2LMEj0LuyUYqhEF58yD4LniPGmCgTZR+xe8uN0hz2wKNU/96kukuaeiT9",
+	"Cs4apIP+Elmu+2ylJjdjBaymlX9f6NnMn4PK74qYgd5vQPi2f0aOkl2lOna7uTN1EzdBmEKbdqJ/V473",
+	"1jDFNYFt9bBJPTAnYyzcTQjHr8jEv2q1x/ehRRCgRSikR7W6ifMeY8CWZX4+Ig8/GebwGcqGN84h9YGS",
+	"5cgOLrkCTMm5MIIt5rIQyVsDml6o4+lW4UHO7T4EHYovIpHVes0FFIAk1wJCWA5zp5CZHTu/YV/0h+tG",
+	"m7ngH3ngOw6zRiK2hCM2EXHei9Os2a3XhM6WhubhLg2e0w72zY5Ie55f66GzN7db6OMn0mbXQ8PJ8/yB",
+	"Igud5vm3HTWdtf5vum2biC5SGXEpdW0bgAjreFII18kG07G4vxdBjNP0WEy/iozVULjESYJa+iuL9Kpx",
+	"vws1wxptcuzTnNs5uAwt4wgcDnsjk6V/+Ze0wYzSI2wfecOezaLzAG2OeNN9lgahUXciZB9M7OXB6ECo",
+	"uoSSH/gLdtCvqyaIXwn/3NNLDtYlLFMzwh+glTdn/3swWvv0v88+/njw663ja/u5uk/MBgMsi3Af5sWC",
+	"A/3k8N2CAj3MH2RqpTDXDxBe/C2Tft7ybW67HLyjJm/E7gyN9QhD6P848DLdTvb+uj0p4yTtdrz3WpJj",
+	"nS+BGoG9Oftfpg0SZIDi8ItHpRyvTtgH+fqvWGMC+ytGTYSaaHDsIZ6Yw5MfkyUBWxPeBZW3kFWPczii",
+	"BN6YkI8DQzuWqyXSOsyRdUQYE/Iv8TG8t5laxZqlMZ9czIw/iQ7ZJ10ULJuJlj7+gr/MqChGOkulxnCB",
+	"BSICYVjmFbxUM0Risw5uatkhO8VgB7SoVewGkHQ5WXakqKGA7VnHI9a7ZrkObJFg62IQoTCC58vkLtCl",
+	"/gNHdM8BADOfHAHhb3shK9iogIEz8Dj4ntry0/E9vSj97Axfmn70OTTQgzDvl4vxYqaNdPMypDc0uYtw",
+	"91ZaiVgrDtJI6Q0TXdSlYlk43r/412UjSspof5cRaxsUCeTeAEBb4JBlVcGlypjly8TpAmjYBGkVXDKY",
+	"X0k3tSUrtL5gAJZNr+pZozi+1iKFJYHWD0YHZf7Sfz/n+N9n+L/nz0/oHy9f4T9e/Jk+efns+cHoYDwx",
+	"y8oNXEEU6k/UIv714e3L+O+zv5+m/36W/oE9af6E/sQ/sVfxT+wb/vmaevifLvlvqjgsL5C8pqpd4KzR",
+	"Jil5C8switi/jZzkGrxYli8PWZZLy8eFyMgxZOPre9ExeOG+VNpK6FbnIhkxlV/9V/UU/0GNDJz4M164",
+	"T+Ed/o+z8B7/x9vwrl5oEq96o/gT7xNov7BjIjIMiHhGuroXDyQ3yy+mVrsxwAy+pH2jbbftdvZ8b/bE",
+	"JtvSTy4gLT0cCpeTZzdC4ZLOoNM6JIX7Djzfx1r+IAsB55Pd2Bt/iMB5aNvGjNdBwZpZTQhCMbmKV3CL",
+	"od7B8rwSwFKN7YQZhROuJqJAl06CFRstoHnjpEiQnBVYZ+hJh1+MWrkzdLIKBGhZhziHNte2zWBaYBzC",
+	"vkinj29cMYTx3I+YFq6et8hlWLdvj2edtyHHvYUdG2BGlKIcCwNVvMFyByEztWLPXrGSjvlYudaF5vAo",
+	"b/dT3gLCbWX0DAmjplcVvjW9aetKGHAr9jGjn7L4DBsvvfVIqLccmmOmBmhFqFYl9yW/EJZ0X6AV8z9/",
+	"YpkSX8GFLtUWp/hZ7Nc98Io3nf0Wt/i04LNHl/g6CJvDtA3B6YITpREmbKB7fMeiQiwA3Or2CzDOoxYT",
+	"ROIxN4JbrYC89J+YOE9w9UZXVYu+tE2RvooxIp0NGCNUmygVK0WpzZL9IcOPDq38l8j+GMqObQvBHh6J",
+	"Nz74iDJh/NW8FAaDWk7HcnvypABXfLfP8vvLbkTMjpsXXqwsdUDa7Wk4DYzJdYBS0qTF5m8UETNUk06x",
+	"ba+U+tqlgu5hCgjmv694O205Utf6m4PsHzU+12o/3jRz7sRT/+ODe592QXLbxxF9eZcRLddd4bSTxOVm",
+	"kMrhWAviK/rSequ5fgCKGss4my8rfwVycsKLWKoFZdBeYcXMUUBcCDQ6fgcaXc/maAeMWnbEiDldyQkz",
+	"YmGkk2o2YkbX+A875wAkVI9jZ+wIKlFC1CVgnbUgbmJtRrieYruMOyfKCq+AgCCSH7KzSkzkdMl40/dR",
+	"2nNt2Fi7eWcok7yB+7A0fvJvvIWiKxiV4k3THXCNTlT2vsQL/RJFyBseBXYBlU1j0dB3b0msTSlyBu2r",
+	"DgCcmdF1NSyw2CBfruL7+fMMsHrgbSDfmNZ3yE7pMzjGw+1RK2Z933nI4pURXqf7iP8b9nJXG3zvaeDU",
+	"rx6hxLkdYTQrwCLetwTwLnXHxksaTIGGyO6lDnNpncZa3a2oS1YYKaDcHm1RL1+Ip03FDSU3FyiF8D3B",
+	"K4EYRtQPKPUNzBCjmIWL7wKxJNI0WQrkQQaVXPDSG8hUJgwU9xbCRjlfwjwEyKon/mE9ueh0efydRrvF",
+	"Rv0R8obJXsYRUq8CbrzEO2/47mB04I9JnYvo5+/MKpGz2og2hLl0orQdjhFgYX+HX54cRyOLG8OX/lvr",
+	"lkXIVOmIgQLiSoxjAJ306gAyP4tZREGMViFUYfcmxhhdXskiXCmVa+q8uzunUAV1cnPra+gAWu6tPiS0",
+	"+cDMDUH3zA8Yopx8bIVyax31G2Oua9PXWz/Jq9cGZNN//uzkv07+/OLVyX9todhf6/wHfEVyElBc1W9N",
+	"3KV93am0RLuwI0L14jjl/n9+vJX7fyhBwT5Vf9jSvfjROBuPvpPGcUhai82jNgynRpjMnS8JgUdlIBOP",
+	"VqgKc/bhp/PzyMLSzowaRdtMV0Kh10fbvnKK97EHexS2ppEecWtGckcIeNrzexXuHX+YpsvaMfXwxD6n",
+	"HRrom3L/ZTcl/10jd066yo1gc1GkVwsc5VUy1j5OmZVlXTiuhK5tCDuiKeYPKD/4Uaz/AVuOcAf9JpOT",
+	"OcAWBNIkuN1i8WlTIGTZTDiARImJ7hNv5GV+UCLPYubbXBe5MP4wha+I445SSRZcAvaZ/wYO1fxSWm2W",
+	"3zHpIHEeHFRKx8ippkwWrpjjF3CH92ewDsGFcH/R438i7S7dYGo1gsBDnPcRZigBOjo+O0rLbHFU2bsp",
+	"MupFZr5CcNu85JB9FkosfGdLwRWWfWEuDdy73FxiinZGhgS9B4Dv5NT/TlpWaOsOvfk1EQsoeXIFwAUu",
+	"M2922KY8KsNPU//vP2sA1AQBXwJ9jbNMLxQavYBIEdtG6pApN0x89YuNhfbEoDARbCzcQhA6Kqz9E3wL",
+	"MGMR9zcmG1K+47PjYxYfQJxhCD3hiofJwg2Rk+P75PgE5yCkDTVz3IEkzC+E3wb74/mGt98wy3fTZgei",
+	"Ky8KP8u6yG0jZjef3XJtA93C5xE2vtd9XnytLgUk2wp/a4JDnitClfH7V63mingRYRzes5PujEfZAFri",
+	"c83GRvCLuCAYVoKAKy8byg2/rSt/zNSkI969RXcnlv5Dc1knWZzfKCTou7lS/DsbsMX1+c1knoVbTbgG",
+	"dxJq5TdR1Axzt+A26Ib8dyDZXruzP8DZ98X/O/tjPPBAW+KJFk5Jy2rVBHhXefVAn15B2Hsq12I3IZ0R",
+	"jSSbnBcgu/7mzc5q9ML7Uy7iCMV9CsIPOzhuECv9iSIx1xQ2bpPWC7kpeTDKDtlHPwMLSXumDcrWaV7g",
+	"PB6yUzhpOXt5/GJEQERpmlXXTlOk8r9hn+0pXwBFSokFL27akT/gQLJOFsXv71gC02xtH3qTb9MuHMqV",
+	"T4fQDKNpfafP9yrO+UyqFG0YhPCJZU5fCMXGotDAT65HhH2E5rElkBNDJqwSC/CcXghlRyv8+WeOuxph",
+	"w5KtTo3r2gUgA4JED5wnwEH9mls5YX6hhXK0Mpj2GDfhtsTH93r2sXYHw48TPyGQYaq+gR+1fTnTM6Zr",
+	"11pYv0DDoVO4Wg6CuAIZSEpR2muaMm7gyjKnO53Y2L+9qoeZVP07ZSbVIXsX8bYC2iYKJdXbT2oDLG1Q",
+	"FQSV0P4MKKb+CITkFTkVmHpwDUsY/Fqh0YImqGNBe9au+1rdcLHh2CBwoaDKJTulzsD8fsdeC26EyZBK",
+	"QrCc2/lYc5NH1wsFNXCOKOW9Sd2ko3jUYBUUema9XIJJ3CoApjBK52Z6t6+Q85tGOm/+sNogjTBXoLep",
+	"DP/GPL3PB7hhz7X+ABLmxVVMaiPd8uC7f/y6qn/6pDWonyDQ6/KrtBJd4WT4xVEp3FxvgC87F0Vh4WTz",
+	"ehWwRSIDjGZ6OvWGgFSzQjArZ+qpVijGldGXksxXwqZ0vBvaAP2DM6k+UF/2LSmhnR6BWUA5GiR9NNKy",
+	"cy5u31oGR1+7lWGqSCGdaFw8LfNJf9LNGcZW4VxJVRFazdMiZOx9+p833+OijY1eWLDs0A3jn8kILPRS",
+	"zoB+3GmW1abIVpaZCvxyacDHJqG6MotK7tB39TB8/6V5AcoVeKHGgk2lgsQb6Jg3bIRipVS1E2SWqGUP",
+	"BQ8M9qPMJ3s/+nwj0FqX/PwCWE/hFHDNnB5eLZKzkwoZHbw8vrG6onSD18og8VUBJQUlZLZS+OZw43bA",
+	"GHRQLyCOHyuh3r1lBPK7Wev1W9ObtZ6XxiMUtg1UaV9jOkIy3ie2czcBtw9Z4/4ER+mmHHbMLoEab1NK",
+	"RZdaXQBeOYLszDXUcitvCpccMn0xG2cmnL/0vlgX+R+g/22Zv/5j3b8fW3o81W8qfvvQdz3K09W3/e7G",
+	"TkR67bNzuilE18G9r0YY2lCPUnLWGGoCm5gNNdrEUV4eN21iyoZ/L5zFaxyiz46PEWCConDciJCgCjG2",
+	"Ulor8qzhF332KmL57cQv+qHBy11xlYmvvKxgBaqCK3f0//XlBiGY7Ea/cpMzf3L8l1ejLY7mu0ET9AvO",
+	"31CQ2YTkFJyidDW1upvu9GFBriE5akqfhbETzOOOEnJNOLWwqYehM4e6fojThuAmZhwesh/ghG/qLaVl",
+	"uV4ob5YWGGLFCLr/VwhzciCkV9oJ2JP8ksvCq8sVqhFeWM3sXC+sv1uR6iGmdhs7hPmUBuD1QUr77lI/",
+	"woj3KOzYQI+IoxJtJ1Wkzkc311YkaO16oW4750LRhO2c9wI/PPq3/99/jnLDNzttsQiYsOz9wy1yCFpf",
+	"RD6L4MjEv3sWhKHJYQkoNaW+FAQfiJ4lacDX1oMcdeZ09dY3LtXMr+POUQ89/dKXsXeyoUZ5ZWCHD5bF",
+	"UFe4uFBhAmMfKlkpGUI/7BSlTevK0pxCekgQF5WDQGD5X1QhlBKdkHu0eUoNaUFZliKX3Ili+VcKUMPT",
+	"GWmntKS4A5vbD/uGZAqmmALs3LibjhrfIJEXDPSqgrSmpArBLzdw551GSDoQs+CWgdkOAGQxsSc9BhFP",
+	"F3XReOmvwxOBOT1cLRtBxBR+OvTx9y7EEXnkBYITVSuQ4Vzai66grW/qJvVXC+yMB6vggQodTm8wd+KV",
+	"h0yijezeT0FG+jOCkyhnWzBD/mkgiyNcin5ZfYMk9S5JqW3y53QlMNCoiOdeOrxmepkKQaBwXQW56hIy",
+	"6EFI6L26pI2GPBrGsINgNsPGAT9ccbTBTdisxTdrwlWB82fqJmcgYusl/N2WrK4qePvieqDIId9gJJdH",
+	"HMRetBVvOdwPUQsp9g/YgrtWSQuVbFsvoQLIwejxRl25ZSVGsZ7IH6HayBleCyZGOHT4lNxedFOugb9J",
+	"nIVeXOOBeZ0wPNjLPHazt1gnlAUS+JY2OdY3pVUj6Jk3gtKYD+8Tv7JLRomOkc223/AKHH0pjJHkDum7",
+	"peLZH/GJocYSSsewLxdiCfkGvCjaX1NfsVizfbNtr8pUFgR9JtSlNFqVQjn8YFrwmQ3ZDFHgq6pYhovw",
+	"3+SlYELCRSa7EEuEm8VGs5QUEdFTbILRSMq76clofYyWHCwQAO3YTD8rK9xHmsYhJaJBMC/EshfAQywP",
+	"hufVjja1gvPQW9cH335LW2QX6sAbQ3MGCw0czFa4BjGlYZVcKYnFn/WyxqC03w4cWFhbWOg+HdQpMnD3",
+	"eSwiXMIuyQG9g6YJo6iJAvsY9dAVUO/SanOjFw2gwYVYElxHLhomPdJdKKKA2oD6JMRjUhWAHR12rHpV",
+	"3YzjBiRywInYOF3Tubht72o8yxo1EcAxEbYw1GP3ScfwA46QAgYhFXjZqYQJbFzNbHWt9Cd46Mxxt9/F",
+	"brXTF4IlOIQ7Uj0aupOW5V6HsULvDbczpEnbADnYckkF5zjZiOTnRD+5o+CoRS4Si2UM3V4tWEkyhqgS",
+	"EO5zMvpMIzw6fT3lsrBpqhKZOsZoEymXtRWhfjmURKbEyxdCVMk7O3EPUVLe46zsYIismAhtXM6tRIad",
+	"R/H155y0BnfDWSdp26ew/Hk/khHRIKC5GPn+KfTySCC/e35JsotEDtsoJUcnfbeSnM/9hZjVyquIeANp",
+	"FTHsbHt0KKD0Fl9xN5l3+Ig6IBgJ7zm5zyW7kDVZJ5Dt7cUp0SUEtxI0SdRG0q1Tr4P//Z9AIUJUk61g",
+	"NTg7JwKCPKjbDtkP5Nf1czWiCDjIcewtsVQkXX7itdMykoes3+w6kKthMHSy9TohhmisJslElL99/TI2",
+	"Mp+JL+Vvzt0HdRbGjvPxTbivcYG8hSpVrJ15vHxEQjSry1U3Srz/DnLopZoAkf36ncN+TVJMwgBlAFcN",
+	"b1lE3Dh/K/lJn7FnXmU9T86OBFoprXYEPKG1LfUJO0TZRvurhA8N3PQRHPAXt6RREWkJPfwgc6VoKhro",
+	"wR1wBtvynJCye5k2wkFMt/eu9D04o+EImfOEvj78MMZxG4J6f0Sv8tNL11mg9jk0v3YQdMN5VXIyNGmQ",
+	"gHZ3LU+/PvE9gx3d2ju9IvwwKbxDtd2qrCR5fteX4AcadyDdXtFg9oX8PjSk/I0soC0HiMB124a9gaxa",
+	"SrH14/VG6qUw27j6PkMf9yhzvgHfUL/LEqBy7w7WkaEZCUKAM3RVLj7/NqqfIBIBMv+bDHU0s2M0diX1",
+	"aSUjk3AGqFIVgHbw7TUhkMgm0AC8GzHlM/gVkeNg3Rg2gjvhB7unU9u/+qwSk5sGsIEhbRC+VNFdW4Nb",
+	"LpPJ3UgquGDFUlm4updCueTA0mXVMJnedcMABQm87IXYaR9FnXnkhN2QX5MAYpONqk2PPXouUMXtUaZ9",
+	"Ezdth4Z2P0P8sF/K/LeP8r1Z6X+uFeNJtzT8Cfd5JlXVQldIZHgobEZHyQ/JuJG86Bfyz8SaVCvLL0WO",
+	"BwlV6MdERW8iNIwMCfgk4LYJlduG5qt1jEx0Gc6cDFgKMhyrxRTukopufGM/fP74gU0KXtuEfDHC7gSG",
+	"jtbR5TSW7YDfETMTmxKfPzMYOdI9haoeBOXIoOYkG0WbKPDBWid4HkaP9U2h20ZMtMlTIHGwljjAfkid",
+	"47/LWNmRDAenqUEQgjfShUJwM5kDlNC8NTNKM57nkGa8djCDx8qfzrUqgNpIeXE3gpds4m0xu9qBDn1l",
+	"lvtWVyB2t6GvfMObFRZNtF+VRQQZ8WKA8VFYgFyrxyP7mo/sc7Ok89rvsQIANA2fTuWEAQbn+ibbrBM3",
+	"I85sVovbAe4+R4rXKB+A80iRNeIVgHsQ5G8j8vUpPgkpw7zjCpVA92HDOfvDyfFf/tiVt+a/pm062FmM",
+	"puY1eoOHuGNx83AbhvRgaxFgeFexOTcwGDaqPWAFJZWtyBKa0mOh8ur2Kd0pWTm+6avVvfAKXUl2OiP+",
+	"w/XThah200whPaVHM32qb1/UbttxcPzoOLjfjgNgfsXo7jf5ECg6PuaTi6ksio1EyrG4LDyN4CYJhTLG",
+	"/bME5gBYwYggvskqli4AF/jbdynyQ9boA+K53Wyp9BAsvw7juBc2B0Enrk0rV0vg971v9MhxBLDdptrM",
+	"BCZ+RDhlAHW8ftPDspPjk+DuTaZWiU5L4+5JyfWpxzi2Ht0Ylui+USGTRRn3CISirmKMbMRag80Y1/uJ",
+	"BWfLRcY4VYzpEH3ocKdw8qUQ+nH8DWiuC1lVXs1BjpHRCy+zpNm0mghCUuYTo6319o3hdh7OrELbpJIk",
+	"VZUtca+MzuuJyNFGat1PfRf8Uef7PVN+IUEXT+ZaW8EyQL/xg/SjkmpWLAlPLkx2xYG1ICQm+Tl5Qv33",
+	"Aykx9YErBACd1l4DACcYZFOm+1I2ZMebQjbh2VxaPi58d0lXttYDC1nwmIAjY02Vjii1rNvR5A+njY4m",
+	"EIs7oS2u32AMw/oEQjvMbHx+42qqAyPgd54ghZ744Iba0ec0kAzbCldXW2PyCHYTsCuosHZEjknCGJ2L",
+	"JZh6ufYKJ0RXEyTkzgP6DNrfZ44HNNBfkVFXtxRniUDHRNWNXnQKYqALpTLaYQXzVTBvvP784lVMf85F",
+	"KOa0a7WMyIAD9axTbdi4lgVkDk21KXtSJ86kujiH5va5nLGRniWFAd92qQV0wk+jXwO784UNfzUICcs/",
+	"+Q2JMqPUY0ewWqpBsQJyJuA70oaF0n7fJt6yNbNCIPiH4DkrhPMHZsOgQopCmwZEvnERAlc6nfL9ArV3",
+	"YdqUiwOze5dycXYXp025OK3k5MlcTC68+TWuQzWYAR4xIXJG7raYo3OzSTh+mfYUAfSvvo0kHBjSBql7",
+	"kCmyMRPG4oJeQSluyYQhTNII/kmqb4TSDXVkU278/yptrRwXAd8OLmqTwBW+MNI5ocjAMdIJcjGwd1OW",
+	"efnOML7NHZGmiQA6gsoRa1GZTcpTgUYn8Od3J+bcGTm/5uP6Cok5d5a+2w+muRc3EDO7iHNHrBeFe3us",
+	"9yd0JBi9IEwbhLNtH7Z0Zc6q2sxERhdj/xj2O5gLkCQOyhozYxqOyA7FTveQSGkYjQBS+vBiafujNn1x",
+	"YxL6wfdt1I437MOF0f2e4sY7a+ge5+2QAn1/C7xTQnB808f8PQkIX0EoOgPCqRILYV+CIARkEuWaS4IS",
+	"i2inHrJTOlJj7Tc8POaTi3DkNrEogJMYBZegf9fPn99Hwh3/Kr+pryfKfOvy+7Asht+rZdwK9V7NSAav",
+	"91AUbXj2m7wHsGkBFJte1sAex4CJv1AqzXIxlQqiw7D50D2/gIbmuiTUvRiqJ95hII5ArjpuWVariMzd",
+	"5zOgCdiyGU8Jwxy8GA2Y+YjZejKHpqxQVht79H+OnCir7JB9DFhK1HUYKTplESxJB0hLrFTxd2k0jgwY",
+	"UhSi7KqagyCF383fgK6/3zo5P+KNnhKc9h5fyd026dGzEuUmbLggSRv9rBvdKygnQUT2WecEBjqKMFS5",
+	"FbyyyScNUy32KRFMf+I+Oz5uFnCIt4YeTvYx5XhMQI/liDuGMUTRVKdKy2rwJM65ZWMhFOO5rpzI/4rg",
+	"C50ssi+7CHXILwRt7+vGDC+/Fd8QDmvjTnvg/qGwsIP24vrxN+AinUruSppziH132IRwhgGux+Zk6CiZ",
+	"uwF4Ypf6GMHx1bYB9UtP1EThIOQ8qh2pZqOVHK1YDd6LciiqL0mMsRFaAgc8+G7KCyviETTWuhBc7XSf",
+	"ptN/7Ub9O4/4NvdvnCC/cuma7bglBmZUvTx+QULfmDdPbGKVtSmkum/w1yDx+zdhBinV+3Ib30lJJgZL",
+	"Z472WppTczFvbtBLJr5OBNXB+Zs5VogBJb7/V7yW61I6t34bTwyGa7p3X5fU3b79cPxoP1yz/ZBepzFG",
+	"HY7Lb7YsjsTXSiPlwcZrtjf415npwLnlxwXKvuLLQvPctvnERt5UDmwwIa/Wn5dKLPxD8dqAPWFjMeMq",
+	"QhzSh5iU1xDcRaWPBvisViPGgfaOFVIJNpMBT3rS1IMmsQW/R6VlfAyXPG90cNeuBprwQBnVOkqokhSx",
+	"dxPPQAOlRD32HYODBpVMGUdES+q/L7R1CTeJZpzlvOReU1R8RjCOc8FzYVj2f5/iCj99r63LIkAOjFlP",
+	"pzbxJZbSWqlm64rme+jbNdl0wx4nbrXhP4BK4R2eh4DQDs/jXHVYpZlXTkVGsuNFNcOZIlidDLBbvXgd",
+	"smxiL7NUynRRl8qyDN+ejVjmZCng/7qSE/8PTI/6InP/B+0VLDvIhJpob+FmI2++TOZ+ETMnvjqMeWVj",
+	"bsWrk4woX8dScbMM2+2QnYuvLkR/bWUEz+1ciIA9DMXYcIfWpqwLjgUQnBWEoMT9vd/oat7r1PE/5K7b",
+	"gD6ASTsYHQhVl14Nhb8n9tKrorZzx6sm/+DTS24AmLRRXD9AI/999vHH9wej1mdvzv734Ndd3UJ64oR7",
+	"SpZF68Ch0Xx3gNN4sO6A6jxtprIQj6Y9mPZ6gbiX63SKmy25kNDJiwVf2s0wS/5LhGnO0+By++zayrCa",
+	"gi97jQoleeSdIj4zOFKeRw5VPSWEAAAXM+yEfZCv/aehLUhC58hKT74iO/cKXxsmysotGS/cXNezOaaY",
+	"Nyyuuij04pC90cpJVRMwX4YUnFk8oCCWjS6uRndR1DtTXiXgwYW1z+ea3hsnf8Qqbi0+SrouAzdw1EyI",
+	"IOFYtuDSZYfsQzzNwYUtvlbSLJlUTphLjsnM/pVUzwSoGNExHCGM0b/WcL16FSIpc5Ac6r7dZ8//HBaA",
+	"rAfsRYCLCPxdduFHPa0NTIRWwdY4Of7LJm95P1ns7/1s43aSRc49MMXQRAsoaWSqwWnkf5qFm5Gwru9c",
+	"ABqUnmOB20lyKOBf/r07nQkfoY8/ALtXOBN+hC7hZ78OoeIFi+1gB87etcl7jwxswbzFJChTK+BDRdNW",
+	"Wqbqcowu6vHSCXvIjuN8r1nIfTNa8q9f6JnueX318uWLVyP/nCz91D5/9eeTFy9PXiL4IH52HGfY7+EZ",
+	"JlGvjunvegH4LYjoIh2ZFkEc0nCP0grYVIOOPGTvHCRT2oQMBwSsb1i+ge7xHCdj2TaG/TtVtlEpVw8J",
+	"PfGbbICf/AJf2QDYAWlx5cSHRLAN0EpEJAS31XhgQ0maP9oiuDVdmFrO5gmdy1hRB14k1IfhxKuxpCH8",
+	"tsOLY2bizvtxoJe348iBpvOtPOVA1/HQyG26uC7bBP9DN8/2cijIyhQFpFDCe1Du4bhc21EW7LT+uhp5",
+	"KYNLhGC3pHKaid9qXkQjkXDJUvsC+C5GjDT6iJGaR/vuUhiCZoUCjWhrxppromuC/UnN0pkRmYX93SCm",
+	"fET/DJk1uG8XiYVjwVj+l9Ylk2rEzDq2GRiYHK15f9xDs39tglR9MGTIxcTzljaB5AmeN0Sm7d5ApteC",
+	"GyJwILv5ZTxi+wMTZ7hejwbuahQ01+Cor7jzAsU4+++zjz8GiytJhym10+aQUmFOFePG8CUTBSJsSBty",
+	"5lmGQviPZ79mIxTnUKf8zL9IqoBwi5T7FwIZnpitxETygk3m3PAJXN+St0rFcl2PC8F+qzXYib9QLkI2",
+	"laLICSOP+s2ks6KYEgYd2ZgUfEBmew40C45LyG8gI7Qhm4EH8NMRy7yeh9vgMzL1If4Jnxz3en98r/ry",
+	"eZ4dPz8ZQOIG+p0UQGMnR+0B6xCVgL/e+rtoIZJnS1kUMtkdnWRzWirXE+h9fpyams+P4c9gbT67FWuT",
+	"dnJvQaf/9tHa9Ofl6WxmxAwjIqouhYE0N1EQEPYKmdc3m5z1OC5G/8F4Bl6iUEOQ/sSLK4UZRI7cqdMp",
+	"RCWo7DjNLaOa2XdvEXsA9C3s7+SNyImOQJeYhBQVY3T5z+SlUF2sTb6XZ60RbUkohOxArGOxDbFi7Gdv",
+	"5l/wbh9sxsjfqiug/faEtoA+vSrUlZz0dSRAvV93J9A7RoloyKgckrt9l8RXR1injWs9+xNpc/8tK/mS",
+	"8aoS3DCulliILgPwKax7z4h+2300W07TocTNiUtkmJdlr1qzJcUdavMjeXnB6Zg+/DBvEbi32yPtoTjY",
+	"VFzvhOL+2BwSAaZn01Jrb8XwtNS/Ro6JLiftOTW1RyHBJjYl+NIY7lIxtIvzEhePPrlyyu4u6bZWWAtQ",
+	"Z7X1VuKYA0hNuKmkYDUuzt8TyyojpvLrWgbu6Pj4uJnkIUm49DD4FVtJXDwmbQF7WE/yLM7VnpJn8eW3",
+	"kTxLw9ooxQ87+cWFhR20K5IUFxKoo3/jPzamz76VdhJqrVviHTBiEtZeadhCFsHbkVMWq3Q2bCE7avhn",
+	"6BG+THLRRiwXl3IC1afGvwYJvAppCRx7zPvy5cOOSDLhg68hUHw2UtGdyxs3ym6uA3xpb2bj824FFKaP",
+	"HDT4EvKVwKqPKCc0KYzBgCDMq1SzjKKeos0KRZ5BTITijsMe6M3PpXYf83P78nPDwqhmRnfccVtIs2MT",
+	"sLq+jcRk8H/2GAx/E24/Ant8Gyr6nqTi7qZyt6TintIlfWsu7Xu9gKoxxlE2WJ4oZaVJl3TmzV6biNy+",
+	"6XD8aDrcPHNn29bw5mokEQyK6ioGiK6O6AAcVMCa2hqY9Clnc2EdbhB/hmolWCmckZND9iY8DR4JfERa",
+	"9i9hNBywtM/IjuDqAtAllywD8MtsxDLIZtSGZbnRVSVyyCma1MYIhZkAmLL77Bit+WDdQAIkommdqiVl",
+	"KYUGKBmKj8mkb1Kqig6ohHNd0TC2+aMwNuhHDoFZri7YeAl3hRZHJNxs6ANUO5GIHSFZun0r42XLubJp",
+	"V2F/f5AzRPHe7hNxujoY7IzZ5zkVZrqPADu4JdtSBylBD9N10sDb6SpuvvESEmC8pLVACnHutvtRdHXk",
+	"0OfSt+VxPzqqSRHWyZLHoFKkpiKLuYlbhhJv0A5UwcIVOz589v9H85pAc0u+9JuwNwH8XFfkFxpEgrqy",
+	"O5r0rqSMK+R4JR9BAtR6pte92jOva7ukqeo7R+HbERvXVsZqhwe+X8JYXRCinb2Nm3dI61CcyyJnhbgU",
+	"hU1YXNccd3DMOSOguMPCVVpPm3t4WKZWRAVv0XgHoXOvWPrRLel5v+vWcnwx3tIQqwH+tZxioi/m4SJG",
+	"dUjx7UnbXduWr41eWNG3M9dFj4oKIl09h4MbpuqQfSwlEBJMCYrb6zj8qucMrNVqHud1xBjuVOwApvY9",
+	"iNK2yAEK3L3Ae0CxCYvsDSQjxFU2pYGMhKG2KqCrPLGAznYpGC+E8dYDpLBYcSlMsB3YqaKc+EJC7gtX",
+	"DQg8OYyVZpXR40KUmAYAb6M4GRrEkMxRSlV7Q13lgK8evp77DegsVnlBHDSAG5ZcLePRDjAu0VSEJkZY",
+	"BmrnYDErAbiJMf9I6bReB5ola1OakJUgFcug5FPYQ2qoB8rlPMzvPiU8tNFzWuEq3WaUA3uQimfoMglo",
+	"zicuoERtFlhwGQ2S1ufHrOBm5s+smdF1hSp/rovcq/+QgEZ3GvYn/OJPmIOCixpJA6BuIg22jdqE49qs",
+	"+XvDzS0S4Y+SOg3eAB2GNiLlD7YIuWGEd4Jd/MULvK2gENTioTQiH2oOmXo5ZuYVS8ZLSO+eC/YnHPmf",
+	"YhWkSr5cmQo/C6XgtjYxHwoyXylRjS51+Cbk/0RaVXDPgoEKGy/cGDvdej/D6u3qstm/yffzJvL8OpDJ",
+	"QxgNadcftKkXtk0iILm0F7DypSg1ls7tBOXuGxKT2ki3hBVPlurgu3/86k0FcKL8bIUJHxR6JvHbX/2v",
+	"zWW/VQRRBBWSYuDZHLMzcj2pS7K8alMcfHdwxCt5VPCJWEg1O7p8BpJFo1nzY4LiolQ6AaEdFlKG/DHo",
+	"vOhJDQFKMqkabTzqQfbtSw1KAcyboDpSAScNxCv9eq5dh71rQ3ouaqoUOCV0mK46o614CqFENXIocIXF",
+	"6UtopDJ6ZniJn4OhmbQSUrPWmzn76T2mU2JKVwcPclPDjVDxTlNH4BwHbOOkJQSZW2/nA9zvY1gKqqct",
+	"2PE5X6YT8ndpnZfx7mRGRLxq1gfWq7U8uB/Wf/2LGLO51hf+4mhkHsZIAO04olwU0s8CEUDjjmuqxAkA",
+	"a2mdKFsyEY6TroGfYqgR5/gPp2/e/7EdjGzCj80L8TddMlxbp0thgg8yyAJMCEgSAWB6/e2IARFOWuh7",
+	"KnfkUe2QiIjp7qWqqGdS4TTTToQygQCswR0zWC6avPvjpTBG5p1y8F5PLmxI+YZ0BCIQwBWIUuz4hWAU",
+	"yHLYnKSTkwzhpEF4aWdjvvNOXwiFKXWg5WjewbwdgyXfftcMgmtr69j8dMROP71jF2KZSqLXuStrCMnA",
+	"PYIM+ZGs0LMgewHkbTHXcXYXc+7SV0JO5X9A1090WWr1tHUm73omvhz49Afh5hqPxOcDPP7nWn/gyu/g",
+	"g5dDevROOWEUL/AHLwadoD/qhT/X/l8AAAD//w==",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

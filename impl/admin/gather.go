@@ -134,6 +134,20 @@ func Gather[T any](ctx context.Context, c *Cluster, nodes []Node, wait time.Dura
 	return all, nil
 }
 
+// GatherNamed is like [Gather] with the timeout for one node. It also returns the names of the omitted nodes. Neither list is nil.
+func GatherNamed[T any](ctx context.Context, c *Cluster, nodes []Node, ask func(context.Context, Node) (T, error)) (values []T, missing []string, err error) {
+	all, err := Gather(ctx, c, nodes, NodeTimeout, ask)
+	values, missing = []T{}, []string{}
+	for _, n := range nodes {
+		if len(all) > 0 && all[0].node == n {
+			values, all = append(values, all[0].Value), all[1:]
+		} else {
+			missing = append(missing, n.Name())
+		}
+	}
+	return values, missing, err
+}
+
 // OnOwner runs an action on all nodes concurrently and succeeds if any node succeeds. A node that does not own the
 // target must fail with the kind absent. If no node succeeds, unreachable nodes are omitted, but a node that timed out
 // may have acted, so the result is then NodeDown.

@@ -613,7 +613,10 @@ func (m *Monitor) queueDetails(id string) string {
 }
 
 // fullQueueAdvice names the limit that a full queue has probably reached.
-func (m *Monitor) fullQueueAdvice() *string {
+func (m *Monitor) fullQueueAdvice(id string) *string {
+	if m.isLimited(id) {
+		return sprintfPtr("check why the client is not consuming its messages, or give the node more disk or memory; lacewing ctl top shows the largest holders")
+	}
 	limit := "max_mqueue_len or mqtt.session.max_queue_bytes"
 	if slices.ContainsFunc(m.o.Engine.Alarms().List(), func(a engine.Alarm) bool { return a.ID == alarm.StoreNearlyFull.ID() }) {
 		limit = "store.max_bytes: the store is nearly full"
@@ -632,6 +635,11 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 		say(api.StepStageDelivery, api.StepOutcomePasses, "the message is sent immediately with QoS %d", r.QoS)
 	case engine.FateQueued:
 		w.Later = true
+		if m.isLimited(id) {
+			say(api.StepStageQueue, api.StepOutcomeUnsure, "the queue (%d messages) has reached its fair share of the store or of memory, so the message may be rejected, or queued and dropped later", r.Waiting).Advice =
+				m.fullQueueAdvice(id)
+			return
+		}
 		if !s.Connected {
 			say(api.StepStageSession, api.StepOutcomePasses, "the client is offline, so the message is queued behind %d others%s", r.Waiting, m.queueDetails(id))
 			return
@@ -641,13 +649,13 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 	case engine.FateReplaces:
 		w.Later = true
 		say(api.StepStageQueue, api.StepOutcomeUnsure, "the queue is full (%d messages): each new message evicts the oldest, QoS 0 first, so this message may be evicted too", r.Waiting).Advice =
-			m.fullQueueAdvice()
+			m.fullQueueAdvice(id)
 	case engine.FateQueueFull:
 		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and every queued message has a higher priority or QoS", r.Waiting).Advice =
 			sprintfPtr("check why the client is not consuming its messages, or change mqueue_priorities")
 	case engine.FateRefused:
-		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and mqueue_when_full is refuse: a message that is published on the client's node is rejected", r.Waiting).Advice =
-			m.fullQueueAdvice()
+		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and mqueue_when_full is refuse: the message is rejected for all subscribers", r.Waiting).Advice =
+			m.fullQueueAdvice(id)
 	case engine.FateNoLocal:
 		say(api.StepStageSession, api.StepOutcomeEnds, "the client does not receive its own messages: its subscription has No Local set, or its zone sets ignore_loop_deliver")
 	case engine.FateOffline:

@@ -99,6 +99,7 @@ func (m *Monitor) watch(q admin.Queries) {
 	askTopClients.Answer(q, m.topClients)
 	askTopTopics.Answer(q, m.topTopics)
 	askGroups.Answer(q, m.groups)
+	askUsage.Answer(q, m.usage)
 	askTopics.Answer(q, m.topics)
 	askAlerts.Answer(q, m.alerts)
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -90,7 +91,40 @@ func (r *ranked[T]) cut() []rankedValue[T] {
 	return r.list
 }
 
-// topClients handles askTopClients on this node, using the last round's samples.
+// maxFresh is the number of sessions that a ranking reads itself. Reading many more could exceed the timeout of the query.
+const maxFresh = 100_000
+
+// eachSample calls f with the samples for a ranking. Rates come from the last round, but a queue can fill between two rounds, so the
+// first fresh sessions are read now. f must not keep its argument.
+func (m *Monitor) eachSample(by api.ClientFigure, fresh int, f func(*sample)) {
+	from := ""
+	if by == api.ClientFigureQueue || by == api.ClientFigureAge || by == api.ClientFigureDropped {
+		rows := make([]engine.Vitals, min(stepClients, fresh))
+		var s sample
+		for ; fresh > 0; fresh -= len(rows) {
+			n := m.o.Engine.Vitals(from, rows, false)
+			for i := range rows[:n] {
+				v := &rows[i]
+				if s = (sample{id: v.ClientID, queue: int32(v.Queue), dropped: v.Dropped}); !v.Oldest.IsZero() {
+					s.oldest = v.Oldest.UnixNano()
+				}
+				f(&s)
+			}
+			if n < len(rows) {
+				return
+			}
+			from = rows[n-1].ClientID + "\x00"
+		}
+	}
+	samples := m.latest.Load().samples
+	for i := range samples {
+		if samples[i].id >= from {
+			f(&samples[i])
+		}
+	}
+}
+
+// topClients handles askTopClients on this node.
 func (m *Monitor) topClients(ctx context.Context, p api.TopClientsParams) (api.Clients, error) {
 	m.awaitFirstRound(ctx)
 	by, now := cmp.Or(conv.Deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
@@ -101,13 +135,12 @@ func (m *Monitor) topClients(ctx context.Context, p api.TopClientsParams) (api.C
 			top.put(float64(n), id)
 		})
 	} else {
-		samples := m.latest.Load().samples
-		for i := range samples {
-			if v := samples[i].metric(by, now); v > 0 {
+		m.eachSample(by, maxFresh, func(s *sample) {
+			if v := s.metric(by, now); v > 0 {
 				total++
-				top.put(v, samples[i].id)
+				top.put(v, s.id)
 			}
-		}
+		})
 	}
 	out := api.Clients{Items: []api.Client{}, Total: total}
 	for _, x := range top.cut() {

@@ -115,14 +115,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The message store or disk on {{ $labels.instance }} is nearly full
-          description: Free disk space, raise store.max_bytes, or end sessions with long queues.
+          description: The largest holders drop or reject messages. Find them with lacewing ctl top --by disk, free disk space, or raise store.max_bytes.
 
       - alert: LacewingMemoryLimit
         expr: lacewing_alarms{name="memory_limit"} > 0
         labels: {severity: critical}
         annotations:
           summary: Lacewing node {{ $labels.instance }} is near its memory limit
-          description: The node is rejecting messages for offline clients. Give it more memory, or end sessions with long queues.
+          description: The largest holders cannot grow. Find them with lacewing ctl top --by memory, or give the node more memory.
 
       - alert: LacewingCertificateExpiring
         expr: lacewing_certificate_expiry_timestamp_seconds - time() < 14 * 86400 > 86400

@@ -154,7 +154,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await publish('probe', '{"rare":3.4e38}')
 		for (let n = 0; n < 50; n++) await publish('probe', 'x'.repeat(1019))
 		await go('stream/probe')
-		await see('more than half of store.max_bytes', main)
+		await see('may not fit into the', main)
 		await tile('Size', '50 KB')
 		await button('Other field').click()
 		await answer('Plot', { 'Path in the JSON payload': 'rare' })

@@ -103,6 +103,20 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await row('reader').filter({ hasText: 'plant/#' }).waitFor()
 	})
 
+	await step('the largest holders are listed, and delayed messages are deleted', async () => {
+		for (const topic of ['later/1', 'later/2', 'other']) await publish(`$delayed/3600/${topic}`, `for ${topic}`)
+		await go('usage?resource=memory')
+		await row('reader').first().waitFor()
+		await button('Show payloads').click()
+		await row('for other').waitFor()
+		await main.getByRole('searchbox', { name: 'Topic filter' }).fill('later/#')
+		await see('2 of 2')
+		await button('Delete matching').click()
+		await dialog.getByText('Delete 2 delayed messages?').waitFor()
+		await answer('Delete', {})
+		await see('No delayed messages match')
+	})
+
 	await step('the test client subscribes and publishes', async () => {
 		await go('mqtt')
 		for (const label of ['MQTT 3.1.1', 'MQTT 5']) {

@@ -29,6 +29,7 @@ export const views: Record<ViewName, View> = {
 	stream: { parent: 'streams' },
 	subscriptions: { section: 'traffic', icon: 'rss' },
 	queues: { section: 'traffic', icon: 'layers' },
+	usage: { section: 'traffic', icon: 'disk' },
 	explain: { section: 'traffic', icon: 'route' },
 	mqtt: { section: 'traffic', icon: 'terminal', role: 'any' },
 	rules: { section: 'integration', icon: 'workflow', role: 'admin' },

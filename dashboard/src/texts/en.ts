@@ -6,8 +6,9 @@ import security from './en/security'
 import settings from './en/settings'
 import streams from './en/streams'
 import traffic from './en/traffic'
+import usage from './en/usage'
 
-const en = { ...frame, ...integration, ...monitoring, ...security, ...settings, ...streams, ...traffic }
+const en = { ...frame, ...integration, ...monitoring, ...security, ...settings, ...streams, ...traffic, ...usage }
 
 export default en
 export type Texts = typeof en

@@ -6,5 +6,6 @@ import security from './zh/security'
 import settings from './zh/settings'
 import streams from './zh/streams'
 import traffic from './zh/traffic'
+import usage from './zh/usage'
 
-export default { ...frame, ...integration, ...monitoring, ...security, ...settings, ...streams, ...traffic }
+export default { ...frame, ...integration, ...monitoring, ...security, ...settings, ...streams, ...traffic, ...usage }

@@ -39,6 +39,7 @@ const tiles = computed((): Fact[] => {
 	return [
 		{ name: t.mqtt.messages, value: count(now.messages), note: now.node && s.home(now.node) },
 		{ name: s.size, value: binaryBytes(now.bytes), note: s.limit(sizeLimit(now)) },
+		{ name: t.usage.on_disk, value: binaryBytes(now.disk_bytes), about: t.usage.on_disk_about },
 		{ name: s.oldest, value: since(now.oldest), about: moment(now.oldest), note: s.limit(ageLimit(now)) },
 		{ name: s.readers, value: count(now.readers), about: s.readers_about, note: now.replay === false ? s.replay_off : undefined },
 		{ name: s.gaps, value: count(now.gaps), about: s.gaps_about, bad: now.gaps > 0 },

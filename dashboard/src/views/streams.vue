@@ -22,6 +22,7 @@ const columns: Column<Stream>[] = [
 	{ id: 'filters', head: s.filters, name: (r) => r.filters.join(', ') || undefined, from: 'm' },
 	{ id: 'messages', head: t.mqtt.messages, text: (r) => count(known(r)?.messages), numeric: true },
 	{ id: 'bytes', head: s.size, text: (r) => binaryBytes(known(r)?.bytes), numeric: true, from: 'm' },
+	{ id: 'disk_bytes', head: t.usage.on_disk, about: t.usage.on_disk_about, text: (r) => binaryBytes(r.disk_bytes), numeric: true, from: 'l' },
 	{ id: 'readers', head: s.readers, about: s.readers_about, text: (r) => count(r.readers), numeric: true, from: 'm' },
 	{ id: 'oldest', head: s.oldest, text: (r) => moment(r.oldest), from: 'l' },
 	{ id: 'max_age', head: s.max_age, text: ageLimit, from: 'l' },

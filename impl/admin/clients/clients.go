@@ -29,6 +29,8 @@ func New(c *admin.Cluster, samples Samples, bans *access.Service) *Service {
 	askEntries.Answer(c.Queries, s.entries)
 	askSubscribers.Answer(c.Queries, s.subscribers)
 	askChange.Answer(c.Queries, s.change)
+	askDelayed.Answer(c.Queries, s.delayed)
+	askDeleteDelayed.Answer(c.Queries, s.deleteDelayed)
 	return s
 }
 

@@ -66,7 +66,7 @@ func (s *Service) define(c *catalog) error {
 	}
 	s.defined = c
 	if total, store, exceeded := s.compareWithStore(c); exceeded {
-		s.cluster.Log.Warn("streams can fill the store: lower their max_size or raise store.max_bytes", "streams_mb", int64(total), "store_mb", int64(store))
+		s.cluster.Log.Warn("streams may not fit into the store: lower their max_size or raise store.max_bytes", "streams_mb", int64(total), "store_mb", int64(store))
 	}
 	return nil
 }

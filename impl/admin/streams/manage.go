@@ -35,6 +35,7 @@ func (s *Service) Streams(ctx context.Context, covering string) (api.StreamList,
 		name := c.covering(covering)
 		all = slices.DeleteFunc(all, func(st api.Stream) bool { return st.Name != name })
 	}
+	s.describeSpace(ctx, c, all)
 	return api.StreamList{Items: all}, s.countReaders(ctx, all)
 }
 
@@ -59,6 +60,7 @@ func (s *Service) Stream(ctx context.Context, name string) (api.Stream, error) {
 		return api.Stream{}, Translate(name, err)
 	}
 	one := []api.Stream{s.describe(c, name, info, api.StreamPending)}
+	s.describeSpace(ctx, c, one)
 	err = s.countReaders(ctx, one)
 	return one[0], err
 }
@@ -132,7 +134,7 @@ func (s *Service) describe(c *catalog, name string, info engine.StreamInfo, miss
 		out.Problem = new(why.Error())
 		return out
 	}
-	if warnings := s.warningsOf(c, limits); len(warnings) > 0 {
+	if warnings := warningsOf(limits); len(warnings) > 0 {
 		out.Warnings = &warnings
 	}
 	return out

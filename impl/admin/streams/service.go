@@ -58,6 +58,7 @@ func New(c *admin.Cluster, ready func() error) *Service {
 		return true, nil
 	})
 	askFiles.Answer(c.Queries, func(context.Context, struct{}) ([]Definition, error) { return s.definitions().file, nil })
+	askDisk.Answer(c.Queries, s.diskSizes)
 	askReaders.Answer(c.Queries, func(context.Context, struct{}) (map[string]engine.StreamReaders, error) {
 		return s.engine.Readers(), nil
 	})

@@ -200,8 +200,12 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 			return next
 		}
 	}
-	if !c.ofClient() {
-		return c.feedLink(b, p)
+	if b.congesting = 0; !c.ofClient() {
+		next := c.feedLink(b, p)
+		if next == ReadOn && b.congesting >= burstyRead && c.link != nil {
+			return c.yieldToBacklog(b)
+		}
+		return next
 	}
 	c.updateLimits()
 	limits := c.limits // nil for the read that contains the CONNECT
@@ -222,6 +226,9 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 		if c.limits.bytesPaid > b.now {
 			return c.holdUntil(b, c.limits.bytesPaid)
 		}
+	}
+	if b.congesting >= burstyRead {
+		return c.yieldToBacklog(b)
 	}
 	if c.holdIfOutputFull(b) {
 		return Hold

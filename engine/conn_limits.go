@@ -23,6 +23,7 @@ type connLimits struct {
 	bytesPaid                          int64         // instant at which the byte debt is paid off
 	until                              atomic.Int64  // nothing is read before this instant; 0 if there is no hold
 	throttled                          atomic.Bool   // input waits in Conn.tail until then
+	yielding                           atomic.Bool   // the hold ends early if the store is no longer congested
 	heldAt, answeredAt                 int64         // when the timer last found a hold, and last sent PINGRESP; see keepWaiting
 }
 
@@ -100,6 +101,28 @@ func (c *Conn) holdUntil(b *Batch, until int64) Next {
 	return Hold
 }
 
+const (
+	// burstyRead is the size of the messages in one read from which their publisher counts as fast.
+	burstyRead = 16 << 10
+	// maxLinkBacklog keeps a link busy for longer than such a publisher is paused.
+	maxLinkBacklog = 32 << 20
+)
+
+// yieldToBacklog pauses a fast publisher, because the store's cleaner or a link has fallen behind. Either would
+// otherwise fill up, and reject the slow publishers too.
+func (c *Conn) yieldToBacklog(b *Batch) Next {
+	if c.limits == nil {
+		c.mu.Lock()
+		c.limits = &connLimits{}
+		c.mu.Unlock()
+	}
+	if c.link != nil || !b.e.space.congested.Load() { // a link also carries the messages of slow publishers
+		return c.holdUntil(b, b.now+1)
+	}
+	c.limits.yielding.Store(true)
+	return c.holdUntil(b, b.now+int64(2*time.Second))
+}
+
 // holdCheckInterval is how often a connection on hold looks for changed limits and sees to its client's keep-alive.
 const holdCheckInterval = int64(250 * time.Millisecond)
 
@@ -113,7 +136,7 @@ func (c *Conn) continueHold(b *Batch, l *connLimits, timeout int64) bool {
 	if timeout > 0 {
 		c.keepWaiting(b, l, timeout/5)
 	}
-	if b.now >= until || l.outdated(c) {
+	if b.now >= until || l.outdated(c) || l.yielding.Load() && !b.e.space.congested.Load() {
 		c.endHold(b, l)
 		return false
 	}
@@ -162,6 +185,7 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 // goroutine.
 func (c *Conn) endHold(b *Batch, l *connLimits) {
 	l.until.Store(0)
+	l.yielding.Store(false)
 	c.lastSeen.Store(b.now) // the client was not read, so it was not silent
 	if l.throttled.Swap(false) {
 		c.resume(func(*Batch) Next {

@@ -458,6 +458,9 @@ func (k *fanout) store(b *Batch) {
 	k.stored = true
 	m := k.refMessage()
 	b.e.putMessage(b, m, k.open)
+	if b.e.space.congested.Load() {
+		b.congesting += int(storedSize(k.m))
+	}
 }
 
 // putMessage stages m. If open is set, an EndPublication record will follow.

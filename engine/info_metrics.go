@@ -67,7 +67,7 @@ const (
 	RetainedDropped   // messages not retained because of a retainer limit
 	SessionsRefused   // CONNECTs rejected because of MaxSessions, a failing store or memory pressure
 	SessionsDropped   // sessions that expired
-	RateHolds         // times that reading from a connection was paused by a rate limit
+	RateHolds         // times that reading from a connection was paused by a rate limit, or by a congested store or link
 	OutputHolds       // times that reading was paused because the client did not read its output
 	SharedRedelivered // shared-subscription messages that were redelivered to another member
 	RetainedRepaired  // retained messages that anti-entropy updated from another node

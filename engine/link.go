@@ -31,12 +31,13 @@ const (
 
 // links holds the engine's state for all links.
 type links struct {
-	zone       *zoneRef
-	listener   *Listener
-	on         atomic.Bool  // route changes are recorded; set once the first link session exists
-	limit      atomic.Int64 // maximum bytes queued for one peer
-	subackWait atomic.Int64 // how long a SUBACK waits for a peer, in nanoseconds
-	full       atomic.Int32 // number of link sessions that have reached limit
+	zone        *zoneRef
+	listener    *Listener
+	on          atomic.Bool  // route changes are recorded; set once the first link session exists
+	limit       atomic.Int64 // maximum bytes queued for one peer
+	subackWait  atomic.Int64 // how long a SUBACK waits for a peer, in nanoseconds
+	congestedAt atomic.Int64 // bytes queued for a connected peer from which fast publishers are slowed down
+	full        atomic.Int32 // number of link sessions that have reached limit
 	// retaining is the number of connected peers that replicate retained messages with this node.
 	retaining  atomic.Int32
 	pending    atomic.Bool   // sendRoutes has work to do
@@ -141,6 +142,7 @@ type LinkInfo struct {
 func (e *Engine) beginLinks() error {
 	l := &e.links
 	l.limit.Store(DefaultLinkQueue)
+	l.congestedAt.Store(maxLinkBacklog)
 	l.epoch.Store(restoredEpoch)
 	l.subackWait.Store(int64(DefaultSubackWait))
 	l.knownByAll.Store(math.MaxUint64)

@@ -242,7 +242,7 @@ func remoteGroup(share string) *shareGroup {
 	return newShareGroup(&shareGroup{node: &filterNode{filter: filter}, name: name})
 }
 
-// feedLink is Feed for a link or an outbox. Its packets are not counted in the metrics. It never stops reading because
+// feedLink is Feed for a link or an outbox. Its packets are not counted in the metrics. It does not stop reading because
 // of pending output, since two nodes that both did so would deadlock. The output is still bounded: deliveries as for
 // clients, and acknowledgments by the peer's inflight window.
 func (c *Conn) feedLink(b *Batch, p []byte) Next {

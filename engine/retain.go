@@ -83,6 +83,9 @@ type retainedJournal struct{ b *Batch }
 
 func (j retainedJournal) Put(n *retained.Entry) Position {
 	at := j.restage(n)
+	if j.b.e.space.congested.Load() {
+		j.b.congesting += n.Msg.Size()
+	}
 	j.b.e.durable.addUse(n.Msg)
 	return at
 }

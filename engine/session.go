@@ -112,6 +112,9 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	}
 	switch {
 	case s.kind == kindLink:
+		if sl.QoS > 0 && int64(s.queue.Bytes()) > s.e.links.congestedAt.Load() && s.conn.Load() != nil {
+			b.congesting += sl.Msg.Size()
+		}
 		s.limitLink(b)
 	case s.kind == kindStream:
 		s.stream.signal()

@@ -21,6 +21,7 @@ type space struct {
 
 	nearlyFull atomic.Bool  // the store warns, or is full
 	displaced  atomic.Bool  // other files are the cause
+	congested  atomic.Bool  // the store is behind in collecting its garbage
 	pressed    atomic.Bool  // the full store has had no room for a message since the last pass
 	overdrawn  atomic.Int64 // bytes that the full store has accepted from other nodes
 
@@ -36,6 +37,7 @@ type space struct {
 	// ceilings has the capacity of the last pass under the key "", and the quotas under their groups; see ceiling.
 	ceilings   map[string]int64
 	held       map[*Session]int64 // the size of each stream after the last pass
+	short      bool               // the store was filling up at the last pass
 	freshUntil int64              // until then, Usage does not measure again
 }
 

@@ -150,10 +150,10 @@ func (sp *space) measure(pressure MemoryPressure) {
 
 	var step int64
 	var interval time.Duration
-	if usable > 0 && (used >= watchedDisk(usable) || sp.nearlyFull.Load()) {
+	if usable > 0 && (used >= watchedDisk(usable) || sp.short && used >= watchedDisk(usable)/8*7 || sp.nearlyFull.Load()) {
 		step, interval = max(diskStep(usable), 1), time.Second
 	}
-	short := interval > 0
+	sp.short = interval > 0
 	if quota := c.smallestQuota; quota > 0 {
 		step, interval = min(cmp.Or(step, quota), max(quota/16, 1)), cmp.Or(interval, 5*time.Second)
 	}
@@ -176,7 +176,7 @@ func (sp *space) measure(pressure MemoryPressure) {
 		limits = nil
 	}
 	sp.limits.Store(limits)
-	sp.report(c, short)
+	sp.report(c)
 	e.links.refusals.setRoom(e, c.roomForPeers())
 	sp.schedule(e.usedDisk(), step, interval, time.Duration(e.time()-began))
 }

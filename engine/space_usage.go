@@ -173,8 +173,8 @@ const minAlarmingBytes = 512 << 10
 
 const largestGiveWay = "the largest holders give way: streams and queues lose their oldest messages, and others refuse new ones"
 
-// report keeps the result of a pass for Usage, and updates the alarms. short says that the store is filling up. sp.mu is held.
-func (sp *space) report(c *census, short bool) {
+// report keeps the result of a pass for Usage, and updates the alarms. sp.mu is held.
+func (sp *space) report(c *census) {
 	e := sp.e
 	c.judged = true
 	u := c.usage(e)
@@ -186,7 +186,7 @@ func (sp *space) report(c *census, short bool) {
 			t.noteStorage(e, g.quota > 0 && limited && g.sum().disk > g.quota/2)
 		}
 	}
-	if !short || u.Disk.Used < minAlarmingBytes || sp.displaced.Load() {
+	if !sp.short || u.Disk.Used < minAlarmingBytes || sp.displaced.Load() {
 		e.alarms.Clear(alarm.StoreLargeQueues.ID())
 		return
 	}
@@ -224,7 +224,10 @@ const poolDelayed, poolReplays = "delayed_messages", "replay_subscriptions"
 // tick does the periodic work.
 func (sp *space) tick(now int64) {
 	sp.check()
-	sp.e.links.refusals.tick(sp.e, now)
+	if l := &sp.e.links; l.on.Load() {
+		l.refusals.tick(sp.e, now)
+		l.congestedAt.Store(min(maxLinkBacklog, l.limit.Load()/2, cmp.Or(sp.e.usableDisk()/16, maxLinkBacklog)))
+	}
 	clearAlarm := func(pool string, l *ledger) {
 		if at := l.refusedAt.Load(); at != 0 && now-at > int64(alarm.PoolLimit.Lifetime) && l.refusedAt.CompareAndSwap(at, 0) {
 			sp.e.alarms.Clear(alarm.PoolLimit.IDFor(pool))

@@ -75,7 +75,7 @@ func (s *hogScene) flood(id string, n, size int, retain bool, topic func(i int) 
 		var waits []func() error
 		rejected := 0
 		for i := range n {
-			if waits = append(waits, c.Begin(topic(i), 1, retain, payload)); len(waits) < min(200, 1+1<<20/size) && i < n-1 {
+			if waits = append(waits, c.Begin(topic(i), 1, retain, (strconv.Itoa(i) + payload)[:size])); len(waits) < min(200, 1+1<<20/size) && i < n-1 {
 				continue
 			}
 			for _, wait := range waits {

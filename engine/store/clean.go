@@ -13,7 +13,7 @@ const (
 	// maxSegments is the number of files above which small ones are merged, however little they hold.
 	maxSegments = 24
 
-	// kickAfter is the minimum time between two wake-ups of the cleaner, unless the store is within a segment of being full.
+	// kickAfter is the minimum time between two wake-ups of the cleaner, unless the store is close to being full.
 	kickAfter = 100 * time.Millisecond
 )
 
@@ -56,16 +56,20 @@ func (d *Disk) wakeCleaner() {
 	}
 }
 
-// pause waits for t. It returns false if the store closes first.
+// pause waits for t, or until the store is congested. It returns false if the store closes first.
 func (d *Disk) pause(t time.Duration) bool {
 	timer := time.NewTimer(t)
 	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-d.stopCleaner:
-		return false
+	for !d.Congested() {
+		select {
+		case <-timer.C:
+			return true
+		case <-d.kick:
+		case <-d.stopCleaner:
+			return false
+		}
 	}
+	return true
 }
 
 // choose decides whether a cleaning step is worthwhile and fits on the disk. If so, it returns the position at which
@@ -81,7 +85,7 @@ func (d *Disk) choose() (before engine.Position, ok bool) {
 	case d.converting(), d.isSettling():
 	case d.used > max(minSegments*size, 2*live+2*size):
 	case n > maxSegments+2*int(d.used/size):
-	case (d.slack < d.o.SegmentSize || d.pressed) && d.used-live > size:
+	case (d.slack < d.cleanAt || d.pressed) && d.used-live > size:
 	default:
 		return 0, false
 	}

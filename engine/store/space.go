@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -49,6 +50,9 @@ type space struct {
 
 	atLimit  bool // MaxBytes is reached
 	diskFull bool
+
+	cleanAt   int64       // the slack below which the cleaner collects any garbage; guarded by Disk.mu
+	congested atomic.Bool // see Disk.Congested
 }
 
 // fitDisk scales the segment size and the headroom to the size of the disk.
@@ -144,22 +148,44 @@ func (d *Disk) measure(now time.Time) {
 		d.freed = false
 		d.notify()
 	}
-	urgent := d.slack < size || d.stuck || d.pressed || d.converting() || d.isSettling()
+	capacity := used + paged + d.slack
+	d.cleanAt = max(size, d.margin(capacity)/8*5)
+	cleanAt, cleaning := d.cleanAt, d.cleaning
+	urgent := d.slack < cleanAt || d.stuck || d.pressed || d.converting() || d.isSettling()
 	d.mu.Unlock()
 
 	// The client reads the capacity when it learns of a new state.
-	if slack := min(limitSlack, diskSlack); slack < maxLength {
-		d.pages.capacity.Store(max(used+paged+slack, 1))
+	slack := min(limitSlack, diskSlack)
+	if slack < maxLength {
+		d.pages.capacity.Store(max(capacity, 1))
 	}
-	d.updateFull(limitSlack, diskSlack)
-	d.updateWarning(min(live, used)+min(livePages(d.client), paged), used+paged, limitSlack, diskSlack)
+	if cleaning && !d.atLimit { // the copies that the cleaner is making belong to the reserve
+		d.updateFull(min(limitSlack, maxLength-size)+size, diskSlack)
+	} else {
+		d.updateFull(limitSlack, diskSlack)
+	}
+	garbage, pageGarbage := max(used-live, 0), max(paged-livePages(d.client), 0)
+	d.updateWarning(used+paged-garbage-pageGarbage, used+paged, limitSlack, diskSlack)
+	margin := d.margin(capacity)
+	congested := slack-int64(d.Staged()-min(d.end, d.Staged())) < margin/2 && slack+garbage+pageGarbage > margin/2 && (garbage > size || pageGarbage > margin/2)
+	if d.congested.Swap(congested) != congested {
+		d.wakeCleaner()
+		d.client.Progress()
+	}
 	d.kickPending = urgent || files >= 2 && (used > minSegments*d.segmentSize() || files > maxSegments)
 	// Paging writes each message twice, so a fast publisher could use up the last segment within kickAfter.
-	if d.kickPending && (!now.Before(d.kickAt) || min(limitSlack, diskSlack) < size) {
+	if d.kickPending && (!now.Before(d.kickAt) || slack < cleanAt) {
 		d.kickAt, d.kickPending = now.Add(kickAfter), false
 		d.wakeCleaner()
 	}
 }
+
+// margin returns the part of the capacity that live data leaves to garbage before the store warns.
+func (d *Disk) margin(capacity int64) int64 { return max(capacity/5, 2*d.o.SegmentSize) }
+
+// Congested reports whether garbage is about to fill the store because it arises faster than it is collected. The client's Progress
+// is called when that changes.
+func (d *Disk) Congested() bool { return d.congested.Load() }
 
 // remeasure has the committer measure again, because page files have changed.
 func (d *Disk) remeasure() {
@@ -218,7 +244,7 @@ func (d *Disk) fullErr() error {
 // segments are left for more. Garbage counts as free, because the cleaner reclaims it in time.
 func (d *Disk) updateWarning(live, used, limitSlack, diskSlack int64) {
 	capacity := used + min(limitSlack, diskSlack)
-	margin := max(capacity/5, 2*d.o.SegmentSize)
+	margin := d.margin(capacity)
 	warned := d.Warning() != nil
 	if warned {
 		margin += d.o.SegmentSize / 2

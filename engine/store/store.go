@@ -92,7 +92,7 @@ func (o *Options) setDefaults() error {
 	}
 	o.SegmentSize = min(max(o.SegmentSize, minSegmentSize), maxSegmentSize)
 	if o.MaxBytes > 0 {
-		o.SegmentSize = min(o.SegmentSize, o.MaxBytes/8)
+		o.SegmentSize = min(o.SegmentSize, max(o.MaxBytes/32, min(o.MaxBytes/8, minScaledSegment)))
 	}
 	if o.SyncInterval <= 0 {
 		o.SyncInterval = DefaultSyncInterval

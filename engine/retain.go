@@ -90,9 +90,12 @@ func (j retainedJournal) Put(n *retained.Entry) Position {
 	return at
 }
 
+// restage stages n, and returns the position of the first of its two records. A segment can end between them.
 func (j retainedJournal) restage(n *retained.Entry) Position {
 	j.b.e.putMessage(j.b, n.Msg, false)
-	return j.b.stage(j.b.e.durable.store.PutRetained(n.Msg.Number.Load(), n.Key(), n.Changed()))
+	first := Position(n.Msg.StoredAt.Load())
+	j.b.stage(j.b.e.durable.store.PutRetained(n.Msg.Number.Load(), n.Key(), n.Changed()))
+	return first
 }
 
 func (j retainedJournal) PutTombstone(c *hashtree.Tombstone) Position {

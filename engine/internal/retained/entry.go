@@ -11,7 +11,7 @@ import (
 type Entry struct {
 	Msg    *message.Ref  // never pooled, because deliveries in progress may refer to it
 	Expiry *Expiry       // nil if it never expires
-	at     atomic.Uint64 // position of its record; Msg may have been restaged since
+	at     atomic.Uint64 // position of its first record, which has the message; Msg may have been restaged since
 	place  int32         // index in the Tree
 	state  atomic.Uint32 // the flags below; two separate fields would make the struct 50% larger
 }

@@ -1,0 +1,51 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// bodyStore remembers where the last message was staged.
+type bodyStore struct {
+	*store.Memory
+	client engine.StoreClient
+	last   engine.Position
+}
+
+func (s *bodyStore) Start(c engine.StoreClient) {
+	s.client = c
+	s.Memory.Start(c)
+}
+
+func (s *bodyStore) PutMessage(number uint64, m *engine.Message, open bool) engine.Position {
+	s.last = s.Memory.PutMessage(number, m, open)
+	return s.last
+}
+
+// A segment can end between a message and the record that refers to it. The cleaner then deletes only the message.
+func TestRewriteOfSegmentThatEndsWithAMessage(t *testing.T) {
+	for name, add := range map[string]func(*world, *engine.Message) error{
+		"retained": func(w *world, m *engine.Message) error { return w.e.Retain(m) },
+		"delayed":  func(w *world, m *engine.Message) error { return w.e.Delay(m, "t", w.now().Add(time.Hour)) },
+		"queued": func(w *world, m *engine.Message) error {
+			w.connect(packet.V5, "s").say(sub("t", 1))
+			_, err := w.e.Publish(m)
+			return err
+		},
+	} {
+		w, s := newWorld(t), &bodyStore{}
+		w.wrap = func(m *store.Memory) engine.Store { s.Memory = m; return s }
+		w.crash(0)
+		testkit.Must(t, add(w, &engine.Message{Topic: "t", Payload: []byte("x"), QoS: 1}))
+		for range 2 {
+			if end := s.last; !s.client.Rewrite(end) || s.last <= end {
+				t.Errorf("the %s message was not staged again", name)
+			}
+		}
+	}
+}

@@ -124,15 +124,17 @@ func (c *spaceScene) forgotten(id, zone string, node int, filter string) *roamer
 
 func (c *spaceScene) addStream(node int, name string) {
 	c.streams = append(c.streams, engine.StreamDefinition{Name: name, Filters: []string{name + "/#"}})
-	testkit.Must(c.t, c.nodes[node].e.Streams().Define(c.streams))
-	c.during(func() {
-		if _, err := c.nodes[node].e.Streams().Ensure(c.t.Context(), name); err != nil {
-			c.t.Error(err)
-		}
-	})
 	for _, w := range c.nodes {
 		testkit.Must(c.t, w.e.Streams().Define(c.streams))
 	}
+	var done atomic.Bool
+	go func() {
+		defer done.Store(true)
+		if _, err := c.nodes[node].e.Streams().Ensure(c.t.Context(), name); err != nil {
+			c.t.Error(err)
+		}
+	}()
+	c.until("the new stream", func() bool { c.step(); return done.Load() })
 }
 
 // used returns the live bytes in the store of a node.

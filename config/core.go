@@ -287,7 +287,7 @@ func mqttKeys() []Key {
 		{Name: "mqtt.allow_anonymous", Aliases: []string{"allow_anonymous"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.allow_anonymous", Datatype: enumWord}},
 			Doc: "Whether a client is accepted when no authentication plugin decides its login. Changing this key does not disconnect clients."},
-		{Name: "tenants.required", Type: Flag, Default: "off", Hot: true,
+		{Name: "tenants.required", Type: Flag, Default: "off", Hot: true, App: "emqx", Unlisted: true,
 			Doc: "Whether a client that belongs to no tenant is refused. It does not apply in a zone with enable_acl = off. Changing this key does not disconnect clients."},
 		{Name: "mqtt.acl_nomatch", Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{"allow", "deny"}, Default: "allow", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_nomatch", Datatype: enumWord}},

@@ -60,7 +60,7 @@ func (l *loader) noteMismatchedZones(c *Config) {
 	}
 	for _, name := range names {
 		if e := c.set[name]; strings.HasPrefix(e.key.Name, "zone.$name.") && !used[e.key.instanceOf(name)] {
-			l.notices = append(l.notices, e.source+": "+name+" has no effect, because no listener in this configuration uses that zone")
+			l.notices = append(l.notices, e.source+": "+name+" has no effect unless a tenant has that zone, because no listener in this configuration uses that zone")
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -10,6 +11,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
+
+// codeBadTopic is the error code of the v3 API for a topic that it does not accept.
+const codeBadTopic = 115
 
 func (s *session) clientsCommand() *cobra.Command {
 	var limit int
@@ -94,6 +98,9 @@ func (s *session) subscriptionsCommand() *cobra.Command {
 			}
 		}
 		if err := apiclient.Do(s.V3.MqttSubscribe(cmd.Context(), v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})); err != nil {
+			if r, ok := errors.AsType[*apiclient.Refusal](err); ok && r.Code == codeBadTopic {
+				return fmt.Errorf("%w; the filter must be valid, and begin with the client's mountpoint if it has one, such as $tenant/NAME/", err)
+			}
 			return err
 		}
 		return s.report(cmd, "subscribed %s to %s", args[0], args[1])

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 func (s *session) tenantsCommand() *cobra.Command {
@@ -69,12 +72,55 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 	})
 }
 
+// quotaValue is a flag for a count. Unlike an int flag, it does not read a leading zero as octal.
+type quotaValue int
+
+func (q *quotaValue) String() string { return strconv.Itoa(int(*q)) }
+
+func (q *quotaValue) Type() string { return "int" }
+
+func (q *quotaValue) Set(text string) error {
+	n, err := strconv.Atoi(strings.TrimSpace(text))
+	if err != nil || n < 0 {
+		return errors.New("write a whole number such as 5000, or 0 for no limit")
+	}
+	*q = quotaValue(n)
+	return nil
+}
+
+// warnOfOpenTenant warns of the node's settings that leave a tenant unprotected. zone is the zone that it has just been given, or nil.
+func (s *session) warnOfOpenTenant(cmd *cobra.Command, zone *string) {
+	a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+	if err != nil {
+		note(cmd, "warning: cannot check whether anonymous access is off: %v", err)
+		return
+	}
+	isOn := map[string]bool{}
+	for _, r := range a.Value {
+		isOn[r.Key] = r.Value == "true" || r.Value == "on"
+	}
+	for _, key := range []string{"mqtt.allow_anonymous", "zone.external.allow_anonymous"} {
+		if isOn[key] {
+			note(cmd, "warning: anonymous access is on, so unknown clients can connect, and can join the tenant of a listener; run: lacewing ctl config set %s false", key)
+			break
+		}
+	}
+	if zone == nil {
+		return
+	}
+	key := "zone." + strings.TrimSpace(*zone) + ".enable_acl"
+	if on, known := isOn[key]; known && !on {
+		note(cmd, "warning: access rules do not apply to the tenant's clients, because %s is off", key)
+	}
+}
+
 // addQuotaFlags adds the flags for a tenant's quotas, and returns a function that collects those that were given.
 func addQuotaFlags(c *cobra.Command) func() api.TenantSpec {
 	f := c.Flags()
-	connections := f.Int("max-connections", 0, "allow `N` connected clients on each node; 0 means no limit")
-	sessions := f.Int("max-sessions", 0, "allow `N` sessions on each node; 0 means no limit")
-	subscriptions := f.Int("max-subscriptions", 0, "allow `N` subscriptions on each node; 0 means no limit")
+	connections, sessions, subscriptions := new(int), new(int), new(int)
+	f.Var((*quotaValue)(connections), "max-connections", "allow `N` connected clients on each node; 0 means no limit")
+	f.Var((*quotaValue)(sessions), "max-sessions", "allow `N` sessions on each node; 0 means no limit")
+	f.Var((*quotaValue)(subscriptions), "max-subscriptions", "allow `N` subscriptions on each node; 0 means no limit")
 	rate := f.String("publish-limit", "", "allow `RATE[,BURST]` messages per second on each node; 0 means no limit")
 	storage := f.String("max-storage", "", "allow `SIZE` of stored messages on each node; 0 means no limit")
 	zone := f.String("zone", "", "apply the settings of `ZONE` to the tenant's clients instead of the listener's zone")
@@ -103,6 +149,7 @@ func (s *session) addTenantCommand() *cobra.Command {
 		if err := apiclient.Do(s.Lacewing.CreateTenant(cmd.Context(), spec)); err != nil {
 			return err
 		}
+		defer s.warnOfOpenTenant(cmd, spec.Zone)
 		return s.report(cmd, "created tenant %s; the usernames of its clients begin with %[1]s:", args[0])
 	})
 	quotas = addQuotaFlags(c)
@@ -123,6 +170,7 @@ func (s *session) setTenantCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		defer s.warnOfOpenTenant(cmd, spec.Zone)
 		return s.report(cmd, "updated tenant %s", args[0])
 	})
 	quotas = addQuotaFlags(c)

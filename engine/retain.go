@@ -305,8 +305,8 @@ func (e *Engine) Retained(offset, limit int) (rows []*Message, total int) {
 	return rows, total
 }
 
-// retainedOrder lists the ranges of topics that # and $SYS/# match.
-var retainedOrder = [...][2]string{{"", "$"}, {"%", ""}, {"$SYS", "$SYS\x00"}, {"$SYS/", "$SYS0"}}
+// retainedOrder divides all topics into ranges, of which the last has the $SYS topics.
+var retainedOrder = [...][2]string{{"", "$SYS"}, {"$SYS0", ""}, {"$SYS", "$SYS0"}}
 
 // CleanRetained removes the retained messages whose topics match filter, and returns their number.
 func (e *Engine) CleanRetained(filter string) int {

@@ -158,23 +158,24 @@ func (c *Conn) keepsTenant(d *Decision) bool {
 }
 
 // ExplainAdmission completes [Engine.ExplainLogin] for a client that d has allowed. It sets the client's stored names, tenant, zone
-// and mountpoint as a login on a listener without such settings would. The error says why the client would be refused.
-func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) error {
+// and mountpoint as a login on a listener without such settings would. The error says why the client would be refused, and step
+// is then "tenants" or "mountpoint".
+func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err error) {
 	r := ConnectRequest{ClientID: cmp.Or(d.ClientID, c.ClientID), Username: cmp.Or(d.Username, c.Username)}
 	zone := e.storedZone(c.Zone)
 	t, _, why := e.assignTenant(&r, &d, zone.load(), false)
 	if why == "" {
 		zone, why = e.zoneOf(t, zone)
 	}
-	if why == "" {
-		c.Mountpoint, _, why = fillMountpoint(cmp.Or(d.Mountpoint, zone.load().Mountpoint), t, r.ClientID, r.Username)
-	}
 	if why != "" {
-		return errors.New(why)
+		return "tenants", errors.New(why)
+	}
+	if c.Mountpoint, _, why = fillMountpoint(cmp.Or(d.Mountpoint, zone.load().Mountpoint), t, r.ClientID, r.Username); why != "" {
+		return "mountpoint", errors.New(why)
 	}
 	c.ClientID, c.Username, c.HasUsername = r.ClientID, r.Username, c.HasUsername || d.Username != ""
 	c.Tenant, c.Zone = t.nameOrEmpty(), zone.name
-	return nil
+	return "", nil
 }
 
 // Evaluate returns the verdict of rules alone on a full topic or filter. As in the authorization chain, the rules see a tenant's

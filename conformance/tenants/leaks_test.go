@@ -89,7 +89,7 @@ func madeByTheNode(s site) {
 	p := s.dial(s.near, "acme", hello("p"))
 	p.Say("auto/d", 1, "x")
 	own.Want("auto/d", 1, "x")
-	s.ctl("bad topic", "subscriptions", "add", "bolt:d", "$tenant/acme/#", "1")
+	s.ctl("bad topic (code 115); the filter must be valid, and begin with the client's mountpoint", "subscriptions", "add", "bolt:d", "$tenant/acme/#", "1")
 	if err := p.Publish("old/moved", 1, false, "x"); !errors.Is(err, packet.NotAuthorized) {
 		s.t.Errorf("a message that a rule moves to another tenant: got %v, want NotAuthorized", err)
 	}

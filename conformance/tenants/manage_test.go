@@ -25,6 +25,16 @@ func invalidInput(s site) {
 	s.ctl("lowercase letters", "tenants", "add", "Corp")
 	s.ctl("has no unit", "tenants", "add", "corp", "--max-storage", "2")
 	s.ctl("is not a rate", "tenants", "add", "corp", "--publish-limit", "fast")
+	for _, limit := range []string{"100KB", "5k", "100,1MB", "0,5"} {
+		s.ctl("is not a number of messages per second", "tenants", "add", "corp", "--publish-limit", limit)
+	}
+	for _, count := range []string{"5k", "-1"} {
+		s.ctl("write a whole number", "tenants", "add", "corp", "--max-connections", count)
+	}
+	s.ctl("not a whole number with a unit", "tenants", "add", "corp", "--max-storage", "1.5GB")
+	s.ctl("because zone.internal.enable_acl is off", "tenants", "add", "ten", "--max-sessions", "010", "--publish-limit", "10,1m", "--zone", "internal")
+	s.ctl("(0 of 10 on the fullest node)", "tenants", "show", "ten")
+	s.ctl("deleted tenant", "tenants", "delete", "ten")
 	s.ctl(`zone "tiny" does not exist`, "tenants", "add", "corp", "--zone", "tiny")
 	s.ctl("tenant corp does not exist", "tenants", "set", "corp", "--max-sessions", "1")
 	s.ctl("tenant corp does not exist", "tenants", "delete", "corp")
@@ -35,6 +45,7 @@ func invalidInput(s site) {
 	s.ctl(`the username of the session "c"`, "tenants", "add", "two")
 	s.dial(s.far, "internal", hello("p")).Retain("$tenant/three/t", "x")
 	s.ctl("the retained message", "tenants", "add", "three")
+	s.ctl("another spelling of the tenant acme", "users", "add", "ACME:u")
 	s.ctl("four:u", "users", "add", "four:u")
 	s.ctl(`the device user "four:u"`, "tenants", "add", "four")
 }
@@ -58,6 +69,8 @@ func quotas(s site) {
 func exportAndApply(s site) {
 	file := filepath.Join(s.t.TempDir(), "lacewing.yaml")
 	s.ctl("tenants: acme: max_connections: 1 max_storage: 2GB zone: small bolt: {}", "export")
+	testkit.Must(s.t, os.WriteFile(file, []byte("version: 1\ntenants:\n  acme: {zone: small}\n  corp: {zone: tiny}\n"), 0o600))
+	s.ctl(`tenant corp: the zone "tiny" does not exist on node`, "diff", file)
 	testkit.Must(s.t, os.WriteFile(file, []byte("version: 1\ntenants:\n  acme: {}\n  corp: {max_sessions: 2000000, publish_limit: 500}\n"), 0o600))
 	s.ctl("corp", "diff", file)
 	s.ctl("lacewing ctl tenants delete bolt", "apply", file, "--prune")

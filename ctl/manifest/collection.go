@@ -142,6 +142,10 @@ func (c *collection) export(e *exporter) *yaml.Node {
 		e.warn("these %s are not exported, because the configuration of a node defines them: %s", c.section, strings.Join(names, ", "))
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.stored)) {
+		if c.stored[name]["deleting"] == true {
+			e.warn("%s %s is not exported, because it is being deleted", c.kind, name)
+			continue
+		}
 		fields, n := c.definition(e.schemas, c.stored[name]), mapping()
 		if hasSecretInAction(fields) {
 			e.warn("%s %s: an action seems to have a secret in its template, and the file contains it; move it to the settings of a sink", c.kind, name)

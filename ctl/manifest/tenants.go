@@ -3,7 +3,10 @@ package manifest
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	customers "github.com/lacewing-mqtt/lacewing/impl/admin/tenants"
@@ -23,14 +26,37 @@ func tenants() *collection {
 	}
 }
 
-func checkTenant(_ context.Context, p *planner, d *draft) {
+func checkTenant(ctx context.Context, p *planner, d *draft) {
 	var spec api.TenantSpec
 	err := json.NewDecoder(d.body()).Decode(&spec)
 	if err == nil {
 		_, err = customers.Parse(d.name, spec)
 	}
+	if err == nil && spec.Zone != nil {
+		err = checkZone(ctx, p, d.name, strings.TrimSpace(*spec.Zone))
+	}
 	if err != nil {
 		d.incomplete = true
 		p.fail(d.source.line, "%v", err)
 	}
+}
+
+// checkZone returns an error unless every node has the zone of a tenant. A node without it would refuse the tenant's clients.
+func checkZone(ctx context.Context, p *planner, tenant, zone string) error {
+	if zone == "" {
+		return nil
+	}
+	isOfZone := func(r api.DescribedSetting) bool {
+		return strings.HasPrefix(r.Key, "zone."+zone+".") || strings.HasSuffix(r.Key, ".zone") && r.Value == zone
+	}
+	for _, node := range p.nodes {
+		rows, err := p.describe(ctx, node)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(rows, isOfZone) {
+			return fmt.Errorf("tenant %s: the zone %.40q does not exist on node %s; set one of its keys there first", tenant, zone, node)
+		}
+	}
+	return nil
 }

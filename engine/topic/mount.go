@@ -32,6 +32,14 @@ func TenantOf(s string) (tenant string, ok bool) {
 	return tenant, true
 }
 
+// TrimTenant returns a name or filter without the prefix $tenant/NAME/, if it has one. That is how the tenant's clients know it.
+func TrimTenant(s string) string {
+	if rest, ok := strings.CutPrefix(s, TenantPrefix); ok {
+		_, s, _ = strings.Cut(rest, "/")
+	}
+	return s
+}
+
 // HiddenInTenant applies [MQTT-4.7.2-1] to the topics of a tenant. It reports whether filter has a wildcard, and name a $,
 // directly after the same prefix $tenant/NAME/.
 func HiddenInTenant[F, N text](filter F, name N) bool {

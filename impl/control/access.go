@@ -38,9 +38,9 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 	if !out.Allowed {
 		return out, nil
 	}
-	if err := h.o.Engine().ExplainAdmission(&client, d); err != nil {
+	if step, err := h.o.Engine().ExplainAdmission(&client, d); err != nil {
 		out.Allowed = false
-		out.Login = append(out.Login, h.answer("mountpoint", engine.Deny, err.Error(), 0))
+		out.Login = append(out.Login, h.answer(step, engine.Deny, err.Error(), 0))
 		return out, nil
 	}
 	if client.Mountpoint != "" {

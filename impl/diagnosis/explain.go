@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // Each part of a message's path is explained by the node where it happens. The publisher's node explains the steps up
@@ -290,6 +291,12 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 		if p.Question.Username != nil {
 			c.Username, c.HasUsername = *p.Question.Username, true
 		}
+		if tenant := tenantname.Prefix(id); e.HasTenant(tenant) {
+			c.Tenant, c.Mountpoint = tenant, topic.TenantPrefix+tenant+"/"
+		}
+	}
+	if delay := topic.DelayLen(w.Message.Topic); c.Tenant != "" { // accept the stored name, as other commands do
+		w.Message.Topic = w.Message.Topic[:delay] + strings.TrimPrefix(w.Message.Topic[delay:], c.Mountpoint)
 	}
 	m.login(ctx, &w, &c, connected)
 	if w.Ended {
@@ -396,10 +403,18 @@ func (m *Monitor) mayPublish(ctx context.Context, w *messagePath, c *engine.Clie
 		return
 	}
 	s := w.step(m, stage, api.StepOutcomeEnds, c.ClientID, "the client may not publish to %s%s", name, failureOf(m, steps))
-	s.Rule, s.Advice = ruleOf(steps), sprintfPtr("change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
+	s.Rule, s.Advice = ruleOf(steps), adviceFor(steps, "change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
 	if failureOf(m, steps) != "" {
 		s.Advice = sprintfPtr("check the server that has the access rules; lacewing ctl plugins list shows its state")
 	}
+}
+
+// adviceFor returns the advice for a denial, which is ofRules unless no rule could allow the topic.
+func adviceFor(steps []engine.AccessStep, ofRules string) *string {
+	if len(steps) == 1 && steps[0].Name == "tenants" {
+		return sprintfPtr("the topics of a tenant begin with $tenant/NAME/, and no rule opens them to others or lets its clients leave them")
+	}
+	return &ofRules
 }
 
 // ruleOf names the ACL source that decided, or the exact rule if the source reports it.
@@ -512,7 +527,7 @@ func (m *Monitor) unmatched(ctx context.Context, w *messagePath, subs []engine.S
 	if connected {
 		if allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, engine.ActionSubscribe, name); !allowed {
 			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client has not subscribed to %s and is not allowed to%s", name, failureOf(m, steps))
-			s.Rule, s.Advice = ruleOf(steps), sprintfPtr("change the rule, then have the client subscribe again")
+			s.Rule, s.Advice = ruleOf(steps), adviceFor(steps, "change the rule, then have the client subscribe again")
 			return
 		}
 	}

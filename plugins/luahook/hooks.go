@@ -141,8 +141,8 @@ func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription
 	return packet.Success
 }
 
-// hidden reports whether a topic is hidden from scripts.
-func hidden(name string) bool { return strings.HasPrefix(name, "$") }
+// hidden reports whether a topic is hidden from scripts. The prefix of a tenant does not hide it.
+func hidden(name string) bool { return strings.HasPrefix(topic.TrimTenant(name), "$") }
 
 func names(c *engine.ClientInfo) engine.ClientName {
 	return engine.ClientName{ClientID: c.ClientID, Username: c.Username, HasUsername: c.HasUsername}

@@ -104,13 +104,23 @@ func validTopic(name string) bool { return topic.ValidName(name) && validString(
 
 func validString(s string) bool { return len(s) <= packet.MaxString && packet.ValidString([]byte(s)) }
 
+// staysInTenant reports whether to is an ordinary topic of the tenant that the message from belongs to. from may be nil.
+func staysInTenant(from *engine.Message, to string) bool {
+	if from == nil {
+		return false
+	}
+	prefix := strings.TrimSuffix(from.Topic, topic.TrimTenant(from.Topic))
+	rest, inside := strings.CutPrefix(to, prefix)
+	return inside && len(prefix) > len(topic.TenantPrefix) && strings.HasSuffix(prefix, "/") && !strings.HasPrefix(rest, "$")
+}
+
 // message builds the message for a row.
 func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, error) {
 	m := &engine.Message{Topic: p.topic.Render(row), Payload: p.payload.Append(nil, row)}
 	switch {
 	case !validTopic(m.Topic):
 		return nil, fmt.Errorf("%.140q is not a valid topic", m.Topic)
-	case m.Topic[0] == '$' && !strings.HasPrefix(p.topic.Parts()[0].Literal, "$"):
+	case m.Topic[0] == '$' && !strings.HasPrefix(p.topic.Parts()[0].Literal, "$") && !staysInTenant(in.m, m.Topic):
 		return nil, fmt.Errorf("the topic %.140q starts with a $ that comes from a placeholder", m.Topic)
 	case len(m.Payload) > maxRepublished:
 		return nil, fmt.Errorf("the payload is larger than %d MiB", maxRepublished>>20)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -48,12 +50,12 @@ func (s *Service) Credential(ctx context.Context, kind CredentialKind, id string
 	return string(c.Hash), nil
 }
 
-// AddCredential adds a password. Errors: UnknownPlugin, EmptyCredential, CredentialExists.
+// AddCredential adds a password. Errors: UnknownPlugin, EmptyCredential, BadParam, CredentialExists.
 func (s *Service) AddCredential(ctx context.Context, kind CredentialKind, id, password string) error {
 	return s.putCredential(ctx, kind, id, password, raftstore.IfAbsent)
 }
 
-// UpdateCredential replaces a password. Errors: UnknownPlugin, EmptyCredential, CredentialUnknown.
+// UpdateCredential replaces a password. Errors: UnknownPlugin, EmptyCredential, BadParam, CredentialUnknown.
 func (s *Service) UpdateCredential(ctx context.Context, kind CredentialKind, id, password string) error {
 	return s.putCredential(ctx, kind, id, password, raftstore.IfPresent)
 }
@@ -73,11 +75,26 @@ func (s *Service) putCredential(ctx context.Context, kind CredentialKind, id, pa
 	if id == "" || password == "" {
 		return admin.Fail(admin.EmptyCredential, "name and password must not be empty")
 	}
+	if err := checkTenantPrefix(s.cluster.Store.View(), id); err != nil {
+		return err
+	}
 	c, err := raftstore.NewCredential(string(kind), id, s.cluster.Config().String(kind.hashKey()), password)
 	if err != nil {
 		return admin.StoreError(err)
 	}
 	return credentialError(s.cluster.Store.PutCredential(ctx, c, when), id)
+}
+
+// checkTenantPrefix rejects a name that could never log in, because it misspells the prefix of a tenant, or its tenant is being deleted.
+func checkTenantPrefix(view raftstore.View, name string) error {
+	switch t, exists := view.Tenant(tenantname.Prefix(fold.Name(name))); {
+	case !exists:
+	case t.Deleting:
+		return admin.Fail(admin.BadParam, "tenant "+t.Name+" is being deleted")
+	case t.Name != tenantname.Prefix(name):
+		return admin.Fail(admin.BadParam, "the name begins with another spelling of the tenant "+t.Name+", so it could never log in")
+	}
+	return nil
 }
 
 // RequirePlugin returns an error unless the plugin that stores this kind of credentials is active.

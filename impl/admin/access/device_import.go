@@ -153,6 +153,7 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftsto
 		if err == nil && u.Superuser {
 			err = s.cluster.Store.RequireLevel(raftstore.ListsLevel)
 		}
+		err = cmp.Or(err, checkTenantPrefix(view, u.Name))
 		_, exists := view.Credential(string(kind), u.Name)
 		switch {
 		case err != nil:

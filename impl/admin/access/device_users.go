@@ -105,6 +105,9 @@ func (s *Service) DeviceUserPage(kind CredentialKind, like string, superuser *bo
 // know the change. Errors: BadParam, CredentialExists, *[MissingError], ConfigRefused.
 func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword, update bool) error {
 	audit.Target(ctx, string(kind)+" "+u.Name)
+	if err := checkTenantPrefix(s.cluster.Store.View(), u.Name); err != nil {
+		return err
+	}
 	when := raftstore.IfAbsent
 	if update {
 		when = raftstore.IfPresent

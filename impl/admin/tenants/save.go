@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -18,6 +19,9 @@ import (
 
 // minPlainSize is the smallest max_storage that needs no unit. With a forgotten unit, the tenant could store nothing.
 const minPlainSize = 1 << 20
+
+// sizeUnit matches the units that config.ParseRate accepts for rates of bytes. After the comma, m stands for minutes.
+var sizeUnit = regexp.MustCompile(`(?i)^[^,]*[a-z]|[bkgt]$`)
 
 // Parse checks the name and the quotas of a tenant, and converts the quotas for the store.
 func Parse(name string, spec api.TenantSpec) (raftstore.TenantQuotas, error) {
@@ -34,6 +38,9 @@ func Parse(name string, spec api.TenantSpec) (raftstore.TenantQuotas, error) {
 		if r.PerSecond, r.Burst, err = config.ParseRate(r.Text); err != nil {
 			return q, fmt.Errorf("tenant %s: publish_limit %w", name, err)
 		}
+		if sizeUnit.MatchString(r.Text) || r.PerSecond == 0 && r.Burst != 0 {
+			return q, fmt.Errorf("tenant %s: publish_limit %q is not a number of messages per second, such as 500, or 500,1000 with a burst", name, r.Text)
+		}
 		q.PublishLimit = &r
 	}
 	if spec.MaxStorage != nil {
@@ -42,7 +49,7 @@ func Parse(name string, spec api.TenantSpec) (raftstore.TenantQuotas, error) {
 			return q, fmt.Errorf("tenant %s: max_storage %q has no unit; write a size such as %dB, %[3]dMB or %[3]dGB", name, size.Text, n)
 		}
 		if size.Bytes, err = config.ParseBytes(size.Text); err != nil {
-			return q, fmt.Errorf("tenant %s: max_storage %w", name, err)
+			return q, fmt.Errorf("tenant %s: max_storage %q is not a whole number with a unit, such as 1500MB or 2GB", name, size.Text)
 		}
 		q.MaxStorage = &size
 	}

@@ -66,7 +66,9 @@ func (s *Service) Refresh() error {
 		return fmt.Errorf("apply the tenants: %w", err)
 	}
 	s.applied = view.TenantsVersion()
+	s.reportMissingZones(all)
 	if added {
+		s.warnOfAnonymousAccess()
 		select {
 		case s.added <- struct{}{}:
 		default: // a signal is already pending

@@ -99,7 +99,7 @@ func (e *Engine) Contents() (n BackupCounts) {
 	e.eachSession(func(s *Session) {
 		if s.outbox != nil {
 			n.Outbound += int64(s.outbox.Info().Len)
-		} else if s.kind.has(isClient) && s.persisted.Load() != nil {
+		} else if s.kind.has(isClient) && s.isPersistent() {
 			n.Sessions++
 		}
 	})

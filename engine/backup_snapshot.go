@@ -22,7 +22,7 @@ type Snapshot struct {
 	e        *Engine
 	retained []retainedCopy
 	queues   []ownerCopy
-	orphans  queueCopy // pages of ended sessions that have messages of share groups
+	orphans  queueCopy // pages of ended and temporary sessions that have messages of share groups
 	shared   []slot    // messages of share groups that are in no copied session
 	delayed  []delayedMessage
 	unpin    func()
@@ -54,7 +54,7 @@ func (h *BackupHold) Snapshot() (*Snapshot, error) {
 	// A session that has ended meanwhile may still be handing its messages on to its share groups.
 	ended := e.awaitEnding()
 	p.addShared(h.takeHandedOn())
-	p.orphans = e.pager.copyOrphans()
+	p.orphans.pages = append(p.orphans.pages, e.pager.copyOrphans().pages...)
 	e.delayed.mu.Lock()
 	for _, x := range e.delayed.waiting {
 		p.delayed = append(p.delayed, delayedMessage{due: x.due, m: x.m.Ref()})
@@ -99,6 +99,10 @@ func (p *Snapshot) copyOutboxes() {
 func (p *Snapshot) copySession(s *Session) {
 	e := p.e
 	if !s.kind.has(hasHome) || s.persisted.Load() == nil {
+		return
+	}
+	if !s.isPersistent() {
+		p.copyTemporary(s)
 		return
 	}
 	s.subMu.Lock()

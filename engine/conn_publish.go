@@ -223,7 +223,7 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 
 // qos2Packet identifies p if its packet ID must be persisted, which is so if it has QoS 2 and the session is persistent.
 func (c *Conn) qos2Packet(p *packet.Publish) qos2Packet {
-	if p.QoS == 2 && c.session.persisted.Load() != nil {
+	if p.QoS == 2 && c.session.isPersistent() {
 		return qos2Packet{session: c.session, id: p.PacketID}
 	}
 	return qos2Packet{}

@@ -48,7 +48,7 @@ func (c *Conn) updateRecord(b *Batch) {
 }
 
 func (c *Conn) needsRecord() bool {
-	return c.l.e.durable.store != nil && c.ofClient() && c.session.persisted.Load() == nil
+	return c.l.e.durable.store != nil && c.ofClient() && !c.session.isPersistent()
 }
 
 // recordedWill returns the will that belongs in the record, or nil. c.mu is held.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,7 +30,10 @@ type persistedState struct {
 	releasedIDs     *releasedIDTable // if idsMayCollide: where the release of each identifier was staged
 	releasedAt      Position         // the highest position in releasedIDs
 	willLentUntil   int64            // until then a node that is taking the session over may publish its will
+	temporaryWindow int              // not 0 for a temporary session, whose in-flight window it is; immutable; see share_temporary.go
 }
+
+func (d *persistedState) isTemporary() bool { return d.temporaryWindow > 0 }
 
 // A barrier holds a QoS 2 delivery back until the delivery and its whole publication are committed. If it were sent
 // earlier, a crash could make the broker forget it, and the client would receive it twice when the publisher resends it
@@ -97,6 +101,33 @@ func (e *Engine) makePersistent(s *Session) {
 	du.live.Add(sizeSession)
 }
 
+// storeTemporary stores the connected session and its queue, unless it is stored already or the store is failing; see
+// share_temporary.go. The deliveries in its window stay in memory.
+func (q sessionEdit) storeTemporary() {
+	s, b, du := q.session, q.b, &q.b.e.durable
+	c := s.conn.Load()
+	if c == nil || s.dead || s.persisted.Load() != nil || du.store.Err() != nil {
+		return
+	}
+	d := &persistedState{number: du.sessions.Add(1), oldest: du.store.Staged(), temporaryWindow: s.openMax(c, s.policy())}
+	d.seq = uint64(s.window.Last) // the packet identifiers continue to ascend
+	s.persisted.Store(d)
+	du.live.Add(sizeSession)
+	s.putSession(b)
+	for p := range s.queue.All() {
+		if p.QoS == 0 {
+			continue
+		}
+		// The store forgets a message with its last delivery, unless its publication is still open.
+		if p.Msg.StoredAt.Load() == 0 || p.Msg.EndedAt.Load() != 0 {
+			b.e.putMessage(b, p.Msg, false)
+		}
+		p.Seq = s.number(d)
+		s.putDelivery(b, d, p)
+		s.noteQueued(b, p)
+	}
+}
+
 // putSession stages the session record of s if s is persistent. s.mu and sessions.mu are held.
 func (s *Session) putSession(b *Batch) {
 	d := s.persisted.Load()
@@ -108,6 +139,9 @@ func (s *Session) putSession(b *Batch) {
 
 // record returns the stored form of s. s.mu and sessions.mu are held.
 func (s *Session) record(d *persistedState) *StoredSession {
+	if d.isTemporary() {
+		return &StoredSession{ClientID: fmt.Sprintf(temporaryRecord, d.temporaryWindow), Zone: s.zone.Load().name, Seq: d.seq}
+	}
 	r, clock := new(s.identity(d)), &s.e.timeline
 	r.Connected, r.Begun, r.ExpireAt, r.WillAt = s.conn.Load() != nil, d.begun, clock.Wall(s.expireAt), clock.Wall(s.willAt)
 	if mv := s.moving.Load(); mv != nil {
@@ -160,7 +194,7 @@ func (s *Session) eachStored(f func(*slot)) {
 
 // putSub stages the subscription u of s. old is the subscription that u replaces, or nil. s.mu is held.
 func (s *Session) putSub(b *Batch, u, old *sub) {
-	if d := s.persisted.Load(); d != nil && !s.dead {
+	if d := s.persisted.Load(); s.isPersistent() && !s.dead {
 		d.last = b.stage(b.e.durable.store.PutSubscription(d.number, u.record()))
 		if f := u.feed; f != nil {
 			f.noted = f.given

@@ -127,7 +127,7 @@ func (r *restorer) applyReceipts(sessions []*StoredSession) {
 	store := r.e.durable.store
 	wills := map[uint64]Fence{}
 	for _, x := range sessions {
-		if !x.isReceipt() {
+		if !x.isReceipt() || x.temporaryWindow() > 0 {
 			continue
 		}
 		r.receipts = append(r.receipts, x.Number)

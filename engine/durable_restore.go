@@ -72,6 +72,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 		e.streams.markGaps(onlyQoS0, "its node was down")
 	}
 	r.dropPassed()
+	r.passTemporaries()
 	e.dropOrphanedOffers()
 	retained := 0
 	for x := range stored.EachRetained {
@@ -114,8 +115,9 @@ type restorer struct {
 	slab    []refMessage // preallocated messages
 	ids     *[]uint32    // the previous delivery's subscription identifiers, shared if they repeat
 
-	receipts  []uint64 // session numbers
-	transfers []storedTransfer
+	receipts    []uint64 // session numbers
+	transfers   []storedTransfer
+	temporaries []restoredTemporary
 
 	deliveries int
 	left       int // upper bound on the remaining deliveries of the current session
@@ -145,6 +147,10 @@ func (r *restorer) message(x *StoredMessage) *refMessage {
 func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery]) {
 	e := r.e
 	du := &e.durable
+	if x.temporaryWindow() > 0 {
+		r.temporary(x, deliveries)
+		return
+	}
 	if x.isReceipt() {
 		return
 	}

@@ -71,7 +71,7 @@ func (e *Engine) tickQuorum() {
 	if first { // Engine.open attaches no further clients to persistent sessions
 		n := 0
 		e.eachChunk(func(b *Batch, s *Session) {
-			if c := s.conn.Load(); c != nil && s.kind.has(isClient) && s.persisted.Load() != nil {
+			if c := s.conn.Load(); c != nil && s.kind.has(isClient) && s.isPersistent() {
 				c.end(b, how)
 				n++
 			}

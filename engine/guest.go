@@ -160,7 +160,7 @@ func (e *Engine) GuestSessions(ctx context.Context, from string) (clientIDs []st
 type GuestStatus struct {
 	Sessions    int // including streams
 	Moves       int // unfinished arrivals, forwarding stubs and loans
-	Messages    int // queued for other nodes, or in pages that they have not copied yet
+	Messages    int // queued for other nodes, or in pages that they have not got yet
 	Delayed     int
 	Outbound    int // queued in outboxes
 	Connections int // lost connections that have not been reported or handed to the host
@@ -188,7 +188,7 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	for _, o := range e.Outboxes() {
 		s.Outbound += o.unfinished()
 	}
-	s.Messages = e.Backlog().Stats().LentMessages
+	s.Messages = e.Backlog().Stats().LentMessages + e.pager.countOrphaned()
 	links := e.Links()
 	for _, l := range links {
 		s.Messages += l.Queue

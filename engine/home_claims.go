@@ -127,7 +127,7 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 			return Fence{}, packet.Success
 		}
 		if s := e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
-			a.resumesHere = s.persisted.Load() != nil
+			a.resumesHere = s.isPersistent()
 		}
 		code := e.followClaim(ctx, h, a, cl)
 		// A lost claim does not justify a new session, because the old one may have moved while it was searched for.
@@ -261,7 +261,7 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 			has = s.moving.Load().in.fence // an uncommitted session has no fence of its own yet
 		}
 		older = has.Before(f)
-		if older && s.persisted.Load() != nil && !s.isUncommitted() {
+		if older && s.isPersistent() && !s.isUncommitted() {
 			q.supersede() // before the connection ends, because that already drops the messages
 		}
 	})

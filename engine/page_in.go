@@ -305,7 +305,7 @@ func (l *pageLoad) add(p *page, x *pagefile.Entry, flags uint8) (size int) {
 		l.change.Load = append(l.change.Load, LoadedDelivery{*recordOf(&sl, b), b.e.onCurrentClock(&sl.Msg.Message)})
 		l.loaded = append(l.loaded, sl.Msg)
 	}
-	if former != nil {
+	if former != nil && (screened || !slices.Contains(s.pages.sorting, former)) { // a sort passes them on in order
 		l.foreign = append(l.foreign, sl)
 		return size
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"math"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -18,16 +19,30 @@ type backlogSearch struct {
 	name   string // of the subscription
 
 	// In a group that keeps an order, those are only the messages whose keys belong to other members.
-	sort   uint32 // the number of that sort; 0 for all messages
+	sort   uint32 // the number of that sort, or a size with queue.SizeSort; 0 for all messages
 	owners *keyOwners
 }
 
 func searchAll(h *sub) backlogSearch { return backlogSearch{group: h.group, holder: h.s, name: h.name} }
 
+// searchUpTo returns a search for the messages that a member with the given sizeLimit can take.
+func searchUpTo(h *sub, limit int) backlogSearch {
+	x := searchAll(h)
+	if limit < math.MaxInt32 {
+		x.sort = queue.SizeSort | uint32(limit)
+	}
+	return x
+}
+
 func (x *backlogSearch) mayBeIn(p *page) bool { return p.MayHave(x.name, x.sort) }
 
 // wants reports whether m, which is a message of the group, has to leave the holder.
-func (x *backlogSearch) wants(m *Message) bool { return x.sort == 0 || x.newOwner(m) != nil }
+func (x *backlogSearch) wants(m *Message) bool {
+	if x.sort&queue.SizeSort != 0 {
+		return packetSize(m) <= int(x.sort&^queue.SizeSort)
+	}
+	return x.sort == 0 || x.newOwner(m) != nil
+}
 
 func (x *backlogSearch) wantsDelivery(p *slot) bool { return x.wants(&p.Msg.Message) }
 

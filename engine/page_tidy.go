@@ -64,6 +64,14 @@ func (p *pager) copyOrphans() (q queueCopy) {
 	return q
 }
 
+// countOrphaned returns the number of messages in those pages.
+func (p *pager) countOrphaned() (messages int) {
+	for _, x := range p.copyOrphans().pages {
+		messages += int(x.Count)
+	}
+	return messages
+}
+
 // tidy does one step of each kind of work that nobody waits for.
 func (p *pager) tidy() (unfinished bool) {
 	unfinished = p.endOrphans()

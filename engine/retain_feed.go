@@ -229,7 +229,7 @@ func (s *Session) lookUpChunk(f *retainedFeed) {
 		upTo = chunk[len(chunk)-1].Msg.Topic
 	}
 	chunk = slices.DeleteFunc(chunk, func(r *retained.Entry) bool { return topic.HiddenInTenant(filter, r.Msg.Topic) })
-	if s.persisted.Load() == nil {
+	if !s.isPersistent() {
 		slices.SortStableFunc(chunk, func(a, b *retained.Entry) int { return a.Msg.At.Compare(b.Msg.At) })
 	}
 	s.mu.Lock()
@@ -306,7 +306,7 @@ func (e *Engine) deliverRetained(b *Batch, s *Session, u *sub, r *retained.Entry
 		s.accept(b, k, &slot{Msg: r.Msg, IDs: u.ids, QoS: u.qosOf(r, z), Flags: queue.Retain | queue.Fed, At: b.now}, z)
 		b.feed, k.ref = nil, nil
 	}
-	if r.IsRemoved() || r.IsStored() && s.persisted.Load() != nil && u.qosOf(r, z) > 0 {
+	if r.IsRemoved() || r.IsStored() && s.isPersistent() && u.qosOf(r, z) > 0 {
 		// A persisted delivery refers to the retained message's record in the store. Lock the topic, so that the record
 		// is not removed in the meantime.
 		e.retainer.table.Locked(r.Msg.Topic, deliver)

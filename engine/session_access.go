@@ -285,12 +285,12 @@ type sessionSnapshot struct {
 	willIn        int64 // nanoseconds until its will is due
 }
 
-// snapshot describes the session, or returns nil if it has ended or is not persisted. The will of a connected client is left out,
+// snapshot describes the session, or returns nil if it has ended or is not persistent. The will of a connected client is left out,
 // because nothing says that its connection will fail. The caller holds Session.subMu.
 func (r recordEdit) snapshot(now int64) *sessionSnapshot {
 	s := r.session
 	d := s.persisted.Load()
-	if d == nil || s.dead {
+	if !s.isPersistent() || s.dead {
 		return nil
 	}
 	x := &sessionSnapshot{StoredSession: s.identity(d)}

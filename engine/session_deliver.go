@@ -122,6 +122,10 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	if offered && s.declines(k.offer, sl, z) {
 		return false
 	}
+	if d == nil && offered && sl.QoS > 0 && k.offer.to.group.persistentAnywhere && !s.hasRoom(z) {
+		editOf(b, s).storeTemporary()
+		d = s.persisted.Load()
+	}
 	if d != nil && sl.QoS > 0 {
 		k.store(b)
 		sl.Seq, sl.At = s.number(d), b.now

@@ -345,7 +345,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		s.subMu.Unlock()
 		return true, packet.Success
 	}
-	if s.persisted.Load() != nil && e.cannotStore(s.kind == kindLink) && !(existed && old.Subscription == x) {
+	if s.isPersistent() && e.cannotStore(s.kind == kindLink) && !(existed && old.Subscription == x) {
 		s.subMu.Unlock()
 		return false, packet.QuotaExceeded
 	}
@@ -375,7 +375,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 	b.noteMember(u)
 	feeds = feeds && e.retainer.mayHave(x.Filter)
 	// Messages that are retained from now on reach u through routing.
-	owed := feeds && s.persisted.Load() != nil && e.retainer.owes(u, s.policy())
+	owed := feeds && s.isPersistent() && e.retainer.owes(u, s.policy())
 	s.mu.Lock()
 	if old != nil && old.feed != nil {
 		u.feed, old.feed.u = old.feed, u
@@ -485,7 +485,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 func (s *Session) endSub(b *Batch, u *sub) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if d := s.persisted.Load(); d != nil && !s.dead {
+	if d := s.persisted.Load(); s.isPersistent() && !s.dead {
 		d.last = b.stage(b.e.durable.store.EndSubscription(d.number, u.name))
 		d.subs -= u.stored()
 		b.e.durable.live.Add(-u.stored())

@@ -211,7 +211,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		return o, packet.ClientIdentifierNotValid
 	}
 	s, _ := r.tree.Get(id)
-	if c.ofClient() && (c.expiry > 0 || s != nil && s.persisted.Load() != nil) && e.lacksQuorum() {
+	if c.ofClient() && (c.expiry > 0 || s != nil && s.isPersistent()) && e.lacksQuorum() {
 		return o, packet.ServerUnavailable
 	}
 	if code := c.checkTenant(b, hs, s); code != packet.Success {
@@ -241,7 +241,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		return openResult{}, packet.ServerUnavailable
 	}
 	if !o.present && (c.expiry > 0 && e.cannotStore(c.link != nil) ||
-		c.ofClient() && (s == nil || c.expiry > 0 && s.persisted.Load() == nil) && c.lacksRoomForSession()) {
+		c.ofClient() && (s == nil || c.expiry > 0 && !s.isPersistent()) && c.lacksRoomForSession()) {
 		b.counts[SessionsRefused]++
 		return openResult{}, packet.QuotaExceeded
 	}

@@ -258,7 +258,7 @@ func (s *Session) handOver(b *Batch, fence Fence, plan func(sessionView) *moving
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.persisted.Load()
-	if s.dead || old == nil {
+	if s.dead || !s.isPersistent() {
 		return 0
 	}
 	next := plan(sessionView{s})

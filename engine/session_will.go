@@ -169,7 +169,7 @@ func (s *Session) keepWaiting(b *Batch, w *will) (kept bool, f Fence) {
 		mv := s.moving.Load()
 		if s.dead {
 			f = s.fence
-		} else if kept = s.conn.Load() == nil && s.will == nil && s.persisted.Load() != nil && (mv == nil || mv.out == nil); kept {
+		} else if kept = s.conn.Load() == nil && s.will == nil && s.isPersistent() && (mv == nil || mv.out == nil); kept {
 			s.will, s.willAt, w.waiting = w, b.now, true
 			r.save()
 		}

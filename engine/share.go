@@ -475,6 +475,7 @@ func (s *Session) leaveGroups(b *Batch) {
 	if s.shared.Load() == 0 {
 		return
 	}
+	s.announceLeaving(b)
 	s.subMu.Lock()
 	subs := s.subs.all()
 	s.subMu.Unlock()

@@ -276,10 +276,11 @@ func TestOrderedBacklogIsPagedOut(t *testing.T) {
 	withGroups(t, 1, 64<<10, engine.SharedHashTopic, func(c *groupScene) {
 		r := c.member("r", 0, "$share/g/#")
 		r.giveUp()
-		c.send(0, 300, 500, "t")
-		c.nodes[0].wantOnDisk("r", 250)
+		c.send(0, 600, 500, "t")
+		// The read-ahead keeps half of the budget in memory. Depending on when the last round ran, so does a tail of up to a quarter.
+		c.nodes[0].wantOnDisk("r", 540)
 		r.enter(0)
-		c.consume(300, r)
+		c.consume(600, r)
 		c.wantAscending(r)
 	})
 }
@@ -358,5 +359,236 @@ func TestPagedKeysKeepTheirOrder(t *testing.T) {
 				round()
 			}
 		})
+	}
+}
+
+// wantEach lets the last member work until the members have got all messages, and checks how many they have got twice.
+func (c *groupScene) wantEach(mayRepeat int, members ...*roamer) {
+	c.t.Helper()
+	last := members[len(members)-1]
+	for idle := 0; idle < 10; idle++ {
+		before := len(last.got)
+		last.work()
+		if c.settle(); len(last.got) > before {
+			idle = 0
+		} else {
+			c.pass(100 * time.Millisecond)
+		}
+	}
+	var all []string
+	for _, r := range members {
+		all = append(all, r.got...)
+	}
+	total := len(all)
+	slices.Sort(all)
+	if n := len(slices.Compact(all)); n != c.sent || total-n > mayRepeat {
+		c.t.Errorf("the members got %d of %d messages, and %d repetitions", n, c.sent, total-n)
+	}
+}
+
+// withSlowTemporaryMember gives a group 200 messages, a persistent member on node 0, and a temporary one that has received a few and
+// acknowledges no more.
+func withSlowTemporaryMember(t *testing.T, test func(c *groupScene, persistent, temporary *roamer)) {
+	topics := strings.Fields("a b c d e f g h")
+	for _, strategy := range allStrategies {
+		for _, x := range []struct {
+			name            string
+			node, publisher int
+			memory          int64
+			connected       bool
+		}{
+			{"other node", 1, 0, 64 << 20, false},
+			{"pages", 1, 0, 16 << 10, false},
+			{"published on its node", 1, 1, 64 << 20, false},
+			{"both connected", 1, 1, 64 << 20, true},
+			{"both connected to one node", 0, 0, 64 << 20, true},
+		} {
+			t.Run(fmt.Sprint(strategy, ", ", x.name), func(t *testing.T) {
+				withGroups(t, 2, x.memory, strategy, func(c *groupScene) {
+					p := c.member("persistent", 0, "$share/g/#")
+					if !x.connected {
+						p.giveUp()
+					}
+					c.send(0, 100, 0, topics...)
+					v := c.member("temporary", x.node, "$share/g/#", clean)
+					for range 5 {
+						v.work()
+						c.pass(100 * time.Millisecond)
+						c.settle()
+					}
+					c.send(x.publisher, 100, 0, topics...)
+					v.f.mu.Lock()
+					unread := v.f.in
+					v.f.in = nil
+					v.f.mu.Unlock()
+					for len(unread) > 0 {
+						h, n, err := packet.ParseHeader(packet.V5, unread)
+						testkit.Must(c.t, err)
+						var m packet.Publish
+						testkit.Must(c.t, m.Decode(packet.V5, h.Flags, unread[n:n+h.Remaining]))
+						v.got, unread = append(v.got, string(m.Payload)), unread[n+h.Remaining:]
+					}
+					test(c, p, v)
+				})
+			})
+		}
+	}
+}
+
+func (r *roamer) node() int {
+	return slices.IndexFunc(r.m.nodes, func(w *world) bool { return w.e == r.of })
+}
+
+func TestTemporaryMembersQueueSurvivesCrash(t *testing.T) {
+	withSlowTemporaryMember(t, func(c *groupScene, p, v *roamer) {
+		node := v.node()
+		p.giveUp()
+		c.crash(node, 0)
+		c.crash(node, 0)
+		c.back(node)
+		if _, exists := c.nodes[node].e.Session("temporary"); exists {
+			c.t.Error("the temporary session has been restored")
+		}
+		p.enter(0)
+		c.wantEach(4, v, p)
+	})
+}
+
+func TestBackupHasTemporaryMembersQueue(t *testing.T) {
+	withSlowTemporaryMember(t, func(c *groupScene, _, v *roamer) {
+		restored, counts := restoreOn(c.t, 0, snapshots(c.t, c.holdAll(c.t)...))
+		if counts.Sessions != 1 {
+			c.t.Errorf("%d sessions were restored, want only the persistent one", counts.Sessions)
+		}
+		c.fabric = restored
+		c.wantEach(4, v, restored.resume("persistent"))
+	})
+}
+
+// The messages that a temporary member leaves behind must not be unacknowledged on a link when its node stops.
+func TestShutdownDoesNotRepeatTemporaryMembersQueue(t *testing.T) {
+	withSlowTemporaryMember(t, func(c *groupScene, p, v *roamer) {
+		node, done := v.node(), make(chan error, 1)
+		e, other := c.nodes[node].e, c.nodes[1-node].e
+		before := other.Metrics()[engine.MessagesForward]
+		go func() {
+			_, next, err := e.DisconnectForShutdown(c.t.Context(), "")
+			for next != "" && err == nil {
+				_, next, err = e.DisconnectForShutdown(c.t.Context(), next)
+			}
+			done <- err
+		}()
+		synctest.Wait()
+		c.until("end of the handover", func() bool { return len(done) > 0 })
+		testkit.Must(c.t, <-done)
+		c.carry(node, 1-node, 1<<20)
+		if n := other.Metrics()[engine.MessagesForward] - before; n > 0 {
+			c.t.Errorf("%d messages were sent back to the node that is stopping", n)
+		}
+		c.cut(0, 1)
+		c.settle()
+		c.crash(node, 0)
+		c.back(node)
+		p.enter(0)
+		c.wantEach(4, v, p)
+	})
+}
+
+func TestGuestPassesTemporaryMembersQueue(t *testing.T) {
+	for _, memory := range []int64{0, 16 << 10} {
+		forcePaging(t, memory)
+		testkit.Bubble(t, func(t *testing.T) {
+			m := newScene(t, 2, replicated)
+			useStrategy(engine.SharedHashTopic, m.nodes...)
+			c := &groupScene{fabric: m.fabric, t: t}
+			p := c.member("persistent", 0, "$share/g/#")
+			p.giveUp()
+			v := c.member("temporary", 1, "$share/g/#", clean)
+			c.send(0, 200, 0, "t")
+			v.work()
+			m.lose(1, 0, 0)
+			m.adopt(1)
+			m.retire(1, 0)
+			p.enter(0)
+			c.wantEach(4, v, p)
+		})
+	}
+}
+
+func TestCrashDoesNotRepeatTemporaryMembersQoS2Messages(t *testing.T) {
+	withGroups(t, 2, 0, engine.SharedSticky, func(c *groupScene) {
+		p, v := c.member("persistent", 0, "$share/g/#"), c.member("temporary", 1, "$share/g/#", clean)
+		for _, r := range []*roamer{p, v} {
+			r.f.say(sub("$share/g/#", 2))
+			c.settle()
+		}
+		p.giveUp()
+		publisher := c.roamer("p")
+		publisher.enter(0)
+		publisher.publishAcknowledged(50)
+		for range 6 {
+			c.settle()
+			v.work()
+		}
+		c.crash(1, 0)
+		c.back(1)
+		p.enter(0)
+		for range 50 {
+			c.settle()
+			p.work()
+		}
+		all := slices.Sorted(slices.Values(slices.Concat(v.got, p.got)))
+		if n := len(all); len(p.got) == 0 || n < 50-4 || len(slices.Compact(all)) != n {
+			t.Errorf("the members got %v and %v, want no repetition and at most one window missing", v.got, p.got)
+		}
+	})
+}
+
+func TestSmallMemberGetsMessagesBetweenLargerOnes(t *testing.T) {
+	for _, memory := range []int64{0, 64 << 10} {
+		withGroups(t, 1, memory, engine.SharedRandom, func(c *groupScene) {
+			send := func(pairs int) {
+				for range pairs {
+					for _, size := range []int{600, 0} {
+						_, err := c.nodes[0].e.Publish(&engine.Message{Topic: "t", Payload: fmt.Appendf(nil, "%-*d", size, c.sent), QoS: 1})
+						testkit.Must(t, err)
+						c.sent++
+					}
+				}
+				c.settle()
+			}
+			large := c.member("large", 0, "$share/g/#")
+			large.giveUp()
+			send(1200)
+			a, b := c.member("a", 0, "$share/g/#", clean, maxPacket(200)), c.member("b", 0, "$share/g/#", maxPacket(300))
+			c.consume(1200, a, b)
+			send(10)
+			c.consume(1210, a, b)
+			large.enter(0)
+			c.consume(1210, large)
+			for _, r := range []*roamer{a, b, large} {
+				c.wantAscending(r)
+			}
+		})
+	}
+}
+
+func TestUnsubscribedMemberPassesItsQueue(t *testing.T) {
+	for _, strategy := range allStrategies {
+		for _, memory := range []int64{0, 16 << 10} {
+			t.Run(fmt.Sprint(strategy, ", memory ", memory), func(t *testing.T) {
+				withGroups(t, 1, memory, strategy, func(c *groupScene) {
+					a := c.member("a", 0, "$share/g/#")
+					c.send(0, 100, 0, "t")
+					b := c.member("b", 0, "$share/g/#")
+					a.f.say(&packet.Unsubscribe{PacketID: 9, Filters: []string{"$share/g/#"}})
+					c.send(0, 10, 0, "t")
+					c.consume(110-4, b)
+					if isWorkQueue := strategy == engine.SharedRandom || strategy == engine.SharedRoundRobin; memory == 0 || !isWorkQueue {
+						c.wantAscending(b)
+					}
+				})
+			})
+		}
 	}
 }

@@ -40,10 +40,12 @@ type groupBacklog struct {
 	holderOnline bool           // the newest holder was connected when it was last checked
 	allBusy      bool           // a search found no ready member, and nothing has changed since
 	onDisk       bool           // the backlog continues in pages, so new messages must join it even if a member has room
+	hasIdle      bool           // a member with room has found no message in that backlog that it can take
 	watched      bool           // the group is in shares.watched
 
 	persistentHere      bool // a local member is persistent
 	persistentElsewhere bool // none is, but another node has one
+	persistentAnywhere  bool // either of those, or a node that is down had one; see share_temporary.go
 }
 
 // An offer is a delivery of a share group that the member may decline.
@@ -248,7 +250,7 @@ func (b *Batch) offer(k *fanout, o offer) bool {
 // is not sent back for that. g.mu is held.
 func (b *Batch) offerToReady(k *fanout, g *shareGroup, f memberFilter) bool {
 	f.ready, f.localOnly = true, k.crossed
-	// Such a node would keep in memory what its members have no room for, so it gets the backlog in rations.
+	// What the members of such a node have no room for would return when they disconnect, so it gets the backlog in rations.
 	f.noVolatileNodes = g.persistentHere && k.m.QoS > 0 && len(g.holders) > 0
 	for !g.allBusy {
 		u, _ := g.pick(b, k.m, &f)
@@ -314,6 +316,9 @@ func (b *Batch) joinPagedBacklog(k *fanout, g *shareGroup, f memberFilter) bool 
 	if !g.onDisk {
 		return false
 	}
+	if g.hasIdle { // no acknowledgment will make that member look again
+		b.e.watch(g)
+	}
 	h := g.newestHolder(k, &f, rankOffline)
 	return h != nil && b.offer(k, offer{to: h, need: needSpace})
 }
@@ -365,8 +370,7 @@ func (g *shareGroup) newestHolder(k *fanout, f *memberFilter, rank memberRank) *
 		i--
 	}
 	h := g.holders[i]
-	isMember := int(h.pos) < len(g.members) && g.members[h.pos].u == h
-	if !isMember || h.s.kind == kindLink || h.rank() > rank || !f.admits(h) || k.crossed && h.counter() == nil {
+	if !g.lists(h) || h.s.kind == kindLink || h.rank() > rank || !f.admits(h) || k.crossed && h.counter() == nil {
 		return nil
 	}
 	return h
@@ -520,11 +524,12 @@ func (s *Session) hasSpace() bool {
 // balance restores the invariant of g. toNodes allows it to pass a backlog to other nodes. g.mu is held.
 func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	e := b.e
-	g.generation, g.onDisk = e.router.generation.Load(), false
+	g.generation, g.onDisk, g.hasIdle = e.router.generation.Load(), false, false
 	if now := g.changes.Load(); now != g.seen || g.applied == "" {
 		g.seen, g.allBusy = now, false
 		g.notePersistentMembers(e)
 		b.applyMembers(g)
+		b.storeTemporaryHolders(g)
 	}
 	if len(g.holders) == 0 && !g.sort.isRunning() {
 		return
@@ -621,18 +626,18 @@ func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
 			return true
 		}
 		if !u.busy {
-			f.not = append(f.not, u.s)
+			f.not, g.hasIdle = append(f.not, u.s), true
 		}
 	}
 	_, g.onDisk = h.hasPages() // members take it from there, which saves writing it again
 	return false
 }
 
-// rehouse passes the backlog of h to the queues of other local members: to connected ones if h is not connected, and with all, also
-// to persistent ones if h is not persistent. It reports whether nothing is left. g.mu is held.
+// rehouse passes the backlog of h to the queues of other local members: to connected ones if h is offline or has left, and with all,
+// also to persistent ones if h is not persistent. It reports whether nothing is left. g.mu is held.
 func (b *Batch) rehouse(g *shareGroup, h *sub, all bool) (drained bool) {
-	persistent, offline := h.s.persisted.Load() != nil, h.s.conn.Load() == nil
-	if !offline && (persistent || !all || !g.persistentHere) {
+	persistent, absent := h.s.isPersistent(), h.s.conn.Load() == nil || !g.hasMember(h)
+	if !absent && (persistent || !all || !g.persistentHere) {
 		return false
 	}
 	f := memberFilter{not: []*Session{h.s}, noNodes: true, persistent: persistent || g.persistentHere} // what waits must be on disk
@@ -678,7 +683,7 @@ func (b *Batch) passToNode(g *shareGroup, h *sub, served *[]*Session) (drained b
 // A node that has room again within rationPeriod gets twice as many messages, and any other half as many.
 const rationPeriod = int64(500 * time.Millisecond)
 
-// nextRation returns how many messages may leave the disk for a node that keeps them in memory. That is about what its members
+// nextRation returns how many messages may pass to a node without a persistent member. That is about what its members
 // consume in a second. g.mu is held.
 func (g *shareGroup) nextRation(now int64) int {
 	if now-g.rationedAt < rationPeriod {
@@ -707,11 +712,14 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 	}
 	defer from.mu.Unlock()
 	defer to.mu.Unlock()
-	drained = from.takeBacklog(searchAll(h), func(p *slot) queue.Verdict {
+	search := searchUpTo(h, limit)
+	drained = from.takeBacklog(search, func(p *slot) queue.Verdict {
 		switch {
 		case n == 0 || b.e.hold.Load() != nil:
 			return queue.Stopped
-		case packetSize(&p.Msg.Message) > limit, p.QoS == 0 && to.conn.Load() == nil:
+		case !search.wantsDelivery(p):
+			return queue.Ignored
+		case p.QoS == 0 && to.conn.Load() == nil:
 			return queue.Skipped
 		case !b.pass(from, p, o):
 			return queue.Stopped
@@ -720,7 +728,7 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 		return queue.Taken
 	})
 	from.afterPass(b)
-	return drained
+	return drained && (search.sort == 0 || !from.hasUnsent(h))
 }
 
 // redistribute passes the unsent messages that x looks for to the members that they belong to, and reports whether none is left.

@@ -3,6 +3,7 @@ package engine
 import (
 	"math"
 	"math/bits"
+	"slices"
 )
 
 // This file says which members of a share group can take a message, and which can keep it on disk.
@@ -12,22 +13,36 @@ func (u *sub) isPersistent() bool {
 	if u.s.kind == kindLink && (!u.persistent || u.s.conn.Load() == nil) {
 		return false
 	}
-	return u.QoS > 0 && !u.moved && u.s.persisted.Load() != nil
+	return u.QoS > 0 && !u.moved && u.s.isPersistent()
 }
 
-// notePersistentMembers updates g.persistentHere and g.persistentElsewhere. g.mu is held.
+// notePersistentMembers updates g.persistentHere, g.persistentElsewhere and g.persistentAnywhere. g.mu is held.
 func (g *shareGroup) notePersistentMembers(e *Engine) {
-	g.persistentHere, g.persistentElsewhere = false, false
+	g.persistentHere, g.persistentElsewhere, g.persistentAnywhere = false, false, false
 	if e.durable.store == nil {
 		return
 	}
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
 	for i := 0; i < len(g.members) && !g.persistentHere; i++ {
-		if m := &g.members[i]; m.u.isPersistent() {
+		m := &g.members[i]
+		if m.u.isPersistent() {
 			g.persistentHere, g.persistentElsewhere = !m.far, m.far
 		}
+		g.persistentAnywhere = g.persistentAnywhere || g.persistentHere || m.u.persistent
 	}
+}
+
+// lists reports whether u is a current subscription of g. node.mu is held.
+func (g *shareGroup) lists(u *sub) bool {
+	return int(u.pos) < len(g.members) && g.members[u.pos].u == u
+}
+
+// hasMember is lists for a caller that does not hold node.mu. A subscription that its session has replaced still counts.
+func (g *shareGroup) hasMember(u *sub) bool {
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	return g.lists(u) || slices.ContainsFunc(g.members, func(m member) bool { return m.s == u.s })
 }
 
 // packetSize returns the size of m as an MQTT 5 PUBLISH with QoS 1, without a topic alias or a subscription identifier.

@@ -1,6 +1,10 @@
 package engine
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+)
 
 // A share group that keeps an order has this invariant on each node:
 //
@@ -11,7 +15,7 @@ import "slices"
 // of their key, and that holder sends only what the sort has found to be its own. A further change waits until the sort has ended,
 // because a key could otherwise be in three queues.
 //
-// A temporary member would keep a backlog in memory. While no persistent member is connected, the backlog therefore stays with an
+// The session of a temporary member can end at any time. While no persistent member is connected, the backlog therefore stays with an
 // offline one, which remains unsorted, and the temporary members take their messages as they have room. All members do that in a
 // full store. Such a sort queues nothing, so it can start again at any time.
 
@@ -28,6 +32,9 @@ type groupSort struct {
 	deferred bool // the members have changed since it began
 	demoted  bool // temporary members have no keys, because a backlog is in pages
 }
+
+// nextSort returns the number for a new sort.
+func (x *shares) nextSort() uint32 { return max(x.sorts.Add(1)&^queue.SizeSort, 1) }
 
 func (x *groupSort) isRunning() bool { return len(x.unsorted) > 0 }
 
@@ -120,7 +127,7 @@ func (g *shareGroup) hasPagedBacklog() bool {
 // beginSort lists the holders that may have messages of other members. g.mu is held.
 func (b *Batch) beginSort(g *shareGroup) {
 	x := &g.sort
-	x.due, x.number, x.owners = false, max(b.e.shares.sorts.Add(1), 1), g.owners
+	x.due, x.number, x.owners = false, b.e.shares.nextSort(), g.owners
 	sticky := g.applied == SharedSticky
 	if sticky {
 		x.owners = b.stickyOwner(g)
@@ -128,7 +135,7 @@ func (b *Batch) beginSort(g *shareGroup) {
 	for _, h := range g.holders {
 		connected := h.s.conn.Load() != nil
 		hasRivals := slices.ContainsFunc(x.owners.list, func(o keyOwner) bool { return o.rank == rankAvailable && o.u.s != h.s })
-		if hasRivals && !(connected && (sticky || h.s.kind == kindLink)) {
+		if hasRivals && !(connected && (sticky && g.hasMember(h) || h.s.kind == kindLink)) {
 			x.unsorted = append(x.unsorted, h)
 		}
 		h.s.edit(b, func(q sessionEdit) { q.markSorting(g, slices.Contains(x.unsorted, h)) })
@@ -140,7 +147,7 @@ func (b *Batch) beginSort(g *shareGroup) {
 func (b *Batch) stickyOwner(g *shareGroup) *keyOwners {
 	if i := slices.IndexFunc(g.holders, func(h *sub) bool { return h.s.kind != kindLink && h.s.conn.Load() != nil }); i >= 0 {
 		g.node.mu.Lock()
-		if h := g.holders[i]; int(h.pos) < len(g.members) && g.members[h.pos].u == h && (g.sticky == nil || !g.sticky.holds || !g.sticky.available()) {
+		if h := g.holders[i]; g.lists(h) && (g.sticky == nil || !g.sticky.holds || !g.sticky.available()) {
 			g.sticky = h
 		}
 		g.node.mu.Unlock()
@@ -164,9 +171,9 @@ func (b *Batch) continueSort(g *shareGroup, full bool) {
 	x.unsorted = slices.DeleteFunc(x.unsorted, func(h *sub) bool {
 		search := searchAll(h)
 		search.sort, search.owners = x.number, x.owners
-		stays := h.s.kind != kindLink && h.s.persisted.Load() != nil
+		stays := h.s.kind != kindLink && h.s.isPersistent()
 		return b.redistribute(search, func(u *sub) offer {
-			if stays && u.s.kind != kindLink && (full || !x.eager && u.s.persisted.Load() == nil) {
+			if stays && u.s.kind != kindLink && (full || !x.eager && !u.s.isPersistent()) {
 				return offer{to: u, need: needRoom}
 			}
 			return offer{to: u, need: needNothing}
@@ -193,7 +200,10 @@ func (b *Batch) moveToKeeper(g *shareGroup) {
 		return
 	}
 	for _, h := range g.holders {
-		if h.s.kind != kindLink && h.s.persisted.Load() == nil && h.QoS > 0 && !h.isDrained(g) {
+		if h.s.kind == kindLink || h.s.isPersistent() || h.QoS == 0 || h.isDrained(g) {
+			continue
+		}
+		if paged, _ := h.hasPages(); !paged { // a pass would end at its first page
 			b.passRun(h, offer{to: keeper, need: needNothing}, -1)
 			b.leaveWithKeeper(g, h)
 		}
@@ -213,7 +223,7 @@ func (b *Batch) leaveWithKeeper(g *shareGroup, u *sub) {
 		x.owners = g.owners.only(u)
 	}
 	if !x.isRunning() {
-		x.number, x.unsorted = max(b.e.shares.sorts.Add(1), 1), append(x.unsorted, x.keeper)
+		x.number, x.unsorted = b.e.shares.nextSort(), append(x.unsorted, x.keeper)
 		x.keeper.s.edit(b, func(q sessionEdit) { q.markSorting(g, true) })
 	}
 	if x.behind == nil {
@@ -238,7 +248,7 @@ func (g *shareGroup) unsortedHolderOf(m *Message, not []*Session) (holder *sub) 
 // deliverBehindSort delivers the message of k, which belongs to u, unless it can simply be queued for u. g.mu is held.
 func (b *Batch) deliverBehindSort(k *fanout, g *shareGroup, u *sub, f *memberFilter) bool {
 	x := &g.sort
-	if x.keeper != nil && !x.due && !g.isBehind(u) && k.m.QoS > 0 && u.QoS > 0 && u.s.persisted.Load() == nil && len(f.not) == 0 {
+	if x.keeper != nil && !x.due && !g.isBehind(u) && k.m.QoS > 0 && u.QoS > 0 && !u.s.isPersistent() && len(f.not) == 0 {
 		if b.offer(k, offer{to: u, need: needRoom}) {
 			return true
 		}

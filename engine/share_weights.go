@@ -221,7 +221,8 @@ func (r *router) updateMemberships(b *Batch, s *Session) {
 	}
 }
 
-// markMoved records that the session of the local member u has become a forwarding stub. The session's subMu is held.
+// markMoved records that the session of the local member u has become a forwarding stub, or has ended. The session's subMu
+// is held.
 func (r *router) markMoved(u *sub) {
 	r.change(u.group, func() {
 		u.moved = true

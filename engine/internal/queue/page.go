@@ -61,11 +61,19 @@ type Share struct {
 	Sorted uint32 // the sort of the group that has found that they all stay in this queue, or 0
 }
 
+// SizeSort marks a sort that takes the messages up to a size, which is in the other bits. It leaves nothing for a smaller size.
+const SizeSort = 1 << 31
+
+// isLeftBy reports whether the given sort would take none of the deliveries of x.
+func (x Share) isLeftBy(sort uint32) bool {
+	return sort != 0 && x.Sorted == sort || sort >= SizeSort && x.Sorted > sort
+}
+
 // MayHave reports whether p may have a delivery that the named share group can take. If sort is not 0, the deliveries that this
 // sort has left do not count.
 func (p *Page) MayHave(name string, sort uint32) bool {
 	return p.Flags&PageShared != 0 && (p.Shares == nil ||
-		slices.ContainsFunc(*p.Shares, func(x Share) bool { return x.Name == name && (sort == 0 || x.Sorted != sort) }))
+		slices.ContainsFunc(*p.Shares, func(x Share) bool { return x.Name == name && !x.isLeftBy(sort) }))
 }
 
 // NoteEntry adds the share group of x, an entry of p, to p.Shares.

@@ -179,11 +179,15 @@ func (s *session) restoreCommand() *cobra.Command {
 		}
 		defer f.Close() // opened for reading only
 		magic := make([]byte, len(backup.Magic))
-		n, err := io.ReadFull(f, magic) // other failures recur when the rest is read
-		if err == io.EOF && args[0] == "-" {
+		n, err := io.ReadFull(f, magic)
+		switch {
+		case err == io.EOF && args[0] == "-":
 			return errors.New("standard input is empty; redirect the backup to it, and run docker exec or kubectl exec with -i")
-		}
-		if strings.HasPrefix(string(magic[:n]), gzipMagic) {
+		case err == io.EOF:
+			return fmt.Errorf("%s is empty; give a file that `lacewing ctl backup` has written", name)
+		case err != nil && err != io.ErrUnexpectedEOF:
+			return fmt.Errorf("cannot read the backup: %w", err)
+		case strings.HasPrefix(string(magic[:n]), gzipMagic):
 			return fmt.Errorf("%s is compressed with gzip; decompress it with gunzip first, or pipe the output of `gunzip -c` to `lacewing ctl restore -`", name)
 		}
 		file := io.MultiReader(strings.NewReader(string(magic[:n])), f)
@@ -255,6 +259,9 @@ func awaitRestore(ctx context.Context, request func(context.Context) error) erro
 // openBackup opens a file, or standard input for "-". It also returns the name to use in messages.
 func openBackup(cmd *cobra.Command, name string) (string, io.ReadCloser, error) {
 	if name != "-" {
+		if info, err := os.Stat(name); err == nil && info.IsDir() {
+			return "", nil, fmt.Errorf("%s is a directory; give a file that `lacewing ctl backup` has written", name)
+		}
 		f, err := os.Open(name)
 		return name, f, err
 	}

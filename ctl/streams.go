@@ -91,11 +91,21 @@ func limitText(text string, value int64) string {
 func addSettingFlags(c *cobra.Command, maxAge, maxSize string) func(*api.StreamSpec) {
 	c.Flags().StringVar(&maxAge, "max-age", maxAge, "remove messages that are older than `DURATION`; 0 means no limit")
 	c.Flags().StringVar(&maxSize, "max-size", maxSize, "remove the oldest messages above `SIZE`; 0 means no limit")
-	replay := c.Flags().Bool("replay", true, "let MQTT clients read the stream; turn it off with --replay=false")
-	return func(spec *api.StreamSpec) {
-		if c.Flags().Changed("replay") {
-			spec.Replay = replay
+	var replay *bool
+	// A boolean flag would take the "off" of "--replay off" for an argument, and so for a filter.
+	c.Flags().Func("replay", "let MQTT clients read the stream: `on|off` (a new stream has on)", func(text string) error {
+		switch strings.ToLower(text) {
+		case "on", "true":
+			replay = new(true)
+		case "off", "false":
+			replay = new(false)
+		default:
+			return errors.New("the value must be on or off")
 		}
+		return nil
+	})
+	return func(spec *api.StreamSpec) {
+		spec.Replay = replay
 		if c.Flags().Changed("max-age") {
 			spec.MaxAge = &maxAge
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -227,9 +228,20 @@ func (r *streamReader) print() error {
 		case page.RemovedOffset > previous.RemovedOffset && page.RemovedOffset >= orZero(r.params.Offset):
 			warnOfGap(r.cmd, page.RemovedOffset)
 		}
+		gaps := page.Gaps
+		reportGaps := func(upTo int64) {
+			for ; len(gaps) > 0 && gaps[0] <= upTo; gaps = gaps[1:] {
+				_ = out.Flush() // so that the warning appears at its place; the next Flush repeats an error
+				fmt.Fprintf(notes, "warning: messages may be missing: the stream has a gap at offset %d\n", gaps[0])
+			}
+		}
 		for i := 0; i < len(page.Items) && r.left != 0; i++ {
+			reportGaps(page.Items[i].Offset)
 			r.printMessage(out, page.Items[i])
 			r.left, printed = r.left-1, true
+		}
+		if r.left != 0 {
+			reportGaps(math.MaxInt64)
 		}
 		if err := out.Flush(); err != nil {
 			return err
@@ -304,12 +316,26 @@ func (s *session) exportStreamCommand() *cobra.Command {
 		case removed > 0 && flags.offset == 0 && (p.Since == nil || len(oldest.Value.Items) == 0 || p.Since.Before(oldest.Value.Items[0].At)):
 			fmt.Fprintf(cmd.ErrOrStderr(), "note: the stream no longer has its messages up to offset %d\n", removed)
 		}
+		if gaps := response.Header.Get(streams.GapsHeader); gaps != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning: the export may be incomplete: the stream has", describeGaps(clean(gaps)))
+		}
 		download := &exportProgress{body: &downloadReader{body: body}, csv: orZero(p.Format) == api.StreamFormatCSV, progress: newProgress(cmd)}
 		return s.saveExport(cmd, args[1], download)
 	})
 	flags.addFlags(c)
 	c.Flags().StringVar(&format, "format", "", "`FORMAT` of the file: jsonl or csv")
 	return c
+}
+
+// describeGaps describes the value of [streams.GapsHeader].
+func describeGaps(offsets string) string {
+	switch strings.Count(offsets, ",") + 1 {
+	case 1:
+		return "a gap at offset " + offsets
+	case streams.MaxListedGaps:
+		return "many gaps, the first at the offsets " + offsets
+	}
+	return "gaps at the offsets " + offsets
 }
 
 func (s *session) saveExport(cmd *cobra.Command, file string, download *exportProgress) (err error) {

@@ -175,3 +175,32 @@ func TestStreamSettingTurnsReplayOff(t *testing.T) {
 		c.want(r, all...)
 	})
 }
+
+func TestTurningReplayOffStopsReadersAtOnce(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newStreamScene(t, 2)
+		live, slow := c.replay("live", 1, "$replay/all/from/#", 1), c.replayer("slow", 1)
+		all := c.sendNumbers(0, 1, 1000)
+		c.want(live, all...)
+		c.ask(slow, packet.Subscription{Filter: "$replay/all/from/#", QoS: 1})
+		session, _ := c.nodes[1].e.Session("slow")
+		handedOver := len(slow.got) + session.QueueLen + session.Inflight
+		if handedOver >= len(all) {
+			t.Fatal("the slow reader has been given everything")
+		}
+		closed := defaultStream
+		closed.NoReplay = true
+		c.define(closed)
+		later := c.sendNumbers(0, 1001, 1002)
+		for range 100 {
+			c.step()
+		}
+		if len(live.got) != len(all) || len(slow.got) > handedOver {
+			t.Fatalf("the readers got %d and %d messages, want %d and at most %d", len(live.got), len(slow.got), len(all), handedOver)
+		}
+		c.define(defaultStream)
+		all = append(all, later...)
+		c.want(live, all...)
+		c.want(slow, all...)
+	})
+}

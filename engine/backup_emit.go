@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -218,11 +219,58 @@ func (w *itemEmitter) emitRounds(queues []*queuePosition) {
 		f := due[next]
 		due, queues = slices.Delete(due, next, next+1), f.waiting
 		f.turns, f.waiting = f.turns-len(queues), nil
+		var owners []*queuePosition
+		var pages []*queue.PageCopy
 		for _, q := range queues {
-			for q.page < len(q.pages) && files[q.pages[q.page].FileKey()] == f {
-				w.emitPage(q, len(queues) > 1)
+			for i := q.page; i < len(q.pages) && files[q.pages[i].FileKey()] == f; i++ {
+				owners, pages = append(owners, q), append(pages, &q.pages[i].PageCopy)
 			}
 		}
+		if len(queues) > 1 && pages[0].Source.File != 0 {
+			w.emitTogether(owners, pages)
+			continue
+		}
+		for _, q := range owners {
+			w.emitPage(q, len(queues) > 1)
+		}
+	}
+}
+
+// The bytes that emitTogether may use besides the bodies of one file, and about what one entry of a page takes of them.
+const memoryTogether, entryMemory = 8 << 20, 256
+
+// emitTogether is emitPage for pages of one local file, each of which is the next one of its owner. It reads many at a time, so that a
+// shared message is not read, copied and hashed again for each delivery.
+func (w *itemEmitter) emitTogether(owners []*queuePosition, pages []*queue.PageCopy) {
+	b := w.e.NewBatch()
+	for len(pages) > 0 && !w.stopped {
+		n, skew := 0, w.e.timeline.Skew()
+		for size := int64(0); n < len(pages) && size < memoryTogether; n++ {
+			if size += int64(pages[n].Skip+pages[n].Count) * entryMemory; pages[n].Shift(skew) != 0 {
+				size += int64(pages[n].Bytes) // after a clock step, each entry gets a corrected copy of its body
+			}
+		}
+		r, numbers := entryReader{b: b, group: remoteGroup}, map[*byte]uint64{} // by the address of a body
+		for i, c := range w.e.pager.read(w.e.ctx, pages[:n]) {
+			q := owners[i]
+			if c.err != nil || pages[i].Flags&queue.PageScreened != 0 {
+				w.emitPage(q, true)
+				continue
+			}
+			w.emitSlots(q, q.pages[q.page].index)
+			q.page++
+			b.begin()
+			for j := range c.entries {
+				x := &c.entries[j]
+				if numbers[&x.Body[0]] == 0 {
+					m := r.slot(x).Msg
+					numbers[&x.Body[0]] = w.numberPaged(m)
+					b.spares.Unref(m)
+				}
+				w.emitDelivery(q, new(r.bareSlot(x)), numbers[&x.Body[0]])
+			}
+		}
+		owners, pages = owners[n:], pages[n:]
 	}
 }
 
@@ -275,14 +323,17 @@ func (w *itemEmitter) emitPage(q *queuePosition, shared bool) {
 		if !shared {
 			return w.emitDelivery(q, sl, 0)
 		}
-		key := pagedMessageOf(&sl.Msg.Message)
-		number := w.paged[key]
-		if number == 0 {
-			number = w.emitNumbered(sl.Msg)
-			w.paged[key] = number
-		}
-		return w.emitDelivery(q, sl, number)
+		return w.emitDelivery(q, sl, w.numberPaged(sl.Msg))
 	})
+}
+
+// numberPaged returns the number of a message from a page. It emits the message unless the round has it already.
+func (w *itemEmitter) numberPaged(m *refMessage) uint64 {
+	key := pagedMessageOf(&m.Message)
+	if w.paged[key] == 0 {
+		w.paged[key] = w.emitNumbered(m)
+	}
+	return w.paged[key]
 }
 
 func (w *itemEmitter) emitNumbered(m *refMessage) (number uint64) {
@@ -295,7 +346,7 @@ func (w *itemEmitter) emitNumbered(m *refMessage) (number uint64) {
 func (w *itemEmitter) emitDelivery(q *queuePosition, sl *slot, number uint64) bool {
 	w.turnTo(q)
 	x := BackupItem{Kind: BackupDelivery, Sent: sl.QoS > 0 && sl.Flags&queue.Sent != 0, Delivery: StoredDelivery{
-		Seq: sl.Seq, QoS: sl.QoS, Retain: sl.Flags&queue.Retain != 0, Recorded: sl.Msg == nil, Message: number,
+		Seq: sl.Seq, QoS: sl.QoS, Retain: sl.Flags&queue.Retain != 0, Recorded: sl.Msg == nil && number == 0, Message: number,
 	}}
 	if sl.IDs != nil {
 		x.Delivery.IDs = *sl.IDs
@@ -333,6 +384,10 @@ func (w *itemEmitter) readPage(q *queuePosition, visit func(*slot) bool) {
 	}
 	if x.Source.File == 0 && !errors.Is(err, ErrPageLost) {
 		w.failedOrigins[x.Source.Origin] = err
+	}
+	if q.session != nil && q.s.stream != nil {
+		w.turnTo(q)
+		w.emit(BackupItem{Kind: BackupNote, Name: noteGap, Data: strconv.AppendUint(nil, x.Last, 10)})
 	}
 	if q.omission == 0 {
 		w.omissions = append(w.omissions, Omission{Queue: name, Err: err})

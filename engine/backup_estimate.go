@@ -17,6 +17,15 @@ func (k Backlog) Capacity() int64 {
 	return capacity
 }
 
+// SegmentSize returns the bytes of the store's largest files, or 0 if they have no limit.
+func (k Backlog) SegmentSize() int64 {
+	if k.p.store == nil {
+		return 0
+	}
+	_, size := k.p.store.PageSpace()
+	return size
+}
+
 // Footprint is an amount of space in bytes.
 type Footprint struct{ Store, Memory int64 }
 
@@ -36,6 +45,7 @@ const (
 // RestoreEstimate adds up the space that items take in the engine that restores them.
 type RestoreEstimate struct {
 	QueueMemory int64     // of that engine; see Backlog.SetMemory
+	SegmentSize int64     // of that engine; see Backlog.SegmentSize
 	Now         time.Time // for the expiry of messages
 
 	fixed    Footprint // everything but the queues
@@ -124,10 +134,15 @@ func (n *RestoreEstimate) Total() Footprint {
 	total := n.fixed
 	if n.QueueMemory == 0 || n.cost < n.QueueMemory/2 {
 		total.add(n.queues.Store, max(n.queues.Memory, n.largestRound.Memory))
+		total.Store += n.garbage(total.Store)
 		return total
 	}
 	pages := n.unshared / min(max(n.QueueMemory/256, minPageSize), maxPageSize)
-	total.add(n.paged+pages*sizePage+min(n.queues.Store, max(n.QueueMemory/2, n.largestRound.Store)),
-		pages*memoryPage+min(n.queues.Memory, n.QueueMemory)+n.largestRound.Memory)
+	total.add(n.paged+pages*sizePage, pages*memoryPage+min(n.queues.Memory, n.QueueMemory)+n.largestRound.Memory)
+	total.Store += max(min(n.queues.Store, max(n.QueueMemory/2, n.largestRound.Store)), n.garbage(total.Store))
 	return total
 }
+
+// garbage returns the space that waiting does not free in a restore of the given size. The cleaner leaves up to one segment of garbage,
+// and a full store takes messages again only when half a segment is free.
+func (n *RestoreEstimate) garbage(size int64) int64 { return min(n.SegmentSize*3/2, size) }

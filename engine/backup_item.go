@@ -14,7 +14,7 @@ type BackupKind byte
 
 // The kinds of items. Each comment names the fields of [BackupItem] that are set.
 const (
-	// BackupNote is opaque to the engine: Name, Data.
+	// BackupNote is opaque to the engine, except for [BackupItem.IsGap]: Name, Data.
 	BackupNote BackupKind = 1
 	// BackupRetained is a retained message: Message, Stamp. An empty payload stands for a tombstone.
 	BackupRetained BackupKind = 2
@@ -52,6 +52,12 @@ type BackupItem struct {
 	Stamp    Stamp
 	Due      int64 // Unix time in nanoseconds
 }
+
+// noteGap names the note whose Data is the decimal offset of a gap. It is a note so that earlier releases can skip it.
+const noteGap = "gap"
+
+// IsGap reports whether x marks missing messages in the stream to which the next delivery would belong.
+func (x *BackupItem) IsGap() bool { return x.Kind == BackupNote && x.Name == noteGap }
 
 // Validate returns an error if an engine cannot have produced the item.
 func (x *BackupItem) Validate() error {

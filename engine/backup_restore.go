@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -41,7 +42,7 @@ func (h *BackupHold) endStreams() {
 	}
 }
 
-// freeSpaceWait is how long a restore gives the store's cleaner and the garbage collector.
+// freeSpaceWait is how long a restore gives the store's cleaner and the garbage collector, unless they make progress.
 const freeSpaceWait = 15 * time.Second
 
 // DeleteMessages removes the retained and delayed messages, and the unsent messages of all outboxes. If the store or the
@@ -82,6 +83,8 @@ type Restore struct {
 	e      *Engine
 	stamp  Stamp
 	counts BackupCounts
+	// stalled says that waiting has not ended the store's present congestion.
+	stalled bool
 
 	current  *Session            // the session or outbox that receives deliveries
 	sessions map[string]*Session // those of the current part, by client ID
@@ -108,20 +111,19 @@ func (h *BackupHold) Restore(stamp Stamp) *Restore {
 }
 
 // Add restores valid items, which it keeps, and returns when they are persisted. It fails if a session exists already,
-// if the store is full or failing, and under memory pressure.
+// if the store fails or stays full, and under memory pressure.
 func (r *Restore) Add(ctx context.Context, items []BackupItem) error {
 	for {
-		end := slices.IndexFunc(items, func(x BackupItem) bool { return x.Kind == BackupRoundEnd })
-		if end < 0 {
-			return r.addBatch(ctx, items)
-		}
-		if err := r.addBatch(ctx, items[:end]); err != nil {
+		n := r.batchLen(items)
+		if err := r.addBatch(ctx, items[:n]); err != nil || n == len(items) {
 			return err
 		}
-		if err := r.endRound(ctx); err != nil {
-			return err
+		if items = items[n:]; items[0].Kind == BackupRoundEnd {
+			if err := r.endRound(ctx); err != nil {
+				return err
+			}
+			items = items[1:]
 		}
-		items = items[end+1:]
 	}
 }
 
@@ -164,19 +166,14 @@ func (r *Restore) endRound(ctx context.Context) error {
 // addBatch is Add for items of one round.
 func (r *Restore) addBatch(ctx context.Context, items []BackupItem) error {
 	e := r.e
-	if e.pager.live.Load() > 0 { // paging leaves garbage in the journal, which can fill the store for a moment
-		limited, cancel := context.WithTimeout(ctx, freeSpaceWait)
-		pollUntil(limited, func() bool { return !errors.Is(e.durable.store.Err(), ErrStoreFull) })
-		cancel()
+	if err := e.pager.awaitRound(ctx); err != nil {
+		return err
 	}
-	if err := e.durable.store.Err(); err != nil {
-		return fmt.Errorf("%w: %w", ErrStore, err)
+	if err := r.awaitSpace(ctx); err != nil {
+		return err
 	}
 	if e.memoryPressure() != MemoryNormal {
 		return fmt.Errorf("%w: %s", ErrQuota, limitMemory)
-	}
-	if err := e.pager.awaitRound(ctx); err != nil {
-		return err
 	}
 	for len(items) > 0 {
 		added, err := r.claimAndAdd(ctx, items)
@@ -258,6 +255,10 @@ func (e *Engine) claimSessions(ctx context.Context, items []BackupItem) ([]Fence
 
 func (r *Restore) add(b *Batch, x *BackupItem, claim Fence) error {
 	switch x.Kind {
+	case BackupNote:
+		if x.IsGap() {
+			return r.addGap(b, x.Data)
+		}
 	case BackupPart:
 		r.endPart(b)
 	case BackupSession:
@@ -335,6 +336,21 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 	}
 	r.current, r.sessions[x.ClientID] = s, s
 	r.counts.Sessions++
+	return nil
+}
+
+// addGap marks the place at which a partial backup lacks messages of the current stream.
+func (r *Restore) addGap(b *Batch, data []byte) error {
+	s := r.current
+	offset, err := strconv.ParseUint(string(data), 10, 64)
+	if err != nil || s == nil || s.stream == nil {
+		return errors.New("a gap lacks its stream or its offset")
+	}
+	s.update(b, func(record recordEdit) {
+		if !record.hasEnded() && s.stream.addGap(offset) {
+			record.save()
+		}
+	})
 	return nil
 }
 

@@ -458,6 +458,18 @@ func (r *entryReader) slot(x *pagefile.Entry) slot {
 	b, m := r.b, &r.message
 	_ = pagefile.ReadBody(x.Body, m) // pager.read has checked it
 	message.StateOf(m).Skew = m.At.UnixNano() - b.e.timeline.Past(m.At.UnixNano(), b.now)
+	sl := r.bareSlot(x)
+	if len(m.Payload) >= largePayload {
+		sl.Msg = b.e.pager.sharePayload(m)
+	} else {
+		sl.Msg = message.NewRef(m, &b.spares)
+	}
+	return sl
+}
+
+// bareSlot is slot without the message.
+func (r *entryReader) bareSlot(x *pagefile.Entry) slot {
+	b := r.b
 	if !bytes.Equal(x.IDs, r.last.IDs) {
 		r.ids = x.SubscriptionIDs()
 	}
@@ -468,16 +480,10 @@ func (r *entryReader) slot(x *pagefile.Entry) slot {
 		}
 	}
 	r.last = *x
-	sl := slot{
+	return slot{
 		IDs: r.ids, Group: r.of.handle(), Seq: x.Seq, QoS: packet.QoS(x.Flags & pagefile.QoSBits), At: b.e.timeline.Past(x.At*int64(time.Millisecond), b.now),
 		Flags: flagIf(x.Flags&pagefile.EntryRetain != 0, queue.Retain) | flagIf(x.Flags&pagefile.EntrySent != 0, queue.Sent),
 	}
-	if len(m.Payload) >= largePayload {
-		sl.Msg = b.e.pager.sharePayload(m)
-	} else {
-		sl.Msg = message.NewRef(m, &b.spares)
-	}
-	return sl
 }
 
 // largePayload is the size from which a payload is worth not copying. The sessions that load the same one share its memory, as they
@@ -630,7 +636,7 @@ func (s *Session) losePages(unreadable func(*page) bool, err error) {
 	n := s.discardPages(b, func(p *page) bool {
 		lost := unreadable(p)
 		if lost && s.stream != nil {
-			s.stream.noteRemoved(recordEdit{editOf(b, s)}, p.Last)
+			s.stream.noteLost(recordEdit{editOf(b, s)}, p.Last)
 		}
 		return lost
 	})

@@ -223,6 +223,7 @@ type StreamInfo struct {
 	FirstOffset, LastOffset uint64    // 0 if it is empty
 	Oldest, Newest          time.Time // the range of Message.At; zero if it is empty
 	Bookmarks               map[string]string
+	Gaps                    []uint64 `json:",omitempty"` // ascending; messages may be missing just before each of these offsets
 }
 
 // Ensure waits until the named stream exists and records the filters of this node's definition, that is persisted, and all
@@ -339,12 +340,12 @@ type StreamBatch struct {
 	ID string // see StreamInfo.ID
 	// Messages can be empty although more follow, because a read does a limited amount of work.
 	Messages []StreamMessage
-	Next     uint64 // the From of the next query, or its To if it is Backward
-	End      bool   // the range has no further messages at present
-	Removed  uint64 // the highest offset that has been removed by a limit, a purge or damage
+	Next     uint64   // the From of the next query, or its To if it is Backward
+	End      bool     // the range has no further messages at present
+	Removed  uint64   // the highest offset that has been removed by a limit, a purge or damage
+	Gaps     []uint64 // the entries of StreamInfo.Gaps that a forward read has passed
 
-	end  uint64   // the stream's committed offsets are below this
-	gaps []uint64 // the entries of streamNote.Gaps that a forward read has passed
+	end uint64 // the stream's committed offsets are below this
 }
 
 // Read returns the next messages that match q. They belong to the caller. It returns only committed messages, and none
@@ -366,7 +367,7 @@ func (t *streamTable) read(ctx context.Context, name string, q *StreamQuery, tim
 	}
 	x := answer.Batch
 	messages, err := readStreamMessages(answer.data, x.Count)
-	return StreamBatch{ID: x.ID, Messages: messages, Next: x.Next, End: x.End, Removed: x.Removed, end: x.StreamEnd, gaps: answer.Gaps}, err
+	return StreamBatch{ID: x.ID, Messages: messages, Next: x.Next, End: x.End, Removed: x.Removed, end: x.StreamEnd, Gaps: answer.Gaps}, err
 }
 
 // SetBookmark changes a bookmark from old to value, and waits until that is persisted. A bookmark is a text of up to 8 KiB that is

@@ -12,7 +12,7 @@ import (
 )
 
 // This file marks the places at which a stream may have missed messages. A mark is the offset that the next message gets. It is
-// staged before that message, so no reader can pass it unnoticed.
+// staged before that message, so no reader can pass it unnoticed. The mark of a lost page is its last offset.
 //
 // A node that drops a message knows that, and reports it to the stream's home. Nobody knows what a crash or a broken link has
 // lost, but only QoS 0 messages can be lost in that way. Those events therefore mark only the streams that have recorded such messages.
@@ -31,10 +31,11 @@ const maxStreamGaps = 256
 // addGap adds a mark, and reports whether it is new. At the limit, the mark that is closest to its successor gives way. Readers
 // are then told of that gap a little later.
 func (n *streamNote) addGap(offset uint64) bool {
-	if len(n.Gaps) > 0 && n.Gaps[len(n.Gaps)-1] >= offset {
+	i, exists := slices.BinarySearch(n.Gaps, offset)
+	if exists {
 		return false
 	}
-	gaps := append(slices.DeleteFunc(n.Gaps, func(at uint64) bool { return at <= n.Removed }), offset)
+	gaps := slices.Insert(n.Gaps, i, offset)
 	if len(gaps) > maxStreamGaps {
 		closest := 0
 		for i := range len(gaps) - 1 {
@@ -46,6 +47,19 @@ func (n *streamNote) addGap(offset uint64) bool {
 	}
 	n.Gaps = gaps
 	return true
+}
+
+// forgetOldGaps removes the marks of messages that have left the start of the stream. Damage raises Removed too, but leaves older messages.
+func (st *stream) forgetOldGaps(r recordEdit) {
+	first, _ := r.offsets()
+	st.Gaps = slices.DeleteFunc(st.Gaps, func(at uint64) bool { return at <= st.Removed && (first == 0 || at < first) })
+}
+
+// noteLost is noteRemoved for a damaged page that ends at offset. It also adds a mark, because Removed tells only of the last such page.
+func (st *stream) noteLost(r recordEdit, offset uint64) {
+	st.addGap(offset)
+	st.Removed = max(st.Removed, offset)
+	r.save()
 }
 
 // gapsBetween returns the marks of the stream s from the offset from up to, but not including, the offset to.
@@ -62,8 +76,8 @@ func (s *Session) gapsBetween(from, to uint64) (gaps []uint64) {
 
 // hasGap reports whether a reader passes a mark if it moves from one offset to the message with another.
 func (b *StreamBatch) hasGap(from, to uint64) bool {
-	i, _ := slices.BinarySearch(b.gaps, from)
-	return i < len(b.gaps) && b.gaps[i] <= to
+	i, _ := slices.BinarySearch(b.Gaps, from)
+	return i < len(b.Gaps) && b.Gaps[i] <= to
 }
 
 // markGap marks the end of the stream s, and counts that. A forwarding stub passes a known loss on to the new home.
@@ -76,6 +90,7 @@ func (s *Session) markGap(b *Batch, lost lossKind, cause string) {
 			e.streams.addUnsent(unsentKey{mv.out.to, name})
 		case s.stream.addGap(r.newest() + 1):
 			added = true
+			s.stream.forgetOldGaps(r)
 			r.save()
 		}
 	})

@@ -163,6 +163,7 @@ func (s *Session) describeStream() StreamInfo {
 	s.view(func(v sessionView) {
 		n, bytes := v.queueSize()
 		info.ID, info.Bookmarks, info.Messages, info.Bytes = s.stream.ID, maps.Clone(s.stream.Bookmarks), int64(n), int64(bytes)
+		info.Gaps = append(info.Gaps, s.stream.Gaps...)
 		if n > 0 {
 			info.FirstOffset, info.LastOffset = v.offsets()
 		}

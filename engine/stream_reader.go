@@ -269,6 +269,11 @@ func (r *reader) deliver() (at position, running bool, err error) {
 	for {
 		b := s.e.borrowBatch()
 		s.mu.Lock()
+		if len(r.batch.Messages) > 0 {
+			if _, allowed := s.e.streams.streamOf(readerKey{r.filter, r.name}); !allowed { // replay was turned off after the read
+				r.batch = StreamBatch{}
+			}
+		}
 		progress, err := r.queueSome(b)
 		for steps := 1; steps < stepsPerWrite && progress && len(r.batch.Messages) > 0; steps++ {
 			progress, err = r.queueSome(b)

@@ -71,7 +71,7 @@ func (l *tail) run() {
 		l.mu.Lock()
 		switch {
 		case err != nil:
-		case originOf(batch.ID) != l.stream || batch.Removed >= from || len(batch.gaps) > 0:
+		case originOf(batch.ID) != l.stream || batch.Removed >= from || len(batch.Gaps) > 0 || !e.Streams().AllowsReplay(l.name):
 			l.ended = true
 		default:
 			l.handOut(&batch)

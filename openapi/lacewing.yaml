@@ -780,6 +780,7 @@ paths:
         began. If the export fails after the response has begun, a last line gives the cause, and the connection is
         aborted. That includes the case that the stream's limits remove messages before the export has reached them. If
         the stream has lost messages to a damaged page, the header `X-Stream-Lost` has the last offset that is missing.
+        The header `X-Stream-Gaps` has the first 20 offsets at which the export may lack messages, separated by commas.
       parameters:
         - {$ref: '#/components/parameters/stream_name'}
         - {$ref: '#/components/parameters/stream_filter'}
@@ -3426,6 +3427,7 @@ components:
         next_offset: {type: integer, format: int64, description: 'For the order `asc`: the `offset` with which to continue, also at the end.'}
         stream_id: {type: string, description: 'It changes if the stream is deleted and created again, or restored from a backup. Earlier offsets may then no longer apply.'}
         removed_offset: {type: integer, format: int64, description: 'The highest offset that limits, a purge or damage have removed, or 0.'}
+        gaps: {type: array, items: {type: integer, format: int64}, description: 'For the order `asc`: the offsets in the range of this page at which the stream may lack messages of any topic.', x-go-type-skip-optional-pointer: true}
 
     StreamSeries:
       type: object

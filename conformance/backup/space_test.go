@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -127,7 +128,11 @@ func TestDamagedPage(t *testing.T) {
 		if !strings.Contains(get(t, b, "/metrics"), `lacewing_backups_total{result="partial"} 1`) {
 			t.Error("the backup does not count as partial")
 		}
-		succeed(t, dirOf(testnode.Start(t)), warning, "restore", file)
+		restored := testnode.Start(t)
+		succeed(t, dirOf(restored), warning, "restore", file)
+		restored.Restart()
+		succeed(t, dirOf(restored), "the stream has a gap at offset", "streams", "read", "log/none")
+		succeed(t, dirOf(restored), "the stream has a gap at offset", "streams", "export", "log/#", file+".jsonl")
 
 		testkit.Must(t, b.Engine().Backlog().CheckPages(t.Context(), func(int) error { return nil }))
 		succeed(t, dirOf(b), "store_pages", "alarms")
@@ -142,6 +147,7 @@ func TestDamagedPage(t *testing.T) {
 		succeed(t, dirOf(b), "the stream has lost messages to a damaged page", "streams", "export", "log/#", file)
 		b.Restart()
 		succeed(t, dirOf(b), "the stream has lost messages to a damaged page", "streams", "export", "log/#", file)
+		succeed(t, dirOf(b), "the stream has a gap at offset", "streams", "read", "log/none")
 		if out, err := runCtl(dirOf(b), "streams", "export", "--offset", "1990", "log/#", file); err != nil || !strings.HasPrefix(out, "exported 11 messages") {
 			t.Errorf("after the damage: got %q (%v)", out, err)
 		}
@@ -209,4 +215,48 @@ func TestFormat2(t *testing.T) {
 	for i := range 60 {
 		c.Want("news", packet.QoS(1), fmt.Sprintf("%0300d", i))
 	}
+}
+
+func TestReadAndExportShowGaps(t *testing.T) {
+	b, file := testnode.Start(t), filepath.Join(t.TempDir(), "file")
+	succeed(t, dirOf(b), "", "streams", "add", "log", "log/#")
+	var after []string // a time after each message
+	publish := func(topic string) {
+		publishMany(t, b, topic, 1, 1)
+		last := time.Now()
+		testkit.Eventually(t, "a later time", func() bool { return time.Since(last) > 20*time.Millisecond })
+		after = append(after, last.Add(10*time.Millisecond).Format(time.RFC3339Nano))
+	}
+	publish("log/a")
+	publish("log/b")
+	succeed(t, dirOf(b), "", "backup", "--full", file)
+	succeed(t, dirOf(b), "", "restore", "--replace", file) // it leaves a gap
+	publish("log/c")
+	publish("log/d")
+	succeed(t, dirOf(b), "log/b 0\nwarning: messages may be missing", "streams", "read", "log/#", "--last", "3")
+	for _, x := range []struct {
+		args []string
+		gaps int
+	}{
+		{[]string{"log/#"}, 1},
+		{[]string{"log/a"}, 1},
+		{[]string{"log/#", "--since", after[1]}, 1},
+		{[]string{"log/#", "--since", after[2]}, 0},
+		{[]string{"log/#", "--until", after[1]}, 1},
+		{[]string{"log/#", "--until", after[0]}, 0},
+	} {
+		for _, args := range [][]string{append([]string{"read"}, x.args...), append([]string{"export"}, append(x.args, file)...)} {
+			if out, err := runCtl(dirOf(b), append([]string{"streams"}, args...)...); err != nil || strings.Count(out, "a gap at offset") != x.gaps {
+				t.Errorf("%q: got %q (%v), want %d gaps", args, out, err, x.gaps)
+			}
+		}
+	}
+}
+
+func TestRestoreNamesAnUnusableFile(t *testing.T) {
+	dir := t.TempDir()
+	empty := filepath.Join(dir, "empty")
+	testkit.WriteFile(t, empty, []byte{})
+	fail(t, dir, dir+" is a directory", "restore", dir)
+	fail(t, dir, empty+" is empty", "restore", empty)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -74,10 +75,17 @@ type streamExport struct {
 // VisitExportStreamResponse implements the generated response interface.
 func (x streamExport) VisitExportStreamResponse(w http.ResponseWriter) error {
 	out, begun := downloadWriter{w, http.NewResponseController(w)}, false
-	err := x.streams.Export(x.ctx, x.request.Name, x.request.Params, func(lost uint64) io.Writer {
+	err := x.streams.Export(x.ctx, x.request.Name, x.request.Params, func(lost uint64, gaps []uint64) io.Writer {
 		h := w.Header()
 		if lost > 0 {
 			h.Set(streams.LostHeader, fmt.Sprint(lost))
+		}
+		var listed []string
+		for _, at := range gaps[:min(len(gaps), streams.MaxListedGaps)] {
+			listed = append(listed, fmt.Sprint(at))
+		}
+		if len(listed) > 0 {
+			h.Set(streams.GapsHeader, strings.Join(listed, ", "))
 		}
 		h.Set("Content-Type", "application/octet-stream")
 		h.Set("Content-Disposition", fmt.Sprintf(`attachment; filename="%s.%s"`, x.request.Name, conv.Or(x.request.Params.Format, api.StreamFormatJSONL)))

@@ -61,3 +61,17 @@ func TestRestoreOfRetainedMessagesLacksMemory(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestRestoreLeavesRoomForGarbage(t *testing.T) {
+	for _, queueMemory := range []int64{0, 1 << 20} {
+		estimate := engine.RestoreEstimate{QueueMemory: queueMemory, SegmentSize: 2 << 20}
+		for range 100 {
+			estimate.Add(&engine.BackupItem{Kind: engine.BackupDelivery, Message: &engine.Message{Topic: "t", Payload: make([]byte, 100<<10)}})
+		}
+		for megabytes, fits := range map[int64]bool{12: false, 14: true} {
+			if got := shortages("n1", estimate.Total(), 0, room{Store: megabytes << 20}); (got == nil) != fits {
+				t.Errorf("queue memory %d, store of %d MB: got %q", queueMemory, megabytes, got)
+			}
+		}
+	}
+}

@@ -260,7 +260,9 @@ func (r *restore) distribute(a *store.ArchiveReader, give func(home int, x *engi
 		to, everyone := current, false
 		switch x.Kind {
 		case engine.BackupNote:
-			continue
+			if !x.IsGap() {
+				continue
+			}
 		case engine.BackupPart:
 			if heir = slices.Index(names, x.Name); heir < 0 {
 				heir = parts % len(names)

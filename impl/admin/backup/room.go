@@ -19,11 +19,12 @@ type room struct {
 	Disk        int64 `json:",omitempty"` // for its store and its copies of other stores together
 	Memory      int64 `json:",omitempty"`
 	QueueMemory int64 `json:",omitempty"`
+	SegmentSize int64 `json:",omitempty"`
 }
 
 func (j *job) measureRoom() room {
-	o := &j.s.o
-	r := room{Store: j.e.Backlog().Capacity(), Memory: o.MemoryRoom(), QueueMemory: j.e.Backlog().Stats().Memory}
+	o, backlog := &j.s.o, j.e.Backlog()
+	r := room{Store: backlog.Capacity(), Memory: o.MemoryRoom(), QueueMemory: backlog.Stats().Memory, SegmentSize: backlog.SegmentSize()}
 	if files, ok := store.SystemFS().(store.SpaceFS); ok {
 		if free, size, err := files.Space(o.Dir); err == nil && size > 0 {
 			st, _ := j.e.StoreStats() // the statistics are valid even if the store is failing
@@ -48,7 +49,7 @@ func (r *restore) checkRoom(ctx context.Context, file *spool) error {
 	}
 	estimates := make([]engine.RestoreEstimate, len(replies))
 	for i := range estimates {
-		estimates[i] = engine.RestoreEstimate{QueueMemory: replies[i].Room.QueueMemory, Now: time.Now()}
+		estimates[i] = engine.RestoreEstimate{QueueMemory: replies[i].Room.QueueMemory, SegmentSize: replies[i].Room.SegmentSize, Now: time.Now()}
 	}
 	_, err = r.distribute(file.reader(), func(i int, x *engine.BackupItem) error {
 		estimates[i].Add(x)

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -25,9 +26,13 @@ const exportRetryTime = 30 * time.Second
 // LostHeader is the response header of an export that lacks messages. Its value is the last offset that is missing.
 const LostHeader = "X-Stream-Lost"
 
+// GapsHeader is the response header that lists the offsets of an export's first MaxListedGaps gaps, separated by commas.
+const GapsHeader, MaxListedGaps = "X-Stream-Gaps", 20
+
 // Export writes the selected messages that a stream has at the time of the call. It calls open for the destination once the
-// request is known to be valid, with the last offset that damage has taken out of the selection, or 0. An error after that means that the output is incomplete.
-func (s *Service) Export(ctx context.Context, name string, p api.ExportStreamParams, open func(lost uint64) io.Writer) error {
+// request is known to be valid, with the last offset that damage has taken out of the selection, or 0, and its other gaps.
+// An error after that means that the output is incomplete.
+func (s *Service) Export(ctx context.Context, name string, p api.ExportStreamParams, open func(lost uint64, gaps []uint64) io.Writer) error {
 	audit.Target(ctx, "stream "+name)
 	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).Query()
 	if err != nil {
@@ -46,7 +51,11 @@ func (s *Service) Export(ctx context.Context, name string, p api.ExportStreamPar
 	if err != nil {
 		return err
 	}
-	if err = s.export(ctx, info, removed, q, conv.Deref(p.Format), open(lost)); err != nil && ctx.Err() == nil {
+	gaps := slices.DeleteFunc(info.Gaps, func(at uint64) bool { return at < q.From || at > info.LastOffset || at == lost })
+	if gaps, err = s.selectGaps(ctx, name, q, gaps, removed); err != nil {
+		return err
+	}
+	if err = s.export(ctx, info, removed, q, conv.Deref(p.Format), open(lost, gaps)); err != nil && ctx.Err() == nil {
 		s.cluster.Log.Warn("export of a stream failed", "stream", name, "err", err)
 	}
 	return err

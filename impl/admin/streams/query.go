@@ -135,6 +135,7 @@ func (s *Service) Messages(ctx context.Context, name string, p api.ListStreamMes
 
 	q.Limit, q.MaxBytes = conv.Or(p.Limit, 50), pageBytes
 	var b engine.StreamBatch
+	var gaps []uint64
 	for end := time.Now().Add(pageTime); !b.End && q.Limit > 0 && q.MaxBytes > 0 && time.Now().Before(end); q.Wait = 0 {
 		if b, err = s.read(ctx, name, &q); err != nil {
 			return out, err
@@ -142,12 +143,18 @@ func (s *Service) Messages(ctx context.Context, name string, p api.ListStreamMes
 		if out.StreamId != "" && out.StreamId != b.ID {
 			return out, errReplaced(name)
 		}
-		out.StreamId, out.RemovedOffset = b.ID, int64(b.Removed)
+		out.StreamId, out.RemovedOffset, gaps = b.ID, int64(b.Removed), append(gaps, b.Gaps...)
 		for i := range b.Messages {
 			m := &b.Messages[i]
 			out.Items = append(out.Items, messageToAPI(m))
 			q.Limit, q.MaxBytes = q.Limit-1, q.MaxBytes-len(m.Topic)-len(m.Payload)-len(m.Properties)
 		}
+	}
+	if gaps, err = s.selectGaps(ctx, name, q, gaps, b.Removed); err != nil {
+		return out, err
+	}
+	for _, at := range gaps {
+		out.Gaps = append(out.Gaps, int64(at))
 	}
 	if !b.End {
 		out.Next = new(cursorPrefix(q) + strconv.FormatUint(b.Next, 10))

@@ -132,7 +132,7 @@ func TestDamagedPage(t *testing.T) {
 		succeed(t, dirOf(restored), warning, "restore", file)
 		restored.Restart()
 		succeed(t, dirOf(restored), "the stream has a gap at offset", "streams", "read", "log/none")
-		succeed(t, dirOf(restored), "the stream has a gap at offset", "streams", "export", "log/#", file+".jsonl")
+		succeed(t, dirOf(restored), "warning: the export may be incomplete", "streams", "export", "log/#", file+".jsonl")
 
 		testkit.Must(t, b.Engine().Backlog().CheckPages(t.Context(), func(int) error { return nil }))
 		succeed(t, dirOf(b), "store_pages", "alarms")

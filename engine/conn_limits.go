@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"hash/maphash"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -23,7 +24,7 @@ type connLimits struct {
 	bytesPaid                          int64         // instant at which the byte debt is paid off
 	until                              atomic.Int64  // nothing is read before this instant; 0 if there is no hold
 	throttled                          atomic.Bool   // input waits in Conn.tail until then
-	yielding                           atomic.Bool   // the hold ends early if the store is no longer congested
+	yielding                           atomic.Bool   // the hold ends early if the store and the links have caught up
 	heldAt, answeredAt                 int64         // when the timer last found a hold, and last sent PINGRESP; see keepWaiting
 }
 
@@ -97,7 +98,7 @@ func tokenDelay(bucket tokenbucket.Bucket, limit RateLimit, now int64) int64 {
 func (c *Conn) holdUntil(b *Batch, until int64) Next {
 	b.counts[RateHolds]++
 	c.limits.until.Store(until)
-	b.e.setTimer(&c.timer, min(until, b.now+holdCheckInterval))
+	b.e.setTimer(&c.timer, min(until, b.now+c.limits.checkInterval()))
 	return Hold
 }
 
@@ -116,15 +117,28 @@ func (c *Conn) yieldToBacklog(b *Batch) Next {
 		c.limits = &connLimits{}
 		c.mu.Unlock()
 	}
-	if c.link != nil || !b.e.space.congested.Load() { // a link also carries the messages of slow publishers
-		return c.holdUntil(b, b.now+1)
-	}
 	c.limits.yielding.Store(true)
-	return c.holdUntil(b, b.now+int64(2*time.Second))
+	return c.holdUntil(b, b.now+int64(time.Second))
 }
 
 // holdCheckInterval is how often a connection on hold looks for changed limits and sees to its client's keep-alive.
 const holdCheckInterval = int64(250 * time.Millisecond)
+
+func (l *connLimits) checkInterval() int64 {
+	if l.yielding.Load() {
+		return 1 // the next tick
+	}
+	return holdCheckInterval
+}
+
+// mustYield reports whether the store's cleaner or a connected link is still behind. Links do not wait for each other.
+func (c *Conn) mustYield() bool {
+	e, l := c.l.e, &c.l.e.links
+	l.mu.Lock()
+	conns := l.conns
+	l.mu.Unlock()
+	return e.space.congested.Load() || c.link == nil && slices.ContainsFunc(conns, func(c *Conn) bool { return int64(c.session.status().bytes) > l.congestedAt.Load() })
+}
 
 // continueHold is the part of Conn.fire that concerns rate limits. It reports whether a hold continues, in which case it
 // has set the timer. timeout is the keep-alive timeout, or 0.
@@ -136,11 +150,11 @@ func (c *Conn) continueHold(b *Batch, l *connLimits, timeout int64) bool {
 	if timeout > 0 {
 		c.keepWaiting(b, l, timeout/5)
 	}
-	if b.now >= until || l.outdated(c) || l.yielding.Load() && !b.e.space.congested.Load() {
+	if b.now >= until || l.outdated(c) || l.yielding.Load() && !c.mustYield() {
 		c.endHold(b, l)
 		return false
 	}
-	b.e.setTimer(&c.timer, min(until, b.now+holdCheckInterval))
+	b.e.setTimer(&c.timer, min(until, b.now+l.checkInterval()))
 	return true
 }
 

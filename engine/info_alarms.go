@@ -179,9 +179,6 @@ func (e *Engine) storeAlarm() {
 	if w, ok := store.(interface{ Warning() error }); ok && (err == nil || errors.Is(err, ErrStoreFull)) {
 		warning = w.Warning()
 	}
-	if c, ok := store.(interface{ Congested() bool }); ok {
-		e.space.congested.Store(c.Congested())
-	}
 	e.space.noteStore(err, warning)
 	if warning != nil && err == nil {
 		summary := warning.Error()

@@ -36,6 +36,7 @@ type links struct {
 	on          atomic.Bool  // route changes are recorded; set once the first link session exists
 	limit       atomic.Int64 // maximum bytes queued for one peer
 	subackWait  atomic.Int64 // how long a SUBACK waits for a peer, in nanoseconds
+	outageLimit atomic.Int64 // see Session.linkLimit; 0 means none
 	congestedAt atomic.Int64 // bytes queued for a connected peer from which fast publishers are slowed down
 	full        atomic.Int32 // number of link sessions that have reached limit
 	// retaining is the number of connected peers that replicate retained messages with this node.

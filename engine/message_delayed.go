@@ -109,7 +109,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	}
 	who := owner{cmp.Or(tenantPrefixOf(name), e.groupOfClient(m.From)), m.From}
 	_, _, has := d.ledger.of(who)
-	if l := e.space.lacksRoomFor(who.group, name, has.plus(amountOf(m)), du.store != nil, true); l != "" && !message.FlagsOf(m).Unattended {
+	if l := e.space.lacksRoomFor(who.group, name, has.plus(amountOf(m)), du.store != nil); l != "" && !message.FlagsOf(m).Unattended {
 		e.countRejection(l, name)
 		setExceeded(m, l)
 		return ErrQuota

@@ -417,7 +417,9 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 	} else if qos == 0 && !z.StoreQoS0 {
 		return FateOffline, qos, waiting
 	}
-	switch {
+	switch x := s.bound.Load(); {
+	case qos > 0 && x != nil && x.refusal == refusing:
+		return FateRefused, qos, waiting
 	case !s.isFull(&s.queue, z, message.Size(k.m)-len(k.m.Payload)+size, qos):
 		return FateQueued, qos, waiting
 	case s.queue.CanEvict(z.priority(k.m), qos, z.RefuseWhenFull):

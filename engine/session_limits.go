@@ -175,11 +175,20 @@ func (s *Session) clearQueueAlarm(b *Batch, z *Zone) {
 	}
 }
 
+// linkLimit returns the bytes that the link session s may queue. A peer that is down cannot announce that a queue refuses, and must
+// take the whole backlog when it returns.
+func (s *Session) linkLimit() int64 {
+	l := &s.e.links
+	if s.conn.Load() == nil && s.e.zones.refusing.Load() {
+		return min(l.limit.Load(), cmp.Or(l.outageLimit.Load(), math.MaxInt64))
+	}
+	return l.limit.Load()
+}
+
 // limitLink marks the link session s as full and raises an alarm if its queue has reached the limit. s.mu is held.
 func (s *Session) limitLink(b *Batch) {
 	l := &b.e.links
-	limit := l.limit.Load()
-	if int64(s.queue.Bytes()) < limit || s.link.full.Swap(true) {
+	if int64(s.queue.Bytes()) < s.linkLimit() || s.link.full.Swap(true) {
 		return
 	}
 	l.full.Add(1)
@@ -189,7 +198,7 @@ func (s *Session) limitLink(b *Batch) {
 
 // relaxLink reverses limitLink once the queue has shrunk to 90% of the limit. s.mu is held.
 func (s *Session) relaxLink(b *Batch) {
-	if !s.link.full.Load() || int64(s.queue.Bytes()) > b.e.links.limit.Load()/10*9 {
+	if !s.link.full.Load() || int64(s.queue.Bytes()) > s.linkLimit()/10*9 {
 		return
 	}
 	s.link.full.Store(false)

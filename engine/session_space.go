@@ -209,6 +209,9 @@ func (s *Session) refusal(size int) (refusal, limit) {
 	if x == nil && !z.RefuseWhenFull && s.e.memoryPressure() == MemoryNormal {
 		return accepting, ""
 	}
+	if s.kind == kindLink && s.conn.Load() != nil { // it carries everyone's messages, so its fast publishers are paused instead
+		return accepting, ""
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch mv := s.moving.Load(); {

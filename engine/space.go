@@ -103,6 +103,9 @@ func (sp *space) check() {
 	if e.guest != nil { // its queues do not stay in its store
 		return
 	}
+	if store, ok := e.durable.store.(interface{ Congested() bool }); ok && store.Congested() != sp.congested.Load() {
+		sp.congested.Store(store.Congested())
+	}
 	used, now, due := e.usedDisk(), e.clock.Load(), sp.dueAt.Load()
 	if due == 0 { // there was plenty of room
 		if usable := e.usableDisk(); used <= sp.high.Load() && (usable == 0 || used < watchedDisk(usable)) {

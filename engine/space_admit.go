@@ -127,6 +127,9 @@ const retainedGranule = 64
 // own says that m was published on this node.
 func (r *retainer) lacksRoom(m *Message, own bool) limit {
 	sp := &r.e.space
+	if !own && r.e.memoryPressure() != MemoryCritical { // it has been acknowledged; see census.roomForPeers
+		return ""
+	}
 	limits, room := sp.limits.Load(), int64(fair.Unlimited)
 	if own && replicated(m) {
 		room = r.e.links.refusals.roomOfPeers()
@@ -151,12 +154,12 @@ func (r *retainer) lacksRoom(m *Message, own bool) limit {
 	} else if limits != nil && total.memory() > limits.retained {
 		return limitMemory
 	}
-	return sp.lacksRoomFor(who.group, m.Topic, has, r.persists(o), own)
+	return sp.lacksRoomFor(who.group, m.Topic, has, own && r.persists(o))
 }
 
 // lacksRoomFor returns the limit that keeps a publisher from having that many retained or delayed messages, if any. group is "" if
 // only their topic is known.
-func (sp *space) lacksRoomFor(group, topic string, x amount, stored, own bool) limit {
+func (sp *space) lacksRoomFor(group, topic string, x amount, stored bool) limit {
 	limits := sp.limits.Load()
 	if limits == nil {
 		return ""
@@ -167,9 +170,6 @@ func (sp *space) lacksRoomFor(group, topic string, x amount, stored, own bool) l
 	g := sp.limitsOf(group)
 	if g.memory.messages || x.memory() > g.memory.level {
 		return limitMemory
-	}
-	if !own && tenantPrefixOf(group) != "" { // a quota never refuses what another node has accepted
-		g = sp.limitsOf("")
 	}
 	if stored && (g.disk.messages || x.disk() > g.disk.level) {
 		return limitShare

@@ -159,6 +159,7 @@ func (sp *space) measure(pressure MemoryPressure) {
 	}
 	if e.hold.Load() != nil && e.refusesClients() || interval == 0 { // a restore applies no limits
 		sp.ceilings, sp.held = nil, nil
+		sp.pressed.Store(false)
 	} else {
 		sp.divideDisk(c, cmp.Or(usable, unlimitedDisk), used)
 	}

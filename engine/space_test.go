@@ -416,3 +416,41 @@ func TestTenantsStorageQuota(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogFitsIntoTheReturningNode(t *testing.T) {
+	inSpaceScene(t, 3, func(t *testing.T, c *spaceScene) {
+		r := c.forgotten("worker", refusingZone, 0, "jobs/#")
+		accepted := c.flood(0, "jobs/0", 1_100_000)
+		for node := 1; node < 3; node++ {
+			c.cut(0, node)
+			accepted = append(accepted, c.flood(node, fmt.Sprint("jobs/", node), 1_000_000)...)
+		}
+		c.connect(0, 1)
+		c.connect(0, 2)
+		if c.settle(); c.stores[0].full.Load() || len(accepted) < 700 {
+			t.Fatalf("%d messages were accepted, and the store has %d bytes", len(accepted), c.used(0))
+		}
+		c.wantLinksUp()
+		c.resume(r, 0)
+		if c.consume(r, len(accepted)); len(r.got) != len(accepted) {
+			t.Errorf("got %d of %d messages", len(r.got), len(accepted))
+		}
+	})
+}
+
+func TestNearlyFullNodeKeepsAcknowledgedRetainedMessages(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.forgotten("forgotten", refusingZone, 0, "t")
+		c.flood(0, "t", 1_500_000)
+		accepted := 0
+		for i := range 100 {
+			if c.send(1, engine.Message{Topic: fmt.Sprint("r/", i), From: "hog", Retain: true}, "", 20_000) {
+				accepted++
+			}
+			c.step()
+		}
+		if _, n := c.nodes[0].e.Retained(0, 0); accepted == 0 || accepted > 20 || n != accepted {
+			t.Errorf("%d messages were accepted, and the nearly full node has %d", accepted, n)
+		}
+	}, replicated)
+}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -51,8 +50,7 @@ type space struct {
 	atLimit  bool // MaxBytes is reached
 	diskFull bool
 
-	cleanAt   int64       // the slack below which the cleaner collects any garbage; guarded by Disk.mu
-	congested atomic.Bool // see Disk.Congested
+	cleanAt int64 // the slack below which the cleaner collects any garbage; guarded by Disk.mu
 }
 
 // fitDisk scales the segment size and the headroom to the size of the disk.
@@ -183,9 +181,8 @@ func (d *Disk) measure(now time.Time) {
 // margin returns the part of the capacity that live data leaves to garbage before the store warns.
 func (d *Disk) margin(capacity int64) int64 { return max(capacity/5, 2*d.o.SegmentSize) }
 
-// Congested reports whether garbage is about to fill the store because it arises faster than it is collected. The client's Progress
-// is called when that changes.
-func (d *Disk) Congested() bool { return d.congested.Load() }
+// Congested reports whether garbage is about to fill the store because it arises faster than it is collected.
+func (d *Disk) Congested() bool { return d.writing().congested.Load() }
 
 // remeasure has the committer measure again, because page files have changed.
 func (d *Disk) remeasure() {

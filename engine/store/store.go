@@ -125,6 +125,7 @@ type Disk struct {
 	committed, refused atomic.Uint64
 	failed             atomic.Pointer[error] // the result of Err
 	warning            atomic.Pointer[error] // the result of Warning
+	congested          atomic.Bool           // see Congested
 	loading            atomic.Bool           // the engine is still fetching the loaded state
 
 	feed atomic.Pointer[Feed] // set if a Log stores the changes; the writer and the segments are then unused

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -183,7 +184,7 @@ func (s *session) clientsKick() *cobra.Command {
 	c := leaf("kick <clientid>", "Disconnect a client", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			if err := apiclient.Do(s.V3.KickoutConnection(cmd.Context(), apiclient.Segment(args[0]))); err != nil {
-				if r := apiclient.Refused(err); r != nil && r.NotFound() {
+				if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound {
 					return fmt.Errorf("client %q is not connected", args[0])
 				}
 				return fmt.Errorf("cannot disconnect client %q: %w", args[0], err)
@@ -215,7 +216,14 @@ func (s *session) sessionsDelete() *cobra.Command {
 	var m clientSelection
 	c := leaf("delete <clientid>", "Delete a session with its subscriptions and queued messages", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			if err := apiclient.Do(s.Control.DropSession(cmd.Context(), apiclient.Segment(args[0]))); err != nil {
+			err := apiclient.Do(s.Control.DropSession(cmd.Context(), apiclient.Segment(args[0])))
+			if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound { // another node may have it
+				action := lacewing.ClientAction{Action: lacewing.EndSession, ClientIds: &args, Expected: 1}
+				if out, failure := apiclient.Fetch[lacewing.ClientActionDone](s.Lacewing.ActOnClients(cmd.Context(), action)); failure == nil && out.Value.Done == 1 {
+					err = nil
+				}
+			}
+			if err != nil {
 				return err
 			}
 			return s.report(cmd, "deleted the session of client %s", args[0])

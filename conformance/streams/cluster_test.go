@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -130,5 +131,15 @@ func TestJoinWithStreams(t *testing.T) {
 	reader.Want("s/1", 1, "old")
 	if local := joining.Engine().Streams().Local(); len(local) > 0 {
 		t.Errorf("the node that joined has its own stream: %+v", local)
+	}
+}
+
+// A full node's operator may be working on any other node.
+func TestSessionIsDeletedThroughAnotherNode(t *testing.T) {
+	nodes := testnode.Cluster(t, nil, nil)
+	testnode.Dial(t, nodes[0].Address(), packet.Connect{ClientID: "forgotten", SessionExpiry: 3600}).Leave()
+	await(t, nodes[1], "deleted the session of client forgotten", "sessions", "delete", "forgotten")
+	if _, exists := nodes[0].Engine().Session("forgotten"); exists {
+		t.Error("the session still exists")
 	}
 }

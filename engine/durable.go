@@ -87,6 +87,11 @@ func (du *durability) uncommitted() Position {
 	return du.store.Staged() - min(du.store.Committed(), du.store.Staged())
 }
 
+// isOverrun reports whether the store is so far behind that it takes no wills and delayed messages.
+func (du *durability) isOverrun() bool {
+	return du.store != nil && du.store.Err() != nil && du.uncommitted() >= maxUncommitted
+}
+
 // stage records that the response to the current packet must wait until p is committed. It returns p.
 func (b *Batch) stage(p Position) Position {
 	b.staged = max(b.staged, p)

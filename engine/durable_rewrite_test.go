@@ -49,3 +49,39 @@ func TestRewriteOfSegmentThatEndsWithAMessage(t *testing.T) {
 		}
 	}
 }
+
+// overrunStore is full, and far behind with its commits, while overrun is set.
+type overrunStore struct {
+	*store.Memory
+	overrun bool
+}
+
+func (s *overrunStore) Err() error {
+	if s.overrun {
+		return engine.ErrStoreFull
+	}
+	return nil
+}
+
+func (s *overrunStore) Staged() engine.Position {
+	if s.overrun {
+		return s.Memory.Staged() + 1<<30
+	}
+	return s.Memory.Staged()
+}
+
+func TestDueMessageWaitsForTheStore(t *testing.T) {
+	w, s := newWorld(t), &overrunStore{}
+	w.wrap = func(m *store.Memory) engine.Store { s.Memory = m; return s }
+	w.crash(0)
+	c := w.connect(packet.V5, "s")
+	c.say(sub("t", 1))
+	testkit.Must(t, w.e.Delay(&engine.Message{Payload: []byte("x"), QoS: 1}, "t", w.now().Add(time.Second)))
+	w.commit()
+	c.all()
+	s.overrun = true
+	w.pass(time.Minute)
+	s.overrun = false
+	w.commit()
+	c.want("PUBLISH t=x q1 #1")
+}

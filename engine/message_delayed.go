@@ -103,7 +103,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	if o == nil {
 		return ErrQuota
 	}
-	if du.store != nil && du.store.Err() != nil && !(message.FlagsOf(m).Unattended && du.uncommitted() < maxUncommitted) {
+	if du.isOverrun() || e.cannotStore(false) && !message.FlagsOf(m).Unattended {
 		setExceeded(m, limitStore)
 		return ErrQuota
 	}
@@ -175,7 +175,7 @@ func (d *delayed) push(x delayedMessage) {
 func (e *Engine) runDelayed(now int64) {
 	d := &e.delayed
 	for {
-		if next := d.next.Load(); next == 0 || next > now || d.options.Load() == nil {
+		if next := d.next.Load(); next == 0 || next > now || d.options.Load() == nil || e.durable.isOverrun() {
 			return
 		}
 		b := e.borrowBatch()
@@ -187,7 +187,11 @@ func (e *Engine) runDelayed(now int64) {
 			receipt := b.beginReceipt(delayedReceipt, x.m.Number.Load(), Fence{})
 			m := *e.onCurrentClock(&x.m.Message)
 			message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
-			if _, err := b.inject(&m, true); err != nil {
+			if _, err := b.inject(&m, true); err != nil && e.durable.isOverrun() { // it has been acknowledged, so it waits
+				d.giveBack(x)
+				b.endReceipt(receipt)
+				break
+			} else if err != nil {
 				if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
 					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 				}

@@ -21,7 +21,7 @@ type space struct {
 
 	nearlyFull atomic.Bool  // the store warns, or is full
 	displaced  atomic.Bool  // other files are the cause
-	congested  atomic.Bool  // the store is behind in collecting its garbage
+	congested  atomic.Bool  // see isStoreCongested
 	pressed    atomic.Bool  // the full store has had no room for a message since the last pass
 	overdrawn  atomic.Int64 // bytes that the full store has accepted from other nodes
 
@@ -97,14 +97,25 @@ func (sp *space) noteStore(err, warning error) {
 	sp.check()
 }
 
+// isStoreCongested reports whether the store is behind in collecting its garbage, or in committing. A link has no window that would
+// limit the latter, and the store measures only what it has written.
+func (e *Engine) isStoreCongested() bool {
+	store, ok := e.durable.store.(interface{ Congested() bool })
+	if !ok || e.pager.store == nil {
+		return false
+	}
+	capacity, fileSize := e.pager.store.PageSpace()
+	return store.Congested() || int64(e.durable.uncommitted()) > min(max(capacity/16, 2*fileSize, 4<<20), maxUncommitted)
+}
+
 // check starts a pass if one is due.
 func (sp *space) check() {
 	e := sp.e
 	if e.guest != nil { // its queues do not stay in its store
 		return
 	}
-	if store, ok := e.durable.store.(interface{ Congested() bool }); ok && store.Congested() != sp.congested.Load() {
-		sp.congested.Store(store.Congested())
+	if now := e.isStoreCongested(); now != sp.congested.Load() {
+		sp.congested.Store(now)
 	}
 	used, now, due := e.usedDisk(), e.clock.Load(), sp.dueAt.Load()
 	if due == 0 { // there was plenty of room

@@ -186,7 +186,7 @@ func (e *Engine) runDelayed(now int64) {
 			}
 			receipt := b.beginReceipt(delayedReceipt, x.m.Number.Load(), Fence{})
 			m := *e.onCurrentClock(&x.m.Message)
-			message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
+			message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0                 // Delay has checked the retainer's limits
 			if _, err := b.inject(&m, true); err != nil && e.durable.isOverrun() { // it has been acknowledged, so it waits
 				d.giveBack(x)
 				b.endReceipt(receipt)

@@ -96,6 +96,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()),
 	}, c)
 	s.Clients = clients.New(c, s.Monitor, s.Access)
+	s.Delayed = clients.NewDelayed(s.Clients)
 	return s
 }
 

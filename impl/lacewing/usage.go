@@ -15,18 +15,18 @@ func (h *handlers) GetUsage(ctx context.Context, r api.GetUsageRequestObject) (a
 
 // ListDelayed implements list_delayed.
 func (h *handlers) ListDelayed(ctx context.Context, r api.ListDelayedRequestObject) (api.ListDelayedResponseObject, error) {
-	list, err := h.admin.Clients.Delayed(ctx, r.Params, false)
+	list, err := h.admin.Delayed.ListDelayed(ctx, r.Params, false)
 	return api.ListDelayed200JSONResponse(list), err
 }
 
 // ListDelayedPayloads implements list_delayed_payloads.
 func (h *handlers) ListDelayedPayloads(ctx context.Context, r api.ListDelayedPayloadsRequestObject) (api.ListDelayedPayloadsResponseObject, error) {
-	list, err := h.admin.Clients.Delayed(ctx, api.ListDelayedParams(r.Params), true)
+	list, err := h.admin.Delayed.ListDelayed(ctx, api.ListDelayedParams(r.Params), true)
 	return api.ListDelayedPayloads200JSONResponse(list), err
 }
 
 // DeleteDelayed implements delete_delayed.
 func (h *handlers) DeleteDelayed(ctx context.Context, r api.DeleteDelayedRequestObject) (api.DeleteDelayedResponseObject, error) {
-	done, err := h.admin.Clients.DeleteDelayed(ctx, r.Params)
+	done, err := h.admin.Delayed.DeleteDelayed(ctx, r.Params)
 	return api.DeleteDelayed200JSONResponse(done), err
 }

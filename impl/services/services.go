@@ -25,7 +25,8 @@ type Set struct {
 	Access      *access.Service // access rules, bans and device users
 	Lists       access.Lists    // the access rules of users
 	UserImports access.UserImports
-	Clients     *clients.Service    // connections, sessions, subscriptions and messages
+	Clients     *clients.Service // connections, sessions, subscriptions and messages
+	Delayed     clients.Delayed
 	Nodes       *nodes.Service      // metrics, alarms, listeners, draining and removal
 	Settings    *settings.Service   // configuration and plugins
 	Connectors  *connectors.Service // bridges, running connectors and dead letters

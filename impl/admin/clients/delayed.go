@@ -19,6 +19,12 @@ const (
 	askDeleteDelayed admin.Query[engine.DelayedQuery, int]   = "delayed.delete"
 )
 
+// Delayed lists and deletes delayed messages.
+type Delayed struct{ cluster *admin.Cluster }
+
+// NewDelayed returns the service for the delayed messages of the nodes of s, which answers its queries.
+func NewDelayed(s *Service) Delayed { return Delayed{s.cluster} }
+
 // delayedSearch holds the arguments of askDelayed.
 type delayedSearch struct {
 	Query    engine.DelayedQuery
@@ -43,8 +49,8 @@ func delayedQuery(filter, publisher *string) (q engine.DelayedQuery, err error) 
 	return engine.DelayedQuery{Filter: conv.Deref(filter), ClientID: conv.Deref(publisher)}, err
 }
 
-// Delayed returns the matching delayed messages of all nodes that are due first. Errors: BadParam.
-func (s *Service) Delayed(ctx context.Context, p api.ListDelayedParams, payloads bool) (api.DelayedMessages, error) {
+// ListDelayed returns the matching delayed messages of all nodes that are due first. Errors: BadParam.
+func (s Delayed) ListDelayed(ctx context.Context, p api.ListDelayedParams, payloads bool) (api.DelayedMessages, error) {
 	q, err := delayedQuery(p.Filter, p.ClientId)
 	if err != nil {
 		return api.DelayedMessages{}, err
@@ -80,7 +86,7 @@ func (s *Service) delayed(_ context.Context, q delayedSearch) (delayedPage, erro
 
 // DeleteDelayed deletes the matching delayed messages on all nodes. Errors: MissingParam, BadParam, and NodeDown if a node has not
 // confirmed the deletion.
-func (s *Service) DeleteDelayed(ctx context.Context, p api.DeleteDelayedParams) (out api.DelayedDeleted, err error) {
+func (s Delayed) DeleteDelayed(ctx context.Context, p api.DeleteDelayedParams) (out api.DelayedDeleted, err error) {
 	if p.Filter == nil && p.ClientId == nil {
 		return out, admin.Fail(admin.MissingParam, "give a topic filter or a client ID; the filter # deletes all delayed messages")
 	}

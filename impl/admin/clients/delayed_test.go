@@ -33,7 +33,7 @@ func TestDelayedMessagesOfAllNodes(t *testing.T) {
 	}
 	expect := func(p api.ListDelayedParams, topics string, total int, missing ...string) {
 		t.Helper()
-		list, err := s.Delayed(t.Context(), p, false)
+		list, err := NewDelayed(s).ListDelayed(t.Context(), p, false)
 		var got []string
 		for _, m := range list.Items {
 			if got = append(got, m.Topic); m.Payload != nil || m.Size != 6 || m.Node[0] != m.Topic[0] {
@@ -47,23 +47,23 @@ func TestDelayedMessagesOfAllNodes(t *testing.T) {
 	expect(api.ListDelayedParams{Limit: new(4)}, "c/p b/p a/p c/q", 6)
 	expect(api.ListDelayedParams{Filter: new("a/+")}, "a/p a/q", 2)
 	expect(api.ListDelayedParams{Filter: new("a/+"), ClientId: new("q")}, "a/q", 1)
-	if list, err := s.Delayed(t.Context(), api.ListDelayedParams{}, true); err != nil || string(*list.Items[0].Payload) != "secret" {
+	if list, err := NewDelayed(s).ListDelayed(t.Context(), api.ListDelayedParams{}, true); err != nil || string(*list.Items[0].Payload) != "secret" {
 		t.Errorf("with payloads: %+v, %v", list, err)
 	}
 
 	for _, p := range []api.DeleteDelayedParams{{}, {Filter: new("")}, {Filter: new("a/#/b")}, {Filter: new("#"), ClientId: new("")}} {
-		if _, err := s.DeleteDelayed(t.Context(), p); admin.KindOf(err) != admin.BadParam && admin.KindOf(err) != admin.MissingParam {
+		if _, err := NewDelayed(s).DeleteDelayed(t.Context(), p); admin.KindOf(err) != admin.BadParam && admin.KindOf(err) != admin.MissingParam {
 			t.Errorf("%+v: got %v", p, err)
 		}
 	}
-	if done, err := s.DeleteDelayed(t.Context(), api.DeleteDelayedParams{ClientId: new("p")}); err != nil || done.Deleted != 3 {
+	if done, err := NewDelayed(s).DeleteDelayed(t.Context(), api.DeleteDelayedParams{ClientId: new("p")}); err != nil || done.Deleted != 3 {
 		t.Errorf("by publisher: %+v, %v", done, err)
 	}
 
 	peers := c.Peers
 	c.Peers = func() []admin.Node { return []admin.Node{peers()[0], downNode{peers()[1]}} }
 	expect(api.ListDelayedParams{}, "c/q a/q", 2, "b@x")
-	_, err := s.DeleteDelayed(t.Context(), api.DeleteDelayedParams{Filter: new("#")})
+	_, err := NewDelayed(s).DeleteDelayed(t.Context(), api.DeleteDelayedParams{Filter: new("#")})
 	if admin.KindOf(err) != admin.NodeDown || !strings.Contains(err.Error(), "node b@x has not confirmed") || !strings.Contains(err.Error(), "other nodes: 2") {
 		t.Errorf("with a node down: %v", err)
 	}

@@ -184,7 +184,7 @@ func (s *session) clientsKick() *cobra.Command {
 	c := leaf("kick <clientid>", "Disconnect a client", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			if err := apiclient.Do(s.V3.KickoutConnection(cmd.Context(), apiclient.Segment(args[0]))); err != nil {
-				if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound {
+				if r := apiclient.Refused(err); r != nil && r.NotFound() {
 					return fmt.Errorf("client %q is not connected", args[0])
 				}
 				return fmt.Errorf("cannot disconnect client %q: %w", args[0], err)

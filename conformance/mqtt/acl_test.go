@@ -108,17 +108,17 @@ func TestNamesInRules(t *testing.T) {
 	})
 }
 
-// TestNamesInMountpoints: a name that would be a wildcard there is refused.
+// TestNamesInMountpoints: a name that would be a wildcard there, or lie inside another name's mountpoint, is refused.
 func TestNamesInMountpoints(t *testing.T) {
 	both(t, in311("MQTT-3.2.2-5"), in5("MQTT-3.2.2-7"), func(t *testing.T, v wire.Version) {
 		b, code := startBroker(t, map[string]string{"zone.external.mountpoint": "m/%c/"}), byte(2)
 		if v == wire.V5 {
 			code = 0x85
 		}
-		for _, id := range []string{"+", "#", "a/+"} {
+		for _, id := range []string{"+", "#", "a/+", "a/b"} {
 			b.open(t, wire.Session{V: v, ID: id}).refused(code)
 		}
-		one, other := b.connect(t, wire.Session{V: v, ID: unique()}), b.connect(t, wire.Session{V: v, ID: "a/" + unique()})
+		one, other := b.connect(t, wire.Session{V: v, ID: unique()}), b.connect(t, wire.Session{V: v, ID: unique()})
 		one.subscribe("#", 0)
 		other.subscribe("#", 0)
 		other.send("t", "of the other", 0)

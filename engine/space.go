@@ -64,6 +64,16 @@ func (e *Engine) usableDisk() int64 {
 	return max(capacity-spare+spare/8, (capacity+3)/4)
 }
 
+// isBoundByStoreLimit reports whether the store's own limit decides its capacity. If the disk does, other files may be the cause.
+func (e *Engine) isBoundByStoreLimit() bool {
+	if e.pager.store == nil {
+		return false
+	}
+	capacity, fileSize := e.pager.store.PageSpace()
+	limit := e.pager.store.Stats().MaxBytes
+	return limit > 0 && capacity+2*fileSize >= limit
+}
+
 // usedDisk returns the live bytes in this node's store.
 func (e *Engine) usedDisk() int64 {
 	return e.durable.live.Load() + e.pager.live.Load() - e.pager.elsewhere.Load()

@@ -34,6 +34,12 @@ func (s *smallStore) PageSpace() (capacity, fileSize int64) {
 	return storeCapacity, storeFile
 }
 
+func (s *smallStore) Stats() engine.StoreStats {
+	stats := s.Memory.Stats()
+	stats.MaxBytes = storeCapacity + 2*storeFile
+	return stats
+}
+
 func (s *smallStore) Start(c engine.StoreClient) {
 	s.client = c
 	s.Memory.Start(c)

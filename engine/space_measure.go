@@ -199,7 +199,7 @@ func (sp *space) ceiling(key string, limit, used int64, next map[string]int64) i
 // divideDisk sets the groups' limits for the store, and takes away what exceeds them.
 func (sp *space) divideDisk(c *census, usable, used int64) {
 	displaced := sp.displaced.Load()
-	if sp.pressed.Swap(false) && !displaced { // everyone is being rejected, so the largest must now pay in full
+	if sp.pressed.Swap(false) && sp.e.isBoundByStoreLimit() { // everyone is being rejected, so the largest must now pay in full
 		sp.ceilings = map[string]int64{"": usable}
 	}
 	ceilings, held := map[string]int64{}, map[*Session]int64{}

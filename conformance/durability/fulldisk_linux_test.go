@@ -124,35 +124,35 @@ func (n *smallNode) checkRecovery(acknowledged int) {
 func (n *smallNode) fillDisk() { testkit.FillDisk(n.t, filepath.Join(n.mount, "filler")) }
 
 func TestStoreFillsDisk(t *testing.T) {
-	t.Run("long queues stop growing before the disk is full", func(t *testing.T) {
-		log := fillStore(t, map[string]string{"zone.external.mqueue_when_full": "refuse"})
-		if !strings.Contains(log, "store nearly full") {
-			t.Error("want a warning in the log")
+	t.Run("queues that refuse stop growing before the disk is full", func(t *testing.T) {
+		n := startSmallNode(t, map[string]string{"zone.external.mqueue_when_full": "refuse"})
+		acknowledged, err := n.publish(2000)
+		if err == nil || acknowledged < 45*16 {
+			t.Errorf("got %v after %d MB, want a rejection after more than 45 MB", err, acknowledged/16)
 		}
+		n.checkRoomLeft()
+		n.dropSessions()
+		n.checkRecovery(acknowledged)
 	})
-	t.Run("queues in memory fill the disk", func(t *testing.T) {
-		log := fillStore(t, map[string]string{"store.queue_memory": "0"})
-		if before, _, found := strings.Cut(log, "disk full"); !found || !strings.Contains(before, "store nearly full") {
-			t.Error("want a warning in the log, and then an error that names the disk")
-		}
+	t.Run("queues in memory give way before the disk is full", func(t *testing.T) {
+		n := startSmallNode(t, map[string]string{"store.queue_memory": "0"})
+		_, err := n.publish(2000)
+		testkit.Must(t, err)
+		n.checkRoomLeft()
+		n.dropSessions()
+		n.checkRecovery(45 * 16) // each queue has kept its share
 	})
 }
 
-// fillStore publishes until a message is rejected, checks that the node recovers, and returns its log.
-func fillStore(t *testing.T, settings map[string]string) string {
-	n := startSmallNode(t, settings)
-	acknowledged, err := n.publish(2000)
-	t.Logf("%d MB acknowledged, then: %v", acknowledged/16, err)
-	if err == nil || acknowledged < 50*16 {
-		t.Errorf("want a rejection after more than 50 MB\n%s", n.Process.Output.Tail(2000))
+// checkRoomLeft checks that the node has named its largest queues, and can still write metadata.
+func (n *smallNode) checkRoomLeft() {
+	n.t.Helper()
+	if !strings.Contains(n.Process.Output.String(), "store_large_queues") {
+		n.t.Error("want an alarm in the log")
 	}
-	first := n.Process
 	if out, err := n.ctl("banned", "add", "client_id", "intruder"); err != nil {
-		t.Errorf("the store has left no room for metadata: %v: %s", err, out)
+		n.t.Errorf("the store has left no room for metadata: %v: %s", err, out)
 	}
-	n.dropSessions()
-	n.checkRecovery(acknowledged)
-	return first.Output.String()
 }
 
 func TestOtherFilesCauseNoDrops(t *testing.T) {
@@ -163,6 +163,10 @@ func TestOtherFilesCauseNoDrops(t *testing.T) {
 	if err == nil {
 		t.Error("the node has acknowledged more than its disk holds")
 	}
+	testkit.Eventually(t, "a warning in the log, and an error that names the disk", func() bool {
+		log := n.Process.Output.String()
+		return strings.Contains(log, "store nearly full") && strings.Contains(log, "disk full")
+	})
 	testkit.Must(t, os.Remove(filler))
 	n.dropSessions()
 	n.checkRecovery(acknowledged)

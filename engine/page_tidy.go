@@ -211,7 +211,7 @@ func (p *pager) excessGarbage() int64 {
 	live := p.live.Load()
 	tolerated := live/2 + 2*p.fileSize()
 	if capacity, _ := p.store.PageSpace(); capacity > 0 {
-		tolerated = min(tolerated, max((capacity-live)/4, capacity/32))
+		tolerated = min(tolerated, max((capacity-p.e.usedDisk())/4, capacity/32))
 	}
 	return p.stats.FileBytes - live - tolerated
 }

@@ -157,7 +157,7 @@ func (d *Disk) measure(now time.Time) {
 	if slack < maxLength {
 		d.pages.capacity.Store(max(capacity, 1))
 	}
-	if cleaning && !d.atLimit { // the copies that the cleaner is making belong to the reserve
+	if (cleaning || d.congested.Load()) && !d.atLimit { // the cleaner's copies, and garbage that it is about to free, may use the reserve
 		d.updateFull(min(limitSlack, maxLength-size)+size, diskSlack)
 	} else {
 		d.updateFull(limitSlack, diskSlack)
@@ -165,7 +165,7 @@ func (d *Disk) measure(now time.Time) {
 	garbage, pageGarbage := max(used-live, 0), max(paged-livePages(d.client), 0)
 	d.updateWarning(used+paged-garbage-pageGarbage, used+paged, limitSlack, diskSlack)
 	margin := d.margin(capacity)
-	congested := slack-int64(d.Staged()-min(d.end, d.Staged())) < margin/2 && slack+garbage+pageGarbage > margin/2 && (garbage > size || pageGarbage > margin/2)
+	congested := slack-int64(d.Staged()-min(d.end, d.Staged())) < margin/2 && slack+garbage+pageGarbage > margin/2 && (garbage > size || garbage+pageGarbage > size+margin/4)
 	if d.congested.Swap(congested) != congested {
 		d.wakeCleaner()
 		d.client.Progress()

@@ -163,7 +163,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	}
 	b.name = append(b.name[:0], own.Topic...)
 	en := b.lookup(b.name)
-	if b.cannotPersist(&own, en, qos2Packet{}) && !(unattended && b.e.durable.uncommitted() < maxUncommitted) || !unattended && b.lacksRoom(&own, en) != "" {
+	if b.cannotPersist(&own, en, qos2Packet{}) && (!unattended || b.e.durable.isOverrun()) || !unattended && b.lacksRoom(&own, en) != "" {
 		return 0, packet.QuotaExceeded
 	}
 	if own.QoS > 0 && !unattended && b.admitRetained(&own) != "" {

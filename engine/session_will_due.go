@@ -233,7 +233,7 @@ func (b *Batch) keepWill(w *will) bool {
 // connection, or zero.
 func (b *Batch) recordWill(w *will, f Fence) bool {
 	e, du := b.e, &b.e.durable
-	if du.store == nil || w.local || du.store.Err() != nil && du.uncommitted() >= maxUncommitted {
+	if du.store == nil || w.local || du.isOverrun() {
 		return false
 	}
 	x := &StoredSession{Number: du.sessions.Add(1), ClientID: w.clientID, Fence: f, Will: &StoredWill{Message: w.m, Author: w.info}}

@@ -88,7 +88,7 @@ func (sp *space) takeCensus() *census {
 			var group string
 			s.view(func(v sessionView) { h.footprint, group = v.footprint(), v.group() })
 			if !s.kind.has(isClient) {
-				c.groups = append(c.groups, &holderGroup{name: h.kind + " " + h.name, holders: []holder{h}})
+				c.groups = append(c.groups, &holderGroup{name: group, holders: []holder{h}})
 				continue
 			}
 			g := c.clientGroup(group)

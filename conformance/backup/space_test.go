@@ -38,9 +38,7 @@ func TestBroadcastsFitIntoTheirStore(t *testing.T) {
 		subscribeOffline(t, b.Address(), fmt.Sprint("device", i), "news")
 	}
 	payloads := publishMany(t, b, "news", messages, size)
-	if paged := b.Engine().Backlog().Stats().PagedOut; paged < clients*messages/2 {
-		t.Fatalf("only %d deliveries are on disk", paged)
-	}
+	testkit.Eventually(t, "half of the deliveries are on disk", func() bool { return b.Engine().Backlog().Stats().PagedOut >= clients*messages/2 })
 	inUse := func() int64 {
 		st, err := b.Engine().StoreStats()
 		testkit.Must(t, err)

@@ -140,7 +140,8 @@ cluster:
 soak:
 	conformance/soak.sh
 
-# soak-fleet runs 3,000 devices against three nodes behind HAProxy for two hours, with faults. SOAK_FLAGS are passed to the test.
+# soak-fleet runs 3,000 devices of two tenants against three nodes behind HAProxy for two hours, with faults, drains and rolling
+# restarts, while a third tenant fills its quota and the stores. SOAK_FLAGS are passed to the test.
 .PHONY: soak-fleet
 soak-fleet: setup
 	go test -tags integration -v -count=1 -timeout 0 ./conformance/fleet -duration 2h $(SOAK_FLAGS)

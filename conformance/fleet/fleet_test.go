@@ -8,42 +8,44 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
-	duration = flag.Duration("duration", 0, "how long the load runs; 0 skips the test")
-	devices  = flag.Int("devices", 3000, "number of devices")
-	program  = flag.String("program", "", "path of the Lacewing binary (default: build it from this source tree)")
-	logs     = flag.String("logs", "", "directory that keeps the logs of the nodes, and their heap profiles after the load")
-	seed     = flag.Uint64("seed", 1, "seed of the random choices")
+	duration  = flag.Duration("duration", 0, "how long the load runs; 0 skips the test")
+	devices   = flag.Int("devices", 3000, "number of devices in the modest tenants together")
+	program   = flag.String("program", "", "path of the Lacewing binary (default: build it from this source tree)")
+	logs      = flag.String("logs", "", "directory that keeps the logs of the nodes, and their heap profiles after the load")
+	floodRate = flag.Int("flood", 1024, "rate of the noisy tenant's messages, in KB per second; a short run needs more to fill the stores")
+	seed      = flag.Uint64("seed", 1, "seed of the random choices")
 )
 
 // patience is how long the cluster may take to recover from a fault, or to deliver its backlogs.
 const patience = 5 * time.Minute
 
-// run is one soak: the servers, the clients, and the ledger of what they must receive.
+// run is one soak: the servers, the tenants and the operator.
 type run struct {
 	*site
-	ledger     *load.Ledger
-	audiences  []*load.Audience
-	rows       *load.Audience // the table of the sink
-	deliverRow func(*wire.Packet)
-	begun      time.Time
-	random     *rand.Rand // for choices whose order depends on timing
+	modest   []*tenant
+	noisy    *neighbor
+	space    spaceWatch
+	operator *load.Ledger // has only the violations that concern no tenant
+	begun    time.Time
+	random   *rand.Rand // for choices whose order depends on timing
 
-	publishers  []*load.Publisher
-	subscribers []*load.Subscriber
-	publishing  sync.WaitGroup
-	clients     sync.WaitGroup
-	disconnect  context.CancelFunc // ends all clients
+	clients sync.WaitGroup
+
+	// Only the goroutine of the test uses these.
+	drains, drainsWithoutRoom, rollingRestarts, streamMoves int
+	calmWithFlood, calmWithoutFlood                         period
 
 	loaded   context.Context // ends with the load
 	endLoad  context.CancelFunc
@@ -52,6 +54,8 @@ type run struct {
 	backups  atomic.Int64
 }
 
+type period struct{ from, to time.Time }
+
 func TestFleet(t *testing.T) {
 	if *duration == 0 {
 		t.Skip(`it takes hours; run it with "make soak-fleet"`)
@@ -59,7 +63,11 @@ func TestFleet(t *testing.T) {
 	if *logs != "" {
 		testkit.Must(t, os.MkdirAll(*logs, 0o700))
 	}
-	r := &run{site: newSite(t), ledger: load.NewLedger(), random: testkit.Random(*seed)}
+	r := &run{site: newSite(t), operator: load.NewLedger(), random: testkit.Random(*seed)}
+	r.noisy, r.space.blamed = r.newNeighbor(), map[string]bool{}
+	for _, name := range modestTenants {
+		r.modest = append(r.modest, r.newTenant(name))
+	}
 	r.loaded, r.endLoad = context.WithCancel(t.Context())
 	t.Cleanup(func() {
 		r.endLoad()
@@ -70,27 +78,43 @@ func TestFleet(t *testing.T) {
 	r.begun = time.Now()
 	idle := r.sample("idle")
 
-	r.startClients()
+	connected, disconnect := context.WithCancel(t.Context())
+	defer disconnect()
+	r.noisy.startListener(connected)
+	for _, m := range r.modest {
+		m.startClients(connected)
+	}
 	r.begun = time.Now()
+	r.every(2*time.Second, r.watchSpace)
 	r.every(time.Second, r.pollAPI)
 	r.every(*duration/10, r.backUp)
 	r.injectFaults()
 	r.endLoad()
 	r.chores.Wait()
+	r.checkSpace()
 
-	for _, p := range r.publishers {
-		p.Drain()
+	for _, m := range r.modest {
+		for _, p := range m.publishers {
+			p.Drain()
+		}
 	}
-	time.Sleep(sensorPause) // a publisher notices that only after its pause
-	r.ledger.Drain(r.publishers, &r.publishing)
-	r.checkDeliveries()
+	time.Sleep(sensorPause()) // a publisher notices that only after its pause
+	for _, m := range r.modest {
+		m.ledger.Drain(m.publishers, &m.publishing)
+		m.checkDeliveries()
+	}
 	r.sample("drained")
-	r.removeFleet()
+	disconnect()
+	r.clients.Wait()
+	for _, m := range r.modest {
+		m.removeFleet()
+	}
+	testkit.Must(t, r.nodes[0].ctl("tenants", "delete", noisyTenant))
 	r.checkReleased(idle)
 	r.checkStores()
 }
 
-// checkStores stops all nodes and checks their stores, including that of the first node, which no fault has stopped.
+// checkStores stops all nodes and checks their stores, including that of the first node, which has run the longest.
 func (r *run) checkStores() {
 	r.faults.Add(1) // the last nodes lose their quorum, and may log that
 	for _, n := range r.nodes {
@@ -104,60 +128,6 @@ func (r *run) checkStore(n *node) {
 	if err := n.ctl("store", "check"); err != nil {
 		r.t.Error(err)
 	}
-}
-
-// injectFaults lets the load run for its duration, in 24 steps with one sample each. The first node is spared, so that its figures
-// show a whole run. The last steps are calm.
-func (r *run) injectFaults() {
-	faults := []struct {
-		name string
-		do   func(*node)
-	}{
-		{"restart", func(n *node) {
-			testkit.Must(r.t, n.Process.Stop())
-			r.checkStore(n)
-		}},
-		{"kill", func(n *node) {
-			n.Process.Kill()
-			r.checkStore(n)
-		}},
-		{"wipe", func(n *node) {
-			n.Process.Kill()
-			testkit.Must(r.t, os.RemoveAll(n.Dir))
-		}},
-	}
-	random := rand.New(rand.NewPCG(*seed, 0))
-	var samples []usage
-	for step := range 24 {
-		switch step {
-		case 10:
-			r.logf("the database stops")
-			r.databaseDown.Store(true)
-			r.database.Stop()
-		case 12:
-			r.logf("the database starts")
-			r.database.Start()
-		case 13:
-			r.databaseDown.Store(false)
-		}
-		if step >= 2 && step < 20 {
-			f, n := faults[step%len(faults)], r.nodes[1+random.IntN(2)]
-			downtime := time.Duration(random.Int64N(int64(*duration / 200)))
-			r.logf("%s %s, and start it after %v", f.name, n.Name, downtime.Round(time.Second))
-			r.faults.Add(1)
-			f.do(n)
-			time.Sleep(downtime)
-			n.start()
-			r.awaitHealthy()
-			r.faults.Add(1)
-		}
-		time.Sleep(time.Until(r.begun.Add(*duration * time.Duration(step+1) / 24)))
-		samples = append(samples, r.sample("load")[0])
-		if r.ledger.Verdict() != "" && !r.t.Failed() {
-			r.t.Errorf("first violations:\n%s", r.ledger.Verdict()) // the run goes on, because it may find more
-		}
-	}
-	r.checkLevel(samples[:12], samples[12:])
 }
 
 // upTo returns a random duration below d.
@@ -189,7 +159,7 @@ func (r *run) attempt(successes *atomic.Int64, task func(*node) error) {
 	case err == nil:
 		successes.Add(1)
 	case before%2 == 0 && r.faults.Load() == before:
-		r.ledger.Broken("without a fault: %v", err)
+		r.operator.Broken("without a fault: %v", err)
 	}
 }
 
@@ -217,13 +187,61 @@ func (r *run) logf(format string, args ...any) {
 	r.t.Logf("%s %8v  %s", time.Now().UTC().Format(time.TimeOnly), time.Since(r.begun).Round(time.Second), fmt.Sprintf(format, args...))
 }
 
+// verdict returns the violations so far, or "".
+func (r *run) verdict() string {
+	var all []string
+	add := func(name string, l *load.Ledger) {
+		if text := l.Verdict(); text != "" {
+			all = append(all, name+":\n"+text)
+		}
+	}
+	for _, m := range r.modest {
+		add("tenant "+m.name, m.ledger)
+	}
+	add("tenant "+noisyTenant, r.noisy.ledger)
+	add("operator", r.operator)
+	return strings.Join(all, "\n")
+}
+
+// counts returns the acknowledged messages and the checked deliveries of the modest tenants.
+func (r *run) counts() (acked, arrived int) {
+	for _, m := range r.modest {
+		a, b := m.ledger.Counts()
+		acked, arrived = acked+a, arrived+b
+	}
+	return acked, arrived
+}
+
+// describeLatency describes how long the modest tenants waited for acknowledgments in a period.
+func (r *run) describeLatency(p period) string {
+	var times []time.Duration
+	for _, m := range r.modest {
+		times = append(times, m.ledger.AckTimes(p.from, p.to)...)
+	}
+	if len(times) == 0 {
+		return "not measured"
+	}
+	slices.Sort(times)
+	percentile := func(n int) time.Duration { return times[len(times)*n/100].Round(100 * time.Microsecond) }
+	return fmt.Sprintf("p50 %v and p99 %v of %d", percentile(50), percentile(99), len(times))
+}
+
 // report prints the counts of the run, and fails the test for each violation.
 func (r *run) report() {
-	acked, arrived := r.ledger.Counts()
-	r.logf("%d messages acknowledged, %d deliveries checked, %d node faults, %d API requests, %d backups",
-		acked, arrived, r.faults.Load()/2, r.requests.Load(), r.backups.Load())
 	r.checkLogs()
-	if verdict := r.ledger.Verdict(); verdict != "" {
+	if verdict := r.verdict(); verdict != "" {
 		r.t.Errorf("violations:\n%s", verdict)
 	}
+	sum := load.Faults{Foreign: r.noisy.ledger.Faults().Foreign}
+	for _, m := range r.modest {
+		f := m.ledger.Faults()
+		sum = load.Faults{Lost: sum.Lost + f.Lost, Refused: sum.Refused + f.Refused, Foreign: sum.Foreign + f.Foreign}
+	}
+	acked, arrived := r.counts()
+	r.logf("acknowledgments of the modest tenants in calm steps: %s with the flood, %s without",
+		r.describeLatency(r.calmWithFlood), r.describeLatency(r.calmWithoutFlood))
+	r.logf("modest tenants: %d messages acknowledged, %d deliveries checked, %d lost, %d refused; %d messages crossed tenants; "+
+		"noisy tenant: %v; %v; %d node faults, with %d rolling restarts and %d drains (%d lacked room at first), %d stream moves; "+
+		"%d API requests, %d backups", acked, arrived, sum.Lost, sum.Refused, sum.Foreign, r.noisy, &r.space,
+		r.faults.Load()/2, r.rollingRestarts, r.drains, r.drainsWithoutRoom, r.streamMoves, r.requests.Load(), r.backups.Load())
 }

@@ -97,7 +97,7 @@ func (n *node) otherDescriptors(proc string) (count int) {
 
 // sample logs and returns the usage of each node.
 func (r *run) sample(phase string) (all []usage) {
-	acked, _ := r.ledger.Counts()
+	acked, _ := r.counts()
 	for _, n := range r.nodes {
 		u := n.usage()
 		r.logf("%-8s %s: %v, %d messages", phase, n.Name, u, acked)

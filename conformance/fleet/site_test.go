@@ -3,7 +3,6 @@
 package fleet
 
 import (
-	"cmp"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,6 +25,20 @@ import (
 )
 
 const adminPassword = "a password of this suite"
+
+// storeSize is the limit of each node's store, in bytes. The flood can fill it within minutes.
+const storeSize = 128 << 20
+
+// noisyTenant floods the cluster. The modestTenants have the devices, and must not notice.
+const noisyTenant = "noisy"
+
+var modestTenants = []string{"acme", "bolt"}
+
+// storedPrefix returns the prefix under which the nodes store the topics of a tenant.
+func storedPrefix(tenant string) string { return "$tenant/" + tenant + "/" }
+
+// devicesPerTenant returns the number of devices in each modest tenant.
+func devicesPerTenant() int { return *devices / len(modestTenants) }
 
 // site is the server side of a fleet: three nodes behind HAProxy, PostgreSQL, and mosquitto as the remote end of a bridge.
 type site struct {
@@ -48,7 +62,8 @@ type node struct {
 	health string // the address of the management listener
 }
 
-// newSite starts the servers. The nodes have default settings, except for addresses, credentials and the features in use.
+// newSite starts the servers. The nodes have default settings, except for addresses, credentials, the size of the store and the
+// features in use.
 func newSite(t *testing.T) *site {
 	s := &site{t: t, dir: t.TempDir(), balancer: testkit.Address(t), remote: testkit.Address(t), database: servertest.PostgreSQL(t)}
 	s.database.Exec("CREATE TABLE readings (topic text, qos int, payload text)")
@@ -57,29 +72,52 @@ func newSite(t *testing.T) *site {
 	ca := testkit.NewCA(t)
 	certFile, keyFile := ca.Issue(t, testkit.LeafTemplate("broker")).Write(t, s.dir)
 	s.tls = &tls.Config{RootCAs: ca.Pool(), ServerName: "127.0.0.1"}
-	for _, base := range testkit.NewNodes(t, "n", 3) {
+	var sources, forwards []string
+	for _, tenant := range modestTenants {
+		sources = append(sources, `"`+storedPrefix(tenant)+`t/#"`)
+		forwards = append(forwards, storedPrefix(tenant)+bridged+"#")
+	}
+	for _, base := range newNodes(t) {
 		n := &node{site: s, Node: base, health: testkit.Address(t)}
-		n.Program, n.Client = cmp.Or(*program, n.Program), &http.Client{Timeout: time.Minute}
 		maps.Copy(n.Settings, map[string]string{
 			"management.listener.http": n.health, "dashboard.default_user.password": adminPassword,
 			"listener.tcp.external": "off", "listener.ssl.external": n.MQTT, "listener.ssl.external.proxy_protocol": "on",
 			"listener.ssl.external.certfile": certFile, "listener.ssl.external.keyfile": keyFile,
-			"mqtt.allow_anonymous": "false",
-			"plugins.loaded":       "dashboard,management,modules,recon,retainer,delayed_publish,bridge_mqtt,auth_username",
+			"mqtt.allow_anonymous": "false", "tenants.required": "on", "store.max_bytes": fmt.Sprint(storeSize),
+			"plugins.loaded": "dashboard,management,modules,recon,retainer,delayed_publish,bridge_mqtt,auth_username",
 
-			"rule.readings.sql": `SELECT topic, qos, payload FROM "t/#"`, "rule.readings.sink": "db",
+			"rule.readings.sql": "SELECT topic, qos, payload FROM " + strings.Join(sources, ", "), "rule.readings.sink": "db",
 			"sink.db.type": "postgresql", "sink.db.url": "postgres://root@" + s.database.Addr + "/mqtt",
 			"sink.db.sql":        "INSERT INTO readings VALUES (${topic}, ${qos}, ${payload})",
-			"bridge.hub.address": s.remote, "bridge.hub.forwards": bridged + "#",
-			"stream.readings.filters": "t/#", "stream.readings.max_size": "16MB",
+			"bridge.hub.address": s.remote, "bridge.hub.forwards": strings.Join(forwards, ","), "bridge.hub.mountpoint": remotePrefix,
 		})
+		for _, tenant := range modestTenants {
+			n.Settings["stream."+tenant+".filters"], n.Settings["stream."+tenant+".max_size"] = storedPrefix(tenant)+"t/#", "8MB"
+		}
 		s.nodes = append(s.nodes, n)
 		n.start()
 	}
 	s.awaitHealthy()
-	s.importUsers()
+	s.addTenants()
 	s.startBalancer()
 	return s
+}
+
+// newNodes returns the three nodes of a cluster. Unlike [testkit.NewNodes], it builds no program if the flag names one.
+func newNodes(t *testing.T) (nodes []*testkit.Node) {
+	path := *program
+	if path == "" {
+		path = testkit.Lacewing(t)
+	}
+	for i := range 3 {
+		nodes = append(nodes, &testkit.Node{
+			Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Dir: filepath.Join(t.TempDir(), "data"), Program: path,
+			MQTT: testkit.Address(t), HTTP: testkit.Address(t), Client: &http.Client{Timeout: time.Minute},
+			Settings: map[string]string{"node.cookie": "a cookie of this suite", "cluster.listen": testkit.Address(t)},
+		})
+	}
+	testkit.Seed(nodes, nodes)
+	return nodes
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
@@ -112,13 +150,13 @@ listen mqtt
     balance leastconn
     option httpchk GET /readyz
     default-server inter 1s fall 2 rise 2 on-marked-down shutdown-sessions
-`, *devices*2, s.balancer)
+`, *devices*2+100, s.balancer)
 	for i, n := range s.nodes {
 		_, port, _ := strings.Cut(n.health, ":")
 		text += fmt.Sprintf("    server n%d %s send-proxy-v2 check addr 127.0.0.1 port %s\n", i+1, n.MQTT, port)
 	}
 	testkit.Serve(s.t, exec.Command(testkit.Program(s.t, "haproxy"), "-db", "-f", s.write("haproxy.cfg", text)), func() error {
-		c, _, err := load.Connect(s.balancer, 5, load.Hello{ID: "probe", Login: s.login(0), Clean: true})
+		c, _, err := load.Connect(s.balancer, 5, load.Hello{ID: "probe", Login: s.login(noisyTenant, 0), Clean: true})
 		if err != nil {
 			return err
 		}
@@ -126,16 +164,24 @@ listen mqtt
 	})
 }
 
-// login returns the credentials of a device. Number 0 stands for the back end.
-func (s *site) login(device int) load.Login {
-	return load.Login{User: fmt.Sprint("user-", device), Password: fmt.Sprint("password-of-", device), TLS: s.tls}
+// login returns the credentials of a tenant's device. Number 0 stands for its back end.
+func (s *site) login(tenant string, device int) load.Login {
+	return load.Login{User: fmt.Sprint(tenant, ":user-", device), Password: fmt.Sprint("password-of-", tenant, device), TLS: s.tls}
 }
 
-func (s *site) importUsers() {
+// addTenants adds the tenants and their users.
+func (s *site) addTenants() {
 	lines := []string{"username,password"}
-	for i := range *devices + 1 {
-		lines = append(lines, s.login(i).User+","+s.login(i).Password)
+	add := func(tenant string, devices int, flags ...string) {
+		testkit.Must(s.t, s.nodes[0].ctl(append([]string{"tenants", "add", tenant}, flags...)...))
+		for i := range devices + 1 {
+			lines = append(lines, s.login(tenant, i).User+","+s.login(tenant, i).Password)
+		}
 	}
+	for _, tenant := range modestTenants {
+		add(tenant, devicesPerTenant())
+	}
+	add(noisyTenant, 0, "--max-storage", fmt.Sprint(firstQuota))
 	testkit.Must(s.t, s.nodes[0].ctl("users", "import", s.write("users.csv", strings.Join(lines, "\n"))))
 }
 
@@ -176,4 +222,16 @@ func (n *node) ctl(args ...string) error {
 		return fmt.Errorf("%s: ctl %s: %w: %s", n.Name, strings.Join(args, " "), err, out)
 	}
 	return nil
+}
+
+// metrics returns the node's metrics by name and labels, as they are exposed.
+func (n *node) metrics() (map[string]float64, error) {
+	text, err := n.Metrics()
+	values := map[string]float64{}
+	for line := range strings.Lines(text) {
+		if i := strings.LastIndexByte(line, ' '); i > 0 && line[0] != '#' && err == nil {
+			values[line[:i]], err = strconv.ParseFloat(strings.TrimSpace(line[i:]), 64)
+		}
+	}
+	return values, err
 }

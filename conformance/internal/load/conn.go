@@ -84,9 +84,6 @@ type Conn struct {
 	mu sync.Mutex // one writer at a time
 }
 
-// errRefused reports a CONNACK with a nonzero code.
-var errRefused = errors.New("connection refused")
-
 // Connect opens a connection and sends CONNECT. session is the Session Present flag of the CONNACK.
 func Connect(address string, v wire.Version, h Hello) (l *Conn, session bool, err error) {
 	return new(dialer).connect(address, v, h)
@@ -129,7 +126,7 @@ func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, sess
 	if err = l.Write(h.bytes(v)); err == nil {
 		var p *wire.Packet
 		if p, err = l.Want(wire.TypeConnack); err == nil && p.Code != 0 {
-			err = fmt.Errorf("%w: code 0x%02x", errRefused, p.Code)
+			err = fmt.Errorf("connection %w", codeError(p.Code))
 		} else if err == nil {
 			return l, p.Present, nil
 		}
@@ -191,6 +188,9 @@ func (l *Conn) Subscribe(filter string, qos byte) error {
 type codeError byte
 
 func (c codeError) Error() string { return fmt.Sprintf("refused with 0x%02x", byte(c)) }
+
+// IsOverQuota reports whether err says that the broker has refused a connection or a message with [CodeQuota].
+func IsOverQuota(err error) bool { return errors.Is(err, codeError(CodeQuota)) }
 
 // Publish sends a QoS 1 message and waits for the PUBACK. No other packet may be in flight on the connection. If the
 // PUBACK has a failure code, the error wraps a codeError.

@@ -16,6 +16,9 @@ import (
 // Ledger checks deliveries against acknowledgements. Publishers record each message and its acknowledgement, and
 // audiences record each delivery. A violated guarantee is recorded as a breach. A Ledger is safe for concurrent use.
 type Ledger struct {
+	// ForbidRefusals makes each refusal a breach. Set it before the ledger is used.
+	ForbidRefusals bool
+
 	mu       sync.Mutex
 	clock    int64 // logical clock that orders publications and subscription changes
 	streams  map[string]*Stream
@@ -23,7 +26,15 @@ type Ledger struct {
 	breached int // number of breaches, including the ones omitted from breaches
 	acked    int // messages acknowledged
 	arrived  int // messages that have reached an audience for the first time
+	faults   Faults
 	grown    chan struct{}
+}
+
+// Faults counts what has gone wrong for the clients of a ledger.
+type Faults struct {
+	Lost    int // messages that [Ledger.AwaitDeliveries] has given up on, once for each audience
+	Refused int // messages and connections
+	Foreign int // deliveries of messages that no publisher of this ledger has sent
 }
 
 // NewLedger returns an empty ledger.
@@ -51,9 +62,10 @@ type Stream struct {
 
 // sending is one message of a stream.
 type sending struct {
-	at      int64     // Ledger.clock when the message was first sent
-	time    time.Time // the time when it was first sent
-	due     time.Time // earliest delivery time of a delayed message or will
+	at      int64         // Ledger.clock when the message was first sent
+	time    time.Time     // the time when it was first sent
+	due     time.Time     // earliest delivery time of a delayed message or will
+	took    time.Duration // until the acknowledgement
 	acked   bool
 	refused bool // rejected with a reason code, so delivery is optional
 }
@@ -102,6 +114,35 @@ func (l *Ledger) Broken(format string, args ...any) {
 	l.breach(format, args...)
 }
 
+// Refuse records that the broker has refused a message or a connection.
+func (l *Ledger) Refuse(format string, args ...any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refuse(format, args...)
+}
+
+// refuse is Refuse with l.mu held.
+func (l *Ledger) refuse(format string, args ...any) {
+	l.faults.Refused++
+	if l.ForbidRefusals {
+		l.breach(format, args...)
+	}
+}
+
+// noteConnectError records the failed attempt of a client to connect, if a quota was the cause.
+func (l *Ledger) noteConnectError(clientID string, err error) {
+	if IsOverQuota(err) {
+		l.Refuse("%s: %v", clientID, err)
+	}
+}
+
+// Faults returns the counts so far.
+func (l *Ledger) Faults() Faults {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.faults
+}
+
 // Verdict returns the breaches, one per line, or "" if there are none.
 func (l *Ledger) Verdict() string {
 	l.mu.Lock()
@@ -144,6 +185,20 @@ func (l *Ledger) AckedSince(t time.Time) (n int) {
 	return n
 }
 
+// AckTimes returns how long the acknowledgements took for the messages that were first sent in a period.
+func (l *Ledger) AckTimes(from, to time.Time) (times []time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.streams {
+		for _, m := range s.sent {
+			if m.acked && m.time.After(from) && m.time.Before(to) {
+				times = append(times, m.took)
+			}
+		}
+	}
+	return times
+}
+
 // Stream creates a stream and adds it to the ledger.
 func (l *Ledger) Stream(name, topic string, qos byte, k Kind) *Stream {
 	l.mu.Lock()
@@ -170,12 +225,13 @@ func (l *Ledger) Ack(s *Stream, n int, refused bool) {
 	m := &s.sent[n]
 	if refused {
 		m.refused = true
+		l.refuse("message %s %d was refused", s.name, n)
 		return
 	}
 	if m.acked {
 		return
 	}
-	m.acked = true
+	m.acked, m.took = true, time.Since(m.time)
 	s.acked = max(s.acked, n+1)
 	l.acked++
 	close(l.grown)
@@ -211,6 +267,7 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	}
 	s := l.streams[name]
 	if s == nil || n >= len(s.sent) {
+		l.faults.Foreign++
 		l.breach("%s: message %s %d was never sent", a.Name, name, n)
 		return
 	}

@@ -25,6 +25,8 @@ type Publisher struct {
 	Place   *Place
 	Roam    func() string // if not nil, replaces Place; see Subscriber.Roam
 	Random  *rand.Rand
+	// Interrupted, if not nil, is called when a connection ends with an unacknowledged message, which is how MQTT 3 refuses one.
+	Interrupted func()
 
 	dialer dialer
 
@@ -141,6 +143,7 @@ func (p *Publisher) Resumed(t time.Time) bool {
 func (p *Publisher) session(ctx context.Context, address string) {
 	l, present, err := p.dialer.connect(address, p.Version, Hello{ID: p.ID, Login: p.Login})
 	if err != nil {
+		p.Ledger.noteConnectError(p.ID, err)
 		return
 	}
 	defer l.nc.Close()
@@ -155,7 +158,11 @@ func (p *Publisher) session(ctx context.Context, address string) {
 		p.mu.Lock()
 		p.link = nil
 		p.more.Broadcast()
+		unacknowledged := len(p.flight)
 		p.mu.Unlock()
+		if unacknowledged > 0 && p.Interrupted != nil && ctx.Err() == nil {
+			p.Interrupted()
+		}
 	}()
 	p.send(l)
 	l.nc.Close()

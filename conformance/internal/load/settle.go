@@ -40,7 +40,10 @@ func (l *Ledger) AwaitDeliveries(audiences []*Audience, t, deadline time.Time) {
 			}
 		}
 		if count > 0 {
-			l.Broken("%s: %d acknowledged messages are lost: %s", a.Name, count, strings.Join(texts, ", "))
+			l.mu.Lock()
+			l.faults.Lost += count
+			l.breach("%s: %d acknowledged messages are lost: %s", a.Name, count, strings.Join(texts, ", "))
+			l.mu.Unlock()
 		}
 	}
 }

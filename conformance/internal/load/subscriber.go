@@ -253,6 +253,7 @@ func (s *Subscriber) Run(ctx context.Context) {
 func (s *Subscriber) session(ctx context.Context, address string) {
 	l, present, err := s.dialer.connect(address, s.Version, Hello{ID: s.ID, Login: s.Login, Window: s.Window})
 	if err != nil {
+		s.Ledger.noteConnectError(s.ID, err)
 		again(ctx)
 		return
 	}

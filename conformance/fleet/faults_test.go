@@ -1,0 +1,203 @@
+//go:build linux && integration
+
+package fleet
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// The load runs in steps. Each step from firstFault to firstCalm begins with the next fault, unless earlier faults have used up its
+// time, as they do in a short run.
+const (
+	steps      = 24
+	firstFlood = 1
+	firstFault = 2
+	quotaRaise = 7 // from here on, the noisy tenant may fill the stores
+	firstCalm  = 20
+	firstQuiet = 22 // the flood has ended
+)
+
+// injectFaults lets the load run for its duration, with one sample in each step. The first node is stopped only by the first fault,
+// so that its figures show almost a whole run.
+func (r *run) injectFaults() {
+	random := rand.New(rand.NewPCG(*seed, 0))
+	var samples []usage
+	injected := 0
+	for step := range steps {
+		began := time.Now()
+		r.beginStep(step)
+		end := r.begun.Add(*duration * time.Duration(step+1) / steps)
+		if step >= firstCalm {
+			end = began.Add(*duration / steps)
+		} else if step >= firstFlood {
+			r.noisy.forgetSessions()
+		}
+		if step >= firstFault && step < firstCalm {
+			if began.After(end) {
+				r.logf("step %d has no fault, because its time has passed", step)
+				samples = append(samples, r.nodes[0].usage())
+				continue
+			}
+			r.injectFault(injected, random)
+			injected++
+		}
+		time.Sleep(time.Until(end))
+		samples = append(samples, r.sample("load")[0])
+		if r.verdict() != "" && !r.t.Failed() {
+			r.t.Errorf("first violations:\n%s", r.verdict()) // the run goes on, because it may find more
+		}
+	}
+	r.calmWithoutFlood.to = time.Now()
+	r.checkLevel(samples[:steps/2], samples[steps/2:])
+	if r.drains == 0 || r.rollingRestarts == 0 || r.streamMoves == 0 {
+		r.t.Error("the run lacks a drain, a rolling restart or a move of a stream; raise -duration")
+	}
+}
+
+// beginStep makes the changes that last for several steps.
+func (r *run) beginStep(step int) {
+	switch step {
+	case firstFlood:
+		r.logf("the flood begins")
+		r.noisy.startFlood()
+	case quotaRaise:
+		r.logf("the quota of the noisy tenant is raised")
+		r.space.raised.Store(true)
+		testkit.Must(r.t, r.nodes[0].ctl("tenants", "set", noisyTenant, "--max-storage", fmt.Sprint(storeSize)))
+	case 10:
+		r.logf("the database stops")
+		r.databaseDown.Store(true)
+		r.database.Stop()
+	case 12:
+		r.logf("the database starts")
+		r.database.Start()
+	case 13:
+		r.databaseDown.Store(false)
+	case firstCalm:
+		r.calmWithFlood.from = time.Now()
+	case firstQuiet:
+		r.logf("the flood ends")
+		r.noisy.endFlood()
+		r.calmWithFlood.to, r.calmWithoutFlood.from = time.Now(), time.Now()
+	}
+}
+
+// injectFault injects the fault with the given number, and waits until the cluster has recovered.
+func (r *run) injectFault(number int, random *rand.Rand) {
+	n, downtime := r.nodes[1+random.IntN(2)], time.Duration(random.Int64N(int64(*duration/200)))
+	switch number % 6 {
+	case 0:
+		nodes := r.nodes
+		if number > 0 {
+			nodes = nodes[1:]
+		}
+		for _, n := range nodes {
+			r.interrupt("rolling restart: stop", n, 0, r.stop)
+		}
+		r.rollingRestarts++
+	case 1, 5:
+		r.interrupt("kill", n, downtime, func(n *node) {
+			n.Process.Kill()
+			r.checkStore(n)
+		})
+	case 2:
+		r.interrupt("wipe", n, downtime, func(n *node) {
+			n.Process.Kill()
+			testkit.Must(r.t, os.RemoveAll(n.Dir))
+		})
+	case 3:
+		r.drain(slices.MaxFunc(r.nodes, func(a, b *node) int { return a.streams() - b.streams() }), downtime)
+	case 4:
+		r.interrupt("stop", n, downtime, r.stop)
+	}
+}
+
+// interrupt ends the process of a node, and starts another after the downtime.
+func (r *run) interrupt(name string, n *node, downtime time.Duration, end func(*node)) {
+	r.logf("%s %s, and start it after %v", name, n.Name, downtime.Round(time.Second))
+	r.faults.Add(1)
+	end(n)
+	time.Sleep(downtime)
+	n.start()
+	r.awaitHealthy()
+	r.faults.Add(1)
+}
+
+// stop shuts a node down gracefully, which moves its streams.
+func (r *run) stop(n *node) {
+	elsewhere := func() (count int) {
+		for _, other := range r.nodes {
+			if other != n {
+				count += other.streams()
+			}
+		}
+		return count
+	}
+	before := elsewhere()
+	testkit.Must(r.t, n.Process.Stop())
+	r.streamMoves += elsewhere() - before
+	r.checkStore(n)
+}
+
+// drain moves everything away from a node, and lets it accept clients again after the downtime. If the noisy tenant has left no
+// room on the other nodes, its queues are deleted, as the drain advises.
+func (r *run) drain(n *node, downtime time.Duration) {
+	began, streams, madeRoom := time.Now(), n.streams(), false
+	r.logf("drain %s with %d streams, and end that after %v", n.Name, streams, downtime.Round(time.Second))
+	r.faults.Add(1)
+	testkit.Must(r.t, n.Request("POST", "/api/node/cluster/drain", nil, nil))
+	for {
+		var status api.ClusterStatus
+		testkit.Must(r.t, n.Get("/api/node/cluster", &status))
+		d, note := status.Drain, ""
+		if d == nil {
+			r.t.Fatalf("the drain of %s has stopped", n.Name)
+		} else if d.Note != nil {
+			note = *d.Note
+		}
+		if d.Done {
+			r.logf("the drain took %v", time.Since(began).Round(time.Second))
+			r.drains++
+			r.streamMoves += streams
+			if left := n.streams(); left > 0 {
+				r.operator.Broken("%s still has %d streams after its drain", n.Name, left)
+			}
+			break
+		}
+		if time.Since(began) > patience {
+			r.operator.Broken("the drain of %s does not end: %d sessions and %d messages remain: %s", n.Name, d.Sessions, d.Messages, note)
+			break
+		}
+		if !madeRoom && r.space.raised.Load() && strings.Contains(note, "raise its store.max_bytes") {
+			r.logf("the sessions of the noisy tenant are deleted, because the drain says: %s", note)
+			r.noisy.deleteSessions()
+			madeRoom = true
+			r.drainsWithoutRoom++
+		}
+		time.Sleep(time.Second)
+	}
+	time.Sleep(downtime)
+	testkit.Must(r.t, n.Request("DELETE", "/api/node/cluster/drain", nil, nil))
+	r.awaitHealthy()
+	r.faults.Add(1)
+}
+
+// streams returns the number of streams whose home is the node.
+func (n *node) streams() (count int) {
+	values, err := n.metrics()
+	testkit.Must(n.t, err)
+	for name := range values {
+		if strings.HasPrefix(name, "lacewing_stream_messages{") {
+			count++
+		}
+	}
+	return count
+}

@@ -127,8 +127,39 @@ func (r *run) interrupt(name string, n *node, downtime time.Duration, end func(*
 	end(n)
 	time.Sleep(downtime)
 	n.start()
+	for began := time.Now(); time.Since(began) < patience && r.checkHealth() != nil; {
+		if time.Since(began) > roomWait() && r.hasAdoptedHome() && r.makeRoom("an adopted home is not empty yet") {
+			break
+		}
+		time.Sleep(time.Second)
+	}
 	r.awaitHealthy()
 	r.faults.Add(1)
+}
+
+// roomWait returns how long the operator watches a drain or an adoption before making room for it.
+func roomWait() time.Duration { return max(*duration/steps/4, 10*time.Second) }
+
+func (r *run) hasAdoptedHome() bool {
+	var status api.ClusterStatus
+	return r.nodes[0].Get("/api/node/cluster", &status) == nil && status.Replication != nil &&
+		slices.ContainsFunc(status.Replication.Homes, func(h api.Home) bool { return h.State == api.HomeAdopted })
+}
+
+// makeRoom deletes the queues of the noisy tenant if they fill a store, and reports whether it did. Such a store takes no long queue
+// from another node, so neither a drain nor an adoption may be able to end.
+func (r *run) makeRoom(reason string) bool {
+	isCrowded := func(n *node) bool {
+		values, err := n.metrics()
+		return err == nil && values["lacewing_store_live_bytes"] > storeSize/2
+	}
+	if !r.space.raised.Load() || !slices.ContainsFunc(r.nodes, isCrowded) {
+		return false
+	}
+	r.logf("the sessions of the noisy tenant are deleted: %s", reason)
+	r.noisy.deleteSessions()
+	r.cleanups++
+	return true
 }
 
 // stop shuts a node down gracefully, which moves its streams.
@@ -147,8 +178,7 @@ func (r *run) stop(n *node) {
 	r.checkStore(n)
 }
 
-// drain moves everything away from a node, and lets it accept clients again after the downtime. If the noisy tenant has left no
-// room on the other nodes, its queues are deleted, as the drain advises.
+// drain moves everything away from a node, and lets it accept clients again after the downtime.
 func (r *run) drain(n *node, downtime time.Duration) {
 	began, streams, madeRoom := time.Now(), n.streams(), false
 	r.logf("drain %s with %d streams, and end that after %v", n.Name, streams, downtime.Round(time.Second))
@@ -176,11 +206,9 @@ func (r *run) drain(n *node, downtime time.Duration) {
 			r.operator.Broken("the drain of %s does not end: %d sessions and %d messages remain: %s", n.Name, d.Sessions, d.Messages, note)
 			break
 		}
-		if !madeRoom && r.space.raised.Load() && strings.Contains(note, "raise its store.max_bytes") {
-			r.logf("the sessions of the noisy tenant are deleted, because the drain says: %s", note)
-			r.noisy.deleteSessions()
-			madeRoom = true
-			r.drainsWithoutRoom++
+		lacksRoom := strings.Contains(note, "raise its store.max_bytes") || strings.Contains(note, "nearly full")
+		if !madeRoom && lacksRoom && time.Since(began) > roomWait() {
+			madeRoom = r.makeRoom(note)
 		}
 		time.Sleep(time.Second)
 	}

@@ -44,8 +44,8 @@ type run struct {
 	clients sync.WaitGroup
 
 	// Only the goroutine of the test uses these.
-	drains, drainsWithoutRoom, rollingRestarts, streamMoves int
-	calmWithFlood, calmWithoutFlood                         period
+	drains, cleanups, rollingRestarts, streamMoves int
+	calmWithFlood, calmWithoutFlood                period
 
 	loaded   context.Context // ends with the load
 	endLoad  context.CancelFunc
@@ -241,7 +241,7 @@ func (r *run) report() {
 	r.logf("acknowledgments of the modest tenants in calm steps: %s with the flood, %s without",
 		r.describeLatency(r.calmWithFlood), r.describeLatency(r.calmWithoutFlood))
 	r.logf("modest tenants: %d messages acknowledged, %d deliveries checked, %d lost, %d refused; %d messages crossed tenants; "+
-		"noisy tenant: %v; %v; %d node faults, with %d rolling restarts and %d drains (%d lacked room at first), %d stream moves; "+
+		"noisy tenant: %v; %v; %d node faults, with %d rolling restarts and %d drains, %d stream moves, %d cleanups to make room; "+
 		"%d API requests, %d backups", acked, arrived, sum.Lost, sum.Refused, sum.Foreign, r.noisy, &r.space,
-		r.faults.Load()/2, r.rollingRestarts, r.drains, r.drainsWithoutRoom, r.streamMoves, r.requests.Load(), r.backups.Load())
+		r.faults.Load()/2, r.rollingRestarts, r.drains, r.streamMoves, r.cleanups, r.requests.Load(), r.backups.Load())
 }

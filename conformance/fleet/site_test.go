@@ -4,6 +4,7 @@ package fleet
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -187,20 +188,23 @@ func (s *site) addTenants() {
 
 // awaitHealthy waits for what an operator would wait for before the next node may stop.
 func (s *site) awaitHealthy() {
-	testkit.Must(s.t, testkit.Poll(s.t.Context(), patience, func() error {
-		for _, n := range s.nodes {
-			var status api.ClusterStatus
-			if err := n.Get("/api/node/cluster", &status); err != nil {
-				return err
-			}
-			r := status.Replication
-			if r == nil || !r.SafeToStop || r.Copies != len(s.nodes) || len(r.Homes) != len(s.nodes) ||
-				slices.ContainsFunc(r.Homes, func(h api.Home) bool { return h.State != api.HomeServing || h.UnderReplicated }) {
-				return fmt.Errorf("%s reports %+v", n.Name, r)
-			}
+	testkit.Must(s.t, testkit.Poll(s.t.Context(), patience, s.checkHealth))
+}
+
+func (s *site) checkHealth() error {
+	for _, n := range s.nodes {
+		var status api.ClusterStatus
+		if err := n.Get("/api/node/cluster", &status); err != nil {
+			return err
 		}
-		return nil
-	}))
+		r := status.Replication
+		if r == nil || !r.SafeToStop || r.Copies != len(s.nodes) || len(r.Homes) != len(s.nodes) ||
+			slices.ContainsFunc(r.Homes, func(h api.Home) bool { return h.State != api.HomeServing || h.UnderReplicated }) {
+			text, _ := json.Marshal(r) // it was just decoded
+			return fmt.Errorf("%s reports %s", n.Name, text)
+		}
+	}
+	return nil
 }
 
 // start starts the node's process, and does not wait for it.

@@ -127,7 +127,7 @@ func (r *run) checkReleased(idle []usage) {
 	}
 	for i, u := range r.sample("released") {
 		if n := r.nodes[i]; *logs != "" {
-			testkit.Must(r.t, n.ctl("vm", "profile", "heap", "-o", filepath.Join(*logs, filepath.Base(n.Dir)+"-heap.pprof")))
+			testkit.Must(r.t, n.ctl("vm", "profile", "heap", "-o", filepath.Join(*logs, n.Name+"-heap.pprof")))
 		}
 		if !u.within(idle[i]) {
 			r.t.Errorf("%s uses %v after the load, and used %v before", r.nodes[i].Name, u, idle[i])

@@ -47,6 +47,7 @@ type journal struct {
 	completed []*group // completed groups
 	size      int64    // bytes of the completed groups
 	pool      []*group
+	small     int               // how many of the latest groups were small; see journal_pool.go
 	open      []openPublication // sorted by message: a few for each publishing goroutine, and many during a restore
 	quiet     chan struct{}     // signaled when a publication ends; nil if nobody waits
 	closed    bool
@@ -87,6 +88,7 @@ func (j *journal) endRecord() engine.Position {
 
 func (j *journal) fresh() *group {
 	var g *group
+	j.dropLargeBuffers()
 	if n := len(j.pool); n > 0 {
 		g, j.pool = j.pool[n-1], j.pool[:n-1]
 	} else {
@@ -103,6 +105,7 @@ func (j *journal) fresh() *group {
 func (j *journal) take(list []*group) []*group {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	before := len(list)
 	list = append(list, j.completed...)
 	clear(j.completed)
 	j.completed, j.size = j.completed[:0], 0
@@ -110,6 +113,7 @@ func (j *journal) take(list []*group) []*group {
 		list = append(list, j.cur)
 		j.cur = nil
 	}
+	j.countSmall(list[before:])
 	return list
 }
 

@@ -125,3 +125,14 @@ func TestCertificateLoginWithoutVerificationPreventsTheStart(t *testing.T) {
 		t.Errorf("got %v, want a configuration error that names verify_peer", err)
 	}
 }
+
+func TestOfferedCipherSuitesAreLoggedByName(t *testing.T) {
+	n, log := startLogged(t, map[string]string{"listener.ssl.external": "127.0.0.1:0", "management.listener.https": "127.0.0.1:0"})
+	for listener, suite := range map[string]uint16{"mqtt:ssl external": tls.TLS_RSA_WITH_RC4_128_SHA, "https management": tls.TLS_ECDHE_ECDSA_WITH_RC4_128_SHA} {
+		if c, err := tls.Dial("tcp", n.Addr(listener), &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}}); err == nil {
+			c.Close()
+			t.Fatalf("%s accepts RC4", listener)
+		}
+		wantLines(t, log, "client offered: "+tls.CipherSuiteName(suite))
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/tlsnames"
 )
 
 var errAccess = errors.New("address is not allowed by the access rules")
@@ -324,7 +325,7 @@ func (l *Listener) refused(peer netip.AddrPort, err error) {
 		if kind == ErrProxyHeader {
 			err = fmt.Errorf("%w (with proxy_protocol on, every connection must begin with a PROXY header)", err)
 		}
-		l.d.log.Warn("connection refused", "listener", l.options().Name, "peer", peer, "err", err, loglimit.Key, suppressed)
+		l.d.log.Warn("connection refused", "listener", l.options().Name, "peer", peer, "err", tlsnames.Expand(err.Error()), loglimit.Key, suppressed)
 	}
 }
 

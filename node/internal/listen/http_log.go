@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/tlsnames"
 )
 
 // httpErrorLog is the error log of an HTTP server, which reports failed TLS handshakes nowhere else.
@@ -22,7 +23,7 @@ func (l *httpErrorLog) Write(p []byte) (int, error) {
 	healthCheck := cause == "EOF" || strings.HasSuffix(cause, "connection reset by peer")
 	if handshake && !healthCheck {
 		if suppressed, ok := l.handshakes.Allow(time.Minute); ok {
-			l.log.Warn("TLS handshake failed", "peer", peer, "err", cause, loglimit.Key, suppressed)
+			l.log.Warn("TLS handshake failed", "peer", peer, "err", tlsnames.Expand(cause), loglimit.Key, suppressed)
 			return len(p), nil
 		}
 	}

@@ -49,7 +49,7 @@ func describeCertificates(c certs.InUse) api.ServerCertificate {
 	}
 	sum := sha256.Sum256(leaf.Raw)
 	return api.ServerCertificate{
-		Subject: subject, Issuer: leaf.Issuer.String(), Names: names, NotBefore: leaf.NotBefore, NotAfter: c.Expiry(),
+		Subject: subject, Issuer: leaf.Issuer.String(), Names: names, NotBefore: leaf.NotBefore, NotAfter: c.FirstToExpire().NotAfter,
 		SelfSigned: bytes.Equal(leaf.RawSubject, leaf.RawIssuer), Fingerprint: hex.EncodeToString(sum[:]),
 	}
 }

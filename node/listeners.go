@@ -1,8 +1,8 @@
 package node
 
 import (
+	"crypto/x509"
 	"errors"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
@@ -64,13 +64,13 @@ func (n *Node) certificates() []certs.InUse {
 	return all
 }
 
-// certificateExpiries returns the expiry time of each listener's certificate.
-func (n *Node) certificateExpiries() map[string]time.Time {
-	expiries := map[string]time.Time{}
+// certificatesToExpire returns the certificate of each listener that expires first.
+func (n *Node) certificatesToExpire() map[string]*x509.Certificate {
+	first := map[string]*x509.Certificate{}
 	for _, c := range n.certificates() {
-		expiries[c.Listener] = c.Expiry()
+		first[c.Listener] = c.FirstToExpire()
 	}
-	return expiries
+	return first
 }
 
 // ReloadCertificates reloads the certificates of all TLS listeners and of the cluster port. New handshakes use them.

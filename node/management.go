@@ -91,7 +91,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 	s.Backfills = connectors.NewBackfills(s.Rules)
 	s.Monitor = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
-		Certificates: n.certificateExpiries, RenewsItself: n.renewsItself,
+		Certificates: n.certificatesToExpire, RenewsItself: n.renewsItself,
 		Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,
 		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()),
 	}, c)

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -281,37 +282,48 @@ func (m *Monitor) certificates(now time.Time) (found []api.Trouble) {
 	if m.o.Certificates == nil {
 		return nil
 	}
-	stale := now.Sub(m.certExpiryAt) >= time.Minute
-	for _, end := range m.certExpiry {
-		stale = stale || end.After(m.certExpiryAt) && !end.After(now) // it may have been renewed since
+	stale := now.Sub(m.certsAt) >= time.Minute
+	for _, c := range m.certs {
+		stale = stale || c.NotAfter.After(m.certsAt) && !c.NotAfter.After(now) // it may have been renewed since
 	}
 	if stale {
-		m.certExpiry, m.certExpiryAt = m.o.Certificates(), now
+		m.certs, m.certsAt = m.o.Certificates(), now
 	}
-	users := map[time.Time][]string{} // listeners that share a certificate
-	for listener, end := range m.certExpiry {
-		if end.After(now) && m.o.RenewsItself != nil && m.o.RenewsItself(listener) {
+	users := map[string][]string{} // listeners that share a certificate
+	for listener, c := range m.certs {
+		if c.NotAfter.After(now) && m.o.RenewsItself != nil && m.o.RenewsItself(listener) {
 			continue // it may be short-lived, and a failed renewal has its own alarm
 		}
-		users[end] = append(users[end], listener)
+		users[string(c.Raw)] = append(users[string(c.Raw)], listener)
 	}
-	for end, listeners := range users {
-		left := end.Sub(now)
+	for _, listeners := range users {
+		c := m.certs[listeners[0]]
+		left := c.NotAfter.Sub(now)
 		if left >= certificateWarning {
 			continue
 		}
 		slices.Sort(listeners)
-		name := strings.Join(listeners, ", ")
+		name, date := strings.Join(listeners, ", "), c.NotAfter.UTC().Format(time.DateOnly)
 		t := api.Trouble{
 			Kind: api.TroubleKindCertificateEnds, Severity: api.Warning, Name: &name, Figures: numbers{"days": max(left.Hours()/24, 0)},
-			Message: "The certificate expires on " + end.UTC().Format(time.DateOnly) + ". After that, clients that verify it cannot connect.",
+			Message: nameCertificate(c) + " expires on " + date + ". After that, clients that verify it cannot connect.",
 		}
 		if left <= 0 {
-			t.Severity, t.Message = api.Critical, "The certificate expired on "+end.UTC().Format(time.DateOnly)+". Clients that verify it cannot connect."
+			t.Severity, t.Message = api.Critical, nameCertificate(c)+" expired on "+date+". Clients that verify it cannot connect."
 		}
 		found = append(found, t)
 	}
 	return found
+}
+
+// nameCertificate returns the beginning of a sentence about c. It includes the key type, because a listener may have an RSA and an
+// ECDSA certificate for the same name.
+func nameCertificate(c *x509.Certificate) string {
+	name := c.Subject.CommonName
+	if name == "" && len(c.DNSNames) > 0 {
+		name = c.DNSNames[0]
+	}
+	return fmt.Sprintf("The %v certificate %q", c.PublicKeyAlgorithm, cmp.Or(name, c.Subject.String(), "serial number "+c.SerialNumber.Text(16)))
 }
 
 // floods returns the topics that, in this round and the previous one, carried at least half of all traffic and were

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"crypto/x509"
 	"testing"
 	"time"
 )
@@ -9,7 +10,7 @@ func TestRenewedCertificateAlertsOnlyWhenExpired(t *testing.T) {
 	now := time.Now()
 	end := now.Add(10 * time.Second)
 	m := &Monitor{o: Options{
-		Certificates: func() map[string]time.Time { return map[string]time.Time{"a": end} },
+		Certificates: func() map[string]*x509.Certificate { return map[string]*x509.Certificate{"a": {NotAfter: end}} },
 		RenewsItself: func(string) bool { return true },
 	}}
 	if got := m.certificates(now); len(got) > 0 {

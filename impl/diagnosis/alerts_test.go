@@ -2,6 +2,8 @@ package diagnosis
 
 import (
 	"context"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -264,8 +266,8 @@ func TestEachTrouble(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.e.AddAuthorizer("internal", -1, rules)
-	ends := map[string]time.Time{}
-	w.m.o.Certificates = func() map[string]time.Time { return ends }
+	var ends map[string]*x509.Certificate
+	w.m.o.Certificates = func() map[string]*x509.Certificate { return ends }
 	alarm := func(id string) (wrong, mend func()) {
 		return func() { w.e.Alarms().Raise(engine.Alarm{ID: id, Severity: "error", Title: "Title"}) }, func() { w.e.Alarms().Clear(id) }
 	}
@@ -299,7 +301,7 @@ func TestEachTrouble(t *testing.T) {
 		{"refused_topics fromsecret", func() { publish("secret", 1) }, func() {}},
 		{"certificate_ends mqtt:ssl a, mqtt:wss b", func() {
 			soon := w.Now().Truncate(24 * time.Hour).Add(5 * 24 * time.Hour)
-			ends = map[string]time.Time{"mqtt:wss b": soon, "mqtt:ssl a": soon, "http": soon.Add(time.Hour * 1000)}
+			ends = map[string]*x509.Certificate{"mqtt:wss b": {NotAfter: soon}, "mqtt:ssl a": {NotAfter: soon}, "http": {Raw: []byte{1}, NotAfter: soon.Add(time.Hour * 1000)}}
 		}, func() { ends = nil }},
 		{"disk_full", fails(fmt.Errorf("%w: 5 bytes", engine.ErrStoreFull)), works},
 		{"disk_fault", fails(errors.New("input/output error")), works},
@@ -369,5 +371,30 @@ func TestEachFailingSinkHasItsOwnAlert(t *testing.T) {
 	}
 	if all := w.round(); len(all) != 2 || causeOf(all[0]) == causeOf(all[1]) {
 		t.Errorf("got %+v, want two alerts that are not merged", all)
+	}
+}
+
+func TestAlertNamesTheCertificate(t *testing.T) {
+	now := time.Date(2026, time.March, 1, 0, 0, 0, 0, time.UTC)
+	m := &Monitor{}
+	m.o.Certificates = func() map[string]*x509.Certificate {
+		return map[string]*x509.Certificate{
+			"a": {Raw: []byte{1}, NotAfter: now.AddDate(0, 0, 1), PublicKeyAlgorithm: x509.RSA, Subject: pkix.Name{CommonName: "a.example"}},
+			"b": {Raw: []byte{2}, NotAfter: now.AddDate(0, 0, 1), PublicKeyAlgorithm: x509.ECDSA, DNSNames: []string{"b.example"}},
+			"c": {Raw: []byte{3}, NotAfter: now, PublicKeyAlgorithm: x509.ECDSA, Subject: pkix.Name{Organization: []string{"Plant"}}},
+		}
+	}
+	got := map[string]string{}
+	for _, alert := range m.certificates(now) {
+		got[*alert.Name] = alert.Message
+	}
+	for listener, want := range map[string]string{
+		"a": `The RSA certificate "a.example" expires on 2026-03-02.`,
+		"b": `The ECDSA certificate "b.example" expires on 2026-03-02.`,
+		"c": `The ECDSA certificate "O=Plant" expired on 2026-03-01.`,
+	} {
+		if !strings.HasPrefix(got[listener], want) {
+			t.Errorf("%s: got %q, want %q", listener, got[listener], want)
+		}
 	}
 }

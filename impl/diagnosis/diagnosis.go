@@ -8,6 +8,7 @@ package diagnosis
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -32,9 +33,9 @@ type Options struct {
 	Now    func() time.Time
 	// Machine reads the process's CPU and memory usage. One goroutine calls it every ten seconds. It may be nil.
 	Machine func() Machine
-	// Certificates returns the certificate expiry time of each TLS listener, by listener name. It must be cheap and
-	// safe for concurrent use. It may be nil.
-	Certificates func() map[string]time.Time
+	// Certificates returns the certificate of each TLS listener that expires first, by listener name. It must be cheap
+	// and safe for concurrent use. It may be nil.
+	Certificates func() map[string]*x509.Certificate
 	// RenewsItself reports whether the certificate of a listener is renewed automatically. It may be nil.
 	RenewsItself func(listener string) bool
 	// Endpoints returns the node's open client listeners.

@@ -59,7 +59,10 @@ func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
 		g.Alerts.add(string(t.Kind), string(t.Severity), 1)
 	}
 	if m.o.Certificates != nil {
-		g.Certificates = m.o.Certificates()
+		g.Certificates = map[string]time.Time{}
+		for listener, c := range m.o.Certificates() {
+			g.Certificates[listener] = c.NotAfter
+		}
 	}
 	return g, nil
 }

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"hash/maphash"
 	"slices"
 	"strings"
@@ -79,11 +80,11 @@ type sampler struct {
 	starting atomic.Pointer[chan struct{}]
 
 	// Used only by the sampling goroutine.
-	rows         [stepClients]engine.Vitals
-	known        map[string]trackedAlert // alerts of the previous round
-	knownOffset  int64                   // the clock offset of the times in known
-	certExpiry   map[string]time.Time    // by listener name
-	certExpiryAt time.Time               // when certExpiry was read
+	rows        [stepClients]engine.Vitals
+	known       map[string]trackedAlert      // alerts of the previous round
+	knownOffset int64                        // the clock offset of the times in known
+	certs       map[string]*x509.Certificate // by listener name
+	certsAt     time.Time                    // when certs was read
 
 	begun    time.Time
 	activity activity

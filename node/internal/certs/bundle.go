@@ -2,11 +2,11 @@ package certs
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
@@ -97,8 +97,8 @@ type InUse struct {
 	Reload   func() error // its error names the listener
 }
 
-// Expiry returns when the first of the certificates expires. It examines the loaded certificates and not the file,
+// FirstToExpire returns the certificate that expires first. It examines the loaded certificates and not the file,
 // because a renewal that was rejected or never reloaded would otherwise hide the expiry.
-func (c InUse) Expiry() time.Time {
-	return slices.MinFunc(c.Config.Certificates, func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }).Leaf.NotAfter
+func (c InUse) FirstToExpire() *x509.Certificate {
+	return slices.MinFunc(c.Config.Certificates, func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }).Leaf
 }

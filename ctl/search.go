@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -218,10 +219,7 @@ func (s *session) sessionsDelete() *cobra.Command {
 		if len(args) > 0 {
 			err := apiclient.Do(s.Control.DropSession(cmd.Context(), apiclient.Segment(args[0])))
 			if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound { // another node may have it
-				action := lacewing.ClientAction{Action: lacewing.EndSession, ClientIds: &args, Expected: 1}
-				if out, failure := apiclient.Fetch[lacewing.ClientActionDone](s.Lacewing.ActOnClients(cmd.Context(), action)); failure == nil && out.Value.Done == 1 {
-					err = nil
-				}
+				err = s.deleteRemoteSession(cmd.Context(), args[0])
 			}
 			if err != nil {
 				return err
@@ -232,6 +230,24 @@ func (s *session) sessionsDelete() *cobra.Command {
 	})
 	m.flags(c)
 	return withAliases(c, "del", "drop")
+}
+
+// deleteRemoteSession deletes a session on whichever node has it.
+func (s *session) deleteRemoteSession(ctx context.Context, id string) error {
+	resp, err := s.Lacewing.ActOnClients(ctx, lacewing.ClientAction{Action: lacewing.EndSession, ClientIds: &[]string{id}, Expected: 1})
+	out, err := apiclient.Fetch[lacewing.ClientActionDone](resp, err)
+	switch r := apiclient.Refused(err); {
+	case r != nil && r.Reason == lacewing.CodeCountMismatch:
+		if absent := resp.Header.Get("X-Cluster-Partial"); absent != "" {
+			return fmt.Errorf("cannot delete the session of client %s: no response from %s, which may have it", id, absent)
+		}
+		return fmt.Errorf("no node has a session for client %s", id)
+	case err != nil:
+		return fmt.Errorf("cannot delete the session of client %s: %w", id, err)
+	case out.Value.Done == 0:
+		return fmt.Errorf("cannot delete the session of client %s: it has just moved or ended, or its node stopped responding; try again", id)
+	}
+	return nil
 }
 
 func (s *session) subscriptionsSearch() *cobra.Command {

@@ -399,13 +399,32 @@ func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 		if seen[now.config] == nil {
 			seen[now.config] = changedPlugins(now.config, to)
 		}
-		if seen[now.config][name] {
-			if err := s.apply(ctx, e, now.config, to); err != nil {
-				errs = append(errs, err)
-			}
+		if !seen[now.config][name] {
+			continue
+		}
+		if key := PublicSecretKey(to.Table(), name); key == "" || !hasDefaultSecret(to, key) || hasDefaultSecret(now.config, key) {
+			errs = append(errs, s.apply(ctx, e, now.config, to))
+		} else if s.shouldRun(e, parseLoadedList(to.LoadedPlugins())) { // otherwise Sync is about to stop it
+			errs = append(errs, named(name, fmt.Errorf("%s would return to its publicly known default, so anyone could log in; set your own secret in the configuration file, or unload the plugin first", key)))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// PublicSecretKey returns the key of the plugin's secret that has a publicly known default, or "" if it has none.
+func PublicSecretKey(table *config.Table, plugin string) string {
+	for _, k := range table.Keys() {
+		if k.Plugin == plugin && k.Sole && k.Type == config.SecretT && k.Default != "" {
+			return k.Name
+		}
+	}
+	return ""
+}
+
+// hasDefaultSecret reports whether the default of a secret is in effect.
+func hasDefaultSecret(cfg *config.Config, key string) bool {
+	origin, _ := cfg.Origin(key)
+	return origin == config.OriginDefault && cfg.Secret(key).Reveal() != ""
 }
 
 // changedPlugins returns the plugins whose keys differ between two configurations.

@@ -62,11 +62,11 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string) (ou
 	case (key == "") == (plugin == ""):
 		return out, admin.Fail(admin.BadParam, "give either key or plugin")
 	case plugin != "":
-		subject = "plugin " + plugin
-		steps, err = s.stepsToUnset(scopes, "", plugins.BareName(plugin))
+		subject, plugin = "plugin "+plugin, plugins.BareName(plugin)
+		steps, err = s.stepsToUnset(scopes, "", plugin)
 	case known:
-		key = canonical
-		steps, err = s.stepsToUnset(scopes, key, k.Plugin)
+		key, plugin = canonical, k.Plugin
+		steps, err = s.stepsToUnset(scopes, key, plugin)
 	default: // it may have been stored by another release
 		if steps, err = s.stepsToUnset(scopes, key, ""); len(steps) == 0 {
 			return out, admin.Fail(admin.BadParam, "unknown key "+key)
@@ -91,7 +91,7 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string) (ou
 		}
 	}
 	audit.Change(ctx, before, nil)
-	if out.PendingNodes, err = s.applySteps(ctx, nodes, steps); err != nil {
+	if out.PendingNodes, err = s.applySteps(ctx, nodes, steps, plugins.PublicSecretKey(s.cluster.Config().Table(), plugin)); err != nil {
 		return out, err
 	}
 	out.Values = []api.NodeValue{}
@@ -140,8 +140,9 @@ func (s *Service) stepsToUnset(scopes []string, key, plugin string) (steps []sto
 }
 
 // applySteps makes the writes and reconfigures the nodes, or reverts everything. It returns the nodes that did not
-// respond.
-func (s *Service) applySteps(ctx context.Context, nodes []admin.Node, steps []storeStep) (pending []string, err error) {
+// respond. If the writes could expose the public default of secretKey, all nodes must respond, because only a running node
+// can reject that.
+func (s *Service) applySteps(ctx context.Context, nodes []admin.Node, steps []storeStep, secretKey string) (pending []string, err error) {
 	reconfigure := func(ctx context.Context, n admin.Node) (struct{}, error) { return struct{}{}, n.Reconfigure(ctx) }
 	revert := func(cause error, done []storeStep) error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.ChangeTimeout)
@@ -164,6 +165,8 @@ func (s *Service) applySteps(ctx context.Context, nodes []admin.Node, steps []st
 	for i, n := range nodes {
 		if admin.KindOf(errs[i]) == admin.ConfigRefused {
 			return nil, revert(admin.Fail(admin.ConfigRefused, fmt.Sprintf("the runtime value stays, because node %s rejects the configuration without it: %v", n.Name(), errs[i])), steps)
+		} else if errs[i] != nil && secretKey != "" {
+			return nil, revert(admin.Fail(admin.ConfigRefused, fmt.Sprintf("the runtime value stays, because node %s does not respond, and might start with the publicly known default of %s", n.Name(), secretKey)), steps)
 		} else if errs[i] != nil {
 			pending = append(pending, n.Name())
 		}

@@ -833,6 +833,10 @@ paths:
           in: query
           description: The maximum number of intervals. An interval is a whole number of milliseconds.
           schema: {type: integer, minimum: 1, maximum: 2000, default: 200}
+        - name: topics
+          in: query
+          description: Also returns a separate series for each of up to this many topics. Those with the newest values are chosen.
+          schema: {type: integer, minimum: 1, maximum: 8}
       responses:
         '200':
           description: The series.
@@ -3437,12 +3441,21 @@ components:
         until: {type: string, format: date-time, description: 'The end of the period, exclusive.'}
         interval_ms: {type: integer, format: int64, description: The length of an interval.}
         points: {type: array, items: {$ref: '#/components/schemas/StreamPoint'}, description: 'The intervals that have values, oldest first.'}
+        topics: {type: array, items: {$ref: '#/components/schemas/TopicSeries'}, description: 'If `topics` was requested: the series of single topics, sorted by topic.'}
+        more_topics: {type: boolean, description: More topics have values than were requested. Only `points` includes those values.}
         skipped: {type: integer, format: int64, description: Matching messages that have no number in the field.}
         truncated: {type: boolean, description: 'The time ran out, so the oldest part of the period is missing.'}
         reached: {type: string, format: date-time, description: 'If `truncated` is set: the time of the oldest matching message that was read. Pass it as `until` to get the rest.'}
       example:
         {since: '2026-12-26T07:00:00Z', until: '2026-12-26T08:00:00Z', interval_ms: 18000, skipped: 0, truncated: false,
          points: [{at: '2026-12-26T07:00:00Z', count: 18, min: 21, max: 22.5, avg: 21.5}]}
+
+    TopicSeries:
+      type: object
+      required: [topic, points]
+      properties:
+        topic: {type: string}
+        points: {type: array, items: {$ref: '#/components/schemas/StreamPoint'}, description: 'The intervals that have values, oldest first.'}
 
     StreamPoint:
       type: object

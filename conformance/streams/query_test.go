@@ -93,6 +93,20 @@ func TestSeries(t *testing.T) {
 	if got := series(api.GetStreamSeriesParams{Filter: new("large"), Points: new(1)}).Points; len(got) != 1 || got[0].Avg != 0.85e308 {
 		t.Errorf("large values: got %+v", got)
 	}
+	p.Say("z", 1, "1", "3")
+	p.Say("a", 1, "5")
+	for limit, want := range map[int]string{1: "a 1 5 more", 2: "a 1 5 z 2 2 more", 3: "a 1 5 large 4 8.5e+307 z 2 2"} {
+		got, text := series(api.GetStreamSeriesParams{Topics: &limit, Points: new(1)}), ""
+		for _, s := range *got.Topics {
+			text += fmt.Sprintf("%s %d %.2g ", s.Topic, s.Points[0].Count, s.Points[0].Avg)
+		}
+		if got.MoreTopics != nil && *got.MoreTopics {
+			text += "more"
+		}
+		if strings.TrimSpace(text) != want || got.Points[0].Count != 7 {
+			t.Errorf("%d topics: got %q and %+v, want %q and all 7 values", limit, text, got.Points, want)
+		}
+	}
 	all := messages(t, b, "s", api.ListStreamMessagesParams{Limit: new(n)}).Items
 	for _, period := range [][2]*time.Time{{}, {&all[250].At, &all[750].At}, {&time.Time{}, new(time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC))}} {
 		got := series(api.GetStreamSeriesParams{Filter: new("t"), Field: new("motor.temp"), Points: new(7), Since: period[0], Until: period[1]})

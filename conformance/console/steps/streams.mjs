@@ -164,4 +164,25 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await answer('Delete')
 		await row('boiler').waitFor()
 	})
+
+	await step('a chart has a line for each of up to eight topics', async () => {
+		await button('New stream').click()
+		await answer('Create', { Name: 'tanks', 'Topic filters': 'tank/+' })
+		await row('tank/+').waitFor()
+		for (const [tank, level] of [[1, 10], [2, 90], [1, 12], [2, 85]]) await publish(`tank/${tank}`, `{"level":${level}}`)
+		await go('stream/tanks')
+		await chart('level: tank/1 12, tank/2 85').waitFor()
+		same(await main.getByText('Only the 8 topics').count(), 0, 'notes about topics without a line')
+
+		for (const rise of [0, 5]) for (let tank = 2; tank <= 9; tank++) await publish(`tank/${tank}`, `{"level":${tank * 10 + rise}}`)
+		await button('Refresh').click()
+		await chart(/^level: tank\/2 25, .*tank\/9 95$/).waitFor()
+		await see('Only the 8 topics with the newest values have a line.')
+		const colors = await main.locator('.legend i').evaluateAll((keys) => keys.map((key) => getComputedStyle(key).backgroundColor))
+		same([colors.length, new Set(colors).size], [8, 8], 'entries and colors of the legend')
+		await inspect('stream with many topics')
+		await button('Delete').click()
+		await answer('Delete')
+		await row('boiler').waitFor()
+	})
 }

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// A chart of one numeric field of recorded messages. The node aggregates the values, and does so again for each zoom.
+// A chart of one numeric field of recorded messages, with a line for each topic. The node aggregates the values, and does so again for each zoom.
 import { computed } from 'vue'
 import { count, millis, moment, plain, reading } from '../format'
 import { load } from '../poll'
@@ -10,7 +10,7 @@ import Chart, { type Line } from '../ui/Chart.vue'
 import Empty from '../ui/Empty.vue'
 import Notice from '../ui/Notice.vue'
 import { between } from './period'
-import { chooseField, fetchSeries, type Selection } from './streams'
+import { chooseField, fetchSeries, plottedTopics, type Selection } from './streams'
 
 const props = defineProps<{ selection: Selection; fields: string[]; /** The time of the stream's oldest message. */ oldest?: string }>()
 const emit = defineEmits<{ zoom: [period: string] }>()
@@ -35,7 +35,16 @@ const { data, error, busy, refresh } = load(
 )
 const seconds = (at: string) => Date.parse(at) / 1000
 const times = computed(() => data.value!.points.map(({ at }) => seconds(at)))
-const lines = computed(() => (['avg', 'min', 'max'] as const).map((kind): Line => ({ label: s.lines[kind], values: data.value!.points.map((point) => point[kind]), color: 0 })))
+// The bands of several topics would hide each other, so only a single topic has one.
+const band = computed(() => (data.value!.topics?.length ?? 0) < 2)
+const lines = computed((): Line[] => {
+	const { points, topics } = data.value!
+	if (band.value) return (['avg', 'min', 'max'] as const).map((kind) => ({ label: s.lines[kind], values: points.map((point) => point[kind]), color: 0 }))
+	return topics!.map((line) => {
+		const averages = new Map(line.points.map(({ at, avg }) => [at, avg]))
+		return { label: plain(line.topic), values: points.map(({ at }) => averages.get(at) ?? null) }
+	})
+})
 const summary = computed(() => {
 	const { points, interval_ms, skipped } = data.value!
 	const values = points.reduce((sum, point) => sum + point.count, 0)
@@ -66,7 +75,8 @@ const zoom = (from: number, to: number) => emit('zoom', between(Math.floor(from 
 			</Notice>
 			<Empty v-if="!data.points.length" :text="s.no_values" />
 			<div v-else class="stack tight">
-				<Chart :label="labelOf(data.field)" :times="times" :lines="lines" :format="reading" :height="220" :period="[seconds(data.since), seconds(data.until)]" readings band zooms @zoom="zoom" />
+				<Chart :label="labelOf(data.field)" :times="times" :lines="lines" :format="reading" :height="220" :period="[seconds(data.since), seconds(data.until)]" readings :band="band" zooms @zoom="zoom" />
+				<p v-if="data.more_topics" class="small">{{ s.more_topics(plottedTopics) }}</p>
 				<p class="quiet small">{{ summary }}</p>
 			</div>
 		</template>

@@ -38,13 +38,33 @@ export async function fetchMessages(selection: Selection, signal: AbortSignal, c
 
 const seriesPoints = 300
 const seriesRequests = 3
+/** The number of topics that get a line. Each has its own color. */
+export const plottedTopics = 8
+
+type Series = Schemas['StreamSeries']
+
+/** Joins two parts of a series at a time. The newer part decides which topics are shown. */
+function prepend(older: Series, newer: Series, at: number): Series {
+	const join = (before: Series['points'] = [], after: Series['points'] = []) => [...before, ...after.filter((point) => Date.parse(point.at) >= at)]
+	const pointsOf = (series: Series, topic: string) => series.topics?.find((line) => line.topic === topic)?.points
+	const names = [...new Set([...(newer.topics ?? []), ...(older.topics ?? [])].map(({ topic }) => topic))]
+	return {
+		...newer,
+		points: join(older.points, newer.points),
+		topics: names.slice(0, plottedTopics).sort().map((topic) => ({ topic, points: join(pointsOf(older, topic), pointsOf(newer, topic)) })),
+		more_topics: newer.more_topics || older.more_topics || names.length > plottedTopics,
+		skipped: newer.skipped + older.skipped,
+		truncated: older.truncated,
+		reached: older.reached,
+	}
+}
 
 /**
  * Aggregates a field. The node reads backward and stops after a few seconds, so this requests the missing intervals a few
  * more times. The interval in which the node stopped is incomplete, and is requested again.
  */
 export async function fetchSeries(selection: Selection, field: string, signal: AbortSignal) {
-	const request = (part: Selection, points: number) => unwrap(lacewing.GET('/streams/{name}/series', { params: paramsOf(part, { field: field || undefined, points }), signal }))
+	const request = (part: Selection, points: number) => unwrap(lacewing.GET('/streams/{name}/series', { params: paramsOf(part, { field: field || undefined, points, topics: plottedTopics }), signal }))
 	let series = await request(selection, seriesPoints)
 	const start = Date.parse(series.since)
 	let end = Date.parse(series.until) // of the part that was requested last
@@ -53,8 +73,7 @@ export async function fetchSeries(selection: Selection, field: string, signal: A
 		const boundary = start + missing * series.interval_ms
 		if (boundary >= end) break // the same request would get no further
 		end = boundary
-		const { points, skipped, truncated, reached } = await request({ ...selection, since: series.since, until: new Date(end).toISOString() }, missing)
-		series = { ...series, points: [...points, ...series.points.filter(({ at }) => Date.parse(at) >= end)], skipped: series.skipped + skipped, truncated, reached }
+		series = prepend(await request({ ...selection, since: series.since, until: new Date(end).toISOString() }, missing), series, end)
 	}
 	return series
 }

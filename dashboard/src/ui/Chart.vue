@@ -53,7 +53,7 @@ const area = ref({ left: 0, width: 0 }) // of the plot within the chart, in pixe
 let plot: uPlot | undefined
 
 const css = (name: string) => getComputedStyle(document.documentElement).getPropertyValue(name)
-const colorOf = (line: Line, i: number) => `--series-${(line.color ?? i) % 6}`
+const colorOf = (line: Line, i: number) => `--series-${(line.color ?? i) % 8}`
 const isEdge = (i: number) => !!props.band && i > 0
 /** The unit in which values are plotted. uPlot finds no ticks for extreme ones, such as the 3.4e38 of a broken sensor. */
 const unit = computed(() => {
@@ -86,8 +86,8 @@ function draw() {
 	const seriesOf = (line: Line, i: number): uPlot.Series => {
 		const color = css(colorOf(line, i))
 		if (isEdge(i)) return { stroke: color + '55', width: 0.5, points: { show: false } }
-		// A band has dots while its values are far apart, so that a single value is visible.
-		const points = { show: () => !!props.band && props.times.length <= 60, size: 5, fill: color }
+		// A line in a fixed period has dots while its values are far apart, so that a single value is visible.
+		const points = { show: () => !!props.readings && !!props.period && (props.lines[i]?.values ?? []).filter((v) => v !== null).length <= 60, size: 5, fill: color }
 		return { stroke: color, fill: props.readings ? undefined : fill(color), width: 1.75, spanGaps: props.readings, points }
 	}
 	const options: uPlot.Options = {

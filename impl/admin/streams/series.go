@@ -2,6 +2,9 @@ package streams
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -17,7 +20,7 @@ const seriesTime = 5 * time.Second
 // Series aggregates a numeric field of the selected messages over equal intervals.
 func (s *Service) Series(ctx context.Context, name string, p api.GetStreamSeriesParams) (api.StreamSeries, error) {
 	audit.Target(ctx, "stream "+name)
-	out := api.StreamSeries{Points: []api.StreamPoint{}}
+	var out api.StreamSeries
 	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).Query()
 	if err != nil {
 		return out, err
@@ -43,25 +46,49 @@ func (s *Service) Series(ctx context.Context, name string, p api.GetStreamSeries
 	out.Since, out.Until, out.IntervalMs = time.UnixMilli(since).UTC(), time.UnixMilli(until).UTC(), width
 	q.Backward, q.To = true, info.LastOffset+1
 	reached := out.Until
+	byTopic, maxTopics := map[string][]interval{}, conv.Deref(p.Topics)
 	complete, err := s.scan(ctx, name, q, seriesTime, func(m *engine.StreamMessage) bool {
 		reached = m.At
-		if v, ok := field.Read(m.Payload); ok {
-			// A message can lie outside the default period, for example after a step of the clock.
-			intervals[max(0, min((m.At.UnixMilli()-since)/width, int64(len(intervals)-1)))].add(v)
-		} else {
+		v, ok := field.Read(m.Payload)
+		if !ok {
 			out.Skipped++
+			return true
+		}
+		// A message can lie outside the default period, for example after a step of the clock.
+		i := max(0, min((m.At.UnixMilli()-since)/width, int64(len(intervals)-1)))
+		intervals[i].add(v)
+		if byTopic[m.Topic] == nil && len(byTopic) < maxTopics {
+			byTopic[strings.Clone(m.Topic)] = make([]interval, len(intervals))
+		}
+		if own := byTopic[m.Topic]; own != nil {
+			own[i].add(v)
+		} else if maxTopics > 0 && out.MoreTopics == nil {
+			out.MoreTopics = new(true)
 		}
 		return true
 	})
 	if !complete {
 		out.Truncated, out.Reached = true, new(reached.UTC())
 	}
-	for i, v := range intervals {
-		if v.count > 0 {
-			out.Points = append(out.Points, api.StreamPoint{At: time.UnixMilli(since + int64(i)*width).UTC(), Count: v.count, Min: v.min, Max: v.max, Avg: v.average()})
+	out.Points = pointsOf(intervals, since, width)
+	if maxTopics > 0 {
+		out.Topics = &[]api.TopicSeries{}
+		for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+			*out.Topics = append(*out.Topics, api.TopicSeries{Topic: topic, Points: pointsOf(byTopic[topic], since, width)})
 		}
 	}
 	return out, err
+}
+
+// pointsOf returns the intervals that have values. since and width are in milliseconds.
+func pointsOf(intervals []interval, since, width int64) []api.StreamPoint {
+	points := []api.StreamPoint{}
+	for i, v := range intervals {
+		if v.count > 0 {
+			points = append(points, api.StreamPoint{At: time.UnixMilli(since + int64(i)*width).UTC(), Count: v.count, Min: v.min, Max: v.max, Avg: v.average()})
+		}
+	}
+	return points
 }
 
 // periodOf returns the period of a series in Unix milliseconds. It is never empty.

@@ -71,6 +71,7 @@ export default {
 		drag: 'Drag across the chart to zoom',
 		lines: { avg: 'Average', min: 'Minimum', max: 'Maximum' },
 		summary: (n: string, min: string, max: string, interval: string) => `${n} ${n === '1' ? 'value' : 'values'} from ${min} to ${max}, in intervals of ${interval}.`,
+		more_topics: (n: number) => `Only the ${n} topics with the newest values have a line. To see another topic, open its history under Topics.`,
 		skipped: 'Some messages have no number in this field.',
 		truncated: 'The chart is incomplete, because the query reached its time limit. Choose a shorter time range.',
 		truncated_at: (at: string) => `The chart is incomplete: the query reached its time limit, so values before ${at} are missing.`,

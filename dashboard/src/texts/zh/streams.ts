@@ -72,6 +72,7 @@ const zh: typeof en = {
 		drag: '在图表上拖动可放大',
 		lines: { avg: '平均值', min: '最小值', max: '最大值' },
 		summary: (n, min, max, interval) => `共 ${n} 个数值，范围为 ${min} 至 ${max}，间隔为 ${interval}。`,
+		more_topics: (n) => `仅绘制数值最新的 ${n} 个主题。要查看其他主题，请在“主题”页面打开其历史。`,
 		skipped: '部分消息的此字段没有数值。',
 		truncated: '查询已达到时间上限，图表不完整。请选择更短的时间范围。',
 		truncated_at: (at) => `图表不完整：查询已达到时间上限，缺少 ${at} 之前的数值。`,

@@ -24,7 +24,7 @@ durability() {
 	env -u LACEWING_DURABILITY_CYCLES -u LACEWING_DURABILITY_ROUNDS -u LACEWING_DURABILITY_SESSIONS go run ./conformance/durability/mutants
 }
 
-# Several rounds of every fault, five nodes, every start order, clock steps and snapshots.
+# Several rounds of every fault, five nodes, every start order, clock steps, snapshots, and the upgrades from older releases.
 cluster() {
 	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | quiet
 	env -u LACEWING_CLUSTER_ROUNDS LACEWING_CLUSTER_FAULT=. go run ./conformance/cluster/mutants

@@ -21,11 +21,11 @@ var losses = flag.Int("losses", number("LACEWING_CLUSTER_LOSSES", 0), "number of
 // buildLossRun starts a loaded cluster with a web hook, a bridge, a stream and the default heartbeat.
 func buildLossRun(t *testing.T, size, copies int, more map[string]string) *lossRun {
 	t.Helper()
-	return buildLossRunOf(t, command(t), size, copies, more)
+	return buildLossRunOf(t, command(t), size, copies, copies > 1, more)
 }
 
-// buildLossRunOf is buildLossRun with another program for the nodes.
-func buildLossRunOf(t *testing.T, program string, size, copies int, more map[string]string) *lossRun {
+// buildLossRunOf is buildLossRun with another program for the nodes, and an optional stream.
+func buildLossRunOf(t *testing.T, program string, size, copies int, stream bool, more map[string]string) *lossRun {
 	t.Helper()
 	settings := map[string]string{"cluster.heartbeat": "", copiesKey: fmt.Sprint(copies)}
 	if copies == size {
@@ -40,7 +40,7 @@ func buildLossRunOf(t *testing.T, program string, size, copies int, more map[str
 			n.Settings["node.data_dir"] = n.Dir
 		}
 	}
-	if program == command(t) && copies > 1 {
+	if stream {
 		r.addStream()
 	}
 	err := r.addOutbound(command(t), t.TempDir())

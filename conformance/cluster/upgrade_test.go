@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -26,6 +27,7 @@ type release struct{ commit, version string }
 var (
 	beforeReplication = release{"beb7be9c2ca18b48567f685a08fee970deaa6287", "0.1.0"}
 	beforePages       = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
+	previous          = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
 )
 
 // addedField matches the field of an audit entry that earlier releases do not have.
@@ -43,7 +45,7 @@ func (r release) unpack(dir string) error {
 	return nil
 }
 
-// fetchModules downloads what all releases are built of. It is called before the tests enter their own network, from
+// fetchModules downloads what the releases of this run are built of. It is called before the tests enter their own network, from
 // which nothing can be reached.
 func fetchModules() error {
 	dir, err := os.MkdirTemp("", "lacewing-before-")
@@ -52,7 +54,11 @@ func fetchModules() error {
 	}
 	defer os.RemoveAll(dir)
 	trees := []string{"../.."}
-	for _, r := range []release{beforeReplication, beforePages} {
+	releases := []release{previous}
+	if *rounds > 0 {
+		releases = append(releases, beforeReplication, beforePages)
+	}
+	for _, r := range releases {
 		tree := filepath.Join(dir, r.version)
 		if os.Mkdir(tree, 0o700) == nil && r.unpack(tree) == nil { // else the upgrade tests say why
 			trees = append(trees, tree)
@@ -66,9 +72,12 @@ func fetchModules() error {
 	return nil
 }
 
-// build builds the release, and returns the path of its program.
+// build builds the release, and returns the path of its program. The environment can name a program of the previous release.
 func (r release) build(t *testing.T) string {
 	t.Helper()
+	if path := os.Getenv("LACEWING_CLUSTER_PREVIOUS"); path != "" && r == previous {
+		return path
+	}
 	dir := t.TempDir()
 	if _, err := os.Stat(filepath.Join(testkit.Root(), ".git")); errors.Is(err, os.ErrNotExist) {
 		t.Skip("a source archive does not contain the earlier release")
@@ -104,14 +113,77 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 	}}, beat()))
 }
 
-// TestUpgrade performs a rolling upgrade of a replicated cluster under load. Queues must stay in memory until the last
-// node can store pages. They then move to disk, and a node is lost.
+// TestUpgrade performs a rolling upgrade from the previous release under load, with a stream, mountpoints and queues on disk.
+// Each node stops while it borrows or lends a queue. One node is then rolled back and upgraded again, and a node is lost.
 func TestUpgrade(t *testing.T) {
-	if *rounds > 0 {
-		t.Skip("part of the short set")
+	needNetwork(t)
+	old := previous.build(t)
+	r := buildLossRunOf(t, old, 3, 3, true, map[string]string{
+		"store.queue_memory": "256KB", "listener.tcp.mounted": mountedPort, "listener.tcp.mounted.mountpoint": mountpoint,
+	})
+	r.must(t, r.versions(slices.Repeat([]string{previous.version}, len(r.nodes))...))
+	var backlogs []*backlog
+	for _, n := range r.nodes {
+		backlogs = append(backlogs, r.newBacklog(t, n))
+	}
+	restart := func(n *node, program string) {
+		t.Helper()
+		n.Program = program
+		r.must(t, n.start())
+		r.must(t, r.awaitRestored())
+		r.must(t, r.gather())
+		r.must(t, r.acked(100))
+	}
+	order := r.random.Perm(len(r.nodes))
+	first, second, last := r.nodes[order[0]], r.nodes[order[1]], r.nodes[order[2]]
+	for _, step := range []struct{ n, lender, borrower *node }{{first, second, first}, {second, second, last}, {last, first, last}} {
+		r.must(t, r.awaitReaders())
+		if step.n != first {
+			first.checkRefused(t, "tenants|add|acme", "streams|add|closed|closed/#|--replay=off")
+		}
+		backlogs = append(backlogs, r.stopDuringLoan(t, step.n, step.lender, step.borrower)...)
+		restart(step.n, command(t))
+		r.must(t, backlogs[len(backlogs)-1].check(step.borrower))
+		backlogs = backlogs[:len(backlogs)-1]
+	}
+
+	// The way back is open until a new feature has been used.
+	backlogs = append(backlogs, r.newBacklog(t, second))
+	r.must(t, second.stop())
+	restart(second, old)
+	first.checkRefused(t, "tenants|add|acme")
+	r.must(t, backlogs[len(backlogs)-1].check(second))
+	backlogs = backlogs[:len(backlogs)-1]
+	r.must(t, second.stop())
+	restart(second, command(t))
+	r.must(t, r.poll("a tenant is added", agreeWithin, func() (bool, string) {
+		out, err := first.ctl("tenants|add|acme").CombinedOutput()
+		return err == nil, string(out)
+	}))
+	for _, n := range r.nodes {
+		r.must(t, r.poll(n.Name+" has the tenant", agreeWithin, func() (bool, string) {
+			out, err := n.ctl("tenants|show|acme").CombinedOutput()
+			return err == nil, string(out)
+		}))
+	}
+	r.must(t, r.refuseDowngrade(last, old))
+	r.must(t, r.awaitRestored())
+
+	r.run(t, 0, lostDisk)
+	for _, b := range backlogs {
+		r.must(t, b.check(r.randomNode()))
+	}
+	r.finish(t)
+}
+
+// TestUpgradeToPages performs a rolling upgrade of a replicated cluster under load. Queues must stay in memory until the last
+// node can store pages. They then move to disk, and a node is lost.
+func TestUpgradeToPages(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
 	}
 	needNetwork(t)
-	r := buildLossRunOf(t, beforePages.build(t), 3, 3, nil)
+	r := buildLossRunOf(t, beforePages.build(t), 3, 3, false, nil)
 	// A node whose shutdown is slow hands its bridge over as in a drain, and its queued messages can then be overtaken.
 	r.ledger.RequireOrder(r.outbound.bridged, false)
 	for _, line := range []string{
@@ -164,27 +236,39 @@ func (n *node) ctl(line string) *exec.Cmd {
 
 // checkNewFeaturesAreRefused checks that n, the only upgraded node, accepts only what the others understand.
 func (n *node) checkNewFeaturesAreRefused(t *testing.T) {
-	for _, line := range []string{
+	n.checkRefused(t,
 		"config|set|zone.external.mqueue_when_full|refuse", "config|set|zone.internal.max_mqueue_len|auto", "rules|update|copy|--dead-letters",
 		`rules|add|early|SELECT try_int(payload) AS n FROM "early"|--republish|late`,
 		"sinks|add|early|http|url=http://127.0.0.1:1/|queue.max_len=0",
-	} {
-		if out, err := n.ctl(line).CombinedOutput(); err == nil || !strings.Contains(string(out), "upgrade it first") {
-			t.Errorf("%s: got %q, want a refusal that names an older node", line, out)
-		}
-	}
+	)
 	testkit.Run(t, n.ctl("config|set|mqtt.max_topic_levels|50"))
 	testkit.Run(t, n.ctl("rules|update|copy|--description|changed"))
 }
 
+// checkRefused checks that n refuses the commands because another node runs an older release.
+func (n *node) checkRefused(t *testing.T, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		if out, err := n.ctl(line).CombinedOutput(); err == nil || !strings.Contains(string(out), "upgrade it first") {
+			t.Errorf("%s: got %q, want a refusal that names an older node", line, out)
+		}
+	}
+}
+
+// metric returns the first value of a metric.
+func (n *node) metric(name string) (float64, error) {
+	text, err := n.metrics()
+	value := regexp.MustCompile(`(?m)^` + name + `(?:{.*})? (\S+)$`).FindStringSubmatch(text)
+	if value == nil {
+		return 0, errors.Join(err, fmt.Errorf("%s has no metric %s", n.Name, name))
+	}
+	return strconv.ParseFloat(value[1], 64)
+}
+
 // pagedOut reports whether n has moved queued messages to disk since its start.
 func (n *node) pagedOut() (bool, error) {
-	text, err := n.metrics()
-	value := regexp.MustCompile(`(?m)^lacewing_store_messages_paged_out_total\S* (\S+)$`).FindStringSubmatch(text)
-	if value == nil {
-		return false, errors.Join(err, fmt.Errorf("%s has no metric of paged messages", n.Name))
-	}
-	return value[1] != "0", err
+	count, err := n.metric("lacewing_store_messages_paged_out_total")
+	return count > 0, err
 }
 
 // TestUpgradeToReplication performs a rolling upgrade under load, enables replication on the live data, and then loses a
@@ -248,7 +332,7 @@ func (w *world) awaitAlarm(n *node, id string, active bool) error {
 	})
 }
 
-// refuseDowngrade checks that the earlier release refuses replicated data, and that the node starts again afterward.
+// refuseDowngrade checks that the earlier release refuses data that it does not understand, and that the node starts again afterward.
 func (w *world) refuseDowngrade(n *node, old string) error {
 	if err := n.stop(); err != nil {
 		return err
@@ -259,7 +343,7 @@ func (w *world) refuseDowngrade(n *node, old string) error {
 		return err
 	}
 	if code, err := n.running().Wait(); err != nil || code == 0 {
-		return fmt.Errorf("the earlier release did not refuse the replicated data: exit code %d, %v", code, err)
+		return fmt.Errorf("the earlier release did not refuse the newer data: exit code %d, %v", code, err)
 	}
 	n.kill()
 	n.Program = current

@@ -261,6 +261,12 @@ bench-streams:
 bench-idle:
 	go run ./tools/clusterbench -parts idle -nats "$$(PATH=$$PATH:/usr/sbin command -v nats-server)" -mosquitto "$$(PATH=$$PATH:/usr/sbin command -v mosquitto)" $(BENCH_FLAGS)
 
+# bench-scaling measures the message rate and the CPU time per message of a node on 1, 2, 4 and more cores.
+# BENCH_FLAGS are passed to tools/clusterbench.
+.PHONY: bench-scaling
+bench-scaling:
+	go run ./tools/clusterbench -parts scaling $(BENCH_FLAGS)
+
 # bench-api measures the management API with up to a million rows, and how much listing slows down publishers.
 .PHONY: bench-api
 bench-api:

@@ -2,7 +2,7 @@
 
 // Command clusterbench measures the cost of running Lacewing as a cluster: failover times, messages between nodes,
 // joining with many routes, resuming the sessions of a lost node, and the memory and time per route, client and API
-// page. Further parts measure queues, streams, persisted acknowledgments and an idle node. It starts nodes built from this
+// page. Further parts measure queues, streams, persisted acknowledgments, an idle node and more cores. It starts nodes built from this
 // source tree on loopback, and runs the Go benchmarks of the cluster code.
 //
 //	go run ./tools/clusterbench [-rounds 3] [-seconds 1.5] [-routes 1000000] [-sessions 100000] [-parts faults,forward,join,resume,inside]
@@ -98,7 +98,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		{"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},
 		{"stream-rates", b.streamRates}, {"stream-costs", b.streamCosts}, {"long-stream", b.longStream},
 		{"stream-catch-up", b.streamCatchUp},
-		{"durable", b.durable}, {"idle", b.idle},
+		{"durable", b.durable}, {"idle", b.idle}, {"scaling", b.scaling},
 	}
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a struct {

@@ -189,12 +189,22 @@ type sample struct {
 func pairs(qos int) string { return fmt.Sprint("p2p:window=32,qos=", qos) }
 
 // load runs mqload once: publishers on one node, subscribers on another or on the same.
-func (b *bench) load(from, to *node, scenario string) (s sample, err error) {
+func (b *bench) load(from, to *node, scenario string) (sample, error) {
+	return runLoad(exec.CommandContext(b.ctx, b.mqload, b.loadArgs(from, to, scenario)...))
+}
+
+// loadArgs returns the arguments of mqload for one round.
+func (b *bench) loadArgs(from, to *node, scenario string) []string {
 	args := []string{"-json", "-d", b.seconds.String(), "-warmup", "500ms", "-addr", from.MQTT, "-pid", strconv.Itoa(from.Process.Cmd.Process.Pid)}
 	if to != from {
 		args = append(args, "-to", to.MQTT, "-to-pid", strconv.Itoa(to.Process.Cmd.Process.Pid))
 	}
-	out, err := exec.CommandContext(b.ctx, b.mqload, append(args, scenario)...).Output()
+	return append(args, scenario)
+}
+
+// runLoad runs mqload, and fails if it has found a fault.
+func runLoad(cmd *exec.Cmd) (s sample, err error) {
+	out, err := cmd.Output()
 	if err2 := json.Unmarshal(bytes.TrimSpace(out), &s); err2 != nil {
 		return s, errors.Join(err, err2)
 	}

@@ -29,6 +29,9 @@ type options struct {
 	messages         uint64
 }
 
+// instance is part of the client IDs and topics of pairs, so that several processes can load one broker. It is empty by default.
+var instance string
+
 // A spec is a kind of scenario with its parameters.
 type spec struct {
 	name, kind string
@@ -232,6 +235,11 @@ func main() {
 		short    = flag.Bool("short", false, "with -report: print one table of CPU time, with a row per scenario")
 		relayAt  = flag.String("relay", "", "run the baseline relay on `ip:port` (see README.md)")
 	)
+	flag.Func("instance", "a `number` for each of several processes that run p2p or latency on one broker", func(s string) error {
+		n, err := strconv.ParseUint(s, 10, 16)
+		instance = fmt.Sprint(n, "-")
+		return err
+	})
 	var pids pidList
 	flag.Var(&pids, "pid", "comma-separated process `IDs` of the broker, whose CPU time and memory are added up")
 	flag.Var(&pids, "to-pid", "more process `IDs`, as for -pid")

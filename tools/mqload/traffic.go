@@ -126,7 +126,9 @@ const (
 	manyFilters      = 1000        // with this many filters or more, their subscribe rate and memory are measured
 )
 
-func trafficClientID(kind string, i int) string { return fmt.Sprintf("mqload-%s%d", kind, i) }
+func trafficClientID(kind string, i int) string {
+	return fmt.Sprintf("mqload-%s%s%d", instance, kind, i)
+}
 
 // deleteSessions deletes the subscribers' persistent sessions by connecting with a clean start. A session that is left
 // over would queue the messages of later runs, or deliver its own to them.
@@ -652,7 +654,7 @@ func micros(d time.Duration) float64 { return float64(d) / float64(time.Microsec
 // The plans.
 
 func ownTopic(b []byte, pub int, _ uint32) []byte {
-	return strconv.AppendInt(append(b, "mqload/p2p/"...), int64(pub), 10)
+	return strconv.AppendInt(append(append(b, "mqload/p2p/"...), instance...), int64(pub), 10)
 }
 
 // p2p returns a plan with n pairs of publisher and subscriber, each with its own topic.

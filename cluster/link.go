@@ -292,6 +292,14 @@ func (c *linkConn) Close() error {
 	return err
 }
 
+// TCP implements [transport.PlainTCP].
+func (c *linkConn) TCP() *net.TCPConn {
+	if p, ok := c.Conn.(transport.PlainTCP); ok {
+		return p.TCP()
+	}
+	return nil
+}
+
 // CatchUpWait is how long the publishers of a node that was stalled or cut off wait for the other nodes' routes. It is enough to
 // open the links again.
 const CatchUpWait = 3 * time.Second

@@ -60,6 +60,12 @@ func (c *conn) Close() error {
 	return c.err
 }
 
+// TCP implements PlainTCP of package transport.
+func (c *conn) TCP() *net.TCPConn {
+	tcp, _ := c.Conn.(*net.TCPConn)
+	return tcp
+}
+
 func newMux(socket net.Listener, t func() *tls.Config, alias string, cookie []byte, report func(string, error)) *mux {
 	m := &mux{
 		socket: socket, tls: t, alias: alias, cookie: cookie, report: report, handlers: map[Purpose]connHandler{}, conns: map[*conn]struct{}{},

@@ -82,7 +82,18 @@ func (d *Driver) stream(l *Listener, c *preparedConn, info engine.ConnInfo, k Ke
 // Carry serves a connection that the caller has established. first holds any input that the caller has already read.
 // On success the driver closes nc when the connection ends. After an error the caller must close it.
 func (d *Driver) Carry(nc net.Conn, first []byte, info engine.ConnInfo, accept AcceptFunc) error {
-	return d.CarryCoded(nc, nil, first, info, accept)
+	return d.CarryCoded(makeDirect(nc), nil, first, info, accept)
+}
+
+// PlainTCP is a connection that can let [Driver.Carry] bypass its Read and Write, which saves CPU time.
+type PlainTCP interface {
+	// TCP returns the socket underneath, or nil if Read and Write do more than use it.
+	TCP() *net.TCPConn
+}
+
+// An immediateWriter writes as many bytes as it can without blocking.
+type immediateWriter interface {
+	writeNow(bufs [][]byte) (n int)
 }
 
 // CarryCoded is like Carry for a connection whose bytes pass through a codec.
@@ -275,7 +286,7 @@ func (s *stream) answer(p []byte) {
 	}
 }
 
-// Write implements engine.Transport. It queues output for the writer goroutine.
+// Write implements engine.Transport. It queues output for the writer goroutine, unless it can write it at once.
 func (s *stream) Write(bufs [][]byte) (n int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -286,6 +297,13 @@ func (s *stream) Write(bufs [][]byte) (n int, err error) {
 		return 0, ErrClosed
 	}
 	var scratch [16][]byte
+	// Small writes are left to the writer goroutine, which combines them when the CPUs are busy.
+	if w, ok := s.nc.(immediateWriter); ok && !s.writing && hasAtLeast(bufs, outSmall) {
+		n = w.writeNow(bufs)
+		if _, bufs, _ = take(scratch[:], bufs, n); len(bufs) == 0 {
+			return n, nil
+		}
+	}
 	for len(bufs) > 0 {
 		var head [][]byte
 		var k int
@@ -313,6 +331,16 @@ func (s *stream) Write(bufs [][]byte) (n int, err error) {
 		s.startWriter()
 	}
 	return n, nil
+}
+
+// hasAtLeast reports whether bufs contain n bytes or more.
+func hasAtLeast(bufs [][]byte, n int) bool {
+	for _, b := range bufs {
+		if n -= len(b); n <= 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // startWriter starts the writer goroutine unless it is running. The caller holds s.mu.

@@ -33,7 +33,9 @@ type aclCache struct {
 	byOptions bool             // a source is OptionDependent, so the keys have options
 	next      int32            // index of the oldest entry, which is evicted next when the list is full
 	// The entries are valid while Engine.aclChanges equals changes, and beyond that as decided by catchUp.
-	changes, epoch uint64
+	changes uint64
+	epoch   uint32
+	cleared atomic.Uint32 // incremented when entries are invalidated, which ends the permits that were made from them
 
 	access atomic.Pointer[clientAccess] // data from the login and from ACL sources; nil if there is none
 }
@@ -42,6 +44,17 @@ type aclEntry struct {
 	aclKey
 	allow bool
 	until int64 // instant at which the entry expires
+}
+
+// A permit is a Batch's copy of the last cached decision that allowed something. The messages of one read often have the same
+// topic, and the permit saves them the hash and the lock. It lasts no longer than the round, so it cannot outlive its entry.
+type permit struct {
+	cache   *aclCache // nil if there is no permit
+	topic   string
+	action  Action
+	options accessOptions
+	cleared uint32 // aclCache.cleared
+	changes uint64 // Engine.aclChanges
 }
 
 const maxUnindexed = 32
@@ -104,6 +117,7 @@ func (a *aclCache) put(en aclEntry, size int) {
 
 // forget expires the entries for a topic. a.mu is held.
 func (a *aclCache) forget(topic string) {
+	a.cleared.Add(1)
 	for i := range a.list {
 		if a.list[i].topic == topic {
 			a.list[i].until = 0
@@ -112,7 +126,10 @@ func (a *aclCache) forget(topic string) {
 }
 
 // empty removes all entries. a.mu is held.
-func (a *aclCache) empty() { a.list, a.hashes, a.index, a.next = nil, nil, nil, 0 }
+func (a *aclCache) empty() {
+	a.cleared.Add(1)
+	a.list, a.hashes, a.index, a.next = nil, nil, nil, 0
+}
 
 // accessEntry is an entry of the authorization chain: either an Authorizer or an ACL source.
 type accessEntry struct {
@@ -128,14 +145,18 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 	if c.superuser || !c.zone.load().EnableACL {
 		return true
 	}
-	entries := e.authorizers.get()
 	settings := e.settings.Load()
 	cache := c.acl.Load()
+	cfg := &settings.ACLCache
+	cached := cfg.Enabled && cfg.Size > 0
+	if p := &b.permit; p.cache == cache && cache != nil && cached && p.action == action && p.options == options &&
+		p.cleared == cache.cleared.Load() && p.changes == e.aclChanges.Load() && p.topic == topic {
+		return true
+	}
+	entries := e.authorizers.get()
 	if len(entries) == 0 && cache == nil {
 		return (settings.ACLNoMatch == Allow && (c.tenant != nil || !e.tenants.reserves(topic))) || action == ActionReplay
 	}
-	cfg := &settings.ACLCache
-	cached := cfg.Enabled && cfg.Size > 0
 	if cached && cache == nil {
 		cache = cacheOf(&c.acl)
 	}
@@ -152,6 +173,9 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 		}
 		if en := cache.find(key); en != nil && b.now < en.until {
 			allow := en.allow
+			if allow {
+				b.permit = permit{cache, topic, action, options, cache.cleared.Load(), changes}
+			}
 			cache.mu.Unlock()
 			return allow
 		}

@@ -31,7 +31,7 @@ func (e *Engine) CleanACLOfUser(username string) {
 // catchUp empties the cache of c if a change up to the given value of Engine.aclChanges concerns it. a.mu is held.
 func (a *aclCache) catchUp(e *Engine, c *Conn, changes uint64) {
 	a.changes = changes
-	if epoch := e.aclEpoch.Load() + uint64(e.userEpochs.of(c.username).Load()); a.epoch != epoch {
+	if epoch := uint32(e.aclEpoch.Load()) + e.userEpochs.of(c.username).Load(); a.epoch != epoch {
 		a.epoch, a.byOptions = epoch, e.dependsOnOptions()
 		a.empty()
 	}

@@ -347,8 +347,10 @@ func (c *Conn) parsePackets(b *Batch, p []byte) Next {
 	}
 	ahead := b.lookAhead && c.link == nil && c.mountpoint == ""
 	for prefetched := 0; len(p) > 0; prefetched-- {
-		if p = c.plainAcks(b, p); len(p) == 0 {
-			break
+		if packet.Type(p[0]>>4) != packet.TypePublish {
+			if p = c.plainAcks(b, p); len(p) == 0 {
+				break
+			}
 		}
 		if ahead && prefetched <= 0 {
 			b.prefetchRoutes(c.version, p)
@@ -426,7 +428,13 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 		if c.limits != nil {
 			c.limits.chargeMessage(b.now)
 		}
-		return c.handlePublish(b, h.Flags, body)
+		if packet.QoS(h.Flags>>1&3) == 2 {
+			return c.handleQoS2Publish(b, h.Flags, body)
+		}
+		if c.link != nil {
+			return c.handleForward(b, h.Flags, body)
+		}
+		return c.handleClientPublish(b, h.Flags, body)
 	case packet.TypePuback, packet.TypePubrec, packet.TypePubrel, packet.TypePubcomp:
 		return c.handleAck(b, h, body)
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"math/rand/v2"
+	"runtime"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
@@ -26,6 +27,8 @@ type Batch struct {
 	counts    [NumMetrics]int64   // counted in this round
 	swept     uint32              // value of Engine.sweeps at the last sweep
 	now       int64               // instant at which the round began; 0 between rounds
+	at        time.Time           // now as a wall time
+	skew      int64               // the difference between at and now
 	touched   []*Conn             // connections with output that this Batch will write
 	urgent    []*Conn             // touched connections with enough output to be written early
 	feeds     sessionQueue        // sessions that are ready for more retained messages
@@ -44,6 +47,7 @@ type Batch struct {
 	sum         int            // sink for prefetched values, so that the compiler keeps the loads
 	recent      *topicEntry    // most recently used entry of topics
 	crossing    *topicCache    // like topics, for messages from other nodes
+	lastCrossed *topicEntry    // most recently used entry of crossing
 	peer        string         // node that forwarded the current message; empty if it is local
 	publishLock *publishLock   // held while a QoS 1 or 2 message is routed in a cluster
 	share       string         // shared subscription that a forwarded message is for, if any
@@ -59,15 +63,18 @@ type Batch struct {
 	ack    packet.Ack
 	out    packet.Publish    // scratch: a PUBLISH for one subscriber
 	origin packet.Properties // scratch: the properties of a message for another node
-	msg    Message           // the current message, as hooks see it
-	info   ClientInfo        // describes the connection in described
-	fanout fanout            // delivery state of the current message
-	fed    fanout            // delivery state of a queued or retained message
-	passed fanout            // delivery state of a message that changes its member in a share group
-	bytes  []byte            // scratch: one encoded packet
+	toPeer originEncoder
+	ofPeer originDecoder
+	msg    Message    // the current message, as hooks see it
+	info   ClientInfo // describes the connection in described
+	fanout fanout     // delivery state of the current message
+	fed    fanout     // delivery state of a queued or retained message
+	passed fanout     // delivery state of a message that changes its member in a share group
+	bytes  []byte     // scratch: one encoded packet
 	events []event
 
-	described *Conn      // connection whose access was last checked in this round
+	described *Conn // connection whose access was last checked in this round
+	permit    permit
 	unknown   *aclLookup // set when Conn.allowed needs a lookup before it can decide
 
 	acks      []byte         // encoded acknowledgements that need no commit; see Conn.answer
@@ -89,9 +96,22 @@ type Batch struct {
 
 // NewBatch returns a Batch for use by one driver goroutine.
 func (e *Engine) NewBatch() *Batch {
-	shard := &e.counters[e.batchCount.Add(1)%counterShards]
-	return &Batch{e: e, shard: shard, publishLock: &e.moves.locks[e.batchCount.Load()%publishLocks], seen: map[*Session]int32{}}
+	i := e.batchCount.Add(1) % uint32(len(e.counters))
+	return &Batch{e: e, shard: &e.counters[i], publishLock: &e.moves.locks[i], seen: map[*Session]int32{}}
 }
+
+// makeShards creates the counters and the publish locks. There is one of each for every CPU, and the event loops create their
+// Batches in a row, so no two loops write to the same cache line.
+func (e *Engine) makeShards() {
+	n := max(minShards, runtime.GOMAXPROCS(0))
+	e.counters, e.moves.locks = make([]counterShard, n), make([]publishLock, n)
+}
+
+// minShards leaves shards for the pooled Batches on a small machine.
+const minShards = 8
+
+// cacheLinePad keeps the fields before and after it out of each other's cache line.
+type cacheLinePad [64]byte
 
 // borrowBatch returns a pooled Batch for work outside a driver. The caller must call release.
 func (e *Engine) borrowBatch() *Batch {
@@ -109,7 +129,8 @@ func (b *Batch) release() {
 // begin starts a round if none is in progress.
 func (b *Batch) begin() {
 	if b.now == 0 {
-		b.now = b.e.time()
+		b.now, b.skew = b.e.time(), b.e.timeline.Skew()
+		b.at = time.Unix(0, b.now+b.skew)
 	}
 }
 
@@ -185,7 +206,7 @@ func (b *Batch) finish() {
 		b.swept = n
 		b.sweep()
 	}
-	b.now, b.described = 0, nil
+	b.now, b.described, b.permit.cache = 0, nil, nil
 	if used {
 		b.e.resumeTicks()
 	}
@@ -242,9 +263,9 @@ func (b *Batch) flushUrgent() {
 // publishCounts adds the round's counters to the engine's metrics.
 func (b *Batch) publishCounts() {
 	shard := b.shard
-	for i, n := range b.counts {
+	for i, n := range &b.counts {
 		if n != 0 {
-			shard[i].Add(n)
+			shard.counts[i].Add(n)
 			b.counts[i] = 0
 		}
 	}

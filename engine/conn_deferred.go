@@ -82,7 +82,9 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 // no commit are collected in b.acks and queued together, under one lock (BenchmarkPairs). No lock other than Session.mu
 // is held.
 func (c *Conn) answer(b *Batch, w wait, code packet.ReasonCode) {
-	c.traceOut(b, w.kind, w.id, code)
+	if b.e.traces.Load() != nil { // saves a call
+		c.traceOut(b, w.kind, w.id, code)
+	}
 	if w.at == 0 && (b.ackConn == nil || b.ackConn == c) {
 		b.ackConn = c
 		b.acks = packet.AppendAck(b.acks, c.version, w.kind, w.id, code)

@@ -1,18 +1,17 @@
 package engine
 
 import (
+	"strings"
+
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// handlePublish handles a PUBLISH from a client or another node. The payload stays in the read buffer, and is copied
-// only if a session or the retainer needs to keep it.
-func (c *Conn) handlePublish(b *Batch, flags byte, body []byte) Next {
-	if packet.QoS(flags>>1&3) == 2 { // read by Session.publishFinished after a takeover; see recordQoS2
-		c.publishing.Store(true)
-		defer c.publishing.Store(false)
-	}
+// handleQoS2Publish handles a QoS 2 PUBLISH from a client or another node.
+func (c *Conn) handleQoS2Publish(b *Batch, flags byte, body []byte) Next {
+	c.publishing.Store(true) // read by Session.publishFinished after a takeover; see recordQoS2
+	defer c.publishing.Store(false)
 	if c.link != nil {
 		return c.handleForward(b, flags, body)
 	}
@@ -20,6 +19,7 @@ func (c *Conn) handlePublish(b *Batch, flags byte, body []byte) Next {
 }
 
 // handleClientPublish decodes a client's PUBLISH into b.msg, validates it against the zone's limits, and routes it.
+// The payload stays in the read buffer, and is copied only if a session or the retainer needs to keep it.
 func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
 	if err := p.Decode(c.version, flags, body); err != nil && !c.decodeLenient(p, flags, body) {
@@ -117,9 +117,9 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 		b.counts[PublishAuthError]++
 		return c.reject(b, p, packet.NotAuthorized)
 	}
-	if hooks := b.e.hooks.Load().publish; len(hooks) > first {
+	if h := b.e.hooks.Load(); len(h.publish) > first && (!h.dollarOnly || strings.HasPrefix(en.topic, "$") || first > 0 || c.l.outbox != nil) {
 		var next Next
-		if en, next = c.runPublishHooks(b, p, en, hooks, first); en == nil {
+		if en, next = c.runPublishHooks(b, p, en, h.publish, first); en == nil {
 			return next
 		}
 	}
@@ -192,8 +192,10 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if l := b.exceededLimit(m, en, publisher); l != "" {
 		return c.rejectAtLimit(b, p, l)
 	}
-	if l := b.admitRetained(m); l != "" {
-		return c.rejectAtLimit(b, p, l)
+	if m.Retain {
+		if l := b.admitRetained(m); l != "" {
+			return c.rejectAtLimit(b, p, l)
+		}
 	}
 	final := c.version != packet.V5 && publisher.isPersisted() // never revoked: a resend would reuse the recorded packet ID
 	if b.derives(en) {
@@ -252,6 +254,9 @@ func (c *Conn) rejectTopic(b *Batch, p *packet.Publish) Next {
 func (b *Batch) exceededLimit(m *Message, en *topicEntry, publisher qos2Packet) limit {
 	if b.cannotPersist(m, en, publisher) {
 		return limitStore
+	}
+	if !b.e.isShort() { // saves a call
+		return ""
 	}
 	return b.lacksRoom(m, en)
 }

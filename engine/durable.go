@@ -47,6 +47,7 @@ type barrier struct {
 // durability is the engine's state around its store.
 type durability struct {
 	store    Store         // nil if nothing is persisted
+	_        cacheLinePad  // every publisher reads store, and those of persisted messages write the counters
 	sessions atomic.Uint64 // the last session number that was assigned
 	messages atomic.Uint64 // the last message number that was assigned
 	live     atomic.Int64  // estimated bytes of all live records

@@ -111,7 +111,7 @@ type Engine struct {
 	traces                           atomic.Pointer[[]*trace]
 	traceMu                          sync.Mutex
 	gauges                           gauges
-	counters                         [counterShards]counterShard
+	counters                         []counterShard
 	batches                          sync.Pool
 	batchCount                       atomic.Uint32
 	pumps                            pumpList
@@ -144,6 +144,7 @@ func New(o Options) (*Engine, error) { return newEngine(o, nil) }
 
 func newEngine(o Options, g *guest) (*Engine, error) {
 	e := &Engine{node: o.Node, version: o.Version, descr: o.SysDescr, log: o.Logger, now: o.Now, guest: g, stopped: make(chan struct{})}
+	e.makeShards()
 	if e.node == "" {
 		e.node = "emqx@127.0.0.1"
 	}

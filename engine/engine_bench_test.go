@@ -106,6 +106,24 @@ func BenchmarkForward(b *testing.B) {
 	}
 }
 
+// BenchmarkForwardChecked is BenchmarkForward with what a node has by default: access rules and one Publish hook.
+func BenchmarkForwardChecked(b *testing.B) {
+	for qos := range packet.QoS(3) {
+		b.Run(fmt.Sprintf("QoS%d", qos), func(b *testing.B) {
+			w := newWorld(b)
+			w.e.AddAuthorizer("all", 0, aclFunc(func(*ClientInfo, Action, string) Verdict { return Allow }))
+			w.e.AddHooks("none", Hooks{Publish: func(*Message) (bool, packet.ReasonCode) { return false, packet.Success }})
+			batch := w.e.NewBatch()
+			sub := w.bare(batch, "s", subscription("sensors/7/temperature", qos))
+			round := forwardRound(batch, w.bare(batch, "p"), sub, qos)
+			for b.Loop() {
+				round()
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*forwardWindow), "ns/msg")
+		})
+	}
+}
+
 // BenchmarkPairs is 50 publishers that send 16 publications each before the first is acknowledged by its subscriber:
 // what an acknowledgement needs is no longer in the cache of the processor, as on a busy broker.
 func BenchmarkPairs(b *testing.B) {

@@ -29,8 +29,7 @@ func (b *Batch) wall() int64 { return b.now + b.e.timeline.Skew() }
 
 // setReceived records that the broker received m in the current round.
 func (b *Batch) setReceived(m *Message) {
-	message.StateOf(m).Skew = b.e.timeline.Skew()
-	m.At = time.Unix(0, b.now+message.StateOf(m).Skew)
+	m.At, message.StateOf(m).Skew = b.at, b.skew
 }
 
 // adoptReceived is setReceived for a message that a caller supplies, which may have its own At.

@@ -112,7 +112,7 @@ func (e *Engine) reportLosses() {
 	for i, m := range guestLosses {
 		n := counts[m] - g.reported[i]
 		g.reported[i] = counts[m]
-		g.host.counters[0][m].Add(n)
+		g.host.counters[0].counts[m].Add(n)
 		if m == MessagesLost {
 			g.host.losses.messages.Add(n)
 		}

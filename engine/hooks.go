@@ -63,6 +63,8 @@ type Hooks struct {
 	// veto or change m, which is valid only during the call. If it returns handled, the hook has consumed the message:
 	// no other hook or subscriber sees it, and the publisher receives code.
 	Publish func(m *Message) (handled bool, code packet.ReasonCode)
+	// DollarOnly declares that Publish ignores messages whose topic does not begin with "$", so the engine may skip those calls.
+	DollarOnly bool
 	// Accepted is called for each message that has passed all Publish hooks, with their changes, before it is routed.
 	// In a cluster it is called only on the publisher's node.
 	Accepted func(m *Message)
@@ -167,6 +169,7 @@ type hookSet struct {
 	dropped            []func(ClientName, *Message, string)
 	happened           []func(ClientEvent)
 	lost               []func(clientID, topic, reason string)
+	dollarOnly         bool // all of publish are DollarOnly
 	deriver            Deriver
 	derivers           uint32 // identifies deriver in the topic caches
 }
@@ -221,8 +224,9 @@ func (e *Engine) AddHooks(name string, h Hooks) (remove func()) {
 
 // rebuild replaces the hookSet. t.mu is held.
 func (t *hookTable) rebuild() {
-	s := &hookSet{deriver: t.deriver, derivers: t.derivers}
+	s := &hookSet{deriver: t.deriver, derivers: t.derivers, dollarOnly: true}
 	for _, h := range t.list {
+		s.dollarOnly = s.dollarOnly && (h.Publish == nil || h.DollarOnly) && h.Accepted == nil
 		collect(&s.clientConnected, h.ClientConnected, h.ClientConnected != nil)
 		collect(&s.clientDisconnected, h.ClientDisconnected, h.ClientDisconnected != nil)
 		collect(&s.clientRefused, h.ClientRefused, h.ClientRefused != nil)

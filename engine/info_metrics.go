@@ -133,16 +133,17 @@ func (m Metric) Name() string { return metricNames[m] }
 // work in progress.
 type Metrics [NumMetrics]int64
 
-// counterShards is the number of copies of the counters. Sharding keeps driver goroutines off each other's cache lines.
-const counterShards = 8
-
-type counterShard [NumMetrics]atomic.Int64
+// counterShard is one copy of the counters; see Engine.makeShards.
+type counterShard struct {
+	counts [NumMetrics]atomic.Int64
+	_      cacheLinePad
+}
 
 // Metrics returns a snapshot of all metrics.
 func (e *Engine) Metrics() (m Metrics) {
 	for i := range e.counters {
 		for j := range m {
-			m[j] += e.counters[i][j].Load()
+			m[j] += e.counters[i].counts[j].Load()
 		}
 	}
 	m[MessagesRetained] = e.gauges.retained.count.Load()
@@ -150,4 +151,4 @@ func (e *Engine) Metrics() (m Metrics) {
 }
 
 // count increments a counter outside of a Batch.
-func (e *Engine) count(m Metric) { e.counters[0][m].Add(1) }
+func (e *Engine) count(m Metric) { e.counters[0].counts[m].Add(1) }

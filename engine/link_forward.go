@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"encoding/binary"
 	"strconv"
 	"strings"
@@ -32,8 +33,19 @@ const (
 	originRequested = "?" // follows the QoS if the peer requested this retained state
 )
 
-// appendOrigin appends the metadata properties of m. with is originStamp, originState or 0.
-func appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, requested bool) packet.Properties {
+// originEncoder encodes the first two properties, and keeps the result. The messages of a round have the same time, and those
+// of a read also have the same publisher, so most messages need no encoding (BenchmarkLink).
+type originEncoder struct {
+	at    int64
+	flags byte
+	name  []byte // of the first property, which encodes the two fields above
+
+	from, username, share string
+	encoded               packet.Properties
+}
+
+// encode returns the first two properties of m, which are valid until the next call. with is originStamp, originState or 0.
+func (x *originEncoder) encode(m *Message, g *shareGroup, with byte) packet.Properties {
 	flags := byte('0') | with
 	if m.HasUsername {
 		flags |= originUsername
@@ -45,13 +57,23 @@ func appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, r
 	if g != nil {
 		share = g.subscription()
 	}
-	var scratch [32]byte
-	stamp := strconv.AppendInt(append(scratch[:0], flags), m.At.UnixNano(), 36)
-	dst = dst.AddUser(string(stamp), text(m.From))
-	dst = dst.AddUser(text(m.Username), share)
+	if at := m.At.UnixNano(); at != x.at || flags != x.flags {
+		x.at, x.flags, x.name = at, flags, strconv.AppendInt(append(x.name[:0], flags), at, 36)
+	} else if m.From == x.from && m.Username == x.username && share == x.share {
+		return x.encoded
+	}
+	x.from, x.username, x.share = m.From, m.Username, share
+	x.encoded = x.encoded[:0].AddUser(string(x.name), text(m.From)).AddUser(text(m.Username), share)
+	return x.encoded
+}
+
+// appendOrigin appends the metadata properties of m. with is originStamp, originState or 0.
+func (x *originEncoder) appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, requested bool) packet.Properties {
+	dst = append(dst, x.encode(m, g, with)...)
 	if with == 0 {
 		return dst
 	}
+	var scratch [32]byte
 	more := string(rune('0' + m.QoS))
 	if requested {
 		more += originRequested
@@ -101,19 +123,42 @@ type origin struct {
 	requested bool   // see originRequested
 }
 
-// cutOrigin removes the metadata properties from m and decodes them into m and o.
-func cutOrigin(m *Message, now int64) (o origin, ok bool) {
-	stamp, from, rest, ok1 := cutUser(m.Properties)
-	user, group, rest, ok2 := cutUser(rest)
-	if !ok1 || !ok2 || len(stamp) < 2 {
-		return o, false
+// originDecoder decodes the first two properties, and keeps the result for the same reason as originEncoder.
+type originDecoder struct {
+	encoded               packet.Properties // empty until the first success
+	name                  []byte            // of the first property
+	at                    int64
+	from, username, share string
+}
+
+// holds reports whether p begins with the properties that x has decoded.
+func (x *originDecoder) holds(p []byte) bool {
+	return len(x.encoded) > 0 && bytes.HasPrefix(p, x.encoded)
+}
+
+// decode decodes the start of the valid properties p. If it returns false, x is unchanged.
+func (x *originDecoder) decode(p []byte) bool {
+	name, from, rest, ok1 := cutUser(p)
+	username, share, rest, ok2 := cutUser(rest)
+	if !ok1 || !ok2 || len(name) < 2 {
+		return false
 	}
-	at, err := strconv.ParseInt(string(stamp[1:]), 36, 64)
-	if err != nil {
-		return o, false
+	if !bytes.Equal(name, x.name) {
+		at, err := strconv.ParseInt(string(name[1:]), 36, 64)
+		if err != nil {
+			return false
+		}
+		x.name, x.at = append(x.name[:0], name...), at
 	}
-	flags := stamp[0]
-	if o.share, o.state = string(group), flags&originState != 0; o.state || flags&originStamp != 0 {
+	x.encoded = append(x.encoded[:0], p[:len(p)-len(rest)]...)
+	x.from, x.username, x.share = string(from), string(username), string(share)
+	return true
+}
+
+// cutOrigin removes the metadata properties from m and decodes them into m and o. x holds the first two.
+func (x *originDecoder) cutOrigin(m *Message, now int64) (o origin, ok bool) {
+	flags, rest := x.name[0], m.Properties[len(x.encoded):]
+	if o.share, o.state = x.share, flags&originState != 0; o.state || flags&originStamp != 0 {
 		var change, more []byte
 		if change, more, rest, ok = cutUser(rest); !ok || len(more) == 0 || more[0]-'0' > 2 {
 			return o, false
@@ -125,8 +170,8 @@ func cutOrigin(m *Message, now int64) (o origin, ok bool) {
 			m.QoS, o.requested = packet.QoS(more[0]-'0'), string(more[1:]) == originRequested
 		}
 	}
-	at = min(at, now) // the peer's clock may be ahead
-	m.From, m.Username = string(from), string(user)
+	at := min(x.at, now) // the peer's clock may be ahead
+	m.From, m.Username = x.from, x.username
 	m.HasUsername, m.Inside = flags&originUsername != 0, flags&originInside != 0
 	m.At = time.Unix(0, at)
 	if m.HasExpiry { // the peer sent the remaining time, but Expiry counts from m.At
@@ -140,22 +185,26 @@ func cutOrigin(m *Message, now int64) (o origin, ok bool) {
 // another node.
 func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
-	if err := p.Decode(c.version, flags, body); err != nil {
+	p.KnownUser = b.ofPeer.encoded
+	err := p.Decode(c.version, flags, body)
+	if p.KnownUser = nil; err != nil {
 		return c.fail(b, err)
 	}
 	if p.TopicAlias != 0 || len(p.SubscriptionIDs) > 0 {
 		return c.fail(b, packet.ProtocolError)
 	}
 	m := &b.msg
-	*m = Message{
-		Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup,
-		HasExpiry: p.HasExpiry, Expiry: p.Expiry, Properties: p.Properties,
-	}
-	if name, kind, _, ok := cutUser(p.Properties); ok && string(name) == originSync {
-		return c.handleSync(b, string(kind), p.Payload)
+	*m = Message{} // see handleClientPublish
+	m.Payload, m.QoS, m.Retain, m.Dup = p.Payload, p.QoS, p.Retain, p.Dup
+	m.HasExpiry, m.Expiry, m.Properties = p.HasExpiry, p.Expiry, p.Properties
+	if !b.ofPeer.holds(p.Properties) && !b.ofPeer.decode(p.Properties) {
+		if name, kind, _, ok := cutUser(p.Properties); ok && string(name) == originSync {
+			return c.handleSync(b, string(kind), p.Payload)
+		}
+		return c.fail(b, packet.ProtocolError)
 	}
 	message.StateOf(m).Skew = b.e.timeline.Skew()
-	o, ok := cutOrigin(m, b.now+message.StateOf(m).Skew)
+	o, ok := b.ofPeer.cutOrigin(m, b.now+message.StateOf(m).Skew)
 	if !ok || !c.link.retains && message.StateOf(m).Stamp != (Stamp{}) {
 		return c.fail(b, packet.ProtocolError)
 	}
@@ -180,7 +229,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		return c.handleControlMessage(b, p, m)
 	}
 	en := b.lookupCrossed(p.Topic)
-	m.Topic = en.topic
+	m.Topic, p.Known = en.topic, en.topic
 	b.route(en)
 	publisher := c.qos2Packet(p)
 	b.peer = c.link.peer

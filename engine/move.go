@@ -20,17 +20,14 @@ import (
 // This file has the state of both ends and the cut. move_fetch.go and move_arrive.go implement the new home,
 // move_leave.go the old home, and move_resume.go the recovery after a restart.
 
-// publishLocks is the number of publish locks. Batches are spread over them to avoid contention.
-const publishLocks = 8
-
 // moves holds the engine's state for session moves.
 type moves struct {
-	on          atomic.Bool // QoS 1 and 2 messages are routed under a publish lock
-	locks       [publishLocks]publishLock
-	cutsPending atomic.Bool  // requestCuts may have work to do
-	resolving   atomic.Bool  // resolveAll is in progress
-	resolvedAt  int64        // when resolveAll last started; used by Advance only
-	refused     refusedMoves // guarded by all publish locks together
+	on          atomic.Bool   // QoS 1 and 2 messages are routed under a publish lock
+	locks       []publishLock // see Engine.makeShards
+	cutsPending atomic.Bool   // requestCuts may have work to do
+	resolving   atomic.Bool   // resolveAll is in progress
+	resolvedAt  int64         // when resolveAll last started; used by Advance only
+	refused     refusedMoves  // guarded by all publish locks together
 	stubPasses  stubPasses
 	failedLog   loglimit.Limiter
 	stalledLog  loglimit.Limiter
@@ -98,7 +95,7 @@ func (m *moves) removeStub(token string) {
 // publishLock is held for reading while a QoS 1 or 2 message is routed. The padding gives it its own cache line.
 type publishLock struct {
 	sync.RWMutex
-	_ [40]byte
+	_ cacheLinePad
 }
 
 // lockPublications waits for the QoS 1 and 2 messages that are being routed, and blocks new ones until

@@ -319,7 +319,7 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 	if message.StateOf(m).Stamp == (Stamp{}) {
 		return
 	}
-	b.origin = append(appendOrigin(b.origin[:0], b.e.onCurrentClock(m), nil, originState, asked), m.Properties...)
+	b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(m), nil, originState, asked), m.Properties...)
 	p := packet.Publish{Topic: []byte(name), Payload: m.Payload, Retain: true, Properties: b.origin, HasExpiry: m.HasExpiry}
 	if m.HasExpiry {
 		p.Expiry = message.Remaining(m, b.now)

@@ -158,11 +158,17 @@ func (b *Batch) prefetchAcked(w *queue.Window, n int) {
 
 // lookupCrossed is lookup for messages from other nodes.
 func (b *Batch) lookupCrossed(name []byte) *topicEntry {
+	if en := b.lastCrossed; en != nil && en.topic == string(name) {
+		return en
+	}
 	if b.crossing == nil {
 		b.crossing = new(topicCache)
 	}
 	en := b.crossing.lookup(&b.e.router, name)
 	en.crossed = true
+	if len(name) < longTopic {
+		b.lastCrossed = en
+	}
 	return en
 }
 

@@ -19,6 +19,7 @@ type fanout struct {
 	stored     bool        // the message is staged
 	crossed    bool        // the message came from another node
 	several    bool        // the message has more than one receiver
+	sole       bool        // the message has one receiver, and m does not depend on ref; see hold
 	group      *shareGroup // the share group of the current delivery, which a link reports; usually nil
 	offer      offer       // the terms on which a share group offers the message; usually zero
 	tooLarge   bool        // a member of the share group has found the message too large
@@ -29,6 +30,9 @@ type fanout struct {
 type frame struct {
 	b  []byte
 	id int // offset of the packet identifier
+	// The topic and the payload size, if b depends on nothing else. The next message can then reuse b. Otherwise topic is "".
+	topic string
+	size  int
 }
 
 const fanoutFrames = 12 // two protocol versions, two RETAIN flags, three QoS levels
@@ -37,7 +41,7 @@ const fanoutFrames = 12 // two protocol versions, two RETAIN flags, three QoS le
 func (k *fanout) begin(b *Batch, m *Message, count bool) {
 	k.m, k.now, k.count, k.batch = m, b.now, count, b
 	k.open, k.stored, k.final, k.crossed, k.several, k.group = false, false, false, false, false, nil
-	k.made = 0
+	k.made, k.sole = 0, false
 }
 
 // end releases the references that k holds.
@@ -58,6 +62,16 @@ func (k *fanout) refMessage() *refMessage {
 		k.ref = message.NewRef(k.m, &k.batch.spares)
 	}
 	return k.ref
+}
+
+// hold gives the caller a reference to m, its copy of the message. The only receiver of a message that is not stored takes over the
+// reference of k, which saves two atomic operations.
+func (k *fanout) hold(m *refMessage) {
+	if k.sole && !k.stored && k.ref == m {
+		k.ref = nil
+	} else {
+		m.Ref()
+	}
 }
 
 // refers reports whether the payload is large enough for an output to refer to it instead of copying it. A reference
@@ -88,6 +102,13 @@ func (k *fanout) frame(b *Batch, v5 bool, qos packet.QoS, retain bool) *frame {
 		return f
 	}
 	k.made |= 1 << i
+	if v5 && (len(k.m.Properties) > 0 || k.m.HasExpiry) {
+		f.topic = ""
+	} else if f.size == len(k.m.Payload) && f.topic == k.m.Topic && f.topic != "" {
+		return f
+	} else {
+		f.topic, f.size = k.m.Topic, len(k.m.Payload)
+	}
 	if v == packet.V311 { // the fast path (BenchmarkForward)
 		f.b, f.id = packet.AppendPlain(f.b[:0], qos, retain, k.m.Topic, len(k.m.Payload))
 		return f

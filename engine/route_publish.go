@@ -64,6 +64,7 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 		return 0, nil
 	}
 	k.several = len(deliveries)+len(en.links)+len(groups) > 1
+	k.sole = !k.several && len(deliveries) == 1
 	k.open = publisher.isPersisted() || k.several
 	for i := range deliveries {
 		d := deliveries[i].forPublisher(m.From)

@@ -49,7 +49,9 @@ func (c *Conn) plainAcks(b *Batch, p []byte) []byte {
 // applyAck handles one acknowledgement. The session's mu is held.
 func (c *Conn) applyAck(b *Batch, kind packet.Type, id uint16, code packet.ReasonCode) {
 	b.counts[received(kind)]++
-	c.traceIn(b, kind, id, code)
+	if b.e.traces.Load() != nil { // saves a call
+		c.traceIn(b, kind, id, code)
+	}
 	s := c.session
 	known := s.conn.Load() == c
 	if known {
@@ -111,7 +113,9 @@ func (s *Session) acknowledge(b *Batch, state uint8, id uint16) bool {
 	}
 	m, given := p.Msg, grantedBy(p)
 	s.timeAck(b, p.At)
-	s.endDelivery(b, p.Seq, m)
+	if p.Seq != 0 {
+		s.endDelivery(b, p.Seq, m)
+	}
 	s.window.Free(p)
 	s.noteAcked(b, m, given)
 	b.spares.Unref(m)

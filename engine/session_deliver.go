@@ -227,8 +227,8 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 		if d := s.persisted.Load(); d != nil {
 			d.begun = max(d.begun, sl.Seq)
 		}
-		p.Msg.Ref()
 		s.noteDelivered(b, c, k, grantedBy(sl))
+		k.hold(p.Msg)
 		s.armRetry(b, c, z)
 		return sent
 	}
@@ -291,10 +291,14 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	var head []byte
 	var at int
 	var fresh bool // head introduces a new topic alias
-	if ids == nil && !c.shaped {
+	switch {
+	case ids == nil && !c.shaped:
 		f := k.frame(b, c.version == packet.V5, qos, retain)
 		head, at = f.b, f.id
-	} else {
+	case ids == nil && c.link != nil && !retain && len(k.m.Properties) == 0 && !k.m.HasExpiry: // a faster shape (BenchmarkLink)
+		b.bytes, at = packet.AppendPlainV5(b.bytes[:0], qos, k.m.Topic, b.toPeer.encode(b.e.onCurrentClock(k.m), k.group, 0), len(k.m.Payload))
+		head = b.bytes
+	default:
 		head, fresh = c.shape(b, k, ids, qos, retain)
 		at = packet.PacketIDOffset(head)
 	}
@@ -365,7 +369,7 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		if retain && c.link.retains && message.StateOf(m).Stamp != (Stamp{}) {
 			with = originStamp
 		}
-		b.origin = append(appendOrigin(b.origin[:0], b.e.onCurrentClock(m), k.group, with, false), m.Properties...)
+		b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(m), k.group, with, false), m.Properties...)
 		p.Properties = b.origin
 	}
 	name := m.Topic[len(c.mountpoint):] // the caller has checked mayReceive

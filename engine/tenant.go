@@ -113,8 +113,11 @@ func (x *tenantTable) ofTopic(name string) *tenant {
 
 // reserves reports whether a topic or filter is closed to clients without a tenant, unless they bypass the access rules.
 func (x *tenantTable) reserves(name string) bool {
+	if !x.exist() {
+		return false
+	}
 	_, under := topic.TenantOf(name)
-	return under && x.exist()
+	return under
 }
 
 // SetTenants replaces the tenants. If any is invalid, it changes nothing. Lowering a quota disconnects nobody. To delete a tenant,

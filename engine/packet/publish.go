@@ -42,6 +42,8 @@ type Publish struct {
 
 	// Known, if not empty, is a topic name that has already been validated. Decode skips the check for that name.
 	Known string
+	// KnownUser holds encoded user properties that have already been validated. Decode skips the check if a packet has no others.
+	KnownUser Properties
 
 	scratch []byte // holds Properties that are not contiguous in the body
 }
@@ -98,6 +100,8 @@ func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	}
 	if len(body) > 0 && body[0] == 0 {
 		body = body[1:]
+	} else if k := len(p.KnownUser); k < 0x80 && k < len(body) && int(body[0]) == k && string(body[1:1+k]) == string(p.KnownUser) {
+		p.Properties, body = body[1:1+k:1+k], body[1+k:]
 	} else {
 		var err error
 		if body, err = p.decodeProperties(body); err != nil {
@@ -235,6 +239,13 @@ func AppendPlain(dst []byte, qos QoS, retain bool, topic string, size int) (head
 		dst = append(dst, 0, 0)
 	}
 	return dst, id
+}
+
+// AppendPlainV5 is like AppendPlain for a 5.0 packet that is not retained, and has only the given properties.
+func AppendPlainV5(dst []byte, qos QoS, topic string, properties Properties, size int) (head []byte, id int) {
+	n := len(properties)
+	dst, id = AppendPlain(dst, qos, false, topic, varintSize(n)+n+size)
+	return append(appendVarint(dst, n), properties...), id
 }
 
 // AppendHead is like Append but omits the payload bytes. The header still counts them, so the caller can send the

@@ -61,7 +61,7 @@ func (d *Delayed) Start(ctx context.Context, env plugins.Env) error {
 	if err := d.Configure(ctx, env.Config); err != nil {
 		return err
 	}
-	d.remove = env.Engine.AddHooks("delayed_publish", engine.Hooks{Publish: d.onPublish, Foresee: dryRun})
+	d.remove = env.Engine.AddHooks("delayed_publish", engine.Hooks{Publish: d.onPublish, DollarOnly: true, Foresee: dryRun})
 	return nil
 }
 

@@ -43,7 +43,7 @@ func (k Control) Name(text string) string { return prefixes[k] + text }
 // ParseControl returns the kind and the argument of a control message name. For a share group name it returns
 // NoControl.
 func ParseControl(name string) (k Control, text string) {
-	for k := ToSession; k <= TakeWill; k++ {
+	for k := ToSession; k <= TakeWill && name != ""; k++ {
 		if text, ok := strings.CutPrefix(name, prefixes[k]); ok {
 			return k, text
 		}

@@ -12,7 +12,7 @@ import (
 // Ref is the single copy of a message that all queues, windows and outputs share. It is reference-counted and
 // pooled, so that steady forwarding does not allocate. Each slot or output segment that holds it owns one reference.
 type Ref struct {
-	refs   atomic.Int32
+	refs   int32       // accessed atomically, except by the owner of the only reference, which saves two locked instructions
 	Passed atomic.Bool // the Predecessor has received it too
 	buf    []byte      // backs Payload, and usually Properties; nil if the message is not pooled
 
@@ -55,7 +55,7 @@ const (
 
 // put keeps m and returns true, unless its class is full.
 func (l *Spares) put(class int, m *Ref) bool {
-	if class >= spareClasses || len(l[class]) >= min(maxSpares, maxSpareBytes>>(class+minMessageBits)) {
+	if uint(class) >= spareClasses || len(l[class]) >= min(maxSpares, maxSpareBytes>>(class+minMessageBits)) {
 		return false
 	}
 	l[class] = append(l[class], m)
@@ -91,10 +91,13 @@ func NewRef(m *Message, from *Spares) *Ref {
 		s = &Ref{buf: make([]byte, 0, n)}
 	}
 	s.Message = *m
-	s.buf = append(append(s.buf[:0], m.Payload...), m.Properties...)
-	s.Payload = s.buf[:len(m.Payload):len(m.Payload)]
-	s.Properties = s.buf[len(m.Payload):]
-	s.refs.Store(1)
+	s.refs = 1
+	end := len(m.Payload)
+	s.Payload, s.Properties = s.buf[:end:end], s.buf[end:end+len(m.Properties)]
+	copy(s.Payload, m.Payload)
+	if len(m.Properties) > 0 {
+		copy(s.Properties, m.Properties)
+	}
 	return s
 }
 
@@ -120,7 +123,7 @@ func (a *Assembly) Adopt(m *Message) *Ref {
 	bufpool.Put(s.buf) // in exchange, so that neither pool runs empty
 	s.Message, s.buf = *m, a.Buf
 	s.Payload, s.Properties = m.Payload[:n:n], bytes.Clone(m.Properties)
-	s.refs.Store(2)
+	s.refs = 2
 	a.owner = s
 	return s
 }
@@ -136,9 +139,7 @@ func (a *Assembly) Release() {
 
 // Keep copies m into memory of the exact size, for long-term storage. The copy is never pooled.
 func Keep(m *Message) *Ref {
-	s := &Ref{Message: *m.Clone()}
-	s.refs.Store(1)
-	return s
+	return &Ref{refs: 1, Message: *m.Clone()}
 }
 
 // The outcomes of a QoS 2 publication that waits for the store.
@@ -157,7 +158,7 @@ func (s *Ref) Decide(outcome uint32) bool {
 func (s *Ref) Memory() int { return max(s.Size(), cap(s.buf)+len(s.Topic)) }
 
 func (s *Ref) Ref() *Ref {
-	s.refs.Add(1)
+	atomic.AddInt32(&s.refs, 1)
 	return s
 }
 
@@ -187,15 +188,16 @@ func (s *Ref) ExpiresAt() int64 { return ExpiresAt(&s.Message) }
 func (s *Ref) IsExpired(now int64) bool { return IsExpired(&s.Message, now) }
 
 // Refs returns the number of references to s.
-func (s *Ref) Refs() int32 { return s.refs.Load() }
+func (s *Ref) Refs() int32 { return atomic.LoadInt32(&s.refs) }
 
 // dropRef releases a reference. If it was the last one, dropRef also returns the size class of s. The Message fields
 // are not cleared until s is reused, because their memory has left the CPU cache by now.
 func (s *Ref) dropRef() (class int, last bool) {
-	switch n := s.refs.Add(-1); {
-	case n > 0:
+	if s.Refs() == 1 && s.buf != nil {
+		s.refs = 0
+	} else if n := atomic.AddInt32(&s.refs, -1); n > 0 {
 		return 0, false
-	case n < 0:
+	} else if n < 0 {
 		panic("engine: message reference released twice")
 	}
 	if s.buf == nil {
@@ -226,7 +228,7 @@ func (l *Spares) Prefetch(size, n int) (sum int) {
 		return 0
 	}
 	for _, m := range list[len(list)-n:] { // touch one field in each cache line
-		sum += int(m.refs.Load()) + len(m.Topic) + len(m.From) + int(StateOf(&m.Message).Staged) + int(m.buf[:1][0])
+		sum += int(m.refs) + len(m.Topic) + len(m.From) + int(StateOf(&m.Message).Staged) + int(m.buf[:1][0])
 	}
 	return sum
 }

@@ -22,7 +22,7 @@ func TestAssemblyHasOneOwner(t *testing.T) {
 		t.Error("a second message took the buffer")
 	}
 	a.Release()
-	if got := owner.refs.Load(); got != 1 {
+	if got := owner.Refs(); got != 1 {
 		t.Errorf("got %d references after the release, want 1", got)
 	}
 }

@@ -26,6 +26,8 @@ type owner struct {
 	large []byte
 }
 
+func (w *owner) isNone() bool { return w.chunk == nil && w.m == nil && w.large == nil }
+
 type chunk [outputChunk]byte
 
 const (
@@ -58,6 +60,12 @@ func (o *Buffer) Reserve(n int) []byte {
 		w := o.owners[own]
 		o.owners[own] = owner{}
 		o.add(p[len(p):len(p)+n], w)
+	} else if len(o.bufs) == 1 && o.owners[0].isNone() && len(p)+n <= outputChunk {
+		// Move the inline bytes into the chunk, because writing one segment is cheaper than writing two. A write in progress
+		// can still read them where they were.
+		c := chunkPool.Get().(*chunk)
+		o.bufs[0], o.owners[0] = c[:copy(c[:], p)+n], owner{chunk: c}
+		return o.bufs[0][len(p):]
 	} else if n > outputChunk {
 		p := bufpool.Get(n)[:n]
 		o.add(p, owner{large: p})

@@ -118,7 +118,11 @@ func (w *Window) Live() int { return w.live }
 
 // distance returns how far id is after from, wrapping from 65535 to 1.
 func distance(from, id uint16) int {
-	return (int(id) - int(from) + 65535) % 65535
+	d := int(id) - int(from)
+	if d < 0 {
+		d += Identifiers
+	}
+	return d
 }
 
 // Push adds s to the window with an unused identifier [MQTT-2.3.1-4] [MQTT-2.2.1-4]. The caller ensures that at most
@@ -177,7 +181,11 @@ func (w *Window) Find(id uint16) *Slot {
 		}
 		return nil
 	}
-	d := distance(w.At(0).ID, id)
+	first := w.At(0)
+	if first.ID == id { // acknowledgements usually arrive in order
+		return first
+	}
+	d := distance(first.ID, id)
 	if d < w.n {
 		if p := w.At(d); p.ID == id {
 			return p
@@ -201,6 +209,11 @@ func (w *Window) Find(id uint16) *Slot {
 
 // Free ends the delivery in the window slot p. The caller has taken over the reference to its message.
 func (w *Window) Free(p *Slot) {
+	if w.live == w.n && w.places == nil && p == w.At(0) { // the usual case: no slot is free, and the oldest is acknowledged
+		w.pop()
+		w.live, w.Seen = w.n, max(0, w.Seen-1)
+		return
+	}
 	*p = Slot{ID: p.ID, Seq: p.Seq, State: Free}
 	w.live--
 	for w.n > 0 && w.At(0).State == Free {

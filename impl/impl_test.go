@@ -3,6 +3,7 @@ package impl
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -86,7 +87,9 @@ func newBench(t testing.TB, keys ...string) *bench {
 	}
 	all.Monitor = diagnosis.New(diagnosis.Options{
 		Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Logger: logger, DefaultPassword: all.Accounts.DefaultPassword,
-		Certificates: func() map[string]time.Time { return map[string]time.Time{"mqtt:ssl external": time.Unix(2e9, 0)} },
+		Certificates: func() map[string]*x509.Certificate {
+			return map[string]*x509.Certificate{"mqtt:ssl external": {NotAfter: time.Unix(2e9, 0)}}
+		},
 	}, c)
 	all.Clients = clients.New(c, all.Monitor, all.Access)
 	b.server, err = New(Options{Admin: all, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready }, Changes: func() error { return b.changes },

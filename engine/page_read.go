@@ -60,7 +60,7 @@ func (p *pager) read(ctx context.Context, pages []*queue.PageCopy) []pageContent
 func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy) []pageContent {
 	r.contents.reset()
 	r.parts.reset()
-	r.data.reset()
+	r.data.buf = r.data.buf[:0] // reads overwrite it, so it need not be cleared
 	r.entries.reset()
 	out := r.contents.take(len(pages))
 	files, origins := map[uint64][]int{}, map[string][]int{}

@@ -36,12 +36,12 @@ func (g *group) noteProposal() {
 	g.busy, g.proposedAt = g.now.Sub(g.proposedAt) < maxDeferral, g.now
 }
 
-// pushDeferred is like push, but lets the queue wait for up to maxDeferral.
-func (l *link) pushDeferred(queue []byte) {
-	first := len(l.queue) == 0
-	l.queue = queue
+// pushDeferred queues m, and lets the queue wait for up to maxDeferral.
+func (l *link) pushDeferred(f flags, m *pb.Message) {
+	first := l.queue.size() == 0
+	l.queue.addMessage(f, m)
 	switch {
-	case len(queue) >= maxDeferredSize:
+	case l.queue.size() >= maxDeferredSize:
 		l.wakeWriter()
 	case !first: // the writer or the timer is about to send it
 	case l.deferral == nil:

@@ -36,6 +36,7 @@ type transfer struct {
 	copy *pageCopy
 
 	conn    net.Conn
+	buf     []byte // for the file that is being sent; a session reuses it
 	failLog loglimit.Limiter
 }
 
@@ -140,6 +141,7 @@ func (t *transfer) session(ctx context.Context) error {
 	}
 	// An earlier request may have been carried out without its answer arriving, so each session starts with the list.
 	t.conn = conn
+	defer func() { t.buf = nil }()
 	for r := (request{kind: frameList}); err == nil; {
 		if err = t.do(r); err != nil || !t.awaitWork(ctx, time.After(t.g.heartbeats(lingerFor))) {
 			break
@@ -159,12 +161,13 @@ func (t *transfer) do(r request) (err error) {
 	case 0:
 		return nil
 	case framePut:
-		if data, err = files.ReadAll(r.file); store.IsUnreadable(err) {
+		if data, err = files.ReadInto(t.buf, r.file); store.IsUnreadable(err) {
 			t.j.notePageDamage(r.file, err)
 			return nil
 		} else if err != nil {
 			return err
 		}
+		t.buf = data
 	}
 	answer, err := t.call(r, data)
 	if err != nil {

@@ -66,7 +66,7 @@ type link struct {
 	moved  atomic.Bool        // data has arrived since the last tick, or a large write has made progress
 
 	// The group's lock guards the fields below.
-	queue    []byte
+	queue    sendQueue
 	sent     uint64 // index of the last entry that was queued
 	idleFrom time.Time
 	deferral *time.Timer // wakes the writer for deferred appends
@@ -134,7 +134,7 @@ func (g *group) send(m *pb.Message) {
 	if p != nil && p.differs {
 		flags |= flagDiffers
 	}
-	if l != nil && len(l.queue) > maxQueued {
+	if l != nil && l.queue.size() > maxQueued {
 		g.dropped++
 		l = nil
 	}
@@ -151,7 +151,7 @@ func (g *group) send(m *pb.Message) {
 	case kind == pb.MsgApp && len(m.GetEntries()) > 0:
 		l.sent = m.GetIndex() + uint64(len(m.GetEntries()))
 		if g.canDefer(p, m) {
-			l.pushDeferred(appendMessage(l.queue, flags, m))
+			l.pushDeferred(flags, m)
 			return
 		}
 	case kind == pb.MsgHeartbeat && l != nil:
@@ -163,19 +163,20 @@ func (g *group) send(m *pb.Message) {
 		p.vote = m
 	}
 	if l != nil {
-		l.push(appendMessage(l.queue, flags, m))
+		l.queue.addMessage(flags, m)
+		l.wakeWriter()
 	}
 }
 
 func (g *group) sendClaim(to uint64, j *Journal) {
-	if l, _ := g.route(to); l != nil && len(l.queue) <= maxQueued {
-		l.push(appendFrame(l.queue, frameClaim, g.flags(), claim{Term: g.state.Term, Owner: !j.guest}))
+	if l, _ := g.route(to); l != nil && l.queue.size() <= maxQueued {
+		l.push(frameClaim, g.flags(), claim{Term: g.state.Term, Owner: !j.guest})
 	}
 }
 
-// push replaces the queue with one that has grown.
-func (l *link) push(queue []byte) {
-	l.queue = queue
+// push sends a frame whose body is JSON.
+func (l *link) push(kind byte, f flags, v any) {
+	l.queue.addJSON(kind, f, v)
 	l.wakeWriter()
 }
 
@@ -303,7 +304,7 @@ func (n *Node) Accept(conn net.Conn, from string) {
 		p.differs = differs
 		a.NoVote = !g.config().isVoter(g.Copy)
 		serve = g.addLink(p, conn, h.Copy, flags, false)
-		p.link().push(appendFrame(nil, frameAnswer, g.flags(), a))
+		p.link().push(frameAnswer, g.flags(), a)
 		g.tasks.Add(1)
 	})
 	if serve != nil {
@@ -402,29 +403,38 @@ func (g *group) closeIdle() {
 
 // write is the goroutine that sends a connection's queue.
 func (g *group) write(ctx context.Context, l *link) {
-	var data []byte
+	var q sendQueue
 	for {
 		select {
 		case <-l.wake:
 		case <-ctx.Done():
 			return
 		}
-		if cap(data) > bufferSize {
-			data = nil
-		}
 		g.mu.Lock()
-		data, l.queue = l.queue, data[:0]
+		q, l.queue = l.queue, q
 		g.mu.Unlock()
-		for chunk := range slices.Chunk(data, bufferSize) {
+		if l.writeQueue(&q) != nil {
+			l.cancel()
+			return
+		}
+		q.reset()
+	}
+}
+
+// writeQueue writes the frames in q. Heartbeats wait behind a long queue, so progress in one shows that the connection is alive.
+func (l *link) writeQueue(q *sendQueue) error {
+	written := 0
+	for _, part := range q.all() {
+		for chunk := range slices.Chunk(part, bufferSize) {
 			if _, err := l.conn.Write(chunk); err != nil {
-				l.cancel()
-				return
+				return err
 			}
-			if len(chunk) == bufferSize { // heartbeats wait behind a large entry
+			if written += len(chunk); written >= bufferSize {
 				l.moved.Store(true)
 			}
 		}
 	}
+	return nil
 }
 
 // Read reads from the connection, and notes that it is alive.
@@ -446,13 +456,17 @@ type input struct {
 func (g *group) read(l *link) error {
 	r := bufio.NewReaderSize(l, maxDeferredSize)
 	var buf []byte
+	var largeAt time.Time
 	var inputs []input
 	for {
 		f, err := readFrame(r, buf, maxFrameSize)
 		if err != nil {
 			return err
 		}
-		if buf = f.body; cap(buf) > bufferSize {
+		// A large buffer is reused only while large frames keep arriving.
+		if buf = f.body; len(buf) > bufferSize {
+			largeAt = time.Now()
+		} else if cap(buf) > bufferSize && time.Since(largeAt) > g.heartbeats(1) {
 			buf = nil
 		}
 		in := input{flags: f.flags}

@@ -93,17 +93,6 @@ func appendFrame(b []byte, kind byte, f flags, v any) []byte {
 	return append(append(binary.LittleEndian.AppendUint32(b, uint32(len(body))), kind, byte(f)), body...)
 }
 
-// appendMessage appends a frame with a raft message.
-func appendMessage(b []byte, f flags, m *pb.Message) []byte {
-	at := len(b)
-	b, err := proto.MarshalOptions{}.MarshalAppend(append(b, 0, 0, 0, 0, frameRaft, byte(f)), m)
-	if err != nil {
-		panic(err) // a message has no required fields and no strings
-	}
-	binary.LittleEndian.PutUint32(b[at:], uint32(len(b)-at-frameHeaderSize))
-	return b
-}
-
 // readFrame reads a frame of at most limit bytes. Its body reuses buf.
 func readFrame(r io.Reader, buf []byte, limit int) (frame, error) {
 	buf = slices.Grow(buf[:0], frameHeaderSize)[:frameHeaderSize]
@@ -146,10 +135,10 @@ func readJSON(r io.Reader, kind byte, v any) (flags, error) {
 }
 
 // parseMessage decodes a raft message between two copies. It accepts only what this package lets raft send, because
-// raft trusts its input.
+// raft trusts its input. The message does not alias body, and has no unknown fields, which sendQueue could not encode.
 func parseMessage(body []byte, from, to uint64) (*pb.Message, error) {
 	m := &pb.Message{}
-	if err := proto.Unmarshal(body, m); err != nil {
+	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(body, m); err != nil {
 		return nil, fmt.Errorf("%w: %w", errFrame, err)
 	}
 	valid := false

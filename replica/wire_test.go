@@ -18,6 +18,51 @@ func appendOf(indexes ...uint64) *pb.Message {
 	return m
 }
 
+// appendMessage appends the frame that a connection sends for m.
+func appendMessage(b []byte, f flags, m *pb.Message) []byte {
+	var q sendQueue
+	q.addMessage(f, m)
+	return append(b, bytes.Join(q.all(), nil)...)
+}
+
+// Each frame decodes to its message, whether the queue has copied its entries or refers to them. No message depends on the buffer
+// that it was read from.
+func TestSendQueue(t *testing.T) {
+	var q sendQueue
+	for range 2 { // the second round reuses the queue
+		var sent []*pb.Message
+		for _, sizes := range [][]int{{}, {0, 1}, {minSharedData}, {minSharedData - 1, 3 << 20, 5, minSharedData}, {}} {
+			m := appendOf()
+			for i, size := range sizes {
+				e := &pb.Entry{Index: new(uint64(5 + i)), Term: new(uint64(3)), Type: pb.EntryNormal.Enum(), Data: bytes.Repeat([]byte{byte(size + i)}, size)}
+				m.Entries = append(m.Entries, e)
+			}
+			sent = append(sent, proto.CloneOf(m))
+			q.addMessage(flagHosted, m)
+		}
+		r := bytes.NewReader(bytes.Join(q.all(), nil))
+		if r.Len() != q.size() {
+			t.Fatalf("got %d bytes from a queue of size %d", r.Len(), q.size())
+		}
+		var f frame
+		for i, want := range sent {
+			var err error
+			if f, err = readFrame(r, f.body, maxFrameSize); err != nil || f.kind != frameRaft || f.flags != flagHosted {
+				t.Fatalf("frame %d: got kind %d, flags %d, error %v", i, f.kind, f.flags, err)
+			}
+			got, err := parseMessage(f.body, 1, 2)
+			clear(f.body)
+			if err != nil || !proto.Equal(got, want) {
+				t.Fatalf("message %d has changed; error %v", i, err)
+			}
+		}
+		if r.Len() > 0 {
+			t.Fatalf("%d bytes follow the frames", r.Len())
+		}
+		q.reset()
+	}
+}
+
 func TestParseMessageRejects(t *testing.T) {
 	for name, change := range map[string]func(*pb.Message){
 		"another sender":           func(m *pb.Message) { *m.From = 9 },

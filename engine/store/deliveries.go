@@ -28,6 +28,8 @@ type deliveries struct {
 	runs [][]delivery
 	dead int
 	all  int // including the dead ones
+
+	spare []delivery // an empty run
 }
 
 // find returns the delivery with the given sequence number, even if it is dead, or nil.
@@ -85,7 +87,11 @@ func (d *deliveries) add(x delivery) {
 			return
 		}
 	}
-	d.runs = append(d.runs, append(make([]delivery, 0, 4), x))
+	run := d.spare
+	if d.spare = nil; run == nil {
+		run = make([]delivery, 0, 2)
+	}
+	d.runs = append(d.runs, append(run, x))
 	d.fold()
 }
 
@@ -114,10 +120,12 @@ func merge(a, b []delivery) []delivery {
 }
 
 // remove marks a delivery as dead. Dead deliveries are purged once they are the majority, which keeps the amortized
-// cost of an acknowledgement constant.
+// cost of an acknowledgement constant. A short queue that has become empty, as after each round of paging, reuses its memory.
 func (d *deliveries) remove(x *delivery) {
 	*x = delivery{seq: x.seq}
-	if d.dead++; d.dead > 16 && 2*d.dead > d.all {
+	if d.dead++; d.dead == d.all && len(d.runs) == 1 && cap(d.runs[0]) <= 16 {
+		*d = deliveries{runs: d.runs[:0], spare: d.runs[0][:0]}
+	} else if d.dead > 16 && 2*d.dead > d.all {
 		d.runs, d.all, d.dead = d.live(), d.all-d.dead, 0
 		for i, run := range d.runs {
 			if cap(run) > 4*len(run) {

@@ -68,7 +68,7 @@ func (r *record) encode() []byte {
 		return appendDelivery(nil, r.session, &x, r.open)
 	case kindPage:
 		r.page.ID = r.seq
-		return appendPage(nil, r.session, r.page)
+		return appendPage(nil, r.session, &r.page)
 	case kindDeliveryEnd, kindRecorded, kindBegun, kindPageEnd:
 		return appendPair(nil, r.kind, r.session, r.seq)
 	case kindSessionEnd:

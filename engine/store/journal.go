@@ -8,19 +8,25 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
 )
 
 const (
 	// groupTarget is the size at which a group takes no more records.
 	groupTarget = 1 << 20
-	// Up to pooledGroups buffers of at most pooledSize bytes are reused.
+	// A journal keeps up to pooledGroups buffers of at most pooledSize bytes. Further ones go to bufpool, which the garbage
+	// collector empties.
 	pooledSize, pooledGroups = 2 << 20, 4
+
+	// recordSlack is room for the fixed fields of a message's record, and for the small records that follow it.
+	recordSlack = 512
 
 	// never is the position of a change that is staged after Close. It is never committed.
 	never = engine.Position(math.MaxUint64)
 )
 
-// group is a batch of records that are written together. Its buffer starts with room for the header.
+// group is a batch of records that are written together. Its buffer starts with room for the header. The buffer is reused
+// when it is outgrown and when the group is recycled, so no slice of it may be kept beyond either.
 type group struct {
 	buf     []byte
 	start   engine.Position
@@ -32,6 +38,15 @@ type group struct {
 
 func (g *group) payload() []byte      { return g.buf[groupHeaderSize:] }
 func (g *group) end() engine.Position { return g.start + engine.Position(len(g.buf)-groupHeaderSize) }
+
+// grow makes room for n more bytes. append would allocate five times the final size of a full group on the way there.
+func (g *group) grow(n int) {
+	if n += len(g.buf); n > cap(g.buf) {
+		old := g.buf
+		g.buf = append(bufpool.Get(n), old...)
+		bufpool.Put(old)
+	}
+}
 
 // journal collects staged records in groups. It is the part of a store that does no I/O.
 type journal struct {
@@ -68,6 +83,29 @@ func (j *journal) beginRecord() *group {
 	return j.cur
 }
 
+// beginMessages is beginRecord for records with size bytes of messages. They start a new group if the current one would exceed
+// limit.
+func (j *journal) beginMessages(size, limit int) *group {
+	g := j.beginRecord()
+	if size += recordSlack; g.records > 0 && len(g.buf)+size > limit {
+		j.complete()
+		j.cur = j.fresh()
+		g, size = j.cur, max(size, limit-groupHeaderSize) // it will probably fill up too
+	}
+	g.grow(size)
+	return g
+}
+
+// complete ends the current group. The caller holds j.mu.
+func (j *journal) complete() {
+	j.completed, j.size, j.cur = append(j.completed, j.cur), j.size+int64(len(j.cur.buf)), nil
+}
+
+// messageSize returns the bytes of the variable fields in the record of m.
+func messageSize(m *engine.Message) int {
+	return len(m.Topic) + len(m.From) + len(m.Username) + len(m.Payload) + len(m.Properties)
+}
+
 // endRecord counts the record, unlocks the journal, and returns the position after the record.
 func (j *journal) endRecord() engine.Position {
 	g := j.cur
@@ -79,7 +117,7 @@ func (j *journal) endRecord() engine.Position {
 	g.records++
 	p := g.end()
 	if len(g.buf) >= groupTarget {
-		j.completed, j.size, j.cur = append(j.completed, g), j.size+int64(len(g.buf)), nil
+		j.complete()
 	}
 	j.staged.Store(uint64(p))
 	j.mu.Unlock()
@@ -122,7 +160,7 @@ func (j *journal) cut() engine.Position {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if g := j.cur; g != nil && g.records > 0 {
-		j.completed, j.size, j.cur = append(j.completed, g), j.size+int64(len(g.buf)), nil
+		j.complete()
 	}
 	return j.Staged()
 }
@@ -135,6 +173,9 @@ func (j *journal) recycle(list []*group) {
 		if cap(g.buf) <= pooledSize && len(j.pool) < pooledGroups {
 			g.buf = g.buf[:groupHeaderSize]
 			j.pool = append(j.pool, g)
+		} else {
+			bufpool.Put(g.buf)
+			g.buf = nil
 		}
 	}
 }
@@ -255,7 +296,7 @@ func (j *journal) EndSubscription(session uint64, name string) engine.Position {
 
 // PutMessage stages a message. If open is set, EndPublication must follow.
 func (j *journal) PutMessage(message uint64, m *engine.Message, open bool) engine.Position {
-	g := j.beginRecord()
+	g := j.beginMessages(messageSize(m), groupTarget)
 	before := len(g.buf)
 	g.buf = appendMessage(g.buf, message, m, open)
 	g.bodies += len(g.buf) - before

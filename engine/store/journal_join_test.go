@@ -1,6 +1,7 @@
 package store
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -13,7 +14,7 @@ func TestJoinedEndsShareAGroup(t *testing.T) {
 		j.PutMessage(n+1, &engine.Message{Topic: "t"}, true)
 		numbers = append(numbers, n+1)
 	}
-	j.PutMessage(200, &engine.Message{Topic: "t", Payload: make([]byte, groupTarget-len(j.cur.buf)-100)}, false)
+	j.EndRetained(strings.Repeat("t", groupTarget-len(j.cur.buf)-100))
 	if len(j.completed) != 0 {
 		t.Fatal("the group is full too early")
 	}

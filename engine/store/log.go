@@ -216,12 +216,7 @@ func (l *Log) deleteSegments() {
 
 // Append stages an entry, which replaces all entries from its index on. commit is the current commit index.
 func (l *Log) Append(e Entry, commit uint64) (mark engine.Position) {
-	g := l.d.beginRecord()
-	if g.records > 0 && int64(len(g.buf)+len(e.Data)) > min(groupTarget, l.d.segmentSize()/4) { // a group has to fit into a spare
-		l.d.journal.mu.Unlock()
-		l.d.cut()
-		g = l.d.beginRecord()
-	}
+	g := l.d.beginMessages(len(e.Data), int(min(groupTarget, l.d.segmentSize()/4))) // a group has to fit into a spare
 	g.buf = appendEntry(g.buf, e, min(commit, e.Index))
 	g.bodies += entryHeaderSize + len(e.Data) - e.overhead()
 	return l.d.endRecord()

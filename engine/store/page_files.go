@@ -19,6 +19,7 @@ import (
 	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
 )
 
 // A page file is a sequence of blocks, each of which ends with its checksum. Without the checksums, it is a header and the
@@ -163,7 +164,9 @@ func (p *PageFiles) fill(path string, id uint64, data []byte) error {
 	if err != nil {
 		return err
 	}
-	buf := binary.LittleEndian.AppendUint64(append(make([]byte, 0, blocksPerStep*blockSize), pageMagic...), uint64(len(data)))
+	buf := bufpool.Get(blocksPerStep * blockSize)
+	defer bufpool.Put(buf)
+	buf = binary.LittleEndian.AppendUint64(append(buf, pageMagic...), uint64(len(data)))
 	for block, written := int64(0), int64(0); err == nil && (len(data) > 0 || block == 0); block++ {
 		start := len(buf) / blockSize * blockSize
 		n := min(len(data), start+blockData-len(buf))
@@ -193,13 +196,16 @@ func (p *PageFiles) Read(id uint64, parts []engine.FilePart) error {
 }
 
 // ReadAll returns all data of a file. Its errors are those of Read.
-func (p *PageFiles) ReadAll(id uint64) (data []byte, err error) {
+func (p *PageFiles) ReadAll(id uint64) ([]byte, error) { return p.ReadInto(nil, id) }
+
+// ReadInto is like ReadAll, but overwrites and returns buf if that has the capacity.
+func (p *PageFiles) ReadInto(buf []byte, id uint64) (data []byte, err error) {
 	err = p.with(id, func(r *blockReader) error {
 		n, err := r.length()
 		if err != nil {
 			return err
 		}
-		data = make([]byte, n)
+		data = slices.Grow(buf[:0], int(n))[:n]
 		return r.read(pageHeaderSize, data)
 	})
 	return data, err
@@ -225,7 +231,9 @@ func (p *PageFiles) Verify(id uint64, pace func(bytes int) error) error {
 
 // with calls use with a reader for a file.
 func (p *PageFiles) with(id uint64, use func(*blockReader) error) error {
-	r := &blockReader{id: id}
+	buf := bufpool.Get(blocksPerStep * blockSize) // a reader copies all that it returns
+	defer bufpool.Put(buf)
+	r := &blockReader{id: id, w: window{buf: buf}}
 	done, err := r.w.open(p.fsys, p.path(id))
 	if err == nil {
 		err = use(r)
@@ -264,7 +272,7 @@ type blockReader struct {
 
 // read fills into from the given offset of the content.
 func (r *blockReader) read(off int64, into []byte) error {
-	for ahead := cap(r.w.buf); len(into) > 0; ahead = 0 {
+	for ahead := len(r.w.buf); len(into) > 0; ahead = 0 {
 		block, skip := off/blockData, int(off%blockData)
 		blocks := min((skip+len(into)+blockData-1)/blockData, blocksPerStep)
 		r.w.step = max(blocks*blockSize, ahead) // a small page, or the end of a large one, must not cost a large read

@@ -26,13 +26,14 @@ func noPace(int) error { return nil }
 
 func TestPageFileRoundTrip(t *testing.T) {
 	files := newPageFiles(systemFS{}, t.TempDir())
+	buf := bytes.Repeat([]byte{1}, blockSize) // too large for the first files, and too small for the others
 	for _, n := range []int{0, 1, blockData - pageHeaderSize, blockData, blocksPerStep*blockData - pageHeaderSize, 3*blocksPerStep*blockData + 5} {
 		id, data := files.NextID(0), randomBytes(n)
 		testkit.Must(t, files.Write(id, data))
 		testkit.Must(t, files.Verify(id, noPace))
 		part := engine.FilePart{Offset: int64(n / 3), Data: make([]byte, n/2)}
 		testkit.Must(t, files.Read(id, []engine.FilePart{part}))
-		all, err := files.ReadAll(id)
+		all, err := files.ReadInto(buf, id)
 		if size, _ := files.dataSize(id); err != nil || !bytes.Equal(all, data) || !bytes.Equal(part.Data, data[n/3:][:n/2]) || size != int64(n) {
 			t.Errorf("%d bytes do not come back: size %d, %v", n, size, err)
 		}

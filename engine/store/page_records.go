@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
@@ -10,7 +9,12 @@ import (
 
 // ChangePages implements [engine.PageStore]. The records go into one group, which is loaded completely or not at all.
 func (j *journal) ChangePages(c *engine.PageChange) engine.Position {
-	g := j.beginRecord()
+	const recordsSize = 64 // about what the records of a message and its delivery add to the message
+	size := 0
+	for i := range c.Load {
+		size += messageSize(c.Load[i].Message) + recordsSize
+	}
+	g := j.beginMessages(size, groupTarget)
 	from, records := g.end(), len(c.Put)+len(c.Remove)+2*len(c.Load)+len(c.End)+len(c.Complete)
 	for i := range c.Put {
 		g.buf = appendPage(g.buf, c.Session, &c.Put[i])
@@ -61,36 +65,8 @@ func appendPage(b []byte, session uint64, p *engine.StoredPage) []byte {
 }
 
 // page reads the fields of a page record after its key. Data aliases the input.
-func (c *cursor) page() *engine.StoredPage {
-	return &engine.StoredPage{File: c.uint(), Offset: int64(c.uint32()), Length: int64(c.uint32()), Messages: int(c.uint32() & (1<<31 - 1)), Data: c.text()}
-}
-
-// pageKey identifies a page.
-type pageKey struct{ session, id uint64 }
-
-// putPage applies a page record that ends at the given position.
-func (l *replay) putPage(r *record, at engine.Position) {
-	p := *r.page
-	p.Session, p.ID, p.Position, p.Data = r.session, r.seq, at, bytes.Clone(p.Data)
-	key := pageKey{r.session, r.seq}
-	if i, ok := l.pageIndex[key]; ok {
-		l.pages[i] = p
-		return
-	}
-	l.pageIndex[key], l.pages = len(l.pages), append(l.pages, p)
-}
-
-// endPage applies the removal of a page.
-func (l *replay) endPage(r *record) {
-	key := pageKey{r.session, r.seq}
-	i, ok := l.pageIndex[key]
-	if !ok {
-		return
-	}
-	last := l.pages[len(l.pages)-1]
-	l.pages[i], l.pageIndex[pageKey{last.Session, last.ID}] = last, i
-	l.pages = l.pages[:len(l.pages)-1]
-	delete(l.pageIndex, key)
+func (c *cursor) page() engine.StoredPage {
+	return engine.StoredPage{File: c.uint(), Offset: int64(c.uint32()), Length: int64(c.uint32()), Messages: int(c.uint32() & (1<<31 - 1)), Data: c.text()}
 }
 
 // checkPages reads the loaded pages of the store in r.Dir. It adds those that are damaged to the report, and returns the

@@ -18,7 +18,7 @@ func (l *replay) finish() *engine.Stored { return l.parts().Whole() }
 // left out, with everything that refers to them. Each piece is released once it has been fetched.
 func (l *replay) parts() *engine.StoredParts {
 	l.rollBackOpen()
-	out := &engine.StoredParts{Stored: engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly, Pages: l.pages}}
+	out := &engine.StoredParts{Stored: engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly, Pages: l.pages.take()}}
 	out.Sessions = make([]*engine.StoredSession, 0, len(l.sessions))
 	queues := make([]deliveries, 0, len(l.sessions))
 	for _, n := range slices.Sorted(maps.Keys(l.sessions)) {

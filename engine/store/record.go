@@ -293,7 +293,7 @@ type record struct {
 	owed    []byte // name of the subscription that receives a retained message
 	last    bool   // this is the last such message
 
-	page         *engine.StoredPage // its ID is in seq
+	page         engine.StoredPage // its ID is in seq
 	stored       *engine.StoredSession
 	subscription engine.StoredSubscription
 }

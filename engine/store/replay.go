@@ -22,9 +22,7 @@ type replay struct {
 	delayed  map[uint64]*delayed
 	open     []*message      // messages whose publication is open
 	pinned   map[uint64]bool // messages that stay even while nothing refers to them; see restart
-
-	pages     []engine.StoredPage // in no order
-	pageIndex map[pageKey]int
+	pages    pageTable
 
 	lastSession, lastMessage uint64
 	orderly                  bool
@@ -39,9 +37,11 @@ type replay struct {
 	publications []*publication
 }
 
-// The free lists are bounded, so that a burst in the journal does not keep its memory for the whole replay.
+// The free lists are bounded, so that a burst in the journal does not keep its memory for the whole replay. A round of paging
+// frees a message of every queue, so one small message for each session is kept too. The engine needs more for that session.
 const (
 	freeMessages, freeBodySize         = 1024, 4 << 10
+	smallBodySize                      = 256
 	freePublications, freeDeliveryKeys = 16, 4 << 10
 )
 
@@ -131,7 +131,7 @@ type delayed struct {
 func newReplay() *replay {
 	return &replay{
 		sessions: map[uint64]*session{}, messages: map[uint64]*message{}, retained: map[string]*topicStack{}, cleared: map[string]cleared{}, delayed: map[uint64]*delayed{},
-		pageIndex: map[pageKey]int{},
+		pages: newPageTable(),
 	}
 }
 
@@ -263,9 +263,10 @@ func (l *replay) apply(r *record, at engine.Position) {
 	case kindDelayedEnd:
 		l.undelay(r.message)
 	case kindPage:
-		l.putPage(r, at)
+		r.page.Session, r.page.ID, r.page.Position = r.session, r.seq, at
+		l.pages.put(r.page)
 	case kindPageEnd:
-		l.endPage(r)
+		l.pages.remove(r.session, r.seq)
 	case kindBoot:
 		l.rollBackOpen()
 	}
@@ -348,7 +349,7 @@ func (l *replay) unref(m *message) {
 		if l.latest == m {
 			l.latest = nil
 		}
-		if len(l.free) < freeMessages {
+		if n := len(l.free); n < freeMessages || n < len(l.sessions) && cap(m.body) <= smallBodySize {
 			*m = message{body: m.body[:0]}
 			if cap(m.body) > freeBodySize {
 				m.body = nil

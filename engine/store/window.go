@@ -62,7 +62,7 @@ func (w *window) from(off, n int) []byte {
 
 // read fills the buffer with n bytes from off.
 func (w *window) read(off, n int) {
-	if cap(w.buf) < n || cap(w.buf) > w.step {
+	if cap(w.buf) < n || cap(w.buf) > windowSize {
 		w.buf = make([]byte, max(n, w.step))
 	}
 	w.buf, w.off = w.buf[:n], off

@@ -356,6 +356,11 @@ func (k Streams) Read(ctx context.Context, name string, q StreamQuery) (StreamBa
 
 // read is Read, which retries for the given time while the stream is unavailable.
 func (t *streamTable) read(ctx context.Context, name string, q *StreamQuery, timeout time.Duration) (StreamBatch, error) {
+	return t.readInto(ctx, nil, name, q, timeout)
+}
+
+// readInto is like read, but the messages of the batch overwrite spare if that has the capacity.
+func (t *streamTable) readInto(ctx context.Context, spare []StreamMessage, name string, q *StreamQuery, timeout time.Duration) (StreamBatch, error) {
 	for _, f := range q.Filters {
 		if !topic.ValidFilter(f) || !utf8.ValidString(f) {
 			return StreamBatch{}, fmt.Errorf("filter %.80q: %w", f, ErrBadTopic)
@@ -366,7 +371,7 @@ func (t *streamTable) read(ctx context.Context, name string, q *StreamQuery, tim
 		return StreamBatch{}, err
 	}
 	x := answer.Batch
-	messages, err := readStreamMessages(answer.data, x.Count)
+	messages, err := readStreamMessages(spare, answer.data, x.Count)
 	return StreamBatch{ID: x.ID, Messages: messages, Next: x.Next, End: x.End, Removed: x.Removed, end: x.StreamEnd, Gaps: answer.Gaps}, err
 }
 

@@ -26,7 +26,7 @@ func FuzzStreamMessages(f *testing.F) {
 	x.add(7, &Message{Topic: "a", Payload: []byte("payload")})
 	f.Add(x.data, 1)
 	f.Fuzz(func(t *testing.T, data []byte, count int) {
-		if messages, _ := readStreamMessages(data, count); cap(messages) > 2*len(data) {
+		if messages, _ := readStreamMessages(nil, data, count); cap(messages) > 2*len(data) {
 			t.Fatalf("room for %d messages from %d bytes", cap(messages), len(data))
 		}
 	})

@@ -73,9 +73,13 @@ type wireBatch struct {
 	StreamEnd uint64 `json:"stream_end"`
 }
 
-// readStreamMessages decodes about count messages, which alias data. Each is its offset, the size of its payload and its body.
-func readStreamMessages(data []byte, count int) ([]StreamMessage, error) {
-	messages := make([]StreamMessage, 0, min(max(count, 0), len(data)))
+// readStreamMessages decodes about count messages, which alias data. Each is its offset, the size of its payload and its body. The
+// result overwrites spare if that has the capacity.
+func readStreamMessages(spare []StreamMessage, data []byte, count int) ([]StreamMessage, error) {
+	messages := spare[:0]
+	if count = min(max(count, 0), len(data)); spare == nil || cap(spare) < count {
+		messages = make([]StreamMessage, 0, count)
+	}
 	var x StreamMessage
 	for c := (pagefile.Fields{Rest: data}); len(c.Rest) > 0; {
 		x.Offset, x.Size = c.Uint(), int(c.Int32())
@@ -334,6 +338,8 @@ func (x *scan) readPages(ctx context.Context, pages []*queue.PageCopy, to, bound
 		defer t.endScanning()
 		x.applyBloomFilters(ctx, pages, wanted)
 	}
+	reader := pageReaders.Get().(*pageReader) // addEntries copies what the batch needs
+	defer pageReaders.Put(reader)
 	for i, p := range pages {
 		if wanted[i] {
 			if x.count > 0 && x.size()+x.yield > x.q.MaxBytes {
@@ -346,7 +352,7 @@ func (x *scan) readPages(ctx context.Context, pages []*queue.PageCopy, to, bound
 			if shared {
 				content = t.shared.read(ctx, x, p)
 			} else {
-				content, x.work = x.s.readStreamPage(ctx, p), x.work+pageWork
+				content, x.work = x.s.readStreamPage(ctx, reader, p), x.work+pageWork
 			}
 			if errors.Is(content.err, ErrPageLost) { // the page has left the queue, so the next step finds what has replaced it
 				return nil
@@ -410,10 +416,9 @@ func (x *scan) applyBloomFilters(ctx context.Context, pages []*queue.PageCopy, w
 	}
 }
 
-// readStreamPage reads a pinned page of the stream s. After ErrPageLost, the page is no longer in the queue.
-func (s *Session) readStreamPage(ctx context.Context, p *queue.PageCopy) pageContent {
-	e := s.e
-	c := e.pager.read(ctx, []*queue.PageCopy{p})[0]
+// readStreamPage reads a pinned page of the stream s into the memory of r. After ErrPageLost, the page is no longer in the queue.
+func (s *Session) readStreamPage(ctx context.Context, r *pageReader, p *queue.PageCopy) pageContent {
+	c := r.read(ctx, &s.e.pager, []*queue.PageCopy{p})[0]
 	if errors.Is(c.err, ErrPageLost) {
 		s.losePage(p.Of, c.err)
 	} else if c.err != nil {
@@ -481,7 +486,8 @@ const manyMessages = 256
 
 func (x *scan) addBody(offset uint64, payloadSize int, body []byte) {
 	if x.count == manyMessages {
-		x.data = slices.Grow(x.data, min(x.q.MaxBytes, maxPageSize))
+		expected := min(x.q.MaxBytes/max(x.size()/x.count, 1), x.q.Limit) - x.count // further messages
+		x.data = slices.Grow(x.data, max(expected, 0)*(len(x.data)/x.count+2))
 	}
 	x.data = pagefile.AppendField(binary.AppendUvarint(binary.AppendUvarint(x.data, offset), uint64(payloadSize)), body)
 	x.count++

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -36,6 +37,7 @@ type reader struct {
 	position
 	batch StreamBatch // what it has read and not yet queued; the messages may be shared with other readers
 	place list.Node[*reader]
+	ahead *prefetcher // set while it catches up
 
 	parked  bool
 	unsaved bool  // it has queued QoS 0 messages since its position was staged
@@ -89,8 +91,12 @@ func (s *Session) endReader(r *reader) {
 		s.readers.parked.Remove(&r.place)
 	}
 	delete(s.readers.all, r)
-	r.parked, r.batch = false, StreamBatch{}
+	r.parked = false
+	r.dropBatches()
 }
+
+// dropBatches frees what r has read and not yet queued. Session.mu is held.
+func (r *reader) dropBatches() { r.batch, r.ahead = StreamBatch{}, nil }
 
 // countReader counts a reader that has been added (d = 1) or removed (d = -1).
 func (t *streamTable) countReader(r *reader, d int64) {
@@ -123,7 +129,7 @@ func (r *reader) isOver() bool { return r.ended.Load() || r.s.dead }
 // park has r wait for a connection or for room. Session.mu is held.
 func (r *reader) park() {
 	if r.s.conn.Load() == nil {
-		r.batch = StreamBatch{}
+		r.dropBatches()
 	}
 	if !r.isOver() {
 		r.parked = true
@@ -134,7 +140,7 @@ func (r *reader) park() {
 // detachReaders frees the memory of the readers of a session that is now offline, and stages their positions. s.mu is held.
 func (s *Session) detachReaders() {
 	for r := range s.readers.all {
-		r.batch = StreamBatch{}
+		r.dropBatches()
 		if r.unsaved {
 			r.save()
 		}
@@ -271,7 +277,7 @@ func (r *reader) deliver() (at position, running bool, err error) {
 		s.mu.Lock()
 		if len(r.batch.Messages) > 0 {
 			if _, allowed := s.e.streams.streamOf(readerKey{r.filter, r.name}); !allowed { // replay was turned off after the read
-				r.batch = StreamBatch{}
+				r.dropBatches()
 			}
 		}
 		progress, err := r.queueSome(b)
@@ -303,11 +309,15 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 	t.mu.Lock()
 	readers := max(t.total, 1)
 	t.mu.Unlock()
-	q := StreamQuery{Filters: []string{r.filter}, From: at.offset, MaxBytes: min(max(readMemory/readers, 4<<10), 1<<20)}
+	q := StreamQuery{Filters: []string{r.filter}, From: at.offset, MaxBytes: min(max(readMemory/readers, 4<<10), maxFetchBytes)}
 	if at.since != 0 {
 		q.Since, q.Limit = time.Unix(0, at.since), 1 // it selects only the first message
 	}
-	batch, err := t.read(ctx, name, &q, 0)
+	r.s.mu.Lock()
+	ahead := cmp.Or(r.ahead, new(prefetcher))
+	r.ahead = nil
+	r.s.mu.Unlock()
+	batch, err := ahead.read(ctx, t, name, q)
 	if err != nil {
 		return 0, err
 	}
@@ -319,6 +329,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 	}
 	r.batch = batch
 	if !batch.End {
+		r.ahead = ahead
 		return 0, nil
 	}
 	if r.since != 0 && len(batch.Messages) == 0 && r.since <= t.e.timeline.Wall(t.e.time()) { // the next message is the first

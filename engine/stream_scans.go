@@ -356,7 +356,7 @@ func (c *sharedScans) load(ctx context.Context, x *scan, page *queue.PageCopy, p
 	}
 	size := int64(cachedPageSize + len(bloom))
 	if !x.excludes(bloom) {
-		read := x.s.readStreamPage(ctx, page)
+		read := x.s.readStreamPage(ctx, new(pageReader), page)
 		if read.err != nil {
 			return nil, read.err
 		}

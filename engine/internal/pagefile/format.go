@@ -88,11 +88,31 @@ type Body struct {
 	Topic, from, username, Payload, Properties []byte
 }
 
-func (v *Body) Read(body []byte) error {
-	c := Fields{Rest: body}
-	v.Flags, v.At, v.Expiry = c.Byte(), c.Int(), uint32(c.Uint())
-	v.Topic, v.from, v.username, v.Payload, v.Properties = c.Field(), c.Field(), c.Field(), c.Field(), c.Field()
-	if c.Bad || len(c.Rest) > 0 || !packet.QoS(v.Flags&QoSBits).Valid() {
+// Read decodes a body into v. A replayed message passes through it three times, so it does without Fields, which takes twice as long.
+func (v *Body) Read(b []byte) error {
+	if len(b) == 0 {
+		return ErrFormat
+	}
+	flags, b := b[0], b[1:]
+	at, n := binary.Uvarint(b)
+	if n <= 0 {
+		return ErrFormat
+	}
+	b = b[n:]
+	expiry, n := binary.Uvarint(b)
+	if n <= 0 {
+		return ErrFormat
+	}
+	b = b[n:]
+	v.Flags, v.At, v.Expiry = flags, int64(at>>1)^-int64(at&1), uint32(expiry)
+	for _, field := range [...]*[]byte{&v.Topic, &v.from, &v.username, &v.Payload, &v.Properties} {
+		size, n := binary.Uvarint(b)
+		if n <= 0 || size > uint64(len(b)-n) {
+			return ErrFormat
+		}
+		*field, b = b[n:][:size:size], b[n:][size:]
+	}
+	if len(b) > 0 || !packet.QoS(flags&QoSBits).Valid() {
 		return ErrFormat
 	}
 	return nil

@@ -33,6 +33,7 @@ type tenant struct {
 	name       string
 	ledger     *load.Ledger
 	audiences  []*load.Audience
+	bridge     *load.Audience
 	rows       *load.Audience // its part of the sink's table
 	deliverRow func(*wire.Packet)
 
@@ -167,7 +168,7 @@ func (m *tenant) recordBridge(ctx context.Context) {
 	prefix := remotePrefix + storedPrefix(m.name)
 	testkit.Must(m.t, c.Subscribe(prefix+"#", 2))
 	audience, deliver := m.ledger.Recorder("bridge", bridged)
-	m.audiences = append(m.audiences, audience)
+	m.bridge, m.audiences = audience, append(m.audiences, audience)
 	m.clients.Go(func() {
 		defer c.Close()
 		for p, err := c.Await(ctx); err == nil; p, err = c.Await(ctx) {

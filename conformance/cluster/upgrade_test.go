@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
@@ -122,6 +123,7 @@ func TestUpgrade(t *testing.T) {
 		"store.queue_memory": "256KB", "listener.tcp.mounted": mountedPort, "listener.tcp.mounted.mountpoint": mountpoint,
 	})
 	r.must(t, r.versions(slices.Repeat([]string{previous.version}, len(r.nodes))...))
+	r.ledger.RequireOrder(r.outbound.bridged, false) // a slow shutdown hands the bridge over, as in TestUpgradeToPages
 	var backlogs []*backlog
 	for _, n := range r.nodes {
 		backlogs = append(backlogs, r.newBacklog(t, n))
@@ -169,6 +171,9 @@ func TestUpgrade(t *testing.T) {
 	r.must(t, r.refuseDowngrade(last, old))
 	r.must(t, r.awaitRestored())
 
+	now := time.Now()
+	r.ledger.AwaitDeliveries([]*load.Audience{r.outbound.bridged}, now, now.Add(r.timeout))
+	r.ledger.RequireOrder(r.outbound.bridged, true)
 	r.run(t, 0, lostDisk)
 	for _, b := range backlogs {
 		r.must(t, b.check(r.randomNode()))

@@ -9,8 +9,10 @@ import (
 // one read while it delivers the current one.
 
 const (
-	// maxFetchBytes is the size of a reader's batches while readers are few. Only then do they prefetch.
+	// maxFetchBytes is the size of a reader's batches while readers are few.
 	maxFetchBytes = 1 << 20
+	// maxPrefetchers is the number of readers up to which readMemory holds two such batches for each.
+	maxPrefetchers = readMemory / (2 * maxFetchBytes)
 	// A reader prefetches while its fetches are at most prefetchAge apart, and uses no batch that is older.
 	prefetchAge = int64(100 * time.Millisecond)
 )
@@ -33,8 +35,8 @@ type prefetch struct {
 }
 
 // read is streamTable.read for queries that differ only in their offset and size. Its caller must have finished with the previous
-// batch, whose messages it overwrites. It never overwrites their payloads.
-func (f *prefetcher) read(ctx context.Context, t *streamTable, name string, q StreamQuery) (batch StreamBatch, err error) {
+// batch, whose messages it overwrites. It never overwrites their payloads. readers is their number on this node.
+func (f *prefetcher) read(ctx context.Context, t *streamTable, name string, q StreamQuery, readers int) (batch StreamBatch, err error) {
 	now, next, spare := t.e.time(), f.next, f.spare
 	quick := f.readAt != 0 && now-f.readAt <= prefetchAge
 	*f = prefetcher{readAt: now}
@@ -47,7 +49,7 @@ func (f *prefetcher) read(ctx context.Context, t *streamTable, name string, q St
 	} else if batch, err = t.read(ctx, name, &q, 0); err != nil {
 		return batch, err
 	}
-	if !quick || batch.End || q.MaxBytes < maxFetchBytes || !q.Since.IsZero() {
+	if !quick || batch.End || readers > maxPrefetchers || !q.Since.IsZero() {
 		return batch, nil
 	}
 	q.From = batch.Next

@@ -317,7 +317,7 @@ func (r *reader) fetch(ctx context.Context, name string, at position) (end uint6
 	ahead := cmp.Or(r.ahead, new(prefetcher))
 	r.ahead = nil
 	r.s.mu.Unlock()
-	batch, err := ahead.read(ctx, t, name, q)
+	batch, err := ahead.read(ctx, t, name, q, readers)
 	if err != nil {
 		return 0, err
 	}

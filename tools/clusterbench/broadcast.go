@@ -23,7 +23,7 @@ const (
 func (b *bench) broadcast() error {
 	tenth := *b
 	tenth.sessions /= 10
-	return tenth.withFleet(func(int) string { return broadcastTopic }, tenth.loseBroadcast)
+	return tenth.withFleet(3, func(int) string { return broadcastTopic }, tenth.loseBroadcast)
 }
 
 func (b *bench) loseBroadcast(nodes []*node) error {

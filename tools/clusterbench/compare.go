@@ -270,7 +270,7 @@ func (b *bench) takeOver(victim, survivor *node) (time.Duration, error) {
 		return 0, fmt.Errorf("create sessions: %w", err)
 	}
 	time.Sleep(time.Second) // a broker may still deliver to a connection that has just been closed
-	if err := few.queueMessages(victim); err != nil {
+	if err := few.publishForEach(victim, deviceTopic, false); err != nil {
 		return 0, err
 	}
 	begin := time.Now()

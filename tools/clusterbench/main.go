@@ -95,7 +95,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		run  func() error
 	}{
 		{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}, {"compare", b.compare},
-		{"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},
+		{"large", b.large}, {"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},
 		{"stream-rates", b.streamRates}, {"stream-costs", b.streamCosts}, {"long-stream", b.longStream},
 		{"stream-catch-up", b.streamCatchUp},
 		{"durable", b.durable}, {"idle", b.idle}, {"scaling", b.scaling},

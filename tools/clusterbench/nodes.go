@@ -31,10 +31,14 @@ type node struct {
 	copies int    // cluster.replication.copies
 }
 
+// nextPort is where freeAddress continues, so that it does not return a port twice before a node listens on it.
+var nextPort = rand.IntN(15000)
+
 // freeAddress finds a free port below the ephemeral range.
 func freeAddress() (string, error) {
 	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", 15000+rand.IntN(15000))
+		nextPort++
+		address := fmt.Sprint("127.0.0.1:", 15000+nextPort%15000)
 		if l, err := net.Listen("tcp", address); err == nil {
 			return address, l.Close()
 		}
@@ -163,6 +167,22 @@ func usage(nodes []*node) (memory, cpu []float64, err error) {
 		memory, cpu = append(memory, float64(u.RSSKB*1024)), append(cpu, u.CPU.Seconds())
 	}
 	return memory, cpu, nil
+}
+
+// cpuDuring returns the seconds of CPU time that the nodes spend together while f runs.
+func cpuDuring(nodes []*node, f func() error) (seconds float64, err error) {
+	_, before, err := usage(nodes)
+	if err != nil {
+		return 0, err
+	}
+	if err := f(); err != nil {
+		return 0, err
+	}
+	_, after, err := usage(nodes)
+	for i := range after {
+		seconds += after[i] - before[i]
+	}
+	return seconds, err
 }
 
 // mqtt is a synchronous MQTT client.

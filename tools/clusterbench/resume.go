@@ -29,28 +29,41 @@ var errRetry = errors.New("not accepted")
 
 // resume measures how long the clients of a lost node wait for their persistent sessions.
 func (b *bench) resume() error {
-	var first, all, restored times
+	var first, all, again, restored times
+	var cpu, cpuAgain []float64
 	for range b.rounds {
-		if err := b.withFleet(deviceTopic, func(nodes []*node) error {
+		if err := b.withFleet(3, deviceTopic, func(nodes []*node) error {
 			r, err := b.loseFleet(nodes)
-			first, all, restored = append(first, r.first), append(all, r.all), append(restored, r.restored)
+			first, all, again, restored = append(first, r.first), append(all, r.all), append(again, r.again), append(restored, r.restored)
+			cpu, cpuAgain = append(cpu, r.cpu), append(cpuAgain, r.cpuAgain)
 			return err
 		}); err != nil {
 			return err
 		}
 	}
-	fmt.Printf("node with %d persistent sessions lost: first client served after %v, all after %v, copies restored after %v\n",
-		b.sessions, first, all, restored)
+	fmt.Printf("node with %d persistent sessions lost: first client served after %v, all after %v, copies restored after %v, %s µs of CPU per client\n",
+		b.sessions, first, all, restored, spread(cpu, "%.0f"))
+	fmt.Printf("the same clients reconnect to the nodes that have their sessions: all after %v, %s µs of CPU per client\n", again, spread(cpuAgain, "%.0f"))
 	return nil
 }
 
-// resumeTimes are measured from the loss of the node.
-type resumeTimes struct{ first, all, restored time.Duration }
+// resumeCosts are the results of one round.
+type resumeCosts struct {
+	first, all, restored time.Duration // from the loss of the node
+	again                time.Duration // for all clients to reconnect without a move
+	cpu, cpuAgain        float64       // of the nodes, in microseconds per client
+}
 
-// withFleet starts three replicated nodes, creates an offline session for each device on the first of them, and calls f.
+// connectAll calls f for every session, and returns the CPU time that the nodes spend meanwhile, in microseconds per session.
+func (b *bench) connectAll(nodes []*node, f func(i int) error) (float64, error) {
+	cpu, err := cpuDuring(nodes, func() error { return b.eachClient(fleetTimeout, f) })
+	return cpu * 1e6 / float64(b.sessions), err
+}
+
+// withFleet starts size replicated nodes, creates an offline session for each device on the first of them, and calls f.
 // topicOf returns the topic that a device subscribes to.
-func (b *bench) withFleet(topicOf func(int) string, f func(nodes []*node) error) (err error) {
-	nodes, err := b.prepare(3, 3)
+func (b *bench) withFleet(size int, topicOf func(int) string, f func(nodes []*node) error) (err error) {
+	nodes, err := b.prepare(size, 3)
 	if err != nil {
 		return err
 	}
@@ -78,10 +91,10 @@ func (b *bench) withFleet(topicOf func(int) string, f func(nodes []*node) error)
 	return f(nodes)
 }
 
-// loseFleet queues a message for each device, destroys their node, and resumes the sessions on the other two.
-func (b *bench) loseFleet(nodes []*node) (r resumeTimes, err error) {
+// loseFleet queues a message for each device, destroys their node, and resumes the sessions on the others.
+func (b *bench) loseFleet(nodes []*node) (r resumeCosts, err error) {
 	lost, left := nodes[0], nodes[1:]
-	if err := errors.Join(b.queueMessages(lost), b.settled(nodes), b.awaitCopies(nodes)); err != nil {
+	if err := errors.Join(b.publishForEach(lost, deviceTopic, false), b.settled(nodes), b.awaitCopies(nodes)); err != nil {
 		return r, err
 	}
 
@@ -91,7 +104,7 @@ func (b *bench) loseFleet(nodes []*node) (r resumeTimes, err error) {
 		return r, err
 	}
 	var served sync.Once
-	if err := b.eachClient(fleetTimeout, func(i int) error {
+	if r.cpu, err = b.connectAll(left, func(i int) error {
 		err := resumeSession(left[i%len(left)].MQTT, i, deviceTopic(i))
 		if err == nil {
 			served.Do(func() { r.first = time.Since(begin) })
@@ -104,8 +117,18 @@ func (b *bench) loseFleet(nodes []*node) (r resumeTimes, err error) {
 	if err := b.start(lost); err != nil {
 		return r, err
 	}
-	err = b.awaitCopies(nodes)
-	r.restored = time.Since(begin)
+	if err := b.awaitCopies(nodes); err != nil {
+		return r, err
+	}
+	r.restored, begin = time.Since(begin), time.Now()
+	r.cpuAgain, err = b.connectAll(nodes, func(i int) error {
+		c, _, err := connectDevice(left[i%len(left)].MQTT, i)
+		if err != nil {
+			return err
+		}
+		return c.disconnect()
+	})
+	r.again = time.Since(begin)
 	return r, err
 }
 
@@ -190,8 +213,8 @@ func createSession(address string, i int, filter string) error {
 	return errors.Join(err, c.disconnect())
 }
 
-// queueMessages publishes one QoS 1 message to each session.
-func (b *bench) queueMessages(n *node) error {
+// publishForEach publishes one QoS 1 message for each device.
+func (b *bench) publishForEach(n *node, topicOf func(int) string, retain bool) error {
 	const window = 500
 	c, err := dial(n.MQTT, "commander")
 	if err != nil {
@@ -202,7 +225,7 @@ func (b *bench) queueMessages(n *node) error {
 		count := min(window, b.sessions-from)
 		var out []byte
 		for k := range count {
-			p := packet.Publish{Topic: []byte(deviceTopic(from + k)), Payload: make([]byte, 64), QoS: 1, PacketID: uint16(k + 1)}
+			p := packet.Publish{Topic: []byte(topicOf(from + k)), Payload: make([]byte, 64), QoS: 1, Retain: retain, PacketID: uint16(k + 1)}
 			out = p.Append(out, packet.V311)
 		}
 		_, err := c.request(out, packet.TypePuback)
@@ -210,7 +233,7 @@ func (b *bench) queueMessages(n *node) error {
 			_, err = c.read(packet.TypePuback)
 		}
 		if err != nil {
-			return fmt.Errorf("queue messages: %w", err)
+			return fmt.Errorf("publish: %w", err)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -88,7 +89,7 @@ func (c *Cluster) beginPoll(m raftstore.Member) *peer {
 		p = &peer{lastSeen: time.Now(), lastReady: time.Now()}
 		c.peers[m.ID] = p
 	}
-	p.name = m.Name
+	p.name = cmp.Or(m.Name, m.ID) // a joining node is a member before its record is written
 	if p.polling {
 		return nil
 	}

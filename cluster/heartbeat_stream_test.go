@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 func TestMemberWithStaleMetadataIsNotConfirmed(t *testing.T) {
@@ -32,5 +33,12 @@ func TestMemberWithStaleMetadataIsNotConfirmed(t *testing.T) {
 				t.Errorf("a member that reaches index %d of 5: got %v, want %v", stopsAt, err, want)
 			}
 		})
+	}
+}
+
+func TestMemberWithoutRecordIsNamedByItsID(t *testing.T) {
+	c := &Cluster{peers: map[string]*peer{}}
+	if p := c.beginPoll(raftstore.Member{ID: "joining"}); p.name != "joining" {
+		t.Errorf("got the name %q, want the ID", p.name)
 	}
 }

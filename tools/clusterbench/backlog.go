@@ -296,6 +296,13 @@ func (b *bench) queueRates() error {
 func (b *bench) startContenders(size int, settings ...string) (all []*contender, stop func(), err error) {
 	nodes, remove, err := b.startEmpty(size, settings...)
 	all = []*contender{{name: "Lacewing", nodes: nodes, stream: lacewingStream}}
+	removeBaseline := func() {}
+	if b.baseline != "" && err == nil {
+		other := *b
+		other.program = b.baseline
+		nodes, removeBaseline, err = other.startEmpty(size, settings...)
+		all = append(all, &contender{name: "Baseline", nodes: nodes, stream: lacewingStream})
+	}
 	if b.nats != "" && err == nil {
 		all = append(all, &contender{name: "nats-server", stream: jetStream})
 		err = b.startNATS(all[len(all)-1], b.nats, size)
@@ -310,6 +317,7 @@ func (b *bench) startContenders(size int, settings ...string) (all []*contender,
 		}
 		kill(b.helpers...)
 		remove()
+		removeBaseline()
 	}, err
 }
 

@@ -11,18 +11,18 @@ const largeClusterSize = 15
 
 // large measures retained writes and the loss of a node in a cluster of many nodes.
 func (b *bench) large() error {
-	tenth := *b
-	tenth.sessions /= 10
-	return tenth.withFleet(largeClusterSize, deviceTopic, func(nodes []*node) error {
-		if err := tenth.writeRetained(nodes); err != nil {
+	few := *b
+	few.sessions /= 100
+	return few.withFleet(largeClusterSize, deviceTopic, func(nodes []*node) error {
+		if err := few.writeRetained(nodes); err != nil {
 			return err
 		}
-		r, err := tenth.loseFleet(nodes)
+		r, err := few.loseFleet(nodes)
 		if err != nil {
 			return err
 		}
 		fmt.Printf("%d nodes: node with %d persistent sessions lost: first client served after %v, all after %v, %.0f µs of CPU per client\n",
-			len(nodes), tenth.sessions, r.first.Round(10*time.Millisecond), r.all.Round(10*time.Millisecond), r.cpu)
+			len(nodes), few.sessions, r.first.Round(10*time.Millisecond), r.all.Round(10*time.Millisecond), r.cpu)
 		return nil
 	})
 }

@@ -58,7 +58,7 @@ func main() {
 	queueGB := flag.Float64("queue-gb", 20, "size in the parts long-queue and long-stream, in GB; the part moved-queue uses a twentieth")
 	parts := flag.String("parts", "faults,forward,join,resume,broadcast,inside", "comma-separated parts to run")
 	program := flag.String("program", "", "`path` of the Lacewing binary (default: build it from this source tree)")
-	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the parts compare and idle")
+	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the parts compare, idle, queue-rates and stream-rates")
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
 	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the part idle")

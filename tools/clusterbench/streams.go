@@ -248,6 +248,9 @@ func (b *bench) streamRates() error {
 	if err == nil {
 		err = b.awaitStream(all[0].nodes[0])
 	}
+	if err == nil && b.baseline != "" {
+		err = b.awaitStream(all[1].nodes[0])
+	}
 	records, replays := map[*contender][]float64{}, map[*contender][]float64{}
 	for round := 0; round < b.rounds && err == nil; round++ {
 		for _, c := range all {

@@ -33,18 +33,20 @@ const (
 	rowTwoNodes
 	rowRatio
 	rowReplicated
+	rowOneInFlight
 	rowCount
 )
 
 var rowTitles = [rowCount]struct{ text, format string }{
-	rowFollower:   {"Ten clients have their messages after `kill -9` of their node (s)", "%.2f"},
-	rowLeader:     {"The same, when that node was also the metadata leader (s)", "%.2f"},
-	rowTraffic:    {"Idle traffic of the cluster (KB/s)", "%.1f"},
-	rowIdleCPU:    {"Idle CPU of the busiest node (% of a core)", "%.2f"},
-	rowSameNode:   {"CPU for a QoS 0 message on one node of the cluster (µs)", "%.2f"},
-	rowTwoNodes:   {"CPU for a QoS 0 message between two nodes (µs)", "%.2f"},
-	rowRatio:      {"The same, relative to a standalone node", "%.1f"},
-	rowReplicated: {"Replicated throughput (messages/s)", "%.0f"},
+	rowFollower:    {"Ten clients have their messages after `kill -9` of their node (s)", "%.2f"},
+	rowLeader:      {"The same, when that node was also the metadata leader (s)", "%.2f"},
+	rowTraffic:     {"Idle traffic of the cluster (KB/s)", "%.1f"},
+	rowIdleCPU:     {"Idle CPU of the busiest node (% of a core)", "%.2f"},
+	rowSameNode:    {"CPU for a QoS 0 message on one node of the cluster (µs)", "%.2f"},
+	rowTwoNodes:    {"CPU for a QoS 0 message between two nodes (µs)", "%.2f"},
+	rowRatio:       {"The same, relative to a standalone node", "%.1f"},
+	rowReplicated:  {"Replicated throughput (messages/s)", "%.0f"},
+	rowOneInFlight: {"The same, with one message in flight (messages/s)", "%.0f"},
 }
 
 // A contender is a cluster of three nodes of one broker, and its results.
@@ -227,6 +229,8 @@ func (b *bench) measureMessages(c *contender) {
 	}
 	replicated, err := b.load(from, to, "persistent-q1")
 	c.record(rowReplicated, replicated.Rate, err)
+	single, err := b.load(from, to, "persistent-q1-w1")
+	c.record(rowOneInFlight, single.Rate, err)
 }
 
 // measureTakeovers kills nodes. Only Lacewing's are restarted for further rounds.

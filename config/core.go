@@ -104,7 +104,7 @@ const (
 	addressDoc        = "Listen address for %s. A port alone listens on all IPv4 and IPv6 addresses. With port 0, the system chooses a port, which is logged. off disables the listener."
 	acceptorsDoc      = "Number of connections that the listener can accept concurrently."
 	maxHTTPClientsDoc = "Maximum number of concurrent connections. At the limit, a new connection replaces the one that has been idle longest."
-	mountpointDoc     = "End it with a slash. ${clientid} or %c stands for the client ID, and ${username} or %u for the username. A client is refused if the substituted value contains /, + or #. Any other placeholder refuses all clients."
+	mountpointDoc     = "End it with a slash. ${clientid} or %c stands for the client ID, and ${username} or %u for the username. A client is refused if the substituted value begins with $, or contains /, + or #. Any other placeholder refuses all clients."
 	accessDoc         = "Rule that allows or denies connections by source address, for example allow 10.0.0.0/8. Rules are checked in numerical order, and the first match decides. If no rule matches, the connection is allowed. Behind a proxy, the rules see the proxy's address, and bans see the client's."
 )
 
@@ -249,7 +249,7 @@ func httpKeys() []Key {
 	keys[0].Compat = map[Release]string{Release4: "8081"}
 	keys = append(keys,
 		Key{Name: "management.public_metrics", Type: Flag, Default: "off", Compat: map[Release]string{Release4: "on", Release5: "on"},
-			Doc: "Whether /api/v5/prometheus/stats and /api/v4/emqx_prometheus are served without credentials, as in EMQX. /metrics always needs credentials."},
+			Doc: "Whether /api/v5/prometheus/stats and /api/v4/emqx_prometheus are served without credentials, as in EMQX. It does not affect /metrics."},
 		Key{Name: "management.bootstrap_file", Type: String,
 			Doc: "File with one API key on each line, as KEY:SECRET or KEY:SECRET:ROLE. Each start creates the keys, or updates their secrets and roles. The roles are administrator (the default), operator, viewer and publisher."},
 		Key{Name: "management.max_row_limit", Type: Integer, Default: "10000", Min: 1, Max: 1000000,

@@ -50,7 +50,7 @@ func (s *session) backupCommand() *cobra.Command {
 		}
 		return s.report(cmd, "backed up the metadata to %s; the file contains secrets", name)
 	})
-	c.Flags().BoolVar(&full, "full", false, "include sessions, queues, and retained and delayed messages")
+	c.Flags().BoolVar(&full, "full", false, "include sessions, queues, streams, and retained and delayed messages")
 	c.Flags().BoolVar(&partial, "partial", false, "accept a full backup that lacks the data of nodes that are down or of damaged files")
 	c.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for an adoption or for the messages between nodes")
 	return c

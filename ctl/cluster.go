@@ -48,7 +48,7 @@ func (s *session) clusterCommand() *cobra.Command {
 		}
 		return s.report(cmd, "%s left the cluster", a.Value.Node)
 	})
-	leave.Flags().BoolVar(&now, "now", false, "leave without draining; the sessions and messages on this node are lost to the cluster")
+	leave.Flags().BoolVar(&now, "now", false, "leave without draining; without replication, the sessions and messages on this node are lost to the cluster")
 	drain := leaf("drain", "Move this node's sessions to other nodes and stop accepting clients", func(cmd *cobra.Command, _ []string) error {
 		if stop {
 			a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(cmd.Context()))

@@ -17,7 +17,7 @@ func keys() []config.Key {
 	for _, q := range []struct{ key, path, method, params, question, placeholders, answer, answerDoc string }{
 		{
 			"auth_req", "auth", "post", "clientid=%c,username=%u,password=%P", "whether a client may connect", client + ", %P password", "status",
-			" With json, the response may also have is_superuser, acl, expire_at and client_attrs, as for EMQX 5.",
+			" The response may have acl and expire_at, as for EMQX 5, and with json also is_superuser and client_attrs.",
 		},
 		{"super_req", "superuser", "post", "clientid=%c,username=%u", "whether a client is a superuser, to which no access rule applies", "the same as in auth.http.auth_req.params", "", same},
 		{

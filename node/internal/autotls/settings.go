@@ -19,7 +19,7 @@ import (
 var Keys = []config.Key{
 	{
 		Name: "acme.domains", Type: config.List, Check: checkDomains,
-		Doc: "Host names for which the cluster obtains and renews a certificate. Every TLS listener that has no `certfile` serves it. Setting this key accepts the terms of the certificate authority (CA). See [Automatic certificates](../guides/acme.md).",
+		Doc: "Host names for which the cluster obtains and renews a certificate. Every TLS listener that has no `certfile` serves it. Setting this key accepts the terms of the certificate authority (CA). `off` disables the feature. See [Automatic certificates](../guides/acme.md).",
 	},
 	{
 		Name: "acme.email", Type: config.String, Check: checkEmail,

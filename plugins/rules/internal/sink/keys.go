@@ -51,7 +51,7 @@ func Keys(plugin string) []config.Key {
 		types = append(types, k.name)
 	}
 	queue := outbox.Keys(plugin, p+"queue")
-	queue[0].Doc = "Maximum number of queued rows on one node. The queue is held both on disk and in memory. when_full says what happens at the limit."
+	queue[0].Doc = "Maximum number of queued rows on one node. when_full says what happens at the limit."
 	queue[1].Doc = "Maximum size of the queue on one node."
 	dead := outbox.DeadLetterKeys(plugin, "sink.$name")
 	dead[0].Doc = "Maximum number of dead letters on one node. At the limit, a rejected row stays in the queue, or with when_full = drop_oldest, the oldest dead letter is dropped."

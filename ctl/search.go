@@ -241,7 +241,7 @@ func (s *session) deleteRemoteSession(ctx context.Context, id string) error {
 		if absent := resp.Header.Get("X-Cluster-Partial"); absent != "" {
 			return fmt.Errorf("cannot delete the session of client %s: no response from %s, which may have it", id, absent)
 		}
-		return fmt.Errorf("no node has a session for client %s", id)
+		return fmt.Errorf("no session for client %s on any node", id)
 	case err != nil:
 		return fmt.Errorf("cannot delete the session of client %s: %w", id, err)
 	case out.Value.Done == 0:

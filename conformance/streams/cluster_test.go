@@ -142,7 +142,7 @@ func TestSessionIsDeletedThroughAnotherNode(t *testing.T) {
 	if _, exists := nodes[0].Engine().Session("forgotten"); exists {
 		t.Error("the session still exists")
 	}
-	await(t, nodes[1], "no node has a session for client forgotten", "sessions", "delete", "forgotten")
+	await(t, nodes[1], "no session for client forgotten on any node", "sessions", "delete", "forgotten")
 	testnode.Dial(t, nodes[0].Address(), packet.Connect{ClientID: "stranded", SessionExpiry: 3600}).Leave()
 	nodes[0].Stop()
 	run(t, nodes[1], "no response from n1@127.0.0.1", "sessions", "delete", "stranded")

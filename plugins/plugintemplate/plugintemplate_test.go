@@ -38,11 +38,12 @@ func (l *lines) take() string {
 func TestEveryHook(t *testing.T) {
 	left := []string{ // the same events with less, or in a form that is for others
 		"Unsubscribe", "SessionSubscribed", "SessionUnsubscribed", "SessionTerminated", "Delivered", "Acked", "Dropped", "Foresee", "Happened", "Lost",
+		"DollarOnly", // not a hook
 	}
 	hooks := reflect.ValueOf((&template{}).hooks())
 	for i := range hooks.NumField() {
-		if name := hooks.Type().Field(i).Name; hooks.Field(i).IsNil() != slices.Contains(left, name) {
-			t.Errorf("%s: absent is %v", name, hooks.Field(i).IsNil())
+		if name := hooks.Type().Field(i).Name; hooks.Field(i).IsZero() != slices.Contains(left, name) {
+			t.Errorf("%s: absent is %v", name, hooks.Field(i).IsZero())
 		}
 	}
 }

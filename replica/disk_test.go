@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -19,6 +20,8 @@ import (
 
 // disk is a file system in memory. A power loss keeps what was synced and a random part of the rest.
 type disk struct {
+	beforeRemove atomic.Pointer[func(path string)]
+
 	mu      sync.Mutex
 	names   map[string]*file // a directory is nil
 	synced  map[string]*file
@@ -217,6 +220,9 @@ func (d *disk) Rename(from, to string) error {
 }
 
 func (d *disk) Remove(path string) error {
+	if f := d.beforeRemove.Load(); f != nil {
+		(*f)(path)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, ok := d.names[path]; !ok {

@@ -122,7 +122,8 @@ func (j *Journal) WritePageFile(ctx context.Context, data []byte) (id uint64, er
 		})
 	}
 	if err != nil {
-		return 0, errors.Join(err, j.forgetPageFiles(id))
+		s.forget(id)
+		return 0, errors.Join(err, j.PageFiles().Remove(id))
 	}
 	return id, nil
 }
@@ -201,24 +202,22 @@ func (j *Journal) notePageDamage(id uint64, err error) {
 	})
 }
 
-// RemovePageFiles implements [engine.PageStore]. The other copies delete theirs in the background.
+// RemovePageFiles implements [engine.PageStore]. The other copies delete theirs in the background, once the files are forgotten.
+// That has to follow the sync of the journal, and to precede the deletion, which a transfer would otherwise take for damage.
 func (j *Journal) RemovePageFiles(ctx context.Context, ids []uint64) error {
-	if err := j.Disk.RemovePageFiles(ctx, ids); err != nil {
+	if err := j.Disk.RemovePageFiles(ctx, nil); err != nil { // only syncs
 		return err
 	}
-	return j.forgetPageFiles(ids...)
+	j.pages.forget(ids...)
+	return j.Disk.RemovePageFiles(ctx, ids)
 }
 
-func (j *Journal) forgetPageFiles(ids ...uint64) (err error) {
-	j.pages.update(func() {
+func (s *pageSet) forget(ids ...uint64) {
+	s.update(func() {
 		for _, id := range ids {
-			delete(j.pages.files, id)
+			delete(s.files, id)
 		}
 	})
-	for _, id := range ids {
-		err = errors.Join(err, j.PageFiles().Remove(id))
-	}
-	return err
 }
 
 // isGarbage reports whether no leader will ever need a file. That holds for one that the leader of this term does not use,

@@ -174,6 +174,23 @@ func TestPageFilesFollowTheCopies(t *testing.T) {
 	})
 }
 
+// A transfer to a lagging copy reports a file as damaged if it is missing while it counts as in use.
+func TestPageFileIsForgottenBeforeItIsDeleted(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		q := c.replicated(3)
+		c.addPages(q, 1)
+		s, inUse := &q.Journal.pages, -1
+		c.disks["a"].beforeRemove.Store(new(func(path string) {
+			if strings.HasSuffix(path, ".page") {
+				s.update(func() { inUse = max(inUse, len(s.files)) })
+			}
+		}))
+		if err := q.takePage(); err != nil || inUse != 0 {
+			t.Errorf("%d files were in use when the only one was deleted: %v", inUse, err)
+		}
+	})
+}
+
 func TestPageFileNeedsAQuorum(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		q := c.replicated(3)

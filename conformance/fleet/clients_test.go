@@ -92,7 +92,7 @@ func (m *tenant) startClients(ctx context.Context) {
 		s.Come()
 		m.clients.Go(func() { s.Run(ctx) })
 	}
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	for _, s := range m.subscribers {
 		testkit.Must(m.t, s.Settled(limited))
@@ -186,7 +186,7 @@ func (m *tenant) recordBridge(ctx context.Context) {
 // checkDeliveries waits until everything that was acknowledged has arrived, and checks the retained messages and the database.
 func (m *tenant) checkDeliveries() {
 	now := time.Now()
-	m.ledger.AwaitDeliveries(m.audiences, now, now.Add(2*patience))
+	m.ledger.AwaitDeliveries(m.audiences, now, now.Add(2*recoveryTimeout))
 	m.logf("the subscribers of %s have caught up", m.name)
 	testkit.Must(m.t, load.Observe(m.ledger, m.balancer, m.login(m.name, 0), "r/", nil))
 

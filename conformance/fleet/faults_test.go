@@ -127,7 +127,7 @@ func (r *run) interrupt(name string, n *node, downtime time.Duration, end func(*
 	end(n)
 	time.Sleep(downtime)
 	n.start()
-	for began := time.Now(); time.Since(began) < patience && r.checkHealth() != nil; {
+	for began := time.Now(); time.Since(began) < recoveryTimeout && r.checkHealth() != nil; {
 		if time.Since(began) > roomWait() && r.hasAdoptedHome() && r.makeRoom("an adopted home is not empty yet") {
 			break
 		}
@@ -206,7 +206,7 @@ func (r *run) drain(n *node, downtime time.Duration) {
 			}
 			break
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > recoveryTimeout {
 			r.operator.Broken("the drain of %s does not end: %d sessions and %d messages remain: %s", n.Name, d.Sessions, d.Messages, note)
 			break
 		}

@@ -28,8 +28,8 @@ var (
 	seed      = flag.Uint64("seed", 1, "seed of the random choices")
 )
 
-// patience is how long the cluster may take to recover from a fault, or to deliver its backlogs.
-const patience = 5 * time.Minute
+// recoveryTimeout is how long the cluster may take to recover from a fault, or to deliver its backlogs.
+const recoveryTimeout = 5 * time.Minute
 
 // run is one soak: the servers, the tenants and the operator.
 type run struct {

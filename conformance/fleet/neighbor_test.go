@@ -53,7 +53,7 @@ func (b *neighbor) startListener(ctx context.Context) {
 	s.Prepare()
 	s.Come()
 	b.clients.Go(func() { s.Run(ctx) })
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	testkit.Must(b.t, s.Settled(limited))
 }
@@ -135,7 +135,7 @@ func (b *neighbor) forgetSessions() {
 // deleteSessions deletes the sessions that have long queues.
 func (b *neighbor) deleteSessions() {
 	for _, id := range append(b.forgotten, stalledID) {
-		testkit.Must(b.t, testkit.Poll(b.t.Context(), patience, func() error { // the session may be moving
+		testkit.Must(b.t, testkit.Poll(b.t.Context(), recoveryTimeout, func() error { // the session may be moving
 			return b.nodes[0].ctl("sessions", "delete", noisyTenant+":"+id)
 		}))
 	}

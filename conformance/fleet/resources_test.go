@@ -121,7 +121,7 @@ func (r *run) checkLevel(first, second []usage) {
 // checkReleased checks that each node returns to the usage that it had before the load.
 func (r *run) checkReleased(idle []usage) {
 	for i, n := range r.nodes {
-		for end := time.Now().Add(patience); !n.usage().within(idle[i]) && time.Now().Before(end); {
+		for end := time.Now().Add(recoveryTimeout); !n.usage().within(idle[i]) && time.Now().Before(end); {
 			time.Sleep(10 * time.Second)
 		}
 	}

@@ -188,7 +188,7 @@ func (s *site) addTenants() {
 
 // awaitHealthy waits for what an operator would wait for before the next node may stop.
 func (s *site) awaitHealthy() {
-	testkit.Must(s.t, testkit.Poll(s.t.Context(), patience, s.checkHealth))
+	testkit.Must(s.t, testkit.Poll(s.t.Context(), recoveryTimeout, s.checkHealth))
 }
 
 func (s *site) checkHealth() error {

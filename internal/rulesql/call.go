@@ -146,7 +146,15 @@ func (a args) option(i int, choices ...string) string {
 }
 
 // format returns a value as the function str does.
-func (a args) format(v Value) string { return format(v, a.e.UndefinedAsText) }
+func (a args) format(v Value) string { return format(a.lossless(v), a.e.UndefinedAsText) }
+
+// lossless returns a value that is about to become text. It fails for an array or object that JSON cannot express.
+func (a args) lossless(v Value) Value {
+	if v.Kind() != String {
+		a.check(v.CheckText("the argument"))
+	}
+	return v
+}
 
 // float returns a result that must be finite.
 func (a args) float(f float64) Value {

@@ -2,6 +2,7 @@ package rulesql
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"strconv"
 	"unicode/utf8"
@@ -14,7 +15,8 @@ type Row struct {
 	UndefinedAsText bool
 }
 
-// AppendJSON appends the row as compact JSON. Bytes of a string that are not UTF-8 become U+FFFD.
+// AppendJSON appends the row as compact JSON. A string that is not UTF-8 is shown as \x and its bytes in hexadecimal. That form
+// is only for people to read, so data must pass [Value.CheckText] first.
 func (r Row) AppendJSON(dst []byte) []byte { return appendJSON(dst, r.Value, r.UndefinedAsText) }
 
 // Format returns a value of the row as the function str does.
@@ -26,6 +28,35 @@ func (v Value) Text() string { return format(v, false) }
 
 // MarshalJSON implements json.Marshaler. An undefined value is null.
 func (v Value) MarshalJSON() ([]byte, error) { return appendJSON(nil, v, false), nil }
+
+// CheckText returns an error if v is or contains a string that is not UTF-8, which JSON and other text formats cannot express.
+// name is what the error calls v.
+func (v Value) CheckText(name string) error {
+	path, found := v.findBinary()
+	if !found {
+		return nil
+	}
+	if path != "" {
+		name = fmt.Sprintf("the field %.100q of %s", path[1:], name)
+	}
+	return fmt.Errorf("%s is binary data, not UTF-8 text: convert it with base64_encode or a decoding function, or write it unchanged, as to a bytea column", name)
+}
+
+// findBinary returns the keys, each after a dot, that lead to the first string or key that is not UTF-8.
+func (v Value) findBinary() (path string, found bool) {
+	if v.Kind() == String {
+		return "", !utf8.ValidString(v.s)
+	}
+	for _, m := range v.members() { // encoded values are valid JSON, and so UTF-8
+		if path, found = m.Value.findBinary(); found || !utf8.ValidString(m.Key) {
+			if v.Kind() == Object {
+				path = "." + m.Key + path
+			}
+			return path, true
+		}
+	}
+	return "", false
+}
 
 func format(v Value, undefinedAsText bool) string {
 	if v.Kind() == String {
@@ -118,8 +149,8 @@ func appendJSON(dst []byte, v Value, undefinedAsText bool) []byte {
 
 func appendQuoted(dst []byte, s string) []byte {
 	const hex = "0123456789abcdef"
+	before, start := len(dst), 0
 	dst = append(dst, '"')
-	start := 0
 	for i := 0; i < len(s); {
 		c := s[i]
 		if c < utf8.RuneSelf && !needsEscape[c] {
@@ -136,7 +167,7 @@ func appendQuoted(dst []byte, s string) []byte {
 		} else if c < ' ' {
 			dst = append(dst, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
 		} else {
-			dst = utf8.AppendRune(dst, utf8.RuneError)
+			return fmt.Appendf(dst[:before], `"\\x%X"`, s)
 		}
 		i++
 		start = i

@@ -9,21 +9,37 @@ import (
 	"crypto/sha1"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"hash"
 	"io"
 	"math"
 	"strings"
 	"sync"
+	"unicode/utf16"
 )
 
 var binaryFunctions = map[string]*function{
 	"md5": digest(md5.New), "sha": digest(sha1.New), "sha256": digest(sha256.New),
 
-	"base64_encode": fn(1, 1, func(a args) Value { return StringValue(base64.StdEncoding.EncodeToString([]byte(a.str(0)))) }),
-	"bin2hexstr":    fn(1, 1, func(a args) Value { return StringValue(strings.ToUpper(hex.EncodeToString([]byte(a.str(0))))) }),
-	"base64_decode": decoder(base64.StdEncoding.DecodeString),
-	"hexstr2bin":    decoder(hex.DecodeString),
+	"base64_encode": fn(1, 3, func(a args) Value { return StringValue(a.base64().EncodeToString([]byte(a.str(0)))) }),
+	"base64_decode": fn(1, 3, func(a args) Value { return a.bytes(a.base64().DecodeString(a.str(0))) }),
+
+	"bin2hexstr":           fn(1, 2, func(a args) Value { return StringValue(fmt.Sprintf("%s%X", a.hexPrefix(), a.str(0))) }),
+	"sqlserver_bin2hexstr": fn(1, 1, func(a args) Value { return StringValue(fmt.Sprintf("0x%X", a.str(0))) }),
+	"hexstr2bin": fn(1, 2, func(a args) Value {
+		digits, found := strings.CutPrefix(a.str(0), a.hexPrefix())
+		if !found {
+			a.failf("argument 1 does not begin with %s", excerpt(a.hexPrefix()))
+		}
+		return a.bytes(hex.DecodeString(digits))
+	}),
+
+	"str_utf8": fn(1, 1, func(a args) Value { return StringValue(a.formatUTF8()) }),
+	"str_utf16_le": fn(1, 1, func(a args) Value {
+		return a.bytes(binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune(a.formatUTF8()))))
+	}),
 
 	"gzip":         compression(func() compressor { return gzip.NewWriter(nil) }),
 	"zip_compress": compression(func() compressor { return zlib.NewWriter(nil) }),
@@ -46,12 +62,44 @@ func digest(newHash func() hash.Hash) *function {
 	})
 }
 
-func decoder(decode func(string) ([]byte, error)) *function {
-	return fn(1, 1, func(a args) Value {
-		b, err := decode(a.str(0))
-		a.check(err)
-		return StringValue(string(b))
-	})
+// bytes returns the result of a conversion that may have failed.
+func (a args) bytes(b []byte, err error) Value {
+	a.check(err)
+	return StringValue(string(b))
+}
+
+// base64 returns the encoding that the options after the first argument select.
+func (a args) base64() *base64.Encoding {
+	urlSafe, unpadded := false, false
+	for i := 1; a.has(i); i++ {
+		if a.option(i, "urlsafe", "no_padding") == "urlsafe" {
+			urlSafe = true
+		} else {
+			unpadded = true
+		}
+	}
+	switch {
+	case urlSafe && unpadded:
+		return base64.RawURLEncoding
+	case urlSafe:
+		return base64.URLEncoding
+	case unpadded:
+		return base64.RawStdEncoding
+	}
+	return base64.StdEncoding
+}
+
+func (a args) hexPrefix() string {
+	if !a.has(1) {
+		return ""
+	}
+	return a.str(1)
+}
+
+// formatUTF8 returns the first argument as text, which must be UTF-8.
+func (a args) formatUTF8() string {
+	a.check(a.v[0].CheckText("the argument"))
+	return a.format(a.v[0])
 }
 
 type compressor interface {
@@ -101,7 +149,7 @@ func subbits(a args) Value {
 		start, length = a.count(1, 1)-1, a.count(2, 0)
 	}
 	kind, signed, little := a.option(3, "integer", "float", "bits"), a.option(4, "unsigned", "signed") == "signed", a.option(5, "big", "little") == "little"
-	if start >= 8*len(data) {
+	if start >= 8*len(data) || kind == "float" && length > 8*len(data)-start { // the first half of a float is not a shorter float
 		return Value{}
 	}
 	length = min(length, 8*len(data)-start)
@@ -126,7 +174,10 @@ func subbits(a args) Value {
 	}
 	switch {
 	case kind == "float":
-		return a.float(floatFromBits(a, bits, length))
+		if f := floatFromBits(a, bits, length); !math.IsNaN(f) && !math.IsInf(f, 0) {
+			return FloatValue(f)
+		}
+		return Value{}
 	case signed:
 		return IntValue(int64(bits<<(64-length)) >> (64 - length))
 	}

@@ -47,7 +47,10 @@ var collectionFunctions = map[string]*function{
 	}),
 
 	"json_decode": cheap(1, 1, func(a args) Value { return a.json(0) }),
-	"json_encode": fn(1, 1, func(a args) Value { return StringValue(string(appendJSON(nil, a.v[0], a.e.UndefinedAsText))) }),
+	"json_encode": fn(1, 1, func(a args) Value {
+		a.check(a.v[0].CheckText("the argument"))
+		return StringValue(string(appendJSON(nil, a.v[0], a.e.UndefinedAsText)))
+	}),
 }
 
 // element returns element n, counted from 1, of the array in argument i.
@@ -62,7 +65,7 @@ func (a args) element(i, n int) Value {
 func (a args) json(i int) Value {
 	v := a.e.enter(a.of(i, String))
 	if v.Kind() == Undefined {
-		a.failf("argument %d is %v", i+1, errJSON)
+		a.failf("argument %d is %v", i+1, explainJSON(a.v[i].s))
 	}
 	return v
 }

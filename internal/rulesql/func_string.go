@@ -93,7 +93,7 @@ func join(a args, list Value, separator string) Value {
 		if i > 0 {
 			out = append(out, separator...)
 		}
-		out = appendText(out, list.Index(i), a.e.UndefinedAsText)
+		out = appendText(out, a.lossless(list.Index(i)), a.e.UndefinedAsText)
 	}
 	return StringValue(string(out))
 }
@@ -211,6 +211,7 @@ func formatControl(a args, i int, modifiers string, control byte) string {
 			text = text[:runeOffset(text, number(precision, 0))]
 		}
 	case 'p', 'w':
+		a.check(v.CheckText("the argument"))
 		text = string(appendTerm(nil, v))
 	case 'b', 'B':
 		base := number(precision, 10)

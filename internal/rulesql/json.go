@@ -1,6 +1,8 @@
 package rulesql
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -12,13 +14,40 @@ import (
 // MaxJSONDepth is the deepest nesting of arrays and objects that is accepted in JSON text.
 const MaxJSONDepth = 128
 
-var errJSON = fmt.Errorf("not valid JSON, or nested more than %d levels deep", MaxJSONDepth)
+// explainJSON returns the reason why parseJSON has rejected text. The parser itself keeps no position, which would slow it down.
+func explainJSON(text string) error {
+	at := len(text)
+	for i, r := range text {
+		if r == utf8.RuneError && !strings.HasPrefix(text[i:], string(utf8.RuneError)) {
+			at = i
+			break
+		}
+	}
+	// With the NUL, text that is cut off has an unexpected byte too.
+	syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(append([]byte(text), 0), new(struct{})))
+	if syntax != nil {
+		at = min(at, int(syntax.Offset)-1)
+	}
+	switch {
+	case text == "":
+		return errors.New("not valid JSON: it is empty")
+	case strings.HasPrefix(text, "\uFEFF"):
+		return errors.New("not valid JSON: it begins with a byte order mark (0xEF at offset 0)")
+	case at == len(text) && json.Valid([]byte(text)), syntax != nil && strings.Contains(syntax.Error(), "max depth"):
+		return fmt.Errorf("JSON that is nested more than %d levels deep", MaxJSONDepth)
+	case at == len(text):
+		return fmt.Errorf("not valid JSON: it is cut off after %d bytes", at)
+	case text[at] < ' ' || text[at] > '~':
+		return fmt.Errorf("not valid JSON: unexpected byte 0x%02X at offset %d", text[at], at)
+	}
+	return fmt.Errorf("not valid JSON: unexpected %q at offset %d", text[at], at)
+}
 
 // ParseJSON checks JSON text and returns its value, whose strings refer to text.
 func ParseJSON(text string) (Value, error) {
 	v, ok := parseJSON(text, nil)
 	if !ok {
-		return Value{}, errJSON
+		return Value{}, explainJSON(text)
 	}
 	return v, nil
 }

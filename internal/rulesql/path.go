@@ -68,13 +68,13 @@ func (e *Evaluator) enter(v Value) Value {
 }
 
 // decodePayload decodes a string that must be JSON. Dialect 3 reads anything but an object as an empty object.
-func (e *Evaluator) decodePayload(v Value) Value {
-	v = e.enter(v)
+func (e *Evaluator) decodePayload(text Value) Value {
+	v := e.enter(text)
 	if e.s.Dialect == 3 && v.Kind() != Object {
 		return ObjectValue()
 	}
 	if v.Kind() == Undefined {
-		failf("the payload is %v", errJSON)
+		failf("the payload is %v", explainJSON(text.s))
 	}
 	return v
 }

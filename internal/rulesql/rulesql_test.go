@@ -248,7 +248,7 @@ func TestDialectsAndPayloads(t *testing.T) {
 		{5, `SELECT payload.a AS a FROM "#"`, `{"a":1,}`, "error: not valid JSON"},
 		{5, `SELECT payload.a AS a FROM "#"`, `{"a":1} x`, "error: not valid JSON"},
 		{5, `SELECT payload.a AS a FROM "#"`, `{"a":1,"\u0061":2}`, `{"a":2}`},
-		{5, `SELECT payload AS a FROM "#"`, "\xff\x00", `{"a":"�\u0000"}`},
+		{5, `SELECT payload AS a FROM "#"`, "\xff\x00", `{"a":"\\xFF00"}`},
 		{5, `FOREACH json_decode(payload) DO item FROM "#"`, `[1]`, `{"item":1}`},
 		{5, "\uFEFFSELECT\r\n\tqos -- x\r\nFROM \"#\"\r\n", ``, `{"qos":1}`},
 		{5, "SELECT qos\n  FROM", ``, "syntax: line 2, column 7"},
@@ -404,7 +404,7 @@ func TestStoredFormatIsFixed(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	back, err := ParseStored([]byte(want))
-	if err != nil || back.Member("s").Str() != "\xff" || string(back.AppendJSON(nil)) != `{"u":"undefined","s":"�","i":-2,"b":true,"j":[{"k":1}]}` {
+	if err != nil || back.Member("s").Str() != "\xff" || string(back.AppendJSON(nil)) != `{"u":"undefined","s":"\\xFF","i":-2,"b":true,"j":[{"k":1}]}` {
 		t.Errorf("got %s, %v", back.AppendJSON(nil), err)
 	}
 }

@@ -71,14 +71,20 @@ func (s *Statement) Unyielded(placeholders []string) []string {
 	})
 }
 
-// JSONColumns returns the columns whose strings stand for JSON: the payload as a whole, and the results of json_encode.
+// JSONColumns returns the columns whose strings stand for JSON: the payload as a whole, and the results of json_encode and
+// of decompression.
 func (s *Statement) JSONColumns() (names []string) {
 	columns, isJSON := s.rowColumns(), map[string]bool{}
 	var holdsJSON func(x expr) bool
 	holdsJSON = func(x expr) bool {
 		switch x := x.(type) {
 		case *call:
-			return x.name == "json_encode" || strings.HasPrefix(x.name, "coalesce") && slices.ContainsFunc(x.args, holdsJSON)
+			switch x.name {
+			case "json_encode", "gunzip", "unzip", "zip_uncompress":
+				return true
+			case "coalesce", "coalesce_ne", "base64_decode", "hexstr2bin":
+				return slices.ContainsFunc(x.args, holdsJSON)
+			}
 		case *choice:
 			return holdsJSON(x.otherwise) || slices.ContainsFunc(x.branches, func(b branch) bool { return holdsJSON(b.then) })
 		case *path:

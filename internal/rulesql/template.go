@@ -69,6 +69,30 @@ func (t *Template) Append(dst []byte, r Row) []byte {
 	return dst
 }
 
+// Check returns an error if Append would have to write binary data as JSON.
+func (t *Template) Check(r Row) error {
+	for _, p := range t.parts {
+		if err := p.Check(p.Value(r), false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Check is [Value.CheckText] for v, the value of the placeholder. A string may be binary data unless needText is set.
+func (p Part) Check(v Value, needText bool) error {
+	if v.Kind() == String && !needText {
+		return nil
+	}
+	if _, found := v.findBinary(); !found {
+		return nil
+	}
+	if p.Name == "." {
+		return v.CheckText("the row")
+	}
+	return v.CheckText("${" + p.Name + "}")
+}
+
 // Render is like Append, but returns a string that does not refer to the row.
 func (t *Template) Render(r Row) string {
 	if len(t.parts) == 1 && t.parts[0].Name == "" {

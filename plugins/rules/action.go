@@ -116,6 +116,9 @@ func staysInTenant(from *engine.Message, to string) bool {
 
 // message builds the message for a row.
 func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, error) {
+	if err := p.payload.Check(row); err != nil {
+		return nil, err
+	}
 	m := &engine.Message{Topic: p.topic.Render(row), Payload: p.payload.Append(nil, row)}
 	switch {
 	case !validTopic(m.Topic):
@@ -173,7 +176,7 @@ func addUserProperties(m *engine.Message, object rulesql.Value) error {
 	}
 	for name, v := range object.Members() {
 		value := v.Text()
-		if !validString(name) || !validString(value) {
+		if !validString(name) || !validString(value) || v.CheckText(name) != nil {
 			return fmt.Errorf("the user property %.40q is too long or not valid UTF-8", name)
 		}
 		m.Properties = packet.Properties(m.Properties).AddUser(name, value)

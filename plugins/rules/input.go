@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 	"unsafe"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -214,8 +214,15 @@ func shorten(s string) string {
 	if len(s) <= maxShown {
 		return s
 	}
-	return strings.ToValidUTF8(s[:maxShown], "") + "..."
+	n := maxShown
+	for n > maxShown-utf8.UTFMax && !utf8.RuneStart(s[n]) {
+		n--
+	}
+	return s[:n] + "..."
 }
+
+// payloadHex is the field that has a binary payload in hexadecimal, in a snapshot and in the input of a test.
+const payloadHex = "payload_hex"
 
 // snapshot returns the input as JSON, with long values shortened.
 func (in *input) snapshot(d rulesql.Dialect) []byte {
@@ -226,6 +233,9 @@ func (in *input) snapshot(d rulesql.Dialect) []byte {
 			v = str(shorten(text))
 		}
 		all = append(all, field(name, v))
+		if name == "payload" && in.m != nil && !utf8.Valid(in.m.Payload) {
+			all = append(all, field(payloadHex, str(shorten(fmt.Sprintf("%X", in.m.Payload[:min(len(in.m.Payload), maxShown)])))))
+		}
 	}
 	return rulesql.Row{Value: object(all...)}.AppendJSON(nil)
 }

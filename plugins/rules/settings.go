@@ -23,7 +23,7 @@ func keys() []config.Key {
 		{Name: p + "enabled", Type: config.Flag, Default: "on", Doc: "Whether the rule runs."},
 		{Name: p + "description", Type: config.String, Doc: "Free text that the API and the console show."},
 		{Name: p + "undefined_as_text", Type: config.Flag, Default: "off", Doc: "Writes an undefined value in JSON as the string undefined, as EMQX does, instead of null."},
-		{Name: p + "strings_as_json", Type: config.Flag, Default: "off", Doc: "Makes sinks insert any string that is valid JSON as JSON, and not only the payload and the results of json_encode."},
+		{Name: p + "strings_as_json", Type: config.Flag, Default: "off", Doc: "Makes sinks insert any string that is valid JSON as JSON, and not only the payload and the results of json_encode and of decompression."},
 		{Name: p + "dead_letters", Type: config.Flag, Default: "off", Doc: "Stores the inputs on which the statement fails as dead letters, which can be retried."},
 		{Name: p + "sink", Type: config.List, Doc: "Names of the sinks that get each row. They must be defined in the configuration too."},
 		{Name: p + "log", Type: config.Flag, Default: "off", Doc: "Writes each row to the log."},

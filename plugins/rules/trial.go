@@ -1,13 +1,16 @@
 package rules
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
@@ -140,7 +143,7 @@ func (x *execution) outcome(r *rule, at time.Time) Outcome {
 			if text, err := x.preview(r, a, row, o.warn); err != nil {
 				o.warn(fmt.Sprintf("%s would fail: %v", a, err))
 			} else if text != "" {
-				o.Requests = append(o.Requests, Request{a.String(), shorten(text)})
+				o.Requests = append(o.Requests, Request{a.String(), shorten(escapeBinary(text))})
 			}
 		}
 	}
@@ -148,6 +151,21 @@ func (x *execution) outcome(r *rule, at time.Time) Outcome {
 		o.Warnings = append(o.Warnings, fmt.Sprintf("%d of %d rows are not shown, because they are too many or too large", len(rows)-len(o.Rows), len(rows)))
 	}
 	return o
+}
+
+// escapeBinary writes the bytes of text that are not UTF-8 as \x and two hexadecimal digits.
+func escapeBinary(text string) string {
+	var out []byte
+	for len(text) > 0 && len(out) <= maxShown {
+		r, n := utf8.DecodeRuneInString(text)
+		if r == utf8.RuneError && n == 1 {
+			out = fmt.Appendf(out, `\x%02X`, text[0])
+		} else {
+			out = append(out, text[:n]...)
+		}
+		text = text[n:]
+	}
+	return string(out)
 }
 
 // preview returns what an action would send for a row.
@@ -234,18 +252,26 @@ func (e *Engine) newSample(s *rulesql.Statement, text []byte) (*sampleInput, err
 	in.client.ClientID = in.given.Member("clientid").Str() + in.given.Member("client_id").Str()
 	if slices.Contains(in.event.Fields(s.Dialect), "payload") {
 		in.m = &engine.Message{At: in.at, From: in.client.ClientID}
+		if v := in.given.Member("payload"); v.Kind() > rulesql.Null {
+			in.m.Payload = []byte(v.Text())
+		}
+		if digits := in.given.Member(payloadHex); digits.Kind() > rulesql.Null {
+			var err error
+			if in.m.Payload, err = hex.DecodeString(hexNoise.Replace(digits.Text())); err != nil {
+				return nil, fmt.Errorf("%s must be pairs of hexadecimal digits, such as 41AD999A", payloadHex)
+			}
+		}
 	}
 	return in, nil
 }
 
+// hexNoise removes the prefixes and separators with which programs print hexadecimal bytes.
+var hexNoise = strings.NewReplacer("0x", "", "0X", "", `\x`, "", " ", "", "\t", "", "\r", "", "\n", "", ":", "", "-", "", ",", "")
+
 // Field implements rulesql.Input.
 func (in *sampleInput) Field(name string, d rulesql.Dialect) rulesql.Value {
-	switch v := in.given.Member(name); {
-	case v.Kind() <= rulesql.Null:
-		return in.input.Field(name, d)
-	case name == "payload":
-		return str(v.Text())
-	default:
+	if v := in.given.Member(name); v.Kind() > rulesql.Null && (name != "payload" || in.m == nil) {
 		return v
 	}
+	return in.input.Field(name, d)
 }

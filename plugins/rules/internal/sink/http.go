@@ -115,6 +115,9 @@ func (t *httpTarget) request(ctx context.Context, r *queuedRow) (*http.Request, 
 	var body []byte
 	document := t.bodyOf(r)
 	if document != nil {
+		if err := document.check(r); err != nil {
+			return nil, err
+		}
 		body = document.render(r)
 	}
 	q, err := http.NewRequestWithContext(ctx, t.method, u.String(), bytes.NewReader(body))

@@ -79,6 +79,9 @@ func (t *kafka) record(r *queuedRow) *kgo.Record {
 }
 
 func (t *kafka) preview(r *queuedRow) (string, error) {
+	if err := t.value.check(r); err != nil {
+		return "", err
+	}
 	record, headers := t.record(r), ""
 	for _, h := range record.Headers[1:] {
 		headers += h.Key + ": " + config.Stars + "\n"
@@ -176,6 +179,9 @@ func (w *kafkaWriter) write(ctx context.Context, rows []*queuedRow) error {
 	var records []*kgo.Record
 	total := kafkaBatchOverhead
 	for _, r := range rows {
+		if r.fault = w.value.check(r); r.fault != nil {
+			continue
+		}
 		record := w.record(r)
 		size := kafkaRecordOverhead + len(record.Key) + len(record.Value)
 		for _, h := range record.Headers {

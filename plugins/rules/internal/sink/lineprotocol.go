@@ -181,6 +181,9 @@ func (f *linePair) appendValue(dst []byte, r *queuedRow) ([]byte, error) {
 			return dst, nil
 		}
 	}
+	if err := f.value.check(r, true); err != nil {
+		return nil, err
+	}
 	switch kind := v.Kind(); {
 	case f.format == 'f':
 		if isMissing(numeric(v)) {
@@ -198,10 +201,8 @@ func (f *linePair) appendValue(dst []byte, r *queuedRow) ([]byte, error) {
 	case f.format == 0 && (kind == rulesql.Int || kind == rulesql.Float || kind == rulesql.Bool):
 		return appendScalar(dst, v), nil // a number without a suffix is a float, so 21 and 21.5 fit the same field
 	}
-	return append(f.value.append(append(dst, '"'), r, escapeString), '"'), nil
+	return append(f.value.append(append(dst, '"'), r, stringEscaper.Replace), '"'), nil
 }
-
-func escapeString(s string) string { return stringEscaper.Replace(strings.ToValidUTF8(s, "\uFFFD")) }
 
 // The limits of the fields that come from one object.
 const maxMembers, maxMemberName = 1000, 256
@@ -230,7 +231,10 @@ func (f *linePair) appendMembers(dst []byte, r *queuedRow, object rulesql.Value,
 		}
 		dst = append(append(append(dst, ','), nameEscaper.Replace(key)...), '=')
 		if v.Kind() == rulesql.String || v.Kind() == rulesql.Array {
-			dst = append(append(append(dst, '"'), escapeString(r.Format(v))...), '"')
+			if err := v.CheckText(key); err != nil {
+				return nil, unfit{err}
+			}
+			dst = append(append(append(dst, '"'), stringEscaper.Replace(r.Format(v))...), '"')
 		} else {
 			dst = appendScalar(dst, v)
 		}

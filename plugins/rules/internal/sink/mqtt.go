@@ -36,6 +36,9 @@ func (t *mqttTarget) message(r *queuedRow) (*packet.Publish, error) {
 	if !topic.ValidName(name) || len(name) > packet.MaxString || !packet.ValidString(name) {
 		return nil, fmt.Errorf("topic: %.100q is not a valid topic name", name)
 	}
+	if err := t.payload.check(r); err != nil {
+		return nil, err
+	}
 	return &packet.Publish{Topic: name, Payload: t.payload.render(r), Retain: t.retain, Properties: packet.Properties(nil).AddUser(idHeader, r.id)}, nil
 }
 

@@ -169,6 +169,10 @@ func (db *mySQL) rollBack(ctx context.Context, cause error) error {
 }
 
 func (db *mySQL) execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) error {
+	// The server checks a string against the character set of its column.
+	if err := db.checkRows(rows, func(int) bool { return false }); err != nil {
+		return db.rollBack(ctx, rejection{err})
+	}
 	err := db.insert(ctx, rows)
 	e, answered := errors.AsType[*mysql.MySQLError](err)
 	switch {

@@ -140,6 +140,9 @@ func (db *postgreSQL) execute(ctx context.Context, sink string, rows []*queuedRo
 	if err := db.describe(ctx); err != nil {
 		return outage{err}
 	}
+	if err := db.checkRows(rows, func(i int) bool { return db.types[i] != pgBytea }); err != nil {
+		return db.rollBack(ctx, err)
+	}
 	var b pgconn.Batch
 	var values [][]byte
 	buf, prepared := make([]byte, 0, 1024), 0
@@ -178,14 +181,19 @@ func (db *postgreSQL) execute(ctx context.Context, sink string, rows []*queuedRo
 	if !ok || isTransient(e.Code) {
 		return err
 	}
-	if failed := db.conn.Exec(ctx, "ROLLBACK").Close(); failed != nil {
-		return fmt.Errorf("roll back: %w", failed)
-	}
 	// A missing partition is reported as a violated check too, but without a constraint.
 	if strings.HasPrefix(e.Code, sqlDataException) || e.Code == pgNotNullViolation || e.Code == pgCheckViolation && e.ConstraintName != "" {
 		err = invalid{err}
 	}
-	return rejection{err}
+	return db.rollBack(ctx, err)
+}
+
+// rollBack ends the transaction, and returns cause as a rejection.
+func (db *postgreSQL) rollBack(ctx context.Context, cause error) error {
+	if err := db.conn.Exec(ctx, "ROLLBACK").Close(); err != nil {
+		return fmt.Errorf("roll back: %w", err)
+	}
+	return rejection{cause}
 }
 
 // sqlDataException is the class of the SQLSTATE codes for a value that does not fit its type.

@@ -118,7 +118,6 @@ func TestPreview(t *testing.T) {
 		{valid("influxdb", "line", "m ${all}f"), `m a\ b=1,c_d=2 1700000000000000000`},
 		{valid("http", "path", "dev/${none}/r"), "${none} in path is empty or has no value"},
 		{valid("http", "path", "dev/${empty}"), "${empty} in path is empty or has no value"},
-		{valid("kafka", "value", "<v>${nul}</v>"), "topic t, key \"pump\"\n\n<v>\uFFFD</v>"},
 		{valid("influxdb", "line", "m f=${i}", "url", "http://h/write?precision=s"), "m f=7 1700000000000000000"},
 		{valid("influxdb", "line", "m,t=${nl} f=1"), `the value "a\nb" of ${nl} cannot be a name or tag in line protocol`},
 		{valid("influxdb", "line", "m f=${n}i"), `the value "21.5" of ${n} is not a valid integer`},

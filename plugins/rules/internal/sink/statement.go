@@ -157,6 +157,20 @@ func argument(t template, r *queuedRow) rulesql.Value {
 	return v
 }
 
+// checkRows sets the fault of each row whose values would be altered, and returns one of these faults. needText reports
+// whether a parameter can hold only text.
+func (s *statement) checkRows(rows []*queuedRow, needText func(parameter int) bool) (fault error) {
+	for _, r := range rows {
+		for i, t := range s.parameters {
+			if err := t.check(r, needText(i)); err != nil {
+				r.fault, fault = err, err
+				break
+			}
+		}
+	}
+	return fault
+}
+
 // appendScalar appends a value that is not missing as text. Unlike the function str, it preserves all digits of a float.
 func appendScalar(dst []byte, v rulesql.Value) []byte {
 	switch v.Kind() {

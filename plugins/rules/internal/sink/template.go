@@ -42,10 +42,28 @@ func (t template) append(dst []byte, r *queuedRow, escape func(string) string) [
 	return dst
 }
 
+// check returns an unfit if a value would be altered because it is binary data. A string is written unchanged, unless the
+// destination needs text.
+func (t template) check(r *queuedRow, needText bool) error {
+	for _, p := range t {
+		if p.Name == "" {
+			continue
+		}
+		if err := p.Check(r.value(p), needText); err != nil {
+			return unfit{err}
+		}
+	}
+	return nil
+}
+
 // escapeURL escapes a value for both the path and the query of a URL.
 func escapeURL(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
-// escapeXML also replaces the characters that XML cannot express with U+FFFD.
+// outsideXML reports whether XML cannot express a character, even with an escape.
+func outsideXML(c rune) bool {
+	return c < ' ' && c != '\t' && c != '\n' && c != '\r' || c == 0xFFFE || c == 0xFFFF
+}
+
 func escapeXML(s string) string {
 	var b strings.Builder
 	_ = xml.EscapeText(&b, []byte(s)) // a Builder never fails
@@ -75,6 +93,16 @@ func parseDocument(text, contentType string) document {
 		d.isXML, d.escape = true, escapeXML
 	}
 	return d
+}
+
+// check returns an unfit if render would alter a value.
+func (d document) check(r *queuedRow) error {
+	for _, p := range d.template {
+		if d.isXML && p.Name != "" && strings.ContainsFunc(r.Format(r.value(p)), outsideXML) {
+			return unfitf("${%s} contains a control character that XML cannot express: convert it with base64_encode", p.Name)
+		}
+	}
+	return d.template.check(r, d.isJSON || d.isXML)
 }
 
 func (d document) render(r *queuedRow) (out []byte) {

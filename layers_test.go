@@ -23,7 +23,7 @@ var layers = []struct {
 }{
 	{"", 6}, // main, and any package that is not listed
 	{"ctl", 5}, {"migrate", 5},
-	{"node", 4},
+	{"node", 4}, {"node/nodetest", 6},
 	{"impl", 3}, {"dashboard", 3},
 	{"impl/admin", 2},
 	{"impl/accesslist", 1},

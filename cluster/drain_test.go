@@ -46,7 +46,7 @@ func TestDrain(t *testing.T) {
 	var all []*wanderer
 	for i := range away + here {
 		w := &wanderer{id: fmt.Sprint("w", i), held: map[uint16]bool{}}
-		testkit.Within(f.t, 40*time.Second, "a client is let in", func() bool { return w.enter(old) == nil })
+		testkit.Eventually(f.t, "a client is let in", func() bool { return w.enter(old) == nil })
 		if err := w.subscribe("way/#"); err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +106,7 @@ func TestDrain(t *testing.T) {
 	for range 2 * 50 { // both have begun, and are in the middle of it
 		select {
 		case <-loaded:
-		case <-time.After(60 * time.Second):
+		case <-time.After(testkit.Timeout):
 			t.Fatal("messages are not acknowledged")
 		}
 	}
@@ -194,7 +194,7 @@ func TestDrainStops(t *testing.T) {
 	f.must(f.boxes[0], "POST", "/api/node/cluster/drain", nil)
 	f.drained(f.boxes[0])
 	f.must(f.boxes[0], "DELETE", "/api/node/cluster/drain", nil)
-	testkit.Within(f.t, 30*time.Second, "a client is let in", func() bool {
+	testkit.Eventually(f.t, "a client is let in", func() bool {
 		g, err := f.boxes[0].knock("c")
 		if err == nil {
 			g.Close()
@@ -211,13 +211,13 @@ func TestDrainStops(t *testing.T) {
 	if err := p.Publish("way/x", 1, false, "kept"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Within(f.t, 20*time.Second, "the node is down", func() bool {
+	testkit.Eventually(f.t, "the node is down", func() bool {
 		s, err := f.boxes[0].status()
 		return err == nil && strings.Contains(fmt.Sprint(s.Members), "false")
 	})
 	p.Leave()
 	f.must(f.boxes[0], "POST", "/api/node/cluster/drain", nil)
-	testkit.Within(f.t, 30*time.Second, "it says what hinders it", func() bool {
+	testkit.Eventually(f.t, "it says what hinders it", func() bool {
 		s, err := f.boxes[0].status()
 		return err == nil && s.Drain != nil && !s.Drain.Done && s.Drain.Messages > 0 && s.Drain.Note != nil && strings.Contains(*s.Drain.Note, f.boxes[2].Name)
 	})

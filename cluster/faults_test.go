@@ -33,7 +33,7 @@ func TestMinority(t *testing.T) {
 	killed := time.Now()
 	check := func() {
 		t.Helper()
-		testkit.Within(f.t, 20*time.Second, "it knows that it is alone", func() bool {
+		testkit.Eventually(f.t, "it knows that it is alone", func() bool {
 			a, err := left.Call("GET", "/api/v3/users", nil)
 			return err == nil && a.Status == 200 && a.Header.Get("X-Cluster-Stale") == "true"
 		})
@@ -44,10 +44,10 @@ func TestMinority(t *testing.T) {
 		if err != nil || a.Status != 503 || a.Header.Get("Retry-After") == "" {
 			t.Errorf("write: %v %d %s, want 503 with Retry-After", err, a.Status, a.Body)
 		}
-		testkit.Within(f.t, 30*time.Second, "it takes MQTT clients in", func() bool { return mqttAnswers(left) })
+		testkit.Eventually(f.t, "it takes MQTT clients in", func() bool { return mqttAnswers(left) })
 	}
 	check()
-	testkit.Within(f.t, 20*time.Second, "the lists show who is down", func() bool {
+	testkit.Eventually(f.t, "the lists show who is down", func() bool {
 		v3, err := left.Call("GET", "/api/v3/brokers/", nil)
 		if err != nil {
 			return false
@@ -56,21 +56,21 @@ func TestMinority(t *testing.T) {
 		return err == nil && count(v3.Body, "Stopped") == 2 && count(v2.Body, "Stopped") == 2
 	})
 	t.Logf("the lists said Stopped at the latest %v after the nodes were killed", time.Since(killed).Round(10*time.Millisecond))
-	testkit.Within(f.t, 20*time.Second, "alarms are raised", func() bool {
+	testkit.Eventually(f.t, "alarms are raised", func() bool {
 		a, err := left.Call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(a.Body, "cluster_no_leader") > 0 && count(a.Body, "node_down.") >= 2
 	})
-	testkit.Within(f.t, 20*time.Second, "they are troubles", func() bool {
+	testkit.Eventually(f.t, "they are troubles", func() bool {
 		a, err := left.Call("GET", "/api/lacewing/v1/troubles", nil)
 		return err == nil && count(a.Body, `"no_majority"`) == 1 && count(a.Body, `"node_away"`) == 2
 	})
 	f.kill(left)
 	f.start(left)
-	testkit.Within(f.t, 60*time.Second, "it serves", func() bool { _, err := left.Call("GET", "/status", nil); return err == nil })
+	testkit.Eventually(f.t, "it serves", func() bool { _, err := left.Call("GET", "/status", nil); return err == nil })
 	check()
 	f.start(f.others(left)...)
 	f.agree(3, f.boxes...)
-	testkit.Within(f.t, 20*time.Second, "the alarms are cleared", func() bool {
+	testkit.Eventually(f.t, "the alarms are cleared", func() bool {
 		a, err := left.Call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(a.Body, "cluster_no_leader")+count(a.Body, "node_down.") == 0
 	})
@@ -108,7 +108,7 @@ func TestStranger(t *testing.T) {
 		}
 		f.agree(1, stranger)
 	}
-	testkit.Within(f.t, 30*time.Second, "the alarm is raised", func() bool {
+	testkit.Eventually(f.t, "the alarm is raised", func() bool {
 		r, err := a.Call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(r.Body, "cluster_refused") > 0
 	})

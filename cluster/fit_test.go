@@ -5,7 +5,6 @@ package cluster_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -19,7 +18,7 @@ func (f *fleet) fit(b *box, clients, changes string) {
 			f.t.Logf("%s: %s", b.Name, last)
 		}
 	}()
-	testkit.Within(f.t, 40*time.Second, b.Name+" is fit or not", func() bool {
+	testkit.Eventually(f.t, b.Name+" is fit or not", func() bool {
 		last = ""
 		for path, want := range map[string]string{"/readyz": clients, "/readyz/changes": changes} {
 			a, err := b.Call("GET", path, nil)
@@ -58,7 +57,7 @@ func TestFit(t *testing.T) {
 	f.stop(b)
 	f.stop(c)
 	f.start(b, c)
-	testkit.Within(f.t, 20*time.Second, "they say that they find no member", func() bool {
+	testkit.Eventually(f.t, "they say that they find no member", func() bool {
 		for _, o := range []*box{b, c} {
 			text := o.Log.String()
 			if !strings.Contains(text, "has left its cluster and cannot find a member to rejoin: cannot reach "+a.Settings["cluster.listen"]) {
@@ -77,7 +76,7 @@ func TestFit(t *testing.T) {
 	f.kill(b)
 	f.kill(c)
 	f.fit(a, "ok", "no leader")
-	testkit.Within(f.t, 40*time.Second, "it says who does not answer", func() bool {
+	testkit.Eventually(f.t, "it says who does not answer", func() bool {
 		return strings.Count(a.Log.String(), "level=ERROR msg=\"cluster is unavailable\" node="+a.Name+" reason=\"the cluster has no leader; cannot reach "+b.Name+" (connection refused), "+c.Name+" (connection refused)") == 1
 	})
 	f.kill(a)
@@ -92,7 +91,7 @@ func TestKeepsOwn(t *testing.T) {
 	f.start(a, b)
 	f.agree(2, a, b)
 	f.must(b, "POST", "/api/node/cluster/leave", map[string]any{"now": true})
-	testkit.Within(f.t, 20*time.Second, "it takes users of its own", func() bool {
+	testkit.Eventually(f.t, "it takes users of its own", func() bool {
 		r, err := b.Call("POST", "/api/v3/users", map[string]string{"username": "own", "password": "password1", "tags": "t"})
 		return err == nil && r.Status == 200
 	})

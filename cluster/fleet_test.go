@@ -158,7 +158,7 @@ func (f *fleet) agree(voters int, boxes ...*box) {
 				f.t.Logf("%s: %s", b.Name, last)
 			}
 		}()
-		testkit.Within(f.t, 40*time.Second, b.Name+" is in the cluster", func() bool {
+		testkit.Eventually(f.t, b.Name+" is in the cluster", func() bool {
 			s, err := b.status()
 			last = fmt.Sprintf("%+v %v", s, err)
 			if err != nil || s.Leader == nil {
@@ -191,7 +191,7 @@ func (f *fleet) agree(voters int, boxes ...*box) {
 func (f *fleet) leader(of *box) *box {
 	f.t.Helper()
 	var found *box
-	testkit.Within(f.t, 20*time.Second, "there is a leader", func() bool {
+	testkit.Eventually(f.t, "there is a leader", func() bool {
 		s, err := of.status()
 		if err != nil || s.Leader == nil {
 			return false

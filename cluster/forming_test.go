@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -35,7 +34,7 @@ func TestForm(t *testing.T) {
 					f.start(f.boxes[i])
 					// The next one comes when this one serves, be it alone: it lets nobody in who is
 					// not in the metadata yet.
-					testkit.Within(f.t, 60*time.Second, "it serves", func() bool { _, err := f.boxes[i].Call("GET", "/status", nil); return err == nil })
+					testkit.Eventually(f.t, "it serves", func() bool { _, err := f.boxes[i].Call("GET", "/status", nil); return err == nil })
 				}
 			}
 			begin()
@@ -123,7 +122,7 @@ func TestSixth(t *testing.T) {
 		}
 		return all
 	}
-	testkit.Within(f.t, 30*time.Second, "the node without a vote is taken out", func() bool { return len(names()) == 5 })
+	testkit.Eventually(f.t, "the node without a vote is taken out", func() bool { return len(names()) == 5 })
 	if all := names(); !slices.Contains(all, voter.Name) || slices.Contains(all, leaving.Name) {
 		t.Errorf("members %v, want all but %s", all, leaving.Name)
 	}
@@ -182,7 +181,7 @@ func TestMoved(t *testing.T) {
 			if !b.hasUser("kept") {
 				t.Errorf("%s has lost the user", b.Name)
 			}
-			testkit.Within(f.t, 30*time.Second, "the address book has "+b.Name+" where it is", func() bool {
+			testkit.Eventually(f.t, "the address book has "+b.Name+" where it is", func() bool {
 				s, err := f.boxes[0].status()
 				if err != nil {
 					return false
@@ -237,13 +236,13 @@ func TestForceLeaveAndRecover(t *testing.T) {
 		t.Errorf("recover with a leader: %v %d %s", err, r.Status, r.Body)
 	}
 	f.kill(c)
-	testkit.Within(f.t, 20*time.Second, "it is down", func() bool {
+	testkit.Eventually(f.t, "it is down", func() bool {
 		r, err := a.Call("DELETE", "/api/node/cluster/members/"+c.Name, nil)
 		return err == nil && r.Status == 204
 	})
 	f.agree(2, a, b)
 	f.kill(b)
-	testkit.Within(f.t, 20*time.Second, "there is no leader", func() bool { s, err := a.status(); return err == nil && s.Leader == nil })
+	testkit.Eventually(f.t, "there is no leader", func() bool { s, err := a.status(); return err == nil && s.Leader == nil })
 	if r, err := a.Call("POST", "/api/node/cluster/recover", map[string]any{"force": false}); err != nil || r.Status != 409 {
 		t.Errorf("recover without force: %v %d %s", err, r.Status, r.Body)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func hello(id string, change []func(*packet.Connect)) packet.Connect {
@@ -39,7 +40,7 @@ func over(c *testclient.Client) (packet.ReasonCode, bool) {
 
 // ended gives the reason with which a connection was ended, whatever came before.
 func ended(c *testclient.Conn) (packet.ReasonCode, error) {
-	for end := time.Now().Add(testclient.Patience); ; {
+	for end := time.Now().Add(testkit.Timeout); ; {
 		p, err := c.Next(max(time.Until(end), 1))
 		if err != nil {
 			return 0, err

@@ -73,7 +73,7 @@ func TestProof(t *testing.T) {
 				if err != nil || peer.Node != "a" {
 					t.Fatalf("got %v, %+v", err, peer)
 				}
-				conn.SetDeadline(time.Now().Add(30 * time.Second))
+				conn.SetDeadline(time.Now().Add(testkit.Timeout))
 				line := make([]byte, 2)
 				if _, err := io.ReadFull(conn, line); err != nil || string(line) != "b\n" {
 					t.Errorf("the owner was told %q, %v", line, err)
@@ -88,7 +88,7 @@ func TestProof(t *testing.T) {
 				if r, ok := errors.AsType[*RefusedError](err); !ok || r.Verdict != tc.want {
 					t.Errorf("the listener: got %v, want %v", err, tc.want)
 				}
-			case <-time.After(30 * time.Second):
+			case <-time.After(testkit.Timeout):
 				t.Error("the listener has reported nothing")
 			}
 		})
@@ -133,7 +133,7 @@ func TestTranscript(t *testing.T) {
 		t.Error("the cookie went over the wire")
 	}
 	again := dialRaw(t, a)
-	again.SetDeadline(time.Now().Add(30 * time.Second))
+	again.SetDeadline(time.Now().Add(testkit.Timeout))
 	if _, err := again.Write(w.sent.Bytes()); err != nil {
 		t.Fatal(err)
 	}

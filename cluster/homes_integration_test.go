@@ -45,17 +45,17 @@ func TestWillsOfDeadNode(t *testing.T) {
 		m.Will.Delay = 3600
 		m.SessionExpiry = 7200
 	})
-	testkit.Within(f.t, 30*time.Second, "others know", func() bool { return dead.figure("lacewing_registry_outbox") == "0" })
+	testkit.Eventually(f.t, "others know", func() bool { return dead.figure("lacewing_registry_outbox") == "0" })
 	f.kill(dead)
 	killed := time.Now()
-	testkit.Within(f.t, 30*time.Second, "all wills", func() bool { return len(got.misses(want)) == 0 })
+	testkit.Eventually(f.t, "all wills", func() bool { return len(got.misses(want)) == 0 })
 	t.Logf("%d wills %v after the death of their node", len(want), time.Since(killed).Round(time.Millisecond))
 	f.start(dead)
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
 	last := f.visitSoon(dead, "marker", func(m *packet.Connect) { m.Will = &packet.Will{Topic: "wills/x", Payload: []byte("marker"), QoS: 1} })
 	last.Close() // its will follows those that the node had still to publish
-	testkit.Within(f.t, 20*time.Second, "the marker", func() bool { return len(got.misses([]string{"marker"})) == 0 })
+	testkit.Eventually(f.t, "the marker", func() bool { return len(got.misses([]string{"marker"})) == 0 })
 	got.mu.Lock()
 	defer got.mu.Unlock()
 	for _, text := range want {
@@ -92,13 +92,13 @@ func newFleetWithWills(t *testing.T, n int) (f *fleet, got *seen, want []string)
 func TestWillsOfStop(t *testing.T) {
 	f, got, want := newFleetWithWills(t, 20)
 	f.stop(f.boxes[0])
-	testkit.Within(f.t, 30*time.Second, "the others mark it down", func() bool {
+	testkit.Eventually(f.t, "the others mark it down", func() bool {
 		return strings.Contains(f.boxes[1].text()+f.boxes[2].text(), "node is marked down")
 	})
 	f.start(f.boxes[0])
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
-	testkit.Within(f.t, 20*time.Second, "all wills, with what the node had not sent when it stopped", func() bool { return len(got.misses(want)) == 0 })
+	testkit.Eventually(f.t, "all wills, with what the node had not sent when it stopped", func() bool { return len(got.misses(want)) == 0 })
 	got.mu.Lock()
 	defer got.mu.Unlock()
 	for _, text := range want {
@@ -120,7 +120,7 @@ func TestMinorityClients(t *testing.T) {
 	f.kill(f.boxes[2])
 	f.visitSoon(f.boxes[0], "clean")
 	// While the word of the leader still holds, the node may answer for the clients of its own shards: it cannot be marked down yet.
-	testkit.Within(f.t, 30*time.Second, "the node knows that it is alone", func() bool {
+	testkit.Eventually(f.t, "the node knows that it is alone", func() bool {
 		_, err := f.boxes[0].visit("early", func(m *packet.Connect) { m.SessionExpiry = 3600 })
 		return errors.Is(err, packet.ServerUnavailable)
 	})
@@ -145,15 +145,15 @@ func TestMinorityClients(t *testing.T) {
 // whose sessions it does not have any more.
 func TestWillsOfQuickRestart(t *testing.T) {
 	f, got, want := newFleetWithWills(t, 30)
-	testkit.Within(f.t, 30*time.Second, "others know", func() bool { return f.boxes[0].figure("lacewing_registry_outbox") == "0" })
+	testkit.Eventually(f.t, "others know", func() bool { return f.boxes[0].figure("lacewing_registry_outbox") == "0" })
 	f.kill(f.boxes[0])
 	f.start(f.boxes[0])
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
-	testkit.Within(f.t, 20*time.Second, "all wills", func() bool { return len(got.misses(want)) == 0 })
+	testkit.Eventually(f.t, "all wills", func() bool { return len(got.misses(want)) == 0 })
 	last := f.visitSoon(f.boxes[0], "marker", func(m *packet.Connect) { m.Will = &packet.Will{Topic: "wills/x", Payload: []byte("marker"), QoS: 1} })
 	last.Close() // its will follows those that the node had still to publish
-	testkit.Within(f.t, 20*time.Second, "the marker", func() bool { return len(got.misses([]string{"marker"})) == 0 })
+	testkit.Eventually(f.t, "the marker", func() bool { return len(got.misses([]string{"marker"})) == 0 })
 	got.mu.Lock()
 	defer got.mu.Unlock()
 	for _, text := range want {
@@ -175,7 +175,7 @@ func TestPausedNode(t *testing.T) {
 	for i := range 20 {
 		before = append(before, f.visitSoon(paused, fmt.Sprint("c", i), persistent))
 	}
-	testkit.Within(f.t, 30*time.Second, "others know", func() bool { return paused.figure("lacewing_registry_outbox") == "0" })
+	testkit.Eventually(f.t, "others know", func() bool { return paused.figure("lacewing_registry_outbox") == "0" })
 	f.pause(paused)
 	for i := range 20 { // first refused, until the node is marked down
 		g := f.visitSoon(f.boxes[i%2], fmt.Sprint("c", i), persistent)
@@ -187,7 +187,7 @@ func TestPausedNode(t *testing.T) {
 	if err := paused.Process.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Within(f.t, 20*time.Second, "the old connections end", func() bool {
+	testkit.Eventually(f.t, "the old connections end", func() bool {
 		for _, g := range before {
 			if _, over := over(g); !over {
 				return false
@@ -201,7 +201,7 @@ func TestPausedNode(t *testing.T) {
 		}
 	}
 	f.agree(3, f.boxes...)
-	testkit.Within(f.t, 20*time.Second, "the node has given up the sessions", func() bool {
+	testkit.Eventually(f.t, "the node has given up the sessions", func() bool {
 		a, err := paused.Call("GET", "/api/v3/nodes/"+paused.Name+"/sessions", nil)
 		return err == nil && a.Status == 200 && !strings.Contains(a.Body, `"c1"`)
 	})

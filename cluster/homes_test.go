@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -24,7 +23,7 @@ func (f *fleet) visitSoon(b *box, id string, change ...func(*packet.Connect)) *t
 			f.t.Logf("%s at %s: %v", id, b.Name, last)
 		}
 	}()
-	testkit.Within(f.t, 40*time.Second, id+" is let in", func() bool {
+	testkit.Eventually(f.t, id+" is let in", func() bool {
 		g, last = b.visit(id, change...)
 		return last == nil
 	})
@@ -49,7 +48,7 @@ func (b *box) figure(name string) string {
 // registered waits until the registry of these nodes holds, with all of them up, and each knows what the others have.
 func (f *fleet) registered(boxes ...*box) {
 	f.t.Helper()
-	testkit.Within(f.t, 40*time.Second, "the registry holds", func() bool {
+	testkit.Eventually(f.t, "the registry holds", func() bool {
 		epoch := boxes[0].figure("lacewing_registry_epoch")
 		for i, b := range boxes {
 			if epoch == "0" || b.figure("lacewing_registry_epoch") != epoch || b.figure("lacewing_registry_unready_shards") != "0" {
@@ -79,7 +78,7 @@ func TestOneConnection(t *testing.T) {
 		id := fmt.Sprint("mover", i)
 		first := f.visitSoon(f.boxes[i%3], id)
 		second := f.visitSoon(f.boxes[(i+1)%3], id)
-		testkit.Within(f.t, 30*time.Second, "the first is told", func() bool { _, over := over(first); return over })
+		testkit.Eventually(f.t, "the first is told", func() bool { _, over := over(first); return over })
 		if code, _ := over(first); code != packet.SessionTakenOver {
 			t.Errorf("%s: the first connection ended with %v, want 0x8E", id, code)
 		}
@@ -112,7 +111,7 @@ func TestOneConnection(t *testing.T) {
 			}
 			return n
 		}
-		testkit.Within(f.t, 30*time.Second, "one stays", func() bool { return left() <= 1 })
+		testkit.Eventually(f.t, "one stays", func() bool { return left() <= 1 })
 		if n := left(); n != 1 {
 			t.Errorf("%s: of %d that were let in %d are left, want 1", id, len(in), n)
 		}
@@ -158,6 +157,6 @@ func TestSessionFollows(t *testing.T) {
 			}
 		}
 		c = f.enter(f.boxes[i%3], "wanderer", got)
-		testkit.Within(f.t, 20*time.Second, "everything that was published", func() bool { return len(got.misses(sent)) == 0 })
+		testkit.Eventually(f.t, "everything that was published", func() bool { return len(got.misses(sent)) == 0 })
 	}
 }

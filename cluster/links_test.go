@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -56,7 +55,7 @@ func (s *seen) misses(want []string) (list []string) {
 func (f *fleet) enter(b *box, id string, got *seen) *testclient.Client {
 	f.t.Helper()
 	var c *testclient.Client
-	testkit.Within(f.t, 20*time.Second, id+" is let in", func() bool {
+	testkit.Eventually(f.t, id+" is let in", func() bool {
 		var err error
 		c, err = testclient.Dial(b.MQTT, packet.Connect{Version: packet.V311, ClientID: id, KeepAlive: 30})
 		return err == nil
@@ -80,7 +79,7 @@ func TestLinkSurvivesKills(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := f.enter(from, "p", nil)
-	testkit.Within(f.t, 20*time.Second, "messages cross", func() bool {
+	testkit.Eventually(f.t, "messages cross", func() bool {
 		return p.Publish("k/1", 1, false, "first") == nil && got.misses([]string{"first"}) == nil
 	})
 	var acked []string
@@ -105,9 +104,9 @@ func TestLinkSurvivesKills(t *testing.T) {
 	f.kill(from) // with what still waits for the other
 	f.enter(to, "s", got)
 	f.start(from)
-	testkit.Within(f.t, 40*time.Second, "everything that was acknowledged has come", func() bool { return got.misses(acked) == nil })
+	testkit.Eventually(f.t, "everything that was acknowledged has come", func() bool { return got.misses(acked) == nil })
 	p = f.enter(from, "p", nil)
-	testkit.Within(f.t, 20*time.Second, "messages cross again", func() bool {
+	testkit.Eventually(f.t, "messages cross again", func() bool {
 		return p.Publish("k/1", 1, false, "last") == nil && got.misses([]string{"last"}) == nil
 	})
 	t.Logf("%d acknowledged messages have come", len(acked))

@@ -70,7 +70,7 @@ func TestListsWithoutANode(t *testing.T) {
 	down := func() {
 		t.Helper()
 		for _, b := range f.others(victim) {
-			testkit.Within(f.t, 20*time.Second, b.Name+" has noticed", func() bool {
+			testkit.Eventually(f.t, b.Name+" has noticed", func() bool {
 				a, err := b.Call("GET", "/api/v3/brokers", nil)
 				return err == nil && count(a.Body, "Stopped") == 1
 			})
@@ -84,7 +84,7 @@ func TestListsWithoutANode(t *testing.T) {
 	noticed := without()
 	victim.Process.Resume()
 	f.agree(3, f.boxes...)
-	testkit.Within(f.t, 20*time.Second, "lists have the node again", func() bool {
+	testkit.Eventually(f.t, "lists have the node again", func() bool {
 		a, err := f.others(victim)[0].Call("GET", "/api/v3/connections", nil)
 		return err == nil && a.Header.Get("X-Cluster-Partial") == ""
 	})

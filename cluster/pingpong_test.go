@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -36,7 +35,7 @@ func (w *wanderer) subscribe(filter string) error {
 	if err := w.Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: 2}}}); err != nil {
 		return err
 	}
-	p, err := w.Next(testclient.Patience)
+	p, err := w.Next(testkit.Timeout)
 	if _, ok := p.(*packet.Suback); err == nil && !ok {
 		err = fmt.Errorf("SUBSCRIBE was answered by %T", p)
 	}
@@ -46,7 +45,7 @@ func (w *wanderer) subscribe(filter string) error {
 // take takes what comes until that are so many new messages.
 func (w *wanderer) take(n int) error {
 	for n > 0 {
-		p, err := w.Next(testclient.Patience)
+		p, err := w.Next(testkit.Timeout)
 		if err != nil {
 			return err
 		}
@@ -84,7 +83,7 @@ func TestPingPong(t *testing.T) {
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
 	w := &wanderer{id: "wanderer", held: map[uint16]bool{}}
-	testkit.Within(f.t, 40*time.Second, "the client is let in", func() bool { return w.enter(f.boxes[0]) == nil })
+	testkit.Eventually(f.t, "the client is let in", func() bool { return w.enter(f.boxes[0]) == nil })
 	if err := w.subscribe("way/#"); err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +157,7 @@ func TestPingPong(t *testing.T) {
 		t.Errorf("got %q, %v; want the end", w.got[len(w.got)-1], err)
 	}
 	for _, b := range f.boxes {
-		testkit.Within(f.t, 30*time.Second, "moves are over at "+b.Name, func() bool {
+		testkit.Eventually(f.t, "moves are over at "+b.Name, func() bool {
 			return b.figure("lacewing_registry_sessions_arriving") == "0" && b.figure("lacewing_registry_sessions_leaving") == "0"
 		})
 	}

@@ -1596,7 +1596,7 @@ func TestClaimLeavesOwner(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(testkit.Timeout):
 		t.Error("it waits for the node that is down")
 	}
 	h.kill(b) // its last call ends

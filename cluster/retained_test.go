@@ -53,7 +53,7 @@ func TestRetainedAgree(t *testing.T) {
 			var got map[string]string
 			var err error
 			begin := time.Now()
-			testkit.Within(f.t, 40*time.Second, fmt.Sprintf("%s: %s has what was set", what, b.Name), func() bool {
+			testkit.Eventually(f.t, fmt.Sprintf("%s: %s has what was set", what, b.Name), func() bool {
 				readers++
 				got, err = f.keeps(b, readers)
 				return err == nil && maps.Equal(got, want)
@@ -93,7 +93,7 @@ func TestRetainedAgree(t *testing.T) {
 	f.pause(away)
 	set(p[0], "r/0/1", "while it stood still")
 	set(p[1], "r/2/11", "")
-	testkit.Within(f.t, 20*time.Second, "the others take it for dead", func() bool {
+	testkit.Eventually(f.t, "the others take it for dead", func() bool {
 		s, err := f.boxes[0].status()
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.ClusterMember) bool { return m.Name == away.Name && !m.Running })
 	})

@@ -299,7 +299,7 @@ func (d *device) run(ctx context.Context, address string) error {
 	}
 	for err == nil {
 		var p packet.Packet
-		switch p, err = c.Next(testclient.Patience); p := p.(type) {
+		switch p, err = c.Next(testkit.Timeout); p := p.(type) {
 		case *packet.Suback:
 			d.subscribed.Store(true)
 		case *packet.Publish:

@@ -53,7 +53,7 @@ paging() {
 
 # Many full backups of a cluster under load, each of them restored and checked.
 backup() {
-	LACEWING_BACKUP_ROUNDS=${LACEWING_BACKUP_ROUNDS:-6} go test -tags integration -v -count=1 -timeout=1h -run UnderLoad ./conformance/backup | quiet
+	LACEWING_BACKUP_ROUNDS=${LACEWING_BACKUP_ROUNDS:-6} go test -tags integration -v -count=1 -timeout=1h -run UnderLoad ./conformance/features | quiet
 }
 
 # Many generated configurations of mosquitto, none of which may be more open after its migration.
@@ -63,7 +63,7 @@ migration() {
 
 # 100,000 messages in each direction through a bridge with 24 injected faults, and a migration of 10,000 sessions.
 bridge() {
-	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^Test(NoneLostNoneDoubled|MoveUnderTraffic)$' ./conformance/connectors | quiet
+	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^Test(NoneLostNoneDoubled|MoveUnderTraffic)$' ./conformance/features | quiet
 }
 
 # 100,000 QoS 2 messages into PostgreSQL through kills of brokers and the database, and the loss of a node.

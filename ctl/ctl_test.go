@@ -339,7 +339,7 @@ func TestTrace(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- run(ctx, &out, []string{"--data-dir", dataDir(n), "trace", "client", "traced"}) }()
 	// The client comes again and again: the trace may begin in the midst of a visit, and its lines come one by one.
-	deadline := time.Now().Add(testclient.Patience)
+	deadline := time.Now().Add(testkit.Timeout)
 	for _, want := range []string{"traced -> CONNECT", "traced <- CONNACK", "traced -> PUBLISH t/1", "qos=1", "5 bytes", "traced <- PUBACK"} {
 		for ; !strings.Contains(out.String(), want); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(deadline) {

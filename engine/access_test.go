@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 type authFunc func(r *ConnectRequest) Decision
@@ -118,7 +119,7 @@ func TestBlockingAuthenticator(t *testing.T) {
 			}
 			p.silent()
 			close(a.gate)
-			deadline := time.Now().Add(30 * time.Second)
+			deadline := time.Now().Add(testkit.Timeout)
 			for {
 				p.mu.Lock()
 				done := p.resumed > 0 || p.closed

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// With a store, a cluster and real brokers: conformance/connectors.
+// With a store, a cluster and real brokers: conformance/features.
 
 func TestImportSession(t *testing.T) {
 	w := newWorld(t)

@@ -366,7 +366,7 @@ func (m *fabric) pass(d time.Duration) {
 func (m *fabric) until(what string, done func() bool) {
 	m.t.Helper()
 	idle := time.Duration(0) // the steps grow with it, so that waiting for a timeout is cheap
-	for end := time.Now().Add(30 * time.Second); !done(); {
+	for end := time.Now().Add(testkit.Timeout); !done(); {
 		if m.work() {
 			idle = 0
 		} else {
@@ -642,7 +642,7 @@ func (m *fabric) finish(clients []*roamer, at map[*roamer]int, r *roamer, pubs [
 		m.quiesce()
 	}
 	m.atRest()
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(200 * time.Microsecond) {
+	for end := time.Now().Add(testkit.Timeout); time.Now().Before(end); time.Sleep(200 * time.Microsecond) {
 		for _, c := range clients {
 			c.work()
 		}
@@ -912,7 +912,7 @@ func TestMoveKeepsOrderOfWindow(t *testing.T) {
 		m.quiesce()
 		s.ask(1)
 		given := func() bool { _, left := m.nodes[0].e.Moves(); return left > 0 }
-		for end := time.Now().Add(10 * time.Second); !given() && time.Now().Before(end); time.Sleep(100 * time.Microsecond) {
+		for end := time.Now().Add(testkit.Timeout); !given() && time.Now().Before(end); time.Sleep(100 * time.Microsecond) {
 			m.nodes[0].commit()
 			m.nodes[1].commit()
 			m.carry(1, 0, 1<<20)

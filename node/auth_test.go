@@ -14,6 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -167,7 +168,7 @@ func TestScram(t *testing.T) {
 			if err := c.Send(next); err != nil {
 				t.Fatal(err)
 			}
-			switch p, err := c.Next(testclient.Patience); p := p.(type) {
+			switch p, err := c.Next(testkit.Timeout); p := p.(type) {
 			case *packet.Connack:
 				return p, auth
 			case *packet.Auth:

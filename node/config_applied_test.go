@@ -84,7 +84,7 @@ func TestReadsFollowTheStore(t *testing.T) {
 	}
 	release()
 	for _, path := range paths {
-		deadline := time.Now().Add(30 * time.Second)
+		deadline := time.Now().Add(testkit.Timeout)
 		body, stale := get(path)
 		for stale && time.Now().Before(deadline) {
 			body, stale = get(path)

@@ -60,7 +60,7 @@ func newMesh(t *testing.T) *mesh {
 // letIn connects a client that wants a session that stays: a node that has heard of no majority for a while, as on a busy machine, refuses those.
 func (c *mesh) letIn(i int, id string, opts ...clientOption) (in *client) {
 	c.t.Helper()
-	testkit.Within(c.t, 30*time.Second, fmt.Sprintf("node %d lets %s in", i+1, id), func() bool {
+	testkit.Eventually(c.t, fmt.Sprintf("node %d lets %s in", i+1, id), func() bool {
 		var err error
 		in, err = dial(c.t, c.nodes[i], id, opts...)
 		return err == nil
@@ -73,7 +73,7 @@ func (c *mesh) linked(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
 		up := 0
-		testkit.Within(c.t, 20*time.Second, fmt.Sprintf("node %d has its links", i+1), func() bool {
+		testkit.Eventually(c.t, fmt.Sprintf("node %d has its links", i+1), func() bool {
 			up = 0
 			for _, l := range c.nodes[i].Engine().Links() {
 				if l.Up && !l.Late {
@@ -141,7 +141,7 @@ func TestLinks(t *testing.T) {
 				seen[m]++
 			case m := <-members[2].Messages():
 				seen[m]++
-			case <-time.After(10 * time.Second):
+			case <-time.After(testkit.Timeout):
 				t.Fatalf("%d messages came, want %d", len(seen), 3*each)
 			}
 		}
@@ -197,7 +197,7 @@ func TestLinkToNodeThatIsAway(t *testing.T) {
 	p := connect(t, c.nodes[0], "p")
 	p.publish(t, "d/1", 2, false, "before")
 	s.want(t, "d/1", "before")
-	testkit.Within(t, 10*time.Second, "the client's answer is there: without it the message comes again", func() bool {
+	testkit.Eventually(t, "the client's answer is there: without it the message comes again", func() bool {
 		session, _ := c.nodes[2].Engine().Session("s")
 		return session.Inflight == 0
 	})
@@ -217,7 +217,7 @@ func TestLinkToNodeThatIsAway(t *testing.T) {
 		select {
 		case m := <-s.Messages():
 			seen[m.Payload]++
-		case <-time.After(10 * time.Second):
+		case <-time.After(testkit.Timeout):
 			t.Fatalf("%d messages came, want %d", len(seen), n)
 		}
 	}

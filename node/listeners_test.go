@@ -173,7 +173,7 @@ func TestBehindProxy(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			c.settings["listener.ws.external"] = "127.0.0.1:0"
 			n, log := startLogged(t, c.settings)
-			dialer := websocket.Dialer{Subprotocols: []string{"mqtt"}, HandshakeTimeout: testclient.Patience}
+			dialer := websocket.Dialer{Subprotocols: []string{"mqtt"}, HandshakeTimeout: testkit.Timeout}
 			web, answer, err := dialer.Dial("ws://"+n.Addr("mqtt:ws external")+"/broker", http.Header{"X-Forwarded-For": {"127.0.0.1, 203.0.113.9"}})
 			if err != nil {
 				t.Fatalf("connect: %v", err)

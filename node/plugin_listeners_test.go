@@ -151,7 +151,7 @@ func dialLines(t *testing.T, n *node.Node, c net.Conn, err error) *linePeer {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(30 * time.Second)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	return &linePeer{t, c, bufio.NewReader(c)}
@@ -318,7 +318,7 @@ func TestPluginDatagrams(t *testing.T) {
 	first := device()
 	buf := make([]byte, 100)
 	first.Write([]byte("sensor"))
-	first.SetReadDeadline(time.Now().Add(30 * time.Second))
+	first.SetReadDeadline(time.Now().Add(testkit.Timeout))
 	if k, err := first.Read(buf); err != nil || string(buf[:k]) != "sensor" {
 		t.Fatalf("got %q, %v", buf[:k], err)
 	}
@@ -376,7 +376,7 @@ func TestPluginFlood(t *testing.T) {
 		t.Errorf("%d of 1000 datagrams are counted as dropped", full)
 	}
 	close(hold)
-	until := time.Now().Add(30 * time.Second)
+	until := time.Now().Add(testkit.Timeout)
 	for dropped("access") == 0 {
 		if time.Now().After(until) {
 			t.Fatal("no datagram of a forbidden address is counted")

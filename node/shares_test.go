@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // Members of a share group get the same part of what any node takes, wherever they are, and when a node goes the others get its part.
@@ -30,7 +31,7 @@ func TestShareGroupOfThreeNodes(t *testing.T) {
 	collect := func(n int, members ...*client) []int {
 		t.Helper()
 		got, seen := make([]int, len(members)), map[testclient.Message]bool{}
-		for end := time.Now().Add(20 * time.Second); len(seen) < n; {
+		for end := time.Now().Add(testkit.Timeout); len(seen) < n; {
 			moved := false
 			for i, m := range members {
 				select {

@@ -18,6 +18,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -75,7 +77,7 @@ func TestAwaitLeaderEnds(t *testing.T) {
 		if !errors.Is(err, ErrNoLeader) {
 			t.Errorf("got %v, want %v", err, ErrNoLeader)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(testkit.Timeout):
 		t.Error("it waits without an end")
 	}
 	s.fsm.mu.Unlock()
@@ -119,7 +121,7 @@ func TestUsers(t *testing.T) {
 	}
 	select {
 	case <-watch:
-	case <-time.After(30 * time.Second):
+	case <-time.After(testkit.Timeout):
 		t.Error("the watcher was not woken")
 	}
 	other := s.Watch(Bans)
@@ -557,7 +559,7 @@ func TestVoteAfterClose(t *testing.T) {
 	}()
 	select {
 	case <-ended:
-	case <-time.After(10 * time.Second):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("it goes on trying")
 	}
 	if answered {

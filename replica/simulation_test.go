@@ -211,9 +211,9 @@ func (s *simulation) open(id string, owner bool) {
 	}
 	s.opening[n] = true
 	s.names++
-	name, patience := fmt.Sprint(id, s.names), time.Duration(1+s.rand.IntN(12))
+	name, heartbeats := fmt.Sprint(id, s.names), time.Duration(1+s.rand.IntN(12))
 	s.tasks.Go(func() {
-		ctx, cancel := timeout(patience)
+		ctx, cancel := timeout(heartbeats)
 		defer cancel()
 		var j *Journal
 		var err error

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -34,7 +34,7 @@ type world struct {
 // start runs a node with these settings on top of those of a quiet one.
 func start(t testing.TB, settings map[string]string) *world {
 	t.Helper()
-	b := testnode.New(t, map[string]string{
+	b := nodetest.New(t, map[string]string{
 		"node.name":                       nodeName,
 		"management.bootstrap_app.id":     appID,
 		"management.bootstrap_app.secret": appSecret,
@@ -137,7 +137,7 @@ func (d *device) closed() {
 	d.t.Helper()
 	select {
 	case <-d.Over():
-	case <-time.After(testclient.Patience):
+	case <-time.After(testkit.Timeout):
 		d.t.Fatalf("%s: still connected", d.id)
 	}
 }

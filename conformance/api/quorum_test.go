@@ -17,8 +17,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -29,7 +29,7 @@ func TestContractWithoutAQuorum(t *testing.T) {
 	for dialect, prefixes := range map[string][]string{"items": {"/api/lacewing/v1", "/api/v2", "/api/v3", "/api/v4", "/api/v5"}, "code": {"/api/v3"}} {
 		t.Run(dialect, func(t *testing.T) {
 			t.Parallel()
-			nodes := testnode.Cluster(t, []string{"management.v3_dialect=" + dialect, "log.level=critical"}, []string{"log.level=critical"})
+			nodes := nodetest.Cluster(t, []string{"management.v3_dialect=" + dialect, "log.level=critical"}, []string{"log.level=critical"})
 			var apis []*servedAPI
 			for _, prefix := range prefixes {
 				apis = append(apis, loadServed(t, nodes[0], prefix))
@@ -77,7 +77,7 @@ type servedAPI struct {
 	doc        *openapi3.T
 }
 
-func loadServed(t *testing.T, n *testnode.Broker, prefix string) *servedAPI {
+func loadServed(t *testing.T, n *nodetest.Broker, prefix string) *servedAPI {
 	a := &servedAPI{t: t, base: "http://" + n.Addr("http dashboard") + prefix, node: n.Name()}
 	_, text := a.send("GET", "/openapi.json", nil, "")
 	var err error

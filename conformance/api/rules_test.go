@@ -70,7 +70,7 @@ func ruleLife(t *testing.T, _ *world, c client, _ string) {
 		if want := `PUT hunter2 {"n":2,"u":"undefined"}`; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
-	case <-time.After(time.Minute):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("the web server got no request")
 	}
 	call(0, request{op: "show_rule", path: rule}, `"matched":1`, `"success":1`, resource["id"])

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestCredentials(t *testing.T) {
@@ -240,8 +242,8 @@ func TestGarbage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_ = conn.SetDeadline(time.Now().Add(20 * time.Second)) // a fresh connection takes deadlines
-			_, _ = io.WriteString(conn, text)                      // it may be closed while we write
+			_ = conn.SetDeadline(time.Now().Add(testkit.Timeout)) // a fresh connection takes deadlines
+			_, _ = io.WriteString(conn, text)                     // it may be closed while we write
 			if tcp, ok := conn.(*net.TCPConn); ok {
 				_ = tcp.CloseWrite() // the same
 			}

@@ -25,8 +25,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-const patience = 20 * time.Second
-
 // carriers are the ways to the broker: URL scheme and the listener behind it.
 var carriers = []struct{ scheme, listener, path string }{
 	{"mqtt", "mqtt:tcp external", ""},
@@ -52,7 +50,7 @@ func broker(t *testing.T) *node.Node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer cancel()
 		if err := n.Close(ctx); err != nil {
 			t.Errorf("close node: %v", err)
@@ -85,7 +83,7 @@ func mqttjs(t *testing.T, url string) {
 	}
 	for _, version := range []string{"3", "4", "5"} {
 		t.Run("v"+version, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 			defer cancel()
 			out, err := exec.CommandContext(ctx, "node", "mqttjs.mjs", url, version).Output()
 			var report struct {
@@ -105,8 +103,8 @@ func mqttjs(t *testing.T, url string) {
 
 func wait(t *testing.T, what string, token paho3.Token) {
 	t.Helper()
-	if !token.WaitTimeout(patience) {
-		t.Fatalf("%s: no answer within %s", what, patience)
+	if !token.WaitTimeout(testkit.Timeout) {
+		t.Fatalf("%s: no answer within %s", what, testkit.Timeout)
 	}
 	if err := token.Error(); err != nil {
 		t.Fatalf("%s: %v", what, err)
@@ -128,7 +126,7 @@ func pahoV3(t *testing.T, broker string) {
 			}
 			messages := make(chan paho3.Message, 16)
 			options := paho3.NewClientOptions().AddBroker(u.String()).SetClientID(fmt.Sprintf("paho-%s-%d", u.Scheme, version)).
-				SetProtocolVersion(version).SetAutoReconnect(false).SetConnectTimeout(patience).
+				SetProtocolVersion(version).SetAutoReconnect(false).SetConnectTimeout(testkit.Timeout).
 				SetTLSConfig(&tls.Config{InsecureSkipVerify: true}). // the node's own self-signed certificate
 				SetDefaultPublishHandler(func(_ paho3.Client, m paho3.Message) { messages <- m })
 			client := paho3.NewClient(options)
@@ -144,8 +142,8 @@ func pahoV3(t *testing.T, broker string) {
 					if string(m.Payload()) != want || m.Qos() != qos {
 						t.Errorf("got %q at QoS %d, want %q at QoS %d", m.Payload(), m.Qos(), want, qos)
 					}
-				case <-time.After(patience):
-					t.Fatalf("no message of QoS %d within %s", qos, patience)
+				case <-time.After(testkit.Timeout):
+					t.Fatalf("no message of QoS %d within %s", qos, testkit.Timeout)
 				}
 			}
 			wait(t, "unsubscribe", client.Unsubscribe(topic+"/+"))
@@ -154,7 +152,7 @@ func pahoV3(t *testing.T, broker string) {
 }
 
 func pahoV5(t *testing.T, secure bool, address string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	var conn net.Conn
 	var err error
@@ -225,7 +223,7 @@ func mosquitto(t *testing.T, secure bool, address, certificate string) {
 	}
 	for _, version := range []string{"mqttv31", "mqttv311", "mqttv5"} {
 		t.Run(version, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 			defer cancel()
 			common := []string{"-h", host, "-p", port, "-V", version}
 			if secure {

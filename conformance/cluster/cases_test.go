@@ -46,7 +46,7 @@ func (w *world) slowDown(from, to time.Duration) error {
 
 // subscriptions subscribes so many times through nodes by chance and publishes at once through another.
 func (w *world) subscriptions(times int) error {
-	ctx, cancel := context.WithTimeout(w.ctx, 4*load.Patience)
+	ctx, cancel := context.WithTimeout(w.ctx, 4*load.Timeout)
 	defer cancel()
 	var subs, pubs []*load.Conn
 	for i, n := range w.nodes {
@@ -117,7 +117,7 @@ func (w *world) wiped() error {
 		return err
 	}
 	if v, err := voters(n); err != nil || v != len(w.nodes) {
-		if err := w.poll("it votes again", load.Patience, func() (bool, string) {
+		if err := w.poll("it votes again", load.Timeout, func() (bool, string) {
 			v, err := voters(n)
 			return err == nil && v == len(w.nodes), fmt.Sprint(v, err)
 		}); err != nil {
@@ -142,7 +142,7 @@ func (w *world) avoid(n *node) error {
 	w.avoided.Store(n)
 	for _, s := range w.roamers {
 		// One that is nowhere may have chosen that node a moment ago. Who is elsewhere chooses anew.
-		err := w.poll(s.ID+" has left "+n.Name, 2*load.Patience, func() (bool, string) {
+		err := w.poll(s.ID+" has left "+n.Name, 2*load.Timeout, func() (bool, string) {
 			at := s.Where()
 			if at == n.MQTT {
 				s.Move()
@@ -163,7 +163,7 @@ func (w *world) retire(c *clientGroup) error {
 	}
 	c.late.Come()
 	for _, p := range c.publishers {
-		if err := w.poll(p.ID+" has ended", load.Patience, func() (bool, string) { return p.Over(), "" }); err != nil {
+		if err := w.poll(p.ID+" has ended", load.Timeout, func() (bool, string) { return p.Over(), "" }); err != nil {
 			return err
 		}
 	}
@@ -185,7 +185,7 @@ func (w *world) retire(c *clientGroup) error {
 		}
 		// Others go on, so what was sent a moment ago may be on its way. All that is missing now has to come.
 		missing, _ := w.ledger.Missing(a, math.MaxInt)
-		if testkit.Poll(context.Background(), load.Patience, testkit.Check(func() bool {
+		if testkit.Poll(context.Background(), load.Timeout, testkit.Check(func() bool {
 			still, _ := w.ledger.Missing(a, math.MaxInt)
 			missing = slices.DeleteFunc(missing, func(x string) bool { return !slices.Contains(still, x) })
 			return len(missing) == 0

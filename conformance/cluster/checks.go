@@ -39,7 +39,7 @@ func (w *world) baseline() error {
 func (w *world) checkGrowth() {
 	for _, n := range w.nodes {
 		b := w.base[n]
-		err := w.poll(n.Name+" returns to its baseline", idleConnTimeout+load.Patience, func() (bool, string) {
+		err := w.poll(n.Name+" returns to its baseline", idleConnTimeout+load.Timeout, func() (bool, string) {
 			f, err := n.measure()
 			if err != nil {
 				return false, err.Error()

@@ -438,7 +438,7 @@ func (w *world) oneWay(f *faultRun, outbound bool) error {
 // their clients, reject metadata writes and mark reads as stale. The other nodes must accept writes.
 func (w *world) checkPartition(f *faultRun, minority, majority []*node) error {
 	err := each(minority, func(n *node) error {
-		return w.poll(n.Name+" refuses writes and marks reads", load.Patience, func() (bool, string) {
+		return w.poll(n.Name+" refuses writes and marks reads", load.Timeout, func() (bool, string) {
 			a, err := ban(n, "refused", "refused")
 			if err != nil || a.Status != http.StatusServiceUnavailable || a.Header.Get("Retry-After") == "" {
 				return false, fmt.Sprintf("write: %v %d %s %v", err, a.Status, a.Body, a.Header)
@@ -454,7 +454,7 @@ func (w *world) checkPartition(f *faultRun, minority, majority []*node) error {
 		return err
 	}
 	if err := each(majority, func(n *node) error {
-		return w.poll(n.Name+" accepts writes", load.Patience, func() (bool, string) {
+		return w.poll(n.Name+" accepts writes", load.Timeout, func() (bool, string) {
 			a, err := ban(n, "taken", "taken")
 			return err == nil && a.Status/100 == 2, fmt.Sprintf("write: %v %d %s", err, a.Status, a.Body)
 		})
@@ -464,7 +464,7 @@ func (w *world) checkPartition(f *faultRun, minority, majority []*node) error {
 	if err := each(minority, func(n *node) error { // publishing must still work in the minority
 		for _, p := range w.groups[w.index(n)].publishers {
 			before, _ := p.Acknowledged()
-			if err := w.poll("publications on "+n.Name+" are acknowledged", load.Patience, func() (bool, string) {
+			if err := w.poll("publications on "+n.Name+" are acknowledged", load.Timeout, func() (bool, string) {
 				now, _ := p.Acknowledged()
 				return now >= before+20, fmt.Sprintf("%s: %d more", p.ID, now-before)
 			}); err != nil {
@@ -493,7 +493,7 @@ func each(nodes []*node, f func(*node) error) error {
 // awaitClients waits until the clients have reconnected after the previous fault. It ignores those that drop their
 // connections on purpose.
 func (w *world) awaitClients() error {
-	return w.poll("all clients are connected", load.Patience, func() (bool, string) {
+	return w.poll("all clients are connected", load.Timeout, func() (bool, string) {
 		for _, c := range w.groups {
 			for _, p := range c.publishers {
 				if !p.Connected() {
@@ -501,7 +501,7 @@ func (w *world) awaitClients() error {
 				}
 			}
 			for _, s := range c.subscribers {
-				if s.Patience == 0 && s.Online() && !s.Connected() {
+				if s.DropAfter == 0 && s.Online() && !s.Connected() {
 					return false, s.ID
 				}
 			}
@@ -519,7 +519,7 @@ func (w *world) connectCounts() map[*node][]int {
 			all[c.node] = append(all[c.node], n)
 		}
 		for _, s := range c.subscribers {
-			if s.Patience == 0 {
+			if s.DropAfter == 0 {
 				all[c.node] = append(all[c.node], s.Connects())
 			}
 		}
@@ -545,7 +545,7 @@ func (w *world) pauseRoaming() error {
 	w.roamingPaused.Store(true)
 	chosen := map[*load.Subscriber]bool{} // clients that were seen connected
 	since := 0
-	return w.poll("no session moves", 2*load.Patience, func() (bool, string) {
+	return w.poll("no session moves", 2*load.Timeout, func() (bool, string) {
 		for _, s := range w.roamers {
 			if chosen[s] = chosen[s] || s.Where() != ""; !chosen[s] {
 				return false, s.ID + " is not connected"

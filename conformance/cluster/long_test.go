@@ -181,7 +181,7 @@ func snapshot(t *testing.T) {
 			}
 			return n.start()
 		}}, beat()))
-		w.must(t, w.poll("a snapshot was installed", load.Patience, func() (bool, string) { return installed() > before, fmt.Sprint(before) }))
+		w.must(t, w.poll("a snapshot was installed", load.Timeout, func() (bool, string) { return installed() > before, fmt.Sprint(before) }))
 	}
 	w.finish(t, "snapshots", 1000)
 }

@@ -22,7 +22,7 @@ const (
 	// resumeWithin is how soon clients must work again after a node is lost.
 	resumeWithin = 10 * time.Second
 	// restoreWithin bounds the wait for clients to resume at all, and for the copies to be restored.
-	restoreWithin = 3 * load.Patience
+	restoreWithin = 3 * load.Timeout
 	// publishDelay is the delay of delayed messages. It exceeds the failure detection time, so some become due before
 	// an adoption and some after it.
 	publishDelay = 5 * time.Second
@@ -53,7 +53,7 @@ type lossRun struct {
 
 // newLossRun prepares the clients of w for node losses. It must be called before w.open.
 func newLossRun(w *world, copies int) *lossRun {
-	r := &lossRun{world: w, copies: copies, timeout: load.Patience, adopted: map[*node]int{}}
+	r := &lossRun{world: w, copies: copies, timeout: load.Timeout, adopted: map[*node]int{}}
 	w.metaClients = 0 // their history would grow too long for the linearizability check
 	for i, c := range w.groups {
 		for _, p := range c.publishers {
@@ -88,7 +88,7 @@ func (r *lossRun) addStream() {
 		reader(c, fmt.Sprint("reader-", i+1), wire.Version(4+i%2), "t/").Roam = r.failover(c.node)
 	}
 	s := reader(&clientGroup{}, "roaming-reader", 5, "t/p1a/")
-	s.Patience, s.Roam = 60, throttle(r.nodePicker(s, rand.New(rand.NewPCG(r.seed, 20))))
+	s.DropAfter, s.Roam = 60, throttle(r.nodePicker(s, rand.New(rand.NewPCG(r.seed, 20))))
 	r.roamers = append(r.roamers, s)
 }
 

@@ -303,7 +303,7 @@ func (r *lossRun) killQuorum(survivor *node) error {
 // checkMinority checks that a node without a quorum acknowledges nothing that it would have to replicate, and that it
 // still serves clean sessions.
 func (r *lossRun) checkMinority(n *node) error {
-	if err := r.poll(n.Name+" disconnects its persistent clients (G12)", load.Patience, func() (bool, string) {
+	if err := r.poll(n.Name+" disconnects its persistent clients (G12)", load.Timeout, func() (bool, string) {
 		for id, x := range clientsOf(r.groups[r.index(n)]) {
 			if x.Where() == n.MQTT {
 				return false, id
@@ -329,7 +329,7 @@ func (r *lossRun) checkMinority(n *node) error {
 		err = publisher.Publish(x.id, "local", false)
 	}
 	if err == nil {
-		err = x.await(subscriber, "local", load.Patience)
+		err = x.await(subscriber, "local", load.Timeout)
 	}
 	if err != nil {
 		r.ledger.Broken("G12: %s does not serve clean sessions without a quorum: %v", n.Name, err)

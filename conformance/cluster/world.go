@@ -85,7 +85,7 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 		narrow := c.subscriber(w, id("narrow"), 5, 2, fmt.Sprintf("t/p%da/", 1+(i+1)%len(nodes)))
 		narrow.Window = 2
 		unsteady := c.subscriber(w, id("unsteady"), 4, 2, fmt.Sprintf("t/p%db/", 1+(i+1)%len(nodes)))
-		unsteady.Patience = 97
+		unsteady.DropAfter = 97
 		c.subscriber(w, id("heir"), 5, 2, "w/")
 		c.late = c.subscriber(w, id("late"), wire.Version(4+i%2), 2, fmt.Sprintf("t/p%da/", 1+(i+2)%len(nodes)))
 		c.member(w, id("member"), "g", shared)
@@ -94,7 +94,7 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 	roaming := &clientGroup{}
 	for k := range 3 {
 		s := roaming.subscriber(w, fmt.Sprint("roamer-", k+1), wire.Version(4+k%2), 2, fmt.Sprintf("t/p%d%c/", 1+k%len(nodes), 'a'+k%2))
-		s.Patience, s.Roam = 60, w.nodePicker(s, rand.New(rand.NewPCG(seed, uint64(10+k))))
+		s.DropAfter, s.Roam = 60, w.nodePicker(s, rand.New(rand.NewPCG(seed, uint64(10+k))))
 	}
 	w.roamers = roaming.subscribers
 	// This share group has members on the first node only.
@@ -225,7 +225,7 @@ func (w *world) awaitStream() error {
 	if w.recorded == "" {
 		return nil
 	}
-	return w.poll("the stream exists", load.Patience, func() (bool, string) {
+	return w.poll("the stream exists", load.Timeout, func() (bool, string) {
 		for _, n := range w.nodes {
 			c, _, err := load.Connect(n.MQTT, 5, load.Hello{ID: "stream-probe", Clean: true})
 			if err == nil {
@@ -241,7 +241,7 @@ func (w *world) awaitStream() error {
 
 // subscribe connects the subscribers of a node and waits for their SUBACKs.
 func (w *world) subscribe(c *clientGroup) error {
-	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
+	ctx, cancel := context.WithTimeout(w.ctx, load.Timeout)
 	defer cancel()
 	for _, s := range c.subscribers {
 		s.Come()
@@ -291,7 +291,7 @@ func (w *world) poll(what string, within time.Duration, ready func() (bool, stri
 
 // awaitFormed waits until the nodes form one cluster.
 func (w *world) awaitFormed(nodes []*node) error {
-	return w.poll("the nodes are one cluster", 2*load.Patience, func() (bool, string) { return isFormed(nodes) })
+	return w.poll("the nodes are one cluster", 2*load.Timeout, func() (bool, string) { return isFormed(nodes) })
 }
 
 // isFormed reports whether the nodes agree on a leader, see each other running and serve current metadata. If not, it
@@ -332,7 +332,7 @@ func (w *world) awaitRegistry() error {
 	if len(w.roamers) == 0 {
 		return nil
 	}
-	return w.poll("clients are registered", 2*load.Patience, func() (bool, string) {
+	return w.poll("clients are registered", 2*load.Timeout, func() (bool, string) {
 		for i, n := range w.nodes {
 			c, _, err := load.Connect(n.MQTT, 5, load.Hello{ID: fmt.Sprint("registered-", i), Clean: true})
 			if err != nil {
@@ -431,7 +431,7 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 
 // leader returns the leader according to the node of.
 func (w *world) leader(of *node) (found *node, err error) {
-	err = w.poll("there is a leader", load.Patience, func() (bool, string) {
+	err = w.poll("there is a leader", load.Timeout, func() (bool, string) {
 		s, err := of.status()
 		if err != nil || s.Leader == nil {
 			return false, fmt.Sprint(s, err)
@@ -481,8 +481,8 @@ func (w *world) acked(more int) error {
 		}
 		select {
 		case <-grown:
-		case <-time.After(load.Patience):
-			return fmt.Errorf("nothing was acknowledged for %v, %d of %d were", load.Patience, now-first, more)
+		case <-time.After(load.Timeout):
+			return fmt.Errorf("nothing was acknowledged for %v, %d of %d were", load.Timeout, now-first, more)
 		}
 	}
 }
@@ -552,13 +552,13 @@ func (w *world) settle() {
 	}
 	// Messages with a different QoS than the marker, and shared ones, may still be on their way.
 	now := time.Now()
-	w.ledger.AwaitDeliveries(w.audiences, now, now.Add(load.Patience))
+	w.ledger.AwaitDeliveries(w.audiences, now, now.Add(load.Timeout))
 }
 
 // mark publishes a marker message through every node and waits until all online subscribers have received all markers.
 // Earlier messages through the same node arrive before its marker.
 func (w *world) mark() error {
-	ctx, cancel := context.WithTimeout(w.ctx, 2*load.Patience)
+	ctx, cancel := context.WithTimeout(w.ctx, 2*load.Timeout)
 	defer cancel()
 	w.probes++
 	var markers []string

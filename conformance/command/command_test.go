@@ -201,7 +201,7 @@ func TestSupervisorIsTold(t *testing.T) {
 		t.Helper()
 		buf := make([]byte, 4096)
 		for {
-			if err := conn.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
+			if err := conn.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 				t.Fatal(err)
 			}
 			n, err := conn.Read(buf)

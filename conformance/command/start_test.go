@@ -76,7 +76,7 @@ func TestComposeFileOfEMQ(t *testing.T) {
 		}
 		defer conn.Close()
 		got := make([]byte, len(c.want))
-		if err := conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := io.WriteString(conn, c.send); err != nil {

@@ -30,9 +30,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// patience is how long a step of the start may take on a busy machine.
-const patience = time.Minute
-
 // programs finds the browser, and Node.js, which drives it.
 func programs(t *testing.T) (browser, script string) {
 	t.Helper()
@@ -69,7 +66,7 @@ func cluster(t *testing.T) []*node.Node {
 			t.Fatal(errs[i])
 		}
 		t.Cleanup(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 			defer cancel()
 			if err := n.Close(ctx); err != nil {
 				t.Errorf("close node: %v", err)
@@ -159,7 +156,7 @@ func people(t *testing.T, nodes []*node.Node) {
 			o := paho.NewClientOptions().AddBroker("tcp://" + nodes[2].Addr("mqtt:tcp external")).SetClientID(fmt.Sprint("intruder-", i)).
 				SetUsername("intruder").SetPassword("x").SetAutoReconnect(false)
 			c := paho.NewClient(o)
-			if token := c.Connect(); token.WaitTimeout(patience) && token.Error() == nil {
+			if token := c.Connect(); token.WaitTimeout(testkit.Timeout) && token.Error() == nil {
 				c.Disconnect(0)
 			}
 			select {
@@ -199,7 +196,7 @@ func publishReadings(t *testing.T, n *node.Node) {
 	c := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + n.Addr("mqtt:tcp external")).SetClientID("boiler"))
 	wait := func(token paho.Token) {
 		t.Helper()
-		if !token.WaitTimeout(patience) || token.Error() != nil {
+		if !token.WaitTimeout(testkit.Timeout) || token.Error() != nil {
 			t.Fatalf("publish readings: timed out or failed: %v", token.Error())
 		}
 	}
@@ -267,7 +264,7 @@ func TestConsole(t *testing.T) {
 	remote, hook := remoteBroker(t), endpoint(t)
 	nodes := cluster(t)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 25*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 12*testkit.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, script, "browser.mjs", browser, loadBalancer(t, nodes), remote, hook)
 	cmd.Stderr = t.Output()

@@ -83,7 +83,7 @@ func TestFiveTroubles(t *testing.T) {
 
 	var faults sync.WaitGroup
 	defer faults.Wait()
-	ctx, cancel := context.WithTimeout(t.Context(), 15*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 7*testkit.Timeout)
 	defer cancel()
 	every := func(d time.Duration, f func()) {
 		faults.Go(func() {

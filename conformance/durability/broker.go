@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -71,7 +70,7 @@ func (b *broker) get(path string, into any) error {
 		return err
 	}
 	r.SetBasicAuth(appID, appSecret)
-	response, err := testkit.Do(&http.Client{Timeout: load.Patience}, r)
+	response, err := testkit.Do(&http.Client{Timeout: testkit.Timeout}, r)
 	if err != nil {
 		return err
 	}

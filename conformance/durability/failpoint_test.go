@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -91,7 +90,7 @@ func (w *workload) dieAt(point string) error {
 	}
 	select {
 	case <-w.Process.Done():
-	case <-time.After(load.Patience):
+	case <-time.After(testkit.Timeout):
 		return fmt.Errorf("the point was not reached\n%s", &w.Process.Output)
 	}
 	w.place.Set("")

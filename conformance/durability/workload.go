@@ -81,7 +81,7 @@ func newWorkload(b *broker, seed uint64, how pace) *workload {
 	w.subscriber("narrow", 5, 2, "t/p3/").Window = 2
 	w.subscriber("lazy", 5, 2, "t/p2/").Batch = 8
 	w.subscriber("lazy1", 4, 1, "t/p1/").Batch = 5
-	w.subscriber("unsteady", 5, 2, "t/").Patience = 97
+	w.subscriber("unsteady", 5, 2, "t/").DropAfter = 97
 	w.subscriber("kept", 4, 2, "r/")
 	w.subscriber("delayed", 5, 2, "d/")
 	w.subscriber("wills", 4, 2, "w/")
@@ -119,7 +119,7 @@ func (w *workload) subscriber(id string, v wire.Version, qos byte, prefix string
 // open connects the subscribers, and then the publishers once every subscription is acknowledged.
 func (w *workload) open(address string) error {
 	w.place.Set(address)
-	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
+	ctx, cancel := context.WithTimeout(w.ctx, testkit.Timeout)
 	defer cancel()
 	for _, s := range w.subscribers {
 		if s != w.joiner {
@@ -191,15 +191,15 @@ func (w *workload) awaitAcks(more int) error {
 		case <-grown:
 		case <-w.Process.Done():
 			return fmt.Errorf("%w: %s\n%s", testkit.ErrExited, w.Process.Cmd.ProcessState, &w.Process.Output)
-		case <-time.After(load.Patience):
-			return fmt.Errorf("no acknowledgement for %v, after %d of %d\n%s", load.Patience, now-first, more, &w.Process.Output)
+		case <-time.After(testkit.Timeout):
+			return fmt.Errorf("no acknowledgement for %v, after %d of %d\n%s", testkit.Timeout, now-first, more, &w.Process.Output)
 		}
 	}
 }
 
 // changeSubscriptions makes one client subscribe and another unsubscribe.
 func (w *workload) changeSubscriptions() error {
-	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
+	ctx, cancel := context.WithTimeout(w.ctx, testkit.Timeout)
 	defer cancel()
 	w.joiner.Come()
 	w.leaver.Abandon(w.leaver.Filters[1])
@@ -239,7 +239,7 @@ func (w *workload) addRetainedAndWill() error {
 		if err := d.Drop(); err != nil {
 			return err
 		}
-		err = testkit.Poll(context.Background(), load.Patience, func() error {
+		err = testkit.Poll(context.Background(), testkit.Timeout, func() error {
 			rows, err := w.rows("connections/" + id)
 			if err != nil {
 				return testkit.Final(err)
@@ -301,12 +301,12 @@ func (w *workload) settle() {
 	}
 	now := time.Now()
 	w.ledger.AwaitDeliveries(ordered, now, w.ledger.LastDue())
-	w.ledger.AwaitDeliveries(unordered, now, now.Add(willDelay+load.Patience))
+	w.ledger.AwaitDeliveries(unordered, now, now.Add(willDelay+load.Timeout))
 }
 
 // mark publishes a marker message and waits until every subscriber has received it.
 func (w *workload) mark() error {
-	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
+	ctx, cancel := context.WithTimeout(w.ctx, testkit.Timeout)
 	defer cancel()
 	address, err := w.place.Wait(ctx)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // hotKey is one key of the hot configuration and what it changes. observe does something with a running node and says in
@@ -162,7 +162,7 @@ func (w *world) refusesValue(version, app, key, bad, shown string) {
 func (w *world) sees(k hotKey, when, want string) {
 	w.t.Helper()
 	got := k.observe(w)
-	for deadline := time.Now().Add(wire.Timeout); k.timed && got != want && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(testkit.Timeout); k.timed && got != want && time.Now().Before(deadline); {
 		got = k.observe(w)
 	}
 	if got != want {

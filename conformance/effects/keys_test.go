@@ -398,12 +398,12 @@ func (w *world) rule(first string) {
 
 // upgrade gives the status of a WebSocket request that offers no subprotocol.
 func upgrade(w *world) string {
-	nc, err := net.DialTimeout("tcp", w.node.Addr("mqtt:ws external"), wire.Timeout)
+	nc, err := net.DialTimeout("tcp", w.node.Addr("mqtt:ws external"), testkit.Timeout)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(wire.Timeout))
+	nc.SetDeadline(time.Now().Add(testkit.Timeout))
 	fmt.Fprintf(nc, "GET /mqtt HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
 	resp, err := http.ReadResponse(bufio.NewReader(nc), nil)
 	if err != nil {
@@ -586,7 +586,7 @@ func (w *world) survives(do func(d *device)) string {
 func (d *device) alive() string {
 	d.Write(wire.Frame(wire.TypePingreq, 0))
 	for {
-		p, err := d.TryRead(wire.Timeout)
+		p, err := d.TryRead(testkit.Timeout)
 		switch {
 		case err != nil:
 			return "closed"

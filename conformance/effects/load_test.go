@@ -32,7 +32,7 @@ func TestBadPackets(t *testing.T) {
 	closes := func(t *testing.T, d *device) {
 		t.Helper()
 		for {
-			m, err := d.TryRead(wire.Timeout)
+			m, err := d.TryRead(testkit.Timeout)
 			switch {
 			case errors.Is(err, os.ErrDeadlineExceeded):
 				t.Errorf("still connected")
@@ -149,7 +149,7 @@ func TestHalfOpen(t *testing.T) {
 	var open []net.Conn
 	for i := range 600 {
 		listener := []string{"mqtt:tcp external", "mqtt:ssl external", "mqtt:ws external"}[i%3]
-		nc, err := net.DialTimeout("tcp", p.address[listener], wire.Timeout)
+		nc, err := net.DialTimeout("tcp", p.address[listener], testkit.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +169,7 @@ func TestHalfOpen(t *testing.T) {
 		open = append(open, nc)
 	}
 	p.manage()
-	deadline := time.Now().Add(wire.Timeout)
+	deadline := time.Now().Add(testkit.Timeout)
 	for i, nc := range open {
 		nc.SetReadDeadline(deadline)
 		if _, err := io.Copy(io.Discard, nc); errors.Is(err, os.ErrDeadlineExceeded) {
@@ -194,7 +194,7 @@ func TestConnectStorm(t *testing.T) {
 	for worker := range 8 {
 		wg.Go(func() {
 			for i := range 150 {
-				nc, err := net.DialTimeout("tcp", mqtt, wire.Timeout)
+				nc, err := net.DialTimeout("tcp", mqtt, testkit.Timeout)
 				if err != nil {
 					mu.Lock()
 					refused++
@@ -203,7 +203,7 @@ func TestConnectStorm(t *testing.T) {
 				}
 				d := newDevice(t, nc, 4)
 				d.Start(hello{id: fmt.Sprintf("storm-%d-%d", worker, i)}.session(d.V))
-				ack, err := d.TryRead(wire.Timeout)
+				ack, err := d.TryRead(testkit.Timeout)
 				mu.Lock()
 				if err == nil && ack.Type == wire.TypeConnack && ack.Code == 0 {
 					in = append(in, d)
@@ -333,7 +333,7 @@ func TestSlowloris(t *testing.T) {
 		if i%7 == 6 {
 			listener = "mqtt:tcp external"
 		}
-		nc, err := net.DialTimeout("tcp", p.address[listener], wire.Timeout)
+		nc, err := net.DialTimeout("tcp", p.address[listener], testkit.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -400,12 +400,12 @@ func TestGarbageRequests(t *testing.T) {
 	} {
 		for _, listener := range []string{"http management", "http dashboard"} {
 			t.Run(strings.ReplaceAll(name+"/"+listener, " ", "_"), func(t *testing.T) {
-				nc, err := net.DialTimeout("tcp", p.address[listener], wire.Timeout)
+				nc, err := net.DialTimeout("tcp", p.address[listener], testkit.Timeout)
 				if err != nil {
 					t.Fatal(err)
 				}
 				defer nc.Close()
-				nc.SetDeadline(time.Now().Add(wire.Timeout))
+				nc.SetDeadline(time.Now().Add(testkit.Timeout))
 				go func() { _, _ = io.WriteString(nc, octets) }() // it may be closed before it has all
 				resp, err := http.ReadResponse(bufio.NewReader(nc), nil)
 				if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -439,7 +439,7 @@ func TestFailedLogins(t *testing.T) {
 	for g := range guessers {
 		wg.Go(func() {
 			from := &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(100+g))}
-			transport := &http.Transport{DialContext: (&net.Dialer{LocalAddr: from, Timeout: wire.Timeout}).DialContext}
+			transport := &http.Transport{DialContext: (&net.Dialer{LocalAddr: from, Timeout: testkit.Timeout}).DialContext}
 			defer transport.CloseIdleConnections()
 			client := &http.Client{Transport: transport, Timeout: 60 * time.Second}
 			target, user := "http://"+p.address["http management"]+"/api/v3/nodes/", appID

@@ -6,17 +6,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // TestForgottenSubscriber publishes more than the store can hold to one offline client. The node must accept all of it, and
 // another offline client must lose nothing.
 func TestForgottenSubscriber(t *testing.T) {
-	b := testnode.Start(t, "store.max_bytes=40MB")
-	resume := func(id string) testnode.Client {
-		return testnode.Dial(t, b.Address(), packet.Connect{Version: packet.V311, ClientID: id})
+	b := nodetest.Start(t, "store.max_bytes=40MB")
+	resume := func(id string) nodetest.Client {
+		return nodetest.Dial(t, b.Address(), packet.Connect{Version: packet.V311, ClientID: id})
 	}
 	for _, id := range []string{"forgotten", "device"} {
 		c := resume(id)
@@ -29,7 +29,7 @@ func TestForgottenSubscriber(t *testing.T) {
 			return nil
 		})
 	}
-	publisher := testnode.Connect(t, b.Address(), "publisher")
+	publisher := nodetest.Connect(t, b.Address(), "publisher")
 	publisher.Say("forgotten", 1, slices.Repeat([]string{strings.Repeat("x", 100_000)}, 500)...)
 	var numbers []string
 	for i := range 1100 {

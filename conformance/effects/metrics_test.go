@@ -531,7 +531,7 @@ func (w *world) measure(views []view, s scenario, moved map[string]bool) {
 	for i, v := range views {
 		var after map[string]int64
 		var faults []string
-		_ = testkit.Poll(context.Background(), wire.Timeout, testkit.Check(func() bool { // faults tells what is wrong
+		_ = testkit.Poll(context.Background(), testkit.Timeout, testkit.Check(func() bool { // faults tells what is wrong
 			after = w.read(v)
 			faults = v.wrong(before[i], after, want)
 			return len(faults) == 0

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // device is a test client that requires packets in the order in which a test asks for them.
@@ -64,7 +65,7 @@ func newDevice(t testing.TB, nc net.Conn, v byte) *device {
 // closed waits for the end of the connection; nothing may come before it.
 func (d *device) closed() {
 	d.T.Helper()
-	if p, err := d.TryRead(wire.Timeout); !errors.Is(err, wire.ErrClosed) {
+	if p, err := d.TryRead(testkit.Timeout); !errors.Is(err, wire.ErrClosed) {
 		d.T.Fatalf("%s: got %v, %v; want the connection closed", d.ID, p, err)
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 const (
@@ -42,7 +42,7 @@ type world struct {
 
 // running is the node that runs now; a restart replaces it.
 type running struct {
-	*testnode.Broker
+	*nodetest.Broker
 	first changingRules // see world.rule
 }
 
@@ -59,7 +59,7 @@ var quiet = map[string]string{
 // start runs a node with these settings on top of the quiet ones.
 func start(t testing.TB, settings map[string]string) *world {
 	t.Helper()
-	b := testnode.New(t, quiet)
+	b := nodetest.New(t, quiet)
 	maps.Copy(b.Settings, settings)
 	w := &world{t: t, settings: b.Settings, log: &testkit.Log{}, devices: new([]*device), node: &running{Broker: b}}
 	// Unlike the node's own output, a Logger is not buffered, so a line is in w.log before the client sees its cause.

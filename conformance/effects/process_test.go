@@ -139,11 +139,11 @@ func (p *program) watch() *bystander {
 // exchange sends one message of QoS 1 and waits for it and for both acknowledgements.
 func (b *bystander) exchange(s, d *device) error {
 	d.Write(d.publishBytes(message{topic: "bystander", payload: "x", qos: 1, id: 1}))
-	ack, err := d.TryRead(wire.Timeout)
+	ack, err := d.TryRead(testkit.Timeout)
 	if err != nil || ack.Type != wire.TypePuback {
 		return fmt.Errorf("publisher: got %v, %v, want PUBACK", ack, err)
 	}
-	m, err := s.TryRead(wire.Timeout)
+	m, err := s.TryRead(testkit.Timeout)
 	if err != nil || m.Type != wire.TypePublish {
 		return fmt.Errorf("subscriber: got %v, %v, want PUBLISH", m, err)
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -140,7 +139,7 @@ func (w *world) levels(t *testing.T, setting, step string, count, highest level)
 		}
 		var got map[string]int64
 		read := func() map[string]int64 { return numbers(t, w.api("GET", v.one, nil).done().at(v.result...)) }
-		_ = testkit.Poll(context.Background(), wire.Timeout, testkit.Check(func() bool { // the differences are reported below
+		_ = testkit.Poll(context.Background(), testkit.Timeout, testkit.Check(func() bool { // the differences are reported below
 			got = read()
 			return maps.Equal(got, want)
 		}))

@@ -113,7 +113,7 @@ func (b *neighbor) flood(ctx context.Context, c *load.Conn, payloads []string) {
 
 // forgetSessions leaves a further persistent session behind, and at least one for each plant. The cluster may refuse them.
 func (b *neighbor) forgetSessions() {
-	limited, cancel := context.WithTimeout(b.loaded, load.Patience)
+	limited, cancel := context.WithTimeout(b.loaded, load.Timeout)
 	defer cancel()
 	for range max(1, plants-len(b.forgotten)) {
 		id := fmt.Sprint("forgotten-", b.sessions)

@@ -6,15 +6,15 @@ import (
 	"net"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // The clients use connected sockets, which discard a response from any other address. On Linux, all of 127.0.0.0/8 is
 // local, and the kernel would answer from 127.0.0.1.
 func TestResponseComesFromTheAddressOfTheRequest(t *testing.T) {
 	for _, all := range []string{"0.0.0.0:0", "[::]:0"} {
-		b := testnode.Start(t, "plugins.loaded=coap,lwm2m,sn", "coap.port="+all, "lwm2m.port="+all, "mqtt.sn.port="+all, "mqtt.sn.advertise_duration=0")
+		b := nodetest.Start(t, "plugins.loaded=coap,lwm2m,sn", "coap.port="+all, "lwm2m.port="+all, "mqtt.sn.port="+all, "mqtt.sn.advertise_duration=0")
 		second := func(listener string) string {
 			_, port, err := net.SplitHostPort(b.Addr(listener))
 			testkit.Must(t, err)

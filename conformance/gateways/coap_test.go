@@ -18,16 +18,16 @@ import (
 
 	"github.com/pion/dtls/v3"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // loaded starts a node with the gateway coap or lwm2m on ports of its choice, and pre-shared keys for "one" and "two".
-func loaded(t *testing.T, plugin string, settings ...string) *testnode.Broker {
+func loaded(t *testing.T, plugin string, settings ...string) *nodetest.Broker {
 	t.Helper()
 	keys := filepath.Join(t.TempDir(), "psk.txt")
 	testkit.Must(t, os.WriteFile(keys, []byte("one:secret\ntwo:0x736563726574\n"), 0o600))
-	b := testnode.Start(t, append(settings, plugin+".port=127.0.0.1:0", plugin+".dtls.psk_file="+keys)...)
+	b := nodetest.Start(t, append(settings, plugin+".port=127.0.0.1:0", plugin+".dtls.psk_file="+keys)...)
 	testkit.Must(t, b.Node.Plugins().Load(t.Context(), plugin))
 	return b
 }
@@ -46,7 +46,7 @@ func libcoap(t *testing.T, library, want string, args ...string) string {
 
 func TestLibcoap(t *testing.T) {
 	b := loaded(t, "coap")
-	c := testnode.Connect(t, b.Address(), "mqtt", "up/#")
+	c := nodetest.Connect(t, b.Address(), "mqtt", "up/#")
 	long := strings.Repeat("0123456789", 500)
 	for i, way := range []struct {
 		library, at string
@@ -95,7 +95,7 @@ func TestNodeCoap(t *testing.T) {
 
 func TestSamePortIsNamed(t *testing.T) {
 	address := testkit.Address(t)
-	b := testnode.Start(t, "plugins.loaded=coap", "coap.port="+address, "lwm2m.port="+address)
+	b := nodetest.Start(t, "plugins.loaded=coap", "coap.port="+address, "lwm2m.port="+address)
 	if err := b.Node.Plugins().Load(t.Context(), "lwm2m"); err == nil || !strings.Contains(err.Error(), "lwm2m.port") || !strings.Contains(err.Error(), "coap:udp") {
 		t.Errorf("got %v, want the key and the other listener", err)
 	}
@@ -104,7 +104,7 @@ func TestSamePortIsNamed(t *testing.T) {
 // Configurations that EMQ X 3.0 ran with, since it never opened the port for DTLS.
 func TestDTLSThatNobodyAskedFor(t *testing.T) {
 	first := netip.MustParseAddrPort(testkit.Address(t))
-	b := testnode.Start(t, "plugins.loaded=coap,lwm2m", "coap.port="+first.String(), fmt.Sprint("lwm2m.port=127.0.0.1:", first.Port()+1),
+	b := nodetest.Start(t, "plugins.loaded=coap,lwm2m", "coap.port="+first.String(), fmt.Sprint("lwm2m.port=127.0.0.1:", first.Port()+1),
 		"lwm2m.certfile=gone.pem", "lwm2m.keyfile=gone.pem")
 	if b.Addr("coap:udp") == "" || b.Addr("lwm2m:udp") == "" || b.Addr("coap:dtls")+b.Addr("lwm2m:dtls") != "" {
 		t.Errorf("got %v, want both gateways without DTLS", b.Listening())
@@ -176,7 +176,7 @@ func TestDTLSConnectionID(t *testing.T) {
 		dtls.WithConnectionIDGenerator(dtls.OnlySendCIDGenerator()))
 	testkit.Must(t, err)
 	defer c.Close()
-	testkit.Must(t, c.SetDeadline(time.Now().Add(testnode.Patience)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(testkit.Timeout)))
 	exchange := func(request, want string) {
 		t.Helper()
 		_, err := io.WriteString(c, request)

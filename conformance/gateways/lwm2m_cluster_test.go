@@ -11,9 +11,9 @@ import (
 
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // certificates returns the settings of a node that verifies DTLS certificates, and the libcoap arguments for the
@@ -33,7 +33,7 @@ func register(t *testing.T, want, at, query string, args ...string) {
 
 func TestLwM2MNameIsProtectedInACluster(t *testing.T) {
 	settings, meter := certificates(t)
-	nodes := testnode.Cluster(t, settings, settings, settings)
+	nodes := nodetest.Cluster(t, settings, settings, settings)
 	wantRejected := func() {
 		t.Helper()
 		for _, n := range nodes {
@@ -54,7 +54,7 @@ func TestLwM2MNameIsProtectedInACluster(t *testing.T) {
 }
 
 // lwm2mRegister registers a device in queue mode from a new port.
-func lwm2mRegister(t *testing.T, b *testnode.Broker) net.Conn {
+func lwm2mRegister(t *testing.T, b *nodetest.Broker) net.Conn {
 	t.Helper()
 	c, err := net.Dial("udp", b.Addr("lwm2m:udp"))
 	testkit.Must(t, err)
@@ -68,7 +68,7 @@ func lwm2mRegister(t *testing.T, b *testnode.Broker) net.Conn {
 // lwm2mAwait returns the next datagram with a code.
 func lwm2mAwait(t *testing.T, c net.Conn, code codes.Code) string {
 	t.Helper()
-	testkit.Must(t, c.SetReadDeadline(time.Now().Add(testnode.Patience)))
+	testkit.Must(t, c.SetReadDeadline(time.Now().Add(testkit.Timeout)))
 	for buf := make([]byte, 1500); ; {
 		n, err := c.Read(buf)
 		testkit.Must(t, err)
@@ -83,22 +83,22 @@ func lwm2mAwait(t *testing.T, c net.Conn, code codes.Code) string {
 
 func TestLwM2MCommandFollowsTheDevice(t *testing.T) {
 	settings := []string{"plugins.loaded=lwm2m", "lwm2m.port=127.0.0.1:0", "lwm2m.qmode_time_window=0"}
-	wantCommand := func(b *testnode.Broker) {
+	wantCommand := func(b *nodetest.Broker) {
 		t.Helper()
 		if got := lwm2mAwait(t, lwm2mRegister(t, b), codes.POST); !strings.HasSuffix(got, "reboot") {
 			t.Fatalf("got %q, want the command", got)
 		}
 	}
-	queueCommand := func(b *testnode.Broker) {
+	queueCommand := func(b *nodetest.Broker) {
 		lwm2mRegister(t, b)
-		testnode.Connect(t, b.Address(), "app").Say("lwm2m/s/dn", 1, `{"msgType":"execute","data":{"path":"/3/0/4","args":"reboot"}}`)
+		nodetest.Connect(t, b.Address(), "app").Say("lwm2m/s/dn", 1, `{"msgType":"execute","data":{"path":"/3/0/4","args":"reboot"}}`)
 	}
-	alone := testnode.Start(t, settings...)
+	alone := nodetest.Start(t, settings...)
 	queueCommand(alone)
 	alone.Restart()
 	wantCommand(alone)
 
-	nodes := testnode.Cluster(t, settings, settings, settings)
+	nodes := nodetest.Cluster(t, settings, settings, settings)
 	queueCommand(nodes[0])
 	wantCommand(nodes[1])
 	// The device has not acknowledged the command.

@@ -9,16 +9,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
-func snStart(t *testing.T) *testnode.Broker {
+func snStart(t *testing.T) *nodetest.Broker {
 	t.Helper()
-	b := testnode.Prepare(t, "mqtt.sn.port=127.0.0.1:0", "mqtt.sn.retry_interval=1h")
+	b := nodetest.Prepare(t, "mqtt.sn.port=127.0.0.1:0", "mqtt.sn.retry_interval=1h")
 	testkit.Must(t, b.Start())
 	testkit.Must(t, b.Node.Plugins().Load(t.Context(), "sn"))
 	return b
@@ -31,7 +31,7 @@ type snDevice struct {
 }
 
 // snConnect connects from a new port, with a session that lasts.
-func snConnect(t *testing.T, b *testnode.Broker, id string) snDevice {
+func snConnect(t *testing.T, b *nodetest.Broker, id string) snDevice {
 	t.Helper()
 	c, err := net.Dial("udp", b.Addr("mqtt:sn"))
 	testkit.Must(t, err)
@@ -51,7 +51,7 @@ func (d snDevice) send(m string) {
 // want reads the next message, and gives the message id that stands for ?? in m.
 func (d snDevice) want(what, m string) (id string) {
 	d.t.Helper()
-	testkit.Must(d.t, d.SetReadDeadline(time.Now().Add(testnode.Patience)))
+	testkit.Must(d.t, d.SetReadDeadline(time.Now().Add(testkit.Timeout)))
 	buf := make([]byte, 256)
 	n, err := d.Read(buf)
 	if at := strings.Index(m, "??"); at >= 0 {
@@ -65,7 +65,7 @@ func (d snDevice) want(what, m string) (id string) {
 
 func TestSNIsListedAndKicked(t *testing.T) {
 	b := snStart(t)
-	c, d := testnode.Connect(t, b.Address(), "mqtt", "up"), snConnect(t, b, "sensor")
+	c, d := nodetest.Connect(t, b.Address(), "mqtt", "up"), snConnect(t, b, "sensor")
 	d.send("\x0c\x22up\x00\x01hello")
 	d.want("PUBACK", "\x0dup\x00\x01\x00")
 	c.Want("up", 1, "hello")
@@ -94,12 +94,12 @@ func TestSNSessionOutlivesRestart(t *testing.T) {
 	d.want("SUBACK", "\x13\x40\x00\x00\x00\x01\x00")
 	d.send("\x18")
 	d.want("DISCONNECT", "\x18")
-	testnode.Connect(t, b.Address(), "mqtt").Say("down/1", 2, "before")
+	nodetest.Connect(t, b.Address(), "mqtt").Say("down/1", 2, "before")
 	present := snConnect(t, b, "present")
 
 	b.Restart()
 	present.want("DISCONNECT", "\x18")
-	testnode.Connect(t, b.Address(), "mqtt").Say("down/1", 2, "after")
+	nodetest.Connect(t, b.Address(), "mqtt").Say("down/1", 2, "after")
 	d = snConnect(t, b, "sensor")
 	d.send("\x0b\x00\x03" + d.want("REGISTER", "\x0a\x00\x03??down/1") + "\x00")
 	for _, payload := range []string{"before", "after"} {

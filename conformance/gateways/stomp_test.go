@@ -9,29 +9,29 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // stompNode starts a node that lets in the default user alone, with a retained message of MQTT.
-func stompNode(t *testing.T, settings ...string) *testnode.Broker {
-	b := testnode.Prepare(t, settings...)
+func stompNode(t *testing.T, settings ...string) *nodetest.Broker {
+	b := nodetest.Prepare(t, settings...)
 	b.Set("zone.web.allow_anonymous=false", "stomp.default_user.passcode=se:cret", "stomp.listener.ws.proxy_address_header=X-Forwarded-For")
 	for _, key := range []string{"stomp.listener", "stomp.listener.ws", "stomp.listener.wss"} {
 		b.Set(key+"=127.0.0.1:0", key+".zone=web")
 	}
 	testkit.Must(t, b.Start())
 	testkit.Must(t, b.Node.Plugins().Load(t.Context(), "stomp"))
-	testnode.Connect(t, b.Address(), "greeter").Retain("greeting", "from MQTT")
+	nodetest.Connect(t, b.Address(), "greeter").Retain("greeting", "from MQTT")
 	return b
 }
 
 // stompScript runs a client, whose last message has to reach MQTT.
-func stompScript(t *testing.T, b *testnode.Broker, times int, program string, args ...string) {
+func stompScript(t *testing.T, b *nodetest.Broker, times int, program string, args ...string) {
 	t.Helper()
-	watcher := testnode.Connect(t, b.Address(), "watcher", "done")
-	ctx, cancel := context.WithTimeout(t.Context(), testnode.Patience)
+	watcher := nodetest.Connect(t, b.Address(), "watcher", "done")
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, testkit.Program(t, program), args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -39,7 +39,7 @@ func stompScript(t *testing.T, b *testnode.Broker, times int, program string, ar
 	watcher.Want("done", 1, slices.Repeat([]string{"from STOMP"}, times)...)
 }
 
-func stompCertificate(b *testnode.Broker) string {
+func stompCertificate(b *nodetest.Broker) string {
 	return b.Settings["node.data_dir"] + "/certs/cert.pem"
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestUnsupportedMethod: a method that the broker does not know.
@@ -157,7 +158,7 @@ func TestEnhancedAuthenticationRefused(t *testing.T) {
 		c.closed()
 	}
 	for name, data := range map[string]string{"garbage": "garbage", "empty": "", "no nonce": "n,,n=" + testUser} {
-		p, err := b.open(t, wire.Session{V: wire.V5, Props: wire.SCRAMProps(data)}).TryRead(wire.Timeout)
+		p, err := b.open(t, wire.Session{V: wire.V5, Props: wire.SCRAMProps(data)}).TryRead(testkit.Timeout)
 		if err == nil && (p.Type != wire.TypeConnack || p.Code < 0x80) {
 			t.Errorf("%s: got %s, want a refusal", name, p)
 		}
@@ -238,7 +239,7 @@ func TestAuthReasonStringsFit(t *testing.T) {
 	for size := uint32(20); size < 260; size += 20 {
 		s := &wire.SCRAM{User: testUser, Pass: testPass}
 		c := b.open(t, scramSession(s, wire.Num(wire.PropMaximumPacketSize, size)))
-		p, err := c.TryRead(wire.Timeout)
+		p, err := c.TryRead(testkit.Timeout)
 		if err != nil || p.Type != wire.TypeAuth {
 			continue // the challenge does not fit at all
 		}
@@ -249,7 +250,7 @@ func TestAuthReasonStringsFit(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Write(wire.AuthBytes(0x18, wire.SCRAMProps(answer)))
-		if p, err := c.TryRead(wire.Timeout); err == nil && p.Code == 0 {
+		if p, err := c.TryRead(testkit.Timeout); err == nil && p.Code == 0 {
 			c.Ping()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
@@ -92,7 +93,7 @@ func (c *conn) accepted() *wire.Packet {
 func (c *conn) closed(codes ...byte) {
 	c.T.Helper()
 	for announced := false; ; announced = true {
-		p, err := c.TryRead(wire.Timeout)
+		p, err := c.TryRead(testkit.Timeout)
 		switch {
 		case errors.Is(err, wire.ErrClosed):
 			if !announced && len(codes) > 0 && c.V == wire.V5 && c.Connack != nil && c.Connack.Code == 0 && !foreign() {

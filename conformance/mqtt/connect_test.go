@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestFirstPacketIsConnect sends every other packet first.
@@ -345,14 +346,14 @@ func TestTakeoverRace(t *testing.T) {
 			conns[i] = shared(t).open(t, s)
 		}
 		for i, c := range conns { // each is accepted, or loses its place before it is told
-			if p, err := c.TryRead(wire.Timeout); err == nil && (p.Type != wire.TypeConnack || p.Code != 0) {
+			if p, err := c.TryRead(testkit.Timeout); err == nil && (p.Type != wire.TypeConnack || p.Code != 0) {
 				t.Errorf("connection %d: got %s, want CONNACK with code 0", i, p)
 			}
 		}
 		left := 0
 		for i, c := range conns {
 			c.Write(wire.PingBytes())
-			p, err := c.TryRead(wire.Timeout)
+			p, err := c.TryRead(testkit.Timeout)
 			switch {
 			case err != nil: // closed
 			case p.Type == wire.TypePingresp:

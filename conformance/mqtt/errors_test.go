@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // flagged is a packet with fixed-header flags other than its type's own.
@@ -191,7 +192,7 @@ func notGranted(t *testing.T, b *broker, v wire.Version, name string, opts byte)
 	t.Helper()
 	c := b.connect(t, wire.Session{V: v})
 	c.Write(wire.SubscribeBytes(v, 1, nil, wire.Filter{Name: name, Opts: opts}))
-	p, err := c.TryRead(wire.Timeout)
+	p, err := c.TryRead(testkit.Timeout)
 	switch {
 	case err != nil:
 		return // closed
@@ -211,7 +212,7 @@ func TestInvalidUnsubscribeFilter(t *testing.T) {
 		for _, name := range []string{"a#", "a/#/b", "a+/b"} {
 			c := shared(t).connect(t, wire.Session{V: v})
 			c.Write(wire.UnsubscribeBytes(v, 1, nil, name))
-			p, err := c.TryRead(wire.Timeout)
+			p, err := c.TryRead(testkit.Timeout)
 			switch {
 			case err != nil:
 			case p.Type == wire.TypeDisconnect && p.Code >= 0x80:

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestReceiveMaximumOfClient: the broker keeps within it, and goes on with
@@ -174,7 +175,7 @@ func TestReasonStringsFit(t *testing.T) {
 		c.closed(0x8c, 0x87)
 		// An accepted one, unless its CONNACK cannot be made small enough.
 		c = b.open(t, wire.Session{V: wire.V5, Props: limit})
-		p, err := c.TryRead(wire.Timeout)
+		p, err := c.TryRead(testkit.Timeout)
 		if err != nil || p.Code != 0 {
 			if err != nil && !errors.Is(err, wire.ErrClosed) {
 				t.Fatal(err)

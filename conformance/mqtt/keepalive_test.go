@@ -50,7 +50,7 @@ func TestKeepAlive(t *testing.T) {
 			start := time.Now()
 			c := b.connect(t, wire.Session{V: v, KeepAlive: 1})
 			go func() { // one byte at a time, never to the end; ends with the connection
-				m := wire.Publish{Topic: "t/" + c.ID, Payload: strings.Repeat("x", 1000)} // for longer than the test's wire.Timeout
+				m := wire.Publish{Topic: "t/" + c.ID, Payload: strings.Repeat("x", 1000)} // for longer than the test's timeout
 				for _, part := range m.Bytes(v) {
 					if _, err := c.Net.Write([]byte{part}); err != nil {
 						return

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -50,7 +50,7 @@ func startNode(settings map[string]string) (*broker, error) {
 		return nil, fmt.Errorf("start node: %w\n%s", err, log)
 	}
 	b := &broker{addr: n.Addr("mqtt:tcp external"), wsAddr: n.Addr("mqtt:ws external"), stop: func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), wire.Timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer cancel()
 		return n.Close(ctx)
 	}}

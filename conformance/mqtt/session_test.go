@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestSessionPresent goes through clean and resumed connections.
@@ -128,7 +129,7 @@ func TestSessionExpiry(t *testing.T) {
 		// for the same expiry and give it the same time again.
 		s.Resume = true
 		time.Sleep(after) // expiry is the subject of this test
-		for deadline := time.Now().Add(wire.Timeout); ; {
+		for deadline := time.Now().Add(testkit.Timeout); ; {
 			c := shared(t).connect(t, s)
 			present := c.Connack.Present
 			c.disconnect()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestSubackCodes asks for several filters at once.
@@ -98,7 +99,7 @@ func TestResubscribe(t *testing.T) {
 		came, latest0 := map[int]bool{}, -1
 		next, subacks, retained, last := 0, 0, 0, false
 		for next < n || !last {
-			p, err := c.TryRead(wire.Timeout)
+			p, err := c.TryRead(testkit.Timeout)
 			switch {
 			case err != nil:
 				t.Fatalf("after %d of %d messages, %d of %d SUBACKs and %d times the retained message: %v", len(came), n, subacks, replacements, retained, err)

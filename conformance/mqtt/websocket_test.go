@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // WebSocket opcodes (RFC 6455, section 5.2).
@@ -41,7 +42,7 @@ func (b *broker) dialWS(t *testing.T, v wire.Version, subprotocol string) (*conn
 	if b.wsAddr == "" {
 		t.Skip("the broker under test has no WebSocket listener (LACEWING_CONFORMANCE_WS_ADDR)")
 	}
-	nc, err := net.DialTimeout("tcp", b.wsAddr, wire.Timeout)
+	nc, err := net.DialTimeout("tcp", b.wsAddr, testkit.Timeout)
 	if err != nil {
 		t.Fatalf("dial %s: %v", b.wsAddr, err)
 	}
@@ -51,7 +52,7 @@ func (b *broker) dialWS(t *testing.T, v wire.Version, subprotocol string) (*conn
 	if subprotocol != "" {
 		request += "Sec-WebSocket-Protocol: " + subprotocol + "\r\n"
 	}
-	nc.SetDeadline(time.Now().Add(wire.Timeout))
+	nc.SetDeadline(time.Now().Add(testkit.Timeout))
 	if _, err := io.WriteString(nc, request+"\r\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +231,7 @@ func TestWebSocketTextFrame(t *testing.T) {
 		if err := ws.frame(wsText, true, wire.PingBytes()); err != nil {
 			t.Fatal(err)
 		}
-		if p, err := c.TryRead(wire.Timeout); err == nil && p.Type != wire.TypeDisconnect { // a close frame says why, too
+		if p, err := c.TryRead(testkit.Timeout); err == nil && p.Type != wire.TypeDisconnect { // a close frame says why, too
 			t.Fatalf("got %s, want the connection closed", p)
 		} else if err == nil {
 			c.closed()

@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // The console is below a path, behind a load balancer that starts each login on one node and finishes it on another.
@@ -28,7 +28,7 @@ func TestSingleSignOn(t *testing.T) {
 		}
 	}
 	browser, script := testkit.Program(t, "chromium"), testkit.Program(t, "node")
-	var nodes []*testnode.Broker
+	var nodes []*nodetest.Broker
 	var requests atomic.Int64
 	proxy := httptest.NewUnstartedServer(http.StripPrefix("/broker", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		n := nodes[requests.Add(1)%3]
@@ -45,10 +45,10 @@ func TestSingleSignOn(t *testing.T) {
 		"dashboard.oidc.client_id=lacewing", "dashboard.oidc.client_secret=a client secret",
 		"dashboard.oidc.groups.admin=mqtt-admins", "dashboard.oidc.groups.viewer=staff",
 	}
-	nodes = testnode.Cluster(t, settings, settings, settings)
+	nodes = nodetest.Cluster(t, settings, settings, settings)
 	proxy.Start()
 
-	ctx, cancel := context.WithTimeout(t.Context(), 5*testnode.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testkit.Timeout)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, script, "browser.mjs", browser, console, issuer).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

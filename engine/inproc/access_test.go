@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // table is a database of access rules that answers when it is told to.
@@ -62,7 +63,7 @@ func TestSlowRules(t *testing.T) {
 	for len(got) < 2 {
 		select {
 		case <-more:
-		case <-time.After(10 * time.Second):
+		case <-time.After(testkit.Timeout):
 			t.Fatalf("got %d packets, want 2", len(got))
 		}
 		for p := c.Next(); p != nil; p = c.Next() {
@@ -85,7 +86,7 @@ func TestSlowRules(t *testing.T) {
 	none := b.connect(packet.Connect{ClientID: "none", Username: "eve", HasUsername: true, CleanStart: true})
 	none.send(pub("t", "3", 0, 0))
 	db.answer <- nil // which is no nil for an interface
-	for late := time.Now().Add(10 * time.Second); other.Next() == nil; runtime.Gosched() {
+	for late := time.Now().Add(testkit.Timeout); other.Next() == nil; runtime.Gosched() {
 		if time.Now().After(late) {
 			t.Fatal("a client without rules does not get on")
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // broker is an engine with the listener of a gateway.
@@ -430,7 +431,7 @@ func TestTakeover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	if err := nc.SetDeadline(time.Now().Add(30 * time.Second)); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	read := func(kind packet.Type) byte { // the first byte behind the fixed header
@@ -557,7 +558,7 @@ func TestGoroutines(t *testing.T) {
 				if p == nil {
 					select {
 					case <-more:
-					case <-time.After(time.Minute):
+					case <-time.After(testkit.Timeout):
 						t.Errorf("pair %d stands still after %d messages", i, k)
 						return
 					}

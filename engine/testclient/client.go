@@ -153,8 +153,8 @@ func (c *Client) request(with func(id uint16) packet.Packet) func() (packet.Pack
 			return p, nil
 		case <-c.done:
 			return nil, errors.New("the connection has ended")
-		case <-time.After(Patience):
-			return nil, fmt.Errorf("no response within %v", Patience)
+		case <-time.After(Timeout):
+			return nil, fmt.Errorf("no response within %v", Timeout)
 		}
 	}
 }
@@ -209,13 +209,13 @@ func (c *Client) Begin(topic string, qos packet.QoS, retain bool, payload string
 // Messages returns the channel of received messages.
 func (c *Client) Messages() <-chan Message { return c.messages }
 
-// Message waits up to [Patience] for the next message.
+// Message waits up to [Timeout] for the next message.
 func (c *Client) Message() (Message, error) {
 	select {
 	case m := <-c.messages:
 		return m, nil
-	case <-time.After(Patience):
-		return Message{}, fmt.Errorf("no message within %v", Patience)
+	case <-time.After(Timeout):
+		return Message{}, fmt.Errorf("no message within %v", Timeout)
 	}
 }
 

@@ -32,7 +32,7 @@ func broker(t *testing.T) (*engine.Engine, string) {
 	must(err)
 	must(socket.Serve(l))
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), testclient.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer cancel()
 		if err := errors.Join(e.Close(ctx), d.Close(ctx)); err != nil {
 			t.Error(err)

@@ -15,8 +15,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Patience is the timeout for a response from the broker. It is generous, because only a failing test waits that
+// Timeout is the timeout for a response from the broker. It is generous, because only a failing test waits that
 // long.
+const Timeout = 2 * time.Minute
+
+// Patience was the timeout for a response from the broker.
+//
+// Deprecated: Use [Timeout].
 const Patience = 30 * time.Second
 
 // Conn is a packet-level MQTT connection. One goroutine may read while others send.
@@ -32,7 +37,7 @@ type Conn struct {
 // Open connects over TCP, sends hello and waits for the CONNACK. Version 0 in hello means 5.0. If the broker rejects
 // the client, the error wraps a [packet.ReasonCode].
 func Open(address string, hello packet.Connect) (*Conn, error) {
-	conn, err := net.DialTimeout("tcp", address, Patience)
+	conn, err := net.DialTimeout("tcp", address, Timeout)
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
@@ -59,7 +64,7 @@ func (c *Conn) open(hello *packet.Connect) error {
 	if err := c.Send(hello); err != nil {
 		return err
 	}
-	p, err := c.Next(Patience)
+	p, err := c.Next(Timeout)
 	if err != nil {
 		return fmt.Errorf("wait for CONNACK: %w", err)
 	}

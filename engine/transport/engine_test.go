@@ -46,7 +46,7 @@ func startBroker(t testing.TB, zone func(*engine.Zone), o transport.Options, lo 
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		last, cancel := context.WithTimeout(context.Background(), patience)
+		last, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer cancel()
 		if err := e.Close(last); err != nil {
 			t.Error("close engine:", err)
@@ -87,7 +87,7 @@ func (b *broker) connect(t testing.TB, id string, keepAlive uint16) *client {
 func connectOn(t testing.TB, nc net.Conn, id string, keepAlive uint16) *client {
 	t.Helper()
 	t.Cleanup(func() { _ = nc.Close() })
-	_ = nc.SetDeadline(time.Now().Add(3 * patience)) // what is below fails then
+	_ = nc.SetDeadline(time.Now().Add(testkit.Timeout)) // what is below fails then
 	c, err := testclient.Over(nc, hello(id, keepAlive))
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func publishPacket(topic string, qos packet.QoS, payload []byte) []byte {
 // next reads the next packet, which must be of type T.
 func next[T packet.Packet](t testing.TB, c *client) T {
 	t.Helper()
-	p, err := c.Next(3 * patience)
+	p, err := c.Next(testkit.Timeout)
 	if err != nil {
 		t.Fatal("read packet:", err)
 	}
@@ -193,7 +193,7 @@ func TestSilence(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer slow.Close()
-	_ = slow.SetDeadline(time.Now().Add(patience)) // reads fail then
+	_ = slow.SetDeadline(time.Now().Add(testkit.Timeout)) // reads fail then
 	started := time.Now()
 	go func() {
 		for _, by := range connectPacket(strings.Repeat("i", 1000), 0) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // greeter speaks first, as soon as it has a carrier, and ends the connection when all is said.
@@ -50,7 +51,7 @@ func TestGreeting(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			if err := c.SetDeadline(time.Now().Add(30 * time.Second)); err != nil {
+			if err := c.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 				t.Fatal(err)
 			}
 			if n, err := io.Copy(io.Discard, c); n != size {

@@ -141,7 +141,7 @@ func (p *limited) try() (net.Conn, bool) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	_ = c.SetDeadline(time.Now().Add(patience)) // what is below fails then
+	_ = c.SetDeadline(time.Now().Add(testkit.Timeout)) // what is below fails then
 	if _, err := c.Write([]byte("x")); err == nil {
 		if _, err = io.ReadFull(c, make([]byte, 1)); err == nil {
 			return c, true
@@ -215,7 +215,7 @@ func TestNoDescriptors(t *testing.T) {
 			}
 			defer waiting.Close()
 			if kind == "loops" {
-				_ = waiting.SetDeadline(time.Now().Add(patience)) // reads fail then
+				_ = waiting.SetDeadline(time.Now().Add(testkit.Timeout)) // reads fail then
 				refused(t, waiting)
 			}
 			before := p.request("cpu")

@@ -42,8 +42,6 @@ func serveMirror(t *testing.T, l *transport.Listener) <-chan engine.ConnInfo {
 	return infos
 }
 
-const patience = 30 * time.Second
-
 func dial(t *testing.T, l *transport.Listener) net.Conn {
 	t.Helper()
 	c, err := net.Dial(l.Addr().Network(), l.Addr().String())
@@ -51,7 +49,7 @@ func dial(t *testing.T, l *transport.Listener) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(patience)) // reads fail then, and the test with them
+	_ = c.SetDeadline(time.Now().Add(testkit.Timeout)) // reads fail then, and the test with them
 	return c
 }
 
@@ -136,7 +134,7 @@ func TestAccessRules(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = c.Close() })
-			_ = c.SetDeadline(time.Now().Add(patience)) // reads fail then
+			_ = c.SetDeadline(time.Now().Add(testkit.Timeout)) // reads fail then
 			return c
 		}
 		refused(t, from())

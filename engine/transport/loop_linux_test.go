@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // holder is told once to read on while it still holds, and gets more input in between.
@@ -75,7 +76,7 @@ func TestInputWhileHeld(t *testing.T) {
 			if got != want {
 				t.Fatalf("got %q, want %q", got, want)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(testkit.Timeout):
 			t.Fatalf("%s input does not come", want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // neverLate has all the time for an answer, so that only a client that leaves ends a question.
@@ -78,7 +79,7 @@ func TestLeavesWhileWaiting(t *testing.T) {
 			}
 			select {
 			case <-s.left:
-			case <-time.After(patience):
+			case <-time.After(testkit.Timeout):
 				t.Error("the client has left, and the authenticator did not hear of it")
 			}
 		})
@@ -152,7 +153,7 @@ func TestRightsWait(t *testing.T) {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(patience):
+			case <-time.After(testkit.Timeout):
 				t.Error("the client has left, and the source did not hear of it")
 			}
 		})

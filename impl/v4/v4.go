@@ -1,7 +1,7 @@
 // Package v4 serves REST API v4 (EMQX 4). The handlers only translate between the generated server and the management
 // services.
 //
-// Most of its tests are in conformance/emqx.
+// Most of its tests are in conformance/features.
 package v4
 
 import (

@@ -1,7 +1,7 @@
 // Package v5 serves REST API v5 (EMQX 5). The handlers only translate between the generated server and the management
 // services.
 //
-// Most of its tests are in conformance/emqx.
+// Most of its tests are in conformance/features.
 package v5
 
 import (

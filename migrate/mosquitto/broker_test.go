@@ -19,8 +19,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-const patience = time.Minute
-
 // broker is a real mosquitto: the installed one, or that of $MOSQUITTO.
 type broker struct {
 	t                *testing.T
@@ -61,7 +59,7 @@ func (b *broker) connect(id, user string) *client {
 	conn, err := net.Dial(b.network, b.address)
 	testkit.Must(b.t, err)
 	b.t.Cleanup(func() { conn.Close() })
-	testkit.Must(b.t, conn.SetDeadline(time.Now().Add(patience)))
+	testkit.Must(b.t, conn.SetDeadline(time.Now().Add(testkit.Timeout)))
 	c := &client{broker: b, conn: conn, in: bufio.NewReader(conn)}
 	ack := c.ask(&packet.Connect{Version: b.version, ClientID: id, KeepAlive: 600, SessionExpiry: packet.SessionNeverExpires,
 		HasUsername: user != "", Username: user, HasPassword: user != "", Password: []byte("secret")}).(*packet.Connack)

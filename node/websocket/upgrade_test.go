@@ -33,7 +33,7 @@ func dialTCP(t *testing.T, l *transport.Listener) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
-	_ = nc.SetDeadline(time.Now().Add(10 * time.Second)) // reads fail then, and the test with them
+	_ = nc.SetDeadline(time.Now().Add(testkit.Timeout)) // reads fail then, and the test with them
 	return nc
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
@@ -197,7 +198,7 @@ func TestFrames(t *testing.T) {
 					}
 					nc := wc.(*clientConn).NetConn()
 					defer nc.Close()
-					_ = nc.SetDeadline(time.Now().Add(10 * time.Second)) // reads below fail then
+					_ = nc.SetDeadline(time.Now().Add(testkit.Timeout)) // reads below fail then
 					for p := []byte(c.send); len(p) > 0; {
 						n := min(pieces, len(p))
 						if _, err := nc.Write(p[:n]); err != nil {

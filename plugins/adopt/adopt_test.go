@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// Real brokers are tried in conformance/connectors.
+// Real brokers are tried in conformance/features.
 
 // shelf stands for the session here.
 type fakeSession struct {

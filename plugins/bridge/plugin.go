@@ -1,7 +1,7 @@
 // Package bridge implements the plugin that forwards messages to and from other MQTT brokers. DESIGN.md explains how a
 // bridge avoids losing messages, and how a cluster runs each bridge on exactly one node.
 //
-// The tests that need a whole node, a cluster or mosquitto are in conformance/connectors.
+// The tests that need a whole node, a cluster or mosquitto are in conformance/features.
 package bridge
 
 import (

@@ -161,7 +161,7 @@ func (p *publisher) converse(ctx context.Context, c *testclient.Conn, total int)
 			}
 			continue
 		}
-		answer, err := c.Next(testclient.Patience)
+		answer, err := c.Next(testkit.Timeout)
 		if err != nil {
 			return err
 		}

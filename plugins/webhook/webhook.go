@@ -1,7 +1,7 @@
 // Package webhook is the plugin that posts broker events to an HTTP service. Hooks append events to a persistent queue
 // (events.go), and package httpsender posts them, so a slow receiver never delays a client.
 //
-// Most of its tests are in conformance/connectors.
+// Most of its tests are in conformance/features.
 package webhook
 
 import (

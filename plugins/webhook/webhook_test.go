@@ -8,7 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 )
 
-// What a receiver sees is tried in conformance/connectors.
+// What a receiver sees is tried in conformance/features.
 
 func TestBase62(t *testing.T) {
 	for payload, want := range map[string]string{"": "", "10": "MTA", "1": "MB", "abc": "YWJj", "\xf7\xef\xc0": "9A9B9CA"} {

@@ -13,8 +13,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
-// Patience is the timeout for every expected event. Only a failing test waits that long.
-const Patience = 30 * time.Second
+// Timeout is how long a client waits for the broker. It is shorter than the timeout of other tests, because faults leave
+// clients on connections that never answer, and because it bounds the recovery that the guarantees promise.
+const Timeout = 30 * time.Second
 
 // Place holds the broker's current address. The address is empty between a kill and the next start.
 type Place struct {
@@ -112,7 +113,7 @@ func (d *dialer) abort(address string) {
 }
 
 func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, session bool, err error) {
-	nc, err := net.DialTimeout("tcp", address, Patience)
+	nc, err := net.DialTimeout("tcp", address, Timeout)
 	if err != nil {
 		return nil, false, err
 	}
@@ -122,7 +123,7 @@ func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, sess
 	d.track(address, nc)
 	defer d.track("", nil)
 	l = &Conn{nc: nc, r: bufio.NewReader(nc), v: v}
-	_ = nc.SetReadDeadline(time.Now().Add(Patience)) // for the TLS handshake; the write reports a closed connection
+	_ = nc.SetReadDeadline(time.Now().Add(Timeout)) // for the TLS handshake; the write reports a closed connection
 	if err = l.Write(h.bytes(v)); err == nil {
 		var p *wire.Packet
 		if p, err = l.Want(wire.TypeConnack); err == nil && p.Code != 0 {
@@ -138,7 +139,7 @@ func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, sess
 func (l *Conn) Write(b []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.nc.SetWriteDeadline(time.Now().Add(Patience)); err != nil {
+	if err := l.nc.SetWriteDeadline(time.Now().Add(Timeout)); err != nil {
 		return err
 	}
 	_, err := l.nc.Write(b)
@@ -154,9 +155,9 @@ func (l *Conn) Read() (*wire.Packet, error) {
 	return wire.Decode(l.v, raw, head)
 }
 
-// Want reads the next packet, which must have this type and arrive within Patience.
+// Want reads the next packet, which must have this type and arrive within Timeout.
 func (l *Conn) Want(typ byte) (*wire.Packet, error) {
-	if err := l.nc.SetReadDeadline(time.Now().Add(Patience)); err != nil {
+	if err := l.nc.SetReadDeadline(time.Now().Add(Timeout)); err != nil {
 		return nil, err
 	}
 	p, err := l.Read()
@@ -229,7 +230,7 @@ func (l *Conn) Drop() error {
 }
 
 func (l *Conn) drained() error {
-	if err := l.nc.SetReadDeadline(time.Now().Add(Patience)); err != nil {
+	if err := l.nc.SetReadDeadline(time.Now().Add(Timeout)); err != nil {
 		return err
 	}
 	for {

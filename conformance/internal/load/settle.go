@@ -19,7 +19,7 @@ func (l *Ledger) Drain(publishers []*Publisher, running *sync.WaitGroup) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		l.Broken("publications are not acknowledged after the last fault")
 	}
 }

@@ -15,17 +15,17 @@ import (
 // Subscriber is a client with a persistent session that passes the messages it receives to an audience. It keeps its
 // QoS 2 state across connections.
 type Subscriber struct {
-	ID       string
-	Login    Login
-	Version  wire.Version
-	Window   uint16 // receive maximum
-	Batch    int    // number of acknowledgements that are sent together; 0 sends each immediately
-	Patience int    // number of packets after which it drops its connection; 0 means never
-	Work     func() // if not nil, is called for each message before it is acknowledged
-	Audience *Audience
-	Filters  []*Filter
-	Ledger   *Ledger
-	Place    *Place
+	ID        string
+	Login     Login
+	Version   wire.Version
+	Window    uint16 // receive maximum
+	Batch     int    // number of acknowledgements that are sent together; 0 sends each immediately
+	DropAfter int    // number of packets after which it drops its connection; 0 means never
+	Work      func() // if not nil, is called for each message before it is acknowledged
+	Audience  *Audience
+	Filters   []*Filter
+	Ledger    *Ledger
+	Place     *Place
 	// Roam, if set, is used instead of Place. It returns the next address to connect to, or "" if none is available
 	// yet. A roaming client leaves its old connection open, and the broker must close it.
 	Roam func() string
@@ -218,12 +218,12 @@ func (s *Subscriber) Resumed(t time.Time) bool {
 func (s *Subscriber) watch(ctx context.Context, l *Conn, at, now string) {
 	defer l.nc.Close()
 	defer context.AfterFunc(ctx, func() { l.nc.Close() })()
-	err := l.nc.SetReadDeadline(time.Now().Add(Patience))
+	err := l.nc.SetReadDeadline(time.Now().Add(Timeout))
 	for err == nil {
 		_, err = l.Read()
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
-		s.Ledger.Broken("G6: %s: connection to %s is still open %v after reconnecting to %s", s.ID, at, Patience, now)
+		s.Ledger.Broken("G6: %s: connection to %s is still open %v after reconnecting to %s", s.ID, at, Timeout, now)
 	}
 }
 
@@ -310,11 +310,11 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 				first = p
 			}
 		}
-		if s.Roam != nil && (errors.Is(err, os.ErrDeadlineExceeded) || err == nil && s.Patience > 0 && n == s.Patience) {
+		if s.Roam != nil && (errors.Is(err, os.ErrDeadlineExceeded) || err == nil && s.DropAfter > 0 && n == s.DropAfter) {
 			stays = true
 			break
 		}
-		if err != nil || s.Patience > 0 && n == s.Patience || s.take(l, p) != nil {
+		if err != nil || s.DropAfter > 0 && n == s.DropAfter || s.take(l, p) != nil {
 			break
 		}
 	}
@@ -414,7 +414,7 @@ func Observe(l *Ledger, address string, login Login, prefix string, gone map[str
 	if err := c.Subscribe(prefix+"#", 0); err != nil {
 		return err
 	}
-	if err := c.nc.SetReadDeadline(time.Now().Add(Patience)); err != nil {
+	if err := c.nc.SetReadDeadline(time.Now().Add(Timeout)); err != nil {
 		return err
 	}
 	for len(marks) > 0 {

@@ -10,10 +10,9 @@ import (
 	"slices"
 	"testing"
 	"time"
-)
 
-// Timeout is how long a client waits for something that must come. No passing test waits for it.
-const Timeout = 30 * time.Second
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
 
 // Client is one connection of a test client. It sends exactly what it is told. It decodes each packet strictly, and fails
 // the test if a packet breaks a rule that binds a server in every situation.
@@ -44,7 +43,7 @@ type Client struct {
 // Dial opens a TCP connection and sends nothing.
 func Dial(t testing.TB, address string, v Version) *Client {
 	t.Helper()
-	nc, err := net.DialTimeout("tcp", address, Timeout)
+	nc, err := net.DialTimeout("tcp", address, testkit.Timeout)
 	if err != nil {
 		t.Fatalf("dial %s: %v", address, err)
 	}
@@ -73,18 +72,18 @@ func (c *Client) Start(s Session) {
 // Write sends bytes as they are. If the broker has closed the connection, the next read says so.
 func (c *Client) Write(b []byte) {
 	c.T.Helper()
-	c.Net.SetWriteDeadline(time.Now().Add(Timeout))
+	c.Net.SetWriteDeadline(time.Now().Add(testkit.Timeout))
 	n, err := c.Net.Write(b)
 	c.Sent += int64(n)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.T.Fatalf("client %s: the broker read nothing for %v", c.ID, Timeout)
+		c.T.Fatalf("client %s: the broker read nothing for %v", c.ID, testkit.Timeout)
 	}
 }
 
 // Read returns the next packet.
 func (c *Client) Read() *Packet {
 	c.T.Helper()
-	p, err := c.TryRead(Timeout)
+	p, err := c.TryRead(testkit.Timeout)
 	if err != nil {
 		c.T.Fatalf("client %s: read: %v", c.ID, err)
 	}
@@ -188,7 +187,7 @@ func (c *Client) Expect(typ byte) *Packet {
 	}
 	kept := c.pending
 	for c.pending = nil; ; {
-		p, err := c.TryRead(Timeout)
+		p, err := c.TryRead(testkit.Timeout)
 		switch {
 		case err != nil:
 			c.T.Fatalf("client %s waits for %s: %v (came before: %v)", c.ID, TypeNames[typ], err, kept)
@@ -221,7 +220,7 @@ func (c *Client) Drop() {
 // AwaitClose discards all input until the broker closes the connection.
 func (c *Client) AwaitClose() {
 	c.T.Helper()
-	c.Net.SetReadDeadline(time.Now().Add(Timeout))
+	c.Net.SetReadDeadline(time.Now().Add(testkit.Timeout))
 	n, err := io.Copy(io.Discard, c.Reader)
 	c.Received += n
 	if errors.Is(err, os.ErrDeadlineExceeded) {

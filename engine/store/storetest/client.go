@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // Medium is the storage that the successive stores of one test share.
@@ -52,19 +53,16 @@ type T interface {
 	Fatalf(format string, args ...any)
 }
 
-// deadline is the timeout of every wait.
-const deadline = 2 * time.Minute
-
 // Await waits until done returns true, and calls it again after every Progress.
 func (c *Client) Await(t T, what string, done func() bool) {
 	t.Helper()
-	timer := time.NewTimer(deadline)
+	timer := time.NewTimer(testkit.Timeout)
 	defer timer.Stop()
 	for !done() {
 		select {
 		case <-c.Moved:
 		case <-timer.C:
-			t.Fatalf("%s: not within %v", what, deadline)
+			t.Fatalf("%s: not within %v", what, testkit.Timeout)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func slowReader(t *testing.T, w *fixture) {
 	got, buf := make([]byte, 0, total), make([]byte, 100_000)
 	for len(got) < total {
 		// Renew the deadline: the transfer is large, and the machine may be busy.
-		if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
+		if err := c.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 			t.Fatal(err)
 		}
 		n, err := c.Read(buf)
@@ -353,7 +353,7 @@ func refusedByCore(t *testing.T, w *fixture) {
 		if err != nil {
 			continue // rejected during the handshake
 		}
-		_ = c.SetDeadline(time.Now().Add(timeout)) // bounds the read below
+		_ = c.SetDeadline(time.Now().Add(testkit.Timeout)) // bounds the read below
 		if n, err := c.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 			t.Errorf("read %d bytes, %v; want the connection closed", n, err)
 		}
@@ -426,7 +426,7 @@ func thousand(t *testing.T, w *fixture) {
 	for i := range n {
 		select {
 		case next <- i:
-		case <-time.After(timeout):
+		case <-time.After(testkit.Timeout):
 			t.Fatal("dialing takes too long")
 		}
 	}
@@ -437,7 +437,7 @@ func thousand(t *testing.T, w *fixture) {
 			if c == nil {
 				t.FailNow()
 			}
-			_ = c.SetDeadline(time.Now().Add(timeout)) // bounds the read below
+			_ = c.SetDeadline(time.Now().Add(testkit.Timeout)) // bounds the read below
 			if _, err := c.Write([]byte{byte(i), byte(round)}); err != nil {
 				t.Fatal(err)
 			}

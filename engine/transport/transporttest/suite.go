@@ -28,9 +28,6 @@ type Carrier struct {
 	Close func()
 }
 
-// timeout limits every wait in the suite.
-const timeout = 20 * time.Second
-
 // CaseReset names the case that needs [Carrier.Reset].
 const CaseReset = "reset by the peer"
 
@@ -122,7 +119,7 @@ func (w *fixture) dial() net.Conn {
 	if err != nil {
 		w.Fatal("dial:", err)
 	}
-	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		w.Fatal("set deadline:", err)
 	}
 	return c
@@ -155,9 +152,9 @@ func (s *signal) wait(t *testing.T, what string) {
 	t.Helper()
 	select {
 	case <-s.c:
-	case <-time.After(timeout):
+	case <-time.After(testkit.Timeout):
 		buf := make([]byte, 64<<10)
-		t.Fatalf("timed out after %v waiting until: %s\n%s", timeout, what, buf[:runtime.Stack(buf, true)])
+		t.Fatalf("timed out after %v waiting until: %s\n%s", testkit.Timeout, what, buf[:runtime.Stack(buf, true)])
 	}
 }
 

@@ -1,6 +1,6 @@
 // Package access manages which MQTT clients may connect and what they may do: access rules (ACL), bans and device users.
 //
-// Most of its tests need a whole node, and are in node and conformance/emqx.
+// Most of its tests need a whole node, and are in node and conformance/features.
 package access
 
 import (

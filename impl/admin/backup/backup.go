@@ -1,7 +1,7 @@
 // Package backup makes and restores full backups of a running node or cluster. The node that receives the request
 // coordinates the others; DESIGN.md describes the procedure.
 //
-// Most of its tests need a whole node, and are in conformance/backup.
+// Most of its tests need a whole node, and are in conformance/features.
 package backup
 
 import (

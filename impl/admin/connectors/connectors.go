@@ -1,7 +1,7 @@
 // Package connectors manages what carries messages to and from other systems: bridges, web hooks, rules and sinks, and
 // their dead letters.
 //
-// Most of its tests need a whole node, and are in conformance/connectors and conformance/rules.
+// Most of its tests need a whole node, and are in conformance/features.
 package connectors
 
 import (

@@ -1,7 +1,7 @@
 // Package streams manages the streams of recorded messages, and queries them. The engine stores the messages. This package
 // tells it which streams exist, from the node's configuration and the replicated metadata.
 //
-// Most of its tests need a whole node, and are in conformance/streams.
+// Most of its tests need a whole node, and are in conformance/features.
 package streams
 
 import (

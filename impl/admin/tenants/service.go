@@ -1,7 +1,7 @@
 // Package tenants manages the tenants of a cluster. The engine separates their clients. This package stores their definitions,
 // passes them to the engine, adds up their usage, and deletes them.
 //
-// Its tests need whole nodes, and are in conformance/tenants.
+// Its tests need whole nodes, and are in conformance/features.
 package tenants
 
 import (

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestMemoryLimit reads control groups of both versions, each within its parent.
@@ -82,7 +84,7 @@ func TestProcessorLoad(t *testing.T) {
 		t.Fatal("the load of the processors is unknown here")
 	}
 	processor()
-	for deadline := time.Now().Add(20 * time.Second); ; {
+	for deadline := time.Now().Add(testkit.Timeout); ; {
 		for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); {
 		}
 		if share, ok := processor(); ok && share > 0 {

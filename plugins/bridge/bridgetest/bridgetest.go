@@ -11,9 +11,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// timeout is how long a Remote waits for the bridge. Only a failing test waits that long.
-const timeout = 30 * time.Second
-
 // Settings returns the settings of a bridge "far" that reconnects quickly. keys are given without "bridge.far.".
 func Settings(address string, keys ...string) (settings []string) {
 	for _, k := range append([]string{"address=" + address, "reconnect_interval=50ms", "keepalive=0", "retry_interval=0"}, keys...) {
@@ -50,13 +47,13 @@ func Over(t testing.TB, c *testclient.Conn) *Remote { return &Remote{Conn: c, t:
 // Accept answers the next CONNECT.
 func (r *Remote) Accept(v packet.Version, ack packet.Connack) *packet.Connect {
 	r.t.Helper()
-	testkit.Must(r.t, r.socket.SetDeadline(time.Now().Add(timeout)))
+	testkit.Must(r.t, r.socket.SetDeadline(time.Now().Add(testkit.Timeout)))
 	for {
 		c, err := r.socket.Accept()
 		testkit.Must(r.t, err)
 		r.t.Cleanup(func() { c.Close() })
 		r.Conn = testclient.New(c, v)
-		if hello, err := r.Next(timeout); err == nil { // else the bridge has given that one up
+		if hello, err := r.Next(testkit.Timeout); err == nil { // else the bridge has given that one up
 			r.MustSend(&ack)
 			return hello.(*packet.Connect)
 		}
@@ -102,7 +99,7 @@ func (r *Remote) Want(payload string) *packet.Publish {
 // Next returns the next packet, which must be of type T.
 func Next[T packet.Packet](r *Remote) T {
 	r.t.Helper()
-	got, err := r.Next(timeout)
+	got, err := r.Next(testkit.Timeout)
 	wanted, ok := got.(T)
 	if !ok {
 		r.t.Fatalf("got %T %+v, %v; want %T", got, got, err, wanted)

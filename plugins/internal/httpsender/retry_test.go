@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The sender is tested against receivers in conformance/connectors.
+// The sender is tested against receivers in conformance/features.
 
 func TestRetryAfter(t *testing.T) {
 	for text, want := range map[string]time.Duration{"": 0, "7": 7 * time.Second, "-1": 0, "99999999999999": 0} {

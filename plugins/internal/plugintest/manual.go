@@ -127,7 +127,7 @@ func (b *Broker) Listen() string {
 		b.t.Fatal(err)
 	}
 	b.t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer cancel()
 		if err := driver.Close(ctx); err != nil {
 			b.t.Errorf("close the port: %v", err)

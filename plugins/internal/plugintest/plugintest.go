@@ -27,10 +27,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// waitTimeout is how long a client waits for a packet, such as the result of a login that needs an external server.
-// Only a failing test waits that long.
-const waitTimeout = 30 * time.Second
-
 // Node is the name of the node.
 const Node = "emqx@127.0.0.1"
 
@@ -68,7 +64,7 @@ func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
 	}, d)
 	testkit.Must(t, b.Plugins.Start(t.Context()))
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer cancel()
 		if err := b.Engine.Close(ctx); err != nil {
 			t.Errorf("close the engine: %v", err)
@@ -175,7 +171,7 @@ type Client struct {
 
 func (c *Client) send(p packet.Packet) {
 	c.t.Helper()
-	deadline := time.After(waitTimeout)
+	deadline := time.After(testkit.Timeout)
 	for {
 		err := c.Send(p)
 		if err == nil {
@@ -188,7 +184,7 @@ func (c *Client) send(p packet.Packet) {
 		case <-c.more:
 		case <-time.After(time.Millisecond): // another goroutine may have consumed the signal
 		case <-deadline:
-			c.t.Fatalf("%v for %v", err, waitTimeout)
+			c.t.Fatalf("%v for %v", err, testkit.Timeout)
 		}
 	}
 }
@@ -196,7 +192,7 @@ func (c *Client) send(p packet.Packet) {
 // next returns the next packet, which must be of type T. It buffers messages that arrive first.
 func next[T packet.Packet](c *Client) T {
 	c.t.Helper()
-	deadline := time.After(waitTimeout)
+	deadline := time.After(testkit.Timeout)
 	for {
 		if p := c.Next(); p != nil {
 			if got, ok := p.(T); ok {
@@ -215,7 +211,7 @@ func next[T packet.Packet](c *Client) T {
 		select {
 		case <-c.more:
 		case <-deadline:
-			c.t.Fatalf("no answer within %v, want %T", waitTimeout, *new(T))
+			c.t.Fatalf("no answer within %v, want %T", testkit.Timeout, *new(T))
 		}
 	}
 }

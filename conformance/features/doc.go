@@ -1,0 +1,13 @@
+// Package features tests features that need a whole node or a cluster, through MQTT, the APIs and lacewing ctl. The nodes run
+// in the test's process. The subjects share one package because each test binary that contains a node takes seconds to link.
+//
+// A file's name begins with its subject:
+//
+//   - adopt: the adoption of sessions from another broker
+//   - backup: full backups and their restore; LACEWING_BACKUP_ROUNDS sets how often the integration test backs up a cluster under load
+//   - bridge, webhook, connectors: bridges, web hooks, and the queues and dead letters that they share with sinks
+//   - emqx: what programs written for EMQX 4 and 5 need
+//   - rules: the management of rules and sinks
+//   - streams: streams on standalone nodes and on clusters
+//   - tenants: the separation of tenants, and their management
+package features

@@ -1,0 +1,149 @@
+package features
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
+)
+
+func TestStreamsInACluster(t *testing.T) {
+	t.Parallel()
+	settings := []string{"stream.file.filters=f/#", "cluster.replication.restart_grace=0", "cluster.handover_timeout=0"}
+	nodes, server := nodetest.Cluster(t, settings, settings, settings), newBodyCounter(t)
+	await(t, nodes[0], "state recording", "streams", "show", "file")
+	run(t, nodes[1], "created stream plant", "streams", "add", "plant", "s/#")
+	run(t, nodes[2], "may not fit into the", "streams", "set", "plant", "--max-size", "1TB")
+	for _, n := range nodes {
+		nodetest.Connect(t, n.Address(), "p").Say("s/1", 2, n.Name()[:2])
+		await(t, nodes[0], n.Name()[:2], "streams", "read", "s/#")
+	}
+
+	// Of overlapping streams that are created at once, only one exists.
+	var created atomic.Int32
+	var calls sync.WaitGroup
+	for _, n := range nodes {
+		calls.Go(func() {
+			if check(t, n, "created stream", "streams", "add", n.Name()[:2], "race/#") == nil {
+				created.Add(1)
+			}
+		})
+	}
+	calls.Wait()
+	existing := 0
+	for _, n := range nodes {
+		existing += len(n.Engine().Streams().Local())
+	}
+	if created.Load() != 1 || existing != 3 {
+		t.Errorf("%d of the overlapping streams were created, and the nodes have %d streams in total", created.Load(), existing)
+	}
+
+	a, err := apiclient.Fetch[api.Stream](nodes[0].API.Lacewing.GetStream(t.Context(), "plant"))
+	testkit.Must(t, err)
+	i := slices.IndexFunc(nodes, func(n *nodetest.Broker) bool { return n.Name() == *a.Value.Node })
+	home, other, third := nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]
+	out, _ := follow(t, other, "s/#")
+	awaitPayloads(t, out, "n1 n2 n3")
+	run(t, other, "created sink", "sinks", "add", "web", "http", "url="+server.url, "queue.max_len=2")
+	run(t, other, "web", "sinks", "stop", "web")
+	run(t, other, "created rule", "rules", "add", "r", `SELECT payload FROM "s/1"`, "--sink", "web")
+	run(t, third, "started", "rules", "backfill", "r", "--since", "1h", "--until", "now")
+	await(t, other, "rows 2 paused", "rules", "backfill", "r")
+
+	// The reader and the backfill continue without the stream's home.
+	testkit.Eventually(t, "the home is replicated", func() bool {
+		row, _ := other.Store().View().Home(other.Store().View().HomeOf(home.Store().NodeID()))
+		return len(row.Voters()) == 3
+	})
+	home.Stop()
+	nodetest.Connect(t, third.Address(), "p").Say("s/2", 2, "after")
+	awaitPayloads(t, out, "n1 n2 n3 after")
+	await(t, other, "web", "sinks", "start", "web")
+	run(t, third, "matched 3 failed 0 rows 3", "rules", "backfill", "r", "--wait")
+	server.await(t, 3)
+
+	await(t, third, "deleted stream plant", "streams", "delete", "plant")
+	run(t, other, "stream plant does not exist", "streams", "show", "plant")
+}
+
+func TestGracefulShutdownLeavesNoHole(t *testing.T) {
+	t.Parallel()
+	settings := []string{"stream.s.filters=s/#", "cluster.replication.copies=1"}
+	nodes := nodetest.Cluster(t, settings, settings, settings)
+	await(t, nodes[0], "state recording", "streams", "show", "s")
+	isHome := func(n *nodetest.Broker) bool { return len(n.Engine().Streams().Local()) > 0 }
+	i := slices.IndexFunc(nodes, isHome)
+	home, other := nodes[i], nodes[(i+1)%3]
+	run(t, other, "created stream", "streams", "add", "second", "t/#")
+	run(t, other, "created stream", "streams", "add", "third", "u/#")
+	if !isHome(other) || !isHome(nodes[(i+2)%3]) {
+		t.Error("three streams were not spread over three nodes")
+	}
+
+	p := nodetest.Connect(t, other.Address(), "p", "s/#")
+	var sent []string
+	send := func() {
+		sent = append(sent, strconv.Itoa(len(sent)))
+		p.Say("s/1", 0, sent[len(sent)-1])
+		p.Want("s/1", 0, sent[len(sent)-1])
+	}
+	out, _ := follow(t, other, "s/#")
+	send()
+	awaitPayloads(t, out, "0")
+	var stopped atomic.Bool
+	go func() {
+		defer stopped.Store(true)
+		home.Stop()
+	}()
+	for !stopped.Load() {
+		send()
+	}
+	send()
+	awaitPayloads(t, out, strings.Join(sent, " "))
+	run(t, other, "gaps 0", "streams", "show", "s")
+}
+
+func TestJoinWithStreams(t *testing.T) {
+	t.Parallel()
+	start := func(name string) *nodetest.Broker {
+		b := nodetest.Start(t, "node.name="+name+"@127.0.0.1", "node.cookie=a cookie of this test", "cluster.listen="+testkit.Address(t),
+			"cluster.replication.copies=1", "stream.s.filters=s/#")
+		nodetest.Connect(t, b.Address(), name).Say("s/1", 1, name)
+		return b
+	}
+	old, joining := start("old"), start("new")
+	join := []string{"cluster", "join", "old@" + old.Settings["cluster.listen"]}
+	run(t, joining, "stream s of this node has messages", join...)
+	read(t, joining, "new", "s/#")
+	run(t, joining, "removed 1 message", "streams", "purge", "s")
+	run(t, joining, "joined the cluster", join...)
+	await(t, joining, "node old@127.0.0.1", "streams", "show", "s")
+	reader := nodetest.Connect(t, joining.Address(), "reader")
+	testkit.Retry(t, func() error { return reader.Subscribe("$replay/all/s/#", 1) })
+	reader.Want("s/1", 1, "old")
+	if local := joining.Engine().Streams().Local(); len(local) > 0 {
+		t.Errorf("the node that joined has its own stream: %+v", local)
+	}
+}
+
+// A full node's operator may be working on any other node.
+func TestSessionIsDeletedThroughAnotherNode(t *testing.T) {
+	nodes := nodetest.Cluster(t, nil, nil)
+	nodetest.Dial(t, nodes[0].Address(), packet.Connect{ClientID: "forgotten", SessionExpiry: 3600}).Leave()
+	await(t, nodes[1], "deleted the session of client forgotten", "sessions", "delete", "forgotten")
+	if _, exists := nodes[0].Engine().Session("forgotten"); exists {
+		t.Error("the session still exists")
+	}
+	await(t, nodes[1], "no session for client forgotten on any node", "sessions", "delete", "forgotten")
+	nodetest.Dial(t, nodes[0].Address(), packet.Connect{ClientID: "stranded", SessionExpiry: 3600}).Leave()
+	nodes[0].Stop()
+	run(t, nodes[1], "no response from n1@127.0.0.1", "sessions", "delete", "stranded")
+}

@@ -13,17 +13,23 @@ unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,
 .PHONY: test test-all integration test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
 .PHONY: lint-openapi api-compat api-baseline vuln fuzz conformance soak dist licences gen gen-check sdk
 
-# Tests spend much of their time waiting, so more of them run at once than there are CPUs. Results are not cached,
-# because Go does not see the sources of the programs that tests build. Vet belongs to lint. The linker flag makes
-# bcrypt cheap in the test binaries.
-TEST = go test -vet=off -shuffle=on -count=1 -p 4 -parallel 4 -timeout 30m -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
+# Tests spend much of their time waiting, so more of them run at once than there are CPUs. Vet belongs to lint. The linker
+# flag makes bcrypt cheap in the test binaries.
+TEST = go test -vet=off $(if $(FRESH),-count=1 -shuffle=on) -p 4 -parallel 4 -timeout 30m \
+	-ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
+
+# FRESH=1 runs all tests in a random order, without cached results. It is the default in CI, and when a variable is set that
+# tests may read at their start, which Go's cache would not notice. The cache also knows nothing of other programs.
+FRESH ?= $(CI)$(strip $(foreach name,$(filter LACEWING_% RAPID_%,$(.VARIABLES)),$(filter environment command,$(origin $(name)))))
+integration race race-all: FRESH = 1
 
 # Property tests try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
 test integration race race-all: export RAPID_SEED ?= 1
 
 # test runs the core tests, which need only Go. The slow packages are named first so that they start first.
+# TEST_BROKER_ID is explained in internal/testkit/build.go.
 test: test-binary
-	$(TEST) ./node ./engine ./cluster ./conformance/... ./raftstore ./engine/... ./...
+	TEST_BROKER_ID=$$(go tool buildid bin/test/lacewing) $(TEST) ./node ./engine ./cluster ./conformance/... ./raftstore ./engine/... ./...
 
 # test-all installs the programs that the integration tests need, and runs all tests.
 test-all: setup
@@ -56,7 +62,7 @@ race race-all repeat: export GORACE = atexit_sleep_ms=0
 race:
 	$(TEST) $(RACE) -short -skip '$(UNRACED)' $(RACED)
 race-all: setup
-	$(TEST) $(RACE) -short -tags integration ./cluster ./node/... ./conformance/connectors ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
+	$(TEST) $(RACE) -short -tags integration ./cluster ./node/... ./conformance/features ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
 race-compile:
 	go build $(RACE) $(RACED)
 

@@ -1,12 +1,14 @@
 package testkit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -44,10 +46,7 @@ func GoBuild(target Target, path string) error {
 		args, env = append(args, "-trimpath"), append(env, "CGO_ENABLED=0")
 	}
 	cmd := exec.Command("go", slices.Concat(args, target.Flags, []string{target.Package})...)
-	cmd.Dir, cmd.Env = Root(), env
-	if target.Dir != "" {
-		cmd.Dir = target.Dir
-	}
+	cmd.Dir, cmd.Env = cmp.Or(target.Dir, Root()), env
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go build %s: %w\n%s", target.Package, err, out)
 	}
@@ -59,6 +58,8 @@ var builds sync.Map
 
 // Build returns the path of an up-to-date program in bin/test. The tests of all packages share it: the first to ask
 // links it, and for the others the go command only finds that nothing has changed.
+//
+// A cached result of the calling test is discarded when a source file of the program changes.
 func Build(t testing.TB, target Target) string {
 	t.Helper()
 	once, _ := builds.LoadOrStore(target.Name, sync.OnceValues(func() (string, error) { return buildShared(target) }))
@@ -68,6 +69,9 @@ func Build(t testing.TB, target Target) string {
 }
 
 func buildShared(target Target) (path string, err error) {
+	if err := dependOnSources(target); err != nil {
+		return "", err
+	}
 	path = filepath.Join(Root(), "bin", "test", target.Name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return "", err
@@ -81,6 +85,41 @@ func buildShared(target Target) (path string, err error) {
 		return "", fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
 	return path, GoBuild(target, path)
+}
+
+// listSources is a template for go list that prints go.mod and the files of each package in the target's module.
+const listSources = `{{if and .Module .Module.Main}}{{$dir := .Dir}}{{.Module.GoMod}}
+{{range .GoFiles}}{{$dir}}/{{.}}
+{{end}}{{range .SFiles}}{{$dir}}/{{.}}
+{{end}}{{range .EmbedFiles}}{{$dir}}/{{.}}
+{{end}}{{end}}`
+
+// dependOnSources makes the sources of a program inputs of the running test. Go's test cache records the files and environment
+// variables that the test process looks at, but not those of a child process such as the compiler. The program itself is of no
+// use for this: it is out of date when go test consults the cache, and each go build changes its modification time.
+func dependOnSources(target Target) error {
+	// The cache takes the modification times when the test ends, so it would miss an edit during the run. "make test" sets
+	// this variable to the broker's build ID before the run.
+	os.Getenv("TEST_BROKER_ID")
+
+	cmd := exec.Command("go", "list", "-deps", "-f", listSources, target.Package)
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr = cmp.Or(target.Dir, Root()), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return fmt.Errorf("go list %s: %w\n%s", target.Package, err, &stderr)
+	}
+	paths := map[string]bool{}
+	for line := range strings.Lines(string(out)) {
+		file := strings.TrimSuffix(line, "\n")
+		paths[file], paths[filepath.Dir(file)] = true, true // a new file changes its directory
+	}
+	for path := range paths {
+		if _, err := os.Stat(path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Lacewing returns the path of the broker, built from this tree.

@@ -1,6 +1,7 @@
 package object
 
 import (
+	_ "embed"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -13,7 +14,8 @@ import (
 	"unicode/utf16"
 )
 
-var sampleXML = string(must(os.ReadFile("testdata/30000.xml")))
+//go:embed testdata/30000.xml
+var sampleXML string
 
 func edited(oldNew ...string) string { return strings.NewReplacer(oldNew...).Replace(sampleXML) }
 

@@ -162,6 +162,16 @@ soak-kubernetes:
 	PATH=$$PATH:$(KUBERNETES_DIR)/bin:/usr/sbin go test -tags integration -vet=off -v -count=1 -timeout 1h -exec 'unshare --net' ./conformance/kubernetes \
 		-programs $(KUBERNETES_DIR)/bin $(SOAK_FLAGS)
 
+# soak-systemd boots Debian in QEMU, and takes the package through an installation, reloads, upgrades, a reboot and a power
+# loss. It needs root, qemu-system-x86 and debootstrap. SOAK_FLAGS are passed to the test.
+DEBIAN_DIR ?= $(CURDIR)/bin/debian
+.PHONY: soak-systemd
+soak-systemd:
+	test -f $(DEBIAN_DIR)/vmlinuz || conformance/systemd/machine.sh $(DEBIAN_DIR)
+	OUT=bin/soak-dist TARGETS=linux/amd64 tools/dist.sh
+	go test -tags integration -vet=off -v -count=1 -timeout 1h ./conformance/systemd -machine $(DEBIAN_DIR) \
+		-package $(CURDIR)/bin/soak-dist/*.deb $(SOAK_FLAGS)
+
 # dist builds the release packages into dist/.
 dist:
 	tools/dist.sh

@@ -50,6 +50,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	err := root.Execute()
+	prefix := "lacewing: "
+	if logbuf.IsJournal(stderr) {
+		prefix = "<3>" + prefix // the priority of an error
+	}
 	if buffered, ok := root.ErrOrStderr().(*logbuf.Writer); ok { // see detachOutput
 		stderr = buffered
 		defer buffered.Flush()
@@ -59,7 +63,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	for line := range strings.Lines(err.Error()) {
 		if line = strings.TrimSpace(line); line != "" {
-			fmt.Fprintln(stderr, "lacewing: "+line)
+			fmt.Fprintln(stderr, prefix+line)
 		}
 	}
 	if _, ok := errors.AsType[usageError](err); ok {

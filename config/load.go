@@ -142,7 +142,7 @@ func (l *loader) put(origin Origin, source, name, text string) {
 	}
 	if strings.TrimSpace(text) == "" && tg.key.Type.mayBeEmpty() {
 		// "key =" clears a value that a lower layer set.
-		l.set[tg.name] = entry{key: tg.key, value: value{shown: emptyShown(tg.key.Type)}, origin: origin, source: source}
+		l.record(tg.name, entry{key: tg.key, value: value{shown: emptyShown(tg.key.Type)}, origin: origin, source: source})
 		return
 	}
 	if l.release != Own {
@@ -160,7 +160,22 @@ func (l *loader) put(origin Origin, source, name, text string) {
 	if stray := describeStrayText(tg.key, text); stray != "" {
 		l.notices = append(l.notices, source+": "+name+": "+stray)
 	}
-	l.set[tg.name] = entry{key: tg.key, value: v, origin: origin, source: source}
+	l.record(tg.name, entry{key: tg.key, value: v, origin: origin, source: source})
+}
+
+// record stores a value. It adds a notice if a flag or a variable replaces a different value from a lower layer. EMQ's
+// files are exempt, because they set every key and EMQ's images edit them with variables. The node itself reports
+// runtime changes that override the file.
+func (l *loader) record(name string, e entry) {
+	old, isSet := l.set[name]
+	if isSet && !l.hot && l.emqRelease == Own && old.origin < e.origin && old.value.text() != e.value.text() {
+		by := "the variable " + e.source
+		if e.origin == OriginFlag {
+			by = "a command-line flag"
+		}
+		l.notices = append(l.notices, old.source+": "+name+" has no effect here, because "+by+" overrides it")
+	}
+	l.set[name] = e
 }
 
 // displayedUnit returns the unit in which an API displays this duration as a plain number, or 0 if the value does

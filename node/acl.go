@@ -147,9 +147,10 @@ func (a *accessRules) ForAnyLogin() engine.Authorizer { return a.chain().ForAnyL
 // or has lost all of its rules is an error and changes nothing. So is a reload while the cluster's rules are in use.
 func (n *Node) ReloadACL(ctx context.Context) error {
 	if set := n.acl.cluster.Load(); set != nil {
+		n.reportReload("acl", nil)
 		return fmt.Errorf("%w: version %d of the cluster's access rules is in use; to change them, run: lacewing ctl acl import FILE", errNoACLFile, set.version)
 	}
-	if err := n.acl.reload(n.Config().Path(access.FileKey)); err != nil {
+	if err := n.reportReload("acl", n.acl.reload(n.Config().Path(access.FileKey))); err != nil {
 		return err
 	}
 	n.logACL()

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -36,6 +38,7 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	}
 	defer os.RemoveAll(dir) // it has nothing of value
 	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, faulty: map[string]bool{}}
+	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
 	c.certs = certs.Source{Dir: c.node.data.file("certs"), Host: c.node.hostname(), Log: c.node.log, Always: c.node.log}
 	c.node.listeners = listen.New(listen.Options{Config: c.node.Config, Log: c.node.log, Serving: func() error { return errStarting }})
@@ -67,10 +70,11 @@ func newWarningLogger(w io.Writer) *slog.Logger {
 
 // checker is the state of [Check].
 type checker struct {
-	node   *Node // has only the parts that validation needs, and is never started
-	cfg    *config.Config
-	certs  certs.Source
-	faulty map[string]bool // the plugins that have an invalid value, which cfg lacks
+	node    *Node // has only the parts that validation needs, and is never started
+	cfg     *config.Config
+	certs   certs.Source
+	faulty  map[string]bool // the plugins that have an invalid value, which cfg lacks
+	service *host.Service   // the packaged service if it reads this configuration, or nil
 
 	errs      []error
 	addresses []boundAddress
@@ -102,6 +106,7 @@ func (c *checker) run(ctx context.Context) (err error) {
 	c.add(checkDefaultPassword(cfg))
 	c.add(streams.CheckConfig(cfg))
 	c.checkDataDir()
+	c.checkServiceFiles("")
 	c.checkCluster()
 	c.add(n.loadACME(quiet))
 	if s := autotls.ReadSettings(cfg); len(s.Domains) > 0 && s.Listener != "" {
@@ -140,6 +145,28 @@ func (c *checker) checkDataDir() {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.add(d.unusable(err))
+	}
+}
+
+// checkServiceFiles reports the files that the packaged service cannot read, although the user who runs the check can. It
+// looks at the keys of one plugin, or for "", at those of the broker itself.
+func (c *checker) checkServiceFiles(plugin string) {
+	if c.service == nil {
+		return
+	}
+	for _, v := range c.cfg.Values() {
+		isFile := v.Row.Type == config.String && (strings.HasSuffix(v.Key, "file") || strings.HasSuffix(v.Key, ".pubkey"))
+		// The default of a key such as mqtt.acl_file is relative, and the service has another working directory.
+		if !isFile || v.Row.Plugin != plugin || !filepath.IsAbs(c.cfg.Path(v.Key)) {
+			continue
+		}
+		switch err := c.service.CheckFile(c.cfg.Path(v.Key)); {
+		case err == nil:
+		case c.service.Customized:
+			c.node.log.Warn("the packaged systemd unit cannot read a file: check that your changes to the unit allow it", "key", v.Key, "err", err)
+		default:
+			c.add(fmt.Errorf("%s: %w", v.Key, err))
+		}
 	}
 }
 

@@ -38,6 +38,7 @@ type trialPlugin struct {
 
 // Start implements plugins.Plugin.
 func (t trialPlugin) Start(ctx context.Context, env plugins.Env) error {
+	t.checker.checkServiceFiles(t.Name)
 	if !t.checker.faulty[t.Name] {
 		if err := t.try(ctx, env); err != nil {
 			t.checker.add(fmt.Errorf("plugin %s: %w", t.Name, err))

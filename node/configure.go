@@ -210,7 +210,7 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 
 func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error {
 	base, err := n.conf.load()
-	if err != nil {
+	if n.reportReload("configuration", err) != nil {
 		return fmt.Errorf("reload the configuration: %w", err)
 	}
 	if n.conf.limitGuess != nil {
@@ -230,7 +230,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		n.conf.awaitsRestart = base
 		return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(needRestart, ", "))
 	}
-	if err := n.apply(ctx, next, refresh); err != nil {
+	if err := n.reportReload("configuration", n.apply(ctx, next, refresh)); err != nil {
 		return err
 	}
 	previous := n.conf.base.Swap(base).Notices()
@@ -251,6 +251,9 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 	if len(what) == 0 {
 		what = []string{"acl", "certificates"}
+	}
+	if len(what) > 1 && !slices.Contains(what, "configuration") { // "systemctl reload" is expected to reload everything
+		n.warnChangedConfig()
 	}
 	var reloaded []string
 	var errs []error

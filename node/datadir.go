@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
@@ -39,6 +40,14 @@ func (d dataDir) unusable(err error) error {
 		what += fmt.Sprintf(" by user %d", os.Getuid())
 	}
 	return &StartError{What: what, Err: startup.Cause(err), Code: ExitData}
+}
+
+// warnOtherOwner warns when root runs a node in the directory of another user, such as that of the service.
+func (n *Node) warnOtherOwner() {
+	if uid, gid, other := fileowner.Other(n.data.path); other {
+		n.logging.always.Warn("running as root in a data directory of another user, who cannot open the new files",
+			"data_dir", absolute(n.data.path), "fix", fmt.Sprintf("chown -R %d:%d %s", uid, gid, absolute(n.data.path)))
+	}
 }
 
 // createdFile marks a data directory that was created by a release that records the origin of an

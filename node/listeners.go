@@ -79,7 +79,7 @@ func (n *Node) certificatesToExpire() map[string]*x509.Certificate {
 func (n *Node) ReloadCertificates() error {
 	errs := []error{n.reloadCRLs(), n.refreshACME()}
 	for _, c := range n.certificates() {
-		errs = append(errs, c.Reload())
+		errs = append(errs, n.reportReload(c.Listener, c.Reload()))
 	}
 	return errors.Join(errs...)
 }

@@ -35,13 +35,17 @@ func newLogging(o Options) *logging {
 		if out == nil {
 			out = os.Stdout
 		}
+		logger := func(w io.Writer) *slog.Logger { return newLogger(w, o.Config) }
+		if logbuf.IsJournal(out) {
+			logger = func(w io.Writer) *slog.Logger { return newLogger(priorityWriter{w}, o.Config) }
+		}
 		l.buffer = logbuf.New(out, func(dropped int64) []byte {
 			var line bytes.Buffer
-			newLogger(&line, o.Config).Warn("log lines dropped: the log output was blocked, too slow or failing",
+			logger(&line).Warn("log lines dropped: the log output was blocked, too slow or failing",
 				"node", o.Config.String("node.name"), "dropped", dropped)
 			return line.Bytes()
 		})
-		l.always = newLogger(l.buffer, o.Config)
+		l.always = logger(l.buffer)
 	}
 	l.log = slog.New(leveled{l.always.Handler(), l.level})
 	l.configure(o.Config)
@@ -55,6 +59,33 @@ func newLogger(w io.Writer, cfg *config.Config) *slog.Logger {
 		return slog.New(slog.NewJSONHandler(w, opts))
 	}
 	return slog.New(slog.NewTextHandler(w, opts))
+}
+
+// levelNames has the name and the syslog priority of each level, in ascending order.
+var levelNames = []struct {
+	from           slog.Level
+	name, priority string
+}{
+	{math.MinInt32, "DEBUG", "<7>"}, {slog.LevelInfo, "INFO", "<6>"}, {slog.LevelInfo + 2, "NOTICE", "<5>"},
+	{slog.LevelWarn, "WARNING", "<4>"}, {slog.LevelError, "ERROR", "<3>"}, {slog.LevelError + 4, "CRITICAL", "<2>"},
+	{slog.LevelError + 6, "ALERT", "<1>"}, {slog.LevelError + 8, "EMERGENCY", "<0>"},
+}
+
+// priorityWriter prefixes each log line with the priority of its level, for the systemd journal. It relies on slog's
+// handlers, which write one line per call, with only the time before the level.
+type priorityWriter struct{ w io.Writer }
+
+func (p priorityWriter) Write(line []byte) (int, error) {
+	_, rest, _ := bytes.Cut(line, []byte(slog.LevelKey))
+	rest = bytes.TrimLeft(rest, `=":`)
+	priority := ""
+	for _, l := range levelNames {
+		if bytes.HasPrefix(rest, []byte(l.name)) {
+			priority = l.priority
+		}
+	}
+	_, err := p.w.Write(append([]byte(priority), line...))
+	return len(line), err
 }
 
 // flush waits a limited time for buffered lines to be written.
@@ -109,14 +140,8 @@ func formatAttr(groups []string, a slog.Attr) slog.Attr {
 		if !ok {
 			return a // as above
 		}
-		name := "DEBUG"
-		for _, l := range []struct {
-			from slog.Level
-			name string
-		}{
-			{slog.LevelInfo, "INFO"}, {slog.LevelInfo + 2, "NOTICE"}, {slog.LevelWarn, "WARNING"}, {slog.LevelError, "ERROR"},
-			{slog.LevelError + 4, "CRITICAL"}, {slog.LevelError + 6, "ALERT"}, {slog.LevelError + 8, "EMERGENCY"},
-		} {
+		name := ""
+		for _, l := range levelNames {
 			if level >= l.from {
 				name = l.name
 			}

@@ -132,7 +132,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) { // a shutdown that was asked for is not a failure
 			err = &StartError{What: "the node was stopped before it had finished starting", Code: ExitOK}
 		}
-		return nil, errors.Join(err, n.Close(context.WithoutCancel(ctx)))
+		return nil, errors.Join(host.ExplainSandbox(err), n.Close(context.WithoutCancel(ctx)))
 	}
 	return n, nil
 }
@@ -160,6 +160,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	memoryLimit := host.ApplyMemoryLimit(configuredMemory)
 	n.mgmt.nodeAPI = n.newNodeAPI()
 	existed := n.data.hasMetadata()
+	n.warnOtherOwner()
 	if err := n.markNewDirectory(); err != nil {
 		return err
 	}

@@ -2,12 +2,15 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"sync"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 )
 
@@ -27,10 +30,35 @@ func (n *Node) watchedFiles() []reloader.File {
 		files = append(files, c.stamps.watch("configuration file "+c.file, n.ReloadConfig, c.file))
 	}
 	for _, c := range n.certificates() {
-		reload := func(context.Context) error { return c.Reload() }
+		reload := func(context.Context) error { return n.reportReload(c.Listener, c.Reload()) }
 		files = append(files, n.conf.stamps.watch("certificate of "+c.Listener, reload, c.Files.CertFile, c.Files.KeyFile, c.Files.CAFile))
 	}
 	return files
+}
+
+// reportReload raises or clears the alarm about the reload of a file, because nobody sees the error of a reload that a
+// signal, a renewal hook or the reloader plugin has started. It returns err.
+func (n *Node) reportReload(subject string, err error) error {
+	if err == nil || errors.Is(err, errNoACLFile) {
+		n.engine.Alarms().Clear(alarm.ReloadFailed.IDFor(subject))
+	} else {
+		n.engine.Alarms().Update(alarm.ReloadFailed.NewFor(subject, n.Config().Hide(err.Error())))
+	}
+	return err
+}
+
+// warnChangedConfig warns if the configuration file differs from the version in use.
+func (n *Node) warnChangedConfig() {
+	if n.conf.file == "" || n.conf.load == nil {
+		return
+	}
+	base, err := n.conf.load()
+	if err == nil && n.conf.limitGuess != nil {
+		base = n.conf.limitGuess(base)
+	}
+	if err != nil || len(config.Diff(n.conf.base.Load(), base)) > 0 {
+		n.log.Warn("the configuration file has changed and was not reloaded: run lacewing ctl reload configuration, or restart the node", "file", n.conf.file)
+	}
 }
 
 // stampFiles returns a string that identifies the current version of some files. It changes when a file is rewritten,

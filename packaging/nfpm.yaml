@@ -15,11 +15,25 @@ contents:
     dst: /usr/bin/lacewing
     expand: true
     file_info: {mode: 0755}
-  - src: ${STAGE}/lacewing.conf
+  - src: ${STAGE}/service.conf
     dst: /etc/lacewing/lacewing.conf
     expand: true
     type: config|noreplace
     file_info: {mode: 0640, group: lacewing} # it holds the cookie and passwords
+    packager: rpm
+  # dpkg would stop an upgrade with a question about an edited conffile, so postinstall.sh copies this template instead.
+  - src: ${STAGE}/service.conf
+    dst: /usr/share/lacewing/lacewing.conf
+    expand: true
+    file_info: {mode: 0644}
+    packager: deb
+  - dst: /etc/lacewing
+    type: dir
+    file_info: {mode: 0755}
+  - src: ${STAGE}/lacewing.conf
+    dst: /usr/share/doc/lacewing/lacewing.conf.example
+    expand: true
+    file_info: {mode: 0644}
   - src: packaging/lacewing.service
     dst: /usr/lib/systemd/system/lacewing.service
     file_info: {mode: 0644}
@@ -65,3 +79,4 @@ scripts:
   preinstall: packaging/preinstall.sh
   postinstall: packaging/postinstall.sh
   preremove: packaging/preremove.sh
+  postremove: packaging/postremove.sh

@@ -186,7 +186,7 @@ func TestPackages(t *testing.T) {
 	}
 	busybox := testkit.Program(t, "busybox")
 	run(t, "cp", "-L", busybox, filepath.Join(root, "bin/sh"))
-	for _, program := range []string{"useradd", "groupadd", "getent", "stat", "chgrp", "chmod", "ln", "rm", "readlink"} {
+	for _, program := range []string{"useradd", "groupadd", "getent", "stat", "chgrp", "chmod", "install", "ln", "rm", "readlink"} {
 		install(t, root, program)
 	}
 	// The command of EMQ's package stays what it is.
@@ -218,7 +218,7 @@ func TestPackages(t *testing.T) {
 	if err := errors.Join(os.WriteFile(conf, []byte("node.cookie = kept\n"), 0o644), os.Chmod(conf, 0o644), os.Chown(conf, 0, 0)); err != nil {
 		t.Fatal(err)
 	}
-	run(t, "dpkg", "--root="+root, "--force-confold", "-i", one("*.deb"))
+	run(t, "dpkg", "--root="+root, "-i", one("*.deb"))
 	nodesAlone("after an upgrade")
 	if text, err := os.ReadFile(conf); err != nil || string(text) != "node.cookie = kept\n" {
 		t.Errorf("the configuration after an upgrade: %q, %v", text, err)

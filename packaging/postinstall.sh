@@ -1,6 +1,10 @@
 #!/bin/sh
 # systemd creates the data directory (StateDirectory). This script does not enable or start the service.
 set -e
+# Only dpkg's first installation creates the file. After an upgrade, defaults must not replace a file that has been lost.
+if [ "$1" = configure ] && [ -z "${2:-}" ] && [ ! -e /etc/lacewing/lacewing.conf ]; then
+	install -m 640 -g lacewing /usr/share/lacewing/lacewing.conf /etc/lacewing/lacewing.conf
+fi
 # The configuration contains the cookie and passwords. Releases up to 0.1.0 made it world-readable, and an upgrade
 # preserves the file's mode.
 for file in /etc/lacewing/lacewing.conf*; do

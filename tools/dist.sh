@@ -14,6 +14,9 @@ tools/licences.sh >"$out/stage/THIRD-PARTY-LICENCES"
 # share the build cache. Releases are stripped, so the compiler need not spend time on debug information.
 CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -o "$out/stage/host" .
 "$out/stage/host" config example >"$out/stage/lacewing.conf"
+# The packages install the short example, without the key that their systemd unit overrides.
+"$out/stage/host" config example --short |
+	sed 's|^# node\.data_dir = .*|## The service sets node.data_dir. To move the data, see /usr/share/doc/lacewing/docs/guides/data-directory.md|' >"$out/stage/service.conf"
 "$out/stage/host" manual | gzip -9n >"$out/stage/lacewing.1.gz"
 for shell in bash zsh fish; do
 	"$out/stage/host" completion "$shell" >"$out/stage/completion.$shell"

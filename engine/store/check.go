@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 )
 
 // Report is the result of [Check] or [Repair].
@@ -54,7 +56,7 @@ const repairSuffix = ".repair" // marks the directory that a repair builds
 // Check reads the store in dir and reports its contents and any damage. It changes nothing. An error, such as
 // [ErrInUse] or [ErrNewer], means that the store cannot be read at all.
 func Check(dir string) (*Report, error) {
-	lock, err := systemFS{}.Lock(lockName(dir))
+	lock, err := lockOffline(dir)
 	if err != nil {
 		return nil, fmt.Errorf("check the store: %w", err)
 	}
@@ -63,6 +65,18 @@ func Check(dir string) (*Report, error) {
 		report.consume(parts, nil)
 	}
 	return report, errors.Join(err, lock.Close())
+}
+
+// lockOffline locks the store of a stopped node. That may create the lock file, which the node must be able to open.
+func lockOffline(dir string) (io.Closer, error) {
+	lock, err := systemFS{}.Lock(lockName(dir))
+	if err != nil {
+		return nil, err
+	}
+	if err := fileowner.Inherit(lockName(dir)); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
 }
 
 // read replays the store. The report lacks the totals, which consume adds.
@@ -99,10 +113,11 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 }
 
 // Repair rebuilds the store in dir from everything that is readable, and moves the damaged files to a directory next to
-// it. The report names that directory and what was lost. An undamaged store is not changed.
+// it. The report names that directory and what was lost. An undamaged store is not changed. If root calls Repair, the
+// new store belongs to the owner of the data directory.
 func Repair(dir string) (*Report, error) {
 	dir = filepath.Clean(dir)
-	lock, err := systemFS{}.Lock(lockName(dir))
+	lock, err := lockOffline(dir)
 	if err != nil {
 		return nil, fmt.Errorf("repair the store: %w", err)
 	}
@@ -133,6 +148,9 @@ func repair(dir string) (*Report, error) {
 		return nil, err
 	}
 	if err := write(fresh, report, parts); err != nil {
+		return nil, err
+	}
+	if err := fileowner.Inherit(fresh); err != nil {
 		return nil, err
 	}
 	saved := dir + ".damaged-" + time.Now().UTC().Format("20060102T150405.000")

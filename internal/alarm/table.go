@@ -242,6 +242,13 @@ var (
 	})
 	ACMEExpiring = ACMEFailed.escalate(Critical, "The certificate is about to expire and cannot be renewed")
 
+	ReloadFailed = declare("reload_failed", Definition{
+		Severity: Warning, Title: "A reload failed ({subject}), so the previous version stays in use",
+		QuotesRemoteError: true,
+		Cause:             "The ACL file, the configuration file or a certificate was rejected at a reload. The next start may fail for the same reason.",
+		Advice:            "Fix the file, and [reload](../guides/settings.md#reloading-files) it.",
+	})
+
 	CRLExpired = declare("crl_expired", Definition{
 		Severity: Warning, Title: "A certificate revocation list has expired",
 		Page:   "certificates",

@@ -1,0 +1,39 @@
+// Package fileowner keeps a command that root runs from leaving files that the node's own user cannot open.
+package fileowner
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// Other returns the owner of dir if this process runs as root and dir belongs to another user.
+func Other(dir string) (uid, gid int, other bool) {
+	info, err := os.Stat(dir)
+	if err != nil || os.Geteuid() != 0 {
+		return 0, 0, false
+	}
+	uid, gid = owner(info)
+	return uid, gid, uid != 0
+}
+
+// Inherit gives path, and everything below it, to the owner of its parent directory if [Other] reports one. That user
+// controls the directory, so Inherit does not follow symbolic links out of it.
+func Inherit(path string) error {
+	parent := filepath.Dir(path)
+	uid, gid, other := Other(parent)
+	if !other {
+		return nil
+	}
+	root, err := os.OpenRoot(parent)
+	if err != nil {
+		return err
+	}
+	defer root.Close() // opened read-only
+	return fs.WalkDir(root.FS(), filepath.Base(path), func(name string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		return root.Lchown(name, uid, gid)
+	})
+}

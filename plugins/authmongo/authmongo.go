@@ -60,7 +60,7 @@ func (a *authMongo) Start(_ context.Context, env plugins.Env) (err error) {
 	if err != nil {
 		return err
 	}
-	if a.client, err = mongo.Connect(o); err != nil { // it does not wait for a connection
+	if a.client, err = mongo.Connect(o.SetServerMonitor(logFailedServers(env.Logger))); err != nil { // it does not wait for a connection
 		return fmt.Errorf("settings of the MongoDB driver: %w", err)
 	}
 	a.db = a.client.Database(cfg.String(prefix + "database"))

@@ -6,20 +6,42 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
 // minVersion is the oldest MongoDB release that the driver supports.
 const minVersion = "4.4"
+
+// maxStaleness keeps a secondary that is cut off from the primary from admitting deleted users. MongoDB allows no lower value.
+const maxStaleness = 90 * time.Second
+
+// logFailedServers returns a monitor that names the servers that the driver passes over. The health check reports only the
+// failure of all.
+func logFailedServers(log *slog.Logger) *event.ServerMonitor {
+	var limit loglimit.Limiter
+	return &event.ServerMonitor{ServerHeartbeatFailed: func(e *event.ServerHeartbeatFailedEvent) {
+		if errors.Is(e.Failure, context.Canceled) {
+			return
+		}
+		if suppressed, ok := limit.Allow(time.Minute); ok {
+			address, _, _ := strings.Cut(e.ConnectionID, "[-")
+			log.Warn("MongoDB server failed", "server", address, "err", e.Failure, loglimit.Key, suppressed)
+		}
+	}}
+}
 
 // clientOptions returns the driver's options for the configuration.
 func (a *authMongo) clientOptions(cfg *config.Config) (*options.ClientOptions, error) {
@@ -61,7 +83,7 @@ func (a *authMongo) clientOptions(cfg *config.Config) (*options.ClientOptions, e
 		o.SetTLSConfig(t)
 	}
 	if get("r_mode") == "slave_ok" {
-		o.SetReadPreference(readpref.SecondaryPreferred())
+		o.SetReadPreference(readpref.SecondaryPreferred(readpref.WithMaxStaleness(maxStaleness)))
 	}
 	o.SetAppName("lacewing").SetMaxPoolSize(uint64(a.pool) + 1).SetServerSelectionTimeout(a.timeout).SetConnectTimeout(a.timeout)
 	return o, o.Validate()

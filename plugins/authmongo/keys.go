@@ -33,7 +33,7 @@ func keys() []config.Key {
 		key("database", config.String, "mqtt", "Name of the database."),
 		key("query_timeout", config.Duration, "5s", "Timeout for a query. A login that exceeds it is rejected with the code for server unavailable."),
 		enum(key("w_mode", config.Enum, "", "Accepted and ignored, because the plugin writes nothing."), "safe", "unsafe"),
-		enum(key("r_mode", config.Enum, "master", "Read preference: master reads from the primary, and slave_ok prefers secondaries, which may lag."), "master", "slave_ok"),
+		enum(key("r_mode", config.Enum, "master", "Read preference: master reads from the primary, and slave_ok prefers secondaries that lag by at most 90 seconds."), "master", "slave_ok"),
 		key("topology.$name", config.String, "", "Accepted and ignored, because the driver manages its own connections."),
 		key("auth_query.collection", config.String, "mqtt_user", "Collection of the users. An empty value turns off login checks."),
 		key("auth_query.password_field", config.String, "password", "Field that holds the password, optionally followed by a comma and the field that holds the salt."),

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/pgconnect"
 )
 
 // This file is the part of a database/sql driver that sqlauth needs: queries with text parameters. The library's own driver
@@ -39,7 +41,7 @@ func (c pgConnector) Driver() driver.Driver            { return c }
 func (c pgConnector) Open(string) (driver.Conn, error) { return c.Connect(context.Background()) }
 
 func (c pgConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	pg, err := pgconn.ConnectConfig(ctx, c.config)
+	pg, _, err := pgconnect.Connect(ctx, c.config)
 	if err != nil {
 		return nil, err
 	}

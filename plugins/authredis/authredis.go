@@ -62,7 +62,7 @@ func (a *authRedis) Start(_ context.Context, env plugins.Env) (err error) {
 	if a.form, err = password.ParseForm(cfg.String("auth.redis.password_hash")); err != nil {
 		return fmt.Errorf("auth.redis.password_hash: %w", err)
 	}
-	if a.client, err = newClient(cfg); err != nil {
+	if a.client, err = newClient(cfg, env.Logger); err != nil {
 		return err
 	}
 	a.policy = backend.NewPolicy(env, name, "auth.redis")
@@ -91,7 +91,7 @@ func (a *authRedis) Stop(context.Context) error {
 
 // Health implements [plugins.Health].
 func (a *authRedis) Health() []plugins.Outage {
-	outages := slices.Concat(a.server.Health(), a.client.masterHealth(), a.policy.Health())
+	outages := slices.Concat(a.server.Health(), a.client.health(), a.policy.Health())
 	if a.login == nil && a.topics == nil {
 		outages = append(outages, backend.Idle("auth.redis.auth_cmd"))
 	}

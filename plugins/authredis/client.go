@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -48,7 +49,7 @@ type client struct {
 	background sync.WaitGroup
 }
 
-func newClient(cfg *config.Config) (*client, error) {
+func newClient(cfg *config.Config, log *slog.Logger) (*client, error) {
 	master, usual := cfg.String("auth.redis.sentinel"), port
 	kind := cfg.String("auth.redis.type")
 	if kind == "" && master != "" {
@@ -79,7 +80,7 @@ func newClient(cfg *config.Config) (*client, error) {
 	switch kind {
 	case "sentinel":
 		d.username, d.password, d.database = cfg.String("auth.redis.sentinel_username"), cfg.Secret("auth.redis.sentinel_password").Reveal(), 0
-		s := &sentinels{pools: c.pools, dialer: d, name: master, configured: servers, asked: make(chan struct{})}
+		s := newSentinels(c.pools, d, log, master, servers)
 		c.background.Go(func() { s.follow(ctx) })
 		c.deployment, c.name = s, "Redis server "+master+" of "+list
 	case "cluster":
@@ -91,10 +92,16 @@ func newClient(cfg *config.Config) (*client, error) {
 	return c, nil
 }
 
-// masterHealth lists the masters of a cluster that are down while others answer.
-func (c *client) masterHealth() []plugins.Outage {
-	if cluster, ok := c.deployment.(*cluster); ok {
-		return cluster.outages()
+// health lists the problems that leave the deployment usable: the masters of a cluster that are down while others answer,
+// or sentinels that would not report a failover.
+func (c *client) health() []plugins.Outage {
+	switch d := c.deployment.(type) {
+	case *cluster:
+		return d.outages()
+	case *sentinels:
+		if err := d.problem(); err != nil {
+			return []plugins.Outage{{What: "Redis sentinels", Message: "no Redis sentinel can confirm the master, so its data may be outdated", Why: err}}
+		}
 	}
 	return nil
 }

@@ -16,10 +16,8 @@ import (
 const (
 	// nodeTimeout bounds each of the two steps of a cluster's health check, so that a node that hangs cannot use up the
 	// time of the others.
-	nodeTimeout = 2 * time.Second
-	// nextNodeAfter is how long one node has to list the slots before the next one is asked too.
-	nextNodeAfter = 250 * time.Millisecond
-	maxRedirects  = 3
+	nodeTimeout  = 2 * time.Second
+	maxRedirects = 3
 )
 
 // cluster is a Redis Cluster. Each health check reads its slots. Between checks, requests follow redirections.
@@ -68,43 +66,62 @@ func (c *cluster) sendOne(ctx context.Context, address string, r request) (last 
 	return last
 }
 
-// loadSlots reads the slots from the first node that answers.
+// loadSlots asks all masters, replicas and seeds for the slots, and follows the most common answer. One node is not enough,
+// because a master that is cut off from the others still claims the slots that it has lost.
 func (c *cluster) loadSlots(ctx context.Context) (*slotMap, error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	nodes := c.seeds
-	if old := c.slots.Load(); old != nil {
-		nodes = unique(old.masters, c.seeds)
-	}
 	type result struct {
 		slots *slotMap
 		err   error
 	}
-	results := make(chan result, len(nodes))
-	var failure error
-	for asked, failed := 0, 0; failed < len(nodes); {
-		var next <-chan time.Time
-		if asked < len(nodes) && ctx.Err() == nil {
-			go func(address string) { // it ends at the deadline, or when the plugin stops
-				r := c.pools.send(ctx, address, request{args: []any{"CLUSTER", "SLOTS"}})[0]
-				slots, err := parseSlots(r, address)
-				results <- result{slots, err}
-			}(nodes[asked])
-			asked, next = asked+1, time.After(nextNodeAfter)
-		} else if failed == asked {
-			break
-		}
-		select {
-		case r := <-results:
-			if r.err == nil {
-				c.slots.Store(r.slots)
-				return r.slots, nil
-			}
-			failed, failure = failed+1, r.err
-		case <-next:
+	results := make(chan result)
+	var asked []string
+	ask := func(nodes []string) {
+		for _, address := range unique(asked, nodes)[len(asked):] {
+			asked = append(asked, address)
+			go func() { // it ends at the deadline, or when the plugin stops
+				slots, err := parseSlots(c.pools.send(ctx, address, request{args: []any{"CLUSTER", "SLOTS"}})[0], address)
+				if err != nil {
+					err = fmt.Errorf("node %s: %w", address, err)
+				}
+				select {
+				case results <- result{slots, err}:
+				case <-ctx.Done():
+				}
+			}()
 		}
 	}
-	return nil, fmt.Errorf("read the slots of the cluster: %w", cmp.Or(failure, ctx.Err()))
+	ask(c.seeds)
+	old := c.slots.Load()
+	if old != nil {
+		ask(old.nodes)
+	}
+	var best *slotMap
+	var failure error
+	votes := map[string]int{}
+	for answered := 0; answered < len(asked) && ctx.Err() == nil && (best == nil || 2*votes[best.key()] <= len(asked)); answered++ {
+		select {
+		case <-ctx.Done():
+		case r := <-results:
+			if r.err != nil {
+				failure = cmp.Or(failure, r.err)
+				continue
+			}
+			if best == nil && old == nil { // logins are waiting
+				defer time.AfterFunc(answerGrace, cancel).Stop()
+			}
+			ask(r.slots.nodes)
+			if votes[r.slots.key()]++; best == nil || votes[r.slots.key()] > votes[best.key()] {
+				best = r.slots
+			}
+		}
+	}
+	if best == nil {
+		return nil, fmt.Errorf("read the slots of the cluster: %w", cmp.Or(failure, ctx.Err()))
+	}
+	c.slots.Store(best)
+	return best, nil
 }
 
 // ping checks every master and records those that are down. It fails only if none answers: a cluster without
@@ -115,7 +132,9 @@ func (c *cluster) ping(ctx context.Context) error {
 		c.down.Store(nil) // the whole cluster is reported
 		return err
 	}
-	c.pools.closeExcept(func(address string) bool { return slices.Contains(slots.masters, address) })
+	c.pools.closeExcept(func(address string) bool {
+		return slices.Contains(slots.nodes, address) || slices.Contains(c.seeds, address)
+	})
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	errs := make([]error, len(slots.masters))

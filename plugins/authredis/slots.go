@@ -1,8 +1,11 @@
 package authredis
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -33,12 +36,16 @@ func keySlot(key string) int64 {
 type slotMap struct {
 	ranges  []slotRange
 	masters []string
+	nodes   []string // the masters and their replicas
 }
 
 type slotRange struct {
 	first, last int64
 	master      string
 }
+
+// key is the same for maps that assign the same masters.
+func (m *slotMap) key() string { return fmt.Sprint(m.ranges) }
 
 // master returns the master of a slot. For a slot that has none, it returns another master, whose reply says so.
 func (m *slotMap) master(slot int64) string {
@@ -65,19 +72,23 @@ func parseSlots(r reply, origin string) (*slotMap, error) {
 		}
 		first, hasFirst := fields[0].(int64)
 		last, hasLast := fields[1].(int64)
-		node, _ := fields[2].([]any)
-		if !hasFirst || !hasLast || len(node) < 2 {
-			return nil, errSlots
+		var nodes []string
+		for _, field := range fields[2:] {
+			node, _ := field.([]any)
+			if !hasFirst || !hasLast || len(node) < 2 {
+				return nil, errSlots
+			}
+			host, _ := node[0].(string)
+			port, _ := node[1].(int64)
+			nodes = append(nodes, nodeAddress(host, strconv.FormatInt(port, 10), origin))
 		}
-		host, _ := node[0].(string)
-		port, _ := node[1].(int64)
-		master := nodeAddress(host, strconv.FormatInt(port, 10), origin)
-		m.ranges, m.masters = append(m.ranges, slotRange{first, last, master}), append(m.masters, master)
+		m.ranges, m.masters, m.nodes = append(m.ranges, slotRange{first, last, nodes[0]}), append(m.masters, nodes[0]), append(m.nodes, nodes...)
 	}
 	if len(m.masters) == 0 {
 		return nil, errors.New("the cluster has no slots assigned")
 	}
-	m.masters = unique(m.masters)
+	slices.SortFunc(m.ranges, func(a, b slotRange) int { return cmp.Compare(a.first, b.first) })
+	m.masters, m.nodes = unique(m.masters), unique(m.nodes)
 	return m, nil
 }
 

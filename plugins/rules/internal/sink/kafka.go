@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -98,13 +101,33 @@ func (t *kafka) probe(ctx context.Context, _ plugins.Env, _ []*queuedRow) error 
 }
 
 func (t *kafka) start(k *Sink) (consumer, error) {
-	return startBatcher(k, t.settings, func(ctx context.Context) (writer, error) { return t.open(ctx, true) }), nil
+	hook := kgo.WithHooks(&brokerFailures{log: k.env.Logger.With("sink", k.name)})
+	return startBatcher(k, t.settings, func(ctx context.Context) (writer, error) { return t.open(ctx, true, hook) }), nil
 }
+
+// brokerFailures logs the brokers that cannot be reached, which the library passes over without an error.
+type brokerFailures struct {
+	log   *slog.Logger
+	limit loglimit.Limiter
+}
+
+// OnBrokerConnect implements [kgo.HookBrokerConnect].
+func (f *brokerFailures) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return
+	}
+	if suppressed, ok := f.limit.Allow(time.Minute); ok {
+		f.log.Warn("cannot connect to a Kafka broker", "server", net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port)), "err", err, loglimit.Key, suppressed)
+	}
+}
+
+// The limits of the time that one of several brokers gets to accept a connection or to answer. The upper one is the library's default.
+const minBrokerTimeout, maxBrokerTimeout = 100 * time.Millisecond, 10 * time.Second
 
 // open connects and checks the topic. For a running sink, a broker that creates topics on demand may do so. For a test,
 // open also checks the permission to write. The producer is idempotent and waits for all in-sync replicas, which are the
 // defaults of the library.
-func (t *kafka) open(ctx context.Context, running bool) (writer, error) {
+func (t *kafka) open(ctx context.Context, running bool, more ...kgo.Opt) (writer, error) {
 	s := t.settings
 	// A server must explain an unknown version of this first request in an old format, which the mock cluster of librdkafka
 	// gets wrong. The later versions add nothing that the sink needs.
@@ -115,6 +138,11 @@ func (t *kafka) open(ctx context.Context, running bool) (writer, error) {
 		kgo.SeedBrokers(strings.Split(s.url.Host, ",")...), kgo.ClientID("lacewing"), kgo.ProducerLinger(0),
 		kgo.ManualFlushing(), kgo.DisableClientMetrics(), kgo.ProducerBatchMaxBytes(int32(t.maxBytes)),
 		kgo.ProducerBatchCompression(kafkaCodecs[s.config.String(prefix+"compression")]),
+	}
+	// A silent broker may be asked twice, as a seed and as a member of the cluster, and must leave time for the others.
+	if deadline, limited := ctx.Deadline(); limited && strings.Contains(s.url.Host, ",") {
+		share := min(max(time.Until(deadline)/time.Duration(strings.Count(s.url.Host, ",")+2), minBrokerTimeout), maxBrokerTimeout)
+		options = append(options, kgo.DialTimeout(share), kgo.RequestTimeoutOverhead(share))
 	}
 	if secure, err := s.tls(); err != nil {
 		return nil, err
@@ -130,7 +158,7 @@ func (t *kafka) open(ctx context.Context, running bool) (writer, error) {
 	default:
 		options = append(options, kgo.SASL(plain.Auth{User: s.username, Pass: s.password}.AsMechanism()))
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := kgo.NewClient(append(options, more...)...)
 	if err != nil {
 		return nil, err
 	}

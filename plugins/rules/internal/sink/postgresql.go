@@ -3,7 +3,6 @@ package sink
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/url"
@@ -14,26 +13,31 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/pgconnect"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
 func compilePostgreSQL(s *settings) (target, error) {
-	return compileSQL(s, placeholder.PostgreSQL, openPostgreSQL)
+	options, err := parseLibpqOptions(s.url)
+	if err != nil {
+		return nil, err
+	}
+	return compileSQL(s, placeholder.PostgreSQL, func(ctx context.Context, t *sqlTarget) (database, error) { return openPostgreSQL(ctx, t, options) })
 }
 
 // postgreSQL is a database. It uses only the unnamed statement, and only within a transaction, so it works behind a
 // transaction pooler.
 type postgreSQL struct {
 	*sqlTarget
-	conn  *pgconn.PgConn
-	types []uint32 // of the parameters of one row
+	conn    *pgconn.PgConn
+	types   []*pgType          // of the parameters of one row
+	catalog map[uint32]*pgType // the types that have been looked up, by OID
 }
 
 // pgInvalidAuthorization is the class of the SQLSTATE codes for a failed login.
 const pgInvalidAuthorization = "28"
 
-func openPostgreSQL(ctx context.Context, t *sqlTarget) (database, error) {
+func openPostgreSQL(ctx context.Context, t *sqlTarget, options libpqOptions) (database, error) {
 	s, u := t.settings, *t.settings.url
 	if s.username != "" {
 		u.User = url.User(s.username)
@@ -46,7 +50,6 @@ func openPostgreSQL(ctx context.Context, t *sqlTarget) (database, error) {
 	}
 	c.Password = cmp.Or(s.password, c.Password)
 	c.RuntimeParams["client_encoding"] = "UTF8"
-	c.RuntimeParams["application_name"] = cmp.Or(c.RuntimeParams["application_name"], "lacewing")
 	if secure, err := s.tls(); err != nil {
 		return nil, err
 	} else if secure != nil { // replaces sslmode for all hosts
@@ -57,14 +60,17 @@ func openPostgreSQL(ctx context.Context, t *sqlTarget) (database, error) {
 			f.TLSConfig.ServerName = cmp.Or(secure.ServerName, f.Host)
 		}
 	}
-	conn, err := pgconn.ConnectConfig(ctx, c)
-	// The error lists every attempt, and the first is usually a harmless one with TLS.
+	options.apply(c, &u)
+	conn, skipped, err := pgconnect.Connect(ctx, c)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(e.Code, pgInvalidAuthorization) {
 		return nil, fmt.Errorf("log in: %w", e)
 	} else if err != nil {
 		return nil, err
 	}
-	db := &postgreSQL{sqlTarget: t, conn: conn}
+	for _, address := range skipped {
+		t.log.Warn("PostgreSQL server passed over: it is unreachable or does not match target_session_attrs", "server", address)
+	}
+	db := &postgreSQL{sqlTarget: t, conn: conn, catalog: map[uint32]*pgType{}}
 	if err := db.describe(ctx); err != nil {
 		db.close()
 		return nil, err
@@ -81,7 +87,14 @@ func (db *postgreSQL) describe(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("check sql: %w", err)
 	}
-	db.types = description.ParamOIDs
+	db.types = db.types[:0]
+	for _, oid := range description.ParamOIDs {
+		t, err := db.lookUpType(ctx, oid)
+		if err != nil {
+			return err
+		}
+		db.types = append(db.types, t)
+	}
 	return nil
 }
 
@@ -140,7 +153,7 @@ func (db *postgreSQL) execute(ctx context.Context, sink string, rows []*queuedRo
 	if err := db.describe(ctx); err != nil {
 		return outage{err}
 	}
-	if err := db.checkRows(rows, func(i int) bool { return db.types[i] != pgBytea }); err != nil {
+	if err := db.checkRows(rows, func(i int) bool { return !db.types[i].isBinary() }); err != nil {
 		return db.rollBack(ctx, err)
 	}
 	var b pgconn.Batch
@@ -221,47 +234,4 @@ func (db *postgreSQL) checkAccess(ctx context.Context) error {
 		return nil
 	}
 	return err
-}
-
-// The OIDs of built-in types, as the catalog pg_type has them.
-const pgBytea, pgJSON, pgJSONB = 17, 114, 3802
-
-// pgArrayTypes are the arrays of bool, int2, int4, int8, float4, float8, numeric, text, varchar, timestamp, timestamptz and uuid.
-var pgArrayTypes = []uint32{1000, 1005, 1007, 1016, 1021, 1022, 1231, 1009, 1015, 1115, 1185, 2951}
-
-// appendParameter appends v, which is the argument for t, in the text format of a type.
-func appendParameter(dst []byte, oid uint32, v rulesql.Value, t template, r *queuedRow) []byte {
-	p, sole := t.sole()
-	switch {
-	case oid == pgBytea:
-		return hex.AppendEncode(append(dst, `\x`...), appendScalar(nil, v))
-	case !sole || v.Kind() != rulesql.String:
-	case oid == pgJSON || oid == pgJSONB:
-		if original := r.value(p); original.Kind() == rulesql.String && !r.holdsJSON(p, original) {
-			return rulesql.Row{Value: original}.AppendJSON(dst)
-		}
-	case slices.Contains(pgArrayTypes, oid) && r.value(p).Kind() == rulesql.Array:
-		return appendArray(dst, r.value(p))
-	}
-	return appendScalar(dst, v)
-}
-
-// appendArray appends the literal of an array, or of one of its elements.
-func appendArray(dst []byte, v rulesql.Value) []byte {
-	switch v.Kind() {
-	case rulesql.Undefined, rulesql.Null:
-		return append(dst, "NULL"...)
-	case rulesql.String, rulesql.Object:
-		return append(append(append(dst, '"'), stringEscaper.Replace(v.Text())...), '"')
-	case rulesql.Array:
-		dst = append(dst, '{')
-		for i := range v.Len() {
-			if i > 0 {
-				dst = append(dst, ',')
-			}
-			dst = appendArray(dst, v.Index(i))
-		}
-		return append(dst, '}')
-	}
-	return appendScalar(dst, v)
 }

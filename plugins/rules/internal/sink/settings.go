@@ -199,6 +199,11 @@ func (s *settings) tls() (*tls.Config, error) {
 	return c, nil
 }
 
+// server names the server in messages. The URL of a Unix socket has no host.
+func (s *settings) server() string {
+	return cmp.Or(s.url.Host, s.url.Query().Get("host"), "the default Unix socket")
+}
+
 // address identifies the server without secrets. The path of an HTTP URL is often one.
 func (s *settings) address() string { return s.url.Scheme + "://" + s.url.Host }
 

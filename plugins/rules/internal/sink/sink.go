@@ -449,7 +449,7 @@ func (k *Sink) outageOf(s *settings, err error) []plugins.Outage {
 		return nil
 	}
 	return []plugins.Outage{{
-		What: "server of sink " + k.name, Message: "sink " + k.name + " cannot write to " + s.url.Host, Why: errors.New(oneLine(s.config.Hide(err.Error()))),
+		What: "server of sink " + k.name, Message: "sink " + k.name + " cannot write to " + s.server(), Why: errors.New(oneLine(s.config.Hide(err.Error()))),
 	}}
 }
 

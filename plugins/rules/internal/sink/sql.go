@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 
@@ -34,7 +35,8 @@ type database interface {
 type sqlTarget struct {
 	*statement
 	settings *settings
-	table    string // the position table; safe to paste into SQL
+	table    string       // the position table; safe to paste into SQL
+	log      *slog.Logger // discards until the sink is started
 	// open connects, and has the server check the statement.
 	open func(context.Context, *sqlTarget) (database, error)
 }
@@ -42,7 +44,7 @@ type sqlTarget struct {
 var tableName = lazyregexp.New(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
 
 func compileSQL(s *settings, d placeholder.Dialect, open func(context.Context, *sqlTarget) (database, error)) (target, error) {
-	t := &sqlTarget{settings: s, table: s.config.String(prefix + "position_table"), open: open}
+	t := &sqlTarget{settings: s, table: s.config.String(prefix + "position_table"), open: open, log: slog.New(slog.DiscardHandler)}
 	if !tableName().MatchString(t.table) {
 		return nil, errors.New("position_table must be a name of letters, digits and underscores, optionally after a schema and a dot")
 	}
@@ -113,12 +115,14 @@ func isDuplicate(err error) bool {
 }
 
 func (t *sqlTarget) start(k *Sink) (consumer, error) {
-	w := &sqlWriter{sqlTarget: t, sink: k, skipped: map[string][]uint64{}}
+	running := *t
+	running.log = k.env.Logger.With("sink", k.name)
+	w := &sqlWriter{sqlTarget: &running, sink: k, skipped: map[string][]uint64{}}
 	return startBatcher(k, t.settings, func(ctx context.Context) (_ writer, err error) {
 		if w.unsafe != nil {
 			return nil, w.unsafe
 		}
-		w.db, err = t.connect(ctx)
+		w.db, err = running.connect(ctx)
 		return w, err
 	}), nil
 }

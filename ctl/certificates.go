@@ -7,10 +7,11 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 func (s *session) certificatesCommand() *cobra.Command {
-	return leaf("certificates", "List the server certificates, with their expiry and next renewal", func(cmd *cobra.Command, _ []string) error {
+	list := leaf("certificates", "List the server certificates, with their expiry and next renewal", func(cmd *cobra.Command, _ []string) error {
 		all, err := apiclient.Fetch[lacewing.ServerCertificates](s.Lacewing.ListCertificates(cmd.Context()))
 		if err != nil {
 			return err
@@ -23,4 +24,17 @@ func (s *session) certificatesCommand() *cobra.Command {
 		}
 		return p.end()
 	})
+	var revoke bool
+	replace := leaf("replace", "Replace the automatic certificates and their keys now", func(cmd *cobra.Command, _ []string) error {
+		if err := apiclient.Do(s.Control.ReplaceCertificates(cmd.Context(), &nodeapi.ReplaceCertificatesParams{Revoke: &revoke})); err != nil {
+			return err
+		}
+		if revoke {
+			return s.report(cmd, "revoked the certificates, and obtained new ones with new keys")
+		}
+		return s.report(cmd, "obtained new certificates with new keys")
+	})
+	replace.Flags().BoolVar(&revoke, "revoke", false, "revoke the current certificates first, because their keys have leaked")
+	list.AddCommand(replace)
+	return list
 }

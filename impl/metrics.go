@@ -114,9 +114,10 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 }
 
 var (
-	alarmsDesc = prometheus.NewDesc("lacewing_alarms", "Number of active alarms, by name and severity.", []string{"name", "severity"}, nil)
-	alertsDesc = prometheus.NewDesc("lacewing_alerts", "Number of active alerts on this node, by kind and severity.", []string{"kind", "severity"}, nil)
-	expiryDesc = prometheus.NewDesc("lacewing_certificate_expiry_timestamp_seconds", "Unix time at which a listener's certificate expires.", []string{"listener"}, nil)
+	alarmsDesc   = prometheus.NewDesc("lacewing_alarms", "Number of active alarms, by name and severity.", []string{"name", "severity"}, nil)
+	alertsDesc   = prometheus.NewDesc("lacewing_alerts", "Number of active alerts on this node, by kind and severity.", []string{"kind", "severity"}, nil)
+	expiryDesc   = prometheus.NewDesc("lacewing_certificate_expiry_timestamp_seconds", "Unix time at which a listener's certificate expires.", []string{"listener"}, nil)
+	lifetimeDesc = prometheus.NewDesc("lacewing_certificate_lifetime_seconds", "Validity period of a listener's certificate.", []string{"listener"}, nil)
 )
 
 // exportHealth exports the active alarms, the active alerts and the certificate expiry times.
@@ -130,6 +131,7 @@ func exportHealth(ch chan<- prometheus.Metric, g diagnosis.Gauges) {
 	}
 	for listener, expiry := range g.Certificates {
 		ch <- prometheus.MustNewConstMetric(expiryDesc, prometheus.GaugeValue, float64(expiry.Unix()), listener)
+		ch <- prometheus.MustNewConstMetric(lifetimeDesc, prometheus.GaugeValue, g.Lifetimes[listener].Seconds(), listener)
 	}
 }
 

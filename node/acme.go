@@ -72,3 +72,11 @@ func (n *Node) refreshACME() error {
 func (n *Node) renewsItself(listener string) bool {
 	return n.acme != nil && slices.ContainsFunc(n.certificates(), func(c certs.InUse) bool { return c.Listener == listener && c.Files.UseIssued })
 }
+
+// ReplaceCertificates implements control.Node.
+func (n controlled) ReplaceCertificates(ctx context.Context, revoke bool) error {
+	if n.acme == nil {
+		return errors.New("acme.domains is not set; to change a certificate from a file, replace the file and run: lacewing ctl reload certificates")
+	}
+	return n.acme.Replace(ctx, revoke)
+}

@@ -146,6 +146,27 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '409': {$ref: '#/components/responses/Refused'}
 
+  /certificates/replace:
+    post:
+      operationId: replace_certificates
+      x-required-role: admin
+      tags: [Configuration]
+      summary: Replace the automatic certificates
+      description: >-
+        Orders the certificates for `acme.domains` with new keys, for the whole cluster, and waits until they are issued.
+        If an order fails or takes too long, the request is refused, and the leader keeps trying.
+      parameters:
+        - name: revoke
+          in: query
+          description: Revoke the current certificates first, as having compromised keys. If that fails, no key is replaced.
+          schema: {type: boolean, default: false}
+      responses:
+        '204': {description: The new certificates were issued.}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /configs:
     get:
       operationId: effective_configs

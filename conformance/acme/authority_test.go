@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"io"
 	"log"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -39,7 +40,8 @@ const (
 type authority struct {
 	httpAddress, tlsAddress string // where Pebble sends its challenges
 	directory, caFile       string
-	roots                   *x509.CertPool // of the issued certificates
+	roots                   *x509.CertPool                                    // of the issued certificates
+	status                  func(*x509.Certificate) (testkit.Response, error) // says whether Pebble has revoked it
 
 	requests, orders atomic.Int32
 	fault            atomic.Pointer[fault]
@@ -54,6 +56,11 @@ func (a *authority) repair()        { a.fault.Store(nil) }
 
 // startAuthority starts a CA whose certificates are valid for the given number of seconds. It rejects a third of all nonces.
 func startAuthority(t *testing.T, validity int) *authority {
+	return startAuthorityWith(t, validity, map[string]any{})
+}
+
+// startAuthorityWith is like startAuthority, with further settings of Pebble.
+func startAuthorityWith(t *testing.T, validity int, settings map[string]any) *authority {
 	program := testkit.Build(t, testkit.Target{
 		Name: "pebble", Package: "github.com/letsencrypt/pebble/v2/cmd/pebble", Dir: filepath.Join(testkit.Root(), "tools", "gen"),
 	})
@@ -66,11 +73,12 @@ func startAuthority(t *testing.T, validity int) *authority {
 	}
 	port := func(address string) json.Number { return json.Number(strings.TrimPrefix(address, "127.0.0.1:")) }
 	address, management := testkit.Address(t), testkit.Address(t)
-	config, err := json.Marshal(map[string]any{"pebble": map[string]any{
+	maps.Copy(settings, map[string]any{
 		"listenAddress": address, "managementListenAddress": management, "certificate": certFile, "privateKey": keyFile,
 		"httpPort": port(a.httpAddress), "tlsPort": port(a.tlsAddress), "keyAlgorithm": "ecdsa",
 		"profiles": map[string]any{"default": map[string]any{"validityPeriod": validity}},
-	}})
+	})
+	config, err := json.Marshal(map[string]any{"pebble": settings})
 	testkit.Must(t, err)
 	cmd := exec.Command(program, "-strict", "-dnsserver", serveDNS(t), "-config", testkit.WriteFile(t, filepath.Join(dir, "pebble.json"), config))
 	cmd.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=33", "PEBBLE_AUTHZREUSE=0")
@@ -82,6 +90,9 @@ func startAuthority(t *testing.T, validity int) *authority {
 		a.roots.AppendCertsFromPEM([]byte(root.Body))
 		return err
 	})
+	a.status = func(c *x509.Certificate) (testkit.Response, error) {
+		return get(&http.Client{Transport: transport}, "https://"+management+"/cert-status-by-serial/"+c.SerialNumber.Text(16))
+	}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: address})
 	proxy.Transport, proxy.ErrorLog = transport, log.New(io.Discard, "", 0)
 	proxy.ModifyResponse = func(r *http.Response) error {

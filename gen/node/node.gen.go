@@ -1962,6 +1962,12 @@ type Unavailable = Failure
 // Wrong defines model for Wrong.
 type Wrong = Failure
 
+// ReplaceCertificatesParams defines parameters for ReplaceCertificates.
+type ReplaceCertificatesParams struct {
+	// Revoke Revoke the current certificates first, as having compromised keys. If that fails, no key is replaced.
+	Revoke *bool `form:"revoke,omitempty" json:"revoke,omitempty"`
+}
+
 // SwitchScriptParams defines parameters for SwitchScript.
 type SwitchScriptParams struct {
 	// Script File name without a directory. The `.lua` suffix is optional.
@@ -2279,6 +2285,13 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /backup (the `Backup` operationId).
 	Backup(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ReplaceCertificates Replace the automatic certificates
+	//
+	// Orders the certificates for `acme.domains` with new keys, for the whole cluster, and waits until they are issued. If an order fails or takes too long, the request is refused, and the leader keeps trying.
+	//
+	// Corresponds with POST /certificates/replace (the `ReplaceCertificates` operationId).
+	ReplaceCertificates(ctx context.Context, params *ReplaceCertificatesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ClusterStatus Get the cluster's status
 	//
@@ -3116,6 +3129,23 @@ func (c *APIClient) TestLogin(ctx context.Context, body TestLoginJSONRequestBody
 // Corresponds with GET /backup (the `Backup` operationId).
 func (c *APIClient) Backup(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewBackupRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ReplaceCertificates Replace the automatic certificates
+//
+// Orders the certificates for `acme.domains` with new keys, for the whole cluster, and waits until they are issued. If an order fails or takes too long, the request is refused, and the leader keeps trying.
+//
+// Corresponds with POST /certificates/replace (the `ReplaceCertificates` operationId).
+func (c *APIClient) ReplaceCertificates(ctx context.Context, params *ReplaceCertificatesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewReplaceCertificatesRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -4956,6 +4986,60 @@ func NewBackupRequest(server string) (*http.Request, error) {
 	}
 
 	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewReplaceCertificatesRequest constructs an http.Request for the ReplaceCertificates method
+func NewReplaceCertificatesRequest(server string, params *ReplaceCertificatesParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/certificates/replace")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Revoke != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "revoke", *params.Revoke, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -7964,6 +8048,15 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /backup (the `Backup` operationId).
 	BackupWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*BackupResponse, error)
 
+	// ReplaceCertificatesWithResponse Replace the automatic certificates
+	//
+	// Orders the certificates for `acme.domains` with new keys, for the whole cluster, and waits until they are issued. If an order fails or takes too long, the request is refused, and the leader keeps trying.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /certificates/replace (the `ReplaceCertificates` operationId).
+	ReplaceCertificatesWithResponse(ctx context.Context, params *ReplaceCertificatesParams, reqEditors ...RequestEditorFn) (*ReplaceCertificatesResponse, error)
+
 	// ClusterStatusWithResponse Get the cluster's status
 	//
 	// Returns the members as this node sees them, including the leader and how long any member has been down, and the state of replication. The node does not contact other nodes to answer.
@@ -8944,6 +9037,61 @@ func (r BackupResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r BackupResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ReplaceCertificatesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ReplaceCertificatesResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ReplaceCertificatesResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ReplaceCertificatesResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ReplaceCertificatesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ReplaceCertificatesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ReplaceCertificatesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ReplaceCertificatesResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -12932,6 +13080,21 @@ func (c *ClientWithResponses) BackupWithResponse(ctx context.Context, reqEditors
 	return ParseBackupResponse(rsp)
 }
 
+// ReplaceCertificatesWithResponse Replace the automatic certificates
+//
+// Orders the certificates for `acme.domains` with new keys, for the whole cluster, and waits until they are issued. If an order fails or takes too long, the request is refused, and the leader keeps trying.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /certificates/replace (the `ReplaceCertificates` operationId).
+func (c *ClientWithResponses) ReplaceCertificatesWithResponse(ctx context.Context, params *ReplaceCertificatesParams, reqEditors ...RequestEditorFn) (*ReplaceCertificatesResponse, error) {
+	rsp, err := c.ReplaceCertificates(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseReplaceCertificatesResponse(rsp)
+}
+
 // ClusterStatusWithResponse Get the cluster's status
 //
 // Returns the members as this node sees them, including the leader and how long any member has been down, and the state of replication. The node does not contact other nodes to answer.
@@ -14456,6 +14619,49 @@ func ParseBackupResponse(rsp *http.Response) (*BackupResponse, error) {
 	}
 
 	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseReplaceCertificatesResponse parses an HTTP response from a ReplaceCertificatesWithResponse call
+func ParseReplaceCertificatesResponse(rsp *http.Response) (*ReplaceCertificatesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ReplaceCertificatesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -17373,6 +17579,9 @@ type ServerInterface interface {
 	// Backup Back up the metadata
 	// (GET /backup)
 	Backup(ctx echo.Context) error
+	// ReplaceCertificates Replace the automatic certificates
+	// (POST /certificates/replace)
+	ReplaceCertificates(ctx echo.Context, params ReplaceCertificatesParams) error
 	// ClusterStatus Get the cluster's status
 	// (GET /cluster)
 	ClusterStatus(ctx echo.Context) error
@@ -17617,6 +17826,24 @@ func (w *ServerInterfaceWrapper) Backup(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.Backup(ctx)
+	return err
+}
+
+// ReplaceCertificates converts echo context to params.
+func (w *ServerInterfaceWrapper) ReplaceCertificates(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ReplaceCertificatesParams
+	// ------------- Optional query parameter "revoke" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "revoke", ctx.QueryParams(), &params.Revoke, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter revoke: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ReplaceCertificates(ctx, params)
 	return err
 }
 
@@ -18640,6 +18867,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/vm/gc", wrapper.VmCollect, options.OperationMiddlewares["vm_collect"]...)
 	router.GET(options.BaseURL+"/vm/profiles/:name", wrapper.VmProfile, options.OperationMiddlewares["vm_profile"]...)
 	router.POST(options.BaseURL+"/reload", wrapper.Reload, options.OperationMiddlewares["reload"]...)
+	router.POST(options.BaseURL+"/certificates/replace", wrapper.ReplaceCertificates, options.OperationMiddlewares["replace_certificates"]...)
 	router.GET(options.BaseURL+"/configs", wrapper.EffectiveConfigs, options.OperationMiddlewares["effective_configs"]...)
 	router.DELETE(options.BaseURL+"/sessions/:client_id", wrapper.DropSession, options.OperationMiddlewares["drop_session"]...)
 	router.PUT(options.BaseURL+"/users/:name/password", wrapper.SetPassword, options.OperationMiddlewares["set_password"]...)
@@ -18844,6 +19072,75 @@ func (response Backup403JSONResponse) VisitBackupResponse(w http.ResponseWriter)
 type Backup409JSONResponse struct{ RefusedJSONResponse }
 
 func (response Backup409JSONResponse) VisitBackupResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ReplaceCertificatesRequestObject struct {
+	Params ReplaceCertificatesParams
+}
+
+type ReplaceCertificatesResponseObject interface {
+	VisitReplaceCertificatesResponse(w http.ResponseWriter) error
+}
+
+type ReplaceCertificates204Response struct {
+}
+
+func (response ReplaceCertificates204Response) VisitReplaceCertificatesResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type ReplaceCertificates400JSONResponse struct{ WrongJSONResponse }
+
+func (response ReplaceCertificates400JSONResponse) VisitReplaceCertificatesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ReplaceCertificates401TextResponse UnauthorizedTextResponse
+
+func (response ReplaceCertificates401TextResponse) VisitReplaceCertificatesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ReplaceCertificates403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ReplaceCertificates403JSONResponse) VisitReplaceCertificatesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ReplaceCertificates409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ReplaceCertificates409JSONResponse) VisitReplaceCertificatesResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -22913,6 +23210,9 @@ type StrictServerInterface interface {
 	// Backup Back up the metadata
 	// (GET /backup)
 	Backup(ctx context.Context, request BackupRequestObject) (BackupResponseObject, error)
+	// ReplaceCertificates Replace the automatic certificates
+	// (POST /certificates/replace)
+	ReplaceCertificates(ctx context.Context, request ReplaceCertificatesRequestObject) (ReplaceCertificatesResponseObject, error)
 	// ClusterStatus Get the cluster's status
 	// (GET /cluster)
 	ClusterStatus(ctx context.Context, request ClusterStatusRequestObject) (ClusterStatusResponseObject, error)
@@ -23212,6 +23512,31 @@ func (sh *strictHandler) Backup(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(BackupResponseObject); ok {
 		return validResponse.VisitBackupResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ReplaceCertificates operation middleware
+func (sh *strictHandler) ReplaceCertificates(ctx echo.Context, params ReplaceCertificatesParams) error {
+	var request ReplaceCertificatesRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ReplaceCertificates(ctx.Request().Context(), request.(ReplaceCertificatesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ReplaceCertificates")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ReplaceCertificatesResponseObject); ok {
+		return validResponse.VisitReplaceCertificatesResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -25543,326 +25868,330 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
 	"7L1rk9s2tij6V1A6pyp7V9Fy+5WT9P2y23ac9Izt9LjtSd07k2pBJCQhTQIMALZaSfm/38JaAAhKIEX1",
-	"w459Zu+qiVsk8Vzv55+TXFa1FEwYPTn+c1JTRStmmIK/XnNtmGDqLa2Y/btgOle8NlyKyfHk/YqR0r3x",
-	"jSZmUzNCRUEErRihmuiVXAvCBTErRrShptEZ0U2+sg9n1e/GHJu8JuzaMCVoOcuIVISbaCRaFIppbX+v",
-	"pTKprx99992T2XSSTbhdUk3NapJNBKwX/5NNFPu94YoVk2OjGpZNdL5iFbX7qbh4zcTSrCbHj7KJnXZy",
-	"PNFGcbGcfPyYTc4YUydnp/9kSsOWUydwhQ+JXMA+T85OM/LYrvhJWNXvDVObdlm05sOrote8aqrJ8ZPM",
-	"rhD//TisjwvDlkyFBb4oORPm9GV6eTk8Jacv+1aDL1zwYnBN6bN5xUvD1O7EJ8TImudkAc/7ZsanN5j2",
-	"Na+42Z31DZ4bEU01Z8peiJJr3Td7CYOMuodHR/B/0W0c9d7Gz4uFZonFve0sihhJ9CWv+xYncZQ9sLtv",
-	"LWdls+TizKL07oLwISBrRtbcrCzM2v/KxpBasQW/7ltdDZ8edHEf7cu6lkIzoCyvpJrzomCAVLkUhgk4",
-	"NFrXJc+pXePD3zTiXDvq/1ZsMTme/K+HLdF6iE/1w1eUl41iOFcCD2hZAplSsmSkkEwTIQ2hZSnXgLiy",
-	"ZgrmnU4+ZpO30rySjSg+1fIU07JRebQyds21gbXYq3zHFo1md7ccwN59S/q9YdqQNdVEsd9YblgxJfbJ",
-	"XBYbsqKaUFLRfMUFe6AYLei8ZIQpJRW55KKAtd/1um+05rfSrLhYwpLzFRVLVhB2nbPakPWKGrj+imlN",
-	"l4xoutGw8g+CNmYlFf9jZ/mGXZuHdUn51sITQN9d4gvFCiYMp6UmVDFSca3twizmKSmWfuIrykt7mp/6",
-	"2HIqLOjNGdFMXbGCCLmeknfMqA0pqbH0SxEpCBXSrJgiQhYM1vyLXf2nXi3XhIsrWnILah899QHycpLn",
-	"TOsTodfInmpl0dtwJD40/M6EpaD/mgAZmNjJhKVzfCmkYpNfd2SCbDLfpPmsQ18nBRQs51YqOCaUILXM",
-	"UDp48doyRYZ/qaZkdg+EEiMvmQAByD5Y0LKc0/ySaGYMt3CRWEnFy5JrlktR6Aj6kPvZF9arTZqHtmT7",
-	"X3Y/mT+QrTHb7cu5RSU75klevuJljzDod0eMxSrEwVLSghV2A907WCRHOZlrWTaGESvIWUizp4FQljgB",
-	"OL9BVusPGA6Vl/EwMbOMDwQW5sdOHcHzhpcGuWcCtHLDr1h07HMpS0aF/dDSkwupipTEdCY1t//0i7Xv",
-	"WkqB+EPgq8wK0crCA6GGPJqSk7m2st1CqgBmePSBiRh6ac9SGYCyzpjTSSTPPNo9lmxC1zQB7BF5IgWr",
-	"mSiYyDnTHvQ9uHtR3Qr0BTV0TjULS+bwrmJABYUUcDHcsErvZVww/FvGCrtEt2iqFN1MtonFn7sQI5wi",
-	"M4wTTm+IB8v8zaYg4kXZaMPUS+U4wtbVKrlELWYRwPkbTQr7djiQ9QrxBh9b0mavD95x+N+Fs4KVdIOM",
-	"qQ/4Z+6di7qZl1yvZp7HaUQsmKNwyIr3YEjRMLJhBvj8hlTyillRNab3mV1rviJuVKbtqqspOV1YcYDZ",
-	"2b8BxGdUR+KMbmqrwsFsQP02Fpo3BKHA6nqKhTELIkW56S6TLiz/4Qa4eMkWJoXL2aSQIkFXflkx2ADQ",
-	"Znuo9oQtdJXMxEQhwlZ/WENHHA7094Y1rMDNWHRsj0tnFiM0HGVBNNOWLWiyXknN2u/t5rXhZUmUbAwr",
-	"iFkp2SxX7f7TuxXSJHdLgTvOS5lfWnIRtp0ko35RQzsNC8dVxjeTXpnmIoelLaSqqJkcTwpq2APDAbWG",
-	"8Q+/dXcZrS+6lCxgwABC/k2mSPRCqtwd2oI2pZkcL2ip2bak8ZLrnKqi3ec3mlTMUEvL0hBjX0rpwogU",
-	"Hv1zXFsGZgxLaf5nJbWZBd4fbB4LIJ3udWf/sN/Y14/tn2D2YNfUQvHkeMKq36//59HR1P7/IyTug8aN",
-	"DsWzSx84ydeMIlfrHqWQ6/0HCd8SXlWs4NSwcoPoPqeicAw+AJd9kCRSqQP/2L/cN3DiCe6MZ5u4pPbQ",
-	"IxIdn333rP0xHz978n+OUjhVyLW4CDiwJSrxKgiKJbVitxSG5ga18FjiGYM72YSn2IAlmacvM7Jkwuq1",
-	"rCBO0XF7W3ClDQoUSaLwm+QC+cu4RZTsipVpsXDBqGkUI/AKspvA6Bxb0GkiUnJxuTvmuaEmHKDX2+yr",
-	"ZM7MmjEHNw7tLEwZ1LBrKQpLDuF4Y+kp8dwiHysXUzKzio/lnVTodvF+8PxSyHXJCguwRkqiS7kuN04k",
-	"O//w/OTF3y0DXVOOM3EEJKd2NPUkm9jxJwgxSY3Dyyz9mL4rGMukcE0W0uo5TBHFUDdD7h3oGpk3kfB4",
-	"JZE3+tWWjBagJdgHCsATh0suWzXCii5pUfiqz6L6muZsbe/AvTHdyyzAcOkkNo/f7QQeMN2ZtMsaIHbv",
-	"WC6vUuQj4hwdu2OjQWc2qukjVB0FA0YZmP8cTOW70ztylEB22hIU99Iua8jLJJ3iGja7ibXhioqG2te1",
-	"oYbnFjiFTl5y4UXeIZG9Ix4DqaDFvm3gO7visXKysUhrhIiWcFqjtIkuv0goFGme3oqTXjpdUVGUzFMa",
-	"sE8kFzggsMXCv6UXFgsWUmVWWaJiAyastBrMgqFl337fRa+iSdZplAnKrRrm9LSwLDqXjbH0zH0IHMsK",
-	"00aTWsncslBgYpQItiYrWbEMdUCkKjsyvBV6FENeQ2hLlooYjnfJh4XLPVJ+WLIj1dnWscYiut2R5XKE",
-	"ttIZ18QuC6xzgoF0hgYNFOQXSlbEQWFAG4SibOKmmSAXxX+5DxNYtEUePJY72ItR1G+8hfMkFZFlCYbP",
-	"BAFTjBUX840J9Aw5Oxfm26cjTCPR5+mZG5GcN7cPIk7QNwG+lxr6h8WCgQL+QooFXyZEOwuauyDxsv3L",
-	"k5ZLttlFo2xy/WApH9gfH+hLXj+Q8A0tH9TSrlahi+NjNqF1nRZzInsnukAbUTDltOV3P5y/Jydnp+Tq",
-	"iTNB67CYrlHE/kRyKlAFBlMsWm+2DVgHr3wlTT/OULcsMBlpwuC8gz+IeoxP4+Ml2yTNLVJxZyXzOOJV",
-	"hczb2Zi44kqKign4saR2Ry0OBFfTlobSzlEzENrSd1LwxYIpe7hXtGycraOzQ0942bXxe8xa8xTXpI/V",
-	"oME3PS27tuI8vtFawvAGQSAtuWBT8kNVGy8ruoPBdSYnhCfJY15LVegeoAQJrcBhQb+hxF2cJWn2WjxC",
-	"BIa5M36HKY6Fty3UtiDi9xAAI5wiAmcK8b0vYAfhneC/35rnX0yN/pOskoKyU5J+k40StMxazay2cqU2",
-	"FqI6WqszAAXlFZjirtkul7X71yjxxC7vhaw3KclkJbUZlqFa6x54c5DgWJ6Mbh1HdYpGgUVZEGbZRlLm",
-	"Hk9jUrqohcPTl35VdgFTgkfszGCwJstdaSFry/wBDXUkRTipwpkhMZhhl9qsxT6xsj2SXDFqnMAGS0ri",
-	"eFrOmNnz5GI5O0bPsZ13+4ynZGY1utkxEdKpuvgCN1Myg43iCLFt1dIbQ8Fkxw2xTN+/y4rEq5W8wld1",
-	"C4xGOtcSqDneBImCF7KiAAVck4KVzKB7xlNotzevkVqlCtfq/5kSYiyA2AEeXFFleZ+2I1noPQ+j2b9e",
-	"4oj2nyftqOFPO7KFdKaqNBS9owtD7GOQx448x/S7sUprK0J2DCh9Ek42AS590X42LFbCVFZ6XTCrR+eN",
-	"Au6CeG0hy+I90SvZlMUIXRCUV4Rbt+9WxttZWObJRx8lA1KxQygtSx2w7JZySZgwyq5/volgJJf1BqzI",
-	"bMWdDcVrZWeKAe0AEQUuwetB3GMA6j8jzj+tYfXQMSOVwzG7urQ2RPPLNPQ4om5fiGUup46kdcrxlK/P",
-	"5lIyqix94J6ewbl23XQg9xIj11QVuL3fG6maijTC8NKvMKfNcmVIUw8aZdx8I3HUgsxrP4T9459uGPcA",
-	"h7JoUo/TtxSj+YrOyzGWEKfgOMtMUycB+7SqpTLo0H/Nked1ATy4gUfx1Hi8d03JUry10UyJZMxjK7IZ",
-	"F/3o/GdW+EdNkpali7rT+61XYaYhj/POkpNu5x6XZ80UhJn0PIZAvf1CVDRK5mfzHw8suahSHpgeL2w2",
-	"qanWVpgdd4dn/u1e7Lvilkpnwa+oMhfmJSGShdrlYUiTF78tlsKvt6AEhi4TcvQN5WYHHOFkBg677piB",
-	"tv3FOr/5mrIJu65xRbvhAPyauIiRMRT/AHWV6tXhgIAC6EjH/22p++eBL81ylQoxRdrkZCIXj+Q4JjBq",
-	"arnIqlfQbXTKVp8SWNwCwmf9MPmcpmJkErpqiELOiCeJEA1eXzibfnLZ881t7vS2OKEY1SmqOn4EYO+f",
-	"EqfWK7mf1lM9wTeH7tXkqxQbsizqwrLFmzFkYPA3tThY/aTi4uCZgUndYtJlMuznpNSScJiBwGpcVByY",
-	"leBnVpA5W0gX/7KiV4yAx5jMGRNeNYOYkoQsdZDB0vOFg4+m7rgLbnhAc3rwxM/pbSaMgqMOmPOl++rm",
-	"8ypmqPeaHzDxG2eguvnEcQTPAROf42e3mRi4zIUl2T7AguOrZx3CMNK2mAz3BV0FLJdlCcwhcsM7Lrei",
-	"OrPKK1qLkeMaWpYbMnN+F1ziDDUtTagml6zGMQIyRmP7cDhaSQyfqnDQS7YhM/veBUjrM9AAUGPzbMuN",
-	"AOiM9BDDULOgNSRW5oaL8NxR3AN4iT7E8YkA8EEnvJ4HCKo93OFli39bUmjDxkeURAbew3BonSLHL7k2",
-	"XCwbDFkMdtr2rgCcrNhRNIzYNWUuickS55puSkmL6c157xaPLRrWhrMNMNrXLgJmOxLA52wN53y1iDJX",
-	"vFgCkGpCDZgMLfwZ+0RedvyssXdf1vVwkGn3IKOZVlQT973jam3Mj6FqvH2uV1lEk/v4xVmcdmb6NuYn",
-	"fQR9/kmnjMUpc24V7WH13+WbFqC3xCYzHitAEUuEZbvBCT4nAHpXtCRceEkyQ+LnndczigGEYdqGC/Pk",
-	"cfIO7Ae3kXMd+nR2Od8YdgslaFe9jc7iH+/fk2fTI9K+5OLquSJrrhhhIpeFi6e4qxX9LrtOdXue31kk",
-	"92mEj28huKNokVDQDjBL9Fh6uuauYdVgn8HnrTPmboddytpc0Jr3mxDRyzGlNZ9ZHVkzczuZF2ZcoO9w",
-	"XKxD8G5cxJHfB3x2UBh18HTdhjTCIHrApw9nCtjee6aY58HNMCUNMtJWALuzcyIHRUu2EBB8AlkEyVUj",
-	"g9B7WFfgKG30tfvQMjGXGsRVl4TrA/zYLrxUD/oK5Fr4aUdnqESM++aCtTPQ77oTNMT0OdcIV9GBHbZ3",
-	"73ZJRJNd8f5sd//U+2acghuSZ/VWfC+3q63AFk7eYqyVfS4rbjAqzDvtMDcE6wQwMpM1E7O7E7ecp8Eh",
-	"TAuDLfD7I0/gc4Iy7FCYIZJoWL8JfPt6cwhvavAwQd2Ik7vsV1NyCmZEKIEwpXl5seAlmwWZpqtzWOGV",
-	"RWEmwiILhvGxK6YGogp7ASQ4xUcomPAq8J5C3kaASKYy3g4WnCyHuxm+vkPVKrjyBM5tWat3+WS5lLtA",
-	"AYnGGaFqKcVjXmRknqtNbTLy8vTHH87f+/8+0M1iwa+hVsb8slg8fuCfryGUCf+CsIHiWUb0isL/PH78",
-	"FP/77Fv475Pvntoh9Io+e/Q4CRjeLj8sN30EYqRas9ONRR9NS3N3kuO2rdMeudtTPxB4Q8mwIrYrq7vM",
-	"3HGSPWgSn9501MwDsB1sP4q+vcUS+sXPG15qeytDV2rQpb11oSuWCh/4Jy25vbw4vrsNjqzrcoOBOLcS",
-	"Wn0+Yk+COaaCa1KwBRcQ2Req72AM2h9SeJKvWF1SECytlCYXhFFVckj8gLXrWy3UMpxBc99e0tDd3ite",
-	"MuIqB6AhDyM8tlkhiA6KLcBMJwmj+Wo7KPZgsxnkQV30ZJK/g/zxYD0A4Git9jM02kEskvvJdEVHeOE2",
-	"rj7k+7qveguotVazxgTxe4ji7E2yPwnps4Tm5dRe1q2iZ+wsFxCtav93sMYCRutsCTpaJg8/KmlR2Qvy",
-	"cQxXt/OpeGQcQoK+CzgQRPvNrOfp6ER7UrIxuazYsYtLKTL/DxcJSNtYZ3nFlIJSPB7xojOEeF0AcHuI",
-	"XgucOvl8Oylu+0NwdUMOK2qJ22Z7rNCi43CmlSwL7VIo7H8vWQ1x4ZSXIKTbeUeGNuEh/eQGxL9+ccPi",
-	"X3/HwfGPV34K/PNnmKhz1qmcLIivPFg8LJLioealK52ybdqDZA8XM8YLpzJBuuIhSl9CDrZn4aYdYJUx",
-	"m9/NKQk1wHoSU/caGA/QiuVFKXNa3soO9gnsdBdUX4RaBrdarBsP0stclsP9LFyvqLo7CcwBRT9Mvadl",
-	"yYeFiP2IZAdJOA3/zjaWSW/aEL3WhUjm1OQrV5Nh1hF+ZyA5zdCgn3DFddaeiLOFAJ8Ep/xBKam00787",
-	"5ps4LgAp3L1wcKv+DRr32lUEu42Qa8tn0xY8IMp7B7SLqkFaymmjGdb8AEOhCybzFQ9cAqWLj8UiU4Dm",
-	"iSTgrVVcjLOThbXAyr5BeLj/nBc4eHdc/agATthPESNZh5pF3cOCukRx1BX8gEybF+l4saZmqtEdun8o",
-	"cduOMA2ZXiMiHl/LJRfvWSoauFPjwdWlmDx6/H9Ctnyf0fkbTU7PfPkN9NarVv7HUkdEiq6W1x7JsCkg",
-	"vrXuAn52plAjibFaJfUmXeeaBlnXf95xDIQxs4Gw3nRhTqlcbU47Lag1BMKYtNmxISY32x8gPWo7/vP9",
-	"8dHDqnwAA5a0pkHq23DYultcRTfedZH2kZTSoc4oOa9Tfi4h6TnZYN8w7+1due21ppo5O/i7CFn3HsV8",
-	"Y+HKZVn0AEJfdKg/8nhOf3ap+3vL1v3W0BhlUjB/SH2bQWJi5fHemguyqqnh876Sdz+8+YevdeV9Yidn",
-	"pzrpAOmUZHg8fTJ99CgjT/pqeORSDRefenH2QYeqQS/OPpDfG2loKne1tT/KZl5GBpm2VmBBDb0oeFqO",
-	"9yuQKrEgKMZr6aJVzcAcg9YoLfNLZnSbqcXBbdGISyHXYqSHM2UP/1F6ucBHW3OxJHqjDatcJbF8xQ3L",
-	"TYORk+2hL+Wj6eNvp9+Rkovm+iGtinjeqJiNt6uNxnirLvpq2SmMr1gl02Eb9nfCrfJtWHuf+D6BIsU7",
-	"V3rz8/ROne1aMhF73KX1teEVu4gqTY6Y6KACL+1qjqaPp0eTUdWq4hovEZYCzOwsOgLwLjh7PAs3FF9+",
-	"ilh0LnpI+Ig3Bf9//Oi7755MRhX42amNvv9IugVwUiuHYuZFlAvUu/RByprFNvKhul8/i3LjZIv1dqLY",
-	"Wjal1QzQQuQiHna5LgpTe5YTKk/1x47tGSEC1ruoNdR/+JjjupuhyRZmKBzCc5YQfJHD8QW7pq/Ue1AA",
-	"gKs93FYD6SlJAxkkpKT5pW7z3qhaWuEOtKt4ZXFepZIYdwJ1SKECd6PZXaYzbF0OnOLg2Q+48BIncPpS",
-	"t0WVktdAFVTHDHcAkTbGFRsPhcYGb6Wi16f48BFUmB+02Pml9m6ypJg5ffPwwh71RbMrprhJV/nQTVVR",
-	"lX5muCnZSMQKk/jP2qEzu4nebaNpe3fjXBTsOsGC5JLAo3C9sqqoGBt15Wzru+Metdb2R4SWitFig2Xc",
-	"dUYeAx4sZCOKjDxxjB2SZVkxIvIUt9JO3nsWULN8MLbKVYSwqtmalyVqukCnfanQbam/e6oYO3Mrq2Zu",
-	"378AB8QtxxnSuUMs2sUhGHDJWH1By24V58PtqWUkI9zUKbZt647IhmyEgddvFZbLegz3tZJG5rK81eBu",
-	"jIteS9ZdGJEGg1dTnD1C5D9cqeA7jjlw5+qvb/skunJrBKF9KA25dqx4ISvX9eSQEJQFcyVI9zaDgBfB",
-	"cnTJEnL7KTQuWHBfMVJeHWS98Svx4/dtFpvZ7O6yl+jspSY3JgQ9JzpIH/agZoRzW6cbDI+YbiJ7qrLa",
-	"ry9ypsyBaLsH2+y1K7pYoMlwH6i8d6/eCvks67noD0lP42ZSbIhKKDjEiwEiOpUY86Jb3IIPN3fXhOXA",
-	"bxhqfZes8fh5kLGznegsmUUShMxxdfRbZEsoB0YamgrCsD9v9VfyHQtKrs0IQQZH9iJx7z4hU0WNCzLq",
-	"F9WSY7/k9vjnTY86AAmCu1t/gYmDXJBarpl6IBcPzFqSeQNWro6QP35hreu/qW5SkNEtFr/vO8veCmqX",
-	"XBSpLloDHX2G0/QSNAdX0q9d4uC+tGja14AWrgtXZLC/H4wlAgWhfYFj252VsjtyXMExDufytQx211+i",
-	"CoztsPI55RWWkOm2bespprkDLUMtwbIJq2W+Ovi7rc3iINlApU67VyhGZXdzqLgyTviAg8JAR23oRre5",
-	"m+sVE+0rWI+oZrRrYBohrAwLKWF7ySLN/vfRZLg9rY5B4PGzb3cJRbjErRgD+3OoncyvmLCihAH8BatE",
-	"W9YLq9WtoRWW1Gyc5bgPCnCzQ+f0o6Ipee5wuXTFyuKwD2SZLDPdliKMqgFiHbcS25pFPQluE9NYJis0",
-	"ti43akLVrMKZ8G8ekOhjAX0g3dKeO7ji5o3eQAFi7MS2twBxf0ZE504TsL8Mvx8E+wgi+8LV3OBD63oD",
-	"FZY/gYa0H6hkhHEOlAC0wFB4U8VpcPNpobDyR7IlzaQNmhCdg7bMra4/2JqDblz/F3wxKnZqFBXauf1X",
-	"refxIDjA67tFzhy7NsluEcqEy2HXhtR02bZ/cC1IoA8HPLhVCcD14dD/Tq73wj4MPHj5DcZMdy+/n+P3",
-	"p3gPHF7n3LwrAPuI3Pbk9IomSxifkDk3Fa39Eh4dPX5K8OX9qdt9XMtNNnSe7yAhMWGGkKka2q+kIjNL",
-	"7aEgrCPr34SS+Lc5mLumXauk5TreQIo97nKogzeSVjZmuazaQrpO6I0bDUQuQl+EmWuwW5P/6vaVeYKF",
-	"talh6r+nZGYp1M6wDtkx3bTtBDNbSmFfjgrpArFmooBg95ItTBjLypVQqxgbGOEL/u7bKBpWSrF0wvzO",
-	"QUJTBFxFG6navmUUhTwTboiWZEHVlJwg1Idaw8LVCUUKbQ9XT8mswJ5Vbil+K+CDW+/07SSz0BgOAl8L",
-	"JevZseuIKkkhfSsHOO02dj8cUFu+Kq4O7wUQvFnIrbtCtzxYVcBL52Qj7G1AIZrHh0RhIY1kpfeedkp9",
-	"2MdFTpUIvQ7vroga8rpkqH7cNMMfFNwVHCXkQqCtCaJXIGfFVWNxcCMYQ8du6BhEB/HwcEnR3uYYkvGL",
-	"fc8b6mhakEV0AviwS2tYZmUBKF8nqJC+hB05ivobttgYzG736BR2yvmuPLWf+icE3J5Sb+59rO1mITGk",
-	"IymWM37FFKkabciCmXwFiXs+LNlSGPVNmyEDE9zqeg/h+ard52EiC3LHLff146d7pBjPf/20g1eAneXu",
-	"V5D3KmUq2bIlco4AbtM6tD9sNZWJe/9aIuqoGpEKiiHdNkP0/1rKc0/UYTxZOPWhBD0RBodaUPDDvtkG",
-	"AszynIVAzFRFmBDE1ecO78nHR2S+2PvSsI+JqSue4tEzKOxjGXVB9WourZACsY5tbYo3/3j/Pp1rsGqM",
-	"hb3bOgO2NWCpWREhBVS/x5KuidyfbRuJ22jHu9RGhLW3tHuq3YsYggCX7zVQ6erPW8Sytb6weMi+9fTW",
-	"LkvrjSekpHNWBpqIjC7t0hxbG6xN3YsT3oZt3r1ls8ZXPsfX2nXiKsLQTnPuPTd5xT6V5z7koibj2KzY",
-	"EbqdRV0eolA1bMvGxeWBtYQ+TciA3+D+o9ZpO9hhgk437GK/ZX7/6Vvdu+f0Q1uRg09/u9kR7HPMUf28",
-	"WKSs4yeCSPskav2FJZm2cr29jOHy66FTuItB7Z78qHJBflGuYNDHfetO3LAMv4++4vYY9h2rG3zoPN9h",
-	"Fsje8Mt+BtUhBL2CQzEcDIlLAYfoDcrVJDxLrvVLMCYIbRgtoLymbz90u2IiB9M5TSssOXwhRdnjE/Y8",
-	"Vizb7L4/pAg1B0hIqwg7i002zk5iJ7nV5vrz5D6EfEsfg7q14Eg82mpSs9UvEFBvTV0nGdpoNCl5H/JN",
-	"SO4I4LoTGhsD6z4KmyR0wwvVTZlAgqIbWnQDFfs6dwnQd58+vGc3iVNX7YMDzx2OZ6/rwQ0/dNKhEMk2",
-	"tbmjKF9s1XbHqqDvaXKRsui8ba1XrgdTR6+GDzXiZVCgo25OmEja7TF1WK7WgbvY3O3JQJh6WmrucSiO",
-	"9X/6sPgeP+ghhTF+C01u++03PTTdm24agU1Pi1sReZ//eQMURJHhNoX/f7/bm9f8j55MV8gT2pX/sJkq",
-	"9KeFTKHQ2hGrZkHBTQv+YAAFtzHkBTnFsLpbXLhZMbtAxu67nN1NbWDjKVRkir/bk73TWHkkL4Mc5aYl",
-	"h5b8iiUt9NiZo41ZwMgHUO410VIZVxnLRy8grG6Y90IWrORXTEXF42Ngi2m9ldEgNcx1Jp72B5ff3f3c",
-	"ZWWkQ80r91rtaORiPnOhIzy7PohOV0WPEg93T7aUtHjUzVXozd2Hd58d8PLYdyt6fRFqPY5QYDGF+iIE",
-	"j4//BCLTxn3RS1oFuozGJXeoVlvfld2pvuy5lhvkwqcTtf38iUx1u4+ts+yek19hfEFZACcPO/6qA3z0",
-	"QeeZpYe9JgPVPjgs2sZ/2DttqEa028ryqifTJ61Kn7XFsSOrVa3Ygl+nO6k/HsOCvQnefvDkoA96cvNx",
-	"Y8Pn8QJi1xPFUMJpJZwut65F2VuLKYw9vOp05ktfvanovlxndanGXFx6kcMrO8cNjG2ICfldm566+H7q",
-	"FGT2Necf7IIPa4he6NvKO9kYNjbpZ4S1/vPm9vQW06bOk37hOjgn3Jv+DYuBe15RfUUh9qcLjssq7vk4",
-	"bawYZEZBthzryWz7Mo14m4m2U9KY13saDH0APhX1ExqZLs/FouTLlen3Oe+/MvvW/nFCAfX04x3lcPe1",
-	"gRFGfD2+jU5scY3SF7t5iy2ghUvpgNf2mlK7jI5/6xT9ZuOjayFrC48S95R10XUbN2OgjkBwD024q8TG",
-	"vsaGfwnq18OQaF2ni29RQ/HHA5jVzdiRnwl6hvbvIG3tHQo9oW2Fji2zYVyGA2LwfZ3qUi4JE0ZtRpKZ",
-	"dGT2duIYpvmEwGyvtbcGFOzCxNQV0wNN3CFw9fLCQvxFlWpAxsuSe+vMwko3wRjqglPt986jY8iCC9Cd",
-	"CSVrxU3r4WmjJuF9V/N5LOUF59GIrv2uKGNeNtow5dy9UsCc6bpMS2cN6i2YU8Ulq8GSkmO8jWtaFEXd",
-	"mLZwu2tdsGg0I4KtiRTswEiEFaOq2H8lbdetTvgDAKA7ZEyBCe2ntoz5gl0x5QvkjriKlaxYW2npzoKY",
-	"ftCGV5Yf+Hpxvo6cs77GCTyCsQIN4YWsO/Xa7eKg6wJEIWDK6Q7m90hDJaN7kuzwDUKjmoiXAqhrOt13",
-	"oJxXRVWqX1cn+dHtqZsDOfKWEGpHYAx3Fm+HMhnhIi+bwgIStcC1LNkDeNG9kMaiXkuGkqkOCD9R3dml",
-	"C+30pMUBqi+tJqXRRtG6XeWUxA3iFXNNbgVL68i9cWTZZCObPaVEY6zimlBHEELcs1XVB87mRmXXwv15",
-	"yucOsmU/uPJ+viZVUv4IeDsChNCfNPptCC66sIL1KLmmU7ogfH/YbGa0JhDevzjkBIpG0Tkv+4qFuYqB",
-	"fU/GzrJUsqkvNP/jZgdnycNBu7Ly7yHv10pWXPd12LNc3jBx0IiaLat+e7E2dDn6YvVG5BdRgsYBn93I",
-	"5hmBRHsymcOr+Gw7FxNtOewvBuIW/Fu02wVav+zErndvIgBhF8C2ELWXgMT1mQ8JvDrY7zIydLVb0QDD",
-	"WIf8FMNet1F7+CxrvTO1ccgB/BfQHd/7ozyspMYNz793FW2lqO0UFHjg2kwr13CjlfV9B1B7ROj+IEfT",
-	"R9gL1McCJDjvhUuiGkvd8CPNhDnoA2e+GO23Qj/yoYsL3x2wvppCjaFDp/KfjZ5pCyK2Dj+xjtQxdM5/",
-	"axHb298++j6I+4WnsttpKHW5D69dUUy0tNK7sm3eJETr0J7tIxWXT9affafx+h03T7/fzI7DO533pn0k",
-	"QRU8Tq+5NqO5zvOGl8Z5QhMMx3nXWKqqSciGHudjCIV4dxrlMGEYmkOgzQmKMKit10rOSyTMbXHyN5vz",
-	"f7xGG5kij7C4+aPjJ0+OvsWQOihqSzshBVH80wodI2OGS3/fE/BdSbDd5EwYLCrmXIua5YoZTSqqLzHO",
-	"r5264LQkJq+70x5HLIv4qjn7nJGwL5+ijstMgcg7ZoEp2a0kL/d3FSlf8ZK58IUwTqKy2hrKC+Art0gm",
-	"CbOkt1KXPKdmoFV4eKHb+l5H1grNmLcEbZuTZetr6WuB4TJqOo3iMcy0016fmwMb6+ey5sPNN/ANnBr6",
-	"kILtTK/A+LKinUynLTtgqsyJzw7KIBQNA/ih1MPoIjo/ySrZVBAzGpMF3jcuLFlIQzRdQNSuNrKOrJ73",
-	"0lCUGa5YlS663p6wv8LeO2ZVbfjN79ju+MLIC7vjfmsWNEnHy71krNaEkt8bqZoKgMC5ExwwgGEtALaR",
-	"tfYZUbssSrduoF3MweaZckFm3kYW4dIUZ5uFvGwuCFssXOeilrjRxsi9ZMsvI4C8B9Gt88kifOzeYJo0",
-	"QChw8Zzml9hkOSzrT+/BnBxPHh89/vbBo8cPHn/7/ujx8dHR8dHR/zdxMpp94Wnk6T7y4frF5PjRY6iD",
-	"Pscg9SPnySwmx8+eQA195YI9J8ff2T9DH//jR4/t32uqBMbL/OvXHXkmrK632sUcNgUktqLFVn+dPV5+",
-	"3Nf20C/xQYhNHQnAURRAUqx0SINFKdjCENmYuBkfVyGIGxu+K0bA6kGEJKUUSwv+UL1+rL/JX9DNF7Qt",
-	"CVs8h3ZUBxTnn/vkhZ5FgD+OzclKykudESzt63oWcWF/aq35BaMFKZmx6uzIFbTBFj3zO8sAvKcTLTTG",
-	"TdMC+d5Y57EEMeDJTsAWUxoqEphDV9niWlJOoaSmylgpzGEVtBm5hcTi0TfaTbiR6MxaZIwgpgXgOA4i",
-	"7CBN6HDA3uz4Q6KA0pn0L3wh2FCFzUVap7Ppe81wPrHjxga62CjnhnNr7s1H9cdzF/a57aMeMs/d2tj2",
-	"rhH20t8rmh9mzD2sh34C06hZ+SplOS1LKA5UYUXmdHGMA7XA9F3fPPidBaUndY7nsLXECdKyHBav7QuR",
-	"mx7fAqbbajVjWJLVBA9TGLnR0MUOy8n1nfsCi2oPbgJb+uJestADy/VSh264rmDUcjl6Q0Ngs3AFGUvm",
-	"QcjL8DvLB96XPhf7iCwa4cMzQsIXXkHBFvzgsIx03LZVZrtR27Np2dBZGtC3C9w61TSbNCL8s+CazrGL",
-	"+1xtlXAeahWPcPraD4N/fmjHxR9etqPjD8/dHD0B3x49YOX+zDMH/BEI9WPOSe7V63jXYc8TbwiAEDtn",
-	"cnFnMHLnds8OS7MJ7jj8icaK8OcPMEP4052G+9tK0udW6O9rpNnTZuyc/9E2abbff4PYB1IYxrKM1dlb",
-	"z3svVcFXUAKzMpdzII62CoATsH52FCeAbEt5BaeCgDk5tAPDGqk4OzpFUM420hXmsuNmRFkxhBUEn1Bs",
-	"NACHs5Yj23j6JX7/fTJHZd+Hg6eHa3YvxrTZV348NAShO9FziFsK4rC/KwxkUv6uDrHh3CR6AdXgixHQ",
-	"GluA2shBC8KoYrShV3pKToOhpXYFdQ8B7W5IhScFC70ROUT4orJkZdnFIlk5s4cN/rLatAmRsBHI0p0z",
-	"UjuJv4CjnzOrC/mM693oxA28hUWvWNHDL9PN8Xe4JQRAOm1sI/KxR4Tu+vrZUS9Kih0yUDN1l7jnlvD9",
-	"92Mz8ToxKH2BfToCOfsFKaihBxPHTvhKAqZdn9m4C+0RQLGQ+GzkPDVd9u7pPZSQjqA/tmDZDz3hx4i2",
-	"lSwLMEM4TXnsCtrAm5TCKQjNL4Vcl6xYtioy0Y264leeNUACtUc5UvUJUYqB16LoPdma5ozQspQ5XKU9",
-	"z0UDJYsRymNLg64tDsEJ3JZcJOKLUqQ2vEbmGwIddPOxtXK3wpH6UNq943aVHibELfVwA1qWAWFdMeSR",
-	"C9yIvJ9PY8wGsGldQ1wvxjsj0cn6XLD92ByCo/oOox39Jh03/kIhVAeET1l6HBPGpAyVlFpSMnHc1n6o",
-	"2/+utZ1CJ359R/37e5ve+2mSi1c0Z8UZhEPczk60Lz2tYCmbINVSkLxLymIRgyu2o2xACqhsTFKmKJq6",
-	"p0IM1zqF0i0quKAQoi95XQcPDjqc2RWXjQ6K9+g4l4t09bSBJpe9prKh0IJ0fZQzDBJAZh2z5vHWNv9u",
-	"7Bo/+/D89en5T3u9OOB6TjSgbC/VjZACzH++SVTyGu5WbzVarg3P9ZRY8QE7Icf73u5YVZZRUdkx+RKM",
-	"1iNfLak2F26GrdioQTQS7Dp8lwi2Z7TG66Qmzt5h14YsqZpboaHdFupAY/kznv3oSGLaaLaPkRW+25nV",
-	"03aXB2OM5WQuOSpFRDQvwAkQyaTu7YwcEb44pMJVW4Sh6AU0xUyjhE/FYcQCFYUaeXqjzbjqQShk5Jej",
-	"W/OlgzzdioK6pxoB0sOKaiLnzuMSNP4bLrRJHsZrK/Y7oAHFyN+wy67SrhM8EyTgAdkwcxM5w1++W4vD",
-	"xHCE0Z1lwY7u4XkLp7IO3m8DcooUWfZbNGWq7vVSKtkYLlhfvRRqmMg3440zcHbtqJiktqbcILSpRgya",
-	"OAbUOr+Sg20w7ux7i3ublWK00CM8HNFptZ91JkifWHr1v+4rF+HYRXyByW80yxvFzebcilk+zKfi4oNO",
-	"ZV29pRUa4Wuq9VoqqDlqFTj7SSjNCSIbMGmqwT/lpl0ZU08+fsQE9ETDrp8RQ6WArjA+aytuwrJi5Ic3",
-	"/3gAmpHh85KRk7NTTQoJ6AYVYadkVtKcraFqpylnmOvk6gFKFw5ycnY6/bf4t7D678nZqX0H9UZMxvOb",
-	"Cd1pQoV04nuIe4WQllr6b73JPFcMclxpGQbIpTBKlkRLKxh5f7NPPKWGEhQMpNp4ZVuKchO/tU2/sGpe",
-	"ToV9IqbkB6WkckgDQRGy2JDZn//2Ab7/nhyT6XT6cQY7fw6MQ7uOGLqWQgft38AudUao2Phpsaywo/7k",
-	"6aNnrh3B385/fotTYWcal95o9wuN7Tc1y8jTx9/7Ul5SksoO60xLpVxyoTPy7OgImzc8O3oSpdj6ZDVt",
-	"ZF3brbs6Xz4v1qXJYj7j9N+QeMZzJtDYgC6OyUlN8xV78Hh6FAVdTl57IIE5Ts5Oo/S148mj6RG+bs+W",
-	"1nxyPHkyPZo+AZppVoAnD2ljVg+NL9GT7Cz4rhF4xvZdCxM5NfaWuCBSFUxl9iECw8mL10TLRuVMZy77",
-	"WQpsXQH2yrfSQ7GLhUTGYw8cSv7q4IYupuQlNXROtbPasWvDlKAlcTXytW+C0mb+/d4wxRlEAuLFKkZL",
-	"vB6L0gEKTgsr4DBtXkssR+NqCj2XxQblSrh4lz3vA6Qe/qZRjUFtbp+uB2O/hwq0XboWwtUcwNqBHh8d",
-	"3f3ErMCpd81loZWIXGCUYedm4bjbm5xaEHqKC0zNGzby8BclUQZ+evRo/9sfBEba8z+wO9/Toyf7P3ol",
-	"1ZwXBcNkTt1UFbUKBdwmoXjXsH7Qh8B2DFKHoUv0yPnwjV+zyfUD2hTc8s5c0pJpiLC9fqBYQa3obu8J",
-	"/8abe6AkIB2CkUTu+HAeYtGWzCSDZholLPV2kSjO9FQxQy3JPI4pdQZ0/JJtdEbm1JIUXycpI1iVCJPo",
-	"ESEiCj0l79sIMgtElAvtQ5ShKws4ECCY0fJKVm52EcJF1R0EmTI3zDzQRjFadSG0DeDnggIT39Y1k5CJ",
-	"e5h+MiCyX3y//4t3Lly7C3T2xMCyD5UJ8EIjWHvjf+rAGi3XdKMnKcgCUECwcsxhL1zFRRF2A6DNilWx",
-	"MTjOmxcFWck1WsItM3OZ1JYbgcjv+sn5Mu1YvGERR18j1MFscY1iQ3MTe6mwSK5eo1zVhbkXuE3n3L1H",
-	"otidqAf4Qub4FwF9PzITyxHfaLikJqZ2btcIgNvQdsXZ2sn4HtweFio0IiuZSVikPP2MKnB0Si9D42wn",
-	"MHIF1TYQCEIpFK5CVzLFfEnrPsB4addzjpHCnxc2sI4IuCKjCi5fBKDY8yNws1hIwm5lLJC0zC7rkQ7P",
-	"FKupYlEZDit7lYxeeYrjBV2pnFgGNMeKwxEF8f0TLMS4481IwXWQE+M6O1L4KhWqNUCTo+vvX5D/+qBZ",
-	"kOAx++e/M4BNHffhRBZabEVIB3tQS70y/yK/8v30w9sYAOoK90rNvFf+pT9rC55cNAH8MS8CFAFWZO2J",
-	"2dNy7tHI9kXYNTeOt8/g/mZkwVlZtIEtFmKJXsl1yKtaKihAhIkyINWCJ7RgVS0NtH9wNcq92x1LC0db",
-	"hocYqDiMl58dJ+FMgGO5FA17gM7v60/iy0BROM+Wex+OnTER/026+qdJfH0fRAT7nu5iqKsCQyvo2Rcq",
-	"J9UlzR3+yLUIso7vnBvxoCk5Xey+F4QKVxY/I7OFVDmbISDiproV3iFvQLdVZlxBz0isgJgSwBzXa9+9",
-	"CFFRvZD7N3lvGl88wyfW+cazsKhqzl9VsbsVJtnTb6GmD5G8MO6LCY+Txh8CtI1BrRUVhSbyiiknb+sV",
-	"r6N+O9xkjujH6IO0uWUaVKfLPiEuYA8fj2Noy1sKiBMDvgkZZjHfMbIE2+BvcETQEZZ4wuNZt8WdY2dQ",
-	"C9wjsIotoxZQXsdPs11mKlX7763ItYw0orQsbibkeoamS6iI77pfh7oNSRx+zbD18z0iMU7x0aHxZ8da",
-	"aOHGFh2B/6tE39fMm35vgMHw2wOA4X7zTQKtnQL98E/L+D4OqT/vGEqScQtb6I1hdV+0K+/IXgF7nE0S",
-	"RSsYwJvJI1Y231j2ycpFL/S/spzTo0BNFa2YgSCUf+14OqA+H60w39b+UlOz8jXPjtua8TGbyiLgrbh4",
-	"zcTSrCbHj3YNOL/uoMbTdHSeZzxt/t+XwIKe7v/irTSvIMfrdkCPUEUopgUiIfYe3z1oMAK6rZZ95Xyf",
-	"Sbb1AdIkuSbrFYt4JyZJMlVRu4tyAx3IQbbDTGUL6J7fjeVZsaUsOGpW1CksMEEk3GE1TOeu8d9zRSwf",
-	"Q573fi+jijdDvZOlD7XeuaO6V9biJ/kri4igBIsyWAW9GdCf31fIedy1IOZRhEUE9LsSIqEFg95r0sXS",
-	"APi2D7+5ZJs2iwyz8vmVS+ifknNXi4QqFtUj6UL4D/6jF24ZtwS1UfGOW5MmQh6TUAjb+oSqe1cC4dqA",
-	"i8b7XjzwW8Kj+JKLjoU1viZPkof9R7HdlVe1xHYBQyCRgegAjjqUGiwq4qesaC1a2HrKG1fBNhu1DcTY",
-	"HdjM2sf3gE7uC2K0QUZlQSDNLUEoT2HW+7fXd+bpARPwSXxhxnpvl8J0rYovHeS0EIU7vykoPZxTk68G",
-	"fPmu1DeRPgYJWDH0JsPC3B2emlNB5lByB/LfjwmgfVRvwRl0rK6HMnNBoAYwxjhhJWADirAL6Z6SU3FF",
-	"S164oewrPl7XGZsArJ1LUxYbuzjIFcHIlsfPviVv+PM+0IT22vfEwOMZPjH3xqnf07LkrBchZGNyWbGW",
-	"WlxyAcZiDqGCXyHTxmPx3vOObd+bHnpRq5dRO0zSzKBjv8/Y06HBnlfUdbkBQ0Zoix8E31KuLU7ViuWs",
-	"YCJnaO+BHLciFIa3NBzCMlTJQfrFtshgWKViA3eJRm5EI9lqU1a3tJu3FBw+hZDKrGPOWVBeujU9Pfoe",
-	"DU4uDcZF4fQSfTiP+8QsnOGzYNZbaQ7Aq68dn9qwE5c6h3E0RDWlCz7BcJQbIJePPfTWFrsk3zIpjWgv",
-	"SqmdndR/3LY+ljUTLv7M/hNawgZBua2jFQlpU/LDNTZU67SLQL91zRKRYu9wha/d5LtWl9RJt6889B9C",
-	"N7PxVpN2s9ot7Gu1fsDxWrr15h/v34d9R7AFjS5HeMB2gMsXYesn4eGUsbAaevi3gCNzAYiDYENOjQNB",
-	"MK2jMYUb79MNnlUWlZPrwtm5kfXnBDJspfK1ghlEQdwFjDV0JeXliMgsZxz7RrsaJ6FEF0TNEoARlwCE",
-	"me5QmaeYkne4AKR5s7KhF3bGmSO6u4Bj7x7rZXwatd7V5hipzbvNfyGKGqj/9txfN9QvvQdKxutmDmYe",
-	"/omp0B/7SdKslLSYAb2ZYQ2WGVGMFlGpHFfJBATCUJgHzJvCFxzqpDy6gHBXZ9JHdpAZ1nqZQXeiuNe3",
-	"izR1hEpPycyVfplhooBiUOWFzMCzUDZ0ZgXX8Nf0eob0coalY2bhA24gvBMLIElaQIFW8gOYu/BguqEq",
-	"hyPC+ZqbfBVKyQw6RyxotpnpCe8I9SmO/f6R/UjiKu18/Jjtr1IU5U+4oB88Xd0sFvwaxQAsnxVW/HvD",
-	"ILbWLVn7nd+7S8fd15pq31ntP64cIB+SgkqGyEVoREZG8ZpIUq4ZUw9pSVWlD2I2+Elc8Rdbb3VRBerX",
-	"4+CfgmWE6cZyDcV0U5rp6OuAfrb+SrLJszFQ8kHQK8pLKGsV55FNjv/1a5InYKtld8KdSG9wIGPFLndx",
-	"+vLhn6AoDxN8u9eQxnNydupTLTHaCk9Bt7bZrklBh5yXrtkODWm4TTKXBXep1JDohGZijM8nBasZmgN9",
-	"8VBLfFwgFr7pe2pADc32rdA1EFfz7OhJD5Dpy11SnCC3/qwGqVeSXo0xR9wyUeE25og7z5H4K6HGu0YQ",
-	"6gIGESxkOo4xgSLYltYVqE9jx0tllTIpWKR0faNJTvMVK0Iak0/3gpyfNBS+sHOd5OU92a/aLjqjwOVQ",
-	"pvqZL9negj/zkxev23Pfd7/cHewg7/qDKWlZpr1lJde67wK57/xyiFrcfnr6MqUW3xOrc6v9EnmdlJDT",
-	"FDdYGnPN/TLKuZdDDFtzDRFOuS8+bFkN1giTC3LkQj10mzYMpQCGAELfCCJ+Xiw0s9cz6u3XdoG3B55x",
-	"MAM1jXvgpKZL9heTiGJbmFyMpvyyqqgrYDBgmnOZakAKIRQcP0s0oYW+DSKXhUurEG1PY3IS3JdhgCVz",
-	"CSWQNhwkJddLFstqGl6xKTmBjG9qxZssqp5MKgpVRNSmde8Itu6NL4L7xcknX4DIcjjwnrhWqH2Zde7g",
-	"+Q04233B8Am46iKokv2JnDsQDN0sHuYl5dUeKMZAURkV+/ERGlh9FPFHLIkGQRwwyKchrUVIyuCKKLbk",
-	"2oKcXlG1Ddl2JXcJ1xmppdZ8Xm4VRQjdY3YB/Cd7Ji/sQu5RyrKTvMBj/wxgbmf/UVHLdwZ5eUish3uB",
-	"sn9eNwPj7/TOoRnOpGWsegz41k05IHufYK90hEEV8tc9TG5BI2nQSYfQu2Am99GaTBiroWZYi3O+cWys",
-	"F4LOmrK8ZwCCKT4T+Ixi8PfBrFsLkSdAzh2x5FdMuGscAzYYorOH7FlqhsG7UJKjNS97PNBNnjNWhKqk",
-	"kd23HzbewdT3DB3v3P5uo8q5M8IgKcVyi/XF3V8tLrVbgDxK1s+DjDxwqZc8vzwkYCzqYhc5DVNX9nc7",
-	"8v3dFQrM6PD8CrVuiHs4QA8Lzu9eTewUCkE4d8pP79+fBT9oj9L9Ogz5qRTn4P/+ks3EsmaiPdrhW3O5",
-	"R/0I+HOU8rqQak1V0aGjTlZ0msdIYnpSWJX2/lDTjg+xeLfCzJ6E1c+pMxRFyP2SPfk5/Zf88E9eDKaX",
-	"HXbXyZt9ybU9+lGpYegXStjiefFp08LM9hUf6LC7Y57qsrH2JWIlL9oonvdTYNSFXRtzF/Zk0AK69jXU",
-	"XMMHX/h194rfuEnu2x7l1vklkN7zlVw74cQtevia5BXTDyHxYViKDVVTsBiCvoxLLFlspJcM07zj2iJT",
-	"cj6Qk4Gh8W1WBpRHimxZEFJm/+xRkt7IK3YCS79P+o2hBp/FlIT5KHuCcaf3QNtl3TYi9HlgHQgYA1Vz",
-	"thwqv3EOFSVli+mh2C5I7jj7lLy3v7r8yRD+imBkFbhWBEdXb1sMzI3gqkENgNBzdn+1D/0c71xm3GeA",
-	"Ijv9OXTI6gtL6x4UFN+hgnBR+ObSvlyr8snL/nbuHPTgLggNfVMtJI2GtYs9KT8/OdjCtEFo/2uHuLBD",
-	"XMAIszay3a0gI/PGQNli7cobMfKbbKD+JjhnrDaIBkgMDvAxTEAd23Kr3RiBp0dP24pyzuAIxnpMqo/A",
-	"F32+czvPPhC+z4SfLTjWnwuQf14sBhhxUPe7N5i0OX5W6RnBHIzscOHQyuWKKSjqqkd4lBHqsa1HP8C/",
-	"spRbyDWRmBoQ0GrOSimWwbxuIdBT9oGKWf3w9wIXcr+w5yb5TJD3DoS8T86LcdM3oIiu5cttSCIOcWOa",
-	"eGM4+hSE7IVry/NZoWlvnpUnZfY6/op0zEHnLQiZcN109tZ2dRZ7H8PtAvugLjNpdK8j5S0Kq/d6oTDH",
-	"QB2Ju6cKmETd+jG4QE/4XtNoTV0HzzQ5+AXrnsS0RmfdUo9RrRJf9lH6zl5txVNInQepvfV3gBNNYIgC",
-	"9HYssLgVEAqzloSJJXSKwPiFjr3Hy0rBk2u/1KyE9VFNZvjtw7OTH0/f/jitihnBnc1Zj+3gzKXE3heR",
-	"gfHvTOy/89BJPK9vdDjR+3DJQGt/YcCbh0U9qb70DRHAmV9h2ruBylGMYTPgIfiFfIcLzGMcRTfahGTt",
-	"WkLLpiwIrWtGlfcT4bCoT0bFRiC7JA098IEr5nGTwCsc4Mz++Amj8XDWczySL9GzEJm34ouCGhJ4iUn4",
-	"ySZ1k4QTV88zrnIyJSfCx7e7DKBV6xFDoA0mykCPoHBfn2hzzswWwNwb1Ymn+Rp9ge7KbgADWzREj6Ie",
-	"84aX5gEXPs07Tibx9eT6qMOn8xXifF+0p9Cd7wGhk+6Lh9Ce/RCvPXYJbwPwsBWykarPe4/H+9r3g79P",
-	"zP1qffjn6OI5BEEfuh78n+BuP7Td/v9zuze6XVmPvVxsazRgtJKK/EOek0dwd4+z1nQartk3lcYS8v13",
-	"66a6R0sCLuSrvFN3euCQxuN2HuBR1FkxWlxwUbDrUaHtwMpVhbl+baHoEMLueweVcklgVFfpXEIvAiwU",
-	"CC2/u93H52whVUeTTEOKVVVOYbH3bCrASXoYM2zsvowFDLPnudvl4NV5wWqgwneIoHJFGpHwYjk06tHy",
-	"gPNvp/zS8Qaj6TH6EA6hI6buOXrZuH7yYxOIFrw0TN0ie+gdTvnVJA/Bfr6w3CG8RO39rG3tfE10M0cz",
-	"lgJb+xjwuZCLUboNvI3G/WuaGwAVrgNE/cLLIoeAdl+8kF3XVBR93BYB6efFjUDpFUx6h5aQnubfX2L6",
-	"IdzT8MU7g+0dZZi6mJ0vJcXUL/eLvmQdznz/NX/yDNPz1pXzlXAJt6MvjE+0MSGjrSTeqtkLMh98TNUl",
-	"Q5OW9s2PMBvm5OzUO916jZs4w02A4+Ts9J+uTe+nJBhfrP07gILrjv8ABW/7XTBg7wEICAXrgwasQYUx",
-	"mK6Uak7L0gV7ggJuaVUuRYENDlaMKjNn1EzJW+xxCSnJipFSyksulq4ihe8+YEcj3BAjZQ84wfruG/0H",
-	"4+FCNe179dm6UPgVr3HG/dc2Lp+FK7Liy9WDNTWQxqoudf9J/yd2OuVcWtKmWy85eSFSWe4xygdpqOHa",
-	"8DzQVu9hj+ozo7rYd1U42b2jBU7zBdyVxabdY+0c5Z7784rV/uAoyCF3EVJA9M4/PD9/8e70+Q9xUgSH",
-	"npLzxrj8dSHteycv/t5zpWH++zNPtnN8jQZKTEFy91hjoLIcLUpHn91Mnna2ybuwwZx3FvP1CNnRtr40",
-	"STu+kUPE7fi7IUNMgCwPPfsB44amlc+hkUfL/qKl7B0woA7/h6GgESO4y7lL+yfMqlm8KxeENvIr3wUw",
-	"XkoaWD5Es/6nuNst0h07LMVlP+1lKiODStBd4uKKfKfjecPLYju0BLsLKLbg16zAtJEZq36/vphNyQ80",
-	"XxEl14THiewhiq2WmmNZAoxSoo1lVcan82DVbei4ITakaY/HFcFkIuepsEmLFncU2jIIZRhuwXVvtL07",
-	"7M/ZFyuKWbl1UWwf7xD6QAyHPbyPS1P78tF6u7dDX0NAR2g8BLqkYwh3SzV8sOOfebf+YCI1vgWgm7ke",
-	"1SpkQyEcf+bum27PlvBEzQe+yg5+ui/cZlTB5X0Q+M6BXdsiHbqjdCqeYu/kkxev4VnW6VqivyE5U4Yv",
-	"LIHA/si78XxY2v35hhRsQZsSgs5VNLEfus2ji4aEoPDz0x9/+nAGvNQK5/DyFipg75SogxBGBwvGrG7h",
-	"oAQiQsN0XPvq79vDQKUHsbTDQJti6frnSWwEDz1jEDF3StKDaNH2x7XzaEM3UMim0axNFkTTHB53GzqN",
-	"58KKKflZdFryYuPQFbWkPrqMGc3LWfosQsNLRGQ7L8wJ+o+suOl0yGujx9OkYx/R+AU8ntJtwI7CrusS",
-	"ckKQCKSKu69X1ApgCcGUiaayUE6hvm0MEPbP7Q6F+3yE96kfvXM31sfi8Ibb9nLhhr9OegU14mHP+1pK",
-	"DhAttPoMUK0o2jv03sWafr6oGwhFrswmR8T3xAGQcrtDGDmN+gRnYPnpr1Py/4C8FRU4QOyDfhB2YvS+",
-	"DNU1ece8ZesvUTmzh8+2Z+s4LYbofTGs04csJQtgup9GQuNDbKM0UFvQlZ9cNEDGcXJ7blwYplRTG1Zk",
-	"UQ89BBlfR8N1nm7TzCt6iSBUuQZOoeJGqM7adpwOjU/DHZEX/m2o1tG2EVQscLclM4RVtYGU9ISWcALz",
-	"xpA6tgSO3lrzFwIyuGEsmWA/K5lh/khvAzqLwaKU7oC1hR1LmYAlz85+Pn9PHiIxm3mreKergsvPW69k",
-	"yVrC5brv0w0aHCydEg24/+QC78bSwo2r/gIb1p2wPuKZlpUhrpjiCw6CjNLGKrZ4OkOE9CQmyiCZALUu",
-	"UASJK8UWXLc1YzAP1AkxcW1FxCRu9SK8kl5q+grLbA7KKS+hTlXXCR/31gwlMuI261Pyc5Cc4kfQ0n3O",
-	"EIv6Oti4/XfkHCcJT44XtNQskOy5lCWj4gvpAnGonISk6TmAdJ+05Lg3b9kNWk+sdK2/BC3vTs7qFeVl",
-	"o4bcd4G7BJRxusqC8tK3Gg5ONKt/rFcM5BUqNoComL2LvY6nPbzTcTO8lJtRQEO5YMVQhTjESE+E8P0W",
-	"HZF/QRsMTSrqavAGT83sf81aE6t7jO82UKx19r/P/9/zh7NdkgHdM9755e0hGic4aGThTyE6Pr1T+8fd",
-	"oR+673u1lJZHuB7W4CT9SrUUxwN2gC2C8AAZe9onZsNGYinQKYbVpbemi+3E2OeFnNEN2kV8pK4zCxdp",
-	"G+5Y+H0bblfJNRSL0Ze87oNjiS7IJL86yiwM88pq50cBgq2Iu0Qj6PbUb+i1fTsCMB+umpoa3K7pmR8d",
-	"2blxNPjrKF7Lo8Ra7lfrx5Mf6Q39y+HPrh385tgQW8C9TPXwTxT0LvaUB30ZRMC4HlxrxAryIUqPheMV",
-	"UWnCtjdy18dnX3dlLfyOdpHopZJ1b5B0wsAdNvUprNxhg1S7jX89HQlT9DjlmwsByyPa2GpDTaMPqUGD",
-	"llFnus1IUxsOptKiUExrS6ELZlC8CiVqgEQheA2Umn4rC6jV19yrgy2aZV/Vmk9PVXy2mm8Y7E9jvwOj",
-	"Q1C8KXDvnRaNonNecrMhlSxYhqVsoKIQWgNzw6/sUx+558xD1JCVLAsdlAzRlszMXBwmEBLXNDsQSkeQ",
-	"6CYmMeRNpPo6DUYzS1kMKzfJDtnqE0BKPM1AtCwG4X1GgBkfCTgOfIyyqndv7A6ozSimQSNJOQejXM0U",
-	"KblgbcG0muaXzGSRYcIVeywiBua8X5aIuAAy0GOhyxz0Np5LMFE7JgdA6TQLK+9BmH5GqJsMrQuo09gP",
-	"h6RD3zjZLUox8K1JSXQp1+Umc0M6T9Mlr2sHv1hcuCBckFnFtWbFzBuWBLs2cAq7QPteoUFjbzfiNmel",
-	"R+CLGWp/T8zsZgoZvHPYwO+juxMuPr5XWnWP0/Lqtx159btvn+6VV7M/e9xHW72W8I4hSRopHwD5lJzg",
-	"P7wjBF2qUB0ptNGwHAsQS6H/xEIAFWQO6AVAMfd+DZxGDyi7XZNWRa+90PP06PtvszvVda8fiOKGYWwA",
-	"q8UZwP/YEDaHLRnqb44YoE0Fh21rkjlL4u8NEzmoeSVUPsPe5TDJV6lCw6li/ImjLFFMHRBCh3tpQY42",
-	"BTf2Fso13VgE2ifbIcAOaRLnRta67R7vIHwnKTZQJLvIvohNO9Z7nPEzEjmopncnZO4/hqVPpMlA+ZQI",
-	"/m6gyWQj8r0bAfXbHYw7FyBEPGJUiCwLpg06bdKWowDd9x9H/A5XizLDSAKMO/ucYYE3ucRY8Gw0dEfB",
-	"QMCaar2WCgOx0vXrNEhnll4tpTFMEP8Nsh1ZFuEXH+vnp0/QL2bO/JRjzBp3Ebd390HKb9k67OI2UQzx",
-	"uWlmvhrKcysGfu6083A4ln8LAr4bYoH3Ju6eq2qvpl6xSqpNRpZSycZYHQsKe1kVqbFibaSFkleUl6HO",
-	"/vekESXTSAFnUNpmFgW/9gW+/rO6T7X6n2/+Str0rQDCat8/Sp+OHK3/YJ37qnq4zAfiHRrHxpZUza1m",
-	"n8uyZLmRqtP5oxF2kQ5eQvtYvFuxJHqjDavuCkZe4BIm9yonwRT9khKtrCRl8dDteaHYFxNt5Xbn7/TQ",
-	"OOWr6mGtJIQNOp7ZS0jO3HsdSahWMmfaxeTO8rqZETeefaUtbo+VEFqZ1GnwW1G5zkwiaK1X0uwSIhd5",
-	"vwtgbQQ+tl5BTfrF2YewGq79mlNg6PZ2Nzzbh9DmdTPJJitG60k2oWUpAaUD/Z1kk3kpoatl1RgsKbZS",
-	"jBa5YtSwRHjtrqbyslO6NdpvdlsryqPYiPLtwRaUo3DzGARDMCgG2iMsJTFSlqS2a51l5JG9s8f4Abs2",
-	"fcst2LxZ9jtH/Vof73GU/vp5q4a7+/k6bRP00qpCdUCmXVI0wv7gqVM3z+xP/P2DFZCO//WrvUbN1FW/",
-	"ccD7iFBLg3cLtEQUMm8qJswxKahezSVVBfmvR98dfffkv6M8CqNkSbTMLxlAZKPKyfHkIa05NlywC3Db",
-	"+zN9zZYuAnnjRpOK5itn0XXgjC0Pst2eXq7Yuo825YpIxbFyMrLpUtICyoJYahyN2A32Tg0dhd3hyM6G",
-	"FA0SFK3d799tO6qjz4Kjevez521cuI+fch4GxRDRYEiUdKMhg/CbIHshAHdW+sjMii8VNWxGeIXtkjHt",
-	"0LGCuZKXaMhxo5/CW4mxX/gQw1BcJD5i17hx97NTYRi0b8FiL3Nm1oyJNmARRwM+uUEuhxDpur10ohvt",
-	"yjKyhm5h2Pm97dEGvolaySsW+khcCogtiQbIpbzkzm6K63FBWVHr7RncyCxqeDMjS4mnBj0mZMWifoI4",
-	"2ArripKZD4h98ErJ6sFPsmJuvPDgvXQ/QyamcQ0qYGofUoBJSVEDO/0NkWuBL03jsZiqZj615h1dGGKY",
-	"qjwY+d5L9rMpOcECOWiLF0Q2pgAIs19AAwWspoPb8yGnEJTbZgxLbTII6HNo+OzoSQcwMW31I1C0XFaV",
-	"FA86POXpo2ej9Mm/nf/8Fmju4xE0972Ub6jYYNLuCMbhIXJ0lu9bad7KtaW8/38AAAD//w==",
+	"w4595pyqPXGLJICF9X7+OcllVUvBhNGT4z8nNVW0YoYp+Ndrrg0TTL2lFbP/LpjOFa8Nl2JyPHm/YqR0",
+	"T3yjidnUjFBREEErRqgmeiXXgnBBzIoRbahpdEZ0k6/sj7Pqd2OOTV4Tdm2YErScZUQqwk30JVoUimlt",
+	"/15LZVJvP/ruuyez6SSbcLulmprVJJsI2C/+TzZR7PeGK1ZMjo1qWDbR+YpV1J6n4uI1E0uzmhw/yiZ2",
+	"2cnxRBvFxXLy8WM2OWNMnZyd/pMpDUdOQeAKfyRyAec8OTvNyGO74ydhV783TG3abdGaD++KXvOqqSbH",
+	"TzK7Q/zvx2F/XBi2ZCps8EXJmTCnL9Pby+FXcvqybzf4wAUvBveUhs0rXhqmdhc+IUbWPCcL+L1vZfz1",
+	"Bsu+5hU3u6u+QbgR0VRzpuyFKLnWfauX8JFR9/DoCP5fdBtHvbfx82KhWWJzbzubIkYSfcnrvs1J/Moe",
+	"3N23l7OyWXJxZkl6d0P4IxBrRtbcrCzO2v+VjSG1Ygt+3be7Gl496OI+2od1LYVmwFleSTXnRcGAqHIp",
+	"DBMANFrXJc+p3ePD3zTSXPvV/63YYnI8+V8PW6b1EH/VD19RXjaK4VoJOqBlCWxKyZKRQjJNhDSElqVc",
+	"A+HKmilYdzr5mE3eSvNKNqL4VNtTTMtG5dHO2DXXBvZir/IdWzSa3d12gHr3ben3hmlD1lQTxX5juWHF",
+	"lNhf5rLYkBXVhJKK5isu2APFaEHnJSNMKanIJRcF7P2u932jPb+VZsXFEracr6hYsoKw65zVhqxX1MD1",
+	"V0xrumRE042GnX8QtDErqfgfO9s37No8rEvKtzaeQPruFl8oVjBhOC01oYqRimttN2YpT0mx9AtfUV5a",
+	"aH5qsOVUWNSbM6KZumIFEXI9Je+YURtSUmP5lyJSECqkWTFFhCwY7PkXu/tPvVuuCRdXtOQW1T567gPs",
+	"5STPmdYnQq9RPNXKkrfhyHxo+DsTloP+awJsYGIXE5bP8aWQik1+3dEJssl8k5azjnydFlCwnFut4JhQ",
+	"gtwyQ+3gxWsrFBn+SzUls2cglBh5yQQoQPaHBS3LOc0viWbGcIsXiZ1UvCy5ZrkUhY6wD6WffWC92qRl",
+	"aMu2/2XPk3mAbH2zPb6cW1Ky3zzJy1e87FEG/emIsVSFNFhKWrDCHqB7B4vkV07mWpaNYcQqchbTLDQQ",
+	"yxIQAPgNiloPYAAqL+PPxMIyBghszH87BYLnDS8NSs8EauWGX7EI7HMpS0aFfdHykwupipTGdCY1t//p",
+	"N2uftZwC6YfAW5lVopXFB0INeTQlJ3NtdbuFVAHNEPRBiBh6aWGpDGBZ55vTSaTPPNoFSzaha5pA9og9",
+	"kYLVTBRM5Jxpj/oe3b2qbhX6gho6p5qFLXN4VjHggkIKuBhuWKX3Ci74/FvGCrtFt2mqFN1MtpnFn7sY",
+	"I5whM0wTzm6IP5b5m01hxIuy0Yapl8pJhK2rVXKJVswioPM3mhT26QCQ9QrpBn+2rM1eHzzj6L+LZwUr",
+	"6QYFUx/yz9wzF3UzL7lezbyM00hYsEbhiBXvwZCiYWTDDMj5DankFbOqaszvM7vXfEXcV5m2u66m5HRh",
+	"1QFmV/8GCJ9RHakzuqmtCQerAffbWGzeEMQCa+spFr5ZECnKTXebdGHlDzcgxUu2MClaziaFFAm+8suK",
+	"wQGAN1ugWghb7CqZiZlCRK0eWEMgDgD9vWENK/AwlhxbcOnMUoQGUBZEM23FgibrldSsfd8eXhtelkTJ",
+	"xrCCmJWSzXLVnj99WiFN8rQUpOO8lPmlZRfh2Ek26jc1dNKwcdxlfDPpnWkuctjaQqqKmsnxpKCGPTAc",
+	"SGuY/vBdd5fR/qJLyQIFDBDk32SKRS+kyh3QFrQpzeR4QUvNtjWNl1znVBXtOb/RpGKGWl6Wxhj7UMoW",
+	"RqLw5J/j3jJwY1hO8z8rqc0syP7g81gA63SPO/+Hfcc+fmz/CW4Pdk0tFk+OJ6z6/fp/Hh1N7f9/hMx9",
+	"0LnR4Xh26wOQfM0oSrUuKIVc7wckvEt4VbGCU8PKDZL7nIrCCfiAXPaHJJNKAfxj/3bfAMQT0hlhm7ik",
+	"FugRi45h34W1B/Pxsyf/5yhFU4Vci4tAA1uqEq+ColhSq3ZLYWhu0AqPNZ4xtJNNeEoMWJZ5+jIjSyas",
+	"XcsK4gwdd7YFV9qgQpFkCr9JLlC+jNtEya5YmVYLF4yaRjECj6C4CYLOiQWdZiIlF5e73zw31AQAervN",
+	"PkrmzKwZc3jjyM7ilEELu5aisOwQwBtrT4nfLfGxcjElM2v4WNlJhW437z+eXwq5LllhEdZISXQp1+XG",
+	"qWTnH56fvPi7FaBrynEljojkzI6mnmQT+/0JYkzS4vA6Sz+l7yrGMqlck4W0dg5TRDG0zVB6B75G5k2k",
+	"PF5JlI1+tyWjBVgJ9gcF6ImfS25bNcKqLmlV+KrPo/qa5mxt78A9Md0rLMBx6TQ2T9/tAh4xHUzabQ0w",
+	"u3csl1cp9hFJjo7fsdFgMxvV9DGqjoEBXxlY/xxc5bvLO3aUIHbaMhT30K5oyMskn+IaDruJreGKioba",
+	"x7WhhucWOYVOXnLhVd4hlb2jHgOroMW+Y+Azu+qxcrqxSFuESJYArVHWRFdeJAyKtExv1Umvna6oKErm",
+	"OQ34J5IbHFDYYuXf8gtLBQupMmssUbEBF1baDGbB0bLvvO+iR9El6yzKBOdWDXN2WtgWncvGWH7mXgSJ",
+	"ZZVpo0mtZG5FKAgxSgRbk5WsWIY2IHKVHR3eKj2KoawhtGVLRYzHu+zD4uUeLT9s2bHqbAussYpuT2Sl",
+	"HKGtdsY1sdsC75xgoJ2hQwMV+YWSFXFYGMgGsSibuGUmKEXxv9yLCSraYg+eyh3uxSTqD97ieZKLyLIE",
+	"x2eCgSnGiov5xgR+hpKdC/Pt0xGukej19MqNSK6b2x8iSdC3AD6X+vQPiwUDA/yFFAu+TKh2FjV3UeJl",
+	"+y/PWi7ZZpeMssn1g6V8YP/4QF/y+oGEd2j5oJZ2twpDHB+zCa3rtJoT+TsxBNqIgilnLb/74fw9OTk7",
+	"JVdPnAtah810nSL2TySnAk1gcMWi92bbgXXwzlfS9NMMddsCl5EmDOAd4kHUU3yaHi/ZJulukYo7L5mn",
+	"EW8qZN7PxsQVV1JUTMAfS2pP1NJACDVtWSjtGjUDpS19JwVfLJiywL2iZeN8HZ0TesbLro0/Y9a6p7gm",
+	"faIGHb7pZdm1VefxidYThjcICmnJBZuSH6raeF3RAQb3mVwQfkmCeS1VoXuQEjS0Aj8L9g0l7uIsS7PX",
+	"4gkiCMyd73eE4lh82yJtiyL+DAExAhQROVOE72MBOwTvFP/93jz/YOrrP8kqqSg7I+k32ShBy6y1zGqr",
+	"V2pjMapjtToHUDBeQSjuuu1yWbv/GqWe2O29kPUmpZmspDbDOlTr3YNoDjIcK5MxrOO4TtEo8CgLwqzY",
+	"SOrc43lMyha1eHj60u/KbmBKEMTODQZ7stKVFrK2wh/IUEdahNMqnBsSkxl2uc1a7FMrW5DkilHjFDbY",
+	"UpLG03rGzMKTi+XsGCPHdt1tGE/JzFp0s2MipDN18QFupmQGB8UvxL5Vy28MBZcdN8QKff8sKxKPVvIK",
+	"H9UtMhrpQktg5ngXJCpeKIoCFnBNClYyg+EZz6Hd2bxFao0q3Kv/z5QSYxHEfuDBFVVW9mn7JYu95+Fr",
+	"9l8v8Yv2P0/ar4Z/2i9bTGeqSmPRO7owxP4M+tiRl5j+NNZobVXIjgOlT8PJJiClL9rXhtVKWMpqrwtm",
+	"7ei8USBdkK4tZlm6J3olm7IYYQuC8Yp4687d6ng7G8s8++jjZMAqdhilFakDnt1SLgkTRtn9zzcRjuSy",
+	"3oAXma2486F4q+xMMeAdoKLAJXg7iHsKQPtnBPzTFlYPHzNSORqzu0tbQzS/TGOPY+r2gVjncuZI2qYc",
+	"z/n6fC4lo8ryB+75GcC1G6YDvZcYuaaqwOP93kjVVKQRhpd+hzltlitDmnrQKePWG0mjFmVe+0/Yf/zT",
+	"fcb9gJ+yZFKPs7cUo/mKzssxnhBn4DjPTFMnEfu0qqUyGNB/zVHmdRE8hIFHydT4e++akqVka6OZEsmc",
+	"x1ZlMy770cXPrPKPliQtS5d1p/d7r8JKQxHnnS0nw849Ic+aKUgz6fkZEvX2K1HRVzK/mn95YMtFlYrA",
+	"9ERhs0lNtbbK7Lg7PPNP91LfFbdcOgtxRZW5NC8JmSzUbg9Tmrz6bakU/noLTmDoMqFH31BvdsgRIDMA",
+	"7LrjBtqOF+v85nvKJuy6xh3tpgPwa+IyRsZw/APMVapXhyMCKqAjA/+35e6fB780y1UqxRR5k9OJXD6S",
+	"k5ggqKmVIqteRbfRKV99SmFxGwiv9ePkc5rKkUnYqiELOSOeJUI2eH3hfPrJbc83t7nT29KEYlSnuOr4",
+	"L4B4/5Q0tV7J/bye6gk+OXSvJl+lxJAVURdWLN5MIIOAv6nHwdonFRcHrwxC6haLLpNpPyelloTDCgR2",
+	"47LiwK0Ef2YFmbOFdPkvK3rFCESMyZwx4U0zyClJ6FIHOSy9XDgYNHUnXHBDAM3pwQs/p7dZMEqOOmDN",
+	"l+6tm6+rmKE+an7Awm+cg+rmC8cZPAcsfI6v3WZhkDIXlmX7BAuOj551GMNI32Iy3RdsFfBcliUIhygM",
+	"76TciurMGq/oLUaJa2hZbsjMxV1wizO0tDShmlyyGr8RiDH6tk+Ho5XE9KkKP3rJNmRmn7sAbX0GFgBa",
+	"bF5suS8AOSM/xDTULFgNiZ25z0V07jjuAbJEHxL4RAT4oBNRzwMU1R7p8LKlvy0ttGHjM0oiB+9hNLRO",
+	"seOXXBsulg2mLAY/bXtXgE5W7SgaRuyeMlfEZJlzTTelpMX05rJ3S8YWDWvT2QYE7WuXAbOdCeBrtoZr",
+	"vlpCmSteLAFJNaEGXIYW/4z9RV524qxxdF/W9XCSaReQ0Uorqol730m1NufHUDXeP9drLKLLffzmLE07",
+	"N32b85MGQV980hljccmc20ULrP67fNMi9JbaZMZTBRhiibRs93GCvxNAvStaEi68Jpkh8/PB6xnFBMKw",
+	"bMOFefI4eQf2hdvouY58Oqecbwy7hRG0a95GsPjH+/fk2fSItA+5vHquyJorRpjIZeHyKe5qR7/LblDd",
+	"wvM7S+S+jPDxLRR3VC0SBtoBbokeT0/X3TVsGuxz+Lx1ztzttEtZmwta834XIkY5prTmM2sja2Zup/PC",
+	"iguMHY7LdQjRjYs48/uA1w5Kow6RrtuwRviIHojpA0yB2nthinUe3Axz0qAjbSWwOz8nSlD0ZAsBySdQ",
+	"RZDcNQoIvUd0BYnSZl+7F60Qc6VBXHVZuD4gju3SS/VgrECuhV92dIVKJLhvrlg7B/1uOEFDTp8LjXAV",
+	"Aeyws/uwSyKb7Ir3V7v7X31sxhm4oXhWb+X3crvbCnzh5C3mWtnfZcUNZoX5oB3WhmCfAEZmsmZidnfq",
+	"los0OIJpcbBFfg/yBD0nOMMOhxliiYb1u8C3rzeH9KYGgQnmRlzcZd+aklNwI0ILhCnNy4sFL9ks6DRd",
+	"m8MqryxKMxGWWDCNj10xNZBV2IsgISg+wsCER0H2FPI2CkSylPF2uOB0OTzN8PUdalbBlSdobstbvSsn",
+	"y6XcRQooNM4IVUspHvMiI/NcbWqTkZenP/5w/t7/7wPdLBb8GnplzC+LxeMH/vc1pDLhvyBtoHiWEb2i",
+	"8H8eP36K//vsW/jfJ989tZ/QK/rs0eMkYni//LDe9BGYkWrdTjdWfTQtzd1pjtu+Tgtyd6Z+JPCOkmFD",
+	"bFdXd5W54zR7sCQ+veuomQdkO9h/FL17iy30q583vNT2Voau1GBIe+tCVyyVPvBPWnJ7eXF+d5scWdfl",
+	"BhNxbqW0+nrEngJzLAXXpGALLiCzL3TfwRy0P6TwLF+xuqSgWFotTS4Io6rkUPgBe9e32qgVOIPuvr2s",
+	"oXu8V7xkxHUOQEceZnhsi0JQHRRbgJtOEkbz1XZS7MFuM6iDuuipJH8H9ePBewDI0XrtZ+i0g1wk9yfT",
+	"VR3hgduE+lDu677uLWDWWssaC8TvIYuzt8j+JJTPEpqXU3tZt8qesatcQLaq/b+DPRYwW2dL0dEyCfyo",
+	"pUVlL8jnMVzdLqbiiXGICPou4EAU7XeznqezEy2kZGNyWbFjl5dSZP4/XCYgbXOd5RVTClrxeMKLYAj5",
+	"uoDgFojeCpw6/Xy7KG77RQh1Qw0rWonbbnvs0KLjdKaVLAvtSijs/16yGvLCKS9BSbfrjkxtQiD95D6I",
+	"//rFfRb/9Xf8OP7jlV8C//kzLNSBdaomC/IrD1YPi6R6qHnpWqdsu/ag2MPljPHCmUxQrniI0ZfQgy0s",
+	"3LIDojIW87s1JaEHWE9h6l4H4wFWsbwoZU7LW/nBPoGf7oLqi9DL4Fabdd+D8jJX5XA/G9crqu5OA3NI",
+	"0Y9T72lZ8mElYj8h2Y8kgoZ/ZxsrpDdtil4bQiRzavKV68kw6yi/M9CcZujQT4TiOntP5NlCgk9CUv6g",
+	"lFTa2d8d902cF4Ac7l4kuDX/Bp177S6C30bItZWzaQ8eMOW9H7SbqkFbymmjGfb8AEehSybzHQ9cAaXL",
+	"j8UmU0DmiSLgrV1cjPOThb3Azr5BfLj/mhcAvANXPylAEPZT5EjWoWdRF1jQlyjOuoI/oNDmRTpfrKmZ",
+	"anSH7x/K3LYzTEOl14iMx9dyycV7lsoG7vR4cH0pJo8e/59QLd/ndP5Gk9Mz334Do/Wq1f+x1RGRomvl",
+	"tSAZdgXEt9bdwM/OFWokMdaqpN6l60LToOv61zuBgfDNbCCtN92YUyrXm9MuC2YNgTQmbXZ8iMnD9idI",
+	"jzqOf31/fvSwKR/QgCW9aVD6Npy27jZX0Y0PXaRjJKV0pDNKz+u0n0toek432PeZ9/au3PFaV82cHfxe",
+	"RKx7QTHfWLxyVRY9iNCXHepBHq/pYZe6v7ds3e8NjUkmhfOH9LcZZCZWH+/tuSCrmho+72t598Obf/he",
+	"Vz4mdnJ2qpMBkE5LhsfTJ9NHjzLypK+HRy7VcPOpF2cfdOga9OLsA/m9kYamaldb/6Ns5mXkkGl7BRbU",
+	"0IuCp/V4vwOpEhuCZryWL1rTDNwx6I3SMr9kRreVWhzCFo24FHItRkY4U/7wH6XXC3y2NRdLojfasMp1",
+	"EstX3LDcNJg52QJ9KR9NH387/Y6UXDTXD2lVxOtGzWy8X200xVtz0XfLTlF8xSqZTtuwfyfcGt+GtfeJ",
+	"zxNoUrxzpTeHpw/qbPeSicTjLq+vDa/YRdRpcsRCBzV4aXdzNH08PZqM6lYV93iJqBRwZmfTEYJ30dnT",
+	"Wbih+PJTzKJz0UPKR3wo+P/Hj7777slkVIOfnd7o+0HSbYCT2jk0My+iWqDerQ9y1iz2kQ/1/fpZlBun",
+	"W6y3C8XWsimtZYAeIpfxsCt1UZnas53Qeao/d2zPFyJkvYteQ/3AxxrX3QpNtjBD6RBesoTkixzAF/ya",
+	"vlPvQQkArvdw2w2kpyUNVJCQkuaXuq17o2pplTuwruKdxXWVSmLeCfQhhQ7cjWZ3Wc6wdTkAxUHYD4Tw",
+	"EhA4fanbpkrJa6AKumOGO4BMG+OajYdGY4O3UtHrU/zxEXSYH/TY+a32HrKkWDl98/TCHvNFsyumuEl3",
+	"+dBNVVGV/s1wU7KRhBUW8a+1n87sIXqPja7t3YNzUbDrhAiSSwI/heuVVUXF2Kwr51vf/e5R621/RGip",
+	"GC022MZdZ+Qx0MFCNqLIyBMn2KFYlhUjMk/xKO3ivbCAnuWDuVWuI4Q1zda8LNHSBT7tW4Vua/1dqGLu",
+	"zK28mrl9/gICELf8zpDNHXLRLg6hgEvG6gtadrs4H+5PLSMd4aZBsW1fd8Q2ZCMMPH6rtFzW47ivlTQy",
+	"l+WtPu6+cdHryboLJ9Jg8mpKskeE/IdrFXzHOQcOrv76tiHR1VsjDO0jaai1Y8ULWbmpJ4ekoCyYa0G6",
+	"dxgEPAieo0uW0NtPYXDBgvuOkfLqIO+N34n/ft9hcZjN7il7mc5ebnJjRtAD0UH+sIc0I5rbgm5wPGK5",
+	"iezpymrfvsiZMgeS7R5qs9eu6GKBLsN9qPLePXor4rOi56I/JT1Nm0m1IWqh4AgvRogIKjHlRbe4hR9u",
+	"7a4Ly6HfMNb6KVnj6fMgZ2e70FmyiiQomeP66LfEljAOjDQ0lYRh/7w1X8lPLCi5NiMUGfyyV4l7zwmV",
+	"KmpcklG/qpb89ktuwT9veswBKBDcPfoLLBzkgtRyzdQDuXhg1pLMG/BydZT88RtrQ/9NdZOGjG6z+H4f",
+	"LHs7qF1yUaSmaA1M9Bku00vwHNxJv3WJH/etRdOxBvRwXbgmg/3zYCwTKAjtSxzbnqyU3VHgCsA4XMvX",
+	"CtjdeIkqMLfD6ueUV9hCpju2raeZ5g62DI0Eyyaslvnq4Pe2DosfyQY6ddqzQjMqe5pD1ZVxygcAChMd",
+	"taEb3dZurldMtI9gP6Ka0a6DaYSyMqykhOMlmzT7v49mwy20Og6Bx8++3WUU4RK3cgzsn0PvZH7FhFUl",
+	"DNAveCXatl7YrW4No7CkZuM8x31YgIcdgtOPiqb0ucP10hUri8NekGWyzXTbijDqBoh93EocaxbNJLhN",
+	"TmOZ7NDYhtyoCV2zCufCv3lCos8F9Il0Swt3CMXNG72BBsQ4iW1vA+L+iojOnSZwfxn+fhDuI4rsS1dz",
+	"Hx/a1xvosPwJLKT9SCUjinOoBKgFjsKbGk6Dh08rhZUHyZY2k3ZoQnYO+jK3pv7gaA66cfNf8MGo2alR",
+	"VGgX9l+1kceD8ACv7xY1c+zaJKdFKBMuh10bUtNlO/7BjSCBORzww61aAK4Px/53cr0X9+HDg5ffYM50",
+	"9/L7JX5/ifcA8Dpw86EAnCNyW8jpFU22MD4hc24qWvstPDp6/JTgw/tLt/uklltsCJ7voCAx4YaQqR7a",
+	"r6QiM8vtoSGsY+vfhJb4twHMXfOuVdJzHR8gJR53JdTBB0kbG7NcVm0jXaf0xoMGohChb8LMNfityX91",
+	"58o8wcba1DD131Mysxxq57OO2LHctJ0EM1tKYR+OGukCs2aigGT3ki1M+JbVK6FXMQ4wwgf83bdZNKyU",
+	"YumU+R1AwlAE3EWbqdo+ZRSFOhNuiJZkQdWUnCDWh17DwvUJRQ5tgaunZFbgzCq3FX8UiMGtd+Z2klkY",
+	"DAeJr4WS9ezYTUSVpJB+lANAu83dDwBq21fF3eG9AoI3C7V1VxiWB68KROmcboSzDShk8/iUKGykkez0",
+	"3jNOqY/6uMipEmHW4d01UUNZl0zVj4dmeEDBXQEooRYCfU2QvQI1K64bi8MbwRgGdsPEIDpIh4drivY2",
+	"x7CMX+xz3lFH04oskhPgh91awzKrC0D7OkGF9C3syFE037ClxuB2u8egsDPOd/Wp/dw/oeD2tHpzz2Nv",
+	"N4uJoRxJsZzxK6ZI1WhDFszkKyjc82nJlsOob9oKGVjgVtd7iMxX7TkPU1lQOm6Frx8/3aPFePnrlx28",
+	"Apwsd7+KvDcpU8WWLZNzDHCb16H/YWuoTDz71zJRx9WIVNAM6bYVov/Xcp574g7j2cKpTyXoyTA41IOC",
+	"L/atNpBglucsJGKmOsKEJK6+cHhPPT4S88Xeh4ZjTExd8ZSMnkFjHyuoC6pXc2mVFMh1bHtTvPnH+/fp",
+	"WoNVYyzu3TYYsG0BS82KiCig+z22dE3U/mz7SNxBO9GlNiOsvaVdqHYvYggDXL3XQKerP2+Ry9bGwuJP",
+	"9u2nt3dZ2m48ISWdszLwRBR06ZDm2N5gbeleXPA27PPubZs1vvM5PtbuE3cRPu0s5164ySv2qSL3oRY1",
+	"mcdm1Y4w7Sya8hClquFYNi4uD+wl9GlSBvwB94Nap/1ghyk63bSL/Z75/dC3tncP9MNYkYOhvz3sCM45",
+	"BlQ/LxYp7/iJINL+Eo3+wpZMW7XeXsdw9fUwKdzloHYhP6pdkN+Uaxj0cd++Ezcsw99HX3ELhn1gdR8f",
+	"guc7rALZm37ZL6A6jKBXcSiGkyFxKxAQvUG7mkRkyY1+Cc4EoQ2jBbTX9OOHbtdM5GA+p2mFLYcvpCh7",
+	"YsJexoplW933hxSh5wAJZRXhZLHLxvlJ7CK3Olx/ndyHUG/pc1C3NhypR1tDarbmBQLprambJEMbjS4l",
+	"H0O+CcsdgVx3wmNjZN3HYZOMbnijuikTRFB0U4tuYGJf564A+u7Lh/ecJgF11f5wINwBPHtDD+7zQ5AO",
+	"jUi2uc0dZfniqLY7NgX9TJOLlEfnbeu9cjOYOnY1vKiRLoMBHU1zwkLS7oypw2q1DjzF5m4hA2nqaa25",
+	"J6A4Nv7p0+J74qCHNMb4LQy57fff9PB077ppBA49LW7F5H395w1IEFWG2zT+//1ub17zP3oqXaFOaFf/",
+	"w2GqMJ8WKoXCaEfsmgUNNy36gwMUwsZQF+QMw+puaeFmzewCG7vvdnY39YGN51CRK/5uIXunufLIXgYl",
+	"yk1bDi35FUt66HEyR5uzgJkPYNxroqUyrjOWz15AXN0wH4UsWMmvmIqax8fIFvN6q6NBaZibTDztTy6/",
+	"u/u5y85Ih7pX7rXb0cjNfOZGRwi7PoxOd0WPCg93IVtKWjzq1ir01u7Ds88OeHjssxW9vgi9HkcYsFhC",
+	"fRGSx8e/Aplp497oZa0CQ0bjijtUa63v6u5UX/Zcyw1q4dOF2n79RKW6PccWLLtw8juMLygL6ORxx191",
+	"wI8+7Dyz/LDXZaDaHw7LtvEv9i4buhHtjrK86qn0SZvSZ21z7MhrVSu24NfpSeqPx4hg74K3Lzw56IWe",
+	"2nw82DA8XkDueqIZSoBWIuhy616Uvb2YwreHd52ufOnrNxXdl5usLtWYi0tvcnhn53iAsQMxob5r09MX",
+	"3y+dwsy+4fyDU/BhD9EDfUd5JxvDxhb9jPDWf97ant5m2tRF0i/cBOdEeNM/YSlwzyOqrynE/nLBcVXF",
+	"PS+nnRWDwijolmMjme1cphFPM9FOShrzeM+AoQ8gp6J5QiPL5blYlHy5Mv0x5/1XZp/a/53QQD39845x",
+	"uPvYwBdGvD1+jE7scY3KF7t1iy2ihUvpoNf2nlKnjMC/BUV/2Bh0LWZt0VHinrIuuW7TZozUEQru4Ql3",
+	"VdjYN9jwL8H9egQSret08y1qKP7xAGF1M3HkV4KZof0nSHt7h1JPaNuhY8ttGLfhgBx836e6lEvChFGb",
+	"kWwmnZm9XTiGZT4hMdtb7a0DBacwMXXF9MAQd0hcvbywGH9RpQaQ8bLk3juzsNpNcIa65FT7vovoGLLg",
+	"AmxnQslacdNGeNqsSXje9Xwey3kheDRiar9rypiXjTZMuXCvFLBmui/T0nmDehvmVHHLavCk5Jhv44YW",
+	"RVk3pm3c7kYXLBrNiGBrIgU7MBNhxagq9l9JO3Wrk/4ACOiAjCUwYfzUljNfsCumfIPcEVexkhVrOy3d",
+	"WRLTD9rwysoD3y/O95Fz3te4gEcwVqAjvJB1p1+73RxMXYAsBCw53aH8Hm2oZHRPkR0+QWjUE/FSAHdN",
+	"l/sOtPOqqErN6+oUP7ozdWsgR94SYu0IiuHO4+1IJiNc5GVTWESiFrmWJXsAD7oH0lTU68lQMjUB4Seq",
+	"O6d0qZ2etThE9a3VpDTaKFq3u5ySeEC8Ym7IrWBpG7k3jyybbGSzp5VoTFVcE+oYQsh7tqb6AGxu1HYt",
+	"3J/nfA6QrfjBnffLNamS+keg2xEohPGk0U9DctGFVaxH6TWd1gXh/cNWM6MtgfD8xSEQKBpF57zsaxbm",
+	"Ogb2/TJ2laWSTX2h+R83A5xlDwedyuq/hzxfK1lx3Tdhz0p5w8RBX9RsWfX7i7Why9EXqzciv4gKNA54",
+	"7UY+zwglWshkjq5i2HYuJjpyOF+MxC36t2S3i7R+24lT795EQMIugm0Rai8DifszH5J4dXDcZWTqarej",
+	"AaaxDsUphqNuo87wWfZ6Z2bjUAD4L2A7vvegPKylxg3h37uLtlPUdgkK/ODGTCs3cKPV9f0EUAsiDH+Q",
+	"o+kjnAXqcwESkvfCFVGN5W74kmbCHPSCc1+MjlthHPnQzYX3DthfTaHH0KFL+ddGr7SFEVvAT+wjBYYO",
+	"/Lc2sX38bdD3YdwvPFXdTkOry3107ZpioqeV3pVv8yYpWofObB9puHyy+ew7g9fveHj6/VZ2HD7pvLfs",
+	"I4mqEHF6zbUZLXWeN7w0LhKaEDguusZSXU1CNfS4GENoxLszKIcJw9AdAmNOUIVBa71Wcl4iY26bk7/Z",
+	"nP/jNfrIFHmEzc0fHT95cvQtptRBU1vaSSmI8p9WGBgZ87n0+z0J35UE303OhMGmYi60qFmumNGkovoS",
+	"8/zapQtOS2LyurvscSSyiO+asy8YCefyJeq4zRSKvGMWmZLTSvJy/1SR8hUvmUtfCN9JdFZbQ3sBfOQW",
+	"xSRhlfRR6pLn1AyMCg8PdEff68hboRnznqBtd7JsYy19IzBcRU1nUDymmXbG63Nz4GD9XNZ8ePgGPoFL",
+	"wxxS8J3pFThfVrRT6bTlB0y1OfHVQRmkomECP7R6GN1E5ydZJYcKYkVjssH7xqUlC2mIpgvI2tVG1pHX",
+	"814GijLDFavSTddbCPsr7L1jVtWG3/yO7YkvjLywJ+73ZsGQdLzcS8ZqTSj5vZGqqQAJXDjBIQM41gJi",
+	"G1lrXxG1K6J0GwbapRwcnikXZOZ9ZBEtTXG1WajL5oKwxcJNLmqZG22M3Mu2/DYCynsU3YJPFtFj9wbT",
+	"rAFSgYvnNL/EIcthW3/6CObkePL46PG3Dx49fvD42/dHj4+Pjo6Pjv6/idPR7ANPo0j3kU/XLybHjx5D",
+	"H/Q5JqkfuUhmMTl+9gR66CuX7Dk5/s7+M8zxP3702P57TZXAfJl//bqjz4Td9Xa7mMOhgMVWtNiar7Mn",
+	"yo/n2v70S/wh5KaOROAoCyCpVjqiwaYUbGGIbEw8jI+rkMSNA98VI+D1IEKSUoqlRX/oXj823uQv6OYb",
+	"2taELZ3DOKoDmvPPffFCzyYgHsfmZCXlpc4ItvZ1M4u4sH9qvfkFowUpmbHm7MgdtMkWPes7zwA8pxMj",
+	"NMYt0yL53lznsQwx0MlOwhZTGjoSmEN32dJaUk+hpKbKWC3MURWMGbmFxuLJNzpNuJEIZi0xRhjTInCc",
+	"BxFOkGZ0+MHe6vhDsoDSlfQvfCPY0IXNZVqnq+l73XC+sOPGDrrYKec+5/bcW4/qwXMX/rltUA+5527t",
+	"bHvXCHvp7xXND3PmHjZDP0Fp1Kx8l7KcliU0B6qwI3O6OcaBVmD6rm+e/M6C0ZOC4zkcLQFBWpbD6rV9",
+	"IArT41MgdFurZoxIspbgYQYjNxqm2GE7uT64L7Cp9uAhcKQvniULM7DcLHWYhusaRi2Xow80hDYL15Cx",
+	"ZB6FvA6/s32QfWm42J/IohE+PSMUfOEVFGzBD07LSOdtW2O2m7U9m5YNnaURfbvBrTNNs0kjwn8WXNM5",
+	"TnGfq60WzkOj4hFPX/vP4D8/tN/FP7xsv45/eO7W6En49uQBO/cwzxzyRyjUTzknuTev41OHM0+8IwBS",
+	"7JzLxcFg5MntmR2VZhM8cfgnOivCP3+AFcI/HTTcv60mfW6V/r5Bmj1jxs75H+2QZvv+N0h9oIVhLstY",
+	"m72NvPdyFXwENTCrc7kA4mivAAQB62dHcQHItpZXcCoIuJPDODDskYqrY1AE9WwjXWMu+92MKKuGsILg",
+	"LxQHDQBw1nLkGE+/xe+/T9ao7HtxEHq4Z/dgzJt958dDUxC6Cz2HvKWgDvu7wkQm5e/qEB/OTbIX0Ay+",
+	"GIGtsQeozRy0KIwmRpt6pafkNDhaatdQ9xDU7qZUeFaw0BuRQ4YvGktWl10skp0ze8TgL6tNWxAJB4Eq",
+	"3TkjtdP4CwD9nFlbyFdc72YnbuApbHrFih55mR6OvyMtIQHSWWMbkY8FEYbr62dHvSQpdthAzdRd0p7b",
+	"wvffj63E6+Sg9CX26Qjl7BukoIYezBw76SsJnHZzZuMptEeAxULibyPXqemy90zvoYV0hP2xB8u+6Bk/",
+	"ZrStZFmAG8JZymN30CbepAxOQWh+KeS6ZMWyNZGJbtQVv/KiAQqoPcmRqk+JUgyiFkUvZGuaM0LLUuZw",
+	"lRaeiwZaFiOWx54GXVsaAgjcll0k8otSrDY8RuYbAhN087G9crfSkfpI2j3jTpX+TMhb6pEGtCwDwbpm",
+	"yCM3uBF5v5zGnA0Q07qGvF7Md0amk/WFYPupOSRH9QGj/fpNJm78hVKoDkifsvw4ZoxJHSqptaR04nis",
+	"/dC0/11vO4VJ/PqO5vf3Dr33yyQ3r2jOijNIh7idn2hfeVrBUj5BqqUgeZeVxSoGV2zH2IASUNmYpE5R",
+	"NHVPhxiudYqkW1JwSSFEX/K6DhEcDDizKy4bHQzv0XkuF+nuaQNDLntdZUOpBen+KGeYJIDCOhbN471t",
+	"/tk4NH724fnr0/Of9kZxIPScGEDZXqr7Qgox//km0clreFq9tWi5NjzXU2LVB5yEHJ97e2JVWUZNZcfU",
+	"SzBaj3y0pNpcuBW2cqMGyUiw6/BeItme0Rqvk5q4eoddG7Kkam6VhvZYaAONlc8I+9GZxLTRbJ8gK/y0",
+	"M2un7W4PvjFWkrniqBQT0byAIECkk7qnM3JE+OKQDldtE4aiF9EUM40SvhSHEYtUFHrk6Y0247oHoZKR",
+	"X44ezZdO8nQ7CuaeagRoDyuqiZy7iEuw+G+40SYJjNdW7XdIA4aRv2FXXaXdJHgmSKADsmHmJnqGv3y3",
+	"F0eJAYTRnWXBj+7xeYumsg7dbyNyihVZ8Vs0Zarv9VIq2RguWF+/FGqYyDfjnTMAu/arWKS2ptwgtqlG",
+	"DLo4Bsw6v5ODfTAO9r3Nvc1KMVroERGOCFrta50F0hBL7/7Xfe0inLiILzD5jmZ5o7jZnFs1y6f5VFx8",
+	"0Kmqq7e0Qid8TbVeSwU9R60BZ18JrTlBZQMhTTXEp9yyK2PqycePWICeGNj1M1KoFDAVxldtxUNYVoz8",
+	"8OYfD8AyMnxeMnJydqpJIYHcoCPslMxKmrM1dO005QxrnVw/QOnSQU7OTqf/Fv8W1v49OTu1z6DdiMV4",
+	"/jBhOk3okE78DHFvENJSS/+ud5nnikGNKy3DB3IpjJIl0dIqRj7e7AtPqaEEFQOpNt7YlqLcxE9t8y/s",
+	"mpdTYX8RU/KDUlI5ooGkCFlsyOzPf/sE339Pjsl0Ov04g5M/B8Gh3UQMXUuhg/Vv4JQ6I1Rs/LLYVthx",
+	"f/L00TM3juBv5z+/xaVwMo0rb7TnhcH2m5pl5Onj730rLylJZT/rXEulXHKhM/Ls6AiHNzw7ehKV2Ppi",
+	"NW1kXdujuz5fvi7WlcliPeP031B4xnMm0NmAIY7JSU3zFXvweHoUJV1OXnskgTVOzk6j8rXjyaPpET5u",
+	"YUtrPjmePJkeTZ8AzzQroJOHtDGrh8a36ElOFnzXCISxfdbiRE6NvSUuiFQFU5n9EZHh5MVromWjcqYz",
+	"V/0sBY6uAH/lW+mx2OVCouCxAIeWvzqEoYspeUkNnVPtvHbs2jAlaElcj3zth6C0lX+/N0xxBpmAeLGK",
+	"0RKvx5J0wILTwio4TJvXEtvRuJ5Cz2WxQb0SLt5Vz/sEqYe/aTRj0JrbZ+vBt99DB9ouXwvpag5h7Yce",
+	"Hx3d/cKswKV33WVhlIhcYJZh52YB3O1NTi0KPcUNptYNB3n4i5KoAz89erT/6Q8CM+35Hzid7+nRk/0v",
+	"vZJqzouCYTGnbqqKWoMCbpNQvGvYP9hD4DsGrcPQJUbkfPrGr9nk+gFtCm5lZy5pyTRk2F4/UKygVnW3",
+	"94T/xpt7oCQQHaKRROn4cB5y0ZbMJJNmGiUs93aZKM71VDFDLcs8jjl1Bnz8km10RubUshTfJykj2JUI",
+	"i+iRICIOPSXv2wwyi0SUC+1TlGEqCwQQIJnRykpWbnYJwmXVHYSZMjfMPNBGMVp1MbRN4OeCghDftjWT",
+	"mIlnmH4yJLJvfL//jXcuXbuLdBZi4NmHzgR4oRGuvfF/6uAaLdd0oycpzAJUQLTKrYq6sGBmdh916TNG",
+	"khw6HvYcvQhccEbzik0LWVmcmKGEE2zt0Mw3nVyvZMnaunOLX1ZpjXqAYjCGa91Y3nwKKhOwfxCDGqQa",
+	"9Gy14rGUYpk5uYxDtGFkMgARvx6V8GMCrFEb19Syi5bv8PAvonOBAFO0YjjK/V+7RHclL1mnM0cXLFxp",
+	"A7PyVhRazds7R99nAXCB84EeAWfLrHy+ZBs399luB9Pf7WJW6Gx8HfnxRMHaXoGkeFeuOHlBS80SVem/",
+	"7tDc03SYw95b5ySQ6OHu5C/Kpm9FYe7yvfYhK2p43gFBRG8v4vnsSHRDFIa4vpdzx21HdksMzIpVcbgl",
+	"7kwhCrKSa4w1WXXR9Sqw+h4Y1W5iox+EgO1RFnF9A/J1WC3uAm5obuI4MLah1mu0XLrk8wKP6dIn7lHt",
+	"6C7Uw95Db4YvAvt+ZCbW1L/RcElNB+ccFiWx7YqztbOiPbo9LFQY9Vcyk/D5eg0l6nHTaW4Oo+mdScYV",
+	"sAREgsCpuQpz/xTzTeP7EOOl3c855uJ/XtzATj0Q7I96JH0RiGLhR+BmsVWLPcpYJGnVyaxHup8pVlPF",
+	"okY3VmqXDGVXbEpK5Qwf4DnW4Iw4iJ9QAkIEwZuRgutgicXyUgrfB0a1IR5ydP39C/JfHzQLNjLW1/13",
+	"Brip40m3qKQWWzUIwePacq/MP8ivvBITnsYUa6elSM183stLD2uLnlw0Af2x8ghMbatpBIhZaLkEhMi7",
+	"TNg1N057nsH9zciCs7JoU8csxhK9kutQubhU0OLrfVe54QWramlgwIqbAuATW7B5d3Rk+BFTgYfp8rPT",
+	"JMAEJJYrgrIAdJkVHhJfBokCPFvpfTh1xkz8N+k6DCfp9X1QEexzukuhrs8SrWAqZuhNBmoO0o9ci2BN",
+	"+NnUkQwC3XTnuaBUuMETGZktpMrZDBERD9WdoQCVObrt4+Ra5kZqBWRtAeXgG/5B0J97Mfdv8t58KvEK",
+	"n9irMl6ERX2pvkqd3EK/xZo+QvLmrm/XPU4bfwjYNoa0VlQUmsgrppy+rVe8jiZacZM5ph+TD/LmVmhQ",
+	"nW6shrSAU7I8jaG3fCkgExPkJtRwxnLHyBK8778BiGDmMvGMx4tuSzvHu6axExVbbmPgvE6eZrvCVKr2",
+	"v7dyQzPSiNKKuJmQ6xkGB2DmhJsvHzqjJGn4NcPh6vdIxLjER0fGn51qYUgiW3QU/q+SfF8zH1y5AQXD",
+	"3x4ADvc7SBNk7Qzoh39awfdxyPx5x1CTjIdEw/QZa/ti5GZH9wrU47z+qFrBB3wgKhJl840Vn6xc9GL/",
+	"Kys5PQkMepreQgdMWrHgDqqpWbXeoDCVIRZTsW+o4uI1E0uzmhw/2nWRjncMOcHTVth+CSLo6f433krz",
+	"Cqoob+tHgmmGFAtvkRH7nIo9ZDACu62VfeWyC5Ji6wMUInNN1isWyU4sQ2aqovYU5YaUUuPsdOwFYBHd",
+	"y7uxMiv2RYdQ6Io6gwUWiJQ77DfrAqL+fa6IlWMo897vFVTxYagPY/aR1jsHqnsVLX6Rv7KKCEawKINX",
+	"sOsT/0qduXAtSHkUcRER/a6USHAA670uXWy+kcfuYnDvhzpN7HvBr1zLjCk5d91+qGJRx58uhv/gX3rh",
+	"tnFLVBuVUby1aCKpOImFcKxPaLp3NRCuDQRBfXTTI79lPIovudjr1R+O0MZ+V17VEgdyDKEEBsIgFI5a",
+	"gyVFfJUVrUcLh7t55yr4ZqPBnJgdh7Ezn0EHNrlvOdOm8ZUFgULSBKM8hVXv31/fWacHTSAm8YU5671f",
+	"CgsiK750mNNiFJ78pqj0cE5NvhrIlnHN9In0WX4gimH6H7a+78jUnAoyh6ZW0GHimADZRx1NnEPH2nqo",
+	"MxcEumxjFiH22jZgCLuiiSk5FVe05IX7lH3EZ8Q7ZxOgtUsakAXENaEaC3PHHj/7lrzhz/tQEwbY35MA",
+	"j1f4xNIbl35Py5KzXoKQjcllxVpucckFOIs5JON+hUIbweLzUzq+fe966CWtXkHtKEkzg6kzfc6eDg/2",
+	"sqKuyw04MsAoDP3qQXmSa0tTtWI5K5jIGfp7oIq0CKMXLA+HxCdVctB+cfC4S2rYwF2ikxvJSLbWlLUt",
+	"NWQ+lAW8CknL3UwHTIeAPT09+h4dTq7QzOW59TJ9gMd9Uhau8Fko6600B9DV105PbWKXK07FTDWimtKl",
+	"d2HC1w2Iy2f3em+L3ZIfSpYmtBel1M5P6l9uh4vLmgmX4Wn/E4YuB0W57VQXKWlT8sM1jizsDGTBuHXN",
+	"RCrHB3b42i2+63VJQbp95KF/EeYFjveatIfVbmNfq/cDwGv51pt/vH8fzh3hFoySHREB20Eu3+awn4UH",
+	"KGPrQozwbyFH5lJ8B9GGnBqHguBaR2cKNz6mGyKrLGrY2MWzcyPrz4lkOKzoa0UzyIK4Cxxr6ErKyxGZ",
+	"Wc459o12XYRCEzxMTAQccSV2mL4Iva+KKXmHG0CeNysbemFXnDmmu4s49u6xI82nMetd95uR1rw7/Bdi",
+	"qIH5b+H+uqF+6z1YMt42czjz8E9sNvCxnyXNSkmLGfCbGXY5mhHFaBE1o3K9glwWqGt9Be5N4Vt6dYqK",
+	"XcmFS2T1mR1kht2UZjD/K56m73K5HaPSUzJzzZVmWIqjGPRRIjOILJQNnVnFNfxrej1DfjnD5kyz8AI3",
+	"kECNLcYkLaAFMvkB3F0ImG6qyuGEcL7mJl+FZk2DwRGLmm3vh0R0hPoi4v74yH4icb2sPn7M9vcBiyqU",
+	"XNIPQlc3iwW/RjUAG9T1pfdqf/J7D+m4+1pT7WcX/ieUA+xDUjDJkLgIjdjIKFkTaco1Y+ohLamq9EHC",
+	"Bl+Je2rjcLsuqcCECPz4pxAZYbmxUkMx3ZRmOvo6YGK0v5Js8mwMlnwQ9IryEhrHxZWak+N//ZqUCTjM",
+	"3EG4U0sBAWTsiecuTl8+/BMM5WGGb88aCuVOzk59MTNmWyEUdOub7boUdKgq67rt0JGGxyRzWXDXrABK",
+	"CdFNjBUwpGA1Q3egb89rmY9LxMIn/dQa6FLbPhXmcuJunh096UEyfbnLihPs1sNqkHsl+dUYd8QtS4Fu",
+	"44648yqkvxJpvGsEoS5hENFCpvMYEySCg5/dCIg0dbxU1iiTgkVG1zea5DRfsSIUCvqCSqiqS2PhC7vW",
+	"SV7ek/+qnVM1Cl0OFaqf+ZLtLXiYn7x43cJ93/1yB9hB2fUHU9KKTHvLSq513wVyP1vpELO4ffX0Zcos",
+	"vidR53b7Jco6KaFqMB5hNuaa+3WUc6+HGLbmGjKcct/e24oa7MInF+TIpXrotjAfmm0MIYS+EUb8vFho",
+	"Zq9n1NOv7QZvjzzjcAa6hvfgSU2X7C+mEcW+MLkYzfllVVHXImTANecq1YAVQio4vpYY8wyTUUQuC1dW",
+	"Idqp4eQkhC/DB5bMFZRAYX7QlNy0Zmxca3jFpuQEeipQq95kUX9yUlHo06M2bXhHsHVvfhHcLy4++QJU",
+	"lsOR98QNG+6rrHOA5zeQbPeFwycQqouwSvaXSu9gMMyLeZiXlFd7sBgTRWXUTstnaGB/X6QfsSQaFHGg",
+	"IF+GtBahKIMrotiSa4tyekXVNmbbndwlXmekllrzebnVdiTMZ9pF8J8sTF7YjdyjlmUXeYFg/wxoblf/",
+	"UVErdwZleWhdAfcCjTW9bQbO3+mdYzPApBWsegz61k05oHufAEdzOKhChwiPk1vYSBoM0iH2LpjJfbYm",
+	"E8ZaqBl2u51vnBjrxaCzpizvGYFgic+EPqME/H0I69ZD5BmQC0cs+RUT7hrHoA2m6Oxhe5abYfIuNL1p",
+	"3cueDnST54wVoe9v5Pftx413sPQ9Y8c7d77bmHIORpgkpVhuqb64+6vFrXZb/EfF+nnQkQcu9ZLnl4ck",
+	"jEVzIqOgYerK/m6/fH93hQozBjy/Qqsb8h4OsMNC8LvXEjuFRhAunPLT+/dnIQ7aY3S/Dp/8VIZziH9/",
+	"yW5iWTPRgnb41lzt0UD3nKjkdSHVmqqiw0edrugsj5HM9KSwJu39kab9PuTi3YoyewpWP6fNUBSh9kv2",
+	"1Of0X/LDP3kxWF522F0nb/Yl1xb0o0rDMC6U8MXz4tOWhZntKz4wYHfHMtVVY+0rxEpetFE87+fAaAs3",
+	"wt4KcWlPBj2ga9+l0I1U8a2Vd6/4jVvkvv1Rbp9fAus9X8m1U07cpoevSV4x/RAKH4a12NA1BZsh6Mu4",
+	"xZKlRnrJsMw77i0yJecDNRmYGt9WZUB7pMiXBSll9p89RtIbecVOYOv3yb8x1eCzuJKwHmVPMu70Hni7",
+	"rNtRn74OrIMBY7BqzpZD7TfOoWerbCk9tLMGzR1Xn5L39q+ufjKkvyIaWQOuVcEx1Ns2A3NfcN2gBlDo",
+	"Obu/7qJ+jXeuMu4zYJFd/hxm0PWlpXUBBc13qCBcFH58u2+IrHzxsr+dO0c9uAtCw2Rii0mjce1iT8nP",
+	"Tw63sGwQBmzbT1zYT1zAF2ZtZrvbQUbmjXE9Fn0Txt9kAx1uIThjrUF0QGJygM9hAu7YNjTu5gg8PXra",
+	"dpRzDkdw1mNRfYS+GPOd23X2ofB9Fvxs4bH+XIj882IxIIiDud+9waTP8bNqz4jm4GSHC4dhSVdMQdtk",
+	"PSKijFiPg3P6Ef6V5dxCronE0oBAVnNWSrEM7nWLgZ6zD3TM6se/F7iR+8U9t8hnwrx3oOR9clmMh74B",
+	"R3RDlW7DEvETN+aJN8ajT8HIXrjBV58Vm/bWWXlWZq/jr8jHHHbegpEJN69qb29X57H3OdwusQ86n5NG",
+	"9wZS3qKyeq8XCmsM9JG4e66ARdRtHIMLjITvdY3W1M3ITbODX7DvScxrdNZt9Rj1KvFtH6Wfndd2PIXS",
+	"edDa23gHBNEEpijA9NQCm1sBozBrSZhYwiwWzF/o+Hu8rhQiufZNzUrYH9Vkhu8+PDv58fTtj9OqmBE8",
+	"2Zz1+A7OXEnsfTEZ+P6dqf13njqJ8PpGB4jeR0iGFqS0Vh5gHdoV+tKPHIFgfoVl7wY6RzGG47aH8Bfq",
+	"HS6wjnEU32gLkrUbui6bsiC0rhlVPk6En0V7Mmo2AtUlaeyBF1wzj5skXuEHzuwfP2E2Hq56jiD5EiML",
+	"kXsrvijoIYGXmMSfbFI3STxx/TzjLidTciJ8frurAFq1ETFE2uCiDPwIGvf1qTbnzGwhzL1xnXiZrzEW",
+	"GHeaPwwHtniIHsU95g0vzQMufJl3XEzi+8n1cYdPFyvE9b7oSKGD7wGpk+6Nh6WkxUFRe5zD3ybg4bBx",
+	"I1Vf9B7B+9quc9+U+9XG8M8xxHMIgT7E0rFPcbcfcKX/3O6Nb1fWYy8XB4cNOK2kIv+Q5+QR3N3jrHWd",
+	"hmv2Y9uxhXz/3bql7tGTgBv5Ku/UQQ8C0ghuFwEexZ0Vo8UFFwW7HpXaDqJcVVjr1zaKDinsfjpXKZcE",
+	"vuo6nUuYRYCNAmGofne+/5wtpOpYkmlMsabKKWz2nl0FuEiPYIaD3ZezgGH1PHenHLw6r1gNdPgOGVSu",
+	"SSMyXmyHRj1ZHgD/dskvnW4wmx6zDwEIHTV1D+hlY9hBBUQLXhqmblE99A6X/GqKh+A8X1jtEF6i9nHW",
+	"tne+JrqZoxtLga99DPpcyMUo2waeRuf+Nc0NoArXAaN+4WWRQ0K7b17Irmsqij5pi4j08+JGqPQKFr1D",
+	"T0jPeP0vsfwQ7mn44p3D9o4qTF3OzpdSYuq3+0Vfsg4w33/Nn7zC9LwN5XwlUsKd6AuTE21OyGgvifdq",
+	"9qLMB59TdcnQpaX98COshjk5O/VBt17nJq5wE+Q4OTv9pxuE/SkZxhfr/w6ooBpheMUeoOJt3wsO7D0I",
+	"AalgfdiAPagwB9O1Us1pWbpkTzDALa/KpShwwMGKUWXmjJopeYszLqEkWTFSSnnJxdJ1pPDTB+zXCDfE",
+	"SNmDTrC/+yb/wXy40E37XmO2LhV+xWtccf+1jatn4Yqs+HL1YE0NlLGqS90P6f/kTqeCS0vadPslJy9E",
+	"Kis9RsUgDTVcG54H3uoj7FF/ZjQX+64KF7t3ssBlvoC7stS0C9YOKPfcnzes9idHQQ25y5ACpnf+4fn5",
+	"i3enz3+IiyI4zJScN8bVrwtpnzt58feeKw3r3597sl3ja3RQYgmSu8caE5XlaFU6eu1m+rTzTd6FD+a8",
+	"s5mvR8mOjvWladrxjRyibsfvDTliAmZ57NmPGDd0rXwOizza9hetZe+gAXX0P4wFjRghXc5d2T9h1szi",
+	"Xb0gjJFf+SmA8VbSyPIhWvU/zd1uUe7YESmu+mmvUBmZVILhEpdX5CcdzxteFtupJThdQLEFv2YFlo3M",
+	"WPX79cVsSn6g+YoouSY8LmQPWWy11BzbEmCWEm2sqDK+nAe7bsPEDbEhTQse1wSTiZyn0iYtWdxRassg",
+	"lmG6Bde92fYO2J9zLlaUs3Lrptg+3yHMgRhOe3gft6b27aP19myHvoGAjtF4DHRFx5Dulhr4YL9/5sP6",
+	"g4XU+BSgbuZmVKtQDYV4/Jmnb7ozW8YTDR/4Kif46b50m1ENl/dh4DuHdu2IdJiO0ul4irOTT168ht+y",
+	"ztQS/Q3JmTJ8YRkEzkfezefD1u7PN6RgC9qUkHSuooX9p9s6uuiTkBR+fvrjTx/OQJZa5Rwe3iIFnJ0S",
+	"TRDC7GDBmLUtHJZARmhYjmvf/X37M9DpQSztZ2BMsXTz8yQOgoeZMUiYOy3pQbVo5+PadbShG2hk02jW",
+	"Fguiaw7B3aZOI1xYMSU/i85IXhwcuqKW1UeXMaN5OUvDIgy8REK268KaYP/IipvOhLw2ezzNOvYxjV8g",
+	"4indAexX2HVdQk0IMoFUc/f1iloFLKGYMtFUFssp9LeNEcL+c3tC4b4Y4X3aR+/cjfWJOLzhdrxcuOGv",
+	"k19Bj3g4876RkgNMC70+A1wryvYOs3exp59v6gZKkWuzyZHwPXMAotyeEEZOoznBGXh++vuU/D+gb0UN",
+	"DpD6YB6EXRijL0N9Td4x79n6S3TO7JGzLWydpMUUvS9GdPqUpWQDTPenkdj4EMcoDfQWdO0nFw2wcVzc",
+	"wo0Lw5RqasOKLJqhhyjj+2i4ydNtmXlFLxGFKjfAKXTcCN1Z24nTYfBpuCPywj8N3TraMYKKBem2ZIaw",
+	"qjZQkp6wEk5g3RhTx7bA0Vt7/kJQBg+MLRPsayUzzIP0NqizGGxK6QCsLe5YzgQieXb28/l78hCZ2cx7",
+	"xTtTFVx93nolS9YyLjd9n27Q4WD5lGgg/CcXeDeWF25c9xc4sO6k9REvtKwOccUUX3BQZJQ21rBF6Awx",
+	"0pOYKYNmAty6QBUk7hRbcN32jME6UKfExL0VkZK4tYvwSnq56Stsszmop7yEPlXdIHw8WzO0yIjHrE/J",
+	"z0Fzin+Cke5zhlTUN8HGnb+j5zhNeHK8oKVmgWXPpSwZFV/IFIhD9SRkTc8Bpfu0JSe9eStu0HtitWv9",
+	"JVh5dwKrV5SXjRoK3wXpEkjG2SoLyks/ajgE0az9sV4x0Feo2AChYvUuzjqe9shOJ83wUm7GAQ3lghVD",
+	"HeKQIj0TwudbckT5BWMwNKmo68EbIjWz/zVrXazuZ3y2gWats/99/v+eP5ztsgyYnvHOb28P0zjBj0Ye",
+	"/hSh46936v+4O/LD8H2vldLKCDfDGoKkX6mV4mTADrJFGB4wY8/4xGzYSSwFBsWwu/TWcrGfGOe8kDO6",
+	"Qb+Iz9R1buEi7cMdi79vw+0quYZmMfqS1314LDEEmZRXR5nFYV5Z6/woYLBVcZfoBN1e+g29tk9HCObT",
+	"VVNLQ9g1vfKjI7s2fg3+dRTv5VFiL/dr9SPkR0ZD/3L0s+sHvzk1xB5wr1M9/BMVvYs97UFfBhUw7gfX",
+	"OrGCfojaY+FkRdSasJ2N3I3x2cddWwt/ol0ieqlk3ZsknXBwh0N9Ci93OCDV7uBfz0TCFD9OxeZCwvKI",
+	"MbbaUNPoQ3rQoGfUuW4z0tSGg6u0KBTT2nLoghlUr0KLGmBRiF4DrabfygJ69TX3GmCLVtnXtebTcxVf",
+	"reYHBnto7A9gdBiKdwXuvdOiUXTOS242pJIFy7CVDXQUQm9gbviV/dVn7jn3EDVkJctCByNDtC0zM5eH",
+	"CYzEDc0OjNIxJLqJWQx5E5m+zoLRzHIWw8pNckK2+gSYEi8zkC2LSXifEWHGZwKOQx+jrOndm7sDZjOq",
+	"aTBIUs7BKVczRUouWNswrab5JTNZ5JhwzR6LSIC56JdlIi6BDOxYmDIHs43nElzUTsgBUjrLwup7kKaf",
+	"EeoWQ+8C2jT2xSHt0A9OdptSDGJrUhJdynW5ydwnXaTpkte1w19sLlwQLsis4lqzYuYdS4JdG4DCLtK+",
+	"V+jQ2DuNuK1Z6VH4YoHaPxMzu5lBBs8c9uH30d0Jlx/fq626n9P66rcdffW7b5/u1VezP3vCR1uzlvCO",
+	"oUgaOR8g+ZSc4H/4QAiGVKE7UhijYSUWEJbC+InFACrIHMgLkGLu4xq4jB4wdrsurYpee6Xn6dH332Z3",
+	"autePxDFDdPYAFeLM8D/sSlsjloytN8cM0CfCn627UnmPIm/N0zkYOaV0PkMZ5fDIl+lCQ1QxfwTx1mi",
+	"nDpghI720oocbQpu7C2Ua7qxBLRPt0OEHbIkzo2sdTs93mH4TlFs4Eh2k30Zm/Zb73HFz8jkoJvenbC5",
+	"/ziWPpElA+1TIvy7gSWTjaj3bgT0b3c47kKAkPGIWSGyLJg2GLRJe44Cdt9/HvE73C3qDCMZMJ7sc6YF",
+	"3uQSY8Wz0TAdBRMBa6r1WipMxEr3r9OgnVl+tZTGMEH8Oyh2ZFmEv/hcP798gn8xc+aXHOPWuIu8vbtP",
+	"Un7L1uEUt8liiOGmmflqOM+tBPi5s84DcKz8FgRiN8Qi703CPVfVXku9YpVUm4wspZKNsTYWNPayJlJj",
+	"1drICiWvKC9Dn/3vSSNKppEDzqC1zSxKfu1LfP1ndZ9m9T/f/JWs6VshhLW+f5S+HDna/8E291X1cJkP",
+	"5Ds0TowtqZpbyz6XZclyI1Vn8kcj7CYdvoTxsXi3Ykn0RhtW3RWOvMAtTO5VT4Il+jUlWllNytKhO/NC",
+	"sS8m28qdzt/poXnKV9XDWklIG3Qys5eRnLnnOppQrWTOtMvJneV1MyPue/aRtrk9dkJodVJnwW9l5To3",
+	"iaC1Xkmzy4hc5v0ugrUZ+Dh6BS3pF2cfwm649ntOoaE7293IbJ9Cm9fNJJusGK0n2YSWpQSSDvx3kk3m",
+	"pYSpllVjsKXYSjFa5IpRwxLptbuWystO69bovNltvSiPYifKtwd7UI7CzWMSDMGkGBiPsJTESFmS2u51",
+	"lpFH9s4e4wvs2vRtt2DzZtkfHPV7fbwnUPrr5+0a7u7n6/RN0EtrCtWBmHZZ0Qj/g+dO3TqzP/HvH6yC",
+	"dPyvX+01aqau+p0DPkaEVho8W6AnopB5UzFhjklB9WouqSrIfz367ui7J/8d1VEYJUuiZX7JACMbVU6O",
+	"Jw9pzXHggt2AO96f6Wu2fBHYGzeaVDRfOY+uQ2cceZDtzvRyzdZ9tilXRCqOnZNRTJeSFtAWxHLj6Ivd",
+	"ZO/Up6O0O/yy8yFFHwmG1u7777YD1dFrIVC9+9rzNi/c50+5CINiSGjwSdR0o08G5TfB9kIC7qz0mZkV",
+	"Xypq2IzwCsclY9mhEwVzJS/RkeO+fgpPJb79wqcYhuYiMYjd4Mbd106FYTC+BZu9zJlZMybahEX8GsjJ",
+	"DUo5xEg37aWT3Wh3lpE1TAvDye/tjDaITdRKXrEwR+JSQG5J9IFcykvu/Ka4H5eUFY3ensGNzKKBNzOy",
+	"lAg1mDEhKxbNE8SPrbCvKJn5hNgHr5SsHvwkK+a+F354L92foRLTuAEVsLRPKcCipGiAnf6GyLXAh6bx",
+	"t5iqZr605h1dGGKYqjwa+dlL9rUpOcEGOeiLF0Q2pgAMs2/AAAXspoPH8ymnkJTbVgxLbTJI6HNk+Ozo",
+	"SQcxsWz1I3C0XFaVFA86MuXpo2ej7Mm/nf/8Fnju4xE8972Ub6jYYNHuCMHhMXJ0le9bad7KteW8/38A",
+	"AAD//w==",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -61,6 +61,8 @@ type Node interface {
 	Effective(ctx context.Context) bool
 	// Reload reloads the named files, or the default set if none is named, and returns those it reloaded.
 	Reload(ctx context.Context, what ...string) ([]string, error)
+	// ReplaceCertificates orders the certificates of acme.domains with new keys, after revoking the current ones if asked.
+	ReplaceCertificates(ctx context.Context, revoke bool) error
 	// ACLFile describes the ACL file in use.
 	ACLFile() api.AclFile
 	// Pending returns the settings that a restart would change, by key.

@@ -199,3 +199,11 @@ func (h *handlers) RestartListener(_ context.Context, request api.RestartListene
 	}
 	return api.RestartListener204Response{}, nil
 }
+
+// ReplaceCertificates implements replace_certificates.
+func (h *handlers) ReplaceCertificates(ctx context.Context, request api.ReplaceCertificatesRequestObject) (api.ReplaceCertificatesResponseObject, error) {
+	if err := h.o.Node.ReplaceCertificates(ctx, request.Params.Revoke != nil && *request.Params.Revoke); err != nil {
+		return api.ReplaceCertificates409JSONResponse{RefusedJSONResponse: refused(err)}, nil
+	}
+	return api.ReplaceCertificates204Response{}, nil
+}

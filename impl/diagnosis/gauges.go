@@ -23,6 +23,8 @@ type Gauges struct {
 	Alerts Counts
 	// Certificates has the certificate expiry time of each TLS listener.
 	Certificates map[string]time.Time
+	// Lifetimes has the validity period of each of those certificates.
+	Lifetimes map[string]time.Duration
 	// Replication is the node's view of replication, or nil if the node is not in a cluster.
 	Replication *nodeapi.Replication
 }
@@ -59,9 +61,9 @@ func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
 		g.Alerts.add(string(t.Kind), string(t.Severity), 1)
 	}
 	if m.o.Certificates != nil {
-		g.Certificates = map[string]time.Time{}
+		g.Certificates, g.Lifetimes = map[string]time.Time{}, map[string]time.Duration{}
 		for listener, c := range m.o.Certificates() {
-			g.Certificates[listener] = c.NotAfter
+			g.Certificates[listener], g.Lifetimes[listener] = c.NotAfter, c.NotAfter.Sub(c.NotBefore)
 		}
 	}
 	return g, nil

@@ -124,15 +124,20 @@ groups:
           summary: Lacewing node {{ $labels.instance }} is near its memory limit
           description: The largest holders cannot grow. Find them with lacewing ctl top --by memory, or give the node more memory.
 
+      # A short-lived certificate is always within these limits. It is renewed with at least a quarter of its lifetime left.
       - alert: LacewingCertificateExpiring
-        expr: lacewing_certificate_expiry_timestamp_seconds - time() < 14 * 86400 > 86400
+        expr: >-
+          lacewing_certificate_expiry_timestamp_seconds - time() < 14 * 86400 > 86400
+          unless lacewing_certificate_expiry_timestamp_seconds - time() > lacewing_certificate_lifetime_seconds / 5
         labels: {severity: warning}
         annotations:
           summary: The certificate of {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: Replace the certificate files and reload them.
 
       - alert: LacewingCertificateExpired
-        expr: lacewing_certificate_expiry_timestamp_seconds - time() <= 86400
+        expr: >-
+          lacewing_certificate_expiry_timestamp_seconds - time() <= 86400
+          unless lacewing_certificate_expiry_timestamp_seconds - time() > lacewing_certificate_lifetime_seconds / 6
         labels: {severity: critical}
         annotations:
           summary: The certificate of {{ $labels.listener }} on {{ $labels.instance }} has expired or expires within a day

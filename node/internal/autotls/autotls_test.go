@@ -138,7 +138,7 @@ func TestRecordFailure(t *testing.T) {
 		{asks(404, "soon"), time.Minute, false},
 		{&acme.AuthorizationError{}, time.Minute, false},
 	} {
-		p := progress{Order: &order{}}
+		p := progress{effort: effort{Order: &order{}}}
 		p.recordFailure(c.err, issued, time.Minute)
 		if wait := p.nextAttempt().Sub(issued); wait != c.wait || (p.Order != nil) != c.keeps {
 			t.Errorf("%v: got a wait of %v and the order %v", c.err, wait, p.Order)
@@ -157,7 +157,7 @@ func TestChangedSettingsOrderAgain(t *testing.T) {
 		{Settings{Directory: "one", Domains: []string{"a.example", "c.example"}}, true},
 		{Settings{Directory: "two", Domains: []string{"a.example"}}, true},
 	} {
-		if _, at := (certificates{c, c}).next(test.s); at.IsZero() != test.due {
+		if _, at := (certificates{c, c}).next(test.s, progress{}); at.IsZero() != test.due {
 			t.Errorf("%v: the next order is at %v", test.s, at)
 		}
 	}

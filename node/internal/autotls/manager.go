@@ -1,5 +1,5 @@
 // Package autotls obtains and renews the certificates for acme.domains from a certificate authority (CA) by the ACME
-// protocol (RFC 8555). There are two, with an ECDSA key and with an RSA key.
+// protocol (RFC 8555). By default there are two, with an ECDSA key and with an RSA key.
 //
 // Only the leader of the metadata store talks to the CA. It stores each step before it takes it, so the next leader
 // continues the same order, and a restart does not end a backoff. All writes are conditional, which fences a former
@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -61,6 +62,9 @@ type Manager struct {
 
 // New returns a Manager that has the stored certificates, if there are any. It does not contact the CA.
 func New(o Options) (*Manager, error) {
+	if _, err := o.binding(); err != nil {
+		return nil, err
+	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{}}
 	if o.CAFile != "" {
 		var err error
@@ -75,8 +79,8 @@ func New(o Options) (*Manager, error) {
 
 // Certificates returns the issued certificates, ECDSA first.
 func (m *Manager) Certificates() (pairs []tls.Certificate) {
-	for _, c := range m.certs.Load() {
-		if c.pair.Leaf != nil {
+	for i, c := range m.certs.Load() {
+		if c.pair.Leaf != nil && m.o.wants(i) {
 			pairs = append(pairs, c.pair)
 		}
 	}
@@ -89,8 +93,8 @@ func (m *Manager) NextRenewal() *time.Time {
 	if m.differs.Load() {
 		return nil
 	}
-	_, at := m.certs.Load().next(m.o.Settings)
-	return new(later(later(at, m.progress().nextAttempt()), time.Now()).UTC().Truncate(time.Second))
+	_, at := m.certs.Load().next(m.o.Settings, m.progress())
+	return new(later(at, time.Now()).UTC().Truncate(time.Second))
 }
 
 // Refresh makes the leader ask for the renewal information again, which reveals a revocation. It also ends the backoff
@@ -100,8 +104,8 @@ func (m *Manager) Refresh(ctx context.Context) error {
 	defer cancel()
 	now := time.Now()
 	var errs []error
-	if p := m.progress(); p.Error != "" && p.RetryAt.After(now) {
-		p.RetryAt = time.Time{}
+	if p := m.progress(); slices.ContainsFunc(certificateNames[:], func(name string) bool { return p.of(name).Error != "" && p.of(name).RetryAt.After(now) }) {
+		p.endBackoff()
 		errs = append(errs, m.saveProgress(ctx, &p))
 	}
 	for i, c := range m.certs.Load().read(m.o.Store.View()) {
@@ -130,7 +134,7 @@ func (m *Manager) Run(ctx context.Context) {
 	for {
 		all, now := m.certs.Load().read(m.o.Store.View()), time.Now()
 		m.certs.Store(&all)
-		_, at := all.next(m.o.Settings)
+		_, at := all.next(m.o.Settings, progress{})
 		due, stored := !at.After(now), readProgress(m.o.Store.View())
 		late := overdue.measure(due, now) > orderTimeout
 		// The leader stores its subject before it contacts the CA.
@@ -139,18 +143,15 @@ func (m *Manager) Run(ctx context.Context) {
 		if before := m.differs.Swap(differs); differs && !before {
 			m.o.Log.Warn("no certificate is ordered: acme.domains or acme.directory differs from the leader's", "domains", strings.Join(m.o.Domains, ","))
 		}
-		p, cause := stored.adapt(m.o.Settings), ""
+		failures, cause := m.describeFailures(stored.adapt(m.o.Settings), now), ""
 		switch err := m.o.Install(); {
 		case err != nil:
 			cause = "A listener cannot use the new certificate: " + err.Error() + "."
 		case differs:
 			cause = "The nodes' settings differ, so the leader orders no certificate for " + strings.Join(m.o.Domains, ", ") +
 				". Set the same acme.domains and acme.directory on all nodes, and restart the nodes that you change."
-		case p.Error != "":
-			cause = "The order failed: " + p.Error + "."
-			if next := p.nextAttempt(); next.After(now) {
-				cause += " The next attempt is at " + next.UTC().Format(time.RFC3339) + "."
-			}
+		case failures != "":
+			cause = failures
 		case late:
 			cause = "No order has completed. The cluster needs a leader, and all nodes need the same acme keys."
 		}
@@ -161,14 +162,40 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
+// describeFailures says why the latest orders failed, or returns "".
+func (m *Manager) describeFailures(p progress, now time.Time) string {
+	var failed []int
+	for i, name := range certificateNames {
+		if m.o.wants(i) && p.of(name).Error != "" {
+			failed = append(failed, i)
+		}
+	}
+	var sentences []string
+	for _, i := range failed {
+		e, subject := p.of(certificateNames[i]), "The order of the "+strings.ToUpper(keyTypes[i])+" certificate"
+		same := len(failed) > 1 && p.of(ecdsaName).Error == p.of(rsaName).Error
+		if same {
+			subject = "The order"
+		}
+		sentences = append(sentences, subject+" failed: "+e.Error+".")
+		if next := later(e.RetryAt, p.RetryAfter); next.After(now) {
+			sentences = append(sentences, "The next attempt is at "+next.UTC().Format(time.RFC3339)+".")
+		}
+		if same {
+			break
+		}
+	}
+	return strings.Join(sentences, " ")
+}
+
 // describe returns the alarm about a cause, with the time that is left.
 func (m *Manager) describe(cause string, all certificates, now time.Time) alarm.Alarm {
 	if cause == "" {
 		return alarm.ACMEFailed.New("")
 	}
 	var first *certificate
-	for _, c := range all {
-		if c.pair.Leaf != nil && (first == nil || c.pair.Leaf.NotAfter.Before(first.pair.Leaf.NotAfter)) {
+	for i, c := range all {
+		if c.pair.Leaf != nil && m.o.wants(i) && (first == nil || c.pair.Leaf.NotAfter.Before(first.pair.Leaf.NotAfter)) {
 			first = &c
 		}
 	}
@@ -242,17 +269,18 @@ func (m *Manager) lead(ctx context.Context) {
 func (m *Manager) step(ctx context.Context) error {
 	v, now := m.o.Store.View(), time.Now()
 	all, p := m.certs.Load().read(v), readProgress(v).adapt(m.o.Settings)
-	i, at := all.next(m.o.Settings)
-	switch due := !at.After(now); {
-	case due && p.nextAttempt().After(now):
-		return nil
-	case due:
-		return m.attempt(ctx, &p, certificateNames[i], all[i])
-	case p.Attempts > 0: // the certificate came from a former leader, or from a backup
-		return m.finish(ctx, &p)
+	if i, at := all.next(m.o.Settings, p); !at.After(now) {
+		return m.attempt(ctx, &p, i, all)
 	}
 	for i, c := range all {
-		if !c.CheckAt.After(now) {
+		// The certificate came from a former leader or from a backup, or it has been turned off.
+		if name := certificateNames[i]; p.of(name).Attempts > 0 && (!m.o.wants(i) || c.dueAt(m.o.Settings).After(now)) {
+			p.choose(name)
+			return m.finish(ctx, &p)
+		}
+	}
+	for i, c := range all {
+		if m.o.wants(i) && c.dueAt(m.o.Settings).After(now) && !c.CheckAt.After(now) {
 			m.checkRenewalInfo(ctx, &c)
 			return m.save(ctx, certificateNames[i], &c.stored, c)
 		}

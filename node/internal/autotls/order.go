@@ -28,8 +28,15 @@ const (
 // errUnusable marks an order that cannot succeed any more.
 var errUnusable = errors.New("the order cannot be completed")
 
-// attempt tries once to replace the certificate old, and stores the outcome.
-func (m *Manager) attempt(ctx context.Context, p *progress, name string, old certificate) (err error) {
+// finalizeError is a failure after the CA has seen the key, so it may not apply to the other key type.
+type finalizeError struct{ error }
+
+func (e finalizeError) Unwrap() error { return e.error }
+
+// attempt tries once to replace one of the certificates, and stores the outcome.
+func (m *Manager) attempt(ctx context.Context, p *progress, index int, all certificates) (err error) {
+	name, old := certificateNames[index], all[index]
+	p.choose(name)
 	if p.AccountKey == nil {
 		if p.AccountKey, err = newKey(ecdsaName); err != nil {
 			return err
@@ -44,13 +51,16 @@ func (m *Manager) attempt(ctx context.Context, p *progress, name string, old cer
 	}
 	limited, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	c, err := m.obtain(limited, p, name)
+	c, err := m.obtain(limited, p, old)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if err != nil {
 		p.recordFailure(err, time.Now(), backoff(p.Attempts, old, time.Now()))
-		m.o.Log.Warn("certificate order failed", "domains", strings.Join(m.o.Domains, ","), "err", p.Error, "retry", p.nextAttempt().UTC().Format(time.RFC3339))
+		if _, own := errors.AsType[finalizeError](err); !own {
+			m.shareFailure(p, all)
+		}
+		m.o.Log.Warn("certificate order failed", "domains", strings.Join(m.o.Domains, ","), "key", keyTypes[index], "err", p.Error, "retry", p.nextAttempt().UTC().Format(time.RFC3339))
 		return m.saveProgress(ctx, p)
 	}
 	if err := m.save(ctx, name, &old.stored, c); err != nil {
@@ -60,9 +70,24 @@ func (m *Manager) attempt(ctx context.Context, p *progress, name string, old cer
 	return m.finish(ctx, p)
 }
 
-// finish forgets the order and its failures.
+// shareFailure counts a failure that has nothing to do with the key for the other certificates that are due. Ordering them
+// too would double the failed validations, which CAs limit.
+func (m *Manager) shareFailure(p *progress, all certificates) {
+	now := time.Now()
+	for i, c := range all {
+		if e, waits := p.Waiting[certificateNames[i]]; waits && m.o.wants(i) && !c.dueAt(m.o.Settings).After(now) {
+			if e.Error = p.Error; !e.RetryAt.After(now) {
+				e.Attempts++
+				e.RetryAt = now.Add(backoff(e.Attempts, c, now))
+			}
+			p.Waiting[certificateNames[i]] = e
+		}
+	}
+}
+
+// finish forgets the order and the failures of the current certificate.
 func (m *Manager) finish(ctx context.Context, p *progress) error {
-	*p = progress{Revision: p.Revision, AccountKey: p.AccountKey, Subject: p.Subject, Method: p.Method, stored: p.stored}
+	p.effort = effort{}
 	return m.saveProgress(ctx, p)
 }
 
@@ -78,6 +103,9 @@ func (p *progress) recordFailure(err error, now time.Time, wait time.Duration) {
 		// An order is not ready if a former leader has just finalized it.
 		temporary := e.StatusCode == http.StatusTooManyRequests || isProblem(e, "badNonce") || isProblem(e, "orderNotReady")
 		final = e.StatusCode/100 == 4 && !temporary
+		if isProblem(e, "badCSR") || isProblem(e, "badPublicKey") {
+			p.Error += "; if the CA refuses this key type, remove it from acme.key_types"
+		}
 	}
 	if final {
 		p.Order = nil
@@ -89,7 +117,7 @@ func isProblem(e *acme.Error, kind string) bool {
 }
 
 // obtain continues the stored order, or places a new one, until it has the certificate.
-func (m *Manager) obtain(ctx context.Context, p *progress, name string) (c certificate, err error) {
+func (m *Manager) obtain(ctx context.Context, p *progress, old certificate) (c certificate, err error) {
 	client, err := m.login(ctx, p)
 	if err != nil {
 		return c, err
@@ -98,7 +126,7 @@ func (m *Manager) obtain(ctx context.Context, p *progress, name string) (c certi
 	if p.Order != nil {
 		o, err = client.GetOrder(ctx, p.Order.URL)
 	} else {
-		o, err = m.placeOrder(ctx, client, p, name)
+		o, err = m.placeOrder(ctx, client, p, old)
 	}
 	if err != nil {
 		return c, err
@@ -113,7 +141,7 @@ func (m *Manager) obtain(ctx context.Context, p *progress, name string) (c certi
 	}
 	c = certificate{Directory: m.o.Directory, Key: p.Order.Key}
 	if c.Chain, err = m.fetchChain(ctx, client, o, c.Key); err != nil {
-		return c, err
+		return c, finalizeError{err}
 	}
 	if err := c.parse(); err != nil {
 		return c, fmt.Errorf("%w: the CA sent an invalid certificate: %w", errUnusable, err)
@@ -133,15 +161,15 @@ func (m *Manager) login(ctx context.Context, p *progress) (*acme.Client, error) 
 		p.AccountKey, p.Order = nil, nil
 		return nil, err
 	}
-	client := &acme.Client{Key: key, DirectoryURL: m.o.Directory, HTTPClient: m.client, UserAgent: "lacewing", RetryBackoff: retryNonce}
-	account := &acme.Account{}
+	client, account := m.newClient(m.o.Directory, key), &acme.Account{}
 	if m.o.Email != "" {
 		account.Contact = []string{"mailto:" + m.o.Email}
 	}
-	if _, err := client.Discover(ctx); err != nil {
+	directory, err := client.Discover(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("read acme.directory: %w", err)
 	}
-	_, err = client.Register(ctx, account, acme.AcceptTOS)
+	err = m.register(ctx, client, *account, directory.ExternalAccountRequired)
 	if errors.Is(err, acme.ErrAccountAlreadyExists) {
 		if err = nil; m.o.Email != "" {
 			_, err = client.UpdateReg(ctx, account)
@@ -153,6 +181,30 @@ func (m *Manager) login(ctx context.Context, p *progress) (*acme.Client, error) 
 	return client, err
 }
 
+func (m *Manager) newClient(directory string, key crypto.Signer) *acme.Client {
+	return &acme.Client{Key: key, DirectoryURL: directory, HTTPClient: m.client, UserAgent: "lacewing", RetryBackoff: retryNonce}
+}
+
+// register creates the account, or returns acme.ErrAccountAlreadyExists.
+func (m *Manager) register(ctx context.Context, client *acme.Client, account acme.Account, needsBinding bool) (err error) {
+	if account.ExternalAccountBinding, err = m.o.binding(); err != nil {
+		return err
+	}
+	if account.ExternalAccountBinding != nil || needsBinding { // some CAs accept a binding only once
+		switch existing, err := client.GetReg(ctx, ""); {
+		case err == nil:
+			client.KID = acme.KeyID(existing.URI)
+			return acme.ErrAccountAlreadyExists
+		case !errors.Is(err, acme.ErrNoAccount):
+			return err
+		case account.ExternalAccountBinding == nil:
+			return errors.New("the CA requires external account binding; set acme.eab_key_id and acme.eab_hmac_key")
+		}
+	}
+	_, err = client.Register(ctx, &account, acme.AcceptTOS)
+	return err
+}
+
 // retryNonce repeats a request whose nonce was rejected, which is the only status 400 that the client asks about. Other
 // errors end the attempt, so that the wait is stored.
 func retryNonce(n int, _ *http.Request, r *http.Response) time.Duration {
@@ -162,17 +214,33 @@ func retryNonce(n int, _ *http.Request, r *http.Response) time.Duration {
 	return time.Duration(n) * 10 * time.Millisecond
 }
 
-func (m *Manager) placeOrder(ctx context.Context, client *acme.Client, p *progress, name string) (*acme.Order, error) {
-	key, err := newKey(name)
+// placeOrder orders the successor of old, which is the current certificate of p.
+func (m *Manager) placeOrder(ctx context.Context, client *acme.Client, p *progress, old certificate) (o *acme.Order, err error) {
+	key, err := newKey(p.Current)
 	if err != nil {
 		return nil, err
 	}
-	o, err := client.AuthorizeOrder(ctx, acme.DomainIDs(m.o.Domains...))
-	if err != nil {
-		return nil, err
+	url := ""
+	if old.satisfies(m.o.Settings) {
+		// The CA refuses this if an abandoned order has claimed the certificate, or if the account has changed.
+		if url, err = m.placeRenewal(ctx, client, old); err != nil {
+			if e, ok := errors.AsType[*acme.Error](err); ok && retryAfter(e.Header, time.Now()) > 0 {
+				return nil, err
+			}
+			m.o.Log.Info("cannot order a renewal: ordering a new certificate", "err", err)
+		}
 	}
-	p.Order, p.RetryAt = &order{Name: name, URL: o.URI, Key: key}, time.Time{} // continuing an order needs no backoff
-	return o, m.saveProgress(ctx, p)
+	if url == "" {
+		if o, err = client.AuthorizeOrder(ctx, acme.DomainIDs(m.o.Domains...)); err != nil {
+			return nil, err
+		}
+		url = o.URI
+	}
+	p.Order, p.RetryAt = &order{Name: p.Current, URL: url, Key: key}, time.Time{} // continuing an order needs no backoff
+	if err := m.saveProgress(ctx, p); err != nil || o != nil {
+		return o, err
+	}
+	return client.GetOrder(ctx, url)
 }
 
 // authorize publishes the answers to the pending challenges, and waits until the CA has checked them.

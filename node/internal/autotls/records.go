@@ -24,6 +24,9 @@ const (
 // certificateNames has the order in which certificates are obtained and offered. ECDSA handshakes need less CPU time.
 var certificateNames = [...]string{ecdsaName, rsaName}
 
+// keyTypes are the values of acme.key_types, indexed like certificateNames.
+var keyTypes = [...]string{"ecdsa", "rsa"}
+
 // progress is all that another node, or this one after a crash, needs to continue the work.
 type progress struct {
 	Revision   int    `json:"revision"`    // keeps a value from recurring, which would satisfy an outdated condition
@@ -31,16 +34,53 @@ type progress struct {
 	Subject    string `json:"subject"`     // see Settings.subject
 	Method     string `json:"method"`      // see Settings.method
 
-	Attempts   int       `json:"attempts"`    // since the last success
-	Error      string    `json:"error"`       // of the last attempt
-	RetryAt    time.Time `json:"retry_at"`    // the end of the backoff
 	RetryAfter time.Time `json:"retry_after"` // the CA's own limit, which nobody can skip
-	Order      *order    `json:"order"`
+
+	// effort belongs to the certificate Current, which was tried last. Release 0.4.0 knows only these fields, and answers the
+	// challenges of their order. It leaves Current empty, and the effort then applies to all certificates.
+	effort
+	Current string            `json:"current,omitempty"`
+	Waiting map[string]effort `json:"waiting,omitempty"` // of the other certificates, by name
 
 	stored []byte
 }
 
-// nextAttempt returns the time before which the CA must not be asked for a certificate.
+// effort is the state of the attempts to obtain one certificate.
+type effort struct {
+	Attempts int       `json:"attempts"` // since the last success
+	Error    string    `json:"error"`    // of the last attempt
+	RetryAt  time.Time `json:"retry_at"` // the end of the backoff
+	Order    *order    `json:"order"`
+}
+
+// of returns the effort for the named certificate.
+func (p progress) of(name string) effort {
+	if p.Current == "" || p.Current == name {
+		return p.effort
+	}
+	return p.Waiting[name]
+}
+
+// choose makes the named certificate the current one.
+func (p *progress) choose(name string) {
+	waiting := map[string]effort{}
+	for _, other := range certificateNames {
+		waiting[other] = p.of(other)
+	}
+	p.effort, p.Current, p.Waiting = waiting[name], name, waiting
+	delete(waiting, name)
+}
+
+// endBackoff lets all certificates be ordered at once.
+func (p *progress) endBackoff() {
+	p.RetryAt = time.Time{}
+	for name, e := range p.Waiting {
+		e.RetryAt = time.Time{}
+		p.Waiting[name] = e
+	}
+}
+
+// nextAttempt returns the time before which the CA must not be asked for the current certificate.
 func (p progress) nextAttempt() time.Time { return later(p.RetryAt, p.RetryAfter) }
 
 // order is an order that the CA has accepted.
@@ -58,8 +98,9 @@ type certificate struct {
 	Key       []byte    `json:"key"` // PKCS #8
 	Obtained  time.Time `json:"obtained"`
 	RenewAt   time.Time `json:"renew_at"`
-	CheckAt   time.Time `json:"check_at"` // when to ask for renewal information
-	Window    window    `json:"window"`   // the suggestion that RenewAt was chosen from
+	CheckAt   time.Time `json:"check_at"`          // when to ask for renewal information
+	Window    window    `json:"window"`            // the suggestion that RenewAt was chosen from
+	Replace   bool      `json:"replace,omitempty"` // an operator has asked for a new key
 
 	stored []byte
 	pair   tls.Certificate // zero if there is no usable certificate
@@ -111,17 +152,24 @@ func (all certificates) read(v raftstore.View) certificates {
 	return all
 }
 
-// next returns the index of the certificate to order next, and when. The time is zero if it is missing.
-func (all certificates) next(s Settings) (index int, at time.Time) {
+// dueAt returns when c must be ordered. The time is zero if it is missing.
+func (c certificate) dueAt(s Settings) time.Time {
+	if !c.satisfies(s) {
+		return time.Time{}
+	}
+	return c.RenewAt
+}
+
+// next returns the index of the certificate to order next, and when. Each certificate has its own backoff in p, so one
+// that the CA refuses does not block the other.
+func (all certificates) next(s Settings, p progress) (index int, at time.Time) {
+	index = -1
 	for i, c := range all {
-		if !c.satisfies(s) {
-			return i, time.Time{}
-		}
-		if i == 0 || c.RenewAt.Before(at) {
-			index, at = i, c.RenewAt
+		if due := later(c.dueAt(s), p.of(certificateNames[i]).RetryAt); s.wants(i) && (index < 0 || due.Before(at)) {
+			index, at = i, due
 		}
 	}
-	return index, at
+	return index, later(at, p.RetryAfter)
 }
 
 // readProgress returns the stored progress. A record that cannot be read counts as missing.
@@ -139,7 +187,8 @@ func (p progress) adapt(s Settings) progress {
 		p = progress{Revision: p.Revision, AccountKey: p.AccountKey, Subject: s.subject(), stored: p.stored}
 	}
 	if p.Method != s.method() {
-		p.Method, p.RetryAt = s.method(), time.Time{}
+		p.Method = s.method()
+		p.endBackoff()
 	}
 	return p
 }

@@ -1,9 +1,11 @@
 package autotls
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -67,10 +69,16 @@ func (c *certificate) schedule(w window) {
 	c.Window, c.RenewAt = w, later(at, c.Obtained.Add(min(lifetime/3, time.Hour)))
 }
 
+var errNoRenewalInfo = errors.New("the CA offers no renewal information")
+
 // checkRenewalInfo updates the schedule of c. The CA moves the window forward before it revokes a certificate.
 func (m *Manager) checkRenewalInfo(ctx context.Context, c *certificate) {
 	w, wait, err := m.fetchWindow(ctx, *c)
-	if err != nil {
+	if errors.Is(err, errNoRenewalInfo) {
+		if c.CheckAt.IsZero() { // the certificate is new, or an operator has asked for the check
+			m.o.Always.Info("the CA offers no renewal information (ARI): to renew now, run lacewing ctl certificates replace", "renewal", c.RenewAt.UTC().Format(time.RFC3339))
+		}
+	} else if err != nil {
 		m.o.Log.Info("cannot read the renewal information: the schedule is unchanged", "err", err)
 	} else if w.End.After(w.Start) && !(w.Start.Equal(c.Window.Start) && w.End.Equal(c.Window.End)) {
 		c.schedule(w)
@@ -85,16 +93,20 @@ func (m *Manager) checkRenewalInfo(ctx context.Context, c *certificate) {
 func (m *Manager) fetchWindow(ctx context.Context, c certificate) (window, time.Duration, error) {
 	var directory struct{ RenewalInfo string }
 	if wait, err := m.getJSON(ctx, c.Directory, &directory); err != nil || directory.RenewalInfo == "" {
-		return window{}, wait, err
+		return window{}, wait, cmp.Or(err, errNoRenewalInfo)
 	}
+	var info struct{ SuggestedWindow window }
+	wait, err := m.getJSON(ctx, strings.TrimSuffix(directory.RenewalInfo, "/")+"/"+c.renewalID(), &info)
+	return info.SuggestedWindow, wait, err
+}
+
+// renewalID identifies c to the CA (RFC 9773, section 4.1).
+func (c certificate) renewalID() string {
 	serial := c.pair.Leaf.SerialNumber.Bytes()
 	if len(serial) == 0 || serial[0] >= 0x80 { // as in DER, where the first bit is the sign
 		serial = append([]byte{0}, serial...)
 	}
-	id := base64.RawURLEncoding.EncodeToString(c.pair.Leaf.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial)
-	var info struct{ SuggestedWindow window }
-	wait, err := m.getJSON(ctx, strings.TrimSuffix(directory.RenewalInfo, "/")+"/"+id, &info)
-	return info.SuggestedWindow, wait, err
+	return base64.RawURLEncoding.EncodeToString(c.pair.Leaf.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial)
 }
 
 // getJSON decodes a resource, and returns the wait that its response asks for.

@@ -1,6 +1,8 @@
 package autotls
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/mail"
@@ -34,6 +36,18 @@ var Keys = []config.Key{
 		Doc: "File with the CA certificates that verify the HTTPS server of `acme.directory`. By default the system's are used.",
 	},
 	{
+		Name: "acme.key_types", Type: config.List, Enum: keyTypes[:], Default: "ecdsa,rsa",
+		Doc: "Key types for which a certificate is ordered. Remove a type that the CA refuses or that no client needs.",
+	},
+	{
+		Name: "acme.eab_key_id", Type: config.String,
+		Doc: "Key ID for external account binding (EAB), if the CA requires it.",
+	},
+	{
+		Name: "acme.eab_hmac_key", Type: config.SecretT,
+		Doc: "HMAC key for external account binding, in Base64, as the CA shows it.",
+	},
+	{
 		Name: "acme.listener", Type: config.Address, Default: "80",
 		Doc: "Address that answers the HTTP challenge, which the CA sends to port 80. It is open only if `acme.domains` is set. With `off`, the TLS listeners answer the TLS-ALPN challenge, which the CA sends to port 443.",
 	},
@@ -43,7 +57,30 @@ var Keys = []config.Key{
 type Settings struct {
 	Domains                  []string // empty if the feature is off
 	Email, Directory, CAFile string
-	Listener                 string // "" selects the TLS-ALPN challenge
+	Listener                 string   // "" selects the TLS-ALPN challenge
+	KeyTypes                 []string // empty means all
+	EABKeyID                 string
+	EABKey                   config.Secret
+}
+
+// wants reports whether the certificate with an index of certificateNames is ordered and served.
+func (s Settings) wants(index int) bool {
+	return len(s.KeyTypes) == 0 || slices.ContainsFunc(s.KeyTypes, func(t string) bool { return strings.EqualFold(t, keyTypes[index]) })
+}
+
+// binding returns the external account binding, or nil if there is none.
+func (s Settings) binding() (*acme.ExternalAccountBinding, error) {
+	text := strings.TrimSpace(s.EABKey.Reveal())
+	if (s.EABKeyID == "") != (text == "") {
+		return nil, errors.New("acme.eab_key_id and acme.eab_hmac_key must be set together")
+	} else if text == "" {
+		return nil, nil
+	}
+	key, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(text))
+	if err != nil {
+		return nil, errors.New("acme.eab_hmac_key is not in Base64; copy it as the CA shows it")
+	}
+	return &acme.ExternalAccountBinding{KID: s.EABKeyID, Key: key}, nil
 }
 
 // ReadSettings returns the settings of a configuration.
@@ -52,6 +89,7 @@ func ReadSettings(cfg *config.Config) Settings {
 	if address := cfg.String("acme.listener"); address != "off" {
 		s.Listener = address
 	}
+	s.KeyTypes, s.EABKeyID, s.EABKey = cfg.List("acme.key_types"), cfg.String("acme.eab_key_id"), cfg.Secret("acme.eab_hmac_key")
 	s.Domains = parseDomains(cfg.List("acme.domains"))
 	return s
 }
@@ -76,7 +114,11 @@ func (s Settings) subject() string {
 
 // method identifies the other settings that an order can fail on. The listener's host differs between nodes.
 func (s Settings) method() string {
-	return s.Email + " " + s.CAFile + " " + s.Listener[strings.LastIndexByte(s.Listener, ':')+1:]
+	method := s.Email + " " + s.CAFile + " " + s.Listener[strings.LastIndexByte(s.Listener, ':')+1:]
+	if s.EABKeyID != "" {
+		method += fmt.Sprintf(" %s %.8x", s.EABKeyID, sha256.Sum256([]byte(s.EABKey.Reveal())))
+	}
+	return method
 }
 
 func normalizeDomain(name string) string {

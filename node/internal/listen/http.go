@@ -165,6 +165,9 @@ func (h *httpServers) listenAt(at string, s httpSpec) (*httpListener, error) {
 	if err != nil {
 		return nil, startup.ListenError(l.name, at, err)
 	}
+	if s.plugin == challengeService {
+		socket = proxySkipper{socket}
+	}
 	socket = l.limiter.Listener(&ipFilter{Listener: socket, access: s.access, log: h.log.With("listener", l.name)})
 	l.socket, l.bound = socket, socket.Addr()
 	if s.tls != nil {

@@ -47,7 +47,8 @@ func newService(cfg *config.Config, log *slog.Logger, n network) (*service, erro
 		return nil, err
 	}
 	dial := n.dial
-	if timeout := cfg.Duration("auth.http.request.connect_timeout"); timeout > 0 {
+	// The transport dials without the deadline of the request. A deadline is divided among the addresses of a host.
+	if timeout := cmp.Or(cfg.Duration("auth.http.request.connect_timeout"), cfg.Duration("auth.http.request.timeout")); timeout > 0 {
 		dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()

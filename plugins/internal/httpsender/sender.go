@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -78,6 +79,7 @@ func NewClient(config *tls.Config, timeout time.Duration, pool int) *http.Client
 		Timeout: timeout, CheckRedirect: backend.Follow,
 		Transport: &http.Transport{
 			TLSClientConfig: config.Clone(), Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
+			DialContext:         (&net.Dialer{Timeout: timeout}).DialContext, // divides the timeout among the addresses of a host
 			MaxIdleConnsPerHost: pool, IdleConnTimeout: time.Minute,
 		},
 	}

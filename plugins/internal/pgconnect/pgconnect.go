@@ -50,28 +50,43 @@ func Connect(ctx context.Context, config *pgconn.Config) (conn *pgconn.PgConn, s
 	return conn, tried[:len(tried)-1], nil
 }
 
-// resolveHosts looks up the host names of c, and makes c use the results. It counts the distinct servers and their addresses.
+// resolveHosts looks up the host names of c, and counts the servers and their addresses. It gives each address its own
+// entries in c. The driver would otherwise try all addresses with TLS and then all without, and so wait twice for a silent one.
 func resolveHosts(ctx context.Context, c *pgconn.Config) (hosts, addresses int) {
 	type result struct {
 		addresses []string
 		err       error
 	}
-	results, seen := map[string]result{}, map[pgconn.FallbackConfig]bool{}
-	for _, f := range append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port}}, c.Fallbacks...) {
-		server := pgconn.FallbackConfig{Host: f.Host, Port: f.Port} // it is listed with and without TLS
-		if seen[server] {
+	var entries []*pgconn.FallbackConfig
+	var results []result // of the entries that the driver looks up, which it does in order
+	rest := append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}, c.Fallbacks...)
+	for ; len(rest) > 0; hosts++ {
+		n := 1 // a server may be listed with and without TLS
+		for n < len(rest) && rest[n].Host == rest[0].Host && rest[n].Port == rest[0].Port {
+			n++
+		}
+		server := rest[:n]
+		rest = rest[n:]
+		if network, _ := pgconn.NetworkAddress(server[0].Host, server[0].Port); network != "tcp" {
+			entries, addresses = append(entries, server...), addresses+1
 			continue
 		}
-		r := result{addresses: []string{f.Host}}
-		if network, _ := pgconn.NetworkAddress(f.Host, f.Port); network == "tcp" {
-			r.addresses, r.err = c.LookupFunc(ctx, f.Host)
+		found, err := c.LookupFunc(ctx, server[0].Host)
+		if len(found) == 0 {
+			entries, results = append(entries, server[0]), append(results, result{err: err})
 		}
-		seen[server], results[f.Host], addresses = true, r, addresses+len(r.addresses)
+		for _, address := range found {
+			entries, results = append(entries, server...), append(results, slices.Repeat([]result{{addresses: []string{address}}}, n)...)
+		}
+		addresses += len(found)
 	}
-	c.LookupFunc = func(_ context.Context, host string) ([]string, error) {
-		return results[host].addresses, results[host].err
+	c.Fallbacks = entries[1:]
+	c.LookupFunc = func(context.Context, string) ([]string, error) {
+		r := results[0]
+		results = results[1:]
+		return r.addresses, r.err
 	}
-	return len(seen), addresses
+	return hosts, addresses
 }
 
 // lastAttempts reduces the driver's error to the last attempt at each address. An earlier one is usually a harmless

@@ -289,11 +289,11 @@ func (s *session) testRuleCommand() *cobra.Command {
 		if json.Unmarshal([]byte(fields), &input) != nil || input == nil {
 			return errors.New("--input must be a JSON object")
 		}
-		for _, name := range []string{"topic", "payload", "clientid", "username", "qos"} {
+		for _, name := range []string{"topic", "payload", "payload-hex", "clientid", "username", "qos"} {
 			if f := cmd.Flags().Lookup(name); f.Changed && name == "qos" {
 				input[name] = json.RawMessage(f.Value.String())
 			} else if f.Changed {
-				input[name], _ = json.Marshal(f.Value.String()) // a string always encodes
+				input[strings.ReplaceAll(name, "-", "_")], _ = json.Marshal(f.Value.String()) // a string always encodes
 			}
 		}
 		text, _ := json.Marshal(input) // its parts are valid JSON
@@ -307,6 +307,8 @@ func (s *session) testRuleCommand() *cobra.Command {
 	f := c.Flags()
 	f.String("topic", "", "`TOPIC` of the message")
 	f.String("payload", "", "payload of the message (`TEXT`)")
+	f.String("payload-hex", "", "binary payload in hexadecimal `DIGITS`")
+	c.MarkFlagsMutuallyExclusive("payload", "payload-hex")
 	f.String("clientid", "", "client `ID` of the publisher")
 	f.String("username", "", "`USERNAME` of the publisher")
 	f.Int("qos", 0, "`QoS` of the message")

@@ -60,9 +60,28 @@ type accessCheck struct {
 
 // checks yields what the access rules must allow for u.
 func (u *sub) checks(yield func(accessCheck) bool) {
-	if yield(accessCheck{ActionSubscribe, u.bare()}) && u.reader != nil {
-		yield(accessCheck{ActionReplay, replayName(u.Filter)})
+	if !yield(accessCheck{ActionSubscribe, u.bare()}) || u.reader != nil && !yield(accessCheck{ActionReplay, replayName(u.Filter)}) {
+		return
 	}
+	for _, filter := range u.s.e.impliedFilters(u.bare()) {
+		if !yield(accessCheck{ActionSubscribe, filter}) {
+			return
+		}
+	}
+}
+
+// SetImpliedFilters is for a plugin that copies messages to other topics. For a topic filter that matches such copies, implied
+// returns the filters that match their originals, and the access rules must allow those too. It must not block. nil removes it.
+// Existing subscriptions are not checked until the access rules change.
+func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
+	e.hooks.implied.Store(&implied)
+}
+
+func (e *Engine) impliedFilters(filter string) []string {
+	if implied := e.hooks.implied.Load(); implied != nil && *implied != nil {
+		return (*implied)(filter)
+	}
+	return nil
 }
 
 // isAllowed reports whether allowed returns true for all checks of u.

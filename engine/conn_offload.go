@@ -34,9 +34,9 @@ func (c *Conn) offloadAfter(call func(context.Context), work func(*Batch) Next) 
 	return Hold
 }
 
-// offloadPublish routes b.msg, which has passed the access rules and the hooks, on a separate goroutine. As in
+// offloadPublish passes b.msg, which has passed the access rules and the Publish hooks, to step on a separate goroutine. As in
 // postponePublish, a QoS 2 packet ID is released meanwhile.
-func (c *Conn) offloadPublish(b *Batch, p *packet.Publish) Next {
+func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Batch, *packet.Publish, *topicEntry) Next) Next {
 	if p.QoS == 2 {
 		c.forgetQoS2(p.PacketID)
 	}
@@ -64,7 +64,7 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish) Next {
 		b.derivation.offloaded = true
 		defer func() { b.derivation.offloaded = false }()
 		b.name = append(b.name[:0], m.Topic...)
-		return c.route(b, &b.in, b.lookup(b.name))
+		return step(c, b, &b.in, b.lookup(b.name))
 	})
 }
 

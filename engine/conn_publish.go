@@ -117,11 +117,15 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 		b.counts[PublishAuthError]++
 		return c.reject(b, p, packet.NotAuthorized)
 	}
-	if h := b.e.hooks.Load(); len(h.publish) > first && (!h.dollarOnly || strings.HasPrefix(en.topic, "$") || first > 0 || c.l.outbox != nil) {
+	h := b.e.hooks.Load()
+	if len(h.publish) > first && (!h.dollarOnly || strings.HasPrefix(en.topic, "$") || first > 0 || c.l.outbox != nil) {
 		var next Next
 		if en, next = c.runPublishHooks(b, p, en, h.publish, first); en == nil {
 			return next
 		}
+	}
+	if h.screens {
+		return c.screenAndRoute(b, p, en)
 	}
 	return c.route(b, p, en)
 }
@@ -130,7 +134,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 func (c *Conn) route(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if m := &b.msg; p.QoS == 0 {
 		if b.derives(en) && b.derive(m, en, qos2Packet{}, false) == limitOffload {
-			return c.offloadPublish(b, p)
+			return c.offloadPublish(b, p, (*Conn).route)
 		}
 		if m.QoS > 0 {
 			b.publishUpgraded(m, en)
@@ -201,7 +205,7 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if b.derives(en) {
 		b.derivation.stored = false
 		if l := b.derive(m, en, publisher, true); l == limitOffload {
-			return c.offloadPublish(b, p)
+			return c.offloadPublish(b, p, (*Conn).route)
 		} else if l != "" {
 			return c.rejectAtLimit(b, p, l)
 		}
@@ -342,13 +346,7 @@ func (c *Conn) reject(b *Batch, p *packet.Publish, code packet.ReasonCode) Next 
 
 // rejectBecause is reject with an explanation for the event log.
 func (c *Conn) rejectBecause(b *Batch, p *packet.Publish, code packet.ReasonCode, why string) Next {
-	b.counts[PublishError]++
-	c.fireEvent(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic, Text: why})
-	if len(b.e.hooks.Load().dropped) > 0 && b.msg.Topic != "" {
-		for _, h := range b.e.hooks.Load().dropped {
-			h(ClientName{}, &b.msg, DropDenied)
-		}
-	}
+	c.reportRejection(b, code, why)
 	if code == packet.NotAuthorized {
 		action := c.zone.load().ACLDenyAction
 		if action == "" {
@@ -368,4 +366,15 @@ func (c *Conn) rejectBecause(b *Batch, p *packet.Publish, code packet.ReasonCode
 	}
 	c.acknowledge(b, p, code, nil)
 	return ReadOn
+}
+
+// reportRejection counts b.msg as rejected, and tells the hooks.
+func (c *Conn) reportRejection(b *Batch, code packet.ReasonCode, why string) {
+	b.counts[PublishError]++
+	c.fireEvent(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic, Text: why})
+	if b.msg.Topic != "" {
+		for _, h := range b.e.hooks.Load().dropped {
+			h(ClientName{}, &b.msg, DropDenied)
+		}
+	}
 }

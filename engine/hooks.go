@@ -65,8 +65,8 @@ type Hooks struct {
 	Publish func(m *Message) (handled bool, code packet.ReasonCode)
 	// DollarOnly declares that Publish ignores messages whose topic does not begin with "$", so the engine may skip those calls.
 	DollarOnly bool
-	// Accepted is called for each message that has passed all Publish hooks, with their changes, before it is routed.
-	// In a cluster it is called only on the publisher's node.
+	// Accepted is called for each message that has passed all Publish hooks, with their changes, and the [Validator]. The
+	// message is routed afterwards. In a cluster it is called only on the publisher's node.
 	Accepted func(m *Message)
 	// Foresee is a dry run of Publish, used to explain why a message would not arrive. It may change m.Topic and must
 	// have no other effect. why explains the result. The caller checks the access rules for a changed topic. If Foresee
@@ -119,7 +119,8 @@ const (
 	ReasonIdle          = "idle_timeout"      // no CONNECT arrived within the idle timeout
 	ReasonProtocol      = "protocol_error"    // the client violated the protocol
 	ReasonTooLarge      = "packet_too_large"
-	ReasonNotAllowed    = "not_authorized" // the login was rejected, or a PUBLISH was denied under DenyDisconnect
+	ReasonInvalid       = "invalid_payload" // see InvalidPayload.Disconnect
+	ReasonNotAllowed    = "not_authorized"  // the login was rejected, or a PUBLISH was denied under DenyDisconnect
 	ReasonBadUser       = "bad_username_or_password"
 	ReasonRefusedBan    = "banned"
 	ReasonBusy          = "server_busy"
@@ -164,12 +165,15 @@ type hookSet struct {
 	unsubscribed       []func(ClientName, Subscription)
 	terminated         []func(ClientName, string)
 	publish            []func(*Message) (bool, packet.ReasonCode)
+	accepted           []func(*Message)
 	delivered          []func(ClientName, *Message, granted)
 	acked              []func(ClientName, *Message, granted)
 	dropped            []func(ClientName, *Message, string)
 	happened           []func(ClientEvent)
 	lost               []func(clientID, topic, reason string)
 	dollarOnly         bool // all of publish are DollarOnly
+	screens            bool // accepted or validator is set
+	validator          Validator
 	deriver            Deriver
 	derivers           uint32 // identifies deriver in the topic caches
 }
@@ -195,6 +199,8 @@ type hookTable struct {
 	mu   sync.Mutex
 	list []*Hooks
 	name map[*Hooks]string
+
+	implied atomic.Pointer[func(filter string) []string] // see Engine.SetImpliedFilters
 
 	deriver  Deriver
 	derivers uint32 // the number of calls to SetDeriver
@@ -226,7 +232,7 @@ func (e *Engine) AddHooks(name string, h Hooks) (remove func()) {
 func (t *hookTable) rebuild() {
 	s := &hookSet{deriver: t.deriver, derivers: t.derivers, dollarOnly: true}
 	for _, h := range t.list {
-		s.dollarOnly = s.dollarOnly && (h.Publish == nil || h.DollarOnly) && h.Accepted == nil
+		s.dollarOnly = s.dollarOnly && (h.Publish == nil || h.DollarOnly)
 		collect(&s.clientConnected, h.ClientConnected, h.ClientConnected != nil)
 		collect(&s.clientDisconnected, h.ClientDisconnected, h.ClientDisconnected != nil)
 		collect(&s.clientRefused, h.ClientRefused, h.ClientRefused != nil)
@@ -248,6 +254,7 @@ func (t *hookTable) rebuild() {
 			h.SessionTerminated != nil)
 		collect(&s.terminated, h.Terminated, h.Terminated != nil)
 		collect(&s.publish, h.Publish, h.Publish != nil)
+		collect(&s.accepted, h.Accepted, h.Accepted != nil)
 		collect(&s.delivered, func(c ClientName, m *Message, _ granted) { h.Delivered(c.ClientID, m) },
 			h.Delivered != nil)
 		collect(&s.delivered, func(c ClientName, m *Message, g granted) { g.as(h.DeliveredTo, c, m) },
@@ -260,12 +267,8 @@ func (t *hookTable) rebuild() {
 		collect(&s.happened, h.Happened, h.Happened != nil)
 		collect(&s.lost, h.Lost, h.Lost != nil)
 	}
-	for _, h := range t.list { // Accepted runs as the last Publish hooks, so it needs no check of its own per message
-		collect(&s.publish, func(m *Message) (bool, packet.ReasonCode) {
-			h.Accepted(m)
-			return false, packet.Success
-		}, h.Accepted != nil)
-	}
+	s.validator, _ = t.deriver.(Validator)
+	s.screens = s.validator != nil || len(s.accepted) > 0
 	t.Store(s)
 }
 

@@ -116,7 +116,7 @@ func (b *Batch) unmatched(m *Message, sys bool) {
 // but is not checked against access rules or counted as received. matched is the number of sessions that accepted it.
 // The caller may reuse m and its slices afterwards. Publish does not wait for the store; see [Engine.PublishStored].
 //
-// The error is [ErrBadTopic] or a [packet.ReasonCode]: the code of a hook that rejected the message, QuotaExceeded
+// The error is [ErrBadTopic], an *[InvalidPayload] or a [packet.ReasonCode]: the code of a hook that rejected the message, QuotaExceeded
 // if the store, the queue for another node, the retainer or memory is full, or ServerUnavailable after [Engine.Halt].
 func (e *Engine) Publish(m *Message) (matched int, err error) {
 	b := e.borrowBatch()
@@ -148,8 +148,8 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if !unattended || own.At.IsZero() { // wills and delayed messages are on the timeline already
 		b.adoptReceived(&own)
 	}
-	if hooks := b.e.hooks.Load().publish; len(hooks) > 0 && !m.Sys {
-		handled, code, _ := callPublishHooks(hooks, &own)
+	if h := b.e.hooks.Load(); (len(h.publish) > 0 || h.screens) && !m.Sys {
+		handled, code, _ := callPublishHooks(h.publish, &own)
 		if code.Failed() {
 			return 0, code
 		}
@@ -160,7 +160,12 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 		if !topic.ValidName(own.Topic) {
 			return 0, ErrBadTopic
 		}
-		b.stage(message.StateOf(&own).Staged)
+		if h.validator != nil {
+			if invalid, _ := h.validator.Validate(&own, false); invalid != nil {
+				return 0, invalid
+			}
+		}
+		b.accept(h, &own)
 	}
 	b.name = append(b.name[:0], own.Topic...)
 	en := b.lookup(b.name)

@@ -133,6 +133,9 @@ func (s *Session) contentChecks() (checks []accessCheck) {
 		if u.reader != nil {
 			checks = append(checks, accessCheck{ActionReplay, replayName(u.Filter)})
 		}
+		for _, filter := range s.e.impliedFilters(u.bare()) {
+			checks = append(checks, accessCheck{ActionSubscribe, filter})
+		}
 	}
 	return checks
 }

@@ -265,6 +265,11 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		}
 		return packet.NotAuthorized
 	}
+	for _, implied := range b.e.impliedFilters(bare) {
+		if !c.allowed(b, ActionSubscribe, implied, optionsOf(f.QoS, false)) {
+			return packet.NotAuthorized
+		}
+	}
 	if hooks := b.e.hooks.Load(); len(hooks.subscribe) > 0 {
 		info := c.describe()
 		before := x.Filter

@@ -32,6 +32,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/retainer"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/plugins/sn"
+	"github.com/lacewing-mqtt/lacewing/plugins/sparkplug"
 	"github.com/lacewing-mqtt/lacewing/plugins/statsd"
 	"github.com/lacewing-mqtt/lacewing/plugins/stomp"
 	"github.com/lacewing-mqtt/lacewing/plugins/webhook"
@@ -69,6 +70,7 @@ func builtin(extra ...plugins.Descriptor) []plugins.Descriptor {
 		retainer.Descriptor(),
 		modules.Descriptor(),
 		delayedpublish.Descriptor(),
+		sparkplug.Descriptor(),
 		webhook.Descriptor(),
 		bridge.Descriptor(),
 		adopt.Descriptor(),

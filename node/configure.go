@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -240,6 +241,9 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		}
 	}
 	n.logOverrides()
+	if e := rules.Of(n.plugins); e != nil { // a file can change while its key does not
+		return e.ReloadSchemas(ctx, next)
+	}
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 )
 
 // metrics returns the Prometheus metrics that the EMQ APIs have no place for.
@@ -71,13 +72,22 @@ func (n *Node) engineMetrics() (out []impl.Metric) {
 	return out
 }
 
-// pluginMetrics reports whether plugins can reach what they depend on.
+// pluginMetrics reports whether plugins can reach what they depend on, and counts the failures of scripts.
 func (n *Node) pluginMetrics() (out []impl.Metric) {
 	for _, p := range n.plugins.List() {
 		if p.Health || len(p.Outages) > 0 {
 			out = append(out, impl.Metric{
 				Name: "lacewing_plugin_away", Help: "Servers and other dependencies of the plugin that are unavailable. A plugin that failed to start counts as one.",
 				Labels: map[string]string{"plugin": p.Name}, Value: float64(len(p.Outages)),
+			})
+		}
+	}
+	running, _ := n.plugins.Running(luahook.Name)
+	if scripts, ok := running.(*luahook.Scripts); ok {
+		for file, failures := range scripts.Failures() {
+			out = append(out, impl.Metric{
+				Name: "lacewing_script_failures_total", Help: "Calls of the Lua script that raised an error, exceeded a limit or returned an invalid value.",
+				Counter: true, Labels: map[string]string{"script": file}, Value: float64(failures),
 			})
 		}
 	}

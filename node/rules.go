@@ -8,7 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
-// ruleMetrics returns the counters of each rule. Sinks are reported as connectors.
+// ruleMetrics returns the counters of each rule and validation. Sinks are reported as connectors.
 func (n *Node) ruleMetrics() (out []impl.Metric) {
 	e := rules.Of(n.plugins)
 	if e == nil {
@@ -31,6 +31,12 @@ func (n *Node) ruleMetrics() (out []impl.Metric) {
 		add("lacewing_rule_actions_succeeded_total", "Rows that the rule's actions have queued, republished or logged.", actions.Succeeded)
 		add("lacewing_rule_actions_failed_total", "Rows that an action of the rule could not queue or republish.", actions.Failed)
 		add("lacewing_rule_dead_letters_dropped_total", "Dead letters of the rule that were dropped for lack of room.", s.DeadLettersDropped)
+	}
+	for _, v := range e.Validations() {
+		labels := map[string]string{"validation": v.Name}
+		out = append(out,
+			impl.Metric{Name: "lacewing_validation_passed_total", Help: "Messages whose payload matched the validation's schema.", Counter: true, Labels: labels, Value: float64(v.Passed)},
+			impl.Metric{Name: "lacewing_validation_failed_total", Help: "Messages whose payload did not match the validation's schema.", Counter: true, Labels: labels, Value: float64(v.Failed)})
 	}
 	return out
 }

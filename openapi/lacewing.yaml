@@ -194,6 +194,7 @@ paths:
       parameters:
         - {name: filter, in: query, required: true, schema: {type: string, minLength: 1, maxLength: 4096}, example: 'plant/#'}
         - {$ref: '#/components/parameters/cursor'}
+        - {$ref: '#/components/parameters/decode'}
       responses:
         '200':
           description: 'The messages captured since the cursor, oldest first.'
@@ -291,6 +292,7 @@ paths:
       description: Every node has the same retained messages. Reading one does not change it.
       parameters:
         - {name: topic, in: query, required: true, schema: {type: string, minLength: 1, maxLength: 65535}}
+        - {$ref: '#/components/parameters/decode'}
       responses:
         '200':
           description: The message.
@@ -757,6 +759,7 @@ paths:
           in: query
           description: 'How long to wait for a message if there is none, in seconds. It needs the order `asc`.'
           schema: {type: integer, minimum: 0, maximum: 5, default: 0}
+        - {$ref: '#/components/parameters/decode'}
       responses:
         '200':
           description: The page.
@@ -828,6 +831,7 @@ paths:
             A dotted path in a JSON payload, such as `motor.temp`. An array element is written `values[1]`, counted from 1
             as in rules, and a key with special characters is written in double quotes. Without `field`, the payload itself
             is the number. A string that contains a number counts as that number, `true` as 1, and `false` as 0.
+            A binary payload is read as a `DecodedPayload`, so the path of a Sparkplug metric is its name.
           schema: {type: string, maxLength: 1024}
         - name: points
           in: query
@@ -2700,6 +2704,7 @@ components:
     stream_filter: {name: filter, in: query, description: 'A topic filter, such as `sensors/+/temp`. The default is the whole stream. A level that is one space is refused, because that is what an unescaped `+` becomes.', schema: {type: string, minLength: 1, maxLength: 4096}}
     stream_since: {name: since, in: query, description: Only messages that were accepted at or after this time., schema: {type: string, format: date-time}}
     stream_until: {name: until, in: query, description: Only messages that were accepted before this time., schema: {type: string, format: date-time}}
+    decode: {name: decode, in: query, description: Adds the field `decoded` to each message whose payload has a known binary format., schema: {type: boolean, default: false}}
     stream_offset: {name: offset, in: query, description: Only messages with at least this offset., schema: {type: integer, format: int64, minimum: 0}}
     if_match:
       name: If-Match
@@ -2967,6 +2972,21 @@ components:
         retain: {type: boolean}
         from: {type: string, description: Client ID of the publisher.}
         at: {type: string, format: date-time}
+        decoded: {$ref: '#/components/schemas/DecodedPayload'}
+
+    DecodedPayload:
+      type: object
+      description: >-
+        A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other
+        payload counts as CBOR or MessagePack if it is exactly one map in that format. The JSON is given as text, because
+        many parsers round large integers.
+      required: [format]
+      properties:
+        format: {type: string, description: '`sparkplug`, `protobuf`, `cbor` or `msgpack`.'}
+        json: {type: string, description: 'The result of `spb_metrics`, `schema_decode`, `cbor_decode` or `msgpack_decode`.', x-go-type-skip-optional-pointer: true}
+        values: {type: string, description: 'For Sparkplug, a JSON object with the value of each metric under its name.', x-go-type-skip-optional-pointer: true}
+        error: {type: string, description: Why the payload could not be decoded., x-go-type-skip-optional-pointer: true}
+      example: {format: cbor, json: '{"t":21.5}'}
 
     WatchedMessages:
       type: object
@@ -3402,6 +3422,7 @@ components:
         from: {type: string, description: Client ID of the publisher., x-go-type-skip-optional-pointer: true}
         at: {type: string, format: date-time, description: When the message was accepted.}
         properties: {$ref: '#/components/schemas/StreamMessageProperties'}
+        decoded: {$ref: '#/components/schemas/DecodedPayload'}
       example: {offset: 17, topic: sensors/1/temp, payload: eyJ0ZW1wIjoyMS41fQ==, size: 13, qos: 1, retain: false, from: pump1, at: '2026-12-26T07:59:59.25Z'}
 
     StreamMessageProperties:
@@ -3591,7 +3612,7 @@ components:
       description: >-
         `input` has the fields of a message, such as `topic`, `qos`, `clientid`, `username` and `payload` (a string), or
         those of an event. Its field `event` chooses among the statement's events. Without a `topic`, the topic filters
-        are not checked.
+        are not checked. A binary payload is given in hexadecimal as `payload_hex`.
       required: [sql]
       properties:
         sql: {type: string}

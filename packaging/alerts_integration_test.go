@@ -41,6 +41,8 @@ var healthy = map[string]string{
 	`lacewing_backup_last_success_timestamp_seconds`:                  "0+0x30",
 	`emqx_output_dropped`:                                             "5+0x30",
 	`emqx_messages_dropped`:                                           "5+0x30",
+	`lacewing_connector_running{kind="sink",name="db"}`:               "1+0x30",
+	`lacewing_connector_queue{kind="sink",name="db"}`:                 "9+0x30",
 }
 
 // alertCases replace one series of healthy, and name the only alert that fires at the end, or "" for none.
@@ -58,6 +60,7 @@ var alertCases = []struct{ alert, series, values string }{
 	{"LacewingQueuesOverflowing", `lacewing_alerts{kind="queue_full",severity="warning"}`, "1+0x30"},
 	{"LacewingSlowConsumers", `emqx_output_dropped`, "0+10x30"},
 	{"LacewingMessagesDropped", `emqx_messages_dropped`, "0+10x30"},
+	{"LacewingConnectorDown", `lacewing_connector_running{kind="sink",name="db"}`, "1+0x20 0+0x9"},
 	{"LacewingConnectorDropping", `lacewing_connector_dropped_total{kind="bridge",name="b"}`, "0+1x30"},
 	{"LacewingStoreRejecting", `lacewing_store_refusing`, "0+0x29 1"},
 	{"LacewingStoreNearlyFull", `lacewing_store_max_bytes`, "1000+0x30"},

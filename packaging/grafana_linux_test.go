@@ -29,12 +29,26 @@ var (
 // queryWords are those of the query language, and the labels that Prometheus adds.
 var queryWords = strings.Fields("by count histogram_quantile label_values max rate sum job instance")
 
-// scrape starts a node and returns its /metrics.
+// scrape starts a node with one of each object that has metrics, and returns its /metrics.
 func scrape(t *testing.T) string {
 	t.Helper()
 	cmd := exec.Command(testkit.Lacewing(t), "start", "--data-dir", t.TempDir())
-	cmd.Args = append(cmd.Args, testkit.SetFlags(testkit.NodeSettings())...)
+	cmd.Args = append(cmd.Args, testkit.SetFlags(testkit.NodeSettings(map[string]string{
+		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "stream.idle.filters": "idle",
+		"schema_registry.schemas.any.type": "json", "schema_registry.schemas.any.source": "{}", "schema_validation.idle.topics": "idle", "schema_validation.idle.schema": "any",
+	}))...)
 	api := awaitAPI(t, testkit.Start(t, cmd))
+	testkit.Retry(t, func() error {
+		resp, err := http.Post(strings.Replace(api, "//", "//admin:public@", 1)+"/api/lacewing/v1/tenants", "application/json", strings.NewReader(`{"name": "idle"}`))
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusCreated {
+			return fmt.Errorf("create a tenant: %s", resp.Status)
+		}
+		return nil
+	})
 	var body []byte
 	for _, path := range []string{"/readyz", "/metrics"} {
 		testkit.Retry(t, func() error {
@@ -49,6 +63,9 @@ func scrape(t *testing.T) string {
 			body, err = io.ReadAll(resp.Body)
 			if err == nil && path == "/metrics" && !strings.Contains(string(body), "lacewing_replication_copies{") {
 				return errors.New("the node does not host its home yet")
+			}
+			if err == nil && path == "/metrics" && !strings.Contains(string(body), "lacewing_stream_bytes{") {
+				return errors.New("the stream does not exist yet")
 			}
 			return err
 		})

@@ -384,7 +384,9 @@ func TestManualKeys(t *testing.T) {
 // listener, a certificate, an external authenticator or an active alarm.
 func startNodeWithAllMetrics(t *testing.T) string {
 	settings := testkit.NodeSettings(map[string]string{
-		"node.data_dir": filepath.Join(t.TempDir(), "data"), "plugins.loaded": "dashboard,retainer,delayed_publish,coap,auth_http",
+		"node.data_dir": filepath.Join(t.TempDir(), "data"), "plugins.loaded": "dashboard,retainer,delayed_publish,coap,auth_http,lua_hook",
+		"lua_hook.dir":                     filepath.Dir(testkit.WriteFile(t, filepath.Join(t.TempDir(), "idle.lua"), []byte(`function on_message_acked() end function register_hook() return "on_message_acked" end`))),
+		"schema_registry.schemas.any.type": "json", "schema_registry.schemas.any.source": "{}", "schema_validation.idle.topics": "idle", "schema_validation.idle.schema": "any",
 		"auth.http.auth_req": "http://" + testkit.Address(t), "auth.http.acl_req": "http://" + testkit.Address(t),
 		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "stream.idle.filters": "idle", "coap.port": "127.0.0.1:0",
 		"listener.ssl.external": "127.0.0.1:0", "os_mon.procmem_high_watermark": "0%", "os_mon.mem_check_interval": "1s",

@@ -145,6 +145,9 @@ func (l *Local) Publish(ctx context.Context, m Message) error {
 
 // PublishError classifies an error of the engine for a message with the given topic. It returns nil for nil.
 func PublishError(err error, name string) error {
+	if invalid, ok := errors.AsType[*engine.InvalidPayload](err); ok {
+		return FailBy(PublishRefused, invalid.Reason, err)
+	}
 	if code, refused := errors.AsType[packet.ReasonCode](err); refused {
 		if code == packet.TopicNameInvalid {
 			return FailOn(BadTopic, name, "bad topic")

@@ -110,6 +110,7 @@ var disconnectReasons = map[string]struct {
 	engine.ReasonKeepAlive:     {api.EventByBroker, "keep-alive timeout"},
 	engine.ReasonProtocol:      {api.EventByBroker, "protocol error"},
 	engine.ReasonTooLarge:      {api.EventByBroker, "packet too large"},
+	engine.ReasonInvalid:       {api.EventByBroker, "a payload failed its validation"},
 	engine.ReasonNotAllowed:    {api.EventByBroker, "denied by the access rules"},
 	engine.ReasonBadUser:       {api.EventByBroker, "wrong username or password"},
 	engine.ReasonRefusedBan:    {api.EventByOperator, "banned"},

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // ListNodes implements list_nodes.
@@ -30,6 +31,7 @@ func (h *handlers) RemoveNode(ctx context.Context, r api.RemoveNodeRequestObject
 // GetRetained implements get_retained.
 func (h *handlers) GetRetained(_ context.Context, r api.GetRetainedRequestObject) (api.GetRetainedResponseObject, error) {
 	m, err := h.admin.Clients.Retained(r.Params.Topic)
+	m.Decoded = h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode)).Decode(m.Topic, m.Payload, m.Size, m.At)
 	return api.GetRetained200JSONResponse(m), err
 }
 

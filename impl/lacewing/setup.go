@@ -52,5 +52,9 @@ func (h *handlers) TestReachability(ctx context.Context, r api.TestReachabilityR
 func (h *handlers) WatchMessages(ctx context.Context, r api.WatchMessagesRequestObject) (api.WatchMessagesResponseObject, error) {
 	audit.Target(ctx, r.Params.Filter) // without the cursor, so that the polls of one watch share an entry
 	messages, err := h.admin.Monitor.Messages(ctx, r.Params.Filter, conv.Deref(r.Params.Cursor))
+	decoder := h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode))
+	for i, m := range messages.Items {
+		messages.Items[i].Decoded = decoder.Decode(m.Topic, m.Payload, m.Size, m.At)
+	}
 	return api.WatchMessages200JSONResponse(messages), err
 }

@@ -51,6 +51,10 @@ func (h *handlers) PurgeStream(ctx context.Context, r api.PurgeStreamRequestObje
 // ListStreamMessages implements list_stream_messages.
 func (h *handlers) ListStreamMessages(ctx context.Context, r api.ListStreamMessagesRequestObject) (api.ListStreamMessagesResponseObject, error) {
 	page, err := h.admin.Streams.Messages(ctx, r.Name, r.Params)
+	decoder := h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode))
+	for i, m := range page.Items {
+		page.Items[i].Decoded = decoder.Decode(m.Topic, m.Payload, m.Size, m.At)
+	}
 	return api.ListStreamMessages200JSONResponse(page), err
 }
 

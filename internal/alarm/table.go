@@ -376,6 +376,30 @@ var (
 		Cause:  "An action uses a placeholder that the statement does not select. Select it, or change the template.",
 		Advice: "`lacewing ctl rules show` names it.",
 	})
+	ScriptErrors = declare("script_errors", Definition{
+		Severity: Warning, Title: "script {subject} fails on some events",
+		Lifetime: time.Minute, Page: "plugins",
+		Cause:  "A Lua script has failed within the last minute. Unless `lua_hook.on_error` is `reject`, the message or subscription has passed unchecked.",
+		Advice: "`lacewing ctl luahook list` shows the last error.",
+	})
+	SparkplugBirthRefused = declare("sparkplug_birth_refused", Definition{
+		Severity: Error, Title: "a Sparkplug birth certificate was not stored",
+		Lifetime: time.Hour, Page: "topics",
+		Cause:  "Within the last hour, a birth could not be retained, because of `retainer.*`, a tenant's quota or a full store.",
+		Advice: "Make room, and have the edge node publish its births again.",
+	})
+	SparkplugUnknownMetric = declare("sparkplug_unknown_metric", Definition{
+		Severity: Warning, Title: "Sparkplug metrics have no name or data type",
+		Lifetime: time.Minute, Page: "rules",
+		Cause:  "Within the last minute, a rule has decoded a metric that no stored birth certificate describes.",
+		Advice: "[Sparkplug](../guides/sparkplug.md#if-names-are-missing)",
+	})
+	ValidationFailures = declare("validation_failures", Definition{
+		Severity: Warning, Title: "payloads fail the validation {subject}",
+		Lifetime: time.Minute, Page: "events",
+		Cause:  "Within the last minute, a payload did not match its schema.",
+		Advice: "[Schemas and validation](../guides/schemas.md#finding-invalid-messages)",
+	})
 	SinkConflict = declare("sink_conflict", Definition{
 		Severity: Error, Title: "sink {subject} is defined twice",
 		Page:   "sinks",

@@ -45,7 +45,7 @@ func (f *function) describeArity() string {
 var functions = func() map[string]*function {
 	all := map[string]*function{}
 	for _, group := range []map[string]*function{
-		numberFunctions, typeFunctions, stringFunctions, patternFunctions, collectionFunctions, binaryFunctions, timeFunctions, contextFunctions,
+		numberFunctions, typeFunctions, stringFunctions, patternFunctions, collectionFunctions, binaryFunctions, decodingFunctions, timeFunctions, contextFunctions,
 	} {
 		maps.Copy(all, group)
 	}

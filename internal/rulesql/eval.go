@@ -1,6 +1,7 @@
 package rulesql
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -44,6 +45,8 @@ type Evaluator struct {
 	Warn func(string)
 	// Quick makes Run give up with [ErrSlow] where it would take long or wait.
 	Quick bool
+	// Budget, if not 0, replaces the limit on the work of a run that is not quick.
+	Budget int
 
 	in       Input
 	payload  Value // undefined until it is read
@@ -105,6 +108,8 @@ func (e *Evaluator) Run(s *Statement) (rows []Value, err error) {
 	e.s, e.work, e.usedJQ, e.stack, e.scope = s, MaxWork+payloadAllowance*len(e.payload.s), false, e.stack[:0], nil
 	if e.Quick {
 		e.work = quickWork
+	} else if e.Budget > 0 {
+		e.work = e.Budget
 	}
 	columns, last := e.selectColumns(s.columns)
 	e.scope = columns
@@ -127,7 +132,7 @@ func (e *Evaluator) spend(units int) {
 
 func (e *Evaluator) exhausted() {
 	e.mayBeSlow()
-	failf("the statement exceeds the limit of %d MiB of data processed for one input", MaxWork>>20)
+	failf("the statement exceeds the limit of %d MiB of data processed for one input", cmp.Or(e.Budget, MaxWork)>>20)
 }
 
 // mayBeSlow ends a quick run.

@@ -47,8 +47,8 @@ var binaryFunctions = map[string]*function{
 		w, _ := flate.NewWriter(nil, flate.DefaultCompression) // fails only for an invalid level
 		return w
 	}),
-	"gunzip":         decompression(func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }),
-	"zip_uncompress": decompression(func(r io.Reader) (io.Reader, error) { return zlib.NewReader(r) }),
+	"gunzip":         decompression(readGzip),
+	"zip_uncompress": decompression(readZlib),
 	"unzip":          decompression(func(r io.Reader) (io.Reader, error) { return flate.NewReader(r), nil }),
 
 	"subbits": cheap(2, 6, subbits),
@@ -129,19 +129,25 @@ func compression(newWriter func() compressor) *function {
 const MaxDecompressed = 8 << 20
 
 func decompression(newReader func(io.Reader) (io.Reader, error)) *function {
-	return fn(1, 1, func(a args) Value {
-		a.e.spend(codecCost)
-		r, err := newReader(strings.NewReader(a.str(0)))
-		a.check(err)
-		var out strings.Builder
-		n, err := io.Copy(&out, io.LimitReader(r, int64(min(a.e.work, MaxDecompressed))+1)) // the caller counts the result
-		a.check(err)
-		if n > MaxDecompressed {
-			a.failf("the result is larger than %d MiB", MaxDecompressed>>20)
-		}
-		return StringValue(out.String())
-	})
+	return fn(1, 1, func(a args) Value { return StringValue(a.decompress(a.str(0), newReader)) })
 }
+
+// decompress returns decompressed data, whose size the caller must count as work.
+func (a args) decompress(data string, newReader func(io.Reader) (io.Reader, error)) string {
+	a.e.spend(codecCost)
+	r, err := newReader(strings.NewReader(data))
+	a.check(err)
+	var out strings.Builder
+	n, err := io.Copy(&out, io.LimitReader(r, int64(min(a.e.work, MaxDecompressed))+1))
+	a.check(err)
+	if n > MaxDecompressed {
+		a.failf("the result is larger than %d MiB", MaxDecompressed>>20)
+	}
+	return out.String()
+}
+
+func readGzip(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }
+func readZlib(r io.Reader) (io.Reader, error) { return zlib.NewReader(r) }
 
 func subbits(a args) Value {
 	data, start, length := a.str(0), 0, a.count(1, 0)
@@ -203,6 +209,11 @@ func floatFromBits(a args, bits uint64, length int) float64 {
 	default:
 		a.failf("a float has 16, 32 or 64 bits, not %d", length)
 	}
+	return halfFloat(bits)
+}
+
+// halfFloat converts the 16 bits of an IEEE 754 half-precision float. Infinity becomes NaN.
+func halfFloat(bits uint64) float64 {
 	sign, exponent, fraction := 1-2*float64(bits>>15), int(bits>>10&31), float64(bits&1023)
 	switch exponent {
 	case 0:

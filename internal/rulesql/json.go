@@ -69,6 +69,15 @@ func parseJSON(text string, into *container) (Value, bool) {
 	return decode(text[start:end], nil), true
 }
 
+// DecodeJSON is [ParseJSON] for a string. The result for the payload is shared with all statements.
+func (v Value) DecodeJSON() (Value, error) {
+	decoded, ok := v.asJSON()
+	if !ok {
+		return Value{}, explainJSON(v.s)
+	}
+	return decoded, nil
+}
+
 // document caches the decoded form of the payload, so that all rules and templates share one parse.
 type document struct {
 	parsed, valid bool

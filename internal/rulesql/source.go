@@ -23,6 +23,7 @@ const (
 	SessionSubscribed
 	SessionUnsubscribed
 	AccessChecked
+	ValidationFailed
 	NumEvents // the number of events
 )
 
@@ -74,6 +75,9 @@ var events = [NumEvents]struct {
 	AccessChecked: {
 		name: "client.check_authz_complete", sources: "client_check_authz_complete auth/check_authz_complete client_check_acl_complete",
 		fields: commonFields + "topic action result authz_source peerhost",
+	},
+	ValidationFailed: {
+		name: "schema.validation_failed", sources: "schema_validation_failed schema_validation/failed", fields: messageFields + "validation reason",
 	},
 }
 

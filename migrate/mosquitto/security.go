@@ -162,7 +162,7 @@ func (r *reader) plugin(p *plugin) (g authConfig) {
 			"move the queues with adopt.from, and the retained messages with a bridge")
 		return g
 	case "mosquitto_sparkplug_aware":
-		r.left(inventory.Plugins, name, 1, "Lacewing does not republish Sparkplug birth messages", "")
+		r.left(inventory.Plugins, name, 1, "Lacewing has its own plugin for birth certificates", "lacewing ctl plugins load sparkplug --all-nodes")
 		return g
 	}
 	if g == (authConfig{}) {

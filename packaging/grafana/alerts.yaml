@@ -91,11 +91,19 @@ groups:
           summary: Lacewing node {{ $labels.instance }} is dropping {{ $value | humanize }} messages per second
           description: The messages had no subscriber, were denied, or did not fit in a queue. See `lacewing ctl events --kind dropped`.
 
+      - alert: LacewingConnectorDown
+        expr: lacewing_connector_running == 0 and lacewing_connector_queue > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is not sending its queue
+          description: The remote system is unreachable or rejects everything, or the connector is stopped. Run `lacewing ctl alerts`.
+
       - alert: LacewingConnectorDropping
         expr: increase(lacewing_connector_dropped_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: Webhook or bridge {{ $labels.name }} on {{ $labels.instance }} is dropping messages
+          summary: The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is dropping messages
           description: Its queue is full, or the remote system is rejecting messages.
 
   - name: lacewing-resources

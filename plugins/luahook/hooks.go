@@ -90,15 +90,19 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 	now := original
 	for _, s := range *p.bound[onPublish].Load() {
 		results, ok := s.call(onPublish, c, buf[:0], now.args()...)
-		if !ok {
-			continue
-		} else if cancels(results) {
+		if ok && cancels(results) {
 			return true, packet.NoMatchingSubscribers
 		}
-		if next, err := readMessage(results); err != nil {
-			s.failResult(onPublish, c, err)
-		} else if now = next; hidden(now.topic) {
-			break
+		if ok {
+			if next, err := readMessage(results); err != nil {
+				s.failResult(onPublish, c, err)
+				ok = false
+			} else if now = next; hidden(now.topic) {
+				break
+			}
+		}
+		if !ok && p.rejects {
+			return false, packet.ImplementationSpecificError
 		}
 	}
 	if now.topic != original.topic {
@@ -125,13 +129,17 @@ func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription
 			break
 		}
 		results, ok := s.call(e, names(c), nil, lua.LString(bare))
-		if !ok {
-			continue
-		} else if cancels(results) {
+		if ok && cancels(results) {
 			return packet.ImplementationSpecificError
 		}
-		if err := readFilter(results, &now); err != nil {
-			s.failResult(e, names(c), err)
+		if ok {
+			if err := readFilter(results, &now); err != nil {
+				s.failResult(e, names(c), err)
+				ok = false
+			}
+		}
+		if !ok && p.rejects && e == onSubscribe {
+			return packet.ImplementationSpecificError
 		}
 	}
 	if e == onSubscribe && now.Filter != sub.Filter && !p.engine.Authorized(c, engine.ActionSubscribe, now.Name()) {

@@ -1,6 +1,6 @@
 // Package luahook is the plugin that calls Lua scripts when clients connect, disconnect, subscribe and publish. The
 // hook functions, their arguments and their results are compatible with EMQ's lua_hook. If a script fails, the error is
-// logged and the event continues unchanged.
+// logged and raises an alarm, and the event continues unchanged unless lua_hook.on_error rejects it.
 package luahook
 
 import (
@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/eventalarm"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
@@ -53,6 +54,10 @@ var keys = []config.Key{
 		Doc: "Maximum memory that one call of a script may allocate for strings, tables and functions, including garbage.",
 	},
 	{
+		Name: "lua_hook.on_error", Type: config.Enum, Enum: []string{"continue", "reject"}, Default: "continue", Plugin: Name,
+		Doc: "What happens to a message or subscription on which a script fails. With continue, it passes unchanged. Use reject if a script validates or filters.",
+	},
+	{
 		Name: "lua_hook.env", Type: config.List, Plugin: Name,
 		Doc: "Environment variables that scripts may read with os.getenv. All others are nil.",
 	},
@@ -65,6 +70,8 @@ type Scripts struct {
 	folders folders
 	limits  sandbox.Limits
 	env     []string
+	rejects bool // lua_hook.on_error is reject
+	alarms  *eventalarm.Set
 
 	bound    [events]atomic.Pointer[[]*script] // the scripts of each event, sorted by file name
 	problems atomic.Pointer[[]plugins.Outage]
@@ -79,6 +86,7 @@ type Scripts struct {
 func (p *Scripts) Start(_ context.Context, env plugins.Env) error {
 	cfg := env.Config
 	p.engine, p.log, p.env = env.Engine, env.Logger, cfg.List("lua_hook.env")
+	p.rejects = cfg.String("lua_hook.on_error") == "reject"
 	p.limits = sandbox.Limits{
 		Instructions: int64(cfg.Int("lua_hook.max_instructions")),
 		Time:         cfg.Duration("lua_hook.max_time"),
@@ -92,6 +100,7 @@ func (p *Scripts) Start(_ context.Context, env plugins.Env) error {
 	if err != nil {
 		return err
 	}
+	p.alarms = eventalarm.New(env.Engine)
 	p.loaded, p.broken = map[string]*script{}, map[string]error{}
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		if err := p.load(file, files[file]); err != nil {
@@ -108,6 +117,7 @@ func (p *Scripts) Stop(context.Context) error {
 	defer p.mu.Unlock()
 	p.loaded, p.broken = nil, nil
 	p.bind()
+	p.alarms.Close()
 	return nil
 }
 

@@ -12,7 +12,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/eventalarm"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
@@ -24,6 +26,7 @@ type script struct {
 	program    *sandbox.Program
 	wants      [events]bool
 
+	alarms   *eventalarm.Set
 	log      *slog.Logger
 	limited  *slog.Logger // for errors, which every event can repeat
 	output   *slog.Logger // for what the script prints
@@ -41,7 +44,7 @@ func (p *Scripts) open(file, path string) (*script, error) {
 	}
 	log := p.log.With("script", file)
 	s := &script{
-		file: file, path: path, log: log,
+		file: file, path: path, log: log, alarms: p.alarms,
 		limited: loglimit.Logger(log, 10, time.Minute),
 		output:  loglimit.Logger(log, 100, time.Second),
 	}
@@ -129,4 +132,5 @@ func (s *script) fail(e event, c engine.ClientName, err error) {
 	s.failures.Add(1)
 	s.lastError.Store(err.Error())
 	s.limited.Error("script failed", "hook", functions[e], "clientid", c.ClientID, "err", err)
+	s.alarms.Raise(alarm.ScriptErrors.NewFor(s.file, functions[e]+" has failed; see the error with: lacewing ctl luahook list"))
 }

@@ -61,3 +61,14 @@ func (p *Scripts) List() ([]Status, error) {
 	}
 	return list, nil
 }
+
+// Failures returns the failed calls of each loaded script, by file name.
+func (p *Scripts) Failures() map[string]int64 {
+	all := map[string]int64{}
+	for e := range events {
+		for _, s := range *p.bound[e].Load() {
+			all[s.file] = s.failures.Load()
+		}
+	}
+	return all
+}

@@ -242,7 +242,7 @@ func (e *Engine) evaluateRecorded(r *rule, messages []engine.StreamMessage) (inp
 
 // setRecorded prepares the execution for running r on a message of a stream.
 func (x *execution) setRecorded(e *Engine, r *rule, m *engine.Message) {
-	x.input = input{e: e, event: rulesql.MessagePublish, at: m.At, client: publisherOf(m), conn: noConnection, m: m, rule: r.Name}
+	x.input = input{e: e, event: rulesql.MessagePublish, at: m.At, client: publisherOf(m), conn: noConnection, m: m, rule: r.Name, recorded: true}
 	x.evaluator.Reset(&x.input)
 	x.evaluator.UndefinedAsText = r.UndefinedAsText
 }

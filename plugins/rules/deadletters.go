@@ -24,6 +24,7 @@ const (
 	inputTopic    = "$SYS/input" // under $SYS, stored inputs do not count as sent messages in the metrics
 	deferredTopic = "$SYS/deferred"
 
+	maxRestored     = 10_000 // the deferred inputs from before a restart that later messages wait for
 	rerunBatch      = 256
 	rerunBatchBytes = 4 << 20
 )
@@ -32,6 +33,16 @@ const (
 func (e *Engine) queueOf(name string) *outbox.Queue {
 	if e.queues[name] == nil {
 		e.queues[name] = outbox.OpenLocal(e.env, plugins.QueueName(plugins.KindRule, name), "the statement has failed on some inputs")
+		var restored []engine.Message
+		e.queues[name].Scan(func(x engine.OutboxEntry, _ bool) bool {
+			if x.Topic == deferredTopic {
+				restored = append(restored, *x.Clone())
+			}
+			return len(restored) < maxRestored
+		})
+		for i := range restored {
+			e.deferred.add(e.queues[name], &restored[i])
+		}
 	}
 	return e.queues[name]
 }
@@ -65,6 +76,7 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 		return errors.New("the FROM clause no longer matches the input")
 	}
 	in.event, in.at, in.conn = r.statement.Events[i], time.UnixMilli(row.Member("timestamp").Int()), noConnection
+	in.recorded = true
 	in.client.ClientID = row.Member("clientid").Str() + row.Member("client_id").Str()
 	for name, v := range row.Members() {
 		in.extra = append(in.extra, field(name, v))
@@ -83,7 +95,15 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 
 // serveQueues runs the rules on their queued inputs, and maintains the alarms of their dead letters.
 func (e *Engine) serveQueues(ctx context.Context) {
-	for busy := false; ctx.Err() == nil && (busy || outbox.Pause(ctx, periodic.Until(time.Second))); {
+	for busy := false; ctx.Err() == nil; {
+		if !busy {
+			select {
+			case <-ctx.Done():
+				return
+			case <-e.deferred.wake:
+			case <-periodic.Next(time.Second):
+			}
+		}
 		e.mu.Lock()
 		for _, o := range e.env.Engine.Outboxes() { // restored, adopted, or left by a rule that is gone
 			if name, ours := strings.CutPrefix(o.Name(), plugins.QueueName(plugins.KindRule, "")); ours {
@@ -96,6 +116,7 @@ func (e *Engine) serveQueues(ctx context.Context) {
 		for name, q := range queues {
 			q.Look(time.Now())
 			busy = q.Info().Len > 0 && e.rerun(ctx, name, q) || busy
+			e.deferred.resetIfEmpty(q)
 		}
 	}
 }
@@ -125,6 +146,7 @@ func (e *Engine) rerun(ctx context.Context, name string, q *outbox.Queue) bool {
 		x.release()
 		if err == nil {
 			q.Delete(entries[i].Seq)
+			e.deferred.remove(q, &entries[i].Message)
 		}
 	}
 	return err == nil

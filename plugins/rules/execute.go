@@ -21,6 +21,7 @@ type execution struct {
 	results   []result
 	failures  []failure
 	deferred  []*rule       // the rules that run on the input later, from their queues
+	behind    bool          // the input must not overtake deferred messages of its client
 	rerun     bool          // the input comes from the queue of its rule
 	queue     *outbox.Queue // that queue, if the input has been a dead letter
 }
@@ -43,16 +44,28 @@ var executions = sync.Pool{New: func() any { return new(execution) }}
 
 // Derive implements engine.Deriver.
 func (s *ruleSet) Derive(d *engine.Derivation, m *engine.Message, match any) error {
+	rules, behind := match.(*selection).rules, false
+	if len(rules) == 0 {
+		return nil
+	}
+	if !m.Inside && s.e.deferred.pending(m.From) != nil {
+		if d.CanOffload() {
+			return engine.ErrOffload
+		}
+		if behind = d.Offloaded() && !s.e.deferred.await(m.From); behind && d.Refusable() {
+			return errors.New("a rule has not processed the client's will yet")
+		}
+	}
 	x := executions.Get().(*execution)
-	x.e, x.event, x.m, x.at = s.e, rulesql.MessagePublish, m, m.At
+	x.e, x.event, x.m, x.at, x.behind = s.e, rulesql.MessagePublish, m, m.At, behind
 	x.client = publisherOf(m)
-	err := x.run(d, match.(*selection).rules)
+	err := x.run(d, rules)
 	x.release()
 	return err
 }
 
 func (x *execution) release() {
-	x.input, x.rerun, x.queue = input{}, false, nil
+	x.input, x.behind, x.rerun, x.queue = input{}, false, false, nil
 	executions.Put(x)
 }
 
@@ -92,6 +105,8 @@ func (x *execution) run(d *engine.Derivation, rules []*rule) error {
 		m.Topic = deferredTopic
 		if err := d.Put(r.queue.Outbox, &m); err != nil {
 			r.queue.Drop(1, err)
+		} else {
+			x.e.deferred.add(r.queue, &m)
 		}
 	}
 	return x.act(d, false)
@@ -119,7 +134,7 @@ func (x *execution) evaluate(d *engine.Derivation, rules []*rule) bool {
 			if quick && r.trial.room.Load() > 0 {
 				return false
 			}
-		case r.statement.UsesJQ && x.mustDefer(d):
+		case r.statement.UsesJQ && (x.behind || x.mustDefer(d)):
 			x.deferred = append(x.deferred, r)
 			continue
 		default:

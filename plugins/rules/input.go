@@ -26,6 +26,8 @@ type input struct {
 	extra  []rulesql.Member   // the fields that are specific to the event
 	rule   string             // the rule that is running
 	id     string             // the field "id", once it has been read
+	// recorded is set if the input has been stored, so that a newer Sparkplug birth may have followed it.
+	recorded bool
 }
 
 // Shorter names for the constructors of values.

@@ -24,6 +24,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/eventalarm"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -60,6 +61,10 @@ type Engine struct {
 	current atomic.Pointer[ruleSet]
 	stops   []func()
 
+	births      birthCache
+	deferred    deferredMessages
+	eventAlarms *eventalarm.Set
+
 	mu      sync.Mutex // guards the fields below, and serializes the changes of current
 	watch   <-chan struct{}
 	trials  map[string]*rule
@@ -77,6 +82,8 @@ func (e *Engine) Start(_ context.Context, env plugins.Env) error {
 	}
 	e.Set, e.env, e.limited = sink.Open(env), env, loglimit.Logger(env.Logger, 5, 10*time.Second)
 	e.ids.init()
+	e.births.entries, e.eventAlarms = map[string]parsedBirth{}, eventalarm.New(env.Engine)
+	e.deferred.byQueue, e.deferred.wake = map[*outbox.Queue]map[string]int{}, make(chan struct{}, 1)
 	e.trials, e.alarms, e.queues = map[string]*rule{}, map[string]bool{}, map[string]*outbox.Queue{}
 	e.current.Store(&ruleSet{})
 	e.mu.Lock()
@@ -109,6 +116,14 @@ func (e *Engine) Configure(_ context.Context, cfg *config.Config) error {
 	return nil
 }
 
+// ReloadSchemas reads the files of the schemas again. After an error, the previous schemas stay in effect.
+func (e *Engine) ReloadSchemas(ctx context.Context, cfg *config.Config) error {
+	if len(e.current.Load().file.Schemas) == 0 {
+		return nil
+	}
+	return e.Configure(ctx, cfg)
+}
+
 // MayStop implements plugins.Guard.
 func (e *Engine) MayStop(context.Context) error {
 	return fmt.Errorf("%w: the rule engine is always active; disable or delete the rules instead", plugins.ErrInUse)
@@ -125,6 +140,7 @@ func (e *Engine) Stop(context.Context) error {
 	e.stopped = true
 	e.hookEvents(&ruleSet{})
 	e.setAlarms(nil)
+	e.eventAlarms.Close()
 	for _, q := range e.queues {
 		q.Close()
 	}
@@ -161,6 +177,7 @@ func (e *Engine) run(ctx context.Context) {
 }
 
 func (e *Engine) maintain(now time.Time) {
+	e.births.pluginActive.Store(false)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if s := e.current.Load(); s.sinkProblem != nil { // the cluster's key may have arrived
@@ -205,6 +222,7 @@ func (e *Engine) load(f *file) {
 		s.rules[name] = r
 	}
 	s.findMismatches(old, sameSinks)
+	s.addChecks(old)
 	e.install(s)
 }
 
@@ -280,9 +298,12 @@ func (e *Engine) install(s *ruleSet) {
 		s.add(r)
 	}
 	e.current.Store(s)
-	if len(s.byEvent[rulesql.MessagePublish]) > 0 {
+	switch {
+	case len(s.checks) > 0:
+		e.env.Engine.SetDeriver(validatingSet{s})
+	case len(s.byEvent[rulesql.MessagePublish]) > 0:
 		e.env.Engine.SetDeriver(s)
-	} else {
+	default:
 		e.env.Engine.SetDeriver(nil)
 	}
 	e.hookEvents(s)

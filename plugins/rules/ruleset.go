@@ -66,6 +66,9 @@ type ruleSet struct {
 	anyTopic selection
 	prefixes prefixSet // of the filters
 	usesJQ   bool      // in a rule for messages
+
+	checks  []*check  // sorted by name
+	checked prefixSet // of their filters
 }
 
 // selection is a list of rules, each once. In the trie, they are the rules of one filter.

@@ -6,18 +6,23 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
-const ignoreSysKey = "rule_engine.ignore_sys_message"
+const (
+	ignoreSysKey  = "rule_engine.ignore_sys_message"
+	mapAliasesKey = "schema_registry.sparkplugb.enable_alias_mapping"
+)
 
 func keys() []config.Key {
 	const p = "rule.$name."
 	all := []config.Key{
 		{Name: ignoreSysKey, Type: config.Flag, Default: "on", Doc: "If on, rules do not run on messages whose topic starts with $SYS/."},
+		{Name: mapAliasesKey, Type: config.Flag, Default: "on", Doc: "If on, rules take the names and data types of Sparkplug metrics from the birth certificates that the plugin sparkplug stores."},
 		{Name: p + "sql", Type: config.String, Doc: "The rule's statement."},
 		{Name: p + "dialect", Type: config.Integer, Default: "5", Min: 3, Max: 5, Doc: "Major version of EMQX whose language the statement is written in."},
 		{Name: p + "enabled", Type: config.Flag, Default: "on", Doc: "Whether the rule runs."},
@@ -34,7 +39,7 @@ func keys() []config.Key {
 		{Name: p + "republish.direct_dispatch", Type: config.Flag, Default: "off", Doc: "If on, rules do not run on the republished message."},
 		{Name: "sink.$name.description", Type: config.String, Doc: "Free text that the API and the console show."},
 	}
-	all = append(all, sink.Keys(Name)...)
+	all = slices.Concat(all, sink.Keys(Name), schemaAndValidationKeys)
 	for i := range all {
 		all[i].Plugin, all[i].Hot = Name, true // a reload applies them
 	}
@@ -46,12 +51,16 @@ type file struct {
 	Rules     map[string]Rule
 	Sinks     map[string]Sink
 	IgnoreSys bool
+
+	Schemas     map[string]namedSchema
+	Validations []validation // sorted by name
+	MapAliases  bool
 }
 
-// readFile reads and checks the rules and sinks of a configuration.
+// readFile reads and checks the rules, sinks, schemas and validations of a configuration.
 func readFile(cfg *config.Config) (*file, error) {
-	f := &file{Rules: map[string]Rule{}, Sinks: map[string]Sink{}, IgnoreSys: cfg.Bool(ignoreSysKey)}
-	var errs []error
+	f := &file{Rules: map[string]Rule{}, Sinks: map[string]Sink{}, IgnoreSys: cfg.Bool(ignoreSysKey), MapAliases: cfg.Bool(mapAliasesKey)}
+	errs := f.readSchemas(cfg)
 	settings := sink.FromConfig(cfg)
 	for _, name := range cfg.Instances("sink.$name.type") {
 		s := Sink{Name: name, Description: cfg.String("sink." + name + ".description"), Settings: settings[name]}
@@ -116,6 +125,15 @@ func (e *Engine) FileDigests() map[string][]byte {
 	}
 	for name, s := range f.Sinks {
 		add("sink "+name, s)
+	}
+	for name, s := range f.Schemas {
+		add("schema "+name, s.source)
+	}
+	for _, v := range f.Validations {
+		add("validation "+v.Name, v)
+	}
+	if !f.MapAliases {
+		add(mapAliasesKey, false)
 	}
 	if !f.IgnoreSys {
 		add(ignoreSysKey, false)

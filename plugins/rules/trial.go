@@ -251,7 +251,7 @@ func (e *Engine) newSample(s *rulesql.Statement, text []byte) (*sampleInput, err
 	// Either spelling of the client ID serves every dialect.
 	in.client.ClientID = in.given.Member("clientid").Str() + in.given.Member("client_id").Str()
 	if slices.Contains(in.event.Fields(s.Dialect), "payload") {
-		in.m = &engine.Message{At: in.at, From: in.client.ClientID}
+		in.m = &engine.Message{Topic: in.given.Member("topic").Str(), At: in.at, From: in.client.ClientID}
 		if v := in.given.Member("payload"); v.Kind() > rulesql.Null {
 			in.m.Payload = []byte(v.Text())
 		}

@@ -23,18 +23,19 @@ const mode = ref<'sample' | 'live' | 'history'>('sample')
 
 const example = (/\bFROM\s+"([^"$][^"]*)"/i.exec(props.sql)?.[1] ?? '').replace(/[+#]/g, '1')
 const input = reactive({ topic: example, clientid: 'sensor-1', payload: '{"temp": 23.5, "humidity": 48}' })
+const form = ref<'text' | 'hex'>('text')
 const result = shallowRef<Schemas['RuleTestResult']>()
 const { busy, run } = useTask()
 function test() {
 	mode.value = 'sample'
 	run(async () => {
 		result.value = undefined
-		const body = { sql: props.sql, dialect: props.dialect, input: { ...input, topic: input.topic || undefined, qos: 1 } }
+		const body = { sql: props.sql, dialect: props.dialect, input: { topic: input.topic || undefined, clientid: input.clientid, qos: 1, [form.value === 'hex' ? 'payload_hex' : 'payload']: input.payload } }
 		await unwrap(lacewing.POST('/rules/test', { body })).then((answer) => (result.value = answer), (fault) => emit('invalid', fault))
 	})
 }
 defineExpose({ test })
-watch([() => props.sql, input], () => (result.value = undefined))
+watch([() => props.sql, input, form], () => (result.value = undefined))
 
 const running = ref(false)
 const seen = shallowRef<Schemas['RuleTrialItem'][]>([])
@@ -65,7 +66,7 @@ poll(trial, 0.5, [running])
 				<Field v-model="input.clientid" :label="t.clients.client" mono />
 			</div>
 			<div class="field">
-				<div class="label"><span>{{ t.client.payload }}</span></div>
+				<div class="label"><span>{{ t.client.payload }}</span><Segments v-model="form" :label="t.payload.form" :choices="{ text: t.payload.text, hex: t.payload.hex }" /></div>
 				<Editor v-model="input.payload" language="json" :label="t.client.payload" compact @submit="test" />
 			</div>
 			<div class="buttons"><button type="button" :disabled="busy" @click="test"><Icon name="play" />{{ r.run }}</button></div>

@@ -39,7 +39,7 @@ const shown = computed(() => (zoom.value ? select(zoom.value) : whole.value))
 
 // The fields come from the whole period, so that they do not change while the user zooms.
 const newest = load((signal) => fetchMessages(whole.value, signal), [whole])
-const fields = computed(() => [...new Set(newest.data.value?.items.flatMap((m) => [...numericFields(m.raw).keys()]))])
+const fields = computed(() => [...new Set(newest.data.value?.items.flatMap((m) => [...numericFields(m).keys()]))])
 const empty = computed(() => newest.data.value?.items.length === 0)
 
 const cursors = ref<string[]>([])

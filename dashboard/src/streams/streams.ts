@@ -30,7 +30,7 @@ export const pageSize = 50
 /** Returns a page of messages, newest first. The node ends a long search with an empty page, so this continues it. */
 export async function fetchMessages(selection: Selection, signal: AbortSignal, cursor?: string) {
 	for (;;) {
-		const { items, next } = await unwrap(lacewing.GET('/streams/{name}/messages', { params: paramsOf(selection, { order: 'desc' as const, limit: pageSize, cursor }), signal }))
+		const { items, next } = await unwrap(lacewing.GET('/streams/{name}/messages', { params: paramsOf(selection, { order: 'desc' as const, limit: pageSize, cursor, decode: true }), signal }))
 		if (items.length || !next) return { next, items: items.map((m) => ({ ...m, number: m.offset, raw: fromBase64(m.payload) })) }
 		cursor = next
 	}

@@ -20,7 +20,7 @@ const decoded = computed(() =>
 	messages.value.map((m) => {
 		if (!cache.has(m)) {
 			const raw = fromBase64(m.payload)
-			cache.set(m, { ...m, raw, fields: numericFields(raw) })
+			cache.set(m, { ...m, raw, fields: numericFields({ raw, decoded: m.decoded }) })
 		}
 		return cache.get(m)!
 	}),

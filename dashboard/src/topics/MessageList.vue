@@ -1,7 +1,8 @@
 <script setup lang="ts">
 // Messages, newest first, above the full payload of the chosen or the newest one.
 import { computed, shallowRef } from 'vue'
-import { clock, preview } from '../format'
+import type { Schemas } from '../api'
+import { clock } from '../format'
 import { route, to } from '../route'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
@@ -9,6 +10,7 @@ import Icon from '../ui/Icon.vue'
 import Name from '../ui/Name.vue'
 import Payload from '../ui/Payload.vue'
 import Table, { type Column } from '../ui/Table.vue'
+import { summarize } from './messages'
 
 export interface Line {
 	number: number
@@ -17,6 +19,7 @@ export interface Line {
 	raw: Uint8Array
 	/** The full size, if `raw` is truncated. */
 	size?: number
+	decoded?: Schemas['DecodedPayload']
 	qos: number
 	retain: boolean
 	way?: 'in' | 'out'
@@ -30,13 +33,13 @@ const shown = computed(() => props.lines.length > 0 && (pinned.value ?? props.li
 const columns: Column<Line>[] = [
 	{ id: 'at', head: t.events.at },
 	{ id: 'topic', head: t.topics.topic, name: (m) => m.topic, link: props.recorded ? (m) => to('topics', m.topic, { ...route.value.query, tab: 'history' }) : undefined },
-	{ id: 'payload', head: t.client.payload, name: (m) => preview(m.raw), from: 'm' },
+	{ id: 'payload', head: t.client.payload, name: summarize, from: 'm' },
 ]
 </script>
 
 <template>
 	<div v-if="shown" class="body">
-		<Payload :raw="shown.raw" :size="shown.size">
+		<Payload :raw="shown.raw" :size="shown.size" :decoded="shown.decoded">
 			<Name :text="shown.topic" whole /> <Badge>QoS {{ shown.qos }}</Badge> <Badge v-if="shown.retain">{{ t.mqtt.retained }}</Badge>
 			<span v-if="recorded" class="quiet small end">{{ t.streams.offset }} {{ shown.number }}<template v-if="shown.from"> · <Name :text="shown.from" whole /></template></span>
 			<button v-else-if="pinned" type="button" class="plain end" @click="pinned = undefined">{{ t.topics.follow }}</button>

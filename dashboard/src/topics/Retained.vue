@@ -16,7 +16,7 @@ type Message = Schemas['StoredMessage']
 const { topic } = defineProps<{ topic: string; /** Whether the topic has subtopics. */ branch: boolean }>()
 const emit = defineEmits<{ changed: [] }>()
 
-const read = (topic: string, signal?: AbortSignal) => unwrap(lacewing.GET('/retained', { params: { query: { topic } }, signal })).catch(orNull)
+const read = (topic: string, signal?: AbortSignal) => unwrap(lacewing.GET('/retained', { params: { query: { topic, decode: true } }, signal })).catch(orNull)
 const { data: message, error, refresh } = poll((signal) => read(topic, signal))
 
 const kept = 200 // the most messages that Undo can restore
@@ -93,7 +93,7 @@ const undo = () =>
 			{{ t.topics.deleted(gone.length, count(gone.length)) }}
 			<template #actions><button type="button" @click="undo">{{ t.topics.undo }}</button></template>
 		</Notice>
-		<Payload v-if="message" :raw="fromBase64(message.payload)" :size="message.size">
+		<Payload v-if="message" :raw="fromBase64(message.payload)" :size="message.size" :decoded="message.decoded">
 			<span class="quiet small">QoS {{ message.qos }} · {{ moment(message.at) }}</span>
 			<a v-if="message.from" :href="to('client', message.from)"><Name :text="message.from" whole /></a>
 		</Payload>

@@ -1,7 +1,7 @@
 // Live messages from all nodes. The broker captures them for the console, so no subscription or device password is needed.
 import { ref, shallowRef } from 'vue'
 import { lacewing, unwrap, type Schemas } from '../api'
-import { parseJson, utf8 } from '../format'
+import { parseJson, preview, utf8 } from '../format'
 import { poll } from '../poll'
 
 const kept = 1000
@@ -15,7 +15,7 @@ export function watchMessages(filter: string) {
 	let number = 0
 	async function fetchNew(signal: AbortSignal) {
 		if (paused.value) return
-		const page = await unwrap(lacewing.GET('/messages', { params: { query: { filter, cursor } }, signal }))
+		const page = await unwrap(lacewing.GET('/messages', { params: { query: { filter, cursor, decode: true } }, signal }))
 		if (cursor) missed.value += page.missed
 		cursor = page.next
 		if (page.items.length) messages.value = [...page.items.map((m) => ({ ...m, number: number++ })).reverse(), ...messages.value].slice(0, kept)
@@ -23,15 +23,26 @@ export function watchMessages(filter: string) {
 	return { messages, missed, paused, error: poll(fetchNew, 1, [paused]).error }
 }
 
+interface Content {
+	raw: Uint8Array
+	decoded?: Schemas['DecodedPayload']
+}
+
+/** Returns the JSON text that has the values of a binary payload, if the node has decoded it. */
+const valuesOf = ({ decoded }: Content) => decoded?.values ?? decoded?.json
+
+/** Returns the beginning of a payload for a list. */
+export const summarize = (m: Content) => preview(valuesOf(m) ? new TextEncoder().encode(valuesOf(m)) : m.raw)
+
 const maxFields = 200
 const maxDepth = 8
 const maxElements = 32 // of an array, so that a long one does not crowd out the fields after it
 
 /**
  * Returns the numbers in a payload, including those in strings, by their paths. A path is written as in rules and in the
- * API, such as motor.temp, values[1] or "flow rate". A bare number has the empty path.
+ * API, such as motor.temp, values[1] or "flow rate". A bare number has the empty path, and a Sparkplug metric has its name.
  */
-export function numericFields(payload: Uint8Array): Map<string, number> {
+export function numericFields(m: Content): Map<string, number> {
 	const found = new Map<string, number>()
 	function visit(value: unknown, path: string, depth: number) {
 		if (found.size >= maxFields || depth > maxDepth) return
@@ -42,7 +53,7 @@ export function numericFields(payload: Uint8Array): Map<string, number> {
 			for (const [key, inner] of Object.entries(value)) visit(inner, (path && path + '.') + (/^[\p{L}_][\p{L}\d_]*$/u.test(key) ? key : JSON.stringify(key)), depth + 1)
 		}
 	}
-	const text = utf8(payload)?.trim() // also removes a byte order mark
+	const text = valuesOf(m) ?? utf8(m.raw)?.trim() // also removes a byte order mark
 	visit(parseJson(text) ?? text, '', 0) // devices also send numbers that JSON does not allow, such as 05 and +1.5
 	return found
 }

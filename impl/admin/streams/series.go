@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
 // seriesTime is how long a series may take.
@@ -47,9 +48,14 @@ func (s *Service) Series(ctx context.Context, name string, p api.GetStreamSeries
 	q.Backward, q.To = true, info.LastOffset+1
 	reached := out.Until
 	byTopic, maxTopics := map[string][]interval{}, conv.Deref(p.Topics)
+	decoder := rules.Of(s.cluster.Plugins)
 	complete, err := s.scan(ctx, name, q, seriesTime, func(m *engine.StreamMessage) bool {
 		reached = m.At
 		v, ok := field.Read(m.Payload)
+		if !ok && decoder != nil {
+			d, _ := decoder.Decode(m.Topic, m.Payload, m.At) // without values, the message is skipped
+			v, ok = field.Read(d.Values)
+		}
 		if !ok {
 			out.Skipped++
 			return true

@@ -38,6 +38,7 @@ type Broker struct {
 
 	t        testing.TB
 	name     string
+	messages engine.Store // may be nil
 	clock    *engine.Clock
 	listener *engine.Listener
 }
@@ -47,7 +48,13 @@ type Broker struct {
 // the engine.
 func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
 	t.Helper()
-	b := &Broker{t: t, name: d.Name, clock: engine.NewClock(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}
+	return StartWithStore(t, nil, d, settings...)
+}
+
+// StartWithStore is like Start for an engine with a message store.
+func StartWithStore(t testing.TB, store engine.Store, d plugins.Descriptor, settings ...string) *Broker {
+	t.Helper()
+	b := &Broker{t: t, messages: store, name: d.Name, clock: engine.NewClock(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}
 	var err error
 	b.Store, err = raftstore.Open(raftstore.Options{Dir: t.TempDir()})
 	testkit.Must(t, err)
@@ -94,7 +101,7 @@ func (b *Broker) startEngine(d plugins.Descriptor, settings []string, now func()
 	z := engine.DefaultZone()
 	z.MaxPacketSize = int(cfg.Bytes("mqtt.max_packet_size"))
 	z.SessionExpiry = 2 * time.Hour // short enough for the tests of gateways to outlast it
-	b.Engine, err = engine.New(engine.Options{Node: Node, Now: now, Settings: &s, Logger: log, Zones: map[string]engine.Zone{engine.DefaultZoneName: z}})
+	b.Engine, err = engine.New(engine.Options{Node: Node, Store: b.messages, Now: now, Settings: &s, Logger: log, Zones: map[string]engine.Zone{engine.DefaultZoneName: z}})
 	testkit.Must(t, err)
 	b.listener, err = b.Engine.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:test"})
 	testkit.Must(t, err)

@@ -118,7 +118,7 @@ export default {
 		size: 'Size',
 		code: 'Reason code',
 	},
-	payload: { form: 'Payload format', text: 'Text', json: 'JSON', hex: 'Hex', cut: 'truncated' },
+	payload: { form: 'Payload format', decoded: 'Decoded', text: 'Text', json: 'JSON', hex: 'Hex', cut: 'truncated' },
 	topics: {
 		topic: 'Topic',
 		go: 'Topic or filter',

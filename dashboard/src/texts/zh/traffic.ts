@@ -114,7 +114,7 @@ const zh: typeof en = {
 		size: '大小',
 		code: '原因码',
 	},
-	payload: { form: '显示为', text: '文本', json: 'JSON', hex: '十六进制', cut: '仅显示开头' },
+	payload: { form: '显示为', decoded: '已解码', text: '文本', json: 'JSON', hex: '十六进制', cut: '仅显示开头' },
 	topics: {
 		topic: '主题',
 		go: '主题或过滤器',

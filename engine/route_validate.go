@@ -1,0 +1,93 @@
+package engine
+
+import (
+	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// A Validator is a [Deriver] that also checks payloads. It sees a message after the Publish hooks, and before the Accepted hooks
+// and the retainer. The engine may skip the call if Match returns nil for the topic.
+type Validator interface {
+	Deriver
+	// Validate returns nil if m may be published. If quick is set, it may instead report that the check is too slow for an
+	// event loop. It is then called again on another goroutine, as for [ErrOffload].
+	Validate(m *Message, quick bool) (invalid *InvalidPayload, slow bool)
+}
+
+// InvalidPayload is the reason why a [Validator] rejects a message. An MQTT 5 publisher gets PayloadFormatInvalid. An MQTT 3.x
+// publisher gets a normal acknowledgement, because it would otherwise send the message again forever.
+type InvalidPayload struct {
+	Summary    string // for the event log; it must not quote the payload
+	Reason     string // for the publisher; a valid MQTT string
+	Disconnect bool   // also ends the connection of a client
+}
+
+// Error returns e.Reason.
+func (e *InvalidPayload) Error() string { return e.Reason }
+
+// Unwrap returns packet.PayloadFormatInvalid.
+func (e *InvalidPayload) Unwrap() error { return packet.PayloadFormatInvalid }
+
+// screenAndRoute passes b.msg to the Validator and the Accepted hooks, and then routes it.
+func (c *Conn) screenAndRoute(b *Batch, p *packet.Publish, en *topicEntry) Next {
+	h, m := b.e.hooks.Load(), &b.msg
+	m.Inside = c.l.outbox != nil
+	if h.validator != nil && b.derives(en) {
+		switch invalid, slow := h.validator.Validate(m, !b.derivation.offloaded); {
+		case slow:
+			return c.offloadPublish(b, p, (*Conn).screenAndRoute)
+		case invalid != nil:
+			return c.rejectInvalid(b, p, invalid)
+		}
+	}
+	b.accept(h, m)
+	return c.route(b, p, en)
+}
+
+// accept calls the Accepted hooks.
+func (b *Batch) accept(h *hookSet, m *Message) {
+	for _, accepted := range h.accepted {
+		accepted(m)
+	}
+	b.stage(message.StateOf(m).Staged)
+}
+
+// rejectInvalid is reject for a message that the Validator has rejected.
+func (c *Conn) rejectInvalid(b *Batch, p *packet.Publish, invalid *InvalidPayload) Next {
+	const code = packet.PayloadFormatInvalid
+	c.reportRejection(b, code, invalid.Summary)
+	if !c.acknowledgeWithReason(b, p, code, invalid.Reason) {
+		c.acknowledge(b, p, code, nil)
+	}
+	if invalid.Disconnect && c.l.outbox == nil {
+		c.end(b, ending{reason: ReasonInvalid, code: code, text: invalid.Reason, detail: invalid.Summary})
+		return Stop
+	}
+	return ReadOn
+}
+
+// acknowledgeWithReason sends a failure code with a reason string. It does nothing and returns false if the client would not
+// accept that packet [MQTT-3.1.2-29] [MQTT-3.4.2-2] [MQTT-3.5.2-2].
+func (c *Conn) acknowledgeWithReason(b *Batch, p *packet.Publish, code packet.ReasonCode, reason string) bool {
+	ack, sent := packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID, Code: code, Reason: reason}, PacketsPubackSent
+	if p.QoS == 2 {
+		ack.Kind, sent = packet.TypePubrec, PacketsPubrecSent
+	}
+	if p.QoS == 0 || !c.problemInfo {
+		return false
+	}
+	encoded := ack.Append(nil, c.version)
+	if c.tooLarge(encoded) {
+		return false
+	}
+	if p.QoS == 2 {
+		c.rejectQoS2(p.PacketID)
+	}
+	b.counts[sent]++
+	c.traceOut(b, ack.Kind, p.PacketID, code)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.queueAcks(b)
+	c.queueWait(b, wait{kind: ack.Kind, id: p.PacketID}, encoded)
+	return true
+}

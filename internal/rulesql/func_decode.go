@@ -1,0 +1,140 @@
+package rulesql
+
+import (
+	"encoding/base64"
+	"errors"
+	"math"
+	"strconv"
+	"unsafe"
+)
+
+var decodingFunctions = map[string]*function{
+	"cbor_decode":    fn(1, 1, func(a args) Value { return decodeCBOR(a, a.str(0)) }),
+	"msgpack_decode": fn(1, 1, func(a args) Value { return decodeMessagePack(a, a.str(0)) }),
+	"spb_decode":     fn(1, 1, func(a args) Value { return newSparkplug(a).decode(a.str(0)) }),
+	"spb_metrics":    fn(1, 1, func(a args) Value { return newSparkplug(a).metrics(a.str(0)) }),
+	"schema_decode": fn(2, 3, func(a args) Value {
+		v, err := a.applySchema()
+		a.check(err)
+		return v
+	}),
+	"schema_check": fn(2, 3, func(a args) Value {
+		_, err := a.applySchema()
+		return BoolValue(err == nil)
+	}),
+}
+
+// MaxDecodedDepth is the deepest nesting that is accepted in a binary format, and in JSON that is checked against a schema.
+const MaxDecodedDepth = 32
+
+// valueCost is the work of building one decoded value, which may take a single byte in the input.
+const valueCost = 48
+
+// Catalog is an [Input] that also knows what is needed to decode its payload.
+type Catalog interface {
+	// Birth returns the birth certificate that describes the Sparkplug metrics of the input, or nil. If quick is set, the
+	// error may be [ErrSlow].
+	Birth(quick bool) (*Birth, error)
+	// ReportUnknownMetric is called if a metric of the input lacks a name or a data type. It is not called if Evaluator.Warn is set.
+	ReportUnknownMetric()
+	// Schema returns the named schema, or nil.
+	Schema(name string) Schema
+}
+
+// Schema describes valid payloads. It is safe for concurrent use.
+type Schema interface {
+	// CheckType returns an error unless messageType, which may be empty, is valid for Decode.
+	CheckType(messageType string) error
+	// Decode returns the content of data, or why it does not match the schema. It reports its work to spend, which panics at
+	// the limit.
+	Decode(data Value, messageType string, spend func(units int)) (Value, error)
+}
+
+// applySchema decodes the second argument. A wrong schema or type fails the evaluation, and only wrong data is returned as an error.
+func (a args) applySchema() (Value, error) {
+	var schema Schema
+	if c, ok := a.e.in.(Catalog); ok {
+		schema = c.Schema(a.str(0))
+	}
+	if schema == nil {
+		a.failf("there is no schema %s: set schema_registry.schemas.NAME.type and its source or file", excerpt(a.str(0)))
+	}
+	messageType := ""
+	if a.has(2) {
+		messageType = a.str(2)
+	}
+	a.check(schema.CheckType(messageType))
+	return schema.Decode(a.v[1], messageType, a.e.spend)
+}
+
+// withBudget calls f outside a statement, with the limits of a statement that reads payload.
+func withBudget(name string, payload []byte, quick bool, f func(a args, payload string) error) (err error) {
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case evalError:
+			err = r.error
+		default:
+			panic(r)
+		}
+	}()
+	e := &Evaluator{Quick: quick, work: MaxWork + payloadAllowance*len(payload)}
+	if quick {
+		e.work = quickWork
+	}
+	return f(args{e: e, call: &call{name: name}}, unsafe.String(unsafe.SliceData(payload), len(payload)))
+}
+
+var errTooComplex = errors.New("the payload is too large or too complex to check")
+
+// Validate returns an error unless a payload matches a schema within the limits of a statement. If quick is set, the error may
+// be [ErrSlow].
+func Validate(s Schema, payload []byte, messageType string, quick bool) error {
+	var mismatch error
+	err := withBudget("validation", payload, quick, func(a args, payload string) error {
+		_, mismatch = s.Decode(StringValue(payload), messageType, a.e.spend)
+		return nil
+	})
+	switch err {
+	case nil:
+		return mismatch
+	case ErrSlow:
+		return err
+	}
+	return errTooComplex
+}
+
+// checkDepth fails if a value lies below too many arrays, objects or messages.
+func (a args) checkDepth(depth int) {
+	if depth > MaxDecodedDepth {
+		a.failf("the data is nested more than %d levels deep", MaxDecodedDepth)
+	}
+}
+
+// The decoders of all formats convert what JSON cannot express in the same way.
+
+// UnsignedValue returns an integer, or its decimal digits if it is too large for one.
+func UnsignedValue(n uint64) Value {
+	if n > math.MaxInt64 {
+		return StringValue(strconv.FormatUint(n, 10))
+	}
+	return IntValue(int64(n))
+}
+
+// DoubleValue returns a float, or null for NaN and infinity.
+func DoubleValue(f float64) Value {
+	if math.IsNaN(f) || math.IsInf(f, 0) {
+		return NullValue()
+	}
+	return FloatValue(f)
+}
+
+// SingleValue is DoubleValue for the shortest decimal number that f stands for, so 21.7 does not become 21.700000762939453.
+func SingleValue(f float32) Value {
+	var digits [24]byte
+	short, _ := strconv.ParseFloat(string(strconv.AppendFloat(digits[:0], float64(f), 'e', -1, 32)), 64) // it is a float's text
+	return DoubleValue(short)
+}
+
+// BytesValue returns bytes in Base64.
+func BytesValue(b string) Value { return StringValue(base64.StdEncoding.EncodeToString([]byte(b))) }

@@ -1,0 +1,46 @@
+package luahook
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+)
+
+func TestFailingScriptRaisesAnAlarmAndCanReject(t *testing.T) {
+	const script = `
+		function on_message_publish(clientid, username, topic, payload, qos, retain)
+		  while payload == "endless" do end
+		  if payload == "invalid" then topic = "#" end
+		  return topic, payload, qos, retain
+		end
+		function on_client_subscribe(clientid, username, filter)
+		  assert(filter ~= "fails")
+		  return filter
+		end
+		function register_hook() return "on_message_publish", "on_client_subscribe" end`
+	for _, setting := range []string{"continue", "reject"} {
+		t.Run(setting, func(t *testing.T) {
+			r, rejects := start(t, files{"check.lua": script}, "mqtt.allow_anonymous=true", "lua_hook.on_error="+setting), setting == "reject"
+			c := r.Connect(plugintest.Anonymous("c"))
+			c.Subscribe("t")
+			if code := c.Subscribe("fails"); code.Failed() != rejects {
+				t.Errorf("the subscription got %v", code)
+			}
+			for _, payload := range []string{"endless", "invalid"} {
+				if code := c.Publish("t", payload, false); code.Failed() != rejects {
+					t.Errorf("%s: got %v", payload, code)
+				} else if !rejects {
+					c.Want("t", payload)
+				}
+			}
+			c.Publish("t", "good", false)
+			c.Want("t", "good")
+			alarms := r.Engine.Alarms().List()
+			if !slices.ContainsFunc(alarms, func(a engine.Alarm) bool { return a.ID == "script_errors.check.lua" }) || r.Failures()["check.lua"] != 3 {
+				t.Errorf("got the alarms %+v and the failures %v", alarms, r.Failures())
+			}
+		})
+	}
+}

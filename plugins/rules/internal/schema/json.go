@@ -1,0 +1,208 @@
+// Package schema checks and decodes payloads with a JSON Schema or with Protobuf descriptors. Its types implement
+// [rulesql.Schema], and so charge their work to the budget of a statement.
+package schema
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
+)
+
+// MaxSize is the largest schema, in bytes.
+const MaxSize = 1 << 20
+
+// The work of a check, in the units of rulesql.MaxWork.
+const (
+	valueCost = 48  // for converting a value
+	stepCost  = 128 // for applying one subschema to one value
+)
+
+var errDepth = fmt.Errorf("the payload is nested more than %d levels deep", rulesql.MaxDecodedDepth)
+
+// JSON is a JSON Schema.
+type JSON struct {
+	document any
+
+	mu   sync.Mutex
+	idle []*checker // as many as have ever been in use at once
+}
+
+// checker is a compiled schema whose subschemas call spend. The library cannot interrupt a check, and with a recursive schema
+// a short payload can take exponential time. It passes no context to a callback either, so each concurrent check needs a copy.
+type checker struct {
+	*jsonschema.Schema
+	spend func(units int)
+}
+
+// ParseJSON compiles a JSON Schema. Without $schema, it follows draft 2020-12.
+func ParseJSON(source string) (*JSON, error) {
+	if _, err := rulesql.ParseJSON(source); err != nil {
+		return nil, fmt.Errorf("the schema is %w", err)
+	}
+	document, err := jsonschema.UnmarshalJSON(strings.NewReader(source))
+	if err != nil {
+		return nil, err
+	}
+	s := &JSON{document: document}
+	c, err := s.compile()
+	if invalid, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
+		return nil, fmt.Errorf("the schema is not a valid JSON Schema: %w", firstCause(invalid.Err))
+	} else if remote, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
+		return nil, fmt.Errorf("the schema refers to %s: other documents are not loaded, so copy it into $defs", strings.TrimPrefix(remote.URL, base))
+	} else if err != nil {
+		return nil, err
+	}
+	s.idle = append(s.idle, c)
+	return s, nil
+}
+
+// base is the URL to which the references of a schema are relative.
+const base = "lacewing:///"
+
+func (s *JSON) compile() (*checker, error) {
+	compiler := jsonschema.NewCompiler()
+	compiler.DefaultDraft(jsonschema.Draft2020)
+	compiler.UseLoader(nil) // the default reads files
+	compiler.AssertFormat()
+	// A vocabulary without keywords is the only way to learn of all subschemas.
+	var all []*jsonschema.Schema
+	compiler.AssertVocabs()
+	compiler.RegisterVocabulary(&jsonschema.Vocabulary{
+		URL: base + "budget", Schema: &jsonschema.Schema{Bool: new(true)},
+		Compile: func(ctx *jsonschema.CompilerContext, _ map[string]any) (jsonschema.SchemaExt, error) {
+			all = append(all, ctx.Enqueue(nil))
+			return nil, nil
+		},
+	})
+	if err := compiler.AddResource(base+"schema", s.document); err != nil {
+		return nil, err
+	}
+	root, err := compiler.Compile(base + "schema")
+	if err != nil {
+		return nil, err
+	}
+	c := &checker{Schema: root}
+	for _, sub := range all {
+		c.meter(sub)
+	}
+	return c, nil
+}
+
+// meter makes a subschema report its work. Its format is checked before it applies any other subschema.
+func (c *checker) meter(sub *jsonschema.Schema) {
+	format := jsonschema.Format{Validate: func(any) error { return nil }}
+	if sub.Format != nil {
+		format = *sub.Format
+	}
+	sub.Format = &jsonschema.Format{Name: format.Name, Validate: func(v any) error {
+		size := 0
+		switch v := v.(type) {
+		case string:
+			size = len(v)
+		case []any:
+			size = len(v) * valueCost
+		case map[string]any:
+			size = len(v) * valueCost
+		}
+		c.spend(stepCost + size)
+		return format.Validate(v)
+	}}
+}
+
+func (s *JSON) borrow() (*checker, error) {
+	s.mu.Lock()
+	if n := len(s.idle); n > 0 {
+		defer s.mu.Unlock()
+		c := s.idle[n-1]
+		s.idle = s.idle[:n-1]
+		return c, nil
+	}
+	s.mu.Unlock()
+	return s.compile()
+}
+
+func (s *JSON) release(c *checker) {
+	c.spend = nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.idle = append(s.idle, c)
+}
+
+// CheckType implements rulesql.Schema.
+func (*JSON) CheckType(messageType string) error {
+	if messageType != "" {
+		return errors.New("a JSON Schema has no message types")
+	}
+	return nil
+}
+
+// Decode implements rulesql.Schema. A string is JSON text.
+func (s *JSON) Decode(data rulesql.Value, _ string, spend func(int)) (_ rulesql.Value, err error) {
+	if data.Kind() == rulesql.String {
+		spend(4 * len(data.Str()))
+		if data, err = data.DecodeJSON(); err != nil {
+			return data, fmt.Errorf("the payload is %w", err)
+		}
+	}
+	instance, err := toInstance(data, 0, spend)
+	if err != nil {
+		return data, err
+	}
+	c, err := s.borrow()
+	if err != nil {
+		return data, err
+	}
+	defer s.release(c)
+	c.spend = spend
+	return data, firstCause(c.Validate(instance))
+}
+
+// firstCause reduces the tree of a validation's errors to one line, such as "at '/celsius': got string, want number".
+func firstCause(err error) error {
+	e, ok := errors.AsType[*jsonschema.ValidationError](err)
+	if !ok {
+		return err
+	}
+	for len(e.Causes) > 0 {
+		e = e.Causes[0]
+	}
+	return errors.New(strings.TrimPrefix(e.Error(), "at '': "))
+}
+
+// toInstance converts a value for the library. Numbers do not stay text, because it would expand an exponent of any size.
+func toInstance(v rulesql.Value, depth int, spend func(int)) (_ any, err error) {
+	spend(valueCost)
+	if v.Kind() >= rulesql.Array && depth == rulesql.MaxDecodedDepth {
+		return nil, errDepth
+	}
+	switch v.Kind() {
+	case rulesql.Bool:
+		return v.Bool(), nil
+	case rulesql.Int:
+		return v.Int(), nil
+	case rulesql.Float:
+		return v.Float(), nil
+	case rulesql.String:
+		return v.Str(), nil
+	case rulesql.Array:
+		list := make([]any, v.Len())
+		for i := 0; i < len(list) && err == nil; i++ {
+			list[i], err = toInstance(v.Index(i), depth+1, spend)
+		}
+		return list, err
+	case rulesql.Object:
+		object := make(map[string]any, v.Len())
+		for key, field := range v.Members() {
+			if object[key], err = toInstance(field, depth+1, spend); err != nil {
+				return nil, err
+			}
+		}
+		return object, nil
+	}
+	return nil, nil
+}

@@ -1,0 +1,142 @@
+// Package sparkplug is the plugin that makes the broker a Sparkplug Aware MQTT Server. It retains each NBIRTH and DBIRTH on
+// $sparkplug/certificates/ followed by its topic. Retained messages are persisted and copied to all nodes, so the plugin has no
+// state. The rule engine reads the names and data types of metrics from them.
+package sparkplug
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/eventalarm"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbtopic"
+)
+
+// Descriptor describes the plugin.
+func Descriptor() plugins.Descriptor {
+	return plugins.Descriptor{
+		Name:        spbtopic.Plugin,
+		Description: "Sparkplug birth certificates",
+		New:         func() plugins.Plugin { return new(certificates) },
+
+		NoAccessControl: true,
+	}
+}
+
+type certificates struct {
+	engine *engine.Engine
+	log    *slog.Logger
+	alarms *eventalarm.Set
+	remove func()
+}
+
+// Start implements plugins.Plugin.
+func (c *certificates) Start(_ context.Context, env plugins.Env) error {
+	c.engine, c.log, c.alarms = env.Engine, loglimit.Logger(env.Logger, 5, 10*time.Second), eventalarm.New(env.Engine)
+	c.engine.SetImpliedFilters(birthFilters)
+	c.remove = c.engine.AddHooks(spbtopic.Plugin, engine.Hooks{
+		Publish: protect, Accepted: c.store,
+		Foresee: func(m *engine.Message) (handled bool, code packet.ReasonCode, why string) {
+			if handled, code = protect(m); code.Failed() {
+				why = "clients cannot publish below " + spbtopic.Root + "/"
+			}
+			return handled, code, why
+		},
+	})
+	return nil
+}
+
+// Stop implements plugins.Plugin. The certificates remain as ordinary retained messages.
+func (c *certificates) Stop(context.Context) error {
+	c.remove()
+	c.engine.SetImpliedFilters(nil)
+	c.alarms.Close()
+	return nil
+}
+
+// protect keeps clients from forging certificates.
+func protect(m *engine.Message) (handled bool, code packet.ReasonCode) {
+	if !m.Inside && spbtopic.IsReserved(m.Topic) {
+		return false, packet.NotAuthorized
+	}
+	return false, packet.Success
+}
+
+// store publishes the certificate of a birth. It is retained before the birth itself is routed, and so before the publisher's
+// next message is read.
+func (c *certificates) store(m *engine.Message) {
+	if !strings.Contains(m.Topic, "BIRTH/") {
+		return
+	}
+	t, ok := spbtopic.Parse(m.Topic)
+	if !ok || !t.IsBirth() || !spbtopic.MayHaveCertificates(t.Prefix) || spbtopic.IsReserved(t.Prefix) {
+		return
+	}
+	// With QoS 1, a limit gives an error. From makes the certificate count toward the publisher's share of the store.
+	name := t.Certificate()
+	var err error = engine.ErrBadTopic
+	if len(name) <= packet.MaxString {
+		_, err = c.engine.Publish(&engine.Message{Topic: name, Payload: m.Payload, Properties: m.Properties, QoS: 1, Retain: true, From: m.From, At: m.At})
+	}
+	if stored := c.engine.RetainedOf(name); err == nil && len(m.Payload) > 0 && (stored == nil || !stored.At.After(m.At) && string(stored.Payload) != string(m.Payload)) {
+		err = errors.New("retained messages are disabled: load the plugin retainer")
+	} else if errors.Is(err, packet.QuotaExceeded) {
+		err = errors.New("it exceeds a limit of the retainer, a quota, a queue or the store")
+	}
+	if err != nil {
+		c.engine.CleanRetained(name) // the previous certificate would give the new aliases wrong names
+		c.log.Warn("birth certificate not stored", "topic", m.Topic, "clientid", m.From, "err", err)
+		c.alarms.Raise(alarm.SparkplugBirthRefused.New(fmt.Sprintf("the birth on %.200q was not stored: %v", m.Topic, err)))
+	}
+}
+
+// birthFilters returns the filters for the births whose certificates a filter matches. There can be several, because the length of
+// a mountpoint in front of $sparkplug is not known.
+func birthFilters(filter string) (implied []string) {
+	levels := strings.Split(filter, "/")
+	for i, level := range levels {
+		first := i == 0 || i == 2 && levels[0]+"/" == topic.TenantPrefix // a wildcard in that level does not match $
+		if level != spbtopic.Root && (level != "+" || first) || len(levels)-i > maxCertificateLevels+1 {
+			continue
+		}
+		if !spbtopic.MayHaveCertificates(strings.Join(levels[:i], "/")+"/") || !matchesCertificates(levels[i:]) {
+			continue
+		}
+		if rest := strings.Join(levels[i:], "/"); strings.HasSuffix("+/+/+/+/#", rest) {
+			continue // it matches the births too
+		}
+		below := []string{"#"}
+		if len(levels) > i+3 {
+			below = levels[i+3:]
+		}
+		implied = append(implied, strings.Join(slices.Concat(levels[:i], []string{spbtopic.Namespace}, below), "/"))
+	}
+	return implied
+}
+
+// maxCertificateLevels is the number of levels of $sparkplug/certificates/spBv1.0/GROUP/DBIRTH/EDGE/DEVICE.
+const maxCertificateLevels = 7
+
+// matchesCertificates reports whether the levels of a filter match the topic of any certificate without a prefix.
+func matchesCertificates(levels []string) bool {
+	for i, level := range levels {
+		switch {
+		case level == "#":
+			return true
+		case level == "+":
+		case i < 3 && level != [...]string{spbtopic.Root, spbtopic.Certificates, spbtopic.Namespace}[i], i == 4 && level != "NBIRTH" && level != "DBIRTH":
+			return false
+		}
+	}
+	return len(levels) == maxCertificateLevels-1 || len(levels) == maxCertificateLevels
+}

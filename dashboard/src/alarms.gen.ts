@@ -22,7 +22,11 @@ export const alarmViews = new Map<string, ViewName>([
 	['rule_files_differ', 'rules'],
 	['rule_invalid', 'rules'],
 	['rule_placeholders', 'rules'],
+	['script_errors', 'plugins'],
 	['sink_conflict', 'sinks'],
 	['sink_unreadable', 'sinks'],
+	['sparkplug_birth_refused', 'topics'],
+	['sparkplug_unknown_metric', 'rules'],
 	['tenant_quota', 'tenants'],
+	['validation_failures', 'events'],
 ])

@@ -35,6 +35,7 @@ type Home struct {
 	o     HomeOptions
 	guest bool
 	open  atomic.Bool // see Open
+	view  viewState
 }
 
 // NewHome returns the node's own home, and starts its registry, which the caller must close.

@@ -29,15 +29,13 @@ const (
 	maxLinkHello     = 4 << 10         // maximum size of a handshake packet in bytes
 )
 
-// retainedProperty is the user property of CONNECT and CONNACK by which a node says that it replicates retained
-// messages. A node that does not send it is not sent any.
-const retainedProperty = "retained"
+// The user properties of CONNECT and CONNACK by which a node announces its features; see engine.LinkOptions.
+const (
+	retainedProperty = "retained"
+	catchUpProperty  = "catchup"
+)
 
-var linkFeatures = []packet.UserProperty{{Name: retainedProperty, Value: "1"}}
-
-func replicatesRetained(features []packet.UserProperty) bool {
-	return slices.ContainsFunc(features, func(p packet.UserProperty) bool { return p.Name == retainedProperty })
-}
+var linkFeatures = []packet.UserProperty{{Name: retainedProperty, Value: "1"}, {Name: catchUpProperty, Value: "1"}}
 
 // The user properties of a link's CONNECT that complete its homeAddress. CONNACK has the term too.
 const (
@@ -132,7 +130,7 @@ func (l *Links) dropRemoved(ctx context.Context, homes []string, removedAt map[s
 			}
 		case !known:
 			removedAt[link.Peer] = time.Now()
-		case time.Since(since) > linkRemovalDelay:
+		case time.Since(since) > linkRemovalDelay && s.Sync(ctx) && !slices.Contains(s.HomeIDs(), link.Peer): // the metadata may be stale
 			l.c.log.Warn("dropping the queue of a node that is no longer a member", "id", link.Peer, "messages", link.Queue)
 			e.DropLink(link.Peer)
 			delete(removedAt, link.Peer)
@@ -248,7 +246,10 @@ func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProper
 	if err := l.c.checkHost(peer.home, peer.node, propertyOf(properties, termProperty)); err != nil {
 		return err
 	}
-	o := engine.LinkOptions{Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume, Retained: replicatesRetained(properties)}
+	o := engine.LinkOptions{
+		Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume,
+		Retained: propertyOf(properties, retainedProperty) != "", CatchesUp: propertyOf(properties, catchUpProperty) != "",
+	}
 	info := engine.ConnInfo{Peer: addrPort(conn.RemoteAddr()), Local: addrPort(conn.LocalAddr())}
 	return l.home.o.Driver.Carry(conn, o.Hello(), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
 		c, err := l.home.o.Engine.OpenLink(o, info, t)
@@ -299,7 +300,3 @@ func (c *linkConn) TCP() *net.TCPConn {
 	}
 	return nil
 }
-
-// CatchUpWait is how long the publishers of a node that was stalled or cut off wait for the other nodes' routes. It is enough to
-// open the links again.
-const CatchUpWait = 3 * time.Second

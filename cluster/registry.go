@@ -25,7 +25,7 @@ const (
 
 const (
 	claimExpiry         = 15 * time.Second // until an unsettled claim is dropped
-	shardWait           = 2 * time.Second  // how long claims wait for a newly owned shard to be loaded
+	homeRecheck         = 2 * time.Second  // between two claims for a session whose replicated home is down
 	registryCallTimeout = 2 * time.Second
 	claimsPerCall       = 256
 	reportsPerCall      = 1024

@@ -88,7 +88,6 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	owns, owned := v.owner(n) == self, consecutive && old.owner(n) == self
 	backsUp := v.top[n][1] == self
 	owner := v.owner(n)
-	now := r.now()
 	lostTrack := sh.forget(func(node string) bool { return removed[node] })
 	for id, w := range sh.connecting {
 		e, known := sh.entries[id]
@@ -159,7 +158,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 		if consecutive && old.top[n][1] == self && !sh.awaiting[old.owner(n)] {
 			known = old.owner(n)
 		}
-		sh.fresh, sh.until, sh.awaiting = true, now.Add(shardWait), map[string]bool{}
+		sh.fresh, sh.awaiting = true, map[string]bool{}
 		for node := range v.up {
 			sh.awaiting[node] = true
 		}
@@ -184,7 +183,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 				if sh.awaiting == nil {
 					sh.awaiting = map[string]bool{}
 				}
-				sh.awaiting[node], sh.until = true, now.Add(shardWait)
+				sh.awaiting[node] = true
 			}
 		}
 		sh.fresh = sh.fresh && owns && len(sh.awaiting) > 0

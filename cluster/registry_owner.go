@@ -22,7 +22,6 @@ type homeShard struct {
 	awaiting   map[string]bool            // running nodes whose sessions still have to be pulled
 	round      uint64                     // pulls that began before this value of Registry.rounds do not count
 	fresh      bool                       // the shard is newly owned, so claims wait for the pulls
-	until      time.Time                  // when claims stop waiting for the pulls
 	unsure     map[string]bool            // members, up or down, that may have sessions that this node does not know
 	doubted    map[string]time.Time       // since when the shard is unsure about a home only because that has crashed
 	due        atomic.Int64               // when to check the wills next, on Registry.clock; 0 means never
@@ -123,7 +122,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	}
 	e, known := sh.entries[c.ClientID]
 	lost := known && !v.isUp(e.home)
-	if len(sh.awaiting) > 0 && now.Before(sh.until) && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure()) {
+	if len(sh.awaiting) > 0 && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure()) {
 		r.stats.busy.Add(1)
 		return HomeGrant{State: Busy}
 	}

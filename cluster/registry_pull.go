@@ -81,7 +81,6 @@ func (r *Registry) search(v *homeView, n int) {
 		sh.unsure[node] = true
 		r.await(sh, node)
 	}
-	sh.until = r.now().Add(shardWait)
 }
 
 // pullAgain pulls a node's sessions again for all shards that track them.

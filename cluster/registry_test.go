@@ -647,7 +647,7 @@ func TestShardWait(t *testing.T) {
 	h.cut[[2]string{"a", "b"}] = true
 	h.mu.Unlock()
 	h.mark(n[0], n[1])
-	short, cancel := context.WithTimeout(ctx, shardWait/4)
+	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	if c, err := n[0].reg.Claim(short, id, true); err == nil {
 		t.Fatalf("a claim was granted before the other node was asked: %+v", c)

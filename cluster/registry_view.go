@@ -127,7 +127,7 @@ func (v *homeView) awaitHome(ctx context.Context, home string) {
 	select {
 	case <-v.superseded:
 	case <-ctx.Done():
-	case <-time.After(shardWait): // the owner may have learned more
+	case <-time.After(homeRecheck): // the owner may have learned more
 	}
 }
 

@@ -72,7 +72,7 @@ type Replicator struct {
 
 	opened     time.Time
 	abandoned  atomic.Bool // see Cluster.abandonHome
-	caughtUp   atomic.Bool // see checkCaughtUp
+	caughtUp   atomic.Bool // see checkCopiesCurrent
 	failureLog loglimit.Limiter
 
 	restart    sync.Once

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -294,8 +293,7 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 }
 
 // CheckSafeStart returns an error until a starting node can accept clients without risking their sessions and messages:
-// it takes part in the registry, its home has its copies, and it knows the subscriptions of all replicated homes. It
-// returns nil in a cluster that keeps one copy.
+// it takes part in the registry, its home has its copies, and it has the subscriptions and retained messages of the other homes.
 func (r *Replicator) CheckSafeStart(ctx context.Context) error {
 	// The cluster's default is not known until the metadata is current.
 	settings := r.c.o.Replication()
@@ -309,12 +307,10 @@ func (r *Replicator) CheckSafeStart(ctx context.Context) error {
 		return errors.New("the new cluster has not recorded its defaults yet")
 	case r.awaitsCopies():
 		return errors.New("the node's store has no copies on other nodes yet")
-	case r.lacksRoutes():
-		return errors.New("the node does not know the subscriptions of all replicated sessions yet")
 	case r.Replicated() && !r.c.HasLiveness():
 		return errors.New("the leader has not yet recorded which nodes are up")
 	}
-	return nil
+	return r.own.home.o.Engine.CheckCaughtUp()
 }
 
 // awaitsCopies reports whether the node's own home is about to be replicated for the first time.
@@ -329,31 +325,6 @@ func (r *Replicator) awaitsCopies() bool {
 	return possible > 1 && !tooOld
 }
 
-// lacksRoutes reports whether a message published on this node could miss a session in another replicated home.
-func (r *Replicator) lacksRoutes() bool {
-	v, links := r.s.View(), r.own.home.o.Engine.Links()
-	up := v.HomeLiveness().Up
-	return slices.ContainsFunc(v.Homes(), func(row raftstore.Home) bool {
-		_, isUp := up[row.ID]
-		return row.ID != r.own.id && row.Replicated() &&
-			!slices.ContainsFunc(links, func(l engine.LinkInfo) bool { return l.Peer == row.ID && (l.Up || !isUp) })
-	})
-}
-
-// lacksLinks reports whether the link to a home that is up is still down. That home could not hand its sessions over to this node.
-func (r *Replicator) lacksLinks() bool {
-	links := r.own.home.o.Engine.Links()
-	for id := range r.s.View().HomeLiveness().Up {
-		if id != r.own.id && !slices.ContainsFunc(links, func(l engine.LinkInfo) bool { return l.Peer == id && l.Up }) {
-			return true
-		}
-	}
-	return false
-}
-
-// catchUpTimeout limits how long a node that has started is not ready because its copies are behind.
-const catchUpTimeout = 5 * time.Minute
-
 // CheckReady returns an error if a load balancer should not send clients to this node, which must have been started.
 func (r *Replicator) CheckReady() error {
 	row, _ := r.s.View().Home(r.own.id)
@@ -365,25 +336,37 @@ func (r *Replicator) CheckReady() error {
 	case err != nil && row.Replicated() && !errors.Is(err, engine.ErrStoreFull): // a full store needs its clients to empty it
 		return errors.New("the node rejects persistent clients, because it cannot write to its message store")
 	}
-	return r.checkCaughtUp()
+	if err := r.own.home.o.Engine.CheckCaughtUp(); err != nil {
+		return err
+	}
+	return r.checkCopiesCurrent()
 }
 
-// checkCaughtUp returns an error until a node that has just started has its links and current copies, so that a rolling
-// restart does not go on before it is safe. Once it has returned nil, it always does.
-func (r *Replicator) checkCaughtUp() error {
-	if r.caughtUp.Load() {
+// checkCopiesCurrent returns an error until the copies on a node that has just started are current, so that a rolling restart does
+// not go on before it is safe. It does not wait for a copy that cannot be written, because a node with a full disk needs its clients
+// to empty it. Once it has found all copies current, it always returns nil.
+func (r *Replicator) checkCopiesCurrent() error {
+	if r.caughtUp.Load() || !r.s.HasLeader() {
 		return nil
+	}
+	if r.awaitsCopies() {
+		return errors.New("the node's store has no copies on other nodes yet")
 	}
 	v := r.s.View()
 	up := v.HomeLiveness().Up
-	behind := slices.ContainsFunc(v.Homes(), func(row raftstore.Home) bool {
-		_, isUp := up[row.ID]
-		pending := func(k raftstore.Copy) bool { return k.Node == r.c.self && (k.Behind || !k.Voter) }
-		missing := func(k raftstore.Copy) bool { return !r.c.isMember(k.Node) } // this node may be its replacement
-		return isUp && (slices.ContainsFunc(row.Copies, pending) || slices.ContainsFunc(row.Copies, missing))
-	})
-	if (behind || r.awaitsCopies() || r.lacksRoutes() || r.lacksLinks()) && r.s.HasLeader() && time.Since(r.opened) < catchUpTimeout {
-		return errors.New("the node is still catching up with the replicated sessions of the cluster")
+	pending := func(k raftstore.Copy) bool {
+		return k.Node == r.c.self && (k.Behind || !k.Voter) || !r.c.isMember(k.Node) // this node may be the replacement
+	}
+	var behind []string
+	for _, row := range v.Homes() {
+		if _, isUp := up[row.ID]; isUp && slices.ContainsFunc(row.Copies, pending) {
+			if st := r.statusOf(row.ID); st.Err == nil {
+				behind = append(behind, fmt.Sprintf("node %s (%d MB are here)", r.c.nameOf(row.Owner), st.Bytes>>20))
+			}
+		}
+	}
+	if behind != nil {
+		return fmt.Errorf("the node is still catching up with the replicated sessions of %s", strings.Join(behind, ", "))
 	}
 	r.caughtUp.Store(true)
 	return nil

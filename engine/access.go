@@ -218,4 +218,13 @@ type AuthStep struct {
 // sessions, and takes no wills or delayed messages from its guests, because it may not be ready to publish them.
 func (e *Engine) RefuseClients(code packet.ReasonCode) { e.refusal.Store(uint32(code)) }
 
-func (e *Engine) refusesClients() bool { return packet.ReasonCode(e.refusal.Load()) != packet.Success }
+// refusalCode returns the code with which all new clients are refused, or Success.
+func (e *Engine) refusalCode() packet.ReasonCode {
+	code := packet.ReasonCode(e.refusal.Load())
+	if code == packet.Success && !e.links.catchUp.isComplete() {
+		return packet.ServerUnavailable
+	}
+	return code
+}
+
+func (e *Engine) refusesClients() bool { return e.refusalCode() != packet.Success }

@@ -21,8 +21,9 @@ type Batch struct {
 	shard *counterShard // where Flush adds counts
 	// awaitsRound says that the current packet has added to queues that the pager cannot write fast enough.
 	awaitsRound bool
-	hasRoutes   bool // Engine.hasCurrentRoutes has been true since the current input was read
-	congesting  int  // bytes that the current read has added to a congested store or link; see Conn.yieldToBacklog
+	hasRoutes   bool   // Batch.mayPublish has been true since the current input was read
+	required    uint64 // the route version that the SUBACK for the last new subscription needs
+	congesting  int    // bytes that the current read has added to a congested store or link; see Conn.yieldToBacklog
 
 	counts    [NumMetrics]int64   // counted in this round
 	swept     uint32              // value of Engine.sweeps at the last sweep

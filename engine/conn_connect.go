@@ -97,7 +97,7 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	if b.e.draining.Load() {
 		return c.refuse(b, packet.UseAnotherServer)
 	}
-	if code := packet.ReasonCode(b.e.refusal.Load()); code != packet.Success {
+	if code := b.e.refusalCode(); code != packet.Success {
 		return c.refuse(b, code)
 	}
 	if code := c.checkConnect(hs, z); code != packet.Success {
@@ -399,7 +399,7 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	e, z, p, r := b.e, c.zone.load(), &hs.connect, &hs.req
 	if hs.waited { // the client may have been banned, or logins disabled, during the wait
-		if code := packet.ReasonCode(e.refusal.Load()); code != packet.Success {
+		if code := e.refusalCode(); code != packet.Success {
 			return c.refuse(b, code)
 		}
 		if c.banned(hs) {

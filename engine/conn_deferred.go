@@ -53,7 +53,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 		return
 	}
 	if c.wait == nil {
-		if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (w.know == 0 || w.know <= b.e.links.knownByAll.Load()) {
+		if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (w.know == 0 || w.know <= b.e.links.subacks.confirmed.Load()) {
 			c.queue(b, p)
 			c.afterSend(w.kind)
 			return
@@ -66,7 +66,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	}
 	b.wanted = max(b.wanted, w.at)
 	// releaseCommitted may have run before this packet was registered.
-	if w.know != 0 && b.e.links.knownByAll.Load() >= w.know {
+	if w.know != 0 && b.e.links.subacks.confirmed.Load() >= w.know {
 		b.e.Progress()
 	}
 	q := c.wait
@@ -132,6 +132,22 @@ func (c *Conn) afterSend(kind packet.Type) {
 			c.l.e.links.pending.Store(true)
 		}
 	}
+}
+
+// hasDeferred reports whether a deferred packet of c matches.
+func (c *Conn) hasDeferred(matches func(wait) bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.wait != nil && slices.ContainsFunc(c.wait.list[c.wait.head:], matches)
+}
+
+// waitingConns returns the connections that have deferred packets.
+func (du *durability) waitingConns() []*Conn {
+	du.answering.Lock() // releaseCommitted takes the list while it works
+	defer du.answering.Unlock()
+	du.mu.Lock()
+	defer du.mu.Unlock()
+	return slices.Clone(du.pending)
 }
 
 // size returns the number of deferred bytes. q may be nil.
@@ -263,7 +279,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	ready := c.ready
 	packets := 0
 	subscribed := false
-	known, round := b.e.links.knownByAll.Load(), b.e.pager.rounds.Load()
+	known, round := b.e.links.subacks.confirmed.Load(), b.e.pager.rounds.Load()
 	for q.head < len(q.list) && q.list[q.head].at <= committed && q.list[q.head].know <= known && q.list[q.head].round <= round {
 		w := &q.list[q.head]
 		c.afterSend(w.kind)
@@ -358,7 +374,9 @@ type caller struct {
 // hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
 // or ctx.Err(), in which case the message may or may not have been persisted.
 func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, err error) {
-	if err := e.awaitRouteLease(ctx); err != nil {
+	if r := &e.links.catchUp; m.QoS > 0 && e.closing.Load() && !r.mayAcknowledge() {
+		return 0, packet.ServerUnavailable
+	} else if err := r.await(ctx, r.hasRoutes); err != nil {
 		return 0, err
 	}
 	b := e.borrowBatch()

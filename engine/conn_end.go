@@ -203,6 +203,9 @@ func (c *Conn) handleDisconnect(b *Batch, flags byte, body []byte) Next {
 		c.expiry = c.capExpiry(d.SessionExpiry.Value, c.zone.load())
 		c.mu.Unlock()
 	}
+	if c.link != nil && d.Code == packet.ServerShuttingDown {
+		b.e.links.noteDeparture(c.link.peer)
+	}
 	c.end(b, ending{reason: ReasonNormal, noWill: d.Code == packet.NormalDisconnection, clientCode: d.Code, detail: d.Reason})
 	return Stop
 }

@@ -141,7 +141,8 @@ func (e *Engine) reportLostInCluster(lost *lostConnection) {
 	if e.guest != nil {
 		try = e.reportLostAtHost
 	}
-	for delay := 100 * time.Millisecond; !try(lost); delay = min(2*delay, time.Second) {
+	r := &e.links.catchUp // rules may publish the event, and the will must not wait while it holds a claim
+	for delay := 100 * time.Millisecond; r.await(e.ctx, r.hasRoutes) != nil || !try(lost); delay = min(2*delay, time.Second) {
 		select {
 		case <-e.ctx.Done():
 			return

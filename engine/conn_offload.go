@@ -44,9 +44,14 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 	in, m, staged := *p, b.msg.Clone(), b.staged
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
 	c.flushAcks(b)
-	return c.offload(func(b *Batch) Next {
+	r := &b.e.links.catchUp
+	var err error
+	return c.offloadAfter(func(ctx context.Context) { err = r.await(ctx, r.hasRoutes) }, func(b *Batch) Next {
 		if c.ended.Load() {
 			return Stop
+		}
+		if err != nil {
+			return c.endBehind(b)
 		}
 		defer finishPacket(&c.acl)
 		defer c.flushAcks(b)

@@ -92,10 +92,8 @@ func (z *Zone) checkPublish(qos packet.QoS, retain bool) packet.ReasonCode {
 // the message, and en is the cache entry for its topic. first is the index of the first hook to call, which is nonzero
 // when the message continues after an ACL lookup.
 func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first int) Next {
-	if p.QoS > 0 && !b.hasRoutes && first == 0 {
-		if b.hasRoutes = b.e.hasCurrentRoutes(); !b.hasRoutes {
-			return c.publishAfterCatchUp(b, p, en.topic)
-		}
+	if p.QoS > 0 && !b.hasRoutes && first == 0 && !b.mayPublish() {
+		return c.publishAfterCatchUp(b, p, en.topic)
 	}
 	if t := &b.e.waitingWills; t.clients.Load() > 0 && first == 0 && t.pending(c.session.clientID) != nil {
 		return c.publishAfterWill(b, p, en.topic)
@@ -133,7 +131,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 // route publishes b.msg, which has passed the access rules and the hooks.
 func (c *Conn) route(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if m := &b.msg; p.QoS == 0 {
-		if b.derives(en) && b.derive(m, en, qos2Packet{}, false) == limitOffload {
+		if b.derives(en) && (b.mustAwaitRoutes() || b.derive(m, en, qos2Packet{}, false) == limitOffload) {
 			return c.offloadPublish(b, p, (*Conn).route)
 		}
 		if m.QoS > 0 {

@@ -120,7 +120,7 @@ func (c *Conn) bufferInput(b *Batch, in []byte) (Next, bool) {
 func (c *Conn) resume(then func(*Batch) Next) {
 	e := c.l.e
 	b := e.borrowBatch()
-	b.staged = 0 // the response must not wait for what the Batch's last user has staged
+	b.staged, b.hasRoutes = 0, false // the response must not depend on the Batch's last user
 	next := then(b)
 	if next == Hold {
 		next = c.startBlocking(b)

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -78,26 +77,14 @@ func (e *Engine) tickQuorum() {
 		})
 		e.log.Warn("journal has no quorum: clients with persistent sessions are disconnected", "clients", n)
 	}
-	du := &e.durable
-	du.mu.Lock()
-	pending := slices.Clone(du.pending)
-	du.mu.Unlock()
+	committed := e.durable.store.Committed()
 	b := e.borrowBatch()
 	defer b.release()
-	for _, c := range pending {
-		if c.ofClient() && c.awaitsCommit() {
+	for _, c := range e.durable.waitingConns() {
+		if c.ofClient() && c.hasDeferred(func(w wait) bool { return w.at > committed }) {
 			c.end(b, how)
 		}
 	}
-}
-
-// awaitsCommit reports whether a deferred packet of c waits for the store.
-func (c *Conn) awaitsCommit() bool {
-	committed := c.l.e.durable.store.Committed()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	q := c.wait
-	return q != nil && slices.ContainsFunc(q.list[q.head:], func(w wait) bool { return w.at > committed })
 }
 
 // Halt stops the engine at once, because its journal now belongs to another engine. It closes all connections and

@@ -152,7 +152,7 @@ func (e *Engine) Advance(now time.Time) {
 		e.tickGuest(t)
 	}
 	// Without a quorum, the node that adopts the journal would publish them again.
-	if !e.quorumLost && e.hold.Load() == nil {
+	if !e.quorumLost && e.hold.Load() == nil && e.links.catchUp.hasRoutes() {
 		e.giveDelayed()
 		e.runDelayed(t)
 	}

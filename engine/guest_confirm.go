@@ -67,8 +67,7 @@ func (e *Engine) requestConfirmations(now int64) {
 		k.asked = k.asked || ask
 		l.mu.Unlock()
 		if ask {
-			p := packet.Unsubscribe{PacketID: c.link.nextID(), Filters: names}
-			c.sendRequest(b, routeRequest{id: p.PacketID, at: b.now, confirms: q}, p.Append(nil, packet.V5))
+			c.sendRouteRequest(b, names, false, groupState{}, routeRequest{confirms: q})
 		}
 	}
 }

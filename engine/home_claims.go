@@ -56,10 +56,13 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 			_ = sleep(ctx, reclaimPause) // the claim fails if ctx has ended
 		}
 		claim, code := e.claimAwaitingAdoption(ctx, c, &a)
-		if code == packet.Success {
-			c.announce(ctx, hs, claim, persistent && !a.resumesHere)
-		}
+		announced := code != packet.Success || c.announce(ctx, hs, claim, persistent && !a.resumesHere)
 		return func(b *Batch) Next {
+			if !announced {
+				hs.claim, hs.why = claim, "another node does not acknowledge the client's will or session"
+				c.settle(b, hs, false)
+				return c.refuse(b, packet.ServerUnavailable)
+			}
 			if code == packet.NotAuthorized {
 				return c.refuseOtherUser(b, hs)
 			}
@@ -72,15 +75,15 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	})
 }
 
-// announceTimeout limits how long a CONNACK waits for Homes.Announce.
-const announceTimeout = time.Second
+// announceTimeout is how long a client waits for Homes.Announce before it is refused. A failed node is marked down sooner.
+const announceTimeout = 5 * time.Second
 
 // announce makes sure that another node knows what it needs if this node dies right after the CONNACK: the client's
-// will, and that its persistent session is here, if the session is new on this node.
-func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession bool) {
+// will, and that its persistent session is here, if the session is new on this node. It returns false if that has failed.
+func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession bool) bool {
 	h := c.l.e.registry()
 	if h == nil || f == (Fence{}) {
-		return
+		return true
 	}
 	c.mu.Lock()
 	w := c.will
@@ -96,12 +99,13 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 	} else {
 		hs.announced = newSession
 		if !newSession {
-			return
+			return true
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	h.Announce(ctx, hs.req.ClientID, f, p)
+	return ctx.Err() == nil
 }
 
 // claim claims a client ID in the registry and fetches the client's session if another node has it. The caller must

@@ -20,6 +20,9 @@ const lateWindow = 5 * time.Second
 
 // losses reports lost sessions and their messages.
 type losses struct {
+	abandoned    atomic.Bool // the order of some messages has been given up since the last tick
+	orderClearAt int64       // when the alarm about that is cleared; used by Advance only
+
 	sessions, messages atomic.Int64 // not yet logged
 	lateAt             atomic.Int64 // when a session was last superseded, or got a late message
 	sessionLog         loglimit.Limiter
@@ -136,6 +139,15 @@ func (e *Engine) tickLosses(now int64) {
 			e.dropSubs(s)
 		}
 		b.release()
+	}
+	if l.abandoned.Swap(false) {
+		e.count(OrderAbandoned)
+		l.orderClearAt = now + int64(alarm.OrderAbandoned.Lifetime)
+		e.alarms.Raise(alarm.OrderAbandoned.New("Earlier messages were held up for too long, so later ones may have overtaken them. No message was lost. " +
+			"The log names the node or the bridge."))
+	} else if l.orderClearAt != 0 && now >= l.orderClearAt {
+		l.orderClearAt = 0
+		e.alarms.Clear(alarm.OrderAbandoned.ID())
 	}
 	sessions, messages := l.sessions.Swap(0), l.messages.Load()
 	if messages > 0 {

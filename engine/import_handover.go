@@ -155,6 +155,9 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	for end := time.Now().Add(handoverMoveWait); s.moving.Load() != nil && ctx.Err() == nil && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
 	}
+	if mv := s.moving.Load(); mv != nil && s.status().holdsBack {
+		s.e.losses.abandoned.Store(true)
+	}
 	s.subMu.Lock()
 	for _, u := range s.subs.all() {
 		own := u.Subscription

@@ -73,6 +73,8 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 	switch _, code := e.addSub(b, s, x); {
 	case code == packet.QuotaExceeded:
 		return fmt.Errorf("subscribe %q: %w", id, ErrQuota)
+	case code == packet.ServerBusy:
+		return fmt.Errorf("subscribe %q: %s: %w", id, subackRefusal, code)
 	case code.Failed(): // the session has ended in the meantime
 		return fmt.Errorf("subscribe %q: %w", id, ErrNotFound)
 	}

@@ -93,6 +93,12 @@ const (
 	SessionsDiscarded // sessions that a new connection with the same client ID replaced
 	DelayedAccepted   // messages that were scheduled for later publication
 	ReplaysRejected   // replay subscriptions that were rejected at MaxStreamReaders
+
+	MessagesUnconfirmed      // QoS 1 and 2 messages that were accepted while the subscriptions of other nodes may have been missing
+	SubscriptionsUnconfirmed // SUBACKs that did not wait for unreachable nodes, because this node had no quorum
+	SubscriptionsRefused     // subscriptions that were refused because a node that is marked up did not acknowledge them
+	RetainedIncomplete       // catch-ups that ended without all retained messages of another node
+	OrderAbandoned           // times that the order of messages was given up, because earlier ones were held up for too long
 	NumMetrics
 )
 
@@ -123,6 +129,7 @@ var metricNames = [NumMetrics]string{
 	"sessions/home_waits", "sessions/lost", "messages/lost", "limits/memory_rejected", "limits/delayed_rejected",
 	"messages/no_subscribers", "access/checks", "sessions/created", "sessions/discarded", "messages/delayed",
 	"limits/replays_rejected",
+	"messages/unconfirmed", "subscriptions/unconfirmed", "subscriptions/refused", "retained/incomplete", "messages/order_abandoned",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

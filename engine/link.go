@@ -31,11 +31,12 @@ const (
 
 // links holds the engine's state for all links.
 type links struct {
+	e           *Engine
 	zone        *zoneRef
 	listener    *Listener
 	on          atomic.Bool  // route changes are recorded; set once the first link session exists
 	limit       atomic.Int64 // maximum bytes queued for one peer
-	subackWait  atomic.Int64 // how long a SUBACK waits for a peer, in nanoseconds
+	subackWait  atomic.Int64 // see SetSubackWait; in nanoseconds
 	outageLimit atomic.Int64 // see Session.linkLimit; 0 means none
 	congestedAt atomic.Int64 // bytes queued for a connected peer from which fast publishers are slowed down
 	full        atomic.Int32 // number of link sessions that have reached limit
@@ -48,8 +49,12 @@ type links struct {
 	epoch      atomic.Uint64 // the current backlog epoch; see link_backlog.go
 	restoredAt int64         // when the restore ended
 
+	source atomic.Pointer[clusterSource] // nil unless FollowCluster has been called
+	cutOff atomic.Bool                   // see ClusterView.CutOff
+
 	refusals refusals
-	lease    routeLease
+	catchUp  catchUp
+	subacks  subacks
 
 	overtakingLog, lateLog loglimit.Limiter
 
@@ -76,12 +81,14 @@ type linkSession struct {
 
 // linkConn is the additional state of a link's connection.
 type linkConn struct {
-	peer     string
-	name     string
-	retains  bool // the peer replicates retained messages with this node
-	retained linkRetained
-	catchUp  linkCatchUp
-	feeding  atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
+	peer      string
+	name      string
+	retains   bool // the peer replicates retained messages with this node
+	catchesUp bool // see LinkOptions.CatchesUp
+	retained  linkRetained
+	transfer  routeTransfer
+	catchUp   linkCatchUp
+	feeding   atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	// Guarded by links.sending.
 	begun bool
@@ -89,22 +96,26 @@ type linkConn struct {
 	told  announced
 
 	// Guarded by links.mu.
-	resync    bool           // the peer's copy of the routes differs, so all of them must be sent
-	requests  []routeRequest // unacknowledged requests, oldest first
-	known     uint64         // route version that the peer has acknowledged
-	up        bool           // the peer has had all routes at some point on this connection
-	halfOpen  bool           // this connection has created the link session, and the peer may not have its own yet
-	late      bool           // an acknowledgment is overdue, so SUBACKs do not wait for the peer
-	room      int64          // what the peer has announced; see refusals.roomOfPeers
-	confirmed confirmed      // used by a guest only
+	relays    map[string]relay // by the ID of a node that is down
+	requests  []routeRequest   // unacknowledged requests, oldest first
+	known     uint64           // route version that the peer has acknowledged
+	up        bool             // the peer has all routes, except for the changes after known
+	halfOpen  bool             // this connection has created the link session, and the peer may not have its own yet
+	late      bool             // an acknowledgment is overdue, so moves do not wait for the peer
+	room      int64            // what the peer has announced; see refusals.roomOfPeers
+	confirmed confirmed        // used by a guest only
 
-	received map[string]struct{} // routes received since RoutesBegin; used by Feed only
+	// Used by Feed only.
+	received map[string]struct{} // routes received since RoutesBegin
+	leafSums [][]byte            // see sendLeafSums
 }
 
 // routeRequest is a SUBSCRIBE or UNSUBSCRIBE that the peer has not acknowledged yet.
 type routeRequest struct {
 	id       uint16
 	probe    bool   // the request compares checksums
+	chunk    bool   // the request ends a chunk of a routeTransfer
+	paces    bool   // the answer allows the next packet of leaf checksums
 	complete bool   // after a successful answer, the peer has all routes
 	version  uint64 // route version that the answer acknowledges; 0 if more requests follow
 	at       int64
@@ -124,6 +135,9 @@ type LinkOptions struct {
 	Resume bool
 	// Retained enables the replication of retained messages. Both nodes must use the same value.
 	Retained bool
+	// CatchesUp says that the other node relays the routes of nodes that are down, and compares retained messages on every new link.
+	// Releases before 0.5.0 do not.
+	CatchesUp bool
 }
 
 // LinkInfo describes the link to a node.
@@ -131,7 +145,7 @@ type LinkInfo struct {
 	Peer       string
 	Connected  bool
 	Up         bool // the peer is connected and has this node's routes
-	Late       bool // the peer is late in acknowledging routes, so SUBACKs do not wait for it
+	Late       bool // the peer is late in acknowledging routes, so moves do not wait for it
 	Routes     int  // number of the peer's routes
 	Queue      int  // QoS 1 and 2 messages that are queued for the peer or in flight
 	QueueBytes int  // size of the queued messages
@@ -147,7 +161,10 @@ func (e *Engine) beginLinks() error {
 	l.epoch.Store(restoredEpoch)
 	l.subackWait.Store(int64(DefaultSubackWait))
 	l.knownByAll.Store(math.MaxUint64)
-	l.lease.until.Store(math.MaxInt64)
+	l.subacks.confirmed.Store(math.MaxUint64)
+	l.subacks.awaited, l.subacks.departed = map[string]*awaitedPeer{}, map[string]bool{}
+	l.e, l.catchUp.e, l.catchUp.seen = e, e, 1
+	l.catchUp.until.Store(math.MaxInt64)
 	z := Zone{
 		IdleTimeout: 5 * time.Second, KeepAliveBackoff: 0.75, WildcardSubscription: true, SharedSubscription: true,
 		RetainAvailable: true, MaxQoS: 2,
@@ -177,7 +194,8 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 		return nil, err
 	}
 	e.streams.noteLinkOpened(o)
-	c.link = &linkConn{peer: o.Peer, name: o.Name, retains: o.Retained}
+	c.link = &linkConn{peer: o.Peer, name: o.Name, retains: o.Retained, catchesUp: o.CatchesUp}
+	c.link.retained.catchUp.activeAt = e.time()
 	return c, nil
 }
 
@@ -243,8 +261,8 @@ func (e *Engine) SetLinkQueue(bytes int64) {
 	e.links.limit.Store(bytes)
 }
 
-// SetSubackWait sets how long a SUBACK waits for a node that has not acknowledged the new route, with a resolution of
-// 100 ms.
+// SetSubackWait sets after how long a node that has not acknowledged a route is late, with a resolution of 100 ms. Session moves do
+// not wait for a late node. SUBACKs wait for it only while it is marked up; see [Engine.FollowCluster].
 func (e *Engine) SetSubackWait(d time.Duration) { e.links.subackWait.Store(int64(d)) }
 
 // Links describes all links, sorted by node ID.
@@ -270,10 +288,19 @@ func (l *links) add(c *Conn, created bool) {
 	l.mu.Lock()
 	c.link.halfOpen = created
 	l.conns = append(slices.Clone(l.conns), c)
+	delete(l.subacks.departed, c.link.peer)
+	l.updateKnown()
 	l.mu.Unlock()
 	if c.link.retains {
 		l.retaining.Add(1)
 	}
+}
+
+// isUp reports whether the peer of c has this node's routes.
+func (l *links) isUp(c *Conn) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return c.link.up
 }
 
 // hasHalfOpen reports whether a peer has not answered yet on a new link.
@@ -305,7 +332,7 @@ func (e *Engine) dropLinkConn(c *Conn) {
 	e.resetCutRequests(c.link.peer)
 }
 
-// updateKnown recomputes knownByAll. l.mu is held.
+// updateKnown recomputes which route versions moves and SUBACKs may rely on. l.mu is held.
 func (l *links) updateKnown() {
 	least := uint64(math.MaxUint64)
 	for _, c := range l.conns {
@@ -314,12 +341,14 @@ func (l *links) updateKnown() {
 		}
 	}
 	l.knownByAll.Store(least)
+	l.updateConfirmed(least)
 }
 
 // tickLinks does the periodic work of links: it marks late peers, advances moves, sends pings and compares routes.
 // e.stepping is held.
 func (e *Engine) tickLinks(now int64) {
 	l := &e.links
+	l.tickWaits(now)
 	if !l.on.Load() {
 		return
 	}
@@ -332,7 +361,7 @@ func (e *Engine) tickLinks(now int64) {
 			k.late = true
 			late++
 			if suppressed, ok := l.lateLog.Allow(time.Minute); ok {
-				e.log.Warn("node is slow to acknowledge routes: SUBACKs no longer wait for it", "peer_node", k.name, "id", k.peer, loglimit.Key, suppressed)
+				e.log.Warn("node is slow to acknowledge subscriptions", "peer_node", k.name, "id", k.peer, loglimit.Key, suppressed)
 			}
 		}
 	}
@@ -343,7 +372,11 @@ func (e *Engine) tickLinks(now int64) {
 	if late > 0 {
 		e.Progress()
 	}
-	e.tickRouteLease(conns)
+	for _, c := range conns {
+		if c.link.retains && c.initiatesSync() && c.link.retained.owesSecondComparison() {
+			c.Do(c.compareRetained)
+		}
+	}
 	e.tickMoves(now)
 	if len(conns) == 0 || now-l.pingedAt < linkPingInterval {
 		return
@@ -356,7 +389,7 @@ func (e *Engine) tickLinks(now int64) {
 	if probe {
 		l.probedAt = now
 	}
-	e.pingLinks(conns...)
+	l.ping(conns...)
 	if probe {
 		b := e.borrowBatch()
 		defer b.release()

@@ -114,12 +114,16 @@ func waitingSince(v sessionView) int64 {
 // have all reached the links.
 func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool) {
 	e := s.e
+	awaited := e.links.isAwaited(strings.TrimPrefix(s.clientID, LinkPrefix))
 	s.view(func(v sessionView) {
 		switch k := s.link; {
 		case k.backlog.advance(v, epoch, entered) >= epoch:
 			past = true
 		case s.conn.Load() != nil:
-		case !e.replicated.Load() || !k.outage.holdsMessagesOf(v, clientID):
+		case !k.outage.holdsMessagesOf(v, clientID):
+			past = true
+		case awaited: // only its link is down
+		case !e.replicated.Load():
 			past = true
 		case !e.isWithinGrace(k.outage.closedAt):
 			e.logOvertaking("id", strings.TrimPrefix(s.clientID, LinkPrefix))
@@ -136,6 +140,7 @@ func (e *Engine) isWithinGrace(since int64) bool {
 
 // logOvertaking reports that a wait has exceeded backlogGrace. The attribute names the queue.
 func (e *Engine) logOvertaking(key, name string) {
+	e.losses.abandoned.Store(true)
 	if suppressed, ok := mayLog(&e.links.overtakingLog, e.time()); ok {
 		e.log.Warn("stopped waiting for queued messages after 30 seconds: newer messages can overtake them",
 			key, name, loglimit.Key, suppressed)

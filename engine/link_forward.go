@@ -305,7 +305,12 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	next := c.parse(b, p)
 	sent, bytes, published = b.counts[PacketsSent]-sent, b.counts[BytesSent]-bytes, b.counts[PacketsPublishSent]-published
 	if len(p) > 0 { // a partial packet counts as activity, and parsing may have taken long
-		c.lastSeen.Store(b.e.time())
+		now := b.e.time()
+		c.lastSeen.Store(now)
+		if c.link != nil {
+			got := func(m Metric) bool { return b.counts[m] != before[m] }
+			c.link.catchUp.noteInput(now, got(PacketsPingreq), got(PacketsPubackReceived) || got(PacketsPubrecReceived))
+		}
 	}
 	before[BytesReceived] -= int64(len(p))
 	copy(b.counts[:], before[:])

@@ -116,7 +116,7 @@ func (e *Engine) announceRefusals() (unfinished bool) {
 	l.mu.Unlock()
 	for _, c := range conns {
 		if c.link.begun {
-			c.sendRouteBatches(b, now.changesSince(c.link.told), false, groupState{}, 0)
+			c.sendRouteBatches(b, now.changesSince(c.link.told), false, groupState{}, routeRequest{})
 			c.link.told = now
 		}
 	}

@@ -1,9 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -60,42 +64,56 @@ func (e *Engine) noteRoutes() {
 		return
 	}
 	l.mu.Lock()
-	for name := range e.router.routes {
-		l.routes.Change(name, true)
+	for _, names := range e.router.routesAfter("") {
+		for _, name := range names {
+			l.routes.Change(name, true)
+		}
 	}
 	l.mu.Unlock()
 	l.on.Store(true)
 }
 
-// routes iterates over the routes of this node. r.mu is held.
-func (r *router) routes(yield func(string) bool) {
-	r.rowsMu.RLock()
-	defer r.rowsMu.RUnlock()
-	for filter := range r.rows.Ascend(anyWeight, "") {
-		if !crosses(filter) {
-			continue
-		}
-		node := r.trie.Get(filter)
-		if node == nil {
-			continue
-		}
-		node.mu.Lock()
+// routesAfter iterates over the filters that follow the given one, with the routes that this node has for each. r.mu is held.
+func (r *router) routesAfter(after string) func(yield func(filter string, names []string) bool) {
+	return func(yield func(string, []string) bool) {
+		r.rowsMu.RLock()
+		defer r.rowsMu.RUnlock()
 		var names []string
-		if node.plain > 0 {
-			names = append(names, filter)
-		}
-		for _, g := range node.groups.all() {
-			if g.here > 0 {
-				names = append(names, Subscription{Filter: filter, Share: g.name}.Name())
+		for filter := range r.rows.Ascend(anyWeight, after+"\x00") {
+			node := r.trie.Get(filter)
+			if node == nil || !crosses(filter) {
+				continue
 			}
-		}
-		node.mu.Unlock()
-		for _, name := range names {
-			if !yield(name) {
+			node.mu.Lock()
+			if names = names[:0]; node.plain > 0 {
+				names = append(names, filter)
+			}
+			for _, g := range node.groups.all() {
+				if g.here > 0 {
+					names = append(names, g.subscription())
+				}
+			}
+			node.mu.Unlock()
+			if !yield(filter, names) {
 				return
 			}
 		}
 	}
+}
+
+// hasRoute reports whether this node has the named route. r.mu is held.
+func (r *router) hasRoute(name string) bool {
+	group, filter, _, _ := topic.ParseShare(name)
+	node := r.trie.Get(filter)
+	if node == nil {
+		return false
+	}
+	node.mu.Lock()
+	defer node.mu.Unlock()
+	if group == "" {
+		return node.plain > 0
+	}
+	return slices.ContainsFunc(node.groups.all(), func(g *shareGroup) bool { return g.name == group && g.here > 0 })
 }
 
 // routeVersion returns the version that a peer must acknowledge to have all current routes, or 0 if there are no links.
@@ -109,8 +127,63 @@ func (e *Engine) routeVersion() uint64 {
 	return l.version
 }
 
+// A routeTransfer sends all routes to a peer whose copy differs. It sends one chunk at a time, so that a new subscription waits for
+// at most one chunk. Each chunk is read from the router together with the changes that precede it, so it never undoes one of them.
+type routeTransfer struct {
+	sent atomic.Int64 // routes
+
+	// Guarded by links.mu.
+	active bool // from the mismatch until the end has been acknowledged
+	due    bool // the next chunk may be sent
+	bytes  int  // the size of the next chunk, which adapts to the speed of the link
+
+	after string // the last filter that was sent, or "" before the first chunk; guarded by links.sending
+}
+
+const (
+	minRouteChunk, maxRouteChunk = 2 << 10, 256 << 10
+	routeChunkTime               = int64(500 * time.Millisecond) // a chunk that is acknowledged sooner doubles the next one
+)
+
+// routeChunk is the next part of a routeTransfer.
+type routeChunk struct {
+	names       []string
+	first, last bool
+}
+
+// next returns the next chunk, of about the given size. router.mu and links.sending are held.
+func (t *routeTransfer) next(r *router, size int) routeChunk {
+	chunk := routeChunk{first: t.after == "", last: true}
+	for filter, names := range r.routesAfter(t.after) {
+		if size <= 0 {
+			chunk.last = false
+			break
+		}
+		t.after, chunk.names = filter, append(chunk.names, names...)
+		for _, name := range names {
+			size -= len(name)
+		}
+	}
+	if chunk.first {
+		t.sent.Store(0)
+	}
+	if t.sent.Add(int64(len(chunk.names))); chunk.last {
+		t.after = ""
+	}
+	return chunk
+}
+
+// noteAcknowledged allows the next chunk after one that took the given time. links.mu is held.
+func (t *routeTransfer) noteAcknowledged(took int64) {
+	if t.due = true; took < routeChunkTime {
+		t.bytes = min(2*t.bytes, maxRouteChunk)
+	} else if took > 2*routeChunkTime {
+		t.bytes = max(t.bytes/2, minRouteChunk)
+	}
+}
+
 // sendRoutes sends the pending route changes to all peers. A newly connected peer is asked to compare checksums
-// instead, and a peer whose copy differs gets all routes.
+// instead, and a peer whose copy differs gets the next chunk of all routes.
 func (e *Engine) sendRoutes(b *Batch) {
 	l := &e.links
 	l.sending.Lock()
@@ -118,35 +191,42 @@ func (e *Engine) sendRoutes(b *Batch) {
 	if !l.pending.Swap(false) {
 		return
 	}
+	var due map[*Conn]int
 	l.mu.Lock()
-	complete := slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.resync })
-	fresh := slices.ContainsFunc(l.conns, func(c *Conn) bool { return !c.link.begun })
-	l.mu.Unlock()
-	var all []string
-	var weights []routeChange
-	if complete || fresh {
-		e.router.mu.Lock() // the full list and the pending changes must be one snapshot
-		weights = e.router.weights()
-	}
-	if complete {
-		for name := range e.router.routes {
-			all = append(all, name)
-		}
-	}
-	l.mu.Lock()
-	changed, version, sum, conns := l.changed, l.version, l.routes, l.conns
-	l.changed = nil
-	var again []*Conn
-	if complete {
-		for _, c := range conns {
-			if c.link.resync {
-				c.link.resync = false
-				again = append(again, c)
+	conns := l.conns // a later connection sets pending again when it is ready
+	fresh := slices.ContainsFunc(conns, func(c *Conn) bool { return !c.link.begun })
+	for _, c := range conns {
+		if t := &c.link.transfer; t.due {
+			if due == nil {
+				due = map[*Conn]int{}
 			}
+			due[c], t.due = t.bytes, false
 		}
 	}
 	l.mu.Unlock()
-	if complete || fresh {
+	var weights []routeChange
+	var chunks map[*Conn]routeChunk
+	if fresh || due != nil {
+		e.router.mu.Lock() // what is read from the router and the pending changes must be one snapshot
+		chunks = map[*Conn]routeChunk{}
+		needsWeights := fresh
+		for c, size := range due {
+			chunks[c] = c.link.transfer.next(&e.router, size)
+			needsWeights = needsWeights || chunks[c].last
+		}
+		if needsWeights {
+			weights = e.router.weights()
+		}
+	}
+	var awaited []string
+	l.mu.Lock()
+	changed, version, sum := l.changed, l.version, l.routes
+	if l.changed = nil; fresh {
+		awaited = l.awaitedRoutes()
+	}
+	l.mu.Unlock()
+	if chunks != nil {
+		awaited = slices.DeleteFunc(awaited, func(name string) bool { return !e.router.hasRoute(name) })
 		e.router.mu.Unlock()
 	}
 	for _, c := range conns {
@@ -158,17 +238,33 @@ func (e *Engine) sendRoutes(b *Batch) {
 		case !c.link.begun:
 			c.link.begun = true
 			c.sendRouteChanges(b, weights, 0)
-			c.sendRouteRequest(b, nil, []string{linkproto.RoutesEqual(sum)}, version, true)
+			c.sendRouteBatches(b, awaited, true, groupState{}, routeRequest{version: version})
+			c.sendProbe(b, sum, version)
 			c.compareRetained(b)
-		case slices.Contains(again, c):
-			c.sendRouteRequest(b, nil, []string{linkproto.RoutesBegin}, 0, false)
-			c.sendRouteBatches(b, all, true, groupState{}, 0)
-			c.sendRouteChanges(b, weights, 0)
-			c.sendRouteRequest(b, nil, []string{linkproto.RoutesEnd}, version, true)
-		case len(changed) > 0:
+		default:
 			c.sendRouteChanges(b, changed, version)
+			if chunk, ok := chunks[c]; ok {
+				c.sendChunk(b, chunk, weights, version)
+			}
 		}
 	}
+}
+
+// sendChunk sends the next part of all routes. links.sending is held.
+func (c *Conn) sendChunk(b *Batch, chunk routeChunk, weights []routeChange, version uint64) {
+	if chunk.first {
+		c.sendRouteRequest(b, []string{linkproto.RoutesBegin}, false, groupState{}, routeRequest{})
+	}
+	c.sendRouteBatches(b, chunk.names, true, groupState{}, routeRequest{version: version, chunk: !chunk.last})
+	if chunk.last {
+		c.sendRouteChanges(b, weights, 0)
+		c.sendRouteRequest(b, []string{linkproto.RoutesEnd}, false, groupState{}, routeRequest{version: version, complete: true})
+	}
+}
+
+// sendProbe asks the peer whether its copy of the routes has the checksum sum. links.sending is held.
+func (c *Conn) sendProbe(b *Batch, sum digest.Set, version uint64) {
+	c.sendRouteRequest(b, []string{linkproto.RoutesEqual(sum)}, false, groupState{}, routeRequest{version: version, probe: true, complete: true})
 }
 
 // probeRoutes asks each peer to compare the checksum of this node's routes, unless changes are pending.
@@ -177,14 +273,15 @@ func (e *Engine) probeRoutes(b *Batch) {
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	l.mu.Lock()
-	quiet, sum, version, conns := len(l.changed) == 0, l.routes, l.version, l.conns
+	quiet, sum, version := len(l.changed) == 0, l.routes, l.version
+	conns := slices.DeleteFunc(slices.Clone(l.conns), func(c *Conn) bool { return c.link.transfer.active })
 	l.mu.Unlock()
 	if !quiet {
 		return
 	}
 	for _, c := range conns {
 		if c.link.begun {
-			c.sendRouteRequest(b, nil, []string{linkproto.RoutesEqual(sum)}, version, true)
+			c.sendProbe(b, sum, version)
 		}
 	}
 }
@@ -206,60 +303,54 @@ func (c *Conn) sendRouteChanges(b *Batch, changed []routeChange, version uint64)
 		for _, x := range changed[from:to] {
 			names = append(names, x.name)
 		}
-		last := uint64(0)
+		var last routeRequest
 		if to == len(changed) {
-			last = version
+			last.version = version
 		}
 		c.sendRouteBatches(b, names, changed[from].exists, changed[from].groupState, last)
 		from = to
 	}
 }
 
-// sendRouteBatches adds the named routes with the given state, or removes them, in as many requests as needed.
-// links.sending is held.
-func (c *Conn) sendRouteBatches(b *Batch, names []string, exists bool, state groupState, version uint64) {
+// sendRouteBatches adds the named routes with the given state, or removes them, in as many requests as needed. last says what the
+// answer to the last of them means. links.sending is held.
+func (c *Conn) sendRouteBatches(b *Batch, names []string, exists bool, state groupState, last routeRequest) {
 	for len(names) > 0 {
 		n, size := 0, 0
 		for n < len(names) && n < maxRoutesPerRequest && (n == 0 || size+len(names[n]) < maxRouteRequestBytes) {
 			size += len(names[n])
 			n++
 		}
-		last := uint64(0)
+		var r routeRequest
 		if n == len(names) {
-			last = version
+			r = last
 		}
-		if exists {
-			c.sendWeightedRequest(b, names[:n], nil, state, last, false)
-		} else {
-			c.sendRouteRequest(b, nil, names[:n], last, false)
-		}
+		c.sendRouteRequest(b, names[:n], exists, state, r)
 		names = names[n:]
 	}
 }
 
-// sendRouteRequest sends one SUBSCRIBE or UNSUBSCRIBE. If complete is true, a successful answer means that the peer has
-// all routes of that version. links.sending is held.
-func (c *Conn) sendRouteRequest(b *Batch, subscribe, unsubscribe []string, version uint64, complete bool) {
-	c.sendWeightedRequest(b, subscribe, unsubscribe, groupState{}, version, complete)
-}
-
-// sendWeightedRequest is like sendRouteRequest, with a group state for the added routes. links.sending is held.
-func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, state groupState, version uint64, complete bool) {
-	probe := complete && unsubscribe[0] != linkproto.RoutesEnd
-	id := c.link.nextID()
+// sendRouteRequest sends one SUBSCRIBE with the given state if exists is set, and otherwise one UNSUBSCRIBE. r says what the answer
+// means. links.sending is held.
+func (c *Conn) sendRouteRequest(b *Batch, names []string, exists bool, state groupState, r routeRequest) {
+	r.id, r.at = c.link.nextID(), b.now
 	var p []byte
-	if subscribe != nil {
-		s := packet.Subscribe{PacketID: id}
+	if exists {
+		s := packet.Subscribe{PacketID: r.id}
 		state.encode(&s)
-		for _, name := range subscribe {
+		for _, name := range names {
 			s.Filters = append(s.Filters, packet.Subscription{Filter: name, QoS: 2, RetainAsPublished: true, RetainHandling: packet.RetainSendNever})
 		}
 		p = s.Append(nil, packet.V5)
 	} else {
-		u := packet.Unsubscribe{PacketID: id, Filters: unsubscribe}
+		u := packet.Unsubscribe{PacketID: r.id, Filters: names}
 		p = u.Append(nil, packet.V5)
 	}
-	c.sendRequest(b, routeRequest{id: id, probe: probe, complete: complete, version: version, at: b.now}, p)
+	l := &b.e.links
+	l.mu.Lock()
+	c.link.requests = append(c.link.requests, r)
+	l.mu.Unlock()
+	c.send(b, p)
 }
 
 // nextID returns the packet identifier for a new request. links.sending is held.
@@ -268,15 +359,6 @@ func (k *linkConn) nextID() uint16 {
 		k.id = 1
 	}
 	return k.id
-}
-
-// sendRequest sends the packet p of the request r. links.sending is held.
-func (c *Conn) sendRequest(b *Batch, r routeRequest, p []byte) {
-	l := &b.e.links
-	l.mu.Lock()
-	c.link.requests = append(c.link.requests, r)
-	l.mu.Unlock()
-	c.send(b, p)
 }
 
 // handleRouteAck handles a SUBACK or UNSUBACK from the peer.
@@ -298,14 +380,20 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	if a.confirms != nil {
 		k.confirmed.note(a.confirms, codes)
 	} else if a.probe && codes[0] != packet.Success {
-		k.resync = true
-		l.pending.Store(true)
 		if k.up {
 			b.e.log.Warn("node has an incorrect copy of this node's routes: sending all routes again", "id", k.peer)
 		}
+		if t := &k.transfer; !t.active { // otherwise the probe is older than the transfer
+			k.up, t.active, t.due, t.bytes = false, true, true, cmp.Or(t.bytes, minRouteChunk)
+			l.pending.Store(true)
+		}
 	} else {
 		k.known = max(k.known, a.version)
-		if a.complete && !k.up {
+		if a.chunk {
+			k.transfer.noteAcknowledged(b.now - a.at)
+			l.pending.Store(true)
+		}
+		if k.transfer.active = k.transfer.active && (a.probe || !a.complete); a.complete && !k.transfer.active && !k.up {
 			k.up = true
 			b.e.moves.cutsPending.Store(true)
 		}
@@ -318,6 +406,9 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	l.mu.Unlock()
 	if cameUp {
 		b.probeStubs(c.session)
+	}
+	if a.paces {
+		c.sendLeafSums(b)
 	}
 	b.e.Progress()
 	return ReadOn
@@ -347,6 +438,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	switch {
 	case name == linkproto.RoutesBegin:
 		c.link.received = map[string]struct{}{}
+		c.link.catchUp.hasRoutes.Store(false)
 	case name == linkproto.RoutesEnd:
 		s.subMu.Lock()
 		all := s.subs.all()
@@ -362,6 +454,9 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 		s.subMu.Lock()
 		equal := name == linkproto.RoutesEqual(s.link.routes)
 		s.subMu.Unlock()
+		if count, ok := linkproto.ParseRoutesEqual(name); ok {
+			c.link.catchUp.expected.Store(count)
+		}
 		if !equal {
 			return packet.NoSubscriptionExisted, true
 		}
@@ -404,13 +499,18 @@ func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 	return c.fail(b, packet.ProtocolError)
 }
 
+// routeSubscription returns the subscription of a link session for the named route. ok is false if that is no valid route.
+func routeSubscription(name string, qos packet.QoS) (x Subscription, ok bool) {
+	group, filter, _, ok := topic.ParseShare(name)
+	return Subscription{Filter: filter, Share: group, QoS: qos, RetainAsPublished: true, RetainHandling: packet.RetainSendNever}, ok && crosses(filter)
+}
+
 // subscribeLink handles one filter of a SUBSCRIBE from the peer. state is zero unless it is a share group.
 func (c *Conn) subscribeLink(b *Batch, f packet.Subscription, state groupState) packet.ReasonCode {
-	group, filter, _, ok := topic.ParseShare(f.Filter)
-	if !ok || !crosses(filter) {
+	x, ok := routeSubscription(f.Filter, f.QoS)
+	if !ok {
 		return packet.TopicFilterInvalid
 	}
-	x := Subscription{Filter: filter, Share: group, QoS: f.QoS, RetainAsPublished: true, RetainHandling: packet.RetainSendNever}
 	if state.weight == 0 || !c.session.setMemberState(b, f.Filter, state) { // a change of state alone is not persisted
 		if _, code := b.e.addSub(b, c.session, x); code.Failed() {
 			return code
@@ -419,6 +519,7 @@ func (c *Conn) subscribeLink(b *Batch, f packet.Subscription, state groupState) 
 	}
 	if c.link.received != nil {
 		c.link.received[f.Filter] = struct{}{}
+		c.link.catchUp.arrived.Store(int64(len(c.link.received)))
 	}
 	return packet.ReasonCode(x.QoS)
 }

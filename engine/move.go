@@ -291,7 +291,7 @@ func (e *Engine) requestCutsFor(b *Batch, list []*arrival) {
 	ready := make([]bool, len(conns))
 	known := make([]uint64, len(conns))
 	for i, c := range conns {
-		ready[i], known[i] = c.link.up && !c.link.resync, c.link.known
+		ready[i], known[i] = c.link.up, c.link.known
 	}
 	l.mu.Unlock()
 	if !quiet { // route changes have to be sent first
@@ -321,7 +321,7 @@ func (e *Engine) requestCutsFor(b *Batch, list []*arrival) {
 				names = append(names, linkproto.CutRequest(from, list))
 			}
 		}
-		c.sendRouteBatches(b, names, false, groupState{}, 0)
+		c.sendRouteBatches(b, names, false, groupState{}, routeRequest{})
 	}
 }
 
@@ -413,6 +413,7 @@ func (e *Engine) tickMoves(now int64) {
 		})
 	}
 	if abandoned > 0 {
+		e.losses.abandoned.Store(true)
 		e.log.Warn("stopped waiting for the previous home node of moved sessions: its remaining messages will arrive out of order", "sessions", abandoned)
 	}
 	if stalled > 0 {

@@ -27,6 +27,7 @@ type strand struct {
 	mu   sync.Mutex
 	out  []byte
 	gone bool
+	skip string // if set, take leaves out the packets that contain it
 }
 
 func (s *strand) Write(bufs [][]byte) (n int, err error) {
@@ -49,6 +50,14 @@ func (s *strand) Close() {
 func (s *strand) take(n int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for at := 0; s.skip != "" && at < len(s.out); {
+		h, size, _ := packet.ParseHeader(packet.V5, s.out[at:])
+		if end := at + size + h.Remaining; bytes.Contains(s.out[at:end], []byte(s.skip)) {
+			s.out = slices.Delete(s.out, at, end)
+		} else {
+			at = end
+		}
+	}
 	n = min(n, len(s.out))
 	some := slices.Clone(s.out[:n])
 	s.out = s.out[n:]
@@ -66,6 +75,7 @@ type fabric struct {
 	epochs    int
 	guests    []*roamer
 	share     string       // prefix of the subscriptions of a moveScene's client
+	catchUp   bool         // the links have all features, also without replication
 	batches   bool         // the registry is a BatchHomes
 	noBatches atomic.Bool  // but the other node does not support them
 	calls     atomic.Int64 // of BeginMove and BeginMoves
@@ -249,7 +259,7 @@ func (m *fabric) connectAs(i, j int, mayResume bool) {
 func (m *fabric) openEnd(i, j int, epoch string, resume bool) {
 	m.t.Helper()
 	w := m.nodes[i]
-	o := engine.LinkOptions{Peer: fmt.Sprint("n", j), Epoch: epoch, Resume: resume, Retained: w.replicated}
+	o := engine.LinkOptions{Peer: fmt.Sprint("n", j), Epoch: epoch, Resume: resume, Retained: w.replicated || m.catchUp, CatchesUp: m.catchUp}
 	s := &strand{w: w}
 	var err error
 	if s.c, err = w.e.OpenLink(o, engine.ConnInfo{}, s); err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -54,13 +55,14 @@ func (c *Conn) compareRetained(b *Batch) {
 		return
 	}
 	c.logRepairs(b)
-	if o == nil || !c.initiatesSync() || b.e.durable.store.Err() != nil {
+	if !c.initiatesSync() || (o == nil || b.e.durable.store.Err() != nil) && !c.startsCatchUp() {
 		return
 	}
 	k := &c.link.retained
 	k.mu.Lock()
-	busy := k.waiting || k.listed+len(k.leaves)+len(k.parts) > 0
+	busy := k.waiting || k.listed+k.working+len(k.leaves)+len(k.parts) > 0
 	if !busy {
+		k.catchUp.begin(b.now)
 		k.waiting, k.differ, k.seen = true, 0, [hashtree.Buckets]bool{}
 	}
 	k.mu.Unlock()
@@ -117,6 +119,12 @@ func (c *Conn) sendSync(b *Batch, kind byte, body []byte) {
 
 // handleSync handles a sync packet from another node.
 func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
+	switch kind {
+	case string(syncAskRoutes):
+		return c.handleAskRoutes(b, body)
+	case string(syncRoutes):
+		return c.handleRelayedRoutes(b, body)
+	}
 	if !c.link.retains || len(kind) != 1 {
 		return c.fail(b, packet.ProtocolError)
 	}
@@ -153,20 +161,24 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 	}
 	r, k := &b.e.retainer, &c.link.retained
 	l := r.table.Tree()
-	if l == nil || r.options.Load() == nil || b.e.durable.store.Err() != nil {
+	first := c.startsCatchUp() // the peer may be waiting for this node's messages
+	k.mu.Lock()
+	k.catchUp.begin(b.now)
+	k.mu.Unlock()
+	if l == nil || r.options.Load() == nil || b.e.durable.store.Err() != nil && !first {
 		c.sendSync(b, syncLeaves, nil)
 		return ReadOn
 	}
 	var equal [hashtree.Buckets]bool
 	var list []byte
+	var packets [][]byte
 	n := 0
 	for i, mine := range l.BucketSums() {
 		if equal[i] = binary.LittleEndian.Uint64(body[8*i:]) == mine; equal[i] {
 			continue
 		}
 		if n++; n > 1 && n%bucketsPerPacket == 1 { // a full packet implies that another one follows
-			c.sendSync(b, syncLeaves, list)
-			list = list[:0]
+			packets, list = append(packets, list), nil
 		}
 		list = append(list, byte(i))
 		list = binary.LittleEndian.AppendUint64(list, k.left(i, b.now))
@@ -175,12 +187,29 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 		}
 	}
 	if n > 0 && n%bucketsPerPacket == 0 {
-		c.sendSync(b, syncLeaves, list)
-		list = nil
+		packets, list = append(packets, list), nil
 	}
-	c.sendSync(b, syncLeaves, list)
+	c.link.leafSums = append(packets, list)
+	c.sendLeafSums(b)
 	k.acceptLeaves(func(leaf uint16) bool { return equal[leaf/hashtree.BucketLeaves] })
 	return ReadOn
+}
+
+// sendLeafSums sends the next packet of leaf checksums, and a request whose answer calls it again. On a slow link, all packets at once
+// would hold up new routes and pings.
+func (c *Conn) sendLeafSums(b *Batch) {
+	k, l := c.link, &b.e.links
+	if len(k.leafSums) == 0 {
+		return
+	}
+	c.sendSync(b, syncLeaves, k.leafSums[0])
+	if k.leafSums = k.leafSums[1:]; len(k.leafSums) == 0 {
+		k.leafSums = nil
+		return
+	}
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	c.sendRouteRequest(b, []string{linkproto.Echo}, false, groupState{}, routeRequest{paces: true})
 }
 
 // handleLeaves finds the leaves that differ and schedules them for listing.
@@ -339,6 +368,11 @@ func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
 	if !ok {
 		return c.fail(b, packet.ProtocolError)
 	}
+	if len(theirs) == maxListEntries {
+		k.mu.Lock()
+		k.catchUp.partial = true
+		k.mu.Unlock()
+	}
 	p := binary.LittleEndian.AppendUint16(nil, uint16(leaf))
 	for some := range slices.Chunk(c.wanted(b, leaf, theirs, l.Entries(leaf, b.wall())), maxListEntries) {
 		p = p[:2]
@@ -355,7 +389,14 @@ func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
 func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes []uint64) {
 	r, k := &b.e.retainer, &c.link.retained
 	o, l := r.options.Load(), r.table.Tree()
-	if o == nil || b.e.durable.store.Err() != nil {
+	failing := b.e.durable.store.Err() != nil
+	defer func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.catchUp.unstored = k.catchUp.unstored || failing && len(theirs) > 0 && !k.catchUp.complete
+		k.catchUp.want(b.now, leaf, hashes)
+	}()
+	if o == nil || failing {
 		return nil
 	}
 	refused := false

@@ -32,6 +32,9 @@ type linkRetained struct {
 	differ  int      // buckets that differed in the last comparison
 	seen    [hashtree.Buckets]bool
 
+	working int // tasks that work has returned and that are not finished
+	catchUp retainedCatchUp
+
 	refused  map[uint16]leafBackoff // leaves that cannot converge because of this node's limits
 	alarmed  bool
 	repaired int // repairs since the last logRepairs
@@ -235,10 +238,15 @@ func (k *linkRetained) next() (name string, asked, ok bool) {
 	return name, asked, true
 }
 
-// work returns the next anti-entropy task: a sync packet to handle or send, or a leaf to list.
+// work returns the next anti-entropy task: a sync packet to handle or send, or a leaf to list. The caller calls finishWork afterward.
 func (k *linkRetained) work() (p syncPacket, leaf int, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	defer func() {
+		if ok {
+			k.working++
+		}
+	}()
 	switch {
 	case len(k.order) > fewPendingTopics:
 	case len(k.inbox) > 0:
@@ -260,6 +268,12 @@ func (k *linkRetained) work() (p syncPacket, leaf int, ok bool) {
 		return p, leaf, true
 	}
 	return p, 0, false
+}
+
+func (k *linkRetained) finishWork() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.working--
 }
 
 // owesRetained reports whether feedNode has work to do.
@@ -298,6 +312,7 @@ func (e *Engine) feedNode(b *Batch, s *Session) {
 		default:
 			c.list(b, leaf)
 		}
+		c.link.retained.finishWork()
 	}
 	if c.owesRetained() {
 		e.needPump(s)
@@ -333,19 +348,22 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 // handleState applies the retained message or tombstone that another node has sent.
 func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 	k := &c.link.retained
-	switch b.e.retainer.merge(b, m) {
-	case mergeTaken:
-		if asked {
-			b.counts[RetainedRepaired]++
-			k.mu.Lock()
-			k.repaired++
-			k.mu.Unlock()
-		}
-	case mergeRefused:
-		if asked {
-			c.refuseLeaf(b, uint16(hashtree.LeafOf(digest.Text(m.Topic))))
-		}
+	result := b.e.retainer.merge(b, m)
+	if !asked {
+		return ReadOn
 	}
+	hash := digest.Text(m.Topic)
+	if result == mergeRefused {
+		c.refuseLeaf(b, uint16(hashtree.LeafOf(hash)))
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if result == mergeTaken {
+		b.counts[RetainedRepaired]++
+		k.repaired++
+	}
+	k.catchUp.unstored = k.catchUp.unstored || result == mergeLater && !k.catchUp.complete
+	k.catchUp.receive(b.now, hash)
 	return ReadOn
 }
 

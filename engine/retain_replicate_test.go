@@ -341,10 +341,13 @@ func TestRetainedForNewNode(t *testing.T) {
 		want[topic] = strings.Repeat("x", i%50+1)
 		m.set(i%2, topic, want[topic])
 	}
+	differed := 0
+	m.seen = func(int, int, []byte) { differed = max(differed, m.nodes[0].e.Links()[0].Differ) }
 	m.heal()
+	m.seen = nil
 	m.want(want)
-	if l := m.nodes[0].e.Links()[0]; !l.Retained || l.Differ != 256 {
-		t.Errorf("link %+v, want 256 parts that differed", l)
+	if l := m.nodes[0].e.Links()[0]; !l.Retained || differed != 256 {
+		t.Errorf("link %+v: %d parts differed, want 256", l, differed)
 	}
 	m.pass(6)
 	if l := m.nodes[0].e.Links()[0]; l.Differ != 0 {

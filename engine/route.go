@@ -107,6 +107,8 @@ type filterNode struct {
 	plain  int32 // unshared client subscriptions that are announced to other nodes
 	far    int32 // subscriptions of other nodes, shared or not
 	hidden int32 // the part of local and global that belongs to outboxes and streams
+
+	required uint32 // see sub.required
 }
 
 // subs returns the unshared subscriptions. n.mu is held.
@@ -285,6 +287,7 @@ func (r *router) count(u *sub, local bool, d int32) {
 	if here := u.counter(); here != nil {
 		if *here += d; *here == max(d, 0) {
 			r.links.noteRoute(u.name, d > 0)
+			*u.required() = 0
 		}
 		if u.group != nil {
 			r.countMember(u, d)

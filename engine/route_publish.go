@@ -116,9 +116,13 @@ func (b *Batch) unmatched(m *Message, sys bool) {
 // but is not checked against access rules or counted as received. matched is the number of sessions that accepted it.
 // The caller may reuse m and its slices afterwards. Publish does not wait for the store; see [Engine.PublishStored].
 //
-// The error is [ErrBadTopic], an *[InvalidPayload] or a [packet.ReasonCode]: the code of a hook that rejected the message, QuotaExceeded
-// if the store, the queue for another node, the retainer or memory is full, or ServerUnavailable after [Engine.Halt].
+// The error is [ErrBadTopic], an *[InvalidPayload] or a [packet.ReasonCode]: the code of a hook that rejected the message,
+// QuotaExceeded if the store, the queue for another node, the retainer or memory is full, or ServerUnavailable after [Engine.Halt]
+// and for a QoS 1 or 2 message while the engine lacks the subscriptions of its cluster.
 func (e *Engine) Publish(m *Message) (matched int, err error) {
+	if r := &e.links.catchUp; m.QoS > 0 && !r.isComplete() && !r.hasRoutes() && crosses(m.Topic) {
+		return 0, packet.ServerUnavailable
+	}
 	b := e.borrowBatch()
 	defer b.release()
 	inside := *m
@@ -177,6 +181,9 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	}
 	if b.derives(en) && b.derive(&own, en, publisher, !unattended) != "" {
 		return 0, packet.QuotaExceeded
+	}
+	if l := &b.e.links; own.QoS > 0 && (l.cutOff.Load() || !l.catchUp.hasRoutes()) && crosses(own.Topic) {
+		b.counts[MessagesUnconfirmed]++
 	}
 	b.cause, b.direct = nil, false
 	matched, revocable := b.publish(&own, en, publisher)

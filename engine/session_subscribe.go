@@ -123,8 +123,12 @@ func (c *Conn) handleSubscribe(b *Batch, flags byte, body []byte) Next {
 		return c.fail(b, err)
 	}
 	c.traceFilters(b, &p)
+	if c.link == nil && !b.e.links.catchUp.isComplete() {
+		later := p // copy, so that p does not escape to the heap
+		return c.subscribeAfterCatchUp(&later)
+	}
 	if len(p.Filters) > manyFilters && c.link == nil {
-		many := p // copy, so that p does not escape to the heap
+		many := p // likewise
 		return c.offload(func(b *Batch) Next { return c.subscribeAll(b, &many) })
 	}
 	return c.subscribeAll(b, &p)
@@ -139,6 +143,7 @@ func (c *Conn) subscribeAll(b *Batch, p *packet.Subscribe) Next {
 type subscribing struct {
 	ack            packet.Suback
 	failed, denied bool
+	know           uint64            // the route version that the other nodes must have acknowledged
 	at             subscribeProgress // progress of the first filter that has no reason code yet
 }
 
@@ -151,7 +156,16 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		if c.link != nil {
 			code = c.subscribeLink(b, f, groupStateOf(p))
 		} else {
+			b.required = 0
 			code = c.subscribe(b, f, p.SubscriptionID, &x.at)
+			if x.know = max(x.know, b.required); code == packet.ServerBusy {
+				if c.version != packet.V5 { // a 3.x client would read its only failure code as a denial, and not retry
+					b.e.indexSubs(s)
+					return c.endUnconfirmed(b)
+				}
+				b.counts[SubscriptionsRefused]++
+				code, x.at.reason = packet.ImplementationSpecificError, subackRefusal
+			}
 			if q := b.unknown; q != nil {
 				if !q.failed {
 					return c.postponeSubscribe(b, *p, x)
@@ -201,9 +215,9 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)
 	}
-	w := wait{at: b.staged, kind: packet.TypeSuback}
-	if c.link == nil { // wait for the other nodes, so that any message published after the SUBACK arrives
-		w.know = b.e.routeVersion()
+	w := wait{at: b.staged, know: x.know, kind: packet.TypeSuback}
+	if x.know != 0 && b.e.links.cutOff.Load() {
+		b.counts[SubscriptionsUnconfirmed]++
 	}
 	c.mu.Lock()
 	c.queueWait(b, w, answer) // [MQTT-3.8.4-1]
@@ -330,7 +344,8 @@ func unsubackCode(code packet.ReasonCode) packet.ReasonCode {
 }
 
 // addSub adds the subscription x to s, replacing one with the same name [MQTT-3.8.4-3], and prepares the delivery of
-// retained messages. The caller must call indexSubs and feed afterwards.
+// retained messages. It sets b.required. The caller must call indexSubs and feed afterwards. ServerBusy means that the other nodes do
+// not acknowledge new routes.
 func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, code packet.ReasonCode) {
 	return e.addSubOf(b, s, nil, x, nil)
 }
@@ -355,6 +370,10 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		return false, packet.QuotaExceeded
 	}
 	if !existed && s.kind.has(isClient) {
+		if replay == nil && e.links.refusesRoute(u) {
+			s.subMu.Unlock()
+			return false, packet.ServerBusy
+		}
 		z := s.policy()
 		limit := e.settings.Load().MaxSubscriptions
 		if z.MaxSubscriptions > 0 && int(s.subs.len.Load()) >= z.MaxSubscriptions ||
@@ -377,6 +396,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 	}
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
+	b.required = e.links.require(u, existed)
 	b.noteMember(u)
 	feeds = feeds && e.retainer.mayHave(x.Filter)
 	// Messages that are retained from now on reach u through routing.

@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// A will that is due may have to wait for an ACL source. It keeps both of its guarantees meanwhile.
+// A will that is due may have to wait for an ACL source, or for the routes of other nodes. It keeps both of its guarantees meanwhile.
 //
 // It stays persisted. A persistent session that is offline keeps it in its record, so that a restart or an adoption treats it like
 // any other will. If that session ends or gets a connection, or if there is none, the will gets a connection record that is not
@@ -23,7 +23,7 @@ import (
 // maxWaitingWills limits the waiting wills of one client ID. Further ones are dropped, and counted.
 const maxWaitingWills = 64
 
-var errWillWaits = fmt.Errorf("%w: its will is waiting for an access check", errMove)
+var errWillWaits = fmt.Errorf("%w: its will has not been published yet", errMove)
 
 // waitingWills holds the wills that are due and have to wait.
 type waitingWills struct {
@@ -169,7 +169,7 @@ func (b *Batch) continueWill(w *will) {
 		b.keepWill(w)
 		if q != nil {
 			q.runDetached(b, &w.acl, func(b *Batch) { b.resumeWill(w) })
-		} else if !e.waitingWills.isBehind(w, true) {
+		} else if !e.waitingWills.isBehind(w, true) && !e.links.catchUp.holdWill(w) {
 			b.resumeWill(w)
 		}
 		return
@@ -183,7 +183,7 @@ func (b *Batch) continueWill(w *will) {
 }
 
 // tryWill publishes w, or finds that it is not allowed. If done is false, w needs the lookup q, or without one has to wait for an
-// earlier will.
+// earlier will or for the routes of other nodes.
 func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 	e, m := b.e, &w.m
 	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) {
@@ -200,7 +200,7 @@ func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 			return nil, true
 		}
 	}
-	if e.waitingWills.isBehind(w, false) {
+	if e.waitingWills.isBehind(w, false) || !e.links.catchUp.hasRoutes() {
 		return nil, false
 	}
 	if w.info != nil && len(e.hooks.Load().publish) > 0 {

@@ -23,6 +23,7 @@ type shareGroup struct {
 	next        uint32 // next slot for round robin
 	sticky      *sub
 	here        int32  // number of local members that create a route
+	required    uint32 // see sub.required
 	resident    int32  // how many of them are not forwarding stubs
 	online      int32  // how many of them are connected
 	weighted    []*sub // members that are nodes with a weight above 1

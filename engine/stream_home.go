@@ -316,7 +316,7 @@ func (s *Session) ensureRecording(ctx context.Context) (StreamInfo, error) {
 	if err := e.commitStreams(ctx); err != nil {
 		return info, err
 	}
-	if !pollUntil(ctx, func() bool { return e.links.knownByAll.Load() >= version }) {
+	if !pollUntil(ctx, func() bool { return e.links.subacks.confirmed.Load() >= version }) {
 		return info, fmt.Errorf("%w: other nodes have not acknowledged its filters", ErrStreamUnavailable)
 	}
 	return info, nil

@@ -44,6 +44,9 @@ func (n controlled) Status() api.NodeStatus {
 		Descriptors:   int64(n.limits.Descriptors), Cores: limits.Cores, Memory: int64(limits.Memory),
 		Listeners: []api.OpenListener{},
 	}
+	if err := n.checkReady(); err != nil {
+		s.NotReady = new(err.Error())
+	}
 	for _, l := range n.Listening() {
 		s.Listeners = append(s.Listeners, api.OpenListener{Name: l.Name, Address: l.Address})
 	}

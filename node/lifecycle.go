@@ -15,6 +15,7 @@ import (
 var (
 	errStarting = errors.New("the node is starting")
 	errStopping = errors.New("the node is stopping")
+	errDraining = errors.New("the node is draining and does not accept clients")
 )
 
 // lifecycle tracks which phase a node is in, and owns its background goroutines.
@@ -26,7 +27,8 @@ type lifecycle struct {
 	closing chan struct{} // closed when Close begins
 	failed  chan error    // capacity 1; the first fatal error
 
-	restarting atomic.Bool // the engine has been halted; see ErrRestart
+	restarting  atomic.Bool           // the engine has been halted; see ErrRestart
+	unsafeStart atomic.Pointer[error] // what pollSafeStart is waiting for, or nil
 
 	background     sync.WaitGroup
 	backgroundCtx  context.Context // ends when stopBackground is called

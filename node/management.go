@@ -124,11 +124,13 @@ func (n *Node) machineSampler() func() diagnosis.Machine {
 // checkReady returns an error if a load balancer should not send clients to this node. It does not normally require
 // a leader: clients are served without one, and a cluster that loses its quorum must not lose all its addresses too.
 func (n *Node) checkReady() error {
-	if err := n.checkRunning(); err != nil {
+	if err := n.checkRunning(); errors.Is(err, errStarting) {
+		return n.explainUnready(err)
+	} else if err != nil {
 		return err
 	}
 	if n.drain != nil && n.drain.Status() != nil {
-		return errors.New("the node is draining and does not accept clients")
+		return errDraining
 	}
 	if n.isLockedOut(restoringBackup) {
 		return errors.New("the node does not accept clients until a backup is completely restored")
@@ -140,7 +142,7 @@ func (n *Node) checkReady() error {
 		return errors.New("the node does not accept clients until it has caught up with the cluster's metadata")
 	}
 	if n.isLockedOut(awaitingReplication) {
-		return errors.New("the node does not accept clients until it is part of its replicated cluster")
+		return n.explainUnready(errors.New("the node does not accept clients until it is part of its cluster"))
 	}
 	if n.replicator != nil {
 		if err := n.replicator.CheckReady(); err != nil {

@@ -45,6 +45,11 @@ var engineCounters = []struct {
 	{engine.MessagesLost, "messages_lost", "Queued messages that were lost with such a session, or because their node was removed."},
 	{engine.MemoryRejected, "messages_memory_rejected", "Messages rejected or dropped because the node was near its memory limit."},
 	{engine.DelayedRejected, "messages_delayed_rejected", "Delayed messages rejected because too many were waiting."},
+	{engine.MessagesUnconfirmed, "messages_unconfirmed", "QoS 1 and 2 messages accepted while subscriptions of other nodes may have been missing, as without a quorum."},
+	{engine.SubscriptionsUnconfirmed, "subscriptions_unconfirmed", "SUBACKs that did not wait for unreachable nodes, because this node had no quorum."},
+	{engine.SubscriptionsRefused, "subscriptions_refused", "Subscriptions refused because a node that is marked up did not acknowledge them."},
+	{engine.RetainedIncomplete, "retained_incomplete", "Times this node became ready without all retained messages of another node, as with a full store."},
+	{engine.OrderAbandoned, "order_abandoned", "Times this node let messages overtake earlier ones that were held up for too long."},
 }
 
 // authMetrics returns the load on each external authenticator and source of access rules.

@@ -219,6 +219,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		n.setLockout(awaitingReplication, isNew) // before the registry lets other nodes hand sessions to this one
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
+		n.background.Go(func() { n.logReadiness(background) })
 		n.awaitSafeStart(ctx, isNew)
 	}
 	if loaded, _, _ := n.conf.progress.get(); loaded.outdated() { // the metadata has changed during the start

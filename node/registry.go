@@ -28,6 +28,7 @@ func (n *Node) startRegistry() {
 		Minority: cfg.String("cluster.minority.connect"),
 	})
 	n.registry, n.drain = n.home.Registry, n.home.NewDrain()
+	n.engine.FollowCluster(n.home.View, cfg.Duration("cluster.link.suback_wait")+n.cluster.StallTimeout())
 	if n.cluster.HasLiveness() {
 		n.engine.SetHomes(n.registry)
 	}

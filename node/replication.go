@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
@@ -76,51 +75,4 @@ func (n *Node) homeID() string {
 		return n.meta.NodeID()
 	}
 	return n.replicator.HomeID()
-}
-
-// safeStartInterval is the time between two checks whether a starting node may accept clients.
-const safeStartInterval = 50 * time.Millisecond
-
-// awaitSafeStart delays the first clients of a node in a replicated cluster, for at most cluster.start_wait. After that,
-// a node that is new to the cluster rejects clients until it is safe, because it would give them empty sessions and
-// acknowledge messages that reach no subscriber. Any other node has the cluster's subscriptions in its store.
-func (n *Node) awaitSafeStart(ctx context.Context, isNew bool) {
-	timeout := n.Config().Duration("cluster.start_wait")
-	if !n.meta.HasLeader() { // the start has already waited for one
-		timeout = 0
-	}
-	n.supervisor.Extend(timeout + host.ExtendBy)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	err := n.pollSafeStart(ctx)
-	unsafe := err != nil && isNew
-	n.setLockout(awaitingReplication, unsafe)
-	if !unsafe {
-		return
-	}
-	n.log.Warn("rejecting clients until the node is part of its replicated cluster", "reason", err)
-	n.background.Go(func() {
-		if n.pollSafeStart(n.backgroundCtx) == nil {
-			n.setLockout(awaitingReplication, false)
-			n.log.Warn("accepting clients: the node is part of its replicated cluster")
-		}
-	})
-}
-
-// pollSafeStart waits until the node may accept clients. If ctx ends first, it returns what is still missing.
-func (n *Node) pollSafeStart(ctx context.Context) error {
-	for {
-		err := n.replicator.CheckSafeStart(ctx)
-		if err == nil {
-			if n.cluster.HasLiveness() { // followRegistry may not have noticed yet
-				n.engine.SetHomes(n.registry)
-			}
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(safeStartInterval):
-		}
-	}
 }

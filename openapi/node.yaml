@@ -1558,6 +1558,7 @@ components:
         cores: {type: number, format: double, description: 'Number of CPUs, or the CPU quota if there is one.'}
         memory: {type: integer, format: int64, description: 'Memory in bytes, or the memory limit if there is one. 0 if it is unknown.'}
         listeners: {type: array, items: {$ref: '#/components/schemas/OpenListener'}}
+        not_ready: {type: string, description: 'Why the node is not ready for clients, and how far it is. Absent if it is ready.'}
 
     StoreStatus:
       type: object

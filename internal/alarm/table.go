@@ -108,10 +108,26 @@ var (
 
 // The cluster and its metadata.
 var (
+	CatchUpStalled = declare("catch_up_stalled", Definition{
+		Severity: Error, Title: "The node cannot catch up with its cluster",
+		Cause:  "The node lacks subscriptions or retained messages of other nodes, makes no progress, and refuses clients. The alarm says what it waits for.",
+		Advice: "[Troubleshooting](../guides/troubleshooting.md#a-node-is-not-ready)",
+	})
+	OrderAbandoned = declare("order_abandoned", Definition{
+		Severity: Warning, Title: "Messages may be out of order",
+		Logged: true, Lifetime: 10 * time.Minute,
+		Cause:  "Within the last ten minutes, the node has stopped waiting for messages that were queued for a node that is down, or for a bridge.",
+		Advice: "[Guarantees](guarantees.md#in-a-cluster)",
+	})
+	SubscriptionsRefused = declare("subscriptions_refused", Definition{
+		Severity: Error, Title: "New subscriptions are refused: node {subject} does not acknowledge them",
+		Cause:  "Another node is marked up, but its link to this node is broken or makes no progress.",
+		Advice: "[Troubleshooting](../guides/troubleshooting.md#subscriptions-are-refused)",
+	})
 	ClusterNoLeader = declare("cluster_no_leader", Definition{
 		Severity: Critical, Title: "The cluster has no leader",
 		Alert:  "no_majority",
-		Cause:  "The node has no quorum.",
+		Cause:  "The node has no quorum. Its messages can miss the new subscribers of other nodes.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-cluster-has-no-quorum)",
 	})
 	ClusterRefused = declare("cluster_refused", Definition{

@@ -23,8 +23,8 @@ var mutations = []mutants.Mutation{
 	{
 		Name: "SUBACK does not wait for other nodes",
 		File: "engine/session_subscribe.go",
-		Old:  "w.know = b.e.routeVersion()",
-		New:  "w.know = 0",
+		Old:  "know: x.know,",
+		New:  "know: 0,",
 		Test: "TestSubscribed",
 	},
 	{

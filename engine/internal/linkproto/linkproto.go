@@ -168,6 +168,7 @@ func ParseDelayed(text string) (due int64, qos packet.QoS, ok bool) {
 const (
 	RoutesBegin   = Prefix + "begin"    // the complete route table follows
 	RoutesEnd     = Prefix + "end"      // the route table is complete
+	Echo          = Prefix + "echo"     // has no effect; its answer shows that all earlier packets have arrived
 	GuestIdle     = Prefix + "idle"     // the sender is a guest, and asks whether the other node has no routes and no messages for it
 	GuestOutboxes = Prefix + "outboxes" // likewise, but only about messages for the guest's outboxes
 	bucketEqual   = Prefix + "bucket/"
@@ -192,6 +193,14 @@ func ParseInFlight(name string) (ids *big.Int, ok bool) {
 // RoutesEqual returns the request that asks the other node whether its copy of the routes has this checksum.
 func RoutesEqual(routes digest.Set) string {
 	return routesEqual + strconv.Itoa(routes.Count) + "/" + strconv.FormatUint(routes.Sum, 16)
+}
+
+// ParseRoutesEqual returns the number of routes in the output of RoutesEqual.
+func ParseRoutesEqual(name string) (count int64, ok bool) {
+	rest, is := strings.CutPrefix(name, routesEqual)
+	number, _, _ := strings.Cut(rest, "/")
+	count, err := strconv.ParseInt(number, 10, 64)
+	return count, is && err == nil
 }
 
 // CutRequest returns the request for the cut of a session move away from the node named from.

@@ -1,0 +1,89 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+)
+
+const (
+	safeStartInterval = 50 * time.Millisecond // between two checks whether a starting node may accept clients
+	readinessInterval = 5 * time.Second       // between two log lines about a node that is not ready
+)
+
+// awaitSafeStart keeps the listeners of a clustered node closed until it can serve clients, so that the first ones are not refused.
+// After cluster.start_wait it returns anyway. The engine then refuses clients until it has caught up, and a node that is new to the
+// cluster also does so until its store has its copies.
+func (n *Node) awaitSafeStart(ctx context.Context, isNew bool) {
+	timeout := n.Config().Duration("cluster.start_wait")
+	if !n.meta.HasLeader() { // the start has already waited for one
+		timeout = 0
+	}
+	n.supervisor.Extend(timeout + host.ExtendBy)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := n.pollSafeStart(ctx)
+	unsafe := err != nil && isNew
+	n.setLockout(awaitingReplication, unsafe)
+	if unsafe {
+		n.background.Go(func() {
+			if n.pollSafeStart(n.backgroundCtx) == nil {
+				n.setLockout(awaitingReplication, false)
+			}
+		})
+	}
+}
+
+// pollSafeStart waits until the node may accept clients. If ctx ends first, it returns what is still missing.
+func (n *Node) pollSafeStart(ctx context.Context) error {
+	for {
+		err := n.replicator.CheckSafeStart(ctx)
+		if err == nil {
+			n.unsafeStart.Store(nil)
+			if n.cluster.HasLiveness() { // followRegistry may not have noticed yet
+				n.engine.SetHomes(n.registry)
+			}
+			return nil
+		}
+		if ctx.Err() == nil || n.unsafeStart.Load() == nil { // otherwise the error may be due to ctx
+			n.unsafeStart.Store(&err)
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(safeStartInterval):
+		}
+	}
+}
+
+// explainUnready adds what pollSafeStart is waiting for to the error of a node that is not ready.
+func (n *Node) explainUnready(err error) error {
+	if cause := n.unsafeStart.Load(); cause != nil {
+		return fmt.Errorf("%w: %w", err, *cause)
+	}
+	return err
+}
+
+// logReadiness logs why the node is not ready whenever the reason or its progress changes, until ctx ends.
+func (n *Node) logReadiness(ctx context.Context) {
+	for logged := ""; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-periodic.Next(readinessInterval):
+		}
+		switch err := n.checkReady(); {
+		case errors.Is(err, errStopping), errors.Is(err, errDraining):
+		case err == nil && logged != "":
+			logged = ""
+			n.logging.always.Info("node is ready", "node", n.name)
+		case err != nil && err.Error() != logged && time.Since(n.started) >= readinessInterval:
+			logged = err.Error()
+			n.logging.always.Info("node is not ready", "node", n.name, "reason", err)
+		}
+	}
+}

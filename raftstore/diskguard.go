@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	bbolt "go.etcd.io/bbolt/errors"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // diskGuard remembers why the last write to raft's log or vote failed. Raft itself only steps down, which callers could
@@ -23,11 +26,14 @@ type diskGuard struct {
 
 	logErr, voteErr atomic.Pointer[error]
 	repairing       atomic.Bool // see guardedLog.FirstIndex
+
+	truncated atomic.Bool   // the end of the log has been deleted, and nothing has been stored since
+	astray    chan struct{} // capacity 1; signals that raft's last index is no longer that of the log
 }
 
 func newDiskGuard(path string, file *os.File) (*diskGuard, error) {
 	info, err := os.Stat(path)
-	g := &diskGuard{path: path, info: info, file: file}
+	g := &diskGuard{path: path, info: info, file: file, astray: make(chan struct{}, 1)}
 	g.reserve()
 	return g, err
 }
@@ -109,6 +115,16 @@ func (l guardedLog) FirstIndex() (uint64, error) {
 	return l.LogStore.FirstIndex()
 }
 
+// DeleteRange implements [raft.LogStore].
+func (l guardedLog) DeleteRange(first, last uint64) error {
+	end, _ := l.LogStore.LastIndex() // after an error, the deletion counts as a truncation
+	err := l.LogStore.DeleteRange(first, last)
+	if err == nil && last >= end {
+		l.guard.truncated.Store(true)
+	}
+	return err
+}
+
 // StoreLog implements [raft.LogStore].
 func (l guardedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
@@ -119,7 +135,30 @@ func (l guardedLog) StoreLogs(entries []*raft.Log) error {
 		err = l.LogStore.StoreLogs(entries)
 		l.guard.reserve()
 	}
+	if l.guard.truncated.Swap(false) && err != nil {
+		select {
+		case l.guard.astray <- struct{}{}:
+		default:
+		}
+	}
 	return l.guard.note(&l.guard.logErr, err)
+}
+
+// reloadLog restarts raft on its files, and retries that until ctx ends. Raft deletes the entries that conflict with the leader's
+// before it stores those. If that write fails, it keeps its old last index, and would reject every later append.
+func (s *Store) reloadLog(ctx context.Context) {
+	s.log.Warn("restarting raft, because a write has failed after its log was truncated")
+	log := loglimit.Logger(s.log, 1, errorLogInterval)
+	for {
+		err := s.restart(false, false, nil)
+		if err == nil || errors.Is(err, ErrClosed) {
+			return
+		}
+		log.Error("cannot restart raft", "err", err)
+		if !pause(ctx, s.o.Heartbeat) {
+			return
+		}
+	}
 }
 
 // diskError is an [ErrDisk]. It also matches [ErrNoLeader], because callers treat both alike: they retry later.

@@ -46,7 +46,8 @@ type Damage struct {
 // LastDamage returns the latest damage that was found in the files since the store was opened, or nil.
 func (s *Store) LastDamage() *Damage { return s.damage.Load() }
 
-// verifyLoop checks the files at an interval, and as soon as raft meets a damaged page, until ctx ends.
+// verifyLoop checks the files at an interval, and as soon as raft meets a damaged page, until ctx ends. It also runs
+// reloadLog.
 func (s *Store) verifyLoop(ctx context.Context) {
 	var handled <-chan struct{}
 	for last, took := time.Now(), time.Duration(0); ; {
@@ -63,6 +64,9 @@ func (s *Store) verifyLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-restarted:
+			continue
+		case <-s.run.Load().disk.astray:
+			s.reloadLog(ctx)
 			continue
 		case <-damaged:
 			handled = damaged
@@ -84,6 +88,9 @@ func (s *Store) verifyAndRepair(ctx context.Context) time.Duration {
 	found, took := s.verify(r), time.Since(began)
 	if found != nil && pause(ctx, confirmAfter) {
 		found = s.verify(r)
+	}
+	if len(r.disk.astray) > 0 { // the files are intact, but raft is wrong about them
+		return took
 	}
 	if last := s.damage.Load(); ctx.Err() != nil || found == nil && (last == nil || last.RepairErr == nil) {
 		return took

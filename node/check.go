@@ -199,7 +199,10 @@ func (c *checker) checkCluster() {
 	if _, err := cluster.Cookie(c.cfg.Secret("node.cookie").Reveal(), c.node.data.path, address); err != nil {
 		c.add(fmt.Errorf("cluster port %s is reachable from other machines and node.cookie is not set: set it to the same secret on all nodes, or set cluster.listen = off", address))
 	}
-	_, err := certs.LoadCluster(c.cfg)
+	bundle, err := certs.LoadCluster(c.cfg)
+	if err == nil && bundle != nil {
+		err = bundle.Verify()
+	}
 	c.add(err)
 	c.claimAddress("cluster.listen", "tcp", address)
 }

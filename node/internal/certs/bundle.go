@@ -8,37 +8,21 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
 // A Bundle is the TLS configuration of an HTTPS listener, a DTLS listener or the cluster port. A reload replaces it
 // atomically and affects only new handshakes. TLS listeners of package transport do this themselves.
 type Bundle struct {
 	files   transport.TLS
-	mutual  bool // also used to dial, as on the cluster port
+	mutual  bool     // also used to dial, as on the cluster port
+	names   []string // if mutual; see clusterNames
 	current atomic.Pointer[tls.Config]
 }
 
 // Load loads the files of a listener.
 func Load(files transport.TLS) (*Bundle, error) {
 	b := &Bundle{files: files}
-	return b, b.Reload()
-}
-
-// LoadCluster loads the files of the cluster port. It returns nil if cluster traffic does not use TLS.
-func LoadCluster(cfg *config.Config) (*Bundle, error) {
-	key, cert, ca := cfg.Path("cluster.tls.keyfile"), cfg.Path("cluster.tls.certfile"), cfg.Path("cluster.tls.cacertfile")
-	switch {
-	case key == "" && cert == "" && ca == "":
-		return nil, nil
-	case key == "" || cert == "" || ca == "":
-		return nil, configError("cluster.tls needs all three of keyfile, certfile and cacertfile", nil)
-	case certfile.UnusedParts(ca).CRLs:
-		return nil, configError("cluster.tls.cacertfile contains a CRL, but the cluster port does not check revocations; remove the CRL", nil)
-	}
-	b := &Bundle{mutual: true, files: transport.TLS{CertFile: cert, KeyFile: key, CAFile: ca, RequireCert: true, MinVersion: tls.VersionTLS13}}
 	return b, b.Reload()
 }
 
@@ -72,6 +56,10 @@ func (b *Bundle) Reload() error {
 		return configError("TLS files cannot be used", err)
 	case b.mutual:
 		cfg.RootCAs = cfg.ClientCAs
+		// Open connections survive a reload, so the fault would show only when another node restarts.
+		if err := b.verify(cfg); err != nil && b.Config() != nil {
+			return err
+		}
 	default:
 		cfg.NextProtos = []string{"http/1.1"}
 	}

@@ -46,8 +46,13 @@ func (c *Cluster) reportRefusal(remote string, err error) {
 		c.log.Warn("cluster connection rejected", "reason", r.Verdict.String(), "peer", remote, "peer_node", r.Peer.Node,
 			"peer_cluster", r.Peer.Cluster, loglimit.Key, suppressed)
 	}
+	advice := refusalAdvice[r.Verdict]
+	if r.Verdict == duplicateID && r.Here {
+		advice = fmt.Sprintf(" The data directory of %s (%s) is a copy of that of the member at %s, which keeps running. "+
+			"Start the copy with an empty data directory and its own node.name.", r.Peer.Node, r.Peer.Address, r.Holder)
+	}
 	c.raiseAlarm(alarm.ClusterRefused.New(fmt.Sprintf(
-		"The handshake with %s failed: %s.%s This alarm clears %.0f minutes after the last rejection.", remote, r.Verdict, refusalAdvice[r.Verdict], alarm.ClusterRefused.Lifetime.Minutes())))
+		"The handshake with %s failed: %s.%s This alarm clears %.0f minutes after the last rejection.", remote, r.Verdict, advice, alarm.ClusterRefused.Lifetime.Minutes())))
 }
 
 var refusalAdvice = map[Verdict]string{

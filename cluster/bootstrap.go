@@ -189,19 +189,15 @@ func (c *Cluster) discover(ctx context.Context) (note string, err error) {
 	}
 	found, failed := c.probeAll(ctx, addresses)
 	c.setRoster(c.hashRoster(found))
-	var members []api.PeerState
-	leaders := map[string]bool{}
-	for _, s := range found {
-		if s.Member {
-			members = append(members, s)
-			if s.Leader != nil {
-				leaders[*s.Leader] = true
-			}
+	members, leaders := c.selectMembers(found), map[string]bool{}
+	for _, s := range members {
+		if s.Leader != nil {
+			leaders[*s.Leader] = true
 		}
 	}
 	switch {
 	case len(leaders) > 1:
-		return "the discovered nodes report different leaders: they are in separate clusters, or an election is in progress", nil
+		return "the discovered nodes report different leaders: an election is in progress, or they are in separate clusters (run lacewing ctl alerts on each)", nil
 	case len(leaders) == 1:
 		for _, s := range members {
 			if s.Leader != nil {

@@ -190,6 +190,9 @@ func (c *Cluster) probe(ctx context.Context, address string) (api.PeerState, err
 		return api.PeerState{}, err
 	}
 	conn.Close() // only the handshake was needed; fetchState uses a pooled connection
+	if peer.ID == c.self && peer.Boot != c.boot {
+		return api.PeerState{}, errors.New(describeSharedID(fmt.Sprintf("%s (%s)", peer.Node, peer.Address)))
+	}
 	if peer.ID == c.self {
 		return api.PeerState{Id: c.self, Name: c.o.Node}, nil
 	}

@@ -51,7 +51,9 @@ type Options struct {
 	// Dir is the data directory.
 	Dir    string
 	Cookie []byte
-	TLS    func() *tls.Config // called for each connection in either direction; nil disables TLS
+	// AlternateCookie, unless it is empty, is accepted from dialing nodes too.
+	AlternateCookie []byte
+	TLS             func() *tls.Config // called for each connection in either direction; nil disables TLS
 
 	Discovery string   // Manual, Static or DNS
 	Seeds     []string // Static: the founding nodes, as name@host or name@host:port
@@ -101,9 +103,17 @@ type Cluster struct {
 	readied                chan struct{}     // tells the liveness loop that a node has become ready
 	created                time.Time
 
+	unique    context.Context // see Unique
+	endUnique context.CancelCauseFunc
+
+	unreviewed atomic.Bool               // the node is alone, and ReviewDiscovery has not decided about it
+	reviewed   chan struct{}             // tells the reconcile loop that it has
+	lone       atomic.Pointer[loneState] // nil unless it is still alone; written under membershipMu
+
 	mu           sync.Mutex
 	raft         *raftLayer           // guarded by mu: the transport of the running Raft instance
 	addressHints map[string]string    // guarded by mu: by node ID, the address from its latest handshake
+	processes    map[string]Hello     // guarded by mu: by node ID, the process that vetPeer has accepted last
 	peers        map[string]*peer     // guarded by mu: the other members, by ID
 	note         string               // guarded by mu: what the reconcile loop is waiting for
 	roster       string               // guarded by mu: see hashRoster
@@ -146,7 +156,7 @@ func Listen(o Options) (*Cluster, error) {
 	c.diskRequests = make(chan chan<- error)
 	c.homes, c.hurry = map[string]*Home{}, make(chan struct{}, 1)
 	c.readied, c.created = make(chan struct{}, 1), time.Now()
-	c.sourceWanted = make(chan struct{}, 1)
+	c.sourceWanted, c.reviewed = make(chan struct{}, 1), make(chan struct{}, 1)
 	c.readIncidents()
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
@@ -155,6 +165,9 @@ func Listen(o Options) (*Cluster, error) {
 		alias = o.DNSName
 	}
 	c.mux = newMux(socket, o.TLS, alias, o.Cookie, c.reportRefusal)
+	c.mux.alternate, c.mux.vet, c.mux.duplicated = o.AlternateCookie, c.vetPeer, c.noteDuplicate
+	c.processes = map[string]Hello{}
+	c.unique, c.endUnique = context.WithCancelCause(context.Background())
 	c.readSources()
 	c.http = &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -191,8 +204,11 @@ func (c *Cluster) Addr() string { return c.mux.socket.Addr().String() }
 // Self returns this node's ID.
 func (c *Cluster) Self() string { return c.self }
 
-// Network implements raftstore.Options.Network. It starts accepting connections.
+// Network implements raftstore.Options.Network. It starts accepting connections, unless it returns a [DuplicateError].
 func (c *Cluster) Network(self string) (raftstore.Network, error) {
+	if err := c.checkDuplicateMarker(); err != nil {
+		return nil, err
+	}
 	c.self = self
 	c.incoming = newConnQueue(fixedAddr(self))
 	c.mux.handle(Raft, func(conn net.Conn, from Hello) {
@@ -206,7 +222,7 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 		}
 		l.push(conn)
 	})
-	c.mux.start(Hello{Cluster: c.o.Cluster, ID: self, Node: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level})
+	c.mux.start(Hello{Cluster: c.o.Cluster, ID: self, Node: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level, Boot: c.boot})
 	return network{c}, nil
 }
 
@@ -252,7 +268,10 @@ func (c *Cluster) SetAlarms(a *engine.Alarms) { c.alarms.Store(a) }
 // Start begins discovery, heartbeats and membership maintenance in the background.
 func (c *Cluster) Start(s *raftstore.Store) {
 	c.restoreStaleness()
+	c.unreviewed.Store(true) // first, because other nodes get answers as soon as there is a store
 	c.store.Store(s)
+	c.unreviewed.Store(c.isLone())
+	c.checkOwnAddress()
 	c.prepareRejoin(s)
 	c.background.Go(func() { c.reconcileLoop(c.ctx) })
 	c.background.Go(func() { c.heartbeatLoop(c.ctx) })

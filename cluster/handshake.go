@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -65,6 +66,8 @@ type Hello struct {
 	Version string  `json:"version"` // Lacewing version
 	Level   int     `json:"level"`
 	Purpose Purpose `json:"purpose,omitempty"` // set by the dialer only
+	Boot    string  `json:"boot,omitempty"`    // identifies the process; earlier releases send none
+	Holder  string  `json:"holder,omitempty"`  // set by the listener only; see RefusedError
 }
 
 // Verdict is the listener's decision about a connection.
@@ -78,6 +81,7 @@ const (
 	wrongVersion Verdict = 3
 	noService    Verdict = 4
 	tooBusy      Verdict = 5
+	duplicateID  Verdict = 6
 )
 
 // String describes the reason for a rejection.
@@ -93,6 +97,8 @@ func (v Verdict) String() string {
 		return "the node is not ready for this kind of connection"
 	case tooBusy:
 		return "the node has too many connections"
+	case duplicateID:
+		return "two nodes have the same node ID"
 	}
 	return fmt.Sprintf("unknown reason %d", byte(v))
 }
@@ -100,16 +106,25 @@ func (v Verdict) String() string {
 // RefusedError means that one side rejected the handshake.
 type RefusedError struct {
 	Verdict Verdict
-	Peer    Hello // empty if the handshake failed before the peer was authenticated
-	Here    bool  // this node rejected the peer, and not the other way around
+	Peer    Hello  // empty if the handshake failed before the peer was authenticated
+	Here    bool   // this node rejected the peer, and not the other way around
+	Holder  string // with duplicateID, the address of the member that has the rejected node's ID
 }
 
 // Error implements the error interface.
 func (e *RefusedError) Error() string {
-	if e.Here {
+	switch {
+	case e.Here:
 		return "this node rejected the remote node: " + e.Verdict.String()
+	case e.Verdict == duplicateID:
+		return "rejected by the remote node: " + describeSharedID("the member at "+e.Holder)
 	}
 	return "rejected by the remote node: " + e.Verdict.String()
+}
+
+// describeSharedID explains that this node has the ID of another one.
+func describeSharedID(other string) string {
+	return "this node has the same node ID as " + other + ", so one data directory is a copy of the other; start the copy with an empty data directory"
 }
 
 // errWrongProtocol usually means a port scan or a health check.
@@ -125,6 +140,10 @@ func newPreamble() []byte {
 func readPreamble(r io.Reader) ([]byte, error) {
 	b := make([]byte, preambleSize)
 	if _, err := io.ReadFull(r, b); err != nil {
+		// With TLS 1.3, a dialer learns only at its first read that its certificate was rejected.
+		if op, is := errors.AsType[*net.OpError](err); is && op.Op == "remote error" {
+			return nil, fmt.Errorf("the peer rejected this node's TLS certificate; check cluster.tls.certfile here and cluster.tls.cacertfile there: %w", err)
+		}
 		return nil, fmt.Errorf("%w: %w", errWrongProtocol, err)
 	}
 	if string(b[:len(magic)]) != magic {
@@ -244,7 +263,7 @@ func dialHandshake(conn net.Conn, cookie []byte, own Hello, timeout time.Duratio
 		return Hello{}, &RefusedError{Verdict: wrongCookie, Here: true}
 	}
 	if v := Verdict(verdict[0]); v != accepted {
-		return peer, &RefusedError{Verdict: v, Peer: peer}
+		return peer, &RefusedError{Verdict: v, Peer: peer, Holder: peer.Holder}
 	}
 	if v := checkCompatible(own, peer); v != accepted {
 		return peer, &RefusedError{Verdict: v, Peer: peer, Here: true}
@@ -263,8 +282,9 @@ func checkCompatible(own, peer Hello) Verdict {
 	return accepted
 }
 
-// acceptHandshake runs the listener's side of the handshake. serves reports whether a purpose has a handler.
-func acceptHandshake(conn net.Conn, cookie []byte, own Hello, serves func(Purpose) bool, timeout time.Duration) (Hello, error) {
+// acceptHandshake runs the listener's side of the handshake. The dialer may use any of the cookies that is not empty. admit
+// decides about an authenticated dialer.
+func acceptHandshake(conn net.Conn, cookies [][]byte, own Hello, admit func(Hello) (v Verdict, holder string), timeout time.Duration) (Hello, error) {
 	binding, err := beginHandshake(conn, timeout)
 	if err != nil {
 		return Hello{}, err
@@ -288,25 +308,28 @@ func acceptHandshake(conn net.Conn, cookie []byte, own Hello, serves func(Purpos
 	if _, err := io.ReadFull(conn, got); err != nil {
 		return Hello{}, err
 	}
-	if !hmac.Equal(got, proof(cookie, "dialer", theirs, mine, binding, peerRaw)) {
+	used := slices.IndexFunc(cookies, func(cookie []byte) bool {
+		return len(cookie) > 0 && hmac.Equal(got, proof(cookie, "dialer", theirs, mine, binding, peerRaw))
+	})
+	if used < 0 {
 		_, err := conn.Write([]byte{byte(wrongCookie)})
 		return Hello{}, errors.Join(&RefusedError{Verdict: wrongCookie, Here: true}, err)
 	}
 	v := checkCompatible(own, peer)
-	if v == accepted && !serves(peer.Purpose) {
-		v = noService
+	if v == accepted {
+		v, own.Holder = admit(peer)
 	}
 	out := bytes.NewBuffer([]byte{byte(v)})
 	ownRaw, err := writeHello(out, own)
 	if err != nil {
 		return Hello{}, err
 	}
-	out.Write(proof(cookie, "listener", theirs, mine, binding, peerRaw, got, []byte{byte(v)}, ownRaw))
+	out.Write(proof(cookies[used], "listener", theirs, mine, binding, peerRaw, got, []byte{byte(v)}, ownRaw))
 	if _, err := out.WriteTo(conn); err != nil {
 		return Hello{}, err
 	}
 	if v != accepted {
-		return peer, &RefusedError{Verdict: v, Peer: peer, Here: true}
+		return peer, &RefusedError{Verdict: v, Peer: peer, Here: true, Holder: own.Holder}
 	}
 	return peer, conn.SetDeadline(time.Time{})
 }

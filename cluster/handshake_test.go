@@ -367,7 +367,7 @@ func FuzzReceive(f *testing.F) {
 		here, there := net.Pipe()
 		done := make(chan error, 1)
 		go func() {
-			_, err := acceptHandshake(there, []byte("secret"), hello("a"), func(Purpose) bool { return true }, time.Second)
+			_, err := acceptHandshake(there, [][]byte{[]byte("secret"), nil}, hello("a"), func(Hello) (Verdict, string) { return accepted, "" }, time.Second)
 			there.Close()
 			done <- err
 		}()

@@ -270,7 +270,7 @@ func (c *Cluster) mayBeStarting(id string) bool {
 // State returns the response to a heartbeat or probe from the node with the ID caller.
 func (c *Cluster) State(caller string) (api.PeerState, error) {
 	s := c.store.Load()
-	if s == nil {
+	if s == nil || c.unreviewed.Load() {
 		return api.PeerState{}, fmt.Errorf("%w: the node is starting", ErrUnavailable)
 	}
 	out := api.PeerState{

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -32,10 +35,11 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 	var failures failureLog
 	for {
 		leadership, members := s.Watch(raftstore.Leadership), s.Watch(raftstore.Members)
-		note, settled := "", false
+		note, settled, lone := "", false, false
 		if c.membershipMu.TryLock() { // otherwise a join, leave or admission is in progress
 			var err error
 			note, err = c.reconcile(ctx)
+			lone = c.watchLone(ctx)
 			c.membershipMu.Unlock()
 			if err != nil && ctx.Err() == nil {
 				note = strings.TrimPrefix(note+": "+err.Error(), ": ")
@@ -69,10 +73,15 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 			c.raiseAlarm(alarm.ClusterNoLeader.New(
 				"Metadata cannot be changed, and reads may be stale. Check that a quorum of the nodes is running and connected."))
 		}
+		next := c.nextRound(!settled, reconcileInterval)
+		if lone {
+			next = c.nextRound(true, c.o.Heartbeat)
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.nextRound(!settled, reconcileInterval):
+		case <-next:
+		case <-c.reviewed:
 		case <-leadership:
 		case <-members:
 		}
@@ -102,6 +111,8 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	defer cancel()
 	s := c.store.Load()
 	switch {
+	case !s.IsMember() && c.unreviewed.Load():
+		return "", nil // the node has been reset, and must not join under its old ID
 	case !s.IsMember() && c.hasMarker(joiningFile):
 		return c.resumeJoin(ctx)
 	case !s.IsMember() && c.o.Discovery != Manual && !c.left.Load():
@@ -252,8 +263,11 @@ func (c *Cluster) requestAdmission(ctx context.Context, member string, check boo
 // validates the request. Errors match [ErrRefused] or [ErrUnavailable].
 func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool) error {
 	s := c.store.Load()
-	if s == nil {
+	if s == nil || c.unreviewed.Load() {
 		return fmt.Errorf("%w: the node is starting", ErrUnavailable)
+	}
+	if c.CheckIsolation() != nil { // with a second member, it would take precedence over the first seed
+		return fmt.Errorf("%w: node %s has data of its own, and must join the cluster itself; run lacewing ctl alerts on that node", ErrRefused, c.o.Node)
 	}
 	if !s.Leads() {
 		leader := s.Leader()
@@ -280,7 +294,7 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 		if o.Name != m.Name || o.ID == m.ID {
 			continue
 		}
-		if o.ID == c.self || c.isAlive(o.ID) {
+		if o.ID == c.self || c.isRunning(ctx, o.ID) {
 			return fmt.Errorf("%w: a node named %s is already running at %s", ErrRefused, m.Name, o.Address)
 		}
 		// A node with a new ID and the name of a member that is down has lost its data directory. It replaces that
@@ -298,6 +312,22 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 	}
 	c.log.Info("node joined the cluster", "peer_node", m.Name, "address", m.Address)
 	return nil
+}
+
+// isRunning reports whether a member responds. It asks one that has neither answered a heartbeat nor been missed for long enough,
+// as when this node has just started.
+func (c *Cluster) isRunning(ctx context.Context, id string) bool {
+	if alive := c.isAlive(id); alive || c.silence(id) > downAfter*c.o.Heartbeat {
+		return alive
+	}
+	ctx, cancel := context.WithTimeout(ctx, downAfter*c.o.Heartbeat)
+	defer cancel()
+	conn, err := c.dialNode(ctx, id, API)
+	if err == nil {
+		conn.Close() // only the handshake was needed
+	}
+	refused, is := errors.AsType[*RefusedError](err)
+	return err == nil || is && refused.Peer.ID == id
 }
 
 func membershipErr(err error) error {
@@ -334,7 +364,7 @@ func (c *Cluster) RemoveMember(ctx context.Context, id string) error {
 	return c.call(leader, nil, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerDismiss(ctx, id) })
 }
 
-// changeTimeout limits a join, leave or forced removal, including retries.
+// changeTimeout is how long a join, leave or forced removal may make no progress.
 const changeTimeout = 30 * time.Second
 
 // retryUnavailable calls f until it returns something other than ErrUnavailable, or ctx ends.
@@ -353,9 +383,10 @@ func retryUnavailable(ctx context.Context, f func() error) error {
 }
 
 // Join makes this node a member of the cluster of target, which has the form of a seed. The node's own metadata is
-// deleted. If that includes data that an operator has stored, force must be set.
-func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+// deleted. If that includes data that an operator has stored, force must be set. After [ErrUnfinished], the join continues in the
+// background.
+func (c *Cluster) Join(request context.Context, target string, force bool) error {
+	ctx, cancel := context.WithTimeout(request, changeTimeout)
 	defer cancel()
 	c.membershipMu.Lock()
 	defer c.membershipMu.Unlock()
@@ -385,27 +416,38 @@ func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 		return err
 	}
 	err = retryUnavailable(ctx, func() error { return c.requestAdmission(ctx, remote.Id, false) })
-	if err == nil {
-		err = c.awaitMembership(ctx)
-	}
-	if err != nil && !s.IsMember() {
+	if errors.Is(err, ErrRefused) && !s.IsMember() {
 		// Fall back to a single-node cluster. The old metadata is already gone.
 		return errors.Join(err, c.removeMarker(joiningFile), s.Forget(true))
 	}
+	c.endLone()
 	c.left.Store(false)
 	c.rejoining.Store(false)
 	c.mu.Lock()
 	c.removedSince = time.Time{}
 	c.mu.Unlock()
-	return errors.Join(err, c.removeMarker(joiningFile))
+	if err == nil {
+		err = c.awaitMembership(request)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: the node rejects clients and keeps trying to join (see lacewing ctl cluster status): %w", ErrUnfinished, err)
+	}
+	return c.removeMarker(joiningFile)
 }
 
+// awaitMembership waits until a node that has been admitted has the cluster's metadata. That may take any time, as long as the
+// leader stays in contact.
 func (c *Cluster) awaitMembership(ctx context.Context) error {
 	s := c.store.Load()
-	for !s.IsMember() || !s.Sync(ctx) {
+	for heard := time.Now(); !s.IsMember() || !s.Sync(ctx); {
+		if s.HasLeader() && s.WriteErr() == nil {
+			heard = time.Now()
+		} else if time.Since(heard) > changeTimeout {
+			return cmp.Or(s.WriteErr(), errors.New("it has not heard from the leader"))
+		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: this node was added to the cluster but has not heard from the leader yet", ErrUnavailable)
+			return ctx.Err()
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -427,12 +469,14 @@ func (c *Cluster) resumeJoin(ctx context.Context) (string, error) {
 }
 
 // Leave removes this node from its cluster. It becomes a single-node cluster with empty metadata. With static or DNS
-// discovery, it is not ready for clients until it has been restarted and has rejoined.
-func (c *Cluster) Leave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+// discovery, it is not ready for clients until it has been restarted and has rejoined. Leave returns when no home counts
+// the node as a voter. After [ErrUnfinished], the node has left, but some still do.
+func (c *Cluster) Leave(request context.Context) error {
+	ctx, cancel := context.WithTimeout(request, changeTimeout)
 	defer cancel()
 	s := c.store.Load()
-	if len(c.otherMembers()) == 0 {
+	others := c.otherMembers()
+	if len(others) == 0 {
 		return fmt.Errorf("%w: this node is the only member of its cluster", ErrRefused)
 	}
 	if err := c.writeMarker(leftFile, ""); err != nil {
@@ -461,7 +505,11 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	if err := c.abandonHome(); err != nil {
 		return err
 	}
-	return s.Forget(true)
+	var unfinished error
+	if slices.ContainsFunc(s.View().Homes(), raftstore.Home.Replicated) {
+		unfinished = awaitNoVotes(request, c.o.Node, func() (votes, error) { return c.askVotes(request, others) })
+	}
+	return cmp.Or(s.Forget(true), unfinished)
 }
 
 // prepareRejoin runs at startup. If the node had left its cluster, it deletes the node's single-node cluster so that
@@ -509,27 +557,35 @@ func (c *Cluster) CheckMembership() error {
 	return nil
 }
 
-// ForceLeave removes a member that is down, given its name or ID. Errors match raftstore.ErrNotFound, [ErrRefused] if
-// the member is running, or [ErrUnavailable].
-func (c *Cluster) ForceLeave(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+// ForceLeave removes a member that is down, given its name or ID, and waits until the homes of the running members no longer count it
+// as a voter. Errors match raftstore.ErrNotFound, [ErrRefused] if the member is running, [ErrUnavailable] or [ErrUnfinished].
+func (c *Cluster) ForceLeave(request context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(request, changeTimeout)
 	defer cancel()
 	for _, m := range c.store.Load().Members() {
 		switch {
 		case m.Name != name && m.ID != name:
 		case m.ID == c.self:
 			return fmt.Errorf("%w: a node cannot force-remove itself; use lacewing ctl cluster leave", ErrRefused)
-		case c.isAlive(m.ID):
+		case c.isRunning(ctx, m.ID):
 			return fmt.Errorf("%w: node %s is running; run lacewing ctl cluster leave on that node instead", ErrRefused, name)
 		default:
-			return retryUnavailable(ctx, func() error { return c.RemoveMember(ctx, m.ID) })
+			if err := retryUnavailable(ctx, func() error { return c.RemoveMember(ctx, m.ID) }); err != nil {
+				return err
+			}
+			return awaitNoVotes(request, name, func() (votes, error) {
+				if c.isMember(m.ID) {
+					return votes{}, errors.New("this node has not applied that change")
+				}
+				return c.findVotes(m.ID, false), nil
+			})
 		}
 	}
 	return raftstore.ErrNotFound
 }
 
 // Recover turns this node into a single-node cluster with its current metadata, after the quorum was lost for good. It
-// is refused while the cluster has a leader.
+// is refused while the cluster has a leader, or enough running voters to elect one.
 func (c *Cluster) Recover(ctx context.Context) error {
 	c.membershipMu.Lock()
 	defer c.membershipMu.Unlock()
@@ -539,6 +595,8 @@ func (c *Cluster) Recover(ctx context.Context) error {
 		return fmt.Errorf("%w: the cluster has a leader, so it does not need recovery", ErrRefused)
 	case s.IsEmpty():
 		return fmt.Errorf("%w: this node has no metadata to recover", ErrRefused)
+	case c.reachesQuorum(ctx):
+		return fmt.Errorf("%w: a quorum of the nodes is running, so they will elect a leader; if they do not, check their alerts, or stop them first", ErrRefused)
 	}
 	if err := s.Recover(); err != nil {
 		return err
@@ -557,6 +615,31 @@ func (c *Cluster) Recover(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// reachesQuorum reports whether a quorum of the voters responds now, and at least one other member does.
+func (c *Cluster) reachesQuorum(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
+	defer cancel()
+	var calls sync.WaitGroup
+	var others atomic.Int32
+	voters, own := 0, 0
+	for _, m := range c.store.Load().Members() {
+		if !m.Voter {
+			continue
+		}
+		if voters++; m.ID == c.self {
+			own = 1
+			continue
+		}
+		calls.Go(func() {
+			if state, err := c.fetchState(ctx, m.ID); err == nil && state.You {
+				others.Add(1)
+			}
+		})
+	}
+	calls.Wait()
+	return others.Load() > 0 && own+int(others.Load()) >= quorumOf(voters)
 }
 
 func (c *Cluster) isRemoved() bool {
@@ -592,6 +675,9 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 		out.Note = &note
 	}
 	c.mu.Unlock()
+	if err := c.CheckIsolation(); err != nil {
+		out.Note = new(err.Error())
+	}
 	down := map[string]Peer{}
 	for _, p := range c.Peers() {
 		down[p.ID] = p

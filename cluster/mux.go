@@ -29,6 +29,11 @@ type mux struct {
 	cookie []byte
 	report func(remote string, err error) // called for each failed incoming connection
 
+	// These may be set before start.
+	alternate  []byte                                 // a second cookie for incoming connections
+	vet        func(Hello) (v Verdict, holder string) // decides about each authenticated peer, in either direction
+	duplicated func(holder string)                    // called when a peer answers that the process at holder has this node's ID
+
 	mu       sync.Mutex
 	own      Hello                   // guarded by mu
 	handlers map[Purpose]connHandler // guarded by mu
@@ -70,6 +75,7 @@ func newMux(socket net.Listener, t func() *tls.Config, alias string, cookie []by
 	m := &mux{
 		socket: socket, tls: t, alias: alias, cookie: cookie, report: report, handlers: map[Purpose]connHandler{}, conns: map[*conn]struct{}{},
 		halfOpen: make(chan struct{}, maxHalfOpen), sources: map[string]string{},
+		vet: func(Hello) (Verdict, string) { return accepted, "" }, duplicated: func(string) {},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
@@ -146,7 +152,7 @@ func (m *mux) authenticate(raw net.Conn) {
 		raw.Close()
 		return
 	}
-	peer, err := acceptHandshake(raw, m.cookie, m.hello(""), func(p Purpose) bool { return m.handlerFor(p) != nil }, handshakeTimeout)
+	peer, err := acceptHandshake(raw, [][]byte{m.cookie, m.alternate}, m.hello(""), m.admit, handshakeTimeout)
 	if err == nil {
 		if f := m.handlerFor(peer.Purpose); f != nil {
 			ip, _, _ := net.SplitHostPort(remote) // a TCP address has a port
@@ -160,6 +166,14 @@ func (m *mux) authenticate(raw net.Conn) {
 	if m.ctx.Err() == nil {
 		m.report(remote, err)
 	}
+}
+
+// admit decides about an authenticated incoming connection.
+func (m *mux) admit(peer Hello) (v Verdict, holder string) {
+	if m.handlerFor(peer.Purpose) == nil {
+		return noService, ""
+	}
+	return m.vet(peer)
 }
 
 func (m *mux) track(raw net.Conn) (*conn, error) {
@@ -205,6 +219,14 @@ func (m *mux) dialVia(ctx context.Context, address string, p Purpose, connect co
 	peer, err := dialHandshake(raw, m.cookie, m.hello(p), timeout)
 	if err == nil {
 		err = m.checkName(raw, address, peer)
+	}
+	if err == nil {
+		if v, holder := m.vet(peer); v != accepted {
+			err = &RefusedError{Verdict: v, Peer: peer, Here: true, Holder: holder}
+		}
+	}
+	if r, is := errors.AsType[*RefusedError](err); is && r.Verdict == duplicateID && !r.Here {
+		m.duplicated(r.Holder)
 	}
 	if err != nil {
 		c.Close()

@@ -13,6 +13,8 @@ import (
 type notes struct {
 	Stop    stopState         `json:"stop"`
 	Sources map[string]string `json:"sources,omitempty"` // see mux.sources; only in the response
+	Left    bool              `json:"left,omitempty"`    // only in the request: the sender has left the cluster, and asks for Votes
+	Votes   *votes            `json:"votes,omitempty"`   // only in the response, once the responder knows that the sender has left
 }
 
 // maxNotes limits the size of notes, in bytes.
@@ -20,7 +22,11 @@ const maxNotes = 256 << 10
 
 // exchangeNotes tells a node this node's stop state, and returns that node's notes. They are empty if the node runs an
 // earlier release.
-func (c *Cluster) exchangeNotes(ctx context.Context, id string) (theirs notes, err error) {
+func (c *Cluster) exchangeNotes(ctx context.Context, id string) (notes, error) {
+	return c.sendNotes(ctx, id, notes{Stop: c.stopping.own()})
+}
+
+func (c *Cluster) sendNotes(ctx context.Context, id string, own notes) (theirs notes, err error) {
 	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
 	defer cancel()
 	conn, err := c.dialNode(ctx, id, Notes)
@@ -31,7 +37,7 @@ func (c *Cluster) exchangeNotes(ctx context.Context, id string) (theirs notes, e
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := json.NewEncoder(conn).Encode(notes{Stop: c.stopping.own()}); err != nil {
+	if err := json.NewEncoder(conn).Encode(own); err != nil {
 		return notes{}, err
 	}
 	if err := json.NewDecoder(io.LimitReader(conn, maxNotes)).Decode(&theirs); err != nil {
@@ -47,6 +53,11 @@ func (c *Cluster) answerNotes(conn net.Conn, from Hello) {
 	var theirs notes
 	if conn.SetDeadline(time.Now().Add(handshakeTimeout)) == nil && json.NewDecoder(io.LimitReader(conn, maxNotes)).Decode(&theirs) == nil {
 		c.stopping.note(from.ID, theirs.Stop)
-		_ = json.NewEncoder(conn).Encode(notes{Stop: c.stopping.own(), Sources: c.mux.copySources()})
+		own := notes{Stop: c.stopping.own(), Sources: c.mux.copySources()}
+		// A node that is leaving too, or is behind, does not know the homes.
+		if s := c.store.Load(); theirs.Left && s != nil && !c.left.Load() && s.Sync(c.ctx) && !c.isMember(from.ID) {
+			own.Votes = new(c.findVotes(from.ID, true))
+		}
+		_ = json.NewEncoder(conn).Encode(own)
 	}
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// shrinkDelay is how long the cluster must be too small for a home's copies before their number is reduced. A node
-	// that replaces a lost one makes the cluster smaller for a moment.
+	// shrinkDelay is how long the cluster must be too small for a home's copies before their number is reduced, unless a
+	// node with a copy has been removed. A node that replaces a lost one makes the cluster smaller for a moment.
 	shrinkDelay = 10 * time.Second
 	// behindDelay is how long a copy must lag before the metadata says so. Under load, short lags are normal.
 	behindDelay = 2 * time.Second
@@ -36,7 +36,7 @@ type hosted struct {
 func (r *Replicator) maintain(ctx context.Context, h *hosted, row raftstore.Home) error {
 	st := r.statusOf(h.id)
 	stored, found := r.s.View().Home(h.id)
-	nodes := r.placeCopies(h, st)
+	nodes := r.placeCopies(ctx, h, st)
 	row.Host, row.Term, row.Since, row.Copies = r.c.self, h.journal.Term(), stored.Since, r.describeCopies(h, st, stored)
 	if len(nodes) == 1 { // the home must stop being adoptable before it loses its copies
 		row.Copies = []raftstore.Copy{{Node: r.c.self, Voter: true}}
@@ -71,12 +71,15 @@ func (r *Replicator) maintain(ctx context.Context, h *hosted, row raftstore.Home
 }
 
 // placeCopies returns the nodes that should store a hosted journal.
-func (r *Replicator) placeCopies(h *hosted, st replica.Status) []string {
+func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Status) []string {
 	holders := h.placed // a placement in progress is not reconsidered
 	if holders == nil {
 		holders = append(r.otherHolders(st), r.c.self)
 		slices.Sort(holders)
 	}
+	// A replacement swaps the member records in one step, after it has joined. So the records are read before the members.
+	lacksRecord := func(node string) bool { _, found := r.s.MemberRecord(node); return !found }
+	removed := !h.tooSmall.IsZero() && slices.ContainsFunc(holders, lacksRecord) && r.s.Sync(ctx) && slices.ContainsFunc(holders, lacksRecord)
 	settings, members := r.c.o.Replication(), r.s.Members()
 	_, n := copiesFor(settings.Copies, len(members))
 	if h.home.guest { // it stays adoptable until it is retired
@@ -87,7 +90,7 @@ func (r *Replicator) placeCopies(h *hosted, st replica.Status) []string {
 	} else if h.tooSmall.IsZero() {
 		h.tooSmall = time.Now()
 	}
-	if !h.tooSmall.IsZero() && time.Since(h.tooSmall) < shrinkDelay {
+	if !h.tooSmall.IsZero() && !removed && time.Since(h.tooSmall) < shrinkDelay {
 		return holders
 	}
 	candidates := make([]candidate, 0, len(members))

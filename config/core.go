@@ -42,6 +42,8 @@ func clusterKeys() []Key {
 	return []Key{
 		{Name: "node.cookie", Type: SecretT,
 			Doc: "Secret shared by all nodes of a cluster. A node that does not know it is refused. If it is not set, a random secret is generated in the data directory, which is sufficient for a single node. It must be set if the cluster port listens on an address other than loopback."},
+		{Name: "node.alternate_cookie", Type: SecretT,
+			Doc: "A second cookie that this node accepts from other nodes. Set it only while you change node.cookie in rolling restarts."},
 		{Name: "cluster.name", Type: String, Default: "emqxcl", Check: checkWord,
 			Doc: "Cluster name. Nodes with a different cluster name are refused."},
 		{Name: "cluster.listen", Type: Address,
@@ -49,7 +51,7 @@ func clusterKeys() []Key {
 		{Name: "cluster.discovery", Type: Enum, Enum: []string{"manual", "static", "dns"}, Default: "manual",
 			Doc: "How the node discovers other nodes. With manual, it runs alone until you run lacewing ctl cluster join. With static, it uses the list in cluster.static.seeds. With dns, it resolves cluster.dns.name."},
 		{Name: "cluster.static.seeds", Type: List,
-			Doc: "The nodes that form the initial cluster, including this one, for example n1@10.0.0.1,n2@10.0.0.2,n3@10.0.0.3. Use the same list on every node. Append :port to a host whose cluster port is not 5370. The cluster forms when all listed nodes are running and have no data. Any other node joins the existing cluster."},
+			Doc: "The nodes that form the initial cluster, including this one, for example n1@10.0.0.1,n2@10.0.0.2,n3@10.0.0.3. Use the same list on every node. Append :port to a host whose cluster port is not 5370. The cluster forms when all listed nodes are running and have no data. To build the cluster on a node that has data, list that node first. Any other node joins the existing cluster."},
 		{Name: "cluster.dns.name", Type: String,
 			Doc: "DNS name that resolves to all nodes, such as the name of a Kubernetes headless service."},
 		{Name: "cluster.dns.type", Type: Enum, Enum: []string{"a", "srv"}, Default: "a",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,6 +28,9 @@ func (s *session) clusterCommand() *cobra.Command {
 	join.Flags().BoolVar(&force, "force", false, "discard this node's users, API keys, bans and runtime configuration changes")
 	recoverAlone := leaf("recover", "Make this node a single-node cluster after the quorum is permanently lost", func(cmd *cobra.Command, _ []string) error {
 		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Force: forceRecover}))
+		if err == nil {
+			err = s.awaitOwnHome(cmd.Context(), a.Value)
+		}
 		if err != nil {
 			return err
 		}
@@ -93,6 +97,27 @@ func (s *session) awaitRestart(ctx context.Context, st nodeapi.ClusterStatus) er
 		case <-time.After(100 * time.Millisecond):
 		}
 		if a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx)); err == nil { // it is unreachable for a moment
+			st = a.Value
+		}
+	}
+	return nil
+}
+
+// awaitOwnHome waits until a recovered node serves its sessions without the votes of the lost nodes. It restarts for that.
+func (s *session) awaitOwnHome(ctx context.Context, st nodeapi.ClusterStatus) error {
+	needsOthers := func(h nodeapi.Home) bool {
+		return h.Owner == st.Node && (h.State == nodeapi.HomeDown || h.State == nodeapi.HomeServing && len(h.Copies) > 1)
+	}
+	for since := time.Now(); st.Replication != nil && slices.ContainsFunc(st.Replication.Homes, needsOthers); {
+		if time.Since(since) > restartTimeout {
+			return fmt.Errorf("%s is now a single-node cluster, but does not serve its persistent sessions yet; check its log and lacewing ctl alerts", st.Node)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(100 * time.Millisecond):
+		}
+		if a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx)); err == nil { // it is unreachable while it restarts
 			st = a.Value
 		}
 	}

@@ -32,7 +32,11 @@ func (n *Node) metadataOptions() raftstore.Options {
 		if err := n.openCluster(cfg); err != nil {
 			return nil, err
 		}
-		return n.cluster.Network(self)
+		network, err := n.cluster.Network(self)
+		if err != nil {
+			return nil, n.data.unusable(err)
+		}
+		return network, nil
 	}
 	return o
 }
@@ -69,10 +73,17 @@ func (n *Node) openCluster(cfg *config.Config) error {
 	var tlsConfig func() *tls.Config
 	if n.clusterTLS != nil {
 		tlsConfig = n.clusterTLS.Config
+		if err := n.clusterTLS.Verify(); err != nil {
+			n.log.Error("the certificate of the cluster port is invalid", "err", err)
+		}
+	}
+	alternate := cfg.Secret("node.alternate_cookie").Reveal()
+	if alternate != "" {
+		n.log.Warn("node.alternate_cookie is set, so the cluster port accepts two cookies: remove it when all nodes have the new node.cookie")
 	}
 	n.cluster, err = cluster.Listen(cluster.Options{
 		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Rack: cfg.String("cluster.replication.rack"),
-		Listen: listen, Dir: n.data.path, Cookie: cookie, TLS: tlsConfig,
+		Listen: listen, Dir: n.data.path, Cookie: cookie, AlternateCookie: []byte(alternate), TLS: tlsConfig,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
 		Replication: n.replicationSettings,

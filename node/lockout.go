@@ -16,6 +16,7 @@ const (
 	restoringBackup                               // a restore is in progress, or was interrupted
 	applyingMetadata                              // see applyMetadata
 	staleMetadata                                 // the node cannot follow the changes of the other nodes
+	outsideCluster                                // see cluster.LoneOptions
 )
 
 // lockout is the set of reasons that currently apply.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"net/http"
@@ -128,6 +129,9 @@ func (n *Node) checkReady() error {
 		return n.explainUnready(err)
 	} else if err != nil {
 		return err
+	}
+	if n.isLockedOut(outsideCluster) {
+		return cmp.Or(n.cluster.CheckIsolation(), errStarting)
 	}
 	if n.drain != nil && n.drain.Status() != nil {
 		return errDraining

@@ -19,6 +19,26 @@ var _ control.Members = (*members)(nil)
 
 var errNoCluster = errors.New("clustering is disabled on this node (cluster.listen = off)")
 
+// joinUnlessDuplicate calls joinCluster. If another process runs with this node's ID, it fails the start, or the node if that
+// turns out later.
+func (n *Node) joinUnlessDuplicate(ctx context.Context) error {
+	if n.cluster == nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	unique := n.cluster.Unique()
+	context.AfterFunc(unique, func() {
+		cancel()
+		n.fail(n.data.unusable(context.Cause(unique)))
+	})
+	err := n.joinCluster(ctx)
+	if unique.Err() != nil {
+		return n.data.unusable(context.Cause(unique))
+	}
+	return err
+}
+
 // Status implements control.Members.
 func (m *members) Status() (api.ClusterStatus, error) {
 	if m.cluster == nil {
@@ -97,8 +117,12 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 		return err
 	}
 	n.setLockout(joiningCluster, true)
-	defer n.setLockout(joiningCluster, false)
 	err := m.cluster.Join(ctx, address, force)
+	if errors.Is(err, cluster.ErrUnfinished) {
+		n.background.Go(func() { m.finishJoin(n.backgroundCtx) })
+		return err
+	}
+	defer n.setLockout(joiningCluster, false)
 	if err != nil && (!alone || len(m.cluster.Peers()) == 0) {
 		err = errors.Join(err, n.setJoining(false)) // the membership is unchanged
 	}
@@ -113,6 +137,19 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 	return err
 }
 
+// finishJoin continues a join whose request has ended. Clients are rejected until the cluster's metadata is in effect.
+func (m *members) finishJoin(ctx context.Context) {
+	n := (*Node)(m)
+	if n.awaitSync(ctx) != nil || m.awaitsRestart() {
+		return
+	}
+	if err := m.afterChange(ctx, nil); err != nil {
+		n.log.Error("cannot apply the cluster's metadata", "err", err)
+	}
+	n.awaitSafeStart(ctx, true)
+	n.setLockout(joiningCluster, false)
+}
+
 // Leave implements control.Members. With now, the node leaves even if it has not been drained.
 func (m *members) Leave(ctx context.Context, now bool) error {
 	if m.cluster == nil {
@@ -124,17 +161,16 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 			return err
 		}
 	}
-	if err := n.cluster.Leave(ctx); err != nil {
+	err := n.cluster.Leave(ctx)
+	if err != nil && !errors.Is(err, cluster.ErrUnfinished) || m.awaitsRestart() {
 		return err
 	}
-	if m.awaitsRestart() {
-		return nil
-	}
+	ctx = context.WithoutCancel(ctx) // the request may have ended during the wait for the other nodes
 	n.drain.Stop()
 	if n.Config().String("cluster.discovery") == cluster.Manual {
-		return m.afterChange(ctx, nil)
+		return errors.Join(err, m.afterChange(ctx, nil))
 	}
-	return m.afterChange(ctx, n.setJoining(true)) // discovery makes it join again at its next start
+	return errors.Join(err, m.afterChange(ctx, n.setJoining(true))) // discovery makes it join again at its next start
 }
 
 // A drained node still passes on a message now and then, so a leave waits for a moment in which it has none.

@@ -128,7 +128,12 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	defer n.supervisor.Close()
 	defer n.supervisor.Starting(host.ProcessCPUTime)()
 
-	if err := n.start(ctx, background, o.StoreOptions); err != nil {
+	if err := n.start(ctx, background, o.StoreOptions); errors.Is(err, cluster.ErrReset) {
+		if err := n.Close(context.WithoutCancel(ctx)); err != nil {
+			return nil, err
+		}
+		return Start(ctx, o)
+	} else if err != nil {
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) { // a shutdown that was asked for is not a failure
 			err = &StartError{What: "the node was stopped before it had finished starting", Code: ExitOK}
 		}
@@ -182,6 +187,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	}
 	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
 	if err := n.startEngine(); err != nil {
+		return err
+	}
+	if err := n.reviewDiscovery(ctx); err != nil {
 		return err
 	}
 	n.memory = host.NewMemoryGuard(n.engine, func() uint64 { return host.ApplyMemoryLimit(configuredMemory) })
@@ -260,9 +268,9 @@ func (n *Node) openMetadata(ctx context.Context) error {
 	}
 	switch {
 	case err == nil && n.meta.IsEmpty():
-		return errors.Join(n.setJoining(true), n.joinCluster(ctx))
+		return errors.Join(n.setJoining(true), n.joinUnlessDuplicate(ctx))
 	case err == nil:
-		return n.joinCluster(ctx)
+		return n.joinUnlessDuplicate(ctx)
 	case errors.Is(err, raftstore.ErrInUse):
 		return &StartError{What: "data directory " + n.data.path + " is in use by another node", Code: ExitData}
 	case errors.Is(err, raftstore.ErrNewer):

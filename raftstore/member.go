@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -126,11 +130,19 @@ func (s *Store) IsEmpty() bool {
 	return r.raft.LastIndex() == 0
 }
 
-// HasOwn reports whether the metadata contains anything that an operator has added: more than one user, API keys, bans,
-// configuration values, plugin configurations, credentials, access lists, streams or tenants.
+// HasOwn reports whether the metadata has more than one user, an API key, or anything that [Store.HasSettings] counts.
 func (s *Store) HasOwn() bool {
 	v := s.fsm.view()
-	return tree.Len(v.users) > 1 || tree.Len(v.lists.byName)+tree.Len(v.streams.byName)+tree.Len(v.tenants.byName) > 0 || tree.Len(v.apps)+tree.Len(v.rules.rules)+tree.Len(v.rules.sinks)+tree.Len(v.bans)+tree.Len(v.config)+tree.Len(v.plugins)+tree.Len(v.creds) > v.countCredentials(logoutKind)+v.countCredentials(lockKind)+v.countCredentials(secretKind)
+	return tree.Len(v.users) > 1 || tree.Len(v.apps) > 0 || s.HasSettings()
+}
+
+// HasSettings reports whether an operator has added bans, configuration values, plugin configurations, credentials, access
+// rules, access lists, rules, sinks, streams or tenants.
+func (s *Store) HasSettings() bool {
+	v := s.fsm.view()
+	credentials := tree.Len(v.creds) - v.countCredentials(logoutKind) - v.countCredentials(lockKind) - v.countCredentials(secretKind)
+	return tree.Len(v.bans)+tree.Len(v.config)+tree.Len(v.plugins)+credentials+len(v.access.versions)+tree.Len(v.lists.byName)+
+		tree.Len(v.rules.rules)+tree.Len(v.rules.sinks)+tree.Len(v.streams.byName)+tree.Len(v.tenants.byName) > 0
 }
 
 // Form bootstraps a cluster from nodes that have none, including this one. The caller must make sure that no other node
@@ -272,6 +284,17 @@ func (s *Store) Forget(alone bool) error {
 		return s.AwaitLeader(context.Background(), restartWait)
 	}
 	return nil
+}
+
+// Reset deletes all metadata and the cluster membership, and gives the node a new ID from its next start on. Machines that
+// were made from one disk image would otherwise share an ID. The caller must close the store.
+func (s *Store) Reset() error {
+	if err := s.Forget(false); err != nil {
+		return err
+	}
+	s.stop()
+	s.background.Wait() // the check of the files would put the ID back
+	return atomicfile.WriteFile(filepath.Join(s.dir.path, "node_id"), []byte(uuid.NewString()), 0o600)
 }
 
 // Recover turns this node into a cluster of one with all of its log, including uncommitted entries. The other nodes

@@ -28,7 +28,7 @@ import (
 // Path is the URL prefix of the node API.
 const Path = cluster.APIPath
 
-// Timeout limits the duration of a call, except for traces. It allows for a CPU profile of one minute.
+// Timeout limits the duration of a call, except for traces and membership changes. It allows for a CPU profile of one minute.
 const Timeout = 90 * time.Second
 
 // Options are the components behind the API. Most are functions that are called for each request, because other members
@@ -104,7 +104,12 @@ func New(o Options) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A request is canceled when its read deadline passes, so the shorter deadline for bodies would interrupt a
 		// profile or a trace.
-		if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(Timeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+		deadlines := http.NewResponseController(w)
+		err := deadlines.SetReadDeadline(time.Now().Add(Timeout))
+		if r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, Path+"/cluster/") { // it gives up by itself without progress
+			err = errors.Join(deadlines.SetReadDeadline(time.Time{}), deadlines.SetWriteDeadline(time.Time{}))
+		}
+		if err != nil && !errors.Is(err, http.ErrNotSupported) {
 			return // the connection is gone
 		}
 		// Only members may call the /peer/ operations, and members may call nothing else.

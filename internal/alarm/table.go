@@ -130,10 +130,21 @@ var (
 		Cause:  "The node has no quorum. Its messages can miss the new subscribers of other nodes.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-cluster-has-no-quorum)",
 	})
+	ClusterIncomplete = declare("cluster_incomplete", Definition{
+		Severity: Warning, Title: "No other node has joined this node",
+		Cause:  "The node has static or DNS discovery, but still serves clients as a single node.",
+		Advice: "[Nodes that have run before](../guides/cluster.md#nodes-that-have-run-before)",
+	})
+	ClusterNotJoined = declare("cluster_not_joined", Definition{
+		Severity: Critical, Title: "This node has not joined its cluster",
+		Logged: true,
+		Cause:  "The node has data of its own, so it does not join automatically. It rejects clients.",
+		Advice: "`lacewing ctl cluster join`; see [Nodes that have run before](../guides/cluster.md#nodes-that-have-run-before)",
+	})
 	ClusterRefused = declare("cluster_refused", Definition{
 		Severity: Warning, Title: "A cluster connection was rejected",
 		Lifetime: 5 * time.Minute,
-		Cause:    "Two nodes rejected each other because of their cookie, cluster name or release.",
+		Cause:    "Two nodes rejected each other because of their cookie, cluster name or release, or a copy of a running node was rejected.",
 		Advice:   "`node.cookie`, `cluster.name`",
 	})
 	ClusterRemoved = declare("cluster_removed", Definition{

@@ -68,8 +68,9 @@ func (s *Service) Remove(ctx context.Context, node string) error {
 		return err
 	}
 	switch err := s.members.ForceLeave(ctx, node); {
-	case errors.Is(err, raftstore.ErrNotFound):
-		return &admin.Error{Kind: admin.UnknownNode, Subject: node, Message: "unknown node"}
+	case errors.Is(err, raftstore.ErrNotFound): // it has left, and was still waiting for the other nodes when the call timed out
+		return &admin.Error{Kind: admin.ConfigRefused,
+			Message: "the node is no longer a member, but sessions may still count it toward their quorum; before you stop another node, run lacewing ctl cluster safe-to-stop on it"}
 	case err != nil:
 		return &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
 	}

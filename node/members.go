@@ -133,6 +133,7 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 	err = m.afterChange(ctx, err)
 	if joined {
 		n.awaitSafeStart(ctx, true)
+		err = errors.Join(err, n.awaitCatchUp(ctx))
 	}
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 )
@@ -58,6 +60,22 @@ func (n *Node) pollSafeStart(ctx context.Context) error {
 		case <-time.After(safeStartInterval):
 		}
 	}
+}
+
+// awaitCatchUp waits until a node that has joined a cluster accepts clients, for as long as it makes progress.
+func (n *Node) awaitCatchUp(ctx context.Context) error {
+	last, changed := "", time.Now()
+	for n.isLockedOut(awaitingReplication) {
+		err := n.explainUnready(errors.New("the node has joined, but does not accept clients yet"))
+		if err.Error() != last || errors.Is(err, engine.ErrCatchingUp) { // the engine watches its own progress
+			last, changed = err.Error(), time.Now()
+		}
+		if errors.Is(err, engine.ErrCatchUpStalled) || time.Since(changed) > 3*n.cluster.StallTimeout() || ctx.Err() != nil {
+			return fmt.Errorf("%w: %w", cluster.ErrUnfinished, err)
+		}
+		time.Sleep(safeStartInterval)
+	}
+	return nil
 }
 
 // explainUnready adds what pollSafeStart is waiting for to the error of a node that is not ready.

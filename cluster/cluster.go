@@ -23,6 +23,8 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -54,6 +56,10 @@ type Options struct {
 	// AlternateCookie, unless it is empty, is accepted from dialing nodes too.
 	AlternateCookie []byte
 	TLS             func() *tls.Config // called for each connection in either direction; nil disables TLS
+
+	// Sockets and FS, if set, replace the operating system's network, and the file system on which the disk is probed.
+	Sockets Sockets
+	FS      store.FS
 
 	Discovery string   // Manual, Static or DNS
 	Seeds     []string // Static: the founding nodes, as name@host or name@host:port
@@ -126,7 +132,7 @@ type Cluster struct {
 	orphans      map[string]time.Time // reconcile loop only: member records without a Raft member, and since when
 	leaderSince  time.Time            // reconcile loop only: zero unless this node is the leader
 
-	membershipMu sync.Mutex // serializes membership changes; held across network calls
+	membershipMu longlock.Mutex // serializes membership changes; held across network calls
 	background   sync.WaitGroup
 	stop         context.CancelFunc
 	ctx          context.Context
@@ -148,7 +154,13 @@ func Listen(o Options) (*Cluster, error) {
 	if o.Discovery == "" {
 		o.Discovery = Manual
 	}
-	socket, err := net.Listen("tcp", o.Listen)
+	if o.Sockets == nil {
+		o.Sockets = SystemSockets()
+	}
+	if o.FS == nil {
+		o.FS = store.SystemFS()
+	}
+	socket, err := o.Sockets.Listen("tcp", o.Listen)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +176,7 @@ func Listen(o Options) (*Cluster, error) {
 	if o.Discovery == DNS {
 		alias = o.DNSName
 	}
-	c.mux = newMux(socket, o.TLS, alias, o.Cookie, c.reportRefusal)
+	c.mux = newMux(socket, o.Sockets, o.TLS, alias, o.Cookie, c.reportRefusal)
 	c.mux.alternate, c.mux.vet, c.mux.duplicated = o.AlternateCookie, c.vetPeer, c.noteDuplicate
 	c.processes = map[string]Hello{}
 	c.unique, c.endUnique = context.WithCancelCause(context.Background())

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
@@ -135,7 +134,7 @@ func (c *Cluster) probeDisk() error {
 	if len(c.otherMembers()) == 0 {
 		return nil
 	}
-	path, files := filepath.Join(c.o.Dir, probeFile), store.SystemFS()
+	path, files := filepath.Join(c.o.Dir, probeFile), c.o.FS
 	content, stale := probeCurrent, c.isStale()
 	if stale {
 		content = probeStale

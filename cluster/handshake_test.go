@@ -27,7 +27,7 @@ func port(t *testing.T, own Hello, cookie string, secure *tls.Config) (*mux, cha
 	if secure != nil {
 		now = func() *tls.Config { return secure }
 	}
-	m := newMux(socket, now, "nodes.test", []byte(cookie), func(_ string, err error) { refused <- err })
+	m := newMux(socket, SystemSockets(), now, "nodes.test", []byte(cookie), func(_ string, err error) { refused <- err })
 	m.handle(Raft, func(c net.Conn, from Hello) { // echoes who it is
 		defer c.Close()
 		io.WriteString(c, from.Node+"\n")

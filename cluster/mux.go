@@ -23,11 +23,12 @@ type connHandler func(net.Conn, Hello)
 
 // mux is the cluster port. It authenticates each incoming connection and passes it to the handler for its purpose.
 type mux struct {
-	socket net.Listener
-	tls    func() *tls.Config // called for each connection; nil disables TLS
-	alias  string             // the DNS discovery name, which a certificate may have instead of the node's name
-	cookie []byte
-	report func(remote string, err error) // called for each failed incoming connection
+	socket  net.Listener
+	sockets Sockets
+	tls     func() *tls.Config // called for each connection; nil disables TLS
+	alias   string             // the DNS discovery name, which a certificate may have instead of the node's name
+	cookie  []byte
+	report  func(remote string, err error) // called for each failed incoming connection
 
 	// These may be set before start.
 	alternate  []byte                                 // a second cookie for incoming connections
@@ -71,9 +72,9 @@ func (c *conn) TCP() *net.TCPConn {
 	return tcp
 }
 
-func newMux(socket net.Listener, t func() *tls.Config, alias string, cookie []byte, report func(string, error)) *mux {
+func newMux(socket net.Listener, sockets Sockets, t func() *tls.Config, alias string, cookie []byte, report func(string, error)) *mux {
 	m := &mux{
-		socket: socket, tls: t, alias: alias, cookie: cookie, report: report, handlers: map[Purpose]connHandler{}, conns: map[*conn]struct{}{},
+		socket: socket, sockets: sockets, tls: t, alias: alias, cookie: cookie, report: report, handlers: map[Purpose]connHandler{}, conns: map[*conn]struct{}{},
 		halfOpen: make(chan struct{}, maxHalfOpen), sources: map[string]string{},
 		vet: func(Hello) (Verdict, string) { return accepted, "" }, duplicated: func(string) {},
 	}
@@ -192,7 +193,7 @@ func (m *mux) track(raw net.Conn) (*conn, error) {
 
 // dial connects to the cluster port at an address and returns the hello of the node there.
 func (m *mux) dial(ctx context.Context, address string, p Purpose) (net.Conn, Hello, error) {
-	return m.dialVia(ctx, address, p, connectTo(address))
+	return m.dialVia(ctx, address, p, m.connectTo(address))
 }
 
 // dialVia is like dial, but opens the TCP connection with connect. The certificate must still match address.

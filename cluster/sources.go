@@ -25,8 +25,8 @@ const sourceDelay = 200 * time.Millisecond
 // A connector opens a TCP connection.
 type connector func(context.Context) (net.Conn, error)
 
-func connectTo(address string) connector {
-	return func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", address) }
+func (m *mux) connectTo(address string) connector {
+	return func(ctx context.Context) (net.Conn, error) { return m.sockets.DialContext(ctx, "tcp", address) }
 }
 
 // withFallback returns a connector that also tries fallback if first fails or is slow. If both fail, it returns the error of
@@ -123,10 +123,10 @@ func (c *Cluster) dialAddress(ctx context.Context, id, address string, p Purpose
 		}
 		return conn, peer.ID != "" && peer.ID != id, err
 	}
-	connect, viaSource, named := connectTo(address), connector(nil), hasHostName(address)
+	connect, viaSource, named := c.mux.connectTo(address), connector(nil), hasHostName(address)
 	if source := c.mux.copySources()[id]; named && isIP(source) {
 		_, port, _ := net.SplitHostPort(address) // hasHostName has checked it
-		viaSource = connectTo(net.JoinHostPort(source, port))
+		viaSource = c.mux.connectTo(net.JoinHostPort(source, port))
 		connect = withFallback(connect, viaSource)
 	}
 	conn, other, err := dial(connect)

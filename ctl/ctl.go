@@ -34,8 +34,11 @@ type session struct {
 }
 
 // Command returns the ctl command with all its subcommands.
-func Command() *cobra.Command {
-	s := &session{}
+func Command() *cobra.Command { return CommandFor(apiclient.Target{}) }
+
+// CommandFor is like [Command], and uses the fields of where that no flag sets.
+func CommandFor(where apiclient.Target) *cobra.Command {
+	s := &session{where: where}
 	c := &cobra.Command{
 		Use:   "ctl",
 		Short: "Inspect and manage a running node",

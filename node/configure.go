@@ -7,13 +7,13 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -36,7 +36,7 @@ type configState struct {
 	awaitsRestart *config.Config
 	pending       atomic.Pointer[map[string]config.Change] // see Node.Pending
 
-	applying sync.Mutex      // held during applyMetadata
+	applying longlock.Mutex  // held during applyMetadata
 	replaced <-chan struct{} // closed when the metadata is replaced after the last applyMetadata; guarded by applying
 
 	progress applyProgress

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
@@ -26,7 +28,7 @@ func (n *Node) openControlSocket() error {
 		return &StartError{What: "control socket " + path, Err: startup.Cause(err), Code: ExitData}
 	}
 	defer done()
-	socket, err := net.Listen("unix", name)
+	socket, err := cmp.Or(n.sockets, cluster.SystemSockets()).Listen("unix", name)
 	if err != nil {
 		return startup.ListenError("control socket", path, err)
 	}

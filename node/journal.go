@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"runtime/debug"
+	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -29,6 +30,7 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		SegmentSize:  cfg.Bytes("store.segment_size"),
 		MaxBytes:     n.storeMaxBytes(cfg, n.data.file(StoreDir)),
 		Logger:       n.log,
+		FS:           n.fs,
 	}
 	if change != nil {
 		change(&o)
@@ -56,13 +58,30 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 // value of 100 a node would need more memory to start than to run.
 const loadGCPercent = 40
 
-// collectOften lowers GOGC to loadGCPercent until restore is called.
+// loading counts the nodes of this process that are loading their stores, because they share one GOGC value.
+var loading struct {
+	sync.Mutex
+	nodes  int
+	before int // the value to restore
+}
+
+// collectOften lowers GOGC to loadGCPercent until each caller has called restore.
 func collectOften() (restore func()) {
-	before := debug.SetGCPercent(loadGCPercent)
-	if before < loadGCPercent { // already lower, or GOGC=off with a memory limit
-		debug.SetGCPercent(before)
+	loading.Lock()
+	defer loading.Unlock()
+	if loading.nodes++; loading.nodes == 1 {
+		loading.before = debug.SetGCPercent(loadGCPercent)
+		if loading.before < loadGCPercent { // already lower, or GOGC=off with a memory limit
+			debug.SetGCPercent(loading.before)
+		}
 	}
-	return func() { debug.SetGCPercent(before) }
+	return func() {
+		loading.Lock()
+		defer loading.Unlock()
+		if loading.nodes--; loading.nodes == 0 {
+			debug.SetGCPercent(loading.before)
+		}
+	}
 }
 
 // loadError converts an error from loading the store to a StartError.

@@ -57,6 +57,11 @@ type Options struct {
 	StoreOptions func(*store.Options)
 	// WrapHTTP, if set, wraps the handlers of the HTTP listeners and of the control socket. It is meant for tests.
 	WrapHTTP func(http.Handler) http.Handler
+	// Sockets, if set, replaces the operating system's network for the cluster, the MQTT listeners and the control socket.
+	// It is meant for simulations.
+	Sockets cluster.Sockets
+	// FS, if set, replaces the file system of the message stores and of the disk probe. It is meant for simulations.
+	FS store.FS
 }
 
 // Limits are the resources that the machine, the container and the supervisor allow the process.
@@ -73,6 +78,8 @@ type Node struct {
 	release string
 	limits  Limits // as they were at the start
 	data    dataDir
+	sockets cluster.Sockets // Options.Sockets
+	fs      store.FS        // Options.FS
 	conf    configState
 	logging *logging
 	log     *slog.Logger
@@ -116,7 +123,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
 		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
 		data: dataDir{o.Config.String("node.data_dir")}, conf: configState{load: o.Load, file: o.ConfigFile},
-		logging: newLogging(o), extraPlugins: o.Plugins,
+		logging: newLogging(o), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS,
 	}
 	n.log = n.logging.log.With("node", n.name)
 	n.mgmt.wrap = o.WrapHTTP
@@ -314,8 +321,11 @@ func (n *Node) startEngine() error {
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
 	n.startAccess()
-	n.driver, err = transport.New(n.engine, transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reservedDescriptors()})
-	if err != nil {
+	driver := transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reservedDescriptors()}
+	if n.sockets != nil {
+		driver.Listen = n.sockets.Listen
+	}
+	if n.driver, err = transport.New(n.engine, driver); err != nil {
 		return fmt.Errorf("start transport: %w", err)
 	}
 	n.startRegistry()

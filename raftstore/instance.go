@@ -18,6 +18,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
 
 // instance is raft from one start to its shutdown. A store replaces its instance when raft has to drop its log or
@@ -41,8 +42,8 @@ type instance struct {
 	readOnly    sync.Once // see serveReadOnly
 	readOnlyErr error
 
-	requestMu sync.RWMutex // read-locked during a request, because raft never answers one made while it stops
-	stopped   bool         // guarded by requestMu
+	requestMu longlock.Mutex // read-locked during a request, because raft never answers one made while it stops
+	stopped   bool           // guarded by requestMu
 }
 
 // submit calls put to make a request of raft, and returns a channel for the result. Raft is not shut down before it has

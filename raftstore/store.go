@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
 
 // Cluster is the configuration scope of all nodes.
@@ -103,14 +105,14 @@ type Store struct {
 	o      Options
 	reads  readBatcher
 
-	pinning    sync.Mutex // held during a conditional write
+	pinning    longlock.Mutex // held during a conditional write
 	rightOfWay rightOfWay
 
 	admitting atomic.Bool            // another node is being added, so raft must not start as a single node
 	suspended atomic.Bool            // see Suspend
 	damage    atomic.Pointer[Damage] // see LastDamage
 
-	restartMu sync.Mutex // held while the raft instance is replaced
+	restartMu longlock.Mutex // held while the raft instance is replaced
 	run       atomic.Pointer[instance]
 
 	background sync.WaitGroup

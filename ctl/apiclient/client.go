@@ -43,6 +43,9 @@ type Target struct {
 	URL     string // URL of the dashboard listener; takes precedence over DataDir and File
 	User    string // admin user for URL, as name or name:password
 	NoWait  bool   // fail immediately if the control socket is not open yet
+
+	// Dial, if set, opens the connections to the control socket in place of the operating system. It is meant for simulations.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Flags defines the command-line flags that set w.
@@ -102,7 +105,7 @@ func (n *Node) Name(ctx context.Context) (string, error) {
 // Connect locates the node and creates the API clients. It waits briefly for a local node that is starting. With a
 // URL, no connection is made until the first request.
 func (w Target) Connect() (*Node, error) {
-	transport := &http.Transport{}
+	transport := &http.Transport{DialContext: w.Dial}
 	httpClient := &http.Client{Transport: retryWhileStarting{transport}}
 	base, authorize := "http://node", func(*http.Request) {}
 	if w.URL != "" {
@@ -118,7 +121,7 @@ func (w Target) Connect() (*Node, error) {
 			return nil, errors.New("--url needs --user NAME:PASSWORD, or --user NAME and the password in " + PasswordVariable)
 		}
 		authorize = func(r *http.Request) { r.SetBasicAuth(name, password) }
-	} else {
+	} else if w.Dial == nil {
 		path, err := w.socket()
 		if err != nil {
 			return nil, err

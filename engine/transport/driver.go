@@ -38,6 +38,8 @@ type Options struct {
 	Loops int
 	// Goroutines serves every connection with its own goroutine, as on systems without epoll.
 	Goroutines bool
+	// Listen, if not nil, opens the listeners in place of the operating system. It implies Goroutines.
+	Listen func(network, address string) (net.Listener, error)
 	// ReadBuffer is the size in bytes of each loop's shared read buffer, and so the most that is read from one
 	// connection per round. 0 means 256 KiB.
 	ReadBuffer int
@@ -103,6 +105,11 @@ func newDriver(e batches, o Options) (*Driver, error) {
 	}
 	if o.MaxHandshakes == 0 {
 		o.MaxHandshakes = defaultHandshakes
+	}
+	if o.Listen == nil {
+		o.Listen = listenNet
+	} else {
+		o.Goroutines = true
 	}
 	d := &Driver{eng: e, log: o.Logger, opts: o,
 		listeners: map[*Listener]struct{}{}, streams: map[*stream]struct{}{}, handshakes: list.New(),

@@ -164,7 +164,7 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 			return nil, err
 		}
 	} else {
-		if ln.net, err = listenNet(network, address); err != nil {
+		if ln.net, err = d.opts.Listen(network, address); err != nil {
 			return nil, fmt.Errorf("listen on %s: %w", address, err)
 		}
 		ln.addr = ln.net.Addr()

@@ -6,7 +6,6 @@ import (
 	"hash/maphash"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -15,6 +14,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
 
 // askEvents is the query for the events of one node. Its arguments are the API request's parameters.
@@ -27,9 +27,9 @@ type eventLog struct {
 	ring    *ring
 	tallies *tallies
 
-	mu     sync.Mutex // serializes gather
-	size   int        // guarded by mu
-	remove func()     // guarded by mu: removes the engine hooks; nil while the log is disabled
+	mu     longlock.Mutex // serializes gather
+	size   int            // guarded by mu
+	remove func()         // guarded by mu: removes the engine hooks; nil while the log is disabled
 }
 
 func newEventLog(o *Options, clock *steadyClock) *eventLog {

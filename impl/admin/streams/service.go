@@ -9,11 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
 
 // Service manages the streams of a cluster. It is safe for concurrent use.
@@ -30,8 +30,8 @@ type Service struct {
 	queries, waits slots
 	refused        atomic.Int64
 
-	mu        sync.Mutex // serializes the calls to engine.Define, and guards the fields below
-	defined   *catalog   // what the engine has; nil before the first call
+	mu        longlock.Mutex // serializes the calls to engine.Define, and guards the fields below
+	defined   *catalog       // what the engine has; nil before the first call
 	suspended bool
 	blocked   error // why the last Refresh has failed
 }

@@ -82,7 +82,6 @@ type Conn struct {
 	nc net.Conn
 	r  *bufio.Reader
 	v  wire.Version
-	mu sync.Mutex // one writer at a time
 }
 
 // Connect opens a connection and sends CONNECT. session is the Session Present flag of the CONNACK.
@@ -113,7 +112,7 @@ func (d *dialer) abort(address string) {
 }
 
 func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, session bool, err error) {
-	nc, err := net.DialTimeout("tcp", address, Timeout)
+	nc, err := h.Login.dial(address)
 	if err != nil {
 		return nil, false, err
 	}
@@ -136,9 +135,8 @@ func (d *dialer) connect(address string, v wire.Version, h Hello) (l *Conn, sess
 	return nil, false, err
 }
 
+// Write sends whole packets. Concurrent writes do not mix.
 func (l *Conn) Write(b []byte) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if err := l.nc.SetWriteDeadline(time.Now().Add(Timeout)); err != nil {
 		return err
 	}

@@ -28,13 +28,13 @@ type Publisher struct {
 	// Interrupted, if not nil, is called when a connection ends with an unacknowledged message, which is how MQTT 3 refuses one.
 	Interrupted func()
 
-	dialer dialer
+	dialer   dialer
+	promised bool // the broker has sent a SUBACK, so it must not lose the session
 
 	mu       sync.Mutex
 	more     *sync.Cond // signaled when the window or the connection state changes
 	flight   []*flying  // unacknowledged messages, in the order in which they were first sent
 	released []*flying  // QoS 2 messages that await PUBCOMP, in the order of their PUBRECs
-	promised bool       // the broker has sent a SUBACK, so it must not lose the session
 	draining bool       // no new messages are sent
 	acked    int        // number of acknowledged messages
 	connects int
@@ -169,13 +169,10 @@ func (p *Publisher) session(ctx context.Context, address string) {
 	<-done
 }
 
-// resume resends the PUBLISH and PUBREL packets that were unacknowledged when the previous connection ended.
+// resume resends the PUBLISH and PUBREL packets that were unacknowledged when the previous connection ended. It does not hold
+// p.mu while it waits for the network, because a goroutine that waits for a mutex stops a simulated clock.
 func (p *Publisher) resume(ctx context.Context, l *Conn, address string, present bool) bool {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if ctx.Err() != nil {
-		return false
-	}
 	p.link, p.at, p.accepted = l, address, time.Now()
 	p.connects++
 	if !present && p.promised {
@@ -184,24 +181,25 @@ func (p *Publisher) resume(ctx context.Context, l *Conn, address string, present
 	if !present { // the broker owns messages that got a PUBREC; the others are sent as new [MQTT-3.2.2-4]
 		p.released = nil
 	}
+	var unfinished []byte
+	for _, f := range p.flight {
+		f.m.Dup = present
+		unfinished = append(unfinished, f.m.Bytes(p.Version)...)
+	}
+	for _, f := range p.released {
+		unfinished = append(unfinished, AckBytes(wire.TypePubrel, f.id)...)
+	}
+	p.mu.Unlock()
+	if ctx.Err() != nil {
+		return false
+	}
 	if !p.promised { // after a SUBACK, the broker must not lose the session
 		if err := l.Subscribe("own/"+p.ID, 0); err != nil {
 			return false
 		}
 		p.promised = true
 	}
-	for _, f := range p.flight {
-		f.m.Dup = present
-		if l.Write(f.m.Bytes(p.Version)) != nil {
-			return false
-		}
-	}
-	for _, f := range p.released {
-		if l.Write(AckBytes(wire.TypePubrel, f.id)) != nil {
-			return false
-		}
-	}
-	return true
+	return len(unfinished) == 0 || l.Write(unfinished) == nil
 }
 
 // send sends new messages until the connection ends.

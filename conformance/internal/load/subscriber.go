@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -420,9 +422,8 @@ func Observe(l *Ledger, address string, login Login, prefix string, gone map[str
 	for len(marks) > 0 {
 		p, err := c.Read()
 		if err != nil {
-			for topic, n := range marks {
-				l.Broken("retained message of %s is lost: number %d was acknowledged (%v)", topic, n, err)
-			}
+			topic := slices.Min(slices.Collect(maps.Keys(marks)))
+			l.Broken("%d retained messages are lost at %s, such as number %d of %.60s (%v)", len(marks), address, marks[topic], topic, err)
 			return nil // reported to the ledger
 		}
 		if p.Type != wire.TypePublish || !p.Retain {

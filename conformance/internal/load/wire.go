@@ -2,6 +2,7 @@ package load
 
 import (
 	"crypto/tls"
+	"net"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
@@ -16,6 +17,14 @@ const (
 type Login struct {
 	User, Password string
 	TLS            *tls.Config
+	Dial           func(address string) (net.Conn, error) // nil for the operating system's network
+}
+
+func (l Login) dial(address string) (net.Conn, error) {
+	if l.Dial != nil {
+		return l.Dial(address)
+	}
+	return net.DialTimeout("tcp", address, Timeout)
 }
 
 // Hello describes a CONNECT. Keep-alive is off, because the suite closes connections itself. Unless Clean is set, an

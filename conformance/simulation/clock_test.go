@@ -1,0 +1,50 @@
+package simulation
+
+import (
+	"fmt"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	inBubble     = regexp.MustCompile(`^goroutine \d+ .*\[([^,\]]+).*synctest bubble`)
+	waitsForLock = regexp.MustCompile(`^sync\.(RW)?Mutex\.`)
+)
+
+// watchClock ends the process if a mutex has stopped the simulated clock. That happens when one goroutine holds the mutex while
+// it waits for time to pass, and another wants it. It looks at the states of the goroutines, so a slow machine cannot mislead it.
+// It must be called outside the bubble.
+func watchClock(t *testing.T) (stop func()) {
+	done := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(3 * time.Second):
+			}
+			if stacks := stalledStacks(); stacks != nil {
+				panic(fmt.Sprintf("%s: the clock has stopped, because a mutex is held across a wait:\n\n%s", t.Name(), strings.Join(stacks, "\n\n")))
+			}
+		}
+	}()
+	return func() { close(done) }
+}
+
+// stalledStacks returns the stacks of the goroutines that wait for a mutex, if no goroutine of the bubble can run.
+func stalledStacks() (stacks []string) {
+	buf := make([]byte, 8<<20)
+	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+		switch m := inBubble.FindStringSubmatch(stack); {
+		case m == nil, strings.HasSuffix(m[1], "(durable)"):
+		case waitsForLock.MatchString(m[1]):
+			stacks = append(stacks, stack)
+		default:
+			return nil
+		}
+	}
+	return stacks
+}

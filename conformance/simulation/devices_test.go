@@ -1,0 +1,226 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// The subscriptions and retained messages of the fleet take about ten seconds to cross a slow link.
+const (
+	fleetSize     = 100
+	nameSize      = 400 // bytes in a device's topic
+	slowBandwidth = 4 << 10
+)
+
+var devicesHost = netip.MustParseAddr("10.0.1.1")
+
+// devices are the MQTT clients of a world. They connect through the load balancer.
+type devices struct {
+	w     *world
+	seed  uint64
+	host  *simnet.Process
+	login load.Login
+
+	publishers  []*load.Publisher
+	publishing  sync.WaitGroup
+	subscribers []*load.Subscriber
+	audiences   []*load.Audience
+	randoms     uint64 // counts the generators
+	probes      int
+
+	stopWills context.CancelFunc
+	wills     sync.WaitGroup
+}
+
+func newDevices(w *world, seed uint64) *devices {
+	d := &devices{w: w, seed: seed, host: w.net.NewProcess(devicesHost)}
+	d.login.Dial = func(address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
+		defer cancel()
+		return d.host.DialContext(ctx, "tcp", address)
+	}
+	var fleet []string
+	for i := range fleetSize {
+		fleet = append(fleet, commandTopic(i))
+	}
+	d.subscribe("fleet", 5, d.newAudience("fleet", false, 1, fleet...), "")
+	d.subscribe("steady", 4, d.newAudience("steady", false, 2, "data/", "will/"), "")
+	d.subscribe("roaming", 5, d.newAudience("roaming", false, 2, "data/"), "").DropAfter = 60
+	group := d.newAudience("group", true, 1, "jobs/")
+	d.subscribe("member1", 5, group, "$share/g/")
+	d.subscribe("member2", 5, group, "$share/g/").DropAfter = 15
+	for _, s := range d.subscribers {
+		s.Come()
+		w.background.Go(func() { s.Run(w.ctx) })
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, stepTimeout)
+	defer cancel()
+	for _, s := range d.subscribers {
+		testkit.Must(w.t, s.Settled(ctx))
+	}
+	d.retainStatuses()
+	d.publish("p1", 4)
+	d.publish("p2", 5)
+	ctx, d.stopWills = context.WithCancel(w.ctx)
+	random := d.newRandom()
+	d.wills.Go(func() { d.leaveWills(ctx, random) })
+	return d
+}
+
+func commandTopic(device int) string {
+	return fmt.Sprintf("cmd/%d%s/", device, strings.Repeat("x", nameSize))
+}
+
+func (d *devices) newRandom() *rand.Rand {
+	d.randoms++
+	return rand.New(rand.NewPCG(d.seed, d.randoms))
+}
+
+func (d *devices) newRoam() func() string {
+	random := d.newRandom()
+	return func() string { return d.w.balance(random) }
+}
+
+func (d *devices) newAudience(name string, shared bool, qos byte, prefixes ...string) *load.Audience {
+	a := load.NewAudience(name, shared)
+	for _, prefix := range prefixes {
+		a.Filters = append(a.Filters, &load.Interest{Prefix: prefix, QoS: qos})
+	}
+	d.audiences = append(d.audiences, a)
+	return a
+}
+
+// subscribe adds a persistent subscriber to everything that an audience expects. share is the prefix of its filters.
+func (d *devices) subscribe(id string, v wire.Version, a *load.Audience, share string) *load.Subscriber {
+	s := &load.Subscriber{ID: id, Login: d.login, Version: v, Audience: a, Ledger: d.w.ledger, Roam: d.newRoam()}
+	for _, x := range a.Filters {
+		s.Filters = append(s.Filters, &load.Filter{Name: share + x.Prefix + "#", Interest: x})
+	}
+	s.Prepare()
+	d.subscribers = append(d.subscribers, s)
+	return s
+}
+
+// publish starts a persistent publisher that changes its node now and then.
+func (d *devices) publish(id string, v wire.Version) {
+	w := d.w
+	p := &load.Publisher{ID: id, Login: d.login, Version: v, Window: 4, Pause: 700 * time.Millisecond, Ledger: w.ledger, Roam: d.newRoam(), Random: d.newRandom()}
+	add := func(prefix string, qos byte, kind load.Kind, weight int) {
+		topic := fmt.Sprintf("%s/%s/%d", prefix, id, qos)
+		p.Sources = append(p.Sources, load.Source{Stream: w.ledger.Stream(topic, topic, qos, kind), Weight: weight})
+	}
+	add("data", 1, load.Ordinary, 3)
+	add("data", 2, load.Ordinary, 3)
+	add("jobs", 1, load.Ordinary, 2)
+	add("state", 1, load.Kept, 1)
+	d.publishers = append(d.publishers, p)
+	d.publishing.Add(1)
+	w.background.Go(func() {
+		defer d.publishing.Done()
+		p.Run(w.ctx)
+	})
+	random := d.newRandom()
+	w.background.Go(func() {
+		for w.sleep(between(random, time.Second, 30*time.Second)) {
+			if address := p.Where(); address != "" {
+				p.Leave(address)
+			}
+		}
+	})
+}
+
+// publishOnce sends one QoS 1 message to a topic of its own, and records whether it was acknowledged.
+func (d *devices) publishOnce(c *load.Conn, name, topic string, kind load.Kind) error {
+	s := d.w.ledger.Stream(name, topic, 1, kind)
+	n, payload := d.w.ledger.Send(s, 0, time.Time{})
+	err := c.Publish(topic, payload, kind == load.Kept)
+	if err == nil {
+		d.w.ledger.Ack(s, n, false)
+	}
+	return err
+}
+
+// retainStatuses gives each device of the fleet a retained status message, and waits until all nodes have them.
+func (d *devices) retainStatuses() {
+	c, _, err := load.Connect(d.w.members[0].address(mqttPort), 5, load.Hello{ID: "status", Login: d.login, Clean: true})
+	testkit.Must(d.w.t, err)
+	defer c.Close()
+	for i := range fleetSize {
+		testkit.Must(d.w.t, d.publishOnce(c, fmt.Sprint("status", i), "status/"+commandTopic(i)+"now", load.Kept))
+	}
+	time.Sleep(time.Second)
+}
+
+// leaveWills connects one device with a will after another, and drops each connection, until ctx ends.
+func (d *devices) leaveWills(ctx context.Context, random *rand.Rand) {
+	ledger := d.w.ledger
+	for i := 0; ctx.Err() == nil; i++ {
+		id := fmt.Sprint("will/", i)
+		s := ledger.Stream(id, id, 2, load.Will)
+		n, payload := ledger.Send(s, 0, time.Time{})
+		hello := load.Hello{ID: fmt.Sprint("sensor", i), Login: d.login, Clean: random.IntN(2) == 0, Will: &wire.Publish{Topic: id, Payload: payload, QoS: 2}}
+		c, _, err := load.Connect(d.w.balance(random), 5, hello)
+		if err != nil {
+			continue
+		}
+		ledger.Ack(s, n, false)
+		connected, cancel := context.WithTimeout(ctx, between(random, time.Second, 15*time.Second))
+		_, _ = c.Await(connected) // the will is due however the connection ends
+		cancel()
+		c.Close()
+	}
+}
+
+// probe uses a node that has just reported that it is ready. What the node acknowledges must reach the fleet, and a new
+// subscription must get the fleet's retained messages. The node may refuse the clients.
+func (d *devices) probe(m *machine) {
+	d.probes++
+	c, _, err := load.Connect(m.address(mqttPort), 5, load.Hello{ID: fmt.Sprint("probe", d.probes), Login: d.login, Clean: true})
+	if err != nil {
+		return
+	}
+	defer c.Close()
+	for i := 0; i < fleetSize && err == nil; i += fleetSize / 10 {
+		name := fmt.Sprintf("probe%d.%d", d.probes, i)
+		err = d.publishOnce(c, name, commandTopic(i)+name, load.Ordinary)
+	}
+	if err == nil {
+		_ = load.Observe(d.w.ledger, m.address(mqttPort), d.login, "status/", nil) // violations go to the ledger
+	}
+}
+
+// abandon makes the devices give up their connections to a machine, as their keep-alive would.
+func (d *devices) abandon(m *machine) {
+	for _, p := range d.publishers {
+		p.Leave(m.address(mqttPort))
+	}
+	for _, s := range d.subscribers {
+		s.Leave(m.address(mqttPort))
+	}
+}
+
+// verify stops the traffic, and checks that everything has arrived and that all nodes have the current retained messages.
+func (d *devices) verify() {
+	ledger := d.w.ledger
+	d.stopWills()
+	d.wills.Wait()
+	ledger.Drain(d.publishers, &d.publishing)
+	ledger.AwaitDeliveries(d.audiences, time.Now(), time.Now().Add(load.Timeout))
+	time.Sleep(time.Second) // the last retained messages are forwarded after their acknowledgment
+	for _, m := range d.w.members {
+		for _, prefix := range []string{"status/", "state/"} {
+			testkit.Must(d.w.t, load.Observe(ledger, m.address(mqttPort), d.login, prefix, nil))
+		}
+	}
+}

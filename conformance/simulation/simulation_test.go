@@ -1,0 +1,35 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "seed of the first random scenario")
+	slowLinks = flag.Bool("slow-links", false, "limit the bandwidth of some nodes while they start")
+	scenarios = flag.Uint64("scenarios", 4, "number of random scenarios")
+)
+
+func TestMain(m *testing.M) {
+	// A simulation has little to do at a time. A second CPU would mostly spin, and make the runs of a seed differ more.
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(400)
+	m.Run()
+}
+
+func TestRandomOperator(t *testing.T) {
+	for i := range *scenarios {
+		seed := *firstSeed + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulate(t, seed, func(w *world) { w.operate(5) }) })
+	}
+}
+
+// A cluster that is left alone raises no alarm and loses nothing.
+func TestQuietCluster(t *testing.T) {
+	simulate(t, 1, func(*world) { time.Sleep(time.Minute) })
+}

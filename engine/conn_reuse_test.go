@@ -79,7 +79,7 @@ func TestDollarOnlyHook(t *testing.T) {
 		p.say(pub("c", "", 0, 0))
 		remove()
 	}
-	if want := []string{"$b", "c", "c", "c", "c"}; !slices.Equal(seen, want) {
+	if want := []string{"$b", "c", "c", "c"}; !slices.Equal(seen, want) { // only another Publish hook ends the skipping
 		t.Errorf("got %q, want %q", seen, want)
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -26,7 +25,7 @@ func (o *options) plan(cmd *cobra.Command, sources []string) error {
 	if err != nil {
 		return err
 	}
-	rows, hasNode := inv.Rows, o.where != apiclient.Target{}
+	rows, hasNode := inv.Rows, o.where.IsSet()
 	if hasNode {
 		node, state, err := o.connect(cmd.Context())
 		if err != nil {

@@ -48,6 +48,9 @@ type Target struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
+// IsSet reports whether a flag names the node or its user.
+func (w Target) IsSet() bool { return w.DataDir != "" || w.File != "" || w.URL != "" || w.User != "" }
+
 // Flags defines the command-line flags that set w.
 func (w *Target) Flags(f *pflag.FlagSet) {
 	f.StringVarP(&w.DataDir, "data-dir", "d", "", "data directory (`DIR`) of the node")

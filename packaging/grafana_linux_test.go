@@ -37,9 +37,12 @@ func scrape(t *testing.T) string {
 		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "stream.idle.filters": "idle",
 		"schema_registry.schemas.any.type": "json", "schema_registry.schemas.any.source": "{}", "schema_validation.idle.topics": "idle", "schema_validation.idle.schema": "any",
 	}))...)
-	api := awaitAPI(t, testkit.Start(t, cmd))
+	node := testkit.Start(t, cmd)
+	api := awaitAPI(t, node)
+	console, err := node.Address("http dashboard") // the management listener accepts only API keys
+	testkit.Must(t, err)
 	testkit.Retry(t, func() error {
-		resp, err := http.Post(strings.Replace(api, "//", "//admin:public@", 1)+"/api/lacewing/v1/tenants", "application/json", strings.NewReader(`{"name": "idle"}`))
+		resp, err := http.Post("http://admin:public@"+console+"/api/lacewing/v1/tenants", "application/json", strings.NewReader(`{"name": "idle"}`))
 		if err != nil {
 			return err
 		}

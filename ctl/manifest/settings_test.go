@@ -58,8 +58,9 @@ func TestKeysMeanTheSameAsInConfigurationFile(t *testing.T) {
 	files, all, ambiguous := make([]map[string]string, 8), map[string]string{}, map[string]string{}
 	position := map[string]int{}
 	for _, k := range table.Keys() {
-		// The keys of a sink or a rule are only valid together.
-		if appOf(k) == "" && k.Plugin == "" || strings.HasPrefix(k.Name, "sink.") || strings.HasPrefix(k.Name, "rule.") {
+		// The keys of a sink, a rule, a schema or a validation are only valid together.
+		family, _, _ := strings.Cut(k.Name, ".$name.")
+		if appOf(k) == "" && k.Plugin == "" || slices.Contains([]string{"sink", "rule", "schema_registry.schemas", "schema_validation"}, family) {
 			continue
 		}
 		name := strings.NewReplacer("$name", "external", "$N", "1", "$claim", "sub").Replace(k.Name)
@@ -104,6 +105,26 @@ func TestKeysMeanTheSameAsInConfigurationFile(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestSchemaAndValidationChangeTogether(t *testing.T) {
+	f := newFixture(t, nil)
+	const file = `settings:
+  schema_validation.v.topics: [a/#, b/#]
+  schema_validation.v.schema: s
+  schema_registry.schemas.s.type: json
+  schema_registry.schemas.s.source: '{"type": "object", "required": ["a", "b"]}'`
+	f.apply(file, Options{})
+	if got := f.node.Config().List("schema_validation.v.topics"); !slices.Equal(got, []string{"a/#", "b/#"}) {
+		t.Errorf("got the topics %q", got)
+	}
+	if out := f.apply(file, Options{Prune: true}); out != "" {
+		t.Errorf("the second run printed:\n%s", out)
+	}
+	f.apply("settings: {}", Options{Prune: true})
+	if got := f.node.Config().Instances("schema_validation.$name.topics"); len(got) > 0 {
+		t.Errorf("the validations %q remain", got)
 	}
 }
 

@@ -143,10 +143,8 @@ func (b *Batch) countUnknown(q *aclLookup, outcome string) {
 
 // dropUnknown reports the loss of a QoS 0 message or will whose authorization is unknown.
 func (b *Batch) dropUnknown(m *Message) {
-	b.counts[MessagesDropped]++
-	for _, h := range b.e.hooks.Load().dropped {
-		h(ClientName{}, m, DropAccessUnknown)
-	}
+	b.countDrops(DropAccessUnknown, 1)
+	b.droppedForAll(m, DropAccessUnknown)
 }
 
 // failPublish rejects the current message because the lookup in b.unknown has failed. An MQTT 3.x acknowledgement

@@ -291,7 +291,7 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 		}
 	}
 	if len(denied) > 0 {
-		if mv := s.moving.Load(); mv != nil && mv.out != nil { // the new home node checks it
+		if s.isStub() { // the new home node checks it
 			return false
 		}
 		x.revoke(s, denied, func(name string) bool {
@@ -418,10 +418,7 @@ func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 	x := b.e.newSubject(c.describeAdmitted(hs), c.loginRules())
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		// If the session has just moved here, messages that are still to arrive would miss the check.
-		arrival, cancel := context.WithTimeout(ctx, moveWait)
-		defer cancel()
-		for s.moving.Load() != nil && pause(arrival) == nil {
-		}
+		s.awaitMove(ctx)
 		why := ""
 		if s.moving.Load() != nil {
 			why = "the session must be checked against changed access rules, and is still moving between nodes"

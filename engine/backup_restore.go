@@ -1,14 +1,12 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
@@ -37,7 +35,7 @@ func (h *BackupHold) EndSessions() {
 }
 
 func (h *BackupHold) endStreams() {
-	for _, s := range h.e.streamSessions() {
+	for _, s := range h.e.streams.sessions() {
 		s.endStream()
 	}
 }
@@ -175,82 +173,10 @@ func (r *Restore) addBatch(ctx context.Context, items []BackupItem) error {
 	if e.memoryPressure() != MemoryNormal {
 		return fmt.Errorf("%w: %s", ErrQuota, limitMemory)
 	}
-	for len(items) > 0 {
-		added, err := r.claimAndAdd(ctx, items)
-		if errors.Is(err, errClaimLost) {
-			err = sleep(ctx, reclaimPause)
-		}
-		if err != nil {
-			return err
-		}
-		items = items[added:]
+	if err := r.addClaimed(ctx, items); err != nil {
+		return err
 	}
 	return e.Sync(ctx)
-}
-
-// claimAndAdd adds items until one fails, and returns how many it has added. It leaves no claim unsettled.
-func (r *Restore) claimAndAdd(ctx context.Context, items []BackupItem) (added int, err error) {
-	e := r.e
-	fences, err := e.claimSessions(ctx, items)
-	b := e.borrowBatch()
-	for i := range items {
-		if err == nil {
-			if err = r.add(b, &items[i], fences[i]); err == nil {
-				added++
-			}
-		}
-		if h := e.registry(); h != nil && fences[i] != (Fence{}) {
-			if err == nil {
-				r.current.settle(h, fences[i])
-			} else {
-				h.Settle(items[i].Session.ClientID, fences[i], false, Presence{})
-			}
-		}
-	}
-	b.fireHooks()
-	b.release()
-	e.gaugeRoutes()
-	return added, err
-}
-
-// restoreClaims is the number of claims that a restore makes concurrently.
-const restoreClaims = 128
-
-// claimSessions claims the client IDs of the sessions among items. The caller must settle each nonzero fence, even after
-// an error.
-func (e *Engine) claimSessions(ctx context.Context, items []BackupItem) ([]Fence, error) {
-	fences, h := make([]Fence, len(items)), e.registry()
-	if h == nil {
-		return fences, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
-	errs, running := make([]error, len(items)), make(chan struct{}, restoreClaims)
-	var wg sync.WaitGroup
-	for i := range items {
-		if items[i].Kind != BackupSession {
-			continue
-		}
-		running <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-running }()
-			for { // the registry is rebuilt after a restore of the metadata, and rejects claims meanwhile
-				cl, err := h.Claim(ctx, items[i].Session.ClientID, true)
-				fences[i] = cl.Fence
-				if err == nil && cl.Fence != (Fence{}) {
-					return
-				}
-				select {
-				case <-time.After(50 * time.Millisecond):
-				case <-ctx.Done():
-					errs[i] = fmt.Errorf("register session %.80q: %w", items[i].Session.ClientID, cmp.Or(err, ctx.Err()))
-					return
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return fences, cmp.Or(append(errs, nil)...)
 }
 
 func (r *Restore) add(b *Batch, x *BackupItem, claim Fence) error {
@@ -323,7 +249,7 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 		switch {
 		case e.closing.Load():
 			return ErrClosed
-		case e.isClaimLost(x.ClientID, claim):
+		case e.homes.isClaimLost(x.ClientID, claim):
 			return errClaimLost
 		}
 		return nil
@@ -459,23 +385,6 @@ func (r *Restore) addDelayed(b *Batch, x *BackupItem) {
 	r.counts.Delayed++
 }
 
-// AwaitRoutes waits until the peers know the subscriptions that have been restored. If ctx ends first, the error is a
-// [*PeerError].
-func (r *Restore) AwaitRoutes(ctx context.Context, peers []string) error {
-	l, version := &r.e.links, r.e.routeVersion()
-	for _, peer := range peers {
-		knows := func() bool {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.up && c.link.known >= version })
-		}
-		if peer != r.e.id && !pollUntil(ctx, knows) {
-			return &PeerError{Peer: peer}
-		}
-	}
-	return nil
-}
-
 // Finish starts the delays of the wills and delivers the messages for share groups. Both need the subscriptions of all
 // nodes, so call it after AwaitRoutes has returned on each. It returns when everything is persisted.
 func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
@@ -487,7 +396,7 @@ func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
 			r.setWill(w.will, b.now+w.after)
 			r.save()
 		})
-		e.renewPresence(w.s)
+		e.homes.renewPresence(w.s)
 	}
 	for _, x := range r.shared {
 		g, k := e.router.groupNamed(x.Name), &b.fanout

@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -101,11 +100,10 @@ func (e *Engine) NewBatch() *Batch {
 	return &Batch{e: e, shard: &e.counters[i], publishLock: &e.moves.locks[i], seen: map[*Session]int32{}}
 }
 
-// makeShards creates the counters and the publish locks. There is one of each for every CPU, and the event loops create their
-// Batches in a row, so no two loops write to the same cache line.
+// makeShards creates the counters. There is one shard for every CPU, and the event loops create their Batches in a row, so no two
+// loops write to the same cache line.
 func (e *Engine) makeShards() {
-	n := max(minShards, runtime.GOMAXPROCS(0))
-	e.counters, e.moves.locks = make([]counterShard, n), make([]publishLock, n)
+	e.counters = make([]counterShard, max(minShards, runtime.GOMAXPROCS(0)))
 }
 
 // minShards leaves shards for the pooled Batches on a small machine.
@@ -194,7 +192,7 @@ func (b *Batch) finish() {
 	for again := true; again; again = len(b.ready)+len(b.members)+len(b.oversized) > 0 { // a write can give a member room
 		b.balanceGroups()
 		if b.e.links.pending.Load() {
-			b.e.sendRoutes(b)
+			b.e.links.sendRoutes(b)
 		}
 		if b.wanted != 0 {
 			b.want()
@@ -327,48 +325,4 @@ func (b *Batch) fireHooks() {
 		}
 	}
 	b.events = b.events[:0]
-}
-
-// dropped counts a dropped delivery and records it for the hooks. The caller keeps its reference to m. s may be nil; see
-// recipientOf.
-func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
-	to := recipientOf(s, reason)
-	switch reason {
-	case DropExpired:
-		b.counts[MessagesExpired]++
-	case DropTooLarge: // the caller counts it as OutputTooLarge
-	case DropSessionEnded:
-		if (to.kind == kindLink || to.lost) && m.Topic != linkproto.NoTopic {
-			b.countLostMessages(1)
-		} else if to.kind.has(isClient) && !isUncounted(&m.Message) {
-			b.counts[MessagesDropped]++
-		}
-	case DropMemory:
-		b.counts[MessagesDropped]++
-		b.counts[MemoryRejected]++
-	case DropOffline:
-		if to.kind == kindLink {
-			b.counts[MessagesDropped]++
-		}
-	default:
-		b.counts[MessagesDropped]++
-	}
-	if to.kind == kindLink {
-		b.oweRetained(s, &m.Message)
-		b.e.streams.noteUnsent(s, m.Topic, reason)
-		return
-	}
-	if to.kind == kindStream && reason == DropMemory { // the session is locked, so the gap cannot be marked here
-		b.e.streams.addUnsent(unsentKey{stream: s.streamName()})
-	}
-	if !to.kind.has(isClient) {
-		return
-	}
-	hooks := b.e.hooks.Load()
-	for _, h := range hooks.lost {
-		h(to.clientID, m.Topic, reason)
-	}
-	if len(hooks.dropped) > 0 {
-		b.events = append(b.events, event{kind: evDropped, s: s, m: m.Ref(), reason: reason})
-	}
 }

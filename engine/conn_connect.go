@@ -482,7 +482,7 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 			return c.findSessionAfter(hs, old)
 		}
 	}
-	if c.ofClient() && b.e.homes.registry.Load() != nil {
+	if c.ofClient() && b.e.homes.registry() != nil {
 		return c.claimHome(b, hs)
 	}
 	return c.openSession(b, hs)
@@ -536,9 +536,6 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	}
 	e.router.updateMemberships(b, s)
 	recordLater := c.beginRecord(b)
-	if o.newLink {
-		e.linkRestarted(b, c.link.peer)
-	}
 	if c.link != nil {
 		hs.greeting = c.linkGreeting(b, o.present)
 	}
@@ -594,7 +591,7 @@ func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 // node may take that session over. c.mu is held.
 func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 	w := wait{at: b.staged, kind: packet.TypeConnack}
-	if store := b.e.durable.store; store != nil && store.Err() != nil && (c.session.persisted.Load() == nil || !b.e.lacksQuorum()) {
+	if store := b.e.durable.store; store != nil && store.Err() != nil && (c.session.persisted.Load() == nil || !b.e.durable.lacksQuorum()) {
 		w.at = 0
 	}
 	if c.link != nil { // another node accepts any packet in place of a CONNACK

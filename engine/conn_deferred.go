@@ -53,7 +53,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 		return
 	}
 	if c.wait == nil {
-		if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (w.know == 0 || w.know <= b.e.links.subacks.confirmed.Load()) {
+		if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (w.know == 0 || w.know <= b.e.links.confirmedVersion()) {
 			c.queue(b, p)
 			c.afterSend(w.kind)
 			return
@@ -66,7 +66,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	}
 	b.wanted = max(b.wanted, w.at)
 	// releaseCommitted may have run before this packet was registered.
-	if w.know != 0 && b.e.links.subacks.confirmed.Load() >= w.know {
+	if w.know != 0 && b.e.links.confirmedVersion() >= w.know {
 		b.e.Progress()
 	}
 	q := c.wait
@@ -279,7 +279,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	ready := c.ready
 	packets := 0
 	subscribed := false
-	known, round := b.e.links.subacks.confirmed.Load(), b.e.pager.rounds.Load()
+	known, round := b.e.links.confirmedVersion(), b.e.pager.rounds.Load()
 	for q.head < len(q.list) && q.list[q.head].at <= committed && q.list[q.head].know <= known && q.list[q.head].round <= round {
 		w := &q.list[q.head]
 		c.afterSend(w.kind)
@@ -374,9 +374,7 @@ type caller struct {
 // hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
 // or ctx.Err(), in which case the message may or may not have been persisted.
 func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, err error) {
-	if r := &e.links.catchUp; m.QoS > 0 && e.closing.Load() && !r.mayAcknowledge() {
-		return 0, packet.ServerUnavailable
-	} else if err := r.await(ctx, r.hasRoutes); err != nil {
+	if err := e.links.catchUp.awaitPublish(ctx, m); err != nil {
 		return 0, err
 	}
 	b := e.borrowBatch()

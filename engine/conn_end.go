@@ -55,7 +55,7 @@ func (c *Conn) end(b *Batch, x ending) {
 		}
 	}
 	if hadWill && owned && !sessionEnded {
-		e.renewPresence(s)
+		e.homes.renewPresence(s)
 	}
 	if connectedFired {
 		c.fireDisconnected(x)
@@ -97,7 +97,7 @@ func (c *Conn) closeTransport(b *Batch, x ending) (connectedFired bool) {
 	c.mu.Unlock()
 	c.flush(b) // also closes the transport [MQTT-3.14.4-2] [MQTT-4.13.2-1]
 	if c.link != nil {
-		b.e.dropLinkConn(c)
+		b.e.links.remove(c)
 	}
 	return connectedFired
 }
@@ -204,7 +204,7 @@ func (c *Conn) handleDisconnect(b *Batch, flags byte, body []byte) Next {
 		c.mu.Unlock()
 	}
 	if c.link != nil && d.Code == packet.ServerShuttingDown {
-		b.e.links.noteDeparture(c.link.peer)
+		b.e.links.noteDeparture(c)
 	}
 	c.end(b, ending{reason: ReasonNormal, noWill: d.Code == packet.NormalDisconnection, clientCode: d.Code, detail: d.Reason})
 	return Stop

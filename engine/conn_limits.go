@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"hash/maphash"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -133,11 +132,8 @@ func (l *connLimits) checkInterval() int64 {
 
 // mustYield reports whether the store's cleaner or a connected link is still behind. Links do not wait for each other.
 func (c *Conn) mustYield() bool {
-	e, l := c.l.e, &c.l.e.links
-	l.mu.Lock()
-	conns := l.conns
-	l.mu.Unlock()
-	return e.space.congested.Load() || c.link == nil && slices.ContainsFunc(conns, func(c *Conn) bool { return int64(c.session.status().bytes) > l.congestedAt.Load() })
+	e := c.l.e
+	return e.space.congested.Load() || c.link == nil && e.links.isCongested()
 }
 
 // continueHold is the part of Conn.fire that concerns rate limits. It reports whether a hold continues, in which case it

@@ -46,7 +46,7 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 	c.flushAcks(b)
 	r := &b.e.links.catchUp
 	var err error
-	return c.offloadAfter(func(ctx context.Context) { err = r.await(ctx, r.hasRoutes) }, func(b *Batch) Next {
+	return c.offloadAfter(func(ctx context.Context) { err = r.awaitRoutes(ctx) }, func(b *Batch) Next {
 		if c.ended.Load() {
 			return Stop
 		}

@@ -371,8 +371,6 @@ func (c *Conn) reportRejection(b *Batch, code packet.ReasonCode, why string) {
 	b.counts[PublishError]++
 	c.fireEvent(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic, Text: why})
 	if b.msg.Topic != "" {
-		for _, h := range b.e.hooks.Load().dropped {
-			h(ClientName{}, &b.msg, DropDenied)
-		}
+		b.droppedForAll(&b.msg, DropDenied)
 	}
 }

@@ -53,7 +53,7 @@ func (c *Conn) needsRecord() bool {
 
 // recordedWill returns the will that belongs in the record, or nil. c.mu is held.
 func (c *Conn) recordedWill() *will {
-	if w := c.will; w != nil && !w.local && (c.l.e.registry() == nil || c.l.e.replicated.Load()) {
+	if w := c.will; w != nil && !w.local && (c.l.e.homes.registry() == nil || c.l.e.replicated.Load()) {
 		return w
 	}
 	return nil

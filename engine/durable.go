@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -79,8 +80,8 @@ func storedSize(m *Message) int64 {
 	return int64(sizeMessage + len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.From) + len(m.Username))
 }
 
-// maxUncommitted limits the staged but uncommitted bytes. Beyond it, even wills and delayed messages are rejected while
-// the store is failing.
+// maxUncommitted limits the staged but uncommitted bytes. Beyond it, and while the store is failing, delayed messages wait. A will
+// that is due is always published, so clients that bring a further QoS 1 or 2 will are refused instead.
 const maxUncommitted = 64 << 20
 
 // uncommitted returns the number of bytes that are staged but not committed.
@@ -88,9 +89,14 @@ func (du *durability) uncommitted() Position {
 	return du.store.Staged() - min(du.store.Committed(), du.store.Staged())
 }
 
-// isOverrun reports whether the store is so far behind that it takes no wills and delayed messages.
+// isOverrun reports whether the store is failing, and has reached maxUncommitted.
 func (du *durability) isOverrun() bool {
 	return du.store != nil && du.store.Err() != nil && du.uncommitted() >= maxUncommitted
+}
+
+// lacksQuorum reports whether the store is a replicated journal that has lost its quorum.
+func (du *durability) lacksQuorum() bool {
+	return du.store != nil && errors.Is(du.store.Err(), ErrNoQuorum)
 }
 
 // stage records that the response to the current packet must wait until p is committed. It returns p.

@@ -166,7 +166,7 @@ func (r *restorer) noteTransfer(session, seq uint64) {
 func (r *restorer) endReceipts() {
 	store := r.e.durable.store
 	for _, t := range r.transfers {
-		for _, link := range r.e.linkSessions() {
+		for _, link := range r.e.links.sessions() {
 			if t.found && link.persisted.Load().number == t.link {
 				link.edit(r.b, func(q sessionEdit) { q.addRelease(t.id) })
 			}

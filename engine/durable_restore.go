@@ -63,17 +63,15 @@ func (e *Engine) restore(store Store, hold bool) error {
 	r.endReceipts()
 	e.gaugeRoutes()
 	if r.links {
-		e.noteRoutes()
-		e.retainer.table.KeepTree()
+		e.links.activate()
 	}
 	e.pager.finishRestore(pages)
-	e.resumeMoves(b)
+	e.moves.resume(b)
 	if !stored.Orderly || r.links { // other nodes do not queue QoS 0 messages for a node that is down
 		e.streams.markGaps(onlyQoS0, "its node was down")
 	}
 	r.dropPassed()
 	r.passTemporaries()
-	e.dropOrphanedOffers()
 	retained := 0
 	for x := range stored.EachRetained {
 		r.retained(x)
@@ -155,7 +153,7 @@ func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery
 		return
 	}
 	if x.isConnRecord() {
-		e.addLostConnection(r.b, x)
+		e.lostConns.addRestored(r.b, x)
 		return
 	}
 	if x.Departure == nil && x.Number != r.newest[x.ClientID] || x.Departure != nil && r.aborted[x.Departure.Token] {
@@ -164,9 +162,6 @@ func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery
 	}
 	s := e.newSession(x, e.storedZone(x.Zone))
 	s.expireAt, r.links = r.expiryOf(x), r.links || s.kind == kindLink
-	if s.kind != kindStream { // a stream publishes nothing
-		s.backlogEpoch = restoredEpoch
-	}
 	d := &persistedState{number: x.Number, seq: x.Seq, begun: x.Begun}
 	s.persisted.Store(d)
 	pages := r.pages.takePages(r.b, s, x.Number)
@@ -175,7 +170,7 @@ func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery
 		break
 	}
 	d.idsMayCollide = d.idsMayCollide || x.Arrival != nil || len(pages) > 0
-	s.moving.Store(restoredMove(x, deliveries))
+	s.restoreMove(x, deliveries)
 	du.live.Add(sizeSession)
 	if w := x.Will; w != nil {
 		s.will, s.willAt = restoredWill(w), r.b.restoredDeadline(x.WillAt, time.Duration(w.Delay)*time.Second)
@@ -208,7 +203,7 @@ func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery
 		s.carried = int32(s.queue.Len())
 	}
 	if x.Connected && s.kind.has(isClient) {
-		e.addLostConnection(r.b, x)
+		e.lostConns.addRestored(r.b, x)
 	}
 	r.register(s, x.Connected)
 }
@@ -256,14 +251,8 @@ func (r *restorer) register(s *Session, connected bool) {
 			s.willAt = now + int64(s.will.delay)*int64(time.Second)
 		}
 	}
-	if mv := s.moving.Load(); mv != nil {
-		if mv.in != nil {
-			e.moves.addArrival(mv.in.token, s)
-		}
-		if mv.out != nil { // a forwarding stub is not in the session table
-			e.moves.addStub(mv.out.token, s)
-			return
-		}
+	if e.moves.addRestored(s); s.isStub() { // a forwarding stub is not in the session table
+		return
 	}
 	e.sessions.mu.Lock()
 	e.register(s)
@@ -366,9 +355,9 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 	sl.Msg = m.Ref()
 	r.e.durable.addUse(m)
 	s.noteFed(&sl)
-	if mv := s.moving.Load(); mv != nil && mv.in != nil && x.Seq > max(mv.in.base, mv.in.open) && (mv.out != nil || mv.in.blocked()) {
+	if s.wasHeldBack(x.Seq) {
 		sl.State = queue.Queued
-		mv.in.heldBack.Push(0, sl)
+		s.heldBack().Push(0, sl)
 		return
 	}
 	priority := z.priority(&sl.Msg.Message)

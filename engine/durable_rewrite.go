@@ -28,7 +28,7 @@ func (c storeClient) Rewrite(before Position) bool {
 		return false
 	}
 	du.rewritten.Store(uint64(before)) // must come first, so that concurrent deliveries see it
-	e.moves.shared.forgetAll(du)
+	e.moves.forgetShared()
 	for from := ""; e.ctx.Err() == nil; {
 		some := e.sessionsFrom(from)
 		if len(some) == 0 {
@@ -44,7 +44,7 @@ func (c storeClient) Rewrite(before Position) bool {
 			}
 		}
 	}
-	for _, s := range e.stubs() {
+	for _, s := range e.moves.allStubs() {
 		if !e.rewriteSession(s, before) {
 			return false
 		}
@@ -56,7 +56,7 @@ func (c storeClient) Rewrite(before Position) bool {
 		return false
 	}
 	e.retainer.rewriteTombstones(before)
-	e.rewriteLostConnections()
+	e.lostConns.rewrite()
 	b := e.borrowBatch()
 	e.delayed.rewrite(b, before)
 	b.release()

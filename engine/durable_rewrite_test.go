@@ -85,3 +85,19 @@ func TestDueMessageWaitsForTheStore(t *testing.T) {
 	w.commit()
 	c.want("PUBLISH t=x q1 #1")
 }
+
+func TestWillIsPublishedWhileTheStoreIsOverrun(t *testing.T) {
+	w, s := newWorld(t), &overrunStore{}
+	w.wrap = func(m *store.Memory) engine.Store { s.Memory = m; return s }
+	w.crash(0)
+	will := func(p *packet.Connect) { p.Will = &packet.Will{Topic: "t", Payload: []byte("gone"), QoS: 1} }
+	c, dying := w.connect(packet.V5, "s"), w.connect(packet.V5, "dying", clean, will)
+	c.say(sub("t", 1))
+	w.commit()
+	c.all()
+	s.overrun = true
+	dying.hangUp()
+	c.want("PUBLISH t=gone q1 #1")
+	w.connect(packet.V5, "further will", clean, will).want("CONNACK 0x97 false")
+	w.connect(packet.V5, "no will", clean).want("CONNACK 0x0 false")
+}

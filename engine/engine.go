@@ -31,6 +31,8 @@ var (
 	ErrStore    = errors.New("message store unavailable") // the store cannot be loaded, or cannot accept data
 )
 
+var errHalted = errors.New("the engine is halted")
+
 // DefaultZoneName is the zone of listeners that do not name one. It always exists.
 const DefaultZoneName = "external"
 
@@ -95,6 +97,7 @@ type Engine struct {
 	durable                          durability
 	pager                            pager
 	streams                          streamTable
+	cluster                          cluster // see cluster.go, also for links, homes, losses, moves and guest
 	links                            links
 	homes                            homes
 	handovers                        handovers
@@ -171,13 +174,16 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.sessions.tree = new(ordered.Tree[string, *Session])
 	e.retainer.e, e.retainer.table = e, retained.NewTable()
 	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits
-	e.alarms.e = e
+	e.alarms.e, e.lostConns.e = e, e
 	e.durable.progress = make(chan struct{}, 1)
 	e.pumps.wake = make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.pager.init(e, o.Store, o.QueueMemory)
 	e.space.init(e)
 	e.streams.init(e)
+	if err := e.cluster.init(e); err != nil {
+		return nil, err
+	}
 	settings := DefaultSettings()
 	if o.Settings != nil {
 		settings = *o.Settings
@@ -192,16 +198,13 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 			return nil, err
 		}
 	}
-	if err := e.beginLinks(); err != nil {
-		return nil, err
-	}
 	if o.Store != nil {
 		e.replicated.Store(o.Replicated)
 		e.held.private = o.Replicated
 		if err := e.restore(o.Store, o.HoldWills || o.Replicated); err != nil {
 			return nil, err
 		}
-		e.links.restoredAt = e.time()
+		e.cluster.finishRestore()
 	}
 	return e, nil
 }
@@ -286,7 +289,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		}
 		b.release()
 	}
-	e.moves.shared.forgetAll(&e.durable)
+	e.moves.forgetShared()
 	if err != nil {
 		return fmt.Errorf("close engine: wait for logins and background work: %w", err)
 	}

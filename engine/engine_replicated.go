@@ -14,8 +14,6 @@ import (
 // copies are reachable.
 var ErrNoQuorum = errors.New("the journal has no quorum")
 
-var errHalted = errors.New("the engine is halted")
-
 // SetReplicated tells a running engine whether its journal is replicated. It moves the wills of the current clients
 // from the registry to the journal, or back. See also Options.Replicated.
 func (e *Engine) SetReplicated(on bool) {
@@ -34,34 +32,19 @@ func (e *Engine) SetReplicated(on bool) {
 		if c := s.conn.Load(); c != nil {
 			c.updateRecord(b)
 		}
-		e.renewPresence(s)
+		e.homes.renewPresence(s)
 	})
 }
 
 // Replicated reports whether the engine treats its journal as replicated.
 func (e *Engine) Replicated() bool { return e.replicated.Load() }
 
-// eachChunk calls f for every session in the table, with one Batch for each chunk. No lock is held.
-func (e *Engine) eachChunk(f func(*Batch, *Session)) {
-	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
-		b := e.borrowBatch()
-		for _, s := range some {
-			f(b, s)
-		}
-		b.release()
-	}
-}
-
-// lacksQuorum reports whether the store is a replicated journal that has lost its quorum.
-func (e *Engine) lacksQuorum() bool {
-	return e.durable.store != nil && errors.Is(e.durable.store.Err(), ErrNoQuorum)
-}
-
 // tickQuorum disconnects the clients that cannot be served without a quorum, so that they try another node: those with
 // a persistent session, and those whose output waits for the journal. Their messages cannot be rejected instead, because
 // they may still be committed. e.stepping is held.
-func (e *Engine) tickQuorum() {
-	lost, first := e.lacksQuorum(), !e.quorumLost
+func (c *cluster) tickQuorum() {
+	e := c.e
+	lost, first := e.durable.lacksQuorum(), !e.quorumLost
 	e.quorumLost = lost
 	if !lost {
 		return

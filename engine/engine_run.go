@@ -131,7 +131,7 @@ func (e *Engine) Advance(now time.Time) {
 	e.clock.Store(t)
 	e.followWallClock(now)
 	e.reviewMountpoints()
-	e.tickQuorum()
+	e.cluster.tickQuorum()
 	e.ReportLostConnections()
 	due := e.wheel.Advance(t, nil)
 	for len(due) > 0 {
@@ -146,20 +146,14 @@ func (e *Engine) Advance(now time.Time) {
 	if t >= e.sweepDue {
 		e.sweepDue = t + sweepInterval
 		e.sweeps.Add(1)
-		e.sweepTombstones()
+		e.retainer.sweepTombstones()
 	}
-	if e.guest != nil {
-		e.tickGuest(t)
-	}
-	// Without a quorum, the node that adopts the journal would publish them again.
-	if !e.quorumLost && e.hold.Load() == nil && e.links.catchUp.hasRoutes() {
-		e.giveDelayed()
+	if e.cluster.placeDelayed(t) {
 		e.runDelayed(t)
 	}
-	e.tickLinks(t)
+	e.cluster.tick(t)
 	e.tickShares()
 	e.space.tick(t)
-	e.tickLosses(t)
 	e.releaseCommitted()
 	e.sysTick(t)
 	e.runPumps(maxPumps)

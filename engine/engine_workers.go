@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // workers tracks the goroutines that run blocking or long tasks.
@@ -43,4 +44,26 @@ func (w *workers) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// pause sleeps for one polling interval, or until ctx is done.
+func pause(ctx context.Context) error { return sleep(ctx, time.Millisecond) }
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// pollUntil waits until done returns true, and returns false if ctx ends first.
+func pollUntil(ctx context.Context, done func() bool) bool {
+	for !done() {
+		if pause(ctx) != nil {
+			return false
+		}
+	}
+	return true
 }

@@ -19,6 +19,7 @@ import (
 
 // guest is the additional state of a guest engine.
 type guest struct {
+	e        *Engine // the guest itself
 	host     *Engine
 	retainer *RetainerOptions        // the host's options that were last copied; used by Advance only
 	askedAt  int64                   // when the peers were last asked to confirm; used by Advance only
@@ -73,13 +74,13 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 		return nil, err
 	}
 	g.draining.Store(true)
-	g.followHost()
+	g.guest.followHost()
 	return g, nil
 }
 
 // followHost copies the host's limits that can change at run time.
-func (e *Engine) followHost() {
-	g := e.guest
+func (g *guest) followHost() {
+	e := g.e
 	e.Backlog().SetMemory(g.host.pager.budget.Load())
 	e.links.limit.Store(g.host.links.limit.Load())
 	e.links.subackWait.Store(g.host.links.subackWait.Load())
@@ -93,22 +94,22 @@ func (e *Engine) followHost() {
 	}
 }
 
-// tickGuest hands delayed messages and outboxes to the host, and asks the peers for confirmations. e.stepping is held.
-func (e *Engine) tickGuest(now int64) {
-	e.followHost()
-	if h := e.guest.host.registry(); h != nil && !e.guest.host.refusesClients() {
-		e.GiveDelayed(h.Self())
-		for _, o := range e.Outboxes() {
+// tick hands delayed messages and outboxes to the host, and asks the peers for confirmations. e.stepping is held.
+func (g *guest) tick(now int64) {
+	g.followHost()
+	if h := g.host.homes.registry(); h != nil && !g.host.refusesClients() {
+		g.e.GiveDelayed(h.Self())
+		for _, o := range g.e.Outboxes() {
 			o.passToHost(h.Self())
 		}
 	}
-	e.reportLosses()
-	e.requestConfirmations(now)
+	g.reportLosses()
+	g.requestConfirmations(now)
 }
 
 // reportLosses makes the messages that a guest has dropped visible on its host. e.stepping is held.
-func (e *Engine) reportLosses() {
-	g, counts := e.guest, e.Metrics()
+func (g *guest) reportLosses() {
+	counts := g.e.Metrics()
 	for i, m := range guestLosses {
 		n := counts[m] - g.reported[i]
 		g.reported[i] = counts[m]
@@ -173,10 +174,10 @@ type GuestStatus struct {
 // GuestStatus returns the progress of a guest. Done is false for an engine that is not a guest.
 func (e *Engine) GuestStatus() (s GuestStatus) {
 	// The counts are read in the direction in which messages travel, so that none is missed on its way.
-	s.Waiting = e.unconfirmed((*confirmed).complete)
+	s.Waiting = e.links.unconfirmed((*confirmed).complete)
 	s.Connections = e.lostConns.offerCount() + int(e.lostConns.pending.Load())
 	_, s.Sessions = e.Sessions(0, 0)
-	s.Sessions += len(e.streamSessions())
+	s.Sessions += len(e.streams.sessions())
 	arrivals, stubs := e.Moves()
 	s.Moves = arrivals + stubs
 	e.delayed.mu.Lock()
@@ -200,21 +201,22 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 
 // reportLostAtHost has the host report a lost connection of a guest, unless the client has connected again. A connection
 // with a will of its own is handed over instead.
-func (e *Engine) reportLostAtHost(lost *lostConnection) (done bool) {
-	host, id, x := e.guest.host, lost.client.ClientID, lost.record
+func (g *guest) reportLostAtHost(lost *lostConnection) (done bool) {
+	e := g.e
+	host, id, x := g.host, lost.client.ClientID, lost.record
 	if x != nil && x.Will != nil {
-		return e.handOverWill(lost)
+		return g.handOverWill(lost)
 	}
 	if hooks := host.hooks.Load(); len(hooks.happened)+len(hooks.clientDisconnected) == 0 || x == nil && e.sessionOf(id) == nil ||
 		x != nil && !x.Connected {
-		e.finishLostConnection(lost, false)
+		e.lostConns.finish(lost, false)
 		return true
 	}
-	h := host.registry()
+	h := host.homes.registry()
 	if h == nil || host.closing.Load() || host.durable.store.Err() != nil {
 		return false
 	}
-	claim, ok := e.claimLost(h, id)
+	claim, ok := e.lostConns.claim(h, id)
 	if !ok {
 		return false
 	}
@@ -222,7 +224,7 @@ func (e *Engine) reportLostAtHost(lost *lostConnection) (done bool) {
 		host.reportNodeDown(lost.client)
 	}
 	h.Settle(id, claim.Fence, false, Presence{})
-	e.finishLostConnection(lost, false)
+	e.lostConns.finish(lost, false)
 	return true
 }
 
@@ -233,7 +235,7 @@ func (s *Session) postponesExpiry() bool {
 		return false
 	}
 	_, held := s.e.held.of(s)
-	return held || s.e.guest != nil || s.isUncommitted() || s.e.lacksQuorum()
+	return held || s.e.guest != nil || s.isUncommitted() || s.e.durable.lacksQuorum()
 }
 
 // adoptionWait is how long a CONNECT waits for a guest to serve its session before the client is asked to retry.
@@ -241,9 +243,9 @@ const adoptionWait = 5 * time.Second
 
 // claimAwaitingAdoption is claim for a connecting client. In a replicated cluster, a home node that is down will be adopted
 // within seconds, so the claim is repeated for a while.
-func (e *Engine) claimAwaitingAdoption(ctx context.Context, c *Conn, a *claimRequest) (Fence, packet.ReasonCode) {
-	f, code := e.claim(ctx, a)
-	if code != packet.ServerUnavailable || !e.replicated.Load() {
+func (hm *homes) claimAwaitingAdoption(ctx context.Context, c *Conn, a *claimRequest) (Fence, packet.ReasonCode) {
+	f, code := hm.claim(ctx, a)
+	if code != packet.ServerUnavailable || !hm.e.replicated.Load() {
 		return f, code
 	}
 	deadline := time.Now().Add(adoptionWait)
@@ -256,10 +258,10 @@ func (e *Engine) claimAwaitingAdoption(ctx context.Context, c *Conn, a *claimReq
 		case <-ctx.Done():
 			return f, code
 		}
-		f, code = e.claim(ctx, a)
+		f, code = hm.claim(ctx, a)
 	}
 	if code == packet.ServerUnavailable && a.mayRetry {
-		e.count(HomeWaits)
+		hm.e.count(HomeWaits)
 	}
 	return f, code
 }

@@ -38,12 +38,13 @@ type confirmation struct {
 }
 
 // requestConfirmations asks the peers of a guest for what they have not yet confirmed. e.stepping is held.
-func (e *Engine) requestConfirmations(now int64) {
+func (g *guest) requestConfirmations(now int64) {
+	e := g.e
 	l, tree := &e.links, e.retainer.table.Tree()
-	if tree == nil || now-e.guest.askedAt < confirmInterval {
+	if tree == nil || now-g.askedAt < confirmInterval {
 		return
 	}
-	e.guest.askedAt = now
+	g.askedAt = now
 	_, sessions := e.Sessions(0, 0)
 	arrivals, stubs := e.Moves()
 	sums, retains := tree.BucketSums(), e.retainer.options.Load() != nil
@@ -85,13 +86,13 @@ func (k *confirmed) note(q *confirmation, codes []packet.ReasonCode) {
 }
 
 // unconfirmed returns the peers whose confirmations do not satisfy ok, including those that are down.
-func (e *Engine) unconfirmed(ok func(*confirmed) bool) (peers []string) {
-	for _, link := range e.Links() {
-		e.links.mu.Lock()
-		if !slices.ContainsFunc(e.links.conns, func(c *Conn) bool { return c.link.peer == link.Peer && ok(&c.link.confirmed) }) {
+func (l *links) unconfirmed(ok func(*confirmed) bool) (peers []string) {
+	for _, link := range l.e.Links() {
+		l.mu.Lock()
+		if !slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.peer == link.Peer && ok(&c.link.confirmed) }) {
 			peers = append(peers, link.Peer)
 		}
-		e.links.mu.Unlock()
+		l.mu.Unlock()
 	}
 	return peers
 }

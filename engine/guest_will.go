@@ -18,27 +18,28 @@ import (
 // An offer that is never taken ends when the guest's home is retired. It is stored with an arrival that is not Sure.
 
 // handOverWill makes one attempt at the first two steps.
-func (e *Engine) handOverWill(lost *lostConnection) (done bool) {
-	host := e.guest.host
-	h := host.registry()
+func (g *guest) handOverWill(lost *lostConnection) (done bool) {
+	e := g.e
+	host := g.host
+	h := host.homes.registry()
 	if h == nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
 	defer cancel()
 	// A link that has never been up may still be replaced together with its queue.
-	link := e.upLinkTo(h.Self())
+	link := e.links.upLinkTo(h.Self())
 	for link == nil && pause(ctx) == nil {
-		link = e.upLinkTo(h.Self())
+		link = e.links.upLinkTo(h.Self())
 	}
 	if link == nil || host.closing.Load() || host.refusesClients() || host.durable.store.Err() != nil {
 		return false
 	}
 	if lost.token == "" {
 		// After the timeout, a will that overtakes the client's messages is better than none.
-		_ = e.awaitBacklog(ctx, lost.client.ClientID, restoredEpoch)
+		_ = e.links.awaitBacklog(ctx, lost.client.ClientID, restoredEpoch)
 		lost.token = rand.Text()
-		host.offerWill(lost, e.id)
+		host.lostConns.offerWill(lost, e.id)
 	}
 	if host.await(e.ctx, host.durable.store.Staged()) != nil {
 		return false
@@ -58,13 +59,12 @@ func (e *Engine) handOverWill(lost *lostConnection) (done bool) {
 		return false
 	}
 	k.closePublication(b, receipt.packet())
-	e.finishLostConnection(lost, false)
+	e.lostConns.finish(lost, false)
 	return true
 }
 
 // upLinkTo returns the link session of peer if the link is up, and otherwise nil.
-func (e *Engine) upLinkTo(peer string) *Session {
-	l := &e.links
+func (l *links) upLinkTo(peer string) *Session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := slices.IndexFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.up }); i >= 0 {
@@ -74,11 +74,11 @@ func (e *Engine) upLinkTo(peer string) *Session {
 }
 
 // offerWill stages the host's copy of a guest's connection record.
-func (e *Engine) offerWill(from *lostConnection, guestID string) {
+func (l *lostConnections) offerWill(from *lostConnection, guestID string) {
+	e := l.e
 	x := *from.record
 	x.Number, x.Arrival = e.durable.sessions.Add(1), &StoredArrival{From: guestID, Token: from.token, Nodes: []string{e.id}}
 	e.durable.live.Add(sizeSession)
-	l := &e.lostConns
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.durable.store.PutSession(x.Number, &x)
@@ -86,37 +86,32 @@ func (e *Engine) offerWill(from *lostConnection, guestID string) {
 }
 
 // takeWill makes the offer with the given token a lost connection of this engine. It does nothing if that has happened.
-func (e *Engine) takeWill(b *Batch, token string) {
-	l := &e.lostConns
+func (l *lostConnections) takeWill(b *Batch, token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if lost := l.offers[token]; lost != nil {
 		lost.record.Arrival.Sure = true
-		b.stage(e.durable.store.PutSession(lost.record.Number, lost.record))
+		b.stage(l.e.durable.store.PutSession(lost.record.Number, lost.record))
 		l.add(lost)
 		delete(l.offers, token)
 	}
 }
 
 // dropOrphanedOffers ends the offers of guests that no longer exist. Another host has taken those wills.
-func (e *Engine) dropOrphanedOffers() {
-	l := &e.lostConns
+func (l *lostConnections) dropOrphanedOffers() {
 	if l.offerCount() == 0 {
 		return
 	}
-	peers := e.moveNodes(e.id)
+	peers := l.e.moves.nodes(l.e.id)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for token, lost := range l.offers {
 		if !slices.Contains(peers, lost.record.Arrival.From) {
-			e.endLostRecord(lost.record)
+			l.endRecordLocked(lost.record)
 			delete(l.offers, token)
 		}
 	}
 }
-
-// isOffer reports whether the connection record x still belongs to a guest.
-func (x *StoredSession) isOffer() bool { return x.Arrival != nil && !x.Arrival.Sure }
 
 func (l *lostConnections) offerCount() int {
 	l.mu.Lock()

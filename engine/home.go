@@ -1,9 +1,6 @@
 package engine
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // Fence orders the claims to a client ID across the cluster: a later claim has a greater fence. A session that was
 // never claimed has the zero Fence.
@@ -15,9 +12,6 @@ type Fence struct {
 func (f Fence) Before(g Fence) bool {
 	return f.Epoch < g.Epoch || f.Epoch == g.Epoch && f.Count < g.Count
 }
-
-// connection returns the ClientInfo.Connection of the connection that was claimed with f.
-func (f Fence) connection() int64 { return int64(f.Count) / int64(time.Microsecond) }
 
 // Claim is the registry's answer to a claim for a client ID.
 type Claim struct {

@@ -13,8 +13,9 @@ import (
 
 // homes holds the engine's state for the cluster's client registry.
 type homes struct {
-	registry atomic.Pointer[Homes] // nil without a cluster
-	wait     atomic.Int64          // see SetWaitHome; nanoseconds
+	e       *Engine
+	current atomic.Pointer[Homes] // nil without a cluster
+	wait    atomic.Int64          // see SetWaitHome; nanoseconds
 
 	mu        sync.Mutex       // no other lock is taken while it is held
 	downSince map[string]int64 // by node: when the first client began to wait for it in its current outage
@@ -27,11 +28,11 @@ const claimTimeout = 10 * time.Second
 // turns this off.
 func (e *Engine) SetHomes(h Homes) {
 	if h == nil {
-		e.homes.registry.Store(nil)
+		e.homes.current.Store(nil)
 		return
 	}
 	e.moves.on.Store(true)
-	e.homes.registry.Store(&h)
+	e.homes.current.Store(&h)
 }
 
 // SetWaitHome sets how long clients are asked to retry while their home node is down. After that time they get an empty
@@ -39,8 +40,8 @@ func (e *Engine) SetHomes(h Homes) {
 func (e *Engine) SetWaitHome(d time.Duration) { e.homes.wait.Store(int64(d)) }
 
 // registry returns the client registry, or nil.
-func (e *Engine) registry() Homes {
-	if h := e.homes.registry.Load(); h != nil {
+func (hm *homes) registry() Homes {
+	if h := hm.current.Load(); h != nil {
 		return *h
 	}
 	return nil
@@ -49,13 +50,13 @@ func (e *Engine) registry() Homes {
 // claimHome makes this node the home of the connecting client, on another goroutine, and then continues the handshake.
 func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
-	a := claimRequest{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone.Load(), who: c.claimant()}
+	a := c.newClaim(id, hs.connect.CleanStart, c.expiry > 0 || !hs.connect.CleanStart)
 	persistent := c.expiry > 0
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		if hs.reclaims {
 			_ = sleep(ctx, reclaimPause) // the claim fails if ctx has ended
 		}
-		claim, code := e.claimAwaitingAdoption(ctx, c, &a)
+		claim, code := e.homes.claimAwaitingAdoption(ctx, c, &a)
 		announced := code != packet.Success || c.announce(ctx, hs, claim, persistent && !a.resumesHere)
 		return func(b *Batch) Next {
 			if !announced {
@@ -81,7 +82,7 @@ const announceTimeout = 5 * time.Second
 // announce makes sure that another node knows what it needs if this node dies right after the CONNACK: the client's
 // will, and that its persistent session is here, if the session is new on this node. It returns false if that has failed.
 func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession bool) bool {
-	h := c.l.e.registry()
+	h := c.l.e.homes.registry()
 	if h == nil || f == (Fence{}) {
 		return true
 	}
@@ -111,10 +112,10 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 // claim claims a client ID in the registry and fetches the client's session if another node has it. The caller must
 // settle a nonzero fence. NotAuthorized means that the session belongs to another user and its zone rejects this
 // client.
-func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.ReasonCode) {
+func (hm *homes) claim(ctx context.Context, a *claimRequest) (Fence, packet.ReasonCode) {
 	id := a.clientID
 	a.mayRetry = false
-	h := e.registry()
+	h := hm.registry()
 	if h == nil {
 		return Fence{}, packet.Success
 	}
@@ -123,20 +124,20 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 	for {
 		cl, err := h.Claim(ctx, id, a.durable)
 		if err != nil {
-			e.log.Debug("cannot claim client ID in the registry", "clientid", id, "err", err)
+			hm.e.log.Debug("cannot claim client ID in the registry", "clientid", id, "err", err)
 			return Fence{}, packet.ServerUnavailable
 		}
-		e.log.Debug("client ID claimed in the registry", "clientid", id, "fence", cl.Fence, "holder", cl.Holder, "held", cl.Held, "lost", cl.Lost)
+		hm.e.log.Debug("client ID claimed in the registry", "clientid", id, "fence", cl.Fence, "holder", cl.Holder, "held", cl.Held, "lost", cl.Lost)
 		if cl.Fence == (Fence{}) {
 			return Fence{}, packet.Success
 		}
-		if s := e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
+		if s := hm.e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
 			a.resumesHere = s.isPersistent()
 		}
-		code := e.followClaim(ctx, h, a, cl)
+		code := hm.followClaim(ctx, h, a, cl)
 		// A lost claim does not justify a new session, because the old one may have moved while it was searched for.
 		valid := isClaimValid(h, id, cl.Fence)
-		if code == packet.Success && (valid || e.movedHere(id, cl.Fence) != nil) {
+		if code == packet.Success && (valid || hm.movedHere(id, cl.Fence) != nil) {
 			return cl.Fence, packet.Success
 		}
 		h.Settle(id, cl.Fence, false, Presence{})
@@ -158,8 +159,8 @@ var errClaimLost = errors.New("the registry has lost the claim")
 
 // isClaimLost reports whether the registry has forgotten the claim under which a session is about to be created. sessions.mu
 // is held until that session is in the table, so a registry that loses the claim later finds the session.
-func (e *Engine) isClaimLost(clientID string, claim Fence) bool {
-	return claim != (Fence{}) && !isClaimValid(e.registry(), clientID, claim)
+func (hm *homes) isClaimLost(clientID string, claim Fence) bool {
+	return claim != (Fence{}) && !isClaimValid(hm.registry(), clientID, claim)
 }
 
 // claimRequest describes the client for which a claim is made.
@@ -168,22 +169,27 @@ type claimRequest struct {
 	clean, durable bool
 	zone           *zoneRef  // zone of the client's connection
 	who            *Claimant // nil for an import or an adoption
-	resumesHere    bool      // set by Engine.claim: the registry knows of a persistent session on this node
-	mayRetry       bool      // set by Engine.claim: the claim was granted, but the session was not available
+	resumesHere    bool      // set by homes.claim: the registry knows of a persistent session on this node
+	mayRetry       bool      // set by homes.claim: the claim was granted, but the session was not available
 	adopt          bool      // the client is offline; see Engine.Adopt
+}
+
+// newClaim describes the connecting client of c.
+func (c *Conn) newClaim(clientID string, clean, durable bool) claimRequest {
+	return claimRequest{clientID: clientID, clean: clean, durable: durable, zone: c.zone.Load(), who: c.claimant()}
 }
 
 // settle ends the claim of c. taken reports whether c got its session.
 func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 	f := hs.claim
 	hs.claim = Fence{}
-	h := b.e.registry()
+	h := b.e.homes.registry()
 	if h == nil || f == (Fence{}) {
 		return
 	}
 	id, s := hs.req.ClientID, c.session
 	if !taken {
-		if s = b.e.movedHere(id, f); s == nil {
+		if s = b.e.homes.movedHere(id, f); s == nil {
 			h.Settle(id, f, false, Presence{})
 			if hs.announced && b.e.homed(id) == nil {
 				h.Forget(id, f)
@@ -202,6 +208,17 @@ func (s *Session) settle(h Homes, f Fence) {
 	s.retractIfDead(h, f)
 }
 
+// settle ends the claim with fence f, if there is one. If taken is set, this node has got the session s with it.
+func (hm *homes) settle(clientID string, f Fence, s *Session, taken bool) {
+	switch h := hm.registry(); {
+	case h == nil || f == Fence{}:
+	case taken:
+		s.settle(h, f)
+	default:
+		h.Settle(clientID, f, false, Presence{})
+	}
+}
+
 // retractIfDead must follow every report that s is on this node. Reports are made without a lock, so the report that s
 // has ended may have overtaken it.
 func (s *Session) retractIfDead(h Homes, f Fence) {
@@ -212,8 +229,8 @@ func (s *Session) retractIfDead(h Homes, f Fence) {
 
 // movedHere returns the session that the claim with fence f has moved to this node, or nil. The client need not be
 // connected.
-func (e *Engine) movedHere(clientID string, f Fence) *Session {
-	s := e.homed(clientID)
+func (hm *homes) movedHere(clientID string, f Fence) *Session {
+	s := hm.e.homed(clientID)
 	if s == nil {
 		return nil
 	}
@@ -224,8 +241,8 @@ func (e *Engine) movedHere(clientID string, f Fence) *Session {
 }
 
 // renewPresence tells the registry that the will of s has changed. No lock is held.
-func (e *Engine) renewPresence(s *Session) {
-	h := e.registry()
+func (hm *homes) renewPresence(s *Session) {
+	h := hm.registry()
 	if h == nil {
 		return
 	}
@@ -239,8 +256,8 @@ func (e *Engine) renewPresence(s *Session) {
 }
 
 // forgetPresence tells the registry that s has ended. No lock is held.
-func (e *Engine) forgetPresence(s *Session) {
-	h := e.registry()
+func (hm *homes) forgetPresence(s *Session) {
+	h := hm.registry()
 	if h == nil {
 		return
 	}
@@ -291,9 +308,10 @@ func (e *Engine) PublishWill(clientID string, w StoredWill) {
 
 // followClaim acts on the registry's answer: it fetches the session from its home node, asks the client to retry while
 // that node is down, or lets the client continue on this node. A code other than Success refuses the client.
-func (e *Engine) followClaim(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
+func (hm *homes) followClaim(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
+	e := hm.e
 	id := a.clientID
-	if code := e.resolveArrival(ctx, id); code != packet.Success {
+	if code := e.moves.resolveArrival(ctx, id); code != packet.Success {
 		// The old home may never answer. Its answer is not needed if a later claim has moved the session to a node that
 		// is up.
 		if cl.Holder == "" || cl.Lost || !e.Discard(id, cl.Held) {
@@ -305,27 +323,27 @@ func (e *Engine) followClaim(ctx context.Context, h Homes, a *claimRequest, cl C
 		if e.homed(id) != nil {
 			return packet.Success
 		}
-		if to := e.movedTo(id); to != "" { // the registry has missed a move
+		if to := e.moves.movedTo(id); to != "" { // the registry has missed a move
 			cl.Lost = maybe && cl.Holder == to
 			cl.Holder, maybe = to, false
 		} else if cl.Holder == "" && cl.Held != (Fence{}) { // the registry names this node, but the session is not here
 			cl.Holder = h.Self()
 		}
 	}
-	if cl.Holder == "" || maybe && (a.clean || e.homes.wait.Load() == 0 && !e.replicated.Load()) {
+	if cl.Holder == "" || maybe && (a.clean || hm.wait.Load() == 0 && !e.replicated.Load()) {
 		return packet.Success // an old session, if any, is discarded when its node returns
 	}
 	if cl.Lost {
 		if !a.clean { // a clean start has no use for the old session
-			if code := e.waitForHome(id, cl.Holder, maybe); code != packet.Success {
+			if code := hm.waitForHome(id, cl.Holder, maybe); code != packet.Success {
 				return code
 			}
 		}
 		e.Discard(id, cl.Held)
 		return packet.Success
 	}
-	e.homes.noteReachable(cl.Holder)
-	return e.fetch(ctx, h, a, cl)
+	hm.noteReachable(cl.Holder)
+	return e.moves.fetch(ctx, h, a, cl)
 }
 
 // String formats the fence for logs.

@@ -24,26 +24,26 @@ func (e *Engine) Draining() bool { return e.draining.Load() }
 // starts at client ID from. It returns the IDs of the sessions that remain on this node, and the start of the next
 // page, which is "" at the end. Wills are published as after any other lost connection.
 func (e *Engine) RedirectClients(ctx context.Context, from string) (clientIDs []string, next string, err error) {
-	return e.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
+	return e.homes.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
 }
 
 // DisconnectForShutdown is RedirectClients for a node that is about to stop. Clients are told that the server is shutting
 // down (0x8B), and the result omits the sessions that were already offline. The last call waits until the other nodes have
 // the messages that ended sessions have left to their share groups.
 func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (clientIDs []string, next string, err error) {
-	clientIDs, next, err = e.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, false)
+	clientIDs, next, err = e.homes.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, false)
 	if next == "" && err == nil {
 		e.awaitPassed(ctx)
 	}
 	return clientIDs, next, err
 }
 
-func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, withOffline bool) (clientIDs []string, next string, err error) {
-	some := e.sessionsFrom(from)
+func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, withOffline bool) (clientIDs []string, next string, err error) {
+	some := hm.e.sessionsFrom(from)
 	if len(some) == 0 {
 		return nil, "", nil
 	}
-	b := e.borrowBatch()
+	b := hm.e.borrowBatch()
 	var ended []*Session
 	for _, s := range some {
 		next = s.clientID + "\x00"
@@ -74,8 +74,8 @@ var errAdopt = errors.New("session cannot be adopted at the moment")
 // Adopt moves the session of an offline client from the node named from to this node. It does nothing if the session is
 // no longer there. After an error, the caller should retry; see also [Engine.MissingRoom].
 func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
-	h := e.registry()
-	if h == nil || !e.mayAdopt() || e.MissingRoom(clientID) > 0 {
+	h := e.homes.registry()
+	if h == nil || !e.homes.mayAdopt() || e.MissingRoom(clientID) > 0 {
 		return errAdopt
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
@@ -85,39 +85,39 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 		return errors.Join(errAdopt, err)
 	}
 	code := packet.Success
-	if e.isAt(&cl, clientID, from) {
-		if code = e.resolveArrival(ctx, clientID); code == packet.Success {
-			code = e.fetch(ctx, h, &claimRequest{clientID: clientID, durable: true, adopt: true}, cl)
+	if e.homes.isAt(&cl, clientID, from) {
+		if code = e.moves.resolveArrival(ctx, clientID); code == packet.Success {
+			code = e.moves.fetch(ctx, h, &claimRequest{clientID: clientID, durable: true, adopt: true}, cl)
 		}
 	}
-	if !e.settleAdoption(ctx, h, clientID, cl.Fence) && code != packet.Success {
+	if !e.homes.settleAdoption(ctx, h, clientID, cl.Fence) && code != packet.Success {
 		return errAdopt
 	}
 	return nil
 }
 
-func (e *Engine) mayAdopt() bool {
-	return !e.draining.Load() && !e.refusesClients() && e.memoryPressure() == MemoryNormal
+func (hm *homes) mayAdopt() bool {
+	return !hm.e.draining.Load() && !hm.e.refusesClients() && hm.e.memoryPressure() == MemoryNormal
 }
 
 // isAt reports whether the session that the node from wants adopted is still there according to cl. Otherwise its client
 // has reconnected elsewhere. If the registry knows no session at all, a replicated engine believes from and corrects cl,
 // because a guest cannot end while it has a session.
-func (e *Engine) isAt(cl *Claim, clientID, from string) bool {
-	if cl.Holder == "" && cl.Held == (Fence{}) && e.replicated.Load() && e.homed(clientID) == nil {
+func (hm *homes) isAt(cl *Claim, clientID, from string) bool {
+	if cl.Holder == "" && cl.Held == (Fence{}) && hm.e.replicated.Load() && hm.e.homed(clientID) == nil {
 		cl.Holder = from
 	}
 	return cl.Holder == from && !cl.Lost
 }
 
 // settleAdoption ends the claim with the fence f, and reports whether it has moved the session here.
-func (e *Engine) settleAdoption(ctx context.Context, h Homes, clientID string, f Fence) bool {
-	s := e.movedHere(clientID, f)
+func (hm *homes) settleAdoption(ctx context.Context, h Homes, clientID string, f Fence) bool {
+	s := hm.movedHere(clientID, f)
 	if s == nil {
 		h.Settle(clientID, f, false, Presence{})
 		return false
 	}
-	if !e.replicated.Load() { // otherwise the journal tells the registry after a crash
+	if !hm.e.replicated.Load() { // otherwise the journal tells the registry after a crash
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		defer cancel()
 		h.Announce(ctx, clientID, f, Presence{})
@@ -138,17 +138,17 @@ func (e *Engine) GiveDelayed(peer string) {
 }
 
 // giveDelayed hands one batch of delayed messages over, earliest first.
-func (e *Engine) giveDelayed() {
-	d := &e.delayed
+func (hm *homes) giveDelayed() {
+	d := &hm.e.delayed
 	target := d.target.Load()
 	if target == nil || d.next.Load() == 0 {
 		return
 	}
-	l := e.linkSessionOf(*target)
+	l := hm.e.links.sessionOf(*target)
 	if l == nil {
 		return
 	}
-	b := e.borrowBatch()
+	b := hm.e.borrowBatch()
 	defer b.release()
 	for range 1000 {
 		if l.conn.Load() == nil || l.link.full.Load() || l.link.guest.Load() {

@@ -20,6 +20,8 @@ const lateWindow = 5 * time.Second
 
 // losses reports lost sessions and their messages.
 type losses struct {
+	e *Engine
+
 	abandoned    atomic.Bool // the order of some messages has been given up since the last tick
 	orderClearAt int64       // when the alarm about that is cleared; used by Advance only
 
@@ -35,24 +37,28 @@ type losses struct {
 	superseded map[*Session]time.Time
 }
 
+// abandonOrder records that newer messages may overtake earlier ones. The next tick counts that, and raises an alarm.
+func (l *losses) abandonOrder() { l.abandoned.Store(true) }
+
 // waitForHome decides about a client whose session is on a node that is down. unknown says that no running node knows
 // whether the client has a session there.
-func (e *Engine) waitForHome(clientID, node string, unknown bool) packet.ReasonCode {
+func (hm *homes) waitForHome(clientID, node string, unknown bool) packet.ReasonCode {
+	e := hm.e
 	if e.replicated.Load() { // the session is not lost: a guest will serve it
 		e.log.Debug("client waits for the adoption of its home node", "clientid", clientID, "id", node)
 		return packet.ServerUnavailable
 	}
-	h, now := &e.homes, e.time()
-	h.mu.Lock()
-	since, waiting := h.downSince[node]
+	now := e.time()
+	hm.mu.Lock()
+	since, waiting := hm.downSince[node]
 	if !waiting {
-		if h.downSince == nil {
-			h.downSince = map[string]int64{}
+		if hm.downSince == nil {
+			hm.downSince = map[string]int64{}
 		}
-		since, h.downSince[node] = now, now
+		since, hm.downSince[node] = now, now
 	}
-	h.mu.Unlock()
-	if now-since < h.wait.Load() {
+	hm.mu.Unlock()
+	if now-since < hm.wait.Load() {
 		e.count(HomeWaits)
 		e.log.Debug("client asked to retry: its home node is down", "clientid", clientID, "id", node)
 		return packet.ServerUnavailable
@@ -70,10 +76,10 @@ func (e *Engine) waitForHome(clientID, node string, unknown bool) packet.ReasonC
 }
 
 // noteReachable ends the outage of a node, so that clients wait for the full time in its next one.
-func (h *homes) noteReachable(node string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.downSince, node)
+func (hm *homes) noteReachable(node string) {
+	hm.mu.Lock()
+	defer hm.mu.Unlock()
+	delete(hm.downSince, node)
 }
 
 // LostHomes returns the number of clients that got an empty session because their home node was down.
@@ -81,33 +87,32 @@ func (e *Engine) LostHomes() int64 { return e.Metrics()[SessionsLost] }
 
 // countLostMessages counts messages that were queued for a lost session, or for a node that will never take them.
 func (b *Batch) countLostMessages(n int) {
-	b.counts[MessagesDropped] += int64(n)
+	b.countDrops(DropSessionEnded, n)
 	b.counts[MessagesLost] += int64(n)
 	b.e.losses.messages.Add(int64(n))
 }
 
 // countLateMessages reports whether the dead session s keeps its subscriptions for a while, in order to count the
 // messages that were published for it and are still on their way. Its shared subscriptions end at once.
-func (e *Engine) countLateMessages(b *Batch, s *Session) bool {
-	if !e.links.on.Load() || !s.status().superseded {
+func (l *losses) countLateMessages(b *Batch, s *Session) bool {
+	if !l.e.links.on.Load() || !s.status().superseded {
 		return false
 	}
 	s.subMu.Lock()
 	s.closed = true
 	for _, u := range s.subs.all() {
 		if u.group != nil || !crosses(u.Filter) {
-			e.dropSub(s, u)
+			l.e.dropSub(s, u)
 		}
 	}
 	s.subMu.Unlock()
-	l := &e.losses
 	l.lateAt.Store(b.now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.superseded == nil {
 		l.superseded = map[*Session]time.Time{}
 	}
-	l.superseded[s] = e.timeline.Time(b.now)
+	l.superseded[s] = l.e.timeline.Time(b.now)
 	return true
 }
 
@@ -126,9 +131,9 @@ func (s *Session) dropLate(b *Batch, k *fanout, sl *slot) bool {
 	return true
 }
 
-// tickLosses logs lost messages and maintains the alarm. e.stepping is held.
-func (e *Engine) tickLosses(now int64) {
-	l := &e.losses
+// tick logs lost messages and maintains the alarm. e.stepping is held.
+func (l *losses) tick(now int64) {
+	e := l.e
 	if at := l.lateAt.Load(); at != 0 && now-at >= int64(lateWindow) && l.lateAt.CompareAndSwap(at, 0) {
 		l.mu.Lock()
 		superseded := l.superseded

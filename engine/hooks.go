@@ -136,22 +136,6 @@ const (
 	ReasonExpired       = "expired"         // only for Terminated: the session expiry interval has passed
 )
 
-// The reasons that Hooks.DroppedFor reports. Hooks.Lost gets all but DropNoSubscribers and DropAccessUnknown, which concern no
-// subscriber.
-const (
-	DropNoSubscribers = "no_subscribers"
-	DropQueueFull     = "queue_full"
-	DropOutputFull    = "output_full" // QoS 0 for a connected client whose queue is full
-	DropExpired       = "expired"
-	DropTooLarge      = "too_large" // larger than the client's Maximum Packet Size
-	DropSessionEnded  = "session_ended"
-	DropOffline       = "offline" // QoS 0 for an offline session without Zone.StoreQoS0
-	DropMemory        = "memory"  // QoS 0 under memory pressure
-	DropDenied        = "denied"
-	DropDeclined      = "declined"       // passed to Conn.Decline
-	DropAccessUnknown = "access_unknown" // QoS 0 or a will whose access rules could not be fetched
-)
-
 // hookSet holds the registered hooks by event, so that an event without hooks costs only a length check.
 type hookSet struct {
 	clientConnected    []func(ClientInfo)

@@ -124,36 +124,11 @@ var errNoRegistry = errors.New("a node that may have the session is down; retry 
 // importedSession finds or creates the session for x. It returns nil if another node has the session, so that its
 // client is not disturbed.
 func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Session, error) {
-	h := e.registry()
+	h := e.homes.registry()
 	if h == nil || e.sessionOf(x.ClientID) != nil {
 		return e.ensureSession(x, Fence{})
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
-	for {
-		cl, err := h.Claim(ctx, x.ClientID, true)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", errNoRegistry, err)
-		}
-		if cl.Fence == (Fence{}) || cl.Holder == "" && e.movedTo(x.ClientID) == "" {
-			s, err := e.ensureSession(x, cl.Fence)
-			if errors.Is(err, errClaimLost) {
-				if err = errNoRegistry; sleep(ctx, reclaimPause) == nil {
-					continue
-				}
-			}
-			return s, err
-		}
-		h.Settle(x.ClientID, cl.Fence, false, Presence{})
-		if !cl.Lost {
-			return nil, nil
-		}
-		select { // a node that may have the session is marked down; it may have just started
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return nil, errNoRegistry
-		}
-	}
+	return e.homes.claimImported(ctx, h, x)
 }
 
 // ensureSession returns the client's session, creating an imported one if necessary. It settles a nonzero claim.
@@ -161,13 +136,7 @@ func (e *Engine) ensureSession(x *ImportedSession, claim Fence) (*Session, error
 	b := e.borrowBatch()
 	defer b.release()
 	s, err := e.findOrCreateImported(b, x, claim)
-	switch h := e.registry(); {
-	case h == nil || claim == Fence{}:
-	case err != nil:
-		h.Settle(x.ClientID, claim, false, Presence{})
-	default:
-		s.settle(h, claim)
-	}
+	e.homes.settle(x.ClientID, claim, s, err == nil)
 	return s, err
 }
 
@@ -188,7 +157,7 @@ func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence)
 			return ErrQuota
 		case store != nil && store.Err() != nil:
 			return ErrStore
-		case e.isClaimLost(x.ClientID, claim):
+		case e.homes.isClaimLost(x.ClientID, claim):
 			return errClaimLost
 		}
 		return nil

@@ -116,7 +116,7 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 			Version: p.Version, ClientID: p.ClientID, CleanStart: p.CleanStart, SessionExpiry: p.SessionExpiry,
 			Username: p.Username, HasUsername: p.HasUsername, Password: hs.req.Password, HasPassword: p.HasPassword,
 		},
-		e: e, request: claimRequest{clientID: id, durable: true, zone: c.zone.Load(), who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
+		e: e, request: c.newClaim(id, false, true), username: c.username, mountpoint: c.mountpoint,
 		link: outboxPrefix + from.Link,
 	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
@@ -155,8 +155,8 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	for end := time.Now().Add(handoverMoveWait); s.moving.Load() != nil && ctx.Err() == nil && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
 	}
-	if mv := s.moving.Load(); mv != nil && s.status().holdsBack {
-		s.e.losses.abandoned.Store(true)
+	if s.status().holdsBack {
+		s.e.losses.abandonOrder()
 	}
 	s.subMu.Lock()
 	for _, u := range s.subs.all() {
@@ -179,23 +179,6 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 		})
 	})
 	return filters, nil
-}
-
-// claimSession makes this node the client's home, and returns its existing session or a new one.
-func (h *Handover) claimSession(ctx context.Context) (*Session, error) {
-	for {
-		claim, code := h.e.claim(ctx, &h.request)
-		if code != packet.Success {
-			return nil, code
-		}
-		s, err := h.e.ensureSession(&ImportedSession{ClientID: h.request.clientID, Username: h.username}, claim)
-		if !errors.Is(err, errClaimLost) {
-			return s, err
-		}
-		if err := sleep(ctx, reclaimPause); err != nil {
-			return nil, err
-		}
-	}
 }
 
 // Add queues messages after those of earlier calls and ahead of all others. It returns when they are persisted. Under
@@ -295,7 +278,7 @@ func (h *Handover) change(ctx context.Context, f func(sessionEdit)) error {
 	h.s.edit(b, func(q sessionEdit) {
 		st := q.status()
 		// A session with an expiry interval of 0 is about to be replaced.
-		if gone = st.dead || st.expiry == 0 || st.moving != nil && st.moving.out != nil; gone {
+		if gone = st.dead || st.expiry == 0 || h.s.isStub(); gone {
 			return
 		}
 		if st.expireAt != 0 {

@@ -153,9 +153,9 @@ type LinkInfo struct {
 	Differ     int  // how many of the 256 buckets of retained messages last differed; only one of the two nodes compares them
 }
 
-// beginLinks initializes the link state. It is called whether or not the node is in a cluster.
-func (e *Engine) beginLinks() error {
-	l := &e.links
+// init initializes the link state. It is called whether or not the node is in a cluster.
+func (l *links) init() error {
+	e := l.e
 	l.limit.Store(DefaultLinkQueue)
 	l.congestedAt.Store(maxLinkBacklog)
 	l.epoch.Store(restoredEpoch)
@@ -163,7 +163,8 @@ func (e *Engine) beginLinks() error {
 	l.knownByAll.Store(math.MaxUint64)
 	l.subacks.confirmed.Store(math.MaxUint64)
 	l.subacks.awaited, l.subacks.departed = map[string]*awaitedPeer{}, map[string]bool{}
-	l.e, l.catchUp.e, l.catchUp.seen = e, e, 1
+	l.catchUp.e, l.catchUp.seen = e, 1
+	l.refusals.announcing.run = l.announceRefusals
 	l.catchUp.until.Store(math.MaxInt64)
 	z := Zone{
 		IdleTimeout: 5 * time.Second, KeepAliveBackoff: 0.75, WildcardSubscription: true, SharedSubscription: true,
@@ -180,6 +181,12 @@ func (e *Engine) beginLinks() error {
 	return nil
 }
 
+// activate begins to track what other nodes need to know: the routes, and the checksums of the retained messages.
+func (l *links) activate() {
+	l.noteRoutes()
+	l.e.retainer.table.KeepTree()
+}
+
 // OpenLink creates the connection for a link to another node. The engine must have a store. Access rules and hooks do
 // not apply, so the caller must have authenticated the peer. The caller feeds o.Hello to the connection before any
 // input from the peer.
@@ -187,8 +194,7 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 	if e.durable.store == nil {
 		return nil, fmt.Errorf("link: %w", ErrStore)
 	}
-	e.noteRoutes()
-	e.retainer.table.KeepTree()
+	e.links.activate()
 	c, err := e.links.listener.Accept(info, t)
 	if err != nil {
 		return nil, err
@@ -214,17 +220,17 @@ const (
 	linkProbeInterval = int64(5 * time.Second) // how often the routes are compared
 )
 
-// linkSessionOf returns the link session of peer, or nil.
-func (e *Engine) linkSessionOf(peer string) *Session {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	s, _ := e.sessions.tree.Get(LinkPrefix + peer)
+// sessionOf returns the link session of peer, or nil.
+func (l *links) sessionOf(peer string) *Session {
+	l.e.sessions.mu.RLock()
+	defer l.e.sessions.mu.RUnlock()
+	s, _ := l.e.sessions.tree.Get(LinkPrefix + peer)
 	return s
 }
 
 // LinkEpoch returns the epoch of the link session of peer, or "" if there is none.
 func (e *Engine) LinkEpoch(peer string) string {
-	s := e.linkSessionOf(peer)
+	s := e.links.sessionOf(peer)
 	if s == nil {
 		return ""
 	}
@@ -236,7 +242,7 @@ func (e *Engine) LinkEpoch(peer string) string {
 // DropLink ends the link session of a node that has left the cluster, and discards its routes and queued messages.
 // Messages for share groups go to other members instead.
 func (e *Engine) DropLink(peer string) {
-	s := e.linkSessionOf(peer)
+	s := e.links.sessionOf(peer)
 	if s == nil || e.halted.Load() {
 		return
 	}
@@ -248,8 +254,8 @@ func (e *Engine) DropLink(peer string) {
 	}
 	e.drop(b, s, ReasonSessionEnded)
 	s.forgetRefusals()
-	e.nodeGone(b, peer)
-	e.dropOrphanedOffers()
+	e.moves.nodeGone(b, peer)
+	e.lostConns.dropOrphanedOffers()
 }
 
 // SetLinkQueue sets how many bytes may be queued for one peer; 0 means no limit. At the limit, QoS 1 and 2 messages for
@@ -267,7 +273,7 @@ func (e *Engine) SetSubackWait(d time.Duration) { e.links.subackWait.Store(int64
 
 // Links describes all links, sorted by node ID.
 func (e *Engine) Links() (all []LinkInfo) {
-	for _, s := range e.linkSessions() {
+	for _, s := range e.links.sessions() {
 		i := LinkInfo{Peer: strings.TrimPrefix(s.clientID, LinkPrefix), Routes: int(s.subs.len.Load())}
 		st := s.status()
 		i.Queue, i.QueueBytes = st.queued+st.inflight, st.bytes
@@ -303,6 +309,11 @@ func (l *links) isUp(c *Conn) bool {
 	return c.link.up
 }
 
+// isCongested reports whether so much is queued for a connected peer that fast publishers have to be slowed down.
+func (l *links) isCongested() bool {
+	return slices.ContainsFunc(l.connected(), func(c *Conn) bool { return int64(c.session.status().bytes) > l.congestedAt.Load() })
+}
+
 // hasHalfOpen reports whether a peer has not answered yet on a new link.
 func (l *links) hasHalfOpen() bool {
 	l.mu.Lock()
@@ -310,9 +321,9 @@ func (l *links) hasHalfOpen() bool {
 	return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.halfOpen })
 }
 
-// dropLinkConn unregisters a link connection that has closed.
-func (e *Engine) dropLinkConn(c *Conn) {
-	l := &e.links
+// remove unregisters a link connection that has closed.
+func (l *links) remove(c *Conn) {
+	e := l.e
 	l.mu.Lock()
 	was := c.link.retains && slices.Contains(l.conns, c)
 	carried := !c.link.halfOpen && slices.Contains(l.conns, c)
@@ -329,7 +340,7 @@ func (e *Engine) dropLinkConn(c *Conn) {
 	}
 	c.dropRetained(e)
 	e.Progress()
-	e.resetCutRequests(c.link.peer)
+	e.moves.resetCutRequests(c.link.peer)
 }
 
 // updateKnown recomputes which route versions moves and SUBACKs may rely on. l.mu is held.
@@ -344,10 +355,10 @@ func (l *links) updateKnown() {
 	l.updateConfirmed(least)
 }
 
-// tickLinks does the periodic work of links: it marks late peers, advances moves, sends pings and compares routes.
+// tick does the periodic work of links: it marks late peers, advances moves, sends pings and compares routes.
 // e.stepping is held.
-func (e *Engine) tickLinks(now int64) {
-	l := &e.links
+func (l *links) tick(now int64) {
+	e := l.e
 	l.tickWaits(now)
 	if !l.on.Load() {
 		return
@@ -377,7 +388,7 @@ func (e *Engine) tickLinks(now int64) {
 			c.Do(c.compareRetained)
 		}
 	}
-	e.tickMoves(now)
+	e.moves.tick(now)
 	if len(conns) == 0 || now-l.pingedAt < linkPingInterval {
 		return
 	}
@@ -393,9 +404,20 @@ func (e *Engine) tickLinks(now int64) {
 	if probe {
 		b := e.borrowBatch()
 		defer b.release()
-		e.probeRoutes(b)
+		l.probeRoutes(b)
 		for _, c := range conns {
 			c.compareRetained(b)
 		}
 	}
+}
+
+// areAllConnected reports whether every other node is connected.
+func (l *links) areAllConnected() bool {
+	return !slices.ContainsFunc(l.sessions(), func(s *Session) bool { return s.conn.Load() == nil })
+}
+
+// isPeerUp reports whether the link to peer is connected.
+func (l *links) isPeerUp(peer string) bool {
+	s := l.sessionOf(peer)
+	return s != nil && s.conn.Load() != nil
 }

@@ -40,6 +40,9 @@ type linkOutage struct {
 	scanned    uint64          // publishers covers the deliveries up to this sequence number
 }
 
+// endOutage is called when the link session gets a connection. Session.mu is held.
+func (k *linkSession) endOutage() { k.outage = linkOutage{} }
+
 // noteLateBacklog is noteBacklog for a connection that ended before its first messages were counted.
 func (c *Conn) noteLateBacklog() {
 	if s := c.session; s != nil {
@@ -48,8 +51,8 @@ func (c *Conn) noteLateBacklog() {
 }
 
 // awaitBacklog waits until the messages that a client has published up to the given epoch cannot be overtaken.
-func (e *Engine) awaitBacklog(ctx context.Context, clientID string, epoch uint64) error {
-	for !e.isBacklogDelivered(clientID, epoch) {
+func (l *links) awaitBacklog(ctx context.Context, clientID string, epoch uint64) error {
+	for !l.isBacklogDelivered(clientID, epoch) {
 		if pause(ctx) != nil {
 			return errBacklog
 		}
@@ -60,42 +63,42 @@ func (e *Engine) awaitBacklog(ctx context.Context, clientID string, epoch uint64
 var errBacklog = fmt.Errorf("%w: messages that its client published have not yet reached the other nodes", errMove)
 
 // isBacklogDelivered makes one check for awaitBacklog.
-func (e *Engine) isBacklogDelivered(clientID string, epoch uint64) bool {
+func (l *links) isBacklogDelivered(clientID string, epoch uint64) bool {
 	if epoch == 0 {
 		return true
 	}
-	e.links.epoch.CompareAndSwap(epoch, epoch+1) // later messages belong to the next epoch
-	entered := e.passedEpoch(epoch, e.links.epoch.Load()-1)
+	l.epoch.CompareAndSwap(epoch, epoch+1) // later messages belong to the next epoch
+	entered := l.passedEpoch(epoch, l.epoch.Load()-1)
 	if entered < epoch {
 		return false
 	}
 	delivered := true
-	for _, s := range e.linkSessions() { // every link starts to track the epoch now, so do not stop at the first
+	for _, s := range l.sessions() { // every link starts to track the epoch now, so do not stop at the first
 		delivered = s.isLinkPast(clientID, epoch, entered) && delivered
 	}
-	g := e.guest
+	g := l.e.guest
 	if !delivered || g == nil || !g.passedToHost.Load() {
 		return delivered
 	}
 	g.hostEpoch.CompareAndSwap(0, g.host.links.epoch.Load())
-	return g.host.isBacklogDelivered(clientID, g.hostEpoch.Load())
+	return g.host.links.isBacklogDelivered(clientID, g.hostEpoch.Load())
 }
 
 // passedEpoch returns the last epoch, up to ended, whose messages the bridges' outboxes have passed to the links.
-func (e *Engine) passedEpoch(wanted, ended uint64) uint64 {
-	if !e.replicated.Load() {
+func (l *links) passedEpoch(wanted, ended uint64) uint64 {
+	if !l.e.replicated.Load() {
 		return ended
 	}
 	passed := ended
-	for _, o := range e.Outboxes() {
+	for _, o := range l.e.Outboxes() {
 		if o.stays.Load() || o.keeper() == nil {
 			continue
 		}
 		o.s.view(func(v sessionView) {
-			if n := o.backlog.advance(v, wanted, ended); n >= wanted || e.isWithinGrace(waitingSince(v)) {
+			if n := o.backlog.advance(v, wanted, ended); n >= wanted || l.isWithinGrace(waitingSince(v)) {
 				passed = min(passed, n)
 			} else {
-				e.logOvertaking("outbox", o.Name())
+				l.logOvertaking("outbox", o.Name())
 			}
 		})
 	}
@@ -125,8 +128,8 @@ func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool)
 		case awaited: // only its link is down
 		case !e.replicated.Load():
 			past = true
-		case !e.isWithinGrace(k.outage.closedAt):
-			e.logOvertaking("id", strings.TrimPrefix(s.clientID, LinkPrefix))
+		case !e.links.isWithinGrace(k.outage.closedAt):
+			e.links.logOvertaking("id", strings.TrimPrefix(s.clientID, LinkPrefix))
 			past = true
 		}
 	})
@@ -134,15 +137,15 @@ func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool)
 }
 
 // isWithinGrace reports whether backlogGrace has not yet passed since the given instant, or since the restore.
-func (e *Engine) isWithinGrace(since int64) bool {
-	return e.time()-max(since, e.links.restoredAt) < backlogGrace
+func (l *links) isWithinGrace(since int64) bool {
+	return l.e.time()-max(since, l.restoredAt) < backlogGrace
 }
 
 // logOvertaking reports that a wait has exceeded backlogGrace. The attribute names the queue.
-func (e *Engine) logOvertaking(key, name string) {
-	e.losses.abandoned.Store(true)
-	if suppressed, ok := mayLog(&e.links.overtakingLog, e.time()); ok {
-		e.log.Warn("stopped waiting for queued messages after 30 seconds: newer messages can overtake them",
+func (l *links) logOvertaking(key, name string) {
+	l.e.losses.abandonOrder()
+	if suppressed, ok := mayLog(&l.overtakingLog, l.e.time()); ok {
+		l.e.log.Warn("stopped waiting for queued messages after 30 seconds: newer messages can overtake them",
 			key, name, loglimit.Key, suppressed)
 	}
 }
@@ -177,11 +180,11 @@ func (k *backlog) advance(v sessionView, wanted, entered uint64) uint64 {
 	return k.delivered
 }
 
-// linkSessions returns the sessions of all links, sorted by node ID.
-func (e *Engine) linkSessions() (all []*Session) {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	for id, s := range e.sessions.tree.Ascend(anyWeight, LinkPrefix) {
+// sessions returns the sessions of all links, sorted by node ID.
+func (l *links) sessions() (all []*Session) {
+	l.e.sessions.mu.RLock()
+	defer l.e.sessions.mu.RUnlock()
+	for id, s := range l.e.sessions.tree.Ascend(anyWeight, LinkPrefix) {
 		if !isLinkID(id) {
 			break
 		}

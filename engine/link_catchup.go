@@ -153,6 +153,17 @@ func (r *catchUp) await(ctx context.Context, done func() bool) error {
 	return nil
 }
 
+// awaitRoutes waits until hasRoutes is true. It fails like await.
+func (r *catchUp) awaitRoutes(ctx context.Context) error { return r.await(ctx, r.hasRoutes) }
+
+// awaitPublish waits until a message of the program may be published and acknowledged.
+func (r *catchUp) awaitPublish(ctx context.Context, m *Message) error {
+	if m.QoS > 0 && r.e.closing.Load() && !r.mayAcknowledge() {
+		return packet.ServerUnavailable
+	}
+	return r.awaitRoutes(ctx)
+}
+
 // mayPublish is mayAcknowledge for a message of a client. It asks only once for each read. A node that is cut off publishes without
 // knowing all routes, which is counted.
 func (b *Batch) mayPublish() bool {
@@ -183,7 +194,7 @@ func (c *Conn) publishAfterCatchUp(b *Batch, p *packet.Publish, name string) Nex
 	if r.stalled.Load() {
 		return c.endBehind(b)
 	}
-	return c.publishAfter(b, p, name, func(ctx context.Context) { _ = r.await(ctx, r.hasRoutes) }) // the next attempt sees a failure
+	return c.publishAfter(b, p, name, func(ctx context.Context) { _ = r.awaitRoutes(ctx) }) // the next attempt sees a failure
 }
 
 // subscribeAfterCatchUp suspends a SUBSCRIBE until the engine has the retained messages of its cluster.

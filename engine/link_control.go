@@ -21,9 +21,6 @@ func (out *departure) transfer(p *slot, kind linkproto.TransferKind) linkproto.T
 	return d
 }
 
-// controlGroup returns a pseudo share group that marks a delivery as the control message with that name.
-func controlGroup(name string) *shareGroup { return newShareGroup(&shareGroup{control: name}) }
-
 // handleControlMessage handles a PUBLISH from a peer that belongs to a session move or to a handover.
 func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Next {
 	e := b.e
@@ -40,11 +37,11 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	case linkproto.Marker, linkproto.Ended, linkproto.TakeWill:
 		switch kind { // each is idempotent, so it need not be staged in one step with the packet identifier
 		case linkproto.Marker:
-			e.handleMarker(b, text, c.link.peer)
+			e.moves.handleMarker(b, text, c.link.peer)
 		case linkproto.Ended:
-			e.handleSessionEnded(b, text, c.link.peer)
+			e.moves.handleSessionEnded(b, text, c.link.peer)
 		default:
-			e.takeWill(b, text)
+			e.lostConns.takeWill(b, text)
 		}
 		k := b.beginControl()
 		k.closePublication(b, publisher)
@@ -57,7 +54,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		return c.fail(b, packet.ProtocolError)
 	}
 	if d.Kind == linkproto.Pages {
-		if !e.handleLentPages(b, d.Token, m.Payload, publisher) {
+		if !e.moves.handleLentPages(b, d.Token, m.Payload, publisher) {
 			return c.fail(b, packet.ProtocolError)
 		}
 		c.acknowledge(b, p, packet.Success, nil)
@@ -68,29 +65,19 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	k.begin(b, m, false)
 	k.open = true
 	if d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
-		e.handleProgressReport(b, k, &d, publisher)
+		e.moves.handleProgressReport(b, k, &d, publisher)
 	} else {
-		e.handleForwardedDelivery(b, k, &d, publisher)
+		e.moves.handleForwardedDelivery(b, k, &d, publisher)
 	}
 	c.acknowledge(b, p, packet.Success, nil)
 	return ReadOn
 }
 
 // arrivingSession returns the session that arrives with the given move token, or nil.
-func (e *Engine) arrivingSession(token string) *Session {
-	e.moves.mu.Lock()
-	defer e.moves.mu.Unlock()
-	return e.moves.arriving[token]
-}
-
-// groupNamed returns the share group of the named subscription of s, or nil.
-func (s *Session) groupNamed(name string) *shareGroup {
-	s.subMu.Lock()
-	defer s.subMu.Unlock()
-	if u := s.subs.get(name); u != nil {
-		return u.group
-	}
-	return nil
+func (m *moves) arrivingSession(token string) *Session {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.arriving[token]
 }
 
 // forward queues the message of k, which the stub s has received, with the metadata d on the link to the new home. The stub is
@@ -164,7 +151,7 @@ const probeNode = "?"
 // crash of the peer may have preserved the end of such a session, but not its report to the stub.
 func (b *Batch) probeStubs(l *Session) {
 	var tokens []string
-	for _, s := range b.e.stubs() {
+	for _, s := range b.e.moves.allStubs() {
 		if out := s.moving.Load().out; out.link == l {
 			tokens = append(tokens, out.token)
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
@@ -81,12 +80,14 @@ func (x *originEncoder) appendOrigin(dst packet.Properties, m *Message, g *share
 	return dst.AddUser(string(message.StateOf(m).Stamp.Append(scratch[:0])), more)
 }
 
-// subscription returns the filter with which members subscribe to g, or the control message name for a pseudo group.
-func (g *shareGroup) subscription() string {
-	if g.control != "" {
-		return g.control
+// forwardedProperties returns the properties with which the message of k is sent to the peer of c. They are valid until the next call.
+func (c *Conn) forwardedProperties(b *Batch, k *fanout, retain bool) packet.Properties {
+	with := byte(0)
+	if retain && c.link.retains && message.StateOf(k.m).Stamp != (Stamp{}) {
+		with = originStamp
 	}
-	return Subscription{Filter: g.node.filter, Share: g.name}.Name()
+	b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(k.m), k.group, with, false), k.m.Properties...)
+	return b.origin
 }
 
 // text returns s if it is a valid MQTT string, and "" otherwise.
@@ -281,16 +282,6 @@ func (b *Batch) crossed(en *topicEntry) ([]delivery, []*shareGroup) {
 	return nil, nil
 }
 
-// remoteGroup returns a placeholder group for a restored link delivery whose subscription no longer exists. The peer
-// still has to be told which group or control message the delivery is for.
-func remoteGroup(share string) *shareGroup {
-	if linkproto.IsControl(share) {
-		return controlGroup(share)
-	}
-	name, filter, _, _ := topic.ParseShare(share)
-	return newShareGroup(&shareGroup{node: &filterNode{filter: filter}, name: name})
-}
-
 // feedLink is Feed for a link or an outbox. Its packets are not counted in the metrics. It does not stop reading because
 // of pending output, since two nodes that both did so would deadlock. The output is still bounded: deliveries as for
 // clients, and acknowledgments by the peer's inflight window.
@@ -319,6 +310,3 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	b.counts[PacketsPublishSent] += published
 	return next
 }
-
-// isLinkID reports whether a client ID belongs to a link session, an outbox or a stream.
-func isLinkID(id string) bool { return strings.HasPrefix(id, LinkPrefix) }

@@ -13,9 +13,10 @@ import (
 // resumed link by naming its QoS 2 identifiers in flight, and the peer forgets all others.
 
 // linkGreeting returns the first packet of a link, which takes the place of a CONNACK. The connection is not ready yet,
-// so no delivery and no other request can precede that packet.
+// so no delivery and no other request can precede that packet. If the link is not resumed, the moves stop waiting for its lost queues.
 func (c *Conn) linkGreeting(b *Batch, resumed bool) []byte {
 	if !resumed {
+		b.e.moves.linkRestarted(b, c.link.peer)
 		return (*packet.Pingreq)(nil).Append(nil, packet.V5)
 	}
 	l := &b.e.links

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"maps"
 	"math/bits"
 	"slices"
@@ -96,18 +97,27 @@ func (r *refusals) roomOfPeers() int64 {
 	return fair.Unlimited
 }
 
-func (r *refusals) tick(e *Engine, now int64) {
-	if due := r.dueAt.Load(); due != 0 && now >= due || due == 0 && r.room.Load() != 0 && e.links.on.Load() {
+// followSpace repeats the announcements that are due, and adapts the limits of the links to the store and to memory.
+func (l *links) followSpace(now int64) {
+	if !l.on.Load() {
+		return
+	}
+	e, r := l.e, &l.refusals
+	if due := r.dueAt.Load(); due != 0 && now >= due || due == 0 && r.room.Load() != 0 {
 		e.pager.start(&r.announcing)
 	}
+	if e.zones.refusing.Load() {
+		l.outageLimit.Store(e.usableDisk() / 4 / int64(max(len(e.links.sessions()), 1)))
+	}
+	l.congestedAt.Store(min(maxLinkBacklog, l.limit.Load()/2, max(cmp.Or(e.pager.budget.Load(), maxLinkBacklog), 1<<20)))
 }
 
 // announceRefusals tells the peers what has changed.
-func (e *Engine) announceRefusals() (unfinished bool) {
-	l, r := &e.links, &e.links.refusals
-	began := e.time()
+func (l *links) announceRefusals() (unfinished bool) {
+	r := &l.refusals
+	began := l.e.time()
 	now := announced{refusingRoutes(r.ask()), r.room.Load()}
-	b := e.borrowBatch()
+	b := l.e.borrowBatch()
 	defer b.release()
 	l.sending.Lock()
 	defer l.sending.Unlock()
@@ -123,7 +133,7 @@ func (e *Engine) announceRefusals() (unfinished bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.dueAt.Store(0); len(r.watched) > 0 || now.room > 0 {
-		r.dueAt.Store(began + 10*(e.time()-began))
+		r.dueAt.Store(began + 10*(l.e.time()-began))
 	}
 	return false
 }
@@ -266,6 +276,20 @@ func (s *Session) forgetRefusals() {
 	s.changeRefusals(func(routes map[string]refusal) { clear(routes) })
 }
 
+// mayRefuse reports whether any link is full, or any peer has routes that refuse messages.
+func (l *links) mayRefuse() bool { return l.full.Load() > 0 || l.refusals.peers.Load() > 0 }
+
+// refusalOfLink is Session.refusal for the link session s, which also answers for its peer. The arguments are as for refusalOfPeer.
+func (s *Session) refusalOfLink(b *Batch, topic, group string, size int) (refusal, limit) {
+	if s.link.full.Load() {
+		return refusing, limitLink
+	}
+	if r, l := s.refusal(size); r != accepting {
+		return r, l
+	}
+	return s.refusalOfPeer(b, topic, group), limitPeer
+}
+
 // refusalOfPeer returns the answer of the peer of the link session s to a message for the share group with the given route, or else
 // for its ordinary subscribers of a topic.
 func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
@@ -297,4 +321,12 @@ func (n *filterNode) hasSubscriber(s *Session) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.ContainsFunc(n.subs(), func(x member) bool { return x.s == s })
+}
+
+// refusalOfLinks reports whether m would be rejected because of another node.
+func (b *Batch) refusalOfLinks(m *Message, en *topicEntry) bool {
+	b.route(en)
+	return m.QoS > 0 && slices.ContainsFunc(en.links, func(d delivery) bool {
+		return d.s.link.full.Load() || d.s.refusalOfPeer(b, m.Topic, "") == refusing
+	})
 }

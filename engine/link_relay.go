@@ -39,7 +39,7 @@ func (l *links) forgetRelays() {
 
 // relayRoutes asks the nodes that are up for the routes of the node down, and describes what is still missing.
 func (l *links) relayRoutes(v *ClusterView, down ClusterPeer, conns []*Conn) (lacks []string) {
-	known := l.e.linkSessionOf(down.ID) != nil
+	known := l.sessionOf(down.ID) != nil
 	unknown, asked := false, false
 	for _, p := range v.Peers {
 		c := connOfPeer(conns, p.ID)
@@ -73,7 +73,7 @@ func (l *links) relayRoutes(v *ClusterView, down ClusterPeer, conns []*Conn) (la
 // askRoutes asks the peer of c for those routes of the node with the given ID that follow the route after.
 func (c *Conn) askRoutes(b *Batch, id, after string) {
 	var sum digest.Set
-	if s := b.e.linkSessionOf(id); s != nil {
+	if s := b.e.links.sessionOf(id); s != nil {
 		s.subMu.Lock()
 		sum = s.link.routes
 		s.subMu.Unlock()
@@ -88,7 +88,7 @@ func (c *Conn) handleAskRoutes(b *Batch, body []byte) Next {
 		return c.fail(b, packet.ProtocolError)
 	}
 	page := []byte(fields[0])
-	if s := b.e.linkSessionOf(fields[0]); s != nil {
+	if s := b.e.links.sessionOf(fields[0]); s != nil {
 		s.subMu.Lock()
 		if linkproto.RoutesEqual(s.link.routes) != fields[1] {
 			for _, u := range s.subs.after(fields[2], maxRoutesPerRequest, nil) {
@@ -107,7 +107,7 @@ func (c *Conn) handleAskRoutes(b *Batch, body []byte) Next {
 func (c *Conn) handleRelayedRoutes(b *Batch, body []byte) Next {
 	names := strings.Split(string(body), "\x00")
 	id, names := names[0], names[1:]
-	s := b.e.linkSessionOf(id)
+	s := b.e.links.sessionOf(id)
 	stored := s != nil
 	returned := stored && s.conn.Load() != nil // it sends its routes itself
 	for i := 0; stored && !returned && i < len(names); i++ {

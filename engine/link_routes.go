@@ -24,47 +24,29 @@ type routeChange struct {
 	groupState // of a share group; a weight of 0 leaves the state unchanged
 }
 
-// crosses reports whether subscriptions to filter are announced to other nodes. The filter must not have a shared
-// subscription prefix.
-func crosses(filter string) bool {
-	_, local := topic.CutLocal(filter)
-	return !local && !isSys(filter)
-}
-
-// counter returns the count of local subscribers behind the route of u, or nil if u creates no route. node.mu is held.
-func (u *sub) counter() *int32 {
-	if u.s.kind == kindLink || !crosses(u.Filter) {
-		return nil
-	}
-	if u.group != nil {
-		return &u.group.here
-	}
-	return &u.node.plain
-}
-
-// noteRoute records that a route of this node was added or removed. router.mu is held.
-func (l *links) noteRoute(name string, exists bool) {
+// noteRoute records that the route of u was added or removed. router.mu and u.node.mu are held.
+func (l *links) noteRoute(u *sub, exists bool) {
+	*u.required() = 0
 	if !l.on.Load() {
 		return
 	}
 	l.mu.Lock()
-	l.changed = append(l.changed, routeChange{name: name, exists: exists})
+	l.changed = append(l.changed, routeChange{name: u.name, exists: exists})
 	l.version++
-	l.routes.Change(name, exists)
+	l.routes.Change(u.name, exists)
 	l.mu.Unlock()
 	l.pending.Store(true)
 }
 
 // noteRoutes starts recording route changes.
-func (e *Engine) noteRoutes() {
-	l := &e.links
-	e.router.mu.Lock()
-	defer e.router.mu.Unlock()
+func (l *links) noteRoutes() {
+	l.e.router.mu.Lock()
+	defer l.e.router.mu.Unlock()
 	if l.on.Load() {
 		return
 	}
 	l.mu.Lock()
-	for _, names := range e.router.routesAfter("") {
+	for _, names := range l.e.router.routesAfter("") {
 		for _, name := range names {
 			l.routes.Change(name, true)
 		}
@@ -117,8 +99,7 @@ func (r *router) hasRoute(name string) bool {
 }
 
 // routeVersion returns the version that a peer must acknowledge to have all current routes, or 0 if there are no links.
-func (e *Engine) routeVersion() uint64 {
-	l := &e.links
+func (l *links) routeVersion() uint64 {
 	if !l.on.Load() {
 		return 0
 	}
@@ -184,8 +165,8 @@ func (t *routeTransfer) noteAcknowledged(took int64) {
 
 // sendRoutes sends the pending route changes to all peers. A newly connected peer is asked to compare checksums
 // instead, and a peer whose copy differs gets the next chunk of all routes.
-func (e *Engine) sendRoutes(b *Batch) {
-	l := &e.links
+func (l *links) sendRoutes(b *Batch) {
+	e := l.e
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	if !l.pending.Swap(false) {
@@ -268,8 +249,7 @@ func (c *Conn) sendProbe(b *Batch, sum digest.Set, version uint64) {
 }
 
 // probeRoutes asks each peer to compare the checksum of this node's routes, unless changes are pending.
-func (e *Engine) probeRoutes(b *Batch) {
-	l := &e.links
+func (l *links) probeRoutes(b *Batch) {
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	l.mu.Lock()
@@ -505,8 +485,9 @@ func routeSubscription(name string, qos packet.QoS) (x Subscription, ok bool) {
 	return Subscription{Filter: filter, Share: group, QoS: qos, RetainAsPublished: true, RetainHandling: packet.RetainSendNever}, ok && crosses(filter)
 }
 
-// subscribeLink handles one filter of a SUBSCRIBE from the peer. state is zero unless it is a share group.
-func (c *Conn) subscribeLink(b *Batch, f packet.Subscription, state groupState) packet.ReasonCode {
+// subscribeLink handles the filter f of the SUBSCRIBE p from the peer.
+func (c *Conn) subscribeLink(b *Batch, p *packet.Subscribe, f packet.Subscription) packet.ReasonCode {
+	state := groupStateOf(p) // zero unless it is a share group
 	x, ok := routeSubscription(f.Filter, f.QoS)
 	if !ok {
 		return packet.TopicFilterInvalid

@@ -51,9 +51,6 @@ type awaitedPeer struct {
 // closes the link.
 const settledLink = int64(2 * time.Second)
 
-// subackRefusal explains the refusal of a subscription to its client.
-const subackRefusal = "another node of the cluster does not acknowledge new subscriptions"
-
 // required returns where the route of u records the lower half of the version that its SUBACKs need, or 0 if none has needed one. It
 // returns nil if u has no route. u.node.mu guards the value.
 func (u *sub) required() *uint32 {
@@ -101,6 +98,9 @@ func (l *links) require(u *sub, existed bool) uint64 {
 	*at = uint32(l.version)
 	return l.version
 }
+
+// confirmedVersion returns the route version up to which SUBACKs may be sent.
+func (l *links) confirmedVersion() uint64 { return l.subacks.confirmed.Load() }
 
 // hasIncompletePeer reports whether a peer may lack some of the routes that have been sent. l.mu is held.
 func (l *links) hasIncompletePeer() bool {
@@ -158,11 +158,11 @@ func (l *links) updateConfirmed(responsive uint64) {
 	}
 }
 
-// noteDeparture records that the peer has ended its link because it shuts down, after which it acknowledges no message.
-func (l *links) noteDeparture(peer string) {
+// noteDeparture records that the peer of c has ended its link because it shuts down, after which it acknowledges no message.
+func (l *links) noteDeparture(c *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.subacks.departed[peer] = true
+	l.subacks.departed[c.link.peer] = true
 }
 
 // isAwaited reports whether a peer is marked up, and has not announced its shutdown.

@@ -57,7 +57,7 @@ func (l *links) view() ClusterView {
 		return source.view()
 	}
 	v := ClusterView{Confirmed: true, Incarnation: 1}
-	for _, s := range l.e.linkSessions() {
+	for _, s := range l.sessions() {
 		id := strings.TrimPrefix(s.clientID, LinkPrefix)
 		v.Peers = append(v.Peers, ClusterPeer{ID: id, Name: id, Up: true})
 	}
@@ -72,7 +72,7 @@ func (l *links) tickWaits(now int64) {
 	}
 	v := l.view()
 	if len(v.Peers) > 0 && !l.on.Load() {
-		l.e.noteRoutes()
+		l.noteRoutes()
 	}
 	l.cutOff.Store(v.CutOff)
 	l.catchUp.tick(&v, cmp.Or(source, &clusterSource{}).stall)

@@ -10,7 +10,27 @@ import (
 // Message is an application message. Once it is published, only a Publish hook may change it, during the call. A
 // Message that is passed to a hook, including its slices, is valid only during that call. Use its Clone method to keep it.
 //
-// "go doc ./engine/internal/message Message" lists its fields.
+// Its fields are:
+//
+//	Topic       string
+//	Payload     []byte
+//	QoS         packet.QoS
+//	Retain      bool
+//	Sys         bool       // published by the broker itself; skips Publish hooks and is neither persisted nor replicated
+//	Dup         bool       // the DUP flag as received; never forwarded [MQTT-3.3.1-3]
+//	Inside      bool       // published by Engine.Publish or an outbox, so From is a label and not a client ID
+//	HasUsername bool       // Username is set
+//	HasExpiry   bool
+//	Expiry      uint32     // message expiry interval in seconds from At [MQTT-3.3.2-5]
+//	From        string     // the publisher's client ID, or a label if the publisher is not a client
+//	Username    string     // the publisher's username
+//	At          time.Time  // wall time at which the broker received the message
+//	Properties  []byte     // encoded MQTT 5.0 properties, except topic alias, expiry and subscription identifiers
+//
+// Its methods are:
+//
+//	func (m *Message) Clone() *Message            // returns a deep copy of m
+//	func (m *Message) Expired(now time.Time) bool // reports whether the message expiry interval has passed at the wall time now
 type Message = message.Message
 
 // refMessage is the single copy of a message that all queues, windows and outputs share.

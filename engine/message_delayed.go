@@ -179,19 +179,15 @@ func (e *Engine) runDelayed(now int64) {
 			return
 		}
 		b := e.borrowBatch()
-		for n := 0; n < 1000; n++ { // flush after this many messages
+		for n := 0; n < 1000 && !e.durable.isOverrun(); n++ { // flush after this many messages
 			x, ok := d.pop(now)
 			if !ok {
 				break
 			}
 			receipt := b.beginReceipt(delayedReceipt, x.m.Number.Load(), Fence{})
 			m := *e.onCurrentClock(&x.m.Message)
-			message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0                 // Delay has checked the retainer's limits
-			if _, err := b.inject(&m, true); err != nil && e.durable.isOverrun() { // it has been acknowledged, so it waits
-				d.giveBack(x)
-				b.endReceipt(receipt)
-				break
-			} else if err != nil {
+			message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
+			if _, err := b.inject(&m, true); err != nil {
 				if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
 					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 				}

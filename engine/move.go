@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -22,8 +23,9 @@ import (
 
 // moves holds the engine's state for session moves.
 type moves struct {
+	e           *Engine
 	on          atomic.Bool   // QoS 1 and 2 messages are routed under a publish lock
-	locks       []publishLock // see Engine.makeShards
+	locks       []publishLock // one for each counter shard; see Engine.makeShards
 	cutsPending atomic.Bool   // requestCuts may have work to do
 	resolving   atomic.Bool   // resolveAll is in progress
 	resolvedAt  int64         // when resolveAll last started; used by Advance only
@@ -112,6 +114,12 @@ func (m *moves) unlockPublications() {
 	}
 }
 
+// awaitPublications waits for the messages that are being routed, and for the steps of moves that are in progress.
+func (m *moves) awaitPublications() {
+	m.lockPublications()
+	m.unlockPublications()
+}
+
 // moving is the move state of a session: an arrival, a departure, or both in a chained move. It is replaced as a whole,
 // with sessions.mu and Session.mu held.
 type moving struct {
@@ -190,6 +198,22 @@ func (s *Session) isUncommitted() bool {
 	return mv != nil && mv.in != nil && !mv.in.committed.Load()
 }
 
+// isStub reports whether s has moved to another node, and only forwards messages there.
+func (s *Session) isStub() bool {
+	mv := s.moving.Load()
+	return mv != nil && mv.out != nil
+}
+
+// newHome returns the ID of the node that the forwarding stub s forwards to.
+func (s *Session) newHome() string { return s.moving.Load().out.to }
+
+// awaitMove waits until s is no longer moving, but at most for moveWait.
+func (s *Session) awaitMove(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	pollUntil(ctx, func() bool { return s.moving.Load() == nil })
+}
+
 // complete reports whether the move is committed and every node has switched to the direct path and been drained.
 func (a *arrival) complete() bool {
 	return a.committed.Load() && a.direct.Load() == a.all() && a.drained.Load() == a.all()
@@ -235,11 +259,11 @@ func (o *nodeSet) bitOf(node string) uint64 {
 
 // cut makes this node's cut for a move. from is the node ID of the old home, and to is the link session of the new
 // home.
-func (e *Engine) cut(b *Batch, from string, to *Session, token string) {
-	old := e.linkSessionOf(from)
-	e.moves.lockPublications()
+func (m *moves) cut(b *Batch, from string, to *Session, token string) {
+	old := m.e.links.sessionOf(from)
+	m.lockPublications()
 	b.sendMarker(token, old, to)
-	e.moves.unlockPublications()
+	m.unlockPublications()
 }
 
 // handleCutRequest handles a cut request, which arrives as a filter in an UNSUBSCRIBE on a link. handled is false if
@@ -255,13 +279,12 @@ func (c *Conn) handleCutRequest(b *Batch, name string) (code packet.ReasonCode, 
 	if b.e.storeFails() {
 		return packet.QuotaExceeded, true
 	}
-	b.e.cut(b, from, c.session, token)
+	b.e.moves.cut(b, from, c.session, token)
 	return packet.Success, true
 }
 
 // requestCuts sends the outstanding cut requests of all committed arrivals.
-func (e *Engine) requestCuts(b *Batch) {
-	m := &e.moves
+func (m *moves) requestCuts(b *Batch) {
 	if !m.cutsPending.Swap(false) {
 		return
 	}
@@ -273,15 +296,15 @@ func (e *Engine) requestCuts(b *Batch) {
 		}
 	}
 	m.mu.Unlock()
-	e.requestCutsFor(b, list)
+	m.requestCutsFor(b, list)
 }
 
 // requestCutsFor sends the outstanding cut requests of the given committed arrivals. A node is asked only after it has
 // acknowledged the session's routes, because it could not send direct messages otherwise.
-func (e *Engine) requestCutsFor(b *Batch, list []*arrival) {
-	m, l := &e.moves, &e.links
+func (m *moves) requestCutsFor(b *Batch, list []*arrival) {
+	l := &m.e.links
 	if l.pending.Load() {
-		e.sendRoutes(b)
+		m.e.links.sendRoutes(b)
 	}
 	l.sending.Lock()
 	defer l.sending.Unlock()
@@ -326,9 +349,8 @@ func (e *Engine) requestCutsFor(b *Batch, list []*arrival) {
 }
 
 // resetCutRequests makes requestCuts ask peer again, because requests may have been lost with its connection.
-func (e *Engine) resetCutRequests(peer string) {
-	m := &e.moves
-	e.links.sending.Lock()
+func (m *moves) resetCutRequests(peer string) {
+	m.e.links.sending.Lock()
 	m.mu.Lock()
 	for _, s := range m.arriving {
 		if mv := s.moving.Load(); mv != nil && mv.in != nil {
@@ -337,7 +359,7 @@ func (e *Engine) resetCutRequests(peer string) {
 	}
 	pending := len(m.arriving) > 0
 	m.mu.Unlock()
-	e.links.sending.Unlock()
+	m.e.links.sending.Unlock()
 	if pending {
 		m.cutsPending.Store(true)
 	}
@@ -362,12 +384,12 @@ func (a *arrival) overdue(now, timeout, lastForwarded int64) bool {
 	return a.downSince != 0 && now-a.downSince >= timeout || now-lastActive >= timeout+silentHomeWait
 }
 
-// tickMoves does the periodic work of arrivals: it stops waiting for overdue old homes, sends cut requests, and retries
+// tick does the periodic work of arrivals: it stops waiting for overdue old homes, sends cut requests, and retries
 // uncommitted moves once per second. e.stepping is held.
-func (e *Engine) tickMoves(now int64) {
-	m := &e.moves
+func (m *moves) tick(now int64) {
+	e := m.e
 	m.shared.sweep(&e.durable, now-sharedIdleTime)
-	list := e.arrivals()
+	list := m.arrivals()
 	if len(list) == 0 {
 		return
 	}
@@ -413,7 +435,7 @@ func (e *Engine) tickMoves(now int64) {
 		})
 	}
 	if abandoned > 0 {
-		e.losses.abandoned.Store(true)
+		e.losses.abandonOrder()
 		e.log.Warn("stopped waiting for the previous home node of moved sessions: its remaining messages will arrive out of order", "sessions", abandoned)
 	}
 	if stalled > 0 {
@@ -422,35 +444,35 @@ func (e *Engine) tickMoves(now int64) {
 				"sessions", stalled, loglimit.Key, suppressed)
 		}
 	}
-	e.requestCuts(b)
-	if uncommitted && e.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {
+	m.requestCuts(b)
+	if uncommitted && e.homes.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {
 		m.resolvedAt = now
-		if !e.workers.start(func() { defer m.resolving.Store(false); e.resolveAll(list) }) {
+		if !e.workers.start(func() { defer m.resolving.Store(false); m.resolveAll(list) }) {
 			m.resolving.Store(false)
 		}
 	}
 }
 
 // nodeGone stops all moves from waiting for peer, which has left the cluster.
-func (e *Engine) nodeGone(b *Batch, peer string) {
-	e.pager.nodeGone(peer)
-	e.releaseArrivals(b, peer, e.arrivals())
-	e.releaseStubs(b, peer)
+func (m *moves) nodeGone(b *Batch, peer string) {
+	m.e.pager.nodeGone(peer)
+	m.releaseArrivals(b, peer, m.arrivals())
+	m.releaseStubs(b, peer)
 }
 
 // linkRestarted continues the moves after the link to peer has lost its queues. Unlike nodeGone, it still has a third
 // node make its cut. The old home's link to that node may be intact, in which case its stub waits for the marker and
 // forwards until then.
-func (e *Engine) linkRestarted(b *Batch, peer string) {
-	e.releaseArrivals(b, peer, slices.DeleteFunc(e.arrivals(), func(s *Session) bool {
+func (m *moves) linkRestarted(b *Batch, peer string) {
+	m.releaseArrivals(b, peer, slices.DeleteFunc(m.arrivals(), func(s *Session) bool {
 		mv := s.moving.Load()
 		return mv == nil || mv.in == nil || mv.in.from != peer
 	}))
-	e.releaseStubs(b, peer)
+	m.releaseStubs(b, peer)
 }
 
 // releaseArrivals stops the given arrivals from waiting for peer.
-func (e *Engine) releaseArrivals(b *Batch, peer string, arrivals []*Session) {
+func (m *moves) releaseArrivals(b *Batch, peer string, arrivals []*Session) {
 	for _, s := range arrivals {
 		s.update(b, func(r recordEdit) {
 			mv := s.moving.Load()
@@ -462,36 +484,36 @@ func (e *Engine) releaseArrivals(b *Batch, peer string, arrivals []*Session) {
 			if mv.in.from == peer { // nothing more will be forwarded
 				mv.in.drained.Store(mv.in.all())
 				mv.in.deferredCuts.Store(0)
-				e.moves.cutsPending.Store(true)
+				m.cutsPending.Store(true)
 			}
 			mv.in.direct.Store(mv.in.direct.Load() | bit)
 			mv.in.drained.Store(mv.in.drained.Load() | bit)
 			r.save()
 		})
-		e.advanceArrival(b, s)
+		m.advanceArrival(b, s)
 	}
 }
 
 // releaseStubs ends the stubs that forward to peer, and stops the others from waiting for its marker.
-func (e *Engine) releaseStubs(b *Batch, peer string) {
-	for _, s := range e.stubs() {
+func (m *moves) releaseStubs(b *Batch, peer string) {
+	for _, s := range m.allStubs() {
 		mv := s.moving.Load()
 		switch {
 		case mv == nil || mv.out == nil:
 		case mv.out.to == peer:
-			e.endStub(b, s)
+			m.endStub(b, s)
 		case mv.out.bitOf(peer) != 0:
-			e.noteCutPassed(b, s, mv.out, mv.out.bitOf(peer))
+			m.noteCutPassed(b, s, mv.out, mv.out.bitOf(peer))
 		}
 	}
 }
 
 // movedTo returns the node that the client's newest stub forwards to, or "" if there is no stub.
-func (e *Engine) movedTo(clientID string) (node string) {
+func (m *moves) movedTo(clientID string) (node string) {
 	newest := uint64(0)
-	e.moves.mu.Lock()
-	defer e.moves.mu.Unlock()
-	for _, s := range e.moves.stubsOf[clientID] {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.stubsOf[clientID] {
 		mv, d := s.moving.Load(), s.persisted.Load()
 		if mv != nil && mv.out != nil && d != nil && d.number > newest {
 			node, newest = mv.out.to, d.number
@@ -514,12 +536,12 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 			last[s.clientID] = r
 		}
 	}
-	for _, s := range e.stubs() {
+	for _, s := range e.moves.allStubs() {
 		if st := s.status(); st.moving != nil && st.moving.out != nil {
 			note(s, row{st.moving.out.to, st.fence})
 		}
 	}
-	for _, s := range e.arrivals() {
+	for _, s := range e.moves.arrivals() {
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && !mv.in.committed.Load() {
 			note(s, row{mv.in.from, mv.in.fence})
 		}
@@ -531,24 +553,24 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 	}
 }
 
-// stubs returns all forwarding stubs.
-func (e *Engine) stubs() []*Session {
-	e.moves.mu.Lock()
-	defer e.moves.mu.Unlock()
-	return slices.Collect(maps.Values(e.moves.stubs))
+// allStubs returns all forwarding stubs.
+func (m *moves) allStubs() []*Session {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.stubs))
 }
 
 // arrivals returns all sessions with an unfinished arrival.
-func (e *Engine) arrivals() []*Session {
-	e.moves.mu.Lock()
-	defer e.moves.mu.Unlock()
-	return slices.Collect(maps.Values(e.moves.arriving))
+func (m *moves) arrivals() []*Session {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.arriving))
 }
 
-// moveNodes returns the sorted IDs of this node and of all nodes that it has a link session for.
-func (e *Engine) moveNodes(self string) []string {
+// nodes returns the sorted IDs of this node and of all nodes that it has a link session for.
+func (m *moves) nodes(self string) []string {
 	nodes := []string{self}
-	for _, l := range e.linkSessions() {
+	for _, l := range m.e.links.sessions() {
 		nodes = append(nodes, strings.TrimPrefix(l.clientID, LinkPrefix))
 	}
 	slices.Sort(nodes)

@@ -24,11 +24,11 @@ import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 
 // handleProgressReport handles a NodeDone or NodeReady report, which can list several moves, and closes the publication
 // of k.
-func (e *Engine) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer, from qos2Packet) {
+func (m *moves) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer, from qos2Packet) {
 	var progressed []*Session
 	var ended []string
 	for _, token := range linkproto.SplitTokens(d.Token) {
-		s := e.arrivingSession(token)
+		s := m.arrivingSession(token)
 		// A probe carries no progress. The stub only asks whether the arrival still exists, and is told if it does not.
 		if s == nil && d.Name == probeNode {
 			ended = append(ended, token)
@@ -47,7 +47,7 @@ func (e *Engine) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer
 	k.end()
 	// advanceArrival stages records of its own, so it runs after the publication has been closed.
 	for _, s := range progressed {
-		e.advanceArrival(b, s)
+		m.advanceArrival(b, s)
 	}
 	for _, token := range ended {
 		b.sendEnded(from.session, token)
@@ -55,18 +55,18 @@ func (e *Engine) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer
 }
 
 // handleForwardedDelivery handles a delivery that a stub has forwarded, and closes the publication of k.
-func (e *Engine) handleForwardedDelivery(b *Batch, k *fanout, d *linkproto.Transfer, from qos2Packet) {
+func (m *moves) handleForwardedDelivery(b *Batch, k *fanout, d *linkproto.Transfer, from qos2Packet) {
 	defer k.end()
-	if s := e.arrivingSession(d.Token); s != nil && s.takeTransfer(b, k, d, from) {
+	if s := m.arrivingSession(d.Token); s != nil && s.takeTransfer(b, k, d, from) {
 		return
 	}
 	// The session has ended or declines the message. An ordinary message ends here, because the other subscribers have
 	// their own copies.
 	// A share group's message was sent only to this member, so another one must get it.
 	if d.Name != "" && (d.Kind == linkproto.Queued || d.Kind == linkproto.Sent && d.QoS < 2) { // [MQTT-4.8.2-5]
-		k.crossed, k.count, k.generation = true, true, e.router.generation.Load()
-		g := e.router.groupNamed(d.Name)
-		if g != nil && (b.deliverShared(k, g, memberFilter{noStubs: true}) || e.moves.mayAskStub(k.m, b.now) && b.deliverShared(k, g, memberFilter{})) {
+		k.crossed, k.count, k.generation = true, true, m.e.router.generation.Load()
+		g := m.e.router.groupNamed(d.Name)
+		if g != nil && (b.deliverShared(k, g, memberFilter{noStubs: true}) || m.mayAskStub(k.m, b.now) && b.deliverShared(k, g, memberFilter{})) {
 			b.counts[SharedRedelivered]++
 		} else {
 			b.unmatched(k.m, isSys(k.m.Topic))
@@ -174,7 +174,7 @@ func (a *arrival) noteNodeProgress(r recordEdit, d *linkproto.Transfer) {
 //
 // It derives everything from the current state, so it may be called at any time and more than once. The held-back
 // deliveries are released under the same lock that ends the arrival, so none is left behind.
-func (e *Engine) advanceArrival(b *Batch, s *Session) {
+func (m *moves) advanceArrival(b *Batch, s *Session) {
 	var mv *moving
 	finished := false
 	s.update(b, func(r recordEdit) {
@@ -189,33 +189,33 @@ func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	if !finished {
 		return
 	}
-	e.moves.removeArrival(mv.in.token)
+	m.removeArrival(mv.in.token)
 	if mv.out != nil {
-		e.noteCutPassed(b, s, mv.out, 0)
+		m.noteCutPassed(b, s, mv.out, 0)
 	} else {
-		e.router.updateMemberships(b, s) // other members can help with the queue that came along
+		m.e.router.updateMemberships(b, s) // other members can help with the queue that came along
 	}
 }
 
 // handleMarker handles the marker of peer's cut for the listed moves, on the new home or on the old home.
-func (e *Engine) handleMarker(b *Batch, tokens, peer string) {
+func (m *moves) handleMarker(b *Batch, tokens, peer string) {
 	var stubs []*Session
 	for _, token := range linkproto.SplitTokens(tokens) {
-		e.moves.mu.Lock()
-		in, out := e.moves.arriving[token], e.moves.stubs[token]
-		e.moves.mu.Unlock()
+		m.mu.Lock()
+		in, out := m.arriving[token], m.stubs[token]
+		m.mu.Unlock()
 		if in != nil {
-			e.noteDirect(b, in, token, peer)
+			m.noteDirect(b, in, token, peer)
 		}
 		if out != nil {
 			stubs = append(stubs, out)
 		}
 	}
-	e.passCuts(b, stubs, peer)
+	m.passCuts(b, stubs, peer)
 }
 
 // noteDirect records that peer has switched to the direct path for the arrival of s.
-func (e *Engine) noteDirect(b *Batch, s *Session, token, peer string) {
+func (m *moves) noteDirect(b *Batch, s *Session, token, peer string) {
 	s.update(b, func(r recordEdit) {
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.token == token {
 			// This marker may begin a wait. The deliveries so far were not held back, and the client may have them, so a restore
@@ -227,5 +227,21 @@ func (e *Engine) noteDirect(b *Batch, s *Session, token, peer string) {
 			r.save()
 		}
 	})
-	e.advanceArrival(b, s)
+	m.advanceArrival(b, s)
+}
+
+// awaitsMessages reports whether unchecked messages may still arrive through the session's previous home node. These
+// are the rest of its queue and, if removing is set, messages for the subscriptions that are about to be removed.
+func (s *Session) awaitsMessages(removing bool) bool {
+	mv := s.moving.Load()
+	if mv == nil {
+		return false
+	}
+	return removing || mv.out != nil || mv.in.drained.Load()&mv.in.bitOf(mv.in.from) == 0
+}
+
+// hasArrived reports whether the stream s is on this node, with all messages that it had on its previous home.
+func (s *Session) hasArrived() bool {
+	mv := s.moving.Load()
+	return mv == nil || mv.out == nil && mv.in.committed.Load() && mv.in.drained.Load()&mv.in.bitOf(mv.in.from) != 0
 }

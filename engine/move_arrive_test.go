@@ -30,7 +30,7 @@ func TestBehindInOrder(t *testing.T) {
 	s.mu.Unlock()
 	publish("2")
 	b := w.e.borrowBatch()
-	w.e.advanceArrival(b, s)
+	w.e.moves.advanceArrival(b, s)
 	b.release()
 	c.expect("a", "1", 1)
 	c.expect("a", "2", 1)

@@ -60,11 +60,11 @@ func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer,
 	defer cancel()
 	offers, sessions := make([]MoveOffer, len(rs)), make([]*Session, len(rs))
 	for i, r := range rs { // disconnect all clients first, so that they wait for the same backlog
-		s, st, err := e.releaseSession(soon, r)
+		s, st, err := e.moves.releaseSession(soon, r)
 		sessions[i], offers[i] = s, MoveOffer{st, err != nil}
 	}
 	if len(rs) > 0 && rs[0].Claimant == nil {
-		e.awaitShortQueue(soon, rs[0].To)
+		e.moves.awaitShortQueue(soon, rs[0].To)
 	}
 	size := 0
 	for i, s := range sessions {
@@ -94,8 +94,8 @@ func (st *MoveState) size() int {
 
 // awaitShortQueue slows background moves down while the link to their new home is congested, because the messages for
 // connected clients are queued behind their transfers.
-func (e *Engine) awaitShortQueue(ctx context.Context, peer string) {
-	for l := e.linkSessionOf(peer); l != nil; {
+func (m *moves) awaitShortQueue(ctx context.Context, peer string) {
+	for l := m.e.links.sessionOf(peer); l != nil; {
 		if l.status().queued < linkBacklog || pause(ctx) != nil {
 			return
 		}
@@ -121,7 +121,7 @@ type fetchJob struct {
 }
 
 // fetchBatch makes one attempt to move the sessions of jobs from node, and sets their outcomes.
-func (e *Engine) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fetchJob) {
+func (m *moves) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fetchJob) {
 	rs := make([]MoveRequest, len(jobs))
 	for i, j := range jobs {
 		rs[i] = j.request.moveRequest(j.claim.Fence, h.Self())
@@ -140,7 +140,7 @@ func (e *Engine) fetchBatch(ctx context.Context, h Homes, node string, jobs []*f
 		return
 	}
 	if err != nil {
-		e.failMoves(jobs, node, err)
+		m.fail(jobs, node, err)
 		return
 	}
 	var offered []*fetchJob
@@ -154,7 +154,7 @@ func (e *Engine) fetchBatch(ctx context.Context, h Homes, node string, jobs []*f
 			j.state, offered = o.MoveState, append(offered, j)
 		}
 	}
-	e.completeMoves(ctx, h, node, offered, true)
+	m.complete(ctx, h, node, offered, true)
 }
 
 var errAnswerCount = errors.New("the node did not give one answer for each session")
@@ -167,8 +167,8 @@ type fetchQueue struct {
 
 // fetchWithOthers is tryFetch as part of a batch of connecting clients. Background moves do not use this queue, so they
 // cannot delay a client. ctx has a deadline.
-func (e *Engine) fetchWithOthers(ctx context.Context, h Homes, a *claimRequest, cl Claim) *fetchJob {
-	j, m := &fetchJob{request: a, claim: cl, done: make(chan struct{})}, &e.moves
+func (m *moves) fetchWithOthers(ctx context.Context, h Homes, a *claimRequest, cl Claim) *fetchJob {
+	j := &fetchJob{request: a, claim: cl, done: make(chan struct{})}
 	j.deadline, _ = ctx.Deadline()
 	m.mu.Lock()
 	q := m.fetching[cl.Holder]
@@ -185,7 +185,7 @@ func (e *Engine) fetchWithOthers(ctx context.Context, h Homes, a *claimRequest, 
 		q.running++
 	}
 	m.mu.Unlock()
-	if run := func() { e.runFetchQueue(h, cl.Holder, q) }; start && !e.workers.start(run) {
+	if run := func() { m.runFetchQueue(h, cl.Holder, q) }; start && !m.e.workers.start(run) {
 		run() // the engine is closing, so the jobs fail at once
 	}
 	<-j.done // the claim must not be settled while the move can still happen
@@ -193,28 +193,28 @@ func (e *Engine) fetchWithOthers(ctx context.Context, h Homes, a *claimRequest, 
 }
 
 // runFetchQueue moves batches from q until it is empty.
-func (e *Engine) runFetchQueue(h Homes, node string, q *fetchQueue) {
+func (m *moves) runFetchQueue(h Homes, node string, q *fetchQueue) {
 	for {
-		e.moves.mu.Lock()
+		m.mu.Lock()
 		n := min(len(q.waiting), MaxMoveBatch)
 		jobs := slices.Clone(q.waiting[:n])
 		clear(q.waiting[:n])
 		q.waiting = q.waiting[n:]
 		if n == 0 {
 			if q.running--; q.running == 0 {
-				delete(e.moves.fetching, node)
+				delete(m.fetching, node)
 			}
 		}
-		e.moves.mu.Unlock()
+		m.mu.Unlock()
 		if n == 0 {
 			return
 		}
 		first := slices.MinFunc(jobs, func(a, b *fetchJob) int { return a.deadline.Compare(b.deadline) })
-		ctx, cancel := context.WithDeadline(e.ctx, first.deadline)
+		ctx, cancel := context.WithDeadline(m.e.ctx, first.deadline)
 		if err := ctx.Err(); err != nil {
-			e.failMoves(jobs, node, err)
+			m.fail(jobs, node, err)
 		} else {
-			e.fetchBatch(ctx, h, node, jobs)
+			m.fetchBatch(ctx, h, node, jobs)
 		}
 		cancel()
 		for _, j := range jobs {
@@ -234,11 +234,11 @@ func (e *Engine) AdoptAll(ctx context.Context, clientIDs []string, from string) 
 		return tooLarge
 	})
 	for ids := range slices.Chunk(clientIDs, MaxMoveBatch) {
-		h, done := e.registry(), make([]bool, len(ids))
+		h, done := e.homes.registry(), make([]bool, len(ids))
 		if _, ok := h.(BatchHomes); !ok {
 			inParallel(len(ids), singleWidth, func(i int) { done[i] = e.Adopt(ctx, ids[i], from) == nil })
-		} else if e.mayAdopt() && ctx.Err() == nil {
-			e.adoptBatch(ctx, h, ids, from, done)
+		} else if e.homes.mayAdopt() && ctx.Err() == nil {
+			e.moves.adoptBatch(ctx, h, ids, from, done)
 		}
 		for i, id := range ids {
 			if !done[i] {
@@ -250,8 +250,9 @@ func (e *Engine) AdoptAll(ctx context.Context, clientIDs []string, from string) 
 }
 
 // adoptBatch adopts one batch, and sets done[i] if ids[i] needs no further attempt.
-func (e *Engine) adoptBatch(ctx context.Context, h Homes, ids []string, from string, done []bool) {
-	claims := e.claimAll(h, ids)
+func (m *moves) adoptBatch(ctx context.Context, h Homes, ids []string, from string, done []bool) {
+	e := m.e
+	claims := m.claimAll(h, ids)
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	all := make([]*fetchJob, len(ids))
@@ -262,7 +263,7 @@ func (e *Engine) adoptBatch(ctx context.Context, h Homes, ids []string, from str
 		}
 		j := &fetchJob{request: &claimRequest{clientID: ids[i], durable: true, adopt: true}, claim: cl}
 		all[i] = j
-		if !e.isAt(&j.claim, ids[i], from) {
+		if !e.homes.isAt(&j.claim, ids[i], from) {
 			continue
 		}
 		if s := e.homed(ids[i]); s != nil && s.isUncommitted() { // resolveAll is asking for its outcome
@@ -272,17 +273,17 @@ func (e *Engine) adoptBatch(ctx context.Context, h Homes, ids []string, from str
 		jobs = append(jobs, j)
 	}
 	if len(jobs) > 0 {
-		e.fetchBatch(ctx, h, from, jobs)
+		m.fetchBatch(ctx, h, from, jobs)
 	}
 	jobs = slices.DeleteFunc(jobs, func(j *fetchJob) bool { return !j.single })
-	inParallel(len(jobs), singleWidth, func(i int) { jobs[i].code = e.fetch(ctx, h, jobs[i].request, jobs[i].claim) })
+	inParallel(len(jobs), singleWidth, func(i int) { jobs[i].code = m.fetch(ctx, h, jobs[i].request, jobs[i].claim) })
 	width := len(all) // concurrent announcements share calls to the registry
 	if e.replicated.Load() {
 		width = 1
 	}
 	inParallel(len(all), width, func(i int) {
 		if j := all[i]; j != nil {
-			done[i] = e.settleAdoption(ctx, h, ids[i], j.claim.Fence) || j.code == packet.Success && !j.again
+			done[i] = e.homes.settleAdoption(ctx, h, ids[i], j.claim.Fence) || j.code == packet.Success && !j.again
 		}
 	})
 }
@@ -290,14 +291,14 @@ func (e *Engine) adoptBatch(ctx context.Context, h Homes, ids []string, from str
 // claimAll claims the client IDs concurrently, so that they share calls to the registry. A claim that fails, or that
 // takes batchWait longer than the one before it, has the zero Fence: its client is probably connecting somewhere. A late
 // claim is settled in the background, because a canceled one could stay granted.
-func (e *Engine) claimAll(h Homes, ids []string) []Claim {
+func (m *moves) claimAll(h Homes, ids []string) []Claim {
 	type answer struct {
 		i     int
 		claim Claim
 	}
 	answers, late := make(chan answer), make(chan struct{})
 	defer close(late)
-	ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
+	ctx, cancel := context.WithTimeout(m.e.ctx, claimTimeout)
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() {
@@ -314,7 +315,7 @@ func (e *Engine) claimAll(h Homes, ids []string) []Claim {
 			}
 		})
 	}
-	if !e.workers.start(func() { wg.Wait(); cancel() }) {
+	if !m.e.workers.start(func() { wg.Wait(); cancel() }) {
 		cancel()
 	}
 	claims := make([]Claim, len(ids))

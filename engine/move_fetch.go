@@ -26,10 +26,10 @@ const (
 
 // fetch moves the client's session to this node, if it has one. It retries for a few seconds, because both nodes must
 // agree on the cluster's members and learn of changes at different times.
-func (e *Engine) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
+func (m *moves) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
 	const maxTriesAfterError, maxTries = 5, 12
 	for try := 1; try <= maxTries; try++ {
-		code, again := e.tryFetch(ctx, h, a, cl)
+		code, again := m.tryFetch(ctx, h, a, cl)
 		if !again || code != packet.Success && try >= maxTriesAfterError { // in these attempts the old home has already waited
 			return code
 		}
@@ -39,60 +39,61 @@ func (e *Engine) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) 
 			return packet.ServerUnavailable
 		}
 	}
-	e.log.Info("client refused: its home node keeps refusing the session move, probably because the nodes disagree on the cluster members", "clientid", a.clientID, "id", cl.Holder)
+	m.e.log.Info("client refused: its home node keeps refusing the session move, probably because the nodes disagree on the cluster members", "clientid", a.clientID, "id", cl.Holder)
 	return packet.ServerUnavailable
 }
 
 // tryFetch makes one attempt to move the session. again reports whether another attempt may succeed.
-func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) (code packet.ReasonCode, again bool) {
+func (m *moves) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) (code packet.ReasonCode, again bool) {
 	// When a node is lost, all its clients reconnect at once. Without replication they have nothing to fetch.
-	if _, ok := h.(BatchHomes); ok && e.replicated.Load() && !a.adopt && cl.Holder != h.Self() {
-		if j := e.fetchWithOthers(ctx, h, a, cl); !j.single {
+	if _, ok := h.(BatchHomes); ok && m.e.replicated.Load() && !a.adopt && cl.Holder != h.Self() {
+		if j := m.fetchWithOthers(ctx, h, a, cl); !j.single {
 			return j.code, j.again
 		}
 	}
-	node, st, code, err := e.beginMoveAtHome(ctx, h, a, cl)
+	node, st, code, err := m.beginAtHome(ctx, h, a, cl)
 	if code != packet.Success {
 		return code, false
 	}
 	j := &fetchJob{request: a, claim: cl, state: st}
 	if err != nil {
-		e.failMoves([]*fetchJob{j}, node, err)
+		m.fail([]*fetchJob{j}, node, err)
 		return j.code, errors.Is(err, errMove)
 	}
-	e.completeMoves(ctx, h, node, []*fetchJob{j}, false)
+	m.complete(ctx, h, node, []*fetchJob{j}, false)
 	return j.code, j.again
 }
 
-// failMoves sets the outcome of moves from node that have failed because of err. jobs is not empty.
-func (e *Engine) failMoves(jobs []*fetchJob, node string, err error) {
+// fail sets the outcome of moves from node that have failed because of err. jobs is not empty.
+func (m *moves) fail(jobs []*fetchJob, node string, err error) {
+	e := m.e
 	for _, j := range jobs {
 		j.code = packet.ServerUnavailable
 	}
 	if !e.replicated.Load() && len(jobs) == 1 {
 		e.log.Info("client refused: cannot move its session from its home node", "clientid", jobs[0].request.clientID, "id", node, "err", err)
-	} else if suppressed, ok := mayLog(&e.moves.failedLog, e.time()); ok {
+	} else if suppressed, ok := mayLog(&m.failedLog, e.time()); ok {
 		e.log.Info("cannot move sessions from their home node", "sessions", len(jobs), "id", node, "err", err, loglimit.Key, suppressed)
 	}
 }
 
-// completeMoves copies and commits the sessions that node has offered, and sets the outcomes of jobs. Unless batch is
+// complete copies and commits the sessions that node has offered, and sets the outcomes of jobs. Unless batch is
 // set, there is one job.
-func (e *Engine) completeMoves(ctx context.Context, h Homes, node string, jobs []*fetchJob, batch bool) {
+func (m *moves) complete(ctx context.Context, h Homes, node string, jobs []*fetchJob, batch bool) {
 	self := h.Self()
-	if jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *fetchJob) bool { return !e.acceptOffer(j, self) }); len(jobs) == 0 {
+	if jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *fetchJob) bool { return !m.acceptOffer(j, self) }); len(jobs) == 0 {
 		return
 	}
-	nodes := e.moveNodes(self)
+	nodes := m.nodes(self)
 	if !slices.Contains(nodes, node) || len(nodes) > 64 {
-		e.failMoves(jobs, node, errors.New("this node has no link to the home node, or the cluster has more than 64 nodes"))
+		m.fail(jobs, node, errors.New("this node has no link to the home node, or the cluster has more than 64 nodes"))
 		return
 	}
 	var random [12]byte
 	rand.Read(random[:]) // never fails
 	name := hex.EncodeToString(random[:])
 	var version uint64
-	b := e.borrowBatch()
+	b := m.e.borrowBatch()
 	for i, j := range jobs {
 		in := &arrival{from: node, token: name, fence: j.claim.Fence}
 		if batch {
@@ -100,7 +101,7 @@ func (e *Engine) completeMoves(ctx context.Context, h Homes, node string, jobs [
 		}
 		in.nodes = nodes
 		in.self, _ = slices.BinarySearch(nodes, self)
-		if j.session, j.code = e.installArrival(b, j.request, in, &j.state); j.session != nil {
+		if j.session, j.code = m.installArrival(b, j.request, in, &j.state); j.session != nil {
 			defer in.resolving.Store(false)
 			j.token, version = in.token, in.version
 		}
@@ -113,28 +114,28 @@ func (e *Engine) completeMoves(ctx context.Context, h Homes, node string, jobs [
 		case isClaimValid(h, id, f): // checked after install, so a registry that loses the claim later sees the arrival
 			commits = append(commits, MoveCommit{ClientID: id, Fence: f, To: self, Token: j.token, Nodes: nodes})
 		default:
-			e.abandon(j.session)
+			m.abandon(j.session)
 			j.session, j.code = nil, packet.ServerUnavailable
 		}
 	}
 	if jobs = slices.DeleteFunc(jobs, func(j *fetchJob) bool { return j.session == nil }); len(jobs) == 0 {
 		return
 	}
-	at := e.durable.store.Staged()
-	err := e.awaitRoutes(ctx, node, version)
+	at := m.e.durable.store.Staged()
+	err := m.awaitRoutes(ctx, node, version)
 	if err == nil { // the session must survive a crash here before the old home gives it up
-		err = e.await(ctx, at)
+		err = m.e.await(ctx, at)
 	}
 	if err != nil {
 		for _, j := range jobs {
-			e.abandon(j.session)
+			m.abandon(j.session)
 		}
-		e.failMoves(jobs, node, err)
+		m.fail(jobs, node, err)
 		return
 	}
 	results, err := callCommit(ctx, h, node, commits, batch)
 	if err != nil { // the outcome is unknown, so the arrivals stay until resolve finds out
-		e.failMoves(jobs, node, err)
+		m.fail(jobs, node, err)
 		return
 	}
 	var moved []confirmedArrival
@@ -143,14 +144,14 @@ func (e *Engine) completeMoves(ctx context.Context, h Homes, node string, jobs [
 			moved = append(moved, confirmedArrival{j.session, results[i].Except})
 			continue
 		}
-		e.abandon(j.session)
+		m.abandon(j.session)
 		j.again = true // retry even if the session is gone: an earlier move may have taken it to another node
 	}
-	e.commitArrivals(node, moved)
+	m.commitArrivals(node, moved)
 }
 
 // acceptOffer reports whether the session of j is to be copied. Otherwise it sets the outcome of j.
-func (e *Engine) acceptOffer(j *fetchJob, self string) bool {
+func (m *moves) acceptOffer(j *fetchJob, self string) bool {
 	a, st := j.request, &j.state
 	if st.Rejected {
 		j.code = packet.NotAuthorized
@@ -160,9 +161,9 @@ func (e *Engine) acceptOffer(j *fetchJob, self string) bool {
 		return false
 	}
 	if !a.adopt || st.Found {
-		e.Discard(a.clientID, j.claim.Held)
+		m.e.Discard(a.clientID, j.claim.Held)
 	}
-	return st.Found && e.homed(a.clientID) == nil
+	return st.Found && m.e.homed(a.clientID) == nil
 }
 
 // callCommit calls CommitMove or CommitMoves on node.
@@ -186,10 +187,10 @@ func (a *claimRequest) moveRequest(f Fence, self string) MoveRequest {
 // errTooManyHops ends the search along a chain of stubs. Unlike errMove, it is not retried.
 var errTooManyHops = errors.New("session not found after following 8 moves")
 
-// beginMoveAtHome calls BeginMove on the client's home node and returns that node and its answer. The registry may be
+// beginAtHome calls BeginMove on the client's home node and returns that node and its answer. The registry may be
 // out of date, so it follows stubs, and asks all other nodes as a last resort. A code other than Success refuses the
 // client.
-func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, cl Claim) (node string, st MoveState, code packet.ReasonCode, err error) {
+func (m *moves) beginAtHome(ctx context.Context, h Homes, a *claimRequest, cl Claim) (node string, st MoveState, code packet.ReasonCode, err error) {
 	self := h.Self()
 	node = cl.Holder
 	r := a.moveRequest(cl.Fence, self)
@@ -198,8 +199,8 @@ func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, 
 	}
 	asked := []string{self, node}
 	for hops := 0; err == nil && !a.adopt; hops++ {
-		if st.Moved == self && e.homed(a.clientID) == nil {
-			st.Moved = e.movedTo(a.clientID) // the session has since left this node too
+		if st.Moved == self && m.e.homed(a.clientID) == nil {
+			st.Moved = m.movedTo(a.clientID) // the session has since left this node too
 		}
 		if st.Moved == "" || st.Moved == self {
 			break
@@ -213,8 +214,8 @@ func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, 
 	}
 	if err == nil && !st.Found && !st.Rejected && st.Moved == "" && !a.clean && !a.adopt {
 		var silent string
-		if node, silent, st = e.searchHome(ctx, h, r, asked); silent != "" {
-			code = e.waitForHome(a.clientID, silent, true)
+		if node, silent, st = m.searchHome(ctx, h, r, asked); silent != "" {
+			code = m.e.homes.waitForHome(a.clientID, silent, true)
 		}
 	}
 	return node, st, code, err
@@ -223,8 +224,8 @@ func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, 
 // searchHome calls BeginMove on all nodes that were not asked yet. It is needed when the node that the registry names
 // has no session: the session has either ended, or it has moved and the nodes that should have reported this have
 // crashed. If no node has the session, silent is a node that did not answer, or "".
-func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked []string) (node, silent string, st MoveState) {
-	for _, node := range e.moveNodes(h.Self()) {
+func (m *moves) searchHome(ctx context.Context, h Homes, r MoveRequest, asked []string) (node, silent string, st MoveState) {
+	for _, node := range m.nodes(h.Self()) {
 		if slices.Contains(asked, node) {
 			continue
 		}
@@ -232,7 +233,7 @@ func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked [
 		if err != nil {
 			silent = node
 		} else if st.Found || st.Rejected {
-			e.log.Info("session found on a different node than the registry reported", "clientid", r.ClientID, "id", node)
+			m.e.log.Info("session found on a different node than the registry reported", "clientid", r.ClientID, "id", node)
 			return node, "", st
 		}
 	}
@@ -241,7 +242,8 @@ func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked [
 
 // installArrival creates and stages the uncommitted copy of a session with the arrival in. The copy has its subscriptions, but
 // accepts a node's messages only after that node's cut. The caller must clear in.resolving.
-func (e *Engine) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveState) (*Session, packet.ReasonCode) {
+func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveState) (*Session, packet.ReasonCode) {
+	e := m.e
 	kind := kindOf(a.clientID)
 	in.base, in.lastForwardedSeq, in.ofStream = st.Seq+moveSeqGap+moveIDOffset, st.Seq, kind.has(hasOffsets)
 	in.resolving.Store(true)
@@ -275,21 +277,21 @@ func (e *Engine) installArrival(b *Batch, a *claimRequest, in *arrival, st *Move
 	})
 	if err != nil {
 		b.counts[SessionsRefused]++
-		if e.lacksQuorum() {
+		if e.durable.lacksQuorum() {
 			return nil, packet.ServerUnavailable
 		}
 		return nil, packet.QuotaExceeded
 	}
-	in.version = e.routeVersion()
-	e.moves.addArrival(in.token, s)
+	in.version = e.links.routeVersion()
+	m.addArrival(in.token, s)
 	return s, packet.Success
 }
 
 // awaitRoutes waits until node and all other nodes that are up have acknowledged the given route version.
-func (e *Engine) awaitRoutes(ctx context.Context, node string, version uint64) error {
+func (m *moves) awaitRoutes(ctx context.Context, node string, version uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
-	l := &e.links
+	l := &m.e.links
 	for {
 		l.mu.Lock()
 		knows := slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.peer == node && c.link.up && c.link.known >= version })
@@ -312,15 +314,16 @@ type confirmedArrival struct {
 
 // commitArrivals makes the sessions that have come from the node from their clients' sessions, and makes this node's cut.
 // The caller has set arrival.resolving for each.
-func (e *Engine) commitArrivals(from string, list []confirmedArrival) {
+func (m *moves) commitArrivals(from string, list []confirmedArrival) {
+	e := m.e
 	if len(list) == 0 {
 		return
 	}
-	old := e.linkSessionOf(from)
+	old := e.links.sessionOf(from)
 	arrivals, tokens := make([]*arrival, len(list)), make([]string, len(list))
 	b := e.borrowBatch()
 	defer b.release()
-	e.moves.lockPublications()
+	m.lockPublications()
 	for i, x := range list {
 		s := x.s
 		in := s.moving.Load().in
@@ -341,8 +344,8 @@ func (e *Engine) commitArrivals(from string, list []confirmedArrival) {
 	for _, tokens := range linkproto.JoinTokens(tokens) {
 		b.sendMarker(tokens, old)
 	}
-	e.moves.unlockPublications()
-	e.requestCutsFor(b, arrivals)
+	m.unlockPublications()
+	m.requestCutsFor(b, arrivals)
 	if len(list) == 1 {
 		e.log.Info("session moved to this node", "clientid", list[0].s.clientID, "id", from)
 	} else {
@@ -352,8 +355,8 @@ func (e *Engine) commitArrivals(from string, list []confirmedArrival) {
 
 // resolveArrival determines the outcome of the client's uncommitted arrival, if it has one. Such an arrival remains
 // after a crash or a lost reply. It returns ServerUnavailable if the outcome is still unknown.
-func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.ReasonCode {
-	s := e.homed(clientID)
+func (m *moves) resolveArrival(ctx context.Context, clientID string) packet.ReasonCode {
+	s := m.e.homed(clientID)
 	if s == nil {
 		return packet.Success
 	}
@@ -367,7 +370,7 @@ func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.Rea
 		}
 	}
 	defer mv.in.resolving.Store(false)
-	if !e.resolve(ctx, s) {
+	if !m.resolve(ctx, s) {
 		return packet.ServerUnavailable
 	}
 	return packet.Success
@@ -375,8 +378,8 @@ func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.Rea
 
 // resolve repeats CommitMove for the uncommitted session s, and commits or abandons s according to the answer. It
 // reports whether the outcome is now known. The caller has set arrival.resolving.
-func (e *Engine) resolve(ctx context.Context, s *Session) bool {
-	h, mv := e.registry(), s.moving.Load()
+func (m *moves) resolve(ctx context.Context, s *Session) bool {
+	h, mv := m.e.homes.registry(), s.moving.Load()
 	if mv == nil || mv.in == nil || mv.in.committed.Load() {
 		return true
 	}
@@ -392,35 +395,36 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	}
 	res, err := h.CommitMove(ctx, in.from, r)
 	switch {
-	case err != nil && e.linkSessionOf(in.from) == nil: // the old home has left the cluster and will never answer
-		e.abandon(s)
+	case err != nil && m.e.links.sessionOf(in.from) == nil: // the old home has left the cluster and will never answer
+		m.abandon(s)
 	case err != nil:
 		return false
 	case res.Done:
-		e.commitArrivals(in.from, []confirmedArrival{{s, res.Except}})
+		m.commitArrivals(in.from, []confirmedArrival{{s, res.Except}})
 		s.settle(h, in.fence)
 	default:
-		e.abandon(s)
+		m.abandon(s)
 	}
 	return true
 }
 
 // resolveAll calls resolve for each uncommitted arrival that no other goroutine is working on.
-func (e *Engine) resolveAll(list []*Session) {
+func (m *moves) resolveAll(list []*Session) {
 	for _, s := range list {
 		mv := s.moving.Load()
 		if mv == nil || mv.in == nil || mv.in.committed.Load() || !mv.in.resolving.CompareAndSwap(false, true) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
-		e.resolve(ctx, s)
+		ctx, cancel := context.WithTimeout(m.e.ctx, claimTimeout)
+		m.resolve(ctx, s)
 		cancel()
 		mv.in.resolving.Store(false)
 	}
 }
 
 // abandon removes the uncommitted copy of a session whose move has failed. It publishes no will and calls no hooks.
-func (e *Engine) abandon(s *Session) {
+func (m *moves) abandon(s *Session) {
+	e := m.e
 	b := e.borrowBatch()
 	defer b.release()
 	if !e.killIf(b, s, isOffline) {
@@ -434,7 +438,7 @@ func (e *Engine) abandon(s *Session) {
 	}
 	s.subMu.Unlock()
 	if mv := s.moving.Load(); mv != nil && mv.in != nil {
-		e.moves.removeArrival(mv.in.token)
+		m.removeArrival(mv.in.token)
 	}
 	s.empty(b, false)          // the old home also got every message, except those of share groups
 	s.edit(b, sessionEdit.end) // last, so that after a crash each redispatched message is in at least one session
@@ -447,7 +451,7 @@ func (b *Batch) forgetMove(s *Session) {
 		return
 	}
 	b.e.moves.removeArrival(mv.in.token)
-	if l := b.e.linkSessionOf(mv.in.from); l != nil {
+	if l := b.e.links.sessionOf(mv.in.from); l != nil {
 		b.sendEnded(l, mv.in.token)
 	}
 }

@@ -31,7 +31,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error
 	if e.halted.Load() {
 		return MoveState{}, errHalted
 	}
-	s, st, err := e.releaseSession(ctx, r)
+	s, st, err := e.moves.releaseSession(ctx, r)
 	if s == nil {
 		return st, err
 	}
@@ -42,22 +42,22 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error
 }
 
 // releaseSession checks r and disconnects its client. It returns the session to offer, or nil and the answer to r.
-func (e *Engine) releaseSession(ctx context.Context, r MoveRequest) (_ *Session, st MoveState, err error) {
-	if code := e.resolveArrival(ctx, r.ClientID); code != packet.Success {
+func (m *moves) releaseSession(ctx context.Context, r MoveRequest) (_ *Session, st MoveState, err error) {
+	if code := m.resolveArrival(ctx, r.ClientID); code != packet.Success {
 		return nil, st, fmt.Errorf("%w: the outcome of its previous move is not known yet", errMove)
 	}
-	s := e.homed(r.ClientID)
+	s := m.e.homed(r.ClientID)
 	if s == nil {
-		st.Moved = e.movedTo(r.ClientID)
+		st.Moved = m.movedTo(r.ClientID)
 		return nil, st, nil
 	}
 	if !s.status().fence.Before(r.Fence) {
 		return nil, st, fmt.Errorf("%w: a newer claim owns it", errMove)
 	}
-	if e.rejects(r.ClientID, r.Claimant) {
+	if m.e.rejects(r.ClientID, r.Claimant) {
 		return nil, MoveState{Rejected: true}, nil
 	}
-	if err := e.disconnectFor(ctx, s, r.End); err != nil || r.End {
+	if err := m.disconnectFor(ctx, s, r.End); err != nil || r.End {
 		return nil, st, err
 	}
 	return s, st, nil
@@ -66,7 +66,7 @@ func (e *Engine) releaseSession(ctx context.Context, r MoveRequest) (_ *Session,
 // offer waits until the offline session s may move to the node to, and describes it.
 func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error) {
 	e := s.e
-	if s.kind.has(hasOffsets) && !e.hasAllLinks() { // its new messages would be held back until that node returns
+	if s.kind.has(hasOffsets) && !e.links.areAllConnected() { // its new messages would be held back until that node returns
 		return st, fmt.Errorf("%w: a stream moves only while all nodes are up", errMove)
 	}
 	if err := s.awaitUnblocked(ctx, to); err != nil {
@@ -109,17 +109,17 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 
 // disconnectFor closes the connection of s because its client has connected to another node, and discards s if end is
 // set. It then waits like awaitPublished.
-func (e *Engine) disconnectFor(ctx context.Context, s *Session, end bool) error {
+func (m *moves) disconnectFor(ctx context.Context, s *Session, end bool) error {
 	if c := s.conn.Load(); c != nil {
 		c.awaitOffloaded(ctx)
 	}
 	if c := s.conn.Load(); c != nil || end {
-		b := e.borrowBatch()
+		b := m.e.borrowBatch()
 		if c != nil {
 			c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, endSession: end})
 		}
 		if end {
-			e.drop(b, s, ReasonTakenOver)
+			m.e.drop(b, s, ReasonTakenOver)
 		}
 		b.release()
 	}
@@ -133,18 +133,6 @@ func (s *Session) awaitPublished(ctx context.Context) error {
 		return ctx.Err()
 	}
 	return nil
-}
-
-// pause sleeps for one polling interval, or until ctx is done.
-func pause(ctx context.Context) error { return sleep(ctx, time.Millisecond) }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // awaitUnblocked waits until the previous move of s allows another one: no deliveries are held back, and the node to
@@ -178,12 +166,12 @@ func (s *Session) awaitWills(ctx context.Context) error {
 // awaitOwnBacklog waits until the messages that the client of s has published cannot be overtaken any more.
 func (s *Session) awaitOwnBacklog(ctx context.Context) error {
 	epoch := s.status().backlogEpoch
-	if s.e.isBacklogDelivered(s.clientID, epoch) {
+	if s.e.links.isBacklogDelivered(s.clientID, epoch) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
-	return s.e.awaitBacklog(ctx, s.clientID, epoch)
+	return s.e.links.awaitBacklog(ctx, s.clientID, epoch)
 }
 
 // hasCut reports whether node has made its cut. This is also true for a node that does not take part in the move.
@@ -205,7 +193,7 @@ func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (MoveResult, erro
 
 // CommitMoves is [Engine.CommitMove] for up to MaxMoveBatch sessions. It returns one result for each request.
 func (e *Engine) CommitMoves(ctx context.Context, rs []MoveCommit) ([]MoveResult, error) {
-	h, du := e.registry(), &e.durable
+	h, du := e.homes.registry(), &e.durable
 	if len(rs) > MaxMoveBatch {
 		return nil, errBatchSize
 	}
@@ -213,17 +201,17 @@ func (e *Engine) CommitMoves(ctx context.Context, rs []MoveCommit) ([]MoveResult
 		return nil, errMove
 	}
 	self := h.Self()
-	nodes := e.moveNodes(self)
+	nodes := e.moves.nodes(self)
 	results := make([]MoveResult, len(rs))
 	var stubs []*Session
 	var departed []*MoveCommit
 	var at Position
-	if err := e.lockForDepartures(ctx); err != nil {
+	if err := e.moves.lockForDepartures(ctx); err != nil {
 		return nil, err
 	}
 	b := e.borrowBatch()
 	for i := range rs {
-		s, res, end := e.decideMove(b, rs[i], self, nodes)
+		s, res, end := e.moves.decide(b, rs[i], self, nodes)
 		results[i] = res
 		if s != nil {
 			stubs, departed, at = append(stubs, s), append(departed, &rs[i]), end
@@ -233,7 +221,7 @@ func (e *Engine) CommitMoves(ctx context.Context, rs []MoveCommit) ([]MoveResult
 	e.moves.unlockPublications()
 	for _, s := range stubs {
 		e.wheel.Stop(&s.timer)
-		e.pruneStub(b, s)
+		e.moves.pruneStub(b, s)
 	}
 	b.release()
 	if len(stubs) == 0 {
@@ -276,7 +264,7 @@ func (b *Batch) cutDepartures(stubs []*Session) {
 
 // passCuts handles the marker of peer on the given stubs. Stubs of a batch report it together. Only the goroutine of the
 // peer's link can give them further messages from that peer, so the report may precede the change of their state.
-func (e *Engine) passCuts(b *Batch, stubs []*Session, peer string) {
+func (m *moves) passCuts(b *Batch, stubs []*Session, peer string) {
 	tokens, reported := map[*Session][]string{}, make([]bool, len(stubs))
 	for i, s := range stubs {
 		if mv := s.moving.Load(); mv.sharesCut() && mv.out.bitOf(peer)&^mv.out.passed.Load() != 0 {
@@ -293,15 +281,14 @@ func (e *Engine) passCuts(b *Batch, stubs []*Session, peer string) {
 		if reported[i] {
 			s.view(func(sessionView) { out.reportedDone |= out.bitOf(peer) })
 		}
-		e.noteCutPassed(b, s, out, out.bitOf(peer))
+		m.noteCutPassed(b, s, out, out.bitOf(peer))
 	}
 }
 
-// decideMove commits or refuses a move, or repeats the earlier answer for its token. The answer must never change: the
+// decide commits or refuses a move, or repeats the earlier answer for its token. The answer must never change: the
 // new home discards its copy after a refusal, so a later departure would lose the session. If this call made the
 // session a stub, left is that session and at is the store position to wait for. All publish locks are held.
-func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string) (left *Session, res MoveResult, at Position) {
-	m := &e.moves
+func (m *moves) decide(b *Batch, r MoveCommit, self string, nodes []string) (left *Session, res MoveResult, at Position) {
 	m.mu.Lock()
 	s := m.stubs[r.Token]
 	m.mu.Unlock()
@@ -311,8 +298,8 @@ func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string)
 		}
 		return nil, res, 0
 	}
-	s, link := e.homed(r.ClientID), e.linkSessionOf(r.To)
-	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && !e.storeFails() &&
+	s, link := m.e.homed(r.ClientID), m.e.links.sessionOf(r.To)
+	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && !m.e.storeFails() &&
 		!m.refused.has(r.Token) {
 		if res, at = s.depart(b, r, link, self); res.Done {
 			return s, res, at
@@ -429,17 +416,17 @@ func (out *departure) forwardDelivery(link sessionEdit, s *Session, p *slot, kin
 
 // pruneStub removes the node-local and the replay subscriptions of a new or restored stub, because they receive nothing from other
 // nodes. The stub stays in its share groups as the last choice, for the nodes that do not know the new home yet.
-func (e *Engine) pruneStub(b *Batch, s *Session) {
+func (m *moves) pruneStub(b *Batch, s *Session) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
 		if crosses(u.Filter) && u.reader == nil {
 			if u.group != nil {
-				e.router.markMoved(u)
+				m.e.router.markMoved(u)
 			}
 			continue
 		}
-		e.dropSub(s, u)
+		m.e.dropSub(s, u)
 		s.endSub(b, u)
 	}
 }
@@ -477,7 +464,7 @@ func (s *Session) reportProgress(q sessionEdit) {
 
 // noteCutPassed records that the marker of the node with that bit has reached the stub s, reports the progress, and
 // ends the stub after the last marker. It is idempotent. With a zero bit it only does the last two steps.
-func (e *Engine) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64) {
+func (m *moves) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64) {
 	finished := false
 	s.update(b, func(r recordEdit) {
 		if r.hasEnded() {
@@ -491,41 +478,43 @@ func (e *Engine) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64)
 		}
 	})
 	if finished {
-		e.endStub(b, s)
+		m.endStub(b, s)
 	}
 }
 
 // handleSessionEnded ends a stub because its session has ended on the new home.
-func (e *Engine) handleSessionEnded(b *Batch, token, peer string) {
-	e.moves.mu.Lock()
-	s := e.moves.stubs[token]
-	e.moves.mu.Unlock()
+func (m *moves) handleSessionEnded(b *Batch, token, peer string) {
+	m.mu.Lock()
+	s := m.stubs[token]
+	m.mu.Unlock()
 	if s == nil {
 		return
 	}
 	if mv := s.moving.Load(); mv != nil && mv.out != nil && mv.out.to == peer {
 		b.forgetMove(s)
-		e.endStub(b, s)
+		m.endStub(b, s)
 	}
 }
 
 // endStub removes a stub from the router and the store.
-func (e *Engine) endStub(b *Batch, s *Session) {
+func (m *moves) endStub(b *Batch, s *Session) {
 	mv := s.moving.Load()
-	e.moves.mu.Lock()
+	m.mu.Lock()
 	if mv != nil && mv.out != nil {
-		e.moves.removeStub(mv.out.token)
+		m.removeStub(mv.out.token)
 	}
 	if mv != nil && mv.in != nil {
-		delete(e.moves.arriving, mv.in.token)
+		delete(m.arriving, mv.in.token)
 	}
-	e.moves.mu.Unlock()
-	e.dropSubs(s)
+	m.mu.Unlock()
+	m.e.dropSubs(s)
 	s.edit(b, func(q sessionEdit) {
 		if !q.hasEnded() {
 			q.dropHeldBack(func(*slot) bool { return true })
 			q.end()
 		}
 	})
-	e.wheel.Stop(&s.timer)
+	m.e.wheel.Stop(&s.timer)
 }
+
+var errWillWaits = fmt.Errorf("%w: its will has not been published yet", errMove)

@@ -1,10 +1,6 @@
 package engine
 
-import (
-	"iter"
-
-	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
-)
+import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 
 // This file converts move state to and from its stored form, and resumes moves after a restart. See MOVE.md.
 
@@ -22,71 +18,50 @@ func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {
 	return a, d
 }
 
-// restoredMove returns the move state of a stored session with the given deliveries, or nil if it is not moving.
-func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
-	if x.Arrival == nil && x.Departure == nil {
-		return nil
+// addRestored registers the arrival and the departure of the restored session s, if it has them.
+func (m *moves) addRestored(s *Session) {
+	mv := s.moving.Load()
+	if mv != nil && mv.in != nil {
+		m.addArrival(mv.in.token, s)
 	}
-	m := &moving{}
-	if a := x.Arrival; a != nil {
-		m.in = &arrival{nodeSet: nodeSet{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, orderAbandoned: a.Free}
-		m.in.restored, m.in.ofStream = true, kindOf(x.ClientID).has(hasOffsets)
-		m.in.lastForwardedSeq = m.in.lastOldSeq()
-		for d := range queue {
-			if d.Seq > a.Base {
-				break
-			}
-			m.in.lastForwardedSeq = max(m.in.lastForwardedSeq, d.Seq)
-		}
-		m.in.committed.Store(a.Sure)
-		m.in.direct.Store(a.Marked)
-		m.in.drained.Store(a.Done)
-		m.in.deferredCuts.Store(a.Later)
+	if mv != nil && mv.out != nil {
+		m.addStub(mv.out.token, s)
 	}
-	if d := x.Departure; d != nil {
-		m.out = &departure{nodeSet: nodeSet{d.Nodes, d.Self}, to: d.To, token: d.Token, oldNumber: d.Was}
-		m.out.passed.Store(d.Passed)
-		m.out.reportedDone = d.Passed
-		if m.in != nil { // in a chain, the record does not tell which reports were sent, so repeat them
-			m.out.reportedDone, m.out.deferredCuts = 0, m.out.all()
-		}
-	}
-	return m
 }
 
-// resumeMoves continues the moves that a restart has interrupted. It runs before any client can publish.
-func (e *Engine) resumeMoves(b *Batch) {
-	stubs := e.stubs()
+// resume continues the moves that a restart has interrupted. It runs before any client can publish.
+func (m *moves) resume(b *Batch) {
+	stubs := m.allStubs()
 	for _, s := range stubs {
 		out := s.moving.Load().out
-		out.link = e.linkSessionOf(out.to)
-		e.pruneStub(b, s)
+		out.link = m.e.links.sessionOf(out.to)
+		m.pruneStub(b, s)
 	}
 	b.cutDepartures(stubs)
 	for _, s := range stubs {
 		mv := s.moving.Load()
 		if mv.out.link == nil {
-			e.endStub(b, s)
+			m.endStub(b, s)
 			continue
 		}
 		s.edit(b, func(q sessionEdit) {
 			mv.dropForwarded(q)
 			q.releaseHeldBack()
 		})
-		e.noteCutPassed(b, s, mv.out, 0)
+		m.noteCutPassed(b, s, mv.out, 0)
 	}
-	list := e.arrivals()
+	list := m.arrivals()
 	for _, s := range list {
 		// Repeat this node's cut. If the earlier marker was not committed, no later message was either. If it was, the
 		// old home ignores the second one.
 		if mv := s.moving.Load(); mv.in.committed.Load() {
-			b.sendMarker(mv.in.token, e.linkSessionOf(mv.in.from))
-			e.moves.cutsPending.Store(true)
+			b.sendMarker(mv.in.token, m.e.links.sessionOf(mv.in.from))
+			m.cutsPending.Store(true)
 		}
-		e.advanceArrival(b, s) // the last report may have been committed without its consequences
+		m.advanceArrival(b, s) // the last report may have been committed without its consequences
 	}
 	if len(list) > 0 {
-		e.moves.on.Store(true)
+		m.on.Store(true)
 	}
 }
 

@@ -146,3 +146,6 @@ func (t *sharedMessages) sweep(du *durability, idleSince int64) {
 }
 
 func (t *sharedMessages) forgetAll(du *durability) { t.sweep(du, math.MaxInt64) }
+
+// forgetShared releases the messages that are remembered for sharing, so that the store can drop them.
+func (m *moves) forgetShared() { m.shared.forgetAll(&m.e.durable) }

@@ -56,9 +56,9 @@ func (o *Outbox) ExpectsMore() bool {
 	if e.guest == nil {
 		return false
 	}
-	peers := e.unconfirmed(func(k *confirmed) bool { return k.outboxes })
-	if len(peers) > 0 && !e.isWithinGrace(0) {
-		e.logOvertaking("id", peers[0])
+	peers := e.links.unconfirmed(func(k *confirmed) bool { return k.outboxes })
+	if len(peers) > 0 && !e.links.isWithinGrace(0) {
+		e.links.logOvertaking("id", peers[0])
 		return false
 	}
 	return len(peers) > 0

@@ -23,7 +23,7 @@ func (o *Outbox) PassOn(peer string) (waited int) {
 	s := o.s
 	var via *Session
 	if peer != "" {
-		via = s.e.linkSessionOf(peer)
+		via = s.e.links.sessionOf(peer)
 	}
 	s.view(func(sessionView) {
 		o.via = via

@@ -224,17 +224,6 @@ func (e *Engine) groupsOf(contents []pageContent) map[string]*shareGroup {
 
 var errOriginGivenUp = errors.New("the node that has them has been down for longer than cluster.takeover.wait_home")
 
-// hasGivenUp reports whether s has waited long enough for a node that is down and that no guest will replace.
-func (s *Session) hasGivenUp(src *pagefile.Source) bool {
-	e := s.e
-	if src.File != 0 || e.replicated.Load() || e.isLinkUp(src.Origin) {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.pages.failingAt != 0 && e.time()-s.pages.failingAt >= max(minOldHomeWait, e.homes.wait.Load())
-}
-
 // resumeConsumers continues whatever waits for the front of the queue of s. s.subMu and s.mu are held.
 func (s *Session) resumeConsumers(b *Batch) {
 	editOf(b, s).pump()
@@ -600,26 +589,6 @@ func (q sessionEdit) dropFirstPages(pages []*page) (messages int) {
 	}
 	q.session.stagePages(&PageChange{}, nil, pages)
 	return messages
-}
-
-// droppedUnread is Batch.dropped for n messages that are in pages. Only Hooks.Lost learns of them, without a topic.
-func (b *Batch) droppedUnread(s *Session, n int, reason string) {
-	to := recipientOf(s, reason)
-	switch {
-	case reason == DropExpired:
-		b.counts[MessagesExpired] += int64(n)
-	case to.lost:
-		b.countLostMessages(n)
-	default:
-		b.counts[MessagesDropped] += int64(n)
-	}
-	if to.kind.has(isClient) && to.clientID != "" {
-		for _, h := range b.e.hooks.Load().lost {
-			for range n {
-				h(to.clientID, "", reason)
-			}
-		}
-	}
 }
 
 // losePage drops a page that cannot be read any more, unless it has left the queue of s meanwhile.

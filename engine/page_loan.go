@@ -193,7 +193,8 @@ func (l *lender) finish(b *Batch, put []*page) {
 }
 
 // handleLentPages handles a transfer with the records of pages, and reports whether it was valid.
-func (e *Engine) handleLentPages(b *Batch, token string, records []byte, from qos2Packet) bool {
+func (m *moves) handleLentPages(b *Batch, token string, records []byte, from qos2Packet) bool {
+	e := m.e
 	var pages []*page
 	c := pagefile.Fields{Rest: records}
 	for len(c.Rest) > 0 {
@@ -204,7 +205,7 @@ func (e *Engine) handleLentPages(b *Batch, token string, records []byte, from qo
 	if c.Bad || e.pager.store == nil || len(pages) == 0 {
 		return false
 	}
-	if s := e.arrivingSession(token); s == nil || !s.takeLentPages(b, pages, from) {
+	if s := m.arrivingSession(token); s == nil || !s.takeLentPages(b, pages, from) {
 		o := &orphan{owner: e.durable.sessions.Add(1), pages: pages}
 		from.stageWith(b, func(c *PageChange) Position {
 			e.pager.mu.Lock()
@@ -272,21 +273,15 @@ func (from qos2Packet) stageWith(b *Batch, stage func(*PageChange) Position) {
 	b.stage(stage(c))
 }
 
-// isLinkUp reports whether the link to peer is connected.
-func (e *Engine) isLinkUp(peer string) bool {
-	l := e.linkSessionOf(peer)
-	return l != nil && l.conn.Load() != nil
-}
-
 // call sends a request to the pager of a node, which may be this one.
 func (p *pager) call(ctx context.Context, node string, request []byte) ([]byte, error) {
-	h, ok := p.e.registry().(PageHomes)
+	h, ok := p.e.homes.registry().(PageHomes)
 	switch {
 	case !ok:
 		return nil, errNoPageCalls
 	case node == h.Self():
 		return p.e.Backlog().Serve(ctx, node, request)
-	case !p.e.isLinkUp(node):
+	case !p.e.links.isPeerUp(node):
 		return nil, errOriginDown
 	}
 	ctx, cancel := context.WithTimeout(ctx, pageCallTimeout)
@@ -507,7 +502,7 @@ func (p *pager) copyBorrowed() bool {
 		return false
 	}
 	for origin, lost := range origins {
-		origins[origin] = (lost || origin == e.id || e.isLinkUp(origin)) && (!arriving[origin] || overdue[origin])
+		origins[origin] = (lost || origin == e.id || e.links.isPeerUp(origin)) && (!arriving[origin] || overdue[origin])
 	}
 	if !slices.Contains(slices.Collect(maps.Values(origins)), true) {
 		return false
@@ -519,4 +514,45 @@ func (p *pager) copyBorrowed() bool {
 		return false
 	}
 	return len(w.spans) > 0
+}
+
+// hasGivenUp reports whether s has waited long enough for a node that is down and that no guest will replace.
+func (s *Session) hasGivenUp(src *pagefile.Source) bool {
+	e := s.e
+	if src.File != 0 || e.replicated.Load() || e.links.isPeerUp(src.Origin) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.pages.failingAt != 0 && e.time()-s.pages.failingAt >= max(minOldHomeWait, e.homes.wait.Load())
+}
+
+// restoreLoans takes the lent pages out of r, and gives up the loans from and to nodes that have no link session.
+func (p *pager) restoreLoans(r restoredPages) {
+	links, newest := map[string]*Session{}, map[*Session]uint64{}
+	for _, l := range p.e.links.sessions() {
+		links[l.clientID[len(LinkPrefix):]], newest[l] = l, l.status().newest
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for owner, borrower := range r.borrowers {
+		p.addLoan(owner, borrower, r.of[owner])
+		if l := links[borrower]; l == nil {
+			p.endLoan(owner)
+		} else {
+			p.loans[owner].link, p.loans[owner].sent = l, newest[l]
+		}
+		delete(r.of, owner)
+	}
+	for _, src := range p.borrowed {
+		src.Lost = links[src.Origin] == nil && src.Origin != p.e.id
+	}
+}
+
+// restageLoans stages the record of each loan again, and passes its pages to stage. p.mu is held.
+func (p *pager) restageLoans(stage func(owner uint64, pages []*page)) {
+	for owner, l := range p.loans {
+		p.store.ChangePages(&PageChange{Session: owner, Put: []StoredPage{l.record()}})
+		stage(owner, slices.Collect(maps.Values(l.pages)))
+	}
 }

@@ -302,10 +302,7 @@ func (p *pager) restage(before Position) {
 			p.stagePages(&PageChange{Session: owner}, some, nil)
 		}
 	}
-	for owner, l := range p.loans {
-		p.store.ChangePages(&PageChange{Session: owner, Put: []StoredPage{l.record()}})
-		stage(owner, slices.Collect(maps.Values(l.pages)))
-	}
+	p.restageLoans(stage)
 	for _, o := range p.orphans {
 		stage(o.owner, slices.Clone(o.pages))
 	}
@@ -385,26 +382,11 @@ func (p *pager) finishRestore(r restoredPages) {
 	if p.store == nil {
 		return
 	}
-	links, newest := map[string]*Session{}, map[*Session]uint64{}
-	for _, l := range p.e.linkSessions() {
-		links[l.clientID[len(LinkPrefix):]], newest[l] = l, l.status().newest
-	}
+	p.restoreLoans(r)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for owner, borrower := range r.borrowers {
-		p.addLoan(owner, borrower, r.of[owner])
-		if l := links[borrower]; l == nil {
-			p.endLoan(owner)
-		} else {
-			p.loans[owner].link, p.loans[owner].sent = l, newest[l]
-		}
-		delete(r.of, owner)
-	}
 	for owner, pages := range r.of {
 		p.addOrphan(&orphan{owner: owner, pages: pages})
-	}
-	for _, src := range p.borrowed {
-		src.Lost = links[src.Origin] == nil && src.Origin != p.e.id
 	}
 	if len(p.sessions) > 0 {
 		p.startLocked(&p.pagingOut)

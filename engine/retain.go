@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -248,12 +249,7 @@ func (e *Engine) EnableRetainer(o RetainerOptions) error {
 		return fmt.Errorf("%w: retainer limits must not be negative", ErrBadSetting)
 	}
 	e.retainer.options.Store(&o)
-	e.links.mu.Lock()
-	conns := e.links.conns
-	e.links.mu.Unlock()
-	for _, c := range conns { // messages that exceeded the old limits may fit now
-		c.link.retained.acceptLeaves(func(uint16) bool { return true })
-	}
+	e.links.retryRetained() // messages that exceeded the old limits may fit now
 	if o.Expiry > 0 && e.retainer.restored.CompareAndSwap(true, false) {
 		e.retainer.age(o.Expiry)
 	}
@@ -355,4 +351,32 @@ func (e *Engine) Retain(m *Message) error {
 	e.retainer.put(b, &own)
 	b.replicateRetained(nil, &own)
 	return nil
+}
+
+// replicated reports whether m is replicated to other nodes when it is retained.
+func replicated(m *Message) bool {
+	return !m.Sys && crosses(m.Topic) && len(m.Topic) <= packet.MaxString && (!m.Inside || packet.ValidString([]byte(m.Topic)))
+}
+
+// takeOver converts a message from another node into a retained message, or returns nil for a removal. why is not empty
+// if the message cannot be retained here.
+func (r *retainer) takeOver(b *Batch, m *Message, o *RetainerOptions) (n *retained.Entry, why string) {
+	if len(m.Payload) == 0 {
+		return nil, ""
+	}
+	n = &retained.Entry{}
+	switch {
+	case m.HasExpiry:
+		r.until(n, message.Received(m)+int64(m.Expiry)*int64(time.Second))
+	case o.Expiry > 0:
+		r.until(n, message.Received(m)+int64(o.Expiry))
+	}
+	switch {
+	case o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload:
+		return n, string(limitRetainedSize)
+	case n.IsExpired(b.now):
+		return n, "the message has expired"
+	}
+	n.Msg = message.Keep(m)
+	return n, ""
 }

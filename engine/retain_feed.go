@@ -185,7 +185,7 @@ const feedChunk = 256
 // later rounds, so that a subscription with many matches does not delay other clients.
 func (e *Engine) feed(b *Batch, s *Session) {
 	if s.kind == kindLink {
-		e.feedNode(b, s)
+		e.links.feedRetained(b, s)
 		return
 	}
 	s.mu.Lock()
@@ -257,7 +257,7 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 	if f.again {
 		return true
 	}
-	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.holdsBack() { // the feed resumes when the move stops holding messages back
+	if s.holdsBack() { // the feed resumes when the move stops holding messages back
 		return false
 	}
 	z := s.policy()

@@ -52,11 +52,6 @@ const (
 	maxSweptTombstones = 100000   // tombstones removed per sweep
 )
 
-// replicated reports whether m is replicated to other nodes when it is retained.
-func replicated(m *Message) bool {
-	return !m.Sys && crosses(m.Topic) && len(m.Topic) <= packet.MaxString && (!m.Inside || packet.ValidString([]byte(m.Topic)))
-}
-
 // restoreTombstones restores the tombstones, and removes the obsolete ones from the store.
 func (r *retainer) restoreTombstones(b *Batch, list []StoredClear) {
 	l, du := r.table.Tree(), &r.e.durable
@@ -77,9 +72,9 @@ func (r *retainer) rewriteTombstones(before Position) {
 }
 
 // sweepTombstones removes the tombstones that have expired.
-func (e *Engine) sweepTombstones() {
-	if t := e.retainer.table; t.Tree() != nil {
-		b := e.borrowBatch()
+func (r *retainer) sweepTombstones() {
+	if t := r.table; t.Tree() != nil {
+		b := r.e.borrowBatch()
 		defer b.release()
 		t.SweepTombstones(retainedJournal{b}, b.wall(), maxSweptTombstones)
 	}
@@ -132,29 +127,6 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 		return mergeRefused
 	}
 	return mergeTaken
-}
-
-// takeOver converts a message from another node into a retained message, or returns nil for a removal. why is not empty
-// if the message cannot be retained here.
-func (r *retainer) takeOver(b *Batch, m *Message, o *RetainerOptions) (n *retained.Entry, why string) {
-	if len(m.Payload) == 0 {
-		return nil, ""
-	}
-	n = &retained.Entry{}
-	switch {
-	case m.HasExpiry:
-		r.until(n, message.Received(m)+int64(m.Expiry)*int64(time.Second))
-	case o.Expiry > 0:
-		r.until(n, message.Received(m)+int64(o.Expiry))
-	}
-	switch {
-	case o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload:
-		return n, string(limitRetainedSize)
-	case n.IsExpired(b.now):
-		return n, "the message has expired"
-	}
-	n.Msg = message.Keep(m)
-	return n, ""
 }
 
 // noteAhead counts and logs a timestamp from the future.
@@ -276,7 +248,7 @@ func (k *linkRetained) finishWork() {
 	k.working--
 }
 
-// owesRetained reports whether feedNode has work to do.
+// owesRetained reports whether links.feedRetained has work to do.
 func (c *Conn) owesRetained() bool {
 	k := &c.link.retained
 	k.mu.Lock()
@@ -284,9 +256,9 @@ func (c *Conn) owesRetained() bool {
 	return len(k.order)+len(k.inbox) > 0 || k.listed < maxOpenLists && len(k.leaves)+len(k.parts) > 0
 }
 
-// feedNode sends at most one chunk of pending replication data to another node, as far as the link has room. Run sends
+// feedRetained sends at most one chunk of pending replication data to another node, as far as the link has room. Run sends
 // the rest, as it does for subscribers.
-func (e *Engine) feedNode(b *Batch, s *Session) {
+func (l *links) feedRetained(b *Batch, s *Session) {
 	c := s.conn.Load()
 	if c == nil || !c.link.retains {
 		return
@@ -315,7 +287,7 @@ func (e *Engine) feedNode(b *Batch, s *Session) {
 		c.link.retained.finishWork()
 	}
 	if c.owesRetained() {
-		e.needPump(s)
+		l.e.needPump(s)
 	}
 }
 
@@ -392,6 +364,13 @@ func (k *linkRetained) acceptLeaves(which func(leaf uint16) bool) {
 		if which(leaf) {
 			delete(k.refused, leaf)
 		}
+	}
+}
+
+// retryRetained ends the backoff of all leaves on all links.
+func (l *links) retryRetained() {
+	for _, c := range l.connected() {
+		c.link.retained.acceptLeaves(func(uint16) bool { return true })
 	}
 }
 

@@ -286,8 +286,7 @@ func (r *router) count(u *sub, local bool, d int32) {
 	}
 	if here := u.counter(); here != nil {
 		if *here += d; *here == max(d, 0) {
-			r.links.noteRoute(u.name, d > 0)
-			*u.required() = 0
+			r.links.noteRoute(u, d > 0)
 		}
 		if u.group != nil {
 			r.countMember(u, d)
@@ -454,4 +453,22 @@ func (d *delivery) merge(n delivery) {
 		d.ids, d.own = &ids, true
 	}
 	*d.ids = append(*d.ids, *n.ids...)
+}
+
+// crosses reports whether subscriptions to filter are announced to other nodes. The filter must not have a shared
+// subscription prefix.
+func crosses(filter string) bool {
+	_, local := topic.CutLocal(filter)
+	return !local && !isSys(filter)
+}
+
+// counter returns the count of local subscribers behind the route of u, or nil if u creates no route. node.mu is held.
+func (u *sub) counter() *int32 {
+	if u.s.kind == kindLink || !crosses(u.Filter) {
+		return nil
+	}
+	if u.group != nil {
+		return &u.group.here
+	}
+	return &u.node.plain
 }

@@ -194,7 +194,7 @@ func (c *Conn) foresee(b *Batch, k *fanout, d *delivery, qos packet.QoS, size in
 	whole := packet.PublishSize(head, size)
 	switch limit := b.e.settings.Load().maxOutput(); {
 	case c.maxPacket > 0 && whole > int(c.maxPacket):
-		return FateTooLarge
+		return dropReasonOf(DropTooLarge).fate
 	case c.out == nil:
 	case qos == 0 && !c.out.Admits(whole, limit), qos > 0 && c.out.Size() > limit:
 		return FateQueued
@@ -264,12 +264,4 @@ func (z *Zone) ForeseePublish(name string, qos packet.QoS, retain bool, size int
 		return packet.PacketTooLarge
 	}
 	return packet.Success
-}
-
-// refusalOfLinks reports whether m would be rejected because of another node.
-func (b *Batch) refusalOfLinks(m *Message, en *topicEntry) bool {
-	b.route(en)
-	return m.QoS > 0 && slices.ContainsFunc(en.links, func(d delivery) bool {
-		return d.s.link.full.Load() || d.s.refusalOfPeer(b, m.Topic, "") == refusing
-	})
 }

@@ -104,12 +104,9 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 // unmatched counts and reports a message that has no subscribers. sys says that its topic is under $SYS.
 func (b *Batch) unmatched(m *Message, sys bool) {
 	if !sys {
-		b.counts[MessagesDropped]++
-		b.counts[MessagesUnmatched]++
+		b.countDrops(DropNoSubscribers, 1)
 	}
-	for _, h := range b.e.hooks.Load().dropped {
-		h(ClientName{}, m, DropNoSubscribers)
-	}
+	b.droppedForAll(m, DropNoSubscribers)
 }
 
 // Publish publishes a message on behalf of the program. The message passes through the hooks, the retainer and routing,
@@ -120,7 +117,7 @@ func (b *Batch) unmatched(m *Message, sys bool) {
 // QuotaExceeded if the store, the queue for another node, the retainer or memory is full, or ServerUnavailable after [Engine.Halt]
 // and for a QoS 1 or 2 message while the engine lacks the subscriptions of its cluster.
 func (e *Engine) Publish(m *Message) (matched int, err error) {
-	if r := &e.links.catchUp; m.QoS > 0 && !r.isComplete() && !r.hasRoutes() && crosses(m.Topic) {
+	if m.QoS > 0 && !e.links.catchUp.isComplete() && !e.links.catchUp.hasRoutes() && crosses(m.Topic) {
 		return 0, packet.ServerUnavailable
 	}
 	b := e.borrowBatch()
@@ -137,7 +134,7 @@ func (e *Engine) HasReceivers(name string) bool {
 }
 
 // inject is Publish within an existing Batch. unattended marks a message that no publisher could retry, such as a will
-// or a delayed message. It is accepted even if the store is failing or memory is under pressure.
+// or a delayed message. No limit rejects it, even if the store is failing or memory is under pressure; see maxUncommitted.
 func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
 		return 0, ErrBadTopic
@@ -173,7 +170,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	}
 	b.name = append(b.name[:0], own.Topic...)
 	en := b.lookup(b.name)
-	if b.cannotPersist(&own, en, qos2Packet{}) && (!unattended || b.e.durable.isOverrun()) || !unattended && b.lacksRoom(&own, en) != "" {
+	if !unattended && (b.cannotPersist(&own, en, qos2Packet{}) || b.lacksRoom(&own, en) != "") {
 		return 0, packet.QuotaExceeded
 	}
 	if own.QoS > 0 && !unattended && b.admitRetained(&own) != "" {

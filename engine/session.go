@@ -112,10 +112,7 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	}
 	switch {
 	case s.kind == kindLink:
-		if sl.QoS > 0 && int64(s.queue.Bytes()) > s.e.links.congestedAt.Load() && s.conn.Load() != nil {
-			b.congesting += sl.Msg.Size()
-		}
-		s.limitLink(b)
+		s.limitLink(b, &sl)
 	case s.kind == kindStream:
 		s.stream.signal()
 	case s.kind.has(hasWatermarks) && !s.alarmed:
@@ -130,8 +127,8 @@ func (s *Session) waiting(yield func(*slot) bool) {
 			return
 		}
 	}
-	if mv := s.moving.Load(); mv != nil && mv.in != nil {
-		mv.in.heldBack.All()(yield)
+	if held := s.heldBack(); held != nil {
+		held.All()(yield)
 	}
 }
 
@@ -336,7 +333,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 func (s *Session) attached() {
 	s.expireAt, s.carried = 0, 0
 	if s.link != nil {
-		s.link.outage = linkOutage{}
+		s.link.endOutage()
 	}
 	s.rel.Attach()
 	s.window.Compact()
@@ -429,7 +426,7 @@ func (s *Session) dueWill(a *deadlines) (w *will) {
 	if s.will != nil && s.will.waiting {
 		return nil
 	}
-	if s.isUncommitted() || s.will != nil && s.e.lacksQuorum() { // the old home node or an adopter may publish it
+	if s.isUncommitted() || s.will != nil && s.e.durable.lacksQuorum() { // the old home node or an adopter may publish it
 		a.due(a.now + int64(time.Second))
 	} else if d := s.persisted.Load(); d != nil && s.willAt != 0 && d.willLentUntil > a.now { // the new home node may publish it
 		a.due(d.willLentUntil)

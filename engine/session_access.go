@@ -105,7 +105,7 @@ func (v sessionView) status() sessionStatus {
 	mv := s.moving.Load()
 	return sessionStatus{
 		conn: s.conn.Load(), moving: mv, fence: s.fence, dead: s.dead, superseded: s.superseded, publishing: !s.publishFinished(),
-		holdsBack: mv != nil && mv.in != nil && mv.in.holdsBack(), willWaits: s.will != nil && s.will.waiting,
+		holdsBack: s.holdsBack(), willWaits: s.will != nil && s.will.waiting,
 		expiry: s.expiry, expireAt: s.expireAt, backlogEpoch: s.backlogEpoch, newest: v.newest(),
 		queued: s.queue.Len(), bytes: s.queue.Bytes(), paged: s.queue.Paged().Messages, inflight: s.window.Live(), awaitingComp: int(s.comp),
 		releases: s.rel.Len(), enqueued: s.enqueued, dropped: s.dropped, deliveredEarlier: s.delivered,
@@ -249,8 +249,8 @@ func (v sessionView) copyDeliveries() (q queueCopy) {
 		q.addSlot(p)
 	}
 	q.addQueue(&s.queue, 0, s.queue.Len())
-	if mv := s.moving.Load(); mv != nil && mv.in != nil {
-		q.addQueue(&mv.in.heldBack, 0, mv.in.heldBack.Len())
+	if held := s.heldBack(); held != nil {
+		q.addQueue(held, 0, held.Len())
 	}
 	return q
 }

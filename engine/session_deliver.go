@@ -3,7 +3,6 @@ package engine
 import (
 	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/output"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -113,10 +112,11 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	}
 	c := s.conn.Load()
 	d := s.persisted.Load()
-	mv := s.moving.Load()
-	held := mv != nil && mv.in != nil && mv.in.holdsBack()
-	if mv != nil && mv.out != nil && (sl.Group != nil || !held) {
-		return mv.out.forward(b, s, k, mv.out.transfer(sl, linkproto.Queued))
+	held := false
+	if s.moving.Load() != nil {
+		if held = s.holdsBack(); s.isStub() && (sl.Group != nil || !held) {
+			return s.forward(b, k, sl)
+		}
 	}
 	offered := sl.Group != nil && k.offer.to != nil && k.offer.to.s == s
 	if offered && s.declines(k.offer, sl, z) {
@@ -168,9 +168,9 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	}
 	sl.At = b.now
 	switch {
-	case held && s.makeSpace(b, &mv.in.heldBack, 0, sl, z):
+	case held && s.makeSpace(b, s.heldBack(), 0, sl, z):
 		sl.Msg.Ref()
-		mv.in.heldBack.Push(0, *sl)
+		s.heldBack().Push(0, *sl)
 	case !held && (offered && k.offer.need == needNothing || s.makeSpace(b, &s.queue, z.priority(&sl.Msg.Message), sl, z)):
 		sl.Msg.Ref()
 		s.enqueue(b, *sl, z)
@@ -304,7 +304,6 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	}
 	size := len(head) + len(k.m.Payload)
 	if c.maxPacket > 0 && size > int(c.maxPacket) { // [MQTT-3.1.2-24] [MQTT-3.1.2-25]
-		b.counts[OutputTooLarge]++
 		b.dropped(c.session, k.refMessage(), DropTooLarge)
 		if fresh {
 			delete(c.aliasOut, k.m.Topic)
@@ -365,12 +364,7 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		p.Expiry = message.Remaining(m, k.now)
 	}
 	if c.link != nil {
-		with := byte(0)
-		if retain && c.link.retains && message.StateOf(m).Stamp != (Stamp{}) {
-			with = originStamp
-		}
-		b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(m), k.group, with, false), m.Properties...)
-		p.Properties = b.origin
+		p.Properties = c.forwardedProperties(b, k, retain)
 	}
 	name := m.Topic[len(c.mountpoint):] // the caller has checked mayReceive
 	p.TopicAlias, p.SubscriptionIDs = 0, nil
@@ -419,7 +413,7 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 			return out, qos, waiting
 		}
 	} else if qos == 0 && !z.StoreQoS0 {
-		return FateOffline, qos, waiting
+		return dropReasonOf(DropOffline).fate, qos, waiting
 	}
 	switch x := s.bound.Load(); {
 	case qos > 0 && x != nil && x.refusal == refusing:
@@ -431,7 +425,7 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 	case qos > 0 && z.RefuseWhenFull:
 		return FateRefused, qos, waiting
 	case qos == 0 && c != nil:
-		return FateOutputFull, qos, waiting
+		return dropReasonOf(DropOutputFull).fate, qos, waiting
 	}
-	return FateQueueFull, qos, waiting
+	return dropReasonOf(DropQueueFull).fate, qos, waiting
 }

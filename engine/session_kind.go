@@ -90,6 +90,9 @@ func (s *Session) identity(d *persistedState) StoredSession {
 	return x
 }
 
+// isLinkID reports whether a client ID belongs to a link session, an outbox or a stream.
+func isLinkID(id string) bool { return strings.HasPrefix(id, LinkPrefix) }
+
 // recipient is what the counters and hooks need to know about the session of a dropped delivery.
 type recipient struct {
 	clientID string

@@ -127,7 +127,6 @@ func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z 
 func (s *Session) countOverflow(b *Batch, sl *slot) {
 	s.dropped++
 	if sl.QoS == 0 && s.kind.has(limitsQoS0) && s.conn.Load() != nil {
-		b.counts[OutputDropped]++
 		b.dropped(s, sl.Msg, DropOutputFull)
 		return
 	}
@@ -173,38 +172,6 @@ func (s *Session) clearQueueAlarm(b *Batch, z *Zone) {
 		s.alarmed = false
 		b.events = append(b.events, event{kind: evQueueAlarm, s: s})
 	}
-}
-
-// linkLimit returns the bytes that the link session s may queue. A peer that is down cannot announce that a queue refuses, and must
-// take the whole backlog when it returns.
-func (s *Session) linkLimit() int64 {
-	l := &s.e.links
-	if s.conn.Load() == nil && s.e.zones.refusing.Load() {
-		return min(l.limit.Load(), cmp.Or(l.outageLimit.Load(), math.MaxInt64))
-	}
-	return l.limit.Load()
-}
-
-// limitLink marks the link session s as full and raises an alarm if its queue has reached the limit. s.mu is held.
-func (s *Session) limitLink(b *Batch) {
-	l := &b.e.links
-	if int64(s.queue.Bytes()) < s.linkLimit() || s.link.full.Swap(true) {
-		return
-	}
-	l.full.Add(1)
-	s.alarmed = true
-	b.events = append(b.events, event{kind: evQueueAlarm, s: s, alarm: true, reason: fmt.Sprintf("%d bytes are queued for the node: QoS 1 and 2 messages for it are rejected", s.queue.Bytes())})
-}
-
-// relaxLink reverses limitLink once the queue has shrunk to 90% of the limit. s.mu is held.
-func (s *Session) relaxLink(b *Batch) {
-	if !s.link.full.Load() || int64(s.queue.Bytes()) > s.linkLimit()/10*9 {
-		return
-	}
-	s.link.full.Store(false)
-	b.e.links.full.Add(-1)
-	s.alarmed = false
-	b.events = append(b.events, event{kind: evQueueAlarm, s: s})
 }
 
 // limit returns the limit of the queue.

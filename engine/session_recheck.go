@@ -91,10 +91,7 @@ func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		// If the session has just moved here, wait for its queue to arrive from the other node.
-		ctx, cancel := context.WithTimeout(ctx, moveWait)
-		defer cancel()
-		for s.moving.Load() != nil && pause(ctx) == nil {
-		}
+		s.awaitMove(ctx)
 		r.pending = s.contentChecks()
 		return func(b *Batch) Next { return c.checkPending(b, hs) }
 	})
@@ -255,14 +252,4 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 		}
 	}
 	return o, code
-}
-
-// awaitsMessages reports whether unchecked messages may still arrive through the session's previous home node. These
-// are the rest of its queue and, if removing is set, messages for the subscriptions that are about to be removed.
-func (s *Session) awaitsMessages(removing bool) bool {
-	mv := s.moving.Load()
-	if mv == nil {
-		return false
-	}
-	return removing || mv.out != nil || mv.in.drained.Load()&mv.in.bitOf(mv.in.from) == 0
 }

@@ -214,8 +214,8 @@ func (s *Session) refusal(size int) (refusal, limit) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch mv := s.moving.Load(); {
-	case s.dead || mv != nil && mv.out != nil: // it forwards its messages
+	switch {
+	case s.dead || s.isStub(): // it forwards its messages
 	case s.refuses(z, size):
 		return refusing, limitQueue
 	case x != nil && x.refusal == refusing:

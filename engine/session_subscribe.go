@@ -154,7 +154,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		var code packet.ReasonCode
 		var text string
 		if c.link != nil {
-			code = c.subscribeLink(b, f, groupStateOf(p))
+			code = c.subscribeLink(b, p, f)
 		} else {
 			b.required = 0
 			code = c.subscribe(b, f, p.SubscriptionID, &x.at)
@@ -617,3 +617,16 @@ func (e *Engine) dropSubs(s *Session) {
 		drop()
 	}
 }
+
+// groupNamed returns the share group of the named subscription of s, or nil.
+func (s *Session) groupNamed(name string) *shareGroup {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	if u := s.subs.get(name); u != nil {
+		return u.group
+	}
+	return nil
+}
+
+// subackRefusal explains the refusal of a subscription to its client.
+const subackRefusal = "another node of the cluster does not acknowledge new subscriptions"

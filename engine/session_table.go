@@ -188,7 +188,6 @@ type openResult struct {
 	old       *Conn    // the session's previous connection
 	orphan    *Session // the session that the new one replaces
 	reason    string   // why the orphan ends
-	newLink   bool     // a new session was created for another node
 	otherUser *Session // a session of another user or mountpoint that must be rechecked first; nothing was changed
 	rejected  bool     // Zone.RejectOtherUser rejected the client
 	claimLost bool     // the registry has forgotten the client's claim; nothing was changed
@@ -211,7 +210,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		return o, packet.ClientIdentifierNotValid
 	}
 	s, _ := r.tree.Get(id)
-	if c.ofClient() && (c.expiry > 0 || s != nil && s.isPersistent()) && e.lacksQuorum() {
+	if c.ofClient() && (c.expiry > 0 || s != nil && s.isPersistent()) && e.durable.lacksQuorum() {
 		return o, packet.ServerUnavailable
 	}
 	if code := c.checkTenant(b, hs, s); code != packet.Success {
@@ -231,7 +230,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 				return openResult{otherUser: s}, packet.Success
 			}
 		}
-	} else if e.isClaimLost(id, hs.claim) {
+	} else if e.homes.isClaimLost(id, hs.claim) {
 		return openResult{claimLost: true}, packet.Success
 	} else if e.atSessionLimit() && c.link == nil {
 		b.counts[SessionsRefused]++
@@ -239,6 +238,10 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	}
 	if c.link != nil && !hs.connect.CleanStart && !o.present { // the session ended after the nodes agreed to resume it
 		return openResult{}, packet.ServerUnavailable
+	}
+	if w := hs.connect.Will; w != nil && w.QoS > 0 && e.durable.isOverrun() {
+		b.counts[SessionsRefused]++
+		return openResult{}, packet.QuotaExceeded
 	}
 	if !o.present && (c.expiry > 0 && e.cannotStore(c.link != nil) ||
 		c.ofClient() && (s == nil || c.expiry > 0 && !s.isPersistent()) && c.lacksRoomForSession()) {
@@ -283,8 +286,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	s.mu.Unlock()
 	e.indexSession(s)
 	if c.link != nil {
-		o.newLink = !o.present
-		e.links.add(c, o.newLink)
+		e.links.add(c, !o.present)
 	}
 	return o, packet.Success
 }
@@ -345,17 +347,6 @@ func (s *Session) setConn(c *Conn) {
 	s.conn.Store(c)
 }
 
-// noteBacklog records that the messages that c has published may still be on their way to other nodes, or that a
-// link has closed.
-func (q sessionEdit) noteBacklog(c *Conn) {
-	s := q.session
-	if s.link != nil {
-		s.link.outage = linkOutage{closedAt: s.e.time()}
-	} else if c.received.messages.Load() > 0 {
-		s.backlogEpoch = s.e.links.epoch.Load()
-	}
-}
-
 // publishFinished reports whether no replaced connection is still publishing for s. s.mu is held.
 func (s *Session) publishFinished() bool {
 	if s.busy != nil && !s.busy.publishing.Load() {
@@ -391,7 +382,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 	}
 	s.setConn(nil)
 	if w != nil { // the client must not overtake its will from another node
-		s.backlogEpoch = e.links.epoch.Load()
+		s.markBacklog()
 	}
 	s.expiry = expiry
 	over = expiry == 0 || x.endSession && (x.reason != ReasonShutdown || s.persisted.Load() == nil)
@@ -443,7 +434,7 @@ func (e *Engine) expire(b *Batch, s *Session) {
 func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	e.wheel.Stop(&s.timer)
 	s.leaveGroups(b)
-	if !e.countLateMessages(b, s) {
+	if !e.losses.countLateMessages(b, s) {
 		e.dropSubs(s)
 	}
 
@@ -469,13 +460,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	}
 	s.edit(b, sessionEdit.end) // last, so that after a crash each redispatched message is in at least one session
 	b.endReceipt(receipt)
-	if s.link != nil && s.link.full.Swap(false) {
-		e.links.full.Add(-1)
-	}
-	if s.kind.has(hasHome) {
-		b.forgetMove(s)
-		e.forgetPresence(s)
-	}
+	e.cluster.forgetSession(b, s)
 	if !s.kind.has(isClient) {
 		return
 	}
@@ -561,3 +546,17 @@ func (e *Engine) sessionsFrom(id string) (some []*Session) {
 	}
 	return some
 }
+
+// eachChunk calls f for every session in the table, with one Batch for each chunk. No lock is held.
+func (e *Engine) eachChunk(f func(*Batch, *Session)) {
+	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+		b := e.borrowBatch()
+		for _, s := range some {
+			f(b, s)
+		}
+		b.release()
+	}
+}
+
+// connection returns the ClientInfo.Connection of the connection that was claimed with f.
+func (f Fence) connection() int64 { return int64(f.Count) / int64(time.Microsecond) }

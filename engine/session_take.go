@@ -1,9 +1,6 @@
 package engine
 
-import (
-	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
-)
+import "github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 
 // This file has the operations that remove deliveries without sending them. The others that end a delivery are its acknowledgment
 // (session_acks.go), an eviction (session_limits.go), and a pass to another member of its share group (share_balance.go).
@@ -107,9 +104,9 @@ func (s *Session) takeAll() (rest []slot) {
 	for s.queue.Len() > 0 {
 		rest = append(rest, s.queue.Pop())
 	}
-	if mv := s.moving.Load(); mv != nil && mv.in != nil {
-		for mv.in.heldBack.Len() > 0 {
-			rest = append(rest, mv.in.heldBack.Pop())
+	if held := s.heldBack(); held != nil {
+		for held.Len() > 0 {
+			rest = append(rest, held.Pop())
 		}
 	}
 	if s.persisted.Load() != nil {
@@ -220,112 +217,4 @@ func (du *durability) release(sl *slot) {
 func (q sessionEdit) end() {
 	q.session.dead = true
 	q.session.unpersist(q.b)
-}
-
-// dropHeldBack permanently removes the held-back deliveries of a stub for which unwanted returns true.
-func (q sessionEdit) dropHeldBack(unwanted func(*slot) bool) {
-	s := q.session
-	if mv := s.moving.Load(); mv != nil && mv.in != nil {
-		for _, sl := range mv.in.heldBack.Remove(unwanted) {
-			s.endDelivery(q.b, sl.Seq, sl.Msg)
-			sl.Msg.Unref()
-		}
-	}
-}
-
-// forwardHeldBack forwards the deliveries that a stub in a chained move has held back.
-func (q sessionEdit) forwardHeldBack(link sessionEdit, mv *moving) {
-	s, from := q.session, link.newest()
-	for mv.in.heldBack.Len() > 0 {
-		sl := mv.in.heldBack.Pop()
-		mv.out.forwardDelivery(link, s, &sl, linkproto.Queued)
-		s.endDelivery(q.b, sl.Seq, sl.Msg)
-		sl.Msg.Unref()
-	}
-	mv.in.heldBack.Trim(0)
-	link.delayUntilCommitted(from, s.storedTo())
-}
-
-// handOver turns s into a forwarding stub with the given fence, and forwards its deliveries. plan returns the state of the stub, or
-// nil to refuse the move. finish may add to the link behind the deliveries. The result is the position at which all this is
-// committed, or 0 after a refusal. All publish locks are held.
-func (s *Session) handOver(b *Batch, fence Fence, plan func(sessionView) *moving, finish func(link sessionEdit)) (at Position) {
-	e, store := b.e, b.e.durable.store
-	s.subMu.Lock()
-	defer s.subMu.Unlock()
-	e.sessions.mu.Lock()
-	defer e.sessions.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	old := s.persisted.Load()
-	if s.dead || !s.isPersistent() {
-		return 0
-	}
-	next := plan(sessionView{s})
-	if next == nil {
-		return 0
-	}
-	out := next.out
-	out.oldNumber = old.number
-	s.moving.Store(next)
-	if s.stream != nil {
-		s.stream.signal()
-	}
-
-	// The stub is stored as a new session. A restart ignores it and its transfers unless the end of the old session,
-	// which is staged last, was committed too.
-	d := &persistedState{number: e.durable.sessions.Add(1), seq: old.seq, begun: old.begun, oldest: store.Staged(), subs: old.subs}
-	s.persisted.Store(d)
-	s.fence = fence // MovedFrom reports this fence
-	s.will, s.willAt, s.expireAt = nil, 0, 0
-	e.held.drop(s)
-	s.rel = nil
-	s.feeds.Clear()
-	s.putSession(b)
-	for _, u := range s.subs.all() {
-		u.feed = nil
-		d.last = b.stage(store.PutSubscription(d.number, u.record()))
-	}
-	out.link.edit(b, func(link sessionEdit) {
-		from := link.newest()
-		s.forwardAll(link, out)
-		finish(link)
-		at = b.stage(store.EndSession(old.number))
-		d.last = at
-		link.delayUntilCommitted(from, at) // send nothing until the whole departure is committed
-	})
-	old.dropBarriers()
-	e.unregister(s)
-	e.moves.addStub(out.token, s)
-	return at
-}
-
-// forwardAll forwards all inflight and queued deliveries of s, in order, and removes them from s. Its pages become a loan. s.mu is
-// held.
-func (s *Session) forwardAll(link sessionEdit, out *departure) {
-	b := link.b
-	pass := func(p *slot) {
-		out.forwardDelivery(link, s, p, transferKind(p))
-		b.e.durable.release(p)
-	}
-	for p := range (sessionView{s}).window {
-		pass(p)
-	}
-	l := lender{s: s, link: link, out: out, owner: out.oldNumber}
-	for sl, p := range s.queue.Walk {
-		if p != nil {
-			l.add(b, p)
-			continue
-		}
-		l.flush(b)
-		pass(sl)
-	}
-	l.finish(b, nil)
-	s.untrack()
-	s.window, s.queue = queue.Window{}, queue.Queue{}
-	s.unsent, s.comp = 0, 0
-	if s.alarmed {
-		s.alarmed = false
-		b.events = append(b.events, event{kind: evQueueAlarm, s: s})
-	}
 }

@@ -103,7 +103,7 @@ func (c *Conn) SetWill(w *packet.Will) error {
 		c.session.update(b, recordEdit.save)
 		c.updateRecord(b)
 	})
-	e.renewPresence(c.session)
+	e.homes.renewPresence(c.session)
 	return nil
 }
 
@@ -166,10 +166,9 @@ func (r recordEdit) lendWill(until int64) { r.session.persisted.Load().willLentU
 // false, and the fence of the will's connection if that is still known.
 func (s *Session) keepWaiting(b *Batch, w *will) (kept bool, f Fence) {
 	s.update(b, func(r recordEdit) {
-		mv := s.moving.Load()
 		if s.dead {
 			f = s.fence
-		} else if kept = s.conn.Load() == nil && s.will == nil && s.isPersistent() && (mv == nil || mv.out == nil); kept {
+		} else if kept = s.conn.Load() == nil && s.will == nil && s.isPersistent() && !s.isStub(); kept {
 			s.will, s.willAt, w.waiting = w, b.now, true
 			r.save()
 		}
@@ -181,7 +180,7 @@ func (s *Session) keepWaiting(b *Batch, w *will) (kept bool, f Fence) {
 func (s *Session) takeWaiting(w *will) (had bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.backlogEpoch = s.e.links.epoch.Load() // the client must not overtake its will from another node
+	s.markBacklog() // the client must not overtake its will from another node
 	if had = s.will == w; had {
 		s.will, s.willAt, w.waiting = nil, 0, false
 	}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,8 +21,6 @@ import (
 
 // maxWaitingWills limits the waiting wills of one client ID. Further ones are dropped, and counted.
 const maxWaitingWills = 64
-
-var errWillWaits = fmt.Errorf("%w: its will has not been published yet", errMove)
 
 // waitingWills holds the wills that are due and have to wait.
 type waitingWills struct {
@@ -134,7 +131,7 @@ func (e *Engine) publishDueWill(b *Batch, s *Session, w *will) {
 	e.publishWill(b, s.clientID, s, w)
 	s.update(b, recordEdit.save) // after publishing, so that a crash in between cannot lose the will
 	b.endReceipt(receipt)
-	e.renewPresence(s)
+	e.homes.renewPresence(s)
 }
 
 // resumeWill is another attempt for a will that has waited.
@@ -237,7 +234,7 @@ func (b *Batch) recordWill(w *will, f Fence) bool {
 		return false
 	}
 	x := &StoredSession{Number: du.sessions.Add(1), ClientID: w.clientID, Fence: f, Will: &StoredWill{Message: w.m, Author: w.info}}
-	w.record, w.endRecord = x.Number, func() { e.endConnRecord(x) }
+	w.record, w.endRecord = x.Number, func() { e.lostConns.endRecord(x) }
 	du.live.Add(sizeSession)
 	l := &e.lostConns
 	l.mu.Lock()
@@ -267,7 +264,7 @@ func (r *restorer) dropRepeatedWills(sessions []*StoredSession) {
 	}
 	for _, x := range sessions {
 		if repeated := recorded[connection{x.ClientID, x.Fence}]; repeated != nil && x.Will != nil && !x.isWaitingWill() {
-			repeated.Will = nil // finishLostConnection ends the record
+			repeated.Will = nil // lostConnections.finish ends the record
 			r.e.durable.store.PutSession(repeated.Number, repeated)
 		}
 	}

@@ -107,7 +107,7 @@ func (e *Engine) endHold(s *Session, publish bool) {
 	s.mu.Unlock()
 	e.sessions.mu.RUnlock()
 	if live && publish {
-		e.renewPresence(s)
+		e.homes.renewPresence(s)
 	}
 }
 

@@ -9,7 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // shareGroup is a shared subscription: each message goes to one of its members. Its fields are guarded by node.mu,
@@ -443,9 +445,6 @@ func (b *Batch) redispatchLocked(k *fanout, g *shareGroup, s *Session, sl slot, 
 		k.end()
 	}()
 	if g.strategy.Load() == nil || !b.deliverSharedLocked(k, g, memberFilter{not: []*Session{s}}) { // see remoteGroup
-		if reason == DropTooLarge {
-			b.counts[OutputTooLarge]++
-		}
 		b.dropped(s, sl.Msg, reason)
 		return false
 	}
@@ -488,3 +487,24 @@ func (s *Session) leaveGroups(b *Batch) {
 		}
 	}
 }
+
+// subscription returns the filter with which members subscribe to g, or the control message name for a pseudo group.
+func (g *shareGroup) subscription() string {
+	if g.control != "" {
+		return g.control
+	}
+	return Subscription{Filter: g.node.filter, Share: g.name}.Name()
+}
+
+// remoteGroup returns a placeholder group for a restored link delivery whose subscription no longer exists. The peer
+// still has to be told which group or control message the delivery is for.
+func remoteGroup(share string) *shareGroup {
+	if linkproto.IsControl(share) {
+		return controlGroup(share)
+	}
+	name, filter, _, _ := topic.ParseShare(share)
+	return newShareGroup(&shareGroup{node: &filterNode{filter: filter}, name: name})
+}
+
+// controlGroup returns a pseudo share group that marks a delivery as the control message with that name.
+func controlGroup(name string) *shareGroup { return newShareGroup(&shareGroup{control: name}) }

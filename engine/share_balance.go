@@ -203,7 +203,7 @@ func (s *Session) hasRoom(z *Zone) bool {
 	if c == nil || s.unsent > 0 || s.queue.Len()+s.window.Live() >= s.openMax(c, z) {
 		return false
 	}
-	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.holdsBack() {
+	if s.holdsBack() {
 		return false
 	}
 	if s.queue.Paged().Pages > 0 {
@@ -811,7 +811,7 @@ func (s *Session) afterPass(b *Batch) {
 // delivery is not sent until both are committed, so the restore can drop one of the two.
 func (b *Batch) pass(from *Session, p *slot, o offer) bool {
 	u, to := o.to, o.to.s
-	if mv := to.moving.Load(); from.dead || to.dead || mv != nil && mv.out != nil {
+	if from.dead || to.dead || to.isStub() {
 		return false
 	}
 	if p.Msg.IsExpired(b.now) {

@@ -94,3 +94,108 @@ func (g *shareGroup) describeMembers() (persistent bool, maxPacket uint32) {
 	}
 	return persistent, uint32(limit)
 }
+
+// change calls f with the locks that guard the state of g, and announces the result.
+func (r *router) change(g *shareGroup, f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	f()
+	r.announce(g)
+}
+
+// countMember updates the weight of a group that the local member u has joined (d = 1) or left (d = -1). r.mu, node.mu
+// and the session's subMu are held.
+func (r *router) countMember(u *sub, d int32) {
+	g := u.group
+	if d > 0 {
+		u.offline = u.s.conn.Load() == nil
+		if g.here == 1 {
+			g.announced = groupState{weight: 1} // what a new route implies
+		}
+	}
+	if !u.offline {
+		g.online += d
+	}
+	if !u.moved {
+		g.resident += d
+	}
+	r.announce(g)
+}
+
+// updateMemberships updates the share groups of s after its client or its node has connected or disconnected. No lock
+// is held.
+func (r *router) updateMemberships(b *Batch, s *Session) {
+	if s.shared.Load() == 0 {
+		return
+	}
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	offline := s.conn.Load() == nil
+	for _, u := range s.subs.all() {
+		g := u.group
+		if g == nil {
+			continue
+		}
+		r.change(g, func() {
+			g.changes.Add(1)
+			if u.counter() == nil || u.offline == offline {
+				return
+			}
+			u.offline = offline
+			if offline {
+				g.online--
+			} else {
+				g.online++
+			}
+		})
+		b.noteMember(u)
+	}
+}
+
+// markMoved records that the session of the local member u has become a forwarding stub, or has ended. The session's subMu
+// is held.
+func (r *router) markMoved(u *sub) {
+	r.change(u.group, func() {
+		u.moved = true
+		u.group.resident--
+		u.group.changes.Add(1)
+	})
+}
+
+// weigh sets the weight of the member u. Only nodes have weights above 1. g.node.mu is held.
+func (g *shareGroup) weigh(u *sub, weight int32) {
+	before := max(u.weight, 1)
+	if weight == before {
+		return
+	}
+	g.extraWeight += int(weight - before)
+	u.weight = weight
+	if i := slices.Index(g.weighted, u); i < 0 {
+		g.weighted = append(g.weighted, u)
+	} else if weight == 1 {
+		g.weighted = slices.Delete(g.weighted, i, i+1)
+	}
+}
+
+// at returns the member that owns a slot. The first slots are one per member, in order. After them, each weighted
+// member has a run of weight-1 slots. left is the number of slots remaining in such a run, including this one, and 0
+// for the first kind of slot. g.node.mu is held.
+func (g *shareGroup) at(slot int) (m *sub, left int) {
+	if slot < len(g.members) {
+		return g.members[slot].u, 0
+	}
+	slot -= len(g.members)
+	for _, m := range g.weighted {
+		rest := int(m.weight) - 1
+		if slot < rest {
+			return m, rest - slot
+		}
+		slot -= rest
+	}
+	return g.members[0].u, 0 // unreachable, because extraWeight is the total length of the runs
+}
+
+// maxNamedMembers is the number of connected members up to which a node names them. Each change sends the whole list.
+const maxNamedMembers = 1024

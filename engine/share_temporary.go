@@ -120,7 +120,7 @@ func (s *Session) announceLeaving(b *Batch) {
 	}
 	s.subMu.Unlock()
 	b.e.router.updateMemberships(b, s)
-	b.e.sendRoutes(b)
+	b.e.links.sendRoutes(b)
 }
 
 // maxPassWait is how long a shutdown waits in awaitPassed.
@@ -132,7 +132,7 @@ func (e *Engine) awaitPassed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxPassWait)
 	defer cancel()
 	passed := func() bool {
-		return e.pager.countOrphaned() == 0 && !slices.ContainsFunc(e.linkSessions(), (*Session).isPassing)
+		return e.pager.countOrphaned() == 0 && !slices.ContainsFunc(e.links.sessions(), (*Session).isPassing)
 	}
 	if !pollUntil(ctx, passed) {
 		e.log.Warn("messages of share groups are still passing to other nodes: some may be delivered twice after the restart")

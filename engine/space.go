@@ -49,7 +49,6 @@ func (sp *space) init(e *Engine) {
 		sp.measure(e.memoryPressure())
 		return false
 	}
-	e.links.refusals.announcing.run = e.announceRefusals
 	sp.high.Store(math.MaxInt64)
 }
 

@@ -41,7 +41,7 @@ func (sp *space) limitsOf(group string) *groupLimits {
 
 // isShort reports whether any receiver of a message may refuse it.
 func (e *Engine) isShort() bool {
-	return e.space.limits.Load() != nil || e.zones.refusing.Load() || e.links.full.Load() > 0 || e.links.refusals.peers.Load() > 0
+	return e.space.limits.Load() != nil || e.zones.refusing.Load() || e.links.mayRefuse()
 }
 
 // lacksRoom returns the limit at which the QoS 1 or 2 message m has to be rejected because of its receivers, if any.
@@ -85,13 +85,7 @@ func (b *Batch) refusalOfReceivers(m *Message, en *topicEntry) (why limit) {
 		if d.s.kind != kindLink {
 			return d.s.refusal(size)
 		}
-		if d.s.link.full.Load() {
-			return refusing, limitLink
-		}
-		if r, l := d.s.refusal(size); r != accepting {
-			return r, l
-		}
-		return d.s.refusalOfPeer(b, m.Topic, route), limitPeer
+		return d.s.refusalOfLink(b, m.Topic, route, size)
 	}
 	for _, d := range en.deliveries {
 		if !d.skipsOwn(d.s.policy(), m.From) {

@@ -224,13 +224,7 @@ const poolDelayed, poolReplays = "delayed_messages", "replay_subscriptions"
 // tick does the periodic work.
 func (sp *space) tick(now int64) {
 	sp.check()
-	if l := &sp.e.links; l.on.Load() {
-		l.refusals.tick(sp.e, now)
-		if sp.e.zones.refusing.Load() {
-			l.outageLimit.Store(sp.e.usableDisk() / 4 / int64(max(len(sp.e.linkSessions()), 1)))
-		}
-		l.congestedAt.Store(min(maxLinkBacklog, l.limit.Load()/2, max(cmp.Or(sp.e.pager.budget.Load(), maxLinkBacklog), 1<<20)))
-	}
+	sp.e.links.followSpace(now)
 	clearAlarm := func(pool string, l *ledger) {
 		if at := l.refusedAt.Load(); at != 0 && now-at > int64(alarm.PoolLimit.Lifetime) && l.refusedAt.CompareAndSwap(at, 0) {
 			sp.e.alarms.Clear(alarm.PoolLimit.IDFor(pool))

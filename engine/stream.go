@@ -253,7 +253,7 @@ func (k Streams) Ensure(ctx context.Context, name string) (StreamInfo, error) {
 
 // Local describes the streams that this engine is the home of, sorted by name. It does not block.
 func (k Streams) Local() (all []StreamInfo) {
-	for _, s := range k.t.e.streamSessions() {
+	for _, s := range k.t.e.streams.sessions() {
 		if !s.isUncommitted() {
 			all = append(all, s.describeStream())
 		}

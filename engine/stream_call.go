@@ -202,7 +202,7 @@ func (t *streamTable) askPeers(ctx context.Context, r *streamRequest) iter.Seq2[
 			answer streamAnswer
 			err    error
 		}
-		links := t.e.linkSessions()
+		links := t.e.links.sessions()
 		results := make(chan result, len(links))
 		for _, l := range links {
 			started := t.e.workers.start(func() {
@@ -279,11 +279,11 @@ func (t *streamTable) serve(ctx context.Context, r *streamRequest) (answer strea
 		t.handleGapReport(r.Name)
 		return answer, nil
 	case r.Op == opIdle:
-		if l := e.linkSessionOf(r.From); l != nil {
+		if l := e.links.sessionOf(r.From); l != nil {
 			l.link.idle.Store(r.Idle)
 		}
 		return answer, nil
-	case s == nil && e.movedTo(streamPrefix+r.Name) == "":
+	case s == nil && e.moves.movedTo(streamPrefix+r.Name) == "":
 		return answer, ErrNoStream
 	case s == nil || !s.hasArrived():
 		return answer, errStreamMoving
@@ -302,14 +302,14 @@ func (t *streamTable) serve(ctx context.Context, r *streamRequest) (answer strea
 	case opPurge:
 		answer.Purged, err = s.trimStream(ctx, streamLimit{before: r.Before})
 		if err == nil {
-			err = e.commitStreams(ctx)
+			err = e.streams.commit(ctx)
 		}
 	case opDelete:
 		err = s.deleteStream(ctx)
 	case opBookmark:
 		err = s.changeBookmark(ctx, r.Key, r.Old, func(*Derivation) string { return r.Value })
 		if errors.Is(err, ErrBookmarkChanged) && s.describeStream().Bookmarks[r.Key] == r.Value { // the request is a retry
-			err = e.commitStreams(ctx)
+			err = e.streams.commit(ctx)
 		}
 	default:
 		err = fmt.Errorf("request for a stream: unknown operation %.20q", r.Op)
@@ -317,9 +317,9 @@ func (t *streamTable) serve(ctx context.Context, r *streamRequest) (answer strea
 	return answer, err
 }
 
-// commitStreams waits until the store has committed all earlier changes.
-func (e *Engine) commitStreams(ctx context.Context) error {
-	if err := e.await(ctx, e.durable.store.Staged()); err != nil {
+// commit waits until the store has committed all earlier changes.
+func (t *streamTable) commit(ctx context.Context) error {
+	if err := t.e.await(ctx, t.e.durable.store.Staged()); err != nil {
 		return fmt.Errorf("%w: wait for the message store: %w", ErrStreamUnavailable, err)
 	}
 	return nil

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
@@ -84,10 +82,10 @@ func (b *StreamBatch) hasGap(from, to uint64) bool {
 func (s *Session) markGap(b *Batch, lost lossKind, cause string) {
 	e, name, added := s.e, s.streamName(), false
 	s.update(b, func(r recordEdit) {
-		switch mv := s.moving.Load(); {
+		switch {
 		case r.hasEnded() || lost == onlyQoS0 && !s.stream.HasQoS0:
-		case mv != nil && mv.out != nil:
-			e.streams.addUnsent(unsentKey{mv.out.to, name})
+		case s.isStub():
+			e.streams.addUnsent(unsentKey{s.newHome(), name})
 		case s.stream.addGap(r.newest() + 1):
 			added = true
 			s.stream.forgetOldGaps(r)
@@ -113,42 +111,8 @@ func (s *Session) markGap(b *Batch, lost lossKind, cause string) {
 func (t *streamTable) markGaps(lost lossKind, cause string) {
 	b := t.e.borrowBatch()
 	defer b.release()
-	for _, s := range t.e.streamSessions() {
+	for _, s := range t.e.streams.sessions() {
 		s.markGap(b, lost, cause)
-	}
-}
-
-// noteLinkLoss handles the end of a link's connection, or with anyQoS, of its session l.
-func (t *streamTable) noteLinkLoss(l *Session, lost lossKind) {
-	if !l.link.idle.Load() && !l.link.guest.Load() && !t.e.closing.Load() { // after a shutdown, the restore marks the gap
-		t.markGaps(lost, "the link to another node was lost")
-	}
-}
-
-// noteLinkOpened handles a new connection to a peer. Unless it resumes the link, the peer's queue for this node is lost.
-func (t *streamTable) noteLinkOpened(o LinkOptions) {
-	if l := t.e.linkSessionOf(o.Peer); l != nil {
-		if !o.Resume {
-			t.noteLinkLoss(l, anyQoS)
-		}
-		l.link.idle.Store(false)
-	}
-}
-
-// AnnounceIdle tells the other nodes that this node has no clients and has sent them all its messages, or that this is no longer so.
-// Their streams get no gap if its links close meanwhile. A node that does not answer is skipped, and marks a gap.
-func (k Streams) AnnounceIdle(ctx context.Context, idle bool) {
-	t := k.t
-	h := t.e.registry()
-	if h == nil || len(t.defined()) == 0 {
-		return
-	}
-	if idle {
-		if t.report(ctx); t.hasUnsent() {
-			return
-		}
-	}
-	for range t.askPeers(ctx, &streamRequest{Op: opIdle, From: h.Self(), Idle: idle}) {
 	}
 }
 
@@ -156,26 +120,6 @@ func (k Streams) AnnounceIdle(ctx context.Context, idle bool) {
 type unsentKey struct {
 	node   string // "" for this node
 	stream string // "" if this node had no definitions yet
-}
-
-// noteUnsent handles a message that the link session l has dropped. It takes only a leaf lock.
-func (t *streamTable) noteUnsent(l *Session, name, reason string) {
-	if reason == DropExpired { // a read would skip it anyway
-		return
-	}
-	key := unsentKey{node: strings.TrimPrefix(l.clientID, LinkPrefix)}
-	all := t.definitions.Load()
-	if all == nil {
-		t.addUnsent(key)
-		return
-	}
-	for _, d := range *all {
-		if slices.ContainsFunc(d.Filters, func(f string) bool { return topic.Match(f, name) }) {
-			key.stream = d.Name
-			t.addUnsent(key)
-			return
-		}
-	}
 }
 
 func (t *streamTable) addUnsent(key unsentKey) {
@@ -198,7 +142,7 @@ func (t *streamTable) report(ctx context.Context) {
 	keys := slices.Collect(maps.Keys(t.unsent))
 	t.mu.Unlock()
 	for _, key := range keys {
-		l := t.e.linkSessionOf(key.node)
+		l := t.e.links.sessionOf(key.node)
 		if l != nil && l.conn.Load() == nil {
 			continue
 		}
@@ -226,7 +170,7 @@ func (t *streamTable) handleGapReport(name string) {
 		b := e.borrowBatch()
 		defer b.release()
 		s.markGap(b, anyQoS, cause)
-	} else if node := e.movedTo(streamPrefix + name); node != "" {
+	} else if node := e.moves.movedTo(streamPrefix + name); node != "" {
 		t.addUnsent(unsentKey{node, name})
 	}
 }

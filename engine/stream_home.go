@@ -80,11 +80,11 @@ func originOf(id string) string {
 
 func (s *Session) streamName() string { return s.clientID[len(streamPrefix):] }
 
-// streamSessions returns the sessions of all streams, sorted by name.
-func (e *Engine) streamSessions() (all []*Session) {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	for _, s := range e.sessions.tree.Ascend(anyWeight, streamPrefix) {
+// sessions returns the sessions of all streams, sorted by name.
+func (t *streamTable) sessions() (all []*Session) {
+	t.e.sessions.mu.RLock()
+	defer t.e.sessions.mu.RUnlock()
+	for _, s := range t.e.sessions.tree.Ascend(anyWeight, streamPrefix) {
 		if s.stream == nil {
 			break
 		}
@@ -121,12 +121,6 @@ func (st *stream) signal() {
 	}
 }
 
-// hasArrived reports whether the stream s is on this node, with all messages that it had on its previous home.
-func (s *Session) hasArrived() bool {
-	mv := s.moving.Load()
-	return mv == nil || mv.out == nil && mv.in.committed.Load() && mv.in.drained.Load()&mv.in.bitOf(mv.in.from) != 0
-}
-
 // isReadable is hasArrived for a stream that may have ended. v is a view of s.
 func (s *Session) isReadable(v sessionView) bool { return !v.hasEnded() && s.hasArrived() }
 
@@ -145,14 +139,9 @@ func (st *stream) isOffered(now int64) bool {
 	return st.offeredAt != 0 && now-st.offeredAt < int64(moveWait)
 }
 
-// hasAllLinks reports whether every other node is connected.
-func (e *Engine) hasAllLinks() bool {
-	return !slices.ContainsFunc(e.linkSessions(), func(l *Session) bool { return l.conn.Load() == nil })
-}
-
 func (s *Session) describeStream() StreamInfo {
 	info := StreamInfo{Name: s.streamName()}
-	if h := s.e.registry(); h != nil {
+	if h := s.e.homes.registry(); h != nil {
 		info.Home = h.Self()
 	}
 	s.subMu.Lock()
@@ -193,7 +182,7 @@ func (t *streamTable) fire(*Batch) {
 			})
 		}
 	}
-	if len(t.defined()) == 0 && len(e.streamSessions()) == 0 {
+	if len(t.defined()) == 0 && len(e.streams.sessions()) == 0 {
 		return
 	}
 	now := e.time()
@@ -209,7 +198,7 @@ func (t *streamTable) fire(*Batch) {
 
 // tend applies the definitions to the streams of this engine.
 func (t *streamTable) tend() {
-	for _, s := range t.e.streamSessions() {
+	for _, s := range t.e.streams.sessions() {
 		if err := s.tendStream(t.e.ctx); err != nil && !errors.Is(err, errStreamMoving) {
 			t.logFailure("cannot apply the definition of a stream", s.streamName(), err)
 		}
@@ -312,11 +301,11 @@ func (s *Session) ensureRecording(ctx context.Context) (StreamInfo, error) {
 			return StreamInfo{}, err
 		}
 	}
-	info, version := s.describeStream(), e.routeVersion()
-	if err := e.commitStreams(ctx); err != nil {
+	info, version := s.describeStream(), e.links.routeVersion()
+	if err := e.streams.commit(ctx); err != nil {
 		return info, err
 	}
-	if !pollUntil(ctx, func() bool { return e.links.subacks.confirmed.Load() >= version }) {
+	if !pollUntil(ctx, func() bool { return e.links.confirmedVersion() >= version }) {
 		return info, fmt.Errorf("%w: other nodes have not acknowledged its filters", ErrStreamUnavailable)
 	}
 	return info, nil
@@ -362,36 +351,17 @@ func (t *streamTable) create(ctx context.Context, name string) error {
 	if _, err := t.search(ctx, name); !errors.Is(err, ErrNoStream) {
 		return err
 	}
-	h := e.registry()
+	h := e.homes.registry()
 	switch {
-	case e.draining.Load() || e.refusesClients() || e.hold.Load() != nil || h == nil && len(e.linkSessions()) > 0:
+	case e.draining.Load() || e.refusesClients() || e.hold.Load() != nil || h == nil && len(e.links.sessions()) > 0:
 		return errStreamNotCreated
 	case e.durable.store.Err() != nil:
 		return fmt.Errorf("%w: %w", ErrStore, e.durable.store.Err())
 	case h == nil:
 		_, err := t.add(name, Fence{})
 		return err
-	case t.cedes(ctx, name, h.Self()):
-		return errStreamNotCreated
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
-	cl, err := h.Claim(ctx, id, true)
-	if err != nil || cl.Fence == (Fence{}) {
-		return errStreamNotCreated
-	}
-	var s *Session
-	if cl.Lost || cl.Holder != "" && e.linkSessionOf(cl.Holder) == nil {
-		err = errStreamHomeDown
-	} else if _, err = t.search(ctx, name); errors.Is(err, ErrNoStream) {
-		s, err = t.add(name, cl.Fence)
-	}
-	if s == nil {
-		h.Settle(id, cl.Fence, false, Presence{})
-	} else {
-		s.settle(h, cl.Fence)
-	}
-	return err
+	return t.createClaimed(ctx, h, name)
 }
 
 // add adds the session of a new stream. It returns nil if the stream exists already, or is no longer defined.
@@ -405,7 +375,7 @@ func (t *streamTable) add(name string, fence Fence) (*Session, error) {
 		switch {
 		case t.definition(name) == nil || e.closing.Load():
 			return ErrNoStream
-		case e.isClaimLost(id, fence): // another node may have created the stream meanwhile
+		case e.homes.isClaimLost(id, fence): // another node may have created the stream meanwhile
 			return errStreamNotCreated
 		}
 		return nil
@@ -426,7 +396,7 @@ func (s *Session) deleteStream(ctx context.Context) error {
 	}
 	s.e.log.Info("stream deleted", "stream", s.streamName())
 	s.e.streams.checkAt.Store(0)
-	return s.e.commitStreams(ctx)
+	return s.e.streams.commit(ctx)
 }
 
 // endStream ends the stream s without counting its messages as dropped. It returns false if s has ended or moved away.
@@ -435,7 +405,7 @@ func (s *Session) endStream() bool {
 	b := e.borrowBatch()
 	defer b.release()
 	ended := e.killIf(b, s, func(r recordEdit) bool {
-		if mv := s.moving.Load(); mv != nil && mv.out != nil {
+		if s.isStub() {
 			return false
 		}
 		_, last := r.offsets()
@@ -459,7 +429,7 @@ func (s *Session) changeBookmark(ctx context.Context, key, old string, work func
 	if err := s.stageBookmark(key, old, work); err != nil {
 		return err
 	}
-	return s.e.commitStreams(ctx)
+	return s.e.streams.commit(ctx)
 }
 
 func (s *Session) stageBookmark(key, old string, work func(*Derivation) string) error {

@@ -121,7 +121,7 @@ func (s *Session) commitStream(ctx context.Context) (arrived <-chan struct{}, er
 	if known || err != nil {
 		return arrived, err
 	}
-	if err := s.e.commitStreams(ctx); err != nil {
+	if err := s.e.streams.commit(ctx); err != nil {
 		return nil, err
 	}
 	s.view(func(sessionView) { st.committed = max(st.committed, upTo) })

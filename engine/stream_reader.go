@@ -179,7 +179,7 @@ const (
 // own deliveries have left it. In a turn, they add as much as is queued, but take at most half of the room that is left. They thus
 // get about half of the deliveries, and never fill the queue.
 func (s *Session) replayLimit(z *Zone) (limit queue.Limit, open, due bool) {
-	if mv := s.moving.Load(); s.conn.Load() == nil || mv != nil && (mv.out != nil || mv.in.holdsBack()) {
+	if s.conn.Load() == nil || s.isStub() || s.holdsBack() {
 		return limit, false, false // after a move, earlier deliveries may still be on their way
 	}
 	own, x, n, bytes := s.limit(z), s.readers, s.queue.Len(), s.queue.Bytes()
@@ -474,7 +474,6 @@ func (r *reader) prepare(b *Batch, x *StreamMessage, sl *slot) bool {
 	if sl.Msg = b.replayedMessage(x, false, false); fits() { // the next message reports an earlier gap
 		return true
 	}
-	b.counts[OutputTooLarge]++
 	b.dropped(r.s, sl.Msg, DropTooLarge)
 	sl.Msg.Unref()
 	r.noteGap()

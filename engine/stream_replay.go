@@ -140,7 +140,7 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 	}
 	who, pool := owner{b.e.groupOfClient(s.clientID), s.clientID}, &b.e.space.replays
 	switch {
-	case !covered && t.definitions.Load() == nil && len(b.e.streamSessions())+len(b.e.linkSessions()) > 0:
+	case !covered && t.definitions.Load() == nil && len(b.e.streams.sessions())+len(b.e.links.sessions()) > 0:
 		return packet.UnspecifiedError, "this node has not loaded the definitions of the streams yet; try again"
 	case !covered:
 		return packet.ImplementationSpecificError, "no stream records all topics of this filter"

@@ -126,19 +126,6 @@ var disconnectReasons = map[string]struct {
 	engine.ReasonNodeDown:      {api.EventByBroker, "the client's node went down"},
 }
 
-// dropReasons maps the engine's reasons for dropping a message to descriptions.
-var dropReasons = map[string]string{
-	engine.DropQueueFull:    "the client's queue is full",
-	engine.DropOutputFull:   "the client reads too slowly for QoS 0",
-	engine.DropExpired:      "the message expired",
-	engine.DropTooLarge:     "the message exceeds the client's maximum packet size",
-	engine.DropSessionEnded: "the session ended",
-	engine.DropDeclined:     "the client declined the message, and no other member of a shared subscription took it",
-	engine.DropDenied:       "the access rules do not allow the client to read the topic",
-	engine.DropOffline:      "QoS 0 message for an offline client",
-	engine.DropMemory:       "QoS 0 message dropped near the node's memory limit",
-}
-
 // happened is the engine hook for client events.
 func (l *eventLog) happened(ev engine.ClientEvent) {
 	e := event{id: ev.Client.ClientID, code: uint8(ev.Code), topic: ev.Topic, count: 1}
@@ -234,7 +221,7 @@ func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events
 func (e *event) show(node string, offset int64) api.Event {
 	reason := e.reason
 	if e.kind == api.EventKindDropped {
-		reason = cmp.Or(dropReasons[reason], reason)
+		reason = engine.DescribeDrop(reason)
 	}
 	out := api.Event{At: time.Unix(0, e.at+offset).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
 		Username: conv.NonZero(e.user), Reason: conv.NonZero(reason), Topic: conv.NonZero(e.topic), By: conv.NonZero(e.by)}

@@ -44,8 +44,8 @@ var mutations = []mutants.Mutation{
 	{
 		Name: "clients are not claimed in the registry",
 		File: "engine/home_claims.go",
-		Old:  "	h := e.registry()\n	if h == nil {\n		return Fence{}, packet.Success\n",
-		New:  "	h := e.registry()\n	if h == nil || len(id) > 0 {\n		return Fence{}, packet.Success\n",
+		Old:  "	h := hm.registry()\n	if h == nil {\n		return Fence{}, packet.Success\n",
+		New:  "	h := hm.registry()\n	if h == nil || len(id) > 0 {\n		return Fence{}, packet.Success\n",
 		Test: "TestFaults",
 	},
 	{

@@ -5,7 +5,7 @@
 // [github.com/lacewing-mqtt/lacewing/engine/transport] is the driver for TCP and TLS, and
 // [github.com/lacewing-mqtt/lacewing/engine/inproc] is the driver for clients in the same process.
 //
-// Most programs need only the first two sections below. DESIGN.md explains the implementation.
+// Most programs need only the first two sections below. README.md leads to the implementation.
 //
 // # Embedding a broker
 //

@@ -437,11 +437,33 @@ func (l *link) writeQueue(q *sendQueue) error {
 	return nil
 }
 
-// Read reads from the connection, and notes that it is alive.
-func (l *link) Read(b []byte) (int, error) {
-	n, err := l.conn.Read(b)
-	l.moved.Store(true)
+// linkReader reads from a link's connection, and notes that it is alive.
+type linkReader struct {
+	g *group
+	l *link
+	// quietFrom is when the current frame began to arrive, or when the leader was last told so. It is zero between frames.
+	quietFrom time.Time
+}
+
+func (r *linkReader) Read(b []byte) (int, error) {
+	n, err := r.l.conn.Read(b)
+	r.l.moved.Store(true)
+	if now := time.Now(); r.quietFrom.IsZero() {
+		r.quietFrom = now
+	} else if now.Sub(r.quietFrom) >= r.g.heartbeats(1) {
+		r.quietFrom = now
+		_ = r.g.do(func() { r.g.reportReceiving(r.l) }) // a group that has stopped closes the connection
+	}
 	return n, err
+}
+
+// reportReceiving tells the leader that a long frame is still arriving. Its heartbeats wait behind that frame, so the leader would
+// otherwise take this copy for silent, close the connection and start the frame again. The report is a heartbeat response with Reject
+// set, which earlier releases take for an ordinary one.
+func (g *group) reportReceiving(l *link) {
+	if g.leader == l.copy {
+		g.send(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(g.Copy), To: new(l.copy), Term: new(g.state.Term), Reject: new(true)})
+	}
 }
 
 // input is a frame that has been parsed: a raft message, or else a claim.
@@ -454,7 +476,8 @@ type input struct {
 // read passes a connection's frames to the group until an error occurs. Frames that arrive together are one event, so
 // that their entries share a sync.
 func (g *group) read(l *link) error {
-	r := bufio.NewReaderSize(l, maxDeferredSize)
+	source := &linkReader{g: g, l: l}
+	r := bufio.NewReaderSize(source, maxDeferredSize)
 	var buf []byte
 	var largeAt time.Time
 	var inputs []input
@@ -463,6 +486,7 @@ func (g *group) read(l *link) error {
 		if err != nil {
 			return err
 		}
+		source.quietFrom = time.Time{}
 		// A large buffer is reused only while large frames keep arriving.
 		if buf = f.body; len(buf) > bufferSize {
 			largeAt = time.Now()
@@ -548,6 +572,9 @@ func (g *group) receive(p *peer, m *pb.Message) {
 	switch kind := m.GetType(); {
 	case raft.IsResponseMsg(kind):
 		p.answeredAt = g.now
+		if kind == pb.MsgHeartbeatResp && m.GetReject() { // see reportReceiving; raft could respond by sending the frame again
+			return
+		}
 		if kind == pb.MsgAppResp && !m.GetReject() && m.GetIndex() != p.acked {
 			p.acked, p.ackedAt = m.GetIndex(), g.now
 		}

@@ -2,10 +2,12 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -16,11 +18,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// The subscriptions and retained messages of the fleet take about ten seconds to cross a slow link.
+// The subscriptions and retained messages of the fleet take more than ten seconds to cross a slow link.
 const (
 	fleetSize     = 100
 	nameSize      = 400 // bytes in a device's topic
-	slowBandwidth = 4 << 10
+	slowBandwidth = 8 << 10
 )
 
 var devicesHost = netip.MustParseAddr("10.0.1.1")
@@ -32,15 +34,17 @@ type devices struct {
 	host  *simnet.Process
 	login load.Login
 
-	publishers  []*load.Publisher
-	publishing  sync.WaitGroup
-	subscribers []*load.Subscriber
-	audiences   []*load.Audience
-	randoms     uint64 // counts the generators
-	probes      int
+	publishers       []*load.Publisher
+	publishing       sync.WaitGroup
+	subscribers      []*load.Subscriber
+	audiences        []*load.Audience
+	randoms          uint64 // counts the generators
+	probes, visitors int
 
-	stopWills context.CancelFunc
-	wills     sync.WaitGroup
+	sensors []*sensor
+
+	stopVisits context.CancelFunc // stops the sensors and the visitors
+	visits     sync.WaitGroup
 }
 
 func newDevices(w *world, seed uint64) *devices {
@@ -55,27 +59,45 @@ func newDevices(w *world, seed uint64) *devices {
 		fleet = append(fleet, commandTopic(i))
 	}
 	d.subscribe("fleet", 5, d.newAudience("fleet", false, 1, fleet...), "")
-	d.subscribe("steady", 4, d.newAudience("steady", false, 2, "data/", "will/"), "")
+	d.subscribe("steady", 4, d.newAudience("steady", false, 2, "data/"), "")
 	d.subscribe("roaming", 5, d.newAudience("roaming", false, 2, "data/"), "").DropAfter = 60
 	group := d.newAudience("group", true, 1, "jobs/")
 	d.subscribe("member1", 5, group, "$share/g/")
 	d.subscribe("member2", 5, group, "$share/g/").DropAfter = 15
+	d.addSensors()
 	for _, s := range d.subscribers {
-		s.Come()
-		w.background.Go(func() { s.Run(w.ctx) })
+		d.run(s)
 	}
 	ctx, cancel := context.WithTimeout(w.ctx, stepTimeout)
 	defer cancel()
 	for _, s := range d.subscribers {
 		testkit.Must(w.t, s.Settled(ctx))
 	}
-	d.retainStatuses()
+	d.retainSettings()
 	d.publish("p1", 4)
 	d.publish("p2", 5)
-	ctx, d.stopWills = context.WithCancel(w.ctx)
-	random := d.newRandom()
-	d.wills.Go(func() { d.leaveWills(ctx, random) })
+	ctx, d.stopVisits = context.WithCancel(w.ctx)
+	for _, s := range d.sensors {
+		d.repeat(ctx, s.connect)
+	}
+	d.repeat(ctx, d.visit)
 	return d
+}
+
+// repeat calls visit in the background, again and again, until ctx ends.
+func (d *devices) repeat(ctx context.Context, visit func(context.Context, *rand.Rand)) {
+	random := d.newRandom()
+	d.visits.Go(func() {
+		for ctx.Err() == nil {
+			visit(ctx, random)
+		}
+	})
+}
+
+// run keeps a subscriber connected until the scenario ends.
+func (d *devices) run(s *load.Subscriber) {
+	s.Come()
+	d.w.background.Go(func() { s.Run(d.w.ctx) })
 }
 
 func commandTopic(device int) string {
@@ -132,7 +154,7 @@ func (d *devices) publish(id string, v wire.Version) {
 	})
 	random := d.newRandom()
 	w.background.Go(func() {
-		for w.sleep(between(random, time.Second, 30*time.Second)) {
+		for sleep(w.ctx, between(random, time.Second, 30*time.Second)) {
 			if address := p.Where(); address != "" {
 				p.Leave(address)
 			}
@@ -151,35 +173,58 @@ func (d *devices) publishOnce(c *load.Conn, name, topic string, kind load.Kind) 
 	return err
 }
 
-// retainStatuses gives each device of the fleet a retained status message, and waits until all nodes have them.
-func (d *devices) retainStatuses() {
-	c, _, err := load.Connect(d.w.members[0].address(mqttPort), 5, load.Hello{ID: "status", Login: d.login, Clean: true})
+// retainSettings gives each device of the fleet a retained message, and waits until all nodes have them.
+func (d *devices) retainSettings() {
+	c, _, err := load.Connect(d.w.members[0].address(mqttPort), 5, load.Hello{ID: "settings", Login: d.login, Clean: true})
 	testkit.Must(d.w.t, err)
 	defer c.Close()
 	for i := range fleetSize {
-		testkit.Must(d.w.t, d.publishOnce(c, fmt.Sprint("status", i), "status/"+commandTopic(i)+"now", load.Kept))
+		testkit.Must(d.w.t, d.publishOnce(c, fmt.Sprint("settings", i), "settings/"+commandTopic(i)+"now", load.Kept))
 	}
 	time.Sleep(time.Second)
 }
 
-// leaveWills connects one device with a will after another, and drops each connection, until ctx ends.
-func (d *devices) leaveWills(ctx context.Context, random *rand.Rand) {
-	ledger := d.w.ledger
-	for i := 0; ctx.Err() == nil; i++ {
-		id := fmt.Sprint("will/", i)
-		s := ledger.Stream(id, id, 2, load.Will)
-		n, payload := ledger.Send(s, 0, time.Time{})
-		hello := load.Hello{ID: fmt.Sprint("sensor", i), Login: d.login, Clean: random.IntN(2) == 0, Will: &wire.Publish{Topic: id, Payload: payload, QoS: 2}}
-		c, _, err := load.Connect(d.w.balance(random), 5, hello)
-		if err != nil {
-			continue
-		}
-		ledger.Ack(s, n, false)
-		connected, cancel := context.WithTimeout(ctx, between(random, time.Second, 15*time.Second))
-		_, _ = c.Await(connected) // the will is due however the connection ends
-		cancel()
-		c.Close()
+// visit subscribes to a new topic with a clean session, and publishes to it through any node as soon as it has the SUBACK. The
+// message must arrive, unless the subscriber loses its connection or a node may have been without a quorum.
+func (d *devices) visit(ctx context.Context, random *rand.Rand) {
+	w := d.w
+	if !sleep(ctx, between(random, 0, 2*time.Second)) {
+		return
 	}
+	d.visitors++
+	id, partitions := fmt.Sprint("visitor", d.visitors), w.partitions.Load()
+	from, to := w.balance(random), w.balance(random)
+	sender, _, err := load.Connect(from, 5, load.Hello{ID: id + "-sender", Login: d.login, Clean: true})
+	if err != nil {
+		return
+	}
+	defer sender.Close()
+	c, _, err := load.Connect(to, 4, load.Hello{ID: id, Login: d.login, Clean: true})
+	if err != nil {
+		return
+	}
+	defer c.Close()
+	if c.Subscribe(id, 1) != nil || sender.Publish(id, "hello", false) != nil || partitions%2 == 1 || partitions != w.partitions.Load() {
+		return
+	}
+	sent := time.Now()
+	waiting, cancel := context.WithTimeout(w.ctx, stepTimeout)
+	defer cancel()
+	if _, err := c.Await(waiting); errors.Is(err, os.ErrDeadlineExceeded) && w.ctx.Err() == nil {
+		w.ledger.Broken("%s on %s has not got the message that %s acknowledged at %s, after the SUBACK", id, to, from, formatTime(sent))
+	}
+}
+
+// checkServes returns an error unless a node accepts a new persistent session and a message for the fleet.
+func (d *devices) checkServes(m *machine) error {
+	d.probes++
+	name := fmt.Sprint("probe", d.probes)
+	c, _, err := load.Connect(m.address(mqttPort), 5, load.Hello{ID: name, Login: d.login})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return d.publishOnce(c, name, commandTopic(0)+name, load.Ordinary)
 }
 
 // probe uses a node that has just reported that it is ready. What the node acknowledges must reach the fleet, and a new
@@ -196,7 +241,7 @@ func (d *devices) probe(m *machine) {
 		err = d.publishOnce(c, name, commandTopic(i)+name, load.Ordinary)
 	}
 	if err == nil {
-		_ = load.Observe(d.w.ledger, m.address(mqttPort), d.login, "status/", nil) // violations go to the ledger
+		_ = load.Observe(d.w.ledger, m.address(mqttPort), d.login, "settings/", nil) // violations go to the ledger
 	}
 }
 
@@ -210,17 +255,9 @@ func (d *devices) abandon(m *machine) {
 	}
 }
 
-// verify stops the traffic, and checks that everything has arrived and that all nodes have the current retained messages.
-func (d *devices) verify() {
-	ledger := d.w.ledger
-	d.stopWills()
-	d.wills.Wait()
-	ledger.Drain(d.publishers, &d.publishing)
-	ledger.AwaitDeliveries(d.audiences, time.Now(), time.Now().Add(load.Timeout))
-	time.Sleep(time.Second) // the last retained messages are forwarded after their acknowledgment
-	for _, m := range d.w.members {
-		for _, prefix := range []string{"status/", "state/"} {
-			testkit.Must(d.w.t, load.Observe(ledger, m.address(mqttPort), d.login, prefix, nil))
-		}
-	}
+// stop ends the traffic. The subscribers stay connected.
+func (d *devices) stop() {
+	d.stopVisits()
+	d.visits.Wait()
+	d.w.ledger.Drain(d.publishers, &d.publishing)
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
-	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -36,6 +35,7 @@ type machine struct {
 	ip      netip.Addr
 	dir     string
 	disk    disk
+	manual  bool            // the node has no seeds, and joins on the operator's command
 	shell   *simnet.Process // of ctl and the health checks
 	client  *http.Client
 	process *process // nil while the node is down; only the operator uses it
@@ -48,6 +48,7 @@ type machine struct {
 type process struct {
 	*simnet.Process
 	stop   context.CancelFunc
+	node   atomic.Pointer[node.Node] // nil until it has started
 	killed atomic.Bool
 	done   chan struct{}
 }
@@ -82,6 +83,9 @@ func (m *machine) start() {
 		"listener.tcp.external": m.address(mqttPort), "listener.tcp.acme": m.address(tenantPort), "listener.tcp.acme.tenant": tenant,
 		"management.listener.http": "off", "dashboard.listener.http": "off", "history.enabled": "false", "store.segment_size": "256KB",
 	})
+	if m.manual {
+		o.Settings["cluster.discovery"], o.Settings["cluster.static.seeds"] = "manual", ""
+	}
 	m.process = p
 	go func() {
 		defer close(p.done)
@@ -114,18 +118,13 @@ func (m *machine) run(ctx context.Context, p *process, o node.Options) error {
 	if err != nil {
 		return err
 	}
+	p.node.Store(n)
 	select {
 	case <-ctx.Done():
 	case err = <-n.Failed():
 		o.Logger.Warn("node has failed", "node", m.name, "err", err)
 	}
-	if alarms := n.Engine().Alarms(); !m.w.faulted.Load() {
-		for _, a := range append(alarms.History(), alarms.List()...) {
-			if a.Severity == alarm.Critical {
-				m.w.ledger.Broken("%s: planned work raised the critical alarm %s at %s: %s", m, a.ID, a.RaisedAt.UTC().Format(time.TimeOnly), a.Summary)
-			}
-		}
-	}
+	m.checkPlannedAlarms(n)
 	timeout := n.ShutdownTimeout()
 	if p.killed.Load() {
 		timeout = time.Second

@@ -11,7 +11,6 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the first random scenario")
-	slowLinks = flag.Bool("slow-links", false, "limit the bandwidth of some nodes while they start")
 	scenarios = flag.Uint64("scenarios", 4, "number of random scenarios")
 )
 

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,7 @@ var logDir = flag.String("logs", "", "`directory` that gets the nodes' log of ea
 
 const (
 	// stepTimeout is the simulated time in which the cluster must finish what the operator has asked for.
-	stepTimeout  = 5 * time.Minute
+	stepTimeout  = 3 * time.Minute
 	pollInterval = 100 * time.Millisecond
 	latency      = 500 * time.Microsecond
 )
@@ -46,10 +47,13 @@ type world struct {
 	machines []*machine // all that ever existed; only the operator changes it, with mu held
 	devices  *devices
 
-	faulted atomic.Bool // something unplanned has happened, so critical alarms are allowed
+	faulted    atomic.Bool  // something unplanned has happened, so critical alarms are allowed
+	partitions atomic.Int64 // counts the starts and ends of faults in which a node can lack a quorum; odd during one
+	recovered  time.Time    // when the last fault ended
 
-	hasTenant, hasStream bool
-	tenantSessions       map[string]bool // the client IDs that the tenant has used
+	hasTenant      bool
+	tenantSessions map[string]bool // the client IDs that the tenant has used
+	recorded       *load.Audience  // what the stream must have recorded; nil while there is no stream
 
 	ctx        context.Context // ends with the scenario
 	background sync.WaitGroup
@@ -83,7 +87,10 @@ func simulate(t *testing.T, seed uint64, script func(*world)) {
 		script(w)
 		w.note("final checks")
 		w.awaitSettled()
-		w.devices.verify()
+		w.devices.stop()
+		for _, check := range finalChecks {
+			check(w)
+		}
 	})
 }
 
@@ -108,6 +115,9 @@ func (w *world) shutDown(cancel func()) {
 		}
 	}
 	w.background.Wait()
+	if w.devices != nil {
+		w.devices.visits.Wait()
+	}
 	time.Sleep(stepTimeout) // the clock stops with the test, and some goroutines only end with a timeout
 }
 
@@ -127,10 +137,12 @@ func (w *world) report(seed uint64, began time.Time) {
 
 // note records a step of the operator.
 func (w *world) note(format string, args ...any) {
-	step := time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...)
+	step := formatTime(time.Now()) + " " + fmt.Sprintf(format, args...)
 	w.steps = append(w.steps, step)
 	fmt.Fprintln(&w.log, "operator:", step)
 }
+
+func formatTime(t time.Time) string { return t.UTC().Format("15:04:05.000") }
 
 // await ends the test unless check returns nil within stepTimeout.
 func (w *world) await(what string, check func() error) {
@@ -146,13 +158,13 @@ func (w *world) await(what string, check func() error) {
 	}
 }
 
-// sleep waits for d, and reports whether the scenario still runs.
-func (w *world) sleep(d time.Duration) bool {
+// sleep waits for d, and returns false if ctx has ended.
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-w.ctx.Done():
+	case <-ctx.Done():
 	case <-time.After(d):
 	}
-	return w.ctx.Err() == nil
+	return ctx.Err() == nil
 }
 
 // newMachine adds a machine to the load balancer. Its node is not started.
@@ -164,7 +176,7 @@ func (w *world) newMachine() *machine {
 	m.disk.syncTime.Store(int64(normalSync))
 	m.listed.Store(true)
 	w.background.Go(func() {
-		for w.sleep(time.Second) {
+		for sleep(w.ctx, time.Second) {
 			m.healthy.Store(m.listed.Load() && m.checkReady() == nil)
 		}
 	})
@@ -177,7 +189,7 @@ func (w *world) newMachine() *machine {
 // balance returns the address of a random healthy node, as a load balancer would choose it. It first waits as a device does
 // between two attempts to connect. It returns "" only if the scenario has ended.
 func (w *world) balance(random *rand.Rand) string {
-	for w.sleep(between(random, 10*time.Millisecond, time.Second)) {
+	for sleep(w.ctx, between(random, 10*time.Millisecond, time.Second)) {
 		var healthy []*machine
 		w.mu.Lock()
 		for _, m := range w.machines {
@@ -200,12 +212,14 @@ func (w *world) setPath(from, to netip.Addr, path simnet.Path) {
 
 // setPaths gives both directions between a machine and all others a fault.
 func (w *world) setPaths(m *machine, path simnet.Path) {
-	for _, other := range w.machines {
-		if other != m {
-			w.setPath(m.ip, other.ip, path)
-			w.setPath(other.ip, m.ip, path)
-		}
+	for _, other := range without(w.machines, m) {
+		w.setPath(m.ip, other.ip, path)
+		w.setPath(other.ip, m.ip, path)
 	}
+}
+
+func without(machines []*machine, m *machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(machines), func(other *machine) bool { return other == m })
 }
 
 const normalSync = 2 * time.Millisecond

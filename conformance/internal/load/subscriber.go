@@ -20,10 +20,11 @@ type Subscriber struct {
 	ID        string
 	Login     Login
 	Version   wire.Version
-	Window    uint16 // receive maximum
-	Batch     int    // number of acknowledgements that are sent together; 0 sends each immediately
-	DropAfter int    // number of packets after which it drops its connection; 0 means never
-	Work      func() // if not nil, is called for each message before it is acknowledged
+	Window    uint16             // receive maximum
+	Batch     int                // number of acknowledgements that are sent together; 0 sends each immediately
+	DropAfter int                // number of packets after which it drops its connection; 0 means never
+	Work      func()             // if not nil, is called for each message before it is acknowledged
+	Record    func(*wire.Packet) // if not nil, gets each message in place of the ledger
 	Audience  *Audience
 	Filters   []*Filter
 	Ledger    *Ledger
@@ -385,6 +386,10 @@ func (s *Subscriber) hand(p *wire.Packet) {
 		s.markers[marker] = true
 		s.tell()
 		s.mu.Unlock()
+		return
+	}
+	if s.Record != nil {
+		s.Record(p)
 		return
 	}
 	s.Ledger.arrive(s.Audience, p)

@@ -48,7 +48,7 @@ func (h Hello) bytes(v wire.Version) []byte {
 		s.Props = append(s.Props, wire.Num(wire.PropReceiveMaximum, uint32(h.Window)))
 	}
 	if m := h.Will; m != nil {
-		s.Will = &wire.Will{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Props: wire.Props{wire.Num(wire.PropWillDelay, h.WillDelay)}}
+		s.Will = &wire.Will{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Props: wire.Props{wire.Num(wire.PropWillDelay, h.WillDelay)}}
 	}
 	return s.Bytes()
 }

@@ -242,7 +242,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	}
 	n.logOverrides()
 	if e := rules.Of(n.plugins); e != nil { // a file can change while its key does not
-		return e.ReloadSchemas(ctx, next)
+		return n.reportReload("schemas", e.ReloadSchemas(ctx, next))
 	}
 	return nil
 }

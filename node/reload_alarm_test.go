@@ -5,9 +5,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 func TestFailedReloadRaisesAnAlarm(t *testing.T) {
@@ -16,13 +18,19 @@ func TestFailedReloadRaisesAnAlarm(t *testing.T) {
 	cert, key := ca.Write(t, dir)
 	const rules = "{allow, all}."
 	acl := testkit.WriteFile(t, filepath.Join(dir, "acl.conf"), []byte(rules))
-	n := start(t, map[string]string{
-		"mqtt.acl_file": acl, "listener.ssl.external": "127.0.0.1:0", "listener.ssl.external.certfile": cert, "listener.ssl.external.keyfile": key,
+	schema := testkit.WriteFile(t, filepath.Join(dir, "schema.json"), []byte("{}"))
+	settings := testkit.NodeSettings(map[string]string{
+		"node.data_dir": filepath.Join(dir, "data"), "mqtt.acl_file": acl, "schema_registry.schemas.s.type": "json", "schema_registry.schemas.s.file": schema,
+		"listener.ssl.external": "127.0.0.1:0", "listener.ssl.external.certfile": cert, "listener.ssl.external.keyfile": key,
 	})
-	for file, valid := range map[string][]byte{acl: []byte(rules), cert: ca.PEM()} {
+	n, err := run(t, node.Options{Settings: settings, Load: func() (*config.Config, error) {
+		return config.Load(node.Table(), config.LoadOptions{Set: testkit.Pairs(settings)})
+	}})
+	testkit.Must(t, err)
+	for file, valid := range map[string][]byte{acl: []byte(rules), cert: ca.PEM(), schema: []byte("{}")} {
 		for i, content := range [][]byte{[]byte("junk"), valid} {
 			testkit.WriteFile(t, file, content)
-			_, err := n.Reload(t.Context())
+			_, err := n.Reload(t.Context(), "acl", "certificates", "configuration")
 			raised := slices.ContainsFunc(n.Engine().Alarms().List(), func(a engine.Alarm) bool {
 				d, _ := alarm.Lookup(a.ID)
 				return d == alarm.ReloadFailed

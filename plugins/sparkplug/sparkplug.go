@@ -86,10 +86,15 @@ func (c *certificates) store(m *engine.Message) {
 	name := t.Certificate()
 	var err error = engine.ErrBadTopic
 	if len(name) <= packet.MaxString {
-		_, err = c.engine.Publish(&engine.Message{Topic: name, Payload: m.Payload, Properties: m.Properties, QoS: 1, Retain: true, From: m.From, At: m.At})
+		certificate := engine.Message{Topic: name, Payload: m.Payload, Properties: m.Properties, QoS: 1, Retain: true, From: m.From, At: m.At}
+		// A node that is catching up with its cluster refuses QoS 1, and the edge node would not repeat its birth.
+		if _, err = c.engine.Publish(&certificate); errors.Is(err, packet.ServerUnavailable) {
+			certificate.QoS = 0
+			_, err = c.engine.Publish(&certificate)
+		}
 	}
 	if stored := c.engine.RetainedOf(name); err == nil && len(m.Payload) > 0 && (stored == nil || !stored.At.After(m.At) && string(stored.Payload) != string(m.Payload)) {
-		err = errors.New("retained messages are disabled: load the plugin retainer")
+		err = errors.New("the retainer did not keep it: check that the plugin retainer is loaded")
 	} else if errors.Is(err, packet.QuotaExceeded) {
 		err = errors.New("it exceeds a limit of the retainer, a quota, a queue or the store")
 	}

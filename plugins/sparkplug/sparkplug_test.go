@@ -119,6 +119,21 @@ func TestRefusedBirthRemovesTheOldCertificate(t *testing.T) {
 	}
 }
 
+// The hook answers as the engine does while it lacks the subscriptions of its cluster.
+func TestBirthIsStoredWhileTheNodeCatchesUp(t *testing.T) {
+	b, edge := start(t, engine.RetainerOptions{})
+	b.Engine.AddHooks("catching up", engine.Hooks{Publish: func(m *engine.Message) (bool, packet.ReasonCode) {
+		if m.Inside && m.QoS > 0 {
+			return false, packet.ServerUnavailable
+		}
+		return false, packet.Success
+	}})
+	edge.Publish("spBv1.0/g/NBIRTH/e", "birth", false)
+	if m := b.Engine.RetainedOf(root + "spBv1.0/g/NBIRTH/e"); m == nil || string(m.Payload) != "birth" {
+		t.Errorf("got the certificate %v", m)
+	}
+}
+
 func TestOrdinaryFiltersImplyNothing(t *testing.T) {
 	for _, filter := range []string{"#", "+/+/+/+/+/+", "spBv1.0/+/+/#", "spBv1.0/+/DDATA/+/+", "plant/+/+/temp", "$SYS/+/+/+/x/#", "$tenant/a/+/+/+/x/#"} {
 		if got := birthFilters(filter); got != nil {

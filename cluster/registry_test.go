@@ -633,8 +633,10 @@ func TestOwnerDies(t *testing.T) {
 	h.settled(n...)
 }
 
-// TestShardWait cuts a node off that is still marked up: claims of shards that are new wait for it, and not for ever.
-func TestShardWait(t *testing.T) {
+// Claims in a newly owned shard wait for a node that is cut off until it is marked down, and not for a fixed time.
+func TestShardWait(t *testing.T) { testkit.Bubble(t, testShardWait) }
+
+func testShardWait(t *testing.T) {
 	h, n := three(t)
 	ctx := within(t)
 	id := ownedBy(n[0].reg, "c", "a")
@@ -647,11 +649,12 @@ func TestShardWait(t *testing.T) {
 	h.cut[[2]string{"a", "b"}] = true
 	h.mu.Unlock()
 	h.mark(n[0], n[1])
-	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	short, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if c, err := n[0].reg.Claim(short, id, true); err == nil {
 		t.Fatalf("a claim was granted before the other node was asked: %+v", c)
 	}
+	h.mark(n[0])
 	c, err := n[0].reg.Claim(ctx, id, true)
 	if err != nil || c.Holder != "b" || !c.Lost || c.Held != (engine.Fence{}) {
 		t.Fatalf("a claim after the wait: got %+v, %v, want b, lost, without a fence: nobody knows what it has", c, err)
@@ -660,6 +663,7 @@ func TestShardWait(t *testing.T) {
 	h.mu.Lock()
 	h.cut[[2]string{"a", "b"}] = false
 	h.mu.Unlock()
+	h.mark(n[0], n[1])
 	h.poll("the session that was not known is discarded", func() bool { return !n[1].has(id) })
 }
 

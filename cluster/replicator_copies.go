@@ -133,13 +133,13 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 	var copies []raftstore.Copy
 	for _, k := range st.Copies {
 		row := raftstore.Copy{Node: k.Node, Voter: k.Voter}
-		if lost[k.Node] {
+		wasCurrent := slices.Contains(stored.Copies, row)
+		if lost[k.Node] || k.Voter && k.Uninformed && !wasCurrent {
 			row.Behind = true
 		} else if !k.Current && k.Node != r.c.self {
 			if lagging[k.Node] = h.lagging[k.Node]; lagging[k.Node].IsZero() {
 				lagging[k.Node] = now
 			}
-			wasCurrent := slices.Contains(stored.Copies, row)
 			row.Behind = !wasCurrent || now.Sub(lagging[k.Node]) > behindDelay
 		}
 		copies = append(copies, row)
@@ -149,7 +149,7 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 		h.unsettled = time.Time{} // the delay below starts when the new copy has become a voter
 		return copies
 	}
-	// A new voter cannot stand for election until it knows that it is one, which takes a moment.
+	// A change of the voters takes several steps, which are not worth a write each.
 	if !st.Settled && now.Sub(h.unsettled) < behindDelay && len(stored.Copies) > 0 {
 		return stored.Copies
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
@@ -28,5 +29,20 @@ func TestLostCopyIsReportedAtOnce(t *testing.T) {
 		if counts := slices.Contains(stored.Copies, raftstore.Copy{Node: "b", Voter: true}); counts != step.counts {
 			t.Errorf("%s: got %+v", step.name, stored.Copies)
 		}
+	}
+}
+
+// A new voter counts only when it knows that it is one, however long that takes.
+func TestUninformedVoterIsBehind(t *testing.T) {
+	r, h := &Replicator{c: &Cluster{self: "a"}}, &hosted{unsettled: time.Now().Add(-time.Hour)}
+	stored := raftstore.Home{Copies: []raftstore.Copy{{Node: "a", Voter: true}, {Node: "b", Voter: true}, {Node: "c"}}}
+	st := replica.Status{Copies: []replica.Copy{
+		{Node: "a", Voter: true, Current: true},
+		{Node: "b", Voter: true, Current: true, Uninformed: true},
+		{Node: "c", Voter: true, Current: true, Uninformed: true},
+	}}
+	want := []raftstore.Copy{{Node: "a", Voter: true}, {Node: "b", Voter: true}, {Node: "c", Voter: true, Behind: true}}
+	if got := r.describeCopies(h, st, stored); !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

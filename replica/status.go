@@ -60,6 +60,7 @@ type Copy struct {
 	LastContact time.Time
 	Active      bool // it has answered within three heartbeats, and can write
 	Current     bool // it is active, has caught up, and is not damaged
+	Uninformed  bool // it may not know the latest change of the voters yet; if that made it a voter, it cannot campaign
 }
 
 func (g *group) status() Status {
@@ -99,6 +100,8 @@ func (g *group) status() Status {
 				member.LastContact, member.Active, member.Current = g.now, !g.failing(), !g.failing()
 			} else if peer := g.peerOf(id); peer != nil {
 				member.LastContact, member.Current = peer.answeredAt, member.Current && peer.flags&flagDamaged == 0
+				j := g.host()
+				member.Uninformed = j != nil && (j.barrierFor != g.history[len(g.history)-1].index || p.Match < j.barrier)
 			}
 		}
 		s.Copies = append(s.Copies, member)

@@ -98,7 +98,9 @@ func (c *slowCluster) tick(n int) {
 				if hop == 0 {
 					w.pass(100 * time.Millisecond)
 				}
-				w.commit()
+				if w.m.Err() == nil {
+					w.commit()
+				}
 				for j := range c.nodes {
 					if !c.stalled[j] {
 						c.carry(i, j, c.bandwidth/hops)
@@ -208,6 +210,36 @@ func TestNodeIsReadyOnlyWithAllRoutesAndRetainedMessages(t *testing.T) {
 					}
 				}
 			})
+		})
+	}
+}
+
+// A full store is a reason to serve without some retained messages, but a journal that has briefly lost its quorum is not.
+func TestRetainedCatchUpOutlastsALostQuorum(t *testing.T) {
+	for late := range 2 { // only one end of a link starts comparisons
+		testkit.Bubble(t, func(t *testing.T) {
+			const devices = 300
+			c := newSlowCluster(t, 2, 1-late)
+			p := c.client(1-late, packet.V5, "fleet")
+			for i := range devices {
+				state := pub(fmt.Sprint("state/", i), "on", 0, 0)
+				state.Retain = true
+				p.say(state)
+			}
+			c.tick(5)
+			c.bandwidth = 800
+			c.start(late)
+			w := c.nodes[late]
+			for w.e.Stats().Retained.Count == 0 {
+				c.tick(1)
+			}
+			w.m.Fail(engine.ErrNoQuorum)
+			c.tick(20)
+			w.m.Fail(nil)
+			c.awaitReady(late)
+			if got := w.e.Stats().Retained.Count; got != devices {
+				t.Errorf("node %d is ready with %d of %d retained messages", late, got, devices)
+			}
 		})
 	}
 }

@@ -162,10 +162,13 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 	r, k := &b.e.retainer, &c.link.retained
 	l := r.table.Tree()
 	first := c.startsCatchUp() // the peer may be waiting for this node's messages
+	failure := b.e.durable.store.Err()
 	k.mu.Lock()
-	k.catchUp.begin(b.now)
+	if k.catchUp.begin(b.now); !first && b.e.awaitsQuorum(failure) {
+		k.catchUp.noteUnstored(true)
+	}
 	k.mu.Unlock()
-	if l == nil || r.options.Load() == nil || b.e.durable.store.Err() != nil && !first {
+	if l == nil || r.options.Load() == nil || failure != nil && !first {
 		c.sendSync(b, syncLeaves, nil)
 		return ReadOn
 	}
@@ -389,14 +392,16 @@ func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
 func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes []uint64) {
 	r, k := &b.e.retainer, &c.link.retained
 	o, l := r.options.Load(), r.table.Tree()
-	failing := b.e.durable.store.Err() != nil
+	failure := b.e.durable.store.Err()
 	defer func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		k.catchUp.unstored = k.catchUp.unstored || failing && len(theirs) > 0 && !k.catchUp.complete
+		if failure != nil && len(theirs) > 0 {
+			k.catchUp.noteUnstored(b.e.awaitsQuorum(failure))
+		}
 		k.catchUp.want(b.now, leaf, hashes)
 	}()
-	if o == nil || failing {
+	if o == nil || failure != nil {
 		return nil
 	}
 	refused := false

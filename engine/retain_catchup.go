@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -63,6 +64,22 @@ func (k *retainedCatchUp) receive(now int64, hash uint64) {
 	delete(k.awaited, hash)
 	k.arrived, k.activeAt = k.arrived+1, now
 	k.update()
+}
+
+// noteUnstored notes that the store could not take an entry. If it only lacked its quorum, a later comparison must find the entry again.
+func (k *retainedCatchUp) noteUnstored(lackedQuorum bool) {
+	switch {
+	case k.complete:
+	case lackedQuorum:
+		k.partial, k.ended, k.awaited = true, false, nil
+	default:
+		k.unstored = true
+	}
+}
+
+// awaitsQuorum reports whether the store's error will end by itself, so that the catch-up must not give up.
+func (e *Engine) awaitsQuorum(err error) bool {
+	return errors.Is(err, ErrNoQuorum) && !e.links.cutOff.Load()
 }
 
 func (k *retainedCatchUp) update() {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -320,6 +321,7 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 // handleState applies the retained message or tombstone that another node has sent.
 func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 	k := &c.link.retained
+	before := b.e.durable.store.Err()
 	result := b.e.retainer.merge(b, m)
 	if !asked {
 		return ReadOn
@@ -334,7 +336,9 @@ func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 		b.counts[RetainedRepaired]++
 		k.repaired++
 	}
-	k.catchUp.unstored = k.catchUp.unstored || result == mergeLater && !k.catchUp.complete
+	if result == mergeLater {
+		k.catchUp.noteUnstored(b.e.awaitsQuorum(cmp.Or(before, b.e.durable.store.Err())))
+	}
 	k.catchUp.receive(b.now, hash)
 	return ReadOn
 }

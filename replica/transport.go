@@ -572,8 +572,11 @@ func (g *group) receive(p *peer, m *pb.Message) {
 	switch kind := m.GetType(); {
 	case raft.IsResponseMsg(kind):
 		p.answeredAt = g.now
-		if kind == pb.MsgHeartbeatResp && m.GetReject() { // see reportReceiving; raft could respond by sending the frame again
-			return
+		if kind == pb.MsgHeartbeatResp && m.GetReject() { // see reportReceiving
+			if j := g.host(); j != nil {
+				j.waitingAt = g.now // a commit that is still being sent has not stalled
+			}
+			return // raft could respond by sending the frame again
 		}
 		if kind == pb.MsgAppResp && !m.GetReject() && m.GetIndex() != p.acked {
 			p.acked, p.ackedAt = m.GetIndex(), g.now

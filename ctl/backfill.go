@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 func (s *session) backfillCommand() *cobra.Command {
@@ -90,7 +91,7 @@ func (s *session) fetchBackfill(cmd *cobra.Command, name string, wait bool) (api
 		} else {
 			progress.show("queued %s; reached %s", count(int(b.Rows), "row"), localTime(b.Reached))
 		}
-		sleep(cmd.Context(), pollInterval)
+		periodic.Sleep(cmd.Context(), pollInterval)
 	}
 }
 

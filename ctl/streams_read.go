@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 const (
@@ -172,15 +173,7 @@ func fetchWithRetry[T any](cmd *cobra.Command, retry bool, request func() (*http
 		if !told {
 			fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", clean(err.Error()))
 		}
-		sleep(cmd.Context(), pollInterval)
-	}
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		periodic.Sleep(cmd.Context(), pollInterval)
 	}
 }
 

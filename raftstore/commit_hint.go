@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Raft learns the commit index only from a leader, so a node that starts without a quorum would see nothing after its
@@ -26,7 +27,7 @@ func (s *Store) commitHintFile() string { return filepath.Join(s.raftDir(), comm
 
 // commitHintLoop updates the commit hint after entries have been applied, and drops them from memory, until ctx ends.
 func (s *Store) commitHintLoop(ctx context.Context) {
-	for pause(ctx, commitHintInterval) {
+	for periodic.Sleep(ctx, commitHintInterval) {
 		applied := s.fsm.next()
 		s.restartMu.Lock()
 		select {

@@ -13,6 +13,7 @@ import (
 	bbolt "go.etcd.io/bbolt/errors"
 
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // diskGuard remembers why the last write to raft's log or vote failed. Raft itself only steps down, which callers could
@@ -155,7 +156,7 @@ func (s *Store) reloadLog(ctx context.Context) {
 			return
 		}
 		log.Error("cannot restart raft", "err", err)
-		if !pause(ctx, s.o.Heartbeat) {
+		if !periodic.Sleep(ctx, s.o.Heartbeat) {
 			return
 		}
 	}

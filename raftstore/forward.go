@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Applied is the result of a command: its index in the log and its outcome.
@@ -418,22 +420,13 @@ func (s *Store) syncWithLeader(ctx context.Context) bool {
 			if s.hasApplied(index) {
 				return true
 			}
-			if !pause(ctx, time.Millisecond) {
+			if !periodic.Sleep(ctx, time.Millisecond) {
 				return false
 			}
 		}
-		if errors.Is(err, ErrClosed) || !pause(ctx, betweenTries) {
+		if errors.Is(err, ErrClosed) || !periodic.Sleep(ctx, betweenTries) {
 			return false
 		}
 	}
 	return false
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // clusterKey is the key that encrypts stored secrets, itself encrypted with the cluster's shared secret. The log
@@ -47,7 +49,7 @@ func (s *Store) awaitSealer(ctx context.Context) (*sealer, error) {
 		if s.fsm.view().key.ID == keyID(seal.key) {
 			return seal, nil
 		}
-		if !pause(ctx, betweenTries) {
+		if !periodic.Sleep(ctx, betweenTries) {
 			return nil, fmt.Errorf("%w: this node has not received the cluster's encryption key yet", ErrNoLeader)
 		}
 		if s.isClosed() {

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Cluster is the configuration scope of all nodes.
@@ -204,7 +205,7 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 			s.serveReadOnly(r)
 			return err
 		}
-		if !pause(ctx, 5*time.Millisecond) {
+		if !periodic.Sleep(ctx, 5*time.Millisecond) {
 			return fmt.Errorf("%w after %v", ErrNoLeader, most)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file finds damage in the files of a running store, and writes them again. See "Damage" in DESIGN.md.
@@ -86,7 +87,7 @@ func (s *Store) verifyAndRepair(ctx context.Context) time.Duration {
 		return 0
 	}
 	found, took := s.verify(r), time.Since(began)
-	if found != nil && pause(ctx, confirmAfter) {
+	if found != nil && periodic.Sleep(ctx, confirmAfter) {
 		found = s.verify(r)
 	}
 	if len(r.disk.astray) > 0 { // the files are intact, but raft is wrong about them

@@ -151,7 +151,7 @@ func (w *watched) roundOf(do func()) []api.Trouble {
 		do()
 		w.Pass(w.e, time.Second)
 	}
-	if err := w.m.sampleClients(context.Background(), func(context.Context, time.Duration) error { return nil }); err != nil {
+	if err := w.m.sampleClients(context.Background(), func(context.Context, time.Duration) bool { return true }); err != nil {
 		w.Fatal(err)
 	}
 	return w.m.activeAlerts()
@@ -339,7 +339,7 @@ func BenchmarkLook(b *testing.B) {
 	for i := range 100000 {
 		w.connect(fmt.Sprintf("client%06d", i))
 	}
-	never := func(context.Context, time.Duration) error { return nil }
+	never := func(context.Context, time.Duration) bool { return true }
 	for b.Loop() {
 		if err := w.m.sampleClients(context.Background(), never); err != nil {
 			b.Fatal(err)

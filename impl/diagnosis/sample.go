@@ -15,6 +15,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // sampleInterval is the time between two samples of a client.
@@ -111,7 +112,7 @@ func (m *Monitor) runSampler(ctx context.Context) {
 	m.starting.Store(&starting)
 	for next := time.Now().Add(time.Second - sampleInterval); ; {
 		next = next.Add(sampleInterval)
-		if sleep(ctx, time.Until(next)) != nil || m.sampleClients(ctx, sleep) != nil {
+		if !periodic.Sleep(ctx, time.Until(next)) || m.sampleClients(ctx, periodic.Sleep) != nil {
 			return
 		}
 		if m.starting.Swap(nil) != nil {
@@ -131,20 +132,8 @@ func (m *Monitor) awaitFirstRound(ctx context.Context) {
 	}
 }
 
-// sleep waits for d or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}
-
 // sampleClients runs one round. It samples the clients in batches and calls pause between batches to spread the load.
-func (m *Monitor) sampleClients(ctx context.Context, pause func(context.Context, time.Duration) error) error {
+func (m *Monitor) sampleClients(ctx context.Context, pause func(context.Context, time.Duration) bool) error {
 	last := m.latest.Load()
 	next := &round{begun: m.o.Now(), samples: make([]sample, 0, len(last.samples)+len(last.samples)/8)}
 	steps := m.o.Engine.Stats().Sessions.Count/stepClients + 1
@@ -171,8 +160,8 @@ func (m *Monitor) sampleClients(ctx context.Context, pause func(context.Context,
 			break
 		}
 		from = rows[n-1].ClientID + "\x00"
-		if err := pause(ctx, sampleInterval*8/10/time.Duration(steps)); err != nil {
-			return err
+		if !pause(ctx, sampleInterval*8/10/time.Duration(steps)) {
+			return ctx.Err()
 		}
 	}
 	clear(rows)

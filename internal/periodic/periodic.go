@@ -2,7 +2,10 @@
 // costs far more than a job does, and each time.Ticker wakes it at a moment of its own.
 package periodic
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // origin is a whole second, so that the moments are the same in each run with a simulated clock. Add keeps the monotonic reading, which
 // Truncate would remove.
@@ -23,3 +26,12 @@ func Until(period time.Duration) time.Duration {
 // Next returns a channel that receives the time at the next multiple of period. Call it in each round of a loop, in place
 // of a ticker. Unlike a ticker, it does not make up for a moment that passed while the loop was busy.
 func Next(period time.Duration) <-chan time.Time { return time.After(Until(period)) }
+
+// Sleep waits for d, and returns false if ctx has ended.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 const (
@@ -91,7 +92,7 @@ func (s *Service) begin(ctx context.Context, id string) (*coordinator, error) {
 	c.stop = func() { cancel(); renewing.Wait() }
 	for _, h := range c.homes {
 		renewing.Go(func() {
-			for sleep(renewals, renewInterval) {
+			for periodic.Sleep(renewals, renewInterval) {
 				_, _ = c.call(renewals, h, request{Step: stepRenew}, shortTimeout) // a lost job fails its next step
 			}
 		})
@@ -232,14 +233,4 @@ func (w *nodeWriter) Write(p []byte) (n int, err error) {
 		n += len(chunk)
 	}
 	return n, nil
-}
-
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // firstHoldLimit limits how long the first attempt waits for the links while it holds transfers. It is short enough for
@@ -46,7 +47,7 @@ func (s *Service) Create(ctx context.Context, o CreateOptions) (*Backup, error) 
 			return b, nil
 		case admin.KindOf(err) == admin.ConfigRefused:
 			return nil, err
-		case a.isLast || !sleep(ctx, retryInterval):
+		case a.isLast || !periodic.Sleep(ctx, retryInterval):
 			s.noteFailure(err)
 			return nil, unavailable("cannot make a complete backup: %v", err)
 		}

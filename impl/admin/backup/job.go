@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // askStep is the query that runs one step of a job on a node.
@@ -396,7 +397,7 @@ func (j *job) read() ([]byte, error) {
 func (j *job) refresh(ctx context.Context) (problem string, err error) {
 	j.changed = true
 	for !j.s.o.Cluster.Store.Sync(ctx) {
-		if !sleep(ctx, retryInterval) {
+		if !periodic.Sleep(ctx, retryInterval) {
 			return "", errors.New("it has not received the restored metadata")
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Restore restores a backup on the cluster, which must be empty unless replace is set. It returns when everything is
@@ -137,7 +138,7 @@ func (r *restore) awaitRegistry(ctx context.Context) error {
 		return !up
 	}
 	for len(r.c.homes) > 1 && slices.ContainsFunc(r.c.homes, isDown) {
-		if !sleep(ctx, retryInterval) {
+		if !periodic.Sleep(ctx, retryInterval) {
 			return unavailable("the cluster has not marked all nodes as up yet")
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file refuses a restore that cannot fit.
@@ -64,7 +65,7 @@ func (r *restore) checkRoom(ctx context.Context, file *spool) error {
 		limit := replies[i].Room.Store
 		tight = tight || needs[i].Store <= limit && needs[i].Store+file.size > limit
 	}
-	if tight && sleep(ctx, storeReaction) {
+	if tight && periodic.Sleep(ctx, storeReaction) {
 		if replies, err = c.all(ctx, request{Step: stepRoom}); err != nil {
 			return err
 		}

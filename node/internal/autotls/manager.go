@@ -156,7 +156,7 @@ func (m *Manager) Run(ctx context.Context) {
 			cause = "No order has completed. The cluster needs a leader, and all nodes need the same acme keys."
 		}
 		m.o.Report(m.describe(cause, all, now))
-		if !pause(ctx, periodic.Until(pollInterval)) {
+		if !periodic.Sleep(ctx, periodic.Until(pollInterval)) {
 			return
 		}
 	}
@@ -248,7 +248,7 @@ func (s *stopwatch) measure(condition bool, now time.Time) time.Duration {
 func (m *Manager) lead(ctx context.Context) {
 	var failures loglimit.Limiter
 	var term stopwatch
-	for wait := time.Duration(0); pause(ctx, wait); {
+	for wait := time.Duration(0); periodic.Sleep(ctx, wait); {
 		wait = periodic.Until(pollInterval)
 		leads := m.o.Store.Leads()
 		if elapsed := term.measure(leads, time.Now()); !leads || elapsed < leaderDelay && len(m.o.Store.Members()) > 1 {
@@ -286,13 +286,4 @@ func (m *Manager) step(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// pause waits, and reports whether ctx is still active.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

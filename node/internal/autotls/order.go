@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/acme"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 const (
@@ -274,7 +276,7 @@ func (m *Manager) authorize(ctx context.Context, client *acme.Client, p *progres
 	if err := m.saveProgress(ctx, p); err != nil {
 		return err
 	}
-	if len(pending) > 0 && len(m.o.Store.Members()) > 1 && !pause(ctx, replicationPause) {
+	if len(pending) > 0 && len(m.o.Store.Members()) > 1 && !periodic.Sleep(ctx, replicationPause) {
 		return ctx.Err()
 	}
 	for _, c := range pending {

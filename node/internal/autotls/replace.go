@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -55,7 +56,7 @@ func (m *Manager) Replace(ctx context.Context, revoke bool) error {
 		if p.RetryAfter.After(time.Now()) {
 			return fmt.Errorf("the CA accepts no order before %s; %s", p.RetryAfter.UTC().Format(time.RFC3339), outcome)
 		}
-		if !pause(ctx, pollInterval) {
+		if !periodic.Sleep(ctx, pollInterval) {
 			break
 		}
 	}

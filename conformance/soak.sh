@@ -30,8 +30,10 @@ cluster() {
 	env -u LACEWING_CLUSTER_ROUNDS LACEWING_CLUSTER_FAULT=. go run ./conformance/cluster/mutants
 }
 
-# Many seeds of the simulations of a replicated journal, of adoptions, and of the client registry.
+# Many seeds of the simulations of whole clusters, of a replicated journal, of adoptions, and of the client registry.
 simulation() {
+	go test -count=1 -timeout=0 -run '^TestRandomOperator$' ./conformance/simulation -seed "${LACEWING_SIMULATION_SEED:-1}" -scenarios "${LACEWING_SIMULATION_RUNS:-2000}"
+	go run ./conformance/simulation/mutants
 	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | quiet
 	go test -count=1 -timeout=3h -run '^TestAdoptionUnderFaults$' ./engine -fault-seeds "${LACEWING_ADOPTION_RUNS:-1000}"
 	go test -count=1 -timeout=3h -run '^TestSessionsSurviveChangesOfOwners$' ./cluster -seeds "${LACEWING_REGISTRY_RUNS:-1000}"

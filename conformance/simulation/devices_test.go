@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"os"
 	"strings"
@@ -13,8 +12,8 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -31,7 +30,6 @@ var devicesHost = netip.MustParseAddr("10.0.1.1")
 type devices struct {
 	w     *world
 	seed  uint64
-	host  *simnet.Process
 	login load.Login
 
 	publishers       []*load.Publisher
@@ -48,12 +46,7 @@ type devices struct {
 }
 
 func newDevices(w *world, seed uint64) *devices {
-	d := &devices{w: w, seed: seed, host: w.net.NewProcess(devicesHost)}
-	d.login.Dial = func(address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
-		defer cancel()
-		return d.host.DialContext(ctx, "tcp", address)
-	}
+	d := &devices{w: w, seed: seed, login: load.Login{Dial: w.dial}}
 	var fleet []string
 	for i := range fleetSize {
 		fleet = append(fleet, commandTopic(i))
@@ -87,7 +80,9 @@ func newDevices(w *world, seed uint64) *devices {
 // repeat calls visit in the background, again and again, until ctx ends.
 func (d *devices) repeat(ctx context.Context, visit func(context.Context, *rand.Rand)) {
 	random := d.newRandom()
-	d.visits.Go(func() {
+	d.visits.Add(1)
+	d.w.background.Go(func() {
+		defer d.visits.Done()
 		for ctx.Err() == nil {
 			visit(ctx, random)
 		}
@@ -154,7 +149,7 @@ func (d *devices) publish(id string, v wire.Version) {
 	})
 	random := d.newRandom()
 	w.background.Go(func() {
-		for sleep(w.ctx, between(random, time.Second, 30*time.Second)) {
+		for periodic.Sleep(w.ctx, between(random, time.Second, 30*time.Second)) {
 			if address := p.Where(); address != "" {
 				p.Leave(address)
 			}
@@ -188,7 +183,7 @@ func (d *devices) retainSettings() {
 // message must arrive, unless the subscriber loses its connection or a node may have been without a quorum.
 func (d *devices) visit(ctx context.Context, random *rand.Rand) {
 	w := d.w
-	if !sleep(ctx, between(random, 0, 2*time.Second)) {
+	if !periodic.Sleep(ctx, between(random, 0, 2*time.Second)) {
 		return
 	}
 	d.visitors++

@@ -82,7 +82,7 @@ func (m *machine) start() {
 		"cluster.listen": m.address(5370), "cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ","),
 		"listener.tcp.external": m.address(mqttPort), "listener.tcp.acme": m.address(tenantPort), "listener.tcp.acme.tenant": tenant,
 		"management.listener.http": "off", "dashboard.listener.http": "off", "history.enabled": "false", "store.segment_size": "256KB",
-	})
+	}, m.w.settings)
 	if m.manual {
 		o.Settings["cluster.discovery"], o.Settings["cluster.static.seeds"] = "manual", ""
 	}

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/netip"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/mutants"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -39,8 +41,11 @@ type world struct {
 	log    testkit.Log // of all nodes
 	steps  []string
 
-	net   *simnet.Network
-	paths map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
+	settings map[string]string // of all nodes, besides those that machine.start sets
+
+	net     *simnet.Network
+	clients *simnet.Process               // has the sockets of all MQTT clients
+	paths   map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
 
 	members  []*machine // the cluster as the operator knows it
 	mu       sync.Mutex
@@ -61,10 +66,25 @@ type world struct {
 
 // simulate forms a cluster of three nodes with devices, runs the operator's script, and checks the result.
 func simulate(t *testing.T, seed uint64, script func(*world)) {
+	runCluster(t, seed, nil, func(w *world) {
+		w.devices = newDevices(w, seed)
+		script(w)
+		w.note("final checks")
+		w.awaitSettled()
+		w.devices.stop()
+		for _, check := range finalChecks {
+			check(w)
+		}
+	})
+}
+
+// runCluster forms a cluster of three nodes that have the given settings and no clients, and runs a script.
+func runCluster(t *testing.T, seed uint64, settings map[string]string, script func(*world)) {
 	defer watchClock(t)()
 	testkit.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		w := &world{t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), ledger: load.NewLedger(), paths: map[[2]netip.Addr]simnet.Path{}, tenantSessions: map[string]bool{}}
+		w.settings = settings
 		w.net = simnet.New(func(from, to netip.Addr) simnet.Path {
 			path := w.paths[[2]netip.Addr{from, to}]
 			if from != to {
@@ -72,6 +92,7 @@ func simulate(t *testing.T, seed uint64, script func(*world)) {
 			}
 			return path
 		})
+		w.clients = w.net.NewProcess(devicesHost)
 		defer w.report(seed, time.Now())
 		defer w.shutDown(cancel)
 		for range 3 {
@@ -83,14 +104,7 @@ func simulate(t *testing.T, seed uint64, script func(*world)) {
 		for _, m := range w.members {
 			w.await(m.String()+" is ready", m.checkReady)
 		}
-		w.devices = newDevices(w, seed)
 		script(w)
-		w.note("final checks")
-		w.awaitSettled()
-		w.devices.stop()
-		for _, check := range finalChecks {
-			check(w)
-		}
 	})
 }
 
@@ -105,9 +119,7 @@ func (w *world) shutDown(cancel func()) {
 			m.process.stop()
 		}
 	}
-	if w.devices != nil {
-		w.devices.host.Kill()
-	}
+	w.clients.Kill()
 	w.heal()
 	for _, m := range w.machines {
 		if m.process != nil {
@@ -115,9 +127,6 @@ func (w *world) shutDown(cancel func()) {
 		}
 	}
 	w.background.Wait()
-	if w.devices != nil {
-		w.devices.visits.Wait()
-	}
 	time.Sleep(stepTimeout) // the clock stops with the test, and some goroutines only end with a timeout
 }
 
@@ -158,15 +167,6 @@ func (w *world) await(what string, check func() error) {
 	}
 }
 
-// sleep waits for d, and returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}
-
 // newMachine adds a machine to the load balancer. Its node is not started.
 func (w *world) newMachine() *machine {
 	number := len(w.machines) + 1
@@ -176,7 +176,7 @@ func (w *world) newMachine() *machine {
 	m.disk.syncTime.Store(int64(normalSync))
 	m.listed.Store(true)
 	w.background.Go(func() {
-		for sleep(w.ctx, time.Second) {
+		for periodic.Sleep(w.ctx, time.Second) {
 			m.healthy.Store(m.listed.Load() && m.checkReady() == nil)
 		}
 	})
@@ -186,10 +186,17 @@ func (w *world) newMachine() *machine {
 	return m
 }
 
+// dial connects a client to an address.
+func (w *world) dial(address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
+	defer cancel()
+	return w.clients.DialContext(ctx, "tcp", address)
+}
+
 // balance returns the address of a random healthy node, as a load balancer would choose it. It first waits as a device does
 // between two attempts to connect. It returns "" only if the scenario has ended.
 func (w *world) balance(random *rand.Rand) string {
-	for sleep(w.ctx, between(random, 10*time.Millisecond, time.Second)) {
+	for periodic.Sleep(w.ctx, between(random, 10*time.Millisecond, time.Second)) {
 		var healthy []*machine
 		w.mu.Lock()
 		for _, m := range w.machines {

@@ -38,6 +38,11 @@ type Suite struct {
 	Package   string            // path relative to the module root, starting with ./
 	Programs  map[string]string // packages to build, by the environment variable that passes each to the tests
 	Mutations []Mutation
+	// InProcess means that the tests run the broker in their own process. They are then built once, with all mutations, and each New
+	// must make its bug depend on the word "mutated", which stands for a condition.
+	InProcess bool
+
+	binary string // the tests, if InProcess
 }
 
 // Main is the main function of a suite's mutants command. It fails if a test passes despite its mutation, or if a
@@ -63,6 +68,11 @@ func (s Suite) run(times int) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	if s.InProcess {
+		if s.binary, err = s.buildTests(root, dir); err != nil {
+			return err
+		}
+	}
 	passed := map[string]bool{}
 	for _, m := range s.Mutations { // a test that fails without a mutation proves nothing
 		if passed[m.Test] {
@@ -104,6 +114,9 @@ func (s Suite) run(times int) error {
 // attempt runs the test for m.
 func (s Suite) attempt(root string, m Mutation, env []string) ([]byte, error) {
 	test := exec.Command("go", "test", "-tags=integration", "-count=1", "-timeout=10m", "-run", "^"+m.Test+"$", cmp.Or(m.Package, s.Package))
+	if s.InProcess {
+		test = exec.Command(s.binary, "-test.timeout=10m", "-test.run", "^"+m.Test+"$")
+	}
 	test.Dir, test.Env = root, append(os.Environ(), env...)
 	return test.CombinedOutput()
 }
@@ -122,23 +135,16 @@ func (m Mutation) Apply(path string) (string, error) {
 
 // build compiles the programs with the mutation, and returns the environment variables that make the suite use them.
 func (s Suite) build(m Mutation, root, dir string) ([]string, error) {
+	if s.InProcess {
+		return []string{selector + "=" + m.Name}, nil
+	}
 	path := filepath.Join(root, filepath.FromSlash(m.File))
 	text, err := m.Apply(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	changed, overlay := filepath.Join(dir, "changed.go"), filepath.Join(dir, "overlay.json")
-	replace, err := json.Marshal(map[string]map[string]string{"Replace": {path: changed}})
+	overlay, err := writeOverlay(dir, map[string]string{path: text})
 	if err != nil {
-		return nil, err
-	}
-	if err := os.WriteFile(changed, []byte(text), 0o600); err != nil {
-		return nil, err
-	}
-	if err := os.WriteFile(overlay, replace, 0o600); err != nil {
 		return nil, err
 	}
 	if m.Package != "" {
@@ -153,6 +159,60 @@ func (s Suite) build(m Mutation, root, dir string) ([]string, error) {
 		env = append(env, name+"="+program)
 	}
 	return env, nil
+}
+
+// selector is the environment variable that turns on a mutation in the result of buildTests.
+const selector = "MUTATION"
+
+// buildTests compiles the suite with all its mutations, and returns the path of the program.
+func (s Suite) buildTests(root, dir string) (string, error) {
+	files := map[string]string{}
+	for _, m := range s.Mutations {
+		path := filepath.Join(root, filepath.FromSlash(m.File))
+		if files[path] != "" {
+			return "", fmt.Errorf("%s has two mutations", m.File)
+		}
+		m.New = strings.ReplaceAll(m.New, "mutated", fmt.Sprintf("(mutation == %q)", m.Name))
+		text, err := m.Apply(path)
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", m.Name, err)
+		}
+		pkg := filepath.Dir(path)
+		files[path] = text
+		files[filepath.Join(pkg, "mutation.go")] = fmt.Sprintf("package %s\nimport \"os\"\nvar mutation = os.Getenv(%q)\n", filepath.Base(pkg), selector)
+	}
+	overlay, err := writeOverlay(dir, files)
+	if err != nil {
+		return "", err
+	}
+	binary := filepath.Join(dir, "tests")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary, s.Package)
+	build.Dir = root
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", s.Package, err, out)
+	}
+	return binary, nil
+}
+
+// writeOverlay stores the texts of source files in dir, and returns the argument of the compiler's -overlay flag.
+func writeOverlay(dir string, files map[string]string) (string, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	replace := map[string]string{}
+	for path, text := range files {
+		changed := filepath.Join(dir, fmt.Sprintf("changed%d.go", len(replace)))
+		replace[path] = changed
+		if err := os.WriteFile(changed, []byte(text), 0o600); err != nil {
+			return "", err
+		}
+	}
+	content, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	overlay := filepath.Join(dir, "overlay.json")
+	return overlay, os.WriteFile(overlay, content, 0o600)
 }
 
 // Fits returns an error for each mutation whose old text does not occur exactly once in its file below root.

@@ -66,13 +66,13 @@ func (f *fleet) makeStale(follower, leader *box) {
 	ban := func(id string) {
 		f.must(leader, "POST", "/api/v3/banned", map[string]string{"as": "client_id", "who": id})
 	}
-	testkit.Within(f.t, adoptionTimeout, "the metadata needs a new block", func() bool {
+	testkit.Eventually(f.t, "the metadata needs a new block", func() bool {
 		testkit.FillDisk(f.t, fillerOf(follower)) // each time, because the node frees space
 		ban(strings.Repeat(rand.Text(), 2000))    // a few dozen use up the reserve of the log
 		return strings.Contains(follower.Log.String(), "raft.db: no space left")
 	})
 	ban("intruder")
-	testkit.Within(f.t, adoptionTimeout, "the node is not ready", func() bool { return !follower.isReady() })
+	testkit.Eventually(f.t, "the node is not ready", func() bool { return !follower.isReady() })
 }
 
 // admits reports whether a client with a clean session can connect.
@@ -100,7 +100,7 @@ func TestStaleNodeWithOneCopy(t *testing.T) {
 		return c.Over()
 	}
 	awaitEnd := func(what string, over <-chan struct{}) {
-		testkit.Within(t, adoptionTimeout, what, func() bool {
+		testkit.Eventually(t, what, func() bool {
 			select {
 			case <-over:
 				return true
@@ -122,14 +122,14 @@ func TestStaleNodeWithOneCopy(t *testing.T) {
 	f.makeStale(full, leader)
 	awaitEnd("the stale node disconnects its clients", intruder)
 	f.must(full, "DELETE", "/api/lacewing/v1/bans?type=client_id&value=early", nil)
-	testkit.Within(t, adoptionTimeout, "the ban has been lifted through the stale node", func() bool { return leader.admits("early") })
+	testkit.Eventually(t, "the ban has been lifted through the stale node", func() bool { return leader.admits("early") })
 
 	f.stop(other) // its return begins an epoch that the stale node cannot store
 	f.start(other)
-	testkit.Within(t, adoptionTimeout, "the node is ready", other.isReady)
+	testkit.Eventually(t, "the node is ready", other.isReady)
 	for range 20 {
 		id := rand.Text()
-		testkit.Within(t, adoptionTimeout, "a healthy node admits a new client", func() bool { return other.admits(id) })
+		testkit.Eventually(t, "a healthy node admits a new client", func() bool { return other.admits(id) })
 	}
 
 	f.awaitAlert(leader, "disk_hung.*"+full.Name)
@@ -143,7 +143,7 @@ func TestStaleNodeWithOneCopy(t *testing.T) {
 		t.Error("the banned client was admitted after a restart")
 	}
 	f.start(leader, other)
-	testkit.Within(t, adoptionTimeout, "the node admits clients again", func() bool { return full.admits("guest") })
+	testkit.Eventually(t, "the node admits clients again", func() bool { return full.admits("guest") })
 }
 
 // TestSafeToStopCountsNoFullCopy leaves a follower enough space for its metadata, but not for its copies.
@@ -161,7 +161,7 @@ func TestSafeToStopCountsNoFullCopy(t *testing.T) {
 	defer publisher.Leave()
 	// A copy is full when it has used up its current segment. The messages are large enough to get there in a few commits,
 	// and small enough to leave most of the reserve, so that the copy stays current.
-	testkit.Within(t, adoptionTimeout, "a copy is full", func() bool {
+	testkit.Eventually(t, "a copy is full", func() bool {
 		testkit.Must(t, publisher.Publish("news", 1, false, strings.Repeat("x", 64<<10)))
 		return copyIsFull.MatchString(full.Log.String())
 	})
@@ -271,7 +271,7 @@ func TestStopWithHungDisk(t *testing.T) {
 	testkit.Must(t, volume.Freeze())
 	defer volume.Thaw() // before the node is killed
 	testkit.Must(t, cmd.Process.Signal(syscall.SIGTERM))
-	testkit.Within(t, adoptionTimeout, "the node gives up", func() bool {
+	testkit.Eventually(t, "the node gives up", func() bool {
 		return strings.Contains(b.Log.String(), "shutdown did not finish")
 	})
 }

@@ -50,7 +50,7 @@ func (b *box) alerts() (text string, err error) {
 // awaitAlert waits until a node reports an alert that matches a regular expression, and returns it.
 func (f *fleet) awaitAlert(b *box, pattern string) (alert string) {
 	f.t.Helper()
-	testkit.Must(f.t, testkit.Poll(f.t.Context(), adoptionTimeout, func() error {
+	testkit.Must(f.t, testkit.Poll(f.t.Context(), testkit.Timeout, func() error {
 		all, err := b.alerts()
 		if alert = regexp.MustCompile(".*" + pattern + ".*").FindString(all); alert == "" {
 			return fmt.Errorf("%s has no alert that matches %q (%v):\n%s", b.Name, pattern, err, all)
@@ -63,7 +63,7 @@ func (f *fleet) awaitAlert(b *box, pattern string) (alert string) {
 // awaitNoAlert waits until a node reports no alert that matches a regular expression.
 func (f *fleet) awaitNoAlert(b *box, pattern string) {
 	f.t.Helper()
-	testkit.Must(f.t, testkit.Poll(f.t.Context(), adoptionTimeout, func() error {
+	testkit.Must(f.t, testkit.Poll(f.t.Context(), testkit.Timeout, func() error {
 		all, err := b.alerts()
 		if err == nil && regexp.MustCompile(pattern).MatchString(all) {
 			err = fmt.Errorf("%s still has an alert that matches %q:\n%s", b.Name, pattern, all)
@@ -100,7 +100,7 @@ func (f *fleet) awaitRetired(b *box, homes int) {
 // awaitDeleted waits until a node has deleted its copy of a home.
 func (f *fleet) awaitDeleted(b *box, home string) {
 	f.t.Helper()
-	testkit.Within(f.t, adoptionTimeout, b.Name+" deletes the old journal", func() bool {
+	testkit.Eventually(f.t, b.Name+" deletes the old journal", func() bool {
 		_, err := os.Stat(filepath.Join(b.Dir, "replicas", home+".copy"))
 		return os.IsNotExist(err)
 	})
@@ -131,7 +131,7 @@ func TestKilledNodeIsAdoptedAtOnce(t *testing.T) {
 		logged := func(text string) int { return strings.Count(rest[0].Log.String()+rest[1].Log.String(), text) }
 		adoptions, outages := logged("adopting the sessions"), logged("node is down")
 		f.kill(victim)
-		testkit.Within(t, adoptionTimeout, "the home is adopted", func() bool { return logged("adopting the sessions") > adoptions })
+		testkit.Eventually(t, "the home is adopted", func() bool { return logged("adopting the sessions") > adoptions })
 		if logged("node is down") > outages {
 			t.Errorf("the home of %s was adopted only after three missed heartbeats", victim.Name)
 		}
@@ -158,7 +158,7 @@ func TestHungDisk(t *testing.T) {
 	if out, err := f.ctl(other, "cluster", "safe-to-stop"); err == nil {
 		t.Errorf("with a hung disk on another node: %s", out)
 	}
-	testkit.Within(t, adoptionTimeout, "another node leads", func() bool { return f.leader(other) != hung })
+	testkit.Eventually(t, "another node leads", func() bool { return f.leader(other) != hung })
 	f.must(other, "PUT", "/api/v3/configs/emqx", map[string]string{"key": "cluster.replication.replace_after", "value": "10m"})
 	a.resume(other)
 	if hung.isReady() {
@@ -190,7 +190,7 @@ func TestLostQuorumAlerts(t *testing.T) {
 	}
 	f.start(f.others(left)...)
 	f.awaitNoAlert(left, "no_majority|quorum|node_away|under_replicated|adoption_")
-	testkit.Within(t, adoptionTimeout, "the node is ready", left.isReady)
+	testkit.Eventually(t, "the node is ready", left.isReady)
 	a.resume(left)
 }
 
@@ -210,7 +210,7 @@ func TestRemovedNodeRejoins(t *testing.T) {
 	a := f.newAudience(removed, "news", 2)
 	a.publish(removed, 5)
 	f.kill(removed)
-	testkit.Within(t, adoptionTimeout, "the node is removed", func() bool {
+	testkit.Eventually(t, "the node is removed", func() bool {
 		_, err := f.ctl(first, "cluster", "force-leave", removed.Name)
 		return err == nil
 	})
@@ -396,7 +396,7 @@ func TestDamagedMetadataIsRepaired(t *testing.T) {
 	}
 	testkit.Must(t, file.Close())
 	f.awaitAlert(b, "metadata_damaged.*nothing was lost")
-	testkit.Within(t, adoptionTimeout, "the alarm is saved", func() bool {
+	testkit.Eventually(t, "the alarm is saved", func() bool {
 		_, err := os.Stat(filepath.Join(b.Dir, "incidents.json"))
 		return err == nil
 	})
@@ -494,7 +494,7 @@ func (f *fleet) fillQueue(b *box) {
 	f.t.Helper()
 	f.newAudience(b, "backlog", 1)
 	sent := 0
-	testkit.Within(f.t, 2*adoptionTimeout, "the queue is filled", func() bool {
+	testkit.Eventually(f.t, "the queue is filled", func() bool {
 		c := f.visitSoon(b, "filler")
 		defer c.Leave()
 		// On a busy machine, this much data can delay the heartbeats until the journal loses its quorum for a moment.
@@ -513,7 +513,7 @@ func (f *fleet) damageCopy(b *box, home, text string) {
 
 func (f *fleet) damageJournal(dir, text string) {
 	f.t.Helper()
-	testkit.Within(f.t, adoptionTimeout, dir+" has the text", func() bool {
+	testkit.Eventually(f.t, dir+" has the text", func() bool {
 		files, _ := filepath.Glob(filepath.Join(dir, "*.log")) // the pattern is valid
 		return slices.ContainsFunc(files, func(path string) bool {
 			data, _ := os.ReadFile(path) // the file may have been deleted
@@ -540,7 +540,7 @@ func TestDamageIsRepaired(t *testing.T) {
 	a.publish(owner, 5)
 	f.damageCopy(holder, home, "news")
 	f.awaitAlert(holder, "copy_damaged.*"+owner.Name)
-	testkit.Within(t, adoptionTimeout, "the copy is replaced", func() bool {
+	testkit.Eventually(t, "the copy is replaced", func() bool {
 		return strings.Count(holder.Log.String(), `msg="copy of a journal created" node=`+holder.Name+" home="+home) == 2
 	})
 	f.awaitCopies(3, f.boxes...)
@@ -602,7 +602,7 @@ func TestHomeWithoutIntactCopy(t *testing.T) {
 	f.damageCopy(second, home, "news")
 	f.start(first, second)
 	f.follow(first, f.awaitAlert(first, "adoption_stalled.*discards these sessions.*force-leave"))
-	testkit.Within(t, adoptionTimeout, "the home is given up", func() bool {
+	testkit.Eventually(t, "the home is given up", func() bool {
 		return strings.Contains(first.Log.String()+second.Log.String(), "id=home_lost")
 	})
 	f.awaitNoAlert(first, "adoption_stalled")
@@ -628,7 +628,7 @@ func TestRecoveryNamesItsLosses(t *testing.T) {
 		}
 	}
 	f.cutPower(f.others(survivor)...)
-	testkit.Within(t, adoptionTimeout, "the cluster is recovered", func() bool {
+	testkit.Eventually(t, "the cluster is recovered", func() bool {
 		_, err := f.ctl(survivor, "cluster", "recover", "--force")
 		return err == nil
 	})
@@ -666,7 +666,7 @@ func TestDrainNamesRefusingNodes(t *testing.T) {
 		f.must(b, "POST", "/api/node/cluster/drain", nil)
 	}
 	want := regexp.MustCompile("^" + f.boxes[0].Name + " has not accepted .*; " + f.boxes[1].Name + " has not accepted .*$")
-	testkit.Within(t, adoptionTimeout, "the progress names both nodes on one line", func() bool {
+	testkit.Eventually(t, "the progress names both nodes on one line", func() bool {
 		s, err := last.status()
 		return err == nil && s.Drain != nil && s.Drain.Note != nil && want.MatchString(*s.Drain.Note)
 	})
@@ -675,7 +675,7 @@ func TestDrainNamesRefusingNodes(t *testing.T) {
 // awaitCaughtUp waits until all copies of a node's home have its whole journal.
 func (f *fleet) awaitCaughtUp(b *box) {
 	f.t.Helper()
-	testkit.Within(f.t, adoptionTimeout, "the copies have caught up", func() bool {
+	testkit.Eventually(f.t, "the copies have caught up", func() bool {
 		return !slices.ContainsFunc(f.homeOf(b).Copies, func(c api.HomeCopy) bool { return c.Lag == nil || *c.Lag > 0 })
 	})
 }

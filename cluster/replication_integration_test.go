@@ -19,8 +19,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-const adoptionTimeout = time.Minute // generous, for a busy machine
-
 // startReplicated starts a new cluster, and waits until it has the given number of copies. Unless the settings say
 // otherwise, that must be the default for its size.
 func startReplicated(t *testing.T, size, copies int, settings map[string]string) *fleet {
@@ -36,7 +34,7 @@ func startReplicated(t *testing.T, size, copies int, settings map[string]string)
 // awaitReplication waits until a node's status satisfies ok.
 func (f *fleet) awaitReplication(b *box, what string, ok func(api.Replication) bool) {
 	f.t.Helper()
-	err := testkit.Poll(f.t.Context(), adoptionTimeout, func() error {
+	err := testkit.Poll(f.t.Context(), testkit.Timeout, func() error {
 		s, err := b.status()
 		if err == nil && (s.Replication == nil || !ok(*s.Replication)) {
 			text, _ := json.Marshal(s.Replication)
@@ -105,7 +103,7 @@ func (f *fleet) newAudience(b *box, topic string, size int) *audience {
 	a := &audience{f: f, topic: topic}
 	for i := range size {
 		w := &wanderer{id: fmt.Sprint(topic, i), held: map[uint16]bool{}}
-		testkit.Within(f.t, adoptionTimeout, "a client is accepted", func() bool { return w.enter(b) == nil })
+		testkit.Eventually(f.t, "a client is accepted", func() bool { return w.enter(b) == nil })
 		testkit.Must(f.t, w.subscribe(topic))
 		w.Close()
 		a.clients = append(a.clients, w)
@@ -132,7 +130,7 @@ func (a *audience) resume(b *box) {
 	t := a.f.t
 	t.Helper()
 	for _, w := range a.clients {
-		testkit.Within(t, adoptionTimeout, w.id+" is accepted", func() bool { return w.enter(b) == nil })
+		testkit.Eventually(t, w.id+" is accepted", func() bool { return w.enter(b) == nil })
 		if !w.Ack.SessionPresent {
 			t.Fatalf("%s got an empty session on %s", w.id, b.Name)
 		}
@@ -140,7 +138,7 @@ func (a *audience) resume(b *box) {
 			t.Fatalf("%s has %d of %d messages on %s: %v", w.id, len(w.got), len(a.sent), b.Name, err)
 		}
 		for len(w.held) > 0 { // finish the handshakes
-			p, err := w.Next(adoptionTimeout)
+			p, err := w.Next(testkit.Timeout)
 			release, ok := p.(*packet.Ack)
 			if !ok {
 				t.Fatalf("%s got %+v, %v, want PUBREL", w.id, p, err)
@@ -179,7 +177,7 @@ func TestNodeLoss(t *testing.T) {
 		f.awaitCopies(3, f.boxes...)
 	}
 	for _, b := range f.boxes {
-		testkit.Within(t, adoptionTimeout, "the copies of retired homes are deleted", func() bool {
+		testkit.Eventually(t, "the copies of retired homes are deleted", func() bool {
 			copies, err := filepath.Glob(filepath.Join(b.Dir, "replicas", "*.copy"))
 			return err == nil && len(copies) == 2
 		})
@@ -223,14 +221,14 @@ func TestRestartKeepsHome(t *testing.T) {
 	a := f.newAudience(owner, "news", 5)
 	f.stop(owner)
 	f.awaitReplication(other, "it is not safe to stop", func(r api.Replication) bool { return !r.SafeToStop })
-	testkit.Within(t, adoptionTimeout, "the alarm is raised", func() bool { return strings.Contains(other.Log.String(), "under_replicated") })
+	testkit.Eventually(t, "the alarm is raised", func() bool { return strings.Contains(other.Log.String(), "under_replicated") })
 	a.publish(other, 5)
 	f.start(owner)
 	f.awaitCopies(3, f.boxes...)
 	f.cutPower(f.boxes...)
 
 	f.start(owner)
-	testkit.Within(t, adoptionTimeout, "a clean client is accepted without a quorum", func() bool {
+	testkit.Eventually(t, "a clean client is accepted without a quorum", func() bool {
 		c, err := owner.visit("clean")
 		return err == nil && c.Close() == nil
 	})
@@ -253,7 +251,7 @@ func TestAdopterIsLost(t *testing.T) {
 	a.publish(owner, 10)
 	f.destroy(owner)
 	var adopter *box
-	testkit.Within(t, adoptionTimeout, "the home is adopted", func() bool {
+	testkit.Eventually(t, "the home is adopted", func() bool {
 		i := slices.IndexFunc(f.boxes, func(b *box) bool { return strings.Contains(b.Log.String(), "adopting the sessions") })
 		if i >= 0 {
 			adopter = f.boxes[i]
@@ -316,7 +314,7 @@ func TestRecoverFromOneCopy(t *testing.T) {
 	lost.publish(f.boxes[0], 10)
 	own.publish(f.boxes[0], 10)
 	f.destroy(f.boxes[0])
-	testkit.Within(t, adoptionTimeout, "the cluster is recovered", func() bool {
+	testkit.Eventually(t, "the cluster is recovered", func() bool {
 		a, err := survivor.Call("POST", "/api/node/cluster/recover", map[string]bool{"force": true})
 		// The recovery restarts the node, which on a busy machine can close the connection before the response.
 		return err == nil && a.Status/100 == 2 || strings.Contains(survivor.Log.String(), "cluster recovered")
@@ -336,7 +334,7 @@ func TestEmptyNodeAwaitsCluster(t *testing.T) {
 	f.stop(rest[0])
 	f.destroy(lost)
 	f.start(lost)
-	testkit.Within(t, adoptionTimeout, "the client is rejected", func() bool {
+	testkit.Eventually(t, "the client is rejected", func() bool {
 		err := a.clients[0].enter(lost)
 		if err == nil {
 			t.Fatal("a node that has not joined has accepted a persistent client")

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // TestMain lets the test binary be the command that a trace into a file leaves behind.
@@ -34,26 +34,12 @@ func TestMain(m *testing.M) {
 
 func start(t *testing.T, settings ...string) *node.Node {
 	t.Helper()
-	all := testkit.NodeSettings(map[string]string{
-		"node.data_dir": filepath.Join(t.TempDir(), "data"),
-		"mqtt.acl_file": testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{allow, all}.")),
-	})
+	all := map[string]string{"mqtt.acl_file": testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{allow, all}."))}
 	for _, s := range settings {
 		key, value, _ := strings.Cut(s, "=")
 		all[key] = value
 	}
-	n, err := node.Start(t.Context(), node.Options{Settings: all, Logger: slog.New(slog.DiscardHandler), Release: "1.2.3"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		if err := n.Close(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	return n
+	return nodetest.Run(t, node.Options{Settings: all, Release: "1.2.3"})
 }
 
 func dataDir(n *node.Node) string { return n.Config().String("node.data_dir") }

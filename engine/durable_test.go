@@ -279,7 +279,7 @@ func TestStoreFails(t *testing.T) {
 	if _, err := w.e.Publish(&engine.Message{Topic: "d", QoS: 1}); err != packet.QuotaExceeded {
 		t.Errorf("Publish: got %v, want quota exceeded", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	if _, err := w.e.PublishStored(ctx, &engine.Message{Topic: "d", QoS: 1}); err != packet.QuotaExceeded {
 		t.Errorf("PublishStored: got %v, want quota exceeded", err)

@@ -178,7 +178,7 @@ func replayer(t *testing.T) *url.URL {
 	var count atomic.Int32
 	serve := func(conn net.Conn) {
 		defer conn.Close()
-		c := mqttclient.New(conn, mqttclient.Options{Version: packet.V5, Timeout: time.Minute, MaxSize: 1 << 10})
+		c := mqttclient.New(conn, mqttclient.Options{Version: packet.V5, Timeout: testkit.Timeout, MaxSize: 1 << 10})
 		for p, err := c.ReadPacket(); err == nil; p, err = c.ReadPacket() {
 			switch p.(type) {
 			case *packet.Connect:

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"context"
 	"io"
 	"maps"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 type keys = map[string]string
@@ -21,16 +21,9 @@ type keys = map[string]string
 const external = "mqtt:tcp external"
 
 func tryStart(t testing.TB, settings keys) (*node.Node, error) {
-	all := testkit.NodeSettings(keys{
-		"node.data_dir":  t.TempDir(),
-		"cluster.listen": "off",
-	})
+	all := keys{"cluster.listen": "off"}
 	maps.Copy(all, settings)
-	n, err := node.Start(t.Context(), node.Options{Settings: all, Output: io.Discard})
-	if err == nil {
-		t.Cleanup(func() { n.Close(context.Background()) })
-	}
-	return n, err
+	return nodetest.TryRun(t, node.Options{Settings: all, Output: io.Discard})
 }
 
 func start(t testing.TB, settings keys) *node.Node {

@@ -162,7 +162,7 @@ func (s *site) visit(v visitor, port int, secure bool) (rights []string) {
 	if secure {
 		conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: s.certs[v.cert]})
 	}
-	c := mqttclient.New(conn, mqttclient.Options{Version: packet.V5, Timeout: time.Minute, MaxSize: 1 << 10})
+	c := mqttclient.New(conn, mqttclient.Options{Version: packet.V5, Timeout: testkit.Timeout, MaxSize: 1 << 10})
 	if _, err := c.Connect(packet.Connect{
 		ClientID: "c", CleanStart: true, Username: v.user, HasUsername: v.user != "", Password: []byte(v.secret), HasPassword: v.secret != "",
 	}); err != nil {

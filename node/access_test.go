@@ -138,6 +138,7 @@ func TestAccessInCluster(t *testing.T) {
 }
 
 func TestRulesThatChangeWhileTheNodeIsDown(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "acl.conf")
 	settings := map[string]string{"node.data_dir": filepath.Join(dir, "data"), "mqtt.acl_file": file}
@@ -166,6 +167,7 @@ func TestRulesThatChangeWhileTheNodeIsDown(t *testing.T) {
 }
 
 func TestTightenedSettingsRemoveSubscriptions(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "acl.conf")
 	writeFile(t, file, `{allow, all, publish, ["#"]}.`)
 	n := start(t, map[string]string{"mqtt.acl_file": file, "module.subscription": "on", "module.subscription.1.topic": "auto/%c"})
@@ -179,6 +181,7 @@ func TestTightenedSettingsRemoveSubscriptions(t *testing.T) {
 }
 
 func TestUnreadableClusterRulesDenyEverything(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	c := connect(t, n, "device")
 	c.subscribe(t, "a", 1)
@@ -252,6 +255,7 @@ func TestCertificateRevocation(t *testing.T) {
 }
 
 func TestUnsetConfig(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	own, other := filepath.Join(dir, "own.conf"), filepath.Join(dir, "other.conf")
 	writeFile(t, own, "{allow, all}.")
@@ -299,6 +303,7 @@ func TestUnsetConfig(t *testing.T) {
 }
 
 func TestUnsetNeverRestoresThePublicSecret(t *testing.T) {
+	t.Parallel()
 	const key, unset = "auth.jwt.secret", "/overrides?plugin=auth_jwt"
 	nodes := threeNodes(t)
 	n, down := nodes[0], nodes[2]
@@ -345,6 +350,7 @@ func upload(t *testing.T, n *node.Node, query string, file io.Reader) (int, stri
 }
 
 func TestDeviceUsersAPI(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	begin := func(rows int, cells string) (path string) {
 		var file strings.Builder

@@ -16,6 +16,7 @@ import (
 )
 
 func TestBannedRangeBehindProxyProtocol(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"listener.tcp.external.proxy_protocol": "on"})
 	accepted := func(header string) bool {
 		c, err := net.Dial("tcp", n.Addr("mqtt:tcp external"))
@@ -45,6 +46,7 @@ func TestBannedRangeBehindProxyProtocol(t *testing.T) {
 }
 
 func TestCRLInCAFileIsNotIgnored(t *testing.T) {
+	t.Parallel()
 	const key = "listener.ssl.external"
 	ca := testkit.NewCA(t)
 	file := testkit.WriteFile(t, filepath.Join(t.TempDir(), "ca.pem"), slices.Concat(ca.PEM(), ca.CRL(t, time.Now())))

@@ -12,6 +12,7 @@ import (
 )
 
 func TestAllAPIsAcceptAByteOrderMark(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	expect(t, n, 200, "POST", "/api/v3/users", map[string]string{"username": "eve", "password": "a-password"})
 	for name, encode := range map[string]func(string) string{

@@ -90,6 +90,7 @@ func (e editable) write(t *testing.T, n *node.Node, version int, headers ...stri
 }
 
 func TestStaleETagsAreRejected(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off"})
 	const stale = `"code":"precondition_failed"`
 	for _, e := range editables(t) {
@@ -145,6 +146,7 @@ func race(t *testing.T, nodes []*node.Node, refusal int, send func(n *node.Node,
 }
 
 func TestOneOfSimultaneousChangesSucceeds(t *testing.T) {
+	t.Parallel()
 	nodes := threeNodes(t)
 	for _, e := range editables(t) {
 		t.Run(e.path, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 )
 
 func TestErrorsHaveCodes(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off", "stream.fixed.filters": "fixed/#", "mqtt.max_packet_size": "1KB"})
 	rule := `{"name": "r", "sql": "SELECT * FROM \"t\"", "actions": [{"type": "sink", "sink": "s"}]}`
 	request(t, n, "PUT /sinks/s", `{"type": "http", "settings": {"url": "http://`+testkit.Address(t)+`/"}}`).want(t, 200)
@@ -68,6 +69,7 @@ func pages(t *testing.T, n *node.Node, path, field string) (all []string) {
 }
 
 func TestWhatIsCreatedCanBeListedAndDeleted(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off"})
 	for _, c := range []struct{ list, body, item, deletion string }{
 		{"/bans", `{"type": "ip_address", "value": "192.0.2.0/24"}`, `"value":"192.0.2.0/24"`, "?type=ip_address&value=192.0.2.0/24"},
@@ -95,6 +97,7 @@ func TestWhatIsCreatedCanBeListedAndDeleted(t *testing.T) {
 }
 
 func TestStopDuringTheStartIsNoFailure(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	settings := testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(t.TempDir(), "data")})

@@ -8,6 +8,7 @@ import (
 )
 
 func TestMisspelledNamesAreRejected(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off"})
 	request(t, n, "PUT /streams/t", `{"filters": ["t/#"]}`).want(t, 200)
 	request(t, n, "POST /publish", `{"topic": "t/1", "qos": 1}`).want(t, 200)
@@ -49,6 +50,7 @@ func TestMisspelledNamesAreRejected(t *testing.T) {
 }
 
 func TestOtherUnknownNamesGetAWarning(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off"})
 	for _, c := range []struct{ line, body, header, want string }{
 		{"PUT /rules/r?trace=1", `{"sql": "SELECT * FROM \"t\"", "owner": "ann"}`, "", "parameter 'trace' was ignored\"|299 lacewing \"unknown field 'owner' was ignored"},
@@ -67,6 +69,7 @@ func TestOtherUnknownNamesGetAWarning(t *testing.T) {
 }
 
 func TestWhatGetReturnsCanBeSentBack(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off"})
 	sendBack := func(line, body string) {
 		t.Helper()
@@ -98,6 +101,7 @@ func TestWhatGetReturnsCanBeSentBack(t *testing.T) {
 }
 
 func TestRefusalsNameTheCause(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off"})
 	request(t, n, "POST /api_keys", `{"id": "a:b", "role": "viewer"}`).want(t, 400, "cannot contain a colon")
 	request(t, n, "POST /bridges", `{"name": "copy", "settings": {"address": "`+testkit.Address(t)+`", "password": "******"}}`).want(t, 400, "a new bridge has no stored secret")

@@ -19,6 +19,7 @@ import (
 )
 
 func TestAuthUsername(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	settings := map[string]string{
 		"node.data_dir": data, "mqtt.allow_anonymous": "false",
@@ -77,6 +78,7 @@ func TestAuthUsername(t *testing.T) {
 }
 
 func TestAuthClientID(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"auth.client.1.clientid": "dev/1", "auth.client.1.password": "pw", "auth.client.password_hash": "md5"})
 	plugin(t, n, "emq_auth_clientid", "load")
 	connect(t, n, "dev/1", credentials("any", "pw"))
@@ -143,6 +145,7 @@ func (c *scramClient) answer(server string) []byte {
 }
 
 func TestScram(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{
 		"mqtt.allow_anonymous": "false", "auth.user.1.username": "a=b,c", "auth.user.1.password": "pencil",
 		"auth.user.2.username": "ren\u00e9", "auth.user.2.password": "n\u00ba\u00a05", "auth.user.3.username": "\u2168", "auth.user.3.password": "pencil",

@@ -29,6 +29,7 @@ func checkSettings(t *testing.T, pairs ...string) (o config.LoadOptions, warning
 }
 
 func TestCheckAgreesWithStart(t *testing.T) {
+	t.Parallel()
 	dir, address := t.TempDir(), testkit.Address(t)
 	junk := testkit.WriteFile(t, filepath.Join(dir, "junk"), []byte("junk"))
 	cert, _ := testkit.NewCA(t).Write(t, dir)
@@ -73,6 +74,7 @@ func TestCheckAgreesWithStart(t *testing.T) {
 }
 
 func TestCheckFindsDiscoveryThatCannotWork(t *testing.T) {
+	t.Parallel()
 	for want, pairs := range map[string][]string{
 		"seeds is not set":       {"cluster.discovery=static"},
 		`"b:5370" is not name@`:  {"cluster.discovery=static", "cluster.static.seeds=a@a,b:5370"},
@@ -86,6 +88,7 @@ func TestCheckFindsDiscoveryThatCannotWork(t *testing.T) {
 }
 
 func TestCheckReportsAllErrors(t *testing.T) {
+	t.Parallel()
 	_, warnings, err := checkSettings(t, "mqtt.max_packet_size=big", "mqtt.acl_file=missing.conf", "cluster.tls.keyfile=key.pem", "rule.a.log=on",
 		"listener.ssl.external=127.0.0.1:0", "listener.ssl.external.certfile=cert.pem", "zone.unused.max_inflight=1")
 	for _, want := range []string{"mqtt.max_packet_size", "missing.conf", "cluster.tls", "rule.a.sql", "listener.ssl.external"} {
@@ -100,6 +103,7 @@ func TestCheckReportsAllErrors(t *testing.T) {
 
 // A second connection with the client ID of a running node's bridge or sink would disconnect that one.
 func TestCheckNeitherListensNorRunsConnectors(t *testing.T) {
+	t.Parallel()
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer server.Close()

@@ -14,6 +14,7 @@ import (
 // TestClusterPort starts nodes whose cluster port is not as it should be: each is
 // refused with one line, and a node alone needs nothing.
 func TestClusterPort(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -39,6 +39,7 @@ func heldNode(t *testing.T) (n *Node, release func()) {
 
 // A plugin is configured between the storing of another setting and its effect.
 func TestSettingBesideThatOfAPlugin(t *testing.T) {
+	t.Parallel()
 	n, release := heldNode(t)
 	ctx := t.Context()
 	err := errors.Join(
@@ -57,6 +58,7 @@ func TestSettingBesideThatOfAPlugin(t *testing.T) {
 // TestReadsFollowTheStore changes the stored configuration behind the back of a node whose watcher is held back, as
 // after a pause: what shows the configuration or the plugins waits for it, or says that it may be old.
 func TestReadsFollowTheStore(t *testing.T) {
+	t.Parallel()
 	n, release := heldNode(t)
 	get := func(path string) (body string, stale bool) {
 		w := httptest.NewRecorder()
@@ -97,6 +99,7 @@ func TestReadsFollowTheStore(t *testing.T) {
 
 // A request stores a value, sees that the node rejects it, and rolls it back. The node's own watcher sees it too.
 func TestRolledBackValueIsNotLogged(t *testing.T) {
+	t.Parallel()
 	settings := testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir(), "cluster.listen": "off"})
 	log := &testkit.Log{}
 	n, err := Start(t.Context(), Options{Settings: settings, Output: log})

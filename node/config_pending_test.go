@@ -13,6 +13,7 @@ import (
 )
 
 func TestSettingsThatAwaitARestart(t *testing.T) {
+	t.Parallel()
 	own := testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(t.TempDir(), "data")})
 	file := maps.Clone(own)
 	load := func() (*config.Config, error) {

@@ -57,6 +57,7 @@ func durable(p *packet.Connect) { p.CleanStart = false }
 
 // TestEvents has clients do what the log is for, and reads it there.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{
 		"zone.external.max_mqueue_len": "3",
 	})
@@ -90,6 +91,7 @@ func TestEvents(t *testing.T) {
 
 // TestClientsOfACluster searches clients that are on three nodes, looks at them and acts on them, from each node.
 func TestClientsOfACluster(t *testing.T) {
+	t.Parallel()
 	nodes := threeNodes(t)
 	odd := []string{"a/b", "a%2Fb", "what?", "#1", "a b", "ü\"'", "x/queue", "actions", "+&=;", "100%"}
 	for i, id := range odd {
@@ -185,6 +187,7 @@ func TestClientsOfACluster(t *testing.T) {
 
 // TestQueueOnDisk looks into the queue of a client that has been away since before the node was started.
 func TestQueueOnDisk(t *testing.T) {
+	t.Parallel()
 	settings := map[string]string{"node.data_dir": t.TempDir()}
 	n := start(t, settings)
 	c := connect(t, n, "away", durable)

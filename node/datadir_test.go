@@ -31,13 +31,14 @@ func oldDirectory(t *testing.T, users ...string) string {
 
 // TestNewAndUpgradedInstallations tells them apart by a token whose audience is not configured.
 func TestNewAndUpgradedInstallations(t *testing.T) {
+	t.Parallel()
 	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(`{"keys":[]}`)) }))
 	defer issuer.Close()
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"aud": "other"}).SignedString([]byte("secret"))
 	testkit.Must(t, err)
 	startIn := func(name, dir, listen string) *node.Node {
 		return start(t, map[string]string{
-			"node.name": name + "@127.0.0.1", "node.data_dir": dir, "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "500ms",
+			"node.name": name + "@127.0.0.1", "node.data_dir": dir, "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "2s",
 			"plugins.loaded": "emqx_management,emqx_dashboard,emqx_auth_jwt", "auth.jwt.jwks": issuer.URL, "auth.jwt.secret": "secret",
 		})
 	}
@@ -78,6 +79,7 @@ func TestNewAndUpgradedInstallations(t *testing.T) {
 }
 
 func TestMissingMetadataIsRefused(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	settings := map[string]string{"node.data_dir": dir}
 	stop(t, start(t, settings))
@@ -91,6 +93,7 @@ func TestMissingMetadataIsRefused(t *testing.T) {
 }
 
 func TestInterruptedFirstStart(t *testing.T) {
+	t.Parallel()
 	dir := oldDirectory(t)
 	testkit.Must(t, os.RemoveAll(filepath.Join(dir, "raft"))) // the log is created after the other files
 	start(t, map[string]string{"node.data_dir": dir})

@@ -30,6 +30,7 @@ func sendAndDrain(t *testing.T, address, text string) {
 }
 
 func TestHandshakeRefusalsAreLoggedAndRateLimited(t *testing.T) {
+	t.Parallel()
 	const upgrade = "\r\nHost: h\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
 	cases := []struct{ key, listener, send, want string }{
 		{"listener.tcp.proxied", "mqtt:tcp proxied", "\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00", "with proxy_protocol on"},
@@ -61,6 +62,7 @@ func TestHandshakeRefusalsAreLoggedAndRateLimited(t *testing.T) {
 }
 
 func TestWebSocketHeaderSizeCanBeRaised(t *testing.T) {
+	t.Parallel()
 	n, _ := startLogged(t, map[string]string{
 		"listener.ws.external": "127.0.0.1:0", "listener.ws.large": "127.0.0.1:0", "listener.ws.large.max_header_size": "16KB", "dashboard.listener.http": "127.0.0.1:0",
 	})
@@ -80,6 +82,7 @@ func TestWebSocketHeaderSizeCanBeRaised(t *testing.T) {
 }
 
 func TestAlarmsAreLoggedAndQueueAlarmsRateLimited(t *testing.T) {
+	t.Parallel()
 	n, log := startLogged(t, nil)
 	alarms, began := n.Engine().Alarms(), time.Now()
 	for i := range 100 {
@@ -98,6 +101,7 @@ func TestAlarmsAreLoggedAndQueueAlarmsRateLimited(t *testing.T) {
 }
 
 func TestBothNodesLogMembershipChanges(t *testing.T) {
+	t.Parallel()
 	member := func(name string) map[string]string {
 		return map[string]string{"node.name": name, "node.cookie": "a cookie of this test", "cluster.listen": testkit.Address(t), "dashboard.listener.http": "127.0.0.1:0"}
 	}

@@ -11,6 +11,7 @@ import (
 )
 
 func TestPathOfAPasswordFileIsNotAPassword(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	cfg, err := config.Load(node.Table(), config.LoadOptions{
 		Set:     testkit.Pairs(testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(dir, "data")})),
@@ -23,6 +24,7 @@ func TestPathOfAPasswordFileIsNotAPassword(t *testing.T) {
 }
 
 func TestEmptyDefaultPasswordNamesItsVariable(t *testing.T) {
+	t.Parallel()
 	const variable = "EMQX_DASHBOARD__DEFAULT_PASSWORD"
 	cfg, err := config.Load(node.Table(), config.LoadOptions{
 		Set:     testkit.Pairs(testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()})),

@@ -10,6 +10,7 @@ import (
 )
 
 func TestImportedDigestsLogIn(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	plugin(t, n, "auth_username", "load")
 	sum := func(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }

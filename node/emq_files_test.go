@@ -17,6 +17,7 @@ import (
 
 // Where a plugin that would decide who comes in does not exist, nobody comes in until it is off the list.
 func TestMissingAuthentication(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	settings := map[string]string{"node.data_dir": data, "plugins.loaded": "emqx_auth_nosuch,emqx_retainer,emqx_dashboard"}
 	n := start(t, settings)
@@ -31,6 +32,7 @@ func TestMissingAuthentication(t *testing.T) {
 
 // TestFolderOfEMQ starts a node on a folder as EMQ leaves it.
 func TestFolderOfEMQ(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"etc/emqx.conf": "allow_anonymous = false\nacl_file = etc/acl.conf\nplugins.loaded_file = data/loaded_plugins\nnode.process_limit = 2048000\n" +
@@ -83,6 +85,7 @@ func TestFolderOfEMQ(t *testing.T) {
 
 // TestWaysOfARelease answers as the release whose files the node is given, unless its data directory is older than that choice.
 func TestWaysOfARelease(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	conf := filepath.Join(t.TempDir(), "emq.conf")
 	writeFile(t, conf, "mqtt.allow_anonymous = false\n")
@@ -128,6 +131,7 @@ func TestWaysOfARelease(t *testing.T) {
 
 // In EMQ 2.0 a user is one line.
 func TestUsersOfEarlyRelease(t *testing.T) {
+	t.Parallel()
 	conf := filepath.Join(t.TempDir(), "emq_auth_username.conf")
 	writeFile(t, conf, "auth.username.pump = a-password\nauth.username.valve = other\n")
 	cfg, err := config.Load(node.Table(), config.LoadOptions{File: conf})
@@ -143,6 +147,7 @@ func TestUsersOfEarlyRelease(t *testing.T) {
 
 // In EMQ 2.0 and 2.1 topics on which no rule of a database decides are denied to everybody.
 func TestTopicsOfEarlyRelease(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	writeFile(t, filepath.Join(dir, "emq.conf"), "mqtt.plugins.loaded_file = data/loaded_plugins\n")
 	if err := os.Mkdir(filepath.Join(dir, "plugins"), 0o755); err != nil {
@@ -169,6 +174,7 @@ func TestTopicsOfEarlyRelease(t *testing.T) {
 
 // Whatever key a file of EMQ has is a key here or one that is known to mean nothing.
 func TestKeysOfEMQ(t *testing.T) {
+	t.Parallel()
 	list, err := os.ReadFile("testdata/emq-keys.txt")
 	if err != nil {
 		t.Fatal(err)

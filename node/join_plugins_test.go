@@ -14,10 +14,11 @@ import (
 // TestNewcomer brings nodes into a cluster that asks for passwords: by hand, by discovery, and one with a list of plugins
 // of its own. What somebody switches at one of them later is theirs.
 func TestNewcomer(t *testing.T) {
+	t.Parallel()
 	first := testkit.Address(t)
 	settings := func(name, listen string, more map[string]string) map[string]string {
 		s := map[string]string{
-			"node.name": name + "@127.0.0.1", "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "500ms",
+			"node.name": name + "@127.0.0.1", "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "2s",
 		}
 		maps.Copy(s, more)
 		return s

@@ -17,6 +17,7 @@ import (
 )
 
 func TestStartAndStop(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{
 		"listener.ssl.external": "127.0.0.1:0", "listener.ws.external": "127.0.0.1:0", "listener.wss.external": "127.0.0.1:0",
 		"management.listener.https": "127.0.0.1:0", "listener.tcp.second": "127.0.0.1:0",
@@ -36,6 +37,7 @@ func TestStartAndStop(t *testing.T) {
 }
 
 func TestConfigurationSurvivesRestart(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	settings := map[string]string{"node.data_dir": data, "management.bootstrap_app.id": "boot", "management.bootstrap_app.secret": "s3cret"}
 	n := start(t, settings)
@@ -72,6 +74,7 @@ func TestConfigurationSurvivesRestart(t *testing.T) {
 func must[T any](v T, _ bool) T { return v }
 
 func TestCertificatesAreMadeAndReadAgain(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	n := start(t, map[string]string{"node.data_dir": data, "listener.ssl.external": "127.0.0.1:0", "dashboard.listener.https": "127.0.0.1:0"})
 	serial := func(name string) string {
@@ -121,6 +124,7 @@ func TestCertificatesAreMadeAndReadAgain(t *testing.T) {
 }
 
 func TestReloadACL(t *testing.T) {
+	t.Parallel()
 	acl := filepath.Join(t.TempDir(), "acl.conf")
 	writeFile(t, acl, "{allow, all}.")
 	n := start(t, map[string]string{"mqtt.acl_file": acl})
@@ -144,6 +148,7 @@ func TestReloadACL(t *testing.T) {
 }
 
 func TestStartErrors(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	busy := start(t, map[string]string{"node.data_dir": filepath.Join(dir, "busy")})
 	writeFile(t, filepath.Join(dir, "file"), "")
@@ -191,6 +196,7 @@ func TestStartErrors(t *testing.T) {
 }
 
 func TestLongDataDirectory(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), strings.Repeat("long/", 30), "data")
 	n := start(t, map[string]string{"node.data_dir": data})
 	info, err := os.Stat(filepath.Join(data, node.ControlSocket))
@@ -203,6 +209,7 @@ func TestLongDataDirectory(t *testing.T) {
 }
 
 func TestBansEnd(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	var until int64
 	for life := 2 * time.Second; ; life *= 2 { // on a busy machine a short ban may be over before somebody tries

@@ -47,6 +47,7 @@ func startLogged(t *testing.T, settings map[string]string) (*node.Node, *lines) 
 // data directory has only the other, and those that speak nothing newer than TLS 1.0 where
 // the configuration says so.
 func TestOldDevices(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	settings := map[string]string{"node.data_dir": data, "listener.ssl.external": "127.0.0.1:0"}
 	shake := func(n *node.Node, c *tls.Config) (string, x509.PublicKeyAlgorithm, error) {
@@ -97,6 +98,7 @@ func TestOldDevices(t *testing.T) {
 // TestFullListener: who is refused by a full listener is counted, and a line says which key
 // lets more in.
 func TestFullListener(t *testing.T) {
+	t.Parallel()
 	n, log := startLogged(t, map[string]string{"listener.tcp.external.max_connections": "1", "dashboard.listener.http": "127.0.0.1:0"})
 	connect(t, n, "first")
 	for range 2 {
@@ -159,6 +161,7 @@ func (f *framed) Read(p []byte) (n int, err error) {
 // TestBehindProxy: a client behind an HTTP proxy has its own address where the proxy is
 // believed, and where it is not a line says by which key it would be.
 func TestBehindProxy(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		settings map[string]string

@@ -153,6 +153,7 @@ func column(r reply, member string) (out []string) {
 // TestListsOfACluster asks each of three nodes for what the others have, in both
 // versions and dialects, and asks on when one of them is gone.
 func TestListsOfACluster(t *testing.T) {
+	t.Parallel()
 	nodes := threeNodes(t)
 	clients := map[*node.Node][]string{nodes[0]: {"a1", "a2", "a3"}, nodes[1]: {"b1", "b2"}, nodes[2]: {"c1", "c2", "c3", "c4"}}
 	all := slices.Concat(clients[nodes[0]], clients[nodes[1]], clients[nodes[2]])

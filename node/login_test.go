@@ -10,6 +10,7 @@ import (
 
 // TestLogin: a token is good on every API of the dashboard listener until it is ended or the password changes, and on no other listener.
 func TestLogin(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	dashboard, own := "http://"+n.Addr("http dashboard"), "/api/lacewing/v1/login"
 	ask := func(method, url, token, body string) (int, string, http.Header) {
@@ -80,6 +81,7 @@ func TestLogin(t *testing.T) {
 
 // TestConsoleFiles: the console is there for everybody, with a policy that lets it ask nobody else, and goes with its plugin.
 func TestConsoleFiles(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	resp, err := http.Get("http://" + n.Addr("http dashboard") + "/")
 	if err != nil {

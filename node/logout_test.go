@@ -31,6 +31,7 @@ func withToken(t *testing.T, n *node.Node, token, method, path string) (int, jso
 }
 
 func TestLogoutSurvivesRestartAndRestore(t *testing.T) {
+	t.Parallel()
 	const login = "/api/lacewing/v1/login"
 	settings := map[string]string{"node.data_dir": filepath.Join(t.TempDir(), "data")}
 	n := start(t, settings)

@@ -11,6 +11,7 @@ import (
 
 // TestNodesOfACluster: each node shows them all, and has another one drained and taken out.
 func TestNodesOfACluster(t *testing.T) {
+	t.Parallel()
 	nodes := threeNodes(t)
 	a, b := nodes[0], nodes[2]
 	list := func() (all []map[string]any) {
@@ -32,6 +33,12 @@ func TestNodesOfACluster(t *testing.T) {
 		_, err := dial(t, b, "stays", func(p *packet.Connect) { p.CleanStart = false })
 		return err == nil
 	})
+	for _, n := range nodes {
+		testkit.Eventually(t, n.Name()+" has its links", func() bool { return len(n.Engine().Links()) == 2 })
+		if got := fmt.Sprint(expect(t, n, 200, "GET", "/api/v3/stats", nil), expect(t, n, 200, "GET", "/api/v3/sessions/", nil)); strings.Contains(got, "$node") {
+			t.Errorf("%s shows the sessions of links: %s", n.Name(), got)
+		}
+	}
 	if status, body := call(t, a, "POST", path+"/leave", nil); status != 409 || !strings.Contains(fmt.Sprint(body), "drain") {
 		t.Errorf("a node with a session leaves: %d %v", status, body)
 	}
@@ -50,6 +57,7 @@ func TestNodesOfACluster(t *testing.T) {
 
 // TestRetainedOf: the value of a topic is shown as it was published.
 func TestRetainedOf(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	expect(t, n, 200, "POST", "/api/v3/mqtt/publish", map[string]any{"topic": "a/b c", "payload": "21 °C", "qos": 1, "retain": true, "client_id": "meter"})
 	m := expect(t, n, 200, "GET", "/api/lacewing/v1/retained?topic=a/b%20c", nil).(map[string]any)
@@ -61,6 +69,7 @@ func TestRetainedOf(t *testing.T) {
 
 // TestWatchAndListenersOfOthers: one node shows the packets of a client of another one, and closes a listener there.
 func TestWatchAndListenersOfOthers(t *testing.T) {
+	t.Parallel()
 	nodes := threeNodes(t)
 	a, b := nodes[0], nodes[1]
 	watch := func() string { return fmt.Sprint(expect(t, a, 200, "POST", "/api/lacewing/v1/clients/far/watch", nil)) }

@@ -10,6 +10,7 @@ import (
 
 // TestOpen: the start says where anybody gets in, and nothing where somebody is refused.
 func TestOpen(t *testing.T) {
+	t.Parallel()
 	web := httptest.NewServer(nil) // it knows nobody
 	defer web.Close()
 	for name, tt := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 )
 
 func TestPluginURLsMustNotPointAtTheNode(t *testing.T) {
+	t.Parallel()
 	address := testkit.Address(t)
 	n := start(t, map[string]string{
 		"management.listener.http": address, "web.hook.api.url": "http://" + address, "auth.http.auth_req": "http://" + address + "/mqtt/auth",

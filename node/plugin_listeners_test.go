@@ -173,6 +173,7 @@ func (p *linePeer) want(line string) {
 
 // TestPluginStream: a plugin's connections are those of a listener like any other, with clients like any others.
 func TestPluginStream(t *testing.T) {
+	t.Parallel()
 	n, log := startGateways(t, true, map[string]string{"stomp.listener.max_connections": "1", "stomp.listener.proxy_protocol": "on"})
 	mqtt := connect(t, n, "mqtt")
 	mqtt.subscribe(t, "lines/#", 0)
@@ -253,6 +254,7 @@ func control(t *testing.T, n *node.Node, path string) (status int, text string) 
 
 // TestPluginTLS: a plugin's certificate is read again as those of others are.
 func TestPluginTLS(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	renew := func() { // by another node, which makes certificates of its own
 		data := filepath.Join(t.TempDir(), "data")
@@ -298,6 +300,7 @@ func TestPluginTLS(t *testing.T) {
 
 // TestPluginDatagrams: devices behind one port are clients like any others, and what is not heard is counted.
 func TestPluginDatagrams(t *testing.T) {
+	t.Parallel()
 	n, log := startGateways(t, true, map[string]string{
 		"mqtt.sn.max_connections": "1", "stomp.listener.zone": "quick", "zone.quick.idle_timeout": "50ms",
 	})
@@ -386,6 +389,7 @@ func TestPluginFlood(t *testing.T) {
 
 // TestPluginAddressInUse: a plugin whose address another has is not loaded, and one line says which key to change.
 func TestPluginAddressInUse(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

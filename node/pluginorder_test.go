@@ -14,11 +14,12 @@ import (
 // TestPluginsOfACluster starts the first of two nodes alone, with users that it cannot
 // write down yet, and then loads plugins on one and the other: both ask them in one order.
 func TestPluginsOfACluster(t *testing.T) {
+	t.Parallel()
 	listen := []string{testkit.Address(t), testkit.Address(t)}
 	settings := func(i int, more map[string]string) map[string]string {
 		s := map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.cookie": "a cookie of this test", "cluster.listen": listen[i],
-			"cluster.discovery": "static", "cluster.static.seeds": "n1@" + listen[0] + ",n2@" + listen[1], "cluster.heartbeat": "500ms",
+			"cluster.discovery": "static", "cluster.static.seeds": "n1@" + listen[0] + ",n2@" + listen[1], "cluster.heartbeat": "2s",
 			"cluster.start_wait": "100ms", "mqtt.allow_anonymous": "false", "cluster.minority.connect": "allow",
 		}
 		maps.Copy(s, more)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestRetainer(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	settings := map[string]string{"node.data_dir": data, "broker.sys_interval": "0"} // the topics of $SYS are retained too
 	n := start(t, settings)
@@ -85,6 +86,7 @@ func TestRetainer(t *testing.T) {
 }
 
 func TestPresence(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	watch := connect(t, n, "watch")
 	watch.subscribe(t, "$SYS/brokers/+/clients/c1/#", 1)
@@ -119,6 +121,7 @@ func TestPresence(t *testing.T) {
 }
 
 func TestAutomaticSubscription(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{
 		"module.subscription": "on", "module.subscription.1.topic": "$client/%c", "module.subscription.1.qos": "1",
 		"module.subscription.2.topic": "user/%u",
@@ -134,6 +137,7 @@ func TestAutomaticSubscription(t *testing.T) {
 }
 
 func TestRewrite(t *testing.T) {
+	t.Parallel()
 	acl := filepath.Join(t.TempDir(), "acl.conf")
 	writeFile(t, acl, `{deny, all, pubsub, ["secret/#"]}. {allow, all}.`)
 	n := start(t, map[string]string{
@@ -158,6 +162,7 @@ func TestRewrite(t *testing.T) {
 }
 
 func TestDelayedPublish(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"delayed_publish.max_messages": "2"})
 	sub, pub := connect(t, n, "sub"), connect(t, n, "pub")
 	sub.subscribe(t, "d/#", 1)
@@ -186,6 +191,7 @@ func TestDelayedPublish(t *testing.T) {
 }
 
 func TestRecon(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	vm := expect(t, n, 200, "GET", "/api/node/vm", nil)
 	if g := vm.(map[string]any)["scheduler"].(map[string]any)["goroutines"].(float64); g < 5 {
@@ -204,6 +210,7 @@ func TestRecon(t *testing.T) {
 }
 
 func TestReloader(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	acl, file := filepath.Join(dir, "acl.conf"), filepath.Join(dir, "lacewing.conf")
 	writeFile(t, acl, "{allow, all}.\n")
@@ -257,6 +264,7 @@ func TestReloader(t *testing.T) {
 }
 
 func TestListenersMayNotBeCutOff(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	path := "/api/v3/nodes/" + n.Name() + "/plugins/"
 	if status, body := call(t, n, "PUT", path+"emqx_dashboard/unload", nil); status != 500 {
@@ -282,6 +290,7 @@ func TestListenersMayNotBeCutOff(t *testing.T) {
 }
 
 func TestListenersMove(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	path := "/api/v3/nodes/" + n.Name() + "/plugin_configs/emqx_dashboard"
 	config := func(change ...string) map[string]string {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestFailedReloadRaisesAnAlarm(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	ca := testkit.NewCA(t)
 	cert, key := ca.Write(t, dir)

@@ -13,6 +13,7 @@ import (
 // TestErrorResponsesAreDeclared calls every operation of Lacewing's own APIs with wrong arguments. As in all tests of this
 // package, the node's middleware compares each response with the OpenAPI document.
 func TestErrorResponsesAreDeclared(t *testing.T) {
+	t.Parallel()
 	n := start(t, map[string]string{"cluster.listen": "off"})
 	parameter := regexp.MustCompile(`\{\w+\}`)
 	calls := 0

@@ -25,6 +25,7 @@ import (
 // TestViewerReadsNoSecrets puts a marker into every secret setting, into URLs and into payloads, and looks for it in the
 // response to every GET operation.
 func TestViewerReadsNoSecrets(t *testing.T) {
+	t.Parallel()
 	const marker = "CANARY"
 	closed := "http://u:" + marker + "@" + testkit.Address(t) + "/" + marker + "?token=" + marker
 	settings := map[string]string{"web.hook.api.url": closed, "auth.http.auth_req": closed, "auth.http.auth_req.params": "key=" + marker, "web.hook.headers.X-Key": marker}
@@ -85,6 +86,7 @@ func TestViewerReadsNoSecrets(t *testing.T) {
 }
 
 func TestControlSocketIsAudited(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	n := start(t, map[string]string{"node.data_dir": dir})
 	client, err := apiclient.Target{DataDir: dir}.Connect()

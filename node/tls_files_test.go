@@ -22,6 +22,7 @@ import (
 )
 
 func TestEveryListenerServesAndKeepsTheWholeChain(t *testing.T) {
+	t.Parallel()
 	root := testkit.NewCA(t)
 	issuer := root.Issue(t, testkit.CATemplate("issuer"))
 	leaf := issuer.Issue(t, testkit.LeafTemplate("server"))
@@ -96,6 +97,7 @@ func withNegativeSerial(t *testing.T, ca *testkit.Cert) tls.Certificate {
 }
 
 func TestClientCertificateWithNegativeSerialIsAccepted(t *testing.T) {
+	t.Parallel()
 	ca := testkit.NewCA(t)
 	certFile, keyFile := ca.Issue(t, testkit.LeafTemplate("server")).Write(t, t.TempDir())
 	const key = "listener.ssl.external"
@@ -120,6 +122,7 @@ func TestClientCertificateWithNegativeSerialIsAccepted(t *testing.T) {
 }
 
 func TestCertificateLoginWithoutVerificationPreventsTheStart(t *testing.T) {
+	t.Parallel()
 	_, err := tryStart(t, map[string]string{"listener.ssl.external": "127.0.0.1:0", "listener.ssl.external.peer_cert_login": "on"})
 	if node.ExitCode(err) != node.ExitConfig || !strings.Contains(err.Error(), "verify_peer") {
 		t.Errorf("got %v, want a configuration error that names verify_peer", err)
@@ -127,6 +130,7 @@ func TestCertificateLoginWithoutVerificationPreventsTheStart(t *testing.T) {
 }
 
 func TestOfferedCipherSuitesAreLoggedByName(t *testing.T) {
+	t.Parallel()
 	n, log := startLogged(t, map[string]string{"listener.ssl.external": "127.0.0.1:0", "management.listener.https": "127.0.0.1:0"})
 	for listener, suite := range map[string]uint16{"mqtt:ssl external": tls.TLS_RSA_WITH_RC4_128_SHA, "https management": tls.TLS_ECDHE_ECDSA_WITH_RC4_128_SHA} {
 		if c, err := tls.Dial("tcp", n.Addr(listener), &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}}); err == nil {

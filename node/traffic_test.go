@@ -9,6 +9,7 @@ import (
 
 // The row of a connection has its traffic, by the names that scripts for EMQ X read.
 func TestTrafficOfConnection(t *testing.T) {
+	t.Parallel()
 	n := start(t, nil)
 	c := connect(t, n, "pump")
 	c.subscribe(t, "a", 1)

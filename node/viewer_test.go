@@ -13,6 +13,7 @@ import (
 )
 
 func TestViewerSeesNoPayloadAndNoSecret(t *testing.T) {
+	t.Parallel()
 	const payload, secret = "pin4711", "SECRETPATH"
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // it quotes what it rejects
 		body, _ := io.ReadAll(r.Body)

@@ -1,7 +1,6 @@
 package packaging
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 var (
@@ -27,12 +27,10 @@ var (
 // metricsWithEverySeries returns /metrics of a node that has a TLS listener, a bridge and the alarms that the rules name.
 func metricsWithEverySeries(t *testing.T) string {
 	t.Helper()
-	n, err := node.Start(t.Context(), node.Options{Output: t.Output(), Settings: testkit.NodeSettings(map[string]string{
-		"node.data_dir": t.TempDir(), "listener.ssl.external": "127.0.0.1:0",
-		"bridge.cloud.address": "http://cloud.example", // invalid, so nothing is dialed
-	})})
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, n.Close(context.Background())) })
+	n := nodetest.Run(t, node.Options{Settings: map[string]string{
+		"listener.ssl.external": "127.0.0.1:0",
+		"bridge.cloud.address":  "http://cloud.example", // invalid, so nothing is dialed
+	}})
 	var body []byte
 	testkit.Retry(t, func() error {
 		for _, id := range []string{"node_down.other", "sessions_lost", "memory_limit", "backup_failed"} {

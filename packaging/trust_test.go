@@ -1,7 +1,6 @@
 package packaging
 
 import (
-	"log/slog"
 	"os"
 	"regexp"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 func TestImageHasACABundle(t *testing.T) {
@@ -44,10 +44,8 @@ func TestUnitRestartsUnlessThatIsInVain(t *testing.T) {
 		}
 	}
 	start := func(key, value string) int {
-		settings := testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir(), "node.cookie": "0123456789abcdef", key: value})
-		n, err := node.Start(t.Context(), node.Options{Settings: settings, Logger: slog.New(slog.DiscardHandler)})
+		_, err := nodetest.TryRun(t, node.Options{Settings: map[string]string{"node.cookie": "0123456789abcdef", key: value}})
 		if err == nil {
-			n.Close(t.Context())
 			t.Fatalf("the node has started with %s = %s", key, value)
 		}
 		return node.ExitCode(err)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -81,7 +80,7 @@ func TestFormat2IsConvertedAndAdopted(t *testing.T) {
 	}
 	m.replicate(t, load(m.nodes["a"].Own()).Journal)
 	wantErr(t, "close", m.nodes["a"].Close(), nil)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	_ = load(m.nodes["b"].Adopt(ctx, testHome)).close() // on a busy machine it may not wait long enough
 

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -66,7 +65,7 @@ func startNode(t *testing.T, needs Needs) *Target {
 	maps.Copy(settings, needs.Settings)
 	settings["node.name"] = NodeName(needs.Document)
 	settings["node.data_dir"] = t.TempDir()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 	defer cancel()
 	var log bytes.Buffer
 	n, err := node.Start(ctx, node.Options{Settings: settings, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
@@ -79,7 +78,7 @@ func startNode(t *testing.T, needs Needs) *Target {
 		User: "admin", Password: "public", MQTT: n.Addr("mqtt:tcp external"),
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer cancel()
 		if err := target.Close(ctx); err != nil {
 			t.Errorf("close target: %v", err)

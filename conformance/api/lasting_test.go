@@ -5,7 +5,8 @@ import (
 	"crypto/tls"
 	"net/http"
 	"testing"
-	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestRestart changes everything that lasts, through both versions, and looks
@@ -25,7 +26,7 @@ func TestRestart(t *testing.T) {
 	w.v3.call(request{op: "add_username", body: map[string]any{"username": "device", "password": "pw"}}).done()
 	w.v2.call(request{op: "update_plugin_configs", path: map[string]string{"node": nodeName, "plugin": "emq_reloader"}, body: map[string]any{"reloader.interval": "17s"}}).done()
 
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 	defer cancel()
 	if err := w.node.Close(ctx); err != nil {
 		t.Fatalf("close: %v", err)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // carriers are the ways to the broker: URL scheme and the listener behind it.
@@ -37,26 +38,9 @@ var carriers = []struct{ scheme, listener, path string }{
 // broker starts a node with all four kinds of MQTT listener on free ports.
 func broker(t *testing.T) *node.Node {
 	t.Helper()
-	n, err := node.Start(t.Context(), node.Options{
-		Settings: testkit.NodeSettings(map[string]string{
-			"node.data_dir":         t.TempDir(),
-			"listener.ssl.external": "127.0.0.1:0",
-			"listener.ws.external":  "127.0.0.1:0",
-			"listener.wss.external": "127.0.0.1:0",
-		}),
-		Output: t.Output(),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
-		defer cancel()
-		if err := n.Close(ctx); err != nil {
-			t.Errorf("close node: %v", err)
-		}
-	})
-	return n
+	return nodetest.Run(t, node.Options{Settings: map[string]string{
+		"listener.ssl.external": "127.0.0.1:0", "listener.ws.external": "127.0.0.1:0", "listener.wss.external": "127.0.0.1:0",
+	}})
 }
 
 func TestClients(t *testing.T) {

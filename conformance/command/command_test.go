@@ -294,7 +294,7 @@ func TestRefusedStartsAreOneLine(t *testing.T) {
 		})
 	}
 	// The first is not disturbed.
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	if conn, err := new(net.Dialer).DialContext(ctx, "tcp", address); err != nil {
 		t.Errorf("the first node does not answer: %v", err)

@@ -28,6 +28,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // programs finds the browser, and Node.js, which drives it.
@@ -228,16 +229,7 @@ func loadBalancer(t *testing.T, nodes []*node.Node) string {
 // remoteBroker starts a single node for a bridge to connect to, and returns its address.
 func remoteBroker(t *testing.T) string {
 	t.Helper()
-	n, err := node.Start(t.Context(), node.Options{Output: t.Output(), Settings: testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir(), "cluster.listen": "off"})})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := n.Close(context.Background()); err != nil {
-			t.Errorf("close the remote broker: %v", err)
-		}
-	})
-	return n.Addr("mqtt:tcp external")
+	return nodetest.Run(t, node.Options{Settings: map[string]string{"cluster.listen": "off"}}).Addr("mqtt:tcp external")
 }
 
 // endpoint starts an HTTP server that rejects a body with the word "poison", and returns its URL.

@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // slowDisk delays each sync.
@@ -55,15 +56,10 @@ func TestFiveTroubles(t *testing.T) {
 		}
 	}
 	disk := &slowDisk{FS: store.SystemFS()}
-	n, err := node.Start(t.Context(), node.Options{
-		Output: t.Output(), StoreOptions: func(o *store.Options) { o.FS = disk },
-		Settings: testkit.NodeSettings(map[string]string{
-			"node.data_dir": t.TempDir(), "cluster.listen": "off",
-			"auth.user.1.username": "mallory", "auth.user.1.password": "right",
-		}),
+	n := nodetest.Run(t, node.Options{
+		StoreOptions: func(o *store.Options) { o.FS = disk },
+		Settings:     map[string]string{"cluster.listen": "off", "auth.user.1.username": "mallory", "auth.user.1.password": "right"},
 	})
-	must(err)
-	t.Cleanup(func() { must(n.Close(context.Background())) })
 	fleet, err := n.Engine().AddListener(engine.ListenerOptions{Name: "fleet", Protocol: "mqtt:inproc"}) // needs no descriptors
 	must(err)
 	for i := range 20_000 - 2 {

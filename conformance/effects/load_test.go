@@ -441,7 +441,7 @@ func TestFailedLogins(t *testing.T) {
 			from := &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(100+g))}
 			transport := &http.Transport{DialContext: (&net.Dialer{LocalAddr: from, Timeout: testkit.Timeout}).DialContext}
 			defer transport.CloseIdleConnections()
-			client := &http.Client{Transport: transport, Timeout: 60 * time.Second}
+			client := &http.Client{Transport: transport, Timeout: testkit.Timeout}
 			target, user := "http://"+p.address["http management"]+"/api/v3/nodes/", appID
 			if g%5 == 0 { // admin users have slow passwords
 				target, user = "http://"+p.address["http dashboard"]+"/api/v3/users/", adminName

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -198,7 +197,7 @@ func TestManageDeadLetters(t *testing.T) {
 	b.awaitAlarm("dead_letters.bridge/far")
 	b.awaitAlarm("the dead letters of bridge far are full")
 	b.awaitAlarm("the dead-letter queue is full")
-	testkit.Within(t, time.Minute, "two dead letters are counted as dropped", func() bool { return b.row().Dropped == 2 })
+	testkit.Eventually(t, "two dead letters are counted as dropped", func() bool { return b.row().Dropped == 2 })
 	b.act(api.ActionStop, "")
 	b.Restart("bridge.far.max_packet_size=0")
 	all := b.wantDeadLetters(numbers(2, 9)...)

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -42,7 +41,7 @@ func startNode(settings map[string]string) (*broker, error) {
 	all := maps.Clone(nodeSettings)
 	maps.Copy(all, settings)
 	all["node.data_dir"] = dir
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 	defer cancel()
 	log := &logBuffer{}
 	n, err := node.Start(ctx, node.Options{Settings: all, Output: log})

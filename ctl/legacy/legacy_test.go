@@ -2,22 +2,20 @@ package legacy
 
 import (
 	"bytes"
-	"context"
 	"flag"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -47,17 +45,7 @@ func start(t *testing.T, more ...string) *node.Node {
 		key, value, _ := strings.Cut(s, "=")
 		settings[key] = value
 	}
-	n, err := node.Start(t.Context(), node.Options{Logger: slog.New(slog.DiscardHandler), Release: "1.2.3", Settings: settings})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		defer cancel()
-		if err := n.Close(ctx); err != nil {
-			t.Error(err)
-		}
-	})
+	n := nodetest.Run(t, node.Options{Release: "1.2.3", Settings: settings})
 	t.Setenv("LACEWING_NODE__DATA_DIR", dir)
 	testkit.Eventually(t, "the node is its own leader", n.Store().HasLeader)
 	return n

@@ -1,9 +1,7 @@
 package manifest
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // fixture is a running node and a client of it.
@@ -24,9 +23,7 @@ func newFixture(t *testing.T, settings map[string]string) *fixture {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	all := testkit.NodeSettings(map[string]string{"node.data_dir": dir, "cluster.listen": "off"}, settings)
-	n, err := node.Start(t.Context(), node.Options{Settings: all, Logger: slog.New(slog.DiscardHandler)})
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, n.Close(context.Background())) })
+	n := nodetest.Run(t, node.Options{Settings: all})
 	client, err := apiclient.Target{DataDir: dir}.Connect()
 	testkit.Must(t, err)
 	return &fixture{t, n, client}

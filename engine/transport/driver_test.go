@@ -5,11 +5,11 @@ import (
 	"crypto/tls"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func newDriver(t *testing.T, o transport.Options) *transport.Driver {
@@ -28,7 +28,7 @@ func newDriver(t *testing.T, o transport.Options) *transport.Driver {
 
 func closeDriver(t *testing.T, d *transport.Driver) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 	defer cancel()
 	if err := d.Close(ctx); err != nil {
 		t.Error("close driver:", err)

@@ -2,7 +2,6 @@ package emq
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -20,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -98,14 +98,10 @@ func TestDocumentedExamples(t *testing.T) {
 func TestOwnNode(t *testing.T) {
 	for dialect, paths := range map[string][]string{"items": {"", "/api/v2"}, "code": {""}} {
 		t.Run(dialect, func(t *testing.T) {
-			n, err := node.Start(t.Context(), node.Options{Output: t.Output(), Settings: testkit.NodeSettings(tree{
-				"node.data_dir": t.TempDir(), "cluster.listen": "off",
-				"management.v3_dialect":           dialect,
-				"dashboard.default_user.password": "hush", "retainer.expiry_interval": "90m",
-			})})
-			testkit.Must(t, err)
-			defer func() { testkit.Must(t, n.Close(context.Background())) }()
-			_, err = n.Store().CreateApplication(t.Context(), raftstore.Application{ID: "a b", Status: true}, "hush-app")
+			n := nodetest.Run(t, node.Options{Settings: tree{
+				"cluster.listen": "off", "management.v3_dialect": dialect, "dashboard.default_user.password": "hush", "retainer.expiry_interval": "90m",
+			}})
+			_, err := n.Store().CreateApplication(t.Context(), raftstore.Application{ID: "a b", Status: true}, "hush-app")
 			testkit.Must(t, err)
 			testkit.Must(t, n.Store().PutBan(t.Context(), raftstore.Ban{As: raftstore.BanUsername, Who: "thief"}))
 			for _, id := range []string{"durable", "clean"} {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,6 +18,38 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/openapi/openapitest"
 )
+
+// Run starts a node that is closed when the test ends. o.Settings apply on top of [testkit.NodeSettings] and a temporary data
+// directory. The node logs to the test's output, unless o says otherwise.
+func Run(t testing.TB, o node.Options) *node.Node {
+	t.Helper()
+	n, err := TryRun(t, o)
+	testkit.Must(t, err)
+	return n
+}
+
+// TryRun is like [Run], but returns the error of a node that does not start.
+func TryRun(t testing.TB, o node.Options) (*node.Node, error) {
+	o.Settings = testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(t.TempDir(), "data")}, o.Settings)
+	if o.Output == nil {
+		o.Output = t.Output()
+	}
+	n, err := node.Start(t.Context(), o)
+	if err == nil {
+		t.Cleanup(func() { Close(t, n) })
+	}
+	return n, err
+}
+
+// Close stops a node gracefully, and fails the test if that fails.
+func Close(t testing.TB, n *node.Node) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
+	defer cancel()
+	if err := n.Close(ctx); err != nil {
+		t.Errorf("close %s: %v", n.Name(), err)
+	}
+}
 
 // Broker is a node that can be stopped and started.
 type Broker struct {
@@ -73,10 +106,8 @@ func (b *Broker) Start() (err error) {
 
 // Stop stops the node if it is running.
 func (b *Broker) Stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
-	defer cancel()
 	if b.Node != nil {
-		testkit.Must(b.t, b.Close(ctx))
+		Close(b.t, b.Node)
 	}
 }
 

@@ -52,7 +52,7 @@ func open(t *testing.T, o transport.Options, lo transport.ListenOptions, w webso
 
 func closeDriver(t *testing.T, d *transport.Driver) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
 	defer cancel()
 	if err := d.Close(ctx); err != nil {
 		t.Error("close driver:", err)
@@ -66,7 +66,7 @@ type clientConn struct {
 }
 
 func dial(l *transport.Listener) (net.Conn, error) {
-	d := gorilla.Dialer{Subprotocols: []string{"mqtt"}, HandshakeTimeout: 10 * time.Second}
+	d := gorilla.Dialer{Subprotocols: []string{"mqtt"}, HandshakeTimeout: testkit.Timeout}
 	c, _, err := d.Dial("ws://"+l.Addr().String()+"/mqtt", nil)
 	if err != nil {
 		return nil, err

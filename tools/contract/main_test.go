@@ -4,11 +4,9 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"encoding/xml"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -18,34 +16,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // startNode runs a node as somebody would who knows nothing of the examples.
 func startNode(t *testing.T) *node.Node {
 	t.Helper()
-	n, err := node.Start(t.Context(), node.Options{
-		Logger: slog.New(slog.DiscardHandler),
-		Settings: testkit.NodeSettings(map[string]string{
-			"node.name":     "broker@127.0.0.1",
-			"node.data_dir": t.TempDir(),
-			"node.cookie":   "contract",
-		}),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		if err := n.Close(ctx); err != nil {
-			t.Errorf("close node: %v", err)
-		}
-	})
-	return n
+	return nodetest.Run(t, node.Options{Settings: map[string]string{"node.name": "broker@127.0.0.1", "node.cookie": "contract"}})
 }
 
 // changing passes requests on and changes one word of the answers.

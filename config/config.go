@@ -268,8 +268,9 @@ type Value struct {
 // [Config.Instances].
 func (c *Config) Values() []Value {
 	var out []Value
+	instances := instanceCache{}
 	for _, k := range c.table.keys {
-		for _, name := range c.concrete(k) {
+		for _, name := range c.concrete(k, instances) {
 			e, _ := c.lookup(name)
 			out = append(out, Value{Key: name, Text: e.shown(), Origin: e.origin, Source: e.source, Hot: k.Hot, Row: k})
 		}
@@ -277,8 +278,12 @@ func (c *Config) Values() []Value {
 	return out
 }
 
+// instanceCache holds the instances of one Config by their pattern up to its placeholder. Finding them visits all keys,
+// so a loop over the keys would otherwise take quadratic time.
+type instanceCache map[string][]string
+
 // concrete returns the name of k, or for a pattern, the name of each existing instance.
-func (c *Config) concrete(k *Key) []string {
+func (c *Config) concrete(k *Key, cache instanceCache) []string {
 	if k.wild < 0 {
 		return []string{k.Name}
 	}
@@ -292,7 +297,13 @@ func (c *Config) concrete(k *Key) []string {
 		slices.Sort(out)
 		return out
 	}
-	for _, inst := range c.Instances(k.Name) {
+	prefix := strings.Join(k.levels[:k.wild+1], ".")
+	instances, found := cache[prefix]
+	if !found {
+		instances = c.Instances(k.Name)
+		cache[prefix] = instances
+	}
+	for _, inst := range instances {
 		out = append(out, instanceName(k.Name, inst))
 	}
 	return out
@@ -309,9 +320,10 @@ type Change struct {
 // inherits its value is listed when the inherited value has changed.
 func Diff(from, to *Config) []Change {
 	var out []Change
+	inFrom, inTo := instanceCache{}, instanceCache{}
 	for _, k := range from.table.keys {
-		names := from.concrete(k)
-		for _, n := range to.concrete(k) {
+		names := from.concrete(k, inFrom)
+		for _, n := range to.concrete(k, inTo) {
 			if !slices.Contains(names, n) {
 				names = append(names, n)
 			}

@@ -29,11 +29,12 @@ type Row struct {
 // false. active receives the plugin's name without the EMQ prefix.
 func (c *Config) HotV3(active func(plugin string) bool) []Row {
 	var out []Row
+	instances := instanceCache{}
 	for _, k := range c.table.keys {
 		if !k.Hot || k.App == "" || k.Unlisted || !appActive(k.App, active) {
 			continue
 		}
-		for _, name := range c.concrete(k) {
+		for _, name := range c.concrete(k, instances) {
 			e, _ := c.lookup(name)
 			out = append(out, Row{Key: name, Value: e.shown(), Datatype: cmp.Or(k.Datatype, string(k.Type)), App: k.App})
 		}
@@ -190,11 +191,12 @@ type PluginRow struct {
 // in table order, followed by the other keys with the value "". It returns nil if the plugin has no keys.
 func (c *Config) PluginRows(plugin string) []PluginRow {
 	var with, without []PluginRow
+	instances := instanceCache{}
 	for _, k := range c.table.keys {
 		if k.Plugin != plugin || plugin == "" {
 			continue
 		}
-		names := c.concrete(k)
+		names := c.concrete(k, instances)
 		if len(names) == 0 {
 			names = []string{k.Name}
 		}

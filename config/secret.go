@@ -52,11 +52,12 @@ func (c *Config) Hide(text string) string {
 	text = queries().ReplaceAllString(text, "${1}"+Stars)
 	text = logins().ReplaceAllString(text, "${1}"+Stars+"@")
 	var secrets []string
+	instances := instanceCache{}
 	for _, k := range c.table.keys {
 		if k.Type != SecretT {
 			continue
 		}
-		for _, name := range c.concrete(k) {
+		for _, name := range c.concrete(k, instances) {
 			if e, _ := c.lookup(name); e.value.raw != "" {
 				secrets = append(secrets, e.value.raw, url.QueryEscape(e.value.raw))
 			}

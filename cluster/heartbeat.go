@@ -184,7 +184,7 @@ func (c *Cluster) updateAlarms() (pending bool) {
 			c.clearAlarm(alarm.NodeDown.IDFor(v.name))
 		}
 	}
-	if removed {
+	if removed && !c.left.Load() {
 		c.raiseAlarm(alarm.ClusterRemoved.New("To rejoin, run: lacewing ctl cluster join " + removedBy))
 	} else {
 		c.clearAlarm(alarm.ClusterRemoved.ID())

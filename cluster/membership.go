@@ -67,7 +67,7 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 			c.hadLeader.Store(true)
 			leaderless = time.Time{}
 			c.clearAlarm(alarm.ClusterNoLeader.ID())
-		} else if leaderless.IsZero() {
+		} else if leaderless.IsZero() || c.left.Load() { // a node that is leaving has no leader until it is done
 			leaderless = time.Now()
 		} else if time.Since(leaderless) > downAfter*c.o.Heartbeat {
 			c.raiseAlarm(alarm.ClusterNoLeader.New(

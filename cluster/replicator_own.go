@@ -237,6 +237,7 @@ func (c *Cluster) abandonHome() error {
 		return fmt.Errorf("update the data directory: %w", err)
 	}
 	r.abandoned.Store(true)
+	r.own.journal.Abandon()
 	return nil
 }
 

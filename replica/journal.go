@@ -21,6 +21,7 @@ const maxMembers = 9
 var (
 	errNotElected = fmt.Errorf("%w: this node has not been elected yet; start the nodes that hold the other copies", ErrNoQuorum)
 	errSilent     = fmt.Errorf("%w: too few of its copies are reachable and can write; start or repair the nodes that hold them", ErrNoQuorum)
+	errAbandoned  = fmt.Errorf("%w: %w: this node has left its cluster", engine.ErrSuperseded, ErrNoQuorum)
 	errStalled    = fmt.Errorf("%w: its copies answer, but do not finish their writes; check the disks of their nodes", ErrNoQuorum)
 	errCopiesFull = fmt.Errorf("%w: the disks that hold its other copies are full; free disk space on those nodes", engine.ErrStoreFull)
 )
@@ -40,6 +41,7 @@ type Journal struct {
 	busy        chan struct{} // held by convert and Close, before the node's gate
 	closeErr    error
 	closing     atomic.Bool
+	abandoned   atomic.Bool // see Abandon
 	closed      atomic.Bool
 
 	pages    pageSet
@@ -396,6 +398,9 @@ func (j *Journal) numberBatch(index uint64) {
 	j.numbered++
 }
 
+// Abandon notes that the node has left its cluster on purpose, so the loss of the quorum is no longer reported as a failure.
+func (j *Journal) Abandon() { j.abandoned.Store(true) }
+
 // checkQuorum sets j.quorumErr.
 func (g *group) checkQuorum(j *Journal) {
 	c := g.config()
@@ -409,6 +414,8 @@ func (g *group) checkQuorum(j *Journal) {
 		err = errCopiesFull
 	}
 	switch {
+	case err != nil && j.abandoned.Load():
+		err = errAbandoned
 	case err == j.quorumErr, j.closing.Load(): // Close reports it, and no client is left to reject
 	case err != nil:
 		g.logger.Error("journal has no quorum: rejecting messages that must be persisted", "err", err)

@@ -34,6 +34,7 @@ func connectsWithTLS(b *nodetest.Broker, certificates []tls.Certificate) bool {
 }
 
 func TestImportedListenersFollowTheMetadata(t *testing.T) {
+	t.Parallel()
 	const tlsListener, cookie = "listener.ssl.external=127.0.0.1:0", "node.cookie=a cookie of this test"
 	ca, clusterPort, plain := testkit.NewCA(t), testkit.Address(t), testkit.Address(t)
 	device := ca.Issue(t, testkit.LeafTemplate("device")).TLS()
@@ -92,6 +93,7 @@ func TestImportedListenersFollowTheMetadata(t *testing.T) {
 }
 
 func TestIncompleteRestoreSurvivesRestarts(t *testing.T) {
+	t.Parallel()
 	plain := []string{"cluster.replication.copies=1"}
 	for name, start := range map[string]func(*testing.T) []*nodetest.Broker{
 		"one node": func(t *testing.T) []*nodetest.Broker { return []*nodetest.Broker{nodetest.Start(t, plain...)} },

@@ -31,6 +31,7 @@ func publishMany(t *testing.T, b *nodetest.Broker, topic string, count, size int
 }
 
 func TestBroadcastsFitIntoTheirStore(t *testing.T) {
+	t.Parallel()
 	const clients, messages, size = 20, 400, 6000 // 48 MB if they were not shared
 	settings := []string{"store.max_bytes=32MB", "zone.external.mqueue_when_full=refuse"}
 	b, file := nodetest.Start(t, settings...), filepath.Join(t.TempDir(), "backup")
@@ -153,6 +154,7 @@ func TestDamagedPage(t *testing.T) {
 }
 
 func TestStoreCheckCoversMetadataAndCopies(t *testing.T) {
+	t.Parallel()
 	nodes := nodetest.Cluster(t, nil, nil, nil)
 	b := nodes[0]
 	subscribeOffline(t, nodes[1].Address(), "meter", "#")

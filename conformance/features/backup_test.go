@@ -212,6 +212,7 @@ func TestIncompleteRestoreRejectsClients(t *testing.T) {
 
 // Plugins are loaded per node, so each node of a larger cluster needs the states of a node in the backup.
 func TestEveryNodeRejectsWhatTheBackupRejected(t *testing.T) {
+	t.Parallel()
 	from, file := nodetest.Start(t), filepath.Join(t.TempDir(), "backup")
 	fill(t, from)
 	succeed(t, dirOf(from), "", "plugins", "load", "auth_username")

@@ -136,6 +136,7 @@ func TestJoinWithStreams(t *testing.T) {
 
 // A full node's operator may be working on any other node.
 func TestSessionIsDeletedThroughAnotherNode(t *testing.T) {
+	t.Parallel()
 	nodes := nodetest.Cluster(t, nil, nil)
 	nodetest.Dial(t, nodes[0].Address(), packet.Connect{ClientID: "forgotten", SessionExpiry: 3600}).Leave()
 	await(t, nodes[1], "deleted the session of client forgotten", "sessions", "delete", "forgotten")

@@ -1,10 +1,13 @@
 package simulation
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The tests in this file are scenarios that once violated a guarantee, or that the random operator reaches only now and then.
@@ -32,15 +35,27 @@ func TestSlowJoin(t *testing.T) {
 	simulate(t, 1, func(w *world) { w.addManual(slowBandwidth) })
 }
 
-// A cluster that has shrunk from five nodes to three tolerates a crash at once.
+// A cluster tolerates a crash as soon as a leave has succeeded, even if the copies take long to reach their new node. The node
+// that waits for them raises no critical alarm.
 func TestCrashAfterLeave(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		w.addSeeded(0)
-		w.addSeeded(0)
 		w.awaitSettled()
-		w.remove(w.members[4])
-		w.remove(w.members[3])
-		w.crashUntilServed(w.members[1])
+		owner := w.members[0]
+		status, err := owner.status()
+		testkit.Must(w.t, err)
+		home := status.Replication.Homes[slices.IndexFunc(status.Replication.Homes, func(h api.Home) bool { return h.Owner == owner.name })]
+		var voters []*machine
+		for _, m := range without(w.members, owner) {
+			if slices.ContainsFunc(home.Copies, func(k api.HomeCopy) bool { return k.Node == m.name }) {
+				voters = append(voters, m)
+			} else {
+				w.setPaths(m, simnet.Path{Bandwidth: slowBandwidth})
+			}
+		}
+		w.remove(voters[0])
+		w.heal()
+		w.crashUntilServed(voters[1])
 	})
 }
 

@@ -85,17 +85,16 @@ func (w *world) awaitSettled() {
 }
 
 func (w *world) checkSettled(m *machine) error {
-	out, err := m.ctl("cluster", "status", "--json")
+	s, err := m.status()
 	if err != nil {
 		return err
 	}
-	var s api.ClusterStatus
-	testkit.Must(w.t, json.Unmarshal([]byte(out), &s))
 	isUnlinked := func(m api.ClusterMember) bool { return !m.Running || m.Link != nil && *m.Link != api.Up }
 	isUnsettled := func(h api.Home) bool { return h.State != api.HomeServing || h.UnderReplicated }
 	if len(s.Members) != len(w.members) || len(s.Replication.Homes) != len(w.members) ||
 		slices.ContainsFunc(s.Members, isUnlinked) || slices.ContainsFunc(s.Replication.Homes, isUnsettled) {
-		return fmt.Errorf("the status is %s", strings.Join(strings.Fields(out), " "))
+		text, _ := json.Marshal(s) // it has been decoded from JSON
+		return fmt.Errorf("the status is %s", text)
 	}
 	for command, want := range map[[2]string]bool{{"tenants", tenant}: w.hasTenant, {"streams", stream}: w.recorded != nil} {
 		if out, err := m.ctl(command[0], "list"); err != nil || strings.Contains(out, command[1]) != want {

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -177,6 +179,14 @@ func (m *machine) ctl(args ...string) (string, error) {
 		return "", fmt.Errorf("%s: ctl %s: %w", m, strings.Join(args, " "), err)
 	}
 	return out.String(), nil
+}
+
+func (m *machine) status() (s api.ClusterStatus, err error) {
+	out, err := m.ctl("cluster", "status", "--json")
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &s)
+	}
+	return s, err
 }
 
 // checkReady returns an error unless /readyz succeeds.

@@ -63,14 +63,15 @@ func (w *world) checkAlarmsClear() {
 	}
 }
 
-// checkPlannedAlarms requires that a node has raised no critical alarm, unless there was a fault.
+// checkPlannedAlarms requires that a node has raised no critical alarm, unless there was a fault. Metadata can really fall behind
+// on a slow link, and its alarm then names the true cause.
 func (m *machine) checkPlannedAlarms(n *node.Node) {
 	if m.w.faulted.Load() {
 		return
 	}
 	alarms := n.Engine().Alarms()
 	for _, a := range append(alarms.History(), alarms.List()...) {
-		if a.Severity == alarm.Critical {
+		if a.Severity == alarm.Critical && !(a.ID == alarm.MetadataStale.ID() && m.wasSlow.Load()) {
 			m.w.ledger.Broken("%s: planned work raised the critical alarm %s at %s: %s", m, a.ID, formatTime(a.RaisedAt), a.Summary)
 			return
 		}

@@ -42,6 +42,7 @@ type machine struct {
 	client  *http.Client
 	process *process // nil while the node is down; only the operator uses it
 
+	wasSlow atomic.Bool // its bandwidth has been limited
 	healthy atomic.Bool // the last health check has succeeded
 	listed  atomic.Bool // the load balancer knows the machine
 }

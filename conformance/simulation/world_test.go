@@ -219,6 +219,9 @@ func (w *world) setPath(from, to netip.Addr, path simnet.Path) {
 
 // setPaths gives both directions between a machine and all others a fault.
 func (w *world) setPaths(m *machine, path simnet.Path) {
+	if path.Bandwidth > 0 {
+		m.wasSlow.Store(true)
+	}
 	for _, other := range without(w.machines, m) {
 		w.setPath(m.ip, other.ip, path)
 		w.setPath(other.ip, m.ip, path)

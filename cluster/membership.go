@@ -548,7 +548,7 @@ func (c *Cluster) CheckMembership() error {
 	case c.left.Load():
 		return errors.New("the node has left its cluster; restart it to rejoin")
 	case c.isRemoved():
-		return errors.New("the node was removed from its cluster")
+		return errors.New("the node was removed from its cluster; to add it again, use lacewing ctl cluster join")
 	case !s.IsMember():
 		return errors.New("the node has not joined a cluster yet")
 	case !c.hadLeader.Load() && !s.HasLeader():
@@ -568,7 +568,7 @@ func (c *Cluster) ForceLeave(request context.Context, name string) error {
 		case m.ID == c.self:
 			return fmt.Errorf("%w: a node cannot force-remove itself; use lacewing ctl cluster leave", ErrRefused)
 		case c.isRunning(ctx, m.ID):
-			return fmt.Errorf("%w: node %s is running; run lacewing ctl cluster leave on that node instead", ErrRefused, name)
+			return fmt.Errorf("%w: node %s is running; run lacewing ctl cluster leave on that node instead, or try again in a few seconds if it has just stopped", ErrRefused, name)
 		default:
 			if err := retryUnavailable(ctx, func() error { return c.RemoveMember(ctx, m.ID) }); err != nil {
 				return err

@@ -178,7 +178,7 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 	k, e := &l.subacks, l.e
 	gap := min(now-k.tickedAt, int64(stallLimit))
 	k.tickedAt = now
-	var raise, clear []string
+	var raise, cleared []string
 	refusing := false
 	l.mu.Lock()
 	for _, p := range v.Peers {
@@ -198,7 +198,7 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 		if stalled && !p.alarmed {
 			raise = append(raise, p.name)
 		} else if p.alarmed && !stalled {
-			clear = append(clear, p.name)
+			cleared = append(cleared, p.name)
 		}
 		p.alarmed, refusing = stalled, refusing || stalled
 	}
@@ -214,7 +214,7 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 		e.alarms.Raise(alarm.SubscriptionsRefused.NewFor(name, "The node is marked up, but does not acknowledge this node's subscriptions, "+
 			"so its publishers would miss new subscribers. Check the network between the two nodes and the disk of that node, or stop it."))
 	}
-	for _, name := range clear {
+	for _, name := range cleared {
 		e.alarms.Clear(alarm.SubscriptionsRefused.IDFor(name))
 	}
 	if refusing {

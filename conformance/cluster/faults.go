@@ -243,7 +243,13 @@ func (x *faultSubscribers) subscribe(w *world) error {
 			return fmt.Errorf("%s accepts no new client: %w", n.Name, err)
 		}
 		x.ends = append(x.ends, c)
-		if err := c.Subscribe(x.topic, 1); err != nil {
+		if err := w.poll(n.Name+" accepts a subscription", load.Timeout, func() (bool, string) {
+			err = c.Subscribe(x.topic, 1)
+			return !errors.Is(err, load.ErrUnconfirmed), fmt.Sprint(err)
+		}); err != nil {
+			return err
+		}
+		if err != nil {
 			return err
 		}
 	}

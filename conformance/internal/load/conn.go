@@ -168,6 +168,9 @@ func (l *Conn) Want(typ byte) (*wire.Packet, error) {
 	return p, l.nc.SetReadDeadline(time.Time{})
 }
 
+// ErrUnconfirmed means that a node has refused a subscription because another node does not acknowledge it. The client may try again.
+var ErrUnconfirmed = errors.New("refused with reason code 0x83")
+
 // Subscribe subscribes to one filter and waits for the SUBACK. No other packet may be in flight on the connection.
 func (l *Conn) Subscribe(filter string, qos byte) error {
 	if err := l.Write(SubscribeBytes(l.v, 1, filter, qos)); err != nil {
@@ -176,6 +179,9 @@ func (l *Conn) Subscribe(filter string, qos byte) error {
 	p, err := l.Want(wire.TypeSuback)
 	if err != nil {
 		return err
+	}
+	if len(p.Codes) == 1 && p.Codes[0] == 0x83 {
+		return fmt.Errorf("subscribe %s: %w", filter, ErrUnconfirmed)
 	}
 	if len(p.Codes) != 1 || p.Codes[0] != qos {
 		return fmt.Errorf("subscribe %s: codes % x, want %d", filter, p.Codes, qos)

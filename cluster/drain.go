@@ -148,6 +148,7 @@ func (d *Drain) HandOver(ctx context.Context) {
 	if !d.allLinksUp() {
 		if len(d.c.Peers()) > 0 {
 			d.c.log.Info("sessions and streams are not handed over, because another node is unreachable")
+			d.disconnectAll(ctx)
 		}
 		return
 	}
@@ -183,6 +184,17 @@ func (d *Drain) HandOver(ctx context.Context) {
 	}
 	if err == nil && moved+streams > 0 {
 		d.c.log.Info("sessions handed over", "moved", moved, "streams", streams, "took", time.Since(began).Round(time.Millisecond))
+	}
+}
+
+// disconnectAll disconnects the clients while the links are still open, so that their wills reach the nodes that are up.
+func (d *Drain) disconnectAll(ctx context.Context) {
+	d.engine.Drain(true)
+	for from := ""; ; {
+		_, next, err := d.engine.DisconnectForShutdown(ctx, from)
+		if from = next; next == "" || err != nil { // Engine.Close disconnects the rest
+			return
+		}
 	}
 }
 

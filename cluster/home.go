@@ -61,6 +61,7 @@ func (c *Cluster) newHome(o HomeOptions, boot string) *Home {
 		HoldsLease: c.HoldsLease, QuorumLost: c.QuorumLost, Members: s.HomeIDs, Level: s.FeatureLevel,
 		Home:     func(id string) raftstore.Home { row, _ := s.View().Home(id); return row },
 		RulesOut: func(home, clientID string) bool { return rulesOut(s.View(), home, clientID, time.Now()) },
+		IsHosted: func(home string) bool { return c.isAlive(s.View().HostOf(home)) },
 		Minority: o.Minority, Logger: c.log,
 	})
 	c.mu.Lock()

@@ -47,7 +47,9 @@ type Sessions interface {
 	MovedFrom(from string, yield func(clientID string, f engine.Fence, node string) bool)
 	Discard(clientID string, f engine.Fence) bool
 	PublishWill(clientID string, w engine.StoredWill)
-	// ReportDisconnected reports that a client with a will lost its connection because its node is down.
+	// IsForwardingFor reports whether a will that PublishWill has got is still on its way to other nodes.
+	IsForwardingFor(clientID string) bool
+	// ReportDisconnected reports that a client lost its connection because its node is down. w is zero if it had no will.
 	ReportDisconnected(clientID string, f engine.Fence, w engine.StoredWill)
 	// ReleaseWill publishes the held will of a session when it is due, or drops it.
 	ReleaseWill(clientID string, f engine.Fence, publish bool)
@@ -137,7 +139,7 @@ type HomeRow struct {
 // connectingLevel is the feature level from which all members understand ReportConnecting.
 const connectingLevel = 3
 
-// RegistryOptions are the dependencies of a registry. All except Home, RulesOut, Logger and Now are required.
+// RegistryOptions are the dependencies of a registry. All except Home, RulesOut, IsHosted, Logger and Now are required.
 //
 // The registry knows homes only. In its code, "node" means the ID of a home, and "member" a home that is not retired.
 type RegistryOptions struct {
@@ -152,6 +154,7 @@ type RegistryOptions struct {
 	Level      func() int                       // the feature level that all members support
 	Home       func(id string) raftstore.Home   // the home's row in the metadata, or the zero value
 	RulesOut   func(home, clientID string) bool // whether the copies of a home that is down have no session for the client
+	IsHosted   func(home string) bool           // whether the node that hosts the home responds
 	Minority   string                           // RefusePersistent, RefuseAll or AllowAll
 	Logger     *slog.Logger
 	Now        func() time.Time
@@ -204,6 +207,9 @@ func NewRegistry(o RegistryOptions) *Registry {
 	}
 	if o.RulesOut == nil {
 		o.RulesOut = func(string, string) bool { return false }
+	}
+	if o.IsHosted == nil {
+		o.IsHosted = func(string) bool { return false }
 	}
 	r := &Registry{o: o, scheduled: make(chan struct{}, 1), log: o.Logger, now: o.Now, outboxes: map[string]*outbox{}, pulls: map[string]*homePull{}}
 	r.ctx, r.stop = context.WithCancel(context.Background())
@@ -282,7 +288,7 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 			case errors.Is(err, errNotOwner):
 				token = r.newToken() // the outbox abandons a late grant for the old token, which a retry must not share
 			case err != nil:
-			case g.State == Granted && g.Lost && durable && r.o.Home(g.Holder).Replicated():
+			case g.State == Granted && g.Lost && r.o.Home(g.Holder).Replicated() && (durable || r.awaitsWill(v, g)):
 				r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: clientID, Fence: g.Fence})
 				token, err = r.newToken(), errAwaitsAdoption
 				v.awaitHome(ctx, g.Holder)
@@ -307,6 +313,16 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 		case <-time.After(pause):
 		}
 	}
+}
+
+// willGrace is how long a clean start waits for a replicated home that is down, and that no node is loading.
+const willGrace = 30 * time.Second
+
+// awaitsWill reports whether a clean start waits for the replicated home that g names, which is down. Its journal may have the client's
+// will, unless the home was stopped gracefully.
+func (r *Registry) awaitsWill(v *homeView, g HomeGrant) bool {
+	return g.Held != (engine.Fence{}) && r.o.Home(g.Holder).GraceMillis == 0 &&
+		(r.now().Sub(v.downAt[g.Holder]) < willGrace || r.o.IsHosted(g.Holder))
 }
 
 // IsClaimValid implements [engine.ClaimChecker].
@@ -412,7 +428,24 @@ func willSize(w *engine.StoredWill) int {
 
 // BeginMove implements [engine.Homes].
 func (r *Registry) BeginMove(ctx context.Context, node string, m engine.MoveRequest) (engine.MoveState, error) {
+	if m.End { // a clean start has no need for a node that is down
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		go r.cancelWhenDown(ctx, node, cancel)
+	}
 	return r.o.Calls.BeginMove(ctx, node, m)
+}
+
+func (r *Registry) cancelWhenDown(ctx context.Context, node string, cancel func()) {
+	for v := r.view.Load(); v.up[node].Since != 0; v = r.view.Load() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-v.superseded:
+		}
+	}
+	cancel()
 }
 
 // CommitMove implements [engine.Homes].

@@ -20,6 +20,13 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 		return
 	}
 	v.follow(old, r.o.Self)
+	v.downAt = maps.Collect(maps.All(old.downAt))
+	maps.DeleteFunc(v.downAt, func(_ string, at time.Time) bool { return r.now().Sub(at) >= willGrace })
+	for node, l := range old.up {
+		if v.up[node] != l {
+			v.downAt[node] = r.now()
+		}
+	}
 	r.view.Store(v)
 	close(old.superseded)
 	if v.epoch == 0 || v.epoch <= old.epoch { // the node has left its cluster, so all state is obsolete
@@ -118,7 +125,10 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 		up := v.isUp(e.home)
 		if !up && e.will != nil {
 			w := e.will
-			e.will = nil
+			if e.transient { // the will is due when the session ends [MQTT-3.1.2-8]
+				w.w.Delay = 0
+			}
+			e.will, e.reported = nil, true
 			sh.entries[id] = e
 			r.scheduleWill(sh, id, w)
 		}

@@ -38,6 +38,7 @@ type homeEntry struct {
 	will  *homeWill // nil if the client has no will
 	// transient says that the session ends with its connection. When its node is down, there is nothing to wait for.
 	transient bool
+	reported  bool // the end of the connection has been reported, or is about to be
 }
 
 // homeClaim is a claim that was granted but has not been settled.
@@ -103,6 +104,12 @@ func (r *Registry) ServeClaims(from string, epoch uint64, claims []HomeClaim) ([
 func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	n := shardOf(c.ClientID)
 	sh := &r.shards[n]
+	var unreported engine.Fence // of a connection that has ended with its node, and that no journal will report in time
+	defer func() {
+		if unreported != (engine.Fence{}) {
+			r.o.Sessions.ReportDisconnected(c.ClientID, unreported, engine.StoredWill{})
+		}
+	}()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if v.owner(n) != r.o.Self || sh.epoch != v.epoch || r.view.Load() != v {
@@ -122,7 +129,8 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	}
 	e, known := sh.entries[c.ClientID]
 	lost := known && !v.isUp(e.home)
-	if len(sh.awaiting) > 0 && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure()) {
+	w := sh.wills[c.ClientID]
+	if w != nil && w.at <= r.instant() || len(sh.awaiting) > 0 && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure()) {
 		r.stats.busy.Add(1)
 		return HomeGrant{State: Busy}
 	}
@@ -131,6 +139,10 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	case known && e.home.Value().node == from:
 		g.Held = e.fence
 	case lost && e.transient: // its session ended with its node
+		if !e.reported {
+			unreported, e.reported = e.fence, true
+			sh.entries[c.ClientID] = e
+		}
 	case known:
 		g.Holder, g.Held, g.Lost = e.home.Value().node, e.fence, lost
 	case !known:
@@ -257,7 +269,7 @@ func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string
 	switch {
 	case known && p.Fence.Before(e.fence):
 		return // a newer session exists
-	case known && e.home == home && p.Fence == e.fence && p.Presence.Will != nil && sh.wills[p.ClientID] == nil && e.will == nil:
+	case known && e.home == home && p.Fence == e.fence && p.Presence.Will != nil && (sh.wills[p.ClientID] == nil || sh.wills[p.ClientID].published) && e.will == nil:
 		return // a duplicate whose will has already been published
 	case known && e.fence.Before(p.Fence) && e.home.Value().node == from && v.isUp(home): // the previous home reports a move
 		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home})

@@ -277,8 +277,8 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 			r.sendOrder(node, OrderDropWill, row.ClientID, row.Fence)
 		}
 	}
-	if w := sh.wills[row.ClientID]; w != nil && (w.fence.Before(row.Fence) || w.fence == row.Fence && w.home.Value().boot == inc.Value().boot) {
-		delete(sh.wills, row.ClientID) // the client has reconnected, or its node was only unreachable
+	if w := sh.wills[row.ClientID]; w != nil && (w.fence.Before(row.Fence) || w.fence == row.Fence && w.home.Value().boot == inc.Value().boot && w.w.Delay > 0) {
+		delete(sh.wills, row.ClientID) // the client has reconnected, or its node has returned within the delay
 	}
 	mine := r.newEntry(row.Presence, row.Fence, inc)
 	switch {

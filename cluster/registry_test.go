@@ -312,6 +312,9 @@ func (m *room) Discard(id string, f engine.Fence) bool {
 // PublishWill implements Sessions.
 func (m *room) PublishWill(_ string, w engine.StoredWill) { m.h.wills.add(string(w.Message.Payload)) }
 
+// IsForwardingFor implements Sessions.
+func (m *room) IsForwardingFor(string) bool { return false }
+
 // ReportDisconnected implements Sessions.
 func (m *room) ReportDisconnected(id string, _ engine.Fence, _ engine.StoredWill) {
 	m.h.wills.add("disconnected " + id)

@@ -51,6 +51,7 @@ type homeView struct {
 	incarnations map[string]unique.Handle[incarnation]
 	top          [shardCount][2]string // each shard's owner and the next node in line, or ""
 	claimsSince  [shardCount]uint64    // the epoch since which each shard's owner has known this node's claims
+	downAt       map[string]time.Time  // when homes were marked down, if that was recently
 	superseded   chan struct{}         // closed when a newer view replaces this one
 }
 

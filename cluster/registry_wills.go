@@ -16,6 +16,8 @@ type homeWill struct {
 	home  unique.Handle[incarnation]
 	// unreported says that the client was connected when its node went down, and that this is still to be reported.
 	unreported bool
+	// published says that the will is on its way to the other nodes. Claims wait for a will from when it is due until it has arrived.
+	published bool
 }
 
 // newWill returns the will in p, or nil. Its deadline comes from another node's clock, so it is limited to the delay.
@@ -90,9 +92,6 @@ func (r *Registry) willLoop() {
 	}
 }
 
-// willClaimWait is how long a due will is postponed while its client has an unsettled claim.
-const willClaimWait = 500 * time.Millisecond
-
 // publishDueWills reports whether any will was scheduled.
 func (r *Registry) publishDueWills() (scheduled bool) {
 	count := 0
@@ -107,32 +106,7 @@ func (r *Registry) publishDueWills() (scheduled bool) {
 		if due > now {
 			continue
 		}
-		ready, disconnected := map[string]*homeWill{}, map[string]*homeWill{}
-		next := int64(0)
-		sh.mu.Lock()
-		for id, w := range sh.wills {
-			claimed := sh.claims[id] != nil
-			if w.at <= now && claimed {
-				w.at = now + int64(willClaimWait)
-			}
-			if w.unreported && !claimed {
-				w.unreported, disconnected[id] = false, w
-			}
-			if w.at <= now {
-				ready[id] = w
-				delete(sh.wills, id)
-				continue
-			}
-			at := w.at
-			if w.unreported {
-				at = min(at, now+int64(willClaimWait))
-			}
-			if next == 0 || at < next {
-				next = at
-			}
-		}
-		sh.due.Store(next)
-		sh.mu.Unlock()
+		disconnected, ready, published := sh.takeDueWills(now)
 		for id, w := range disconnected {
 			r.o.Sessions.ReportDisconnected(id, w.fence, w.w)
 		}
@@ -141,9 +115,44 @@ func (r *Registry) publishDueWills() (scheduled bool) {
 			r.stats.published.Add(1)
 			count++
 		}
+		maps.DeleteFunc(published, func(id string, _ *homeWill) bool { return r.o.Sessions.IsForwardingFor(id) })
+		sh.mu.Lock()
+		maps.DeleteFunc(sh.wills, func(id string, w *homeWill) bool { return published[id] == w })
+		sh.mu.Unlock()
 	}
 	if count > 0 {
 		r.log.Info("published wills for clients of failed nodes", "wills", count)
 	}
 	return scheduled
+}
+
+// takeDueWills returns the wills whose connection is to be reported as ended, those to publish, and all that count as published then.
+// A will waits for a claim that was granted before it was due, because the home may have published it for that claim.
+func (sh *homeShard) takeDueWills(now int64) (disconnected, ready, published map[string]*homeWill) {
+	disconnected, ready, published = map[string]*homeWill{}, map[string]*homeWill{}, map[string]*homeWill{}
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	next := int64(0)
+	for id, w := range sh.wills {
+		if sh.claims[id] == nil {
+			if w.unreported {
+				w.unreported, disconnected[id] = false, w
+			}
+			if w.at <= now && !w.published {
+				w.published, ready[id] = true, w
+			}
+		}
+		if w.published {
+			published[id] = w
+		}
+		at := max(w.at, 1)
+		if w.unreported {
+			at = min(at, now)
+		}
+		if next == 0 || at < next {
+			next = at
+		}
+	}
+	sh.due.Store(next)
+	return disconnected, ready, published
 }

@@ -61,6 +61,7 @@ func (h *Home) View() engine.ClusterView {
 	h.view.mu.Lock()
 	defer h.view.mu.Unlock()
 	isMember := s.IsMember()
+	v.UpSince = own.Since
 	v.Incarnation = h.view.incarnation(isMember, len(v.Peers) == 0, s.Leads(), own.Since)
 	if s.HasLeader() || h.view.leaderSeen.IsZero() && c.hadLeader.Load() {
 		h.view.leaderSeen = time.Now()

@@ -48,8 +48,12 @@ package engine
 //	links.routeVersion, links.confirmedVersion      to hold a SUBACK back until the other nodes have the route
 //	Conn.endUnconfirmed                             if they do not confirm it
 //	homes.renewPresence                             when a will has changed; no lock is held
-//	sessionEdit.noteBacklog, Conn.noteLateBacklog   when a connection ends
-//	Session.markBacklog                             before its will is published
+//	Conn.noteCopy                                   when a connection gets its session or a new will
+//	sessionEdit.noteBacklog                         when a connection ends
+//	cluster.holdsWill, cluster.isWillPublished      before a will is published
+//	catchUp.holdWill                                if it has to wait
+//	cluster.endWill                                 after it has been published or dropped
+//	cluster.addLost, cluster.endLost                when a lost connection is found, and when it has been reported
 //	Session.postponesExpiry                         before a session expires
 //	losses.countLateMessages                        before the subscriptions of an ended session are removed
 //	cluster.forgetSession                           after a session has ended
@@ -59,7 +63,7 @@ package engine
 //	Batch.mayPublish, Batch.mustAwaitRoutes         before a client's message, or what is derived from it, is accepted
 //	Conn.publishAfterCatchUp, catchUp.awaitRoutes   if it has to wait for the routes
 //	Conn.endBehind                                  if that wait fails
-//	catchUp.hasRoutes, catchUp.holdWill             likewise for a will
+//	catchUp.hasRoutes                               whether a delayed or derived message has to wait
 //	catchUp.awaitPublish                            likewise for a message of the program
 //	links.cutOff                                    to count what is accepted without the other nodes
 //	links.mayRefuse, Session.refusalOfLink          before a QoS 1 or 2 message is routed
@@ -74,6 +78,7 @@ package engine
 //
 // # A session is moving
 //
+//	Session.arrive                                  when it is created on its new home
 //	moving.accepts                                  before a message is delivered to it
 //	Session.isStub, Session.newHome                 whether it has left, and for which node
 //	Session.forward                                 for each delivery after it has left
@@ -120,7 +125,7 @@ package engine
 //
 //	cluster, links, homes, moves, losses, guest     in Engine
 //	links.on, links.catchUp, links.refusals         whether there are links, and the parts that are named above
-//	linkConn, linkSession, moving, moving.in        in Conn and Session
+//	linkConn, linkSession, moving                   in Conn and Session
 //	originEncoder, originDecoder                    in Batch
 //	groupState, groupState.weight                   in shareGroup
 //	arrival, backlog, loan, adoptions               in Restore, Outbox, pager and space
@@ -132,6 +137,7 @@ type cluster struct{ e *Engine }
 // init prepares the parts. It is called whether or not the node is in a cluster.
 func (c *cluster) init(e *Engine) error {
 	c.e, e.links.e, e.homes.e, e.moves.e, e.losses.e = e, e, e, e, e
+	e.homes.trails.e, e.homes.copies.e = e, e
 	if e.guest != nil {
 		e.guest.e = e
 	}
@@ -142,7 +148,7 @@ func (c *cluster) init(e *Engine) error {
 // finishRestore is called when the store's content has been restored.
 func (c *cluster) finishRestore() {
 	c.e.lostConns.dropOrphanedOffers()
-	c.e.links.restoredAt = c.e.time()
+	c.e.links.restoredAt, c.e.links.restored = c.e.time(), c.e.links.on.Load()
 }
 
 // placeDelayed lets a guest or a draining node hand its delayed messages over, together with whatever else a guest gives its host.
@@ -163,6 +169,7 @@ func (c *cluster) placeDelayed(now int64) (mayPublish bool) {
 // tick does the periodic work of links and moves, and reports losses. e.stepping is held.
 func (c *cluster) tick(now int64) {
 	c.e.links.tick(now)
+	c.e.homes.trails.tick()
 	c.e.losses.tick(now)
 }
 
@@ -183,3 +190,19 @@ func (c *cluster) repairDrop(b *Batch, s *Session, m *Message, reason string) {
 	b.oweRetained(s, m)
 	c.e.streams.noteUnsent(s, m.Topic, reason)
 }
+
+// holdsWill reports whether a due will has to wait for other nodes.
+func (c *cluster) holdsWill(w *will) bool {
+	return !c.e.links.catchUp.hasRoutes() || c.e.homes.copies.mustWait(w)
+}
+
+// isWillPublished reports whether another node has published w.
+func (c *cluster) isWillPublished(w *will) bool { return c.e.homes.copies.isPublished(w) }
+
+// endWill keeps the client of w from overtaking it through another node.
+func (c *cluster) endWill(w *will) { c.e.homes.trails.noteWill(w) }
+
+// addLost keeps the client of a lost connection from overtaking its report, until endLost.
+func (c *cluster) addLost(lost *lostConnection) { c.e.homes.trails.addLost(lost) }
+
+func (c *cluster) endLost(lost *lostConnection) { c.e.homes.trails.endLost(lost) }

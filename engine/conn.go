@@ -55,6 +55,7 @@ type Conn struct {
 	suspended  atomic.Bool   // the connection is in Engine.suspended
 	offloads   atomic.Uint32 // number of messages that were routed on another goroutine
 	limitsSeen atomic.Uint32 // the value of Engine.limitsVersion that limits reflects
+	published  atomic.Uint32 // bit 1<<q is set once the client has published at QoS q
 	lastSeen   atomic.Int64  // instant at which the client last showed activity
 	timer      timer
 	aliasIn    map[uint16]string        // topic aliases set by the client; used only while parsing input
@@ -268,9 +269,7 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 			if c.tenant != nil {
 				c.tenant.messagesIn.Add(messages)
 			}
-			if c.received.messages.Add(messages) == messages && c.ended.Load() {
-				c.noteLateBacklog()
-			}
+			c.received.messages.Add(messages)
 		}
 	}
 	return next

@@ -38,6 +38,7 @@ type Batch struct {
 	vec       [][]byte            // scratch: argument of Transport.Write
 	staged    Position            // store position that the response to the current packet waits for
 	receipt   receipt             // publisher of the next injected message, if it has a receipt
+	willOf    int64               // the number of the connection whose will is being injected, or 0
 	wanted    Position            // highest store position that anything in this round waits for
 
 	topics      *topicCache    // match results by topic; nil until first used

@@ -527,6 +527,9 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if !o.imported || !o.present {
 		hs.releases = nil
 	}
+	if o.will != nil {
+		b.resumeWill(o.will)
+	}
 	if o.old != nil { // [MQTT-3.1.4-2] [MQTT-3.1.4-3]
 		o.old.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver})
 	}

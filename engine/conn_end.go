@@ -38,8 +38,9 @@ func (c *Conn) end(b *Batch, x ending) {
 		c.captureWillAuthor(e)
 	}
 	c.mu.Lock()
-	hadWill := c.will != nil
+	left := c.will
 	c.mu.Unlock()
+	hadWill := left != nil
 	s, owned, sessionEnded, w := e.leave(b, c, x)
 	connectedFired := c.closeTransport(b, x)
 	if owned && !sessionEnded {
@@ -53,6 +54,8 @@ func (c *Conn) end(b *Batch, x ending) {
 		if owned && !sessionEnded {
 			s.update(b, recordEdit.save)
 		}
+	} else if s != nil {
+		b.leaveLine(left)
 	}
 	if hadWill && owned && !sessionEnded {
 		e.homes.renewPresence(s)

@@ -3,6 +3,8 @@ package engine
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // lostConnections are the clients that were connected when the previous process crashed, or when a node was lost, until
@@ -11,8 +13,9 @@ type lostConnections struct {
 	e          *Engine
 	unreported atomic.Bool  // ReportLostConnections has work to do
 	pending    atomic.Int64 // connections that are queued or being reported
+	lateLog    loglimit.Limiter
 
-	mu      sync.Mutex                 // only the store's mutex may be taken under it
+	mu      sync.Mutex                 // only the store's mutex and leaf locks may be taken under it
 	queue   []*lostConnection          // connections that no worker has taken yet
 	workers int                        // goroutines that take from queue
 	records map[uint64]*StoredSession  // the stored records of all connections, offers and waiting wills, by number
@@ -25,6 +28,9 @@ type lostConnection struct {
 	willOf *Session       // if set, there is nothing to report, and only the held will of this session is to be released
 	record *StoredSession // nil for a persistent session, which has its own will
 	token  string         // set once a guest has offered the record to its host
+
+	started  atomic.Bool // a worker has taken it
+	finished atomic.Bool // lostConnections.finish has been called
 }
 
 // add registers a lost connection or an offer. l.mu is held, or the engine is being restored.
@@ -36,6 +42,7 @@ func (l *lostConnections) add(lost *lostConnection) {
 			return
 		}
 	}
+	l.e.cluster.addLost(lost)
 	l.queue = append(l.queue, lost)
 	l.pending.Add(1)
 	l.unreported.Store(true)
@@ -82,7 +89,7 @@ func (l *lostConnections) rewrite() {
 //
 // Call it after adding hooks and authorizers and before accepting connections, so that these events precede those of
 // clients that reconnect. Otherwise Run or Advance calls it. Each connection is reported once. In a cluster it works in
-// the background, and skips the clients that have connected again.
+// the background, and a client that returns has its connection reported first.
 func (e *Engine) ReportLostConnections() {
 	l := &e.lostConns
 	if !l.unreported.Load() || !l.unreported.Swap(false) {
@@ -102,11 +109,11 @@ func (e *Engine) ReportLostConnections() {
 }
 
 // finish reports a lost connection if report is set, and removes its record. The result is closed when
-// that is done, which is later if the will has to wait for a lookup of access rules.
+// that is done, which is later if the will has to wait. Only the first call has an effect.
 func (l *lostConnections) finish(lost *lostConnection, report bool) <-chan struct{} {
 	e := l.e
 	done := make(chan struct{})
-	if e.halted.Load() {
+	if e.halted.Load() || lost.finished.Swap(true) {
 		close(done)
 		return done
 	}
@@ -115,12 +122,16 @@ func (l *lostConnections) finish(lost *lostConnection, report bool) <-chan struc
 		if x != nil {
 			l.endRecord(x)
 		}
+		e.cluster.endLost(lost)
 		l.pending.Add(-1)
 		close(done)
 	}
 	switch {
 	case lost.willOf != nil:
 		e.endHold(lost.willOf, report)
+		finish()
+	case !report && lost.token == "" && x != nil && x.Will != nil:
+		e.dropLateWill(x.ClientID)
 		finish()
 	case !report || x != nil && x.Will == nil && !x.Connected:
 		finish()
@@ -132,7 +143,7 @@ func (l *lostConnections) finish(lost *lostConnection, report bool) <-chan struc
 		b := e.borrowBatch()
 		defer b.release()
 		w := restoredWill(x.Will)
-		w.clientID, w.record, w.endRecord = x.ClientID, x.Number, finish
+		w.clientID, w.connection, w.record, w.endRecord = x.ClientID, lost.client.Connection, x.Number, finish
 		b.resumeWill(w)
 		if x.Connected {
 			e.reportNodeDown(lost.client)
@@ -151,7 +162,18 @@ func (l *lostConnections) endRecordLocked(x *StoredSession) {
 	}
 }
 
+// dropLateWill counts a will that would follow the messages of its client's next connection.
+func (e *Engine) dropLateWill(clientID string) {
+	e.count(MessagesDropped)
+	if suppressed, ok := mayLog(&e.lostConns.lateLog, e.time()); ok {
+		e.log.Warn("will dropped: its client has connected again while the will's node was unavailable", "clientid", clientID, loglimit.Key, suppressed)
+	}
+}
+
 func (e *Engine) reportNodeDown(c ClientInfo) {
+	if e.guest != nil { // a guest has no hooks
+		e = e.guest.host
+	}
 	hooks := e.hooks.Load()
 	for _, h := range hooks.happened {
 		h(ClientEvent{Kind: ClientLeft, Client: ClientName{c.ClientID, c.Username, c.HasUsername}, Peer: c.Peer, Reason: ReasonNodeDown})

@@ -58,6 +58,9 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	if c.mountpoint == "" {
 		p.Known = en.topic
 	}
+	if bit := uint32(publishedQoS0) << (p.QoS & 3); c.published.Load()&bit == 0 {
+		c.published.Or(bit)
+	}
 	s := c.session
 	m := &b.msg
 	*m = Message{} // setting the fields in the literal would build a temporary and copy it (BenchmarkForward)
@@ -131,7 +134,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 // route publishes b.msg, which has passed the access rules and the hooks.
 func (c *Conn) route(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if m := &b.msg; p.QoS == 0 {
-		if b.derives(en) && (b.mustAwaitRoutes() || b.derive(m, en, qos2Packet{}, false) == limitOffload) {
+		if b.derives(en) && (b.mustAwaitRoutes() || b.derive(m, en, qos2Packet{}, c.number, false) == limitOffload) {
 			return c.offloadPublish(b, p, (*Conn).route)
 		}
 		if m.QoS > 0 {
@@ -202,7 +205,7 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	final := c.version != packet.V5 && publisher.isPersisted() // never revoked: a resend would reuse the recorded packet ID
 	if b.derives(en) {
 		b.derivation.stored = false
-		if l := b.derive(m, en, publisher, true); l == limitOffload {
+		if l := b.derive(m, en, publisher, c.number, true); l == limitOffload {
 			return c.offloadPublish(b, p, (*Conn).route)
 		} else if l != "" {
 			return c.rejectAtLimit(b, p, l)
@@ -374,3 +377,6 @@ func (c *Conn) reportRejection(b *Batch, code packet.ReasonCode, why string) {
 		b.droppedForAll(&b.msg, DropDenied)
 	}
 }
+
+// publishedQoS0 is the lowest bit of Conn.published.
+const publishedQoS0 = 1

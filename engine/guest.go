@@ -176,6 +176,9 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	// The counts are read in the direction in which messages travel, so that none is missed on its way.
 	s.Waiting = e.links.unconfirmed((*confirmed).complete)
 	s.Connections = e.lostConns.offerCount() + int(e.lostConns.pending.Load())
+	if e.guest != nil { // the registry has to lead their clients here
+		s.Connections = max(s.Connections, int(e.homes.trails.n.Load()))
+	}
 	_, s.Sessions = e.Sessions(0, 0)
 	s.Sessions += len(e.streams.sessions())
 	arrivals, stubs := e.Moves()
@@ -220,11 +223,8 @@ func (g *guest) reportLostAtHost(lost *lostConnection) (done bool) {
 	if !ok {
 		return false
 	}
-	if lost.isLatest(claim, e.id) && host.connOf(id) == nil {
-		host.reportNodeDown(lost.client)
-	}
+	e.lostConns.finish(lost, lost.isLatest(claim, e.id) && host.connOf(id) == nil)
 	h.Settle(id, claim.Fence, false, Presence{})
-	e.lostConns.finish(lost, false)
 	return true
 }
 
@@ -242,10 +242,10 @@ func (s *Session) postponesExpiry() bool {
 const adoptionWait = 5 * time.Second
 
 // claimAwaitingAdoption is claim for a connecting client. In a replicated cluster, a home node that is down will be adopted
-// within seconds, so the claim is repeated for a while.
+// within seconds, so the claim is repeated for a while. So is that of a clean start, which only needs the node to be marked down.
 func (hm *homes) claimAwaitingAdoption(ctx context.Context, c *Conn, a *claimRequest) (Fence, packet.ReasonCode) {
 	f, code := hm.claim(ctx, a)
-	if code != packet.ServerUnavailable || !hm.e.replicated.Load() {
+	if code != packet.ServerUnavailable || !hm.e.replicated.Load() && !a.clean {
 		return f, code
 	}
 	deadline := time.Now().Add(adoptionWait)

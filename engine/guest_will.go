@@ -63,6 +63,28 @@ func (g *guest) handOverWill(lost *lostConnection) (done bool) {
 	return true
 }
 
+// keepHeldWill turns the held will of a session that is about to end into a lost connection, so that the host publishes it.
+func (g *guest) keepHeldWill(s *Session) {
+	e := g.e
+	b := e.borrowBatch()
+	defer b.release()
+	s.update(b, func(r recordEdit) {
+		h, held := e.held.drop(s)
+		if !held {
+			return
+		}
+		f := r.status().fence
+		if h.w.clientID = s.clientID; !b.recordWill(h.w, f) {
+			g.host.dropLateWill(s.clientID)
+			return
+		}
+		l := &e.lostConns
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.add(&lostConnection{client: ClientInfo{ClientID: s.clientID, Connection: f.connection()}, fence: f, record: l.records[h.w.record]})
+	})
+}
+
 // upLinkTo returns the link session of peer if the link is up, and otherwise nil.
 func (l *links) upLinkTo(peer string) *Session {
 	l.mu.Lock()

@@ -105,8 +105,8 @@ func TestOfferedWillSurvivesCompaction(t *testing.T) {
 		c.stalled[firstHost].Store(false)
 		c.run()
 		host := c.nodes[firstHost]
-		if guest, host := c.nodes[lostNode].e.GuestStatus(), host.e.GuestStatus(); guest.Connections != 0 || host.Connections != 1 {
-			t.Fatalf("the guest has %d connections and the host %d, want 0 and 1", guest.Connections, host.Connections)
+		if guest, host := c.nodes[lostNode].e.GuestStatus(), host.e.GuestStatus(); guest.Messages != 1 || host.Connections != 1 {
+			t.Fatalf("the guest has queued %d messages and the host has %d connections, want 1 and 1", guest.Messages, host.Connections)
 		}
 		host.m.Clean()
 		c.run()
@@ -126,11 +126,16 @@ func TestWillSurvivesLossOfHostDuringLookup(t *testing.T) {
 		defer close(answer)
 		c.nodes[firstHost].e.AddTopicSource("slow", 0, slowRules{answer})
 		c.adopt(lostNode)
-		c.retire(lostNode, heirNode)
 		c.wait(time.Second, heir)
 		heir.expect()
+		if n := c.nodes[firstHost].e.GuestStatus().Connections; n != 1 || c.nodes[lostNode].e.GuestStatus().Done {
+			t.Fatalf("the host has %d wills, or the guest has not waited for it", n)
+		}
+		c.lose(lostNode, 0, anotherHost)
 		c.lose(firstHost, 0, secondHost)
 		c.adopt(firstHost)
+		c.adopt(lostNode)
+		c.retire(lostNode, heirNode)
 		c.retire(firstHost, heirNode)
 		c.wait(time.Second, heir)
 		heir.expect("x")

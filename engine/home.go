@@ -29,7 +29,8 @@ type Claim struct {
 type Presence struct {
 	Will   *StoredWill // nil if the client has no will
 	WillAt int64       // when the will is due, in Unix nanoseconds; 0 while the client is connected
-	// Transient says that the session ends with its connection, so the client need not wait for this node to return.
+	// Transient says that the session ends with its connection, and that the journal has no will, so the client need not wait for
+	// this node to return.
 	Transient bool
 }
 

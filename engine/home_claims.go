@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +18,8 @@ type homes struct {
 	e       *Engine
 	current atomic.Pointer[Homes] // nil without a cluster
 	wait    atomic.Int64          // see SetWaitHome; nanoseconds
+	trails  trails
+	copies  willCopies
 
 	mu        sync.Mutex       // no other lock is taken while it is held
 	downSince map[string]int64 // by node: when the first client began to wait for it in its current outage
@@ -80,7 +84,8 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 const announceTimeout = 5 * time.Second
 
 // announce makes sure that another node knows what it needs if this node dies right after the CONNACK: the client's
-// will, and that its persistent session is here, if the session is new on this node. It returns false if that has failed.
+// will, and that its persistent session is here, if the session is new on this node. With replication, the journal has the will, and the
+// other node only has to know that. It returns false if that has failed.
 func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession bool) bool {
 	h := c.l.e.homes.registry()
 	if h == nil || f == (Fence{}) {
@@ -98,8 +103,7 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 			p.Will.Author = &info
 		}
 	} else {
-		hs.announced = newSession
-		if !newSession {
+		if hs.announced = newSession || w != nil && !w.local; !hs.announced {
 			return true
 		}
 	}
@@ -138,6 +142,7 @@ func (hm *homes) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 		// A lost claim does not justify a new session, because the old one may have moved while it was searched for.
 		valid := isClaimValid(h, id, cl.Fence)
 		if code == packet.Success && (valid || hm.movedHere(id, cl.Fence) != nil) {
+			hm.trails.reportLost(id)
 			return cl.Fence, packet.Success
 		}
 		h.Settle(id, cl.Fence, false, Presence{})
@@ -223,7 +228,7 @@ func (hm *homes) settle(clientID string, f Fence, s *Session, taken bool) {
 // has ended may have overtaken it.
 func (s *Session) retractIfDead(h Homes, f Fence) {
 	if s.status().dead {
-		h.Forget(s.clientID, f)
+		s.e.homes.trails.forget(h, s.clientID, f)
 	}
 }
 
@@ -262,7 +267,7 @@ func (hm *homes) forgetPresence(s *Session) {
 		return
 	}
 	if f := s.status().fence; f != (Fence{}) {
-		h.Forget(s.clientID, f)
+		hm.trails.forget(h, s.clientID, f)
 	}
 }
 
@@ -348,3 +353,57 @@ func (hm *homes) followClaim(ctx context.Context, h Homes, a *claimRequest, cl C
 
 // String formats the fence for logs.
 func (f Fence) String() string { return fmt.Sprintf("%d.%d", f.Epoch, f.Count) }
+
+// ClaimsFrom calls yield for each client session on this node in client ID order, starting at from, until yield returns
+// false. It passes the session's fence, its [Presence], and whether its will is held. The fence is zero if the session
+// was never claimed. A session that has ended is listed while its messages or its will are on their way to other nodes.
+func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p Presence, held bool) bool) {
+	type row struct {
+		id   string
+		f    Fence
+		p    Presence
+		held bool
+	}
+	for {
+		some := e.sessionsFrom(from)
+		rows := make([]row, 0, len(some))
+		for _, s := range some {
+			if !s.kind.has(hasHome) {
+				continue
+			}
+			s.update(nil, func(r recordEdit) {
+				if st := r.status(); !st.dead && !s.isUncommitted() {
+					_, held := e.held.of(s)
+					rows = append(rows, row{s.clientID, st.fence, r.presence(), held && !e.held.private})
+				}
+			})
+		}
+		// The trails are read last, because a session that ends becomes one.
+		const maxListed = 1000
+		last, ended := "", e.homes.trails.list(from, maxListed)
+		if len(some) > 0 {
+			last = some[len(some)-1].clientID
+		}
+		if len(ended) == maxListed && (last == "" || ended[maxListed-1].clientID < last) {
+			last = ended[maxListed-1].clientID
+		}
+		for _, x := range ended {
+			if x.fence != (Fence{}) {
+				rows = append(rows, row{id: x.clientID, f: x.fence, p: Presence{Transient: !e.replicated.Load()}})
+			}
+		}
+		slices.SortStableFunc(rows, func(a, b row) int { return strings.Compare(a.id, b.id) })
+		for _, r := range slices.CompactFunc(rows, func(a, b row) bool { return a.id == b.id }) {
+			if last != "" && r.id > last {
+				break
+			}
+			if !yield(r.id, r.f, r.p, r.held) {
+				return
+			}
+		}
+		if last == "" {
+			return
+		}
+		from = last + "\x00"
+	}
+}

@@ -305,6 +305,7 @@ func TestClaim(t *testing.T) {
 	if err := w.e.DropSession("c"); err != nil {
 		t.Fatal(err)
 	}
+	w.pass(1100 * time.Millisecond) // the lost connection has left a trail
 	if r, ok := d.row("c"); ok {
 		t.Errorf("entry %+v after the end of the session, want none", r)
 	}

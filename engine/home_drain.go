@@ -29,11 +29,12 @@ func (e *Engine) RedirectClients(ctx context.Context, from string) (clientIDs []
 
 // DisconnectForShutdown is RedirectClients for a node that is about to stop. Clients are told that the server is shutting
 // down (0x8B), and the result omits the sessions that were already offline. The last call waits until the other nodes have
-// the messages that ended sessions have left to their share groups.
+// the clients' last messages and wills, and the messages that ended sessions have left to their share groups.
 func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (clientIDs []string, next string, err error) {
 	clientIDs, next, err = e.homes.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, false)
 	if next == "" && err == nil {
 		e.awaitPassed(ctx)
+		e.homes.trails.awaitAll(ctx)
 	}
 	return clientIDs, next, err
 }

@@ -21,9 +21,24 @@ func (l *lostConnections) startReports() {
 	for range n {
 		e.workers.start(func() {
 			for lost := l.next(); lost != nil && e.ctx.Err() == nil; lost = l.next() {
-				l.reportInCluster(lost)
+				if !lost.started.Swap(true) {
+					l.reportInCluster(lost)
+				}
 			}
 		})
+	}
+}
+
+// reportNow reports a lost connection out of turn. The caller acts for a claim, so that the client has no newer connection.
+func (l *lostConnections) reportNow(lost *lostConnection) {
+	e := l.e
+	switch x := lost.record; {
+	case e.guest != nil && x != nil && x.Will != nil: // the handover needs no claim
+		if !lost.started.Swap(true) {
+			e.workers.start(func() { l.reportInCluster(lost) })
+		}
+	case !e.durable.lacksQuorum(): // otherwise an adopter would report it again
+		l.finish(lost, true)
 	}
 }
 
@@ -54,7 +69,7 @@ func (l *lostConnections) reportInCluster(lost *lostConnection) {
 		try = e.guest.reportLostAtHost
 	}
 	r := &e.links.catchUp // rules may publish the event, and the will must not wait while it holds a claim
-	for delay := 100 * time.Millisecond; r.awaitRoutes(e.ctx) != nil || !try(lost); delay = min(2*delay, time.Second) {
+	for delay := 100 * time.Millisecond; !lost.finished.Load() && (r.awaitRoutes(e.ctx) != nil || !try(lost)); delay = min(2*delay, time.Second) {
 		select {
 		case <-e.ctx.Done():
 			return

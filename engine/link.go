@@ -48,6 +48,9 @@ type links struct {
 	probedAt   int64         // when the routes were last compared; used by Advance only
 	epoch      atomic.Uint64 // the current backlog epoch; see link_backlog.go
 	restoredAt int64         // when the restore ended
+	restored   bool          // link sessions were restored, so any client may have messages in them
+	hasQoS0    atomic.Bool   // a trail of the current epoch has QoS 0 messages
+	closing    sync.Mutex    // see closeEpoch; taken without another lock
 
 	source atomic.Pointer[clusterSource] // nil unless FollowCluster has been called
 	cutOff atomic.Bool                   // see ClusterView.CutOff

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // another node, its next message could overtake that backlog. A move therefore waits until the peers have acknowledged
 // what the links held when the publisher's connection ended.
 //
-// Finding one publisher's messages would mean scanning the queues for every move. Instead, a session remembers the
+// Finding one publisher's messages would mean scanning the queues for every move. Instead, its trail remembers the
 // backlog epoch in which its connection ended, and a link remembers the last epoch that it has delivered completely.
 //
 // A message for a bridge may wait in an outbox before it enters a link, and a guest sends it through its host's outbox.
@@ -43,13 +44,6 @@ type linkOutage struct {
 // endOutage is called when the link session gets a connection. Session.mu is held.
 func (k *linkSession) endOutage() { k.outage = linkOutage{} }
 
-// noteLateBacklog is noteBacklog for a connection that ended before its first messages were counted.
-func (c *Conn) noteLateBacklog() {
-	if s := c.session; s != nil {
-		s.edit(nil, func(q sessionEdit) { q.noteBacklog(c) })
-	}
-}
-
 // awaitBacklog waits until the messages that a client has published up to the given epoch cannot be overtaken.
 func (l *links) awaitBacklog(ctx context.Context, clientID string, epoch uint64) error {
 	for !l.isBacklogDelivered(clientID, epoch) {
@@ -67,7 +61,7 @@ func (l *links) isBacklogDelivered(clientID string, epoch uint64) bool {
 	if epoch == 0 {
 		return true
 	}
-	l.epoch.CompareAndSwap(epoch, epoch+1) // later messages belong to the next epoch
+	l.closeEpoch(epoch)
 	entered := l.passedEpoch(epoch, l.epoch.Load()-1)
 	if entered < epoch {
 		return false
@@ -82,6 +76,22 @@ func (l *links) isBacklogDelivered(clientID string, epoch uint64) bool {
 	}
 	g.hostEpoch.CompareAndSwap(0, g.host.links.epoch.Load())
 	return g.host.links.isBacklogDelivered(clientID, g.hostEpoch.Load())
+}
+
+// endOfEpoch is the token of a marker that belongs to no move.
+const endOfEpoch = "epoch"
+
+// closeEpoch makes later messages belong to the next epoch. A peer does not acknowledge QoS 0 messages, so an epoch that may have any
+// ends with a marker.
+func (l *links) closeEpoch(epoch uint64) {
+	l.closing.Lock() // the links must not begin to track the epoch before they have its marker
+	defer l.closing.Unlock()
+	if !l.epoch.CompareAndSwap(epoch, epoch+1) || !l.hasQoS0.Swap(false) {
+		return
+	}
+	b := l.e.borrowBatch()
+	defer b.release()
+	b.sendMarker(endOfEpoch, slices.DeleteFunc(l.sessions(), func(s *Session) bool { return s.conn.Load() == nil })...)
 }
 
 // passedEpoch returns the last epoch, up to ended, whose messages the bridges' outboxes have passed to the links.

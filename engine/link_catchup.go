@@ -40,22 +40,24 @@ var (
 
 // catchUp decides whether the engine may rely on its copies of the other nodes' routes and retained messages.
 type catchUp struct {
-	e       *Engine
-	limit   atomic.Int64          // see SetCatchUpWait
-	until   atomic.Int64          // the instant at which the lease expires
-	status  atomic.Pointer[error] // what the engine lacks after it may have been marked down, or nil
-	stalled atomic.Bool           // status has not changed for a long time, so nobody waits any more
-	applied atomic.Uint64         // the incarnation to which status applies
+	e        *Engine
+	limit    atomic.Int64          // see SetCatchUpWait
+	until    atomic.Int64          // the instant at which the lease expires
+	status   atomic.Pointer[error] // what the engine lacks after it may have been marked down, or nil
+	stalled  atomic.Bool           // status has not changed for a long time, so nobody waits any more
+	applied  atomic.Uint64         // the incarnation to which status applies
+	thawed   atomic.Bool           // the routes have not been current since a long stall
+	tickedAt atomic.Int64
 
 	// Used by Advance only.
-	seen               uint64 // the incarnation at the last tick
-	wasCutOff          bool
-	missed             bool             // the node may have been marked down, so it may lack routes and retained messages
-	asked              map[string]*Conn // by peer: the link that has been pinged; the map is nil while the routes are current
-	waited             int64            // since the lease expired, not counting stalls
-	lacking            string           // the text of status
-	unchanged          int64            // for how long that text has been the same, not counting stalls
-	tickedAt, pingedAt int64
+	seen      uint64 // the incarnation at the last tick
+	wasCutOff bool
+	missed    bool             // the node may have been marked down, so it may lack routes and retained messages
+	asked     map[string]*Conn // by peer: the link that has been pinged; the map is nil while the routes are current
+	waited    int64            // since the lease expired, not counting stalls
+	lacking   string           // the text of status
+	unchanged int64            // for how long that text has been the same, not counting stalls
+	pingedAt  int64
 
 	mu     sync.Mutex    // a leaf lock
 	ticked chan struct{} // closed by the next tick; nil if nobody waits for that
@@ -106,14 +108,23 @@ func (e *Engine) SetCatchUpWait(d time.Duration) { e.links.catchUp.limit.Store(i
 // [Engine.FollowCluster]. Otherwise the error wraps [ErrCatchingUp], and says what the engine waits for and how far it is.
 func (e *Engine) CheckCaughtUp() error {
 	r := &e.links.catchUp
-	if source := e.links.source.Load(); source != nil && source.view().Incarnation != r.applied.Load() {
-		return ErrCatchingUp // the next tick will notice
+	if source := e.links.source.Load(); source != nil {
+		v := source.view()
+		if v.Incarnation != r.applied.Load() {
+			return ErrCatchingUp // the next tick will notice
+		}
+		if !v.Confirmed && !r.hasRoutes() && (r.thawed.Load() || r.isLongStall(e.time()-r.tickedAt.Load())) {
+			return fmt.Errorf("%w: it was paused, and does not know yet whether it was marked down", ErrCatchingUp)
+		}
 	}
 	if err := r.status.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
+
+// isLongStall reports whether the other nodes may have marked this one down while it did not run for the given time.
+func (r *catchUp) isLongStall(d int64) bool { return d > r.limit.Load()/3*2 }
 
 // hasRoutes reports whether the messages that have been received so far may be published. It reads the clock, because a stall may
 // have begun during the current round.
@@ -215,9 +226,9 @@ func (c *Conn) endBehind(b *Batch) Next {
 	return Stop
 }
 
-// holdWill keeps a will until the routes are current. It returns false if they already are.
+// holdWill keeps a will while cluster.holdsWill is true. It returns false if that is already over.
 func (r *catchUp) holdWill(w *will) bool {
-	if r.hasRoutes() {
+	if !r.e.cluster.holdsWill(w) {
 		return false
 	}
 	r.mu.Lock()
@@ -230,9 +241,12 @@ func (r *catchUp) holdWill(w *will) bool {
 func (r *catchUp) tick(v *ClusterView, stall int64) {
 	l, now := &r.e.links, r.e.time() // a stall may have interrupted this tick
 	length := max(l.subackWait.Load()/4*3, minRouteLease)
-	gap := now - r.tickedAt
+	gap := now - r.tickedAt.Load()
 	paused := gap > length
-	if r.tickedAt = now; paused {
+	if r.isLongStall(gap) {
+		r.thawed.Store(true)
+	}
+	if r.tickedAt.Store(now); paused {
 		gap = 0
 	}
 	switch {
@@ -257,6 +271,7 @@ func (r *catchUp) tick(v *ClusterView, stall int64) {
 		}
 	}
 	if r.asked == nil {
+		r.thawed.Store(false)
 		r.renew(now, length, conns)
 	}
 	if r.missed {
@@ -311,6 +326,7 @@ func (r *catchUp) release() {
 		wills, r.wills = r.wills, nil
 	}
 	r.mu.Unlock()
+	wills = slices.DeleteFunc(wills, r.holdWill)
 	for some := range slices.Chunk(wills, 1000) {
 		b := r.e.borrowBatch()
 		for _, w := range some {

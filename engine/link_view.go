@@ -11,6 +11,8 @@ import (
 type ClusterView struct {
 	// Incarnation is 0 while this node is not marked up. It changes whenever the other nodes may have stopped waiting for this one.
 	Incarnation uint64
+	// UpSince is the Fence.Epoch since which this node has been marked up, or 0.
+	UpSince uint64
 	// Confirmed says that the view is current: the node cannot have been marked down without knowing it.
 	Confirmed bool
 	// CutOff says that the node has no quorum, and serves its clients without the nodes that it cannot reach.
@@ -75,6 +77,9 @@ func (l *links) tickWaits(now int64) {
 		l.noteRoutes()
 	}
 	l.cutOff.Store(v.CutOff)
+	if source != nil {
+		l.e.homes.copies.follow(&v)
+	}
 	l.catchUp.tick(&v, cmp.Or(source, &clusterSource{}).stall)
 	if source != nil {
 		l.tickSubacks(&v, now, source.stall)

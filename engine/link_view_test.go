@@ -55,6 +55,7 @@ func (c *slowCluster) viewOf(node int) engine.ClusterView {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := engine.ClusterView{Incarnation: c.since[node], Confirmed: !c.cutOff[node], CutOff: c.cutOff[node]}
+	v.UpSince = min(c.since[node], 1) // this registry publishes no wills
 	for i := range c.nodes {
 		if since, member := c.since[i]; member && i != node {
 			id := fmt.Sprint("n", i)
@@ -467,5 +468,26 @@ func TestOldPeerDoesNotKeepNewNodeWaiting(t *testing.T) {
 		if n := c.nodes[1].e.Metrics()[engine.RetainedIncomplete]; n != 1 {
 			t.Errorf("the exception was counted %d times", n)
 		}
+	})
+}
+
+// A node that has been paused is not ready, even before its next tick, until it knows whether it was marked down.
+func TestThawedNodeIsNotReady(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newSlowCluster(t, 3, 0, 1, 2)
+		w := c.nodes[2]
+		c.mu.Lock()
+		c.cutOff[2] = true
+		c.mu.Unlock()
+		w.mu.Lock()
+		w.clock = w.clock.Add(10 * time.Second)
+		w.mu.Unlock()
+		if w.e.CheckCaughtUp() == nil {
+			t.Error("the node is ready")
+		}
+		c.mu.Lock()
+		c.cutOff[2] = false
+		c.mu.Unlock()
+		c.awaitReady(2)
 	})
 }

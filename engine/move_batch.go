@@ -69,6 +69,8 @@ func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer,
 	size := 0
 	for i, s := range sessions {
 		if s == nil {
+			o := &offers[i]
+			o.Busy = o.Busy || !o.Rejected && e.homes.trails.await(soon, rs[i].ClientID) != nil
 			continue
 		}
 		if offers[i].Busy = size > maxOfferBytes; !offers[i].Busy {

@@ -25,15 +25,18 @@ var errMove = errors.New("session cannot be moved at the moment")
 const willLendTime = time.Minute
 
 // BeginMove is the first step of a move on the old home. It disconnects the client and returns the session without its
-// deliveries. The session stays on this node until CommitMove, unless r.End discards it. After an error, the caller may
-// retry.
+// deliveries. The session stays on this node until CommitMove, unless r.End discards it. Even then, it returns only
+// when the client's messages and will have reached the other nodes. After an error, the caller may retry.
 func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error) {
 	if e.halted.Load() {
 		return MoveState{}, errHalted
 	}
 	s, st, err := e.moves.releaseSession(ctx, r)
-	if s == nil {
+	if err != nil || st.Rejected {
 		return st, err
+	}
+	if s == nil {
+		return st, e.homes.trails.await(ctx, r.ClientID)
 	}
 	if st, err = s.offer(ctx, r.To); err != nil {
 		return st, err
@@ -57,6 +60,10 @@ func (m *moves) releaseSession(ctx context.Context, r MoveRequest) (_ *Session, 
 	if m.e.rejects(r.ClientID, r.Claimant) {
 		return nil, MoveState{Rejected: true}, nil
 	}
+	m.e.homes.trails.reportLost(r.ClientID)
+	if g := m.e.guest; g != nil && r.End {
+		g.keepHeldWill(s)
+	}
 	if err := m.disconnectFor(ctx, s, r.End); err != nil || r.End {
 		return nil, st, err
 	}
@@ -72,10 +79,7 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 	if err := s.awaitUnblocked(ctx, to); err != nil {
 		return st, err
 	}
-	if err := s.awaitWills(ctx); err != nil {
-		return st, err
-	}
-	if err := s.awaitOwnBacklog(ctx); err != nil {
+	if err := e.homes.trails.await(ctx, s.clientID); err != nil {
 		return st, err
 	}
 	s.subMu.Lock()
@@ -151,27 +155,6 @@ func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 			return fmt.Errorf("%w: its previous move is still in progress", errMove)
 		}
 	}
-}
-
-// awaitWills waits until the wills of the client of s have been published, which its next messages would otherwise overtake.
-func (s *Session) awaitWills(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, moveWait)
-	defer cancel()
-	if !s.e.waitingWills.await(ctx, s.clientID) {
-		return errWillWaits
-	}
-	return nil
-}
-
-// awaitOwnBacklog waits until the messages that the client of s has published cannot be overtaken any more.
-func (s *Session) awaitOwnBacklog(ctx context.Context) error {
-	epoch := s.status().backlogEpoch
-	if s.e.links.isBacklogDelivered(s.clientID, epoch) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, moveWait)
-	defer cancel()
-	return s.e.links.awaitBacklog(ctx, s.clientID, epoch)
 }
 
 // hasCut reports whether node has made its cut. This is also true for a node that does not take part in the move.

@@ -51,14 +51,15 @@ const limitOffload limit = "offload"
 // Derivation collects the effects of one message or event. The publisher of the message is acknowledged only after they
 // are persisted. A Derivation is valid only during the call that receives it.
 type Derivation struct {
-	b         *Batch
-	m         *Message    // nil for an event
-	parent    *Derivation // the Derivation that published m, or nil
-	root      *Derivation
-	depth     int
-	refusable bool
-	admitted  bool    // a Put has checked the store and the memory
-	scratch   Message // the message of Put
+	b          *Batch
+	m          *Message    // nil for an event
+	parent     *Derivation // the Derivation that published m, or nil
+	root       *Derivation
+	depth      int
+	connection int64
+	refusable  bool
+	admitted   bool    // a Put has checked the store and the memory
+	scratch    Message // the message of Put
 
 	// These fields are used in the root.
 	joined    bool          // the messages of Put are completed together with the publisher's QoS 2 packet identifier
@@ -79,6 +80,10 @@ func (e *Engine) Derive(f func(d *Derivation)) {
 // Refusable reports whether the publisher of the message can be told to send it again. That is not the case for QoS 0,
 // wills, delayed messages and events.
 func (d *Derivation) Refusable() bool { return d.refusable }
+
+// Connection returns the ClientInfo.Connection of the connection that has published the message or left it as its will. It is 0 for other
+// messages and for events. If a will has outlived its node, the number may be higher, but is below that of the client's next connection.
+func (d *Derivation) Connection() int64 { return d.connection }
 
 // CanOffload reports whether the Deriver may return [ErrOffload]. That is the case for a message from a connection.
 func (d *Derivation) CanOffload() bool { return d.m == &d.b.msg && !d.offloaded }
@@ -156,7 +161,7 @@ func (b *Batch) derives(en *topicEntry) bool {
 
 // derive passes m to the Deriver, and returns the limit at which m must be rejected, if any. Otherwise the caller must
 // publish m with the same publisher, which completes the joined messages.
-func (b *Batch) derive(m *Message, en *topicEntry, publisher qos2Packet, refusable bool) limit {
+func (b *Batch) derive(m *Message, en *topicEntry, publisher qos2Packet, connection int64, refusable bool) limit {
 	h := b.e.hooks.Load()
 	if h.deriver == nil || b.direct {
 		return ""
@@ -168,8 +173,9 @@ func (b *Batch) derive(m *Message, en *topicEntry, publisher qos2Packet, refusab
 		return ""
 	}
 	d := b.beginDerivation(m, publisher.isPersisted(), refusable && m.QoS > 0)
+	d.connection = connection
 	err := h.deriver.Derive(d, m, en.match)
-	d.m, d.scratch = nil, Message{}
+	d.m, d.scratch, d.connection = nil, Message{}, 0
 	if err == ErrOffload {
 		return limitOffload
 	}

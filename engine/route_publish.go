@@ -176,7 +176,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if own.QoS > 0 && !unattended && b.admitRetained(&own) != "" {
 		return 0, packet.QuotaExceeded
 	}
-	if b.derives(en) && b.derive(&own, en, publisher, !unattended) != "" {
+	if b.derives(en) && b.derive(&own, en, publisher, b.willOf, !unattended) != "" {
 		return 0, packet.QuotaExceeded
 	}
 	if l := &b.e.links; own.QoS > 0 && (l.cutOff.Load() || !l.catchUp.hasRoutes()) && crosses(own.Topic) {

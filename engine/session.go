@@ -42,38 +42,37 @@ type Session struct {
 	lastLogin   *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
 
 	// mu guards the fields from here to subMu. session_access.go says who may use them.
-	mu           sync.Mutex
-	dead         bool // the session has ended and accepts nothing
-	superseded   bool // its client has a newer session on another node, so its messages are lost
-	alarmed      bool // the queue_high_watermark alarm is raised
-	armed        bool // the timer is set for a retry or a trim
-	feeding      bool // a goroutine is looking up the first feed's messages
-	due          bool // the session is scheduled for more retained messages
-	queue        queue.Queue
-	pages        *sessionPages // nil until the pager has had to know of the queue
-	window       queue.Window
-	unsent       int32                 // slots of the window that have not been sent on the current connection
-	comp         int32                 // slots that await PUBCOMP
-	rel          *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
-	busy         *Conn                 // a replaced connection that is still publishing one of those; usually nil
-	feeds        feedList              // subscriptions with undelivered retained messages
-	readers      *sessionReaders       // nil until the session has had a replay subscription
-	fedAhead     map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead
-	feedNumber   uint32                // number of the newest feed
-	carried      int32                 // length of the queue when the last connection ended
-	busyIn       []*sub                // the share groups that wait for the session to have room; see share_balance.go
-	expiry       uint32                // session expiry interval of the last connection, in seconds
-	ackTime      int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
-	fence        Fence                 // of the claim to the client ID, or zero
-	expireAt     int64                 // the instant of expiry; 0 if connected or if it never expires
-	will         *will                 // a will that waits for its delay
-	willAt       int64                 // the instant at which will is due
-	backlogEpoch uint64                // when a connection that had published last ended, or 0; see link_backlog.go
-	enqueued     int64
-	delivered    int64         // messages sent on earlier connections
-	dropped      int64         // messages dropped for lack of room, or from unreadable pages; not expired or denied ones
-	sweepAt      int64         // when to remove expired messages from the queue; 0 if none can expire
-	detour       atomic.Uint32 // the detour bits; changed with mu held
+	mu         sync.Mutex
+	dead       bool // the session has ended and accepts nothing
+	superseded bool // its client has a newer session on another node, so its messages are lost
+	alarmed    bool // the queue_high_watermark alarm is raised
+	armed      bool // the timer is set for a retry or a trim
+	feeding    bool // a goroutine is looking up the first feed's messages
+	due        bool // the session is scheduled for more retained messages
+	queue      queue.Queue
+	pages      *sessionPages // nil until the pager has had to know of the queue
+	window     queue.Window
+	unsent     int32                 // slots of the window that have not been sent on the current connection
+	comp       int32                 // slots that await PUBCOMP
+	rel        *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
+	busy       *Conn                 // a replaced connection that is still publishing one of those; usually nil
+	feeds      feedList              // subscriptions with undelivered retained messages
+	readers    *sessionReaders       // nil until the session has had a replay subscription
+	fedAhead   map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead
+	feedNumber uint32                // number of the newest feed
+	carried    int32                 // length of the queue when the last connection ended
+	busyIn     []*sub                // the share groups that wait for the session to have room; see share_balance.go
+	expiry     uint32                // session expiry interval of the last connection, in seconds
+	ackTime    int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
+	fence      Fence                 // of the claim to the client ID, or zero
+	expireAt   int64                 // the instant of expiry; 0 if connected or if it never expires
+	will       *will                 // a will that waits for its delay
+	willAt     int64                 // the instant at which will is due
+	enqueued   int64
+	delivered  int64         // messages sent on earlier connections
+	dropped    int64         // messages dropped for lack of room, or from unreadable pages; not expired or denied ones
+	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
+	detour     atomic.Uint32 // the detour bits; changed with mu held
 
 	subMu  sync.Mutex // guards subs and closed; taken before router.mu and sessions.mu
 	subs   subTable
@@ -431,7 +430,10 @@ func (s *Session) dueWill(a *deadlines) (w *will) {
 	} else if d := s.persisted.Load(); d != nil && s.willAt != 0 && d.willLentUntil > a.now { // the new home node may publish it
 		a.due(d.willLentUntil)
 	} else if a.due(s.willAt) {
-		w, s.will, s.willAt = s.will, nil, 0
+		if w, s.will, s.willAt = s.will, nil, 0; w != nil {
+			w.clientID = s.clientID
+			s.e.waitingWills.enter(w)
+		}
 	}
 	return w
 }

@@ -80,10 +80,9 @@ type sessionStatus struct {
 	holdsBack        bool // a move holds new deliveries back
 	willWaits        bool // its will is due, and waits for an access check
 
-	expiry       uint32
-	expireAt     int64
-	backlogEpoch uint64
-	newest       uint64 // the last sequence number that it has assigned
+	expiry   uint32
+	expireAt int64
+	newest   uint64 // the last sequence number that it has assigned
 
 	queued, bytes     int // of the queue, including its pages
 	paged             int // the part of queued that is in pages
@@ -106,7 +105,7 @@ func (v sessionView) status() sessionStatus {
 	return sessionStatus{
 		conn: s.conn.Load(), moving: mv, fence: s.fence, dead: s.dead, superseded: s.superseded, publishing: !s.publishFinished(),
 		holdsBack: s.holdsBack(), willWaits: s.will != nil && s.will.waiting,
-		expiry: s.expiry, expireAt: s.expireAt, backlogEpoch: s.backlogEpoch, newest: v.newest(),
+		expiry: s.expiry, expireAt: s.expireAt, newest: v.newest(),
 		queued: s.queue.Len(), bytes: s.queue.Bytes(), paged: s.queue.Paged().Messages, inflight: s.window.Live(), awaitingComp: int(s.comp),
 		releases: s.rel.Len(), enqueued: s.enqueued, dropped: s.dropped, deliveredEarlier: s.delivered,
 	}

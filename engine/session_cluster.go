@@ -304,13 +304,10 @@ func (q sessionEdit) noteBacklog(c *Conn) {
 	s := q.session
 	if s.link != nil {
 		s.link.outage = linkOutage{closedAt: s.e.time()}
-	} else if c.received.messages.Load() > 0 {
-		s.markBacklog()
+	} else if published := c.published.Load(); published != 0 {
+		s.e.homes.trails.notePublished(s.clientID, s.fence, published&publishedQoS0 != 0)
 	}
 }
-
-// markBacklog keeps the client of s from overtaking, through another node, what it has published so far. s.mu is held.
-func (s *Session) markBacklog() { s.backlogEpoch = s.e.links.epoch.Load() }
 
 // linkLimit returns the bytes that the link session s may queue. A peer that is down cannot announce that a queue refuses, and must
 // take the whole backlog when it returns.
@@ -348,11 +345,8 @@ func (s *Session) relaxLink(b *Batch) {
 	b.events = append(b.events, event{kind: evQueueAlarm, s: s})
 }
 
-// restoreMove gives s what its record x and its deliveries say about an unfinished move, and what a later move must wait for.
+// restoreMove gives s what its record x and its deliveries say about an unfinished move.
 func (s *Session) restoreMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
-	if s.kind != kindStream { // a stream publishes nothing
-		s.backlogEpoch = restoredEpoch
-	}
 	if x.Arrival == nil && x.Departure == nil {
 		return
 	}
@@ -381,4 +375,12 @@ func (s *Session) restoreMove(x *StoredSession, queue iter.Seq[*StoredDelivery])
 		}
 	}
 	s.moving.Store(m)
+}
+
+// arrive makes the new session s the copy of one that is moving here.
+func (s *Session) arrive(in *arrival) {
+	s.moving.Store(&moving{in: in})
+	if s.will != nil { // the fence may become that of the client's next connection
+		s.will.connection = in.fence.connection() - 1
+	}
 }

@@ -126,7 +126,7 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 		s.will, s.willAt = restoredWill(x.Will), x.willAt
 	}
 	if x.arrival != nil {
-		s.moving.Store(&moving{in: x.arrival})
+		s.arrive(x.arrival)
 	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
@@ -187,6 +187,7 @@ type openResult struct {
 	imported  bool     // the session was imported, and this is its first connection
 	old       *Conn    // the session's previous connection
 	orphan    *Session // the session that the new one replaces
+	will      *will    // the will of an earlier connection, which is due
 	reason    string   // why the orphan ends
 	otherUser *Session // a session of another user or mountpoint that must be rechecked first; nothing was changed
 	rejected  bool     // Zone.RejectOtherUser rejected the client
@@ -248,6 +249,12 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		b.counts[SessionsRefused]++
 		return openResult{}, packet.QuotaExceeded
 	}
+	if s != nil {
+		e.held.giveBack(s)
+	}
+	if o.old != nil {
+		o.old.lineUpWill()
+	}
 	if !o.present {
 		o.orphan = s
 		s = e.replace(b, s, c, id)
@@ -262,8 +269,11 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	}
 	c.number = r.number(hs.claim, b.wall())
 	c.session = s // before the connection can be found
+	c.mu.Lock()
+	c.noteWill(hs.claim)
+	c.mu.Unlock()
 	s.mu.Lock()
-	s.takeWill(b) // [MQTT-3.1.3-9]
+	o.will = s.takeDueWill(b, c.number)
 	s.zone.Store(c.zone.Load())
 	s.noteMountpoint(c)
 	s.cleanStart = hs.connect.CleanStart
@@ -278,7 +288,6 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	s.expiry = c.expiry
 	s.setConn(c)
 	s.attached()
-	e.held.drop(s)
 	if c.expiry == 0 { // the session is no longer persistent
 		s.unpersist(b)
 	}
@@ -319,7 +328,6 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 		orphan.conn.Store(nil)
 		orphan.mu.Unlock()
 		e.durable.end(orphan)
-		e.held.drop(orphan)
 	}
 	s := e.newSession(&StoredSession{ClientID: id, CreatedAt: b.wall()}, c.zone.Load())
 	if c.expiry > 0 && e.durable.store != nil {
@@ -364,6 +372,11 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 	if s = c.session; s == nil {
 		return nil, false, false, nil
 	}
+	defer func() {
+		if w != nil { // before the client can connect again
+			e.waitingWills.enter(w)
+		}
+	}()
 	c.mu.Lock()
 	expiry := c.expiry
 	w, c.will = c.will, nil
@@ -378,12 +391,12 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		if w != nil && w.delay > 0 && !s.dead {
 			w = nil
 		}
+		if s.link == nil {
+			editOf(b, s).noteBacklog(c)
+		}
 		return s, false, false, w
 	}
 	s.setConn(nil)
-	if w != nil { // the client must not overtake its will from another node
-		s.markBacklog()
-	}
 	s.expiry = expiry
 	over = expiry == 0 || x.endSession && (x.reason != ReasonShutdown || s.persisted.Load() == nil)
 	if over {

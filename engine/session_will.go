@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -18,6 +19,9 @@ type will struct {
 	// neither persisted nor sent to other nodes.
 	local   bool
 	waiting bool // it is due, and its session only keeps it persisted; guarded by Session.mu
+
+	connection int64  // see Derivation.Connection; 0 if unknown
+	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go
 
 	// The remaining fields are used from the moment that it is due; see session_will_due.go.
 	clientID  string
@@ -92,19 +96,34 @@ func (c *Conn) SetWill(w *packet.Will) error {
 		next = c.newWill(w, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
 		next.local = c.loginDenies(next, c.describe)
 	}
+	var f Fence
+	if ready {
+		f = c.session.status().fence
+	}
 	c.mu.Lock()
 	if !ready || !c.ready || c.ended.Load() { // Conn.end would publish the new will without its author
 		c.mu.Unlock()
 		return packet.ProtocolError
 	}
+	replaced := c.will
 	c.will = next
+	c.noteWill(f)
 	c.mu.Unlock()
 	c.Do(func(b *Batch) {
+		b.leaveLine(replaced)
 		c.session.update(b, recordEdit.save)
 		c.updateRecord(b)
 	})
 	e.homes.renewPresence(c.session)
 	return nil
+}
+
+// noteWill ties the will of c, if it has one, to the connection and to its session's fence. c.mu is held.
+func (c *Conn) noteWill(f Fence) {
+	if w := c.will; w != nil {
+		w.clientID, w.connection = c.session.clientID, c.number
+		c.noteCopy(f)
+	}
 }
 
 // hasAccessRules reports whether a will has to be checked against access rules.
@@ -136,8 +155,10 @@ func (s *Session) willOf() (*will, *ClientInfo) {
 // presence returns what other nodes need to know about the session.
 func (r recordEdit) presence() (p Presence) {
 	s := r.session
-	p.Transient = s.expiry == 0
-	if w, author := s.willOf(); w != nil && !s.e.replicated.Load() {
+	w, author := s.willOf()
+	replicated := s.e.replicated.Load()
+	p.Transient = s.expiry == 0 && (w == nil || !replicated)
+	if w != nil && !replicated {
 		p.Will, p.WillAt = &StoredWill{Message: w.m, Delay: w.delay, Author: author}, s.e.timeline.Wall(s.willAt)
 	}
 	return p
@@ -180,7 +201,6 @@ func (s *Session) keepWaiting(b *Batch, w *will) (kept bool, f Fence) {
 func (s *Session) takeWaiting(w *will) (had bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.markBacklog() // the client must not overtake its will from another node
 	if had = s.will == w; had {
 		s.will, s.willAt, w.waiting = nil, 0, false
 	}
@@ -197,4 +217,18 @@ func (s *Session) takeWill(b *Batch) *will {
 	}
 	b.recordWill(w, s.fence)
 	return nil
+}
+
+// takeDueWill is takeWill for a session that gets a connection, which cancels only a will whose delay has not passed [MQTT-3.1.3-9].
+// Any other will gets a record of its own, and the caller passes it to resumeWill. s.mu is held.
+func (s *Session) takeDueWill(b *Batch, connection int64) *will {
+	at := s.willAt
+	w := s.takeWill(b)
+	if w == nil || w.delay > 0 && at > b.now {
+		return nil
+	}
+	w.clientID, w.connection = s.clientID, cmp.Or(w.connection, connection-1)
+	b.recordWill(w, s.fence)
+	b.e.waitingWills.enter(w)
+	return w
 }

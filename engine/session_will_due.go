@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -16,7 +18,7 @@ import (
 // any other will. If that session ends or gets a connection, or if there is none, the will gets a connection record that is not
 // Connected. That record is staged before the end of the previous one, and a restore that finds both keeps only the previous one.
 //
-// It stays in order. Until it is published or dropped, the later messages and wills of its client ID wait, and the session does not
+// It stays in order. From the end of its connection until it is published or dropped, the later messages and wills of its client ID wait, and the session does not
 // move to another node.
 
 // maxWaitingWills limits the waiting wills of one client ID. Further ones are dropped, and counted.
@@ -95,6 +97,9 @@ func (t *waitingWills) leave(w *will) (next *will) {
 
 // pending returns a channel that is closed when no will of the client ID waits any more, or nil if none does.
 func (t *waitingWills) pending(clientID string) <-chan struct{} {
+	if t.clients.Load() == 0 {
+		return nil
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l := t.of[clientID]; l != nil {
@@ -122,6 +127,9 @@ func (t *waitingWills) await(ctx context.Context, clientID string) bool {
 // session, or nil.
 func (e *Engine) publishWill(b *Batch, clientID string, s *Session, w *will) {
 	w.clientID, w.session = clientID, s
+	if s != nil && w.connection == 0 {
+		w.connection = s.status().fence.connection()
+	}
 	b.continueWill(w)
 }
 
@@ -174,7 +182,16 @@ func (b *Batch) continueWill(w *will) {
 	if w.endRecord != nil {
 		w.endRecord()
 	}
-	if next := e.waitingWills.leave(w); next != nil {
+	e.cluster.endWill(w)
+	b.leaveLine(w)
+}
+
+// leaveLine lets the later wills and messages of its client ID pass w, which may be nil.
+func (b *Batch) leaveLine(w *will) {
+	if w == nil {
+		return
+	}
+	if next := b.e.waitingWills.leave(w); next != nil {
 		b.resumeWill(next)
 	}
 }
@@ -183,7 +200,7 @@ func (b *Batch) continueWill(w *will) {
 // earlier will or for the routes of other nodes.
 func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 	e, m := b.e, &w.m
-	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) {
+	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) || e.cluster.isWillPublished(w) {
 		return nil, true
 	}
 	if w.info != nil {
@@ -197,7 +214,7 @@ func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 			return nil, true
 		}
 	}
-	if e.waitingWills.isBehind(w, false) || !e.links.catchUp.hasRoutes() {
+	if e.waitingWills.isBehind(w, false) || e.cluster.holdsWill(w) {
 		return nil, false
 	}
 	if w.info != nil && len(e.hooks.Load().publish) > 0 {
@@ -205,7 +222,9 @@ func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 	}
 	own := *m // a record of the will may be staged meanwhile
 	b.setReceived(&own)
-	if _, err := b.inject(&own, true); err != nil {
+	b.willOf = cmp.Or(w.connection, b.wall()/int64(time.Microsecond))
+	_, err := b.inject(&own, true)
+	if b.willOf = 0; err != nil {
 		if q := pendingLookup(&w.acl); q != nil && err == packet.NotAuthorized {
 			return q, false
 		}
@@ -295,4 +314,13 @@ func (c *Conn) publishAfter(b *Batch, p *packet.Publish, name string, call func(
 		}
 		return next
 	})
+}
+
+// lineUpWill makes the next connection wait for the will of c, which another goroutine may be about to publish. sessions.mu is held.
+func (c *Conn) lineUpWill() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.will != nil {
+		c.l.e.waitingWills.enter(c.will)
+	}
 }

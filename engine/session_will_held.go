@@ -60,6 +60,16 @@ func (h *heldWills) drop(s *Session) (heldWill, bool) {
 	return w, ok
 }
 
+// giveBack ends the hold on the will of s, whose client is connecting. The session gets it back, unless the registry has had a copy.
+// sessions.mu is held.
+func (h *heldWills) giveBack(s *Session) {
+	if held, ok := h.drop(s); ok && (h.private || s.e.homes.registry() == nil) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.will, s.willAt = held.w, held.at
+	}
+}
+
 // ReleaseWill ends the hold on a session's will if the session has the fence f; see Options.HoldWills. If publish is
 // set, the will is published when it is due. Otherwise it is discarded, because another node has published it.
 func (e *Engine) ReleaseWill(clientID string, f Fence, publish bool) {
@@ -108,41 +118,5 @@ func (e *Engine) endHold(s *Session, publish bool) {
 	e.sessions.mu.RUnlock()
 	if live && publish {
 		e.homes.renewPresence(s)
-	}
-}
-
-// ClaimsFrom calls yield for each client session on this node in client ID order, starting at from, until yield returns
-// false. It passes the session's fence, its [Presence], and whether its will is held. The fence is zero if the session
-// was never claimed.
-func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p Presence, held bool) bool) {
-	type row struct {
-		id   string
-		f    Fence
-		p    Presence
-		held bool
-	}
-	for {
-		some := e.sessionsFrom(from)
-		if len(some) == 0 {
-			return
-		}
-		from = some[len(some)-1].clientID + "\x00"
-		rows := make([]row, 0, len(some))
-		for _, s := range some {
-			if !s.kind.has(hasHome) {
-				continue
-			}
-			s.update(nil, func(r recordEdit) {
-				if st := r.status(); !st.dead && !s.isUncommitted() {
-					_, held := e.held.of(s)
-					rows = append(rows, row{s.clientID, st.fence, r.presence(), held && !e.held.private})
-				}
-			})
-		}
-		for _, r := range rows {
-			if !yield(r.id, r.f, r.p, r.held) {
-				return
-			}
-		}
 	}
 }

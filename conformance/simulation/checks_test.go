@@ -17,7 +17,8 @@ import (
 // finalChecks run after each scenario, when the cluster has settled and the traffic has stopped. A check reports a violation with
 // Ledger.Broken, or waits for its condition with world.await.
 var finalChecks = []func(*world){
-	(*world).checkDeliveries, (*world).checkStatusReports, (*world).checkStream, (*world).checkRetained, (*world).checkAlarmsClear,
+	(*world).checkDeliveries, (*world).checkStatusReports, (*world).checkWills,
+	(*world).checkStream, (*world).checkRetained, (*world).checkAlarmsClear,
 }
 
 // checkDeliveries requires that each subscriber gets all acknowledged messages. The ledger checks order and duplicates on arrival.

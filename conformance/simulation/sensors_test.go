@@ -33,6 +33,8 @@ type connection struct {
 	accepted  bool // the sensor has got its CONNACK; without one, the node may have accepted it all the same
 	announced bool // "online" has been acknowledged
 	ending    ending
+
+	inPartition bool // a node may have been without a quorum during the handshake
 }
 
 // An ending is the way in which a sensor gives up a connection, which the node may already have closed.
@@ -86,7 +88,9 @@ func (s *sensor) connect(ctx context.Context, random *rand.Rand) {
 	s.connections = append(s.connections, connection{address: s.d.w.balance(random), began: time.Now(), ending: dropped})
 	k := &s.connections[number]
 	will := &wire.Publish{Topic: s.topic(), Payload: report{"offline", number}.String(), QoS: 2, Retain: true}
+	partitions := s.d.w.partitions.Load()
 	c, _, err := load.Connect(k.address, 5, load.Hello{ID: s.id, Login: s.d.login, Clean: s.clean, Will: will})
+	k.inPartition = partitions%2 == 1 || partitions != s.d.w.partitions.Load()
 	if err != nil {
 		return
 	}

@@ -44,18 +44,18 @@ var events = [NumEvents]struct {
 	name, sources, fields string
 	name3, fields3        string
 }{
-	MessagePublish:   {"message.publish", "", messageFields + "client_attrs", "message.publish", messageFields3},
+	MessagePublish:   {"message.publish", "", messageFields + "client_attrs connection", "message.publish", messageFields3},
 	MessageDelivered: {"message.delivered", "message_delivered message/delivered", deliveryFields, "message.deliver", messageFields3 + "auth_result mountpoint"},
 	MessageAcked:     {"message.acked", "message_acked message/acked", deliveryFields + "puback_props", "message.acked", messageFields3},
 	MessageDropped:   {"message.dropped", "message_dropped message/dropped", messageFields + "reason", "message.dropped", messageFields3},
 	DeliveryDropped:  {name: "delivery.dropped", sources: "delivery_dropped message/delivery_dropped", fields: deliveryFields + "reason"},
 	ClientConnected: {
 		"client.connected", "client_connected client/connected",
-		connectionFields + "keepalive clean_start expiry_interval receive_maximum is_bridge mountpoint conn_props connected_at",
+		connectionFields + "keepalive clean_start expiry_interval receive_maximum is_bridge mountpoint conn_props connected_at connection",
 		"client.connected", clientFields3 + "clean_start connack connected_at is_bridge keepalive proto_ver",
 	},
 	ClientDisconnected: {
-		"client.disconnected", "client_disconnected client/disconnected", connectionFields + "connected_at disconnected_at disconn_props reason",
+		"client.disconnected", "client_disconnected client/disconnected", connectionFields + "connected_at disconnected_at disconn_props reason connection",
 		"client.disconnected", clientFields3 + "reason_code",
 	},
 	ClientConnack: {

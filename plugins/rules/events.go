@@ -44,7 +44,7 @@ func (t emitter) emit(in input, extra ...rulesql.Member) {
 }
 
 func connectionInput(c *engine.ClientInfo) input {
-	return input{client: engine.ClientName{ClientID: c.ClientID, Username: c.Username, HasUsername: c.HasUsername}, conn: c}
+	return input{client: engine.ClientName{ClientID: c.ClientID, Username: c.Username, HasUsername: c.HasUsername}, conn: c, number: c.Connection}
 }
 
 func publisherOf(m *engine.Message) engine.ClientName {

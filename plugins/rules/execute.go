@@ -58,7 +58,7 @@ func (s *ruleSet) Derive(d *engine.Derivation, m *engine.Message, match any) err
 	}
 	x := executions.Get().(*execution)
 	x.e, x.event, x.m, x.at, x.behind = s.e, rulesql.MessagePublish, m, m.At, behind
-	x.client = publisherOf(m)
+	x.client, x.number = publisherOf(m), d.Connection()
 	err := x.run(d, rules)
 	x.release()
 	return err

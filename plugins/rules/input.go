@@ -22,6 +22,7 @@ type input struct {
 	at     time.Time
 	client engine.ClientName  // the publisher, the receiver, or the subject of the event
 	conn   *engine.ClientInfo // its connection; looked up on demand if the event does not supply it
+	number int64              // the field "connection", or 0
 	m      *engine.Message    // nil if the event has no message
 	extra  []rulesql.Member   // the fields that are specific to the event
 	rule   string             // the rule that is running
@@ -88,6 +89,11 @@ func (in *input) Field(name string, d rulesql.Dialect) rulesql.Value {
 		return object(field("rule_id", str(in.rule)))
 	case "username":
 		return optional(in.client.Username, in.client.HasUsername)
+	case "connection":
+		if in.number == 0 {
+			return rulesql.Value{}
+		}
+		return number(in.number)
 	case "client_attrs":
 		return object()
 	case "auth_result":

@@ -428,7 +428,8 @@ func willSize(w *engine.StoredWill) int {
 
 // BeginMove implements [engine.Homes].
 func (r *Registry) BeginMove(ctx context.Context, node string, m engine.MoveRequest) (engine.MoveState, error) {
-	if m.End { // a clean start has no need for a node that is down
+	// A clean start has no need for a node that is down. Without replication, the client's will waits for the end of this claim.
+	if m.End || !r.o.Home(node).Replicated() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()

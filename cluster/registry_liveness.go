@@ -130,7 +130,9 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 			}
 			e.will, e.reported = nil, true
 			sh.entries[id] = e
-			r.scheduleWill(sh, id, w)
+			if home.node != self { // the backup owner publishes the wills of this node's clients
+				r.scheduleWill(sh, id, w)
+			}
 		}
 		switch {
 		case up && !consecutive:

@@ -18,14 +18,14 @@ func (silentCalls) BeginMove(ctx context.Context, _ string, _ engine.MoveRequest
 	return engine.MoveState{}, ctx.Err()
 }
 
-func TestCleanStartGivesUpNodeThatIsMarkedDown(t *testing.T) {
+func TestMoveGivesUpNodeThatIsMarkedDown(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := three(t)
-		r := &Registry{o: RegistryOptions{Calls: silentCalls{}}}
+		r := &Registry{o: RegistryOptions{Calls: silentCalls{}, Home: n[0].reg.o.Home}}
 		r.view.Store(n[0].reg.view.Load())
 		result := make(chan error, 1)
 		go func() {
-			_, err := r.BeginMove(t.Context(), "c", engine.MoveRequest{End: true})
+			_, err := r.BeginMove(t.Context(), "c", engine.MoveRequest{})
 			result <- err
 		}()
 		if time.Sleep(time.Second); len(result) > 0 {
@@ -65,6 +65,21 @@ func TestWillAndEventPrecedeTheNextClaim(t *testing.T) {
 		}
 		if got := h.wills.of("will"); got != 1 { // the session has ended, so the delay does not count
 			t.Errorf("the will was published %d times", got)
+		}
+	})
+}
+
+// A node that was only paused learns that it was marked down. It does not publish the wills of its own clients, even if it owns their shard.
+func TestPausedOwnerLeavesItsWillsToTheBackupOwner(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, n := three(t)
+		_, err := n[2].connect(within(t), ownedBy(n[0].reg, "c", "a"), false, &engine.StoredWill{Message: engine.Message{Payload: []byte("will")}})
+		testkit.Must(t, err)
+		time.Sleep(time.Second)
+		h.mark(n[0], n[1])
+		n[2].reg.applyLiveness(n[0].reg.o.Liveness())
+		if time.Sleep(5 * time.Second); h.wills.of("will") != 1 {
+			t.Errorf("the will was published %d times", h.wills.of("will"))
 		}
 	})
 }

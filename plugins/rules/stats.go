@@ -154,7 +154,7 @@ func (s *ruleSet) alarms(now time.Time) (all []engine.Alarm) {
 		r.stats.mu.Unlock()
 		if now.Sub(failedAt) < alarm.RuleErrors.Lifetime {
 			all = append(all, alarm.RuleErrors.NewFor(r.Name,
-				"their rows are missing; see the errors and the inputs with: lacewing ctl rules show "+r.Name))
+				"the rows of some inputs are missing; see the errors and the inputs with: lacewing ctl rules show "+r.Name))
 		}
 	}
 	return all

@@ -182,4 +182,8 @@ func (w *world) fillDisk(m *machine) {
 	lasts := w.beginFault(m, "full disk")
 	m.disk.full.Store(true)
 	w.endFault(m, lasts)
+	if w.recorded != nil { // a full store removes the oldest messages of a stream, also in the moment before it notices the free space
+		time.Sleep(3 * time.Second)
+		w.recorded, _ = w.ledger.Recorder("stream", "data/")
+	}
 }

@@ -15,17 +15,17 @@ package engine
 //   - links.on, moves.on, Engine.replicated and topicEntry.crossed are false.
 //   - The engine has caught up, so it never waits for routes, and every route is confirmed at once.
 //
-// The operations that are called regardless of these conditions then do nothing that a client could notice.
+// The operations that are called regardless then do nothing that a client could notice, except that Session.appendPage queues its page.
 //
 // # The life of the engine
 //
-//	cluster.init                                    first, in New
+//	cluster.init                                    in New, before the settings and the restore
 //	Session.restoreMove, moves.addRestored          for each restored session
 //	Session.wasHeldBack, Session.appendPage         for each of its deliveries and pages
 //	links.activate                                  if a link session was restored
 //	pager.restoreLoans, moves.resume                after all sessions, before any client can publish
 //	retainer.restoreTombstones                      after the retained messages
-//	cluster.finishRestore                           last, in New
+//	cluster.finishRestore                           last in New, if there is a store
 //	lostConnections.startReports                    when the connections of a crashed process are to be reported
 //	cluster.tickQuorum                              in each Advance, before the timers
 //	cluster.placeDelayed, cluster.tick              in each Advance, after the timers

@@ -480,7 +480,7 @@ func TestThawedNodeIsNotReady(t *testing.T) {
 		c.cutOff[2] = true
 		c.mu.Unlock()
 		w.mu.Lock()
-		w.clock = w.clock.Add(10 * time.Second)
+		w.clock = w.clock.Add(2200 * time.Millisecond)
 		w.mu.Unlock()
 		if w.e.CheckCaughtUp() == nil {
 			t.Error("the node is ready")

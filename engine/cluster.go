@@ -137,7 +137,8 @@ type cluster struct{ e *Engine }
 // init prepares the parts. It is called whether or not the node is in a cluster.
 func (c *cluster) init(e *Engine) error {
 	c.e, e.links.e, e.homes.e, e.moves.e, e.losses.e = e, e, e, e, e
-	e.homes.trails.e, e.homes.copies.e = e, e
+	e.homes.copies.e = e
+	e.homes.trails.init(e)
 	if e.guest != nil {
 		e.guest.e = e
 	}

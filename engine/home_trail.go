@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -35,9 +36,20 @@ type trails struct {
 	n atomic.Int64 // the length of of
 
 	mu     sync.Mutex // a leaf lock
-	of     ordered.Tree[string, *trail]
+	of     trailIndex
 	cursor string // where the next sweep begins
 }
+
+// trailIndex is an ordered.Tree. If Engine reached that type, each importer would compile its methods again.
+type trailIndex interface {
+	Get(clientID string) (*trail, bool)
+	Set(clientID string, x *trail, w ordered.Weights) bool
+	Delete(clientID string) (*trail, bool)
+	Len() int
+	Ascend(dim int, from string) iter.Seq2[string, *trail]
+}
+
+func (t *trails) init(e *Engine) { t.e, t.of = e, new(ordered.Tree[string, *trail]) }
 
 // A trail is immutable, so that it can be examined without a lock and removed only if nothing has been added meanwhile.
 type trail struct {

@@ -321,10 +321,7 @@ func (n *Node) startEngine() error {
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
 	n.startAccess()
-	driver := transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reservedDescriptors()}
-	if n.sockets != nil {
-		driver.Listen = n.sockets.Listen
-	}
+	driver := transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reservedDescriptors(), Network: n.sockets}
 	if n.driver, err = transport.New(n.engine, driver); err != nil {
 		return fmt.Errorf("start transport: %w", err)
 	}

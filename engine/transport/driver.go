@@ -38,8 +38,10 @@ type Options struct {
 	Loops int
 	// Goroutines serves every connection with its own goroutine, as on systems without epoll.
 	Goroutines bool
-	// Listen, if not nil, opens the listeners in place of the operating system. It implies Goroutines.
-	Listen func(network, address string) (net.Listener, error)
+	// Network, if not nil, opens the listeners in place of the operating system. It implies Goroutines.
+	Network interface {
+		Listen(network, address string) (net.Listener, error)
+	}
 	// ReadBuffer is the size in bytes of each loop's shared read buffer, and so the most that is read from one
 	// connection per round. 0 means 256 KiB.
 	ReadBuffer int
@@ -106,11 +108,7 @@ func newDriver(e batches, o Options) (*Driver, error) {
 	if o.MaxHandshakes == 0 {
 		o.MaxHandshakes = defaultHandshakes
 	}
-	if o.Listen == nil {
-		o.Listen = listenNet
-	} else {
-		o.Goroutines = true
-	}
+	o.Goroutines = o.Goroutines || o.Network != nil
 	d := &Driver{eng: e, log: o.Logger, opts: o,
 		listeners: map[*Listener]struct{}{}, streams: map[*stream]struct{}{}, handshakes: list.New(),
 		// Handshakes may use half of the CPUs, so that a flood of them leaves the rest to connected clients.

@@ -164,7 +164,11 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 			return nil, err
 		}
 	} else {
-		if ln.net, err = d.opts.Listen(network, address); err != nil {
+		listen := listenNet
+		if d.opts.Network != nil {
+			listen = d.opts.Network.Listen
+		}
+		if ln.net, err = listen(network, address); err != nil {
 			return nil, fmt.Errorf("listen on %s: %w", address, err)
 		}
 		ln.addr = ln.net.Addr()

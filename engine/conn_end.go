@@ -54,7 +54,7 @@ func (c *Conn) end(b *Batch, x ending) {
 		if owned && !sessionEnded {
 			s.update(b, recordEdit.save)
 		}
-	} else if s != nil {
+	} else if s != nil && !owned { // see lineUpWill
 		b.leaveLine(left)
 	}
 	if hadWill && owned && !sessionEnded {

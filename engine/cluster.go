@@ -1,5 +1,7 @@
 package engine
 
+import "sync"
+
 // The clustered half of the engine is the code that a single broker does not need. It is in these files:
 //
 //	cluster.go *_cluster.go link*.go home*.go move*.go guest*.go engine_replicated.go outbox_link.go outbox_adopt.go
@@ -33,6 +35,7 @@ package engine
 //	retainer.sweepTombstones                        in each sweep
 //	moves.allStubs, retainer.rewriteTombstones      when the store is compacted
 //	pager.restageLoans, pager.lentFiles             likewise, and when page files are compacted
+//	cluster.guestEngines                            when a tenant is added or deleted
 //	moves.forgetShared                              before the store is compacted, and in Close
 //
 // # A client connects, subscribes and leaves
@@ -101,6 +104,7 @@ package engine
 //	Conn.handleForward, Conn.handleAnswer           for a PUBLISH, and for the packets that only servers send
 //	Conn.subscribeLink, Conn.unsubscribeLink        for the peer's routes
 //	linkSession.routes                              when those have changed
+//	Session.queuedForTenants                        when its queue is measured
 //	links.limit, Session.limitLink                  when its queue grows
 //	Session.relaxLink                               when its queue shrinks
 //	cluster.repairDrop                              when it has dropped a message
@@ -132,7 +136,15 @@ package engine
 //	claimRequest                                    in Handover
 
 // cluster has the operations that concern several parts of the clustered half.
-type cluster struct{ e *Engine }
+type cluster struct {
+	e      *Engine
+	guests sync.Map // the keys are the guests of e that have not been halted
+}
+
+// guestEngines yields the guests that this engine hosts.
+func (c *cluster) guestEngines(yield func(*Engine) bool) {
+	c.guests.Range(func(g, _ any) bool { return yield(g.(*Engine)) })
+}
 
 // init prepares the parts. It is called whether or not the node is in a cluster.
 func (c *cluster) init(e *Engine) error {

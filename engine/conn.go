@@ -44,6 +44,7 @@ type Conn struct {
 	receiving    uint8 // see Receiving; changed by the driver
 	account      Account
 	tenantSource tenantSource
+	returning    bool    // the client of a tenant already had a session; set before the connection can be found
 	tenant       *tenant // nil if the client has none; set with mu held
 	mounted      int     // number of topic levels that the mountpoint adds
 	mountpoint   string
@@ -258,6 +259,9 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 	steps := (len(c.tail)+len(p))/uploadStep - len(c.tail)/uploadStep
 	next := c.parse(b, p)
 	messages = b.counts[MessagesReceived] - messages
+	if c.tenant != nil {
+		c.tenant.bytesIn.Add(int64(len(p)))
+	}
 	n := b.counts[PacketsReceived] - packets
 	if n != 0 || steps != 0 { // [MQTT-3.1.2-24] [MQTT-3.1.2-22]
 		c.lastSeen.Store(b.now)

@@ -28,18 +28,19 @@ type handshake struct {
 	data            []byte // authentication data for the CONNACK
 	why             string // reason for a refusal, shown to operators
 	// The next four fields describe a blocking call until startBlocking starts it.
-	work      func(context.Context) func(*Batch) Next
-	fallback  func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
-	pool      *authPool         // runs work; if nil, work gets its own goroutine
-	lookup    *aclLookup        // the ACL lookup that work performs, if any
-	recheck   *recheck          // set when the client resumes a session of another user or mountpoint
-	straying  *Session          // see strayingSession
-	waited    bool              // the client has waited in an auth pool, possibly for long
-	outwaited bool              // the client has waited for its previous connection; see findSessionAfter
-	reclaims  bool              // the registry has lost the client's previous claim
-	announced bool              // another node was told that the session is here
-	logins    uint64            // revocation.logins when the CONNECT arrived
-	claim     Fence             // registry claim that still has to be settled; zero if none
+	work       func(context.Context) func(*Batch) Next
+	fallback   func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
+	pool       *authPool         // runs work; if nil, work gets its own goroutine
+	lookup     *aclLookup        // the ACL lookup that work performs, if any
+	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
+	straying   *Session          // see strayingSession
+	waited     bool              // the client has waited in an auth pool, possibly for long
+	outwaited  bool              // the client has waited for its previous connection; see findSessionAfter
+	reclaims   bool              // the registry has lost the client's previous claim
+	hadSession bool              // the registry knew of a session of the client, on any node
+	announced  bool              // another node was told that the session is here
+	logins     uint64            // revocation.logins when the CONNECT arrived
+	claim      Fence             // registry claim that still has to be settled; zero if none
 	// These come from a Handover. resubscribe means that some of the client's subscriptions were not imported, and
 	// releases lists the packet IDs for which the client still expects a PUBREL.
 	resubscribe bool

@@ -68,7 +68,9 @@ func (c *Conn) flush(b *Batch) {
 		}
 		c.mu.Lock()
 		c.writing = false
-		c.sent.bytes += int64(n)
+		if c.sent.bytes += int64(n); c.tenant != nil {
+			c.tenant.bytesOut.Add(int64(n))
+		}
 		c.out.Consume(n)
 		if c.held && n > 0 { // the client is not being read, so the bytes that it accepts show that it is alive
 			c.lastSeen.Store(b.now)

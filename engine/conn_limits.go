@@ -17,14 +17,14 @@ import (
 type connLimits struct {
 	bytes, messages, publish, ofTenant RateLimit
 	byteTokens, messageTokens          tokenbucket.Bucket
-	publishTokens                      sharedBucket  // passes to the client's next connection; see keptBuckets
-	key                                uint64        // of publishTokens in keptBuckets
-	tenantTokens                       *sharedBucket // nil without a tenant
-	bytesPaid                          int64         // instant at which the byte debt is paid off
-	until                              atomic.Int64  // nothing is read before this instant; 0 if there is no hold
-	throttled                          atomic.Bool   // input waits in Conn.tail until then
-	yielding                           atomic.Bool   // the hold ends early if the store and the links have caught up
-	heldAt, answeredAt                 int64         // when the timer last found a hold, and last sent PINGRESP; see keepWaiting
+	publishTokens                      sharedBucket // passes to the client's next connection; see keptBuckets
+	key                                uint64       // of publishTokens in keptBuckets
+	tenant                             *tenant      // nil if the client has none
+	bytesPaid                          int64        // instant at which the byte debt is paid off
+	until                              atomic.Int64 // nothing is read before this instant; 0 if there is no hold
+	throttled                          atomic.Bool  // input waits in Conn.tail until then
+	yielding                           atomic.Bool  // the hold ends early if the store and the links have caught up
+	heldAt, answeredAt                 int64        // when the timer last found a hold, and last sent PINGRESP; see keepWaiting
 }
 
 // newLimits returns the limits of a connection, or nil if there are none.
@@ -35,9 +35,7 @@ func (c *Conn) newLimits() *connLimits {
 	}
 	l := &connLimits{bytes: o.ByteLimit, messages: o.MessageLimit, publish: z.PublishLimit, ofTenant: ofTenant}
 	l.key = maphash.String(topicSeed, c.clientID())
-	if c.tenant != nil {
-		l.tenantTokens = &c.tenant.publishTokens
-	}
+	l.tenant = c.tenant
 	return l
 }
 
@@ -79,12 +77,22 @@ func (l *connLimits) chargeBytes(now int64, n int) {
 func (l *connLimits) chargeMessage(now int64) {
 	l.messageTokens.Spend(now, l.messages, 1)
 	l.publishTokens.spend(now, l.publish)
-	l.tenantTokens.spend(now, l.ofTenant)
+	if l.ofTenant.Limited() {
+		l.tenant.publishTokens.spend(now, l.tenant.publishLimit())
+	}
+}
+
+// tenantDelay returns how long the next message has to wait because of the tenant's limit.
+func (l *connLimits) tenantDelay(now int64) int64 {
+	if !l.ofTenant.Limited() {
+		return 0
+	}
+	return l.tenant.publishTokens.delay(now, l.tenant.publishLimit())
 }
 
 // messageDelay returns how long the next message has to wait.
 func (l *connLimits) messageDelay(now int64) int64 {
-	return max(tokenDelay(l.messageTokens, l.messages, now), l.publishTokens.delay(now, l.publish), l.tenantTokens.delay(now, l.ofTenant))
+	return max(tokenDelay(l.messageTokens, l.messages, now), l.publishTokens.delay(now, l.publish), l.tenantDelay(now))
 }
 
 // tokenDelay returns the time until the bucket has a token, without spending one: bucket is a copy. A bucket whose
@@ -183,7 +191,7 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 		b.e.suspended.remove(c)
 		return Stop
 	}
-	if l.tenantTokens.delay(b.now, l.ofTenant) > 0 {
+	if l.tenantDelay(b.now) > 0 {
 		c.tenant.reach(b, quotaPublish)
 	}
 	until := max(l.bytesPaid, b.now+l.messageDelay(b.now))

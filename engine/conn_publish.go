@@ -53,8 +53,17 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 		}
 		b.name = append(append(b.name, c.mountpoint...), name...)
 		name = b.name
+		var ok bool
+		if p.Properties, ok = c.mountResponseTopic(p.Properties); !ok {
+			return c.fail(b, packet.TopicNameInvalid)
+		}
 	}
 	en := b.lookup(name)
+	if en.topic[0] == '$' && c.tenant == nil {
+		if n := b.e.tenants.repeatedMountpoint(en.topic); n > 0 {
+			en = b.lookup(name[n:])
+		}
+	}
 	if c.mountpoint == "" {
 		p.Known = en.topic
 	}

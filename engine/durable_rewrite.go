@@ -15,7 +15,7 @@ type storeClient struct{ e *Engine }
 func (c storeClient) Progress()   { c.e.Progress() }
 func (c storeClient) Live() int64 { return c.e.durable.live.Load() }
 
-func (c storeClient) LivePages() int64 { return c.e.pager.live.Load() }
+func (c storeClient) LivePages() int64 { return c.e.pager.live.Load() - c.e.pager.elsewhere.Load() }
 
 // Rewrite restages all live state that was staged at or before the given position: sessions with their contents, and
 // retained and delayed messages. It works in chunks and holds no lock between them.

@@ -14,7 +14,7 @@ const (
 	// messages. Together, the others can grow by an eighth. It also rejects imported queues.
 	MemoryHigh
 	// MemoryCritical lowers that to a thirty-second. It also rejects new persistent sessions, and all new clients if their
-	// number is a cause.
+	// number is a cause. A tenant that holds little memory is exempt from both.
 	MemoryCritical
 )
 

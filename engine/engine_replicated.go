@@ -78,6 +78,9 @@ func (e *Engine) Halt() {
 		return
 	}
 	e.closing.Store(true)
+	if e.guest != nil {
+		e.guest.host.cluster.guests.Delete(e)
+	}
 	close(e.stopped)
 	e.cancel()
 	e.eachChunk(func(b *Batch, s *Session) {

@@ -74,6 +74,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 		return nil, err
 	}
 	g.draining.Store(true)
+	e.cluster.guests.Store(g, nil)
 	g.guest.followHost()
 	return g, nil
 }
@@ -82,6 +83,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 func (g *guest) followHost() {
 	e := g.e
 	e.Backlog().SetMemory(g.host.pager.budget.Load())
+	e.tenants.follow(&g.host.tenants)
 	e.links.limit.Store(g.host.links.limit.Load())
 	e.links.subackWait.Store(g.host.links.subackWait.Load())
 	if o := g.host.retainer.options.Load(); o != g.retainer {

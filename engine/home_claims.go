@@ -74,7 +74,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 			if code != packet.Success {
 				return c.refuse(b, code)
 			}
-			hs.claim = claim
+			hs.claim, hs.hadSession = claim, hs.hadSession || a.hadSession
 			return c.openSession(b, hs)
 		}
 	})
@@ -135,6 +135,7 @@ func (hm *homes) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 		if cl.Fence == (Fence{}) {
 			return Fence{}, packet.Success
 		}
+		a.hadSession = a.hadSession || cl.Held != (Fence{})
 		if s := hm.e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
 			a.resumesHere = s.isPersistent()
 		}
@@ -175,6 +176,7 @@ type claimRequest struct {
 	zone           *zoneRef  // zone of the client's connection
 	who            *Claimant // nil for an import or an adoption
 	resumesHere    bool      // set by homes.claim: the registry knows of a persistent session on this node
+	hadSession     bool      // set by homes.claim: the registry knows of a session on any node
 	mayRetry       bool      // set by homes.claim: the claim was granted, but the session was not available
 	adopt          bool      // the client is offline; see Engine.Adopt
 }

@@ -196,6 +196,9 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 	k.open = true
 	x := delayedMessage{due: b.e.timeline.FromWall(due), m: message.Keep(m)}
 	k.ref = x.m
+	if t := b.e.tenants.ofTopic(m.Topic); t != nil {
+		t.handedOver.Add(amountOf(m).disk())
+	}
 	d.mu.Lock()
 	if du.store != nil {
 		k.store(b)

@@ -66,7 +66,7 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 		return fmt.Errorf("subscribe %q to %q: %w: the filter must begin with the client's mountpoint %q", id, x.Filter, ErrBadTopic, mountpoint)
 	}
 	if !s.policy().nameFits(strings.Replace(x.Filter, mountpoint, "", 1)) {
-		return fmt.Errorf("subscribe %q to %q: %w", id, x.Filter, ErrBadTopic)
+		return fmt.Errorf("subscribe %q to %q: %w: the filter exceeds a limit of the client's zone", id, x.Filter, ErrBadTopic)
 	}
 	b := e.borrowBatch()
 	defer b.release()

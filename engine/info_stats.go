@@ -54,7 +54,7 @@ func (e *Engine) StoreStats() (StoreStats, error) {
 		return StoreStats{Durability: "memory"}, nil
 	}
 	st := store.Stats()
-	st.Live = e.durable.live.Load() + e.pager.live.Load()
+	st.Live = e.usedDisk()
 	return st, store.Err()
 }
 

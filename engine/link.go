@@ -56,6 +56,8 @@ type links struct {
 	cutOff atomic.Bool                   // see ClusterView.CutOff
 
 	refusals refusals
+	usage    usageExchange
+	someDown atomic.Bool // there are tenants, and a link session has no connection
 	catchUp  catchUp
 	subacks  subacks
 
@@ -94,19 +96,21 @@ type linkConn struct {
 	feeding   atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	// Guarded by links.sending.
-	begun bool
-	id    uint16 // packet identifier of the last route request
-	told  announced
+	begun     bool
+	id        uint16 // packet identifier of the last route request
+	told      announced
+	toldUsage map[string]quotaUsage // immutable
 
 	// Guarded by links.mu.
-	relays    map[string]relay // by the ID of a node that is down
-	requests  []routeRequest   // unacknowledged requests, oldest first
-	known     uint64           // route version that the peer has acknowledged
-	up        bool             // the peer has all routes, except for the changes after known
-	halfOpen  bool             // this connection has created the link session, and the peer may not have its own yet
-	late      bool             // an acknowledgment is overdue, so moves do not wait for the peer
-	room      int64            // what the peer has announced; see refusals.roomOfPeers
-	confirmed confirmed        // used by a guest only
+	relays    map[string]relay      // by the ID of a node that is down
+	requests  []routeRequest        // unacknowledged requests, oldest first
+	known     uint64                // route version that the peer has acknowledged
+	up        bool                  // the peer has all routes, except for the changes after known
+	halfOpen  bool                  // this connection has created the link session, and the peer may not have its own yet
+	late      bool                  // an acknowledgment is overdue, so moves do not wait for the peer
+	room      int64                 // what the peer has announced; see refusals.roomOfPeers
+	usage     map[string]quotaUsage // what the peer has reported, by tenant
+	confirmed confirmed             // used by a guest only
 
 	// Used by Feed only.
 	received map[string]struct{} // routes received since RoutesBegin
@@ -154,6 +158,8 @@ type LinkInfo struct {
 	QueueBytes int  // size of the queued messages
 	Retained   bool // the link replicates retained messages
 	Differ     int  // how many of the 256 buckets of retained messages last differed; only one of the two nodes compares them
+	// MissingBytes is what the peer's store lacks for copying the queued messages that it has borrowed from other nodes.
+	MissingBytes int64
 }
 
 // init initializes the link state. It is called whether or not the node is in a cluster.
@@ -167,7 +173,7 @@ func (l *links) init() error {
 	l.subacks.confirmed.Store(math.MaxUint64)
 	l.subacks.awaited, l.subacks.departed = map[string]*awaitedPeer{}, map[string]bool{}
 	l.catchUp.e, l.catchUp.seen = e, 1
-	l.refusals.announcing.run = l.announceRefusals
+	l.refusals.announcing.run, l.usage.running.run = l.announceRefusals, l.exchangeUsage
 	l.catchUp.until.Store(math.MaxInt64)
 	z := Zone{
 		IdleTimeout: 5 * time.Second, KeepAliveBackoff: 0.75, WildcardSubscription: true, SharedSubscription: true,
@@ -283,6 +289,7 @@ func (e *Engine) Links() (all []LinkInfo) {
 		if c := st.conn; c != nil {
 			e.links.mu.Lock()
 			i.Connected, i.Up, i.Late = true, c.link.up, c.link.late
+			i.MissingBytes = c.link.usage[""][nodeMissing]
 			e.links.mu.Unlock()
 			i.Retained, i.Differ = c.link.retains, c.link.retained.describe()
 		}
@@ -332,6 +339,7 @@ func (l *links) remove(c *Conn) {
 	carried := !c.link.halfOpen && slices.Contains(l.conns, c)
 	l.conns = slices.DeleteFunc(slices.Clone(l.conns), func(o *Conn) bool { return o == c })
 	c.link.up = false
+	l.usage.closed.Add(1)
 	l.updateRoom()
 	l.updateKnown()
 	l.mu.Unlock()

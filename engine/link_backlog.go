@@ -38,7 +38,8 @@ type backlog struct {
 type linkOutage struct {
 	closedAt   int64           // when the link last lost its connection, or 0
 	publishers map[string]bool // the clients whose messages are queued; see holdsMessagesOf
-	scanned    uint64          // publishers covers the deliveries up to this sequence number
+	usage      outageUsage
+	scanned    uint64 // publishers covers the deliveries up to this sequence number
 }
 
 // endOutage is called when the link session gets a connection. Session.mu is held.

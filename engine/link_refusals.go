@@ -106,7 +106,9 @@ func (l *links) followSpace(now int64) {
 	if due := r.dueAt.Load(); due != 0 && now >= due || due == 0 && r.room.Load() != 0 {
 		e.pager.start(&r.announcing)
 	}
-	if e.zones.refusing.Load() {
+	l.tickUsage(now)
+	l.someDown.Store(e.tenants.exist() && !l.areAllConnected())
+	if e.hasRefusingQueues() {
 		l.outageLimit.Store(e.usableDisk() / 4 / int64(max(len(e.links.sessions()), 1)))
 	}
 	l.congestedAt.Store(min(maxLinkBacklog, l.limit.Load()/2, max(cmp.Or(e.pager.budget.Load(), maxLinkBacklog), 1<<20)))
@@ -276,15 +278,17 @@ func (s *Session) forgetRefusals() {
 	s.changeRefusals(func(routes map[string]refusal) { clear(routes) })
 }
 
-// mayRefuse reports whether any link is full, or any peer has routes that refuse messages.
-func (l *links) mayRefuse() bool { return l.full.Load() > 0 || l.refusals.peers.Load() > 0 }
+// mayRefuse reports whether any link may refuse messages, for itself or for its peer.
+func (l *links) mayRefuse() bool {
+	return l.full.Load() > 0 || l.refusals.peers.Load() > 0 || l.someDown.Load()
+}
 
 // refusalOfLink is Session.refusal for the link session s, which also answers for its peer. The arguments are as for refusalOfPeer.
 func (s *Session) refusalOfLink(b *Batch, topic, group string, size int) (refusal, limit) {
 	if s.link.full.Load() {
 		return refusing, limitLink
 	}
-	if r, l := s.refusal(size); r != accepting {
+	if r, l := s.refusalOfQueue(topic, size); r != accepting {
 		return r, l
 	}
 	return s.refusalOfPeer(b, topic, group), limitPeer

@@ -90,6 +90,7 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 	if !to.kind.has(isClient) {
 		return
 	}
+	b.e.tenants.countDropped(to.clientID, 1)
 	hooks := b.e.hooks.Load()
 	for _, h := range hooks.lost {
 		h(to.clientID, m.Topic, reason)
@@ -108,6 +109,7 @@ func (b *Batch) droppedUnread(s *Session, n int, reason string) {
 		b.countDrops(reason, n)
 	}
 	if to.kind.has(isClient) && to.clientID != "" {
+		b.e.tenants.countDropped(to.clientID, n)
 		for _, h := range b.e.hooks.Load().lost {
 			for range n {
 				h(to.clientID, "", reason)

@@ -72,6 +72,9 @@ func (b *Batch) readPage(c *pagefile.Fields, id uint64) (p *page, from pagefile.
 	p.Last = p.First + c.Uint()
 	p.Skip, p.Count, p.Bytes, p.Weight = c.Int32(), c.Int32(), c.Int32(), uint32(c.Int32())
 	c.Require(p.Count > 0 && p.Last >= p.First)
+	if p.Weight == 0 { // earlier releases record no weight for a borrowed page
+		p.Weight = uint32(p.Size())
+	}
 	oldest, expires := c.Int(), c.Int()
 	p.Oldest = b.e.timeline.Past(oldest, b.now)
 	if expires != 0 {

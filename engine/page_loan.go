@@ -200,7 +200,7 @@ func (m *moves) handleLentPages(b *Batch, token string, records []byte, from qos
 	for len(c.Rest) > 0 {
 		x, ref := b.readPage(&c, c.Uint())
 		c.Require(x.ID != 0 && ref.Lender != "")
-		x.Source, x.Weight, pages = &pagefile.Source{LoanRef: ref}, 0, append(pages, x)
+		x.Source, pages = &pagefile.Source{LoanRef: ref}, append(pages, x)
 	}
 	if c.Bad || e.pager.store == nil || len(pages) == 0 {
 		return false

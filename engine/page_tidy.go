@@ -208,7 +208,7 @@ func (p *pager) deleteFiles(ctx context.Context) error {
 // excessGarbage returns the unused bytes in page files beyond those that are not worth a compaction. Less is tolerated as
 // the store fills up, so that garbage never makes it full. p.mu is held.
 func (p *pager) excessGarbage() int64 {
-	live := p.live.Load()
+	live := p.live.Load() - p.elsewhere.Load()
 	tolerated := live/2 + 2*p.fileSize()
 	if capacity, _ := p.store.PageSpace(); capacity > 0 {
 		tolerated = min(tolerated, max((capacity-p.e.usedDisk())/4, capacity/32))

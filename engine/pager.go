@@ -53,7 +53,7 @@ func (k Backlog) Stats() BacklogStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.stats
-	s.Memory, s.Files, s.LiveBytes = p.budget.Load(), len(p.files), p.live.Load()
+	s.Memory, s.Files, s.LiveBytes = p.budget.Load(), len(p.files), p.live.Load()-p.elsewhere.Load()
 	return s
 }
 

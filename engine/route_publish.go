@@ -123,7 +123,7 @@ func (e *Engine) Publish(m *Message) (matched int, err error) {
 	b := e.borrowBatch()
 	defer b.release()
 	inside := *m
-	inside.Inside = true
+	inside.Inside, inside.Topic = true, m.Topic[e.tenants.repeatedMountpoint(m.Topic):]
 	return b.inject(&inside, false)
 }
 

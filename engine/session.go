@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // A slot is one delivery of a message to a session, and a page is a run of deliveries on disk.
@@ -106,7 +107,7 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	s.enqueued++
 	s.noteDeadline(sl.Msg.ExpiresAt())
 	s.noteQueued(b, &sl)
-	if z.RefuseWhenFull && s.e.links.on.Load() && s.refuses(z, sl.Msg.Size()) {
+	if s.refusesWhenFull(z) && s.e.links.on.Load() && s.refuses(z, sl.Msg.Size()) {
 		s.e.links.refusals.watch(s, sl.Msg.Size())
 	}
 	switch {
@@ -176,6 +177,9 @@ func (z *Zone) priority(m *Message) int {
 		return 0
 	}
 	if p, ok := z.QueuePriorities[m.Topic]; ok {
+		return p
+	}
+	if p, ok := z.QueuePriorities[topic.TrimTenant(m.Topic)]; ok {
 		return p
 	}
 	return z.DefaultPriority

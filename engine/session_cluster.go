@@ -313,7 +313,7 @@ func (q sessionEdit) noteBacklog(c *Conn) {
 // take the whole backlog when it returns.
 func (s *Session) linkLimit() int64 {
 	l := &s.e.links
-	if s.conn.Load() == nil && s.e.zones.refusing.Load() {
+	if s.conn.Load() == nil && s.e.hasRefusingQueues() {
 		return min(l.limit.Load(), cmp.Or(l.outageLimit.Load(), math.MaxInt64))
 	}
 	return l.limit.Load()

@@ -132,6 +132,9 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	} else {
 		d = nil
 		k.final = k.final || sl.QoS == 2
+		if c != nil && c.tenant != nil {
+			b.e.space.noteVolatile(c.tenant, sl.Msg.Size(), b.now)
+		}
 	}
 	// A persisted QoS 2 delivery waits in the queue until it is committed.
 	if c != nil && s.queue.Len() == 0 && s.unsent == 0 && !held && (d == nil || sl.QoS == 1) {
@@ -365,6 +368,8 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	}
 	if c.link != nil {
 		p.Properties = c.forwardedProperties(b, k, retain)
+	} else if c.tenant != nil && len(m.Properties) > 0 {
+		p.Properties = c.unmountResponseTopic(m.Properties)
 	}
 	name := m.Topic[len(c.mountpoint):] // the caller has checked mayReceive
 	p.TopicAlias, p.SubscriptionIDs = 0, nil
@@ -420,9 +425,9 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 		return FateRefused, qos, waiting
 	case !s.isFull(&s.queue, z, message.Size(k.m)-len(k.m.Payload)+size, qos):
 		return FateQueued, qos, waiting
-	case s.queue.CanEvict(z.priority(k.m), qos, z.RefuseWhenFull):
+	case s.queue.CanEvict(z.priority(k.m), qos, s.refusesWhenFull(z)):
 		return FateReplaces, qos, waiting
-	case qos > 0 && z.RefuseWhenFull:
+	case qos > 0 && s.refusesWhenFull(z):
 		return FateRefused, qos, waiting
 	case qos == 0 && c != nil:
 		return dropReasonOf(DropOutputFull).fate, qos, waiting

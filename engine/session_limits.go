@@ -102,7 +102,7 @@ func (s *Session) isFull(q *queue.Queue, z *Zone, size int, qos packet.QoS) bool
 // makeSpace evicts deliveries from q until sl fits, and returns false if it has dropped sl instead. s.mu is held.
 func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z *Zone) bool {
 	limit := s.limitFor(z, sl.QoS) // only once: it can be the queue's current size, and would shrink with each eviction
-	keepsAll := s.kind.has(isClient) && z.keepsAll()
+	keepsAll := s.keepsAll(z)
 	for priority != queue.ImportedPriority && q.Full(limit, sl.Msg.Size()) {
 		old, paged, ok := q.Evict(priority, sl.QoS, keepsAll)
 		if !ok && keepsAll && sl.QoS > 0 { // nobody could be refused; see Zone.RefuseWhenFull
@@ -133,10 +133,10 @@ func (s *Session) countOverflow(b *Batch, sl *slot) {
 	b.dropped(s, sl.Msg, DropQueueFull)
 }
 
-// refuses reports whether s has no room for a QoS 1 or 2 message of the given size in a zone with RefuseWhenFull. QoS 0 messages give
+// refuses reports whether s has no room for a QoS 1 or 2 message of the given size, and rejects it. QoS 0 messages give
 // way, so a queue that holds one is not full. s.mu is held.
 func (s *Session) refuses(z *Zone, size int) bool {
-	return z.RefuseWhenFull && s.queue.QoS0() == 0 && s.queue.Full(s.zoneLimit(z), size)
+	return s.refusesWhenFull(z) && s.queue.QoS0() == 0 && s.queue.Full(s.zoneLimit(z), size)
 }
 
 // alarm raises the queue alarm if the queue is above the high watermark. s.mu is held.

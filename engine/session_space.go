@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"errors"
+	"math"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -53,8 +54,27 @@ func groupOfMountpoint(mountpoint string) string {
 	return cmp.Or(tenantPrefixOf(mountpoint), mountpoint)
 }
 
-// keepsAll reports whether the zone's queues refuse messages when space is short, and never drop one.
-func (z *Zone) keepsAll() bool { return z.RefuseWhenFull || z.MaxQueueLen == 0 && z.MaxQueueBytes == 0 }
+// whenFull returns the choice of the session's tenant, if any.
+func (s *Session) whenFull() WhenFull {
+	if x := &s.e.tenants; x.choosing.Load() {
+		if t := x.of(s.clientID); t != nil {
+			return t.definition.Load().WhenFull
+		}
+	}
+	return WhenFullAsZone
+}
+
+// refusesWhenFull reports whether s, whose zone is z, rejects messages once its queue is full.
+func (s *Session) refusesWhenFull(z *Zone) bool {
+	choice := s.whenFull()
+	return choice == WhenFullRefuse || choice == WhenFullAsZone && z.RefuseWhenFull
+}
+
+// keepsAll reports whether s is a client whose queue refuses messages when space is short, and never drops one.
+func (s *Session) keepsAll(z *Zone) bool {
+	unlimited := z.MaxQueueLen == 0 && z.MaxQueueBytes == 0
+	return s.kind.has(isClient) && (s.refusesWhenFull(z) || unlimited && s.whenFull() == WhenFullAsZone)
+}
 
 // sampledSlots is the number of queued deliveries from which footprint extrapolates, so that its time does not grow with the queue.
 const sampledSlots = 256
@@ -72,19 +92,25 @@ func (v sessionView) footprint() (f footprint) {
 	for p := range v.window {
 		f.add(slotFootprint(p))
 	}
-	f.fixed, f.connected, f.messages = f.disk, s.conn.Load() != nil, int64(q.Len()+s.window.Live())
+	f.fixed, f.pinned, f.messages = f.disk, f.volatile, int64(q.Len()+s.window.Live())
 
 	var sample footprint
 	var seen, sampled int64
 	for p := range q.All() {
-		sample.add(slotFootprint(p))
+		x := slotFootprint(p)
+		if p.QoS > 0 {
+			x.pinned = x.volatile
+		}
+		sample.add(x)
 		if seen, sampled = seen+1, sampled+int64(p.Msg.Size())+sizeMessage; seen == sampledSlots {
 			break
 		}
 	}
+	var promised int64 // the volatile bytes of the queued QoS 1 and 2 messages
 	if seen > 0 {
 		scale := float64(int64(q.Bytes()-q.Paged().Bytes)+int64(q.InMemory())*sizeMessage) / float64(sampled)
 		f.disk, f.memory = f.disk+int64(scale*float64(sample.disk)), f.memory+int64(scale*float64(sample.memory))
+		f.volatile, promised = f.volatile+int64(scale*float64(sample.volatile)), int64(scale*float64(sample.pinned))
 	}
 	for x := range q.AllPages() {
 		f.disk, f.memory = f.disk+sizePage, f.memory+sizePage
@@ -94,18 +120,35 @@ func (v sessionView) footprint() (f footprint) {
 			f.elsewhere += int64(x.Weight)
 		}
 	}
-	if s.kind == kindLink || s.kind == kindOutbox || s.kind.has(isClient) && s.policy().keepsAll() {
-		f.fixed = f.disk
+	keepsAll := s.kind == kindLink || s.kind == kindOutbox || s.keepsAll(s.policy())
+	if keepsAll {
+		f.fixed, f.pinned = f.disk, f.pinned+promised+f.elsewhere
+	}
+	f.mayRefuse = keepsAll || s.isReluctant()
+	if d := s.persisted.Load(); d != nil {
+		if !s.hasArrived() {
+			d.moved = math.MaxInt64
+		}
+		if f.moved = min(d.moved, f.charged().Size+sizeSession); s.hasArrived() {
+			d.moved = f.moved
+		}
 	}
 	return f
 }
 
-// dropOldest drops queued messages of about the given size on disk, lowest priority first, and returns that size.
-func (q sessionEdit) dropOldest(bytes int64) (freed int64) {
-	s, b := q.session, q.b
-	unwanted := map[*page]bool{}
+// isReluctant reports whether s, if it is above its share, rejects a message that nobody else wants before it drops an old one.
+func (s *Session) isReluctant() bool { return s.conn.Load() != nil || s.e.draining.Load() }
+
+// dropOldest drops queued messages of about the given size, lowest priority first, and returns that size. It counts what they take
+// in the store, or with forQuota what they count for a quota.
+func (s *Session) dropOldest(bytes int64, forQuota bool) (freed int64) {
+	b := s.e.borrowBatch()
+	defer b.release()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keepsAll, unwanted := s.keepsAll(s.policy()), map[*page]bool{}
 	for _, x := range byPriority(&s.queue) {
-		if freed < bytes && x.Source.File != 0 { // a borrowed page takes no space here
+		if freed < bytes && !keepsAll && (forQuota || x.Source.File != 0) { // a borrowed page takes no space here
 			unwanted[x], freed = true, freed+int64(x.Weight)+sizePage
 		}
 	}
@@ -114,10 +157,11 @@ func (q sessionEdit) dropOldest(bytes int64) (freed int64) {
 	b.droppedUnread(s, n, DropQueueFull)
 	if freed < bytes {
 		s.discard(b, func(p *slot) bool {
-			if freed >= bytes || p.Seq == 0 || isImported(&p.Msg.Message) {
+			if freed >= bytes || p.Seq == 0 && !forQuota || keepsAll && p.QoS > 0 || isImported(&p.Msg.Message) {
 				return false
 			}
-			freed += slotFootprint(p).disk
+			f := slotFootprint(p)
+			freed += f.charged().Size
 			s.countOverflow(b, p)
 			return true
 		})
@@ -140,20 +184,21 @@ func (v sessionView) offsetAfter(bytes int64) (offset uint64, size int64) {
 	return offset, size
 }
 
-// bind replaces the session's bound. stopped and closed say that it has reached its share of disk, and its share level of memory.
-func (v sessionView) bind(stopped, closed bool, level int64) {
+// bind replaces the session's bound. stopped and closed say that it has reached the levels in g of disk and of memory.
+func (v sessionView) bind(stopped, closed bool, g *groupLimits) {
 	s, x := v.session, bound{}
 	if old := s.bound.Load(); closed && old != nil && s.kind != kindOutbox {
 		x.limit = old.limit // see boundMemory
 	}
-	x.oneAtATime = closed && s.kind.has(isClient) && s.windowBytes() >= level
+	x.oneAtATime = s.kind.has(isClient) &&
+		(closed && s.windowBytes() >= g.memory.level || stopped && s.persisted.Load() == nil && s.windowBytes() >= g.disk.level)
 	switch {
 	case !stopped:
 	case s.kind == kindOutbox: // its own setting says whether it drops or rejects
 		x.limit.Bytes = max(s.queue.Bytes(), 1)
-	case s.kind == kindLink || s.policy().keepsAll():
+	case s.kind == kindLink || s.keepsAll(s.policy()):
 		x.refusal = refusing
-	case s.conn.Load() != nil:
+	case s.isReluctant():
 		x.refusal = reluctant
 	}
 	if x == (bound{}) {
@@ -206,7 +251,7 @@ func (s *Session) queueClosed(persisted bool) bool {
 // refusal returns the answer of s to a QoS 1 or 2 message of the given size, and the limit that causes it.
 func (s *Session) refusal(size int) (refusal, limit) {
 	z, x := s.policy(), s.bound.Load()
-	if x == nil && !z.RefuseWhenFull && s.e.memoryPressure() == MemoryNormal {
+	if x == nil && !s.refusesWhenFull(z) && s.e.memoryPressure() == MemoryNormal {
 		return accepting, ""
 	}
 	if s.kind == kindLink && s.conn.Load() != nil { // it carries everyone's messages, so its fast publishers are paused instead
@@ -221,7 +266,7 @@ func (s *Session) refusal(size int) (refusal, limit) {
 	case x != nil && x.refusal == refusing:
 		return refusing, limitShare
 	case s.queueClosed(true):
-		if s.kind == kindLink || s.kind == kindStream || s.kind.has(isClient) && z.keepsAll() {
+		if s.kind == kindLink || s.kind == kindStream || s.keepsAll(z) {
 			return refusing, limitMemory
 		}
 		return reluctant, limitMemory

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -171,6 +172,9 @@ func (e *Engine) registerNew(b *Batch, s *Session, x *sessionSeed, admit func() 
 		e.makePersistent(s)
 		d := s.persisted.Load()
 		d.seq, d.idsMayCollide = x.Seq, x.Seq > 0 // the earlier deliveries follow
+		if x.arrival != nil {
+			d.moved = math.MaxInt64
+		}
 		s.putSession(b)
 		for _, rel := range x.Releases {
 			s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, b.now))

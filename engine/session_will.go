@@ -56,12 +56,13 @@ func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
 
 // newWill copies the will of a CONNECT.
 func (c *Conn) newWill(w *packet.Will, r *ConnectRequest) *will {
+	properties, _ := c.mountResponseTopic(w.Properties) // the will matters more than a response to it
 	return &will{
 		delay: w.Delay,
 		m: Message{
 			Topic: c.l.e.MountTopic(c.mountpoint, w.Topic), Payload: append([]byte(nil), w.Payload...), QoS: w.QoS, Retain: w.Retain,
 			From: r.ClientID, Username: r.Username, HasUsername: r.HasUsername,
-			HasExpiry: w.HasExpiry, Expiry: w.Expiry, Properties: append([]byte(nil), w.Properties...),
+			HasExpiry: w.HasExpiry, Expiry: w.Expiry, Properties: append([]byte(nil), properties...),
 		},
 	}
 }

@@ -23,6 +23,7 @@ type space struct {
 	displaced  atomic.Bool  // other files are the cause
 	congested  atomic.Bool  // see isStoreCongested
 	pressed    atomic.Bool  // the full store has had no room for a message since the last pass
+	missing    atomic.Int64 // bytes that the store lacks for copying its borrowed pages
 	overdrawn  atomic.Int64 // bytes that the full store has accepted from other nodes
 
 	// A pass is due when the bytes in use leave this range, or at dueAt. Unless they exceed urgent, it waits until restsUntil.
@@ -34,8 +35,8 @@ type space struct {
 	adoptions adoptions
 
 	mu sync.Mutex // held during a pass, before all other locks; guards the fields below
-	// ceilings has the capacity of the last pass under the key "", and the quotas under their groups; see ceiling.
-	ceilings   map[string]int64
+	// ceilings has the capacity of the last pass under the key "", and the quotas under the keys of divideQuota.
+	ceilings   map[string]ceiling
 	held       map[*Session]int64 // the size of each stream after the last pass
 	short      bool               // the store was filling up at the last pass
 	freshUntil int64              // until then, Usage does not measure again
@@ -85,6 +86,15 @@ func (e *Engine) missingDisk(size int64) int64 {
 		return 0
 	}
 	return size - (usable - usable/8)
+}
+
+// noteBorrowed updates sp.missing.
+func (sp *space) noteBorrowed() {
+	e, missing := sp.e, int64(0)
+	if borrowed := e.pager.elsewhere.Load(); borrowed > 0 {
+		missing = max(e.missingDisk(e.usedDisk()+borrowed), 0)
+	}
+	sp.missing.Store(missing)
 }
 
 // watchedDisk returns the bytes in use from which the holders of a store are measured, and the largest are named in an alarm.

@@ -16,7 +16,10 @@ type spaceLimits struct {
 	connections bool  // clients without a session are refused
 }
 
-type groupLimits struct{ disk, memory resourceLimit }
+type groupLimits struct {
+	disk, memory resourceLimit
+	modest       bool // it is a tenant with too little memory to be a cause of the pressure
+}
 
 // A resourceLimit is a group's share of disk or memory.
 type resourceLimit struct {
@@ -25,7 +28,7 @@ type resourceLimit struct {
 	messages bool  // its small publishers together may not add retained or delayed messages
 }
 
-var noLimits = groupLimits{resourceLimit{level: fair.Unlimited}, resourceLimit{level: fair.Unlimited}}
+var noLimits = groupLimits{disk: resourceLimit{level: fair.Unlimited}, memory: resourceLimit{level: fair.Unlimited}}
 
 // limitsOf returns the limits of a group. One that has appeared since the last pass gets those of the clients without a group.
 func (sp *space) limitsOf(group string) *groupLimits {
@@ -41,7 +44,12 @@ func (sp *space) limitsOf(group string) *groupLimits {
 
 // isShort reports whether any receiver of a message may refuse it.
 func (e *Engine) isShort() bool {
-	return e.space.limits.Load() != nil || e.zones.refusing.Load() || e.links.mayRefuse()
+	return e.space.limits.Load() != nil || e.hasRefusingQueues() || e.links.mayRefuse()
+}
+
+// hasRefusingQueues reports whether any zone or tenant rejects messages for a full queue.
+func (e *Engine) hasRefusingQueues() bool {
+	return e.zones.refusing.Load() || e.tenants.refusing.Load()
 }
 
 // lacksRoom returns the limit at which the QoS 1 or 2 message m has to be rejected because of its receivers, if any.
@@ -165,7 +173,7 @@ func (sp *space) lacksRoomFor(group, topic string, x amount, stored bool) limit 
 	if g.memory.messages || x.memory() > g.memory.level {
 		return limitMemory
 	}
-	if stored && (g.disk.messages || x.disk() > g.disk.level) {
+	if stored && (g.disk.messages || x.disk() > g.disk.level) || sp.exceedsQuota(topic, x) {
 		return limitShare
 	}
 	return ""
@@ -190,14 +198,17 @@ func (s *Session) lacksRoomToSubscribe() bool {
 func (c *Conn) lacksRoomForSession() bool {
 	sp := &c.l.e.space
 	limits := sp.limits.Load()
-	if limits == nil || c.expiry == 0 {
-		return limits != nil && limits.connections
+	if limits == nil {
+		return false
 	}
 	g := sp.limitsOf(groupOfMountpoint(c.mountpoint))
+	if c.expiry == 0 {
+		return limits.connections && !g.modest
+	}
 	if g.disk.sessions {
 		c.l.e.countRejection(limitShare, c.mountpoint)
 	}
-	return g.disk.sessions || g.memory.sessions || c.l.e.memoryPressure() == MemoryCritical
+	return g.disk.sessions || g.memory.sessions || c.l.e.memoryPressure() == MemoryCritical && !g.modest
 }
 
 // rejectAt counts a message that the program cannot add at the limit l, and returns the error for it.

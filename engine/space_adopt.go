@@ -40,7 +40,6 @@ func (e *Engine) MissingRoom(clientIDs ...string) (bytes int64) {
 
 // fits reports whether the store has room for a session of the given size besides those that are on their way. reserving is held.
 func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
-	size += e.durable.live.Load() + e.pager.live.Load()
 	e.moves.mu.Lock()
 	for _, s := range e.moves.arriving {
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.hasArrived() {
@@ -48,8 +47,8 @@ func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
 		}
 	}
 	e.moves.mu.Unlock()
-	missing := e.missingDisk(size)
-	if missing <= 0 {
+	missing := e.missingDisk(size + e.durable.live.Load() + e.pager.live.Load()) // including the pages that it has yet to copy
+	if missing <= 0 || e.space.isSmallTenant(clientID, size) {
 		return true
 	}
 	a.mu.Lock()
@@ -59,4 +58,26 @@ func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
 	}
 	a.missing[clientID] = missing
 	return false
+}
+
+// isSmallTenant reports whether a client has a tenant that, with size more bytes, still takes far less than its share of the store.
+func (sp *space) isSmallTenant(clientID string, size int64) bool {
+	t, u := sp.e.tenants.of(clientID), sp.usage.Load()
+	return t != nil && u != nil && u.groups[t.topics].bytes+size <= min(sp.e.usableDisk(), sp.limitsOf(t.topics).disk.level)/16
+}
+
+// StrandedSessions returns up to limit offline sessions whose queues are partly on another node, if this node's store has no room
+// for copying them. That other node cannot finish its drain or adoption until a node with room has adopted these sessions.
+func (e *Engine) StrandedSessions(limit int) (clientIDs []string) {
+	if e.space.missing.Load() == 0 {
+		return nil
+	}
+	for _, s := range e.pager.tracked() {
+		s.view(func(v sessionView) {
+			if len(clientIDs) < limit && s.kind.has(hasHome) && s.conn.Load() == nil && s.moving.Load() == nil && v.footprint().elsewhere > 0 {
+				clientIDs = append(clientIDs, s.clientID)
+			}
+		})
+	}
+	return clientIDs
 }

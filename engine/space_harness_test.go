@@ -59,6 +59,7 @@ type spaceScene struct {
 	stores    []*smallStore
 	listeners []map[string]*engine.Listener // by zone
 	streams   []engine.StreamDefinition
+	tenants   []engine.Tenant
 	readers   []*roamer // the clients that take their messages in each step
 }
 
@@ -104,7 +105,13 @@ func (c *spaceScene) prepare(node int, e *engine.Engine) {
 		testkit.Must(c.t, err)
 		c.listeners[node][name] = l
 	}
+	for _, name := range []string{"acme", "bolt"} {
+		l, err := e.AddListener(engine.ListenerOptions{Name: name, Protocol: "mqtt:tcp", Tenant: name})
+		testkit.Must(c.t, err)
+		c.listeners[node][name+":"] = l
+	}
 	testkit.Must(c.t, e.Streams().Define(c.streams))
+	testkit.Must(c.t, e.SetTenants(c.tenants))
 }
 
 // subscriber connects a client of a zone and subscribes it. It takes no messages until it is one of the readers.

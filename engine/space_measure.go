@@ -25,12 +25,13 @@ type holder struct {
 type holderGroup struct {
 	name    string
 	clients bool
-	quota   int64
+	tenant  *tenant // set if it has a storage quota
+	atQuota bool
 	holders []holder
 	// Sessions without their content, and the messages of small publishers, each count as one holder. Otherwise a client could
 	// evade the rule by changing its ID.
-	sessions, messages footprint
-	retained           int64
+	sessions, messages      footprint
+	retained, retainedBytes int64
 	groupLimits
 }
 
@@ -76,9 +77,9 @@ func (sp *space) takeCensus() *census {
 	e, c := sp.e, &census{byName: map[string]*holderGroup{}}
 	c.clientGroup("")
 	for _, t := range e.tenants.all() {
-		quota := t.definition.Load().MaxStorage
-		if c.clientGroup(t.topics).quota = quota; quota > 0 {
-			c.smallestQuota = min(cmp.Or(c.smallestQuota, quota), quota)
+		g := c.clientGroup(t.topics)
+		if quota := t.definition.Load().MaxStorage; quota > 0 && e.guest == nil {
+			g.tenant, c.smallestQuota = t, min(cmp.Or(c.smallestQuota, quota), quota)
 		}
 	}
 	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
@@ -86,7 +87,11 @@ func (sp *space) takeCensus() *census {
 			h := holder{s: s}
 			h.kind, h.name = s.holderName()
 			var group string
-			s.view(func(v sessionView) { h.footprint, group = v.footprint(), v.group() })
+			s.view(func(v sessionView) {
+				if h.footprint, group = v.footprint(), v.group(); s.kind == kindLink {
+					c.divideLink(v, &h)
+				}
+			})
 			if !s.kind.has(isClient) {
 				c.groups = append(c.groups, &holderGroup{name: group, holders: []holder{h}})
 				continue
@@ -104,6 +109,16 @@ func (sp *space) takeCensus() *census {
 	return c
 }
 
+// divideLink gives the tenants their parts of h, which is a link. The quota of the node that is down will cover those messages.
+func (c *census) divideLink(v sessionView, h *holder) {
+	for prefix, f := range h.s.queuedForTenants(v) {
+		h.disk, h.memory, h.messages = max(h.disk-f.disk, 0), max(h.memory-f.memory, 0), max(h.messages-f.messages, 0)
+		h.fixed, f.moved = h.disk, f.disk
+		g := c.clientGroup(prefix)
+		g.holders = append(g.holders, holder{footprint: f, kind: h.kind, name: h.name})
+	}
+}
+
 // crowdFraction is the denominator of the part of a pool below which a publisher is no holder of its own.
 const crowdFraction = 256
 
@@ -115,9 +130,11 @@ func (c *census) addMessages(l *ledger, kind string, stored bool) amount {
 		f := footprint{memory: a.memory(), messages: a.n}
 		if stored {
 			f.disk, f.fixed = a.disk(), a.disk()
+		} else {
+			f.volatile, f.pinned = a.disk(), a.disk()
 		}
 		if kind == HolderRetained {
-			g.retained += a.n
+			g.retained, g.retainedBytes = g.retained+a.n, g.retainedBytes+a.disk()
 		}
 		if f.memory < total.memory()/crowdFraction {
 			g.messages.add(f)
@@ -156,6 +173,14 @@ func (sp *space) measure(pressure MemoryPressure) {
 	sp.short = interval > 0
 	if quota := c.smallestQuota; quota > 0 {
 		step, interval = min(cmp.Or(step, quota), max(quota/16, 1)), cmp.Or(interval, 5*time.Second)
+		if e.links.on.Load() { // other nodes depend on the result
+			interval = time.Second
+		}
+	}
+	for _, t := range e.tenants.all() {
+		if g := c.byName[t.topics]; g == nil || g.tenant == nil {
+			t.stored.Store(nil)
+		}
 	}
 	if e.hold.Load() != nil && e.refusesClients() || interval == 0 { // a restore applies no limits
 		sp.ceilings, sp.held = nil, nil
@@ -185,28 +210,43 @@ func (sp *space) measure(pressure MemoryPressure) {
 // unlimitedDisk stands for the capacity of a store without a limit.
 const unlimitedDisk = 1 << 50
 
-// ceiling returns the size down to which holders give way under a limit. If they were already above the limit when it began to
-// apply, they pay only for their growth since then. A restart, an upgrade, a lower quota and a shrinking disk thus drop nothing.
-func (sp *space) ceiling(key string, limit, used int64, next map[string]int64) int64 {
-	n := used + diskStep(limit)
-	if before, ok := sp.ceilings[key]; ok {
-		n = min(n, before)
-	}
-	next[key] = max(n, limit)
-	return next[key]
+// A ceiling is the size down to which the holders under a limit give way.
+type ceiling struct {
+	bytes int64
+	moved int64 // how much had come from other nodes when it was set
+	epoch int64 // it is void once this changes
 }
 
-// divideDisk sets the groups' limits for the store, and takes away what exceeds them.
-func (sp *space) divideDisk(c *census, usable, used int64) {
-	displaced := sp.displaced.Load()
-	if sp.pressed.Swap(false) && sp.e.isBoundByStoreLimit() { // everyone is being rejected, so the largest must now pay in full
-		sp.ceilings = map[string]int64{"": usable}
+// ceiling returns the ceiling for holders that now have used.bytes. They pay only for what is published to them: whatever they had
+// when the limit began to apply, and whatever has moved here, may stay. Planned work and failovers thus drop nothing.
+func (sp *space) ceiling(key string, limit int64, used ceiling, next map[string]ceiling) int64 {
+	n := used.bytes + diskStep(limit)
+	if before, ok := sp.ceilings[key]; ok && before.epoch == used.epoch {
+		n = min(n, before.bytes+max(used.moved-before.moved, 0))
 	}
-	ceilings, held := map[string]int64{}, map[*Session]int64{}
+	used.bytes = max(n, limit)
+	next[key] = used
+	return used.bytes
+}
+
+// divideDisk sets the groups' limits for the quotas and the store, and takes away what exceeds them.
+func (sp *space) divideDisk(c *census, usable, used int64) {
+	displaced, mayDrop := sp.displaced.Load(), true
+	if sp.pressed.Swap(false) && sp.e.isBoundByStoreLimit() { // everyone is being rejected, so the largest must now pay in full
+		sp.ceilings = map[string]ceiling{"": {bytes: usable}}
+	} else if sp.e.draining.Load() { // the queues are about to leave, and their moves need some room
+		sp.ceilings, mayDrop = nil, false
+	}
+	ceilings, held := map[string]ceiling{}, map[*Session]int64{}
+	for _, g := range c.groups {
+		if g.tenant != nil {
+			sp.divideQuota(g, ceilings, mayDrop)
+		}
+	}
 	groups := make([]fair.Group, len(c.groups))
 	for i, g := range c.groups {
 		x := &groups[i]
-		x.Quota, x.Holders = g.quota, make([]fair.Holder, 0, len(g.holders)+2)
+		x.Holders = make([]fair.Holder, 0, len(g.holders)+2)
 		for f := range g.all {
 			if displaced && g.clients { // other files would only take the space that a queue gave up
 				f.fixed = f.disk
@@ -227,24 +267,20 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 		groups, rest = append(groups, fair.Group{Holders: []fair.Holder{{Size: rest, Fixed: rest}}}), 0
 	}
 	stop := fair.Stop(usable-rest, groups)
+	keep := fair.Keep(sp.ceiling("", usable, ceiling{bytes: used}, ceilings)-rest, groups)
 	for i, g := range c.groups {
-		if g.quota > 0 {
-			groups[i].Quota = sp.ceiling(g.name, g.quota, g.sum().disk, ceilings)
+		if displaced && g.clients {
+			continue
 		}
-	}
-	keep := fair.Keep(sp.ceiling("", usable, used, ceilings)-rest, groups)
-	for i, g := range c.groups {
-		if !displaced || !g.clients {
-			g.disk = resourceLimit{level: stop[i], sessions: g.sessions.disk >= stop[i], messages: g.messages.disk >= stop[i]}
-		}
+		g.disk = resourceLimit{min(g.disk.level, stop[i]), g.disk.sessions || g.sessions.disk >= stop[i], g.disk.messages || g.messages.disk >= stop[i]}
 		for k := range g.holders {
 			h := &g.holders[k]
-			if excess := h.disk - max(keep[i], h.fixed); excess > 0 {
+			if excess := h.disk - max(keep[i], h.fixed); excess > 0 && (mayDrop || !g.clients) {
 				h.limited, h.disk = true, h.disk-h.s.giveWay(excess)
 			}
 			if groups[i].History {
 				held[h.s] = h.disk
-			} else if h.disk >= g.disk.level && h.disk > 0 && (h.s == nil || h.fixed == h.disk || h.connected) {
+			} else if h.disk >= stop[i] && h.disk > 0 && (h.fixed == h.disk || h.mayRefuse) {
 				h.limited, h.stopped = true, true
 			}
 		}
@@ -255,10 +291,7 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 // giveWay drops about that many bytes of the oldest messages of s, and returns how many it has freed.
 func (s *Session) giveWay(bytes int64) (freed int64) {
 	if s.kind != kindStream {
-		b := s.e.borrowBatch()
-		defer b.release()
-		s.edit(b, func(q sessionEdit) { freed = q.dropOldest(bytes) })
-		return freed
+		return s.dropOldest(bytes, false)
 	}
 	var limit streamLimit
 	s.view(func(v sessionView) { limit.before, freed = v.offsetAfter(bytes) })
@@ -296,6 +329,7 @@ func (c *census) divideMemory(pressure MemoryPressure) (growth int64) {
 	for i, level := range fair.Keep(growth, groups) {
 		g := c.groups[i]
 		g.memory = resourceLimit{level: max(min(level, growth), least), sessions: g.sessions.memory >= crowd, messages: g.messages.memory >= crowd}
+		g.modest = tenantPrefixOf(g.name) != "" && g.sum().memory < max(growth, leastCrowd)
 		for k := range g.holders {
 			h := &g.holders[k]
 			h.closed = h.memory >= g.memory.level
@@ -316,7 +350,7 @@ func (c *census) hasManySessions() bool {
 // roomForPeers returns the size beyond which a client of another node must not grow what is copied to this one, or 0 for no limit.
 func (c *census) roomForPeers() (room int64) {
 	for _, g := range c.byName {
-		if g.quota == 0 { // each node has its own quotas
+		if g.tenant == nil { // each node applies the quotas itself
 			room = max(room, min(g.disk.level, g.memory.level), 1)
 		}
 	}
@@ -333,7 +367,7 @@ func (g *holderGroup) bindSessions(pressure MemoryPressure) {
 		if h.s == nil || !h.stopped && !h.closed && h.s.bound.Load() == nil {
 			continue
 		}
-		h.s.view(func(v sessionView) { v.bind(h.stopped, h.closed && pressure != MemoryNormal, g.memory.level) })
+		h.s.view(func(v sessionView) { v.bind(h.stopped, h.closed && pressure != MemoryNormal, &g.groupLimits) })
 		if h.stopped {
 			h.s.e.links.refusals.watch(h.s, 0)
 		}
@@ -348,13 +382,18 @@ type footprint struct {
 	memory    int64
 	messages  int64
 
-	connected bool
+	volatile int64 // messages that are only in memory
+	pinned   int64 // the part of volatile and elsewhere that cannot be dropped
+	moved    int64 // the part of its size for a quota that belongs to another node's quota, because it has come from there
+
+	mayRefuse bool // it rejects messages at its level, instead of only dropping old ones
 	stopped   bool // it has reached the level of its group on disk
 	closed    bool // the same for memory
 }
 
 func (f *footprint) add(x footprint) {
 	f.disk, f.fixed, f.memory, f.messages = f.disk+x.disk, f.fixed+x.fixed, f.memory+x.memory, f.messages+x.messages
+	f.elsewhere, f.volatile, f.pinned, f.moved = f.elsewhere+x.elsewhere, f.volatile+x.volatile, f.pinned+x.pinned, f.moved+x.moved
 }
 
 // The memory of a session with its connection, and of a subscription and a replay without their filters, in bytes.
@@ -383,6 +422,8 @@ func slotFootprint(p *slot) (f footprint) {
 		if f.disk = sizeDelivery; p.Msg != nil {
 			f.disk += storedSize(&p.Msg.Message) / int64(max(p.Msg.Uses.Load(), 1))
 		}
+	} else {
+		f.volatile = f.memory
 	}
 	return f
 }

@@ -377,12 +377,8 @@ func TestTenantsStorageQuota(t *testing.T) {
 			c.settle()
 		}
 		setQuota(300_000)
-		listeners := c.listeners[0]
 		for _, name := range []string{"acme", "bolt"} {
-			var err error
-			listeners[name], err = e.AddListener(engine.ListenerOptions{Name: name, Protocol: "mqtt:tcp", Tenant: name})
-			testkit.Must(t, err)
-			c.forgotten(name+"-device", name, 0, "t")
+			c.forgotten(name+"-device", name+":", 0, "t")
 			if n := len(c.flood(0, "$tenant/"+name+"/t", 500_000)); n != 250 {
 				t.Fatalf("%s: %d of 250 messages were accepted", name, n)
 			}

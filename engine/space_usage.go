@@ -20,7 +20,10 @@ type Usage struct {
 	groups map[string]groupUsage // of all clients
 }
 
-type groupUsage struct{ disk, retained int64 }
+type groupUsage struct {
+	bytes                   int64 // what counts for a quota
+	retained, retainedBytes int64
+}
 
 // ResourceUsage describes the users of disk or memory. All sizes are real sizes in bytes.
 type ResourceUsage struct {
@@ -132,7 +135,7 @@ func (c *census) usage(e *Engine) *Usage {
 		u.Disk.addGroup(HolderGroup{g.name, sum.disk, len(g.holders)})
 		u.Memory.addGroup(HolderGroup{g.name, sum.memory, len(g.holders)})
 		if g.clients {
-			u.groups[g.name] = groupUsage{sum.disk, g.retained}
+			u.groups[g.name] = groupUsage{sum.charged().Size, g.retained, g.retainedBytes}
 		}
 		for _, h := range g.holders {
 			u.Disk.addHolder(Holder{h.kind, h.name, g.name, h.disk, h.messages, h.limited})
@@ -182,8 +185,7 @@ func (sp *space) report(c *census) {
 	sp.freshUntil = e.time() + int64(time.Second)
 	for _, t := range e.tenants.all() {
 		if g := c.byName[t.topics]; g != nil {
-			limited := g.disk.sessions || g.disk.messages || slices.ContainsFunc(g.holders, func(h holder) bool { return h.limited })
-			t.noteStorage(e, g.quota > 0 && limited && g.sum().disk > g.quota/2)
+			t.noteStorage(e, g.atQuota)
 		}
 	}
 	if !sp.short || u.Disk.Used < minAlarmingBytes || sp.displaced.Load() {
@@ -224,6 +226,7 @@ const poolDelayed, poolReplays = "delayed_messages", "replay_subscriptions"
 // tick does the periodic work.
 func (sp *space) tick(now int64) {
 	sp.check()
+	sp.noteBorrowed()
 	sp.e.links.followSpace(now)
 	clearAlarm := func(pool string, l *ledger) {
 		if at := l.refusedAt.Load(); at != 0 && now-at > int64(alarm.PoolLimit.Lifetime) && l.refusedAt.CompareAndSwap(at, 0) {

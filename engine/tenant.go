@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -17,8 +18,7 @@ import (
 // Tenant is a customer whose clients are separate from all others. The engine stores their client IDs and usernames with the
 // prefix NAME:, and their topics under the mountpoint $tenant/NAME/. The clients never see these prefixes.
 //
-// The quotas apply to this engine alone, and 0 means no limit. They never refuse a session or a message that comes from
-// another node.
+// A quota of 0 means no limit. A quota never refuses a session or a message that comes from another node.
 type Tenant struct {
 	Name             string
 	MaxConnections   int
@@ -28,6 +28,24 @@ type Tenant struct {
 	MaxStorage       int64     // in bytes
 	Zone             string    // if not empty, replaces the listener's zone after the login
 	Deleting         bool      // its clients are refused, and its prefixes stay reserved; see Engine.PurgeTenant
+	// ClusterScope applies the quotas to all linked engines together. Otherwise each of them grants the quotas to new clients and
+	// messages, and sessions that move share the sum.
+	ClusterScope bool
+	WhenFull     WhenFull
+}
+
+// WhenFull says what the queues of a tenant do at its storage quota, at its share of the store, and at the limits of its zone.
+type WhenFull byte
+
+// The choices of a tenant.
+const (
+	WhenFullAsZone     WhenFull = iota // see Zone.RefuseWhenFull
+	WhenFullDropOldest                 // the queue drops its oldest messages
+	WhenFullRefuse                     // new QoS 1 and 2 messages are rejected
+)
+
+func (d *Tenant) hasQuota() bool {
+	return d.MaxConnections > 0 || d.MaxSessions > 0 || d.MaxSubscriptions > 0 || d.MaxStorage > 0 || d.PublishLimit.Limited()
 }
 
 // TenantUsage is what a tenant uses on one engine.
@@ -37,6 +55,9 @@ type TenantUsage struct {
 	Retained, StorageBytes               int64 // see Engine.Usage
 	MessagesIn, MessagesOut              int64 // PUBLISH packets from and to its clients
 	Rejected                             int64 // requests that a quota has refused
+	RetainedBytes                        int64 // the part of StorageBytes of which every engine has a copy
+	BytesIn, BytesOut                    int64 // of all packets from and to its clients
+	Dropped                              int64 // deliveries to its clients that were dropped or have expired
 }
 
 // tenant is the engine's state for one Tenant. The methods that say so accept a nil tenant, which stands for all other clients.
@@ -44,12 +65,21 @@ type tenant struct {
 	name       string
 	prefix     string // NAME:
 	topics     string // $tenant/NAME/
+	added      time.Time
 	mounting   mounting
 	definition atomic.Pointer[Tenant]
 	removed    atomic.Bool
 
 	publishTokens                     sharedBucket
 	messagesIn, messagesOut, rejected atomic.Int64
+	bytesIn, bytesOut, dropped        atomic.Int64
+
+	others     atomic.Pointer[otherNodes]    // nil without links or quotas
+	stored     atomic.Pointer[tenantStorage] // nil without a storage quota
+	volatile   atomic.Int64                  // see space.noteVolatile
+	handedOver atomic.Int64                  // bytes of all delayed messages that other nodes have handed over
+	exceededAt [quotaKinds]int64             // since when the cluster is above each quota, or 0; used by the exchange only
+	reportedIn int64                         // messagesIn at the last exchange; likewise
 
 	reachedUntil [quotaKinds]atomic.Int64 // the instant until which each quota counts as reached
 	timer        timer                    // updates the alarm
@@ -78,6 +108,15 @@ func (t *tenant) isClosed() bool { return t.removed.Load() || t.definition.Load(
 type tenantTable struct {
 	mu     sync.Mutex                         // serializes SetTenants
 	byName atomic.Pointer[map[string]*tenant] // immutable; nil while there are no tenants
+
+	limited, choosing, refusing atomic.Bool // some tenant has a quota, its own WhenFull, or WhenFullRefuse
+}
+
+// follow gives a guest the tenants of its host.
+func (x *tenantTable) follow(host *tenantTable) {
+	x.byName.Store(host.byName.Load())
+	x.choosing.Store(host.choosing.Load())
+	x.refusing.Store(host.refusing.Load())
 }
 
 func (x *tenantTable) exist() bool { return x.byName.Load() != nil }
@@ -137,9 +176,12 @@ func (e *Engine) SetTenants(all []Tenant) error {
 		if min(d.MaxConnections, d.MaxSessions, d.MaxSubscriptions) < 0 || d.MaxStorage < 0 || !(min(d.PublishLimit.Rate, d.PublishLimit.Burst) >= 0) {
 			return fmt.Errorf("%w: the quotas of tenant %q must not be negative", ErrBadSetting, d.Name)
 		}
+		if d.WhenFull > WhenFullRefuse {
+			return fmt.Errorf("%w: tenant %q has an unknown WhenFull", ErrBadSetting, d.Name)
+		}
 		t := old[d.Name]
 		if t == nil {
-			t = &tenant{name: d.Name, prefix: d.Name + tenantname.Separator, topics: topic.TenantPrefix + d.Name + "/"}
+			t = &tenant{name: d.Name, prefix: d.Name + tenantname.Separator, topics: topic.TenantPrefix + d.Name + "/", added: time.Now()}
 			t.mounting.prefix, t.timer.Owner = t.topics, t
 		}
 		next[d.Name] = t
@@ -147,6 +189,9 @@ func (e *Engine) SetTenants(all []Tenant) error {
 	for _, d := range all {
 		next[d.Name].definition.Store(&d)
 	}
+	x.limited.Store(slices.ContainsFunc(all, func(d Tenant) bool { return d.hasQuota() }))
+	x.choosing.Store(slices.ContainsFunc(all, func(d Tenant) bool { return d.WhenFull != WhenFullAsZone }))
+	x.refusing.Store(slices.ContainsFunc(all, func(d Tenant) bool { return d.WhenFull == WhenFullRefuse }))
 	if len(next) > 0 {
 		x.byName.Store(&next)
 	} else {
@@ -172,6 +217,28 @@ func (e *Engine) SetTenants(all []Tenant) error {
 // HasTenant reports whether the named tenant exists.
 func (e *Engine) HasTenant(name string) bool { return e.tenants.all()[name] != nil }
 
+// PrecedesTenant reports whether a topic belongs to a tenant that this engine has got only after the given time. What was stored for
+// the topic until then is left over from a deleted tenant of that name.
+func (e *Engine) PrecedesTenant(name string, at time.Time) bool {
+	t := e.tenants.ofTopic(name)
+	return t != nil && at.Before(t.added)
+}
+
+// TenantTraffic is [Engine.TenantUsage] for all tenants, in no particular order, with only the counters. It visits no sessions.
+func (e *Engine) TenantTraffic() (all []TenantUsage) {
+	for _, t := range e.tenants.all() {
+		all = append(all, t.traffic())
+	}
+	return all
+}
+
+func (t *tenant) traffic() TenantUsage {
+	return TenantUsage{
+		Name: t.name, MessagesIn: t.messagesIn.Load(), MessagesOut: t.messagesOut.Load(), Rejected: t.rejected.Load(),
+		BytesIn: t.bytesIn.Load(), BytesOut: t.bytesOut.Load(), Dropped: t.dropped.Load(),
+	}
+}
+
 // TenantUsage returns the usage of the named tenants that exist, or without names that of all tenants, sorted by name.
 func (e *Engine) TenantUsage(names ...string) []TenantUsage {
 	all := e.tenants.all()
@@ -188,10 +255,8 @@ func (e *Engine) TenantUsage(names ...string) []TenantUsage {
 		if t == nil {
 			continue
 		}
-		u := TenantUsage{
-			Name: name, Retained: stored[t.topics].retained, StorageBytes: stored[t.topics].disk,
-			MessagesIn: t.messagesIn.Load(), MessagesOut: t.messagesOut.Load(), Rejected: t.rejected.Load(),
-		}
+		u, g := t.traffic(), stored[t.topics]
+		u.Retained, u.StorageBytes, u.RetainedBytes = g.retained, g.bytes, g.retainedBytes
 		e.sessions.mu.RLock()
 		u.Connections, u.Sessions, u.Subscriptions = e.sessions.sum(dimConnected, t.prefix), e.sessions.sum(dimSession, t.prefix), e.sessions.sum(dimSubs, t.prefix)
 		e.sessions.mu.RUnlock()

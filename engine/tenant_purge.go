@@ -12,9 +12,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
-// TenantData describes one thing on this engine that has a prefix of the named tenant, which need not exist. It returns "" if there
-// is no such session, retained message or delayed message.
+// TenantData describes one thing on this engine or its guests that has a prefix of the named tenant, which need not exist. It
+// returns "" if there is no such session, retained message or delayed message.
 func (e *Engine) TenantData(name string) string {
+	for g := range e.cluster.guestEngines { // first, because their data moves here
+		if data := g.TenantData(name); data != "" {
+			return data
+		}
+	}
 	prefix, topics := name+tenantname.Separator, topic.TenantPrefix+name+"/"
 	if some := e.sessionsWithPrefix(prefix, prefix); len(some) > 0 {
 		return fmt.Sprintf("the session %.80q", some[0].clientID)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"math"
 	"strings"
 	"time"
@@ -22,6 +23,64 @@ const (
 )
 
 var quotaNames = [quotaKinds]string{"max_connections", "max_sessions", "max_subscriptions", "publish_limit", "max_storage"}
+
+// quotaDims has the weights in the session table that the first quotas limit.
+var quotaDims = [...]int{quotaConnections: dimConnected, quotaSessions: dimSession, quotaSubscriptions: dimSubs}
+
+// quotaUsage is what a tenant uses on one node: a value for each quota, followed by those below. Other nodes are told these
+// values, so their order is fixed. quotaStorage does not include retained messages.
+type quotaUsage [usageMeasured + 1]int64
+
+const (
+	usageFixed    = quotaKinds + iota // the part of quotaStorage that cannot be dropped
+	usageMoved                        // see tenantStorage.moved
+	usageMeasured                     // 1 if the storage has been measured
+)
+
+// otherNodes is what a tenant uses on the other nodes, as they have last reported it. It is immutable.
+type otherNodes struct {
+	reports        []quotaUsage
+	sum            quotaUsage
+	nodes, serving int64            // all nodes, and those that are neither down nor draining; both include this one
+	epoch          int64            // changes when a report of storage appears or disappears
+	confirmed      [quotaKinds]bool // the cluster has been above the quota for so long that the reports cannot be the cause
+	publishShare   float64          // the factor by which this node multiplies the publish limit
+}
+
+var noOtherNodes = otherNodes{nodes: 1, serving: 1, publishShare: 1}
+
+func (t *tenant) otherNodes() *otherNodes { return cmp.Or(t.others.Load(), &noOtherNodes) }
+
+// limits returns what a quota allows on this node and in the whole cluster, or zeros. The nodes that serve clients share the quotas
+// of those that do not. It returns zeros for quotaPublish; see publishLimit.
+func (o *otherNodes) limits(d *Tenant, q quota) (onNode, inCluster int64) {
+	n := [quotaKinds]int64{int64(d.MaxConnections), int64(d.MaxSessions), int64(d.MaxSubscriptions), quotaStorage: d.MaxStorage}[q]
+	if n = min(n, unlimitedDisk>>8); d.ClusterScope {
+		return n, n
+	}
+	return (n*o.nodes + o.serving - 1) / o.serving, n * o.nodes
+}
+
+// admits reports whether t may have one more connection, session or subscription. returning says that the client already had a
+// session somewhere. It may then be counted in a report, and which node it has reached must not matter. r.mu is held.
+func (t *tenant) admits(r *sessionTable, q quota, returning bool) bool {
+	o := t.otherNodes()
+	onNode, inCluster := o.limits(t.definition.Load(), q)
+	if inCluster == 0 {
+		return true
+	}
+	here := r.sum(quotaDims[q], t.prefix)
+	if returning {
+		return here < inCluster && !o.confirmed[q]
+	}
+	return here < onNode && here+o.sum[q] < inCluster
+}
+
+// publishLimit returns this node's part of the publish limit of t.
+func (t *tenant) publishLimit() RateLimit {
+	l, share := t.definition.Load().PublishLimit, t.otherNodes().publishShare
+	return RateLimit{Rate: l.Rate * share, Burst: l.Burst * share}
+}
 
 // reach raises the alarm of t, which then lasts until no quota has been reached for the alarm's lifetime. It takes only leaf locks.
 func (t *tenant) reach(b *Batch, q quota) {
@@ -62,7 +121,11 @@ func (t *tenant) fire(b *Batch) {
 		b.e.alarms.Clear(alarm.TenantQuota.IDFor(t.name))
 		return
 	}
-	b.e.alarms.Update(alarm.TenantQuota.NewFor(t.name, "the tenant has reached "+strings.Join(reached, ", ")+" on this node"))
+	where := " on this node"
+	if t.definition.Load().ClusterScope {
+		where = " in the cluster"
+	}
+	b.e.alarms.Update(alarm.TenantQuota.NewFor(t.name, "the tenant has reached "+strings.Join(reached, ", ")+where))
 	b.e.setTimer(&t.timer, next.next)
 }
 
@@ -81,18 +144,18 @@ func (c *Conn) checkTenant(b *Batch, hs *handshake, s *Session) packet.ReasonCod
 		hs.why = "the tenant " + t.name + " is being deleted"
 		return packet.NotAuthorized
 	}
-	if limit := t.definition.Load().MaxSessions; limit > 0 && s == nil && r.sum(dimSession, t.prefix) >= int64(limit) {
+	c.returning = s != nil || hs.hadSession
+	if s == nil && !t.admits(r, quotaSessions, c.returning) {
 		hs.why = "the tenant " + t.name + " has reached max_sessions"
 		return t.refuse(b, quotaSessions)
 	}
-	return c.checkConnections(b, hs, s)
+	return c.checkConnections(b, hs, s, c.returning)
 }
 
 // checkConnections is the part of checkTenant for max_connections.
-func (c *Conn) checkConnections(b *Batch, hs *handshake, s *Session) packet.ReasonCode {
+func (c *Conn) checkConnections(b *Batch, hs *handshake, s *Session, returning bool) packet.ReasonCode {
 	t := c.tenant
-	limit := t.definition.Load().MaxConnections
-	if limit == 0 || s != nil && s.conn.Load() != nil || b.e.sessions.sum(dimConnected, t.prefix) < int64(limit) {
+	if s != nil && s.conn.Load() != nil || t.admits(&b.e.sessions, quotaConnections, returning) {
 		return packet.Success
 	}
 	hs.why = "the tenant " + t.name + " has reached max_connections"
@@ -100,6 +163,7 @@ func (c *Conn) checkConnections(b *Batch, hs *handshake, s *Session) packet.Reas
 }
 
 // precheckConnections applies max_connections before the session is fetched from another node, which would end a connection there.
+// It is not known yet whether the client has a session, so it is assumed to have one.
 func (c *Conn) precheckConnections(b *Batch, hs *handshake) packet.ReasonCode {
 	if c.tenant == nil {
 		return packet.Success
@@ -108,20 +172,21 @@ func (c *Conn) precheckConnections(b *Batch, hs *handshake) packet.ReasonCode {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	s, _ := r.tree.Get(hs.req.ClientID)
-	return c.checkConnections(b, hs, s)
+	return c.checkConnections(b, hs, s, true)
 }
+
+// resubscribeTime is how long after its login a returning client is taken to repeat the subscriptions of its previous session.
+const resubscribeTime = int64(2 * time.Second)
 
 // reserveSubscription reports whether the tenant of s, if any, has room for one more subscription. It counts that subscription
 // at once, so that concurrent requests cannot exceed the quota. indexSubs corrects the count. s.subMu is held.
 func (e *Engine) reserveSubscription(b *Batch, s *Session) bool {
 	t := e.tenants.of(s.clientID)
-	if t == nil {
+	if t == nil || t.definition.Load().MaxSubscriptions == 0 {
 		return true
 	}
-	limit := t.definition.Load().MaxSubscriptions
-	if limit == 0 {
-		return true
-	}
+	c := s.conn.Load()
+	returning := c != nil && c.returning && b.now-c.connectedAt < resubscribeTime
 	r := &e.sessions
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,7 +195,7 @@ func (e *Engine) reserveSubscription(b *Batch, s *Session) bool {
 	}
 	w := s.weights()
 	r.tree.SetWeights(s.clientID, w)
-	if r.sum(dimSubs, t.prefix) >= int64(limit) {
+	if !t.admits(r, quotaSubscriptions, returning) {
 		t.refuse(b, quotaSubscriptions)
 		return false
 	}
@@ -144,5 +209,12 @@ func (c *Conn) countSent() {
 	if n := uint32(c.sent.messages) - c.counted; n != 0 {
 		c.counted += n
 		c.tenant.messagesOut.Add(int64(n))
+	}
+}
+
+// countDropped counts n dropped deliveries for the tenant of a client, if it has one.
+func (x *tenantTable) countDropped(clientID string, n int) {
+	if t := x.of(clientID); t != nil {
+		t.dropped.Add(int64(n))
 	}
 }

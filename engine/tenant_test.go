@@ -279,7 +279,12 @@ func TestTenantQuotas(t *testing.T) {
 		t.Errorf("got the codes %v, want only the third filter refused", got)
 	}
 	b.burst(2)
-	if got, want := w.e.TenantUsage("acme")[0], (TenantUsage{Name: "acme", Connections: 2, Sessions: 3, Subscriptions: 3, MessagesIn: 2, MessagesOut: 2, Rejected: 3}); got != want {
+	got := w.e.TenantUsage("acme")[0]
+	if got.BytesIn < 100 || got.BytesOut < 50 {
+		t.Errorf("got %d bytes in and %d out", got.BytesIn, got.BytesOut)
+	}
+	got.BytesIn, got.BytesOut = 0, 0
+	if want := (TenantUsage{Name: "acme", Connections: 2, Sessions: 3, Subscriptions: 3, MessagesIn: 2, MessagesOut: 2, Rejected: 3}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	w.pass(time.Second)
@@ -421,4 +426,50 @@ func BenchmarkIdleTenants(b *testing.B) {
 	}
 	b.ReportMetric((heap()-before)/(1<<20), "MB")
 	runtime.KeepAlive(w)
+}
+
+func TestResponseTopicsStayInTheirTenant(t *testing.T) {
+	w := tenantWorld(t)
+	backend, device, other := w.connect(packet.V5, "b", as("root")), w.connect(packet.V5, "d", as("acme:u")), w.connect(packet.V5, "d", as("bolt:u"))
+	backend.subscribe("$tenant/+/req", 0)
+	device.subscribe("reply/#", 0)
+	other.subscribe("#", 0)
+	ask := func(from, to *client, name, responseTopic string) string {
+		t.Helper()
+		m := pub(name, "x", 0, 0)
+		m.Properties = packet.Properties{}.AddContentType("c").AddResponseTopic(responseTopic).AddUser("k", "v")
+		from.say(m)
+		got := want[*packet.Publish](to).Properties
+		if again := (packet.Properties{}).AddContentType("c").AddResponseTopic(string(got.ResponseTopic())).AddUser("k", "v"); string(got) != string(again) {
+			t.Errorf("the other properties have changed: %q", got)
+		}
+		return string(got.ResponseTopic())
+	}
+	for _, prefix := range []string{"", "$tenant/acme/"} { // some programs add the prefix themselves
+		name := prefix + ask(device, backend, "req", "reply/d")
+		backend.say(pub(name, "answer", 0, 0))
+		device.expect("reply/d", "answer", 0)
+		w.publish(name, "answer", 0)
+		device.expect("reply/d", "answer", 0)
+	}
+	backend.say(pub(ask(device, backend, "req", "$tenant/bolt/cmd"), "answer", 0, 0))
+	other.silent()
+	for _, name := range []string{"$tenant/acme/reply/7", "reply/7"} {
+		if got := ask(backend, device, "$tenant/acme/reply/x", name); got != "reply/7" {
+			t.Errorf("%s: the device sees %q", name, got)
+		}
+	}
+	w.connect(packet.V5, "dying", as("acme:u"), func(c *packet.Connect) {
+		c.Will = &packet.Will{Topic: "req", Properties: packet.Properties{}.AddResponseTopic("$tenant/bolt/cmd")}
+	}).hangUp()
+	if got := string(want[*packet.Publish](backend).Properties.ResponseTopic()); got != "$tenant/acme/$tenant/bolt/cmd" {
+		t.Errorf("a will has the response topic %q", got)
+	}
+}
+
+func TestQueuePrioritiesApplyToTenants(t *testing.T) {
+	z := Zone{QueuePriorities: map[string]int{"alarm": 10}, DefaultPriority: 1}
+	if alarm, other := z.priority(&Message{Topic: "$tenant/acme/alarm"}), z.priority(&Message{Topic: "$tenant/acme/x"}); alarm != 10 || other != 1 {
+		t.Errorf("got the priorities %d and %d", alarm, other)
+	}
 }

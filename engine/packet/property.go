@@ -295,6 +295,24 @@ func (p Properties) AddResponseTopic(s string) Properties {
 	return appendStringProperty(p, PropResponseTopic, s)
 }
 
+// WithResponseTopic returns a copy of p in which s replaces the response topic, if there is one. An empty s removes it.
+func (p Properties) WithResponseTopic(s string) Properties {
+	out := make(Properties, 0, len(p)+len(s))
+	for r := (properties{rest: p, allowed: forwarded, repeat: forwarded}); len(r.rest) > 0; {
+		from := r.rest
+		v, err := r.next()
+		if err != nil {
+			break
+		}
+		if v.id != PropResponseTopic {
+			out = append(out, from[:len(from)-len(r.rest)]...)
+		} else if s != "" {
+			out = out.AddResponseTopic(s)
+		}
+	}
+	return out
+}
+
 // AddCorrelationData appends correlation data.
 func (p Properties) AddCorrelationData(data []byte) Properties {
 	return appendString(append(p, byte(PropCorrelationData)), data)

@@ -61,7 +61,8 @@ func Keep(capacity int64, groups []Group) []int64 {
 		} else {
 			spare -= got
 			if keep[i] = Unlimited; got < g.claim().Size || g.Quota > 0 {
-				keep[i] = level(min(max(share, claims[i].Fixed+min(share, capacity)/margin), g.quota()), g.Holders, false)
+				room := min(share, g.quota())
+				keep[i] = level(max(room, claims[i].Fixed+min(room, capacity)/margin), g.Holders, false)
 			}
 		}
 	}
@@ -105,6 +106,11 @@ func Stop(capacity int64, groups []Group) []int64 {
 		}
 	}
 	return stop
+}
+
+// Room returns how much of capacity one more holder may take, if the others give way to it.
+func Room(capacity int64, others []Holder) int64 {
+	return level(capacity, append(others[:len(others):len(others)], Holder{Size: capacity + 1}), false)
 }
 
 // Admits is Stop for a pool whose use is known at each request. holder and group are the parts of total that the requester and its

@@ -24,16 +24,17 @@ func TestKeep(t *testing.T) {
 		groups []Group
 		want   []int64
 	}{
-		"everything fits":          {[]Group{queues(500, 100), queues(360)}, []int64{Unlimited, Unlimited}},
-		"the largest holder":       {[]Group{queues(700, 300, 100)}, []int64{560}},
-		"the two largest":          {[]Group{queues(700, 600, 100)}, []int64{430}},
-		"the largest group":        {[]Group{queues(300), queues(200, 200, 200, 200)}, []int64{Unlimited, 165}},
-		"a quota":                  {[]Group{limited, queues(10)}, []int64{150, Unlimited}},
-		"fixed bytes":              {[]Group{{Holders: []Holder{{700, 700}, {400, 0}}}}, []int64{260}},
-		"only fixed bytes fit":     {[]Group{{Holders: []Holder{{2000, 2000}}}, queues(500)}, []int64{Unlimited, 120}},
-		"a growing history":        {[]Group{queues(700), history(600, 200)}, []int64{Unlimited, 230}},
-		"a history in a full disk": {[]Group{queues(960), history(100, 0)}, []int64{Unlimited, 30}},
-		"a growing queue":          {[]Group{queues(400), history(900, 900)}, []int64{Unlimited, 590}},
+		"everything fits":           {[]Group{queues(500, 100), queues(360)}, []int64{Unlimited, Unlimited}},
+		"the largest holder":        {[]Group{queues(700, 300, 100)}, []int64{560}},
+		"the two largest":           {[]Group{queues(700, 600, 100)}, []int64{430}},
+		"the largest group":         {[]Group{queues(300), queues(200, 200, 200, 200)}, []int64{Unlimited, 165}},
+		"a quota":                   {[]Group{limited, queues(10)}, []int64{150, Unlimited}},
+		"a quota that is all fixed": {[]Group{{Holders: []Holder{{200, 200}, {40, 0}}, Quota: 200}}, []int64{25}},
+		"fixed bytes":               {[]Group{{Holders: []Holder{{700, 700}, {400, 0}}}}, []int64{260}},
+		"only fixed bytes fit":      {[]Group{{Holders: []Holder{{2000, 2000}}}, queues(500)}, []int64{Unlimited, 120}},
+		"a growing history":         {[]Group{queues(700), history(600, 200)}, []int64{Unlimited, 230}},
+		"a history in a full disk":  {[]Group{queues(960), history(100, 0)}, []int64{Unlimited, 30}},
+		"a growing queue":           {[]Group{queues(400), history(900, 900)}, []int64{Unlimited, 590}},
 	} {
 		if got := Keep(960, tc.groups); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: got %v, want %v", name, got, tc.want)
@@ -129,5 +130,13 @@ func TestAdmits(t *testing.T) {
 	}
 	if n := fill(10_000, &total, new(int64), true); group > 8750 || n < 30 {
 		t.Errorf("one group has %d of 10000, and leaves %d to a holder of another", group, n)
+	}
+}
+
+func TestRoom(t *testing.T) {
+	for want, others := range map[int64][]Holder{900: nil, 800: {{100, 0}}, 400: {{100, 0}, {800, 0}}, 100: {{800, 800}}, 0: {{1000, 1000}}} {
+		if got := Room(900, others); got != want {
+			t.Errorf("beside %v: got %d, want %d", others, got, want)
+		}
 	}
 }

@@ -1,0 +1,295 @@
+package engine_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// The listeners of the two tenants, and their topics.
+const ofAcme, ofBolt, acmeTopics, boltTopics = "acme:", "bolt:", "$tenant/acme/", "$tenant/bolt/"
+
+// limitAcme gives acme the quotas of d on all nodes. bolt has none.
+func (c *spaceScene) limitAcme(d engine.Tenant) {
+	d.Name = "acme"
+	c.tenants = []engine.Tenant{d, {Name: "bolt"}}
+	for _, w := range c.nodes {
+		testkit.Must(c.t, w.e.SetTenants(c.tenants))
+	}
+	c.settle()
+}
+
+// outlastReports lets so much time pass that all nodes have confirmed each other's usage.
+func (c *spaceScene) outlastReports() {
+	for range 6 {
+		c.settle()
+	}
+}
+
+// login connects r as a client of acme, and returns its reason code.
+func (c *spaceScene) login(r *roamer, node int, change ...func(*packet.Connect)) packet.ReasonCode {
+	w := c.nodes[node]
+	usual := w.l
+	w.l, c.at[r] = c.listeners[node][ofAcme], node
+	defer func() { w.l = usual }()
+	r.enter(node, change...)
+	return r.code
+}
+
+func (c *spaceScene) storedByAcme() (bytes int64) {
+	for _, w := range c.nodes {
+		bytes += w.e.TenantUsage("acme")[0].StorageBytes
+	}
+	return bytes
+}
+
+func TestMoveKeepsATenantsRoom(t *testing.T) {
+	for name, d := range map[string]engine.Tenant{"node": {MaxStorage: 300_000}, "cluster": {MaxStorage: 900_000, ClusterScope: true}} {
+		t.Run(name, func(t *testing.T) {
+			inSpaceScene(t, 3, func(t *testing.T, c *spaceScene) {
+				c.limitAcme(d)
+				var devices []*roamer
+				for i := range 3 {
+					devices = append(devices, c.forgotten(fmt.Sprint(i), ofAcme, i, fmt.Sprint(i)))
+					c.flood(i, fmt.Sprint(acmeTopics, i), 200_000)
+				}
+				testkit.Must(t, c.takeOver(0, "acme:1", 1))
+				if code := c.login(devices[2], 0); code != packet.Success {
+					t.Fatal(code)
+				}
+				devices[2].giveUp()
+				c.outlastReports()
+				c.flood(1, acmeTopics+"0", 50_000)
+				c.outlastReports()
+				c.restart(0)
+				c.outlastReports()
+				if got := []int{c.queued(0, "acme:0"), c.queued(0, "acme:1"), c.queued(0, "acme:2") + len(devices[2].got)}; !slices.Equal(got, []int{125, 100, 100}) {
+					t.Errorf("got queues of %v messages", got)
+				}
+			})
+		})
+	}
+}
+
+func TestMovesDoNotEvadeTheStorageQuota(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 200_000, WhenFull: engine.WhenFullRefuse})
+		for i := range 6 {
+			r := c.roamer(fmt.Sprint(i))
+			if c.login(r, 0) == packet.Success {
+				r.f.say(sub(r.id, 1))
+				c.step()
+				r.giveUp()
+				c.flood(0, acmeTopics+r.id, 200_000)
+				testkit.Must(t, c.takeOver(1, "acme:"+r.id, 0))
+			}
+		}
+		if c.settle(); c.storedByAcme() < 300_000 || c.storedByAcme() > 490_000 || c.dropped() > 0 {
+			t.Errorf("two nodes hold %d bytes, and have dropped %d messages", c.storedByAcme(), c.dropped())
+		}
+	})
+}
+
+func TestLargestQueueOfTheClusterPays(t *testing.T) {
+	inSpaceScene(t, 3, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 600_000, ClusterScope: true})
+		c.forgotten("large", ofAcme, 0, "large")
+		c.forgotten("small", ofAcme, 1, "small")
+		c.flood(2, acmeTopics+"large", 560_000)
+		c.flood(2, acmeTopics+"small", 160_000)
+		c.outlastReports()
+		dropped := c.nodes[0].e.TenantUsage("acme")[0].Dropped
+		if n := c.storedByAcme(); n < 560_000 || n > 620_000 || c.queued(1, "acme:small") != 80 || dropped != int64(280-c.queued(0, "acme:large")) {
+			t.Errorf("got %d bytes, %d of 80 messages in the small queue, and %d dropped", n, c.queued(1, "acme:small"), dropped)
+		}
+	})
+}
+
+func TestClientQuotasFollowTheTenant(t *testing.T) {
+	for name, d := range map[string]engine.Tenant{
+		"node":    {MaxConnections: 2, MaxSessions: 2},
+		"cluster": {MaxConnections: 6, MaxSessions: 6, ClusterScope: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSpaceScene(t, 3, func(t *testing.T, c *spaceScene) {
+				c.limitAcme(d)
+				want := func(r *roamer, node int, code packet.ReasonCode, change ...func(*packet.Connect)) {
+					t.Helper()
+					if got := c.login(r, node, change...); got != code {
+						t.Fatalf("%s on node %d: got %v, want %v", r.id, node, got, code)
+					}
+				}
+				var devices []*roamer
+				for i := range 6 {
+					devices = append(devices, c.roamer(fmt.Sprint(i)))
+					want(devices[i], i%3, packet.Success)
+				}
+				c.outlastReports()
+				want(c.roamer("extra"), 1, packet.QuotaExceeded)
+				want(devices[1], 0, packet.Success)
+				want(devices[4], 0, packet.Success, clean)
+				c.outlastReports()
+				want(c.roamer("extra"), 1, packet.QuotaExceeded) // although that node is empty
+
+				// The devices of a draining node have no sessions left, and find room on the others.
+				want(devices[1], 1, packet.Success, clean)
+				want(devices[4], 1, packet.Success, clean)
+				c.nodes[1].e.Drain(true)
+				devices[1].giveUp()
+				devices[4].giveUp()
+				c.settle()
+				want(devices[1], 0, packet.Success, clean)
+				want(devices[4], 2, packet.Success, clean)
+			})
+		})
+	}
+}
+
+func TestClusterSharesThePublishLimit(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{PublishLimit: engine.RateLimit{Rate: 100, Burst: 20}, ClusterScope: true})
+		for i := range 2 {
+			r := c.subscriber(fmt.Sprint(i), ofAcme, i, "none")
+			for range 2000 {
+				r.f.say(&packet.Publish{Topic: []byte("t")})
+			}
+		}
+		began := c.nodes[0].now()
+		c.outlastReports()
+		n := c.nodes[0].e.TenantUsage("acme")[0].MessagesIn + c.nodes[1].e.TenantUsage("acme")[0].MessagesIn
+		if rate := float64(n) / c.nodes[0].now().Sub(began).Seconds(); rate < 70 || rate > 120 {
+			t.Errorf("two nodes have read %.0f messages per second", rate)
+		}
+	})
+}
+
+func TestRetainedMessagesLeaveRoomForQueues(t *testing.T) {
+	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 500_000})
+		c.forgotten("device", ofAcme, 0, "cmd")
+		c.flood(0, acmeTopics+"cmd", 10_000)
+		for i := range 400 { // faster than any pass
+			c.send(0, engine.Message{Topic: fmt.Sprint(acmeTopics, i), From: fmt.Sprint(i / 50), Retain: true}, "", 10_000)
+		}
+		c.settle()
+		c.flood(0, acmeTopics+"cmd", 10_000)
+		c.settle()
+		if n := c.storedByAcme(); n < 350_000 || n > 500_000 || c.queued(0, "acme:device") != 10 || c.login(c.roamer("new"), 0) != packet.Success {
+			t.Errorf("got %d bytes and %d of 10 commands, or no new session", n, c.queued(0, "acme:device"))
+		}
+	})
+}
+
+func TestCleanSessionsCountForTheQuota(t *testing.T) {
+	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 400_000})
+		c.readers = append(c.readers, c.subscriber("reader", ofAcme, 0, "#", clean))
+		for i := range 3 {
+			c.subscriber(fmt.Sprint(i), ofAcme, 0, fmt.Sprint(i), clean)
+			c.flood(0, fmt.Sprint(acmeTopics, i), 600_000)
+		}
+		c.outlastReports()
+		if n := c.storedByAcme(); n < 300_000 || n > 450_000 || len(c.readers[0].got) != 900 {
+			t.Errorf("stalled clients hold %d bytes, and the reader got %d of 900 messages", n, len(c.readers[0].got))
+		}
+		c.nodes[0].e.SetMemoryPressure(engine.MemoryCritical)
+		c.forgotten("first", ofBolt, 0, "t")
+	})
+}
+
+func TestQueueForANodeThatIsDownIsDividedAmongTenants(t *testing.T) {
+	for quota, most := range map[int64]int{200_000: 100, 0: 400} {
+		inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+			c.limitAcme(engine.Tenant{MaxStorage: quota})
+			c.nodes[0].e.SetLinkQueue(1_000_000)
+			c.forgotten("device", ofAcme, 1, "t")
+			c.forgotten("device", ofBolt, 1, "t")
+			c.forgotten("resident", ofAcme, 0, "here")
+			c.flood(0, acmeTopics+"here", 160_000)
+			c.cut(0, 1)
+			c.step()
+			flood, modest := len(c.flood(0, acmeTopics+"t", 2_000_000)), len(c.flood(0, boltTopics+"t", 20_000))
+			if c.outlastReports(); flood == 0 || flood > most || modest != 10 || c.storedByAcme() < int64(160_000+2000*flood) {
+				t.Errorf("quota %d: %d and %d messages were accepted, and acme has %d bytes", quota, flood, modest, c.storedByAcme())
+			}
+			c.connect(0, 1)
+			if c.outlastReports(); c.dropped() > 0 || c.queued(1, "acme:device") != flood {
+				t.Errorf("quota %d: %d messages were dropped", quota, c.dropped())
+			}
+		})
+	}
+}
+
+func TestTenantChoosesWhatAFullQueueDoes(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 300_000})
+		c.forgotten("device", ofAcme, 0, "t")
+		c.limitAcme(engine.Tenant{MaxStorage: 300_000, WhenFull: engine.WhenFullRefuse})
+		if n := len(c.flood(1, acmeTopics+"t", 600_000)); n < 100 || n > 160 || c.queued(0, "acme:device") != n {
+			t.Fatalf("%d messages were accepted, and %d are queued", n, c.queued(0, "acme:device"))
+		}
+		c.limitAcme(engine.Tenant{MaxStorage: 300_000, WhenFull: engine.WhenFullDropOldest})
+		if n := len(c.flood(1, acmeTopics+"t", 200_000)); n != 100 || c.dropped() == 0 {
+			t.Errorf("%d of 100 messages were accepted, and %d dropped", n, c.dropped())
+		}
+	})
+}
+
+func TestDrainCountsWhatANodeHasPromisedToCopy(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.forgotten("resident", external, 1, "resident")
+		c.flood(1, "resident", 800_000)
+		for i := range 4 {
+			c.forgotten(fmt.Sprint(i), external, 0, fmt.Sprint(i))
+			c.flood(0, fmt.Sprint(i), 300_000)
+		}
+		var left []string
+		for i := range 4 { // before any page is copied
+			c.during(func() { left = append(left, c.nodes[1].e.AdoptAll(t.Context(), []string{fmt.Sprint(i)}, "n0")...) })
+			c.step()
+		}
+		missing := c.nodes[1].e.MissingRoom(left...)
+		if c.outlastReports(); len(left) != 2 || missing == 0 || c.nodes[0].e.Backlog().Stats().Lent > 0 || c.dropped() > 0 {
+			t.Errorf("%v are left with %d missing bytes, and the old node has %+v", left, missing, c.nodes[0].e.Backlog().Stats())
+		}
+	})
+}
+
+func TestStrandedQueueMovesOn(t *testing.T) {
+	inSpaceScene(t, 3, func(t *testing.T, c *spaceScene) {
+		c.forgotten("resident", external, 1, "resident")
+		c.flood(1, "resident", 1_000_000)
+		r := c.forgotten("roaming", external, 0, "roaming")
+		c.flood(0, "roaming", 1_000_000)
+		c.resume(r, 1)
+		r.giveUp()
+		c.outlastReports()
+		stranded, missing := c.nodes[1].e.StrandedSessions(10), c.nodes[0].e.Links()[0].MissingBytes
+		if !slices.Equal(stranded, []string{"roaming"}) || missing < 400_000 || missing > 700_000 {
+			t.Fatalf("got the sessions %v and %d missing bytes", stranded, missing)
+		}
+		testkit.Must(t, c.takeOver(2, "roaming", 1))
+		c.outlastReports()
+		if e := c.nodes[0].e; e.Backlog().Stats().Lent > 0 || e.Links()[0].MissingBytes > 0 || c.queued(2, "roaming")+len(r.got) != 500 {
+			t.Errorf("got %+v, %+v and %d of 500 messages", e.Backlog().Stats(), e.Links(), c.queued(2, "roaming"))
+		}
+	})
+}
+
+func TestDrainingNodeDropsNothing(t *testing.T) {
+	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+		c.forgotten("large", external, 0, "large")
+		c.forgotten("small", external, 0, "small")
+		c.flood(0, "large", 1_600_000)
+		c.nodes[0].e.Drain(true)
+		c.pass(time.Second)
+		if n := len(c.flood(0, "small", 160_000)); n != 80 || c.dropped() > 0 {
+			t.Errorf("%d of 80 messages were accepted, and %d dropped", n, c.dropped())
+		}
+	})
+}

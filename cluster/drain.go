@@ -339,7 +339,7 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 	case forNodes > 0 && len(down) > 0:
 		s.Note = new("messages are queued for nodes that are down: " + strings.Join(down, ", "))
 	case d.engine.Backlog().Stats().Lent > 0:
-		s.Note = new("other nodes are copying long queues, unless their stores are nearly full (see lacewing ctl alerts)")
+		s.Note = new(cmp.Or(d.home.describeMissingRoom(), "other nodes are copying long queues"))
 	case outbound > 0:
 		s.Note = new(fmt.Sprintf("%d messages for web hooks or bridges stay on this node until their receivers accept them "+
 			"(see lacewing ctl webhook list and lacewing ctl bridges list)", outbound))

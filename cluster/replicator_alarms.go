@@ -179,8 +179,8 @@ func (r *Replicator) describeUnfinishedAdoptions() string {
 	return strings.Join(slices.Sorted(maps.Values(r.unfinished)), " ")
 }
 
-// describeGuest says what keeps an adopted home from being retired.
-func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus) string {
+// describeGuest says what keeps an adopted home from being retired. missingRoom is the result of Home.describeMissingRoom.
+func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus, missingRoom string) string {
 	var left []string
 	for _, x := range []struct {
 		what  string
@@ -196,6 +196,9 @@ func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus) str
 	owner := r.c.nameOf(row.Owner)
 	if len(left) > 0 {
 		advice := " Start or remove any other node that is down."
+		if missingRoom != "" {
+			advice = " It waits because " + missingRoom + "."
+		}
 		if s.Sessions > 0 {
 			advice += ` If a node is draining, run "lacewing ctl cluster drain --stop" on it. If the nodes are short of memory or disk space, add some.`
 		}

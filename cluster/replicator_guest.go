@@ -266,7 +266,7 @@ func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Ho
 		}
 		status := h.home.o.Engine.GuestStatus()
 		if progress.update(status, time.Now()) > stalledHeartbeats*r.c.o.Heartbeat {
-			r.setUnfinished(h.id, r.describeGuest(row, status))
+			r.setUnfinished(h.id, r.describeGuest(row, status, h.home.describeMissingRoom()))
 		} else {
 			r.setUnfinished(h.id, "")
 		}

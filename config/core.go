@@ -414,7 +414,7 @@ func zoneKeys() []Key {
 		z(Key{Name: "max_session_expiry_interval", Type: Duration, Default: "365d", Follows: "zone.$name.session_expiry_interval", Min: 0, Unlisted: true,
 			Doc: "Longest session expiry interval that an MQTT 5 client is granted. If session_expiry_interval is set and this key is not, that value applies. 0 means no limit."}),
 		z(Key{Name: "max_mqueue_len", Type: Integer, Default: auto, Auto: "1000", Min: 0, V2: v2("mqtt.mqueue.max_length", "integer"),
-			Doc: "Maximum number of queued messages for each session. With auto, QoS 1 and 2 messages have no limit until the store is nearly full, when the largest queues give way. For QoS 0, the limit is 1000 messages that arrive while the client is offline. 0 means no limit."}),
+			Doc: "Maximum number of queued messages for each session. With auto, QoS 1 and 2 messages have no limit until the store is nearly full, when the largest queues drop their oldest messages. For QoS 0, the limit is 1000 messages that arrive while the client is offline. 0 means no limit."}),
 		z(Key{Name: "mqueue_when_full", Type: Enum, Enum: []string{"drop_oldest", "refuse"}, Default: "drop_oldest", Unlisted: true,
 			Doc: "What happens to a QoS 1 or 2 message for a full queue that has no QoS 0 message left to drop. drop_oldest drops and counts the oldest message. refuse rejects the new message for all subscribers with reason code 0x97, or disconnects an MQTT 3.1 or 3.1.1 publisher. Wills, delayed messages and messages that another node has already acknowledged cannot be rejected, and are then queued beyond the limit."}),
 		z(Key{Name: "mqueue_type", Type: Enum, Enum: []string{"simple", "priority"}, Default: "simple", Datatype: "atom", V2: v2("mqtt.mqueue.type", "atom"),

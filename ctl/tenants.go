@@ -44,7 +44,16 @@ func (s *session) listTenants(cmd *cobra.Command, _ []string) error {
 			return err
 		}
 	}
+	if len(a.Value.Items) > 0 {
+		defer warnOfIncompleteUsage(cmd, a.Value.Items[0])
+	}
 	return p.end()
+}
+
+func warnOfIncompleteUsage(cmd *cobra.Command, t api.Tenant) {
+	if len(t.Missing) > 0 {
+		note(cmd, "warning: the usage is incomplete: no response from %s", clean(strings.Join(t.Missing, ", ")))
+	}
 }
 
 func (s *session) showTenant(cmd *cobra.Command, args []string) error {
@@ -55,19 +64,25 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			if quota == "0" {
 				return fmt.Sprint(total, " (no limit)")
 			}
+			if t.Scope == api.QuotasPerCluster {
+				return fmt.Sprint(total, " of ", quota)
+			}
 			return fmt.Sprintf("%v (%v of %s on the fullest node)", total, highest, quota)
 		}
 		publishLimit := t.PublishLimit
 		if publishLimit == "0" {
 			publishLimit = "no limit"
 		}
+		defer warnOfIncompleteUsage(cmd, t)
 		return s.printPairs(cmd, [][2]any{
-			{"name", t.Name}, {"state", tenantState(t)}, {"zone", cmp.Or(t.Zone, "-")},
+			{"name", t.Name}, {"state", tenantState(t)}, {"scope", string(cmp.Or(t.Scope, api.QuotasPerNode))},
+			{"when full", string(cmp.Or(t.WhenFull, api.WhenFullAsZone))}, {"zone", cmp.Or(t.Zone, "-")},
 			{"connections", against(u.Connections, h.Connections, fmt.Sprint(t.MaxConnections))},
 			{"sessions", against(u.Sessions, h.Sessions, fmt.Sprint(t.MaxSessions))},
 			{"subscriptions", against(u.Subscriptions, h.Subscriptions, fmt.Sprint(t.MaxSubscriptions))},
 			{"storage", against(formatSize(u.StorageBytes), formatSize(h.StorageBytes), t.MaxStorage)},
 			{"publish limit", publishLimit}, {"retained", u.Retained}, {"messages in", u.MessagesIn}, {"messages out", u.MessagesOut}, {"rejected", u.Rejected},
+			{"dropped", u.Dropped}, {"bytes in", u.BytesIn}, {"bytes out", u.BytesOut},
 		})
 	})
 }
@@ -118,14 +133,18 @@ func (s *session) warnOfOpenTenant(cmd *cobra.Command, zone *string) {
 func addQuotaFlags(c *cobra.Command) func() api.TenantSpec {
 	f := c.Flags()
 	connections, sessions, subscriptions := new(int), new(int), new(int)
-	f.Var((*quotaValue)(connections), "max-connections", "allow `N` connected clients on each node; 0 means no limit")
-	f.Var((*quotaValue)(sessions), "max-sessions", "allow `N` sessions on each node; 0 means no limit")
-	f.Var((*quotaValue)(subscriptions), "max-subscriptions", "allow `N` subscriptions on each node; 0 means no limit")
-	rate := f.String("publish-limit", "", "allow `RATE[,BURST]` messages per second on each node; 0 means no limit")
-	storage := f.String("max-storage", "", "allow `SIZE` of stored messages on each node; 0 means no limit")
+	f.Var((*quotaValue)(connections), "max-connections", "allow `N` connected clients; 0 means no limit")
+	f.Var((*quotaValue)(sessions), "max-sessions", "allow `N` sessions; 0 means no limit")
+	f.Var((*quotaValue)(subscriptions), "max-subscriptions", "allow `N` subscriptions; 0 means no limit")
+	rate := f.String("publish-limit", "", "allow `RATE[,BURST]` messages per second; 0 means no limit")
+	storage := f.String("max-storage", "", "allow `SIZE` of stored messages; 0 means no limit")
 	zone := f.String("zone", "", "apply the settings of `ZONE` to the tenant's clients instead of the listener's zone")
+	scope := f.String("scope", "", "apply the quotas to each node (the default) or to the whole cluster: `node|cluster`")
+	whenFull := f.String("when-full", "", "choose what a full queue does: `drop_oldest|refuse|zone`")
 	return func() api.TenantSpec {
+		*scope, *whenFull = strings.ToLower(strings.TrimSpace(*scope)), strings.ReplaceAll(strings.ToLower(strings.TrimSpace(*whenFull)), "-", "_")
 		return api.TenantSpec{
+			Scope: ifChanged(c, "scope", (*api.TenantScope)(scope)), WhenFull: ifChanged(c, "when-full", (*api.TenantWhenFull)(whenFull)),
 			MaxConnections: ifChanged(c, "max-connections", connections), MaxSessions: ifChanged(c, "max-sessions", sessions),
 			MaxSubscriptions: ifChanged(c, "max-subscriptions", subscriptions), PublishLimit: ifChanged(c, "publish-limit", rate),
 			MaxStorage: ifChanged(c, "max-storage", storage), Zone: ifChanged(c, "zone", zone),

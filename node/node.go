@@ -234,6 +234,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		n.setLockout(awaitingReplication, isNew) // before the registry lets other nodes hand sessions to this one
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
+		n.background.Go(func() { n.drain.PassOnStranded(background) })
 		n.background.Go(func() { n.logReadiness(background) })
 		n.awaitSafeStart(ctx, isNew)
 	}
@@ -427,6 +428,9 @@ func (n *Node) close(ctx context.Context) error {
 		}
 		try("engine", err)
 		n.flushRegistry(ctx)
+		if isClosed(n.serving) {
+			n.mgmt.services.Tenants.RecordTraffic(ctx)
+		}
 	}
 	if n.plugins != nil {
 		try("plugins", n.plugins.Close(ctx))

@@ -28,6 +28,9 @@ func (n *Node) tenantMetrics() []impl.Metric {
 		add("lacewing_tenant_storage_bytes", "Storage that the tenant uses on this node, as counted for max_storage.", false, u.StorageBytes)
 		add("lacewing_tenant_messages_in_total", "Messages that this node has received from the tenant's clients.", true, u.MessagesIn)
 		add("lacewing_tenant_messages_out_total", "Messages that this node has sent to the tenant's clients.", true, u.MessagesOut)
+		add("lacewing_tenant_bytes_in_total", "Bytes that this node has received from the tenant's clients.", true, u.BytesIn)
+		add("lacewing_tenant_bytes_out_total", "Bytes that this node has sent to the tenant's clients.", true, u.BytesOut)
+		add("lacewing_tenant_dropped_total", "Messages for the tenant's clients that this node has dropped, or that have expired.", true, u.Dropped)
 		add("lacewing_tenant_rejected_total", "Requests that a quota of the tenant has refused on this node.", true, u.Rejected)
 	}
 	return out

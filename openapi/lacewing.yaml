@@ -3273,7 +3273,7 @@ components:
 
     TenantSpec:
       type: object
-      description: The quotas apply to each node. 0 means no limit, and is the default.
+      description: A quota of 0 means no limit, and is the default.
       x-strict: true
       x-read-as: Tenant
       properties:
@@ -3284,12 +3284,26 @@ components:
         publish_limit: {type: string, maxLength: 64, description: 'Messages per second from all its clients, optionally with a burst size, such as `500,1000`.'}
         max_storage: {type: string, maxLength: 64, description: 'Size of its queued, retained and delayed messages, such as `2GB`.'}
         zone: {type: string, maxLength: 255, description: "The zone that replaces the listener's zone after the login, or empty for none."}
-      example: {name: acme, max_connections: 5000, max_storage: 2GB}
+        scope: {$ref: '#/components/schemas/TenantScope'}
+        when_full: {$ref: '#/components/schemas/TenantWhenFull'}
+      example: {name: acme, scope: cluster, max_connections: 5000, max_storage: 2GB}
+
+    TenantScope:
+      type: string
+      description: 'Whether the quotas apply to each node, which is the default, or to the whole cluster.'
+      enum: [node, cluster]
+      x-enum-varnames: [QuotasPerNode, QuotasPerCluster]
+
+    TenantWhenFull:
+      type: string
+      description: 'Whether a full queue drops its oldest messages, or refuses new ones. With `zone`, the default, the key `mqueue_when_full` of its zone decides.'
+      enum: [zone, drop_oldest, refuse]
+      x-enum-varnames: [WhenFullAsZone, WhenFullDropOldest, WhenFullRefuse]
 
     Tenant:
       type: object
-      description: '`usage` is the sum over the nodes. `highest` has the highest values of any one node, to which the quotas apply.'
-      required: [name, max_connections, max_sessions, max_subscriptions, publish_limit, max_storage, max_storage_bytes, zone, deleting, usage, highest, etag]
+      description: '`usage` is that of the whole cluster. `highest` has the highest values of any one running node.'
+      required: [name, max_connections, max_sessions, max_subscriptions, publish_limit, max_storage, max_storage_bytes, zone, scope, when_full, deleting, usage, highest, missing, etag]
       properties:
         name: {type: string}
         max_connections: {type: integer, description: 0 means no limit.}
@@ -3299,28 +3313,40 @@ components:
         max_storage: {type: string}
         max_storage_bytes: {type: integer, format: int64, description: 0 means no limit.}
         zone: {type: string, description: Empty if the clients keep the zone of their listener.}
+        scope: {$ref: '#/components/schemas/TenantScope'}
+        when_full: {$ref: '#/components/schemas/TenantWhenFull'}
         deleting: {type: boolean, description: 'Its clients are refused, and some node may still have its data.'}
         usage: {$ref: '#/components/schemas/TenantUsage'}
         highest: {$ref: '#/components/schemas/TenantUsage'}
+        missing: {type: array, items: {type: string}, description: 'Names of the nodes that have not responded. `usage` lacks their clients and storage, and their last seconds of traffic.'}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`.'}
       example:
         {name: acme, max_connections: 5000, max_sessions: 0, max_subscriptions: 0, publish_limit: '0', max_storage: 2GB, max_storage_bytes: 2147483648,
-         zone: '', deleting: false, etag: '"5d41402abc4b2a76b9719d91"',
-         usage: {connections: 120, sessions: 150, subscriptions: 300, retained: 150, storage_bytes: 1048576, messages_in: 86400, messages_out: 86400, rejected: 0},
-         highest: {connections: 120, sessions: 150, subscriptions: 300, retained: 150, storage_bytes: 1048576, messages_in: 86400, messages_out: 86400, rejected: 0}}
+         zone: '', scope: cluster, when_full: zone, deleting: false, missing: [], etag: '"5d41402abc4b2a76b9719d91"',
+         usage: {connections: 120, sessions: 150, subscriptions: 300, retained: 150, storage_bytes: 1048576, retained_bytes: 65536, messages_in: 86400, messages_out: 86400,
+           bytes_in: 8640000, bytes_out: 8640000, dropped: 0, rejected: 0},
+         highest: {connections: 120, sessions: 150, subscriptions: 300, retained: 150, storage_bytes: 1048576, retained_bytes: 65536, messages_in: 86400, messages_out: 86400,
+           bytes_in: 8640000, bytes_out: 8640000, dropped: 0, rejected: 0}}
 
     TenantUsage:
       type: object
-      required: [connections, sessions, subscriptions, retained, storage_bytes, messages_in, messages_out, rejected]
+      description: >-
+        In `usage`, the counters of messages, bytes and requests are totals that outlast restarts and do not fall when a node is down.
+        In `highest`, and while a node runs a release without those totals, they count from the start of each node.
+      required: [connections, sessions, subscriptions, retained, storage_bytes, retained_bytes, messages_in, messages_out, bytes_in, bytes_out, dropped, rejected]
       properties:
         connections: {type: integer, format: int64}
         sessions: {type: integer, format: int64}
         subscriptions: {type: integer, format: int64}
         retained: {type: integer, format: int64, description: 'Retained messages, each counted once although every node has a copy.'}
-        storage_bytes: {type: integer, format: int64, description: 'What counts toward `max_storage`, as measured a few seconds ago.'}
-        messages_in: {type: integer, format: int64, description: Messages from its clients since each node started.}
-        messages_out: {type: integer, format: int64, description: Messages to its clients since each node started.}
-        rejected: {type: integer, format: int64, description: Requests that a quota has refused since each node started.}
+        storage_bytes: {type: integer, format: int64, description: 'What counts toward `max_storage`, as measured a few seconds ago. Retained messages count once.'}
+        retained_bytes: {type: integer, format: int64, description: The part of `storage_bytes` that retained messages take.}
+        messages_in: {type: integer, format: int64, description: Messages from its clients.}
+        messages_out: {type: integer, format: int64, description: Messages to its clients.}
+        bytes_in: {type: integer, format: int64, description: Bytes of all MQTT packets from its clients.}
+        bytes_out: {type: integer, format: int64, description: Bytes of all MQTT packets to its clients.}
+        dropped: {type: integer, format: int64, description: Messages for its clients that were dropped or have expired.}
+        rejected: {type: integer, format: int64, description: Requests that a quota has refused.}
 
     TenantList:
       type: object

@@ -86,7 +86,7 @@ func (s *Store) FeatureLevel() int {
 func (s *Store) LogLevel() int {
 	switch {
 	case s.fsm.view().tenants.version > 0:
-		return TenantsLevel
+		return s.fsm.view().tenants.level()
 	case s.fsm.view().streams.version > 0:
 		return s.fsm.view().streams.level()
 	case s.fsm.view().lists.used:

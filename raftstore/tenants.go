@@ -12,6 +12,9 @@ import (
 // TenantsLevel is the feature level that tenants require.
 const TenantsLevel = 10
 
+// TenantScopeLevel is the feature level that quotas for the whole cluster, a tenant's own WhenFull and the totals of its traffic require.
+const TenantScopeLevel = 11
+
 // MaxTenants is the maximum number of tenants.
 const MaxTenants = 10_000
 
@@ -28,6 +31,16 @@ type Tenant struct {
 	MaxStorage       TenantSize `json:"max_storage,omitzero"`
 	Zone             string     `json:"zone,omitempty"`
 	Deleting         bool       `json:"deleting,omitempty"`
+	ClusterScope     bool       `json:"cluster_scope,omitempty"`
+	WhenFull         string     `json:"when_full,omitempty"` // "" leaves it to the zone
+}
+
+// level returns the feature level that a node needs to apply t.
+func (t Tenant) level() int {
+	if t.ClusterScope || t.WhenFull != "" {
+		return TenantScopeLevel
+	}
+	return TenantsLevel
 }
 
 // TenantRate is a rate limit as it was written, and its value.
@@ -51,6 +64,8 @@ type TenantQuotas struct {
 	PublishLimit     *TenantRate `json:"publish_limit,omitempty"`
 	MaxStorage       *TenantSize `json:"max_storage,omitempty"`
 	Zone             *string     `json:"zone,omitempty"`
+	ClusterScope     *bool       `json:"cluster_scope,omitempty"`
+	WhenFull         *string     `json:"when_full,omitempty"`
 }
 
 // With returns t after a change.
@@ -61,6 +76,8 @@ func (t Tenant) With(q TenantQuotas) Tenant {
 	replace(&t.PublishLimit, q.PublishLimit)
 	replace(&t.MaxStorage, q.MaxStorage)
 	replace(&t.Zone, q.Zone)
+	replace(&t.ClusterScope, q.ClusterScope)
+	replace(&t.WhenFull, q.WhenFull)
 	return t
 }
 
@@ -73,6 +90,23 @@ func replace[T any](field, value *T) {
 type tenantTable struct {
 	version uint64 // counts the changes; 0 if the log has had no command for tenants
 	byName  tree.Map[Tenant]
+	traffic tree.Map[trafficRow] // by name
+}
+
+// level returns the feature level that a node needs to apply all tenants.
+func (t *tenantTable) level() int {
+	level := TenantsLevel
+	tree.Walk(t.byName, 0, func(_ string, def Tenant) bool {
+		level = def.level()
+		return level == TenantsLevel
+	})
+	return level
+}
+
+// tenantRecord is the record of a tenant in a snapshot.
+type tenantRecord struct {
+	Tenant
+	Traffic *trafficRow `json:"traffic,omitempty"`
 }
 
 // tenantStep is a step in the life of a tenant. Numbers are never reused.
@@ -83,14 +117,16 @@ const (
 	updateTenant tenantStep = 2
 	closeTenant  tenantStep = 3
 	removeTenant tenantStep = 4
+	countTraffic tenantStep = 5 // concerns many tenants
 )
 
 // changeTenant is the body of cmdChangeTenant.
 type changeTenant struct {
-	Step   tenantStep   `json:"step"`
-	Name   string       `json:"name"`
-	Quotas TenantQuotas `json:"quotas,omitzero"`
-	Max    int          `json:"max,omitempty"`
+	Step    tenantStep     `json:"step"`
+	Name    string         `json:"name"`
+	Quotas  TenantQuotas   `json:"quotas,omitzero"`
+	Max     int            `json:"max,omitempty"`
+	Traffic *trafficReport `json:"traffic,omitempty"`
 }
 
 // Tenants returns the tenants, sorted by name.
@@ -127,13 +163,17 @@ func (s *Store) changeTenant(ctx context.Context, c changeTenant) error {
 	if err := tenantname.Check(c.Name); err != nil {
 		return invalid("the name of a tenant %v", err)
 	}
-	if err := s.RequireLevel(TenantsLevel); err != nil {
+	if err := s.RequireLevel(Tenant{}.With(c.Quotas).level()); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdChangeTenant, c)
 }
 
 func (s *state) changeTenant(c *changeTenant) (outcome, changes) {
+	if c.Step == countTraffic && c.Traffic != nil {
+		s.countTraffic(c.Traffic)
+		return done, 0
+	}
 	s.tenants.version++ // even a refused command is in the log
 	t, there := tree.Get(s.tenants.byName, c.Name)
 	switch {
@@ -150,7 +190,7 @@ func (s *state) changeTenant(c *changeTenant) (outcome, changes) {
 		for _, row := range s.tenantRows(c.Name) {
 			ch |= row.remove()
 		}
-		s.tenants.byName = tree.Delete(s.tenants.byName, c.Name)
+		s.tenants.byName, s.tenants.traffic = tree.Delete(s.tenants.byName, c.Name), tree.Delete(s.tenants.traffic, c.Name)
 		return done, ch
 	}
 	t.Name, t.Deleting = c.Name, c.Step == closeTenant
@@ -203,14 +243,24 @@ func (t *tenantTable) write(w *streamWriter) {
 	if t.version > 0 {
 		w.record(recTenantsVersion, t.version)
 	}
-	tree.Walk(t.byName, 0, func(_ string, def Tenant) bool { return w.record(recTenant, def) })
+	tree.Walk(t.byName, 0, func(name string, def Tenant) bool {
+		r := tenantRecord{Tenant: def}
+		if row, exists := tree.Get(t.traffic, name); exists {
+			r.Traffic = &row
+		}
+		return w.record(recTenant, r)
+	})
 }
 
 func (t *tenantTable) read(r record, j []byte) error {
 	if r == recTenantsVersion {
 		return readInto(j, func(version uint64) { t.version = version })
 	}
-	return readInto(j, func(def Tenant) { t.byName = tree.Put(t.byName, def.Name, def) })
+	return readInto(j, func(r tenantRecord) {
+		if t.byName = tree.Put(t.byName, r.Name, r.Tenant); r.Traffic != nil {
+			t.traffic = tree.Put(t.traffic, r.Name, *r.Traffic)
+		}
+	})
 }
 
 // localizeTenants gives the tenants of a backup a new version. Unless the restore also replaces all sessions and messages, it
@@ -227,5 +277,11 @@ func (s *Store) localizeTenants(st *state, replacesData bool) error {
 		return nil
 	}
 	st.tenants.version = now.version + requestsAhead
-	return s.RequireLevel(TenantsLevel)
+	tree.Walk(now.traffic, 0, func(name string, row trafficRow) bool { // a restore does not set counters back
+		if _, kept := tree.Get(st.tenants.byName, name); kept {
+			st.tenants.traffic = tree.Put(st.tenants.traffic, name, row)
+		}
+		return true
+	})
+	return s.RequireLevel(st.tenants.level())
 }

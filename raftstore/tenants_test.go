@@ -49,3 +49,36 @@ func TestTenants(t *testing.T) {
 		t.Errorf("restored %+v with version %d after %d", got, s.View().TenantsVersion(), version)
 	}
 }
+
+func TestTenantTraffic(t *testing.T) {
+	s, err := Open(Options{Dir: t.TempDir()})
+	testkit.Must(t, err)
+	defer s.Close()
+	ctx := t.Context()
+	count := func(run string, messages, want int64) {
+		t.Helper()
+		testkit.Must(t, s.CountTenantTraffic(ctx, run, map[string]TenantTraffic{"acme": {MessagesIn: messages}, "gone": {Dropped: 1}}))
+		if got := s.View().TenantTraffic("acme"); got != (TenantTraffic{MessagesIn: want}) {
+			t.Errorf("after %d messages in run %s: got %+v, want %d", messages, run, got, want)
+		}
+	}
+	testkit.Must(t, s.CreateTenant(ctx, "acme", TenantQuotas{}))
+	count("a", 5, 5)
+	count("a", 5, 5)
+	var backup bytes.Buffer
+	testkit.Must(t, s.Backup(&backup))
+	count("a", 7, 7)
+	count("b", 1, 8)
+	testkit.Must(t, s.Restore(bytes.NewReader(backup.Bytes())))
+	if count("b", 2, 9); s.LogLevel() != TenantsLevel {
+		t.Errorf("counters have raised the log level to %d", s.LogLevel())
+	}
+	if testkit.Must(t, s.UpdateTenant(ctx, "acme", TenantQuotas{ClusterScope: new(true)})); s.LogLevel() != TenantScopeLevel {
+		t.Errorf("a quota for the cluster has the log level %d", s.LogLevel())
+	}
+	testkit.Must(t, s.CloseTenant(ctx, "acme"))
+	testkit.Must(t, s.RemoveTenant(ctx, "acme"))
+	count("b", 3, 0)
+	testkit.Must(t, s.Restore(&backup))
+	count("c", 1, 6)
+}

@@ -51,6 +51,8 @@ func (h *Handlers) send(ctx context.Context, m *clients.Message) (int, gen.Publi
 	switch matched, err := h.admin.Clients.Send(ctx, m); {
 	case err != nil && (admin.KindOf(err) == admin.PublishRefused || admin.KindOf(err) == admin.BadTopic):
 		return http.StatusBadRequest, result(implementationSpecificError, "a plugin rejected the message: "+emqx.Text(err))
+	case err != nil && admin.KindOf(err) == admin.Quota:
+		return http.StatusServiceUnavailable, result(quotaExceeded, "quota_exceeded")
 	case err != nil:
 		return http.StatusServiceUnavailable, result(implementationSpecificError, "failed_to_dispatch")
 	case !matched:

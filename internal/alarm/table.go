@@ -35,7 +35,7 @@ var (
 	})
 	StoreLargeQueues = declare("store_large_queues", Definition{
 		Severity: Warning, Title: "Message store is filling up",
-		Cause:  "The store is more than half full. The alarm names its largest groups and holders.",
+		Cause:  "The store is more than half full. The alarm names the largest users of space.",
 		Advice: "[Long queues](../guides/long-queues.md)",
 	})
 	StoreNearlyFull = declare("store_nearly_full", Definition{

@@ -53,6 +53,7 @@ type gateway struct {
 	devices   map[deviceKey]*device
 	observers observers
 	topics    topics
+	engine    *engine.Engine
 }
 
 // deviceKey is a digest of a device's credentials. It excludes the address, which may change.
@@ -60,7 +61,7 @@ type deviceKey [sha256.Size]byte
 
 func (g *gateway) Start(_ context.Context, env plugins.Env) error {
 	g.keepAlive, g.topics.maxSize = env.Config.Duration("coap.keepalive"), env.Config.Bytes("coap.ps.max_size")
-	g.net.Pinged = g.observers.pinged
+	g.engine, g.net.Pinged = env.Engine, g.observers.pinged
 	return g.net.Listen(env, addresses, g.handle)
 }
 

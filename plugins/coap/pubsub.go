@@ -53,6 +53,16 @@ func (t *topics) remove(name string) {
 	}
 }
 
+// resource returns the named resource, or nil. It removes one that a deleted tenant has left behind.
+func (g *gateway) resource(name string) *resource {
+	r := g.topics.Get(name)
+	if r != nil && g.engine.PrecedesTenant(name, r.written) {
+		g.topics.remove(name)
+		return nil
+	}
+	return r
+}
+
 // storeResource stores a resource with its value, and evicts the oldest resources if the size limit is exceeded.
 func (d *device) storeResource(r resource, payload []byte) {
 	const leastBlock = 16
@@ -67,7 +77,7 @@ func (d *device) storeResource(r resource, payload []byte) {
 
 // refresh updates a resource with a value that was delivered to an observer, possibly from an MQTT client.
 func (d *device) refresh(name string, payload []byte) {
-	if r := d.g.topics.Get(name); r != nil {
+	if r := d.g.resource(name); r != nil {
 		d.storeResource(*r, payload)
 	}
 }
@@ -100,7 +110,7 @@ func (d *device) withAccess(r *coapnet.Request, action engine.Action, name strin
 	if mounted := d.client.Mountpoint() + name; !topic.ValidName(mounted) {
 		r.Refuse(codes.BadRequest, "invalid topic name")
 	} else if d.checkTopicName(r, name) {
-		d.client.May(action, name, onSuccess(r, func() { then(d.g.topics.Get(mounted)) }))
+		d.client.May(action, name, onSuccess(r, func() { then(d.g.resource(mounted)) }))
 	}
 }
 

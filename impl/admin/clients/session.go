@@ -84,8 +84,10 @@ func (s *Service) change(ctx context.Context, q subscriptionChange) (node string
 		}
 		if errors.Is(err, engine.ErrNotFound) {
 			return "", unknownClient(q.ClientID)
+		} else if errors.Is(err, engine.ErrBadTopic) {
+			return "", admin.Fail(admin.BadParam, fmt.Sprintf("%.400v; the %d filters before it were applied", err, i))
 		} else if err != nil {
-			return "", admin.Fail(admin.Quota, fmt.Sprintf("%.100q exceeds a limit of the client's zone; the %d filters before it were applied", u.Topic, i))
+			return "", admin.Fail(admin.Quota, fmt.Sprintf("%.100q exceeds a limit of the client's zone or tenant; the %d filters before it were applied", u.Topic, i))
 		}
 	}
 	return s.cluster.NodeName(), e.Sync(ctx) // a persistent session must still have the change after a crash

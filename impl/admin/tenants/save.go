@@ -56,6 +56,21 @@ func Parse(name string, spec api.TenantSpec) (raftstore.TenantQuotas, error) {
 	if spec.Zone != nil {
 		q.Zone = new(strings.TrimSpace(*spec.Zone))
 	}
+	if scope := spec.Scope; scope != nil {
+		if *scope != api.QuotasPerNode && *scope != api.QuotasPerCluster {
+			return q, fmt.Errorf("tenant %s: scope %.40q is neither node nor cluster", name, *scope)
+		}
+		q.ClusterScope = new(*scope == api.QuotasPerCluster)
+	}
+	switch choice := spec.WhenFull; {
+	case choice == nil:
+	case *choice == api.WhenFullAsZone:
+		q.WhenFull = new("")
+	case whenFull[*choice] != 0:
+		q.WhenFull = new(string(*choice))
+	default:
+		return q, fmt.Errorf("tenant %s: when_full %.40q is not drop_oldest, refuse or zone", name, *choice)
+	}
 	return q, nil
 }
 
@@ -136,10 +151,12 @@ func prefixInUse(name, data string) error {
 	return admin.Refuse(admin.InUse, "tenant %s cannot be added, because %s has its prefix; delete that, or choose another name", name, data)
 }
 
-// isComplete reports whether that many nodes have all sessions: every member has responded, and no home is being handed out.
+// isComplete reports whether that many nodes have all sessions: every member has responded, and each home runs on one of them. A node
+// also answers for the homes that it has adopted.
 func (s *Service) isComplete(responded int) bool {
-	for _, h := range s.cluster.Store.View().Homes() {
-		if !h.Retired && (h.Adopted || h.Host == "") {
+	view := s.cluster.Store.View()
+	for _, h := range view.Homes() {
+		if _, up := view.HomeLiveness().Up[h.ID]; !h.Retired && (h.Host == "" || h.Adopted && !up) {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ package tenants
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"sync"
 
@@ -22,6 +23,9 @@ type Service struct {
 	mu      sync.Mutex // serializes the calls to Engine.SetTenants, and guards applied
 	applied uint64     // the version that the engine has
 	added   chan struct{}
+
+	run       string        // identifies the counters of this process
+	recording chan struct{} // holds a token during RecordTraffic
 }
 
 // The queries between nodes. Their argument is the name of a tenant.
@@ -35,7 +39,7 @@ const (
 
 // New returns a Service, and registers its queries.
 func New(c *admin.Cluster) *Service {
-	s := &Service{cluster: c, added: make(chan struct{}, 1)}
+	s := &Service{cluster: c, added: make(chan struct{}, 1), run: rand.Text(), recording: make(chan struct{}, 1)}
 	askRefresh.Answer(c.Queries, func(ctx context.Context, _ struct{}) (bool, error) { return true, s.catchUp(ctx) })
 	askUsage.Answer(c.Queries, s.localUsage)
 	askData.Answer(c.Queries, s.localData)
@@ -43,6 +47,9 @@ func New(c *admin.Cluster) *Service {
 	askPurge.Answer(c.Queries, s.purge)
 	return s
 }
+
+// whenFull has the choices that the metadata stores.
+var whenFull = map[api.TenantWhenFull]engine.WhenFull{api.WhenFullDropOldest: engine.WhenFullDropOldest, api.WhenFullRefuse: engine.WhenFullRefuse}
 
 // Refresh gives the engine the tenants of this node's metadata.
 func (s *Service) Refresh() error {
@@ -59,7 +66,7 @@ func (s *Service) Refresh() error {
 		all = append(all, engine.Tenant{
 			Name: t.Name, MaxConnections: t.MaxConnections, MaxSessions: t.MaxSessions, MaxSubscriptions: t.MaxSubscriptions,
 			PublishLimit: engine.RateLimit{Rate: t.PublishLimit.PerSecond, Burst: float64(t.PublishLimit.Burst)},
-			MaxStorage:   t.MaxStorage.Bytes, Zone: t.Zone, Deleting: t.Deleting,
+			MaxStorage:   t.MaxStorage.Bytes, Zone: t.Zone, Deleting: t.Deleting, ClusterScope: t.ClusterScope, WhenFull: whenFull[api.TenantWhenFull(t.WhenFull)],
 		})
 	}
 	if err := s.cluster.Engine.SetTenants(all); err != nil {
@@ -90,6 +97,7 @@ func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.runDeletions(ctx) })
+	running.Go(func() { s.recordPeriodically(ctx) })
 	running.Go(func() {
 		for {
 			select {

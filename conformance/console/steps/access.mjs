@@ -8,6 +8,19 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await page.keyboard.insertText(text)
 	}
 
+	await step('a tenant is added, changed and deleted', async () => {
+		await go('tenants')
+		await button('Add tenant').click()
+		await answer('Add', { Name: 'corp', Connections: '5000' })
+		await row('corp').filter({ hasText: 'of 5,000' }).waitFor()
+		await button('Edit', row('corp')).click()
+		await answer('Save', { Connections: '70' })
+		await row('corp').filter({ hasText: 'of 70' }).waitFor()
+		await button('Delete', row('corp')).click()
+		await answer('Delete', { 'Enter the tenant’s name to confirm': 'corp' })
+		await see('Deleted corp.')
+	})
+
 	await step('access rules are checked, dry-run and applied', async () => {
 		await go('acl')
 		await write('{allow, all}.\n{maybe, all}.')

@@ -1,0 +1,73 @@
+// The actions on tenants.
+import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
+import { ask, type DialogField } from '../feedback'
+import { t } from '../texts'
+import { normalize } from '../units'
+
+export type Tenant = Schemas['Tenant']
+
+const s = t.tenants
+const paramsOf = (tenant: Tenant) => ({ path: { tenant: tenant.name }, header: ifMatch(tenant) })
+
+type Quotas = Record<'scope' | 'max_connections' | 'max_sessions' | 'max_subscriptions' | 'max_storage' | 'publish_limit' | 'when_full' | 'zone', string>
+
+const countField = (label: string, value = 0): DialogField<keyof Quotas> => ({ label, type: 'integer', value: String(value), hint: s.zero_means, required: true, check: (text) => !/^\d{1,9}$/.test(text.trim()) && s.not_a_count })
+
+const quotaFields = (tenant?: Tenant): Record<keyof Quotas, DialogField<keyof Quotas>> => ({
+	scope: { label: s.scope, choices: s.scopes, value: tenant ? (tenant.scope ?? 'node') : 'cluster', blame: /upgrade/ },
+	max_connections: countField(s.connections, tenant?.max_connections),
+	max_sessions: countField(s.sessions, tenant?.max_sessions),
+	max_subscriptions: countField(s.subscriptions, tenant?.max_subscriptions),
+	max_storage: { label: s.storage_bytes, type: 'bytesize', value: tenant?.max_storage_bytes ? normalize('bytesize', tenant.max_storage) : '0GB', hint: s.zero_means, required: true, blame: /max_storage/ },
+	publish_limit: { label: s.publish_limit, value: tenant?.publish_limit ?? '0', hint: s.publish_limit_about, required: true, blame: /publish_limit/ },
+	when_full: { label: s.when_full, choices: s.when_full_choices, value: tenant?.when_full ?? 'zone' },
+	zone: { label: s.zone, value: tenant?.zone, placeholder: t.common.optional, hint: s.zone_about, mono: true, blame: /the zone/ },
+})
+
+const specOf = (q: Quotas): Schemas['TenantSpec'] => ({
+	scope: q.scope as Tenant['scope'],
+	max_connections: Number(q.max_connections),
+	max_sessions: Number(q.max_sessions),
+	max_subscriptions: Number(q.max_subscriptions),
+	max_storage: /^0+\s*[a-z]*$/i.test(q.max_storage) ? '0' : q.max_storage,
+	publish_limit: q.publish_limit,
+	when_full: q.when_full as Tenant['when_full'],
+	zone: q.zone,
+})
+
+export const create = () =>
+	ask({
+		title: s.new,
+		action: t.common.add,
+		fields: { name: { label: t.common.name, required: true, mono: true, check: (name) => !/^[a-z][a-z0-9-]{2,31}$/.test(name) && s.name_rule, blame: /already exists|has its prefix/ }, ...quotaFields() },
+		async run({ name, ...quotas }) {
+			await unwrap(lacewing.POST('/tenants', { body: { name, ...specOf(quotas) } }))
+			return s.created(name)
+		},
+	})
+
+export const change = (tenant: Tenant) =>
+	ask({
+		title: s.change_title(tenant.name),
+		text: s.change_means,
+		action: t.common.save,
+		fields: quotaFields(tenant),
+		async run(quotas) {
+			await unwrap(lacewing.PUT('/tenants/{tenant}', { params: paramsOf(tenant), body: specOf(quotas) }))
+			return t.common.saved
+		},
+	})
+
+export const remove = (tenant: Tenant) =>
+	ask({
+		title: t.access.delete_title(tenant.name),
+		text: s.delete_means,
+		action: t.common.delete,
+		danger: true,
+		fields: { name: { label: s.confirm_name, required: true, mono: true, check: (name) => name.trim() !== tenant.name && s.other_name } },
+		async run() {
+			const request = lacewing.DELETE('/tenants/{tenant}', { params: paramsOf(tenant) })
+			await unwrap(request)
+			return (await request).response.status === 202 ? s.closed(tenant.name) : t.access.deleted(tenant.name)
+		},
+	})

@@ -65,8 +65,11 @@ type world struct {
 }
 
 // simulate forms a cluster of three nodes with devices, runs the operator's script, and checks the result.
-func simulate(t *testing.T, seed uint64, script func(*world)) {
-	runCluster(t, seed, nil, func(w *world) {
+func simulate(t *testing.T, seed uint64, script func(*world)) { simulateWith(t, seed, nil, script) }
+
+// simulateWith is simulate with further settings for all nodes.
+func simulateWith(t *testing.T, seed uint64, settings map[string]string, script func(*world)) {
+	runCluster(t, seed, settings, func(w *world) {
 		w.devices = newDevices(w, seed)
 		script(w)
 		w.note("final checks")

@@ -1,0 +1,193 @@
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// A customer is the tenant of a scenario about quotas. Each of its offline devices has a queue of commands.
+type customer struct {
+	w      *world
+	queued []int // the acknowledged commands of each device
+}
+
+const commandSize = 10_000
+
+// newCustomer adds the tenant, and gives it an offline device on each node.
+func newCustomer(w *world, quotas ...string) *customer {
+	c := &customer{w: w}
+	w.command(w.members[0], append([]string{"tenants", "add", tenant}, quotas...)...)
+	w.hasTenant = true
+	for i, m := range w.members {
+		c.queued = append(c.queued, 0)
+		w.await(m.String()+" accepts the tenant's device", func() error {
+			conn, _, err := c.connect(m, i)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			return conn.Subscribe(fmt.Sprint("cmd/", i), 1)
+		})
+	}
+	return c
+}
+
+func (c *customer) connect(m *machine, device int) (*load.Conn, bool, error) {
+	return load.Connect(m.address(tenantPort), 5, load.Hello{ID: fmt.Sprint("device", device), Login: c.w.devices.login})
+}
+
+// send publishes up to n commands for a device through a node, and returns the first error.
+func (c *customer) send(m *machine, device, n int) error {
+	conn, _, err := load.Connect(m.address(tenantPort), 5, load.Hello{ID: "backend", Login: c.w.devices.login, Clean: true})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	for range n {
+		if err := conn.Publish(fmt.Sprint("cmd/", device), fmt.Sprintf("%*d", commandSize, c.queued[device]), false); err != nil {
+			return err
+		}
+		c.queued[device]++
+	}
+	return nil
+}
+
+func (c *customer) usage(m *machine) api.TenantUsage {
+	out, err := m.ctl("tenants", "show", tenant, "--json")
+	testkit.Must(c.w.t, err)
+	var t api.Tenant
+	testkit.Must(c.w.t, json.Unmarshal([]byte(out), &t))
+	return t.Usage
+}
+
+// checkCommands connects all devices to one node, and requires that each gets all of its commands in order.
+func (c *customer) checkCommands(m *machine) {
+	w := c.w
+	w.awaitSettled()
+	ctx, cancel := context.WithTimeout(w.ctx, stepTimeout)
+	defer cancel()
+	for device, n := range c.queued {
+		conn, present, err := c.connect(m, device)
+		if err != nil || !present {
+			w.t.Fatalf("%s refuses device %d, or has no session for it: %v", m, device, err)
+		}
+		defer conn.Close()
+		for next := 0; next < n; next++ {
+			p, err := conn.Await(ctx)
+			if err != nil || strings.TrimSpace(string(p.Payload)) != strconv.Itoa(next) {
+				w.t.Fatalf("device %d lacks command %d of %d: %v", device, next, n, err)
+			}
+			testkit.Must(w.t, conn.Acknowledge(p))
+		}
+	}
+	if u := c.usage(m); u.Dropped > 0 {
+		w.ledger.Broken("%d messages of the tenant were dropped", u.Dropped)
+	}
+}
+
+// failOver kills a node, and starts it again once its sessions have moved.
+func (w *world) failOver(m *machine) {
+	w.faulted.Store(true)
+	w.partitions.Add(1)
+	w.note("kill %s", m)
+	m.kill()
+	w.devices.abandon(m)
+	time.Sleep(30 * time.Second)
+	w.bringUpWith(m, 0)
+	w.partitions.Add(1)
+	w.recovered = time.Now()
+}
+
+// A tenant that is near its quotas loses nothing and is refused nothing, wherever its sessions move. Its counters never fall.
+func TestMovesChangeNothingForATenant(t *testing.T) {
+	scopes := [][]string{
+		{"--max-storage", "1MB", "--max-sessions", "2", "--max-subscriptions", "1"},
+		{"--max-storage", "3MB", "--max-sessions", "4", "--max-subscriptions", "3", "--scope", "cluster"},
+	}
+	for i := range max(*scenarios/2, 2) {
+		seed := *firstSeed + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			simulate(t, seed, func(w *world) {
+				c := newCustomer(w, scopes[seed%2]...)
+				for device, m := range w.members {
+					testkit.Must(w.t, c.send(m, device, 70))
+					time.Sleep(time.Second) // the next node learns that the back end has left
+				}
+				for _, step := range []step{(*world).drain, pick(w.random, []step{(*world).failOver, (*world).restart, (*world).exchange})} {
+					before := c.usage(w.members[0]).MessagesIn
+					step(w, pick(w.random, w.members))
+					w.awaitSettled()
+					if after := c.usage(w.members[0]).MessagesIn; before != 210 || after != before {
+						w.ledger.Broken("the tenant's 210 messages were counted as %d, and then as %d", before, after)
+					}
+					time.Sleep(10 * time.Second)
+				}
+				c.checkCommands(pick(w.random, w.members))
+			})
+		})
+	}
+}
+
+// The messages for a node that is restarting count for their tenant's quota, and other clients can still reach that node.
+func TestFloodForARestartingNode(t *testing.T) {
+	simulate(t, *firstSeed, func(w *world) {
+		c, m := newCustomer(w, "--max-storage", "1MB", "--when-full", "refuse"), w.members[2]
+		w.awaitSafeToStop(m)
+		m.stop()
+		if err := c.send(w.members[0], 2, 300); err == nil || c.queued[2] < 50 || c.queued[2] > 100 {
+			w.ledger.Broken("%d messages of 10 KB were acknowledged with a quota of 1 MB: %v", c.queued[2], err)
+		}
+		testkit.Must(w.t, w.devices.checkServes(w.members[0]))
+		w.bringUpWith(m, 0)
+		c.checkCommands(m)
+	})
+}
+
+// The queue of a lost node fits on no other node. That is reported, blocks no tenant, and ends when a node with room is there.
+func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
+	simulateWith(t, *firstSeed, map[string]string{"store.max_bytes": "24MB", "store.queue_memory": "1MB"}, func(w *world) {
+		c, lost, m := newCustomer(w), w.members[2], w.members[0]
+		for device, m := range w.members {
+			testkit.Must(w.t, c.send(m, device, 1000))
+		}
+		time.Sleep(5 * time.Second)
+		w.faulted.Store(true)
+		w.partitions.Add(1)
+		lost.kill()
+		w.devices.abandon(lost)
+		w.await("an alarm says where room is missing", func() error {
+			for _, m := range without(w.members, lost) {
+				for _, a := range m.process.node.Load().Engine().Alarms().List() {
+					if a.ID == "adoption_unfinished" && strings.Contains(a.Summary, " MB for copying") {
+						return nil
+					}
+				}
+			}
+			return errors.New("no node has one")
+		})
+		w.command(m, "cluster", "force-leave", lost.name)
+		w.forget(lost)
+		w.command(m, "tenants", "add", "bolt")
+		w.command(m, "tenants", "delete", "bolt")
+		w.await("the other tenant is deleted", func() error {
+			if out, err := m.ctl("tenants", "list"); err != nil || strings.Contains(out, "bolt") {
+				return fmt.Errorf("the tenants are %q (%v)", out, err)
+			}
+			return nil
+		})
+		w.addSeeded(0)
+		w.partitions.Add(1)
+		w.recovered = time.Now()
+		c.checkCommands(m)
+	})
+}

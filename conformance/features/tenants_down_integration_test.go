@@ -16,8 +16,11 @@ func TestDeletionWaitsForANodeThatIsDown(t *testing.T) {
 	s := site{t, nodes[0], nodes[2]}
 	s.ctl("created", "tenants", "add", "acme")
 	s.dial(s.far, "acme", persistent("offline"), "t").Leave()
+	s.dial(s.far, "acme", persistent("publisher")).Say("t", 1, "counted")
 	s.load("auth_username")
 	s.far.Stop()
+	s.await("messages in 1 ", "tenants", "show", "acme")
+	s.ctl("the usage is incomplete", "tenants", "show", "acme")
 	s.await("closed tenant acme", "tenants", "delete", "acme")
 	s.ctl("acme deleting", "tenants", "list")
 	s.ctl("tenant acme is not exported", "export")

@@ -32,7 +32,7 @@ func (s site) followGuide(section string) {
 
 func TestGuide(t *testing.T) {
 	t.Parallel()
-	settings := []string{"listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme", "zone.small.mqueue_when_full=refuse"}
+	settings := []string{"listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme"}
 	both := nodetest.Cluster(t, settings, settings)
 	s := site{t, both[0], both[1]}
 

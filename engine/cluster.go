@@ -1,6 +1,10 @@
 package engine
 
-import "sync"
+import (
+	"maps"
+	"slices"
+	"sync"
+)
 
 // The clustered half of the engine is the code that a single broker does not need. It is in these files:
 //
@@ -137,13 +141,32 @@ import "sync"
 
 // cluster has the operations that concern several parts of the clustered half.
 type cluster struct {
-	e      *Engine
-	guests sync.Map // the keys are the guests of e that have not been halted
+	e *Engine
+
+	mu     sync.Mutex           // a leaf; guards guests
+	guests map[*Engine]struct{} // the guests of e that have not been halted
 }
 
-// guestEngines yields the guests that this engine hosts.
-func (c *cluster) guestEngines(yield func(*Engine) bool) {
-	c.guests.Range(func(g, _ any) bool { return yield(g.(*Engine)) })
+// guestEngines returns the guests that this engine hosts.
+func (c *cluster) guestEngines() []*Engine {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.guests))
+}
+
+func (c *cluster) addGuest(g *Engine) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.guests == nil {
+		c.guests = map[*Engine]struct{}{}
+	}
+	c.guests[g] = struct{}{}
+}
+
+func (c *cluster) removeGuest(g *Engine) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.guests, g)
 }
 
 // init prepares the parts. It is called whether or not the node is in a cluster.

@@ -10,7 +10,7 @@ type MemoryPressure int32
 const (
 	// MemoryNormal restricts nothing.
 	MemoryNormal MemoryPressure = iota
-	// MemoryHigh keeps the largest holders of memory from growing: their queues, subscriptions, and retained and delayed
+	// MemoryHigh keeps the largest users of memory from growing: their queues, subscriptions, and retained and delayed
 	// messages. Together, the others can grow by an eighth. It also rejects imported queues.
 	MemoryHigh
 	// MemoryCritical lowers that to a thirty-second. It also rejects new persistent sessions, and all new clients if their

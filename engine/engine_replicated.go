@@ -79,7 +79,7 @@ func (e *Engine) Halt() {
 	}
 	e.closing.Store(true)
 	if e.guest != nil {
-		e.guest.host.cluster.guests.Delete(e)
+		e.guest.host.cluster.removeGuest(e)
 	}
 	close(e.stopped)
 	e.cancel()

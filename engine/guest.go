@@ -74,7 +74,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 		return nil, err
 	}
 	g.draining.Store(true)
-	e.cluster.guests.Store(g, nil)
+	e.cluster.addGuest(g)
 	g.guest.followHost()
 	return g, nil
 }

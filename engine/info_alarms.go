@@ -183,7 +183,7 @@ func (e *Engine) storeAlarm() {
 	if warning != nil && err == nil {
 		summary := warning.Error()
 		if !e.space.displaced.Load() {
-			summary += "; until then, " + largestGiveWay
+			summary += "; until then, " + largestAreLimited
 		}
 		e.alarms.Raise(alarm.StoreNearlyFull.New(summary))
 	} else {

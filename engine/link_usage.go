@@ -68,6 +68,7 @@ func (l *links) exchangeUsage() (unfinished bool) {
 		nodes, serving = nodes+1, serving+u[nodeServes]
 	}
 	x.nodes = max(x.nodes, nodes)
+	complete := len(reports[""]) == len(conns) && l.areAllConnected()
 	for name, t := range e.tenants.all() {
 		d := t.definition.Load()
 		if !d.hasQuota() {
@@ -75,7 +76,7 @@ func (l *links) exchangeUsage() (unfinished bool) {
 			continue
 		}
 		u, retained := t.ownUsage(e, began-x.ranAt)
-		o := &otherNodes{reports: reports[name], nodes: x.nodes, serving: serving}
+		o := &otherNodes{reports: reports[name], nodes: x.nodes, serving: serving, complete: complete}
 		o.summarize(t, d, u, retained, began)
 		o.epoch = closed<<8 + o.sum[usageMeasured]
 		t.others.Store(o)

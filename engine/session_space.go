@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
 
-// This file has a session's side of the rule for space: what it takes, and how it gives way. See SPACE.md.
+// This file has a session's side of the rule for space: what it takes, and how it is limited. See SPACE.md.
 
 // A refusal says how a subscriber answers a QoS 1 or 2 message. Other nodes are told these values.
 type refusal byte
@@ -134,6 +134,13 @@ func (v sessionView) footprint() (f footprint) {
 		}
 	}
 	return f
+}
+
+// countAsMoved has all that the session now holds count as footprint.moved.
+func (v sessionView) countAsMoved() {
+	if d := v.session.persisted.Load(); d != nil {
+		d.moved = math.MaxInt64
+	}
 }
 
 // isReluctant reports whether s, if it is above its share, rejects a message that nobody else wants before it drops an old one.

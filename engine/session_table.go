@@ -577,3 +577,11 @@ func (e *Engine) eachChunk(f func(*Batch, *Session)) {
 
 // connection returns the ClientInfo.Connection of the connection that was claimed with f.
 func (f Fence) connection() int64 { return int64(f.Count) / int64(time.Microsecond) }
+
+// setZone gives the session of a client another zone, unless it has left this node or has only been imported.
+func (q recordEdit) setZone(z *zoneRef) {
+	if s := q.session; s.kind.has(isClient) && !s.isStub() && !s.isImportedOnly() {
+		s.zone.Store(z)
+		s.putSession(q.b)
+	}
+}

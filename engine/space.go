@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The files space*.go apply one rule to a shortage of disk or memory: whoever holds the most gives way. SPACE.md describes it. This
+// The files space*.go apply one rule to a shortage of disk or memory: the largest user of space is limited first. SPACE.md describes it. This
 // file has the state, and decides when the holders are measured.
 
 // space is the engine's state around that rule.
@@ -79,7 +79,7 @@ func (e *Engine) usedDisk() int64 {
 	return e.durable.live.Load() + e.pager.live.Load() - e.pager.elsewhere.Load()
 }
 
-// missingDisk returns by how much a store of the given size is too large for planned work, which must not make any holder give way.
+// missingDisk returns by how much a store of the given size is too large for planned work, which must not cause drops or rejections.
 func (e *Engine) missingDisk(size int64) int64 {
 	usable := e.usableDisk()
 	if usable == 0 {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A drain is planned work, so it must not make any holder give way. This node therefore takes a long queue only if it has room for it.
+// A drain is planned work, so it must not cause drops or rejections. This node therefore takes a long queue only if it has room for it.
 // A client that connects always gets its session, because its pages can stay on the other node until it has consumed them.
 
 // smallSession is the size up to which a session is adopted even by a store that larger holders have filled.

@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
 
-// This file has the pass that measures all holders, asks package fair for their shares, and makes those above them give way.
+// This file has the pass that measures all holders, asks package fair for their shares, and limits those above them.
 
 // A holder is something that takes space: a session, or the retained or delayed messages of one publisher.
 type holder struct {
@@ -210,7 +210,7 @@ func (sp *space) measure(pressure MemoryPressure) {
 // unlimitedDisk stands for the capacity of a store without a limit.
 const unlimitedDisk = 1 << 50
 
-// A ceiling is the size down to which the holders under a limit give way.
+// A ceiling is the size down to which the holders under a limit drop messages.
 type ceiling struct {
 	bytes int64
 	moved int64 // how much had come from other nodes when it was set

@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/lacewing-mqtt/lacewing/engine/internal/fair"
+import (
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
+)
 
 // This file applies a tenant's max_storage. It divides the quota by the same rule as the store, but counts everything that the
 // tenant makes this node hold, whether that is in the store, in memory or still on another node.
@@ -19,8 +23,16 @@ func (f *footprint) charged() fair.Holder {
 
 // divideQuota limits the group of a tenant to its storage quota, and takes away what exceeds it.
 func (sp *space) divideQuota(g *holderGroup, next map[string]ceiling, mayDrop bool) {
-	t, d, sum := g.tenant, g.tenant.definition.Load(), g.sum()
-	o, all := t.otherNodes(), sum.charged()
+	t, d, now := g.tenant, g.tenant.definition.Load(), sp.e.time()
+	if t.unmeasured {
+		t.unmeasured = false
+		if sp.e.links.on.Load() && !d.ClusterScope && g.recoverMoves(d.MaxStorage) {
+			t.awaitsReports = now + 2*moveCreditTime
+		}
+	}
+	o, sum := t.otherNodes(), g.sum()
+	all := sum.charged()
+	mayDrop = mayDrop && (o.nodes > 1 || now >= t.awaitsReports)
 	own := &tenantStorage{fair.Holder{Size: all.Size - g.retainedBytes, Fixed: all.Fixed - g.retainedBytes}, g.retainedBytes, sum.moved + t.handedOver.Load()}
 	t.stored.Store(own)
 	var peers []fair.Holder
@@ -33,7 +45,11 @@ func (sp *space) divideQuota(g *holderGroup, next map[string]ceiling, mayDrop bo
 	}
 	onNode, inCluster := o.limits(d, quotaStorage)
 	stop := room(inCluster, peers)
-	total := sp.ceiling(g.name+"*", inCluster, ceiling{all.Size + o.sum[quotaStorage], own.moved + o.sum[usageMoved], o.epoch}, next)
+	key, used := g.name+"*", ceiling{all.Size + o.sum[quotaStorage], own.moved + o.sum[usageMoved], o.epoch}
+	if before, known := sp.ceilings[key]; !known || before.epoch != o.epoch || t.credit.limit != inCluster {
+		t.credit = moveCredit{limit: inCluster, moved: used.moved, openUntil: now + 2*moveCreditTime}
+	}
+	total := t.credit.restrict(sp.ceiling(key, inCluster, used, next), used.moved, o.complete, now)
 	keep := room(total, nil)
 	if o.confirmed[quotaStorage] {
 		keep = max(room(total, peers), own.retained+total/8/o.nodes)
@@ -65,6 +81,52 @@ func (sp *space) divideQuota(g *holderGroup, next map[string]ceiling, mayDrop bo
 			h.limited = h.limited || h.stopped
 		}
 	}
+}
+
+// recoverMoves is called at the first pass after a start, because the store does not record which queues have come from other nodes.
+// If g is further above its quota for each node than publishing can take it, all of its queues count as moved, and the result is true.
+func (g *holderGroup) recoverMoves(quota int64) bool {
+	if sum := g.sum(); sum.charged().Size-quota <= quota/8 {
+		return false
+	}
+	for i := range g.holders {
+		if h := &g.holders[i]; h.s != nil {
+			h.s.view(func(v sessionView) {
+				v.countAsMoved()
+				h.footprint = v.footprint()
+			})
+		}
+	}
+	return true
+}
+
+// moveCreditTime is the least time for which a move raises the ceiling of the cluster. The most is twice as long.
+const moveCreditTime = int64(15 * time.Second)
+
+// A moveCredit keeps moves from raising a tenant's ceiling in the cluster for good. A move between two reporting nodes adds no data.
+// It needs room only while both nodes count the session.
+type moveCredit struct {
+	limit     int64    // the limit for which it was begun
+	base      int64    // the highest ceiling until openUntil
+	openUntil int64    // until then, data may arrive that no report has included
+	moved     int64    // ceiling.moved at the last pass
+	recent    [2]int64 // the bytes that have moved in the current period and in the one before
+	periodEnd int64
+}
+
+// restrict returns the part of a ceiling that the tenant may keep. complete is otherNodes.complete.
+func (m *moveCredit) restrict(ceiling, moved int64, complete bool, now int64) int64 {
+	if now >= m.periodEnd {
+		m.recent, m.periodEnd = [2]int64{0, m.recent[0]}, now+moveCreditTime
+	}
+	m.recent[0], m.moved = m.recent[0]+max(moved-m.moved, 0), moved
+	if !complete {
+		m.openUntil = now + 2*moveCreditTime
+	}
+	if now < m.openUntil {
+		m.base = max(m.base, ceiling)
+	}
+	return min(ceiling, m.base+min(m.recent[0]+m.recent[1], m.base))
 }
 
 // exceedsQuota reports whether the tenant of a topic has no room for a publisher to have that many retained or delayed messages.

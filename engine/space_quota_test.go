@@ -68,7 +68,9 @@ func TestMoveKeepsATenantsRoom(t *testing.T) {
 				c.outlastReports()
 				c.restart(0)
 				c.outlastReports()
-				if got := []int{c.queued(0, "acme:0"), c.queued(0, "acme:1"), c.queued(0, "acme:2") + len(devices[2].got)}; !slices.Equal(got, []int{125, 100, 100}) {
+				c.flood(1, acmeTopics+"0", 50_000)
+				c.outlastReports()
+				if got := []int{c.queued(0, "acme:0"), c.queued(0, "acme:1"), c.queued(0, "acme:2") + len(devices[2].got)}; !slices.Equal(got, []int{150, 100, 100}) {
 					t.Errorf("got queues of %v messages", got)
 				}
 			})
@@ -91,6 +93,29 @@ func TestMovesDoNotEvadeTheStorageQuota(t *testing.T) {
 		}
 		if c.settle(); c.storedByAcme() < 300_000 || c.storedByAcme() > 490_000 || c.dropped() > 0 {
 			t.Errorf("two nodes hold %d bytes, and have dropped %d messages", c.storedByAcme(), c.dropped())
+		}
+	})
+}
+
+func TestMoveDuringAFloodDoesNotRaiseTheQuota(t *testing.T) {
+	inSpaceScene(t, 3, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 300_000, ClusterScope: true})
+		outlastMoves := func() {
+			for range 4 {
+				c.outlastReports()
+			}
+		}
+		c.forgotten("resident", ofAcme, 0, "t/0")
+		c.forgotten("roaming", ofAcme, 1, "t/1")
+		outlastMoves()
+		c.flood(0, acmeTopics+"t/0", 250_000)
+		c.flood(1, acmeTopics+"t/1", 250_000)
+		testkit.Must(t, c.takeOver(2, "acme:roaming", 1))
+		if c.outlastReports(); c.storedByAcme() < 500_000 {
+			t.Fatalf("only %d bytes are left just after the move", c.storedByAcme())
+		}
+		if outlastMoves(); c.storedByAcme() < 250_000 || c.storedByAcme() > 330_000 {
+			t.Errorf("got %d bytes with a quota of 300000", c.storedByAcme())
 		}
 	})
 }
@@ -236,6 +261,21 @@ func TestTenantChoosesWhatAFullQueueDoes(t *testing.T) {
 		c.limitAcme(engine.Tenant{MaxStorage: 300_000, WhenFull: engine.WhenFullDropOldest})
 		if n := len(c.flood(1, acmeTopics+"t", 200_000)); n != 100 || c.dropped() == 0 {
 			t.Errorf("%d of 100 messages were accepted, and %d dropped", n, c.dropped())
+		}
+	})
+}
+
+func TestZoneOfATenantAppliesToOfflineSessions(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 300_000})
+		c.forgotten("device", ofAcme, 0, "t")
+		c.forgotten("device", ofBolt, 0, "t")
+		c.limitAcme(engine.Tenant{MaxStorage: 300_000, Zone: refusingZone})
+		if n := len(c.flood(1, acmeTopics+"t", 600_000)); n < 100 || n > 160 || c.queued(0, "acme:device") != n {
+			t.Errorf("%d messages were accepted, and %d are queued", n, c.queued(0, "acme:device"))
+		}
+		if s, _ := c.nodes[0].e.Session("bolt:device"); s.Zone != engine.DefaultZoneName {
+			t.Errorf("the session of another tenant has the zone %q", s.Zone)
 		}
 	})
 }

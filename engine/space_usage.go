@@ -98,9 +98,9 @@ func (u ResourceUsage) Summary() string {
 	case holders == nil:
 		return "the largest groups are " + strings.Join(groups, ", ")
 	case len(groups) < 2:
-		return "the largest holders are " + strings.Join(holders, ", ")
+		return "the largest users of space are " + strings.Join(holders, ", ")
 	}
-	return "the largest groups are " + strings.Join(groups, ", ") + ", and the largest holders are " + strings.Join(holders, ", ")
+	return "the largest groups are " + strings.Join(groups, ", ") + ", and the largest users of space are " + strings.Join(holders, ", ")
 }
 
 func formatBytes(n int64) string {
@@ -174,7 +174,7 @@ func insertLargest[T any](rows []T, x T, size func(T) int64) []T {
 // minAlarmingBytes is the size below which the holders cannot be the reason why a disk is full.
 const minAlarmingBytes = 512 << 10
 
-const largestGiveWay = "the largest holders give way: streams and queues lose their oldest messages, and others refuse new ones"
+const largestAreLimited = "the largest streams and queues drop their oldest messages, or reject new ones"
 
 // report keeps the result of a pass for Usage, and updates the alarms. sp.mu is held.
 func (sp *space) report(c *census) {
@@ -192,9 +192,9 @@ func (sp *space) report(c *census) {
 		e.alarms.Clear(alarm.StoreLargeQueues.ID())
 		return
 	}
-	effect := "when it is nearly full, " + largestGiveWay
+	effect := "when it is nearly full, " + largestAreLimited
 	if slices.ContainsFunc(u.Disk.Holders, func(h Holder) bool { return h.Limited }) {
-		effect = largestGiveWay
+		effect = largestAreLimited
 	}
 	e.alarms.Update(alarm.StoreLargeQueues.New(fmt.Sprintf("the store holds %s of the %s that it can share; %s; %s; "+
 		"reconnect or delete their consumers, lower the limits of streams, or raise store.max_bytes",

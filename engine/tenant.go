@@ -26,7 +26,7 @@ type Tenant struct {
 	MaxSubscriptions int
 	PublishLimit     RateLimit // for all of its clients together
 	MaxStorage       int64     // in bytes
-	Zone             string    // if not empty, replaces the listener's zone after the login
+	Zone             string    // if not empty, replaces the listener's zone after the login, and the zone of existing sessions at once
 	Deleting         bool      // its clients are refused, and its prefixes stay reserved; see Engine.PurgeTenant
 	// ClusterScope applies the quotas to all linked engines together. Otherwise each of them grants the quotas to new clients and
 	// messages, and sessions that move share the sum.
@@ -43,6 +43,14 @@ const (
 	WhenFullDropOldest                 // the queue drops its oldest messages
 	WhenFullRefuse                     // new QoS 1 and 2 messages are rejected
 )
+
+// zoneOrEmpty returns the zone of d, which may be nil.
+func (d *Tenant) zoneOrEmpty() string {
+	if d == nil {
+		return ""
+	}
+	return d.Zone
+}
 
 func (d *Tenant) hasQuota() bool {
 	return d.MaxConnections > 0 || d.MaxSessions > 0 || d.MaxSubscriptions > 0 || d.MaxStorage > 0 || d.PublishLimit.Limited()
@@ -80,6 +88,11 @@ type tenant struct {
 	handedOver atomic.Int64                  // bytes of all delayed messages that other nodes have handed over
 	exceededAt [quotaKinds]int64             // since when the cluster is above each quota, or 0; used by the exchange only
 	reportedIn int64                         // messagesIn at the last exchange; likewise
+
+	// Guarded by space.mu, once the tenant is in the table.
+	unmeasured    bool  // it had a storage quota from the beginning, and no pass has applied that yet
+	awaitsReports int64 // until then, it drops nothing unless another node has reported
+	credit        moveCredit
 
 	reachedUntil [quotaKinds]atomic.Int64 // the instant until which each quota counts as reached
 	timer        timer                    // updates the alarm
@@ -182,12 +195,14 @@ func (e *Engine) SetTenants(all []Tenant) error {
 		t := old[d.Name]
 		if t == nil {
 			t = &tenant{name: d.Name, prefix: d.Name + tenantname.Separator, topics: topic.TenantPrefix + d.Name + "/", added: time.Now()}
-			t.mounting.prefix, t.timer.Owner = t.topics, t
+			t.mounting.prefix, t.timer.Owner, t.unmeasured = t.topics, t, d.MaxStorage > 0
 		}
 		next[d.Name] = t
 	}
 	for _, d := range all {
-		next[d.Name].definition.Store(&d)
+		if t := next[d.Name]; d.Zone != t.definition.Swap(&d).zoneOrEmpty() {
+			e.applyZone(t)
+		}
 	}
 	x.limited.Store(slices.ContainsFunc(all, func(d Tenant) bool { return d.hasQuota() }))
 	x.choosing.Store(slices.ContainsFunc(all, func(d Tenant) bool { return d.WhenFull != WhenFullAsZone }))
@@ -212,6 +227,23 @@ func (e *Engine) SetTenants(all []Tenant) error {
 		e.space.dueAt.Store(1)
 	}
 	return nil
+}
+
+// applyZone gives the sessions of t its zone. Without one, they keep theirs until a login says which listener's zone applies.
+func (e *Engine) applyZone(t *tenant) {
+	z, _ := e.zoneOf(t, nil) // each login reports a zone that is missing
+	if z == nil {
+		return
+	}
+	for some := e.sessionsWithPrefix(t.prefix, t.prefix); len(some) > 0; some = e.sessionsWithPrefix(t.prefix, some[len(some)-1].clientID+"\x00") {
+		b := e.borrowBatch()
+		for _, s := range some {
+			if s.zone.Load() != z {
+				s.update(b, func(q recordEdit) { q.setZone(z) })
+			}
+		}
+		b.release()
+	}
 }
 
 // HasTenant reports whether the named tenant exists.

@@ -15,7 +15,7 @@ import (
 // TenantData describes one thing on this engine or its guests that has a prefix of the named tenant, which need not exist. It
 // returns "" if there is no such session, retained message or delayed message.
 func (e *Engine) TenantData(name string) string {
-	for g := range e.cluster.guestEngines { // first, because their data moves here
+	for _, g := range e.cluster.guestEngines() { // first, because their data moves here
 		if data := g.TenantData(name); data != "" {
 			return data
 		}

@@ -43,6 +43,7 @@ type otherNodes struct {
 	sum            quotaUsage
 	nodes, serving int64            // all nodes, and those that are neither down nor draining; both include this one
 	epoch          int64            // changes when a report of storage appears or disappears
+	complete       bool             // every link is connected, and its peer reports
 	confirmed      [quotaKinds]bool // the cluster has been above the quota for so long that the reports cannot be the cause
 	publishShare   float64          // the factor by which this node multiplies the publish limit
 }

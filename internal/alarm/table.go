@@ -76,7 +76,7 @@ var (
 		Advice: "`os_mon.cpu_high_watermark`",
 	})
 	MemoryLimit = declare("memory_limit", Definition{
-		Severity: Critical, Title: "Near the memory limit: the largest holders cannot grow",
+		Severity: Critical, Title: "Near the memory limit: the largest users of memory cannot grow",
 		Alert: "memory_high", Hides: []*Definition{ProcessMemoryHighWatermark, SystemMemoryHighWatermark},
 		Cause:  "The memory in use after garbage collection exceeds 60% of the limit.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-node-is-near-its-memory-limit)",

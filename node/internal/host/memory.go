@@ -239,7 +239,7 @@ func (g *MemoryGuard) setPressure(live float64) {
 		g.engine.Alarms().Clear(alarm.MemoryLimit.ID())
 		return
 	}
-	g.engine.Alarms().Update(alarm.MemoryLimit.New(fmt.Sprintf("Live data takes %.0f%% of the limit of %d MB. Until it is below %.0f%%, the largest holders cannot grow; %s. "+
+	g.engine.Alarms().Update(alarm.MemoryLimit.New(fmt.Sprintf("Live data takes %.0f%% of the limit of %d MB. Until it is below %.0f%%, the largest users of memory cannot grow; %s. "+
 		"Let clients receive their queued messages, delete unused sessions or retained messages, or give the node more memory.",
 		live*100, g.Limit()>>20, (highShare-hysteresis)*100, cmp.Or(g.engine.Usage().Memory.Summary(), "no session or message takes any"))))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -74,7 +75,7 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			publishLimit = "no limit"
 		}
 		defer warnOfIncompleteUsage(cmd, t)
-		return s.printPairs(cmd, [][2]any{
+		pairs := [][2]any{
 			{"name", t.Name}, {"state", tenantState(t)}, {"scope", string(cmp.Or(t.Scope, api.QuotasPerNode))},
 			{"when full", string(cmp.Or(t.WhenFull, api.WhenFullAsZone))}, {"zone", cmp.Or(t.Zone, "-")},
 			{"connections", against(u.Connections, h.Connections, fmt.Sprint(t.MaxConnections))},
@@ -82,8 +83,11 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			{"subscriptions", against(u.Subscriptions, h.Subscriptions, fmt.Sprint(t.MaxSubscriptions))},
 			{"storage", against(formatSize(u.StorageBytes), formatSize(h.StorageBytes), t.MaxStorage)},
 			{"publish limit", publishLimit}, {"retained", u.Retained}, {"messages in", u.MessagesIn}, {"messages out", u.MessagesOut}, {"rejected", u.Rejected},
-			{"dropped", u.Dropped}, {"bytes in", u.BytesIn}, {"bytes out", u.BytesOut},
-		})
+		}
+		if t.Scope != "" { // an older node has neither the scope nor these counters
+			pairs = append(pairs, [][2]any{{"dropped", u.Dropped}, {"bytes in", u.BytesIn}, {"bytes out", u.BytesOut}}...)
+		}
+		return s.printPairs(cmd, pairs)
 	})
 }
 
@@ -104,7 +108,7 @@ func (q *quotaValue) Set(text string) error {
 }
 
 // warnOfOpenTenant warns of the node's settings that leave a tenant unprotected. zone is the zone that it has just been given, or nil.
-func (s *session) warnOfOpenTenant(cmd *cobra.Command, zone *string) {
+func (s *session) warnOfOpenTenant(cmd *cobra.Command, tenant string, zone *string) {
 	a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
 	if err != nil {
 		note(cmd, "warning: cannot check whether anonymous access is off: %v", err)
@@ -127,6 +131,45 @@ func (s *session) warnOfOpenTenant(cmd *cobra.Command, zone *string) {
 	if on, known := isOn[key]; known && !on {
 		note(cmd, "warning: access rules do not apply to the tenant's clients, because %s is off", key)
 	}
+	warnOfZoneDifferences(cmd, a.Value, tenant, strings.TrimSpace(*zone))
+}
+
+// warnOfZoneDifferences lists the keys in which a tenant's zone differs from the zones that it replaces. These are the zones of the
+// tenant's own listeners, or else the zone external.
+func warnOfZoneDifferences(cmd *cobra.Command, settings []nodeapi.EffectiveConfig, tenant, zone string) {
+	values := map[string]string{}
+	for _, r := range settings {
+		values[r.Key] = r.Value
+	}
+	var replaced []string
+	for _, r := range settings {
+		if listener, ok := strings.CutSuffix(r.Key, ".tenant"); ok && r.Value == tenant && !slices.Contains(replaced, values[listener+".zone"]) {
+			replaced = append(replaced, values[listener+".zone"])
+		}
+	}
+	if replaced == nil {
+		replaced = []string{"external"}
+	}
+	for _, other := range replaced {
+		var differences []string
+		for _, r := range settings {
+			key, ofZone := strings.CutPrefix(r.Key, "zone."+zone+".")
+			if was, known := values["zone."+other+"."+key]; ofZone && known && was != r.Value {
+				differences = append(differences, fmt.Sprintf("%s is %q instead of %q", key, r.Value, was))
+			}
+		}
+		if differences != nil {
+			note(cmd, "warning: the zone %s replaces all settings of the zone %s: %s", zone, other, strings.Join(differences, ", "))
+		}
+	}
+}
+
+// explainOlderNode replaces the error with which an older node rejects the fields of --scope and --when-full.
+func explainOlderNode(err error) error {
+	if r := apiclient.Refused(err); r != nil && (strings.HasPrefix(r.Message, "unknown field 'scope'") || strings.HasPrefix(r.Message, "unknown field 'when_full'")) {
+		return errors.New("the node runs an older release that does not support --scope and --when-full: upgrade all nodes first")
+	}
+	return err
 }
 
 // addQuotaFlags adds the flags for a tenant's quotas, and returns a function that collects those that were given.
@@ -166,9 +209,9 @@ func (s *session) addTenantCommand() *cobra.Command {
 		spec := quotas()
 		spec.Name = &args[0]
 		if err := apiclient.Do(s.Lacewing.CreateTenant(cmd.Context(), spec)); err != nil {
-			return err
+			return explainOlderNode(err)
 		}
-		defer s.warnOfOpenTenant(cmd, spec.Zone)
+		defer s.warnOfOpenTenant(cmd, args[0], spec.Zone)
 		return s.report(cmd, "created tenant %s; the usernames of its clients begin with %[1]s:", args[0])
 	})
 	quotas = addQuotaFlags(c)
@@ -187,9 +230,9 @@ func (s *session) setTenantCommand() *cobra.Command {
 			err = apiclient.Do(s.Lacewing.PutTenant(cmd.Context(), args[0], spec))
 		}
 		if err != nil {
-			return err
+			return explainOlderNode(err)
 		}
-		defer s.warnOfOpenTenant(cmd, spec.Zone)
+		defer s.warnOfOpenTenant(cmd, args[0], spec.Zone)
 		return s.report(cmd, "updated tenant %s", args[0])
 	})
 	quotas = addQuotaFlags(c)

@@ -15,7 +15,7 @@ import (
 // A holder is large if it has largeBytes, or the capacity divided by largeFraction.
 const largeBytes, largeFraction = 64 << 20, 10
 
-var holderColumns = []string{"HOLDER", "KIND", "GROUP", "RESOURCE", "SIZE", "MESSAGES", "LIMITED", "NODE"}
+var holderColumns = []string{"NAME", "KIND", "GROUP", "RESOURCE", "SIZE", "MESSAGES", "LIMITED", "NODE"}
 
 func (s *session) fetchUsage(cmd *cobra.Command, node string) (apiclient.Response[lacewing.Usage], error) {
 	return apiclient.Fetch[lacewing.Usage](s.Lacewing.GetUsage(cmd.Context(), &lacewing.GetUsageParams{Node: optional[string](node)}))
@@ -35,10 +35,10 @@ func (s *session) showUsage(cmd *cobra.Command, resource, node string, limit int
 		return errors.New("--limit must be at least 1")
 	}
 	a, err := s.fetchUsage(cmd, node)
-	warnOfMissing(cmd, a.Value.Missing, "holders")
+	warnOfMissing(cmd, a.Value.Missing, "largest users of space")
 	return s.show(cmd, a.Raw, err, func() error {
-		totals, groups := s.table(cmd, "", "NODE", "USED", "CAPACITY"), s.table(cmd, "", "GROUP", "SIZE", "HOLDERS", "NODE")
-		holders := s.table(cmd, "no holders of "+resource, holderColumns...)
+		totals, groups := s.table(cmd, "", "NODE", "USED", "CAPACITY"), s.table(cmd, "", "GROUP", "SIZE", "MEMBERS", "NODE")
+		holders := s.table(cmd, "nothing uses "+resource, holderColumns...)
 		for _, n := range a.Value.Items {
 			u, capacity := resourceOf(n, resource), "-"
 			if u.Capacity > 0 {
@@ -64,7 +64,7 @@ func (s *session) showLargeHolders(cmd *cobra.Command, node string) error {
 	} else if err != nil {
 		return err
 	}
-	warnOfMissing(cmd, a.Value.Missing, "holders")
+	warnOfMissing(cmd, a.Value.Missing, "largest users of space")
 	p := s.table(cmd, "", holderColumns...)
 	for _, n := range a.Value.Items {
 		for _, resource := range []string{"disk", "memory"} {

@@ -2825,7 +2825,7 @@ components:
         text/plain:
           schema: {type: string, enum: ['Internal Error']}
     NoLeader:
-      description: 'The cluster currently has no leader, so nothing can be changed.'
+      description: 'The cluster currently has no leader, so nothing can be changed. In the items dialect, `quota_exceeded` means that a full queue or store has rejected a published message.'
       headers:
         Retry-After:
           description: Seconds to wait before the next attempt.

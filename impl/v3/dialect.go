@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
@@ -103,6 +104,9 @@ func Refusal(d Dialect, err error) (status int, body any) {
 		}
 		if e.UnknownKey && d == Items {
 			r = refusals[admin.BadParam]
+		}
+		if errors.Is(err, packet.QuotaExceeded) && d == Items { // a full queue or store is no fault of the node, and a retry can succeed
+			r.status = http.StatusServiceUnavailable
 		}
 	}
 	switch {

@@ -123,14 +123,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The message store or disk on {{ $labels.instance }} is nearly full
-          description: The largest holders drop or reject messages. Find them with lacewing ctl top --by disk, free disk space, or raise store.max_bytes.
+          description: The largest queues and streams drop or reject messages. Find them with lacewing ctl top --by disk, free disk space, or raise store.max_bytes.
 
       - alert: LacewingMemoryLimit
         expr: lacewing_alarms{name="memory_limit"} > 0
         labels: {severity: critical}
         annotations:
           summary: Lacewing node {{ $labels.instance }} is near its memory limit
-          description: The largest holders cannot grow. Find them with lacewing ctl top --by memory, or give the node more memory.
+          description: The largest users of memory cannot grow. Find them with lacewing ctl top --by memory, or give the node more memory.
 
       # A short-lived certificate is always within these limits. It is renewed with at least a quarter of its lifetime left.
       - alert: LacewingCertificateExpiring

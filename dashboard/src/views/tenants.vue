@@ -11,6 +11,7 @@ import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
 import Icon from '../ui/Icon.vue'
 import Meter from '../ui/Meter.vue'
+import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
 import Table, { type Column } from '../ui/Table.vue'
 
@@ -38,6 +39,7 @@ const columns: Column<Tenant>[] = [
 <template>
 	<Page :title="t.menu.tenants" :about="t.about.tenants" :error="error">
 		<template v-if="can('admin')" #actions><button type="button" class="primary" @click="create().then(refresh)"><Icon name="plus" />{{ s.new }}</button></template>
+		<Notice v-if="data?.items[0]?.missing?.length">{{ s.incomplete(data.items[0].missing.join(', ')) }}</Notice>
 		<Card flush>
 			<Table :label="t.menu.tenants" :columns="columns" :rows="data?.items" :by="(r) => r.name" :none="s.none" icon="users">
 				<template #state="{ row }"><Badge :tone="row.deleting ? 'off' : 'good'">{{ row.deleting ? s.deleting : s.active }}</Badge></template>

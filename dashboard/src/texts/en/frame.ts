@@ -54,7 +54,7 @@ export default {
 		streams: 'A stream records the messages of some topics, so that you can chart, export and replay them.',
 		subscriptions: 'The topic filters of all clients.',
 		queues: 'Messages that are queued for slow or offline subscribers.',
-		usage: 'The largest holders of disk and memory on each node, and the delayed messages.',
+		usage: 'The largest users of disk and memory on each node, and the delayed messages.',
 		explain: 'Find out whether a message would arrive, and what would stop it.',
 		mqtt: 'Connect from this browser as a device would, then subscribe and publish.',
 		rules: 'A rule selects values from messages with SQL, and sends them to a sink or another topic.',

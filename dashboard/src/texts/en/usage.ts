@@ -1,4 +1,4 @@
-// The English texts of the holders of disk and memory, and of delayed messages.
+// The English texts of the users of disk and memory, and of delayed messages.
 export default {
 	usage: {
 		resource: 'Resource',
@@ -7,19 +7,19 @@ export default {
 		used_of: (used: string, capacity: string) => `${used} of ${capacity} in use`,
 		missing: (nodes: string) => `These nodes are down or run an older release, so they are not listed: ${nodes}`,
 		groups: 'Largest groups',
-		holders: 'Largest holders',
+		holders: 'Largest users of space',
 		group: 'Group',
-		holder: 'Holder',
-		holder_count: 'Holders',
+		holder: 'Name',
+		holder_count: 'Members',
 		kind: 'Kind',
 		kinds: { client: 'Client', retained: 'Retained messages', delayed: 'Delayed messages', stream: 'Stream', connector: 'Connector', node: 'Queue for a node' },
 		group_kinds: { clients: 'Clients without a mountpoint', tenant: 'Tenant', mountpoint: 'Mountpoint', stream: 'Stream', connector: 'Connector', node: 'Node' },
 		size: 'Size',
 		limited: 'Limited',
-		limited_about: 'A limited holder has reached its fair share, so it drops or rejects messages',
+		limited_about: '“Limited” means that it has reached its fair share, so it drops or rejects messages',
 		none: 'Nothing takes space here yet. Queues, streams, and retained and delayed messages appear when they do.',
 		on_disk: 'On disk',
-		on_disk_about: 'The size including overhead. It is known for the 20 largest groups and holders of a node.',
+		on_disk_about: 'The size including overhead. It is known for the 20 largest groups and users of space on a node.',
 	},
 	delayed: {
 		title: 'Delayed messages',

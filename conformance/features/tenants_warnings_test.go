@@ -35,3 +35,32 @@ func TestWarnings(t *testing.T) {
 		t.Errorf("want neither message in the log:\n%s", log)
 	}
 }
+
+func TestZoneDifferencesAreListed(t *testing.T) {
+	t.Parallel()
+	b := nodetest.Start(t, "listener.tcp.bolt=127.0.0.1:0", "listener.tcp.bolt.tenant=bolt", "listener.tcp.bolt.zone=plant",
+		"zone.external.max_subscriptions=5", "zone.plant.max_inflight=7", "zone.small.mqueue_when_full=refuse")
+	s := site{t, b, b}
+	s.ctl("created", "tenants", "add", "acme")
+	s.ctl(`the zone small replaces all settings of the zone external: max_subscriptions is "0" instead of "5", `, "tenants", "set", "acme", "--zone", "small")
+	s.ctl(`of the zone plant: max_inflight is "32" instead of "7", mqueue_when_full is "refuse" instead of "drop_oldest"`, "tenants", "add", "bolt", "--zone", "small")
+}
+
+func TestAPIsSayWhyATenantIsRefused(t *testing.T) {
+	t.Parallel()
+	b := nodetest.Start(t, "listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme", "zone.external.max_mqueue_len=1")
+	s, a := site{t, b, b}, apiOf(t, b)
+	s.ctl("created", "tenants", "add", "acme", "--when-full", "refuse")
+	c := s.dial(b, "acme", persistent("c"), "t")
+	const prefix = "the filter must begin with the client's mountpoint"
+	a.want(400, `POST /api/v5/clients/acme:c/subscribe {"topic":"plain"}`, prefix)
+	a.want(200, `POST /api/v4/mqtt/subscribe {"clientid":"acme:c","topic":"plain"}`, prefix)
+	c.Leave()
+	s.await("connections 0", "tenants", "show", "acme")
+
+	const message = ` {"topic":"$tenant/acme/t","payload":"x","qos":1}`
+	a.want(200, "POST /api/v3/mqtt/publish"+message)
+	a.want(503, "POST /api/v3/mqtt/publish"+message, "quota_exceeded")
+	a.want(503, "POST /api/v5/publish"+message, `"reason_code":151`, "quota_exceeded")
+	s.ctl("reached a limit", "publish", "$tenant/acme/t", "x", "--qos", "1")
+}

@@ -323,3 +323,21 @@ func TestMountpoint(t *testing.T) {
 		d.Do(codes.GET, "ps/t?c=two", "", codes.NotFound)
 	}, "coap.mountpoint=up/%c/")
 }
+
+func TestValuesEndWithTheirTenant(t *testing.T) {
+	run(t, func(w *world, d *coaptest.Device) {
+		acme := []engine.Tenant{{Name: "acme"}}
+		testkit.Must(w.t, w.Engine.SetTenants(acme))
+		d.Do(codes.PUT, "ps/t?c=old", "secret", codes.Created)
+		time.Sleep(time.Second)
+		testkit.Must(w.t, w.Engine.SetTenants([]engine.Tenant{{Name: "acme", MaxSessions: 5}}))
+		w.equal("value after a change", string(d.Do(codes.GET, "ps/t?c=old", "", codes.Content).Payload), "secret")
+
+		testkit.Must(w.t, w.Engine.SetTenants([]engine.Tenant{{Name: "acme", Deleting: true}}))
+		testkit.Must(w.t, w.Engine.PurgeTenant(w.t.Context(), "acme"))
+		testkit.Must(w.t, w.Engine.SetTenants(nil))
+		testkit.Must(w.t, w.Engine.SetTenants(acme))
+		d.Do(codes.GET, "ps/t?c=new", "", codes.NotFound)
+		d.Do(codes.PUT, "ps/t?c=new", "own", codes.Created)
+	}, "coap.tenant=acme")
+}

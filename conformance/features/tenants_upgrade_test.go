@@ -1,0 +1,39 @@
+package features
+
+import (
+	"archive/zip"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
+)
+
+// testdata/level10.zip is a data directory that commit 3dbb77bc wrote with store.queue_memory = 256KB. Nothing in it expires. The
+// tenant "acme" has all five quotas and a retained message, and is at its max_storage: its session "pump" has dropped the first 150
+// of 600 messages.
+func TestDataDirectoryWithQuotasForEachNode(t *testing.T) {
+	t.Parallel()
+	old, err := zip.OpenReader("testdata/level10.zip")
+	testkit.Must(t, err)
+	defer old.Close()
+	b := nodetest.Prepare(t, "store.queue_memory=256KB", "listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme")
+	testkit.Must(t, os.CopyFS(b.Settings["node.data_dir"], old))
+	testkit.Must(t, b.Start())
+	s := site{t, b, b}
+	s.await("tenant_quota.acme", "alarms") // the quota has been applied
+	s.ctl("scope node when full zone zone - connections 0 (0 of 2 on the fullest node) sessions 1 (1 of 3 on the fullest node) "+
+		"subscriptions 1 (1 of 5 on the fullest node)", "tenants", "show", "acme")
+	s.ctl("of 500KB on the fullest node) publish limit 5000,10000 retained 1", "tenants", "show", "acme")
+	s.ctl("updated", "tenants", "set", "acme", "--scope", "cluster")
+	b.Restart()
+
+	var queued []string
+	for i := 151; i <= 600; i++ {
+		queued = append(queued, fmt.Sprintf("%1000d", i))
+	}
+	s.dial(b, "acme", persistent("pump")).Want("cmd/pump", 1, queued...)
+	s.dial(b, "acme", hello("reader"), "state").Want("state", 1, "on")
+	s.ctl("dropped 0", "tenants", "show", "acme")
+}

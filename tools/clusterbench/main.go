@@ -2,8 +2,8 @@
 
 // Command clusterbench measures the cost of running Lacewing as a cluster: failover times, messages between nodes,
 // joining with many routes, resuming the sessions of a lost node, and the memory and time per route, client and API
-// page. Further parts measure queues, streams, persisted acknowledgments, an idle node and more cores. It starts nodes built from this
-// source tree on loopback, and runs the Go benchmarks of the cluster code.
+// page. Further parts measure a fleet of devices, queues, streams, persisted acknowledgments, an idle node and more
+// cores. It starts nodes built from this source tree on loopback, and runs the Go benchmarks of the cluster code.
 //
 //	go run ./tools/clusterbench [-rounds 3] [-seconds 1.5] [-routes 1000000] [-sessions 100000] [-parts faults,forward,join,resume,inside]
 //
@@ -45,6 +45,16 @@ type bench struct {
 
 	baseline, rabbitMQ, nats, mosquitto string  // the programs that run beside Lacewing, or ""
 	helpers                             []*node // further processes that those programs need
+
+	devices              int
+	fleetDir, profileDir string
+	fleetRows            []fleetRow
+}
+
+// part is what -parts can name.
+type part struct {
+	name string
+	run  func() error
 }
 
 func main() {
@@ -58,12 +68,15 @@ func main() {
 	queueGB := flag.Float64("queue-gb", 20, "size in the parts long-queue and long-stream, in GB; the part moved-queue uses a twentieth")
 	parts := flag.String("parts", "faults,forward,join,resume,broadcast,inside", "comma-separated parts to run")
 	program := flag.String("program", "", "`path` of the Lacewing binary (default: build it from this source tree)")
-	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the parts compare, idle, queue-rates and stream-rates")
+	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet parts and the parts compare, idle, queue-rates and stream-rates")
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
 	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the part idle")
 	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the part idle")
 	payload := flag.Int("payload", 64, "payload size in the part durable, in bytes")
+	devices := flag.Int("devices", 100_000, "number of devices that the fleet parts enroll")
+	fleetDir := flag.String("fleet", "", "`directory` in which the fleet parts store the enrolled nodes, and find them in later runs")
+	profileDir := flag.String("profile", "", "`directory` in which the fleet parts save the nodes' logs, heap profiles, and CPU profiles of -seconds")
 	publishers := []int{1, 64, 1024}
 	flag.Func("publishers", "comma-separated `numbers` of publishers in the part durable (default 1,64,1024)", func(list string) error {
 		publishers = nil
@@ -83,6 +96,7 @@ func main() {
 	b.queued, b.burst, b.queueGB = *queued, max(*burst, 1), *queueGB
 	b.program, b.baseline, b.rabbitMQ, b.nats, b.mosquitto = *program, *baseline, *rabbitMQ, *nats, *mosquitto
 	b.publishers, b.payload, b.idleTime = publishers, *payload, *idleTime
+	b.devices, b.fleetDir, b.profileDir = *devices, *fleetDir, *profileDir
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "clusterbench:", err)
 		os.Exit(1)
@@ -90,35 +104,42 @@ func main() {
 }
 
 func (b *bench) run(dir string, parts []string) (err error) {
-	all := []struct {
-		name string
-		run  func() error
-	}{
+	all := []part{
 		{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}, {"compare", b.compare},
 		{"large", b.large}, {"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},
 		{"stream-rates", b.streamRates}, {"stream-costs", b.streamCosts}, {"long-stream", b.longStream},
 		{"stream-catch-up", b.streamCatchUp},
 		{"durable", b.durable}, {"idle", b.idle}, {"scaling", b.scaling},
+		b.fleetPart("fleet-enroll", (*fleet).measureEnrolling), b.fleetPart("fleet-start", (*fleet).measureStart),
+		b.fleetPart("fleet-restart", (*fleet).measureRestart), b.fleetPart("fleet-loss", (*fleet).measureLoss),
+		b.fleetPart("fleet-replace", (*fleet).measureReplacement), b.fleetPart("fleet-join", (*fleet).measureJoin),
+		b.fleetPart("fleet-reconnect", (*fleet).measureReconnects),
 	}
 	for _, p := range parts {
-		if !slices.ContainsFunc(all, func(a struct {
-			name string
-			run  func() error
-		}) bool {
-			return a.name == p
-		}) {
+		if !slices.ContainsFunc(all, func(a part) bool { return a.name == p }) {
 			return fmt.Errorf("-parts: unknown part %q", p)
 		}
 	}
 	if b.rounds < 1 || b.seconds <= 0 || b.routes < 1 || b.sessions < 1 || b.payload < 1 || b.idleTime <= 0 {
 		return errors.New("-rounds, -seconds, -routes, -sessions, -payload and -idle must be positive")
 	}
+	if b.devices < minDevices {
+		return fmt.Errorf("-devices must be at least %d", minDevices)
+	}
+	if b.profileDir != "" {
+		if err := os.MkdirAll(b.profileDir, 0o700); err != nil {
+			return err
+		}
+	}
 	if b.work, err = os.MkdirTemp(dir, "clusterbench-"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
 	b.mqload = filepath.Join(b.work, "mqload")
-	builds := map[string]string{b.mqload: "./tools/mqload"}
+	builds := map[string]string{}
+	if slices.ContainsFunc(parts, func(p string) bool { return !strings.HasPrefix(p, "fleet-") }) {
+		builds[b.mqload] = "./tools/mqload"
+	}
 	if b.program == "" {
 		b.program = filepath.Join(b.work, "lacewing")
 		builds[b.program] = "."
@@ -129,6 +150,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		}
 	}
 	fmt.Printf("%d CPUs, %s, nodes and clients on loopback, medians (minimum to maximum) of %d rounds\n", runtime.NumCPU(), runtime.Version(), b.rounds)
+	defer b.printFleetTable()
 	for _, p := range all {
 		if !slices.Contains(parts, p.name) {
 			continue
@@ -142,9 +164,9 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	return nil
 }
 
-// wait polls ok until it returns true, and returns the time since begin.
+// wait polls ok until it returns true, and returns the time since begin. Long waits poll less often.
 func (b *bench) wait(what string, within time.Duration, begin time.Time, ok func() bool) (time.Duration, error) {
-	for end := time.Now().Add(within); ; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(within); ; time.Sleep(max(5*time.Millisecond, min(time.Since(begin)/100, time.Second/4))) {
 		if err := b.ctx.Err(); err != nil {
 			return 0, err
 		}

@@ -219,15 +219,24 @@ func (c *mqtt) request(p []byte, want packet.Type) ([]byte, error) {
 }
 
 func (c *mqtt) read(want packet.Type) ([]byte, error) {
+	kind, body, err := c.receive()
+	if err == nil && kind != want {
+		return nil, fmt.Errorf("got a packet of type %d, want %d", kind, want)
+	}
+	return body, err
+}
+
+// receive returns the type and the body of the next packet.
+func (c *mqtt) receive() (packet.Type, []byte, error) {
 	head, err := c.r.ReadByte()
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	size := 0
 	for shift := 0; ; shift += 7 {
 		d, err := c.r.ReadByte()
 		if err != nil {
-			return nil, err
+			return 0, nil, err
 		}
 		size |= int(d&0x7f) << shift
 		if d < 0x80 {
@@ -236,10 +245,7 @@ func (c *mqtt) read(want packet.Type) ([]byte, error) {
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(c.r, body); err != nil {
-		return nil, err
+		return 0, nil, err
 	}
-	if packet.Type(head>>4) != want {
-		return nil, fmt.Errorf("got a packet of type %d, want %d", head>>4, want)
-	}
-	return body, nil
+	return packet.Type(head >> 4), body, nil
 }

@@ -150,24 +150,37 @@ func (b *bench) awaitCopies(nodes []*node) error {
 	return err
 }
 
-// eachClient calls f for every session, and repeats a call that returns errRetry until the timeout. It stops at the
-// first other error.
+// eachClient is each for every session.
 func (b *bench) eachClient(timeout time.Duration, f func(i int) error) error {
+	return b.each(b.sessions, timeout, func(i int) error { return wrapDevice(deviceID(i), f(i)) })
+}
+
+// wrapDevice adds a client ID to an error that is not nil.
+func wrapDevice(id string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", id, err)
+}
+
+// each calls f for the numbers below count, and repeats a call that returns errRetry until the timeout. It stops at the
+// first other error.
+func (b *bench) each(count int, timeout time.Duration, f func(i int) error) error {
 	ctx, cancel := context.WithCancelCause(b.ctx)
 	defer cancel(nil)
 	deadline := time.Now().Add(timeout)
 	var next atomic.Int64
 	var clients sync.WaitGroup
-	for range fleetConcurrency {
+	for range min(count, fleetConcurrency) {
 		clients.Go(func() {
-			for i := int(next.Add(1)) - 1; i < b.sessions && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+			for i := int(next.Add(1)) - 1; i < count && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
 				err := f(i)
 				for errors.Is(err, errRetry) && ctx.Err() == nil && time.Now().Before(deadline) {
 					time.Sleep(fleetRetry)
 					err = f(i)
 				}
 				if err != nil {
-					cancel(fmt.Errorf("%s: %w", deviceID(i), err))
+					cancel(err)
 				}
 			}
 		})

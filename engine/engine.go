@@ -109,6 +109,7 @@ type Engine struct {
 	hold                             atomic.Pointer[BackupHold] // set during a backup or restore
 	listeners                        listenerTable
 	wheel                            timerwheel.Wheel[timerOwner]
+	dueTimers                        dueTimers
 	alarms                           Alarms
 	busy                             busyTopics
 	traces                           atomic.Pointer[[]*trace]
@@ -176,7 +177,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits
 	e.alarms.e, e.lostConns.e = e, e
 	e.durable.progress = make(chan struct{}, 1)
-	e.pumps.wake = make(chan struct{}, 1)
+	e.pumps.wake, e.dueTimers.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.pager.init(e, o.Store, o.QueueMemory)
 	e.space.init(e)

@@ -2,6 +2,8 @@ package engine
 
 import (
 	"context"
+	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +39,10 @@ func (e *Engine) Run(ctx context.Context) error {
 				e.woke.Store(t)
 			}
 			allowedGap = stallLimit + e.runTick(tick, now)
+		case <-e.dueTimers.wake:
+			e.stepping.Lock()
+			e.fireTimers(1)
+			e.stepping.Unlock()
 		case <-e.pumps.wake:
 			e.stepping.Lock()
 			e.runPumps(1)
@@ -45,7 +51,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// runTick calls Advance and sets tick for the next call. It returns idleTick if that call may be postponed, and otherwise 0.
+// runTick calls advance and sets tick for the next call. It returns idleTick if that call may be postponed, and otherwise 0.
 //
 // No work waits for a postponed tick: idleTimer is set before Advance and nextDeadline look for work, so they see all that
 // was added earlier, and whoever adds work later calls resumeTicks.
@@ -53,12 +59,12 @@ func (e *Engine) runTick(tick *time.Timer, now time.Time) time.Duration {
 	if e.links.on.Load() || e.replicated.Load() || e.guest != nil { // the state of a cluster is polled
 		e.idleTimer.Store(nil)
 		tick.Reset(periodic.Until(timerwheel.Tick))
-		e.Advance(now)
+		e.advance(now, 1)
 		return 0
 	}
 	tick.Reset(periodic.Until(idleTick))
 	e.idleTimer.Store(tick)
-	e.Advance(now)
+	e.advance(now, 1)
 	// The margin of stallLimit ensures that no timer expires during a stall that is too short to be noticed.
 	if horizon := e.clock.Load() + int64(idleTick+stallLimit); e.nextDeadline(horizon) < horizon {
 		e.resumeTicks()
@@ -121,7 +127,10 @@ func (e *Engine) setTimer(t *timer, when int64) {
 
 // Advance performs the background work that is due at now. Tests and programs with their own main loop call it instead
 // of [Engine.Run]. The engine's time never goes backward.
-func (e *Engine) Advance(now time.Time) {
+func (e *Engine) Advance(now time.Time) { e.advance(now, math.MaxInt) }
+
+// advance is Advance with a limit on the rounds of timers.
+func (e *Engine) advance(now time.Time, timerRounds int) {
 	e.stepping.Lock()
 	defer e.stepping.Unlock()
 	if e.halted.Load() {
@@ -133,16 +142,8 @@ func (e *Engine) Advance(now time.Time) {
 	e.reviewMountpoints()
 	e.cluster.tickQuorum()
 	e.ReportLostConnections()
-	due := e.wheel.Advance(t, nil)
-	for len(due) > 0 {
-		b := e.borrowBatch()
-		n := min(len(due), 1000) // flush after this many timers
-		for _, o := range due[:n] {
-			o.fire(b)
-		}
-		due = due[n:]
-		b.release()
-	}
+	e.dueTimers.list = e.wheel.Advance(t, e.dueTimers.list)
+	e.fireTimers(timerRounds)
 	if t >= e.sweepDue {
 		e.sweepDue = t + sweepInterval
 		e.sweeps.Add(1)
@@ -157,6 +158,39 @@ func (e *Engine) Advance(now time.Time) {
 	e.releaseCommitted()
 	e.sysTick(t)
 	e.runPumps(maxPumps)
+}
+
+// timersPerRound is how many timers fire between two flushes. Run does its other work between two rounds.
+const timersPerRound = 1000
+
+// dueTimers holds the timers that have expired and not fired yet. The keep-alives of a whole fleet can expire in one
+// tick, and publishing its wills takes seconds.
+type dueTimers struct {
+	list []timerOwner // guarded by Engine.stepping
+	wake chan struct{}
+}
+
+// fireTimers fires at most the given number of rounds of due timers, and asks Run to continue if some remain. It takes
+// each round from the end of the list, so that a burst does not delay the timers of later ticks. e.stepping is held.
+func (e *Engine) fireTimers(rounds int) {
+	d := &e.dueTimers
+	for ; len(d.list) > 0 && !e.halted.Load(); rounds-- {
+		if rounds == 0 {
+			select {
+			case d.wake <- struct{}{}:
+			default:
+			}
+			return
+		}
+		from := max(len(d.list)-timersPerRound, 0)
+		b := e.borrowBatch()
+		for _, o := range d.list[from:] {
+			o.fire(b)
+		}
+		b.release()
+		d.list = slices.Delete(d.list, from, len(d.list))
+	}
+	d.list = nil
 }
 
 // maxPumps limits the rounds of retained-message delivery in one call of Advance.

@@ -46,6 +46,42 @@ type timerSignal chan struct{}
 
 func (s timerSignal) fire(*Batch) { s <- struct{}{} }
 
+// timerFunc is a timer's owner that calls a function.
+type timerFunc func()
+
+func (f timerFunc) fire(*Batch) { f() }
+
+// Timers that expire together and take seconds delay neither the next tick nor a timer that expires in it.
+func TestBurstOfTimersDelaysNoOtherWork(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const burst = 50 * timersPerRound
+		w := newWorld(t, func(o *Options) { o.Now = time.Now })
+		var fired atomic.Int64
+		begun, ended := make(chan struct{}), make(chan struct{})
+		slow := timerFunc(func() {
+			switch n := fired.Add(1); {
+			case n == 1:
+				close(begun)
+			case n == burst:
+				close(ended)
+			case n%100 == 0:
+				time.Sleep(10 * time.Millisecond)
+			}
+		})
+		for range burst {
+			w.e.setTimer(&timer{Owner: slow}, w.e.time()+int64(time.Second))
+		}
+		go w.e.Run(t.Context())
+		<-begun
+		later := make(chan int64, 1)
+		w.e.setTimer(&timer{Owner: timerFunc(func() { later <- fired.Load() })}, w.e.time())
+		if n := <-later; n == burst {
+			t.Errorf("a later timer waited for all %d timers of the burst", n)
+		}
+		<-ended
+	})
+}
+
 // A process that did not run for a while, or whose clock was set, does not blame its clients for silence: they get
 // their keep alive anew.
 func TestStallIsNoSilence(t *testing.T) {

@@ -121,7 +121,11 @@ func diskBytes(dir string) (total float64) {
 
 // procValue returns a number from a file of the node's process in /proc, or 0.
 func (n *node) procValue(file, key string) float64 {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", n.Process.Cmd.Process.Pid, file)) // then the key is missing
+	return procValue(n.Process.Cmd.Process.Pid, file, key)
+}
+
+func procValue(pid int, file, key string) float64 {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file)) // then the key is missing
 	words := strings.Fields(string(text))
 	if i := slices.Index(words, key); i >= 0 && i+1 < len(words) {
 		v, _ := strconv.ParseFloat(words[i+1], 64) // likewise

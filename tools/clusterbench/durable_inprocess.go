@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -16,14 +18,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/tools/internal/proc"
 )
 
-// inProcess measures the engine and the store without sockets: n publishers send to an offline persistent session. The
-// difference from the baseline is the broker's own cost.
-func (b *bench) inProcess(n int) (s ackSample, err error) {
+// withEngine calls f while an engine with a store on disk runs in this process.
+func (b *bench) withEngine(f func(*engine.Engine, *engine.Listener, *store.Disk) error) (err error) {
 	dir := filepath.Join(b.work, "inside")
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	disk, err := store.Open(store.Options{Dir: dir})
 	if err != nil {
-		return s, err
+		return err
 	}
 	defer func() { err = errors.Join(err, disk.Close()) }()
 	z := engine.DefaultZone()
@@ -31,11 +32,11 @@ func (b *bench) inProcess(n int) (s ackSample, err error) {
 	settings.SysInterval, settings.SysHeartbeat = 0, 0
 	e, err := engine.New(engine.Options{Store: disk, Settings: &settings, Zones: map[string]engine.Zone{engine.DefaultZoneName: z}})
 	if err != nil {
-		return s, err
+		return err
 	}
 	l, err := e.AddListener(engine.ListenerOptions{Name: "inside", Protocol: "mqtt:tcp"})
 	if err != nil {
-		return s, err
+		return err
 	}
 	ctx, cancel := context.WithCancel(b.ctx)
 	ended := make(chan error, 1)
@@ -44,6 +45,20 @@ func (b *bench) inProcess(n int) (s ackSample, err error) {
 		cancel()
 		err = errors.Join(err, <-ended)
 	}()
+	return f(e, l, disk)
+}
+
+// inProcess measures the engine and the store without sockets: n publishers send to an offline persistent session. The
+// difference from the baseline is the broker's own cost.
+func (b *bench) inProcess(n int) (s ackSample, err error) {
+	err = b.withEngine(func(e *engine.Engine, l *engine.Listener, disk *store.Disk) (err error) {
+		s, err = b.publishInProcess(e, l, disk, n)
+		return err
+	})
+	return s, err
+}
+
+func (b *bench) publishInProcess(e *engine.Engine, l *engine.Listener, disk *store.Disk, n int) (s ackSample, err error) {
 	drivers := []*driver{newDriver(e, 1), newDriver(e, n)}
 	sub, err := drivers[0].open(l, "sub", false)
 	if err != nil {
@@ -96,6 +111,7 @@ type localConn struct {
 	c    *engine.Conn
 	m    []byte
 	sent time.Time
+	held atomic.Int32 // positive while the engine wants no input
 }
 
 func newDriver(e *engine.Engine, n int) *driver {
@@ -104,18 +120,33 @@ func newDriver(e *engine.Engine, n int) *driver {
 
 // open sends CONNECT. The connection becomes ready when CONNACK arrives.
 func (d *driver) open(l *engine.Listener, id string, clean bool) (*localConn, error) {
-	p := &localConn{d: d}
-	var err error
-	if p.c, err = l.Accept(engine.ConnInfo{}, p); err != nil {
+	p, err := d.accept(l)
+	if err != nil {
 		return nil, err
 	}
 	p.feed((&packet.Connect{Version: packet.V311, ClientID: id, CleanStart: clean}).Append(nil, packet.V311))
 	return p, nil
 }
 
+func (d *driver) accept(l *engine.Listener) (p *localConn, err error) {
+	p = &localConn{d: d}
+	p.c, err = l.Accept(engine.ConnInfo{}, p)
+	return p, err
+}
+
 func (p *localConn) feed(m []byte) {
-	p.c.Feed(p.d.b, m)
+	p.stage(m)
 	p.d.b.Flush()
+}
+
+// stage is feed without the flush. The engine may resume a connection a moment after it has written the response.
+func (p *localConn) stage(m []byte) {
+	for p.held.Load() > 0 {
+		runtime.Gosched()
+	}
+	if p.c.Feed(p.d.b, m) == engine.Hold {
+		p.held.Add(1)
+	}
 }
 
 // Write receives the broker's response.
@@ -127,7 +158,7 @@ func (p *localConn) Write(bufs [][]byte) (n int, err error) {
 	return n, nil
 }
 
-func (p *localConn) Resume() {}
+func (p *localConn) Resume() { p.held.Add(-1) }
 func (p *localConn) Close()  {}
 
 // run publishes on each connection as soon as it is ready, for the given duration.

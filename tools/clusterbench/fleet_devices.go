@@ -28,6 +28,7 @@ const (
 func fleetID(i int) string      { return "dev-" + strconv.Itoa(i) }
 func commandTopic(i int) string { return "dev/" + strconv.Itoa(i) + "/cmd" }
 func stateTopic(i int) string   { return "dev/" + strconv.Itoa(i) + "/state" }
+func willTopic(i int) string    { return "dev/" + strconv.Itoa(i) + "/status" }
 func stateOf(i int) []byte      { return fmt.Appendf(nil, "%0*d", stateSize, i) }
 
 // visit connects as device i, calls f, and disconnects. A refused or broken connection is an errRetry.
@@ -44,7 +45,7 @@ func visit(address string, i int, f func(c *mqtt, present bool) error) error {
 	c := &mqtt{conn, bufio.NewReaderSize(conn, 256)}
 	connect := packet.Connect{
 		Version: packet.V311, ClientID: fleetID(i), KeepAlive: 60,
-		Will: &packet.Will{Topic: "dev/" + strconv.Itoa(i) + "/status", Payload: []byte("offline"), QoS: 1},
+		Will: &packet.Will{Topic: willTopic(i), Payload: []byte("offline"), QoS: 1},
 	}
 	body, err := c.request(connect.Append(nil, packet.V311), packet.TypeConnack)
 	if err != nil || len(body) != 2 || body[1] != 0 {

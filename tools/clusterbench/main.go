@@ -72,9 +72,9 @@ func main() {
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
 	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the part idle")
-	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the part idle")
+	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the part idle, and keep-alive interval in the part connected")
 	payload := flag.Int("payload", 64, "payload size in the part durable, in bytes")
-	devices := flag.Int("devices", 100_000, "number of devices that the fleet parts enroll")
+	devices := flag.Int("devices", 100_000, "number of devices in the fleet parts and in the part connected")
 	fleetDir := flag.String("fleet", "", "`directory` in which the fleet parts store the enrolled nodes, and find them in later runs")
 	profileDir := flag.String("profile", "", "`directory` in which the fleet parts save the nodes' logs, heap profiles, and CPU profiles of -seconds")
 	publishers := []int{1, 64, 1024}
@@ -109,7 +109,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		{"large", b.large}, {"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},
 		{"stream-rates", b.streamRates}, {"stream-costs", b.streamCosts}, {"long-stream", b.longStream},
 		{"stream-catch-up", b.streamCatchUp},
-		{"durable", b.durable}, {"idle", b.idle}, {"scaling", b.scaling},
+		{"durable", b.durable}, {"idle", b.idle}, {"scaling", b.scaling}, {"connected", b.connected},
 		b.fleetPart("fleet-enroll", (*fleet).measureEnrolling), b.fleetPart("fleet-start", (*fleet).measureStart),
 		b.fleetPart("fleet-restart", (*fleet).measureRestart), b.fleetPart("fleet-loss", (*fleet).measureLoss),
 		b.fleetPart("fleet-replace", (*fleet).measureReplacement), b.fleetPart("fleet-join", (*fleet).measureJoin),
@@ -137,10 +137,10 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
 	b.mqload = filepath.Join(b.work, "mqload")
 	builds := map[string]string{}
-	if slices.ContainsFunc(parts, func(p string) bool { return !strings.HasPrefix(p, "fleet-") }) {
+	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && !strings.HasPrefix(p, "fleet-") }) {
 		builds[b.mqload] = "./tools/mqload"
 	}
-	if b.program == "" {
+	if b.program == "" && !slices.Equal(parts, []string{"connected"}) {
 		b.program = filepath.Join(b.work, "lacewing")
 		builds[b.program] = "."
 	}

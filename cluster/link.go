@@ -33,9 +33,10 @@ const (
 const (
 	retainedProperty = "retained"
 	catchUpProperty  = "catchup"
+	partsProperty    = "parts"
 )
 
-var linkFeatures = []packet.UserProperty{{Name: retainedProperty, Value: "1"}, {Name: catchUpProperty, Value: "1"}}
+var linkFeatures = []packet.UserProperty{{Name: retainedProperty, Value: "1"}, {Name: catchUpProperty, Value: "1"}, {Name: partsProperty, Value: "1"}}
 
 // The user properties of a link's CONNECT that complete its homeAddress. CONNACK has the term too.
 const (
@@ -249,6 +250,7 @@ func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProper
 	o := engine.LinkOptions{
 		Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume,
 		Retained: propertyOf(properties, retainedProperty) != "", CatchesUp: propertyOf(properties, catchUpProperty) != "",
+		SendsParts: propertyOf(properties, partsProperty) != "",
 	}
 	info := engine.ConnInfo{Peer: addrPort(conn.RemoteAddr()), Local: addrPort(conn.LocalAddr())}
 	return l.home.o.Driver.Carry(conn, o.Hello(), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {

@@ -107,7 +107,9 @@ import (
 //	Conn.feedLink, linkConn.feeding                 in place of a client's input
 //	Conn.handleForward, Conn.handleAnswer           for a PUBLISH, and for the packets that only servers send
 //	Conn.subscribeLink, Conn.unsubscribeLink        for the peer's routes
-//	linkSession.routes                              when those have changed
+//	linkSession.routes, routeTable.sum              when its share groups have changed
+//	Session.restoreRoute, Session.rewriteRoutes     for its other routes, in a restore and when the store is compacted
+//	Session.dropRoutes, routeTable.bytes            when it has ended, and when its memory is measured
 //	Session.queuedForTenants                        when its queue is measured
 //	links.limit, Session.limitLink                  when its queue grows
 //	Session.relaxLink                               when its queue shrinks

@@ -100,7 +100,7 @@ func (c *Conn) closeTransport(b *Batch, x ending) (connectedFired bool) {
 	c.mu.Unlock()
 	c.flush(b) // also closes the transport [MQTT-3.14.4-2] [MQTT-4.13.2-1]
 	if c.link != nil {
-		b.e.links.remove(c)
+		b.e.links.remove(c, x.reason)
 	}
 	return connectedFired
 }

@@ -278,6 +278,10 @@ func (r *restorer) register(s *Session, connected bool) {
 
 func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscription) {
 	e := r.e
+	if s.kind == kindLink && x.Share == "" {
+		s.restoreRoute(d, x.Filter)
+		return
+	}
 	u := newSub(s, x.Subscription)
 	s.resumeFeed(u, x)
 	e.insertSub(u)

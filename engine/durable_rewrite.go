@@ -2,6 +2,7 @@ package engine
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -81,13 +82,17 @@ func (e *Engine) awaitEnding() bool {
 // rewriteSession is Rewrite for one session. It waits for publications in progress, because restaged records are not
 // part of any publication and would survive a crash on their own.
 func (e *Engine) rewriteSession(s *Session, before Position) bool {
+	routes := Position(math.MaxUint64)
+	if s.kind == kindLink {
+		routes = s.rewriteRoutes(before)
+	}
 	for {
 		d := s.persisted.Load()
 		if d == nil {
 			return true
 		}
 		b := e.borrowBatch()
-		done := s.rewrite(b, d, before)
+		done := s.rewrite(b, d, before, routes)
 		b.release()
 		if done {
 			return true
@@ -101,8 +106,8 @@ func (e *Engine) rewriteSession(s *Session, before Position) bool {
 }
 
 // rewrite restages s and its contents if any of them were staged at or before the given position. It returns false if
-// it must be retried.
-func (s *Session) rewrite(b *Batch, d *persistedState, before Position) bool {
+// it must be retried. routes is the result of rewriteRoutes, if s is a link session.
+func (s *Session) rewrite(b *Batch, d *persistedState, before, routes Position) bool {
 	e := b.e
 	du := &e.durable
 	s.subMu.Lock()
@@ -119,7 +124,7 @@ func (s *Session) rewrite(b *Batch, d *persistedState, before Position) bool {
 	if open {
 		return false
 	}
-	oldest := du.store.Staged()
+	oldest := min(du.store.Staged(), routes)
 	s.putSession(b)
 	for _, u := range s.subs.all() {
 		du.store.PutSubscription(d.number, u.record())

@@ -103,7 +103,7 @@ func (c *Conn) handleConfirmation(b *Batch, name string) (code packet.ReasonCode
 	var yes bool
 	if name == linkproto.GuestIdle {
 		s.link.guest.Store(true)
-		if yes = s.subs.len.Load() == 0; yes {
+		if yes = s.routeCount() == 0; yes {
 			e.moves.lockPublications() // a message that has matched the last route may not be queued yet
 			st := s.status()
 			yes = st.queued+st.inflight == 0

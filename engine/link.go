@@ -61,7 +61,7 @@ type links struct {
 	catchUp  catchUp
 	subacks  subacks
 
-	overtakingLog, lateLog loglimit.Limiter
+	overtakingLog, lateLog, silentLog loglimit.Limiter
 
 	sending sync.Mutex // serializes route requests; taken before router.mu and Conn.mu
 
@@ -70,11 +70,13 @@ type links struct {
 	changed []routeChange // changes that have not been sent yet
 	version uint64        // incremented for each route change
 	routes  digest.Set    // checksum of this node's routes
+	parts   digest.Parts  // checksums of those that are not share groups
+	copy    runningCopy
 }
 
 // linkSession is the additional state of a link session.
 type linkSession struct {
-	routes   digest.Set  // checksum of the peer's routes, which are the session's subscriptions; guarded by Session.subMu
+	routes   routeTable
 	full     atomic.Bool // the session is counted in links.full
 	guest    atomic.Bool // the peer is a guest, so it takes over no delayed messages or outboxes
 	epoch    string      // see LinkOptions.Epoch; guarded by sessions.mu
@@ -86,14 +88,15 @@ type linkSession struct {
 
 // linkConn is the additional state of a link's connection.
 type linkConn struct {
-	peer      string
-	name      string
-	retains   bool // the peer replicates retained messages with this node
-	catchesUp bool // see LinkOptions.CatchesUp
-	retained  linkRetained
-	transfer  routeTransfer
-	catchUp   linkCatchUp
-	feeding   atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
+	peer       string
+	name       string
+	retains    bool // the peer replicates retained messages with this node
+	catchesUp  bool // see LinkOptions.CatchesUp
+	sendsParts bool // see LinkOptions.SendsParts
+	retained   linkRetained
+	transfer   routeTransfer
+	catchUp    linkCatchUp
+	feeding    atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	// Guarded by links.sending.
 	begun     bool
@@ -102,19 +105,20 @@ type linkConn struct {
 	toldUsage map[string]quotaUsage // immutable
 
 	// Guarded by links.mu.
-	relays    map[string]relay      // by the ID of a node that is down
-	requests  []routeRequest        // unacknowledged requests, oldest first
-	known     uint64                // route version that the peer has acknowledged
-	up        bool                  // the peer has all routes, except for the changes after known
-	halfOpen  bool                  // this connection has created the link session, and the peer may not have its own yet
-	late      bool                  // an acknowledgment is overdue, so moves do not wait for the peer
-	room      int64                 // what the peer has announced; see refusals.roomOfPeers
-	usage     map[string]quotaUsage // what the peer has reported, by tenant
-	confirmed confirmed             // used by a guest only
+	relays     map[string]relay      // by the ID of a node that is down
+	requests   []routeRequest        // unacknowledged requests, oldest first
+	answered   uint64                // how many requests the peer has acknowledged
+	known      uint64                // route version that the peer has acknowledged
+	up         bool                  // the peer has all routes, except for the changes after known
+	halfOpen   bool                  // this connection has created the link session, and the peer may not have its own yet
+	late       bool                  // an acknowledgment is overdue, so moves do not wait for the peer
+	room       int64                 // what the peer has announced; see refusals.roomOfPeers
+	usage      map[string]quotaUsage // what the peer has reported, by tenant
+	confirmed  confirmed             // used by a guest only
+	comparison heldComparison
 
 	// Used by Feed only.
-	received map[string]struct{} // routes received since RoutesBegin
-	leafSums [][]byte            // see sendLeafSums
+	unconfirmed map[string]struct{} // during a transfer: the routes that end with it, unless the peer sends them again
 }
 
 // routeRequest is a SUBSCRIBE or UNSUBSCRIBE that the peer has not acknowledged yet.
@@ -145,6 +149,9 @@ type LinkOptions struct {
 	// CatchesUp says that the other node relays the routes of nodes that are down, and compares retained messages on every new link.
 	// Releases before 0.5.0 do not.
 	CatchesUp bool
+	// SendsParts says that the other node compares routes in parts, and sends all its retained messages to a node that has none.
+	// Releases before 0.5.0 do not.
+	SendsParts bool
 }
 
 // LinkInfo describes the link to a node.
@@ -209,7 +216,7 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 		return nil, err
 	}
 	e.streams.noteLinkOpened(o)
-	c.link = &linkConn{peer: o.Peer, name: o.Name, retains: o.Retained, catchesUp: o.CatchesUp}
+	c.link = &linkConn{peer: o.Peer, name: o.Name, retains: o.Retained, catchesUp: o.CatchesUp, sendsParts: o.SendsParts}
 	c.link.retained.catchUp.activeAt = e.time()
 	return c, nil
 }
@@ -283,7 +290,7 @@ func (e *Engine) SetSubackWait(d time.Duration) { e.links.subackWait.Store(int64
 // Links describes all links, sorted by node ID.
 func (e *Engine) Links() (all []LinkInfo) {
 	for _, s := range e.links.sessions() {
-		i := LinkInfo{Peer: strings.TrimPrefix(s.clientID, LinkPrefix), Routes: int(s.subs.len.Load())}
+		i := LinkInfo{Peer: strings.TrimPrefix(s.clientID, LinkPrefix), Routes: s.routeCount()}
 		st := s.status()
 		i.Queue, i.QueueBytes = st.queued+st.inflight, st.bytes
 		if c := st.conn; c != nil {
@@ -331,10 +338,18 @@ func (l *links) hasHalfOpen() bool {
 	return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.halfOpen })
 }
 
-// remove unregisters a link connection that has closed.
-func (l *links) remove(c *Conn) {
+// remove unregisters a link connection that has closed for the given reason.
+func (l *links) remove(c *Conn, reason string) {
 	e := l.e
+	if reason == ReasonKeepAlive {
+		if suppressed, ok := l.silentLog.Allow(time.Minute); ok {
+			e.log.Warn("link closed: the other node has sent nothing for 3 seconds", "peer_node", c.link.name, "id", c.link.peer, loglimit.Key, suppressed)
+		}
+	}
 	l.mu.Lock()
+	if l.copy.source == c { // the next tick resumes the comparisons
+		l.copy.source = nil
+	}
 	was := c.link.retains && slices.Contains(l.conns, c)
 	carried := !c.link.halfOpen && slices.Contains(l.conns, c)
 	l.conns = slices.DeleteFunc(slices.Clone(l.conns), func(o *Conn) bool { return o == c })
@@ -394,6 +409,7 @@ func (l *links) tick(now int64) {
 	if late > 0 {
 		e.Progress()
 	}
+	l.resumeComparisons()
 	for _, c := range conns {
 		if c.link.retains && c.initiatesSync() && c.link.retained.owesSecondComparison() {
 			c.Do(c.compareRetained)
@@ -412,6 +428,7 @@ func (l *links) tick(now int64) {
 		l.probedAt = now
 	}
 	l.ping(conns...)
+	l.tickCopy(now)
 	if probe {
 		b := e.borrowBatch()
 		defer b.release()

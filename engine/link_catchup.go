@@ -68,10 +68,10 @@ type catchUp struct {
 type linkCatchUp struct {
 	hasRoutes atomic.Bool  // all routes of the peer have arrived on this connection
 	expected  atomic.Int64 // how many routes the peer has, according to its last checksum
-	arrived   atomic.Int64 // how many of them have arrived since RoutesBegin
+	arrived   atomic.Int64 // how many of them the current transfer has found equal or has sent
 	answers   atomic.Int64 // PINGRESP packets
 	acks      atomic.Int64 // reads that have acknowledged messages
-	burstAt   atomic.Int64 // when input last arrived that the peer had sent long before
+	burstAt   atomic.Int64 // when the peer last made progress that no status shows; see noteInput and noteProgress
 	pingedAt  int64        // when the peer's last PINGREQ arrived; used by Feed only
 
 	// Used by Advance only.
@@ -92,6 +92,9 @@ func (k *linkCatchUp) noteInput(now int64, ping, ack bool) {
 		k.acks.Add(1)
 	}
 }
+
+// noteProgress records a step of the peer that changes none of the numbers in the status of a catch-up.
+func (k *linkCatchUp) noteProgress(now int64) { k.burstAt.Store(now) }
 
 // isInBurst reports whether a burst is arriving; see noteInput.
 func (k *linkCatchUp) isInBurst(now int64) bool {

@@ -314,17 +314,10 @@ func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
 		}
 	}
 	p.mu.RUnlock()
-	if worst == reluctant && slices.ContainsFunc(open, func(node *filterNode) bool { return node.hasSubscriber(s) }) {
+	if worst == reluctant && slices.ContainsFunc(open, func(node *filterNode) bool { return node.hasRouteOf(s) }) {
 		return accepting
 	}
 	return worst
-}
-
-// hasSubscriber reports whether s has an unshared subscription to the filter of n.
-func (n *filterNode) hasSubscriber(s *Session) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.subs(), func(x member) bool { return x.s == s })
 }
 
 // refusalOfLinks reports whether m would be rejected because of another node.

@@ -75,7 +75,7 @@ func (c *Conn) askRoutes(b *Batch, id, after string) {
 	var sum digest.Set
 	if s := b.e.links.sessionOf(id); s != nil {
 		s.subMu.Lock()
-		sum = s.link.routes
+		sum = s.link.routes.sum
 		s.subMu.Unlock()
 	}
 	c.sendSync(b, syncAskRoutes, []byte(id+"\x00"+linkproto.RoutesEqual(sum)+"\x00"+after))
@@ -90,9 +90,9 @@ func (c *Conn) handleAskRoutes(b *Batch, body []byte) Next {
 	page := []byte(fields[0])
 	if s := b.e.links.sessionOf(fields[0]); s != nil {
 		s.subMu.Lock()
-		if linkproto.RoutesEqual(s.link.routes) != fields[1] {
-			for _, u := range s.subs.after(fields[2], maxRoutesPerRequest, nil) {
-				if page = append(append(page, 0), u.name...); len(page) >= relayPageBytes {
+		if linkproto.RoutesEqual(s.link.routes.sum) != fields[1] {
+			for _, name := range s.routesAfter(fields[2], maxRoutesPerRequest) {
+				if page = append(append(page, 0), name...); len(page) >= relayPageBytes {
 					break
 				}
 			}
@@ -111,15 +111,11 @@ func (c *Conn) handleRelayedRoutes(b *Batch, body []byte) Next {
 	stored := s != nil
 	returned := stored && s.conn.Load() != nil // it sends its routes itself
 	for i := 0; stored && !returned && i < len(names); i++ {
-		x, ok := routeSubscription(strings.Clone(names[i]), 2)
+		x, ok := routeSubscription(strings.Clone(names[i]))
 		if !ok {
 			return c.fail(b, packet.ProtocolError)
 		}
-		_, code := b.e.addSub(b, s, x)
-		stored = !code.Failed()
-	}
-	if s != nil {
-		b.e.indexSubs(s)
+		stored = !s.addRoute(b, x).Failed()
 	}
 	l := &b.e.links
 	l.mu.Lock()

@@ -1,11 +1,8 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
@@ -13,9 +10,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// A node's routes are the distinct filters and share groups that its clients subscribe to. Each peer stores them as the
-// subscriptions of its link session for that node. Changes are sent as SUBSCRIBE and UNSUBSCRIBE packets, and checksums
-// detect copies that differ.
+// A node's routes are the distinct filters and share groups that its clients subscribe to. Each peer has a copy of them in
+// its link session for that node (link_table.go). Changes are sent as SUBSCRIBE and UNSUBSCRIBE packets. Checksums detect a copy
+// that differs, and link_transfer.go repairs it.
 
 // routeChange is an added route, a removed route, or a new weight of a share group.
 type routeChange struct {
@@ -33,69 +30,57 @@ func (l *links) noteRoute(u *sub, exists bool) {
 	l.mu.Lock()
 	l.changed = append(l.changed, routeChange{name: u.name, exists: exists})
 	l.version++
-	l.routes.Change(u.name, exists)
+	if l.routes.Change(u.name, exists); u.group == nil {
+		l.parts.Change(u.name, exists)
+	}
 	l.mu.Unlock()
 	l.pending.Store(true)
 }
 
 // noteRoutes starts recording route changes.
 func (l *links) noteRoutes() {
-	l.e.router.mu.Lock()
-	defer l.e.router.mu.Unlock()
+	r := &l.e.router
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if l.on.Load() {
 		return
 	}
-	l.mu.Lock()
-	for _, names := range l.e.router.routesAfter("") {
-		for _, name := range names {
-			l.routes.Change(name, true)
+	var sum digest.Set
+	var parts digest.Parts
+	r.rowsMu.RLock()
+	for filter := range r.rows.Ascend(anyWeight, "") {
+		if r.hasFilterRoute(filter) {
+			sum.Change(filter, true)
+			parts.Change(filter, true)
 		}
 	}
+	r.rowsMu.RUnlock()
+	for g := range r.groups {
+		if g.here > 0 { // it changes only while r.mu is held
+			sum.Change(g.subscription(), true)
+		}
+	}
+	l.mu.Lock()
+	l.routes, l.parts = sum, parts
 	l.mu.Unlock()
 	l.on.Store(true)
 }
 
-// routesAfter iterates over the filters that follow the given one, with the routes that this node has for each. r.mu is held.
-func (r *router) routesAfter(after string) func(yield func(filter string, names []string) bool) {
-	return func(yield func(string, []string) bool) {
-		r.rowsMu.RLock()
-		defer r.rowsMu.RUnlock()
-		var names []string
-		for filter := range r.rows.Ascend(anyWeight, after+"\x00") {
-			node := r.trie.Get(filter)
-			if node == nil || !crosses(filter) {
-				continue
-			}
-			node.mu.Lock()
-			if names = names[:0]; node.plain > 0 {
-				names = append(names, filter)
-			}
-			for _, g := range node.groups.all() {
-				if g.here > 0 {
-					names = append(names, g.subscription())
-				}
-			}
-			node.mu.Unlock()
-			if !yield(filter, names) {
-				return
-			}
-		}
-	}
+// hasFilterRoute reports whether this node has a route for a filter, not counting share groups. r.mu is held, so filterNode.plain
+// cannot change.
+func (r *router) hasFilterRoute(filter string) bool {
+	node := r.trie.Get(filter)
+	return node != nil && node.plain > 0
 }
 
 // hasRoute reports whether this node has the named route. r.mu is held.
 func (r *router) hasRoute(name string) bool {
 	group, filter, _, _ := topic.ParseShare(name)
-	node := r.trie.Get(filter)
-	if node == nil {
-		return false
-	}
-	node.mu.Lock()
-	defer node.mu.Unlock()
 	if group == "" {
-		return node.plain > 0
+		return r.hasFilterRoute(filter)
 	}
-	return slices.ContainsFunc(node.groups.all(), func(g *shareGroup) bool { return g.name == group && g.here > 0 })
+	g := r.groupOf(filter, group)
+	return g != nil && g.here > 0
 }
 
 // routeVersion returns the version that a peer must acknowledge to have all current routes, or 0 if there are no links.
@@ -108,63 +93,8 @@ func (l *links) routeVersion() uint64 {
 	return l.version
 }
 
-// A routeTransfer sends all routes to a peer whose copy differs. It sends one chunk at a time, so that a new subscription waits for
-// at most one chunk. Each chunk is read from the router together with the changes that precede it, so it never undoes one of them.
-type routeTransfer struct {
-	sent atomic.Int64 // routes
-
-	// Guarded by links.mu.
-	active bool // from the mismatch until the end has been acknowledged
-	due    bool // the next chunk may be sent
-	bytes  int  // the size of the next chunk, which adapts to the speed of the link
-
-	after string // the last filter that was sent, or "" before the first chunk; guarded by links.sending
-}
-
-const (
-	minRouteChunk, maxRouteChunk = 2 << 10, 256 << 10
-	routeChunkTime               = int64(500 * time.Millisecond) // a chunk that is acknowledged sooner doubles the next one
-)
-
-// routeChunk is the next part of a routeTransfer.
-type routeChunk struct {
-	names       []string
-	first, last bool
-}
-
-// next returns the next chunk, of about the given size. router.mu and links.sending are held.
-func (t *routeTransfer) next(r *router, size int) routeChunk {
-	chunk := routeChunk{first: t.after == "", last: true}
-	for filter, names := range r.routesAfter(t.after) {
-		if size <= 0 {
-			chunk.last = false
-			break
-		}
-		t.after, chunk.names = filter, append(chunk.names, names...)
-		for _, name := range names {
-			size -= len(name)
-		}
-	}
-	if chunk.first {
-		t.sent.Store(0)
-	}
-	if t.sent.Add(int64(len(chunk.names))); chunk.last {
-		t.after = ""
-	}
-	return chunk
-}
-
-// noteAcknowledged allows the next chunk after one that took the given time. links.mu is held.
-func (t *routeTransfer) noteAcknowledged(took int64) {
-	if t.due = true; took < routeChunkTime {
-		t.bytes = min(2*t.bytes, maxRouteChunk)
-	} else if took > 2*routeChunkTime {
-		t.bytes = max(t.bytes/2, minRouteChunk)
-	}
-}
-
 // sendRoutes sends the pending route changes to all peers. A newly connected peer is asked to compare checksums
-// instead, and a peer whose copy differs gets the next chunk of all routes.
+// instead, and a peer whose copy differs gets the next chunk of its transfer.
 func (l *links) sendRoutes(b *Batch) {
 	e := l.e
 	l.sending.Lock()
@@ -228,18 +158,6 @@ func (l *links) sendRoutes(b *Batch) {
 				c.sendChunk(b, chunk, weights, version)
 			}
 		}
-	}
-}
-
-// sendChunk sends the next part of all routes. links.sending is held.
-func (c *Conn) sendChunk(b *Batch, chunk routeChunk, weights []routeChange, version uint64) {
-	if chunk.first {
-		c.sendRouteRequest(b, []string{linkproto.RoutesBegin}, false, groupState{}, routeRequest{})
-	}
-	c.sendRouteBatches(b, chunk.names, true, groupState{}, routeRequest{version: version, chunk: !chunk.last})
-	if chunk.last {
-		c.sendRouteChanges(b, weights, 0)
-		c.sendRouteRequest(b, []string{linkproto.RoutesEnd}, false, groupState{}, routeRequest{version: version, complete: true})
 	}
 }
 
@@ -350,7 +268,8 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 		return c.fail(b, packet.ProtocolError)
 	}
 	a, wasUp := k.requests[0], k.up
-	k.requests, k.halfOpen = k.requests[1:], false
+	k.requests, k.halfOpen, k.answered = k.requests[1:], false, k.answered+1
+	var askParts []byte
 	// The peer's store is failing. Everything is retried on the next connection.
 	if slices.ContainsFunc(codes, packet.ReasonCode.Failed) {
 		l.mu.Unlock()
@@ -361,16 +280,15 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 		k.confirmed.note(a.confirms, codes)
 	} else if a.probe && codes[0] != packet.Success {
 		if k.up {
-			b.e.log.Warn("node has an incorrect copy of this node's routes: sending all routes again", "id", k.peer)
+			b.e.log.Warn("node has an incorrect copy of this node's routes: repairing it", "id", k.peer)
 		}
-		if t := &k.transfer; !t.active { // otherwise the probe is older than the transfer
-			k.up, t.active, t.due, t.bytes = false, true, true, cmp.Or(t.bytes, minRouteChunk)
-			l.pending.Store(true)
+		if !k.transfer.active { // otherwise the probe is older than the transfer
+			k.up, askParts = false, l.beginTransfer(c)
 		}
 	} else {
 		k.known = max(k.known, a.version)
-		if a.chunk {
-			k.transfer.noteAcknowledged(b.now - a.at)
+		if t := &k.transfer; a.chunk {
+			t.due, t.bytes = true, nextChunkSize(t.bytes, b.now-a.at, minRouteChunk, maxRouteChunk)
 			l.pending.Store(true)
 		}
 		if k.transfer.active = k.transfer.active && (a.probe || !a.complete); a.complete && !k.transfer.active && !k.up {
@@ -387,6 +305,9 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	if cameUp {
 		b.probeStubs(c.session)
 	}
+	if askParts != nil {
+		c.sendSync(b, syncAskParts, askParts)
+	}
 	if a.paces {
 		c.sendLeafSums(b)
 	}
@@ -394,8 +315,8 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	return ReadOn
 }
 
-// handleRouteControl handles a reserved name in an UNSUBSCRIBE from the peer: a cut request, the start or end of a full
-// route list, a checksum comparison, a refusal, the identifiers in flight, or a guest's request. handled is false for an ordinary
+// handleRouteControl handles a reserved name in an UNSUBSCRIBE from the peer: a cut request, the start or end of a
+// transfer, a checksum comparison, a refusal, the identifiers in flight, or a guest's request. handled is false for an ordinary
 // route.
 func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	if !strings.HasPrefix(name, LinkPrefix) {
@@ -415,24 +336,14 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 		return packet.Success, true
 	}
 	s := c.session
-	switch {
-	case name == linkproto.RoutesBegin:
-		c.link.received = map[string]struct{}{}
-		c.link.catchUp.hasRoutes.Store(false)
+	switch differing, begins := linkproto.ParseRoutesBegin(name); {
+	case begins:
+		c.handleRoutesBegin(differing)
 	case name == linkproto.RoutesEnd:
-		s.subMu.Lock()
-		all := s.subs.all()
-		s.subMu.Unlock()
-		for _, u := range all {
-			if _, exists := c.link.received[u.name]; !exists {
-				b.e.cutSub(b, s, u.name)
-			}
-		}
-		c.link.received = nil
-		c.link.catchUp.hasRoutes.Store(true)
+		c.handleRoutesEnd(b)
 	default:
 		s.subMu.Lock()
-		equal := name == linkproto.RoutesEqual(s.link.routes)
+		equal := name == linkproto.RoutesEqual(s.link.routes.sum)
 		s.subMu.Unlock()
 		if count, ok := linkproto.ParseRoutesEqual(name); ok {
 			c.link.catchUp.expected.Store(count)
@@ -450,10 +361,8 @@ func (c *Conn) unsubscribeLink(b *Batch, name string) packet.ReasonCode {
 	if code, handled := c.handleRouteControl(b, name); handled {
 		return code
 	}
-	b.e.cutSub(b, c.session, name)
-	if c.link.received != nil {
-		delete(c.link.received, name)
-	}
+	c.session.cutRoute(b, name)
+	c.noteRouteSettled(name)
 	return packet.Success
 }
 
@@ -479,28 +388,21 @@ func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 	return c.fail(b, packet.ProtocolError)
 }
 
-// routeSubscription returns the subscription of a link session for the named route. ok is false if that is no valid route.
-func routeSubscription(name string, qos packet.QoS) (x Subscription, ok bool) {
-	group, filter, _, ok := topic.ParseShare(name)
-	return Subscription{Filter: filter, Share: group, QoS: qos, RetainAsPublished: true, RetainHandling: packet.RetainSendNever}, ok && crosses(filter)
-}
-
 // subscribeLink handles the filter f of the SUBSCRIBE p from the peer.
 func (c *Conn) subscribeLink(b *Batch, p *packet.Subscribe, f packet.Subscription) packet.ReasonCode {
 	state := groupStateOf(p) // zero unless it is a share group
-	x, ok := routeSubscription(f.Filter, f.QoS)
+	x, ok := routeSubscription(f.Filter)
 	if !ok {
 		return packet.TopicFilterInvalid
 	}
 	if state.weight == 0 || !c.session.setMemberState(b, f.Filter, state) { // a change of state alone is not persisted
-		if _, code := b.e.addSub(b, c.session, x); code.Failed() {
+		if code := c.session.addRoute(b, x); code.Failed() {
 			return code
 		}
-		c.session.setMemberState(b, f.Filter, state)
+		if state.weight != 0 {
+			c.session.setMemberState(b, f.Filter, state)
+		}
 	}
-	if c.link.received != nil {
-		c.link.received[f.Filter] = struct{}{}
-		c.link.catchUp.arrived.Store(int64(len(c.link.received)))
-	}
+	c.noteRouteSettled(f.Filter)
 	return packet.ReasonCode(x.QoS)
 }

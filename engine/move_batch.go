@@ -128,8 +128,7 @@ func (m *moves) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fe
 	for i, j := range jobs {
 		rs[i] = j.request.moveRequest(j.claim.Fence, h.Self())
 	}
-	// The old home does not wait long, so silence means that it is down. The clients must be free to ask its adopter.
-	callCtx, cancel := context.WithTimeout(ctx, moveWait)
+	callCtx, cancel := m.whileHeard(ctx, node) // if it is down, the clients must be free to ask its adopter
 	offers, err := h.(BatchHomes).BeginMoves(callCtx, node, rs)
 	cancel()
 	if err == nil && len(offers) != len(jobs) {
@@ -157,6 +156,34 @@ func (m *moves) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fe
 		}
 	}
 	m.complete(ctx, h, node, offered, true)
+}
+
+// whileHeard returns a context that ends when nothing has arrived on the link to node for moveWait. A call to a node that is up can
+// take longer than that if a session is large.
+func (m *moves) whileHeard(ctx context.Context, node string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	c := connOfPeer(m.e.links.connected(), node)
+	received := func() int64 {
+		if c == nil {
+			return 0
+		}
+		return c.received.bytes.Load()
+	}
+	const step = moveWait / 10
+	bytes, since := received(), time.Now()
+	timer := time.AfterFunc(step, func() {
+		for ctx.Err() == nil && time.Since(since) < moveWait {
+			if n := received(); n != bytes {
+				bytes, since = n, time.Now()
+			}
+			_ = sleep(ctx, step) // the loop sees the end of ctx
+		}
+		cancel()
+	})
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
 }
 
 var errAnswerCount = errors.New("the node did not give one answer for each session")

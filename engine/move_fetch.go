@@ -287,19 +287,29 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	return s, packet.Success
 }
 
-// awaitRoutes waits until node and all other nodes that are up have acknowledged the given route version.
+// awaitRoutes waits until node and all other nodes that are up have acknowledged the given route version. It gives up when those that
+// are behind have acknowledged nothing for moveWait.
 func (m *moves) awaitRoutes(ctx context.Context, node string, version uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, moveWait)
-	defer cancel()
 	l := &m.e.links
+	answers, since := uint64(0), time.Now()
 	for {
+		knows, n := false, uint64(0)
 		l.mu.Lock()
-		knows := slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.peer == node && c.link.up && c.link.known >= version })
+		for _, c := range l.conns {
+			if k := c.link; k.up && k.known >= version {
+				knows = knows || k.peer == node
+			} else if k.up || k.peer == node {
+				n += k.answered
+			}
+		}
 		l.mu.Unlock()
 		if knows && l.knownByAll.Load() >= version {
 			return nil
 		}
-		if pause(ctx) != nil {
+		if n != answers {
+			answers, since = n, time.Now()
+		}
+		if time.Since(since) >= moveWait || pause(ctx) != nil {
 			return errors.New("other nodes did not acknowledge the session's routes in time")
 		}
 	}

@@ -36,7 +36,7 @@ const (
 	syncTopic = LinkPrefix // the topic of sync packets; the receiver ignores it
 
 	maxListEntries   = 1000 // entries per list
-	maxOpenLists     = 4    // unanswered lists
+	maxOpenLists     = 16   // unanswered lists
 	maxInbox         = 64   // queued sync packets; a correct peer never exceeds it
 	bucketsPerPacket = 16   // buckets per syncLeaves packet
 	bucketLen        = 1 + 8 + 8*hashtree.BucketLeaves
@@ -55,7 +55,7 @@ func (c *Conn) compareRetained(b *Batch) {
 		return
 	}
 	c.logRepairs(b)
-	if !c.initiatesSync() || (o == nil || b.e.durable.store.Err() != nil) && !c.startsCatchUp() {
+	if c.holdComparison(b, nil) || !c.initiatesSync() || (o == nil || b.e.durable.store.Err() != nil) && !c.startsCatchUp() {
 		return
 	}
 	k := &c.link.retained
@@ -124,9 +124,22 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 		return c.handleAskRoutes(b, body)
 	case string(syncRoutes):
 		return c.handleRelayedRoutes(b, body)
+	case string(syncAskParts):
+		return c.handleAskParts(b, body)
+	case string(syncParts):
+		return c.handleParts(b, body)
 	}
 	if !c.link.retains || len(kind) != 1 {
 		return c.fail(b, packet.ProtocolError)
+	}
+	switch kind[0] {
+	case syncAskCopy:
+		return c.handleAskCopy(b, body)
+	case syncCopy:
+		return c.handleCopy(b, body)
+	case syncCopying:
+		c.link.catchUp.noteProgress(b.now)
+		return ReadOn
 	}
 	if answer := kind[0] == syncLeaves || kind[0] == syncReply; answer != c.initiatesSync() {
 		return c.fail(b, packet.ProtocolError)
@@ -158,6 +171,9 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 func (c *Conn) handleSums(b *Batch, body []byte) Next {
 	if len(body) != 8*hashtree.Buckets {
 		return c.fail(b, packet.ProtocolError)
+	}
+	if c.holdComparison(b, body) {
+		return ReadOn
 	}
 	r, k := &b.e.retainer, &c.link.retained
 	l := r.table.Tree()
@@ -192,7 +208,9 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 	if n > 0 && n%bucketsPerPacket == 0 {
 		packets, list = append(packets, list), nil
 	}
-	c.link.leafSums = append(packets, list)
+	k.mu.Lock()
+	k.leafSums = append(packets, list)
+	k.mu.Unlock()
 	c.sendLeafSums(b)
 	k.acceptLeaves(func(leaf uint16) bool { return equal[leaf/hashtree.BucketLeaves] })
 	return ReadOn
@@ -201,13 +219,17 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 // sendLeafSums sends the next packet of leaf checksums, and a request whose answer calls it again. On a slow link, all packets at once
 // would hold up new routes and pings.
 func (c *Conn) sendLeafSums(b *Batch) {
-	k, l := c.link, &b.e.links
-	if len(k.leafSums) == 0 {
-		return
+	k, l := &c.link.retained, &b.e.links
+	k.mu.Lock()
+	packets := k.leafSums
+	if k.leafSums = nil; len(packets) > 1 {
+		k.leafSums = packets[1:]
 	}
-	c.sendSync(b, syncLeaves, k.leafSums[0])
-	if k.leafSums = k.leafSums[1:]; len(k.leafSums) == 0 {
-		k.leafSums = nil
+	k.mu.Unlock()
+	if len(packets) > 0 {
+		c.sendSync(b, syncLeaves, packets[0])
+	}
+	if len(packets) <= 1 {
 		return
 	}
 	l.sending.Lock()

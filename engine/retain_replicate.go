@@ -20,10 +20,11 @@ import (
 
 // linkRetained is the replication state of one link. Its fields are guarded by mu, a leaf lock.
 type linkRetained struct {
-	mu      sync.Mutex
-	pending map[string]bool // topics whose state must be sent; true if the peer requested it
-	order   []string        // the same topics in sending order
-	inbox   []syncPacket    // sync packets that wait until few topics are pending
+	mu       sync.Mutex
+	pending  map[string]bool // topics whose state must be sent; true if the peer requested it
+	order    []string        // the same topics in sending order
+	inbox    []syncPacket    // sync packets that wait until few topics are pending
+	leafSums [][]byte        // see sendLeafSums
 
 	// Only the node that initiates comparisons uses these fields.
 	leaves  []uint16 // leaves that remain to be listed
@@ -304,11 +305,16 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 	} else if l := r.table.Tree(); l != nil {
 		message.StateOf(m).Stamp = l.Deleted(name)
 	}
+	c.sendRetained(b, m, asked)
+}
+
+// sendRetained is sendState for the retained message m, or for a tombstone if m has no payload.
+func (c *Conn) sendRetained(b *Batch, m *Message, asked bool) {
 	if message.StateOf(m).Stamp == (Stamp{}) {
 		return
 	}
 	b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(m), nil, originState, asked), m.Properties...)
-	p := packet.Publish{Topic: []byte(name), Payload: m.Payload, Retain: true, Properties: b.origin, HasExpiry: m.HasExpiry}
+	p := packet.Publish{Topic: []byte(m.Topic), Payload: m.Payload, Retain: true, Properties: b.origin, HasExpiry: m.HasExpiry}
 	if m.HasExpiry {
 		p.Expiry = message.Remaining(m, b.now)
 	}

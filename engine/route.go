@@ -43,7 +43,7 @@ type sub struct {
 // member is a subscription's entry in the list of its filter or share group. It duplicates the fields that matching
 // needs, because reading the subscription itself would be a cache miss (BenchmarkManyTopics).
 type member struct {
-	u       *sub
+	u       *sub // nil for the route of another node, unless that is a share group; see link_table.go
 	s       *Session
 	qos     packet.QoS
 	noLocal bool
@@ -68,11 +68,19 @@ func (l *members) put(u, old *sub) {
 	*l = append(*l, m)
 }
 
-// remove removes u. node.mu is held.
-func (l *members) remove(u *sub) {
+// move copies the member at the index from to the index to. node.mu is held.
+func (l members) move(from, to int) {
+	if l[to] = l[from]; l[to].u != nil {
+		l[to].u.pos = int32(to)
+	}
+}
+
+// removeAt removes the member at the index i, and puts the last one in its place. node.mu is held.
+func (l *members) removeAt(i int) {
 	last := len(*l) - 1
-	(*l)[u.pos] = (*l)[last]
-	(*l)[u.pos].u.pos = u.pos
+	if i != last {
+		l.move(last, i)
+	}
 	(*l)[last] = member{}
 	*l = (*l)[:last]
 	if cap(*l) > 64 && cap(*l) > 4*last {
@@ -122,26 +130,16 @@ func (n *filterNode) subs() members {
 	return n.only[:]
 }
 
-// put adds the unshared subscription u, replacing old if that is not nil. n.mu is held.
-func (n *filterNode) put(u, old *sub) {
-	l := n.subs()
-	l.put(u, old)
-	if n.many != nil {
+// setSubs records the result of subs after a member was added to it or removed from it. n.mu is held.
+func (n *filterNode) setSubs(l members) {
+	switch {
+	case len(l) == 0:
+		n.many = nil
+	case n.many != nil:
 		*n.many = l
-	} else if len(l) > 1 {
+	case len(l) > 1:
 		many := l
 		n.many, n.only[0] = &many, member{}
-	}
-}
-
-// remove removes the unshared subscription u. n.mu is held.
-func (n *filterNode) remove(u *sub) {
-	l := n.subs()
-	l.remove(u)
-	if len(l) == 0 {
-		n.many = nil
-	} else if n.many != nil {
-		*n.many = l
 	}
 }
 
@@ -202,7 +200,9 @@ func (r *router) insert(n, old *sub) {
 		n.group.changes.Add(1)
 		n.group.members.put(n, old)
 	} else {
-		node.put(n, old)
+		l := node.subs()
+		l.put(n, old)
+		node.setSubs(l)
 	}
 	if old != nil {
 		if g := n.group; g != nil && g.sticky == old {
@@ -231,9 +231,11 @@ func (r *router) remove(o *sub) {
 	node := o.node
 	node.mu.Lock()
 	if g := o.group; g == nil {
-		node.remove(o)
+		l := node.subs()
+		l.removeAt(int(o.pos))
+		node.setSubs(l)
 	} else {
-		g.members.remove(o)
+		g.members.removeAt(int(o.pos))
 		g.changes.Add(1)
 		g.weigh(o, 1)
 		if g.sticky == o {

@@ -384,3 +384,44 @@ func (s *Session) arrive(in *arrival) {
 		s.will.connection = in.fence.connection() - 1
 	}
 }
+
+// putRoute stages a new filter of the link session s. s.subMu is held.
+func (s *Session) putRoute(b *Batch, filter string) {
+	u := s.routeOf(filter)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.putSub(b, &u, nil)
+}
+
+// restoreRoute adds a stored filter to the link session s, which is not shared yet.
+func (s *Session) restoreRoute(d *persistedState, filter string) {
+	s.insertRoute(filter)
+	size := (&sub{name: filter}).stored()
+	d.subs += size
+	s.e.durable.live.Add(size)
+}
+
+// rewriteRoutes is Rewrite for the filters of the link session s, and returns the position that precedes their records. Unlike
+// Session.rewrite, it works in chunks, because the link and the session table cannot wait for a million routes.
+func (s *Session) rewriteRoutes(before Position) (oldest Position) {
+	oldest = s.e.durable.store.Staged()
+	s.eachFilter(func(some []string) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		d := s.persisted.Load()
+		if d == nil || s.dead {
+			return false
+		}
+		if d.oldest > before {
+			oldest = min(oldest, d.oldest)
+			return false
+		}
+		x := new(StoredSubscription)
+		for _, filter := range some {
+			x.Subscription = s.routeOf(filter).Subscription
+			s.e.durable.store.PutSubscription(d.number, x)
+		}
+		return true
+	})
+	return oldest
+}

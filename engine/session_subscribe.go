@@ -471,7 +471,7 @@ func (e *Engine) dropSub(s *Session, u *sub) {
 // gaugeSub updates the gauges after u was added (d = 1) or removed (d = -1). s.subMu is held.
 func (e *Engine) gaugeSub(u *sub, d int64) {
 	if k := u.s.link; k != nil {
-		k.routes.Change(u.name, d > 0)
+		k.routes.sum.Change(u.name, d > 0)
 		return
 	}
 	if !u.s.kind.has(isClient) {
@@ -600,6 +600,9 @@ func (e *Engine) dropSubs(s *Session) {
 	s.closed = true
 	subs := s.subs.all()
 	s.subMu.Unlock()
+	if s.kind == kindLink {
+		s.dropRoutes()
+	}
 	drop := func() {
 		for len(subs) > 0 {
 			some := subs[:min(len(subs), manyFilters)]

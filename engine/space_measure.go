@@ -410,7 +410,11 @@ func (s *Session) ownFootprint() footprint {
 
 // subscriptionBytes returns the memory of the subscriptions of s.
 func (s *Session) subscriptionBytes() int64 {
-	return int64(s.subs.len.Load())*subscriptionMemory + s.subs.nameBytes()
+	bytes := int64(s.subs.len.Load())*subscriptionMemory + s.subs.nameBytes()
+	if s.kind == kindLink {
+		bytes += s.link.routes.bytes.Load()
+	}
+	return bytes
 }
 
 // slotFootprint returns a delivery's part of what it and its message take.

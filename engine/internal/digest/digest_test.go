@@ -1,6 +1,10 @@
 package digest
 
-import "testing"
+import (
+	"math/big"
+	"strconv"
+	"testing"
+)
 
 // The values are told between nodes of different versions, so they never change.
 func TestText(t *testing.T) {
@@ -24,5 +28,28 @@ func TestSet(t *testing.T) {
 	b.Change("a", true)
 	if a != b {
 		t.Errorf("%+v and %+v are the same set", a, b)
+	}
+}
+
+func TestPartsFindTheMemberThatDiffers(t *testing.T) {
+	var a, b Parts
+	for i := range 100 {
+		a.Change(strconv.Itoa(i), true)
+		b.Change(strconv.Itoa(i), true)
+	}
+	b.Change("7", false)
+	for n, parts := range map[int]int{0: 1, 1: 1, 3: 4, 64: 64, 65: 128, 1 << 20: MaxParts} {
+		if got := PartCount(n); got != parts {
+			t.Errorf("PartCount(%d) = %d, want %d", n, got, parts)
+		}
+		differing := Selection{parts, new(big.Int)}
+		for i := range parts {
+			if a.Sum(i, parts) != b.Sum(i, parts) {
+				differing.Bits.SetBit(differing.Bits, i, 1)
+			}
+		}
+		if only := differing.Bits.BitLen()-1 == int(differing.Bits.TrailingZeroBits()); !only || !differing.Has("7") {
+			t.Errorf("%d parts: %x differ, want only the part of the missing member", parts, differing.Bits)
+		}
 	}
 }

@@ -190,6 +190,27 @@ func ParseInFlight(name string) (ids *big.Int, ok bool) {
 	return new(big.Int).SetString(digits, 16)
 }
 
+// RoutesBeginOf returns the request that announces the sender's share groups and its other routes in the selected parts. Only the
+// whole table may be announced to a release before 0.5.0.
+func RoutesBeginOf(x digest.Selection) string {
+	if x.Parts == 0 {
+		return RoutesBegin
+	}
+	return RoutesBegin + "/" + strconv.Itoa(x.Parts) + "/" + x.Bits.Text(16)
+}
+
+// ParseRoutesBegin decodes the output of RoutesBeginOf.
+func ParseRoutesBegin(name string) (x digest.Selection, ok bool) {
+	rest, ok := strings.CutPrefix(name, RoutesBegin+"/")
+	if !ok {
+		return x, name == RoutesBegin
+	}
+	number, digits, _ := strings.Cut(rest, "/")
+	x.Parts, _ = strconv.Atoi(number) // 0 is no valid number of parts
+	x.Bits, ok = new(big.Int).SetString(digits, 16)
+	return x, ok && x.Parts == digest.PartCount(x.Parts) && x.Bits.Sign() >= 0
+}
+
 // RoutesEqual returns the request that asks the other node whether its copy of the routes has this checksum.
 func RoutesEqual(routes digest.Set) string {
 	return routesEqual + strconv.Itoa(routes.Count) + "/" + strconv.FormatUint(routes.Sum, 16)

@@ -117,3 +117,21 @@ func FuzzParseBucketEqual(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseRoutesBegin(f *testing.F) {
+	for _, name := range []string{RoutesBegin, "$node/begin/8/a0", "$node/begin/7/1", "$node/begin/0/1", "$node/begin/8/-1", "$node/begin/8", RoutesEnd} {
+		f.Add(name)
+	}
+	f.Fuzz(func(t *testing.T, name string) {
+		x, ok := ParseRoutesBegin(name)
+		if (name == RoutesBegin || name == "$node/begin/8/a0") && (!ok || RoutesBeginOf(x) != name) {
+			t.Errorf("%q is read as %+v, %v", name, x, ok)
+		}
+		if !ok {
+			return
+		}
+		if again, ok := ParseRoutesBegin(RoutesBeginOf(x)); !ok || again.Parts != x.Parts || again.Has(name) != x.Has(name) || x.Parts&(x.Parts-1) != 0 {
+			t.Errorf("%q is read as %+v, and then as %+v, %v", name, x, again, ok)
+		}
+	})
+}

@@ -86,6 +86,7 @@ type Cluster struct {
 	mux                    *mux
 	http                   *http.Transport
 	server                 *http.Server
+	registryStreams        idleStreams
 	incoming               *connQueue // incoming connections for the node API
 	store                  atomic.Pointer[raftstore.Store]
 	replicator             atomic.Pointer[Replicator] // nil until the journal is open
@@ -260,6 +261,11 @@ func (c *Cluster) ServeAPI(h http.Handler) {
 		c.background.Go(func() { c.answerHeartbeats(conn, from.ID) })
 	})
 	c.mux.handle(Notes, func(conn net.Conn, from Hello) { c.background.Go(func() { c.answerNotes(conn, from) }) })
+	c.mux.handle(RegistryCalls, func(conn net.Conn, from Hello) {
+		c.background.Go(func() {
+			answerRegistryCalls(conn, func(x *registryCall) ([]HomeGrant, error) { return c.serveRegistryCall(from.ID, x) })
+		})
+	})
 	c.mux.handle(API, func(conn net.Conn, from Hello) {
 		c.rememberAddress(from)
 		c.incoming.push(&peerConn{conn, from})

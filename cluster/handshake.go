@@ -42,12 +42,13 @@ type Purpose string
 
 // The purposes.
 const (
-	Raft      Purpose = "raft"      // Raft RPCs
-	API       Purpose = "api"       // HTTP: the node API
-	Link      Purpose = "link"      // MQTT
-	Replica   Purpose = "replica"   // the Raft groups of replicated journals
-	Heartbeat Purpose = "heartbeat" // see heartbeatStream
-	Notes     Purpose = "notes"     // see exchangeNotes
+	Raft          Purpose = "raft"      // Raft RPCs
+	API           Purpose = "api"       // HTTP: the node API
+	Link          Purpose = "link"      // MQTT
+	Replica       Purpose = "replica"   // the Raft groups of replicated journals
+	Heartbeat     Purpose = "heartbeat" // see heartbeatStream
+	Notes         Purpose = "notes"     // see exchangeNotes
+	RegistryCalls Purpose = "registry"  // see registryStream
 )
 
 // Level is the feature level of this release. Nodes below MinLevel are rejected. Level 1 has no liveness table, so a

@@ -11,7 +11,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// homeCalls implements HomeCalls with the node API, on behalf of one home.
+// homeCalls implements HomeCalls on behalf of one home. It uses the node API, except for the calls of registry_stream.go.
 type homeCalls struct {
 	c    *Cluster
 	from *Home
@@ -19,6 +19,9 @@ type homeCalls struct {
 
 // Claim implements HomeCalls.
 func (h homeCalls) Claim(ctx context.Context, node string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
+	if grants, err := h.callRegistry(ctx, node, registryCall{epoch: epoch, claims: claims}); err != errNoStream {
+		return grants, err
+	}
 	body := api.PeerHomeClaims{Epoch: int64(epoch), Claims: make([]api.PeerHomeClaim, len(claims))}
 	for i, c := range claims {
 		body.Claims[i] = api.PeerHomeClaim{ClientId: c.ClientID, Token: c.Token}
@@ -68,6 +71,9 @@ func (r *Registry) HandleClaims(from string, b api.PeerHomeClaims) (api.PeerHome
 
 // Report implements HomeCalls.
 func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, resync bool, reports []HomeReport) error {
+	if _, err := h.callRegistry(ctx, node, registryCall{epoch: epoch, resync: resync, reports: reports}); err != errNoStream {
+		return err
+	}
 	body := api.PeerHomeReports{Epoch: int64(epoch), Again: resync, Reports: make([]api.PeerHomeReport, len(reports))}
 	for i, p := range reports {
 		body.Reports[i] = reportOut(p)

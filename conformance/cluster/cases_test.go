@@ -51,7 +51,7 @@ func (w *world) subscriptions(times int) error {
 	var subs, pubs []*load.Conn
 	for i, n := range w.nodes {
 		for _, list := range []*[]*load.Conn{&subs, &pubs} {
-			c, _, err := load.Connect(n.MQTT, 5, load.Hello{ID: fmt.Sprintf("quick-%d-%d", i, len(subs)-len(pubs)), Clean: true})
+			c, err := n.connect(load.Hello{ID: fmt.Sprintf("quick-%d-%d", i, len(subs)-len(pubs)), Clean: true})
 			if err != nil {
 				return err
 			}
@@ -64,7 +64,7 @@ func (w *world) subscriptions(times int) error {
 		k := (i + 1 + w.random.IntN(len(subs)-1)) % len(subs)
 		w.probes++
 		topic := fmt.Sprint("quick/", w.probes)
-		if err := subs[i].Subscribe(topic, 1); err != nil {
+		if err := subscribe(subs[i], topic, 1); err != nil {
 			return err
 		}
 		if err := pubs[k].Publish(topic, "at once", false); err != nil {

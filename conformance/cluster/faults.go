@@ -238,19 +238,13 @@ func (x *faultSubscribers) subscribe(w *world) error {
 		if !n.isResponsive() {
 			continue
 		}
-		c, _, err := load.Connect(n.MQTT, 5, load.Hello{ID: "newcomer-" + n.ip, Clean: true})
+		c, err := n.connect(load.Hello{ID: "newcomer-" + n.ip, Clean: true})
 		if err != nil {
 			return fmt.Errorf("%s accepts no new client: %w", n.Name, err)
 		}
 		x.ends = append(x.ends, c)
-		if err := w.poll(n.Name+" accepts a subscription", load.Timeout, func() (bool, string) {
-			err = c.Subscribe(x.topic, 1)
-			return !errors.Is(err, load.ErrUnconfirmed), fmt.Sprint(err)
-		}); err != nil {
-			return err
-		}
-		if err != nil {
-			return err
+		if err := subscribe(c, x.topic, 1); err != nil {
+			return fmt.Errorf("%s: %w", n.Name, err)
 		}
 	}
 	return nil
@@ -372,13 +366,8 @@ func (w *world) connectWithWills(n *node, persistent, clean int) (owed func(), e
 
 // admit connects a client and retries for a while, because a node that was partitioned refuses clients until it hears
 // from the leader.
-func (w *world) admit(n *node, h load.Hello) (*load.Conn, error) {
-	return w.admitWithin(n, h, 5*time.Second)
-}
-
-// admitWithin is admit with the given timeout.
-func (w *world) admitWithin(n *node, h load.Hello, timeout time.Duration) (c *load.Conn, err error) {
-	err = w.poll(h.ID+" is accepted", timeout, func() (bool, string) {
+func (w *world) admit(n *node, h load.Hello) (c *load.Conn, err error) {
+	err = w.poll(h.ID+" is accepted", agreeWithin, func() (bool, string) {
 		var refusal error
 		c, _, refusal = load.Connect(n.MQTT, 5, h)
 		return refusal == nil, fmt.Sprint(refusal)

@@ -375,7 +375,7 @@ func (r *lossRun) prepare(n *node) (err error) {
 	if x.conn, err = r.admit(n, load.Hello{ID: x.id}); err != nil {
 		return err
 	}
-	if err := x.conn.Subscribe(x.id, 1); err != nil {
+	if err := subscribe(x.conn, x.id, 1); err != nil {
 		return err
 	}
 	return publisher.Publish(x.id, "before", true)

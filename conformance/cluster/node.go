@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -153,6 +154,25 @@ func (n *node) awaitListening() error {
 	}
 	n.place.Set(n.MQTT)
 	return c.Bye()
+}
+
+// connect connects a client. A node that was marked down refuses clients until it has caught up, so the client tries again while the
+// node says that it is not ready. A refusal by a node that is ready is an error.
+func (n *node) connect(h load.Hello) (c *load.Conn, err error) {
+	wasReady := false
+	err = testkit.Poll(context.Background(), load.Timeout, func() error {
+		if c, _, err = load.Connect(n.MQTT, 5, h); err == nil {
+			return nil
+		}
+		r, probeErr := n.call("GET", "/readyz", nil)
+		ready := probeErr == nil && r.Status == http.StatusOK
+		if !load.IsUnavailable(err) || wasReady && ready {
+			return testkit.Final(fmt.Errorf("%s: %w", n.Name, err))
+		}
+		wasReady = ready
+		return fmt.Errorf("%s: %w: %s", n.Name, err, r.Body)
+	})
+	return c, err
 }
 
 // start starts the node and waits until it accepts clients.

@@ -25,12 +25,12 @@ func TestGroupMemberMovesDuringPartition(t *testing.T) {
 		w.must(t, err)
 	}
 	connect := func(n *node, h load.Hello) *load.Conn {
-		c, err := w.admitWithin(n, h, agreeWithin)
+		c, err := w.admit(n, h)
 		w.must(t, err)
 		t.Cleanup(func() { _ = c.Close() }) // the error does not matter here
 		return c
 	}
-	w.must(t, connect(oldHome, load.Hello{ID: id}).Subscribe("$share/g/jobs", 1))
+	w.must(t, subscribe(connect(oldHome, load.Hello{ID: id}), "$share/g/jobs", 1))
 	publisher := connect(third, load.Hello{ID: "publisher", Clean: true})
 	bystander := connect(oldHome, load.Hello{ID: "bystander", Clean: true})
 	w.must(t, w.probeRouting())

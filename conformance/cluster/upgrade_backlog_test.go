@@ -31,7 +31,7 @@ func (r *lossRun) newBacklog(t *testing.T, n *node) *backlog {
 	b := &backlog{r: r, id: fmt.Sprint("backlog-", r.probes)}
 	c, _, err := b.connect(n)
 	r.must(t, err)
-	r.must(t, errors.Join(c.Subscribe("#", 1), c.Bye()))
+	r.must(t, errors.Join(subscribe(c, "#", 1), c.Bye()))
 	r.must(t, b.publish(n, 40)) // 640 KB, which exceeds store.queue_memory
 	r.must(t, r.poll(n.Name+" has page files", restoreWithin, func() (bool, string) {
 		size, err := n.metric("lacewing_store_page_live_bytes")

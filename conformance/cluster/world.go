@@ -362,16 +362,27 @@ func (w *world) probeRouting() error {
 		}
 	}()
 	for i, n := range w.nodes {
-		c, _, err := load.Connect(n.MQTT, 5, load.Hello{ID: fmt.Sprint("probe-", i), Clean: true})
+		c, err := n.connect(load.Hello{ID: fmt.Sprint("probe-", i), Clean: true})
 		if err != nil {
 			return err
 		}
 		ends = append(ends, c)
-		if err := c.Subscribe(topic, 0); err != nil {
+		if err := subscribe(c, topic, 0); err != nil {
 			return err
 		}
 	}
 	return w.awaitDelivery(topic, ends)
+}
+
+// subscribe subscribes c, and tries again while another node is slow to acknowledge the subscription.
+func subscribe(c *load.Conn, filter string, qos byte) error {
+	return testkit.Poll(context.Background(), load.Timeout, func() error {
+		err := c.Subscribe(filter, qos)
+		if err != nil && !errors.Is(err, load.ErrUnconfirmed) {
+			return testkit.Final(err)
+		}
+		return err
+	})
 }
 
 // awaitDelivery publishes to topic through every node until each of the subscribers in ends has received a message
@@ -383,7 +394,7 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 	var sending, receiving sync.WaitGroup
 	said := make([]string, len(w.nodes))
 	for i, n := range w.nodes {
-		c, _, err := load.Connect(n.MQTT, 5, load.Hello{ID: fmt.Sprint("prober-", i), Clean: true})
+		c, err := n.connect(load.Hello{ID: fmt.Sprint("prober-", i), Clean: true})
 		if err != nil {
 			return err
 		}
@@ -563,7 +574,7 @@ func (w *world) mark() error {
 	w.probes++
 	var markers []string
 	for i, n := range w.nodes {
-		c, _, err := load.Connect(n.MQTT, 5, load.Hello{ID: fmt.Sprint("marker-", i), Clean: true})
+		c, err := n.connect(load.Hello{ID: fmt.Sprint("marker-", i), Clean: true})
 		if err != nil {
 			return err
 		}

@@ -197,6 +197,9 @@ func (c codeError) Error() string { return fmt.Sprintf("refused with 0x%02x", by
 // IsOverQuota reports whether err says that the broker has refused a connection or a message with [CodeQuota].
 func IsOverQuota(err error) bool { return errors.Is(err, codeError(CodeQuota)) }
 
+// IsUnavailable reports whether err says that the broker has refused a connection with "server unavailable".
+func IsUnavailable(err error) bool { return errors.Is(err, codeError(codeUnavailable)) }
+
 // Publish sends a QoS 1 message and waits for the PUBACK. No other packet may be in flight on the connection. If the
 // PUBACK has a failure code, the error wraps a codeError.
 func (l *Conn) Publish(topic string, payload string, retain bool) error {

@@ -197,6 +197,7 @@ func (c *spaceScene) flood(node int, topic string, bytes int) (accepted []string
 		if text := fmt.Sprint(topic, ":", i); c.send(node, engine.Message{Topic: topic}, text, 2000) {
 			accepted = append(accepted, text)
 		}
+		synctest.Wait() // a message that arrives during a round of paging may be written once for each of its queues
 		if i%16 == 15 {
 			c.step()
 		}

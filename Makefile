@@ -44,6 +44,7 @@ integration: test-binary
 # a second time beside go test.
 test-binary:
 	go build -ldflags='-s -w' -o bin/test/lacewing .
+	TZ=UTC touch -t 200001010000 bin/test/lacewing
 
 # setup installs what test-all and check need besides Go. SETUP_FLAGS=--dry-run only lists it.
 setup:

@@ -147,7 +147,13 @@ func sources(visit func(path string) error) error {
 		}
 		if d.IsDir() {
 			// Skip nested modules and directories that are not packages.
-			if _, err := os.Stat(filepath.Join(path, "go.mod")); path != "." && err == nil || d.Name() == "testdata" || d.Name() == "node_modules" || strings.HasPrefix(d.Name(), ".") && path != "." {
+			if path == "." {
+				return nil
+			}
+			if path == "bin" || d.Name() == "testdata" || d.Name() == "node_modules" || strings.HasPrefix(d.Name(), ".") {
+				return filepath.SkipDir
+			}
+			if _, err := os.Stat(filepath.Join(path, "go.mod")); err == nil {
 				return filepath.SkipDir
 			}
 			return nil

@@ -102,7 +102,7 @@ func walk(t *testing.T, ext string, f func(file string)) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || d.Name() != "." && strings.HasPrefix(d.Name(), ".")):
+		case d.IsDir() && (name == "bin" || d.Name() == "node_modules" || d.Name() == "testdata" || d.Name() != "." && strings.HasPrefix(d.Name(), ".")):
 			return filepath.SkipDir
 		case !d.IsDir() && filepath.Ext(name) == ext:
 			f(name)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Root returns the directory of the module. It is found from the directory in which the process started, so a test
@@ -73,9 +74,9 @@ func buildShared(target Target) (path string, err error) {
 		return "", err
 	}
 	path = filepath.Join(Root(), "bin", "test", target.Name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return "", err
-	}
+	// MkdirAll would make the directory's modification time an input of the test. If these fail, so does OpenFile.
+	_ = os.Mkdir(filepath.Join(Root(), "bin"), 0o755)
+	_ = os.Mkdir(filepath.Dir(path), 0o755)
 	f, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDONLY, 0o644)
 	if err != nil {
 		return "", err
@@ -84,8 +85,15 @@ func buildShared(target Target) (path string, err error) {
 	if err := lock(f); err != nil {
 		return "", fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
-	return path, GoBuild(target, path)
+	if err := GoBuild(target, path); err != nil {
+		return "", err
+	}
+	return path, os.Chtimes(path, builtAt, builtAt)
 }
+
+// builtAt is the modification time of every shared program. A program that a test starts is one of its inputs, and go build touches
+// it even if it is up to date. The Makefile sets the same time.
+var builtAt = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // listSources is a template for go list that prints go.mod and the files of each package in the target's module.
 const listSources = `{{if and .Module .Module.Main}}{{$dir := .Dir}}{{.Module.GoMod}}
@@ -96,7 +104,7 @@ const listSources = `{{if and .Module .Module.Main}}{{$dir := .Dir}}{{.Module.Go
 
 // dependOnSources makes the sources of a program inputs of the running test. Go's test cache records the files and environment
 // variables that the test process looks at, but not those of a child process such as the compiler. The program itself is of no
-// use for this: it is out of date when go test consults the cache, and each go build changes its modification time.
+// use for this: it may be out of date when go test consults the cache.
 func dependOnSources(target Target) error {
 	// The cache takes the modification times when the test ends, so it would miss an edit during the run. "make test" sets
 	// this variable to the broker's build ID before the run.

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -319,6 +320,9 @@ type Change struct {
 // Diff returns the keys whose values differ between two snapshots of the same table, in table order. A key that
 // inherits its value is listed when the inherited value has changed.
 func Diff(from, to *Config) []Change {
+	if maps.EqualFunc(from.set, to.set, entry.equal) { // as after most changes of the metadata
+		return nil
+	}
 	var out []Change
 	inFrom, inTo := instanceCache{}, instanceCache{}
 	for _, k := range from.table.keys {
@@ -337,6 +341,10 @@ func Diff(from, to *Config) []Change {
 		}
 	}
 	return out
+}
+
+func (e entry) equal(x entry) bool {
+	return e.value.raw == x.value.raw && e.value.shown == x.value.shown && e.origin == x.origin && e.source == x.source
 }
 
 func (e entry) shown() string { return e.masked(e.value.text()) }

@@ -15,6 +15,7 @@ type Table struct {
 	keys     []*Key            // in the order they were given
 	exact    map[string]target // names and aliases without a placeholder
 	patterns []pattern
+	byFirst  map[string][]pattern // the patterns by their first level, which is never a placeholder
 }
 
 // target is the result of looking up a name.
@@ -38,7 +39,7 @@ const claimLevel = "$claim"
 // NewTable builds the table of a node. It returns an error for duplicate names or aliases and for inconsistent
 // definitions, such as an invalid default or inheritance from a missing key.
 func NewTable(groups ...[]Key) (*Table, error) {
-	t := &Table{exact: map[string]target{}}
+	t := &Table{exact: map[string]target{}, byFirst: map[string][]pattern{}}
 	var faults []error
 	seen := map[string]string{}
 	claim := func(name, owner string) {
@@ -72,7 +73,8 @@ func NewTable(groups ...[]Key) (*Table, error) {
 				if wild < 0 {
 					faults = append(faults, fmt.Errorf("alias %s has a placeholder, but its key %s has none", name, k.Name))
 				}
-				t.patterns = append(t.patterns, pattern{levels: strings.Split(name, "."), wild: w, key: k})
+				p := pattern{levels: strings.Split(name, "."), wild: w, key: k}
+				t.patterns, t.byFirst[p.levels[0]] = append(t.patterns, p), append(t.byFirst[p.levels[0]], p)
 				continue
 			}
 			tg := target{key: k, name: k.Name}
@@ -141,8 +143,7 @@ func (t *Table) find(name string) (target, bool) {
 		return tg, true
 	}
 	levels := strings.Split(name, ".")
-	for i := range t.patterns {
-		p := &t.patterns[i]
+	for _, p := range t.byFirst[levels[0]] {
 		if inst, ok := p.match(levels); ok {
 			canonical := instanceName(p.key.Name, inst)
 			if second := slices.Index(p.levels[p.wild+1:], "$N"); second >= 0 {

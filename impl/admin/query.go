@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"sync"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Query is the name of a call between nodes that takes an A and returns an R. Both travel as JSON, so a new query needs
@@ -101,6 +104,24 @@ func (q Query[A, R]) Call(ctx context.Context, c *Cluster, node string, args A) 
 		return r, err
 	}
 	return q.With(args)(ctx, n)
+}
+
+// Await is like [Query.AskOne] for work of any length. It gives up only when the node has stopped answering other calls.
+func (q Query[A, R]) Await(ctx context.Context, c *Cluster, node string, args A) (R, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	defer cancel()
+	probing.Go(func() {
+		for periodic.Sleep(ctx, time.Second) {
+			began := time.Now()
+			_, err := AskOne(ctx, c, node, func(ctx context.Context, n Node) (NodeInfo, error) { return n.Info(ctx) })
+			if err != nil && time.Since(began) >= NodeTimeout { // a refusal is a sign of life too
+				cancel()
+			}
+		}
+	})
+	return q.Call(ctx, c, node, args)
 }
 
 // TellAll runs a query that changes state on every node. It allows more time than [Query.Ask].

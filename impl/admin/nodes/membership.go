@@ -63,12 +63,12 @@ func (s *Service) tell(ctx context.Context, node, what string) error {
 // Remove removes a node from the cluster. A running node is asked to leave, and a node that is down is removed by
 // force. Errors: UnknownNode, NodeDown, ConfigRefused.
 func (s *Service) Remove(ctx context.Context, node string) error {
-	err := s.tell(ctx, node, drainLeave)
+	_, err := askDrain.Await(ctx, s.cluster, node, drainLeave)
 	if admin.KindOf(err) != admin.NodeDown {
 		return err
 	}
 	switch err := s.members.ForceLeave(ctx, node); {
-	case errors.Is(err, raftstore.ErrNotFound): // it has left, and was still waiting for the other nodes when the call timed out
+	case errors.Is(err, raftstore.ErrNotFound): // it has left, and was still waiting for the other nodes when it fell silent
 		return &admin.Error{Kind: admin.ConfigRefused,
 			Message: "the node is no longer a member, but sessions may still count it toward their quorum; before you stop another node, run lacewing ctl cluster safe-to-stop on it"}
 	case err != nil:

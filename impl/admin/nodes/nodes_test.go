@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -14,11 +16,13 @@ import (
 type member struct {
 	Members
 	calls []string
+	takes time.Duration // to leave
 }
 
-func (m *member) Leave(context.Context, bool) error {
+func (m *member) Leave(ctx context.Context, _ bool) error {
 	m.calls = append(m.calls, "leave")
-	return nil
+	periodic.Sleep(ctx, m.takes)
+	return ctx.Err()
 }
 
 func (m *member) ForceLeave(_ context.Context, name string) error {
@@ -39,4 +43,18 @@ func TestRemoveUsesForceOnlyForANodeThatIsDown(t *testing.T) {
 	if !slices.Equal(running.calls, []string{"leave"}) || !slices.Equal(local.calls, []string{"force b@x"}) {
 		t.Errorf("got %q on the running node and %q on the local node", running.calls, local.calls)
 	}
+}
+
+func TestRemoveWaitsWhileTheNodeAnswers(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := admintest.New(t, "a@x", "b@x")
+		New(c.Views["a@x"], &member{takes: time.Minute}, nil)
+		s := New(c.Cluster, &member{}, nil)
+		testkit.Must(t, s.Remove(t.Context(), "a@x"))
+
+		c.Fail("a@x", &admintest.Faulty{Hangs: true})
+		if began := time.Now(); s.Remove(t.Context(), "a@x") == nil || time.Since(began) > 2*admin.NodeTimeout {
+			t.Errorf("a silent node was waited for during %v", time.Since(began))
+		}
+	})
 }

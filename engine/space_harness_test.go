@@ -156,6 +156,12 @@ func (c *spaceScene) used(node int) int64 {
 	return c.stores[node].client.Live() + min(s.LiveBytes, s.FileBytes)
 }
 
+// pass lets time go by once the background work has ended. A task that saw the clock jump would take itself for slow, and rest.
+func (c *spaceScene) pass(d time.Duration) {
+	synctest.Wait()
+	c.moveScene.pass(d)
+}
+
 // step lets the nodes finish their work, and the readers take their messages.
 func (c *spaceScene) step() {
 	for range 2 {

@@ -86,7 +86,7 @@ func (l *links) exchangeUsage() (unfinished bool) {
 		l.sendUsage(conns, own)
 	}
 	if x.reports = len(own) > 0; x.reports {
-		x.dueAt.Store(began + max(usageInterval, 20*(e.time()-began)))
+		x.dueAt.Store(began + min(max(usageInterval, 20*(e.time()-began)), confirmTime/2))
 	} else {
 		x.dueAt.Store(0)
 	}

@@ -36,8 +36,9 @@ func (g *guest) handOverWill(lost *lostConnection) (done bool) {
 		return false
 	}
 	if lost.token == "" {
-		// After the timeout, a will that overtakes the client's messages is better than none.
-		_ = e.links.awaitBacklog(ctx, lost.client.ClientID, restoredEpoch)
+		if e.links.awaitBacklog(ctx, lost.client.ClientID, restoredEpoch) != nil { // the will must not overtake the client's messages
+			return false
+		}
 		lost.token = rand.Text()
 		host.lostConns.offerWill(lost, e.id)
 	}

@@ -31,8 +31,8 @@ func (k *willCopies) isPublished(w *will) bool {
 	return w.copiedIn != 0 && w.copiedIn < k.upSince.Load()
 }
 
-// mustWait reports whether it is unknown who publishes w. If the client has connected here again, its messages wait for the will, and a
-// second will is the lesser evil.
+// mustWait reports whether it is unknown who publishes w. If the client has connected here again, its messages wait for the will, so
+// it is published even though it may then arrive twice.
 func (k *willCopies) mustWait(w *will) bool {
 	return w.copiedIn != 0 && k.unsure.Load() && k.e.connOf(w.clientID) == nil
 }

@@ -31,7 +31,7 @@ type Row interface {
 type Tree[R Row] struct {
 	mu         sync.Mutex // no other lock is acquired while it is held
 	sums       [Buckets]uint64
-	leaves     []leaf[R]
+	leaves     [Buckets]*[BucketLeaves]leaf[R] // allocated on first use, since all of them take a megabyte
 	tombstones map[string]*Tombstone
 	oldest     tombstoneHeap
 	bytes      int           // memory used by tombstones
@@ -124,7 +124,7 @@ type Index[R Row] interface {
 
 // New returns an empty tree.
 func New[R Row]() *Tree[R] {
-	return &Tree[R]{leaves: make([]leaf[R], Leaves), tombstones: map[string]*Tombstone{}, limit: tombstoneBytes}
+	return &Tree[R]{tombstones: map[string]*Tombstone{}, limit: tombstoneBytes}
 }
 
 // LeafOf returns the leaf of a hash.
@@ -143,7 +143,7 @@ func (l *Tree[R]) Replace(old, now R) {
 	if old != none {
 		if place := old.Place(); *place > 0 {
 			hash := digest.Text(old.Key())
-			leaf := &l.leaves[LeafOf(hash)]
+			leaf := l.leaf(LeafOf(hash))
 			l.add(hash, -portion(hash, old.Changed()))
 			last := leaf.rows[len(leaf.rows)-1]
 			leaf.rows[*place-1], *last.Place() = last, *place
@@ -160,16 +160,25 @@ func (l *Tree[R]) Replace(old, now R) {
 		l.forget(c)
 	}
 	hash := digest.Text(key)
-	leaf := &l.leaves[LeafOf(hash)]
+	leaf := l.leaf(LeafOf(hash))
 	l.add(hash, portion(hash, now.Changed()))
 	leaf.rows = append(leaf.rows, now)
 	*now.Place() = int32(len(leaf.rows))
 }
 
+// leaf returns the leaf with the index i. mu is held.
+func (l *Tree[R]) leaf(i int) *leaf[R] {
+	bucket := &l.leaves[i/BucketLeaves]
+	if *bucket == nil {
+		*bucket = new([BucketLeaves]leaf[R])
+	}
+	return &(*bucket)[i%BucketLeaves]
+}
+
 // add adds d to the checksums of the leaf and the bucket for hash. mu is held.
 func (l *Tree[R]) add(hash, d uint64) {
 	i := LeafOf(hash)
-	l.leaves[i].sum += d
+	l.leaf(i).sum += d
 	l.sums[i/BucketLeaves] += d
 }
 
@@ -182,7 +191,7 @@ func (l *Tree[R]) Delete(key string, s hlc.Timestamp) (c *Tombstone, over []*Tom
 		l.forget(c)
 	}
 	hash := digest.Text(key)
-	leaf := &l.leaves[LeafOf(hash)]
+	leaf := l.leaf(LeafOf(hash))
 	c = &Tombstone{Key: key, Deleted: s, slot: len(leaf.tombstones)}
 	leaf.tombstones = append(leaf.tombstones, c)
 	l.add(hash, portion(hash, s))
@@ -201,7 +210,7 @@ func (l *Tree[R]) Delete(key string, s hlc.Timestamp) (c *Tombstone, over []*Tom
 // forget removes c. mu is held.
 func (l *Tree[R]) forget(c *Tombstone) {
 	hash := digest.Text(c.Key)
-	leaf := &l.leaves[LeafOf(hash)]
+	leaf := l.leaf(LeafOf(hash))
 	l.add(hash, -portion(hash, c.Deleted))
 	last := leaf.tombstones[len(leaf.tombstones)-1]
 	leaf.tombstones[c.slot], last.slot = last, c.slot
@@ -298,8 +307,10 @@ func (l *Tree[R]) BucketSums() [Buckets]uint64 {
 func (l *Tree[R]) LeafSums(bucket int) (sums [BucketLeaves]uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for i := range sums {
-		sums[i] = l.leaves[bucket*BucketLeaves+i].sum
+	if leaves := l.leaves[bucket]; leaves != nil {
+		for i := range sums {
+			sums[i] = leaves[i].sum
+		}
 	}
 	return sums
 }
@@ -316,7 +327,7 @@ type Entry struct {
 // Entries returns the entries of a leaf, sorted by hash. It omits those that are about to expire.
 func (l *Tree[R]) Entries(leaf int, now int64) []Entry {
 	l.mu.Lock()
-	p := &l.leaves[leaf]
+	p := l.leaf(leaf)
 	list := make([]Entry, 0, len(p.rows)+len(p.tombstones))
 	for _, r := range p.rows {
 		if !r.Expired(now + expiryMargin) {

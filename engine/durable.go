@@ -484,15 +484,17 @@ func (s *Session) resumeCommitted(b *Batch) {
 }
 
 // addUse counts a stored record that refers to m.
-func (du *durability) addUse(m *refMessage) {
-	if m.Uses.Add(1) == 1 {
-		du.live.Add(storedSize(&m.Message))
-	}
-}
+func (du *durability) addUse(m *refMessage) { du.changeUses(m, 1) }
 
 // dropUse undoes addUse.
-func (du *durability) dropUse(m *refMessage) {
-	if m.Uses.Add(-1) == 0 {
+func (du *durability) dropUse(m *refMessage) { du.changeUses(m, -1) }
+
+// changeUses adds d to the uses of m, which takes space while it has any.
+func (du *durability) changeUses(m *refMessage, d int32) {
+	switch m.Uses.Add(d) {
+	case d:
+		du.live.Add(storedSize(&m.Message))
+	case 0:
 		du.live.Add(-storedSize(&m.Message))
 	}
 }

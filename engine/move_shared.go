@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 )
 
 // An old home forwards a message once for each session that has it queued. The new home recognizes the repetitions of a
@@ -116,7 +117,7 @@ func (t *sharedMessages) add(b *Batch, key sharedKey, m *refMessage) {
 	}
 	t.seq++
 	du.store.PutDelivery(t.holder, &StoredDelivery{Seq: t.seq, Message: m.Number.Load(), QoS: 1})
-	du.addUse(m)
+	du.changeUses(m, message.Remembered)
 	t.entries[key] = &sharedMessage{m.Ref(), t.seq, b.now}
 }
 
@@ -125,7 +126,7 @@ func (t *sharedMessages) remove(du *durability, key sharedKey) {
 	x := t.entries[key]
 	delete(t.entries, key)
 	du.store.EndDelivery(t.holder, x.seq)
-	du.dropUse(x.m)
+	du.changeUses(x.m, -message.Remembered)
 	x.m.Unref()
 }
 
@@ -135,7 +136,7 @@ func (t *sharedMessages) sweep(du *durability, idleSince int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, x := range t.entries {
-		if x.usedAt <= idleSince || x.m.Uses.Load() == 1 {
+		if x.usedAt <= idleSince || x.m.Uses.Load() == message.Remembered {
 			t.remove(du, key)
 		}
 	}

@@ -69,7 +69,7 @@ func (b *Batch) lacksRoom(m *Message, en *topicEntry) limit {
 func (e *Engine) countRejection(l limit, topic string) {
 	if l == limitMemory {
 		e.count(MemoryRejected)
-	} else if t := e.tenants.ofTopic(topic); l == limitShare && t != nil {
+	} else if t := e.tenants.ofTopic(topic); t != nil && (l == limitShare || l == limitPeer && t.definition.Load().MaxStorage > 0) {
 		t.rejected.Add(1)
 	}
 }

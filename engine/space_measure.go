@@ -424,7 +424,7 @@ func slotFootprint(p *slot) (f footprint) {
 	}
 	if p.Seq != 0 {
 		if f.disk = sizeDelivery; p.Msg != nil {
-			f.disk += storedSize(&p.Msg.Message) / int64(max(p.Msg.Uses.Load(), 1))
+			f.disk += storedSize(&p.Msg.Message) / p.Msg.Sharers()
 		}
 	} else {
 		f.volatile = f.memory

@@ -78,6 +78,37 @@ func TestMoveKeepsATenantsRoom(t *testing.T) {
 	}
 }
 
+// For a while, the new home remembers the messages of a move, in case other sessions bring them too.
+func TestMovedQueueKeepsItsSize(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 300_000})
+		for i, w := range c.nodes {
+			w.e.Backlog().SetMemory(0)
+			c.forgotten(fmt.Sprint(i), ofAcme, i, fmt.Sprint(i))
+			c.flood(i, fmt.Sprint(acmeTopics, i), 250_000)
+		}
+		c.settle()
+		before := c.storedByAcme()
+		testkit.Must(t, c.takeOver(0, "acme:1", 1))
+		for range 6 {
+			if c.outlastReports(); c.storedByAcme() < before*19/20 || c.dropped() > 0 {
+				t.Fatalf("got %d of %d bytes, and %d dropped messages", c.storedByAcme(), before, c.dropped())
+			}
+		}
+	})
+}
+
+func TestRejectionForAnotherNodeIsCounted(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxStorage: 100_000, WhenFull: engine.WhenFullRefuse})
+		c.forgotten("device", ofAcme, 1, "t")
+		accepted := len(c.flood(0, acmeTopics+"t", 400_000))
+		if rejected := c.nodes[0].e.TenantUsage("acme")[0].Rejected; rejected == 0 || rejected != int64(200-accepted) {
+			t.Errorf("%d of 200 messages were accepted, and %d count as rejected", accepted, rejected)
+		}
+	})
+}
+
 func TestMovesDoNotEvadeTheStorageQuota(t *testing.T) {
 	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
 		c.limitAcme(engine.Tenant{MaxStorage: 200_000, WhenFull: engine.WhenFullRefuse})

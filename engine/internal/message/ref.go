@@ -20,11 +20,17 @@ type Ref struct {
 	Number   atomic.Uint64 // 0 if it was never staged
 	StoredAt atomic.Uint64 // position of its newest record
 	EndedAt  atomic.Uint64 // position at which its publication ended; 0 while that is open
-	Uses     atomic.Int32  // stored deliveries, retained and delayed messages that refer to it
+	Uses     atomic.Int32  // stored deliveries, retained and delayed messages that refer to it, plus Remembered
 	Outcome  atomic.Uint32 // outcome of a persisted QoS 2 publication; see Decide
 
 	Message // last, so that the fields an acknowledgement needs share a cache line
 }
+
+// Remembered is the use by a cache, which keeps a message in the store but bears no part of its size.
+const Remembered = 1 << 30
+
+// Sharers returns the number by which the stored size of the message is divided.
+func (s *Ref) Sharers() int64 { return int64(max(s.Uses.Load()&^Remembered, 1)) }
 
 // Messages are pooled together with their buffers. There is one pool per size class, and each class doubles the buffer
 // size.

@@ -127,7 +127,7 @@ const DeliveryOverhead, SlotSize = 400, 64
 
 // Cost returns the delivery's part of the memory that it and its message take.
 func (p *Slot) Cost() int64 {
-	return SlotSize + int64(p.Msg.Size()+DeliveryOverhead-SlotSize)/int64(max(p.Msg.Uses.Load(), 1))
+	return SlotSize + int64(p.Msg.Size()+DeliveryOverhead-SlotSize)/p.Msg.Sharers()
 }
 
 // Detach takes p out of a queue that is discarded as a whole.

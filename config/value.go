@@ -233,6 +233,9 @@ func (v *value) parseRate(text string) error {
 		return nil
 	}
 	if d, err := parseDuration(second, 0); err == nil && second != "0" {
+		if second == "000" {
+			return errors.New("has a thousands separator, but a comma introduces the burst size or the period")
+		}
 		if d < time.Millisecond {
 			return errors.New("has a period shorter than 1ms")
 		}

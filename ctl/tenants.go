@@ -107,6 +107,23 @@ func (q *quotaValue) Set(text string) error {
 	return nil
 }
 
+// choiceValue is a flag for one of a few words. It ignores letter case, and takes a hyphen for an underscore.
+type choiceValue struct {
+	choices []string
+	chosen  string
+}
+
+func (v *choiceValue) String() string { return v.chosen }
+
+func (v *choiceValue) Type() string { return "string" }
+
+func (v *choiceValue) Set(text string) error {
+	if v.chosen = strings.ReplaceAll(strings.ToLower(strings.TrimSpace(text)), "-", "_"); !slices.Contains(v.choices, v.chosen) {
+		return errors.New("write one of " + strings.Join(v.choices, ", "))
+	}
+	return nil
+}
+
 // warnOfOpenTenant warns of the node's settings that leave a tenant unprotected. zone is the zone that it has just been given, or nil.
 func (s *session) warnOfOpenTenant(cmd *cobra.Command, tenant string, zone *string) {
 	a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
@@ -182,12 +199,12 @@ func addQuotaFlags(c *cobra.Command) func() api.TenantSpec {
 	rate := f.String("publish-limit", "", "allow `RATE[,BURST]` messages per second; 0 means no limit")
 	storage := f.String("max-storage", "", "allow `SIZE` of stored messages; 0 means no limit")
 	zone := f.String("zone", "", "apply the settings of `ZONE` to the tenant's clients instead of the listener's zone")
-	scope := f.String("scope", "", "apply the quotas to each node (the default) or to the whole cluster: `node|cluster`")
-	whenFull := f.String("when-full", "", "choose what a full queue does: `drop_oldest|refuse|zone`")
+	scope, whenFull := &choiceValue{choices: []string{"node", "cluster"}}, &choiceValue{choices: []string{"drop_oldest", "refuse", "zone"}}
+	f.Var(scope, "scope", "apply the quotas to each node (the default) or to the whole cluster: `node|cluster`")
+	f.Var(whenFull, "when-full", "choose what a full queue does: `drop_oldest|refuse|zone`")
 	return func() api.TenantSpec {
-		*scope, *whenFull = strings.ToLower(strings.TrimSpace(*scope)), strings.ReplaceAll(strings.ToLower(strings.TrimSpace(*whenFull)), "-", "_")
 		return api.TenantSpec{
-			Scope: ifChanged(c, "scope", (*api.TenantScope)(scope)), WhenFull: ifChanged(c, "when-full", (*api.TenantWhenFull)(whenFull)),
+			Scope: ifChanged(c, "scope", (*api.TenantScope)(&scope.chosen)), WhenFull: ifChanged(c, "when-full", (*api.TenantWhenFull)(&whenFull.chosen)),
 			MaxConnections: ifChanged(c, "max-connections", connections), MaxSessions: ifChanged(c, "max-sessions", sessions),
 			MaxSubscriptions: ifChanged(c, "max-subscriptions", subscriptions), PublishLimit: ifChanged(c, "publish-limit", rate),
 			MaxStorage: ifChanged(c, "max-storage", storage), Zone: ifChanged(c, "zone", zone),

@@ -101,6 +101,8 @@ func (c *nameCheck) checkValue(path string, value json.RawMessage, schema *opena
 			err = c.checkValue(path+name+".", fields[name], field.Value)
 		} else if !c.isReadOnly(schema, name) {
 			err = c.unknown("field", path, name, isClosed, candidates{fieldNames(schema), ""}, candidates{c.op.parameterNames(), " in the query"})
+		} else if source := strings.TrimSuffix(name, "_bytes"); schema.Properties[source] != nil && fields[source] == nil {
+			err = unknownName("the field '%s%s' is read-only; write '%s' instead", path, name, source)
 		}
 		if err != nil {
 			return err

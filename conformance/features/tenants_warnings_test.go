@@ -51,6 +51,9 @@ func TestAPIsSayWhyATenantIsRefused(t *testing.T) {
 	b := nodetest.Start(t, "listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme", "zone.external.max_mqueue_len=1")
 	s, a := site{t, b, b}, apiOf(t, b)
 	s.ctl("created", "tenants", "add", "acme", "--when-full", "refuse")
+	s.ctl("write one of node, cluster", "tenants", "set", "acme", "--scope", "global")
+	s.ctl("thousands separator", "tenants", "set", "acme", "--publish-limit", "5,000")
+	a.want(400, `POST /api/lacewing/v1/tenants {"name":"bolt","max_storage_bytes":1000}`, "write 'max_storage' instead")
 	c := s.dial(b, "acme", persistent("c"), "t")
 	const prefix = "the filter must begin with the client's mountpoint"
 	a.want(400, `POST /api/v5/clients/acme:c/subscribe {"topic":"plain"}`, prefix)

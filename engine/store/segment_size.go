@@ -64,6 +64,10 @@ func (d *Disk) settle(now time.Time) error {
 	if d.settleAt.IsZero() || now.Before(d.settleAt) || d.file == nil {
 		return nil
 	}
+	if d.isLoading() { // Live is still too low, and the cleaner would write everything again, to every copy
+		d.settleAt = now.Add(settleAfter)
+		return nil
+	}
 	d.settleAt = time.Time{}
 	live := d.client.Live()
 	follower := live == maxLength
@@ -94,6 +98,16 @@ func (d *Disk) settle(now time.Time) error {
 		d.mu.Unlock()
 	}
 	return nil
+}
+
+// isLoading reports whether an engine is being restored from d, or from the [Log] that d writes.
+func (d *Disk) isLoading() bool {
+	c, writesLog := d.client.(logClient)
+	if !writesLog {
+		return d.loading.Load()
+	}
+	f := c.l.feed.Load()
+	return f != nil && (f.client.Load() == nil || f.d.loading.Load())
 }
 
 // isSettling reports whether settle has left segments for the cleaner. The caller holds d.mu.

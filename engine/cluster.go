@@ -30,6 +30,7 @@ import (
 //	Session.wasHeldBack, Session.appendPage         for each of its deliveries and pages
 //	links.activate                                  if a link session was restored
 //	pager.restoreLoans, moves.resume                after all sessions, before any client can publish
+//	guest.needsRetained, guest.neededTombstones     to leave out what the host of a guest has too
 //	retainer.restoreTombstones                      after the retained messages
 //	cluster.finishRestore                           last in New, if there is a store
 //	lostConnections.startReports                    when the connections of a crashed process are to be reported
@@ -38,6 +39,7 @@ import (
 //	links.followSpace                               in each Advance, after the shortages are checked
 //	retainer.sweepTombstones                        in each sweep
 //	moves.allStubs, retainer.rewriteTombstones      when the store is compacted
+//	guest.releaseOmitted                            before that
 //	pager.restageLoans, pager.lentFiles             likewise, and when page files are compacted
 //	cluster.guestEngines                            when a tenant is added or deleted
 //	moves.forgetShared                              before the store is compacted, and in Close
@@ -80,6 +82,7 @@ import (
 //	links.isCongested                               to decide whether a fast publisher is slowed down
 //	moves.on, moves.locks, publishLock              to route under a lock that a move can take
 //	Batch.crossed                                   for the receivers of a message from another node
+//	guest.newerRetained                             when a guest has to deliver a retained message out of turn
 //	Batch.replicateRetained, links.retryRetained    when a retained message or the retainer's limits have changed
 //	Outbox.cross, Outbox.passOn                     when an outbox whose consumer is on another node has messages
 //

@@ -10,6 +10,31 @@ type PartsStore interface {
 	LoadParts() (*StoredParts, error)
 }
 
+// LoadOptions let a [PartsStore] do less while it loads, and report how far it is. The engine passes them to a store that has the
+// method PrepareLoad(LoadOptions), before it calls LoadParts. The store may ignore any of them.
+type LoadOptions struct {
+	// UsesReader asks for StoredParts.Reader in place of Sessions and Queue.
+	UsesReader bool
+	// Progress, if set, is called with the bytes that have been read, and about how many there are.
+	Progress func(read, size int64)
+	// OmitsSubscriptions, if set, reports whether the subscriptions of a session are not needed, unless they are shared.
+	OmitsSubscriptions func(clientID []byte) bool
+}
+
+// A SessionReader hands over the stored sessions one at a time, so that they are never all in memory twice. Their indexes are in the
+// order of their numbers.
+type SessionReader interface {
+	// Len returns the number of sessions.
+	Len() int
+	// Identify returns the number and the client ID of a session that has not been taken. The ID is valid until the next call.
+	Identify(i int) (number uint64, clientID []byte)
+	// Peek returns a session that has not been taken, which may lack its Subscriptions and Deliveries.
+	Peek(i int) *StoredSession
+	// Take returns a session with its Subscriptions, and what StoredParts.Queue would return for it. The results are valid until the
+	// next call. It is called once per session.
+	Take(i int) (x *StoredSession, n int, each iter.Seq[*StoredDelivery])
+}
+
 // StoredParts is the content of a store, most of it still to be read through iterators. A value that an iterator yields
 // is valid only until the next one.
 type StoredParts struct {
@@ -22,6 +47,28 @@ type StoredParts struct {
 	// EachRetained and EachDelayed yield what Stored.Retained and Stored.Delayed would hold. Each may be run once.
 	EachRetained iter.Seq[*StoredMessage]
 	EachDelayed  iter.Seq[StoredDelayed]
+
+	// Reader replaces Sessions and Queue if it is not nil; see LoadOptions.
+	Reader SessionReader
+	// Items is the number of sessions, subscriptions, deliveries, and retained and delayed messages, or 0 if it is unknown.
+	Items int64
+}
+
+// listedSessions is the SessionReader of a store that has none.
+type listedSessions struct{ *StoredParts }
+
+func (l listedSessions) Len() int                  { return len(l.Sessions) }
+func (l listedSessions) Peek(i int) *StoredSession { return l.Sessions[i] }
+
+func (l listedSessions) Identify(i int) (uint64, []byte) {
+	return l.Sessions[i].Number, []byte(l.Sessions[i].ClientID)
+}
+
+func (l listedSessions) Take(i int) (*StoredSession, int, iter.Seq[*StoredDelivery]) {
+	x := l.Sessions[i]
+	n, each := l.Queue(i)
+	l.Sessions[i] = nil
+	return x, n, each
 }
 
 // Whole runs all iterators and returns the complete content.
@@ -57,8 +104,11 @@ func (p *StoredParts) Whole() *Stored {
 }
 
 // loadParts loads a store incrementally, adapting Load if the store is not a PartsStore.
-func loadParts(store Store) (*StoredParts, error) {
+func loadParts(store Store, o LoadOptions) (*StoredParts, error) {
 	if s, ok := store.(PartsStore); ok {
+		if s, ok := s.(interface{ PrepareLoad(LoadOptions) }); ok {
+			s.PrepareLoad(o)
+		}
 		return s.LoadParts()
 	}
 	stored, err := store.Load()

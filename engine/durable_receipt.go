@@ -114,6 +114,12 @@ func (c *Conn) beginWillReceipt(b *Batch, owned bool) receipt {
 
 func (x *StoredSession) isReceipt() bool { return strings.HasPrefix(x.ClientID, receiptPrefix) }
 
+// receiptSource returns the number at the end of a receipt's client ID, or 0, which names nothing.
+func receiptSource(clientID string) uint64 {
+	source, _ := strconv.ParseUint(clientID[strings.LastIndexByte(clientID, '/')+1:], 10, 64)
+	return source
+}
+
 // A storedTransfer is the content of a transfer's receipt.
 type storedTransfer struct {
 	link, session, seq uint64
@@ -138,7 +144,7 @@ func (r *restorer) applyReceipts(sessions []*StoredSession) {
 		if len(x.Releases) == 0 {
 			continue
 		}
-		source, _ := strconv.ParseUint(x.ClientID[strings.LastIndexByte(x.ClientID, '/')+1:], 10, 64) // 0 names nothing
+		source := receiptSource(x.ClientID)
 		if strings.HasPrefix(x.ClientID, willReceipt) {
 			wills[source] = x.Fence
 		} else {

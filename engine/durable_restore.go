@@ -1,11 +1,14 @@
 package engine
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"hash/maphash"
 	"iter"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
@@ -17,12 +20,18 @@ import (
 )
 
 // restore rebuilds the engine's state from the store. It runs before any client can connect.
-func (e *Engine) restore(store Store, hold bool) error {
+func (e *Engine) restore(store Store, hold bool, watcher LoadWatcher) error {
 	begin := time.Now()
-	stored, err := loadParts(store)
+	progress := &loadMeter{watcher: watcher}
+	options := LoadOptions{UsesReader: true, Progress: progress.noteRead}
+	if e.guest != nil {
+		options.OmitsSubscriptions = isLinkSession
+	}
+	stored, err := loadParts(store, options)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStore, err)
 	}
+	progress.beginRestore(stored.Items)
 	du := &e.durable
 	du.store, du.started = store, store.Staged()
 	du.restored = make(chan struct{})
@@ -37,29 +46,21 @@ func (e *Engine) restore(store Store, hold bool) error {
 	}
 	stored.Pages = nil
 	store.Start(storeClient{e})
-	r := restorer{e: e, b: b, pages: pages, orderly: stored.Orderly, hold: hold, newest: map[string]uint64{}, aborted: map[string]bool{}}
-	r.passed, r.shared = map[passedMessage]bool{}, map[groupDelivery]uint64{}
-	r.dropRepeatedWills(stored.Sessions)
-	r.applyReceipts(stored.Sessions)
-	present := map[uint64]bool{}
-	for _, x := range stored.Sessions {
-		if x.Departure == nil && !x.isConnRecord() {
-			r.newest[x.ClientID] = max(r.newest[x.ClientID], x.Number)
-			present[x.Number] = true
-		}
+	r := &restorer{e: e, b: b, pages: pages, orderly: stored.Orderly, hold: hold, progress: progress}
+	r.passed, r.shared, r.queueNext = map[passedMessage]bool{}, map[groupDelivery]uint64{}, r.nextDelivery
+	reader := stored.Reader
+	if reader == nil {
+		reader = listedSessions{stored}
 	}
-	for _, x := range stored.Sessions {
-		if x.Departure != nil && present[x.Departure.Was] { // the move was not committed
-			r.aborted[x.Departure.Token] = true
-		}
+	r.survey(reader)
+	retained, finishRetained := r.allRetained(stored) // first, so that the sessions can reuse the store's memory for them
+	sessions := reader.Len()
+	for i := range sessions {
+		x, n, queue := reader.Take(i)
+		r.session(x, n, queue)
+		progress.addItem()
 	}
-	sessions := len(stored.Sessions)
-	for i, x := range stored.Sessions {
-		var queue iter.Seq[*StoredDelivery]
-		r.left, queue = stored.Queue(i)
-		r.session(x, queue)
-		stored.Sessions[i] = nil
-	}
+	finishRetained()
 	r.endReceipts()
 	e.gaugeRoutes()
 	if r.links {
@@ -72,17 +73,9 @@ func (e *Engine) restore(store Store, hold bool) error {
 	}
 	r.dropPassed()
 	r.passTemporaries()
-	retained := 0
-	for x := range stored.EachRetained {
-		r.retained(x)
-		retained++
-	}
-	e.retainer.restoreTombstones(b, stored.Cleared)
-	e.retainer.restored.Store(retained > 0)
-	e.gauges.retained.set(int64(e.retainer.table.Len()))
 	delayed := 0
 	for x := range stored.EachDelayed {
-		if r.passed[passedMessage{x.Number, ""}] {
+		if progress.addItem(); r.passed[passedMessage{x.Number, ""}] {
 			store.EndDelayed(x.Number)
 			continue
 		}
@@ -98,28 +91,127 @@ func (e *Engine) restore(store Store, hold bool) error {
 	return nil
 }
 
+// isLinkSession reports whether a stored session with this client ID is a link session.
+func isLinkSession(clientID []byte) bool {
+	hasPrefix := func(p string) bool { return len(clientID) >= len(p) && string(clientID[:len(p)]) == p }
+	return hasPrefix(LinkPrefix) && !hasPrefix(outboxPrefix) && !hasPrefix(streamPrefix) && !hasPrefix(receiptPrefix)
+}
+
+// survey decides about the stored sessions that depend on each other: receipts and their sources, and the records that have the same
+// client ID. There are usually none, so it decodes only those.
+func (r *restorer) survey(reader SessionReader) {
+	seed, hashes := maphash.MakeSeed(), make([]uint64, reader.Len())
+	sources := map[uint64]bool{} // the numbers of receipts, and of the sessions that they may name
+	for i := range hashes {
+		number, id := reader.Identify(i)
+		hashes[i] = maphash.Bytes(seed, id)
+		if r.links = r.links || isLinkSession(id); bytes.HasPrefix(id, []byte(receiptPrefix)) {
+			sources[number], sources[receiptSource(string(id))] = true, true
+		}
+	}
+	sorted, repeated := slices.Clone(hashes), map[uint64]bool{}
+	slices.Sort(sorted)
+	for i := 1; i < len(sorted); i++ {
+		if sorted[i] == sorted[i-1] {
+			repeated[sorted[i]] = true
+		}
+	}
+	var related []*StoredSession
+	r.related, r.newest, r.aborted = map[uint64]*StoredSession{}, map[string]uint64{}, map[string]bool{}
+	for i := 0; i < len(hashes) && len(sources)+len(repeated) > 0; i++ {
+		if number, _ := reader.Identify(i); sources[number] || repeated[hashes[i]] {
+			x := reader.Peek(i)
+			related, r.related[number] = append(related, x), x
+		}
+	}
+	r.dropRepeatedWills(related)
+	r.applyReceipts(related)
+	for _, x := range related {
+		if x.Departure == nil && !x.isConnRecord() {
+			r.newest[x.ClientID] = max(r.newest[x.ClientID], x.Number)
+		} else if x.Departure != nil {
+			was := r.related[x.Departure.Was]
+			if was != nil && was.Departure == nil && !was.isConnRecord() { // the move was not committed
+				r.aborted[x.Departure.Token] = true
+			}
+		}
+	}
+}
+
+// allRetained restores the retained messages, and returns their number. A large number is added to the table in the background, which
+// nothing may use until finish has returned. finish also restores the tombstones.
+func (r *restorer) allRetained(stored *StoredParts) (n int, finish func()) {
+	e := r.e
+	if r.links {
+		e.retainer.table.KeepTree()
+	}
+	var entries []*retained.Entry
+	for x := range stored.EachRetained {
+		x.Split = x.Split || stored.Reader == nil // such a store does not say
+		if r.progress.addItem(); e.guest == nil || e.guest.needsRetained(x) {
+			entries = append(entries, r.retained(x))
+		}
+	}
+	var indexing sync.WaitGroup
+	index := func() {
+		for _, entry := range entries {
+			e.retainer.table.Restore(entry)
+			e.retainer.account(entry, nil)
+		}
+	}
+	if len(entries) > itemsPerNote {
+		indexing.Go(index)
+	} else {
+		index()
+	}
+	return len(entries), func() {
+		indexing.Wait()
+		if e.guest != nil {
+			stored.Cleared = e.guest.neededTombstones(stored.Cleared)
+		}
+		e.retainer.restoreTombstones(r.b, stored.Cleared)
+		e.retainer.restored.Store(len(entries) > 0)
+		e.gauges.retained.set(int64(e.retainer.table.Len()))
+	}
+}
+
 // restorer holds the state of a restore.
 type restorer struct {
-	e       *Engine
-	b       *Batch
-	newest  map[string]uint64        // the newest session number per client ID; a crash may have left older ones
-	aborted map[string]bool          // tokens of moves that were not committed
-	passed  map[passedMessage]bool   // messages whose source is to be ended; see durable_receipt.go
-	shared  map[groupDelivery]uint64 // the session number of each QoS 2 delivery of a share group
-	pages   restoredPages
-	orderly bool
-	hold    bool         // see Options.HoldWills
-	links   bool         // sessions of other nodes were restored
-	slab    []refMessage // preallocated messages
-	ids     *[]uint32    // the previous delivery's subscription identifiers, shared if they repeat
+	e        *Engine
+	b        *Batch
+	progress *loadMeter
+	related  map[uint64]*StoredSession // by number: the sessions about which survey has decided
+	newest   map[string]uint64         // the newest of those per client ID; a crash may have left older ones
+	aborted  map[string]bool           // tokens of moves that were not committed
+	passed   map[passedMessage]bool    // messages whose source is to be ended; see durable_receipt.go
+	shared   map[groupDelivery]uint64  // the session number of each QoS 2 delivery of a share group
+	pages    restoredPages
+	orderly  bool
+	hold     bool         // see Options.HoldWills
+	links    bool         // sessions of other nodes were restored
+	slab     []refMessage // preallocated messages
+	ids      *[]uint32    // the previous delivery's subscription identifiers, shared if they repeat
 
 	receipts    []uint64 // session numbers
 	transfers   []storedTransfer
 	temporaries []restoredTemporary
 
 	deliveries int
-	left       int // upper bound on the remaining deliveries of the current session
+	current    restoredQueue
+	queueNext  func(*StoredDelivery) bool // nextDelivery; a closure for each session would be garbage
 }
+
+// restoredQueue is the state of the session whose deliveries are being restored.
+type restoredQueue struct {
+	s       *Session
+	pages   []*page // those that have not been queued yet
+	maybe   possiblySent
+	left    int // upper bound on the remaining deliveries
+	started bool
+}
+
+// slabMessages is the number of messages that fill an allocation of 16 KiB.
+const slabMessages = 70
 
 // message returns x in the form that sessions hold. Each holder takes its own reference. The restore keeps one
 // reference forever, so the message never enters a pool.
@@ -127,7 +219,7 @@ func (r *restorer) message(x *StoredMessage) *refMessage {
 	m, _ := x.Held.(*refMessage)
 	if m == nil {
 		if len(r.slab) == 0 {
-			r.slab = make([]refMessage, 64)
+			r.slab = make([]refMessage, slabMessages)
 		}
 		m, r.slab = &r.slab[0], r.slab[1:]
 		m.Message = x.Message
@@ -141,10 +233,13 @@ func (r *restorer) message(x *StoredMessage) *refMessage {
 	return m
 }
 
-// session restores a session and its deliveries. The session is offline afterwards.
-func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery]) {
+// session restores a session and its at most n deliveries. The session is offline afterwards.
+func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredDelivery]) {
 	e := r.e
 	du := &e.durable
+	if decided := r.related[x.Number]; decided != nil {
+		x.Will, x.WillAt = decided.Will, decided.WillAt
+	}
 	if x.temporaryWindow() > 0 {
 		r.temporary(x, deliveries)
 		return
@@ -153,49 +248,41 @@ func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery
 		return
 	}
 	if x.isConnRecord() {
-		e.lostConns.addRestored(r.b, x)
+		e.lostConns.addRestored(r.b, new(*x))
 		return
 	}
-	if x.Departure == nil && x.Number != r.newest[x.ClientID] || x.Departure != nil && r.aborted[x.Departure.Token] {
+	if x.Departure == nil && x.Number < r.newest[x.ClientID] || x.Departure != nil && r.aborted[x.Departure.Token] {
 		du.store.EndSession(x.Number)
 		return
 	}
 	s := e.newSession(x, e.storedZone(x.Zone))
-	s.expireAt, r.links = r.expiryOf(x), r.links || s.kind == kindLink
+	s.expireAt = r.expiryOf(x)
 	d := &persistedState{number: x.Number, seq: x.Seq, begun: x.Begun}
 	s.persisted.Store(d)
 	pages := r.pages.takePages(r.b, s, x.Number)
-	for first := range deliveries {
-		d.idsMayCollide = d.seq-first.Seq >= queue.Identifiers
-		break
+	d.idsMayCollide = x.Arrival != nil || len(pages) > 0
+	if x.Arrival != nil || x.Departure != nil {
+		s.restoreMove(x, deliveries)
 	}
-	d.idsMayCollide = d.idsMayCollide || x.Arrival != nil || len(pages) > 0
-	s.restoreMove(x, deliveries)
 	du.live.Add(sizeSession)
 	if w := x.Will; w != nil {
 		s.will, s.willAt = restoredWill(w), r.b.restoredDeadline(x.WillAt, time.Duration(w.Delay)*time.Second)
 	}
 	for i := range x.Subscriptions {
-		r.subscription(s, d, &x.Subscriptions[i])
+		if stored := &x.Subscriptions[i]; e.guest == nil || s.kind != kindLink || stored.Share != "" {
+			r.subscription(s, d, stored)
+		}
+		r.progress.addItem()
 	}
 	for _, rel := range x.Releases {
 		s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, r.b.now))
 	}
-	z := s.policy()
-	var maybe possiblySent
+	r.current = restoredQueue{s: s, pages: pages, left: n}
 	if x.Connected && !r.orderly {
-		if maybe.most = z.MaxInflight; maybe.most == 0 {
-			maybe.most = queue.MaxOpen
-		}
+		r.current.maybe.most = cmp.Or(s.policy().MaxInflight, queue.MaxOpen)
 	}
-	for x := range deliveries {
-		pages = r.queuePages(s, pages, x.Seq)
-		r.noteTransfer(d.number, x.Seq)
-		r.delivery(s, d, x, &maybe, z)
-		r.deliveries++
-		r.left--
-	}
-	r.queuePages(s, pages, math.MaxUint64)
+	deliveries(r.queueNext)
+	r.queuePages(s, r.current.pages, math.MaxUint64)
 	if n := s.window.Len(); n > 0 {
 		s.window.Last = s.window.At(n - 1).ID
 	}
@@ -206,6 +293,22 @@ func (r *restorer) session(x *StoredSession, deliveries iter.Seq[*StoredDelivery
 		e.lostConns.addRestored(r.b, x)
 	}
 	r.register(s, x.Connected)
+}
+
+// nextDelivery restores the next delivery of the current session, and the pages that precede it.
+func (r *restorer) nextDelivery(x *StoredDelivery) bool {
+	q := &r.current
+	d := q.s.persisted.Load()
+	if !q.started {
+		q.started, d.idsMayCollide = true, d.idsMayCollide || d.seq-x.Seq >= queue.Identifiers
+	}
+	q.pages = r.queuePages(q.s, q.pages, x.Seq)
+	r.noteTransfer(d.number, x.Seq)
+	r.delivery(q.s, d, x, &q.maybe, q.s.policy())
+	r.deliveries++
+	q.left--
+	r.progress.addItem()
+	return true
 }
 
 // queuePages queues the pages that precede the delivery with the sequence number seq, and returns the others.
@@ -387,7 +490,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 	}
 	sl.State = queue.Queued
 	if s.queue.Len() == 0 && priority == 0 {
-		s.queue.Reserve(r.left)
+		s.queue.Reserve(r.current.left)
 	}
 	s.queue.Push(priority, sl)
 	s.noteDeadline(sl.Msg.ExpiresAt())
@@ -417,8 +520,8 @@ func (r *restorer) isRepeated(d *persistedState, x *StoredDelivery) bool {
 	return seen && session != d.number && x.Seq > d.begun
 }
 
-// retained restores a retained message. If the store has no stamp for it, that is derived from the time of its arrival.
-func (r *restorer) retained(x *StoredMessage) {
+// retained returns the entry for a retained message. If the store has no stamp for it, that is derived from the time of its arrival.
+func (r *restorer) retained(x *StoredMessage) *retained.Entry {
 	e := r.e
 	n := &retained.Entry{Msg: r.message(x)}
 	if n.Msg.HasExpiry {
@@ -430,6 +533,5 @@ func (r *restorer) retained(x *StoredMessage) {
 		e.retainer.clock.Observe(e.timeline.Wall(e.clock.Load()), stamp)
 	}
 	e.durable.addUse(n.Msg)
-	e.retainer.table.Restore(n)
-	e.retainer.account(n, nil)
+	return n
 }

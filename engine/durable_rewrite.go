@@ -28,6 +28,9 @@ func (c storeClient) Rewrite(before Position) bool {
 	case <-e.ctx.Done():
 		return false
 	}
+	if e.guest != nil && !e.guest.releaseOmitted() {
+		return false
+	}
 	du.rewritten.Store(uint64(before)) // must come first, so that concurrent deliveries see it
 	e.moves.forgetShared()
 	for from := ""; e.ctx.Err() == nil; {

@@ -234,6 +234,9 @@ type StoredMessage struct {
 	Position Position
 	Message  Message
 	Stamp    Stamp // set for a retained message
+	// Split says that the store may discard the record of a retained message, but not the record that retains it. Unless it is set,
+	// a retained message that is not rewritten disappears without a trace. Only a store that returns a SessionReader sets it.
+	Split bool
 
 	// Held lets the caller of LoadParts attach its own form of the message. The store returns the same Held each time
 	// it yields the message, and leaves Message empty once Held is set.

@@ -56,6 +56,8 @@ type Options struct {
 	// QueueMemory is the memory, in bytes, that the queues of persistent sessions and outboxes may use together. Beyond it,
 	// their messages move to disk if Store is a PageStore. With 0, all queues stay in memory.
 	QueueMemory int64
+	// LoadWatcher, if set, follows the progress of loading Store.
+	LoadWatcher LoadWatcher
 }
 
 // Engine is an MQTT broker. Its methods are safe for concurrent use.
@@ -202,7 +204,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	if o.Store != nil {
 		e.replicated.Store(o.Replicated)
 		e.held.private = o.Replicated
-		if err := e.restore(o.Store, o.HoldWills || o.Replicated); err != nil {
+		if err := e.restore(o.Store, o.HoldWills || o.Replicated, o.LoadWatcher); err != nil {
 			return nil, err
 		}
 		e.cluster.finishRestore()

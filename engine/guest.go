@@ -14,8 +14,8 @@ import (
 // A guest is a second engine on a node, which runs on the journal of a lost node in order to empty it. It has that
 // node's ID and resumes its links and moves, exactly as a restart would. It has no listeners, hooks or access rules, so
 // it publishes nothing itself. Sessions leave by ordinary moves and take their wills along. Everything else goes to the
-// host, which is the node's own engine. guest_will.go hands over the wills of clean sessions, and guest_confirm.go decides
-// when the other nodes no longer need the guest.
+// host, which is the node's own engine. guest_will.go hands over the wills of clean sessions, guest_retained.go the retained
+// messages, and guest_confirm.go decides when the other nodes no longer need the guest.
 
 // guest is the additional state of a guest engine.
 type guest struct {
@@ -24,6 +24,10 @@ type guest struct {
 	retainer *RetainerOptions        // the host's options that were last copied; used by Advance only
 	askedAt  int64                   // when the peers were last asked to confirm; used by Advance only
 	reported [len(guestLosses)]int64 // how much of each the host has counted; used by Advance only
+
+	unmerged []string     // the topics of retained changes that the host may lack; used by the restore, and then by Advance only
+	offerAt  int64        // when to send them again; used by Advance only
+	omitted  atomic.Int64 // bytes of the retained messages that are in the journal, but have not been loaded
 
 	passedToHost atomic.Bool   // messages for a bridge have gone to the host's outbox
 	hostEpoch    atomic.Uint64 // the host's backlog epoch that includes all those messages; 0 until they have arrived
@@ -37,6 +41,8 @@ type GuestOptions struct {
 	ID     string       // the ID under which the other nodes know the journal
 	Store  Store        // the adopted journal, not yet loaded
 	Logger *slog.Logger // nil means the host's
+
+	LoadWatcher LoadWatcher // may be nil
 }
 
 // NewGuest creates an engine that empties the journal of a lost node, with e as its host. The guest takes its settings
@@ -64,11 +70,12 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	e.zones.mu.Unlock()
 	options := Options{
 		ID: o.ID, Node: e.node, Logger: o.Logger, Settings: &settings, Zones: zones, Store: o.Store, HoldWills: true, Replicated: true,
-		QueueMemory: e.pager.budget.Load(),
+		QueueMemory: e.pager.budget.Load(), LoadWatcher: o.LoadWatcher,
 	}
 	if e.customNow {
 		options.Now = e.now
 	}
+	e.retainer.table.KeepTree()
 	g, err := newEngine(options, &guest{host: e})
 	if err != nil {
 		return nil, err

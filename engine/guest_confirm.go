@@ -12,8 +12,8 @@ import (
 // A guest may end only when every peer has confirmed two things: that it has committed the guest's retained messages,
 // and that it has nothing more to send. The guest asks with a route request, whose answer waits for the peer's store.
 //
-// Retained messages are confirmed bucket by bucket. A guest makes no changes of its own, so a bucket that was equal once
-// needs no further comparison, even if clients keep changing it.
+// Retained messages are confirmed bucket by bucket, by comparing them with those of the host, once that has all the guest's. A
+// guest makes no changes of its own, so a bucket that was equal once needs no further comparison, even if clients keep changing it.
 
 // confirmInterval is how often a guest asks the peers that have not confirmed everything.
 const confirmInterval = int64(200 * time.Millisecond)
@@ -40,14 +40,15 @@ type confirmation struct {
 // requestConfirmations asks the peers of a guest for what they have not yet confirmed. e.stepping is held.
 func (g *guest) requestConfirmations(now int64) {
 	e := g.e
-	l, tree := &e.links, e.retainer.table.Tree()
-	if tree == nil || now-g.askedAt < confirmInterval {
+	l := &e.links
+	if !l.on.Load() || now-g.askedAt < confirmInterval {
 		return
 	}
 	g.askedAt = now
 	_, sessions := e.Sessions(0, 0)
 	arrivals, stubs := e.Moves()
-	sums, retains := tree.BucketSums(), e.retainer.options.Load() != nil
+	merged := g.offerRetained(now)
+	sums, retains := g.host.retainer.table.Tree().BucketSums(), e.retainer.options.Load() != nil
 	b := e.borrowBatch()
 	defer b.release()
 	l.sending.Lock()
@@ -61,7 +62,7 @@ func (g *guest) requestConfirmations(now int64) {
 		l.mu.Lock()
 		ask := c.link.up && !k.asked && !k.complete()
 		for i := 0; ask && i < len(sums); i++ {
-			if k.buckets[i] = k.buckets[i] || sums[i] == 0 || !retains || !c.link.retains; !k.buckets[i] {
+			if k.buckets[i] = k.buckets[i] || merged && sums[i] == 0 || !retains || !c.link.retains; !k.buckets[i] && merged {
 				q.buckets, names = append(q.buckets, i), append(names, linkproto.BucketEqual(i, sums[i]))
 			}
 		}
@@ -113,7 +114,7 @@ func (c *Conn) handleConfirmation(b *Batch, name string) (code packet.ReasonCode
 		s.link.guest.Store(true) // from now on, outboxes queue nothing on this link
 		yes = !s.hasOutboxMessages()
 	} else if bucket, sum, ok := linkproto.ParseBucketEqual(name); ok && bucket < hashtree.Buckets {
-		yes = e.retainer.options.Load() == nil || e.retainer.table.Tree().BucketSums()[bucket] == sum
+		yes = e.retainer.options.Load() == nil || e.guest != nil || e.retainer.table.Tree().BucketSums()[bucket] == sum
 	} else {
 		return 0, false
 	}

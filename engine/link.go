@@ -117,6 +117,10 @@ type linkConn struct {
 	confirmed  confirmed             // used by a guest only
 	comparison heldComparison
 
+	// Used by a guest only.
+	offered         bool            // its retained changes have been sent; used by Advance only
+	announcedGroups map[string]bool // see keepsRoute; used by Feed only
+
 	// Used by Feed only.
 	unconfirmed map[string]struct{} // during a transfer: the routes that end with it, unless the peer sends them again
 }

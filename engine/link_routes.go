@@ -335,6 +335,10 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 		c.forgetStaleIdentifiers(b, ids)
 		return packet.Success, true
 	}
+	if b.e.guest != nil {
+		c.handleChecksumAtGuest(b, name)
+		return packet.Success, true
+	}
 	s := c.session
 	switch differing, begins := linkproto.ParseRoutesBegin(name); {
 	case begins:
@@ -394,6 +398,9 @@ func (c *Conn) subscribeLink(b *Batch, p *packet.Subscribe, f packet.Subscriptio
 	x, ok := routeSubscription(f.Filter)
 	if !ok {
 		return packet.TopicFilterInvalid
+	}
+	if !c.keepsRoute(f.Filter, x) {
+		return packet.ReasonCode(x.QoS)
 	}
 	if state.weight == 0 || !c.session.setMemberState(b, f.Filter, state) { // a change of state alone is not persisted
 		if code := c.session.addRoute(b, x); code.Failed() {

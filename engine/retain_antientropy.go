@@ -55,7 +55,8 @@ func (c *Conn) compareRetained(b *Batch) {
 		return
 	}
 	c.logRepairs(b)
-	if c.holdComparison(b, nil) || !c.initiatesSync() || (o == nil || b.e.durable.store.Err() != nil) && !c.startsCatchUp() {
+	unable := o == nil || b.e.guest != nil || b.e.durable.store.Err() != nil
+	if c.holdComparison(b, nil) || !c.initiatesSync() || unable && !c.startsCatchUp() {
 		return
 	}
 	k := &c.link.retained
@@ -184,7 +185,7 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 		k.catchUp.noteUnstored(true)
 	}
 	k.mu.Unlock()
-	if l == nil || r.options.Load() == nil || failure != nil && !first {
+	if l == nil || r.options.Load() == nil || b.e.guest != nil || failure != nil && !first {
 		c.sendSync(b, syncLeaves, nil)
 		return ReadOn
 	}
@@ -247,7 +248,7 @@ func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 	n := len(body) / bucketLen
 	var leaves []uint16
 	var seen [hashtree.Buckets]bool
-	for ; len(body) > 0; body = body[bucketLen:] {
+	for ; len(body) > 0 && b.e.guest == nil; body = body[bucketLen:] { // a guest compares only because its peer waits for that
 		bucket := int(body[0])
 		seen[bucket] = true
 		out := binary.LittleEndian.Uint64(body[1:]) | k.left(bucket, b.now)

@@ -83,6 +83,9 @@ func (s *Session) feedAhead(b *Batch, m *Message) {
 		return
 	}
 	r := b.e.retainer.table.Get(m.Topic)
+	if g := b.e.guest; g != nil {
+		r = g.newerRetained(m.Topic, r)
+	}
 	if r == nil || s.dead || b.e.retainer.options.Load() == nil || m.Retain && bytes.Equal(m.Payload, r.Msg.Payload) {
 		return
 	}

@@ -98,6 +98,9 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 	if o == nil || !replicated(m) || r.table.Tree() == nil {
 		return mergeLater
 	}
+	if r.e.guest != nil { // its host gets the change too
+		return mergeKnown
+	}
 	if r.clock.Observe(b.wall(), stamp) {
 		r.noteAhead(b, m)
 	}

@@ -38,6 +38,7 @@ type Session struct {
 	username    string                         // this and the next two are from the last connection; guarded by sessions.mu
 	hasUsername bool
 	cleanStart  bool
+	closed      bool          // no further subscriptions are accepted; guarded by subMu
 	kind        sessionKind   // immutable
 	revised     atomic.Uint32 // number of the last revision of the access rules that it was checked against, or 0
 	lastLogin   *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
@@ -62,7 +63,7 @@ type Session struct {
 	fedAhead   map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead
 	feedNumber uint32                // number of the newest feed
 	carried    int32                 // length of the queue when the last connection ended
-	busyIn     []*sub                // the share groups that wait for the session to have room; see share_balance.go
+	busyIn     *[]*sub               // the share groups that wait for the session to have room; see share_balance.go
 	expiry     uint32                // session expiry interval of the last connection, in seconds
 	ackTime    int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
 	fence      Fence                 // of the claim to the client ID, or zero
@@ -75,10 +76,9 @@ type Session struct {
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
 
-	subMu  sync.Mutex // guards subs and closed; taken before router.mu and sessions.mu
-	subs   subTable
-	closed bool         // no further subscriptions are accepted
+	subMu  sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
 	shared atomic.Int32 // number of shared subscriptions
+	subs   subTable
 }
 
 // policy returns the zone of the last connection.
@@ -249,10 +249,10 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		s.setDetour(detourBacklog, false)
 		s.queue.Trim(longQueue)
 	}
-	if len(s.busyIn) > 0 && s.hasRoom(z) {
-		b.ready = append(b.ready, s.busyIn...)
-		clear(s.busyIn)
-		s.busyIn = s.busyIn[:0]
+	if s.isAwaited() && s.hasRoom(z) {
+		b.ready = append(b.ready, *s.busyIn...)
+		clear(*s.busyIn)
+		*s.busyIn = (*s.busyIn)[:0]
 	}
 	if s.readers != nil {
 		s.wakeReader()

@@ -78,7 +78,7 @@ func (c *Conn) applyAck(b *Batch, kind packet.Type, id uint16, code packet.Reaso
 
 // continueDelivery sends the messages that were waiting for room in the in-flight window. The session's mu is held.
 func (c *Conn) continueDelivery(b *Batch) {
-	if s := c.session; s.queue.Len() > 0 || s.unsent > 0 || len(s.busyIn) > 0 || !s.feeds.Empty() || s.readers != nil {
+	if s := c.session; s.queue.Len() > 0 || s.unsent > 0 || s.isAwaited() || !s.feeds.Empty() || s.readers != nil {
 		s.pumpLocked(b, c)
 	}
 }

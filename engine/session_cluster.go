@@ -347,9 +347,6 @@ func (s *Session) relaxLink(b *Batch) {
 
 // restoreMove gives s what its record x and its deliveries say about an unfinished move.
 func (s *Session) restoreMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
-	if x.Arrival == nil && x.Departure == nil {
-		return
-	}
 	m := &moving{}
 	if a := x.Arrival; a != nil {
 		m.in = &arrival{nodeSet: nodeSet{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, orderAbandoned: a.Free}

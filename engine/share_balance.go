@@ -228,7 +228,10 @@ func (s *Session) markBusy(o offer) (declined bool) {
 	}
 	if !o.to.busy && (o.need == needRoom || o.need == needSpace) {
 		o.to.busy = true
-		s.busyIn = append(s.busyIn, o.to)
+		if s.busyIn == nil {
+			s.busyIn = new([]*sub)
+		}
+		*s.busyIn = append(*s.busyIn, o.to)
 	}
 	return o.need == needRoom
 }
@@ -420,10 +423,15 @@ func (g *shareGroup) renewHolder(u *sub) {
 	g.dropHolders(func(h *sub) bool { return h.s == u.s && h != u })
 }
 
+// isAwaited reports whether a share group waits for s to have room. s.mu is held.
+func (s *Session) isAwaited() bool { return s.busyIn != nil && len(*s.busyIn) > 0 }
+
 // forgetBusy removes a subscription that has ended from s.busyIn. s.mu is held.
 func (s *Session) forgetBusy(u *sub) {
 	if u != nil && u.group != nil {
-		s.busyIn = slices.DeleteFunc(s.busyIn, func(x *sub) bool { return x == u })
+		if s.busyIn != nil {
+			*s.busyIn = slices.DeleteFunc(*s.busyIn, func(x *sub) bool { return x == u })
+		}
 	}
 }
 

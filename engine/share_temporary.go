@@ -27,10 +27,12 @@ func (s *Session) isPersistent() bool {
 }
 
 // temporaryWindow returns the in-flight window of a temporary session, or 0 if x is another record.
-func (x *StoredSession) temporaryWindow() (window int) {
-	if x.isReceipt() {
-		_, _ = fmt.Sscanf(x.ClientID, temporaryRecord, &window)
+func (x *StoredSession) temporaryWindow() int {
+	if !x.isReceipt() {
+		return 0
 	}
+	window := 0 // it escapes to the heap, so it is declared late
+	_, _ = fmt.Sscanf(x.ClientID, temporaryRecord, &window)
 	return window
 }
 

@@ -333,7 +333,7 @@ func (c *cursor) archivedSession() *engine.StoredSession {
 	if !next(kindSession, kindSession) {
 		return nil
 	}
-	s := r.stored
+	s := r.storedSession()
 	for n := c.uint(); n > 0 && next(kindSubscription, kindOwed); n-- {
 		s.Subscriptions = append(s.Subscriptions, r.subscription)
 	}

@@ -112,7 +112,7 @@ func TestOpenPublicationWithoutItsMessage(t *testing.T) {
 	j.PutSession(1, &engine.StoredSession{ClientID: "a"})
 	j.PutMessage(1, &engine.Message{Topic: "t", Payload: []byte("before")}, false)
 	j.PutRetained(1, "t", engine.Stamp{})
-	l := newReplay()
+	l := newReplay(engine.LoadOptions{})
 	if err := l.all(j.take(nil)[0].payload()[from:], from); err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,93 @@ type deliveryOptions struct {
 	share   string
 }
 
-// deliveries holds the deliveries of one session as runs sorted by sequence number, each more than twice as long as the
+// queue holds the deliveries of one session. Most sessions never have more than one.
+type queue struct {
+	only [1]delivery // used while many is nil
+	many *deliveries
+}
+
+// find returns the delivery with the given sequence number, which may be dead, or nil.
+func (q *queue) find(seq uint64) *delivery {
+	if q.many != nil {
+		return q.many.find(seq)
+	}
+	if x := &q.only[0]; x.seq == seq {
+		return x
+	}
+	return nil
+}
+
+// put adds or replaces a delivery, and returns the message of the one that it has replaced, or nil.
+func (q *queue) put(x delivery) (replaced *message) {
+	old := q.find(x.seq)
+	switch {
+	case q.many == nil && (old != nil || q.only[0].options == nil):
+		old = &q.only[0]
+	case q.many == nil:
+		q.many = &deliveries{}
+		q.many.add(q.only[0])
+		q.only[0] = delivery{}
+		fallthrough
+	case old == nil:
+		q.many.add(x)
+		return nil
+	case old.options == nil:
+		q.many.dead--
+	}
+	replaced, *old = old.message, x
+	return replaced
+}
+
+// len returns the number of deliveries that are not dead.
+func (q *queue) len() int {
+	switch {
+	case q.many != nil:
+		return q.many.all - q.many.dead
+	case q.only[0].options != nil:
+		return 1
+	}
+	return 0
+}
+
+// remove removes a result of find that is not dead.
+func (q *queue) remove(x *delivery) {
+	if q.many != nil {
+		q.many.remove(x)
+	} else {
+		*x = delivery{}
+	}
+}
+
+// live returns the deliveries in the order of their sequence numbers. The queue must not be used afterwards.
+func (q *queue) live() []delivery {
+	if q.many != nil {
+		if runs := q.many.live(); len(runs) > 0 {
+			return runs[0]
+		}
+	} else if q.only[0].options != nil {
+		return q.only[:]
+	}
+	return nil
+}
+
+// optionsFor returns the options of r. It reuses those of the previous delivery if they are equal.
+func (q *queue) optionsFor(r *record) *deliveryOptions {
+	if len(r.ids)+len(r.name) == 0 {
+		return &plainOptions[r.flags]
+	}
+	x := q.only[0].options
+	if q.many != nil && len(q.many.runs) > 0 {
+		last := q.many.runs[len(q.many.runs)-1]
+		x = last[len(last)-1].options
+	}
+	if x != nil && x.flags == r.flags && x.share == string(r.name) && bytes.Equal(x.encoded, r.ids) {
+		return x
+	}
+	return &deliveryOptions{r.flags, bytes.Clone(r.ids), readIDs(r.ids), string(r.name)}
+}
+
+// deliveries holds many deliveries of one session as runs sorted by sequence number, each more than twice as long as the
 // next. There is usually a single run. A delivery that is rewritten out of order starts another. Each sequence number
 // is in at most one run.
 type deliveries struct {
@@ -61,20 +147,6 @@ var plainOptions = func() (all [1 << 7]deliveryOptions) {
 	}
 	return all
 }()
-
-// optionsFor returns the options of r. It reuses those of the previous delivery if they are equal.
-func (d *deliveries) optionsFor(r *record) *deliveryOptions {
-	if len(r.ids)+len(r.name) == 0 {
-		return &plainOptions[r.flags]
-	}
-	if n := len(d.runs); n > 0 {
-		last := d.runs[n-1]
-		if x := last[len(last)-1].options; x != nil && x.flags == r.flags && x.share == string(r.name) && bytes.Equal(x.encoded, r.ids) {
-			return x
-		}
-	}
-	return &deliveryOptions{r.flags, bytes.Clone(r.ids), readIDs(r.ids), string(r.name)}
-}
 
 // add inserts a delivery with a new sequence number.
 func (d *deliveries) add(x delivery) {

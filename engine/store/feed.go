@@ -148,7 +148,8 @@ func (f *Feed) load() (*engine.StoredParts, error) {
 		base, runs, last := l.index.state.Base, slices.Clone(l.index.runs), l.index.last()
 		lastTerm := l.index.term(last)
 		l.mu.Unlock()
-		state := newReplay()
+		state := newReplay(f.d.loadOptions)
+		state.size = l.Bytes()
 		end, err := l.files.replay(state, base, l.plain, runs)
 		if err != nil && l.State().Base != base {
 			continue // segments were deleted meanwhile
@@ -164,7 +165,7 @@ func (f *Feed) load() (*engine.StoredParts, error) {
 		if lost := state.missing(); lost != (missing{}) {
 			return nil, l.files.damage(l.firstSegment(), 0, fmt.Errorf("%w: %s", errLogRecord, lost))
 		}
-		parts := state.parts()
+		parts := state.result()
 		parts.Bytes = l.Bytes()
 		f.d.pages.sizePages(parts.Pages) // other copies may have the files that are missing
 		return parts, nil

@@ -50,7 +50,7 @@ func everyRecord() [][]byte {
 func (r *record) encode() []byte {
 	switch r.kind {
 	case kindSession:
-		return appendSession(nil, r.session, r.stored)
+		return appendSession(nil, r.session, r.storedSession())
 	case kindSubscription, kindOwed:
 		return appendSubscription(nil, r.session, &r.subscription)
 	case kindMessage:
@@ -59,7 +59,7 @@ func (r *record) encode() []byte {
 	case kindPublicationEnd:
 		return appendPublicationEnd(nil, r.message, r.session, r.id, r.at)
 	case kindDelivery, kindGiven:
-		d := delivery{seq: r.seq, at: r.at, options: (&deliveries{}).optionsFor(r)}
+		d := delivery{seq: r.seq, at: r.at, options: new(queue).optionsFor(r)}
 		x := d.build()
 		x.Message = r.message
 		if r.kind == kindGiven {
@@ -134,7 +134,7 @@ func FuzzRecord(f *testing.F) {
 		if got := again.encode(); !slices.Equal(got, short) {
 			t.Fatalf("got %x, want %x", got, short)
 		}
-		if !reflect.DeepEqual(r.stored, again.stored) || r.subscription != again.subscription || r.session != again.session ||
+		if r.kind == kindSession && !reflect.DeepEqual(r.storedSession(), again.storedSession()) || r.subscription != again.subscription || r.session != again.session ||
 			r.seq != again.seq || r.message != again.message || r.at != again.at || r.id != again.id || r.open != again.open || r.stamp != again.stamp ||
 			r.last != again.last || !slices.Equal(r.owed, again.owed) {
 			t.Fatalf("got %+v, want %+v", again, r)
@@ -194,7 +194,7 @@ func FuzzGroup(f *testing.F) {
 			if unwind(h.checksum, payload) != seed {
 				t.Fatal("the seed is not found again")
 			}
-			l := newReplay()
+			l := newReplay(engine.LoadOptions{})
 			if l.group(payload, h.start, h.records) == nil {
 				l.finish()
 			}

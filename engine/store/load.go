@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
@@ -51,12 +50,14 @@ func (d *Disk) Load() (*engine.Stored, error) {
 	return parts.Whole(), nil
 }
 
+// PrepareLoad sets the options of the following LoadParts.
+func (d *Disk) PrepareLoad(o engine.LoadOptions) { d.loadOptions = o }
+
 // LoadParts is like Load, but hands over the state piece by piece, so that it is never in memory twice.
 func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 	if d.loaded {
 		panic("store: Load must be called only once")
 	}
-	begin := time.Now()
 	load := d.loadFiles
 	if f := d.feed.Load(); f != nil {
 		load = f.load
@@ -65,7 +66,7 @@ func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.loaded = true
+	d.loaded, d.loadOptions = true, engine.LoadOptions{}
 	d.loading.Store(true)
 	eachDelayed := state.EachDelayed // the last part to be fetched
 	state.EachDelayed = func(yield func(engine.StoredDelayed) bool) {
@@ -73,15 +74,12 @@ func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 		d.loading.Store(false)
 		d.wakeCleaner()
 	}
-	if took := time.Since(begin); took > time.Second {
-		d.o.Logger.Info("store files read", "dir", d.o.Dir, "bytes", state.Bytes, "sessions", len(state.Sessions), "after", took.Round(time.Millisecond))
-	}
 	return state, nil
 }
 
 // loadFiles replays a journal that is not replicated, and prepares the writer.
 func (d *Disk) loadFiles() (*engine.StoredParts, error) {
-	r, err := readDir(d.o.FS, d.o.Dir, d.o.Logger)
+	r, err := readDirInto(newReplay(d.loadOptions), d.o.FS, d.o.Dir, d.o.Logger)
 	if err == nil && r.replicated {
 		err = ErrReplicated
 	}
@@ -91,7 +89,7 @@ func (d *Disk) loadFiles() (*engine.StoredParts, error) {
 	if len(r.damage) > 0 {
 		return nil, &DamageError{Damage: r.damage[0], Dir: d.o.Dir, More: len(r.damage) - 1}
 	}
-	state := r.state.parts()
+	state := r.state.result()
 	state.Bytes = r.bytes
 	state.Orderly = state.Orderly && r.torn == 0
 	if err := d.pages.adopt(r.pages); err != nil {
@@ -269,10 +267,9 @@ type scan struct {
 
 	window window // onto the file being read
 
-	fsys     FS
-	dir      string
-	log      *slog.Logger
-	loggedAt time.Time
+	fsys FS
+	dir  string
+	log  *slog.Logger
 }
 
 // scannedFile is a segment file that has been read.
@@ -296,11 +293,11 @@ type scannedFile struct {
 // readDir replays the journal in dir. Damaged parts are recorded in the result and skipped. An error means that the
 // journal cannot be read at all.
 func readDir(fsys FS, dir string, log *slog.Logger) (*scan, error) {
-	return readDirInto(newReplay(), fsys, dir, log)
+	return readDirInto(newReplay(engine.LoadOptions{}), fsys, dir, log)
 }
 
 func readDirInto(state *replay, fsys FS, dir string, log *slog.Logger) (*scan, error) {
-	r := &scan{state: state, fsys: fsys, dir: dir, log: log, loggedAt: time.Now()}
+	r := &scan{state: state, fsys: fsys, dir: dir, log: log}
 	if err := r.listFiles(); err != nil {
 		return nil, err
 	}
@@ -308,6 +305,7 @@ func readDirInto(state *replay, fsys FS, dir string, log *slog.Logger) (*scan, e
 		return nil, err
 	}
 	r.skipDiscarded()
+	state.size = max(state.size, r.bytes)
 	for i, f := range r.files {
 		limit := engine.Position(maxPosition)
 		last := i == len(r.files)-1
@@ -548,7 +546,6 @@ func (r *scan) replayGroup(f *scannedFile, off int, h groupHeader, payload []byt
 	if last && h.end() <= r.durable {
 		f.sure = off + groupHeaderSize + h.length
 	}
-	r.logProgress()
 	return nil
 }
 
@@ -581,14 +578,6 @@ func (r *scan) describeLoss(off, next int, limit engine.Position) string {
 		return span(r.end, limit)
 	}
 	return "at least " + span(r.end, r.durable)
-}
-
-// logProgress logs the progress of a long load.
-func (r *scan) logProgress() {
-	if now := time.Now(); now.Sub(r.loggedAt) > 2*time.Second {
-		r.loggedAt = now
-		r.log.Info("loading the store", "dir", r.dir, "bytes", r.bytes, "position", uint64(r.end), "changes", r.state.records)
-	}
 }
 
 // guessSeed recovers the checksum seed from the first group, by running its header's CRC backward. It returns false if

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"maps"
 	"math/bits"
 	"testing"
 	"testing/synctest"
@@ -63,4 +64,34 @@ func TestNoCleaningWhileLoading(t *testing.T) {
 		parts.Whole()
 		<-rewrites
 	})
+}
+
+// A retained message is split if a segment can end between its two records.
+func TestSplitRetainedMessages(t *testing.T) {
+	l, at := newReplay(engine.LoadOptions{UsesReader: true}), engine.Position(0)
+	for _, group := range [][]byte{
+		appendMessage(appendRetained(appendMessage(nil, 1, &engine.Message{Topic: "whole"}, false), 1, "whole", engine.Stamp{}, false), 2, &engine.Message{Topic: "split"}, false),
+		appendRetained(nil, 2, "split", engine.Stamp{}, false),
+	} {
+		testkit.Must(t, l.all(group, at))
+		at += engine.Position(len(group))
+	}
+	got := map[string]bool{}
+	for m := range l.result().EachRetained {
+		got[m.Message.Topic] = m.Split
+	}
+	if want := map[string]bool{"whole": false, "split": true}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// A session record that a later one replaces leaves no garbage.
+func TestReplacedSessionsAllocateNothing(t *testing.T) {
+	offline := engine.StoredSession{ClientID: "device", Zone: "external", Expiry: 60}
+	online := offline
+	online.Will = &engine.StoredWill{Message: engine.Message{Topic: "wills", Payload: []byte("gone")}, Author: &engine.ClientInfo{ClientID: "device"}}
+	l, records := newReplay(engine.LoadOptions{}), appendSession(appendSession(nil, 1, &online), 1, &offline)
+	if n := testing.AllocsPerRun(10, func() { testkit.Must(t, l.all(records, 0)) }); n > 0 {
+		t.Errorf("%v allocations, want none", n)
+	}
 }

@@ -31,9 +31,9 @@ func (l *Log) ClientIDs(ctx context.Context) ([]string, error) {
 			rest = rest[n:]
 			switch {
 			case r.kind == kindSession && e.Index > state.Commit:
-				uncommitted = append(uncommitted, r.stored.ClientID)
+				uncommitted = append(uncommitted, r.storedSession().ClientID)
 			case r.kind == kindSession:
-				ids[r.session] = r.stored.ClientID
+				ids[r.session] = r.storedSession().ClientID
 			case r.kind == kindSessionEnd && e.Index <= state.Commit:
 				delete(ids, r.session)
 			}

@@ -19,6 +19,7 @@ type Memory struct {
 	failed             atomic.Pointer[error]
 
 	client  engine.StoreClient
+	options engine.LoadOptions
 	loaded  bool
 	closing sync.Once
 	closed  error
@@ -59,13 +60,16 @@ func (m *Memory) Load() (*engine.Stored, error) {
 	return parts.Whole(), nil
 }
 
+// PrepareLoad sets the options of the following LoadParts.
+func (m *Memory) PrepareLoad(o engine.LoadOptions) { m.options = o }
+
 // LoadParts is like Load, but hands over the state piece by piece.
 func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	if m.loaded {
 		panic("store: Load must be called only once")
 	}
 	m.loaded = true
-	r := newReplay()
+	r := newReplay(m.options)
 	for again := true; again; again = r.restart() {
 		if err := r.all(m.data, m.base); err != nil {
 			return nil, fmt.Errorf("load the store: %w", err)
@@ -75,7 +79,7 @@ func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	if lost := r.missing(); lost != (missing{}) {
 		return nil, fmt.Errorf("load the store: lost: %v", lost)
 	}
-	s := r.parts()
+	s := r.result()
 	s.Bytes = int64(len(m.data))
 	used := map[uint64][]byte{}
 	for i := range s.Pages {

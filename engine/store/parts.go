@@ -3,8 +3,6 @@ package store
 import (
 	"cmp"
 	"iter"
-	"maps"
-	"runtime"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -14,30 +12,51 @@ import (
 // finish is like parts, but returns the whole state at once.
 func (l *replay) finish() *engine.Stored { return l.parts().Whole() }
 
-// parts rolls back the open publications and hands over the state, leaving l empty. Missing sessions and messages are
-// left out, with everything that refers to them. Each piece is released once it has been fetched.
+// parts is like handOver, but decodes all sessions at once.
 func (l *replay) parts() *engine.StoredParts {
+	out := l.handOver()
+	r := out.Reader.(*sessionReader)
+	out.Reader, out.Sessions = nil, make([]*engine.StoredSession, r.Len())
+	for i, s := range r.list {
+		out.Sessions[i] = r.Peek(i)
+		out.Sessions[i].Subscriptions = slices.Clone(s.subscriptions.sorted())
+	}
+	out.Queue = func(i int) (int, iter.Seq[*engine.StoredDelivery]) {
+		q := &queueReader{fetcher: r.fetcher, list: r.list[i].deliveries.live()}
+		r.list[i] = nil
+		return len(q.list), q.each
+	}
+	return out
+}
+
+// result hands over the state in the form that the loader has asked for.
+func (l *replay) result() *engine.StoredParts {
+	if l.options.UsesReader {
+		return l.handOver()
+	}
+	return l.parts()
+}
+
+// handOver rolls back the open publications and hands over the state, leaving l empty. Missing sessions and messages are
+// left out, with everything that refers to them. Each piece is released once it has been fetched.
+func (l *replay) handOver() *engine.StoredParts {
 	l.rollBackOpen()
 	out := &engine.StoredParts{Stored: engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly, Pages: l.pages.take()}}
-	out.Sessions = make([]*engine.StoredSession, 0, len(l.sessions))
-	queues := make([]deliveries, 0, len(l.sessions))
-	for _, n := range slices.Sorted(maps.Keys(l.sessions)) {
-		if s := l.sessions[n]; s.stored != nil {
-			out.Sessions = append(out.Sessions, s.build())
-			queues = append(queues, s.deliveries)
-		}
-		delete(l.sessions, n)
-	}
-	retained := make([]stamped, 0, len(l.retained))
-	for _, t := range l.retained {
-		delete(l.cleared, t.topic) // the topic has a retained message again
-		if m := t.list[len(t.list)-1]; m.exists() {
-			retained = append(retained, m)
+	f := &fetcher{names: new(interner)}
+	r := &sessionReader{list: make([]*session, 0, l.sessions.len)}
+	r.fetcher, r.queue, out.Reader = f, r.each, r
+	for s := range l.sessions.all {
+		if s.record != nil {
+			r.list = append(r.list, s)
+			out.Items += int64(1 + len(s.subscriptions.list) + s.deliveries.len())
 		}
 	}
-	slices.SortFunc(retained, func(a, b stamped) int { return cmp.Compare(a.number, b.number) })
+	retained := slices.DeleteFunc(l.topics, func(t *topicStack) bool { return !t.newest().exists() })
+	slices.SortFunc(retained, func(a, b *topicStack) int { return cmp.Compare(a.newest().number, b.newest().number) })
 	for topic, x := range l.cleared {
-		out.Cleared = append(out.Cleared, engine.StoredClear{Topic: topic, Stamp: x.stamp, Position: x.at})
+		if l.retained[topic] == nil { // otherwise the topic has a retained message again
+			out.Cleared = append(out.Cleared, engine.StoredClear{Topic: topic, Stamp: x.stamp, Position: x.at})
+		}
 	}
 	slices.SortFunc(out.Cleared, func(a, b engine.StoredClear) int { return cmp.Compare(a.Position, b.Position) })
 	late := make([]*delayed, 0, len(l.delayed))
@@ -47,21 +66,16 @@ func (l *replay) parts() *engine.StoredParts {
 		}
 	}
 	slices.SortFunc(late, func(a, b *delayed) int { return cmp.Compare(a.message.number, b.message.number) })
-	f := fetcher{names: interner{}}
-	if n := len(l.messages); n >= manyMessages {
-		f.collectEvery = n/collections + 1
-	}
+	out.Items += int64(len(retained) + len(late))
+	reportsSplit := l.options.UsesReader
 	*l = replay{records: l.records}
-	out.Queue = func(i int) (int, iter.Seq[*engine.StoredDelivery]) {
-		n, runs := queues[i].all-queues[i].dead, queues[i].live()
-		queues[i] = deliveries{}
-		return n, f.deliveries(runs)
-	}
 	var body engine.StoredMessage
 	out.EachRetained = func(yield func(*engine.StoredMessage) bool) {
-		for i, x := range retained {
+		for i, t := range retained {
+			x := t.newest()
+			*f.names.slot(readTopic(x.body)) = t.topic // so that the topic is not copied again
 			f.fetch(x.message, &body)
-			body.Stamp, retained[i] = x.stamp, stamped{}
+			body.Stamp, body.Split, retained[i] = x.stamp, x.split && reportsSplit, nil
 			more := yield(&body)
 			x.keep(&body)
 			if !more {
@@ -83,59 +97,65 @@ func (l *replay) parts() *engine.StoredParts {
 	return out
 }
 
-func (s *session) build() *engine.StoredSession {
-	out := s.stored
-	out.Seq, out.Begun = s.seq, s.begun
-	out.Subscriptions = s.subscriptions.sorted()
-	if len(s.releases) > 0 {
-		out.Releases = make([]engine.StoredRelease, 0, len(s.releases))
-		for _, id := range slices.Sorted(maps.Keys(s.releases)) {
-			out.Releases = append(out.Releases, engine.StoredRelease{ID: id, At: s.releases[id]})
+func (t *topicStack) newest() *stamped { return &t.list[len(t.list)-1] }
+
+// sessionReader implements [engine.SessionReader].
+type sessionReader struct {
+	queueReader
+	list    []*session
+	current engine.StoredSession
+	queue   iter.Seq[*engine.StoredDelivery] // queueReader.each, which is bound only once
+}
+
+func (r *sessionReader) Len() int { return len(r.list) }
+
+func (r *sessionReader) Identify(i int) (number uint64, clientID []byte) {
+	return r.list[i].number, r.list[i].clientID()
+}
+
+func (r *sessionReader) Peek(i int) *engine.StoredSession {
+	x := new(engine.StoredSession)
+	r.list[i].build(x, r.names)
+	return x
+}
+
+func (r *sessionReader) Take(i int) (*engine.StoredSession, int, iter.Seq[*engine.StoredDelivery]) {
+	s := r.list[i]
+	s.build(&r.current, r.names)
+	r.current.Subscriptions = s.subscriptions.sorted()
+	r.list[i], r.queueReader.list = nil, s.deliveries.live()
+	return &r.current, len(r.queueReader.list), r.queue
+}
+
+// fetcher converts replayed messages to the engine's types.
+type fetcher struct{ names *interner }
+
+// queueReader iterates over the deliveries of one session.
+type queueReader struct {
+	*fetcher
+	list []delivery
+	out  engine.StoredDelivery
+	body engine.StoredMessage
+}
+
+func (q *queueReader) each(yield func(*engine.StoredDelivery) bool) {
+	for i := range q.list {
+		d := &q.list[i]
+		m := d.message
+		if m != nil && !m.exists() {
+			continue
 		}
-	}
-	return out
-}
-
-// fetcher converts replayed data to the engine's types.
-type fetcher struct {
-	names interner
-
-	fetched      int // messages
-	collectEvery int // messages between two garbage collections; 0 means none
-}
-
-// While the engine builds its own state, the replay's state turns into garbage. The heap does not grow enough to trigger
-// the garbage collector, so both would be in memory at the end. A large load therefore forces a few collections.
-const (
-	manyMessages = 20_000
-	collections  = 4
-)
-
-// deliveries iterates over the deliveries of one session.
-func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery] {
-	return func(yield func(*engine.StoredDelivery) bool) {
-		var out engine.StoredDelivery
-		var body engine.StoredMessage
-		for _, run := range runs {
-			for i := range run {
-				d := &run[i]
-				m := d.message
-				if m != nil && !m.exists() {
-					continue
-				}
-				out = d.build()
-				if m != nil {
-					f.fetch(m, &body)
-					out.Body, out.Message = &body, m.number
-				}
-				more := yield(&out)
-				if m != nil {
-					m.keep(&body)
-				}
-				if !more {
-					return
-				}
-			}
+		q.out = d.build()
+		if m != nil {
+			q.fetch(m, &q.body)
+			q.out.Body, q.out.Message = &q.body, m.number
+		}
+		more := yield(&q.out)
+		if m != nil {
+			m.keep(&q.body)
+		}
+		if !more {
+			return
 		}
 	}
 }
@@ -152,14 +172,9 @@ func (d *delivery) build() engine.StoredDelivery {
 // fetch converts m into out.
 func (f *fetcher) fetch(m *message, out *engine.StoredMessage) {
 	*out = engine.StoredMessage{Number: m.number, Position: m.position, Held: m.held}
-	if m.held != nil {
-		return
+	if m.held == nil {
+		out.Message = f.names.decodeBody(m.body, m.data)
 	}
-	if f.collectEvery > 0 && f.fetched%f.collectEvery == 0 {
-		runtime.GC()
-	}
-	f.fetched++
-	out.Message = f.names.decodeBody(m.body, m.data)
 }
 
 // keep remembers the caller's own form of m, and releases the body if there is one.

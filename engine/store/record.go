@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"net/netip"
 	"time"
 
@@ -281,6 +282,7 @@ type record struct {
 	kind    kind
 	session uint64
 	seq     uint64
+	begun   uint64
 	message uint64 // message number
 	id      uint16
 	at      int64
@@ -288,13 +290,12 @@ type record struct {
 	open    bool // belongs to a publication that has not ended
 	name    []byte
 	ids     []byte // subscription identifiers, encoded
-	body    []byte // of the message, encoded
+	body    []byte // of the message or the session, encoded
 	stamp   engine.Stamp
 	owed    []byte // name of the subscription that receives a retained message
 	last    bool   // this is the last such message
 
 	page         engine.StoredPage // its ID is in seq
-	stored       *engine.StoredSession
 	subscription engine.StoredSubscription
 }
 
@@ -305,8 +306,11 @@ func (r *record) decode(b []byte) (int, error) {
 	switch r.kind {
 	case kindSession:
 		r.session = c.uint()
-		r.stored = c.session()
-		r.stored.Number = r.session
+		var s engine.StoredSession
+		from := c.b
+		c.dry = true
+		c.session(&s)
+		r.body, r.seq, r.begun = from[:len(from)-len(c.b)], s.Seq, s.Begun
 	case kindSubscription, kindOwed:
 		r.session = c.uint()
 		r.subscription.Subscription = c.subscription()
@@ -377,10 +381,19 @@ func (r *record) decode(b []byte) (int, error) {
 	return len(b) - len(c.b), nil
 }
 
+// storedSession returns the content of a session record.
+func (r *record) storedSession() *engine.StoredSession {
+	s, c := &engine.StoredSession{Number: r.session}, cursor{b: r.body}
+	c.session(s)
+	return s
+}
+
 // cursor reads encoded values. After the first invalid value it sets bad and returns only zeros.
 type cursor struct {
-	b   []byte
-	bad bool
+	b     []byte
+	bad   bool
+	dry   bool      // the values are only validated, so the strings and the optional parts of a session are left out
+	names *interner // may be nil
 }
 
 func (c *cursor) must(ok bool) {
@@ -450,6 +463,30 @@ func (c *cursor) stamp() engine.Stamp {
 
 func (c *cursor) text() []byte { return c.take(c.uint()) }
 
+// name reads a string that is probably unique.
+func (c *cursor) name() string {
+	if b := c.text(); !c.dry {
+		return string(b)
+	}
+	return ""
+}
+
+// commonName reads a string that many records have in common.
+func (c *cursor) commonName() string {
+	if b := c.text(); !c.dry {
+		return c.names.of(b)
+	}
+	return ""
+}
+
+// optional returns a copy of an optional part of a session, or nil if c is dry.
+func optional[T any](c *cursor, v *T) *T {
+	if c.dry {
+		return nil
+	}
+	return new(*v)
+}
+
 func (c *cursor) open() bool {
 	v := c.byte()
 	c.must(v <= flagOpen)
@@ -492,37 +529,37 @@ func (c *cursor) subscription() engine.Subscription {
 	return x
 }
 
-func (c *cursor) session() *engine.StoredSession {
+// session reads a session record into s, which has only its number.
+func (c *cursor) session(s *engine.StoredSession) {
 	flags := c.byte()
 	c.must(flags&sessionAuthor == 0 || flags&sessionWill != 0)
-	s := &engine.StoredSession{
-		HasUsername: flags&sessionHasUsername != 0, CleanStart: flags&sessionCleanStart != 0, Connected: flags&sessionConnected != 0,
-	}
-	s.ClientID, s.Username, s.Zone = string(c.text()), string(c.text()), string(c.text())
+	s.HasUsername, s.CleanStart, s.Connected = flags&sessionHasUsername != 0, flags&sessionCleanStart != 0, flags&sessionConnected != 0
+	s.ClientID, s.Username, s.Zone = c.name(), c.commonName(), c.commonName()
 	s.CreatedAt, s.ExpireAt, s.WillAt = c.int(), c.int(), c.int()
 	s.Expiry, s.Seq, s.Begun = c.uint32(), c.uint(), c.uint()
 	if flags&sessionWill != 0 {
-		s.Will = &engine.StoredWill{Delay: c.uint32()}
-		body := c.body()
-		if c.bad {
-			return s
+		w := engine.StoredWill{Delay: c.uint32()}
+		if body := c.body(); !c.bad && !c.dry {
+			w.Message = c.names.decodeBody(bytes.Clone(body), nil)
 		}
-		s.Will.Message = readBody(body)
 		if flags&sessionAuthor != 0 {
-			s.Will.Author = c.author()
+			w.Author = c.author()
 		}
+		s.Will = optional(c, &w)
 	}
 	if flags&sessionFence != 0 {
 		s.Fence = engine.Fence{Epoch: c.uint(), Count: c.uint()}
 		c.must(s.Fence != engine.Fence{})
 	}
 	if flags&sessionArrival != 0 {
-		a := &engine.StoredArrival{From: string(c.text()), Token: string(c.text())}
+		a := engine.StoredArrival{From: c.commonName(), Token: c.name()}
 		state := c.byte()
 		c.must(state <= 15)
-		a.Sure, a.Free, a.Nodes = state&1 != 0, state&8 != 0, c.nodes()
+		a.Sure, a.Free = state&1 != 0, state&8 != 0
+		nodes := 0
+		a.Nodes, nodes = c.nodes()
 		a.Fence = engine.Fence{Epoch: c.uint(), Count: c.uint()}
-		a.Self = c.node(a.Nodes)
+		a.Self = c.node(nodes)
 		a.Base, a.Marked, a.Done = c.uint(), c.uint(), c.uint()
 		if state&2 != 0 {
 			a.Later = c.uint()
@@ -532,38 +569,42 @@ func (c *cursor) session() *engine.StoredSession {
 			a.Open = c.uint()
 			c.must(a.Open != 0)
 		}
-		s.Arrival = a
+		s.Arrival = optional(c, &a)
 	}
 	if flags&sessionDeparture != 0 {
-		d := &engine.StoredDeparture{To: string(c.text()), Token: string(c.text()), Nodes: c.nodes()}
-		d.Self = c.node(d.Nodes)
+		d := engine.StoredDeparture{To: c.commonName(), Token: c.name()}
+		nodes := 0
+		d.Nodes, nodes = c.nodes()
+		d.Self = c.node(nodes)
 		d.Was, d.Passed = c.uint(), c.uint()
-		s.Departure = d
+		s.Departure = optional(c, &d)
 	}
-	return s
 }
 
-// nodes reads a list of at most 64 node IDs.
-func (c *cursor) nodes() (list []string) {
+// nodes reads a list of at most 64 node IDs, and returns its length too.
+func (c *cursor) nodes() (list []string, length int) {
 	n := c.uint()
 	c.must(n <= 64)
 	for ; n > 0 && !c.bad; n-- {
-		list = append(list, string(c.text()))
+		if id := c.commonName(); !c.dry {
+			list = append(list, id)
+		}
+		length++
 	}
-	return list
+	return list, length
 }
 
-// node reads an index into nodes.
-func (c *cursor) node(nodes []string) int {
+// node reads an index into a list of that many nodes.
+func (c *cursor) node(nodes int) int {
 	n := c.uint()
-	c.must(n < uint64(len(nodes)))
+	c.must(n < uint64(nodes))
 	return int(n)
 }
 
 func (c *cursor) author() *engine.ClientInfo {
 	flags := c.byte()
 	c.must(flags < 1<<4)
-	a := &engine.ClientInfo{
+	a := engine.ClientInfo{
 		HasUsername: flags&authorHasUsername != 0, CleanStart: flags&authorCleanStart != 0, Superuser: flags&authorSuperuser != 0,
 		Bridge: flags&authorBridge != 0, ProtoVer: packet.Version(c.byte()),
 	}
@@ -571,12 +612,12 @@ func (c *cursor) author() *engine.ClientInfo {
 	c.must(keep < 1<<16)
 	a.KeepAlive, a.ConnectedAt = uint16(keep), timeOf(c.int())
 	for _, s := range [...]*string{&a.ClientID, &a.Username, &a.ProtoName, &a.Zone, &a.Listener, &a.Protocol, &a.Mountpoint, &a.WillTopic} {
-		*s = string(c.text())
+		*s = c.commonName()
 	}
 	for _, p := range [...]*netip.AddrPort{&a.Peer, &a.Local} {
 		c.must(p.UnmarshalBinary(c.text()) == nil)
 	}
-	return a
+	return optional(c, &a)
 }
 
 // bodyHead is the fixed part of an encoded message.
@@ -612,32 +653,30 @@ func readTopic(b []byte) []byte {
 }
 
 // readBody decodes a copy of a message that body has validated.
-func readBody(b []byte) engine.Message { return interner(nil).decodeBody(bytes.Clone(b), nil) }
+func readBody(b []byte) engine.Message { return (*interner)(nil).decodeBody(bytes.Clone(b), nil) }
 
-// interner shares the strings that many messages have in common. A nil interner copies every string.
-type interner map[string]string
+// interner shares the strings that many records have in common. A nil interner copies every string. A small table is enough, because
+// records with the same strings tend to be adjacent.
+type interner [4 << 10]string
 
-// maxInterned bounds an interner. A small one is enough, because messages with the same strings tend to be adjacent.
-const maxInterned = 4 << 10
+var internerSeed = maphash.MakeSeed()
 
-func (n interner) of(b []byte) string {
-	if n == nil {
+func (n *interner) slot(b []byte) *string { return &n[maphash.Bytes(internerSeed, b)%uint64(len(n))] }
+
+func (n *interner) of(b []byte) string {
+	if n == nil || len(b) == 0 {
 		return string(b)
 	}
-	s, ok := n[string(b)]
-	if !ok {
-		if len(n) >= maxInterned {
-			clear(n)
-		}
-		s = string(b)
-		n[s] = s
+	s := n.slot(b)
+	if *s != string(b) {
+		*s = string(b)
 	}
-	return s
+	return *s
 }
 
 // decodeBody decodes a message that body has validated. Payload and properties alias the end of b, or separate if that
 // is not nil.
-func (n interner) decodeBody(b []byte, separate *[]byte) engine.Message {
+func (n *interner) decodeBody(b []byte, separate *[]byte) engine.Message {
 	c := cursor{b: b}
 	h := c.bodyHead()
 	m := engine.Message{

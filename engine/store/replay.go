@@ -15,9 +15,11 @@ import (
 // After old segments have been deleted, a record may precede the rewritten session or message that it refers to. Replay
 // then creates a placeholder. A placeholder that is never filled means that data was lost; see missing and restart.
 type replay struct {
-	sessions map[uint64]*session
-	messages map[uint64]*message
+	options  engine.LoadOptions
+	sessions numbered[session]
+	messages numbered[message]
 	retained map[string]*topicStack
+	topics   []*topicStack      // the same, nearly in the order of their messages
 	cleared  map[string]cleared // tombstones by topic; the topic may have a retained message again
 	delayed  map[uint64]*delayed
 	open     []*message      // messages whose publication is open
@@ -28,12 +30,13 @@ type replay struct {
 	orderly                  bool
 	records                  int64
 	bodies                   int64 // bytes of message records
+	read, size               int64 // the bytes that have been applied, and about how many there are
 
-	fresh           bool     // the current record has the highest message number so far, so no lookup is needed
-	hasPlaceholders bool     // a placeholder has been created
-	latest          *message // the last lookup; the records of one publication are adjacent
+	groupStart      engine.Position // of the records that are being applied
+	hasPlaceholders bool            // a placeholder has been created
 
 	free         []*message // free lists
+	buffers      recordPool
 	publications []*publication
 }
 
@@ -44,15 +47,6 @@ const (
 	smallBodySize                      = 256
 	freePublications, freeDeliveryKeys = 16, 4 << 10
 )
-
-// session is the replay's form of a session.
-type session struct {
-	stored        *engine.StoredSession // nil for a placeholder
-	seq, begun    uint64
-	subscriptions subscriptions
-	deliveries    deliveries
-	releases      map[uint16]int64
-}
 
 // message is the replay's form of a message.
 type message struct {
@@ -109,12 +103,15 @@ type deliveryKey struct{ session, seq uint64 }
 type topicStack struct {
 	topic string
 	list  []stamped
+	first [1]stamped // backs a short list
+	at    int        // index in replay.topics
 }
 
 // stamped is a retained message with its stamp.
 type stamped struct {
 	*message
 	stamp engine.Stamp
+	split bool // see engine.StoredMessage
 }
 
 // cleared is a topic's tombstone and the position after its record.
@@ -128,10 +125,9 @@ type delayed struct {
 	due     int64
 }
 
-func newReplay() *replay {
+func newReplay(o engine.LoadOptions) *replay {
 	return &replay{
-		sessions: map[uint64]*session{}, messages: map[uint64]*message{}, retained: map[string]*topicStack{}, cleared: map[string]cleared{}, delayed: map[uint64]*delayed{},
-		pages: newPageTable(),
+		options: o, retained: map[string]*topicStack{}, cleared: map[string]cleared{}, delayed: map[uint64]*delayed{}, pages: newPageTable(),
 	}
 }
 
@@ -150,6 +146,7 @@ func (l *replay) group(payload []byte, start engine.Position, records uint32) er
 // all applies the records that start at start.
 func (l *replay) all(records []byte, start engine.Position) error {
 	var r record
+	l.groupStart = start
 	for off := 0; off < len(records); {
 		n, err := r.decode(records[off:])
 		if err != nil {
@@ -161,38 +158,40 @@ func (l *replay) all(records []byte, start engine.Position) error {
 		}
 		l.apply(&r, start+engine.Position(off))
 	}
+	if l.read += int64(len(records)); l.options.Progress != nil {
+		l.options.Progress(l.read, max(l.read, l.size))
+	}
 	return nil
 }
 
 // apply applies r. at is the position after the record.
 func (l *replay) apply(r *record, at engine.Position) {
 	l.records++
-	l.fresh = r.message > l.lastMessage
 	l.lastSession, l.lastMessage = max(l.lastSession, r.session), max(l.lastMessage, r.message)
 	l.orderly = r.kind == kindOrderly
 	switch r.kind {
 	case kindSession:
-		s := l.sessions[r.session]
+		s := l.sessions.get(r.session)
 		if s == nil {
-			s = &session{}
-			l.sessions[r.session] = s
+			s = l.addSession(r.session)
 		}
-		s.stored = r.stored
-		s.seq, s.begun = max(s.seq, r.stored.Seq), max(s.begun, r.stored.Begun)
+		s.record = l.buffers.replace(s.record, r.body)
+		s.seq, s.begun = max(s.seq, r.seq), max(s.begun, r.begun)
 	case kindSessionEnd:
-		if s := l.sessions[r.session]; s != nil {
-			for _, run := range s.deliveries.runs {
-				for i := range run {
-					l.unref(run[i].message)
-				}
+		if s := l.sessions.get(r.session); s != nil {
+			for _, d := range s.deliveries.live() {
+				l.unref(d.message)
 			}
-			delete(l.sessions, r.session)
+			l.buffers.release(s.record)
+			l.sessions.remove(r.session)
 		}
 	case kindSubscription, kindOwed:
-		s := l.session(r.session)
-		s.subscriptions.put(r.subscription)
+		s, omits := l.session(r.session), l.options.OmitsSubscriptions
+		if omits == nil || r.subscription.Share != "" || s.record == nil || !omits(s.clientID()) {
+			s.subscriptions.put(r.subscription)
+		}
 	case kindSubscriptionEnd:
-		if s := l.sessions[r.session]; s != nil {
+		if s := l.sessions.get(r.session); s != nil {
 			s.subscriptions.remove(string(r.name))
 		}
 	case kindMessage:
@@ -205,7 +204,7 @@ func (l *replay) apply(r *record, at engine.Position) {
 			l.end(m)
 		}
 	case kindPublicationEnd:
-		if m := l.known(r.message); m != nil {
+		if m := l.messages.get(r.message); m != nil {
 			l.end(m)
 			l.ref(m)
 			l.unref(m) // drops the message if nothing refers to it
@@ -235,13 +234,13 @@ func (l *replay) apply(r *record, at engine.Position) {
 			}
 		}
 	case kindBegun:
-		if s := l.sessions[r.session]; s != nil {
+		if s := l.sessions.get(r.session); s != nil {
 			s.begun = max(s.begun, r.seq)
 		}
 	case kindRelease:
 		l.session(r.session).release(r.id, r.at)
 	case kindReleaseEnd:
-		if s := l.sessions[r.session]; s != nil {
+		if s := l.sessions.get(r.session); s != nil {
 			delete(s.releases, r.id)
 		}
 	case kindRetained:
@@ -274,25 +273,22 @@ func (l *replay) apply(r *record, at engine.Position) {
 
 // session returns the session with the given number, or a new placeholder.
 func (l *replay) session(number uint64) *session {
-	s := l.sessions[number]
+	s := l.sessions.get(number)
 	if s == nil {
-		s = &session{}
-		l.sessions[number] = s
-		l.hasPlaceholders = true
+		s, l.hasPlaceholders = l.addSession(number), true
 	}
 	return s
 }
 
-func (s *session) release(id uint16, at int64) {
-	if s.releases == nil {
-		s.releases = map[uint16]int64{}
-	}
-	s.releases[id] = at
+func (l *replay) addSession(number uint64) *session {
+	s := &session{number: number}
+	l.sessions.add(number, s)
+	return s
 }
 
 // message returns the message with the given number, or a new placeholder.
 func (l *replay) message(number uint64) *message {
-	m := l.known(number)
+	m := l.messages.get(number)
 	if m == nil {
 		if n := len(l.free); n > 0 {
 			m, l.free = l.free[n-1], l.free[:n-1]
@@ -300,23 +296,7 @@ func (l *replay) message(number uint64) *message {
 			m = &message{}
 		}
 		m.number = number
-		l.messages[number] = m
-		l.latest = m
-	}
-	return m
-}
-
-// known returns the message with the given number, or nil.
-func (l *replay) known(number uint64) *message {
-	if l.latest != nil && l.latest.number == number {
-		return l.latest
-	}
-	if l.fresh {
-		return nil
-	}
-	m := l.messages[number]
-	if m != nil {
-		l.latest = m
+		l.messages.add(number, m)
 	}
 	return m
 }
@@ -345,11 +325,8 @@ func (l *replay) unref(m *message) {
 		return
 	}
 	if m.refs--; m.refs == 0 && m.open == nil && !l.pinned[m.number] {
-		delete(l.messages, m.number)
-		if l.latest == m {
-			l.latest = nil
-		}
-		if n := len(l.free); n < freeMessages || n < len(l.sessions) && cap(m.body) <= smallBodySize {
+		l.messages.remove(m.number)
+		if n := len(l.free); n < freeMessages || n < l.sessions.len && cap(m.body) <= smallBodySize {
 			*m = message{body: m.body[:0]}
 			if cap(m.body) > freeBodySize {
 				m.body = nil
@@ -434,7 +411,7 @@ func (l *replay) rollBackOpen() {
 				return x.message == m
 			})
 			if len(t.list) == 0 && l.retained[t.topic] == t {
-				delete(l.retained, t.topic)
+				l.removeTopic(t)
 			}
 		}
 		l.undelay(m.number)
@@ -446,7 +423,7 @@ func (l *replay) rollBackOpen() {
 }
 
 func (l *replay) delivery(number, seq uint64) (*session, *delivery) {
-	s := l.sessions[number]
+	s := l.sessions.get(number)
 	if s == nil {
 		return nil, nil
 	}
@@ -469,30 +446,20 @@ func (l *replay) deliver(r *record) {
 			m.open.deliveries = append(m.open.deliveries, deliveryKey{r.session, r.seq})
 		}
 	}
-	old := s.deliveries.find(r.seq)
-	if old == nil {
-		s.deliveries.add(d)
-		return
-	}
-	if old.options == nil {
-		s.deliveries.dead--
-	}
-	m := old.message
-	*old = d
-	l.unref(m)
+	l.unref(s.deliveries.put(d))
 }
 
 // advanceOwed records which retained messages a subscription has received after the delivery r. If the subscription
 // does not exist, it has been removed or will be rewritten later.
 func (l *replay) advanceOwed(r *record) {
-	x := l.sessions[r.session].subscriptions.find(string(r.owed))
+	x := l.sessions.get(r.session).subscriptions.find(string(r.owed))
 	if x == nil {
 		return
 	}
 	x.Owed = !r.last
 	if r.last {
 		x.Given = ""
-	} else if m := l.known(r.message); m != nil && m.exists() {
+	} else if m := l.messages.get(r.message); m != nil && m.exists() {
 		x.Given = string(readTopic(m.body))
 	}
 }
@@ -500,24 +467,31 @@ func (l *replay) advanceOwed(r *record) {
 func (l *replay) retain(r *record) {
 	t := l.retained[string(r.name)]
 	if t == nil {
-		t = &topicStack{topic: string(r.name)}
-		l.retained[t.topic] = t
+		t = &topicStack{topic: string(r.name), at: len(l.topics)}
+		t.list, l.retained[t.topic], l.topics = t.first[:0], t, append(l.topics, t)
 	}
 	m := l.refer(r)
 	l.ref(m)
-	t.list = append(t.list, stamped{m, r.stamp})
 	if m.open != nil {
 		m.open.topics = append(m.open.topics, t)
 	} else {
-		l.cut(t, len(t.list)-1)
+		l.cut(t, len(t.list))
 	}
+	t.list = append(t.list, stamped{m, r.stamp, m.position <= l.groupStart})
 }
 
 func (l *replay) unretain(r *record) {
 	if t := l.retained[string(r.name)]; t != nil {
-		delete(l.retained, t.topic)
+		l.removeTopic(t)
 		l.cut(t, len(t.list))
 	}
+}
+
+func (l *replay) removeTopic(t *topicStack) {
+	delete(l.retained, t.topic)
+	n := len(l.topics) - 1
+	l.topics[t.at], l.topics[n].at = l.topics[n], t.at
+	l.topics[n], l.topics = nil, l.topics[:n]
 }
 
 func (l *replay) undelay(number uint64) {
@@ -547,13 +521,13 @@ func (l *replay) missing() (lost missing) {
 	if !l.hasPlaceholders {
 		return missing{}
 	}
-	for _, m := range l.messages {
+	for m := range l.messages.all {
 		if m.refs > 0 && !m.exists() {
 			lost.messages++
 		}
 	}
-	for _, s := range l.sessions {
-		if s.stored == nil {
+	for s := range l.sessions.all {
+		if s.record == nil {
 			lost.sessions++
 		}
 	}
@@ -571,12 +545,13 @@ func (l *replay) restart() bool {
 		return false
 	}
 	pinned := map[uint64]bool{}
-	for number, m := range l.messages {
+	for m := range l.messages.all {
 		if !m.exists() {
-			pinned[number] = true
+			pinned[m.number] = true
 		}
 	}
-	*l = *newReplay()
-	l.pinned = pinned
+	read := l.read
+	*l = *newReplay(l.options)
+	l.pinned, l.read, l.size = pinned, read, 2*read
 	return true
 }

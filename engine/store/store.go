@@ -148,6 +148,7 @@ type Disk struct {
 	lazy  *time.Timer
 	armed bool
 
+	loadOptions     engine.LoadOptions
 	loaded, started bool
 	unclean         bool // Close does not record a graceful shutdown
 	closing         sync.Once

@@ -10,8 +10,9 @@ import (
 // subscriptions holds the subscriptions of one session during replay. A few are searched linearly, because a map for
 // each of a million sessions would dominate the memory use.
 type subscriptions struct {
-	list []engine.StoredSubscription
-	at   map[string]int // index by name, once there are many
+	list  []engine.StoredSubscription
+	first [1]engine.StoredSubscription // backs a short list
+	at    map[string]int               // index by name, once there are many
 }
 
 const fewSubscriptions = 8
@@ -40,6 +41,9 @@ func (s *subscriptions) put(x engine.StoredSubscription) {
 	if i := s.index(name); i >= 0 {
 		s.list[i] = x
 		return
+	}
+	if s.list == nil {
+		s.list = s.first[:0]
 	}
 	s.list = append(s.list, x)
 	switch {

@@ -148,11 +148,19 @@ func (s *shard[E]) grow(hash func(*E) uint64) *shard[E] {
 	}
 	groups := live*3/13 + 1 // the copy grows again when 13/16 of its slots are used
 	c := &shard[E]{tags: make([]atomic.Uint64, groups), entries: make([]atomic.Pointer[E], groups*group)}
-	if s != nil {
-		for i := range s.entries {
+	// Each key is a cache miss. Those overlap only if no atomic store comes between them.
+	var entries [64]*E
+	var hashes [len(entries)]uint64
+	for from := 0; s != nil && from < len(s.entries); from += len(entries) {
+		n := 0
+		for i := from; i < min(from+len(entries), len(s.entries)); i++ {
 			if e := s.entries[i].Load(); e != nil {
-				c.put(e, hash(e))
+				entries[n], hashes[n] = e, hash(e)
+				n++
 			}
+		}
+		for i := range n {
+			c.put(entries[i], hashes[i])
 		}
 	}
 	return c

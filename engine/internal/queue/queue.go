@@ -19,8 +19,8 @@ import (
 //
 // A part of the deliveries can be in pages; see paged.go.
 type Queue struct {
-	first    Lane   // used while all messages have priority 0
-	more     []Lane // sorted by descending priority; replaces first once another priority is used
+	first    Lane    // used while all messages have priority 0
+	more     *[]Lane // sorted by descending priority; replaces first once another priority is used
 	n        int
 	bytes    int   // total size of the messages
 	imported int   // the part of bytes that belongs to imported messages
@@ -166,8 +166,8 @@ func (q *Queue) Lanes(yield func(*Lane) bool) {
 	if (q.first.slots.n > 0 || q.first.paged != nil) && !yield(&q.first) {
 		return
 	}
-	for i := range q.more {
-		if l := &q.more[i]; (l.slots.n > 0 || l.paged != nil) && !yield(l) {
+	for i := 0; q.more != nil && i < len(*q.more); i++ {
+		if l := &(*q.more)[i]; (l.slots.n > 0 || l.paged != nil) && !yield(l) {
 			return
 		}
 	}
@@ -193,7 +193,7 @@ func (q *Queue) count(l *Lane, s *Slot, sign int) {
 // Reserve allocates room for n deliveries of priority 0 in an empty queue.
 func (q *Queue) Reserve(n int) {
 	if n > len(q.first.slots.buf) && q.more == nil {
-		q.first.slots = Ring{buf: make([]Slot, max(4, 1<<bits.Len(uint(n-1))))}
+		q.first.slots = Ring{buf: make([]Slot, 1<<bits.Len(uint(n-1)))}
 	}
 }
 
@@ -214,13 +214,13 @@ func (q *Queue) Lane(priority int) *Lane {
 // laneFor returns the lane of a priority in q.more, and creates it if necessary.
 func (q *Queue) laneFor(priority int32) *Lane {
 	if q.more == nil {
-		q.more, q.first = []Lane{q.first}, Lane{}
+		q.more, q.first = &[]Lane{q.first}, Lane{}
 	}
-	i, ok := slices.BinarySearchFunc(q.more, priority, func(l Lane, p int32) int { return int(p - l.priority) })
+	i, ok := slices.BinarySearchFunc(*q.more, priority, func(l Lane, p int32) int { return int(p - l.priority) })
 	if !ok {
-		q.more = slices.Insert(q.more, i, Lane{priority: priority})
+		*q.more = slices.Insert(*q.more, i, Lane{priority: priority})
 	}
-	return &q.more[i]
+	return &(*q.more)[i]
 }
 
 // Head returns the lane of the first delivery. The queue must not be empty.
@@ -291,8 +291,8 @@ type Limit struct {
 // Full reports whether another message of the given size would exceed the limit. Imported messages do not count.
 func (q *Queue) Full(limit Limit, size int) bool {
 	n, bytes := q.n, q.bytes-q.imported
-	if q.more != nil && q.more[0].priority == ImportedPriority {
-		n -= q.more[0].Len()
+	if q.more != nil && (*q.more)[0].priority == ImportedPriority {
+		n -= (*q.more)[0].Len()
 	}
 	return limit.Len > 0 && n >= limit.Len || limit.Bytes > 0 && n > 0 && bytes+size > limit.Bytes || limit.QoS0 > 0 && q.qos0 >= limit.QoS0
 }

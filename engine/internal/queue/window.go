@@ -67,7 +67,11 @@ func (r *Ring) At(i int) *Slot { return &r.buf[(r.head+i)&(len(r.buf)-1)] }
 // push appends a copy of s.
 func (r *Ring) push(s *Slot) *Slot {
 	if r.n == len(r.buf) {
-		buf := make([]Slot, max(4, 2*len(r.buf)))
+		size := max(4, 2*len(r.buf))
+		if r.n == 0 { // most sessions never have a second delivery
+			size = 1
+		}
+		buf := make([]Slot, size)
 		for i := range r.n {
 			buf[i] = *r.At(i)
 		}

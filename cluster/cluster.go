@@ -24,6 +24,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -118,20 +119,21 @@ type Cluster struct {
 	lone       atomic.Pointer[loneState] // nil unless it is still alone; written under membershipMu
 
 	mu           sync.Mutex
-	raft         *raftLayer           // guarded by mu: the transport of the running Raft instance
-	addressHints map[string]string    // guarded by mu: by node ID, the address from its latest handshake
-	processes    map[string]Hello     // guarded by mu: by node ID, the process that vetPeer has accepted last
-	peers        map[string]*peer     // guarded by mu: the other members, by ID
-	note         string               // guarded by mu: what the reconcile loop is waiting for
-	roster       string               // guarded by mu: see hashRoster
-	removedSince time.Time            // guarded by mu: since when other nodes deny that this node is a member, or zero
-	removedBy    string               // guarded by mu: the address of a node that denies it
-	started      time.Time            // guarded by mu: when the node became ready or, before that, when it started
-	lease        lease                // guarded by mu
-	own          *Home                // guarded by mu: nil until the engine has started
-	homes        map[string]*Home     // guarded by mu: own and the guests, by ID
-	orphans      map[string]time.Time // reconcile loop only: member records without a Raft member, and since when
-	leaderSince  time.Time            // reconcile loop only: zero unless this node is the leader
+	raft         *raftLayer              // guarded by mu: the transport of the running Raft instance
+	addressHints map[string]string       // guarded by mu: by node ID, the address from its latest handshake
+	processes    map[string]Hello        // guarded by mu: by node ID, the process that vetPeer has accepted last
+	peers        map[string]*peer        // guarded by mu: the other members, by ID
+	note         string                  // guarded by mu: what the reconcile loop is waiting for
+	roster       string                  // guarded by mu: see hashRoster
+	removedSince time.Time               // guarded by mu: since when other nodes deny that this node is a member, or zero
+	removedBy    string                  // guarded by mu: the address of a node that denies it
+	started      time.Time               // guarded by mu: when the node became ready or, before that, when it started
+	lease        lease                   // guarded by mu
+	own          *Home                   // guarded by mu: nil until the engine has started
+	homes        map[string]*Home        // guarded by mu: own and the guests, by ID
+	loads        map[string]api.PeerLoad // guarded by mu: the journals that this node is loading, by home ID
+	orphans      map[string]time.Time    // reconcile loop only: member records without a Raft member, and since when
+	leaderSince  time.Time               // reconcile loop only: zero unless this node is the leader
 
 	membershipMu longlock.Mutex // serializes membership changes; held across network calls
 	background   sync.WaitGroup

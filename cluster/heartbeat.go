@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -17,18 +19,18 @@ const downAfter = 3
 
 // peer is the heartbeat state of another member.
 type peer struct {
-	name       string
-	lastSeen   time.Time // time of the last response or, before the first one, of the first request
-	state      api.PeerState
-	polling    bool
-	loggedDown bool             // "node is down" has been logged for the current outage
-	boot       string           // the boot ID that the node last reported
-	lastReady  time.Time        // when it last reported a boot ID, which only a ready node does; starts like lastSeen
-	lastError  string           // why the last heartbeat failed, or ""
-	failedAt   time.Time        // when the first of the failed heartbeats was sent
-	refusedAt  time.Time        // since when it has refused connections, or zero
-	stream     *heartbeatStream // nil if there is none; belongs to the poll in flight, if any
-	gone       bool             // it has done so for long enough; see isGone
+	name      string
+	lastSeen  time.Time // time of the last response or, before the first one, of the first request
+	state     api.PeerState
+	polling   bool
+	logged    outageStep
+	boot      string           // the boot ID that the node last reported
+	lastReady time.Time        // when it last reported a boot ID, which only a ready node does; starts like lastSeen
+	lastError string           // why the last heartbeat failed, or ""
+	failedAt  time.Time        // when the first of the failed heartbeats was sent
+	refusedAt time.Time        // since when it has refused connections, or zero
+	stream    *heartbeatStream // nil if there is none; belongs to the poll in flight, if any
+	gone      bool             // it has done so for long enough; see isGone
 }
 
 // heartbeatLoop polls the state of every other member once per interval, and sooner when a connection has ended.
@@ -154,13 +156,8 @@ func (c *Cluster) updateAlarms() (pending bool) {
 		if members[id] {
 			all[len(all)-1].disk = c.peerDiskWait(p)
 		}
-		if members[id] && p.name != "" && down != p.loggedDown {
-			p.loggedDown = down
-			if down {
-				c.log.Warn("node is down", "peer_node", p.name, "err", p.lastError)
-			} else {
-				c.log.Warn("node is up again", "peer_node", p.name)
-			}
+		if members[id] && p.name != "" {
+			p.logOutage(c.log, down)
 		}
 		if !members[id] && !p.polling {
 			p.closeStream()
@@ -193,6 +190,31 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	c.updateStaleness() // the member that was ahead may have been removed
 	refused, recent := c.expireRefusalAlarm(now), c.updateIncidents(now)
 	return refused || recent || len(all) > 0
+}
+
+// outageStep is what has been logged last about an outage of another member.
+type outageStep int
+
+const (
+	noOutage outageStep = iota
+	loggedDown
+	loggedStarting
+)
+
+// logOutage logs that a member is down, that it responds again without being ready, and that it is up again.
+func (p *peer) logOutage(log *slog.Logger, down bool) {
+	switch {
+	case down && p.logged != loggedDown:
+		p.logged = loggedDown
+		log.Warn("node is down", "peer_node", p.name, "err", p.lastError)
+	case down || p.logged == noOutage:
+	case p.state.Boot != nil:
+		p.logged = noOutage
+		log.Warn("node is up again", "peer_node", p.name)
+	case p.logged != loggedStarting:
+		p.logged = loggedStarting
+		log.Warn("node responds again, but is still starting", "peer_node", p.name)
+	}
 }
 
 // removedAfter is how long other nodes must deny this node's membership before it considers itself removed.
@@ -293,6 +315,9 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out.Roll = c.roster
+	if len(c.loads) > 0 {
+		out.Loading = new(maps.Clone(c.loads))
+	}
 	var gone []string
 	for id, p := range c.peers {
 		if p.gone {

@@ -236,6 +236,8 @@ func (r *Replicator) tendCopy(ctx context.Context, st replica.Status) {
 	row, _ := v.Home(st.Home)
 	if r.isServed(v, row) {
 		delete(r.vacancies, st.Home)
+	} else if vac := r.vacancies[st.Home]; vac != nil {
+		vac.noteLoads(r.c.loadsOf(st.Home), time.Now())
 	}
 	if bytes, known := r.c.homeBytes(row); known {
 		r.sizes[st.Home] = bytes

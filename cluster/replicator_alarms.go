@@ -127,10 +127,14 @@ func (r *Replicator) describeRackRisk(members []raftstore.Member) string {
 func (r *Replicator) describeStalledAdoption() string {
 	for _, row := range r.s.View().Homes() {
 		vac := r.vacancies[row.ID]
-		if vac == nil || vac.due.IsZero() {
+		if vac == nil || vac.due.IsZero() || vac.isAdvancing(time.Now(), r.c.o.Heartbeat) {
 			continue
 		}
 		const newClients = " Until the adoption, new persistent clients may be rejected too."
+		if vac.loader != "" {
+			return fmt.Sprintf("The sessions of %s are unavailable, because %s makes no progress in loading them. Check the log and the disk of %[2]s.%s",
+				r.c.nameOf(row.Owner), r.c.nameOf(vac.loader), newClients)
+		}
 		if errors.Is(vac.why, errCopyDamaged) {
 			return fmt.Sprintf("The sessions of %s have not been adopted. The copy on %s is damaged, so they need an intact copy on another node. "+
 				"If no member has one, removing %[1]s discards these sessions and their queued messages.%[3]s%[4]s",

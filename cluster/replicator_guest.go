@@ -20,6 +20,10 @@ import (
 
 // This file adopts lost homes. See "Adoption" in DESIGN.md.
 
+// LeanGuestLevel is the feature level from which a guest restores neither the retained messages that its host has, nor the routes of
+// other nodes.
+const LeanGuestLevel = 11
+
 const (
 	adoptionTimeout   = 5 * time.Second // of one election
 	guestCloseTimeout = 5 * time.Second
@@ -34,6 +38,11 @@ type vacancy struct {
 	tried  time.Time   // when this node last began an attempt
 	listed atomic.Bool // this node has listed the home's clients, or is doing so
 	why    error       // why this node has not adopted the home, if that is known
+
+	// See noteLoads.
+	loader   string // a node that is loading the home, or ""
+	furthest map[string]engine.LoadProgress
+	advanced time.Time
 }
 
 // considerAdoption starts a guest on a local copy if its home is lost and it is this node's turn.
@@ -63,7 +72,7 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	if vac.due.IsZero() {
 		vac.due = now
 	}
-	if now.Sub(vac.due) > alarmHeartbeats*r.c.o.Heartbeat {
+	if min(now.Sub(vac.due), now.Sub(vac.advanced)) > alarmHeartbeats*r.c.o.Heartbeat {
 		r.listClients(ctx, row, st, vac)
 	}
 	// The voters take turns, so that they do not disturb each other's elections.
@@ -197,7 +206,9 @@ func (r *Replicator) host(ctx context.Context, row raftstore.Home) error {
 		return fmt.Errorf("record the adoption: %w", err)
 	}
 	own, log := r.own.home.o, r.c.log.With("home", row.ID)
-	e, err := own.Engine.NewGuest(engine.GuestOptions{ID: row.ID, Store: j, Logger: log})
+	load := &guestLoad{c: r.c, home: row.ID, log: log.With("peer_node", r.c.nameOf(row.Owner)), loggedAt: began}
+	e, err := own.Engine.NewGuest(engine.GuestOptions{ID: row.ID, Store: j, Logger: log, LoadWatcher: load})
+	r.c.EndLoad(row.ID)
 	if err != nil {
 		return fmt.Errorf("load the journal: %w", err)
 	}
@@ -249,7 +260,7 @@ func (r *Replicator) host(ctx context.Context, row raftstore.Home) error {
 func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Home) error {
 	tick := time.NewTicker(replicationInterval)
 	defer tick.Stop()
-	progress := guestProgress{least: math.MaxInt}
+	progress, loggedAt := guestProgress{least: math.MaxInt}, time.Now()
 	defer r.setUnfinished(h.id, "")
 	for {
 		stored, found := r.s.View().Home(h.id)
@@ -269,6 +280,10 @@ func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Ho
 			r.setUnfinished(h.id, r.describeGuest(row, status, h.home.describeMissingRoom()))
 		} else {
 			r.setUnfinished(h.id, "")
+		}
+		if progress.at.Sub(loggedAt) >= progressInterval && status.Sessions > 0 {
+			loggedAt = progress.at
+			r.c.log.Warn("moving the sessions of a lost node", "home", h.id, "peer_node", r.c.nameOf(row.Owner), "remaining", status.Sessions)
 		}
 		var err error
 		if row.Retired = row.Retired || status.Done; row.Retired {

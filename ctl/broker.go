@@ -30,6 +30,9 @@ func (s *session) statusCommand() *cobra.Command {
 			if v.NotReady != nil {
 				fmt.Fprintf(cmd.OutOrStdout(), "It is not ready for clients: %s\n", *v.NotReady)
 			}
+			if v.InProgress != nil {
+				fmt.Fprintln(cmd.OutOrStdout(), strings.Join(*v.InProgress, "\n"))
+			}
 			p := s.table(cmd, "no listeners are open", "LISTENER", "ADDRESS")
 			for _, l := range v.Listeners {
 				if err := p.row(l, l.Name, l.Address); err != nil {

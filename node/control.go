@@ -47,6 +47,11 @@ func (n controlled) Status() api.NodeStatus {
 	if err := n.checkReady(); err != nil {
 		s.NotReady = new(err.Error())
 	}
+	if n.cluster != nil {
+		if lines := n.cluster.DescribeProgress(); lines != nil {
+			s.InProgress = &lines
+		}
+	}
 	for _, l := range n.Listening() {
 		s.Listeners = append(s.Listeners, api.OpenListener{Name: l.Name, Address: l.Address})
 	}

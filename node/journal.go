@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"runtime/debug"
-	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -52,36 +50,6 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		n.log.Warn("store.durability = off: a power failure can lose any acknowledged message")
 	}
 	return nil
-}
-
-// loadGCPercent is the GOGC value while the store is loaded. Loading creates much short-lived data, so with the usual
-// value of 100 a node would need more memory to start than to run.
-const loadGCPercent = 40
-
-// loading counts the nodes of this process that are loading their stores, because they share one GOGC value.
-var loading struct {
-	sync.Mutex
-	nodes  int
-	before int // the value to restore
-}
-
-// collectOften lowers GOGC to loadGCPercent until each caller has called restore.
-func collectOften() (restore func()) {
-	loading.Lock()
-	defer loading.Unlock()
-	if loading.nodes++; loading.nodes == 1 {
-		loading.before = debug.SetGCPercent(loadGCPercent)
-		if loading.before < loadGCPercent { // already lower, or GOGC=off with a memory limit
-			debug.SetGCPercent(loading.before)
-		}
-	}
-	return func() {
-		loading.Lock()
-		defer loading.Unlock()
-		if loading.nodes--; loading.nodes == 0 {
-			debug.SetGCPercent(loading.before)
-		}
-	}
 }
 
 // loadError converts an error from loading the store to a StartError.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -179,6 +180,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.openMetadata(ctx); err != nil {
 		return err
 	}
+	_ = os.Remove(n.data.file(LoadingFile)) // a node that was killed may have left it
 	if err := n.loadCompatMode(existed); err != nil {
 		return err
 	}
@@ -296,13 +298,13 @@ func (n *Node) startEngine() error {
 	}
 	var err error
 	paging, _ := n.pagingMemory()
-	restoreGC := collectOften()
+	load := n.beginLoad()
 	n.engine, err = engine.New(engine.Options{
 		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
-		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: paging,
+		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: paging, LoadWatcher: load,
 	})
-	restoreGC()
+	load.end()
 	switch {
 	case errors.Is(err, engine.ErrStore):
 		return loadError(err)

@@ -58,15 +58,19 @@ func (n *Node) openReplicator(ctx context.Context, o store.Options) (err error) 
 	return err
 }
 
-// memoryPerStoredByte limits how much more memory than disk space the persisted sessions and messages are assumed to take.
-const memoryPerStoredByte = 4
+// How much more memory than disk space the persisted sessions and messages are assumed to take at most: when they are restored, and
+// while they are only read.
+const memoryPerStoredByte, memoryPerReadByte = 4, 2
 
-// homeBytes estimates the memory that the persisted sessions and messages of this node take. Small ones take more than on
-// disk, but all of them together cannot take more than the node uses.
+// homeBytes estimates the memory that another node needs to adopt the persisted sessions and messages of this node. Small ones take more
+// than on disk, but all of them together cannot take more than the node uses.
 func (n *Node) homeBytes() int64 {
-	st, _ := n.engine.StoreStats()                               // the statistics are valid even if the store is failing
-	live := max(st.Live-n.engine.Backlog().Stats().LiveBytes, 0) // pages stay on disk
-	return max(live, min(int64(n.memory.Live()), memoryPerStoredByte*live))
+	restored, read := n.engine.AdoptionSize()
+	if n.meta.FeatureLevel() < cluster.LeanGuestLevel { // a node of an older release restores everything
+		st, _ := n.engine.StoreStats()                                           // the statistics are valid even if the store is failing
+		restored, read = max(st.Live-n.engine.Backlog().Stats().LiveBytes, 0), 0 // pages stay on disk
+	}
+	return max(restored+read, min(int64(n.memory.Live()), memoryPerStoredByte*restored+memoryPerReadByte*read))
 }
 
 // homeID returns the ID by which other nodes know this node's engine.

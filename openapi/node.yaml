@@ -1559,6 +1559,7 @@ components:
         memory: {type: integer, format: int64, description: 'Memory in bytes, or the memory limit if there is one. 0 if it is unknown.'}
         listeners: {type: array, items: {$ref: '#/components/schemas/OpenListener'}}
         not_ready: {type: string, description: 'Why the node is not ready for clients, and how far it is. Absent if it is ready.'}
+        in_progress: {type: array, items: {type: string}, description: 'How far the long tasks are that the node knows of, such as an adoption, as one sentence each. Absent if there are none.'}
 
     StoreStatus:
       type: object
@@ -2066,6 +2067,16 @@ components:
         disk_wait_ms: {type: integer, format: int64, description: Milliseconds for which the node's disk has not finished a write. Absent while the disk responds.}
         gone: {type: array, items: {type: string}, description: IDs of the members that have closed their connections to the node and refuse new ones.}
         home_bytes: {type: object, additionalProperties: {type: integer, format: int64}, description: 'Estimated memory in bytes that another node needs to adopt the node''s home, by home ID.'}
+        loading: {type: object, additionalProperties: {$ref: '#/components/schemas/PeerLoad'}, description: 'The journals that the node is loading, by home ID.'}
+
+    PeerLoad:
+      type: object
+      description: How far a node is with loading a journal.
+      required: [restoring, done, total]
+      properties:
+        restoring: {type: boolean, description: Whether the files have been read.}
+        done: {type: integer, format: int64, description: 'Bytes that have been read, and then items that have been restored.'}
+        total: {type: integer, format: int64, description: 'The number that done will reach, or 0 if it is unknown.'}
 
     PeerFence:
       type: object

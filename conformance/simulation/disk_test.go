@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"bytes"
 	"io"
+	"runtime/debug"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -16,6 +18,7 @@ var system = store.SystemFS().(store.PartsFS)
 // A disk keeps its data in real files. A sync takes simulated time, and does not reach the real disk.
 type disk struct {
 	syncTime atomic.Int64 // a time.Duration
+	loadTime atomic.Int64 // a time.Duration for each file that an engine loads
 	full     atomic.Bool  // no file can be extended with Reserve
 }
 
@@ -27,7 +30,12 @@ func (*disk) Remove(path string) error             { return system.Remove(path) 
 func (*disk) Lock(path string) (io.Closer, error)  { return system.Lock(path) }
 func (*disk) SyncDir(string) error                 { return nil }
 
-func (*disk) OpenParts(path string) (store.FileParts, int64, error) { return system.OpenParts(path) }
+func (d *disk) OpenParts(path string) (store.FileParts, int64, error) {
+	if wait := d.loadTime.Load(); wait > 0 && bytes.Contains(debug.Stack(), []byte(").LoadParts(")) {
+		time.Sleep(time.Duration(wait))
+	}
+	return system.OpenParts(path)
+}
 
 func (d *disk) Create(path string) (store.File, error) { return d.wrap(system.Create(path)) }
 func (d *disk) Open(path string) (store.File, error)   { return d.wrap(system.Open(path)) }

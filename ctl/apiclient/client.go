@@ -44,6 +44,9 @@ type Target struct {
 	User    string // admin user for URL, as name or name:password
 	NoWait  bool   // fail immediately if the control socket is not open yet
 
+	// Starting, if set, is told how far a local node is with a long start, while Connect waits for it.
+	Starting func(progress string)
+
 	// Dial, if set, opens the connections to the control socket in place of the operating system. It is meant for simulations.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -200,15 +203,26 @@ func (w Target) socket() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	shown := ""
 	for began := time.Now(); ; time.Sleep(pollInterval) {
 		path, err := findSocket(dirs)
 		if !errors.Is(err, errNoNode) || w.NoWait {
 			return path, err
 		}
 		locked := slices.IndexFunc(dirs, isLocked)
+		if locked >= 0 {
+			text, _ := os.ReadFile(filepath.Join(dirs[locked], node.LoadingFile)) // only a long start writes it
+			if progress := strings.TrimSpace(string(text)); progress != "" && progress != shown {
+				if shown = progress; w.Starting != nil {
+					w.Starting(progress)
+				}
+			}
+		}
 		switch waited := time.Since(began); {
 		case locked < 0 && waited >= launchGrace:
 			return "", err
+		case locked >= 0 && waited >= startTimeout && shown != "":
+			return "", fmt.Errorf("the node in %s is still starting: %s; try again later", absolute(dirs[locked]), shown)
 		case locked >= 0 && waited >= startTimeout:
 			return "", fmt.Errorf("the node in %s is still starting or stopping after %v; check its log, or try again", absolute(dirs[locked]), startTimeout)
 		}

@@ -26,11 +26,15 @@ func TestWaitForControlSocket(t *testing.T) {
 		{"starting", true, 5 * time.Second, "", 6 * time.Second},
 		{"just launched", false, 200 * time.Millisecond, "", time.Second},
 		{"stuck", true, never, "still starting", 11 * time.Second},
+		{"loading", true, never, "still starting: reading the store (1 of 9 MB)", 11 * time.Second},
 		{"stopped, and its process ID reused", false, never, "no node is running", time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			path := testkit.WriteFile(t, filepath.Join(dir, "lock"), fmt.Appendf(nil, "%-20d\n", os.Getpid()))
+			if c.name == "loading" {
+				testkit.WriteFile(t, filepath.Join(dir, node.LoadingFile), []byte("reading the store (1 of 9 MB)\n"))
+			}
 			if c.held {
 				lock, err := os.Open(path)
 				testkit.Must(t, err)

@@ -8,7 +8,7 @@ import (
 func TestOverlappingStartsRestoreGCPercent(t *testing.T) {
 	const percent = 123
 	defer debug.SetGCPercent(debug.SetGCPercent(percent))
-	first, second := collectOften(), collectOften()
+	first, second := pauseCollections(), pauseCollections()
 	first()
 	second()
 	if got := debug.SetGCPercent(percent); got != percent {

@@ -20,15 +20,17 @@ var (
 func watchClock(t *testing.T) (stop func()) {
 	done := make(chan struct{})
 	go func() {
-		for {
+		for suspected := false; ; {
 			select {
 			case <-done:
 				return
 			case <-time.After(3 * time.Second):
 			}
-			if stacks := stalledStacks(); stacks != nil {
+			stacks := stalledStacks()
+			if stacks != nil && suspected { // a goroutine that assists the garbage collector leaves its bubble for a moment
 				panic(fmt.Sprintf("%s: the clock has stopped, because a mutex is held across a wait:\n\n%s", t.Name(), strings.Join(stacks, "\n\n")))
 			}
+			suspected = stacks != nil
 		}
 	}()
 	return func() { close(done) }

@@ -12,6 +12,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -23,6 +25,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -89,13 +92,15 @@ func saveBackup(cmd *cobra.Command, name string, request func(context.Context) (
 	defer cancel()
 	var refusal, failure, err error
 	write := func(w io.Writer) error {
+		var received byteCounter
+		defer showDownload(cmd, &received)()
 		var body io.ReadCloser
 		if body, refusal = request(ctx); refusal != nil {
 			return refusal
 		}
 		defer body.Close() // opened for reading only
 		download := &downloadReader{body: body}
-		out := bufio.NewWriter(w) // it remembers a failed write, which would otherwise look like a failed download
+		out := bufio.NewWriter(io.MultiWriter(w, &received)) // it remembers a failed write, which would otherwise look like a failed download
 		if failure = verify(io.TeeReader(download, out)); failure == nil {
 			_, failure = io.Copy(out, download)
 		}
@@ -128,6 +133,36 @@ func saveBackup(cmd *cobra.Command, name string, request func(context.Context) (
 		return "", fmt.Errorf("cannot write %s: %w", name, err)
 	}
 	return name, nil
+}
+
+// byteCounter is a writer that only counts.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
+}
+
+// showDownload shows the size of a backup so far, until end is called. It does so only on a terminal, because a scheduled
+// backup should print nothing but its result.
+func showDownload(cmd *cobra.Command, received *byteCounter) (end func()) {
+	p := newProgress(cmd)
+	ctx, cancel := context.WithCancel(cmd.Context())
+	var showing sync.WaitGroup
+	showing.Go(func() {
+		defer p.end()
+		for p.terminal && periodic.Sleep(ctx, pollInterval) {
+			if n := received.Load(); n > 0 {
+				p.show("received %s", formatSize(n))
+			} else {
+				p.show("waiting for the nodes to prepare the backup")
+			}
+		}
+	})
+	return func() {
+		cancel()
+		showing.Wait()
+	}
 }
 
 // downloadReader reads a response that the node may abort. It replaces the error of the broken connection with the node's cause.

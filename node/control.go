@@ -47,10 +47,12 @@ func (n controlled) Status() api.NodeStatus {
 	if err := n.checkReady(); err != nil {
 		s.NotReady = new(err.Error())
 	}
+	tasks := n.mgmt.services.Backups.DescribeProgress()
 	if n.cluster != nil {
-		if lines := n.cluster.DescribeProgress(); lines != nil {
-			s.InProgress = &lines
-		}
+		tasks = append(tasks, n.cluster.DescribeProgress()...)
+	}
+	if len(tasks) > 0 {
+		s.InProgress = &tasks
 	}
 	for _, l := range n.Listening() {
 		s.Listeners = append(s.Listeners, api.OpenListener{Name: l.Name, Address: l.Address})

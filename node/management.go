@@ -84,7 +84,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Backups: backup.New(backup.Options{
 			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,
 			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: n.rejectDuringRestore,
-			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes,
+			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.always,
 		}),
 	}
 	s.Lists, s.UserImports = access.NewLists(s.Access), access.NewUserImports(s.Access)

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -208,6 +209,31 @@ func TestIncompleteRestoreRejectsClients(t *testing.T) {
 	succeed(t, dirOf(to), "restore_incomplete", "alarms")
 	succeed(t, dirOf(to), contents, "restore", "--replace", "testdata/format1.backup")
 	checkFilled(t, to)
+}
+
+func TestStatusShowsTheProgressOfABackup(t *testing.T) {
+	t.Parallel()
+	b := nodetest.Start(t)
+	fill(t, b)
+	for i := range 20 { // more than the buffers between the node and ctl take
+		testkit.Must(t, b.Engine().Retain(&engine.Message{Topic: fmt.Sprint("large/", i), Payload: make([]byte, 512<<10)}))
+	}
+	file, output := io.Pipe()
+	defer file.Close()
+	go func() {
+		output.CloseWithError(execute(t.Context(), dirOf(b), "", output, io.Discard, "backup", "--full", "-"))
+	}()
+	_, err := io.CopyN(io.Discard, file, 2<<20)
+	testkit.Must(t, err)
+	want := regexp.MustCompile(`A full backup is in progress: [1-9] MB written, with [1-9]\d? of 21 retained messages and 0 of 1 sessions\n`)
+	if out, err := runCtl(dirOf(b), "status"); !want.MatchString(out) {
+		t.Errorf("during the backup: got %q (%v), want %s", out, err, want)
+	}
+	_, err = io.Copy(io.Discard, file)
+	testkit.Must(t, err)
+	if out, err := runCtl(dirOf(b), "status"); err != nil || strings.Contains(out, "full backup") {
+		t.Errorf("after the backup: got %q (%v), want no backup", out, err)
+	}
 }
 
 // Plugins are loaded per node, so each node of a larger cluster needs the states of a node in the backup.

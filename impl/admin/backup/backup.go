@@ -7,6 +7,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -22,6 +23,8 @@ type Options struct {
 	Home    string // the engine's ID
 	Release string
 	Dir     string // where a restore keeps the uploaded file
+	// ProgressLog gets the progress of a long backup and its end, whatever the log level is.
+	ProgressLog *slog.Logger
 	// Guest returns the engine of the guest that serves a home on this node, or nil.
 	Guest func(home string) *engine.Engine
 	// Refresh applies the metadata after it has been replaced.
@@ -44,6 +47,7 @@ type Service struct {
 	incomplete string          // why a restore has left this node unfit for clients, or ""
 	alarm      string          // the summary of alarm.RestoreIncomplete while it is raised
 	stats      Stats
+	running    []*progress // the backups that this node coordinates; all but one are about to be refused
 }
 
 // Stats describe the backups since the node started.

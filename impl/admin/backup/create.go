@@ -32,22 +32,25 @@ type CreateOptions struct {
 // Backup is a snapshot that the nodes keep until [Backup.Write] has fetched it.
 type Backup struct {
 	Manifest
-	c    *coordinator
-	held time.Duration // how long transfers were held
+	c        *coordinator
+	held     time.Duration // how long transfers were held
+	progress *progress
 }
 
 // Create takes a snapshot of the cluster, which includes everything that was acknowledged before the call. The caller
 // must call [Backup.Write]. Errors: ConfigRefused, NodeDown.
 func (s *Service) Create(ctx context.Context, o CreateOptions) (*Backup, error) {
-	a := attempts{s: s, o: o, id: rand.Text(), deadline: time.Now().Add(o.Wait), holdLimit: firstHoldLimit}
+	a := attempts{s: s, o: o, id: rand.Text(), deadline: time.Now().Add(o.Wait), holdLimit: firstHoldLimit, progress: s.beginProgress()}
 	for {
 		b, err := a.try(ctx)
 		switch {
 		case err == nil:
 			return b, nil
 		case admin.KindOf(err) == admin.ConfigRefused:
+			a.progress.end()
 			return nil, err
 		case a.isLast || !periodic.Sleep(ctx, retryInterval):
+			a.progress.end()
 			s.noteFailure(err)
 			return nil, unavailable("cannot make a complete backup: %v", err)
 		}
@@ -61,13 +64,15 @@ type attempts struct {
 	id        string
 	deadline  time.Time
 	holdLimit time.Duration
+	progress  *progress
 	isLast    bool // waiting any longer is not allowed, or cannot help
 }
 
 func (a *attempts) try(ctx context.Context) (*Backup, error) {
 	s := a.s
 	a.isLast = !time.Now().Before(a.deadline)
-	b := &Backup{Manifest: Manifest{Created: time.Now().UTC().Truncate(time.Second), Release: s.o.Release}}
+	b := &Backup{Manifest: Manifest{Created: time.Now().UTC().Truncate(time.Second), Release: s.o.Release}, progress: a.progress}
+	a.progress.setStage(stageNodes)
 	if !admin.CatchUp(ctx, s.o.Cluster.Store.Sync) {
 		if !a.o.Partial {
 			return nil, unavailable("the cluster has no leader")
@@ -105,6 +110,7 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 		}
 		b.Warnings = append(b.Warnings, "the sessions and messages of "+strings.Join(b.Missing, ", ")+" are missing")
 	}
+	a.progress.setStage(stageLinks)
 	// Let the links catch up first, so that the hold is short.
 	problems, err := c.await(ctx, time.Until(a.deadline), stepFlush)
 	if err != nil {
@@ -124,6 +130,7 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 	for _, p := range problems {
 		b.Warnings = append(b.Warnings, "messages may be missing: "+p)
 	}
+	a.progress.setStage(stageSnapshot)
 	if _, err = c.all(ctx, request{Step: stepSnapshot, Partial: a.o.Partial}); err != nil {
 		return err
 	}
@@ -140,7 +147,8 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 // Write writes the backup to w and releases it. After an error, w has an incomplete file that no restore accepts.
 func (b *Backup) Write(ctx context.Context, w io.Writer) error {
 	s := b.c.s
-	err := b.write(ctx, store.NewArchiveWriterVersion(clientWriter{w}, b.c.version))
+	err := b.write(ctx, store.NewArchiveWriterVersion(clientWriter{w, b.progress}, b.c.version))
+	b.progress.end()
 	complete := err == nil && len(b.Warnings) == 0
 	_ = b.c.end(complete) // the file does not depend on the nodes any more
 	if err != nil {
@@ -154,15 +162,19 @@ func (b *Backup) Write(ctx context.Context, w io.Writer) error {
 		s.stats.Partial++
 	}
 	s.mu.Unlock()
-	s.o.Cluster.Log.Info("backup written", "nodes", len(b.Nodes), "partial", !complete, "held", b.held.Round(time.Millisecond))
+	b.progress.log.Info("backup written", "nodes", len(b.Nodes), "partial", !complete, "held", b.held.Round(time.Millisecond))
 	return nil
 }
 
-// clientWriter tells the errors of the download from those of the nodes.
-type clientWriter struct{ w io.Writer }
+// clientWriter tells the errors of the download from those of the nodes, and counts its bytes.
+type clientWriter struct {
+	w        io.Writer
+	progress *progress
+}
 
 func (c clientWriter) Write(p []byte) (int, error) {
 	n, err := c.w.Write(p)
+	c.progress.addBytes(n)
 	if err != nil {
 		err = fmt.Errorf("the client stopped reading, for example because it was interrupted or its disk is full: %w", err)
 	}
@@ -179,6 +191,15 @@ func (s *Service) noteFailure(err error) {
 }
 
 func (b *Backup) write(ctx context.Context, w *store.ArchiveWriter) error {
+	contents, err := b.c.all(ctx, request{Step: stepContents})
+	if err != nil {
+		return err
+	}
+	b.progress.beginWriting(contents)
+	put := func(x *engine.BackupItem) error {
+		b.progress.addItem(x)
+		return w.Write(x)
+	}
 	manifest, err := json.Marshal(b.Manifest)
 	if err != nil {
 		return err
@@ -194,7 +215,7 @@ func (b *Backup) write(ctx context.Context, w *store.ArchiveWriter) error {
 		sources[i] = &source{r: store.NewArchiveReader(&nodeReader{ctx: ctx, c: b.c, from: h})}
 		sources[i].advance()
 	}
-	if err := mergeRetained(w, sources); err != nil {
+	if err := mergeRetained(put, sources); err != nil {
 		return err
 	}
 	for _, s := range sources {
@@ -203,7 +224,7 @@ func (b *Backup) write(ctx context.Context, w *store.ArchiveWriter) error {
 				b.Warnings = append(b.Warnings, string(s.item.Data))
 				b.c.s.o.Cluster.Log.Warn("backup is partial", "missing", string(s.item.Data))
 			}
-			if err := w.Write(&s.item); err != nil {
+			if err := put(&s.item); err != nil {
 				return err
 			}
 		}
@@ -233,7 +254,7 @@ func (s *source) topic() string {
 
 // mergeRetained writes the newest retained message of each topic. Every node has a copy of the retained messages, but a
 // change that one node has acknowledged may not have reached the others. A source that fails keeps its error.
-func mergeRetained(w *store.ArchiveWriter, sources []*source) error {
+func mergeRetained(put func(*engine.BackupItem) error, sources []*source) error {
 	for {
 		first := ""
 		for _, s := range sources {
@@ -255,7 +276,7 @@ func mergeRetained(w *store.ArchiveWriter, sources []*source) error {
 		if len(newest.Message.Payload) == 0 { // a tombstone
 			continue
 		}
-		if err := w.Write(&newest); err != nil {
+		if err := put(&newest); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func TestVerify(t *testing.T) {
 func TestFailedDownloadNamesTheClient(t *testing.T) {
 	r, w := io.Pipe()
 	testkit.Must(t, r.Close())
-	err := store.NewArchiveWriter(clientWriter{w}).Close()
+	err := store.NewArchiveWriter(clientWriter{w, &progress{}}).Close()
 	if !errors.Is(err, io.ErrClosedPipe) || !strings.Contains(err.Error(), "the client stopped reading") {
 		t.Errorf("got %v", err)
 	}

@@ -378,3 +378,6 @@ func pluginError(err error, name string) error {
 }
 
 var _ Node = (*Local)(nil)
+
+// LacksRoom reports whether err says that a full queue or store has rejected a message, as opposed to the other errors of the kind Quota.
+func LacksRoom(err error) bool { return errors.Is(err, packet.QuotaExceeded) }

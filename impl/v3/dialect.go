@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
@@ -105,7 +104,7 @@ func Refusal(d Dialect, err error) (status int, body any) {
 		if e.UnknownKey && d == Items {
 			r = refusals[admin.BadParam]
 		}
-		if errors.Is(err, packet.QuotaExceeded) && d == Items { // a full queue or store is no fault of the node, and a retry can succeed
+		if admin.LacksRoom(err) && d == Items { // a full queue or store is no fault of the node, and a retry can succeed
 			r.status = http.StatusServiceUnavailable
 		}
 	}

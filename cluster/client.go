@@ -35,8 +35,8 @@ func (c *Cluster) addressesOf(id string) []string {
 	}
 	c.mu.Unlock()
 	if s := c.store.Load(); s != nil {
-		if m, ok := s.MemberRecord(id); ok && !slices.Contains(out, m.Address) {
-			out = append(out, m.Address)
+		if a := s.AddressOf(id); a != "" && !slices.Contains(out, a) {
+			out = append(out, a)
 		}
 	}
 	return out

@@ -39,6 +39,8 @@ type instance struct {
 	verified map[string]*raft.SnapshotMeta // by ID, as each snapshot was first seen; guarded by Store.restartMu
 	hinted   uint64                        // the index in the commit hint file; guarded by Store.restartMu
 
+	addresses map[string]string // by node ID; see Store.AddressOf
+
 	readOnly    sync.Once // see serveReadOnly
 	readOnlyErr error
 
@@ -206,6 +208,7 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 	}
 	r.single = len(servers) == 1 && servers[0].ID == raft.ServerID(s.NodeID()) && !s.admitting.Load()
 	if !r.single {
+		r.addresses = r.unapplied.memberAddresses()
 		if err := s.showCommitted(r.unapplied, snapshots, list); err != nil {
 			return err
 		}

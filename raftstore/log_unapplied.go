@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +27,24 @@ func loadUnapplied(logs raft.LogStore, snapshots []*raft.SnapshotMeta) (*unappli
 		l.entries[entry.Index] = *entry
 		return true
 	})
+}
+
+// memberAddresses returns the latest address that the entries have for each node, whether or not they are committed.
+func (l *unappliedLog) memberAddresses() map[string]string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	addresses := map[string]string{}
+	for _, index := range slices.Sorted(maps.Keys(l.entries)) {
+		entry := l.entries[index]
+		if entry.Type != raft.LogCommand || len(entry.Data) == 0 || kind(entry.Data[0]) != cmdPutMember {
+			continue
+		}
+		if d, err := decode(entry.Data); err == nil {
+			m := d.body.(*putMember).Member
+			addresses[m.ID] = m.Address
+		}
+	}
+	return addresses
 }
 
 // GetLog implements [raft.LogStore].

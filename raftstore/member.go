@@ -121,6 +121,18 @@ func (s *Store) IsAlone() bool { return s.run.Load().single }
 // MemberRecord returns a node's row of the member table, whether or not the node is in raft's configuration.
 func (s *Store) MemberRecord(id string) (Member, bool) { return tree.Get(s.fsm.view().members, id) }
 
+// AddressOf returns the address of a node, or "". After a crash, raft may know a member whose row is beyond the commit hint. Its address
+// then comes from the log, because the row would appear only after this node has reached the others.
+func (s *Store) AddressOf(id string) string {
+	if m, ok := s.MemberRecord(id); ok {
+		return m.Address
+	}
+	if r := s.run.Load(); r != nil { // raft may dial while it starts
+		return r.addresses[id]
+	}
+	return ""
+}
+
 // MemberRecords returns all rows of the member table, ordered by ID.
 func (s *Store) MemberRecords() []Member { return all(s.fsm.view().members) }
 

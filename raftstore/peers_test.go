@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -375,6 +376,21 @@ func TestMinority(t *testing.T) {
 	}
 	w.setCut(last.NodeID(), false)
 	testkit.Eventually(t, "it is back", func() bool { return again.Sync(ctx) && again.View().Config(Cluster)["k"] == "w" })
+}
+
+func TestAddressesOutlastACrashAfterJoining(t *testing.T) {
+	w := newWires()
+	stores := w.three(t)
+	last := stores[2]
+	w.setCut(last.NodeID(), true)
+	testkit.Must(t, last.Close())
+	testkit.Must(t, os.Remove(last.commitHintFile())) // it lags behind the log after a crash
+	again := w.open(t, Options{Dir: last.dir.path, Wait: true})
+	for _, s := range stores[:2] {
+		if got := again.AddressOf(s.NodeID()); got != "a:1" {
+			t.Errorf("got the address %q, want a:1", got)
+		}
+	}
 }
 
 // TestLeaveAndRecover takes nodes out, and makes a cluster of what is left when

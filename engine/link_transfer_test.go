@@ -153,8 +153,10 @@ func TestRoutesSurviveCompactionAndEndWithTheirLink(t *testing.T) {
 	a := m.nodes[0]
 	subscribeFleet(m.nodes[1].connect(packet.V5, "fleet"), 0, devices)
 	m.quiesce()
-	if !a.m.Clean() || !a.m.Clean() {
-		t.Fatal("the store was not compacted")
+	for range 2 {
+		if !a.m.Clean() {
+			t.Fatal("the store was not compacted")
+		}
 	}
 	m.crash(0, 0)
 	if l := a.e.Links()[0]; l.Routes != devices || !a.e.HasReceivers(commandFilter(devices-1)) {

@@ -55,7 +55,7 @@ func TestRegistryStreamCarriesEveryField(t *testing.T) {
 			t.Errorf("got %+v, %v, want %+v", got, err, want)
 		}
 		time.Sleep(streamIdleTimeout)
-		if len(streams.of) > 0 {
+		if streams.take("n") != nil {
 			t.Error("an idle stream is kept forever")
 		}
 	})

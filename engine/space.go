@@ -38,6 +38,7 @@ type space struct {
 	// ceilings has the capacity of the last pass under the key "", and the quotas under the keys of divideQuota.
 	ceilings   map[string]ceiling
 	held       map[*Session]int64 // the size of each stream after the last pass
+	clearing   clearing
 	short      bool               // the store was filling up at the last pass
 	freshUntil int64              // until then, Usage does not measure again
 }

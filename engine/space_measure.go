@@ -267,7 +267,8 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 		groups, rest = append(groups, fair.Group{Holders: []fair.Holder{{Size: rest, Fixed: rest}}}), 0
 	}
 	stop := fair.Stop(usable-rest, groups)
-	keep := fair.Keep(sp.ceiling("", usable, ceiling{bytes: used}, ceilings)-rest, groups)
+	keep := fair.Keep(sp.ceiling("", usable-sp.clearing.update(sp), ceiling{bytes: used}, ceilings)-rest, groups)
+	var dropped int64 // by clients
 	for i, g := range c.groups {
 		if displaced && g.clients {
 			continue
@@ -276,7 +277,10 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 		for k := range g.holders {
 			h := &g.holders[k]
 			if excess := h.disk - max(keep[i], h.fixed); excess > 0 && (mayDrop || !g.clients) {
-				h.limited, h.disk = true, h.disk-h.s.giveWay(excess)
+				freed := h.s.giveWay(excess)
+				if h.limited, h.disk = true, h.disk-freed; g.clients {
+					dropped += freed
+				}
 			}
 			if groups[i].History {
 				held[h.s] = h.disk
@@ -285,6 +289,7 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 			}
 		}
 	}
+	ceilings[""] = ceiling{bytes: ceilings[""].bytes - sp.clearing.widen(dropped, usable)}
 	sp.ceilings, sp.held = ceilings, held
 }
 

@@ -153,10 +153,10 @@ func TestFloodForARestartingNode(t *testing.T) {
 	})
 }
 
-// The queue of a lost node fits on no other node. That is reported, blocks no tenant, and ends when a node with room is there.
-func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
+// loseNodeWithoutRoom loses a node whose queue fits on no other node, and calls then.
+func loseNodeWithoutRoom(t *testing.T, then func(w *world, c *customer)) {
 	simulateWith(t, *firstSeed, map[string]string{"store.max_bytes": "24MB", "store.queue_memory": "1MB"}, func(w *world) {
-		c, lost, m := newCustomer(w), w.members[2], w.members[0]
+		c, lost := newCustomer(w), w.members[2]
 		for device, m := range w.members {
 			testkit.Must(w.t, c.send(m, device, 1000))
 		}
@@ -175,8 +175,16 @@ func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
 			}
 			return errors.New("no node has one")
 		})
-		w.command(m, "cluster", "force-leave", lost.name)
+		w.command(w.members[0], "cluster", "force-leave", lost.name)
 		w.forget(lost)
+		then(w, c)
+	})
+}
+
+// The missing room is reported, and blocks no tenant. The adoption ends when a node with room is there.
+func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
+	loseNodeWithoutRoom(t, func(w *world, c *customer) {
+		m := w.members[0]
 		w.command(m, "tenants", "add", "bolt")
 		w.command(m, "tenants", "delete", "bolt")
 		w.await("the other tenant is deleted", func() error {
@@ -189,5 +197,28 @@ func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
 		w.partitions.Add(1)
 		w.recovered = time.Now()
 		c.checkCommands(m)
+	})
+}
+
+// Queues that keep growing and dropping would take any room that appears, so they have to make room for the lost node's queue.
+func TestAdoptionFinishesDuringAFlood(t *testing.T) {
+	loseNodeWithoutRoom(t, func(w *world, c *customer) {
+		sent := 0
+		for ; w.checkSettled(w.members[0]) != nil; time.Sleep(time.Second) {
+			if sent += 2 * 50; sent > 6000 {
+				w.t.Fatalf("the adoption is unfinished after %d more messages", sent)
+			}
+			for device, m := range w.members {
+				testkit.Must(w.t, c.send(m, device, 50))
+			}
+		}
+		dropped := int(c.usage(w.members[0]).Dropped)
+		w.t.Logf("%d more messages were sent, and %d dropped", sent, dropped)
+		if dropped > 2*sent {
+			w.ledger.Broken("%d new messages have caused %d drops", sent, dropped)
+		}
+		w.addSeeded(0)
+		w.partitions.Add(1)
+		w.recovered = time.Now()
 	})
 }

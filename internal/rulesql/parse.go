@@ -241,7 +241,7 @@ func (p *parser) call(name token) expr {
 	if n := len(c.args); n < f.least || n > f.most {
 		p.failAt(name.start, "%s takes %s, not %d", name.text, f.describeArity(), n)
 	}
-	p.s.Calls = append(p.s.Calls, name.text)
+	p.s.Calls = append(p.s.Calls, Call{name.text, len(c.args)})
 	p.s.UsesJQ = p.s.UsesJQ || name.text == "jq"
 	if f.prepare != nil {
 		var err error

@@ -31,8 +31,10 @@ type Statement struct {
 	Foreach bool
 	// UsesJQ is set if the statement calls jq, and so waits for another process.
 	UsesJQ bool
-	// Calls has the name of the function of each call.
-	Calls []string
+	// Calls has each call of a function.
+	Calls []Call
+	// Reads has the first name of each path that the statement reads.
+	Reads []string
 
 	columns, do   []column
 	where, incase expr // nil if absent
@@ -40,6 +42,12 @@ type Statement struct {
 	// columns do not hide the payload from the other clauses.
 	partialPayload bool
 	cost           int // the work of evaluating each expression once, without the work that depends on the values
+}
+
+// Call is a call of a function.
+type Call struct {
+	Name string
+	Args int // the number of arguments
 }
 
 // column is an item of a column list. A column without a value is "*".
@@ -110,6 +118,9 @@ func (p *parser) statement() {
 	p.accept(";")
 	if p.token.kind != tokenEnd {
 		p.expected("the end of the statement")
+	}
+	for _, read := range p.reads {
+		s.Reads = append(s.Reads, read.text)
 	}
 	s.partialPayload = !slices.ContainsFunc(s.columns, func(c column) bool { return c.aliased && c.target.root == payloadField })
 	if s.Dialect == 3 {

@@ -49,7 +49,7 @@ func (s *Rules) PutRule(ctx context.Context, r rules.Rule, create bool) error {
 			return invalid(fmt.Errorf("only an action with an HTTP sink can have a body, and sink %s is not one", a.Sink))
 		}
 	}
-	if err := s.requireSupport(newFeatureOfRule(r)); err != nil {
+	if err := s.requireSupport(featuresOfRule(r)); err != nil {
 		return err
 	}
 	audit.Change(ctx, storedRule(e, r.Name), r)

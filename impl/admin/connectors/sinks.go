@@ -33,7 +33,7 @@ func (s *Rules) PutSink(ctx context.Context, sink rules.Sink, create bool) error
 	if sink, err = complete(e, sink); err != nil {
 		return err
 	}
-	if err := s.requireSupport(newFeatureOfSink(sink)); err != nil {
+	if err := s.requireSupport(featuresOfSink(sink)); err != nil {
 		return err
 	}
 	audit.Change(ctx, storedSink(e, sink.Name), sink.Redacted())

@@ -14,3 +14,11 @@ func TestBuiltinPluginsDeclareAccessControl(t *testing.T) {
 		}
 	}
 }
+
+func TestBuiltinPluginsHaveDescriptions(t *testing.T) {
+	for _, d := range new(Node).pluginDescriptors() {
+		if d.Description == "" {
+			t.Errorf("%s has no description", d.Name)
+		}
+	}
+}

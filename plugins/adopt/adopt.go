@@ -44,7 +44,7 @@ func Descriptor() plugins.Descriptor {
 			Name: "adopt.quiet", Type: config.Duration, Default: "200ms", Max: 10000,
 			Doc: "How long the old broker must send nothing before a queue counts as empty. Increase it for an overloaded EMQ 2.",
 		},
-		{Name: "adopt.max_parallel", Type: config.Integer, Default: "200", Min: 1, Max: 10000, Doc: "Maximum number of devices adopted concurrently. Further devices wait."},
+		{Name: "adopt.max_parallel", Type: config.Integer, Default: "200", Min: 1, Max: 10000, Doc: "Maximum number of devices whose messages are fetched from the old broker concurrently. Further devices wait."},
 		{
 			Name: "adopt.max_queue", Type: config.Bytesize, Default: "256MB", Min: 1 << 10, Max: 1 << 30,
 			Doc: "Maximum amount of data moved for a device per connection. Each message counts as its size plus 256 bytes. The remaining messages stay on the old broker.",

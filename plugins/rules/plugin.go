@@ -37,8 +37,8 @@ const Name = "rule_engine"
 // the other nodes store.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
-		Name: Name, Default: true, Essential: true, Keys: keys(), New: func() plugins.Plugin { return &Engine{} },
-		FormatDeadLetter: sink.FormatDeadLetter,
+		Name: Name, Description: "SQL rules that republish messages or write them to databases", Default: true, Essential: true,
+		Keys: keys(), New: func() plugins.Plugin { return &Engine{} }, FormatDeadLetter: sink.FormatDeadLetter,
 
 		NoAccessControl: true,
 	}

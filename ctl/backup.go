@@ -359,8 +359,8 @@ func (s *session) restoreEverything(cmd *cobra.Command, name string, file io.Rea
 }
 
 func describeCounts(n engine.BackupCounts) string {
-	return fmt.Sprintf("%d sessions, and %d queued, %d retained, %d delayed and %d outbound messages",
-		n.Sessions, n.Queued, n.Retained, n.Delayed, n.Outbound)
+	return fmt.Sprintf("%s, and %d queued, %d retained, %d delayed and %d outbound messages",
+		count(n.Sessions, "session"), n.Queued, n.Retained, n.Delayed, n.Outbound)
 }
 
 // printSummary reports a full backup or restore, and warns if the backup is partial.

@@ -158,7 +158,7 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 			}
 			return err
 		}
-		line := fmt.Sprintf("remaining: %d sessions, %d messages for other nodes, %d delayed messages", d.Sessions, d.Messages, d.Delayed)
+		line := fmt.Sprintf("remaining: %s, %s for other nodes, %s", count(d.Sessions, "session"), count(d.Messages, "message"), count(d.Delayed, "delayed message"))
 		if d.Note != nil {
 			line += ": " + *d.Note
 		}

@@ -121,7 +121,7 @@ func orDash[T any](p *T) string {
 }
 
 // count formats n with a noun that has a regular plural.
-func count(n int, noun string) string {
+func count[N int | int64](n N, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}

@@ -72,7 +72,7 @@ func getManagement(t *testing.T, b *nodetest.Broker, path string) string {
 }
 
 // contents is what fill puts into a node, as ctl describes it.
-const contents = "1 sessions, and 2 queued, 1 retained, 1 delayed and 1 outbound messages"
+const contents = "1 session, and 2 queued, 1 retained, 1 delayed and 1 outbound messages"
 
 func fill(t *testing.T, b *nodetest.Broker) {
 	succeed(t, dirOf(b), "", "banned", "add", "client_id", "intruder")

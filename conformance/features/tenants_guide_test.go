@@ -3,6 +3,7 @@ package features
 import (
 	"errors"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,6 +12,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
+// guideCommand matches a command without a prompt. Those with a prompt show the output of an example.
+var guideCommand = regexp.MustCompile(`(?m)^ *(?:echo \S+ \| )?lacewing ctl (.+)$`)
+
 // followGuide runs the commands in a section of the guide, and fails the test on any error or warning.
 func (s site) followGuide(section string) {
 	s.t.Helper()
@@ -18,12 +22,12 @@ func (s site) followGuide(section string) {
 	testkit.Must(s.t, err)
 	_, text, _ := strings.Cut(string(guide), "\n## "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
-	commands := strings.Split(text, "\n    lacewing ctl ")[1:]
+	commands := guideCommand.FindAllStringSubmatch(text, -1)
 	if len(commands) == 0 {
 		s.t.Fatalf("the guide has no commands under %q", section)
 	}
-	for _, command := range commands {
-		command, _, _ = strings.Cut(command, "\n")
+	for _, match := range commands {
+		command := match[1]
 		if out := s.try(strings.Fields(strings.ReplaceAll(command, "'", ""))...); strings.Contains(out, "Error") || strings.Contains(out, "warning") {
 			s.t.Fatalf("%s: %s", command, out)
 		}

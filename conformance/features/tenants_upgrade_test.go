@@ -18,10 +18,28 @@ func TestDataDirectoryWithQuotasForEachNode(t *testing.T) {
 	old, err := zip.OpenReader("testdata/level10.zip")
 	testkit.Must(t, err)
 	defer old.Close()
-	b := nodetest.Prepare(t, "store.queue_memory=256KB", "listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme")
+	b := prepareLevel10(t)
 	testkit.Must(t, os.CopyFS(b.Settings["node.data_dir"], old))
 	testkit.Must(t, b.Start())
+	checkTenantOfLevel10(site{t, b, b})
+}
+
+// testdata/level10.backup is the full backup that commit 3dbb77bc took of that directory.
+func TestBackupWithQuotasForEachNode(t *testing.T) {
+	t.Parallel()
+	b := prepareLevel10(t)
+	testkit.Must(t, b.Start())
 	s := site{t, b, b}
+	s.ctl("1 session, and 450 queued, 1 retained", "restore", "testdata/level10.backup")
+	checkTenantOfLevel10(s)
+}
+
+func prepareLevel10(t *testing.T) *nodetest.Broker {
+	return nodetest.Prepare(t, "store.queue_memory=256KB", "listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme")
+}
+
+func checkTenantOfLevel10(s site) {
+	b := s.near
 	s.await("tenant_quota.acme", "alarms") // the quota has been applied
 	s.ctl("scope node when full zone zone - connections 0 (0 of 2 on the fullest node) sessions 1 (1 of 3 on the fullest node) "+
 		"subscriptions 1 (1 of 5 on the fullest node)", "tenants", "show", "acme")

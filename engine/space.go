@@ -39,8 +39,8 @@ type space struct {
 	ceilings   map[string]ceiling
 	held       map[*Session]int64 // the size of each stream after the last pass
 	clearing   clearing
-	short      bool               // the store was filling up at the last pass
-	freshUntil int64              // until then, Usage does not measure again
+	short      bool  // the store was filling up at the last pass
+	freshUntil int64 // until then, Usage does not measure again
 }
 
 func (sp *space) init(e *Engine) {

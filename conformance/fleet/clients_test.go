@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// Sensors publish readings under t/PLANT/ and their retained state under r/. Actuators receive commands under c/.
+// Sensors publish readings under t/PLANT/, their retained state under r/, and their status under s/. Actuators receive commands under c/.
 const (
 	plants       = 10
 	bridged      = "t/1/"
@@ -36,6 +36,7 @@ type tenant struct {
 	bridge     *load.Audience
 	rows       *load.Audience // its part of the sink's table
 	deliverRow func(*wire.Packet)
+	statuses   statusLog // what a subscriber has received
 
 	publishers  []*load.Publisher
 	subscribers []*load.Subscriber
@@ -48,11 +49,14 @@ func (r *run) newTenant(name string) *tenant {
 	return m
 }
 
-// startClients connects the subscribers, and then the publishers. Two thirds of the devices are sensors.
+func sensorsPerTenant() int { return devicesPerTenant() * 2 / 3 }
+
+// startClients connects the subscribers, and then the publishers.
 func (m *tenant) startClients(ctx context.Context) {
-	sensors := devicesPerTenant() * 2 / 3
+	sensors := sensorsPerTenant()
 	for i := 1; i <= sensors; i++ {
 		p := m.publisher(fmt.Sprint("sensor-", i), i, sensorPause())
+		p.StatusTopic = statusPrefix + p.ID
 		m.addSources(p, fmt.Sprintf("t/%d/%s/", i%plants, p.ID))
 		p.Sources = append(p.Sources, load.Source{Stream: m.ledger.Stream(m.name+"-state-"+p.ID, "r/"+p.ID, 1, load.Kept), Weight: 1})
 	}
@@ -87,6 +91,7 @@ func (m *tenant) startClients(ctx context.Context) {
 		s.Audience = workers.Audience
 	}
 	m.recordBridge(ctx)
+	m.watchStatuses()
 
 	for _, s := range m.subscribers {
 		s.Come()
@@ -210,7 +215,7 @@ func (m *tenant) removeFleet() {
 	remove := func(id string) {
 		c, _, err := load.Connect(m.balancer, 5, load.Hello{ID: id, Login: m.login(m.name, 0), Clean: true})
 		if err == nil {
-			err = errors.Join(c.Publish("r/"+id, "", true), c.Bye())
+			err = errors.Join(c.Publish("r/"+id, "", true), c.Publish(statusPrefix+id, "", true), c.Bye())
 		}
 		testkit.Must(m.t, err)
 	}

@@ -57,8 +57,8 @@ func (r *run) injectFaults() {
 	}
 	r.calmWithoutFlood.to = time.Now()
 	r.checkLevel(samples[:steps/2], samples[steps/2:])
-	if r.drains == 0 || r.rollingRestarts == 0 || r.streamMoves == 0 {
-		r.t.Error("the run lacks a drain, a rolling restart or a move of a stream; raise -duration")
+	if r.drains == 0 || r.rollingRestarts == 0 || r.streamMoves == 0 || r.removals == 0 {
+		r.t.Error("the run lacks a drain, a rolling restart, a move of a stream or the removal of a node; raise -duration")
 	}
 }
 
@@ -93,7 +93,7 @@ func (r *run) beginStep(step int) {
 // injectFault injects the fault with the given number, and waits until the cluster has recovered.
 func (r *run) injectFault(number int, random *rand.Rand) {
 	n, downtime := r.nodes[1+random.IntN(2)], time.Duration(random.Int64N(int64(*duration/200)))
-	switch number % 6 {
+	switch number % 7 {
 	case 0:
 		nodes := r.nodes
 		if number > 0 {
@@ -103,7 +103,7 @@ func (r *run) injectFault(number int, random *rand.Rand) {
 			r.interrupt("rolling restart: stop", n, 0, r.stop)
 		}
 		r.rollingRestarts++
-	case 1, 5:
+	case 1, 6:
 		r.interrupt("kill", n, downtime, func(n *node) {
 			n.Process.Kill()
 			r.checkStore(n)
@@ -117,7 +117,33 @@ func (r *run) injectFault(number int, random *rand.Rand) {
 		r.drain(slices.MaxFunc(r.nodes, func(a, b *node) int { return a.streams() - b.streams() }), downtime)
 	case 4:
 		r.interrupt("stop", n, downtime, r.stop)
+	case 5:
+		r.addAndRemoveNode(n)
 	}
+}
+
+// addAndRemoveNode adds an empty fourth node, restarts n so that the load balancer sends its clients there, and removes the fourth node.
+func (r *run) addAndRemoveNode(n *node) {
+	r.logf("add %s, restart %s, and remove %[1]s", r.spare.Name, n.Name)
+	r.faults.Add(1)
+	r.spare.start()
+	r.awaitHealthy(r.spare)
+	r.stop(n)
+	n.start()
+	r.awaitHealthy(r.spare)
+	values, err := r.spare.metrics()
+	testkit.Must(r.t, err)
+	if values["emqx_connections_count"] == 0 {
+		r.t.Errorf("%s has got no clients", r.spare.Name)
+	}
+	defer r.allowOvertaking()()
+	r.awaitDrained(r.spare)
+	testkit.Must(r.t, r.spare.ctl("cluster", "leave"))
+	testkit.Must(r.t, r.spare.Process.Stop())
+	testkit.Must(r.t, os.RemoveAll(r.spare.Dir))
+	r.awaitHealthy()
+	r.removals++
+	r.faults.Add(1)
 }
 
 // interrupt ends the process of a node, and starts another after the downtime.
@@ -127,27 +153,15 @@ func (r *run) interrupt(name string, n *node, downtime time.Duration, end func(*
 	end(n)
 	time.Sleep(downtime)
 	n.start()
-	for began := time.Now(); time.Since(began) < recoveryTimeout && r.checkHealth() != nil; {
-		if time.Since(began) > roomWait() && r.hasAdoptedHome() && r.makeRoom("an adopted home is not empty yet") {
-			break
-		}
-		time.Sleep(time.Second)
-	}
 	r.awaitHealthy()
 	r.faults.Add(1)
 }
 
-// roomWait returns how long the operator watches a drain or an adoption before making room for it.
+// roomWait returns how long the operator watches a drain before making room for it.
 func roomWait() time.Duration { return max(*duration/steps/4, 10*time.Second) }
 
-func (r *run) hasAdoptedHome() bool {
-	var status api.ClusterStatus
-	return r.nodes[0].Get("/api/node/cluster", &status) == nil && status.Replication != nil &&
-		slices.ContainsFunc(status.Replication.Homes, func(h api.Home) bool { return h.State == api.HomeAdopted })
-}
-
 // makeRoom deletes the queues of the noisy tenant if they fill a store, and reports whether it did. Such a store takes no long queue
-// from another node, so neither a drain nor an adoption may be able to end.
+// from another node, so a drain may be unable to end.
 func (r *run) makeRoom(reason string) bool {
 	isCrowded := func(n *node) bool {
 		values, err := n.metrics()
@@ -180,13 +194,31 @@ func (r *run) stop(n *node) {
 
 // drain moves everything away from a node, and lets it accept clients again after the downtime.
 func (r *run) drain(n *node, downtime time.Duration) {
-	began, streams, madeRoom := time.Now(), n.streams(), false
-	r.logf("drain %s with %d streams, and end that after %v", n.Name, streams, downtime.Round(time.Second))
+	r.logf("drain %s with %d streams, and end that after %v", n.Name, n.streams(), downtime.Round(time.Second))
 	r.faults.Add(1)
-	for _, m := range r.modest { // the manual allows that what a drained node has queued for a bridge is overtaken
-		m.ledger.RequireOrder(m.bridge, false)
-		defer m.ledger.RequireOrder(m.bridge, true)
+	defer r.allowOvertaking()()
+	r.awaitDrained(n)
+	time.Sleep(downtime)
+	testkit.Must(r.t, n.Request("DELETE", "/api/node/cluster/drain", nil, nil))
+	r.awaitHealthy()
+	r.faults.Add(1)
+}
+
+// allowOvertaking suspends the check of the bridge's order until end is called. The manual allows that what a drained node has queued
+// for a bridge is overtaken.
+func (r *run) allowOvertaking() (end func()) {
+	require := func(on bool) {
+		for _, m := range r.modest {
+			m.ledger.RequireOrder(m.bridge, on)
+		}
 	}
+	require(false)
+	return func() { require(true) }
+}
+
+// awaitDrained begins to drain a node, and waits until that is done.
+func (r *run) awaitDrained(n *node) {
+	began, streams, madeRoom := time.Now(), n.streams(), false
 	testkit.Must(r.t, n.Request("POST", "/api/node/cluster/drain", nil, nil))
 	for {
 		var status api.ClusterStatus
@@ -216,10 +248,6 @@ func (r *run) drain(n *node, downtime time.Duration) {
 		}
 		time.Sleep(time.Second)
 	}
-	time.Sleep(downtime)
-	testkit.Must(r.t, n.Request("DELETE", "/api/node/cluster/drain", nil, nil))
-	r.awaitHealthy()
-	r.faults.Add(1)
 }
 
 // streams returns the number of streams whose home is the node.

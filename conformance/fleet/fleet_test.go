@@ -44,8 +44,8 @@ type run struct {
 	clients sync.WaitGroup
 
 	// Only the goroutine of the test uses these.
-	drains, cleanups, rollingRestarts, streamMoves int
-	calmWithFlood, calmWithoutFlood                period
+	drains, cleanups, rollingRestarts, streamMoves, removals int
+	calmWithFlood, calmWithoutFlood                          period
 
 	loaded   context.Context // ends with the load
 	endLoad  context.CancelFunc
@@ -94,6 +94,7 @@ func TestFleet(t *testing.T) {
 	r.checkSpace()
 
 	for _, m := range r.modest {
+		m.checkStatuses(load.Online)
 		for _, p := range m.publishers {
 			p.Drain()
 		}
@@ -102,6 +103,7 @@ func TestFleet(t *testing.T) {
 	for _, m := range r.modest {
 		m.ledger.Drain(m.publishers, &m.publishing)
 		m.checkDeliveries()
+		m.checkStatuses(load.Offline)
 	}
 	r.sample("drained")
 	disconnect()
@@ -241,7 +243,7 @@ func (r *run) report() {
 	r.logf("acknowledgments of the modest tenants in calm steps: %s with the flood, %s without",
 		r.describeLatency(r.calmWithFlood), r.describeLatency(r.calmWithoutFlood))
 	r.logf("modest tenants: %d messages acknowledged, %d deliveries checked, %d lost, %d refused; %d messages crossed tenants; "+
-		"noisy tenant: %v; %v; %d node faults, with %d rolling restarts and %d drains, %d stream moves, %d cleanups to make room; "+
+		"noisy tenant: %v; %v; %d node faults, with %d rolling restarts, %d drains and %d nodes added and removed; %d stream moves, %d cleanups to make room; "+
 		"%d API requests, %d backups", acked, arrived, sum.Lost, sum.Refused, sum.Foreign, r.noisy, &r.space,
-		r.faults.Load()/2, r.rollingRestarts, r.drains, r.streamMoves, r.cleanups, r.requests.Load(), r.backups.Load())
+		r.faults.Load()/2, r.rollingRestarts, r.drains, r.removals, r.streamMoves, r.cleanups, r.requests.Load(), r.backups.Load())
 }

@@ -46,8 +46,10 @@ type site struct {
 	t        *testing.T
 	dir      string
 	nodes    []*node
-	balancer string // the address for clients
-	remote   string // the address of mosquitto
+	spare    *node    // a fourth node, which is a member only during one kind of fault
+	balancer string   // the address for clients
+	direct   []string // for each of the nodes, an address of the load balancer that leads only there
+	remote   string   // the address of mosquitto
 	tls      *tls.Config
 	database *servertest.Server
 
@@ -96,6 +98,9 @@ func newSite(t *testing.T) *site {
 			n.Settings["stream."+tenant+".filters"], n.Settings["stream."+tenant+".max_size"] = storedPrefix(tenant)+"t/#", "8MB"
 		}
 		s.nodes = append(s.nodes, n)
+	}
+	s.nodes, s.spare = s.nodes[:3], s.nodes[3]
+	for _, n := range s.nodes {
 		n.start()
 	}
 	s.awaitHealthy()
@@ -104,20 +109,20 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// newNodes returns the three nodes of a cluster. Unlike [testkit.NewNodes], it builds no program if the flag names one.
+// newNodes returns the three nodes of a cluster, and a fourth that can join it. Unlike [testkit.NewNodes], it builds no program if the flag names one.
 func newNodes(t *testing.T) (nodes []*testkit.Node) {
 	path := *program
 	if path == "" {
 		path = testkit.Lacewing(t)
 	}
-	for i := range 3 {
+	for i := range 4 {
 		nodes = append(nodes, &testkit.Node{
 			Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Dir: filepath.Join(t.TempDir(), "data"), Program: path,
 			MQTT: testkit.Address(t), HTTP: testkit.Address(t), Client: &http.Client{Timeout: time.Minute},
 			Settings: map[string]string{"node.cookie": "a cookie of this suite", "cluster.listen": testkit.Address(t)},
 		})
 	}
-	testkit.Seed(nodes, nodes)
+	testkit.Seed(nodes, nodes[:3])
 	return nodes
 }
 
@@ -152,9 +157,13 @@ listen mqtt
     option httpchk GET /readyz
     default-server inter 1s fall 2 rise 2 on-marked-down shutdown-sessions
 `, *devices*2+100, s.balancer)
-	for i, n := range s.nodes {
+	for i, n := range s.members(s.spare) {
 		_, port, _ := strings.Cut(n.health, ":")
 		text += fmt.Sprintf("    server n%d %s send-proxy-v2 check addr 127.0.0.1 port %s\n", i+1, n.MQTT, port)
+	}
+	for i, n := range s.nodes {
+		s.direct = append(s.direct, testkit.Address(s.t))
+		text += fmt.Sprintf("listen n%d\n    bind %s\n    server only %s send-proxy-v2\n", i+1, s.direct[i], n.MQTT)
 	}
 	testkit.Serve(s.t, exec.Command(testkit.Program(s.t, "haproxy"), "-db", "-f", s.write("haproxy.cfg", text)), func() error {
 		c, _, err := load.Connect(s.balancer, 5, load.Hello{ID: "probe", Login: s.login(noisyTenant, 0), Clean: true})
@@ -187,18 +196,24 @@ func (s *site) addTenants() {
 }
 
 // awaitHealthy waits for what an operator would wait for before the next node may stop.
-func (s *site) awaitHealthy() {
-	testkit.Must(s.t, testkit.Poll(s.t.Context(), recoveryTimeout, s.checkHealth))
+func (s *site) awaitHealthy(added ...*node) {
+	testkit.Must(s.t, testkit.Poll(s.t.Context(), recoveryTimeout, func() error { return s.checkHealth(s.members(added...)) }))
 }
 
-func (s *site) checkHealth() error {
-	for _, n := range s.nodes {
+// members returns the three permanent nodes and the added ones.
+func (s *site) members(added ...*node) []*node { return slices.Concat(s.nodes, added) }
+
+func (s *site) checkHealth(members []*node) error {
+	for _, n := range members {
+		if err := n.Get("/readyz", nil); err != nil {
+			return err
+		}
 		var status api.ClusterStatus
 		if err := n.Get("/api/node/cluster", &status); err != nil {
 			return err
 		}
 		r := status.Replication
-		if r == nil || !r.SafeToStop || r.Copies != len(s.nodes) || len(r.Homes) != len(s.nodes) ||
+		if r == nil || !r.SafeToStop || r.Copies != len(s.nodes) || len(r.Homes) != len(members) ||
 			slices.ContainsFunc(r.Homes, func(h api.Home) bool { return h.State != api.HomeServing || h.UnderReplicated }) {
 			text, _ := json.Marshal(r) // it was just decoded
 			return fmt.Errorf("%s reports %s", n.Name, text)

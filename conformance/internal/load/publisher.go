@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -27,8 +28,11 @@ type Publisher struct {
 	Random  *rand.Rand
 	// Interrupted, if not nil, is called when a connection ends with an unacknowledged message, which is how MQTT 3 refuses one.
 	Interrupted func()
+	// StatusTopic, if not empty, gets a retained [Online] on each connection, and a retained [Offline] as its will.
+	StatusTopic string
 
 	dialer   dialer
+	attempts int  // the connections that were tried
 	promised bool // the broker has sent a SUBACK, so it must not lose the session
 
 	mu       sync.Mutex
@@ -38,6 +42,7 @@ type Publisher struct {
 	draining bool       // no new messages are sent
 	acked    int        // number of acknowledged messages
 	connects int
+	current  int       // the attempt that was accepted last
 	link     *Conn     // the current connection, or nil
 	at       string    // address of the latest connection
 	accepted time.Time // start of the latest connection
@@ -139,9 +144,34 @@ func (p *Publisher) Resumed(t time.Time) bool {
 	return p.served.After(t)
 }
 
+// The states that a publisher reports on its StatusTopic.
+const (
+	Online  = "online"
+	Offline = "offline"
+)
+
+// statusID is the packet identifier of the status, which the in-flight window never reaches.
+const statusID = 65535
+
+// Status returns the payload with which the latest accepted connection reports a state.
+func (p *Publisher) Status(state string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.status(state, p.current).Payload
+}
+
+func (p *Publisher) status(state string, attempt int) wire.Publish {
+	return wire.Publish{Topic: p.StatusTopic, Payload: fmt.Sprint(state, " ", attempt), QoS: 1, Retain: true, ID: statusID}
+}
+
 // session connects, and publishes until that connection ends.
 func (p *Publisher) session(ctx context.Context, address string) {
-	l, present, err := p.dialer.connect(address, p.Version, Hello{ID: p.ID, Login: p.Login})
+	p.attempts++
+	hello := Hello{ID: p.ID, Login: p.Login}
+	if p.StatusTopic != "" {
+		hello.Will = new(p.status(Offline, p.attempts))
+	}
+	l, present, err := p.dialer.connect(address, p.Version, hello)
 	if err != nil {
 		p.Ledger.noteConnectError(p.ID, err)
 		return
@@ -175,6 +205,7 @@ func (p *Publisher) resume(ctx context.Context, l *Conn, address string, present
 	p.mu.Lock()
 	p.link, p.at, p.accepted = l, address, time.Now()
 	p.connects++
+	p.current = p.attempts
 	if !present && p.promised {
 		p.Ledger.Broken("%s: the session is gone", p.ID)
 	}
@@ -190,6 +221,9 @@ func (p *Publisher) resume(ctx context.Context, l *Conn, address string, present
 		unfinished = append(unfinished, AckBytes(wire.TypePubrel, f.id)...)
 	}
 	p.mu.Unlock()
+	if p.StatusTopic != "" {
+		unfinished = append(unfinished, p.status(Online, p.attempts).Bytes(p.Version)...)
+	}
 	if ctx.Err() != nil {
 		return false
 	}
@@ -291,6 +325,12 @@ func (p *Publisher) listen(l *Conn) {
 
 // acknowledged handles a PUBACK or PUBREC, and returns the packet to send in response, or nil. p.mu is held.
 func (p *Publisher) acknowledged(k *wire.Packet) []byte {
+	if k.ID == statusID {
+		if k.Code >= 0x80 {
+			p.Ledger.Broken("%s: status refused with 0x%02x", p.ID, k.Code)
+		}
+		return nil
+	}
 	i := slices.IndexFunc(p.flight, func(f *flying) bool { return f.id == k.ID })
 	if i < 0 {
 		if k.Type == wire.TypePubrec && k.Code < 0x80 && slices.ContainsFunc(p.released, func(f *flying) bool { return f.id == k.ID }) {

@@ -98,6 +98,34 @@ func (sp *space) noteBorrowed() {
 	sp.missing.Store(missing)
 }
 
+// A clearing is the part of the usable size that the passes keep free for borrowed pages. Without it, queues that keep growing would
+// take all room, and the drain or adoption that has lent the pages would never finish. It is guarded by space.mu.
+type clearing struct {
+	size     int64
+	borrowed int64 // the bytes of the borrowed pages at the last pass
+	needed   bool  // they did not fit then
+}
+
+// update returns the size of the clearing, which shrinks by the pages that have been copied into it.
+func (c *clearing) update(sp *space) int64 {
+	borrowed := sp.e.pager.elsewhere.Load()
+	c.size = max(c.size-max(c.borrowed-borrowed, 0), 0)
+	if c.borrowed, c.needed = borrowed, sp.missing.Load() > 0; !c.needed {
+		c.size = 0
+	}
+	return c.size
+}
+
+// widen enlarges the clearing after a pass has dropped messages, and returns by how much the ceiling falls. That is half of what was
+// dropped, so the drops that it causes in turn add up to no more than those that new messages have caused.
+func (c *clearing) widen(dropped, usable int64) int64 {
+	if !c.needed {
+		return 0
+	}
+	c.size = min(c.size+dropped/2, usable/4) // copying begins earlier
+	return dropped / 2
+}
+
 // watchedDisk returns the bytes in use from which the holders of a store are measured, and the largest are named in an alarm.
 func watchedDisk(usable int64) int64 { return usable / 8 * 5 }
 

@@ -289,6 +289,7 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 			}
 		}
 	}
+	// The next pass drops down to the lower ceiling.
 	ceilings[""] = ceiling{bytes: ceilings[""].bytes - sp.clearing.widen(dropped, usable)}
 	sp.ceilings, sp.held = ceilings, held
 }

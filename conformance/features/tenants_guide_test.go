@@ -12,8 +12,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
-// guideCommand matches a command without a prompt. Those with a prompt show the output of an example.
-var guideCommand = regexp.MustCompile(`(?m)^ *(?:echo \S+ \| )?lacewing ctl (.+)$`)
+// guideCommand matches a command, which may follow a prompt or be given a password.
+var guideCommand = regexp.MustCompile(`(?m)^ *(?:\$ |echo \S+ \| )?lacewing ctl (.+)$`)
 
 // followGuide runs the commands in a section of the guide, and fails the test on any error or warning.
 func (s site) followGuide(section string) {

@@ -26,7 +26,8 @@ durability() {
 
 # Several rounds of every fault, five nodes, every start order, clock steps, snapshots, and the upgrades from older releases.
 cluster() {
-	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | quiet
+	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} LACEWING_CLUSTER_DEVICES=${LACEWING_CLUSTER_DEVICES:-100000} \
+		go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | quiet
 	env -u LACEWING_CLUSTER_ROUNDS LACEWING_CLUSTER_FAULT=. go run ./conformance/cluster/mutants
 }
 

@@ -41,6 +41,8 @@ type lossRun struct {
 	outbound *outbound     // nil if the nodes have no web hook and no bridge
 	timeout  time.Duration // how long an acknowledged message may take to arrive
 
+	adoptionTime time.Duration // what a large fleet adds to the time for restoring the copies
+
 	pinned    atomic.Bool // clients wait for their own node
 	scattered atomic.Bool // clients have no preferred node
 
@@ -240,7 +242,7 @@ func (n *node) replication() (api.Replication, error) {
 // awaitRestored waits until all nodes report what an operator would wait for before the next node may fail: one home
 // per node, each with all its copies.
 func (r *lossRun) awaitRestored() error {
-	return r.poll("the copies are restored (G11)", restoreWithin, func() (bool, string) {
+	return r.poll("the copies are restored (G11)", restoreWithin+r.adoptionTime, func() (bool, string) {
 		if ok, missing := isFormed(r.nodes); !ok || r.copies == 1 {
 			return ok, missing
 		}

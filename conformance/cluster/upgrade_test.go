@@ -28,7 +28,8 @@ type release struct{ commit, version string }
 var (
 	beforeReplication = release{"beb7be9c2ca18b48567f685a08fee970deaa6287", "0.1.0"}
 	beforePages       = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
-	previous          = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
+	beforeTenants     = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
+	previous          = release{"3dbb77bc251f0c081d36cef0d260307fbf15b127", "0.4.0"}
 )
 
 // addedField matches the field of an audit entry that earlier releases do not have.
@@ -57,7 +58,7 @@ func fetchModules() error {
 	trees := []string{"../.."}
 	releases := []release{previous}
 	if *rounds > 0 {
-		releases = append(releases, beforeReplication, beforePages)
+		releases = append(releases, beforeReplication, beforePages, beforeTenants)
 	}
 	for _, r := range releases {
 		tree := filepath.Join(dir, r.version)
@@ -114,15 +115,42 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 	}}, beat()))
 }
 
-// TestUpgrade performs a rolling upgrade from the previous release under load, with a stream, mountpoints and queues on disk.
-// Each node stops while it borrows or lends a queue. One node is then rolled back and upgraded again, and a node is lost.
+// TestUpgrade upgrades from the previous release, with the offline devices of two tenants that have quotas.
 func TestUpgrade(t *testing.T) {
+	r, old := buildRunOfRelease(t, previous, tenantListeners)
+	fleet := r.enrollFleet(t, *devices)
+	r.upgradeAll(t, old, "tenants|add|new|--scope|cluster", "tenants|set|acme|--when-full|refuse",
+		`rules|add|early|SELECT cbor_decode(payload) AS p FROM "early"|--republish|late`)
+	fleet.check(t)
+	r.finish(t)
+}
+
+// TestUpgradeToTenants upgrades from the last release without tenants.
+func TestUpgradeToTenants(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
+	}
+	r, old := buildRunOfRelease(t, beforeTenants, nil)
+	r.upgradeAll(t, old, "tenants|add|new", "streams|add|closed|closed/#|--replay=off")
+	r.must(t, r.refuseDowngrade(r.randomNode(), old))
+	r.must(t, r.awaitRestored())
+	r.finish(t)
+}
+
+// buildRunOfRelease starts three nodes of a release under load, with a stream, mountpoints and queues on disk. It returns their program.
+func buildRunOfRelease(t *testing.T, from release, more map[string]string) (r *lossRun, program string) {
 	needNetwork(t)
-	old := previous.build(t)
-	r := buildLossRunOf(t, old, 3, 3, true, map[string]string{
-		"store.queue_memory": "256KB", "listener.tcp.mounted": mountedPort, "listener.tcp.mounted.mountpoint": mountpoint,
-	})
-	r.must(t, r.versions(slices.Repeat([]string{previous.version}, len(r.nodes))...))
+	settings := map[string]string{"store.queue_memory": "256KB", "listener.tcp.mounted": mountedPort, "listener.tcp.mounted.mountpoint": mountpoint}
+	maps.Copy(settings, more)
+	program = from.build(t)
+	r = buildLossRunOf(t, program, 3, 3, true, settings)
+	r.must(t, r.versions(slices.Repeat([]string{from.version}, len(r.nodes))...))
+	return r, program
+}
+
+// upgradeAll performs a rolling upgrade, in which each node stops while it borrows or lends a queue. One node is then rolled back and
+// upgraded again, and a node is lost. newFeatures are commands that the old program lacks; the first adds the tenant "new".
+func (r *lossRun) upgradeAll(t *testing.T, old string, newFeatures ...string) {
 	r.ledger.RequireOrder(r.outbound.bridged, false) // a slow shutdown hands the bridge over, as in TestUpgradeToPages
 	var backlogs []*backlog
 	for _, n := range r.nodes {
@@ -141,7 +169,7 @@ func TestUpgrade(t *testing.T) {
 	for _, step := range []struct{ n, lender, borrower *node }{{first, second, first}, {second, second, last}, {last, first, last}} {
 		r.must(t, r.awaitReaders())
 		if step.n != first {
-			first.checkRefused(t, "tenants|add|acme", "streams|add|closed|closed/#|--replay=off")
+			first.checkRefused(t, newFeatures...)
 		}
 		backlogs = append(backlogs, r.stopDuringLoan(t, step.n, step.lender, step.borrower)...)
 		restart(step.n, command(t))
@@ -149,27 +177,25 @@ func TestUpgrade(t *testing.T) {
 		backlogs = backlogs[:len(backlogs)-1]
 	}
 
-	// The way back is open until a new feature has been used.
+	// No new feature has been used yet, so a node can be rolled back.
 	backlogs = append(backlogs, r.newBacklog(t, second))
 	r.must(t, second.stop())
 	restart(second, old)
-	first.checkRefused(t, "tenants|add|acme")
+	first.checkRefused(t, newFeatures...)
 	r.must(t, backlogs[len(backlogs)-1].check(second))
 	backlogs = backlogs[:len(backlogs)-1]
 	r.must(t, second.stop())
 	restart(second, command(t))
 	r.must(t, r.poll("a tenant is added", agreeWithin, func() (bool, string) {
-		out, err := first.ctl("tenants|add|acme").CombinedOutput()
+		out, err := first.ctl(newFeatures[0]).CombinedOutput()
 		return err == nil, string(out)
 	}))
 	for _, n := range r.nodes {
 		r.must(t, r.poll(n.Name+" has the tenant", agreeWithin, func() (bool, string) {
-			out, err := n.ctl("tenants|show|acme").CombinedOutput()
+			out, err := n.ctl("tenants|show|new").CombinedOutput()
 			return err == nil, string(out)
 		}))
 	}
-	r.must(t, r.refuseDowngrade(last, old))
-	r.must(t, r.awaitRestored())
 
 	now := time.Now()
 	r.ledger.AwaitDeliveries([]*load.Audience{r.outbound.bridged}, now, now.Add(r.timeout))
@@ -178,7 +204,6 @@ func TestUpgrade(t *testing.T) {
 	for _, b := range backlogs {
 		r.must(t, b.check(r.randomNode()))
 	}
-	r.finish(t)
 }
 
 // TestUpgradeToPages performs a rolling upgrade of a replicated cluster under load. Queues must stay in memory until the last

@@ -172,7 +172,7 @@ func (r *Replicator) lead(ctx context.Context, id string, j *replica.Journal) er
 		return errAdopted
 	case err != nil && r.isForgotten(ctx, id):
 		return errForgotten
-	case err != nil:
+	case err != nil && ctx.Err() == nil:
 		r.c.log.Warn("starting without a quorum for this node's sessions: persistent clients are rejected until there is one", "err", err)
 	}
 	return nil
@@ -362,7 +362,11 @@ func (r *Replicator) checkCopiesCurrent() error {
 	for _, row := range v.Homes() {
 		if _, isUp := up[row.ID]; isUp && slices.ContainsFunc(row.Copies, pending) {
 			if st := r.statusOf(row.ID); st.Err == nil {
-				behind = append(behind, fmt.Sprintf("node %s (%d MB are here)", r.c.nameOf(row.Owner), st.Bytes>>20))
+				name := r.c.nameOf(row.Owner)
+				if row.Adopted { // the lost node may have had this node's name
+					name += "'s adopted home"
+				}
+				behind = append(behind, fmt.Sprintf("node %s (%d MB are here)", name, st.Bytes>>20))
 			}
 		}
 	}

@@ -12,7 +12,7 @@ type LoadProgress struct {
 // String describes p for people.
 func (p LoadProgress) String() string {
 	if p.Restoring {
-		return fmt.Sprintf("restoring sessions, subscriptions and messages (%d of %d)", p.Done, max(p.Done, p.Total))
+		return fmt.Sprintf("restoring sessions, subscriptions and messages (%d of %d records)", p.Done, max(p.Done, p.Total))
 	}
 	return fmt.Sprintf("reading the store (%d of %d MB)", p.Done>>20, p.Total>>20)
 }

@@ -414,15 +414,25 @@ func (r *catchUp) isCurrent(c *Conn) bool {
 
 // describeRoutes says how far the exchange of routes with the peer of c is.
 func (c *Conn) describeRoutes(name string) string {
-	k := &c.link.catchUp
-	if !k.hasRoutes.Load() {
-		expected := k.expected.Load()
+	k, name := &c.link.catchUp, c.qualifyPeer(name)
+	if expected := k.expected.Load(); !k.hasRoutes.Load() {
+		if expected == 0 {
+			return "the subscriptions of node " + name
+		}
 		return fmt.Sprintf("the subscriptions of node %s (%d of %d have arrived)", name, min(k.arrived.Load(), expected), expected)
 	}
 	if l := &c.l.e.links; !l.isUp(c) {
 		return fmt.Sprintf("node %s to store this node's subscriptions (%d have been sent)", name, c.link.transfer.sent.Load())
 	}
 	return "an answer from node " + name
+}
+
+// qualifyPeer marks the name of the peer of c if that is a guest. The node that has replaced a lost one often has the same name.
+func (c *Conn) qualifyPeer(name string) string {
+	if c.session.link.guest.Load() {
+		return name + "'s adopted home"
+	}
+	return name
 }
 
 // missingRetained describes the retained messages that this node has yet to get from the nodes that are up.

@@ -114,8 +114,8 @@ func (c *Conn) describeRetained(name string) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	x := &k.catchUp
-	return fmt.Sprintf("the retained messages of node %s (%d of %d parts are compared, %d messages have arrived)",
-		name, x.leaf, hashtree.Buckets*hashtree.BucketLeaves, x.arrived)
+	return fmt.Sprintf("the retained messages of node %s (%.2f%% done, %d have arrived)",
+		c.qualifyPeer(name), 100*float64(x.leaf)/hashtree.Leaves, x.arrived)
 }
 
 // startsCatchUp reports whether the first comparisons on the link of c have not all started yet.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -29,14 +30,15 @@ var collectAtPercent = [...]int64{40, 80}
 // storeLoad follows the loading of the node's own store.
 type storeLoad struct {
 	n                   *Node
+	stop                <-chan struct{} // nil once the request to stop has been logged
 	writtenAt, loggedAt time.Time
 	resumeCollections   func() // nil unless they are paused
 	collections         int
 }
 
 // beginLoad returns the watcher for the node's engine. The caller calls end when the engine has been created.
-func (n *Node) beginLoad() *storeLoad {
-	return &storeLoad{n: n, writtenAt: time.Now(), loggedAt: time.Now()}
+func (n *Node) beginLoad(ctx context.Context) *storeLoad {
+	return &storeLoad{n: n, stop: ctx.Done(), writtenAt: time.Now(), loggedAt: time.Now()}
 }
 
 // NoteLoad implements [engine.LoadWatcher].
@@ -58,6 +60,12 @@ func (l *storeLoad) report(p engine.LoadProgress) {
 	n, now := l.n, time.Now()
 	if n.cluster != nil {
 		n.cluster.NoteLoad(n.homeID(), p)
+	}
+	select {
+	case <-l.stop:
+		l.stop = nil
+		n.logging.always.Info("stopping once the store is loaded; a second signal exits immediately", "node", n.name)
+	default:
 	}
 	if now.Sub(l.writtenAt) >= loadingFileInterval {
 		l.writtenAt = now

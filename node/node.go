@@ -195,7 +195,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
-	if err := n.startEngine(); err != nil {
+	if err := n.startEngine(ctx); err != nil {
 		return err
 	}
 	if err := n.reviewDiscovery(ctx); err != nil {
@@ -290,7 +290,7 @@ func (n *Node) openMetadata(ctx context.Context) error {
 }
 
 // startEngine creates the engine, which loads the persisted sessions, and the components that are built on it.
-func (n *Node) startEngine() error {
+func (n *Node) startEngine(ctx context.Context) error {
 	cfg := n.Config()
 	s := engineSettings(cfg)
 	if _, err := n.acl.load(cfg.Path(access.FileKey)); err != nil {
@@ -298,7 +298,7 @@ func (n *Node) startEngine() error {
 	}
 	var err error
 	paging, _ := n.pagingMemory()
-	load := n.beginLoad()
+	load := n.beginLoad(ctx)
 	n.engine, err = engine.New(engine.Options{
 		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,

@@ -279,8 +279,17 @@ func (n *node) checkNewFeaturesAreRefused(t *testing.T) {
 func (n *node) checkRefused(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
-		if out, err := n.ctl(line).CombinedOutput(); err == nil || !strings.Contains(string(out), "upgrade it first") {
-			t.Errorf("%s: got %q, want a refusal that names an older node", line, out)
+		// A command may first be refused because a busy node has not responded.
+		if err := testkit.Poll(t.Context(), agreeWithin, func() error {
+			out, err := n.ctl(line).CombinedOutput()
+			if err == nil {
+				return testkit.Final(errors.New("it was accepted"))
+			} else if !strings.Contains(string(out), "upgrade it first") {
+				return fmt.Errorf("got %q", out)
+			}
+			return nil
+		}); err != nil {
+			t.Errorf("%s: want a refusal that names an older node: %v", line, err)
 		}
 	}
 }

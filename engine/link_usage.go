@@ -62,12 +62,16 @@ func (l *links) exchangeUsage() (unfinished bool) {
 		for name, u := range c.link.usage {
 			reports[name] = append(reports[name], u)
 		}
+		if _, reported := c.link.usage[""]; !reported && !c.session.link.guest.Load() {
+			serving++ // it may be about to learn of the first quota, and its part must not be shared out meanwhile
+		}
 	}
 	l.mu.Unlock()
 	for _, u := range reports[""] {
 		nodes, serving = nodes+1, serving+u[nodeServes]
 	}
 	x.nodes = max(x.nodes, nodes)
+	serving = min(serving, x.nodes)
 	complete := len(reports[""]) == len(conns) && l.areAllConnected()
 	for name, t := range e.tenants.all() {
 		d := t.definition.Load()

@@ -206,6 +206,21 @@ func TestClientQuotasFollowTheTenant(t *testing.T) {
 	}
 }
 
+// A node that is linked but has not reported yet is not down, so the others do not get its part of a quota.
+func TestNewQuotaAppliesBeforeAllNodesReport(t *testing.T) {
+	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
+		c.limitAcme(engine.Tenant{MaxSessions: 5})
+		c.limitAcme(engine.Tenant{})
+		testkit.Must(t, c.nodes[0].e.SetTenants([]engine.Tenant{{Name: "acme", MaxConnections: 1}}))
+		c.settle()
+		for i, want := range []packet.ReasonCode{packet.Success, packet.QuotaExceeded} {
+			if got := c.login(c.roamer(fmt.Sprint(i)), 0); got != want {
+				t.Errorf("client %d: got %v, want %v", i, got, want)
+			}
+		}
+	})
+}
+
 func TestClusterSharesThePublishLimit(t *testing.T) {
 	inSpaceScene(t, 2, func(t *testing.T, c *spaceScene) {
 		c.limitAcme(engine.Tenant{PublishLimit: engine.RateLimit{Rate: 100, Burst: 20}, ClusterScope: true})

@@ -73,19 +73,24 @@ func (w *world) crashUntilServed(m *machine) {
 func (w *world) crashDuringDrain(m *machine) {
 	victim, after := pick(w.random, w.members), between(w.random, 0, 40*time.Millisecond)
 	lasts := w.beginFault(victim, fmt.Sprintf("%v into a drain of %s, crash", after, m))
-	drained := make(chan struct{})
+	drained := make(chan time.Time, 1)
 	go func() {
 		defer close(drained)
-		_, _ = m.ctl("cluster", "drain") // the crash may make it fail
+		if _, err := m.ctl("cluster", "drain"); err == nil { // the crash may make it fail
+			drained <- time.Now()
+		}
 	}()
 	time.Sleep(after)
 	victim.kill()
 	time.Sleep(lasts)
+	stopped := time.Now()
 	if victim != m {
 		w.command(m, "cluster", "drain", "--stop")
 	}
 	w.bringUp(victim)
-	<-drained
+	if (<-drained).After(stopped) && victim != m { // the crash has delayed the request, so the first stop has overtaken it
+		w.command(m, "cluster", "drain", "--stop")
+	}
 }
 
 // powerOff is a crash in which the host sends nothing, so that others notice it only through their timeouts.

@@ -372,6 +372,7 @@ func (w *itemEmitter) readPage(q *queuePosition, visit func(*slot) bool) {
 		if err = one.each(w.e.ctx, w.e, func(sl *slot, _ bool) bool { return visit(sl) }); err == nil {
 			return
 		}
+		err = w.e.pager.explainLoss(w.pin, x.Source, err)
 	}
 	name := "a share group"
 	if q.s != nil {

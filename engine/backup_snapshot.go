@@ -11,7 +11,8 @@ import (
 )
 
 // Snapshot is a copy of an engine's persistent sessions, streams, outboxes, and retained and delayed messages. It shares the
-// messages with the engine and keeps them in memory until it is closed. It also keeps the page files that it needs.
+// messages with the engine and keeps them in memory until it is closed. It also keeps the page files that it needs, unless
+// they would fill the store.
 type Snapshot struct {
 	// Partial makes [Snapshot.Items] leave out the pages that it cannot read, instead of failing.
 	Partial bool
@@ -25,7 +26,7 @@ type Snapshot struct {
 	orphans  queueCopy // pages of ended and temporary sessions that have messages of share groups
 	shared   []slot    // messages of share groups that are in no copied session
 	delayed  []delayedMessage
-	unpin    func()
+	pin      *backupPin
 
 	err       error
 	omissions []Omission
@@ -48,7 +49,8 @@ type ownerCopy struct {
 // Snapshot copies the engine's state, one session at a time. The caller must close the result.
 func (h *BackupHold) Snapshot() (*Snapshot, error) {
 	e := h.e
-	p := &Snapshot{e: e, unpin: e.pager.pin()}
+	p := &Snapshot{e: e}
+	defer e.pager.pin()()
 	p.copyOutboxes()
 	e.eachSession(p.copySession)
 	// A session that has ended meanwhile may still be handing its messages on to its share groups.
@@ -72,6 +74,11 @@ func (h *BackupHold) Snapshot() (*Snapshot, error) {
 		p.Close()
 		return nil, ErrClosed
 	}
+	copies := []*queueCopy{&p.orphans}
+	for i := range p.queues {
+		copies = append(copies, &p.queues[i].queueCopy)
+	}
+	p.pin = e.pager.pinForBackup(copies...)
 	return p, nil
 }
 
@@ -182,10 +189,10 @@ func (p *Snapshot) dropQueues() {
 // Close releases the messages. The snapshot is empty afterwards.
 func (p *Snapshot) Close() {
 	p.dropQueues()
-	p.unpin()
+	p.e.pager.unpinForBackup(p.pin)
 	unrefAll(p.shared)
 	for _, x := range p.delayed {
 		x.m.Unref()
 	}
-	*p = Snapshot{e: p.e, unpin: p.unpin}
+	*p = Snapshot{e: p.e}
 }

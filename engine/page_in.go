@@ -617,7 +617,7 @@ func (s *Session) losePages(unreadable func(*page) bool, err error) {
 	}
 }
 
-// queueCopy is the content of a queue at one moment. Its pages can be read for as long as the pager is pinned.
+// queueCopy is the content of a queue at one moment. Its pages can be read for as long as they are pinned.
 type queueCopy struct {
 	slots   []slot // with references of their own
 	pages   []placedPage

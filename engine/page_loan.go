@@ -385,7 +385,7 @@ func (p *pager) serveRead(ctx context.Context, c *pagefile.Fields) (places []byt
 // serveHeld answers requestHeld.
 func (p *pager) serveHeld(ctx context.Context, lender string) (answer []byte, err error) {
 	p.mu.Lock()
-	if p.pins > 0 {
+	if p.pins > 0 || len(p.backups) > 0 {
 		p.mu.Unlock()
 		return nil, errPinned
 	}

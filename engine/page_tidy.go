@@ -180,7 +180,7 @@ func (p *pager) awaitRound(ctx context.Context) error {
 // deleteFiles deletes the files without pages, once a crash can no longer bring one back.
 func (p *pager) deleteFiles(ctx context.Context) error {
 	p.mu.Lock()
-	unused, pinned := p.unused, p.pins > 0
+	unused, pinned := p.deletableFiles(), p.pins > 0
 	p.mu.Unlock()
 	if len(unused) == 0 || pinned {
 		return nil
@@ -201,8 +201,13 @@ func (p *pager) deleteFiles(ctx context.Context) error {
 		delete(p.files, src.File)
 		p.stats.FileBytes -= src.Size
 	}
-	p.unused = slices.Delete(p.unused, 0, len(unused))
+	p.unused = slices.DeleteFunc(p.unused, func(src *pagefile.Source) bool { return p.files[src.File] == nil })
 	return nil
+}
+
+// deletableFiles returns the files without pages that no backup needs. p.mu is held.
+func (p *pager) deletableFiles() []*pagefile.Source {
+	return slices.DeleteFunc(slices.Clone(p.unused), func(src *pagefile.Source) bool { return src.Backups > 0 })
 }
 
 // excessGarbage returns the unused bytes in page files beyond those that are not worth a compaction. Less is tolerated as
@@ -213,18 +218,18 @@ func (p *pager) excessGarbage() int64 {
 	if capacity, _ := p.store.PageSpace(); capacity > 0 {
 		tolerated = min(tolerated, max((capacity-p.e.usedDisk())/4, capacity/32))
 	}
-	return p.stats.FileBytes - live - tolerated
+	return p.stats.FileBytes - p.backupGarbage.Load() - live - tolerated
 }
 
 // compact writes the pages of the emptiest files into a new one, if there is too much garbage.
 func (p *pager) compact(ctx context.Context) error {
 	chosen := map[*pagefile.Source]bool{}
 	p.mu.Lock()
-	if p.pins == 0 && p.e.guest == nil && len(p.unused) == 0 && p.excessGarbage() > 0 {
+	if p.pins == 0 && p.e.guest == nil && len(p.deletableFiles()) == 0 && p.excessGarbage() > 0 {
 		lent := p.lentFiles()
 		files := slices.SortedFunc(maps.Values(p.files), func(a, b *pagefile.Source) int { return cmp.Compare(a.Live*b.Size, b.Live*a.Size) })
 		for room := p.fileSize(); len(files) > 0 && room > 0 && files[0].Live < files[0].Size-files[0].Size/16; files = files[1:] {
-			if src := files[0]; !lent[src] {
+			if src := files[0]; !lent[src] && src.Backups == 0 {
 				chosen[src], room = true, room-src.Live
 			}
 		}

@@ -71,6 +71,8 @@ type pager struct {
 	live      atomic.Int64  // bytes of page files that are in use
 	elsewhere atomic.Int64  // the part of live that is borrowed
 
+	backupGarbage atomic.Int64 // bytes of page files that only backups keep
+
 	pagingOut, tidying, lending task
 	timer                       timer // ends the pauses of the tasks
 	lendingDue                  int64 // the end of a long pause of lending; only that task uses it
@@ -82,11 +84,12 @@ type pager struct {
 	borrowed map[pagefile.LoanRef]*pagefile.Source
 	loans    map[uint64]*loan // by the number that the session had
 	orphans  []*orphan
-	unused   []*pagefile.Source                  // files without pages
-	wanted   []*Session                          // sessions that wait for a page
-	retries  []*Session                          // the same, after a failure
-	loaders  int                                 // goroutines that serve wanted
-	pins     int                                 // readers of copied pages; nothing is deleted or given back to a lender meanwhile
+	unused   []*pagefile.Source // files without pages
+	wanted   []*Session         // sessions that wait for a page
+	retries  []*Session         // the same, after a failure
+	loaders  int                // goroutines that serve wanted
+	pins     int                // readers of copied pages; nothing is deleted or given back to a lender meanwhile
+	backups  map[*backupPin]struct{}
 	payloads map[uint64]weak.Pointer[refMessage] // by hash; see sharePayload
 	stats    BacklogStats
 
@@ -122,6 +125,7 @@ func (p *pager) init(e *Engine, store Store, budget int64) {
 	p.e, p.timer.Owner = e, p
 	p.store, _ = store.(PageStore)
 	p.sessions, p.files, p.borrowed, p.loans = map[*Session]struct{}{}, map[uint64]*pagefile.Source{}, map[pagefile.LoanRef]*pagefile.Source{}, map[uint64]*loan{}
+	p.backups = map[*backupPin]struct{}{}
 	p.pagingOut.run, p.tidying.run, p.lending.run = p.pageOut, p.tidy, p.serveLoans
 	if p.store != nil {
 		p.budget.Store(max(budget, 0))
@@ -295,6 +299,9 @@ func (p *pager) countPage(x *page, sign int) {
 	p.live.Add(int64(sign) * int64(x.Weight))
 	p.e.durable.live.Add(int64(sign) * sizePage)
 	p.stats.Pages += sign
+	if x.Source.Backups > 0 {
+		p.backupGarbage.Add(-int64(sign) * int64(x.Weight))
+	}
 	if x.Source.File == 0 {
 		p.stats.Borrowed += sign
 		p.elsewhere.Add(int64(sign) * int64(x.Weight))
@@ -349,43 +356,6 @@ func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
 		d.last = at
 	}
 	return at
-}
-
-// pin keeps all pages readable until unpin is called, also those that leave their queues.
-func (p *pager) pin() (unpin func()) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.pins++
-	return sync.OnceFunc(func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.pins--
-		if len(p.unused) > 0 {
-			p.startLocked(&p.tidying)
-		}
-	})
-}
-
-// pinPage returns a copy of a queued page, whose file stays until unpinPages is called. Unlike pin, it holds up nothing else. The
-// page's session is locked.
-func (p *pager) pinPage(x *page) *queue.PageCopy {
-	if x.Source.File != 0 {
-		p.mu.Lock()
-		x.Source.Pages++
-		p.mu.Unlock()
-	}
-	return new(queue.CopyPage(x))
-}
-
-func (p *pager) unpinPages(pages ...*queue.PageCopy) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, x := range pages {
-		if x.Source.File != 0 {
-			x.Source.Pages--
-			p.checkFile(x.Source)
-		}
-	}
 }
 
 // fail reports an attempt to read or write pages that will be repeated.

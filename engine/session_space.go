@@ -144,7 +144,9 @@ func (v sessionView) countAsMoved() {
 }
 
 // isReluctant reports whether s, if it is above its share, rejects a message that nobody else wants before it drops an old one.
-func (s *Session) isReluctant() bool { return s.conn.Load() != nil || s.e.draining.Load() }
+func (s *Session) isReluctant() bool {
+	return s.conn.Load() != nil || s.e.draining.Load() || s.e.space.heldByBackup.Load()
+}
 
 // dropOldest drops queued messages of about the given size, lowest priority first, and returns that size. It counts what they take
 // in the store, or with forQuota what they count for a quota.

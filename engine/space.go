@@ -26,6 +26,8 @@ type space struct {
 	missing    atomic.Int64 // bytes that the store lacks for copying its borrowed pages
 	overdrawn  atomic.Int64 // bytes that the full store has accepted from other nodes
 
+	heldByBackup atomic.Bool // the store is short, and dropping messages frees nothing; see checkBackups
+
 	// A pass is due when the bytes in use leave this range, or at dueAt. Unless they exceed urgent, it waits until restsUntil.
 	low, high, urgent atomic.Int64
 	dueAt, restsUntil atomic.Int64
@@ -38,7 +40,7 @@ type space struct {
 	// ceilings has the capacity of the last pass under the key "", and the quotas under the keys of divideQuota.
 	ceilings   map[string]ceiling
 	held       map[*Session]int64 // the size of each stream after the last pass
-	clearing   clearing
+	copyRoom   copyRoom
 	short      bool  // the store was filling up at the last pass
 	freshUntil int64 // until then, Usage does not measure again
 }
@@ -98,16 +100,16 @@ func (sp *space) noteBorrowed() {
 	sp.missing.Store(missing)
 }
 
-// A clearing is the part of the usable size that the passes keep free for borrowed pages. Without it, queues that keep growing would
+// A copyRoom is the part of the usable size that the passes keep free for borrowed pages. Without it, queues that keep growing would
 // take all room, and the drain or adoption that has lent the pages would never finish. It is guarded by space.mu.
-type clearing struct {
+type copyRoom struct {
 	size     int64
 	borrowed int64 // the bytes of the borrowed pages at the last pass
 	needed   bool  // they did not fit then
 }
 
-// update returns the size of the clearing, which shrinks by the pages that have been copied into it.
-func (c *clearing) update(sp *space) int64 {
+// update returns the size of the room, which shrinks by the pages that have been copied into it.
+func (c *copyRoom) update(sp *space) int64 {
 	borrowed := sp.e.pager.elsewhere.Load()
 	c.size = max(c.size-max(c.borrowed-borrowed, 0), 0)
 	if c.borrowed, c.needed = borrowed, sp.missing.Load() > 0; !c.needed {
@@ -116,9 +118,9 @@ func (c *clearing) update(sp *space) int64 {
 	return c.size
 }
 
-// widen enlarges the clearing after a pass has dropped messages, and returns by how much the ceiling falls. That is half of what was
+// widen enlarges the room after a pass has dropped messages, and returns by how much the ceiling falls. That is half of what was
 // dropped, so the drops that it causes in turn add up to no more than those that new messages have caused.
-func (c *clearing) widen(dropped, usable int64) int64 {
+func (c *copyRoom) widen(dropped, usable int64) int64 {
 	if !c.needed {
 		return 0
 	}
@@ -156,6 +158,25 @@ func (e *Engine) isStoreCongested() bool {
 	return store.Congested() || int64(e.durable.uncommitted()) > min(max(capacity/16, 2*fileSize, 4<<20), maxUncommitted)
 }
 
+// checkBackups keeps the garbage that backups pin from filling the store. It may take a third of the spare space. Beyond that, the
+// largest queues reject messages instead of dropping them. If it takes another third all the same, the backups lose their files.
+func (sp *space) checkBackups() {
+	e, held := sp.e, false
+	if garbage := e.pager.backupGarbage.Load(); garbage > 0 {
+		capacity, _ := e.pager.store.PageSpace()
+		usable := e.usableDisk()
+		// Live data can exceed the usable size for other reasons, and those alone must not end a backup.
+		third, excess := (capacity-usable)/3, garbage+min(e.usedDisk()-usable, garbage)
+		if held = third > 0 && excess > third; held && excess > 2*third {
+			e.pager.revokeBackupPins()
+		}
+	}
+	if held != sp.heldByBackup.Load() {
+		sp.heldByBackup.Store(held)
+		sp.dueAt.Store(1)
+	}
+}
+
 // check starts a pass if one is due.
 func (sp *space) check() {
 	e := sp.e
@@ -165,6 +186,7 @@ func (sp *space) check() {
 	if now := e.isStoreCongested(); now != sp.congested.Load() {
 		sp.congested.Store(now)
 	}
+	sp.checkBackups()
 	used, now, due := e.usedDisk(), e.clock.Load(), sp.dueAt.Load()
 	if due == 0 { // there was plenty of room
 		if usable := e.usableDisk(); used <= sp.high.Load() && (usable == 0 || used < watchedDisk(usable)) {

@@ -267,7 +267,7 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 		groups, rest = append(groups, fair.Group{Holders: []fair.Holder{{Size: rest, Fixed: rest}}}), 0
 	}
 	stop := fair.Stop(usable-rest, groups)
-	keep := fair.Keep(sp.ceiling("", usable-sp.clearing.update(sp), ceiling{bytes: used}, ceilings)-rest, groups)
+	keep := fair.Keep(sp.ceiling("", usable-sp.copyRoom.update(sp), ceiling{bytes: used}, ceilings)-rest, groups)
 	var dropped int64 // by clients
 	for i, g := range c.groups {
 		if displaced && g.clients {
@@ -290,7 +290,7 @@ func (sp *space) divideDisk(c *census, usable, used int64) {
 		}
 	}
 	// The next pass drops down to the lower ceiling.
-	ceilings[""] = ceiling{bytes: ceilings[""].bytes - sp.clearing.widen(dropped, usable)}
+	ceilings[""] = ceiling{bytes: ceilings[""].bytes - sp.copyRoom.widen(dropped, usable)}
 	sp.ceilings, sp.held = ceilings, held
 }
 

@@ -8,6 +8,7 @@ type Source struct {
 	LoanRef
 
 	Pages    int
+	Backups  int      // open backups that need the file, even if it has no pages
 	Live     int64    // bytes of the file that belong to those pages, by their weights
 	Released []uint64 // borrowed pages that are no longer needed, and that the lender has not been told of
 	Since    int64    // the instant at which the first page was borrowed

@@ -1,0 +1,98 @@
+package engine_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// stalledBackup takes a snapshot that nobody reads yet.
+func (c *spaceScene) stalledBackup() *engine.Snapshot {
+	hold := c.holdAll(c.t)[0]
+	defer hold.Release()
+	snapshot, err := hold.Snapshot()
+	testkit.Must(c.t, err)
+	c.t.Cleanup(snapshot.Close)
+	return snapshot
+}
+
+// floodWithinTheStore floods a topic beside the topic "small". It fails if the files outgrow the store, or a small message is rejected.
+func (c *spaceScene) floodWithinTheStore(topic string, rounds int) (accepted int) {
+	c.t.Helper()
+	for range rounds {
+		accepted += len(c.flood(0, topic, 64_000))
+		if !c.send(0, engine.Message{Topic: "small"}, "small", 100) {
+			c.t.Fatal("the message of a small client was rejected")
+		}
+		if size := c.stores[0].client.Live() + c.nodes[0].e.Backlog().Stats().FileBytes; size > storeCapacity {
+			c.t.Fatalf("the store takes %d of %d bytes", size, storeCapacity)
+		}
+	}
+	return accepted
+}
+
+func countDeliveries(snapshot *engine.Snapshot) (n int) {
+	for x := range snapshot.Items("n0") {
+		if x.Kind == engine.BackupDelivery {
+			n++
+		}
+	}
+	return n
+}
+
+func TestBackupKeepsOnlyItsOwnPageFiles(t *testing.T) {
+	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+		c.forgotten("small", external, 0, "small")
+		c.forgotten("large", external, 0, "large")
+		c.forgotten("idle", external, 0, "idle")
+		c.flood(0, "idle", 200_000)
+		snapshot := c.stalledBackup()
+		if n := c.floodWithinTheStore("large", 60); n != 60*32 {
+			t.Errorf("%d of %d messages were accepted", n, 60*32)
+		}
+		if n := countDeliveries(snapshot); n != 100 || snapshot.Err() != nil {
+			t.Errorf("the backup has %d of 100 messages: %v", n, snapshot.Err())
+		}
+	})
+}
+
+func TestLargestQueueRejectsWhileABackupKeepsItsPages(t *testing.T) {
+	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+		c.forgotten("small", external, 0, "small")
+		c.forgotten("large", external, 0, "large")
+		c.flood(0, "large", 2_000_000)
+		want, snapshot := c.queued(0, "large"), c.stalledBackup()
+		c.floodWithinTheStore("large", 20)
+		if n := countDeliveries(snapshot); n != want || snapshot.Err() != nil {
+			t.Errorf("the backup has %d of %d messages: %v", n, want, snapshot.Err())
+		}
+		snapshot.Close()
+		c.settle()
+		if n := c.floodWithinTheStore("large", 5); n != 5*32 {
+			t.Errorf("%d of %d messages were accepted after the backup", n, 5*32)
+		}
+	})
+}
+
+// The queue cannot reject these messages, because another client wants them.
+func TestBackupFailsBeforeItFillsTheStore(t *testing.T) {
+	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+		c.forgotten("small", external, 0, "small")
+		c.forgotten("large", external, 0, "large")
+		c.flood(0, "large", 2_000_000)
+		c.readers = append(c.readers, c.subscriber("reader", external, 0, "large", clean))
+		snapshot := c.stalledBackup()
+		if n := c.floodWithinTheStore("large", 20); n != 20*32 {
+			t.Errorf("%d of %d messages were accepted", n, 20*32)
+		}
+		countDeliveries(snapshot)
+		if err := snapshot.Err(); err == nil || !strings.Contains(err.Error(), "the store was about to fill up") {
+			t.Errorf("got %v", err)
+		}
+		if text := c.alarm(0, "store_pages"); text != "" {
+			t.Errorf("got the alarm %q", text)
+		}
+	})
+}

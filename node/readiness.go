@@ -80,10 +80,14 @@ func (n *Node) awaitCatchUp(ctx context.Context) error {
 
 // explainUnready adds what pollSafeStart is waiting for to the error of a node that is not ready.
 func (n *Node) explainUnready(err error) error {
-	if cause := n.unsafeStart.Load(); cause != nil {
+	switch cause := n.unsafeStart.Load(); {
+	case cause == nil:
+		return err
+	case errors.Is(*cause, engine.ErrCatchingUp): // it describes the node's state itself
+		return *cause
+	default:
 		return fmt.Errorf("%w: %w", err, *cause)
 	}
-	return err
 }
 
 // logReadiness logs why the node is not ready whenever the reason or its progress changes, until ctx ends.

@@ -98,7 +98,7 @@ paths:
       operationId: get_usage
       x-required-role: viewer
       tags: [Cluster]
-      summary: List the largest holders of disk and memory
+      summary: List the largest users of disk space and memory
       description: >-
         Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or
         delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is

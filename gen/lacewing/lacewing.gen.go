@@ -6329,7 +6329,7 @@ type ClientInterface interface {
 	// Corresponds with GET /troubles (the `ListTroubles` operationId).
 	ListTroubles(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetUsage List the largest holders of disk and memory
+	// GetUsage List the largest users of disk space and memory
 	//
 	// Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
 	//
@@ -9330,7 +9330,7 @@ func (c *APIClient) ListTroubles(ctx context.Context, reqEditors ...RequestEdito
 	return c.Client.Do(req)
 }
 
-// GetUsage List the largest holders of disk and memory
+// GetUsage List the largest users of disk space and memory
 //
 // Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
 //
@@ -17254,7 +17254,7 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /troubles (the `ListTroubles` operationId).
 	ListTroublesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListTroublesResponse, error)
 
-	// GetUsageWithResponse List the largest holders of disk and memory
+	// GetUsageWithResponse List the largest users of disk space and memory
 	//
 	// Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
 	//
@@ -26928,7 +26928,7 @@ func (c *ClientWithResponses) ListTroublesWithResponse(ctx context.Context, reqE
 	return ParseListTroublesResponse(rsp)
 }
 
-// GetUsageWithResponse List the largest holders of disk and memory
+// GetUsageWithResponse List the largest users of disk space and memory
 //
 // Returns the 20 largest groups and holders of each node. A *holder* is a client's queue and subscriptions, the retained or delayed messages of one publisher, a stream, a connector's queue, or the queue for another node. When space is short, it is divided equally among the *groups*, and then among the holders of each. A measurement is reused for a second, and longer on a node with many sessions.
 //
@@ -32680,7 +32680,7 @@ type ServerInterface interface {
 	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx echo.Context) error
-	// GetUsage List the largest holders of disk and memory
+	// GetUsage List the largest users of disk space and memory
 	// (GET /usage)
 	GetUsage(ctx echo.Context, params GetUsageParams) error
 }
@@ -44237,7 +44237,7 @@ type StrictServerInterface interface {
 	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx context.Context, request ListTroublesRequestObject) (ListTroublesResponseObject, error)
-	// GetUsage List the largest holders of disk and memory
+	// GetUsage List the largest users of disk space and memory
 	// (GET /usage)
 	GetUsage(ctx context.Context, request GetUsageRequestObject) (GetUsageResponseObject, error)
 }
@@ -48964,17 +48964,17 @@ var swaggerSpec = []string{
 	"CUkWUrEMSneFPaSGeiB5zsP87lPCQxs9pxWu0m1GObAHqXiGLpOA5nziAtrXZoEFl9EgaX1+zApuZv7M",
 	"mhldV6jy57rIvfoP6Xp0p2F/wi/+hCk1uKiR/AHqUdJg26hNHK/Nmr833NyqelxIOxdmlNS/8AawMrQR",
 	"qZuwRcikI9wa7OIvXuBtBQW9Fg+lEflQc8hrzDGPsVgyXkLa/FywP+HI/xSrWVXy5cpU+FkoBbe1idlj",
-	"kCdMaX10qcM3IY8r0uOCexYMVNh44cbY6db7GVZvV5fN/k0+7FfP/gGRCwcu0ec/aFMvbJtEQHJpL2Dl",
-	"S1FqLEncCZLfNyQmtZFuCSueLNXB9//67E0FcKL8bIUJHxR6JvHbz/7X5rLfKoIoggpJMfBsjtkZuZ7U",
-	"JVletSkOvj844pU8KvhELKSaHV0+A8mi0awnsgkgzIHEQwGhHRZShvwx6LzoSQ0BSjKpGm086kFo7ksN",
-	"SoHom6A6UjonDcQr/XrqYIe9a0MyM2qqFAAndJiuOqOtuBih9DdyYXCFIANLaKQyemZ4iZ+DoZm0ElKz",
-	"1ps5++c7TD7FlK4OPuumFh8h/51u6s2XiFGdtIRggevtvIf7fQxLQRW8BTs+58t0Qv4urfMy3p2bichl",
-	"zfrAerWWB/fD+q9/EWM21/rCXxyNzMMYCWgfR5SLQvpZICJv3HFNtT8BmS2tE2VLJsJx0jXwUww14hz/",
-	"4fT1uz+2g5FN+LF5If6mS4Zr63QpTPBBBlmACQFJIiBTSvkEBwcme/q+p3JHHtUOiYjY/F6qinomFU4z",
-	"7UQoqggAKdwxg2W4ybs/XApjZN4pB+/05MKGBHlIRyAiCFyBKMWOXwhGgSyHzUk6OckQThqEl3Y25jvv",
-	"9IVQmFIHWo7mHczbMVjy7XfNILi2to7NT0fs9ONbdiGWqSR6nbuyhpA63SPIkB/JCj0LshfA+hZzHWd3",
-	"MecufSXkVP4HdP1El6VWT1tn8q5n4suBT78Xbq7xSHw+wON/rvV7rvwOPng5pEdvlRNG8QJ/8GLQCfqT",
-	"Xvhz7f8FAAD//w==",
+	"kCdMaX10qcM3IY8r0uOCexYMVNh44cbY6db7GVZvV5fN/k0+7FfP/gGRCwcu0ec/aFMvbBsIVfiB59Je",
+	"kOz51S9FqbEscSdYft+YmNRGuiWserJcB9//67M3F8CR8rMVJnxQ6JnEbz/7X5vLfssIIgkqJMbAszlm",
+	"aOR6UpdkfdWmOPj+4IhX8qjgE7GQanZ0+Qyki0aznswmgDQHkg8FhHdYSBvyR6Hz4ic1BCnJrGo08qgH",
+	"pbkvPSgFo28C60jrnDQQr/Xr6YMdNq8NCc2orVIQnNBhuu6MtmJjhPLfyIfBFQINLKGRyuiZ4SV+DsZm",
+	"0kpIz1pv5uyf7zABFdO6Ojitm3p8hP13uqk5XyJOddISAgaut/Me7vgxNAWV8BZs+Zwv0wn5u7TOy3h3",
+	"fiailzXrA+vVWh7cD+u//kWM2VzrC395NDIPYySwfRxRLgrpZ4HIvHHHNRX/BGa2tE6ULZkIR0rXwE8x",
+	"3Ihz/IfT1+/+2A5INiHI5oX4my4Zrq3TpTDBDxlkASYEJInATCntE5wcmPDp+57KHXlVOyQi4vN7qSrq",
+	"mVQ4zbQTobAigKRwxwyW4ibv/nApjJF5pxy805MLG5LkISWByCBwBaIUO34hGAWzHDYn6fQkYzhpEF7a",
+	"2ZjvvNMXQmFaHWg5mncwccdgzbffNYMA29o6Nj8dsdOPb9mFWKaS6HXuyhpC+nSPIEOOJCv0LMheAOxb",
+	"zHWc3cWcu/SVkFf5H9D1E12WWj1tncu7nosvBz79Xri5xmPx+QCv/7nW77nyO/jg5ZAevVVOGMUL/MGL",
+	"QafoT3rhz7X/FwAA//8=",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

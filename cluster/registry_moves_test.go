@@ -84,6 +84,22 @@ func TestPresumedEntryDiscardsNothing(t *testing.T) {
 	}
 }
 
+// TestEqualFencesDiscardNothing has the old home of a session report the fence of its move, as release 0.4.0 can, and then stop.
+func TestEqualFencesDiscardNothing(t *testing.T) {
+	h, n := three(t)
+	id, f := ownedBy(n[0].reg, "a", "b"), engine.Fence{Epoch: 1, Count: 1}
+	n[2].putUnreported(id, f)
+	n[0].reg.Renew(id, f, engine.Presence{})
+	h.settled(n...)
+	h.kill(n[0])
+	h.mark(n[1:]...)
+	h.settled(n[1:]...)
+	if !n[2].has(id) {
+		t.Error("the session was discarded")
+	}
+	n[1].wantHolder(t, id, "c")
+}
+
 func TestClaimIsLostWithItsOwner(t *testing.T) {
 	h, n := three(t)
 	kept, lost := ownedBy(n[0].reg, "b", ""), ownedBy(n[0].reg, "c", "")

@@ -293,6 +293,11 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 			r.sendOrder(e.home.Value().node, OrderDiscard, row.ClientID, row.Fence)
 		}
 		sh.put(row.ClientID, mine)
+	case e.fence == row.Fence && row.Fence != engine.Fence{}:
+		// A fence is issued only once, so this is one session. An old home of release 0.4.0 can report it just after its move.
+		if !v.isUp(e.home) {
+			sh.put(row.ClientID, mine)
+		}
 	default:
 		f := e.fence
 		if f == row.Fence { // both sessions were accepted without a quorum

@@ -241,7 +241,7 @@ func (hm *homes) movedHere(clientID string, f Fence) *Session {
 	if s == nil {
 		return nil
 	}
-	if st := s.status(); st.dead || st.fence != f {
+	if st := s.status(); st.dead || st.hasMoved() || st.fence != f {
 		return nil
 	}
 	return s
@@ -256,7 +256,7 @@ func (hm *homes) renewPresence(s *Session) {
 	var st sessionStatus
 	var p Presence
 	s.update(nil, func(r recordEdit) { st, p = r.status(), r.presence() })
-	if f := st.fence; !st.dead && f != (Fence{}) {
+	if f := st.fence; !st.dead && !st.hasMoved() && f != (Fence{}) {
 		h.Renew(s.clientID, f, p)
 		s.retractIfDead(h, f)
 	}
@@ -268,8 +268,8 @@ func (hm *homes) forgetPresence(s *Session) {
 	if h == nil {
 		return
 	}
-	if f := s.status().fence; f != (Fence{}) {
-		hm.trails.forget(h, s.clientID, f)
+	if st := s.status(); !st.hasMoved() && st.fence != (Fence{}) {
+		hm.trails.forget(h, s.clientID, st.fence)
 	}
 }
 
@@ -374,7 +374,7 @@ func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p 
 				continue
 			}
 			s.update(nil, func(r recordEdit) {
-				if st := r.status(); !st.dead && !s.isUncommitted() {
+				if st := r.status(); !st.dead && !st.hasMoved() && !s.isUncommitted() {
 					_, held := e.held.of(s)
 					rows = append(rows, row{s.clientID, st.fence, r.presence(), held && !e.held.private})
 				}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -213,5 +214,36 @@ func TestBatchLimits(t *testing.T) {
 		if !slices.Equal(left, ids[9:]) {
 			t.Errorf("%q are left, want the last three", left)
 		}
+	})
+}
+
+// A stub has the fence of the new home. If the old home listed a session with it, the registry would see two sessions of equal rank.
+func TestDepartingSessionIsNotListedWithItsNewFence(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c, _, ids := newFleet(t, engine.MaxMoveBatch, withBatches)
+		list := func() map[string]engine.Fence {
+			fences := map[string]engine.Fence{}
+			c.nodes[oldHome].e.ClaimsFrom("s", func(id string, f engine.Fence, _ engine.Presence, _ bool) bool {
+				fences[id] = f
+				return true
+			})
+			return fences
+		}
+		before := list()
+		var lister sync.Once
+		c.intercept(func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+			go lister.Do(func() {
+				for now := list(); len(now) > 0; now = list() {
+					for id, f := range now {
+						if f != before[id] {
+							t.Errorf("%s is listed with the fence %v, want %v", id, f, before[id])
+							return
+						}
+					}
+				}
+			})
+			return call()
+		})
+		c.during(func() { c.nodes[newHome].e.AdoptAll(context.Background(), ids, "n0") })
 	})
 }

@@ -87,13 +87,13 @@ func (e *Engine) kill(s *Session) {
 	e.unregister(s)
 }
 
-// killIf is kill for a session that has not ended, if due returns true. It reports whether it has ended s.
+// killIf is kill for a session that has neither ended nor moved away, if due returns true. It reports whether it has ended s.
 func (e *Engine) killIf(b *Batch, s *Session, due func(recordEdit) bool) bool {
 	e.sessions.mu.Lock()
 	defer e.sessions.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dead || !due(recordEdit{editOf(b, s)}) {
+	if s.dead || s.isStub() || !due(recordEdit{editOf(b, s)}) {
 		return false
 	}
 	e.kill(s)

@@ -250,13 +250,17 @@ func (p *PageFiles) with(id uint64, use func(*blockReader) error) error {
 	return nil
 }
 
-// Remove deletes a file, if it exists.
+// Remove deletes a file, if it exists. It forgets the file first, because a listed file that is missing counts as damaged.
 func (p *PageFiles) Remove(id uint64) error {
-	if err := ignoreMissing(p.fsys.Remove(p.path(id))); err != nil {
-		return err
-	}
+	p.mu.Lock()
+	size, listed := p.sizes[id]
+	p.mu.Unlock()
 	p.note(id, -1)
-	return nil
+	err := ignoreMissing(p.fsys.Remove(p.path(id)))
+	if err != nil && listed {
+		p.note(id, size)
+	}
+	return err
 }
 
 // IsUnreadable reports whether err means that a page file is damaged, missing, or on a bad part of the disk.

@@ -191,3 +191,28 @@ func TestDiskSpaceFollowsTheData(t *testing.T) {
 		}
 	})
 }
+
+// removalFS calls remove in place of each removal.
+type removalFS struct {
+	systemFS
+	remove func(path string) error
+}
+
+func (f removalFS) Remove(path string) error { return f.remove(path) }
+
+// The background check would take a listed file that has just been deleted for a damaged one.
+func TestPageFileIsNotListedWhileItIsDeleted(t *testing.T) {
+	var files *PageFiles
+	failure := errors.New("cannot remove")
+	files = newPageFiles(removalFS{remove: func(string) error {
+		if ids := files.IDs(); len(ids) > 0 {
+			t.Errorf("got the files %v", ids)
+		}
+		return failure
+	}}, t.TempDir())
+	testkit.Must(t, files.Write(1, []byte("page")))
+	size := files.Bytes()
+	if err := files.Remove(1); !errors.Is(err, failure) || len(files.IDs()) != 1 || files.Bytes() != size {
+		t.Errorf("after a failed removal, got %v, the files %v and %d of %d bytes", err, files.IDs(), files.Bytes(), size)
+	}
+}

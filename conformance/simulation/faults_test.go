@@ -185,8 +185,10 @@ func (w *world) slowDisk(m *machine) {
 
 func (w *world) fillDisk(m *machine) {
 	lasts := w.beginFault(m, "full disk")
+	m.fullDisks.Add(1)
 	m.disk.full.Store(true)
 	w.endFault(m, lasts)
+	m.fullDisks.Add(1)
 	if w.recorded != nil { // a full store removes the oldest messages of a stream, also in the moment before it notices the free space
 		time.Sleep(3 * time.Second)
 		w.recorded, _ = w.ledger.Recorder("stream", "data/")

@@ -45,6 +45,9 @@ type machine struct {
 	wasSlow atomic.Bool // its bandwidth has been limited
 	healthy atomic.Bool // the last health check has succeeded
 	listed  atomic.Bool // the load balancer knows the machine
+
+	fullDisks atomic.Int64 // counts the starts and ends of a full disk; odd during one
+	crashes   atomic.Int64
 }
 
 // A process is one run of "lacewing start".
@@ -151,6 +154,7 @@ func (m *machine) kill() {
 	synctest.Wait() // nothing runs or writes until this goroutine blocks
 	t, snapshot := m.w.t, m.dir+".crashed"
 	testkit.Must(t, os.CopyFS(snapshot, os.DirFS(m.dir)))
+	m.crashes.Add(1)
 	m.process.killed.Store(true)
 	m.process.Kill()
 	m.stop()

@@ -35,6 +35,7 @@ type connection struct {
 	ending    ending
 
 	inPartition bool // a node may have been without a quorum during the handshake
+	mayLoseWill bool // it has a clean session, found a full disk, and ended in a crash of its node
 }
 
 // An ending is the way in which a sensor gives up a connection, which the node may already have closed.
@@ -88,17 +89,23 @@ func (s *sensor) connect(ctx context.Context, random *rand.Rand) {
 	s.connections = append(s.connections, connection{address: s.d.w.balance(random), began: time.Now(), ending: dropped})
 	k := &s.connections[number]
 	will := &wire.Publish{Topic: s.topic(), Payload: report{"offline", number}.String(), QoS: 2, Retain: true}
-	partitions := s.d.w.partitions.Load()
+	m := s.d.w.machineAt(k.address)
+	if m == nil { // the scenario has ended
+		return
+	}
+	partitions, fullDisks, crashes := s.d.w.partitions.Load(), m.fullDisks.Load(), m.crashes.Load()
 	c, _, err := load.Connect(k.address, 5, load.Hello{ID: s.id, Login: s.d.login, Clean: s.clean, Will: will})
 	k.inPartition = partitions%2 == 1 || partitions != s.d.w.partitions.Load()
 	if err != nil {
 		return
 	}
 	k.accepted = true
+	onFullDisk := fullDisks%2 == 1 || fullDisks != m.fullDisks.Load()
 	k.announced = c.Publish(s.topic(), report{"online", number}.String(), true) == nil
 	connected, cancel := context.WithTimeout(ctx, between(random, 0, 15*time.Second))
 	defer cancel()
 	_, _ = c.Await(connected) // the sensor gives up the connection however that ends
+	k.mayLoseWill = s.clean && onFullDisk && crashes != m.crashes.Load()
 	if s.left != nil {
 		s.left.Close()
 		s.left = nil

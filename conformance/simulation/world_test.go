@@ -215,6 +215,18 @@ func (w *world) balance(random *rand.Rand) string {
 	return ""
 }
 
+// machineAt returns the machine whose MQTT listener has the given address, or nil.
+func (w *world) machineAt(address string) *machine {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, m := range w.machines {
+		if m.address(mqttPort) == address {
+			return m
+		}
+	}
+	return nil
+}
+
 // setPath gives the direction from one host to another a fault.
 func (w *world) setPath(from, to netip.Addr, path simnet.Path) {
 	w.net.Change(func() { w.paths[[2]netip.Addr{from, to}] = path })

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -53,7 +54,9 @@ func TestCrashAfterLeave(t *testing.T) {
 				w.setPaths(m, simnet.Path{Bandwidth: slowBandwidth})
 			}
 		}
+		recovery := time.AfterFunc(30*time.Second, w.heal) // with the devices' traffic, the copies can take longer than a step may
 		w.remove(voters[0])
+		recovery.Stop()
 		w.heal()
 		w.crashUntilServed(voters[1])
 	})

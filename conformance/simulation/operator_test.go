@@ -44,8 +44,13 @@ func (w *world) operate(count int) {
 func (w *world) command(m *machine, args ...string) {
 	w.t.Helper()
 	w.note("%s: ctl %s", m, strings.Join(args, " "))
+	noted := false
 	w.await("the command succeeds", func() error {
 		_, err := m.ctl(args...)
+		if err != nil && !noted { // the first failure often explains the later ones
+			noted = true
+			w.note("%v", err)
+		}
 		return err
 	})
 }

@@ -66,7 +66,7 @@ func (n *Node) pollSafeStart(ctx context.Context) error {
 func (n *Node) awaitCatchUp(ctx context.Context) error {
 	last, changed := "", time.Now()
 	for n.isLockedOut(awaitingReplication) {
-		err := n.explainUnready(errors.New("the node has joined, but does not accept clients yet"))
+		err := fmt.Errorf("the node has joined, but does not accept clients yet: %w", n.explainUnready(errors.New("it is checking its cluster")))
 		if err.Error() != last || errors.Is(err, engine.ErrCatchingUp) { // the engine watches its own progress
 			last, changed = err.Error(), time.Now()
 		}
@@ -78,16 +78,12 @@ func (n *Node) awaitCatchUp(ctx context.Context) error {
 	return nil
 }
 
-// explainUnready adds what pollSafeStart is waiting for to the error of a node that is not ready.
-func (n *Node) explainUnready(err error) error {
-	switch cause := n.unsafeStart.Load(); {
-	case cause == nil:
-		return err
-	case errors.Is(*cause, engine.ErrCatchingUp): // it describes the node's state itself
+// explainUnready returns what pollSafeStart is waiting for, or general if that is not known.
+func (n *Node) explainUnready(general error) error {
+	if cause := n.unsafeStart.Load(); cause != nil {
 		return *cause
-	default:
-		return fmt.Errorf("%w: %w", err, *cause)
 	}
+	return general
 }
 
 // logReadiness logs why the node is not ready whenever the reason or its progress changes, until ctx ends.

@@ -55,8 +55,7 @@ type backupPin struct {
 	revoked bool
 }
 
-var errPinRevoked = errors.New("the store was about to fill up, so it has deleted messages that left their queues during the backup; " +
-	"try again, or give the store more space")
+var errPinRevoked = errors.New("the store was about to fill up, so it has deleted page files that the backup still needed")
 
 // pinForBackup takes over the pages of the given queues from pin, which the caller holds.
 func (p *pager) pinForBackup(queues ...*queueCopy) *backupPin {
@@ -93,11 +92,15 @@ func (p *pager) unpinForBackup(x *backupPin) {
 
 // revokeBackupPins frees the files of all backups. A backup fails only if it still needs a file that is then deleted.
 func (p *pager) revokeBackupPins() {
+	isFirst := false
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	for x := range p.backups {
 		p.releaseFiles(x)
-		x.revoked = true
+		isFirst, x.revoked = isFirst || !x.revoked, true
+	}
+	p.mu.Unlock()
+	if isFirst {
+		p.e.log.Warn("running backup may fail: the store is about to fill up, and no longer keeps page files for it")
 	}
 }
 

@@ -83,13 +83,21 @@ func TestBackupFailsBeforeItFillsTheStore(t *testing.T) {
 		c.forgotten("large", external, 0, "large")
 		c.flood(0, "large", 2_000_000)
 		c.readers = append(c.readers, c.subscriber("reader", external, 0, "large", clean))
-		snapshot := c.stalledBackup()
+		snapshot, partial := c.stalledBackup(), c.stalledBackup()
+		partial.Partial = true
 		if n := c.floodWithinTheStore("large", 20); n != 20*32 {
 			t.Errorf("%d of %d messages were accepted", n, 20*32)
+		}
+		if got := c.nodes[0].warnings.String(); strings.Count(got, "running backup may fail") != 1 {
+			t.Errorf("got %q, want one warning before the backups fail", got)
 		}
 		countDeliveries(snapshot)
 		if err := snapshot.Err(); err == nil || !strings.Contains(err.Error(), "the store was about to fill up") {
 			t.Errorf("got %v", err)
+		}
+		countDeliveries(partial)
+		if left := partial.Omissions(); partial.Err() != nil || len(left) != 1 || !strings.Contains(left[0].Err.Error(), "about to fill up") {
+			t.Errorf("the partial backup has the error %v and the omissions %v, want only one omission", partial.Err(), left)
 		}
 		if text := c.alarm(0, "store_pages"); text != "" {
 			t.Errorf("got the alarm %q", text)

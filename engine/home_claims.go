@@ -241,7 +241,7 @@ func (hm *homes) movedHere(clientID string, f Fence) *Session {
 	if s == nil {
 		return nil
 	}
-	if st := s.status(); st.dead || st.hasMoved() || st.fence != f {
+	if st := s.status(); st.dead || st.isStub() || st.fence != f {
 		return nil
 	}
 	return s
@@ -256,7 +256,7 @@ func (hm *homes) renewPresence(s *Session) {
 	var st sessionStatus
 	var p Presence
 	s.update(nil, func(r recordEdit) { st, p = r.status(), r.presence() })
-	if f := st.fence; !st.dead && !st.hasMoved() && f != (Fence{}) {
+	if f := st.fence; !st.dead && !st.isStub() && f != (Fence{}) {
 		h.Renew(s.clientID, f, p)
 		s.retractIfDead(h, f)
 	}
@@ -268,7 +268,7 @@ func (hm *homes) forgetPresence(s *Session) {
 	if h == nil {
 		return
 	}
-	if st := s.status(); !st.hasMoved() && st.fence != (Fence{}) {
+	if st := s.status(); !st.isStub() && st.fence != (Fence{}) {
 		hm.trails.forget(h, s.clientID, st.fence)
 	}
 }
@@ -282,19 +282,23 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	older := false
+	var has Fence
+	older, superseded := false, false
 	s.edit(b, func(q sessionEdit) {
-		has := q.status().fence
+		has = q.status().fence
 		if s.isUncommitted() {
 			has = s.moving.Load().in.fence // an uncommitted session has no fence of its own yet
 		}
 		older = has.Before(f)
-		if older && s.isPersistent() && !s.isUncommitted() {
+		if superseded = older && s.isPersistent() && !s.isUncommitted(); superseded {
 			q.supersede() // before the connection ends, because that already drops the messages
 		}
 	})
 	if !older {
 		return false
+	}
+	if superseded {
+		e.losses.logDiscard(clientID, has, f)
 	}
 	if c := s.conn.Load(); c != nil {
 		c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, noWill: true, endSession: true})
@@ -374,7 +378,7 @@ func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p 
 				continue
 			}
 			s.update(nil, func(r recordEdit) {
-				if st := r.status(); !st.dead && !st.hasMoved() && !s.isUncommitted() {
+				if st := r.status(); !st.dead && !st.isStub() && !s.isUncommitted() {
 					_, held := e.held.of(s)
 					rows = append(rows, row{s.clientID, st.fence, r.presence(), held && !e.held.private})
 				}

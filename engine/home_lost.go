@@ -28,6 +28,7 @@ type losses struct {
 	sessions, messages atomic.Int64 // not yet logged
 	lateAt             atomic.Int64 // when a session was last superseded, or got a late message
 	sessionLog         loglimit.Limiter
+	discardLog         loglimit.Limiter
 	messageLog         loglimit.Limiter
 	clearAt            int64 // when the alarm is cleared, or 0; used by Advance only
 
@@ -73,6 +74,14 @@ func (hm *homes) waitForHome(clientID, node string, unknown bool) packet.ReasonC
 			loglimit.Key, suppressed)
 	}
 	return packet.Success
+}
+
+// logDiscard warns that a persistent session has given way to a newer one. The fences tell the two apart in the logs of other nodes.
+func (l *losses) logDiscard(clientID string, own, newer Fence) {
+	if suppressed, ok := mayLog(&l.discardLog, l.e.time()); ok {
+		l.e.log.Warn("persistent session replaced: its client has a newer session on another node", "clientid", clientID,
+			"fence", own, "newer_fence", newer, loglimit.Key, suppressed)
+	}
 }
 
 // noteReachable ends the outage of a node, so that clients wait for the full time in its next one.

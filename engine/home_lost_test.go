@@ -114,4 +114,5 @@ func TestMessagesOfALostConnectedSessionAreCounted(t *testing.T) {
 	w.e.Discard("c", engine.Fence{Epoch: 2})
 	w.commit()
 	wantLost(t, w.e, 6)
+	w.expectWarning("clientid=c fence=0.0 newer_fence=2.0", true)
 }

@@ -204,8 +204,8 @@ func (s *Session) isStub() bool {
 	return mv != nil && mv.out != nil
 }
 
-// hasMoved reports whether the session has become a stub. Its fence is then the new home's, and must not be reported as this node's.
-func (st *sessionStatus) hasMoved() bool { return st.moving != nil && st.moving.out != nil }
+// isStub reports whether the session has become a stub. Its fence is then the new home's, and must not be reported as this node's.
+func (st *sessionStatus) isStub() bool { return st.moving != nil && st.moving.out != nil }
 
 // newHome returns the ID of the node that the forwarding stub s forwards to.
 func (s *Session) newHome() string { return s.moving.Load().out.to }
@@ -540,7 +540,7 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 		}
 	}
 	for _, s := range e.moves.allStubs() {
-		if st := s.status(); st.hasMoved() {
+		if st := s.status(); st.isStub() {
 			note(s, row{st.moving.out.to, st.fence})
 		}
 	}

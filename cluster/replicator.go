@@ -220,11 +220,16 @@ func (r *Replicator) closeForeignConns() {
 	r.mu.Lock()
 	conns := maps.Clone(r.conns)
 	r.mu.Unlock()
+	var members []string
+	for _, m := range r.s.Members() {
+		members = append(members, m.ID)
+	}
 	for conn, node := range conns {
-		if !r.c.isMember(node) {
+		if !slices.Contains(members, node) {
 			conn.Close()
 		}
 	}
+	r.copies.DisconnectAllBut(members) // a leader also sends on the connections that its followers have dialed
 }
 
 // tendCopy adopts or deletes the local copy of another home if the time has come.

@@ -306,6 +306,20 @@ func (n *Node) Resign() {
 	}
 }
 
+// DisconnectAllBut closes the connections to all but the given nodes, for the copies on which this node runs no engine. If the caller
+// also refuses new ones, no other node can lead those copies. It can still vote for the changes that remove it from the rest.
+func (n *Node) DisconnectAllBut(nodes []string) {
+	for _, g := range n.allGroups() {
+		g.mu.Lock()
+		for _, p := range g.peers {
+			for p.link() != nil && g.host() == nil && !slices.Contains(nodes, p.node) {
+				g.removeLink(p.link())
+			}
+		}
+		g.mu.Unlock()
+	}
+}
+
 // Drop deletes this node's copy of a home, if it has one. It is for a home that has been retired, and for a node that is
 // no longer a member of the group. For a voter it has the same effect as losing the disk.
 func (n *Node) Drop(home string) error {

@@ -303,6 +303,27 @@ func TestAdoptTwice(t *testing.T) {
 	})
 }
 
+// A removed node keeps its vote for the journals that others lead, and loses the followers of its own.
+func TestDisconnect(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		c.commit(c.replicated(3), 5, 20)
+		for _, row := range []struct {
+			node, other string
+			members     []string
+			stays       bool
+		}{{"a", "c", []string{"a", "b"}, true}, {"b", "a", c.ids, true}, {"b", "a", []string{"b", "c"}, false}} {
+			g := c.node(row.node).group(testHome)
+			var before, after *link
+			_ = g.do(func() { before = g.peer(row.other).link() })
+			c.node(row.node).DisconnectAllBut(row.members)
+			_ = g.do(func() { after = g.peer(row.other).link() })
+			if before == nil || (after == before) != row.stays {
+				t.Errorf("%+v: the connection was %p, and is now %p", row, before, after)
+			}
+		}
+	})
+}
+
 func TestPausedOwnerReturns(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		q := c.replicated(3)

@@ -62,6 +62,32 @@ func TestCrashAfterLeave(t *testing.T) {
 	})
 }
 
+// A follower dials its leader if its answer is ready while it has no connection. A node that has left must not go on leading its
+// journal over such a connection.
+func TestLeaveAfterFollowersHaveDialed(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		w.awaitSettled()
+		leader := w.members[0]
+		c := w.connect(leader, "c", false)
+		c.subscribe("t", 1)
+		for _, follower := range w.members[1:] {
+			follower.disk.syncTime.Store(int64(4 * time.Second))
+			c.publish("t", 1, "x")
+			time.Sleep(pollInterval) // the entry arrives
+			w.setPath(leader.ip, follower.ip, simnet.Path{Cut: true})
+			time.Sleep(3800 * time.Millisecond)
+			// The sync ends during the leader's handshake, so the follower's connection is the newer one, and stays.
+			w.setPath(leader.ip, follower.ip, simnet.Path{Latency: 100 * time.Millisecond})
+			follower.disk.syncTime.Store(int64(normalSync))
+			time.Sleep(2 * time.Second)
+			w.heal()
+			w.awaitSettled()
+		}
+		w.command(leader, "cluster", "drain")
+		w.remove(leader)
+	})
+}
+
 // Each node is cut off in turn while its clients publish.
 func TestIsolatedNodes(t *testing.T) {
 	simulate(t, 1, func(w *world) {

@@ -84,7 +84,7 @@ type Conn struct {
 	wantsRoom      bool              // the session has deliveries that did not fit into the output
 	ready          bool              // a successful CONNACK is in the output, so deliveries may follow
 	connectedFired bool              // the ClientConnected hooks were called
-	recordDue      bool              // the connection is to be recorded after recordDelay
+	recordDue      bool              // the connection is to be recorded when its timer fires
 	gone           bool              // the driver has called Closed
 	endReason      string
 	record         connRecord

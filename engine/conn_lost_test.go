@@ -92,6 +92,28 @@ func TestConnectWithoutWillDoesNotTouchTheStore(t *testing.T) {
 	}
 }
 
+func TestWillIsRecordedWhenTheStoreRecovers(t *testing.T) {
+	for _, keepAlive := range []uint16{0, 600} {
+		w := newWorld(t)
+		w.m.Fail(engine.ErrStoreFull)
+		w.connect(packet.V5, "c", clean, withWill, func(p *packet.Connect) { p.KeepAlive = keepAlive }).want("CONNACK 0x0 false")
+		before := w.m.Staged()
+		for range 3 {
+			w.pass(6 * time.Second)
+		}
+		if w.m.Staged() != before {
+			t.Errorf("keep-alive %d: the full store got a new record", keepAlive)
+		}
+		w.m.Fail(nil)
+		w.pass(6 * time.Second)
+		w.commit()
+		w.crash(0)
+		if w.e.RetainedOf("status/c") == nil {
+			t.Errorf("keep-alive %d: the will was not published", keepAlive)
+		}
+	}
+}
+
 func TestWillSurvivesCompaction(t *testing.T) {
 	w := newWorld(t)
 	w.connect(packet.V5, "c", clean, withWill)

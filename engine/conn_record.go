@@ -13,6 +13,9 @@ import "time"
 // recordDelay is how long a connection lasts before it is recorded in the background.
 const recordDelay = time.Second
 
+// recordRetry is the time between two attempts to record a connection in a store that is full or failing.
+const recordRetry = 5 * time.Second
+
 // connRecord locates the record of a connection in the store. It is guarded by Conn.mu.
 type connRecord struct {
 	number uint64   // of the stored session; 0 if there is none
@@ -35,7 +38,7 @@ func (c *Conn) beginRecord(b *Batch) (later bool) {
 	c.recordDue = later
 	c.mu.Unlock()
 	if withWill {
-		b.stage(c.putRecord(b))
+		later = b.stage(c.putRecord(b)) == 0
 	}
 	return later
 }
@@ -59,11 +62,23 @@ func (c *Conn) recordedWill() *will {
 	return nil
 }
 
-// putRecord stages the record of c and returns its position. A store that is full or failing gets no new records, so
-// that clients without a persistent session can still connect.
+// postponeRecord reports whether the record of c has to wait, and then schedules another attempt. A store that is full or failing
+// gets no new records, so that clients without a persistent session can still connect.
+func (c *Conn) postponeRecord(b *Batch) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.recordDue = !c.ended.Load() && !c.record.stored() && b.e.durable.store.Err() != nil; c.recordDue {
+		b.e.setTimer(&c.timer, b.now+int64(recordRetry))
+	}
+	return c.recordDue
+}
+
+// putRecord stages the record of c and returns its position, or 0 if it has not.
 func (c *Conn) putRecord(b *Batch) Position {
-	e, s := b.e, c.session
-	du := &e.durable
+	if c.postponeRecord(b) {
+		return 0
+	}
+	s, du := c.session, &b.e.durable
 	info := c.describe()
 	fence := s.status().fence
 	c.mu.Lock()
@@ -71,11 +86,7 @@ func (c *Conn) putRecord(b *Batch) Position {
 	if c.ended.Load() {
 		return 0
 	}
-	c.recordDue = false
 	if !c.record.stored() {
-		if du.store.Err() != nil {
-			return 0
-		}
 		c.record.number = du.sessions.Add(1)
 		du.live.Add(sizeSession)
 	}

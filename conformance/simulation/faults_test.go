@@ -185,12 +185,12 @@ func (w *world) slowDisk(m *machine) {
 
 func (w *world) fillDisk(m *machine) {
 	lasts := w.beginFault(m, "full disk")
-	m.fullDisks.Add(1)
+	const noticed = 3 * time.Second // the time in which a store notices the free space
+	m.fullUntil.Store(time.Now().Add(lasts + noticed).UnixNano())
 	m.disk.full.Store(true)
 	w.endFault(m, lasts)
-	m.fullDisks.Add(1)
-	if w.recorded != nil { // a full store removes the oldest messages of a stream, also in the moment before it notices the free space
-		time.Sleep(3 * time.Second)
+	if w.recorded != nil { // a full store removes the oldest messages of a stream
+		time.Sleep(noticed)
 		w.recorded, _ = w.ledger.Recorder("stream", "data/")
 	}
 }

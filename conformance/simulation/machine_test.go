@@ -46,8 +46,8 @@ type machine struct {
 	healthy atomic.Bool // the last health check has succeeded
 	listed  atomic.Bool // the load balancer knows the machine
 
-	fullDisks atomic.Int64 // counts the starts and ends of a full disk; odd during one
-	crashes   atomic.Int64
+	// In Unix nanoseconds: until when the store may be full, and the last crash that left it no time to record the wills since.
+	fullUntil, earlyCrash atomic.Int64
 }
 
 // A process is one run of "lacewing start".
@@ -154,7 +154,9 @@ func (m *machine) kill() {
 	synctest.Wait() // nothing runs or writes until this goroutine blocks
 	t, snapshot := m.w.t, m.dir+".crashed"
 	testkit.Must(t, os.CopyFS(snapshot, os.DirFS(m.dir)))
-	m.crashes.Add(1)
+	if now := time.Now(); now.Add(-willRecordTime).UnixNano() < m.fullUntil.Load() {
+		m.earlyCrash.Store(now.UnixNano())
+	}
 	m.process.killed.Store(true)
 	m.process.Kill()
 	m.stop()

@@ -34,8 +34,16 @@ type connection struct {
 	announced bool // "online" has been acknowledged
 	ending    ending
 
-	inPartition bool // a node may have been without a quorum during the handshake
-	mayLoseWill bool // it has a clean session, found a full disk, and ended in a crash of its node
+	inPartition bool     // a node may have been without a quorum during the handshake
+	unrecorded  *machine // its node, if it has a clean session and the store may have been full
+}
+
+// willRecordTime is the time in which a store that was full gets the wills that it has missed.
+const willRecordTime = 6 * time.Second
+
+// mayLoseWill reports whether the connection's node has crashed before it could record the will.
+func (k connection) mayLoseWill() bool {
+	return k.unrecorded != nil && k.unrecorded.earlyCrash.Load() >= k.began.UnixNano()
 }
 
 // An ending is the way in which a sensor gives up a connection, which the node may already have closed.
@@ -93,19 +101,20 @@ func (s *sensor) connect(ctx context.Context, random *rand.Rand) {
 	if m == nil { // the scenario has ended
 		return
 	}
-	partitions, fullDisks, crashes := s.d.w.partitions.Load(), m.fullDisks.Load(), m.crashes.Load()
+	partitions := s.d.w.partitions.Load()
 	c, _, err := load.Connect(k.address, 5, load.Hello{ID: s.id, Login: s.d.login, Clean: s.clean, Will: will})
 	k.inPartition = partitions%2 == 1 || partitions != s.d.w.partitions.Load()
 	if err != nil {
 		return
 	}
 	k.accepted = true
-	onFullDisk := fullDisks%2 == 1 || fullDisks != m.fullDisks.Load()
+	if s.clean && k.began.UnixNano() < m.fullUntil.Load() {
+		k.unrecorded = m
+	}
 	k.announced = c.Publish(s.topic(), report{"online", number}.String(), true) == nil
 	connected, cancel := context.WithTimeout(ctx, between(random, 0, 15*time.Second))
 	defer cancel()
 	_, _ = c.Await(connected) // the sensor gives up the connection however that ends
-	k.mayLoseWill = s.clean && onFullDisk && crashes != m.crashes.Load()
 	if s.left != nil {
 		s.left.Close()
 		s.left = nil

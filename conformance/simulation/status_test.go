@@ -39,7 +39,7 @@ func (s *sensor) findMissingWill() error {
 	reports := s.copyReports()
 	for i, k := range s.connections {
 		next := i + 1 + slices.IndexFunc(s.connections[i+1:], func(k connection) bool { return k.accepted })
-		if k.accepted && k.ending != disconnected && !k.mayLoseWill && !s.isUnregistered(i, next) && !slices.Contains(reports, report{"offline", i}) {
+		if k.accepted && k.ending != disconnected && !k.mayLoseWill() && !s.isUnregistered(i, next) && !slices.Contains(reports, report{"offline", i}) {
 			return fmt.Errorf("the will of connection %d is missing in %v: %+v", i, reports, s.connections[i:next+1])
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -306,11 +308,14 @@ func TestOverHTTP(t *testing.T) {
 	if err := run(t.Context(), &out, []string{"--url", url, "--user", "admin", "mgmt", "list"}); err != nil {
 		t.Errorf("password of the environment: %v", err)
 	}
+	crashing := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer crashing.Close()
 	for _, c := range []struct{ args, want string }{
 		{"--url " + url + " --user admin:wrong status", "invalid username or password"},
 		{"--url " + url + " status", "needs --user"},
 		{"--url nowhere --user a:b status", "must begin with http://"},
 		{"--url http://127.0.0.1:1 --user a:b status", "cannot reach the node"},
+		{"--url " + crashing.URL + " --user a:b tenants add acme", "the command may have taken effect"},
 	} {
 		if err := run(t.Context(), &out, strings.Fields(c.args)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q in it", c.args, err, c.want)

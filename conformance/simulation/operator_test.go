@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 )
 
 // The operator acts as a script does: it goes on as soon as the product reports that a node is ready, that it is safe to
@@ -44,9 +46,13 @@ func (w *world) operate(count int) {
 func (w *world) command(m *machine, args ...string) {
 	w.t.Helper()
 	w.note("%s: ctl %s", m, strings.Join(args, " "))
-	noted := false
+	noted, unanswered := false, false
 	w.await("the command succeeds", func() error {
 		_, err := m.ctl(args...)
+		if text := fmt.Sprint(err); unanswered && (strings.HasSuffix(text, "already exists") || strings.HasSuffix(text, "does not exist")) {
+			return nil // an earlier attempt has taken effect
+		}
+		unanswered = unanswered || errors.Is(err, apiclient.ErrNoAnswer)
 		if err != nil && !noted { // the first failure often explains the later ones
 			noted = true
 			w.note("%v", err)

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -155,6 +156,9 @@ func Refused(err error) *Refusal {
 	return r
 }
 
+// ErrNoAnswer means that the node may have carried out a request, although the command has failed.
+var ErrNoAnswer = errors.New("the connection ended before the node had answered; the command may have taken effect")
+
 // connectionError removes the details that an operator does not need from an error of the HTTP client.
 func connectionError(err error) error {
 	if errors.Is(err, errNotUTF8) {
@@ -165,6 +169,9 @@ func connectionError(err error) error {
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return fmt.Errorf("cannot reach the node: %w", op.Err)
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
+		return ErrNoAnswer
 	}
 	return fmt.Errorf("cannot reach the node: %w", err)
 }

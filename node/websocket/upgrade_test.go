@@ -3,11 +3,13 @@ package websocket_test
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -90,7 +92,8 @@ func TestHandshake(t *testing.T) {
 					sendBy(nc, c.request+frame(0x82, "hello")+frame(0x88, ""), pieces)
 					r := bufio.NewReader(nc)
 					resp, err := http.ReadResponse(r, nil)
-					if c.status == 0 && err == io.ErrUnexpectedEOF {
+					// A socket that is closed with unread input sends a reset.
+					if c.status == 0 && (err == io.ErrUnexpectedEOF || errors.Is(err, syscall.ECONNRESET)) {
 						return
 					}
 					if err != nil {

@@ -187,7 +187,7 @@ func (d *devices) visit(ctx context.Context, random *rand.Rand) {
 		return
 	}
 	d.visitors++
-	id, partitions := fmt.Sprint("visitor", d.visitors), w.partitions.Load()
+	id, lackedQuorum := fmt.Sprint("visitor", d.visitors), w.watchQuorum()
 	from, to := w.balance(random), w.balance(random)
 	sender, _, err := load.Connect(from, 5, load.Hello{ID: id + "-sender", Login: d.login, Clean: true})
 	if err != nil {
@@ -199,7 +199,7 @@ func (d *devices) visit(ctx context.Context, random *rand.Rand) {
 		return
 	}
 	defer c.Close()
-	if c.Subscribe(id, 1) != nil || sender.Publish(id, "hello", false) != nil || partitions%2 == 1 || partitions != w.partitions.Load() {
+	if c.Subscribe(id, 1) != nil || sender.Publish(id, "hello", false) != nil || lackedQuorum() {
 		return
 	}
 	sent := time.Now()

@@ -26,6 +26,9 @@ func (w *world) noteFault(format string, args ...any) {
 		m.checkPlannedAlarms(m.process.node.Load())
 	}
 	w.faulted.Store(true)
+	if time.Since(w.partitionEnded) < 2*time.Second { // a node that has no new lease yet stays without a quorum until the next election
+		w.unleasedUntil.Store(time.Now().Add(10 * time.Second).UnixNano())
+	}
 	w.note(format, args...)
 }
 
@@ -40,7 +43,18 @@ func (w *world) endFault(m *machine, lasts time.Duration) {
 // partition marks the time in which a node may be without a quorum.
 func (w *world) partition() (end func()) {
 	w.partitions.Add(1)
-	return func() { w.partitions.Add(1) }
+	return func() {
+		w.partitions.Add(1)
+		w.partitionEnded = time.Now()
+	}
+}
+
+// watchQuorum returns a function that reports whether a node may have been without a quorum since this call.
+func (w *world) watchQuorum() (lacked func() bool) {
+	began, partitions := time.Now().UnixNano(), w.partitions.Load()
+	return func() bool {
+		return partitions%2 == 1 || partitions != w.partitions.Load() || began < w.unleasedUntil.Load()
+	}
 }
 
 func (w *world) crash(m *machine) {

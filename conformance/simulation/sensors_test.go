@@ -101,9 +101,9 @@ func (s *sensor) connect(ctx context.Context, random *rand.Rand) {
 	if m == nil { // the scenario has ended
 		return
 	}
-	partitions := s.d.w.partitions.Load()
+	lackedQuorum := s.d.w.watchQuorum()
 	c, _, err := load.Connect(k.address, 5, load.Hello{ID: s.id, Login: s.d.login, Clean: s.clean, Will: will})
-	k.inPartition = partitions%2 == 1 || partitions != s.d.w.partitions.Load()
+	k.inPartition = lackedQuorum()
 	if err != nil {
 		return
 	}

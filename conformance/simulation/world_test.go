@@ -56,6 +56,9 @@ type world struct {
 	partitions atomic.Int64 // counts the starts and ends of faults in which a node can lack a quorum; odd during one
 	recovered  time.Time    // when the last fault ended
 
+	partitionEnded time.Time
+	unleasedUntil  atomic.Int64 // Unix nanoseconds; until then, a fault may have prolonged the last partition
+
 	hasTenant      bool
 	tenantSessions map[string]bool // the client IDs that the tenant has used
 	recorded       *load.Audience  // what the stream must have recorded; nil while there is no stream

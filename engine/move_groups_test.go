@@ -133,7 +133,9 @@ func TestMessageForMemberThatLeftGoesToAnother(t *testing.T) {
 				c.mute[[2]int{newHome, oldHome}] = true // the old home must not hand the message to a connected member
 				c.resume(c.client, newHome)
 				c.publish()
-				other := c.joinGroup("other", newHome)
+				other := c.join("other", newHome)
+				other.f.say(sub(groupFilter, 2)) // its SUBACK waits for the old home
+				c.run()
 				leave(c)
 				c.run()
 				clear(c.mute)

@@ -471,14 +471,29 @@ func (r *roamer) await() {
 	r.m.until("CONNACK for "+r.id, func() bool { r.work(); return r.connacked || r.f.closed() })
 }
 
-// subscribe returns when the node has read the SUBSCRIBE: other goroutines may still be busy with the CONNECT.
+// subscribe returns when the SUBACK has arrived. Before that, the goroutine of the CONNECT may still have to send the route.
 func (r *roamer) subscribe(filter string, qos packet.QoS) {
 	r.m.t.Helper()
 	r.anyOrder = r.anyOrder || strings.HasPrefix(filter, "$share/")
+	before := r.countUnread(packet.TypeSuback)
 	r.f.say(sub(filter, qos))
-	r.m.until("subscription of "+r.id, func() bool {
-		return slices.ContainsFunc(r.of.SubscriptionsOf(r.id), func(x engine.SubscriptionInfo) bool { return x.Name() == filter })
-	})
+	r.m.until("SUBACK for "+r.id, func() bool { return r.countUnread(packet.TypeSuback) > before })
+}
+
+// countUnread returns how many packets of a type wait for work.
+func (r *roamer) countUnread(kind packet.Type) (n int) {
+	r.f.mu.Lock()
+	defer r.f.mu.Unlock()
+	for in := r.f.in; len(in) > 0; {
+		h, size, err := packet.ParseHeader(packet.V5, in)
+		if err != nil {
+			r.m.t.Fatalf("output % x: %v", in, err)
+		}
+		if in = in[size+h.Remaining:]; h.Type == kind {
+			n++
+		}
+	}
+	return n
 }
 
 // again repeats what is open.

@@ -1,4 +1,6 @@
-package engine
+// Package boundary checks which source files of the engine use the lock of a session. It is a package of its own, so that
+// the engine's tests need not link Go's type checker.
+package boundary
 
 import (
 	"go/ast"
@@ -11,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -145,15 +148,15 @@ func protectedNames(t *testing.T, files map[string]*ast.File, pkg *types.Package
 	return names
 }
 
-// loadEngine parses the package without its tests, and resolves its names.
+// loadEngine parses the engine without its tests, and resolves its names.
 func loadEngine(t *testing.T) (*token.FileSet, map[string]*ast.File, *types.Package, *types.Info) {
-	dir, err := build.ImportDir(".", 0)
+	dir, err := build.ImportDir("../..", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	fset, files := token.NewFileSet(), map[string]*ast.File{}
 	for _, name := range dir.GoFiles {
-		if files[name], err = parser.ParseFile(fset, name, nil, parser.ParseComments|parser.SkipObjectResolution); err != nil {
+		if files[name], err = parser.ParseFile(fset, filepath.Join(dir.Dir, name), nil, parser.ParseComments|parser.SkipObjectResolution); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,4 +1,6 @@
 # Each target is a few lines at most; the work is in the script or tool that it calls.
+# "make help" prints the first sentence of each comment that begins with the name of its target.
+.DEFAULT_GOAL = test
 TOOL = go tool -modfile=tools/gen/go.mod
 
 # No flag here changes the compiler's output, so make shares its build cache with "go run ." and "go test".
@@ -10,8 +12,8 @@ export PATH := $(PATH):$(CURDIR)/bin/.conda
 unexport LACEWING_CONFIG LACEWING_PASSWORD NOTIFY_SOCKET WATCHDOG_USEC $(filter EMQ_% EMQX_%,$(.VARIABLES))
 unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,$(name)),$(name)))
 
-.PHONY: test test-all integration test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
-.PHONY: lint-openapi api-compat api-baseline vuln fuzz conformance soak dist licences gen gen-check sdk
+.PHONY: help test test-changed test-full test-all test-rest test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
+.PHONY: lint-source lint-openapi api-compat api-baseline vuln fuzz conformance soak dist licences gen gen-check sdk
 
 # Tests spend much of their time waiting, so more of them run at once than there are CPUs. Vet belongs to lint. The linker
 # flag makes bcrypt cheap in the test binaries.
@@ -21,24 +23,38 @@ TEST = go test -vet=off $(if $(FRESH),-count=1 -shuffle=on) -p 4 -parallel 4 -ti
 # FRESH=1 runs all tests in a random order, without cached results. It is the default in CI, and when a variable is set that
 # tests may read at their start, which Go's cache would not notice. The cache also knows nothing of other programs.
 FRESH ?= $(CI)$(strip $(foreach name,$(filter LACEWING_% RAPID_%,$(.VARIABLES)),$(filter environment command,$(origin $(name)))))
-integration race race-all: FRESH = 1
+test-all test-rest race race-all: FRESH = 1
 
 # Property tests try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
-test integration race race-all: export RAPID_SEED ?= 1
+test test-changed test-full test-all test-rest race race-all: export RAPID_SEED ?= 1
 
-# test runs the core tests, which need only Go. The slow packages are named first so that they start first.
+# help lists the targets.
+help:
+	@awk -f tools/help.awk Makefile
+
 # TEST_BROKER_ID is explained in internal/testkit/build.go.
+TIER = TEST_BROKER_ID=$$(go tool buildid bin/test/lacewing) tools/test.sh
+
+# test runs the quick tier, which needs only Go. CI replaces QUICK_FLAGS, so that test-rest can leave out these packages.
+QUICK_FLAGS = -short
 test: test-binary
-	TEST_BROKER_ID=$$(go tool buildid bin/test/lacewing) $(TEST) ./node ./engine ./cluster ./conformance/... ./raftstore ./engine/... ./...
+	@$(TIER) quick $(TEST) $(QUICK_FLAGS)
+
+# test-changed tests the packages whose files differ from the main branch, or from BASE.
+test-changed:
+	@tools/test.sh changed $(TEST)
+
+# test-full runs all tests that need only Go.
+test-full: test-binary
+	@$(TIER) full $(TEST)
 
 # test-all installs the programs that the integration tests need, and runs all tests.
-test-all: setup
-	$(MAKE) test
-	$(MAKE) integration
+test-all: setup test-binary
+	@$(TIER) full $(TEST) -tags integration
 
-# integration runs only the tests in files that have the integration build tag.
-integration: test-binary
-	tools/integration.sh $(TEST)
+# test-rest runs all tests of the packages that test and lint-source do not cover.
+test-rest: test-binary
+	@$(TIER) rest $(TEST) -tags integration
 
 # test-binary builds the broker that tests share (see testkit.Build). Left to the tests, it would compile each package
 # a second time beside go test.
@@ -65,9 +81,9 @@ race:
 race-all: setup
 	$(TEST) $(RACE) -short -tags integration ./cluster ./node/... ./conformance/features ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
 race-compile:
-	go build $(RACE) $(RACED)
+	go list $(RACE) -export -test $(RACED) >/dev/null
 
-# repeat looks for rare failures by repeating each of those tests for REPEAT seconds. RACED and RUN select packages and tests.
+# repeat looks for rare failures by repeating each test of "make race" for REPEAT seconds. RACED and RUN select packages and tests.
 REPEAT ?= 3
 repeat:
 	BUILD='$(RACE)' tools/repeat.sh $(REPEAT) $(RACED)
@@ -96,15 +112,21 @@ link-check:
 import-check:
 	size=$$(wc -c <"$$(go list -export -gcflags=./plugins/retainer=-dwarf=false -f '{{.Export}}' ./plugins/retainer)") && echo "import-check: $$size bytes" && test "$$size" -le 2500000
 
-# lint runs all linters and type checkers. All but lint-go and api-compat need "make setup".
-lint: lint-go lint-scripts lint-console lint-openapi api-compat
+# lint runs all linters and type checkers. All but lint-go, lint-source and api-compat need "make setup".
+lint: lint-go lint-source lint-scripts lint-console lint-openapi api-compat
 
 lint-go:
 	! find . \( -name node_modules -o -path ./gen -o -path ./bin -o -path ./tools/sdk/build \) -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	go vet -tags integration ./...
+	go vet ./...
 	go vet -C tools/gen ./...
 	go vet -C tools/apicompat ./...
 	$(TOOL) staticcheck -tags integration ./...
+
+# lint-source checks that every test is in a tier, and runs the tests that read the source code.
+lint-source:
+	tools/test.sh check
+	tools/test.sh source $(TEST)
 
 lint-scripts:
 	shellcheck .ci/run $$(find conformance packaging tools -name node_modules -prune -o -name '*.sh' -print)
@@ -114,8 +136,7 @@ lint-scripts:
 lint-console: dashboard/node_modules/.setup-stamp
 	npm --prefix dashboard run lint
 
-# api-compat fails when an OpenAPI document changes incompatibly from the released one, or when a released name of
-# engine or gen is removed or changes its type.
+# api-compat fails when an OpenAPI document or a released Go name changes incompatibly.
 api-compat:
 	go test -C tools/apicompat -vet=off -count=1 ./...
 
@@ -142,18 +163,18 @@ conformance: setup
 cluster:
 	go run . ctl dev cluster $(CLUSTER_FLAGS)
 
-# soak runs hundreds of crashes of single nodes and clusters, 200 node losses, a restart with a million messages, and the
-# mutation tests.
+# soak runs the long fault tests: hundreds of crashes of single nodes and clusters, 200 node losses, a restart with a million
+# messages, and the mutation tests.
 soak:
 	conformance/soak.sh
 
-# soak-fleet runs 3,000 devices of two tenants against three nodes behind HAProxy for two hours, with faults, drains and rolling
+# soak-fleet runs 3,000 devices of two tenants against three nodes behind HAProxy for two hours. It has faults, drains and rolling
 # restarts, while a third tenant fills its quota and the stores. SOAK_FLAGS are passed to the test.
 .PHONY: soak-fleet
 soak-fleet: setup
 	go test -tags integration -v -count=1 -timeout 0 ./conformance/fleet -duration 2h $(SOAK_FLAGS)
 
-# soak-kubernetes runs the Helm chart through upgrades, evictions and a restore, against the control plane of the release
+# soak-kubernetes runs the Helm chart through upgrades, evictions and a restore. It uses the control plane of the release
 # KUBERNETES from conda-forge. It needs root for a network namespace of its own. SOAK_FLAGS are passed to the test.
 KUBERNETES ?= 1.33
 KUBERNETES_DIR ?= $(CURDIR)/bin/.conda/envs/kubernetes-$(KUBERNETES)
@@ -163,7 +184,7 @@ soak-kubernetes:
 	PATH=$$PATH:$(KUBERNETES_DIR)/bin:/usr/sbin go test -tags integration -vet=off -v -count=1 -timeout 1h -exec 'unshare --net' ./conformance/kubernetes \
 		-programs $(KUBERNETES_DIR)/bin $(SOAK_FLAGS)
 
-# soak-systemd boots Debian in QEMU, and takes the package through an installation, reloads, upgrades, a reboot and a power
+# soak-systemd tests the Debian package in QEMU: an installation, reloads, upgrades, a reboot and a power
 # loss. It needs root, qemu-system-x86 and debootstrap. SOAK_FLAGS are passed to the test.
 DEBIAN_DIR ?= $(CURDIR)/bin/debian
 .PHONY: soak-systemd
@@ -259,7 +280,7 @@ bench-durable:
 bench-cluster:
 	go run ./tools/clusterbench $(BENCH_FLAGS)
 
-# bench-fleet measures a start, a restart, a loss and a replacement of a node with DEVICES offline devices, and checks
+# bench-fleet measures a start, a restart, a loss and a replacement of a node with DEVICES offline devices. It checks
 # their sessions and messages. BENCH_FLAGS are passed to tools/clusterbench: -baseline names a binary to compare with.
 DEVICES ?= 100000
 .PHONY: bench-fleet

@@ -13,7 +13,29 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # These jobs have nothing but Go, like a new contributor.
+  core:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest]
+        target: [test, test-full]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: '1.26'
+      - run: make ${{ matrix.target }}
+
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [tests, race, lint]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     # The suites use Debian's packages. They need privileges for network namespaces, chroot and FUSE.
@@ -34,5 +56,5 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
         shell: bash

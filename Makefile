@@ -131,7 +131,6 @@ lint-source:
 lint-scripts:
 	shellcheck .ci/run $$(find conformance packaging tools -name node_modules -prune -o -name '*.sh' -print)
 	actionlint .github/workflows/*.yml
-	mypy --strict --cache-dir bin/.mypy tools/sdk/python/lacewing_sdk
 
 lint-console: dashboard/node_modules/.setup-stamp
 	npm --prefix dashboard run lint

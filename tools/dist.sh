@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Builds the release into dist/ (or $OUT): a tar.gz archive for each platform, deb and rpm packages for Linux, the files
-# from packaging/assets.sh, and checksums. Set TARGETS to build fewer platforms, for example TARGETS="linux/amd64".
+# Builds the release into dist/ (or $OUT): a tar.gz archive for each platform, deb and rpm packages for Linux, the SDK
+# packages, the files from packaging/assets.sh, and checksums. Set TARGETS to build less, for example TARGETS="linux/amd64".
+# The target sdk needs npm and flit.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$(cat VERSION)
-targets=${TARGETS:-linux/amd64 linux/arm64 linux/arm darwin/amd64 darwin/arm64}
+targets=${TARGETS:-sdk linux/amd64 linux/arm64 linux/arm darwin/amd64 darwin/arm64}
 out=${OUT:-dist}
 rm -rf "$out"
 mkdir -p "$out/stage"
@@ -35,6 +36,12 @@ done
 chmod 640 "$out/stage/lacewing.conf" # it will contain secrets
 go build -C tools/gen -o "$out/stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
 for target in $targets; do
+	if [ "$target" = sdk ]; then
+		for language in go typescript python; do
+			tools/sdk/build.sh "$language" "$out"
+		done
+		continue
+	fi
 	os=${target%/*} arch=${target#*/} label=$arch
 	[ "$arch" = arm ] && label=armv7
 	name=lacewing_${version}_${os}_${label}

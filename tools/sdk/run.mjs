@@ -1,19 +1,20 @@
 // Runs the tests that install.sh has prepared: against the node that LACEWING_API names, or else against one new node per
 // v3 dialect. The new nodes are built from this tree and use free ports and a temporary data directory.
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { withFaults } from './faults.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, '..', '..');
 const application = { id: 'sdk', secret: 'sdk-secret-of-this-run' };
 
 // must runs a command and throws if it fails.
-function must(command, args, options) {
-  const { status, error } = spawnSync(command, args, { stdio: 'inherit', timeout: 300_000, ...options });
-  if (error) throw error;
+async function must(command, args, options) {
+  const [status] = await once(spawn(command, args, { stdio: 'inherit', timeout: 300_000, ...options }), 'exit');
   if (status !== 0) throw new Error(`${command} ${args.join(' ')}: exit ${status}`);
 }
 
@@ -60,22 +61,31 @@ function stop(child) {
   });
 }
 
-function test(env) {
-  const installed = join(here, 'build', 'try');
-  must('node', [join(installed, 'typescript', 'main.js')], { env });
-  must('python3', [join(installed, 'python', 'test_sdk.py')], { env });
-  must(join(installed, 'go', 'sdk.test'), env.LACEWING_DIALECT === 'code' ? ['-test.skip=V3'] : [], { env });
+// test runs the tests of each language, and the first example of its README.
+async function test(env) {
+  const commands = [
+    ['node', 'typescript/main.js'],
+    ['node', 'typescript/example.mjs'],
+    ['python3', 'python/test_sdk.py'],
+    ['python3', 'python/example.py'],
+    ['go/sdk.test', ...(env.LACEWING_DIALECT === 'code' ? ['-test.skip=V3'] : [])],
+    ['go/example/example'],
+  ];
+  const cwd = join(here, 'build', 'try');
+  for (const [command, ...args] of commands) {
+    await withFaults((faults) => must(command, args, { cwd, env: { ...env, LACEWING_KEY: env.LACEWING_APP, SDK_FAULTS: faults } }));
+  }
 }
 
 if (process.env.LACEWING_API) {
-  test(process.env);
+  await test(process.env);
 } else {
   const scratch = mkdtempSync(join(tmpdir(), 'lacewing-sdk-'));
   try {
     const binary = join(scratch, 'lacewing');
     const example = join(scratch, 'apiclient');
-    must('go', ['build', '-o', binary, '.'], { cwd: root });
-    must('go', ['build', '-o', example, './examples/apiclient'], { cwd: root });
+    await must('go', ['build', '-o', binary, '.'], { cwd: root });
+    await must('go', ['build', '-o', example, './examples/apiclient'], { cwd: root });
     for (const dialect of ['items', 'code']) {
       const node = await start(binary, join(scratch, dialect), dialect);
       try {
@@ -88,9 +98,9 @@ if (process.env.LACEWING_API) {
           LACEWING_SECRET: application.secret,
           LACEWING_DIALECT: dialect,
         };
-        test(env);
+        await test(env);
         if (dialect === 'items') {
-          must(example, ['-url', node.api, '-app', application.id], { env });
+          await must(example, ['-url', node.api, '-app', application.id], { env });
         }
       } finally {
         await stop(node.child);

@@ -1,15 +1,204 @@
-// Package sdk has helpers shared by the clients of Lacewing's REST APIs, which are in its subpackages.
+// Package sdk is a client of the MQTT broker Lacewing. [Client] has a method for each operation of the Lacewing API, whose
+// types are in the subpackage lacewing.
 package sdk
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"iter"
+	"log/slog"
 	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing-go/apiv2"
+	"github.com/lacewing-mqtt/lacewing-go/apiv3"
+	"github.com/lacewing-mqtt/lacewing-go/lacewing"
 )
 
-// BasicAuth authenticates requests with an API key or as an admin user. Pass it to any client's WithRequestEditorFn.
+const apiPath = "/api/lacewing/v1"
+
+// Client calls the APIs of a cluster. Every error of its methods is an [*Error]. It is safe for concurrent use.
+type Client struct {
+	// V2 and V3 call the APIs of EMQ with the same credentials, errors and retries.
+	V2 *apiv2.ClientWithResponses
+	V3 *apiv3.ClientWithResponses
+
+	server    string
+	transport transport
+}
+
+// Option changes a default of [New].
+type Option func(*Client)
+
+// WithTimeout limits the wait for each response. The default is 30 seconds. A download only has to begin in that time.
+func WithTimeout(d time.Duration) Option { return func(c *Client) { c.transport.timeout = d } }
+
+// WithRetries sets how often a failed request is repeated if that is safe. The default is 2.
+func WithRetries(n int) Option { return func(c *Client) { c.transport.retries = n } }
+
+// WithHTTPClient sends requests with a copy of h, for example to trust a private CA.
+func WithHTTPClient(h *http.Client) Option { return func(c *Client) { c.transport.http = *h } }
+
+// OnWarning sets the function that is told of ignored fields and of partial or stale results. The default logs them.
+func OnWarning(f func(message string)) Option { return func(c *Client) { c.transport.warn = f } }
+
+// New returns a client of the listener at baseURL, such as "http://127.0.0.1:8080". key is an API key as "ID:SECRET", an
+// admin user as "NAME:PASSWORD", or a login token.
+func New(baseURL, key string, options ...Option) (*Client, error) {
+	baseURL = strings.TrimSuffix(strings.TrimRight(strings.TrimSpace(baseURL), "/"), apiPath)
+	u, err := url.Parse(baseURL)
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+	if !isHTTP || strings.ContainsAny(baseURL, "@?#") {
+		return nil, &Error{Code: CodeInvalidArgument, Message: "the URL must have the form http://HOST:PORT"}
+	}
+	c := &Client{server: baseURL + apiPath + "/", transport: transport{
+		authorization: authorization(strings.TrimSpace(key)),
+		timeout:       30 * time.Second,
+		retries:       2,
+		warn:          func(message string) { slog.Warn("warning from Lacewing", "warning", message) },
+	}}
+	for _, option := range options {
+		option(c)
+	}
+	if c.transport.timeout <= 0 {
+		return nil, &Error{Code: CodeInvalidArgument, Message: "the timeout must be positive"}
+	}
+	// A redirect can turn a change into a GET, which would then succeed.
+	c.transport.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	c.V2 = &apiv2.ClientWithResponses{ClientInterface: &apiv2.APIClient{Server: baseURL + "/api/v2/", Client: &c.transport}}
+	c.V3 = &apiv3.ClientWithResponses{ClientInterface: &apiv3.APIClient{Server: baseURL + "/api/v3/", Client: &c.transport}}
+	return c, nil
+}
+
+func authorization(key string) string {
+	if strings.Contains(key, ":") {
+		return "Basic " + base64.StdEncoding.EncodeToString([]byte(key))
+	}
+	return "Bearer " + key
+}
+
+// PublishOptions are the optional parts of a message.
+type PublishOptions struct {
+	QoS        int
+	Retain     bool
+	Properties *lacewing.MessageProperties
+}
+
+// Publish publishes a payload, which may be binary. options may be nil.
+func (c *Client) Publish(ctx context.Context, topic string, payload []byte, options *PublishOptions) (*lacewing.Published, error) {
+	message := lacewing.NewMessage{Topic: topic, Payload: base64.StdEncoding.EncodeToString(payload), Base64: true}
+	if options != nil {
+		message.Qos = options.QoS
+		message.Retain = options.Retain
+		message.Properties = options.Properties
+	}
+	return c.PublishMessage(ctx, message)
+}
+
+// Condition makes a change depend on the current version of its object.
+type Condition struct{ header, value string }
+
+// IfMatch allows a change only if the object still has the ETag.
+func IfMatch(etag string) Condition { return Condition{"If-Match", etag} }
+
+// IfNoneMatch with "*" allows a change only if the object does not exist.
+func IfNoneMatch(etag string) Condition { return Condition{"If-None-Match", etag} }
+
+// Ptr returns a pointer to v, for optional fields.
+func Ptr[T any](v T) *T { return &v }
+
+// BasicAuth authenticates the requests of a generated client. Pass it to WithRequestEditorFn of a subpackage.
 func BasicAuth(name, secret string) func(context.Context, *http.Request) error {
 	return func(_ context.Context, r *http.Request) error {
 		r.SetBasicAuth(name, secret)
 		return nil
+	}
+}
+
+// call is what a generated method has made of its arguments.
+type call struct {
+	request    *http.Request
+	err        error // from building the request
+	segments   []any // the path parameters
+	conditions []Condition
+	cursor     string // replaces that of the request
+}
+
+func (c *Client) send(ctx context.Context, call call) (*http.Response, error) {
+	if call.err != nil {
+		return nil, &Error{Code: CodeInvalidArgument, Message: call.err.Error(), cause: call.err}
+	}
+	for _, segment := range call.segments {
+		if text := fmt.Sprint(segment); text == "" || text == "." || text == ".." {
+			return nil, badSegment(text)
+		}
+	}
+	request := call.request.Clone(ctx)
+	for _, condition := range call.conditions {
+		request.Header.Set(condition.header, condition.value)
+	}
+	if call.cursor != "" {
+		query := request.URL.Query()
+		query.Set("cursor", call.cursor)
+		request.URL.RawQuery = query.Encode()
+	}
+	return c.transport.Do(request)
+}
+
+func decode[T any](response *http.Response, err error) (*T, error) {
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	var result T
+	if err := json.NewDecoder(response.Body).Decode(&result); err != nil {
+		return nil, &Error{Status: response.StatusCode, Code: CodeInvalidResponse, Message: err.Error(), Header: response.Header, cause: err}
+	}
+	return &result, nil
+}
+
+func discard(response *http.Response, err error) error {
+	if err == nil {
+		response.Body.Close()
+	}
+	return err
+}
+
+func stream(response *http.Response, err error) (io.ReadCloser, error) {
+	if err != nil {
+		return nil, err
+	}
+	return response.Body, nil
+}
+
+type page[T any] struct {
+	Items []T
+	Next  string
+}
+
+func paginate[T any](ctx context.Context, c *Client, first call) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for next := first; ; {
+			p, err := decode[page[T]](c.send(ctx, next))
+			if err != nil {
+				var zero T
+				yield(zero, err)
+				return
+			}
+			for _, item := range p.Items {
+				if !yield(item, nil) {
+					return
+				}
+			}
+			if p.Next == "" {
+				return
+			}
+			next.cursor = p.Next
+		}
 	}
 }

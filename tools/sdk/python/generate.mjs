@@ -1,19 +1,19 @@
-// Writes the Python client of an OpenAPI document: node generate.mjs DOCUMENT DIRECTORY.
+// Writes the Python client of an OpenAPI document: node generate.mjs DOCUMENT DIRECTORY [--root].
+// With --root, it writes the methods of lacewing_sdk.Client, which also decode Base64, stream downloads and iterate.
 // Values are plain dicts and lists, so each schema becomes a type hint and each operation a one-line method.
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { load } from 'js-yaml';
+import { pascal, readDocument } from '../operations.mjs';
 
-const [file, directory] = process.argv.slice(2);
-const doc = load(readFileSync(file, 'utf8'));
+const [file, directory, flag] = process.argv.slice(2);
+const isRoot = flag === '--root';
+const { doc, resolve, operations } = readDocument(file);
 const scalars = { string: 'str', integer: 'int', number: 'float', boolean: 'bool' };
 const reserved = new Set(['as', 'body', 'class', 'for', 'from', 'global', 'import', 'in', 'is', 'pass', 'self', 'with']);
 const models = new Map(); // name to definition, each after those that it uses
 
-const resolve = (x) => (x?.$ref ? resolve(x.$ref.split('/').slice(1).reduce((at, key) => at[key], doc)) : x);
 const literal = (v) => (v === null ? 'None' : v === true ? 'True' : v === false ? 'False' : JSON.stringify(v));
-const pascal = (name) => name.replace(/(?:^|[^a-z0-9]+)(.)/gi, (_, first) => first.toUpperCase());
 const identifier = (name) => (reserved.has(name) ? `${name}_` : name.replace(/^_/, '').replace(/\W/g, '_'));
 
 function union(hints) {
@@ -41,6 +41,7 @@ function hint(schema, name) {
   if (choices) return union(choices.map((choice, i) => hint(choice, name + (i + 1))));
   if (schema.type === 'array') return `list[${hint(schema.items, `${name}Item`)}]`;
   if (schema.type === 'object') return `dict[str, ${hint(schema.additionalProperties ?? {}, `${name}Value`)}]`;
+  if (isRoot && schema.format === 'byte') return 'bytes';
   return scalars[schema.type] ?? 't.Any';
 }
 
@@ -69,52 +70,63 @@ function argument(name, type, required) {
 // requestMedia returns the media type that the client sends, which is JSON if the operation accepts it.
 const requestMedia = ({ content }) => Object.entries(content).find(([type]) => type === 'application/json') ?? Object.entries(content)[0];
 
-function method(path, verb, operation) {
-  const name = pascal(operation.operationId);
-  const parameters = [...(doc.paths[path].parameters ?? []), ...(operation.parameters ?? [])].map(resolve);
-  for (const p of parameters) {
-    assert(['path', 'query', 'header'].includes(p.in), `${name}: ${p.name} is in the ${p.in}`);
-    assert(resolve(p.schema).type !== 'array' || p.explode === false, `${name}: ${p.name} is an exploded list`);
-  }
-  const segments = [...path.matchAll(/{(.*?)}/g)].map(([, key]) => parameters.find((p) => p.in === 'path' && p.name === key));
-  const query = parameters.filter((p) => p.in === 'query');
-  const headers = parameters.filter((p) => p.in === 'header');
-  const body = resolve(operation.requestBody);
-  const keyword = (p) => identifier(p.in === 'header' ? p.name.toLowerCase() : p.name);
-  const declare = (p) => argument(keyword(p), hint(p.schema, name + pascal(p.name)), p.required);
+function resultHint(op) {
+  if (isRoot && op.isDownload) return 't.Iterator[bytes]';
+  const hints = op.successes.flatMap(([status, content]) =>
+    content ? Object.entries(content).map((media) => mediaHint(media, pascal(op.id) + status)) : 'None',
+  );
+  return qualified(union(hints));
+}
 
-  const args = ['self', ...segments.map(declare)];
-  if (body) args.push(argument('body', mediaHint(requestMedia(body), `${name}Body`), body.required));
-  if (query.length + headers.length > 0) args.push('*', ...[...query, ...headers].map(declare));
-  const results = Object.entries(operation.responses)
-    .filter(([status]) => status.startsWith('2'))
-    .flatMap(([status, response]) => {
-      const { content } = resolve(response);
-      return content ? Object.entries(content).map((media) => mediaHint(media, name + status)) : 'None';
-    });
-  const url = (segments.length > 0 ? 'f' : '') + literal(path.replace(/{(.*?)}/g, (_, key) => `{segment(${identifier(key)})}`));
-  const values = (list) => `{${list.map((p) => `${literal(p.name)}: ${keyword(p)}`).join(', ')}}`;
-  const text = `${operation.summary}.\n\n${operation.description ?? ''}`.trim().replace(/["\\]/g, '\\$&');
-  return `
-    def ${operation.operationId}(${args.join(', ')}) -> ${qualified(union(results))}:
-        """${text.replace(/\n(?=.)/g, '\n        ')}
+function method(op) {
+  const name = pascal(op.id);
+  const keyword = (p) => identifier(p.in === 'header' ? p.name.toLowerCase() : p.name);
+  const parameterHint = (p) => (p.schema.format === 'date-time' ? 'datetime | str' : hint(p.schema, name + pascal(p.name)));
+  const declare = (p) => argument(keyword(p), parameterHint(p), p.required);
+  const keywords = [...op.query, ...op.headers];
+  const args = ['self', ...op.segments.map(declare)];
+  if (op.body) args.push(argument('body', mediaHint(requestMedia(op.body), `${name}Body`), op.body.required));
+  if (keywords.length > 0) args.push('*', ...keywords.map(declare));
+
+  const path = literal(op.path.replace(/{(.*?)}/g, (_, key) => `{self._segment(${identifier(key)})}`));
+  const dict = (list) => `{${list.map((p) => `${literal(p.name)}: ${keyword(p)}`).join(', ')}}`;
+  const values = [literal(op.method), op.segments.length > 0 ? `f${path}` : path, dict(op.query)];
+  if (op.body) values.push('body');
+  if (op.headers.length > 0) values.push(`headers=${dict(op.headers)}`);
+  let result = `self._call(${values.join(', ')})`;
+  for (const field of isRoot ? op.binary : []) {
+    result = `decode_field(${result}, ${field.map(literal).join(', ')})`;
+  }
+  const call = `
+    def ${op.id}(${args.join(', ')}) -> ${resultHint(op)}:
+        """${op.text.replace(/["\\]/g, '\\$&').replace(/\n(?=.)/g, '\n        ')}
         """
-        return self._call("${verb.toUpperCase()}", ${url}, ${values(query)}${body ? ', body' : ''}${headers.length > 0 ? `, headers=${values(headers)}` : ''})
+        return ${result}
+`;
+  if (!isRoot || !op.iterator) return call;
+  return `${call}
+    def ${op.iterator.id}(${args.join(', ')}) -> t.Iterator[${qualified(hint(op.iterator.item))}]:
+        """Iterate over the items of all pages of ${op.id}."""
+        return paginate(lambda cursor: ${result}, cursor)
 `;
 }
 
-const methods = Object.entries(doc.paths).flatMap(([path, item]) =>
-  ['get', 'post', 'put', 'patch', 'delete'].filter((verb) => item[verb]).map((verb) => method(path, verb, item[verb])),
-);
-const head = `# Generated from ${basename(file)}. Do not edit.\n"""${doc.info.title}."""\n\nimport typing as t\n`;
-const client = `
-from .._http import BaseClient, segment
-from . import models
+const methods = operations.map(method);
+const head = `# Generated from ${basename(file)}. Do not edit.
+# mypy: no-warn-return-any
+"""${doc.info.title}."""
+
+import typing as t
+`;
+const client = `from datetime import datetime
+
+from . import models as models
+${isRoot ? 'from ._transport import CheckedClient, decode_field, paginate' : 'from .._http import BaseClient'}
 
 
-class Client(BaseClient):
+class ${isRoot ? 'Operations(CheckedClient)' : 'Client(BaseClient)'}:
     _prefix = "${doc.servers[0].url}"
 `;
 mkdirSync(directory, { recursive: true });
-writeFileSync(join(directory, '__init__.py'), head + client + methods.join(''));
+writeFileSync(join(directory, isRoot ? '_operations.py' : '__init__.py'), head + client + methods.join(''));
 writeFileSync(join(directory, 'models.py'), head + [...models].map(([name, type]) => `\n${name} = ${type}\n`).join(''));

@@ -1,9 +1,13 @@
 """Uses the installed package against the node that the environment names."""
 
+import json
 import os
+import socket
 import unittest
+from collections.abc import Callable
+from datetime import datetime
 
-from lacewing_sdk import APIError, lacewing, v2, v3, v3_code
+from lacewing_sdk import APIError, Client, LacewingError, lacewing, v2, v3, v3_code
 
 API = os.environ["LACEWING_API"]
 USER = tuple(os.environ["LACEWING_USER"].split(":", 1))
@@ -63,6 +67,56 @@ class TestSDK(unittest.TestCase):
         client = lacewing.Client(url, login["token"])
         self.assertIsNone(client.log_out())
         self.assertRaisesRegex(APIError, "HTTP 401", client.list_nodes)
+
+
+class TestClient(unittest.TestCase):
+    def want_error(self, call: Callable[[], object], code: str, status: int) -> None:
+        with self.assertRaises(LacewingError) as caught:
+            call()
+        self.assertEqual((caught.exception.code, caught.exception.status), (code, status))
+        self.assertTrue(caught.exception.message)
+
+    def test_errors(self) -> None:
+        client = Client(API + "/api/lacewing/v1/", ":".join(APP) + "\n")
+        self.want_error(lambda: Client("localhost:8080", APP), "invalid_argument", 0)
+        self.want_error(lambda: Client(API, "").publish("a", ""), "unauthorized", 401)
+        self.want_error(lambda: client.publish("a/#", ""), "invalid_request", 400)
+        self.want_error(lambda: client.publish("a", {"temp": 1}), "invalid_argument", 0)
+        self.want_error(lambda: client.get_client("sdk/ü ?#%"), "not_found", 404)
+        self.want_error(lambda: client.get_tenant(""), "invalid_argument", 0)
+        self.want_error(lambda: client.v3.get_node(""), "invalid_argument", 0)
+        self.want_error(lambda: client.v3.mqtt_publish({"topic": "a/#"}), "115", 200)
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            self.want_error(Client(f"http://127.0.0.1:{closed.getsockname()[1]}", APP, retries=0).list_nodes, "unreachable", 0)
+
+    def test_stream(self) -> None:
+        name = "client-python"
+        client = Client(API, APP)
+        stream = client.put_stream(name, {"filters": [name]}, if_none_match="*")
+        for payload in (b"\0\xff", b"", "ü"):
+            client.publish(name, payload, qos=1)
+        client.list_stream_messages(name, offset=3, wait=5)
+        messages = client.iter_stream_messages(name, limit=2, since=datetime(2020, 1, 1))
+        self.assertEqual([message["payload"] for message in messages], [b"\0\xff", b"", "ü".encode()])
+        self.assertEqual(b"".join(client.export_stream(name)).count(b"\n"), 3)
+        self.want_error(lambda: client.delete_stream(name, if_match='"old"'), "precondition_failed", 412)
+        client.delete_stream(name, if_match=stream["etag"])
+
+    def test_warning(self) -> None:
+        with self.assertLogs("lacewing_sdk") as logs:
+            Client(API, APP).explain({"topic": "a", "receiver": "b", "color": "red"})
+        self.assertIn("color", logs.output[0])
+
+    def test_faults(self) -> None:
+        for fault in json.loads(os.environ["SDK_FAULTS"]):
+            client = Client(fault["url"], APP, timeout=0.1 if fault["code"] == "timeout" else 60)
+            calls = {"read": client.list_nodes, "write": lambda: client.publish("a", ""), "download": lambda: list(client.create_backup())}
+            with self.subTest(**fault):
+                if fault["code"]:
+                    self.want_error(calls[fault["call"]], fault["code"], fault["status"])
+                else:
+                    calls[fault["call"]]()
 
 
 if __name__ == "__main__":

@@ -1,5 +1,8 @@
-"""Clients of the REST APIs of Lacewing: the modules v2, v3, v3_code and lacewing."""
+"""A client of the MQTT broker Lacewing. The modules v2, v3, v3_code and lacewing are the plain generated clients."""
 
+from . import models
+from ._client import Client
+from ._error import LacewingError
 from ._http import APIError
 
-__all__ = ["APIError"]
+__all__ = ["APIError", "Client", "LacewingError", "models"]

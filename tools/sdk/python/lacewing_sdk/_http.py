@@ -3,6 +3,7 @@
 import base64
 import json
 import ssl
+from datetime import UTC, datetime
 from typing import Any
 from urllib.error import HTTPError
 from urllib.parse import quote, urlencode
@@ -10,7 +11,7 @@ from urllib.request import Request, urlopen
 
 
 class APIError(Exception):
-    """A response with a status other than 2xx. body is the decoded JSON, or else the text."""
+    """A response to a plain generated client with a status other than 2xx. body is the decoded JSON, or else the text."""
 
     def __init__(self, status: int, body: Any, headers: dict[str, str]):
         super().__init__(status, body, headers)
@@ -32,14 +33,23 @@ class BaseClient:
         context: ssl.SSLContext | None = None,
     ):
         """url is a listener's base URL. auth is (name, secret) or a login token. timeout is in seconds."""
-        self._url = url.rstrip("/") + self._prefix
+        self._url = url.rstrip("/")
         self._auth, self._timeout, self._context = auth, timeout, context
 
     def _call(
         self, method: str, path: str, query: dict[str, Any], body: Any = None, headers: dict[str, Any] | None = None
     ) -> Any:
+        request = self._build_request(method, path, query, body, headers)
+        try:
+            with urlopen(request, timeout=self._timeout, context=self._context) as response:
+                return _read(response)
+        except HTTPError as error:
+            with error:
+                raise APIError(error.code, _read(error), dict(error.headers)) from None
+
+    def _build_request(self, method: str, path: str, query: dict[str, Any], body: Any, headers: dict[str, Any] | None) -> Request:
         search = urlencode({name: _text(value) for name, value in query.items() if value is not None})
-        request = Request(self._url + path + (search and "?" + search), method=method)
+        request = Request(self._url + self._prefix + path + (search and "?" + search), method=method)
         for name, value in (headers or {}).items():
             if value is not None:
                 request.add_header(name, value)
@@ -50,21 +60,22 @@ class BaseClient:
             request.data = body
             request.add_header("Content-Type", "application/octet-stream")
         elif body is not None:
-            request.data = json.dumps(body).encode()
+            request.data = json.dumps(body, default=_format_time).encode()
             request.add_header("Content-Type", "application/json")
-        try:
-            with urlopen(request, timeout=self._timeout, context=self._context) as response:
-                return _read(response)
-        except HTTPError as error:
-            with error:
-                raise APIError(error.code, _read(error), dict(error.headers)) from None
+        return request
+
+    def _segment(self, value: Any) -> str:
+        """Return value as one segment of a path."""
+        if value == "":
+            raise ValueError("an empty path parameter would name another call")
+        return quote(_text(value), safe="")
 
 
-def segment(value: Any) -> str:
-    """Return value as one segment of a path."""
-    if value == "":
-        raise ValueError("an empty path parameter would name another call")
-    return quote(_text(value), safe="")
+def _format_time(value: Any) -> str:
+    """Return a datetime as RFC 3339. One without a time zone is local time."""
+    if not isinstance(value, datetime):
+        raise TypeError(f"a value of the type {type(value).__name__} cannot be sent as JSON")
+    return value.astimezone(UTC).isoformat()
 
 
 def _authorization(auth: tuple[str, str] | str) -> str:
@@ -74,6 +85,8 @@ def _authorization(auth: tuple[str, str] | str) -> str:
 
 
 def _text(value: Any) -> str:
+    if isinstance(value, datetime):
+        return _format_time(value)
     if isinstance(value, list):
         return ",".join(map(_text, value))
     return str(value).lower() if isinstance(value, bool) else str(value)

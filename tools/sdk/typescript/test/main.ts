@@ -1,3 +1,4 @@
+import * as client from './client';
 import * as lacewing from './lacewing';
 import * as v2 from './v2';
 import * as v3 from './v3';
@@ -12,6 +13,8 @@ async function main(): Promise<void> {
   console.log(`v3, ${world.dialect} dialect: ok`);
   await lacewing.check();
   console.log('lacewing: ok');
+  await client.check();
+  console.log('client: ok');
 }
 
 main().catch((err: unknown) => {

@@ -1,0 +1,118 @@
+package try
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	sdk "github.com/lacewing-mqtt/lacewing-go"
+	"github.com/lacewing-mqtt/lacewing-go/apiv3"
+	"github.com/lacewing-mqtt/lacewing-go/lacewing"
+)
+
+var key = os.Getenv("LACEWING_APP")
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// wantError checks an error. An empty code stands for success.
+func wantError(t *testing.T, err error, code lacewing.ErrorCode, status int) {
+	t.Helper()
+	var e *sdk.Error
+	if err == nil && code == "" {
+		return
+	}
+	if !errors.As(err, &e) || e.Code != code || e.Status != status || e.Message == "" {
+		t.Errorf("got %v, want the code %q and status %d", err, code, status)
+	}
+}
+
+func TestClientErrors(t *testing.T) {
+	ctx, client := t.Context(), must(sdk.New(api+"/api/lacewing/v1/", key+"\n"))
+	wantError(t, errorOf(sdk.New("localhost:8080", key)), sdk.CodeInvalidArgument, 0)
+	wantError(t, errorOf(must(sdk.New(api, "")).Publish(ctx, "a", nil, nil)), lacewing.CodeUnauthorized, 401)
+	wantError(t, errorOf(client.Publish(ctx, "a/#", nil, nil)), lacewing.CodeInvalidRequest, 400)
+	wantError(t, errorOf(client.GetClient(ctx, "sdk/ü ?#%")), lacewing.CodeNotFound, 404)
+	wantError(t, errorOf(client.GetTenant(ctx, "")), sdk.CodeInvalidArgument, 0)
+	wantError(t, client.CancelBackfill(ctx, "."), sdk.CodeInvalidArgument, 0)
+	wantError(t, errorOf(client.V3.GetNodeWithResponse(ctx, "")), sdk.CodeInvalidArgument, 0)
+	wantError(t, errorOf(client.V3.MqttPublishWithResponse(ctx, apiv3.PublishBody{Topic: sdk.Ptr("a/#")})), "115", 200)
+	canceled, cancel := context.WithCancel(ctx)
+	cancel()
+	wantError(t, errorOf(client.ListNodes(canceled)), sdk.CodeCanceled, 0)
+}
+
+func TestClientStream(t *testing.T) {
+	const name = "client-go"
+	ctx, client := t.Context(), must(sdk.New(api, key))
+	stream := must(client.PutStream(ctx, name, lacewing.StreamSpec{Filters: []string{name}}, sdk.IfNoneMatch("*")))
+	payloads := [][]byte{{0, 0xff}, {}, []byte("ü")}
+	for _, payload := range payloads {
+		must(client.Publish(ctx, name, payload, &sdk.PublishOptions{QoS: 1}))
+	}
+	must(client.ListStreamMessages(ctx, name, &lacewing.ListStreamMessagesParams{Offset: sdk.Ptr[int64](3), Wait: sdk.Ptr(5)}))
+	var got [][]byte
+	for message, err := range client.IterStreamMessages(ctx, name, &lacewing.ListStreamMessagesParams{Limit: sdk.Ptr(2)}) {
+		got = append(got, must(message, err).Payload)
+	}
+	if !slices.EqualFunc(got, payloads, bytes.Equal) {
+		t.Errorf("got %q, want %q", got, payloads)
+	}
+	export := must(client.ExportStream(ctx, name, nil))
+	defer export.Close()
+	if text := string(must(io.ReadAll(export))); strings.Count(text, "\n") != 3 {
+		t.Errorf("got %s, want three lines", text)
+	}
+	wantError(t, client.DeleteStream(ctx, name, nil, sdk.IfMatch(`"old"`)), lacewing.CodePreconditionFailed, 412)
+	wantError(t, client.DeleteStream(ctx, name, nil, sdk.IfMatch(stream.Etag)), "", 0)
+}
+
+func TestClientRepeatsAnUnsentChange(t *testing.T) {
+	dials := 0
+	transport := &http.Transport{DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
+		if dials++; dials == 1 {
+			return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+		}
+		return net.Dial(network, address)
+	}}
+	client := must(sdk.New(api, key, sdk.WithHTTPClient(&http.Client{Transport: transport})))
+	wantError(t, errorOf(client.Publish(t.Context(), "a", nil, nil)), "", 0)
+}
+
+func TestClientFaults(t *testing.T) {
+	var faults []struct {
+		URL, Call, Script string
+		Code              lacewing.ErrorCode
+		Status            int
+	}
+	if err := json.Unmarshal([]byte(os.Getenv("SDK_FAULTS")), &faults); err != nil {
+		t.Fatal(err)
+	}
+	for _, fault := range faults {
+		t.Run(fault.Call+" "+fault.Script, func(t *testing.T) {
+			timeout := time.Minute
+			if fault.Code == sdk.CodeTimeout {
+				timeout = 100 * time.Millisecond
+			}
+			client := must(sdk.New(fault.URL, key, sdk.WithTimeout(timeout)))
+			var err error
+			switch fault.Call {
+			case "read":
+				_, err = client.ListNodes(t.Context())
+			case "write":
+				_, err = client.Publish(t.Context(), "a", nil, nil)
+			case "download":
+				_, err = io.ReadAll(must(client.CreateBackup(t.Context(), nil)))
+			}
+			wantError(t, err, fault.Code, fault.Status)
+		})
+	}
+}

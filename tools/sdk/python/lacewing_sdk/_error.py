@@ -1,0 +1,55 @@
+"""The error of Client."""
+
+import json
+import socket
+from typing import Any
+from urllib.error import URLError
+
+
+class LacewingError(Exception):
+    """The failure of a call.
+
+    code is the server's code, such as "not_found", or for v2 and v3 its number as text. The SDK adds "invalid_argument",
+    "unreachable", "connection_failed", "timeout", "http_error" and "invalid_response". After the first two, nothing was
+    sent. status is the HTTP status, or 0 if there was no response. body is the decoded JSON or the text.
+    """
+
+    def __init__(self, code: str, message: str, status: int = 0, body: Any = None, headers: dict[str, str] | None = None):
+        super().__init__(code, message)
+        self.code = code
+        self.message = message
+        self.status = status
+        self.body = body
+        self.headers = headers or {}
+
+    def __str__(self) -> str:
+        status = f", HTTP {self.status}" if self.status else ""
+        return f"{self.message} ({self.code}{status})"
+
+
+def network_error(error: Exception, host: str) -> LacewingError:
+    """Describe a request that got no complete response."""
+    reason = error.reason if isinstance(error, URLError) else error
+    code = "connection_failed"
+    if isinstance(reason, TimeoutError):
+        code = "timeout"
+    elif isinstance(reason, (ConnectionRefusedError, socket.gaierror)):
+        code = "unreachable"
+    return LacewingError(code, f"{host}: {reason}")
+
+
+def check_response(status: int, headers: dict[str, str], text: str) -> Any:
+    """Return the decoded body, or raise the failure that it reports. v2 and v3 report some with status 200."""
+    try:
+        body = json.loads(text) if text else None
+    except ValueError:
+        if status < 300:
+            raise LacewingError("invalid_response", "the response is not JSON; check the URL", status, text, headers) from None
+        body = text
+    fields = body if isinstance(body, dict) else {}
+    code = fields.get("code")
+    has_error_number = isinstance(code, int) and code != 0
+    if status < 300 and not has_error_number:
+        return body
+    message = fields.get("message") or text[:200].strip() or "the request failed"
+    raise LacewingError(str(code or fields.get("errorCode") or "http_error"), message, status, body, headers)

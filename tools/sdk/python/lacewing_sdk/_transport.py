@@ -1,0 +1,140 @@
+"""Sends the requests of Client."""
+
+import base64
+import logging
+import random
+import re
+import ssl
+import time
+from collections.abc import Callable, Iterator
+from http.client import HTTPException, HTTPResponse, IncompleteRead
+from typing import Any
+from urllib.request import HTTPErrorProcessor, HTTPSHandler, Request, build_opener
+
+from ._error import LacewingError, check_response, network_error
+from ._http import BaseClient
+
+_MAX_DELAY = 8.0
+_DOWNLOAD_TYPES = ("application/octet-stream", "application/x-ndjson")
+
+
+class _EveryResponse(HTTPErrorProcessor):
+    """Follows no redirect, because that can turn a change into a GET, which would then succeed."""
+
+    def http_response(self, request: Request, response: HTTPResponse) -> HTTPResponse:
+        return response
+
+    https_response = http_response
+
+
+class CheckedClient(BaseClient):
+    """Gives a generated client one error type and retries."""
+
+    def __init__(
+        self,
+        url: str,
+        key: str | tuple[str, str],
+        *,
+        timeout: float = 30,
+        retries: int = 2,
+        on_warning: Callable[[str], object] = logging.getLogger("lacewing_sdk").warning,
+        context: ssl.SSLContext | None = None,
+    ):
+        """Create a client of the listener at url, such as "http://127.0.0.1:8080".
+
+        key is an API key as "ID:SECRET", an admin user as "NAME:PASSWORD", or a login token. timeout limits each wait for
+        the server, in seconds. retries is how often a failed request is repeated if that is safe. on_warning is told of
+        ignored fields and of partial or stale results.
+        """
+        url = url.strip().rstrip("/").removesuffix("/api/lacewing/v1")
+        if not re.fullmatch(r"https?://[^@?#\s]+", url, re.IGNORECASE):
+            raise LacewingError("invalid_argument", "the URL must have the form http://HOST:PORT")
+        if timeout <= 0:
+            raise LacewingError("invalid_argument", "the timeout must be positive")
+        if isinstance(key, str):
+            name, colon, secret = key.strip().partition(":")
+            key = (name, secret) if colon else name
+        super().__init__(url, key, timeout=timeout)
+        self._retries = retries
+        self._on_warning = on_warning
+        self._opener = build_opener(_EveryResponse, HTTPSHandler(context=context))
+
+    def _segment(self, value: Any) -> str:
+        if value in (None, "", ".", ".."):
+            raise LacewingError("invalid_argument", f"the path parameter {value!r} would name another operation")
+        return super()._segment(value)
+
+    def _call(
+        self, method: str, path: str, query: dict[str, Any], body: Any = None, headers: dict[str, Any] | None = None
+    ) -> Any:
+        attempt = 0
+        while True:
+            try:
+                result, warnings = self._send_once(self._build_request(method, path, query, body, headers))
+                break
+            except (TypeError, ValueError) as error:
+                raise LacewingError("invalid_argument", str(error)) from error
+            except LacewingError as error:
+                if attempt >= self._retries or not _can_retry(method, error):
+                    raise
+                time.sleep(_retry_delay(attempt, error))
+            attempt += 1
+        for warning in warnings:
+            self._on_warning(f"{method} {self._prefix}{path}: {warning}")
+        return result
+
+    def _send_once(self, request: Request) -> tuple[Any, list[str]]:
+        """Return the result and its warnings."""
+        try:
+            response = self._opener.open(request, timeout=self._timeout)
+            headers = [(name.title(), value) for name, value in response.headers.items()]
+            warnings = [f"{name}: {value}" for name, value in headers if name in ("Warning", "X-Cluster-Partial", "X-Cluster-Stale")]
+            if response.status == 200 and response.headers.get_content_type() in _DOWNLOAD_TYPES:
+                return _read_chunks(response, request.host), warnings
+            with response:
+                return check_response(response.status, dict(headers), response.read().decode(errors="replace")), warnings
+        except (OSError, HTTPException) as error:
+            raise network_error(error, request.host) from error
+
+
+def paginate(get_page: Callable[[str | None], Any], cursor: str | None) -> Iterator[Any]:
+    """Yield the items of all pages."""
+    while True:
+        page = get_page(cursor)
+        yield from page["items"]
+        cursor = page.get("next")
+        if not cursor:
+            return
+
+
+def decode_field(value: Any, *path: str) -> Any:
+    """Return value with the Base64 text at path decoded."""
+    if isinstance(value, list):
+        return [decode_field(item, *path) for item in value]
+    if not path:
+        return base64.b64decode(value or "")
+    key, *rest = path
+    return {**value, key: decode_field(value[key], *rest)} if key in value else value
+
+
+def _can_retry(method: str, error: LacewingError) -> bool:
+    """Report whether another attempt may succeed and cannot apply a change twice."""
+    is_temporary = error.code == "connection_failed" or error.status in (502, 503, 504)
+    return error.code == "unreachable" or (method == "GET" and is_temporary)
+
+
+def _retry_delay(attempt: int, error: LacewingError) -> float:
+    seconds = error.headers.get("Retry-After", "")
+    delay = float(seconds) if seconds.isdecimal() else random.uniform(0.25, 0.5) * (1 << min(attempt, 4))
+    return min(delay, _MAX_DELAY)
+
+
+def _read_chunks(response: HTTPResponse, host: str) -> Iterator[bytes]:
+    try:
+        with response:
+            while chunk := response.read(1 << 16):
+                yield chunk
+            if response.length:  # a read with a size does not report a body that ends early
+                raise IncompleteRead(b"", response.length)
+    except (OSError, HTTPException) as error:
+        raise network_error(error, host) from error

@@ -1,0 +1,64 @@
+import type { ErrorCode } from './lacewing';
+
+/** The codes that the SDK adds to those of the server. After the first two, nothing was sent. */
+export type ClientErrorCode =
+  | 'invalid_argument'
+  | 'unreachable'
+  | 'connection_failed'
+  | 'timeout'
+  | 'canceled'
+  | 'http_error'
+  | 'invalid_response';
+
+/** The failure of a call. */
+export class LacewingError extends Error {
+  override readonly name = 'LacewingError';
+  /** The HTTP status, or 0 if there was no response. */
+  readonly status: number;
+  /** For v2 and v3, the number as text. */
+  readonly code: ErrorCode | ClientErrorCode | `${number}`;
+  /** The decoded JSON or the text. Some errors have further fields, such as the holder of a lock. */
+  readonly body: unknown;
+  readonly headers: Headers;
+
+  constructor(code: LacewingError['code'], message: string, details: { response?: Response; body?: unknown; cause?: unknown } = {}) {
+    super(message, details);
+    this.status = details.response?.status ?? 0;
+    this.code = code;
+    this.body = details.body;
+    this.headers = details.response?.headers ?? new Headers();
+  }
+
+  override toString(): string {
+    return `${this.name}: ${this.message} (${this.code}${this.status ? `, HTTP ${this.status}` : ''})`;
+  }
+}
+
+/** Describes a request that got no complete response. A browser does not reveal whether it was sent. */
+export function networkError(cause: unknown, signal?: AbortSignal): LacewingError {
+  if (signal?.aborted) {
+    return signal.reason?.name === 'TimeoutError'
+      ? new LacewingError('timeout', 'the server did not respond in time', { cause })
+      : new LacewingError('canceled', 'the call was canceled', { cause });
+  }
+  const reason = (cause as { cause?: { code?: string; message?: string } }).cause;
+  const isUnsent = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN'].includes(reason?.code ?? '');
+  return new LacewingError(isUnsent ? 'unreachable' : 'connection_failed', reason?.message || reason?.code || String(cause), { cause });
+}
+
+/** Throws the failure that a response reports. v2 and v3 report some with status 200. */
+export function checkResponse(response: Response, text: string): void {
+  let body: { code?: string | number; errorCode?: number; message?: string } | undefined;
+  try {
+    body = text ? JSON.parse(text) : undefined;
+  } catch {
+    if (response.ok) {
+      throw new LacewingError('invalid_response', 'the response is not JSON; check the URL', { response, body: text });
+    }
+  }
+  const hasErrorNumber = typeof body?.code === 'number' && body.code !== 0;
+  if (!response.ok || hasErrorNumber) {
+    const code = String(body?.code ?? body?.errorCode ?? 'http_error') as LacewingError['code'];
+    throw new LacewingError(code, body?.message || text.slice(0, 200).trim() || 'the request failed', { response, body: body ?? text });
+  }
+}

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { text } from 'node:stream/consumers';
+import { Client, LacewingError } from '@lacewing-mqtt/sdk';
+import { getNode, mqttPublish } from '@lacewing-mqtt/sdk/v3';
+import { world } from './world';
+
+async function wantError(call: Promise<unknown>, code: string, status: number): Promise<void> {
+  await assert.rejects(call, LacewingError);
+  await assert.rejects(call, { code, status, message: /./ });
+}
+
+async function checkErrors(): Promise<void> {
+  const client = new Client(`${world.api}/api/lacewing/v1/`, `${world.app}\n`);
+  assert.throws(() => new Client('localhost:8080', world.app), LacewingError);
+  await wantError(new Client(world.api, '').publish('a', ''), 'unauthorized', 401);
+  await wantError(client.publish('a/#', ''), 'invalid_request', 400);
+  await wantError(client.publish('a', { temp: 1 } as never), 'invalid_argument', 0);
+  await wantError(client.getClient('sdk/ü ?#%'), 'not_found', 404);
+  await wantError(client.getTenant(''), 'invalid_argument', 0);
+  await wantError(client.cancelBackfill('.'), 'invalid_argument', 0);
+  await wantError(getNode({ client: client.v3, path: { node: '' } }), 'invalid_argument', 0);
+  await wantError(mqttPublish({ client: client.v3, body: { topic: 'a/#' } }), '115', 200);
+  await wantError(client.listNodes({ signal: AbortSignal.abort() }), 'canceled', 0);
+}
+
+async function checkStream(): Promise<void> {
+  const name = 'client-typescript';
+  const client = new Client(world.api, world.app);
+  const stream = await client.putStream(name, { filters: [name] }, { ifNoneMatch: '*' });
+  for (const payload of [Buffer.of(0, 0xff), '', 'ü']) {
+    await client.publish(name, payload, { qos: 1 });
+  }
+  await client.listStreamMessages(name, { offset: 3, wait: 5 });
+  const got: number[][] = [];
+  for await (const message of client.iterStreamMessages(name, { limit: 2, since: new Date(2020, 0) })) {
+    got.push([...message.payload]);
+  }
+  assert.deepEqual(got, [[0, 0xff], [], [0xc3, 0xbc]]);
+  assert.match(await text(await client.exportStream(name)), /^(.+\n){3}$/);
+  await wantError(client.deleteStream(name, { ifMatch: '"old"' }), 'precondition_failed', 412);
+  await client.deleteStream(name, { ifMatch: stream.etag });
+}
+
+async function checkUploadAndWarning(): Promise<void> {
+  const warnings: string[] = [];
+  const client = new Client(world.api, world.app, { onWarning: (message) => warnings.push(message) });
+  assert.equal((await client.importDeviceUsers('username,password\npump,secret\n', { dry_run: true })).total, 1);
+  await client.listNodes({ color: 'red' } as never);
+  assert.match(warnings.join(), /color/);
+}
+
+async function checkFaults(): Promise<void> {
+  type Fault = { url: string; call: 'read' | 'write' | 'download'; code: string; status: number };
+  for (const fault of JSON.parse(process.env['SDK_FAULTS']!) as Fault[]) {
+    const client = new Client(fault.url, world.app, { timeout: fault.code === 'timeout' ? 100 : 60_000 });
+    const calls = {
+      read: () => client.listNodes(),
+      write: () => client.publish('a', ''),
+      download: async () => text(await client.createBackup()),
+    };
+    const call = calls[fault.call]();
+    await (fault.code ? wantError(call, fault.code, fault.status) : call);
+  }
+}
+
+// check tests the handwritten client.
+export async function check(): Promise<void> {
+  await checkErrors();
+  await checkStream();
+  await checkUploadAndWarning();
+  await checkFaults();
+}

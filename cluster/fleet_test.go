@@ -44,6 +44,7 @@ type fleet struct {
 // other: most of their time they wait for elections and for what counts as down.
 func newFleet(t *testing.T, size int, settings map[string]string) *fleet {
 	t.Helper()
+	testkit.NeedAddress(t, fmt.Sprint("127.0.0.", size))
 	t.Parallel()
 	f := &fleet{t: t}
 	nodes := testkit.NewNodes(t, "n", size, map[string]string{

@@ -369,14 +369,13 @@ func TestHelpNeedsNoNode(t *testing.T) {
 
 // A node that has stopped in order leaves no socket behind.
 func TestNoSocketIsLeft(t *testing.T) {
-	var n *node.Node
-	t.Run("a node", func(t *testing.T) { // it is closed at the end
-		n = start(t)
-		if _, err := os.Stat(filepath.Join(dataDir(n), node.ControlSocket)); err != nil {
-			t.Error(err)
-		}
-	})
-	if _, err := os.Lstat(filepath.Join(dataDir(n), node.ControlSocket)); !errors.Is(err, os.ErrNotExist) {
+	n := start(t)
+	socket, err := node.ControlSocketPath(dataDir(n))
+	testkit.Must(t, err)
+	_, err = os.Stat(socket)
+	testkit.Must(t, err)
+	testkit.Must(t, n.Close(t.Context()))
+	if _, err := os.Lstat(socket); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the socket of a stopped node: %v, want that it does not exist", err)
 	}
 }

@@ -199,7 +199,9 @@ func TestLongDataDirectory(t *testing.T) {
 	t.Parallel()
 	data := filepath.Join(t.TempDir(), strings.Repeat("long/", 30), "data")
 	n := start(t, map[string]string{"node.data_dir": data})
-	info, err := os.Stat(filepath.Join(data, node.ControlSocket))
+	socket, err := node.ControlSocketPath(data)
+	testkit.Must(t, err)
+	info, err := os.Stat(socket)
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("control socket: got %v %v, want mode 0600", info, err)
 	}

@@ -23,7 +23,7 @@ func (p slowStart) Start(context.Context, plugins.Env) error { <-p.proceed; retu
 func (slowStart) Stop(context.Context) error                 { return nil }
 
 func TestRequestsWaitForAStartingNode(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	starting, proceed := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	defer all.Wait()

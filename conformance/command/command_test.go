@@ -186,12 +186,7 @@ func TestStopWithRequestsUnderWay(t *testing.T) {
 }
 
 func TestSupervisorIsTold(t *testing.T) {
-	dir, err := os.MkdirTemp("", "lw") // short: the name of a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	name := filepath.Join(dir, "notify")
+	name := filepath.Join(testkit.SocketDir(t), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: name, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)

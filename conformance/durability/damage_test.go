@@ -201,7 +201,7 @@ func TestDamage(t *testing.T) {
 	}
 	err = h.fill(address)
 	b.Kill()
-	if err = errors.Join(err, os.Remove(filepath.Join(b.Dir, "ctl.sock"))); err != nil { // a socket cannot be copied
+	if err = errors.Join(err, os.RemoveAll(filepath.Join(b.Dir, "ctl.sock"))); err != nil { // a socket cannot be copied
 		t.Fatal(err)
 	}
 	files, err := filepath.Glob(filepath.Join(b.Dir, "store", "*.log"))

@@ -206,6 +206,9 @@ func actBan(w *world) {
 		}},
 		{"ip_address", "127.0.0.77", func(v byte) byte { return from("127.0.0.77", hello{v: v, id: unique("id")}) }},
 	} {
+		if c.as == "ip_address" {
+			testkit.NeedAddress(w.t, c.who)
+		}
 		if got := c.try(4); got != 0 {
 			w.t.Errorf("%s before: got code %d", c.as, got)
 		}

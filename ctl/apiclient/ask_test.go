@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -28,7 +29,7 @@ func answering(t *testing.T, dir string) {
 
 // Without an option the node of the working directory is found, then that of the packages, whose data directory only its unit names.
 func TestNodeOfPackages(t *testing.T) {
-	here, there := t.TempDir(), filepath.Join(t.TempDir(), "lacewing")
+	here, there := t.TempDir(), filepath.Join(testkit.SocketDir(t), "lacewing")
 	t.Chdir(here)
 	saved := packageDataDir
 	defer func() { packageDataDir = saved }()
@@ -48,7 +49,7 @@ func TestNodeOfPackages(t *testing.T) {
 		}
 	}
 	// A socket that a killed node has left hides no other node.
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "s")})
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(testkit.SocketDir(t), "s")})
 	if err != nil {
 		t.Fatal(err)
 	}

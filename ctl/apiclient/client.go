@@ -236,10 +236,9 @@ func findSocket(dirs []string) (string, error) {
 	var searched []string
 	killed := ""
 	for _, dir := range dirs {
-		path := filepath.Join(dir, node.ControlSocket)
-		c, err := dial(context.Background(), path)
+		path, err := probeSocket(dir)
 		if err == nil {
-			return path, c.Close()
+			return path, nil
 		}
 		dir = absolute(dir)
 		switch {
@@ -249,11 +248,27 @@ func findSocket(dirs []string) (string, error) {
 		case errors.Is(err, syscall.ECONNREFUSED): // a graceful shutdown removes the socket
 			killed = "; the node that last used " + dir + " was killed or crashed"
 		default:
-			return "", fmt.Errorf("cannot connect to the control socket %s: %w", path, err)
+			return "", fmt.Errorf("cannot connect to the control socket of %s: %w", dir, err)
 		}
 		searched = append(searched, dir)
 	}
 	return "", fmt.Errorf("%w in the data directory %s%s; select another with --data-dir, or use --url", errNoNode, strings.Join(searched, " or "), killed)
+}
+
+// probeSocket returns the path of a data directory's control socket, if it accepts a connection.
+func probeSocket(dir string) (string, error) {
+	path, err := node.ControlSocketPath(dir)
+	if err != nil {
+		return "", err
+	}
+	if _, err := os.Lstat(path); err != nil { // dial might report only that the path is too long
+		return "", err
+	}
+	c, err := dial(context.Background(), path)
+	if err != nil {
+		return "", err
+	}
+	return path, c.Close()
 }
 
 // absolute returns dir as an absolute path for messages, or unchanged if that fails.

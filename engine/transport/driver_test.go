@@ -76,7 +76,7 @@ func TestDrivers(t *testing.T) {
 	t.Run("unix", func(t *testing.T) {
 		transporttest.RunExcept(t, func(t *testing.T) transporttest.Carrier {
 			d := newDriver(t, transport.Options{Loops: 1})
-			return carrier(d, open(t, d, transport.ListenOptions{Address: "unix:" + t.TempDir() + "/s"}), t)
+			return carrier(d, open(t, d, transport.ListenOptions{Address: "unix:" + testkit.SocketDir(t) + "/s"}), t)
 		}, transporttest.CaseReset)
 	})
 	keys := newKeys(t)

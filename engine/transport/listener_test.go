@@ -119,6 +119,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestAccessRules(t *testing.T) {
+	testkit.NeedAddress(t, "127.0.0.2")
 	each(t, func(t *testing.T, d *transport.Driver) {
 		deny, err := transport.ParseAccessRule("deny 127.0.0.2")
 		if err != nil {

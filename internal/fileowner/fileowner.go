@@ -1,10 +1,11 @@
-// Package fileowner keeps a command that root runs from leaving files that the node's own user cannot open.
+// Package fileowner checks who owns files, and keeps a command that root runs from leaving files that the node's own user cannot open.
 package fileowner
 
 import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 )
 
 // Other returns the owner of dir if this process runs as root and dir belongs to another user.
@@ -15,6 +16,17 @@ func Other(dir string) (uid, gid int, other bool) {
 	}
 	uid, gid = owner(info)
 	return uid, gid, uid != 0
+}
+
+// IsPrivateDir reports whether path is a directory, and not a link to one, that only the given user can access. On Windows, where
+// modes do not control access and each user has a temporary directory, every directory qualifies.
+func IsPrivateDir(path string, uid int) bool {
+	info, err := os.Lstat(path)
+	if err != nil || !info.IsDir() {
+		return false
+	}
+	actual, _ := owner(info)
+	return runtime.GOOS == "windows" || (actual == uid && info.Mode().Perm() == 0o700)
 }
 
 // Inherit gives path, and everything below it, to the owner of its parent directory if [Other] reports one. That user

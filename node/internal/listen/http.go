@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -44,9 +43,9 @@ type httpServers struct {
 
 // httpListener is an open HTTP listener or the control socket.
 type httpListener struct {
-	name    string   // such as "http management"
-	spec    httpSpec // zero for the control socket
-	path    string   // the file of the control socket; otherwise ""
+	name    string       // such as "http management"
+	spec    httpSpec     // zero for the control socket
+	remove  func() error // removes the files of the control socket; otherwise nil
 	bound   net.Addr
 	socket  net.Listener  // below TLS
 	cert    *certs.Bundle // nil without TLS
@@ -73,9 +72,9 @@ func (s httpSpec) equal(o httpSpec) bool {
 	return reflect.DeepEqual(s, o)
 }
 
-// ServeControl serves handler on the control socket, and removes the socket's file at path when the set closes it.
-func (s *Set) ServeControl(socket net.Listener, path string, handler http.Handler) {
-	l := &httpListener{name: "control socket", path: path, socket: socket, bound: socket.Addr(), limiter: impl.NewConnLimiter(0)}
+// ServeControl serves handler on the control socket, and calls remove when the set has closed it.
+func (s *Set) ServeControl(socket net.Listener, handler http.Handler, remove func() error) {
+	l := &httpListener{name: "control socket", remove: remove, socket: socket, bound: socket.Addr(), limiter: impl.NewConnLimiter(0)}
 	s.http.serve(l, socket, handler)
 }
 
@@ -140,7 +139,7 @@ func (h *httpServers) list(plugin string) []*httpListener {
 	defer h.mu.Unlock()
 	var out []*httpListener
 	for _, l := range h.open {
-		if l.path == "" && (plugin == "" || l.spec.plugin == plugin) {
+		if l.remove == nil && (plugin == "" || l.spec.plugin == plugin) {
 			out = append(out, l)
 		}
 	}
@@ -214,8 +213,8 @@ func (h *httpServers) stop(l *httpListener) error {
 	h.mu.Unlock()
 	err := l.socket.Close()
 	<-l.done
-	if l.path != "" {
-		err = errors.Join(err, os.Remove(l.path))
+	if l.remove != nil {
+		err = errors.Join(err, l.remove())
 	}
 	h.draining.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)

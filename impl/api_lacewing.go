@@ -13,6 +13,7 @@ import (
 	gen "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -48,6 +49,11 @@ func (s *Server) isUser(r *http.Request) bool {
 func (s *Server) handlerLacewing() http.Handler {
 	h := lacewing.New(s.o.Admin)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := s.checkReadOnly(w, r); err != nil {
+			audit.Fail(r.Context(), err)
+			formatLacewing.refuse(w, err)
+			return
+		}
 		var t accounts.Token
 		if token, ok := bearer(r); ok {
 			t, _ = s.o.Admin.Accounts.CheckToken(r.Context(), token)

@@ -101,8 +101,6 @@ func (c *nameCheck) checkValue(path string, value json.RawMessage, schema *opena
 			err = c.checkValue(path+name+".", fields[name], field.Value)
 		} else if !c.isReadOnly(schema, name) {
 			err = c.unknown("field", path, name, isClosed, candidates{fieldNames(schema), ""}, candidates{c.op.parameterNames(), " in the query"})
-		} else if source := strings.TrimSuffix(name, "_bytes"); schema.Properties[source] != nil && fields[source] == nil {
-			err = unknownName("the field '%s%s' is read-only; write '%s' instead", path, name, source)
 		}
 		if err != nil {
 			return err
@@ -111,7 +109,7 @@ func (c *nameCheck) checkValue(path string, value json.RawMessage, schema *opena
 	return nil
 }
 
-// isReadOnly reports whether a field belongs to the form in which the object of a schema is read.
+// isReadOnly reports whether a field belongs to the form in which the object of a schema is read. See checkReadOnly.
 func (c *nameCheck) isReadOnly(schema *openapi3.Schema, name string) bool {
 	readAs, _ := schema.Extensions["x-read-as"].(string)
 	read := c.op.route.Spec.Components.Schemas[readAs]

@@ -106,3 +106,41 @@ func TestRefusalsNameTheCause(t *testing.T) {
 	request(t, n, "POST /api_keys", `{"id": "a:b", "role": "viewer"}`).want(t, 400, "cannot contain a colon")
 	request(t, n, "POST /bridges", `{"name": "copy", "settings": {"address": "`+testkit.Address(t)+`", "password": "******"}}`).want(t, 400, "a new bridge has no stored secret")
 }
+
+func TestEditsOfReadOnlyFieldsAreNotIgnored(t *testing.T) {
+	t.Parallel()
+	n := start(t, map[string]string{"cluster.listen": "off"})
+	const stream = `{"name": "year", "filters": ["y/#"], "max_age_seconds": 31536000`
+	request(t, n, "POST /streams", stream+`}`).want(t, 400, "write 'max_age' instead")
+	request(t, n, "PUT /streams/year", stream+`, "max_age": "7d"}`).want(t, 400, "write 'max_age' instead")
+	request(t, n, "POST /streams", stream+`, "max_age": "365d"}`).want(t, 201)
+	request(t, n, "PUT /tenants/acme", `{"max_storage": "1GB"}`).want(t, 200)
+	request(t, n, "PUT /rules/r", `{"sql": "SELECT * FROM \"a\"", "sources": ["a"]}`).want(t, 200)
+	request(t, n, "PUT /acl", `{"text": "{allow, all}.\n"}`).want(t, 200)
+	request(t, n, "PUT /bridges/b", `{"name": "c", "settings": {}}`).want(t, 400, "names cannot be changed")
+
+	for _, c := range []struct{ path, derived, newDerived, source, newSource string }{
+		{"/streams/year", `_seconds":31536000`, `_seconds":60`, `"365d"`, `"60s"`},
+		{"/streams/year", `_bytes":1073741824`, `_bytes":2147483648`, `"1GB"`, `"2GB"`},
+		{"/tenants/acme", `"max_storage_bytes":1073741824`, `"max_storage_bytes":0`, `"1GB"`, `"0"`},
+		{"/rules/r", `["a"]`, `["b"]`, `\"a\"`, `\"b\"`},
+		{"/acl", `{allow, all}."`, `{deny, all}."`, `{allow, all}.\n`, `{deny, all}.\n`},
+	} {
+		read := request(t, n, "GET "+c.path, "").want(t, 200, c.derived)
+		request(t, n, "PUT "+c.path, strings.Replace(read.text, c.derived, c.newDerived, 1)).want(t, 400, "is read-only")
+		edited, condition := strings.Replace(read.text, c.source, c.newSource, 1), "If-Match: "+read.header.Get("ETag")
+		request(t, n, "PUT "+c.path, edited, condition).want(t, 200)
+		request(t, n, "PUT "+c.path, edited, condition).want(t, 412)
+		request(t, n, "GET "+c.path, "").want(t, 200, c.newDerived)
+	}
+	for _, c := range []struct{ line, body, want string }{
+		{"PUT /tenants/acme", `{"max_storage": "3GB", "max_storage_bytes": 5}`, "'max_storage_bytes' was ignored"},
+		{"PUT /tenants/acme", `{"publish_limit": "2,500"}`, "2 per second, burst 500"},
+		{"PUT /acl/users", `{"items": [], "enabled": false}`, "'enabled' was ignored"},
+		{"POST /device_users", `{"name": "pump", "password": "x", "algorithm": "bcrypt"}`, "'algorithm' was ignored"},
+	} {
+		if r := request(t, n, c.line, c.body); r.status/100 != 2 || !strings.Contains(r.header.Get("Warning"), c.want) {
+			t.Errorf("%s %s: got %d %s, and the warnings %q", c.line, c.body, r.status, r.text, r.header["Warning"])
+		}
+	}
+}

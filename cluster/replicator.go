@@ -239,6 +239,7 @@ func (r *Replicator) tendCopy(ctx context.Context, st replica.Status) {
 	r.mu.Unlock()
 	v := r.s.View()
 	row, _ := v.Home(st.Home)
+	r.copies.CheckInherited(st.Home, row.Inherited)
 	if r.isServed(v, row) {
 		delete(r.vacancies, st.Home)
 	} else if vac := r.vacancies[st.Home]; vac != nil {

@@ -202,6 +202,9 @@ func (r *Replicator) host(ctx context.Context, row raftstore.Home) error {
 	}()
 	// From this write on, the other nodes refuse the previous engine.
 	row.Adopted, row.Host, row.Term, row.Boot, row.GraceMillis = true, r.c.self, j.Term(), "", 0
+	if row.Inherited == 0 && r.s.FeatureLevel() >= raftstore.InheritedLevel {
+		row.Inherited = r.copies.LastBatch(row.ID)
+	}
 	if err := r.s.PutHome(ctx, row); err != nil {
 		return fmt.Errorf("record the adoption: %w", err)
 	}

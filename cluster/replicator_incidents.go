@@ -29,7 +29,7 @@ func (r *Replicator) noteUnusable(home string, err error) {
 	case errors.Is(err, replica.ErrContradicted):
 		r.c.noteIncident(alarm.ReplicationContradicted.New(
 			fmt.Sprintf("The sessions of %s have continued without changes that were committed, because the data directory of a node "+
-				"was rolled back or damaged. The copy on %s has those changes, and is moved aside and replaced. Check whether recent messages are missing.",
+				"was rolled back or damaged. The copy on %s has those changes, and is kept in replicas/*.contradicted. Check whether recent messages are missing.",
 				ownersMark, r.c.o.Node)), r.ownerOf(home))
 	case errors.Is(err, replica.ErrRolledBack):
 		r.noteRolledBack()

@@ -106,7 +106,7 @@ func (r *Replicator) openOwn(ctx context.Context) (*hosted, error) {
 		r.noteForced(id)
 	}
 	if lost != nil { // before Own, which would campaign
-		if id, err = r.replaceHome(lost); err != nil {
+		if id, err = r.replaceHome(id, lost); err != nil {
 			return nil, err
 		}
 	}
@@ -115,7 +115,7 @@ func (r *Replicator) openOwn(ctx context.Context) (*hosted, error) {
 	switch {
 	case damage != nil && damage.Replicated && r.survivesElsewhere(id):
 		r.noteUnusable(id, damage)
-		id, err = r.replaceHome(fmt.Errorf("the message store is damaged: %s", damage.Damage))
+		id, err = r.replaceHome(id, fmt.Errorf("the message store is damaged: %s", damage.Damage))
 	case err != nil:
 		return nil, err
 	case j.Home() != "" && j.Home() != id: // a crash has interrupted replaceHome
@@ -126,7 +126,7 @@ func (r *Replicator) openOwn(ctx context.Context) (*hosted, error) {
 			return &hosted{id: id, journal: j}, nil
 		}
 		_ = j.Close() // likewise
-		id, err = r.replaceHome(lost)
+		id, err = r.replaceHome(id, lost)
 	}
 	if err != nil {
 		return nil, err
@@ -144,9 +144,11 @@ func (r *Replicator) survivesElsewhere(id string) bool {
 	return row.Replicated() || row.Adopted || !found && r.s.View().UsesHomes()
 }
 
-// replaceHome gives the node a new home, and returns its ID. The ID is persisted first, because the old one must never
-// be used for an empty journal.
-func (r *Replicator) replaceHome(reason error) (string, error) {
+// replaceHome gives the node a new home in place of old, and returns its ID. The ID is persisted first, because the old one
+// must never be used for an empty journal.
+func (r *Replicator) replaceHome(old string, reason error) (string, error) {
+	row, _ := r.s.View().Home(old)
+	r.copies.CheckInherited(old, row.Inherited) // the row of a retired home is deleted once the new home has one
 	id := uuid.NewString()
 	r.c.log.Warn("starting with a new, empty home", "reason", reason, "home", id)
 	if err := r.c.writeID(homeFile, id); err != nil {

@@ -16,6 +16,9 @@ const HomesLevel = 7
 // OwnerNameLevel is the feature level that [Home.OwnerName] requires.
 const OwnerNameLevel = 9
 
+// InheritedLevel is the feature level that [Home.Inherited] requires.
+const InheritedLevel = 12
+
 // maxHomes limits the table: one home for each member, and as many that are being handed out.
 const maxHomes = 2 * maxMembers
 
@@ -36,6 +39,8 @@ type Home struct {
 	Adopted bool   `json:"adopted,omitempty"`
 	Boot    string `json:"boot,omitempty"`  // the host's boot ID while the guest is serving
 	Since   uint64 `json:"since,omitempty"` // the liveness epoch in which the guest began to serve; set by the store
+	// Inherited is the index in the journal's log after which the first adopter had no records, or 0 if that is unknown.
+	Inherited uint64 `json:"inherited,omitempty"`
 	// Retired means that nothing is left. The row stays until the owner has a new home or is no longer a member.
 	Retired bool `json:"retired,omitempty"`
 }

@@ -19,7 +19,8 @@ import (
 const (
 	copySuffix    = ".copy"
 	damagedSuffix = ".damaged"
-	deletedSuffix = ".deleted" // a directory is renamed first, so that a crash does not leave half of a copy
+	keptSuffix    = ".contradicted" // only the operator deletes such a copy
+	deletedSuffix = ".deleted"      // a directory is renamed first, so that a crash does not leave half of a copy
 	lockSuffix    = ".lock"
 	ownName       = "@own" // stands for the home in the name of a damaged own journal; no home escapes to it
 
@@ -217,8 +218,11 @@ func (n *Node) copyFor(h hello) (*group, error) {
 	}
 	if g != nil {
 		_ = n.remove(g) // it is being replaced
+		if err := n.keepIfContradicted(g); err != nil {
+			return nil, err
+		}
 	}
-	if g != nil || err != nil {
+	if (g != nil && !g.isContradicted()) || err != nil {
 		if err := n.setAside(n.copyDir(h.Home), escape(h.Home)); err != nil {
 			return nil, err
 		}
@@ -239,6 +243,16 @@ func (n *Node) setAside(dir, name string) error {
 	}
 	n.o.Logger.Warn("setting aside an unusable copy of a journal", "dir", dir, "to", to)
 	return ignoreMissing(n.move(dir, to))
+}
+
+// keepIfContradicted moves the files of the closed group g to a directory of their own, if they have committed entries that the home has lost.
+func (n *Node) keepIfContradicted(g *group) error {
+	if !g.isContradicted() {
+		return nil
+	}
+	to := filepath.Join(n.o.Dir, fmt.Sprintf("%s.%x%s", escape(g.home), randomID(), keptSuffix))
+	n.o.Logger.Error("keeping a copy with committed changes that its home has lost", "home", g.home, "dir", to)
+	return n.move(n.storeOptions(g.own, g.home).Dir, to)
 }
 
 func (n *Node) makeDir() error {

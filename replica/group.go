@@ -533,6 +533,7 @@ func (g *group) inUse() bool {
 
 func (g *group) close() error {
 	g.mu.Lock()
+	g.storeCommit()
 	g.stop(ErrClosed)
 	g.mu.Unlock()
 	g.tasks.Wait()

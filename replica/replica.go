@@ -236,7 +236,7 @@ func (n *Node) Own() (*Journal, error) {
 }
 
 // Disown turns the node's own journal into an ordinary copy, so that Own returns an empty, plain journal. It is for a
-// home that has been adopted. A journal that is not replicated stays as it is, and a damaged one is set aside.
+// home that has been adopted. A journal that is not replicated stays as it is, and a damaged or contradicted one is set aside.
 func (n *Node) Disown() error {
 	if err := n.enter(); err != nil {
 		return err
@@ -262,9 +262,12 @@ func (n *Node) Disown() error {
 			return d.Close()
 		}
 	}
-	home := n.own.home
-	if err := n.remove(n.own); err != nil {
+	g, home := n.own, n.own.home
+	if err := n.remove(g); err != nil {
 		n.o.Logger.Warn("cannot write the end of a copy", "home", home, "err", err)
+	}
+	if g.isContradicted() {
+		return n.keepIfContradicted(g)
 	}
 	if err := n.move(n.o.Store.Dir, n.copyDir(home)); err != nil {
 		return fmt.Errorf("disown the journal: %w", err)
@@ -335,6 +338,9 @@ func (n *Node) Drop(home string) error {
 			return fmt.Errorf("drop %s: %w", home, store.ErrInUse)
 		}
 		_ = n.remove(g) // what it could not write is being deleted anyway
+		if err := n.keepIfContradicted(g); err != nil {
+			return fmt.Errorf("drop %s: %w", home, err)
+		}
 	}
 	n.mu.Lock()
 	delete(n.unopened, home)

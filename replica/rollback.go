@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"hash/crc32"
 
 	"go.etcd.io/raft/v3"
@@ -84,6 +85,9 @@ func (g *group) contradicts(p *peer, m *pb.Message) bool {
 	}
 	return differs(m.GetIndex(), m.GetLogTerm())
 }
+
+// isContradicted reports whether the group has stopped with ErrContradicted. It takes the lock.
+func (g *group) isContradicted() bool { return errors.Is(g.failure(), ErrContradicted) }
 
 // isRolledBack reports whether m shows that this copy has lost entries. A heartbeat commits only what its receiver has
 // acknowledged.

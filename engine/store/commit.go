@@ -49,6 +49,7 @@ type writer struct {
 	retryAt   time.Time
 	syncAt    time.Time // when the next sync of Interval is due
 	markAt    time.Time // when a marker is due, unless another write comes first
+	headerAt  time.Time // earliest time to update the segment header while writes continue
 	createdAt time.Time // of the current segment
 	settleAt  time.Time // when settle is due, or zero
 	kickAt    time.Time // earliest time to wake the cleaner again
@@ -537,7 +538,15 @@ func (d *Disk) writeMarkers(now time.Time, final bool) error {
 		d.mu.Unlock()
 	}
 	if d.file != nil && d.marked < d.durable && (final || !now.Before(d.markAt)) {
-		return d.writeMarker()
+		if err := d.writeMarker(); err != nil {
+			return err
+		}
+	}
+	// Damage that erases the end of the file also erases its markers, so the segment header repeats their position. Doing that with
+	// each commit would add a block to each sync.
+	if d.file != nil && d.head.whole < d.marked && (d.marked == d.end || !now.Before(d.headerAt)) {
+		d.head.whole, d.headerAt = d.marked, now.Add(markerDelay)
+		return d.writeHeader()
 	}
 	return nil
 }
@@ -577,13 +586,21 @@ func (d *Disk) finish() error {
 	return nil
 }
 
-// writeLength records the minimum length of the file in its header, and syncs it.
-func (d *Disk) writeLength(length int64) error {
-	d.head.length = length
+// writeHeader writes d.head to the current file.
+func (d *Disk) writeHeader() error {
 	b := make([]byte, segmentHeaderSize)
 	d.head.put(b)
 	if _, err := d.file.WriteAt(b, 0); err != nil {
 		return fmt.Errorf("write %s: %w", d.path, err)
+	}
+	return nil
+}
+
+// writeLength records the minimum length of the file in its header, and syncs it.
+func (d *Disk) writeLength(length int64) error {
+	d.head.length = length
+	if err := d.writeHeader(); err != nil {
+		return err
 	}
 	if err := d.file.Sync(); err != nil {
 		return fmt.Errorf("sync %s: %w", d.path, err)

@@ -39,7 +39,7 @@ type segmentHeader struct {
 	discard engine.Position // nothing before this is needed
 	id      [16]byte        // of the store
 	length  int64           // minimum length of the file in bytes; 0 in version 1
-	whole   engine.Position // everything before it was on disk when the file got its final name
+	whole   engine.Position // everything before it was on disk when the header became visible
 }
 
 // maxLength is the largest valid file length.

@@ -26,7 +26,7 @@ func (l *Log) Verify(pace func(bytes int) error) error {
 			limit = min(end, segments[i+1].base)
 		}
 		err := l.files.verify(&w, s.base, limit, pace)
-		if err != nil { // the committer may have been sealing the file
+		if err != nil { // the committer may have been sealing the file or updating its header
 			err = l.files.verify(&w, s.base, limit, pace)
 		}
 		d.mu.Lock()

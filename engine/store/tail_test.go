@@ -94,6 +94,18 @@ func TestDamagedEndIsToldFromTornWrite(t *testing.T) {
 	})
 }
 
+// Zeros that erase the markers together with the groups do not pass as a torn write.
+func TestZerosBeforeTheLastWriteAreDamage(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		m, name, marker, _ := crashedLog(t, nil)
+		clear(m[name][marker-entryHeaderSize:])
+		_, _, err := OpenLog(Options{FS: m.fs(), Dir: testDir})
+		if _, ok := errors.AsType[*DamageError](err); !ok {
+			t.Errorf("OpenLog: got %v, want damage", err)
+		}
+	})
+}
+
 // Without a header, only the records tell a log from a plain journal.
 func TestLogWithoutIntactHeaderIsDamaged(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

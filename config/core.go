@@ -406,7 +406,7 @@ func zoneKeys() []Key {
 		z(Key{Name: "max_awaiting_rel", Type: Integer, Default: "100", Min: 0, Max: 65535, V2: v2("mqtt.session.max_awaiting_rel", "integer"),
 			Doc: "Receive Maximum announced to MQTT 5 clients. A client that exceeds it with QoS 2 messages is disconnected. MQTT 3.1 and 3.1.1 cannot announce a limit, so those clients are limited only by the number of packet identifiers. 0 means no limit."}),
 		z(Key{Name: "await_rel_timeout", Type: Duration, Default: "300s", Min: 0, V2: v2("mqtt.session.await_rel_timeout", "duration"),
-			Doc: "Time after which the broker stops waiting for a PUBREL. 0 means never."}),
+			Doc: "Time after which the broker stops waiting for a PUBREL. It runs only while the client is connected. 0 means never."}),
 		z(Key{Name: "ignore_loop_deliver", Aliases: []string{"mqtt.ignore_loop_deliver"}, Type: Flag, Default: "false", Datatype: enumWord, V2: v2("mqtt.session.ignore_loop_deliver", enumWord),
 			Doc: "Whether messages are withheld from the client that published them, as with the No Local option of MQTT 5."}),
 		z(Key{Name: "session_expiry_interval", Type: Duration, Default: "7d", Min: 0, V2: v2("mqtt.session.expiry_interval", "duration"),

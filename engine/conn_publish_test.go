@@ -115,6 +115,14 @@ func TestAwaitingRel(t *testing.T) {
 			if s, _ := w.e.Session("p"); s.AwaitingRel != open {
 				t.Errorf("awaiting rel: got %d, want %d", s.AwaitingRel, open)
 			}
+			w.pass(time.Minute)
+			p := w.connect(v, "p", persistent)
+			p.say(&packet.Pingreq{})
+			w.pass(31 * time.Second)
+			if s, _ := w.e.Session("p"); s.AwaitingRel != open {
+				t.Errorf("awaiting rel: got %d after the client was offline and then silent, want %d", s.AwaitingRel, open)
+			}
+			p.say(&packet.Pingreq{})
 			w.pass(31 * time.Second)
 			if s, _ := w.e.Session("p"); s.AwaitingRel != 0 || w.e.Metrics()[MessagesQoS2Expired] != int64(open) {
 				t.Errorf("awaiting rel: got %d after the time-out, expired %d", s.AwaitingRel, w.e.Metrics()[MessagesQoS2Expired])

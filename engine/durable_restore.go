@@ -374,9 +374,6 @@ func (r *restorer) register(s *Session, connected bool) {
 			e.setTimer(&s.timer, at)
 		}
 	}
-	if timeout := int64(s.policy().AwaitRelTimeout); timeout > 0 && s.rel.Len() > 0 {
-		e.setTimer(&s.timer, now+timeout)
-	}
 }
 
 func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscription) {

@@ -339,6 +339,9 @@ func (s *Session) attached() {
 		s.link.endOutage()
 	}
 	s.rel.Attach()
+	if s.rel.Len() > 0 {
+		s.e.setTimer(&s.timer, s.e.time()+int64(s.policy().AwaitRelTimeout))
+	}
 	s.window.Compact()
 	s.window.Seen = 0
 	s.unsent = int32(s.window.Live())
@@ -461,12 +464,21 @@ func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 	}
 }
 
-// dropUnreleased discards the client's QoS 2 packet identifiers whose PUBREL has timed out. s.mu is held.
+// dropUnreleased discards the client's QoS 2 packet identifiers whose PUBREL has timed out. A client that returns repeats its PUBLISH
+// [MQTT-4.4.0-1], so the timeout starts again with each connection. A persistent session must also have been heard from after the
+// timeout, because its connection may be dead. s.mu is held.
 func (s *Session) dropUnreleased(b *Batch, a *deadlines, z *Zone) {
-	if timeout := int64(z.AwaitRelTimeout); timeout > 0 {
+	if c, timeout := s.conn.Load(), int64(z.AwaitRelTimeout); c != nil && timeout > 0 {
+		c.mu.Lock()
+		since := c.connectedAt
+		c.mu.Unlock()
 		var gone []uint16
 		for id, at := range s.rel.All() {
-			if a.due(at + timeout) {
+			switch deadline := max(at, since) + timeout; {
+			case !a.due(deadline):
+			case s.expiry > 0 && c.lastSeen.Load() < deadline:
+				a.due(b.now + min(timeout, trimAfter))
+			default:
 				gone = append(gone, id)
 			}
 		}

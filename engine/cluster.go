@@ -9,7 +9,7 @@ import (
 // The clustered half of the engine is the code that a single broker does not need. It is in these files:
 //
 //	cluster.go *_cluster.go link*.go home*.go move*.go guest*.go engine_replicated.go outbox_link.go outbox_adopt.go
-//	retain_replicate.go retain_antientropy.go retain_catchup.go share_weights.go page_loan.go space_adopt.go
+//	retain_replicate.go retain_antientropy.go retain_catchup.go retain_late.go share_weights.go page_loan.go space_adopt.go
 //
 // To read the engine as a single broker, assume that:
 //
@@ -54,6 +54,7 @@ func (c *cluster) removeGuest(g *Engine) {
 func (c *cluster) init(e *Engine) error {
 	c.e, e.links.e, e.homes.e, e.moves.e, e.losses.e = e, e, e, e, e
 	e.homes.copies.e = e
+	e.retainer.late.timer.Owner = &e.retainer.late
 	e.homes.trails.init(e)
 	if e.guest != nil {
 		e.guest.e = e

@@ -45,7 +45,7 @@ func (g *guest) isKnownToHost(name string, s Stamp) bool {
 func (g *guest) isMerged(name string, now int64) bool {
 	own, host := g.e.retainer.table, g.host.retainer.table
 	if r := own.Get(name); r != nil {
-		return r.IsExpired(now) || g.isKnownToHost(name, r.Changed())
+		return g.isKnownToHost(name, r.Changed()) // if it expires first, the host needs its tombstone
 	}
 	deleted := own.Tree().Deleted(name)
 	over, full := host.Tree().Forgets(deleted, g.e.timeline.Wall(now))

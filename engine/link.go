@@ -131,6 +131,7 @@ type routeRequest struct {
 	probe    bool   // the request compares checksums
 	chunk    bool   // the request ends a chunk of a routeTransfer
 	paces    bool   // the answer allows the next packet of leaf checksums
+	mayFail  bool   // a refusal does not end the link
 	complete bool   // after a successful answer, the peer has all routes
 	version  uint64 // route version that the answer acknowledges; 0 if more requests follow
 	at       int64

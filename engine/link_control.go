@@ -38,6 +38,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		switch kind { // each is idempotent, so it need not be staged in one step with the packet identifier
 		case linkproto.Marker:
 			e.moves.handleMarker(b, text, c.link.peer)
+			e.retainer.late.handleMarker(b, text, c.link.peer)
 		case linkproto.Ended:
 			e.moves.handleSessionEnded(b, text, c.link.peer)
 		default:

@@ -238,8 +238,8 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	if m.QoS > 0 && (b.e.durable.store.Err() != nil || b.e.isShort()) && !b.admitForwarded(m, en, publisher) {
 		return c.rejectAtLimit(b, p, limitStore) // the peer keeps the message and sends it again
 	}
-	if m.Retain && message.StateOf(m).Stamp != (Stamp{}) {
-		b.e.retainer.merge(b, m)
+	if m.Retain || b.e.retainer.late.any.Load() {
+		b.retainForwarded(m)
 	}
 	_, sh := b.publish(m, en, publisher)
 	// The publication is never revoked: after a store failure, the peer repeats it with a packet identifier that the

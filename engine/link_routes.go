@@ -271,7 +271,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	k.requests, k.halfOpen, k.answered = k.requests[1:], false, k.answered+1
 	var askParts []byte
 	// The peer's store is failing. Everything is retried on the next connection.
-	if slices.ContainsFunc(codes, packet.ReasonCode.Failed) {
+	if !a.mayFail && slices.ContainsFunc(codes, packet.ReasonCode.Failed) {
 		l.mu.Unlock()
 		c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy})
 		return Stop

@@ -35,6 +35,7 @@ type retainer struct {
 	table      *retained.Table                 // it has a tree in a cluster
 	restored   atomic.Bool                     // restored messages still lack the default expiry
 	clock      hlc.Clock
+	late       lateRetained
 	refusedLog loglimit.Limiter // limits the log lines about messages that were not retained
 	aheadLog   loglimit.Limiter // limits the log lines about timestamps in the future
 }
@@ -223,7 +224,7 @@ func (r *retainer) refuse(b *Batch, m *Message, why string) {
 	}
 }
 
-// retainedExpiry implements retained.Timer. Expiry is not replicated, because every node detects it.
+// retainedExpiry implements retained.Timer. Every node detects the expiry by itself.
 type retainedExpiry struct {
 	retained.Expiry
 	timer timer
@@ -240,7 +241,14 @@ func (x *retainedExpiry) fire(b *Batch) {
 		x.Start()
 		return
 	}
-	x.r.apply(b, x.n.Key(), func(old *retained.Entry) (retained.Change, bool) { return retained.Change{}, old == x.n })
+	removal := x.r.removalBefore(x.n.Changed())
+	x.r.apply(b, x.n.Key(), func(old *retained.Entry) (retained.Change, bool) { return removal, old == x.n })
+}
+
+// removalBefore returns the change for a message with the given stamp that has expired or cannot be kept. Its tombstone keeps all earlier
+// messages from returning, but does not delete that message on a node with other limits.
+func (r *retainer) removalBefore(stamp Stamp) retained.Change {
+	return retained.Change{Removed: stamp.Previous(), Persist: r.persists(r.options.Load())}
 }
 
 // EnableRetainer enables retained messages or changes their limits. They are disabled in a new engine.

@@ -447,7 +447,7 @@ func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes
 			switch over, full := l.Forgets(x.Changed, b.wall()); {
 			case full:
 				refused = true
-			case !over:
+			case !over || b.e.links.needTombstones():
 				hashes = append(hashes, x.Hash)
 			}
 		case o.MaxPayload > 0 && int64(x.Size) > int64(o.MaxPayload), o.MaxMessages > 0 && !here && r.table.Len() >= o.MaxMessages:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -298,16 +299,10 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 func (e *Engine) deliverRetained(b *Batch, s *Session, u *sub, r *retained.Entry, f *retainedFeed) {
 	z := s.policy()
 	deliver := func(r *retained.Entry) {
-		if r == nil || r.IsExpired(b.now) || u.NoLocal && r.Msg.From == s.clientID {
-			return
+		if r != nil {
+			e.retainer.late.noteFed(s, &r.Msg.Message)
+			s.acceptRetained(b, u, r, f)
 		}
-		k := &b.fed
-		k.begin(b, &r.Msg.Message, !isUncounted(&r.Msg.Message))
-		k.ref, k.stored = r.Msg, r.IsStored()
-		b.feed = f
-		// [MQTT-3.3.1-8]
-		s.accept(b, k, &slot{Msg: r.Msg, IDs: u.ids, QoS: u.qosOf(r, z), Flags: queue.Retain | queue.Fed, At: b.now}, z)
-		b.feed, k.ref = nil, nil
 	}
 	if r.IsRemoved() || r.IsStored() && s.isPersistent() && u.qosOf(r, z) > 0 {
 		// A persisted delivery refers to the retained message's record in the store. Lock the topic, so that the record
@@ -316,6 +311,58 @@ func (e *Engine) deliverRetained(b *Batch, s *Session, u *sub, r *retained.Entry
 		return
 	}
 	deliver(r)
+}
+
+// acceptRetained is the last step of deliverRetained. s.mu is held.
+func (s *Session) acceptRetained(b *Batch, u *sub, r *retained.Entry, f *retainedFeed) {
+	if r.IsExpired(b.now) || (u.NoLocal && r.Msg.From == s.clientID) {
+		return
+	}
+	k, z := &b.fed, s.policy()
+	k.begin(b, &r.Msg.Message, !isUncounted(&r.Msg.Message))
+	k.ref, k.stored = r.Msg, r.IsStored()
+	b.feed = f
+	// [MQTT-3.3.1-8]
+	s.accept(b, k, &slot{Msg: r.Msg, IDs: u.ids, QoS: u.qosOf(r, z), Flags: queue.Retain | queue.Fed, At: b.now}, z)
+	b.feed, k.ref = nil, nil
+}
+
+// feedLate delivers the change x as a retained message, if it is still current and s still lacks it. As with a live copy, overlapping
+// subscriptions get one message. No lock of s is held.
+func (s *Session) feedLate(b *Batch, x *lateChange) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	var to *sub
+	var options delivery
+	for _, node := range b.e.router.trie.Match([]byte(x.topic), nil) {
+		u := s.subs.get(node.filter)
+		if u == nil || !u.fedHere || topic.HiddenInTenant(node.filter, x.topic) || (u.NoLocal && x.from == s.clientID) {
+			continue
+		}
+		options.merge(u.delivery())
+		to = &sub{Subscription: Subscription{QoS: options.qos}, ids: options.ids}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &b.e.retainer
+	if to == nil || s.dead || s.isStub() || r.options.Load() == nil {
+		return
+	}
+	r.table.Locked(x.topic, func(current *retained.Entry) {
+		if r.table.Known(x.topic, current) != x.stamp {
+			return
+		}
+		if x.deletion != nil { // a copy, because each session stages it separately
+			current = &retained.Entry{Msg: message.Keep(&x.deletion.Message)}
+		}
+		if current == nil || !r.late.noteFed(s, &current.Msg.Message) {
+			return
+		}
+		s.acceptRetained(b, to, current, nil)
+		if !s.feeds.Empty() {
+			s.markFed(x.topic)
+		}
+	})
 }
 
 // hasRoom reports whether the output is short enough for bulk data. If not, the next flush resumes the delivery.

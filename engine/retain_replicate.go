@@ -54,11 +54,11 @@ const (
 	maxSweptTombstones = 100000   // tombstones removed per sweep
 )
 
-// restoreTombstones restores the tombstones, and removes the obsolete ones from the store.
+// restoreTombstones restores the tombstones. A node that is not in a cluster removes them from the store.
 func (r *retainer) restoreTombstones(b *Batch, list []StoredClear) {
 	l, du := r.table.Tree(), &r.e.durable
 	for _, x := range list {
-		if l == nil || hashtree.TooOld(x.Stamp, b.wall()) {
+		if l == nil {
 			du.store.EndRetained(x.Topic)
 			continue
 		}
@@ -73,13 +73,27 @@ func (r *retainer) rewriteTombstones(before Position) {
 	r.table.RestageTombstones(before, put, func() bool { return r.e.ctx.Err() != nil })
 }
 
-// sweepTombstones removes the tombstones that have expired.
+// sweepTombstones removes the tombstones that have expired, unless another node may still need them.
 func (r *retainer) sweepTombstones() {
-	if t := r.table; t.Tree() != nil {
+	if t := r.table; t.Tree() != nil && !r.e.links.needTombstones() {
 		b := r.e.borrowBatch()
 		defer b.release()
 		t.SweepTombstones(retainedJournal{b}, b.wall(), maxSweptTombstones)
 	}
+}
+
+// needTombstones reports whether another node may have missed deletions, because it is down or has not finished its first comparisons.
+func (l *links) needTombstones() bool {
+	return slices.ContainsFunc(l.sessions(), func(s *Session) bool {
+		c := s.conn.Load()
+		if c == nil {
+			return true
+		}
+		k := &c.link.retained
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return c.link.retains && k.catchUp.comparisons <= firstComparisons
+	})
 }
 
 // merged is the result of applying a change from another node.
@@ -118,9 +132,10 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 		}
 		if n != nil && why == "" && old == nil && o.MaxMessages > 0 && r.table.Len() >= o.MaxMessages {
 			why = string(limitRetainedCount)
+			return retained.Change{}, false
 		}
 		if why != "" { // the local message is out of date, so remove it
-			return retained.Change{}, true
+			return r.removalBefore(stamp), true
 		}
 		return retained.Change{Entry: n, Removed: stamp, Persist: r.persists(o)}, true
 	})
@@ -157,9 +172,12 @@ func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 		if !c.link.retains || en != nil && slices.ContainsFunc(en.links, func(d delivery) bool { return d.s == c.session }) {
 			continue
 		}
-		if c.link.retained.idle() && c.hasRoom(b) {
+		switch direct := c.link.retained.idle() && c.hasRoom(b); {
+		case direct && len(m.Payload) == 0: // unlike the tombstone, m names its publisher; see mergeUnrouted
+			c.sendRetained(b, m, false)
+		case direct:
 			c.sendState(b, m.Topic, false)
-		} else if c.link.retained.owe(m.Topic, false) {
+		case c.link.retained.owe(m.Topic, false):
 			b.e.needPump(c.session)
 		}
 	}
@@ -331,7 +349,7 @@ func (c *Conn) sendRetained(b *Batch, m *Message, asked bool) {
 func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 	k := &c.link.retained
 	before := b.e.durable.store.Err()
-	result := b.e.retainer.merge(b, m)
+	result := b.mergeUnrouted(m)
 	if !asked {
 		return ReadOn
 	}

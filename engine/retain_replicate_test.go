@@ -631,7 +631,7 @@ func TestRetainedIsOff(t *testing.T) {
 }
 
 // That a topic was cleared is remembered for a day, also over restarts and when the store is cleaned, and not for
-// longer.
+// longer once all nodes know.
 func TestClearedIsRemembered(t *testing.T) {
 	m := newMesh(t, 2)
 	m.heal()
@@ -650,9 +650,13 @@ func TestClearedIsRemembered(t *testing.T) {
 	}
 	m.heal()
 	m.want(map[string]string{})
+	m.cut(0, 1)
+	for _, w := range m.nodes {
+		w.pass(25 * time.Hour)
+	}
+	m.heal()
+	m.pass(90)
 	for i := range 2 {
-		m.nodes[i].pass(25 * time.Hour)
-		m.nodes[i].pass(time.Minute)
 		m.nodes[i].commit()
 		if !m.nodes[i].m.Clean() {
 			t.Fatal("not cleaned")

@@ -34,7 +34,9 @@ type sub struct {
 	saturated, backlog, persistent bool
 	// busy says that the member had no room for a message, and holds that it is in group.holders. Guarded by group.mu.
 	busy, holds bool
-	maxPacket   uint32
+	// fedHere says that the subscription has asked this process for its retained messages, so it is known which ones it has got.
+	fedHere   bool
+	maxPacket uint32
 	// keys identifies a node's connected members in a group that hashes, in the form of groupState.members. Guarded by
 	// node.mu.
 	keys *string

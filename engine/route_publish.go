@@ -27,12 +27,12 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher qos2Packet) (n int
 	if b.unsampled--; b.unsampled < 0 {
 		b.sample(m, en)
 	}
-	if m.Retain && !en.crossed {
-		b.e.retainer.put(b, m)
-	}
 	locked := b.e.moves.on.Load() && (m.QoS > 0 || !en.sys && len(b.e.streams.defined()) > 0) // a stream that moves misses no QoS 0 message
 	if locked {
 		b.publishLock.RLock()
+	}
+	if m.Retain && !en.crossed { // under the lock, so that no marker gets between the change and its live copy; see retain_late.go
+		b.e.retainer.put(b, m)
 	}
 	n, revocable = b.fanOut(m, en, publisher)
 	if locked {

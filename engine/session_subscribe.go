@@ -389,6 +389,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 	// [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]
 	feeds := s.kind.has(getsRetained) && replay == nil && x.Share == "" &&
 		(x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && !existed)
+	u.fedHere = feeds || (existed && old.fedHere)
 	if feeds { // see feedAhead
 		s.mu.Lock()
 		s.setDetour(detourFeed, true)

@@ -47,13 +47,13 @@ const (
 	Leaves   = Buckets * BucketLeaves
 	leafBits = 14
 
-	// TombstoneTime is how long a deletion is remembered. A node that is down for longer may restore the row.
+	// TombstoneTime is how long a deletion is remembered at least.
 	TombstoneTime = 24 * time.Hour
 	// tombstoneBytes limits the memory used by tombstones.
 	tombstoneBytes = 64 << 20
 	tombstoneSize  = 160 // bytes per tombstone, excluding its key
 
-	// expiryMargin is the remaining lifetime below which an entry is not reported to other nodes. Without it, a node
+	// expiryMargin is the remaining lifetime below which an entry is not copied to other nodes. Without it, a node
 	// with a slower clock would restore entries that have just expired.
 	expiryMargin = int64(5 * time.Second)
 )
@@ -324,21 +324,20 @@ type Entry struct {
 	Key     string // not sent to other nodes
 }
 
-// Entries returns the entries of a leaf, sorted by hash. It omits those that are about to expire.
+// Entries returns the entries of a leaf, sorted by hash. A row that is about to expire appears as the deletion of all
+// earlier rows.
 func (l *Tree[R]) Entries(leaf int, now int64) []Entry {
 	l.mu.Lock()
 	p := l.leaf(leaf)
 	list := make([]Entry, 0, len(p.rows)+len(p.tombstones))
 	for _, r := range p.rows {
-		if !r.Expired(now + expiryMargin) {
-			key := r.Key()
+		if key := r.Key(); !r.Expired(now + expiryMargin) {
 			list = append(list, Entry{digest.Text(key), r.Changed(), uint32(r.Size()), false, key})
+		} else if before := r.Changed().Previous(); before != (hlc.Timestamp{}) {
+			list = append(list, Entry{digest.Text(key), before, 0, true, key})
 		}
 	}
 	for _, c := range p.tombstones {
-		if c.due() <= now+expiryMargin {
-			continue
-		}
 		list = append(list, Entry{digest.Text(c.Key), c.Deleted, 0, true, c.Key})
 	}
 	l.mu.Unlock()

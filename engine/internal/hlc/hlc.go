@@ -41,6 +41,17 @@ func (s Timestamp) Compare(t Timestamp) int {
 	return cmp.Compare(s.Node, t.Node)
 }
 
+// Previous returns the greatest timestamp that is less than s, or the zero Timestamp if that would not be valid.
+func (s Timestamp) Previous() Timestamp {
+	switch {
+	case s.Node > 0:
+		return Timestamp{s.Time, s.Node - 1}
+	case s.Time > 1:
+		return Timestamp{s.Time - 1, ^uint64(0)}
+	}
+	return Timestamp{}
+}
+
 // At returns the wall time of s in Unix nanoseconds.
 func (s Timestamp) At() int64 {
 	return int64(min(s.Time>>CounterBits, lastMilli)) * int64(time.Millisecond)

@@ -54,7 +54,7 @@ const (
 // Level is the feature level of this release. Nodes below MinLevel are rejected. Level 1 has no liveness table, so a
 // cluster with such a member runs without the registry, and a cluster that has the table does not admit one.
 const (
-	Level    = 11
+	Level    = 12
 	MinLevel = 1
 )
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -70,10 +71,6 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			}
 			return fmt.Sprintf("%v (%v of %s on the fullest node)", total, highest, quota)
 		}
-		publishLimit := t.PublishLimit
-		if publishLimit == "0" {
-			publishLimit = "no limit"
-		}
 		defer warnOfIncompleteUsage(cmd, t)
 		pairs := [][2]any{
 			{"name", t.Name}, {"state", tenantState(t)}, {"scope", string(cmp.Or(t.Scope, api.QuotasPerNode))},
@@ -82,7 +79,7 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			{"sessions", against(u.Sessions, h.Sessions, fmt.Sprint(t.MaxSessions))},
 			{"subscriptions", against(u.Subscriptions, h.Subscriptions, fmt.Sprint(t.MaxSubscriptions))},
 			{"storage", against(formatSize(u.StorageBytes), formatSize(h.StorageBytes), t.MaxStorage)},
-			{"publish limit", publishLimit}, {"retained", u.Retained}, {"messages in", u.MessagesIn}, {"messages out", u.MessagesOut}, {"rejected", u.Rejected},
+			{"publish limit", describeRate(t.PublishLimit)}, {"retained", u.Retained}, {"messages in", u.MessagesIn}, {"messages out", u.MessagesOut}, {"rejected", u.Rejected},
 		}
 		if t.Scope != "" { // an older node has neither the scope nor these counters
 			pairs = append(pairs, [][2]any{{"dropped", u.Dropped}, {"bytes in", u.BytesIn}, {"bytes out", u.BytesOut}}...)
@@ -212,6 +209,29 @@ func addQuotaFlags(c *cobra.Command) func() api.TenantSpec {
 	}
 }
 
+// describeRate spells out a rate such as 2,500, which looks like one number.
+func describeRate(text string) string {
+	perSecond, burst, err := config.ParseRate(text)
+	switch {
+	case err != nil:
+		return text
+	case perSecond == 0:
+		return "no limit"
+	case perSecond == float64(burst):
+		return fmt.Sprintf("%d per second", burst)
+	case perSecond < 100: // a rate with a period can be a fraction
+		return fmt.Sprintf("%.3g per second, burst %d", perSecond, burst)
+	}
+	return fmt.Sprintf("%.0f per second, burst %d", perSecond, burst)
+}
+
+// explainPublishLimit says how a limit with a comma was understood.
+func explainPublishLimit(cmd *cobra.Command, limit *string) {
+	if limit != nil && strings.Contains(*limit, ",") {
+		note(cmd, "the publish limit is %s", describeRate(*limit))
+	}
+}
+
 // ifChanged returns the value of a flag, or nil if the flag was not given.
 func ifChanged[T any](c *cobra.Command, flag string, value *T) *T {
 	if c.Flags().Changed(flag) {
@@ -229,6 +249,7 @@ func (s *session) addTenantCommand() *cobra.Command {
 			return explainOlderNode(err)
 		}
 		defer s.warnOfOpenTenant(cmd, args[0], spec.Zone)
+		defer explainPublishLimit(cmd, spec.PublishLimit)
 		return s.report(cmd, "created tenant %s; the usernames of its clients begin with %[1]s:", args[0])
 	})
 	quotas = addQuotaFlags(c)
@@ -250,6 +271,7 @@ func (s *session) setTenantCommand() *cobra.Command {
 			return explainOlderNode(err)
 		}
 		defer s.warnOfOpenTenant(cmd, args[0], spec.Zone)
+		defer explainPublishLimit(cmd, spec.PublishLimit)
 		return s.report(cmd, "updated tenant %s", args[0])
 	})
 	quotas = addQuotaFlags(c)

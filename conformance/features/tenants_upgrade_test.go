@@ -43,7 +43,7 @@ func checkTenantOfLevel10(s site) {
 	s.await("tenant_quota.acme", "alarms") // the quota has been applied
 	s.ctl("scope node when full zone zone - connections 0 (0 of 2 on the fullest node) sessions 1 (1 of 3 on the fullest node) "+
 		"subscriptions 1 (1 of 5 on the fullest node)", "tenants", "show", "acme")
-	s.ctl("of 500KB on the fullest node) publish limit 5000,10000 retained 1", "tenants", "show", "acme")
+	s.ctl("of 500KB on the fullest node) publish limit 5000 per second, burst 10000 retained 1", "tenants", "show", "acme")
 	s.ctl("updated", "tenants", "set", "acme", "--scope", "cluster")
 	b.Restart()
 

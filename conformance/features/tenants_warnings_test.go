@@ -52,6 +52,7 @@ func TestAPIsSayWhyATenantIsRefused(t *testing.T) {
 	s, a := site{t, b, b}, apiOf(t, b)
 	s.ctl("created", "tenants", "add", "acme", "--when-full", "refuse")
 	s.ctl("write one of node, cluster", "tenants", "set", "acme", "--scope", "global")
+	s.ctl("the publish limit is 2 per second, burst 500", "tenants", "set", "acme", "--publish-limit", "2,500")
 	s.ctl("thousands separator", "tenants", "set", "acme", "--publish-limit", "5,000")
 	a.want(400, `POST /api/lacewing/v1/tenants {"name":"bolt","max_storage_bytes":1000}`, "write 'max_storage' instead")
 	c := s.dial(b, "acme", persistent("c"), "t")

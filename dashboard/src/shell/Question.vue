@@ -9,6 +9,7 @@ import Notice from '../ui/Notice.vue'
 
 const q = question.value!
 const fields = Object.entries(q.fields ?? {}).map(([name, { value = '', check, blame, ...props }]) => ({ name, value, check, blame, props }))
+const isLong = fields.length > 7 // one column would not fit on a laptop's screen
 const values = reactive(Object.fromEntries(fields.map(({ name, value }) => [name, value])))
 const errors = ref<Record<string, string | undefined>>({})
 const { busy, error, run } = useTask()
@@ -31,11 +32,12 @@ async function submit() {
 	}
 	await nextTick()
 	document.querySelector<HTMLElement>('dialog [aria-invalid]')?.focus()
+	if (error.value) document.querySelector('dialog .notice')?.scrollIntoView({ block: 'nearest' })
 }
 </script>
 
 <template>
-	<Dialog :title="q.title" :busy="busy" @close="close(false)" @submit="submit">
+	<Dialog :title="q.title" :wide="isLong" :class="{ columns: isLong }" :busy="busy" @close="close(false)" @submit="submit">
 		<p v-if="q.text" class="quiet">{{ q.text }}</p>
 		<Field v-for="{ name, props } in fields" :key="name" v-model="values[name]" v-bind="props" :error="errors[name]" @update:model-value="errors[name] = undefined" />
 		<Notice v-if="error" tone="critical">{{ error }}</Notice>

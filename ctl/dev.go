@@ -80,6 +80,7 @@ type devCluster struct {
 	temporary bool // dir is removed at the end
 	verbose   bool
 	out       io.Writer
+	jsonOut   io.Writer // nil without --json
 
 	mu    sync.Mutex
 	begun bool         // the summary has been printed
@@ -95,7 +96,11 @@ func (s *session) devCommand() *cobra.Command {
 		if size < 1 || size > maxDevNodes {
 			return fmt.Errorf("--nodes must be between 1 and %d", maxDevNodes)
 		}
-		return runDev(cmd, &devCluster{dir: dir, verbose: verbose, out: cmd.OutOrStdout()}, size, free, set)
+		d := &devCluster{dir: dir, verbose: verbose, out: cmd.OutOrStdout()}
+		if s.json {
+			d.out, d.jsonOut = cmd.ErrOrStderr(), cmd.OutOrStdout()
+		}
+		return runDev(cmd, d, size, free, set)
 	})
 	c.Annotations = map[string]string{offline: "yes"}
 	c.Long = fmt.Sprintf(`Run a local cluster for testing until you press Ctrl-C.
@@ -105,7 +110,10 @@ Each node is a separate process that listens only on %s. The first node uses por
 port numbers.
 
 The data is stored in a temporary directory that is deleted on exit. Use --dir to keep it between
-runs. Configure the nodes with --set; LACEWING_ variables are not passed on to them.`, devHost, devPorts[devMQTT].first, devPorts[devDashboard].first, devPorts[devAPI].first, devPorts[devLink].first)
+runs. Configure the nodes with --set; LACEWING_ variables are not passed on to them.
+
+With --json, the command prints one line of JSON when the nodes are ready. It has their addresses, an
+API key, and the process ID to send SIGTERM to. The logs then go to standard error.`, devHost, devPorts[devMQTT].first, devPorts[devDashboard].first, devPorts[devAPI].first, devPorts[devLink].first)
 	f := c.Flags()
 	f.StringVar(&dir, "dir", "", "keep the nodes' data in `DIR` between runs")
 	f.IntVar(&size, "nodes", 3, "`NUMBER` of nodes")
@@ -117,7 +125,9 @@ runs. Configure the nodes with --set; LACEWING_ variables are not passed on to t
 
 // runDev starts the nodes, prints how to use them, and waits until it is interrupted.
 func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string) (err error) {
-	defer takeForeground()()
+	if d.jsonOut == nil { // a script that runs the command in the background keeps its terminal
+		defer takeForeground()()
+	}
 	// Ctrl-C reaches the nodes too. On other signals, they stop because their standard input is closed.
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -160,7 +170,12 @@ func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string
 			}
 		}()
 	}
-	if err := d.printSummary(executable); err != nil {
+	if d.jsonOut != nil {
+		err = d.printJSON(ctx)
+	} else {
+		err = d.printSummary(executable)
+	}
+	if err != nil {
 		return err
 	}
 	for left := len(d.nodes); left > 0; left-- {

@@ -1,11 +1,18 @@
 package command
 
 import (
+	"encoding/json"
 	"errors"
+	"net/http"
 	"os"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -43,5 +50,42 @@ func TestStopOnEOF(t *testing.T) {
 	}
 	if code := p.wait(t); code != node.ExitOK || !strings.Contains(p.output(), "msg=stopped") {
 		t.Errorf("got exit code %d, want %d\n%s", code, node.ExitOK, p.output())
+	}
+}
+
+// TestDevClusterJSON uses the addresses and the key as soon as they are printed.
+func TestDevClusterJSON(t *testing.T) {
+	dir := t.TempDir()
+	for _, flags := range [][]string{{"--nodes", "3"}, {"--nodes", "1", "--dir", dir}, {"--nodes", "1", "--dir", dir}} {
+		p := launch(t, nil, append([]string{"ctl", "dev", "cluster", "--free-ports", "--json"}, flags...)...)
+		line := p.say(t, `^(.*\n)`)
+		var report struct {
+			PID    int
+			Key    string `json:"api_key"`
+			Secret string `json:"api_secret"`
+			Nodes  []struct {
+				MQTT string
+				URL  string `json:"api_url"`
+			}
+		}
+		testkit.Must(t, json.Unmarshal([]byte(line), &report))
+		if strconv.Itoa(len(report.Nodes)) != flags[1] || report.PID != p.Cmd.Process.Pid {
+			t.Errorf("%q: got %s", flags, line)
+		}
+		for _, n := range report.Nodes {
+			client, err := testclient.Dial(n.MQTT, packet.Connect{ClientID: n.MQTT})
+			testkit.Must(t, err)
+			client.Leave()
+			response, err := http.Get(strings.Replace(n.URL, "//", "//"+report.Key+":"+report.Secret+"@", 1) + "/api/lacewing/v1/tenants")
+			testkit.Must(t, err)
+			response.Body.Close()
+			if response.StatusCode != http.StatusOK {
+				t.Errorf("%q: %s answers %s", flags, n.URL, response.Status)
+			}
+		}
+		testkit.Must(t, p.Cmd.Process.Signal(syscall.SIGTERM))
+		if code := p.wait(t); code != node.ExitOK || p.Stdout.String() != line {
+			t.Errorf("%q: got exit code %d and the output %q", flags, code, p.Stdout.String())
+		}
 	}
 }

@@ -70,7 +70,8 @@ func (s *Session) endFeed(u *sub) {
 }
 
 // feedAhead delivers the retained message of m's topic out of turn if a feed of s has yet to reach it, because it would
-// otherwise arrive after the newer message m. No lock of s is held.
+// otherwise arrive after the newer message m. If m is that retained message and is delivered with QoS 2, the feed skips it
+// instead. No lock of s is held.
 //
 // A SUBSCRIBE sets detourFeed before the router knows the subscription, and holds subMu until its feed exists. Every
 // message that matches the subscription therefore finds the feed.
@@ -87,15 +88,21 @@ func (s *Session) feedAhead(b *Batch, m *Message) {
 	if g := b.e.guest; g != nil {
 		r = g.newerRetained(m.Topic, r)
 	}
-	if r == nil || s.dead || b.e.retainer.options.Load() == nil || m.Retain && bytes.Equal(m.Payload, r.Msg.Payload) {
+	if r == nil || s.dead || b.e.retainer.options.Load() == nil {
+		return
+	}
+	isLiveCopy := m.Retain && bytes.Equal(m.Payload, r.Msg.Payload)
+	if isLiveCopy && m.QoS < 2 {
 		return
 	}
 	fed := false
 	for _, node := range b.e.router.trie.Match([]byte(m.Topic), nil) {
 		for _, name := range [...]string{node.filter, topic.LocalPrefix + node.filter} {
 			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.HiddenInTenant(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) {
-				b.e.deliverRetained(b, s, u, r, nil)
-				fed = true
+				if !isLiveCopy {
+					b.e.deliverRetained(b, s, u, r, nil)
+				}
+				fed = fed || !isLiveCopy || u.QoS == 2
 			}
 		}
 	}

@@ -78,6 +78,19 @@ func TestRetainedReachesLateSubscriber(t *testing.T) {
 	}
 }
 
+// A QoS 2 message that is routed to a subscription whose SUBACK is still waiting does not follow again as a retained message.
+func TestRetainedBeforeSubackArrivesOnce(t *testing.T) {
+	m := newMesh(t, 2)
+	m.heal()
+	m.set(0, "t", "old")
+	p, s := m.nodes[1].connect(packet.V5, "p", clean), m.nodes[1].connect(packet.V5, "s", clean)
+	m.quiesce()
+	s.say(sub("t", 2))
+	p.say(retained("t", "new", 2, 1))
+	m.pass(1)
+	s.want("CONNACK 0x0 false", "PUBLISH t=new q2 #1", "SUBACK 0x2")
+}
+
 // A deletion outlasts a node's absence, however long that is, and also a restart of the node that knows of it.
 func TestClearedIsRememberedForAbsentNode(t *testing.T) {
 	for present := range 2 {

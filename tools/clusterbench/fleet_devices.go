@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -32,26 +31,14 @@ func willTopic(i int) string    { return "dev/" + strconv.Itoa(i) + "/status" }
 func stateOf(i int) []byte      { return fmt.Appendf(nil, "%0*d", stateSize, i) }
 
 // visit connects as device i, calls f, and disconnects. A refused or broken connection is an errRetry.
-func visit(address string, i int, f func(c *mqtt, present bool) error) error {
-	conn, err := (&net.Dialer{KeepAlive: -1}).Dial("tcp", address)
+func (t *traits) visit(address string, i int, f func(c *mqtt, present bool) error) error {
+	c, present, err := t.connect(address, i)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errRetry, err)
-	}
-	defer conn.Close()
-	// A reset frees both ports at once. Millions of ports in TIME_WAIT would cost more CPU time than the broker does.
-	if err := conn.(*net.TCPConn).SetLinger(0); err != nil {
 		return err
 	}
-	c := &mqtt{conn, bufio.NewReaderSize(conn, 256)}
-	connect := packet.Connect{
-		Version: packet.V311, ClientID: fleetID(i), KeepAlive: 60,
-		Will: &packet.Will{Topic: willTopic(i), Payload: []byte("offline"), QoS: 1},
-	}
-	body, err := c.request(connect.Append(nil, packet.V311), packet.TypeConnack)
-	if err != nil || len(body) != 2 || body[1] != 0 {
-		return fmt.Errorf("%w: CONNACK % x, %v", errRetry, body, err)
-	}
-	if err := f(c, body[0] == 1); err != nil {
+	defer c.Close()
+	c.SetReadDeadline(time.Now().Add(30 * time.Second))
+	if err := f(c, present); err != nil {
 		return err
 	}
 	// The reset must not overtake DISCONNECT, so the broker closes the connection first.
@@ -63,8 +50,8 @@ func visit(address string, i int, f func(c *mqtt, present bool) error) error {
 }
 
 // enrollDevice leaves an offline session with one subscription, and a retained message.
-func enrollDevice(address string, i int) error {
-	return visit(address, i, func(c *mqtt, _ bool) error {
+func (t *traits) enrollDevice(address string, i int) error {
+	return t.visit(address, i, func(c *mqtt, _ bool) error {
 		subscribe := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: commandTopic(i), QoS: 1}}}
 		state := packet.Publish{PacketID: 2, Topic: []byte(stateTopic(i)), Payload: stateOf(i), QoS: 1, Retain: true}
 		_, err := c.Write(state.Append(subscribe.Append(make([]byte, 0, 256), packet.V311), packet.V311))
@@ -100,8 +87,8 @@ func (b *bench) sendCommands(through *node, size, count int, device func(k int) 
 }
 
 // checkDevice fails unless device i has its session, and a queued message of each size. It acknowledges none of them.
-func checkDevice(address string, i int, sizes ...int) error {
-	return visit(address, i, func(c *mqtt, present bool) error {
+func (t *traits) checkDevice(address string, i int, sizes ...int) error {
+	return t.visit(address, i, func(c *mqtt, present bool) error {
 		if !present {
 			return errors.New("the session is lost")
 		}
@@ -170,7 +157,7 @@ func (f *fleet) checkSample(nodes []*node, sizes ...int) error {
 	sample := f.sample()
 	if err := f.each(len(sample), fleetTimeout, func(k int) error {
 		i := sample[k]
-		return wrapDevice(fleetID(i), checkDevice(nodes[i%len(nodes)].MQTT, i, sizes...))
+		return wrapDevice(fleetID(i), f.traits.checkDevice(nodes[i%len(nodes)].devices, i, sizes...))
 	}); err != nil {
 		return err
 	}
@@ -194,7 +181,7 @@ func (f *fleet) probe(begin time.Time, nodes []*node) (first, last time.Duration
 	attempts, served := make([]int, len(devices)), make([]time.Duration, len(devices))
 	err = f.each(len(devices), slowStepTimeout, func(k int) error {
 		attempts[k]++
-		err := checkDevice(nodes[(k+attempts[k])%len(nodes)].MQTT, devices[k], commandSize)
+		err := f.traits.checkDevice(nodes[(k+attempts[k])%len(nodes)].devices, devices[k], commandSize)
 		served[k] = time.Since(begin)
 		return wrapDevice(fleetID(devices[k]), err)
 	})

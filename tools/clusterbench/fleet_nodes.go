@@ -59,6 +59,7 @@ func (f *fleet) newNodes(size int) ([]*node, error) {
 		}
 		n.Program, n.copies = f.programs()[f.column], min(size, 3)
 		n.Settings = map[string]string{"node.cookie": n.Settings["node.cookie"], "management.listener.http": "off", "cluster.listen": n.link}
+		err = errors.Join(err, f.traits.configure(n))
 		all = append(all, n.Node)
 	}
 	if len(all) > 1 {
@@ -94,9 +95,12 @@ func (f *fleet) enroll(size int) (err error) {
 	if err := f.startAll(0); err != nil {
 		return err
 	}
+	if err := f.addUsers(f.Devices); err != nil {
+		return err
+	}
 	endProfiles := f.profile(f.nodes)
 	cpu, err := cpuDuring(f.nodes, func() error {
-		return f.each(f.Devices, slowStepTimeout, func(i int) error { return wrapDevice(fleetID(i), enrollDevice(f.nodes[i%size].MQTT, i)) })
+		return f.each(f.Devices, slowStepTimeout, func(i int) error { return wrapDevice(fleetID(i), f.traits.enrollDevice(f.nodes[i%size].devices, i)) })
 	})
 	if err := errors.Join(err, endProfiles()); err != nil {
 		return fmt.Errorf("enroll: %w", err)

@@ -19,6 +19,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,6 +49,8 @@ type bench struct {
 
 	devices              int
 	fleetDir, profileDir string
+	traits               *traits
+	storm                *stormOptions
 	fleetRows            []fleetRow
 }
 
@@ -71,7 +74,7 @@ func main() {
 	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet parts and the parts compare, idle, queue-rates and stream-rates")
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
-	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the part idle")
+	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle and fleet-storm")
 	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the part idle, and keep-alive interval in the part connected")
 	payload := flag.Int("payload", 64, "payload size in the part durable, in bytes")
 	devices := flag.Int("devices", 100_000, "number of devices in the fleet parts and in the part connected")
@@ -89,7 +92,11 @@ func main() {
 		}
 		return nil
 	})
+	traits, storm := traitFlags(), stormFlags()
 	flag.Parse()
+	if strings.Contains(*parts, "fleet-") {
+		debug.SetGCPercent(800) // the devices should leave the CPUs to the nodes
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	b := &bench{ctx: ctx, rounds: *rounds, seconds: time.Duration(*seconds * float64(time.Second)), routes: *routes, sessions: *sessions}
@@ -97,6 +104,7 @@ func main() {
 	b.program, b.baseline, b.rabbitMQ, b.nats, b.mosquitto = *program, *baseline, *rabbitMQ, *nats, *mosquitto
 	b.publishers, b.payload, b.idleTime = publishers, *payload, *idleTime
 	b.devices, b.fleetDir, b.profileDir = *devices, *fleetDir, *profileDir
+	b.traits, b.storm = traits, storm
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "clusterbench:", err)
 		os.Exit(1)
@@ -114,6 +122,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		b.fleetPart("fleet-restart", (*fleet).measureRestart), b.fleetPart("fleet-loss", (*fleet).measureLoss),
 		b.fleetPart("fleet-replace", (*fleet).measureReplacement), b.fleetPart("fleet-join", (*fleet).measureJoin),
 		b.fleetPart("fleet-reconnect", (*fleet).measureReconnects),
+		b.fleetPart("fleet-storm", (*fleet).measureStorm), b.fleetPart("fleet-outage", (*fleet).measureOutage),
 	}
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a part) bool { return a.name == p }) {
@@ -135,6 +144,9 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
+	if err := b.traits.prepare(b.work); err != nil {
+		return err
+	}
 	b.mqload = filepath.Join(b.work, "mqload")
 	builds := map[string]string{}
 	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && !strings.HasPrefix(p, "fleet-") }) {

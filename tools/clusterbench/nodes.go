@@ -27,8 +27,10 @@ import (
 // node is a node of Lacewing, or of another broker that is compared with it. Its Process is nil while it does not run.
 type node struct {
 	*testkit.Node
-	link   string // the address of its cluster port
-	copies int    // cluster.replication.copies
+	link     string // the address of its cluster port
+	devices  string // the address for the devices of the fleet parts
+	niceness int    // of its process
+	copies   int    // cluster.replication.copies
 }
 
 // nextPort is where freeAddress continues, so that it does not return a port twice before a node listens on it.
@@ -93,6 +95,13 @@ func (b *bench) start(nodes ...*node) error {
 
 // launch runs a command as the node's process, which ends with this one.
 func (n *node) launch(cmd *exec.Cmd) error {
+	if n.niceness != 0 {
+		nice, err := exec.LookPath("nice")
+		if err != nil {
+			return err
+		}
+		cmd.Path, cmd.Args = nice, append([]string{"nice", "-n", strconv.Itoa(n.niceness)}, cmd.Args...)
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return n.Launch(cmd)
 }

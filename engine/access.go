@@ -125,9 +125,9 @@ type Authenticator interface {
 // Blocking returns true, the engine suspends the connection and makes the call on another goroutine, within the bounds
 // of AuthLimits.
 //
-// The call's context is canceled when the connection ends or AuthLimits.Timeout expires. After a timeout the client is
-// refused with reason code 0x88, whatever the call returns. The call counts against AuthLimits.Concurrent until it
-// returns.
+// The call's context is canceled when AuthLimits.Timeout expires or the authenticator is removed. After a timeout the
+// client is refused with reason code 0x88, whatever the call returns. The call counts against AuthLimits.Concurrent until
+// it returns, even if its client has left.
 type Blocking interface{ Blocking() bool }
 
 // An Authorizer decides whether a client may publish to a topic or subscribe to a filter. It is called concurrently,

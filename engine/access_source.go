@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
 // source is an entry of the authorization chain that queries an external server: a RuleSource or a TopicSource.
@@ -48,8 +49,7 @@ func (e *Engine) AddTopicSource(name string, sequence int, s TopicSource) (remov
 }
 
 func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove func()) {
-	s.pool = e.newAuthPool(name, a)
-	s.pool.access = true
+	s.pool = e.newAuthPool(name, a, overload.Access)
 	s.selective, _ = a.(Selective)
 	undo := addToChain(&e.authorizers, name, sequence, accessEntry{source: s})
 	e.CleanACLAll()
@@ -81,6 +81,7 @@ type clientAccess struct {
 	rules      []fetchedRules
 	verdicts   []cachedVerdict // TopicSource results for the current packet; older results are in the decision cache
 	outages    []outage        // at most one for each source
+	answered   []*source       // the sources that have answered for this connection
 	cleaned    uint64          // number of CleanACL calls for this client
 	pending    *aclLookup
 }
@@ -165,7 +166,7 @@ func (s *source) cachedResult(p *atomic.Pointer[aclCache], c *ClientInfo, key ac
 			return r.verdict, r.until, nil
 		}
 	}
-	q = &aclLookup{source: s, client: *c, key: key, version: version, since: now}
+	q = &aclLookup{source: s, client: *c, key: key, version: version, since: now, repeated: slices.Contains(h.answered, s)}
 	h.recentOutage(q, now)
 	a.mu.Unlock()
 	return Ignore, 0, q
@@ -180,6 +181,7 @@ type aclLookup struct {
 
 	since    int64         // instant at which the lookup was created
 	backoff  time.Duration // delay before the next attempt; 0 for the first
+	repeated bool          // the source has answered for this connection before
 	once     bool          // do not retry after a failure
 	timedOut bool          // the last attempt exceeded AuthLimits.Timeout
 	failed   bool          // make no attempt; the authorization is unknown
@@ -226,6 +228,10 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h.endOutage(s)
+	if !slices.Contains(h.answered, s) {
+		h.answered = slices.DeleteFunc(h.answered, func(old *source) bool { return old.removed.Load() })
+		h.answered = append(h.answered, s)
+	}
 	if s.rules != nil {
 		h.storeRules(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, current: true})
 		return false

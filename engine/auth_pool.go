@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/authpool"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
 // AuthLimits bounds the concurrency, queue length and waiting times of one Blocking authenticator, Blocking method or
@@ -108,8 +109,9 @@ type authPool struct {
 	*authpool.Pool
 	e         *Engine
 	name      string
-	access    bool    // the backend is an ACL source
-	limited   Limited // nil unless the backend has its own limits
+	step      overload.Step // Access for an ACL source, Claim for the claimGate, and otherwise Login
+	limited   Limited       // nil unless the backend has its own limits
+	unwatch   func()        // removes the pool from the monitor of admissions
 	logLimits [authpool.CallTimeout + 1]loglimit.Limiter
 }
 
@@ -118,15 +120,30 @@ func (e *Engine) authPoolIfBlocking(name string, a any) *authPool {
 	if bl, ok := a.(Blocking); !ok || !bl.Blocking() {
 		return nil
 	}
-	return e.newAuthPool(name, a)
+	return e.newAuthPool(name, a, overload.Login)
 }
 
 // newAuthPool returns a new pool for backend a.
-func (e *Engine) newAuthPool(name string, a any) *authPool {
-	d := &authPool{e: e, name: name}
+func (e *Engine) newAuthPool(name string, a any, step overload.Step) *authPool {
+	d := &authPool{e: e, name: name, step: step}
 	d.limited, _ = a.(Limited)
 	d.Pool = authpool.New(e.ctx, d)
+	stage := &overload.Stage{Step: step, Name: "authentication by " + name, Load: d.load}
+	switch step {
+	case overload.Claim:
+		stage.Name = "session claims and moves"
+	case overload.Access:
+		stage.Name = "access checks by " + name
+	}
+	d.unwatch = e.admission.monitor.Watch(stage)
 	return d
+}
+
+// load counts the pool as congested also while its clients wait before their handshakes.
+func (d *authPool) load() overload.Load {
+	load := d.Overload()
+	load.Congested = load.Congested || d.e.admission.isPacedBy(d)
+	return load
 }
 
 func (d *authPool) limits() AuthLimits {
@@ -149,6 +166,7 @@ func (d *authPool) Go(f func()) bool { return d.e.workers.start(f) }
 // close is called when the backend is removed. It cancels running calls and ends the wait of every queued client.
 // Logins are refused rather than passed down the chain, where they might be accepted as anonymous.
 func (d *authPool) close() {
+	d.unwatch()
 	for chunk := range slices.Chunk(d.Close(), 1000) {
 		b := d.e.borrowBatch()
 		for _, job := range chunk {
@@ -166,14 +184,24 @@ type poolCall struct {
 	work     func(context.Context) func(*Batch) Next
 	fallback func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
 	lookup   *aclLookup        // set if the pool belongs to an ACL source
+	attempt  loginAttempt      // set for the first call of a login in this pool
 	ticket   *authpool.Ticket
 	timer    timer
 }
 
-// newCall prepares a call of work. The context passed to it is canceled when the connection ends or the call times out.
+// newCall prepares a call of work. The context passed to it is canceled when the call times out.
 func (d *authPool) newCall(c *Conn, work func(context.Context) func(*Batch) Next, fallback func(*Batch) Next, lookup *aclLookup) *poolCall {
 	q := &poolCall{pool: d, c: c, login: c != nil && c.session == nil, work: work, fallback: fallback, lookup: lookup}
-	q.ticket, q.timer.Owner = d.NewTicket(q), q
+	begun := true // as for wills and plugins, which never give up
+	switch {
+	case c != nil && lookup != nil:
+		begun = lookup.repeated
+	case q.login && c.hs.lastPool != d:
+		begun = false
+		q.attempt = c.loginAttempt()
+		c.hs.lastPool = d
+	}
+	q.ticket, q.timer.Owner = d.NewTicket(q, begun, q.attempt.clientID), q
 	return q
 }
 
@@ -188,6 +216,7 @@ func (q *poolCall) submit(b *Batch) Next {
 
 // enqueue adds q to its pool. If the queue is full or the pool is closed, it refuses the client or runs the fallback.
 func (q *poolCall) enqueue(b *Batch) Next {
+	q.replaceEarlierAttempt(b)
 	why := q.ticket.Enqueue(b.now)
 	if why == authpool.QueueFull {
 		q.pool.reportOverload(b, q, why)
@@ -205,6 +234,9 @@ func (q *poolCall) enqueue(b *Batch) Next {
 
 func (q *poolCall) Call(ctx context.Context) func() {
 	then := q.work(ctx)
+	if q.pool.step != overload.Access {
+		q.pool.e.admission.noteAnswer(q.pool)
+	}
 	return func() { q.resume(then) }
 }
 
@@ -281,7 +313,7 @@ func (d *authPool) reportOverload(b *Batch, q *poolCall, why authpool.Failure) {
 	case authpool.CallTimeout:
 		key, reason = l.TimeoutKey, "request timed out"
 	}
-	if d.access {
+	if d.step == overload.Access {
 		count += AccessQueueFull - AuthQueueFull
 	}
 	b.counts[count]++
@@ -291,7 +323,10 @@ func (d *authPool) reportOverload(b *Batch, q *poolCall, why authpool.Failure) {
 	case q.c == nil:
 		d.e.log.Error("access rules for a will or plugin could not be fetched: source is too slow", "reason", reason,
 			"source", d.name, "key", key, loglimit.Key, suppressed)
-	case d.access:
+	case d.step == overload.Claim:
+		d.e.log.Error("client refused: too many sessions are being claimed or moved", "reason", reason,
+			"key", key, "clientid", q.c.clientID(), "peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
+	case d.step == overload.Access:
 		d.e.log.Error("access rules could not be fetched: source is too slow", "reason", reason,
 			"source", d.name, "key", key, "clientid", q.c.clientID(),
 			"peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)

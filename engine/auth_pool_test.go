@@ -171,8 +171,12 @@ func TestAuthQueue(t *testing.T) {
 			t.Errorf("asked about %s, want a b", got)
 		}
 		a.hangUp()
-		if got := d.names(); got != "a b e" || d.of("a").ctx.Err() == nil {
-			t.Errorf("asked about %s, want a b e; context of who has left: %v", got, d.of("a").ctx.Err())
+		if got := d.names(); got != "a b" || d.of("a").ctx.Err() != nil {
+			t.Errorf("asked about %s while the back end is working on a b; context of a: %v", got, d.of("a").ctx.Err())
+		}
+		d.say("a", Allow)
+		if _, admitted := w.e.Client("a"); admitted || d.names() != "a b e" {
+			t.Errorf("asked about %s, want a b e; the client that left was admitted: %t", d.names(), admitted)
 		}
 		d.say("b", Allow)
 		b.answered(packet.Success)
@@ -185,7 +189,7 @@ func TestAuthQueue(t *testing.T) {
 		d.say("k", Allow)
 		k.answered(packet.Banned)
 		h := w.knock(packet.V5, "h")
-		if h.say(&packet.Disconnect{}) != Stop || d.of("h").ctx.Err() == nil || !h.isClosed() {
+		if h.say(&packet.Disconnect{}) != Stop || !h.isClosed() {
 			t.Error("DISCONNECT of a client that waits does not end it")
 		}
 	})
@@ -200,8 +204,8 @@ func TestAuthTimeout(t *testing.T) {
 				d := &backEnd{deaf: deaf, limits: AuthLimits{Concurrent: 1,
 					Timeout: 40 * time.Second, QueueTimeout: 50 * time.Second, TimeoutKey: "auth.mysql.timeout"}}
 				w.e.AddAuthenticator("mysql", 0, d)
-				a, b, c := w.knock(packet.V5, "a"), w.knock(packet.V311, "b"), w.knock(packet.V5, "c")
-				w.pass(39 * time.Second) // longer than the idle timeout
+				a, c, b := w.knock(packet.V5, "a"), w.knock(packet.V5, "c"), w.knock(packet.V311, "b") // a long queue serves the newest
+				w.pass(39 * time.Second)                                                               // longer than the idle timeout
 				a.silent()
 				w.pass(2 * time.Second)
 				a.answered(packet.ServerUnavailable)

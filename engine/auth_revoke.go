@@ -83,17 +83,22 @@ func (c *Conn) certificateRevoked(hs *handshake) bool {
 	return hs.why != ""
 }
 
+// explainRevocation returns why the LoginCheck rejects an authenticated client, or "".
+func (c *Conn) explainRevocation(clientID string) string {
+	check := c.l.e.revocation.loginCheck.Load()
+	if check == nil {
+		return ""
+	}
+	return (*check)(Login{
+		ClientID: clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
+		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, PeerCert: c.info.PeerCert, EnableBan: c.zone.load().EnableBan,
+	})
+}
+
 // recheckLogin disconnects a connected client if the LoginCheck rejects it.
 func (c *Conn) recheckLogin(b *Batch) {
 	v := &b.e.revocation
-	check := v.loginCheck.Load()
-	if check == nil {
-		return
-	}
-	why := (*check)(Login{
-		ClientID: c.session.clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
-		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, PeerCert: c.info.PeerCert, EnableBan: c.zone.load().EnableBan,
-	})
+	why := c.explainRevocation(c.session.clientID)
 	if why == "" || c.ended.Load() {
 		return
 	}

@@ -35,6 +35,7 @@ type Conn struct {
 	aliasMaxIn   uint16
 	announced    uint16 // the broker's Receive Maximum, as sent in CONNACK
 	maxPacket    uint32 // the client's Maximum Packet Size; 0 means no limit
+	requestedAt  int64  // instant at which the CONNECT arrived
 	connectedAt  int64
 	number       int64 // see ClientInfo.Connection
 	username     string

@@ -32,6 +32,7 @@ type handshake struct {
 	fallback   func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
 	pool       *authPool         // runs work; if nil, work gets its own goroutine
 	lookup     *aclLookup        // the ACL lookup that work performs, if any
+	lastPool   *authPool         // the pool of the latest call for the login
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
 	straying   *Session          // see strayingSession
 	waited     bool              // the client has waited in an auth pool, possibly for long
@@ -41,6 +42,8 @@ type handshake struct {
 	announced  bool              // another node was told that the session is here
 	logins     uint64            // revocation.logins when the CONNECT arrived
 	claim      Fence             // registry claim that still has to be settled; zero if none
+	// hasClaimTurn means that the client has waited at the claimGate since its authentication.
+	hasClaimTurn bool
 	// These come from a Handover. resubscribe means that some of the client's subscriptions were not imported, and
 	// releases lists the packet IDs for which the client still expects a PUBREL.
 	resubscribe bool
@@ -66,6 +69,7 @@ func (c *Conn) dispatchHandshake(b *Batch, h packet.Header, body []byte) Next {
 
 // handleConnect decodes and validates a CONNECT packet, and starts authentication.
 func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
+	c.requestedAt = b.now
 	hs := &handshake{}
 	p := &hs.connect
 	body, c.bridge = cutBridge(body)
@@ -272,7 +276,7 @@ func (c *Conn) authenticateBlocking(hs *handshake, l *authEntry, rest []chainEnt
 
 // runBlocking arranges for work, which may block, to run on another goroutine while the connection is suspended. The
 // function that work returns then continues the connection, followed by any input that arrived meanwhile. If d is not
-// nil, work runs in that pool and its context is canceled when the connection ends.
+// nil, work runs in that pool.
 //
 // The caller must return the result, Hold, to the parser, which then calls startBlocking.
 func (c *Conn) runBlocking(d *authPool, work func(context.Context) func(*Batch) Next) Next {
@@ -399,6 +403,12 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 // its session.
 func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	e, z, p, r := b.e, c.zone.load(), &hs.connect, &hs.req
+	if c.ofClient() {
+		e.admission.noteLogin(hs, b.now)
+	}
+	if c.needsClaimTurn(hs) {
+		return c.awaitClaimTurn(hs, d)
+	}
 	if hs.waited { // the client may have been banned, or logins disabled, during the wait
 		if code := e.refusalCode(); code != packet.Success {
 			return c.refuse(b, code)
@@ -430,8 +440,16 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 		(d.ClientID != "" || d.Username != "" || c.tenant != nil) && c.bannedAs(r.ClientID, r.Username) || c.bannedFolded(hs) {
 		return c.refuse(b, packet.Banned)
 	}
+	if hs.waited && c.isOvertaken(r.ClientID) {
+		return c.refuseReplaced(b)
+	}
 	c.cleanStart, c.superuser, c.method = p.CleanStart, d.Superuser, p.AuthMethod
 	c.username, c.hasUsername, c.account = r.Username, r.HasUsername, d.Account
+	if hs.hasClaimTurn {
+		if hs.why = c.explainRevocation(r.ClientID); hs.why != "" {
+			return c.refuse(b, packet.NotAuthorized)
+		}
+	}
 	c.applyLogin(d)
 	c.keepAlive = p.KeepAlive
 	if z.ServerKeepAlive > 0 && p.Version == packet.V5 { // [MQTT-3.2.2-21]; an MQTT 3.x CONNACK cannot carry it
@@ -563,6 +581,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		if !o.present {
 			b.counts[SessionsCreated]++
 		}
+		e.admission.admitted.Add(1)
 		e.fireSessionHooks(s, o.present)
 		c.fireConnected()
 		c.catchUpRevocations(b, hs, o.present)

@@ -13,7 +13,7 @@ import (
 //
 // A connection that waits in an auth pool is still read until more input arrives. Otherwise a closed TCP connection
 // would go unnoticed, and the backend would be queried for a client that has left. End of stream or DISCONNECT removes
-// the client from the queue or cancels its call. Any other input is buffered and handled even if the client then closes
+// the client from the pool. Any other input is buffered and handled even if the client then closes
 // the connection, because some devices send CONNECT and PUBLISH and close without waiting.
 type suspensions struct {
 	mu sync.Mutex // guards the map and every suspension; taken before the lock of an auth pool
@@ -48,7 +48,7 @@ func (p *suspensions) suspend(c *Conn, call *poolCall, reading bool) (again bool
 	return false
 }
 
-// remove drops the suspension of a connection that has ended, and cancels its call.
+// remove drops the suspension of a connection that has ended, and ends its wait.
 func (p *suspensions) remove(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -113,6 +113,7 @@ type Engine struct {
 	wheel                            timerwheel.Wheel[timerOwner]
 	dueTimers                        dueTimers
 	alarms                           Alarms
+	admission                        Admission
 	busy                             busyTopics
 	traces                           atomic.Pointer[[]*trace]
 	traceMu                          sync.Mutex
@@ -177,10 +178,11 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.sessions.tree = new(ordered.Tree[string, *Session])
 	e.retainer.e, e.retainer.table = e, retained.NewTable()
 	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits
-	e.alarms.e, e.lostConns.e = e, e
+	e.alarms.e, e.lostConns.e, e.admission.e = e, e, e
 	e.durable.progress = make(chan struct{}, 1)
 	e.pumps.wake, e.dueTimers.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.admission.claims.init(e)
 	e.pager.init(e, o.Store, o.QueueMemory)
 	e.space.init(e)
 	e.streams.init(e)

@@ -257,6 +257,7 @@ func (hm *homes) claimAwaitingAdoption(ctx context.Context, c *Conn, a *claimReq
 	if code != packet.ServerUnavailable || !hm.e.replicated.Load() && !a.clean {
 		return f, code
 	}
+	hm.e.admission.claims.release(a.slot) // the clients of healthy nodes must not wait for the adoption
 	deadline := time.Now().Add(adoptionWait)
 	for delay := 50 * time.Millisecond; code == packet.ServerUnavailable && a.mayRetry && !c.ended.Load(); delay = min(2*delay, time.Second/2) {
 		if time.Until(deadline) < delay {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
 // homes holds the engine's state for the cluster's client registry.
@@ -56,7 +57,9 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
 	a := c.newClaim(id, hs.connect.CleanStart, c.expiry > 0 || !hs.connect.CleanStart)
 	persistent := c.expiry > 0
+	a.slot = e.admission.claims.take(b.now)
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
+		defer e.admission.claims.release(a.slot)
 		if hs.reclaims {
 			_ = sleep(ctx, reclaimPause) // the claim fails if ctx has ended
 		}
@@ -179,6 +182,8 @@ type claimRequest struct {
 	hadSession     bool      // set by homes.claim: the registry knows of a session on any node
 	mayRetry       bool      // set by homes.claim: the claim was granted, but the session was not available
 	adopt          bool      // the client is offline; see Engine.Adopt
+
+	slot *overload.Slot // of the claimGate; nil unless the client is connecting
 }
 
 // newClaim describes the connecting client of c.

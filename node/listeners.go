@@ -104,3 +104,13 @@ func (n *Node) connections() int {
 	_, total := n.engine.Clients(0, 0)
 	return max(total-n.listeners.UDPClients(), 0)
 }
+
+// handshakeLimit returns how many TLS handshakes may be in progress, so that they need about a tenth of the memory limit.
+// It returns 0, for the default, if that limit is unknown.
+func handshakeLimit(memoryLimit uint64) int {
+	const memoryPerHandshake, least, most = 512 << 10, 512, 32 << 10
+	if memoryLimit == 0 {
+		return 0
+	}
+	return int(min(max(memoryLimit/memoryPerHandshake, least), most))
+}

@@ -13,7 +13,7 @@ import (
 
 // metrics returns the Prometheus metrics that the EMQ APIs have no place for.
 func (n *Node) metrics() []impl.Metric {
-	return slices.Concat(n.registryMetrics(), n.listeners.Metrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), []impl.Metric{{
+	return slices.Concat(n.registryMetrics(), n.listeners.Metrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), []impl.Metric{{
 		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
 		Counter: true, Value: float64(n.logging.dropped()),
 	}, {
@@ -65,6 +65,26 @@ func (n *Node) authMetrics() (out []impl.Metric) {
 		out = append(out,
 			impl.Metric{Name: "lacewing_access_asked", Help: "Clients whose access rules are currently being fetched from the source.", Labels: labels, Value: float64(w.Asked)},
 			impl.Metric{Name: "lacewing_access_queued", Help: "Clients that are queued for the source of access rules.", Labels: labels, Value: float64(w.Queued)})
+	}
+	return out
+}
+
+// admissionMetrics returns the load on each stage through which clients connect.
+func (n *Node) admissionMetrics() (out []impl.Metric) {
+	waiting, abandoned := map[string]float64{}, map[string]float64{}
+	for _, stage := range n.engine.Admission().Monitor().Stages() {
+		load := stage.Load()
+		waiting[stage.Name] += float64(load.Waiting)
+		abandoned[stage.Name] += float64(load.Abandoned)
+	}
+	for name := range waiting {
+		labels := map[string]string{"stage": name}
+		out = append(out,
+			impl.Metric{Name: "lacewing_admission_waiting", Help: "Connecting clients that wait at the stage.", Labels: labels, Value: waiting[name]},
+			impl.Metric{
+				Name: "lacewing_admission_abandoned_total", Help: "Attempts that the stage did not serve, because the client gave up or was turned away.",
+				Labels: labels, Counter: true, Value: abandoned[name],
+			})
 	}
 	return out
 }

@@ -105,11 +105,12 @@ type Node struct {
 	replicator *cluster.Replicator // likewise
 	drain      *cluster.Drain      // likewise
 
-	mgmt        management
-	monitor     *host.Monitor
-	memory      *host.MemoryGuard
-	queueMemory int64 // the value of store.queue_memory
-	liveness    liveness
+	mgmt          management
+	monitor       *host.Monitor
+	memory        *host.MemoryGuard
+	maxHandshakes int   // transport.Options.MaxHandshakes
+	queueMemory   int64 // the value of store.queue_memory
+	liveness      liveness
 }
 
 // Start starts a node and returns when all of its listeners accept connections. The caller must end it with
@@ -194,6 +195,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
+	n.maxHandshakes = handshakeLimit(memoryLimit)
 	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
 	if err := n.startEngine(ctx); err != nil {
 		return err
@@ -324,7 +326,10 @@ func (n *Node) startEngine(ctx context.Context) error {
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
 	n.startAccess()
-	driver := transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reservedDescriptors(), Network: n.sockets}
+	driver := transport.Options{
+		Logger: n.log, Loops: cfg.Int("node.event_loops"), Network: n.sockets,
+		ReserveFiles: n.reservedDescriptors(), MaxHandshakes: n.maxHandshakes,
+	}
 	if n.driver, err = transport.New(n.engine, driver); err != nil {
 		return fmt.Errorf("start transport: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
 // An acceptor accepts connections from one listening socket on an event loop.
@@ -22,6 +23,8 @@ type acceptor struct {
 	permitted bool                                              // Listener.pace has permitted the next connection
 	fails     int                                               // consecutive accept errors
 	take      func(fd int) (int, netip.AddrPort, syscall.Errno) // rawAccept, except in tests
+	backlog   backlog
+	unwatch   func() // removes backlog from the monitor of admissions
 	bound     netip.AddrPort
 	file      string        // the path of a Unix socket, removed on close; "" for TCP
 	done      chan struct{} // closed after the socket has been closed
@@ -54,6 +57,8 @@ func (ls *loops) listen(ln *Listener, network, address string, o ListenOptions) 
 		ln.addr = net.TCPAddrFromAddrPort(a.bound)
 	}
 	a.openSpare()
+	stage := &overload.Stage{Step: overload.Accept, Name: "max_conn_rate of " + o.Name, Load: a.backlog.load}
+	a.unwatch = ls.d.eng.Admission().Monitor().Watch(stage)
 	return a, nil
 }
 
@@ -176,6 +181,7 @@ func (a *acceptor) close() {
 		_ = syscall.Close(a.spare)
 	}
 	a.loop.forget(a)
+	a.unwatch()
 	close(a.done)
 }
 
@@ -194,6 +200,7 @@ func (a *acceptor) accept() {
 	for range acceptsAtOnce {
 		if a.ln.pace != nil && !a.permitted {
 			if a.ln.pace() > 0 { // the next sweep of the loop tries again
+				a.backlog.measure(a.fd)
 				a.pause()
 				return
 			}
@@ -201,17 +208,24 @@ func (a *acceptor) accept() {
 		}
 		fd, peer, errno := a.take(a.fd)
 		switch {
+		case errno == 0 && a.backlog.reject(fd, a.ln.d.handshakes.now()): // the next connection gets its permit
+			a.ln.refused(peer, errStale)
+			_ = syscall.Close(fd)
 		case errno == 0:
 			a.fails, a.permitted = 0, false
 			a.admit(fd, peer)
 		case errno == syscall.EAGAIN:
 			a.fails = 0
+			a.backlog.waiting.Store(0)
 			return
 		case (errno == syscall.EMFILE || errno == syscall.ENFILE) && a.shed():
 		case !a.ln.handleAcceptError(errno, &a.fails):
 			a.pause()
 			return
 		}
+	}
+	if a.backlog.waiting.Load() > 0 {
+		a.backlog.measure(a.fd) // no further call follows if the queue is empty
 	}
 }
 

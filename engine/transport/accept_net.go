@@ -2,12 +2,12 @@ package transport
 
 import (
 	"cmp"
-	"container/list"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -67,9 +67,8 @@ func (l *Listener) acceptNet() {
 			err = ErrDescriptors
 		}
 		if err == nil {
-			// Register the handshake before starting its goroutine, so that the list is in the order of acceptance.
-			el, ok := l.d.beginHandshake(func() { _ = nc.Close() }) // the handshake then fails and reports the error
-			if !ok || !l.d.start(func() { l.prepare(nc, el) }) {
+			t := newTurn(l.d.handshakes, nc) // before its goroutine starts, so that the slots are in the order of acceptance
+			if !l.d.start(func() { l.prepare(nc, t) }) {
 				err = ErrClosed
 			}
 		}
@@ -100,12 +99,14 @@ func (l *Listener) awaitPermit() bool {
 }
 
 // prepare does the handshakes of a connection and then starts its stream.
-func (l *Listener) prepare(nc net.Conn, el *list.Element) {
+func (l *Listener) prepare(nc net.Conn, t *turn) {
 	o := l.options()
 	o.tune(nc)
 	info := engine.ConnInfo{Peer: addrPort(nc.RemoteAddr()), Local: addrPort(nc.LocalAddr()), Paced: l.pace != nil}
-	c, err := l.handshake(nc, o, &info)
-	l.d.endHandshake(el)
+	c, err := l.handshake(nc, o, &info, t)
+	if errors.Is(l.d.handshakes.remove(t.entry, err), errEvicted) {
+		err = fmt.Errorf("%w: %w", errHandshake, errEvicted)
+	}
 	if err != nil {
 		l.refused(info.Peer, err)
 		_ = nc.Close()
@@ -115,6 +116,53 @@ func (l *Listener) prepare(nc net.Conn, el *list.Element) {
 	info.WebSocket = c.codec != nil
 	if err := l.d.stream(l, c, info, o.KeepAlive); err != nil {
 		c.close()
+	}
+}
+
+// A turn lets the goroutine of a connection compute in place of a worker of handshakes. The goroutine holds the turn from
+// the arrival of input until it waits for more.
+type turn struct {
+	handshakes    *handshakes
+	entry         *handshakeEntry
+	closed        context.Context // done once handshakes has closed the connection
+	deadline      time.Time
+	releaseWorker context.CancelFunc // nil unless the turn is held
+}
+
+func newTurn(hs *handshakes, nc net.Conn) *turn {
+	closed, cancel := context.WithCancel(context.Background())
+	return &turn{handshakes: hs, closed: closed, entry: hs.add(func() {
+		cancel()
+		_ = nc.Close() // the handshake then fails and reports the error
+	})}
+}
+
+func (t *turn) acquire() error {
+	if t.releaseWorker != nil {
+		return nil
+	}
+	held, release := context.WithDeadline(t.closed, t.deadline)
+	t.releaseWorker = release
+	granted := make(chan struct{})
+	lendWorker := func() {
+		close(granted)
+		<-held.Done()
+	}
+	if !t.handshakes.submit(t.entry, lendWorker) {
+		return ErrClosed
+	}
+	select {
+	case <-granted:
+		return nil
+	case <-held.Done():
+		return os.ErrDeadlineExceeded
+	}
+}
+
+func (t *turn) release() {
+	if t.releaseWorker != nil {
+		t.releaseWorker()
+		t.releaseWorker = nil
 	}
 }
 
@@ -137,7 +185,7 @@ func (c *preparedConn) conn() net.Conn {
 func (c *preparedConn) close() { _ = c.conn().Close() } // the engine rejected it, so the error has no recipient
 
 // handshake reads the PROXY header, does the TLS handshake and answers the upgrade request, in that order.
-func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInfo) (_ *preparedConn, err error) {
+func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInfo, t *turn) (_ *preparedConn, err error) {
 	if err := nc.SetDeadline(time.Now().Add(o.handshakeTimeout())); err != nil {
 		return nil, fmt.Errorf("%w: %w", errHandshake, err) // already closed to make room for a newer handshake
 	}
@@ -157,7 +205,12 @@ func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInf
 	}
 	if l.tls != nil {
 		c.tls = newTLSConn(c.wire, l.tls.config(), o.TLS.MaxRecordSize)
-		if err := c.wire.computing(l.d.compute, c.tls.Handshake); err != nil {
+		t.deadline = time.Now().Add(o.handshakeTimeout())
+		c.wire.turn = t
+		err := c.tls.Handshake()
+		c.wire.turn = nil
+		t.release()
+		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errHandshake, err)
 		}
 		recordPeerCert(info, c.tls.ConnectionState())

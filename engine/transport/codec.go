@@ -78,13 +78,13 @@ func take(scratch, bufs [][]byte, max int) (head, rest [][]byte, n int) {
 // event loop it works in memory: Read returns what the loop has read, and Write collects output for the loop to send.
 // Only the reading goroutine uses the fields above mu.
 type wire struct {
-	net.Conn                // nil on an event loop
-	in        []byte        // buffered input, returned before Conn is read
-	borrowed  bool          // in aliases the loop's read buffer
-	sawInput  bool          // Conn has delivered input other than a complete PROXY header
-	tokens    chan struct{} // the semaphore of computing; released while Read waits for input
-	waitInput func() bool   // during a handshake on a loop, waits for input; false means that none will come
-	tap       *[]byte       // if not nil, collects the start of the input, which has the ClientHello
+	net.Conn              // nil on an event loop
+	in        []byte      // buffered input, returned before Conn is read
+	borrowed  bool        // in aliases the loop's read buffer
+	sawInput  bool        // Conn has delivered input other than a complete PROXY header
+	turn      *turn       // set during a handshake with the goroutine driver
+	waitInput func() bool // during a handshake on a loop, waits for input; false means that none will come
+	tap       *[]byte     // if not nil, collects the start of the input, which has the ClientHello
 
 	mu  sync.Mutex
 	out []byte // under mu: output collected while Conn is nil
@@ -148,6 +148,11 @@ func (againError) Temporary() bool { return true }
 
 func (w *wire) Read(p []byte) (int, error) {
 	n, err := w.read(p)
+	if w.turn != nil && n > 0 {
+		if err := w.turn.acquire(); err != nil {
+			return 0, err
+		}
+	}
 	if w.tap != nil && len(*w.tap) < maxRecordSize {
 		*w.tap = append(*w.tap, p[:n]...)
 	}
@@ -170,24 +175,12 @@ func (w *wire) read(p []byte) (int, error) {
 	if w.Conn == nil {
 		return 0, errAgain
 	}
-	if w.tokens != nil {
-		<-w.tokens
-		defer func() { w.tokens <- struct{}{} }()
+	if w.turn != nil {
+		w.turn.release()
 	}
 	n, err := w.Conn.Read(p)
 	w.sawInput = w.sawInput || n > 0
 	return n, err
-}
-
-// computing calls f while holding a slot of the semaphore tokens. The slot is released whenever f waits for input
-// from the wire, so only CPU work counts against the limit.
-func (w *wire) computing(tokens chan struct{}, f func() error) error {
-	tokens <- struct{}{}
-	w.tokens = tokens
-	err := f()
-	w.tokens = nil
-	<-tokens
-	return err
 }
 
 func (w *wire) Write(p []byte) (int, error) {
@@ -199,6 +192,9 @@ func (w *wire) Write(p []byte) (int, error) {
 		}
 		w.out = append(w.out, p...)
 		return len(p), nil
+	}
+	if w.turn != nil { // a peer that does not read must not occupy a worker
+		w.turn.release()
 	}
 	return w.Conn.Write(p)
 }

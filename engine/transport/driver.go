@@ -10,17 +10,16 @@
 package transport
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
 // ErrClosed is returned by operations on a closed Driver, Listener or connection.
@@ -48,38 +47,37 @@ type Options struct {
 	// ReserveFiles is the number of file descriptors that connections leave free for the API, storage and logs. 0
 	// means 256, or a quarter of the process limit if that is less.
 	ReserveFiles int
-	// MaxHandshakes limits concurrent TLS handshakes and WebSocket upgrades. At the limit, a new handshake closes the
-	// oldest, so that stalled peers cannot lock others out. 0 means 1024.
+	// MaxHandshakes limits the TLS handshakes in progress. As many connections again may wait for their turn or for a
+	// WebSocket upgrade. 0 means 16,384. A value above 1024 is capped at a quarter of the usable file descriptors.
 	MaxHandshakes int
 }
 
 const (
 	defaultReadBuffer = 256 << 10 // holds an inflight window of 32 messages of 4 KB with their headers
 	defaultReserve    = 256
-	defaultHandshakes = 1024
+	defaultHandshakes = 16 << 10
+	fewHandshakes     = 1024
 )
 
 // A Driver serves the connections of one engine. It is safe for concurrent use.
 type Driver struct {
-	eng   batches
+	eng   *engine.Engine
 	log   *slog.Logger
 	opts  Options
 	loops *loops // nil when goroutines serve all connections
 	files files
 
-	mu         sync.Mutex
-	closed     bool                   // under mu
-	listeners  map[*Listener]struct{} // under mu
-	streams    map[*stream]struct{}   // under mu
-	handshakes *list.List             // under mu: a close function for each handshake in progress, oldest first
-	compute    chan struct{}          // semaphore that limits the CPU used by TLS handshakes
+	handshakes *handshakes
+	unwatch    func() // removes handshakes from the monitor of admissions
+
+	mu        sync.Mutex
+	closed    bool                   // under mu
+	listeners map[*Listener]struct{} // under mu
+	streams   map[*stream]struct{}   // under mu
 
 	wg      sync.WaitGroup // tracks the goroutines of listeners and streams
 	batchOf sync.Pool      // *engine.Batch values for short-lived goroutines
 }
-
-// batches creates the scratch state that a goroutine needs to feed the engine. *engine.Engine implements it.
-type batches interface{ NewBatch() *engine.Batch }
 
 // An Endpoint is the engine's side of a connection, normally an *engine.Conn. The driver never calls its methods
 // concurrently.
@@ -93,9 +91,7 @@ type Endpoint interface {
 type AcceptFunc func(engine.ConnInfo, engine.Transport) (Endpoint, error)
 
 // New starts a driver for e. The caller must call Close when done.
-func New(e *engine.Engine, o Options) (*Driver, error) { return newDriver(e, o) }
-
-func newDriver(e batches, o Options) (*Driver, error) {
+func New(e *engine.Engine, o Options) (*Driver, error) {
 	if o.Loops < 0 || o.ReadBuffer < 0 || o.ReserveFiles < 0 || o.MaxHandshakes < 0 {
 		return nil, errors.New("transport options must not be negative")
 	}
@@ -110,11 +106,13 @@ func newDriver(e batches, o Options) (*Driver, error) {
 	}
 	o.Goroutines = o.Goroutines || o.Network != nil
 	d := &Driver{eng: e, log: o.Logger, opts: o,
-		listeners: map[*Listener]struct{}{}, streams: map[*stream]struct{}{}, handshakes: list.New(),
-		// Handshakes may use half of the CPUs, so that a flood of them leaves the rest to connected clients.
-		compute: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+		listeners: map[*Listener]struct{}{}, streams: map[*stream]struct{}{}}
 	d.batchOf.New = func() any { return e.NewBatch() }
 	d.files.setReserve(o.ReserveFiles)
+	_, usable := d.files.limits()
+	d.handshakes = newHandshakes(min(o.MaxHandshakes, max(fewHandshakes, usable/4)), e.Admission().Pace)
+	stage := &overload.Stage{Step: overload.Handshake, Name: "TLS and WebSocket handshakes", Load: d.handshakes.load}
+	d.unwatch = e.Admission().Monitor().Watch(stage)
 	if !o.Goroutines {
 		var err error
 		if d.loops, err = startLoops(d); err != nil {
@@ -148,10 +146,9 @@ func (d *Driver) Close(ctx context.Context) error {
 	for s := range d.streams {
 		s.Close()
 	}
-	for el := d.handshakes.Front(); el != nil; el = el.Next() {
-		el.Value.(func())()
-	}
 	d.mu.Unlock()
+	d.handshakes.close()
+	d.unwatch()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -159,6 +156,7 @@ func (d *Driver) Close(ctx context.Context) error {
 			d.loops.stop()
 		}
 		d.wg.Wait()
+		d.handshakes.wg.Wait()
 	}()
 	select {
 	case <-done:
@@ -166,28 +164,6 @@ func (d *Driver) Close(ctx context.Context) error {
 		errs = append(errs, fmt.Errorf("close connections: %w", ctx.Err()))
 	}
 	return errors.Join(errs...)
-}
-
-// beginHandshake registers a handshake in progress; closer closes its connection. At the limit, it closes the oldest
-// handshake. It returns false after Close.
-func (d *Driver) beginHandshake(closer func()) (*list.Element, bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.closed {
-		return nil, false
-	}
-	if d.handshakes.Len() >= d.opts.MaxHandshakes {
-		oldest := d.handshakes.Front()
-		oldest.Value.(func())()
-		d.handshakes.Remove(oldest)
-	}
-	return d.handshakes.PushBack(closer), true
-}
-
-func (d *Driver) endHandshake(el *list.Element) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.handshakes.Remove(el) // a no-op if beginHandshake has evicted it
 }
 
 // start runs f on a goroutine that Close waits for. It returns false after Close.

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"container/list"
 	"crypto/tls"
 	"fmt"
 	"iter"
@@ -17,11 +16,11 @@ type early struct {
 	ln       *Listener
 	o        *ListenOptions
 	info     engine.ConnInfo
-	got      []byte        // input that has not been parsed yet
-	sawInput bool          // the peer sent something other than a complete PROXY header
-	due      time.Time     // the deadline for TLS and the upgrade together
-	entry    *list.Element // the entry in Driver.handshakes; nil without TLS or an upgrade
-	tls      *handshake    // nil without TLS
+	got      []byte          // input that has not been parsed yet
+	sawInput bool            // the peer sent something other than a complete PROXY header
+	due      time.Time       // the deadline for TLS and the upgrade together
+	entry    *handshakeEntry // nil without TLS or an upgrade
+	tls      *handshake      // nil without TLS
 }
 
 // await starts a socket that needs a PROXY header or a handshake before MQTT.
@@ -29,8 +28,7 @@ func (s *sock) await() {
 	e := s.early
 	s.begin()
 	if e.ln.tls != nil || e.o.Upgrader != nil {
-		// This fails only after Close, and then the loop closes all its sockets anyway.
-		e.entry, _ = e.ln.d.beginHandshake(s.Close)
+		e.entry = e.ln.d.handshakes.add(s.Close)
 	}
 	if e.o.ProxyProtocol {
 		s.expireAt(time.Now().Add(e.o.proxyTimeout()))
@@ -117,7 +115,7 @@ func (s *sock) endEarly(err error) {
 	e := s.early
 	s.early = nil
 	if e.entry != nil {
-		e.ln.d.endHandshake(e.entry)
+		err = e.ln.d.handshakes.remove(e.entry, err)
 	}
 	if e.tls != nil {
 		e.tls.abandon()
@@ -140,33 +138,48 @@ func (s *sock) endEarly(err error) {
 // blocking calls, so the handshake runs on a coroutine. A step that does public-key operations can take a millisecond
 // or more and runs on a goroutine. Cheap steps run on the loop.
 type handshake struct {
-	tls  *tlsConn
-	wire *wire
-	step func() (more struct{}, ok bool) // ok is false once the handshake has ended
-	stop func()                          // aborts the handshake
-	err  error                           // the result; valid once the handshake has ended
+	tls    *tlsConn
+	wire   *wire
+	resume func() (struct{}, bool) // continues the coroutine; nil before the first step
+	stop   func()                  // aborts the handshake
+	err    error                   // the result; valid once the handshake has ended
 	// noClientCert means that encrypted handshake records are cheap to process, because there are no client
 	// signatures to verify.
 	noClientCert bool
 
 	mu        sync.Mutex
-	computing bool // under mu: a goroutine is running a step
+	computing bool // under mu: a step is queued or running
 	fed       bool // under mu: input arrived during that step
 	abandoned bool // under mu: the socket no longer needs the handshake
 }
 
 // maxHandshakeInput is how much input is buffered during a handshake step before the loop stops reading the socket.
-const maxHandshakeInput = 32 << 10
+const maxHandshakeInput = 16 << 10
 
 func newHandshake(cfg *tls.Config, recordSize int) *handshake {
-	h := &handshake{wire: new(wire), noClientCert: cfg.ClientAuth == tls.NoClientCert}
+	h := &handshake{wire: new(wire), stop: func() {}, noClientCert: cfg.ClientAuth == tls.NoClientCert}
 	h.tls = newTLSConn(h.wire, cfg, recordSize)
-	h.step, h.stop = iter.Pull(func(yield func(struct{}) bool) {
-		h.wire.waitInput = func() bool { return yield(struct{}{}) }
-		h.err = h.tls.Handshake()
-		h.wire.waitInput = nil
-	})
 	return h
+}
+
+// step runs the handshake until it needs more input or has ended. The first step creates the coroutine, so a connection
+// that waits for its turn has no stack.
+func (h *handshake) step() (more bool) {
+	if h.resume == nil {
+		h.resume, h.stop = iter.Pull(func(yield func(struct{}) bool) {
+			h.wire.waitInput = func() bool { return yield(struct{}{}) }
+			h.err = h.tls.Handshake()
+			h.wire.waitInput = nil
+		})
+	}
+	_, more = h.resume()
+	return more
+}
+
+func (h *handshake) isAbandoned() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.abandoned
 }
 
 // abandon aborts the handshake if it has not ended. If a goroutine is running a step, that goroutine aborts it
@@ -198,15 +211,14 @@ func (s *sock) feedHandshake(p []byte) {
 	}
 	h.wire.lend(e.got[:whole:whole])
 	e.got = e.got[whole:]
-	if h.noClientCert && encrypted {
-		_, more := h.step()
-		s.afterHandshakeStep(h, more)
+	if h.noClientCert && encrypted && h.resume != nil {
+		s.afterHandshakeStep(h, h.step())
 		return
 	}
 	h.mu.Lock()
 	h.computing = true
 	h.mu.Unlock()
-	if !e.ln.d.start(func() { s.compute(h, e.ln.d) }) {
+	if !e.ln.d.handshakes.submit(e.entry, func() { s.compute(h) }) {
 		s.end(ErrClosed)
 		h.stop()
 	}
@@ -220,11 +232,17 @@ func (h *handshake) noteInput() bool {
 	return h.computing
 }
 
-// compute runs one handshake step. It is called on its own goroutine.
-func (s *sock) compute(h *handshake, d *Driver) {
-	d.compute <- struct{}{}
-	_, more := h.step()
-	<-d.compute
+// mayFinish reports whether a step is still to be computed for a peer that has closed its side. In a long queue, such a
+// peer has given up.
+func (e *early) mayFinish() bool { return e.tls.noteInput() && !e.ln.d.handshakes.isDelayed(e.entry) }
+
+// compute runs one handshake step on a worker.
+func (s *sock) compute(h *handshake) {
+	if h.isAbandoned() {
+		h.stop()
+		return
+	}
+	more := h.step()
 	// The loop sends the alert of a failed handshake. If the peer got it earlier and closed, the log would blame EOF.
 	if more || h.err == nil {
 		s.sendControl(nil)

@@ -39,7 +39,7 @@ func BenchmarkHandshake(b *testing.B) {
 		client.step()
 		b.StartTimer()
 		server.wire.lend(client.wire.take())
-		if _, more := server.step(); more || server.err != nil {
+		if more := server.step(); more || server.err != nil {
 			b.Fatalf("not done, or %v", server.err)
 		}
 	}
@@ -58,7 +58,7 @@ func TestRetry(t *testing.T) {
 		_, encrypted := records(p)
 		light = append(light, encrypted)
 		server.wire.lend(p)
-		_, more = server.step()
+		more = server.step()
 		client.wire.lend(server.wire.take())
 	}
 	if want := []bool{false, false, true}; server.err != nil || !slices.Equal(light, want) {

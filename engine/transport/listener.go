@@ -125,7 +125,7 @@ type RefusalCounts struct {
 	Descriptors int64 // the remaining file descriptors were reserved
 	Proxy       int64 // the PROXY header was missing, malformed or late
 	Handshake   int64 // the TLS or WebSocket handshake failed or timed out
-	Other       int64 // accept(2) failed
+	Other       int64 // accept(2) failed, or the client waited too long for the connection rate limit
 }
 
 // Refused returns the number of rejected connections so far.

@@ -244,22 +244,26 @@ func (s *sock) input(events uint32) {
 		s.end(io.ErrUnexpectedEOF)
 		return
 	}
-	n, errno := rawReceive(int(s.fd), s.loop.buf)
+	buf := s.loop.buf
+	if s.early != nil { // its input may be buffered for long
+		buf = buf[:min(len(buf), maxHandshakeInput)]
+	}
+	n, errno := rawReceive(int(s.fd), buf)
 	switch {
 	case errno == syscall.EAGAIN || errno == syscall.EINTR:
 		return
 	case errno != 0:
 		s.end(fmt.Errorf("read: %w", errno))
 		return
-	case n == 0 && s.phase == handshaking && s.early.tls.noteInput():
+	case n == 0 && s.phase == handshaking && s.early.mayFinish():
 		s.hold() // the running step may complete the handshake, and packets may follow; the EOF is read again afterward
 		return
 	case n == 0:
 		s.end(nil)
 		return
 	}
-	s.loop.exhausted = events == syscall.EPOLLIN && n < len(s.loop.buf)
-	p := s.loop.buf[:n]
+	s.loop.exhausted = events == syscall.EPOLLIN && n < len(buf)
+	p := buf[:n]
 	if s.phase == awaitingProxy {
 		if p = s.readProxyHeader(p); len(p) == 0 {
 			return

@@ -169,3 +169,11 @@ func (f *files) allow(nc net.Conn) bool {
 	}
 	return ok
 }
+
+// tcpInfo returns the state of a TCP socket, or the zero value for any other descriptor.
+func tcpInfo(fd int) (info syscall.TCPInfo) {
+	size := uint32(unsafe.Sizeof(info))
+	_, _, _ = syscall.RawSyscall6(sysGetsockopt, uintptr(fd), syscall.IPPROTO_TCP, syscall.TCP_INFO,
+		uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
+	return info
+}

@@ -5,8 +5,9 @@ package transport
 import "syscall"
 
 const (
-	sysAccept4  = syscall.SYS_ACCEPT4
-	sysSendto   = syscall.SYS_SENDTO
-	sysRecvfrom = syscall.SYS_RECVFROM
-	sysShutdown = syscall.SYS_SHUTDOWN
+	sysAccept4    = syscall.SYS_ACCEPT4
+	sysSendto     = syscall.SYS_SENDTO
+	sysRecvfrom   = syscall.SYS_RECVFROM
+	sysShutdown   = syscall.SYS_SHUTDOWN
+	sysGetsockopt = syscall.SYS_GETSOCKOPT
 )

@@ -2,8 +2,9 @@ package transport
 
 // Package syscall lacks these numbers, which 32-bit x86 has had since Linux 4.3.
 const (
-	sysAccept4  = 364
-	sysSendto   = 369
-	sysRecvfrom = 371
-	sysShutdown = 373
+	sysAccept4    = 364
+	sysSendto     = 369
+	sysRecvfrom   = 371
+	sysShutdown   = 373
+	sysGetsockopt = 365
 )

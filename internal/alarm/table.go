@@ -81,6 +81,12 @@ var (
 		Cause:  "The memory in use after garbage collection exceeds 60% of the limit.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-node-is-near-its-memory-limit)",
 	})
+	AdmissionsLimited = declare("admissions_limited", Definition{
+		Severity: Warning, Title: "Clients connect faster than they can be admitted",
+		Lifetime: time.Minute,
+		Cause:    "Connecting clients have had to wait within the last minute. The alarm names the stage that is the limit, and counts the waiting, admitted and abandoned clients.",
+		Advice:   "[Reconnect storms](../guides/sizing.md#reconnect-storms)",
+	})
 	PoolLimit = declare("pool_limit", Definition{
 		Severity: Warning, Title: "A client has reached its share of {subject}",
 		Lifetime: 10 * time.Minute,

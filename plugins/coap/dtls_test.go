@@ -2,6 +2,7 @@ package coap
 
 import (
 	"bytes"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -110,5 +111,23 @@ func TestDTLSOnASlowNetwork(t *testing.T) {
 		_, err = w.secureRequest("192.0.2.7:1", 0, &store)
 		w.equal("rejected after its key was removed", err != nil, true)
 		time.Sleep(time.Second)
+	}, "coap.dtls.psk_file="+keys)
+}
+
+// A slow device finishes its handshake although more newcomers than the limit arrive before it has returned its cookie.
+func TestDTLSStormFinishesBegunHandshakes(t *testing.T) {
+	keys := testkit.WriteFile(t, filepath.Join(t.TempDir(), "psk.txt"), []byte("one:secret"))
+	run(t, func(w *world, _ *coaptest.Device) {
+		hello := make([]byte, 100) // the start of a ClientHello, from a peer that never continues
+		copy(hello, []byte{22, 0xfe, 0xfd, 0, 0, 0, 0, 0, 0, 0, 0, 0, 87, 1, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 75})
+		for i := range 600 {
+			newcomer := w.Peer("coap:dtls", fmt.Sprint("192.0.2.9:", 1000+i))
+			time.AfterFunc(2100*time.Millisecond+time.Duration(i)*time.Microsecond, func() { newcomer.Send(hello) })
+		}
+		for i, delay := range []time.Duration{1500 * time.Millisecond, 0} { // the second device finds all slots taken
+			_, err := w.secureRequest(fmt.Sprint("192.0.2.5:", 1+i), delay, new(lastSession))
+			testkit.Must(w.t, err)
+		}
+		time.Sleep(2 * time.Second) // in the bubble, so that the delayed datagrams arrive
 	}, "coap.dtls.psk_file="+keys)
 }

@@ -1,8 +1,9 @@
 // Package authpool runs the blocking calls of one authenticator or source of access rules, with bounded concurrency and a bounded
 // queue.
 //
-// A worker that finishes a call takes the next job from the queue. A call that ignores its context keeps its worker, so the number
-// of goroutines stays bounded. Each wait ends exactly once: with the result of its call, with a [Failure], or by [Ticket.Cancel].
+// A worker that finishes a call takes the next job in the order of [overload.Queue]. Each wait ends exactly once: with the result of
+// its call, with a [Failure], or by [Ticket.Cancel]. A call keeps its worker until it returns. Only its timeout and the closing of the
+// pool cancel it, because a back end goes on working on a canceled request, and would get more than the pool allows.
 // Times are instants in nanoseconds on the caller's clock.
 package authpool
 
@@ -12,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
 // Limits bound a pool.
@@ -60,11 +61,11 @@ type Pool struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	mu      sync.Mutex // guards the fields below, and those of all tickets
-	busy    int        // running workers, each with one call
-	waiting int        // the length of queue
-	queue   list.List[*Ticket]
-	closed  bool
+	mu        sync.Mutex // guards the fields below, and those of all tickets
+	busy      int        // running workers, each with one call
+	queue     overload.Queue
+	abandoned int64 // jobs that were refused or left the queue without a call
+	closed    bool
 }
 
 // New returns a pool whose calls are canceled when ctx is done.
@@ -76,13 +77,13 @@ func New(ctx context.Context, host Host) *Pool {
 
 // A Ticket is one wait of a job.
 type Ticket struct {
-	pool   *Pool
-	job    Job
-	state  state
-	due    int64 // when the current state ends
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	node   list.Node[*Ticket]
+	pool    *Pool
+	job     Job
+	state   state
+	due     int64 // when the current state ends
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	request overload.Request
 }
 
 type state uint8
@@ -92,23 +93,48 @@ const (
 	delayed              // before its turn to enter the queue
 	queued
 	running
+	unawaited // the call continues, but its wait has ended
 )
 
-// NewTicket returns a ticket that is not waiting yet.
-func (p *Pool) NewTicket(job Job) *Ticket { return &Ticket{pool: p, job: job} }
+// NewTicket returns a ticket that is not waiting yet. [overload.Request] explains begun and key.
+func (p *Pool) NewTicket(job Job, begun bool, key string) *Ticket {
+	t := &Ticket{pool: p, job: job}
+	t.request = overload.Request{Value: t, Begun: begun, Key: key}
+	return t
+}
+
+// Overdue returns the latest job with the given key that has been queued for long, or nil.
+func (p *Pool) Overdue(key string, now int64) Job {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r := p.queue.Overdue(key, now); r != nil {
+		return r.Value.(*Ticket).job
+	}
+	return nil
+}
+
+// Overload returns the state of the queue.
+func (p *Pool) Overload() overload.Load {
+	now := p.host.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return overload.Load{Waiting: p.queue.Len(), Abandoned: p.abandoned, Congested: p.queue.Wait(now) > overload.LongWait}
+}
 
 // Load returns the number of calls in progress, including those that nobody waits for any more, and the length of the queue.
 func (p *Pool) Load() (calls, queued int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.busy, p.waiting
+	return p.busy, p.queue.Len()
 }
 
 // Close cancels the running calls, and returns the jobs of the queue, whose wait ends with Closed.
 func (p *Pool) Close() (queued []Job) {
+	now := p.host.Now()
 	p.mu.Lock()
 	p.closed = true
-	for t := p.queue.First(); t != nil; t = p.queue.First() {
+	for p.queue.Len() > 0 {
+		t := p.queue.Pop(now).Value.(*Ticket)
 		t.endWait()
 		queued = append(queued, t.job)
 	}
@@ -133,12 +159,12 @@ func (t *Ticket) Enqueue(now int64) Failure {
 	case p.closed:
 		p.mu.Unlock()
 		return Closed
-	case p.busy >= l.Concurrent && p.waiting >= l.Queue:
+	case p.busy >= l.Concurrent && p.queue.Len() >= l.Queue:
+		p.abandoned++
 		p.mu.Unlock()
 		return QueueFull
 	}
-	p.queue.Push(&t.node, t)
-	p.waiting++
+	p.queue.Push(&t.request, now)
 	t.enter(queued, now+int64(l.QueueTimeout))
 	first := p.popForNewWorker(now, l)
 	p.mu.Unlock()
@@ -161,6 +187,8 @@ func (t *Ticket) Expire(now int64) (f Failure, ready bool) {
 		ready = true
 	case t.state == queued:
 		f = QueueTimeout
+	case t.state == unawaited:
+		t.cancel(ErrTimeout)
 	default:
 		f = CallTimeout
 		t.cancel(ErrTimeout)
@@ -169,45 +197,51 @@ func (t *Ticket) Expire(now int64) (f Failure, ready bool) {
 	return f, ready
 }
 
-// Cancel ends the wait of t and cancels its call. It returns false if t was not waiting.
+// Cancel ends the wait of t, but not its call. It returns false if t was not waiting.
 func (t *Ticket) Cancel() bool {
-	first, _ := t.finish()
-	return first
-}
-
-// finish is Cancel. valid reports that t had a call, and that nothing had canceled it before.
-func (t *Ticket) finish() (first, valid bool) {
 	t.pool.mu.Lock()
 	defer t.pool.mu.Unlock()
-	if t.state == idle {
-		return false, false
+	switch t.state {
+	case idle, unawaited:
+		return false
+	case running:
+		t.state = unawaited
+	default:
+		t.endWait()
 	}
-	valid = t.state == running && t.ctx.Err() == nil
+	return true
+}
+
+// finish follows the call of t. awaited reports that t was still waiting, and valid that nothing had canceled the call either.
+func (t *Ticket) finish() (awaited, valid bool) {
+	t.pool.mu.Lock()
+	defer t.pool.mu.Unlock()
+	awaited = t.state == running
+	valid = awaited && t.ctx.Err() == nil
 	t.endWait()
-	return true, valid
+	return awaited, valid
 }
 
 // enter changes the state of t. The pool is locked.
 func (t *Ticket) enter(s state, due int64) {
-	if t.state == queued {
-		t.pool.queue.Remove(&t.node)
-		t.pool.waiting--
-	}
 	t.state, t.due = s, due
 	t.job.SetTimer(due)
 }
 
 // endWait takes t out of the pool. The pool is locked.
 func (t *Ticket) endWait() {
-	if t.state == running {
+	if t.cancel != nil {
 		t.cancel(context.Canceled)
+	}
+	if t.pool.queue.Remove(&t.request) {
+		t.pool.abandoned++
 	}
 	t.enter(idle, 0)
 }
 
-// pop starts the call timeout of the first ticket of the queue, and returns it. p.mu is held.
+// pop starts the call timeout of the next ticket of the queue, and returns it. p.mu is held.
 func (p *Pool) pop(now int64, l Limits) *Ticket {
-	t := p.queue.First()
+	t := p.queue.Pop(now).Value.(*Ticket)
 	t.ctx, t.cancel = context.WithCancelCause(p.ctx)
 	t.enter(running, now+int64(l.Timeout))
 	return t
@@ -215,7 +249,7 @@ func (p *Pool) pop(now int64, l Limits) *Ticket {
 
 // popForNewWorker counts another worker and returns its first ticket, or returns nil if none is needed or allowed. p.mu is held.
 func (p *Pool) popForNewWorker(now int64, l Limits) *Ticket {
-	if p.queue.Empty() || p.busy >= l.Concurrent {
+	if p.queue.Len() == 0 || p.busy >= l.Concurrent {
 		return nil
 	}
 	p.busy++
@@ -230,7 +264,7 @@ func (p *Pool) start(t *Ticket) {
 	p.mu.Lock()
 	p.busy--
 	p.mu.Unlock()
-	if t.Cancel() {
+	if awaited, _ := t.finish(); awaited {
 		t.job.Fail(Stopping)
 	}
 }
@@ -242,9 +276,9 @@ func (p *Pool) serve(t *Ticket) {
 		if t.ctx.Err() == nil {
 			then = t.job.Call(t.ctx)
 		}
-		if first, valid := t.finish(); valid {
+		if awaited, valid := t.finish(); valid {
 			then()
-		} else if first {
+		} else if awaited {
 			t.job.Fail(Canceled)
 		}
 	}
@@ -254,7 +288,7 @@ func (p *Pool) serve(t *Ticket) {
 func (p *Pool) next() *Ticket {
 	l, now := p.host.Limits(), p.host.Now()
 	p.mu.Lock()
-	if p.queue.Empty() || p.busy > l.Concurrent {
+	if p.queue.Len() == 0 || p.busy > l.Concurrent {
 		p.busy--
 		p.mu.Unlock()
 		return nil

@@ -65,7 +65,7 @@ func withPool(t *testing.T, test func(s scene)) {
 
 func (s scene) newJob() *job {
 	j := &job{answer: make(chan struct{})}
-	j.Ticket = s.pool.NewTicket(j)
+	j.Ticket = s.pool.NewTicket(j, false, "")
 	s.Cleanup(j.reply)
 	return j
 }
@@ -192,5 +192,22 @@ func TestStoppingHost(t *testing.T) {
 		s.host.stopping = true
 		s.want(s.enqueue(0), Stopping)
 		s.wantLoad(0, 0)
+	})
+}
+
+// A call that nobody waits for keeps its worker and its timeout.
+func TestUnawaitedCallContinues(t *testing.T) {
+	withPool(t, func(s scene) {
+		left, queued := s.enqueue(0), s.enqueue(0)
+		if !left.Cancel() || left.Cancel() || left.ctx.Err() != nil {
+			t.Error("the wait must end once, without canceling the call")
+		}
+		s.wantLoad(1, 1)
+		if f, _ := left.Expire(left.timer); f != 0 || context.Cause(left.ctx) != ErrTimeout {
+			t.Errorf("at its timeout: failure %v, cause %v", f, context.Cause(left.ctx))
+		}
+		left.reply()
+		s.want(left, "called")
+		s.want(queued, "called")
 	})
 }

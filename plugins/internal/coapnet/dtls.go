@@ -1,7 +1,6 @@
 package coapnet
 
 import (
-	"container/list"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -21,12 +20,16 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// The maximum number of concurrent handshakes, and the maximum bytes that a peer may send in one handshake.
 const (
-	maxHandshakes    = 512
+	// maxHandshakes limits the handshakes that have not returned their cookie. No handshake begins while as many have.
+	maxHandshakes = 512
+	// handshakeGrace is how long a peer that has returned its cookie may take before a new handshake can evict it.
+	handshakeGrace = 5 * time.Second
+	// maxHandshakeSize is the most that a peer may send in one handshake, in bytes.
 	maxHandshakeSize = 64 << 10
 )
 
@@ -60,6 +63,8 @@ type secureSocket struct {
 	keys        *keyFile // nil without psk_file
 	timeout     time.Duration
 	maxSessions int // 0 means no limit
+	epoch       time.Time
+	unwatch     func() // removes the socket from the monitor of admissions
 	resumable   sessionCache
 	serving     sync.WaitGroup
 	failures    loglimit.Limiter // warnings about failed handshakes
@@ -70,14 +75,17 @@ type secureSocket struct {
 	alive       int // the number of sessions whose goroutine is running
 	established map[netip.AddrPort]*session
 	handshaking map[netip.AddrPort]*session
-	unproven    list.List // the handshakes that have not returned their cookie yet, oldest first
+	unproven    overload.Slots // the handshakes that have not returned their cookie yet
+	proven      overload.Slots // the other handshakes
+	abandoned   int64          // handshakes that were refused or evicted
 	byID        map[Token]*session
 }
 
 func listenSecure(e *Endpoint, env plugins.Env, at config.Socket) (s *secureSocket, err error) {
 	l, _ := env.Config.Socket(at)
 	s = &secureSocket{
-		e: e, timeout: l.TLS.HandshakeTimeout, maxSessions: l.MaxConnections,
+		e: e, timeout: l.TLS.HandshakeTimeout, maxSessions: l.MaxConnections, epoch: time.Now(),
+		unproven: overload.Slots{Limit: maxHandshakes}, proven: overload.Slots{Limit: maxHandshakes, Grace: handshakeGrace},
 		established: map[netip.AddrPort]*session{}, handshaking: map[netip.AddrPort]*session{}, byID: map[Token]*session{},
 	}
 	if name := env.Config.Path(at.Under + ".psk_file"); name != "" {
@@ -111,11 +119,23 @@ func portOwner(cfg *config.Config, address string) string {
 	return ""
 }
 
+func (s *secureSocket) now() int64 { return int64(time.Since(s.epoch)) }
+
+// watch reports the handshakes to m until the socket is closed.
+func (s *secureSocket) watch(m *overload.Monitor) {
+	s.unwatch = m.Watch(&overload.Stage{Step: overload.Handshake, Name: "DTLS handshakes", Load: func() overload.Load {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return overload.Load{Waiting: s.unproven.Len(), Abandoned: s.abandoned}
+	}})
+}
+
 // close waits until all sessions have notified their peers and ended. Their context must already be canceled.
 func (s *secureSocket) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
+	s.unwatch()
 	s.serving.Wait()
 }
 
@@ -170,22 +190,24 @@ func (s *secureSocket) receive(ctx context.Context, d datagram) {
 	next.put(d)
 }
 
-// begin starts a handshake. At the limit, it evicts the oldest handshake whose address is not verified. It returns nil
-// if there is no room. s.mu is held.
+// begin starts a handshake, and may evict others. It returns nil if there is no room. s.mu is held.
 func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [randomSize]byte) *session {
 	if was := s.handshaking[from]; was != nil {
 		s.remove(was)
-	} else if oldest := s.unproven.Front(); len(s.handshaking) >= maxHandshakes && oldest != nil {
-		s.remove(oldest.Value.(*session))
 	}
-	if s.closed || len(s.handshaking) >= maxHandshakes || s.maxSessions > 0 && s.alive >= s.maxSessions+2*maxHandshakes ||
-		s.alive >= len(s.byID)+maxHandshakes { // too many removed sessions are still shutting down
+	s.evict(&s.proven)
+	atSessionLimit := s.maxSessions > 0 && s.alive >= s.maxSessions+3*maxHandshakes
+	manyAreEnding := s.alive >= len(s.byID)+maxHandshakes
+	if s.closed || s.proven.Len() >= maxHandshakes || atSessionLimit || manyAreEnding {
+		s.abandoned++
 		return nil
 	}
+	s.evict(&s.unproven)
 	s.numbers++
 	s.alive++
 	n := newSession(s, from, random)
-	n.number, n.unproven = s.numbers, s.unproven.PushBack(n)
+	n.number, n.slot.Value = s.numbers, n
+	s.unproven.Take(&n.slot, s.now())
 	s.handshaking[from], s.byID[n.id] = n, n
 	ctx, n.cancel = context.WithCancel(ctx)
 	s.serving.Go(func() {
@@ -196,6 +218,29 @@ func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [r
 		s.remove(n)
 	})
 	return n
+}
+
+// evict makes room in slots, as far as their policy allows. s.mu is held.
+func (s *secureSocket) evict(slots *overload.Slots) {
+	for slot := slots.Evict(s.now()); slot != nil; slot = slots.Evict(s.now()) {
+		s.abandoned++
+		s.remove(slot.Value.(*session))
+	}
+}
+
+// prove records that the peer of n has returned its cookie, which verifies its address.
+func (s *secureSocket) prove(n *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unproven.Release(&n.slot) {
+		s.proven.Take(&n.slot, s.now())
+	}
+}
+
+// releaseSlot ends the handshake phase of n. s.mu is held.
+func (s *secureSocket) releaseSlot(n *session) {
+	s.unproven.Release(&n.slot)
+	s.proven.Release(&n.slot)
 }
 
 // establish makes n the established session of its address.
@@ -209,6 +254,7 @@ func (s *secureSocket) establish(n *session) {
 	if old := s.established[n.from]; old != nil && !old.usesID {
 		s.remove(old)
 	}
+	s.releaseSlot(n)
 	delete(s.handshaking, n.from)
 	s.established[n.from], n.established = n, true
 }
@@ -217,7 +263,7 @@ func (s *secureSocket) establish(n *session) {
 func (s *secureSocket) remove(n *session) {
 	n.removed.Store(true)
 	n.cancel()
-	s.unproven.Remove(n.unproven)
+	s.releaseSlot(n)
 	delete(s.byID, n.id)
 	for _, table := range []map[netip.AddrPort]*session{s.handshaking, s.established} {
 		if table[n.from] == n {

@@ -2,7 +2,6 @@ package coapnet
 
 import (
 	"bytes"
-	"container/list"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -19,6 +18,7 @@ import (
 	"github.com/pion/transport/v5/deadline"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
 // maxRecord is the largest datagram that the library reads.
@@ -38,7 +38,7 @@ type session struct {
 	local    atomic.Value // the netip.Addr at which the latest datagram arrived
 
 	// Guarded by socket.mu.
-	unproven    *list.Element
+	slot        overload.Slot
 	received    int // bytes received during the handshake
 	established bool
 	usesID      bool
@@ -151,10 +151,8 @@ func (n *session) ReadFrom(b []byte) (int, net.Addr, error) {
 
 // WriteTo implements net.PacketConn. A write error is ignored, like any lost datagram.
 func (n *session) WriteTo(b []byte, to net.Addr) (int, error) {
-	if isHandshake(b, handshake.TypeServerHello) { // the peer has returned the cookie, which verifies its address
-		n.socket.mu.Lock()
-		n.socket.unproven.Remove(n.unproven)
-		n.socket.mu.Unlock()
+	if isHandshake(b, handshake.TypeServerHello) {
+		n.socket.prove(n)
 	}
 	if !n.removed.Load() {
 		_ = n.socket.WriteDatagram(b, to.(*net.UDPAddr).AddrPort(), n.localAddr())

@@ -88,6 +88,7 @@ func (e *Endpoint) Listen(env plugins.Env, a Addresses, handle func(*Request)) (
 	ctx, cancel := context.WithCancel(context.Background())
 	e.cancel = cancel
 	e.running.Go(func() { e.run(ctx) })
+	e.secure.watch(env.Engine.Admission().Monitor())
 	e.running.Go(func() { read(e.secure, func(d datagram) { e.secure.receive(ctx, d) }) })
 	e.running.Go(func() {
 		read(e.plain, func(d datagram) { e.do(func() { e.receive(e.peer(d.from, d.local), d.body) }) })

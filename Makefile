@@ -279,12 +279,12 @@ bench-durable:
 bench-cluster:
 	go run ./tools/clusterbench $(BENCH_FLAGS)
 
-# bench-fleet measures a start, a restart, a loss and a replacement of a node with DEVICES offline devices. It checks
+# bench-fleet measures a reconnect storm, and a start, a restart, a loss and a replacement of a node with DEVICES offline devices. It checks
 # their sessions and messages. BENCH_FLAGS are passed to tools/clusterbench: -baseline names a binary to compare with.
 DEVICES ?= 100000
 .PHONY: bench-fleet
 bench-fleet:
-	go run ./tools/clusterbench -parts fleet-enroll,fleet-start,fleet-restart,fleet-replace,fleet-reconnect -rounds 1 -devices $(DEVICES) $(BENCH_FLAGS)
+	go run ./tools/clusterbench -parts fleet-enroll,fleet-start,fleet-restart,fleet-replace,fleet-reconnect,fleet-storm -rounds 1 -devices $(DEVICES) $(BENCH_FLAGS)
 
 # bench-backlog measures queues on disk, and compares their rates with nats-server and RabbitMQ if they are installed.
 # It needs 25 GB of free disk space.

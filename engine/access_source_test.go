@@ -225,8 +225,7 @@ func TestTopicSource(t *testing.T) {
 	})
 }
 
-// TestSourceLeft: the question about a client that has gone ends. What it published and nobody has taken is taken when
-// it comes again.
+// TestSourceLeft: the answer about a connection that has ended is ignored. Its message is accepted when the client repeats it.
 func TestSourceLeft(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
 		o := &oracle{}
@@ -240,8 +239,8 @@ func TestSourceLeft(t *testing.T) {
 		}
 		q := w.connect(packet.V311, "p", persistent) // while the other waits
 		synctest.Wait()
-		if o.asked[0].ctx.Err() == nil || !p.isClosed() {
-			t.Error("the question about who has left goes on")
+		if o.asked[0].ctx.Err() != nil || !p.isClosed() {
+			t.Error("the connection must end, and its call must continue")
 		}
 		again := pub("t", "1", 2, 7)
 		again.Dup = true

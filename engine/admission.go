@@ -57,15 +57,14 @@ func (a *Admission) pacerOf(d *authPool) *overload.Pacer {
 // noteAnswer records that the pool d has served a connecting client.
 func (a *Admission) noteAnswer(d *authPool) {
 	now := a.e.time()
-	congested := d.Overload().Congested && a.isNeededByAll(d, now)
+	congested := d.Overload(now).Congested && a.isNeededByAll(d, now)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pacerOf(d).Answer(now, congested)
 }
 
 // isPacedBy reports whether handshakes are being slowed down for the pool d.
-func (a *Admission) isPacedBy(d *authPool) bool {
-	now := a.e.time()
+func (a *Admission) isPacedBy(d *authPool, now int64) bool {
 	a.mu.Lock()
 	active := a.pacerOf(d).IsActive(now)
 	a.mu.Unlock()

@@ -141,8 +141,9 @@ func (e *Engine) newAuthPool(name string, a any, step overload.Step) *authPool {
 
 // load counts the pool as congested also while its clients wait before their handshakes.
 func (d *authPool) load() overload.Load {
-	load := d.Overload()
-	load.Congested = load.Congested || d.e.admission.isPacedBy(d)
+	now := d.e.clock.Load()
+	load := d.Overload(now)
+	load.Congested = load.Congested || d.e.admission.isPacedBy(d, now)
 	return load
 }
 

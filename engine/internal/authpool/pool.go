@@ -114,8 +114,7 @@ func (p *Pool) Overdue(key string, now int64) Job {
 }
 
 // Overload returns the state of the queue.
-func (p *Pool) Overload() overload.Load {
-	now := p.host.Now()
+func (p *Pool) Overload(now int64) overload.Load {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return overload.Load{Waiting: p.queue.Len(), Abandoned: p.abandoned, Congested: p.queue.Wait(now) > overload.LongWait}

@@ -22,7 +22,7 @@ var layers = []struct {
 	layer int
 }{
 	{"", 6}, // main, and any package that is not listed
-	{"ctl", 5}, {"migrate", 5},
+	{"ctl", 5}, {"migrate", 5}, {"broker", 5}, {"broker/brokertest", 6},
 	{"node", 4}, {"node/nodetest", 6},
 	{"impl", 3}, {"dashboard", 3},
 	{"impl/admin", 2},

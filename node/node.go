@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
+	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
@@ -85,6 +86,8 @@ type Node struct {
 	logging *logging
 	log     *slog.Logger
 
+	memoryLimit host.MemoryLimit // released by Close
+
 	meta    *raftstore.Store // replicated metadata
 	journal journal          // persisted sessions and messages
 
@@ -115,6 +118,9 @@ type Node struct {
 
 // Start starts a node and returns when all of its listeners accept connections. The caller must end it with
 // [Node.Run] or [Node.Close]. Errors that an operator can fix are of type *[StartError].
+//
+// Until it is closed, the node may lower the memory limit of the Go runtime, and rules that use jq start the program's
+// executable as worker processes. docs/guides/embedding.md lists all effects on the process.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	if o.Config == nil {
 		var err error
@@ -170,8 +176,8 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := streams.CheckConfig(n.Config()); err != nil {
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}
-	configuredMemory := n.Config().Bytes("node.memory_limit")
-	memoryLimit := host.ApplyMemoryLimit(configuredMemory)
+	n.memoryLimit.Configured = n.Config().Bytes("node.memory_limit")
+	memoryLimit := n.memoryLimit.Apply()
 	n.mgmt.nodeAPI = n.newNodeAPI()
 	existed := n.data.hasMetadata()
 	n.warnOtherOwner()
@@ -203,7 +209,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.reviewDiscovery(ctx); err != nil {
 		return err
 	}
-	n.memory = host.NewMemoryGuard(n.engine, func() uint64 { return host.ApplyMemoryLimit(configuredMemory) })
+	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
 	n.background.Go(func() { n.followPagingLevel(background, cfg) })
 	n.background.Go(func() { n.memory.Run(background) })
 	n.background.Go(func() { n.checkPages(background) })
@@ -403,6 +409,8 @@ func (n *Node) Close(ctx context.Context) error {
 	n.closeOnce.Do(func() {
 		close(n.closing)
 		n.closeErr = n.close(ctx)
+		n.memoryLimit.Release()
+		rulesql.StopIdleWorkers()
 		n.logging.flush()
 	})
 	return n.closeErr

@@ -6,6 +6,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/broker"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
@@ -14,7 +15,8 @@ func TestServe(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
-	go func() { ended <- serve(ctx, w, "127.0.0.1:0"); w.Close() }()
+	options := broker.Options{Address: "127.0.0.1:0", DataDir: t.TempDir()}
+	go func() { ended <- serve(ctx, w, options); w.Close() }()
 	lines := bufio.NewScanner(r)
 	next := func() string {
 		if !lines.Scan() {
@@ -30,7 +32,6 @@ func TestServe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The line is printed while the message is handled, so it has to be read before the acknowledgement can come.
 	acknowledged := client.Begin("from/client", 1, false, "hi")
 	if got, want := next(), "from/client: hi"; got != want {
 		t.Errorf("got %q, want %q", got, want)

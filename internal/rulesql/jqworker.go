@@ -2,6 +2,7 @@ package rulesql
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ const (
 
 	maxJQWorkers = 4
 	maxJQCached  = 256                    // compiled programs in one worker
+	maxJQStderr  = 300                    // bytes of standard error that explain a failed start
 	jqGrace      = 250 * time.Millisecond // after the time limit, for the worker to answer before it is killed
 	jqStartTime  = 30 * time.Second
 	jqIdleTime   = time.Minute
@@ -76,6 +78,7 @@ func readValue(r io.Reader) (Value, error) {
 // serveJQ is the main function of a worker. It returns when the parent has gone.
 func serveJQ(in io.Reader, out io.Writer) {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM) // the parent still needs its workers during a graceful shutdown
+	signal.Ignore(syscall.SIGPIPE)               // the parent closes standard error after the greeting
 	debug.SetMemoryLimit(MaxJQMemory / 2)
 	answer := NullValue()
 	if err := limitMemory(MaxJQMemory); err != nil {
@@ -111,7 +114,7 @@ func serveJQ(in io.Reader, out io.Writer) {
 type jqWorker struct {
 	cmd  *exec.Cmd
 	in   io.Writer
-	out  io.Reader
+	out  *bufio.Reader
 	idle *time.Timer // stops the process; nil while it is in use
 }
 
@@ -125,11 +128,7 @@ func startJQWorker() (*jqWorker, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The environment may have secrets. With cgo, each thread would reserve address space for malloc.
-	cmd := &exec.Cmd{Path: path, Args: []string{jqWorkerName}, Env: []string{"GOMAXPROCS=1", "GOTRACEBACK=none", "MALLOC_ARENA_MAX=1"}}
-	if zone, set := os.LookupEnv("TZ"); set {
-		cmd.Env = append(cmd.Env, "TZ="+zone)
-	}
+	cmd := &exec.Cmd{Path: path, Args: []string{jqWorkerName}, Env: workerEnvironment()}
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -138,21 +137,64 @@ func startJQWorker() (*jqWorker, error) {
 	if err != nil {
 		return nil, errors.Join(err, in.Close())
 	}
+	stderr, err := cmd.StderrPipe()
+	if err != nil {
+		return nil, errors.Join(err, in.Close(), out.Close())
+	}
+	defer stderr.Close() // only a failed start is explained by it
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
 	w := &jqWorker{cmd: cmd, in: in, out: bufio.NewReader(out)}
 	late := time.AfterFunc(jqStartTime, w.kill)
 	defer late.Stop()
-	greeting, err := readValue(w.out)
-	if err == nil && greeting.Kind() != Null {
-		err = errors.New(greeting.Str())
-	}
+	greeting, err := w.readGreeting()
 	if err != nil {
+		w.kill()
+		text, _ := io.ReadAll(io.LimitReader(stderr, maxJQStderr)) // the exit status is reported in any case
 		w.stop()
-		return nil, err
+		return nil, fmt.Errorf("it ended during the program's initialization (%v): %q", cmd.ProcessState, bytes.TrimSpace(text))
+	}
+	if greeting.Kind() != Null {
+		w.stop()
+		return nil, errors.New(greeting.Str())
 	}
 	return w, nil
+}
+
+// workerEnvironment returns the environment of a worker. The lacewing command passes on almost nothing, because its environment may
+// have secrets. A program that embeds the broker passes on everything, because its own packages may be initialized in the worker.
+func workerEnvironment() (env []string) {
+	if info, ok := debug.ReadBuildInfo(); !ok || info.Path != "github.com/lacewing-mqtt/lacewing" {
+		env = os.Environ()
+	} else if zone, set := os.LookupEnv("TZ"); set {
+		env = []string{"TZ=" + zone}
+	}
+	// With cgo, each thread would reserve address space for malloc.
+	return append(env, "GOMAXPROCS=1", "GOGC=100", "GOTRACEBACK=none", "MALLOC_ARENA_MAX=1")
+}
+
+// readGreeting skips the text that packages have printed during their initialization. The greeting's length begins with a zero byte.
+func (w *jqWorker) readGreeting() (Value, error) {
+	if _, err := w.out.ReadBytes(0); err != nil {
+		return Value{}, err
+	}
+	_ = w.out.UnreadByte() // it cannot fail after a read
+	return readValue(w.out)
+}
+
+// StopIdleWorkers ends the worker processes of jq that are not in use. The next call of jq starts a new one.
+func StopIdleWorkers() {
+	for {
+		select {
+		case w := <-jqIdle:
+			if w.idle.Stop() {
+				w.stop()
+			}
+		default:
+			return
+		}
+	}
 }
 
 func (w *jqWorker) kill() { _ = w.cmd.Process.Kill() } // it may have ended already

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
-	"os"
 	"runtime"
-	"runtime/debug"
 	"runtime/metrics"
 	"sync/atomic"
 	"time"
@@ -48,24 +45,6 @@ const (
 	// pagingPause is how long paging may pause before it counts as finished.
 	pagingPause = 10 * time.Second
 )
-
-// ApplyMemoryLimit returns the memory that the process may use: the lowest of the configured limit (0 for none), GOMEMLIMIT,
-// the cgroup's limit, the address space and the machine's memory. It returns 0 if none is known. It also sets the soft
-// limit of the Go runtime, unless GOMEMLIMIT does or only the machine's memory is a limit.
-func ApplyMemoryLimit(configured int64) uint64 {
-	explicit := lowest(uint64(configured), processMemoryLimit())
-	if os.Getenv("GOMEMLIMIT") != "" {
-		if soft := debug.SetMemoryLimit(-1); soft != math.MaxInt64 {
-			explicit = lowest(explicit, uint64(soft))
-		}
-	} else if appliedLimit.Swap(explicit) != explicit { // setting it stops the world
-		debug.SetMemoryLimit(cmp.Or(int64(float64(explicit)*runtimeShare), math.MaxInt64))
-	}
-	return lowest(explicit, machineMemory())
-}
-
-// appliedLimit is the limit from which the soft limit of the Go runtime was last derived, or 0.
-var appliedLimit atomic.Uint64
 
 // lowest returns the lower of two limits, where 0 means none.
 func lowest(a, b uint64) uint64 {

@@ -33,7 +33,7 @@ func must(t *testing.T, err error) {
 
 // loadFrozen reads the compiler's export data, which is in the build cache once the broker has been built.
 func loadFrozen(t *testing.T) (packages []*types.Package) {
-	cmd := exec.Command("go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}", "./engine/...", "./gen/...")
+	cmd := exec.Command("go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}", "./broker/...", "./engine/...", "./gen/...")
 	cmd.Dir, cmd.Stderr = "../../..", t.Output()
 	out, err := cmd.Output()
 	must(t, err)

@@ -252,6 +252,8 @@ func httpKeys() []Key {
 	keys = append(keys,
 		Key{Name: "management.public_metrics", Type: Flag, Default: "off", Compat: map[Release]string{Release4: "on", Release5: "on"},
 			Doc: "Whether /api/v5/prometheus/stats and /api/v4/emqx_prometheus are served without credentials, as in EMQX. It does not affect /metrics."},
+		Key{Name: "management.allowed_origins", Type: List, Hot: true, Check: checkWebOrigins,
+			Doc: "Comma-separated origins whose web pages may call the REST APIs on the API and dashboard listeners (CORS), for example https://app.example.com. By default, none may. Wildcards are not accepted."},
 		Key{Name: "management.bootstrap_file", Type: String,
 			Doc: "File with one API key on each line, as KEY:SECRET or KEY:SECRET:ROLE. Each start creates the keys, or updates their secrets and roles. The roles are administrator (the default), operator, viewer and publisher."},
 		Key{Name: "management.max_row_limit", Type: Integer, Default: "10000", Min: 1, Max: 1000000,

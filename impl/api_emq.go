@@ -14,6 +14,7 @@ import (
 
 	gen2 "github.com/lacewing-mqtt/lacewing/gen/v2"
 	gen3 "github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/v2"
 	"github.com/lacewing-mqtt/lacewing/impl/v3"
 	"github.com/lacewing-mqtt/lacewing/openapi"
@@ -44,21 +45,26 @@ func (s *Server) handlerV2() http.Handler {
 	return e
 }
 
-var formatV2 = errorFormat{
-	realm: "emqx control center",
-	refuse: func(w http.ResponseWriter, err error) {
-		if status, body := v2.Refusal(err); body == nil {
-			writeText(w, status, "")
-		} else {
-			writeJSON(w, status, body)
-		}
-	},
-	reject: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
-		if status == http.StatusNotFound || status == http.StatusMethodNotAllowed {
-			status, message = http.StatusNotFound, ""
-		}
-		writeText(w, status, message)
-	},
+func (s *Server) formatV2() errorFormat {
+	return errorFormat{
+		realm: "emqx control center",
+		refuse: func(w http.ResponseWriter, err error) {
+			switch status, body := v2.Refusal(err); {
+			case body != nil:
+				writeJSON(w, status, body)
+			case admin.KindOf(err) == admin.UnknownNode: // EMQ's examples name emq@127.0.0.1, which is not the default
+				writeText(w, status, "unknown node: use "+s.o.Admin.Cluster.NodeName()+" or another name from /api/v2/management/nodes")
+			default:
+				writeText(w, status, "")
+			}
+		},
+		reject: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
+			if status == http.StatusNotFound || status == http.StatusMethodNotAllowed {
+				status, message = http.StatusNotFound, ""
+			}
+			writeText(w, status, message)
+		},
+	}
 }
 
 func (s *Server) handlerV3() http.Handler {

@@ -74,7 +74,7 @@ func isPeerCall(op *operation) bool { return strings.HasPrefix(op.route.Path, "/
 func (s *Server) newAPIs() []*restAPI {
 	return []*restAPI{{
 		name: "v2", prefix: prefixV2, compatible: true, documents: []document{{openapi.V2, "REST API v2"}}, operations: operationsV2,
-		credentials: emqCredentials(adminUser), input: emqInput, format: formatV2, handler: onFirstRequest(s.handlerV2),
+		credentials: emqCredentials(adminUser), input: emqInput, format: s.formatV2(), handler: onFirstRequest(s.handlerV2),
 	}, {
 		name: "v3", prefix: prefixV3, compatible: true, documentOf: s.documentV3, operations: operationsV3,
 		documents:   []document{{openapi.V3Items, "REST API v3, items dialect"}, {openapi.V3Code, "REST API v3, code dialect"}},

@@ -224,6 +224,8 @@ func (s *Server) loginFailed(r *http.Request) {
 // unauthorized writes a 401 response. A non-empty reason replaces the API's standard text.
 func (s *Server) unauthorized(w http.ResponseWriter, r *http.Request, api *restAPI, reason string) {
 	f := s.formatOf(api)
-	w.Header().Set("WWW-Authenticate", `Basic Realm="`+f.realm+`"`)
+	if r.Header.Get("X-Requested-With") != "SwaggerUI" { // the browser would hide the response behind a password prompt
+		w.Header().Set("WWW-Authenticate", `Basic Realm="`+f.realm+`"`)
+	}
 	f.reject(w, r, http.StatusUnauthorized, reason)
 }

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +29,7 @@ const docsBase = "/api-docs/"
 //	PREFIX/openapi.{json,yaml}    the current document of each API
 type docs struct {
 	apis  []*restAPI
+	site  func(Kind, *http.Request) docsSite
 	files map[string]func() docFile // by path
 }
 
@@ -43,7 +46,7 @@ func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Type", f.contentType)
-	h.Set("Vary", "Accept-Encoding")
+	h.Add("Vary", "Accept-Encoding")
 	body, etag := f.body, f.etag
 	if f.gzipped != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
@@ -54,8 +57,8 @@ func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // newDocs returns the documentation of the APIs. Each file is prepared on first use.
-func newDocs(apis []*restAPI) *docs {
-	d := &docs{apis: apis, files: make(map[string]func() docFile)}
+func newDocs(apis []*restAPI, site func(Kind, *http.Request) docsSite) *docs {
+	d := &docs{apis: apis, site: site, files: make(map[string]func() docFile)}
 	for _, a := range apis {
 		for _, doc := range a.documents {
 			d.files[docsBase+string(doc.Document)+".json"] = once("application/json", doc.JSON)
@@ -63,6 +66,7 @@ func newDocs(apis []*restAPI) *docs {
 		}
 	}
 	d.files[docsBase] = once(htmlType, func() ([]byte, error) { return []byte(page), nil })
+	d.files[docsBase+"index.html"] = d.files[docsBase] // the address in EMQX
 	d.files[docsBase+"swagger-ui.css"] = once("text/css; charset=utf-8", asset("swagger-ui.css"))
 	for _, name := range []string{"swagger-ui-bundle.js", "swagger-ui-standalone-preset.js"} {
 		d.files[docsBase+name] = once("text/javascript; charset=utf-8", asset(name))
@@ -137,8 +141,8 @@ func (d *docs) Serves(r *http.Request) bool {
 	}
 }
 
-// ServeHTTP handles a request for which Serves returned true.
-func (d *docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// serve handles a request for which Serves returned true.
+func (d *docs) serve(k Kind, w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
@@ -150,7 +154,8 @@ func (d *docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case docsBase + "documents.js":
 		h.Set("Content-Type", "text/javascript; charset=utf-8")
-		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(d.script()))
+		script := fmt.Appendf(nil, "const site = %s;\n%s", embedded(json.Marshal(d.site(k, r))), docsScript)
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(script))
 		return
 	}
 	file, ok := d.files[d.canonicalPath(r.URL.Path)]
@@ -166,56 +171,57 @@ func (d *docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.serve(w, r)
 }
 
-// script returns the JavaScript that starts Swagger UI. The v3 document of the configured dialect is listed first.
-func (d *docs) script() []byte {
-	type entry struct {
-		URL  string `json:"url"`
-		Name string `json:"name"`
+//go:embed docs.js
+var docsScript string
+
+// docsSite tells docs.js about the node and the listener, so that Swagger UI offers what works there.
+type docsSite struct {
+	Node      string      `json:"node"`
+	APIOnly   bool        `json:"apiOnly"`   // the dashboard's operations are served elsewhere
+	OtherPort string      `json:"otherPort"` // of the other kind of listener, if there is one
+	Documents []docsEntry `json:"documents"`
+}
+
+type docsEntry struct {
+	URL     string   `json:"url"`
+	Name    string   `json:"name"`
+	Schemes []string `json:"schemes"` // the security schemes that the listener accepts
+}
+
+// securitySchemes has the names that the documents use for credentials.
+var securitySchemes = map[credentials][]string{
+	apiKey: {"application"}, adminUser: {"adminUser", "login"}, anyAccount: {"application", "adminUser", "login"},
+}
+
+// docsSite describes a listener with the APIs that it serves. The v3 document of the configured dialect is listed first.
+func (s *Server) docsSite(k Kind, r *http.Request) docsSite {
+	site := docsSite{Node: s.o.Admin.Cluster.NodeName(), APIOnly: k == API && !s.o.OneListener()}
+	other := API
+	if k == API {
+		other = Dashboard
 	}
-	var entries []entry
-	for _, a := range d.apis {
+	if u, err := url.Parse(s.o.ListenerURL(other.plugin())); err == nil {
+		site.OtherPort = u.Port()
+	}
+	for _, a := range s.apis {
+		accepted := anyAccount
+		if !s.o.OneListener() {
+			accepted = a.credentials(k, nil, r)
+		}
+		if accepted == notServed || (k == API && a.operator) {
+			continue
+		}
 		for _, doc := range a.documents {
-			e := entry{docsBase + string(doc.Document) + ".yaml", doc.title}
+			entry := docsEntry{docsBase + string(doc.Document) + ".json", doc.title, securitySchemes[accepted]}
 			if a.documentOf != nil && a.documentOf() == doc.Document {
-				entries = slices.Insert(entries, 0, entry{e.URL, e.Name + " (active)"})
+				entry.Name += " (active)"
+				site.Documents = slices.Insert(site.Documents, 0, entry)
 			} else {
-				entries = append(entries, e)
+				site.Documents = append(site.Documents, entry)
 			}
 		}
 	}
-	urls, err := json.Marshal(entries)
-	if err != nil {
-		panic(err) // strings always encode
-	}
-	return fmt.Appendf(nil, `// A reverse proxy may serve the node below a path.
-const prefix = new URL("..", location.href).pathname.slice(0, -1);
-window.ui = SwaggerUIBundle({
-  urls: %s.map((entry) => ({ ...entry, url: prefix + entry.url })),
-  requestInterceptor: (request) => {
-    const url = new URL(request.url, location.href);
-    if (!request.loadSpec && url.origin === location.origin) {
-      url.pathname = prefix + url.pathname;
-      request.url = url.href;
-    }
-    return request;
-  },
-  dom_id: "#swagger-ui",
-  presets: [SwaggerUIBundle.presets.apis, SwaggerUIStandalonePreset],
-  layout: "StandaloneLayout",
-  deepLinking: true,
-  displayOperationId: true,
-  docExpansion: "list",
-  defaultModelsExpandDepth: -1,
-  validatorUrl: null,
-  // The documented example ban expired in 2018. Offer one that expires in an hour instead.
-  responseInterceptor: (answer) => {
-    if (answer.url.includes("%s") && answer.text) {
-      answer.text = answer.text.replace(/(until: )1[0-9]{9}\b/g, (_, key) => key + Math.floor(Date.now() / 1000 + 3600));
-    }
-    return answer;
-  }
-});
-`, urls, docsBase)
+	return site
 }
 
 const page = `<!DOCTYPE html>

@@ -20,9 +20,9 @@ func TestPagesOfferABanThatHolds(t *testing.T) {
 	_, script := fetch(t, serveDocs(t, &dialect).URL+"/api-docs/documents.js")
 	sample := map[string]string{}
 	for _, doc := range []openapi.Document{openapi.V3Items, openapi.V3Code} {
-		sample["http://host/api-docs/"+string(doc)+".yaml"] = string(embedded(doc.YAML()))
+		sample["http://host/api-docs/"+string(doc)+".json"] = string(embedded(doc.JSON()))
 	}
-	sample["http://host/api/v3/banned"] = "until: 1536146187" // an answer, which is shown as it is
+	sample["http://host/api/v3/banned"] = `{"until":1536146187}` // an answer, which is shown as it is
 	given, err := json.Marshal(sample)
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ const SwaggerUIBundle = Object.assign((o) => { options = o }, {presets: {}}), Sw
 ` + script + `
 const out = {};
 for (const [url, text] of Object.entries(` + string(given) + `)) {
-  out[url] = options.responseInterceptor({url, text}).text.match(/until: \d+/g).map((s) => Number(s.slice(7)));
+  out[url] = options.responseInterceptor({url, text, ok: true}).text.match(/"until":\d+/g).map((s) => Number(s.slice(8)));
 }
 console.log(JSON.stringify(out));`)
 	out, err := c.CombinedOutput()
@@ -62,7 +62,7 @@ const SwaggerUIBundle = Object.assign((o) => { options = o }, {presets: {}}), Sw
 ` + script + `
 console.log(options.requestInterceptor({url: options.urls[0].url, loadSpec: true}).url,
   options.requestInterceptor({url: "http://host/api/v3/nodes"}).url);`)
-	if got, want := strings.TrimSpace(testkit.Run(t, c)), "/broker/api-docs/v3.yaml http://host/broker/api/v3/nodes"; got != want {
+	if got, want := strings.TrimSpace(testkit.Run(t, c)), "/broker/api-docs/v3.json http://host/broker/api/v3/nodes"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

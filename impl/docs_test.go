@@ -22,7 +22,7 @@ func serveDocs(t *testing.T, dialect *openapi.Document) *httptest.Server {
 			w.WriteHeader(http.StatusTeapot)
 			return
 		}
-		docs.ServeHTTP(w, r)
+		docs.serve(Dashboard, w, r)
 	}))
 	t.Cleanup(s.Close)
 	return s
@@ -110,7 +110,7 @@ func TestDocsPageIsOffline(t *testing.T) {
 		t.Errorf("the script names another host: %s", script)
 	}
 	urls := regexp.MustCompile(`"url":"([^"]+)"`).FindAllStringSubmatch(script, -1)
-	if len(urls) != 7 || urls[0][1] != "/api-docs/v3.yaml" {
+	if len(urls) != 7 || urls[0][1] != "/api-docs/v3.json" {
 		t.Errorf("documents %q", urls)
 	}
 	for _, u := range urls {

@@ -78,6 +78,8 @@ type Options struct {
 	// OneListener reports whether the node has no dashboard listener. Dashboard operations are then served to admin
 	// users on the API listener.
 	OneListener func() bool
+	// ListenerURL returns the URL of the listener "management" or "dashboard", or "" if there is none. It may be nil.
+	ListenerURL func(name string) string
 	// NodeAPI serves the operations of openapi/node.yaml, to admin users on dashboard listeners and without credentials on
 	// control listeners.
 	NodeAPI http.Handler
@@ -132,13 +134,16 @@ func New(o Options) (*Server, error) {
 	if o.OneListener == nil {
 		o.OneListener = func() bool { return false }
 	}
+	if o.ListenerURL == nil {
+		o.ListenerURL = func(string) string { return "" }
+	}
 	s := &Server{o: o, log: o.Logger, failed: newLoginThrottle(failBurst, failEvery, failSources), counts: newCounts(), timeout: requestTimeout}
 	s.o.Metrics = s.accessMetrics
 	if o.Metrics != nil {
 		s.o.Metrics = func() []Metric { return append(o.Metrics(), s.accessMetrics()...) }
 	}
 	s.apis = s.newAPIs()
-	s.docs = newDocs(s.apis)
+	s.docs = newDocs(s.apis, s.docsSite)
 	var err error
 	if s.console, err = newConsole(o.Console); err != nil {
 		return nil, err
@@ -176,8 +181,12 @@ func (s *Server) Handler(k Kind) http.Handler {
 func (s *Server) serve(k Kind, api *restAPI, w http.ResponseWriter, r *http.Request) {
 	ctx := admin.WithOrigin(r.Context(), origin(r))
 	r = r.WithContext(ctx)
-	if s.docs.Serves(r) {
-		s.docs.ServeHTTP(w, r)
+	isDocs := s.docs.Serves(r)
+	if (isDocs || api != nil) && s.applyCORS(w, r) {
+		return
+	}
+	if isDocs {
+		s.docs.serve(k, w, r)
 		return
 	}
 	if api != nil {

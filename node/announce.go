@@ -84,13 +84,13 @@ func absolute(name string) string {
 func (n *Node) announceAPI() {
 	log := n.logging.always
 	if url := n.listeners.URL("dashboard"); url != "" {
-		log.Info("console available", "url", url+"/", "api_docs", url+"/api-docs/")
+		log.Info("console available", "url", url+"/")
 	}
 	url := n.listeners.URL("management")
 	if url == "" {
 		return
 	}
-	log.Info("REST API available: v3 to v5 need an API key, v2 needs an admin user", "url", url)
+	log.Info("REST API available: v3 to v5 need an API key, v2 needs an admin user", "url", url, "api_docs", url+"/api-docs/")
 	if _, keys := n.meta.View().Applications(0, 0); keys == 0 {
 		command := "lacewing ctl"
 		if n.data.path != "data" {

@@ -60,6 +60,7 @@ func (n *Node) startManagement() error {
 	m.server, err = impl.New(impl.Options{
 		Admin: m.services, Config: n.Config, Logger: n.log, Stopping: n.isStopping, Live: n.liveness.err, Ready: n.checkReady, Changes: n.checkWritable,
 		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
+		ListenerURL: n.listeners.URL,
 		NodeAPI:     m.nodeAPI, Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
 		Sync: n.meta.Sync, Processor: cpu, Metrics: n.metrics,
 	})

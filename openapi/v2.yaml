@@ -7,7 +7,7 @@ info:
   description: |
     Lacewing's implementation of the EMQ 2.x management API.
 
-    Every request that matches an operation gets HTTP 200 with a JSON envelope: `{"code": 0, "result": ...}` on success, or `{"code": N}` with an optional `message` on an error. If there is no data, `result` is an empty list. An unknown path, method or node, or invalid paging parameters, return 404 with an empty body.
+    Every request that matches an operation gets HTTP 200 with a JSON envelope: `{"code": 0, "result": ...}` on success, or `{"code": N}` with an optional `message` on an error. If there is no data, `result` is an empty list. An unknown path or method, or invalid paging parameters, return 404 with an empty body. An unknown node returns 404 with a text that names a valid one.
 
     * Authenticate as an admin user with HTTP Basic. Only `POST /auth` needs no credentials. Authentication comes before routing, so an unknown path without credentials returns 401.
     * A trailing slash is optional on every path. Client IDs and topics may contain raw slashes, and are percent-decoded once.
@@ -38,6 +38,7 @@ security: [{adminUser: []}]
 # Every operation can give these responses, so the operations do not repeat them.
 x-common-responses:
   '401': {$ref: '#/components/responses/Rejected'}
+  '404': {description: The node is unknown., content: {text/plain: {schema: {type: string}}}}
   '503': {$ref: '#/components/responses/NoLeader'}
 
 paths:
@@ -1851,7 +1852,7 @@ components:
     Rejected:
       description: A login token has expired, or the default password was used from another machine.
       content: {text/plain: {schema: {type: string}}}
-    NotFound: {description: 'Unknown path, method or node, or invalid paging parameters. The body is empty.'}
+    NotFound: {description: 'Unknown path, method or node, or invalid paging parameters. The body is empty unless the node is unknown.'}
     TooSlow: {description: The request body did not arrive in time. The body is empty.}
     TooLarge: {description: The request body is larger than 1 MiB. The body is empty.}
     TooManyFailures:

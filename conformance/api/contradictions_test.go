@@ -485,9 +485,9 @@ func c26(t *testing.T, w, _ *world) {
 func TestDecided(t *testing.T) {
 	items := start(t, nil)
 	code := start(t, map[string]string{"management.v3_dialect": "code", "mqtt.allow_anonymous": "false"})
-	t.Run("unknown node in v2 is 404 without a body", func(t *testing.T) {
+	t.Run("unknown node in v2 is 404 with the name to use", func(t *testing.T) {
 		for _, op := range []string{"get_node", "get_monitoring_node", "list_node_clients", "list_node_sessions", "list_node_subscriptions", "list_node_plugins", "list_node_listeners", "list_node_metrics", "list_node_stats", "get_node_configs", "list_node_alarms"} {
-			items.v2.in(t).call(request{op: op, path: map[string]string{"node": "nosuch@nowhere"}}).isText(404, "")
+			items.v2.in(t).call(request{op: op, path: map[string]string{"node": "nosuch@nowhere"}}).isText(404, unknownNodeV2)
 		}
 	})
 	t.Run("bad page is 404 in v2 and Internal Error in v3", func(t *testing.T) {

@@ -68,10 +68,12 @@ func find(rows []map[string]any, want map[string]any) []map[string]any {
 	return out
 }
 
+const unknownNodeV2 = "unknown node: use " + nodeName + " or another name from /api/v2/management/nodes"
+
 func unknownNode(c client, a answer) {
 	c.t.Helper()
 	if c.v2() {
-		a.isText(404, "")
+		a.isText(404, unknownNodeV2)
 	} else {
 		a.isText(404, "Not found.")
 	}

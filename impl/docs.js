@@ -1,0 +1,70 @@
+// Starts Swagger UI. The server puts the constant "site" before this script; see docsSite in docs.go.
+
+// A reverse proxy may serve the node below a path.
+const prefix = new URL("..", location.href).pathname.slice(0, -1);
+
+// Offers only the credentials that this listener accepts, and marks the operations that need the other listener.
+function fitToListener(doc, accepted) {
+  const schemes = doc.components.securitySchemes;
+  const isAccepted = (requirement) => Object.keys(requirement).every((name) => accepted.includes(name));
+  const refused = Object.keys(schemes).filter((name) => !accepted.includes(name));
+  refused.forEach((name) => delete schemes[name]);
+  if (refused.length > 0 && site.otherPort) {
+    const credentials = refused.includes("application") ? "an API key" : "an admin user";
+    const note = `**To use ${credentials}, open this page on port ${site.otherPort}.**`;
+    doc.info.description = `${note}\n\n${doc.info.description}`;
+    Object.values(schemes).forEach((scheme) => (scheme.description += ` ${note}`));
+  }
+  doc.security = doc.security.filter(isAccepted);
+  for (const operation of Object.values(doc.paths).flatMap(Object.values)) {
+    const needsOtherCredentials = operation.security?.length > 0 && !operation.security.some(isAccepted);
+    const isLogin = operation.tags?.includes("Login") && refused.includes("login");
+    const isDashboardOnly = operation["x-lacewing-listeners"]?.includes("api") === false;
+    if (site.apiOnly && (needsOtherCredentials || isLogin || isDashboardOnly)) {
+      operation.summary += ` (only on port ${site.otherPort})`;
+    }
+    operation.security &&= operation.security.filter(isAccepted);
+  }
+}
+
+// Makes the examples work on this node and today. It is a reviver for JSON.parse.
+function fitExample(key, value) {
+  if (value?.in === "path" && value.name === "node") {
+    return { ...value, example: site.node, examples: undefined };
+  }
+  // The documented ban expired in 2018.
+  const now = Math.floor(Date.now() / 1000);
+  const hasExpired = key === "until" && typeof value === "number" && value < now;
+  return hasExpired ? now + 3600 : value;
+}
+
+window.ui = SwaggerUIBundle({
+  urls: site.documents.map(({ name, url }) => ({ name, url: prefix + url })),
+  requestInterceptor: (request) => {
+    const url = new URL(request.url, location.href);
+    if (!request.loadSpec && url.origin === location.origin) {
+      url.pathname = prefix + url.pathname;
+      request.url = url.href;
+      // The node then omits the challenge of a 401, for which the browser would show its own password prompt.
+      request.headers = { ...request.headers, "X-Requested-With": "SwaggerUI" };
+    }
+    return request;
+  },
+  responseInterceptor: (response) => {
+    const entry = site.documents.find(({ url }) => response.url.endsWith(url));
+    if (entry && response.ok) {
+      const doc = JSON.parse(response.text, fitExample);
+      fitToListener(doc, entry.schemes);
+      response.text = JSON.stringify(doc);
+    }
+    return response;
+  },
+  dom_id: "#swagger-ui",
+  presets: [SwaggerUIBundle.presets.apis, SwaggerUIStandalonePreset],
+  layout: "StandaloneLayout",
+  deepLinking: true,
+  displayOperationId: true,
+  docExpansion: "list",
+  defaultModelsExpandDepth: -1,
+  validatorUrl: null,
+});

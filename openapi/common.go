@@ -11,7 +11,7 @@ import (
 // expandCommonResponses moves the responses of x-common-responses into each operation, where validators and generators
 // look for them. If an operation declares the same status, that response also gets the common bodies.
 func expandCommonResponses(doc *yaml.Node) {
-	common, shared := remove(doc, "x-common-responses"), field(field(doc, "components"), "responses")
+	common, shared := remove(doc, "x-common-responses"), field(doc, "components", "responses")
 	resolve := func(response *yaml.Node) *yaml.Node {
 		if ref := field(response, "$ref"); ref != nil {
 			return field(shared, path.Base(ref.Value))
@@ -50,7 +50,7 @@ func insertResponse(responses, status, response *yaml.Node) {
 func mergeContent(own, common *yaml.Node) {
 	for mediaType, media := range fields(field(common, "content")) {
 		if field(own, "content") == nil {
-			own.Content = append(own.Content, mapping("content", &yaml.Node{Kind: yaml.MappingNode}).Content...)
+			set(own, "content", &yaml.Node{Kind: yaml.MappingNode})
 		}
 		content := field(own, "content")
 		schema, other := field(field(content, mediaType.Value), "schema"), field(media, "schema")
@@ -82,14 +82,23 @@ func fields(n *yaml.Node) func(yield func(key, value *yaml.Node) bool) {
 	}
 }
 
-// field returns the value of a key, or nil.
-func field(n *yaml.Node, name string) *yaml.Node {
+// field returns the value at a path of keys, or nil.
+func field(n *yaml.Node, path ...string) *yaml.Node {
+	if len(path) == 0 {
+		return n
+	}
 	for key, value := range fields(n) {
-		if key.Value == name {
-			return value
+		if key.Value == path[0] {
+			return field(value, path[1:]...)
 		}
 	}
 	return nil
+}
+
+// set adds a key to a mapping, or replaces it.
+func set(n *yaml.Node, name string, value *yaml.Node) {
+	remove(n, name)
+	n.Content = append(n.Content, mapping(name, value).Content...)
 }
 
 // remove deletes a key from a mapping, and returns its value or nil.

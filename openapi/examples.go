@@ -23,11 +23,16 @@ type Example struct {
 	// conformance/api/contradictions_test.go, such as C12.
 	Contradiction string `json:"contradiction"`
 
-	// Given names the state that an example of v4 or v5 needs. Before and After are the IDs of the examples that set it up
-	// and clean up after it.
+	// Given names the state that an example needs, except in v2 and v3. Before and After are the IDs of the examples that
+	// set it up and clean up after it.
 	Given  []string `json:"given"`
 	Before []string `json:"before"`
 	After  []string `json:"after"`
+
+	// Varies names the fields of a response of the Lacewing API of which only the type is compared.
+	Varies []string `json:"varies"`
+	// Skip says why the example cannot be replayed.
+	Skip string `json:"skip"`
 
 	// Operation is the ID of the example's operation. It is empty for requests that match no operation.
 	Operation string `json:"-"`

@@ -8,6 +8,7 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"gopkg.in/yaml.v3"
@@ -29,10 +30,11 @@ const (
 )
 
 // Documents lists the documents of the compatible APIs in display order. DocumentsOfEMQ lists those that describe an API
-// completely, with the examples of EMQ's documentation.
+// completely, with the examples of EMQ's documentation. Public lists all but the node API.
 var (
 	Documents      = []Document{V2, V3Items, V3Code, V4, V5}
 	DocumentsOfEMQ = Documents[:3:3]
+	Public         = append(slices.Clone(Documents), Lacewing)
 )
 
 //go:embed v2.yaml v3.yaml v3-code.yaml v4.yaml v5.yaml lacewing.yaml node.yaml
@@ -47,14 +49,26 @@ func (d Document) source() []byte {
 	return b
 }
 
-// served returns the document as it is served, with the common responses in each operation.
-func (d Document) served() (*yaml.Node, error) {
+// expanded returns the document with the common responses and the examples in each operation.
+func (d Document) expanded() (*yaml.Node, error) {
 	var root yaml.Node
 	if err := yaml.Unmarshal(d.source(), &root); err != nil {
 		return nil, fmt.Errorf("parse document %s: %w", d, err)
 	}
 	expandCommonResponses(root.Content[0])
+	if d == Lacewing {
+		return &root, addLacewingExamples(root.Content[0])
+	}
 	return &root, nil
+}
+
+// served returns the document as it is served.
+func (d Document) served() (*yaml.Node, error) {
+	root, err := d.expanded()
+	if err != nil {
+		return nil, err
+	}
+	return root, d.makePortable(root.Content[0])
 }
 
 // YAML returns the document as it is served.
@@ -89,4 +103,18 @@ func (d Document) Load() (*openapi3.T, error) {
 		return nil, fmt.Errorf("load document %s: %w", d, err)
 	}
 	return doc, nil
+}
+
+// LoadExpanded is like Load, but each operation has its common responses and examples. Unlike the served document, the
+// result has the exact schemas.
+func (d Document) LoadExpanded() (*openapi3.T, error) {
+	root, err := d.expanded()
+	if err != nil {
+		return nil, err
+	}
+	var text bytes.Buffer
+	if err := appendJSON(&text, root); err != nil {
+		return nil, err
+	}
+	return openapi3.NewLoader().LoadFromData(text.Bytes())
 }

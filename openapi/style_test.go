@@ -194,3 +194,34 @@ func checkExamples(r route) string {
 	}
 	return ""
 }
+
+func TestStyleEveryOperationHasAnExample(t *testing.T) {
+	doc, err := Lacewing.LoadExpanded()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, v := range violations(doc, checkExampleIsComplete) {
+		t.Error(v, "in lacewing-examples.yaml")
+	}
+}
+
+func checkExampleIsComplete(r route) string {
+	lacksExample := func(content openapi3.Content) bool {
+		media := content.Get("application/json")
+		return media != nil && len(media.Examples) == 0
+	}
+	switch {
+	case r.Extensions["x-lacewing-examples"] == nil:
+		return "it needs an example"
+	case slices.ContainsFunc(r.Parameters, func(p *openapi3.ParameterRef) bool { return p.Value.Required && p.Value.Example == nil }):
+		return "it needs all required parameters"
+	case r.RequestBody != nil && lacksExample(r.RequestBody.Value.Content):
+		return "it needs a request"
+	}
+	for status, response := range r.Responses.Map() {
+		if status < "300" && lacksExample(response.Value.Content) {
+			return "it needs a response"
+		}
+	}
+	return ""
+}

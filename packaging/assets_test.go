@@ -27,7 +27,7 @@ func TestAssets(t *testing.T) {
 	dir, version := t.TempDir(), strings.TrimSpace(string(read(t, "../VERSION")))
 	run(t, "./assets.sh", dir)
 	prefix := filepath.Join(dir, "lacewing_"+version)
-	for _, d := range append([]openapi.Document{openapi.Lacewing}, openapi.Documents...) {
+	for _, d := range openapi.Public {
 		// This loader refuses references to other files.
 		if _, err := openapi3.NewLoader().LoadFromData(read(t, prefix+"_openapi_"+string(d)+".yaml")); err != nil {
 			t.Errorf("%s: %v", d, err)

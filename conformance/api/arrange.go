@@ -26,6 +26,7 @@ type scene struct {
 	t       *Target
 	ex      openapi.Example // with its times shifted
 	clients map[string]*mqttClient
+	ids     []string // pairs of an ID in the examples and the one that the server has chosen
 	undo    []func(context.Context) error
 }
 
@@ -53,7 +54,7 @@ func (w *scene) close(ctx context.Context) error {
 // after schedules a cleanup request. A rejection is ignored, because the example may have done the same already.
 func (w *scene) after(c call) {
 	w.undo = append(w.undo, func(ctx context.Context) error {
-		_, err := w.t.send(ctx, c)
+		_, err := w.t.send(ctx, w.withIDs(c))
 		return err
 	})
 }

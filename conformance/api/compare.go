@@ -36,6 +36,7 @@ type comparison struct {
 	elsewhere bool
 	slack     time.Duration // allowed difference between the server's clock and ours
 	from, to  time.Time
+	varies    []string // see [openapi.Example]
 
 	literal int      // number of values compared literally
 	further []string // JSON pointers of permitted extra rows in the response
@@ -64,6 +65,9 @@ func (c *comparison) answer(want Answer, got Answer) []Diff {
 	}
 	if want.Body != nil && want.MediaType != got.MediaType {
 		diffs = append(diffs, Diff{What: fmt.Sprintf("media type %q, want %q", got.MediaType, want.MediaType)})
+	}
+	if c.doc == openapi.Lacewing {
+		return append(diffs, c.excerpt(nil, want.Body, got.Body)...)
 	}
 	return append(diffs, c.value(nil, want.Body, got.Body)...)
 }

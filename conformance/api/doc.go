@@ -1,4 +1,4 @@
-// Package api is the executable contract of REST API v2 and v3.
+// Package api is the executable contract of REST API v2 to v5 and the Lacewing API.
 //
 // It replays the examples of the OpenAPI documents against a server. For each example it sets up the state that the
 // example shows, using MQTT clients and the API itself, then sends the request as written and compares the status and

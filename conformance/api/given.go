@@ -8,19 +8,23 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// The examples of v4 and v5 state what they need, in the fields that openapi/README.md describes.
+// The examples of v4, v5 and the Lacewing API state what they need, in the fields that openapi/README.md describes.
 
 // receiverURL is the URL of the HTTP sink in the examples. The replay substitutes that of its own receiver.
 const receiverURL = "http://backend.example/alerts"
 
-func isEMQX(doc openapi.Document) bool { return doc == openapi.V4 || doc == openapi.V5 }
+// remoteBroker is the address of the bridge in the examples. The replay substitutes that of the server.
+const remoteBroker = "hub.example:1883"
 
-// needsOfEMQX returns the requirements of an example of v4 or v5.
-func needsOfEMQX(doc openapi.Document, ex openapi.Example) Needs {
+func statesItsNeeds(doc openapi.Document) bool { return !slices.Contains(openapi.DocumentsOfEMQ, doc) }
+
+// statedNeeds returns the requirements that an example states.
+func statedNeeds(doc openapi.Document, ex openapi.Example) Needs {
 	n := Needs{Document: doc, Settings: map[string]string{"broker.sys_interval": "0"}}
 	switch {
 	case slices.Contains(ex.Given, "new_node"):
@@ -31,20 +35,38 @@ func needsOfEMQX(doc openapi.Document, ex openapi.Example) Needs {
 	return n
 }
 
-// receiver returns the URL of a server that accepts every request.
+// receiver returns the URL of a server that accepts every request, except for those that t.rejections announces.
 func (t *Target) receiver() string {
 	if t.receiving == nil {
-		t.receiving = httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		t.rejections = make(chan struct{}, 1)
+		t.receiving = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.ContentLength == 0 { // a connection test
+				return
+			}
+			select {
+			case <-t.rejections:
+				w.WriteHeader(http.StatusUnprocessableEntity)
+			default:
+			}
+		}))
 		t.done["receiver"] = t.receiving.Close
 	}
 	return t.receiving.URL + "/alerts"
 }
 
-// withReceiver replaces receiverURL in an example.
-func withReceiver(t *Target, ex openapi.Example) openapi.Example {
-	replace := func(_ []string, v any) any {
-		if v == receiverURL {
+// withTarget replaces the addresses and credentials in an example, so that the server connects only to the replay and to itself.
+func withTarget(t *Target, ex openapi.Example) openapi.Example {
+	isLacewing := t.Document == openapi.Lacewing
+	replace := func(at []string, v any) any {
+		switch {
+		case v == receiverURL:
 			return t.receiver()
+		case v == remoteBroker:
+			return t.MQTT
+		case isLacewing && v == "admin" && slices.Contains(at, "username"):
+			return t.User
+		case isLacewing && v == "public":
+			return t.Password
 		}
 		return v
 	}
@@ -62,15 +84,18 @@ func (r *Replay) arrangeGiven(ctx context.Context, t *Target, ex openapi.Example
 	}
 	for i, id := range slices.Concat(ex.After, ex.Before) {
 		other, exists := r.byID[id]
-		c, err := r.call(withReceiver(t, r.named(other, t.Node)))
+		other = withTarget(t, r.named(other, t.Node))
+		c, err := r.call(other)
 		switch {
 		case !exists:
 			err = errors.New("no such example")
 		case err != nil:
+		case i < len(ex.After) && c.method == http.MethodGet:
+			w.undo = append(w.undo, func(ctx context.Context) error { return r.sendStep(ctx, w, other, w.withIDs(c)) })
 		case i < len(ex.After):
 			w.after(c)
 		default:
-			err = w.do(ctx, c)
+			err = r.sendStep(ctx, w, other, w.withIDs(c))
 		}
 		if err != nil {
 			return w, fmt.Errorf("arrange %s: %w", id, err)
@@ -79,8 +104,23 @@ func (r *Replay) arrangeGiven(ctx context.Context, t *Target, ex openapi.Example
 	return w, nil
 }
 
+// sendStep sends an example that precedes or follows another. A read waits for the state that its response shows.
+func (r *Replay) sendStep(ctx context.Context, w *scene, ex openapi.Example, c call) error {
+	if c.method != http.MethodGet {
+		data, err := w.t.data(ctx, c)
+		w.learnID(ex.Response, data)
+		return err
+	}
+	res := &Result{ID: ex.ID, Expected: Answer{Status: ex.Status, MediaType: ex.MediaType, Body: ex.Response}, target: w.t}
+	r.ask(ctx, w.t, c, res, time.Now())
+	if res.Failed() {
+		return errors.New(strings.Join(res.faults(), "; "))
+	}
+	return nil
+}
+
 func (w *scene) give(ctx context.Context, state string) error {
-	const own, id = "api/lacewing/v1/", "pump-7"
+	const own, id = lacewingPrefix, "pump-7"
 	switch state {
 	case "own_node", "new_node":
 		return nil
@@ -92,6 +132,28 @@ func (w *scene) give(ctx context.Context, state string) error {
 			return err
 		}
 		return w.clients[id].Subscribe("cmd/#", 1)
+	case "offline_client":
+		if err := w.client(ctx, mqttSpec{ID: "archiver", Version: 4, KeepAlive: 60}); err != nil {
+			return err
+		}
+		err := w.clients["archiver"].Subscribe("sensors/#", 1)
+		w.clients["archiver"].Leave()
+		return errors.Join(err, w.gone(ctx, "archiver"))
+	case "delayed":
+		if err := w.plugin(ctx, "emqx_delayed_publish", true); err != nil {
+			return err
+		}
+		w.after(call{method: http.MethodDelete, path: own + "delayed?filter=cmd/" + id})
+		return w.do(ctx, call{method: http.MethodPost, path: own + "publish", body: object("topic", "$delayed/3600/cmd/"+id, "payload", "stop", "qos", 1)})
+	case "empty_common_access":
+		w.after(call{method: http.MethodPut, path: own + "acl/all_clients", body: object("rules", []any{})})
+		return nil
+	case "rejection":
+		w.t.receiver()
+		if len(w.t.rejections) == 0 {
+			w.t.rejections <- struct{}{}
+		}
+		return nil
 	case "retained":
 		w.after(call{method: http.MethodPost, path: own + "publish", body: object("topic", "state/"+id, "qos", 1, "retain", true)})
 		return w.do(ctx, call{method: http.MethodPost, path: own + "publish", body: object("topic", "state/"+id, "payload", "on", "qos", 1, "retain", true)})
@@ -102,7 +164,7 @@ func (w *scene) give(ctx context.Context, state string) error {
 	return errors.New("unknown state")
 }
 
-// cannotGive returns the reason why an example of v4 or v5 cannot be replayed on an external server, or "".
+// cannotGive returns the reason why an example's state cannot be set up on an external server, or "".
 func cannotGive(t *Target, ex openapi.Example) string {
 	switch {
 	case t.Dashboard == "":

@@ -38,8 +38,8 @@ const queueLimitKey = "zone.external.max_mqueue_len"
 
 // NeedsOf returns the requirements of an example.
 func NeedsOf(doc openapi.Document, ex openapi.Example) Needs {
-	if isEMQX(doc) {
-		return needsOfEMQX(doc, ex)
+	if statesItsNeeds(doc) {
+		return statedNeeds(doc, ex)
 	}
 	n := Needs{Document: doc, Settings: map[string]string{}}
 	if ex.Status >= 300 {
@@ -137,7 +137,7 @@ func NewReplay(doc openapi.Document, now time.Time) (*Replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	tree, err := doc.Load()
+	tree, err := doc.LoadExpanded()
 	if err != nil {
 		return nil, err
 	}
@@ -311,7 +311,10 @@ func (r *Replay) call(ex openapi.Example) (call, error) {
 		}
 		c.path += "?" + q.Encode()
 	}
+	file, isText := ex.Request.(string)
 	switch {
+	case isText && r.Document == openapi.Lacewing:
+		c.body, c.isFile = []byte(file), true
 	case ex.RawBody != "":
 		c.body = []byte(ex.RawBody)
 	case ex.HasRequest:
@@ -323,6 +326,12 @@ func (r *Replay) call(ex openapi.Example) (call, error) {
 	}
 	op := r.operations[ex.Operation]
 	c.noAuth = ex.Status == http.StatusUnauthorized || op != nil && op.Security != nil && len(*op.Security) == 0
+	if r.Document == openapi.Lacewing {
+		if op != nil && needsAdminUser(op) {
+			c.on = onDashboard
+		}
+		return c, nil
+	}
 	if r.Document == openapi.V5 || r.Document != openapi.V4 && op != nil && !slices.Contains(openapi.Listeners(op), "api") {
 		c.on = onDashboard
 	}
@@ -355,7 +364,7 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 		}
 	}
 	ex.Response, ex.Status = want.Body, want.Status
-	ex = withReceiver(t, r.named(r.shift(ex), t.Node))
+	ex = withTarget(t, r.named(r.shift(ex), t.Node))
 	want.Body, res.Expected, res.Overruled = ex.Response, want, overruled
 	res.Expected.Body = ex.Response
 	c, err := r.call(ex)
@@ -367,24 +376,25 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 
 	from := time.Now()
 	var w *scene
-	if isEMQX(r.Document) {
+	if statesItsNeeds(r.Document) {
 		w, err = r.arrangeGiven(ctx, t, ex)
 	} else {
 		w, err = t.arrange(ctx, ex)
 	}
 	if err == nil {
-		r.ask(ctx, t, c, res, from)
+		r.ask(ctx, t, w.withIDs(c), res, from)
+		w.learnID(ex.Response, res.Got.Body)
 	}
 	res.Err = errors.Join(res.Err, err, w.close(ctx))
 	return res
 }
 
-// cannot returns the reason why an example cannot be replayed on an external server, or "".
+// cannot returns the reason why an example cannot be replayed on a server, or "".
 func (r *Replay) cannot(t *Target, ex openapi.Example) string {
-	if !t.Elsewhere {
-		return ""
+	if ex.Skip != "" || !t.Elsewhere {
+		return ex.Skip
 	}
-	if isEMQX(r.Document) {
+	if statesItsNeeds(r.Document) {
 		return cannotGive(t, ex)
 	}
 	if form, ok := NeedsOf(r.Document, ex).Settings["management.v2_aggregates"]; ok && t.Aggregates != form {
@@ -405,7 +415,10 @@ func (r *Replay) cannot(t *Target, ex openapi.Example) string {
 
 // lag returns how far an operation's response may lag behind events. Metrics are computed once a second, and a closed
 // connection is noticed after a short delay.
-func lag(operation string) time.Duration {
+func (r *Replay) lag(operation string) time.Duration {
+	if r.Document == openapi.Lacewing { // its reads wait for imports, backfills and deliveries
+		return 5 * settle
+	}
 	for _, what := range []string{"stats", "metrics", "alarms", "listeners", "nodes", "node"} {
 		if strings.HasSuffix(operation, what) {
 			return settle
@@ -417,7 +430,7 @@ func lag(operation string) time.Duration {
 // ask sends the request and compares the response. A read is retried while the response differs, for up to the
 // operation's lag.
 func (r *Replay) ask(ctx context.Context, t *Target, c call, res *Result, from time.Time) {
-	deadline := time.Now().Add(lag(r.byID[res.ID].Operation))
+	deadline := time.Now().Add(r.lag(r.byID[res.ID].Operation))
 	for {
 		got, err := t.send(ctx, c)
 		if err != nil {
@@ -449,7 +462,7 @@ func (r *Replay) Compare(res *Result, got Answer) ([]Diff, int) {
 }
 
 func (r *Replay) comparison(res *Result) *comparison {
-	c := &comparison{rules: r.Rules, doc: r.Document, id: res.ID}
+	c := &comparison{rules: r.Rules, doc: r.Document, id: res.ID, varies: r.byID[res.ID].Varies}
 	if res.target != nil {
 		c.elsewhere, c.slack = res.target.Elsewhere, res.target.Slack
 	}
@@ -470,7 +483,13 @@ func (r *Replay) described(res *Result) []Diff {
 	if media == nil || media.Schema == nil {
 		return []Diff{{What: fmt.Sprintf("the document describes no %s for status %d", res.Got.MediaType, res.Got.Status)}}
 	}
-	if err := media.Schema.Value.VisitJSON(res.Got.Body); err != nil {
+	body := res.Got.Body
+	if text, ok := body.(string); ok && res.Got.MediaType == "application/x-ndjson" { // its schema is an array of the lines
+		if err := json.Unmarshal([]byte("["+strings.ReplaceAll(strings.TrimSpace(text), "\n", ",")+"]"), &body); err != nil {
+			return []Diff{{What: "a line of the response is not JSON: " + err.Error()}}
+		}
+	}
+	if err := media.Schema.Value.VisitJSON(body); err != nil {
 		return []Diff{{What: "the response does not match its schema: " + firstLine(err.Error())}}
 	}
 	return nil

@@ -42,7 +42,7 @@ func replayed(t *testing.T, doc openapi.Document) *outcome {
 
 // TestReplay replays every example of every document.
 func TestReplay(t *testing.T) {
-	for _, doc := range openapi.Documents {
+	for _, doc := range openapi.Public {
 		t.Run(string(doc), func(t *testing.T) {
 			for _, res := range replayed(t, doc).results {
 				t.Run(res.ID, func(t *testing.T) {
@@ -64,9 +64,9 @@ func TestReplay(t *testing.T) {
 
 // TestEveryExampleIsReplayed holds what was sent against what the documents have.
 func TestEveryExampleIsReplayed(t *testing.T) {
-	for _, doc := range openapi.Documents {
+	for _, doc := range openapi.Public {
 		t.Run(string(doc), func(t *testing.T) {
-			tree, err := doc.Load()
+			tree, err := doc.LoadExpanded()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,7 +79,7 @@ func TestEveryExampleIsReplayed(t *testing.T) {
 				answered[res.ID] = res.Skipped == "" && res.Got.Status != 0
 			}
 			for _, ex := range all {
-				if !answered[ex.ID] {
+				if !answered[ex.ID] && ex.Skip == "" {
 					t.Errorf("%s (documented: %t) is not replayed", ex.ID, ex.Documented)
 				}
 			}
@@ -94,10 +94,12 @@ const literalFile = "testdata/literal.tsv"
 func TestLiteralFields(t *testing.T) {
 	var lines []string
 	got := map[string][3]int{}
-	for _, doc := range openapi.Documents {
+	for _, doc := range openapi.Public {
 		var n [3]int
 		for _, res := range replayed(t, doc).results {
-			n[0]++
+			if res.Skipped == "" {
+				n[0]++
+			}
 			if res.Documented {
 				n[1]++
 			}

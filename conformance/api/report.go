@@ -75,7 +75,7 @@ func (r Report) WriteText(w io.Writer) error {
 			p.f("SKIP %s %s: %s\n", res.Document, res.ID, res.Skipped)
 		}
 	}
-	for _, doc := range openapi.Documents {
+	for _, doc := range openapi.Public {
 		total, documented, bad := 0, 0, 0
 		for _, res := range r.Results {
 			if res.Document != doc {
@@ -89,7 +89,9 @@ func (r Report) WriteText(w io.Writer) error {
 				bad++
 			}
 		}
-		if total > 0 {
+		if total > 0 && doc == openapi.Lacewing { // only EMQ's examples come from other documentation
+			p.f("%s: %d examples, %d failed\n", doc, total, bad)
+		} else if total > 0 {
 			p.f("%s: %d examples, %d of them documented, %d failed\n", doc, total, documented, bad)
 		}
 	}
@@ -173,7 +175,7 @@ func (r Report) WriteJUnit(w io.Writer) error {
 		XMLName xml.Name `xml:"testsuites"`
 		Suites  []suite  `xml:"testsuite"`
 	}
-	for _, doc := range openapi.Documents {
+	for _, doc := range openapi.Public {
 		s := suite{Name: string(doc)}
 		for _, res := range r.Results {
 			if res.Document != doc {

@@ -38,6 +38,7 @@ type Target struct {
 
 	client     *http.Client
 	receiving  *httptest.Server // see receiver
+	rejections chan struct{}    // holds a value while the receiver is to reject its next request
 	prepareErr error            // the error from Prepare
 	madeApp    bool
 	done       map[string]func() // cleanup functions of the state that is kept, by name
@@ -57,6 +58,7 @@ type call struct {
 	method string
 	path   string // with the query, without a leading slash
 	body   []byte
+	isFile bool // the body is not JSON
 	noAuth bool
 }
 
@@ -75,6 +77,11 @@ func (t *Target) prepare(ctx context.Context) error {
 	t.done = make(map[string]func())
 	if err := t.ensureApp(ctx); err != nil {
 		return err
+	}
+	if t.Document == openapi.Lacewing {
+		if err := t.checkUnused(ctx); err != nil {
+			return err
+		}
 	}
 	if t.Node != "" {
 		return nil
@@ -169,7 +176,9 @@ func (t *Target) send(ctx context.Context, c call) (Answer, error) {
 	if !c.noAuth {
 		req.SetBasicAuth(user, password)
 	}
-	if c.body != nil {
+	if c.isFile {
+		req.Header.Set("Content-Type", "application/octet-stream")
+	} else if c.body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	resp, err := t.client.Do(req)

@@ -24,23 +24,12 @@ const maxBody = 1 << 20
 
 // apis has the documents of each URL prefix. A response of v3 may be in either dialect.
 var apis = map[string][]func() (*openapi3.T, error){
-	"/api/v2":          {served(openapi.V2)},
-	"/api/v3":          {served(openapi.V3Items), served(openapi.V3Code)},
-	"/api/v4":          {served(openapi.V4)},
-	"/api/v5":          {served(openapi.V5)},
-	"/api/lacewing/v1": {served(openapi.Lacewing)},
-	"/api/node":        {served(openapi.Node)},
-}
-
-// served returns a function that loads a document as a node serves it.
-func served(d openapi.Document) func() (*openapi3.T, error) {
-	return sync.OnceValues(func() (*openapi3.T, error) {
-		text, err := d.JSON()
-		if err != nil {
-			return nil, err
-		}
-		return openapi3.NewLoader().LoadFromData(text)
-	})
+	"/api/v2":          {sync.OnceValues(openapi.V2.LoadExpanded)},
+	"/api/v3":          {sync.OnceValues(openapi.V3Items.LoadExpanded), sync.OnceValues(openapi.V3Code.LoadExpanded)},
+	"/api/v4":          {sync.OnceValues(openapi.V4.LoadExpanded)},
+	"/api/v5":          {sync.OnceValues(openapi.V5.LoadExpanded)},
+	"/api/lacewing/v1": {sync.OnceValues(openapi.Lacewing.LoadExpanded)},
+	"/api/node":        {sync.OnceValues(openapi.Node.LoadExpanded)},
 }
 
 // notServed matches the responses of a listener to an operation of another listener.

@@ -1,4 +1,4 @@
-// Contract replays the documented examples of REST API v2 to v5 against any server and reports the differences.
+// Contract replays the documented examples of the REST APIs against any server and reports the differences.
 //
 //	go run ./tools/contract --base http://127.0.0.1:8080 --dashboard http://127.0.0.1:18083
 //
@@ -65,7 +65,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	f.StringVar(&o.user, "user", "admin", "admin user")
 	f.StringVar(&o.password, "password", "public", "password of the admin user")
 	f.StringVar(&o.app, "app", "", "ID:SECRET of an API key for v3 (default: create a temporary key on the dashboard listener)")
-	f.StringVar(&o.version, "version", "", "API version to replay, v2, v3, v4 or v5 (default: v2 and v3)")
+	f.StringVar(&o.version, "version", "", "API version to replay, v2, v3, v4, v5 or lacewing (default: v2 and v3)")
 	f.StringVar(&o.dialect, "dialect", "", "v3 dialect, items or code (default: detect)")
 	f.StringVar(&o.aggregates, "aggregates", "object", "format of the v2 cluster-wide responses, object or array; examples of the other format are skipped")
 	f.StringVar(&o.only, "only", "*", "IDs of the examples to replay; * matches any text")
@@ -80,8 +80,8 @@ func parse(args []string, help io.Writer) (options, error) {
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))
 	case o.base == "":
 		return o, errors.New("-base is required")
-	case !slices.Contains([]string{"", "v2", "v3", "v4", "v5"}, o.version):
-		return o, fmt.Errorf("-version %q is not v2, v3, v4 or v5", o.version)
+	case !slices.Contains([]string{"", "v2", "v3", "v4", "v5", "lacewing"}, o.version):
+		return o, fmt.Errorf("-version %q is not v2, v3, v4, v5 or lacewing", o.version)
 	case o.dialect != "" && o.dialect != "items" && o.dialect != "code":
 		return o, fmt.Errorf("-dialect %q is neither items nor code", o.dialect)
 	case o.aggregates != "object" && o.aggregates != "array":

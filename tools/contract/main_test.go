@@ -71,6 +71,13 @@ func TestContract(t *testing.T) {
 			}
 		}
 	})
+	t.Run("Lacewing API", func(t *testing.T) {
+		var out bytes.Buffer
+		code, err := run(t.Context(), flags("--base", base, "--version", "lacewing", "--only", "lacewing.*node*"), &out, io.Discard)
+		if code != exitGood || err != nil || !strings.Contains(out.String(), "SKIP lacewing lacewing.remove_node: it needs") {
+			t.Errorf("exit %d, %v\n%s", code, err, &out)
+		}
+	})
 	altered := changing(t, base, `"keepalive":60`, `"keepalive":"60"`)
 	t.Run("server that does not", func(t *testing.T) {
 		var out bytes.Buffer

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withFaults } from './faults.mjs';
+import { compileClients } from './other-generator.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, '..', '..');
@@ -101,6 +102,7 @@ if (process.env.LACEWING_API) {
         await test(env);
         if (dialect === 'items') {
           await must(example, ['-url', node.api, '-app', application.id], { env });
+          await compileClients(node.api, join(here, 'build', 'other'));
         }
       } finally {
         await stop(node.child);

@@ -9,7 +9,7 @@ PATH=$PATH:$PWD/bin/.conda:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin) # 
 debian_programs=(
 	busybox:busybox-static chromium:chromium coap-client-openssl:libcoap3-bin dpkg-deb:dpkg
 	erl:erlang-base erl/crypto:erlang-crypto erl/mnesia:erlang-mnesia fail2ban-regex:fail2ban flit:flit gcc:gcc git:git haproxy:haproxy
-	ip:iproute2 mkfs.ext4:e2fsprogs
+	ip:iproute2 jq:jq mkfs.ext4:e2fsprogs
 	influxd:influxdb kcat:kcat ldapadd:ldap-utils mariadbd:mariadb-server mosquitto:mosquitto mosquitto_pub:mosquitto-clients mypy:mypy
 	nft:nftables nginx:nginx-light /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
 	openssl:openssl pgbouncer:pgbouncer pip3:python3-pip postgres:postgresql promtool:prometheus

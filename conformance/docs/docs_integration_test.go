@@ -8,9 +8,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -30,6 +32,40 @@ func TestSampleAuthService(t *testing.T) {
 	followPage(t, "docs/guides/auth-http.md", "node", "ss", "mosquitto_pub")
 }
 
+// TestReadme runs the README's commands in a copy of the source tree, because they write to it.
+func TestReadme(t *testing.T) {
+	dir := t.TempDir()
+	// With -trimpath, the copy shares the build cache. The tools are downloaded here, because the commands have no network.
+	env := append(os.Environ(), "CGO_ENABLED=0", "MAKEFLAGS=", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath")
+	prepare := exec.Command("sh", "-ec", `
+		tar -c --exclude=node_modules --exclude=./.git --exclude=./bin --exclude=./data --exclude=./dist --exclude=./tools/sdk/build ./* | tar -xC "$0"
+		ln -s "$PWD/tools/sdk/node_modules" "$0/tools/sdk/"
+		touch -r tools/sdk/node_modules/.setup-stamp "$0/tools/sdk/package-lock.json"
+		go list -deps ./tools/contract ./tools/dialect
+		go tool -n -modfile=tools/gen/go.mod oapi-codegen`, dir)
+	prepare.Env = env
+	if out, err := prepare.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	steps := append([]step{{command: "lacewing >lacewing.log 2>&1 &\n"}}, readSteps(t, "README.md")...)
+	for _, link := range regexp.MustCompile(`<(http://127\.0\.0\.1:.*?)>`).FindAllStringSubmatch(readText(t, "README.md"), -1) {
+		steps = append(steps, step{command: "curl --noproxy '*' -fsS -o /dev/null " + link[1] + "\n"})
+	}
+	runSteps(t, steps, dir, append(env, "no_proxy=127.0.0.1", "PATH="+linkPrograms(t, "curl", "flit")+":"+os.Getenv("PATH")))
+}
+
+// TestTestingGuide runs the guide's script, and then the contract tests as its CI job does.
+func TestTestingGuide(t *testing.T) {
+	const file = "docs/guides/testing.md"
+	contract := testkit.Build(t, testkit.Target{Name: "contract", Package: "./tools/contract"})
+	flags := regexp.MustCompile(`(?m)^ +contract( .*\n)`).FindStringSubmatch(readText(t, file))
+	if flags == nil {
+		t.Fatal("the CI job does not run the contract tests")
+	}
+	steps, dir := append(readSteps(t, file, "go", "yaml"), step{command: contract + flags[1]}), t.TempDir()
+	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "curl", "jq"), "TMPDIR=" + dir})
+}
+
 // step is a shell command from a page of the manual.
 type step struct {
 	command string
@@ -43,8 +79,8 @@ var fencedBlock = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```$")
 var blockFiles = map[string]string{"ini": "lacewing.conf", "erlang": "acl.conf", "js": "service.js"}
 
 // readSteps returns the steps of a page's fenced code blocks. An sh block has commands. A console block has commands
-// that begin with "$ " and continue with "> ", each followed by its output.
-func readSteps(t *testing.T, file string) (steps []step) {
+// that begin with "$ " and continue with "> ", each followed by its output. Blocks in the ignored languages are left out.
+func readSteps(t *testing.T, file string, ignored ...string) (steps []step) {
 	text, err := os.ReadFile(file)
 	testkit.Must(t, err)
 	for _, block := range fencedBlock.FindAllStringSubmatch(string(text), -1) {
@@ -64,6 +100,9 @@ func readSteps(t *testing.T, file string) (steps []step) {
 				}
 			}
 		default:
+			if slices.Contains(ignored, language) {
+				continue
+			}
 			if blockFiles[language] == "" {
 				t.Fatalf("%s: cannot run a code block in %s", file, language)
 			}
@@ -87,12 +126,22 @@ func awaitServer(command string) string {
 
 // followPage runs the steps of a page in one shell, in an empty directory, and compares the results with the page.
 func followPage(t *testing.T, file string, programs ...string) {
-	bin, dir := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	runSteps(t, readSteps(t, file), dir, []string{"PATH=" + linkPrograms(t, programs...) + ":/usr/bin:/bin", "HOME=" + dir})
+}
+
+// linkPrograms returns a directory with the broker and the given programs.
+func linkPrograms(t *testing.T, programs ...string) string {
+	bin := t.TempDir()
 	testkit.Must(t, os.Symlink(testkit.Lacewing(t), filepath.Join(bin, "lacewing")))
 	for _, name := range append(programs, "ip") {
 		testkit.Must(t, os.Symlink(testkit.Program(t, name), filepath.Join(bin, name)))
 	}
-	steps := readSteps(t, file)
+	return bin
+}
+
+// runSteps runs steps in one shell, and compares their results.
+func runSteps(t *testing.T, steps []step, dir string, env []string) {
 	script := "exec 2>&1; ip link set lo up || exit\n"
 	for _, s := range steps {
 		script += s.command
@@ -102,7 +151,7 @@ func followPage(t *testing.T, file string, programs ...string) {
 		script += `printf '\0%d\0' $?` + "\n"
 	}
 	shell := exec.Command(testkit.Program(t, "bash"), "-c", script)
-	shell.Dir, shell.Env = dir, []string{"PATH=" + bin + ":/usr/bin:/bin", "HOME=" + dir}
+	shell.Dir, shell.Env = dir, env
 	results := strings.Split(runIsolated(t, shell), "\x00")
 
 	for _, s := range steps {
@@ -135,6 +184,10 @@ func runIsolated(t *testing.T, cmd *exec.Cmd) string {
 	p, err := testkit.Launch(cmd)
 	if err != nil {
 		testkit.Unavailable(t, "cannot create namespaces: "+err.Error())
+	}
+	select {
+	case <-p.Done():
+	case <-time.After(3 * testkit.Timeout): // some steps compile programs
 	}
 	if _, err := p.Wait(); err != nil {
 		t.Error(err)

@@ -55,7 +55,7 @@ type Conn struct {
 	ended      atomic.Bool   // end was called
 	publishing atomic.Bool   // a QoS 2 PUBLISH is being handled
 	suspended  atomic.Bool   // the connection is in Engine.suspended
-	offloads   atomic.Uint32 // number of messages that were routed on another goroutine
+	input      atomic.Int32  // see inputOffloaded
 	limitsSeen atomic.Uint32 // the value of Engine.limitsVersion that limits reflects
 	published  atomic.Uint32 // bit 1<<q is set once the client has published at QoS q
 	lastSeen   atomic.Int64  // instant at which the client last showed activity
@@ -209,6 +209,10 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 			return c.yieldToBacklog(b)
 		}
 		return next
+	}
+	if b.e.hooks.Load().deriver != nil {
+		c.beginInput()
+		defer c.endInput()
 	}
 	c.updateLimits()
 	limits := c.limits // nil for the read that contains the CONNECT

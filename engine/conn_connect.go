@@ -36,7 +36,6 @@ type handshake struct {
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
 	straying   *Session          // see strayingSession
 	waited     bool              // the client has waited in an auth pool, possibly for long
-	outwaited  bool              // the client has waited for its previous connection; see findSessionAfter
 	reclaims   bool              // the registry has lost the client's previous claim
 	hadSession bool              // the registry knew of a session of the client, on any node
 	announced  bool              // another node was told that the session is here
@@ -496,8 +495,8 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 
 // findSession opens the session of an admitted client. In a cluster, it first claims the client ID in the registry.
 func (c *Conn) findSession(b *Batch, hs *handshake) Next {
-	if !hs.outwaited && b.e.hooks.Load().deriver != nil {
-		if old := b.e.connOf(hs.req.ClientID); old != nil && old.offloads.Load() > 0 {
+	if b.e.hooks.Load().deriver != nil {
+		if old := b.e.pendingConn(hs.req.ClientID, c.claimant()); old != nil {
 			return c.findSessionAfter(hs, old)
 		}
 	}

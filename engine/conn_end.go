@@ -176,7 +176,9 @@ func (c *Conn) Closed(b *Batch, err error) {
 	if err != nil {
 		c.l.e.log.Debug("connection lost", "peer", c.info.Peer, "listener", c.l.name(), "err", err)
 	}
-	c.end(b, ending{reason: ReasonClosed, detail: describeLoss(err)})
+	if !c.postponeClose() {
+		c.end(b, ending{reason: ReasonClosed, detail: describeLoss(err)})
+	}
 }
 
 // End closes the connection on behalf of a gateway, for a reason specific to its protocol. Like the Reason constants,

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -40,14 +39,17 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 	if p.QoS == 2 {
 		c.forgetQoS2(p.PacketID)
 	}
-	c.offloads.Add(1)
+	c.input.Or(inputOffloaded)
+	c.beginInput()
 	in, m, staged := *p, b.msg.Clone(), b.staged
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
 	c.flushAcks(b)
 	r := &b.e.links.catchUp
 	var err error
 	return c.offloadAfter(func(ctx context.Context) { err = r.awaitRoutes(ctx) }, func(b *Batch) Next {
+		c.endInput() // resume counts from here on
 		if c.ended.Load() {
+			b.counts[PublishError]++
 			return Stop
 		}
 		if err != nil {
@@ -66,42 +68,31 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 				return ReadOn
 			}
 		}
-		b.derivation.offloaded = true
-		defer func() { b.derivation.offloaded = false }()
+		b.derivation.offloaded, b.derivation.publisher = true, c
+		defer func() { b.derivation.offloaded, b.derivation.publisher = false, nil }()
 		b.name = append(b.name[:0], m.Topic...)
 		return step(c, b, &b.in, b.lookup(b.name))
 	})
 }
 
-const (
-	offloadedWait  = 5 * time.Second       // how long a takeover waits for the input of the old connection
-	offloadedQuiet = 50 * time.Millisecond // without another offloaded message, that input counts as processed
-)
-
-// awaitOffloaded waits until c has ended or has no input that offloaded messages hold up. A client that disconnects and
-// returns at once would otherwise take c over before its last messages and its DISCONNECT have been read.
-func (c *Conn) awaitOffloaded(ctx context.Context) {
-	if c.offloads.Load() == 0 {
-		return
+// divert handles a message that cannot be routed now, because derive has returned l.
+func (c *Conn) divert(b *Batch, p *packet.Publish, l limit) Next {
+	switch l {
+	case limitOffload:
+		return c.offloadPublish(b, p, (*Conn).route)
+	case limitAbandoned:
+		return c.dropAbandoned(b, p)
 	}
-	ctx, cancel := context.WithTimeout(ctx, offloadedWait)
-	defer cancel()
-	seen, since := uint32(0), time.Now()
-	pollUntil(ctx, func() bool {
-		if n := c.offloads.Load(); n != seen || c.suspended.Load() {
-			seen, since = n, time.Now()
-		}
-		return c.ended.Load() || time.Since(since) >= offloadedQuiet
-	})
+	return c.rejectAtLimit(b, p, l)
 }
 
-// findSessionAfter is findSession once the previous connection old has processed its input.
-func (c *Conn) findSessionAfter(hs *handshake, old *Conn) Next {
-	hs.outwaited = true
-	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
-		old.awaitOffloaded(ctx)
-		return func(b *Batch) Next { return c.findSession(b, hs) }
-	})
+// dropAbandoned drops b.msg, whose connection has ended while it was offloaded. It has not been acknowledged, and must not follow the will.
+func (c *Conn) dropAbandoned(b *Batch, p *packet.Publish) Next {
+	if p.QoS == 2 {
+		c.rejectQoS2(p.PacketID)
+	}
+	b.counts[PublishError]++
+	return Stop
 }
 
 // refuseShuttingDown ends a connection whose blocking call cannot start because the engine is closing.

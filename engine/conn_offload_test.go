@@ -1,8 +1,11 @@
 package engine
 
 import (
+	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -67,21 +70,89 @@ func (s slowDeriver) Derive(d *Derivation, _ *Message, _ any) error {
 	return nil
 }
 
-func TestTakeoverWaitsForOffloadedInput(t *testing.T) {
+// A client with a will has sent two messages and DISCONNECT, and a rule is still busy with the first message.
+func TestOffloadedInputComesFirst(t *testing.T) {
+	takeOver := func(w *world) *client {
+		next := w.dial(packet.V5)
+		next.say(&packet.Connect{Version: packet.V5, CleanStart: true, ClientID: "p"})
+		return next
+	}
+	for name, tc := range map[string]struct {
+		run  func(t *testing.T, w *world, old *client, finish func())
+		want []string
+	}{
+		"takeover": {func(t *testing.T, w *world, _ *client, finish func()) {
+			next := takeOver(w)
+			finish()
+			if code := want[*packet.Connack](next).Code; code != packet.Success {
+				t.Errorf("got %v, want success", code)
+			}
+		}, []string{"1", "2"}},
+		"takeover that gives up": {func(t *testing.T, w *world, _ *client, finish func()) {
+			next := takeOver(w)
+			time.Sleep(time.Minute)
+			finish()
+			if code := want[*packet.Connack](next).Code; code != packet.ServerUnavailable {
+				t.Errorf("got %v, want %v", code, packet.ServerUnavailable)
+			}
+		}, []string{"1", "2"}},
+		"move that gives up": {func(t *testing.T, w *world, old *client, finish func()) {
+			ctx, cancel := context.WithTimeout(t.Context(), batchWait)
+			defer cancel()
+			if w.e.moves.disconnectFor(ctx, old.c.session, true) == nil {
+				t.Error("the session was released")
+			}
+			finish()
+		}, []string{"1", "2"}},
+		"connection reset": {func(_ *testing.T, _ *world, old *client, finish func()) {
+			old.hangUp()
+			finish()
+		}, []string{"1", "2"}},
+		"ended by the broker": {func(_ *testing.T, _ *world, old *client, finish func()) {
+			old.c.End(ReasonBusy, "")
+			finish()
+		}, []string{"will"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				w, slow := newWorld(t), make(slowDeriver)
+				w.e.SetDeriver(slow)
+				s := w.connect(packet.V311, "s")
+				s.subscribe("t", 0)
+				old := w.connect(packet.V311, "p", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "t", Payload: []byte("will")} })
+				old.say(pub("t", "1", 0, 0), pub("t", "2", 0, 0), &packet.Disconnect{})
+				synctest.Wait()
+				tc.run(t, w, old, func() {
+					close(slow)
+					w.e.workers.wg.Wait()
+				})
+				for _, payload := range tc.want {
+					s.expect("t", payload, 0)
+				}
+				s.silent()
+			})
+		})
+	}
+}
+
+// A connection that keeps sending slow messages is taken over all the same.
+func TestTakeoverOfBusyConnection(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		w, slow := newWorld(t), make(slowDeriver)
 		w.e.SetDeriver(slow)
-		s := w.connect(packet.V311, "s")
-		s.subscribe("t", 0)
-		old := w.connect(packet.V311, "p", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "t", Payload: []byte("will")} })
-		old.say(pub("t", "1", 0, 0), pub("t", "2", 0, 0), &packet.Disconnect{})
-		next := w.dial(packet.V311)
-		next.say(&packet.Connect{Version: packet.V311, CleanStart: true, ClientID: "p"})
+		old, next := w.connect(packet.V5, "p"), w.dial(packet.V5)
+		old.say(pub("t", "x", 0, 0))
+		next.say(&packet.Connect{Version: packet.V5, CleanStart: true, ClientID: "p"})
+		for i := 0; i < 100 && !old.isClosed(); i++ {
+			slow <- struct{}{}
+			synctest.Wait()
+			old.say(pub("t", "x", 0, 0))
+			time.Sleep(300*time.Millisecond + time.Microsecond)
+		}
 		close(slow)
 		w.e.workers.wg.Wait()
-		want[*packet.Connack](next)
-		s.expect("t", "1", 0)
-		s.expect("t", "2", 0)
-		s.silent()
+		if code := want[*packet.Connack](next).Code; code != packet.Success {
+			t.Errorf("got %v, want success", code)
+		}
 	})
 }

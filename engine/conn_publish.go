@@ -143,8 +143,14 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 // route publishes b.msg, which has passed the access rules and the hooks.
 func (c *Conn) route(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if m := &b.msg; p.QoS == 0 {
-		if b.derives(en) && (b.mustAwaitRoutes() || b.derive(m, en, qos2Packet{}, c.number, false) == limitOffload) {
-			return c.offloadPublish(b, p, (*Conn).route)
+		if b.derives(en) {
+			l := limitOffload
+			if !b.mustAwaitRoutes() {
+				l = b.derive(m, en, qos2Packet{}, c.number, false)
+			}
+			if l != "" {
+				return c.divert(b, p, l)
+			}
 		}
 		if m.QoS > 0 {
 			b.publishUpgraded(m, en)
@@ -214,10 +220,8 @@ func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	final := c.version != packet.V5 && publisher.isPersisted() // never revoked: a resend would reuse the recorded packet ID
 	if b.derives(en) {
 		b.derivation.stored = false
-		if l := b.derive(m, en, publisher, c.number, true); l == limitOffload {
-			return c.offloadPublish(b, p, (*Conn).route)
-		} else if l != "" {
-			return c.rejectAtLimit(b, p, l)
+		if l := b.derive(m, en, publisher, c.number, true); l != "" {
+			return c.divert(b, p, l)
 		}
 		final = final || b.derivation.stored // derived messages cannot be revoked
 	}

@@ -118,6 +118,8 @@ func (c *Conn) bufferInput(b *Batch, in []byte) (Next, bool) {
 // resume continues a suspended connection on the calling goroutine. It calls then and parses the buffered input, until
 // the input is exhausted, the connection is suspended again, or it ends.
 func (c *Conn) resume(then func(*Batch) Next) {
+	c.beginInput()
+	defer c.endInput()
 	e := c.l.e
 	b := e.borrowBatch()
 	b.staged, b.hasRoutes = 0, false // the response must not depend on the Batch's last user

@@ -60,6 +60,10 @@ func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer,
 	defer cancel()
 	offers, sessions := make([]MoveOffer, len(rs)), make([]*Session, len(rs))
 	for i, r := range rs { // disconnect all clients first, so that they wait for the same backlog
+		if e.pendingConn(r.ClientID, r.Claimant) != nil { // it must not use up the time of the others
+			offers[i].Busy = true
+			continue
+		}
 		s, st, err := e.moves.releaseSession(soon, r)
 		sessions[i], offers[i] = s, MoveOffer{st, err != nil}
 	}

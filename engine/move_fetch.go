@@ -29,7 +29,7 @@ const (
 func (m *moves) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
 	const maxTriesAfterError, maxTries = 5, 12
 	for try := 1; try <= maxTries; try++ {
-		code, again := m.tryFetch(ctx, h, a, cl)
+		code, again := m.tryFetch(ctx, h, a, cl, try == maxTriesAfterError)
 		if !again || code != packet.Success && try >= maxTriesAfterError { // in these attempts the old home has already waited
 			return code
 		}
@@ -43,10 +43,11 @@ func (m *moves) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) p
 	return packet.ServerUnavailable
 }
 
-// tryFetch makes one attempt to move the session. again reports whether another attempt may succeed.
-func (m *moves) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) (code packet.ReasonCode, again bool) {
+// tryFetch makes one attempt to move the session. again reports whether another attempt may succeed. alone keeps the move
+// out of a batch, so that the old home can wait longer for it.
+func (m *moves) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim, alone bool) (code packet.ReasonCode, again bool) {
 	// When a node is lost, all its clients reconnect at once. Without replication they have nothing to fetch.
-	if _, ok := h.(BatchHomes); ok && m.e.replicated.Load() && !a.adopt && cl.Holder != h.Self() {
+	if _, ok := h.(BatchHomes); ok && !alone && m.e.replicated.Load() && !a.adopt && cl.Holder != h.Self() {
 		if j := m.fetchWithOthers(ctx, h, a, cl); !j.single {
 			return j.code, j.again
 		}

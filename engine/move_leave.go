@@ -114,8 +114,8 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 // disconnectFor closes the connection of s because its client has connected to another node, and discards s if end is
 // set. It then waits like awaitPublished.
 func (m *moves) disconnectFor(ctx context.Context, s *Session, end bool) error {
-	if c := s.conn.Load(); c != nil {
-		c.awaitOffloaded(ctx)
+	if !s.conn.Load().awaitTakeover(ctx) {
+		return errInputPending
 	}
 	if c := s.conn.Load(); c != nil || end {
 		b := m.e.borrowBatch()

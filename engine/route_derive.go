@@ -48,6 +48,9 @@ var ErrOffload = errors.New("offload the message")
 // limitOffload is the result of derive for ErrOffload.
 const limitOffload limit = "offload"
 
+// limitAbandoned is the result of derive if [Derivation.Abandoned] is true.
+const limitAbandoned limit = "abandoned"
+
 // Derivation collects the effects of one message or event. The publisher of the message is acknowledged only after they
 // are persisted. A Derivation is valid only during the call that receives it.
 type Derivation struct {
@@ -67,7 +70,8 @@ type Derivation struct {
 	open      []*refMessage // the joined messages
 	numbers   []uint64      // scratch: their numbers
 	published int
-	offloaded bool // set by Conn.offloadPublish
+	offloaded bool  // set by Conn.offloadPublish
+	publisher *Conn // likewise
 }
 
 // Derive calls f with a Derivation that has no message, for the effects of an event. Hooks may call it.
@@ -90,6 +94,15 @@ func (d *Derivation) CanOffload() bool { return d.m == &d.b.msg && !d.offloaded 
 
 // Offloaded reports whether the call has a goroutine of its own because of [ErrOffload], so that it may block.
 func (d *Derivation) Offloaded() bool { return d.root.offloaded }
+
+// Abandoned reports whether the connection of an offloaded message has ended before the message had any effect. The engine then drops
+// the message, because the will may have been published. A Deriver should ask after its slow work, and then do nothing more.
+func (d *Derivation) Abandoned() bool {
+	return d.m == &d.b.msg && d.isOrphaned() && !d.stored && d.published == 0
+}
+
+// isOrphaned reports whether the Batch of d is handling an offloaded message whose connection has ended.
+func (d *Derivation) isOrphaned() bool { return d.offloaded && d.publisher.ended.Load() }
 
 // Involves reports whether the message, or one from which it was derived, was published inside the broker under the
 // given label (see Message.From).
@@ -175,9 +188,13 @@ func (b *Batch) derive(m *Message, en *topicEntry, publisher qos2Packet, connect
 	d := b.beginDerivation(m, publisher.isPersisted(), refusable && m.QoS > 0)
 	d.connection = connection
 	err := h.deriver.Derive(d, m, en.match)
+	abandoned := d.Abandoned()
 	d.m, d.scratch, d.connection = nil, Message{}, 0
 	if err == ErrOffload {
 		return limitOffload
+	}
+	if abandoned {
+		return limitAbandoned
 	}
 	if err == nil || !d.refusable {
 		return ""

@@ -36,6 +36,8 @@ func (c *Conn) screenAndRoute(b *Batch, p *packet.Publish, en *topicEntry) Next 
 		switch invalid, slow := h.validator.Validate(m, !b.derivation.offloaded); {
 		case slow:
 			return c.offloadPublish(b, p, (*Conn).screenAndRoute)
+		case b.derivation.isOrphaned():
+			return c.dropAbandoned(b, p)
 		case invalid != nil:
 			return c.rejectInvalid(b, p, invalid)
 		}

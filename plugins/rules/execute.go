@@ -77,6 +77,9 @@ func (x *execution) run(d *engine.Derivation, rules []*rule) error {
 	if !x.evaluate(d, rules) {
 		return engine.ErrOffload
 	}
+	if d.Abandoned() {
+		return nil
+	}
 	if err := x.tally(); err != nil && (d.Refusable() || x.rerun) {
 		return err
 	}

@@ -29,17 +29,26 @@ func (c *Cluster) renewLease(asked time.Time, heard time.Duration, epoch uint64)
 
 // HoldsLease reports whether this node may act on the liveness table of the given epoch: the table is current, and the
 // leader cannot have marked this node down yet.
-func (c *Cluster) HoldsLease(epoch uint64) bool {
+func (c *Cluster) HoldsLease(epoch uint64) bool { return c.leaseLeft(epoch) > 0 }
+
+// leaseLeft returns for how long the leader cannot mark this node down, or 0 if the table of the given epoch is not current.
+func (c *Cluster) leaseLeft(epoch uint64) time.Duration {
 	s := c.store.Load()
 	if s == nil {
-		return false
+		return 0
 	}
 	if s.Leads() {
-		return s.View().Liveness().Epoch == epoch
+		if s.View().Liveness().Epoch != epoch {
+			return 0
+		}
+		return c.o.Heartbeat // a successor waits at least that long
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return epoch >= c.lease.epoch && time.Now().Before(c.lease.until)
+	if epoch < c.lease.epoch {
+		return 0
+	}
+	return max(time.Until(c.lease.until), 0)
 }
 
 // bootstrapGrace is how long nodes that start together may take to elect a leader. Clients wait during this time

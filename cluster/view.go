@@ -35,7 +35,8 @@ func (h *Home) View() engine.ClusterView {
 	c, s := h.c, h.c.store.Load()
 	meta, homes := s.View(), s.HomeIDs()
 	table := meta.HomeLiveness()
-	v := engine.ClusterView{Confirmed: c.HoldsLease(table.Epoch)}
+	left := c.leaseLeft(table.Epoch)
+	v := engine.ClusterView{Confirmed: left > 0, ConfirmedFor: left}
 	up := 0
 	for _, id := range homes {
 		if id == h.o.ID {

@@ -380,6 +380,8 @@ type subscribeProgress struct {
 
 	replay *replayRequest // set for a replay subscription
 	reason string         // why that has failed
+
+	awaitsCuts bool // the session is still arriving, so the filter has to wait
 }
 
 // postponeSubscribe is like postponePublish, but for a SUBSCRIBE whose progress is x. Decoding has already copied

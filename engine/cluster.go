@@ -77,7 +77,7 @@ func (c *cluster) placeDelayed(now int64) (mayPublish bool) {
 		e.guest.tick(now)
 	}
 	// Without a quorum, the node that adopts the journal would publish them again.
-	if e.quorumLost || e.hold.Load() != nil || !e.links.catchUp.hasRoutes() {
+	if e.quorumLost || e.hold.Load() != nil || !e.links.catchUp.hasLeasedRoutes() {
 		return false
 	}
 	e.homes.giveDelayed()
@@ -111,7 +111,14 @@ func (c *cluster) repairDrop(b *Batch, s *Session, m *Message, reason string) {
 
 // holdsWill reports whether a due will has to wait for other nodes.
 func (c *cluster) holdsWill(w *will) bool {
-	return !c.e.links.catchUp.hasRoutes() || c.e.homes.copies.mustWait(w)
+	r := &c.e.links.catchUp
+	if !r.hasRoutes() || c.e.homes.copies.mustWait(w) {
+		return true
+	}
+	// A will cannot be rejected, so it waits for the lease only as long as a publisher does. A retained one does not wait, because it
+	// could then replace a newer status from another node.
+	needsLease := w.m.QoS > 0 && !w.m.Retain && !r.leader.overdue.Load()
+	return needsLease && !r.hasLeasedRoutes()
 }
 
 // isWillPublished reports whether another node has published w.

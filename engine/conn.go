@@ -459,6 +459,9 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 			return c.fail(b, err)
 		}
 		c.traceIn(b, h.Type, 0, packet.Success)
+		if c.link != nil {
+			c.announceOwedCuts(b)
+		}
 		b.counts[PacketsPingresp]++
 		b.bytes = (*packet.Pingresp)(nil).Append(b.bytes[:0], c.version) // [MQTT-3.12.4-1]
 		c.send(b, b.bytes)

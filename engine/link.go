@@ -99,10 +99,11 @@ type linkConn struct {
 	feeding    atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	// Guarded by links.sending.
-	begun     bool
-	id        uint16 // packet identifier of the last route request
-	told      announced
-	toldUsage map[string]quotaUsage // immutable
+	begun        bool
+	id           uint16 // packet identifier of the last route request
+	told         announced
+	toldCutsOwed bool                  // see announceOwedCuts
+	toldUsage    map[string]quotaUsage // immutable
 
 	// Guarded by links.mu.
 	relays     map[string]relay      // by the ID of a node that is down
@@ -176,6 +177,7 @@ type LinkInfo struct {
 
 // init initializes the link state. It is called whether or not the node is in a cluster.
 func (l *links) init() error {
+	l.catchUp.leader.until.Store(math.MaxInt64)
 	e := l.e
 	l.limit.Store(DefaultLinkQueue)
 	l.congestedAt.Store(maxLinkBacklog)

@@ -48,10 +48,12 @@ type catchUp struct {
 	applied  atomic.Uint64         // the incarnation to which status applies
 	thawed   atomic.Bool           // the routes have not been current since a long stall
 	tickedAt atomic.Int64
+	leader   leaderLease
 
 	// Used by Advance only.
 	seen      uint64 // the incarnation at the last tick
 	wasCutOff bool
+	skipped   bool             // a catch-up has left out the nodes that were unreachable without a quorum
 	missed    bool             // the node may have been marked down, so it may lack routes and retained messages
 	asked     map[string]*Conn // by peer: the link that has been pinged; the map is nil while the routes are current
 	waited    int64            // since the lease expired, not counting stalls
@@ -67,6 +69,7 @@ type catchUp struct {
 // linkCatchUp is what a link's connection knows about the age of the peer's routes.
 type linkCatchUp struct {
 	hasRoutes atomic.Bool  // all routes of the peer have arrived on this connection
+	owesCuts  atomic.Bool  // see announceOwedCuts
 	expected  atomic.Int64 // how many routes the peer has, according to its last checksum
 	arrived   atomic.Int64 // how many of them the current transfer has found equal or has sent
 	answers   atomic.Int64 // PINGRESP packets
@@ -131,18 +134,25 @@ func (r *catchUp) isLongStall(d int64) bool { return d > r.limit.Load()/3*2 }
 
 // hasRoutes reports whether the messages that have been received so far may be published. It reads the clock, because a stall may
 // have begun during the current round.
-func (r *catchUp) hasRoutes() bool {
-	until := r.until.Load()
-	return until == math.MaxInt64 || r.e.time() <= until
+func (r *catchUp) hasRoutes() bool { return r.isBefore(r.until.Load()) }
+
+// hasLeasedRoutes is hasRoutes for messages that must not be lost, which need the leaderLease too.
+func (r *catchUp) hasLeasedRoutes() bool {
+	return r.isBefore(min(r.leader.until.Load(), r.until.Load()))
 }
+
+func (r *catchUp) isBefore(until int64) bool { return until == math.MaxInt64 || r.e.time() <= until }
 
 // isComplete reports whether the engine may accept clients and subscriptions.
 func (r *catchUp) isComplete() bool { return r.status.Load() == nil }
 
-// mayAcknowledge is hasRoutes for a publisher that can be refused. Other nodes stop waiting for an engine that closes its links.
+// mayAcknowledge is hasLeasedRoutes for a publisher that can be refused. Other nodes stop waiting for an engine that closes its links.
 func (r *catchUp) mayAcknowledge() bool {
-	return r.hasRoutes() && !(r.e.closing.Load() && r.e.links.on.Load())
+	return r.hasLeasedRoutes() && !(r.e.closing.Load() && r.e.links.on.Load())
 }
+
+// isStalled reports whether requests are refused instead of waiting.
+func (r *catchUp) isStalled() bool { return r.stalled.Load() || r.leader.overdue.Load() }
 
 // await waits until done returns true. It fails if the catch-up has stalled, or if the engine closes.
 func (r *catchUp) await(ctx context.Context, done func() bool) error {
@@ -153,7 +163,7 @@ func (r *catchUp) await(ctx context.Context, done func() bool) error {
 		}
 		ticked := r.ticked
 		r.mu.Unlock()
-		if r.stalled.Load() {
+		if r.isStalled() {
 			return packet.ServerUnavailable
 		}
 		select {
@@ -172,14 +182,17 @@ func (r *catchUp) awaitRoutes(ctx context.Context) error { return r.await(ctx, r
 
 // awaitPublish waits until a message of the program may be published and acknowledged.
 func (r *catchUp) awaitPublish(ctx context.Context, m *Message) error {
-	if m.QoS > 0 && r.e.closing.Load() && !r.mayAcknowledge() {
+	if m.QoS == 0 {
+		return r.awaitRoutes(ctx)
+	}
+	if r.e.closing.Load() && !r.mayAcknowledge() {
 		return packet.ServerUnavailable
 	}
-	return r.awaitRoutes(ctx)
+	return r.await(ctx, r.hasLeasedRoutes)
 }
 
-// mayPublish is mayAcknowledge for a message of a client. It asks only once for each read. A node that is cut off publishes without
-// knowing all routes, which is counted.
+// mayPublish is mayAcknowledge for a message of a client. It asks only once for each read. Without replication, a node that is
+// cut off publishes without knowing all routes, which is counted.
 func (b *Batch) mayPublish() bool {
 	l := &b.e.links
 	if !l.catchUp.mayAcknowledge() {
@@ -197,18 +210,17 @@ func (b *Batch) mustAwaitRoutes() bool {
 		return false
 	}
 	l := &b.e.links
-	current := l.catchUp.hasRoutes()
-	b.hasRoutes = current && !l.cutOff.Load() && !b.e.closing.Load()
-	return !current
+	b.hasRoutes = l.catchUp.hasLeasedRoutes() && !l.cutOff.Load() && !b.e.closing.Load()
+	return !b.hasRoutes && !l.catchUp.hasRoutes()
 }
 
 // publishAfterCatchUp suspends the current message, whose topic is name, until the routes are current.
 func (c *Conn) publishAfterCatchUp(b *Batch, p *packet.Publish, name string) Next {
 	r := &b.e.links.catchUp
-	if r.stalled.Load() {
+	if r.isStalled() {
 		return c.endBehind(b)
 	}
-	return c.publishAfter(b, p, name, func(ctx context.Context) { _ = r.awaitRoutes(ctx) }) // the next attempt sees a failure
+	return c.publishAfter(b, p, name, func(ctx context.Context) { _ = r.await(ctx, r.hasLeasedRoutes) }) // the next attempt sees a failure
 }
 
 // subscribeAfterCatchUp suspends a SUBSCRIBE until the engine has the retained messages of its cluster.
@@ -225,7 +237,11 @@ func (c *Conn) subscribeAfterCatchUp(p *packet.Subscribe) Next {
 
 // endBehind disconnects a client whose packet cannot be served, so that it tries another node.
 func (c *Conn) endBehind(b *Batch) Next {
-	c.end(b, ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: ErrCatchUpStalled.Error()})
+	detail := ErrCatchUpStalled.Error()
+	if b.e.links.catchUp.leader.isMissing() {
+		detail = "the node has no contact with the cluster's leader, so it may lack subscriptions"
+	}
+	c.end(b, ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: detail})
 	return Stop
 }
 
@@ -240,8 +256,8 @@ func (r *catchUp) holdWill(w *will) bool {
 	return true
 }
 
-// tick renews the lease, or continues to catch up. e.stepping is held.
-func (r *catchUp) tick(v *ClusterView, stall int64) {
+// tick renews the lease, or continues to catch up. v was read after the instant asOf. e.stepping is held.
+func (r *catchUp) tick(v *ClusterView, asOf, stall int64) {
 	l, now := &r.e.links, r.e.time() // a stall may have interrupted this tick
 	length := max(l.subackWait.Load()/4*3, minRouteLease)
 	gap := now - r.tickedAt.Load()
@@ -253,8 +269,8 @@ func (r *catchUp) tick(v *ClusterView, stall int64) {
 		gap = 0
 	}
 	switch {
-	case v.Incarnation != r.seen:
-		r.seen, r.missed = v.Incarnation, true
+	case v.Incarnation != r.seen, r.skipped && v.isLeased():
+		r.seen, r.missed, r.skipped = v.Incarnation, true, false
 		r.expire()
 		l.forgetRelays()
 	case r.asked == nil && (now > r.until.Load() || r.wasCutOff && !v.CutOff):
@@ -266,6 +282,10 @@ func (r *catchUp) tick(v *ClusterView, stall int64) {
 		r.missed = r.missed || stall > 0 && r.waited > stall
 	}
 	r.wasCutOff = v.CutOff
+	r.skipped = r.skipped || (r.missed && v.CutOff)
+	if stall > 0 { // after expire, so that the lease of a new incarnation never applies to the routes of the old one
+		r.leader.follow(v, r.e.replicated.Load(), asOf, gap, stall)
+	}
 	conns := l.connected()
 	var lacks []string
 	if r.asked != nil {
@@ -403,6 +423,9 @@ func (r *catchUp) isCurrent(c *Conn) bool {
 	}
 	switch {
 	case k.answers.Load() < k.asked:
+	case k.rounds == catchUpPings && k.owesCuts.Load():
+		r.e.links.ping(c)
+		k.asked = k.pings
 	case k.rounds == catchUpPings:
 		return !r.missed || r.e.links.isUp(c) // the sessions that this node has restored need their routes on the peer too
 	case !c.owesRouteAck(): // a ping would overtake it
@@ -423,6 +446,9 @@ func (c *Conn) describeRoutes(name string) string {
 	}
 	if l := &c.l.e.links; !l.isUp(c) {
 		return fmt.Sprintf("node %s to store this node's subscriptions (%d have been sent)", name, c.link.transfer.sent.Load())
+	}
+	if k.owesCuts.Load() {
+		return "the session moves of node " + name
 	}
 	return "an answer from node " + name
 }

@@ -343,6 +343,8 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	switch differing, begins := linkproto.ParseRoutesBegin(name); {
 	case begins:
 		c.handleRoutesBegin(differing)
+	case name == linkproto.CutsOwed, name == linkproto.NoCutsOwed:
+		c.link.catchUp.owesCuts.Store(name == linkproto.CutsOwed)
 	case name == linkproto.RoutesEnd:
 		c.handleRoutesEnd(b)
 	default:

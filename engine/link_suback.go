@@ -25,6 +25,7 @@ type subacks struct {
 	// Guarded by links.mu.
 	awaited  map[string]*awaitedPeer // by ID: the nodes that are marked up and have publishers
 	departed map[string]bool         // the nodes whose last link has ended with their shutdown
+	unleased bool                    // the node lacks its leaderLease, so it does not know whom to wait for
 	floor    uint64                  // the highest version that has been confirmed
 	routes   []awaitedRoute          // the routes that SUBACKs wait for, in the order of their versions
 
@@ -80,6 +81,8 @@ func (l *links) require(u *sub, existed bool) uint64 {
 	k := &l.subacks
 	refusing := k.refusing.Load()
 	switch {
+	case u.QoS == 0 && k.unleased && l.cutOff.Load(): // it promises no delivery, and keeps the node useful to its own clients
+		return k.floor
 	case *at == 0 && existed && refusing: // it has been restored, or has come with its session
 		return 0
 	case *at != 0 && (u.group == nil || refusing): // a share group otherwise waits for its new weight too
@@ -102,6 +105,11 @@ func (l *links) require(u *sub, existed bool) uint64 {
 // confirmedVersion returns the route version up to which SUBACKs may be sent.
 func (l *links) confirmedVersion() uint64 { return l.subacks.confirmed.Load() }
 
+// isUnconfirmed reports whether a SUBACK that needs the given route version is sent without the nodes that are unreachable.
+func (l *links) isUnconfirmed(version uint64) bool {
+	return version != 0 && l.cutOff.Load() && (!l.catchUp.leader.isMissing() || version <= l.confirmedVersion())
+}
+
 // hasIncompletePeer reports whether a peer may lack some of the routes that have been sent. l.mu is held.
 func (l *links) hasIncompletePeer() bool {
 	return slices.ContainsFunc(l.conns, func(c *Conn) bool { return !c.link.up })
@@ -109,7 +117,7 @@ func (l *links) hasIncompletePeer() bool {
 
 // refusesRoute reports whether the new subscription u must be refused, because its route cannot be confirmed.
 func (l *links) refusesRoute(u *sub) bool {
-	if !l.subacks.refusing.Load() || !crosses(u.Filter) {
+	if !l.subacks.refusing.Load() || !crosses(u.Filter) || (u.QoS == 0 && l.cutOff.Load()) {
 		return false
 	}
 	node := l.e.router.trie.Get(u.Filter)
@@ -145,6 +153,9 @@ func (l *links) updateConfirmed(responsive uint64) {
 			least = 0
 		}
 	}
+	if k.unleased {
+		least = 0
+	}
 	least = max(least, k.floor)
 	k.floor = min(least, l.version)
 	k.confirmed.Store(least)
@@ -172,6 +183,13 @@ func (l *links) isAwaited(peer string) bool {
 	return l.subacks.awaited[peer] != nil && !l.subacks.departed[peer]
 }
 
+// mayBePublishing reports whether a peer may acknowledge messages without catching up first. SUBACKs wait for such a peer. l.mu is held.
+func (l *links) mayBePublishing(peer string) bool {
+	k, c := &l.subacks, l.connTo(peer)
+	responsive := c != nil && c.link.up && !c.link.late && !c.session.link.guest.Load()
+	return responsive || k.unleased || (k.awaited[peer] != nil && !k.departed[peer])
+}
+
 // tickSubacks updates the nodes that SUBACKs wait for, and refuses subscriptions while one of them makes no progress. e.stepping is
 // held.
 func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
@@ -179,8 +197,9 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 	gap := min(now-k.tickedAt, int64(stallLimit))
 	k.tickedAt = now
 	var raise, cleared []string
-	refusing := false
+	refusing := l.catchUp.leader.overdue.Load()
 	l.mu.Lock()
+	k.unleased = l.catchUp.leader.isMissing()
 	for _, p := range v.Peers {
 		if p.Up && !p.Guest && !v.CutOff && k.awaited[p.ID] == nil {
 			k.awaited[p.ID] = &awaitedPeer{name: p.Name}

@@ -15,11 +15,17 @@ type ClusterView struct {
 	UpSince uint64
 	// Confirmed says that the view is current: the node cannot have been marked down without knowing it.
 	Confirmed bool
-	// CutOff says that the node has no quorum, and serves its clients without the nodes that it cannot reach.
+	// ConfirmedFor is how long that remains true.
+	ConfirmedFor time.Duration
+	// CutOff says that the node has no quorum, and serves its clients without the nodes that it cannot reach. A replicated engine
+	// does so only at QoS 0.
 	CutOff bool
 	// Peers are all other nodes, whether they are up or down.
 	Peers []ClusterPeer
 }
+
+// isLeased reports whether the node is marked up, and knows that.
+func (v *ClusterView) isLeased() bool { return v.Confirmed && v.Incarnation != 0 }
 
 // ClusterPeer is another node in a [ClusterView].
 type ClusterPeer struct {
@@ -66,6 +72,14 @@ func (l *links) view() ClusterView {
 	return v
 }
 
+// stallTimeout returns how long a request waits for other nodes that make no progress.
+func (l *links) stallTimeout() int64 {
+	if source := l.source.Load(); source != nil {
+		return source.stall
+	}
+	return int64(claimTimeout)
+}
+
 // tickWaits applies the current view to the publishers and the subscribers that wait for other nodes. e.stepping is held.
 func (l *links) tickWaits(now int64) {
 	source := l.source.Load()
@@ -80,7 +94,7 @@ func (l *links) tickWaits(now int64) {
 	if source != nil {
 		l.e.homes.copies.follow(&v)
 	}
-	l.catchUp.tick(&v, cmp.Or(source, &clusterSource{}).stall)
+	l.catchUp.tick(&v, now, cmp.Or(source, &clusterSource{}).stall)
 	if source != nil {
 		l.tickSubacks(&v, now, source.stall)
 	}

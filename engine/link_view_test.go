@@ -113,6 +113,21 @@ func (c *slowCluster) tick(n int) {
 	}
 }
 
+// run is tick for tests in which goroutines poll, as those of a move do.
+func (c *slowCluster) run(n int) {
+	for range n {
+		time.Sleep(20 * time.Millisecond)
+		synctest.Wait()
+		c.tick(1)
+	}
+}
+
+func (c *slowCluster) setCutOff(node int, is bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cutOff[node] = is
+}
+
 // awaitReady returns the number of ticks after which the nodes have caught up.
 func (c *slowCluster) awaitReady(nodes ...int) (ticks int) {
 	c.t.Helper()
@@ -439,13 +454,47 @@ func TestNodeWithoutQuorumServesAndCounts(t *testing.T) {
 		p.say(sub("t", 0))
 		c.tick(20)
 		p.want()
-		c.mu.Lock()
-		c.cutOff[0] = true
-		c.mu.Unlock()
+		c.setCutOff(0, true)
 		c.tick(1)
 		p.say(sub("u", 0), pub("x", "", 1, 1), pub("x", "", 1, 2))
 		p.want("SUBACK 0x0", "SUBACK 0x0", "PUBACK #1 0x10", "PUBACK #2 0x10")
 		if m := c.nodes[0].e.Metrics(); m[engine.MessagesUnconfirmed] != 2 || m[engine.SubscriptionsUnconfirmed] != 1 {
+			t.Errorf("counted %d messages and %d subscriptions", m[engine.MessagesUnconfirmed], m[engine.SubscriptionsUnconfirmed])
+		}
+	})
+}
+
+func TestReplicatedNodeWithoutLeaseHoldsAndThenRefuses(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newSlowCluster(t, 3, 0, 1, 2)
+		c.nodes[0].e.SetReplicated(true)
+		p, s, local := c.client(0, packet.V5, "p", clean), c.client(0, packet.V5, "s", clean), c.client(0, packet.V5, "local", clean)
+		holdFor := func(ticks int, filter string) {
+			c.setCutOff(0, true)
+			c.run(1)
+			p.say(pub("x", "", 1, 1))
+			s.say(sub(filter, 1))
+			c.run(ticks)
+			p.want()
+			s.want()
+		}
+		holdFor(50, "a")
+		c.setCutOff(0, false)
+		c.run(5)
+		p.want("PUBACK #1 0x10")
+		s.want("SUBACK 0x1")
+
+		holdFor(95, "b")
+		c.run(10)
+		p.want("DISCONNECT 0x9c")
+		s.want("DISCONNECT 0x89")
+		local.say(sub("c", 1), sub("d", 0))
+		local.want("SUBACK 0x83", "SUBACK 0x0")
+		local.say(pub("d", "m", 0, 0))
+		if got := local.all(); len(got) != 1 || got[0].Type() != packet.TypePublish {
+			t.Errorf("got %v, want the QoS 0 message", got)
+		}
+		if m := c.nodes[0].e.Metrics(); m[engine.MessagesUnconfirmed] != 0 || m[engine.SubscriptionsUnconfirmed] != 1 {
 			t.Errorf("counted %d messages and %d subscriptions", m[engine.MessagesUnconfirmed], m[engine.SubscriptionsUnconfirmed])
 		}
 	})
@@ -476,18 +525,14 @@ func TestThawedNodeIsNotReady(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := newSlowCluster(t, 3, 0, 1, 2)
 		w := c.nodes[2]
-		c.mu.Lock()
-		c.cutOff[2] = true
-		c.mu.Unlock()
+		c.setCutOff(2, true)
 		w.mu.Lock()
 		w.clock = w.clock.Add(2200 * time.Millisecond)
 		w.mu.Unlock()
 		if w.e.CheckCaughtUp() == nil {
 			t.Error("the node is ready")
 		}
-		c.mu.Lock()
-		c.cutOff[2] = false
-		c.mu.Unlock()
+		c.setCutOff(2, false)
 		c.awaitReady(2)
 	})
 }

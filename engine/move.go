@@ -159,6 +159,7 @@ type arrival struct {
 	restored     bool          // the arrival was loaded from the store
 	ofStream     bool          // the session is a stream
 	committed    atomic.Bool   // the old home has confirmed the move
+	changed      atomic.Bool   // the subscriptions may differ from the stub's; see move_subscribe.go
 	direct       atomic.Uint64 // nodes whose marker has arrived; changed with Session.mu held
 	drained      atomic.Uint64 // nodes for which NodeDone has arrived; changed with Session.mu held
 	deferredCuts atomic.Uint64 // nodes that still owe their cut of the previous move; changed with Session.mu held

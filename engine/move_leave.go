@@ -97,6 +97,7 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 				Found: true, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, CreatedAt: x.CreatedAt, Zone: x.Zone,
 				Expiry: x.Expiry, ExpireIn: x.expireIn, Seq: x.Seq, Will: x.Will, WillIn: x.willIn, Subscriptions: x.Subscriptions, Releases: x.Releases,
 			}
+			s.subsChanged = false
 			if f := r.footprint(); e.guest == nil { // the queues of a lost node have no other place
 				st.Size = f.disk + f.elsewhere
 			}
@@ -353,6 +354,9 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 // mayDepart reports whether the locked session s with the status st can make the move r.
 func (s *Session) mayDepart(st *sessionStatus, r MoveCommit) bool {
 	if st.conn != nil || st.willWaits || !st.fence.Before(r.Fence) || s.stream != nil && !s.stream.isAsOffered() {
+		return false
+	}
+	if s.subsChanged { // the new home's copy lacks the change
 		return false
 	}
 	if st.paged > 0 && s.e.pager.budget.Load() == 0 { // the new home may run a release without pages

@@ -179,7 +179,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if b.derives(en) && b.derive(&own, en, publisher, b.willOf, !unattended) != "" {
 		return 0, packet.QuotaExceeded
 	}
-	if l := &b.e.links; own.QoS > 0 && (l.cutOff.Load() || !l.catchUp.hasRoutes()) && crosses(own.Topic) {
+	if l := &b.e.links; own.QoS > 0 && (l.cutOff.Load() || !l.catchUp.hasLeasedRoutes()) && crosses(own.Topic) {
 		b.counts[MessagesUnconfirmed]++
 	}
 	b.cause, b.direct = nil, false

@@ -76,9 +76,10 @@ type Session struct {
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
 
-	subMu  sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
-	shared atomic.Int32 // number of shared subscriptions
-	subs   subTable
+	subMu       sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
+	shared      atomic.Int32 // number of shared subscriptions
+	subsChanged bool         // since the session was last offered to another node; guarded by subMu
+	subs        subTable
 }
 
 // policy returns the zone of the last connection.

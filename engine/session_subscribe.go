@@ -179,6 +179,9 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 				b.countUnknown(q, "subscription rejected")
 				code, text = unknownCode, unknownText
 			}
+			if x.at.awaitsCuts {
+				return c.subscribeAfterCuts(b, *p, x)
+			}
 			if !code.Failed() && x.at.replay.isPending() {
 				return c.postponeReplay(b, *p, x)
 			}
@@ -216,7 +219,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		return c.fail(b, packet.PacketTooLarge)
 	}
 	w := wait{at: b.staged, know: x.know, kind: packet.TypeSuback}
-	if x.know != 0 && b.e.links.cutOff.Load() {
+	if b.e.links.isUnconfirmed(x.know) {
 		b.counts[SubscriptionsUnconfirmed]++
 	}
 	c.mu.Lock()
@@ -233,7 +236,8 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 }
 
 // subscribe handles one filter of a SUBSCRIBE and returns its reason code. at records how far the hooks have run. If
-// b.unknown is set afterwards, the authorization is still unknown and the code is meaningless. So is a success while at.replay is pending.
+// b.unknown is set afterwards, the authorization is still unknown and the code is meaningless. So is a success while at.replay is pending
+// or at.awaitsCuts is set.
 func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscribeProgress) packet.ReasonCode {
 	z := c.zone.load()
 	group, filter, shared, ok := topic.ParseShare(f.Filter)
@@ -313,6 +317,9 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		if code, at.reason = c.admitReplay(b, at.replay, &x); code.Failed() || at.replay.isPending() {
 			return code
 		}
+	} else if c.session.mustAwaitCutsFor(x) {
+		at.awaitsCuts = true
+		return packet.Success
 	}
 	if _, code := b.e.addSubOf(b, c.session, c, x, at.replay); code.Failed() {
 		return code
@@ -355,7 +362,7 @@ func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, cod
 func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay *replayRequest) (existed bool, code packet.ReasonCode) {
 	u := newSub(s, x)
 	s.subMu.Lock()
-	if s.closed || c != nil && s.conn.Load() != c && s.names().Username != c.username {
+	if s.closed || s.isStub() || (c != nil && s.conn.Load() != c && s.names().Username != c.username) {
 		s.subMu.Unlock()
 		return false, packet.UnspecifiedError
 	}
@@ -397,6 +404,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 	}
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
+	s.subsChanged = true
 	b.required = e.links.require(u, existed)
 	b.noteMember(u)
 	feeds = feeds && e.retainer.mayHave(x.Filter)
@@ -496,6 +504,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 		return false
 	}
 	e.dropSub(s, u)
+	s.subsChanged = true
 	s.subMu.Unlock()
 	s.endSub(b, u)
 	if !s.kind.has(isClient) {
@@ -535,6 +544,10 @@ func (c *Conn) handleUnsubscribe(b *Batch, flags byte, body []byte) Next {
 		return c.fail(b, err)
 	}
 	c.traceUnsubscribe(b, &p)
+	if c.session.mustAwaitCutsToRemove(p.Filters) {
+		later := p // copy, so that p does not escape to the heap
+		return c.changeAfterCuts(b, func(b *Batch) Next { return c.unsubscribeAll(b, &later) })
+	}
 	if len(p.Filters) > manyFilters && c.link == nil {
 		many := p
 		return c.offload(func(b *Batch) Next { return c.unsubscribeAll(b, &many) })

@@ -300,8 +300,7 @@ func (r *lossRun) killQuorum(survivor *node) error {
 	return r.awaitRestored()
 }
 
-// checkMinority checks that a node without a quorum acknowledges nothing that it would have to replicate, and that it
-// still serves clean sessions.
+// checkMinority checks that a node without a quorum acknowledges no message, and that it still serves clean sessions at QoS 0.
 func (r *lossRun) checkMinority(n *node) error {
 	if err := r.poll(n.Name+" disconnects its persistent clients (G12)", load.Timeout, func() (bool, string) {
 		for id, x := range clientsOf(r.groups[r.index(n)]) {
@@ -324,9 +323,9 @@ func (r *lossRun) checkMinority(n *node) error {
 	}
 	publisher, subscriber := conns[0], conns[1]
 	x := &witness{id: "minority/local"}
-	err := subscriber.Subscribe(x.id, 1)
+	err := subscriber.Subscribe(x.id, 0)
 	if err == nil {
-		err = publisher.Publish(x.id, "local", false)
+		err = publisher.Write(wire.Publish{Topic: x.id, Payload: "local"}.Bytes(5))
 	}
 	if err == nil {
 		err = x.await(subscriber, "local", load.Timeout)
@@ -339,13 +338,13 @@ func (r *lossRun) checkMinority(n *node) error {
 		r.ledger.Broken("G12: %s accepted a persistent session without a quorum", n.Name)
 		_ = c.Close() // the error does not matter here
 	}
-	if err := publisher.Write(wire.Publish{Topic: "minority/retained", Payload: "unsafe", QoS: 1, Retain: true, ID: 2}.Bytes(5)); err != nil {
+	if err := publisher.Write(wire.Publish{Topic: "minority/unknown", Payload: "unsafe", QoS: 1, ID: 2}.Bytes(5)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 	defer cancel()
 	if p, err := publisher.Await(ctx); err == nil && p.Type == wire.TypePuback && p.Code < 0x80 {
-		r.ledger.Broken("G12: %s acknowledged a retained message without a quorum", n.Name)
+		r.ledger.Broken("G12: %s acknowledged a message without a quorum", n.Name)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -17,13 +18,25 @@ import (
 // finalChecks run after each scenario, when the cluster has settled and the traffic has stopped. A check reports a violation with
 // Ledger.Broken, or waits for its condition with world.await.
 var finalChecks = []func(*world){
-	(*world).checkDeliveries, (*world).checkStatusReports, (*world).checkWills,
+	(*world).checkDeliveries, (*world).checkNewSubscriptions, (*world).checkStatusReports, (*world).checkWills,
 	(*world).checkStream, (*world).checkRetained, (*world).checkAlarmsClear,
 }
 
 // checkDeliveries requires that each subscriber gets all acknowledged messages. The ledger checks order and duplicates on arrival.
 func (w *world) checkDeliveries() {
 	w.ledger.AwaitDeliveries(w.devices.audiences, time.Now(), time.Now().Add(load.Timeout))
+}
+
+// checkNewSubscriptions requires the same of the session that subscribes after each move.
+func (w *world) checkNewSubscriptions() {
+	d := w.devices
+	w.await("the messages for new subscriptions arrive", func() error {
+		if len(d.owedToNomad) == 0 {
+			return nil
+		}
+		d.visitNomad(w.members[0].address(mqttPort), func(*testclient.Client) { time.Sleep(time.Second) })
+		return fmt.Errorf("%v are missing", d.owedToNomad)
+	})
 }
 
 // checkStream requires the same of a replay of the stream.

@@ -7,12 +7,15 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -38,6 +41,7 @@ type devices struct {
 	audiences        []*load.Audience
 	randoms          uint64 // counts the generators
 	probes, visitors int
+	owedToNomad      []string // the topics of the messages that resubscribe has published and not yet received
 
 	sensors []*sensor
 
@@ -74,6 +78,7 @@ func newDevices(w *world, seed uint64) *devices {
 		d.repeat(ctx, s.connect)
 	}
 	d.repeat(ctx, d.visit)
+	d.repeat(ctx, d.resubscribe)
 	return d
 }
 
@@ -180,14 +185,14 @@ func (d *devices) retainSettings() {
 }
 
 // visit subscribes to a new topic with a clean session, and publishes to it through any node as soon as it has the SUBACK. The
-// message must arrive, unless the subscriber loses its connection or a node may have been without a quorum.
+// message must arrive, unless the subscriber loses its connection.
 func (d *devices) visit(ctx context.Context, random *rand.Rand) {
 	w := d.w
 	if !periodic.Sleep(ctx, between(random, 0, 2*time.Second)) {
 		return
 	}
 	d.visitors++
-	id, lackedQuorum := fmt.Sprint("visitor", d.visitors), w.watchQuorum()
+	id := fmt.Sprint("visitor", d.visitors)
 	from, to := w.balance(random), w.balance(random)
 	sender, _, err := load.Connect(from, 5, load.Hello{ID: id + "-sender", Login: d.login, Clean: true})
 	if err != nil {
@@ -199,7 +204,7 @@ func (d *devices) visit(ctx context.Context, random *rand.Rand) {
 		return
 	}
 	defer c.Close()
-	if c.Subscribe(id, 1) != nil || sender.Publish(id, "hello", false) != nil || lackedQuorum() {
+	if c.Subscribe(id, 1) != nil || sender.Publish(id, "hello", false) != nil {
 		return
 	}
 	sent := time.Now()
@@ -207,6 +212,44 @@ func (d *devices) visit(ctx context.Context, random *rand.Rand) {
 	defer cancel()
 	if _, err := c.Await(waiting); errors.Is(err, os.ErrDeadlineExceeded) && w.ctx.Err() == nil {
 		w.ledger.Broken("%s on %s has not got the message that %s acknowledged at %s, after the SUBACK", id, to, from, formatTime(sent))
+	}
+}
+
+// resubscribe is visit with a persistent session, which has usually just moved. Its messages must arrive even if it loses its connection.
+func (d *devices) resubscribe(ctx context.Context, random *rand.Rand) {
+	w := d.w
+	sender, _, err := load.Connect(w.balance(random), 5, load.Hello{ID: "nomad-sender", Login: d.login, Clean: true})
+	if err != nil {
+		return
+	}
+	defer sender.Close()
+	d.visitNomad(w.balance(random), func(c *testclient.Client) {
+		topic := fmt.Sprint("nomad/", formatTime(time.Now()))
+		if c.Subscribe(topic, 1) == nil && sender.Publish(topic, "hello", false) == nil {
+			d.owedToNomad = append(d.owedToNomad, topic)
+		}
+		periodic.Sleep(ctx, between(random, 0, 2*time.Second))
+	})
+}
+
+// visitNomad calls use with a connection to the session of resubscribe, if the node accepts it, and records the messages that arrive.
+func (d *devices) visitNomad(address string, use func(*testclient.Client)) {
+	socket, err := d.w.dial(address)
+	if err != nil {
+		return
+	}
+	defer time.AfterFunc(30*time.Second, func() { socket.Close() }).Stop() // as a keep-alive would
+	conn, err := testclient.Over(socket, packet.Connect{Version: packet.V311, ClientID: "nomad"})
+	if err != nil {
+		return
+	}
+	c := testclient.Run(conn, 0)
+	use(c)
+	socket.Close() // unlike Client.Close, this loses no message that has been acknowledged
+	<-c.Over()
+	for len(c.Messages()) > 0 {
+		m := <-c.Messages()
+		d.owedToNomad = slices.DeleteFunc(d.owedToNomad, func(topic string) bool { return topic == m.Topic })
 	}
 }
 

@@ -171,6 +171,8 @@ const (
 	Echo          = Prefix + "echo"     // has no effect; its answer shows that all earlier packets have arrived
 	GuestIdle     = Prefix + "idle"     // the sender is a guest, and asks whether the other node has no routes and no messages for it
 	GuestOutboxes = Prefix + "outboxes" // likewise, but only about messages for the guest's outboxes
+	CutsOwed      = Prefix + "owed"     // the receiver must not end a catch-up, because it has yet to be asked for a cut
+	NoCutsOwed    = Prefix + "unowed"   // ends CutsOwed
 	bucketEqual   = Prefix + "bucket/"
 	routesEqual   = Prefix + "equal/"
 	cutPrefix     = Prefix + "cut/"

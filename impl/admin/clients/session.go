@@ -71,8 +71,10 @@ func (s *Service) ChangeSubscriptions(ctx context.Context, id string, all []Subs
 // change handles askChange on this node.
 func (s *Service) change(ctx context.Context, q subscriptionChange) (node string, err error) {
 	e := s.cluster.Engine
-	if _, exists := e.Session(q.ClientID); !exists {
+	if err := e.AwaitArrival(ctx, q.ClientID); errors.Is(err, engine.ErrNotFound) {
 		return "", unknownClient(q.ClientID)
+	} else if err != nil {
+		return "", retryLater("the session is still moving between nodes")
 	}
 	for i, u := range q.Subscriptions {
 		if q.Remove {
@@ -92,6 +94,10 @@ func (s *Service) change(ctx context.Context, q subscriptionChange) (node string
 	}
 	return s.cluster.NodeName(), e.Sync(ctx) // a persistent session must still have the change after a crash
 }
+
+// retryLater returns the error for a request that the state of the cluster prevents for now. With NodeDown, OnOwner would skip the node,
+// and report that the session does not exist.
+func retryLater(why string) error { return admin.Fail(admin.NoLeader, why+"; try again") }
 
 // ValidFilter reports whether a client could subscribe to filter, which may have the prefix of a shared subscription.
 func ValidFilter(filter string) bool {

@@ -1,0 +1,88 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// These tests require that a message which is published after a SUBACK arrives, whichever link is broken.
+
+// leaderFirst waits until a cluster of three nodes has settled, and returns its nodes.
+func (w *world) leaderFirst() (leader, b, c *machine) {
+	w.awaitSettled()
+	status, err := w.members[0].status()
+	testkit.Must(w.t, err)
+	leader = w.members[slices.IndexFunc(w.members, func(m *machine) bool { return m.name == *status.Leader })]
+	followers := without(w.members, leader)
+	return leader, followers[0], followers[1]
+}
+
+// separate drops all packets between two nodes.
+func (w *world) separate(a, b *machine) {
+	w.noteFault("nothing passes between %s and %s", a, b)
+	w.setPath(a.ip, b.ip, simnet.Path{Cut: true})
+	w.setPath(b.ip, a.ip, simnet.Path{Cut: true})
+}
+
+// The third node cannot make its cut for either move, so its messages still pass through the first stub.
+func TestSubscriptionAfterMovesWithBrokenLink(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		a, b, c := w.leaderFirst()
+		p := w.connect(c, "p", true)
+		w.separate(b, c)
+		time.Sleep(5 * time.Second)
+		var id string
+		w.await("a session moves", func() error { // the broken link leads to the owners of some client IDs
+			id += "s"
+			s := w.connect(a, id, false)
+			s.subscribe("old/#", 1)
+			s.Leave()
+			_, _, err := load.Connect(b.address(mqttPort), 4, load.Hello{ID: id, Login: load.Login{Dial: w.dial}})
+			return err
+		})
+		s := w.connect(a, id, false)
+		s.subscribe("old/#", 1) // it changes nothing, so it does not wait
+		time.AfterFunc(2*time.Second, w.heal)
+		s.subscribe("new/#", 1)
+		for i := range 100 {
+			p.publish("new/x", 1, i)
+		}
+		time.Sleep(10 * time.Second)
+		w.collect(100, s)
+	})
+}
+
+// The leader marks a node down that still commits through the third node. The subscriber is on either end of the broken link.
+func TestSubscriptionWithBrokenLinkToLeader(t *testing.T) {
+	for _, onLeader := range []bool{true, false} {
+		t.Run(fmt.Sprint("subscriber on leader=", onLeader), func(t *testing.T) {
+			runCluster(t, 1, nil, func(w *world) {
+				to, _, from := w.leaderFirst()
+				if !onLeader {
+					to, from = from, to
+				}
+				s, p := w.connect(to, "s", false), w.connect(from, "p", true)
+				w.separate(to, from)
+				time.AfterFunc(8*time.Second, w.heal)
+				time.Sleep(3 * time.Second)
+				if s.Subscribe("m/#", 1) != nil { // the home of a node that is marked down may be adopted, which disconnects its clients
+					return
+				}
+				s.Leave()
+				acknowledged := 0
+				for acknowledged < 60 && p.Publish("m/x", 1, false, fmt.Sprint(acknowledged)) == nil {
+					acknowledged++
+				}
+				time.Sleep(10 * time.Second)
+				w.awaitSettled()
+				w.collect(acknowledged, w.connect(to, "s", false))
+			})
+		})
+	}
+}

@@ -429,8 +429,11 @@ func (r *catchUp) isCurrent(c *Conn) bool {
 	case k.rounds == catchUpPings:
 		return !r.missed || r.e.links.isUp(c) // the sessions that this node has restored need their routes on the peer too
 	case !c.owesRouteAck(): // a ping would overtake it
+		before := k.pings
 		r.e.links.ping(c)
-		k.rounds, k.asked = k.rounds+1, k.pings
+		if k.pings > before { // a link sends nothing until its greeting is committed
+			k.rounds, k.asked = k.rounds+1, k.pings
+		}
 	}
 	return false
 }

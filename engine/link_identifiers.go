@@ -17,6 +17,7 @@ import (
 func (c *Conn) linkGreeting(b *Batch, resumed bool) []byte {
 	if !resumed {
 		b.e.moves.linkRestarted(b, c.link.peer)
+		c.link.catchUp.answers.Add(-1) // the answer to this ping must not pass for the answer to a later one
 		return (*packet.Pingreq)(nil).Append(nil, packet.V5)
 	}
 	l := &b.e.links

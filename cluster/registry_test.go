@@ -313,6 +313,8 @@ func (m *room) Discard(id string, f engine.Fence) bool {
 func (m *room) PublishWill(_ string, w engine.StoredWill) { m.h.wills.add(string(w.Message.Payload)) }
 
 // IsForwardingFor implements Sessions.
+func (m *room) PostponeDiscard(string, engine.Fence) bool { return false }
+
 func (m *room) IsForwardingFor(string) bool { return false }
 
 // ReportDisconnected implements Sessions.

@@ -22,7 +22,8 @@ import (
 
 // cluster has the operations that concern several parts of the clustered half.
 type cluster struct {
-	e *Engine
+	e         *Engine
+	unclaimed unclaimed
 
 	mu     sync.Mutex           // a leaf; guards guests
 	guests map[*Engine]struct{} // the guests of e that have not been halted
@@ -53,8 +54,8 @@ func (c *cluster) removeGuest(g *Engine) {
 // init prepares the parts. It is called whether or not the node is in a cluster.
 func (c *cluster) init(e *Engine) error {
 	c.e, e.links.e, e.homes.e, e.moves.e, e.losses.e = e, e, e, e, e
-	e.homes.copies.e = e
 	e.retainer.late.timer.Owner = &e.retainer.late
+	e.homes.copies.e, c.unclaimed.e = e, e
 	e.homes.trails.init(e)
 	if e.guest != nil {
 		e.guest.e = e

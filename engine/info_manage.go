@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"context"
 	"fmt"
+	"runtime"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -21,19 +23,45 @@ func (e *Engine) Kick(id string) error {
 	return nil
 }
 
-// DropSession ends a session and disconnects its client. The error wraps [ErrNotFound].
-func (e *Engine) DropSession(id string) error {
-	s := e.sessionOf(id)
-	if s == nil {
-		return fmt.Errorf("drop session %q: %w", id, ErrNotFound)
-	}
+// DropSession ends a session and disconnects its client. The error wraps [ErrNotFound], also if the session moves to another node first.
+func (e *Engine) DropSession(id string) error { return e.dropSession(id, ReasonSessionEnded) }
+
+// KickAndDrop is [Engine.Kick] and [Engine.DropSession] in one step, so that the client cannot resume its session in between.
+func (e *Engine) KickAndDrop(id string) error { return e.dropSession(id, ReasonKicked) }
+
+func (e *Engine) dropSession(id, reason string) error {
 	b := e.borrowBatch()
 	defer b.release()
-	if c := s.conn.Load(); c != nil {
-		c.end(b, ending{reason: ReasonSessionEnded, code: packet.AdministrativeAction, endSession: true})
+	// An uncommitted session is only a copy of one that its old home may still have.
+	for s := e.sessionOf(id); s != nil && !s.isUncommitted() && !e.halted.Load(); runtime.Gosched() {
+		if c := s.conn.Load(); c != nil {
+			c.end(b, ending{reason: reason, code: packet.AdministrativeAction, endSession: true})
+		}
+		e.drop(b, s, ReasonSessionEnded)
+		st := s.status()
+		if st.isStub() {
+			break
+		}
+		if st.dead {
+			return nil
+		}
+		// The client has just connected, or another goroutine is ending its connection.
 	}
-	e.drop(b, s, ReasonSessionEnded)
-	return nil
+	return fmt.Errorf("drop session %q: %w", id, ErrNotFound)
+}
+
+// PinSession keeps the session of a client ID from moving between nodes until release is called, but for 15 seconds at most. The
+// client cannot connect meanwhile. known reports whether the cluster's registry has a session for it on a node that is up.
+func (e *Engine) PinSession(ctx context.Context, id string) (known bool, release func(), err error) {
+	var cl Claim
+	if h := e.homes.registry(); h != nil {
+		ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+		defer cancel()
+		if cl, err = h.Claim(ctx, id, false); err != nil {
+			return false, nil, fmt.Errorf("claim client ID %q: %w", id, err)
+		}
+	}
+	return cl.Held != (Fence{}) && !cl.Lost, func() { e.homes.settle(id, cl.Fence, nil, false) }, nil
 }
 
 // Subscribe adds a subscription to a connected or offline session, and delivers the matching retained messages. It

@@ -93,6 +93,7 @@ func (l *links) tickWaits(now int64) {
 	l.cutOff.Store(v.CutOff)
 	if source != nil {
 		l.e.homes.copies.follow(&v)
+		l.e.cluster.unclaimed.follow(&v) // before the lease releases the messages of those connections
 	}
 	l.catchUp.tick(&v, now, cmp.Or(source, &clusterSource{}).stall)
 	if source != nil {

@@ -131,3 +131,22 @@ func TestSubscriptionBetweenOfferAndCommitMovesToo(t *testing.T) {
 		}
 	})
 }
+
+func TestDropSessionDuringMove(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newSlowCluster(t, 2, 0, 1)
+		c.roam(func() {})
+		c.intercept(func(_ string, commit func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+			if c.nodes[1].e.DropSession("s") == nil {
+				t.Error("dropping the uncommitted copy counts as a deletion")
+			}
+			if err := c.nodes[0].e.DropSession("s"); err != nil {
+				t.Error(err)
+			}
+			return commit()
+		})
+		s := c.nodes[1].connect(packet.V5, "s")
+		c.run(20)
+		s.want("CONNACK 0x0 false")
+	})
+}

@@ -38,6 +38,7 @@ const (
 	requestRead   = 'r' // loan and ID of each page; the answer has the place of each, then a page file
 	requestHeld   = 'h' // the answer has each loan that is in use, with the IDs of the pages that have been released
 	requestStream = 's' // a streamRequest
+	requestRival  = 'v' // a rivalRequest
 )
 
 const (
@@ -293,6 +294,8 @@ func (p *pager) call(ctx context.Context, node string, request []byte) ([]byte, 
 func (k Backlog) Serve(ctx context.Context, from string, request []byte) ([]byte, error) {
 	c := pagefile.Fields{Rest: request}
 	switch kind := c.Byte(); {
+	case kind == requestRival && !k.p.e.halted.Load():
+		return k.p.e.cluster.unclaimed.serveRival(c.Rest)
 	case k.p.store == nil || k.p.e.halted.Load():
 		return nil, ErrClosed
 	case kind == requestRead:

@@ -298,6 +298,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	s.putSession(b)
 	s.mu.Unlock()
 	e.indexSession(s)
+	e.cluster.unclaimed.noteOpen(c, hs.claim)
 	if c.link != nil {
 		e.links.add(c, !o.present)
 	}

@@ -26,9 +26,6 @@ func (w *world) noteFault(format string, args ...any) {
 		m.checkPlannedAlarms(m.process.node.Load())
 	}
 	w.faulted.Store(true)
-	if time.Since(w.partitionEnded) < 2*time.Second { // a node that has no new lease yet stays without a quorum until the next election
-		w.unleasedUntil.Store(time.Now().Add(10 * time.Second).UnixNano())
-	}
 	w.note(format, args...)
 }
 
@@ -38,23 +35,6 @@ func (w *world) endFault(m *machine, lasts time.Duration) {
 	w.heal()
 	w.awaitReady(m)
 	w.recovered = time.Now()
-}
-
-// partition marks the time in which a node may be without a quorum.
-func (w *world) partition() (end func()) {
-	w.partitions.Add(1)
-	return func() {
-		w.partitions.Add(1)
-		w.partitionEnded = time.Now()
-	}
-}
-
-// watchQuorum returns a function that reports whether a node may have been without a quorum since this call.
-func (w *world) watchQuorum() (lacked func() bool) {
-	began, partitions := time.Now().UnixNano(), w.partitions.Load()
-	return func() bool {
-		return partitions%2 == 1 || partitions != w.partitions.Load() || began < w.unleasedUntil.Load()
-	}
 }
 
 func (w *world) crash(m *machine) {
@@ -122,7 +102,6 @@ func (w *world) powerOff(m *machine) {
 // blackOut has all nodes crash, and start again a few seconds apart.
 func (w *world) blackOut(m *machine) {
 	lasts := w.beginFault(m, "crash with all other nodes")
-	defer w.partition()()
 	for _, m := range w.members {
 		m.kill()
 	}
@@ -154,7 +133,6 @@ func (w *world) loseDisk(m *machine) {
 
 func (w *world) isolate(m *machine) {
 	lasts := w.beginFault(m, "cut off from the other nodes")
-	defer w.partition()()
 	w.setPaths(m, simnet.Path{Cut: true})
 	w.endFault(m, lasts)
 }
@@ -163,7 +141,6 @@ func (w *world) isolate(m *machine) {
 func (w *world) isolateOneWay(m *machine) {
 	direction := pick(w.random, []string{"sends", "receives"})
 	lasts := w.beginFault(m, direction+" nothing")
-	defer w.partition()()
 	for _, other := range without(w.members, m) {
 		from, to := m, other
 		if direction == "receives" {
@@ -178,7 +155,6 @@ func (w *world) isolateOneWay(m *machine) {
 func (w *world) cutLink(m *machine) {
 	to := pick(w.random, without(w.members, m))
 	lasts := w.beginFault(m, "nothing reaches "+to.String())
-	defer w.partition()()
 	w.setPath(m.ip, to.ip, simnet.Path{Cut: true})
 	w.endFault(m, lasts)
 }

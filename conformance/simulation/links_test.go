@@ -26,9 +26,14 @@ type client struct {
 
 func (w *world) connect(m *machine, id string, clean bool) client {
 	w.t.Helper()
+	return w.connectWith(m, packet.Connect{Version: packet.V311, ClientID: id, CleanStart: clean})
+}
+
+func (w *world) connectWith(m *machine, hello packet.Connect) client {
+	w.t.Helper()
 	socket, err := w.dial(m.address(mqttPort))
 	testkit.Must(w.t, err)
-	conn, err := testclient.Over(socket, packet.Connect{Version: packet.V311, ClientID: id, CleanStart: clean})
+	conn, err := testclient.Over(socket, hello)
 	testkit.Must(w.t, err)
 	return client{testclient.Run(conn, 0), w.t}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -42,9 +43,10 @@ type machine struct {
 	client  *http.Client
 	process *process // nil while the node is down; only the operator uses it
 
-	wasSlow atomic.Bool // its bandwidth has been limited
-	healthy atomic.Bool // the last health check has succeeded
-	listed  atomic.Bool // the load balancer knows the machine
+	engine  atomic.Pointer[engine.Engine] // of the latest process
+	wasSlow atomic.Bool                   // its bandwidth has been limited
+	healthy atomic.Bool                   // the last health check has succeeded
+	listed  atomic.Bool                   // the load balancer knows the machine
 
 	// In Unix nanoseconds: until when the store may be full, and the last crash that left it no time to record the wills since.
 	fullUntil, earlyCrash atomic.Int64
@@ -125,6 +127,7 @@ func (m *machine) run(ctx context.Context, p *process, o node.Options) error {
 		return err
 	}
 	p.node.Store(n)
+	m.engine.Store(n.Engine())
 	select {
 	case <-ctx.Done():
 	case err = <-n.Failed():
@@ -194,6 +197,15 @@ func (m *machine) status() (s api.ClusterStatus, err error) {
 		err = json.Unmarshal([]byte(out), &s)
 	}
 	return s, err
+}
+
+// isUnclaimed reports whether the node has a session for a client ID that it has not claimed in the registry.
+func (m *machine) isUnclaimed(id string) (is bool) {
+	m.engine.Load().ClaimsFrom(id, func(first string, f engine.Fence, _ engine.Presence, _ bool) bool {
+		is = first == id && f == engine.Fence{}
+		return false
+	})
+	return is
 }
 
 // checkReady returns an error unless /readyz succeeds.

@@ -98,13 +98,11 @@ func (c *customer) checkCommands(m *machine) {
 // failOver kills a node, and starts it again once its sessions have moved.
 func (w *world) failOver(m *machine) {
 	w.faulted.Store(true)
-	w.partitions.Add(1)
 	w.note("kill %s", m)
 	m.kill()
 	w.devices.abandon(m)
 	time.Sleep(30 * time.Second)
 	w.bringUpWith(m, 0)
-	w.partitions.Add(1)
 	w.recovered = time.Now()
 }
 
@@ -162,7 +160,6 @@ func loseNodeWithoutRoom(t *testing.T, then func(w *world, c *customer)) {
 		}
 		time.Sleep(5 * time.Second)
 		w.faulted.Store(true)
-		w.partitions.Add(1)
 		lost.kill()
 		w.devices.abandon(lost)
 		w.await("an alarm says where room is missing", func() error {
@@ -194,7 +191,6 @@ func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
 			return nil
 		})
 		w.addSeeded(0)
-		w.partitions.Add(1)
 		w.recovered = time.Now()
 		c.checkCommands(m)
 	})
@@ -218,7 +214,6 @@ func TestAdoptionFinishesDuringAFlood(t *testing.T) {
 			w.ledger.Broken("%d new messages have caused %d drops", sent, dropped)
 		}
 		w.addSeeded(0)
-		w.partitions.Add(1)
 		w.recovered = time.Now()
 	})
 }

@@ -34,8 +34,8 @@ type connection struct {
 	announced bool // "online" has been acknowledged
 	ending    ending
 
-	inPartition bool     // a node may have been without a quorum during the handshake
-	unrecorded  *machine // its node, if it has a clean session and the store may have been full
+	isolated   bool     // a node without a quorum has accepted it, and has never acknowledged its message
+	unrecorded *machine // its node, if it has a clean session and the store may have been full
 }
 
 // willRecordTime is the time in which a store that was full gets the wills that it has missed.
@@ -101,9 +101,7 @@ func (s *sensor) connect(ctx context.Context, random *rand.Rand) {
 	if m == nil { // the scenario has ended
 		return
 	}
-	lackedQuorum := s.d.w.watchQuorum()
 	c, _, err := load.Connect(k.address, 5, load.Hello{ID: s.id, Login: s.d.login, Clean: s.clean, Will: will})
-	k.inPartition = lackedQuorum()
 	if err != nil {
 		return
 	}
@@ -111,7 +109,9 @@ func (s *sensor) connect(ctx context.Context, random *rand.Rand) {
 	if s.clean && k.began.UnixNano() < m.fullUntil.Load() {
 		k.unrecorded = m
 	}
+	unclaimed := m.isUnclaimed(s.id)
 	k.announced = c.Publish(s.topic(), report{"online", number}.String(), true) == nil
+	k.isolated = unclaimed && !k.announced
 	connected, cancel := context.WithTimeout(ctx, between(random, 0, 15*time.Second))
 	defer cancel()
 	_, _ = c.Await(connected) // the sensor gives up the connection however that ends

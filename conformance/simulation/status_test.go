@@ -21,9 +21,9 @@ func (w *world) checkWills() {
 			repeated := slices.Contains(reports[:i], r)
 			switch {
 			case repeated && r.status == "online": // it has QoS 1
-			case s.isUnregistered(r.connection, last.connection):
 			case repeated:
 				w.ledger.Broken("%s: %v was published twice: %v", s.id, r, reports)
+			case s.connections[r.connection].isolated: // no other node has known it
 			case r.connection < last.connection, r.connection == last.connection && last.status == "offline":
 				w.ledger.Broken("%s: %v follows %v: %v\n%+v", s.id, r, last, reports, s.connections[r.connection:last.connection+1])
 			default:
@@ -39,17 +39,11 @@ func (s *sensor) findMissingWill() error {
 	reports := s.copyReports()
 	for i, k := range s.connections {
 		next := i + 1 + slices.IndexFunc(s.connections[i+1:], func(k connection) bool { return k.accepted })
-		if k.accepted && k.ending != disconnected && !k.mayLoseWill() && !s.isUnregistered(i, next) && !slices.Contains(reports, report{"offline", i}) {
+		if k.accepted && k.ending != disconnected && !k.mayLoseWill() && !k.isolated && !slices.Contains(reports, report{"offline", i}) {
 			return fmt.Errorf("the will of connection %d is missing in %v: %+v", i, reports, s.connections[i:next+1])
 		}
 	}
 	return nil
-}
-
-// isUnregistered reports whether a node without a quorum may have accepted one of the connections from first to last. The other nodes
-// do not know such a connection, so the guarantees do not cover it.
-func (s *sensor) isUnregistered(first, last int) bool {
-	return slices.ContainsFunc(s.connections[first:max(first, last)+1], func(k connection) bool { return s.clean && k.inPartition })
 }
 
 // The devices of a node that fails return at once, and their wills still come first.

@@ -52,12 +52,8 @@ type world struct {
 	machines []*machine // all that ever existed; only the operator changes it, with mu held
 	devices  *devices
 
-	faulted    atomic.Bool  // something unplanned has happened, so critical alarms are allowed
-	partitions atomic.Int64 // counts the starts and ends of faults in which a node can lack a quorum; odd during one
-	recovered  time.Time    // when the last fault ended
-
-	partitionEnded time.Time
-	unleasedUntil  atomic.Int64 // Unix nanoseconds; until then, a fault may have prolonged the last partition
+	faulted   atomic.Bool // something unplanned has happened, so critical alarms are allowed
+	recovered time.Time   // when the last fault ended
 
 	hasTenant      bool
 	tenantSessions map[string]bool // the client IDs that the tenant has used

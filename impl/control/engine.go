@@ -7,15 +7,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
 )
 
 // DropSession implements drop_session.
-func (h *handlers) DropSession(_ context.Context, request api.DropSessionRequestObject) (api.DropSessionResponseObject, error) {
-	switch err := h.o.Engine().DropSession(request.ClientId); {
+func (h *handlers) DropSession(ctx context.Context, request api.DropSessionRequestObject) (api.DropSessionResponseObject, error) {
+	e := h.o.Engine()
+	session, _ := e.Session(request.ClientId)
+	switch err := e.DropSession(request.ClientId); {
 	case errors.Is(err, engine.ErrNotFound):
 		return api.DropSession404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "this node has no session for that client ID"}}, nil
 	case err != nil:
 		return nil, err
+	case session.Persistent:
+		if err := clients.SyncDeletions(ctx, e); err != nil {
+			return nil, err
+		}
 	}
 	return api.DropSession204Response{}, nil
 }

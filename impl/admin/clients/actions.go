@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
@@ -45,6 +47,7 @@ type matched struct {
 type action struct {
 	Do      api.ClientActionAction
 	Clients []string
+	Kicks   bool // EndSession reports the disconnect as a kick
 }
 
 // UnexpectedError reports that a bulk action matched a different number of clients than the caller expected.
@@ -89,7 +92,7 @@ func (s *Service) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 				if a.Action == api.Ban {
 					batch = s.ban(ctx, batch, a, by)
 				}
-				reply, err := askAct.Ask(ctx, s.cluster, of.Node, action{a.Action, batch})
+				reply, err := askAct.Ask(ctx, s.cluster, of.Node, action{Do: a.Action, Clients: batch})
 				if err != nil {
 					s.cluster.Log.Warn("bulk action failed on a node", "node", of.Node, "count", len(batch), "err", err)
 					continue
@@ -159,17 +162,36 @@ func (s *Service) matching(ctx context.Context, q matching) (found matched, err 
 
 // act applies an action to clients of this node and returns the number of successes.
 func (s *Service) act(ctx context.Context, a action) (done int, err error) {
+	e, persistent := s.cluster.Engine, false
+	do := e.Kick
+	if a.Kicks {
+		do = e.KickAndDrop
+	} else if a.Do == api.EndSession {
+		do = e.DropSession
+	}
 	for _, id := range a.Clients {
 		if ctx.Err() != nil {
-			return done, nil
+			break
 		}
-		do := s.cluster.Engine.Kick
-		if a.Do == api.EndSession {
-			do = s.cluster.Engine.DropSession
-		}
+		session, _ := e.Session(id)
 		if err := do(id); err == nil || a.Do == api.Ban { // a ban also succeeds for an offline client
 			done++
+			persistent = persistent || session.Persistent
 		}
 	}
+	if a.Do == api.EndSession && persistent {
+		return done, SyncDeletions(ctx, e)
+	}
 	return done, nil
+}
+
+// SyncDeletions waits until a crash cannot bring deleted sessions back. A store that cannot write is no reason to fail, because
+// deleting sessions is how it gets the room to write again.
+func SyncDeletions(ctx context.Context, e *engine.Engine) error {
+	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout)
+	defer cancel()
+	if err := e.Sync(ctx); err != nil && !errors.Is(err, packet.QuotaExceeded) {
+		return retryLater("the deletion is not persisted, so a crash could undo it")
+	}
+	return nil
 }

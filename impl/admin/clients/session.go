@@ -24,15 +24,27 @@ type subscriptionChange struct {
 // EndSession disconnects a client and deletes its session, on whichever node has it. Error: ClientOffline if there is no
 // session.
 func (s *Service) EndSession(ctx context.Context, id string) error {
-	err := s.cluster.OnOwner(ctx, admin.ClientOffline, func(ctx context.Context, n admin.Node) error {
-		wasConnected := n.Kick(ctx, id) == nil // so that the disconnect has the reason "kicked"
-		done, err := askAct.With(action{api.EndSession, []string{id}})(ctx, n)
-		if err == nil && done == 0 && !wasConnected {
+	end := func(ctx context.Context, n admin.Node) error {
+		done, err := askAct.With(action{Do: api.EndSession, Clients: []string{id}, Kicks: true})(ctx, n)
+		if err == nil && done == 0 {
 			return unknownClient(id)
 		}
 		return err
-	})
-	return s.confirmAbsence(err)
+	}
+	absent := s.confirmAbsence(s.cluster.OnOwner(ctx, admin.ClientOffline, end))
+	if admin.KindOf(absent) != admin.ClientOffline {
+		return absent
+	}
+	// The nodes answer at different times, so all of them can miss a session that moves.
+	known, release, err := s.cluster.Engine.PinSession(ctx, id)
+	if err != nil {
+		return retryLater("cannot find out whether the session exists: " + err.Error())
+	}
+	defer release()
+	if !known {
+		return absent
+	}
+	return s.cluster.OnOwner(ctx, admin.ClientOffline, end)
 }
 
 // ChangeSubscriptions adds or removes subscriptions of a session, and returns them with their node. Nothing changes if any of

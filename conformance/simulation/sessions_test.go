@@ -1,0 +1,127 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// These tests require that a client ID has one session.
+
+// connectDevice connects a clean session that has the retained will "offline".
+func (w *world) connectDevice(m *machine, id string) client {
+	w.t.Helper()
+	will := &packet.Will{Topic: "status/" + id, Payload: []byte("offline"), QoS: 1, Retain: true}
+	return w.connectWith(m, packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true, Will: will})
+}
+
+func (c client) isOpen() bool {
+	select {
+	case <-c.Over():
+		return false
+	default:
+		return true
+	}
+}
+
+// Half of the devices report their status before the quorum returns, and some visit two nodes without a quorum.
+func TestLaterConnectionWinsWhenQuorumReturns(t *testing.T) {
+	for _, copies := range []string{"1", "3"} {
+		t.Run("copies="+copies, func(t *testing.T) {
+			runCluster(t, 1, map[string]string{"cluster.replication.copies": copies}, func(w *world) {
+				a, b, c := w.members[0], w.members[1], w.members[2]
+				time.Sleep(10 * time.Second)
+				var older, later []client
+				for i := range 6 {
+					older = append(older, w.connectDevice(a, fmt.Sprint(i)))
+					testkit.Must(w.t, older[i].Publish(fmt.Sprint("status/", i), 1, true, "online"))
+				}
+				w.separate(a, b)
+				w.separate(a, c)
+				w.separate(b, c)
+				time.Sleep(7 * time.Second)
+				older = append(older, w.connectDevice(b, "0"), w.connectDevice(b, "1"))
+				time.Sleep(time.Second)
+				for i := range 6 {
+					later = append(later, w.connectDevice(c, fmt.Sprint(i)))
+				}
+				announce := func(qos packet.QoS, devices ...int) {
+					for _, i := range devices {
+						testkit.Must(w.t, later[i].Publish(fmt.Sprint("status/", i), qos, true, "online"))
+					}
+				}
+				announce(0, 2, 3, 4)
+				w.heal()
+				time.Sleep(15 * time.Second)
+				announce(1, 0, 1, 5)
+				time.Sleep(repairTime)
+				if slices.ContainsFunc(older, client.isOpen) {
+					w.t.Error("an older connection is open")
+				}
+				for i, device := range later {
+					status := a.engine.Load().RetainedOf(fmt.Sprint("status/", i))
+					if !device.isOpen() || status == nil || string(status.Payload) != "online" {
+						w.t.Errorf("device %d: open is %v, and its status is %+v", i, device.isOpen(), status)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Without replication, the node that is cut off keeps its connections, because no other node adopts its home.
+func TestConnectionsOnBothSidesOfPartition(t *testing.T) {
+	settings := map[string]string{"cluster.replication.copies": "1", "cluster.takeover.wait_home": "0"}
+	runCluster(t, 1, settings, func(w *world) {
+		a, c := w.members[0], w.members[2]
+		time.Sleep(10 * time.Second)
+		w.noteFault("%s is cut off", c)
+		w.setPaths(c, simnet.Path{Cut: true})
+		time.Sleep(10 * time.Second)
+		older := []client{w.connect(c, "connected", true), w.connect(c, "offline", true), w.connect(a, "clean", true)}
+		time.Sleep(time.Second)
+		connected, offline, clean := w.connect(a, "connected", false), w.connect(a, "offline", false), w.connect(c, "clean", true)
+		connected.subscribe("t", 1)
+		offline.subscribe("t", 1)
+		clean.subscribe("t", 1)
+		offline.Leave()
+		w.heal()
+		time.Sleep(15 * time.Second)
+		if slices.ContainsFunc(older, client.isOpen) {
+			w.t.Error("an older connection is open")
+		}
+		connected.publish("t", 1, "m")
+		for _, s := range []client{connected, clean, w.connect(a, "offline", false)} {
+			s.want("t", "m")
+		}
+	})
+}
+
+// The client reconnects to another node while the answer of its home node is delayed.
+func TestDeletedSessionDoesNotResume(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		a, b, c := w.leaderFirst()
+		w.noteFault("the packets from %s to %s are delayed", a, c)
+		for i := range 5 {
+			id := fmt.Sprint("s", i)
+			s := w.connect(a, id, false)
+			s.subscribe("t", 1)
+			w.setPath(a.ip, c.ip, simnet.Path{Latency: 400 * time.Millisecond})
+			deleted, clients := make(chan error, 1), c.process.node.Load().Services().Clients
+			go func() { deleted <- clients.EndSession(w.ctx, id) }()
+			<-s.Over()
+			w.connect(b, id, false)
+			testkit.Must(w.t, <-deleted)
+			if session, _ := b.engine.Load().Session(id); session.Subscriptions > 0 {
+				w.t.Errorf("%s has resumed its session", id)
+			}
+			w.heal()
+			time.Sleep(time.Second)
+		}
+	})
+}

@@ -29,6 +29,7 @@ type source struct {
 	topics    TopicSource
 	selective Selective // nil if the source applies to all clients
 	pool      *authPool
+	turns     accessTurns
 	removed   atomic.Bool
 	failures  loglimit.Limiter
 	unknowns  loglimit.Limiter
@@ -203,11 +204,16 @@ func (q *aclLookup) withoutReply() lookupResult {
 
 // call queries the source. It may block until ctx is done.
 func (q *aclLookup) call(ctx context.Context) (r lookupResult) {
+	began := time.Now()
 	if s := q.source; s.rules != nil {
 		r.rules, r.err = s.rules.FetchRules(ctx, &q.client)
 	} else {
 		r.verdict, r.err = s.topics.AskTopic(context.WithValue(ctx, optionsKey{}, q.key.options), &q.client, q.key.action, q.key.topic)
 	}
+	if r.err == nil {
+		q.source.turns.callTime.Store(int64(time.Since(began)))
+	}
+	q.source.turns.failing.Store(r.err != nil)
 	return r
 }
 

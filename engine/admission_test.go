@@ -125,3 +125,28 @@ func TestClaimsAreMadeOnlyForClientsThatCanUseThem(t *testing.T) {
 		deleted.answered(packet.NotAuthorized)
 	})
 }
+
+func TestClientWithAWillWaitsForACongestedSource(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		o := &oracle{limits: AuthLimits{Concurrent: 1}}
+		defer w.e.AddTopicSource("http", 0, topicOracle{o})()
+		for i := range minAccessBacklog + 2 {
+			w.connect(packet.V311, fmt.Sprint("p", i)).say(pub("t", "", 0, 0))
+		}
+		w.pass(time.Second)
+		begin := func(id string) *client {
+			p := w.dial(packet.V311)
+			p.say(&packet.Connect{Version: packet.V311, CleanStart: true, ClientID: id, Will: &packet.Will{Topic: "status"}})
+			p.silent()
+			return p
+		}
+		patient := begin("patient")
+		begin("impatient").hangUp()
+		o.expect(t, "p0 publish t", lookupResult{verdict: Allow})
+		patient.answered(packet.Success)
+		patient.say(pub("own", "", 0, 0))
+		w.connect(packet.V311, "newer").say(pub("t", "", 0, 0))
+		o.expect(t, fmt.Sprint("p", minAccessBacklog+1, " publish t"), lookupResult{verdict: Allow})
+		o.expect(t, "patient publish own", lookupResult{verdict: Deny})
+	})
+}

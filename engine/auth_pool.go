@@ -196,7 +196,7 @@ func (d *authPool) newCall(c *Conn, work func(context.Context) func(*Batch) Next
 	begun := true // as for wills and plugins, which never give up
 	switch {
 	case c != nil && lookup != nil:
-		begun = lookup.repeated
+		begun = lookup.repeated || c.hadAccessTurn
 	case q.login && c.hs.lastPool != d:
 		begun = false
 		q.attempt = c.loginAttempt()

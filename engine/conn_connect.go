@@ -405,6 +405,9 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	if c.ofClient() {
 		e.admission.noteLogin(hs, b.now)
 	}
+	if s := c.findCongestedSource(hs, &d); s != nil {
+		return c.awaitAccessTurn(hs, d, s)
+	}
 	if c.needsClaimTurn(hs) {
 		return c.awaitClaimTurn(hs, d)
 	}
@@ -444,7 +447,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	c.cleanStart, c.superuser, c.method = p.CleanStart, d.Superuser, p.AuthMethod
 	c.username, c.hasUsername, c.account = r.Username, r.HasUsername, d.Account
-	if hs.hasClaimTurn {
+	if hs.hasClaimTurn || c.hadAccessTurn { // the authenticator's decision may be outdated
 		if hs.why = c.explainRevocation(r.ClientID); hs.why != "" {
 			return c.refuse(b, packet.NotAuthorized)
 		}

@@ -42,7 +42,8 @@ func (b *backlog) reject(fd int, now int64) bool {
 	case tcpClose: // the time of a reset is not recorded
 		leftAfter = waited
 	}
-	if !b.shedder.Reject(now, waited, leftAfter) {
+	b.shedder.NoteLeft(now, leftAfter)
+	if !b.shedder.Reject(now, waited) {
 		return false
 	}
 	b.abandoned.Add(1)

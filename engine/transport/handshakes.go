@@ -36,6 +36,7 @@ type handshakes struct {
 	mu             sync.Mutex // guards the fields below, and those of all entries
 	arrived, begun overload.Slots
 	steps          overload.Queue
+	shedder        overload.Shedder
 	workers, cpus  int
 	permitted      bool        // pace has permitted the next new handshake
 	retry          *time.Timer // set while new handshakes wait for a slot or for pace
@@ -77,16 +78,30 @@ func (hs *handshakes) add(closeConn func()) *handshakeEntry {
 
 // takeSlot gives e one of slots. hs.mu is held.
 func (hs *handshakes) takeSlot(slots *overload.Slots, e *handshakeEntry) {
-	slot := slots.Evict(hs.now())
-	slots.Take(&e.slot, hs.now())
-	if slot == nil {
-		return
+	if slot := slots.Evict(hs.now()); slot != nil {
+		hs.evict(slot.Value.(*handshakeEntry))
 	}
-	other := slot.Value.(*handshakeEntry)
-	other.evicted = true
+	slots.Take(&e.slot, hs.now())
+}
+
+// evict closes the connection of e. hs.mu is held.
+func (hs *handshakes) evict(e *handshakeEntry) {
+	e.evicted = true
 	hs.abandoned++
-	hs.withdraw(other)
-	other.close()
+	hs.arrived.Release(&e.slot)
+	hs.withdraw(e)
+	e.close()
+}
+
+// spreadRetries is called when even the newest client has waited long. Devices that failed together retry in waves, between
+// which only stale ones are left. Turning a few away early brings them back in time to fill that gap. hs.mu is held.
+func (hs *handshakes) spreadRetries() {
+	const perHandshake = 2
+	for range perHandshake {
+		if r := hs.steps.Oldest(); r != nil && hs.shedder.Reject(hs.now(), r.Waited(hs.now())) {
+			hs.evict(r.Value.(*handshakeEntry))
+		}
+	}
 }
 
 // withdraw takes the first step of e out of the queue, and reports whether it was queued. hs.mu is held.
@@ -99,6 +114,7 @@ func (hs *handshakes) remove(e *handshakeEntry, err error) error {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	if hs.withdraw(e) {
+		hs.shedder.NoteLeft(hs.now(), e.request.Waited(hs.now()))
 		hs.abandoned++
 	}
 	hs.arrived.Release(&e.slot)
@@ -159,6 +175,9 @@ func (hs *handshakes) popStep() func() {
 		r.Begun, hs.permitted = true, false
 		hs.arrived.Release(&e.slot)
 		hs.takeSlot(&hs.begun, e)
+		if r.Waited(hs.now()) > overload.LongWait {
+			hs.spreadRetries()
+		}
 	}
 	return e.run
 }

@@ -189,7 +189,8 @@ func TestShedderRejectsOnlyAfterAClientGaveUp(t *testing.T) {
 		{"a recent client", second, time.Second, 0, false},
 		{"a patient client after the storm", 20 * second, time.Minute, 0, false},
 	} {
-		if got := s.Reject(step.now, step.waited, step.leftAfter); got != step.want {
+		s.NoteLeft(step.now, step.leftAfter)
+		if got := s.Reject(step.now, step.waited); got != step.want {
 			t.Errorf("%s: rejected is %t, want %t", step.name, got, step.want)
 		}
 	}

@@ -7,7 +7,7 @@
 //   - A [Queue] orders the requests that wait for a worker.
 //   - [Slots] limit the handshakes that wait for their peers.
 //   - A [Pacer] slows an earlier stage down to the rate of a later one.
-//   - A [Shedder] shortens a queue that cannot be reordered.
+//   - A [Shedder] finds the requests that are too old to be useful.
 //   - A [Monitor] tells the operator which stage is the limit.
 //
 // Times are nanoseconds on a monotonic clock of the caller's choice. Only Monitor is safe for concurrent use.
@@ -36,6 +36,9 @@ type Request struct {
 	since        int64
 	place, ofKey *list.Element
 }
+
+// Waited returns the time since r was last pushed.
+func (r *Request) Waited(now int64) time.Duration { return time.Duration(now - r.since) }
 
 // A Queue serves begun work first. It serves new requests in order while they wait briefly, and otherwise the newest
 // first (adaptive LIFO), because the client of the oldest is about to give up. The zero value is an empty queue.
@@ -67,7 +70,7 @@ func (q *Queue) Pop(now int64) *Request {
 	if begunIsDue || q.fresh.Len() == 0 {
 		return q.PopBegun()
 	}
-	r := requestAt(q.fresh.Front())
+	r := q.Oldest()
 	if q.IsLong(now) {
 		r = requestAt(q.fresh.Back())
 	}
@@ -115,6 +118,9 @@ func (q *Queue) Overdue(key string, now int64) *Request {
 	return requestAt(same.Back())
 }
 
+// Oldest returns the new request that has waited longest, or nil.
+func (q *Queue) Oldest() *Request { return requestAt(q.fresh.Front()) }
+
 // Len returns the number of queued requests.
 func (q *Queue) Len() int { return q.begun.Len() + q.fresh.Len() }
 
@@ -144,5 +150,5 @@ func waitAt(place *list.Element, now int64) time.Duration {
 	if place == nil {
 		return 0
 	}
-	return time.Duration(now - requestAt(place).since)
+	return requestAt(place).Waited(now)
 }

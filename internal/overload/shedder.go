@@ -9,19 +9,23 @@ const (
 	shedMemory = 10 * time.Second
 )
 
-// A Shedder keeps a queue useful that can only be served in order, such as the kernel's accept queue. While no client gives
-// up, everybody waits. Afterward, it rejects the requests that have used up a third of that client's timeout.
+// A Shedder finds the requests whose clients will probably give up. While no client does, everybody may wait. Afterward,
+// it rejects the requests that have used up a third of that client's timeout.
 type Shedder struct {
 	maxWait time.Duration
 	until   int64
 }
 
-// Reject reports whether to drop the oldest request, which has waited for the given time. leftAfter is how long its client
-// waited before it closed the connection, or 0 if the client is still waiting.
-func (s *Shedder) Reject(now int64, waited, leftAfter time.Duration) bool {
-	if leftAfter >= minClientTimeout {
-		s.maxWait = leftAfter / 3
-	} else if now >= s.until || waited <= s.maxWait {
+// NoteLeft records that a client has closed its connection after waiting for the given time.
+func (s *Shedder) NoteLeft(now int64, waited time.Duration) {
+	if waited >= minClientTimeout {
+		s.maxWait, s.until = waited/3, now+int64(shedMemory)
+	}
+}
+
+// Reject reports whether to drop a request that has waited for the given time.
+func (s *Shedder) Reject(now int64, waited time.Duration) bool {
+	if now >= s.until || waited <= s.maxWait {
 		return false
 	}
 	s.until = now + int64(shedMemory)

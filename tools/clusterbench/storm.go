@@ -93,12 +93,8 @@ func (f *fleet) stormLacewing() (err error) {
 	if err := f.addUsers(f.Devices + 1); err != nil {
 		return err
 	}
-	admitted, err := f.runStorm("Storm", n)
-	if err != nil {
+	if err := f.runStorm("Storm", n, &requests); err != nil {
 		return err
-	}
-	if count := requests.Load(); count > 0 {
-		f.record("Storm: requests to the back end for each admitted device", float64(count)/admitted)
 	}
 	alerts, _ := n.Ctl("alerts").CombinedOutput() // the exit status only repeats the output
 	fmt.Printf("%s", alerts)
@@ -134,15 +130,14 @@ func (f *fleet) stormMosquitto() (err error) {
 	if err := f.await("mosquitto listens", f.nodes, testkit.Listening("tcp", n.MQTT)); err != nil {
 		return err
 	}
-	_, err = f.runStorm("Storm on mosquitto", n)
-	return err
+	return f.runStorm("Storm on mosquitto", n, new(atomic.Int64))
 }
 
-// runStorm records the results of a storm under the given name, and returns the number of admitted devices.
-func (f *fleet) runStorm(name string, n *node) (float64, error) {
+// runStorm records the results of a storm under the given name. requests counts the back end's work.
+func (f *fleet) runStorm(name string, n *node, requests *atomic.Int64) error {
 	witness, _, err := f.traits.connect(n.devices, f.Devices)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer witness.Close()
 	ctx, cancel := context.WithTimeout(f.ctx, f.storm.limit)
@@ -182,7 +177,7 @@ func (f *fleet) runStorm(name string, n *node) (float64, error) {
 		}
 	})
 	if err != nil {
-		return 0, err
+		return err
 	}
 	count := float64(admitted.Load())
 	slices.Sort(roundTrips)
@@ -193,7 +188,10 @@ func (f *fleet) runStorm(name string, n *node) (float64, error) {
 	f.record(name+": a connected client's round trip, p99 (ms)", roundTrips[len(roundTrips)*99/100].Seconds()*1000)
 	f.record(name+": CPU seconds", cpu)
 	f.record(name+": peak memory (GB)", n.peakMB()/1000)
-	return count, nil
+	if requests.Load() > 0 {
+		f.record(name+": requests to the back end for each admitted device", float64(requests.Load())/count)
+	}
+	return nil
 }
 
 // join connects device i, and subscribes to its commands.

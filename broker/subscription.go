@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/netip"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
@@ -84,7 +85,8 @@ func (s *Subscription) Wait() error {
 // receive runs the client of a subscription until ctx or the connection ends. It closes subscribed at the SUBACK.
 func (b *Broker) receive(ctx context.Context, filter string, subscribed chan<- struct{}, handle func(Message)) error {
 	wake := make(chan struct{}, 1)
-	client, err := inproc.Dial(b.listener, engine.ConnInfo{PeerCert: &engine.PeerCert{CommonName: identity}}, func() {
+	info := engine.ConnInfo{Peer: netip.AddrPortFrom(netip.IPv4Unspecified(), 0), PeerCert: &engine.PeerCert{CommonName: identity}}
+	client, err := inproc.Dial(b.listener, info, func() {
 		select {
 		case wake <- struct{}{}:
 		default: // a signal is already pending

@@ -113,6 +113,11 @@ lists:
   - {at: '', in: [v3/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the API key that the replay uses is listed too}
   - {at: /data, in: [v3-code/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the API key that the replay uses is listed too}
 
+  - {at: /result, in: [v2x.node_alarms], more: true, elsewhere: true, reason: a busy machine raises alarms of its own}
+  - {at: '**/alarms', in: [v3.list_all_alarms], more: true, elsewhere: true, reason: a busy machine raises alarms of its own}
+  - {at: '', in: [v3/v3.list_node_alarms], more: true, elsewhere: true, reason: a busy machine raises alarms of its own}
+  - {at: /data, in: [v3-code/v3.list_node_alarms], more: true, elsewhere: true, reason: a busy machine raises alarms of its own}
+
   - {at: /result, in: [v2x.plugin_configs], key: key, more: true, reason: 'settings that EMQ did not have follow the documented ones'}
 
 members:

@@ -47,9 +47,7 @@ func TestReadme(t *testing.T) {
 	if out, err := prepare.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	// An alarm about the machine's load would appear in the replayed lists.
-	const start = "lacewing --set os_mon.cpu_check_interval=24h --set os_mon.mem_check_interval=24h >lacewing.log 2>&1 &\n"
-	steps := append([]step{{command: start}}, readSteps(t, "README.md")...)
+	steps := append([]step{{command: "lacewing >lacewing.log 2>&1 &\n"}}, readSteps(t, "README.md")...)
 	for _, link := range regexp.MustCompile(`<(http://127\.0\.0\.1:.*?)>`).FindAllStringSubmatch(readText(t, "README.md"), -1) {
 		steps = append(steps, step{command: "curl --noproxy '*' -fsS -o /dev/null " + link[1] + "\n"})
 	}

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
@@ -60,6 +61,8 @@ func TestContract(t *testing.T) {
 		return append([]string{"--dashboard", dashboard, "--mqtt", n.Addr("mqtt:tcp external")}, more...)
 	}
 	t.Run("server that keeps it", func(t *testing.T) {
+		n.Engine().Alarms().Raise(alarm.CPUHighWatermark.New("the machine is busy"))
+		defer n.Engine().Alarms().Clear(alarm.CPUHighWatermark.ID())
 		var out bytes.Buffer
 		code, err := run(t.Context(), flags("--base", base), &out, io.Discard)
 		if code != exitGood || err != nil {

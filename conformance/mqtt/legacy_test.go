@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // MQTT 3.1 (MQIsdp) numbers no statements; these tests show that its clients
@@ -68,14 +69,11 @@ func TestLegacyRetainAndWill(t *testing.T) {
 	topic := unique()
 	c := shared(t).connect(t, wire.Session{V: wire.V31, Will: &wire.Will{Topic: topic, Payload: "gone", QoS: 1, Retain: true}})
 	c.Drop()
-	for { // the will may take a moment to be stored
+	testkit.Eventually(t, "the will is retained", func() bool {
 		late := shared(t).connect(t, wire.Session{V: wire.V31})
 		late.subscribe(topic, 1)
-		p := late.Receive(topic, "gone")
-		if p.Retain {
-			return
-		}
-	}
+		return late.Receive(topic, "gone").Retain
+	})
 }
 
 // TestLegacyConnect: what 3.1 refuses.

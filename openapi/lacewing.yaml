@@ -11,7 +11,7 @@ info:
 
     * Each operation names the role that it requires in `x-required-role`. A caller without that role gets 403.
     * Errors have the body `{"code": ..., "message": ...}`. The code is stable, and the message is not.
-    * A request that changes something gets 400 if the name of a field or parameter looks misspelled. Other unknown names are ignored where the schema allows them, and each is named in a `Warning` header. An object that `GET` has returned can be sent back: its read-only fields are ignored.
+    * A request that changes something gets 400 if the name of a field or parameter looks misspelled. Other unknown names are ignored where the schema allows them, and each is named in a `Warning` header. An object that `GET` has returned can be sent back: its read-only fields are ignored, except that an edit of one that mirrors a setting, such as `max_age_seconds`, gets 400.
     * Rules, sinks, bridges, streams, tenants and access rules have an ETag, in the header `ETag` and in the field `etag`. Send it as `If-Match` to change or delete the object only if nobody else has changed it. Send `If-None-Match: *` to create an object only if it does not exist. The check and the change are one step for the whole cluster.
     * A list that has the parameter `cursor` is paged. Pass the `next` of each page as `cursor`, until `next` is absent.
     * The response header `X-Cluster-Partial` lists nodes that did not respond and are missing from the result.

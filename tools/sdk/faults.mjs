@@ -1,6 +1,8 @@
 // A server that fails on demand, and the cases with which each SDK is tested against it.
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { createServer as createTLSServer } from 'node:tls';
 
 const json = { 'Content-Type': 'application/json', 'Retry-After': '0' };
 const html = { 'Content-Type': 'text/html', 'Retry-After': '0' };
@@ -8,6 +10,9 @@ const html = { 'Content-Type': 'text/html', 'Retry-After': '0' };
 const file = { 'Content-Type': 'application/octet-stream', Connection: 'keep-alive' };
 const steps = {
   ok: (response) => response.writeHead(200, json).end('{}'),
+  null: (response) => response.writeHead(200, json).end('null'),
+  cached: (response) => response.writeHead(200, json).end('{"items": [{}], "next": "2"}'),
+  absent: (response) => response.writeHead(200, json).end('{"code": 112}'),
   busy: (response) => response.writeHead(503, json).end('{"code": "no_quorum", "message": "no leader"}'),
   denied: (response) => response.writeHead(403, json).end('{"code": "forbidden", "message": "wrong role"}'),
   proxy: (response) => response.writeHead(502, html).end('<h1>Bad Gateway</h1>'),
@@ -19,7 +24,7 @@ const steps = {
   cut: (response) => response.writeHead(200, file).write('part', () => response.destroy()),
 };
 
-// Each case has a kind of call, the server's responses to its attempts, and the expected code and status of the error.
+// Each case has a kind of call, the server's responses to its attempts, and the error's code, status and start of message.
 const cases = [
   ['read', 'busy,proxy,ok', '', 0],
   ['read', 'drop,ok', '', 0],
@@ -28,12 +33,20 @@ const cases = [
   ['read', 'hang,ok', 'timeout', 0],
   ['read', 'stall,ok', 'timeout', 0],
   ['write', 'busy,ok', 'no_quorum', 503],
-  ['write', 'proxy,ok', 'http_error', 502],
+  ['write', 'proxy,ok', 'http_error', 502, 'Bad Gateway'],
   ['write', 'drop,ok', 'connection_failed', 0],
-  ['write', 'redirect,ok', 'http_error', 302],
+  ['write', 'redirect,ok', 'http_error', 302, 'the server redirects to /'],
+  ['write', 'absent', '112', 200, 'the client is not connected'],
+  ['write', 'untrusted', 'unreachable', 0],
   ['write', 'page', 'invalid_response', 200],
+  ['iterate', 'ok', 'invalid_response', 200, 'the response is not a page'],
+  ['iterate', 'null', 'invalid_response', 200],
+  ['iterate', 'cached,cached', 'invalid_response', 200, 'the same page'],
   ['download', 'cut', 'connection_failed', 0],
 ];
+
+const certificateArgs = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=untrusted';
+const selfSigned = execFileSync('openssl', certificateArgs.split(' '), { stdio: 'pipe' });
 
 // withFaults runs a test with the cases as JSON. Each case has a URL of its own.
 export async function withFaults(test) {
@@ -44,11 +57,17 @@ export async function withFaults(test) {
     request.resume().on('end', () => steps[step](response));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const url = `http://127.0.0.1:${server.address().port}`;
+  const untrusted = createTLSServer({ key: selfSigned, cert: selfSigned }, (socket) => socket.destroy());
+  await once(untrusted.listen(0, '127.0.0.1'), 'listening');
+  const faults = cases.map(([call, script, code, status, message = ''], i) => {
+    const url = script === 'untrusted' ? `https://127.0.0.1:${untrusted.address().port}` : `http://127.0.0.1:${server.address().port}/${i}`;
+    return { url, call, script, code, status, message };
+  });
   try {
-    await test(JSON.stringify(cases.map(([call, script, code, status], i) => ({ url: `${url}/${i}`, call, script, code, status }))));
+    await test(JSON.stringify(faults));
   } finally {
     server.closeAllConnections();
     server.close();
+    untrusted.close();
   }
 }

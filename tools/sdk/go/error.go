@@ -3,11 +3,13 @@ package sdk
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing-go/lacewing"
@@ -62,12 +64,13 @@ func badSegment(text string) *Error {
 func networkError(ctx context.Context, err error) *Error {
 	e := &Error{Code: CodeConnectionFailed, Message: err.Error(), cause: errors.Join(err, context.Cause(ctx))}
 	var op *net.OpError
+	var untrusted *tls.CertificateVerificationError
 	switch {
 	case errors.Is(e.cause, context.DeadlineExceeded):
 		e.Code = CodeTimeout
 	case ctx.Err() != nil:
 		e.Code = CodeCanceled
-	case errors.As(err, &op) && op.Op == "dial":
+	case errors.As(err, &op) && op.Op == "dial", errors.As(err, &untrusted):
 		e.Code = CodeUnreachable
 	}
 	return e
@@ -93,6 +96,24 @@ func checkResponse(response *http.Response, body []byte) *Error {
 	if code := cmp.Or(fields.Code, fields.ErrorCode); code != nil {
 		e.Code = lacewing.ErrorCode(fmt.Sprint(code))
 	}
-	e.Message = cmp.Or(fields.Message, strings.TrimSpace(fmt.Sprintf("%.200s", body)), "the request failed")
+	e.Message = cmp.Or(fields.Message, describeResponse(response, body, number), "the request failed")
 	return e
+}
+
+var htmlHeading = regexp.MustCompile(`(?i)<(?:title|h1)>([^<]+)`)
+
+// describeResponse returns one line about a failure that has no message. number is the code of v2 or v3.
+func describeResponse(response *http.Response, body []byte, number float64) string {
+	switch location := response.Header.Get("Location"); {
+	case number == 112:
+		return "the client is not connected or has no session"
+	case number == 115:
+		return "the topic is invalid"
+	case location != "":
+		return "the server redirects to " + location + "; check the URL"
+	}
+	if heading := htmlHeading.FindSubmatch(body); heading != nil {
+		body = heading[1]
+	}
+	return strings.Join(strings.Fields(fmt.Sprintf("%.200s", body)), " ")
 }

@@ -35,6 +35,7 @@ func (c *Client) ${name}(${signature}) ${results} {
 }
 `;
   if (!op.iterator) return call;
+  if (op.truncatesPayloads) fields.push('wholePayloads: true');
   const item = goType(op.iterator.item);
   return `${call}
 // ${pascal(op.iterator.id)} iterates over the items of all pages of [Client.${name}]. It stops after an error.

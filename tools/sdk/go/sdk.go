@@ -57,7 +57,7 @@ func New(baseURL, key string, options ...Option) (*Client, error) {
 		return nil, &Error{Code: CodeInvalidArgument, Message: "the URL must have the form http://HOST:PORT"}
 	}
 	c := &Client{server: baseURL + apiPath + "/", transport: transport{
-		authorization: authorization(strings.TrimSpace(key)),
+		authorization: Ptr(authorization(strings.TrimSpace(key))),
 		timeout:       30 * time.Second,
 		retries:       2,
 		warn:          func(message string) { slog.Warn("warning from Lacewing", "warning", message) },
@@ -127,6 +127,8 @@ type call struct {
 	segments   []any // the path parameters
 	conditions []Condition
 	cursor     string // replaces that of the request
+
+	wholePayloads bool // max_payload defaults to 0
 }
 
 func (c *Client) send(ctx context.Context, call call) (*http.Response, error) {
@@ -142,11 +144,14 @@ func (c *Client) send(ctx context.Context, call call) (*http.Response, error) {
 	for _, condition := range call.conditions {
 		request.Header.Set(condition.header, condition.value)
 	}
+	query := request.URL.Query()
 	if call.cursor != "" {
-		query := request.URL.Query()
 		query.Set("cursor", call.cursor)
-		request.URL.RawQuery = query.Encode()
 	}
+	if call.wholePayloads && !query.Has("max_payload") {
+		query.Set("max_payload", "0")
+	}
+	request.URL.RawQuery = query.Encode()
 	return c.transport.Do(request)
 }
 
@@ -181,10 +186,27 @@ type page[T any] struct {
 	Next  string
 }
 
+// check returns an error unless p can be the page at a cursor.
+func (p *page[T]) check(cursor string) error {
+	e := &Error{Status: http.StatusOK, Code: CodeInvalidResponse}
+	switch {
+	case p.Items == nil:
+		e.Message = "the response is not a page of a list; check the URL"
+	case len(p.Items) > 0 && cursor != "" && p.Next == cursor:
+		e.Message = "the same page was returned twice; check for a cache that ignores the query"
+	default:
+		return nil
+	}
+	return e
+}
+
 func paginate[T any](ctx context.Context, c *Client, first call) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		for next := first; ; {
 			p, err := decode[page[T]](c.send(ctx, next))
+			if err == nil {
+				err = p.check(next.cursor)
+			}
 			if err != nil {
 				var zero T
 				yield(zero, err)

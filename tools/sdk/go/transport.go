@@ -17,7 +17,7 @@ const maxDelay = 8 * time.Second
 // transport sends the requests of all APIs.
 type transport struct {
 	http          http.Client
-	authorization string
+	authorization *string // a pointer, so that printing a client does not show it
 	timeout       time.Duration
 	retries       int
 	warn          func(string)
@@ -29,7 +29,7 @@ func (t *transport) Do(r *http.Request) (*http.Response, error) {
 	if strings.Contains(strings.TrimSuffix(r.URL.EscapedPath(), "/api/v3/")+"/", "//") {
 		return nil, badSegment("")
 	}
-	r.Header.Set("Authorization", t.authorization)
+	r.Header.Set("Authorization", *t.authorization)
 	for attempt := 0; ; attempt++ {
 		response, failure := t.sendOnce(r)
 		if failure == nil {

@@ -91,7 +91,7 @@ function method(op) {
   const path = literal(op.path.replace(/{(.*?)}/g, (_, key) => `{self._segment(${identifier(key)})}`));
   const dict = (list) => `{${list.map((p) => `${literal(p.name)}: ${keyword(p)}`).join(', ')}}`;
   const values = [literal(op.method), op.segments.length > 0 ? `f${path}` : path, dict(op.query)];
-  if (op.body) values.push('body');
+  if (op.body) values.push(isRoot && op.isUpload ? 'check_upload(body)' : 'body');
   if (op.headers.length > 0) values.push(`headers=${dict(op.headers)}`);
   let result = `self._call(${values.join(', ')})`;
   for (const field of isRoot ? op.binary : []) {
@@ -104,6 +104,7 @@ function method(op) {
         return ${result}
 `;
   if (!isRoot || !op.iterator) return call;
+  if (op.truncatesPayloads) result = result.replace(': max_payload', ': max_payload or 0');
   return `${call}
     def ${op.iterator.id}(${args.join(', ')}) -> t.Iterator[${qualified(hint(op.iterator.item))}]:
         """Iterate over the items of all pages of ${op.id}."""
@@ -121,7 +122,7 @@ import typing as t
 const client = `from datetime import datetime
 
 from . import models as models
-${isRoot ? 'from ._transport import CheckedClient, decode_field, paginate' : 'from .._http import BaseClient'}
+${isRoot ? 'from ._transport import CheckedClient, check_upload, decode_field, paginate' : 'from .._http import BaseClient'}
 
 
 class ${isRoot ? 'Operations(CheckedClient)' : 'Client(BaseClient)'}:

@@ -70,15 +70,20 @@ class TestSDK(unittest.TestCase):
 
 
 class TestClient(unittest.TestCase):
-    def want_error(self, call: Callable[[], object], code: str, status: int) -> None:
+    def want_error(self, call: Callable[[], object], code: str, status: int, prefix: str = "") -> None:
         with self.assertRaises(LacewingError) as caught:
             call()
         self.assertEqual((caught.exception.code, caught.exception.status), (code, status))
-        self.assertTrue(caught.exception.message)
+        self.assertRegex(caught.exception.message, "^" + (prefix or "."))
 
     def test_errors(self) -> None:
         client = Client(API + "/api/lacewing/v1/", ":".join(APP) + "\n")
-        self.want_error(lambda: Client("localhost:8080", APP), "invalid_argument", 0)
+        for url in ("localhost:8080", "http://localhost:80x", None):
+            self.want_error(lambda: Client(url, APP), "invalid_argument", 0)
+        Client("https://[::1]:8080/prefix", APP)
+        self.want_error(lambda: client.get_tenant("\udcff"), "invalid_argument", 0)
+        self.want_error(lambda: client.import_device_users("users.csv"), "invalid_argument", 0, "the file must be bytes")
+        self.assertEqual(client.import_device_users(b"username,password\npump,secret\n", dry_run=True)["total"], 1)
         self.want_error(lambda: Client(API, "").publish("a", ""), "unauthorized", 401)
         self.want_error(lambda: client.publish("a/#", ""), "invalid_request", 400)
         self.want_error(lambda: client.publish("a", {"temp": 1}), "invalid_argument", 0)
@@ -94,11 +99,11 @@ class TestClient(unittest.TestCase):
         name = "client-python"
         client = Client(API, APP)
         stream = client.put_stream(name, {"filters": [name]}, if_none_match="*")
-        for payload in (b"\0\xff", b"", "ü"):
+        for payload in (b"\0\xff", b"", "ü" * 40_000):
             client.publish(name, payload, qos=1)
         client.list_stream_messages(name, offset=3, wait=5)
         messages = client.iter_stream_messages(name, limit=2, since=datetime(2020, 1, 1))
-        self.assertEqual([message["payload"] for message in messages], [b"\0\xff", b"", "ü".encode()])
+        self.assertEqual([message["payload"] for message in messages], [b"\0\xff", b"", "ü".encode() * 40_000])
         self.assertEqual(b"".join(client.export_stream(name)).count(b"\n"), 3)
         self.want_error(lambda: client.delete_stream(name, if_match='"old"'), "precondition_failed", 412)
         client.delete_stream(name, if_match=stream["etag"])
@@ -111,10 +116,15 @@ class TestClient(unittest.TestCase):
     def test_faults(self) -> None:
         for fault in json.loads(os.environ["SDK_FAULTS"]):
             client = Client(fault["url"], APP, timeout=0.1 if fault["code"] == "timeout" else 60)
-            calls = {"read": client.list_nodes, "write": lambda: client.publish("a", ""), "download": lambda: list(client.create_backup())}
+            calls = {
+                "read": client.list_nodes,
+                "write": lambda: client.publish("a", ""),
+                "iterate": lambda: list(client.iter_stream_messages("s")),
+                "download": lambda: list(client.create_backup()),
+            }
             with self.subTest(**fault):
                 if fault["code"]:
-                    self.want_error(calls[fault["call"]], fault["code"], fault["status"])
+                    self.want_error(calls[fault["call"]], fault["code"], fault["status"], fault["message"])
                 else:
                     calls[fault["call"]]()
 

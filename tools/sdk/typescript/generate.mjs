@@ -41,6 +41,7 @@ function method(op) {
   }
 `;
   if (!op.iterator) return call;
+  if (op.truncatesPayloads) fields[fields.indexOf('options')] = 'options: { ...options, max_payload: options?.max_payload ?? 0 }';
   const item = decoded(op.iterator.item);
   return `${call}
   /** Iterate over the items of all pages of {@link ${camel(op.id)}}. */

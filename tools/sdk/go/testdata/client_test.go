@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -50,11 +51,17 @@ func TestClientErrors(t *testing.T) {
 	wantError(t, errorOf(client.ListNodes(canceled)), sdk.CodeCanceled, 0)
 }
 
+func TestPrintedClientHasNoCredentials(t *testing.T) {
+	if text := fmt.Sprintf("%+v %#[1]v", must(sdk.New(api, "secret-token"))); strings.Contains(text, "secret-token") {
+		t.Errorf("got %s", text)
+	}
+}
+
 func TestClientStream(t *testing.T) {
 	const name = "client-go"
 	ctx, client := t.Context(), must(sdk.New(api, key))
 	stream := must(client.PutStream(ctx, name, lacewing.StreamSpec{Filters: []string{name}}, sdk.IfNoneMatch("*")))
-	payloads := [][]byte{{0, 0xff}, {}, []byte("ü")}
+	payloads := [][]byte{{0, 0xff}, {}, bytes.Repeat([]byte("ü"), 40_000)}
 	for _, payload := range payloads {
 		must(client.Publish(ctx, name, payload, &sdk.PublishOptions{QoS: 1}))
 	}
@@ -64,7 +71,7 @@ func TestClientStream(t *testing.T) {
 		got = append(got, must(message, err).Payload)
 	}
 	if !slices.EqualFunc(got, payloads, bytes.Equal) {
-		t.Errorf("got %q, want %q", got, payloads)
+		t.Errorf("got %.20q, want %.20q", got, payloads)
 	}
 	export := must(client.ExportStream(ctx, name, nil))
 	defer export.Close()
@@ -90,6 +97,7 @@ func TestClientRepeatsAnUnsentChange(t *testing.T) {
 func TestClientFaults(t *testing.T) {
 	var faults []struct {
 		URL, Call, Script string
+		Message           string
 		Code              lacewing.ErrorCode
 		Status            int
 	}
@@ -109,10 +117,17 @@ func TestClientFaults(t *testing.T) {
 				_, err = client.ListNodes(t.Context())
 			case "write":
 				_, err = client.Publish(t.Context(), "a", nil, nil)
+			case "iterate":
+				for _, failure := range client.IterStreamMessages(t.Context(), "s", nil) {
+					err = failure
+				}
 			case "download":
 				_, err = io.ReadAll(must(client.CreateBackup(t.Context(), nil)))
 			}
 			wantError(t, err, fault.Code, fault.Status)
+			if !strings.HasPrefix(fmt.Sprint(err), fault.Message) {
+				t.Errorf("got %v, want the message %q", err, fault.Message)
+			}
 		})
 	}
 }

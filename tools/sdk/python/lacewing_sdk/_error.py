@@ -1,7 +1,9 @@
 """The error of Client."""
 
 import json
+import re
 import socket
+import ssl
 from typing import Any
 from urllib.error import URLError
 
@@ -33,7 +35,7 @@ def network_error(error: Exception, host: str) -> LacewingError:
     code = "connection_failed"
     if isinstance(reason, TimeoutError):
         code = "timeout"
-    elif isinstance(reason, (ConnectionRefusedError, socket.gaierror)):
+    elif isinstance(reason, (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError)):
         code = "unreachable"
     return LacewingError(code, f"{host}: {reason}")
 
@@ -51,5 +53,18 @@ def check_response(status: int, headers: dict[str, str], text: str) -> Any:
     has_error_number = isinstance(code, int) and code != 0
     if status < 300 and not has_error_number:
         return body
-    message = fields.get("message") or text[:200].strip() or "the request failed"
+    message = fields.get("message") or _describe_response(headers, text, code)
     raise LacewingError(str(code or fields.get("errorCode") or "http_error"), message, status, body, headers)
+
+
+def _describe_response(headers: dict[str, str], text: str, code: object) -> str:
+    """Return one line about a failure that has no message."""
+    if code == 112:
+        return "the client is not connected or has no session"
+    if code == 115:
+        return "the topic is invalid"
+    if "Location" in headers:
+        return f"the server redirects to {headers['Location']}; check the URL"
+    if heading := re.search(r"<(?:title|h1)>([^<]+)", text, re.IGNORECASE):
+        text = heading[1]
+    return " ".join(text[:200].split()) or "the request failed"

@@ -46,8 +46,8 @@ class CheckedClient(BaseClient):
         the server, in seconds. retries is how often a failed request is repeated if that is safe. on_warning is told of
         ignored fields and of partial or stale results.
         """
-        url = url.strip().rstrip("/").removesuffix("/api/lacewing/v1")
-        if not re.fullmatch(r"https?://[^@?#\s]+", url, re.IGNORECASE):
+        url = str(url).strip().rstrip("/").removesuffix("/api/lacewing/v1")
+        if not re.fullmatch(r"https?://(\[[^]]+\]|[^@?#\s:/]+)(:\d+)?(/[^@?#\s]*)?", url, re.IGNORECASE):
             raise LacewingError("invalid_argument", "the URL must have the form http://HOST:PORT")
         if timeout <= 0:
             raise LacewingError("invalid_argument", "the timeout must be positive")
@@ -62,7 +62,10 @@ class CheckedClient(BaseClient):
     def _segment(self, value: Any) -> str:
         if value in (None, "", ".", ".."):
             raise LacewingError("invalid_argument", f"the path parameter {value!r} would name another operation")
-        return super()._segment(value)
+        try:
+            return super()._segment(value)
+        except UnicodeError as error:
+            raise LacewingError("invalid_argument", f"the path parameter {value!r} is not valid Unicode") from error
 
     def _call(
         self, method: str, path: str, query: dict[str, Any], body: Any = None, headers: dict[str, Any] | None = None
@@ -97,10 +100,21 @@ class CheckedClient(BaseClient):
             raise network_error(error, request.host) from error
 
 
+def check_upload(body: object) -> bytes:
+    """Return the content of a file. Any other type would be sent as JSON."""
+    if not isinstance(body, bytes):
+        raise LacewingError("invalid_argument", f"the file must be bytes, not {type(body).__name__}; use Path.read_bytes or str.encode")
+    return body
+
+
 def paginate(get_page: Callable[[str | None], Any], cursor: str | None) -> Iterator[Any]:
     """Yield the items of all pages."""
     while True:
         page = get_page(cursor)
+        if not isinstance(page, dict) or not isinstance(page.get("items"), list):
+            raise LacewingError("invalid_response", "the response is not a page of a list; check the URL", 200, page)
+        if page["items"] and cursor and page.get("next") == cursor:
+            raise LacewingError("invalid_response", "the same page was returned twice; check for a cache that ignores the query", 200)
         yield from page["items"]
         cursor = page.get("next")
         if not cursor:
@@ -114,7 +128,7 @@ def decode_field(value: Any, *path: str) -> Any:
     if not path:
         return base64.b64decode(value or "")
     key, *rest = path
-    return {**value, key: decode_field(value[key], *rest)} if key in value else value
+    return {**value, key: decode_field(value[key], *rest)} if isinstance(value, dict) and key in value else value
 
 
 def _can_retry(method: str, error: LacewingError) -> bool:

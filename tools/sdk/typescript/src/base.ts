@@ -16,7 +16,7 @@ interface Call {
   method: string;
   path: string;
   /** Any other field is a query parameter. */
-  options?: CallOptions & { ifMatch?: string; ifNoneMatch?: string; cursor?: string };
+  options?: CallOptions & { ifMatch?: string; ifNoneMatch?: string; cursor?: string; max_payload?: number };
   body?: unknown;
   file?: Uint8Array | Blob | string;
   /** The paths of the result's Base64 fields. */
@@ -50,12 +50,7 @@ export class BaseClient {
   }
 
   protected async call<T>(call: Call): Promise<T> {
-    const response = await this.#send(call);
-    try {
-      return (call.binary ?? []).reduce(decodeField, await response.json()) as T;
-    } catch (cause) {
-      throw new LacewingError('invalid_response', String(cause), { response, cause });
-    }
+    return decodeResult(await this.#send(call), call);
   }
 
   protected async download(call: Call): Promise<AsyncIterable<Uint8Array>> {
@@ -65,7 +60,14 @@ export class BaseClient {
   protected async *paginate<T>(call: Call): AsyncGenerator<T> {
     let cursor = call.options?.cursor;
     do {
-      const page = await this.call<{ items: T[]; next?: string }>({ ...call, options: { ...call.options, cursor } });
+      const response = await this.#send({ ...call, options: { ...call.options, cursor } });
+      const page = await decodeResult<{ items: T[]; next?: string }>(response, call);
+      if (!Array.isArray(page?.items)) {
+        throw new LacewingError('invalid_response', 'the response is not a page of a list; check the URL', { response, body: page });
+      }
+      if (page.items.length > 0 && cursor && page.next === cursor) {
+        throw new LacewingError('invalid_response', 'the same page was returned twice; check for a cache that ignores the query', { response });
+      }
       yield* page.items;
       cursor = page.next;
     } while (cursor);
@@ -88,6 +90,9 @@ export function segment(value: unknown): string {
   if (['', '.', '..'].includes(text)) {
     throw new LacewingError('invalid_argument', `the path parameter "${text}" would name another operation`);
   }
+  if (/\p{Surrogate}/u.test(text)) {
+    throw new LacewingError('invalid_argument', `the path parameter ${JSON.stringify(text)} is not valid Unicode`);
+  }
   return encodeURIComponent(text);
 }
 
@@ -95,6 +100,10 @@ function buildRequest(server: string, { method, path, options = {}, body, file }
   const { signal: _, ifMatch, ifNoneMatch, ...query } = options;
   const url = new URL(server + path);
   for (const [name, value] of Object.entries<unknown>(query)) {
+    // The server would ignore it as a query parameter, and apply the change unconditionally.
+    if (/^if[-_]?(none[-_]?)?match$/i.test(name)) {
+      throw new TypeError(`unknown option ${name}; use ifMatch or ifNoneMatch`);
+    }
     if (value !== undefined && value !== null) {
       url.searchParams.set(name, value instanceof Date ? value.toISOString() : String(value));
     }
@@ -105,6 +114,14 @@ function buildRequest(server: string, { method, path, options = {}, body, file }
   if (body !== undefined) headers.set('Content-Type', 'application/json');
   if (file !== undefined) headers.set('Content-Type', 'application/octet-stream');
   return new Request(url, { method, headers, body: (file as BodyInit | undefined) ?? JSON.stringify(body) });
+}
+
+async function decodeResult<T>(response: Response, call: Call): Promise<T> {
+  try {
+    return (call.binary ?? []).reduce(decodeField, await response.json()) as T;
+  } catch (cause) {
+    throw new LacewingError('invalid_response', String(cause), { response, cause });
+  }
 }
 
 /** Returns a value with the Base64 text at a path decoded. */

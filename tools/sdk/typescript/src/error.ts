@@ -34,6 +34,9 @@ export class LacewingError extends Error {
   }
 }
 
+/** The codes with which Node.js reports a failure to connect, or to verify the server's certificate. */
+const unsentCodes = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|CERT_|UNABLE_TO_(GET_ISSUER|VERIFY)_|ERR_TLS_CERT_ALTNAME_)|SELF_SIGNED_CERT/;
+
 /** Describes a request that got no complete response. A browser does not reveal whether it was sent. */
 export function networkError(cause: unknown, signal?: AbortSignal): LacewingError {
   if (signal?.aborted) {
@@ -42,7 +45,7 @@ export function networkError(cause: unknown, signal?: AbortSignal): LacewingErro
       : new LacewingError('canceled', 'the call was canceled', { cause });
   }
   const reason = (cause as { cause?: { code?: string; message?: string } }).cause;
-  const isUnsent = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN'].includes(reason?.code ?? '');
+  const isUnsent = unsentCodes.test(reason?.code ?? '');
   return new LacewingError(isUnsent ? 'unreachable' : 'connection_failed', reason?.message || reason?.code || String(cause), { cause });
 }
 
@@ -59,6 +62,16 @@ export function checkResponse(response: Response, text: string): void {
   const hasErrorNumber = typeof body?.code === 'number' && body.code !== 0;
   if (!response.ok || hasErrorNumber) {
     const code = String(body?.code ?? body?.errorCode ?? 'http_error') as LacewingError['code'];
-    throw new LacewingError(code, body?.message || text.slice(0, 200).trim() || 'the request failed', { response, body: body ?? text });
+    throw new LacewingError(code, body?.message || describeResponse(response, text, code), { response, body: body ?? text });
   }
+}
+
+/** Returns one line about a failure that has no message. */
+function describeResponse(response: Response, text: string, code: string): string {
+  if (code === '112') return 'the client is not connected or has no session';
+  if (code === '115') return 'the topic is invalid';
+  const location = response.headers.get('Location');
+  if (location) return `the server redirects to ${location}; check the URL`;
+  const summary = /<(?:title|h1)>([^<]+)/i.exec(text)?.[1] ?? text;
+  return summary.slice(0, 200).replace(/\s+/g, ' ').trim() || 'the request failed';
 }

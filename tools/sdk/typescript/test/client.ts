@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { Client, LacewingError } from '@lacewing-mqtt/sdk';
 import { getNode, mqttPublish } from '@lacewing-mqtt/sdk/v3';
 import { world } from './world';
 
-async function wantError(call: Promise<unknown>, code: string, status: number): Promise<void> {
+async function wantError(call: Promise<unknown>, code: string, status: number, prefix = ''): Promise<void> {
   await assert.rejects(call, LacewingError);
-  await assert.rejects(call, { code, status, message: /./ });
+  await assert.rejects(call, { code, status, message: new RegExp(`^${prefix || '.'}`) });
 }
 
 async function checkErrors(): Promise<void> {
@@ -17,6 +18,8 @@ async function checkErrors(): Promise<void> {
   await wantError(client.publish('a', { temp: 1 } as never), 'invalid_argument', 0);
   await wantError(client.getClient('sdk/ü ?#%'), 'not_found', 404);
   await wantError(client.getTenant(''), 'invalid_argument', 0);
+  await wantError(client.getTenant('\ud800'), 'invalid_argument', 0);
+  await wantError(client.deleteTenant('absent', { if_match: '"old"' } as never), 'invalid_argument', 0);
   await wantError(client.cancelBackfill('.'), 'invalid_argument', 0);
   await wantError(getNode({ client: client.v3, path: { node: '' } }), 'invalid_argument', 0);
   await wantError(mqttPublish({ client: client.v3, body: { topic: 'a/#' } }), '115', 200);
@@ -27,7 +30,7 @@ async function checkStream(): Promise<void> {
   const name = 'client-typescript';
   const client = new Client(world.api, world.app);
   const stream = await client.putStream(name, { filters: [name] }, { ifNoneMatch: '*' });
-  for (const payload of [Buffer.of(0, 0xff), '', 'ü']) {
+  for (const payload of [Buffer.of(0, 0xff), '', 'ü'.repeat(40_000)]) {
     await client.publish(name, payload, { qos: 1 });
   }
   await client.listStreamMessages(name, { offset: 3, wait: 5 });
@@ -35,7 +38,7 @@ async function checkStream(): Promise<void> {
   for await (const message of client.iterStreamMessages(name, { limit: 2, since: new Date(2020, 0) })) {
     got.push([...message.payload]);
   }
-  assert.deepEqual(got, [[0, 0xff], [], [0xc3, 0xbc]]);
+  assert.deepEqual(got, [[0, 0xff], [], Array(40_000).fill([0xc3, 0xbc]).flat()]);
   assert.match(await text(await client.exportStream(name)), /^(.+\n){3}$/);
   await wantError(client.deleteStream(name, { ifMatch: '"old"' }), 'precondition_failed', 412);
   await client.deleteStream(name, { ifMatch: stream.etag });
@@ -50,16 +53,17 @@ async function checkUploadAndWarning(): Promise<void> {
 }
 
 async function checkFaults(): Promise<void> {
-  type Fault = { url: string; call: 'read' | 'write' | 'download'; code: string; status: number };
+  type Fault = { url: string; call: 'read' | 'write' | 'iterate' | 'download'; code: string; status: number; message: string };
   for (const fault of JSON.parse(process.env['SDK_FAULTS']!) as Fault[]) {
     const client = new Client(fault.url, world.app, { timeout: fault.code === 'timeout' ? 100 : 60_000 });
     const calls = {
       read: () => client.listNodes(),
       write: () => client.publish('a', ''),
+      iterate: () => Readable.from(client.iterStreamMessages('s')).toArray(),
       download: async () => text(await client.createBackup()),
     };
     const call = calls[fault.call]();
-    await (fault.code ? wantError(call, fault.code, fault.status) : call);
+    await (fault.code ? wantError(call, fault.code, fault.status, fault.message) : call);
   }
 }
 

@@ -108,6 +108,8 @@ func (b *Broker) Publish(ctx context.Context, m Message) (err error) {
 	switch {
 	case b.running.Err() != nil:
 		err = ErrClosed
+	case !packet.ValidText(m.Topic): // a subscriber would have to disconnect [MQTT-1.5.4-1]
+		err = engine.ErrBadTopic
 	case m.QoS > 2:
 		err = fmt.Errorf("the QoS is %d, but must be 0, 1 or 2", m.QoS)
 	case m.QoS == 0:

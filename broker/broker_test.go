@@ -99,7 +99,7 @@ func TestFailuresAreReported(t *testing.T) {
 			t.Errorf("the filter %.20q was accepted", filter)
 		}
 	}
-	for _, m := range []broker.Message{{}, {Topic: "a/#", QoS: 1}, {Topic: "t", QoS: 3}} {
+	for _, m := range []broker.Message{{}, {Topic: "a/#", QoS: 1}, {Topic: "t", QoS: 3}, {Topic: "\xff"}, {Topic: "\xff", QoS: 1}} {
 		if b.Publish(t.Context(), m) == nil {
 			t.Errorf("%+v was accepted", m)
 		}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/broker"
@@ -20,7 +21,8 @@ func greet(ctx context.Context, address, dir string) error {
 	}
 	defer b.Close()
 	received := make(chan broker.Message, 1)
-	if _, err := b.Subscribe("greeting/#", func(m broker.Message) { received <- m }); err != nil {
+	var first sync.Once
+	if _, err := b.Subscribe("greeting/#", func(m broker.Message) { first.Do(func() { received <- m }) }); err != nil {
 		return err
 	}
 	if err := b.Publish(ctx, broker.Message{Topic: "greeting/go", Payload: []byte("hello"), QoS: 1}); err != nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/broker"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -38,11 +39,7 @@ func Start(t testing.TB, settings ...string) *Broker {
 	if err != nil {
 		t.Fatalf("start a broker: %v", err)
 	}
-	t.Cleanup(func() {
-		if err := started.Close(); err != nil {
-			t.Errorf("close the broker: %v", err)
-		}
-	})
+	t.Cleanup(func() { closeBroker(t, started) })
 	n := started.Node()
 	b := &Broker{
 		Broker: started, APIURL: "http://" + n.Addr("http management"), ConsoleURL: "http://" + n.Addr("http dashboard"),
@@ -53,4 +50,18 @@ func Start(t testing.TB, settings ...string) *Broker {
 		t.Fatalf("create an API key: %v", err)
 	}
 	return b
+}
+
+// closeBroker fails the test if the shutdown hangs, so that the remaining tests still run.
+func closeBroker(t testing.TB, b *broker.Broker) {
+	closed := make(chan error, 1)
+	go func() { closed <- b.Close() }()
+	select {
+	case err := <-closed:
+		if err != nil {
+			t.Errorf("close the broker: %v", err)
+		}
+	case <-time.After(testkit.Timeout):
+		t.Errorf("close the broker: still waiting after %v; check that every subscribed function returns when t.Context() is done", testkit.Timeout)
+	}
 }

@@ -93,6 +93,9 @@ func TestOnlyTheProgramBypassesAccessControl(t *testing.T) {
 
 func TestFailuresAreReported(t *testing.T) {
 	b := brokertest.Start(t)
+	if _, err := b.Subscribe("t", nil); err == nil {
+		t.Error("a nil function was accepted")
+	}
 	ignore := func(broker.Message) {}
 	for _, filter := range []string{"", "a/#/b", "$share/g", "\xff", strings.Repeat("x", 70_000)} {
 		if _, err := b.Subscribe(filter, ignore); err == nil {

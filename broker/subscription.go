@@ -40,6 +40,9 @@ type Subscription struct {
 // handle runs on a goroutine of its own, for one message at a time. It may block, publish and keep the payload. Meanwhile, up
 // to 64 MiB of messages are queued in memory. Beyond that, the oldest are dropped and counted, as for any slow client.
 func (b *Broker) Subscribe(filter string, handle func(Message)) (*Subscription, error) {
+	if handle == nil {
+		return nil, fmt.Errorf("subscribe to %.100q: the function is nil", filter)
+	}
 	if len(filter) > packet.MaxString || !topic.ValidFilter(filter) {
 		return nil, fmt.Errorf("subscribe to %.100q: %w", filter, engine.ErrBadTopic)
 	}

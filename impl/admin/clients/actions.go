@@ -68,6 +68,14 @@ func (s *Service) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 			q.Clients = []string{""} // an empty list must match no client, not all
 		}
 	}
+	if a.Action == api.EndSession && len(q.Clients) == 1 && q.Clients[0] != "" {
+		// A session that moves could be found on two nodes, or on none. If it cannot be pinned, the counts still show that.
+		pinning, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if _, release, err := s.cluster.Engine.PinSession(pinning, q.Clients[0]); err == nil {
+			defer release()
+		}
+	}
 	all, err := askMatching.Ask(ctx, s.cluster, conv.Deref(a.Node), q)
 	if err != nil {
 		return api.ClientActionDone{}, err

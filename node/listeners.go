@@ -108,7 +108,7 @@ func (n *Node) connections() int {
 // handshakeLimit returns how many TLS handshakes may be in progress, so that they need about a tenth of the memory limit.
 // It returns 0, for the default, if that limit is unknown.
 func handshakeLimit(memoryLimit uint64) int {
-	const memoryPerHandshake, least, most = 512 << 10, 512, 32 << 10
+	const memoryPerHandshake, least, most = 512 << 10, 1024, 32 << 10
 	if memoryLimit == 0 {
 		return 0
 	}

@@ -47,8 +47,8 @@ type Options struct {
 	// ReserveFiles is the number of file descriptors that connections leave free for the API, storage and logs. 0
 	// means 256, or a quarter of the process limit if that is less.
 	ReserveFiles int
-	// MaxHandshakes limits the TLS handshakes in progress. As many connections again may wait for their turn or for a
-	// WebSocket upgrade. 0 means 16,384. A value above 1024 is capped at a quarter of the usable file descriptors.
+	// MaxHandshakes limits the TLS handshakes in progress. Twice as many connections may wait for their turn or for a
+	// WebSocket upgrade. 0 means 16,384. A value above 1024 is capped at a sixth of the usable file descriptors.
 	MaxHandshakes int
 }
 
@@ -110,7 +110,7 @@ func New(e *engine.Engine, o Options) (*Driver, error) {
 	d.batchOf.New = func() any { return e.NewBatch() }
 	d.files.setReserve(o.ReserveFiles)
 	_, usable := d.files.limits()
-	d.handshakes = newHandshakes(min(o.MaxHandshakes, max(fewHandshakes, usable/4)), e.Admission().Pace)
+	d.handshakes = newHandshakes(min(o.MaxHandshakes, max(fewHandshakes, usable/6)), e.Admission().Pace)
 	stage := &overload.Stage{Step: overload.Handshake, Name: "TLS and WebSocket handshakes", Load: d.handshakes.load}
 	d.unwatch = e.Admission().Monitor().Watch(stage)
 	if !o.Goroutines {

@@ -56,7 +56,7 @@ type handshakeEntry struct {
 func newHandshakes(limit int, pace func() time.Duration) *handshakes {
 	return &handshakes{
 		epoch: time.Now(), pace: pace, cpus: runtime.GOMAXPROCS(0),
-		arrived: overload.Slots{Limit: limit}, begun: overload.Slots{Limit: limit, Grace: handshakeGrace},
+		arrived: overload.Slots{Limit: 2 * limit}, begun: overload.Slots{Limit: limit, Grace: handshakeGrace},
 	}
 }
 

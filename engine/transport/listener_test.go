@@ -454,7 +454,7 @@ func TestHandshakeFaults(t *testing.T) {
 // out.
 func TestHandshakeFlood(t *testing.T) {
 	k := newKeys(t)
-	d := newDriver(t, transport.Options{MaxHandshakes: 20})
+	d := newDriver(t, transport.Options{MaxHandshakes: 10})
 	l := open(t, d, transport.ListenOptions{Address: "127.0.0.1:0", HandshakeTimeout: time.Hour, // none ends by itself
 		TLS: &transport.TLS{CertFile: k.cert, KeyFile: k.key}})
 	serveMirror(t, l)

@@ -147,7 +147,7 @@ func TestHandshakeFaults(t *testing.T) {
 func TestHandshakeFlood(t *testing.T) {
 	for name, o := range drivers {
 		t.Run(name, func(t *testing.T) {
-			o.MaxHandshakes = 20
+			o.MaxHandshakes = 10
 			_, l := open(t, o, transport.ListenOptions{HandshakeTimeout: time.Hour}, websocket.Options{})
 			if err := l.ServeFunc(echo); err != nil {
 				t.Fatal(err)

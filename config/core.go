@@ -161,7 +161,7 @@ func streamKeys(p, what string) []Key {
 		{Name: p + ".max_connections", Aliases: []string{p + ".max_clients"}, Type: Integer, Default: "102400", Min: 1,
 			Doc: "Maximum number of concurrent connections. Additional connections are closed immediately."},
 		{Name: p + ".max_conn_rate", Type: Integer, Default: "0", Min: 0,
-			Doc: "Maximum number of connections accepted per second. Additional connections wait. 0 means no limit."},
+			Doc: "Maximum number of connections accepted per second. Additional connections wait. Once clients give up waiting, the oldest connections are closed. 0 means no limit."},
 		{Name: p + ".zone", Type: String, Default: "external", Check: checkWord,
 			Doc: "Zone whose settings apply to this listener's clients."},
 		{Name: p + ".mountpoint", Type: String, Check: checkMountpoint,

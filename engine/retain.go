@@ -166,7 +166,11 @@ func (r *retainer) put(b *Batch, m *Message) {
 	}
 	persist := r.persists(o) && !m.Sys && !isSys(m.Topic)
 	if persist && r.e.durable.store.Err() != nil && m.QoS == 0 && !admitted { // a QoS 1 or 2 message was rejected earlier, unless it is a will
-		r.refuse(b, m, string(limitStore))
+		why := string(limitStore)
+		if r.e.durable.lacksQuorum() {
+			why = "the message store has no quorum"
+		}
+		r.refuse(b, m, why)
 		return
 	}
 	if o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload && !admitted {

@@ -82,7 +82,7 @@ var (
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-node-is-near-its-memory-limit)",
 	})
 	AdmissionsLimited = declare("admissions_limited", Definition{
-		Severity: Warning, Title: "Clients connect faster than they can be admitted",
+		Severity: Warning, Title: "Connecting clients are delayed",
 		Lifetime: time.Minute,
 		Cause:    "Connecting clients have had to wait within the last minute. The alarm names the stage that is the limit, and counts the waiting, admitted and abandoned clients.",
 		Advice:   "[Reconnect storms](../guides/sizing.md#reconnect-storms)",
@@ -133,7 +133,7 @@ var (
 	ClusterNoLeader = declare("cluster_no_leader", Definition{
 		Severity: Critical, Title: "The cluster has no leader",
 		Alert:  "no_majority",
-		Cause:  "The node has no quorum. Its messages can miss the new subscribers of other nodes.",
+		Cause:  "The node has no quorum. Without replication, its messages can miss the new subscribers of other nodes.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-cluster-has-no-quorum)",
 	})
 	ClusterIncomplete = declare("cluster_incomplete", Definition{

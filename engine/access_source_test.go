@@ -547,10 +547,12 @@ func TestSourceRaces(t *testing.T) {
 		const clients, messages = 100, 20
 		var wg sync.WaitGroup
 		var taken atomic.Int64
+		var connected []*client // before the sources are congested, which would delay a CONNACK
 		for i := range clients {
+			connected = append(connected, w.connect(packet.V311, fmt.Sprint(i), func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w"} }))
+		}
+		for i, p := range connected {
 			wg.Go(func() {
-				p := w.connect(packet.V311, fmt.Sprint(i),
-					func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w"} })
 				var list []packet.Packet
 				for n := range messages {
 					list = append(list, pub(fmt.Sprintf("%d/%d", i, n%7), fmt.Sprint(n), 1, uint16(n+1)))

@@ -109,11 +109,11 @@ func (a *Admission) tick(now int64) {
 		a.e.alarms.Clear(alarm.AdmissionsLimited.ID())
 		return
 	}
-	verb := "are"
+	verb := "have been"
 	if r.Ended {
 		verb = "were"
 	}
 	a.e.alarms.Update(alarm.AdmissionsLimited.New(fmt.Sprintf(
-		"admissions %s limited by %s: %d clients are waiting; within %v, %d were admitted and %d attempts were abandoned",
-		verb, r.Stage, r.Waiting, r.Duration.Round(time.Second), r.Admitted, r.Abandoned)))
+		"admissions %s limited by %s for %v (clients waiting: %d, admitted: %d; attempts abandoned: %d)",
+		verb, r.Stage, r.Duration.Round(time.Second), r.Waiting, r.Admitted, r.Abandoned)))
 }

@@ -41,7 +41,7 @@ func TestLoginStormServesTheNewestAndRaisesAnAlarm(t *testing.T) {
 		}
 		w.pass(time.Second)
 		got := fmt.Sprint(w.e.Alarms().List())
-		for _, want := range []string{"authentication by mysql", "25 clients are waiting", "3 were admitted", "1 attempts"} {
+		for _, want := range []string{"authentication by mysql", "waiting: 25", "admitted: 3", "abandoned: 1"} {
 			if !strings.Contains(got, want) {
 				t.Errorf("the alarms lack %q: %s", want, got)
 			}
@@ -73,7 +73,7 @@ func TestRetryReplacesOnlyItsOwnLogin(t *testing.T) {
 		w.beginLogin("c", "secret")
 		repeated.answered(packet.ServerUnavailable)
 		impersonated.silent()
-		publisher.silent()
+		publisher.answered(packet.ServerUnavailable)
 	})
 }
 
@@ -149,4 +149,28 @@ func TestClientWithAWillWaitsForACongestedSource(t *testing.T) {
 		o.expect(t, fmt.Sprint("p", minAccessBacklog+1, " publish t"), lookupResult{verdict: Allow})
 		o.expect(t, "patient publish own", lookupResult{verdict: Deny})
 	})
+}
+
+func TestReconnectLoopsDoNotStarveAPatientClient(t *testing.T) {
+	for name, verdict := range map[string]Verdict{"wrong passwords in a storm": Deny, "valid logins while nobody gives up": Allow} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+				d := &backEnd{limits: AuthLimits{Concurrent: 1}}
+				w.e.AddAuthenticator("mysql", 0, d)
+				w.beginLogin("loop0", "secret")
+				w.beginLogin("patient", "secret")
+				if verdict == Deny {
+					w.beginLogin("impatient", "secret").hangUp()
+				}
+				w.pass(time.Second)
+				for i := range 2 {
+					w.beginLogin(fmt.Sprint("loop", i+1), "secret")
+					d.say(fmt.Sprint("loop", i), verdict)
+				}
+				if got, want := d.names(), "loop0 loop1 patient"; got != want {
+					t.Errorf("the back end was asked about %s, want %s", got, want)
+				}
+			})
+		})
+	}
 }

@@ -199,7 +199,7 @@ func (d *authPool) newCall(c *Conn, work func(context.Context) func(*Batch) Next
 		begun = lookup.repeated || c.hadAccessTurn
 	case q.login && c.hs.lastPool != d:
 		begun = false
-		q.attempt = c.loginAttempt()
+		q.attempt = c.loginAttempt(d.step)
 		c.hs.lastPool = d
 	}
 	q.ticket, q.timer.Owner = d.NewTicket(q, begun, q.attempt.clientID), q
@@ -238,7 +238,12 @@ func (q *poolCall) Call(ctx context.Context) func() {
 	if q.pool.step != overload.Access {
 		q.pool.e.admission.noteAnswer(q.pool)
 	}
-	return func() { q.resume(then) }
+	return func() {
+		q.resume(then)
+		if q.login && q.c.ended.Load() {
+			q.ticket.NoteFruitless()
+		}
+	}
 }
 
 func (q *poolCall) Fail(why authpool.Failure) {

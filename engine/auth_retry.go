@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"context"
 	"crypto/sha256"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
@@ -14,17 +16,12 @@ import (
 type loginAttempt struct {
 	clientID, username string
 	password           [sha256.Size]byte // hashed, so that the time of a comparison reveals nothing
-	// replaceable means that the client has a password, and has sent no message together with its CONNECT.
-	replaceable bool
+	replaceable        bool              // the client has a password or is authenticated, so its name alone cannot end the attempt
 }
 
-func (c *Conn) loginAttempt() loginAttempt {
+func (c *Conn) loginAttempt(step overload.Step) loginAttempt {
 	r := &c.hs.req
-	return loginAttempt{r.ClientID, r.Username, sha256.Sum256(r.Password), len(r.Password) > 0 && !startsWithPublish(c.tail)}
-}
-
-func startsWithPublish(input []byte) bool {
-	return len(input) > 0 && packet.Type(input[0]>>4) == packet.TypePublish
+	return loginAttempt{r.ClientID, r.Username, sha256.Sum256(r.Password), len(r.Password) > 0 || step > overload.Login}
 }
 
 // replaceEarlierAttempt refuses an overdue login that q repeats. That login would cost a call, only to be taken over. The
@@ -34,7 +31,7 @@ func (q *poolCall) replaceEarlierAttempt(b *Batch) {
 		return
 	}
 	earlier, _ := q.pool.Overdue(q.attempt.clientID, b.now).(*poolCall)
-	if earlier == nil || earlier.attempt != q.attempt || b.e.suspended.hasPublished(earlier.c) {
+	if earlier == nil || earlier.attempt != q.attempt {
 		return
 	}
 	if earlier.ticket.Cancel() {
@@ -42,19 +39,26 @@ func (q *poolCall) replaceEarlierAttempt(b *Batch) {
 	}
 }
 
-// hasPublished reports whether c has sent a message during its suspension.
-func (p *suspensions) hasPublished(c *Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	q := p.of[c]
-	return q != nil && startsWithPublish(q.in)
-}
-
 // isOvertaken reports whether a clearly later connection of the client has logged in first. A pool starts the calls of one
 // client ID in order, but they can end in any order.
 func (c *Conn) isOvertaken(clientID string) bool {
 	current := c.l.e.connOf(clientID)
 	return current != nil && current.requestedAt > c.requestedAt+int64(overload.LongWait)
+}
+
+// staleLogin is the wait in auth pools after which a client may have given up and connected to another node.
+const staleLogin = time.Second
+
+// isOvertakenElsewhere is isOvertaken for a connection on the node that the claim cl names. If that node does not tell, the
+// takeover proceeds as usual.
+func (hm *homes) isOvertakenElsewhere(ctx context.Context, a *claimRequest, cl Claim) bool {
+	if a.waited < staleLogin || cl.Holder == "" || cl.Lost {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, staleLogin)
+	defer cancel()
+	rival, err := hm.e.cluster.unclaimed.askRival(ctx, cl.Holder, rivalRequest{ClientID: a.clientID, Claimant: a.who})
+	return err == nil && rival.Age > 0 && rival.Age < a.waited
 }
 
 func (c *Conn) refuseReplaced(b *Batch) Next {

@@ -33,6 +33,7 @@ type Request struct {
 	// Key, unless it is empty, names new requests that must be served in the order of their arrival.
 	Key string
 
+	overtook     bool // it was served before an older request
 	since        int64
 	place, ofKey *list.Element
 }
@@ -46,6 +47,7 @@ type Queue struct {
 	begun, fresh list.List
 	byKey        map[string]*list.List
 	begunTurns   int
+	owedTurns    int // turns that go to the oldest request although the queue is long
 }
 
 // Push adds r, which must not be queued.
@@ -71,15 +73,27 @@ func (q *Queue) Pop(now int64) *Request {
 		return q.PopBegun()
 	}
 	r := q.Oldest()
-	if q.IsLong(now) {
+	if q.owedTurns > 0 {
+		q.owedTurns--
+	} else if q.IsLong(now) {
 		r = requestAt(q.fresh.Back())
 	}
 	if r.ofKey != nil {
 		r = requestAt(q.byKey[r.Key].Front())
 	}
+	r.overtook = r != q.Oldest()
 	q.begunTurns = 0
 	q.Remove(r)
 	return r
+}
+
+// Compensate gives the oldest request a turn if the served request r has overtaken it without good reason. Clients that
+// reconnect in a loop are always the newest, and would otherwise starve the patient ones.
+func (q *Queue) Compensate(r *Request) {
+	if r.overtook {
+		r.overtook = false
+		q.owedTurns++
+	}
 }
 
 // PopBegun is Pop for a caller that cannot take new work.

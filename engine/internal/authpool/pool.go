@@ -55,17 +55,22 @@ const (
 // ErrTimeout is the cause with which the context of a call is canceled after Limits.Timeout.
 var ErrTimeout = errors.New("request timed out")
 
+// impatienceMemory is how long the pool expects further jobs to give up after one has.
+const impatienceMemory = 10 * time.Second
+
 // Pool is safe for concurrent use.
 type Pool struct {
 	host   Host
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	mu        sync.Mutex // guards the fields below, and those of all tickets
-	busy      int        // running workers, each with one call
-	queue     overload.Queue
-	abandoned int64 // jobs that were refused or left the queue without a call
-	closed    bool
+	mu          sync.Mutex // guards the fields below, and those of all tickets
+	busy        int        // running workers, each with one call
+	queue       overload.Queue
+	abandoned   int64 // jobs that were refused or left the queue without a call
+	noticed     int64 // abandoned at the last pop
+	patientFrom int64 // the instant from which no job counts as having given up recently
+	closed      bool
 }
 
 // New returns a pool whose calls are canceled when ctx is done.
@@ -211,6 +216,13 @@ func (t *Ticket) Cancel() bool {
 	return true
 }
 
+// NoteFruitless records that the call of t has admitted nobody, as with a wrong password.
+func (t *Ticket) NoteFruitless() {
+	t.pool.mu.Lock()
+	defer t.pool.mu.Unlock()
+	t.pool.queue.Compensate(&t.request)
+}
+
 // finish follows the call of t. awaited reports that t was still waiting, and valid that nothing had canceled the call either.
 func (t *Ticket) finish() (awaited, valid bool) {
 	t.pool.mu.Lock()
@@ -241,6 +253,12 @@ func (t *Ticket) endWait() {
 // pop starts the call timeout of the next ticket of the queue, and returns it. p.mu is held.
 func (p *Pool) pop(now int64, l Limits) *Ticket {
 	t := p.queue.Pop(now).Value.(*Ticket)
+	if p.abandoned != p.noticed {
+		p.noticed, p.patientFrom = p.abandoned, now+int64(impatienceMemory)
+	}
+	if now >= p.patientFrom { // the oldest jobs can still use their answers
+		p.queue.Compensate(&t.request)
+	}
 	t.ctx, t.cancel = context.WithCancelCause(p.ctx)
 	t.enter(running, now+int64(l.Timeout))
 	return t

@@ -112,6 +112,9 @@ func main() {
 }
 
 func (b *bench) run(dir string, parts []string) (err error) {
+	if b.storm.witness != "" {
+		return b.runWitness(dir)
+	}
 	all := []part{
 		{"faults", b.faults}, {"forward", b.forward}, {"join", b.join}, {"resume", b.resume}, {"broadcast", b.broadcast}, {"inside", b.inside}, {"compare", b.compare},
 		{"large", b.large}, {"long-queue", b.longQueue}, {"many-queues", b.manyQueues}, {"moved-queue", b.movedQueue}, {"queue-rates", b.queueRates},

@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,6 +36,7 @@ const (
 type stormOptions struct {
 	devices  int
 	niceness int
+	witness  string
 	limit    time.Duration
 	settings map[string]string
 }
@@ -46,6 +46,7 @@ func stormFlags() *stormOptions {
 	flag.IntVar(&o.devices, "storm", 5000, "number of devices in the parts fleet-storm and fleet-outage")
 	flag.DurationVar(&o.limit, "storm-limit", time.Minute, "longest duration of a storm")
 	flag.IntVar(&o.niceness, "nice", 10, "niceness of the brokers in a storm; the devices come first, because in the field they have CPUs of their own")
+	flag.StringVar(&o.witness, "witness", "", "run only the connected client of a storm against this `address`; for internal use")
 	flag.Func("set", "further `key=value` setting of the nodes in a storm; can be repeated", func(pair string) error {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
@@ -135,11 +136,10 @@ func (f *fleet) stormMosquitto() (err error) {
 
 // runStorm records the results of a storm under the given name. requests counts the back end's work.
 func (f *fleet) runStorm(name string, n *node, requests *atomic.Int64) error {
-	witness, _, err := f.traits.connect(n.devices, f.Devices)
+	finishWitness, err := f.startWitness(n.devices)
 	if err != nil {
 		return err
 	}
-	defer witness.Close()
 	ctx, cancel := context.WithTimeout(f.ctx, f.storm.limit)
 	var devices sync.WaitGroup
 	defer devices.Wait()
@@ -162,30 +162,22 @@ func (f *fleet) runStorm(name string, n *node, requests *atomic.Int64) error {
 			}
 		})
 	}
-	var roundTrips []time.Duration
 	cpu, err := cpuDuring(f.nodes, func() error {
-		for {
-			sent := time.Now()
-			if _, err := witness.request([]byte{byte(packet.TypePingreq) << 4, 0}, packet.TypePingresp); err != nil {
-				return fmt.Errorf("the connected client: %w", err)
-			}
-			roundTrips = append(roundTrips, time.Since(sent))
+		for ctx.Err() == nil && admitted.Load() < int64(f.Devices) {
 			sleep(ctx, 10*time.Millisecond)
-			if ctx.Err() != nil || admitted.Load() == int64(f.Devices) {
-				return f.ctx.Err()
-			}
 		}
+		return f.ctx.Err()
 	})
-	if err != nil {
+	duration, count := time.Since(begin), float64(admitted.Load())
+	roundTrip, witnessErr := finishWitness()
+	if err := errors.Join(err, witnessErr); err != nil {
 		return err
 	}
-	count := float64(admitted.Load())
-	slices.Sort(roundTrips)
-	f.record(name+": duration (s)", time.Since(begin).Seconds())
+	f.record(name+": duration (s)", duration.Seconds())
 	f.record(name+": devices admitted", count)
 	f.record(name+": failed attempts", float64(failed.Load()))
 	f.record(name+": handshakes answered for each admitted device", float64(f.traits.handshakes.Load())/count)
-	f.record(name+": a connected client's round trip, p99 (ms)", roundTrips[len(roundTrips)*99/100].Seconds()*1000)
+	f.record(name+": a connected client's round trip, p99 (ms)", roundTrip.Seconds()*1000)
 	f.record(name+": CPU seconds", cpu)
 	f.record(name+": peak memory (GB)", n.peakMB()/1000)
 	if requests.Load() > 0 {

@@ -82,13 +82,24 @@ func (t *traits) prepare(dir string) (err error) {
 	}
 	certPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER})
 	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
-	t.tls = &tls.Config{
-		ServerName: "broker", RootCAs: x509.NewCertPool(), MaxVersion: tls.VersionTLS12, CurvePreferences: []tls.CurveID{tls.CurveP256},
-		Certificates: []tls.Certificate{{Certificate: [][]byte{certDER}, PrivateKey: key}},
+	if err := writeFiles(dir, map[string]string{"cert.pem": string(certPEM), "key.pem": string(keyPEM)}); err != nil {
+		return err
 	}
-	t.tls.RootCAs.AppendCertsFromPEM(certPEM)
+	return t.loadCertificate(dir)
+}
+
+func (t *traits) loadCertificate(dir string) error {
 	t.certFile, t.keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	return writeFiles(dir, map[string]string{"cert.pem": string(certPEM), "key.pem": string(keyPEM)})
+	pair, err := tls.LoadX509KeyPair(t.certFile, t.keyFile)
+	if err != nil {
+		return err
+	}
+	t.tls = &tls.Config{
+		ServerName: "broker", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair},
+		MaxVersion: tls.VersionTLS12, CurvePreferences: []tls.CurveID{tls.CurveP256},
+	}
+	t.tls.RootCAs.AddCert(pair.Leaf)
+	return nil
 }
 
 // listenerKey returns the configuration key of the devices' listener.

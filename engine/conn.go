@@ -259,14 +259,26 @@ func (c *Conn) Receiving(b *Batch, n int) {
 	c.receiving = uint8(n % uploadStep)
 }
 
+// tenantAfter returns the client's tenant after parse has returned next. Unless reading continues, another goroutine may be
+// completing the login.
+func (c *Conn) tenantAfter(next Next) *tenant {
+	if next == ReadOn {
+		return c.tenant
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tenant
+}
+
 // read parses p and updates the connection's counters.
 func (c *Conn) read(b *Batch, p []byte) Next {
 	packets, messages := b.counts[PacketsReceived], b.counts[MessagesReceived]
 	steps := (len(c.tail)+len(p))/uploadStep - len(c.tail)/uploadStep
 	next := c.parse(b, p)
 	messages = b.counts[MessagesReceived] - messages
-	if c.tenant != nil {
-		c.tenant.bytesIn.Add(int64(len(p)))
+	tenant := c.tenantAfter(next)
+	if tenant != nil {
+		tenant.bytesIn.Add(int64(len(p)))
 	}
 	n := b.counts[PacketsReceived] - packets
 	if n != 0 || steps != 0 { // [MQTT-3.1.2-24] [MQTT-3.1.2-22]
@@ -276,8 +288,8 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 		c.received.packets.Add(n)
 		if messages != 0 {
 			b.lookAhead, b.cacheMisses = b.cacheMisses >= manyCacheMisses, 0
-			if c.tenant != nil {
-				c.tenant.messagesIn.Add(messages)
+			if tenant != nil {
+				tenant.messagesIn.Add(messages)
 			}
 			c.received.messages.Add(messages)
 		}

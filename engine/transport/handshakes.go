@@ -175,7 +175,9 @@ func (hs *handshakes) popStep() func() {
 		r.Begun, hs.permitted = true, false
 		hs.arrived.Release(&e.slot)
 		hs.takeSlot(&hs.begun, e)
-		if r.Waited(hs.now()) > overload.LongWait {
+		if !hs.shedder.IsActive(hs.now()) { // the oldest clients can still use their turns
+			hs.steps.Compensate(r)
+		} else if r.Waited(hs.now()) > overload.LongWait {
 			hs.spreadRetries()
 		}
 	}

@@ -23,9 +23,12 @@ func (s *Shedder) NoteLeft(now int64, waited time.Duration) {
 	}
 }
 
+// IsActive reports whether clients have been giving up.
+func (s *Shedder) IsActive(now int64) bool { return now < s.until }
+
 // Reject reports whether to drop a request that has waited for the given time.
 func (s *Shedder) Reject(now int64, waited time.Duration) bool {
-	if now >= s.until || waited <= s.maxWait {
+	if !s.IsActive(now) || waited <= s.maxWait {
 		return false
 	}
 	s.until = now + int64(shedMemory)

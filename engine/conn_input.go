@@ -87,8 +87,8 @@ func (c *Conn) requestTakeover() bool {
 	return false
 }
 
-// watchInput waits until a takeover may end c. It outlasts the attempt that has started it, so that a client which keeps sending cannot
-// make each attempt wait anew.
+// watchInput waits until a takeover may end c. It continues after the takeover attempt that started it has failed. Otherwise a
+// client that keeps sending would restart the wait for each attempt.
 func (c *Conn) watchInput() {
 	defer c.input.Or(inputSettled)
 	began, arrived := time.Now(), int64(c.unread())+c.received.bytes.Load()

@@ -31,6 +31,8 @@ type peer struct {
 	refusedAt time.Time        // since when it has refused connections, or zero
 	stream    *heartbeatStream // nil if there is none; belongs to the poll in flight, if any
 	gone      bool             // it has done so for long enough; see isGone
+	roundTrip time.Duration    // of the last heartbeat that has succeeded
+	clock     clockOffset
 }
 
 // heartbeatLoop polls the state of every other member once per interval, and sooner when a connection has ended.
@@ -116,6 +118,11 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 	}
 	p.lastSeen, p.state, p.lastError = time.Now(), s, ""
 	p.refusedAt, p.gone = time.Time{}, false
+	p.roundTrip = time.Since(asked)
+	if p.stream != nil {
+		p.roundTrip = p.stream.timing.roundTrip
+		p.clock.update(p.stream.timing, c.wallTime())
+	}
 	if s.Boot != nil {
 		if p.boot != "" && p.boot != *s.Boot {
 			c.log.Warn("node has restarted", "peer_node", p.name, "version", s.Version)

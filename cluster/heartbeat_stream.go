@@ -35,12 +35,14 @@ type heartbeatStream struct {
 	conn    net.Conn
 	replies chan heartbeatReply // closed when the connection has ended
 	state   api.PeerState       // the last one that was received
+	timing  timing              // of the last reply
 }
 
 type heartbeatReply struct {
-	HeardMs *int64          `json:"heard_ms,omitempty"`
-	State   json.RawMessage `json:"state,omitempty"` // without heard_ms; absent if it has not changed
-	Error   string          `json:"error,omitempty"`
+	HeardMs   *int64          `json:"heard_ms,omitempty"`
+	UnixMicro int64           `json:"unix_us,omitempty"` // the sender's wall clock; absent below feature level 12
+	State     json.RawMessage `json:"state,omitempty"`   // without heard_ms; absent if it has not changed
+	Error     string          `json:"error,omitempty"`
 }
 
 // sendHeartbeat returns the state of a member. The caller has set p.polling.
@@ -134,6 +136,7 @@ func (s *heartbeatStream) read() {
 
 // ask sends a heartbeat. After an error the stream must be closed, because a late reply would pass for a current one.
 func (s *heartbeatStream) ask(ctx context.Context, request byte) (api.PeerState, error) {
+	asked := time.Now()
 	if _, err := s.conn.Write([]byte{request}); err != nil {
 		return api.PeerState{}, err
 	}
@@ -153,6 +156,7 @@ func (s *heartbeatStream) ask(ctx context.Context, request byte) (api.PeerState,
 			}
 		}
 		s.state.HeardMs = reply.HeardMs
+		s.timing = timing{roundTrip: time.Since(asked), answered: time.Now(), peerMicro: reply.UnixMicro}
 		return s.state, nil
 	}
 }
@@ -168,7 +172,7 @@ func (c *Cluster) answerHeartbeats(conn net.Conn, caller string) {
 		if _, err := io.ReadFull(conn, request); err != nil {
 			return
 		}
-		var reply heartbeatReply
+		reply := heartbeatReply{UnixMicro: c.wallTime().UnixMicro()}
 		state, err := c.State(caller)
 		if err == nil && request[0] == askDisk {
 			err = cmp.Or(c.confirmDisk(c.ctx), c.checkCopies())

@@ -3872,6 +3872,11 @@ components:
         node: {type: string, description: The node at the other end of the link.}
         up: {type: boolean}
         queue: {type: integer, description: Number of queued messages.}
+        queue_age: {type: number, format: double, description: Milliseconds for which messages or journal entries have been waiting for the other node's acknowledgment.}
+        round_trip: {type: number, format: double, description: Duration of the last heartbeat in milliseconds. Absent while heartbeats fail.}
+        clock_offset: {type: number, format: double, description: Milliseconds by which the other node's clock is ahead. Absent until it has been measured.}
+        sent: {type: number, format: double, description: Bytes sent to the other node per second.}
+        received: {type: number, format: double, description: Bytes received from the other node per second.}
 
     Nodes:
       type: object

@@ -2015,6 +2015,21 @@ components:
             itself. `late` means that the member acknowledges too slowly for a SUBACK to wait for it.
         down_since: {type: string, format: date-time, description: Time of the last contact with the node.}
         joined: {type: string, format: date-time}
+        aside: {type: boolean, description: True while the node serves no clients because one of its links is broken.}
+        network: {$ref: '#/components/schemas/PeerNetwork'}
+
+    PeerNetwork:
+      type: object
+      description: The network between a member and the responding node, as that node measures it.
+      required: [sent_bytes, received_bytes, sent_rate, received_rate, queue_age_ms]
+      properties:
+        round_trip_ms: {type: number, format: double, description: Duration of the last heartbeat. Absent while heartbeats fail.}
+        clock_offset_ms: {type: number, format: double, description: How far the member's clock is ahead. Absent until it has been measured.}
+        sent_bytes: {type: integer, format: int64, description: Bytes sent to the member since the responding node started.}
+        received_bytes: {type: integer, format: int64, description: Bytes received from the member since the responding node started.}
+        sent_rate: {type: number, format: double, description: Bytes sent per second in the last heartbeat interval.}
+        received_rate: {type: number, format: double, description: Bytes received per second in the last heartbeat interval.}
+        queue_age_ms: {type: number, format: double, description: How long messages or journal entries have been waiting for the member's acknowledgment.}
 
     ClusterJoin:
       type: object
@@ -2068,6 +2083,8 @@ components:
         gone: {type: array, items: {type: string}, description: IDs of the members that have closed their connections to the node and refuse new ones.}
         home_bytes: {type: object, additionalProperties: {type: integer, format: int64}, description: 'Estimated memory in bytes that another node needs to adopt the node''s home, by home ID.'}
         loading: {type: object, additionalProperties: {$ref: '#/components/schemas/PeerLoad'}, description: 'The journals that the node is loading, by home ID.'}
+        reaches: {type: object, additionalProperties: {type: boolean}, description: 'Whether the node''s last heartbeat to each other member has succeeded, by node ID.'}
+        aside: {type: array, items: {type: string}, description: IDs of the members that the leader has told to step aside because of a broken link. Absent unless the node is the leader or in contact with it.}
 
     PeerLoad:
       type: object

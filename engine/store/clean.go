@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -15,6 +16,9 @@ const (
 
 	// kickAfter is the minimum time between two wake-ups of the cleaner, unless the store is close to being full.
 	kickAfter = 100 * time.Millisecond
+
+	// finishTimeout limits how long a cleaning step delays Close.
+	finishTimeout = 5 * time.Second
 )
 
 // clean is the cleaner goroutine. Step by step, it has the engine rewrite the live data of the oldest segments and
@@ -38,6 +42,7 @@ func (d *Disk) clean() {
 			fruitful, ok := d.cleanStep(before)
 			d.mu.Lock()
 			d.cleaning = false
+			d.notify()
 			d.mu.Unlock()
 			if !ok {
 				break
@@ -47,6 +52,17 @@ func (d *Disk) clean() {
 			}
 		}
 	}
+}
+
+// finishStep lets the cleaner complete its current step before the store closes, and keeps it from beginning another. An
+// interrupted step has used space without freeing any, and a disk that is short of space has no room to repeat it.
+func (d *Disk) finishStep() {
+	ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)
+	defer cancel()
+	d.awaitOr(ctx.Done(), func() (done, failed bool) {
+		d.lastStep = true
+		return !d.cleaning || d.diskSlack >= d.o.SegmentSize, d.failing
+	})
 }
 
 func (d *Disk) wakeCleaner() {
@@ -80,7 +96,7 @@ func (d *Disk) choose() (before engine.Position, ok bool) {
 	defer d.mu.Unlock()
 	n := len(d.segments)
 	switch {
-	case n < 2 || d.failing:
+	case n < 2 || d.failing || d.lastStep:
 		return 0, false
 	case d.converting(), d.isSettling():
 	case d.used > max(minSegments*size, 2*live+2*size):

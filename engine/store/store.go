@@ -179,6 +179,7 @@ type Disk struct {
 	lastResort int64           // size of the largest file that an essential write can get
 	settleTo   engine.Position // see isSettling
 	freed      bool            // the cleaner has freed segments since the last measurement
+	lastStep   bool            // see finishStep
 	cleaning   bool            // a cleaning step is in progress
 	failing    bool            // the last write failed
 	stuck      bool            // it failed for lack of space
@@ -360,6 +361,7 @@ func (d *Disk) Close() error {
 		}
 		if d.started {
 			d.o.FailPoint("close")
+			d.finishStep()
 			close(d.stopCleaner)
 			d.stopStaging(!d.unclean)
 			close(d.stopCommitter)

@@ -69,7 +69,7 @@ func TestNginxExampleOfTheManual(t *testing.T) {
 		t.Errorf("the redirect leads to %s", answer.Request.URL)
 	}
 	t.Run("API pages", func(t *testing.T) {
-		page := testkit.Run(t, exec.Command(testkit.Program(t, "chromium"), "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
+		page := testkit.Run(t, exec.Command(testkit.Program(t, "chromium-headless-shell"), "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
 			"--user-data-dir="+t.TempDir(), "--virtual-time-budget=30000", "--dump-dom", base+"/api-docs/"))
 		if !strings.Contains(page, "Lacewing REST API v3") {
 			t.Errorf("the page does not show the API:\n%.3000s", page)

@@ -11,9 +11,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
-// TestAPIFromABrowser tries the prefilled examples of Swagger UI, and calls from pages of other origins.
+// TestAPIFromABrowser tries the prefilled examples of Swagger UI, and calls from pages of other origins. It does not run
+// beside the other browsers, because a small machine then takes a minute to load Swagger UI.
 func TestAPIFromABrowser(t *testing.T) {
-	t.Parallel()
 	const id, secret = "demo", "the-secret-of-this-test"
 	browser, script := programs(t)
 	allowed, other := endpoint(t), endpoint(t)

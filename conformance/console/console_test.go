@@ -37,7 +37,7 @@ func programs(t *testing.T) (browser, script string) {
 	if _, err := os.Stat("../../dashboard/node_modules/playwright-core"); err != nil {
 		testkit.Missing(t, "playwright-core")
 	}
-	return testkit.Program(t, "chromium"), testkit.Program(t, "node")
+	return testkit.Program(t, "chromium-headless-shell"), testkit.Program(t, "node")
 }
 
 func cluster(t *testing.T) []*node.Node {

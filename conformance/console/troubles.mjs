@@ -6,7 +6,7 @@ import { createRequire } from 'node:module'
 
 const { chromium } = createRequire(new URL('../../dashboard/', import.meta.url))('playwright-core')
 const [program, address] = process.argv.slice(2)
-const browser = await chromium.launch({ executablePath: program })
+const browser = await chromium.launch({ executablePath: program, args: ['--disable-gpu', '--disable-software-rasterizer'] })
 const page = await browser.newPage({ viewport: { width: 1280, height: 760 }, locale: 'en-GB' })
 page.setDefaultTimeout(300_000)
 

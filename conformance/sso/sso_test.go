@@ -27,7 +27,7 @@ func TestSingleSignOn(t *testing.T) {
 			testkit.Missing(t, module)
 		}
 	}
-	browser, script := testkit.Program(t, "chromium"), testkit.Program(t, "node")
+	browser, script := testkit.Program(t, "chromium-headless-shell"), testkit.Program(t, "node")
 	var nodes []*nodetest.Broker
 	var requests atomic.Int64
 	proxy := httptest.NewUnstartedServer(http.StripPrefix("/broker", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {

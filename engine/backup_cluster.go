@@ -101,7 +101,7 @@ func (r *Restore) AwaitRoutes(ctx context.Context, peers []string) error {
 		knows := func() bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.up && c.link.known >= version })
+			return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.routes.Status().Has(version) })
 		}
 		if peer != r.e.id && !pollUntil(ctx, knows) {
 			return &PeerError{Peer: peer}

@@ -133,9 +133,7 @@ func (r *Restore) endRound(ctx context.Context) error {
 		return repeated
 	})
 	isIdle := func() bool { // a round of the pager could take some of the queues and leave the others
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return !p.pagingOut.running
+		return !p.pagingOut.isRunning()
 	}
 	if !pollUntil(ctx, isIdle) {
 		return ctx.Err()

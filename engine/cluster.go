@@ -8,8 +8,8 @@ import (
 
 // The clustered half of the engine is the code that a single broker does not need. It is in these files:
 //
-//	cluster.go *_cluster.go link*.go home*.go move*.go guest*.go engine_replicated.go outbox_link.go outbox_adopt.go
-//	retain_replicate.go retain_antientropy.go retain_catchup.go retain_late.go share_weights.go page_loan.go space_adopt.go
+//	cluster*.go *_cluster.go link*.go home*.go move*.go guest*.go engine_replicated.go outbox_link.go outbox_adopt.go
+//	retain_replicate.go retain_antientropy.go retain_late.go share_weights.go page_loan.go space_adopt.go
 //
 // To read the engine as a single broker, assume that:
 //
@@ -118,7 +118,7 @@ func (c *cluster) holdsWill(w *will) bool {
 	}
 	// A will cannot be rejected, so it waits for the lease only as long as a publisher does. A retained one does not wait, because it
 	// could then replace a newer status from another node.
-	needsLease := w.m.QoS > 0 && !w.m.Retain && !r.leader.overdue.Load()
+	needsLease := w.m.QoS > 0 && !w.m.Retain && !r.IsLeaderOverdue()
 	return needsLease && !r.hasLeasedRoutes()
 }
 

@@ -192,7 +192,7 @@ func (b *Batch) finish() {
 	b.fireHooks()
 	for again := true; again; again = len(b.ready)+len(b.members)+len(b.oversized) > 0 { // a write can give a member room
 		b.balanceGroups()
-		if b.e.links.pending.Load() {
+		if b.e.links.routes.IsPending() {
 			b.e.links.sendRoutes(b)
 		}
 		if b.wanted != 0 {

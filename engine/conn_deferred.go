@@ -129,7 +129,7 @@ func (c *Conn) afterSend(kind packet.Type) {
 	if kind == packet.TypeConnack && !c.ended.Load() {
 		c.ready = true
 		if c.link != nil { // the other node now needs this node's routes
-			c.l.e.links.pending.Store(true)
+			c.l.e.links.routes.Wake()
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package engine
 
-import (
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
-)
+import "github.com/lacewing-mqtt/lacewing/engine/packet"
 
 // ending describes why and how a connection ends.
 type ending struct {
@@ -209,7 +207,7 @@ func (c *Conn) handleDisconnect(b *Batch, flags byte, body []byte) Next {
 		c.mu.Unlock()
 	}
 	if c.link != nil && d.Code == packet.ServerShuttingDown {
-		b.e.links.noteDeparture(c)
+		b.e.links.routes.NoteDeparture(c.link.peer)
 	}
 	c.end(b, ending{reason: ReasonNormal, noWill: d.Code == packet.NormalDisconnection, clientCode: d.Code, detail: d.Reason})
 	return Stop

@@ -336,7 +336,7 @@ func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, 
 	w := wait{at: b.staged, id: p.PacketID, m: m}
 	if b.awaitsRound {
 		w.round = b.e.pager.rounds.Load() + 1
-		b.e.pager.start(&b.e.pager.pagingOut)
+		b.e.pager.pagingOut.start()
 	}
 	switch p.QoS {
 	case 0:

@@ -18,7 +18,7 @@ import (
 // Every record of a session is staged while Session.mu is held and the session is not dead, so the records are in the
 // order of the changes. EndSession is staged last, after the session's will and shared deliveries have been handled.
 type persistedState struct {
-	moved           int64            // the most that can be left of what the session has brought from another node; see footprint.moved
+	moved           int64            // the most that can be left of what the session has brought from another node; see footprint.Moved
 	number          uint64           // the session's number in the store; immutable
 	seq             uint64           // sequence number of the newest QoS 1 or 2 delivery
 	begun           uint64           // deliveries up to this sequence number have been sent

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -60,7 +61,7 @@ func (g *guest) requestConfirmations(now int64) {
 		k := &c.link.confirmed
 		q, names := &confirmation{empty: sessions+arrivals+stubs == 0}, []string{linkproto.GuestIdle, linkproto.GuestOutboxes}
 		l.mu.Lock()
-		ask := c.link.up && !k.asked && !k.complete()
+		ask := c.link.isUp() && !k.asked && !k.complete()
 		for i := 0; ask && i < len(sums); i++ {
 			if k.buckets[i] = k.buckets[i] || merged && sums[i] == 0 || !retains || !c.link.retains; !k.buckets[i] && merged {
 				q.buckets, names = append(q.buckets, i), append(names, linkproto.BucketEqual(i, sums[i]))
@@ -69,7 +70,7 @@ func (g *guest) requestConfirmations(now int64) {
 		k.asked = k.asked || ask
 		l.mu.Unlock()
 		if ask {
-			c.sendRouteRequest(b, names, false, groupState{}, routeRequest{confirms: q})
+			c.sendRequest(b, names, routesync.Request{Tag: q})
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/retainsync"
 )
 
 // Every node has all retained messages, so a guest loads only the changes that are newer than its host's. It sends them to all peers
@@ -66,12 +67,13 @@ func (g *guest) offerRetained(now int64) (merged bool) {
 	}
 	for _, c := range e.links.connected() {
 		k := &c.link.retained
-		if !c.link.retains || !e.links.isUp(c) || !k.idle() || c.link.offered && !again && len(g.unmerged) == before {
+		hasOffer := c.link.offered && !again && len(g.unmerged) == before
+		if hasOffer || !c.link.retains || !c.link.isUp() || !k.IsIdle() {
 			continue
 		}
 		c.link.offered = true
-		for _, name := range g.unmerged[:min(len(g.unmerged), maxPendingTopics)] {
-			if k.owe(name, false) {
+		for _, name := range g.unmerged[:min(len(g.unmerged), retainsync.MaxPendingTopics)] {
+			if k.Owe(name, false) {
 				e.needPump(c.session)
 			}
 		}

@@ -11,7 +11,7 @@ func (c *Conn) keepsRoute(name string, x Subscription) bool {
 	if c.l.e.guest == nil {
 		return true
 	}
-	if k := c.link; x.Share != "" && !k.catchUp.hasRoutes.Load() {
+	if k := c.link; x.Share != "" && !k.catchUp.HasRoutes.Load() {
 		if k.announcedGroups == nil {
 			k.announcedGroups = map[string]bool{}
 		}
@@ -23,7 +23,7 @@ func (c *Conn) keepsRoute(name string, x Subscription) bool {
 // handleChecksumAtGuest removes the groups that the peer no longer has, if name is its first checksum.
 func (c *Conn) handleChecksumAtGuest(b *Batch, name string) {
 	s, k := c.session, c.link
-	if _, ok := linkproto.ParseRoutesEqual(name); !ok || k.catchUp.hasRoutes.Load() {
+	if _, ok := linkproto.ParseRoutesEqual(name); !ok || k.catchUp.HasRoutes.Load() {
 		return
 	}
 	s.subMu.Lock()
@@ -35,5 +35,5 @@ func (c *Conn) handleChecksumAtGuest(b *Batch, name string) {
 		}
 	}
 	k.announcedGroups = nil
-	k.catchUp.hasRoutes.Store(true)
+	k.catchUp.HasRoutes.Store(true)
 }

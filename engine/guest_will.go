@@ -90,7 +90,7 @@ func (g *guest) keepHeldWill(s *Session) {
 func (l *links) upLinkTo(peer string) *Session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := slices.IndexFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.up }); i >= 0 {
+	if i := slices.IndexFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.isUp() }); i >= 0 {
 		return l.conns[i].session
 	}
 	return nil

@@ -247,7 +247,7 @@ type rivalState struct {
 
 func (u *unclaimed) askRival(ctx context.Context, node string, q rivalRequest) (rival rivalState, err error) {
 	request, _ := json.Marshal(q) // these types cannot fail
-	answer, err := u.e.pager.call(ctx, node, append([]byte{requestRival}, request...))
+	answer, err := u.e.callNode(ctx, node, append([]byte{requestRival}, request...))
 	if err != nil {
 		return rival, err
 	}

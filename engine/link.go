@@ -9,8 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/catchup"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/retainsync"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -42,8 +44,7 @@ type links struct {
 	full        atomic.Int32 // number of link sessions that have reached limit
 	// retaining is the number of connected peers that replicate retained messages with this node.
 	retaining  atomic.Int32
-	pending    atomic.Bool   // sendRoutes has work to do
-	knownByAll atomic.Uint64 // route version acknowledged by all peers that are up and not late
+	followedAt int64         // when tickSubacks last ran; used by Advance only
 	pingedAt   int64         // when the peers were last pinged; used by Advance only
 	probedAt   int64         // when the routes were last compared; used by Advance only
 	epoch      atomic.Uint64 // the current backlog epoch; see link_backlog.go
@@ -59,19 +60,15 @@ type links struct {
 	usage    usageExchange
 	someDown atomic.Bool // there are tenants, and a link session has no connection
 	catchUp  catchUp
-	subacks  subacks
+	routes   routesync.Table
 
 	overtakingLog, lateLog, silentLog loglimit.Limiter
 
 	sending sync.Mutex // serializes route requests; taken before router.mu and Conn.mu
 
-	mu      sync.Mutex // no other lock is taken while it is held
-	conns   []*Conn
-	changed []routeChange // changes that have not been sent yet
-	version uint64        // incremented for each route change
-	routes  digest.Set    // checksum of this node's routes
-	parts   digest.Parts  // checksums of those that are not share groups
-	copy    runningCopy
+	mu    sync.Mutex // only the lock of routes is taken while it is held
+	conns []*Conn
+	copy  runningCopy
 }
 
 // linkSession is the additional state of a link session.
@@ -93,26 +90,20 @@ type linkConn struct {
 	retains    bool // the peer replicates retained messages with this node
 	catchesUp  bool // see LinkOptions.CatchesUp
 	sendsParts bool // see LinkOptions.SendsParts
-	retained   linkRetained
-	transfer   routeTransfer
-	catchUp    linkCatchUp
+	retained   retainsync.Peer
+	routes     *routesync.Peer
+	catchUp    catchup.Link
 	feeding    atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
+	retainedAlarm atomic.Bool // see logRepairs
+
 	// Guarded by links.sending.
-	begun        bool
-	id           uint16 // packet identifier of the last route request
 	told         announced
 	toldCutsOwed bool                  // see announceOwedCuts
 	toldUsage    map[string]quotaUsage // immutable
 
 	// Guarded by links.mu.
-	relays     map[string]relay      // by the ID of a node that is down
-	requests   []routeRequest        // unacknowledged requests, oldest first
-	answered   uint64                // how many requests the peer has acknowledged
-	known      uint64                // route version that the peer has acknowledged
-	up         bool                  // the peer has all routes, except for the changes after known
-	halfOpen   bool                  // this connection has created the link session, and the peer may not have its own yet
-	late       bool                  // an acknowledgment is overdue, so moves do not wait for the peer
+	created    bool                  // this connection has created the link session
 	room       int64                 // what the peer has announced; see refusals.roomOfPeers
 	usage      map[string]quotaUsage // what the peer has reported, by tenant
 	confirmed  confirmed             // used by a guest only
@@ -124,19 +115,6 @@ type linkConn struct {
 
 	// Used by Feed only.
 	unconfirmed map[string]struct{} // during a transfer: the routes that end with it, unless the peer sends them again
-}
-
-// routeRequest is a SUBSCRIBE or UNSUBSCRIBE that the peer has not acknowledged yet.
-type routeRequest struct {
-	id       uint16
-	probe    bool   // the request compares checksums
-	chunk    bool   // the request ends a chunk of a routeTransfer
-	paces    bool   // the answer allows the next packet of leaf checksums
-	mayFail  bool   // a refusal does not end the link
-	complete bool   // after a successful answer, the peer has all routes
-	version  uint64 // route version that the answer acknowledges; 0 if more requests follow
-	at       int64
-	confirms *confirmation // set for the request of a guest
 }
 
 // LinkOptions describe the link to open.
@@ -177,18 +155,16 @@ type LinkInfo struct {
 
 // init initializes the link state. It is called whether or not the node is in a cluster.
 func (l *links) init() error {
-	l.catchUp.leader.until.Store(math.MaxInt64)
 	e := l.e
 	l.limit.Store(DefaultLinkQueue)
 	l.congestedAt.Store(maxLinkBacklog)
 	l.epoch.Store(restoredEpoch)
 	l.subackWait.Store(int64(DefaultSubackWait))
-	l.knownByAll.Store(math.MaxUint64)
-	l.subacks.confirmed.Store(math.MaxUint64)
-	l.subacks.awaited, l.subacks.departed = map[string]*awaitedPeer{}, map[string]bool{}
-	l.catchUp.e, l.catchUp.seen = e, 1
-	l.refusals.announcing.run, l.usage.running.run = l.announceRefusals, l.exchangeUsage
-	l.catchUp.until.Store(math.MaxInt64)
+	l.routes.Init()
+	l.catchUp.e = e
+	l.catchUp.Init()
+	l.refusals.announcing.init(e, l.announceRefusals)
+	l.usage.running.init(e, l.exchangeUsage)
 	z := Zone{
 		IdleTimeout: 5 * time.Second, KeepAliveBackoff: 0.75, WildcardSubscription: true, SharedSubscription: true,
 		RetainAvailable: true, MaxQoS: 2,
@@ -223,8 +199,12 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 		return nil, err
 	}
 	e.streams.noteLinkOpened(o)
-	c.link = &linkConn{peer: o.Peer, name: o.Name, retains: o.Retained, catchesUp: o.CatchesUp, sendsParts: o.SendsParts}
-	c.link.retained.catchUp.activeAt = e.time()
+	c.link = &linkConn{
+		peer: o.Peer, name: o.Name, retains: o.Retained, catchesUp: o.CatchesUp, sendsParts: o.SendsParts,
+		routes:  e.links.routes.NewPeer(o.Peer, o.SendsParts, peerConn{c}),
+		catchUp: catchup.Link{Conn: peerConn{c}, Peer: o.Peer, Relays: o.CatchesUp},
+	}
+	c.link.retained.Open(e.id < o.Peer, e.time())
 	return c, nil
 }
 
@@ -239,7 +219,7 @@ func (o LinkOptions) Hello() []byte {
 
 const (
 	linkKeepAlive     = 2                      // in seconds; a peer that is silent for 3 s is disconnected
-	linkPingInterval  = int64(time.Second)     // how often each peer is pinged
+	linkPingInterval  = catchup.PingInterval   // how often each peer is pinged
 	linkProbeInterval = int64(5 * time.Second) // how often the routes are compared
 )
 
@@ -301,11 +281,12 @@ func (e *Engine) Links() (all []LinkInfo) {
 		st := s.status()
 		i.Queue, i.QueueBytes = st.queued+st.inflight, st.bytes
 		if c := st.conn; c != nil {
+			routes := c.link.routes.Status()
+			i.Connected, i.Up, i.Late = true, routes.Up, routes.Late
 			e.links.mu.Lock()
-			i.Connected, i.Up, i.Late = true, c.link.up, c.link.late
 			i.MissingBytes = c.link.usage[""][nodeMissing]
 			e.links.mu.Unlock()
-			i.Retained, i.Differ = c.link.retains, c.link.retained.describe()
+			i.Retained, i.Differ = c.link.retains, c.link.retained.DifferingBuckets()
 		}
 		all = append(all, i)
 	}
@@ -316,22 +297,20 @@ func (e *Engine) Links() (all []LinkInfo) {
 func (l *links) add(c *Conn, created bool) {
 	c.session.forgetRefusals()
 	l.mu.Lock()
-	c.link.halfOpen = created
+	c.link.created = created
 	l.conns = append(slices.Clone(l.conns), c)
-	delete(l.subacks.departed, c.link.peer)
-	l.updateKnown()
+	c.link.routes.Open()
 	l.mu.Unlock()
 	if c.link.retains {
 		l.retaining.Add(1)
 	}
 }
 
-// isUp reports whether the peer of c has this node's routes.
-func (l *links) isUp(c *Conn) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return c.link.up
-}
+// isUp reports whether the peer has this node's routes.
+func (k *linkConn) isUp() bool { return k.routes.Status().Up }
+
+// isHalfOpen reports whether the link session is new, and the peer may not have its own yet. links.mu is held.
+func (k *linkConn) isHalfOpen() bool { return k.created && k.routes.Status().Answered == 0 }
 
 // isCongested reports whether so much is queued for a connected peer that fast publishers have to be slowed down.
 func (l *links) isCongested() bool {
@@ -342,7 +321,7 @@ func (l *links) isCongested() bool {
 func (l *links) hasHalfOpen() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.halfOpen })
+	return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.isHalfOpen() })
 }
 
 // remove unregisters a link connection that has closed for the given reason.
@@ -358,12 +337,11 @@ func (l *links) remove(c *Conn, reason string) {
 		l.copy.source = nil
 	}
 	was := c.link.retains && slices.Contains(l.conns, c)
-	carried := !c.link.halfOpen && slices.Contains(l.conns, c)
+	carried := !c.link.isHalfOpen() && slices.Contains(l.conns, c)
 	l.conns = slices.DeleteFunc(slices.Clone(l.conns), func(o *Conn) bool { return o == c })
-	c.link.up = false
+	c.link.routes.Close()
 	l.usage.closed.Add(1)
 	l.updateRoom()
-	l.updateKnown()
 	l.mu.Unlock()
 	if was {
 		l.retaining.Add(-1)
@@ -376,18 +354,6 @@ func (l *links) remove(c *Conn, reason string) {
 	e.moves.resetCutRequests(c.link.peer)
 }
 
-// updateKnown recomputes which route versions moves and SUBACKs may rely on. l.mu is held.
-func (l *links) updateKnown() {
-	least := uint64(math.MaxUint64)
-	for _, c := range l.conns {
-		if c.link.up && !c.link.late {
-			least = min(least, c.link.known)
-		}
-	}
-	l.knownByAll.Store(least)
-	l.updateConfirmed(least)
-}
-
 // tick does the periodic work of links: it marks late peers, advances moves, sends pings and compares routes.
 // e.stepping is held.
 func (l *links) tick(now int64) {
@@ -396,29 +362,20 @@ func (l *links) tick(now int64) {
 	if !l.on.Load() {
 		return
 	}
-	l.mu.Lock()
-	conns := l.conns
-	late := 0
-	for _, c := range conns {
-		k := c.link
-		if k.up && !k.late && len(k.requests) > 0 && now-k.requests[0].at >= l.subackWait.Load() {
-			k.late = true
-			late++
-			if suppressed, ok := l.lateLog.Allow(time.Minute); ok {
-				e.log.Warn("node is slow to acknowledge subscriptions", "peer_node", k.name, "id", k.peer, loglimit.Key, suppressed)
-			}
+	conns := l.connected()
+	late := l.routes.MarkLate(now, l.subackWait.Load())
+	for _, p := range late {
+		if suppressed, ok := l.lateLog.Allow(time.Minute); ok {
+			k := connOfRoutes(p).link
+			e.log.Warn("node is slow to acknowledge subscriptions", "peer_node", k.name, "id", k.peer, loglimit.Key, suppressed)
 		}
 	}
-	if late > 0 {
-		l.updateKnown()
-	}
-	l.mu.Unlock()
-	if late > 0 {
+	if late != nil {
 		e.Progress()
 	}
 	l.resumeComparisons()
 	for _, c := range conns {
-		if c.link.retains && c.initiatesSync() && c.link.retained.owesSecondComparison() {
+		if c.link.retains && c.link.retained.OwesSecondComparison() {
 			c.Do(c.compareRetained)
 		}
 	}
@@ -434,7 +391,9 @@ func (l *links) tick(now int64) {
 	if probe {
 		l.probedAt = now
 	}
-	l.ping(conns...)
+	for _, c := range conns {
+		c.link.catchUp.Ping()
+	}
 	l.tickCopy(now)
 	if probe {
 		b := e.borrowBatch()

@@ -128,7 +128,7 @@ func waitingSince(v sessionView) int64 {
 // have all reached the links.
 func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool) {
 	e := s.e
-	awaited := e.links.isAwaited(strings.TrimPrefix(s.clientID, LinkPrefix))
+	awaited := e.links.routes.IsAwaited(strings.TrimPrefix(s.clientID, LinkPrefix))
 	s.view(func(v sessionView) {
 		switch k := s.link; {
 		case k.backlog.advance(v, epoch, entered) >= epoch:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -42,11 +43,11 @@ type runningCopy struct {
 type heldComparison struct {
 	considered bool   // the peer has been considered as the source of a copy
 	held       bool   // a comparison waits for the end of a copy
-	sums       []byte // the syncSums with which the peer has begun that comparison
+	sums       []byte // the checksums with which the peer has begun that comparison
 }
 
 // holdComparison reports whether a comparison with the peer of c has to wait for a copy, which it may begin. sums is the peer's
-// syncSums, or nil.
+// checksums, or nil.
 func (c *Conn) holdComparison(b *Batch, sums []byte) bool {
 	e, l, k := b.e, &b.e.links, &c.link.comparison
 	wanted := c.link.sendsParts && e.guest == nil && e.retainer.table.Len() < fewRetained && e.mayCopyRetained()
@@ -133,8 +134,9 @@ func (c *Conn) handleCopy(b *Batch, next []byte) Next {
 		l.mu.Unlock()
 		return ReadOn // it has timed out
 	}
-	size := nextChunkSize(k.bytes, b.now-k.askedAt, minCopyPage, maxCopyPage)
-	if k.bytes, k.askedAt, k.advanced = size, b.now, true; !continues {
+	size := routesync.NextChunkSize(k.bytes, b.now-k.askedAt, minCopyPage, maxCopyPage)
+	k.bytes, k.askedAt, k.advanced = size, b.now, true
+	if !continues {
 		k.source = nil
 	}
 	l.mu.Unlock()
@@ -151,12 +153,13 @@ func (l *links) resumeComparisons() {
 	for _, c := range l.connected() {
 		l.mu.Lock()
 		k := c.link.comparison
-		if k.held = k.held && l.copy.source == nil; k.held {
+		k.held = k.held && l.copy.source == nil
+		if k.held {
 			c.link.comparison.held, c.link.comparison.sums = false, nil
 		}
 		l.mu.Unlock()
 		if k.held && k.sums != nil {
-			c.Do(func(b *Batch) { c.handleSums(b, k.sums) })
+			c.Do(func(b *Batch) { _ = c.link.retained.HandleSums(retainedNode{c, b}, k.sums) }) // they were valid when they arrived
 		} else if k.held {
 			c.Do(c.compareRetained)
 		}
@@ -168,7 +171,8 @@ func (l *links) resumeComparisons() {
 func (l *links) tickCopy(now int64) {
 	l.mu.Lock()
 	conns, copying, advanced := l.conns, l.copy.source != nil, l.copy.advanced
-	if l.copy.advanced = false; now-l.copy.askedAt > copyTimeout {
+	l.copy.advanced = false
+	if now-l.copy.askedAt > copyTimeout {
 		l.copy.source = nil
 	}
 	l.mu.Unlock()
@@ -176,11 +180,8 @@ func (l *links) tickCopy(now int64) {
 		return
 	}
 	for _, c := range conns {
-		k := &c.link.retained
-		k.mu.Lock()
-		k.catchUp.activeAt = now
-		k.mu.Unlock()
-		if advanced && c.link.sendsParts && l.isUp(c) {
+		c.link.retained.NoteHeld(now)
+		if advanced && c.link.sendsParts && c.link.isUp() {
 			c.Do(func(b *Batch) { c.sendSync(b, syncCopying, nil) })
 		}
 	}

@@ -300,7 +300,7 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 		c.lastSeen.Store(now)
 		if c.link != nil {
 			got := func(m Metric) bool { return b.counts[m] != before[m] }
-			c.link.catchUp.noteInput(now, got(PacketsPingreq), got(PacketsPubackReceived) || got(PacketsPubrecReceived))
+			c.link.catchUp.NoteInput(now, got(PacketsPingreq), got(PacketsPubackReceived) || got(PacketsPubrecReceived))
 		}
 	}
 	before[BytesReceived] -= int64(len(p))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -17,17 +18,14 @@ import (
 func (c *Conn) linkGreeting(b *Batch, resumed bool) []byte {
 	if !resumed {
 		b.e.moves.linkRestarted(b, c.link.peer)
-		c.link.catchUp.answers.Add(-1) // the answer to this ping must not pass for the answer to a later one
+		c.link.catchUp.Answers.Add(-1) // the answer to this ping must not pass for the answer to a later one
 		return (*packet.Pingreq)(nil).Append(nil, packet.V5)
 	}
 	l := &b.e.links
 	p := packet.Unsubscribe{Filters: []string{linkproto.InFlight(c.session.inFlightQoS2())}}
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	p.PacketID = c.link.nextID()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c.link.requests = append(c.link.requests, routeRequest{id: p.PacketID, at: b.now})
+	p.PacketID = c.link.routes.Expect(b.now, routesync.Request{})
 	return p.Append(nil, packet.V5)
 }
 

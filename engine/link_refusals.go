@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 )
 
 // A node cannot reject a message from a peer, because its publisher has been acknowledged. It therefore tells its peers which of its
@@ -20,7 +21,7 @@ import (
 type refusals struct {
 	announcing task
 	dueAt      atomic.Int64 // when the watched sessions are asked again; 0 if there is nothing to announce or withdraw
-	room       atomic.Int64 // what the peers are told of census.roomForPeers
+	room       atomic.Int64 // what the peers are told of Census.RoomForPeers
 	peers      atomic.Int32 // the number of link sessions whose peer has refusing routes
 	peerRoom   atomic.Int64 // the least room that a connected peer has announced, or 0
 
@@ -53,7 +54,7 @@ func (r *refusals) watch(s *Session, size int) {
 	r.watched[s] = max(before, size)
 	r.mu.Unlock()
 	if !known {
-		s.e.pager.start(&r.announcing)
+		r.announcing.start()
 	}
 }
 
@@ -85,7 +86,7 @@ func (r *refusals) setRoom(e *Engine, room int64) {
 		room = 1 << (bits.Len64(uint64(room)) - 1)
 	}
 	if r.room.Swap(room) != room && e.links.on.Load() {
-		e.pager.start(&r.announcing)
+		r.announcing.start()
 	}
 }
 
@@ -104,7 +105,7 @@ func (l *links) followSpace(now int64) {
 	}
 	e, r := l.e, &l.refusals
 	if due := r.dueAt.Load(); due != 0 && now >= due || due == 0 && r.room.Load() != 0 {
-		e.pager.start(&r.announcing)
+		r.announcing.start()
 	}
 	l.tickUsage(now)
 	l.someDown.Store(e.tenants.exist() && !l.areAllConnected())
@@ -127,8 +128,8 @@ func (l *links) announceRefusals() (unfinished bool) {
 	conns := l.conns
 	l.mu.Unlock()
 	for _, c := range conns {
-		if c.link.begun {
-			c.sendRouteBatches(b, now.changesSince(c.link.told), false, groupState{}, routeRequest{})
+		if c.link.routes.HasBegun() {
+			c.sendRequest(b, now.changesSince(c.link.told), routesync.Request{})
 			c.link.told = now
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 )
 
 // Nodes tell each other what the tenants with quotas use, so that a client is admitted without a call. A report lasts only as long
@@ -43,7 +45,7 @@ func (l *links) tickUsage(now int64) {
 	e, x := l.e, &l.usage
 	due := x.dueAt.Load()
 	if e.guest == nil && now >= due && (due != 0 || e.tenants.limited.Load() || e.space.missing.Load() > 0) {
-		e.pager.start(&x.running)
+		x.running.start()
 	}
 }
 
@@ -99,8 +101,8 @@ func (l *links) exchangeUsage() (unfinished bool) {
 
 // ownUsage returns this node's report about t, and the size of its retained messages. elapsed is the time since the last call.
 func (t *tenant) ownUsage(e *Engine, elapsed int64) (u quotaUsage, retained int64) {
-	if s := t.stored.Load(); s != nil {
-		u[quotaStorage], u[usageFixed], u[usageMoved], u[usageMeasured], retained = s.Size, s.Fixed, s.moved, 1, s.retained
+	if s := t.space.Stored(); s != nil {
+		u[quotaStorage], u[usageFixed], u[usageMoved], u[usageMeasured], retained = s.Size, s.Fixed, s.Moved, 1, s.Retained
 	}
 	e.sessions.mu.RLock()
 	for _, q := range [...]quota{quotaConnections, quotaSessions, quotaSubscriptions} {
@@ -149,7 +151,7 @@ func (l *links) sendUsage(conns []*Conn, own map[string]quotaUsage) {
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	for _, c := range conns {
-		if !c.link.begun {
+		if !c.link.routes.HasBegun() {
 			continue
 		}
 		var names []string
@@ -163,7 +165,7 @@ func (l *links) sendUsage(conns []*Conn, own map[string]quotaUsage) {
 				names = append(names, linkproto.Usage(name, nil))
 			}
 		}
-		c.sendRouteBatches(b, names, false, groupState{}, routeRequest{})
+		c.sendRequest(b, names, routesync.Request{})
 		c.link.toldUsage = own
 	}
 }
@@ -212,13 +214,13 @@ func (s *Session) outageUsage(v sessionView) outageUsage {
 			u.tenants = map[string]footprint{}
 		}
 		f, own := slotFootprint(p), u.tenants[t.topics]
-		f.fixed, f.messages = f.disk, 1
-		own.add(f)
-		u.sum.add(f)
+		f.Fixed, f.Messages = f.Disk, 1
+		own.Add(f)
+		u.sum.Add(f)
 		u.tenants[t.topics] = own
 	}
 	u.scanned = v.newest()
-	if st := v.status(); int64(st.queued+st.inflight) < u.sum.messages-u.sum.messages/8 { // many have expired
+	if st := v.status(); int64(st.queued+st.inflight) < u.sum.Messages-u.sum.Messages/8 { // many have expired
 		*u = outageUsage{}
 		return s.outageUsage(v)
 	}
@@ -245,10 +247,10 @@ func (s *Session) refusalOfQueue(topic string, size int) (refusal, limit) {
 		if total = int64(bytes); t != nil {
 			own = u.tenants[t.topics]
 		} else {
-			own.disk = total - u.sum.disk
+			own.Disk = total - u.sum.Disk
 		}
 	})
-	if !fair.Admits(min(s.linkLimit(), unlimitedDisk), total, 0, own.disk) {
+	if !fair.Admits(min(s.linkLimit(), spaceplan.UnlimitedDisk), total, 0, own.Disk) {
 		return refusing, limitLink
 	}
 	if t == nil {
@@ -256,9 +258,9 @@ func (s *Session) refusalOfQueue(topic string, size int) (refusal, limit) {
 	}
 	g, quota := s.e.space.limitsOf(t.topics), t.definition.Load().MaxStorage
 	switch {
-	case own.disk > 0 && own.disk >= g.disk.level, quota > 0 && own.disk >= quota-quota/8:
+	case own.Disk > 0 && own.Disk >= g.Disk.Level, quota > 0 && own.Disk >= quota-quota/8:
 		return refusing, limitShare
-	case own.memory >= g.memory.level:
+	case own.Memory >= g.Memory.Level:
 		return refusing, limitMemory
 	}
 	return accepting, ""

@@ -55,7 +55,7 @@ func (e *Engine) FollowCluster(view func() ClusterView, stall time.Duration) {
 	defer e.stepping.Unlock()
 	l := &e.links
 	l.source.Store(&clusterSource{view, int64(stall)})
-	l.catchUp.seen = noIncarnation
+	l.catchUp.Restart()
 	l.tickWaits(e.time())
 }
 
@@ -100,9 +100,6 @@ func (l *links) tickWaits(now int64) {
 		l.tickSubacks(&v, now, source.stall)
 	}
 }
-
-// connTo returns the connection to a peer, or nil. l.mu is held.
-func (l *links) connTo(peer string) *Conn { return connOfPeer(l.conns, peer) }
 
 // connOfPeer returns the newest of conns that leads to a peer, or nil. An older one is about to be closed.
 func connOfPeer(conns []*Conn, peer string) *Conn {

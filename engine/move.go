@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -307,26 +308,18 @@ func (m *moves) requestCuts(b *Batch) {
 // acknowledged the session's routes, because it could not send direct messages otherwise.
 func (m *moves) requestCutsFor(b *Batch, list []*arrival) {
 	l := &m.e.links
-	if l.pending.Load() {
+	if l.routes.IsPending() {
 		m.e.links.sendRoutes(b)
 	}
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	l.mu.Lock()
-	quiet := len(l.changed) == 0
-	conns := slices.Clone(l.conns)
-	ready := make([]bool, len(conns))
-	known := make([]uint64, len(conns))
-	for i, c := range conns {
-		ready[i], known[i] = c.link.up, c.link.known
-	}
-	l.mu.Unlock()
-	if !quiet { // route changes have to be sent first
+	if l.routes.HasUnsent() { // route changes have to be sent first
 		m.cutsPending.Store(true)
 		return
 	}
-	for i, c := range conns {
-		if !ready[i] || !c.link.begun {
+	for _, c := range l.connected() {
+		routes := c.link.routes.Status()
+		if !routes.Up || !c.link.routes.HasBegun() {
 			continue
 		}
 		tokens := map[string][]string{} // by old home
@@ -335,7 +328,7 @@ func (m *moves) requestCutsFor(b *Batch, list []*arrival) {
 			if bit == 0 || c.link.peer == a.from || (a.direct.Load()|a.deferredCuts.Load()|a.cutsRequested)&bit != 0 {
 				continue
 			}
-			if known[i] < a.version {
+			if routes.Known < a.version {
 				m.cutsPending.Store(true)
 				continue
 			}
@@ -348,7 +341,7 @@ func (m *moves) requestCutsFor(b *Batch, list []*arrival) {
 				names = append(names, linkproto.CutRequest(from, list))
 			}
 		}
-		c.sendRouteBatches(b, names, false, groupState{}, routeRequest{})
+		c.sendRequest(b, names, routesync.Request{})
 	}
 }
 

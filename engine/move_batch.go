@@ -58,29 +58,21 @@ func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer,
 	}
 	soon, cancel := context.WithTimeout(ctx, batchWait)
 	defer cancel()
-	offers, sessions := make([]MoveOffer, len(rs)), make([]*Session, len(rs))
-	for i, r := range rs { // disconnect all clients first, so that they wait for the same backlog
+	jobs := make([]*offerJob, len(rs))
+	for i, r := range rs {
+		jobs[i] = &offerJob{request: r}
 		if e.pendingConn(r.ClientID, r.Claimant) != nil { // it must not use up the time of the others
-			offers[i].Busy = true
-			continue
+			jobs[i].err = errInputPending
 		}
-		s, st, err := e.moves.releaseSession(soon, r)
-		sessions[i], offers[i] = s, MoveOffer{st, err != nil}
 	}
+	e.moves.releaseAll(soon, jobs)
 	if len(rs) > 0 && rs[0].Claimant == nil {
 		e.moves.awaitShortQueue(soon, rs[0].To)
 	}
-	size := 0
-	for i, s := range sessions {
-		if s == nil {
-			o := &offers[i]
-			o.Busy = o.Busy || !o.Rejected && e.homes.trails.await(soon, rs[i].ClientID) != nil
-			continue
-		}
-		if offers[i].Busy = size > maxOfferBytes; !offers[i].Busy {
-			st, err := s.offer(soon, rs[i].To)
-			offers[i], size = MoveOffer{st, err != nil}, size+st.size()
-		}
+	e.moves.offerAll(soon, jobs)
+	offers := make([]MoveOffer, len(jobs))
+	for i, j := range jobs {
+		offers[i] = MoveOffer{MoveState: j.state, Busy: j.err != nil}
 	}
 	return offers, e.await(ctx, e.durable.store.Staged())
 }
@@ -153,13 +145,14 @@ func (m *moves) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fe
 		switch o, a := &offers[i], j.request; {
 		case o.Busy:
 			j.code, j.again = packet.ServerUnavailable, true
-		case !a.adopt && !o.Rejected && (o.Moved != "" || !o.Found && !a.clean): // the session has to be searched for
+		case !a.adopt && !o.Rejected && (o.Moved != "" || (!o.Found && !a.clean)): // the session has to be searched for
 			j.single = true
 		default:
-			j.state, offered = o.MoveState, append(offered, j)
+			j.state = o.MoveState
+			offered = append(offered, j)
 		}
 	}
-	m.complete(ctx, h, node, offered, true)
+	m.complete(ctx, h, node, offered)
 }
 
 // whileHeard returns a context that ends when nothing has arrived on the link to node for moveWait. A call to a node that is up can

@@ -61,7 +61,7 @@ func (m *moves) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim
 		m.fail([]*fetchJob{j}, node, err)
 		return j.code, errors.Is(err, errMove)
 	}
-	m.complete(ctx, h, node, []*fetchJob{j}, false)
+	m.complete(ctx, h, node, []*fetchJob{j})
 	return j.code, j.again
 }
 
@@ -78,11 +78,12 @@ func (m *moves) fail(jobs []*fetchJob, node string, err error) {
 	}
 }
 
-// complete copies and commits the sessions that node has offered, and sets the outcomes of jobs. Unless batch is
-// set, there is one job.
-func (m *moves) complete(ctx context.Context, h Homes, node string, jobs []*fetchJob, batch bool) {
+// complete copies and commits the sessions that node has offered, and sets the outcomes of jobs. A batch of one
+// uses the token and the call that every release understands. A larger one must come from BeginMoves.
+func (m *moves) complete(ctx context.Context, h Homes, node string, jobs []*fetchJob) {
 	self := h.Self()
-	if jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *fetchJob) bool { return !m.acceptOffer(j, self) }); len(jobs) == 0 {
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *fetchJob) bool { return !m.acceptOffer(j, self) })
+	if len(jobs) == 0 {
 		return
 	}
 	nodes := m.nodes(self)
@@ -97,12 +98,13 @@ func (m *moves) complete(ctx context.Context, h Homes, node string, jobs []*fetc
 	b := m.e.borrowBatch()
 	for i, j := range jobs {
 		in := &arrival{from: node, token: name, fence: j.claim.Fence}
-		if batch {
+		if len(jobs) > 1 {
 			in.token = linkproto.BatchToken(name, i)
 		}
 		in.nodes = nodes
 		in.self, _ = slices.BinarySearch(nodes, self)
-		if j.session, j.code = m.installArrival(b, j.request, in, &j.state); j.session != nil {
+		j.session, j.code = m.installArrival(b, j.request, in, &j.state)
+		if j.session != nil {
 			defer in.resolving.Store(false)
 			j.token, version = in.token, in.version
 		}
@@ -119,7 +121,8 @@ func (m *moves) complete(ctx context.Context, h Homes, node string, jobs []*fetc
 			j.session, j.code = nil, packet.ServerUnavailable
 		}
 	}
-	if jobs = slices.DeleteFunc(jobs, func(j *fetchJob) bool { return j.session == nil }); len(jobs) == 0 {
+	jobs = slices.DeleteFunc(jobs, func(j *fetchJob) bool { return j.session == nil })
+	if len(jobs) == 0 {
 		return
 	}
 	at := m.e.durable.store.Staged()
@@ -134,7 +137,7 @@ func (m *moves) complete(ctx context.Context, h Homes, node string, jobs []*fetc
 		m.fail(jobs, node, err)
 		return
 	}
-	results, err := callCommit(ctx, h, node, commits, batch)
+	results, err := callCommit(ctx, h, node, commits)
 	if err != nil { // the outcome is unknown, so the arrivals stay until resolve finds out
 		m.fail(jobs, node, err)
 		return
@@ -168,8 +171,8 @@ func (m *moves) acceptOffer(j *fetchJob, self string) bool {
 }
 
 // callCommit calls CommitMove or CommitMoves on node.
-func callCommit(ctx context.Context, h Homes, node string, commits []MoveCommit, batch bool) ([]MoveResult, error) {
-	if !batch {
+func callCommit(ctx context.Context, h Homes, node string, commits []MoveCommit) ([]MoveResult, error) {
+	if len(commits) == 1 {
 		res, err := h.CommitMove(ctx, node, commits[0])
 		return []MoveResult{res}, err
 	}
@@ -295,16 +298,14 @@ func (m *moves) awaitRoutes(ctx context.Context, node string, version uint64) er
 	answers, since := uint64(0), time.Now()
 	for {
 		knows, n := false, uint64(0)
-		l.mu.Lock()
-		for _, c := range l.conns {
-			if k := c.link; k.up && k.known >= version {
-				knows = knows || k.peer == node
-			} else if k.up || k.peer == node {
-				n += k.answered
+		for _, c := range l.connected() {
+			if routes := c.link.routes.Status(); routes.Has(version) {
+				knows = knows || c.link.peer == node
+			} else if routes.Up || c.link.peer == node {
+				n += routes.Answered
 			}
 		}
-		l.mu.Unlock()
-		if knows && l.knownByAll.Load() >= version {
+		if knows && l.routes.KnownByAll() >= version {
 			return nil
 		}
 		if n != answers {

@@ -31,17 +31,48 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error
 	if e.halted.Load() {
 		return MoveState{}, errHalted
 	}
-	s, st, err := e.moves.releaseSession(ctx, r)
-	if err != nil || st.Rejected {
-		return st, err
+	j := &offerJob{request: r}
+	jobs := []*offerJob{j}
+	e.moves.releaseAll(ctx, jobs)
+	e.moves.offerAll(ctx, jobs)
+	if j.err != nil || j.session == nil {
+		return j.state, j.err
 	}
-	if s == nil {
-		return st, e.homes.trails.await(ctx, r.ClientID)
+	return j.state, e.await(ctx, e.durable.store.Staged()) // the new home must not rely on state that a crash here could undo
+}
+
+// offerJob is one session that another node has asked for. A single move is a batch of one job.
+type offerJob struct {
+	request MoveRequest
+	session *Session // nil if there is none to offer
+	state   MoveState
+	err     error // the session cannot move at the moment
+}
+
+// releaseAll disconnects the clients of all jobs before any is offered, so that they wait for the same backlog.
+func (m *moves) releaseAll(ctx context.Context, jobs []*offerJob) {
+	for _, j := range jobs {
+		if j.err == nil {
+			j.session, j.state, j.err = m.releaseSession(ctx, j.request)
+		}
 	}
-	if st, err = s.offer(ctx, r.To); err != nil {
-		return st, err
+}
+
+// offerAll completes the answers of the jobs that releaseAll has prepared.
+func (m *moves) offerAll(ctx context.Context, jobs []*offerJob) {
+	size := 0
+	for _, j := range jobs {
+		switch {
+		case j.err != nil || j.state.Rejected:
+		case j.session == nil:
+			j.err = m.e.homes.trails.await(ctx, j.request.ClientID)
+		case size > maxOfferBytes:
+			j.err = errMove
+		default:
+			j.state, j.err = j.session.offer(ctx, j.request.To)
+			size += j.state.size()
+		}
 	}
-	return st, e.await(ctx, e.durable.store.Staged()) // the new home must not rely on state that a crash here could undo
 }
 
 // releaseSession checks r and disconnects its client. It returns the session to offer, or nil and the answer to r.
@@ -99,7 +130,7 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 			}
 			s.subsChanged = false
 			if f := r.footprint(); e.guest == nil { // the queues of a lost node have no other place
-				st.Size = f.disk + f.elsewhere
+				st.Size = f.Disk + f.Elsewhere
 			}
 			if x.Will != nil {
 				r.lendWill(now + int64(willLendTime))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -32,10 +33,8 @@ func (s *Session) missingCuts() (missing, deferred uint64) {
 	}
 	in := mv.in
 	in.changed.Store(true) // first, so that a node that is catching up either hears of it or is waited for
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	for i, node := range in.nodes {
-		if !in.hasCut(node) && l.mayBePublishing(node) {
+		if !in.hasCut(node) && l.routes.MayBePublishing(node) {
 			missing |= 1 << i
 		}
 	}
@@ -74,7 +73,7 @@ func (s *Session) awaitCuts(ctx context.Context, c *Conn) bool {
 			return true
 		}
 		stalled := deferred != 0 && s.e.time()-began > l.stallTimeout()
-		if stalled || l.subacks.refusing.Load() || s.status().dead || sleep(ctx, delay) != nil {
+		if stalled || l.routes.IsRefusing() || s.status().dead || sleep(ctx, delay) != nil {
 			break
 		}
 	}
@@ -127,7 +126,7 @@ func (c *Conn) announceOwedCuts(b *Batch) {
 	l := &b.e.links
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	if !c.link.begun || b.e.moves.isCutOwed(c.link.peer) == c.link.toldCutsOwed {
+	if !c.link.routes.HasBegun() || b.e.moves.isCutOwed(c.link.peer) == c.link.toldCutsOwed {
 		return
 	}
 	c.link.toldCutsOwed = !c.link.toldCutsOwed
@@ -135,7 +134,7 @@ func (c *Conn) announceOwedCuts(b *Batch) {
 	if c.link.toldCutsOwed {
 		name = linkproto.CutsOwed
 	}
-	c.sendRouteRequest(b, []string{name}, false, groupState{}, routeRequest{})
+	c.sendRequest(b, []string{name}, routesync.Request{})
 }
 
 // isCutOwed reports whether peer has yet to be asked for the cut of a session whose subscriptions may have changed. links.sending is held.

@@ -18,7 +18,8 @@ func AwaitPager(e *Engine) bool {
 	p.grow(p.budget.Load())
 	for ; ; runtime.Gosched() {
 		p.mu.Lock()
-		writing, other := p.pagingOut.running, p.loaders > 0 || p.tidying.running || p.lending.running
+		other := p.loaders > 0 || p.tidying.isRunning() || p.lending.isRunning()
+		writing := p.pagingOut.isRunning() // last, because the others can start it without p.mu
 		work := p.stats.PagedIn + p.stats.PagedOut
 		p.mu.Unlock()
 		if !writing && (!other || isCommitAwaited()) {
@@ -85,10 +86,7 @@ func HasLiveReaders(e *Engine) bool {
 
 // ScanCacheSize returns the bytes that are cached for the scans of streams.
 func ScanCacheSize(e *Engine) int64 {
-	c := &e.streams.shared
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.size
+	return e.streams.scans.Size()
 }
 
 // AddReplays has the engine count n replay subscriptions for a client.

@@ -33,26 +33,16 @@ type loan struct {
 // record returns the stored form of l. It applies only if the session's removal is stored too.
 func (l *loan) record() StoredPage { return StoredPage{Data: []byte(l.borrower)} }
 
-// The requests between the pagers of two nodes.
 const (
-	requestRead   = 'r' // loan and ID of each page; the answer has the place of each, then a page file
-	requestHeld   = 'h' // the answer has each loan that is in use, with the IDs of the pages that have been released
-	requestStream = 's' // a streamRequest
-	requestRival  = 'v' // a rivalRequest
-)
-
-const (
-	pageCallTimeout = 10 * time.Second
 	// maxBorrowedRead is the size of the pages from which a request asks for no more.
 	maxBorrowedRead = 2 << 20
 )
 
 var (
-	errNoPageCalls = errors.New("this node cannot call the pager of another")
-	errOriginDown  = errors.New("the previous home node, which has the messages, is down")
-	errOriginGone  = fmt.Errorf("%w: the previous home node, which had the messages, has left the cluster", ErrPageLost)
-	errPinned      = errors.New("borrowed pages are being read for a backup")
-	errNotLent     = fmt.Errorf("%w on the previous home node", ErrPageLost)
+	errOriginDown = errors.New("the previous home node, which has the messages, is down")
+	errOriginGone = fmt.Errorf("%w: the previous home node, which had the messages, has left the cluster", ErrPageLost)
+	errPinned     = errors.New("borrowed pages are being read for a backup")
+	errNotLent    = fmt.Errorf("%w on the previous home node", ErrPageLost)
 )
 
 // addLoan registers a loan. p.mu is held.
@@ -64,7 +54,7 @@ func (p *pager) addLoan(owner uint64, borrower string, pages []*page) *loan {
 	}
 	p.loans[owner] = l
 	p.stats.Lent += len(pages)
-	p.startLocked(&p.lending)
+	p.lending.start()
 	return l
 }
 
@@ -274,40 +264,6 @@ func (from qos2Packet) stageWith(b *Batch, stage func(*PageChange) Position) {
 	b.stage(stage(c))
 }
 
-// call sends a request to the pager of a node, which may be this one.
-func (p *pager) call(ctx context.Context, node string, request []byte) ([]byte, error) {
-	h, ok := p.e.homes.registry().(PageHomes)
-	switch {
-	case !ok:
-		return nil, errNoPageCalls
-	case node == h.Self():
-		return p.e.Backlog().Serve(ctx, node, request)
-	case !p.e.links.isPeerUp(node):
-		return nil, errOriginDown
-	}
-	ctx, cancel := context.WithTimeout(ctx, pageCallTimeout)
-	defer cancel()
-	return h.CallPages(ctx, node, request)
-}
-
-// Serve answers a request that the engine with the ID from has made through [PageHomes].
-func (k Backlog) Serve(ctx context.Context, from string, request []byte) ([]byte, error) {
-	c := pagefile.Fields{Rest: request}
-	switch kind := c.Byte(); {
-	case kind == requestRival && !k.p.e.halted.Load():
-		return k.p.e.cluster.unclaimed.serveRival(c.Rest)
-	case k.p.store == nil || k.p.e.halted.Load():
-		return nil, ErrClosed
-	case kind == requestRead:
-		return k.p.serveRead(ctx, &c)
-	case kind == requestHeld:
-		return k.p.serveHeld(ctx, from)
-	case kind == requestStream:
-		return k.p.e.streams.servePeer(ctx, c.Rest)
-	}
-	return nil, fmt.Errorf("request for pages: %w", pagefile.ErrFields)
-}
-
 // readBorrowed reads the pages with the given indexes from their origin into out.
 func (p *pager) readBorrowed(ctx context.Context, origin string, pages []*queue.PageCopy, indexes []int, out []pageContent) {
 	for len(indexes) > 0 {
@@ -317,7 +273,7 @@ func (p *pager) readBorrowed(ctx context.Context, origin string, pages []*queue.
 			request = binary.AppendUvarint(binary.AppendUvarint(request, x.Source.OriginLoan), x.ID)
 			size += x.Size()
 		}
-		answer, err := p.call(ctx, origin, request)
+		answer, err := p.e.callNode(ctx, origin, request)
 		c, places := pagefile.Fields{Rest: answer}, make([]pagefile.Extent, n)
 		for i := range places {
 			places[i] = pagefile.Extent{Offset: uint32(c.Int32()), Length: uint32(c.Int32())}
@@ -432,7 +388,7 @@ func (p *pager) serveLoans() (unfinished bool) {
 	unfinished = len(p.loans)+len(p.borrowed) > 0
 	if copied { // go on without a pause
 		unfinished = false
-		p.startLocked(&p.lending)
+		p.lending.start()
 	} else if pause := pausePerLoan * time.Duration(len(p.loans)+len(p.borrowed)); pause > retryInterval {
 		p.lendingDue = e.time() + int64(pause)
 	}
@@ -449,7 +405,7 @@ func (p *pager) serveLoans() (unfinished bool) {
 		if len(complete) == 0 {
 			continue
 		}
-		if answer, err := p.call(e.ctx, borrower, []byte{requestHeld}); err == nil { // a node that is down is reported elsewhere
+		if answer, err := p.e.callNode(e.ctx, borrower, []byte{requestHeld}); err == nil { // a node that is down is reported elsewhere
 			p.settleLoans(borrower, complete, answer)
 		}
 	}

@@ -21,7 +21,7 @@ func (p *pager) pin() (unpin func()) {
 		defer p.mu.Unlock()
 		p.pins--
 		if len(p.unused) > 0 {
-			p.startLocked(&p.tidying)
+			p.tidying.start()
 		}
 	})
 }
@@ -112,7 +112,7 @@ func (p *pager) releaseFiles(x *backupPin) {
 		}
 	}
 	if len(x.files) > 0 {
-		p.startLocked(&p.tidying)
+		p.tidying.start()
 	}
 	x.files = nil
 }

@@ -45,7 +45,7 @@ func (s *Session) orphanPages(pages []*page) (dropped int) {
 // addOrphan has o removed. p.mu is held.
 func (p *pager) addOrphan(o *orphan) {
 	p.orphans = append(p.orphans, o)
-	p.startLocked(&p.tidying)
+	p.tidying.start()
 }
 
 // copyOrphans returns the orphans' pages that may have messages of share groups.
@@ -394,7 +394,7 @@ func (p *pager) finishRestore(r restoredPages) {
 		p.addOrphan(&orphan{owner: owner, pages: pages})
 	}
 	if len(p.sessions) > 0 {
-		p.startLocked(&p.pagingOut)
-		p.startLocked(&p.lending)
+		p.pagingOut.start()
+		p.lending.start()
 	}
 }

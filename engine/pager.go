@@ -27,7 +27,7 @@ func (e *Engine) Backlog() Backlog { return Backlog{&e.pager} }
 func (k Backlog) SetMemory(bytes int64) {
 	if p := k.p; p.store != nil && p.budget.Swap(max(bytes, 0)) != bytes {
 		p.share.Store(readAheadShare(bytes, 1))
-		p.start(&p.pagingOut)
+		p.pagingOut.start()
 	}
 }
 
@@ -74,7 +74,7 @@ type pager struct {
 	backupGarbage atomic.Int64 // bytes of page files that only backups keep
 
 	pagingOut, tidying, lending task
-	timer                       timer // ends the pauses of the tasks
+	timer                       timer // see fire
 	lendingDue                  int64 // the end of a long pause of lending; only that task uses it
 	failureLog, lossLog         loglimit.Limiter
 
@@ -111,79 +111,28 @@ type sessionPages struct {
 	pinned    bool           // its queue has messages that must stay in memory; see mustStay
 }
 
-// retryInterval is the pause before background work on pages is repeated.
-const retryInterval = 200 * time.Millisecond
-
-// task is background work that one goroutine does at a time. Its flags are guarded by pager.mu.
-type task struct {
-	run            func() (unfinished bool) // an unfinished task is repeated after retryInterval
-	running, again bool
-	pausing        bool
-}
-
 func (p *pager) init(e *Engine, store Store, budget int64) {
 	p.e, p.timer.Owner = e, p
 	p.store, _ = store.(PageStore)
 	p.sessions, p.files, p.borrowed, p.loans = map[*Session]struct{}{}, map[uint64]*pagefile.Source{}, map[pagefile.LoanRef]*pagefile.Source{}, map[uint64]*loan{}
 	p.backups = map[*backupPin]struct{}{}
-	p.pagingOut.run, p.tidying.run, p.lending.run = p.pageOut, p.tidy, p.serveLoans
+	p.pagingOut.init(e, p.pageOut)
+	p.tidying.init(e, p.tidy)
+	p.lending.init(e, p.serveLoans)
 	if p.store != nil {
 		p.budget.Store(max(budget, 0))
 	}
 	p.share.Store(readAheadShare(budget, 1))
 }
 
-// start makes t run once more.
-func (p *pager) start(t *task) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.startLocked(t)
-}
-
-func (p *pager) startLocked(t *task) {
-	t.again = true
-	if !t.running && !t.pausing {
-		t.running = p.e.workers.start(func() { p.work(t) })
-	}
-}
-
-// work is the goroutine of a task.
-func (p *pager) work(t *task) {
-	if restored := p.e.durable.restored; restored != nil {
-		select {
-		case <-restored:
-		case <-p.e.ctx.Done():
-		}
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for t.again && !t.pausing && p.e.ctx.Err() == nil {
-		t.again = false
-		p.mu.Unlock()
-		unfinished := t.run()
-		p.mu.Lock()
-		t.pausing = unfinished
-		if unfinished {
-			p.retryLater()
-		}
-	}
-	t.running = false
-}
-
 func (p *pager) retryLater() { p.e.setTimer(&p.timer, p.e.time()+int64(retryInterval)) }
 
-// fire repeats the unfinished tasks and the loads that have failed, and has long tails paged out.
+// fire repeats the loads that have failed, and has long tails paged out.
 func (p *pager) fire(*Batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, t := range [...]*task{&p.pagingOut, &p.tidying, &p.lending} {
-		if t.pausing {
-			t.pausing = false
-			p.startLocked(t)
-		}
-	}
 	if p.longTails.Load() {
-		p.startLocked(&p.pagingOut)
+		p.pagingOut.start()
 	}
 	for _, s := range p.retries {
 		p.want(s)
@@ -260,7 +209,7 @@ func (p *pager) grow(bytes int64) (behind bool) {
 	if budget == 0 || n < budget/2 {
 		return false
 	}
-	p.start(&p.pagingOut)
+	p.pagingOut.start()
 	return n > max(budget, minStallMemory) && !p.stuck.Load()
 }
 
@@ -275,7 +224,7 @@ func (p *pager) tracked() []*Session {
 func (p *pager) retain(x *page) {
 	if x.Source.File == 0 {
 		x.Source = p.sourceOf(x.Source.LoanRef)
-		p.startLocked(&p.lending)
+		p.lending.start()
 	}
 	p.countPage(x, 1)
 }
@@ -314,7 +263,7 @@ func (p *pager) checkFile(src *pagefile.Source) {
 		p.unused = append(p.unused, src)
 	}
 	if src.Pages == 0 || p.excessGarbage() > 0 {
-		p.startLocked(&p.tidying)
+		p.tidying.start()
 	}
 }
 

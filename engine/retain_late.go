@@ -13,6 +13,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/retainsync"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 )
 
 // A change of a retained message can reach this node without its live copy, which is the message that is routed to subscribers. Either the
@@ -61,7 +63,7 @@ type lateRetained struct {
 }
 
 // mergeUnrouted is retainer.merge for a change that is not routed to the ordinary subscribers of this node.
-func (b *Batch) mergeUnrouted(m *Message) merged {
+func (b *Batch) mergeUnrouted(m *Message) retainsync.Merged {
 	r, l := &b.e.retainer, &b.e.retainer.late
 	if len(m.Payload) == 0 && m.From == "" { // nobody may have published this deletion
 		return r.merge(b, m)
@@ -74,7 +76,7 @@ func (b *Batch) mergeUnrouted(m *Message) merged {
 	l.unlock()
 	result := r.merge(b, m)
 	en := topicEntry{topic: m.Topic, crossed: true}
-	if result == mergeTaken {
+	if result == retainsync.Taken {
 		b.route(&en) // a later subscription finds the change in the table
 	}
 	receivers := slices.DeleteFunc(en.deliveries, func(d delivery) bool { return !d.s.kind.has(isClient) })
@@ -175,7 +177,7 @@ func (b *Batch) retainForwarded(m *Message) {
 		l.deliverBefore(b, m)
 	case stamped:
 		result := b.e.retainer.merge(b, m)
-		l.noteLive(m, b.ofPeer.at, result == mergeTaken || result == mergeKnown)
+		l.noteLive(m, b.ofPeer.at, result == retainsync.Taken || result == retainsync.Known)
 	default: // a queued message loses its stamp in a restart
 		l.noteLive(m, b.ofPeer.at, false)
 	}
@@ -243,10 +245,10 @@ func (l *lateRetained) fire(b *Batch) {
 	token := e.retainer.lateToken() + strconv.FormatUint(round, 10)
 	for _, s := range e.links.sessions() {
 		peer := strings.TrimPrefix(s.clientID, LinkPrefix)
-		if c := s.conn.Load(); c != nil && origins[hlc.NodeOf(peer)] && e.links.isUp(c) {
+		if c := s.conn.Load(); c != nil && origins[hlc.NodeOf(peer)] && c.link.isUp() {
 			e.links.sending.Lock()
 			// With the peer itself as the old home, only this node gets the marker.
-			c.sendRouteRequest(b, []string{linkproto.CutRequest(peer, token)}, false, groupState{}, routeRequest{mayFail: true})
+			c.sendRequest(b, []string{linkproto.CutRequest(peer, token)}, routesync.Request{MayFail: true})
 			e.links.sending.Unlock()
 		}
 		delete(origins, hlc.NodeOf(peer))

@@ -3,56 +3,22 @@ package engine
 import (
 	"cmp"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/retainsync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // This file replicates retained messages. Each change is sent to all nodes with a timestamp, and the latest change
 // wins. Every few seconds each pair of nodes also compares checksums and repairs the differences; see
-// retain_antientropy.go. cluster/DESIGN.md explains why this converges.
+// package retainsync. cluster/DESIGN.md explains why this converges.
 
-// linkRetained is the replication state of one link. Its fields are guarded by mu, a leaf lock.
-type linkRetained struct {
-	mu       sync.Mutex
-	pending  map[string]bool // topics whose state must be sent; true if the peer requested it
-	order    []string        // the same topics in sending order
-	inbox    []syncPacket    // sync packets that wait until few topics are pending
-	leafSums [][]byte        // see sendLeafSums
-
-	// Only the node that initiates comparisons uses these fields.
-	leaves  []uint16 // leaves that remain to be listed
-	listed  int      // unanswered lists
-	waiting bool     // waiting for leaf checksums
-	parts   [][]byte // unsent list packets of a large leaf
-	differ  int      // buckets that differed in the last comparison
-	seen    [hashtree.Buckets]bool
-
-	working int // tasks that work has returned and that are not finished
-	catchUp retainedCatchUp
-
-	refused  map[uint16]leafBackoff // leaves that cannot converge because of this node's limits
-	alarmed  bool
-	repaired int // repairs since the last logRepairs
-}
-
-// leafBackoff holds the pause of a leaf that cannot converge.
-type leafBackoff struct {
-	until int64
-	pause time.Duration
-}
-
-const (
-	maxPendingTopics   = 64 << 10 // further changes are left to anti-entropy
-	fewPendingTopics   = 1000     // sync packets are handled only up to this many pending topics
-	maxSweptTombstones = 100000   // tombstones removed per sweep
-)
+// maxSweptTombstones is the number of tombstones that one sweep removes.
+const maxSweptTombstones = 100000
 
 // restoreTombstones restores the tombstones. A node that is not in a cluster removes them from the store.
 func (r *retainer) restoreTombstones(b *Batch, list []StoredClear) {
@@ -86,48 +52,33 @@ func (r *retainer) sweepTombstones() {
 func (l *links) needTombstones() bool {
 	return slices.ContainsFunc(l.sessions(), func(s *Session) bool {
 		c := s.conn.Load()
-		if c == nil {
-			return true
-		}
-		k := &c.link.retained
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		return c.link.retains && k.catchUp.comparisons <= firstComparisons
+		return c == nil || (c.link.retains && c.link.retained.MayLackDeletions())
 	})
 }
 
-// merged is the result of applying a change from another node.
-type merged byte
-
-const (
-	mergeKnown   merged = iota // the change is not newer than the local state
-	mergeTaken                 // the change was applied
-	mergeRefused               // the message exceeds a limit of this node
-	mergeLater                 // the change cannot be applied now
-)
-
 // merge applies a change from another node if m.stamp is newer than the last known change to the topic.
-func (r *retainer) merge(b *Batch, m *Message) merged {
+func (r *retainer) merge(b *Batch, m *Message) retainsync.Merged {
 	o, stamp := r.options.Load(), message.StateOf(m).Stamp
 	if o == nil || !replicated(m) || r.table.Tree() == nil {
-		return mergeLater
+		return retainsync.Later
 	}
 	if r.e.guest != nil { // its host gets the change too
-		return mergeKnown
+		return retainsync.Known
 	}
 	if r.clock.Observe(b.wall(), stamp) {
 		r.noteAhead(b, m)
 	}
 	if v := r.table.Get(m.Topic); v != nil && stamp.Compare(v.Changed()) <= 0 { // the fast path for duplicates
-		return mergeKnown
+		return retainsync.Known
 	}
-	if r.persists(o) && r.e.durable.store.Err() != nil || r.lacksRoom(m, false) != "" {
-		return mergeLater
+	if (r.persists(o) && r.e.durable.store.Err() != nil) || r.lacksRoom(m, false) != "" {
+		return retainsync.Later
 	}
 	n, why := r.takeOver(b, m, o)
 	known := false
 	r.apply(b, m.Topic, func(old *retained.Entry) (retained.Change, bool) {
-		if known = stamp.Compare(r.table.Known(m.Topic, old)) <= 0; known {
+		known = stamp.Compare(r.table.Known(m.Topic, old)) <= 0
+		if known {
 			return retained.Change{}, false
 		}
 		if n != nil && why == "" && old == nil && o.MaxMessages > 0 && r.table.Len() >= o.MaxMessages {
@@ -141,12 +92,12 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 	})
 	switch {
 	case known:
-		return mergeKnown
+		return retainsync.Known
 	case why != "":
 		r.refuse(b, m, why)
-		return mergeRefused
+		return retainsync.Refused
 	}
-	return mergeTaken
+	return retainsync.Taken
 }
 
 // noteAhead counts and logs a timestamp from the future.
@@ -169,15 +120,16 @@ func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 	conns := l.conns
 	l.mu.Unlock()
 	for _, c := range conns {
-		if !c.link.retains || en != nil && slices.ContainsFunc(en.links, func(d delivery) bool { return d.s == c.session }) {
+		routed := en != nil && slices.ContainsFunc(en.links, func(d delivery) bool { return d.s == c.session })
+		if routed || !c.link.retains {
 			continue
 		}
-		switch direct := c.link.retained.idle() && c.hasRoom(b); {
+		switch direct := c.link.retained.IsIdle() && c.hasRoom(b); {
 		case direct && len(m.Payload) == 0: // unlike the tombstone, m names its publisher; see mergeUnrouted
 			c.sendRetained(b, m, false)
 		case direct:
 			c.sendState(b, m.Topic, false)
-		case c.link.retained.owe(m.Topic, false):
+		case c.link.retained.Owe(m.Topic, false):
 			b.e.needPump(c.session)
 		}
 	}
@@ -185,98 +137,14 @@ func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 
 // oweRetained schedules the replication of m after it was dropped from the link session s.
 func (b *Batch) oweRetained(s *Session, m *Message) {
-	if c := s.conn.Load(); c != nil && m.Retain && message.StateOf(m).Stamp != (Stamp{}) && c.link.retains && c.link.retained.owe(m.Topic, false) {
+	c := s.conn.Load()
+	isChange := m.Retain && message.StateOf(m).Stamp != (Stamp{})
+	if c == nil || !isChange || !c.link.retains {
+		return
+	}
+	if c.link.retained.Owe(m.Topic, false) {
 		b.e.needPump(s)
 	}
-}
-
-// idle reports whether no topics are pending.
-func (k *linkRetained) idle() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return len(k.order) == 0
-}
-
-// owe schedules the state of a topic for sending, and reports whether it is the only pending topic.
-func (k *linkRetained) owe(name string, asked bool) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if was, exists := k.pending[name]; exists {
-		k.pending[name] = was || asked
-		return false
-	}
-	if len(k.order) >= maxPendingTopics && !asked {
-		return false
-	}
-	if k.pending == nil {
-		k.pending = map[string]bool{}
-	}
-	k.pending[name] = asked
-	k.order = append(k.order, name)
-	return len(k.order) == 1
-}
-
-// next removes and returns the first pending topic.
-func (k *linkRetained) next() (name string, asked, ok bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.order) == 0 {
-		return "", false, false
-	}
-	name = k.order[0]
-	asked = k.pending[name]
-	delete(k.pending, name)
-	k.order[0] = ""
-	if k.order = k.order[1:]; len(k.order) == 0 {
-		k.order, k.pending = nil, nil
-	}
-	return name, asked, true
-}
-
-// work returns the next anti-entropy task: a sync packet to handle or send, or a leaf to list. The caller calls finishWork afterward.
-func (k *linkRetained) work() (p syncPacket, leaf int, ok bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	defer func() {
-		if ok {
-			k.working++
-		}
-	}()
-	switch {
-	case len(k.order) > fewPendingTopics:
-	case len(k.inbox) > 0:
-		p = k.inbox[0]
-		if k.inbox = k.inbox[1:]; len(k.inbox) == 0 {
-			k.inbox = nil
-		}
-		return p, 0, true
-	case k.listed < maxOpenLists && len(k.parts) > 0:
-		p = syncPacket{syncList, k.parts[0]}
-		k.parts = k.parts[1:]
-		k.listed++
-		return p, 0, true
-	case k.listed < maxOpenLists && len(k.leaves) > 0:
-		leaf = int(k.leaves[0])
-		if k.leaves = k.leaves[1:]; len(k.leaves) == 0 {
-			k.leaves = nil
-		}
-		return p, leaf, true
-	}
-	return p, 0, false
-}
-
-func (k *linkRetained) finishWork() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.working--
-}
-
-// owesRetained reports whether links.feedRetained has work to do.
-func (c *Conn) owesRetained() bool {
-	k := &c.link.retained
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return len(k.order)+len(k.inbox) > 0 || k.listed < maxOpenLists && len(k.leaves)+len(k.parts) > 0
 }
 
 // feedRetained sends at most one chunk of pending replication data to another node, as far as the link has room. Run sends
@@ -286,31 +154,8 @@ func (l *links) feedRetained(b *Batch, s *Session) {
 	if c == nil || !c.link.retains {
 		return
 	}
-	for range feedChunk {
-		if !c.hasRoom(b) { // the next flush resumes this
-			return
-		}
-		if name, asked, ok := c.link.retained.next(); ok {
-			c.sendState(b, name, asked)
-			continue
-		}
-		p, leaf, ok := c.link.retained.work()
-		switch {
-		case !ok:
-			return
-		case p.kind == syncList && p.body != nil && c.initiatesSync():
-			c.sendSync(b, p.kind, p.body)
-		case p.kind != 0:
-			if c.handleListed(b, p) != ReadOn {
-				return
-			}
-		default:
-			c.list(b, leaf)
-		}
-		c.link.retained.finishWork()
-	}
-	if c.owesRetained() {
-		l.e.needPump(s)
+	if c.link.retained.Feed(retainedNode{c, b}, feedChunk) != nil {
+		c.fail(b, packet.ProtocolError)
 	}
 }
 
@@ -347,75 +192,25 @@ func (c *Conn) sendRetained(b *Batch, m *Message, asked bool) {
 
 // handleState applies the retained message or tombstone that another node has sent.
 func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
-	k := &c.link.retained
 	before := b.e.durable.store.Err()
 	result := b.mergeUnrouted(m)
 	if !asked {
 		return ReadOn
 	}
-	hash := digest.Text(m.Topic)
-	if result == mergeRefused {
-		c.refuseLeaf(b, uint16(hashtree.LeafOf(hash)))
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if result == mergeTaken {
+	failure := retainsync.NoFailure
+	switch result {
+	case retainsync.Taken:
 		b.counts[RetainedRepaired]++
-		k.repaired++
+	case retainsync.Later:
+		failure = b.e.classifyFailure(cmp.Or(before, b.e.durable.store.Err()))
 	}
-	if result == mergeLater {
-		k.catchUp.noteUnstored(b.e.awaitsQuorum(cmp.Or(before, b.e.durable.store.Err())))
-	}
-	k.catchUp.receive(b.now, hash)
+	c.link.retained.NoteArrival(b.now, m.Topic, result, failure)
 	return ReadOn
-}
-
-// refuseLeaf records that a leaf cannot converge because of a local limit. Its comparisons back off exponentially.
-func (c *Conn) refuseLeaf(b *Batch, leaf uint16) {
-	k := &c.link.retained
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.refused == nil {
-		k.refused = map[uint16]leafBackoff{}
-	}
-	x := k.refused[leaf]
-	if x.until > b.now {
-		return
-	}
-	x.pause = min(max(2*x.pause, minRefusalPause), maxRefusalPause)
-	x.until = b.now + int64(x.pause)
-	k.refused[leaf] = x
-}
-
-// acceptLeaves ends the backoff of the selected leaves, which are equal or can converge again.
-func (k *linkRetained) acceptLeaves(which func(leaf uint16) bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for leaf := range k.refused {
-		if which(leaf) {
-			delete(k.refused, leaf)
-		}
-	}
 }
 
 // retryRetained ends the backoff of all leaves on all links.
 func (l *links) retryRetained() {
 	for _, c := range l.connected() {
-		c.link.retained.acceptLeaves(func(uint16) bool { return true })
+		c.link.retained.Retry()
 	}
-}
-
-// left returns a bit set of the bucket's leaves that are in backoff.
-func (k *linkRetained) left(bucket int, now int64) (bits uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.refused) == 0 {
-		return 0
-	}
-	for i := range hashtree.BucketLeaves {
-		if x, ok := k.refused[uint16(bucket*hashtree.BucketLeaves+i)]; ok && x.until > now {
-			bits |= 1 << i
-		}
-	}
-	return bits
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -118,7 +119,7 @@ type filterNode struct {
 	far    int32 // subscriptions of other nodes, shared or not
 	hidden int32 // the part of local and global that belongs to outboxes and streams
 
-	required uint32 // see sub.required
+	required routesync.Mark // see sub.required
 }
 
 // subs returns the unshared subscriptions. n.mu is held.

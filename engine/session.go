@@ -258,7 +258,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	if s.readers != nil {
 		s.wakeReader()
 	}
-	if c.link != nil && c.owesRetained() {
+	if c.link != nil && c.link.retained.HasWork() {
 		b.e.needPump(s)
 	} else if !s.feeds.Empty() && (s.queue.Len() == 0 || s.mayQueueFeed(z, 0)) {
 		s.needFeed(b)

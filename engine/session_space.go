@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 )
 
 // This file has a session's side of the rule for space: what it takes, and how it is limited. See SPACE.md.
@@ -83,25 +84,25 @@ const sampledSlots = 256
 func (v sessionView) footprint() (f footprint) {
 	s, q := v.session, &v.session.queue
 	if d := s.persisted.Load(); d != nil {
-		f.disk = d.subs
+		f.Disk = d.subs
 	}
-	f.memory = s.subscriptionBytes()
+	f.Memory = s.subscriptionBytes()
 	if s.readers != nil {
-		f.memory += int64(len(s.readers.all)) * replayMemory
+		f.Memory += int64(len(s.readers.all)) * replayMemory
 	}
 	for p := range v.window {
-		f.add(slotFootprint(p))
+		f.Add(slotFootprint(p))
 	}
-	f.fixed, f.pinned, f.messages = f.disk, f.volatile, int64(q.Len()+s.window.Live())
+	f.Fixed, f.Pinned, f.Messages = f.Disk, f.Volatile, int64(q.Len()+s.window.Live())
 
 	var sample footprint
 	var seen, sampled int64
 	for p := range q.All() {
 		x := slotFootprint(p)
 		if p.QoS > 0 {
-			x.pinned = x.volatile
+			x.Pinned = x.Volatile
 		}
-		sample.add(x)
+		sample.Add(x)
 		if seen, sampled = seen+1, sampled+int64(p.Msg.Size())+sizeMessage; seen == sampledSlots {
 			break
 		}
@@ -109,34 +110,34 @@ func (v sessionView) footprint() (f footprint) {
 	var promised int64 // the volatile bytes of the queued QoS 1 and 2 messages
 	if seen > 0 {
 		scale := float64(int64(q.Bytes()-q.Paged().Bytes)+int64(q.InMemory())*sizeMessage) / float64(sampled)
-		f.disk, f.memory = f.disk+int64(scale*float64(sample.disk)), f.memory+int64(scale*float64(sample.memory))
-		f.volatile, promised = f.volatile+int64(scale*float64(sample.volatile)), int64(scale*float64(sample.pinned))
+		f.Disk, f.Memory = f.Disk+int64(scale*float64(sample.Disk)), f.Memory+int64(scale*float64(sample.Memory))
+		f.Volatile, promised = f.Volatile+int64(scale*float64(sample.Volatile)), int64(scale*float64(sample.Pinned))
 	}
 	for x := range q.AllPages() {
-		f.disk, f.memory = f.disk+sizePage, f.memory+sizePage
+		f.Disk, f.Memory = f.Disk+sizePage, f.Memory+sizePage
 		if x.Source.File != 0 {
-			f.disk += int64(x.Weight)
+			f.Disk += int64(x.Weight)
 		} else {
-			f.elsewhere += int64(x.Weight)
+			f.Elsewhere += int64(x.Weight)
 		}
 	}
 	keepsAll := s.kind == kindLink || s.kind == kindOutbox || s.keepsAll(s.policy())
 	if keepsAll {
-		f.fixed, f.pinned = f.disk, f.pinned+promised+f.elsewhere
+		f.Fixed, f.Pinned = f.Disk, f.Pinned+promised+f.Elsewhere
 	}
-	f.mayRefuse = keepsAll || s.isReluctant()
+	f.MayRefuse = keepsAll || s.isReluctant()
 	if d := s.persisted.Load(); d != nil {
 		if !s.hasArrived() {
 			d.moved = math.MaxInt64
 		}
-		if f.moved = min(d.moved, f.charged().Size+sizeSession); s.hasArrived() {
-			d.moved = f.moved
+		if f.Moved = min(d.moved, f.Charged().Size+sizeSession); s.hasArrived() {
+			d.moved = f.Moved
 		}
 	}
 	return f
 }
 
-// countAsMoved has all that the session now holds count as footprint.moved.
+// countAsMoved has all that the session now holds count as footprint.Moved.
 func (v sessionView) countAsMoved() {
 	if d := v.session.persisted.Load(); d != nil {
 		d.moved = math.MaxInt64
@@ -170,7 +171,7 @@ func (s *Session) dropOldest(bytes int64, forQuota bool) (freed int64) {
 				return false
 			}
 			f := slotFootprint(p)
-			freed += f.charged().Size
+			freed += f.Charged().Size
 			s.countOverflow(b, p)
 			return true
 		})
@@ -188,19 +189,19 @@ func (v sessionView) offsetAfter(bytes int64) (offset uint64, size int64) {
 		offset, size = x.Last+1, size+int64(x.Weight)+sizePage
 	}
 	for i := 0; i < tail.Len() && size < bytes; i++ {
-		offset, size = tail.At(i).Seq+1, size+slotFootprint(tail.At(i)).disk
+		offset, size = tail.At(i).Seq+1, size+slotFootprint(tail.At(i)).Disk
 	}
 	return offset, size
 }
 
 // bind replaces the session's bound. stopped and closed say that it has reached the levels in g of disk and of memory.
-func (v sessionView) bind(stopped, closed bool, g *groupLimits) {
+func (v sessionView) bind(stopped, closed bool, g *spaceplan.GroupLimits) {
 	s, x := v.session, bound{}
 	if old := s.bound.Load(); closed && old != nil && s.kind != kindOutbox {
 		x.limit = old.limit // see boundMemory
 	}
 	x.oneAtATime = s.kind.has(isClient) &&
-		(closed && s.windowBytes() >= g.memory.level || stopped && s.persisted.Load() == nil && s.windowBytes() >= g.disk.level)
+		(closed && s.windowBytes() >= g.Memory.Level || stopped && s.persisted.Load() == nil && s.windowBytes() >= g.Disk.Level)
 	switch {
 	case !stopped:
 	case s.kind == kindOutbox: // its own setting says whether it drops or rejects
@@ -254,7 +255,7 @@ func (s *Session) queueClosed(persisted bool) bool {
 	if s.kind != kindLink { // a peer acknowledges at once
 		bytes += s.windowBytes()
 	}
-	return (q.InMemory() > 0 || bytes >= burstBytes) && bytes >= s.e.space.limitsOf(sessionView{s}.group()).memory.level
+	return (q.InMemory() > 0 || bytes >= burstBytes) && bytes >= s.e.space.limitsOf(sessionView{s}.group()).Memory.Level
 }
 
 // refusal returns the answer of s to a QoS 1 or 2 message of the given size, and the limit that causes it.

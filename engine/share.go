@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
@@ -24,13 +25,13 @@ type shareGroup struct {
 	members     members
 	next        uint32 // next slot for round robin
 	sticky      *sub
-	here        int32  // number of local members that create a route
-	required    uint32 // see sub.required
-	resident    int32  // how many of them are not forwarding stubs
-	online      int32  // how many of them are connected
-	weighted    []*sub // members that are nodes with a weight above 1
-	extraWeight int    // sum of their weights, minus 1 for each
-	control     string // if set, this is a pseudo group that names a control message; see controlGroup
+	here        int32          // number of local members that create a route
+	required    routesync.Mark // see sub.required
+	resident    int32          // how many of them are not forwarding stubs
+	online      int32          // how many of them are connected
+	weighted    []*sub         // members that are nodes with a weight above 1
+	extraWeight int            // sum of their weights, minus 1 for each
+	control     string         // if set, this is a pseudo group that names a control message; see controlGroup
 
 	saturated, backlog bool       // see groupState; changed with mu held too
 	announced          groupState // what the other nodes were last told

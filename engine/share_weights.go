@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -152,26 +153,24 @@ func (r *router) announce(g *shareGroup) {
 		return
 	}
 	g.announced = now
-	l.mu.Lock()
-	l.changed = append(l.changed, routeChange{name: g.subscription(), exists: true, groupState: now})
-	l.version++
-	l.mu.Unlock()
-	l.pending.Store(true)
+	l.routes.NoteState(g.subscription(), now)
 }
 
 // weights returns the states of all local groups, sorted by weight, for a node whose link has reconnected. That node
 // may remember outdated ones. r.mu is held.
-func (r *router) weights() []routeChange {
-	var all []routeChange
+func (r *router) weights() []routesync.Change {
+	var all []routesync.Change
 	for g := range r.groups {
 		g.node.mu.Lock()
 		if g.here > 0 {
 			g.announced = g.state()
-			all = append(all, routeChange{name: g.subscription(), exists: true, groupState: g.announced})
+			all = append(all, routesync.Change{Name: g.subscription(), Exists: true, State: g.announced})
 		}
 		g.node.mu.Unlock()
 	}
-	slices.SortFunc(all, func(a, b routeChange) int { return cmp.Compare(a.weight, b.weight) })
+	slices.SortFunc(all, func(a, b routesync.Change) int {
+		return cmp.Compare(a.State.(groupState).weight, b.State.(groupState).weight)
+	})
 	return all
 }
 

@@ -6,16 +6,18 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 )
 
-// The files space*.go apply one rule to a shortage of disk or memory: the largest user of space is limited first. SPACE.md describes it. This
+// The files space*.go apply one rule to a shortage of disk or memory: the largest space holder is limited first. SPACE.md describes it. This
 // file has the state, and decides when the holders are measured.
 
 // space is the engine's state around that rule.
 type space struct {
 	e      *Engine
-	limits atomic.Pointer[spaceLimits] // nil while there is plenty of room
-	memory atomic.Int32                // a MemoryPressure
+	limits atomic.Pointer[spaceplan.Limits] // nil while there is plenty of room
+	memory atomic.Int32                     // a MemoryPressure
 
 	retained, delayed, replays ledger
 
@@ -36,23 +38,19 @@ type space struct {
 	usage     atomic.Pointer[Usage] // of the last pass, or nil
 	adoptions adoptions
 
-	mu sync.Mutex // held during a pass, before all other locks; guards the fields below
-	// ceilings has the capacity of the last pass under the key "", and the quotas under the keys of divideQuota.
-	ceilings   map[string]ceiling
-	held       map[*Session]int64 // the size of each stream after the last pass
-	copyRoom   copyRoom
-	short      bool  // the store was filling up at the last pass
+	mu         sync.Mutex // held during a pass, before all other locks; guards the fields below
+	planner    spaceplan.Planner
 	freshUntil int64 // until then, Usage does not measure again
 }
 
 func (sp *space) init(e *Engine) {
 	sp.e, e.delayed.ledger = e, &sp.delayed
-	sp.measuring.run = func() (unfinished bool) {
+	sp.measuring.init(e, func() (unfinished bool) {
 		sp.mu.Lock()
 		defer sp.mu.Unlock()
 		sp.measure(e.memoryPressure())
 		return false
-	}
+	})
 	sp.high.Store(math.MaxInt64)
 }
 
@@ -99,40 +97,6 @@ func (sp *space) noteBorrowed() {
 	}
 	sp.missing.Store(missing)
 }
-
-// A copyRoom is the part of the usable size that the passes keep free for borrowed pages. Without it, queues that keep growing would
-// take all room, and the drain or adoption that has lent the pages would never finish. It is guarded by space.mu.
-type copyRoom struct {
-	size     int64
-	borrowed int64 // the bytes of the borrowed pages at the last pass
-	needed   bool  // they did not fit then
-}
-
-// update returns the size of the room, which shrinks by the pages that have been copied into it.
-func (c *copyRoom) update(sp *space) int64 {
-	borrowed := sp.e.pager.elsewhere.Load()
-	c.size = max(c.size-max(c.borrowed-borrowed, 0), 0)
-	if c.borrowed, c.needed = borrowed, sp.missing.Load() > 0; !c.needed {
-		c.size = 0
-	}
-	return c.size
-}
-
-// widen enlarges the room after a pass has dropped messages, and returns by how much the ceiling falls. That is half of what was
-// dropped, so the drops that it causes in turn add up to no more than those that new messages have caused.
-func (c *copyRoom) widen(dropped, usable int64) int64 {
-	if !c.needed {
-		return 0
-	}
-	c.size = min(c.size+dropped/2, usable/4) // copying begins earlier
-	return dropped / 2
-}
-
-// watchedDisk returns the bytes in use from which the holders of a store are measured, and the largest are named in an alarm.
-func watchedDisk(usable int64) int64 { return usable / 8 * 5 }
-
-// diskStep returns by how much the store may grow between two passes.
-func diskStep(usable int64) int64 { return min(usable/64, 16<<20) }
 
 // noteStore follows the store's state. err and warning may be nil.
 func (sp *space) noteStore(err, warning error) {
@@ -189,14 +153,14 @@ func (sp *space) check() {
 	sp.checkBackups()
 	used, now, due := e.usedDisk(), e.clock.Load(), sp.dueAt.Load()
 	if due == 0 { // there was plenty of room
-		if usable := e.usableDisk(); used <= sp.high.Load() && (usable == 0 || used < watchedDisk(usable)) {
+		if usable := e.usableDisk(); used <= sp.high.Load() && (usable == 0 || used < spaceplan.WatchedDisk(usable)) {
 			return
 		}
 	} else if now < due && sp.low.Load() <= used && used <= sp.high.Load() && !sp.pressed.Load() {
 		return
 	}
 	if used > sp.urgent.Load() || e.time() >= sp.restsUntil.Load() {
-		e.pager.start(&sp.measuring)
+		sp.measuring.start()
 	}
 }
 

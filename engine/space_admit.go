@@ -5,41 +5,21 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 )
 
 // This file applies the limits of the last pass to what clients ask for. A node that has room leaves each function at its first check.
 
-// spaceLimits is the result of a pass. It is immutable.
-type spaceLimits struct {
-	groups      map[string]*groupLimits
-	retained    int64 // the memory up to which retained messages may grow before the next pass
-	connections bool  // clients without a session are refused
-}
-
-type groupLimits struct {
-	disk, memory resourceLimit
-	modest       bool // it is a tenant with too little memory to be a cause of the pressure
-}
-
-// A resourceLimit is a group's share of disk or memory.
-type resourceLimit struct {
-	level    int64 // a holder of this size may not grow
-	sessions bool  // the group gets no new persistent sessions
-	messages bool  // its small publishers together may not add retained or delayed messages
-}
-
-var noLimits = groupLimits{disk: resourceLimit{level: fair.Unlimited}, memory: resourceLimit{level: fair.Unlimited}}
-
 // limitsOf returns the limits of a group. One that has appeared since the last pass gets those of the clients without a group.
-func (sp *space) limitsOf(group string) *groupLimits {
+func (sp *space) limitsOf(group string) *spaceplan.GroupLimits {
 	l := sp.limits.Load()
 	if l == nil {
-		return &noLimits
+		return &spaceplan.NoLimits
 	}
-	if g := l.groups[group]; g != nil {
+	if g := l.Groups[group]; g != nil {
 		return g
 	}
-	return l.groups[""]
+	return l.Groups[""]
 }
 
 // isShort reports whether any receiver of a message may refuse it.
@@ -129,7 +109,7 @@ const retainedGranule = 64
 // own says that m was published on this node.
 func (r *retainer) lacksRoom(m *Message, own bool) limit {
 	sp := &r.e.space
-	if !own && r.e.memoryPressure() != MemoryCritical { // it has been acknowledged; see census.roomForPeers
+	if !own && r.e.memoryPressure() != MemoryCritical { // it has been acknowledged; see Census.RoomForPeers
 		return ""
 	}
 	limits, room := sp.limits.Load(), int64(fair.Unlimited)
@@ -153,7 +133,7 @@ func (r *retainer) lacksRoom(m *Message, own bool) limit {
 	total, _, has := sp.retained.of(who)
 	if has = has.plus(growth); has.memory() > room {
 		return limitPeer
-	} else if limits != nil && total.memory() > limits.retained {
+	} else if limits != nil && total.memory() > limits.Retained {
 		return limitMemory
 	}
 	return sp.lacksRoomFor(who.group, m.Topic, has, own && r.persists(o))
@@ -167,13 +147,13 @@ func (sp *space) lacksRoomFor(group, topic string, x amount, stored bool) limit 
 		return ""
 	}
 	if group == "" {
-		group = mountpointIn(limits.groups, topic)
+		group = mountpointIn(limits.Groups, topic)
 	}
 	g := sp.limitsOf(group)
-	if g.memory.messages || x.memory() > g.memory.level {
+	if g.Memory.Messages || x.memory() > g.Memory.Level {
 		return limitMemory
 	}
-	if stored && (g.disk.messages || x.disk() > g.disk.level) || sp.exceedsQuota(topic, x) {
+	if stored && (g.Disk.Messages || x.disk() > g.Disk.Level) || sp.exceedsQuota(topic, x) {
 		return limitShare
 	}
 	return ""
@@ -189,9 +169,9 @@ func (s *Session) lacksRoomToSubscribe() bool {
 	if sp.limits.Load() == nil {
 		return false
 	}
-	var g *groupLimits
+	var g *spaceplan.GroupLimits
 	s.view(func(v sessionView) { g = sp.limitsOf(v.group()) })
-	return bytes >= g.memory.level || s.persisted.Load() != nil && int64(s.subs.len.Load())*sizeSubscription+s.subs.nameBytes() >= g.disk.level
+	return bytes >= g.Memory.Level || s.persisted.Load() != nil && int64(s.subs.len.Load())*sizeSubscription+s.subs.nameBytes() >= g.Disk.Level
 }
 
 // lacksRoomForSession reports whether the client c is refused because it needs a further session.
@@ -203,12 +183,12 @@ func (c *Conn) lacksRoomForSession() bool {
 	}
 	g := sp.limitsOf(groupOfMountpoint(c.mountpoint))
 	if c.expiry == 0 {
-		return limits.connections && !g.modest
+		return limits.Connections && !g.Modest
 	}
-	if g.disk.sessions {
+	if g.Disk.Sessions {
 		c.l.e.countRejection(limitShare, c.mountpoint)
 	}
-	return g.disk.sessions || g.memory.sessions || c.l.e.memoryPressure() == MemoryCritical && !g.modest
+	return g.Disk.Sessions || g.Memory.Sessions || c.l.e.memoryPressure() == MemoryCritical && !g.Modest
 }
 
 // rejectAt counts a message that the program cannot add at the limit l, and returns the error for it.

@@ -63,7 +63,7 @@ func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
 // isSmallTenant reports whether a client has a tenant that, with size more bytes, still takes far less than its share of the store.
 func (sp *space) isSmallTenant(clientID string, size int64) bool {
 	t, u := sp.e.tenants.of(clientID), sp.usage.Load()
-	return t != nil && u != nil && u.groups[t.topics].bytes+size <= min(sp.e.usableDisk(), sp.limitsOf(t.topics).disk.level)/16
+	return t != nil && u != nil && u.groups[t.topics].bytes+size <= min(sp.e.usableDisk(), sp.limitsOf(t.topics).Disk.Level)/16
 }
 
 // StrandedSessions returns up to limit offline sessions whose queues are partly on another node, if this node's store has no room
@@ -74,7 +74,7 @@ func (e *Engine) StrandedSessions(limit int) (clientIDs []string) {
 	}
 	for _, s := range e.pager.tracked() {
 		s.view(func(v sessionView) {
-			if len(clientIDs) < limit && s.kind.has(hasHome) && s.conn.Load() == nil && s.moving.Load() == nil && v.footprint().elsewhere > 0 {
+			if len(clientIDs) < limit && s.kind.has(hasHome) && s.conn.Load() == nil && s.moving.Load() == nil && v.footprint().Elsewhere > 0 {
 				clientIDs = append(clientIDs, s.clientID)
 			}
 		})

@@ -46,7 +46,7 @@ func TestLargestQueueGivesWay(t *testing.T) {
 			t.Fatalf("a half empty store has dropped %d messages: %s", c.dropped(), c.alarm(0, "store_large_queues"))
 		}
 		c.flood(0, "second", 500_000)
-		if text := c.alarm(0, "store_large_queues"); c.dropped() > 0 || !strings.Contains(text, `users of space are client "largest"`) {
+		if text := c.alarm(0, "store_large_queues"); c.dropped() > 0 || !strings.Contains(text, `space holders are client "largest"`) {
 			t.Fatalf("got %d dropped messages and the alarm %q, want the alarm first", c.dropped(), text)
 		}
 		c.flood(0, "small", 400_000)

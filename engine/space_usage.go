@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
 
@@ -25,7 +26,7 @@ type groupUsage struct {
 	retained, retainedBytes int64
 }
 
-// ResourceUsage describes the users of disk or memory. All sizes are real sizes in bytes.
+// ResourceUsage describes the holders of disk or memory. All sizes are real sizes in bytes.
 type ResourceUsage struct {
 	Capacity int64 // what all holders share; 0 for memory, and for a store without a limit
 	Used     int64 // what they have together
@@ -98,9 +99,9 @@ func (u ResourceUsage) Summary() string {
 	case holders == nil:
 		return "the largest groups are " + strings.Join(groups, ", ")
 	case len(groups) < 2:
-		return "the largest users of space are " + strings.Join(holders, ", ")
+		return "the largest space holders are " + strings.Join(holders, ", ")
 	}
-	return "the largest groups are " + strings.Join(groups, ", ") + ", and the largest users of space are " + strings.Join(holders, ", ")
+	return "the largest groups are " + strings.Join(groups, ", ") + ", and the largest space holders are " + strings.Join(holders, ", ")
 }
 
 func formatBytes(n int64) string {
@@ -110,36 +111,38 @@ func formatBytes(n int64) string {
 	return fmt.Sprintf("%.1f MB", float64(n)/(1<<20))
 }
 
-// Usage returns the largest users of disk and memory. Measuring visits all sessions, so the result may be a second old, and older on
+// Usage returns the largest holders of disk and memory. Measuring visits all sessions, so the result may be a second old, and older on
 // a node with many sessions.
 func (e *Engine) Usage() Usage {
 	sp := &e.space
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	if now := e.time(); sp.usage.Load() == nil || now >= sp.freshUntil {
-		sp.usage.Store(sp.takeCensus().usage(e))
+		sp.usage.Store(sp.describe(sp.takeCensus(), false))
 		sp.freshUntil = now + max(int64(time.Second), 20*(e.time()-now))
 	}
 	return *sp.usage.Load()
 }
 
-func (c *census) usage(e *Engine) *Usage {
-	u := &Usage{At: e.timeline.Time(e.time()), groups: make(map[string]groupUsage, len(c.byName))}
+// describe summarizes a census. planned says that the holders that have reached their share are marked.
+func (sp *space) describe(c *spaceplan.Census, planned bool) *Usage {
+	e := sp.e
+	u := &Usage{At: e.timeline.Time(e.time()), groups: make(map[string]groupUsage, len(c.ByName))}
 	u.Disk.Capacity = e.usableDisk()
 	var limited []Holder // the last pass knows that, and a plain measurement does not
-	if last := e.space.usage.Load(); last != nil && !c.judged && e.space.limits.Load() != nil {
+	if last := e.space.usage.Load(); last != nil && !planned && e.space.limits.Load() != nil {
 		limited = slices.Concat(last.Disk.Holders, last.Memory.Holders)
 	}
-	for _, g := range c.groups {
-		sum := g.sum()
-		u.Disk.addGroup(HolderGroup{g.name, sum.disk, len(g.holders)})
-		u.Memory.addGroup(HolderGroup{g.name, sum.memory, len(g.holders)})
-		if g.clients {
-			u.groups[g.name] = groupUsage{sum.charged().Size, g.retained, g.retainedBytes}
+	for _, g := range c.Groups {
+		sum := g.Sum()
+		u.Disk.addGroup(HolderGroup{g.Name, sum.Disk, len(g.Holders)})
+		u.Memory.addGroup(HolderGroup{g.Name, sum.Memory, len(g.Holders)})
+		if g.Clients {
+			u.groups[g.Name] = groupUsage{sum.Charged().Size, g.Retained, g.RetainedBytes}
 		}
-		for _, h := range g.holders {
-			u.Disk.addHolder(Holder{h.kind, h.name, g.name, h.disk, h.messages, h.limited})
-			u.Memory.addHolder(Holder{h.kind, h.name, g.name, h.memory, h.messages, h.closed})
+		for _, h := range g.Holders {
+			u.Disk.addHolder(Holder{h.Kind, h.Name, g.Name, h.Disk, h.Messages, h.Limited})
+			u.Memory.addHolder(Holder{h.Kind, h.Name, g.Name, h.Memory, h.Messages, h.Closed})
 		}
 	}
 	for _, was := range limited {
@@ -177,18 +180,17 @@ const minAlarmingBytes = 512 << 10
 const largestAreLimited = "the largest streams and queues drop their oldest messages, or reject new ones"
 
 // report keeps the result of a pass for Usage, and updates the alarms. sp.mu is held.
-func (sp *space) report(c *census) {
+func (sp *space) report(c *spaceplan.Census) {
 	e := sp.e
-	c.judged = true
-	u := c.usage(e)
+	u := sp.describe(c, true)
 	sp.usage.Store(u)
 	sp.freshUntil = e.time() + int64(time.Second)
 	for _, t := range e.tenants.all() {
-		if g := c.byName[t.topics]; g != nil {
-			t.noteStorage(e, g.atQuota)
+		if g := c.ByName[t.topics]; g != nil {
+			t.noteStorage(e, g.AtQuota)
 		}
 	}
-	if !sp.short || u.Disk.Used < minAlarmingBytes || sp.displaced.Load() {
+	if !sp.planner.IsShort() || u.Disk.Used < minAlarmingBytes || sp.displaced.Load() {
 		e.alarms.Clear(alarm.StoreLargeQueues.ID())
 		return
 	}

@@ -22,7 +22,7 @@ import (
 // change these files.
 //
 // This file has the API. stream_call.go finds a stream's home, where stream_home.go and stream_trim.go keep it, and stream_read.go
-// reads it. stream_place.go chooses that home, and stream_gap.go marks where messages may be missing.
+// reads it. stream_cluster.go chooses that home, and stream_gap.go marks where messages may be missing.
 // stream_replay.go, stream_reader.go and stream_tail.go deliver it to subscribers.
 
 // The limits of streams.
@@ -117,12 +117,11 @@ type streamTable struct {
 	e           *Engine
 	definitions atomic.Pointer[[]StreamDefinition] // nil until Define is called
 	timer       timer
-	tending     atomic.Bool   // tend is running
-	creating    atomic.Bool   // createMissing is running
-	reporting   atomic.Bool   // reportUnsent is running
-	checkAt     atomic.Int64  // when createMissing is due
-	scanning    chan struct{} // has an element for each read that uses the disk
-	shared      sharedScans
+	tending     atomic.Bool  // tend is running
+	creating    atomic.Bool  // createMissing is running
+	reporting   atomic.Bool  // reportUnsent is running
+	checkAt     atomic.Int64 // when createMissing is due
+	scans       scanCache
 	failureLog  loglimit.Limiter
 	gapLog      loglimit.Limiter
 
@@ -136,12 +135,9 @@ type streamTable struct {
 	ceded    map[string]int64    // by stream: since when this node has left its creation to another
 }
 
-// maxScans is the number of reads that use the disk at a time, so that queues keep their share of it.
-const maxScans = 4
-
 func (t *streamTable) init(e *Engine) {
-	t.e, t.timer.Owner, t.scanning = e, t, make(chan struct{}, maxScans)
-	t.shared.init(e)
+	t.e, t.timer.Owner = e, t
+	t.scans.init(e)
 	t.locators, t.tails, t.readers, t.gaps = map[string]*locator{}, map[string]*tail{}, map[readerKey]int64{}, map[string]int64{}
 	t.unsent, t.ceded = map[unsentKey]bool{}, map[string]int64{}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/streamscan"
 )
 
 // This file takes a request to the home of its stream. The registry names a home only in a claim, so a node finds it by asking
@@ -32,27 +33,27 @@ const (
 
 // streamRequest is a call to a stream's home. Between nodes it is JSON, after the byte requestStream.
 type streamRequest struct {
-	Op     string    `json:"op"`
-	Name   string    `json:"name,omitempty"`
-	Query  wireQuery `json:"query,omitzero"`
-	Before uint64    `json:"before,omitempty"`
-	Key    string    `json:"key,omitempty"`
-	Old    string    `json:"old,omitempty"`
-	Value  string    `json:"value,omitempty"`
-	From   string    `json:"from,omitempty"` // the caller of opIdle
-	Idle   bool      `json:"idle,omitempty"`
+	Op     string           `json:"op"`
+	Name   string           `json:"name,omitempty"`
+	Query  streamscan.Query `json:"query,omitzero"`
+	Before uint64           `json:"before,omitempty"`
+	Key    string           `json:"key,omitempty"`
+	Old    string           `json:"old,omitempty"`
+	Value  string           `json:"value,omitempty"`
+	From   string           `json:"from,omitempty"` // the caller of opIdle
+	Idle   bool             `json:"idle,omitempty"`
 }
 
 // streamAnswer is the result of a streamRequest. Between nodes it is a field with JSON, followed by data.
 type streamAnswer struct {
-	Error  string       `json:"error,omitempty"`
-	Kind   string       `json:"kind,omitempty"` // of the error; a key of streamErrors
-	Info   StreamInfo   `json:"info,omitzero"`
-	List   []StreamInfo `json:"list,omitempty"`
-	Batch  wireBatch    `json:"batch,omitzero"`
-	Purged int64        `json:"purged,omitempty"`
-	Gaps   []uint64     `json:"gaps,omitempty"` // see StreamBatch.gaps
-	Open   bool         `json:"open,omitempty"` // with List: the node is a candidate for new streams
+	Error  string           `json:"error,omitempty"`
+	Kind   string           `json:"kind,omitempty"` // of the error; a key of streamErrors
+	Info   StreamInfo       `json:"info,omitzero"`
+	List   []StreamInfo     `json:"list,omitempty"`
+	Batch  streamscan.Batch `json:"batch,omitzero"`
+	Purged int64            `json:"purged,omitempty"`
+	Gaps   []uint64         `json:"gaps,omitempty"` // see StreamBatch.gaps
+	Open   bool             `json:"open,omitempty"` // with List: the node is a candidate for new streams
 
 	from string // the node that has answered
 	data []byte // the messages of Batch
@@ -232,7 +233,7 @@ func (t *streamTable) ask(ctx context.Context, node string, r *streamRequest) (a
 	if err != nil {
 		return answer, err
 	}
-	data, err := t.e.pager.call(ctx, node, append([]byte{requestStream}, request...))
+	data, err := t.e.callNode(ctx, node, append([]byte{requestStream}, request...))
 	if errors.Is(err, errOriginDown) {
 		return answer, errStreamHomeDown
 	} else if err != nil {

@@ -1,6 +1,10 @@
 package engine
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
+)
 
 func FuzzReplayFilter(f *testing.F) {
 	for _, start := range []string{"all", "new", "last=10", "offset=0", "since=15m", "since=2026-12-26T08:00:00.5Z", "since=", ""} {
@@ -22,9 +26,8 @@ func FuzzReplayFilter(f *testing.F) {
 }
 
 func FuzzStreamMessages(f *testing.F) {
-	x := scan{q: &wireQuery{MaxPayload: 2}}
-	x.add(7, &Message{Topic: "a", Payload: []byte("payload")})
-	f.Add(x.data, 1)
+	body := pagefile.AppendBody(nil, &Message{Topic: "a", Payload: []byte("pa")})
+	f.Add(pagefile.AppendField([]byte{7, 7}, body), 1)
 	f.Fuzz(func(t *testing.T, data []byte, count int) {
 		if messages, _ := readStreamMessages(nil, data, count); cap(messages) > 2*len(data) {
 			t.Fatalf("room for %d messages from %d bytes", cap(messages), len(data))

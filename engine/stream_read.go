@@ -3,51 +3,27 @@ package engine
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"runtime"
-	"slices"
 	"sort"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/streamscan"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// This file reads a stream on its home node. It never loads a page into the queue.
-//
-// The queue of a stream is some pages followed by deliveries in memory, and its offsets ascend. Messages enter only at the end, and
-// leave only at the start. A read therefore needs no other state than a range of offsets, and releases the session's lock between
-// its steps.
-
-// wireQuery is a StreamQuery without defaults, and with times that JSON can always express.
-type wireQuery struct {
-	Filters    []string      `json:"filters,omitempty"`
-	From       uint64        `json:"from"`
-	To         uint64        `json:"to"`
-	Since      int64         `json:"since"`
-	Until      int64         `json:"until"`
-	Backward   bool          `json:"backward,omitempty"`
-	Limit      int           `json:"limit"`
-	MaxBytes   int           `json:"max_bytes"`
-	MaxPayload int           `json:"max_payload"`
-	Wait       time.Duration `json:"wait,omitempty"`
-}
+// This file reads a stream on its home node. It commits new messages and waits for them; package streamscan finds them.
 
 const (
 	defaultReadBytes, maxReadBytes = 256 << 10, 4 << 20
 	maxReadWait                    = 5 * time.Second
-	// streamMessageOverhead is about the size of a StreamMessage.
-	streamMessageOverhead = 200
 )
 
-func newWireQuery(q *StreamQuery) wireQuery {
+func newWireQuery(q *StreamQuery) streamscan.Query {
 	positive := func(n, otherwise int) int { return cmp.Or(max(n, 0), otherwise) }
-	return wireQuery{
+	return streamscan.Query{
 		Filters: q.Filters, From: max(q.From, 1), To: cmp.Or(q.To, math.MaxUint64), Backward: q.Backward,
 		Since: unixNano(q.Since, math.MinInt64), Until: unixNano(q.Until, math.MaxInt64),
 		Limit: positive(q.Limit, math.MaxInt32), MaxPayload: positive(q.MaxPayload, math.MaxInt32),
@@ -61,16 +37,6 @@ func unixNano(t time.Time, ifZero int64) int64 {
 		return ifZero
 	}
 	return int64(t.Sub(time.Unix(0, 0))) // Sub saturates
-}
-
-// wireBatch is a StreamBatch without its messages.
-type wireBatch struct {
-	ID        string `json:"id"`
-	Count     int    `json:"count"`
-	Next      uint64 `json:"next"`
-	End       bool   `json:"end,omitempty"`
-	Removed   uint64 `json:"removed,omitempty"`
-	StreamEnd uint64 `json:"stream_end"`
 }
 
 // readStreamMessages decodes about count messages, which alias data. Each is its offset, the size of its payload and its body. The
@@ -129,20 +95,19 @@ func (s *Session) commitStream(ctx context.Context) (arrived <-chan struct{}, er
 }
 
 // readStream answers a query.
-func (s *Session) readStream(ctx context.Context, q *wireQuery) (wireBatch, []byte, error) {
-	x := &scan{s: s, q: q, from: q.From, to: q.To}
+func (s *Session) readStream(ctx context.Context, q *streamscan.Query) (streamscan.Batch, []byte, error) {
 	for _, f := range q.Filters {
 		if !topic.ValidFilter(f) {
-			return wireBatch{}, nil, ErrBadTopic
+			return streamscan.Batch{}, nil, ErrBadTopic
 		}
-		x.keys = append(x.keys, pagefile.AppendTopicKeys(nil, f))
 	}
+	x := s.newScan(q)
 	// A reader that is catching up does not wait for a commit.
 	var committed uint64
 	s.view(func(sessionView) { committed = s.stream.committed })
 	if !q.Backward || q.To <= committed {
-		if err := x.run(ctx); err != nil || x.isFull() || q.To <= committed {
-			return x.result(), x.data, err
+		if err := x.Run(ctx); err != nil || x.IsFull() || q.To <= committed {
+			return x.Result(), x.Data(), err
 		}
 	}
 	waiting, cancel := context.WithTimeout(ctx, q.Wait)
@@ -153,10 +118,12 @@ func (s *Session) readStream(ctx context.Context, q *wireQuery) (wireBatch, []by
 			err = nil
 		}
 		if err == nil {
-			err = x.run(ctx)
+			err = x.Run(ctx)
 		}
-		if err != nil || x.count > 0 || x.isFull() || q.Backward || x.from >= q.To || waiting.Err() != nil {
-			return x.result(), x.data, err
+		batch := x.Result()
+		finished := batch.Count > 0 || x.IsFull() || q.Backward || batch.Next >= q.To
+		if err != nil || finished || waiting.Err() != nil {
+			return batch, x.Data(), err
 		}
 		switch {
 		case arrived != nil:
@@ -164,7 +131,7 @@ func (s *Session) readStream(ctx context.Context, q *wireQuery) (wireBatch, []by
 			case <-arrived:
 			case <-waiting.Done():
 			case <-s.e.ctx.Done():
-				return wireBatch{}, nil, errStreamHomeDown
+				return streamscan.Batch{}, nil, errStreamHomeDown
 			}
 			tries = 0
 		case tries < 3: // a publication takes microseconds
@@ -173,324 +140,6 @@ func (s *Session) readStream(ctx context.Context, q *wireQuery) (wireBatch, []by
 			_ = pause(waiting) // checked above
 		}
 	}
-}
-
-// scan is the state of one read.
-type scan struct {
-	s        *Session
-	q        *wireQuery
-	keys     [][]uint64 // for each filter
-	from, to uint64     // the range that is left
-	work     int
-	yield    int // what the last page has added to the size
-	place    scanPlace
-
-	id           string
-	removed, end uint64 // the stream's state at the last step
-	count        int
-	data         []byte
-	body         []byte // scratch space
-}
-
-// A read ends when its work reaches maxScanWork, which takes some tens of milliseconds.
-const (
-	maxScanWork                   = 4096
-	pageWork, stepWork, bloomWork = 64, 8, 1
-
-	stepSlots    = 1024 // deliveries that one step looks at
-	stepPages    = 4096 // pages whose times one step looks at
-	stepSelected = 32   // pages that one step may read
-)
-
-// size returns the memory that the batch takes once it is decoded.
-func (x *scan) size() int { return len(x.data) + x.count*streamMessageOverhead }
-
-func (x *scan) isFull() bool {
-	return x.count >= x.q.Limit || x.size() >= x.q.MaxBytes || x.work >= maxScanWork
-}
-
-func (x *scan) result() wireBatch {
-	r := wireBatch{ID: x.id, Count: x.count, Next: x.from, End: x.from >= min(x.to, x.end), Removed: x.removed, StreamEnd: x.end}
-	if x.q.Backward {
-		r.Next = min(x.to, x.end)
-	}
-	return r
-}
-
-// run scans until the batch is full or the committed messages end.
-func (x *scan) run(ctx context.Context) error {
-	s, end := x.s, uint64(0)
-	defer s.e.streams.shared.leave(x)
-	for {
-		var pages []*queue.PageCopy
-		var to, rest uint64
-		readable, done := false, true
-		s.view(func(v sessionView) {
-			if readable = s.isReadable(v); !readable {
-				return
-			}
-			end = cmp.Or(end, s.stream.committed+1)
-			x.follow(s.stream, end)
-			to = min(x.to, end)
-			if done = x.from >= to || x.isFull(); !done {
-				pages, rest = x.step(v, to)
-			}
-		})
-		if !readable {
-			return errStreamMoving
-		}
-		if done {
-			return nil
-		}
-		err := x.readPages(ctx, pages, to, rest)
-		s.e.pager.unpinPages(pages...)
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// follow notes the state of the stream before a step. Session.mu is held.
-func (x *scan) follow(st *stream, end uint64) {
-	x.id, x.end = st.ID, end
-	// A reader infers a gap from Removed and the offsets that it passes. Messages that are removed after this batch has some
-	// must therefore start another batch.
-	overtaken := st.Removed != x.removed && st.Removed >= x.from && x.from != x.q.From && !x.q.Backward
-	if overtaken {
-		x.work = maxScanWork
-	} else if x.from == x.q.From {
-		x.removed = st.Removed
-	}
-}
-
-// pass notes that the scan has reached the boundary just below the given offset.
-func (x *scan) pass(boundary uint64) {
-	if x.q.Backward {
-		x.to = max(min(x.to, boundary), x.from)
-	} else {
-		x.from = min(max(x.from, boundary), x.to, x.end)
-	}
-}
-
-// beyond returns the boundary on the far side of the offsets from first to last.
-func (x *scan) beyond(first, last uint64) uint64 {
-	if x.q.Backward {
-		return first
-	}
-	return last + 1
-}
-
-// index returns the n-th index of the range from i to j, in the direction of the scan.
-func (x *scan) index(i, j, n int) int {
-	if x.q.Backward {
-		return j - 1 - n
-	}
-	return i + n
-}
-
-// step scans some deliveries in memory, or selects the next pages, among the offsets below to. It returns the pages pinned, and the
-// boundary that the scan has reached once it has read them.
-func (x *scan) step(v sessionView, to uint64) (selected []*queue.PageCopy, boundary uint64) {
-	x.work += stepWork
-	pages, tail := v.streamParts()
-	split := uint64(0) // the pages have the offsets below this
-	if len(pages) > 0 {
-		split = pages[len(pages)-1].Last + 1
-	}
-	if x.q.Backward && to > split || !x.q.Backward && x.from >= split {
-		i, j := tail.FirstFrom(x.from), tail.FirstFrom(to)
-		now := x.s.e.time()
-		for n := range j - i {
-			p := tail.At(x.index(i, j, n))
-			if n == stepSlots || x.isFull() {
-				return nil, boundary
-			}
-			x.addDelivery(p, now)
-			boundary = x.beyond(p.Seq, p.Seq)
-		}
-		return nil, x.beyond(split, to-1)
-	}
-	skew := x.s.e.timeline.Skew()
-	i := sort.Search(len(pages), func(i int) bool { return pages[i].Last >= x.from })
-	j := sort.Search(len(pages), func(i int) bool { return pages[i].First >= to })
-	for n := range j - i {
-		p := pages[x.index(i, j, n)]
-		if n == stepPages || len(selected) == stepSelected {
-			return selected, boundary
-		}
-		if index := p.Index.Shifted(p.Shift(skew)); index.Latest >= x.q.Since && index.Earliest < x.q.Until {
-			selected = append(selected, x.s.e.pager.pinPage(p))
-		}
-		boundary = x.beyond(p.First, p.Last)
-	}
-	return selected, x.beyond(0, min(split, to)-1)
-}
-
-// readPages scans the pages that step has selected, and then passes its boundary.
-func (x *scan) readPages(ctx context.Context, pages []*queue.PageCopy, to, boundary uint64) error {
-	t := &x.s.e.streams
-	shared := len(pages) > 0 && !x.q.Backward && t.shared.advance(x, pages[0].First)
-	wanted := slices.Repeat([]bool{true}, len(pages))
-	if len(pages) > 0 && !shared {
-		if err := t.beginScanning(ctx); err != nil {
-			return err
-		}
-		defer t.endScanning()
-		x.applyBloomFilters(ctx, pages, wanted)
-	}
-	reader := pageReaders.Get().(*pageReader) // addEntries copies what the batch needs
-	defer pageReaders.Put(reader)
-	for i, p := range pages {
-		if wanted[i] {
-			if x.count > 0 && x.size()+x.yield > x.q.MaxBytes {
-				x.work = maxScanWork // the next batch would probably have to read this page again
-			}
-			if x.isFull() {
-				return nil
-			}
-			var content pageContent
-			if shared {
-				content = t.shared.read(ctx, x, p)
-			} else {
-				content, x.work = x.s.readStreamPage(ctx, reader, p), x.work+pageWork
-			}
-			if errors.Is(content.err, ErrPageLost) { // the page has left the queue, so the next step finds what has replaced it
-				return nil
-			} else if content.err != nil {
-				return content.err
-			}
-			before := x.size()
-			if !x.addEntries(content.entries, to) {
-				return nil
-			}
-			x.yield = x.size() - before
-		}
-		x.pass(x.beyond(p.First, p.Last))
-	}
-	x.pass(boundary)
-	return nil
-}
-
-// beginScanning waits until the caller may use the disk. After success, it must call endScanning.
-func (t *streamTable) beginScanning(ctx context.Context) error {
-	select {
-	case t.scanning <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (t *streamTable) endScanning() { <-t.scanning }
-
-// isSelective reports whether a Bloom filter can exclude a page.
-func (x *scan) isSelective() bool {
-	return len(x.keys) > 0 && !slices.ContainsFunc(x.keys, func(keys []uint64) bool { return len(keys) == 0 })
-}
-
-// bloomPart returns the place of the Bloom filter of a page, with a buffer for it.
-func bloomPart(p *queue.PageCopy) FilePart {
-	return FilePart{int64(p.Offset) + int64(p.Length), make([]byte, p.Index.BloomSize)}
-}
-
-// applyBloomFilters clears wanted for each page whose Bloom filter can be read and allows no matching topic.
-func (x *scan) applyBloomFilters(ctx context.Context, pages []*queue.PageCopy, wanted []bool) {
-	if !x.isSelective() {
-		return
-	}
-	for i := 0; i < len(pages); {
-		var parts []FilePart
-		file := pages[i].Source.File
-		for _, p := range pages[i:] {
-			if p.Source.File != file {
-				break
-			}
-			parts = append(parts, bloomPart(p))
-		}
-		if file != 0 && x.s.e.pager.store.ReadPageFile(ctx, file, parts) == nil {
-			for j, part := range parts {
-				wanted[i+j] = slices.ContainsFunc(x.keys, pagefile.Bloom(part.Data).HasAll)
-			}
-		}
-		i, x.work = i+len(parts), x.work+len(parts)*bloomWork
-	}
-}
-
-// readStreamPage reads a pinned page of the stream s into the memory of r. After ErrPageLost, the page is no longer in the queue.
-func (s *Session) readStreamPage(ctx context.Context, r *pageReader, p *queue.PageCopy) pageContent {
-	c := r.read(ctx, &s.e.pager, []*queue.PageCopy{p})[0]
-	if errors.Is(c.err, ErrPageLost) {
-		s.losePage(p.Of, c.err)
-	} else if c.err != nil {
-		c.err = fmt.Errorf("%w: %w", ErrStreamUnavailable, c.err)
-	}
-	return c
-}
-
-// addEntries adds the matching entries of a page that are in the range below to. It returns false if the batch is full before their end.
-func (x *scan) addEntries(entries []pagefile.Entry, to uint64) bool {
-	at := func(offset uint64) int {
-		return sort.Search(len(entries), func(i int) bool { return entries[i].Seq >= offset })
-	}
-	i, j := at(x.from), at(to)
-	now, work := x.s.e.timeline.Wall(x.s.e.time()), x.work
-	x.work = 0 // the page has been read, so its work must not end the batch
-	defer func() { x.work = work }()
-	for n := range j - i {
-		if x.isFull() {
-			return false
-		}
-		p := &entries[x.index(i, j, n)]
-		var v pagefile.Body
-		_ = v.Read(p.Body) // pager.read has checked it
-		expired := v.Flags&pagefile.BodyHasExpiry != 0 && now-v.At >= int64(v.Expiry)*int64(time.Second)
-		switch {
-		case expired || !queryMatches(x.q, v.At, v.Topic):
-		case len(v.Payload) > x.q.MaxPayload:
-			var m Message
-			_ = pagefile.ReadBody(p.Body, &m) // likewise
-			x.add(p.Seq, &m)
-		default:
-			x.addBody(p.Seq, len(v.Payload), p.Body)
-		}
-		x.pass(x.beyond(p.Seq, p.Seq))
-	}
-	return true
-}
-
-// addDelivery adds a committed delivery if it matches. Session.mu is held.
-func (x *scan) addDelivery(p *slot, now int64) {
-	m := x.s.e.onCurrentClock(&p.Msg.Message)
-	if queryMatches(x.q, m.At.UnixNano(), m.Topic) && !p.Msg.IsExpired(now) && (p.QoS < 2 || p.Msg.Decide(message.Delivered)) {
-		x.add(p.Seq, m)
-	}
-}
-
-func queryMatches[S string | []byte](q *wireQuery, at int64, name S) bool {
-	return at >= q.Since && at < q.Until && (len(q.Filters) == 0 || slices.ContainsFunc(q.Filters, func(f string) bool { return topic.Match(f, name) }))
-}
-
-// add appends m to the batch.
-func (x *scan) add(offset uint64, m *Message) {
-	size := len(m.Payload)
-	if size > x.q.MaxPayload {
-		cut := *m
-		cut.Payload, m = m.Payload[:x.q.MaxPayload], &cut
-	}
-	x.body = pagefile.AppendBody(x.body[:0], m)
-	x.addBody(offset, size, x.body)
-}
-
-// manyMessages is the count from which a batch is expected to fill up.
-const manyMessages = 256
-
-func (x *scan) addBody(offset uint64, payloadSize int, body []byte) {
-	if x.count == manyMessages {
-		expected := min(x.q.MaxBytes/max(x.size()/x.count, 1), x.q.Limit) - x.count // further messages
-		x.data = slices.Grow(x.data, max(expected, 0)*(len(x.data)/x.count+2))
-	}
-	x.data = pagefile.AppendField(binary.AppendUvarint(binary.AppendUvarint(x.data, offset), uint64(payloadSize)), body)
-	x.count++
 }
 
 // periodStep is the number of pages or messages that streamPeriod examines each time it holds the lock that publishers need.

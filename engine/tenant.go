@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
@@ -82,17 +83,13 @@ type tenant struct {
 	messagesIn, messagesOut, rejected atomic.Int64
 	bytesIn, bytesOut, dropped        atomic.Int64
 
-	others     atomic.Pointer[otherNodes]    // nil without links or quotas
-	stored     atomic.Pointer[tenantStorage] // nil without a storage quota
-	volatile   atomic.Int64                  // see space.noteVolatile
-	handedOver atomic.Int64                  // bytes of all delayed messages that other nodes have handed over
-	exceededAt [quotaKinds]int64             // since when the cluster is above each quota, or 0; used by the exchange only
-	reportedIn int64                         // messagesIn at the last exchange; likewise
+	others     atomic.Pointer[otherNodes] // nil without links or quotas
+	volatile   atomic.Int64               // see space.noteVolatile
+	handedOver atomic.Int64               // bytes of all delayed messages that other nodes have handed over
+	exceededAt [quotaKinds]int64          // since when the cluster is above each quota, or 0; used by the exchange only
+	reportedIn int64                      // messagesIn at the last exchange; likewise
 
-	// Guarded by space.mu, once the tenant is in the table.
-	unmeasured    bool  // it had a storage quota from the beginning, and no pass has applied that yet
-	awaitsReports int64 // until then, it drops nothing unless another node has reported
-	credit        moveCredit
+	space spaceplan.Tenant // changed with space.mu held, once the tenant is in the table
 
 	reachedUntil [quotaKinds]atomic.Int64 // the instant until which each quota counts as reached
 	timer        timer                    // updates the alarm
@@ -195,7 +192,7 @@ func (e *Engine) SetTenants(all []Tenant) error {
 		t := old[d.Name]
 		if t == nil {
 			t = &tenant{name: d.Name, prefix: d.Name + tenantname.Separator, topics: topic.TenantPrefix + d.Name + "/", added: time.Now()}
-			t.mounting.prefix, t.timer.Owner, t.unmeasured = t.topics, t, d.MaxStorage > 0
+			t.mounting.prefix, t.timer.Owner, t.space.Unmeasured = t.topics, t, d.MaxStorage > 0
 		}
 		next[d.Name] = t
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
@@ -33,7 +34,7 @@ type quotaUsage [usageMeasured + 1]int64
 
 const (
 	usageFixed    = quotaKinds + iota // the part of quotaStorage that cannot be dropped
-	usageMoved                        // see tenantStorage.moved
+	usageMoved                        // see spaceplan.Storage.Moved
 	usageMeasured                     // 1 if the storage has been measured
 )
 
@@ -56,7 +57,7 @@ func (t *tenant) otherNodes() *otherNodes { return cmp.Or(t.others.Load(), &noOt
 // of those that do not. It returns zeros for quotaPublish; see publishLimit.
 func (o *otherNodes) limits(d *Tenant, q quota) (onNode, inCluster int64) {
 	n := [quotaKinds]int64{int64(d.MaxConnections), int64(d.MaxSessions), int64(d.MaxSubscriptions), quotaStorage: d.MaxStorage}[q]
-	if n = min(n, unlimitedDisk>>8); d.ClusterScope {
+	if n = min(n, spaceplan.UnlimitedDisk>>8); d.ClusterScope {
 		return n, n
 	}
 	return (n*o.nodes + o.serving - 1) / o.serving, n * o.nodes

@@ -1,7 +1,6 @@
-package engine
+package catchup
 
 import (
-	"math"
 	"sync/atomic"
 	"time"
 )
@@ -18,23 +17,26 @@ const minLeaderLease = int64(250 * time.Millisecond)
 type leaderLease struct {
 	until   atomic.Int64 // the instant at which it expires
 	overdue atomic.Bool  // it has been missing for the stall timeout, so nobody waits any more
-	missing int64        // for how long, not counting stalls; used by Advance only
+	missing int64        // for how long, not counting stalls; used by Tick only
 }
 
-// follow applies a view that was read after the instant now. gap is the time since the last call. e.stepping is held.
-func (k *leaderLease) follow(v *ClusterView, replicated bool, now, gap, stall int64) {
-	until, missing := int64(math.MaxInt64), int64(0)
+// follow applies a view. gap is the time since the last call.
+func (k *leaderLease) follow(v *View, gap int64) {
+	until, missing := int64(Forever), int64(0)
 	switch {
-	case !replicated || len(v.Peers) == 0:
+	case !v.Replicated || len(v.Peers) == 0:
 	case v.isLeased():
-		until = now + max(int64(v.ConfirmedFor), minLeaderLease)
+		until = v.AsOf + max(int64(v.ConfirmedFor), minLeaderLease)
 	default:
-		until, missing = math.MinInt64, k.missing+gap
+		until, missing = expired, k.missing+gap
 	}
 	k.missing = missing
 	k.until.Store(until)
-	k.overdue.Store(missing > stall)
+	k.overdue.Store(missing > v.Stall)
 }
 
-// isMissing reports whether the last view had no lease.
-func (k *leaderLease) isMissing() bool { return k.until.Load() == math.MinInt64 }
+// LacksLeader reports whether the last view had no promise of the leader.
+func (r *Tracker) LacksLeader() bool { return r.leader.until.Load() == expired }
+
+// IsLeaderOverdue reports whether that promise has been missing for the stall timeout.
+func (r *Tracker) IsLeaderOverdue() bool { return r.leader.overdue.Load() }

@@ -1,12 +1,6 @@
-package engine
+package retainsync
 
-import (
-	"errors"
-	"fmt"
-	"time"
-
-	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
-)
+import "time"
 
 // A node has the retained messages of a peer once a whole comparison has ended and everything that it requested in that comparison
 // has arrived. Later changes are sent as they happen, so the checksums need never be equal. Only the initiator sees the end of a
@@ -19,9 +13,9 @@ const firstComparisons = 2
 // store is full, and would otherwise keep this node waiting forever.
 const oldPeerSilence = int64(15 * time.Second)
 
-// retainedCatchUp tracks whether this node has the retained messages that a peer had when their link opened. It is guarded by
-// linkRetained.mu.
-type retainedCatchUp struct {
+// catchUp tracks whether this node has the retained messages that a peer had when their link opened. It is guarded by
+// Peer.mu.
+type catchUp struct {
 	complete    bool
 	comparisons int                 // how many have started
 	wanted      map[uint64]struct{} // what the current comparison has requested and not received, by the hash of the topic
@@ -35,7 +29,7 @@ type retainedCatchUp struct {
 }
 
 // begin notes the start of a comparison, and so the end of the previous one.
-func (k *retainedCatchUp) begin(now int64) {
+func (k *catchUp) begin(now int64) {
 	if k.comparisons > 0 && !k.partial {
 		k.awaited, k.ended = k.wanted, true
 	}
@@ -45,7 +39,7 @@ func (k *retainedCatchUp) begin(now int64) {
 }
 
 // want notes the entries that this node requests from a leaf.
-func (k *retainedCatchUp) want(now int64, leaf int, hashes []uint64) {
+func (k *catchUp) want(now int64, leaf int, hashes []uint64) {
 	if k.complete {
 		return
 	}
@@ -55,19 +49,21 @@ func (k *retainedCatchUp) want(now int64, leaf int, hashes []uint64) {
 	for _, hash := range hashes {
 		k.wanted[hash] = struct{}{}
 	}
-	k.leaf, k.activeAt = max(k.leaf, leaf), now
+	k.leaf = max(k.leaf, leaf)
+	k.activeAt = now
 }
 
 // receive notes the arrival of a requested entry.
-func (k *retainedCatchUp) receive(now int64, hash uint64) {
+func (k *catchUp) receive(now int64, hash uint64) {
 	delete(k.wanted, hash)
 	delete(k.awaited, hash)
-	k.arrived, k.activeAt = k.arrived+1, now
+	k.arrived++
+	k.activeAt = now
 	k.update()
 }
 
 // noteUnstored notes that the store could not take an entry. If it only lacked its quorum, a later comparison must find the entry again.
-func (k *retainedCatchUp) noteUnstored(lackedQuorum bool) {
+func (k *catchUp) noteUnstored(lackedQuorum bool) {
 	switch {
 	case k.complete:
 	case lackedQuorum:
@@ -77,58 +73,59 @@ func (k *retainedCatchUp) noteUnstored(lackedQuorum bool) {
 	}
 }
 
-// awaitsQuorum reports whether the store's error will end by itself, so that the catch-up must not give up.
-func (e *Engine) awaitsQuorum(err error) bool {
-	return errors.Is(err, ErrNoQuorum) && !e.links.cutOff.Load()
-}
-
-func (k *retainedCatchUp) update() {
+func (k *catchUp) update() {
 	if k.ended && len(k.awaited) == 0 {
 		k.complete, k.wanted, k.awaited = true, nil, nil
 	}
 }
 
-// hasRetained reports whether this node need not wait for the retained messages of the peer of c any more.
-func (c *Conn) hasRetained() bool {
-	if !c.link.retains {
-		return true
-	}
-	e, k := c.l.e, &c.link.retained
-	k.mu.Lock()
-	x := &k.catchUp
-	silent := !x.complete && !c.link.catchesUp && !c.initiatesSync() && e.time()-x.activeAt >= oldPeerSilence
-	x.complete = x.complete || silent
-	complete, unstored := x.complete, x.complete && x.unstored
-	x.unstored = x.unstored && !complete
-	k.mu.Unlock()
-	if silent || unstored {
-		e.count(RetainedIncomplete)
-		e.log.Warn("serving without some retained messages of another node: a store is full, or that node has its retainer off", "peer_node", c.link.name)
-	}
-	return complete
-}
-
-// describeRetained says how far this node is with the retained messages of the peer of c.
-func (c *Conn) describeRetained(name string) string {
-	k := &c.link.retained
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	x := &k.catchUp
-	return fmt.Sprintf("the retained messages of node %s (%.2f%% done, %d have arrived)",
-		c.qualifyPeer(name), 100*float64(x.leaf)/hashtree.Leaves, x.arrived)
-}
-
-// startsCatchUp reports whether the first comparisons on the link of c have not all started yet.
-func (c *Conn) startsCatchUp() bool {
-	k := &c.link.retained
+// startsCatchUp reports whether the first comparisons have not all started yet.
+func (k *Peer) startsCatchUp() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.catchUp.comparisons < firstComparisons
 }
 
-// owesSecondComparison reports whether all that the first comparison has found so far has been exchanged.
-func (k *linkRetained) owesSecondComparison() bool {
+// OwesSecondComparison reports whether all that the first comparison has found so far has been exchanged.
+func (k *Peer) OwesSecondComparison() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.catchUp.comparisons == 1 && len(k.catchUp.wanted)+len(k.order) == 0
+	return k.initiates && k.catchUp.comparisons == 1 && len(k.catchUp.wanted)+len(k.order) == 0
+}
+
+// CheckComplete reports whether this node need not wait for the retained messages of the other node any more. old says that the other
+// node runs a release before 0.5.0. gaveUp is set once if some messages are missing nevertheless.
+func (k *Peer) CheckComplete(now int64, old bool) (complete, gaveUp bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	x := &k.catchUp
+	silent := old && !k.initiates && now-x.activeAt >= oldPeerSilence
+	if !x.complete && !silent {
+		return false, false
+	}
+	gaveUp = !x.complete || x.unstored
+	x.complete = true
+	x.unstored = false
+	return true, gaveUp
+}
+
+// Progress returns the last leaf that the catch-up has compared, and how many requested changes have arrived.
+func (k *Peer) Progress() (leaf, arrived int) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.catchUp.leaf, k.catchUp.arrived
+}
+
+// NoteHeld keeps the time for which this node holds the comparisons back from counting as silence of the other node.
+func (k *Peer) NoteHeld(now int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.catchUp.activeAt = now
+}
+
+// MayLackDeletions reports whether the first comparisons have not all ended yet.
+func (k *Peer) MayLackDeletions() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.catchUp.comparisons <= firstComparisons
 }

@@ -104,7 +104,9 @@ func (k *Peer) HandleSums(node Node, body []byte) error {
 	}
 	k.mu.Unlock()
 	hasTable := s.Tree != nil && s.Enabled && !s.Guest
-	if !hasTable || (failure != NoFailure && !first) {
+	// An empty answer tells the peer that it lacks nothing. A temporary failure must not cause one, because the peer may have had
+	// the same failure, and may be repeating its catch-up.
+	if !hasTable || (failure == Lasting && !first) {
 		node.SendSync(syncLeaves, nil)
 		return nil
 	}

@@ -3,7 +3,8 @@
 // the buckets that differ. The first then lists the entries of the leaves that differ, and each node sends what the other lacks.
 //
 // Invariant: once [Peer.CheckComplete] is true, this node has every change that the other node had when their link opened, or a newer
-// one, unless a limit or a failure has been reported. When changes stop, further comparisons make the two tables equal.
+// one, unless either node is at a limit or has a [Lasting] failure.
+// When changes stop, further comparisons make the two tables equal.
 package retainsync
 
 import (

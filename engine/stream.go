@@ -121,7 +121,7 @@ type streamTable struct {
 	creating    atomic.Bool  // createMissing is running
 	reporting   atomic.Bool  // reportUnsent is running
 	checkAt     atomic.Int64 // when createMissing is due
-	scans       scanCache
+	scans       scanner
 	failureLog  loglimit.Limiter
 	gapLog      loglimit.Limiter
 
@@ -137,7 +137,7 @@ type streamTable struct {
 
 func (t *streamTable) init(e *Engine) {
 	t.e, t.timer.Owner = e, t
-	t.scans.init(e)
+	t.scans = newScanCache(e)
 	t.locators, t.tails, t.readers, t.gaps = map[string]*locator{}, map[string]*tail{}, map[readerKey]int64{}, map[string]int64{}
 	t.unsent, t.ceded = map[unsentKey]bool{}, map[string]int64{}
 }

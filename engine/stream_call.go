@@ -296,7 +296,7 @@ func (t *streamTable) serve(ctx context.Context, r *streamRequest) (answer strea
 	case opEnsure:
 		answer.Info, err = s.ensureRecording(ctx)
 	case opRead:
-		answer.Batch, answer.data, err = s.readStream(ctx, &r.Query)
+		answer.Batch, answer.data, err = t.scans.readStream(ctx, s, &r.Query)
 		if !r.Query.Backward {
 			answer.Gaps = s.gapsBetween(r.Query.From, answer.Batch.Next)
 		}

@@ -94,14 +94,14 @@ func (s *Session) commitStream(ctx context.Context) (arrived <-chan struct{}, er
 	return arrived, nil
 }
 
-// readStream answers a query.
-func (s *Session) readStream(ctx context.Context, q *streamscan.Query) (streamscan.Batch, []byte, error) {
+// readStream answers a query about the stream s.
+func (c *scanCache) readStream(ctx context.Context, s *Session, q *streamscan.Query) (streamscan.Batch, []byte, error) {
 	for _, f := range q.Filters {
 		if !topic.ValidFilter(f) {
 			return streamscan.Batch{}, nil, ErrBadTopic
 		}
 	}
-	x := s.newScan(q)
+	x := c.newScan(s, q)
 	// A reader that is catching up does not wait for a commit.
 	var committed uint64
 	s.view(func(sessionView) { committed = s.stream.committed })

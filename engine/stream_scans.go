@@ -20,9 +20,9 @@ type scanSource struct {
 }
 
 // newScan prepares a read of the stream s.
-func (s *Session) newScan(q *streamscan.Query) *streamscan.Scan {
+func (c *scanCache) newScan(s *Session, q *streamscan.Query) *streamscan.Scan {
 	r := &scanSource{s: s}
-	r.scan.Init(s.e.streams.scans.Cache, s, r, q)
+	r.scan.Init(c.Cache, s, r, q)
 	return &r.scan
 }
 
@@ -57,7 +57,7 @@ func (r *scanSource) ReadPage(ctx context.Context, p *queue.PageCopy, more bool)
 	if reader == nil {
 		reader = new(pageReader)
 	}
-	content := r.s.readStreamPage(ctx, reader, p)
+	content := reader.readStreamPage(ctx, r.s, p)
 	if errors.Is(content.err, ErrPageLost) {
 		return nil, streamscan.ErrPageGone
 	}
@@ -89,7 +89,7 @@ func (r *scanSource) Clock() streamscan.Clock {
 func (r *scanSource) OnCurrentClock(m *Message) *Message { return r.s.e.onCurrentClock(m) }
 
 // readStreamPage reads a pinned page of the stream s into the memory of r. After ErrPageLost, the page is no longer in the queue.
-func (s *Session) readStreamPage(ctx context.Context, r *pageReader, p *queue.PageCopy) pageContent {
+func (r *pageReader) readStreamPage(ctx context.Context, s *Session, p *queue.PageCopy) pageContent {
 	c := r.read(ctx, &s.e.pager, []*queue.PageCopy{p})[0]
 	if errors.Is(c.err, ErrPageLost) {
 		s.losePage(p.Of, c.err)
@@ -106,9 +106,17 @@ type scanCache struct {
 	timer timer
 }
 
-func (c *scanCache) init(e *Engine) {
-	c.e, c.timer.Owner = e, c
+// scanner is the interface of scanCache. It spares the engine's importers from compiling the types of the cache.
+type scanner interface {
+	readStream(ctx context.Context, s *Session, q *streamscan.Query) (streamscan.Batch, []byte, error)
+	Size() int64
+}
+
+func newScanCache(e *Engine) *scanCache {
+	c := &scanCache{e: e}
+	c.timer.Owner = c
 	c.Cache = streamscan.NewCache(c)
+	return c
 }
 
 func (c *scanCache) Budget() int64          { return c.e.pager.budget.Load() }

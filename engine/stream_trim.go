@@ -41,7 +41,7 @@ func (s *Session) trimStream(ctx context.Context, limit streamLimit) (removed in
 	var content pageContent
 	for n := 0; !limit.reached; removed += int64(n) {
 		if first != nil {
-			content = s.readStreamPage(ctx, new(pageReader), first)
+			content = new(pageReader).readStreamPage(ctx, s, first)
 			s.e.pager.unpinPages(first)
 			if content.err != nil && !errors.Is(content.err, ErrPageLost) {
 				return removed, content.err

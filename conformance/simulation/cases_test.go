@@ -15,7 +15,7 @@ import (
 
 // A node behind slow links gets ready in the end, and only when it has the subscriptions and the retained messages.
 func TestSlowStart(t *testing.T) {
-	simulate(t, 1, func(w *world) { w.addSeeded(slowBandwidth) })
+	simulateWith(t, 1, fleetMix(), func(w *world) { w.addSeeded(slowBandwidth) })
 }
 
 // A commit that takes longer to cross a link than any timeout of the journal succeeds, and raises no critical alarm.
@@ -33,13 +33,13 @@ func TestSlowCommit(t *testing.T) {
 
 // A join returns only when the node has the subscriptions and the retained messages.
 func TestSlowJoin(t *testing.T) {
-	simulate(t, 1, func(w *world) { w.addManual(slowBandwidth) })
+	simulateWith(t, 1, fleetMix(), func(w *world) { w.addManual(slowBandwidth) })
 }
 
 // A cluster tolerates a crash as soon as a leave has succeeded, even if the copies take long to reach their new node. The node
 // that waits for them raises no critical alarm.
 func TestCrashAfterLeave(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+	simulateWith(t, 1, fleetMix(), func(w *world) {
 		w.addSeeded(0)
 		w.awaitSettled()
 		owner := w.members[0]
@@ -47,17 +47,18 @@ func TestCrashAfterLeave(t *testing.T) {
 		testkit.Must(w.t, err)
 		home := status.Replication.Homes[slices.IndexFunc(status.Replication.Homes, func(h api.Home) bool { return h.Owner == owner.name })]
 		var voters []*machine
+		var restore func()
 		for _, m := range without(w.members, owner) {
 			if slices.ContainsFunc(home.Copies, func(k api.HomeCopy) bool { return k.Node == m.name }) {
 				voters = append(voters, m)
 			} else {
-				w.setPaths(m, simnet.Path{Bandwidth: slowBandwidth})
+				restore = w.throttle(m, slowBandwidth)
 			}
 		}
 		recovery := time.AfterFunc(30*time.Second, w.heal) // with the devices' traffic, the copies can take longer than a step may
 		w.remove(voters[0])
 		recovery.Stop()
-		w.heal()
+		restore()
 		w.crashUntilServed(voters[1])
 	})
 }
@@ -92,7 +93,7 @@ func TestLeaveAfterFollowersHaveDialed(t *testing.T) {
 func TestIsolatedNodes(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		for _, m := range w.members {
-			w.isolate(m)
+			w.suffer((*world).isolate, m, 7*time.Second)
 		}
 	})
 }
@@ -101,7 +102,18 @@ func TestIsolatedNodes(t *testing.T) {
 func TestBrokenLinks(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		for _, m := range w.members {
-			w.cutLink(m)
+			w.suffer((*world).cutLinkOneWay, m, 7*time.Second)
+		}
+	})
+}
+
+// The devices of a node that fails return at once, and their wills still come first.
+func TestWillsOfAFailedNode(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		for _, f := range []fault{(*world).crash, (*world).powerOff} {
+			for _, m := range w.members[:2] {
+				w.suffer(f, m, 7*time.Second)
+			}
 		}
 	})
 }

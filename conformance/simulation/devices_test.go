@@ -6,18 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
-	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The subscriptions and retained messages of the fleet take more than ten seconds to cross a slow link.
@@ -27,275 +22,260 @@ const (
 	slowBandwidth = 8 << 10
 )
 
+const stateTopics = 12 // for each prefix
+
 var devicesHost = netip.MustParseAddr("10.0.1.1")
 
 // devices are the MQTT clients of a world. They connect through the load balancer.
 type devices struct {
-	w     *world
-	seed  uint64
-	login load.Login
+	mix
+	w      *world
+	count  uint64
+	random []*device // those that publish
+	all    []*device // those that reconnect by themselves
 
-	publishers       []*load.Publisher
-	publishing       sync.WaitGroup
-	subscribers      []*load.Subscriber
-	audiences        []*load.Audience
-	randoms          uint64 // counts the generators
-	probes, visitors int
-	owedToNomad      []string // the topics of the messages that resubscribe has published and not yet received
-
-	sensors []*sensor
-
-	stopVisits context.CancelFunc // stops the sensors and the visitors
-	visits     sync.WaitGroup
+	active        context.Context // when it ends, the devices only stay connected
+	deactivate    context.CancelFunc
+	administrator sync.WaitGroup
 }
 
-func newDevices(w *world, seed uint64) *devices {
-	d := &devices{w: w, seed: seed, login: load.Login{Dial: w.dial}}
-	var fleet []string
-	for i := range fleetSize {
-		fleet = append(fleet, commandTopic(i))
-	}
-	d.subscribe("fleet", 5, d.newAudience("fleet", false, 1, fleet...), "")
-	d.subscribe("steady", 4, d.newAudience("steady", false, 2, "data/"), "")
-	d.subscribe("roaming", 5, d.newAudience("roaming", false, 2, "data/"), "").DropAfter = 60
-	group := d.newAudience("group", true, 1, "jobs/")
-	d.subscribe("member1", 5, group, "$share/g/")
-	d.subscribe("member2", 5, group, "$share/g/").DropAfter = 15
-	d.addSensors()
-	for _, s := range d.subscribers {
-		d.run(s)
-	}
-	ctx, cancel := context.WithTimeout(w.ctx, stepTimeout)
-	defer cancel()
-	for _, s := range d.subscribers {
-		testkit.Must(w.t, s.Settled(ctx))
-	}
-	d.retainSettings()
-	d.publish("p1", 4)
-	d.publish("p2", 5)
-	ctx, d.stopVisits = context.WithCancel(w.ctx)
-	for _, s := range d.sensors {
-		d.repeat(ctx, s.connect)
-	}
-	d.repeat(ctx, d.visit)
-	d.repeat(ctx, d.resubscribe)
-	return d
-}
-
-// repeat calls visit in the background, again and again, until ctx ends.
-func (d *devices) repeat(ctx context.Context, visit func(context.Context, *rand.Rand)) {
-	random := d.newRandom()
-	d.visits.Add(1)
-	d.w.background.Go(func() {
-		defer d.visits.Done()
-		for ctx.Err() == nil {
-			visit(ctx, random)
+// startDevices connects the consumers, and then starts the random devices.
+func (w *world) startDevices(x mix) {
+	ds := &devices{mix: x, w: w}
+	w.devices = ds
+	ds.active, ds.deactivate = context.WithCancel(w.ctx)
+	ds.addConsumer("fleet", nil, func(d *device) {
+		for i := range ds.fleet {
+			d.subscribe("", commandPrefix(i), 1, nil)
 		}
 	})
+	ds.visit(w.members[0], 0, func(d *device) {
+		for i := range ds.fleet {
+			d.publish(message{topic: "settings/" + commandPrefix(i), qos: 1, retain: true})
+		}
+	}, func(d *device) {
+		for i := range 2 * stateTopics {
+			d.publish(message{topic: fmt.Sprintf("state/%d/%d", i%2, i/2), qos: 1, retain: true})
+		}
+	})
+	ds.addConsumer("monitor", x.roaming, func(d *device) {
+		d.subscribe("", "status/", 2, nil)
+		d.subscribe("", "data/", 2, nil)
+	})
+	for i := range 2 {
+		ds.addConsumer(fmt.Sprint("member", i), x.roaming, func(d *device) { d.subscribe("$share/g/", "jobs/", 2, nil) })
+	}
+	for i := range x.devices {
+		ds.random = append(ds.random, ds.newRandomDevice(i))
+	}
+	if len(x.sanctions) > 0 {
+		ds.startAdministrator()
+	}
+	for _, d := range ds.random {
+		ds.run(d, x.pace)
+	}
+	time.Sleep(2 * spreadTime)
 }
 
-// run keeps a subscriber connected until the scenario ends.
-func (d *devices) run(s *load.Subscriber) {
-	s.Come()
-	d.w.background.Go(func() { s.Run(d.w.ctx) })
-}
-
-func commandTopic(device int) string {
+func commandPrefix(device int) string {
 	return fmt.Sprintf("cmd/%d%s/", device, strings.Repeat("x", nameSize))
 }
 
-func (d *devices) newRandom() *rand.Rand {
-	d.randoms++
-	return rand.New(rand.NewPCG(d.seed, d.randoms))
+func (ds *devices) newRandom() *rand.Rand {
+	ds.count++
+	return rand.New(rand.NewPCG(ds.w.seed, ds.count))
 }
 
-func (d *devices) newRoam() func() string {
-	random := d.newRandom()
-	return func() string { return d.w.balance(random) }
+func (ds *devices) newDevice(id string, expiry uint32) *device {
+	hello := packet.Connect{Version: packet.V5, ClientID: id, KeepAlive: uint16(keepAlive.Seconds()), SessionExpiry: expiry, CleanStart: expiry == 0}
+	return &device{w: ds.w, random: ds.newRandom(), hello: hello, orders: make(chan action, 4)}
 }
 
-func (d *devices) newAudience(name string, shared bool, qos byte, prefixes ...string) *load.Audience {
-	a := load.NewAudience(name, shared)
-	for _, prefix := range prefixes {
-		a.Filters = append(a.Filters, &load.Interest{Prefix: prefix, QoS: qos})
+// newRandomDevice returns, in turn, a device that keeps all that it has, one with a clean session, and one that gives things up.
+func (ds *devices) newRandomDevice(i int) *device {
+	d := ds.newDevice(fmt.Sprint("device", i), []uint32{longExpiry, 0, longExpiry}[i%3])
+	d.actions = slices.Concat(ds.publishing, ds.roaming)
+	if i%3 > 0 {
+		d.actions = append(d.actions, ds.forgetting...)
 	}
-	d.audiences = append(d.audiences, a)
-	return a
+	if d.random.IntN(4) > 0 { // with QoS 2, a duplicate is a violation
+		d.will = &message{topic: "status/" + d.hello.ClientID, qos: 2, retain: d.random.IntN(3) > 0}
+	}
+	if i%3 != 2 && d.random.IntN(3) == 0 {
+		d.hello.Version = packet.V311
+		return d
+	}
+	d.noLocal, d.hello.ReceiveMaximum = d.random.IntN(4) == 0, pick(d.random, []uint16{0, 8})
+	if i%3 == 2 && !ds.w.history.unreplicated { // an expiry leads to a clean start; see startClean
+		d.hello.SessionExpiry = pick(d.random, []uint32{5, 20, longExpiry, longExpiry})
+	}
+	if d.will != nil && i%3 != 1 {
+		d.will.delay = pick(d.random, []uint32{0, 0, 3, 10})
+	}
+	return d
 }
 
-// subscribe adds a persistent subscriber to everything that an audience expects. share is the prefix of its filters.
-func (d *devices) subscribe(id string, v wire.Version, a *load.Audience, share string) *load.Subscriber {
-	s := &load.Subscriber{ID: id, Login: d.login, Version: v, Audience: a, Ledger: d.w.ledger, Roam: d.newRoam()}
-	for _, x := range a.Filters {
-		s.Filters = append(s.Filters, &load.Filter{Name: share + x.Prefix + "#", Interest: x})
-	}
-	s.Prepare()
-	d.subscribers = append(d.subscribers, s)
-	return s
-}
-
-// publish starts a persistent publisher that changes its node now and then.
-func (d *devices) publish(id string, v wire.Version) {
-	w := d.w
-	p := &load.Publisher{ID: id, Login: d.login, Version: v, Window: 4, Pause: 700 * time.Millisecond, Ledger: w.ledger, Roam: d.newRoam(), Random: d.newRandom()}
-	add := func(prefix string, qos byte, kind load.Kind, weight int) {
-		topic := fmt.Sprintf("%s/%s/%d", prefix, id, qos)
-		p.Sources = append(p.Sources, load.Source{Stream: w.ledger.Stream(topic, topic, qos, kind), Weight: weight})
-	}
-	add("data", 1, load.Ordinary, 3)
-	add("data", 2, load.Ordinary, 3)
-	add("jobs", 1, load.Ordinary, 2)
-	add("state", 1, load.Kept, 1)
-	d.publishers = append(d.publishers, p)
-	d.publishing.Add(1)
-	w.background.Go(func() {
-		defer d.publishing.Done()
-		p.Run(w.ctx)
+// addConsumer adds a persistent device that subscribes once.
+func (ds *devices) addConsumer(id string, actions []action, subscribe action) {
+	d := ds.newDevice(id, longExpiry)
+	d.actions = actions
+	ds.w.await(id+" subscribes", func() error {
+		d.connect(pick(d.random, ds.w.members))
+		return d.complete(subscribe)
 	})
-	random := d.newRandom()
+	ds.run(d, 6*ds.pace)
+}
+
+// act calls an action if the device is connected, and reports whether it was. It locks the history.
+func (d *device) act(a action) (connected bool) {
+	d.w.history.update(func() {
+		connected = d.isConnected()
+		if connected {
+			a(d)
+		}
+	})
+	return connected
+}
+
+// complete is act, but also waits until all requests are answered.
+func (d *device) complete(a action) error {
+	d.act(a)
+	for pause, done := 10*time.Millisecond, false; !done; pause += pause / 4 {
+		time.Sleep(pause)
+		if !d.act(func(d *device) { done = len(d.exchanges) == 0 }) || pause > stepTimeout/4 {
+			return errors.New("the client was refused, disconnected or not answered")
+		}
+	}
+	return nil
+}
+
+// order asks a device to do something at once, or when it is connected again. A device that has too many orders ignores it.
+func (d *device) order(a action) {
+	select {
+	case d.orders <- a:
+	default:
+	}
+}
+
+// run keeps a device connected until the scenario ends. pace is the mean time between its actions.
+func (ds *devices) run(d *device, pace time.Duration) {
+	w, random := ds.w, ds.newRandom()
+	ds.all = append(ds.all, d)
 	w.background.Go(func() {
-		for periodic.Sleep(w.ctx, between(random, time.Second, 30*time.Second)) {
-			if address := p.Where(); address != "" {
-				p.Leave(address)
+		for w.ctx.Err() == nil {
+			if !d.act(func(*device) {}) {
+				ds.reconnect(d, random)
+				continue
+			}
+			if ds.active.Err() != nil || len(d.actions) == 0 {
+				<-d.link.over
+				continue
+			}
+			select {
+			case <-time.After(between(random, 0, 2*pace) * w.slowdown()):
+				d.act(pick(random, d.actions))
+			case a := <-d.orders:
+				d.act(a)
+			case <-d.link.over:
+			case <-ds.active.Done():
 			}
 		}
 	})
 }
 
-// publishOnce sends one QoS 1 message to a topic of its own, and records whether it was acknowledged.
-func (d *devices) publishOnce(c *load.Conn, name, topic string, kind load.Kind) error {
-	s := d.w.ledger.Stream(name, topic, 1, kind)
-	n, payload := d.w.ledger.Send(s, 0, time.Time{})
-	err := c.Publish(topic, payload, kind == load.Kept)
-	if err == nil {
-		d.w.ledger.Ack(s, n, false)
-	}
-	return err
-}
-
-// retainSettings gives each device of the fleet a retained message, and waits until all nodes have them.
-func (d *devices) retainSettings() {
-	c, _, err := load.Connect(d.w.members[0].address(mqttPort), 5, load.Hello{ID: "settings", Login: d.login, Clean: true})
-	testkit.Must(d.w.t, err)
-	defer c.Close()
-	for i := range fleetSize {
-		testkit.Must(d.w.t, d.publishOnce(c, fmt.Sprint("settings", i), "settings/"+commandTopic(i)+"now", load.Kept))
-	}
-	time.Sleep(time.Second)
-}
-
-// visit subscribes to a new topic with a clean session, and publishes to it through any node as soon as it has the SUBACK. The
-// message must arrive, unless the subscriber loses its connection.
-func (d *devices) visit(ctx context.Context, random *rand.Rand) {
-	w := d.w
-	if !periodic.Sleep(ctx, between(random, 0, 2*time.Second)) {
-		return
-	}
-	d.visitors++
-	id := fmt.Sprint("visitor", d.visitors)
-	from, to := w.balance(random), w.balance(random)
-	sender, _, err := load.Connect(from, 5, load.Hello{ID: id + "-sender", Login: d.login, Clean: true})
-	if err != nil {
-		return
-	}
-	defer sender.Close()
-	c, _, err := load.Connect(to, 4, load.Hello{ID: id, Login: d.login, Clean: true})
-	if err != nil {
-		return
-	}
-	defer c.Close()
-	if c.Subscribe(id, 1) != nil || sender.Publish(id, "hello", false) != nil {
-		return
-	}
-	sent := time.Now()
-	waiting, cancel := context.WithTimeout(w.ctx, stepTimeout)
-	defer cancel()
-	if _, err := c.Await(waiting); errors.Is(err, os.ErrDeadlineExceeded) && w.ctx.Err() == nil {
-		w.ledger.Broken("%s on %s has not got the message that %s acknowledged at %s, after the SUBACK", id, to, from, formatTime(sent))
-	}
-}
-
-// resubscribe is visit with a persistent session, which has usually just moved. Its messages must arrive even if it loses its connection.
-func (d *devices) resubscribe(ctx context.Context, random *rand.Rand) {
-	w := d.w
-	sender, _, err := load.Connect(w.balance(random), 5, load.Hello{ID: "nomad-sender", Login: d.login, Clean: true})
-	if err != nil {
-		return
-	}
-	defer sender.Close()
-	d.visitNomad(w.balance(random), func(c *testclient.Client) {
-		topic := fmt.Sprint("nomad/", formatTime(time.Now()))
-		if c.Subscribe(topic, 1) == nil && sender.Publish(topic, "hello", false) == nil {
-			d.owedToNomad = append(d.owedToNomad, topic)
+// reconnect makes attempts to connect, with growing pauses. The device then announces itself.
+func (ds *devices) reconnect(d *device, random *rand.Rand) {
+	w := ds.w
+	periodic.Sleep(ds.active, d.absence)
+	d.absence = 0
+	greet := func(d *device) {
+		if d.will != nil {
+			d.publish(message{topic: d.will.topic, qos: 1, retain: d.will.retain})
 		}
-		periodic.Sleep(ctx, between(random, 0, 2*time.Second))
-	})
+		if !slices.Contains(ds.random, d) || ds.active.Err() != nil {
+			return
+		}
+		if !d.link.present {
+			d.addSubscription()
+		}
+		pick(random, ds.publishing)(d)
+	}
+	for pause := time.Millisecond; !d.act(greet) && periodic.Sleep(w.ctx, pause); pause = min(pause+between(random, 0, time.Second), answerTime) {
+		if m := w.balance(random, ds.ignoreHealth); m != nil {
+			d.connect(m)
+		}
+	}
 }
 
-// visitNomad calls use with a connection to the session of resubscribe, if the node accepts it, and records the messages that arrive.
-func (d *devices) visitNomad(address string, use func(*testclient.Client)) {
-	socket, err := d.w.dial(address)
-	if err != nil {
-		return
+// stir has all devices act within a few milliseconds, so that commits and moves are in progress.
+func (ds *devices) stir() {
+	random := ds.w.random
+	for _, d := range ds.all {
+		if slices.Contains(ds.random, d) {
+			first, second := pick(random, ds.publishing), pick(random, d.actions)
+			d.order(first)
+			time.AfterFunc(between(random, 0, moveTime), func() { d.order(second) })
+		}
+		if random.IntN(3) == 0 {
+			d.order((*device).reconnect)
+		}
 	}
-	defer time.AfterFunc(30*time.Second, func() { socket.Close() }).Stop() // as a keep-alive would
-	conn, err := testclient.Over(socket, packet.Connect{Version: packet.V311, ClientID: "nomad"})
-	if err != nil {
-		return
+}
+
+// visit completes actions on a node, with a new client that has the given session expiry. It reports whether the node has answered all.
+func (ds *devices) visit(m *machine, expiry uint32, actions ...action) (served bool) {
+	d := ds.newDevice(fmt.Sprint("visitor", ds.count), expiry)
+	d.connect(m)
+	for _, a := range actions {
+		served = d.complete(a) == nil
 	}
-	c := testclient.Run(conn, 0)
-	use(c)
-	socket.Close() // unlike Client.Close, this loses no message that has been acknowledged
-	<-c.Over()
-	for len(c.Messages()) > 0 {
-		m := <-c.Messages()
-		d.owedToNomad = slices.DeleteFunc(d.owedToNomad, func(topic string) bool { return topic == m.Topic })
-	}
+	time.AfterFunc(spreadTime/4, func() { d.act(func(d *device) { d.link.end(disconnected) }) })
+	return served
 }
 
 // checkServes returns an error unless a node accepts a new persistent session and a message for the fleet.
-func (d *devices) checkServes(m *machine) error {
-	d.probes++
-	name := fmt.Sprint("probe", d.probes)
-	c, _, err := load.Connect(m.address(mqttPort), 5, load.Hello{ID: name, Login: d.login})
-	if err != nil {
-		return err
+func (ds *devices) checkServes(m *machine) error {
+	var sent *request
+	served := ds.visit(m, longExpiry, func(d *device) {
+		d.publish(message{topic: commandPrefix(0), qos: 1})
+		sent = d.exchanges[0].request
+	})
+	if !served || sent.code >= packet.UnspecifiedError {
+		return fmt.Errorf("%s has refused the client or its message", m)
 	}
-	defer c.Close()
-	return d.publishOnce(c, name, commandTopic(0)+name, load.Ordinary)
+	return nil
 }
 
-// probe uses a node that has just reported that it is ready. What the node acknowledges must reach the fleet, and a new
-// subscription must get the fleet's retained messages. The node may refuse the clients.
-func (d *devices) probe(m *machine) {
-	d.probes++
-	c, _, err := load.Connect(m.address(mqttPort), 5, load.Hello{ID: fmt.Sprint("probe", d.probes), Login: d.login, Clean: true})
-	if err != nil {
-		return
-	}
-	defer c.Close()
-	for i := 0; i < fleetSize && err == nil; i += fleetSize / 10 {
-		name := fmt.Sprintf("probe%d.%d", d.probes, i)
-		err = d.publishOnce(c, name, commandTopic(i)+name, load.Ordinary)
-	}
-	if err == nil {
-		_ = load.Observe(d.w.ledger, m.address(mqttPort), d.login, "settings/", nil) // violations go to the ledger
-	}
+// probe uses a node that reports that it is ready: it sends commands to the fleet, and reads the retained messages.
+func (ds *devices) probe(m *machine) {
+	ds.visit(m, 0, func(d *device) {
+		d.session.isProbe = true
+		for i := 0; i < ds.fleet; i += 10 {
+			d.publish(message{topic: commandPrefix(i), qos: 1})
+		}
+		for _, prefix := range []string{"settings/", "state/", "status/", "inbox/"} {
+			d.subscribe("", prefix, 0, nil)
+		}
+	})
 }
 
-// abandon makes the devices give up their connections to a machine, as their keep-alive would.
-func (d *devices) abandon(m *machine) {
-	for _, p := range d.publishers {
-		p.Leave(m.address(mqttPort))
+// finish ends the traffic, and gives the cluster the calm time in which it must deliver all that it owes.
+func (ds *devices) finish() {
+	w := ds.w
+	ds.deactivate()
+	ds.administrator.Wait()
+	w.awaitCalm()
+	for _, d := range ds.all {
+		w.await(d.hello.ClientID+" is served", func() error { return d.complete(func(d *device) { d.link.dropAfter = 0 }) })
 	}
-	for _, s := range d.subscribers {
-		s.Leave(m.address(mqttPort))
+	if w.recordedSince < never {
+		ds.addConsumer("replay", nil, func(d *device) {
+			d.subscribe("$replay/all/", "data/", 2, func(x *subscription) { x.made = span{0, w.recordedSince} })
+		})
 	}
-}
-
-// stop ends the traffic. The subscribers stay connected.
-func (d *devices) stop() {
-	d.stopVisits()
-	d.visits.Wait()
-	d.w.ledger.Drain(d.publishers, &d.publishing)
+	time.Sleep(timerSlack + spreadTime)
+	for _, m := range w.members {
+		ds.probe(m)
+	}
+	time.Sleep(deliveryTime)
 }

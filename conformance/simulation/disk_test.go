@@ -2,8 +2,14 @@ package simulation
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"math/rand/v2"
+	"os"
 	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -17,16 +23,29 @@ var system = store.SystemFS().(store.PartsFS)
 
 // A disk keeps its data in real files. A sync takes simulated time, and does not reach the real disk.
 type disk struct {
-	syncTime atomic.Int64 // a time.Duration
-	loadTime atomic.Int64 // a time.Duration for each file that an engine loads
-	full     atomic.Bool  // no file can be extended with Reserve
+	syncTime atomic.Int64  // a time.Duration
+	loadTime atomic.Int64  // a time.Duration for each file that an engine loads
+	full     atomic.Bool   // no file can be extended with Reserve
+	syncing  chan struct{} // a receiver is woken when a sync begins
+
+	mu       sync.Mutex
+	writes   int
+	unsynced []*write // in order
+	scratch  []byte
+}
+
+// A write has what is needed to undo it.
+type write struct {
+	number int
+	path   string
+	offset int64
+	size   int
+	old    []byte // what it has replaced; the rest were zeros
 }
 
 func (*disk) MkdirAll(dir string) error            { return system.MkdirAll(dir) }
 func (*disk) List(dir string) ([]string, error)    { return system.List(dir) }
 func (*disk) ReadFile(path string) ([]byte, error) { return system.ReadFile(path) }
-func (*disk) Rename(from, to string) error         { return system.Rename(from, to) }
-func (*disk) Remove(path string) error             { return system.Remove(path) }
 func (*disk) Lock(path string) (io.Closer, error)  { return system.Lock(path) }
 func (*disk) SyncDir(string) error                 { return nil }
 
@@ -37,14 +56,67 @@ func (d *disk) OpenParts(path string) (store.FileParts, int64, error) {
 	return system.OpenParts(path)
 }
 
-func (d *disk) Create(path string) (store.File, error) { return d.wrap(system.Create(path)) }
-func (d *disk) Open(path string) (store.File, error)   { return d.wrap(system.Open(path)) }
+func (d *disk) Create(path string) (store.File, error) {
+	d.forgetFile(path)
+	return d.open(path, system.Create)
+}
 
-func (d *disk) wrap(f store.File, err error) (store.File, error) {
+func (d *disk) Open(path string) (store.File, error) { return d.open(path, system.Open) }
+
+func (d *disk) open(path string, open func(string) (store.File, error)) (store.File, error) {
+	f, err := open(path)
 	if err != nil {
 		return nil, err
 	}
-	return file{f, d}, nil
+	reader, err := os.Open(path)
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return file{f, reader, d}, nil
+}
+
+func (d *disk) Remove(path string) error {
+	d.forgetFile(path)
+	return system.Remove(path)
+}
+
+func (d *disk) Rename(from, to string) error {
+	d.forgetFile(to)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, x := range d.unsynced {
+		if x.path == from || strings.HasPrefix(x.path, from+"/") {
+			x.path = to + x.path[len(from):]
+		}
+	}
+	return system.Rename(from, to)
+}
+
+func (d *disk) forgetFile(path string) { d.forget(func(x *write) bool { return x.path == path }) }
+
+// forget keeps a crash from undoing some writes.
+func (d *disk) forget(selects func(*write) bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.unsynced = slices.DeleteFunc(d.unsynced, selects)
+}
+
+// loseUnsynced undoes the last unsynced writes, usually all, in a snapshot of dir.
+func (d *disk) loseUnsynced(random *rand.Rand, dir, snapshot string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	kept := pick(random, []int{0, random.IntN(len(d.unsynced) + 1)})
+	for _, x := range slices.Backward(d.unsynced[kept:]) {
+		f, err := system.Open(snapshot + strings.TrimPrefix(x.path, dir))
+		if err == nil {
+			_, err = f.WriteAt(append(x.old, make([]byte, x.size-len(x.old))...), x.offset)
+			err = errors.Join(err, f.Close())
+		}
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // a node removes whole directories without this file system
+			return err
+		}
+	}
+	return nil
 }
 
 func (d *disk) Space(string) (free, size int64, err error) {
@@ -56,13 +128,47 @@ func (d *disk) Space(string) (free, size int64, err error) {
 
 type file struct {
 	store.File
-	d *disk
+	reader *os.File
+	d      *disk
 }
 
+func (f file) WriteAt(b []byte, offset int64) (int, error) {
+	f.d.mu.Lock()
+	defer f.d.mu.Unlock()
+	f.d.scratch = slices.Grow(f.d.scratch, len(b))
+	n, err := f.reader.ReadAt(f.d.scratch[:len(b)], offset)
+	if err != nil && err != io.EOF {
+		return 0, err
+	}
+	var old []byte
+	if bytes.Count(f.d.scratch[:n], []byte{0}) < n {
+		old = bytes.Clone(f.d.scratch[:n])
+	}
+	f.d.writes++
+	f.d.unsynced = append(f.d.unsynced, &write{f.d.writes, f.reader.Name(), offset, len(b), old})
+	return f.File.WriteAt(b, offset)
+}
+
+// Sync covers only the writes from before its start.
 func (f file) Sync() error {
+	f.d.mu.Lock()
+	last := f.d.writes
+	f.d.mu.Unlock()
+	select {
+	case f.d.syncing <- struct{}{}:
+	default:
+	}
 	time.Sleep(time.Duration(f.d.syncTime.Load()))
+	f.d.forget(func(x *write) bool { return x.path == f.reader.Name() && x.number <= last })
 	return nil
 }
+
+func (f file) Truncate(size int64) error {
+	f.d.forget(func(x *write) bool { return x.path == f.reader.Name() && x.offset >= size })
+	return f.File.Truncate(size)
+}
+
+func (f file) Close() error { return errors.Join(f.File.Close(), f.reader.Close()) }
 
 func (f file) Reserve(size int64) error {
 	if f.d.full.Load() {

@@ -2,46 +2,243 @@ package simulation
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 )
 
-var faults = []step{
-	(*world).crash, (*world).crashAfterLeave, (*world).crashDuringDrain, (*world).powerOff, (*world).blackOut, (*world).loseDisk,
-	(*world).isolate, (*world).isolateOneWay, (*world).cutLink, (*world).slowLinks, (*world).slowDisk, (*world).fillDisk,
+// differingClocks adds bootWithWrongClock to the faults. It needs nodes that apply machine.clockOffset.
+const differingClocks = false
+
+// moveTime is about as long as a session takes to move.
+const moveTime = 30 * time.Millisecond
+
+// A fault happens to a running member, and lasts until it is repaired. It destroys nothing that was synced, so faults may overlap.
+type fault func(*world, *machine) (repair func())
+
+var faults = []fault{
+	(*world).crash, (*world).crash, (*world).powerOff, (*world).blackOut, (*world).shutDownNode, (*world).beginDrain,
+	(*world).isolate, (*world).isolateOneWay, (*world).separateAll, (*world).cutLink, (*world).cutLinkOneWay, (*world).slowLinks,
+	(*world).slowDisk, (*world).fillDisk,
 }
 
-// beginFault waits until the cluster says that it can do without a node, because the guarantees cover one fault at a time.
-func (w *world) beginFault(m *machine, what string) (lasts time.Duration) {
+// losses destroy a node for good. The guarantees cover one of them at a time.
+var losses = []step{(*world).crashAfterLeave, (*world).loseDisk}
+
+// strike lets up to three faults overlap, and repairs them in any order.
+func (w *world) strike(*machine) {
+	var repairs []func()
+	for i := range pick(w.random, []int{1, 1, 2, 2, 3}) {
+		if len(w.running()) == 0 {
+			break
+		}
+		if i > 0 {
+			w.pause(moveTime, time.Second, 8*time.Second)
+		}
+		m := pick(w.random, w.running())
+		w.awaitBusy(m)
+		repairs = append(repairs, pick(w.random, w.devices.faults)(w, m))
+	}
+	w.pause(time.Second, 8*time.Second, 12*time.Second)
+	w.devices.stir()
+	w.pause(time.Second, 5*time.Second, 15*time.Second)
+	if w.random.IntN(10) == 0 {
+		w.pause(time.Minute, 3*time.Minute)
+	}
+	for _, i := range w.random.Perm(len(repairs)) {
+		repairs[i]()
+		w.pause(moveTime, 4*time.Second)
+	}
+	for _, m := range w.members {
+		w.awaitReady(m)
+		w.devices.probe(m)
+	}
+}
+
+// pause sleeps for up to one of the limits.
+func (w *world) pause(limits ...time.Duration) {
+	time.Sleep(between(w.random, 0, pick(w.random, limits)))
+}
+
+// awaitBusy starts moves and commits, and returns between two of their steps: while a packet is under way, or when m begins a sync.
+func (w *world) awaitBusy(m *machine) {
+	w.devices.stir()
+	time.Sleep(latency/2 + latency*time.Duration(w.random.IntN(int(moveTime/latency))))
+	if w.random.IntN(2) == 0 {
+		select {
+		case <-m.disk.syncing:
+		case <-time.After(moveTime):
+		}
+	}
+}
+
+// suffer lets one fault last for a while, in a cluster that says that it can do without the node.
+func (w *world) suffer(f fault, m *machine, lasts time.Duration) {
 	w.awaitSafeToStop(m)
-	lasts = between(w.random, 500*time.Millisecond, 15*time.Second)
-	w.noteFault("%s: %s for %v", m, what, lasts)
-	return lasts
+	w.awaitBusy(m)
+	repair := f(w, m)
+	time.Sleep(lasts)
+	repair()
+	w.awaitReady(m)
+}
+
+func (w *world) running() []*machine {
+	return slices.DeleteFunc(slices.Clone(w.members), func(m *machine) bool { return m.process == nil })
 }
 
 // noteFault records an unplanned step. The alarms until then are still due to planned work.
 func (w *world) noteFault(format string, args ...any) {
-	for _, m := range w.members {
+	for _, m := range w.running() {
 		m.checkPlannedAlarms(m.process.node.Load())
 	}
 	w.faulted.Store(true)
 	w.note(format, args...)
 }
 
-// endFault lets a fault last, and then waits until the node is ready again.
-func (w *world) endFault(m *machine, lasts time.Duration) {
-	time.Sleep(lasts)
-	w.heal()
-	w.awaitReady(m)
-	w.recovered = time.Now()
+// beginFault records a fault. Its result calls undo, and records the end.
+func (w *world) beginFault(c cause, m *machine, what string, undo func()) (repair func()) {
+	w.noteFault("%s: %s", m, what)
+	end := w.disturb(c, m)
+	return func() {
+		undo()
+		w.note("%s: end of: %s", m, what)
+		end()
+	}
 }
 
-func (w *world) crash(m *machine) {
-	lasts := w.beginFault(m, "crash")
-	m.kill()
-	time.Sleep(lasts)
-	w.bringUp(m)
+func (w *world) crash(m *machine) func() {
+	defer m.kill()
+	return w.beginFault(crashed, m, "crash", m.start)
+}
+
+// powerOff is a crash in which the host sends nothing, so that others notice it only through their timeouts.
+func (w *world) powerOff(m *machine) func() {
+	defer m.kill()
+	restore := w.impair(cut, m.isEndOf)
+	return w.beginFault(silent, m, "power off", func() {
+		restore()
+		m.start()
+	})
+}
+
+// blackOut has all nodes crash at once, and start again a few seconds apart.
+func (w *world) blackOut(m *machine) func() {
+	victims := w.running()
+	defer w.kill(victims...)
+	return w.beginFault(outage, m, "crash with all other nodes", func() {
+		for _, i := range w.random.Perm(len(victims)) {
+			w.pause(3 * time.Second)
+			w.note("start %s", victims[i])
+			victims[i].start()
+		}
+	})
+}
+
+// shutDownNode stops a node gracefully, without asking whether that is safe.
+func (w *world) shutDownNode(m *machine) func() {
+	defer m.stop()
+	return w.beginFault(planned, m, "shutdown", m.start)
+}
+
+// beginDrain moves sessions while other faults happen.
+func (w *world) beginDrain(m *machine) func() {
+	p, done := m.process, make(chan struct{})
+	w.background.Go(func() {
+		defer close(done)
+		_, _ = m.ctl("cluster", "drain") // another fault may make it fail
+	})
+	return w.beginFault(planned, m, "drain", func() {
+		// A fault can delay the request, so that a stop overtakes it.
+		end := w.disturb(planned, m)
+		w.background.Go(func() {
+			defer end()
+			for stopped := false; !stopped && w.ctx.Err() == nil && !isClosed(p.done); time.Sleep(time.Second) {
+				returned := isClosed(done)
+				_, err := m.ctl("cluster", "drain", "--stop")
+				stopped = returned && err == nil
+			}
+		})
+	})
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// bootWithWrongClock has a node crash, and return with a clock that stays wrong. Only one node ever has one.
+func (w *world) bootWithWrongClock(m *machine) func() {
+	if slices.ContainsFunc(without(w.machines, m), func(other *machine) bool { return other.clockOffset != 0 }) {
+		return w.crash(m)
+	}
+	m.clockOffset = pick(w.random, []time.Duration{-2 * time.Hour, -10 * time.Minute, 10 * time.Minute, 2 * time.Hour})
+	w.beginFault(wrongClock, m, fmt.Sprint("the clock is wrong by ", m.clockOffset), nil)
+	return w.crash(m)
+}
+
+// breakLinks gives some of the paths between nodes a fault.
+func (w *world) breakLinks(m *machine, what string, path simnet.Path, selects func(from, to netip.Addr) bool) func() {
+	restore := w.impair(path, func(from, to netip.Addr) bool { return from != devicesHost && to != devicesHost && selects(from, to) })
+	return w.beginFault(badNetwork, m, what, restore)
+}
+
+var cut = simnet.Path{Cut: true}
+
+func (m *machine) isEndOf(from, to netip.Addr) bool { return from == m.ip || to == m.ip }
+
+func (w *world) isolate(m *machine) func() {
+	return w.breakLinks(m, "cut off from the other nodes", cut, m.isEndOf)
+}
+
+func (w *world) isolateOneWay(m *machine) func() {
+	if w.random.IntN(2) == 0 {
+		return w.breakLinks(m, "sends nothing", cut, func(from, _ netip.Addr) bool { return from == m.ip })
+	}
+	return w.breakLinks(m, "receives nothing", cut, func(_, to netip.Addr) bool { return to == m.ip })
+}
+
+func (w *world) separateAll(m *machine) func() {
+	restore := w.impair(cut, func(from, to netip.Addr) bool { return from != devicesHost && to != devicesHost })
+	return w.beginFault(outage, m, "no node reaches another", restore)
+}
+
+func (w *world) cutLink(m *machine) func() {
+	peer := pick(w.random, without(w.members, m))
+	return w.breakLinks(m, "no link with "+peer.String(), cut, func(from, to netip.Addr) bool { return m.isEndOf(from, to) && peer.isEndOf(from, to) })
+}
+
+func (w *world) cutLinkOneWay(m *machine) func() {
+	peer := pick(w.random, without(w.members, m))
+	return w.breakLinks(m, "nothing reaches "+peer.String(), cut, func(from, to netip.Addr) bool { return from == m.ip && to == peer.ip })
+}
+
+func (w *world) slowLinks(m *machine) func() {
+	path := simnet.Path{Latency: between(w.random, 0, 300*time.Millisecond), Bandwidth: w.pickBandwidth()}
+	return w.breakLinks(m, fmt.Sprintf("latency %v and bandwidth %d", path.Latency, path.Bandwidth), path, m.isEndOf)
+}
+
+func (w *world) slowDisk(m *machine) func() {
+	syncTime := pick(w.random, []time.Duration{200 * time.Millisecond, 2 * time.Second, 12 * time.Second})
+	m.disk.syncTime.Store(int64(syncTime))
+	return w.beginFault(badDisk, m, fmt.Sprint("each sync takes ", syncTime), func() {
+		m.disk.syncTime.Store(int64(normalSync))
+		time.Sleep(syncTime) // the last slow one ends
+	})
+}
+
+func (w *world) fillDisk(m *machine) func() {
+	m.disk.full.Store(true)
+	return w.beginFault(badDisk, m, "full disk", func() {
+		m.disk.full.Store(false)
+		// A store removes the oldest messages of a stream until it has noticed the free space.
+		w.recordedSince = max(w.recordedSince, now()+3*time.Second)
+	})
 }
 
 // crashAfterLeave removes a node, and has another one crash as soon as that has succeeded.
@@ -55,73 +252,22 @@ func (w *world) crashAfterLeave(m *machine) {
 
 // crashUntilServed crashes a node without asking, and starts it again only when all others serve persistent clients.
 func (w *world) crashUntilServed(m *machine) {
-	w.noteFault("%s: crash until the others serve", m)
-	m.kill()
+	restart := w.crash(m)
 	for _, other := range without(w.members, m) {
 		w.await(other.String()+" serves without "+m.String(), func() error { return w.devices.checkServes(other) })
 	}
-	w.bringUp(m)
-}
-
-// crashDuringDrain has any node crash while sessions move away from m.
-func (w *world) crashDuringDrain(m *machine) {
-	victim, after := pick(w.random, w.members), between(w.random, 0, 40*time.Millisecond)
-	lasts := w.beginFault(victim, fmt.Sprintf("%v into a drain of %s, crash", after, m))
-	drained := make(chan time.Time, 1)
-	go func() {
-		defer close(drained)
-		if _, err := m.ctl("cluster", "drain"); err == nil { // the crash may make it fail
-			drained <- time.Now()
-		}
-	}()
-	time.Sleep(after)
-	victim.kill()
-	time.Sleep(lasts)
-	stopped := time.Now()
-	if victim != m {
-		w.command(m, "cluster", "drain", "--stop")
-	}
-	w.bringUp(victim)
-	if (<-drained).After(stopped) && victim != m { // the crash has delayed the request, so the first stop has overtaken it
-		w.command(m, "cluster", "drain", "--stop")
-	}
-}
-
-// powerOff is a crash in which the host sends nothing, so that others notice it only through their timeouts.
-func (w *world) powerOff(m *machine) {
-	lasts := w.beginFault(m, "power off")
-	w.setPaths(m, simnet.Path{Cut: true})
-	w.setPath(m.ip, devicesHost, simnet.Path{Cut: true})
-	m.kill()
-	time.Sleep(lasts / 2)
-	w.devices.abandon(m)
-	time.Sleep(lasts / 2)
-	w.bringUp(m)
-}
-
-// blackOut has all nodes crash, and start again a few seconds apart.
-func (w *world) blackOut(m *machine) {
-	lasts := w.beginFault(m, "crash with all other nodes")
-	for _, m := range w.members {
-		m.kill()
-	}
-	time.Sleep(lasts)
-	for _, i := range w.random.Perm(len(w.members)) {
-		w.note("start %s", w.members[i])
-		w.members[i].start()
-		time.Sleep(between(w.random, 0, 3*time.Second))
-	}
-	for _, m := range w.members {
-		w.awaitReady(m)
-	}
+	restart()
+	w.awaitReady(m)
 }
 
 // loseDisk loses a node with its disk. The node is removed if the cluster can spare it, and otherwise starts empty.
 func (w *world) loseDisk(m *machine) {
-	lasts := w.beginFault(m, "lost with its disk")
+	w.awaitSafeToStop(m)
+	w.awaitBusy(m)
+	defer w.beginFault(crashed, m, "lost with its disk", func() {})()
 	m.kill()
 	m.wipe()
-	time.Sleep(lasts)
+	w.pause(15 * time.Second)
 	if len(w.members) == minNodes {
 		m.manual = false
 		w.bringUp(m)
@@ -129,58 +275,4 @@ func (w *world) loseDisk(m *machine) {
 	}
 	w.forget(m)
 	w.command(pick(w.random, w.members), "cluster", "force-leave", m.name)
-}
-
-func (w *world) isolate(m *machine) {
-	lasts := w.beginFault(m, "cut off from the other nodes")
-	w.setPaths(m, simnet.Path{Cut: true})
-	w.endFault(m, lasts)
-}
-
-// isolateOneWay cuts off what a node sends to the others, or what it receives from them.
-func (w *world) isolateOneWay(m *machine) {
-	direction := pick(w.random, []string{"sends", "receives"})
-	lasts := w.beginFault(m, direction+" nothing")
-	for _, other := range without(w.members, m) {
-		from, to := m, other
-		if direction == "receives" {
-			from, to = other, m
-		}
-		w.setPath(from.ip, to.ip, simnet.Path{Cut: true})
-	}
-	w.endFault(m, lasts)
-}
-
-// cutLink cuts one direction between two nodes.
-func (w *world) cutLink(m *machine) {
-	to := pick(w.random, without(w.members, m))
-	lasts := w.beginFault(m, "nothing reaches "+to.String())
-	w.setPath(m.ip, to.ip, simnet.Path{Cut: true})
-	w.endFault(m, lasts)
-}
-
-func (w *world) slowLinks(m *machine) {
-	path := simnet.Path{Latency: between(w.random, 0, 300*time.Millisecond), Bandwidth: pick(w.random, []int{0, slowBandwidth})}
-	lasts := w.beginFault(m, fmt.Sprintf("latency %v and bandwidth %d", path.Latency, path.Bandwidth))
-	w.setPaths(m, path)
-	w.endFault(m, lasts)
-}
-
-func (w *world) slowDisk(m *machine) {
-	syncTime := pick(w.random, []time.Duration{200 * time.Millisecond, 2 * time.Second, 12 * time.Second})
-	lasts := w.beginFault(m, fmt.Sprint("each sync takes ", syncTime))
-	m.disk.syncTime.Store(int64(syncTime))
-	w.endFault(m, lasts)
-}
-
-func (w *world) fillDisk(m *machine) {
-	lasts := w.beginFault(m, "full disk")
-	const noticed = 3 * time.Second // the time in which a store notices the free space
-	m.fullUntil.Store(time.Now().Add(lasts + noticed).UnixNano())
-	m.disk.full.Store(true)
-	w.endFault(m, lasts)
-	if w.recorded != nil { // a full store removes the oldest messages of a stream
-		time.Sleep(noticed)
-		w.recorded, _ = w.ledger.Recorder("stream", "data/")
-	}
 }

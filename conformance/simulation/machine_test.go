@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
@@ -48,8 +49,7 @@ type machine struct {
 	healthy atomic.Bool                   // the last health check has succeeded
 	listed  atomic.Bool                   // the load balancer knows the machine
 
-	// In Unix nanoseconds: until when the store may be full, and the last crash that left it no time to record the wills since.
-	fullUntil, earlyCrash atomic.Int64
+	clockOffset time.Duration // by how much the clock of the next process is wrong; see differingClocks
 }
 
 // A process is one run of "lacewing start".
@@ -91,6 +91,7 @@ func (m *machine) start() {
 		"listener.tcp.external": m.address(mqttPort), "listener.tcp.acme": m.address(tenantPort), "listener.tcp.acme.tenant": tenant,
 		"management.listener.http": "off", "dashboard.listener.http": "off", "history.enabled": "false", "store.segment_size": "256KB",
 	}, m.w.settings)
+	o.Plugins = append(o.Plugins, describeConnector(m.w.history, p))
 	if m.manual {
 		o.Settings["cluster.discovery"], o.Settings["cluster.static.seeds"] = "manual", ""
 	}
@@ -102,7 +103,7 @@ func (m *machine) start() {
 			err = m.run(ctx, p, o)
 		}
 		if err != nil && ctx.Err() == nil {
-			m.w.ledger.Broken("%s has exited: %v", m, err)
+			m.w.t.Errorf("%s has exited: %v", m, err)
 		}
 	}()
 }
@@ -151,24 +152,36 @@ func (m *machine) stop() {
 	m.process = nil
 }
 
-// kill ends the node as a crash does. Goroutines cannot be killed, so the node loses its sockets and shuts down, and its data
-// directory is then reset to the moment of the crash.
-func (m *machine) kill() {
-	synctest.Wait() // nothing runs or writes until this goroutine blocks
-	t, snapshot := m.w.t, m.dir+".crashed"
-	testkit.Must(t, os.CopyFS(snapshot, os.DirFS(m.dir)))
-	if now := time.Now(); now.Add(-willRecordTime).UnixNano() < m.fullUntil.Load() {
-		m.earlyCrash.Store(now.UnixNano())
+func (m *machine) kill() { m.w.kill(m) }
+
+// kill ends nodes as a crash does. Goroutines cannot be killed, so a node loses its sockets and shuts down. Its data directory is then
+// reset to the moment of the crash, less some of the writes that were not synced.
+func (w *world) kill(victims ...*machine) {
+	const suffix = ".crashed"
+	random := rand.New(rand.NewPCG(w.seed, uint64(now()))) // the number of files must not change the operator's steps
+	synctest.Wait()                                        // nothing runs or writes until a process is killed
+	for _, m := range victims {
+		testkit.Must(w.t, os.MkdirAll(m.dir, 0o700))
+		testkit.Must(w.t, os.CopyFS(m.dir+suffix, os.DirFS(m.dir)))
+		testkit.Must(w.t, m.disk.loseUnsynced(random, m.dir, m.dir+suffix))
 	}
-	m.process.killed.Store(true)
-	m.process.Kill()
-	m.stop()
-	m.wipe()
-	testkit.Must(t, os.Rename(snapshot, m.dir))
+	for _, m := range victims {
+		m.process.killed.Store(true)
+		m.process.Kill()
+		m.process.stop()
+	}
+	for _, m := range victims {
+		m.stop()
+		m.wipe()
+		testkit.Must(w.t, os.Rename(m.dir+suffix, m.dir))
+	}
 }
 
 // wipe deletes the data directory.
-func (m *machine) wipe() { testkit.Must(m.w.t, os.RemoveAll(m.dir)) }
+func (m *machine) wipe() {
+	testkit.Must(m.w.t, os.RemoveAll(m.dir))
+	m.disk.forget(func(*write) bool { return true })
+}
 
 func (m *machine) dialControl(ctx context.Context, network, _ string) (net.Conn, error) {
 	return m.shell.DialContext(ctx, network, m.address(controlPort))
@@ -197,15 +210,6 @@ func (m *machine) status() (s api.ClusterStatus, err error) {
 		err = json.Unmarshal([]byte(out), &s)
 	}
 	return s, err
-}
-
-// isUnclaimed reports whether the node has a session for a client ID that it has not claimed in the registry.
-func (m *machine) isUnclaimed(id string) (is bool) {
-	m.engine.Load().ClaimsFrom(id, func(first string, f engine.Fence, _ engine.Presence, _ bool) bool {
-		is = first == id && f == engine.Fence{}
-		return false
-	})
-	return is
 }
 
 // checkReady returns an error unless /readyz succeeds.

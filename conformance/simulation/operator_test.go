@@ -3,7 +3,6 @@ package simulation
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -28,18 +27,24 @@ var plannedSteps = []step{
 	(*world).changeTenant, (*world).changeTenant, (*world).changeStream, (*world).changeStream,
 }
 
-// operate runs random steps. In every third scenario, all of them are planned.
+// operate runs random steps of the mix. The devices also get calm periods, in which the model allows the least.
 func (w *world) operate(count int) {
-	steps := plannedSteps
-	if w.random.IntN(3) > 0 {
-		steps = slices.Concat(plannedSteps, faults)
-	}
+	w.pause(12 * time.Second)
 	for range count {
-		pick(w.random, steps)(w, pick(w.random, w.members))
-		if w.random.IntN(2) == 0 {
-			time.Sleep(between(w.random, 0, 5*time.Second))
+		pick(w.random, w.devices.steps)(w, pick(w.random, w.members))
+		if w.random.IntN(4) == 0 {
+			w.awaitCalm()
+			w.note("calm")
+			time.Sleep(deliveryTime)
 		}
+		w.pause(moveTime, 5*time.Second)
 	}
+}
+
+// isRepetition reports whether a command has failed because its effect already exists.
+func isRepetition(err error) bool {
+	text := fmt.Sprint(err)
+	return strings.HasSuffix(text, "already exists") || strings.HasSuffix(text, "does not exist")
 }
 
 // command repeats a ctl command until it succeeds, because a cluster that is recovering may refuse it.
@@ -49,7 +54,7 @@ func (w *world) command(m *machine, args ...string) {
 	noted, unanswered := false, false
 	w.await("the command succeeds", func() error {
 		_, err := m.ctl(args...)
-		if text := fmt.Sprint(err); unanswered && (strings.HasSuffix(text, "already exists") || strings.HasSuffix(text, "does not exist")) {
+		if unanswered && isRepetition(err) {
 			return nil // an earlier attempt has taken effect
 		}
 		unanswered = unanswered || errors.Is(err, apiclient.ErrNoAnswer)
@@ -66,16 +71,34 @@ func (w *world) awaitSafeToStop(m *machine) { w.command(m, "cluster", "safe-to-s
 // bringUp starts a node, and uses it as soon as it is ready. Its links may be slow until then.
 func (w *world) bringUp(m *machine) { w.bringUpWith(m, w.pickBandwidth()) }
 
-func (w *world) pickBandwidth() int { return pick(w.random, []int{0, 0, 0, slowBandwidth}) }
+// pickBandwidth returns 0 for no limit. A slow link could never carry bursts of large messages.
+func (w *world) pickBandwidth() int {
+	if w.random.IntN(4) > 0 || w.devices.padding > 0 {
+		return 0
+	}
+	return slowBandwidth
+}
+
+// throttle limits the bandwidth between a node and the others, unless it is 0.
+func (w *world) throttle(m *machine, bandwidth int) (restore func()) {
+	if bandwidth == 0 {
+		return func() {}
+	}
+	end := w.disturb(badNetwork, m)
+	w.setPaths(m, simnet.Path{Bandwidth: bandwidth})
+	return func() {
+		w.heal()
+		end()
+	}
+}
 
 func (w *world) bringUpWith(m *machine, bandwidth int) {
 	w.note("start %s, bandwidth %d", m, bandwidth)
-	w.heal()
-	w.setPaths(m, simnet.Path{Bandwidth: bandwidth})
+	defer w.disturb(planned, m)()
+	defer w.throttle(m, bandwidth)()
 	m.start()
 	w.awaitReady(m)
 	w.devices.probe(m)
-	w.heal()
 }
 
 func (w *world) awaitReady(m *machine) {
@@ -86,6 +109,7 @@ func (w *world) awaitReady(m *machine) {
 
 func (w *world) restart(m *machine) {
 	w.awaitSafeToStop(m)
+	defer w.disturb(planned, m)()
 	w.note("stop %s", m)
 	m.stop()
 	time.Sleep(between(w.random, 0, 10*time.Second))
@@ -122,13 +146,13 @@ func (w *world) addManual(bandwidth int) {
 	m.manual = true
 	m.listed.Store(false)
 	w.note("start %s alone, bandwidth %d", m, bandwidth)
-	w.setPaths(m, simnet.Path{Bandwidth: bandwidth})
+	defer w.disturb(planned, m)()
+	defer w.throttle(m, bandwidth)()
 	m.start()
 	w.awaitReady(m)
 	w.command(m, "cluster", "join", pick(w.random, w.members).name)
 	m.listed.Store(true)
 	w.devices.probe(m)
-	w.heal()
 	w.members = append(w.members, m)
 }
 
@@ -140,6 +164,7 @@ func (w *world) exchange(m *machine) {
 
 // remove has a node leave, and destroys its machine at once.
 func (w *world) remove(m *machine) {
+	defer w.disturb(planned, m)()
 	m.listed.Store(false)
 	w.command(m, "cluster", "leave")
 	w.note("destroy %s", m)
@@ -153,6 +178,7 @@ func (w *world) forget(m *machine) {
 }
 
 func (w *world) drain(m *machine) {
+	defer w.disturb(planned, m)()
 	w.command(m, "cluster", "drain")
 	if w.random.IntN(2) == 0 {
 		w.restart(m)
@@ -180,12 +206,12 @@ func (w *world) changeTenant(m *machine) {
 
 // visitAsTenant leaves a new persistent session of the tenant on a node.
 func (w *world) visitAsTenant(m *machine, id string) error {
-	c, present, err := load.Connect(m.address(tenantPort), 5, load.Hello{ID: id, Login: w.devices.login})
+	c, present, err := load.Connect(m.address(tenantPort), 5, load.Hello{ID: id, Login: w.login()})
 	if err != nil {
 		return err
 	}
 	if present && w.tenantSessions[id] {
-		w.ledger.Broken("%s: the session %s of a deleted tenant still exists", m, id)
+		w.t.Errorf("%s: the session %s of a deleted tenant still exists", m, id)
 	}
 	w.tenantSessions[id] = true
 	return c.Close()
@@ -193,11 +219,11 @@ func (w *world) visitAsTenant(m *machine, id string) error {
 
 // changeStream adds or deletes a stream that records the publishers' messages.
 func (w *world) changeStream(m *machine) {
-	if w.recorded != nil {
+	if w.recordedSince < never {
 		w.command(m, "streams", "delete", stream)
-		w.recorded = nil
+		w.recordedSince = never
 		return
 	}
-	w.command(m, "streams", "add", stream, "data/#", "--max-size", "10MB")
-	w.recorded, _ = w.ledger.Recorder("stream", "data/")
+	w.command(m, "streams", "add", stream, "data/#", "--max-size", "100MB")
+	w.recordedSince = now()
 }

@@ -5,12 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -43,12 +46,12 @@ func newCustomer(w *world, quotas ...string) *customer {
 }
 
 func (c *customer) connect(m *machine, device int) (*load.Conn, bool, error) {
-	return load.Connect(m.address(tenantPort), 5, load.Hello{ID: fmt.Sprint("device", device), Login: c.w.devices.login})
+	return load.Connect(m.address(tenantPort), 5, load.Hello{ID: fmt.Sprint("device", device), Login: c.w.login()})
 }
 
 // send publishes up to n commands for a device through a node, and returns the first error.
 func (c *customer) send(m *machine, device, n int) error {
-	conn, _, err := load.Connect(m.address(tenantPort), 5, load.Hello{ID: "backend", Login: c.w.devices.login, Clean: true})
+	conn, _, err := load.Connect(m.address(tenantPort), 5, load.Hello{ID: "backend", Login: c.w.login(), Clean: true})
 	if err != nil {
 		return err
 	}
@@ -60,6 +63,25 @@ func (c *customer) send(m *machine, device, n int) error {
 		c.queued[device]++
 	}
 	return nil
+}
+
+// flood is send for commands that must all be accepted. Ten of them share a commit, which saves most of the CPU time.
+func (c *customer) flood(m *machine, device, n int) {
+	socket, err := c.w.dial(m.address(tenantPort))
+	testkit.Must(c.w.t, err)
+	conn, err := testclient.Over(socket, packet.Connect{ClientID: "backend", CleanStart: true})
+	testkit.Must(c.w.t, err)
+	backend := testclient.Run(conn, 0)
+	defer backend.Close()
+	for batch := range slices.Chunk(make([]func() error, n), 10) {
+		for i := range batch {
+			batch[i] = backend.Begin(fmt.Sprint("cmd/", device), 1, false, fmt.Sprintf("%*d", commandSize, c.queued[device]))
+			c.queued[device]++
+		}
+		for _, acknowledged := range batch {
+			testkit.Must(c.w.t, acknowledged())
+		}
+	}
 }
 
 func (c *customer) usage(m *machine) api.TenantUsage {
@@ -91,20 +113,12 @@ func (c *customer) checkCommands(m *machine) {
 		}
 	}
 	if u := c.usage(m); u.Dropped > 0 {
-		w.ledger.Broken("%d messages of the tenant were dropped", u.Dropped)
+		w.t.Errorf("%d messages of the tenant were dropped", u.Dropped)
 	}
 }
 
 // failOver kills a node, and starts it again once its sessions have moved.
-func (w *world) failOver(m *machine) {
-	w.faulted.Store(true)
-	w.note("kill %s", m)
-	m.kill()
-	w.devices.abandon(m)
-	time.Sleep(30 * time.Second)
-	w.bringUpWith(m, 0)
-	w.recovered = time.Now()
-}
+func (w *world) failOver(m *machine) { w.suffer((*world).crash, m, 30*time.Second) }
 
 // A tenant that is near its quotas loses nothing and is refused nothing, wherever its sessions move. Its counters never fall.
 func TestMovesChangeNothingForATenant(t *testing.T) {
@@ -126,7 +140,7 @@ func TestMovesChangeNothingForATenant(t *testing.T) {
 					step(w, pick(w.random, w.members))
 					w.awaitSettled()
 					if after := c.usage(w.members[0]).MessagesIn; before != 210 || after != before {
-						w.ledger.Broken("the tenant's 210 messages were counted as %d, and then as %d", before, after)
+						w.t.Errorf("the tenant's 210 messages were counted as %d, and then as %d", before, after)
 					}
 					time.Sleep(10 * time.Second)
 				}
@@ -141,9 +155,10 @@ func TestFloodForARestartingNode(t *testing.T) {
 	simulate(t, *firstSeed, func(w *world) {
 		c, m := newCustomer(w, "--max-storage", "1MB", "--when-full", "refuse"), w.members[2]
 		w.awaitSafeToStop(m)
+		defer w.disturb(planned, m)()
 		m.stop()
 		if err := c.send(w.members[0], 2, 300); err == nil || c.queued[2] < 50 || c.queued[2] > 100 {
-			w.ledger.Broken("%d messages of 10 KB were acknowledged with a quota of 1 MB: %v", c.queued[2], err)
+			w.t.Errorf("%d messages of 10 KB were acknowledged with a quota of 1 MB: %v", c.queued[2], err)
 		}
 		testkit.Must(w.t, w.devices.checkServes(w.members[0]))
 		w.bringUpWith(m, 0)
@@ -153,15 +168,14 @@ func TestFloodForARestartingNode(t *testing.T) {
 
 // loseNodeWithoutRoom loses a node whose queue fits on no other node, and calls then.
 func loseNodeWithoutRoom(t *testing.T, then func(w *world, c *customer)) {
-	simulateWith(t, *firstSeed, map[string]string{"store.max_bytes": "24MB", "store.queue_memory": "1MB"}, func(w *world) {
+	simulateWith(t, *firstSeed, plainMix(map[string]string{"store.max_bytes": "24MB", "store.queue_memory": "1MB"}), func(w *world) {
 		c, lost := newCustomer(w), w.members[2]
 		for device, m := range w.members {
-			testkit.Must(w.t, c.send(m, device, 1000))
+			c.flood(m, device, 1000)
 		}
 		time.Sleep(5 * time.Second)
-		w.faulted.Store(true)
+		defer w.beginFault(outage, lost, "lost, and no node has room for its queue", func() {})()
 		lost.kill()
-		w.devices.abandon(lost)
 		w.await("an alarm says where room is missing", func() error {
 			for _, m := range without(w.members, lost) {
 				for _, a := range m.process.node.Load().Engine().Alarms().List() {
@@ -191,7 +205,6 @@ func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
 			return nil
 		})
 		w.addSeeded(0)
-		w.recovered = time.Now()
 		c.checkCommands(m)
 	})
 }
@@ -205,15 +218,14 @@ func TestAdoptionFinishesDuringAFlood(t *testing.T) {
 				w.t.Fatalf("the adoption is unfinished after %d more messages", sent)
 			}
 			for device, m := range w.members {
-				testkit.Must(w.t, c.send(m, device, 50))
+				c.flood(m, device, 50)
 			}
 		}
 		dropped := int(c.usage(w.members[0]).Dropped)
 		w.t.Logf("%d more messages were sent, and %d dropped", sent, dropped)
 		if dropped > 2*sent {
-			w.ledger.Broken("%d new messages have caused %d drops", sent, dropped)
+			w.t.Errorf("%d new messages have caused %d drops", sent, dropped)
 		}
 		w.addSeeded(0)
-		w.recovered = time.Now()
 	})
 }

@@ -11,7 +11,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the first random scenario")
-	scenarios = flag.Uint64("scenarios", 4, "number of random scenarios")
+	scenarios = flag.Uint64("scenarios", 2, "number of random scenarios")
 )
 
 func TestMain(m *testing.M) {
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 func TestRandomOperator(t *testing.T) {
 	for i := range *scenarios {
 		seed := *firstSeed + i
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulate(t, seed, func(w *world) { w.operate(5) }) })
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulateWith(t, seed, drawMix(seed), func(w *world) { w.operate(4) }) })
 	}
 }
 

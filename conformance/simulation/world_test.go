@@ -35,48 +35,59 @@ const (
 
 // A world is a cluster with its network, load balancer and devices. The test's goroutine is the operator.
 type world struct {
-	t      *testing.T
-	random *rand.Rand // of the operator
-	ledger *load.Ledger
-	log    testkit.Log // of all nodes
-	steps  []string
+	t        *testing.T
+	random   *rand.Rand // of the operator
+	seed     uint64
+	history  *history
+	log      testkit.Log  // of all nodes
+	steps    []string     // guarded by mu
+	lastStep atomic.Int64 // the moment of the operator's last step
 
 	settings map[string]string // of all nodes, besides those that machine.start sets
 
-	net     *simnet.Network
-	clients *simnet.Process               // has the sockets of all MQTT clients
-	paths   map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
+	net         *simnet.Network
+	clients     *simnet.Process               // has the sockets of all MQTT clients
+	paths       map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
+	impairments []*impairment                 // further faults, which may overlap; changed through net.Change
 
 	members  []*machine // the cluster as the operator knows it
 	mu       sync.Mutex
 	machines []*machine // all that ever existed; only the operator changes it, with mu held
 	devices  *devices
 
-	faulted   atomic.Bool // something unplanned has happened, so critical alarms are allowed
-	recovered time.Time   // when the last fault ended
+	faulted atomic.Bool // something unplanned has happened, so critical alarms are allowed
 
 	hasTenant      bool
 	tenantSessions map[string]bool // the client IDs that the tenant has used
-	recorded       *load.Audience  // what the stream must have recorded; nil while there is no stream
+	recordedSince  moment          // from when the stream must have all messages; never while there is no stream
 
 	ctx        context.Context // ends with the scenario
 	background sync.WaitGroup
 }
 
 // simulate forms a cluster of three nodes with devices, runs the operator's script, and checks the result.
-func simulate(t *testing.T, seed uint64, script func(*world)) { simulateWith(t, seed, nil, script) }
+func simulate(t *testing.T, seed uint64, script func(*world)) {
+	simulateWith(t, seed, plainMix(nil), script)
+}
 
-// simulateWith is simulate with further settings for all nodes.
-func simulateWith(t *testing.T, seed uint64, settings map[string]string, script func(*world)) {
-	runCluster(t, seed, settings, func(w *world) {
-		w.devices = newDevices(w, seed)
-		script(w)
-		w.note("final checks")
+// simulateWith is simulate with another mix.
+func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
+	runCluster(t, seed, x.settings, func(w *world) {
 		w.awaitSettled()
-		w.devices.stop()
-		for _, check := range finalChecks {
-			check(w)
-		}
+		w.history.update(func() { clear(w.history.unready) })
+		w.startDevices(x)
+		script(w)
+		w.awaitSettled()
+		w.record("the cluster has settled")
+		w.devices.finish()
+		w.history.update(func() {
+			violations, owed := judge(w.history)
+			for _, v := range violations {
+				w.t.Error(v)
+			}
+			w.t.Logf("%v simulated, %d messages, %d deliveries owed", now().Round(time.Second), len(w.history.messages), owed)
+		})
+		w.checkAlarmsClear()
 	})
 }
 
@@ -85,17 +96,15 @@ func runCluster(t *testing.T, seed uint64, settings map[string]string, script fu
 	defer watchClock(t)()
 	testkit.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
-		w := &world{t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), ledger: load.NewLedger(), paths: map[[2]netip.Addr]simnet.Path{}, tenantSessions: map[string]bool{}}
-		w.settings = settings
-		w.net = simnet.New(func(from, to netip.Addr) simnet.Path {
-			path := w.paths[[2]netip.Addr{from, to}]
-			if from != to {
-				path.Latency += latency
-			}
-			return path
-		})
+		w := &world{t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), paths: map[[2]netip.Addr]simnet.Path{}, tenantSessions: map[string]bool{}}
+		w.seed, w.settings, w.recordedSince = seed, settings, never
+		w.history = &history{
+			unreplicated: settings["cluster.replication.copies"] == "1",
+			connections:  map[string][]*connection{}, unready: map[string][]moment{}, exported: map[*message]bool{}, counted: map[string]int{},
+		}
+		w.net = simnet.New(w.route)
 		w.clients = w.net.NewProcess(devicesHost)
-		defer w.report(seed, time.Now())
+		defer w.report()
 		defer w.shutDown(cancel)
 		for range 3 {
 			w.members = append(w.members, w.newMachine())
@@ -132,14 +141,11 @@ func (w *world) shutDown(cancel func()) {
 	time.Sleep(stepTimeout) // the clock stops with the test, and some goroutines only end with a timeout
 }
 
-func (w *world) report(seed uint64, began time.Time) {
-	verdict := w.ledger.Verdict()
-	if verdict == "" && !w.t.Failed() {
-		acked, arrived := w.ledger.Counts()
-		w.t.Logf("%v simulated, %d messages acknowledged, %d delivered", (time.Since(began) - stepTimeout).Round(time.Second), acked, arrived)
+func (w *world) report() {
+	if !w.t.Failed() {
 		return
 	}
-	w.t.Errorf("%s with seed %d:\n%s\nsteps:\n%s", mutants.Sign, seed, verdict, strings.Join(w.steps, "\n"))
+	w.t.Errorf("%s with seed %d, settings %v and these steps:\n%s", mutants.Sign, w.seed, w.settings, strings.Join(w.steps, "\n"))
 	if *logDir != "" {
 		testkit.Must(w.t, os.MkdirAll(*logDir, 0o755))
 		testkit.WriteFile(w.t, filepath.Join(*logDir, strings.ReplaceAll(w.t.Name(), "/", "-")+".log"), []byte(w.log.String()))
@@ -148,12 +154,37 @@ func (w *world) report(seed uint64, began time.Time) {
 
 // note records a step of the operator.
 func (w *world) note(format string, args ...any) {
-	step := formatTime(time.Now()) + " " + fmt.Sprintf(format, args...)
-	w.steps = append(w.steps, step)
-	fmt.Fprintln(&w.log, "operator:", step)
+	w.lastStep.Store(int64(now()))
+	w.record(format, args...)
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format("15:04:05.000") }
+// record adds a line to the report of a failure.
+func (w *world) record(format string, args ...any) {
+	step := formatMoment(now()) + " " + fmt.Sprintf(format, args...)
+	fmt.Fprintln(&w.log, "operator:", step)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.steps = append(w.steps, step)
+}
+
+// slowdown is the factor by which devices act less often. It grows while the operator does nothing, which makes long faults cheap.
+func (w *world) slowdown() time.Duration {
+	return 1 + (now()-moment(w.lastStep.Load()))/(8*time.Second)
+}
+
+// disturb tells the model that a disturbance begins.
+func (w *world) disturb(c cause, m *machine) (end func()) {
+	h, d := w.history, &disturbance{begin(), c, m.String()}
+	h.update(func() { h.disturbances = append(h.disturbances, d) })
+	return func() { h.update(func() { d.to = now() }) }
+}
+
+// awaitCalm waits until the cluster owes full service.
+func (w *world) awaitCalm() {
+	for calm := false; !calm && periodic.Sleep(w.ctx, 5*pollInterval); {
+		w.history.update(func() { calm = !newTimeline(w.history).has(anyCause, now(), now()) })
+	}
+}
 
 // await ends the test unless check returns nil within stepTimeout.
 func (w *world) await(what string, check func() error) {
@@ -176,10 +207,14 @@ func (w *world) newMachine() *machine {
 	m.name, m.shell = fmt.Sprintf("n%d@%s", number, m.ip), w.net.NewProcess(m.ip)
 	m.client = &http.Client{Transport: &http.Transport{DialContext: m.dialControl}, Timeout: 2 * time.Second}
 	m.disk.syncTime.Store(int64(normalSync))
+	m.disk.syncing = make(chan struct{})
 	m.listed.Store(true)
 	w.background.Go(func() {
 		for periodic.Sleep(w.ctx, time.Second) {
 			m.healthy.Store(m.listed.Load() && m.checkReady() == nil)
+			if m.listed.Load() && !m.healthy.Load() {
+				w.history.update(func() { w.history.unready[m.String()] = append(w.history.unready[m.String()], now()) })
+			}
 		}
 	})
 	w.mu.Lock()
@@ -195,35 +230,46 @@ func (w *world) dial(address string) (net.Conn, error) {
 	return w.clients.DialContext(ctx, "tcp", address)
 }
 
-// balance returns the address of a random healthy node, as a load balancer would choose it. It first waits as a device does
-// between two attempts to connect. It returns "" only if the scenario has ended.
-func (w *world) balance(random *rand.Rand) string {
-	for periodic.Sleep(w.ctx, between(random, 10*time.Millisecond, time.Second)) {
-		var healthy []*machine
-		w.mu.Lock()
-		for _, m := range w.machines {
-			if m.healthy.Load() && m.listed.Load() {
-				healthy = append(healthy, m)
-			}
-		}
-		w.mu.Unlock()
-		if len(healthy) > 0 {
-			return pick(random, healthy).address(mqttPort)
-		}
-	}
-	return ""
-}
+func (w *world) login() load.Login { return load.Login{Dial: w.dial} }
 
-// machineAt returns the machine whose MQTT listener has the given address, or nil.
-func (w *world) machineAt(address string) *machine {
+// balance returns a random node, as a load balancer would choose it, or nil if none is healthy.
+func (w *world) balance(random *rand.Rand, ignoreHealth bool) *machine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, m := range w.machines {
-		if m.address(mqttPort) == address {
+	for _, i := range random.Perm(len(w.machines)) {
+		if m := w.machines[i]; m.listed.Load() && (ignoreHealth || m.healthy.Load()) {
 			return m
 		}
 	}
 	return nil
+}
+
+// An impairment is a fault of some paths.
+type impairment struct {
+	simnet.Path
+	selects func(from, to netip.Addr) bool
+}
+
+// route combines the faults of a path.
+func (w *world) route(from, to netip.Addr) simnet.Path {
+	path := w.paths[[2]netip.Addr{from, to}]
+	if from == to {
+		return path
+	}
+	path.Latency += latency
+	for _, x := range w.impairments {
+		if x.selects(from, to) {
+			path = simnet.Path{Latency: path.Latency + x.Latency, Bandwidth: max(path.Bandwidth, x.Bandwidth), Cut: path.Cut || x.Cut}
+		}
+	}
+	return path
+}
+
+// impair adds a fault to some paths.
+func (w *world) impair(path simnet.Path, selects func(from, to netip.Addr) bool) (restore func()) {
+	x := &impairment{path, selects}
+	w.net.Change(func() { w.impairments = append(w.impairments, x) })
+	return func() { w.net.Change(func() { w.impairments = without(w.impairments, x) }) }
 }
 
 // setPath gives the direction from one host to another a fault.
@@ -242,15 +288,18 @@ func (w *world) setPaths(m *machine, path simnet.Path) {
 	}
 }
 
-func without(machines []*machine, m *machine) []*machine {
-	return slices.DeleteFunc(slices.Clone(machines), func(other *machine) bool { return other == m })
+func without[T comparable](list []T, x T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(other T) bool { return other == x })
 }
 
 const normalSync = 2 * time.Millisecond
 
 // heal ends all faults of the network and the disks.
 func (w *world) heal() {
-	w.net.Change(func() { clear(w.paths) })
+	w.net.Change(func() {
+		clear(w.paths)
+		w.impairments = nil
+	})
 	for _, m := range w.machines {
 		m.disk.syncTime.Store(int64(normalSync))
 		m.disk.full.Store(false)

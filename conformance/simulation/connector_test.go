@@ -1,0 +1,68 @@
+package simulation
+
+import (
+	"context"
+	"sync"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+const outboxName = "connector"
+
+// A connector is a plugin that stands for sinks, web hooks and bridges: it exports the jobs through an outbox, a few seconds late.
+// It also records the messages that its node counts as dropped from a full queue.
+type connector struct {
+	h           *history
+	p           *process
+	cancel      func()
+	removeHooks func()
+	exporting   sync.WaitGroup
+}
+
+func describeConnector(h *history, p *process) plugins.Descriptor {
+	return plugins.Descriptor{Name: outboxName, Essential: true, NoAccessControl: true, New: func() plugins.Plugin { return &connector{h: h, p: p} }}
+}
+
+func (c *connector) Start(_ context.Context, env plugins.Env) error {
+	outbox := env.Engine.Outbox(outboxName)
+	c.removeHooks = env.Engine.AddHooks(outboxName, engine.Hooks{
+		Accepted: func(m *engine.Message) {
+			if m.Topic == jobTopic && outbox.Put(&engine.Message{Topic: m.Topic, Payload: m.Payload, QoS: 2}, m) != nil {
+				c.record(func() { c.h.counted[outboxName]++ })
+			}
+		},
+		Lost: func(client, _, reason string) {
+			if reason == engine.DropQueueFull || reason == engine.DropOutputFull {
+				c.record(func() { c.h.counted[client]++ })
+			}
+		},
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	c.cancel = cancel
+	c.exporting.Go(func() {
+		for periodic.Sleep(ctx, deliveryTime) {
+			entries, _ := outbox.Read(ctx, 1000, 1<<20) // the model notices what stays unread
+			for _, e := range entries {
+				c.record(func() { c.h.exported[c.h.findMessage(e.Topic, e.Payload)] = true })
+				outbox.Delete(e.Seq)
+			}
+		}
+	})
+	return nil
+}
+
+// record ignores what a killed process does.
+func (c *connector) record(change func()) {
+	if !c.p.killed.Load() {
+		c.h.update(change)
+	}
+}
+
+func (c *connector) Stop(context.Context) error {
+	c.removeHooks()
+	c.cancel()
+	c.exporting.Wait()
+	return nil
+}

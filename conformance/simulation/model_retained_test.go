@@ -1,0 +1,112 @@
+package simulation
+
+import "slices"
+
+// replaces reports whether b has a later timestamp than a. If clocks differ, that is certain only once a has reached every node.
+func (j *model) replaces(b, a *message) bool {
+	if a.conn == b.conn && !a.resent && !b.resent && !a.isWill() && !b.isWill() {
+		return a.number < b.number
+	}
+	if j.has(wrongClock, 0, j.fate(b).to) {
+		return j.spreadBy(a) < j.fate(b).from
+	}
+	return j.fate(a).to < j.fate(b).from
+}
+
+// spreadBy returns the moment by which every node has a retained message.
+func (j *model) spreadBy(m *message) moment { return j.afterCalm(j.fate(m).to, spreadTime) }
+
+// checkRetainedArrive requires that a subscription gets each retained message from before its SUBACK, or one that may have replaced it.
+func (j *model) checkRetainedArrive() {
+	for _, s := range j.sessions {
+		arrived := map[*message]moment{}
+		for _, d := range s.deliveries {
+			arrived[d.message] = d.at
+		}
+		for _, x := range s.subscriptions {
+			for topic, messages := range j.retained {
+				if !x.matches(topic) || j.counted[s.client] > 0 {
+					continue
+				}
+				for _, m := range messages {
+					due := j.retainedOwedBy(x, m)
+					if due == never {
+						continue
+					}
+					settles := func(o *message) bool {
+						mayBeCurrent := j.fate(o).from < due && !j.replaces(m, o)
+						mayBeUnseen := o.deletes || j.mayExpire(o, due) || (o != m && j.spreadBy(o) > x.made.from) || (o.qos == 0 && due > x.conn.left)
+						return mayBeCurrent && (arrived[o] > x.made.from || mayBeUnseen || (x.NoLocal && o.conn.ClientID == s.client))
+					}
+					if !slices.ContainsFunc(messages, settles) {
+						j.fail(s.client, x.made.from, m, "%v was due at %s for the %v", m, formatMoment(due), x)
+					}
+				}
+			}
+		}
+	}
+}
+
+// retainedOwedBy is owedBy for a message that was retained before the SUBACK.
+func (j *model) retainedOwedBy(x *subscription, m *message) moment {
+	f, s := j.fate(m), x.conn.session
+	if !f.certain || f.from > x.made.to || x.made.to == never {
+		return never
+	}
+	crosses := j.spreadBy(m) > x.made.from
+	if s.isProbe && !crosses && x.conn.ending != lost {
+		return x.conn.left
+	}
+	// A missed message does not follow "subscriptions from before the session's last move or its node's restart".
+	due := j.due(s, max(x.made.to, f.to))
+	if !j.lastsUntil(x, due) || ((crosses || x.QoS == 0) && due > x.conn.left) {
+		return never
+	}
+	return due
+}
+
+func (j *model) checkRetainedCurrent() {
+	for d := range j.allDeliveries {
+		if !d.Retain {
+			continue
+		}
+		m, s := d.message, d.conn.session
+		for _, newer := range j.retained[m.topic] {
+			if !j.fate(newer).certain || !j.replaces(newer, m) {
+				continue
+			}
+			gone := j.spreadBy(newer)
+			isOlder := func(x *subscription) bool { return x.matches(m.topic) && x.made.from < gone }
+			if !slices.ContainsFunc(s.subscriptions, isOlder) || d.at > j.due(s, gone) {
+				j.failDelivery(d, "although it was replaced by %v", newer)
+				break
+			}
+		}
+	}
+}
+
+// checkRetainedConverge compares the probes that have subscribed to a topic after its last change.
+func (j *model) checkRetainedConverge() {
+	for topic, messages := range j.retained {
+		var values []*message
+		for _, s := range j.sessions {
+			isFinal := func(x *subscription) bool {
+				isUnsettled := func(m *message) bool { return j.spreadBy(m) > x.made.from }
+				return x.matches(topic) && x.made.to < never && x.conn.ending != lost && !slices.ContainsFunc(messages, isUnsettled)
+			}
+			if !s.isProbe || !slices.ContainsFunc(s.subscriptions, isFinal) {
+				continue
+			}
+			var value *message
+			for _, d := range s.deliveries {
+				if d.message.topic == topic && !j.mayExpire(d.message, now()) {
+					value = d.message
+				}
+			}
+			values = append(values, value)
+			if value != values[0] {
+				j.fail(s.client, never, value, "got %v, but an earlier probe got %v", value, values[0])
+			}
+		}
+	}
+}

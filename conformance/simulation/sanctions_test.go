@@ -1,0 +1,111 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+)
+
+// An administrator manages the access of one device, whose username is its client ID. It works during faults too.
+type administrator struct {
+	w      *world
+	random *rand.Rand
+	client string
+}
+
+var sanctions = []func(administrator){
+	administrator.ban, administrator.deleteUser, administrator.denyTopics, administrator.deleteSession, administrator.kick, administrator.tryWrongPassword,
+}
+
+// startAdministrator gives some of the devices a user, and applies random sanctions to them.
+func (ds *devices) startAdministrator() {
+	w, m := ds.w, ds.w.members[0]
+	w.command(m, "users", "add", guestUser, password)
+	w.command(m, "acl", "user", "set", guestUser, "deny all "+guardedPrefix+"#")
+	w.history.update(func() {
+		w.history.denials = append(w.history.denials, &denial{guestUser, guardedPrefix, span{0, now()}, notYet})
+	})
+	for _, d := range ds.random[1:4] {
+		a := administrator{w, ds.newRandom(), d.hello.ClientID}
+		d.hello.HasUsername, d.hello.Username = true, a.client
+		d.hello.HasPassword, d.hello.Password = true, []byte(password)
+		d.order(func(d *device) { d.subscribe("", guardedPrefix, 2, nil) })
+		w.command(m, "users", "add", a.client, password)
+		ds.administrator.Go(func() {
+			for periodic.Sleep(ds.active, between(a.random, time.Second, 25*time.Second)) {
+				pick(a.random, ds.sanctions)(a)
+			}
+		})
+	}
+}
+
+// try runs a command on a healthy node.
+func (a administrator) try(args ...string) error {
+	for periodic.Sleep(a.w.ctx, pollInterval) {
+		if m := a.w.balance(a.random, false); m != nil {
+			_, err := m.ctl(args...)
+			a.w.record("%s: ctl %s: error %v", m, strings.Join(args, " "), err)
+			return err
+		}
+	}
+	return a.w.ctx.Err()
+}
+
+// deny imposes a denial, and lifts it after a while. A command that has failed can take effect until the cluster is calm.
+func (a administrator) deny(prefix string, impose, lift []string) {
+	w, h := a.w, a.w.history
+	d := &denial{a.client, prefix, begin(), notYet}
+	h.update(func() { h.denials = append(h.denials, d) })
+	if a.try(impose...) == nil {
+		h.update(func() { d.imposed.to = now() })
+	} else {
+		w.awaitCalm()
+	}
+	periodic.Sleep(w.devices.active, between(a.random, time.Second, 40*time.Second))
+	h.update(func() { d.lifted = begin() })
+	if a.try(lift...) != nil {
+		for range 3 {
+			w.awaitCalm()
+			if err := a.try(lift...); err == nil || isRepetition(err) {
+				break
+			}
+		}
+	}
+	h.update(func() { d.lifted.to = now() })
+}
+
+func (a administrator) ban() {
+	kind := pick(a.random, []string{"client_id", "username"})
+	a.deny("", []string{"banned", "add", kind, a.client, "--disconnect", "--until", "1h"}, []string{"banned", "delete", kind, a.client})
+}
+
+func (a administrator) deleteUser() {
+	a.deny("", []string{"users", "delete", a.client}, []string{"users", "add", a.client, password})
+}
+
+func (a administrator) denyTopics() {
+	a.deny(guardedPrefix, []string{"acl", "user", "set", a.client, "deny all " + guardedPrefix + "#"}, []string{"acl", "user", "delete", a.client})
+}
+
+func (a administrator) deleteSession() { a.remove(true, "sessions", "delete", a.client) }
+func (a administrator) kick()          { a.remove(false, "clients", "kick", a.client) }
+
+func (a administrator) remove(deletes bool, command ...string) {
+	h, r := a.w.history, &removal{span: begin(), client: a.client, deletes: deletes}
+	h.update(func() { h.removals = append(h.removals, r) })
+	err := a.try(command...)
+	h.update(func() { r.to, r.succeeded = now(), err == nil })
+}
+
+// tryWrongPassword is not in the history, because it must not affect the device.
+func (a administrator) tryWrongPassword() {
+	m := a.w.balance(a.random, true)
+	hello := load.Hello{ID: a.client, Clean: true, Login: load.Login{User: a.client, Password: "wrong", Dial: a.w.dial}}
+	if c, _, err := load.Connect(m.address(mqttPort), 5, hello); err == nil {
+		a.w.t.Errorf("%s has accepted a wrong password for %s at %s", m, a.client, formatMoment(now()))
+		c.Close()
+	}
+}

@@ -370,26 +370,6 @@ type caller struct {
 	done chan error // has capacity 1
 }
 
-// PublishStored is like Publish, but waits until the store has committed the message. It must not be called from a
-// hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
-// or ctx.Err(), in which case the message may or may not have been persisted.
-func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, err error) {
-	if err := e.links.catchUp.awaitPublish(ctx, m); err != nil {
-		return 0, err
-	}
-	b := e.borrowBatch()
-	b.staged = 0
-	inside := *m
-	inside.Inside = true
-	matched, err = b.inject(&inside, false)
-	at := b.staged
-	b.release()
-	if err != nil || m.QoS == 0 || at == 0 {
-		return matched, err
-	}
-	return matched, e.await(ctx, at)
-}
-
 // await blocks until the store has committed position at.
 func (e *Engine) await(ctx context.Context, at Position) error {
 	du := &e.durable

@@ -1,0 +1,49 @@
+package engine
+
+import "context"
+
+// PublishStored is like Publish, but waits until the store has committed the message. It must not be called from a
+// hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
+// or ctx.Err(), in which case the message may or may not have been persisted.
+func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, err error) {
+	result := e.PublishAll(ctx, []*Message{m})[0]
+	return result.Matched, result.Err
+}
+
+// Published has the results of [Engine.PublishStored] for one message.
+type Published struct {
+	Matched int
+	Err     error
+}
+
+// PublishAll is like PublishStored for several messages, which are published in order and share their commits. It publishes nothing
+// after ctx has ended.
+func (e *Engine) PublishAll(ctx context.Context, messages []*Message) []Published {
+	results, positions := make([]Published, len(messages)), make([]Position, len(messages))
+	for i, m := range messages {
+		results[i].Matched, positions[i], results[i].Err = e.stagePublish(ctx, m)
+	}
+	for i, at := range positions {
+		if results[i].Err == nil && messages[i].QoS > 0 && at != 0 {
+			results[i].Err = e.await(ctx, at)
+		}
+	}
+	return results
+}
+
+// stagePublish publishes a message, and returns the position that the store has to commit for it, or 0.
+func (e *Engine) stagePublish(ctx context.Context, m *Message) (matched int, at Position, err error) {
+	if err := ctx.Err(); err != nil {
+		return 0, 0, err
+	}
+	if err := e.links.catchUp.awaitPublish(ctx, m); err != nil {
+		return 0, 0, err
+	}
+	b := e.borrowBatch()
+	defer b.release()
+	b.staged = 0
+	inside := *m
+	inside.Inside = true
+	matched, err = b.inject(&inside, false)
+	return matched, b.staged, err
+}

@@ -22,6 +22,8 @@ import (
 
 // cluster has the operations that concern several parts of the clustered half.
 type cluster struct {
+	reassuredIn int64 // see reassureClients
+
 	e         *Engine
 	unclaimed unclaimed
 
@@ -78,7 +80,7 @@ func (c *cluster) placeDelayed(now int64) (mayPublish bool) {
 		e.guest.tick(now)
 	}
 	// Without a quorum, the node that adopts the journal would publish them again.
-	if e.quorumLost || e.hold.Load() != nil || !e.links.catchUp.hasLeasedRoutes() {
+	if e.durable.lacksQuorum() || e.hold.Load() != nil || !e.links.catchUp.hasLeasedRoutes() {
 		return false
 	}
 	e.homes.giveDelayed()

@@ -235,7 +235,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 			return c.holdUntil(b, c.limits.bytesPaid)
 		}
 	}
-	if b.congesting >= burstyRead {
+	if b.congesting > 0 && (b.congesting >= burstyRead || b.e.isBackedUp()) {
 		return c.yieldToBacklog(b)
 	}
 	if c.holdIfOutputFull(b) {
@@ -477,7 +477,9 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 		}
 		b.counts[PacketsPingresp]++
 		b.bytes = (*packet.Pingresp)(nil).Append(b.bytes[:0], c.version) // [MQTT-3.12.4-1]
-		c.send(b, b.bytes)
+		c.mu.Lock()
+		c.queueWait(b, wait{kind: packet.TypePingresp}, b.bytes)
+		c.mu.Unlock()
 		return ReadOn
 	case packet.TypeDisconnect:
 		return c.handleDisconnect(b, h.Flags, body)

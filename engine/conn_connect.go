@@ -616,7 +616,7 @@ func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 // node may take that session over. c.mu is held.
 func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 	w := wait{at: b.staged, kind: packet.TypeConnack}
-	if store := b.e.durable.store; store != nil && store.Err() != nil && (c.session.persisted.Load() == nil || !b.e.durable.lacksQuorum()) {
+	if du := &b.e.durable; du.cannotCommit() && (c.session.persisted.Load() == nil || !du.lacksQuorum()) {
 		w.at = 0
 	}
 	if c.link != nil { // another node accepts any packet in place of a CONNACK

@@ -62,7 +62,7 @@ func (c *Conn) unread() int {
 // not count, because that can take forever.
 func (c *Conn) hasInput() bool {
 	c.mu.Lock()
-	paused := c.held || c.suspended.Load() || (c.limits != nil && c.limits.until.Load() != 0)
+	paused := c.isPaused()
 	c.mu.Unlock()
 	return (!paused && c.unread() > 0) || c.input.Load()&inputHandlers != 0
 }

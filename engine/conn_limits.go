@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/tokenbucket"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
 // connLimits are the rate limits of one connection. Only the goroutine that parses its input charges the buckets.
@@ -154,7 +153,11 @@ func (c *Conn) continueHold(b *Batch, l *connLimits, timeout int64) bool {
 	if timeout > 0 {
 		c.keepWaiting(b, l, timeout/5)
 	}
-	if b.now >= until || l.outdated(c) || l.yielding.Load() && !c.mustYield() {
+	if l.yielding.Load() && c.link == nil && b.e.isBackedUp() {
+		b.e.setTimer(&c.timer, b.now+holdCheckInterval)
+		return true
+	}
+	if b.now >= until || l.outdated(c) || (l.yielding.Load() && !c.mustYield()) {
 		c.endHold(b, l)
 		return false
 	}
@@ -175,10 +178,7 @@ func (c *Conn) keepWaiting(b *Batch, l *connLimits, interval int64) {
 	l.answeredAt = b.now
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ready && !c.blocked {
-		b.counts[PacketsPingresp]++
-		c.queue(b, (*packet.Pingresp)(nil).Append(nil, c.version))
-	}
+	c.queuePingresp(b)
 }
 
 // throttle suspends a connection whose next packet is a PUBLISH above its rate. rest is the input that follows c.tail.

@@ -67,7 +67,8 @@ func (c *Conn) recordedWill() *will {
 func (c *Conn) postponeRecord(b *Batch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.recordDue = !c.ended.Load() && !c.record.stored() && b.e.durable.store.Err() != nil; c.recordDue {
+	c.recordDue = !c.ended.Load() && !c.record.stored() && b.e.durable.cannotCommit()
+	if c.recordDue {
 		b.e.setTimer(&c.timer, b.now+int64(recordRetry))
 	}
 	return c.recordDue

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -92,12 +91,12 @@ func (du *durability) uncommitted() Position {
 
 // isOverrun reports whether the store is failing, and has reached maxUncommitted.
 func (du *durability) isOverrun() bool {
-	return du.store != nil && du.store.Err() != nil && du.uncommitted() >= maxUncommitted
+	return du.cannotCommit() && du.uncommitted() >= maxUncommitted
 }
 
 // lacksQuorum reports whether the store is a replicated journal that has lost its quorum.
 func (du *durability) lacksQuorum() bool {
-	return du.store != nil && errors.Is(du.store.Err(), ErrNoQuorum)
+	return du.holdCause() != nil || du.hasGivenUp()
 }
 
 // stage records that the response to the current packet must wait until p is committed. It returns p.

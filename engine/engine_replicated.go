@@ -39,12 +39,12 @@ func (e *Engine) SetReplicated(on bool) {
 // Replicated reports whether the engine treats its journal as replicated.
 func (e *Engine) Replicated() bool { return e.replicated.Load() }
 
-// tickQuorum disconnects the clients that cannot be served without a quorum, so that they try another node: those with
+// tickQuorum disconnects the clients that cannot be served without a quorum, once the journal has stopped holding: those with
 // a persistent session, and those whose output waits for the journal. Their messages cannot be rejected instead, because
 // they may still be committed. e.stepping is held.
 func (c *cluster) tickQuorum() {
 	e := c.e
-	lost, first := e.durable.lacksQuorum(), !e.quorumLost
+	lost, first := e.durable.hasGivenUp(), !e.quorumLost
 	e.quorumLost = lost
 	if !lost {
 		return

@@ -53,10 +53,11 @@ func (t *trails) init(e *Engine) { t.e, t.of = e, new(ordered.Tree[string, *trai
 
 // A trail is immutable, so that it can be examined without a lock and removed only if nothing has been added meanwhile.
 type trail struct {
-	fence Fence             // of the latest session, or zero
-	epoch uint64            // the backlog epoch of the last message, or 0; see link_backlog.go
-	at    int64             // when it last changed
-	lost  []*lostConnection // not yet reported
+	fence   Fence             // of the latest session, or zero
+	epoch   uint64            // the backlog epoch of the last message, or 0; see link_backlog.go
+	at      int64             // when it last changed
+	hasQoS0 bool              // some of its messages had QoS 0
+	lost    []*lostConnection // not yet reported
 }
 
 // get returns the trail of a client, or nil.
@@ -99,7 +100,10 @@ func (t *trails) notePublished(clientID string, f Fence, hasQoS0 bool) {
 	if hasQoS0 {
 		l.hasQoS0.Store(true) // before the epoch is read; see links.closeEpoch
 	}
-	t.change(clientID, f, func(x *trail) { x.epoch = l.epoch.Load() })
+	t.change(clientID, f, func(x *trail) {
+		x.epoch = l.epoch.Load()
+		x.hasQoS0 = x.hasQoS0 || hasQoS0
+	})
 }
 
 // noteWill is notePublished for a will that has just been published or dropped.

@@ -47,7 +47,7 @@ func (g *gauge) read() Stat {
 	return Stat{n, max(n, g.max.Load())}
 }
 
-// StoreStats returns the store's statistics and the result of its Err method. Without a store, Durability is "memory".
+// StoreStats returns the store's statistics and why it cannot commit. Without a store, Durability is "memory".
 func (e *Engine) StoreStats() (StoreStats, error) {
 	store := e.durable.store
 	if store == nil {
@@ -55,6 +55,9 @@ func (e *Engine) StoreStats() (StoreStats, error) {
 	}
 	st := store.Stats()
 	st.Live = e.usedDisk()
+	if err := e.durable.holdCause(); err != nil {
+		return st, err
+	}
 	return st, store.Err()
 }
 

@@ -53,8 +53,9 @@ type links struct {
 	hasQoS0    atomic.Bool   // a trail of the current epoch has QoS 0 messages
 	closing    sync.Mutex    // see closeEpoch; taken without another lock
 
-	source atomic.Pointer[clusterSource] // nil unless FollowCluster has been called
-	cutOff atomic.Bool                   // see ClusterView.CutOff
+	source  atomic.Pointer[clusterSource] // nil unless FollowCluster has been called
+	holdFor atomic.Int64                  // see ClusterView.HoldFor
+	cutOff  atomic.Bool                   // see ClusterView.CutOff
 
 	refusals refusals
 	usage    usageExchange
@@ -81,6 +82,7 @@ type linkSession struct {
 	refusals peerRefusals
 	backlog  backlog
 	outage   linkOutage
+	senders  senders
 }
 
 // linkConn is the additional state of a link's connection.
@@ -151,6 +153,9 @@ type LinkInfo struct {
 	Differ     int  // how many of the 256 buckets of retained messages last differed; only one of the two nodes compares them
 	// MissingBytes is what the peer's store lacks for copying the queued messages that it has borrowed from other nodes.
 	MissingBytes int64
+
+	QueueAge       time.Duration // how long the oldest queued or unacknowledged message has waited
+	Sent, Received int64         // bytes on the current connection
 }
 
 // init initializes the link state. It is called whether or not the node is in a cluster.
@@ -280,7 +285,11 @@ func (e *Engine) Links() (all []LinkInfo) {
 		i := LinkInfo{Peer: strings.TrimPrefix(s.clientID, LinkPrefix), Routes: s.routeCount()}
 		st := s.status()
 		i.Queue, i.QueueBytes = st.queued+st.inflight, st.bytes
+		s.view(func(v sessionView) { i.QueueAge = time.Duration(e.queueAge(v)) })
 		if c := st.conn; c != nil {
+			c.mu.Lock()
+			i.Sent, i.Received = c.sent.bytes, c.received.bytes.Load()
+			c.mu.Unlock()
 			routes := c.link.routes.Status()
 			i.Connected, i.Up, i.Late = true, routes.Up, routes.Late
 			e.links.mu.Lock()

@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -36,10 +38,8 @@ type backlog struct {
 
 // linkOutage is the state of a link session that has no connection. It is guarded by Session.mu.
 type linkOutage struct {
-	closedAt   int64           // when the link last lost its connection, or 0
-	publishers map[string]bool // the clients whose messages are queued; see holdsMessagesOf
-	usage      outageUsage
-	scanned    uint64 // publishers covers the deliveries up to this sequence number
+	closedAt int64 // when the link last lost its connection, or 0
+	usage    outageUsage
 }
 
 // endOutage is called when the link session gets a connection. Session.mu is held.
@@ -124,17 +124,35 @@ func waitingSince(v sessionView) int64 {
 	return v.oldest()
 }
 
+// queueAge returns how long the oldest delivery of a session has waited.
+func (e *Engine) queueAge(v sessionView) (age int64) {
+	for _, since := range [...]int64{waitingSince(v), v.oldest()} {
+		if since != 0 {
+			age = max(age, e.time()-since)
+		}
+	}
+	return age
+}
+
+// slowBacklog is the age from which the queue of a connected link is worth searching for a client's messages.
+const slowBacklog = int64(250 * time.Millisecond)
+
 // isLinkPast reports whether a move need not wait for the link session s any more. entered is the last epoch whose messages
 // have all reached the links.
 func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool) {
 	e := s.e
 	awaited := e.links.routes.IsAwaited(strings.TrimPrefix(s.clientID, LinkPrefix))
+	// A QoS 0 message leaves no trace once it has been sent, and neither does a will that a guest hands over.
+	x := e.homes.trails.get(clientID)
+	traceable := e.guest == nil && x != nil && !x.hasQoS0
 	s.view(func(v sessionView) {
 		switch k := s.link; {
 		case k.backlog.advance(v, epoch, entered) >= epoch:
+			k.senders.forgetDelivered(v)
 			past = true
 		case s.conn.Load() != nil:
-		case !k.outage.holdsMessagesOf(v, clientID):
+			past = traceable && e.queueAge(v) > slowBacklog && !k.senders.holdsMessagesOf(v, clientID) && v.hasDelivered(k.senders.derived)
+		case !k.senders.holdsMessagesOf(v, clientID):
 			past = true
 		case awaited: // only its link is down
 		case !e.replicated.Load():
@@ -161,19 +179,39 @@ func (l *links) logOvertaking(key, name string) {
 	}
 }
 
-// holdsMessagesOf reports whether the link session v, which has no connection, has a message that the client published.
-// Each delivery is examined only once per outage.
-func (o *linkOutage) holdsMessagesOf(v sessionView, clientID string) bool {
-	if o.publishers == nil {
-		o.publishers = map[string]bool{}
+// senders says whose messages a link session has. It is filled only while the link is slow or down, and guarded by Session.mu.
+type senders struct {
+	last    map[string]uint64 // by client ID: the sequence number of its last message
+	derived uint64            // the same for the messages that rules and plugins have published, possibly for any client
+	scanned uint64            // the fields cover the deliveries up to this sequence number
+	first   uint64            // scanned after the first scan
+}
+
+// holdsMessagesOf reports whether the link session v has a message that the client published.
+func (k *senders) holdsMessagesOf(v sessionView, clientID string) bool {
+	const unnumbered = math.MaxUint64 // a queued QoS 0 message
+	k.forgetDelivered(v)
+	if k.last == nil {
+		k.last, k.first = map[string]uint64{}, v.newest()
 	}
-	for p := range v.after(o.scanned) {
-		if !o.publishers[p.Msg.From] {
-			o.publishers[strings.Clone(p.Msg.From)] = true
+	for p := range v.after(k.scanned) {
+		if p.Msg.Inside && p.Msg.From != "" {
+			k.derived = max(k.derived, p.Seq)
+		}
+		if seq := cmp.Or(p.Seq, unnumbered); seq > k.last[p.Msg.From] {
+			k.last[strings.Clone(p.Msg.From)] = seq
 		}
 	}
-	o.scanned = v.newest()
-	return o.publishers[clientID]
+	k.scanned = v.newest()
+	seq, found := k.last[clientID]
+	return found && (seq == unnumbered || !v.hasDelivered(seq))
+}
+
+// forgetDelivered starts over once the queue has turned over. That limits the map, and examines each delivery at most twice.
+func (k *senders) forgetDelivered(v sessionView) {
+	if k.last != nil && v.hasDelivered(k.first) {
+		*k = senders{}
+	}
 }
 
 // advance returns the last epoch whose messages have left v. If that is less than wanted, it begins to track the epoch

@@ -54,6 +54,26 @@ func TestPublisherDoesNotOvertakeItsBacklog(t *testing.T) {
 	}
 }
 
+func TestPublisherIgnoresTheBacklogOfOthers(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c, p := newBacklog(t, replicated)
+		c.join("reader", 1).subscribe("from/q", 1)
+		w := c.nodes[0]
+		q := w.connect(packet.V5, "q", clean)
+		c.run()
+		q.say(pub("from/q", "x", 1, 1))
+		c.run()
+		q.hangUp()
+		p.ask(1)
+		c.wait(500 * time.Millisecond)
+		if ofP, ofQ := w.e.IsForwardingFor("p"), w.e.IsForwardingFor("q"); !ofP || ofQ {
+			t.Errorf("the slow link holds up its own publisher: %v, and another one: %v", ofP, ofQ)
+		}
+		clear(c.mute)
+		p.await()
+	})
+}
+
 func TestPublisherDoesNotOvertakeItsWill(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := newScene(t, 3)

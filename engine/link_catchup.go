@@ -24,7 +24,8 @@ var (
 // catchUp is the engine's catch-up, and those who wait for it.
 type catchUp struct {
 	catchup.Tracker
-	e *Engine
+	e      *Engine
+	wokeAt int64 // used by Advance only
 
 	mu     sync.Mutex    // a leaf lock
 	ticked chan struct{} // closed by the next tick; nil if nobody waits for that
@@ -211,8 +212,12 @@ func (r *catchUp) tick(v *ClusterView, asOf, stall int64) {
 // release wakes those who wait, and publishes the wills that have waited for the routes.
 func (r *catchUp) release() {
 	var wills []*will
+	now := r.e.time()
+	// A whole fleet may be waiting for the leader's lease, and waking it at each tick would use up the CPUs.
+	resting := r.LacksLeader() && !r.refusesRequests() && now-r.wokeAt < int64(time.Second)
 	r.mu.Lock()
-	if r.ticked != nil {
+	if r.ticked != nil && !resting {
+		r.wokeAt = now
 		close(r.ticked)
 		r.ticked = nil
 	}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +19,9 @@ type ClusterView struct {
 	// CutOff says that the node has no quorum, and serves its clients without the nodes that it cannot reach. A replicated engine
 	// does so only at QoS 0.
 	CutOff bool
+	// HoldFor, unless it is 0, says that a disturbance explains why other nodes make no progress. Requests then wait that long
+	// for them, and the engine keeps their clients alive.
+	HoldFor time.Duration
 	// Peers are all other nodes, whether they are up or down.
 	Peers []ClusterPeer
 }
@@ -75,7 +77,7 @@ func (l *links) view() ClusterView {
 // stallTimeout returns how long a request waits for other nodes that make no progress.
 func (l *links) stallTimeout() int64 {
 	if source := l.source.Load(); source != nil {
-		return source.stall
+		return max(source.stall, l.holdFor.Load())
 	}
 	return int64(claimTimeout)
 }
@@ -91,13 +93,19 @@ func (l *links) tickWaits(now int64) {
 		l.noteRoutes()
 	}
 	l.cutOff.Store(v.CutOff)
+	l.holdFor.Store(int64(v.HoldFor))
+	if v.HoldFor > 0 || l.e.IsHolding() {
+		l.e.cluster.reassureClients(now)
+	}
+	stall := int64(0)
 	if source != nil {
+		stall = l.stallTimeout()
 		l.e.homes.copies.follow(&v)
 		l.e.cluster.unclaimed.follow(&v) // before the lease releases the messages of those connections
 	}
-	l.catchUp.tick(&v, now, cmp.Or(source, &clusterSource{}).stall)
+	l.catchUp.tick(&v, now, stall)
 	if source != nil {
-		l.tickSubacks(&v, now, source.stall)
+		l.tickSubacks(&v, now, stall)
 	}
 }
 

@@ -215,7 +215,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		return o, packet.ClientIdentifierNotValid
 	}
 	s, _ := r.tree.Get(id)
-	if c.ofClient() && (c.expiry > 0 || s != nil && s.isPersistent()) && e.durable.lacksQuorum() {
+	if c.ofClient() && (c.expiry > 0 || (s != nil && s.isPersistent())) && e.durable.hasGivenUp() {
 		return o, packet.ServerUnavailable
 	}
 	if code := c.checkTenant(b, hs, s); code != packet.Success {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,6 +37,7 @@ type cluster struct {
 	rand    *rand.Rand
 	ids     []string
 	options store.Options
+	hold    atomic.Int64 // see Options.HoldLimit
 	disks   map[string]*disk
 	logger  *slog.Logger
 	tasks   sync.WaitGroup
@@ -96,6 +98,7 @@ func (c *cluster) startAll() {
 func (c *cluster) start(id string) *Node {
 	o := Options{Node: id, Dir: copiesDir, Store: c.options, Heartbeat: heartbeat, Logger: c.logger.With("node", id)}
 	o.Store.FS, o.Store.Logger = c.disks[id], o.Logger
+	o.HoldLimit = func() time.Duration { return time.Duration(c.hold.Load()) }
 	o.Unusable = func(_ string, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -20,9 +20,9 @@ const maxMembers = 9
 
 var (
 	errNotElected = fmt.Errorf("%w: this node has not been elected yet; start the nodes that hold the other copies", ErrNoQuorum)
-	errSilent     = fmt.Errorf("%w: too few of its copies are reachable and can write; start or repair the nodes that hold them", ErrNoQuorum)
+	errSilent     = fmt.Errorf("%w: too few of its copies are reachable and can write; start or repair the nodes that hold them, or check the network", ErrNoQuorum)
 	errAbandoned  = fmt.Errorf("%w: %w: this node has left its cluster", engine.ErrSuperseded, ErrNoQuorum)
-	errStalled    = fmt.Errorf("%w: its copies answer, but do not finish their writes; check the disks of their nodes", ErrNoQuorum)
+	errStalled    = fmt.Errorf("%w: its copies answer, but do not finish their writes; check the disks of their nodes and the network", ErrNoQuorum)
 	errCopiesFull = fmt.Errorf("%w: the disks that hold its other copies are full; free disk space on those nodes", engine.ErrStoreFull)
 )
 
@@ -43,6 +43,7 @@ type Journal struct {
 	closing     atomic.Bool
 	abandoned   atomic.Bool // see Abandon
 	closed      atomic.Bool
+	holding     atomic.Pointer[error] // see Holding
 
 	pages    pageSet
 	fetching chan struct{} // held while a file from another copy is written
@@ -58,6 +59,7 @@ type Journal struct {
 	numbered    int          // how many of them have their index
 	waitingAt   time.Time    // since when the first of them has waited
 	quorumErr   error
+	quorumAt    time.Time // when quorumErr was last nil
 	pagesLoaded bool
 	pagesFor    uint64 // one more than the index of the configuration that pages.copies follows, or 0
 	campaign
@@ -305,6 +307,8 @@ func (g *group) serveJournal() {
 		return
 	case j.Term() == 0 && !j.converted:
 		j.feed.SetErr(errNotElected)
+	case j.Holding() != nil:
+		j.feed.SetErr(g.log.Err())
 	default:
 		j.feed.SetErr(cmp.Or(j.quorumErr, g.log.Err()))
 	}
@@ -413,16 +417,52 @@ func (g *group) checkQuorum(j *Journal) {
 	case !c.hasQuorum(func(id uint64) bool { return id == g.Copy || g.active(id) && g.peerOf(id).flags&flagFull == 0 }):
 		err = errCopiesFull
 	}
-	switch {
-	case err != nil && j.abandoned.Load():
+	if err != nil && j.abandoned.Load() {
 		err = errAbandoned
-	case err == j.quorumErr, j.closing.Load(): // Close reports it, and no client is left to reject
+	}
+	if j.quorumErr == nil {
+		j.quorumAt = g.now
+	}
+	held, holds := j.Holding() != nil, g.mayHold(j, err)
+	switch {
+	case err == j.quorumErr && holds == held:
+		return
+	case err == errAbandoned, j.closing.Load(): // Close reports it, and no client is left to reject
+	case holds:
+		g.logger.Warn("journal has no quorum: delaying acknowledgments", "err", err)
 	case err != nil:
 		g.logger.Error("journal has no quorum: rejecting messages that must be persisted", "err", err)
 	default:
 		g.logger.Info("journal has a quorum again")
 	}
 	j.quorumErr = err
+	if holds {
+		j.holding.Store(new(err))
+	} else if held {
+		j.feed.SetErr(cmp.Or(err, g.log.Err())) // first, so that the engine never sees a healthy journal in between
+		j.holding.Store(nil)
+	}
+}
+
+// mayHold reports whether err is a disturbance that may pass by itself. Copies that report failed writes are not one.
+func (g *group) mayHold(j *Journal, err error) bool {
+	givenUp := j.quorumErr != nil && j.Holding() == nil
+	if givenUp || g.n.o.HoldLimit == nil || (err != errSilent && err != errStalled) {
+		return false
+	}
+	mayWrite := func(id uint64) bool {
+		p := g.peerOf(id)
+		return p == nil || p.flags&flagFailing == 0
+	}
+	return g.config().hasQuorum(mayWrite) && g.now.Sub(j.quorumAt) < g.n.o.HoldLimit()
+}
+
+// Holding returns why the journal cannot commit, as long as Err does not report that yet; see Options.HoldLimit.
+func (j *Journal) Holding() error {
+	if err := j.holding.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // end stops the engine's commits for good.
@@ -430,10 +470,11 @@ func (j *Journal) end(cause error) {
 	if j.cause == nil {
 		j.cause = cause
 		err := fmt.Errorf("%w: %w", ErrNoQuorum, cause)
-		if cause == ErrAdopted || cause == ErrDeposed { // a wrapped one has a failed copy as its cause
+		if cause == ErrAdopted || cause == ErrDeposed || cause == ErrResigned { // a wrapped one has a failed copy as its cause
 			err = fmt.Errorf("%w: %w", engine.ErrSuperseded, err)
 		}
 		j.feed.SetErr(err)
+		j.holding.Store(nil)
 		close(j.done)
 	}
 }
@@ -471,7 +512,7 @@ func (r replicator) Await(p engine.Position) error {
 	timeout := time.NewTimer(g.heartbeats(stallAfter))
 	defer timeout.Stop()
 	for committed := false; ; {
-		if err := j.Err(); !committed && j.Committed() >= p {
+		if err := cmp.Or(j.Holding(), j.Err()); !committed && j.Committed() >= p {
 			committed = true
 			timeout.Reset(g.heartbeats(1)) // for this node's own disk
 		} else if !committed && errors.Is(err, ErrNoQuorum) {

@@ -66,6 +66,9 @@ type Options struct {
 	Heartbeat time.Duration
 	Logger    *slog.Logger // default: nothing is logged
 
+	// HoldLimit, if set, returns how long a Journal without a quorum reports that through Holding instead of Err. It must not block.
+	HoldLimit func() time.Duration
+
 	// Changed, if set, is called when a role, a membership or a quorum changes. It must not block or call the Node.
 	Changed func()
 	// Unusable, if set, is called with a [*store.DamageError], ErrContradicted or ErrRolledBack when a copy on this node

@@ -132,6 +132,25 @@ func TestNoQuorum(t *testing.T) {
 	})
 }
 
+func TestHolding(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		q := c.replicated(3)
+		c.hold.Store(int64(40 * heartbeat))
+		for _, x := range []struct {
+			gap          time.Duration
+			holding, err error
+		}{{40, ErrNoQuorum, nil}, {50, nil, ErrNoQuorum}, {10, ErrNoQuorum, nil}} {
+			c.isolate("a", true)
+			p := q.publish(1, 100)
+			time.Sleep(x.gap * heartbeat)
+			wantErr(t, "holding", q.Holding(), x.holding)
+			wantErr(t, "err", q.Err(), x.err)
+			c.isolate("a", false)
+			c.await("recovery", func() bool { return q.Holding() == nil && q.Err() == nil && q.Committed() >= p })
+		}
+	})
+}
+
 func TestLeaderAndFollowersSyncInParallel(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		c.options.SegmentSize = 1 << 20

@@ -58,9 +58,10 @@ type Copy struct {
 	Lag         uint64 // entries behind the leader
 	LagBytes    int64  // the same in bytes, estimated
 	LastContact time.Time
-	Active      bool // it has answered within three heartbeats, and can write
-	Current     bool // it is active, has caught up, and is not damaged
-	Uninformed  bool // it may not know the latest change of the voters yet; if that made it a voter, it cannot campaign
+	Owed        time.Duration // for how long an append has been unacknowledged, at least
+	Active      bool          // it has answered within three heartbeats, and can write
+	Current     bool          // it is active, has caught up, and is not damaged
+	Uninformed  bool          // it may not know the latest change of the voters yet; if that made it a voter, it cannot campaign
 }
 
 func (g *group) status() Status {
@@ -100,6 +101,9 @@ func (g *group) status() Status {
 				member.LastContact, member.Active, member.Current = g.now, !g.failing(), !g.failing()
 			} else if peer := g.peerOf(id); peer != nil {
 				member.LastContact, member.Current = peer.answeredAt, member.Current && peer.flags&flagDamaged == 0
+				if peer.timed > p.Match {
+					member.Owed = g.now.Sub(peer.timedAt)
+				}
 				j := g.host()
 				member.Uninformed = j != nil && (j.barrierFor != g.history[len(g.history)-1].index || p.Match < j.barrier)
 			}

@@ -38,6 +38,8 @@ type peer struct {
 	answeredAt time.Time // of its last response
 	acked      uint64    // the last index that it has acknowledged
 	ackedAt    time.Time
+	timed      uint64 // the index of one append whose acknowledgment is being timed
+	timedAt    time.Time
 
 	dialing  bool
 	dialAt   time.Time // earliest time of the next attempt
@@ -150,6 +152,9 @@ func (g *group) send(m *pb.Message) {
 		return
 	case kind == pb.MsgApp && len(m.GetEntries()) > 0:
 		l.sent = m.GetIndex() + uint64(len(m.GetEntries()))
+		if p.timed <= p.acked || p.timed > g.last {
+			p.timed, p.timedAt = l.sent, g.now
+		}
 		if g.canDefer(p, m) {
 			l.pushDeferred(flags, m)
 			return

@@ -109,6 +109,8 @@ type Cluster struct {
 	hurry                  chan struct{}     // asks for heartbeats ahead of their time
 	campaigning            atomic.Bool       // see replaceLeader
 	readied                chan struct{}     // tells the liveness loop that a node has become ready
+	isolated               atomic.Bool       // a quorum has been silent for long enough to have replaced this node
+	standsAside            atomic.Bool       // see aside.go
 	created                time.Time
 
 	unique    context.Context // see Unique
@@ -118,22 +120,28 @@ type Cluster struct {
 	reviewed   chan struct{}             // tells the reconcile loop that it has
 	lone       atomic.Pointer[loneState] // nil unless it is still alone; written under membershipMu
 
-	mu           sync.Mutex
-	raft         *raftLayer              // guarded by mu: the transport of the running Raft instance
-	addressHints map[string]string       // guarded by mu: by node ID, the address from its latest handshake
-	processes    map[string]Hello        // guarded by mu: by node ID, the process that vetPeer has accepted last
-	peers        map[string]*peer        // guarded by mu: the other members, by ID
-	note         string                  // guarded by mu: what the reconcile loop is waiting for
-	roster       string                  // guarded by mu: see hashRoster
-	removedSince time.Time               // guarded by mu: since when other nodes deny that this node is a member, or zero
-	removedBy    string                  // guarded by mu: the address of a node that denies it
-	started      time.Time               // guarded by mu: when the node became ready or, before that, when it started
-	lease        lease                   // guarded by mu
-	own          *Home                   // guarded by mu: nil until the engine has started
-	homes        map[string]*Home        // guarded by mu: own and the guests, by ID
-	loads        map[string]api.PeerLoad // guarded by mu: the journals that this node is loading, by home ID
-	orphans      map[string]time.Time    // reconcile loop only: member records without a Raft member, and since when
-	leaderSince  time.Time               // reconcile loop only: zero unless this node is the leader
+	mu             sync.Mutex
+	raft           *raftLayer              // guarded by mu: the transport of the running Raft instance
+	addressHints   map[string]string       // guarded by mu: by node ID, the address from its latest handshake
+	processes      map[string]Hello        // guarded by mu: by node ID, the process that vetPeer has accepted last
+	peers          map[string]*peer        // guarded by mu: the other members, by ID
+	note           string                  // guarded by mu: what the reconcile loop is waiting for
+	roster         string                  // guarded by mu: see hashRoster
+	removedSince   time.Time               // guarded by mu: since when other nodes deny that this node is a member, or zero
+	removedBy      string                  // guarded by mu: the address of a node that denies it
+	started        time.Time               // guarded by mu: when the node became ready or, before that, when it started
+	lease          lease                   // guarded by mu
+	contactAt      time.Time               // guarded by mu: when any member last responded
+	contactSince   time.Time               // guarded by mu: when that last happened after a break, or zero
+	disturbedAt    time.Time               // guarded by mu: see isDisturbed
+	disturbedSince time.Time               // guarded by mu: when that disturbance began
+	arbiter        arbiter                 // guarded by mu
+	aside          verdict                 // guarded by mu
+	own            *Home                   // guarded by mu: nil until the engine has started
+	homes          map[string]*Home        // guarded by mu: own and the guests, by ID
+	loads          map[string]api.PeerLoad // guarded by mu: the journals that this node is loading, by home ID
+	orphans        map[string]time.Time    // reconcile loop only: member records without a Raft member, and since when
+	leaderSince    time.Time               // reconcile loop only: zero unless this node is the leader
 
 	membershipMu longlock.Mutex // serializes membership changes; held across network calls
 	background   sync.WaitGroup

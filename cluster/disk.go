@@ -67,7 +67,7 @@ func (c *Cluster) diskLoop(ctx context.Context) {
 		} else if wasHung && !hung {
 			c.log.Warn("disk responds again", "dir", c.o.Dir)
 		}
-		s.Suspend(hung)
+		s.Suspend(c.isSidelined())
 		if r := c.replicator.Load(); r != nil && hung && c.ready.Load() {
 			r.stepAside()
 		}
@@ -189,6 +189,15 @@ func (c *Cluster) canWrite(id string) bool {
 	return (id == c.self || c.isAlive(id)) && c.diskWaitOf(id) < stalledAfter
 }
 
+// hasJustStalled reports whether the disk of another member has only recently recovered. Disks that have stalled together, as on shared
+// storage, recover at slightly different times.
+func (c *Cluster) hasJustStalled(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.peers[id]
+	return p != nil && time.Since(p.stalledAt) < hungAfter
+}
+
 // setDiskAlarm raises or clears the alarm about the disk of a node.
 func (c *Cluster) setDiskAlarm(node string, wait time.Duration) {
 	if wait < hungAfter {
@@ -205,7 +214,7 @@ func (r *Replicator) stepAside() {
 	row, _ := r.s.View().Home(r.own.id)
 	others := 0
 	for _, k := range row.Copies {
-		if k.Voter && !k.Behind && k.Node != r.c.self && r.c.canWrite(k.Node) {
+		if k.Voter && !k.Behind && k.Node != r.c.self && r.c.canWrite(k.Node) && !r.c.hasJustStalled(k.Node) {
 			others++
 		}
 	}

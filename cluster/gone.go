@@ -39,6 +39,7 @@ func (c *Cluster) noteFailure(p *peer, asked time.Time, err error) {
 		p.failedAt = asked
 	}
 	p.lastError = describeError(err)
+	p.ended = p.ended || !isSilence(err)
 	if asked.Sub(p.failedAt) < c.o.Heartbeat {
 		wake(c.hurry)
 	}

@@ -31,7 +31,10 @@ type peer struct {
 	refusedAt time.Time        // since when it has refused connections, or zero
 	stream    *heartbeatStream // nil if there is none; belongs to the poll in flight, if any
 	gone      bool             // it has done so for long enough; see isGone
-	roundTrip time.Duration    // of the last heartbeat that has succeeded
+	ended     bool             // since its last response, its machine has closed or refused a connection
+	stalledAt time.Time        // when it last reported a long stall of its disk
+	network   measurements
+	roundTrip time.Duration // of the last heartbeat that has succeeded
 	clock     clockOffset
 }
 
@@ -55,6 +58,9 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 				})
 			}
 		}
+		members, v := s.Members(), s.View()
+		c.updateAside(members)
+		c.updateDisturbance(members, v.Liveness().Up)
 		pending := c.updateAlarms()
 		earliest := time.Now().Add(c.o.Heartbeat / hurriedPolls)
 		select {
@@ -117,7 +123,12 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 		return
 	}
 	p.lastSeen, p.state, p.lastError = time.Now(), s, ""
-	p.refusedAt, p.gone = time.Time{}, false
+	p.refusedAt, p.gone, p.ended = time.Time{}, false, false
+	c.noteContact(p.lastSeen)
+	c.noteVerdict(p)
+	if c.peerDiskWait(p) >= hungAfter/2 {
+		p.stalledAt = p.lastSeen
+	}
 	p.roundTrip = time.Since(asked)
 	if p.stream != nil {
 		p.roundTrip = p.stream.timing.roundTrip
@@ -153,19 +164,25 @@ func (c *Cluster) updateAlarms() (pending bool) {
 		down  bool
 		since time.Time
 		disk  time.Duration
+		aside bool
+
+		broken, slow string // see describeLink
 	}
 	var all []status
 	c.mu.Lock()
 	for id, p := range c.peers {
 		// If no heartbeat has failed, it is this node that was paused.
-		down := members[id] && c.isDown(p, now) && p.lastError != ""
-		all = append(all, status{name: p.name, down: down, since: p.lastSeen})
+		failing := c.isDown(p, now) && p.lastError != ""
+		x := status{name: p.name, since: p.lastSeen}
 		if members[id] {
-			all[len(all)-1].disk = c.peerDiskWait(p)
+			x.down = failing && (p.logged == loggedDown || c.vouchedAt(id).IsZero()) && !c.isOnlyLinkBroken(id, p)
+			x.disk, x.aside = c.peerDiskWait(p), c.isAside(id)
+			x.broken, x.slow = c.describeLink(id, p)
 		}
-		if members[id] && p.name != "" {
-			p.logOutage(c.log, down)
+		if members[id] && p.name != "" && x.down == failing {
+			p.logOutage(c.log, x.down)
 		}
+		all = append(all, x)
 		if !members[id] && !p.polling {
 			p.closeStream()
 			delete(c.peers, id)
@@ -177,11 +194,15 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	removed, removedBy := !c.removedSince.IsZero() && now.Sub(c.removedSince) > removedAfter, c.removedBy
 	c.mu.Unlock()
 	c.setDiskAlarm(c.o.Node, c.diskWaitOf(c.self))
+	c.setAsideAlarm(c.o.Node, c.standsAside.Load())
 	for _, v := range all {
 		if v.name == "" {
 			continue
 		}
 		c.setDiskAlarm(v.name, v.disk)
+		c.setAsideAlarm(v.name, v.aside)
+		c.setAlarmFor(alarm.LinkBroken, v.name, v.broken)
+		c.setAlarmFor(alarm.LinkSlow, v.name, v.slow)
 		if v.down {
 			c.raiseAlarm(alarm.NodeDown.NewFor(v.name, "The node has not responded since "+v.since.Format(time.RFC3339)+"."))
 		} else {
@@ -293,7 +314,13 @@ func (c *Cluster) mayBeStarting(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peers[id]
-	return p == nil || p.state.Id == "" || p.state.Boot == nil && !c.isDown(p, time.Now()) && c.peerDiskWait(p) < hungAfter
+	switch {
+	case c.isAside(id):
+		return false
+	case p == nil || p.state.Id == "":
+		return true
+	}
+	return p.state.Boot == nil && !c.isDown(p, time.Now()) && c.peerDiskWait(p) < hungAfter
 }
 
 // State returns the response to a heartbeat or probe from the node with the ID caller.
@@ -321,7 +348,10 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	stale := c.isStale()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out.Roll = c.roster
+	out.Roll, out.Reaches = c.roster, new(c.reaches())
+	if c.isFirstHand(time.Now()) {
+		out.Aside = new(c.aside.nodes)
+	}
 	if len(c.loads) > 0 {
 		out.Loading = new(maps.Clone(c.loads))
 	}

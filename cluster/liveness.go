@@ -174,7 +174,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 			up[m.ID] = c.boot
 		case p != nil && p.boot != "" && now.Sub(p.lastReady) <= downAfter*c.o.Heartbeat:
 			up[m.ID] = p.boot
-		case marked && !mayMarkDown(m.ID):
+		case marked && (!mayMarkDown(m.ID) || c.isExcused(p, now)):
 			up[m.ID] = before.Boot
 		}
 	}

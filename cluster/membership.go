@@ -705,6 +705,7 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 			row.Running = false
 			row.DownSince = &p.Since
 		}
+		c.describeNetwork(&row)
 		out.Members = append(out.Members, row)
 	}
 	return out, nil

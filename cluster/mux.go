@@ -40,6 +40,7 @@ type mux struct {
 	handlers map[Purpose]connHandler // guarded by mu
 	conns    map[*conn]struct{}      // guarded by mu: all open connections, incoming and outgoing
 	sources  map[string]string       // guarded by mu: by node ID, the IP address from which the node last connected
+	traffic  map[string]*traffic     // guarded by mu: by node ID
 	closed   bool                    // guarded by mu
 	halfOpen chan struct{}           // semaphore for handshakes in progress
 	serving  sync.WaitGroup          // the accept loop and the handshakes
@@ -50,9 +51,10 @@ type mux struct {
 // conn is a connection that the mux tracks, so that closing the mux closes it.
 type conn struct {
 	net.Conn
-	m    *mux
-	once sync.Once
-	err  error
+	m       *mux
+	traffic *traffic // nil if it is not counted; set before the connection is passed on
+	once    sync.Once
+	err     error
 }
 
 // Close implements [net.Conn].
@@ -75,7 +77,7 @@ func (c *conn) TCP() *net.TCPConn {
 func newMux(socket net.Listener, sockets Sockets, t func() *tls.Config, alias string, cookie []byte, report func(string, error)) *mux {
 	m := &mux{
 		socket: socket, sockets: sockets, tls: t, alias: alias, cookie: cookie, report: report, handlers: map[Purpose]connHandler{}, conns: map[*conn]struct{}{},
-		halfOpen: make(chan struct{}, maxHalfOpen), sources: map[string]string{},
+		halfOpen: make(chan struct{}, maxHalfOpen), sources: map[string]string{}, traffic: map[string]*traffic{},
 		vet: func(Hello) (Verdict, string) { return accepted, "" }, duplicated: func(string) {},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -158,6 +160,7 @@ func (m *mux) authenticate(raw net.Conn) {
 		if f := m.handlerFor(peer.Purpose); f != nil {
 			ip, _, _ := net.SplitHostPort(remote) // a TCP address has a port
 			m.noteSource(peer.ID, ip)
+			c.countToward(peer.ID, peer.Purpose)
 			f(c, peer)
 			return
 		}
@@ -233,6 +236,7 @@ func (m *mux) dialVia(ctx context.Context, address string, p Purpose, connect co
 		c.Close()
 		return nil, peer, err
 	}
+	c.countToward(peer.ID, p)
 	return c, peer, nil
 }
 

@@ -145,7 +145,7 @@ func (c *Cluster) replication(silent map[string]bool) Replication {
 			h.State = HomeAdopted
 		case row.Adopted:
 			h.State = HomeAdopting
-		case !up[row.Owner] || !isUp && serving.Epoch > 0:
+		case !isUp && serving.Epoch > 0, !up[row.Owner] && !c.isBehindBrokenLink(row.Owner):
 			h.State = HomeDown
 		}
 		var current []string

@@ -42,7 +42,7 @@ type ReplicatorOptions struct {
 	HasRoom func(bytes int64) bool
 	// HomeBytes estimates the memory that another node needs to adopt this node's home. It is not called before Start.
 	HomeBytes func() int64
-	// Restart is called at most once, after the node's engine has been halted and as soon as the disk responds. The node
+	// Restart is called at most once, after the node's engine has been halted and as soon as its disk and links work. The node
 	// must then be closed and started again.
 	Restart func(reason error)
 }
@@ -92,7 +92,7 @@ func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Rep
 	var err error
 	r.copies, err = replica.Open(replica.Options{
 		Node: c.self, Dir: filepath.Join(c.o.Dir, copiesDir), Store: o.Store, Dial: r.dial, Heartbeat: c.o.Heartbeat / 2, Logger: c.log,
-		Changed: func() { wake(r.wake) }, Unusable: r.noteUnusable, Flawed: r.noteFlaw,
+		Changed: func() { wake(r.wake) }, Unusable: r.noteUnusable, Flawed: r.noteFlaw, HoldLimit: c.holdLimit,
 	})
 	if err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ func (r *Replicator) giveUp(reason error) {
 		r.own.home.withdraw()
 		r.own.home.o.Engine.Halt()
 		r.c.background.Go(func() { // the node could neither stop nor report anything while its disk hangs
-			if pollWhile(r.c.ctx, r.c.isDiskHung) == nil {
+			if pollWhile(r.c.ctx, r.c.isSidelined) == nil {
 				r.o.Restart(reason)
 			}
 		})
@@ -191,6 +191,7 @@ func (r *Replicator) run(ctx context.Context) {
 		}
 		swept := r.sweepClientLists(ctx)
 		r.watchLostHomes(ctx)
+		r.sampleNetwork()
 		r.updateAlarms()
 		select {
 		case <-ctx.Done():

@@ -87,15 +87,18 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	if len(owners) == 0 {
 		return ""
 	}
-	disks := ""
+	disks, remedy := "", "check the links between the nodes"
 	for _, m := range members {
+		if m.ID != r.c.self && !r.c.isAlive(m.ID) && !r.c.isBehindBrokenLink(m.ID) {
+			remedy = "start or replace the nodes that are down"
+		}
 		if r.c.diskWaitOf(m.ID) >= stalledAfter {
 			disks += " Check the disk of " + m.Name + "."
 		}
 	}
 	return fmt.Sprintf("The sessions of %s have fewer than %d current copies.%s "+
-		"Before you stop another node, start or replace the nodes that are down, and wait until all copies have caught up.",
-		strings.Join(slices.Compact(owners), ", "), wanted, disks)
+		"Before you stop another node, %s, and wait until all copies have caught up.",
+		strings.Join(slices.Compact(owners), ", "), wanted, disks, remedy)
 }
 
 func (r *Replicator) describeRackRisk(members []raftstore.Member) string {

@@ -331,10 +331,13 @@ func (r *Replicator) awaitsCopies() bool {
 // CheckReady returns an error if a load balancer should not send clients to this node, which must have been started.
 func (r *Replicator) CheckReady() error {
 	row, _ := r.s.View().Home(r.own.id)
+	// A load balancer may close the connections of a node that is not ready, which is what holding avoids.
+	holds := row.Replicated() && r.caughtUp.Load() && r.c.sitsOut()
+	leaderless := row.Replicated() && !r.s.HasLeader() && r.c.QuorumLost()
 	switch err := r.own.journal.Err(); {
-	case r.c.isDiskHung():
+	case r.c.isDiskHung() && !(holds && slices.ContainsFunc(row.Voters(), r.c.hasJustStalled)):
 		return errDiskHung
-	case !r.own.home.open.Load() || errors.Is(err, replica.ErrNoQuorum) || row.Replicated() && !r.s.HasLeader() && r.c.QuorumLost():
+	case !r.own.home.open.Load() || errors.Is(err, replica.ErrNoQuorum) || (leaderless && !holds):
 		return errors.New("the node rejects persistent clients, because it has no quorum for its replicated sessions")
 	case err != nil && row.Replicated() && !errors.Is(err, engine.ErrStoreFull): // a full store needs its clients to empty it
 		return errors.New("the node rejects persistent clients, because it cannot write to its message store")

@@ -37,6 +37,9 @@ func (h *Home) View() engine.ClusterView {
 	table := meta.HomeLiveness()
 	left := c.leaseLeft(table.Epoch)
 	v := engine.ClusterView{Confirmed: left > 0, ConfirmedFor: left}
+	if h.o.Engine.Replicated() && c.isDisturbed() {
+		v.HoldFor = c.holdLimit()
+	}
 	up := 0
 	for _, id := range homes {
 		if id == h.o.ID {

@@ -59,7 +59,7 @@ func clusterKeys() []Key {
 		{Name: "cluster.dns.expect", Type: Integer, Default: "3", Min: 1, Max: 64,
 			Doc: "Number of nodes that form the initial cluster. Additional nodes join it."},
 		{Name: "cluster.heartbeat", Type: Duration, Default: "1s", Min: 100, Max: 10000,
-			Doc: "Interval between heartbeats, and the time after which an unresponsive leader is replaced. A node that misses three heartbeats is considered down. Use the same value on every node."},
+			Doc: "Interval between heartbeats, and the time after which an unresponsive leader is replaced. A silent node is reported as down after three heartbeats, and replaced after nine. Use the same value on every node."},
 		{Name: "cluster.start_wait", Type: Duration, Default: "10s", Min: 0,
 			Doc: "How long a starting node waits for a leader before it serves clients without a quorum, and how long it keeps its listeners closed while it catches up. A node that has a leader refuses clients until it has caught up, however long that takes."},
 		{Name: "cluster.link.max_queue_bytes", Type: Bytesize, Default: "256MB", Min: 0,

@@ -214,6 +214,8 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 		state, link, since := "running", "", ""
 		if !m.Running {
 			state = "down"
+		} else if m.Aside != nil {
+			state = "aside"
 		}
 		if m.Link != nil {
 			link = string(*m.Link)
@@ -228,8 +230,39 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 	if err := p.end(); err != nil {
 		return err
 	}
+	if err := s.printNetwork(cmd, st.Members); err != nil {
+		return err
+	}
 	if st.Replication == nil || len(st.Members) < 2 && !hasCopies(st.Replication) {
 		return nil
 	}
 	return s.printReplication(cmd, st.Node, st.Replication)
+}
+
+// printNetwork prints what the node has measured about the network to each other member.
+func (s *session) printNetwork(cmd *cobra.Command, members []nodeapi.ClusterMember) error {
+	if !slices.ContainsFunc(members, func(m nodeapi.ClusterMember) bool { return m.Network != nil }) {
+		return nil
+	}
+	if _, err := fmt.Fprintln(cmd.OutOrStdout()); err != nil {
+		return err
+	}
+	duration := func(millis *float64) string {
+		if millis == nil {
+			return "-"
+		}
+		return time.Duration(*millis * float64(time.Millisecond)).Round(100 * time.Microsecond).String()
+	}
+	rate := func(bytes float64) string { return formatSize(int64(bytes)) + "/s" }
+	p := s.table(cmd, "", "PEER", "ROUND TRIP", "SENT", "RECEIVED", "QUEUE AGE", "CLOCK OFFSET")
+	for _, m := range members {
+		k := m.Network
+		if k == nil {
+			continue
+		}
+		if err := p.row(m, m.Name, duration(k.RoundTripMs), rate(k.SentRate), rate(k.ReceivedRate), duration(&k.QueueAgeMs), duration(k.ClockOffsetMs)); err != nil {
+			return err
+		}
+	}
+	return p.end()
 }

@@ -131,6 +131,11 @@ func (n *Node) checkReady() error {
 	} else if err != nil {
 		return err
 	}
+	if n.cluster != nil {
+		if err := n.cluster.CheckAside(); err != nil {
+			return err
+		}
+	}
 	if n.isLockedOut(outsideCluster) {
 		return cmp.Or(n.cluster.CheckIsolation(), errStarting)
 	}

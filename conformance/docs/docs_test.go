@@ -412,6 +412,9 @@ func TestManualNames(t *testing.T) {
 		}
 		for _, text := range p.spans {
 			for _, name := range metric.FindAllString(text, -1) {
+				if suffix, ofPeer := strings.CutPrefix(name, "lacewing_peer_"); ofPeer && strings.Contains(readText(t, "node/metrics_network.go"), `add("`+suffix) {
+					continue // a single node has no peers
+				}
 				// These are a command, a plugin and a path of EMQX, a placeholder and a table of sinks, and the Python SDK.
 				if !slices.Contains([]string{"emqx_ctl", "emqx_auth_mnesia", "emqx_prometheus", "lacewing_id", "lacewing_sink_positions", "lacewing_sdk"}, name) && !strings.Contains(shown, name) {
 					t.Errorf("%s: there is no metric or plugin %s", p.file, name)

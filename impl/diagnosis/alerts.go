@@ -235,6 +235,12 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 			Kind: api.TroubleKindDiskFull, Severity: api.Critical, Figures: numbers{"used": float64(st.Bytes), "limit": float64(st.MaxBytes)},
 			Message: admin.Sentence("Messages that must be persisted are being rejected", err.Error()),
 		})
+	case errors.Is(err, engine.ErrNoQuorum) && m.o.Engine.IsHolding():
+		found = append(found, api.Trouble{
+			Kind: api.TroubleKindAlarm, Name: new(noQuorumAlert), Severity: api.Warning, Figures: numbers{},
+			Message: admin.Sentence("The node cannot replicate its sessions, so it delays acknowledgments", err.Error()),
+		})
+	case errors.Is(err, engine.ErrSuperseded): // the alarm about its cause says more
 	case errors.Is(err, engine.ErrNoQuorum):
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindAlarm, Name: new(noQuorumAlert), Severity: api.Critical, Figures: numbers{},
@@ -248,7 +254,8 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 	default:
 		syncs, took := st.Syncs-last.store.Syncs, st.SyncTime-last.store.SyncTime
 		one := took / time.Duration(max(syncs, 1))
-		if syncs == 0 && st.Committed == last.store.Committed && st.Committed < last.store.Staged {
+		uncommitted := st.Committed == last.store.Committed && st.Committed < last.store.Staged
+		if syncs == 0 && uncommitted && !m.o.Engine.Replicated() { // with replication, the network may be the cause
 			one = now.ended.Sub(last.ended) // changes from the previous round are still not committed
 		}
 		if one >= slowSync {

@@ -76,11 +76,23 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 	links, names := []api.Link{}, m.cluster.Homes()
 	for _, l := range m.o.Engine.Links() {
 		if name, ok := names[l.Peer]; ok {
-			links = append(links, api.Link{Node: name, Up: l.Up, Queue: l.Queue})
+			links = append(links, describeLink(name, l, c.Members))
 		}
 	}
 	s.Links = &links
 	return s, nil
+}
+
+// describeLink combines the link to a node with the measurements of the network to it.
+func describeLink(node string, l engine.LinkInfo, members []nodeapi.ClusterMember) api.Link {
+	out := api.Link{Node: node, Up: l.Up, Queue: l.Queue}
+	for _, m := range members {
+		if k := m.Network; k != nil && m.Name == node {
+			out.RoundTrip, out.ClockOffset, out.QueueAge = k.RoundTripMs, k.ClockOffsetMs, &k.QueueAgeMs
+			out.Sent, out.Received = &k.SentRate, &k.ReceivedRate
+		}
+	}
+	return out
 }
 
 // Nodes lists all nodes by name, including those that are down.
@@ -110,6 +122,9 @@ func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 			}
 			out.Items = append(out.Items, away)
 			i = len(out.Items) - 1
+		}
+		if peer.Aside != nil {
+			out.Items[i].Note = new("stepped aside because of a broken link")
 		}
 		out.Items[i].Leader = new(peer.Name == conv.Deref(c.Leader))
 	}

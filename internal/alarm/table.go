@@ -177,6 +177,22 @@ var (
 		Cause:  "The node cannot follow the metadata of the other nodes, and rejects connecting clients.",
 		Advice: "[When a disk goes bad](replication.md#when-a-disk-goes-bad)",
 	})
+	LinkBroken = declare("link_broken", Definition{
+		Severity: Error, Title: "The link to {subject} is broken",
+		Cause:  "This node cannot reach another node, although other nodes can.",
+		Advice: "[A broken or slow link](../guides/node-failures.md#a-broken-or-slow-link)",
+	})
+	LinkSlow = declare("link_slow", Definition{
+		Severity: Warning, Title: "The link to {subject} is slow",
+		Cause:  "Round trips to another node repeatedly take more than 500 ms, or its acknowledgments more than 2 seconds, although no disk stalls.",
+		Advice: "[A broken or slow link](../guides/node-failures.md#a-broken-or-slow-link)",
+	})
+	NodeAside = declare("node_aside", Definition{
+		Severity: Error, Title: "Node {subject} has stepped aside",
+		Scope: SubjectNode, Hides: []*Definition{ClusterNoLeader, MetadataStale, SubscriptionsRefused},
+		Cause:  "A node serves no clients, because its link to another node is broken.",
+		Advice: "[A broken or slow link](../guides/node-failures.md#a-broken-or-slow-link)",
+	})
 	NodeDown = declare("node_down", Definition{
 		Severity: Error, Title: "Node {subject} is down",
 		Logged: true, Alert: "node_away", Scope: SubjectNode,

@@ -1,0 +1,257 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// Every pair of serving nodes needs a link. If one stays broken, the leader tells one of its ends to step aside: that node stops serving
+// and has its home adopted, but it keeps its votes and its copies.
+//
+// Invariant: the leader never steps aside, only one end of a link does so because of that link, and a majority of the members keeps serving.
+
+// asideLevel is the feature level from which nodes report whom they reach, and step aside.
+const asideLevel = 12
+
+// Timeouts, in heartbeat intervals.
+const (
+	brokenAfter = 7 // from the first failed heartbeat until a node steps aside
+	// returnAfter is how long the links of such a node must work before it returns. The time doubles with each relapse.
+	returnAfter = 10
+	maxRelapses = 5
+	forgetAfter = 600 // without a relapse
+)
+
+var errAside = errors.New("the node has stepped aside, because its link to another node is broken")
+
+// A runningNode is a member that the leader reaches, directly or according to another member.
+type runningNode struct {
+	reaches   map[string]bool // see PeerState.Reaches
+	adoptable bool            // its sessions would stay available
+	upSince   uint64          // the epoch since which it is marked up, or 0
+}
+
+// A nodePair has the IDs of the two ends of a link, in order.
+type nodePair [2]string
+
+func pairOf(a, b string) nodePair { return nodePair{min(a, b), max(a, b)} }
+
+// absence is the history of a node that has stepped aside.
+type absence struct {
+	brokenAt time.Time // when one of its links was last broken
+	cause    string    // the other end of that link
+	relapses int
+}
+
+// arbiter decides which nodes step aside. Every node times the broken links, but only the leader's decision counts.
+type arbiter struct {
+	brokenSince map[nodePair]time.Time
+	absences    map[string]absence
+}
+
+// observe notes which links between running nodes are broken.
+func (a *arbiter) observe(running map[string]runningNode, now time.Time) {
+	broken := map[nodePair]time.Time{}
+	for id, n := range running {
+		for other, reached := range n.reaches {
+			if _, runs := running[other]; runs && !reached {
+				pair := pairOf(id, other)
+				broken[pair] = cmp.Or(a.brokenSince[pair], now)
+			}
+		}
+	}
+	a.brokenSince = broken
+}
+
+// unreachableFrom returns the serving nodes whose link to id has been broken since before the given time, in order.
+func (a *arbiter) unreachableFrom(id string, aside []string, before time.Time) (ends []string) {
+	for pair, since := range a.brokenSince {
+		i := slices.Index(pair[:], id)
+		if i >= 0 && !since.After(before) && !slices.Contains(aside, pair[1-i]) {
+			ends = append(ends, pair[1-i])
+		}
+	}
+	slices.Sort(ends)
+	return ends
+}
+
+// decide returns the nodes that stand aside from now on. was is the last decision, which may be that of an earlier leader.
+func (a *arbiter) decide(was []string, running map[string]runningNode, leader string, members int, now time.Time, heartbeat time.Duration) []string {
+	if a.absences == nil {
+		a.absences = map[string]absence{}
+	}
+	maps.DeleteFunc(a.absences, func(_ string, x absence) bool { return now.Sub(x.brokenAt) > forgetAfter*heartbeat })
+	aside, spare := []string{}, len(running)-quorumOf(members)
+	for _, id := range was {
+		if _, runs := running[id]; !runs || id == leader || len(aside) >= spare {
+			continue
+		}
+		x, known := a.absences[id]
+		if ends := a.unreachableFrom(id, was, now); ends != nil {
+			x.brokenAt, x.cause = now, ends[0]
+		} else if !known {
+			x.brokenAt, x.cause = now, leader
+		}
+		a.absences[id] = x
+		_, causeRuns := running[x.cause]
+		if causeRuns && now.Sub(x.brokenAt) < (returnAfter*heartbeat)<<x.relapses {
+			aside = append(aside, id)
+		}
+	}
+	for len(aside) < spare {
+		id, cause := a.choose(aside, running, leader, now.Add(-brokenAfter*heartbeat))
+		if id == "" {
+			break
+		}
+		x := absence{brokenAt: now, cause: cause}
+		if last, known := a.absences[id]; known {
+			x.relapses = min(last.relapses+1, maxRelapses)
+		}
+		a.absences[id] = x
+		aside = append(aside, id)
+	}
+	return aside
+}
+
+// choose returns the next node to step aside and a node that it cannot reach, or empty strings. It prefers the node with the most broken
+// links, and then the one that has served for the shortest time.
+func (a *arbiter) choose(aside []string, running map[string]runningNode, leader string, before time.Time) (chosen, cause string) {
+	most, newest := 0, uint64(0)
+	for _, id := range slices.Sorted(maps.Keys(running)) {
+		ends := a.unreachableFrom(id, aside, before)
+		if ends == nil || id == leader || slices.Contains(aside, id) {
+			continue
+		}
+		since := running[id].upSince - 1 // wraps around for a node that is not marked up
+		if cmp.Or(cmp.Compare(len(ends), most), cmp.Compare(since, newest)) > 0 {
+			chosen, cause, most, newest = id, ends[0], len(ends), since
+		}
+	}
+	if !running[chosen].adoptable {
+		return "", ""
+	}
+	return chosen, cause
+}
+
+// reaches returns PeerState.Reaches. The caller holds c.mu.
+func (c *Cluster) reaches() map[string]bool {
+	all := make(map[string]bool, len(c.peers))
+	for id, p := range c.peers {
+		if p.lastError != "" || p.state.Id != "" {
+			all[id] = p.lastError == ""
+		}
+	}
+	return all
+}
+
+// vouchedAt returns when a responding member last said that it reaches the member id, or zero if none says so. The caller holds c.mu.
+func (c *Cluster) vouchedAt(id string) (at time.Time) {
+	for _, p := range c.peers {
+		if p.lastError == "" && p.state.Reaches != nil && (*p.state.Reaches)[id] && p.lastSeen.After(at) {
+			at = p.lastSeen
+		}
+	}
+	return at
+}
+
+// runningNodes returns the members that this node or one of its peers reaches. The caller holds c.mu.
+func (c *Cluster) runningNodes(members []raftstore.Member, v raftstore.View) map[string]runningNode {
+	running := map[string]runningNode{}
+	for _, m := range members {
+		row, _ := v.Home(v.HomeOf(m.ID))
+		n := runningNode{adoptable: row.Replicated() || row.Adopted, upSince: v.Liveness().Up[m.ID].Since}
+		switch p := c.peers[m.ID]; {
+		case m.ID == c.self:
+			n.reaches = c.reaches()
+		case p != nil && p.lastError == "" && p.state.Reaches != nil:
+			n.reaches = *p.state.Reaches
+		case c.vouchedAt(m.ID).IsZero():
+			continue
+		}
+		running[m.ID] = n
+	}
+	return running
+}
+
+// updateAside makes the leader's decision or takes it from the heartbeats, and carries it out.
+func (c *Cluster) updateAside(members []raftstore.Member) {
+	s, now := c.store.Load(), time.Now()
+	v, decides := s.View(), s.Leads() && s.FeatureLevel() >= asideLevel
+	c.mu.Lock()
+	running := c.runningNodes(members, v)
+	c.arbiter.observe(running, now)
+	switch {
+	case decides:
+		c.aside = verdict{c.arbiter.decide(c.aside.nodes, running, c.self, len(members), now, c.o.Heartbeat), now, now}
+	case now.Sub(c.aside.heardAt) > silentAfter*c.o.Heartbeat: // the election may need this node as its candidate
+		c.aside.nodes = nil
+	}
+	aside := c.isAside(c.self)
+	c.mu.Unlock()
+	c.standsAside.Store(aside)
+	if r := c.replicator.Load(); r != nil && aside && c.ready.Load() {
+		r.giveUp(errAside)
+		r.copies.Resign()
+	}
+}
+
+// verdict is the leader's last decision, as far as this node knows.
+type verdict struct {
+	nodes    []string  // never modified
+	heardAt  time.Time // from any node
+	directAt time.Time // from the leader itself
+}
+
+// isFirstHand reports whether this node may pass the verdict on. Hearsay is not repeated, so an old verdict cannot circulate. The caller holds c.mu.
+func (c *Cluster) isFirstHand(now time.Time) bool {
+	return now.Sub(c.aside.directAt) < (downAfter-1)*c.o.Heartbeat
+}
+
+// noteVerdict takes the verdict from the heartbeat that p has just answered. The caller holds c.mu.
+func (c *Cluster) noteVerdict(p *peer) {
+	s := p.state
+	if s.Aside == nil || s.Leader == nil || !s.You {
+		return
+	}
+	direct := *s.Leader == s.Id
+	if !direct && c.isFirstHand(p.lastSeen) {
+		return
+	}
+	if !slices.Equal(c.aside.nodes, *s.Aside) {
+		wake(c.hurry)
+	}
+	c.aside.nodes, c.aside.heardAt = *s.Aside, p.lastSeen
+	if direct {
+		c.aside.directAt = p.lastSeen
+	}
+}
+
+// isAside reports whether a member has been told to step aside. The caller holds c.mu.
+func (c *Cluster) isAside(id string) bool { return slices.Contains(c.aside.nodes, id) }
+
+// CheckAside returns an error while this node stands aside.
+func (c *Cluster) CheckAside() error {
+	if c.standsAside.Load() {
+		return errAside
+	}
+	return nil
+}
+
+// isSidelined reports whether this node must neither lead nor restart yet.
+func (c *Cluster) isSidelined() bool { return c.isDiskHung() || c.standsAside.Load() }
+
+// setAsideAlarm raises or clears the alarm about a node that has stepped aside.
+func (c *Cluster) setAsideAlarm(node string, aside bool) {
+	summary := ""
+	if aside {
+		summary = "Its link to another node is broken, so the other nodes serve its clients. It still counts toward the quorum, so keep it running. " +
+			"It returns by itself when the link has been stable for a while."
+	}
+	c.setAlarmFor(alarm.NodeAside, node, summary)
+}

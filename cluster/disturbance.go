@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// This file tells a disturbance, which the clients sit out, from a failure. See "Disturbances" in DESIGN.md.
+
+// Timeouts, in heartbeat intervals.
+const (
+	// silentAfter is how long a silent member stays marked up. A gap of four intervals looks like seven, because of the wait
+	// for the next heartbeat and for TCP's retransmission.
+	silentAfter = 9
+	// holdFor is how long a node that cannot commit keeps its clients.
+	holdFor = 60
+)
+
+// silences are the errors that say nothing about the other node's process.
+var silences = []error{context.DeadlineExceeded, os.ErrDeadlineExceeded, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.EHOSTDOWN, syscall.ENETUNREACH, syscall.ENETDOWN}
+
+// isSilence reports whether a heartbeat has failed without any answer from the other node's machine.
+func isSilence(err error) bool {
+	_, unresolved := errors.AsType[*net.DNSError](err)
+	return unresolved || slices.ContainsFunc(silences, func(silence error) bool { return errors.Is(err, silence) })
+}
+
+// mayBeServing reports whether a member was ready at its last response, and has shown no sign of having ended since.
+func (p *peer) mayBeServing() bool { return p.state.Boot != nil && !p.ended }
+
+// isExcused reports whether a member that misses heartbeats stays marked up. Its silence does not count while this node has heard from
+// nobody, because the cause was then probably here. The caller holds c.mu.
+func (c *Cluster) isExcused(p *peer, now time.Time) bool {
+	if p == nil || !p.mayBeServing() {
+		return false
+	}
+	silence := min(now.Sub(p.lastReady), now.Sub(c.contactSince))
+	return silence <= silentAfter*c.o.Heartbeat || c.hasLostContact(now)
+}
+
+// hasLostContact reports whether no member has responded for some time. The caller holds c.mu.
+func (c *Cluster) hasLostContact(now time.Time) bool {
+	return now.Sub(c.contactAt) > downAfter*c.o.Heartbeat
+}
+
+// noteContact records the response of any member. The caller holds c.mu.
+func (c *Cluster) noteContact(now time.Time) {
+	if c.hasLostContact(now) && !c.contactAt.IsZero() {
+		c.contactSince = now
+	}
+	c.contactAt = now
+}
+
+// updateDisturbance decides whether the node's clients should wait when it cannot serve them.
+func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]raftstore.Incarnation) {
+	now, disturbed := time.Now(), c.diskWaitOf(c.self) >= stalledAfter
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	voters, beyond := 0, 0 // beyond counts the voters that may be going on without this node
+	for _, m := range members {
+		if m.Voter {
+			voters++
+		}
+		p := c.peers[m.ID]
+		if p == nil {
+			continue
+		}
+		_, marked := up[m.ID]
+		failing := p.lastError != ""
+		disturbed = disturbed || (failing && marked) || c.peerDiskWait(p) >= stalledAfter
+		// Counting from the first failed heartbeat leaves out a pause of this process.
+		if m.Voter && failing && !p.ended && now.Sub(p.failedAt) > (silentAfter-2)*c.o.Heartbeat {
+			beyond++
+		}
+	}
+	if disturbed || len(c.arbiter.brokenSince) > 0 {
+		if now.Sub(c.disturbedAt) > downAfter*c.o.Heartbeat {
+			c.disturbedSince = now
+		}
+		c.disturbedAt = now
+	}
+	c.isolated.Store(beyond >= quorumOf(voters))
+}
+
+// holdLimit returns how long the node keeps the clients that it cannot serve. That is 0 once the other nodes may have replaced it.
+func (c *Cluster) holdLimit() time.Duration {
+	if c.isolated.Load() {
+		return 0
+	}
+	return holdFor * c.o.Heartbeat
+}
+
+// isDisturbed reports whether a node or a disk fails to respond, or has done so recently enough to explain a delay.
+func (c *Cluster) isDisturbed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.disturbedAt) < c.StallTimeout()
+}
+
+// sitsOut reports whether there is a disturbance for which the node still keeps its clients.
+func (c *Cluster) sitsOut() bool {
+	disturbed := c.isDisturbed()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return disturbed && time.Since(c.disturbedSince) < c.holdLimit()
+}

@@ -25,6 +25,7 @@ var system = store.SystemFS().(store.PartsFS)
 type disk struct {
 	syncTime atomic.Int64  // a time.Duration
 	loadTime atomic.Int64  // a time.Duration for each file that an engine loads
+	stalled  atomic.Bool   // no sync ends
 	full     atomic.Bool   // no file can be extended with Reserve
 	syncing  chan struct{} // a receiver is woken when a sync begins
 
@@ -159,6 +160,9 @@ func (f file) Sync() error {
 	default:
 	}
 	time.Sleep(time.Duration(f.d.syncTime.Load()))
+	for f.d.stalled.Load() {
+		time.Sleep(time.Second)
+	}
 	f.d.forget(func(x *write) bool { return x.path == f.reader.Name() && x.number <= last })
 	return nil
 }

@@ -21,7 +21,7 @@ type fault func(*world, *machine) (repair func())
 var faults = []fault{
 	(*world).crash, (*world).crash, (*world).powerOff, (*world).blackOut, (*world).shutDownNode, (*world).beginDrain,
 	(*world).isolate, (*world).isolateOneWay, (*world).separateAll, (*world).cutLink, (*world).cutLinkOneWay, (*world).slowLinks,
-	(*world).slowDisk, (*world).fillDisk,
+	(*world).slowDisk, (*world).fillDisk, (*world).stallDisks,
 }
 
 // losses destroy a node for good. The guarantees cover one of them at a time.
@@ -183,9 +183,9 @@ func (w *world) bootWithWrongClock(m *machine) func() {
 }
 
 // breakLinks gives some of the paths between nodes a fault.
-func (w *world) breakLinks(m *machine, what string, path simnet.Path, selects func(from, to netip.Addr) bool) func() {
+func (w *world) breakLinks(c cause, m *machine, what string, path simnet.Path, selects func(from, to netip.Addr) bool) func() {
 	restore := w.impair(path, func(from, to netip.Addr) bool { return from != devicesHost && to != devicesHost && selects(from, to) })
-	return w.beginFault(badNetwork, m, what, restore)
+	return w.beginFault(c, m, what, restore)
 }
 
 var cut = simnet.Path{Cut: true}
@@ -193,14 +193,14 @@ var cut = simnet.Path{Cut: true}
 func (m *machine) isEndOf(from, to netip.Addr) bool { return from == m.ip || to == m.ip }
 
 func (w *world) isolate(m *machine) func() {
-	return w.breakLinks(m, "cut off from the other nodes", cut, m.isEndOf)
+	return w.breakLinks(partition, m, "cut off from the other nodes", cut, m.isEndOf)
 }
 
 func (w *world) isolateOneWay(m *machine) func() {
 	if w.random.IntN(2) == 0 {
-		return w.breakLinks(m, "sends nothing", cut, func(from, _ netip.Addr) bool { return from == m.ip })
+		return w.breakLinks(partition, m, "sends nothing", cut, func(from, _ netip.Addr) bool { return from == m.ip })
 	}
-	return w.breakLinks(m, "receives nothing", cut, func(_, to netip.Addr) bool { return to == m.ip })
+	return w.breakLinks(partition, m, "receives nothing", cut, func(_, to netip.Addr) bool { return to == m.ip })
 }
 
 func (w *world) separateAll(m *machine) func() {
@@ -209,32 +209,51 @@ func (w *world) separateAll(m *machine) func() {
 }
 
 func (w *world) cutLink(m *machine) func() {
-	peer := pick(w.random, without(w.members, m))
-	return w.breakLinks(m, "no link with "+peer.String(), cut, func(from, to netip.Addr) bool { return m.isEndOf(from, to) && peer.isEndOf(from, to) })
+	return w.cutBetween(m, pick(w.random, without(w.members, m)))
+}
+
+func (w *world) cutBetween(m, peer *machine) func() {
+	return w.breakLinks(brokenLink, m, "no link with "+peer.String(), cut, func(from, to netip.Addr) bool { return m.isEndOf(from, to) && peer.isEndOf(from, to) })
 }
 
 func (w *world) cutLinkOneWay(m *machine) func() {
 	peer := pick(w.random, without(w.members, m))
-	return w.breakLinks(m, "nothing reaches "+peer.String(), cut, func(from, to netip.Addr) bool { return from == m.ip && to == peer.ip })
+	return w.breakLinks(brokenLink, m, "nothing reaches "+peer.String(), cut, func(from, to netip.Addr) bool { return from == m.ip && to == peer.ip })
 }
 
 func (w *world) slowLinks(m *machine) func() {
 	path := simnet.Path{Latency: between(w.random, 0, 300*time.Millisecond), Bandwidth: w.pickBandwidth()}
-	return w.breakLinks(m, fmt.Sprintf("latency %v and bandwidth %d", path.Latency, path.Bandwidth), path, m.isEndOf)
+	return w.breakLinks(slowNetwork, m, fmt.Sprintf("latency %v and bandwidth %d", path.Latency, path.Bandwidth), path, m.isEndOf)
 }
 
 func (w *world) slowDisk(m *machine) func() {
 	syncTime := pick(w.random, []time.Duration{200 * time.Millisecond, 2 * time.Second, 12 * time.Second})
 	m.disk.syncTime.Store(int64(syncTime))
-	return w.beginFault(badDisk, m, fmt.Sprint("each sync takes ", syncTime), func() {
+	return w.beginFault(slowOrFullDisk, m, fmt.Sprint("each sync takes ", syncTime), func() {
 		m.disk.syncTime.Store(int64(normalSync))
 		time.Sleep(syncTime) // the last slow one ends
 	})
 }
 
+// stallDisks stops all syncs, as shared storage does during its failover.
+func (w *world) stallDisks(m *machine) func() {
+	all := w.members
+	set := func(stalled bool) {
+		for _, x := range all {
+			x.disk.stalled.Store(stalled)
+		}
+	}
+	set(true)
+	limit := time.AfterFunc(serviceBounds[stalledDisks].endured, func() { set(false) }) // a node can neither stop nor start meanwhile
+	return w.beginFault(stalledDisks, m, "all disks stall", func() {
+		limit.Stop()
+		set(false)
+	})
+}
+
 func (w *world) fillDisk(m *machine) func() {
 	m.disk.full.Store(true)
-	return w.beginFault(badDisk, m, "full disk", func() {
+	return w.beginFault(slowOrFullDisk, m, "full disk", func() {
 		m.disk.full.Store(false)
 		// A store removes the oldest messages of a stream until it has noticed the free space.
 		w.recordedSince = max(w.recordedSince, now()+3*time.Second)

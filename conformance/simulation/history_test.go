@@ -195,16 +195,23 @@ type removal struct {
 type cause uint
 
 const (
-	planned    cause = 1 << iota // a node is drained, restarted, added or removed
-	crashed                      // a process has ended
-	silent                       // a host has lost its power
-	badNetwork                   // links are broken or slow
-	badDisk                      // a disk is slow or full
+	planned        cause = 1 << iota // a node is drained, restarted, added or removed
+	crashed                          // a process has ended
+	silent                           // a host has lost its power
+	partition                        // a node is cut off from all others
+	brokenLink                       // two nodes are cut off from each other
+	slowNetwork                      // links are slow
+	slowOrFullDisk                   // of one node
+	stalledDisks                     // of all nodes
+	aside                            // a node says that it has stepped aside
+	harmless                         // derived by the model: a fault is too short to disconnect anybody
 	wrongClock
 	outage // derived by the model: there are more faults at once than the copies tolerate, or a bad network or disk lasts long
 
-	anyFault = crashed | silent | badNetwork | badDisk | outage
-	anyCause = anyFault | planned
+	badNetwork = partition | brokenLink | slowNetwork
+	badDisk    = slowOrFullDisk | stalledDisks
+	anyFault   = crashed | silent | badNetwork | badDisk | outage
+	anyCause   = anyFault | planned
 	// isolating are the causes that can leave a running node without a quorum.
 	isolating = badNetwork | badDisk | outage
 )

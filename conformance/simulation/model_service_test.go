@@ -19,15 +19,19 @@ const (
 )
 
 var serviceBounds = map[cause]struct {
+	endured  time.Duration // a single fault of up to this length disconnects nobody, and leaves all nodes ready
 	failover time.Duration // service returns this long after a single fault has begun, even if it lasts
 	recovery time.Duration // service returns this long after the disturbance has ended
 }{
-	planned:    {never, 5 * time.Second},
-	crashed:    {15 * time.Second, 15 * time.Second},
-	silent:     {25 * time.Second, 15 * time.Second},
-	badNetwork: {never, 15 * time.Second},
-	badDisk:    {never, 15 * time.Second},
-	outage:     {never, 25 * time.Second},
+	planned:        {0, never, 5 * time.Second},
+	crashed:        {0, 12 * time.Second, 15 * time.Second},
+	silent:         {0, 12 * time.Second, 15 * time.Second},
+	partition:      {4 * time.Second, never, 15 * time.Second},
+	brokenLink:     {4 * time.Second, 20 * time.Second, 15 * time.Second},
+	slowNetwork:    {0, never, 15 * time.Second},
+	slowOrFullDisk: {0, never, 15 * time.Second},
+	stalledDisks:   {30 * time.Second, never, 15 * time.Second},
+	outage:         {0, never, 25 * time.Second},
 }
 
 // A timeline has the periods in which the cluster is not calm, ordered by their start.
@@ -38,9 +42,14 @@ func newTimeline(h *history) (t timeline) {
 		t = append(t, disturbance{span{s.from, s.to + serviceBounds[c].recovery}, c, node})
 	}
 	for i, d := range h.disturbances {
+		if d.cause == aside { // its broken link covers its departure, and its return is like a restart
+			add(planned, d.node, span{d.to - answerTime, d.to})
+			continue
+		}
 		alone := !h.unreplicated
 		for j, other := range h.disturbances {
-			if i == j || other.cause == wrongClock || d.cause == wrongClock {
+			isEffect := other.cause == aside && j > i
+			if i == j || isEffect || other.cause == wrongClock || d.cause == wrongClock {
 				continue
 			}
 			alone = alone && !d.overlaps(span{other.from, other.to + serviceBounds[other.cause].recovery})
@@ -48,10 +57,15 @@ func newTimeline(h *history) (t timeline) {
 				add(outage, "", span{d.from, min(d.to, other.to)})
 			}
 		}
-		if h.unreplicated || (d.cause&isolating != 0 && d.to-d.from > orderKeptTime) {
+		bounds := serviceBounds[d.cause]
+		if alone && bounds.endured > 0 && d.to-d.from <= bounds.endured {
+			add(harmless, "", span{d.from, d.to + bounds.recovery})
+		}
+		failsOver := alone && bounds.failover < never
+		if h.unreplicated || (d.cause&isolating != 0 && d.to-d.from > orderKeptTime && !failsOver) {
 			add(outage, "", d.span)
 		}
-		if served := d.from + serviceBounds[d.cause].failover; alone && d.cause != wrongClock && served < d.to {
+		if served := d.from + bounds.failover; alone && d.cause != wrongClock && served < d.to {
 			t = append(t, disturbance{span{d.from, served}, d.cause, d.node})
 			add(d.cause, d.node, span{d.to, d.to})
 		} else {
@@ -99,13 +113,35 @@ func (j *model) checkConnectionsServed() {
 		switch {
 		case min(k.opened.to, k.left) > j.afterCalm(k.opened.from, answerTime):
 			j.failConnection(k, "has waited too long for its CONNACK")
-		case k.ending != lost, j.has(anyFault, k.left, k.left), j.mayBeDenied(k.ClientID, "", life), j.mayBeRemoved(k.ClientID, life, false):
+		case k.ending != lost, j.mayDisconnect(k), j.mayBeDenied(k.ClientID, "", life), j.mayBeRemoved(k.ClientID, life, false):
 		case k.session == nil && !j.has(anyCause, life.from, life.to):
 			j.failConnection(k, "was refused")
 		case k.session != nil && !slices.ContainsFunc(j.timeline, isPlanned) && !j.mayBeOvertaken(k):
 			j.failConnection(k, "was closed")
 		}
 	}
+}
+
+// mayDisconnect reports whether a fault explains the end of k.
+func (j *model) mayDisconnect(k *connection) bool {
+	if k.session != nil && j.isHarmless(k.left) {
+		return false
+	}
+	isAside := func(d *disturbance) bool {
+		return d.cause == aside && d.node == k.node && d.overlaps(span{k.left, k.left})
+	}
+	return j.has(anyFault, k.left, k.left) || slices.ContainsFunc(j.disturbances, isAside)
+}
+
+// isHarmless reports whether a short fault, and nothing else, has an effect at a moment.
+func (j *model) isHarmless(at moment) bool {
+	causes := 0
+	for _, d := range j.timeline {
+		if d.cause&anyCause != 0 && d.overlaps(span{at, at}) {
+			causes++
+		}
+	}
+	return causes == 1 && j.has(harmless, at, at)
 }
 
 // mayBeOvertaken reports whether an earlier CONNECT, which the client has given up, can have taken k over.
@@ -128,10 +164,16 @@ func (j *model) checkRequestsServed() {
 }
 
 func (j *model) checkNodesReady() {
+	for _, d := range j.disturbances {
+		if d.cause == aside && !j.has(badNetwork, d.from, d.from) {
+			j.fail(d.node, d.from, nil, "has stepped aside at %s without a fault of the network", formatMoment(d.from))
+		}
+	}
 	for node, checks := range j.unready {
 		for _, at := range checks {
 			isAffected := func(d *disturbance) bool { return d.node == node && d.overlaps(span{at, at}) }
-			if !j.has(anyCause, at, at) && !slices.ContainsFunc(j.disturbances, isAffected) {
+			excused := j.has(anyCause, at, at) || slices.ContainsFunc(j.disturbances, isAffected)
+			if !excused || j.isHarmless(at) {
 				j.fail(node, at, nil, "not ready at %s", formatMoment(at))
 			}
 		}

@@ -84,7 +84,7 @@ func (w *world) throttle(m *machine, bandwidth int) (restore func()) {
 	if bandwidth == 0 {
 		return func() {}
 	}
-	end := w.disturb(badNetwork, m)
+	end := w.disturb(slowNetwork, m)
 	w.setPaths(m, simnet.Path{Bandwidth: bandwidth})
 	return func() {
 		w.heal()

@@ -210,8 +210,17 @@ func (w *world) newMachine() *machine {
 	m.disk.syncing = make(chan struct{})
 	m.listed.Store(true)
 	w.background.Go(func() {
+		var endAside func()
 		for periodic.Sleep(w.ctx, time.Second) {
-			m.healthy.Store(m.listed.Load() && m.checkReady() == nil)
+			err := m.checkReady()
+			m.healthy.Store(m.listed.Load() && err == nil)
+			if endAside == nil && err != nil && strings.Contains(err.Error(), "stepped aside") {
+				w.record("%s has stepped aside", m)
+				endAside = w.disturb(aside, m)
+			} else if endAside != nil && (err == nil || !m.listed.Load()) {
+				endAside()
+				endAside = nil
+			}
 			if m.listed.Load() && !m.healthy.Load() {
 				w.history.update(func() { w.history.unready[m.String()] = append(w.history.unready[m.String()], now()) })
 			}

@@ -1,0 +1,79 @@
+package simulation
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// These scenarios last exactly as long as serviceBounds allows, so the model requires that nobody is disconnected.
+func TestShortDisturbances(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		leader, _, _ := w.leaderFirst()
+		for range 2 { // it is a follower the second time
+			w.suffer((*world).isolate, leader, serviceBounds[partition].endured)
+			w.awaitCalm()
+		}
+		w.suffer((*world).stallDisks, leader, serviceBounds[stalledDisks].endured)
+	})
+}
+
+// One end of a broken link steps aside, whether the other end is the leader or not, and the operator is told the true cause.
+func TestLongBrokenLink(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		for _, toLeader := range []bool{false, true} {
+			third, a, b := w.leaderFirst()
+			if toLeader {
+				third, a = a, third
+			}
+			repair := w.cutBetween(a, b)
+			time.Sleep(serviceBounds[brokenLink].failover + time.Second)
+			if a.healthy.Load() == b.healthy.Load() || !third.healthy.Load() {
+				w.t.Errorf("exactly one end should be unready: %v, %v; the third node: %v", a.checkReady(), b.checkReady(), third.checkReady())
+			}
+			for _, m := range w.members {
+				if m.healthy.Load() {
+					w.devices.probe(m)
+				}
+			}
+			time.Sleep(deliveryTime)
+			alerts, _ := third.ctl("alerts") // its exit code says that there are alerts
+			if !strings.Contains(alerts, "link_broken") || strings.Contains(alerts, "node_away") || strings.Contains(alerts, "disk") {
+				w.t.Errorf("the alerts should blame only the link:\n%s", alerts)
+			}
+			repair()
+			w.awaitSettled()
+			w.awaitCalm()
+		}
+	})
+}
+
+// The status has the round trip and the traffic of each peer, and an alert names a slow link.
+func TestSlowLinkIsVisible(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		_, a, b := w.leaderFirst()
+		const delay = 600 * time.Millisecond
+		w.setPath(a.ip, b.ip, simnet.Path{Latency: delay})
+		w.await("an alert names the link", func() error {
+			if alerts, _ := a.ctl("alerts"); !strings.Contains(alerts, "link_slow."+b.name) {
+				return errors.New(alerts)
+			}
+			return nil
+		})
+		status, err := a.status()
+		testkit.Must(w.t, err)
+		for _, m := range status.Members {
+			if m.Name == a.name {
+				continue
+			}
+			isSlow := *m.Network.RoundTripMs >= float64(delay.Milliseconds())
+			if isSlow != (m.Name == b.name) || m.Network.SentBytes == 0 || m.Network.ReceivedBytes == 0 {
+				w.t.Errorf("%s has a round trip of %v ms, and %+v", m.Name, *m.Network.RoundTripMs, *m.Network)
+			}
+		}
+	})
+}

@@ -370,6 +370,8 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 		reason = ReasonShutdown
 	case packet.PacketTooLarge:
 		reason = ReasonTooLarge
+	case packet.PayloadFormatInvalid:
+		reason = ReasonInvalid
 	}
 	switch code {
 	case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.Banned, packet.BadAuthenticationMethod:
@@ -486,9 +488,17 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 			return c.refuse(b, packet.PacketTooLarge)
 		}
 	}
+	if v := e.hooks.Load().early; v != nil && w != nil && !w.local {
+		return c.screenWill(b, hs, v, &w.m)
+	}
+	return c.seekSession(b, hs)
+}
 
+// seekSession looks for the session of an admitted client, first on the broker that this one replaces, if there is one.
+func (c *Conn) seekSession(b *Batch, hs *handshake) Next {
+	e := b.e
 	if from := e.handovers.from.Load(); from != nil && c.ofClient() && c.tenant == nil {
-		if e.rejects(r.ClientID, c.claimant()) {
+		if e.rejects(hs.req.ClientID, c.claimant()) {
 			return c.refuseOtherUser(b, hs)
 		}
 		return c.askPredecessor(b, hs, from)

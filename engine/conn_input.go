@@ -18,6 +18,7 @@ const (
 	inputClosed                       // the driver has called Closed, and the last of those goroutines ends the connection
 	inputWatched                      // watchInput has been started
 	inputSettled                      // watchInput has returned, so a takeover may end the connection
+	inputInvalid                      // see Conn.TakeInvalid
 
 	inputHandlers = inputOffloaded - 1
 )

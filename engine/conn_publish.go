@@ -132,6 +132,9 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 	}
 	h := b.e.hooks.Load()
 	if len(h.publish) > first && (!h.dollarOnly || strings.HasPrefix(en.topic, "$") || first > 0 || c.l.outbox != nil) {
+		if h.screensDelayed(en.topic) {
+			return c.screenDelayed(b, p, en, h, first)
+		}
 		var next Next
 		if en, next = c.runPublishHooks(b, p, en, h.publish, first); en == nil {
 			return next

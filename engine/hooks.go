@@ -158,6 +158,7 @@ type hookSet struct {
 	dollarOnly         bool // all of publish are DollarOnly
 	screens            bool // accepted or validator is set
 	validator          Validator
+	early              EarlyValidator
 	deriver            Deriver
 	derivers           uint32 // identifies deriver in the topic caches
 }
@@ -252,6 +253,7 @@ func (t *hookTable) rebuild() {
 		collect(&s.lost, h.Lost, h.Lost != nil)
 	}
 	s.validator, _ = t.deriver.(Validator)
+	s.early, _ = t.deriver.(EarlyValidator)
 	s.screens = s.validator != nil || len(s.accepted) > 0
 	t.Store(s)
 }

@@ -98,7 +98,7 @@ func (s *Session) feedAhead(b *Batch, m *Message) {
 	fed := false
 	for _, node := range b.e.router.trie.Match([]byte(m.Topic), nil) {
 		for _, name := range [...]string{node.filter, topic.LocalPrefix + node.filter} {
-			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.HiddenInTenant(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) {
+			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.Hidden(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) {
 				if !isLiveCopy {
 					b.e.deliverRetained(b, s, u, r, nil)
 				}
@@ -239,7 +239,7 @@ func (s *Session) lookUpChunk(f *retainedFeed) {
 	if len(chunk) > 0 {
 		upTo = chunk[len(chunk)-1].Msg.Topic
 	}
-	chunk = slices.DeleteFunc(chunk, func(r *retained.Entry) bool { return topic.HiddenInTenant(filter, r.Msg.Topic) })
+	chunk = slices.DeleteFunc(chunk, func(r *retained.Entry) bool { return topic.Hidden(filter, r.Msg.Topic) })
 	if !s.isPersistent() {
 		slices.SortStableFunc(chunk, func(a, b *retained.Entry) int { return a.Msg.At.Compare(b.Msg.At) })
 	}
@@ -343,7 +343,7 @@ func (s *Session) feedLate(b *Batch, x *lateChange) {
 	var options delivery
 	for _, node := range b.e.router.trie.Match([]byte(x.topic), nil) {
 		u := s.subs.get(node.filter)
-		if u == nil || !u.fedHere || topic.HiddenInTenant(node.filter, x.topic) || (u.NoLocal && x.from == s.clientID) {
+		if u == nil || !u.fedHere || topic.Hidden(node.filter, x.topic) || (u.NoLocal && x.from == s.clientID) {
 			continue
 		}
 		options.merge(u.delivery())

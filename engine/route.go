@@ -2,7 +2,6 @@ package engine
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -349,8 +348,8 @@ func (r *router) match(b *Batch, en *topicEntry) {
 	}
 	en.empty()
 	nodes := r.nodes(b, en.exact)
-	if strings.HasPrefix(en.topic, topic.TenantPrefix) {
-		nodes = slices.DeleteFunc(nodes, func(n *filterNode) bool { return topic.HiddenInTenant(n.filter, en.topic) })
+	if topic.MayBeHidden(en.topic) {
+		nodes = slices.DeleteFunc(nodes, func(n *filterNode) bool { return topic.Hidden(n.filter, en.topic) })
 	}
 	several := len(nodes) > 1
 	for _, node := range nodes {

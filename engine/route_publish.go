@@ -150,6 +150,11 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 		b.adoptReceived(&own)
 	}
 	if h := b.e.hooks.Load(); (len(h.publish) > 0 || h.screens) && !m.Sys {
+		if !unattended && h.screensDelayed(own.Topic) {
+			if invalid, _ := h.early.ValidateDelayed(&own, false); invalid != nil {
+				return 0, invalid
+			}
+		}
 		handled, code, _ := callPublishHooks(h.publish, &own)
 		if code.Failed() {
 			return 0, code

@@ -1,8 +1,12 @@
 package engine
 
 import (
+	"context"
+	"strings"
+
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // A Validator is a [Deriver] that also checks payloads. It sees a message after the Publish hooks, and before the Accepted hooks
@@ -12,6 +16,17 @@ type Validator interface {
 	// Validate returns nil if m may be published. If quick is set, it may instead report that the check is too slow for an
 	// event loop. It is then called again on another goroutine, as for [ErrOffload].
 	Validate(m *Message, quick bool) (invalid *InvalidPayload, slow bool)
+}
+
+// An EarlyValidator is a [Validator] that also checks wills and delayed messages when they arrive, so that their sender learns the
+// result. They have not passed the Publish hooks yet, and are validated again when they are published. quick and slow are as
+// for Validate.
+type EarlyValidator interface {
+	Validator
+	// ValidateWill returns nil if a client may connect with the will m.
+	ValidateWill(m *Message, quick bool) (invalid *InvalidPayload, slow bool)
+	// ValidateDelayed returns nil if m, whose topic begins with $delayed/, may be accepted.
+	ValidateDelayed(m *Message, quick bool) (invalid *InvalidPayload, slow bool)
 }
 
 // InvalidPayload is the reason why a [Validator] rejects a message. An MQTT 5 publisher gets PayloadFormatInvalid. An MQTT 3.x
@@ -46,6 +61,54 @@ func (c *Conn) screenAndRoute(b *Batch, p *packet.Publish, en *topicEntry) Next 
 	return c.route(b, p, en)
 }
 
+// screenWill passes the will of an admitted client to v, and then continues the login.
+func (c *Conn) screenWill(b *Batch, hs *handshake, v EarlyValidator, m *Message) Next {
+	invalid, slow := v.ValidateWill(m, true)
+	proceed := func(b *Batch) Next {
+		if invalid != nil {
+			hs.why = invalid.Summary
+			return c.refuse(b, packet.PayloadFormatInvalid)
+		}
+		return c.seekSession(b, hs)
+	}
+	if !slow {
+		return proceed(b)
+	}
+	return c.runBlocking(nil, func(context.Context) func(*Batch) Next {
+		invalid, _ = v.ValidateWill(m, false)
+		return proceed
+	})
+}
+
+// screensDelayed reports whether a message on the topic has to be passed to ValidateDelayed.
+func (h *hookSet) screensDelayed(name string) bool {
+	return h.early != nil && strings.HasPrefix(name, topic.DelayedPrefix)
+}
+
+// screenDelayed passes b.msg to the EarlyValidator of h, and then to the Publish hooks from index first.
+func (c *Conn) screenDelayed(b *Batch, p *packet.Publish, en *topicEntry, h *hookSet, first int) Next {
+	b.msg.Inside = c.l.outbox != nil
+	switch invalid, slow := h.early.ValidateDelayed(&b.msg, !b.derivation.offloaded); {
+	case slow:
+		return c.offloadPublish(b, p, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
+			return c.screenDelayed(b, p, en, h, first)
+		})
+	case b.derivation.isOrphaned():
+		return c.dropAbandoned(b, p)
+	case invalid != nil:
+		return c.rejectInvalid(b, p, invalid)
+	}
+	en, next := c.runPublishHooks(b, p, en, h.publish, first)
+	if en == nil {
+		return next
+	}
+	return c.screenAndRoute(b, p, en)
+}
+
+// TakeInvalid reports whether the Validator has rejected a message of c since the last call. It is for gateways that answer
+// messages with QoS 0, and may be called from any goroutine.
+func (c *Conn) TakeInvalid() bool { return c.input.And(^inputInvalid)&inputInvalid != 0 }
+
 // accept calls the Accepted hooks.
 func (b *Batch) accept(h *hookSet, m *Message) {
 	for _, accepted := range h.accepted {
@@ -57,6 +120,7 @@ func (b *Batch) accept(h *hookSet, m *Message) {
 // rejectInvalid is reject for a message that the Validator has rejected.
 func (c *Conn) rejectInvalid(b *Batch, p *packet.Publish, invalid *InvalidPayload) Next {
 	const code = packet.PayloadFormatInvalid
+	c.input.Or(inputInvalid)
 	c.reportRejection(b, code, invalid.Summary)
 	if !c.acknowledgeWithReason(b, p, code, invalid.Reason) {
 		c.acknowledge(b, p, code, nil)

@@ -96,6 +96,11 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	if ready && w != nil {
 		next = c.newWill(w, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
 		next.local = c.loginDenies(next, c.describe)
+		if v := e.hooks.Load().early; v != nil && !next.local {
+			if invalid, _ := v.ValidateWill(&next.m, false); invalid != nil {
+				return packet.PayloadFormatInvalid
+			}
+		}
 	}
 	var f Fence
 	if ready {

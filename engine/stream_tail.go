@@ -3,6 +3,8 @@ package engine
 import (
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // A tail reads the new messages of a stream once for all live readers of this node. It exists while it has readers.
@@ -107,6 +109,9 @@ func (l *tail) handOut(batch *StreamBatch) {
 		name = append(name[:0], m.Topic...)
 		found = l.trie.Match(name, found[:0])
 		for _, f := range found {
+			if topic.Hidden(f.Key(), m.Topic) {
+				continue
+			}
 			if f.messages == nil {
 				matched = append(matched, f)
 			}

@@ -177,6 +177,9 @@ func (c *Client) SetKeepAlive(seconds uint16) error {
 	return nil
 }
 
+// TakeInvalid is [engine.Conn.TakeInvalid].
+func (c *Client) TakeInvalid() bool { return c.conn.TakeInvalid() }
+
 // Info describes the client as the engine accepted it, possibly with a different client ID or username than it sent.
 // ok is false until the login has succeeded.
 func (c *Client) Info() (info engine.ClientInfo, ok bool) { return c.conn.Info() }

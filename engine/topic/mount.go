@@ -91,3 +91,26 @@ func UnknownPlaceholder(template string) string {
 	}
 	return ""
 }
+
+// certificateLevel is the level below which Sparkplug's birth certificates are stored, as it appears behind a mountpoint.
+const certificateLevel = "/$sparkplug/"
+
+// MayBeHidden reports whether [Hidden] can be true for a name.
+func MayBeHidden(name string) bool { return strings.IndexByte(name, '$') >= 0 }
+
+// Hidden reports whether a subscription does not get the messages of a name that its filter matches. In addition to
+// [HiddenInTenant], a + does not stand for the level $sparkplug. The messages below that level are copies from other topics, which
+// the subscriber may not be allowed to read.
+func Hidden(filter, name string) bool {
+	if HiddenInTenant(filter, name) {
+		return true
+	}
+	mountpoint, _, found := strings.Cut(name, certificateLevel)
+	if !found {
+		return false
+	}
+	for range strings.Count(mountpoint, "/") + 1 {
+		_, filter, _ = strings.Cut(filter, "/")
+	}
+	return strings.HasPrefix(filter, "+")
+}

@@ -160,6 +160,9 @@ func PublishError(err error, name string) error {
 	return engineError(err, SessionNotFound, name)
 }
 
+// IsInvalidPayload reports whether a message was refused because of its payload, so that a retry cannot succeed.
+func IsInvalidPayload(err error) bool { return errors.Is(err, packet.PayloadFormatInvalid) }
+
 // Storage implements [Node].
 func (l *Local) Storage(context.Context) (Storage, error) {
 	st, err := l.o.Engine.StoreStats()

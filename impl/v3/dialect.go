@@ -101,7 +101,7 @@ func Refusal(d Dialect, err error) (status int, body any) {
 		case e.Kind == admin.NoLeader && e.Message != admin.NoLeaderMessage:
 			words = e.Message
 		}
-		if e.UnknownKey && d == Items {
+		if (e.UnknownKey || admin.IsInvalidPayload(err)) && d == Items {
 			r = refusals[admin.BadParam]
 		}
 		if admin.LacksRoom(err) && d == Items { // a full queue or store is no fault of the node, and a retry can succeed

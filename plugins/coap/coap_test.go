@@ -285,6 +285,30 @@ func TestLimits(t *testing.T) {
 	}, "coap.max_queued=16KB", "coap.ps.max_size=1KB")
 }
 
+// noJunk is a validator that rejects one payload.
+type noJunk struct{}
+
+func (noJunk) Match(string) any                                      { return true }
+func (noJunk) Derive(*engine.Derivation, *engine.Message, any) error { return nil }
+
+func (noJunk) Validate(m *engine.Message, _ bool) (*engine.InvalidPayload, bool) {
+	if string(m.Payload) == "junk" {
+		return &engine.InvalidPayload{}, false
+	}
+	return nil, false
+}
+
+func TestInvalidPayloadIsRefused(t *testing.T) {
+	run(t, func(w *world, d *coaptest.Device) {
+		w.Engine.SetDeriver(noJunk{})
+		d.Do(codes.PUT, "mqtt/up/t?c=d", "junk", codes.BadRequest)
+		d.Do(codes.PUT, "ps/up/t?c=d", "junk", codes.BadRequest)
+		d.Do(codes.GET, "ps/up/t?c=d", "", codes.NotFound)
+		d.Do(codes.PUT, "ps/up/t?c=d", "1", codes.Created)
+		w.mqtt.Want("up/t", "1")
+	})
+}
+
 func TestPubSub(t *testing.T) {
 	run(t, func(w *world, d *coaptest.Device) {
 		send := func(method codes.Code, path, body string, f message.MediaType, want codes.Code) string {

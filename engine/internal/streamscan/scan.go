@@ -309,7 +309,7 @@ func queryMatches[S string | []byte](q *Query, at int64, name S) bool {
 	if at < q.Since || at >= q.Until {
 		return false
 	}
-	return len(q.Filters) == 0 || slices.ContainsFunc(q.Filters, func(f string) bool { return topic.Match(f, name) })
+	return len(q.Filters) == 0 || slices.ContainsFunc(q.Filters, func(f string) bool { return topic.Match(f, name) && !topic.Hidden(f, string(name)) })
 }
 
 // add appends m to the batch.

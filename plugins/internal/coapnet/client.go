@@ -136,7 +136,7 @@ func (c *Client) WhenIdle(then func(codes.Code)) {
 }
 
 // Publish publishes with QoS 0 to a valid topic. then is called when the engine has handled the message, even if the
-// access rules denied it.
+// access rules denied it. The code is BadRequest if the payload has failed a validation.
 func (c *Client) Publish(topic string, payload []byte, then func(codes.Code)) {
 	if code := c.checkPublish(topic, payload); code != codes.Empty {
 		then(code)
@@ -401,11 +401,18 @@ func (c *Client) handlePacket(p packet.Packet) bool {
 		if p.Kind == packet.TypePubrel {
 			c.sendAck(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 		} else {
+			c.conn.TakeInvalid() // the code has the same information
 			c.finish(responseCode(p.Code))
 		}
 	case *packet.Suback:
 		c.finish(responseCode(p.Codes[0]))
-	case *packet.Unsuback, *packet.Pingresp:
+	case *packet.Pingresp: // it follows a message with QoS 0
+		if c.conn.TakeInvalid() {
+			c.finish(codes.BadRequest)
+		} else {
+			c.finish(codes.Empty)
+		}
+	case *packet.Unsuback:
 		c.finish(codes.Empty)
 	case *packet.Disconnect:
 		if c.next == nil { // otherwise the new login may have taken the session over
@@ -447,7 +454,7 @@ func responseCode(code packet.ReasonCode) codes.Code {
 	case packet.PacketTooLarge:
 		return codes.RequestEntityTooLarge
 	case packet.ClientIdentifierNotValid, packet.TopicFilterInvalid, packet.TopicNameInvalid,
-		packet.WildcardSubsNotSupported, packet.SharedSubsNotSupported:
+		packet.WildcardSubsNotSupported, packet.SharedSubsNotSupported, packet.PayloadFormatInvalid:
 		return codes.BadRequest
 	}
 	if code < packet.UnspecifiedError {

@@ -102,7 +102,7 @@ func (s *session) pluginsCommand() *cobra.Command {
 
 // withAllNodes adds the flag --all-nodes to the command that loads or unloads a plugin, and returns the command.
 func (s *session) withAllNodes(load bool, c *cobra.Command) *cobra.Command {
-	all, onOneNode := c.Flags().Bool("all-nodes", false, "act on every node of the cluster, including those that are down"), c.RunE
+	all, onOneNode := c.Flags().Bool("all-nodes", false, "act on every node of the cluster, including those that are down or join later"), c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if !*all {
 			return onOneNode(cmd, args)

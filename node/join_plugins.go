@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // joiningFile exists in the data directory from the moment a node is about to join a cluster until it has inherited
-// the cluster's authentication and ACL plugins.
+// the cluster's plugins.
 const joiningFile = "newcomer"
 
 // setJoining creates or removes joiningFile.
@@ -37,11 +38,11 @@ func (n *Node) isJoining() bool {
 	return err == nil
 }
 
-// startInheritingPlugins calls inheritAuthPlugins before the node accepts clients. If no other node responds, it keeps
+// startInheritingPlugins calls inheritPlugins before the node accepts clients. If no other node responds, it keeps
 // trying in the background.
 func (n *Node) startInheritingPlugins(ctx, background context.Context) {
 	try := func(ctx context.Context) {
-		if err := n.inheritAuthPlugins(ctx); err != nil && ctx.Err() == nil {
+		if err := n.inheritPlugins(ctx); err != nil && ctx.Err() == nil {
 			n.log.Error("cannot load the cluster's authentication plugins yet", "err", err)
 		}
 	}
@@ -61,12 +62,15 @@ func (n *Node) startInheritingPlugins(ctx, background context.Context) {
 	})
 }
 
-// inheritAuthPlugins activates on a joining node the authentication and ACL plugins that are active on all other
+// inheritPlugins activates on a joining node the authentication and ACL plugins that are active on all other
 // nodes. Without them, the new node would let anyone into the cluster. A node that sets plugins.loaded inherits
-// nothing. If no other node responds, the node stays marked as joining.
-func (n *Node) inheritAuthPlugins(ctx context.Context) error {
+// only the states that were set for all nodes. If no other node responds, the node stays marked as joining.
+func (n *Node) inheritPlugins(ctx context.Context) error {
 	if n.cluster == nil || !n.isJoining() || len(n.cluster.Peers()) == 0 || !n.meta.Sync(ctx) {
 		return nil
+	}
+	if err := n.inheritClusterStates(ctx); err != nil {
+		return err
 	}
 	if _, listed := n.Config().LoadedPlugins(); listed {
 		return n.setJoining(false)
@@ -90,6 +94,24 @@ func (n *Node) inheritAuthPlugins(ctx context.Context) error {
 		n.logging.always.Warn("loading the authentication and ACL plugins that all other cluster nodes use", "node", n.name, "plugins", strings.Join(inherited, ","))
 	}
 	return n.setJoining(false)
+}
+
+// inheritClusterStates gives a joining node the states of the plugins that were loaded or unloaded on all nodes. It never unloads an
+// authentication or ACL plugin.
+func (n *Node) inheritClusterStates(ctx context.Context) error {
+	view := n.meta.View()
+	common, own := view.PluginStates(raftstore.Cluster), view.PluginStates(n.meta.NodeID())
+	for _, p := range n.plugins.List() {
+		loaded, isSet := common[p.Name]
+		_, explicit := own[p.Name]
+		if !isSet || explicit || (!loaded && n.plugins.Protects(p.Name)) {
+			continue
+		}
+		if err := n.meta.SetPluginState(ctx, n.meta.NodeID(), p.Name, loaded); err != nil {
+			return fmt.Errorf("record the state of plugin %s: %w", p.Name, err)
+		}
+	}
+	return nil
 }
 
 // commonAuthPlugins returns the authentication and ACL plugins that are active on every other node. For a node that

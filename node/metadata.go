@@ -90,7 +90,7 @@ func (n *Node) followMetadata(ctx context.Context) {
 		case <-applied.pluginStates:
 			n.applyStored(ctx, applied, rejections)
 		case now := <-tick.C:
-			if err := errors.Join(n.inheritAuthPlugins(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
+			if err := errors.Join(n.inheritPlugins(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
 				n.log.Debug("retrying plugins failed", "err", err)
 			}
 			if n.isLockedOut(applyingMetadata) {

@@ -85,6 +85,8 @@ func (s *Store) FeatureLevel() int {
 // that has never had peers or imported data, so a node of any release can join it.
 func (s *Store) LogLevel() int {
 	switch {
+	case s.fsm.view().rules.schemasUsed:
+		return SchemasLevel
 	case s.fsm.view().tenants.version > 0:
 		return s.fsm.view().tenants.level()
 	case s.fsm.view().streams.version > 0:
@@ -149,12 +151,12 @@ func (s *Store) HasOwn() bool {
 }
 
 // HasSettings reports whether an operator has added bans, configuration values, plugin configurations, credentials, access
-// rules, access lists, rules, sinks, streams or tenants.
+// rules, access lists, rules, sinks, schemas, streams or tenants.
 func (s *Store) HasSettings() bool {
 	v := s.fsm.view()
 	credentials := tree.Len(v.creds) - v.countCredentials(logoutKind) - v.countCredentials(lockKind) - v.countCredentials(secretKind)
 	return tree.Len(v.bans)+tree.Len(v.config)+tree.Len(v.plugins)+credentials+len(v.access.versions)+tree.Len(v.lists.byName)+
-		tree.Len(v.rules.rules)+tree.Len(v.rules.sinks)+tree.Len(v.streams.byName)+tree.Len(v.tenants.byName) > 0
+		tree.Len(v.rules.rules)+tree.Len(v.rules.sinks)+tree.Len(v.rules.schemas)+tree.Len(v.streams.byName)+tree.Len(v.tenants.byName) > 0
 }
 
 // Form bootstraps a cluster from nodes that have none, including this one. The caller must make sure that no other node

@@ -42,16 +42,20 @@ type ruleTables struct {
 	used  bool // the log has had a command of RulesLevel
 	rules tree.Map[Rule]
 	sinks tree.Map[Sink]
+
+	schemasUsed bool             // the log has had a command of SchemasLevel
+	schemas     tree.Map[string] // by schemaEntry.key
 }
 
-// changeRules is the body of cmdChangeRules. Exactly one of the first four fields is set.
+// changeRules is the body of cmdChangeRules. Exactly one of the first five fields is set.
 type changeRules struct {
-	Rule       *Rule  `json:"rule,omitempty"`
-	Sink       *Sink  `json:"sink,omitempty"`
-	DeleteRule string `json:"delete_rule,omitempty"`
-	DeleteSink string `json:"delete_sink,omitempty"`
-	Create     bool   `json:"create,omitempty"` // the name must not exist
-	Max        int    `json:"max,omitempty"`
+	Rule       *Rule        `json:"rule,omitempty"`
+	Sink       *Sink        `json:"sink,omitempty"`
+	DeleteRule string       `json:"delete_rule,omitempty"`
+	DeleteSink string       `json:"delete_sink,omitempty"`
+	Schema     *schemaEntry `json:"schema,omitempty"` // requires SchemasLevel
+	Create     bool         `json:"create,omitempty"` // the name must not exist
+	Max        int          `json:"max,omitempty"`
 }
 
 // Rules returns the stored rules, sorted by name.
@@ -129,6 +133,8 @@ func (s *Store) checkRulesLevel() error {
 func (t *ruleTables) apply(c *changeRules) (outcome, changes) {
 	t.used = true
 	switch {
+	case c.Schema != nil:
+		return t.applySchemaEntry(c)
 	case c.Rule != nil:
 		for _, name := range c.Rule.Sinks {
 			if _, there := tree.Get(t.sinks, name); !there {
@@ -163,6 +169,7 @@ func (t *ruleTables) write(w *streamWriter) {
 	}
 	tree.Walk(t.rules, 0, func(_ string, r Rule) bool { return w.record(recRule, r) })
 	tree.Walk(t.sinks, 0, func(_ string, s Sink) bool { return w.record(recSink, s) })
+	t.writeSchemas(w)
 }
 
 func (t *ruleTables) read(kind record, j []byte) error {
@@ -170,6 +177,10 @@ func (t *ruleTables) read(kind record, j []byte) error {
 	switch kind {
 	case recRule:
 		return readInto(j, func(r Rule) { t.rules = tree.Put(t.rules, r.Name, r) })
+	case recSchemasUsed:
+		t.schemasUsed = true
+	case recSchemaEntry:
+		return readInto(j, func(e schemaEntry) { t.schemas = tree.Put(t.schemas, e.key(), e.Definition) })
 	case recSink:
 		return readInto(j, func(s Sink) { t.sinks = tree.Put(t.sinks, s.Name, s) })
 	}

@@ -48,4 +48,15 @@ func TestRulesAndSinks(t *testing.T) {
 	if other.LogLevel() != RulesLevel {
 		t.Errorf("the log level is %d, although the log has commands for rules", other.LogLevel())
 	}
+
+	testkit.Must(t, s.PutSchemaEntry(ctx, KindSchema, "x", "a schema"))
+	testkit.Must(t, s.PutSchemaEntry(ctx, KindValidation, "x", "a validation"))
+	backup.Reset()
+	testkit.Must(t, s.Backup(&backup))
+	testkit.Must(t, other.Restore(&backup))
+	testkit.Must(t, other.DeleteSchemaEntry(ctx, KindValidation, "x"))
+	v = other.View()
+	if v.SchemaEntries(KindSchema)["x"] != "a schema" || len(v.SchemaEntries(KindValidation)) != 0 || other.LogLevel() != SchemasLevel {
+		t.Errorf("restored %v and %v at level %d", v.SchemaEntries(KindSchema), v.SchemaEntries(KindValidation), other.LogLevel())
+	}
 }

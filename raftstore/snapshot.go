@@ -78,6 +78,12 @@ const (
 	recTenant         record = 41
 )
 
+// These records are written only by clusters that have used a command of feature level SchemasLevel.
+const (
+	recSchemasUsed record = 44
+	recSchemaEntry record = 45
+)
+
 // maxRecord is the maximum size of a record that is read.
 const maxRecord = 16 << 20
 
@@ -263,7 +269,7 @@ func (s *state) read(t record, j []byte) error {
 		return readInto(j, s.audit.put)
 	case recBan:
 		return readInto(j, func(b Ban) { s.putBan(&putBan{Ban: b, Max: tree.Len(s.bans) + 1}) })
-	case recRulesUsed, recRule, recSink:
+	case recRulesUsed, recRule, recSink, recSchemasUsed, recSchemaEntry:
 		return s.rules.read(t, j)
 	case recConfig:
 		return readInto(j, func(c configRecord) { s.config = tree.Put(s.config, pairKey(c.Scope, c.Key), c.Value) })

@@ -186,6 +186,15 @@ func (s *Store) DeleteConfig(ctx context.Context, scope, key string) error {
 	return s.doTo(ctx, scope+key, cmdDeleteConfig, deleteConfig{scope, key})
 }
 
+// SetClusterPluginState records whether a plugin is to be loaded on the nodes that join later. It appears in the PluginStates of
+// [Cluster], which earlier releases replicate and ignore. Errors: [ErrLimit], [ErrInvalid].
+func (s *Store) SetClusterPluginState(ctx context.Context, plugin string, loaded bool) error {
+	if err := checkName("plugin", plugin, maxName); err != nil {
+		return err
+	}
+	return s.do(ctx, cmdPluginState, pluginState{Cluster, plugin, loaded, s.limits.Plugins})
+}
+
 // SetPluginState records whether a plugin is to be loaded on a node. Errors: [ErrLimit], [ErrInvalid].
 func (s *Store) SetPluginState(ctx context.Context, node, plugin string, loaded bool) error {
 	if err := firstOf(checkName("node", node, maxName), checkName("plugin", plugin, maxName)); err != nil {

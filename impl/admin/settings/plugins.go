@@ -79,6 +79,9 @@ func (s *Service) SetPluginLoaded(ctx context.Context, name string, loaded bool)
 	}
 	out.Nodes, out.PendingNodes = []string{s.cluster.Local.Name()}, []string{}
 	var failures []string
+	if err := s.cluster.Store.SetClusterPluginState(ctx, name, loaded); err != nil {
+		failures = append(failures, fmt.Sprintf("the nodes that join later: %v", err))
+	}
 	peers := s.cluster.Peers()
 	_, errs := admin.OnEach(ctx, peers, act)
 	for i, n := range peers {

@@ -73,6 +73,7 @@ func editables(t *testing.T) []editable {
 		{path: "/rules/r", list: "/rules", body: `{"sql": "SELECT %d AS n FROM \"t/#\""}`},
 		{path: "/sinks/s", list: "/sinks", body: `{"type": "http", "settings": {"url": "http://u:secret%d@` + server + `/"}}`},
 		{path: "/bridges/b", list: "/bridges", body: `{"settings": {"address": "` + server + `", "username": "u", "password": "secret%d"}}`},
+		{path: "/schemas/s", list: "/schemas", body: `{"type": "json", "definition": "{\"minimum\": %d}"}`},
 		{path: "/streams/s", list: "/streams", body: `{"filters": ["s/%d"]}`},
 		{path: "/acl/user?username=ann", put: "/acl/users", list: "/acl/users", body: `{"items": [{"username": "ann", "rules": [` + rule + `]}]}`},
 		{path: "/acl/all_clients", body: `{"rules": [` + rule + `]}`, isPermanent: true},

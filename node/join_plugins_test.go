@@ -48,6 +48,10 @@ func TestNewcomer(t *testing.T) {
 
 	a := start(t, settings("a", first, map[string]string{"auth.user.1.username": "ann", "auth.user.1.password": "secret"}))
 	plugin(t, a, "emqx_auth_username", "load")
+	request(t, a, "PUT /plugins/sparkplug/loaded", `{"loaded": true}`).want(t, 200)
+	request(t, a, "PUT /schemas/s", `{"type": "json", "definition": "{}"}`).want(t, 200)
+	request(t, a, "PUT /validations/v", `{"schema": "s", "topics": ["checked"]}`).want(t, 200)
+	request(t, a, "DELETE /schemas/s", "").want(t, 409)
 
 	b := start(t, settings("b", testkit.Address(t), nil))
 	want(b, "")
@@ -64,6 +68,12 @@ func TestNewcomer(t *testing.T) {
 	listed["plugins.loaded"] = "emqx_dashboard,emqx_recon"
 	d := start(t, settings("d", testkit.Address(t), listed))
 	want(d, "")
+	for _, joined := range []*node.Node{b, n, d} {
+		if _, running := joined.Plugins().Running("sparkplug"); !running {
+			t.Errorf("%s lacks a plugin that was loaded on all nodes", joined.Name())
+		}
+		expect(t, joined, 422, "POST", "/api/v3/mqtt/publish", map[string]any{"topic": "checked", "payload": "junk"})
+	}
 
 	plugin(t, n, "emqx_auth_username", "unload")
 	for _, other := range []*node.Node{a, b, d} {

@@ -371,6 +371,41 @@ put_sink:
 delete_sink:
   before: [create_sink]
   parameters: {name: alerts}
+put_schema:
+  after: [delete_schema]
+  parameters: {name: reading}
+  request: {type: json, definition: '{"required":["temp"]}'}
+  response: {name: reading, type: json, definition: '{"required":["temp"]}', json_mapping: false, source: api, message_types: [], rules: [], validations: []}
+list_schemas:
+  before: [put_schema]
+  response:
+    items:
+      - {name: reading, type: json, definition: '{"required":["temp"]}', json_mapping: false, source: api, message_types: [], rules: [], validations: []}
+get_schema:
+  before: [put_schema]
+  parameters: {name: reading}
+  response: {name: reading, type: json, definition: '{"required":["temp"]}', json_mapping: false, source: api, message_types: [], rules: [], validations: []}
+delete_schema:
+  before: [put_schema]
+  parameters: {name: reading}
+put_validation:
+  before: [put_schema]
+  after: [delete_validation]
+  parameters: {name: meters}
+  request: {topics: [meters/#], schema: reading}
+  response: {name: meters, topics: [meters/#], schema: reading, message_type: '', failure_action: drop, refuse_wills: false, source: api, passed: 0, failed: 0}
+list_validations:
+  before: [put_validation]
+  response:
+    items:
+      - {name: meters, topics: [meters/#], schema: reading, message_type: '', failure_action: drop, refuse_wills: false, source: api, passed: 0, failed: 0}
+get_validation:
+  before: [put_validation]
+  parameters: {name: meters}
+  response: {name: meters, topics: [meters/#], schema: reading, message_type: '', failure_action: drop, refuse_wills: false, source: api, passed: 0, failed: 0}
+delete_validation:
+  before: [put_validation]
+  parameters: {name: meters}
 test_rule:
   request:
     sql: SELECT payload.temp AS temp FROM "sensors/#"

@@ -831,7 +831,8 @@ paths:
             A dotted path in a JSON payload, such as `motor.temp`. An array element is written `values[1]`, counted from 1
             as in rules, and a key with special characters is written in double quotes. Without `field`, the payload itself
             is the number. A string that contains a number counts as that number, `true` as 1, and `false` as 0.
-            A binary payload is read as a `DecodedPayload`, so the path of a Sparkplug metric is its name.
+            A binary payload is read as a `DecodedPayload`, so the path of a Sparkplug metric is its name. Each Sparkplug
+            sample counts at its own time, if it has arrived within a day after the period.
           schema: {type: string, maxLength: 1024}
         - name: points
           in: query
@@ -1193,6 +1194,158 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/SinkTypes'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+
+  /schemas:
+    get:
+      operationId: list_schemas
+      x-required-role: admin
+      tags: [Rules]
+      summary: List schemas
+      description: >-
+        Returns the schemas of the cluster and those of this node's configuration file.
+      responses:
+        '200':
+          description: 'The schemas, sorted by name.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/PayloadSchemaList'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+
+  /schemas/{name}:
+    get:
+      operationId: get_schema
+      x-required-role: admin
+      tags: [Rules]
+      summary: Get a schema
+      description: >-
+        Returns the definition of a schema, with its warnings and the rules and validations that use it.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the schema., schema: {type: string}}
+      responses:
+        '200':
+          description: The schema.
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/PayloadSchema'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+    put:
+      operationId: put_schema
+      x-required-role: admin
+      tags: [Rules]
+      summary: Create or replace a schema
+      description: >-
+        The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a
+        configuration file defines the name, or if a node runs a release without stored schemas.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the schema., schema: {type: string}}
+        - {$ref: '#/components/parameters/if_match'}
+        - {$ref: '#/components/parameters/if_none_match'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/PayloadSchemaSpec'}}}
+      responses:
+        '200':
+          description: The schema.
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/PayloadSchema'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+        '412': {$ref: '#/components/responses/Stale'}
+    delete:
+      operationId: delete_schema
+      x-required-role: admin
+      tags: [Rules]
+      summary: Delete a schema
+      description: >-
+        The response is 409 if a rule or a validation uses the schema, or if the schema is from a configuration file.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the schema., schema: {type: string}}
+        - {$ref: '#/components/parameters/if_match'}
+      responses:
+        '204': {description: The schema was deleted.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+        '412': {$ref: '#/components/responses/Stale'}
+
+  /validations:
+    get:
+      operationId: list_validations
+      x-required-role: admin
+      tags: [Rules]
+      summary: List validations
+      description: >-
+        Returns the validations of the cluster and those of this node's configuration file.
+      responses:
+        '200':
+          description: 'The validations, sorted by name.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/ValidationList'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+
+  /validations/{name}:
+    get:
+      operationId: get_validation
+      x-required-role: admin
+      tags: [Rules]
+      summary: Get a validation
+      description: >-
+        Returns the definition of a validation, with the counters of all nodes.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the validation., schema: {type: string}}
+      responses:
+        '200':
+          description: The validation.
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/Validation'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+    put:
+      operationId: put_validation
+      x-required-role: admin
+      tags: [Rules]
+      summary: Create or replace a validation
+      description: >-
+        The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409
+        if a configuration file defines the name, or if a node runs a release without stored validations.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the validation., schema: {type: string}}
+        - {$ref: '#/components/parameters/if_match'}
+        - {$ref: '#/components/parameters/if_none_match'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ValidationSpec'}}}
+      responses:
+        '200':
+          description: The validation.
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/Validation'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+        '412': {$ref: '#/components/responses/Stale'}
+    delete:
+      operationId: delete_validation
+      x-required-role: admin
+      tags: [Rules]
+      summary: Delete a validation
+      description: >-
+        The response is 409 if the validation is from a configuration file.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the validation., schema: {type: string}}
+        - {$ref: '#/components/parameters/if_match'}
+      responses:
+        '204': {description: The validation was deleted.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+        '412': {$ref: '#/components/responses/Stale'}
 
   /explain:
     post:
@@ -2033,7 +2186,7 @@ paths:
       summary: Load or unload a plugin on all nodes
       description: >-
         A node that is already in the requested state counts as a success. A node that is down applies the change when
-        it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+        it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
       parameters:
         - {name: name, in: path, required: true, description: Name of the plugin., schema: {type: string}}
       requestBody:
@@ -2978,15 +3131,25 @@ components:
       type: object
       description: >-
         A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other
-        payload counts as CBOR or MessagePack if it is exactly one map in that format. The JSON is given as text, because
-        many parsers round large integers.
+        payload counts as CBOR if it is exactly one map or array, and as MessagePack if it is exactly one map. The JSON is
+        given as text, because many parsers round large integers.
       required: [format]
       properties:
         format: {type: string, description: '`sparkplug`, `protobuf`, `cbor` or `msgpack`.'}
         json: {type: string, description: 'The result of `spb_metrics`, `schema_decode`, `cbor_decode` or `msgpack_decode`.', x-go-type-skip-optional-pointer: true}
         values: {type: string, description: 'For Sparkplug, a JSON object with the value of each metric under its name.', x-go-type-skip-optional-pointer: true}
+        samples: {type: array, items: {$ref: '#/components/schemas/DecodedSamples'}, description: 'For Sparkplug, all samples in the order of the payload.', x-go-type-skip-optional-pointer: true}
+        warning: {type: string, description: Why some values are unknown or doubtful., x-go-type-skip-optional-pointer: true}
         error: {type: string, description: Why the payload could not be decoded., x-go-type-skip-optional-pointer: true}
       example: {format: cbor, json: '{"t":21.5}'}
+
+    DecodedSamples:
+      type: object
+      description: Samples of different Sparkplug metrics that have the same time.
+      required: [at, values]
+      properties:
+        at: {type: string, format: date-time, description: 'The timestamp of the samples. If it is missing, before the year 2000 or after the arrival of the message, it is the time of arrival.'}
+        values: {type: string, description: A JSON object with the value of each sample under its name.}
 
     WatchedMessages:
       type: object
@@ -3491,6 +3654,7 @@ components:
         topics: {type: array, items: {$ref: '#/components/schemas/TopicSeries'}, description: 'If `topics` was requested: the series of single topics, sorted by topic.'}
         more_topics: {type: boolean, description: More topics have values than were requested. Only `points` includes those values.}
         skipped: {type: integer, format: int64, description: Matching messages that have no number in the field.}
+        warning: {type: string, description: Why some of those messages could not be decoded., x-go-type-skip-optional-pointer: true}
         truncated: {type: boolean, description: 'The time ran out, so the oldest part of the period is missing.'}
         reached: {type: string, format: date-time, description: 'If `truncated` is set: the time of the oldest matching message that was read. Pass it as `until` to get the rest.'}
       example:
@@ -3725,6 +3889,84 @@ components:
         paused: {type: string, description: Why a running backfill is waiting.}
         error: {type: string, description: Why the backfill failed.}
       example: {state: running, stream: plant, since: '2026-12-01T00:00:00Z', until: '2026-12-26T08:00:00Z', offset: 52001, reached: '2026-12-09T17:20:00Z', matched: 52000, failed: 0, rows: 1730}
+
+    PayloadSchemaType:
+      type: string
+      description: The language of a schema.
+      enum: [json, protobuf]
+      x-enum-varnames: [SchemaJSON, SchemaProtobuf]
+
+    PayloadSchemaSpec:
+      type: object
+      required: [type, definition]
+      x-read-as: PayloadSchema
+      properties:
+        name: {type: string, description: 'If it is given, it must equal the name in the path.'}
+        type: {$ref: '#/components/schemas/PayloadSchemaType'}
+        definition: {type: string, description: 'The text of a JSON Schema, or a Protobuf descriptor set in Base64. The limit is 1 MB before encoding.'}
+        json_mapping: {type: boolean, description: 'Decodes Protobuf with its standard JSON mapping, and not with the declared fields.', x-go-type-skip-optional-pointer: true}
+
+    PayloadSchema:
+      type: object
+      required: [name, type, definition, json_mapping, source, message_types, rules, validations]
+      properties:
+        name: {type: string}
+        type: {$ref: '#/components/schemas/PayloadSchemaType'}
+        definition: {type: string, description: 'The text of a JSON Schema, or a Protobuf descriptor set in Base64.'}
+        json_mapping: {type: boolean, description: Protobuf is decoded with its standard JSON mapping.}
+        source: {$ref: '#/components/schemas/RuleOrigin'}
+        message_types: {type: array, items: {type: string}, description: The full names of the Protobuf message types.}
+        rules: {type: array, items: {type: string}, description: The rules that name the schema.}
+        validations: {type: array, items: {type: string}, description: The validations that use the schema.}
+        warnings: {type: array, items: {type: string}, description: 'Likely mistakes, such as unknown keywords.', x-go-type-skip-optional-pointer: true}
+        etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`.', x-go-type-skip-optional-pointer: true}
+
+    PayloadSchemaList:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/PayloadSchema'}}
+
+    ValidationAction:
+      type: string
+      description: >-
+        What happens to an invalid message. `drop`, the default, rejects it. `disconnect` also disconnects its publisher.
+        `ignore` only counts and reports it.
+      enum: [drop, disconnect, ignore]
+      x-enum-varnames: [ValidationDrop, ValidationDisconnect, ValidationIgnore]
+
+    ValidationSpec:
+      type: object
+      required: [topics, schema]
+      x-read-as: Validation
+      properties:
+        name: {type: string, description: 'If it is given, it must equal the name in the path.'}
+        topics: {type: array, items: {type: string}, description: Topic filters. They include the prefix of a tenant and any mountpoint.}
+        schema: {type: string, description: The name of the schema that the payloads must match.}
+        message_type: {type: string, description: The message type of a Protobuf schema. Its package is optional., x-go-type-skip-optional-pointer: true}
+        failure_action: {$ref: '#/components/schemas/ValidationAction'}
+        refuse_wills: {type: boolean, description: Refuses a client whose will is invalid. Otherwise such a client only raises an alert., x-go-type-skip-optional-pointer: true}
+
+    Validation:
+      type: object
+      required: [name, topics, schema, message_type, failure_action, refuse_wills, source, passed, failed]
+      properties:
+        name: {type: string}
+        topics: {type: array, items: {type: string}, description: Topic filters.}
+        schema: {type: string, description: The name of the schema.}
+        message_type: {type: string, description: Empty for a JSON Schema.}
+        failure_action: {$ref: '#/components/schemas/ValidationAction'}
+        refuse_wills: {type: boolean, description: A client whose will is invalid is refused.}
+        source: {$ref: '#/components/schemas/RuleOrigin'}
+        passed: {type: integer, format: int64, description: 'Valid messages on all nodes, since each node started.'}
+        failed: {type: integer, format: int64, description: 'Invalid messages on all nodes, since each node started.'}
+        etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`.', x-go-type-skip-optional-pointer: true}
+
+    ValidationList:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Validation'}}
 
     SinkSettings:
       type: object

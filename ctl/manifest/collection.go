@@ -33,8 +33,8 @@ type collection struct {
 	defaults object
 	// recent has the fields with a default that older nodes reject. A request omits that default unless the node has reported the field.
 	recent []string
-	plugin string // the plugin that must be loaded, if any
-	usedBy string // the section that the field of the same name in a stored object refers to, if any
+	plugin string   // the plugin that must be loaded, if any
+	usedBy []string // the sections that the fields of the same names in a stored object refer to
 	// exclusive means that a new object may conflict with one that is deleted, so deletions come first.
 	exclusive bool
 
@@ -188,9 +188,11 @@ func (c *collection) plan(ctx context.Context, p *planner, want *value) {
 		if want != nil && want.fields[name] == nil && c.remove == nil {
 			p.warn("the file does not list %s %s, which only this command deletes: lacewing ctl %s delete %[2]s", c.kind, name, c.section)
 		} else if want != nil && want.fields[name] == nil {
-			users, _ := c.stored[name][c.usedBy].([]any)
-			if p.Prune && len(users) > 0 && p.root.fields[c.usedBy] == nil {
-				p.fail(want.line, "%s %s cannot be deleted, because these %s use it: %s", c.kind, name, c.usedBy, jsonText(users))
+			for _, section := range c.usedBy {
+				users, _ := c.stored[name][section].([]any)
+				if p.Prune && len(users) > 0 && p.root.fields[section] == nil {
+					p.fail(want.line, "%s %s cannot be deleted, because these %s use it: %s", c.kind, name, section, jsonText(users))
+				}
 			}
 			if p.Prune && hasQueued(c.stored[name]) {
 				p.warn("%s %s has queued messages, which remain unsent until a %[1]s has that name again", c.kind, name)

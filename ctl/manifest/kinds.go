@@ -21,7 +21,7 @@ import (
 
 func sinks() *collection {
 	return &collection{
-		section: "sinks", kind: "sink", spec: "SinkSpec", defaults: object{"description": ""}, keys: "sink.s.", address: "url", usedBy: "rules",
+		section: "sinks", kind: "sink", spec: "SinkSpec", defaults: object{"description": ""}, keys: "sink.s.", address: "url", usedBy: []string{"rules"},
 		normalize: func(_ *cluster, key string) normalizer {
 			return func(text string) (string, string, error) {
 				return text, ruleengine.Sink{Settings: map[string]string{key: text}}.Redacted().Settings[key], nil

@@ -3,7 +3,7 @@
 //
 // Each top-level field of the file is a [section], which reads its part of the cluster, exports it, and plans the calls
 // that make the cluster match the file. Planning changes nothing and finds all errors that it can, so a [Plan] exists
-// only for a valid file. The fields of tenants, streams, rules, sinks and bridges come from the OpenAPI document and are not listed here.
+// only for a valid file. The fields of named objects, such as rules, come from the OpenAPI document and are not listed here.
 //
 // To add a kind of named object, write a function that returns a [collection], and add it to [sections].
 package manifest
@@ -41,7 +41,10 @@ type section interface {
 
 // sections returns the sections in the order of the file. A section comes after those that it refers to.
 func sections() []section {
-	return []section{new(pluginStates), new(runtimeSettings), new(accessRules), new(commonRules), tenants(), streams(), sinks(), bridges(), rules()}
+	return []section{
+		new(pluginStates), new(runtimeSettings), new(accessRules), new(commonRules), tenants(), streams(),
+		payloadSchemas(), validations(), sinks(), bridges(), rules(),
+	}
 }
 
 // cluster is the connection to a node, with the facts that several sections need.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
 
 // Options control how a file is compared with a cluster.
@@ -89,7 +90,8 @@ type planner struct {
 	willLoad map[string]bool            // cluster.loaded after the changes
 	remain   map[string]map[string]bool // the names that exist after the changes, by section
 
-	pluginLines map[string]int // of the plugins that the file lists
+	compiled    map[string]rulesql.Schema // the schemas of the file and the stored ones; nil for an invalid one
+	pluginLines map[string]int            // of the plugins that the file lists
 }
 
 // Plan validates the file and compares it with the cluster. It changes nothing.

@@ -793,6 +793,24 @@ func (e NodeStateDurability) Valid() bool {
 	}
 }
 
+// Defines values for PayloadSchemaType.
+const (
+	SchemaJSON     PayloadSchemaType = "json"
+	SchemaProtobuf PayloadSchemaType = "protobuf"
+)
+
+// Valid indicates whether the value is a known member of the PayloadSchemaType enum.
+func (e PayloadSchemaType) Valid() bool {
+	switch e {
+	case SchemaJSON:
+		return true
+	case SchemaProtobuf:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for Role.
 const (
 	RoleAdmin     Role = "admin"
@@ -1090,6 +1108,27 @@ func (e TroubleSeverity) Valid() bool {
 	case Notice:
 		return true
 	case Warning:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for ValidationAction.
+const (
+	ValidationDisconnect ValidationAction = "disconnect"
+	ValidationDrop       ValidationAction = "drop"
+	ValidationIgnore     ValidationAction = "ignore"
+)
+
+// Valid indicates whether the value is a known member of the ValidationAction enum.
+func (e ValidationAction) Valid() bool {
+	switch e {
+	case ValidationDisconnect:
+		return true
+	case ValidationDrop:
+		return true
+	case ValidationIgnore:
 		return true
 	default:
 		return false
@@ -2126,7 +2165,7 @@ type DeadLetters struct {
 	Total int `json:"total"`
 }
 
-// DecodedPayload A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other payload counts as CBOR or MessagePack if it is exactly one map in that format. The JSON is given as text, because many parsers round large integers.
+// DecodedPayload A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other payload counts as CBOR if it is exactly one map or array, and as MessagePack if it is exactly one map. The JSON is given as text, because many parsers round large integers.
 //
 // Example: {"format":"cbor","json":"{\"t\":21.5}"}
 type DecodedPayload struct {
@@ -2139,8 +2178,23 @@ type DecodedPayload struct {
 	// Json The result of `spb_metrics`, `schema_decode`, `cbor_decode` or `msgpack_decode`.
 	Json string `json:"json,omitempty"`
 
+	// Samples For Sparkplug, all samples in the order of the payload.
+	Samples []DecodedSamples `json:"samples,omitempty"`
+
 	// Values For Sparkplug, a JSON object with the value of each metric under its name.
 	Values string `json:"values,omitempty"`
+
+	// Warning Why some values are unknown or doubtful.
+	Warning string `json:"warning,omitempty"`
+}
+
+// DecodedSamples Samples of different Sparkplug metrics that have the same time.
+type DecodedSamples struct {
+	// At The timestamp of the samples. If it is missing, before the year 2000 or after the arrival of the message, it is the time of arrival.
+	At time.Time `json:"at"`
+
+	// Values A JSON object with the value of each sample under its name.
+	Values string `json:"values"`
 }
 
 // DelayedDeleted Example: {"deleted":250}
@@ -3138,6 +3192,60 @@ type Packets struct {
 	Total int64 `json:"total"`
 }
 
+// PayloadSchema defines model for PayloadSchema.
+type PayloadSchema struct {
+	// Definition The text of a JSON Schema, or a Protobuf descriptor set in Base64.
+	Definition string `json:"definition"`
+
+	// Etag The ETag with its quotes, to send as `If-Match`.
+	Etag string `json:"etag,omitempty"`
+
+	// JsonMapping Protobuf is decoded with its standard JSON mapping.
+	JsonMapping bool `json:"json_mapping"`
+
+	// MessageTypes The full names of the Protobuf message types.
+	MessageTypes []string `json:"message_types"`
+	Name         string   `json:"name"`
+
+	// Rules The rules that name the schema.
+	Rules []string `json:"rules"`
+
+	// Source What is defined in a configuration file is read-only.
+	Source RuleOrigin `json:"source"`
+
+	// Type The language of a schema.
+	Type PayloadSchemaType `json:"type"`
+
+	// Validations The validations that use the schema.
+	Validations []string `json:"validations"`
+
+	// Warnings Likely mistakes, such as unknown keywords.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// PayloadSchemaList defines model for PayloadSchemaList.
+type PayloadSchemaList struct {
+	Items []PayloadSchema `json:"items"`
+}
+
+// PayloadSchemaSpec defines model for PayloadSchemaSpec.
+type PayloadSchemaSpec struct {
+	// Definition The text of a JSON Schema, or a Protobuf descriptor set in Base64. The limit is 1 MB before encoding.
+	Definition string `json:"definition"`
+
+	// JsonMapping Decodes Protobuf with its standard JSON mapping, and not with the declared fields.
+	JsonMapping bool `json:"json_mapping,omitempty"`
+
+	// Name If it is given, it must equal the name in the path.
+	Name *string `json:"name,omitempty"`
+
+	// Type The language of a schema.
+	Type PayloadSchemaType `json:"type"`
+}
+
+// PayloadSchemaType The language of a schema.
+type PayloadSchemaType string
+
 // PendingNodes Nodes that have not confirmed the change. They apply it as soon as they receive it from the cluster.
 type PendingNodes = []string
 
@@ -3699,7 +3807,7 @@ type StepStage string
 type StoredMessage struct {
 	At time.Time `json:"at"`
 
-	// Decoded A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other payload counts as CBOR or MessagePack if it is exactly one map in that format. The JSON is given as text, because many parsers round large integers.
+	// Decoded A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other payload counts as CBOR if it is exactly one map or array, and as MessagePack if it is exactly one map. The JSON is given as text, because many parsers round large integers.
 	//
 	// Example: {"format":"cbor","json":"{\"t\":21.5}"}
 	Decoded *DecodedPayload `json:"decoded,omitempty"`
@@ -3796,7 +3904,7 @@ type StreamMessage struct {
 	// At When the message was accepted.
 	At time.Time `json:"at"`
 
-	// Decoded A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other payload counts as CBOR or MessagePack if it is exactly one map in that format. The JSON is given as text, because many parsers round large integers.
+	// Decoded A binary payload as JSON. Sparkplug is recognized by the topic, and Protobuf by the topic's validation. Any other payload counts as CBOR if it is exactly one map or array, and as MessagePack if it is exactly one map. The JSON is given as text, because many parsers round large integers.
 	//
 	// Example: {"format":"cbor","json":"{\"t\":21.5}"}
 	Decoded *DecodedPayload `json:"decoded,omitempty"`
@@ -3909,6 +4017,9 @@ type StreamSeries struct {
 
 	// Until The end of the period, exclusive.
 	Until time.Time `json:"until"`
+
+	// Warning Why some of those messages could not be decoded.
+	Warning string `json:"warning,omitempty"`
 }
 
 // StreamSpec Example: {"filters":["sensors/#"],"max_age":"30d","max_size":"1GB","name":"plant"}
@@ -4207,6 +4318,66 @@ type UserAccessPage struct {
 type UserProperty struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
+}
+
+// Validation defines model for Validation.
+type Validation struct {
+	// Etag The ETag with its quotes, to send as `If-Match`.
+	Etag string `json:"etag,omitempty"`
+
+	// Failed Invalid messages on all nodes, since each node started.
+	Failed int64 `json:"failed"`
+
+	// FailureAction What happens to an invalid message. `drop`, the default, rejects it. `disconnect` also disconnects its publisher. `ignore` only counts and reports it.
+	FailureAction ValidationAction `json:"failure_action"`
+
+	// MessageType Empty for a JSON Schema.
+	MessageType string `json:"message_type"`
+	Name        string `json:"name"`
+
+	// Passed Valid messages on all nodes, since each node started.
+	Passed int64 `json:"passed"`
+
+	// RefuseWills A client whose will is invalid is refused.
+	RefuseWills bool `json:"refuse_wills"`
+
+	// Schema The name of the schema.
+	Schema string `json:"schema"`
+
+	// Source What is defined in a configuration file is read-only.
+	Source RuleOrigin `json:"source"`
+
+	// Topics Topic filters.
+	Topics []string `json:"topics"`
+}
+
+// ValidationAction What happens to an invalid message. `drop`, the default, rejects it. `disconnect` also disconnects its publisher. `ignore` only counts and reports it.
+type ValidationAction string
+
+// ValidationList defines model for ValidationList.
+type ValidationList struct {
+	Items []Validation `json:"items"`
+}
+
+// ValidationSpec defines model for ValidationSpec.
+type ValidationSpec struct {
+	// FailureAction What happens to an invalid message. `drop`, the default, rejects it. `disconnect` also disconnects its publisher. `ignore` only counts and reports it.
+	FailureAction *ValidationAction `json:"failure_action,omitempty"`
+
+	// MessageType The message type of a Protobuf schema. Its package is optional.
+	MessageType string `json:"message_type,omitempty"`
+
+	// Name If it is given, it must equal the name in the path.
+	Name *string `json:"name,omitempty"`
+
+	// RefuseWills Refuses a client whose will is invalid. Otherwise such a client only raises an alert.
+	RefuseWills bool `json:"refuse_wills,omitempty"`
+
+	// Schema The name of the schema that the payloads must match.
+	Schema string `json:"schema"`
+
+	// Topics Topic filters. They include the prefix of a tenant and any mountpoint.
+	Topics []string `json:"topics"`
 }
 
 // WatchedMessages defines model for WatchedMessages.
@@ -4746,7 +4917,7 @@ type GetStreamSeriesParams struct {
 	// Offset Only messages with at least this offset.
 	Offset *StreamOffset `form:"offset,omitempty" json:"offset,omitempty"`
 
-	// Field A dotted path in a JSON payload, such as `motor.temp`. An array element is written `values[1]`, counted from 1 as in rules, and a key with special characters is written in double quotes. Without `field`, the payload itself is the number. A string that contains a number counts as that number, `true` as 1, and `false` as 0. A binary payload is read as a `DecodedPayload`, so the path of a Sparkplug metric is its name.
+	// Field A dotted path in a JSON payload, such as `motor.temp`. An array element is written `values[1]`, counted from 1 as in rules, and a key with special characters is written in double quotes. Without `field`, the payload itself is the number. A string that contains a number counts as that number, `true` as 1, and `false` as 0. A binary payload is read as a `DecodedPayload`, so the path of a Sparkplug metric is its name. Each Sparkplug sample counts at its own time, if it has arrived within a day after the period.
 	Field *string `form:"field,omitempty" json:"field,omitempty"`
 
 	// Points The maximum number of intervals. An interval is a whole number of milliseconds.
@@ -4923,6 +5094,9 @@ type PutRuleJSONRequestBody = RuleSpec
 // StartBackfillJSONRequestBody defines body for StartBackfill for application/json ContentType.
 type StartBackfillJSONRequestBody = BackfillPeriod
 
+// PutSchemaJSONRequestBody defines body for PutSchema for application/json ContentType.
+type PutSchemaJSONRequestBody = PayloadSchemaSpec
+
 // CreateSinkJSONRequestBody defines body for CreateSink for application/json ContentType.
 type CreateSinkJSONRequestBody = SinkSpec
 
@@ -4946,6 +5120,9 @@ type CreateTenantJSONRequestBody = TenantSpec
 
 // PutTenantJSONRequestBody defines body for PutTenant for application/json ContentType.
 type PutTenantJSONRequestBody = TenantSpec
+
+// PutValidationJSONRequestBody defines body for PutValidation for application/json ContentType.
+type PutValidationJSONRequestBody = ValidationSpec
 
 // RequestEditorFn is the function signature for the RequestEditor callback function
 type RequestEditorFn func(ctx context.Context, req *http.Request) error
@@ -5883,7 +6060,7 @@ type ClientInterface interface {
 
 	// SetPluginLoadedWithBody Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -5892,7 +6069,7 @@ type ClientInterface interface {
 
 	// SetPluginLoaded Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6066,6 +6243,45 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
 	StartBackfill(ctx context.Context, name string, body StartBackfillJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListSchemas List schemas
+	//
+	// Returns the schemas of the cluster and those of this node's configuration file.
+	//
+	// Corresponds with GET /schemas (the `ListSchemas` operationId).
+	ListSchemas(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteSchema Delete a schema
+	//
+	// The response is 409 if a rule or a validation uses the schema, or if the schema is from a configuration file.
+	//
+	// Corresponds with DELETE /schemas/{name} (the `DeleteSchema` operationId).
+	DeleteSchema(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetSchema Get a schema
+	//
+	// Returns the definition of a schema, with its warnings and the rules and validations that use it.
+	//
+	// Corresponds with GET /schemas/{name} (the `GetSchema` operationId).
+	GetSchema(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutSchemaWithBody Create or replace a schema
+	//
+	// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+	PutSchemaWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutSchema Create or replace a schema
+	//
+	// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+	PutSchema(ctx context.Context, name string, body PutSchemaJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetSetup Get the client addresses and their protection
 	//
@@ -6350,6 +6566,45 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /usage (the `GetUsage` operationId).
 	GetUsage(ctx context.Context, params *GetUsageParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListValidations List validations
+	//
+	// Returns the validations of the cluster and those of this node's configuration file.
+	//
+	// Corresponds with GET /validations (the `ListValidations` operationId).
+	ListValidations(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteValidation Delete a validation
+	//
+	// The response is 409 if the validation is from a configuration file.
+	//
+	// Corresponds with DELETE /validations/{name} (the `DeleteValidation` operationId).
+	DeleteValidation(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// GetValidation Get a validation
+	//
+	// Returns the definition of a validation, with the counters of all nodes.
+	//
+	// Corresponds with GET /validations/{name} (the `GetValidation` operationId).
+	GetValidation(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutValidationWithBody Create or replace a validation
+	//
+	// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+	PutValidationWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PutValidation Create or replace a validation
+	//
+	// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+	PutValidation(ctx context.Context, name string, body PutValidationJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 }
 
 // GetAccessRules Get the access rules
@@ -8314,7 +8569,7 @@ func (c *APIClient) ListPluginStates(ctx context.Context, reqEditors ...RequestE
 
 // SetPluginLoadedWithBody Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8333,7 +8588,7 @@ func (c *APIClient) SetPluginLoadedWithBody(ctx context.Context, name string, co
 
 // SetPluginLoaded Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -8708,6 +8963,95 @@ func (c *APIClient) StartBackfillWithBody(ctx context.Context, name string, cont
 // Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
 func (c *APIClient) StartBackfill(ctx context.Context, name string, body StartBackfillJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewStartBackfillRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListSchemas List schemas
+//
+// Returns the schemas of the cluster and those of this node's configuration file.
+//
+// Corresponds with GET /schemas (the `ListSchemas` operationId).
+func (c *APIClient) ListSchemas(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListSchemasRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteSchema Delete a schema
+//
+// The response is 409 if a rule or a validation uses the schema, or if the schema is from a configuration file.
+//
+// Corresponds with DELETE /schemas/{name} (the `DeleteSchema` operationId).
+func (c *APIClient) DeleteSchema(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteSchemaRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetSchema Get a schema
+//
+// Returns the definition of a schema, with its warnings and the rules and validations that use it.
+//
+// Corresponds with GET /schemas/{name} (the `GetSchema` operationId).
+func (c *APIClient) GetSchema(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetSchemaRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutSchemaWithBody Create or replace a schema
+//
+// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+func (c *APIClient) PutSchemaWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutSchemaRequestWithBody(c.Server, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutSchema Create or replace a schema
+//
+// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+func (c *APIClient) PutSchema(ctx context.Context, name string, body PutSchemaJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutSchemaRequest(c.Server, name, body)
 	if err != nil {
 		return nil, err
 	}
@@ -9352,6 +9696,95 @@ func (c *APIClient) ListTroubles(ctx context.Context, reqEditors ...RequestEdito
 // Corresponds with GET /usage (the `GetUsage` operationId).
 func (c *APIClient) GetUsage(ctx context.Context, params *GetUsageParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetUsageRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListValidations List validations
+//
+// Returns the validations of the cluster and those of this node's configuration file.
+//
+// Corresponds with GET /validations (the `ListValidations` operationId).
+func (c *APIClient) ListValidations(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListValidationsRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteValidation Delete a validation
+//
+// The response is 409 if the validation is from a configuration file.
+//
+// Corresponds with DELETE /validations/{name} (the `DeleteValidation` operationId).
+func (c *APIClient) DeleteValidation(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteValidationRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// GetValidation Get a validation
+//
+// Returns the definition of a validation, with the counters of all nodes.
+//
+// Corresponds with GET /validations/{name} (the `GetValidation` operationId).
+func (c *APIClient) GetValidation(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetValidationRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutValidationWithBody Create or replace a validation
+//
+// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+func (c *APIClient) PutValidationWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutValidationRequestWithBody(c.Server, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PutValidation Create or replace a validation
+//
+// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+func (c *APIClient) PutValidation(ctx context.Context, name string, body PutValidationJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPutValidationRequest(c.Server, name, body)
 	if err != nil {
 		return nil, err
 	}
@@ -14157,6 +14590,148 @@ func NewStartBackfillRequestWithBody(server string, name string, contentType str
 	return req, nil
 }
 
+// NewListSchemasRequest constructs an http.Request for the ListSchemas method
+func NewListSchemasRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/schemas")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewDeleteSchemaRequest constructs an http.Request for the DeleteSchema method
+func NewDeleteSchemaRequest(server string, name string) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/schemas/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetSchemaRequest constructs an http.Request for the GetSchema method
+func NewGetSchemaRequest(server string, name string) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/schemas/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPutSchemaRequest calls the generic PutSchema builder with application/json body
+func NewPutSchemaRequest(server string, name string, body PutSchemaJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPutSchemaRequestWithBody(server, name, "application/json", bodyReader)
+}
+
+// NewPutSchemaRequestWithBody constructs an http.Request for the PutSchema method, with any body, and a specified content type
+func NewPutSchemaRequestWithBody(server string, name string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/schemas/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewGetSetupRequest constructs an http.Request for the GetSetup method
 func NewGetSetupRequest(server string) (*http.Request, error) {
 	var err error
@@ -15738,6 +16313,148 @@ func NewGetUsageRequest(server string, params *GetUsageParams) (*http.Request, e
 	return req, nil
 }
 
+// NewListValidationsRequest constructs an http.Request for the ListValidations method
+func NewListValidationsRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/validations")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewDeleteValidationRequest constructs an http.Request for the DeleteValidation method
+func NewDeleteValidationRequest(server string, name string) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/validations/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetValidationRequest constructs an http.Request for the GetValidation method
+func NewGetValidationRequest(server string, name string) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/validations/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewPutValidationRequest calls the generic PutValidation builder with application/json body
+func NewPutValidationRequest(server string, name string, body PutValidationJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPutValidationRequestWithBody(server, name, "application/json", bodyReader)
+}
+
+// NewPutValidationRequestWithBody constructs an http.Request for the PutValidation method, with any body, and a specified content type
+func NewPutValidationRequestWithBody(server string, name string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/validations/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 func (c *APIClient) applyEditors(ctx context.Context, req *http.Request, additionalEditors []RequestEditorFn) error {
 	for _, r := range c.RequestEditors {
 		if err := r(ctx, req); err != nil {
@@ -16758,7 +17475,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetPluginLoadedWithBodyWithResponse Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -16767,7 +17484,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetPluginLoadedWithResponse Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -16953,6 +17670,51 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with POST /rules/{name}/backfill (the `StartBackfill` operationId).
 	StartBackfillWithResponse(ctx context.Context, name string, body StartBackfillJSONRequestBody, reqEditors ...RequestEditorFn) (*StartBackfillResponse, error)
+
+	// ListSchemasWithResponse List schemas
+	//
+	// Returns the schemas of the cluster and those of this node's configuration file.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /schemas (the `ListSchemas` operationId).
+	ListSchemasWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListSchemasResponse, error)
+
+	// DeleteSchemaWithResponse Delete a schema
+	//
+	// The response is 409 if a rule or a validation uses the schema, or if the schema is from a configuration file.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /schemas/{name} (the `DeleteSchema` operationId).
+	DeleteSchemaWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*DeleteSchemaResponse, error)
+
+	// GetSchemaWithResponse Get a schema
+	//
+	// Returns the definition of a schema, with its warnings and the rules and validations that use it.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /schemas/{name} (the `GetSchema` operationId).
+	GetSchemaWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*GetSchemaResponse, error)
+
+	// PutSchemaWithBodyWithResponse Create or replace a schema
+	//
+	// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+	PutSchemaWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutSchemaResponse, error)
+
+	// PutSchemaWithResponse Create or replace a schema
+	//
+	// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+	PutSchemaWithResponse(ctx context.Context, name string, body PutSchemaJSONRequestBody, reqEditors ...RequestEditorFn) (*PutSchemaResponse, error)
 
 	// GetSetupWithResponse Get the client addresses and their protection
 	//
@@ -17277,6 +18039,51 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /usage (the `GetUsage` operationId).
 	GetUsageWithResponse(ctx context.Context, params *GetUsageParams, reqEditors ...RequestEditorFn) (*GetUsageResponse, error)
+
+	// ListValidationsWithResponse List validations
+	//
+	// Returns the validations of the cluster and those of this node's configuration file.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /validations (the `ListValidations` operationId).
+	ListValidationsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListValidationsResponse, error)
+
+	// DeleteValidationWithResponse Delete a validation
+	//
+	// The response is 409 if the validation is from a configuration file.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /validations/{name} (the `DeleteValidation` operationId).
+	DeleteValidationWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*DeleteValidationResponse, error)
+
+	// GetValidationWithResponse Get a validation
+	//
+	// Returns the definition of a validation, with the counters of all nodes.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /validations/{name} (the `GetValidation` operationId).
+	GetValidationWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*GetValidationResponse, error)
+
+	// PutValidationWithBodyWithResponse Create or replace a validation
+	//
+	// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+	PutValidationWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutValidationResponse, error)
+
+	// PutValidationWithResponse Create or replace a validation
+	//
+	// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+	PutValidationWithResponse(ctx context.Context, name string, body PutValidationJSONRequestBody, reqEditors ...RequestEditorFn) (*PutValidationResponse, error)
 }
 
 type GetAccessRulesResponse struct {
@@ -22816,6 +23623,226 @@ func (r StartBackfillResponse) ContentType() string {
 	return ""
 }
 
+type ListSchemasResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PayloadSchemaList
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListSchemasResponse) GetJSON200() *PayloadSchemaList {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListSchemasResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListSchemasResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListSchemasResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListSchemasResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListSchemasResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteSchemaResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r DeleteSchemaResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r DeleteSchemaResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r DeleteSchemaResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteSchemaResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteSchemaResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteSchemaResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteSchemaResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetSchemaResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PayloadSchema
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetSchemaResponse) GetJSON200() *PayloadSchema {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetSchemaResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetSchemaResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r GetSchemaResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetSchemaResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetSchemaResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetSchemaResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PutSchemaResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PayloadSchema
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PutSchemaResponse) GetJSON200() *PayloadSchema {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PutSchemaResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PutSchemaResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PutSchemaResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PutSchemaResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PutSchemaResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PutSchemaResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PutSchemaResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type GetSetupResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -24448,6 +25475,226 @@ func (r GetUsageResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetUsageResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListValidationsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *ValidationList
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListValidationsResponse) GetJSON200() *ValidationList {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListValidationsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListValidationsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListValidationsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListValidationsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListValidationsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteValidationResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r DeleteValidationResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r DeleteValidationResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r DeleteValidationResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteValidationResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteValidationResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteValidationResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteValidationResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetValidationResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Validation
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetValidationResponse) GetJSON200() *Validation {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetValidationResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r GetValidationResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r GetValidationResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetValidationResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetValidationResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetValidationResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PutValidationResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Validation
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PutValidationResponse) GetJSON200() *Validation {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PutValidationResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PutValidationResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PutValidationResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PutValidationResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PutValidationResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PutValidationResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PutValidationResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -26090,7 +27337,7 @@ func (c *ClientWithResponses) ListPluginStatesWithResponse(ctx context.Context, 
 
 // SetPluginLoadedWithBodyWithResponse Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -26105,7 +27352,7 @@ func (c *ClientWithResponses) SetPluginLoadedWithBodyWithResponse(ctx context.Co
 
 // SetPluginLoadedWithResponse Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -26416,6 +27663,81 @@ func (c *ClientWithResponses) StartBackfillWithResponse(ctx context.Context, nam
 		return nil, err
 	}
 	return ParseStartBackfillResponse(rsp)
+}
+
+// ListSchemasWithResponse List schemas
+//
+// Returns the schemas of the cluster and those of this node's configuration file.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /schemas (the `ListSchemas` operationId).
+func (c *ClientWithResponses) ListSchemasWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListSchemasResponse, error) {
+	rsp, err := c.ListSchemas(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListSchemasResponse(rsp)
+}
+
+// DeleteSchemaWithResponse Delete a schema
+//
+// The response is 409 if a rule or a validation uses the schema, or if the schema is from a configuration file.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /schemas/{name} (the `DeleteSchema` operationId).
+func (c *ClientWithResponses) DeleteSchemaWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*DeleteSchemaResponse, error) {
+	rsp, err := c.DeleteSchema(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteSchemaResponse(rsp)
+}
+
+// GetSchemaWithResponse Get a schema
+//
+// Returns the definition of a schema, with its warnings and the rules and validations that use it.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /schemas/{name} (the `GetSchema` operationId).
+func (c *ClientWithResponses) GetSchemaWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*GetSchemaResponse, error) {
+	rsp, err := c.GetSchema(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetSchemaResponse(rsp)
+}
+
+// PutSchemaWithBodyWithResponse Create or replace a schema
+//
+// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+func (c *ClientWithResponses) PutSchemaWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutSchemaResponse, error) {
+	rsp, err := c.PutSchemaWithBody(ctx, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutSchemaResponse(rsp)
+}
+
+// PutSchemaWithResponse Create or replace a schema
+//
+// The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a configuration file defines the name, or if a node runs a release without stored schemas.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /schemas/{name} (the `PutSchema` operationId).
+func (c *ClientWithResponses) PutSchemaWithResponse(ctx context.Context, name string, body PutSchemaJSONRequestBody, reqEditors ...RequestEditorFn) (*PutSchemaResponse, error) {
+	rsp, err := c.PutSchema(ctx, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutSchemaResponse(rsp)
 }
 
 // GetSetupWithResponse Get the client addresses and their protection
@@ -26956,6 +28278,81 @@ func (c *ClientWithResponses) GetUsageWithResponse(ctx context.Context, params *
 		return nil, err
 	}
 	return ParseGetUsageResponse(rsp)
+}
+
+// ListValidationsWithResponse List validations
+//
+// Returns the validations of the cluster and those of this node's configuration file.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /validations (the `ListValidations` operationId).
+func (c *ClientWithResponses) ListValidationsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListValidationsResponse, error) {
+	rsp, err := c.ListValidations(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListValidationsResponse(rsp)
+}
+
+// DeleteValidationWithResponse Delete a validation
+//
+// The response is 409 if the validation is from a configuration file.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /validations/{name} (the `DeleteValidation` operationId).
+func (c *ClientWithResponses) DeleteValidationWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*DeleteValidationResponse, error) {
+	rsp, err := c.DeleteValidation(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteValidationResponse(rsp)
+}
+
+// GetValidationWithResponse Get a validation
+//
+// Returns the definition of a validation, with the counters of all nodes.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /validations/{name} (the `GetValidation` operationId).
+func (c *ClientWithResponses) GetValidationWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*GetValidationResponse, error) {
+	rsp, err := c.GetValidation(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetValidationResponse(rsp)
+}
+
+// PutValidationWithBodyWithResponse Create or replace a validation
+//
+// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+func (c *ClientWithResponses) PutValidationWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PutValidationResponse, error) {
+	rsp, err := c.PutValidationWithBody(ctx, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutValidationResponse(rsp)
+}
+
+// PutValidationWithResponse Create or replace a validation
+//
+// The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409 if a configuration file defines the name, or if a node runs a release without stored validations.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PUT /validations/{name} (the `PutValidation` operationId).
+func (c *ClientWithResponses) PutValidationWithResponse(ctx context.Context, name string, body PutValidationJSONRequestBody, reqEditors ...RequestEditorFn) (*PutValidationResponse, error) {
+	rsp, err := c.PutValidation(ctx, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePutValidationResponse(rsp)
 }
 
 // ParseGetAccessRulesResponse parses an HTTP response from a GetAccessRulesWithResponse call
@@ -31088,6 +32485,169 @@ func ParseStartBackfillResponse(rsp *http.Response) (*StartBackfillResponse, err
 	return response, nil
 }
 
+// ParseListSchemasResponse parses an HTTP response from a ListSchemasWithResponse call
+func ParseListSchemasResponse(rsp *http.Response) (*ListSchemasResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListSchemasResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PayloadSchemaList
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteSchemaResponse parses an HTTP response from a DeleteSchemaWithResponse call
+func ParseDeleteSchemaResponse(rsp *http.Response) (*DeleteSchemaResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteSchemaResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetSchemaResponse parses an HTTP response from a GetSchemaWithResponse call
+func ParseGetSchemaResponse(rsp *http.Response) (*GetSchemaResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetSchemaResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PayloadSchema
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePutSchemaResponse parses an HTTP response from a PutSchemaWithResponse call
+func ParsePutSchemaResponse(rsp *http.Response) (*PutSchemaResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PutSchemaResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PayloadSchema
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseGetSetupResponse parses an HTTP response from a GetSetupWithResponse call
 func ParseGetSetupResponse(rsp *http.Response) (*GetSetupResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -32318,6 +33878,169 @@ func ParseGetUsageResponse(rsp *http.Response) (*GetUsageResponse, error) {
 	return response, nil
 }
 
+// ParseListValidationsResponse parses an HTTP response from a ListValidationsWithResponse call
+func ParseListValidationsResponse(rsp *http.Response) (*ListValidationsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListValidationsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest ValidationList
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteValidationResponse parses an HTTP response from a DeleteValidationWithResponse call
+func ParseDeleteValidationResponse(rsp *http.Response) (*DeleteValidationResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteValidationResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetValidationResponse parses an HTTP response from a GetValidationWithResponse call
+func ParseGetValidationResponse(rsp *http.Response) (*GetValidationResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetValidationResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Validation
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePutValidationResponse parses an HTTP response from a PutValidationWithResponse call
+func ParsePutValidationResponse(rsp *http.Response) (*PutValidationResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PutValidationResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Validation
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
 	// GetAccessRules Get the access rules
@@ -32614,6 +34337,18 @@ type ServerInterface interface {
 	// StartBackfill Run a rule on recorded messages
 	// (POST /rules/{name}/backfill)
 	StartBackfill(ctx echo.Context, name string) error
+	// ListSchemas List schemas
+	// (GET /schemas)
+	ListSchemas(ctx echo.Context) error
+	// DeleteSchema Delete a schema
+	// (DELETE /schemas/{name})
+	DeleteSchema(ctx echo.Context, name string) error
+	// GetSchema Get a schema
+	// (GET /schemas/{name})
+	GetSchema(ctx echo.Context, name string) error
+	// PutSchema Create or replace a schema
+	// (PUT /schemas/{name})
+	PutSchema(ctx echo.Context, name string) error
 	// GetSetup Get the client addresses and their protection
 	// (GET /setup)
 	GetSetup(ctx echo.Context) error
@@ -32698,6 +34433,18 @@ type ServerInterface interface {
 	// GetUsage List the largest users of disk space and memory
 	// (GET /usage)
 	GetUsage(ctx echo.Context, params GetUsageParams) error
+	// ListValidations List validations
+	// (GET /validations)
+	ListValidations(ctx echo.Context) error
+	// DeleteValidation Delete a validation
+	// (DELETE /validations/{name})
+	DeleteValidation(ctx echo.Context, name string) error
+	// GetValidation Get a validation
+	// (GET /validations/{name})
+	GetValidation(ctx echo.Context, name string) error
+	// PutValidation Create or replace a validation
+	// (PUT /validations/{name})
+	PutValidation(ctx echo.Context, name string) error
 }
 
 // ServerInterfaceWrapper converts echo contexts to parameters.
@@ -34531,6 +36278,63 @@ func (w *ServerInterfaceWrapper) StartBackfill(ctx echo.Context) error {
 	return err
 }
 
+// ListSchemas converts echo context to params.
+func (w *ServerInterfaceWrapper) ListSchemas(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListSchemas(ctx)
+	return err
+}
+
+// DeleteSchema converts echo context to params.
+func (w *ServerInterfaceWrapper) DeleteSchema(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.DeleteSchema(ctx, name)
+	return err
+}
+
+// GetSchema converts echo context to params.
+func (w *ServerInterfaceWrapper) GetSchema(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetSchema(ctx, name)
+	return err
+}
+
+// PutSchema converts echo context to params.
+func (w *ServerInterfaceWrapper) PutSchema(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PutSchema(ctx, name)
+	return err
+}
+
 // GetSetup converts echo context to params.
 func (w *ServerInterfaceWrapper) GetSetup(ctx echo.Context) error {
 	var err error
@@ -35174,6 +36978,63 @@ func (w *ServerInterfaceWrapper) GetUsage(ctx echo.Context) error {
 	return err
 }
 
+// ListValidations converts echo context to params.
+func (w *ServerInterfaceWrapper) ListValidations(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListValidations(ctx)
+	return err
+}
+
+// DeleteValidation converts echo context to params.
+func (w *ServerInterfaceWrapper) DeleteValidation(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.DeleteValidation(ctx, name)
+	return err
+}
+
+// GetValidation converts echo context to params.
+func (w *ServerInterfaceWrapper) GetValidation(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetValidation(ctx, name)
+	return err
+}
+
+// PutValidation converts echo context to params.
+func (w *ServerInterfaceWrapper) PutValidation(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PutValidation(ctx, name)
+	return err
+}
+
 // This is a simple interface which specifies echo.Route addition functions which
 // are present on both echo.Echo and echo.Group, since we want to allow using
 // either of them for path registration
@@ -35319,6 +37180,10 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/rules/:name/backfill", wrapper.StartBackfill, options.OperationMiddlewares["start_backfill"]...)
 	router.POST(options.BaseURL+"/rules/test", wrapper.TestRule, options.OperationMiddlewares["test_rule"]...)
 	router.POST(options.BaseURL+"/rules/trial", wrapper.TryRule, options.OperationMiddlewares["try_rule"]...)
+	router.GET(options.BaseURL+"/schemas", wrapper.ListSchemas, options.OperationMiddlewares["list_schemas"]...)
+	router.DELETE(options.BaseURL+"/schemas/:name", wrapper.DeleteSchema, options.OperationMiddlewares["delete_schema"]...)
+	router.GET(options.BaseURL+"/schemas/:name", wrapper.GetSchema, options.OperationMiddlewares["get_schema"]...)
+	router.PUT(options.BaseURL+"/schemas/:name", wrapper.PutSchema, options.OperationMiddlewares["put_schema"]...)
 	router.GET(options.BaseURL+"/setup", wrapper.GetSetup, options.OperationMiddlewares["get_setup"]...)
 	router.GET(options.BaseURL+"/sink_types", wrapper.ListSinkTypes, options.OperationMiddlewares["list_sink_types"]...)
 	router.GET(options.BaseURL+"/sinks", wrapper.ListSinks, options.OperationMiddlewares["list_sinks"]...)
@@ -35347,6 +37212,10 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/topics", wrapper.BrowseTopics, options.OperationMiddlewares["browse_topics"]...)
 	router.GET(options.BaseURL+"/troubles", wrapper.ListTroubles, options.OperationMiddlewares["list_troubles"]...)
 	router.GET(options.BaseURL+"/usage", wrapper.GetUsage, options.OperationMiddlewares["get_usage"]...)
+	router.GET(options.BaseURL+"/validations", wrapper.ListValidations, options.OperationMiddlewares["list_validations"]...)
+	router.DELETE(options.BaseURL+"/validations/:name", wrapper.DeleteValidation, options.OperationMiddlewares["delete_validation"]...)
+	router.GET(options.BaseURL+"/validations/:name", wrapper.GetValidation, options.OperationMiddlewares["get_validation"]...)
+	router.PUT(options.BaseURL+"/validations/:name", wrapper.PutValidation, options.OperationMiddlewares["put_validation"]...)
 
 }
 
@@ -41916,6 +43785,258 @@ func (response StartBackfill409JSONResponse) VisitStartBackfillResponse(w http.R
 	return err
 }
 
+type ListSchemasRequestObject struct {
+}
+
+type ListSchemasResponseObject interface {
+	VisitListSchemasResponse(w http.ResponseWriter) error
+}
+
+type ListSchemas200JSONResponse PayloadSchemaList
+
+func (response ListSchemas200JSONResponse) VisitListSchemasResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListSchemas401TextResponse UnauthorizedTextResponse
+
+func (response ListSchemas401TextResponse) VisitListSchemasResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListSchemas403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListSchemas403JSONResponse) VisitListSchemasResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteSchemaRequestObject struct {
+	Name string `json:"name"`
+}
+
+type DeleteSchemaResponseObject interface {
+	VisitDeleteSchemaResponse(w http.ResponseWriter) error
+}
+
+type DeleteSchema204Response struct {
+}
+
+func (response DeleteSchema204Response) VisitDeleteSchemaResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type DeleteSchema401TextResponse UnauthorizedTextResponse
+
+func (response DeleteSchema401TextResponse) VisitDeleteSchemaResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type DeleteSchema403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response DeleteSchema403JSONResponse) VisitDeleteSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteSchema404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response DeleteSchema404JSONResponse) VisitDeleteSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteSchema409JSONResponse struct{ RefusedJSONResponse }
+
+func (response DeleteSchema409JSONResponse) VisitDeleteSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetSchemaRequestObject struct {
+	Name string `json:"name"`
+}
+
+type GetSchemaResponseObject interface {
+	VisitGetSchemaResponse(w http.ResponseWriter) error
+}
+
+type GetSchema200JSONResponse PayloadSchema
+
+func (response GetSchema200JSONResponse) VisitGetSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetSchema401TextResponse UnauthorizedTextResponse
+
+func (response GetSchema401TextResponse) VisitGetSchemaResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetSchema403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetSchema403JSONResponse) VisitGetSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetSchema404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetSchema404JSONResponse) VisitGetSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutSchemaRequestObject struct {
+	Name string `json:"name"`
+	Body *PutSchemaJSONRequestBody
+}
+
+type PutSchemaResponseObject interface {
+	VisitPutSchemaResponse(w http.ResponseWriter) error
+}
+
+type PutSchema200JSONResponse PayloadSchema
+
+func (response PutSchema200JSONResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutSchema400JSONResponse struct{ WrongJSONResponse }
+
+func (response PutSchema400JSONResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutSchema401TextResponse UnauthorizedTextResponse
+
+func (response PutSchema401TextResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PutSchema403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PutSchema403JSONResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutSchema409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PutSchema409JSONResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetSetupRequestObject struct {
 }
 
@@ -43875,6 +45996,258 @@ func (response GetUsage404JSONResponse) VisitGetUsageResponse(w http.ResponseWri
 	return err
 }
 
+type ListValidationsRequestObject struct {
+}
+
+type ListValidationsResponseObject interface {
+	VisitListValidationsResponse(w http.ResponseWriter) error
+}
+
+type ListValidations200JSONResponse ValidationList
+
+func (response ListValidations200JSONResponse) VisitListValidationsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListValidations401TextResponse UnauthorizedTextResponse
+
+func (response ListValidations401TextResponse) VisitListValidationsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListValidations403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListValidations403JSONResponse) VisitListValidationsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteValidationRequestObject struct {
+	Name string `json:"name"`
+}
+
+type DeleteValidationResponseObject interface {
+	VisitDeleteValidationResponse(w http.ResponseWriter) error
+}
+
+type DeleteValidation204Response struct {
+}
+
+func (response DeleteValidation204Response) VisitDeleteValidationResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type DeleteValidation401TextResponse UnauthorizedTextResponse
+
+func (response DeleteValidation401TextResponse) VisitDeleteValidationResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type DeleteValidation403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response DeleteValidation403JSONResponse) VisitDeleteValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteValidation404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response DeleteValidation404JSONResponse) VisitDeleteValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteValidation409JSONResponse struct{ RefusedJSONResponse }
+
+func (response DeleteValidation409JSONResponse) VisitDeleteValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetValidationRequestObject struct {
+	Name string `json:"name"`
+}
+
+type GetValidationResponseObject interface {
+	VisitGetValidationResponse(w http.ResponseWriter) error
+}
+
+type GetValidation200JSONResponse Validation
+
+func (response GetValidation200JSONResponse) VisitGetValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetValidation401TextResponse UnauthorizedTextResponse
+
+func (response GetValidation401TextResponse) VisitGetValidationResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetValidation403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetValidation403JSONResponse) VisitGetValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetValidation404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response GetValidation404JSONResponse) VisitGetValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutValidationRequestObject struct {
+	Name string `json:"name"`
+	Body *PutValidationJSONRequestBody
+}
+
+type PutValidationResponseObject interface {
+	VisitPutValidationResponse(w http.ResponseWriter) error
+}
+
+type PutValidation200JSONResponse Validation
+
+func (response PutValidation200JSONResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutValidation400JSONResponse struct{ WrongJSONResponse }
+
+func (response PutValidation400JSONResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutValidation401TextResponse UnauthorizedTextResponse
+
+func (response PutValidation401TextResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PutValidation403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PutValidation403JSONResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutValidation409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PutValidation409JSONResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
 	// GetAccessRules Get the access rules
@@ -44171,6 +46544,18 @@ type StrictServerInterface interface {
 	// StartBackfill Run a rule on recorded messages
 	// (POST /rules/{name}/backfill)
 	StartBackfill(ctx context.Context, request StartBackfillRequestObject) (StartBackfillResponseObject, error)
+	// ListSchemas List schemas
+	// (GET /schemas)
+	ListSchemas(ctx context.Context, request ListSchemasRequestObject) (ListSchemasResponseObject, error)
+	// DeleteSchema Delete a schema
+	// (DELETE /schemas/{name})
+	DeleteSchema(ctx context.Context, request DeleteSchemaRequestObject) (DeleteSchemaResponseObject, error)
+	// GetSchema Get a schema
+	// (GET /schemas/{name})
+	GetSchema(ctx context.Context, request GetSchemaRequestObject) (GetSchemaResponseObject, error)
+	// PutSchema Create or replace a schema
+	// (PUT /schemas/{name})
+	PutSchema(ctx context.Context, request PutSchemaRequestObject) (PutSchemaResponseObject, error)
 	// GetSetup Get the client addresses and their protection
 	// (GET /setup)
 	GetSetup(ctx context.Context, request GetSetupRequestObject) (GetSetupResponseObject, error)
@@ -44255,6 +46640,18 @@ type StrictServerInterface interface {
 	// GetUsage List the largest users of disk space and memory
 	// (GET /usage)
 	GetUsage(ctx context.Context, request GetUsageRequestObject) (GetUsageResponseObject, error)
+	// ListValidations List validations
+	// (GET /validations)
+	ListValidations(ctx context.Context, request ListValidationsRequestObject) (ListValidationsResponseObject, error)
+	// DeleteValidation Delete a validation
+	// (DELETE /validations/{name})
+	DeleteValidation(ctx context.Context, request DeleteValidationRequestObject) (DeleteValidationResponseObject, error)
+	// GetValidation Get a validation
+	// (GET /validations/{name})
+	GetValidation(ctx context.Context, request GetValidationRequestObject) (GetValidationResponseObject, error)
+	// PutValidation Create or replace a validation
+	// (PUT /validations/{name})
+	PutValidation(ctx context.Context, request PutValidationRequestObject) (PutValidationResponseObject, error)
 }
 
 type StrictHandlerFunc func(ctx echo.Context, request any) (any, error)
@@ -47432,6 +49829,127 @@ func (sh *strictHandler) StartBackfill(ctx echo.Context, name string) error {
 	return nil
 }
 
+// ListSchemas operation middleware
+func (sh *strictHandler) ListSchemas(ctx echo.Context) error {
+	var request ListSchemasRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListSchemas(ctx.Request().Context(), request.(ListSchemasRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListSchemas")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListSchemasResponseObject); ok {
+		return validResponse.VisitListSchemasResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// DeleteSchema operation middleware
+func (sh *strictHandler) DeleteSchema(ctx echo.Context, name string) error {
+	var request DeleteSchemaRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteSchema(ctx.Request().Context(), request.(DeleteSchemaRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteSchema")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(DeleteSchemaResponseObject); ok {
+		return validResponse.VisitDeleteSchemaResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetSchema operation middleware
+func (sh *strictHandler) GetSchema(ctx echo.Context, name string) error {
+	var request GetSchemaRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetSchema(ctx.Request().Context(), request.(GetSchemaRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetSchema")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetSchemaResponseObject); ok {
+		return validResponse.VisitGetSchemaResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PutSchema operation middleware
+func (sh *strictHandler) PutSchema(ctx echo.Context, name string) error {
+	var request PutSchemaRequestObject
+
+	request.Name = name
+
+	var body PutSchemaJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PutSchema(ctx.Request().Context(), request.(PutSchemaRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PutSchema")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PutSchemaResponseObject); ok {
+		return validResponse.VisitPutSchemaResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // GetSetup operation middleware
 func (sh *strictHandler) GetSetup(ctx echo.Context) error {
 	var request GetSetupRequestObject
@@ -48302,697 +50820,840 @@ func (sh *strictHandler) GetUsage(ctx echo.Context, params GetUsageParams) error
 	return nil
 }
 
+// ListValidations operation middleware
+func (sh *strictHandler) ListValidations(ctx echo.Context) error {
+	var request ListValidationsRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListValidations(ctx.Request().Context(), request.(ListValidationsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListValidations")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListValidationsResponseObject); ok {
+		return validResponse.VisitListValidationsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// DeleteValidation operation middleware
+func (sh *strictHandler) DeleteValidation(ctx echo.Context, name string) error {
+	var request DeleteValidationRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteValidation(ctx.Request().Context(), request.(DeleteValidationRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteValidation")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(DeleteValidationResponseObject); ok {
+		return validResponse.VisitDeleteValidationResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetValidation operation middleware
+func (sh *strictHandler) GetValidation(ctx echo.Context, name string) error {
+	var request GetValidationRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetValidation(ctx.Request().Context(), request.(GetValidationRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetValidation")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetValidationResponseObject); ok {
+		return validResponse.VisitGetValidationResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PutValidation operation middleware
+func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
+	var request PutValidationRequestObject
+
+	request.Name = name
+
+	var body PutValidationJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PutValidation(ctx.Request().Context(), request.(PutValidationRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PutValidation")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PutValidationResponseObject); ok {
+		return validResponse.VisitPutValidationResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // Base64 encoded, compressed with deflate, json marshaled OpenAPI spec.
 // Stored as a slice of fixed-width chunks rather than one concatenated
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L2Ld9vIkTf6r/Rhco+TfBRNyZYf2rPnXvmVeOPXSHZmT2bmEk2gSWIEdtNoQDIz8f9+T1dVPwA0SFDy",
-	"THL3+7JnxyIJ9LO6up6/+mWUqvVGSSErPTr7ZbThJV+LSpTwiafFrNailHwtzOdM6LTMN1Wu5Ohs9HEl",
-	"mP11MhqPcvPl51qU29F4hK+M3NvjUSk+13kpstFZVdZiPNLpSqy5aXadyzdCLqvV6Ox4PKq2G/Omrspc",
-	"Lkdfv45HvM7yasZT7Lc9jHPJ1EaU3Hxkr18wXacrxjVL6k3GKzFLlVzky2TMVMmSQi1zmfSNlrpojI1/",
-	"cWObnjzcOTxVdkf3jq8FUwtW0WKZUbx+Yb85//CaXYntjvGo8pbDWVQiMpz3stiyUmyKPOWVyJiQVZkL",
-	"zW5WSguWaPE5Yblmy1LwSpQT9kkLllesUixVRSHSiklx497aiDJXWZ7youifAwwknMNClWtejc5Guawe",
-	"PRyNzf7n63o9Opu6+eSyEktRBhOSKuuhQfMLq1a8YqVIRX4tMlhbQ29CV33jgvZutbSl0HVRxceCv/X1",
-	"SW+Gvf6+FIvR2eh39/05vI+/6vvnprsLfMd3r3OZip6dtRvDK0NnsPSsWuWaVXn/GcUGoztkDtCReXfU",
-	"vxwVL5cithziS4XbYnYDn2KpkhXPpe4bCzV2q32pZZUXexZmLhaqFPvXBNu6xZqkRS5kNcsz8w60vOHV",
-	"yjfsf9/FESPtKimFYQezq1z2NQ4/7Wp3F7U9tz381bTS7DN+AYS8zT07YeYc3Ig5Wyl1dU8z867hKcmN",
-	"mM/Md579Nke/956IrEpd6hjXNUNIpPhSJeyaF7Ub5aYU17mqNdvwZe/eU6M9NHjy6OT4YZQKM5FGedR5",
-	"lmnofZGLImMJPpclhqsKnq7YWmjNl4KY8IZvC8UztuKacXYl1Y1k81zycsuQBvvGTf2H487EggOvWvBC",
-	"CzfouVKF4JJGXfCtyGaLvIjeGOcMfzGd40lWmzxlSrKbVW5uWj/8vCjYXLBNPS9yvRLZmN3k1UrVFUt+",
-	"T93cv3z5/P27F5f3kwlLfpewTAnNpKrYmlfpCtvWyDXmYplLaIElv++9smnYPZv16PT0wel4r4Bh18CO",
-	"PLIMz+HcBle3e7aXjIKTfrfBXeepADmsefZb/dHhH3bYX0Cjn7Twp73I13mEjb/lX8zlzGS9nhvxZcFK",
-	"daNZLnEVdpwjbDBKjqfTsVkJvPWPp9NpIAQcR4WAQqVXA9iQecyMR3zh600B8sdmU2y/GcOJSyHfmYkz",
-	"ZS4auFnMU8gHacaG//GigB/0YImk271azIpcV0KKHqZnf7V8l2v8KgPxN680M40yLjO2UWU19tLy+nNV",
-	"nVXphh0/efLgG7JotegR3cJtgwXr6RJX5ZAuP8e42KYUi/yLu67scR47FQYkpiwrhdZjli+lMu2xlGsx",
-	"YcmfEuRQRraSW1aJL9WEXVa8rIhD5dlZMmaJaewsAVWD2joDPq8FL9OVJRFe4V3QRwmf97CM7pR1xSvR",
-	"xxnwx8FyACzNJbyDTZeCr3fcD3gh4O8BQWkhtSr1/f91vxLrTdI5D2YbblaqEAx7mLBzVohrUeAC5Zop",
-	"KZje8BTEh1Isam3oeC5SXmvhnrox/3LJail0yjciY8n/SsxTat1/1nZfGw+nTx/tZ8y0MPuZEs2vwZY2",
-	"BZfVNztkNBS1WOiYKA4iMF3TGgmWV6wQXFfIsPDFvsWiZu+iw9EAd+kubnywsTeiFIynqdgYNfW30Wdo",
-	"kLv0iF2D/NV1i0pILqsBBIcPtu7BFFqN0Bs+fSDFVWozVFa4hXxwcqB88NUMXm+U1AIMV69UOc+zTIC5",
-	"yOicQsKxMMJAnoKp6P7PGq1Jw7jiK54XdSmwr+69m/KigFu3NAzNSbW8KNQNbIkzUU1GX8ejd6p6pWqU",
-	"5X6L4ZVCq7pMg5GJL7muYCwXyFh/u6GAWYbdcMPTfxYpCCdGIJGqWpkr1yg+6YrLpchggB+VesvltjVA",
-	"cwXf3xQ8bw2tTardQSjF1uYSX/C8EBkDk6Bmi1Kt8ezSxT1hyYWoyu3RuWE7CdN8ay4bIc19XpVbxpc8",
-	"lxP2vshEyUph2KkwczJ0mCGXhfGhtGBm8knyulqpMv9HZ71vPZ3npciErHJeaMZLwda51mYVVcluSiWX",
-	"Bw3we/PGb00JudEmrnmRm+3+avkBnOPzNBVavyi3FzX069jZL6ReaeAHeSXWenT2wy/Wgns20vXc9Dc3",
-	"PC8VZQULi2wtMNGMNvV6czxypg7P+1BmHRU8FTe5XP4/x9OJ+b8TwybrAtmXFOzkjP2SCbkdm6P+dQR8",
-	"MU9BGb++/7vR2BvAbV9ff8IW9OjsZDzSQutcSTMNw/No1LBKODXUiOFarWW6EumVyECgNvP9aTy64aXM",
-	"5RI+fR2PNqVhNFWObNCtUeeycAyaHqH7TNWFORAabzUNrLvNbN1yx/SPRV7qiiXA2hPTkhZ6zLQq4YLc",
-	"erkbLgXbzk4jKAzkjdLadE2D4WXJt+YzrWT//OCB4Lauylxk/8GmzpwBa3nPiK+iZ7p+j/q7sc8EPdFm",
-	"9bTZ3OgdDYcPhrs0Nwdora77erCE09/0TV4YniEzsJvLqtgaXShrGGFcX5mQuchg1cjykctlvOcOnXaG",
-	"YL7G9rMc+L5lSqAk5KWjypChEYNu2NgtAbW4ZJdO/DH5ZfBbX0OJ6AdPBmN3rtr76FbdDs0SaDCA7vr8",
-	"5DpWc3MfmpGEjO8C+STw4izLTVe8+BAcdDLuNRf5z/m1AA1KLVhiGLxRT69FaeZgNdUEdj/hRTGjKSUN",
-	"oRGvpdHZKOBxkx/lqMNoghb2m5nXayVxfqOm2YmEv2Mj7u0TLGF9zWAbYuIeOXFM84l6bpBRwNU+6Yrf",
-	"yMn3Te6TFqWfGq12TGfWlSpFxugJ6hZsNMiZwC5syOOeZupGsvPnb4BFTfarWj20BBz07Jf2xjmnqpCm",
-	"yR8aFyeddEO+eVEEhEqrMh59OTLvHV1zuOTMLTQyHV0GjZjPH1xD5tP30NjX4GJuL9ArQ9Esb9hq1nzL",
-	"roTYgBULr6fQGGD5AsvERshMMyUZl0x8qcwFXLA5T6+EzMwSK7RdSvGlQunPEBQ3/13ApY4dBkTg7OUt",
-	"/06HRgIx4pfIy9YQ1nkPRYo+siRWaTiwZnk1YS/Xm2prlkcqfMDbpjK05E14Wsykgu+T4NUYYZPIEus9",
-	"ZG8stP/3nhCrnHYJZamOzJdH+irfHKkNsrGjjTK0W6LY1Wa5ZPsLLel+hcfeXY8zoGX0ZNXPWC9ovZuH",
-	"wWx+n1nVMFLr8qjsvoCLokdq2M1pTGOGOZuGvZskVeu14SeTqPofrgwMlTrZPc1LUPy6I/l+ZYQU5Hqp",
-	"Wgu4X8/owNW6Am12LSqe8YqPnah0TzteNLYUMa/zojrKJbVmDhM65e28uONdlstQF6PxyPwyGo+gjVlj",
-	"03YxGTMz/apU6+euIffVK2wRPj8zzb6WwG38mvzNM+bgrptvzd0vJVAZbMTobPTSMGJ0wbClqDRwH8OR",
-	"8aaf0Az8Lexle7DjnI1OpiePjqYPjqYnH6dPzx5Mz6bTv4+Cy+Gke5v2EI4mi35iWk7GrJaZICHW/AJc",
-	"Qlyj4CQzb6uqNaz9ECvTGFahSytGZc6QzaJqHmUAbtkiLI5WKUKG1cpa9ex1WIqqLiXFcUiUFpX5kJeN",
-	"21BP2GsIL5BgNJCKNNkY4x6mKRxylsEgSH4wa30CaWspqhleUDPT6MxKXd01G8oXLTH9MnATA8kjIiGE",
-	"jMQ+ST3A/vuN9PIrbt9uVkPHKiJmOJH7AJUvPKj7ZHNsdvfodNuAoKQGb1kV6vxoRsjyJUjco9P0eDEV",
-	"j/jT+YPs8eOHRv3vsQwcjxp6PXHdgNEFB96bAH6wt87x2MnaYDQEYXtsdC1dz8fshx/BovB/1fd/9+Po",
-	"p6+T0dexffNkHJPSwc4QGcUhnfwoW3J/OIl9podgdfvOvPOI2ugt0AFFxlb8GnkNcLz2wQwOtaj4Ms4r",
-	"X37kSzRxGYb9uVaV0GP0xMkMmOjrxdFbEI/uciydhjuIsI3iGxLkLoPGgScl1pZ2V/+wNkhUGKAmEdfT",
-	"W1lx51MNdZRdHCkiXvFK6Mqyf1KDnPQPpIsMXlzDXxnRBLs0m5lXsJ9zrj2rJSdX97IKuHpoE2iO6cIb",
-	"jXgpGNgm2byu2KZUcz4vtixTYLbIFLof8WpC4y5bC3K+3NbQgNswDnmz2Y+oMQEJcByetz1s8HyzKXLU",
-	"UFpHFm3uu7UxbUkAfV9FKXi2xdCLxibe6rwSIWEH1tvXL3Hc4pjGo0dpr4HtQLhwuSbhw3f9rQ64UU5z",
-	"ufS2sV3tfcCHwWA2XIj5D396cHakIeflLjPnASd0/3m6Jel7irfEuJPom2u5h+6fQ4ttmT9gGnAJHyT5",
-	"3+ky7VyZzbG0d+H1gm1KoYWsxgFlBpERrJaF0BolaYqv6G7bLuNRQ4DfE3Z7gOQavUvObfyB0YLNFo/3",
-	"XCoM9fB1Dg6jh+xt/my/mhzXj83YDd864tqMJDiv5hfTVFq54Qc/X6iimPP0aq8ltpfAToJjdvy/CwHs",
-	"ZCyBBRS1PlapCfve3N7TsTeDGhbmT6AlCnLB7reJxnhMnF1U+bV4xmXEUhoXZJFm51yCQzuFvIlsws7n",
-	"ZqOQC2OYUi0hlPfuijj1YfuNSluNtyJMOMs1GdJ2aeQ4L15oxTgKDZgIQhY466Xp0bcF1z294xe7b75n",
-	"XH40j4E/KRqPEy4xjhTFQ/Flk5d4yQ1UlnlRi3iUS4OXmF/t025+zbUm9TlY3h4qU+VHWoTmpP5C4SIY",
-	"TwI0lYN7f5GL7MzIuWZHsnUuyYNjeEGp6uWKJSrP0mTM5lvzTMI3+exKbDHvCd+jGBS5ZHqrK7GmhCRp",
-	"A/irUhVMq/RKVOwPSVoVyR8n7LwRJwGB/FwquV2rmrxFZNID/8h4ZEYxGo+oe3OTV4X5bN8ZaOCDNfqE",
-	"TcLf77Fd+Pt8k/8V2oZPz6ED/MH3YtbZrNMncts0T3Opir0keKFIreIxHeFVKQTFgb6urPlJLBYireyS",
-	"mk72GsqDCC0wPe4mwjCfToGZE0YXpTI7+7vbY9w6xhRWVQg90/VmA07+fn5iDucWmbmQC1WmAqOl9IS9",
-	"XhhtaozhsQmQd8JSLtlcMK51vpQNL3eYvtC1AnWHFF0dJKHOyuzjnELyedHn3yHWs49XXYntbXkV+p2C",
-	"MNJSrc3y1jr2dNwZQ5s2jPzbS5zZ+L0247MLQ433r/mlSEsMUm2uvHbfu6XYcK1vVJntPRb0bn+ndz8D",
-	"SC//gw5AneXVS0yLu/Pi2LaiCySjCsBzyLLyYTjiS4XZJFZ2IiZaGCXBppl8E6/iDmOxn8cOT3lXiA3z",
-	"j9t5xv6sNvKRY8f1TinE7JW55xuX9ZjlLtLee4iMTAFRUK344NjtQ2OaDZHYvFRjXsMYyogW88HGV7Yy",
-	"B416YrfeEkVTJrmLAagnHToIQxQZpgqiN5YhR9FszfVVINAvYJEzUYiK9Ck3gtHZ6Get5OSC37xFz9sh",
-	"49vk8dGZ7XXbBlJhdsaS6xOI5nlg/msdEZh1YtjLnSza/1rnI4TQ92iKkMjpguytArx7v/DGLQUsn1RS",
-	"fLstS1Udc24EtjixQU2NKEzbbOhcQz7ylul6veZl/g9zBTQITOdyWTRS2FtK7fBhirKMMZXvV2i1RbZm",
-	"2YZClQOD/e5CRQtV3vAyE9ls0Zuf+99Hr+xT5q+ErQTPcOmC/P0xBV3kGLd+LUrQhe4yuDxySX+S+eda",
-	"BHwVdigqvd8FiaDTWAtwI2pV+mWPgg99b3i1gpMHWRbMtxt0G9i/hq0UGVh3GwmQlnPNtGILXtrYNpBl",
-	"lASjjc3va8kvwwdSCmx1yEhSTtEsjEPUV725a9cE9zAYq2F8kH6pRSRh8YPSQAnWKqrKzHEVG47vmMbN",
-	"Ki9Ecy9o5xqs1+Zq3ZqX9EE9fG8vKA52IbwYvWiBAWlFoW5m3gxw91CIHlucTSvgZWlOIBhE0JGo0isM",
-	"HfUEOTDzqqMC0ZMUoGZxWgJhKYhOIwLqFTgvevBEEmTDCQVlBXkeJB5BrhH44XKp68UiTyFukSVka6Q3",
-	"icXPxZLLMbgxrWfIHNXNBvl+IRZVw+FKN20OzMyQX9aKvraGH3VlFhIuENAKzaAhzBkGMdTeY1bivWkJ",
-	"/nplm4NPL2yb8OmTbfjrePSMp1eLvChabh0azRmkkVXpyvx9egLxwTZH0nw8BjMe/oxxWscnR9OnH48f",
-	"n53YOK1S3ejR2fHjB9MxZRYGjx5/nJrn6FFKwh2VtZQ4UcwoDNI9yZbpWjh59HH6xLbQcQjsubvnNHm6",
-	"vaP3i12JTqqelc8aUY0wgzVoXyVYGkPpYAgv+ToeGYVttqDUn7i6BFsAlxXwLDNLl8CPDguLKWGt5yBs",
-	"icxwwwRHk0Sn63a7d77QIj0GPb66eP+WpQVvC6r9M+xLszVzc3LvXGDqn8uuRffyXAjJNqVKhdaDl3TD",
-	"bYZelxA4I3Lz5JBrdsPzqpmgERh/LMnHxm8Ym98LXfmx2qmBvVOv1I0mSBW1BHVuLqobM7kETgmlFgC9",
-	"J8MVADxtnXgM7Mxm1nyuRW0YuxGfDfO6putf5/JKD1xSl4k8bFwuv94yPX/GMwWhuHTQhnE7y7YuXCv2",
-	"mxfYmv1IfPCnr56X7M80p1NjGDfPdNwCbX0qt7gAHZwADmjsEq5tYrPLF7enMbgeYINjV6Gd8QfAFGvx",
-	"8z2M9zCuuuv4FurGsB/Kh2cfFdx3RvMNVKSUy1SYv+2JG7MN1+ieJOofW9LHY4DtJVHa3O2QPZBOe3xl",
-	"H0E0zBx2DazxmIkv5rLPr8WENfkjL4W/9X0gjgbAC7Vo3j7mYTRn5zIt6qzF1g4grAYd7XHbu5sfaEf2",
-	"RjXdId6mNbz90SbWaRnwiTB3IXDe5JuZNZH9tEMSbuztM/4tQmutg3uwoRbS29FYa9FafkVb7XhUqYoX",
-	"u+wqcy4xu6cooLNoPFOPZRwbj+5dmWfLSFLIvz7EtM+Jo0VV2Xirna50mNmlfboRGBrLCYHDDe8YSSIT",
-	"i1yKbAIe5eTMaFMJhiDM8KFkwpJFXojkzEhn3GaJoJm7Jrs45osIeZ2XSloBc1HwpZ6wZFPUy1zi+8Ce",
-	"4HOrBeRLqLasuCYrQ6iH8E3u80mwjaHXMUzkVanW5x9ej8bBZ8ol8V98oHY7qUp4rl3sptucflq7DPav",
-	"z/ATBuE8evDk4XiIKQj3pbMHV2KrXUoOoeEt8i8swecn787fvpyY3STOlGBsEc4R46+sQw5/oSQNQ+l/",
-	"gv8lGJFrhFHYLjLZ8vQKMvdIYKQ2xj5eSTifANp0dSsL1XkTRqt6PqEfJqlanx0/efJg5MyN5gkLO/S7",
-	"Edz7lZpdm8MERojr01bK7uR4YhP2U7Vec5mZF0GP+BJuxOnxSf82Bu112cdnpWNZGL1Zdw5uzyFn0lF0",
-	"eZmQC2MjDMRaVeYRdYVAdHtCWChPzgyqny4/UrJxcyJx1JlziUgioH/gQC2KIVFKKTYFT4VmnGzzjKzw",
-	"34yfdXzBfSevJUAgw29M25tiehTxiDG46osshmBF7TeysVmMS6lqmSILG57Irq76vFiNxi0mUcvBtt+F",
-	"DMYcnFQ/hXwCT2bMhf8v3cE7S0e+wVtmGz2r9fajPdit4M5tlFAueAXyONMiVbIlOat6XgRiM2a/A3si",
-	"af1btXcI8GWlNk3wy+5BXvE+00/j5XuawaO2ZTurMVrvp4bRHQ+cgWOnwzigW8AxbczO3bw7YTm6uD1t",
-	"4UbEAhOuZnGT+AXAeqBJp1KMp1dS3RTCMGmH2uqSePnS7YMqMqME1zJ4w5l/wphWggmH0O11XhQ5Ep3u",
-	"ul/Be8fWguu6BAPjwG0dEkdgwSwj7hCCDkAbXJHjxeMdE8dPTybTycnksbngHzyMxj8sY7deZ63QJOUX",
-	"NZfMrsWwid4JVyArwYy/w+pJT1BkRa7tyoDKDfoLwZugm2CgES0G3eC6dDDAh7OjXC6KfLmqdrQOGz2v",
-	"K3AKb0UVUncPIs6af5nBPvUD18HPrACJu4+I4VqP99CL76DqXXNxzuLD+bYRcFMVUZc/0C9wOmz4/8EH",
-	"5O13Hz+y08k0djJ6ltLr6c0z0ZN1BA/Nei7Hy/wf7qC1WjMnDN5qbRNtYa6ZWG+q7UBCxlHAG7MYUV/i",
-	"WWZgmYp0M2ZgcNUsrcvSDKbklbeOkJ6DwVh6Vebyqu2a7d9iHJqSsyzXVwcstzfkKcnMu+CQ7xI1WO+a",
-	"InlnYUqS9loIQ6W6qVaN/YGLwDEAT83snVjyKr8WnV06dDlKQbxwdxqce8raFMA0VQlzT8m66oX6iuOT",
-	"Ot8yHRefAqFKdgPWDH96BjoU2gBgERyt3sorTYqnQVEIeliRZbcsFJomLdJKgK7ShrbC8x4wZ3/vwE2A",
-	"XK6xQ/1izHkaV5f7oiyTOZcJpqL45AodTF9PWCJkNqNrLHiWlwi/n5cxjmSNR1d5ajSfOcdYZtdQ14IU",
-	"XtY9mp8D1TNCV8UM5329wHsXawDk2udyJZ/JSQB+lQQOJMBP71MN1/zLa/wREVLbqqL4snEyQyRWKQ4B",
-	"CGZ+BKs2zI2aMDNZ5Hgt7fZX9F6Bn2NcFfqpxJdqzDgc1QT7bsCR7cW/DpONYpqx+S0II6P4JMoQpxSq",
-	"fVVGxiOS5xpQZY+6UGUvrLkNYHDmXPYKg84BZBHMHhyfPng0BMXMeSMPwfEOj76LTXE0su+ogl+ymy1B",
-	"33aH2Bd30IM8mQLOoJHlANcQHNSGuRp5S8klpErkukfsKsSiGtKTvspBCG6ChmG0UMklUzU6t/K1mLAL",
-	"iN5sPENhyesB/oY+p3B8cQMI3jaKRrZ3n1+WpSqfmwch7pJQhSPiL0W47tWRqYrI2kXEYqP9k3ghKo5e",
-	"R14U7xeAarKfMgHCpMX9KWxhRmC1kUoL6pKdeBHDYULSHehkHtsS+/Dp2cXLN3G6AfmR5L0BQiI+TqL8",
-	"gOdTM7EFFNqK8L4aFrFVjyB4JQ6wZDS+GbhhezRBUeTXggIlB4wREpC2MdaM2iD+zsAjdc2LkJW15G6r",
-	"P/YnNvWP4kqIDTcD7w7kr0JsjuC32CA8VAgK11muIQuph08EpTOa0YlnVbo5QxyfqfUpxO7bWaiZRo6Y",
-	"qmUF/rvoFbgxatgeTJxwKSGM074Sz7KlR2eHhrPUG1FaQMtuqzd5Ucz6YAGx/A9uOpT8cXFBUX25x9j/",
-	"j+bN0SuienpvrF975iHlt3Zq3GUrXVb2k2Nmr/KlC1yjW96JvlZYtJ+RPXop2Jni9gvEfiWw2/dlZq2v",
-	"ttdQPo+FE/wKo7isHLOyo+BFEfpY4ZOShD9Ias+OFu9sOnWXxW+XV9YfhPDRfN0uhfTNQxEaELm/UkAC",
-	"e43A66hooOfeyjlzlW3vErHgUGp27eubXFcEktNaIHw9vjBUZC6iOPYZikOmRKWZOp5xVxXBAY/5cnZx",
-	"eAWezQpR2bSNlgYgeMboV6Q2VxKqkeQDoQyEPBtC9Mcvr/02Xh8gWShdjRFHGK+5hsiLtpcbrtmiLoqB",
-	"V3RPKDKEvCpdEYQ4xvJaXWvNt0HQaym0Kq5Fhjbn6LrC2zNeDb/IvOO/k58PbnTd9i3ZOBJyVtv3D3PC",
-	"7rR7396aa6u7HVClcTwqouKlGw2ZPIK0OZo5QMeDhUIqkDx88hLQEBAqhv5JcQM4EYPlud6QpX4DObhR",
-	"dljeon4Wm+Mx3Oy22xAPcz542/p8Ci7CvrSJkU49oWmAgjvUfTHQUq50QOyu67G3lw/bQkvFA/UITULt",
-	"kEcHGS8smZP9ImIwPcCj3wjR2eeBpTqKFNBli/JRzLOVucLNoNkHaxZKYwW+iEIYyGOOZ7UntfPK228x",
-	"HbSefxPlHKhJ6bh2DWarRoxUu3DbcQN2/2SfRXAHvLgNdVKMZ3AaILFatO1x0cC3uEVr5xL+lfhrdyBm",
-	"z1liBI8EC88VUGyVZcFVPmFGZIELxUkH2gJBwjWXN9KikM+OxiNb9xYj5a8sTvmw0EQz5me2JfPhezH/",
-	"CzZmPl1ig+ZPQAH9KZxvIM03bOn8hm8pN4zChggPCGCqwPpmtOixy9Bx86UwvlJU5TaXywkYrWU2N801",
-	"7pGyljq8bWyVkfxa6IYg5k05UJ9ywhKqamLT3lzX5H1Fa6CV3wTicurKKKIrrneZ+H3Kho2Igg9mNeCE",
-	"2xNLU4IDDUMZuFVu3X1Wh/vqedijP9PYdbBhdgzhHtJgfPN2VOFew7nubrWZVQJpfnC7ZblcYgqgW3dz",
-	"HeHy4dJNWLKpy6VIGs6TzrqafdKiSlgtQXo2GpDgZZFD9BnwszHTyjsVmhI34omZZowqkYA0oqOCGlEo",
-	"eKIpus0S4c+4ooQN3jqsr1TJkCAhLQiwMHwvWKeoVDdGQPcoczcuANq8RM4CmyG54HmhCYeQgzm4dnMl",
-	"RyuxDST6BvFZG4ZpDyprlEtEEaPKile5+ZpnkDBvrgc0aQSfzG8hX6YHGl8NxtbKlbykEdlPMC788IFG",
-	"Z63TOEZ6EEeKH86z7JUbIDkKRNH+6jzLLpsDd482vm8Q9N0NB05ZvEPMlU+6jWSWWHSiHsii/S6l0MPb",
-	"eXpf+dEeWDA3gNh8jGr6Bk7IgQCHVuA2eiRkQwWHbbj0vSjV+tDS2nshsE7/+t3J28f//f2zB39/8fAv",
-	"H8+j78hNTPB/ZcE2rsYBVzhmf82fubFQNfYAmvieZtAeyNTPuBaPHjaWwEiFt8WNAN+kbrOzHuQIGNnO",
-	"NNR72k7AxfmBPmA+GObHNfuvy/fvnDXIzoeu/rKWKSf376OHZlkGTZRky+Eionff+m3tRkzbapEhQZ5h",
-	"mU1fVTHqHEaxfDaIwm+cEHFA1qqwZYzidSf2U54v87MpVVanNtle3cQjbPN/iN3hUoYhGlna73+oAB4k",
-	"pRcq5QWV/SFCgaAnNGNJoihC0O41+UeB5Ag+IVSeZvSJ0DXDlAW30J74aSl287rnFqmn7VzdA+ATChSB",
-	"ZcRIv7kI9JVsgNUXO9s9zktRiJ74l5c5iDJJnmmqLl4UzfycZsYMhKb80OWNP8VKt8UJl6Jb3F0bhmE8",
-	"HB8ajvJ158zvfNkHF9tvnNg4JGMxa1mEXeGLb+IueCFSlYnsQ999cM7mueSACYR3meP6lxteXm2KeomU",
-	"lKqlNEzUIqbA2cOrAMJJ5/Wi8dM9jaURLBiN3JLEbTsCotemv+fP3l8YuiWj2AeeXnmvrfjC0wrAggRb",
-	"8w2G7HEwk695hRK3GTCEnOfXQpoWMWrI2rWhoO+Gl9qscKlqmbGCl0t0Gi8JBSkECLF8PZ0DcgsWth39",
-	"8uOo+nF0dnI8Of16MBxHMGsfy5Lh5twRS2sdu7oSbbcvGbNkQztk/jaTQjax1ssNT6/iYBk/74iZglJ6",
-	"asESvZnP1objpdo0jQduhtOyfdmPYZf2u7vMHPIHdfz2dLQ7ZhypA08EOsAqBxinFqjf4RwItg4ggKJB",
-	"krfElKQ9ih/Pgm9F9gKvihawQWa/PTmddugt86/0cxZ4ZGeQdTs0iVrdMda3PlToFjoCAkFhAtpwGSqr",
-	"xZC286Iwx8olF/zGykdchg8hOLwsv1JF1rBpHC7GW5YSCOYNoZxX6H1D4ZykdsUw3FwyDuYyVuS6mjAo",
-	"V5aYv2cZbvOMmtcJJfPaEpG/hoTfLyH/psJsheErIejRTtoalk4GU+gIqSDJZrVzI+w/ce0aZUFh86oP",
-	"34SOTuPHp/5HJHsoqp7VBcC97ahgBht77PeLClrgFp348ubXvLgW+v7j+2mhtIBiY1SnGcuSk0jUrXFx",
-	"qFjX4EcR0c71GjuTOjyUgfstUzdYZQpzlcnvzlIuza1tjgijI9JgrMMdxHslQkDGyeUycNXJ9khdPbSD",
-	"pUS/LHGSw0TyjBJwI2x+s4mfHjDbIvggwr7idYpn6eLl5UfAq71+YPP4Ldx5GBuWV7TQd5EM0pXK077E",
-	"a4AatHi+mkIshKzXgGqG7HD4dg4flAuaig2Kfuwpc9NFy2hlKr59dps6H1cIcd+CYlzzLzMjoolqRoyr",
-	"6ycv82UsysEjhKB0Ze56LaozP70O0scYcD6wDEXFylpCPqqDeEa0wbEF/VClw2b0oyZMj+4or0VZ5lkm",
-	"esTYLF8sBORj4WhduDAOEgEzG5AkHAbrfA80WJIksTehe+5xo971DORKbH1gFuAhrCDkR4/pRKygQoc5",
-	"J2CXQ76UXIltwsTnmhcELkWdgObPWSXWm4JX6F2j9B8YanP1CN7j9yDw2jip2x+9XkzY2Iqj+4dfCW1r",
-	"Y5A7CFTtUoBbZNwIGe2LGCVEl7ichMQDvakb6flOYyHE+vOXGd5sWAvzlivQB58DKFtGl2X4xJjpOl1B",
-	"8RUqV2TU0lzeDR4pWjcGRJvtRtg8mi5PKQVsTNomDiNF9TABVxinD4w7l7SrE2bTXtAT1soHR8HUdKNj",
-	"kluPcIXlY1pldyyPdSyqyQSH3HffwNjUukBv72B6AfXl4jVqeLFUZV6t1v1lgkI8nhU3MqunuUSv+Mnp",
-	"I1TK52m53VRxM0A/wFQYJd4frg41CeZbMxZyBGPx497CrbetBo8OLr8suxf0VV6Il9ZiEy/0fockGQqA",
-	"ts8PHEq3BnGGAwA72ozuOUGPuuLAj4OBjdr7DrZ4lMAbzwDHMbfCMUZl/geTqgKZE6pKrak2yA5Z/eDs",
-	"I+HmGIv1Ad/aeDqd4nj04KqasT2NqQK9ezdAIPdD2mvIb2VHWZGbJr+bEl7DsreoAE/u6Ozh8cl0ig7O",
-	"0aOPL77/rwd//e7k7Z6S0wCvBPfxFMMINgR8bNGITesWjRgh1Kd+z6eYbrizlPMesydSUi8G8fCbzS5D",
-	"jNmBfVctWAIDT1ygdl76s2Dej9sDYoD/L70Li2Xl1sh6t0f7t9FOuBY9qLtuo4ZMkGCzQHOxAFuG0fbk",
-	"rdt930HgYSvaepv5ltWSaq1OdodruhSUlUivgHE0KSuGhjseWazUgaEp/ow8d9347/7iOvTfXbqu/XcE",
-	"ouu/cHDiQftuYF/9yRiyMxgwZdOzY8anPayGNkBhK+MGJJ9NUbXB1r9Kld3Q92oDWy0Xs5QUEqw7mm6h",
-	"gmEM4XffQOJqMdBvIXH5cFCb6xSE0UQKHHDPauaiUHJpNvGMcQe5wP5AekjC62o1s18nf0TNMnWm5uZz",
-	"+H2eJX9sl1Oksfikr2GHyE9RP9t+8u00vkfD9+sXQP/+lw9BUFNwRaGMONrU681xGGR0NkpVWYq0Olqp",
-	"Uouuz8yFN+2KZhrvj6Xa/fq3kVTZa+uR5HPEZmhzXwo9NLr4ouDLAXh6e6OympB2gT4QqUXsf70MJ9zd",
-	"pzlPr4REFA/3oNXfb7M/OxNGe6BQ3SvfaM47jONeUxqh1mMD+C3JGvEYD92sUDwzAzXtf0NDtZvDvy2w",
-	"cmv+uw4KmZ4N2YOUA3e+xqpyGqsua7iwNB6qnhrAQ69CV5LhFpbu5qxiHP+lzFxOdge9VG2EZDYxHMTB",
-	"oKpxb4qht5/sSxr3BW96F9zdDCmXNt7dCQXBpYOXSBQhIFjzbl1Zm+DOxJfK3AXFLjG3N1E7MKP1NtNm",
-	"BChiWL3dWR7/geJZrCRwsGtOsewre2FROVDxYG945XMoNSQf8ixjRl+jUPRSmFtc2lLcEG8y3yL6XcWr",
-	"Wk9+lD/KfzLTK/snu4Tv2D/ZW8GhwMY/f5T/PDo6cv9vnk2s7k7DSdg/2cPplP2TnVsjmWbkjTE7SI9P",
-	"GL5NQ5mBnOBe/Wir6kEyDkIGqdLX9LJtbkRR+DQycnvYpu3AXE2XZvuX370Jyr24DFjD26Dcvh2fj63E",
-	"94/p/bAekRGJgznelEoubQsLVc7BRI+vP7CvQ4Hre1gB1XcPc8CEP1tT0zYkVTUDJBJs6CE1RFEfrgXE",
-	"iWktr2ssfDfX/uCT9dwX8qQoEl5BYTXb3lpUK5XNzFBotbHBUxoMFGEzbWHxMzje+I62TfDC3HzbGYxT",
-	"4+tPwz3HONxaC7+RRpT0T55Too2dudgImflMYyXdm+palAXfBK/alCv6RbusHSzmcU/TA7YFM9aZmUzY",
-	"RtdZhbyJpFpEjEeFGMcIzh+UrOZ1XlQsd7uqK16IGQEU+k6SOdfB11T8LygQ5CANsRmINJutcw3XSDjY",
-	"eV1cuTpGEBjmEpViUESSJRYTKWlvGSUQdXcC1f6xL4mhSqo8B4F1+JptrVBGr/WNXKq1mKtsy0ShRRA0",
-	"Yp4L35kVyrIXSy9Q0eyGa8v1MMpbNxqslLoya4+pvOBqygiexbEKgLScEexSuHjwg2nzc60qzm4gsm0u",
-	"mPiSCpH5BurNsuSZmFnuH7bh88G487TDwSq4kSnAVCl4VZfCEx0Gejcna/k9zpdCwTEEGXcBY4ZtIxsA",
-	"vEBU/RmVjDLtHZ8Y8nJACGAdf704eqeksF8Rta2F4yOVUjOIJ8QmLBMD0s+NGqgw3LDNe6Eugnnl5CR8",
-	"xXAIMjgGHay53NprBBnDyVPLqCzWrXnTbKDpEQwTYb1f7bvHG9o0cupvFFs6wd6Ylq/OPteqrNf4tJ3b",
-	"WlQ84xW3URFzW3A1YxClDuh1E8MN4Fu4bzGPrOJXwvmF7ClXmw0dHdsF5QAiCGQNjhQIzAiunmueF3yO",
-	"S4ivETkZKhelEblDeHWkDylEpv19QKIstBqo161r29erm9kKLe3rEx5pZBq4qw0h0/F2ClpytwnYi9s3",
-	"B7gywrsAOjWsfoSe7YJvMBIeOTAaazyzHFEJWsf1ggZ9qiNyG/oDWIj5OzzvZsCt4wvd/myBICMnCeRv",
-	"OhLBWlk/fZuY4REnNDqCs1mXONJgvwcnXGbiNXZ94bbRfEkVAt/hTgaPXQabiQ82NtR89SrYVPP5nape",
-	"0b4GTb8PttZ8/Ra2952qzt3mmq/PcT9e2v3FoXzSdljv3TabTxeCZ+9xp83HS7Pbf3Obbb6CTIa3fr+D",
-	"PsKk00y8sdtuP7xRbnXemN2/cJsPs0ICuPD7j+NxNGA+fgjowBlUzQ8flXpDlBCsNZVOoQfecrm98OSA",
-	"zzmSwIX+zlIFzt5RBu2Upw6jHlzHwdC9jtZVxWI6eLvcnUoRwjc9pGr1NqajKCZkFi3B0ARzGo1HmOBk",
-	"joaoblR5ZRgAEJgqd+OP9oCFU17LbhBJcMjtXhH02fklCQI1CCPkWpS8GL5SQxBOYGctukmvWtqH+HnO",
-	"gs++lDRIBo3AhysPLAcxPkZyvo6Ehbi+ZmmvJwhhsqkb0DhvG5daNsq/NEQdVVoU93hFvyCXdA9UQuXN",
-	"/wR2EcKK9Wcq+Z0J3UEBZLCH5sUrgl8JOaNVvcqJI5UIdjkDkSX4TGG3wTeu5E0DUMMCv8Hpih4PGOed",
-	"fQ7IYf5trXk9UNWuhifEumFgpjmlWwu4gNl6hVpiWVUMrL5tKeReL8vLL5uCS94DWQKoPXqfCRLyAUu2",
-	"FFUjip4Cd8l2JrfWegYSX74warx7F8ITNyJ1JeMt1W4Bt0UqAmgpQf7QdRmHsrPt6cF4tqgpLUXVE//f",
-	"cLCKzXCqvKzEZq/3C5scu4UOZxDbrVe+Wu8dI0BuCzIbHZVDYmynxewOeu2NZ6plXjVZVy0JV3KGkWqu",
-	"HIwtYjMehXFsEeKI+z6gp/2RaX8uVb2JnI9lC8qzF3oKL4voZJe27f5UFXgEjlPye0h5TmxKby3NRDJ8",
-	"Il5oWZgx9CDXEz5k/Lf9CFyE5wGdA0QMdPXtgbkI08SGIrf6oypE5P3HWJMGXtOQigl7R9miH9w1t7F+",
-	"nQPQTZxWLz3d+eJDqtyV1XDnlNW/5LpSiDvcHCmC+gwfK/GIyGDj6V5d6dYFTA+TYNe8vBo+vLe8vIoN",
-	"TosyP2CWl/h4rCFzHfSWK7EluasbCgwfEuAGC0ctj92GuDHbJYhuKwS176h9NgAebgDfwtj5e3oHe4Jf",
-	"ZkPUDRwz0LxVOq6iOGEJRY5nVK6BMoQwIKiBXKQW4FrymYQskZAemwdYSg3TpUt5aGuGtk8E+zH9hYW3",
-	"HThWN8Nsl90Ep/zc9oEfL3xP+MUL1x9+vrS90utB3/jNOxjBVzIv7XMx4yaCPdLi/UNYBTds1ty9Hj4q",
-	"r0DzAThDVId0LOE1cIKG9fEOwKtsq5IuYsehp3ivHG7COAAos6kr1khpq6R51DJOdwvM2sz29QuWS10J",
-	"PiDXsIlLGBD42N0aVnYJqtvZveg/rj1CyCFnlpJZdknH9IjNTWif3BAM/naHNr6HPsqzcjB/YW2RQ5bc",
-	"rq6d7Z4ljaMNut4tM4CVAJIqiqYOATGuUuQUJFAJyWXFJLjaPNL8hL3k6SpCjoZJxTkNuBgrzdSN9BvR",
-	"ZD1wfUOHowas/d2ZD6zN+8Vz1w198dH2Rp/fhp3Sd44F2UaCIdBXjgn9RcXPNKnBP6u6lLwYe7gAjy5v",
-	"Afi1X8Nm4THMkm6rSptDrnQzvOdqs41d6isVM8zFk8y1KC2m3UqtzS83ztyQ1WYbIIit6BSAPdjgkPfk",
-	"qPvUeTMAx/0whQ3GBIAAmYKCtJDwpRlnUtzQr1CHh8jz9Yvoda5uZCy2L74kWJ0880OKIij1YGOCW0ku",
-	"CX0S+m2v8YQlmbqRyZnh7NAtPQDwlTBRbKF95ip+ZfYjr8DSaJ8FqMv2o2t1jY9qT4ykFpFvBzOFx+TX",
-	"9dnssKZQt91BEzkMQpwbRGnfQII6jdX+OThM21DvpWvNfHqBLZo/z32r7iPFWVeiXMep6IIvKmZ+9iU9",
-	"wtmgJw+Tj1ugD/3XEiQnz/xr+wSSNblHAe7aVvLDc42hAXnF9ErVRTYg8BNsqUi3NG8fbN0Z2Niyj/id",
-	"Qqyim8cUqwTg79xCLZmQlRHb2Xwb0EiqNlsIxhCrnCBeC8EzQ5PNoi6GE7Eszxqe1IEY4AcgZQSod2Zo",
-	"8fwJnl7152Hc08w80Moz74cjO6CYgSqi90gheCkxFAuZGSwqTCcIpqrBnHETwKiqsl5THUkaYcrr5api",
-	"zWsY92M0Hl0rNARQf4Ndo5vtG9uE+fA3aoZ+wKbMGdnsPhWWITlU4CExz2jbg5WDHmJU/SaXVxGDI7ip",
-	"1WKhRcxMFNjimhTtuec9zaAR2JiVkax9Gc5g0aEkAdUjHmpP2pMKRHEIOBQhHWZkkcurya9dQTVap7ix",
-	"Xgtlr4kQHp7kIMcnfL0GW0HLCs+NJfZw9QcUcw4x5ZsDfWZEa185weXpB5fiwdY/QAGbVWUeofCwSJ/z",
-	"yKwEL6u5MEpbTzlrrJvrnsNImoHD0dGyTzjx0Op5lynjYR52OkFh7Dcl2vIs5FTPkTt+CA4rQcP0odFb",
-	"RubdeqE7jxdFnJMRU27XzYLo0mbDEEYDdhG5Hd5Wjwv2nBywaHftFDAJIRt8gvXvf7FO16/JhJ2DIJaI",
-	"zywZU7Cjkft5KTKLV7df4wymOvZVGnHQu7YpVviGsKGOp1Ob3+LzcB3+DACPZiK1uBaDlBdHHBHl5U1Q",
-	"ZG1giR4zLA2wwhoBqoScQdSnDDFlduauf6tod7URcvgZ6kS2w+t9+2RW5c7Gebe8t8+Ae6NQkgpSaebb",
-	"0dkozUdUENAMrA02dUx4Uiuy8Y4ysSnUlv2s5uz44fEJU5Kl+dGDUSeBOQLQTLk5fLPBuDb0ZcfxrTqZ",
-	"ObFwG4D9ydYYOA2mOEM0V4IkMgiCdUG10dJDdt5DKw+tnK27B6G6OcDXECy/yG35A/M6hMsvgmBfBNeV",
-	"EFpr7oNSGMFSuawGllcHIjgcUhYw7soEPYYmC6FOtlW/Zn1EFpQ1jeEBiCLDyOYkqIdsJHe9KyJ6dGeU",
-	"goLof+cxM898Y382LokUN+hEa3GBnmVK8ixBeSip+JWYwXpNBmRERqsVj2PwztCKI0RbgcxXJX60ryBx",
-	"V/Pdk/EHqxvJ9TPf351D0tbdmjsSylA76AAWcRYmqu5JNPVFSaqggI5twMoYaFAIwqvjHg1BmzmMOcme",
-	"vCk7Qht7veIyKyzWOEZnxpVvUoJ3rfuFQoHAoyPtevo8rVT50fQDQtlVDMLrA7EESKbJF6Rnw8OIYaJ1",
-	"fedouEbOd2uPe+kDw30jpKryLN039fd5lmID7cznnvxAd69pSBGE2C1p65fb9wfo5TvnBa7qHsDXw4I7",
-	"GyVPKGSvIoMggXjZuIZotFWceL1hh6JOCSqxFAhkg/AJRorEcxRH6qbQvQEBkuT7gTei60VI1m0Rt19T",
-	"aunmGDPqlzt2s8lKyGpmIb9uDZaoylIUoPDOMl7xu7RFF9wMC0PPbE3miMAzsOj9w5OnD58+enzy9HQf",
-	"hiyBv86wrVkuszzlVQya5pitBZfa54Y4HF3NPn18dfTEaWNuGMf7EWz1RkktfF3k2y6hOcmzzQC66cf1",
-	"CG7VgUBaHfp9J27ODWOJY48dXNtmjzhyyAVS8WUM87sUArfNiMmUr0mYghRXazq5i6k3vDS8QsmlPHjC",
-	"A8rz0Jr81LM1m/yvYntg7OPwmQbaTuvUthEwCEhxR1n3nXdCu1jPplRrc6vV+hZEFL/QDzflD5JiRFqK",
-	"njBv/M0oaJCli1rb0mjl4Hc0kgqsXmOZgo3/Jojz+T4SesZlG2zehedb9AubRTHSlSog5YlaCiiWUCAt",
-	"kMb416HIcGydq7/QivkHMNjKGrBsyERPWY1DMQfDzJK7QnTGirYHC5tvZtZyNMyp84zLALdnjJ8DfB/4",
-	"/PrDuW0UXKBVXuzA1Z8Dwg0camf0rDVke1KkzqLG1NxnW18DtLotO3CIoodwzwYC6B7N8jyt8mvxjDa8",
-	"pV6aQ4GlNDt8NR499GlDla+odsuYZfkyr/QYca91Cm5LQN/dblZCkokVgsSSCtAgwHUG8QHNEj2jVT2P",
-	"xiUEGKUDCtvap/sweOzve5aNlgXXyNoHdwqzIXzhfotg295njROPukUvvF2txXhFUWj0jmh2s1Itu1CI",
-	"tbsp1bLka9iYvNLgxW7VlD05fXR7OcESi4N8Hv2/P5wf/Z0f/WN69HR29NMvx+NHD7/+fvTvZZaBUffc",
-	"FUHBj6G77upWuJKWjW3s1RPMbNuyNGDN5ULff3jiqksc+2ID6Tq733P7zKEqRr/unNAwE4LVmLtyfbe+",
-	"H3oCywHL3AK8VYrpFdbXa9YUaddSTlZVtUm+JXEG9URu3URjiXfGt3eU4IOLgxxyMffUEDngZra620H3",
-	"T6/37Z3KxDkgyPX44D5SaT9SRZUMUBg8eHbn8GT5MloN/5yAuOp1WI+SGs+XEq6jVK3XIBEB2jjfqjpu",
-	"04Nk/ZiZRRV1RVA21Mv58zeuJsGtmWZvJm986XwURBtGOsydG2hrtFt0ic8bSYTy6uPo5vijK86ANQru",
-	"6d6h3BbRmjA4cVR2KcZ2//tIztX1bsfO5DbvdUB8Vpbrq5kPWo2FJbjaFDYCrvIhQRSytXBVlikcMZfM",
-	"3iCGC0IvtR4csgfP91TRsIDD0DUKVrYC9E2ZV6Idp5FXVIYKmPA6egiwv1KIQ1ZtY1MLYgWbSiib5ubt",
-	"sgByCSm/cI6crG1kGKzRBJEY+pBVsmJl3+65/cL1ggoTRaGwdpTZN5Tsae2+zc7F3X1hKSfavKAIwJC2",
-	"S0xN2elzgYfCpOZm/XHEMeTSiFLXPdh50EQUojkWEhfE6Lq4fRWehp5O6pLP8yKvtqGOuNBbmVqclGuI",
-	"WlCLBRrKVbmNGsrxMhwQF0TBhNHqW4VY7CyC2oiFbxZnL8XaLHmljLoINekH7meRy6tDQh7kVRzvfU05",
-	"hO38TvM9g9NH5So3pTJXwPhQwsMuZpBE09sRgmQd2HLvdShVFXXdhWSc6zA6jxLit2S5AwylaBB9XQ2k",
-	"F/TS9FVXAhWbwN5gSdOihliGCkL+gTTCWlAuHLZTeGloaZbI5tOOxqz/zz98YjUiBYDjfGoo9HhwjCLX",
-	"Sur47ZNXNhZd84UgCO+N25dfpagUhX70iE7SsqtIWT2+MArWDNSzXoaG2BAQ+47YxtzGKKtFOwY+XzTu",
-	"/41uZJuEvxIZju1yQS1CV+pJlW08OIt2akPim6kq4aREsbi7Y7vRILK3gfe/4dIzsG51BnEhUkq6caGl",
-	"HG5RZl4ad4JKh4Z0xnv7tEHUmt1etn0mAQrUdtBRsLx9YuenW9QErV1F0His9c6KoLneG6dzIVB4/mTr",
-	"A/pL4aDXethxfL2wrqMZXeR6bq7Z36zBs2Vu7OP+faWl2nXXcii7NmGNKhZoVpjsNLwOmqAttkSj6Zvc",
-	"nUN1vDITu975z6okKalfGCOmguItsS4v+Fn7Jwh++0JsAuazn378o33oB278seV7n2fpq1zmehXBQCjU",
-	"za6qWxgNBtEVM5VnKSIpdYxI04dP9nrUPtei7ImmhJ8YPoqxJj7bYlOq6zwDyM0sLxGeCrwJpbqhGiX+",
-	"av+/U5WJ/+Tz9Md6Oj15BDlQ//ll+4+WA/Dk5MmTfZaYBUZ846j7lpVCa3qjifIFe78R8vULRumjqDMg",
-	"pC3SxhDfQJjJ5NbD5krAjrB5XVVt2LG/im1aKH41LPyyb46XZvMPoRwhoQAYJmBWNPCcEN2pNnCwg648",
-	"jIuswRmt+ZZdSXXTF4hal0WPXkwrdI+67Cum33acl0YRgmlFl4IqMnaqaslFkXsvp1G5Z5azju6LKr1v",
-	"Sym5PybmpbMHI3raOj3B7j2iQppYPRPyDmYevHxneSadKhgzsanAnWqGNoqU3LJD38X09pWv1AJSbFvF",
-	"GONcr7E48Wsn8UuS0M3TW9qQIYBQOK5rXuaQOTb4tgq3oJ8PYpHODXgOvARJJTupAG20eaqKOjwrgHax",
-	"rwpfqxRqQptNaErWKT22KCDIJEhSRfglVKYSn4zehNgGUdIWSJX+5ckdqzYOLMHYlgpgNRq71CSjsSfj",
-	"Xaf2k6Qkv1boEdYXnUkrYey6iD/gwyiN2Mnr3iKs97St5SqZ4OmKEvcWlZUmMHSwQai47oNzY7zUty8G",
-	"mcY6bs1415LdWeJyHPP2AdIfoHLw3UJF41CaFwF+ptUqzR7oGgz4kwMNKahDRcCRPtdCpiLAf8cQQTMt",
-	"Qxh5ZY8mXIAAoVC1DAj9GiIVVm5gs4bZmqoHMy2eHxhyfUSJpWRBP2LKG0QTZI+SG62w/4GCIs2vdyyo",
-	"7/Bx9Ian4kiLDcdYKMyn02NWlbVE03Ol2PH05GFvFdggfsZJTR8+PXvz+vIvgyuO4NaTpqYR5gje7Cfo",
-	"Ox8tOhe3qQaPO2m0lE1lZNAeoxqkIkLyDWboZrlOeZkNNLseDNLW4K3d0ftC9QhUA/nucpGXawt6TMz0",
-	"40ps4Z4GA5q5JZWS5Brf2qRf85NL+6UL9LCa+x+AT79x1Y2GBjKE9aA68pgvlrQntn5H/aFwYOcgrmRx",
-	"i4DuTy6nleYlILzY2CyybFmp/rD1usM9Gzl1w+4xXAobtfQcCKQlvJNMQEXL00LVmStajhK4Prt/H3nh",
-	"hN6bpABZ13hnoUqAXRidjTYFl9X938G443aYlgEZKxooVIqsrNUO3YhFGx6O4ouzHRz/3TqD4oZw/dh8",
-	"a+SbsaUMvZUV/+I9uO2CLWQsCHs7hkqwtwswB/TcWLjsX8XWOYuqupR0W+WlXUm9m2jX/Mtr/LExvMOM",
-	"6F/7KTHuSUcXR9ysDiUbVRmNUfugNPpPaRfMs0JWZCli8FZbqggFHfQdkmdlshOqruU6gVFtlvrzYenO",
-	"m1LNC1r7iMMJPQKVL7CPoNKqvMrlMlABJaulAwhhGa/4nMLVblmhlMIXrb0VtyMY7k+7d/Tud3lAHXeQ",
-	"lCnsK8LuIXx5l0ebN7BmIbpZIoY3hj4TXA5IXwNSv2x/sWF+Z+6QKFC3i1uL8EgX62blZxfjFoU6Uc2Y",
-	"x+l4aHxYAL89YBTmLai6YN/pqcVsI8ncgEgu2CU7+6EPlKP9DB89efjg9OHp3hQnH5/mLaOPTk8fnO61",
-	"5Ia5Ky1Pka1O29koylwAR7nNsWw8Yd13DtR/v8WgP1juO4t2c5eDeQn1h2246q+KUXyBDC0vcncc7jDw",
-	"oLXtHVhKo5nOkPZUavdVSFwJqAZcFujZIutJqW0Aoe9F1OFVJdab6kBkpUHaXQ8ie3yRPlIg5UAokr8o",
-	"XYEt09Zx9/dsNg/FzbPThw9Omi6MBxSQPTiwtJv9Ec6h4YyKhJX6B8Iwnag7ngQwQlcKi2VF/PO7oC17",
-	"ax8EIYJgV4OAAkptXzXjrRq4sesock1RQANQthM8EPMtQjEOtsIB+mcUeBszkXeYR9XCWXAnYTwCzjEJ",
-	"A/q8GTVIF6wrtZdL+oRoWlu7FnFSCJ3V0dUyVw+W4bT3DyY/gBVBANwkQaHZEC7rH8VUagdttOIYWpnl",
-	"17m5RvlagQ0CwydbZME3PO1x0HIo5dls1943U5B10XE+hnGioRVDA33hW4irGmh1Wzrk++ZIoC6VrhD1",
-	"6ADq8cDIUXzWHrjju/QW6ygeTtlZXbC/VGoJkuNtbEFuJ6lLt567wY4votCIODzZA8ez5luWKUOIyXUu",
-	"bkSZsFLwTGMgUgUpfeJLKjYVpVkiJVNWg4YXnXySoNhiP5tfJUts6awEvP6ZYnNVrZDQeKEV9WdbHLOr",
-	"PL3SYzbnEuyUPKXTA9Gg1CZMxjXoxxpCNuJ8zDFxYnNQx2s8gjYGpvqZpf2bbc98+BC0aT6/9+2aj+fY",
-	"Nm2KN6w0T+zwBNgWgfTmmVqIuBgK3AHCUV2IcwQ7i5wCQNGk87avlef2WbCV8GxGmXtxXX5fJZks5wVl",
-	"pO7r+AU9ClAtRg3O4l1i2c/4/UOlbfGRMZPixjMT9ibXlWZqnVeOHQ9eW4A/ii2tqHjPXfjyI6ewj7zS",
-	"UP7VXMeVYlpIwLPzJVTvlBXSh1xFqn6/MIvAdTa09EaVVwxA9RH7eJHLHjG2jOI+v0X9mOVyU1e3KDUz",
-	"LBHF7MX7Ml/m0r+jd9WDI/cJsCMo3OWSMl5dvH/L0oLX+kCzr/5cxH3c8JeecT37uZn/HFBvLWlpzWMt",
-	"MJXgsRteSpvEGokFCcEU1QIIjDhGmLRgS5NT/dltLhB3+RtH2PYkzoIhzZ5/f6abPCO2IGPH/YLEHrvV",
-	"ATMjSuxjqudpXPTH2zWgfjijIHOX6sZCPIoi0xY1zBBSAgakEksBJKWgGyrBW5FqGyEBYDkTsd4AN+pK",
-	"fXOVRSS+VyjB5fIKCHS7EZTaeAaVC7A12l1+JQDuLRUZ+GGNdIp7nsure5olpoukJ12nFGk1y3K9gQqo",
-	"XRcy5MNlCgGra+mgQeyUPZxu3FUapE92KTew/iPeCGR4/tfl+3fR0d4S42UPTtAZS54jMNDRx+1GJGPz",
-	"2QH8HL3gFTffkY3k6CUk4B69prwS8xMZrI5eAV87em2BdKiwzQVl5x59BNIJpuZJ1NnzGuD5U9P6sfnP",
-	"SWJLwruz3nGgmCX8Tl16092mJ1MxNNc1+jMH2PQGxjvzB9czq+YOGAC9F68PQPDU/UF/ug/WuQcgKHBs",
-	"t6YhlRQkygJ7cNSlG+j9ZkQQpeoQdQu1BCu5HFp8w3OWS2zNf3ERtOu/fQM9+M/voK84iFE7VzVYeqoG",
-	"4WKXuWRISwMMin1u+4a417UMwy8Zuct9rI+NaaR4BeCjN1yHkcFRWdYWvh6WJmBfcha1CKdSN7ZWpCip",
-	"JlQ2bjAqVbJCLZeD06r8ENtQXCDUKBmE8Pr7lUyBAxOi+vwW1AdMiB6KySmDAmi03tcDCAMic2dkQLNl",
-	"Hxjp20ZOG2yGq7k7F6kZua15jKBTpVJrG+mblweNQd0MSzTp8d64xXF7TW366cVob9wm4r7j9MLrO93L",
-	"D+LZw9Tol2+/+2862AWXyxqtSiFp5RqySyshWS477Pe04SMJfSMPYovnFZk7hZ45G3kknXJTD9L13rtF",
-	"G2a3DgsuY/e2s76N+HYFWVNV1GvZzx9zaVhfyVPQM0BkPJ70JW3uTEzx2x7Uv1hvIFQ5pd52tf8toXbN",
-	"GhqF+c5emyjI+XBvjSeWXgEQQ9Tbd6cRLTGSGsUi9rrSVq7PxAaqS8jWspMoj4piV2prIuIbHW9ywW8C",
-	"V1qgncbVDq9Zk8OgE1ZClUKyIyPMhMIL3+QUJHyApPKqVOvzD69JADGfXuVU/t98cYE+jD7zU1x6Q9kK",
-	"n/ARDAloLtk82Yka2pOSi41RyWct5AAvqUf274MXBbSKjUhb0VHOsvbDLySijrIQRwpTpX9x0DkrVd3/",
-	"/S8YG5pnX/2TXoz8+pPDZzJbB3o7mQlGly/fvHz+kdn3x9ZqOjEqHTu/BNUO7/gfR1pIrUp9/3c/jtj3",
-	"f3l58bL59I/1dPpAsJNpRDX6pvbCtt2vFf7raw3le+UiPTbUYRq0EGBW+sdSgkZ8TCasg5oIqGq5rlyF",
-	"BYykySuKPydrNOAZw+9Q5BzUkR7QgF/bUrlb2S37skd24aYdnzxpA6c5HhXcOcnsaHKWgHNozbdsLsDI",
-	"SUCKGOdcrahiZlxVG27Rahv9roQGPU6zXGpRVhBkQzlv1s93zYs8AyXfKvtAFDZ1eTo5mUzhyvst6CBq",
-	"gGvxJcDzwKAsy65d4oedBpI6zDNxjyUwMRDrzHzGtjapoXlZF8WAOCOzF3uw5uydav79GIU5SuBgJg46",
-	"ne49yIKhWz9g3WjgGrPks9LmH8uszN82KoYsGw4M7A+cZv9Hilw3QqxpX9Lt6e9blsA3CUtXSmmzsNYl",
-	"6nnFPU3W2Qn73rkv3cCqrjm3pHjplUivIAyDzXPJy20IVLzMr0FuZivxhWcizde8gAlbHOSV+JI0fM+/",
-	"eBHWLoLD7QwsW6NffhwZjvzj6IydHE9Oza3QhlyzvPzYHTB7Fwy8ASJAobdiUbcQyuP8YAihBlR5ITSB",
-	"EAXLi/rbD7/A8o3OYPF+6kx0TxROW/N2GV07DGCkN8Zq2+YLQ0rgN7WBgTYXo3mVHeQx8qvZvl37bftv",
-	"8itRbNk612Di9Ue0xYf0HQJDYSV6963MMfbrUIHppwCY8fRb0fs3FmpudXoC4BqKXjwJIy+P90FIxgEr",
-	"j5tt7G3CFqFpm+ql9jY4Z6dPVZmF5XYpKcRIIVC7Xw4HkOgTDHpAcTFPmsr28YptRJmrbMzEl7SodX6N",
-	"ASxSiAwVhhRNx7corbOT+Rgifl3FXJ9vzMVj4xbgRqMwLrxR9EqVlZCYYvWQ/TV/Zi4WOq9M8y0guJgT",
-	"BI+TlBWxeP6bWVNw7cw0DzpLVj2MHCbLT78xO7wlTwvNQ7hqzqrnWg/WYCfh+Gurx+zRpKj3RXZ4vFKT",
-	"SqPIHbc3EndT3+Ziq2yR2gMiwlzCYbTYnxm+4TldflNyyYwAZ7iAYThzsQDEugpLoIpgJPaiDWp9Is84",
-	"ICB/vMN8dCnKaOQxIlUclsLelxj9Xlq3DMQ8VGIDErER99mNte2VVIMZUjsadNINjTBvGq3SWrY6oRK7",
-	"Ez/wGNAM3bB7VudalM/NsiygjHJsoYpo3qtHNk3962jAonsIM74wXlEEyeDh8+gv4JqpOeCWYRxjwtO1",
-	"mGRqzXOpkx54A7kU5abMYxm/l385Pzo5fWSUn+gomwpBtH2oixTnykVQnbFVM1HrYnfNRL7uC1Z58e4S",
-	"QM/xUnr9gVFkc4hC2ZiD1aoX6sAkTym+VLPSF1HrgZ2yqEDmcUy70q3NcyAMdkXsbnNbLLgQWrd206FN",
-	"UM61e3ewSLIL9m8GOASHFPmqZsidhr+jRbGY6Xwp++LTdO3s1Z4+nr/7z2jC5aBwfUdyvnFHopaqGpMJ",
-	"F6M54ubR6diTd/CGO+dvdLnN7d0Cl6LCSr1t/F7EiBkYmw52jWbsOSS6RuNmDqpeN6/zojrKGyG8u4vZ",
-	"9dasg1ir4av8kt7Yu7geT6cztbDf6OpHC4/vM7D++0ZK7sgcJ6ynAOtksJBH2FjxsNFyENo5AAtbVmmj",
-	"ZQ4IVBxYCcPsp6+DcbtQzHiFtcMiGasgMi+MWSQLI12DoH5RXXen8+qNgsx5DFEpeHr1mwU6UnGVZlSj",
-	"W/oINnl/cr/ZiFdmxr3VM/eHu8VOHrgQfzmAcvrwnfz0ozefq/jU/c1GMO7izWu+ZamSRhTsrRdu2vma",
-	"xLllPDgMYoG3Gxd1Zt0G2uaYN52wpQDEr1QMxXaK7r97zK1KsAR9W/8t/O2XUajn4RdryApuH3JJYFF0",
-	"pBeqKNQNuogn787fvpwkfe7vsU1dSUwP5HQI2o7HUsKou65e8smCtTLkhWidfP3u8uXFR/b63cf3zLpt",
-	"2R8ycZ2nYgxGyj+yv52/+fTykv0hcACPGRHhH0eE1jfaKF0tS6HP7t/3CHYnjxHCDtIc7+cqvJHtC5+L",
-	"A6uB9foLzzWpV4bJTO5SFql9GfQw9niFqaHVkiyVmn+bvoIeR0AXivtqAKSMuuol8o80rba6K4rssMOG",
-	"/DqmaPWJG1VeFUNydel6gafHdmi75qO/BfNwFYVvyUAqsYllC5tTFbMj6Xq5RACeRf4lSri+9lsU3sTH",
-	"PEWCS1Z8sxFSMxAdcg3WGeApN6vt5CDtUtVVqmInLxEy00m7XKrNEUWQ77D7MKYHYhH1iGpTAwRMbdU3",
-	"ES1YUNaF6BcbjZxERxCHkok078tG1xWtmx0NwIr65LuZlVdKAXLoiJwhOhBlKK58PCpVXcE3kKc6cogT",
-	"rhHKrkbs2RovzCK/FtHCDG1jP4zU78HuyLUmwMGdIh0zkSoKPd51bF7gY5QUMOqtcHUg4sfORArn5pbs",
-	"GVTkagHE8Yqtla7YI3RjhOaV+bYSOxBGDkEV6Skn1QuYF9YxsUVG7FTGQxH0hsBn+NWjoeD0AorlVQ/1",
-	"lIKvW4IEjGp09vDByRQwlKBSC3355NFD/JJCEzA5nbyapgtwDczUYgHwTsfj0ZJvNKxowYMfoB3wCs6A",
-	"bkcPplQm2HyeOS/iyenTk6l9Eld5dPznZyP/hR3Z8fTxg8cPj59AXVgyzrt+SDay9g7MlBydjU6mJ4+O",
-	"jk+OTh59nD4+O316dvr077sBehV4QMJXTz9On5xNp2fT6d9hxTnmep94zZKiGTWCR43QhxDN+aG57CIk",
-	"2HE9bvr1mlXBh1bf2dkbagtQj4B6BowGBLr0PhcPFfC6sqjpnC3Eja0zwFTRxg3JNavllVQ38swGFgm+",
-	"ttgSPl7G9HVPs5MpKyhRHtPMDeO3ytIftBAsWYpqBqUDkj86aMmwsIQvISEZJphQONbA5fo21pwW1AZN",
-	"m0pTQ8hD3qpkcbDVxx3L3uCPfT0PV5ubR73d4bTVmXWMDAVo4BsdR1BWi0rIsGWjSAOkwTrXOnDNYeEQ",
-	"AYWGvL+O/HOc4UllK56Fnrr1uC8FaGitIv7rLYpjl3Hkuybr7PaNUptUB/lFPePt6TRkwt+qT8e/B2VP",
-	"9Zs6ic9HihZ2z2F0LwY5Z3bk/EHT97TnnfFKS3Sp/Erj3JsbTy3fJjveXnddbOZNwbcNULpuze1BaVim",
-	"nX7/A6S72nJqhhOYEQWTugXTDeW6veVV/KbYZWLnQbPDEh8YpXS21KqgmRuIIEZWZmOifQgC1FXrSZ84",
-	"KN8T5UGfR+E/v8K28ItPNkAPcit0FbV0JkYb3IgsaVzyEN5MeCmW3FAgmrCEAGGTsyblYcVsjg8DknFa",
-	"ChD9t6KasKSW/JrnEEUArwbHLewErOZQ6wVK8GHmLC+FFUbCBfQy2nhE8/CAtaC7ui4PWtqLoF385tK1",
-	"jp8/uD7sWgc97fQwfCjVHAA1bUSlNfl6OgrLMAD8YKvoo60S2/IwkHvCyFx3B+m0Ioq/zoJLpnuPdS6Z",
-	"ECYBKC+4L8Yj+0xDOGneyp5rkZjRrxl9Exs16lh3MTKZBt72mX7OWdIwAiReHMUJu7rmHWiAVjQ471GJ",
-	"JienRrVBNd/Fhzsd73EYKy62/zX9+/fHN69/Vtu3lw+PF9/9538G8eJWiSb4TBQsjh9EAsnvQ8z01/Eh",
-	"1cOsHcpwSyzlelD9sH+d/WO4gN8nWb6H782RN7xRU6aIuRBNe1S7QA9OqT7EFmMjYbxFxql5GGIK7kzJ",
-	"ErPbySDjzPCK4o3DcZe64v+uFh7HtL6Jqae7UN0spzaXGDPxhadVsXUY/JD07nAHYgCQgDcyi3tThhN7",
-	"6nFKZhmveCxC1BLhXrIa3i2xkZkAKJSZK7Eb652uqVbKcsKr5LCzNsNHZ7kFV+n2dtyWD4Pkn08fXx09",
-	"YZX4Ut2h2rghIoRymfUQ5wH47vvwPl5LwkNQEFXBC4y7M+LzldiCKakUG8GHxxl/0qIkwt7eJeph99GJ",
-	"uJ3itopXZIeCabGE65QkYeVYNQpbWDyACqxBzW9eNTJMnZWj4OmVF/sh/2zrIb27QbY7op1vV1z2NpLP",
-	"DvBlGU1INJdMWpdauVo7EJYJFeCaQZd0DuIp1BT82Xdh9m5Pgm8kjSKGCkI1cgmxFIVWra4HKbKgvfWO",
-	"x8x6lS9XQldWboODjl6oMeNsU5dLcHplfG2oBGxe1CzYuqYDh4IURT7G1qmsbCW0rtUhE+Z6Q23MKmB8",
-	"yXNJhjZQIYgBcjbn6VW9mbCXvCxyQP1Fqjd0XBmBTSqoZC9KrPWyPwDFQnD74XdWtf/i+6Aoenq/OEmR",
-	"cFiY34LEmwtguCjJr5cDS2fDtTHw0K75l4GtrgeWeo9lluCIsA3sE+ezY20NYe4todPSWiTFyWNjRMdY",
-	"JcVyuJZ6YmOXj6fTaddz4gKb23YobFfZipWOfcLx5qxQN446o+dnl8z4dfeaZO18UKTW0dnTp087M3A/",
-	"9sNmt43Zt8Hutd30b6dPI2lkCuMZmEFtlSfgk7PBuj9EVUfnEoPDcHI8OXXUfvyEiPnkZHJK1HpyDGmV",
-	"mPvX15S5nTZmHtNGwg5RGOXpNV52rrnOejdmFIVXBVx2SvOO8oAdR1WVJETFJGxVWj8eMnGqyQNaEgFK",
-	"UaEmKrWa4FInFqFbU66Tz4+NIBO6UOru1OxswoJc2NaYqdvkeIVMNhYAjA6WyH2zYInbSFssFO9hTN9E",
-	"DkxjgiQoyFwOQcnRNsqzCfvAtaaaYQkQQ2Ju7qWorFWrOiAZNJ6F2rkcYJ1ucUU4Uo5CywaTbBZNs1UI",
-	"SXhcWJTTITJfDznCHsBvCa0lER8ZboEdQM2AXC4L74H2WPtdEXQXrQBMJDGZWEWO/kS8j5YsKOmOCnc7",
-	"+tgE+4KZdYai1rnWBL0dA8jYn9srIqm9t0zkBaKyvY4bPMidWE8b4WLs4NfdWNC+6IxYvEUjqqIRKNFh",
-	"mb3e5S4CcaWcWR/q+ZEJGY8OXL3J7xObNQVGhcZPlZBcVveTA6p9wT1iP8aSTJ3vtJvTWvrDxksnVDtt",
-	"g2XWd+Nis49PVoAYmjyYZgkW5Z1iqV7n6+zAhz7O4vl9oYu1u66W90UGyPhcXQuKtsv/EaKcnE6nb58l",
-	"ExhVywfbGdfxn5/FB7YLrefRwzZYz5glM4phProLPs9dXX6sWpWqXhoywqbuJ00/ZHcFABh2QBauPQD7",
-	"An7R5G++NNOylcXNiQ3GEcvo2hX86aoqxS2UOLY4DeFvFsgHu8HCsHkVRvMAnNGKGzWuUU5sU4q+gFWp",
-	"ZoVKGzWUQrynvgjTA42znXQuu1BjnwJcYIIXmkP9YkUZZ0gOd3bwhHu6w8oRAf79VrWnPgK7jPhgMSgK",
-	"0ZO5uxtvVqrwVVNZQnYHj6BkDREkmJKlSUnBylpK6xds6WdgH4BiObZoKkRNjX4cnWYPjx9OT/g8fTg/",
-	"4Y8fzZ8+Pn6aPT3+cTQaj6gvF/42M9qAizPEr1RdBd/5ulSG1Z9Mx6OsVE4vsIzStxN85xsyS/wzHaep",
-	"NZ+bD8enwUcb2PLo9PTBIxfXq+kpXamSL4MQxIdPTh8/grzVkLwegL5quHxj5Kc+sNE1a7/Aho0u44Md",
-	"m52dHD98/PDJg0cPn9DPzT7hOgS5Z3T2g0fs4ylIKTbomfBeRlNXpv0sSJWsrcPxf/S+3KyEnC3qwmiO",
-	"/1DSLA/8cxbDpHIk3jWcaXcn4Q0N+LrohtMuHAEccpQaC0WMtcNIiOTD/jo5pF8bZ26npA5s5ZM133Yo",
-	"eEi4V09EmduwO7RhD0lfYFqTCr5lPFz7+rjVFOzxjMOOKl+PrV02m8IzjIBqGXzB0ytNDhVHhobycA3C",
-	"ug0F15UPzl2wquSLRUt924+r0FuHpclZYjCLyGeGUN4lPPo14EQHUGtwroe89/1KyFfm6a/2/O8MobWL",
-	"fCXEBr4w79CmmUUOkB4GJT61z1brmMTorr3YzVMROwNjy+BwD8I1GnveZpfbswlPrMSU+mWQbxExQ9LM",
-	"7SNmQurZiVxgOCfXVGy+Uj7od0yOn7yBX4Cx5SoiQwWhYySP2mt0WHTYdzCQD6J8h2+7z89tM35apO63",
-	"o4BgLoYC2+wHD39zJi3RbZds0hJFmoJEW2jo3Jh774znVlC3R6pZCddKOY/3BW/svlUu6RcsPml75GDh",
-	"WRS5FN+id38fxaNE8K62dRsIAwgiIUXBt43IdafHn5BuHhb4fdhnQ9h9LTWUnlDrQy35tlOPGwkemHPy",
-	"4ATdKynXIgrtmxwlYzYXyxyVCuuSgSfvYEHoXEI9FRx82S7yWhYFxoYiLYyZdYQXWzu2eV2a67NjbBkf",
-	"T6fTQTt1m/vvm99lH+2NRaVeAYBAN0CK7ml8AoB18Be1JGevh7iSSorWrE9OT2OX3i6DCXH8iMEkvNRj",
-	"MSQkAI0pBAvLu5jD5s+Sr2/agD8EbdrqxXUFYlEpwApp45NB2lpwhDaTjDdyiibMdG9V5zEl2uaFsM9h",
-	"wpEDfraFStFzg72P0fQJ47bIlYF/oQHDEskUm8Wg95/BdI3KXhRoK9vw9Apwok0HAX0PlHgDVW94X5W6",
-	"RU+ti2JIHptVMHvPuCHSYCRB1RZ6F7LJjGgN4V7DK9uE6mx/77db8qZe3F+B5jaL7NXrrq+cjgdB06BE",
-	"sQKXEGizg3uwOnu3B7r1/OkEGrfBc0qmgvHCHJTlCsum4llaQch6qjbbA8fQp/1hJCses6QhJSeWJ7aG",
-	"CoXohkbYBILIoICcnZoqJPfbSl/qhpcZSwKBA2HY14LrujQCRSP7ki/VhHWWnTiOIuCXIUNsyxYH1wxu",
-	"KDeBYtNWahz1tNels6nNQ9g6NWPPIkMW5llGcBL6dQh3k/aqEZyZexnlOmApCNff8tpQiJQ5RRrQ+5UU",
-	"hP7OEnPN0g3mFI0KMWVYsoaWZ04CSKwkCZczQh406r6RimeGMqPEMlvuaaAyYid9rv+ObdkvXpRq8942",
-	"ab+8oKbNmqlNnr4R16LoqoCOtgeEL2VCbES5W3UrTDfAF9JVXmSl6EnhKuxwuudfuky9XGN7cfdcEPjZ",
-	"sgjoKl9DHFzJKxGKkxyzLuaiUDet9gfMv5+BhiuADlfkjG1uFV8Lf37MuHZHGrU5xo4Z9XKLedRZ7Htp",
-	"Zgca/ZsCzaF99OjsCZ6P+LrMccS1qcFT6SvbI1LIjs1u8SykHR96T3QZbFCUc7hTcGfXUnCghjuWhptJ",
-	"gkCMzkD/ncKHDgXD6Adz/Fjiodvteu3OmC8WoZGiB6Z3WZe7a7cO4n0dNoW5Ozbkx1U0mW+Bg0Uxwq5y",
-	"mYVoN0aImvEbCPaWaga1+bCAPyBBINoefdCGN9gf0DbIC16uLZqN/dI8N0uV1PUaDsW81tuZ3YNS0IUf",
-	"FBucgQIZfkEhSeNRALU7I3igTVEvczmr5UoYiXALF/xalduZ0bliSJ4/jQ9ATDpnwWdrbeeFKCuz0C/l",
-	"ssj16oCoiHO5ZQp4M6HWNtoMEi8lg9Vkr19AUDfMEmvP7jAa9yWbN2gTQaib+c40I8yB1RuRmlU2XNFI",
-	"D70J6dqI3oY+AhJKy7zKU8B6phxUhG7K0zh4U08AnUvWK8VGlZXLMcU4ukxUOBcw82De+vCYuh23glsk",
-	"vBlU2b1egoIPVAZoT1PmsQG4ieYoBkvqaXLs4sEs69jBsnQfz9p5w6Yx6+oAcf/Aa4q4agzbf5Ca7GvY",
-	"zrdOUz+4qP5ArRmOR6Vu38+ddSEb0GE3cI8i0+wvRiPOPhZGbOPOxYKzA7wiw+WBlviGp3DiH0+fPHr0",
-	"9NH0wZPxCPF2oBGLCnXy9OHTR49Pnj4ajwiDh3z9eOWMKmvKCx0FX8eugRCnyTfgXtc2dKoZifhT8HBj",
-	"MFP8Hw3VOybg46w9JvqM624h3syeYO0BL+k/tc3aWZTpKr+G7Y/OxPZuEaYa3bs5tT+77ilgxvd/2urf",
-	"LwMWJT598OjJ4+nT4xOILIFrsbmL09jmnUyfPj4+PTlo5+Ir70IqDll2cnPsnPjDcNaGv2R1YZbdzZzm",
-	"8HUHSpd52Ae/dB44GXVrcPXUO7l0Ic5wR1lxaxBTfKcy8akv8+1g5z8vBVidwZCARZStYZlCa/E+BdNA",
-	"bVXAWyI1WP5kRxlnOaI8T1Oh25kiBPb9g6+rOuIgL25ECQ3ar0DKtHn/mbi+//tf7MX79f7v7JaX9gQA",
-	"7EC3eNq3QebCQN98KSGFDUBbyFnA5irb3iVj34Gf7yKWN7muLuDBlvixzqX1qxzvkzTce7bT3ft2DsUp",
-	"Iujbe9aUiNNIq4FzCNMGx1butKu34ppRYqBV7o3kaV6+y6ISEsvMgdnvWlyCVHkHz36bGkzN/oMmdy/5",
-	"c1iku1oFgqN3yxiJpvfNt/eB2FXrmy6F9BWCDe1TbRQZVwyFiEezPyTrz1U1gVxxnhbJH+Nmq2+3OrdK",
-	"OSaFihARwU+4aZrYDiZfF/nbJ7fj+vjCV5PhQiW27Yv19lGkS5Xv7G4fHj6YePabYRAoHh+Odf49lrLq",
-	"z6fvuYw/OMTLUjThX59Y1NeBxqYQMrfnct6diLnu5GghaGDl6cjd2uZuziVLYGxDUSHiZPocm15YhEtD",
-	"o8Roh6dP0+yoj+4GYWmD2uiql2bFrEVrnUtDNjHLR1D45Z5GszqgkpJhZuzQRLlezRUvs4apA/YFjjzX",
-	"YDuiAa2qCgCAgG+kPF6j/Vyy8w+v2ZXY3tPs9QsMeoQaBK5X8/sh/SEydMRgBD+wSl0JOXhKgpdgHGv0",
-	"8RXqHS5Ut5MXOV9Kpas8xRgEcyw4mcct7MfLt98dGbLmVT4vYHraxiqoxUKUZ2j00WOf6GHUlzHVHB6z",
-	"tahKyD3Nzc28RaQgVYoJewkeV3t3p+oaC5W0ot0oOE5ci5IiHRD+GuJxILcmVVKbFyDGx8rfLK2KxBAJ",
-	"2uDPP7ye/Ch/lB9piyD3s7wWGdJ1pdjFy8uP8NP1A5DQENJJ2w3X7A8YpPfy7Xcs5UWBgXxEKvqPsf3H",
-	"+tmOWnX/NmJAB1bvlIqlpciErHJe6LDm2z0NwBClKphW6ZWoYEp/Yi95uvKbR8XOsJ5LQUE3OZ7dvESg",
-	"tsTcyHhaj8xDyYSdw6xEGYSO8ApbgLrfD6cPJtBZWaqSUomhHpPKtiz55cdRqjLx4+iMTSaTMfvRaln0",
-	"zdfE7hXGtOjK3BfjNrwg2Q6ho3NHGjASixSh1VpgRWEaloM5tR42TrWxVck2vORrYaTGQqkrzM7ciKKA",
-	"XGeQHQiOz1aIK4WTy2887CLwcgZahCbcVjNwiCbIkQeRHJ98j7JZwlYA+zZh59KiDsA0kj+//JhQmENV",
-	"l1JkFsgY7v05T68QVdABNtoK48HYXCkP5PuSiSwHE7ALslrnuE3cgtYHAWQt0Ltk7FYS1h00gzFWnh+z",
-	"eZlnGCQIdgSj1ICijRyDg+hDdZWAJLgEuX1sHQi4DCwxXybkHfPJxCwx4n8yYZcCYOOamhLYzVaIWFMS",
-	"Ighm4JLN26wOlJgGIhSFFuSjNe9kwCCgYdPkOyUFtnvG/oRNA6wIoDQ328srj+QIEJJEuyuRXjmKpYFB",
-	"sVopsPyBvSub4bpIzKDBkAdLU2ChJc4Er3FInTLSns0uB4QYw6ASF6CFkD3avTJmkN5rH3NwNdDrRycY",
-	"a78T/31EYb5HH3hpeExCAmBgAMjyLAz+x70uhc1u9tFjJVQXgc7e8MpDXWOuJM8yot4Je25zKGtdER1b",
-	"yraXzdbeLOZIIi3yik6lt5uOffSJuTIYnyO3Imm5Eg4nC5p4LSGCE+kViQ7O+hidI+SwAN6XMc7+VKF5",
-	"+U84Z7q+zA9oNv/T5EcJNqVUSB2Wwjnf8HQljk4m06AQyeiNvY4Q4tRccYSvNZnik2ojJN/ko7PRg8l0",
-	"8gAw16oViEH3eQpy+zIG4XMB7EOHFSXv0Ul0qOR4LntwNvPQ7IMXJSBk3Uh2/vwNAMdqvAkLrbBCM96A",
-	"2KqHrF5hvScBngojkLir6HU2Ohv9WVSoIV24yhZIkTDHk+k0AHED4c9fq/d/1iiGIQfeJ2uH3YDY01MB",
-	"bmLW/eH0uK89N8D7nySvq5Uq83+IDF96sP+lV6qc51kmMKNX1+s1L7e4EOglC5imEdb4EgJhSI38CdXl",
-	"4HIenY2uc3FDAe8xbwMoGTrYcgjTkOKGEcHZDAMHiIyoSGbXbUEwn04S7P5lM2bC1YmDTjIht2GC+BgN",
-	"YNgIVZFz4DHsNVUUMOKW+Fz7aNiFVWRKcwG6AUtl/wamlmWIdqy3suJfGFQvQlzjDZpNDU+E2Pp3Z+bu",
-	"1FTQqkmLH+oOLYKI8Uxl21+DDMkE87WpHrXw737Nc2DNbruOA9ZnBz2VTsZ0P5F/XyrU03+Tc2TeeLr/",
-	"DYwOy1rn7gIDzluc8hanEER5aNxw5vu8KGaBV5S4dIf5PVfrtZLU7q+4641+evbbXPSWF1C2A8G7/0s5",
-	"IshGRnIPxUkoulYUzPstb8UpOwygsx/fngN0t+K3O/xdk/sOWgAInv9Njv43JLIWI8jK7aysEWJDxUor",
-	"PDeaA97PrRoFmMxgA5QxEvcmLwodjafw+jIBeqFm3H7MgjWmQlbFNoh3qNSEvVOoPedOT+peky/K7UUt",
-	"f6ubEnujfIB/zV2JQ4idFAiHv1F1kRlmmQmZ/3sflYf733inqleqlu2zcrlSN0ZzpdkWSltRtedU8DoD",
-	"PAcprgn3t31OkKoU/qj5QnjcWzg4pSqKOU+v+k8OSbaYjUHoeIJAPq142BZ2o2IrId0RklHpctsrtKdo",
-	"1Tw8lWIurBhxR7un5EIVxTOeXv2mEuWFXbL/I1P+1qfljjeRUdcx7RvJ9+4CaO08JIXAoigtNg7fBy7K",
-	"8cjZnDBoIjYT/4jpZOb8/F9/+reSWggg+P9Q19btdMe6gNZwIJODCGzcq8z8/4yYdlHR/8xbPGZkOpgM",
-	"rBIVMhrda4kE95PdWfBmoCcgKnHb6CcwpovMVshzAnpLIA+gMSJvtOye1uxpDVgTa3Z31nwpwMiLlchh",
-	"zGh/4pULt2uS/Jtc76T5FmmBL9FayfySYOF9PUa7N3gnqRxkbl77XIty60MhP1ufLidMC5fhf3r6IJbt",
-	"vvfooa9gNOBJBDH4jU4nBgB1T+h7KdDPYWNTQvhXu6r/rse3cRrfoNOnexzxRH0T4+/LHFNDi4L8OF70",
-	"YhYzgX10YVBqQZkj6JLGkmRWE2SBAAcwNTc+gQJ9sei1DDRRHTURbzvWYbbIr4XPFPY4D1xb5+7/x967",
-	"NrdxHG3Df2WKb72lJA9EUjLlO3E+UZKdKLdkySIdP1UplXaAHQAT7s6sZ3YJIa7896emu+ewwC6woAie",
-	"zC+2CCx2Tj09PX24rsM09sfX4naZ376+L+BuXk30GxH4wlQQeg7QGti60xnc2tr7sNzXsvHusjfI4i3p",
-	"AfuDXmHIF8qjo2foazbniklOV9D+w/I8HlsA52XjJnh+7G+wGMGbum1PYTrcSsBM3H1IxfvZP30XbuQ2",
-	"GFrrkSs/oiStREgDYSA7YsiZ6us3b1dFh576Urqrh+lWpeHoN/rXf7eGc7lX3d67EZLKPd/ShugqLcY2",
-	"MyWmFibjDtZIxet5NEYuwyvbSqtlonjIpmcdeaOfblIMt0jhwzX53ennJeaa5Ncptn499jNYD4u5ZoWe",
-	"MUly+r4S6s1rRjBrwc/mvWwITxo+huy3vEefYfP7FB6fZNqru+AcSG3PxO68ITVFubFY4RKzYv/1ydny",
-	"lDv6r09AZtJhdCaph0lo3i32ikQA3MtW67PTQ/sDlwW9/uT4Lz6rBK5WSL8LZ5kv1NCejRiRtwiSLmJd",
-	"1VozXUCetVBTbSaCYNfaEoLnOKzgngy3H8UiCMgwo+2k+7CHmVhw61msHpJddRXpfBWy7qJ4erw7ELmh",
-	"gplaXqAsjmJFV9sr2r0oTyzmWFvg3uAEUMRW5Nmn9EE3M2iI4Nf8N2C7xVEEMaeHO6Jr0DEvvJtP6oTe",
-	"PU5Xz1GdVmT1ntWrzoNPO8tx2/H6UFypVxFl8rq2RPlaxPcIn/mt+8J/7iXM1ziR7BJZIEHGkoiDDpZq",
-	"RrK+Jt+pvpbJZQT65FX3Rv0Mx8m6lJ8JPMM/4p6+C2J+/aeEG9wuF/uTDau54ElE/ncc1LjSoYLJ2EH3",
-	"YqD4K3dlJT9fiGW/CXwGlT82qbsCurQ+g7aS/+vetk+LlproMWfdYFJr9s3re2TLhjKcGzZkL8Ry/3Ys",
-	"rNseDVl8/01nDECruEk2iOSjbdxlG5O4f7VhTDrs6DeZ/3d7qkAQxI2n9ZvX/qymXvYc1MSZe+2WqBea",
-	"u2+Ifr1hSTP81Wt/NYuyy1q8qi0IojXEGNyneD1agL8vC/Brtg9mNw6ovhKqNlKkAAoQjCX6vpUgB0Zi",
-	"9cxftixcfVQCP71S3ElwFu5mR7FXhPxdqHbDMacRRVnkbCnqHlsUxrZzAo/71Wc+qYelEoTHkalu4PM1",
-	"N27CBz+PBYjDnwccp8FPI2Te4MeRaXX43ExrsUtWxvBEj70GXVzfv0fR25a9QRJ6L3I1PnpiT1gct0dT",
-	"tQE7ZpDOOBJfKm22qw6nIzpURx0YNDvwbdtb+Xto6HEz36XNvNvO+/JU5eu7bxCwTNiGyw5cps7LFgnb",
-	"CIKFlTCskD41iBAO8DdjKiW1zlxSE0rDUlRWqhg0ci+2NG6Q9qZ2g/jH2fsf2Vs3pJ23+JhPLppqU8EC",
-	"wCQwzvDJThbU71gpap7zmo/cQlhAAalDGdBaHa3dSuHks7HwcdfoQozZXOsEwwHDr1JdUBImuqssmR5r",
-	"LPd8cqH0ohD5rJ106bOv3NvmHPMqx0Io1yt5KQwZHiBXNAc+AZLAcsALhUFhJoEesDGiWIYaYfrVFO4e",
-	"MVMsIhlwy8Zi1qgR4+ithsLfGaDCQF4ob2wCLhLZIBAfATxgh+wjVn94jSuIDjxFkPEVIlmf6+YlisOW",
-	"K80pYMlEmcCkNM+iCKScbsk6ERgx/zWF0ugAcCBEA0QUy3nJZ5BwB/m2nQNiT59CPi39FGUAC8MQL6bF",
-	"ZN+VpVph261cVQLJDkib6wTXqzPzd71ghXatarbgkvJ/FeO5JqzsiEAV4K/Gol44gYP5AqQRD/jQ01f3",
-	"5u6Ofnuc0JB98y0Ru19XNoue1KJ+SgisLRUfULnGUnHo6up9tVOFo/w8FDfZ6OAFtnAtdukPXBaN6Uwo",
-	"PmXuefCp0A4kjPJKWwu4VpSyXepSqHrEGtsAD9tYgCpZJeNarb7QC1Vonnt6lrFXCv5oeRXpGbccLspu",
-	"99K95Fvjxr/4HPSx20seClH37Q+QvU3OlE3z/pKrc/f7jt19Hvnf37wehdTtEXvzgfE8N8JCzr6B5N+e",
-	"viG035b0sw2opYPdim6q3LlXyOnd9yomAZIpHixqYI5XqMmMVT79rg0nkCt8wAlx2bpj4SVXuxcG3anq",
-	"BBjBllutm5U0kOZEDowNkNXbzGMd4/zvWFXQacie5jlasSpJl0apcPeHkOsCDqyVGWA/q0JeCJZhXOfz",
-	"mCslcgCxSmD2Rs74mwAKk9Usl5bsNNTEHvQyoRLoNsD2mAH2kqubjpq95GpLpr5bEfmgURtecrUjIENU",
-	"anCM4n1nkPPW340IiQFN8OT+RfB5YEdLW3t6YW1sFvyx9GTN657k/JfUoX3KDTXRJzQBxu8Wk1nXo/p+",
-	"dkGrhkkKZlOYa7/qOfdsrVdRaagxQKtBWz14fQSbh7fcUDoYbyfpfZKSrYwotTMujb6IL6DbqrRpPgEU",
-	"BEoATGus6NVq0L89KjZ8/yDd9uyaZXSziD7UdIC1GD+Nd4O4e3wNkoGDbZcH3D9HtSBS/O49QERZnZIb",
-	"cR3hukPUpAS3m/h+0LUST2xLEBkg+K79gDkDe8ed44fsTSCPZW9eY/grwr+FDVkUeoH6KXtaI9ex1QHD",
-	"NuzGXNq6MePkt0+s95+tb6pz4XXwnrYUvvz8FvBrYssfyXneg8oB3/rprsXdrn+/8u46Fx0nyw57rR/L",
-	"hlO+9hqQjd93v23NPMfre3L+ILWK1Q3kh1mW8UpmztzOkKktY1pFswS30AqwIvmDee4p792O5lKNEgvd",
-	"GSYsozrcgBgbqgopjwZp4ahnJCdg3PsjK2jl7oT2sMF2vP35lfjcBwzRd1+P58XDTElfSwfaLsbb8Dz6",
-	"7eCwX+JtH5z61rvyPb4+uIa5vegShL+Jem9ScHyjZsjhPYP72FHd7WBJN52CQ94ABK9bb7pbs/nS/GA1",
-	"yPqQ/bSqz4xglRGIzu9Jq9fwu9F3QPZ8YkBIZWvBO0Tz5yrn16uj9mVFYE9vx44YYps/Jqh140te0eIY",
-	"aN0nnLXDHBvJD1CnA2D3+duzSE/hMeXB2Ic91+loc7f1V2nzexTDM7ftTau1HpFMJ8Rz5t2+O8P1vtW1",
-	"oVGgtPQ6/f2REYXmef+F7jR4rfBJ8kaly0+B4NO48qie4XPklVCXvJA5IVJId1OLv+9APoSWNstEj9XW",
-	"WjYCZXQvu2nr7Su2vJ/lK61z21O5Dh+9WmLEzcTdotcxXoGwZzqFzAf/WbTdeLgMs5dLRuHuhLEBPMjB",
-	"FRiu5V2p264Hr4I3dreD89chUR24nwx5MKR7rYZmisjj28IEAuqfCBjVHWBM6gl3RN3q6sbaOq13KAY/",
-	"+7okq8/0RG+nTgb06NSzV9QaFtsttVSQ5YWMgkybXBjIG8kCJ33W1yv3ioOhUWGUmPfu/fcPosyL+5Y4",
-	"YAhNPUg4YNj4HXEYPznbjzF88AizRm3/EZb624EeBj0Wc71gJVdxb0uIPnvvJTKjh6Qx5B1jUwnwYiyX",
-	"06kARgmk0h55R2QCfB0SxE6O/xL99SFZDUFU6oYX9I517Xg6qd+rqBz3giUPbz+lzNubvRSkbb/Wqvd6",
-	"oJt6ou8uJN/V7wTXPovRpuicSC/ErhsdQtxWOq3tegpwfVwxHgJT6d7p279DbiFtFG9R0C3mu38dhDPD",
-	"vf/Xg0+tbf9b+HYI6tXqwQmHElcrJk4k0OL93v6/ifqV51zf8Z7ve3wTx8trUXNZ9F5v4Jn75IbiLDDd",
-	"X/moSGTmCBzdg666VCWx6hmXISV5iYYOODKX5CD3PHTwqw1CBP6pr5Gk7RZNrav9ChyOoUfSoLikNWvJ",
-	"tDxEywau615an6xFVLapyonmhbOgDwZf71piveD1ZD7kOj/hVd0EoGPqa8UnF5BA7+EUK+IpHsXYLS6o",
-	"N6gw2PPNcQ/0KlEbonYN4VXPgTAWiWKGrP7vg8MoRa+EmO/z42Pfv0N2WrNS25p98zyYb8RzuUBG5lBj",
-	"vLb1gLL5bmvwDzjMvi1Fs+CXEEDvptys1nPdC3/HL1jQuiaC17NNOuKpMbvm6eZUhiiKuhJgRJy/+pAm",
-	"5zjzflJoC1zBPkUh4b+xYGfYNt+ur6MluPHuZIKPgk/mfCwLWe8LtyNt4jYSC5L25QY+RUorUNGTfC8q",
-	"wyBPYDEXgIQdaTCdijIwEk7O3D6/3nD3fb+Ia7Pdla+VYEYvoF4v/AzZot1cs1e6URD2tzU3dcTrDs+6",
-	"HQvJBPgEEUrzmtaq09kfu7dXvrrQSp8NHJ5I8xYvpMpHkff9tv3+m+rsriEC2xaXo9/c6P9LuSbDPCt0",
-	"IYxVIEmiKxDnYwGiZXxitEVMIycou+ZBjgUTQOsNXGOH7KOoBAfouXgrtc1kIkRu+zwpfqDr534HAIib",
-	"iitXrYSm/leigbgJky4sAM6JX/InNuTGZAsx/uw+y3rQSu4KYl0Y9y4epZONkgXFopiz/hgVBtep2z8j",
-	"ZmtdMW0CU3gUo2sMC/ephlzw/DOlhA26RMdaYnEJ5ro27uBJWX8xVdQubS3KQBHOobaVrh9Bs6yYuuwU",
-	"neYlX+LdArHt/fsVy8Crn/ksaX+r2YZ6/1rw/C0N8upJHaBIhsQoVtJA7hlwRzpZWyIbaULhA3YCpMMc",
-	"sCd3ufkP2ZdHMVG0+/j2CaOt/M5KmJIroPbsqjQ4cXtIObORDq83rwkF1vZlbt7uLtrTQRcHdQYu61sI",
-	"n8QugJXeZ+a2VhdSIh657dazX3fcq1cLaGAkgxeFj2UM2sZG1GbZv4vf6cvVPUzFFwJyONbua+h7Zadt",
-	"TA6AG/03uuLAl8HGYqJL4dlPkwZ21AuYl5kUKUEHCNyDGa3LQMuGvy27UoJqs3xUJHdHkTjLCT3bj2HZ",
-	"XfEiznS5MpsT4ERGqBuaVp/NnAaTiFdylfnVLG9HfRFO0JCalFbNdQgGpeUnsRArVI5AtUzkFwevfyG4",
-	"RT4aPWUZIpkRm1tMMUJlhsOCDA4C2AheholWU2kwngFdl1qN2ihA0rIXx9+gDwgwbKJXC9QfstyhnwPj",
-	"GXMEKYJiF8ySXAdQ8v4OClYYcGL0F728phneVdvRynzG+Rmi7fwv/Gzv/bIAzeEoO/MVvg+IlXBS+ImV",
-	"tV0XpHvhEw6GRhtcK9mt58C6fw24GqtttMvPIwJUI/wF+kN6I96ONn+rcnkHIt40/nd+DXtOzMTpAazc",
-	"K7G5e0AuekVpTd3L9Ioj73QZ5C6CysBYtGMJHoHelY1SDAX/4kP2UfAcMcZEmSj7gN1bbpRmvwcepfr3",
-	"JtVd0tQj6Vdw1iAd9OfAct1nK8XcjBWwmlb+faFnM3cOKrcrQgZ6vwHh2v4ZOUp2lerQ7Xhn6iZugjCF",
-	"Nu1E/64c761himsC2+phk3pgTsZQuJsQjl+RiX/Vag/vQ4vAQ4tQSI9qdRPnPcaALcvcfAQefjLM4TOU",
-	"DWecQ+oDJcuRHVxyBZiSc2EEW8xlIZK3ejQ9X8fTrcK9nNt9CDoUXwQiq/WaCygASa4FhLDs504hMzt2",
-	"fsO+6A/XjTZzwT/ywHccZlEitoQjNhFx3ovTLO7Wa0JnS0PzcJcGz2kH+2ZHpD3Pr/XQ2ZvbzffxA2mz",
-	"66Hh5Hn+QJGFTvP8646azlr/V922TUAXqYy4lLqxESDC1jwphOtkg+lY3N+LIIZpeiymX0XGihQuYZKg",
-	"lv7KIr1q3O9CzbBGmxz6NOd2Di5DyzgCh8PeyGTpXv45bTCj9AjbR96wZ7Po3EObI950n6VBaNSdCNkH",
-	"E3t5MDoQqimh5Af+gh30adUEcSvhnnt6ycG6hGWKI/wBWnl19s+D0dqn/zh7/+PBp1vH13ZzdZ+YDQZY",
-	"Fv4+zIsFB/rJ4bsFBXqYP8g0SmGuHyC8uFsm/bzl29x2OXhDTd6I3ekb6xEG3/+x52W6nez9dXtShkna",
-	"7XjvtSTHOl8CNQJ7dfZPpg0SZIDicItHpRzfnrB38uVfscYE9leImgg10eDYQzyxGk9+TJYEbE14F1Te",
-	"QlY9zuGIEnhDQj4ODO1YrpZI6zBH1hFhjM+/xMfw3mYaFWqWxnxyMTPuJDpkH3RRsGwmWvr4M/4yo6IY",
-	"WVsqNYYLLBARCMMyp+ClmiESm63hppYdslMMdkCLWoVuAElXLcuOFDUUsD3reMR61yzXni0SbF0MIhRG",
-	"8HyZ3AW61L/niO45AGDmkyPA/20vZAUbFTBwBh4H31Nbbjq+pxeln53hS9OPPvoGehDm3XIxXsy0kfW8",
-	"9OkNMXcR7t5KKxFqxUEaKb1hooumVCzzx/tn97psREkZ7e8yYm2DIoHcGQBoCxyyrCq4VBmzfJk4XQAN",
-	"myCtvEsG8yvpprZkhdYXDMCy6VU9axTG11okvyTQ+sHooMxfuO/nHP/7DP/3/PkJ/ePFt/iPb/5Mn7x4",
-	"9vxgdDCemGVVD1xBFOoP1CL+9e71i/Dvs7+fpv9+lv6BPYl/Qn/Cn9ir8Cf2Df98ST38b5f8xyoOywsk",
-	"r6ma2nPWaJOUvPllGAXs3ygnuQYvluXLQ5bl0vJxITJyDNnw+l50DF7UnyttJXSrc5GMmMov7qtmiv+g",
-	"RgZO/Bkv6g/+He6PM/8e98dr/65eaBKneoP4E+8TaD+/YwIyDIh4Rrq6Fw8kN8vPplG7McAMvqR9pW23",
-	"7Xb2fG/2xCbb0k0uIC09HAqXk2c3QuGSzmCttU8Kdx14vo+1/EEWAs4nu7E37hCB89C2jRmng7w1s5oQ",
-	"hGJyFa/gFkO9g+V5JYClou2EGYUTriaiQJdOghUbLKB5dFIkSM4KrDP0pMMvRq3cGTpZBQK0rEOcQ5tr",
-	"22YwLTAOYV+k08c3rhj8eO5HTAtXz1nk0q/b18ezztuQ487CDg0wI0pRjoWBKl5vuYOQmUaxZ9+yko75",
-	"ULnWhebwKG/3U948wm1l9AwJo6ZXFb41vWmbShhwK/Yxo5+y8AwbL531SKi3HJpjpgFoRahWJfclvxCW",
-	"dJ+nFXM/f2KZEl/AhS7VFqf4WejXPfCKx85+jVt8WvDZo0t8HYStxrQNwemCE6QRJmyge3zHokIsANzq",
-	"9vMwzqMWE0TiMTeCW62AvPTfmDhPcPVGV1WLvrRNkb6KMSJr6zFGqDZRKlaKUpsl+0OGHx1a+R+R/dGX",
-	"HdsWgj08Em588BFlwrireSkMBrVqHcrtyZMCXPHdPsvvL7sRMTtuXnixstQBaben4UQYk+sApaRJC83f",
-	"KCKmryadYttOKfW1SwXdwxQQzH9f8XbacqCudTcH2T9qfK7Vfrhp5rwWT92PD+592gXJbR9H9OVdRrRc",
-	"d4XTThKXm0Eqh2MtiC/oS+ut5voBKGos42y+rNwVqJYTXoRSLSiDdgorZI4C4oKn0XE70OhmNkc7YNSy",
-	"I0as1pWcMCMWRtZSzUbM6Ab/YeccgISaceiMHUElio+6eKyzFsRNqM3w11Nsl/G6FmWFV0BAEMkP2Vkl",
-	"JnK6ZDz2fZT2XBs21vW8M5RJ3sB9WBo/uTfeQtEVjErx2HQHXGMtKntf4oVuiQLkDQ8Cu4DKprGI9N1b",
-	"EmtTipxB+6oDAGdmdFMNCyxG5MtVfD93ngFWD7wN5BvT+g7ZKX0Gx7i/PWrFrOs791m8MsDrdB/xf8Ne",
-	"7mqD7z0NnPrVI5Q4tyOMZnlYxPuWAN6l7th4SYMp0BDZvdRhLm2tsVZ3K+qSFUYKKLdHW9TJF+JpU3FD",
-	"yc0FSiF8T/BKIIYB9QNKfT0zxChk4eK7QCyJNE2WAnmQQSUXvHQGMpUJA8W9hbBRzpcwDx6y6ol7WE8u",
-	"Ol0ef6fRbrFRf4S8YbKXcYTUK48bL/HO6787GB24Y1LnIvj5O7NK5Kwxog1hLmtR2g7HCLCwv8EvT46D",
-	"kcWN4Uv3ra2Xhc9U6YiBAuJKiGMAnfTqADI3i1lAQQxWIVRh9ybGGF1eySJcKZWLdd7dnVOogjq5ufU1",
-	"dAAt91YfEtp8YOaGoHvmBgxRTj62QtVrHXUbY64b09dbN8mr1wZk03/+7OR/Tv78zbcn/7OFYn+t8+/w",
-	"FclJQHFVtzVxl/Z1p9IS7cKOCNU3xyn3//Pjrdz/QwkK9qn6/ZbuxY/G2Xj0nUTHIWktNg/a0J8afjJ3",
-	"viR4HpWBTDxaoSrM2bufzs8DC0s7M2oUbDNdCYVeH237yinehh7sUdhiIz3iFkdyRwh42vN7Fe4dd5im",
-	"y9ox9fDEPqcdGuibcvdlNyX/XSN3TrrKjWBzUaRXCxzlVTLW3k+ZlWVT1FwJ3VgfdkRTzB1QbvCjUP8D",
-	"thzhDrpNJidzgC3wpElwu8Xi01ggZNlM1ACJEhLdJ87Iy9ygRJ6FzLe5LnJh3GEKXxHHHaWSLLgE7DP3",
-	"DRyq+aW02iy/Y7KGxHlwUCkdIqeaMlm4YjW/gDu8O4O1Dy74+4se/xtpd+kG06gRBB7CvI8wQwnQ0fHZ",
-	"UVpmi6PK3kyRUS8w8xWC2/iSQ/ZRKLFwnS0FV1j2hbk0cO+q5xJTtDMyJOg9AHwnp+530rJC2/rQmV8T",
-	"sYCSp7oAuMBl5swOG8ujMvw09f/+uwFATRDwJdDX1JbphUKjFxApQttIHTLlhokvbrGx0J4YFCaCjUW9",
-	"EISOCmv/BN8CzFjE/Y3JhpTv+Oz4mIUHEGcYQk+44n6ycEPk5Pg+OT7BOfBpQ3GOO5CE+YVw22B/PN/w",
-	"9htm+Y5tdiC68qJws6yL3EYxu/nslmsb6BY+D7/xne5z4mt1KSDZVrhbExzyXBGqjNu/ajVXxIkI4/Ce",
-	"nXRnOMoG0BKfazY2gl+EBcGwEgRceRkpN9y2rtwx05COePMa3Z1Y+g/NZZ1kcW6jkKDv5kpx74xgi+vz",
-	"m8k887cafw3uJNTKb6KoGeZuwa3XDfnvQLKddmd/gLPvs/t39sdw4IG2xBPNn5KWNSoGeFd59UCfXkHY",
-	"eyrXQjchnRGNJJucFyC77ubNzhr0wrtTLuAIhX0Kwg87OGwQK92JIjHXFDZuTOuF3JTcG2WH7L2bgYWk",
-	"PdMGZes0L3AeD9kpnLScvTj+ZkRARGmaVddOU6Tyv2Kf7SlfAEVKiQUvbtqRP+BAsrUsit/fsQSm2do+",
-	"dCbfpl04lCufDqEZRtP6Tp/vVZjzmVQp2jAI4RPLan0hFBuLQgM/uR4R9hGax5ZATgyZsEoswHN6IZQd",
-	"rfDnn9W8bhA2LNnq1Lhuag9kQJDonvMEOKhfcisnzC20UDWtDKY9hk24LfHxrZ69b+qD4ceJmxDIMFVf",
-	"wY/avpzpGdNN3VpYt0DDoVO4Wg6CuAIZSEpR2muaMm7gyrJadzqxsX97VQ8zqfp3ykyqQ/Ym4G15tE0U",
-	"Sqq3nzQGWNqgKggqod0ZUEzdEQjJK3IqMPXgGpbQ+7V8owVNUMeC9qxd97U6crHh2CBwoaDKJTulzsD8",
-	"fsdeCm6EyZBKQrCc2/lYc5MH1wsFNXCOKOU9pm7SUTyKWAWFnlknl2AStwqAKYzSuZne7Cvk/CpK580f",
-	"VhukEeYK9DaV4d+Yp/f5ADfsudbvQMKcuIpJY2S9PPjuX59W9U+ftHr14wV6XX6VVqIrnAy/OCpFPdcb",
-	"4MvORVFYONmcXgVskcAAo5meTp0hINWsEMzKmXqqFYpxZfSlJPOVsClr3g1tgP7BmVTvqC/7lhTfTo/A",
-	"LKAcDZI+orTsnIvbt5be0dduZZgqUkgnGhZPy3zSn3RzhrFVOFdSVYRW87TwGXsf/vfV97hoY6MXFiw7",
-	"dMO4ZzICC72UM6AfrzXLGlNkK8tMBX65NOBjk1BdmQUld+i6eui//xxfgHIFXqixYFOpIPEGOuYMG6FY",
-	"KVVTCzJL1LKHggcG+17mk70ffa4RaK1Lfn4BrCd/CtRxTg+vFsnZSYWMDl4c31hdUbrBG2WQ+KqAkoIS",
-	"MlspfHO4cTtgDNqrFxDH95VQb14zAvndrPX6renNWs9J4xEK2waqtC8hHSEZ7xPbuZuA24escXeCo3RT",
-	"Djtml0CNtymlokutLgCvHEF25hpquZUzhUsOmb6YjTMTtbv0frMu8j9A/9syf/3Huns/tvR4qt9U/Pah",
-	"73qUp6tv+92NnYD02mfndFOIroN7X40wNFKPUnLWGGoCY8yGGo1xlBfHsU1M2XDvhbN4jUP02fExAkxQ",
-	"FI4b4RNUIcZWSmtFnkV+0WffBiy/nfhF30W83BVXmfjCywpWoCq4qo/+v77cIAST3ehXjjnzJ8d/+Xa0",
-	"xdF8nZnkuZjsPRnlF5zpoXC0CR0quE/pEmt1NzHqwwJnQxrVlGgLoyyY8R1k6ZoQbWH7D8Nx9ggAENH1",
-	"YVDMTTxkP4AtECszpWW5XihnwBYYjMVYu/uXD4hyoK5Xuhawe/kll4VTrCukJLywmtm5Xlh3CyMlRZzu",
-	"NnQIMy8NAPGDlPbdun6EEe9R2LGBHhFHddtOv0jdlPVcW5HguuuFuu3sDEUTtnOGDPzw6Df3v/8e5YZv",
-	"du9iuTCh3ruHWzQStL6IkRZglImp98wLQ8x28Xg2pb4UBDSIPihpwCvXgzF1VuvqtWtcqplbx53jI3r6",
-	"uS+372RDNfPKwA4fLN+hrnBxoRYFxj5UslLahH6AKkqw1pWlOYVEEi8uKgeBwELBoEIoeTqhAWkzmhrS",
-	"grIsRS55LYrlXymUDU9npJ3S4uMOFG837BuSKZhiCsVzU990fPkGKb9goFcVpDUlVQh+uYFl7zSA14GY",
-	"eQcOzLaHKgspQOkxiMi7qIvGS3dxngjM/uFqGQURk/3p0Mff1z7iyAODEJyoWoEM59JedIV3XVM3qb9a",
-	"sGjcWwUPVOhwer25Ey5HZBJt5AF/CjLSnzucxEPbgukzVT2tHCFY9MvqK6Szr5Pk25hppyuBIUlFjPiy",
-	"xgupkykfLvIXW5CrLiGDHvjU36tL2mjIo34MOwhmHDYO+OGKo/UOxbgWX60JVwXOnamb3IaIwpcwfVuy",
-	"uirvFwzrgSKHzISBhh4RE3txWZzlcD9EzSfjP2AL7lolzde8bb2ECqARo8ejuqqXlRiFyiN3hGojZ3gt",
-	"mBhRo2uo5Paim5wNPFPizPfiGg/M6wTswV7moZu9ZT2+gJBgurTJsRIqrS9BH74RlPB8eJ+YmOtklOgY",
-	"2Wz7Da/V0ZfCGEnukL5bKp79AckYqjGhyAz7ciGWkJnAi6L9NfUVyzrbN9v2qkxlQSBpQl1Ko1UpVI0f",
-	"TAs+sz7vIQh8VRVLfxH+m7wUTEi4yGQXYonAtNholtInIs6KTdAcSXnHnozWx2jJwQKh0o7N9LOyon5P",
-	"0zikmNQL5oVY9kJ9iOXB8Azc0aZWcB56KwDh269pi+xC7RlmaM5goYGt2Yo6YqtE/smV4ln8WS+/DEr7",
-	"7QCH+bWFhe7TQZ0iA3efx3LDJeySHHA+aJow3poosPdBD10BHy+tSzd6EaEPLsSSgD1yETn3SHehiAK+",
-	"A+oTH7lJVQB2dNix6lR1HMcNSOSAEzE6XdO5uG3vajjLoprwMJoIcOgrt/ukY/gBR5gCgzANnOxUwnje",
-	"rjhbXSv9AR46q3m938VutdMXrCXghDtSZ+q7kxbwXoexQu/1tzMkVNsATthySXnnONmI5OdEP3lNYVSL",
-	"rCUWCx66vVqwkmQMUc0g3Odk8JkGIHX6esplYdOkJjJ1jNEmkDNrK3ylsy+eTCmaL4Soknd2IiSipLzF",
-	"WdnBEFkxEdoInlspDzuP4uvPTmkN7obzU9K2T2H5837MIyJMQHMR04Uivccj1fzumSjJLhI5bKOURp30",
-	"3UoaP3cXYtYopyLCDaRV7rCz7dGhgNJbfMXrybzDR9QB1kjI0Ml9LtmFLOanQF64E6dElxAwi9ckQRvJ",
-	"ep2kHfzv/wayESKlbAWrwdk5ERDkQd12yH4gv66bqxFFwEGOQ2+JzyLp8hOnnZaBZmT9ZteBcQ2DoZOt",
-	"1wkxRGPFdBRR/vrl89jIfCY+l7/W9X1QZ37sOB9fhRAbFshZqFKFKpvHy0egTrO6XHWjhPvvIIdeqgkQ",
-	"A7DfOezWJEUv9KAHcNVwlkVAmHO3kp/0GXvmVNbz5OxIQJjSukhAHlrbUh+wQ5RttL+aed/ATR/BHqlx",
-	"SxoV0ZvQww8yV4qmIoIU7oBI2JbnhL7dybQRNcR0e+9K34MzGo6QOU+I7v0PQxw3Utm7I3qVyV7WnaVs",
-	"H33zawdBN/BXJSdD0wsJkvdr8wtvImvwDPZ+a5f1CvvDpAX3FXyrUpVkBF5fKiDo5oEUfkXEAfSZgGhy",
-	"ububR3D2sIPrVhB7BZm6lLbrxuvM2UthtvH/fYQ+7lHmXAOuoX7nJsDv3h38JEMz4oUAZ+iq/H7ubVST",
-	"QcQEdFGIWe9okIe47UqS1EruJmEXUPUrgPfg2xtCNZExJAFcHiE51HsgkTdh3Ww2gtfCDXZP57t79Vkl",
-	"JjcNigND2iB8qaK7tga3XDuTW5RUcBUL5bdwyS+FqpOjTZdVZEe96yYEChL44wux0z4KOvOoFnZDJk4C",
-	"sk3WrDY9luu5QBW3R5l2Tdy0xerb/QiRxn4pc98+yvdmpf+xUYwn3dLwJ9z8mVRVC7EhkeGhUBwdZUQk",
-	"40byol/IPxITU6MsvxQ5HiRU9R9SGp2JEFkeEkBLwIITKreROqx1jEx06c+cDJgPMhyrxWTvkgp5XGM/",
-	"fHz/jk0K3tiE0DFA+XjWj9bRVWssBQIPJeYwxrKhPzMYOVJI+UohBPrIoDolGwWbyHPM2lrw3I8ea6Z8",
-	"t42YaJOn4ORgLXGAEpE6x3+XoQYkGQ5OU0QlgjfS1UNwM5kDPNG8NTNKM57nkJC8djCDb8udzo0qgC5J",
-	"OXE3gpds4mwxu9qBDn1llvtWVyB2t6GvXMObFRZNtFuVRQAucWKAkVRYgFyrxyP7mo/sc7Ok89rtsQJA",
-	"OQ2fTuWEAa7n+ibbrBM3o9hsVovbQfM+BtrYIB+AHUkxOOIqgHsQZHojmvYpPgnJxbzjCpXAAWLDOfvD",
-	"yfFf/tiV4ea+pm062K2MpuY1+o2HOG5x83Drh/RgqxZgeFexOTewIkbV7vGHkmpZZB5NKbdQeXV7n+6U",
-	"rBzf9NXqXniFriQ7nbkBw/XThah200w+kaVHM31obl/UbttxcPzoOLjfjgNgk8U48Ff5ECiOPuaTi6ks",
-	"io3kzKEMzT+NgCkJLTNmCGQJdAIwjRHpfMw/lrUHQ3C371LkhyzqA+LO3Wyp9JA2v/TjuBc2B8Exrk0r",
-	"V0vgDL5vlMthBLDdptrMBKaIBIhmAIq8ftPDspPjE+/uTaZWiU5L4+5JyfWpxzC2Ht3ol+i+0SuTRRn2",
-	"CISirmKMbMRvg80Y1vuJBWfLRcY41ZZpH33ocKdw8qUQonL4DWiuC1lVTs1BNpLRCyezpNm0mghCZ+YT",
-	"o6119o3hdu7PrELbpOYkVZUtca+MzpuJyNFGat1PXRfcUef6PVNuIUEXT+ZaW8EyQNRxg3SjkmpWLAmj",
-	"zk92xYEJwacwuTl5Qv13AykxSYIrBBWdNk4DAM8Y5F2m+1JGAuVNIRv/bC4tHxeuu6QrW+uBJS94TMCR",
-	"saZKR5SE1u1ocofTRkcTiMWd0BbXbzD6YX0AoR1mNj6/cTXVgSbwO0+lQk+8d0Pt6HMaSLBtRd1UW2Py",
-	"CIvjUS6oBHdEjknCLZ2LJZh6uXYKx0dXE3TlzgP6DNrfZ44HNNBfu9FUtxRnCeDJRP+NXnQKYqALpTK6",
-	"xlrnq6DjOP352amY/pwLX/Zp16oekVUHKl+n2rBxIwvIMZpqU/akTpxJdXEOze1zOUMjPUsKA77togzo",
-	"hJtGtwZ25wsb/moQZpZ78isSZUapx44AuFTEuwLCJ+BQ0oZ5EADXJt6yNbNCIEyI4DkrRO0OzMjKQopC",
-	"mwhMH12EwL9Op3y/QO1dmDbl4sDs3qVcnN3FaVMuTiuNeTIXkwtnfo0bXzdmgJtMiJyRuy3k6NxsEo5b",
-	"pj1FAN2rbyMJB4a0QeoeZDJtyISxuKBXUIpbMmEI5zQAipLqG6F0Q8XZlBv3v0pbK8eFR8KDi9rE848v",
-	"jKxrocjAMbIW5GJgb6Ysc/KdYXyb10TEJjw8CSpHrFplNilkBWoez8nfnZhzZ+T8mo/rKyTm3FlKcDeY",
-	"eC+OYDS7iHNHrBeFe3us9yd0JBi9IPQbhMhtH7Z0Zc6qxsxERhdj9xj225sLkE4OyhozYyLvZIdip3tI",
-	"oEkMRgApfXixtP1Rm764MQn94Ps2ascb9uHC6H5PceOdNXSP83ZIKb+7Bd4pITi+6WP+ngSEryAUnQHh",
-	"VIn5sC+BFQKGiarjJUGJRbBTD9kpHamhShweHvPJhT9yYywKgCdG3iXo3vXzx7eBxMe9ym3q64ky37r8",
-	"PiyL4fdqGbdCvVczksHrPRRvG579Ku8BbFqAz6aXRYDkEDBxF0qlWS6mUkF0GDYfuucX0NBcl4TPF0L1",
-	"xGUMZBTIf8ctyxoVMLz7fAY0AVs24ymhnYMXI8Kej5htJnNoygpltbFH/+eoFmWVHbL3HnWJug4jRacs",
-	"wippD36JlSruLo3GkQFDikKUXfV1EKRwu/krEPv3WyfnRrzRU4LT3uMrudsmPXpWgtz4DeclaaOfdaN7",
-	"BeXEi8g+65zAQEcRhiq3glc2+SSy32KfEsF0J+6z4+O4gEO8NfRwso8px2MCeixHhDKMIYpYxyota8CT",
-	"OOeWjYVQjOe6qkX+V4Rp6GSmfdFF0kN+IWh7XzdmePmt+IZwWBt32gP3D/mFHbQX14+/ARfpVHJX0px9",
-	"7LvDJoQzDBBANidDB8ncDeoTu9THMo6vthH+Lz1RE4WD4PSodqSajVZytELdeC8eoqg+JzHGKLQEI3jw",
-	"3ZQXVoQjaKx1Ibja6T5Np//ajfp3HvGN92+cILdy6ZrtuCUGZlS9OP6GhD6aN09sYpW1aam6b/DXIPH7",
-	"N2EGKdX7chvfSUkmBktnjvZamlO8mMcb9JKJLxNBdXDuZo4VYkCz7/4VruW6lHW9fhtPDIZrundfl9Td",
-	"vv1w/Gg/XLP9kF6nMUbtj8uvtiyOxJdKIznCxmu2M/jX2e7AueXGBcq+4stC89y2mcdGzlT2vDE+r9ad",
-	"l0os3EPh2oA9YWMx4yqAIdKHmJQXSfOC0kcDfNaoEeNApccKqQSbSY88PYn1oElswe1RaRkfwyXPGR28",
-	"blcDTbgnl2odJVRJiii9iWcggi5Rj13H4KBBJVOGEdGSuu8LbeuExUQzznJecqcpKj4jwMe54LkwLPu/",
-	"T3GFn77Vts4ClA6MWU+nNvElltLaUBm89vu/8crG32PN7fNjegcwDC7mkmpqaTAlX7ICfJPU2RGzwqkh",
-	"uiFPdFnyjqj39/Dza7Ihhz1OrG/DfwCVyTs8DwGoHZ7Hee2wgjOnDIuMZNVtjQxnimB8MkCVdeJ8yLKJ",
-	"vcxSqdZFUyrLMnx7NmJZLUsB/9eVnLh/YDrWZ5m7P2hvYplDJtREO4s6G9FaS8uyWnypMcaWjbkV355k",
-	"RFs7loqbpd/eh+xcfKl9tNlWRvDczoXwqMhQ/A13dm3KpuBYcMFZQdhOvNK2Nrqa9zqR3A953W2wH8Ck",
-	"HYwOhGpKp/b83xN76VRf25nkVKF78OklNwCZGhXlD9DIP87e//j2YNT67NXZPw8+7eqG0pNa1E/Jkmkd",
-	"cDSa7w5wGg/WHV6dp9tUFuLxKgFXCb1ARM51osfNlqNPIOXFgi/tZlgn9yUCSOdpMLt9Vm5liU1hoZ0G",
-	"hxJA8oYR0xocYc8DD6yeEiIBwJ4ZdsLeyZfu00TTunMBmPXJN2XnTidrw0RZ1UvGi3qum9kcU9ojE60u",
-	"Cr04ZK+0qqVqCDIwQ3LQLByIEDtHl1rUXRRlz5RTCXhQYq31uab3hskfsYpbi4+SrsvA7Rw0EyJW1Cxb",
-	"cFlnh+xdsB7AZS6+VNIsmVS1MJcck6fdK6l+ClA4giM6gCujPy/y1ToVIilTkRz4rt1nz//sF4CsFeyF",
-	"h6fwzGJ24UY9bQxMhFbetjk5/ssm73w/4e3v/WzjdpIFNkAw/dAk9KhsZBrCaeR+mvmbmLB137kABC09",
-	"xwK3k+RQwL/ce3c6E95DH38A3jF/JvwIXcLPPg2B+wML8WA33uH25L1FbjhvTmPSlWkUMLWiKS0tU005",
-	"Rpf4eFkLe8iOw3yvWeR9M1ryL5/pme55/fbFi2++HbnnZOmm9vm3fz755sXJC4RFxM+Owwy7PTzDpO3V",
-	"Mf1dLwAvBhFkZE2mhReHNLyktAKeV68jD9mbGpI3bULTAwLWNyzXQPd4jpOxDBjDnUB2bCmaPij/h4Tr",
-	"+FXWwk9OFK5sKuyAAbliG0CK2gbQJyJDgnt0ONqhWM4dggGgm65hLTf4hE5wrPUD/xZqTn82Nlhs4X/b",
-	"4V8yM3HnPUzQy9txMUHT+VaudaAceWgEPV18ndGIROfmsM2zvVAL8kVFAcmd8B6UezhY13aUBYuuv+JH",
-	"XkrvrCFAMKlqzcSvDS+COUmIaaklApwdI0a6f8ToQEBL8FIYAo2F0pFglYZqcKKcgv1JzdLpEtiR3S0i",
-	"JKMEzxEZQLhvF4ktZMGs/o/WJZNqxMw66hqYohztfmcYQLN/jeGzPoA05JPieUubQFoHzyMZa7s3kIO2",
-	"4IZIKMjCfhEO4/6QyRmu16MpvBqfzTWEECpeO4FinP3j7P2P3jZLEnVKXWtzSEk6p4pxY/iSiQKxP6T1",
-	"2fwsQyH817NP2QjF2VdQP3Mvkspj74JIA4cTiJCtxETygk3m3PAJXPSSt0rFct2MC8F+bTRYlL9QlkQ2",
-	"laLICb2P+s1kbUUxJXQ8skYpLILs/ByoImouIfOCzNVImAMP4Kcjljk9D/fGZ3QpgMgsfHLs3tr2QQUh",
-	"BkdT9hrssPwD+bgIs0PgjMPpf1Zxc1EVzYyVojZyAikntaXUnh43lBt0XyLTs+PnJwN47uD4IP0SDfag",
-	"nGCZg45x92x3KS5E8mwpi0Imm6+Tj09LVfdEuJ8fpzbv82P405u9z4aY7qeF1UGB8uD4ZaifI22angZP",
-	"v7Ss5GqJGWmgLDUl3aQaJ2G9m7gHevkG8TWrS4FD+POW4ezfNie911uY6759tM2ddXE6mxkxw8iWakph",
-	"IF1RFARovkLf9tUGejMOi9FvRpyB983XgqQ/cQJN4SKRI1vudArRJSofT3MEqfb5zWvEkIDTCbRh8kZk",
-	"wUfAUkwmC8dICN3M5KVQXTxdrpdnrRFtSQyFLE+sR7KRSjP0szeD00cNDjazImxVfdB+e0JbgK3u4HD7",
-	"euOm30Mn0OtICYXIoe01k+uS+FITZm0MWWR/orPPfQvBMF5VghvG1RIBBaQHsIV17xnRr7uPZovtMZSq",
-	"O3E1DfNe7VVrtqS4Q22+J+85OHPThx/mnQv3dnukPVQVm0ASaqG4swKGRPLp2bRk3tl8PIVsaJArpMv5",
-	"fU5N7VFIsIlNido0hrtU1F6HeQmLR59cOfV6l7RpK6wFyLrGOpt6zAFsyN/rUtChOszfE8sqI6byy1om",
-	"9ej4+DhO8pBkanoY/LWtZDweku+AL64nCRrnak9J0Pjy20iCpmFtlOKHncRU+4UdtCuSVCUSqKPf8B8b",
-	"06BfSzvxNfMt8fZYPwlPszRsIQvvG8opG9ndB2kL2VHkEaJH+DLJKRyxXFzKCVQRG/capGwrpCWQ8zHv",
-	"q3vwOyKpaPCeGU/qGqWiOyc7bJTdHC340t4M1efdCshPH7mz8CXkWYJVH1Fub1LghIFWmFepZhlFk0Wb",
-	"B4z8qJjQxmsOe6A3z5rafcyz7suz9guj4ozuuOO20KSHJmB1XRuJyeD+7DEY/ibq/Qjs8W2o6HuSUr2b",
-	"yt2SUn1Kl/StOdFv9QKq/xhH2WB5opSVJl3Smf98bSJy+6bD8aPpcPNcrW1bw5mrgTbSK6qrGCC6OqID",
-	"cFAhcmprYPKunM2Dq9OdoVoJckEfslf+afBI4CPSsv8Io+GApX1GdgRXF4ASumQZgJhmI5ZBlqg2LMuN",
-	"riqRQ67WpDFGKMywQIfss2O05r11A4mliIp2qpaU/eUboCQzPiaTPqaqFR2QF+e6omFs80dhJBWc77WG",
-	"1th4CXeFFiso3GxCbrJTO4F6H6F1un0r42XLubJpV2F/f5AzRGPf7hOpdXUw2Bmzz3PKz3Qf5bl3S7al",
-	"DlKtHqbrJMIU6ipsvvESEoucpLXAJnHutvtRdHVEAYe+LY/7sabYhbC1LHkIwQWKMbKYY5TXl+qDdqBK",
-	"JK7Y8eGz/z+Y1wR+XPKl24Q+kb9r2537oMgA2tuV3RHT5pJyPJ87l3wEiWXrGXT3as+8bOySpqrvHIVv",
-	"R2zcWBmqVh74fvFjDZG1nb2Nm3dI61CcyyJnhbgUhU3YeNccd3DM1UZAkY6Fq7Sexnu4X6ZWRAVv0XgH",
-	"oXOvWLrRxdjj6XruNMZbIkEe4JjLKSZQY34zYo371OmedOi1bfnS6IUVfTtzXfSoWMPv/orDwQ1Tdcje",
-	"lxKIJaYEqe50HH7VcwY2ajU/9jpiDHcqdgBT+xZEaVvkAAXuXuB2oNj4RXYGkhHiKpvSQP7GUFsVUHKe",
-	"WEDZuxSMF8I46wESfqy4FMbbDuxUUa1BISFTiKsI5k8OY6VZZfS4ECVmNcDbKE6GBjGkvpRSNc5QVzng",
-	"5Puv524D1har9SAO6kEqIY/AH+0AxxNMRWhihOW8dg4WsxKAfxmytZRO66CgWbI2pfFJFlKxDEp3hT2k",
-	"hnogec79/O5Twn0bPacVrtJtRjmwB6l4+i6TgOZ8Unu0r80CCy6jQdL6/JgV3MzcmTUzuqlQ5c91kTv1",
-	"79P16E7D/oRf/AlTanBRA/kD1KOkwbZRmzhemzV/r7+5Vc24kHYuzCipf+ERsNK3EaibsEXIpCPcGuzi",
-	"L07gbQUFvRYPpRH5UHPIa8wxj7FYMl5C2vxcsD/hyP8UqllV8uXKVLhZKAW3jQnZY5AnTGl9dKnDNyGP",
-	"K9LjgnsWDFTYeP7G2OnW+xlWb1eXzf5NPuxXz/4BkfMHLtHnP2hTz28bCFW4gefSXpDsudUvRamxLHEn",
-	"WH7XmJg0RtZLWPVkuQ6++9cnZy6AI+VnK4z/oNAzid9+cr82l/2WEUQSlE+MgWdzzNDI9aQpyfpqTHHw",
-	"3cERr+RRwSdiIdXs6PIZSBeNZj2ZTQBpDiQfCgjvMJ825I7C2omf1BCkJLMqauRRD0pzX3pQCkYfA+tI",
-	"65w0EK716+mDHTav9QnNqK1SEBzfYbrujLZiY/jy38CHwRUCDSyhkcromeElfg7GZtKKT89ab+bsp7eY",
-	"gIppXR2c1rEeH2H/ax1rzpeIU520hICB6+28gzt+CE1BJbwFWz7ny3RC/i5t7WS8Oz8T0cvi+sB6tZYH",
-	"98P6r38RYzbX+sJdHo3M/RgJbB9HlItCulkgMm/ccbHin8DMlrYWZUsm/JHSNfBTDDfiHP/h9NXbP7YD",
-	"kjEEGV+Iv+mS4cbWuhTG+yG9LMCEgCQRmCmlfYKTAxM+Xd9TuSOvaodEBHx+J1VFM5MKp5l2IhRWeJAU",
-	"XjODpbjJu99fCmNk3ikHb/XkwvokeUhJIDIIXIEgxTW/EIyCWTU2J+n0JGM4aRBe2tmY63ytL4TCtDrQ",
-	"cjTvYOKOwZpvv2sGAba1dYw/HbHTD2/YhVimkuh07soaQvp0jyBDjiQr9MzLngfsW8x1mN3FnNfpKyGv",
-	"8r+g6ye6LLV62jqXdz0XXwx8+p2o5xqPxecDvP7nWr/jyu3ggxdDevRG1cIoXuAPvhl0iv6oF+5c+38B",
-	"AAD//w==",
+	"5L2Jc+PIkTf6r1TQftG2P4pNqW99sfGe+lr3uq+R1J4Ne+YRRaBIYgSi2KiC1PS4//cXlZl1ACyAoKTx",
+	"Or7njZ0WSaDOrKw8f/nrKJXrjSxFqdXo9NfRhld8LbSo4BNPi1mtRFXytTCfM6HSKt/oXJaj09HlSjD7",
+	"62Q0HuXmy6+1qLaj8QhfGbm3x6NKfK3zSmSjU13VYjxS6UqsuWl2nZfvRbnUq9Hp8XiktxvzptJVXi5H",
+	"37+PR7zOcj3jKfbbHsZZyeRGVNx8ZO9eM1WnK8YVS+pNxrWYpbJc5MtkzGTFkkIu8zLpGi110Rgb/+bG",
+	"Nj153Ds8We2O7iNfCyYXTNNimVG8e22/Ofv8jl2Jbc94ZHXL4Sy0iAznU1lsWSU2RZ5yLTImSl3lQrGb",
+	"lVSCJUp8TViu2LISXItqwr4owXLNtGSpLAqRalaKG/fWRlS5zPKUF0X3HGAg4RwWslpzPTod5aV++ng0",
+	"Nvufr+v16HTq5pOXWixFFUyolFkHDZpfmF5xzSqRivxaZLC2ht6E0l3jgvZutbSVUHWh42PB37r6pDfD",
+	"Xn9ficXodPS7h/4cPsRf1cMz0905vuO7V3mZio6dtRvDtaEzWHqmV7liOu8+o9hgdIfMAToy7466l0Pz",
+	"ailiyyG+adwWsxv4FEtlqXleqq6xUGO32pe61HmxZ2HmYiErsX9NsK1brEla5KLUszwz70DLG65XvmH/",
+	"ex9HjLQry1IYdjC7ysuuxuGnvnb7qO2V7eEvppVmn/ELIORt7tkJM+fgRszZSsqrB4qZdw1PSW7EfGa+",
+	"8+y3Ofq990RkVepKxbiuGUJSim86Yde8qN0oN5W4zmWt2IYvO/eeGu2gwZOnJ8ePo1SYiTTKo86yTEHv",
+	"i1wUGUvwuSwxXFXwdMXWQim+FMSEN3xbSJ6xFVeMs6tS3pRsnpe82jKkwa5xU//huDOx4MCrFrxQwg16",
+	"LmUheEmjLvhWZLNFXkRvjDOGv5jO8STLTZ4yWbKbVW5uWj/8vCjYXLBNPS9ytRLZmN3keiVrzZLfUzcP",
+	"L968+vTx9cXDZMKS3yUsk0KxUmq25jpdYdsKucZcLPMSWmDJ7zuvbBp2x2Y9ffLk0ZPxXgHDroEdeWQZ",
+	"XsG5Da5u92wnGQUn/W6Du85TAXJY8+y3+qPDP+ywv4ZGvyjhT3uRr/MIG//Av5nLmZX1em7ElwWr5I1i",
+	"eYmr0HOOsMEoOT6Zjs1K4K1/PJ1OAyHgOCoEFDK9GsCGzGNmPOIbX28KkD82m2J7bwwnLoX8YCbOpLlo",
+	"4GYxTyEfpBkb/seLAn5QgyWS3e7lYlbkSotSdDA9+6vlu1zhVxmIv7lWzDTKeJmxjaz02EvL669an+p0",
+	"w46fP390jyxaLjpEt3DbYME6usRVOaTLrzEutqnEIv/mrit7nMdOhQGJKcsqodSY5ctSmvZYypWYsORP",
+	"CXIoI1uVW6bFNz1hF5pXmjhUnp0mY5aYxk4TUDWorVPg80rwKl1ZEuEa74IuSvi6h2XsTllprkUXZ8Af",
+	"B8sBsDQX8A42XQm+7rkf8ELA3wOCUqJUslIP/9dDLdabZOc8mG24WclCMOxhws5YIa5FgQuUKyZLwdSG",
+	"pyA+VGJRK0PHc5HyWgn31I35l5esLoVK+UZkLPlfiXlKrrvPWv+18Xj64ul+xkwLs58p0fwabGlT8FLf",
+	"2yGjocjFQsVEcRCB6ZpWSLBcs0JwpZFh4Ytdi0XN3kWHowH26S5ufLCxN6ISjKep2Bg19V+jz9Ag+/SI",
+	"vkH+5rqFFiUv9QCCwwdb92AKrUboDZ8+kOK03AyVFW4hH5wcKB98N4NXG1kqAYart7Ka51kmwFxkdE5R",
+	"wrEwwkCegqno4S8KrUnDuOJbnhd1JbCv3Xs35UUBt25lGJqTanlRyBvYEmeimoy+j0cfpX4ra5Tl/hXD",
+	"q4SSdZUGIxPfcqVhLOfIWP91QwGzDLvhhqf/IlIQToxAUkq9MleuUXzSFS+XIoMBXkr5gZfb1gDNFfxw",
+	"U/C8NbQ2qe4OQkq2Npf4gueFyBiYBBVbVHKNZ5cu7glLzoWutkdnhu0kTPGtuWxEae5zXW0ZX/K8nLBP",
+	"RSYqVgnDToWZk6HDDLksjA+lBTOTLyWv9UpW+T921vvW03lViUyUOueFYrwSbJ0rZVZRVuymkuXyoAH+",
+	"aN74V1NCbrSJa17kZru/W34A5/gsTYVSr6vteQ39Onb2K6lXCvhBrsVajU7//qu14J6OVD03/c0Nz0tF",
+	"pWFhka0FJprRpl5vjkfO1OF5H8qso4Kn4iYvl//P8XRi/u/EsMm6QPZVCnZyyn7NRLkdm6P+fQR8MU9B",
+	"Gb9++LvR2BvAbV/ff8YW1Oj0ZDxSQqlclmYahufRqGGVcGqoEcO1WpfpSqRXIgOB2sz35/HohldlXi7h",
+	"0/fxaFMZRqNzZINujXYuC8eg6RG6z2RdmAOh8FZTwLrbzNYtd0z/WOSV0iwB1p6YlpRQY6ZkBRfk1svd",
+	"cCnYdnqNoDCQ91Ip0zUNhlcV35rPtJLd84MHgttaV7nI/jebOnMGrOUDI76Kjun6Peruxj4T9ESb1dFm",
+	"c6N7Gg4fDHdpbg7QWl539WAJp7vpm7wwPKPMwG5e6mJrdKGsYYRxfWWizEUGq0aWj7xcxnveodOdIZiv",
+	"sf0sB75vmRIoCXnlqDJkaMSgGzZ2S0AtLrlLJ/6Y/Dr4re+hRPR3TwZjd67a++hW3Q7NEmgwgN31+dl1",
+	"LOfmPjQjCRnfOfJJ4MVZlpuuePE5OOhk3Gsu8n/m1wI0KLlgiWHwRj29FpWZg9VUE9j9hBfFjKaUNIRG",
+	"vJZGp6OAx01+Kkc7jCZoYb+Zeb2WJc5v1DQ7kfB3bMS9fYIlrK8ZbENM3CMnjmk+Uc8NMgq42ie74jdy",
+	"8n2T+6JE5adGqx3TmZWWlcgYPUHdgo0GORPYhQ15PFBM3pTs7NV7YFGT/apWBy0BBz39tb1xzqkqStPk",
+	"3xsXJ510Q755UQSESqsyHn07Mu8dXXO45MwtNDIdXQSNmM+fXUPm04/Q2PfgYm4v0FtD0Sxv2GrWfMuu",
+	"hNiAFQuvp9AYYPkCy8RGlJlismS8ZOKbNhdwweY8vRJlZpZYou2yFN80Sn+GoLj57wIudewwIAJnL2/5",
+	"d3ZoJBAjfo28bA1hO++hSNFFlsQqDQdWLNcT9ma90VuzPKXEB7xtKkNL3oSnxayU8H0SvBojbBJZYr2H",
+	"7I2F9v/OE2KV011CWcoj8+WRuso3R3KDbOxoIw3tVih2tVku2f5CS7pf4bF31+MMaBk9WXUz1nNa7+Zh",
+	"MJvfZVY1jNS6PLTdF3BRdEgN/ZzGNGaYs2nYu0lSuV4bfjKJqv/hysBQqZP+aV6A4rc7kh9XRkhBrpfK",
+	"tYD79ZQOXK00aLNroXnGNR87UemBcrxobCliXueFPspLas0cJnTK23lxx7ssl6EuRuOR+WU0HkEbs8am",
+	"9TEZMzP1tpLrV64h99VbbBE+vzTNviuB2/g1+atnzMFdN9+au78sgcpgI0anozeGEaMLhi2FVsB9DEfG",
+	"m35CM/C3sJftwY5zOjqZnjw9mj46mp5cTl+cPpqeTqd/GwWXw8nubdpBOIos+olpORmzuswECbHmF+AS",
+	"4hoFpzLztqpawdoPsTKNYRV2acWozBmyWVTNowzALVuExdEqRchQr6xVz16HldB1VVIcR4nSojQf8qpx",
+	"G6oJewfhBSUYDUpJmmyMcQ/TFA45y2AQJD+YtT6BtLUUeoYX1Mw0OrNS1+6aDeWLlph+HbiJgeQRkRBC",
+	"RmKfpB5g//1GevkVt6+f1dCxiogZTuQ+QOULD+o+2Ryb7R+dahsQZKnAW6ZDnR/NCFm+BIl79CQ9XkzF",
+	"U/5i/ih79uyxUf87LAPHo4ZeT1w3YHTBgfcmgL/bW+d47GRtMBqCsD02upaq52P295/AovB/1Q9/99Po",
+	"5++T0fexffNkHJPSwc4QGcUhnfxUtuT+cBL7TA/B6nadeecRtdFboAOKjK34NfIa4HjtgxkcaqH5Ms4r",
+	"31zyJZq4DMP+Wkst1Bg9cWUGTPTd4ugDiEd3OZZOwx1E2EbxDQmyz6Bx4EmJtaXc1T+sDRIVBqhJxPXU",
+	"ttTc+VRDHaWPI0XEK66F0pb9kxrkpH8gXWTw4hr+yogm2IXZzFzDfs658qyWnFy7l1XA1UObQHNM595o",
+	"xCvBwDbJ5rVmm0rO+bzYskyC2SKT6H7EqwmNu2wtyPlyW0MDbsM45M1mP6LGBCTAcXje9rDBs82myFFD",
+	"aR1ZtLn3a2PKkgD6vopK8GyLoReNTbzVeSVCwg6st69b4rjFMY1Hj9JeA9uBcOFqTcKH7/q+DrhRTvNy",
+	"6W1jfe19xofBYDZciPnf/vTg7EhDzqs+M+cBJ3T/ebol6XuKt8TYS/TNtdxD96+gxbbMHzANuIQPkvzv",
+	"dJnuXJnNsbR34d2CbSqhRKnHAWUGkRGsLguhFErSFF+xu219xqOGAL8n7PYAyTV6l5zZ+AOjBZstHu+5",
+	"VBjq4escHEaP2Yf85X41Oa4fm7EbvnXElRlJcF7NL6apVLvhBz+fy6KY8/RqryW2k8BOgmN2/P8XAuhl",
+	"LIEFFLU+puWE/Whu7+nYm0ENC/Mn0BIFuWD320RjPCbOLnR+LV7yMmIpjQuySLNzXoJDO4W8iWzCzuZm",
+	"o5ALY5hSXUIo790VcerD9huVthpvRZhwlisypPVp5DgvXijJOAoNmAhCFjjrpenQtwVXHb3jF/0330te",
+	"XprHwJ8UjccJlxhHiuKh+LbJK7zkBirLvKhFPMqlwUvMr/ZpN7/mWpP6HCxvB5XJ6pIWoTmpP1O4CMaT",
+	"AE3l4N5f5CI7NXKu2ZFsnZfkwTG8oJL1csUSmWdpMmbzrXkm4Zt8diW2mPeE71EMSrlkaqu0WFNCUmkD",
+	"+HUlC6ZkeiU0+0OS6iL544SdNeIkIJCfl7LcrmVN3iIy6YF/ZDwyoxiNR9S9ucl1YT7bdwYa+GCNvmCT",
+	"8PcnbBf+Ptvkf4G24dMr6AB/8L2YdTbr9IXcNs3TXMliLwmeS1KreExHeFsJQXGg77Q1P4nFQqTaLqnp",
+	"ZK+hPIjQAtNjPxGG+XQSzJwwuiiV2dnf3R7j1jGmsMpCqJmqNxtw8nfzE3M4t8jMRbmQVSowWkpN2LuF",
+	"0abGGB6bAHknLOUlmwvGlcqXZcPLHaYv7FqBdocUXR0koZ2V2cc5RcnnRZd/h1jPPl51Jba35VXodwrC",
+	"SCu5Nstbq9jTcWcMbdow8m8vcWbj99qMzy4MNd695hcirTBItbnyyn3vlmLDlbqRVbb3WNC73Z3e/Qwg",
+	"vfwfdADqLNdvMC3uzotj24ouUBlVAF5BlpUPwxHfNGaTWNmJmGhhlASbZnIvXsUeY7GfR4+nfFeIDfOP",
+	"23nG/qw28pFjx/VOKcTsrbnnG5f1mOUu0t57iIxMAVFQrfjg2O1DY5oNkdi8VGNewxjKiBbz2cZXtjIH",
+	"jXpit94SRVMmuYsBqCMdOghDFBmmCqI3liFHUWzN1VUg0C9gkTNRCE36lBvB6HT0i5Ll5JzffEDP2yHj",
+	"2+Tx0ZntddsGUmF2ypLrE4jmeWT+ax0RmHVi2MudLNr/s85HCKHv0BQhkdMF2VsFuH+/8MatBCxfKUtx",
+	"f1uWyjrm3AhscWKDmhpRmLLZ0LmCfOQtU/V6zav8H+YKaBCYystl0Uhhbym1w4cpqirGVH5codUW2Zpl",
+	"GxJVDgz2uwsVLWR1w6tMZLNFZ37ufx+9tU+ZvxK2EjzDpQvy98cUdJFj3Pq1qEAXusvg8sgl/aXMv9Yi",
+	"4KuwQ1Hp/S5IBDuNtQA3olalX/co+ND3husVnDzIsmC+3aDbwP41bKXIwNpvJEBazhVTki14ZWPbQJaR",
+	"JRhtbH5fS34ZPpBKYKtDRpJyimZhHKK+6s1duya4h8FYDeOD9EslIgmLn6UCSrBWUVlljqvYcHzHNG5W",
+	"eSGae0E712C9Nlfr1rykC+rhR3tBcbAL4cXoRQsMSCsKeTPzZoC7h0J02OJsWgGvKnMCwSCCjkSZXmHo",
+	"qCfIgZlXOyoQPUkBahanJRCWgug0IqBOgfO8A08kQTacUFBWkOdB4hHkGoEfLi9VvVjkKcQtsoRsjfQm",
+	"sfi5WPJyDG5M6xkyR3WzQb5fiIVuOFzpps2BmRnyy1rR19bwI6/MQsIFAlqhGTSEOcMghtp7zEp8Mi3B",
+	"X29tc/DptW0TPn2xDX8fj17y9GqRF0XLrUOjOYU0Mp2uzN9PTiA+2OZImo/HYMbDnzFO6/jkaPri8vjZ",
+	"6YmN06rkjRqdHj97NB1TZmHw6PHl1DxHj1IS7qiqyxInihmFQbon2TJdCydPL6fPbQs7DoE9d/ecJk+3",
+	"d/R+sSuxk6pn5bNGVCPMYA3aVwWWxlA6GMJLvo9HRmGbLSj1J64uwRbAZQU8y8zSJfCjw8JiSljrOQhb",
+	"IjPcMMHRJNHput3unC+0SI9Bj2/PP31gacHbgmr3DLvSbM3cnNw7F5j657Jr0b08F6Jkm0qmQqnBS7rh",
+	"NkNvlxA4I3Lz5JArdsNz3UzQCIw/luRj4zeMze+F0n6sdmpg71QreaMIUkUuQZ2bC31jJpfAKaHUAqD3",
+	"ZLgCgKdtJx4DO7OZNV9rURvGbsRnw7yu6fpXeXmlBi6py0QeNi6XX2+Znj/jmYRQXDpow7idZVvnrhX7",
+	"zWtszX4kPvjzd89L9mea06kxjJtnKm6Btj6VW1yADk4ABzR2Cdc2sdnli9vTGFwPsMGxq9DO+DNgirX4",
+	"+R7GexhX7Tu+hbwx7Ify4dmlhPvOaL6BipTyMhXmb3vixmzDFbonifrHlvTxGGB7SZQ2+x2yB9Jph6/s",
+	"EkTDzGHXwBqPmfhmLvv8WkxYkz/ySvhb3wfiKAC8kIvm7WMeRnN2XqZFnbXY2gGE1aCjPW57d/MD7ZSd",
+	"UU13iLdpDW9/tIl1WgZ8IsxdCJw3+WZmTWQ/90jCjb19ye8jtNY6uAcbaiG9HY21Fq3lN7TVjkdaal70",
+	"2VXmvMTsnqKAzqLxTB2WcWw8undVni0jSSH/8yGmXU4cJbS28Va9rnSY2YV9uhEYGssJgcMN7xhJIhOL",
+	"vBTZBDzKyanRphIMQZjhQ8mEJYu8EMmpkc64zRJBM3dNdnHMFxHldV7J0gqYi4Iv1YQlm6Je5iW+D+wJ",
+	"PrdaQL6EasuKK7IyhHoI3+Q+nwTbGHodw0TeVnJ99vndaBx8plwS/8VnancnVQnPtYvddJvTTWsXwf51",
+	"GX7CIJynj54/Hg8xBeG+7OzBldgql5JDaHiL/BtL8PnJx7MPbyZmN4kzJRhbhHPE+CvrkMNfKEnDUPqf",
+	"4H8JRuQaYRS2i0y2PL2CzD0SGKmNsY9XEs4ngDZd1cpCdd6E0aqeT+iHSSrXp8fPnz8aOXOjecLCDv1u",
+	"BPe+lrNrc5jACHH9pJWyOzme2IT9VK7XvMzMi6BHfAs34snxSfc2Bu3tso+vUsWyMDqz7hzcnkPOpKPo",
+	"8jIhF8ZGGIi11OYReYVAdHtCWChPzgyqmy4vKdm4OZE46sxZiUgioH/gQC2KIVFKJTYFT4VinGzzjKzw",
+	"98bPdnzBXSevJUAgw29M25tiOhTxiDFYd0UWQ7Ci8hvZ2CzGy1LWZYosbHgiu7zq8mI1GreYRC0H234X",
+	"MhhzcFLdFPIFPJkxF/7/6A7eWTryDd4y2+hlrbaX9mC3gju3UUI55xrkcaZEKsuW5CzreRGIzZj9DuyJ",
+	"pPX7au8Q4EstN03wy92DvOJdpp/Gyw8Ug0dty3ZWY7TeTw2jOx44A8dOh3FAt4Bj2pje3bw7YTm6uD1t",
+	"4UbEAhOuZnGT+DnAeqBJR0vG06tS3hTCMGmH2uqSePnS7YMsMqME12XwhjP/hDGtBBMOodvrvChyJDq1",
+	"634F7x1bC67qCgyMA7d1SByBBbOMuEMIOgBtcEWOF493TBy/OJlMJyeTZ+aCf/Q4Gv+wjN16O2uFJim/",
+	"qHnJ7FoMm+idcAWyCsz4PVZPeoIiK3JlVwZUbtBfCN4E3QQDjWgx6AbXpYMBPpwd5eWiyJcr3dM6bPS8",
+	"1uAU3godUncHIs6af5vBPnUD18HPrACJu4uI4VqP99CJ7yDrvrk4Z/HhfNsIuKmMqMuf6Rc4HTb8/+AD",
+	"8uGHy0v2ZDKNnYyOpfR6evNMdGQdwUOzjsvxIv+HO2it1swJg7da20RbmCsm1hu9HUjIOAp4YxYj6gs8",
+	"ywwsU5FuxgwMroqldVWZwVRce+sI6TkYjKVWVV5etV2z3VuMQ5PlLMvV1QHL7Q15smTmXXDI7xI1WO+a",
+	"IvnOwlQk7bUQhip5o1eN/YGLwDEAT83so1hynV+LnV06dDkqQbywPw3OPWVtCmCa0sLcU2WtO6G+4vik",
+	"zrdMx8WnQMiK3YA1w5+egQ6FNgBYBEers/JKk+JpUBSCHlZk6ZeFQtOkRVoJ0FXa0FZ43gPm7O8duAmQ",
+	"yzV2qFuMOUvj6nJXlGUy52WCqSg+uUIF01cTlogym9E1FjzLK4Tfz6sYR7LGo6s8NZrPnGMss2to14IU",
+	"XtYdmp8D1TNCl2aG875b4L2LNQBy5XO5kq/kJAC/SgIHEuCn96mGa/7tHf6ICKltVVF82ziZIRKrFIcA",
+	"BDM/glUb5kZNmJkscryW+v0VnVfg1xhXhX60+KbHjMNRTbDvBhzZXvzrMNkophmb34IwMopPogxxSqHa",
+	"V2VkPCJ5rgFV9nQXquy1NbcBDM6cl53CoHMAWQSzR8dPHj0dgmLmvJGH4HiHR9/Fpjga2XdUwS+5my1B",
+	"3+4OsSvuoAN5MgWcQSPLAa4hOKgNczXyliyXkCqRqw6xqxALPaQndZWDENwEDcNooYqXTNbo3MrXYsLO",
+	"IXqz8QyFJa8H+Bu6nMLxxQ0geNsoGtnefX5TVbJ6ZR6EuEtCFY6IvxThuldHpioiaxcRi412T+K10By9",
+	"jrwoPi0A1WQ/ZQKESYv7U9jCjMBqI5UW5AU78SKGw4SkO9DJPLYl9vnLy/M37+N0A/IjyXsDhER8nET5",
+	"Ac+nZmILKLQV4X01LGKrHkHwShxgyWh8M3DDdmiCosivBQVKDhgjJCBtY6wZtUH8nYFH6poXIStryd1W",
+	"f+xObOoexZUQG24GvjuQvwixOYLfYoPwUCEoXGe5giykDj4RlM5oRiee6nRzijg+U+tTiN23s1AzjRwx",
+	"WZca/HfRK3Bj1LA9mDjhUkIYp30lnmVLj84ODWepN6KygJa7rd7kRTHrggXE8j+46VDyx8UFRfXlDmP/",
+	"P5o3R6eI6um9sX7tmYeU39qp8S5b2WVlPztm9jZfusA1uuWd6GuFRfsZ2aOXgp0pbr9A7FcCu/1UZdb6",
+	"ansN5fNYOMFvMIoL7ZiVHQUvitDHCp9kSfiDpPb0tHhn06m7LP51eWXdQQiX5ut2KaR7D0VoQOT+RgEJ",
+	"7B0Cr6OigZ57K+fMZba9S8SCQ6np29f3udIEktNaIHw9vjBUZC6iOHYZikOmRKWZdjzjriqCAx7z5ezi",
+	"8Ao8mxVC27SNlgYgeMboV6Q2VxKqkeQDoQyEPBtC9Mcvr/02Xh8gWUilx4gjjNdcQ+RF28sNV2xRF8XA",
+	"K7ojFBlCXqXSBCGOsbxW11rzbRD0Wgkli2uRoc05uq7w9ozr4ReZd/zv5OeDG121fUs2joSc1fb9w5yw",
+	"vXbv21tzbXW3A6o0jkdFVLx0oyGTR5A2RzMH6HiwUJQSJA+fvAQ0BISKoX+luAGciMHyXGfIUreBHNwo",
+	"PZa3qJ/F5ngMN7v1G+JhzgdvW5dPwUXYVzYx0qknNA1QcIe6LwZayqUKiN11Pfb28mFbaKl4oB6hSKgd",
+	"8ugg44Ulc7JfRAymB3j0GyE6+zywVEeRArpsUT6KebYyV7gZNPtgzUJprMAXUQgDeczxrPakeq+8/RbT",
+	"Qev5V1HNgZqkimvXYLZqxEi1C7cdN2D3T/ZZBHvgxW2ok2Q8g9MAidWibY+LBr7FLVq9S/gX4q+7AzF7",
+	"zhIjeCRYeK6AYqssC67yCTMiC1woTjpQFggSrrm8kRaFfHY0Htm6txgpf2VxyoeFJpoxv7QtmQ8/ivmf",
+	"sTHz6QIbNH8CCujP4XwDab5hS+c3fEu5YRQ2RHhAAFMF1jejRY9dho6bL4XxVUJX27xcTsBoXWZz01zj",
+	"HqnqUoW3ja0ykl8L1RDEvCkH6lNOWEJVTWzam+uavK9oDbTym0BcTqWNIrriqs/E71M2bEQUfDCrASfc",
+	"nliaEhxoGMrArXLr7rM63Fevwh79mcaugw2zYwj3kAbjm7ejCvcazvXuVptZJZDmB7dblpdLTAF0626u",
+	"I1w+XLoJSzZ1tRRJw3mys65mn5TQCatLkJ6NBiR4VeQQfQb8bMyU9E6FpsSNeGKmGaNKJCCNqKigRhQK",
+	"nmiKbrNE+AuuKGGDtw7rW1kxJEhICwIsDN8L1imq5I0R0D3K3I0LgDYvkbPAZkgueF4owiHkYA6u3VzJ",
+	"0UpsA4m+QXzWhmHag8oa1RJRxKiy4lVuvuYZJMyb6wFNGsEn81vIl+mBxleDsbVyWV7QiOwnGBd++Eyj",
+	"s9ZpHCM9iCPFD2dZ9tYNkBwFomh/dZZlF82Bu0cb3zcI+u6GA6cs3iHmyifdRjJLLDpRB2TRfpdS6OHd",
+	"eXpf+dEOWDA3gNh8jGr6Hk7IgQCHVuA2eiRkQwWHbbj0vajk+tDS2nshsJ785YeTD8/++8eXj/72+vGf",
+	"L8+i75SbmOD/1oJtXI0DrnDM/pK/dGOhauwBNPEDxaA9kKlfciWePm4sgZEKb4sbAb5J1WZnHcgRMLLe",
+	"NNQHyk7AxfmBPmA+GObHFfuvi08fnTXIzoeu/qouU07u36ePzbIMmijJlsNFRO++9du6GzFtq0WGBHmK",
+	"ZTZ9VcWocxjF8tkgCr9xQsQBWavCljGK153YT3m+zM+mklmd2mR7eROPsM3/IfrDpQxDNLK03/9QATxI",
+	"Si9kygsq+0OEAkFPaMYqiaIIQbvT5B8FkiP4hFB5mtEnQtcMUxbcQnvip6Xo53WvLFJP27m6B8AnFCgC",
+	"y4iRfnMR6CvZAKsvdtY/zgtRiI74lzc5iDJJnimqLl4UzfycZsYMhKb8fZc3/hwr3RYnXIpucXdtGIbx",
+	"eHxoOMr33pnf+bIPLrZ/cWLjkIzFrGURdoUv7sVd8FqkMhPZ56774IzN85IDJhDeZY7rX2x4dbUp6iVS",
+	"UiqXpWGiFjEFzh5eBRBOOq8XjZ8eKCyNYMFoyi1J3LYjIHpl+nv18tO5d9OKbzzVgA4k2JpvAGzC7BX2",
+	"xZXNRv7M06vOt1ASNxOBUPT8WpTmVYwmsvZuKPS74ZUyK1/JusxYwaslOpOXhI4UAodYfp/OAdEFC96O",
+	"fv1ppH8anZ4cT558PximI1gNH+OS4abdEWNrHbvSEmW3NRmzZEM7Z/42k0L2sVbLDU+v4iAav/TEUkGJ",
+	"PblgidrMZ2vDCVNlmsaDOMNp2b7sx7BL+91dZq5gv1T8WnVEDVD7jJ7dwVEKdmZweQc6aRfUfZvTHACJ",
+	"zot6yPiRvPGoo2dPOyQ8uUDFFTeB8PgA2yga/Tl8cFRoIU7QSq5pAKjzEsoPXIaynutFXdwbUCcReA/P",
+	"u+giBPoBmG++WAgIyvbsjgg3KPvhqg3Zyv3DSrKZp5Xm641D4MCOIeAT2RbVrx2HPpit4BU7mU6nwPoc",
+	"vgK4M3jR8lmFMJ4WnoWePBDkPOYeHUJiOKm9JLZjk9Uj13F8Ewu+FdlrFKJakB+Z/fbkyXSH42b+le47",
+	"Fx7pTT9oB+1Rqz1j/eCD6G6hPSNEGqZmDt+6rBZD2s6LwlwsLu3mX6yWx7XbEJzGa7krWWQNa9/hCq69",
+	"VAOVtaGuco1+aVRbSZ+VDBMxSsbBkMyKXOkJg0J+ifl7luE2z6h5lVCauy2e+lvovt26479UzdMY2BXC",
+	"gfXS1rBES5jCjvoGnCGrnYNt/4lrV+8LSv7rLuQfOjqNH1/4H5HsR+Zyz+oCgBB7avvBxh77/aJSL7hF",
+	"J77w/zUvroV6+OxhWkgloAwf3QBYsJ+Uhd3qL4cqPA1+FFF6XK+xM6nCQxk4pjN5g/XXMIufIlJYyksj",
+	"t5ojwuiINBjr8NCJvboSYEbl5TJwYpftkbpKgQfrT35Z4iSHEAsZpaZH2PxmEz894NBAWE4ERMbLEs/S",
+	"+ZuLS0Byvn5kES5sIYAwajLXtNB3kd7SlczTLkgCAOG0SNeKgo9EWa9BDkF2OHw7hw/KhRPGBkU/dhSA",
+	"2sWRaeXwfnh5mwo4V1j8oQVSuubfZkZJEXpGjGs3gqTKl7H4H4+dg7KTueuV0Kd+ejsYOGNAwMECLZpV",
+	"dQnSnQM/RxzOsYXDkZVDLfWjJrSb3VFei6rKs0x0KHJeKMbRukB6HCRCyTbAejgM1nnlaLAkJ2JvQnXc",
+	"41qLqmMgV2LrQxYBKWQFwXBqTCdiBbVrzDkBizXypeRKbBMmvta8INg16gRsYpxpsd4UXKPfmRLjYKjN",
+	"1SPgm9+DOGsjCG9/9DrRkmMrjo5RfiWUrRpDjlIwQlUCHIbjRjB1Vyw1YR3F5SQkHuhN3pSe7zQWQqy/",
+	"fpvhzYZVYm+rmHcASwH+3DeeaoZPjJmq0xWUJaJCXmXGbALlrYHDohWVQLTZboTNMNvlKZWAjUnbxGGk",
+	"qA4m4EpGdcHU5yXt6oTZhDDUl1tICSiYmm5UTHLrEK6wsFKrIJXlsY5FNZngkPvuHsywrQv09q7X11B5",
+	"MV69iRdLWeV6te4uoBUiVa24kVk9zSVqxU+ePEWz1DytthsdN4R1Q6+F+RPdiRxQrWO+NWOhEAksC95Z",
+	"0viWhhJy/fpl6V/Qt3kh3libZXNlsaT0ndLHKDXAPj9wKLvVuTMcAFiYZ3TPCXrUlc1+Fgxs1N538FKh",
+	"BN54BjiOuRWOMV75f7NSapA5od7amqrm9MjqB+flCTfHWBQceJ3H0+kUx6MOMEju7mlMFejcuwECuR/S",
+	"XhdXK2/Qitw0+X5KeAfL3qICPLmj08fHJ9Mpuv5HTy9f//hfj/7yw8mHPcXYAXgM7uMpBthsCBLc4nSb",
+	"1i1ONxYXmPo9n2Iibm+R8z2Gf6SkTnTu4TebXYYYswMPh1ywBAaeOGtmXvmzYN6P2wNipTDeeOcuy6qt",
+	"kfVuXwfDxgHiWnTgUbuNGjJBApQDzcVCzxlG24HoYPe9h8DDVpSNw+BbVpdUhXjSH8jskrNWIr0CxtGk",
+	"rBhO9HhkUYQHBm35M/LKdeO/+7Pr0H934br23xG8tP/CAe0H7buBffcnY8jOYCihBS6IGZ/2sBraAImt",
+	"jBtglTZ526Yh/Cb1p8OoBBvybbmYpaSQYN3RdAsVDGMIv7sHiavFQO9D4vKB0jYLMAgwi5T+4J7VzEUh",
+	"y6XZxFPGHRgJ+wPpIQmv9Wpmv07+iJpl6kzNzefw+zxL/tguNEpj8emQww6Rn6J6uf3i22l8j4bvd6+B",
+	"/v0vn4Nwv+CKQhlxtKnXm+Mw/O50lMqqEqk+WslKiV2vsQv864vzG++PMux//X4kVe/N4nNELWlzXwrK",
+	"Nbr4ouDLAUiTe+MVm2CPgT4QqdLtf70IJ7y7T3OeXokS8W3cg1Z/v83+9KZSd4AEu1fuac49xnGvKY1Q",
+	"67GpLZZkjXiMh25WSJ6ZgZr279FQ7ebwbws53pp/30Eh07Mhe5By4M5XWG9RYT1yBReWwkPVUR176FXo",
+	"ipXcwtLdnFWM478pM4dWsIPrKzeiZBYyAcTBoN53Z/Ktt5/sg1PwpaA6F9zdDCkvbSaIEwqCSwcvkSh2",
+	"RrDmuxWXLfQDE9+0uQuKPjG3E8IgMKN1NtNmBChiWL3dWR7/geJZrFh2sGtOsewqCGPxalDxYO+59tnF",
+	"CtJyeZYxo69RkkYlzC1e+miOUrD5FnEhNde1mvxU/lT+k5le2T/ZBXzH/sk+CA6lZ/75U/nPo6Mj9//m",
+	"2cTq7jSchP2TPZ5O2T/ZmTWSueAIs4P0+ITh2zSUGcgJ7tVLW28S0tQQTEtWvtqdbXMjisInWJLbwzZt",
+	"B+aqHTXbv/jhfVAIyeWGG96WF8KPz0cd4/vH9H5YqcuIxMEcbypZLm0LC1nNwUSPrz+yr0Pp9wdYG9h3",
+	"D3PAECZbbdY2VEo9A4webOgxNUQxHa4FRFBqLa9rLHw3V/7gk/Xcl7ilGBGuoeSgbW8t9EpmMzMUWm1s",
+	"8AkNBsoTmrawLCAcb3xH2SZ4YW6+7QzGqfD1F+GeY4R6rYTfSCNK+ifPKAXNzlxsRJn5HHxZujfltagK",
+	"vgletcmI9Ity+WxY5uaBogdsC2asMzOZsI1dZxXyJpJqsZYCKsQ4RnD+oGQ1r/NCs9ztqtK8EDOC7vSd",
+	"JHOugq+pLGZQOsuBfWIzEIM5W+cKrpFwsPO6uHIVviA00qXwxUC6SpZYtLCkvWWUWre7E6j2j32xGFlR",
+	"TUYIOcXXbGuFNHqtb+RCrsVcZlsmCiWCoBHzXPjOrJCWvVh6gVp/N1xZrof5D6rRoJbyyqw9xl+Bqykj",
+	"4CLHKgDsdUaAZOHiwQ+mza+11JzdQGznXDDxLRUi8w3Um2XFMzGz3D9sw2dKcudph4NVcCNTgKlScF1X",
+	"whMdpkA0J2v5Pc6XkiQwOB93AaPpbSMbgILBehMzKqZm2js+MeTlIELAOv5ucfRRlsJ+RdS2Fo6PaCln",
+	"EFGLTVgmBqSfGzVQYsBtm/dCxRDzyslJ+IrhEGRwDDpY83JrrxFkDCcvLKOyKNDmTbOBpkcwTISVsJXv",
+	"Hm9o08gTf6PYoiL2xrR8dfa1llW9xqft3NZC84xrbqMi5rYUccYgfwNwHSeGG8C3cN9ihqXmV8L5hewp",
+	"l5sNHR3bBWXHIjxqDY4UCMwIrp5rnhd8jkuIrxE5GSoXlRG5w8IDSB+lEJny9wGJstBqoF63rm1fyXFm",
+	"axe1r094pJGD4642LCaAt1PQkrtNwF7cvjnAlRHeBdCpYfUj9GwXfIM5IsiB0VjjmeWIijM7rhc06JOA",
+	"kdvQH8BCzN/heTcDbh1f6PYXC5EaOUkgf9ORCNbK+unbxAyPOKHREZzNR8aRBvs9OBU5E++w63O3jeZL",
+	"qp35EXcyeOwi2Ex8sLGh5qu3waaazx+lfkv7GjT9Kdha8/UH2N6PUp+5zTVfn+F+vLH7i0P5ouywPrlt",
+	"Np/OBc8+4U6bjxdmt//qNtt8BTk+H/x+B32E6diZeG+33X54L93qvDe7f+42H2aFBHDu9x/H42jAfPwc",
+	"0IEzqJofLqV8T5QQrDUVFaIHPvBye+7JAZ9zJIEL/YOlCpy9owzaKU8dRj24jpcJ8DrarioW08HbhSBl",
+	"iuDW6SH13LcxHUUyUWbR4iRNmLPReISpf+ZoCH0jqyvDAIDAZNWPzNsBo08ZX/3wquCQ618R9Nn5JQkC",
+	"NQg951pUh8RnD8H+gZ21uD+damkXFu4ZCz77IusgGTQCH6485CLE+BjJ+ToSFuL6mqWdniAEkKduQOO8",
+	"bVxq1SiM1BB1ZGXrG8RrXQZZ1gMC1kk3JxiYEHCvO4fP70zoDgrAtD1oNV4R/EqUM1rVq5w4UoUwsDMQ",
+	"WYLPFHYbfOOKQTWgZiwkIpyu6PGAcd7Z54Ac5t/WmtcB4u6q20KsGwZmmlO6tVAkmMdayCUWHMbA6tsW",
+	"Ce/0srz5til4yTvAfADPSu0zQUKmbMWWQqtmoggE7pLtrNxa6xlIfPnCqPHuXQhP3Ig0X+TNKnpbQDQq",
+	"JUEXVSB/qLqKgzza9tRgpGfUlJZCd8T/NxysYjOcKi+02Oz1fmGTY7fQ4Qxiu/XW17G+YwTIbeGXo6Ny",
+	"GKXttJj+oNfOeKa6zHWTddUlIa7OMFLNFUqy5Z3GozCOLUIccd8H9LQ/Mu0/K1lvIudj2QK57QRlw8si",
+	"Otmlbbs7VQUegeOU/B7AABKb7F6XZiIZPhEvQS7MGDpqOhByavy3/dh0hHQDnQN4EnR1/5B1hPZjQ5Fb",
+	"/VF9LvL+Y6xJA8lsSC2RvaNs0Q/umttYv84BHC1Oq5Oe7nzxIVX2ZTXcOZn7z7nSEhG5myNFuKvhYyUe",
+	"ERlsPN1rV7p1AdPDJNg1r66GD+8Dr65ig1Oiyg+Y5QU+HmvIXAedhXxssXp9Q4HhQwLcYOGo5bHbEDdm",
+	"uwTRbYWg9p6qgAOAEwfwLYydf6B62BP8MhuibuCYgeat0nEVRdBLKHI8o0ImlCGEAUENTC+5ANeSzyRk",
+	"SQkJ4nmAMtYwXbqUh7ZmaPtEGCzTX1iS3sHG7WaY9dlNcMqvbB/48dz3hF+8dv3h5wvbK70e9I3ffIQR",
+	"fCfz0j4XM24i2CNtJQwIq+CGzZq71wOr5Ro0HwD6RHVIxRJeAydoWDnyACTXtirpInYcrpD3yuEmjAPo",
+	"Ppu6Yo2Utn6gx/PjdLfArM1s371meam04ANyDZuInQGBj92tYWWXoO6j3Yvu49ohhBxyZimZpU86pkds",
+	"bkL75IZlEm53aON76KM8tQPADKvuHLLkdnXtbPcsaRyH0/VumQGsBJBUUTR1CIhxLUVOQQJalLzUrARX",
+	"m6/BMGFvIHl9hxwNk4pzGnAxasXkTek3osl64PqGDkeNgg93Zz6wNp8Wr1w39MWl7Y0+fwg7pe8cC7KN",
+	"BEOgrxwT+rOMn2lSg3+RdVXyYuzBAHzdBVuaQvk1bJbkwyzptqq0OeRKN8N7JTfb2KW+kjHDXDzJXInK",
+	"oj2u5Nr8cuPMDVlttgGC2Iqd0sgHGxzyjhx1nzpvBuC4H6awwZgAECCTUKoZEr4U46wUN/QrVKgi8nz3",
+	"Onqdy5syFtsXXxKs25/5IUWxxTpQY8GtVC4JlxX6ba/xhCWZvCmTU8PZoVt6AIBdYaLYQvvMaX5l9iPX",
+	"YGm0zwIIbPvRtbzGR5UnRlKLyLeDmcJj8uv6bHZY01yFoF0OnRPnBlHaN5CgTmO1fw4O0zbUe+FaM59e",
+	"Y4vmzzPfqvtIcdZaVOs4FZ3zhWbmZ1/sJpwNevIw+bgF+tB9LUFy8sy/tk8gWZN7FIDgbY1LPNcYGpBr",
+	"playLrIBgZ9gS0W6pXn7YOudgY0t+4jfKcQqdvOYYjUy/J1byCUTpTZiO5tvAxpJ5WYLwRhilRP4cSF4",
+	"ZmiyWe7IcCKW5VnDkzoQHf8ApIwAD9IMLZ4/wdOr7jyMB4qZB1p55t1AfQeU+ZBF9B4pBK9KDMVCZgaL",
+	"CtMJgqlqMGfcBADDsqrXVGGVRpjyernSrHkN436MxqNriYYA6m+wa3SzfW+bMB/+Ss3QD9iUOSOb/lNh",
+	"GZLDyx4S84y2PVg56CFG1e/z8ipicAQ3tVwslIiZiQJbXJOiPfd8oBg0AhuzMpK1L1AbLDoU66BK3UPt",
+	"SXtSgSgOAYciSoemWuTl1eS3ri0creDdWK+FtNdEWDiB5CDHJ3wlE1tbzgrPjSX2hRwOKHMeVltoDvSl",
+	"Ea19TRGXpx9cigdb/wAHb6arPELhYflK55FZCV7puTBKW0ehd6wo7Z7DSJqBw1HRgmg48dDqeZcp42Ee",
+	"djpBYew2JdrCReRUz5E7fg4OK0HDdNVpsIzMu/VCdx4vijgnI6bcrigH0aXNhiGMBuwi5XZ4Wx0u2DNy",
+	"wKLddae0TwjZ4BOsf/+rdbp+TybsDASxRHxlicUyM3I/r0RmERv3a5zBVMe+fikOum+bYphnhA11PJ3a",
+	"/Bafh+vwZwCSNxOpxbUYpLw44ogoL++D8oMDi1ddWlQ6s6gYkjuDqM8yxJTpzV2/r2h3uRHl8DO0E9kO",
+	"r3ftk1mVOxvn3fLePgPuvURJKkilmW9Hp6M0H1GpTDOwNtjUMeFJrcjGO8rEppBb9oucs+PHxydMlizN",
+	"jx6NdhKYI9DllJvDNxuMa0NfdhzfaiczJxZuA7A/2RoDp8EUZ4jmSpBEBkGwLqg2WpTLzntoTa6Vs3V3",
+	"YLc3B/gOguUXuS0MYl6HcPlFEOyLsNMlhNaa+6ASRrCULquBDA8HIDgcUjAz7soEPYYmC6FOtlW/Zl1E",
+	"FhT8jeEBiCLDyOYkqBRuJHfVFxE9ujNKQUH033vMzDP37M/GJSnFDTrRWlygY5mSPEtQHko0vxIzWK/J",
+	"gIzIaB3vcQz4HFpxhGhr8/l63U/3lere1Xz3ZPzB6kZy/cz3d+eQtHW35o6EMtQOOoBFnIWJqnsSTX25",
+	"Hh2UlrINWBkDDQpBeHXcoyFoM4cxp7Ijb8qO0MZer3iZFRaFH6Mz48o3KcF9634uUSDw6Eh9T5+lWlaX",
+	"ph8Qyq5iEF6fiSVAMk2+ID0bHkYME6XqO0fDNXK+W3vcSR8Y7hshVZln6b6pf8qzFBtoZz535Ae6e01B",
+	"iiDEbpW2sr99f4Be3jsvcFV3AL4eFtzZKAZEIXuaDIIE4mXjGqLRVnHi9YYdijolqMRKIJCNxzbGcxTH",
+	"sKfQvQEBkuT7gTei60Xg7W0Rt1tTaunmGDPqlzt2s5ValHpmIb9uDZYoq0oUoPDOMq75XdqiC26GJdNn",
+	"tlp5RODxNdRjBkN3vTw+efH4xdNnJy+e7MOQJfDXGbY1y8ssT7mOQdMcs7XgpfK5IQ5HV7Evl2+Pnjtt",
+	"zA3jeD+CrdrIUglfMfy2S2hO8mwzgG66cT2CW3UgkNYO/X4UN2eGscSxxw6u+rRHHDnkAtF8GQONr4TA",
+	"bTNiMuVrEqYgxdWaTu5i6g0vDa9Q8rI8eMIDClfRmvzcsTWb/C9ie2Ds4/CZBtpO69S2ETAISJGVhulS",
+	"3qAaHi7VLmO1qeTa3Gq1ugURxS/0w035g6QYkVaiI8wbfzMKGmTpota2NFo5+B2NpAKr11imYOPvpWxA",
+	"vo+EXvKyDTbvwvMt+oXNohgpLQtIeaKWAoolFEgLpDH+bSgyHNvO1V8oyfwDGGxlDVg2ZKKj4MyhmINh",
+	"ZsldITqbIRWYXREsbL6ZWcvRMKfOS14GuD1j/Bzg+8Dnd5/PbKPgAtV50YOrPweEGzjUzuhZK8j2pEid",
+	"RY2puS+3vjquvi07cIiih3DPBgLoHs3yLNX5tXhJG95SL82hwCKzO3w1Hj30ZUM14aiq0Zhl+TLXaoy4",
+	"1yoFtyWg7243K1GSiRWCxBINaBDgOoP4gGbxqtGqnkfjEgKM0gEln+3TXRg89vc9y0bLgmtk7YO9wmwI",
+	"X7jfIti291njxNPdohfertZivKIoFHpHFLtZyZZdKMTa3VRyWfE1bEyuFXixW9WWT548vb2cYInFQT6P",
+	"/t+/nx39jR/9Y3r0Ynb086/H46ePv/9+9O9lloFRd9wVQcGPobvu6la4Yq+NbezUE8xs27I0YM3lQj18",
+	"fOKqSxz7YgPpOnvYcfvMoSpGt+6c0DATgtWYu0KWt74fOgLLAcvcArxpydQKK082a4q0q4wnK603yX0S",
+	"Z1BP5NZNNJa4N759Rwk+uDjIIRdzRw2RA25mq7sddP90et8+ykycAYJchw/ukopekioqywCFwYNn7xye",
+	"LF+KWAjgGQFx1euwUis1ni9LuI5SuV6DRARo43wr67hND5L1Y2YWWdSaoGyol7NX711Nglszzc5M3vjS",
+	"+SiINox0mDs30NZot+gCnzeSCOXVx9HN8UdXnAFrFDxQnUO5LaI1YXDiqOxSjO3+d5Gcq3jfjp3Jbd7r",
+	"gPisLFdXMx+0GgtLcLUpbASc9iFBFLK1cPXHKRwxL5m9QQwXhF5qNThkD57vqKJhAYehaxSsbG30myrX",
+	"oh2nkWsqQwVMeB09BNhfJcQhq7axqQWxgk2VxnJsNG+XBZCXkPIL58jJ2kaGwRpNEImhDlklK1Z27Z7b",
+	"L1wvqDBRFBJrR5l9Q8me1u5+di7u7gtLOdHmBUUAhrRdYWpKr88FHgqTmpuV+RHHkJdGlLruwM6DJjqK",
+	"Au6GxAUxui5uX4anoaOTuuLzvMj1NtQRF2pbphYn5RqiFuRigYZyWW2jhnK8DAfEBVEwYbT6ViEWveWB",
+	"G7HwLnKMChStzZJradTFtbweTCtFXl4dEvJQXsXx3teUQ9jO7zTfMzh9VMh1U0lzBYwPJTzsYgZJNJ0d",
+	"IUjWgS13Xoel1FHXXUjGuQqj8yghfkuWO8BQigbR13ogvaCXpqu6EqjYBPYGS5oWNcQyaAj5B9IIa0G5",
+	"cNidwktDS7NENp92NGb9f/X5C6sRKQAc51NDoceDYxS5kqWK3z65trHoii8EQXhv3L78JkWlKPSjQ3Qq",
+	"LbuKlNXjC6NgzUA962RoiA0Bse+IbcxtjLJctGPg80Xj/t+oRrZJ+CuR4dguF9QidKWeZNXGg7NopzYk",
+	"vpmqEk5KFIu7O7YbDSJ7G3j/Gy49A+vWziDORUpJNy60lMMtysxL452g0qEhnfHevmwQtabfy7bPJECB",
+	"2g46Cpa3S+z8couaoLWrCBqPte6tCJqrvXE65wKF5y+2PqC/FA56rYMdx9cL6zqa0UWu5+aa/dUaPFvm",
+	"xi7u31Vaql13LYeyaxPWqGKBZoVJr+F10ARtsSUaTdfk7hyq45WZ2PXOf5EVSUndwhgxFRRviXV5wc/a",
+	"P0Hw2xdiEzCf/fTjH+1CP3Djjy3fpzxL3+ZlrlYRDIRC3vRV3cJoMIiumMk8SxFJaceINH38fK9H7Wst",
+	"qo5oSviJ4aMYa+KzLTaVvM4zgNzM8grhqcCbUMkbqlHir/b/O5WZ+A8+T3+qp9OTp5AD9R/ftv9oOQBP",
+	"Tp4/32eJWWDEN466a1kptKYzmihfsE8bUb57zSh9FHUGhLRF2hjiGwgzmdx62FwJ2BE2r7Vuw479RWzT",
+	"QvKrYeGXXXO8MJt/COWIEgqAYQKmpoHnhOhOtYGDHXTlYVxkDc5ozbfsqpQ3XYGodVV06MW0Qg+oyw74",
+	"qx3HeWUUIZhWdCmoIuNOVa1yUeTey2lU7pnlrKOHQqcPbSkl98fEvHT6aERPW6cn2L1HVEgTq2dC3sHM",
+	"g5f3lmdSqYQxE5sK3KlmaKNIyS079D6mt698pRKQYtsqxhjneo3FiV87iV+ShG6eztKGDAGEwnFd8yqH",
+	"zLHBt1W4Bd18EIt0bsBz4CVIKtlJBWijzVNV1OFZAbSLXVX4WqVQE9psQlOyTumxRQFBJkGSKsIvoTKV",
+	"+GT0JsQ2iJK2QGrpX57csWrjwBKMbakAVqOxS00yGnsy7ju1X0pK8muFHmF90VlpJYy+i/gzPozSyHdX",
+	"h7+rCOsDZWu5lljzHxP3FtpKExg62CBUXPfBuTFe6tsXg0xjHbdm3Ldkd5a4HMe8fYD0Z6gcfLdQ0TiU",
+	"5nmAn2m1SrMHqgYD/uRAQwrqUBFwpK+1KFMR4L9jiKCZliGMXNujCRcgQCjolgGhW0OkwsoNbNYwW1N2",
+	"YKbF8wNDro8osZQs6EdMeYNoguxQcqMV9j9TUKT59Y4F9R0+jtrwVBwpseEYC4X5dGrMdFWXaHrWkh1P",
+	"Tx53VoEN4mec1PT5y8v37y7+PLjiCG49aWoKYY7gzW6CvvPRonNxm2rwuJNGS9loI4N2GNUgFRGSbzBD",
+	"N8tVyqtsoNn1YJA2oo8LmF80IyIvc93pRNPim8ab678uPn1k2AyWAWefK6nlvF44sF4AdAc70cu2hz7I",
+	"0dK8o+z0m0u+9AW2v9YSPBpamsMC2Zce8P8uPsxflCxna4641BEFgyYF6BuGi2V+TErzMuNVhotBbfSC",
+	"V0HYd1cx1dpIFXztnXSuc3obqkGrAyySfWlk1SDvNoQ9AROArT6s72Ge3PO6EJ+w7nPAJ/pPZUDENt8E",
+	"8MmxXHWnoGQfwLnV6vZTCys2Nrt6n1+JYsvWuYIS6V6othWKrsT2RlaZ+g0sy/GAMYq1C852i+oDb3WT",
+	"Tr33OlzdvXzlfa703TlvyKjuItkE7VxsRPqvZnpY1AXdSYodsw8v2VwsZAX6u8yaHMPvfz9beg2sSPnu",
+	"+3kS1movpfbKSCbSAtLYIWfzbtG1cWOKCztf5teihPR5CEMVX2teeOA9CkmFikx9gsOBDCEebxps9Z7o",
+	"yR362+0jSiwFL5e14dUIKOhYi/UJm31FaxRs3MAoYezVbOloTB8+uxbM4EKVaVcoAVoJ8OcAxqZc5NXa",
+	"1jIgHelyJbagfoNfzCi/UpYU8ba1WB7mJ4fmQXrxYdzzM6hf713RwqHxiWGZxx0zi6+BuCdlrqesYDiw",
+	"M7BCZHFDv+rGjKGV5hUAt1n6JoeVNdYdtl53UJ8jwvQw9RSXwgYjvwICadnkSNWfQ6DxJC1knU0cIAQY",
+	"1tTpw4eo4kzovUkKSLSNdxayAjSl0eloU/BSP/wdjDvuXmn5hbFQkURbpzWhtCMyY0kEh4Pz42wHp3W1",
+	"zqC4IbheNt8aGWBsKUNtS82/+cCsdh028gGEvR1Dgffb5Y0BKH4sC+YvYutiQHRdlaSE5pVdyT0Sy5p/",
+	"e4c/NoZ3sATTRYnxADmMXIh7y6ESs6yioeefpcKwKNoF86woNTmAGLzVNhaE9gsMCaKAiUkvAm0rIgJG",
+	"tVmqr4ehmGwqOS9o7SNxJOjoh5sUbYpYK0JWV3D/O8tuyerS4X6xjGs+pyj0WxYeJyHTulFxO4Lh/ty/",
+	"o3dX0QPquIOYSNHcEXYPWUl9gWq8ASEPSUsllubAjCZCwQOjyoCMbttfbJg/mDskWn/DhaNHeKQLYbdm",
+	"MRe6HkUwk81Uhul4aNh3UFVjwCjMW1BMyb4TRylwAeJuQCQX9JnE/NAHmsf8DJ8+f/zoyeMnezOXfdi5",
+	"d3g+ffLk0ZO9DtowJbUVAGKLzu9sFCUkQvybhU5oPGGjclytnv2OgO4Y+B8siN1dDuaFlpXIbBbKb1p6",
+	"4BwZWl7k7jjcYeBBa9s7sJRGMztDglKR3fHQvriYq+zYQMEE87nIOpAyGvVN9gLlca3FeqMPBEwcZLTt",
+	"KLQSX6RLofQBCGN/lkqDXruRlW465LN5KG6ePnn86KQZmfCI8qwG54vsJnWGc2jEmETsaf6BMPo2GmVH",
+	"AhiBJoY1MCNhd32I1Z0ljYLIf3CXQZwgIdasmmHUDTj4dRSQriigAajGDYEF8y0iLA92rgGod7SeBgKM",
+	"9Hg95cI5ZidhmCHOMQnj9L13NEABqLXcyyU9zgmtrV2LOCmEMWjR1TJXD1bXtvcP5jSCc0AAijQhnHqz",
+	"L4Y9IUKKQyxcccyYyPLr3FyjfC3BtYBZES2y4BuedsRdcajQ3WzX3jdTkHUxHg6NSOg/xYh/X88e7FsD",
+	"nWlLV9CmZTjl1RJqv+dVK6R4YNWAOOx6RxWDu/QW6yieJbGzumB/0XIJkuNtXDxuJ6lLt579NQzOo4jH",
+	"OLyyA2Vvzbcsk4YQk+tc3IgqYZXgmcL4Yg2Z+uJbKjaa0BOQkilZUcGLTj5JUGyxn82vJUtsRcwEgvky",
+	"yeZSr5DQeKEk9WdbHLOrPL1SYzbnJbgfeUqnB5I8qE2YjGvQjzW0wuF8zDFxYnNQnnM8gjYG2ubM0v7V",
+	"tmc+fA7aNJ8/+XbNxzNsmzbFG1aaJ3Y4rkWLQDrhIyzyawzc9QDhqC7EGWKYRk4BgGPTedvXyiv7LNhK",
+	"eDajhPy4Lr+vQFyW84KAJvZ1/JoeBQQ2owZn8S6xmneXmRcq1uMjY1aKG89M2PtcacXkOteOHQ9eW0A1",
+	"jC3t/7ijtNOTSKp+tzCLeLQ2Y+RGVlcMauWgU3WRlx1ibBUt5/AB9WOWl5ta36KC3G28kviO6ivzSlER",
+	"wI6gHqdz4749//SBpQWv1YFmX/W1iIeuwV9qxtXslyasSUC9dUlLax5rYaQFj3U7MiHEM8RIlgsgMOIY",
+	"YS4iFeC2ZeW3ucByCv8S9yYa0uz592e6yTNiCzJ23C/wgNqtDpgZUWIXUz1L46I/3q4B9cMZBZm7kjcW",
+	"uVkUmbJgoIaQEjAgVVjhJ6kE3VAJ3opUshAJAKuUifUGuNGu1DeXWUTie4sSXF5eAYFuN4IQC06hIBG2",
+	"RrvLrwSguKYig/AqI53inufl1QPFEtNF0pGFW4lUz7JcbaCw+W5kGEQZZBLrUNSlQ/yyU/Yo+fGYigAV",
+	"YZdyA+s/wogBcMN/XXz6GB3tLaHb9sD/nbLkFeL9HV1uNyIZm88Ot+/oNdfcfEc2kqM3gKtx9I7SRc1P",
+	"ZLA6egt87eidxcejenXnBLpxdAmkE0zNk6iz5zVq4kxN68fmPycJo5hId9Z3HChmCX+QF950t+kAIAjN",
+	"dY3+zAE2vYHxzvzB1cyquQMGQO/Fy/5Q1YnuWH7VVa2hA/cvcDu3plHKUpAoC+zBUZdqFOUxI4LkEweU",
+	"X8glWMnLoTW1PGe5wNb8F+dBu/7b99CD//wR+opjE7YhKIKlpyJPLiWJlwxpaYBBsSsaryHu7VqG4ZeM",
+	"ouB8CK9NVaAwROCjN1yFCT9RWXaGFrOB2X/2JWdRi3AqeWNLQIuKSj1m4wajkhUr5HI5OFvaD7GNsAlC",
+	"jSyDzBx/v5IpcGCec5ffgvqACdFDMTllUFysUvt6AGFAZO6MDGi26sIY/9BIVYfNcKX05yLlFNFVIZ2U",
+	"klVSrm0CT14dNAZ5Myx/tMN74xbH7TW16acXo71xm4i7jtNrr+/sXn6QphYinrz58MN/08F2ASpN0soV",
+	"gEZoUbK83GG/Txo+ktA38ii2eF6RuVNEubORR1ASNvUgXe+TW7RhdmsILibjNXZvO+vaiPurs57Kol6X",
+	"3fwxLw3rq3gKegaIjMeTLiyG3nxTv+1BWav1BjKQUuqtr/37RNA3a3gfAYPx2iXDvTWeWDoFQMw8a9+d",
+	"RrTEBCkUi9g7raxcn4kNFI0qW8tOojwqirtSW7PQjdHxJuf8JnClBdppXO3wmjU5DHbCSqgAWHZkhJlQ",
+	"eOGbnHJ/DpBU3lZyffb5HQkg5tNbaIDGeo4+jC7zU1x6Q9kKn/ARDAloLtk86QUD70DawMbYDTg7lCgH",
+	"eEl9wZ4u1HAAoaLI0iA6ylnW/v4riaijLISHRASUXx0i3krqh7//FVM+8uy7f9KLkd9/drCLZutAbycz",
+	"wejizfs3ry6ZfX9sraYTo9KxswtQ7fCO/2mkRKlkpR7+7qcR+/HPb87fNJ/+qZ5OHwl2Mo2oRvdqL2zb",
+	"/VpZPb6EYL5XLlJjQx2mQYvsaaV/rBBsxMdkwnbAkAEsNVfaFU7CSJpcU1oZWaOhTAH8vhRQJKxQXYBD",
+	"v7Wlsl/ZrbqSQvvgUI9PnrfxUB2PCu6cZHY0OU3AObTmWzYXYOQkfGQbxUuFsOOq2nCLVtvodyUU6HGK",
+	"5aUSlYYgG0plt34+iFLHyGdS9oEoLCLJdHIymcKV96+gg6gBrsWXAKYLg7Isu3b5nHYaSOowz8Q9lsDE",
+	"QKwz8xnbkuOG5su6KAbEGZm92BMEbe9U8+9lFL0wgYOZuIoodO9B8DPd+gHrRgPXmCVfpTL/WGZl/rZR",
+	"MWTZcBiff+A0+z9SQpoRYk37Jd2e/r5lCXyTsHQlpTILa12inlc8UGSdnbAfnfvSDUzvmnMripdeifQK",
+	"wjDYPC95tQ3rD0CEu9mzlfjGM5Hma17AhG15g5X4ljR8z796EdYugoPjDixbo19/GhmO/NPolJ0cT56Y",
+	"W6GNpGp5+bE7YPYuGHgDRPC/b8WibiGUx/nBEEINqPJcKMIWDJYX9be//wrLNzqFxft5Z6J7onDamrdL",
+	"1O4xgJHeGCtZny8MKYHf1AYG2hTL5lV2kMfIr+a9JCk1+JC6Q2AorETnvlU5xn4dKjD9HOAtP7kver9n",
+	"oeZWpyfAo6PoxZMw8vJ4HzJ0HIf6uNnG3iZsbbm2qb5U3gbn7PSprLKwij4lhRgpJF+b54bjQnUJBh1Y",
+	"9wh/QtV4uWYbUeUyGzPxLS1qlV9jAEspRIYKQ4qm41tUzOtlPoaI3+mY6/O9uXhs3ALcaBTGhTeKWslK",
+	"ixIzpx+zv+QvzcVC55UpvgVgNnOC4HGSsiIWz38zawqunZnmQWfJqoeRw2T56T2zw1vytNA8hKvmrHqu",
+	"9WANegnHX1sdZo8mRX0qssPjlZpUGgXkur2ReDejfS620taePyAizOEIRGv4muEbnrPLbypeMiPAGS5g",
+	"GA7lVeYaK5uLYCT2og1KeCPPOCAgf9xjProQVTTyGAGoDkOm6cI7+VRatwzEPGixAYnYiPvsxtr2MCaw",
+	"lJDa0aCT3dAI86bRKq1laydUoj/xA48BzdANu2N1rkX1yizLIk+jeTxx5PLPAWB56l9HAxbdQ5jxhfGK",
+	"IsB4CZ9HfwFXTM4BjhTjGBOersUkk2uelyrpQC0ql6LaVHkMyOPiz2dHJ0+eGuUnOsqmQhBtH8odxrly",
+	"ERRdbpVCVqroL4XM113BKq8/XhDIgLmU3n1mFNkcgks35mC16oU8MMmzFN/0rPK1UTvQJC3YXwlZ1hVE",
+	"mjQ3z2Er2RWxu42qO6vLQijV2k0HIkVQKu7dwSJJH5rvDOCFDqndqWfInYa/o0SxmKl8WXbFp6na2as9",
+	"fbz6+B/RhMtB4fqO5HzjjkQtVTUmEy5Gc8TNo7NjT+7hDXfO39jlNrd3C1wIjQX427D8CP02MDYd7BrN",
+	"2HNIdI3GzRxUlHZe54U+yhshvP01ajtL0UKs1fBVfkNv7F1cD5O3M7Ww3+jqU2THAdXJ/q0jJXsyxwnC",
+	"MYAwGyzkEeRlPGx0GMwL1AuwrNJGyxwQqDiwwJXZT1/e6m4AMTuDOiCSUQeReWHMIlkY6RoE9QuDPbzO",
+	"qzYSMucxRKXg6dW/HscljGp0Sx8pOdKd3G824q2ZcWdR7P3hbrGTBy7EXw+gnC7YRj/96M3nCjnu/mYj",
+	"GPt485pvWSpLIwo2CcNZqn//q2nnexLnlroT/gPCKUkUtG4DZXPMm07YSgCQZyqGQjZG99895lYlWIKu",
+	"rb8Pf/tFtILD8Is1ZAW3D7kkDEg60gtZFPIGXcSTj2cf3kySLvf32KauJKYHcjoEbcdjKWHUu65e8smC",
+	"tTLkhWidfPfx4s35JXv38fITs25b9odMXOepGIOR8o/sr2fvv7y5YH8IHMBjRkT4xxGB8I42UullJdTp",
+	"w4cemPbkGSLTQprjw1yGN7J94WtxYJHPTn/hmSL1yjCZyV2qHbYvgw7GHgfyGVoE0VKp+bfpK+hwBOxW",
+	"2LgaACkjrzqJ3EIFtdVdUWSHHTbk14dAvOlcF0Nydel6gafHdmh981H3wTwscNttGYgWm1i2sDlVMTuS",
+	"qpdLBOBZ5N+ihOtLukbhTXzMUyS4ZMU3G1EqBqJDrsA6AzzlZrWdHKRdylqnMnbyElFmKmlXQbc5oli7",
+	"I+w+jOmBWESF8raCXAhVW/VNROsQVXUhusVGhjBn2jnfM5HmXdnoStO62dEAWrhPvptZeaUSIIeOyBkS",
+	"4s9RXPl4VMlawzeQpzpyiBOuEcquRkj5Gi/MIr8W0XpLbWM/jNTvQX/kWhPg4E6RjgQtue/YIOxbRkkB",
+	"o87ClQcifvQmUjg3t0W0a+G+cs3WUmn2FN0YoXllvtWiB2HkEFSRjiqRnTi4YXkyWzvMTmU8FBh3CHyG",
+	"Xz0aCk4voFiuO6inEnzdEiRgVKPTx49OpoChBAXY6MvnTx/jlxSagMnp5NU0XYBrYCYXC4B3Oh6Plnyj",
+	"YEULHvwA7YBXcAZ0O3o0per/5vPMeRFPnrw4mdoncZVHx//5cuS/sCM7nj579Ozx8XMo907GedcPyUbW",
+	"3oGZkqPT0cn05OnR8cnRydPL6bPTJy9On7z4Wz/uvgQPSPjqk8vp89Pp9HQ6/RusOMdc7xOvWVI0o0Lw",
+	"qBH6EKI5PzSXPkKCHVfjpl/Pt3JIUb3e3lBbgDJD1DNgNCB+tfe5eKiAd9oWQ+FsIW5s+SAmizZuSO5w",
+	"SE9tYJHga4st4eNlTF8PFDuZsoIS5THN3DB+qyz9QQnBkqXQM6gIlPzRIUaH9aJ8ZaiSYYIJhWMNXK77",
+	"sea0oDZo2ivMEvCokHex+rhj2Rn8sa/n4Wpz86i3O5y2OrOOkaEADXyj4oUR5EKLMmzZKNIAabDOlQpc",
+	"c1gPTED9QO+vI/8cZ3hS2YpnoaduPe5KARpagpD/dovi2GUc+a7JOnf7RqmtlAf5RT3j7eg0ZML31afj",
+	"34Oyp7pNncTnI7WId89hdC8GOWd6cv6g6QfK8854AUW6VH6jce7NjaeWb5Mdb6+73ZILm4JvG6B0EDnd",
+	"QMEclIZl2un2P0C6q62SajiBGVEwqVsw3VCu21s1zW+KXSZ2FjQ7LPGBUUpnS60KmrmBCGJkZTYm2ocg",
+	"QLnUjvSJg/I9UR70eRT+81tsC7/4YgP0ILdC6ailMzHa4EZkSeOSh/Bmwkux5IYC0YQlBAibnDYpD57G",
+	"HdNYoCCtBIj+W6EnLKlLfs1ziCKAV4PjFnYCVnMo4QaVdTFzllfCCiPhAnoZzcwP5uEBa0F3dV0etLTn",
+	"Qbv4zYVrHT9/dn3YtQ566vUwfK7kHAA1bUSlNfl6OgqrKwH8YKuWsy3+3vIwkHvCyFx3B+m0Ioq/zoJL",
+	"Zvce27lkQpgEoLzgvhiP7DMN4aR5K3uuRWJGt2Z0LzZq1LHuYmQyDXzoMv2csaRhBEi8OIoTRmgvrdgO",
+	"NEArGpx3qESTkydGtUE138WHOx3vWRgrLrb/Nf3bj8c3736R2w8Xj48XP/zHfwTx4laJJvhMFCyOH0UC",
+	"yR9CzPT38SFFQa0dynBLrNB+UFnQ/zn7x3ABv0uy/ATfmyNveKOiTBFzIZr2qCSRGpxSfYgtxkbCeIuM",
+	"U/MwxBTcmSVLzG4ng4wzzT3ff7qI9AOvzf8xFh7HtO7F1LO7ULtZTm0uMWbiG091sXUY/JD07nAHYgCQ",
+	"gDcyi3tThhN76nFKZhnXPBYhGtT16Ser4d3a+iMCoFBmrnJ+rHe6plopywnXyWFnbYaPznILrrLb23Fb",
+	"PgySf75cvj16DkVCIsR2SE1whHKZdRDnAfju+/A+3pWEhyAhqoIXGHdnxOcrsQVTUiU2gg+PM/6iREWE",
+	"vb1L1EP/0Ym4neK2irdkh4JpsYSrlCRh6Vg1CltYPIDqpm7M/cV1I8PUWTkKnl55sR/yz7Ye0ns3yLYn",
+	"2vl2NeNvI/n0gC+X0YREc8mkdaWkK6EHYZlQ2LUZdEnnIJ5CTcGfXRdm5/Yk+EbSqE0sIVQjLyGWolCy",
+	"1fUgRRa0t87xmFmv8uVKKG3lNjjo6IUaM842dbUEp1fG14ZKwOZFzYKtazpwKEhR5GNsnUptC5zuWh0y",
+	"Ya431MasAsaXPC/J0AYqBDFAzuY8vao3E/aGV0UOqL9I9YaOtRHYSskKWS5FhbVe9gegWAhuP/ydVe2+",
+	"+D5Lip7eL05SJFylQ5B4cwEMFyX59TIe7b4T3Q7XxsBDu+bfBra6RjFm75OxzBIcEbaBfeJ8etbWEObe",
+	"EjotraWkOHlsjOgYq6RYDtdST2zs8vF0Ot31nLjA5rYdCtuVthC1Y59wvDkr5I2jzuj56ZMZv/evSdbO",
+	"B0VqHZ2+ePFiZwbux27Y7LYx+zbYvbab7u30aSSNTGE8AzOorfIcfHI2WPfvUdXRucTgMJwcT544aj9+",
+	"TsR8cjJ5QtR6cgxplZj719WUuZ02Zh7TRsIOURjl6TVedq65nfVuzCgKrwq47JTmHeUBPUdVViRExSRs",
+	"WVk/HjJxqskDWhIBSlGhJqqgnuBSJxahW1Guk8+PjSATulDq3anZ2YQFubCtMZO3yfEKmWwsABgdLNH6",
+	"bInbSFsDHO9hTN9EDkxjgiQoyFwOQcnRNsqzCfvMlaKaYQkQQ2Ju7qXQ1qqlD0gGjWeh7lwOsE63uCIc",
+	"KUehZYNJNoum2eLCJDwuLMrpEJmvgxxhD+C3hNaSiI8Mt8AOoGZAXi4L74H2WPu7ImgfrQBMJDGZWEWO",
+	"7kS8S0sWlHQHxtyAPjbBvmBmnaGoda5UZ03UIbm9IpLaO3ifyV4bd74oaWncnGa34SlAA6G121Z8vb3R",
+	"qB1fBIRtZz5u8EHHNTx9hhvSc2fsxqN2RYjEYj4akR2NYI0dtt3p4d5FQdbSuRagpiCZsfH4wvWf/D6x",
+	"mVtg2Gj8pEXJS/0wOaDiGNxl9mMs0dX5b3fzaiu//7xygr3TeFhm/UcuPvz4ZAWopcmjaZZgvf9pApGx",
+	"zt+6A2H6LIvnGIZu3t11tfw3MkDG5/JaUMRf/o8QaeXJdPrhZTKBUbX8wDvjOv7Pl/GB9SEGPX3cBgwa",
+	"s2RGcdRHd8EIuqvbkelVJeulISNs6mHS9IXurgCA0w7IBLYHYF/QMbodzJdmWql2SvxFMI5YVllfAKqr",
+	"7BS3kuLYOkpLw28WTAi7wZrzuQ4jigBSaQVlYRslzTaV6AqaLeWskGmjjlOIOdUV5XqggXgnpcwu1Nin",
+	"IReYZIYmWb9YUcYZksOdnUzhnvZYWiLgw/dV/+oS2GXED4yBWYjgzN39fLOSha/cyhKyfXgUJ2sMIeGY",
+	"rF2yFKyqy9L6Jls6Itgo4Lq1hVshcmv00+hJ9vj48fSEz9PH8xP+7On8xbPjF9mL459Go/GI+nIheDOj",
+	"kbhYR/xK1jr4ztfGMqz+ZDoeZZV0uolllL6d4DvfkFniX+g4Ta0J33w4fhJ8tME1T588efTUxRYrekpp",
+	"WfFlEAb5+PmTZ08hdzYkr0egMxsu3xj5Ex9c6Zq1X2DDRp/yAZfNzk6OHz97/PzR08fP6edmn3Adguw1",
+	"Ov27Rw3kKUhKNvCaMGdGUyN0pBKoyqdr1tbp+X/0vtysRDlb1IXRXv8hS7M88M9pDBfLkfiu8U65Owlv",
+	"aMD4RVegciER4BSk9FwopKwcTkMkJ/e3yWP93jhzvdoCsJUv1oS8Q8FDQs46otrcht2hDXtIuoLjmlRw",
+	"nzF57evjVlOwxzMOfSp9Tbh26W4KETECqmXwBU+vFDl1HBkaysM1CGtHFFxpHyC8YLrii0VLhdyP7dBZ",
+	"C6bJWWJQj8hnhlDeBTz6PeBEB1BrcK6HvPfjSpRvzdPf7fnvDeO1i3wlxAa+MO/QpplFDtAmBiVftc9W",
+	"65jE6K692M1TETsDY8vgcA/CNRp73maX27MJT6zElLplkPuI2iFp5vZROyH19KInGM7JFRW819IHHo/J",
+	"+ZQ3MBQwvl1GZKggfI3kUXuNDotQ+wEG8llUH/Ft9/mVbcZPi9T9diQSzMVQYJv94OFvzqQluvXJJi1R",
+	"pClItIWGnRtz753xygrq9kg1q/FaKefZvgCS/lvlgn7BApi2Rw5WpkWRl+I+evf3UTxSBe9qWzuCcIgg",
+	"GlMUfNuInnd6/Anp5mGR4cddNoT+a6mh9IRaH2rJt5163EjwyJyTRyfo4km5ElF44eQoGbO5WOaoVFi3",
+	"EDx5BwvCziXUUUXClw4jz2lRYHwq0sKYWatesbVjm9eVuT53jC3j4+l0OminbnP/3ftddmlvLCo3CyAI",
+	"qgGU9EDhEwDug7/IJTmcPcxWKUvRmvXJkyexS6/PYEIcP2IwCS/1WBwLCUBjCgPDEjPmsPmz5GusNiAY",
+	"QZu2enGtQSyqBFghbYw0SFsLjvBqJeONvKYJM91b1XlMyb55IexzmPTkwKdtsVS0N2PvYzR9wrgtembg",
+	"42hAwUSy1WYx+P+XMF2jshcF2so2PL0CrGrTQUDfAyXeQNUb3peWt+ipdVEMyaWzCmbnGTdEGowkqBxD",
+	"70JGmxGtIeRseHWdUJ3t7v12S97Ui7ur4Nxmkb16veuvp+NB8DgoUazALQXa7OAerM6+2wPdev50Ao3b",
+	"AD5ZpoLxwhyU5QpLt+JZWkHYfCo32wPH0KX9YTQtHrOkISUnlie2hgrF8IZG+QSCyKCgoF5NFQAGbLUx",
+	"ecOrjCWBwIFQ8GvBVV0ZgaKRAcqXcsJ2lp04jiTwmSFDbMsWB9ctbig3gWLTVmoc9bTXZWdTm4ewdWrG",
+	"nkWGLMyzjOAkdOsQ7ibtVCM4M/cyynXAUrBkQMtrQ2Fa5hQpqCAgS0EI9Cwx1yzdYE7R0Ihrw5I1tDxz",
+	"EkBiJUm4nBF2oVF7jlQ8M5QZJbfZklMDlRE76TP1N2zLfvG6kptPtkn75Tk1bdZMbvL0vbgWxa4K6Gh7",
+	"QAhVJsRGVP2qW2G6Ab6QrvIiq0RHGllhh7N7/kuXLZgrbC/unguCT1sWAaXzNcTiVVyLUJzkmPkxF4W8",
+	"abU/YP7dDDRcAXS4Imdsc6v4WvjzY8bVH+3U5hg9M+rkFvOos9j30sxQNPo3BbtD++jR2RPAH/F1meOI",
+	"a1ODp9JX10e0kp7NbvEspB0f/k90GWxQlHO4U3Bn11JwoIY7loabSYJgkJ2B/juFMB0KyNENKHlZ4aHr",
+	"d73uzpgvFqGRogMqeFlX/fVjB/G+HTaF+UM27MhVVZlvgYNFccqu8jILEXeMEDXjNxBwXsoZ1AfM9XZE",
+	"aBSI+EcflOEN9ge0DfKCV2uLqGO/NM/NUlmqeg2HYl6r7czuQSXowg8KHs5AgQy/oLCo8SiA+50RRNGm",
+	"qJd5OavLlTAS4RYu+LWstjOjc8XQRH8eH4DadMaCz9bazgtRabPQb8plkavVAVERZ+WWSeDNhJzbaDNI",
+	"/iwZrCZ79xoCy2GWWP+2x2jclfDeoE0Ewm7mXNOMMA9XbURqVtlwRSM9dCbFKyN6G/oISCitcp2ngDdt",
+	"46oAPipP4wBSHUF8LmGwEhtZaZfnirF8mdA4FzDzYO788HivnlvBLRLeDLLavV6CohNUimhPU+axAdiN",
+	"5igGS+ppcuziwSzr6GFZqotn9d6wacy6OkDcP/CaIq4aqy8wSE32dXTnW6epH1zYf6DWDMdDy9v3c2dd",
+	"yAZ02A3co8g0+4vRiLOPhVHjuHOxAPEAM8lweaAlvuEpnPhn0+dPn754On30fDxCzB9oxCJTnbx4/OLp",
+	"s5MXT8cjwgEiXz9eOSNtTXmho+D72DUQYkX5BtzryoZONSMRfw4ebgxmiv+joXrHBHyctcdEn3HdLcyc",
+	"2ROsf+Al/Re2WTuLKl3l17D90ZnY3i3KVaN7N6f2Z9c9Bcz4/p+0+vfLgIWRnzx6+vzZ9MXxCUSWwLXY",
+	"3MVpbPNOpi+eHT85OWjn4ivvQioOWXZyc/RO/HE4a8Nfsrowy+5mTnP43oMUZh72wS87D5yMduuAddRc",
+	"uXBh1nBHWXFrEFP8KDPxpSv77mDnP68EWJ3BkICFnK1hmUJr8T4F00BtVcBbokVY/mRHGWc5ojpLU6Ha",
+	"2SoEOP53X9t1xEFe3IgKGrRfgZRpsQcycf3w97/ai/f7w9/ZLa/sCQDog90CbveDDoaBvvmyhDQ6AI4h",
+	"ZwGby2x7F9QAB8DeRyzvc6XP4cGW+LHOS+tXOd4nabj3bKf9+3YGBTIiCOB71pSI00irgXMIUxfHVu60",
+	"q7fiilFyolXujeRpXr7LohIazMwB6vctLsG6fIRn76cOVLP/oMn+JX8Fi3RXq0Bw9G4ZI9H0vvn2PhO7",
+	"an2zSyFdxWhD+1QbycYVZCHiUewPyfqr1hPIV+dpkfwxbra6v9W5VdozKVSEygh+wk3TxHYw+brI3y65",
+	"HdfHF9+aDBcqsW1fMLiLIl26/s7udmHyg4lnvxkGwerx4Vjnf+VFnvF4BPz/eOkOrPMZczVjFSSPABDg",
+	"qd0Vt9B0Wldi5ouh9xG4Xz9fgtLCZsQLE7wJqmJBVeELaKrXuhEBCVYqtjJ//e3WBc1Es5u8KFTMgkOJ",
+	"DCgOmafgEqedyhtuywiqDKzBPs+AYKp7rW5VvqQjE/AyTJ+6O9KXs6zRNFskskNzrcUOgL5o393R6D/S",
+	"Zx31/Bsg6WCUdxtlXRYsySq5aTvC0EkHoT4syXJFFo0EoSD8F+h28zhPLEFpLsH0cws5B1EgRlC2wUPW",
+	"vGX6Rn2YGjRbAC0M9Jr5NXiNTQVfhI36r99R840FvI8AyoDD3j6I0jdiIw5byYC/MdO6DEDFbFUVzj5X",
+	"Ust5vbDHEop/b3h6ZR7LlYvYuo/yTTupugisBcW+x+bDulaaia81L1BmMFyDrPQbrlcd2W19PO2cXMS8",
+	"l7dN2CcjZd3kSpBd2T4OtF7xXAmyNItKR9jf8LU4jEvu4CMpXKO2DNMy2e5lh5hDSgn4ZBsWi/wb0gTa",
+	"GbA8f7lla3PUYR53YKNt/rlHhG6euB+xYGg3alGHueGzwxWvRBNk/7nF1h/oTgsLE3SYH/rhLtY7mfB4",
+	"lWsvKTu7RCnBZ5LA2IZib8UF8VfY9MLiiBspnFTJ4SA1NDvqY5e3YQGpusr1FgQh67Nb56URjGO+naC8",
+	"3gOFhA/Y7+R6GjvMdq5Wc8mrrOHMgX2B88cVeMdoQCutAWYRNKOUx2/Os5KdfX7HrsT2gWLvXmNaB1R6",
+	"cr2a3w/pD+tvRAQq+IFpeWUY3MApCV6B+6/Rx3eoKr2Qu528zvmylErnKd7G5lhwCgCwzOPNhx+ODFlz",
+	"nc8LmJ6y0ZhysRDVKTI2NfaprLxKV2MmrjFudy10BQgfudKy2iIeo6zEhL2BmDJrnUjlNZaDa8XzU/i/",
+	"uBYVxXJikREUQy6xlJcyL0AUs7UwslQXiSESjDI4+/xu8lP5U3lJWwQIG9W1yJCutWTnby4u4afrR2CD",
+	"QuBMZTdcsT9gGsKbDz+wlBcFpioQqag/xvYf2aCjVtW9jRiyijXSS8nSSmSi1DkvVFhZ94EC+K1KFkzJ",
+	"9EpomNKf2Bsj07vNo5KyWDWvoLDiHM9uXiEcbmIYJp7WI/NQMmFnMCtRBcGxXGMLS6EVezx9NIHOqkpW",
+	"BNgCVS9ltmXJrz+NUpmJn0anbDKZjNlPVqKgb74ndq8waldpoxGP2yDO5B2Fjs4cacBILB6XkmuhgR3S",
+	"sByYvL0DOcKBMFmxDa/4WmhRsULKK8TA2IiiEPbetqDHtg5vJZzl8caDW+OFCnZSRej4ZuCgS+XIg8hS",
+	"mfyI1qeErQBcd8LOSovtBNNI/vPNZUKBnLquSpHZchFg2Zjz9Aqxmx0sNs6mMTZXMA35fslEloOT24WR",
+	"r3PcJm5LAwUh8i1o4WTsVhLWHWyfoC5eqTGbV3mGaRDgKTF6PlzxyDE4GHeoeiWQBC/BPDC2whcuA0vM",
+	"lwnF/3jIFpYIzZfJhF0IAOdtGg/AM7hCXMCKcNcQ54S8+mZ18gUrJRChKJSgKDTzTgYMAho2TX6UpcB2",
+	"T9mfsGkAb4NaGM32cu3xsgGom2h3JdIrR7E0MLMrZtWhyJS9K5sJSUjMYKOlGB1FcpklzgSvcUgO3/Cl",
+	"sBg+gMNnGFTiQtARGFG5V8YMAEzsYw4UEHq9dKY/5Xfiv48okenoM68Mj0nIxBW4OLI8C9Mbca8rYTFk",
+	"fHx8BTXcoLP3XPuCIogGwbOMqHfCXlmUCCOEIh1byraXzdbeLOZIIi1yTafSe4bHPr7WXBmMz5FbkT1Q",
+	"C4dGCk28K0EBQHpFooOzPnZCuVk04H0Z4+xPGh3of8I50/VlfsDAgD9NfirBa5aKUoUFB882PF2Jo5PJ",
+	"NCj3NnpvryMEkjdXHKGYTqb4pNyIkm/y0eno0WQ6eQRavl6BGPSQp2CZXMaAEs+BfaiwbvcDOomu9gue",
+	"yw408zx0bOFFCTikNyU7e/Ue4PkV3oRGu1d8qygRD1v1hqQVVtUUEIthBBJ3Fb3LRv8fe+/a3MaN/I1+",
+	"FZROnfLuHlqSbTnPbvaVbMdZ//927FjK5lRtuTQgByQRzQAMMCOam8p3fwrdjcuQM+RQEnWz3iQWORzc",
+	"Go1GX36/7/d+FBX6gD8H/jCUSBjj88PDBCoXjL94rB78ZtEMi1efdbZ22gyYPR08u/tu3o8On3W9L3Tw",
+	"4BfF62qqjfyvyPFHLzb/6K02Q5nnAjFLbF2W3CxwIjAPKFGazljjE3BakKP8C95mksN57/u9CynmVNLX",
+	"lk8BlwybLDkkoioxZyRwvoYyuAMRe9KtuqddjQWzyeqfNLNCAxsvNJILtUghcAboE8aXEFdvgOhj74i3",
+	"yZlbcE9v4mCMamPcARg6rLT/Nyi1PEdOCbtQFf/KgCMS/YozDAw7nQjVgz99785OS7ShTVn8VK/IIpgY",
+	"r3S+2IUYUpDpz+b1aAlleJf7wAcW120HWEMMDNLOONws5L8ajVf3G9lH7hf/2PwLdNnkS/vuM5bULWnK",
+	"S+xCMOXh5U4zH/CiOEvyvkhLryi/17ostaL37nDVG+10rLc76L0uoHpOItG5VY0ItpGz3FNzEmIkRcFi",
+	"ZtalNOWKAlhZj+vXAKtLcXObfzWpYI0sANDhN7L1r1HIlhRBbhZnpsYQqm4jsHrtbg54Pi8xQWG5pi/B",
+	"wngL+KNbM0bjfZlgU/FmvPyYh8QeCVUViySjs9L77CeNt2cZ7kmrx+Qbs/hcq5s6KbE1qni8nbMSu9C2",
+	"UyBYNgcgSgChVPJub5Wjzb/4SVdvda2W98rJVM/dzZVGW2jrTdWOXcHrHBCrlLggdoXlfYJSpfFLy8ci",
+	"QnHCxjG6KIZ8dN69c8iyxXpTwiAWBKXuzcNlY7fVbCU8YcJqNAG9p0J/itXNzVNpFgqnEN19dZd81kXx",
+	"io/Ob9Si/Oyn7NGmvOndcsWTyF3XEdgGxffqBmgdIiSFQOq5JTUOnydJWIO94HPCtNC2kcRHXCNnIZPx",
+	"zy93ymohGoZH6VqElV7xLqA3HMRkKwEbdF5m7pkwrZOih3mKtzmZthYDf4lKFY3t9ERC+MmvLEQzMBLQ",
+	"anH7/G5wpovc8xAHA33JIE/Av1p+seT39G5P78Da92734M1XApy8ubiQIwF9Rv8Tr0JBQVPk30u7VuaX",
+	"RAtiid5LFqdEq4pLAHqaKG0gOkmk29L97PdamEUs9vh9L831SDGMXr580Ybns3HrYaxgr8eTCNN0Q7sT",
+	"U5xXd+hHJTDO4bNvU5B9P6t3dfs2duN7DPqsbkfcUdfi/P1BIvhFUVAcJ5pezKNCsdOQ6K3HVBuLIWkk",
+	"fvU3QZYYcADEN48lohiLxahlchO1rS7ixYp3mI3lhYhYKBHJilsf3N1PY398JW6X+e3r+wLu5uVShgEl",
+	"Fo4F4QMCeZStWp3Bja29C8t9pd7gLnuDLN6SHrA/6DWGfAEAJnqGrrI5l0xyuoJ2H5an8dgCwFIbN8Hz",
+	"Q3+DxQje2G17CtPhViq4mXQcUvF+9m/fhRu5DYbWOuTKjyhJKxHSQBjIDhgy03uEittV0aGnHizg8mG6",
+	"ZWk4+IP+9efGcC73qtt7N0KdhWe1XBNdpcXYZKbE1MJk3MEamfFqGo2Ri/DKptJqmCgelPJZS2XMl5sU",
+	"ww1S+HBNfnf6eYm5Jvl1iq1bj/0C1sN8qlmhJ0ySnH6cCfXuDSMg2eBn8142BGAPH0P2W96hz7D5XQqP",
+	"TzLt1F1wDqS2Z2J33pCaotxYrOGNWbH/+eJsecod/c8XoIxrMTqT1MMkNO8We0kioCJjo/XZ6qF9y2VB",
+	"rz86/IfPKoGrFeRO4VnmS1F1ITBqj9iiBLob0TwrrZkuIM9aqLE2I0G1IU0JwXMcVnBHhttPYh4EpJ/R",
+	"dtR+2MNMzLn1XKEPya66jHS+Dll3UTw9oi+IXF/BTC0vUBYHsWa96RVtX5QnFnOsLTCccYJgZEvy7FP6",
+	"oJsZNEQAs/4bsN3iKIKY08Mt0TXomBfe9Sd1UtYRp6vjqE5rzjvP6mXnwZet5bjpeH0ortTLiDJ5XRui",
+	"fC3ie4DP/NF+4T/1EuaruEl2iZKZQPFJxEEHSzUhWV+R71Rfy+QyAn3yqnutfobjZFXKTwSe4Z9xT98F",
+	"Mb/+U8INbpuL/dGa1ZzzJCL/DQc1LnWoYDJ20L0YKL7irpzJs3Ox6DaBT6DyxyZ1V1AT12XQzuT/urft",
+	"0qKlJjrMWTeY1Jp99+Ye2bKhDOeGDdlzsdi9HQvrtkNDFt9/0xkD0CpukjUi+Wgbt9nGJO5XNoxJhx38",
+	"IfM/N6cKBEFce1q/e+PPauplx0Et891Yol5o7r4henXDkmb4ymt/OYuyzVq8rC0IotXHGNyleD1agN+W",
+	"BXiV7YPZjT2qr4SqjBQpRBQEYwkwYSnIgZFYPfGXLQtXH5UQbCwVdxJgl7vZUewVSQ3mqtlwzGlEURY5",
+	"W4iqwxaFsW2dwON+dcZHVb9UgvA4IjH0fL7ixk147+exALH/84BU2ftpBAXu/Thyyfefm3EltsnK6J/o",
+	"sdOgi+v7Dyh6m7I3SELvRa7GZ09dDovj9miqNmDH9NIZB+LrTJvNqsPpiBbVUQWO8BYE/+ZW/gEaetzM",
+	"d2kzb7fzvj5V+eru6wUsE7bhogVAp/WyRcI2gGDhTBhWSJ8aRAgH+JshlZJaZy6pEaVhKSorVQwauRdb",
+	"GjdIc1O7QQDw3ns3pK23+JCPzuvZuoIFgElgnOGTrTzv37NSVDznFR+4hbCAAlKFMqCVOlq7kaTSZ2Ph",
+	"467RuRiyqdYJhgOGX6U6pyRMdFdZMj0CvhdUS7iVHp0rPS9EPmkmXfrsK/e2Kce8yqEQyvVKXghDhgfI",
+	"Fc2BT4AksBzwQmFQmEkgQK6NKBahRph+NYa7R8wUi0gG3LKhmNRqwDh6q6HwdwKoMJAXymubgItEvivE",
+	"RwAP2D77jNUfXuMiLWATQcZXiGRdrptXKA4brjTHgCUTZQKT0jxPNNCOuyVrxZjG/NcUSqMFwIEQDRAz",
+	"Necln0DCHeTbtg6IPX0K+bT0U5QBLAxDvBjrsR66slRn2PZeE5cM2Us8lvgy0qNTps2Z+Zees0K7VjWb",
+	"c0n5v4rxXBMbSESgCvBXQ1HNncARsKWMgA8dfXVvbu/od4cJ0eqL74Bp9/qyWfSoEtVTwphvqPiAyjWU",
+	"ikNXl++rrSoc5eehuMkGey+xhWuxS98iCGLb1B0z9zz4VGgHEgvLTFsLuFaUsl3qUqhqwGpbA9PsUIAq",
+	"WaYbXa6+0HNVaJ57ArqhVwr+aHkdCag3HC6eLHidl+4V3xg3/tXnoA/dXvJgz7prfxAOabczZd28v+Lq",
+	"1P2+ZXefBnZ2oNjxkbsBe/eJ8Tw3wkLOvoHk346+IXjxhvSzNbjsvd2KbqrcuVfI8d33KiYBkjEeLKpn",
+	"jleoyYxVPt2uDSeQCbEYAiIFatZVx8IrrrYvDLpT1Qkwgg23WjcraSANIFGdsQGyept5rEOc/y2rCloN",
+	"2eM8RytWJenSKBXu/hByXcCBtTQD7BdVyHPBMozrnA25UiIHEKsEZg9wW0eAwtSAD0ZN7EEvE7KkdgNs",
+	"hxlgr7i66ajZK642ZOq7FZEPGrXhFVdbAjJEpQbHKN53ejlv/d2IkBjQBE/uXwSfB3a0tNUZyag2Ngv+",
+	"WHqy4lVHcv4r6tAu5Yaa6BKaAON3i8msq1F9P7ugVcMkBbMpzLVf9Zx7PvrLqDTUGKDVoK0OvD6CzcNb",
+	"bigdjLeT9D5JyVZGlNoZl0afxxfQbVXaNJ8AgakBMK22olOrQf92qNjw/b1027NrltH1IvpQ0wFWYvw0",
+	"3jXi7vE1SAb2Nl0ecP8cVIJQ69v3gIfob5PciOsI1x0iXye43cT3g66VFPAfITJA8F37AXMG9o47xxEd",
+	"PlwGMPwV4d/ChiwKPUf9lD11b8rAV+QxbMNuzKWtajNMfvvEev/Z6qY6FV4H72hL4ctPbwG/Jrb8mZzn",
+	"Hagc8K2f7krc7fr3S++uU9Fysmyx17qxbDjla68A2fh998fGzHO8vifnDzIKIL2H2xEZn8nMmdsZctFm",
+	"DQoX3EJLwIrkD+Y5K0TlLkluR3OpBomF7gwTllEdbkCMDVWFlEeDxLfUM08l4E4rf2QFrdye0B422Ja3",
+	"P78SZ13AEF339XhePMyU9JV0oM1ivAnPo9sODvsl3vbBqW+9K9/j64NrmNvzNkH4UVQ7k4LDGzVD9u8Z",
+	"3MeW6m4LS7puFRzyBiB43WrT7ZrNl+YnNEH77OdlfWaAUQTR+ffZrxCTWcHvRt8B2fOJASGVrQRvEc1f",
+	"Zjm/Xh21KysCe3o7dkQf2/wxQa0dX/KSFkdP6z5h5e/n2Eh+gDodALtP359EegqPKQ/GPuy5Vkebu62/",
+	"TpvfoRieuG1vGq11iGQ6IZ4V+PbdGa73ja71jQKlpdfp7w+MKDTPuy90x8FrhU+SNypdfgoEH8eVR/UM",
+	"nyOvBPG/ISKFdDe1+PsW5ENoab1MdFhtjWUjUEb3spu23q6w5f0sX2qdm57KVfjo5RIjbkbuFr2K8QqE",
+	"PeMxZD74z6LtxsNlmL1aeAa/hLEBPMjBFRiu5W2p264Hr4M3druD8/c+UR24n/R5MKR7LYdmikWYggYm",
+	"EFD/RMCo9gBjUk+4JepWWzdW1mm1QzH42dUlOTujJzo7ddSjR8eevaLSsNhuqaWCLC/kTGba5MJA3kiG",
+	"/T2TedbVK/eKvb5RYZSYj+799w+izIv7hjhgCE09SDhg2PgtcRg/OZuPMXzwALNGbfcRlvrbgR4GPRZT",
+	"PWclV3FvS4g+e+8lR74RnzSGvGNsLAFejOVyPBbAKKEA7WbgHZEJ8HVIEDs6/Ef014dkNQRRqWpe0DtW",
+	"tePxqPqoonLcCZY8vN0zdd7spSBt+41WndcDXVcjfXch+S5/J7j2WYw2RetEeiF23WgR4qbSaWzXY4Dr",
+	"44rxEJhK907X/u1zC2mieIuCbjHf/2cvnBnu/b/vfWls+z/Ct31Qr5YPTjiUuFoycSKBFu/29v8oKhzj",
+	"9vd83+ObOF7eiIrLovN6A8/cJzeUJ769ylGRyMwBOLp7XXWpSmLZMy5DSvICDR3irkUHueehg1+tESLw",
+	"T11FkjZbNJWe7VbgcAwdkgbFJY1ZS6blIVo2cF330vpkJaKySVWONC+cBb3X+3rXEOs5r0bTPtf5EZ9V",
+	"dQA6pr7O+OgcEug9nKIndx7E2C0uqDeoMNjz4rADepWoDVG7hvCq50AYikQxQ1b/D8FhlKJXQsz3+eGh",
+	"798+O65YqW3FXjwP5hvxXM6RkTnUGK9sPaBsvtsa/BMOs2tL0Sz4JQTQuzE3y/Vc98Lf8SsWtK6I4PVs",
+	"k5Z4asyuebo+lSGKop4JMCJOX39Kk3OceT8qtAWuYJ+ikPDfWLAzbJNv19fREtx4ezLBZ8FHUz6Uhax2",
+	"hduRNnEbiQVJ+3INnyKlFajoSb4XlWGQJzCfCkDCjjSYTkUZGAknZ26XX6+/+75bxLXZ7MrXSjCj51Cv",
+	"F36GbNFurtlrXSsI+9uKmyridYdn3Y6FZAJ8ggileUVr1ersj93bKV9daKXLBg5PpHmL51Llg8j7ftt+",
+	"/3V1dtcQgW2Ky8EfbvR/Uq5JP88KXQhjFUiS6ArE+ViAaBkfGW0R08gJyrZ5kEPBBNB6A9fYPvssZoID",
+	"9Fy8ldp6NBIit12eFD/Q1XO/BQDETcWlq1ZCU/8r0UBch0kXFgDnxC/5ExtyY7K5GJ65z7IOtJK7glgX",
+	"xr2NR+lorWRBsSjmrD9GhcF16vbPgNlKz5g2gSk8itE1hoW7VEMueH5GKWG9LtGxllhcgLmujTt4UtZf",
+	"TBW1C1uJMlCEc6htpetH0CxLpi47Rqd5yRd4t0Bse/9+xTLw6mc+S9rfajah3r8RPH9Pg7x8Ugcokj4x",
+	"iqU0kHsG3JFO1obIRppQ+ICdAOkwe+zJbW7+ffblQUwUbT++fcJoI79zJkzJFVB7tlUaHLk9pJzZSIfX",
+	"uzeEAmu7Mjdvdxft6KCLgzoBl/UthE9iF8BK7zJzG6sLKRGP3Har2a9b7tXLBTQwksGLwscyem1jIyqz",
+	"6N7FH/TF8h6m4gsBORwr9zX0vbLjJiYHwI3+hq448GWwoRjpUnj206SBLfUC5mUmRUrQAQL3YEbrMtCy",
+	"4W/LtpSgyiweFcndUSTOckLP9mNYdlu8iBNdLs3mCDiREeqGptVnM6fBJOKVXGZ+NYvbUV+EE9SnJqVR",
+	"cx2CQWn5SSzECpUjUC0T+cXB618IbpGPRo9ZhkhmxOYWU4xQmeGwIIODADaCl2Gk1VgajGdA16VWgyYK",
+	"kLTs5eEL9AEBhk30aoH6Q5Y79HNgPGOKIEVQ7IJZkqsASt7fQcEKA06M7qKXNzTD22o7WpkznJ8+2s7/",
+	"ws/2zi8L0ByOsjVf4YeAWAknhZ9YWdlVQboXPuFgaDTBtZLdegqs+9eAq7HcRrP8PCJA1cJfoD+lN+LN",
+	"aPO3Kpd3IOJN4//g17DjxEycHsDKvRSbuwfkopeU1tS9TK848E6XXu4iqAyMRTuW4BHoXdkgxVDwL95n",
+	"nwXPEWNMlImyD9i95Vpp9nvgUaq/Naluk6YOSb+EswbpoM8Cy3WXrRRzM5bAahr594WeTNw5qNyuCBno",
+	"3QaEa/sX5CjZVqpDt+OdqZ24CcIU2jQT/dtyvDeGKa4JbKuDTeqBORlD4W5COH5JJv5lqz28Dy0CDy1C",
+	"IT2q1U2c9xgDtixz8xF4+Mkwh89QNpxxDqkPlCxHdnDJFWBKToURbD6VhUje6tH0fB1Puwr3cm53IehQ",
+	"fBGIrFZrLqAAJLkWEMKynzuFzOzY+TX7ojtcN1jPBf/IA99ymEWJ2BCOWEfEeS9Os7hbrwmdLQ3Nw10a",
+	"PKct7JstkfY8v9ZDZ2duN9/HT6TNroeGk+f5A0UWOs7zqx01rbX+r9ttm4AuMjPiQuraRoAIW/GkEK6V",
+	"DaZlcb8VQQzT9FhMv4yMFSlcwiRBLf2lRXrZuN+GmmGFNjn0acrtFFyGlnEEDoe9kcnSvfwsbTCj9Ajb",
+	"Rd6wY7Po1EObI950l6VBaNStCNl7I3uxN9gTqi6h5Af+gh30ZdkEcSvhnnt6wcG6hGWKI3wLrbw++ffe",
+	"YOXT/zn5+NPel1vH13ZzdZ+YDXpYFv4+zIs5B/rJ/rsFBbqfP8jUSmGuHyC8uFsm/bzh29x0OXhHTd6I",
+	"3ekb6xAG3/+h52W6nez9VXtShkna7njvtCSHOl8ANQJ7ffJvpg0SZIDicItHpRzfHbEP8tU/scYE9leI",
+	"mgg10uDYQzyxCk9+TJYEbE14F1TeQlY9zuGAEnhDQj4ODO1YrhZI6zBF1hFhjM+/xMfw3mZqFWqWhnx0",
+	"PjHuJNpnn3RRsGwiGvr4DH+ZUVGMrCyVGsMFFogIhGGZU/BSTRCJzVZwU8v22TEGO6BFrUI3gKSrkmVL",
+	"ihoK2I51PGK9a5ZrzxYJti4GEQojeL5I7gJt6t9zRHccADDzyRHg/7bncgYbFTBweh4HP1Bbbjp+oBel",
+	"n53gS9OPPvsGOhDm3XIxXky0kdW09OkNMXcR7t5KKxFqxUEaKb1hpIu6VCzzx/uZe102oKSM5ncZsbZB",
+	"kUDuDAC0BfZZNiu4VBmzfJE4XQANmyCtvEsG8yvpprZghdbnDMCy6VUdaxTG11gkvyTQ+t5gr8xfuu+n",
+	"HP/7DP/3/PkR/ePld/iPF3+nT14+e7432BuOzGJW9VxBFOpP1CL+9eHNy/Dvk38dp/9+lv6BPYl/Qn/C",
+	"n9ir8Cf2Df98RT38s03+YxWH5QWS18zqynPWaJOUvPllGATs3ygnuQYvluWLfZbl0vJhITJyDNnw+k50",
+	"DF5UZzNtJXSrdZGMGMuv7qt6jP+gRnpO/Akvqk/+He6PE/8e98cb/65OaBKneoP4E+8TaD+/YwIyDIh4",
+	"Rrq6Ew8kN4szU6vtGGB6X9KuaNttup0935k9sc62dJMLSEsPh8Ll6NmNULikM1hp7ZPCXQee72It38pC",
+	"wPlk1/bGHSJwHtqmMeN0kLdmlhOCUEwu4xXcYKi3sDwvBbBUtJ0wo3DE1UgU6NJJsGKDBTSNTooEyVmB",
+	"dYaedPjFoJE7QyerQICWVYhzaHNl2/SmBcYh7Ip0+vDGFYMfz/2IaeHqOYtc+nW7ejzrtAk57izs0AAz",
+	"ohTlUBio4vWWOwiZqRV79h0r6ZgPlWttaA6P8nY/5c0j3M6MniBh1PiywreiN209Ewbcil3M6McsPMOG",
+	"C2c9Euoth+aYqQFaEapVyX3Jz4Ul3edpxdzPn1imxFdwoUu1wSl+Evp1D7zisbNXcYuPCz55dImvgrBV",
+	"mLYhOF1wgjTChPV0j29ZVIgFgBvdfh7GedBggkg85kZwqxWQl/6GifMEV2/0bNagL21SpC9jjMjKeowR",
+	"qk2UipWi1GbB/pLhR/tW/ldkf/Vlx7aBYA+PhBsffESZMO5qXgqDQa1Kh3J78qQAV3y7z/KHi3ZEzJab",
+	"F16sLHVA2s1pOBHG5DpAKWnSQvM3iojpq0nH2LZTSl3tUkF3PwUE899VvJ22HKhr3c1Bdo8an2u0H26a",
+	"Oa/EU/fjvXufdkFy28URfXGXES1XXeG0k8TFepDK/lgL4iv60jqrud4CRY1lnE0XM3cFquSIF6FUC8qg",
+	"ncIKmaOAuOBpdNwONLqeTNEOGDTsiAGr9EyOmBFzIyupJgNmdI3/sFMOQEL1MHTGDqASxUddPNZZA+Im",
+	"1Gb46ym2y3hViXKGV0BAEMn32clMjOR4wXjs+yDtuTZsqKtpayiTvIG7sDR+dm+8haIrGJXisekWuMZK",
+	"zOx9iRe6JQqQNzwI7Bwqm4Yi0ndvSKxNKXJ67asWAJyJ0fWsX2AxIl8u4/u58wyweuBtIN+Y1rfPjukz",
+	"OMb97VErZl3fuc/ilQFep/2I/xF7ua0NvvM0cOpXh1Di3A4wmuVhEe9bAnibumPDBQ2mQENk+1KHqbSV",
+	"xlrdjahLVhgpoNwebVEnX4inTcUNJTfnKIXwPcErgRgG1A8o9fXMEIOQhYvvArEk0jRZCuRBBpVc8NIZ",
+	"yFQmDBT3FsJGOV/APHjIqifuYT06b3V5/ItGu8FG/QnyhslexhFSrzxuvMQ7r/9ub7Dnjkmdi+Dnb80q",
+	"kZPaiCaEuaxEaVscI8DC/g6/PDoMRhY3hi/ct7ZaFD5TpSUGCogrIY4BdNLLA8jcLGYBBTFYhVCF3ZkY",
+	"Y3R5KYtwqVQu1nm3d06hCmrl5tbX0AG03Bt9SGjzgZkbgu6ZGzBEOfnQClWtdNRtjKmuTVdv3SQvXxuQ",
+	"Tf/5s6P/c/T3F98d/Z8NFPsrnf+Ar0hOAoqruq2Ju7SrOzMt0S5siVC9OEy5/58fbuT+70tQsEvV77d0",
+	"J340zsaj7yQ6DklrsWnQhv7U8JO59SXB86j0ZOLRClVhzj78fHoaWFiamVGDYJvpmVDo9dG2q5zifejB",
+	"DoUtNtIhbnEkd4SApzm/l+HecYdpuqwtUw9P7HLaoYGuKXdftlPy3zVy56Sr3Ag2FUV6tcBRXiZj7eOY",
+	"WVnWRcWV0LX1YUc0xdwB5QY/CPU/YMsR7qDbZHI0BdgCT5oEt1ssPo0FQpZNRAWQKCHRfeSMvMwNSuRZ",
+	"yHyb6iIXxh2m8BVx3FEqyZxLwD5z38Chml9Iq83ieyYrSJwHB5XSIXKqKZOFK1bxc7jDuzNY++CCv7/o",
+	"4W9Iu0s3mFoNIPAQ5n2AGUqAjo7PDtIyWxxV9m6MjHqBma8Q3MaX7LPPQom562wpuMKyL8ylgXtXNZWY",
+	"op2RIUHvAeA7OXa/k5YV2lb7zvwaiTmUPFUFwAUuMmd22FgeleGnqf/3txoANUHAF0BfU1mm5wqNXkCk",
+	"CG0jdciYGya+usXGQntiUBgJNhTVXBA6Kqz9E3wLMGMR9zcmG1K+47PDQxYeQJxhCD3hivvJwg2Rk+P7",
+	"6PAI58CnDcU5bkES5ufCbYPd8XzD22+Y5Tu22YLoyovCzbIuchvF7OazW65toBv4PPzGd7rPia/VpYBk",
+	"W+FuTXDIc0WoMm7/quVcEScijMN7ttKd4SjrQUt8qtnQCH4eFgTDShBw5WWk3HDbeuaOmZp0xLs36O7E",
+	"0n9oLmsli3MbhQR9O1eKe2cEW1yd30zmmb/V+GtwK6FWfhNFzTB3c269bsi/Acl22p39Bc6+M/fv7K/h",
+	"wANtiSeaPyUtq1UM8C7z6oE+vYSwd1SuhW5COiMaSTY5L0B23c2bndTohXenXMARCvsUhB92cNggVroT",
+	"RWKuKWzcmNYLuSm5N8r22Uc3A3NJe6YJytZqXuA87rNjOGk5e3n4YkBARGmaVdtOU6Tyr7DPdpQvgCKl",
+	"xJwXN+3I73Eg2UoWxbd3LIFptrIPncm3bhf25cqnQ2iC0bSu0+cHFeZ8IlWKNgxC+MSySp8LxYai0MBP",
+	"rgeEfYTmsSWQE0MmrBJz8JyeC2UHS/z5JxWvaoQNS7Y6Na7rygMZECS65zwBDupX3MoRcwstVEUrg2mP",
+	"YRNuSnx8rycf62qv/3HiJgQyTNUV+FGblzM9YbquGgvrFqg/dApXi14QVyADSSlKc01Txg1cWVbpVic2",
+	"9m+n6mEiVfdOmUi1z94FvC2PtolCSfX2o9oASxtUBUEltDsDirE7AiF5RY4Fph5cwxJ6v5ZvtKAJalnQ",
+	"jrVrv1ZHLjYcGwQuFFS5ZMfUGZjf79krwY0wGVJJCJZzOx1qbvLgeqGgBs4RpbzH1E06igcRq6DQE+vk",
+	"EkziRgEwhVFaN9O7XYWcX0fpvPnDao00wlyB3qYy/Bvz9D7v4YY91foDSJgTVzGqjawWe9//58uy/umS",
+	"Vq9+vECvyq/SSrSFk+EXB6WopnoNfNmpKAoLJ5vTq4AtEhhgNNPjsTMEpJoUglk5UU+1QjGeGX0hyXwl",
+	"bMqKt0MboH9wItUH6suuJcW30yEwcyhHg6SPKC1b5+J2raV39DVb6aeKFNKJhsXTMh91J92cYGwVzpVU",
+	"FaHVPC58xt6n/339Ay7a0Oi5BcsO3TDumYzAQi/kBOjHK82y2hTZ0jJTgV8uDfjYJFRXZkHJ7buu7vvv",
+	"z+ILUK7ACzUUbCwVJN5Ax5xhIxQrpaorQWaJWnRQ8MBgP8p8tPOjzzUCrbXJz6+A9eRPgSrO6f7lIjlb",
+	"qZDB3svDG6srSjd4rQwSXxVQUlBCZiuFb/bXbgeMQXv1AuL4cSbUuzeMQH7Xa71ua3q91nPSeIDCtoYq",
+	"7WtIR0jG+8S27ibg9iFr3J3gKN2Uw47ZJVDjbUqp6FKrC8ArR5CdqYZabuVM4ZJDpi9m40xE5S69L1ZF",
+	"/i30vynz13+su/djS4+n+k3Fbx/6rkd5uvy2397YCUivXXZOO4XoKrj35QhDI/UoJWcNoSYwxmyo0RhH",
+	"eXkY28SUDfdeOItXOESfHR4iwARF4bgRPkEVYmyltFbkWeQXffZdwPLbil/0Q8TLXXKVia+8nMEKzAqu",
+	"qoP/pys3CMFk1/qVY8780eE/vhtscDRfZyZ5LkY7T0b5FWe6LxxtQocK7lO6xFrdToz6sMDZkEY1JdrC",
+	"KAtmfAdZuiZEW9j+/XCcPQIARHR9GBRzE/fZW7AFYmWmtCzXc+UM2AKDsRhrd//yAVEO1PVKVwJ2L7/g",
+	"snCKdYmUhBdWMzvVc+tuYaSkiNPdhg5h5qUBIH6Q0q5b108w4h0KOzbQIeKobpvpF6mbsppqKxJcdz1X",
+	"t52doWjCts6QgR8e/OH+9+dBbvh69y6WCxPqvXu4QSNB64sYaQFGmZh6T7wwxGwXj2dT6gtBQIPog5IG",
+	"vHIdGFMnlZ69cY1LNXHruHV8RI/PunL7jtZUMy8NbP/B8h3qGS4u1KLA2PtKVkqb0A1QRQnWemZpTiGR",
+	"xIuLykEgsFAwqBBKnk5oQJqMpoa0oCxLkUteiWLxTwplw9MZaae0+LgFxdsN+4ZkCqaYQvHcVDcdX75B",
+	"yi8Y6GUFaUVJFYJfrGHZOw7gdSBm3oEDs+2hykIKUHoMIvIu6qLhwl2cRwKzf7haREHEZH869PH3lY84",
+	"8sAgBCeqViDDubTnbeFd19RN6q8GLBr3VsEDFTqcXm/uhMsRmURrecCfgox05w4n8dCmYPpMVU8rRwgW",
+	"3bL6GunsqyT5Nmba6ZnAkKQiRnxZ4YXUyZQPF/mLLchVm5BBD3zq7+UlbdDnUT+GLQQzDhsH/HDF0XqH",
+	"YlyLK2vCZYFzZ+o6tyGi8CVM35asrpn3C4b1QJFDZsJAQ4+IiZ24LM5yuB+i5pPxH7AFd62S5mveNl5C",
+	"BdCI0eNRXVWLmRiEyiN3hGojJ3gtGBlRoWuo5Pa8nZwNPFPixPfiGg/M6wTswV7moZudZT2+gJBgurTJ",
+	"sRIqrS9BH74RlPC8f5+YmKtklOgYWW/79a/V0RfCGEnukK5bKp79AckYqjGhyAz7ci4WkJnAi6L5NfUV",
+	"yzqbN9vmqoxlQSBpQl1Io1UpVIUfjAs+sT7vIQj8bFYs/EX4R3khmJBwkcnOxQKBabHRLKVPRJwVm6A5",
+	"kvKOPRmsjtGSgwVCpS2b6RdlRfWRprFPMakXzHOx6IT6EIu9/hm4g3Wt4Dx0VgDCt1dpi+xC7RlmaM5g",
+	"oYGt2YoqYqtE/sml4ln8WSe/DEr77QCH+bWFhe7SQa0iA3efx3LDBeySHHA+aJow3poosI9BD10CHy+t",
+	"Szd6HqEPzsWCgD1yETn3SHehiAK+A+oTH7lJVQB2tN+x6lR1HMcNSGSPEzE6XdO5uG3vajjLoprwMJoI",
+	"cOgrt7uko/8BR5gCvTANnOzMhPG8XXG22lb6Ezx0UvFqt4vdaKcrWEvACXekztR3Jy3gvQ5jhd7rb2dI",
+	"qLYGnLDhkvLOcbIRyc+JfvKKwqgWWUssFjy0e7VgJckYoppBuM/J4DMd+CAPudzD979pqWyAWacfj7ks",
+	"bJryRIaQMdoE6mZtha+D9qWVKYHzuRCz5J2t+IkoR+9xzrYwU5YMiCa+50ZCxNaD+vpzVxqDu+HslbTt",
+	"YxCOvBsRiegU0JjEZKJI/vFIRL99nkqyi0QO2yglWSdtuJTkz911mdXKKZBwP2kUQ2xtmbSop/SOP+PV",
+	"aNriQWqBciTc6OS2l+xCFrNXIGvciVOiSwi2xWuSoKtktUrhDt7534CKhCgrG6FscIWOBISAUPPts7fk",
+	"9XVzNaD4OMhx6C2xXSRdfuK00yKQkKze+1oQsGEwdO51uij6aKyYrCLK37+eDY3MJ+Ks/L2q7oM682PH",
+	"+bgSfmxYIGe/ShVqcB6vJoFYzepy2ckSbse93H2pJkCEwG7XsVuTFNvQQyLARcTZHQF/zt1ZftYn7JlT",
+	"Wc+TsyOBaEqrJgGXaGVLfcIOUS7S7irqfQM3fQR7HMcNSVZEfkIPP8hMKpqKCGG4BV5hU54Tcncn00ZU",
+	"EPHtvEn9AK5qOEKmPKHB9z8MUd5IdO+O6GWee1m1Frp99s2vHATtsGAzOeqbfEiAvVfNPryJnMIT2PuN",
+	"XdYp7A+TNNzX9y1LVZIveH2JgqCbexL8FREl0OcJosnl7m4e39mDEq5aQew15PFSUq8brzNnL4TZxA74",
+	"Gfq4Q5lzDbiGul2fAM57d9CVDM2IFwKcocuy/7m3UcUG0RbQRSHmxKNBHqK6SylUS5mdhGxAtbEA7YNv",
+	"rwnzRMaABTB9hNRR759EVoVVs9kIXgk32B2d7+7VJzMxumnIHBjSGuFLFd21Nbjh2pncoqSCq1gozoVL",
+	"filUlRxtupxF7tS7bkKgIIG3vhBb7aOgMw8qYdfk6SQQ3GTNatNhuZ4KVHE7lGnXxE1brL7dzxCH7JYy",
+	"9+2jfK9X+p9rxXjSLQ1/ws2fSTVr4DkkMtwXqKOlyIhk3EhedAv5Z+JpqpXlFyLHg4QwAULCozMRIgdE",
+	"AncJSHFC5TYSizWOkZEu/ZmTAS9ChmO1mApeUpmPa+zt548f2KjgtU3oHgPQj+cEaRxdlcZCIfBQYoZj",
+	"LCr6O4ORI8GUryNCGJAMaleyQbCJPAOtrQTP/eixosp324iRNnkKXQ7WEgegEalz/HcZKkSS4eA0Rcwi",
+	"eCNdPQQ3oymAF00bM6M043kO6corBzP4ttzpXKsCyJSUE3cjeMlGzhazyx1o0VdmsWt1BWJ3G/rKNbxe",
+	"YdFEu1WZB1gTJwYYZ4UFyLV6PLKv+cg+NQs6r90eKwCy0/DxWI4YoH6ubrL1OnE9xs16tbgZUu9zIJUN",
+	"8gHIkhShIyYDuAdBHjhibR/jk5B6zFuuUAlYIDacs78cHf7jr235b+5r2qa93cpoal6j37iP4xY3D7d+",
+	"SA+2pgGGdxmbcw1nYlTtHp0oqaVFXtKUkAuVV7v36U7JyuFNX63uhVfoUrLTmjnQXz+di9l2msmnuXRo",
+	"pk/17YvabTsODh8dB/fbcQBcsxgHvpIPgeLoQz46H8uiWEvdHIrU/NMIp5KQNmOGQJYAKwAPGVHSx+xk",
+	"WXmoBHf7LkW+z6I+IGbd9ZZKB6XzKz+Oe2FzEFjjyrRytQBG4ftGyBxGANttrM1EYIpIAHAGGMnrNz0s",
+	"Ozo88u7eZGqVaLU07p6UXJ96DGPr0I1+ie4b+TJZlGGPQCjqMsbIWnQ32IxhvZ9YcLacZ4xT5Zn20YcW",
+	"dwonXwrhLYffgOY6l7OZU3OQjWT03MksaTatRoKwm/nIaGudfWO4nfozq9A2qUhJVWVD3GdG5/VI5Ggj",
+	"Ne6nrgvuqHP9nii3kKCLR1OtrWAZ4O24QbpRSTUpFoRg5yd7xoEnwacwuTl5Qv13AykxSYIrhBwd104D",
+	"AAsZ5F2m+1JGeuV1IRv/bC4tHxauu6QrG+uBBTF4TMCRsaJKB5SE1u5ocofTWkcTiMWd0BbXbzD6YX0C",
+	"oe1nNj6/cTXVgjXwjadSoSfeu6G29Dn1pN+mVeoH34PPXiUu3xpzP6E+7DKliS8KzXNsaV34nX5wlwLw",
+	"NkzPdma/H3sPUo529exlzzDu82PdQgYiHWzAR9njJ+4Vnbf3Lv8hLs02mhcbu3F7nsb4LXkRrV+bKxvz",
+	"qTrJxVgqiaf7OLQyiGXZc24Uptn6ZGtIC3J/RXEk+6i2nblud0+ydqTX1uu0++V8vJTIdTKz0J6t+Lmw",
+	"S3lHDbCmFRUoK1bw0blNOKzd8hK62rJWHKDWbHFZgqwn/GP9UpN8PQAudqt/804I9w5S9lO5vg1n5/Yb",
+	"62ElPrc5Hy+xJ8EOEVU922hgIi6jh1kjDJgBxb4JOH8qFuBNzLW70/pdktB7tOt/aH+XacTQQHfxcD27",
+	"JfMxsHfArPpEDREOVGnYzOgKwXYuA8/oruhnTiV0XyA87ohdgd1AWkeAXhlrw4a1LCCNfaxN2ZGdeyLV",
+	"+Sk0t8vlDI10LCkM+LargqETbhrdGlzicgC/6nXrc09e4c43SIPChACrIuAqMI4Ciac2zKNQuTYxkKOZ",
+	"FQJx6gTPWSEqd8RFWkBSFNpEZqQYhWbnEhKapDrPugVq58K09r7pOnCnbptbi9O6dO9GpdxoKkbnIh+w",
+	"Ye2BCwyQ4wqRM4rohjTwm83zdsu0oyQz9+rbyPOGIa2RuodstqAGuZxS3JBsTUD7AdGeVN8ApRsgD8bc",
+	"uP/NtLVyWITLgtFzNoLEvaFgcyOrSigycIysBEWx2Lsxy5x8Z5hCyStiAhYeHw+VI8KmMJsgqQA3JPZL",
+	"duR+3xk5v+bj+hK533dJ5pvZh8JWMfQS0RC3EeeWdEIU7s3OwJ8xVmX0nOAXkaOhedhSVCab1WYiMoq9",
+	"uMew3+Gu6fQ0KGtMvo7E593uxuhe9EaAdy66F1/KtYhC3/+GDNrxpt2KbnTflFNxWw3d4VLsgyXlboF3",
+	"SggOb/qYvy9uv+2FotXplyoxn1lIQEIAoqeqeElQYh7s1H12TEdqgCmCh4d8dO6P3JjuBMhnAx91du/6",
+	"5fP7wCLpXuU29fUkMt66/D4si+FbtYybDr1LGcmQWNGX8AWevZL3ADYt8LfQyyJDR8jJcRdKpZOIEmw+",
+	"zACZQ0NTXRJAdMgGxRnLgQ0NCZi5ZVmtAolMl8+AJmDDZjwmuh3wYkTenQGz9WgKTVmhrDb24P87qEQ5",
+	"y/bZRw/7SV2HkWLcH3E9tUdfx2Jod5dG48iAIUVZcG0QDpAH43bzFSijdgvF4Ea81lOC097hK7nbJj16",
+	"VoLc+A3nJWmtn3WtewXlxIvILkvpwUBHEQYghYLPbPKJu6IS1hb0KRFMd+I+OzyMC9gv9AUPJ/uY0ohH",
+	"oMdyhMjFNDURoVKkZTV4EqfcsqEQivFczyqR/xORwObSroL8vGxjiSS/ELS9qxszvPxWfEM4rLU77YH7",
+	"h/zC9tqLq8dfj4t0KrlLlXQ+vXJNpFhW6+vtgmRuhzWPXTqDU2EVfhpfbSP+dHqiJgoH2ZFQ7Ug1GSyV",
+	"AQRook5AbjE7S9LYotASjvXe92NeWBGOoKHWheBqq/s0nf4rN+pvPKkw3r9xgtzKpWu25ZbombT/8vAF",
+	"CX00b57YxCpr8qK23+CvQeJ3b8L0Uqr35Ta+lZJMDJbWMsCVTPp4MY836AUTX0eCoBbczRxBCJwdAP8K",
+	"13JdyqpavY0nBsM13buvS+pu3344fLQfrtl+SK/TGKP2x+WVLYsD8XWmkZ1r7TXbGfyrdMvg3HLjAmU/",
+	"w2Qm26S+HThT2RMX+tItd14qMXcPhWsD9oQNxYSrgLdNH2LdR2RtDkofDfBJrQaMA5czK6QSbCI99cko",
+	"Qo4ksQW3R6VlfAiXPGd0uO2eFpyPuGc3bRwlBFaCNBGJZyDielKPXcfgoEElU4YR0ZK67wttq4RGTzPO",
+	"cl5ypylmfEKY4lPBc2FY9v8/xRV++l7bKgtojTBmPR7bxJdYSmsD+MzK73/kMxt/j7Auzw/pHUBxPZ9K",
+	"gm2hwZR8AQmKobMDZoVTQ3RDHumyNXPwB/j5NdmQ/R4n2uH+PwDwmy2ehwDUFs/jvLZYwZlThkVGsuq2",
+	"RoYzRUiRGdAaOHHeZ9nIXmSpVOuiLpVlGb49G7CskqWA/+uZHLl/YDrWmczdH7Q3sZI2E2qknUWdDWit",
+	"pWVZJb5WGGPLhtyK744yhDpnQ6m4Wfjtvc9OxdfKR5vtzAie26kQnpYD8IXgzq5NWRcca3o5Kwg+lM+0",
+	"rYyeTTudSO6HvGo32Pdg0vYGe0LVpVN7/u+RvXCqr+lMcqrQPfj0ghtA5Y+K8i008j8nH396vzdofPb6",
+	"5N97X7Z1Q+lRJaqnZMk0Djgazfd7OI17qw6v1tNtLAvxeJWAq4SeI+j7KtP4esvR1yjxYs4Xdj1yqPsS",
+	"GUzyNJjdPCvD5aUPL4nT4IAyQd4wovqFI+w5I/QryKwD0CtA1jXsiH2Qr9yniaZ154J7m/dN2anTydow",
+	"Uc6qBeNFNdX1ZIpVk2GCxroo9HyfvdaqkqomVOoM2emzcCBC7BxdalF3UZQ9U04l4EGJcD6nmt4bJn/A",
+	"ZtxafJR0XQZu56CZEBStYtmcyyrbZx+C9QAuc/F1Js2CSVUJc8GxPs+9kkr0AegtOKIDuwf68wjb7Nl3",
+	"zKkQSZmK5MB37T57/ne/AGStYC88ApqntrVzN+pxbWAitPK2zdHhP9Z55z/E2+zj2dY427gdZYGOGkw/",
+	"NAl9eQOZhnAauZ9m/iYmbNV1LgBDYMexwO0oORTwL/ferc6Ej9DHt0B868+En6BL+NmXPojSYCH2mUPc",
+	"iS2T9x7Jib05jUlXplYjMLfAlJaWqbocokt8uKiE3WeHYb5XLPKuGS351zN6pn1ev3v58sV3A/ecLN3U",
+	"Pv/u70cvXh69RORt/OwwzLDbwxNM2l4e07/0HCAJEaRQVmRaeHFIw0tKKwGskKQj99m7CpI3bcITCQLW",
+	"NSzXQPt4DpOx9BjDnQAPbyiaLi6phwQdfiVr4WcnCpc2FbaAGV+yDSBFbQ2uKLFxwj06HO2Ax+AOwcAB",
+	"Q9ewhht8RCc4wkmAfws1pz8bayy28L9t8S+ZibjzHibo5e24mKDpTTwUFjnvHhpDZBthfDQi0bnZb/Ns",
+	"xgKAfFFRQHInvAflHg7WlR1lwaLrrviRF9I7awhzVqpKM/F7zYtgThIob2qJAGncgJHuHzA6ENASvBCG",
+	"eAmgdCRYpQFwiDhPYX9Ss3S6WO/lcreIkIwSPEdkAOG+nSe2kAWz+r9al0yqATOrwL5ginK0+51hAM3+",
+	"M4bPujB4kdCU5w1tAmkdPPeJ5WKpN5CDNueGeM7Iwn4ZDuPukMkJrtejKbwcn801hBBmvHICxTj7n5OP",
+	"P3nbLEnUKXWlzT4l6Rwrxo3hCyYKhJeT1mfzswyF8D/PvmQDFGcP0vPMvUgqT++AlIbnAmlSmZ2JkeQF",
+	"G0254SO46CVvlYrluh4Wgv1ea7Aof6UsiWwsRZETQDT1m8nKimJMAMxkjVJYxN1lQQ6diuYSMi/IXI2M",
+	"jfAAfjpgmdPzcG98RpcCiMzCJ4furU0fVBBicDRlb8AOy6mYNiNYOIEzDqf/yYyb81lRT1gpKiNHkHJS",
+	"WUztQQyl+AihkPuuVsjwNlewsQdUrw3wQMbIC5HD5MLC5nyROKkJvanLy+XmtCtP6tnh86MePM5wOpH6",
+	"iveBoPtAioIKc9d4d+cuRPJsKYtCJnu7lW9aS1V1BNCfH6Ym9fND+NNb1c/63AyOC6uDfubBr8xQ/Uda",
+	"YD0OgQRpWcnVAhPeQBdryulJFVrC6jxyD3TyaeNrlpcCh/D3DcPZvelParWz7td9+2j6O+PleDIxYoKB",
+	"M1WXwkA2pCiIkmeJnvjK9n89DIvRbaWcgHPPl5qkP3ECTdEokYPO0+MxBK+oOj1NQaTS6ndvEAUNDj9Q",
+	"tskbWVlbD7mPuWrhlAqRoYm8wH2wzDTrennSGNGGvFNIIsVyJxup4kM/OxNEfVBibz2v10bVB+03J7RB",
+	"OeDOJbev1276HXQCnZqUr2gRBZA0k+uS+FoR60KMiGR/o6PVfQuxNj6bCW4YVwvEK5CeggHWvWNEv28/",
+	"mg2mDTD4b+fJ6ucc26nWbEhxi9r8SM558BWnDz/MKx3u7eZIO8jW1mEwVEJxZwX0SRSgZ9OKfGdS8hQR",
+	"oka2uzbf+ik1tUMhwSbW5YHTGO5SzXwV5iUsHn1y6czubbKyrbAWQJdr60z2IQe4TH9tTGEzqzB/Tyyb",
+	"GTGWX1cStQeHh4dxkvvkatPD4A5u5PrxkNsHjMcdOdY4VzvKscaX30aONQ1rrRQ/7Bypyi9sr12RZEKR",
+	"QB38gf9Ym2X9RtqRL8lviLeHEgpSCtptLgvvesop2dldImkL2UFkwqRH+CJJWRywXFzIERQpG/caJB0u",
+	"pCWaniHvKqvwOyIpmPCOHwh2JZ3vSvkOG2U7Pw6+tDMB9nm7AvLTR94yfAk5rmDVB5Q6nNRPYRwX5lWq",
+	"SUbBatFksiU3LebL8QrhszrTuKndxzTurjRuvzAqzuiWO24DVGNoIuAyJiaD+7PDYPhRVLsR2MPbUNH3",
+	"JGN7O5W7IWP7mC7pG1Ou3+s5FBcyjrLB8kQpK026pDW9+tpE5PZNh8NH0+HG1eCSreHM1UB87hXVZQwQ",
+	"PTugA7BXnXNqa2BusJxMg6vTnaFaCfJw77PX/mnwSOAj0rL/CqPhgKV9RnYEV+eAc79gGcDwZwOWQRKq",
+	"NizLjZ7NRA6pYKPaGKEwgQMdss8O0Zr31g3krSLo2rFaUHKZb4By2PiQTPqYCVe0IGqc6hkNY5M/CgO1",
+	"4NuvNLTGhgu4KzR47eFmE1KfndqRvmgVkXvafSvDRcO5sm5XYX/fygnyCW32iVR6ttfbGbPLc8rPdIdC",
+	"CG7JptRBJtfDdJ1EFEQ9C5tvuIC8JSdpDSxLnLvNfhQ9O6CAQ9eWx/1YUexC2EqWPET4AkkuWcwxiOyR",
+	"AEA7UKETV+xw/9n/G8xrou8o+cJtQl8n0LbtTn1QZGnX9dgdMSsvqfbzqXnJR5C3tpqgd6/2zKvaLmiq",
+	"us5R+HbAhrWVoSjmge8XP9YQWdva27h+hzQOxaksclaIC1FQqhf8eMVxB8dcZQTUAFm4SutxvIf7ZWpE",
+	"VPAWjXcQOveKhRtdjD0er6ZmY7wlUjwDE48cY342pk8jW47PzO7Itl7Zlq+MnlvRtTNXRY9qQfzun3E4",
+	"uGGq9tnHUgI12phIgZyOw686zsBaLaffXkeM4U7FDmBq34MobYocoMDdC1gQFBu/yM5AMkJcZlMaSA/p",
+	"a6sCCM8TCyB+F4LxQhhnPUA+kRUXwnjbgR0rKmUoJCQicRXpqMhhrDSbGT0sRIlZDfA2ipPZmIBRSlU7",
+	"Q13lwPTkv566DVhZLAaEOKjHwIQ8An+0A9pPMBWhiQFWC9spWMxKALxmSAZTOi2zgmbJ2pTGJ1lIxTKo",
+	"DBZ2nxrqQPw59fO7Swn3bXScVrhKtxnlwB6k4um7TAKa81HlwcTWCyy4jHpJ6/NDVnAzcWfWxOh6hip/",
+	"qovcqX+fDUh3GvY3/OJvmFKDixroy6DcJQ22Ea++P2i0WfH3+pvbrB4W0k6FGSTlNTziYfo2AvkotgiJ",
+	"egSLg1381Qm8nUG9sMVDaUA+1BzSJnNMkywWjJeQlT8V7G848r+FYlmVfLk0FW4WSsFtbUJyGqQhU9Yg",
+	"XerwTQWWM2jlAzVgoMLG8zfGVrfeL7B627psdm/yYb869g+InD9wkfTjYZt6fttAqMINPJf2nGTPrX4p",
+	"So1Vj9ui/ifkO732cErWc93cYf9O+rJD0YrNrAtNJwO9S+Hpi8YcbYf2l/z28kRiTSG4FIZvXIBtQDBj",
+	"ozeO55uM91tC9b1I12mndGGxpcgwQTnXqO8iu1PbIXZ3BWoXWmuzxrpfca5Li1knRViyX9fQhL2rrCcT",
+	"g6ROuJgAzqDHJaymBmq+nbQcf3q3Bu38umnCElXdGmq7UxJ//eG6OLzbCNldYqs9fHzhS+5SeLEY1UZW",
+	"C5DOZFn2vv/Plz8Hf+Cjv1hh/AeFnkj89ov7tbno9r5BtoryydfwbI7GZ65HdUkevtoUe9/vHfCZPHDD",
+	"mUs1Obh4BjcYGspqwYQAanGonxGQQsR8avoTy3jlxIw2Em2eeOsfdBCNdKWgp3xKMXlTXLhvkwZC6Gi1",
+	"RKXFr2p9TR7eiFMcR99hcqkPNsK7eQSbQOnGFYrGAhqZGT0xvMTPwaGZtOJLAFabOfn5PdGAQulAxJJT",
+	"OQ0+Qkohc1WlI2zSAqlWkpZQGlfb+QBxpHBfATAnC/7inC/SCfmXdOp3sddeA4QAvHF9YL0ay4N3rtVf",
+	"/yqGbKr1uR2woZG5HyPxReGIclFINws4cLrVRdAqwuNd2EqUDZnwbou2gR9jShvO8V+OX7//azPpLaa5",
+	"xRfib9pkuLaVLoXxsW4vCzAhIEmEx0+lRXAtwKIi1/dU7ihy3yIRgWLKSVVRT6TCaaadCLXBHuePV+4Q",
+	"rWSZLsLHC2GMzFvl4L0enVtf5wnHLlmbuAJBip3NwChhqsLmJHlo6K6bNAgvbW3Mdb7S50Jh6QZoOZp3",
+	"cKMOwWPcfNcELJuVdYw/HThDhJ2LRSqJTuUurSGU1XUIMtThsEJPvOx5zOn5VIfZnU95lb4Sanf+BFU/",
+	"0mWp1dPG+bvtEfiy59MfRDXVeAI+73GenWr9gSu3g/de9unRO3fDULzAH7zoZcn+pOfuXPu/AQAA//8=",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

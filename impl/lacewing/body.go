@@ -9,6 +9,9 @@ import (
 
 // MaxBody returns the limit in bytes for the body of an authenticated request, which is usual for most operations.
 func MaxBody(r *http.Request, usual int64) int64 {
+	if strings.HasPrefix(r.URL.Path, Path+"/schemas/") {
+		return 4 << 20 // a schema of 1 MiB in Base64, or with its quotes escaped
+	}
 	switch strings.TrimPrefix(r.URL.Path, Path) {
 	case "/acl", "/acl/dry_run":
 		return 9 << 20 // 4 MiB of rules, with every character escaped

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
@@ -31,7 +32,7 @@ func (h *handlers) RemoveNode(ctx context.Context, r api.RemoveNodeRequestObject
 // GetRetained implements get_retained.
 func (h *handlers) GetRetained(_ context.Context, r api.GetRetainedRequestObject) (api.GetRetainedResponseObject, error) {
 	m, err := h.admin.Clients.Retained(r.Params.Topic)
-	m.Decoded = h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode)).Decode(m.Topic, m.Payload, m.Size, m.At)
+	m.Decoded = h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode)).Decode(m.Topic, m.Payload, m.Size, m.At, connectors.Place{})
 	return api.GetRetained200JSONResponse(m), err
 }
 

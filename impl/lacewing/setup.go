@@ -4,6 +4,7 @@ import (
 	"context"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 )
@@ -54,7 +55,7 @@ func (h *handlers) WatchMessages(ctx context.Context, r api.WatchMessagesRequest
 	messages, err := h.admin.Monitor.Messages(ctx, r.Params.Filter, conv.Deref(r.Params.Cursor))
 	decoder := h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode))
 	for i, m := range messages.Items {
-		messages.Items[i].Decoded = decoder.Decode(m.Topic, m.Payload, m.Size, m.At)
+		messages.Items[i].Decoded = decoder.Decode(m.Topic, m.Payload, m.Size, m.At, connectors.Place{})
 	}
 	return api.WatchMessages200JSONResponse(messages), err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
@@ -53,7 +54,7 @@ func (h *handlers) ListStreamMessages(ctx context.Context, r api.ListStreamMessa
 	page, err := h.admin.Streams.Messages(ctx, r.Name, r.Params)
 	decoder := h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode))
 	for i, m := range page.Items {
-		page.Items[i].Decoded = decoder.Decode(m.Topic, m.Payload, m.Size, m.At)
+		page.Items[i].Decoded = decoder.Decode(m.Topic, m.Payload, m.Size, m.At, connectors.Place{Stream: r.Name, StreamID: page.StreamId, Offset: uint64(m.Offset)})
 	}
 	return api.ListStreamMessages200JSONResponse(page), err
 }

@@ -440,7 +440,7 @@ var (
 	SparkplugUnknownMetric = declare("sparkplug_unknown_metric", Definition{
 		Severity: Warning, Title: "Sparkplug metrics have no name or data type",
 		Lifetime: time.Minute, Page: "rules",
-		Cause:  "Within the last minute, a rule has decoded a metric that no stored birth certificate describes.",
+		Cause:  "Within the last minute, a rule has decoded a metric that is malformed, or whose birth is unknown or doubtful.",
 		Advice: "[Sparkplug](../guides/sparkplug.md#if-names-are-missing)",
 	})
 	ValidationFailures = declare("validation_failures", Definition{
@@ -448,6 +448,18 @@ var (
 		Lifetime: time.Minute, Page: "events",
 		Cause:  "Within the last minute, a payload did not match its schema.",
 		Advice: "[Schemas and validation](../guides/schemas.md#finding-invalid-messages)",
+	})
+	InvalidWills = declare("invalid_wills", Definition{
+		Severity: Warning, Title: "wills fail the validation {subject}",
+		Lifetime: time.Hour, Page: "schemas",
+		Cause:  "Within the last hour, a client has connected with a will that does not match its schema.",
+		Advice: "[Schemas and validation](../guides/schemas.md#wills)",
+	})
+	SchemaProblems = declare("schema_problems", Definition{
+		Severity: Error, Title: "a schema or validation does not work as defined",
+		Page:   "schemas",
+		Cause:  "It is defined both in the file and through the API, or this node cannot compile it.",
+		Advice: "[Schemas and validation](../guides/schemas.md#in-the-configuration-file)",
 	})
 	SinkConflict = declare("sink_conflict", Definition{
 		Severity: Error, Title: "sink {subject} is defined twice",

@@ -2,14 +2,18 @@ package rulesql
 
 import (
 	"math"
-	"math/big"
+	"strconv"
+	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/cborwire"
 )
 
 // This file decodes CBOR (RFC 8949) and MessagePack. Both are read here, and not by a library, so that every value is charged to
-// the budget before it is built, and objects keep the order of their fields.
+// the budget before it is built, and objects keep the order of their fields. A float keeps its exact value, because an encoder
+// may have chosen the shortest width that holds it.
 
-// packedReader reads the big-endian items of both formats.
+// packedReader reads MessagePack.
 type packedReader struct {
 	args
 	data string
@@ -47,17 +51,17 @@ func (r *packedReader) whole(item func(depth int) Value) Value {
 
 // container reads the elements of an array, or the keys and values of an object, for as long as more returns true. A key that
 // is not a string becomes its text.
-func (r *packedReader) container(k Kind, depth int, item func(depth int) Value, more func(read int) bool) Value {
-	r.checkDepth(depth + 1)
-	r.e.spend(2 * valueCost)
+func (a args) container(k Kind, depth int, item func(depth int) Value, more func(read int) bool) Value {
+	a.checkDepth(depth + 1)
+	a.e.spend(2 * valueCost)
 	var members []Member
 	for more(len(members)) {
-		r.e.spend(valueCost)
+		a.e.spend(valueCost)
 		var m Member
 		if k == Object {
 			key := item(depth + 1)
 			if key.Kind() > String {
-				r.failf("the key that ends at offset %d is %v", r.at, key.Kind())
+				a.failf("a key is %v", key.Kind())
 			}
 			m.Key = key.Text()
 		}
@@ -72,129 +76,65 @@ func (r *packedReader) container(k Kind, depth int, item func(depth int) Value, 
 
 func times(n uint64) func(int) bool { return func(read int) bool { return uint64(read) < n } }
 
-// The major types of CBOR.
-const (
-	cborUnsigned = iota
-	cborNegative
-	cborBytes
-	cborText
-	cborArray
-	cborMap
-	cborTag
-	cborSimple
-)
-
-const (
-	cborIndefinite = 31 // in place of a length
-	cborBreak      = 0xFF
-
-	cborBignum, cborNegativeBignum = 2, 3 // tags
-	maxBignum                      = 64   // bytes
-)
-
 func decodeCBOR(a args, data string) Value {
-	r := &packedReader{args: a, data: data}
-	return r.whole(r.cborItem)
+	r := cborReader{a, cborwire.NewReader(data)}
+	v := r.item(0)
+	a.check(r.Finish())
+	return v
 }
 
-// cborHead reads the first byte of an item, and the number that follows it.
-func (r *packedReader) cborHead() (major, info byte, n uint64) {
-	first := byte(r.uint(1))
-	switch major, info = first>>5, first&31; {
-	case info < 24:
-		n = uint64(info)
-	case info < 28:
-		n = r.uint(1 << (info - 24))
-	case info != cborIndefinite || major < cborBytes || major > cborMap:
-		r.unexpected()
-	}
-	return major, info, n
+type cborReader struct {
+	args
+	*cborwire.Reader
 }
 
-// beforeBreak reports whether an item of indefinite length continues. Otherwise it skips the item's end.
-func (r *packedReader) beforeBreak(int) bool {
-	if r.uint(1) == cborBreak {
-		return false
+func (r cborReader) item(depth int) Value {
+	h := r.Next()
+	switch h.Major {
+	case cborwire.Unsigned:
+		return UnsignedValue(h.Argument)
+	case cborwire.Negative:
+		if h.Argument > math.MaxInt64 {
+			return StringValue(r.Integer(h))
+		}
+		return IntValue(-1 - int64(h.Argument))
+	case cborwire.Bytes:
+		return BytesValue(r.Content(h))
+	case cborwire.Text:
+		return StringValue(r.Content(h))
+	case cborwire.Array, cborwire.Map:
+		return r.container(Array+Kind(h.Major-cborwire.Array), depth, r.item, func(int) bool { return r.More(&h) })
+	case cborwire.Tag:
+		r.e.spend(4 * valueCost)
+		if h.Argument == cborwire.TagDecimal {
+			return decimalValue(r.Decimal())
+		}
+		digits := r.Integer(h)
+		if n, err := strconv.ParseInt(digits, 10, 64); err == nil {
+			return IntValue(n)
+		}
+		return StringValue(digits)
 	}
-	r.at--
-	return true
-}
-
-func (r *packedReader) cborString(major, info byte, n uint64) string {
-	if info != cborIndefinite {
-		return r.take(n)
-	}
-	var joined []byte
-	for r.beforeBreak(0) {
-		chunk, info, n := r.cborHead()
-		if chunk != major || info == cborIndefinite {
-			r.unexpected()
-		}
-		joined = append(joined, r.take(n)...)
-	}
-	return string(joined)
-}
-
-func (r *packedReader) cborItem(depth int) Value {
-	major, info, n := r.cborHead()
-	switch major {
-	case cborUnsigned:
-		return UnsignedValue(n)
-	case cborNegative:
-		if n > math.MaxInt64 {
-			return bigValue(new(big.Int).SetUint64(n), true)
-		}
-		return IntValue(-1 - int64(n))
-	case cborBytes:
-		return BytesValue(r.cborString(major, info, n))
-	case cborText:
-		return StringValue(r.cborString(major, info, n))
-	case cborArray, cborMap:
-		more := times(n)
-		if info == cborIndefinite {
-			more = r.beforeBreak
-		}
-		return r.container(Array+Kind(major-cborArray), depth, r.cborItem, more)
-	case cborTag:
-		if n != cborBignum && n != cborNegativeBignum {
-			r.checkDepth(depth + 1)
-			return r.cborItem(depth + 1)
-		}
-		major, info, length := r.cborHead()
-		if major != cborBytes {
-			r.unexpected()
-		}
-		digits := r.cborString(major, info, length)
-		if len(digits) > maxBignum {
-			r.failf("an integer has more than %d bytes", maxBignum)
-		}
-		return bigValue(new(big.Int).SetBytes([]byte(digits)), n == cborNegativeBignum)
-	}
-	switch info {
-	case 20, 21:
-		return BoolValue(info == 21)
-	case 22, 23: // null and undefined
+	switch h.Info {
+	case cborwire.False, cborwire.True:
+		return BoolValue(h.Info == cborwire.True)
+	case cborwire.Null, cborwire.Undefined:
 		return NullValue()
-	case 25:
-		return DoubleValue(halfFloat(n))
-	case 26:
-		return SingleValue(math.Float32frombits(uint32(n)))
-	case 27:
-		return DoubleValue(math.Float64frombits(n))
 	}
-	r.unexpected() // a simple value without a meaning
-	return Value{}
+	return DoubleValue(h.Float())
 }
 
-// bigValue returns n, or -1-n if negative is set, as an integer or as decimal digits.
-func bigValue(n *big.Int, negative bool) Value {
-	if negative {
-		n.Not(n)
+// decimalValue returns a number such as 27315e-2 as a float, or as text if a float would have other digits.
+func decimalValue(text string) Value {
+	digitsOf := func(number string) string {
+		mantissa, _, _ := strings.Cut(number, "e")
+		return strings.TrimRight(strings.Replace(mantissa, ".", "", 1), "0")
 	}
-	if n.IsInt64() {
-		return IntValue(n.Int64())
+	f, err := strconv.ParseFloat(text, 64)
+	if err != nil || digitsOf(strconv.FormatFloat(f, 'e', -1, 64)) != digitsOf(text) {
+		return StringValue(text)
 	}
-	return StringValue(n.String())
+	return FloatValue(f)
 }
 
 func decodeMessagePack(a args, data string) Value {
@@ -226,7 +166,7 @@ func (r *packedReader) messagePackItem(depth int) Value {
 	case c <= 0xC9:
 		return r.messagePackExtension(sized(0xC7, 1))
 	case c == 0xCA:
-		return SingleValue(math.Float32frombits(uint32(r.uint(4))))
+		return DoubleValue(float64(math.Float32frombits(uint32(r.uint(4)))))
 	case c == 0xCB:
 		return DoubleValue(math.Float64frombits(r.uint(8)))
 	case c <= 0xCF:

@@ -42,7 +42,7 @@ type edgeMessage struct {
 }
 
 func (m *edgeMessage) Birth(bool) (*Birth, error) { return m.birth, nil }
-func (m *edgeMessage) ReportUnknownMetric()       { m.unknown++ }
+func (m *edgeMessage) ReportUnknownMetric(string) { m.unknown++ }
 func (m *edgeMessage) Schema(string) Schema       { return nil }
 
 // evaluate returns the value of an expression as JSON, or "error: " and the error.
@@ -86,7 +86,7 @@ func TestSparkplugFromTahu(t *testing.T) {
 	}
 	details := message(payloads["js-details"])
 	check(t, "all fields", evaluate(t, "spb_metrics(payload)", details),
-		`[{"name":"temp","alias":7,"datatype":"Float","value":1.5,"timestamp":1766999999995,"is_historical":true,"properties":{"engUnit":"C","low":-40}}]`)
+		`[{"name":"temp","alias":7,"datatype":"Float","value":1.5,"timestamp":1766999999995,"is_historical":true,"is_transient":false,"properties":{"engUnit":"C","low":-40},"raw":null}]`)
 	check(t, "the payload's time", evaluate(t, "map_get('timestamp', first(spb_metrics(payload)))", message(payloads["js-gzip"])), "1767000000000")
 	check(t, "spb_decode", evaluate(t, "spb_decode(payload)", details),
 		`{"timestamp":1767000000000,"seq":3,"metrics":[{"name":"temp","alias":7,"timestamp":1766999999995,"datatype":9,"is_historical":true,`+
@@ -100,8 +100,8 @@ func TestSparkplugNamesAndTypesComeFromTheBirth(t *testing.T) {
 		t.Fatal(err)
 	}
 	in := &edgeMessage{message: message(payloads["py-data"]), birth: birth}
-	check(t, "spb_metrics", evaluateRows(t, `FOREACH spb_metrics(payload) AS m DO [m.name, m.datatype, m.value] AS v FROM "#"`, in),
-		`["Motor/Temp","Int32",-12] ["Running","Boolean",true] [null,null,5]`)
+	check(t, "spb_metrics", evaluateRows(t, `FOREACH spb_metrics(payload) AS m DO [m.name, m.datatype, m.value, m.raw.value] AS v FROM "#"`, in),
+		`["Motor/Temp","Int32",-12,null] ["Running","Boolean",true,null] [null,null,null,5]`)
 	check(t, "spb_decode", evaluateRows(t, `FOREACH spb_decode(payload) AS p, p.metrics AS m DO [m.name, m.int_value] AS v FROM "#"`, in),
 		`["Motor/Temp",4294967284] ["Running",null] [null,5]`)
 	if in.unknown != 2 {
@@ -126,18 +126,41 @@ func TestSparkplugEdgeCases(t *testing.T) {
 		embed(2, "\x20\x07\x58\x05\xf8\x07\x01"):                                 "5",                                             // a UInt32 in long_value, and an unknown field
 		embed(2, "\x20\x04\x50\xff\xff\xff\xff\x0f"):                             "-1",                                            // an Int64 in int_value
 		embed(2, embed(17, embed(3, "\x01")+embed(4, embed(1, "\x08\xff\x01")))): `{"columns":[],"types":["Int8"],"rows":[[-1]]}`, // packed types
-		array(32, "\xff\xff\xff\xff\x00"):                                        "error: shorter than its count",
-		array(24, "\x01\x02\x03"):                                                "error: not a multiple of 4",
-		`{"temp":21.5}`:                                                          "error: not a Sparkplug B payload",
-		"\x12\x05\x0a":                                                           "error: cut off",
-		deep:                                                                     "error: nested more than 32",
-		strings.Repeat("\x12\x00", 200_000):                                      "error: exceeds the limit",
+		`{"temp":21.5}`:                     "error: not a Sparkplug B payload",
+		"\x12\x05\x0a":                      "error: cut off",
+		deep:                                "error: nested more than 32",
+		strings.Repeat("\x12\x00", 200_000): "error: exceeds the limit",
 	} {
 		check(t, hex.EncodeToString([]byte(payload)), evaluateRows(t, metricValues, message(payload)), want)
 	}
 }
 
-// The examples without an error are from appendix A of RFC 8949.
+func TestMalformedMetricAffectsOnlyItself(t *testing.T) {
+	for bad, want := range map[string]string{
+		"\x20\x17" + embed(16, "\x01\x02\x03"):         `[null,"AQID","the 3 bytes of a value of type Int16Array are not a multiple of 2"]`,
+		"\x20\x20" + embed(16, ""):                     `[null,"","a BooleanArray is shorter than its count"]`,
+		"\x20\x20" + embed(16, "\xff\xff\xff\xff\x00"): `[null,"/////wA=","a BooleanArray is shorter than its count"]`,
+	} {
+		in := message(embed(2, embed(1, "bad")+bad) + embed(2, embed(1, "good")+"\x20\x03\x50\x07"))
+		check(t, bad, evaluateRows(t, `FOREACH spb_metrics(payload) AS m DO [m.value, m.raw.value, m.raw.reason] AS v FROM "#"`, in), want+" [7,null,null]")
+	}
+}
+
+func TestEachSampleIsARow(t *testing.T) {
+	const sql = `FOREACH spb_samples(payload) AS m DO [m.name, m.value, m.timestamp, m.is_historical, m.is_transient] AS v FROM "#"`
+	rpm := func(fields string) string { return embed(2, embed(1, "rpm")+"\x20\x03"+fields) }
+	motor := func(content string) string { return embed(2, embed(1, "Motor")+"\x18\x09\x20\x13"+embed(18, content)) }
+	in := message(motor(rpm("\x18\x01\x28\x01\x50\x0a")+rpm("\x30\x01\x50\x0b")) + motor(rpm("\x50\x00")+"\x28\x01"))
+	check(t, "an instance and a definition", evaluateRows(t, sql, in), `["Motor/rpm",10,1,true,false] ["Motor/rpm",11,9,false,true]`)
+	if got := evaluate(t, "spb_metrics(payload)", in); !strings.Contains(got, "only spb_samples returns") {
+		t.Errorf("spb_metrics omits a sample silently: %s", got)
+	}
+	if got := evaluateRows(t, sql, message(strings.Repeat(rpm("\x50\x01"), 15_000))); strings.Count(got, "rpm") != 15_000 {
+		t.Errorf("a large buffer gives %.100s", got)
+	}
+}
+
+// Most examples without an error are from RFC 8949.
 const cborCases = `
 1bffffffffffffffff ==> "18446744073709551615"
 3bffffffffffffffff ==> "-18446744073709551616"
@@ -146,6 +169,12 @@ c249010000000000000000 ==> "18446744073709551616"
 f93e00 ==> 1.5
 fa47c35000 ==> 100000.0
 fb3ff199999999999a ==> 1.1
+fa4996b43a ==> 1234567.25
+c48221196ab3 ==> 273.15
+c482211bffffffffffffffff ==> "18446744073709551615e-2"
+c4821a7fffffff01 ==> "1e2147483647"
+d901008263616263d81900 ==> error: tag 25 is not supported
+d9dfff8319e000816174f94d60 ==> error: tag 57343 is not supported
 f97c00 ==> null
 f7 ==> null
 c11a514b67b0 ==> 1363896240
@@ -162,7 +191,8 @@ a18000 ==> error: is an array
 
 const messagePackCases = `
 85a1619901ffd1ff38ce00011170d3ffffff0000000000cfffffffffffffffffcb3ff8000000000000c0c3a173d921787878787878787878787878787878787878787878787878787878787878787878a162c401ff01d5056162a174d7ff77359400695247c0 ==> {"a":[1,-1,-200,70000,-1099511627776,"18446744073709551615",1.5,null,true],"s":"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx","b":"/w==","1":{"type":5,"data":"YWI="},"t":"2025-12-29T09:20:00.5Z"}
-ca41ad999a ==> 21.7
+ca41ad999a ==> 21.700000762939453
+ca4f000000 ==> 2147483648.0
 de0001a16190 ==> {"a":[]}
 ddffffffff ==> error: cut off
 c1 ==> error: unexpected byte 0xC1 at offset 0
@@ -188,6 +218,7 @@ func TestCBORAndMessagePack(t *testing.T) {
 // fuzzDecoder checks that expressions give an error or valid JSON, also with the payload as its own birth certificate.
 func fuzzDecoder(f *testing.F, expressions ...string) {
 	f.Fuzz(func(t *testing.T, payload string) {
+		ReadSparkplugHeader([]byte(payload), true)
 		birth, _ := ParseBirth([]byte(payload), true) // nil after an error
 		for _, x := range expressions {
 			if got := evaluate(t, x, &edgeMessage{message: message(payload), birth: birth}); !strings.HasPrefix(got, "error: ") && !json.Valid([]byte(got)) {
@@ -201,7 +232,7 @@ func FuzzSparkplug(f *testing.F) {
 	for _, payload := range tahu(f) {
 		f.Add(payload)
 	}
-	fuzzDecoder(f, "spb_metrics(payload)", "spb_decode(payload)")
+	fuzzDecoder(f, "spb_metrics(payload)", "spb_samples(payload)", "spb_decode(payload)")
 }
 
 func FuzzCBOR(f *testing.F) {

@@ -11,7 +11,7 @@ import (
 // The limits of one statement on one input.
 const (
 	// MaxRows is the maximum number of rows.
-	MaxRows = 10000
+	MaxRows = 100000
 	// MaxWork limits time and memory. One unit is about one byte that a function, a comparison or a row reads or
 	// produces. An input with a payload gets payloadAllowance more units for each byte of it.
 	MaxWork          = 32 << 20

@@ -18,6 +18,8 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf16"
+
+	"github.com/lacewing-mqtt/lacewing/internal/cborwire"
 )
 
 var binaryFunctions = map[string]*function{
@@ -209,17 +211,5 @@ func floatFromBits(a args, bits uint64, length int) float64 {
 	default:
 		a.failf("a float has 16, 32 or 64 bits, not %d", length)
 	}
-	return halfFloat(bits)
-}
-
-// halfFloat converts the 16 bits of an IEEE 754 half-precision float. Infinity becomes NaN.
-func halfFloat(bits uint64) float64 {
-	sign, exponent, fraction := 1-2*float64(bits>>15), int(bits>>10&31), float64(bits&1023)
-	switch exponent {
-	case 0:
-		return sign * math.Ldexp(fraction, -24)
-	case 31:
-		return math.NaN()
-	}
-	return sign * math.Ldexp(1024+fraction, exponent-25)
+	return cborwire.HalfFloat(uint16(bits))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"time"
 	"unsafe"
 )
 
@@ -13,6 +14,7 @@ var decodingFunctions = map[string]*function{
 	"msgpack_decode": fn(1, 1, func(a args) Value { return decodeMessagePack(a, a.str(0)) }),
 	"spb_decode":     fn(1, 1, func(a args) Value { return newSparkplug(a).decode(a.str(0)) }),
 	"spb_metrics":    fn(1, 1, func(a args) Value { return newSparkplug(a).metrics(a.str(0)) }),
+	"spb_samples":    fn(1, 1, func(a args) Value { return newSparkplug(a).samples(a.str(0)) }),
 	"schema_decode": fn(2, 3, func(a args) Value {
 		v, err := a.applySchema()
 		a.check(err)
@@ -33,10 +35,11 @@ const valueCost = 48
 // Catalog is an [Input] that also knows what is needed to decode its payload.
 type Catalog interface {
 	// Birth returns the birth certificate that describes the Sparkplug metrics of the input, or nil. If quick is set, the
-	// error may be [ErrSlow].
+	// error may be [ErrSlow]. An [UnknownBirth] does not fail the statement.
 	Birth(quick bool) (*Birth, error)
-	// ReportUnknownMetric is called if a metric of the input lacks a name or a data type. It is not called if Evaluator.Warn is set.
-	ReportUnknownMetric()
+	// ReportUnknownMetric is called with the reason why a metric of the input has no name or no value. The reason quotes nothing
+	// from the payload. It is not called if Evaluator.Warn is set.
+	ReportUnknownMetric(reason string)
 	// Schema returns the named schema, or nil.
 	Schema(name string) Schema
 }
@@ -57,14 +60,34 @@ func (a args) applySchema() (Value, error) {
 		schema = c.Schema(a.str(0))
 	}
 	if schema == nil {
-		a.failf("there is no schema %s: set schema_registry.schemas.NAME.type and its source or file", excerpt(a.str(0)))
+		a.failf("there is no schema %s: create it with lacewing ctl schemas add", excerpt(a.str(0)))
 	}
 	messageType := ""
 	if a.has(2) {
 		messageType = a.str(2)
 	}
 	a.check(schema.CheckType(messageType))
-	return schema.Decode(a.v[1], messageType, a.e.spend)
+	return schema.Decode(a.v[1], messageType, a.e.timedSpend())
+}
+
+// quickTime is how long a schema may take in a quick run. Its units of work only estimate what a library does.
+const quickTime = 3 * time.Millisecond
+
+// timedSpend returns e.spend, which in a quick run also gives up after quickTime.
+func (e *Evaluator) timedSpend() func(units int) {
+	const stride = 64 // calls between two readings of the clock, so that a small payload needs none
+	calls, start := 0, time.Time{}
+	return func(units int) {
+		e.spend(units)
+		calls++
+		switch {
+		case !e.Quick || calls%stride != 0:
+		case start.IsZero():
+			start = time.Now()
+		case time.Since(start) > quickTime:
+			e.mayBeSlow()
+		}
+	}
 }
 
 // withBudget calls f outside a statement, with the limits of a statement that reads payload.
@@ -92,7 +115,7 @@ var errTooComplex = errors.New("the payload is too large or too complex to check
 func Validate(s Schema, payload []byte, messageType string, quick bool) error {
 	var mismatch error
 	err := withBudget("validation", payload, quick, func(a args, payload string) error {
-		_, mismatch = s.Decode(StringValue(payload), messageType, a.e.spend)
+		_, mismatch = s.Decode(StringValue(payload), messageType, a.e.timedSpend())
 		return nil
 	})
 	switch err {
@@ -129,7 +152,8 @@ func DoubleValue(f float64) Value {
 	return FloatValue(f)
 }
 
-// SingleValue is DoubleValue for the shortest decimal number that f stands for, so 21.7 does not become 21.700000762939453.
+// SingleValue is DoubleValue for the shortest decimal number that f stands for, so 21.7 does not become 21.700000762939453. It
+// is for fields that are declared to have 32 bits.
 func SingleValue(f float32) Value {
 	var digits [24]byte
 	short, _ := strconv.ParseFloat(string(strconv.AppendFloat(digits[:0], float64(f), 'e', -1, 32)), 64) // it is a float's text

@@ -1,6 +1,9 @@
 package rulesql
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
 // parser builds a Statement by recursive descent.
 type parser struct {
@@ -243,6 +246,11 @@ func (p *parser) call(name token) expr {
 	}
 	p.s.Calls = append(p.s.Calls, Call{name.text, len(c.args)})
 	p.s.UsesJQ = p.s.UsesJQ || name.text == "jq"
+	if name.text == "schema_decode" || name.text == "schema_check" {
+		if first, ok := c.args[0].(*constant); ok && !slices.Contains(p.s.Schemas, first.Str()) {
+			p.s.Schemas = append(p.s.Schemas, first.Str())
+		}
+	}
 	if f.prepare != nil {
 		var err error
 		if c.prepared, err = f.prepare(c.args); err != nil {

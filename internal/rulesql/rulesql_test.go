@@ -302,7 +302,7 @@ func TestLimits(t *testing.T) {
 		{"SELECT payload[1] FROM t", strings.Repeat("[", 1e6), "error: nested more than"},
 		{"SELECT replace(payload, 'a', payload) FROM t", strings.Repeat("a", 1e5), "error: exceeds the limit"},
 		{"SELECT regex_replace(payload, 'a', payload) FROM t", strings.Repeat("a", 1e5), "error: exceeds the limit"},
-		{"FOREACH payload.l DO item FROM t", list(MaxRows + 1), "error: more than 10000 rows"},
+		{"FOREACH payload.l DO item FROM t", list(MaxRows + 1), "error: more than 100000 rows"},
 		{"FOREACH payload.l FROM t", list(MaxRows), "error: exceeds the limit"},
 		{"FOREACH payload.l INCASE contains(1, payload.l) FROM t", list(100000), "error: exceeds the limit"},
 		{"FOREACH payload.l DO item INCASE item > 0 FROM t", list(100000), ""},

@@ -1,6 +1,9 @@
 package rulesql
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -48,7 +51,7 @@ func (t dataType) size() int {
 type metric struct {
 	name, alias, timestamp, properties, value wireValue
 	dataType                                  dataType
-	historical, null                          bool
+	historical, transient, null               bool
 }
 
 func (a args) readMetric(data string, depth int) (m metric) {
@@ -64,7 +67,9 @@ func (a args) readMetric(data string, depth int) (m metric) {
 			m.dataType = dataType(v.n)
 		case 5:
 			m.historical = v.n != 0
-		case 6, 8: // is_transient and metadata
+		case 6:
+			m.transient = v.n != 0
+		case 8: // metadata
 		case 7:
 			m.null = v.n != 0
 		case 9:
@@ -81,6 +86,9 @@ func (a args) readMetric(data string, depth int) (m metric) {
 
 // metricsField is the number of the field "metrics", in a payload and in a template.
 const metricsField = 2
+
+// compressedUUID marks a payload whose body is another payload.
+const compressedUUID = "SPBV1.0_COMPRESSED"
 
 // unpack returns a payload after decompression, with its timestamp and the number of its metrics.
 func (a args) unpack(data string) (_ string, timestamp wireValue, metrics int) {
@@ -99,7 +107,7 @@ func (a args) unpack(data string) (_ string, timestamp wireValue, metrics int) {
 				body = v.s
 			}
 		})
-		if uuid != "SPBV1.0_COMPRESSED" {
+		if uuid != compressedUUID {
 			return data, timestamp, metrics
 		}
 		if compressed {
@@ -124,68 +132,6 @@ func (a args) eachMetric(parent messageID, data string, depth int, visit func(me
 	})
 }
 
-// Birth holds the names and data types that a Sparkplug birth certificate declares. It is immutable.
-type Birth struct {
-	byAlias map[uint64]*declaration
-	byName  map[string]*declaration
-	size    int
-}
-
-type declaration struct {
-	name     string
-	dataType dataType
-	members  *Birth // of a template instance
-}
-
-// declarationSize is the approximate memory of a declaration and its map entries, without its name.
-const declarationSize = 128
-
-// ParseBirth reads the payload of an NBIRTH or DBIRTH. The result does not refer to it. If quick is set, the error may be [ErrSlow].
-func ParseBirth(payload []byte, quick bool) (b *Birth, err error) {
-	err = withBudget("the birth certificate", payload, quick, func(a args, payload string) error {
-		payload, _, _ = a.unpack(payload)
-		b = a.readBirth(payloadMessage, payload, 0)
-		return nil
-	})
-	return b, err
-}
-
-func (a args) readBirth(parent messageID, data string, depth int) *Birth {
-	b := &Birth{byAlias: map[uint64]*declaration{}, byName: map[string]*declaration{}, size: 4 * declarationSize}
-	a.e.spend(b.size)
-	a.eachMetric(parent, data, depth, func(m metric) {
-		if !m.name.present() {
-			return
-		}
-		a.e.spend(declarationSize)
-		d := &declaration{name: strings.Clone(m.name.s), dataType: m.dataType}
-		if m.value.present() && m.value.message == templateMessage {
-			d.members = a.readBirth(templateMessage, m.value.s, depth+2)
-			b.size += d.members.size
-		}
-		b.byName[d.name], b.size = d, b.size+declarationSize+len(d.name)
-		if m.alias.present() {
-			b.byAlias[m.alias.n] = d
-		}
-	})
-	return b
-}
-
-// Size returns the approximate memory of b, in bytes.
-func (b *Birth) Size() int { return b.size }
-
-// find returns the declaration of a metric, or nil. b may be nil.
-func (b *Birth) find(m *metric) *declaration {
-	switch {
-	case b == nil:
-	case m.name.present():
-		return b.byName[m.name.s]
-	case m.alias.present():
-		return b.byAlias[m.alias.n]
-	}
-	return nil
-}
-
 // sparkplug decodes one payload.
 type sparkplug struct {
 	args
@@ -193,6 +139,9 @@ type sparkplug struct {
 	birth    *Birth
 	lookedUp bool // birth is valid
 	reported bool // a metric is unknown
+
+	doubt   UnknownBirth // why birth is nil, if the catalog knows
+	problem string       // the first reason why the current metric is incomplete
 }
 
 func newSparkplug(a args) *sparkplug {
@@ -208,21 +157,31 @@ func (s *sparkplug) findInBirth(m *metric) *declaration {
 		if s.birth, err = s.catalog.Birth(s.e.Quick); err == ErrSlow {
 			s.e.mayBeSlow()
 		}
-		s.check(err)
+		if doubt, ok := err.(UnknownBirth); ok {
+			s.doubt = doubt
+		} else if err != nil {
+			panic(evalError{err})
+		}
 	}
 	s.lookedUp = true
 	return s.birth.find(m)
 }
 
 func (s *sparkplug) reportUnknown() {
+	s.report(cmp.Or(string(s.doubt), Undeclared))
+}
+
+// report records why the current metric is incomplete, and returns null. The other metrics are not affected.
+func (s *sparkplug) report(reason string) Value {
 	switch {
 	case s.reported:
 	case s.e.Warn != nil:
-		s.e.Warn("a Sparkplug metric has no name or data type, because no birth certificate for the topic declares it")
+		s.e.Warn("a Sparkplug metric has no name or no value, because " + reason)
 	case s.catalog != nil:
-		s.catalog.ReportUnknownMetric()
+		s.catalog.ReportUnknownMetric(reason)
 	}
-	s.reported = true
+	s.reported, s.problem = true, cmp.Or(s.problem, reason)
+	return NullValue()
 }
 
 // decode implements spb_decode.
@@ -245,8 +204,8 @@ func (s *sparkplug) decode(data string) Value {
 	return payload
 }
 
-// metricFields is the number of fields of an element of spb_metrics.
-const metricFields = 7
+// metricFields is the number of fields of an element of spb_metrics. An element of spb_samples has one more.
+const metricFields = 9
 
 // metrics implements spb_metrics. All elements share three allocations (BenchmarkSparkplugMetrics).
 func (s *sparkplug) metrics(data string) Value {
@@ -255,44 +214,107 @@ func (s *sparkplug) metrics(data string) Value {
 	s.e.spend(n * metricFields * valueCost)
 	list, objects, fields := make([]Member, 0, n), make([]container, n), make([]Member, n*metricFields)
 	s.eachMetric(payloadMessage, data, 0, func(m metric) {
-		value := s.resolve(&m, s.findInBirth, 1)
+		s.problem = ""
 		if !m.timestamp.present() {
 			m.timestamp = sent
 		}
-		properties := NullValue()
-		if m.properties.present() {
-			properties = s.propertySet(m.properties.s, 2)
-		}
-		o, own := &objects[len(list)], (*[metricFields]Member)(fields[len(list)*metricFields:])
-		*own = [metricFields]Member{
-			{"name", m.name.scalar()}, {"alias", m.alias.scalar()}, {"datatype", m.dataType.name()}, {"value", value},
-			{"timestamp", m.timestamp.scalar()}, {"is_historical", BoolValue(m.historical)}, {"properties", properties},
-		}
-		o.kind, o.members, o.size = Object, own[:], sizeOf(own[:])
+		o, own := &objects[len(list)], fields[len(list)*metricFields:][:metricFields:metricFields]
+		s.describe(own, &m, s.declare(&m, s.findInBirth), 1)
+		o.kind, o.members, o.size = Object, own, sizeOf(own)
 		list = append(list, Member{Value: Value{c: o}})
 	})
 	return newContainer(Array, list)
 }
 
-// resolve fills in the name and the data type of m from its declaration, and returns its value.
-func (s *sparkplug) resolve(m *metric, find func(*metric) *declaration, depth int) Value {
-	isTemplate := m.value.present() && m.value.message == templateMessage
-	var members *Birth
-	if !m.name.present() || m.dataType == typeUnknown || isTemplate {
-		if d := find(m); d != nil {
-			m.name, members = wireValue{wireField: &sparkplugMessages[metricMessage][0], s: d.name}, d.members
-			if m.dataType == typeUnknown {
-				m.dataType = d.dataType
-			}
+// samples implements spb_samples.
+func (s *sparkplug) samples(data string) Value {
+	data, sent, _ := s.unpack(data)
+	return newContainer(Array, s.appendSamples(nil, payloadMessage, data, metric{timestamp: sent}, nil, s.findInBirth))
+}
+
+// appendSamples appends the samples of a payload, or of the template instance parent. path has the names of the instances around them.
+func (s *sparkplug) appendSamples(list []Member, of messageID, data string, parent metric, path []Member, find func(*metric) *declaration) []Member {
+	depth := 2 * len(path)
+	s.eachMetric(of, data, depth, func(m metric) {
+		s.problem = ""
+		members := s.declare(&m, find)
+		if !m.timestamp.present() {
+			m.timestamp = parent.timestamp
 		}
-		if !m.name.present() || m.dataType == typeUnknown {
+		m.historical, m.transient = m.historical || parent.historical, m.transient || parent.transient
+		own := append(slices.Clip(path), Member{Value: m.name.scalar()})
+		s.e.spend((metricFields+1+len(own))*valueCost + sizeOf(own))
+		switch {
+		case of == payloadMessage:
+		case parent.name.present() && m.name.present():
+			m.name.s = parent.name.s + "/" + m.name.s
+		default:
+			m.name, m.alias = wireValue{}, cmp.Or(m.alias, parent.alias)
 			s.reportUnknown()
 		}
+		if !m.isTemplate() || m.null {
+			fields := make([]Member, metricFields, metricFields+1)
+			s.describe(fields, &m, nil, depth+1)
+			fields = append(fields, Member{"path", newContainer(Array, own)})
+			list = append(list, Member{Value: newContainer(Object, fields)})
+		} else if !s.isDefinition(m.value.s, depth+2) {
+			list = s.appendSamples(list, templateMessage, m.value.s, m, own, members.find)
+		}
+	})
+	return list
+}
+
+// isDefinition reports whether a template only defines a type, and so has no samples.
+func (s *sparkplug) isDefinition(template string, depth int) (yes bool) {
+	s.eachField(templateMessage, template, depth, func(_ int, v wireValue) {
+		if v.name == "is_definition" {
+			yes = v.n != 0
+		}
+	})
+	return yes
+}
+
+// describe sets the fields of the element for m.
+func (s *sparkplug) describe(fields []Member, m *metric, members *Birth, depth int) {
+	value, properties, raw := s.valueOf(m, members, depth), NullValue(), NullValue()
+	if m.properties.present() {
+		properties = s.propertySet(m.properties.s, depth+1)
 	}
+	if s.problem != "" {
+		s.e.spend(4 * valueCost)
+		raw = ObjectValue(Member{"alias", m.alias.scalar()}, Member{"value", m.value.scalar()}, Member{"reason", StringValue(s.problem)})
+	}
+	*(*[metricFields]Member)(fields) = [metricFields]Member{
+		{"name", m.name.scalar()}, {"alias", m.alias.scalar()}, {"datatype", m.dataType.name()}, {"value", value},
+		{"timestamp", m.timestamp.scalar()}, {"is_historical", BoolValue(m.historical)}, {"is_transient", BoolValue(m.transient)},
+		{"properties", properties}, {"raw", raw},
+	}
+}
+
+func (m *metric) isTemplate() bool { return m.value.present() && m.value.message == templateMessage }
+
+// declare fills in the name and the data type of m from its declaration. It returns the members that a template instance has declared.
+func (s *sparkplug) declare(m *metric, find func(*metric) *declaration) (members *Birth) {
+	if m.name.present() && m.dataType != typeUnknown && !m.isTemplate() {
+		return nil
+	}
+	if d := find(m); d != nil {
+		m.name, members = wireValue{wireField: &sparkplugMessages[metricMessage][0], s: d.name}, d.members
+		m.dataType = cmp.Or(m.dataType, d.dataType)
+	}
+	if !m.name.present() || m.dataType == typeUnknown {
+		s.reportUnknown()
+	}
+	return members
+}
+
+// valueOf returns the value of a metric that has been declared. Without a data type, an integer may be signed, and bytes may be an array.
+func (s *sparkplug) valueOf(m *metric, members *Birth, depth int) Value {
+	needsType := m.value.present() && (m.value.kind <= wireUint64 || m.value.kind == wireBytes)
 	switch {
-	case m.null:
+	case m.null, needsType && m.dataType == typeUnknown:
 		return NullValue()
-	case isTemplate:
+	case m.isTemplate():
 		return s.template(m.value.s, members, depth+1)
 	}
 	return s.typed(m.value, m.dataType, depth)
@@ -353,7 +375,7 @@ func (s *sparkplug) array(data string, t dataType) Value {
 		})
 	case typeBooleanArray:
 		if len(data) < 4 || littleEndian(data[:4]) > 8*uint64(len(data)-4) {
-			s.failf("a BooleanArray is shorter than its count")
+			return s.report("a BooleanArray is shorter than its count")
 		}
 		return build(int(littleEndian(data[:4])), func(i int) Value { return BoolValue(readBits(data[4:], i, 1) == 1) })
 	case typeDateTimeArray:
@@ -364,7 +386,7 @@ func (s *sparkplug) array(data string, t dataType) Value {
 		field = &valueFields[wireFloat+wireKind(element-typeFloat)]
 	}
 	if len(data)%size != 0 {
-		s.failf("the %d bytes of a value of type %s are not a multiple of %d", len(data), t.name().s, size)
+		return s.report(fmt.Sprintf("the %d bytes of a value of type %s are not a multiple of %d", len(data), t.name().s, size))
 	}
 	return build(len(data)/size, func(i int) Value {
 		return s.typed(wireValue{wireField: field, n: littleEndian(data[i*size:][:size])}, element, 0)
@@ -389,7 +411,7 @@ func (s *sparkplug) propertySet(data string, depth int) Value {
 		values = append(values, s.typed(value, dataType(t.n), depth+1))
 	})
 	if len(members) != len(values) {
-		s.failf("a property set has %d keys and %d values", len(members), len(values))
+		return s.report(fmt.Sprintf("a property set has %d keys and %d values", len(members), len(values)))
 	}
 	for i := range members {
 		members[i].Value = values[i]
@@ -407,6 +429,7 @@ func (s *sparkplug) dataSet(data string, depth int) Value {
 	s.e.spend(8 * valueCost)
 	var columns, typeNames, rows []Value
 	var types []dataType
+	overlong := false
 	s.eachField(dataSetMessage, data, depth, func(number int, v wireValue) {
 		if number == 2 {
 			columns = append(columns, v.scalar())
@@ -422,7 +445,8 @@ func (s *sparkplug) dataSet(data string, depth int) Value {
 		var elements []Value
 		s.eachField(rowMessage, row.s, depth+1, func(_ int, element wireValue) {
 			if len(elements) == len(types) {
-				s.failf("a row of a data set has more than its %d columns", len(types))
+				overlong = true
+				return
 			}
 			var value wireValue
 			s.readTagged(elementMessage, element.s, depth+2, &value)
@@ -430,6 +454,9 @@ func (s *sparkplug) dataSet(data string, depth int) Value {
 		})
 		rows = append(rows, ArrayValue(elements...))
 	})
+	if overlong {
+		return s.report(fmt.Sprintf("a row of a data set has more than its %d columns", len(types)))
+	}
 	return ObjectValue(Member{"columns", ArrayValue(columns...)}, Member{"types", ArrayValue(typeNames...)}, Member{"rows", ArrayValue(rows...)})
 }
 
@@ -441,7 +468,7 @@ func (s *sparkplug) template(data string, birth *Birth, depth int) Value {
 		switch {
 		case number == metricsField:
 			m := s.readMetric(v.s, depth+1)
-			value := s.resolve(&m, birth.find, depth+1)
+			value := s.valueOf(&m, s.declare(&m, birth.find), depth+1)
 			if !m.name.present() {
 				m.name.s = "alias " + m.alias.scalar().Text()
 			}
@@ -454,5 +481,9 @@ func (s *sparkplug) template(data string, birth *Birth, depth int) Value {
 			fields = setMember(fields, v.name, v.scalar())
 		}
 	})
-	return ObjectValue(append(fields, Member{"parameters", ObjectValue(parameters...)}, Member{"metrics", ObjectValue(metrics...)})...)
+	byName := ObjectValue(metrics...)
+	if byName.Len() < len(metrics) {
+		s.report("a template has several samples of one member, which only spb_samples returns")
+	}
+	return ObjectValue(append(fields, Member{"parameters", ObjectValue(parameters...)}, Member{"metrics", byName})...)
 }

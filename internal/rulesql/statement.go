@@ -33,6 +33,8 @@ type Statement struct {
 	UsesJQ bool
 	// Calls has each call of a function.
 	Calls []Call
+	// Schemas has the names of the schemas that the statement gives as constants.
+	Schemas []string
 	// Reads has the first name of each path that the statement reads.
 	Reads []string
 

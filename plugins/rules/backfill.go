@@ -192,7 +192,7 @@ func (e *Engine) prepareStep(ctx context.Context, stream, name string, b Backfil
 		return fail("the stream has removed messages that the backfill had not reached")
 	}
 	b.Removed = batch.Removed
-	inputs := e.evaluateRecorded(r, batch.Messages)
+	inputs := e.evaluateRecorded(r, Place{Stream: stream, StreamID: batch.ID}, batch.Messages)
 	return func(d *engine.Derivation) Backfill {
 		b.Paused = ""
 		for _, in := range inputs {
@@ -229,11 +229,12 @@ type recordedInput struct {
 }
 
 // evaluateRecorded runs the statement on the first messages, up to the limits of a step.
-func (e *Engine) evaluateRecorded(r *rule, messages []engine.StreamMessage) (inputs []*recordedInput) {
+func (e *Engine) evaluateRecorded(r *rule, place Place, messages []engine.StreamMessage) (inputs []*recordedInput) {
 	for rows, end := 0, time.Now().Add(stepTime); len(inputs) < len(messages) && rows < stepRows && time.Now().Before(end); {
 		m := &messages[len(inputs)]
 		in := &recordedInput{offset: m.Offset}
-		in.setRecorded(e, r, &m.Message)
+		place.Offset = m.Offset
+		in.setRecorded(e, r, &m.Message, place)
 		in.rows, in.err = in.evaluator.Run(r.statement)
 		inputs, rows = append(inputs, in), rows+len(in.rows)
 	}
@@ -241,8 +242,8 @@ func (e *Engine) evaluateRecorded(r *rule, messages []engine.StreamMessage) (inp
 }
 
 // setRecorded prepares the execution for running r on a message of a stream.
-func (x *execution) setRecorded(e *Engine, r *rule, m *engine.Message) {
-	x.input = input{e: e, event: rulesql.MessagePublish, at: m.At, client: publisherOf(m), conn: noConnection, m: m, rule: r.Name, recorded: true}
+func (x *execution) setRecorded(e *Engine, r *rule, m *engine.Message, place Place) {
+	x.input = input{e: e, event: rulesql.MessagePublish, at: m.At, client: publisherOf(m), conn: noConnection, m: m, rule: r.Name, recorded: true, place: place}
 	x.evaluator.Reset(&x.input)
 	x.evaluator.UndefinedAsText = r.UndefinedAsText
 }
@@ -257,8 +258,15 @@ func (b *Backfill) queue(d *engine.Derivation, r *rule, in *recordedInput) bool 
 		b.Paused = "the statement cannot run at present"
 		return false
 	}
+	if errors.Is(in.err, ErrBirthsPending) {
+		b.Paused = "the stream is being searched for Sparkplug births"
+		return false
+	}
 	failure, n := in.err, 0
-	for _, value := range in.rows {
+	if failure == nil && in.undecoded != "" {
+		failure = errors.New(in.undecoded)
+	}
+	for i, value := range in.rows {
 		for _, a := range r.actions {
 			if a.sink == nil {
 				continue
@@ -269,7 +277,7 @@ func (b *Backfill) queue(d *engine.Derivation, r *rule, in *recordedInput) bool 
 			if b.Paused = r.busySink(); b.Paused != "" {
 				return false
 			}
-			switch err := a.sink.PutRecorded(in.sinkRow(r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}), d); {
+			switch err := a.sink.PutRecorded(in.sinkRow(r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i), d); {
 			case err == nil:
 				b.Rows++
 			case lacksRoom(err):

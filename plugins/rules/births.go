@@ -1,21 +1,31 @@
 package rules
 
 import (
-	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbsession"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbtopic"
 )
 
 // maxBirthCache limits the memory of the parsed birth certificates, in bytes.
 const maxBirthCache = 64 << 20
 
-// birthCache holds the parsed form of the birth certificates that the plugin sparkplug has retained. An entry is valid for as long
-// as its message is the retained one, so a birth on any node replaces it without a notification.
+// The reasons why the birth of a message is unknown. They are stored with each affected row.
+const (
+	errNoPlugin      rulesql.UnknownBirth = "the plugin sparkplug is not loaded"
+	errNoNodeBirth   rulesql.UnknownBirth = "the NBIRTH of the session is not stored"
+	errNoDeviceBirth rulesql.UnknownBirth = "the DBIRTH of the session is not stored"
+	errDamagedBirth  rulesql.UnknownBirth = "the birth cannot be decoded"
+	errDead          rulesql.UnknownBirth = "no NBIRTH has followed the NDEATH"
+	errGap           rulesql.UnknownBirth = "a birth may have been missed (gap in seq)"
+)
+
+// birthCache holds the parsed form of births. The entry of a certificate has its topic as the key. It is valid for as long as its
+// message is the retained one, so a birth on any node replaces it without a notification.
 type birthCache struct {
 	pluginActive atomic.Bool // see Engine.storesBirths
 
@@ -25,32 +35,56 @@ type birthCache struct {
 }
 
 type parsedBirth struct {
-	of    *engine.Message
-	birth *rulesql.Birth // nil if the certificate cannot be decoded
-	size  int
+	of        *engine.Message
+	birth     *rulesql.Birth // nil if the certificate cannot be decoded
+	timestamp int64          // by the edge node's clock; negative if it is absent
+	checksum  uint32
+	size      int
 }
 
-// get returns the content of a certificate, or nil if it cannot be decoded. Its only error is rulesql.ErrSlow.
-func (c *birthCache) get(m *engine.Message, quick bool) (*rulesql.Birth, error) {
+func (p parsedBirth) content() (*rulesql.Birth, error) {
+	if p.birth == nil {
+		return nil, errDamagedBirth
+	}
+	return p.birth, nil
+}
+
+// precedes reports whether p was published before other. A bridge delivers stored certificates in any order, so their times of arrival
+// are the last resort.
+func (p parsedBirth) precedes(other parsedBirth) bool {
+	if p.timestamp >= 0 && other.timestamp >= 0 {
+		return p.timestamp < other.timestamp
+	}
+	return p.of.At.UnixMilli() < other.of.At.UnixMilli()
+}
+
+func (c *birthCache) lookUp(key string) parsedBirth {
 	c.mu.RLock()
-	p := c.entries[m.Topic]
-	c.mu.RUnlock()
-	if p.of == m {
-		return p.birth, nil
+	defer c.mu.RUnlock()
+	return c.entries[key]
+}
+
+// get returns the parsed form of the birth m. Its only error is rulesql.ErrSlow.
+func (c *birthCache) get(key string, m *engine.Message, quick bool) (parsedBirth, error) {
+	if p := c.lookUp(key); p.of == m {
+		return p, nil
 	}
 	birth, err := rulesql.ParseBirth(m.Payload, quick)
 	if err == rulesql.ErrSlow {
-		return nil, err
+		return parsedBirth{}, err
 	}
 	const entrySize = 256
-	p = parsedBirth{m, birth, entrySize + len(m.Topic) + len(m.Payload)} // the entry can outlive the retained message
+	p := parsedBirth{
+		of: m, birth: birth, timestamp: rulesql.ReadSparkplugHeader(m.Payload, false).Timestamp, checksum: spbsession.Checksum(m.Payload),
+		size: entrySize + len(m.Topic) + len(m.Payload), // the entry can outlive the retained message
+	}
 	if birth != nil {
 		p.size += birth.Size()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.size += p.size - c.entries[m.Topic].size
-	delete(c.entries, m.Topic)
+	c.size += p.size - c.entries[key].size
+	delete(c.entries, key)
 	for name, other := range c.entries { // in random order, which suits edge nodes that report in turns
 		if c.size <= maxBirthCache {
 			break
@@ -58,8 +92,8 @@ func (c *birthCache) get(m *engine.Message, quick bool) (*rulesql.Birth, error) 
 		c.size -= other.size
 		delete(c.entries, name)
 	}
-	c.entries[m.Topic] = p
-	return birth, nil
+	c.entries[key] = p
+	return p, nil
 }
 
 // storesBirths reports whether the plugin sparkplug is loaded. Without it, certificates may be outdated or forged. Asking is slow,
@@ -75,44 +109,75 @@ func (e *Engine) storesBirths() bool {
 
 // Birth implements rulesql.Catalog.
 func (in *input) Birth(quick bool) (*rulesql.Birth, error) {
-	if in.m == nil || !in.e.current.Load().file.MapAliases || !in.e.storesBirths() {
+	if in.m == nil || !in.e.current.Load().file.MapAliases {
 		return nil, nil
 	}
 	t, ok := spbtopic.Parse(in.m.Topic)
-	if !ok {
+	if !ok || t.IsBirth() { // a birth describes itself
 		return nil, nil
 	}
-	// Times are compared in milliseconds, because some stored inputs have no more. A live message always follows its birth, whatever
-	// the clocks say.
-	broker := in.e.env.Engine
-	certificate := broker.RetainedOf(t.Certificate())
-	if certificate == nil || in.recorded && certificate.At.UnixMilli() > in.m.At.UnixMilli() {
-		return nil, nil
-	}
-	if t.Device != "" { // an NBIRTH ends the births of the edge node's devices
-		t.Device = ""
-		if edge := broker.RetainedOf(t.Certificate()); edge != nil && edge.At.UnixMilli() > certificate.At.UnixMilli() && !(in.recorded && edge.At.UnixMilli() > in.m.At.UnixMilli()) {
-			return nil, nil
+	p, err := in.certifiedBirth(t, quick)
+	// The certificates need no search, and outlast the stream's limits. Only the stream can order the messages of one millisecond.
+	if in.place.Stream != "" && (err != nil || p.of.At.UnixMilli() == in.m.At.UnixMilli()) {
+		if recorded, why := in.e.recordedBirth(in.place, t); why != errNoNodeBirth {
+			p, err = recorded, why
 		}
 	}
-	return in.e.births.get(certificate, quick)
+	if err != nil {
+		return nil, err
+	}
+	return p.content()
 }
 
-// ReportUnknownMetric implements rulesql.Catalog.
-func (in *input) ReportUnknownMetric() {
-	if in.m == nil || !in.e.current.Load().file.MapAliases {
-		return
-	}
-	advice := "have the edge node publish its births again"
+// isLive reports whether the input's message has just arrived. It then follows the certificates, whatever the clocks say.
+func (in *input) isLive() bool { return !in.recorded && in.event == rulesql.MessagePublish }
+
+// certifiedBirth returns the retained certificate for the input's topic t, if it belongs to the input's session. Times are compared in
+// milliseconds, because some stored inputs have no more.
+func (in *input) certifiedBirth(t spbtopic.Topic, quick bool) (parsedBirth, error) {
 	if !in.e.storesBirths() {
-		advice = "run lacewing ctl plugins load sparkplug --all-nodes, and then " + advice
+		return parsedBirth{}, errNoPlugin
 	}
-	in.e.eventAlarms.Raise(alarm.SparkplugUnknownMetric.New(fmt.Sprintf("no birth certificate declares a metric on %.200q: %s", in.m.Topic, advice)))
+	arrived, sent := int64(math.MaxInt64), int64(-1)
+	if !in.isLive() {
+		arrived, sent = in.m.At.UnixMilli(), rulesql.ReadSparkplugHeader(in.m.Payload, false).Timestamp
+	}
+	find := func(t spbtopic.Topic, missing error) (parsedBirth, error) {
+		m := in.e.env.Engine.RetainedOf(t.Certificate())
+		if m == nil || m.At.UnixMilli() > arrived {
+			return parsedBirth{}, missing
+		}
+		p, err := in.e.births.get(m.Topic, m, quick)
+		if err == nil && sent >= 0 && sent < p.timestamp { // the clocks of two nodes may differ
+			err = missing
+		}
+		return p, err
+	}
+	edge, err := find(t.EdgeNode(), errNoNodeBirth)
+	if err != nil {
+		return edge, err
+	}
+	switch doubt := spbsession.DoubtOf(in.e.env.Engine, t, edge.checksum); {
+	case doubt.Death != 0 && doubt.Death <= arrived && t.Type != "NDEATH":
+		return edge, errDead
+	case doubt.Gap != 0 && doubt.Gap <= arrived && in.e.current.Load().file.CheckSeq:
+		return edge, errGap
+	case t.Device == "":
+		return edge, nil
+	}
+	device, err := find(t, errNoDeviceBirth)
+	if err == nil && device.precedes(edge) { // an NBIRTH ends the births of the edge node's devices
+		err = errNoDeviceBirth
+	}
+	return device, err
 }
 
 // Schema implements rulesql.Catalog.
 func (in *input) Schema(name string) rulesql.Schema {
-	return in.e.current.Load().file.Schemas[name].Schema
+	if s := in.e.current.Load().schemas[name]; s != nil {
+		return s.compiled
+	}
+	return nil
 }
 
 var _ rulesql.Catalog = (*input)(nil)

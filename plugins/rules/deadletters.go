@@ -54,6 +54,9 @@ func (in *input) stored(r *rule) engine.Message {
 	for _, name := range in.Fields(r.statement.Dialect) {
 		fields = append(fields, field(name, in.Field(name, r.statement.Dialect)))
 	}
+	if slices.Contains(r.statement.Reads, SequenceField) {
+		fields = append(fields, field(SequenceField, number(in.sequenceNumber())))
+	}
 	m := engine.Message{Topic: inputTopic, QoS: 2, Payload: rulesql.Row{Value: object(fields...)}.AppendStored(nil)}
 	if in.m != nil {
 		m.Properties, m.Retain = in.m.Properties, in.m.Retain
@@ -76,7 +79,7 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 		return errors.New("the FROM clause no longer matches the input")
 	}
 	in.event, in.at, in.conn = r.statement.Events[i], time.UnixMilli(row.Member("timestamp").Int()), noConnection
-	in.recorded = true
+	in.recorded, in.sequence = true, row.Member(SequenceField).Int()
 	in.client.ClientID = row.Member("clientid").Str() + row.Member("client_id").Str()
 	for name, v := range row.Members() {
 		in.extra = append(in.extra, field(name, v))
@@ -128,7 +131,7 @@ func (e *Engine) rerun(ctx context.Context, name string, q *outbox.Queue) bool {
 	entries, err := q.Read(ctx, rerunBatch, rerunBatchBytes)
 	for i := 0; i < len(entries) && err == nil && ctx.Err() == nil; i++ {
 		r := e.current.Load().rules[name]
-		if r != nil && r.fullSink() != "" {
+		if r != nil && r.fullSink("") != "" {
 			return false
 		}
 		x := executions.Get().(*execution)

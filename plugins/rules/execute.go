@@ -87,7 +87,7 @@ func (x *execution) run(d *engine.Derivation, rules []*rule) error {
 		if !d.Refusable() {
 			break
 		}
-		if name := res.rule.fullSink(); name != "" {
+		if name := res.rule.fullSink(x.tenant()); name != "" {
 			res.rule.stats.refused.Add(1)
 			return fmt.Errorf("the queue of sink %s is full", name)
 		}
@@ -194,12 +194,12 @@ func (x *execution) tally() (temporary error) {
 func (x *execution) act(d *engine.Derivation, republish bool) error {
 	for _, res := range x.results {
 		r := res.rule
-		for _, value := range res.rows {
+		for i, value := range res.rows {
 			for _, a := range r.actions {
 				if (a.republish != nil) != republish {
 					continue
 				}
-				switch err := x.perform(d, r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}); {
+				switch err := x.perform(d, r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i); {
 				case err == nil:
 					a.succeeded.Add(1)
 				case err == errOwnMessage, err == sink.ErrLoop:
@@ -224,10 +224,10 @@ func lacksRoom(err error) bool {
 // errOwnMessage means that a republish action was skipped to prevent a loop. That is not a failure.
 var errOwnMessage = errors.New("the message comes from a rule, and republishing it could cause a loop")
 
-func (x *execution) perform(d *engine.Derivation, r *rule, a *action, row rulesql.Row) error {
+func (x *execution) perform(d *engine.Derivation, r *rule, a *action, row rulesql.Row, index int) error {
 	switch {
 	case a.sink != nil:
-		return a.sink.Put(x.sinkRow(r, a, row), d)
+		return a.sink.Put(x.sinkRow(r, a, row, index), d)
 	case a.republish != nil:
 		if d.Involves(r.Name) || x.concernsRepublished() {
 			return errOwnMessage
@@ -251,8 +251,11 @@ func (in *input) concernsRepublished() bool {
 	return in.event != rulesql.MessagePublish && in.m != nil && in.e.current.Load().rules[in.m.From] != nil
 }
 
-func (in *input) sinkRow(r *rule, a *action, row rulesql.Row) sink.Row {
-	out := sink.Row{Row: row, Rule: r.Name, ClientID: in.client.ClientID, Time: in.at, JSON: r.jsonColumns, Body: a.Body}
+func (in *input) sinkRow(r *rule, a *action, row rulesql.Row, index int) sink.Row {
+	out := sink.Row{Row: row, Rule: r.Name, ClientID: in.client.ClientID, Time: in.at, JSON: r.jsonColumns, Body: a.Body, Index: index}
+	if !in.recorded { // a recorded input waits for room instead
+		out.Tenant = in.tenant()
+	}
 	if m := in.m; m != nil {
 		out.Topic, out.Input, out.Durable = m.Topic, m.Payload, in.event == rulesql.MessagePublish && m.QoS > 0
 		out.Properties = m.Properties

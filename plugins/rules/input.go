@@ -1,10 +1,12 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
 
@@ -28,7 +31,10 @@ type input struct {
 	rule   string             // the rule that is running
 	id     string             // the field "id", once it has been read
 	// recorded is set if the input has been stored, so that a newer Sparkplug birth may have followed it.
-	recorded bool
+	recorded  bool
+	place     Place
+	undecoded string // why a Sparkplug metric has no name or no value
+	sequence  int64  // the field "sequence", once it has been read
 }
 
 // Shorter names for the constructors of values.
@@ -70,6 +76,8 @@ func (in *input) Field(name string, d rulesql.Dialect) rulesql.Value {
 		return str(m.Topic)
 	case name == "clientid", name == "client_id" && d == 3:
 		return str(in.client.ClientID)
+	case name == SequenceField && d > 3:
+		return number(in.sequenceNumber())
 	case !slices.Contains(in.event.Fields(d), name):
 		return rulesql.Value{}
 	}
@@ -105,6 +113,37 @@ func (in *input) Field(name string, d rulesql.Dialect) rulesql.Value {
 		return v
 	}
 	return in.connectionField(name)
+}
+
+// SequenceField is the field that orders inputs. "*" does not select it.
+const SequenceField = "sequence"
+
+// sequenceNumber returns the time of the input in microseconds. For live inputs, it increases strictly on one node.
+func (in *input) sequenceNumber() int64 {
+	if in.recorded {
+		return cmp.Or(in.sequence, in.at.UnixMicro())
+	}
+	for in.sequence == 0 {
+		last := in.e.lastSequence.Load()
+		if next := max(last+1, time.Now().UnixMicro()); in.e.lastSequence.CompareAndSwap(last, next) {
+			in.sequence = next
+		}
+	}
+	return in.sequence
+}
+
+// tenant returns the name of the tenant that has caused the input, or "".
+func (in *input) tenant() string {
+	if in.m != nil {
+		if rest, ok := strings.CutPrefix(in.m.Topic, topic.TenantPrefix); ok {
+			name, _, _ := strings.Cut(rest, "/")
+			return name
+		}
+	}
+	if name, _, ok := strings.Cut(in.client.ClientID, ":"); ok && in.e.env.Engine.HasTenant(name) {
+		return name
+	}
+	return ""
 }
 
 func (in *input) messageField(name string) (v rulesql.Value) {

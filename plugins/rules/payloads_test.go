@@ -5,20 +5,25 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/delayedpublish"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
@@ -56,38 +61,6 @@ func retainBirth(t testing.TB, e *engine.Engine, name, payload string, at time.T
 
 const firstMetric = `rule.r.sql=SELECT first(spb_metrics(payload)) AS m FROM "spBv1.0/#"`
 
-func TestSparkplugUsesTheCurrentBirth(t *testing.T) {
-	e := new(Engine)
-	b := &bench{t: t, Broker: plugintest.Start(t, sparkplugDescriptor(e), "mqtt.allow_anonymous=true", firstMetric,
-		"rule.r.republish.topic=out", "rule.r.republish.payload=${m.name}=${m.value}")}
-	c := b.Connect(plugintest.Anonymous("edge"))
-	c.Subscribe("out")
-	want := func(payload string) {
-		t.Helper()
-		c.Publish("spBv1.0/g/DDATA/e/d", tahuData, false)
-		c.Want("out", payload)
-	}
-	want("null=4294967284")
-	if !b.alarmed("sparkplug_unknown_metric") {
-		t.Error("an unknown alias raises no alarm")
-	}
-	born := b.Now()
-	retainBirth(t, b.Engine, "NBIRTH/e", tahuBirth, born)
-	retainBirth(t, b.Engine, "DBIRTH/e/d", tahuBirth, born)
-	want("Motor/Temp=-12")
-	retainBirth(t, b.Engine, "DBIRTH/e/d", strings.Replace(tahuBirth, "Temp", "Load", 1), born)
-	want("Motor/Load=-12")
-	retainBirth(t, b.Engine, "NBIRTH/e", tahuBirth, born.Add(time.Minute))
-	want("null=4294967284")
-
-	// A recorded message is decoded only with a birth that was current at its time.
-	for at, want := range map[time.Duration]string{-time.Second: `"alias 0":4294967284`, time.Second: `"Motor/Load":-12`, time.Hour: `"alias 0"`} {
-		if d, _ := e.Decode("spBv1.0/g/DDATA/e/d", []byte(tahuData), born.Add(at)); !strings.Contains(string(d.Values), want) {
-			t.Errorf("after %v: got %s, %v, want %s", at, d.Values, d.Err, want)
-		}
-	}
-}
-
 func TestCertificatesAreIgnoredWithoutThePlugin(t *testing.T) {
 	b := start(t, firstMetric, "rule.r.republish.topic=out/r", "rule.r.republish.payload=${m.name}")
 	retainBirth(t, b.Engine, "NBIRTH/e", tahuBirth, b.Now())
@@ -98,7 +71,7 @@ func TestCertificatesAreIgnoredWithoutThePlugin(t *testing.T) {
 func TestBirthCacheIsLimited(t *testing.T) {
 	c, payload := birthCache{entries: map[string]parsedBirth{}}, make([]byte, 1<<20)
 	for i := range 100 {
-		_, err := c.get(&engine.Message{Topic: fmt.Sprint(i), Payload: payload}, false)
+		_, err := c.get(fmt.Sprint(i), &engine.Message{Topic: fmt.Sprint(i), Payload: payload}, false)
 		testkit.Must(t, err)
 	}
 	if c.size > maxBirthCache || len(c.entries) != 63 {
@@ -113,9 +86,10 @@ func TestDecodeRecognizesFormats(t *testing.T) {
 		"schema_validation.v.topics=proto", "schema_validation.v.schema=p", "schema_validation.v.message_type=Reading")
 	for _, c := range [][3]string{
 		{"t", "\xa1\x61t\x01", `cbor {"t":1}`}, {"t", "\x81\xa1t\x01", `msgpack {"t":1}`}, {"proto", "\x10\x05", `protobuf {"celsius":0.0,"offset":-3,`},
+		{"t", "\x81\x18\x2a", "cbor [42]"}, {"t", "\x81\xa2\x00\x61t\x02\x17", `cbor [{"0":"t","2":23}]`},
 		{"t", `{"t":1}`, ""}, {"t", "\xff", ""}, {"t", "\xa1\x61t\x01\x02", ""},
 	} {
-		d, ok := b.engine().Decode(c[0], []byte(c[1]), b.Now())
+		d, ok := b.engine().Decode(c[0], []byte(c[1]), b.Now(), Place{})
 		if got := d.Format + " " + string(d.JSON); ok != (c[2] != "") || !strings.HasPrefix(got, c[2]) {
 			t.Errorf("%q: got %s, %v, want %s", c[1], got, d.Err, c[2])
 		}
@@ -227,6 +201,83 @@ func TestAnswersToInvalidMessages(t *testing.T) {
 	}
 }
 
+// addPlugin starts another plugin on the bench's engine.
+func (b *bench) addPlugin(d plugins.Descriptor) (stop func()) {
+	table, err := config.NewTable(config.Core(), d.Keys)
+	testkit.Must(b.t, err)
+	cfg, err := config.Load(table, config.LoadOptions{})
+	testkit.Must(b.t, err)
+	p := d.New()
+	testkit.Must(b.t, p.Start(b.t.Context(), plugins.Env{Engine: b.Engine, Config: cfg, Logger: slog.New(slog.DiscardHandler)}))
+	stop = sync.OnceFunc(func() { testkit.Must(b.t, p.Stop(context.Background())) })
+	b.t.Cleanup(stop)
+	return stop
+}
+
+// endings complete a JSON object. The second makes its check too slow for an event loop.
+var endings = []string{"}", `,"w":[` + strings.Repeat("1.5,", 12000) + "1]}"}
+
+func TestWillsAreCheckedAtConnect(t *testing.T) {
+	for refuse, want := range map[string]packet.ReasonCode{"off": packet.Success, "on": packet.PayloadFormatInvalid} {
+		b := startValidating(t, "schema_validation.v.refuse_wills="+refuse)
+		for _, ending := range endings {
+			device := plugintest.Anonymous("device")
+			device.Will = &packet.Will{Topic: "out/checked/a", Payload: []byte(`{"t":"x"` + ending)}
+			if _, code := b.Login(device); code != want || !b.alarmed("invalid_wills.v") {
+				t.Errorf("refuse_wills = %s: got %v, and the alarms %v", refuse, code, b.Engine.Alarms().List())
+			}
+			device.Will.Payload = []byte(`{"t":1` + ending)
+			b.Connect(device).Close()
+			b.sub.Want("out/checked/a", `{"t":1`+ending)
+		}
+	}
+}
+
+func TestDelayedMessagesAreCheckedOnArrival(t *testing.T) {
+	b := startValidating(t)
+	b.addPlugin(delayedpublish.Descriptor())
+	const name = "$delayed/1/out/checked/a"
+	for _, ending := range endings {
+		for _, qos := range []packet.QoS{1, 2} {
+			if code := b.pub.PublishWithQoS(name, `{"t":"x"`+ending, qos, false); code != packet.PayloadFormatInvalid {
+				t.Errorf("got %v", code)
+			}
+			b.pub.PublishWithQoS(name, `{"t":1`+ending, qos, false)
+			b.Pass(2 * time.Second)
+			b.sub.Want("out/checked/a", `{"t":1`+ending)
+		}
+	}
+	_, err := b.Engine.Publish(&engine.Message{Topic: name, Payload: []byte("junk")})
+	if got := b.engine().Validations()[0]; !errors.Is(err, packet.PayloadFormatInvalid) || got != (ValidationStats{"v", 4, 5}) {
+		t.Errorf("got %v and %+v", err, got)
+	}
+}
+
+func TestSequenceOrdersAllMessages(t *testing.T) {
+	b := start(t, `rule.r.sql=SELECT sequence FROM "status"`, "rule.r.republish.topic=out/r", "rule.r.republish.payload=${sequence}")
+	var last int64
+	for i := range 9 {
+		if i%3 == 0 {
+			_, err := b.Engine.Publish(&engine.Message{Topic: "status"})
+			testkit.Must(t, err)
+		} else {
+			b.pub.Publish("status", "", false)
+		}
+		n, err := strconv.ParseInt(string(b.sub.Message().Payload), 10, 64)
+		if err != nil || n <= last {
+			t.Errorf("got %d, %v after %d", n, err, last)
+		}
+		last = n
+	}
+}
+
+func TestUnknownSchemaIsAWarning(t *testing.T) {
+	b := start(t, `rule.r.sql=SELECT schema_check('typo', payload) AS ok FROM "in"`)
+	if r, _ := b.engine().Rule("r"); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], `"typo" does not exist`) {
+		t.Errorf("got %q", r.Warnings)
+	}
+}
+
 func TestSchemaFiles(t *testing.T) {
 	path := testkit.WriteFile(t, filepath.Join(t.TempDir(), "s.json"), []byte("\uFEFF{\"type\":\r\n\"number\"}\r\n"))
 	keys := map[string]string{
@@ -290,6 +341,7 @@ func BenchmarkSparkplugMetrics(b *testing.B) {
 	run := func(array, payload string) func() {
 		e := new(Engine)
 		broker := plugintest.Start(b, sparkplugDescriptor(e), "rule.r.sql=FOREACH "+array+` AS m DO m.name AS name, m.value AS value, m.timestamp AS at INCASE is_str(m.name) FROM "spBv1.0/#"`)
+		retainBirth(b, broker.Engine, "NBIRTH/e", string(birth), broker.Now())
 		retainBirth(b, broker.Engine, "DBIRTH/e/d", string(birth), broker.Now())
 		m, sent := &engine.Message{Topic: "spBv1.0/g/DDATA/e/d", Payload: []byte(payload)}, int64(0)
 		b.Cleanup(func() {

@@ -61,9 +61,12 @@ type Engine struct {
 	current atomic.Pointer[ruleSet]
 	stops   []func()
 
-	births      birthCache
-	deferred    deferredMessages
-	eventAlarms *eventalarm.Set
+	births       birthCache
+	indexes      birthIndexes
+	reported     reportedEdges
+	lastSequence atomic.Int64 // see input.sequenceNumber
+	deferred     deferredMessages
+	eventAlarms  *eventalarm.Set
 
 	mu      sync.Mutex // guards the fields below, and serializes the changes of current
 	watch   <-chan struct{}
@@ -83,6 +86,7 @@ func (e *Engine) Start(_ context.Context, env plugins.Env) error {
 	e.Set, e.env, e.limited = sink.Open(env), env, loglimit.Logger(env.Logger, 5, 10*time.Second)
 	e.ids.init()
 	e.births.entries, e.eventAlarms = map[string]parsedBirth{}, eventalarm.New(env.Engine)
+	e.indexes.byStream, e.reported.at = map[string]*birthIndex{}, map[string]time.Time{}
 	e.deferred.byQueue, e.deferred.wake = map[*outbox.Queue]map[string]int{}, make(chan struct{}, 1)
 	e.trials, e.alarms, e.queues = map[string]*rule{}, map[string]bool{}, map[string]*outbox.Queue{}
 	e.current.Store(&ruleSet{})
@@ -110,6 +114,16 @@ func (e *Engine) Configure(_ context.Context, cfg *config.Config) error {
 	for name := range f.Sinks {
 		if s, exists := now.sinks[name]; exists && !s.FromFile {
 			return fmt.Errorf("sink.%s: a sink of that name was created through the API: delete it first, or choose another name", name)
+		}
+	}
+	for name := range f.Schemas {
+		if s := now.schemas[name]; s != nil && s.stored != "" {
+			return fmt.Errorf("%s%s: a schema of that name was created through the API: delete it first, or choose another name", schemaKeys, name)
+		}
+	}
+	for _, v := range f.Validations {
+		if slices.ContainsFunc(now.checks, func(c *check) bool { return c.Name == v.Name && !c.fromFile }) {
+			return fmt.Errorf("%s%s: a validation of that name was created through the API: delete it first, or choose another name", validationKeys, v.Name)
 		}
 	}
 	e.load(f)
@@ -178,6 +192,8 @@ func (e *Engine) run(ctx context.Context) {
 
 func (e *Engine) maintain(now time.Time) {
 	e.births.pluginActive.Store(false)
+	e.indexes.expire(now)
+	e.reported.expire(now)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if s := e.current.Load(); s.sinkProblem != nil { // the cluster's key may have arrived
@@ -222,7 +238,8 @@ func (e *Engine) load(f *file) {
 		s.rules[name] = r
 	}
 	s.findMismatches(old, sameSinks)
-	s.addChecks(old)
+	s.loadSchemas(old, view)
+	s.loadChecks(old, view)
 	e.install(s)
 }
 
@@ -315,7 +332,7 @@ type RuleInfo struct {
 	FromFile bool
 	Sources  []string // the items of the FROM clause
 	Problem  string   // why the rule does not work as defined; usually empty
-	Warnings []string // the placeholders that the statement cannot yield
+	Warnings []string // the placeholders that the statement cannot yield, and the schemas that it lacks
 }
 
 // SinkInfo describes a sink that a node has. Its settings include the secrets.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -67,8 +68,10 @@ type ruleSet struct {
 	prefixes prefixSet // of the filters
 	usesJQ   bool      // in a rule for messages
 
-	checks  []*check  // sorted by name
-	checked prefixSet // of their filters
+	schemas        map[string]*namedSchema
+	schemaProblems []string
+	checks         []*check  // sorted by name
+	checked        prefixSet // of their filters
 }
 
 // selection is a list of rules, each once. In the trie, they are the rules of one filter.
@@ -158,17 +161,19 @@ func (e *Engine) Foresee(name string) (all []Forecast) {
 	if list == nil {
 		return nil
 	}
+	in := input{e: e, m: &engine.Message{Topic: name}}
 	for _, r := range list.rules {
 		if r.trial == nil {
-			all = append(all, Forecast{r.Rule, r.fullSink()})
+			all = append(all, Forecast{r.Rule, r.fullSink(in.tenant())})
 		}
 	}
 	return all
 }
 
-func (r *rule) fullSink() string {
+// fullSink returns the name of a sink that has no room for the rows of a tenant, which may be "".
+func (r *rule) fullSink(tenant string) string {
 	for _, a := range r.actions {
-		if a.sink != nil && a.sink.Full() {
+		if a.sink != nil && a.sink.Full(tenant) {
 			return a.Sink
 		}
 	}

@@ -16,6 +16,8 @@ import (
 const (
 	ignoreSysKey  = "rule_engine.ignore_sys_message"
 	mapAliasesKey = "schema_registry.sparkplugb.enable_alias_mapping"
+	checkSeqKey   = "schema_registry.sparkplugb.check_seq"
+	rebirthKey    = "schema_registry.sparkplugb.request_rebirth"
 )
 
 func keys() []config.Key {
@@ -23,6 +25,8 @@ func keys() []config.Key {
 	all := []config.Key{
 		{Name: ignoreSysKey, Type: config.Flag, Default: "on", Doc: "If on, rules do not run on messages whose topic starts with $SYS/."},
 		{Name: mapAliasesKey, Type: config.Flag, Default: "on", Doc: "If on, rules take the names and data types of Sparkplug metrics from the birth certificates that the plugin sparkplug stores."},
+		{Name: checkSeqKey, Type: config.Flag, Default: "on", Doc: "If on, the births of an edge node are not used after a gap in its sequence numbers, because a newer birth may have been missed."},
+		{Name: rebirthKey, Type: config.Flag, Default: "off", Doc: "If on, a rule that lacks the birth of a live message asks the edge node for a rebirth, at most every 10 seconds."},
 		{Name: p + "sql", Type: config.String, Doc: "The rule's statement."},
 		{Name: p + "dialect", Type: config.Integer, Default: "5", Min: 3, Max: 5, Doc: "Major version of EMQX whose language the statement is written in."},
 		{Name: p + "enabled", Type: config.Flag, Default: "on", Doc: "Whether the rule runs."},
@@ -52,14 +56,16 @@ type file struct {
 	Sinks     map[string]Sink
 	IgnoreSys bool
 
-	Schemas     map[string]namedSchema
-	Validations []validation // sorted by name
-	MapAliases  bool
+	Schemas     map[string]*namedSchema
+	Validations []Validation // sorted by name
+
+	MapAliases, CheckSeq, RequestRebirth bool
 }
 
 // readFile reads and checks the rules, sinks, schemas and validations of a configuration.
 func readFile(cfg *config.Config) (*file, error) {
 	f := &file{Rules: map[string]Rule{}, Sinks: map[string]Sink{}, IgnoreSys: cfg.Bool(ignoreSysKey), MapAliases: cfg.Bool(mapAliasesKey)}
+	f.CheckSeq, f.RequestRebirth = cfg.Bool(checkSeqKey), cfg.Bool(rebirthKey)
 	errs := f.readSchemas(cfg)
 	settings := sink.FromConfig(cfg)
 	for _, name := range cfg.Instances("sink.$name.type") {
@@ -127,13 +133,20 @@ func (e *Engine) FileDigests() map[string][]byte {
 		add("sink "+name, s)
 	}
 	for name, s := range f.Schemas {
-		add("schema "+name, s.source)
+		content, _ := s.content() // it has been compiled
+		add("schema "+name, content)
+		if s.JSONMapping {
+			add(schemaKeys+name+".json_mapping", true)
+		}
 	}
 	for _, v := range f.Validations {
 		add("validation "+v.Name, v)
 	}
 	if !f.MapAliases {
 		add(mapAliasesKey, false)
+	}
+	if !f.CheckSeq {
+		add(checkSeqKey, false)
 	}
 	if !f.IgnoreSys {
 		add(ignoreSysKey, false)

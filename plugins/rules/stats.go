@@ -137,6 +137,9 @@ func (s *ruleSet) alarms(now time.Time) (all []engine.Alarm) {
 		all = append(all, conflict.NewFor(short,
 			"the configuration file takes precedence over the definition from the API; remove it from the file, or run: lacewing ctl "+kind+"s delete "+short))
 	}
+	if len(s.schemaProblems) > 0 {
+		all = append(all, alarm.SchemaProblems.New(shorten(strings.Join(slices.Sorted(slices.Values(s.schemaProblems)), "; "))))
+	}
 	if s.sinkProblem != nil {
 		all = append(all, alarm.SinkUnreadable.New(s.sinkProblem.Error()))
 	}
@@ -144,7 +147,7 @@ func (s *ruleSet) alarms(now time.Time) (all []engine.Alarm) {
 		if problem := s.problemOf(r); problem != "" && !r.Disabled {
 			all = append(all, alarm.RuleInvalid.NewFor(r.Name, problem))
 		}
-		if warnings := s.warningsOf(r); len(warnings) > 0 && !r.Disabled {
+		if len(s.mismatches[r.Name]) > 0 && !r.Disabled {
 			// The text of a republish action has its topic, which is only for admins.
 			all = append(all, alarm.RulePlaceholders.NewFor(r.Name,
 				"the placeholder never has a value; see it with: lacewing ctl rules show "+r.Name))

@@ -121,11 +121,11 @@ func (x *execution) try(r *rule) {
 }
 
 // Rehearse returns a function that tells what a rule would do with a recorded message.
-func (e *Engine) Rehearse(def Rule) (func(*engine.Message) Outcome, error) {
+func (e *Engine) Rehearse(def Rule) (func(*engine.Message, Place) Outcome, error) {
 	r, err := compile(def)
-	return func(m *engine.Message) Outcome {
+	return func(m *engine.Message, place Place) Outcome {
 		var x execution
-		x.setRecorded(e, r, m)
+		x.setRecorded(e, r, m, place)
 		return x.outcome(r, m.At)
 	}, err
 }
@@ -187,7 +187,7 @@ func (x *execution) preview(r *rule, a *action, row rulesql.Row, warn func(strin
 			checkPlaceholders(value)
 		}
 		checkPlaceholders(a.Body)
-		return sink.Preview(s.Settings, x.sinkRow(r, a, row))
+		return sink.Preview(s.Settings, x.sinkRow(r, a, row, 0))
 	case ActionRepublish:
 		checkPlaceholders(a.Topic + " " + a.Payload + " " + a.QoS + " " + a.Retain)
 		m, err := a.republish.message(&x.input, row)

@@ -1,142 +1,100 @@
 package rules
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"unicode"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
-	"github.com/lacewing-mqtt/lacewing/internal/textfile"
-	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/schema"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-const (
-	schemaKeys     = "schema_registry.schemas."
-	validationKeys = "schema_validation."
-
-	failureDrop, failureDisconnect, failureIgnore = "drop", "disconnect", "ignore"
-)
-
-var schemaAndValidationKeys = []config.Key{
-	{Name: schemaKeys + "$name.type", Type: config.Enum, Enum: []string{"json", "protobuf"}, Doc: "Language of the schema."},
-	{Name: schemaKeys + "$name.source", Type: config.String, Doc: "A JSON Schema of up to 1 MB. It must not refer to other documents."},
-	{Name: schemaKeys + "$name.file", Type: config.String, Doc: "File of up to 1 MB with a JSON Schema, or with the output of protoc --include_imports --descriptor_set_out. A reload of the configuration reads it again."},
-	{Name: validationKeys + "$name.topics", Type: config.List, Doc: "Topic filters of the messages that are validated. They include the prefix of a tenant and any mountpoint."},
-	{Name: validationKeys + "$name.schema", Type: config.String, Doc: "Name of the schema that the payloads must match."},
-	{Name: validationKeys + "$name.message_type", Type: config.String, Doc: "Message type of a Protobuf schema. Its package is optional."},
-	{
-		Name: validationKeys + "$name.failure_action", Type: config.Enum, Enum: []string{failureDrop, failureDisconnect, failureIgnore}, Default: failureDrop,
-		Doc: "What happens to an invalid message. drop rejects it, disconnect also disconnects its publisher, and ignore only counts and reports it.",
-	},
-}
-
-// namedSchema is a schema of the configuration.
-type namedSchema struct {
-	rulesql.Schema
-	source []byte
-}
-
-// validation is the definition of a check.
-type validation struct {
+// Validation defines a check of the payloads of some topics. It is stored as JSON, so the names of its fields must not change.
+type Validation struct {
 	Name, Schema, MessageType, FailureAction string
 	Topics                                   []string
+	RefuseWills                              bool `json:",omitempty"`
 }
 
-// readSchemas reads the schemas and the validations of a configuration into f.
-func (f *file) readSchemas(cfg *config.Config) (errs []error) {
-	f.Schemas = map[string]namedSchema{}
-	declared := cfg.Instances(schemaKeys + "$name.type")
-	for _, name := range declared {
-		s, err := readSchema(cfg, schemaKeys+name+".")
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s%s: %w", schemaKeys, name, err))
-			continue
-		}
-		f.Schemas[name] = s
-	}
-	for _, name := range slices.Sorted(slices.Values(cfg.Instances(validationKeys + "$name.topics"))) {
-		p := validationKeys + name + "."
-		v := validation{name, cfg.String(p + "schema"), cfg.String(p + "message_type"), cfg.String(p + "failure_action"), cfg.List(p + "topics")}
-		if len(v.Topics) == 0 {
-			errs = append(errs, fmt.Errorf("%stopics is not set", p))
-		}
-		for _, filter := range v.Topics {
-			if !topic.ValidFilter(filter) || strings.ContainsAny(filter, `"[]`) || strings.HasPrefix(filter, "$share/") || strings.HasPrefix(filter, "$queue/") {
-				errs = append(errs, fmt.Errorf("%stopics: %q is not a plain topic filter: write the list as sensors/#, plant/+/status", p, filter))
-			}
-		}
-		if s, valid := f.Schemas[v.Schema]; valid {
-			if err := s.CheckType(v.MessageType); err != nil {
-				errs = append(errs, fmt.Errorf("%smessage_type: %w", p, err))
-			}
-		} else if !slices.Contains(declared, v.Schema) {
-			errs = append(errs, fmt.Errorf("%sschema: the configuration has no schema %q: set %sNAME.type and its source or file", p, v.Schema, schemaKeys))
-		}
-		f.Validations = append(f.Validations, v)
-	}
-	return errs
-}
+const maxValidationTopics = 1000
 
-func readSchema(cfg *config.Config, prefix string) (s namedSchema, err error) {
-	kind, source, path := cfg.String(prefix+"type"), cfg.String(prefix+"source"), cfg.Path(prefix+"file")
+// CheckValidation returns an error if a validation cannot be stored. It does not check its schema.
+func CheckValidation(v Validation) error {
 	switch {
-	case kind == "":
-		return s, errors.New("type is not set: use json or protobuf")
-	case kind == "protobuf" && (source != "" || path == ""):
-		return s, errors.New("a Protobuf schema needs file, with the output of protoc --include_imports --descriptor_set_out, and no source")
-	case (source == "") == (path == ""):
-		return s, errors.New("set either source or file")
-	case path == "":
-		s.source = []byte(source)
-	default:
-		f, err := os.Open(path)
-		if err != nil {
-			return s, err
+	case len(v.Topics) > maxValidationTopics:
+		return fmt.Errorf("topics: a validation may have at most %d filters", maxValidationTopics)
+	case v.RefuseWills && v.FailureAction == failureIgnore:
+		return errors.New("refuse_wills needs the failure action drop or disconnect")
+	}
+	return cmp.Or(checkName(v.Name), v.checkTopics())
+}
+
+func (v Validation) checkTopics() error {
+	if len(v.Topics) == 0 {
+		return errors.New("topics is not set")
+	}
+	for _, filter := range v.Topics {
+		isShared := strings.HasPrefix(filter, "$share/") || strings.HasPrefix(filter, "$queue/")
+		if !topic.ValidFilter(filter) || strings.ContainsAny(filter, `"[]`) || isShared {
+			return fmt.Errorf("topics: %.200q is not a plain topic filter, such as sensors/# or plant/+/status", filter)
 		}
-		defer f.Close()
-		if s.source, err = io.ReadAll(io.LimitReader(f, schema.MaxSize+1)); err != nil {
-			return s, err
-		}
 	}
-	if len(s.source) > schema.MaxSize {
-		return s, fmt.Errorf("the schema is larger than %d MB", schema.MaxSize>>20)
-	}
-	if kind == "protobuf" {
-		s.Schema, err = schema.ParseProtobuf(s.source)
-	} else {
-		s.source = []byte(textfile.Decode(s.source))
-		s.Schema, err = schema.ParseJSON(string(s.source))
-	}
-	return s, err
+	return nil
 }
 
 // check is a validation that is in effect.
 type check struct {
-	validation
-	schema rulesql.Schema
+	Validation
+	fromFile  bool
+	schema    rulesql.Schema
+	broken    error // why there is no schema, so that all payloads fail
+	slowWills *verdicts
 	*validationCounters
 }
 
 type validationCounters struct{ passed, failed atomic.Int64 }
 
-// addChecks indexes the validations of s.file. They keep the counters that they had in old.
-func (s *ruleSet) addChecks(old *ruleSet) {
+// loadChecks indexes the validations of s.file and the stored ones. They keep the counters that they had in old.
+func (s *ruleSet) loadChecks(old *ruleSet, view raftstore.View) {
+	byName := map[string]*check{}
+	for name, text := range view.SchemaEntries(raftstore.KindValidation) {
+		c := &check{Validation: Validation{Name: name}}
+		c.broken = json.Unmarshal([]byte(text), &c.Validation)
+		byName[name] = c
+	}
 	for _, v := range s.file.Validations {
-		c := &check{v, s.file.Schemas[v.Schema].Schema, new(validationCounters)}
-		if i := slices.IndexFunc(old.checks, func(o *check) bool { return o.Name == v.Name }); i >= 0 {
-			c.validationCounters = old.checks[i].validationCounters
+		if byName[v.Name] != nil {
+			s.noteHidden(raftstore.KindValidation, v.Name)
+		}
+		byName[v.Name] = &check{Validation: v, fromFile: true}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		c := byName[name]
+		c.validationCounters, c.slowWills = new(validationCounters), new(verdicts)
+		c.broken = cmp.Or(c.broken, s.checkMessageType(c.Schema, c.MessageType))
+		if c.broken != nil {
+			s.schemaProblems = append(s.schemaProblems, fmt.Sprintf("all payloads fail the validation %s: %v", name, c.broken))
+		} else {
+			c.schema = s.schemas[c.Schema].compiled
+		}
+		if i := slices.IndexFunc(old.checks, func(o *check) bool { return o.Name == name }); i >= 0 {
+			o := old.checks[i]
+			c.validationCounters = o.validationCounters
+			if o.schema == c.schema && o.MessageType == c.MessageType {
+				c.slowWills = o.slowWills
+			}
 		}
 		s.checks = append(s.checks, c)
-		for _, filter := range v.Topics {
+		for _, filter := range c.Topics {
 			s.checked.add(filter)
 		}
 	}
@@ -174,38 +132,68 @@ func (s validatingSet) Match(name string) any {
 // maxReason limits the explanation of a failed check, in characters.
 const maxReason = 300
 
-// Validate implements engine.Validator.
-func (s validatingSet) Validate(m *engine.Message, quick bool) (invalid *engine.InvalidPayload, slow bool) {
+// finding is the result of one check.
+type finding struct {
+	*check
+	reason string // empty if the payload is valid
+}
+
+// examine appends the results of the checks for m, and has no other effect.
+func (s *ruleSet) examine(found []finding, m *engine.Message, quick bool) (_ []finding, slow bool) {
 	if m.Retain && len(m.Payload) == 0 { // it deletes a retained message
-		return nil, false
+		return found, false
 	}
 	var buffer [4]*check
-	checks := s.checksOf(m.Topic, buffer[:0])
-	errs := make([]error, 0, len(buffer))
-	for _, c := range checks { // all run before any is counted, because a slow one repeats them
-		err := rulesql.Validate(c.schema, m.Payload, c.MessageType, quick)
-		if err == rulesql.ErrSlow {
-			return nil, true
+	for _, c := range s.checksOf(m.Topic, buffer[:0]) {
+		if !quick {
+			if reason, known := c.slowWills.get(m.Payload); known {
+				found = append(found, finding{c, reason})
+				continue
+			}
 		}
-		errs = append(errs, err)
+		err := c.broken
+		if err == nil {
+			err = rulesql.Validate(c.schema, m.Payload, c.MessageType, quick)
+		}
+		switch err {
+		case rulesql.ErrSlow:
+			return nil, true
+		case nil:
+			found = append(found, finding{check: c})
+		default:
+			found = append(found, finding{c, strings.Map(printable, fmt.Sprintf("%.*s", maxReason, err))})
+		}
 	}
-	for i, c := range checks {
-		if errs[i] == nil {
-			c.passed.Add(1)
+	return found, false
+}
+
+func (f finding) rejects() bool { return f.reason != "" && f.FailureAction != failureIgnore }
+
+// Validate implements engine.Validator.
+func (s validatingSet) Validate(m *engine.Message, quick bool) (invalid *engine.InvalidPayload, slow bool) {
+	var buffer [4]finding
+	found, slow := s.examine(buffer[:0], m, quick)
+	return s.conclude(found, m), slow
+}
+
+// conclude counts and reports the results of the checks for m. It returns nil if m may be published.
+func (s *ruleSet) conclude(found []finding, m *engine.Message) (invalid *engine.InvalidPayload) {
+	for _, f := range found {
+		if f.reason == "" {
+			f.passed.Add(1)
 			continue
 		}
-		reason := strings.Map(printable, fmt.Sprintf("%.*s", maxReason, errs[i]))
-		s.reportFailure(c, m, reason)
-		if c.FailureAction == failureIgnore {
+		s.reportFailure(f.check, m, f.reason)
+		if !f.rejects() {
 			continue
 		}
 		if invalid == nil {
-			summary := "the payload fails the validation " + c.Name
-			invalid = &engine.InvalidPayload{Summary: summary, Reason: summary + ": " + reason}
+			summary := "the payload fails the validation " + f.Name
+			invalid = &engine.InvalidPayload{Summary: summary, Reason: summary + ": " + f.reason}
 		}
-		invalid.Disconnect = invalid.Disconnect || c.FailureAction == failureDisconnect
+		invalid.Disconnect = invalid.Disconnect || f.FailureAction == failureDisconnect
 	}
-	return invalid, false
+	return invalid
 }
 
 // printable replaces the characters that must not appear in an MQTT string.
@@ -225,6 +213,10 @@ func (s *ruleSet) reportFailure(c *check, m *engine.Message, reason string) {
 	// The reason may quote the payload, so only the publisher and rules get it.
 	s.e.eventAlarms.Raise(alarm.ValidationFailures.NewFor(c.Name, fmt.Sprintf(
 		`invalid messages are %s, most recently from %.100q; see why with: lacewing ctl rules try 'SELECT reason FROM "$events/schema_validation_failed"'`, outcome, m.From)))
+	s.emitFailure(c, m, reason)
+}
+
+func (s *ruleSet) emitFailure(c *check, m *engine.Message, reason string) {
 	if len(s.byEvent[rulesql.ValidationFailed]) > 0 {
 		emitter{s.e, rulesql.ValidationFailed}.emit(input{client: publisherOf(m), m: m}, field("validation", str(c.Name)), field("reason", str(reason)))
 	}
@@ -244,4 +236,18 @@ func (e *Engine) Validations() (all []ValidationStats) {
 	return all
 }
 
-var _ engine.Validator = validatingSet{}
+// ValidationInfo describes a validation that a node has.
+type ValidationInfo struct {
+	Validation
+	FromFile bool
+}
+
+// ValidationDefinitions returns the validations of this node, sorted by name.
+func (e *Engine) ValidationDefinitions() (all []ValidationInfo) {
+	for _, c := range e.current.Load().checks {
+		all = append(all, ValidationInfo{c.Validation, c.fromFile})
+	}
+	return all
+}
+
+var _ engine.EarlyValidator = validatingSet{}

@@ -62,6 +62,9 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	for _, m := range s.mismatches[r.Name] {
 		warnings = append(warnings, m.text)
 	}
+	for _, name := range s.missingSchemas(r) {
+		warnings = append(warnings, fmt.Sprintf("schema %.140q does not exist, so the statement fails: create it with lacewing ctl schemas add", name))
+	}
 	return warnings
 }
 

@@ -1,6 +1,6 @@
 // Package sparkplug is the plugin that makes the broker a Sparkplug Aware MQTT Server. It retains each NBIRTH and DBIRTH on
-// $sparkplug/certificates/ followed by its topic. Retained messages are persisted and copied to all nodes, so the plugin has no
-// state. The rule engine reads the names and data types of metrics from them.
+// $sparkplug/certificates/ followed by its topic. Retained messages are persisted and copied to all nodes. The rule engine reads the
+// names and data types of metrics from them, unless the plugin has recorded a [spbsession.Doubt].
 package sparkplug
 
 import (
@@ -14,11 +14,11 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/eventalarm"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbsession"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbtopic"
 )
 
@@ -38,14 +38,18 @@ type certificates struct {
 	log    *slog.Logger
 	alarms *eventalarm.Set
 	remove func()
+
+	started  time.Time
+	sessions sessions
 }
 
 // Start implements plugins.Plugin.
 func (c *certificates) Start(_ context.Context, env plugins.Env) error {
 	c.engine, c.log, c.alarms = env.Engine, loglimit.Logger(env.Logger, 5, 10*time.Second), eventalarm.New(env.Engine)
+	c.started, c.sessions.all = time.Now(), map[string]spbsession.Session{}
 	c.engine.SetImpliedFilters(birthFilters)
 	c.remove = c.engine.AddHooks(spbtopic.Plugin, engine.Hooks{
-		Publish: protect, Accepted: c.store,
+		Publish: protect, Accepted: c.observe,
 		Foresee: func(m *engine.Message) (handled bool, code packet.ReasonCode, why string) {
 			if handled, code = protect(m); code.Failed() {
 				why = "clients cannot publish below " + spbtopic.Root + "/"
@@ -72,16 +76,32 @@ func protect(m *engine.Message) (handled bool, code packet.ReasonCode) {
 	return false, packet.Success
 }
 
-// store publishes the certificate of a birth. It is retained before the birth itself is routed, and so before the publisher's
-// next message is read.
-func (c *certificates) store(m *engine.Message) {
-	if !strings.Contains(m.Topic, "BIRTH/") {
+// observe sees each message before the rules do.
+func (c *certificates) observe(m *engine.Message) {
+	if !strings.Contains(m.Topic, spbtopic.Namespace) {
 		return
 	}
 	t, ok := spbtopic.Parse(m.Topic)
-	if !ok || !t.IsBirth() || !spbtopic.MayHaveCertificates(t.Prefix) || spbtopic.IsReserved(t.Prefix) {
+	if !ok || t.IsCommand() {
 		return
 	}
+	if spbtopic.IsReserved(t.Prefix) {
+		var isCertificate bool
+		t.Prefix, isCertificate = strings.CutSuffix(t.Prefix, spbtopic.Root+"/"+spbtopic.Certificates+"/")
+		if isCertificate && m.Retain && t.Type == "NBIRTH" {
+			c.begin(t)
+		}
+		return
+	}
+	if t.IsBirth() && spbtopic.MayHaveCertificates(t.Prefix) {
+		c.store(t, m)
+	}
+	c.follow(t, m)
+}
+
+// store publishes the certificate of a birth. It is retained before the birth itself is routed, and so before the publisher's
+// next message is read.
+func (c *certificates) store(t spbtopic.Topic, m *engine.Message) {
 	// With QoS 1, a limit gives an error. From makes the certificate count toward the publisher's share of the store.
 	name := t.Certificate()
 	var err error = engine.ErrBadTopic
@@ -105,40 +125,31 @@ func (c *certificates) store(m *engine.Message) {
 	}
 }
 
-// birthFilters returns the filters for the births whose certificates a filter matches. There can be several, because the length of
-// a mountpoint in front of $sparkplug is not known.
-func birthFilters(filter string) (implied []string) {
+// birthFilters returns the filter for the births whose certificates a filter receives. Only a filter with the level $sparkplug needs
+// one: a + does not stand for that level (see topic.Hidden), and a # that does matches the births too.
+func birthFilters(filter string) []string {
 	levels := strings.Split(filter, "/")
-	for i, level := range levels {
-		first := i == 0 || i == 2 && levels[0]+"/" == topic.TenantPrefix // a wildcard in that level does not match $
-		if level != spbtopic.Root && (level != "+" || first) || len(levels)-i > maxCertificateLevels+1 {
-			continue
-		}
-		if !spbtopic.MayHaveCertificates(strings.Join(levels[:i], "/")+"/") || !matchesCertificates(levels[i:]) {
-			continue
-		}
-		if rest := strings.Join(levels[i:], "/"); strings.HasSuffix("+/+/+/+/#", rest) {
-			continue // it matches the births too
-		}
-		below := []string{"#"}
-		if len(levels) > i+3 {
-			below = levels[i+3:]
-		}
-		implied = append(implied, strings.Join(slices.Concat(levels[:i], []string{spbtopic.Namespace}, below), "/"))
+	i := slices.Index(levels, spbtopic.Root)
+	if i < 0 || !spbtopic.MayHaveCertificates(strings.Join(levels[:i], "/")+"/") || !matchesCertificates(levels[i:]) {
+		return nil
 	}
-	return implied
+	below := []string{"#"}
+	if len(levels) > i+3 {
+		below = levels[i+3:]
+	}
+	return []string{strings.Join(slices.Concat(levels[:i], []string{spbtopic.Namespace}, below), "/")}
 }
 
 // maxCertificateLevels is the number of levels of $sparkplug/certificates/spBv1.0/GROUP/DBIRTH/EDGE/DEVICE.
 const maxCertificateLevels = 7
 
-// matchesCertificates reports whether the levels of a filter match the topic of any certificate without a prefix.
+// matchesCertificates reports whether the levels of a filter match the topic of any certificate or doubt without a prefix.
 func matchesCertificates(levels []string) bool {
 	for i, level := range levels {
 		switch {
 		case level == "#":
 			return true
-		case level == "+":
+		case level == "+", i == 1 && level == spbtopic.Doubts:
 		case i < 3 && level != [...]string{spbtopic.Root, spbtopic.Certificates, spbtopic.Namespace}[i], i == 4 && level != "NBIRTH" && level != "DBIRTH":
 			return false
 		}

@@ -83,7 +83,7 @@ func TestCertificatesNeedAccessToTheBirths(t *testing.T) {
 	remove := b.Engine.AddAuthorizer("test", 0, onlyGroup("mine"))
 	host := b.Connect(plugintest.Anonymous("host"))
 	for filter, allowed := range map[string]bool{
-		root + "spBv1.0/mine/#": true, root + "spBv1.0/other/NBIRTH/e": false, "$sparkplug/#": false, "$share/s/$sparkplug/+/+/other/#": false,
+		root + "spBv1.0/mine/#": true, root + "spBv1.0/other/NBIRTH/e": false, "$sparkplug/#": false, "$sparkplug/doubts/#": false, "$share/s/$sparkplug/+/+/other/#": false,
 	} {
 		if code := host.Subscribe(filter); code.Failed() == allowed {
 			t.Errorf("%s: got %v", filter, code)
@@ -135,11 +135,24 @@ func TestBirthIsStoredWhileTheNodeCatchesUp(t *testing.T) {
 }
 
 func TestOrdinaryFiltersImplyNothing(t *testing.T) {
-	for _, filter := range []string{"#", "+/+/+/+/+/+", "spBv1.0/+/+/#", "spBv1.0/+/DDATA/+/+", "plant/+/+/temp", "$SYS/+/+/+/x/#", "$tenant/a/+/+/+/x/#"} {
+	for _, filter := range []string{"#", "+/+/+/+/+/+", "spBv1.0/+/+/#", "spBv1.0/+/DDATA/+/+", "plant/+/+/temp", "site/+/+/+/alarms/#", "acme/+/+/+/+/+/oee", "$SYS/+/+/+/x/#", "$tenant/a/+/+/+/x/#"} {
 		if got := birthFilters(filter); got != nil {
 			t.Errorf("%s implies %q", filter, got)
 		}
 	}
+}
+
+func TestWildcardsDoNotReceiveCertificates(t *testing.T) {
+	b, edge := start(t, engine.RetainerOptions{})
+	const filter, birth = "site/+/+/+/alarms/#", "spBv1.0/alarms/NBIRTH/e"
+	host := b.Connect(plugintest.Anonymous("host"))
+	host.Subscribe(filter)
+	host.Subscribe("$share/s/" + filter)
+	edge.Publish("site/"+birth, "birth", false)
+	host.Subscribe(filter)
+	host.WantNothing("the filter has not been checked for access to the birth")
+	host.Subscribe("site/$sparkplug/+/+/alarms/#")
+	host.Want("site/"+root+birth, "birth")
 }
 
 // FuzzBirthFilters checks that whoever can read a certificate has been checked for a filter that matches its birth.
@@ -154,7 +167,7 @@ func FuzzBirthFilters(f *testing.F) {
 		if !ok || !birth.IsBirth() || !spbtopic.MayHaveCertificates(birth.Prefix) || !topic.ValidName(name) || !topic.ValidFilter(filter) || !topic.Match(filter, birth.Certificate()) {
 			return
 		}
-		if !slices.ContainsFunc(append(birthFilters(filter), filter), func(checked string) bool { return topic.Match(checked, name) }) {
+		if !topic.Hidden(filter, birth.Certificate()) && !slices.ContainsFunc(append(birthFilters(filter), filter), func(checked string) bool { return topic.Match(checked, name) }) {
 			t.Errorf("%s matches the certificate of %s, but implies only %q", filter, name, birthFilters(filter))
 		}
 	})

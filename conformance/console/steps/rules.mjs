@@ -19,6 +19,24 @@ export default async function ({ page, main, step, go, button, link, field, row,
 		}
 	})
 
+	await step('a schema and its validation are created', async () => {
+		await go('schemas')
+		await button('New schema').click()
+		await field('Name').fill('meter')
+		await field('Definition').fill('{"requried": ["kwh"]}')
+		await picture('schema form')
+		await button('Create').click()
+		await see('meter: the keyword "requried" is unknown, so it checks nothing')
+		await button('New validation').click()
+		await field('Name').fill('checked')
+		await field('Topic filters').fill('checked/#/x')
+		await button('Create').click()
+		await errorAt('Topic filters', /not a plain topic filter/)
+		await field('Topic filters').fill('checked/#')
+		await button('Create').click()
+		await row('checked/#').waitFor()
+	})
+
 	await step('a sink is tested and created', async () => {
 		await go('sinks')
 		await link('New sink').click()

@@ -103,7 +103,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await row('reader').filter({ hasText: 'plant/#' }).waitFor()
 	})
 
-	await step('the largest users of space are listed, and delayed messages are deleted', async () => {
+	await step('the largest space holders are listed, and delayed messages are deleted', async () => {
 		for (const topic of ['later/1', 'later/2', 'other']) await publish(`$delayed/3600/${topic}`, `for ${topic}`)
 		await go('usage?resource=memory')
 		await row('reader').first().waitFor()

@@ -36,6 +36,7 @@ export const views: Record<ViewName, View> = {
 	rule: { parent: 'rules', role: 'admin' },
 	sinks: { section: 'integration', icon: 'database', role: 'admin' },
 	sink: { parent: 'sinks', role: 'admin' },
+	schemas: { section: 'integration', icon: 'braces', role: 'admin' },
 	connectors: { section: 'integration', icon: 'exchange' },
 	bridge: { parent: 'connectors' },
 	webhook: { parent: 'connectors' },

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // A chart of one numeric field of recorded messages, with a line for each topic. The node aggregates the values, and does so again for each zoom.
 import { computed } from 'vue'
-import { count, millis, moment, plain, reading } from '../format'
+import { count, millis, moment, plain, reading, sentence } from '../format'
 import { load } from '../poll'
 import { parameter } from '../route'
 import { t } from '../texts'
@@ -73,6 +73,7 @@ const zoom = (from: number, to: number) => emit('zoom', between(Math.floor(from 
 				{{ data.reached ? s.truncated_at(moment(data.reached)) : s.truncated }}
 				<template #actions><button v-if="data.reached && seconds(data.reached) > seconds(data.since)" type="button" @click="emit('zoom', between(data.since, data.reached))">{{ s.earlier }}</button></template>
 			</Notice>
+			<Notice v-if="data.warning" tone="warning">{{ plain(sentence(data.warning)) }}</Notice>
 			<Empty v-if="!data.points.length" :text="s.no_values" />
 			<div v-else class="stack tight">
 				<Chart :label="labelOf(data.field)" :times="times" :lines="lines" :format="reading" :height="220" :period="[seconds(data.since), seconds(data.until)]" readings :band="band" zooms @zoom="zoom" />

@@ -7,7 +7,7 @@ import Card from '../ui/Card.vue'
 import Chart from '../ui/Chart.vue'
 import Icon from '../ui/Icon.vue'
 import MessageList from './MessageList.vue'
-import { numericFields, watchMessages } from './messages'
+import { samplesOf, watchMessages } from './messages'
 
 const props = defineProps<{ filter: string }>()
 const { messages, missed, paused, error } = watchMessages(props.filter)
@@ -15,22 +15,23 @@ const listed = 50
 const plotted = 6 // topics; each has its own color
 
 type Message = (typeof messages.value)[number]
-const cache = new WeakMap<Message, Message & { raw: Uint8Array; fields: Map<string, number> }>()
+const cache = new WeakMap<Message, Message & { raw: Uint8Array; samples: ReturnType<typeof samplesOf> }>()
 const decoded = computed(() =>
 	messages.value.map((m) => {
 		if (!cache.has(m)) {
 			const raw = fromBase64(m.payload)
-			cache.set(m, { ...m, raw, fields: numericFields({ raw, decoded: m.decoded }) })
+			cache.set(m, { ...m, raw, samples: samplesOf({ ...m, raw }) })
 		}
 		return cache.get(m)!
 	}),
 )
 
-const fields = computed(() => [...new Set(decoded.value.toReversed().flatMap((m) => [...m.fields.keys()]))].slice(0, 100))
+const samples = computed(() => decoded.value.toReversed().flatMap((m) => m.samples))
+const fields = computed(() => [...new Set(samples.value.flatMap((m) => [...m.fields.keys()]))].slice(0, 100))
 const picked = ref<string>()
 const field = computed({ get: () => picked.value ?? fields.value[0], set: (name) => (picked.value = name) })
 const plot = computed(() => {
-	const all = decoded.value.filter((m) => m.fields.has(field.value!))
+	const all = samples.value.filter((m) => m.fields.has(field.value!))
 	const topics = [...new Set(all.map((m) => m.topic))].sort()
 	const points = all.filter((m) => topics.indexOf(m.topic) < plotted).sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
 	return {

@@ -57,3 +57,10 @@ export function numericFields(m: Content): Map<string, number> {
 	visit(parseJson(text) ?? text, '', 0) // devices also send numbers that JSON does not allow, such as 05 and +1.5
 	return found
 }
+
+/** Returns the numbers in a message with their times. Only a Sparkplug message has several samples. */
+export function samplesOf(m: Content & { topic: string; at: string }) {
+	const { topic, raw, decoded } = m
+	if (!decoded?.samples) return [{ topic, at: m.at, fields: numericFields(m) }]
+	return decoded.samples.map(({ at, values }) => ({ topic, at, fields: numericFields({ raw, decoded: { ...decoded, values } }) }))
+}

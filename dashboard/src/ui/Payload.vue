@@ -6,6 +6,7 @@ import { bytes, parseJson, plain, sentence, utf8 } from '../format'
 import { t } from '../texts'
 import Json from './Json.vue'
 import Name from './Name.vue'
+import Notice from './Notice.vue'
 import Segments from './Segments.vue'
 
 type Form = 'decoded' | 'json' | 'text' | 'hex'
@@ -43,6 +44,7 @@ const cut = computed(() => (form.value === 'hex' ? Math.min(dumped, props.raw.le
 			<span class="quiet small">{{ decoded ? (formatNames[decoded.format] ?? decoded.format) + ' · ' : '' }}{{ bytes(size ?? raw.length) }}{{ cut ? ' · ' + t.payload.cut : '' }}</span>
 			<slot />
 		</div>
+		<Notice v-if="form === 'decoded' && decoded?.warning" tone="warning">{{ plain(sentence(decoded.warning)) }}</Notice>
 		<Json v-if="form === 'decoded' && decoded?.json" :text="decoded.json" />
 		<p v-else-if="form === 'decoded'" class="critical">{{ plain(sentence(decoded?.error ?? '')) }}</p>
 		<Json v-else-if="form === 'json'" :text="text!" />

@@ -13,6 +13,9 @@ const (
 	maxDecodeTime   = time.Second
 )
 
+// Place says where a message is recorded.
+type Place = rules.Place
+
 // PayloadDecoder decodes the payloads of one response.
 type PayloadDecoder struct {
 	engine   *rules.Engine // nil if nothing is decoded
@@ -30,12 +33,12 @@ func (s *Rules) PayloadDecoder(wanted bool) *PayloadDecoder {
 
 // Decode returns the decoded form of a payload whose complete size is size. It returns nil if the format is unknown, and for the
 // rest of a response that has reached its limits.
-func (p *PayloadDecoder) Decode(topic string, payload []byte, size int, at time.Time) *api.DecodedPayload {
+func (p *PayloadDecoder) Decode(topic string, payload []byte, size int, at time.Time, place Place) *api.DecodedPayload {
 	if p.engine == nil || p.room <= 0 || time.Now().After(p.deadline) {
 		return nil
 	}
-	d, known := p.engine.Decode(topic, payload, at)
-	out := &api.DecodedPayload{Format: d.Format}
+	d, known := p.engine.Decode(topic, payload, at, place)
+	out := &api.DecodedPayload{Format: d.Format, Warning: d.Warning}
 	switch {
 	case !known:
 		return nil
@@ -45,6 +48,10 @@ func (p *PayloadDecoder) Decode(topic string, payload []byte, size int, at time.
 		out.Error = d.Err.Error()
 	case d.Format == rules.FormatSparkplug:
 		out.Json, out.Values = string(d.JSON), string(d.Values)
+		for _, s := range d.Samples {
+			out.Samples = append(out.Samples, api.DecodedSamples{At: s.At.UTC(), Values: string(s.Values)})
+			p.room -= len(s.Values)
+		}
 	default:
 		out.Json = string(d.JSON)
 	}

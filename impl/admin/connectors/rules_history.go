@@ -43,9 +43,9 @@ func (s *Rules) tryOnHistory(ctx context.Context, r rules.Rule, period streams.S
 	}
 	audit.Target(ctx, "stream "+stream)
 	end, late := time.Now().Add(duration), false
-	complete, err := s.streams.Search(ctx, stream, period, duration, func(m *engine.StreamMessage) bool {
+	complete, err := s.streams.Search(ctx, stream, period, duration, func(m *engine.StreamMessage, place Place) bool {
 		if late = time.Now().After(end); !late { // a statement can take seconds
-			out.Items = append(out.Items, outcomeToAPI(s.cluster.NodeName(), try(&m.Message)))
+			out.Items = append(out.Items, outcomeToAPI(s.cluster.NodeName(), try(&m.Message, place)))
 		}
 		return !late && len(out.Items) < limit
 	})

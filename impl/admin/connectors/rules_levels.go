@@ -14,6 +14,7 @@ import (
 const (
 	deadLettersLevel = 9
 	payloadsLevel    = 11
+	samplesLevel     = 12
 )
 
 // feature is a part of a rule or sink that a node below level would ignore, or would not run at all.
@@ -31,6 +32,8 @@ var addedFunctions = map[string]struct{ level, oldArgs int }{
 	"schema_decode": {level: payloadsLevel}, "schema_check": {level: payloadsLevel},
 	"str_utf8": {level: payloadsLevel}, "str_utf16_le": {level: payloadsLevel}, "sqlserver_bin2hexstr": {level: payloadsLevel},
 	"base64_encode": {payloadsLevel, 1}, "base64_decode": {payloadsLevel, 1}, "bin2hexstr": {payloadsLevel, 1}, "hexstr2bin": {payloadsLevel, 1},
+
+	"spb_samples": {level: samplesLevel},
 }
 
 // requireSupport returns an error if a member is too old for one of the features.
@@ -66,6 +69,9 @@ func featuresOfRule(r rules.Rule) (all []feature) {
 	}
 	if slices.Contains(statement.Reads, "connection") {
 		all = append(all, feature{"the field connection", payloadsLevel})
+	}
+	if slices.Contains(statement.Reads, rules.SequenceField) {
+		all = append(all, feature{"the field sequence", samplesLevel})
 	}
 	if slices.Contains(statement.Events, rulesql.ValidationFailed) {
 		all = append(all, feature{"the event " + rulesql.ValidationFailed.Name(statement.Dialect), payloadsLevel})

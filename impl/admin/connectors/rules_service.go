@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Rules manages rules and sinks. It is safe for concurrent use.
+// Rules manages rules, sinks, schemas and validations. It is safe for concurrent use.
 //
 // A change is checked on the node that receives it, stored through raft, and awaited on every reachable node. Counters,
 // errors and trials are local to each node, and are merged here.
@@ -34,6 +34,8 @@ const (
 	askFiles      admin.Query[struct{}, digests]              = "rules.files"
 	askStartTrial admin.Query[trialStart, bool]               = "rules.trial.start"
 	askReadTrial  admin.Query[trialRead, trialReport]         = "rules.trial.read"
+
+	askValidations admin.Query[struct{}, []rules.ValidationStats] = "rules.validations"
 )
 
 // NewRules returns a Rules, and registers its queries.
@@ -45,6 +47,7 @@ func NewRules(connectors *Service, recorded *streams.Service) *Rules {
 	})
 	answer(s, q, askStats, func(e *rules.Engine, name string) (map[string]rules.Stats, error) { return e.Stats(name), nil })
 	answer(s, q, askFiles, func(e *rules.Engine, _ struct{}) (digests, error) { return e.FileDigests(), nil })
+	answer(s, q, askValidations, func(e *rules.Engine, _ struct{}) ([]rules.ValidationStats, error) { return e.Validations(), nil })
 	answer(s, q, askStartTrial, startTrial)
 	answer(s, q, askReadTrial, readTrial)
 	return s

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
 // The limits of queries on one node.
@@ -196,7 +197,7 @@ func applyCursor(q *engine.StreamQuery, cursor string) error {
 
 // Search passes the selected messages to visit, oldest first, until visit returns false or the time is over. It reports
 // whether the time was sufficient.
-func (s *Service) Search(ctx context.Context, name string, sel Selection, limit time.Duration, visit func(*engine.StreamMessage) bool) (complete bool, err error) {
+func (s *Service) Search(ctx context.Context, name string, sel Selection, limit time.Duration, visit func(*engine.StreamMessage, rules.Place) bool) (complete bool, err error) {
 	q, err := sel.Query()
 	if err != nil {
 		return false, err
@@ -210,7 +211,7 @@ func (s *Service) Search(ctx context.Context, name string, sel Selection, limit 
 }
 
 // scan is Search for a caller that has a slot.
-func (s *Service) scan(ctx context.Context, name string, q engine.StreamQuery, limit time.Duration, visit func(*engine.StreamMessage) bool) (complete bool, err error) {
+func (s *Service) scan(ctx context.Context, name string, q engine.StreamQuery, limit time.Duration, visit func(*engine.StreamMessage, rules.Place) bool) (complete bool, err error) {
 	q.MaxBytes = scanBytes
 	for end, id := time.Now().Add(limit), ""; time.Now().Before(end); {
 		b, err := s.read(ctx, name, &q)
@@ -221,7 +222,7 @@ func (s *Service) scan(ctx context.Context, name string, q engine.StreamQuery, l
 			return false, errReplaced(name)
 		}
 		for i := range b.Messages {
-			if !visit(&b.Messages[i]) {
+			if !visit(&b.Messages[i], rules.Place{Stream: name, StreamID: id, Offset: b.Messages[i].Offset}) {
 				return true, nil
 			}
 		}

@@ -1,7 +1,9 @@
 package streams
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -40,50 +42,148 @@ func (s *Service) Series(ctx context.Context, name string, p api.GetStreamSeries
 		return out, Translate(name, err)
 	}
 
-	since, until := periodOf(q, info)
-	points := int64(conv.Or(p.Points, 200))
-	width := (until - since + points - 1) / points
-	intervals := make([]interval, (until-since+width-1)/width)
-	out.Since, out.Until, out.IntervalMs = time.UnixMilli(since).UTC(), time.UnixMilli(until).UTC(), width
 	q.Backward, q.To = true, info.LastOffset+1
-	reached := out.Until
-	byTopic, maxTopics := map[string][]interval{}, conv.Deref(p.Topics)
-	decoder := rules.Of(s.cluster.Plugins)
-	complete, err := s.scan(ctx, name, q, seriesTime, func(m *engine.StreamMessage) bool {
-		reached = m.At
-		v, ok := field.Read(m.Payload)
-		if !ok && decoder != nil {
-			d, _ := decoder.Decode(m.Topic, m.Payload, m.At) // without values, the message is skipped
-			v, ok = field.Read(d.Values)
-		}
-		if !ok {
-			out.Skipped++
-			return true
-		}
-		// A message can lie outside the default period, for example after a step of the clock.
-		i := max(0, min((m.At.UnixMilli()-since)/width, int64(len(intervals)-1)))
-		intervals[i].add(v)
-		if byTopic[m.Topic] == nil && len(byTopic) < maxTopics {
-			byTopic[strings.Clone(m.Topic)] = make([]interval, len(intervals))
-		}
-		if own := byTopic[m.Topic]; own != nil {
-			own[i].add(v)
-		} else if maxTopics > 0 && out.MoreTopics == nil {
-			out.MoreTopics = new(true)
-		}
-		return true
+	blank := aggregation{
+		query: q, field: field, decoder: rules.Of(s.cluster.Plugins), points: int64(conv.Or(p.Points, 200)), maxTopics: conv.Deref(p.Topics),
+	}
+	blank.since, blank.until = periodOf(q, info)
+	a := blank
+	err = s.aggregate(ctx, info, &a)
+	if err == nil && !a.out.Truncated && a.earliest < a.since { // the default period has to include the buffered samples
+		blank.since = a.earliest
+		a = blank
+		err = s.aggregate(ctx, info, &a)
+	}
+	return a.result(), err
+}
+
+// maxLateness is how long after a period the Sparkplug samples that belong to it are looked for.
+const maxLateness = 24 * time.Hour
+
+// aggregation builds a series. Its times are in Unix milliseconds.
+type aggregation struct {
+	query        engine.StreamQuery
+	field        *rulesql.NumberField
+	decoder      *rules.Engine // nil while the rule engine is not running
+	points       int64
+	maxTopics    int
+	since, until int64
+
+	out          api.StreamSeries
+	intervals    []interval
+	byTopic      map[string][]interval
+	earliest     int64 // of the samples that precede a default period, or else since
+	reached      time.Time
+	hasSparkplug bool
+}
+
+// aggregate passes the messages of a's period to it, and then the later ones that may have samples of that period.
+func (s *Service) aggregate(ctx context.Context, info engine.StreamInfo, a *aggregation) error {
+	width := (a.until - a.since + a.points - 1) / a.points
+	a.out.Since, a.out.Until, a.out.IntervalMs = time.UnixMilli(a.since).UTC(), time.UnixMilli(a.until).UTC(), width
+	a.intervals, a.byTopic = make([]interval, (a.until-a.since+width-1)/width), map[string][]interval{}
+	a.earliest, a.reached = a.since, a.out.Until
+	deadline := time.Now().Add(seriesTime)
+	complete, err := s.scan(ctx, info.Name, a.query, seriesTime, a.addMessage)
+	if !complete || a.out.Truncated {
+		a.out.Truncated, a.out.Reached = true, new(a.reached.UTC())
+		return err
+	}
+	namesSparkplug := slices.ContainsFunc(slices.Concat(a.query.Filters, info.Filters), func(f string) bool { return strings.Contains(f, "spBv1.0") })
+	if a.query.Until.IsZero() || (!a.hasSparkplug && !namesSparkplug) {
+		return nil
+	}
+	later := a.query
+	later.Backward, later.Since, later.Until = false, a.query.Until, a.query.Until.Add(maxLateness)
+	complete, err = s.scan(ctx, info.Name, later, time.Until(deadline), func(m *engine.StreamMessage, place rules.Place) bool {
+		d := a.decode(m, place)
+		a.addSamples(m.Topic, d.Samples)
+		return !a.out.Truncated
 	})
-	if !complete {
-		out.Truncated, out.Reached = true, new(reached.UTC())
+	if !complete || a.out.Truncated {
+		a.out.Truncated = false
+		a.out.Warning = cmp.Or(a.out.Warning, "buffered samples may be missing, because the time did not suffice to read the messages after the period")
 	}
-	out.Points = pointsOf(intervals, since, width)
-	if maxTopics > 0 {
-		out.Topics = &[]api.TopicSeries{}
-		for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
-			*out.Topics = append(*out.Topics, api.TopicSeries{Topic: topic, Points: pointsOf(byTopic[topic], since, width)})
+	return err
+}
+
+func (a *aggregation) decode(m *engine.StreamMessage, place rules.Place) (d rules.Decoded) {
+	if a.decoder != nil {
+		d, _ = a.decoder.Decode(m.Topic, m.Payload, m.At, place) // without values, the message is skipped
+	}
+	a.hasSparkplug = a.hasSparkplug || d.Format == rules.FormatSparkplug
+	a.out.Truncated = errors.Is(d.Err, rules.ErrBirthsPending)
+	return d
+}
+
+// addMessage adds the values of a message of the period, and reports whether to continue.
+func (a *aggregation) addMessage(m *engine.StreamMessage, place rules.Place) bool {
+	v, ok := a.field.Read(m.Payload)
+	var d rules.Decoded
+	if !ok {
+		d = a.decode(m, place)
+		v, ok = a.field.Read(d.Values)
+	}
+	if d.Err != nil {
+		d.Warning = d.Err.Error()
+	}
+	switch {
+	case a.out.Truncated:
+		a.out.Warning = d.Warning
+		return false
+	case a.addSamples(m.Topic, d.Samples):
+	case ok:
+		a.add(m.Topic, m.At.UnixMilli(), v)
+	default:
+		a.out.Skipped++
+		a.out.Warning = cmp.Or(a.out.Warning, d.Warning)
+	}
+	a.reached = m.At
+	return true
+}
+
+// addSamples adds the samples that lie in the period, and reports whether any sample has the field.
+func (a *aggregation) addSamples(topic string, all []rules.Samples) (found bool) {
+	for _, s := range all {
+		v, ok := a.field.Read(s.Values)
+		found = found || ok
+		at := s.At.UnixMilli()
+		isOutside := (!a.query.Since.IsZero() && at < a.since) || (!a.query.Until.IsZero() && at >= a.until)
+		switch {
+		case !ok || isOutside:
+		case at < a.since-a.out.IntervalMs:
+			a.earliest = min(a.earliest, at)
+		default:
+			a.add(topic, at, v)
 		}
 	}
-	return out, err
+	return found
+}
+
+func (a *aggregation) add(topic string, at int64, v float64) {
+	// A message can lie outside the default period, for example after a step of the clock.
+	i := max(0, min((at-a.since)/a.out.IntervalMs, int64(len(a.intervals)-1)))
+	a.intervals[i].add(v)
+	if a.byTopic[topic] == nil && len(a.byTopic) < a.maxTopics {
+		a.byTopic[strings.Clone(topic)] = make([]interval, len(a.intervals))
+	}
+	if own := a.byTopic[topic]; own != nil {
+		own[i].add(v)
+	} else if a.maxTopics > 0 && a.out.MoreTopics == nil {
+		a.out.MoreTopics = new(true)
+	}
+}
+
+func (a *aggregation) result() api.StreamSeries {
+	out := a.out
+	out.Points = pointsOf(a.intervals, a.since, out.IntervalMs)
+	if a.maxTopics > 0 {
+		out.Topics = &[]api.TopicSeries{}
+		for _, topic := range slices.Sorted(maps.Keys(a.byTopic)) {
+			*out.Topics = append(*out.Topics, api.TopicSeries{Topic: topic, Points: pointsOf(a.byTopic[topic], a.since, out.IntervalMs)})
+		}
+	}
+	return out
 }
 
 // pointsOf returns the intervals that have values. since and width are in milliseconds.

@@ -167,6 +167,19 @@ func Size(o *engine.Outbox, i engine.OutboxInfo) int {
 	return bytes
 }
 
+// ResetCounters clears the counters, the rates and the latest error, for a new connector that has the name of a deleted one.
+func (q *Queue) ResetCounters() {
+	evicted := q.Info().Dropped
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, counter := range []*atomic.Int64{&q.Sent, &q.Received, &q.Late, &q.deadLettered} {
+		counter.Store(0)
+	}
+	q.evicted, q.dropped = evicted, 0
+	q.sent, q.received, q.out, q.in = 0, 0, 0, 0
+	q.err, q.errAt = nil, time.Time{}
+}
+
 // Describe returns the queue's metrics. The secrets of cfg are removed from the latest error.
 func (q *Queue) Describe(cfg *config.Config) plugins.Connector {
 	i, dead := q.Info(), q.dead.Info()

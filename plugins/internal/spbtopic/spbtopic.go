@@ -17,6 +17,9 @@ const (
 	Namespace    = "spBv1.0"
 )
 
+// Doubts takes the place of Certificates in the topic that says why a certificate may be outdated.
+const Doubts = "doubts"
+
 // Topic is a topic of the form [PREFIX/]spBv1.0/GROUP/TYPE/EDGE[/DEVICE].
 type Topic struct {
 	Prefix            string // a tenant's prefix, a mountpoint or both; it is empty or ends with a slash
@@ -60,6 +63,17 @@ func (t Topic) Certificate() string {
 	}
 	return t.Prefix + middle + t.Group + "/DBIRTH/" + t.Edge + "/" + t.Device
 }
+
+// Doubt returns the topic on which the doubts about the births of t's edge node are retained.
+func (t Topic) Doubt() string {
+	return t.Prefix + Root + "/" + Doubts + "/" + Namespace + "/" + t.Group + "/NBIRTH/" + t.Edge
+}
+
+// EdgeNode returns t without its type and its device.
+func (t Topic) EdgeNode() Topic { return Topic{Prefix: t.Prefix, Group: t.Group, Edge: t.Edge} }
+
+// IsCommand reports whether t is an NCMD or a DCMD, which the edge node receives.
+func (t Topic) IsCommand() bool { return t.Type[1:] == "CMD" }
 
 // IsReserved reports whether a topic lies below a level $sparkplug.
 func IsReserved(name string) bool {

@@ -7,7 +7,7 @@ export default {
 		used_of: (used: string, capacity: string) => `${used} of ${capacity} in use`,
 		missing: (nodes: string) => `These nodes are down or run an older release, so they are not listed: ${nodes}`,
 		groups: 'Largest groups',
-		holders: 'Largest users of space',
+		holders: 'Largest space holders',
 		group: 'Group',
 		holder: 'Name',
 		holder_count: 'Members',
@@ -19,7 +19,7 @@ export default {
 		limited_about: '“Limited” means that it has reached its fair share, so it drops or rejects messages',
 		none: 'Nothing takes space here yet. Queues, streams, and retained and delayed messages appear when they do.',
 		on_disk: 'On disk',
-		on_disk_about: 'The size including overhead. It is known for the 20 largest groups and users of space on a node.',
+		on_disk_about: 'The size including overhead. It is known for the 20 largest groups and space holders on a node.',
 	},
 	delayed: {
 		title: 'Delayed messages',

@@ -84,7 +84,7 @@ var decodeCases = map[Format][]decodeCase{
 		{"indefinite", "1", "\x9f\xbf\x00\x67/1/0/10\x63vlo\x631:2\xff\xff", `/1/0/10="1:2"`},
 		{"data", "6", "\x81\xa2\x00\x66/6/0/4\x08\x41\x01", `/6/0/4="AQ=="`},
 		{"times", "3", "\x81\xa4\x00\x66/3/0/9\x22\x1a\x65\x53\xf1\x00\x06\x24\x02\x01", `/3/0/9=1,"time":1699999995`},
-		{"false count", "3", unhex("9bffffffffffffffff a0"), "!ends inside"},
+		{"false count", "3", unhex("9bffffffffffffffff a0"), "!cut off"},
 		{"no array", "3", unhex("a0"), "!array of records"},
 	},
 	CBOR: { // mostly from RFC 8949, appendix A
@@ -103,8 +103,8 @@ var decodeCases = map[Format][]decodeCase{
 		{"date", "3/0/13", "\xc0\x742013-03-21T20:04:00Z", "/3/0/13=1363896240"},
 		{"chunks", "9/0/0", unhex("7f657374726561646d696e67ff"), `/9/0/0="streaming"`},
 		{"bignum", "9/0/0", unhex("c24101"), "!bignums"},
-		{"leftover", "9/0/0", unhex("0000"), "!after its end"},
-		{"reserved", "9/0/0", unhex("1c"), "!0x1c"},
+		{"leftover", "9/0/0", unhex("0000"), "!ends at offset 1"},
+		{"reserved", "9/0/0", unhex("1c"), "!0x1C"},
 		{"array", "9/0/0", unhex("80"), "!must be a number"},
 	},
 }

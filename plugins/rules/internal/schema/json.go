@@ -3,12 +3,15 @@
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
@@ -27,6 +30,7 @@ var errDepth = fmt.Errorf("the payload is nested more than %d levels deep", rule
 // JSON is a JSON Schema.
 type JSON struct {
 	document any
+	warnings []string
 
 	mu   sync.Mutex
 	idle []*checker // as many as have ever been in use at once
@@ -36,7 +40,8 @@ type JSON struct {
 // a short payload can take exponential time. It passes no context to a callback either, so each concurrent check needs a copy.
 type checker struct {
 	*jsonschema.Schema
-	spend func(units int)
+	spend   func(units int)
+	unknown []string // the keywords that have no meaning
 }
 
 // ParseJSON compiles a JSON Schema. Without $schema, it follows draft 2020-12.
@@ -50,16 +55,26 @@ func ParseJSON(source string) (*JSON, error) {
 	}
 	s := &JSON{document: document}
 	c, err := s.compile()
-	if invalid, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
-		return nil, fmt.Errorf("the schema is not a valid JSON Schema: %w", firstCause(invalid.Err))
+	if unsupported, ok := errors.AsType[*patternError](err); ok {
+		return nil, unsupported
+	} else if invalid, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
+		return nil, fmt.Errorf("the schema is not a valid JSON Schema: %w", closestCause(invalid.Err))
 	} else if remote, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
 		return nil, fmt.Errorf("the schema refers to %s: other documents are not loaded, so copy it into $defs", strings.TrimPrefix(remote.URL, base))
 	} else if err != nil {
 		return nil, err
 	}
 	s.idle = append(s.idle, c)
+	slices.Sort(c.unknown)
+	unknown := slices.Compact(c.unknown)
+	for _, keyword := range unknown[:min(len(unknown), maxWarnings)] {
+		s.warnings = append(s.warnings, fmt.Sprintf("the keyword %.60q is unknown, so it checks nothing", keyword))
+	}
 	return s, nil
 }
+
+// Warnings describes the likely mistakes in the schema.
+func (s *JSON) Warnings() []string { return s.warnings }
 
 // base is the URL to which the references of a schema are relative.
 const base = "lacewing:///"
@@ -69,13 +84,25 @@ func (s *JSON) compile() (*checker, error) {
 	compiler.DefaultDraft(jsonschema.Draft2020)
 	compiler.UseLoader(nil) // the default reads files
 	compiler.AssertFormat()
+	c := &checker{}
+	var patternErr error // the library reports it as a violation of the metaschema
+	compiler.UseRegexpEngine(func(pattern string) (jsonschema.Regexp, error) {
+		re, err := compilePattern(pattern)
+		patternErr = cmp.Or(patternErr, err)
+		return re, err
+	})
 	// A vocabulary without keywords is the only way to learn of all subschemas.
 	var all []*jsonschema.Schema
 	compiler.AssertVocabs()
 	compiler.RegisterVocabulary(&jsonschema.Vocabulary{
 		URL: base + "budget", Schema: &jsonschema.Schema{Bool: new(true)},
-		Compile: func(ctx *jsonschema.CompilerContext, _ map[string]any) (jsonschema.SchemaExt, error) {
+		Compile: func(ctx *jsonschema.CompilerContext, keywords map[string]any) (jsonschema.SchemaExt, error) {
 			all = append(all, ctx.Enqueue(nil))
+			for keyword := range keywords {
+				if !isKnown(keyword) {
+					c.unknown = append(c.unknown, keyword)
+				}
+			}
 			return nil, nil
 		},
 	})
@@ -84,9 +111,9 @@ func (s *JSON) compile() (*checker, error) {
 	}
 	root, err := compiler.Compile(base + "schema")
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(patternErr, err)
 	}
-	c := &checker{Schema: root}
+	c.Schema = root
 	for _, sub := range all {
 		c.meter(sub)
 	}
@@ -99,6 +126,10 @@ func (c *checker) meter(sub *jsonschema.Schema) {
 	if sub.Format != nil {
 		format = *sub.Format
 	}
+	// A branch can fail before its own format is checked, so its parent pays for it.
+	cost := stepCost * (1 + len(sub.AnyOf) + len(sub.OneOf) + len(sub.AllOf))
+	allowed := newEnum(sub.Enum)
+	sub.Enum = nil
 	sub.Format = &jsonschema.Format{Name: format.Name, Validate: func(v any) error {
 		size := 0
 		switch v := v.(type) {
@@ -109,7 +140,10 @@ func (c *checker) meter(sub *jsonschema.Schema) {
 		case map[string]any:
 			size = len(v) * valueCost
 		}
-		c.spend(stepCost + size)
+		c.spend(cost + size)
+		if allowed != nil && !allowed.has(v, c.spend) {
+			return allowed
+		}
 		return format.Validate(v)
 	}}
 }
@@ -159,19 +193,55 @@ func (s *JSON) Decode(data rulesql.Value, _ string, spend func(int)) (_ rulesql.
 	}
 	defer s.release(c)
 	c.spend = spend
-	return data, firstCause(c.Validate(instance))
+	return data, closestCause(c.Validate(instance))
 }
 
-// firstCause reduces the tree of a validation's errors to one line, such as "at '/celsius': got string, want number".
-func firstCause(err error) error {
+// closestCause reduces the tree of a validation's errors to one line, such as "at '/celsius': got string, want number".
+func closestCause(err error) error {
 	e, ok := errors.AsType[*jsonschema.ValidationError](err)
 	if !ok {
 		return err
 	}
-	for len(e.Causes) > 0 {
-		e = e.Causes[0]
-	}
+	e, _ = chooseCause(e, 0)
 	return errors.New(strings.TrimPrefix(e.Error(), "at '': "))
+}
+
+// How close a value has come to matching one of several alternatives.
+const (
+	wrongType     = iota // the value itself has another type
+	wrongConstant        // for example, in the field that names the alternative
+	wrongDetail
+)
+
+// chooseCause returns the error below e that explains it best, and how close the value at the given depth has come to matching.
+func chooseCause(e *jsonschema.ValidationError, depth int) (cause *jsonschema.ValidationError, closeness int) {
+	if format, ok := e.ErrorKind.(*kind.Format); ok {
+		if allowed, ok := format.Err.(*enum); ok {
+			e.ErrorKind = &kind.Enum{Got: format.Got, Want: allowed.values}
+		}
+	}
+	cause, closeness = e, wrongDetail
+	isBelow, alternatives := len(e.InstanceLocation) > depth, false
+	switch e.ErrorKind.(type) {
+	case *kind.Type:
+		if !isBelow {
+			closeness = wrongType
+		}
+	case *kind.Const, *kind.Enum:
+		closeness = wrongConstant
+	case *kind.AnyOf, *kind.OneOf:
+		alternatives, depth = true, len(e.InstanceLocation)
+	}
+	for i, inner := range e.Causes {
+		c, n := chooseCause(inner, depth)
+		if i == 0 || (alternatives && n > closeness) || (!alternatives && n < closeness) {
+			cause, closeness = c, n
+		}
+	}
+	if alternatives && isBelow {
+		closeness = wrongDetail
+	}
+	return cause, closeness
 }
 
 // toInstance converts a value for the library. Numbers do not stay text, because it would expand an exponent of any size.

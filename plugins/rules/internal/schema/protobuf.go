@@ -1,12 +1,15 @@
 package schema
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
@@ -27,10 +30,12 @@ type Protobuf struct {
 	types map[string]protoreflect.MessageDescriptor // by full name
 	// short has the types by their names without a package. It has nil for a name that occurs in several packages.
 	short map[string]protoreflect.MessageDescriptor
+	// standard resolves extensions and Any. It is nil unless the standard JSON mapping is used.
+	standard *dynamicpb.Types
 }
 
-// ParseProtobuf reads a FileDescriptorSet.
-func ParseProtobuf(descriptorSet []byte) (*Protobuf, error) {
+// ParseProtobuf reads a FileDescriptorSet. With jsonMapping, values follow the standard JSON mapping of Protobuf.
+func ParseProtobuf(descriptorSet []byte, jsonMapping bool) (*Protobuf, error) {
 	var set descriptorpb.FileDescriptorSet
 	if proto.Unmarshal(descriptorSet, &set) != nil || len(set.File) == 0 {
 		return nil, errors.New("the file is not a Protobuf descriptor set: create one with " + protocCommand)
@@ -44,8 +49,14 @@ func ParseProtobuf(descriptorSet []byte) (*Protobuf, error) {
 		s.add(f.Messages(), string(f.Package())+".")
 		return true
 	})
+	if jsonMapping {
+		s.standard = dynamicpb.NewTypes(files)
+	}
 	return s, nil
 }
+
+// MessageTypes returns the full names of the message types, sorted.
+func (s *Protobuf) MessageTypes() []string { return slices.Sorted(maps.Keys(s.types)) }
 
 func (s *Protobuf) add(messages protoreflect.MessageDescriptors, packagePrefix string) {
 	for i := range messages.Len() {
@@ -87,7 +98,7 @@ func (s *Protobuf) CheckType(messageType string) error {
 	} else if messageType == "" {
 		problem = "a Protobuf schema needs a message type"
 	}
-	return fmt.Errorf("%s: use one of %.300s", problem, strings.Join(slices.Sorted(maps.Keys(s.types)), ", "))
+	return fmt.Errorf("%s: use one of %.300s", problem, strings.Join(s.MessageTypes(), ", "))
 }
 
 // Decode implements rulesql.Schema.
@@ -97,12 +108,41 @@ func (s *Protobuf) Decode(data rulesql.Value, messageType string, spend func(int
 	}
 	spend(byteCost * min(len(data.Str()), rulesql.MaxWork))
 	m := dynamicpb.NewMessage(s.find(messageType))
-	if err := (proto.UnmarshalOptions{RecursionLimit: rulesql.MaxDecodedDepth}).Unmarshal([]byte(data.Str()), m); err != nil {
+	options := proto.UnmarshalOptions{RecursionLimit: rulesql.MaxDecodedDepth}
+	if s.standard != nil {
+		options.Resolver = s.standard
+	}
+	if err := options.Unmarshal([]byte(data.Str()), m); err != nil {
 		return data, fmt.Errorf("the payload is not a valid %s: %s", messageType, describe(err))
 	}
 	c := converter{spend: spend}
 	v := c.message(m)
-	return v, c.err
+	if c.err != nil || s.standard == nil {
+		return v, c.err
+	}
+	resolver := meteredTypes{s.standard, func() { spend(len(data.Str())) }}
+	text, err := protojson.MarshalOptions{EmitDefaultValues: true, Resolver: resolver}.Marshal(m)
+	if err != nil {
+		return data, fmt.Errorf("the payload has no JSON form: %s", describe(err))
+	}
+	spend(4 * len(text))
+	var compact bytes.Buffer // the library varies its spaces between builds
+	if err := json.Compact(&compact, text); err != nil {
+		return data, err
+	}
+	return rulesql.ParseJSON(compact.String())
+}
+
+// meteredTypes charges for each Any, whose content is unmarshaled again and may be most of the payload.
+type meteredTypes struct {
+	*dynamicpb.Types
+	charge func()
+}
+
+// FindMessageByURL implements protoregistry.MessageTypeResolver.
+func (t meteredTypes) FindMessageByURL(url string) (protoreflect.MessageType, error) {
+	t.charge()
+	return t.Types.FindMessageByURL(url)
 }
 
 // converter turns Protobuf values into those of rules.

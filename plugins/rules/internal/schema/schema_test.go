@@ -3,10 +3,15 @@ package schema
 import (
 	"encoding/hex"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -66,8 +71,62 @@ func TestInvalidSchemas(t *testing.T) {
 	}
 	source, err := os.ReadFile("testdata/reading.proto")
 	testkit.Must(t, err)
-	_, err = ParseProtobuf(source)
+	_, err = ParseProtobuf(source, false)
 	wantError(t, "a .proto file", err, "protoc --include_imports")
+}
+
+func TestKeywords(t *testing.T) {
+	const pets = `{"oneOf":[{"properties":{"k":{"const":"cat"}},"required":["lives"]},{"properties":{"k":{"const":"dog"},"age":{"type":"number"}}}]}`
+	for _, c := range [][3]string{
+		{`{"anyOf":[{"type":"null"},{"type":"number","maximum":5}]}`, "6", "maximum"},
+		{pets, `{"k":"dog","age":"x"}`, "at '/age'"},
+		{`{"pattern":"^a\\u0020\\uD83D\\uDE00\\\\u0020$"}`, `"a 😀\\u0020"`, ""},
+		{`{"enum":[1.0,"2",[3,{"a":null}]]}`, "1", ""},
+		{`{"enum":[1.0,"2",[3,{"a":null}]]}`, `[3.0,{"a":null}]`, ""},
+		{`{"enum":[1,"2"]}`, "2", "must be one of"},
+	} {
+		s, err := ParseJSON(c[0])
+		testkit.Must(t, err)
+		wantError(t, c[0], rulesql.Validate(s, []byte(c[1]), "", false), c[2])
+	}
+	for _, pattern := range []string{"a{1,2048}", "^(?!x)"} {
+		_, err := ParseJSON(`{"pattern":"` + pattern + `"}`)
+		wantError(t, pattern, err, "syntax of RE2")
+	}
+	s, err := ParseJSON(`{"x-unit":"C","properties":{"mine":{"requried":["a"]}}}`)
+	if err != nil || len(s.Warnings()) != 1 || !strings.Contains(s.Warnings()[0], "requried") {
+		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
+func TestLongListsOfCodes(t *testing.T) {
+	var codes []string
+	for i := range 300 {
+		codes = append(codes, strconv.Itoa(i))
+	}
+	payload := []byte("[" + strings.Repeat("299,", 99) + "299]")
+	s, err := ParseJSON(`{"items":{"enum":[` + strings.Join(codes, ",") + `]}}`)
+	testkit.Must(t, err)
+	if n := testing.AllocsPerRun(1, func() { testkit.Must(t, rulesql.Validate(s, payload, "", false)) }); n > 3000 {
+		t.Errorf("100 elements take %v allocations, so each is compared with each code", n)
+	}
+	s, err = ParseJSON(`{"items":{"anyOf":[{"const":` + strings.Join(codes, `},{"const":`) + `}]}}`)
+	testkit.Must(t, err)
+	wantError(t, "constants", rulesql.Validate(s, payload, "", true), rulesql.ErrSlow.Error())
+}
+
+func TestStandardJSONMapping(t *testing.T) {
+	set, err := proto.Marshal(&descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{protodesc.ToFileDescriptorProto(structpb.File_google_protobuf_struct_proto)}})
+	testkit.Must(t, err)
+	payload, err := proto.Marshal(&structpb.Struct{Fields: map[string]*structpb.Value{"t": structpb.NewNumberValue(2.5)}})
+	testkit.Must(t, err)
+	for standard, want := range map[bool]string{true: `{"t":2.5}`, false: `{"fields":{"t":{"number_value":2.5}}}`} {
+		s, err := ParseProtobuf(set, standard)
+		testkit.Must(t, err)
+		if v, err := s.Decode(rulesql.StringValue(string(payload)), "Struct", func(int) {}); err != nil || v.Text() != want {
+			t.Errorf("got %s, %v, want %s", v.Text(), err, want)
+		}
+	}
 }
 
 // reading is a plant.Reading that protoc has encoded.
@@ -76,7 +135,7 @@ const reading = "0d9a99ad41100518ffffffffffffffffff0120012a02010232060a016112016
 func readingTypes(t testing.TB) *Protobuf {
 	set, err := os.ReadFile("testdata/reading.pb") // from reading.proto
 	testkit.Must(t, err)
-	s, err := ParseProtobuf(set)
+	s, err := ParseProtobuf(set, false)
 	testkit.Must(t, err)
 	return s
 }

@@ -3,9 +3,11 @@ package sink
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -23,6 +25,8 @@ type Row struct {
 	Durable  bool      // the publisher waits for an acknowledgement; all rows are persisted, whatever its value
 	Topic    string    // of the input, if it has one
 	Input    []byte    // the input's payload, for dead letters
+	Index    int       // among the rows of the input
+	Tenant   string    // whose share of the queue the row uses, or ""
 	// Properties are those of the input, if it is a message.
 	Properties packet.Properties
 	// JSON is the result of [JSONColumns]. If it is empty, every string that is valid JSON counts as JSON.
@@ -53,6 +57,10 @@ const (
 	maxLabel = 256     // bytes of the client ID, rule name and topic that are stored with a row
 	maxInput = 1 << 10 // bytes of the input that are stored
 	maxRow   = 64 << 20
+
+	// describedRows is how many rows of an input are stored with their rule and topic. Those serve only dead letters, and can be
+	// as large as the row.
+	describedRows = 16
 )
 
 // label returns the part of a name that is stored as a property.
@@ -69,8 +77,11 @@ func (r *Row) appendProperties(p packet.Properties, series string, number uint64
 	var scratch [32]byte
 	p = p.AddUser(plugins.RowID, string(strconv.AppendUint(append(append(scratch[:0], series...), '-'), number, 10)))
 	p = p.AddUser(timeProperty, string(strconv.AppendInt(scratch[:0], nanoseconds, 36)))
-	p = p.AddUser(plugins.RowClient, label(r.ClientID)).AddUser(plugins.RowRule, label(r.Rule)).AddUser(plugins.RowTopic, label(r.Topic))
-	if r.JSON != "" {
+	p = p.AddUser(plugins.RowClient, label(r.ClientID))
+	if r.Index < describedRows {
+		p = p.AddUser(plugins.RowRule, label(r.Rule)).AddUser(plugins.RowTopic, label(r.Topic))
+	}
+	if r.JSON != "" && (r.Index < describedRows || r.mayHoldJSON()) {
 		p = p.AddUser(jsonProperty, r.JSON)
 	}
 	if r.Body != "" {
@@ -79,10 +90,29 @@ func (r *Row) appendProperties(p packet.Properties, series string, number uint64
 	if via != "" {
 		p = p.AddUser(viaProperty, via)
 	}
-	if len(r.Input) > 0 {
+	if len(r.Input) > 0 && r.Index == 0 {
 		p = p.AddCorrelationData(r.Input[:min(len(r.Input), maxInput)])
 	}
 	return p
+}
+
+// mayHoldJSON reports whether the row may have a string that is valid JSON. Otherwise Row.JSON makes no difference.
+func (r *Row) mayHoldJSON() bool {
+	for _, v := range r.Members() {
+		if v.Kind() > rulesql.String {
+			return true
+		}
+		text := v.Str()
+		if text == "" {
+			continue
+		}
+		first := rune(text[0])
+		beginsWithLetter := first < utf8.RuneSelf && unicode.IsLetter(first)
+		if !beginsWithLetter || slices.Contains([]string{"true", "false", "null"}, strings.TrimSpace(text)) {
+			return true
+		}
+	}
+	return false
 }
 
 // queuedRow is a row that has been read from the queue.

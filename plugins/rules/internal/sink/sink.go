@@ -192,14 +192,16 @@ type status struct {
 
 // Sink is the queue of one sink on this node, and its consumer.
 type Sink struct {
-	name   string
-	env    plugins.Env
-	queue  *outbox.Queue
-	status atomic.Pointer[status] // written under Set.changing
-	purged bool                   // since the consumer last started; guarded by Set.changing
+	name    string
+	env     plugins.Env
+	queue   *outbox.Queue
+	status  atomic.Pointer[status] // written under Set.changing
+	purged  bool                   // since the consumer last started; guarded by Set.changing
+	deleted bool                   // its definition has been removed; guarded by Set.changing
 
 	series string // new at each start
 	count  atomic.Uint64
+	shares tenantShares
 	// The latest results of uniqueTime. Recorded messages have their own, because they alternate with live ones.
 	lastTime, lastRecordedTime atomic.Int64
 
@@ -230,6 +232,11 @@ func (k *Sink) define(raw Settings) (err error) {
 		return nil
 	}
 	k.stop()
+	if k.deleted {
+		k.queue.ResetCounters()
+		k.lacked.Store(nil)
+	}
+	k.deleted = raw == nil
 	var s *settings
 	if raw != nil {
 		raw = maps.Clone(raw)
@@ -303,13 +310,19 @@ func (k *Sink) skip(ctx context.Context) error {
 	return nil
 }
 
-// Full reports whether messages that would add a row must be rejected.
-func (k *Sink) Full() bool {
+// Full reports whether messages that would add a row must be rejected. A tenant may use only as much of the queue as is
+// still free, so it cannot take the room of the others. tenant may be "".
+func (k *Sink) Full(tenant string) bool {
 	l := &k.status.Load().limits
 	if !l.refuse {
 		return false
 	}
-	return k.fill(l, k.queue.Info()) >= 1
+	all := k.queue.Info()
+	used := k.fill(l, all)
+	if tenant != "" && used >= 0.5 {
+		used += k.fill(l, k.shares.of(tenant, k.count.Load(), all.Len))
+	}
+	return used >= 1
 }
 
 // HalfFull reports whether the queue has used more than half of a limit.
@@ -328,7 +341,7 @@ func (k *Sink) fill(l *limits, i engine.OutboxInfo) float64 {
 	return used
 }
 
-var errFull = errors.New("the queue is full, so rows of QoS 0 messages and events are dropped: restore the connection, or raise queue.max_len and queue.max_total_size")
+var errFull = errors.New("the queue or a tenant's share of it is full, so rows of QoS 0 messages and events are dropped: restore the connection, or raise queue.max_len and queue.max_total_size")
 
 // buffers holds the memory in which rows are encoded.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -340,7 +353,7 @@ func (k *Sink) Put(r Row, d *engine.Derivation) error {
 	if err != nil {
 		return err
 	}
-	if !d.Refusable() && k.Full() {
+	if !d.Refusable() && k.Full(r.Tenant) {
 		k.queue.Drop(1, errFull)
 		return errFull
 	}
@@ -362,7 +375,8 @@ func (k *Sink) PutRecorded(r Row, d *engine.Derivation) error {
 
 func (k *Sink) put(r *Row, d *engine.Derivation, via string, lastTime *atomic.Int64) (err error) {
 	buf := buffers.Get().(*[]byte)
-	b := r.appendProperties((*buf)[:0], k.series, k.count.Add(1), uniqueTime(lastTime, r.Time), via)
+	number := k.count.Add(1)
+	b := r.appendProperties((*buf)[:0], k.series, number, uniqueTime(lastTime, r.Time), via)
 	split := len(b)
 	b = r.AppendStored(b)
 	if len(b) > maxRow {
@@ -370,6 +384,9 @@ func (k *Sink) put(r *Row, d *engine.Derivation, via string, lastTime *atomic.In
 	} else {
 		// With QoS 2, a row is sent only after it is committed, and moves to another node exactly once.
 		err = d.Put(k.queue.Outbox, &engine.Message{Topic: rowTopic, QoS: 2, Properties: b[:split], Payload: b[split:]})
+	}
+	if err == nil && r.Tenant != "" {
+		k.shares.add(r.Tenant, number, len(rowTopic)+len(b), k.queue.Info().Len)
 	}
 	if cap(b) <= 64<<10 {
 		*buf = b
@@ -418,7 +435,7 @@ func (k *Sink) health() (all []plugins.Outage) {
 	case k.fill(&s.limits, i) >= 1:
 		add("full queue", "the queue of sink "+k.name+" is full, so matching messages are rejected", advice)
 	case k.fill(&s.limits, i) > 0.5:
-		add("queue", "the queue of sink "+k.name+" is more than half full", fmt.Errorf("matching messages will be rejected when it is full; %w", advice))
+		add("queue", "the queue of sink "+k.name+" is more than half full", fmt.Errorf("matching messages will be rejected when it is full, and those of a tenant when it has as much queued as is free; %w", advice))
 	}
 	return all
 }

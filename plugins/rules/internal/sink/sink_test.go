@@ -58,21 +58,61 @@ func TestHTTP(t *testing.T) {
 	}
 }
 
+func TestRowsOfOneInputAreSmall(t *testing.T) {
+	h := start(t, valid("http", "url", "http://"+testkit.Address(t)))
+	h.steer(plugins.Stop)
+	r := rowOf(t, `{"edge":"edge1","device":"pump","name":"Tag 123","value":21.5,"at":1767000000000,"raw":null}`)
+	r.Rule, r.ClientID, r.Topic, r.JSON, r.Input = "metrics", "edge1", "spBv1.0/plant/DDATA/edge1/pump", ",", make([]byte, 7000)
+	for r.Index = range 500 {
+		testkit.Must(t, h.putRow(r))
+	}
+	if size := h.state().QueueBytes / 500; size > 150 {
+		t.Errorf("a row takes %d bytes", size)
+	}
+}
+
+func TestTenantLeavesRoomForOthers(t *testing.T) {
+	h := start(t, valid("http", "url", "http://"+testkit.Address(t), "queue.max_len", "256"))
+	h.steer(plugins.Stop)
+	k, r := h.set.Get("s"), rowOf(t, "{}")
+	for _, tenants := range [][2]string{{"a", "b"}, {"b", "a"}} {
+		r.Tenant = tenants[0]
+		for h.putRow(r) == nil {
+		}
+		if n := h.state().Queue; n != 128 || !k.Full(tenants[0]) || k.Full(tenants[1]) || k.Full("") {
+			t.Errorf("tenant %s has queued %d rows, and the other is refused: %t", r.Tenant, n, k.Full(tenants[1]))
+		}
+		h.steer(plugins.Purge)
+	}
+}
+
+func TestRecreatedSinkHasNewCounters(t *testing.T) {
+	settings := valid("http", "url", "http://"+testkit.Address(t))
+	h := start(t, settings)
+	h.set.Get("s").queue.Sent.Add(3)
+	h.set.Get("s").queue.Drop(1, errFull)
+	testkit.Must(t, h.set.Apply(nil))
+	testkit.Must(t, h.set.Apply(map[string]Settings{"s": settings}))
+	if c := h.state(); c.Sent != 0 || c.Dropped != 0 {
+		t.Errorf("got %+v", c)
+	}
+}
+
 func TestFullQueue(t *testing.T) {
 	h := start(t, valid("http", "url", "http://"+testkit.Address(t), "queue.max_len", "4"))
 	h.steer(plugins.Stop)
 	k := h.set.Get("s")
 	h.putNumbers(0, 3)
-	if problems := h.set.Health(); k.Full() || len(problems) != 1 || !strings.Contains(problems[0].Message, "half full") {
+	if problems := h.set.Health(); k.Full("") || len(problems) != 1 || !strings.Contains(problems[0].Message, "half full") {
 		t.Errorf("got %+v", problems)
 	}
 	h.putNumbers(3, 4)
-	if err := h.putRow(rowOf(t, "{}")); err == nil || !k.Full() || h.state().Dropped != 1 {
+	if err := h.putRow(rowOf(t, "{}")); err == nil || !k.Full("") || h.state().Dropped != 1 {
 		t.Errorf("got %v, %+v", err, h.state())
 	}
 	h.change(Settings{"when_full": "drop_oldest"})
 	h.putNumbers(4, 6)
-	if c := h.state(); k.Full() || c.Queue != 4 || c.Dropped != 3 {
+	if c := h.state(); k.Full("") || c.Queue != 4 || c.Dropped != 3 {
 		t.Errorf("got %+v", c)
 	}
 	testkit.Must(t, h.set.Apply(nil))

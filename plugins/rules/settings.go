@@ -45,7 +45,10 @@ func keys() []config.Key {
 	}
 	all = slices.Concat(all, sink.Keys(Name), schemaAndValidationKeys)
 	for i := range all {
-		all[i].Plugin, all[i].Hot = Name, true // a reload applies them
+		all[i].Plugin, all[i].Hot = Name, true                             // a reload applies them
+		if strings.HasPrefix(all[i].Name, "schema_registry.sparkplugb.") { // they can be set for the whole cluster
+			all[i].App, all[i].Unlisted = "emqx_"+Name, true
+		}
 	}
 	return all
 }

@@ -25,7 +25,8 @@ var (
 type catchUp struct {
 	catchup.Tracker
 	e      *Engine
-	wokeAt int64 // used by Advance only
+	wokeAt int64          // used by Advance only
+	peers  []catchup.Peer // scratch space of tick
 
 	mu     sync.Mutex    // a leaf lock
 	ticked chan struct{} // closed by the next tick; nil if nobody waits for that
@@ -191,10 +192,12 @@ func (r *catchUp) tick(v *ClusterView, asOf, stall int64) {
 		AsOf: asOf, Incarnation: v.Incarnation, Confirmed: v.Confirmed, ConfirmedFor: v.ConfirmedFor, CutOff: v.CutOff,
 		SubackWait: l.subackWait.Load(), Stall: stall, Replicated: e.replicated.Load(), Retains: e.retainer.options.Load() != nil,
 	}
+	r.peers = r.peers[:0]
 	for _, p := range v.Peers {
 		unknown := !p.Up && l.sessionOf(p.ID) == nil
-		view.Peers = append(view.Peers, catchup.Peer{ID: p.ID, Name: p.Name, Up: p.Up, Guest: p.Guest, Starting: p.Starting, Unknown: unknown})
+		r.peers = append(r.peers, catchup.Peer{ID: p.ID, Name: p.Name, Up: p.Up, Guest: p.Guest, Starting: p.Starting, Unknown: unknown})
 	}
+	view.Peers = r.peers
 	var open []*catchup.Link
 	for _, c := range l.connected() {
 		open = append(open, &c.link.catchUp)

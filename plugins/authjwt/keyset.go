@@ -3,10 +3,8 @@ package authjwt
 import (
 	"context"
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/ed25519"
-	"crypto/elliptic"
 	"crypto/rsa"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +15,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/go-jose/go-jose/v4"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
@@ -213,24 +213,24 @@ func readKey(raw []byte) publicKey {
 		N, E, X, Y              string
 		Ops                     []string `json:"key_ops"`
 	}
-	if json.Unmarshal(raw, &j) != nil || j.Use != "" && j.Use != "sig" || j.Ops != nil && !slices.Contains(j.Ops, "verify") {
+	if json.Unmarshal(raw, &j) != nil {
+		return publicKey{}
+	}
+	verifies := (j.Use == "" || j.Use == "sig") && (j.Ops == nil || slices.Contains(j.Ops, "verify"))
+	if !verifies {
 		return publicKey{}
 	}
 	key := publicKey{id: j.Kid, alg: canonicalAlgorithm(j.Alg)}
 	switch j.Kty {
 	case "RSA":
 		key.public = rsaKey(j.N, j.E)
-	case "EC":
-		key.public = ecKey(j.Crv, j.X, j.Y)
-	case "OKP":
-		if x, err := decode(j.X); err == nil && j.Crv == "Ed25519" && len(x) == ed25519.PublicKeySize {
-			key.public = ed25519.PublicKey(x)
-		}
+	case "EC", "OKP":
+		key.public = curveKey(j.Kty, j.Crv, j.X, j.Y)
 	}
 	return key
 }
 
-// rsaKey returns nil for an invalid key.
+// rsaKey returns nil for an invalid key. It does not use go-jose, whose limit of 4096 bits can only be raised for the whole process.
 func rsaKey(modulus, exponent string) crypto.PublicKey {
 	n, err1 := decode(modulus)
 	e, err2 := decode(exponent)
@@ -241,24 +241,24 @@ func rsaKey(modulus, exponent string) crypto.PublicKey {
 	return &rsa.PublicKey{N: new(big.Int).SetBytes(n), E: int(exp.Int64())}
 }
 
-func ecKey(curve, x, y string) crypto.PublicKey {
-	c, ok := map[string]elliptic.Curve{"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521()}[curve]
-	xs, err1 := decode(x)
-	ys, err2 := decode(y)
-	if !ok || err1 != nil || err2 != nil {
+// curveKey returns an ECDSA or Ed25519 key, or nil if it is invalid. go-jose gets only the public point, so that other fields, such as
+// a damaged certificate, do not cost the key.
+func curveKey(kind, curve, x, y string) crypto.PublicKey {
+	size := map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}[curve]
+	text, err := json.Marshal(map[string]string{"kty": kind, "crv": curve, "x": normalizeCoordinate(x, size), "y": normalizeCoordinate(y, size)})
+	var key jose.JSONWebKey
+	if err != nil || key.UnmarshalJSON(text) != nil || !key.IsPublic() {
 		return nil
 	}
-	size := (c.Params().BitSize + 7) / 8
-	if len(xs) > size || len(ys) > size {
-		return nil
-	}
-	point := make([]byte, 1+2*size)
-	point[0] = 4 // not compressed
-	copy(point[1+size-len(xs):], xs)
-	copy(point[1+2*size-len(ys):], ys)
-	key, err := ecdsa.ParseUncompressedPublicKey(c, point)
+	return key.Key
+}
+
+// normalizeCoordinate removes base64 padding and restores leading zeros, as go-jose requires. It returns "" for invalid base64.
+func normalizeCoordinate(text string, size int) string {
+	number, err := decode(text)
 	if err != nil {
-		return nil
+		return ""
 	}
-	return key
+	zeros := make([]byte, max(size-len(number), 0))
+	return base64.RawURLEncoding.EncodeToString(append(zeros, number...))
 }

@@ -212,6 +212,27 @@ func TestReadSet(t *testing.T) {
 	}
 }
 
+func TestReadUntidyAndLargeKeys(t *testing.T) {
+	curve := elliptic.P521().Params() // the x of its base point has a leading zero
+	for name, c := range map[string]struct {
+		key   jwk
+		valid bool
+	}{
+		"short and padded":    {jwk{"kty": "EC", "crv": "P-521", "x": number(curve.Gx) + "=", "y": number(curve.Gy)}, true},
+		"damaged certificate": {jwk{"kty": "EC", "crv": "P-521", "x": number(curve.Gx), "y": number(curve.Gy), "x5c": "?"}, true},
+		"8192 bits":           {jwk{"kty": "RSA", "n": number(new(big.Int).Lsh(big.NewInt(1), 8191)), "e": "AQAB"}, true},
+		"Ed25519 base point":  {jwk{"kty": "OKP", "crv": "Ed25519", "x": "WGZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmY"}, true},
+		"Ed25519 identity":    {jwk{"kty": "OKP", "crv": "Ed25519", "x": "AQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}, false},
+		"short Ed25519":       {jwk{"kty": "OKP", "crv": "Ed25519", "x": "AQAB"}, false},
+		"no coordinates":      {jwk{"kty": "EC", "crv": "P-256"}, false},
+	} {
+		text, err := json.Marshal(c.key)
+		if key := readKey(text); err != nil || (key.public != nil) != c.valid {
+			t.Errorf("%s: got %+v, %v", name, key, err)
+		}
+	}
+}
+
 func TestEmptyKeySetWithdrawsAllKeys(t *testing.T) {
 	t.Parallel()
 	i := newIssuer(t)

@@ -51,11 +51,10 @@ const (
 	RegistryCalls Purpose = "registry"  // see registryStream
 )
 
-// Level is the feature level of this release. Nodes below MinLevel are rejected. Level 1 has no liveness table, so a
-// cluster with such a member runs without the registry, and a cluster that has the table does not admit one.
+// Level is the feature level of this release. Nodes below MinLevel are rejected. The first release had level 5.
 const (
 	Level    = 12
-	MinLevel = 1
+	MinLevel = 5
 )
 
 // Hello identifies a node in the handshake.

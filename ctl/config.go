@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -40,6 +42,7 @@ func (s *session) configList() *cobra.Command {
 			empty = fmt.Sprintf("no key begins with %q", args[0])
 		}
 		p := s.table(cmd, empty, "KEY", "VALUE", "SOURCE", "RELOADABLE")
+		keys := node.Table()
 		for _, r := range a.Value {
 			if len(args) > 0 && !strings.HasPrefix(r.Key, args[0]) || !all && len(args) == 0 && r.Origin == "default" && r.Pending == nil {
 				continue
@@ -49,7 +52,7 @@ func (s *session) configList() *cobra.Command {
 				source = r.Source
 			}
 			defer notePendingValue(cmd, r)
-			if err := p.row(r, r.Key, text(r.Value), source, r.Hot); err != nil {
+			if err := p.row(r, r.Key, text(addUnit(keys, r.Key, r.Value)), source, r.Hot); err != nil {
 				return err
 			}
 		}
@@ -66,8 +69,8 @@ func (s *session) configGet(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	// The node may be a newer release with more keys, so a name that this program does not know is tried as it is.
-	name := args[0]
-	_, canonical, known := node.Table().Lookup(name)
+	name, keys := args[0], node.Table()
+	_, canonical, known := keys.Lookup(name)
 	if known {
 		name = canonical
 	}
@@ -81,13 +84,24 @@ func (s *session) configGet(cmd *cobra.Command, args []string) error {
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(a.Value[i])
 	}
 	defer notePendingValue(cmd, a.Value[i])
-	return s.report(cmd, "%s", a.Value[i].Value)
+	return s.report(cmd, "%s", addUnit(keys, name, a.Value[i].Value))
+}
+
+// addUnit gives a unit to the value of a duration key, which the API has in milliseconds. It returns other values unchanged.
+func addUnit(keys *config.Table, name, value string) string {
+	key, _, known := keys.Lookup(name)
+	ms, err := strconv.ParseInt(value, 10, 64)
+	if !known || key.Type != config.Duration || err != nil {
+		return value
+	}
+	return formatDuration(time.Duration(ms) * time.Millisecond)
 }
 
 // notePendingValue says so if a restart would change a key.
 func notePendingValue(cmd *cobra.Command, r nodeapi.EffectiveConfig) {
 	if r.Pending != nil {
-		note(cmd, "warning: %s changes from %q to %q when the node is restarted", r.Key, r.Value, *r.Pending)
+		keys := node.Table()
+		note(cmd, "warning: %s changes from %q to %q when the node is restarted", r.Key, addUnit(keys, r.Key, r.Value), addUnit(keys, r.Key, *r.Pending))
 	}
 }
 

@@ -35,7 +35,7 @@ func (s *session) bridgesCommand() *cobra.Command {
 	return group("bridges", "Manage bridges to other MQTT brokers",
 		s.connectorsList(lacewing.KindBridge, "List bridges with their state and queue on each node", "no bridges are configured"),
 		withSettings(leaf("add <name> <key=value>...", "Create a bridge on all nodes", s.addBridge), 2),
-		withSettings(leaf("set <name> <key=value>...", "Change the settings of a bridge", s.setBridge), 2),
+		withAliases(withSettings(leaf("set <name> <key=value>...", "Change the settings of a bridge", s.setBridge), 2), "update"),
 		leaf("show <name>", "Show the settings of a bridge", s.showBridge),
 		withSettings(leaf("test <name> [key=value]...", "Test the connection to a remote broker", s.testBridge), 1),
 		leaf("delete <name>", "Delete a bridge", s.deleteBridge),

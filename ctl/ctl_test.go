@@ -179,6 +179,9 @@ func TestCommands(t *testing.T) {
 				{args: "config get dashboard.default_user.password", want: "******"},
 				{args: "config get zone.nosuch.max_inflight", fail: "is not set"},
 				{args: "config set log.level", fail: "needs a value"},
+				{args: "config get cluster.takeover.wait_home", want: "5m"},
+				{args: "config get cluster.takeover.wait_home --json", want: `"300000"`},
+				{args: "config list cluster.takeover.wait_home", want: "5m"},
 				{args: "config get nosuch", fail: "unknown key nosuch"},
 				{args: "config set auth.timeout 5s", fail: "ctl reload configuration"},
 				{args: "config set bridge.two.address h", fail: "ctl plugins config bridge_mqtt bridge.two.address=VALUE"},
@@ -349,6 +352,17 @@ func TestTrace(t *testing.T) {
 	}
 	if _, err := ctl(t.Context(), n, "trace", "topic", "a/#/b"); err == nil || !strings.Contains(err.Error(), "invalid topic filter") {
 		t.Errorf("bad filter: got %v", err)
+	}
+}
+
+func TestSetAndUpdateAreSynonyms(t *testing.T) {
+	root := Command()
+	for _, subject := range []string{"streams", "bridges", "tenants", "rules", "sinks"} {
+		set, _, setErr := root.Find([]string{subject, "set"})
+		update, _, updateErr := root.Find([]string{subject, "update"})
+		if setErr != nil || updateErr != nil || set != update || set.Parent() == root {
+			t.Errorf("%s: set is %q (%v), and update is %q (%v)", subject, set.CommandPath(), setErr, update.CommandPath(), updateErr)
+		}
 	}
 }
 

@@ -75,3 +75,19 @@ func parseExpiry(text string) (int64, error) {
 	}
 	return 0, fmt.Errorf("%q is not a valid time; use a duration such as 7d, a date such as 2027-01-31, or Unix seconds", text)
 }
+
+// formatDuration writes d with the largest unit that divides it, in the syntax of the configuration file.
+func formatDuration(d time.Duration) string {
+	if d == 0 {
+		return "0s"
+	}
+	for _, unit := range []struct {
+		name string
+		size time.Duration
+	}{{"d", 24 * time.Hour}, {"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}} {
+		if d%unit.size == 0 {
+			return fmt.Sprintf("%d%s", d/unit.size, unit.name)
+		}
+	}
+	return fmt.Sprintf("%dms", d.Milliseconds())
+}

@@ -261,7 +261,7 @@ func (s *session) updateRuleCommand() *cobra.Command {
 	flags.addAll(c)
 	flags.addOptions(c)
 	c.Flags().StringVar(&description, "description", "", "description of the rule (`TEXT`)")
-	return c
+	return withAliases(c, "set")
 }
 
 func (s *session) switchRuleCommand(verb, short string, enabled bool) *cobra.Command {

@@ -27,7 +27,7 @@ func (s *session) sinksCommand() *cobra.Command {
 		leaf("show <name>", "Show a sink's settings and rules", s.showSink),
 		leaf("types", "List the types of sinks and their settings", s.listSinkTypes),
 		withSettings(leaf("add <name> <type> <key=value>...", "Create a sink", s.addSink), 3),
-		withSettings(leaf("update <name> <key=value>...", "Change settings of a sink", s.updateSink), 2),
+		withAliases(withSettings(leaf("update <name> <key=value>...", "Change settings of a sink", s.updateSink), 2), "set"),
 		leaf("delete <name>", "Delete a sink and keep its queued rows", func(cmd *cobra.Command, args []string) error {
 			if err := apiclient.Do(s.Lacewing.DeleteSink(cmd.Context(), args[0])); err != nil {
 				return err

@@ -168,7 +168,7 @@ func (s *session) setStreamCommand() *cobra.Command {
 	})
 	c.Flags().StringArrayVar(&spec.Filters, "filter", nil, "record `FILTER` instead of the current filters (can be repeated)")
 	applySettings = addSettingFlags(c, "", "")
-	return c
+	return withAliases(c, "update")
 }
 
 func (s *session) purgeStreamCommand() *cobra.Command {

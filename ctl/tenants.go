@@ -275,7 +275,7 @@ func (s *session) setTenantCommand() *cobra.Command {
 		return s.report(cmd, "updated tenant %s", args[0])
 	})
 	quotas = addQuotaFlags(c)
-	return c
+	return withAliases(c, "update")
 }
 
 func (s *session) deleteTenant(cmd *cobra.Command, args []string) error {

@@ -79,7 +79,7 @@ func (s *session) topCommand() *cobra.Command {
 		}
 		return s.showLargeHolders(cmd, node)
 	}
-	c := leaf("top", "List the top clients, or the largest users of disk or memory", run)
+	c := leaf("top", "List the top clients, or the largest holders of disk or memory", run)
 	c.Flags().StringVar(&by, "by", "queue", "`METRIC` to rank by: "+topMetrics)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum `NUMBER` of rows")
 	c.Flags().StringVar(&node, "node", "", "show only the node with this `NAME`")

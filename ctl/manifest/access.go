@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/getkin/kin-openapi/openapi3"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"

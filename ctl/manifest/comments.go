@@ -3,7 +3,7 @@ package manifest
 import (
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // commentMarker returns what begins a comment in the text at path, or "" if that text has no comments.

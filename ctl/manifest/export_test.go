@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"

@@ -20,22 +20,46 @@ var errNoTopic = admin.Fail(admin.BadTopic, "no topic is valid")
 
 // Publish handles POST /mqtt/publish.
 func (h *Handlers) Publish(ctx context.Context, r gen.PublishRequestObject) (gen.PublishResponseObject, error) {
-	return gen.Publish200JSONResponse{}, h.publish(ctx, *r.Body)
+	return gen.Publish200JSONResponse{}, h.publish(ctx, *r.Body)[0]
 }
 
 // PublishBatch handles POST /mqtt/publish_batch.
 func (h *Handlers) PublishBatch(ctx context.Context, r gen.PublishBatchRequestObject) (gen.PublishBatchResponseObject, error) {
-	return gen.PublishBatch200JSONResponse{Data: conv.Map(*r.Body, func(in gen.Message) gen.MessageResult {
-		result := gen.MessageResult{Topic: cmp.Or(in.Topic, in.Topics)}
-		if err := h.publish(ctx, in); err != nil {
+	batch := *r.Body
+	results := make([]gen.MessageResult, len(batch))
+	for i, err := range h.publish(ctx, batch...) {
+		results[i].Topic = cmp.Or(batch[i].Topic, batch[i].Topics)
+		if err != nil {
 			_, failure := Refusal(err)
-			result.Code, result.Message = failure.Code, failure.Message
+			results[i].Code, results[i].Message = failure.Code, failure.Message
 		}
-		return result
-	})}, nil
+	}
+	return gen.PublishBatch200JSONResponse{Data: results}, nil
 }
 
-func (h *Handlers) publish(ctx context.Context, in gen.Message) error {
+// publish sends the entries of a batch together, and returns the first error of each.
+func (h *Handlers) publish(ctx context.Context, batch ...gen.Message) []error {
+	errs := make([]error, len(batch))
+	var all []*clients.Message
+	var entryOf []int // by the index in all
+	for i, in := range batch {
+		var messages []*clients.Message
+		messages, errs[i] = h.compose(in)
+		for _, m := range messages {
+			all = append(all, m)
+			entryOf = append(entryOf, i)
+		}
+	}
+	for i, sent := range h.admin.Clients.SendAll(ctx, all) {
+		if errs[entryOf[i]] == nil {
+			errs[entryOf[i]] = sent.Err
+		}
+	}
+	return errs
+}
+
+// compose returns a message for each valid topic of an entry.
+func (h *Handlers) compose(in gen.Message) ([]*clients.Message, error) {
 	if len(in.UserProperties) > 0 {
 		maps.Copy(in.UserProperties, in.Properties.UserProperties)
 		in.Properties.UserProperties = in.UserProperties
@@ -51,18 +75,13 @@ func (h *Handlers) publish(ctx context.Context, in gen.Message) error {
 		case err == nil:
 			all = append(all, m)
 		case admin.KindOf(err) != admin.BadTopic:
-			return err
+			return nil, err
 		}
 	}
 	if len(all) == 0 {
-		return errNoTopic
+		return nil, errNoTopic
 	}
-	for _, m := range all {
-		if _, err := h.admin.Clients.Send(ctx, m); err != nil {
-			return err
-		}
-	}
-	return nil
+	return all, nil
 }
 
 // changeSubscriptions adds or removes the valid filters of a list.

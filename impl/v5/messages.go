@@ -46,9 +46,9 @@ func result(code int, message string) gen.PublishResult {
 	return gen.PublishResult{ReasonCode: code, Message: message}
 }
 
-// send publishes a message, and returns the status and the body of the response.
-func (h *Handlers) send(ctx context.Context, m *clients.Message) (int, gen.PublishResult) {
-	switch matched, err := h.admin.Clients.Send(ctx, m); {
+// describeSent returns the status and the body of the response for a message.
+func describeSent(matched bool, err error) (int, gen.PublishResult) {
+	switch {
 	case err != nil && (admin.KindOf(err) == admin.PublishRefused || admin.KindOf(err) == admin.BadTopic):
 		return http.StatusBadRequest, result(implementationSpecificError, "a plugin rejected the message: "+emqx.Text(err))
 	case err != nil && admin.KindOf(err) == admin.Quota:
@@ -69,7 +69,7 @@ func (h *Handlers) Publish(ctx context.Context, r gen.PublishRequestObject) (gen
 	if m == nil {
 		return gen.Publish400JSONResponse(refusal), nil
 	}
-	switch status, body := h.send(ctx, m); status {
+	switch status, body := describeSent(h.admin.Clients.Send(ctx, m)); status {
 	case http.StatusOK:
 		return gen.Publish200JSONResponse(body), nil
 	case http.StatusAccepted:
@@ -93,8 +93,8 @@ func (h *Handlers) PublishBulk(ctx context.Context, r gen.PublishBulkRequestObje
 	}
 	var results gen.PublishResults
 	highest := http.StatusOK
-	for _, m := range all {
-		status, body := h.send(ctx, m)
+	for _, sent := range h.admin.Clients.SendAll(ctx, all) {
+		status, body := describeSent(sent.Matched, sent.Err)
 		results, highest = append(results, body), max(highest, status)
 	}
 	switch highest {

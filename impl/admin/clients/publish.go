@@ -85,11 +85,28 @@ func setProperties(m *engine.Message, in api.MessageProperties) error {
 // Send publishes a message and waits until it is stored. matched reports whether a subscription on any node matches it.
 // Errors: Quota, PublishRefused, BadTopic.
 func (s *Service) Send(ctx context.Context, m *engine.Message) (matched bool, err error) {
-	accepted, err := s.cluster.Engine.PublishStored(ctx, m)
-	if err != nil {
-		return false, admin.PublishError(err, m.Topic)
+	sent := s.SendAll(ctx, []*engine.Message{m})[0]
+	return sent.Matched, sent.Err
+}
+
+// Sent has the results of [Service.Send] for one message.
+type Sent struct {
+	Matched bool
+	Err     error
+}
+
+// SendAll is Send for several messages, which are published in order and share their commits.
+func (s *Service) SendAll(ctx context.Context, messages []*engine.Message) []Sent {
+	all, e := make([]Sent, len(messages)), s.cluster.Engine
+	for i, result := range e.PublishAll(ctx, messages) {
+		name := messages[i].Topic
+		if result.Err != nil {
+			all[i].Err = admin.PublishError(result.Err, name)
+			continue
+		}
+		all[i].Matched = result.Matched > 0 || len(e.Receivers(name)) > 0 // an offline session may decline QoS 0
 	}
-	return accepted > 0 || len(s.cluster.Engine.Receivers(m.Topic)) > 0, nil // an offline session may decline QoS 0
+	return all
 }
 
 // RetainedMessage returns the whole retained message of a topic. Error: *[admin.MissingError].

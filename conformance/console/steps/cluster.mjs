@@ -11,6 +11,11 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		await page.getByRole('heading', { name: 'reader' }).waitFor()
 	})
 
+	await step('the nodes page shows the round trip of each link', async () => {
+		await go('nodes')
+		await row(/n1@127.0.0.1.*n2@127.0.0.1.*Up.*\d\s*ms/).waitFor()
+	})
+
 	await step('metrics have totals, lines by node, marks, a table and a zoom', async () => {
 		await go('metrics?span=5m')
 		await page.getByRole('img', { name: /^Connections: Total/ }).waitFor()

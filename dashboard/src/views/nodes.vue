@@ -19,11 +19,11 @@ import Page from '../ui/Page.vue'
 
 type Node = Schemas['NodeState']
 type Home = Schemas['Home']
+type Link = Schemas['Link'] & { from: string }
 const c = t.cluster
 const { data, error, refresh } = cluster().nodes
 const nodes = computed(() => data.value?.items)
-const linked = computed(() => nodes.value?.filter((n) => n.links?.length) ?? [])
-const link = (from: Node, name: string) => from.links?.find((l) => l.node === name)
+const links = computed(() => nodes.value?.flatMap((n) => (n.links ?? []).map((l): Link => ({ ...l, from: n.node }))) ?? [])
 const replication = computed(() => ((nodes.value?.length ?? 0) > 1 ? data.value?.replication : undefined))
 const replicated = computed(() => !!replication.value && (replication.value.copies > 1 || replication.value.homes.some((h) => h.copies.length > 1)))
 
@@ -47,6 +47,16 @@ const storage: Column<Node>[] = [
 	{ id: 'free', head: c.disk_free, numeric: true },
 	{ id: 'sync', head: c.sync, about: c.about.sync, numeric: true },
 ]
+const network: Column<Link>[] = [
+	{ id: 'from', head: c.link_from, name: (l) => l.from },
+	{ id: 'to', head: c.link_to, name: (l) => l.node },
+	{ id: 'state', head: t.clients.state, wraps: true },
+	{ id: 'trip', head: c.round_trip, text: (l) => millis(l.round_trip), numeric: true, from: 'm' },
+	{ id: 'sent', head: c.sent_rate, text: (l) => bytes(l.sent), numeric: true, from: 'l' },
+	{ id: 'age', head: c.queue_age, text: (l) => millis(l.queue_age), numeric: true, from: 'm' },
+	{ id: 'clock', head: c.clock_offset, text: (l) => offset(l.clock_offset), numeric: true, from: 'l' },
+]
+const offset = (ms?: number) => (ms !== undefined && ms < 0 ? '−' + millis(-ms) : millis(ms))
 const homes: Column<Home>[] = [
 	{ id: 'owner', head: c.home, about: c.about.home, name: (h) => h.owner },
 	{ id: 'state', head: t.clients.state, wraps: true },
@@ -70,40 +80,24 @@ const ownerOf = (home: Home) => nodes.value?.find((n) => n.node === home.owner)
 				</template>
 			</NodeTable>
 		</Card>
-		<div class="halves even">
-			<Card :title="c.storage" flush>
-				<Table :label="c.storage" :columns="storage" :rows="nodes" :by="(n) => n.node">
-					<template #free="{ row }"><Badge v-if="full(row)" tone="warning">{{ bytes(row.disk_free) }}</Badge><template v-else>{{ bytes(row.disk_free) }}</template></template>
-					<template #sync="{ row }">
-						<span v-if="row.durability && row.durability !== 'fsync'" class="quiet">{{ c.durabilities[row.durability] }}</span>
-						<Badge v-else-if="(row.sync_time ?? 0) >= slow" tone="warning">{{ millis(row.sync_time) }}</Badge>
-						<template v-else>{{ millis(row.sync_time) }}</template>
-					</template>
-				</Table>
-			</Card>
-			<Card v-if="linked.length" :title="c.links" flush>
-				<div class="rows" tabindex="0" role="region" :aria-label="c.links">
-					<table>
-						<thead>
-							<tr>
-								<th scope="col">{{ c.from_to }}</th>
-								<th v-for="n in nodes" :key="n.node" scope="col">{{ n.node }}</th>
-							</tr>
-						</thead>
-						<tbody>
-							<tr v-for="from in linked" :key="from.node">
-								<th scope="row"><Name :text="from.node" /></th>
-								<td v-for="n in nodes" :key="n.node">
-									<span v-if="!link(from, n.node)" class="quiet">–</span>
-									<Badge v-else :tone="link(from, n.node)!.up ? 'good' : 'critical'">{{ link(from, n.node)!.up ? c.up : c.down }}</Badge>
-									<span v-if="link(from, n.node)?.queue" class="quiet small spaced">{{ c.waiting(count(link(from, n.node)!.queue)) }}</span>
-								</td>
-							</tr>
-						</tbody>
-					</table>
-				</div>
-			</Card>
-		</div>
+		<Card :title="c.storage" flush>
+			<Table :label="c.storage" :columns="storage" :rows="nodes" :by="(n) => n.node">
+				<template #free="{ row }"><Badge v-if="full(row)" tone="warning">{{ bytes(row.disk_free) }}</Badge><template v-else>{{ bytes(row.disk_free) }}</template></template>
+				<template #sync="{ row }">
+					<span v-if="row.durability && row.durability !== 'fsync'" class="quiet">{{ c.durabilities[row.durability] }}</span>
+					<Badge v-else-if="(row.sync_time ?? 0) >= slow" tone="warning">{{ millis(row.sync_time) }}</Badge>
+					<template v-else>{{ millis(row.sync_time) }}</template>
+				</template>
+			</Table>
+		</Card>
+		<Card v-if="links.length" :title="c.links" flush>
+			<Table :label="c.links" :columns="network" :rows="links" :by="(l) => String(links.indexOf(l))">
+				<template #state="{ row }">
+					<Badge :tone="row.up ? 'good' : 'critical'">{{ row.up ? c.up : c.down }}</Badge>
+					<span v-if="row.queue" class="quiet small spaced">{{ c.waiting(count(row.queue)) }}</span>
+				</template>
+			</Table>
+		</Card>
 		<Card v-if="nodes" :title="c.replication" flush>
 			<template v-if="replicated" #actions><span class="quiet">{{ c.wanted_copies(replication!.copies) }}</span></template>
 			<Empty v-if="!replicated" :text="c.not_replicated" />

@@ -41,6 +41,8 @@ type writer struct {
 	together engine.Position
 	booting  bool // Start is writing the boot record
 
+	deferredUntil time.Time // when the staged records are due, or zero; see deferral.go
+
 	watchedFile *watched // the newest segment
 	watchAt     time.Time
 
@@ -139,8 +141,14 @@ func (d *Disk) untilNextRound(now time.Time) time.Duration {
 	if !d.faulty && d.file != nil && d.marked < d.durable {
 		sooner(d.markAt)
 	}
+	if !d.faulty && d.file != nil && d.head.whole < d.marked {
+		sooner(d.headerAt)
+	}
 	if !d.settleAt.IsZero() && !d.faulty && d.file != nil {
 		sooner(d.settleAt)
+	}
+	if !d.deferredUntil.IsZero() && !d.faulty {
+		sooner(d.deferredUntil)
 	}
 	if d.kickPending {
 		sooner(d.kickAt)
@@ -159,7 +167,10 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	if d.faulty {
 		d.skipBacklog()
 	}
-	d.unsynced = d.take(d.unsynced)
+	d.mu.Lock()
+	asked := d.syncTo > d.durable
+	d.mu.Unlock()
+	d.takeDue(now, asked || final || d.faulty)
 	if d.written < len(d.unsynced) {
 		d.o.FailPoint("append")
 		d.noteWrite(now)
@@ -190,9 +201,6 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	if d.durable == d.end {
 		return nil
 	}
-	d.mu.Lock()
-	asked := d.syncTo > d.durable
-	d.mu.Unlock()
 	due := false
 	switch d.o.Durability {
 	case Fsync:
@@ -543,9 +551,13 @@ func (d *Disk) writeMarkers(now time.Time, final bool) error {
 		}
 	}
 	// Damage that erases the end of the file also erases its markers, so the segment header repeats their position. Doing that with
-	// each commit would add a block to each sync.
-	if d.file != nil && d.head.whole < d.marked && (d.marked == d.end || !now.Before(d.headerAt)) {
-		d.head.whole, d.headerAt = d.marked, now.Add(markerDelay)
+	// each commit would add a block to each sync. A copy of a log does it soonest, because its silent loss could override intact copies.
+	interval, urgent := headerInterval, final
+	if d.version == logVersion {
+		interval, urgent = markerDelay, d.marked == d.end
+	}
+	if d.file != nil && d.head.whole < d.marked && (urgent || !now.Before(d.headerAt)) {
+		d.head.whole, d.headerAt = d.marked, now.Add(interval)
 		return d.writeHeader()
 	}
 	return nil

@@ -111,6 +111,7 @@ func (d *Disk) Convert(s LogState, r Replicator) (*Log, *Feed, error) {
 // endPlain is the committer's last act in a plain journal: it syncs what it has taken and finishes the current file.
 // What is staged from now on goes into the log.
 func (d *Disk) endPlain() error {
+	d.wanted.Store(true)
 	d.round(false)
 	if !d.faulty && d.file != nil {
 		if err := d.seal(); err != nil {

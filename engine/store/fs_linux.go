@@ -21,7 +21,7 @@ func reserve(f *os.File, size int64) error {
 	return err
 }
 
-// Space implements [SpaceFS]. It exists only on Linux, where reserve really allocates blocks.
+// Space implements [SpaceFS]. It exists only on systems where reserve really allocates blocks.
 func (systemFS) Space(dir string) (free, size int64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
@@ -29,25 +29,4 @@ func (systemFS) Space(dir string) (free, size int64, err error) {
 	}
 	unit := uint64(cmp.Or(st.Frsize, st.Bsize))
 	return int64(min(st.Bavail*unit, maxLength)), int64(min(st.Blocks*unit, maxLength)), nil
-}
-
-func control(f *os.File, op string, call func(fd int) error) error {
-	raw, err := f.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var failed error
-	if err := raw.Control(func(fd uintptr) {
-		for {
-			if failed = call(int(fd)); failed != syscall.EINTR {
-				return
-			}
-		}
-	}); err != nil {
-		return err
-	}
-	if failed != nil {
-		return &os.PathError{Op: op, Path: f.Name(), Err: failed}
-	}
-	return nil
 }

@@ -45,3 +45,25 @@ func lockPath(path string) (io.Closer, error) {
 	}
 	return f, nil
 }
+
+// control makes a system call on f, and repeats it after an interruption.
+func control(f *os.File, op string, call func(fd int) error) error {
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var failed error
+	if err := raw.Control(func(fd uintptr) {
+		for {
+			if failed = call(int(fd)); failed != syscall.EINTR {
+				return
+			}
+		}
+	}); err != nil {
+		return err
+	}
+	if failed != nil {
+		return &os.PathError{Op: op, Path: f.Name(), Err: failed}
+	}
+	return nil
+}

@@ -34,6 +34,8 @@ type group struct {
 	bodies  int   // bytes of message records in the payload
 	off     int64 // offset in its file, once it is written
 	first   int64 // when the first record was staged, by journal.now
+
+	deferrable int // how many of the records may wait for a later commit; see deferral.go
 }
 
 func (g *group) payload() []byte      { return g.buf[groupHeaderSize:] }
@@ -51,7 +53,7 @@ func (g *group) grow(n int) {
 // journal collects staged records in groups. It is the part of a store that does no I/O.
 type journal struct {
 	now   func() int64 // monotonic time in nanoseconds
-	awake func()       // called with mu held when the first record of a group is staged
+	awake func()       // called with mu held when a group gets its first record, and when it stops being deferrable
 	// joined, if set, is called with mu held for records that a crash must not separate.
 	joined func(from, to engine.Position)
 
@@ -115,6 +117,9 @@ func (j *journal) endRecord() engine.Position {
 		return never
 	}
 	g.records++
+	if g.deferrable > 0 && g.records == g.deferrable+1 && j.awake != nil {
+		j.awake()
+	}
 	p := g.end()
 	if len(g.buf) >= groupTarget {
 		j.complete()
@@ -132,7 +137,7 @@ func (j *journal) fresh() *group {
 	} else {
 		g = &group{buf: make([]byte, groupHeaderSize, 16<<10)}
 	}
-	g.start, g.records, g.bodies, g.first = engine.Position(j.staged.Load()), 0, 0, j.now()
+	g.start, g.records, g.deferrable, g.bodies, g.first = engine.Position(j.staged.Load()), 0, 0, 0, j.now()
 	if j.awake != nil && !j.closed {
 		j.awake()
 	}
@@ -306,7 +311,7 @@ func (j *journal) PutMessage(message uint64, m *engine.Message, open bool) engin
 	case !open && known:
 		j.endOpen(message)
 	}
-	return j.endRecord()
+	return j.endDeferrable()
 }
 
 // EndPublication stages the end of an open publication.
@@ -370,21 +375,21 @@ func (j *journal) EndRelease(session uint64, id uint16) engine.Position {
 func (j *journal) PutRetained(message uint64, topic string, stamp engine.Stamp) engine.Position {
 	g := j.beginRecord()
 	g.buf = appendRetained(g.buf, message, topic, stamp, j.isOpen(message))
-	return j.endRecord()
+	return j.endDeferrable()
 }
 
 // ClearRetained stages a tombstone: topic has had no retained message since stamp.
 func (j *journal) ClearRetained(topic string, stamp engine.Stamp) engine.Position {
 	g := j.beginRecord()
 	g.buf = appendRetainedClear(g.buf, topic, stamp)
-	return j.endRecord()
+	return j.endDeferrable()
 }
 
 // EndRetained stages the removal of topic's retained message or tombstone.
 func (j *journal) EndRetained(topic string) engine.Position {
 	g := j.beginRecord()
 	g.buf = appendText(append(g.buf, byte(kindRetainedEnd)), topic)
-	return j.endRecord()
+	return j.endDeferrable()
 }
 
 // PutDelayed stages a delayed message and its due time.

@@ -50,6 +50,8 @@ const (
 	lazyWriteDelay = 50 * time.Millisecond
 	// markerDelay is how long after the last commit an idle store writes a marker.
 	markerDelay = 100 * time.Millisecond
+	// headerInterval is the least time between two updates of the segment header, unless the journal is replicated.
+	headerInterval = 5 * time.Second
 	// maxUnsynced is the number of unsynced bytes at which Interval syncs early.
 	maxUnsynced = 32 << 20
 	// backlogWarning is the number of unwritten bytes above which a warning is logged.
@@ -60,7 +62,7 @@ const (
 type Options struct {
 	Dir          string        // used by the store alone; the lock file is Dir + ".lock"
 	Durability   Durability    // default Fsync
-	SyncInterval time.Duration // for Interval; default DefaultSyncInterval
+	SyncInterval time.Duration // for Interval, and for retained messages that nobody waits for; default DefaultSyncInterval
 	SegmentSize  int64         // the largest, in bytes; default DefaultSegmentSize; reduced to fit MaxBytes and a small disk
 	MaxBytes     int64         // limit on disk usage, at least MinMaxBytes; 0 means no limit
 	Logger       *slog.Logger  // default: nothing is logged
@@ -125,6 +127,7 @@ type Disk struct {
 	committed, refused atomic.Uint64
 	failed             atomic.Pointer[error] // the result of Err
 	warning            atomic.Pointer[error] // the result of Warning
+	wanted             atomic.Bool           // Want was called after the committer last took the staged changes
 	congested          atomic.Bool           // see Congested
 	loading            atomic.Bool           // the engine is still fetching the loaded state
 
@@ -311,6 +314,7 @@ func (d *Disk) wakeCommitter() {
 // Want requests a prompt commit of everything up to p.
 func (d *Disk) Want(p engine.Position) {
 	if uint64(p) > d.committed.Load() && p != never {
+		d.wanted.Store(true)
 		d.wakeCommitter()
 	}
 }
@@ -344,7 +348,7 @@ func (d *Disk) Stats() engine.StoreStats {
 	w.mu.Unlock()
 	s.PageBytes = d.pages.Bytes()
 	s.Bytes += s.PageBytes
-	s.Staged, s.Committed = d.Staged(), d.Committed()
+	s.Staged, s.Committed = d.stagedAndDue(), d.Committed()
 	if d.started {
 		s.Live = d.client.Live() + livePages(d.client)
 	}

@@ -1,0 +1,49 @@
+package store
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+func TestRetainedChangesWaitForTheNextCommit(t *testing.T) {
+	for name, c := range map[string]struct {
+		act    func(*Disk)
+		within time.Duration
+	}{
+		"interval":     {func(*Disk) {}, 50 * time.Second},
+		"wanted":       {func(d *Disk) { d.Want(d.Staged()) }, 0},
+		"other record": {func(d *Disk) { d.PutSession(1, &engine.StoredSession{ClientID: "c"}) }, lazyWriteDelay},
+		"close":        {func(d *Disk) { _ = d.Close() }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, err := Open(Options{Dir: t.TempDir() + "/store", SyncInterval: time.Minute})
+				testkit.Must(t, err)
+				defer func() { testkit.Must(t, d.Close()) }()
+				_, err = d.Load()
+				testkit.Must(t, err)
+				d.Start(noop{})
+				synctest.Wait()
+				before := d.Stats()
+				for n := range uint64(50) {
+					d.PutMessage(n+1, &engine.Message{Topic: "t", Payload: []byte("x")}, false)
+					d.PutRetained(n+1, "t", engine.Stamp{})
+					time.Sleep(200 * time.Millisecond)
+				}
+				if st := d.Stats(); st.Commits != before.Commits || st.Staged != st.Committed {
+					t.Errorf("got %d commits and %d overdue bytes, want none", st.Commits-before.Commits, st.Staged-st.Committed)
+				}
+				c.act(d)
+				time.Sleep(c.within)
+				synctest.Wait()
+				if d.Committed() != d.Staged() {
+					t.Errorf("%d bytes are not committed", d.Staged()-d.Committed())
+				}
+			})
+		})
+	}
+}

@@ -56,6 +56,9 @@ func (c *Conn) flush(b *Batch) {
 		return
 	}
 	for c.out != nil && c.out.Size() > 0 && !c.dead && !c.blocked {
+		if c.out.IsOverdue(b.now) && c.replies > 0 && c.isNetworkClient() {
+			c.out.Expedite(b.now)
+		}
 		c.writing, c.gotWritable = true, false
 		vec := append(b.vec[:0], c.out.Pending()...)
 		size := c.out.Size()
@@ -71,7 +74,11 @@ func (c *Conn) flush(b *Batch) {
 		if c.sent.bytes += int64(n); c.tenant != nil {
 			c.tenant.bytesOut.Add(int64(n))
 		}
-		c.out.Consume(n)
+		if n < size {
+			c.out.ConsumePart(n, b.now)
+		} else {
+			c.out.Consume(n)
+		}
 		if c.held && n > 0 { // the client is not being read, so the bytes that it accepts show that it is alive
 			c.lastSeen.Store(b.now)
 		}
@@ -114,6 +121,12 @@ func (c *Conn) flush(b *Batch) {
 	if feed {
 		c.session.pump(b, c)
 	}
+}
+
+// isNetworkClient reports whether c is an MQTT client on a socket. Links and gateways rely on the order of their output.
+func (c *Conn) isNetworkClient() bool {
+	_, isSocket := c.t.(KeepAliver)
+	return isSocket && c.ofClient()
 }
 
 // stuck reports whether the transport is full.

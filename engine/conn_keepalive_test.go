@@ -124,3 +124,46 @@ func TestPartOfTLSRecordCountsAsActivity(t *testing.T) {
 		}
 	}
 }
+
+// trickle is a socket that accepts a given number of bytes.
+type trickle struct {
+	probed
+	room    int
+	written []byte
+}
+
+func (s *trickle) Write(bufs [][]byte) (n int, err error) {
+	for _, p := range bufs {
+		p = p[:min(len(p), s.room)]
+		s.written, s.room, n = append(s.written, p...), s.room-len(p), n+len(p)
+	}
+	return n, nil
+}
+
+func TestPingrespOvertakesBacklog(t *testing.T) {
+	w, socket := newWorld(t), &trickle{room: 100}
+	c, err := w.l.Accept(ConnInfo{}, socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := w.e.NewBatch()
+	defer c.Closed(b, nil)
+	say := func(p packet.Packet) {
+		c.Feed(b, p.Append(nil, packet.V311))
+		b.Flush()
+	}
+	say(&packet.Connect{Version: packet.V311, CleanStart: true, ClientID: "slow"})
+	say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "t"}}})
+	socket.written = nil
+	m := &packet.Publish{Topic: []byte("t"), Payload: make([]byte, 1000)}
+	for _, p := range []packet.Packet{m, m, m, new(packet.Pingreq)} {
+		say(p)
+	}
+	w.pass(time.Second)
+	socket.room = 10_000
+	c.Writable(b)
+	b.Flush()
+	if one := string(m.Append(nil, packet.V311)); string(socket.written) != one+"\xd0\x00"+one+one {
+		t.Error("the PINGRESP does not follow the message that was in transmission")
+	}
+}

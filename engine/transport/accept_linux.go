@@ -213,6 +213,7 @@ func (a *acceptor) accept() {
 			_ = syscall.Close(fd)
 		case errno == 0:
 			a.fails, a.permitted = 0, false
+			limitUnsent(fd, peer.Addr())
 			a.admit(fd, peer)
 		case errno == syscall.EAGAIN:
 			a.fails = 0
@@ -226,6 +227,15 @@ func (a *acceptor) accept() {
 	}
 	if a.backlog.waiting.Load() > 0 {
 		a.backlog.measure(a.fd) // no further call follows if the queue is empty
+	}
+}
+
+// limitUnsent keeps the backlog of a slow client out of the kernel, where no reply can overtake it. It does not limit the data
+// in flight. A local peer is fast, or is a proxy with buffers of its own.
+func limitUnsent(fd int, peer netip.Addr) {
+	const notSentLowWater, maxUnsent = 25, 16 << 10 // TCP_NOTSENT_LOWAT, and its value in bytes
+	if peer.IsValid() && !peer.IsLoopback() {
+		_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, notSentLowWater, maxUnsent) // without it, replies only take longer
 	}
 }
 

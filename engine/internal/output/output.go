@@ -11,12 +11,13 @@ import (
 // Buffer buffers the bytes to be written to one connection, as a list of segments for Transport.Write. A connection has
 // one only while output is pending. It is guarded by Conn.mu.
 type Buffer struct {
-	bufs   [][]byte // segments in order; the one at head shrinks as it is written
-	owners []owner  // owners[i] owns the memory of bufs[i]
-	head   int      // index of the first segment that is not fully written
-	own    int      // index of the last segment that is not a message payload; it may have spare capacity
-	size   int      // unwritten bytes
-	inline [outputInline]byte
+	bufs    [][]byte // segments in order; the one at head shrinks as it is written
+	owners  []owner  // owners[i] owns the memory of bufs[i]
+	head    int      // index of the first segment that is not fully written
+	own     int      // index of the last segment that is not a message payload; it may have spare capacity
+	size    int      // unwritten bytes
+	backlog backlog
+	inline  [outputInline]byte
 }
 
 // owner identifies what to release once a segment is written: a pooled chunk, a message, a large buffer, or nothing.
@@ -109,9 +110,10 @@ func (o *Buffer) Refer(m *message.Ref) {
 	o.size += n
 }
 
-// Consume discards the first n bytes, which the transport has accepted.
+// Consume discards the first n bytes, which the transport has accepted. They end with a whole packet.
 func (o *Buffer) Consume(n int) {
 	o.size -= n
+	o.backlog = backlog{}
 	for o.head < len(o.bufs) {
 		p := o.bufs[o.head]
 		if n < len(p) {
@@ -151,6 +153,7 @@ func (o *Buffer) Free() {
 		return
 	}
 	o.bufs, o.owners, o.head, o.own, o.size = o.bufs[:0], o.owners[:0], 0, 0, 0
+	o.backlog = backlog{}
 	outputPool.Put(o)
 }
 

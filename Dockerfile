@@ -1,11 +1,11 @@
-# The first stage builds a static binary. The image contains only that binary, a CA bundle and an empty data directory.
+# The first stage builds a static binary. The image contains only that binary, a CA bundle, /tmp and an empty data directory.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 # The binary is stripped, so the compiler need not spend time on debug information.
-RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o /out/lacewing . && mkdir -p /out/data
+RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o /out/lacewing . && mkdir -p /out/data /out/root && mkdir -m 1777 /out/root/tmp
 # Compose files written for EMQ's images mount EMQ's data directory and call its ctl command in health checks.
 # These symbolic links keep such files working.
 RUN for home in emqx emqttd; do mkdir -p /out/root/opt/$home/etc /out/root/opt/$home/bin && ln -s /data /out/root/opt/$home/data || exit; done && \

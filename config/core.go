@@ -30,7 +30,7 @@ func nodeKeys() []Key {
 		{Name: "node.shutdown_timeout", Type: Duration, Default: "30s", Min: 1,
 			Doc: "Maximum duration of a graceful shutdown. Anything still open after this time is closed forcibly."},
 		{Name: "node.memory_limit", Type: Bytesize, Default: "0", Min: 0,
-			Doc: "Memory that the node may use. The lowest of this key, GOMEMLIMIT, the cgroup's limit, the address space and the machine's memory applies; 0 leaves it to the others. When live data exceeds 60% of the limit, the largest queues, subscriptions and sets of retained or delayed messages stop growing."},
+			Doc: "Memory that the node may use. The lowest of this key, GOMEMLIMIT, the cgroup's limit, the address space and the machine's available memory applies; 0 leaves it to the others. When live data exceeds 60% of the limit, the largest queues, subscriptions and sets of retained or delayed messages stop growing."},
 		{Name: "plugins.loaded", Aliases: []string{"loaded_plugins"}, Type: String,
 			Doc: "Comma-separated plugins to load at the first start instead of the default set. Plugins that are loaded or unloaded later keep that state across restarts. If this key is not set and the node uses an EMQ configuration file, the list comes from EMQ's data/loaded_plugins. management, rule_engine, bridge_mqtt and adopt are always loaded, and so is modules unless the list has a name that begins with emq_."},
 		{Name: "compat.release", Type: Enum, Enum: []string{"documented", string(Release2), string(Release3), string(Release4), string(Release5)}, Default: "documented",

@@ -133,7 +133,7 @@ func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string
 	defer stop()
 	if d.dir == "" {
 		if d.dir, err = os.MkdirTemp("", "lacewing-cluster-"); err != nil {
-			return err
+			return fmt.Errorf("the nodes need a temporary directory; set TMPDIR to a writable one: %w", err)
 		}
 		d.temporary = true
 		defer func() { err = errors.Join(err, os.RemoveAll(d.dir)) }()

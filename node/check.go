@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ import (
 // Check opens no port, and keeps its state in a temporary directory.
 func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*config.Config, error) {
 	cfg, faults := config.LoadValid(Table(), o)
-	dir, err := os.MkdirTemp("", "lacewing-check-")
+	dir, err := makeCheckDir(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("the check needs a temporary directory; set TMPDIR to a writable one: %w", err)
 	}
@@ -56,6 +57,19 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
 	return cfg, errors.Join(append(c.errs, c.conflicts...)...)
+}
+
+// makeCheckDir creates a temporary directory. A container with a read-only root can write only to its shared memory and its volume.
+func makeCheckDir(cfg *config.Config) (string, error) {
+	var first error
+	for _, parent := range []string{os.TempDir(), "/dev/shm", cfg.String("node.data_dir")} {
+		dir, err := os.MkdirTemp(parent, "lacewing-check-")
+		if err == nil {
+			return dir, nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return "", first
 }
 
 // newWarningLogger returns a logger that writes only warnings and errors, without times.

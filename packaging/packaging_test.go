@@ -74,10 +74,19 @@ func TestEmptyRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	flags := testkit.SetFlags(testkit.NodeSettings(map[string]string{"listener.ssl.external": "127.0.0.1:0"}))
-	cmd := exec.Command("/lacewing", append([]string{"start", "--data-dir", "/data"}, flags...)...)
-	cmd.Dir = "/"
-	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: uid, Gid: uid}}
-	p := testkit.Start(t, cmd)
+	command := func(args ...string) *exec.Cmd {
+		cmd := exec.Command("/lacewing", append(args, flags...)...)
+		cmd.Dir, cmd.Env = "/", []string{"LACEWING_NODE__DATA_DIR=/data"}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: uid, Gid: uid}}
+		return cmd
+	}
+	if out, err := command("config", "check").CombinedOutput(); err != nil {
+		t.Errorf("config check with a read-only root: %v\n%s", err, out)
+	}
+	if left, _ := os.ReadDir(data); len(left) > 0 {
+		t.Errorf("config check has left %v in the data directory", left)
+	}
+	p := testkit.Start(t, command("start"))
 	resp, err := http.Get(awaitAPI(t, p) + "/status")
 	if err != nil {
 		t.Fatalf("status: %v\n%s", err, &p.Output)

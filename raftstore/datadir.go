@@ -58,7 +58,7 @@ func openDataDir(path string) (*dataDir, error) {
 
 func (d *dataDir) fill() error {
 	if err := lockFile(d.lock); err != nil {
-		return fmt.Errorf("%w: %s (%v)", ErrInUse, d.path, err)
+		return err
 	}
 	// The file tells an operator who holds the lock.
 	if _, err := d.lock.WriteAt([]byte(fmt.Sprintf("%-20d\n", os.Getpid())), 0); err != nil {
@@ -153,9 +153,9 @@ func heldBy(lock *os.File) error {
 	pid := make([]byte, 20)
 	n, _ := lock.ReadAt(pid, 0) // the process ID is optional
 	if who := strings.TrimSpace(string(pid[:n])); who != "" {
-		return fmt.Errorf("locked by process %s", who)
+		return fmt.Errorf("%w: %s (locked by process %s)", ErrInUse, filepath.Dir(lock.Name()), who)
 	}
-	return errors.New("locked by another process")
+	return fmt.Errorf("%w: %s (locked by another process)", ErrInUse, filepath.Dir(lock.Name()))
 }
 
 func (d *dataDir) release() error { return d.lock.Close() }

@@ -4,6 +4,7 @@ package raftstore
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"syscall"
 )
@@ -14,5 +15,8 @@ func lockFile(f *os.File) error {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return heldBy(f)
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("cannot lock %s: %w; use a file system that supports locks", f.Name(), err)
+	}
+	return nil
 }

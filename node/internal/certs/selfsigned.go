@@ -16,8 +16,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
@@ -151,7 +153,7 @@ func writeSelfSigned(certFile, host string, key crypto.Signer) error {
 	for _, h := range []string{name, host} {
 		if ip := net.ParseIP(h); ip != nil {
 			t.IPAddresses = append(t.IPAddresses, ip)
-		} else if h != "" {
+		} else if h != "" && !strings.ContainsFunc(h, func(c rune) bool { return c > unicode.MaxASCII }) { // X.509 allows only ASCII
 			t.DNSNames = append(t.DNSNames, h)
 		}
 	}

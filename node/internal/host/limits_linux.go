@@ -68,6 +68,14 @@ func readSize(file, field string) uint64 {
 
 func machineMemory() uint64 { return meminfo("MemTotal") }
 
+// availableMemory returns the memory that other programs leave to this process, or 0 if that is unknown.
+func availableMemory() uint64 {
+	if available := meminfo("MemAvailable"); available > 0 {
+		return available + readSize("/proc/self/status", "RssAnon")
+	}
+	return 0
+}
+
 func machineMemoryUsed() uint64 {
 	if available := meminfo("MemAvailable"); available > 0 {
 		return meminfo("MemTotal") - available

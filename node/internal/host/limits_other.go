@@ -9,7 +9,7 @@ import "time"
 
 func raiseDescriptors() uint64      { return 0 }
 func addressSpaceLimit() uint64     { return 0 }
-func machineMemory() uint64         { return 0 }
+func availableMemory() uint64       { return 0 }
 func machineMemoryUsed() uint64     { return 0 }
 func ProcessMemory() uint64         { return 0 }
 func cpuTimes() (busy, all uint64)  { return 0, 0 }

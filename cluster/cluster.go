@@ -61,6 +61,8 @@ type Options struct {
 	// Sockets and FS, if set, replace the operating system's network, and the file system on which the disk is probed.
 	Sockets Sockets
 	FS      store.FS
+	// ClockOffset, if set, returns how far the system clock appears to be ahead. It is meant for simulations.
+	ClockOffset func() time.Duration
 
 	Discovery string   // Manual, Static or DNS
 	Seeds     []string // Static: the founding nodes, as name@host or name@host:port
@@ -94,6 +96,7 @@ type Cluster struct {
 	alarms                 atomic.Pointer[engine.Alarms]
 	refused                refusals
 	incidents              incidents
+	clocks                 clocks
 	staleness              staleness
 	stopping               stopStates
 	sourceWanted           chan struct{}     // see sourceLoop

@@ -53,6 +53,7 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 			if p := c.beginPoll(m); p != nil {
 				calls.Go(func() {
 					c.poll(ctx, m, p)
+					c.collectClocks()
 					c.updateStaleness()
 					c.actOnGone()
 				})
@@ -61,6 +62,7 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 		members, v := s.Members(), s.View()
 		c.updateAside(members)
 		c.updateDisturbance(members, v.Liveness().Up)
+		c.reviewClocks()
 		pending := c.updateAlarms()
 		earliest := time.Now().Add(c.o.Heartbeat / hurriedPolls)
 		select {

@@ -39,10 +39,12 @@ type heartbeatStream struct {
 }
 
 type heartbeatReply struct {
-	HeardMs   *int64          `json:"heard_ms,omitempty"`
-	UnixMicro int64           `json:"unix_us,omitempty"` // the sender's wall clock; absent below feature level 12
-	State     json.RawMessage `json:"state,omitempty"`   // without heard_ms; absent if it has not changed
-	Error     string          `json:"error,omitempty"`
+	HeardMs   *int64 `json:"heard_ms,omitempty"`
+	UnixMicro int64  `json:"unix_us,omitempty"` // the sender's wall clock; absent below feature level 12
+	// Correction is what the sender adds to that clock, in nanoseconds. It is absent unless the sender knows all clocks.
+	Correction *time.Duration  `json:"correction_ns,omitempty"`
+	State      json.RawMessage `json:"state,omitempty"` // without heard_ms; absent if it has not changed
+	Error      string          `json:"error,omitempty"`
 }
 
 // sendHeartbeat returns the state of a member. The caller has set p.polling.
@@ -156,7 +158,7 @@ func (s *heartbeatStream) ask(ctx context.Context, request byte) (api.PeerState,
 			}
 		}
 		s.state.HeardMs = reply.HeardMs
-		s.timing = timing{roundTrip: time.Since(asked), answered: time.Now(), peerMicro: reply.UnixMicro}
+		s.timing = timing{roundTrip: time.Since(asked), answered: time.Now(), peerMicro: reply.UnixMicro, correction: reply.Correction}
 		return s.state, nil
 	}
 }
@@ -172,7 +174,7 @@ func (c *Cluster) answerHeartbeats(conn net.Conn, caller string) {
 		if _, err := io.ReadFull(conn, request); err != nil {
 			return
 		}
-		reply := heartbeatReply{UnixMicro: c.wallTime().UnixMicro()}
+		reply := c.describeClock()
 		state, err := c.State(caller)
 		if err == nil && request[0] == askDisk {
 			err = cmp.Or(c.confirmDisk(c.ctx), c.checkCopies())

@@ -55,7 +55,7 @@ func (c *Cluster) newHome(o HomeOptions, boot string) *Home {
 	h := &Home{c: c, o: o, guest: boot != c.boot}
 	h.Links = &Links{c: c, home: h}
 	h.Registry = NewRegistry(RegistryOptions{
-		Self: o.ID, Boot: boot, Sessions: o.Engine, Calls: homeCalls{c, h},
+		Self: o.ID, Boot: boot, Sessions: o.Engine, Calls: homeCalls{c, h}, ClockCorrection: c.ClockCorrection,
 		Liveness:   func() raftstore.Liveness { return s.View().HomeLiveness() },
 		Changed:    func() <-chan struct{} { return s.Watch(raftstore.LivenessTable) },
 		HoldsLease: c.HoldsLease, QuorumLost: c.QuorumLost, Members: s.HomeIDs, Level: s.FeatureLevel,

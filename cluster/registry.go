@@ -141,7 +141,7 @@ type HomeRow struct {
 // connectingLevel is the feature level from which all members understand ReportConnecting.
 const connectingLevel = 3
 
-// RegistryOptions are the dependencies of a registry. All except Home, RulesOut, IsHosted, Logger and Now are required.
+// RegistryOptions are the dependencies of a registry. All except Home, RulesOut, IsHosted, Logger, Now and ClockCorrection are required.
 //
 // The registry knows homes only. In its code, "node" means the ID of a home, and "member" a home that is not retired.
 type RegistryOptions struct {
@@ -160,6 +160,8 @@ type RegistryOptions struct {
 	Minority   string                           // RefusePersistent, RefuseAll or AllowAll
 	Logger     *slog.Logger
 	Now        func() time.Time
+	// ClockCorrection is [Cluster.ClockCorrection].
+	ClockCorrection func(time.Time) time.Duration
 }
 
 // Registry is this node's part of the distributed client registry, which records the home node of every client and so
@@ -201,6 +203,9 @@ func NewRegistry(o RegistryOptions) *Registry {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	if o.ClockCorrection == nil {
+		o.ClockCorrection = func(time.Time) time.Duration { return 0 }
+	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -215,7 +220,7 @@ func NewRegistry(o RegistryOptions) *Registry {
 	}
 	r := &Registry{o: o, scheduled: make(chan struct{}, 1), log: o.Logger, now: o.Now, outboxes: map[string]*outbox{}, pulls: map[string]*homePull{}}
 	r.ctx, r.stop = context.WithCancel(context.Background())
-	r.clock.Start(r.now())
+	r.clock.Start(r.now(), o.ClockCorrection(r.now()))
 	changed := o.Changed()
 	r.applyLiveness(o.Liveness())
 	r.background.Go(func() { r.followLiveness(changed) })

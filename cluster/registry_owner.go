@@ -64,8 +64,8 @@ func (e homeEntry) isPresumed() bool { return e.fence.Epoch == 0 && e.fence.Coun
 // instant returns the current time on r.clock, and makes its conversions follow a step of the wall clock.
 func (r *Registry) instant() int64 {
 	now := r.now()
-	r.clock.Observe(now)
-	return r.clock.Instant(now)
+	r.clock.Observe(now, r.o.ClockCorrection(now))
+	return r.clock.At(now)
 }
 
 // nextFence returns a fence higher than all that this node has issued, even before a restart. The count alone, in

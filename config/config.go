@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -176,7 +177,10 @@ func (c *Config) String(name string) string {
 func (c *Config) Bool(name string) bool { return c.must(name, Flag).value.num == 1 }
 
 // Int returns an Integer.
-func (c *Config) Int(name string) int { return int(c.must(name, Integer).value.num) }
+func (c *Config) Int(name string) int { return clampToInt(c.must(name, Integer).value.num) }
+
+// clampToInt keeps a large limit from wrapping around on a 32-bit system.
+func clampToInt(n int64) int { return int(max(min(n, math.MaxInt), math.MinInt)) }
 
 // Float returns a Float, or a Percent as a fraction of 1.
 func (c *Config) Float(name string) float64 { return c.must(name, Float, Percent).value.frac }
@@ -188,6 +192,9 @@ func (c *Config) Duration(name string) time.Duration {
 
 // Bytes returns a Bytesize in bytes.
 func (c *Config) Bytes(name string) int64 { return c.must(name, Bytesize).value.num }
+
+// Size returns a Bytesize that limits something in memory, which cannot exceed an int.
+func (c *Config) Size(name string) int { return clampToInt(c.Bytes(name)) }
 
 // List returns the words of a List; nil when it is empty.
 func (c *Config) List(name string) []string { return slices.Clone(c.must(name, List).value.list) }

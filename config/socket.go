@@ -204,7 +204,7 @@ func (c *Config) stream(p string, l *Listener) {
 // webSocket reads the settings that webSocketKeys defines.
 func (c *Config) webSocket(p, pathKey string) *WebSocket {
 	w := &WebSocket{Path: c.String(p + pathKey), AddressHeader: c.String(p + ".proxy_address_header"), PortHeader: c.String(p + ".proxy_port_header")}
-	w.MaxHeaderSize = int(c.Bytes(p + ".max_header_size"))
+	w.MaxHeaderSize = c.Size(p + ".max_header_size")
 	for _, who := range c.List(p + ".trusted_proxies") {
 		r, _ := parseAccess("allow " + who) // validated by parse
 		w.TrustedProxies = append(w.TrustedProxies, r)

@@ -204,7 +204,7 @@ func (c *Config) Listeners() []Listener {
 			}
 			if typ == "ssl" || typ == "wss" {
 				t := c.TLS(p)
-				t.MaxRecordSize = int(c.Bytes(p + ".max_record_size"))
+				t.MaxRecordSize = c.Size(p + ".max_record_size")
 				l.TLS = &t
 			}
 			if typ == "ws" || typ == "wss" {

@@ -41,12 +41,12 @@ func (a *Attributes) Map() map[string]string {
 type lease struct {
 	c     *Conn
 	until int64 // instant of expiry
-	wall  int64 // wall time of expiry; after a clock step the earlier of the two applies
+	wall  int64 // its time on the system clock; after a clock step the earlier of the two applies
 	timer timer
 }
 
 func (x *lease) fire(b *Batch) {
-	if until := min(x.until, b.e.timeline.FromWall(x.wall)); b.now < until {
+	if until := min(x.until, b.e.timeline.FromSystem(x.wall)); b.now < until {
 		b.e.setTimer(&x.timer, until)
 		return
 	}
@@ -64,7 +64,10 @@ func (c *Conn) applyLogin(d Decision) {
 	}
 	var next *lease
 	if timed {
-		next = &lease{c: c, until: c.l.e.timeline.Instant(d.Until), wall: d.Until.UnixNano()}
+		next = &lease{c: c, until: c.l.e.timeline.At(d.Until), wall: d.Until.UnixNano()}
+		if d.Until == d.Until.Round(0) { // it has no monotonic reading
+			next.until = c.l.e.timeline.FromSystem(next.wall)
+		}
 		next.timer.Owner = next
 		c.l.e.setTimer(&next.timer, next.until)
 	}

@@ -35,7 +35,8 @@ type world struct {
 	wrapped    engine.Store                     // if set, the engine uses it in place of m, which it wraps
 	wrap       func(*store.Memory) engine.Store // if set, it sets wrapped at each start
 	host       *engine.Engine                   // if set, the engine is its guest
-	prepare    func(*engine.Engine)             // if set, called for each new engine before it advances
+	clockIsSet bool
+	prepare    func(*engine.Engine) // if set, called for each new engine before it advances
 }
 
 func newWorld(t rapid.TB) *world {
@@ -82,7 +83,7 @@ func (w *world) boot() {
 		journal = w.m
 	}
 	e, err := engine.New(engine.Options{
-		ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: zones, Store: journal,
+		ID: w.id, Node: "n@h", Now: w.now, Settings: &s, Zones: zones, Store: journal, ClockIsSet: w.clockIsSet,
 		HoldWills: w.hold, Replicated: w.replicated, QueueMemory: forcedQueueMemory,
 		Logger: slog.New(slog.NewTextHandler(&w.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})

@@ -81,7 +81,8 @@ func (e *Engine) restore(store Store, hold bool, watcher LoadWatcher) error {
 		}
 		m := r.message(x.StoredMessage)
 		du.addUse(m)
-		e.delayed.push(delayedMessage{due: m.Received() + x.Due - m.At.UnixNano(), m: m})
+		delay := x.Due - m.At.UnixNano()
+		e.delayed.push(delayedMessage{due: m.Received() + delay, m: m, restoredDelay: delay})
 		delayed++
 	}
 	if sessions+retained+delayed > 0 {
@@ -211,7 +212,7 @@ type restoredQueue struct {
 }
 
 // slabMessages is the number of messages that fill an allocation of 16 KiB.
-const slabMessages = 70
+const slabMessages = 68
 
 // message returns x in the form that sessions hold. Each holder takes its own reference. The restore keeps one
 // reference forever, so the message never enters a pool.
@@ -224,6 +225,7 @@ func (r *restorer) message(x *StoredMessage) *refMessage {
 		m, r.slab = &r.slab[0], r.slab[1:]
 		m.Message = x.Message
 		message.StateOf(&m.Message).Skew = m.At.UnixNano() - r.e.timeline.Past(m.At.UnixNano(), r.b.now)
+		message.StateOf(&m.Message).Restored = &r.e.timeline
 		m.Number.Store(x.Number)
 		m.StoredAt.Store(uint64(x.Position))
 		m.EndedAt.Store(uint64(x.Position))
@@ -257,7 +259,7 @@ func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredD
 	}
 	s := e.newSession(x, e.storedZone(x.Zone))
 	s.expireAt = r.expiryOf(x)
-	d := &persistedState{number: x.Number, seq: x.Seq, begun: x.Begun}
+	d := &persistedState{number: x.Number, seq: x.Seq, begun: x.Begun, offlineSince: x.offlineSince()}
 	s.persisted.Store(d)
 	pages := r.pages.takePages(r.b, s, x.Number)
 	d.idsMayCollide = x.Arrival != nil || len(pages) > 0
@@ -328,6 +330,18 @@ func (r *restorer) queuePages(s *Session, pages []*page, seq uint64) []*page {
 	return pages
 }
 
+// offlineSince returns the wall time at which the client disconnected, or 0 if no deadline counts from it.
+func (x *StoredSession) offlineSince() int64 {
+	switch {
+	case x.Connected:
+	case x.ExpireAt != 0 && x.Expiry != packet.SessionNeverExpires:
+		return x.ExpireAt - int64(x.Expiry)*int64(time.Second)
+	case x.WillAt != 0 && x.Will != nil:
+		return x.WillAt - int64(x.Will.Delay)*int64(time.Second)
+	}
+	return 0
+}
+
 // expiryOf returns the instant at which a stored session expires, or 0.
 func (r *restorer) expiryOf(x *StoredSession) int64 {
 	if x.Expiry != packet.SessionNeverExpires || x.ExpireAt == 0 {
@@ -336,7 +350,7 @@ func (r *restorer) expiryOf(x *StoredSession) int64 {
 	// An imported session has a deadline but no interval. CreatedAt is not corrected after a clock step, so the period
 	// between the two is used only if the deadline itself is implausible.
 	const plausible = 10 * 365 * 24 * time.Hour
-	if at := r.e.timeline.FromWall(x.ExpireAt); time.Duration(at-r.b.now).Abs() <= plausible {
+	if at := r.e.timeline.FromWall(x.ExpireAt); time.Duration(at-r.b.now).Abs() <= plausible && !r.e.timeline.IsDoubted() {
 		return at
 	}
 	return r.b.restoredDeadline(x.ExpireAt, time.Duration(x.ExpireAt-x.CreatedAt))
@@ -456,6 +470,9 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 		return
 	}
 	m := r.message(x.Body)
+	if s.stream != nil {
+		message.FlagsOf(&m.Message).History = true
+	}
 	sl.Msg = m.Ref()
 	r.e.durable.addUse(m)
 	s.noteFed(&sl)

@@ -201,3 +201,33 @@ func (s *Session) persistDeadlines(b *Batch, before Position) {
 		}
 	})
 }
+
+// ageRestored corrects the deadlines of s that count from before the start; see engine_downtime.go.
+func (s *Session) ageRestored() {
+	e := s.e
+	e.sessions.mu.Lock()
+	defer e.sessions.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d := s.persisted.Load()
+	if d == nil || s.dead {
+		return
+	}
+	if d.offlineSince != 0 {
+		s.expireAt = e.recallPeriod(d.offlineSince, s.expiry, s.expireAt)
+		if s.will != nil {
+			s.willAt = e.recallPeriod(d.offlineSince, s.will.delay, s.willAt)
+		}
+		e.setTimer(&s.timer, e.time())
+	}
+	for p := range s.waiting {
+		ageSlot(p)
+		s.noteDeadline(p.Msg.ExpiresAt())
+	}
+	for p := range s.queue.AllPages() {
+		if p.Restored {
+			p.Age(p.Oldest - e.timeline.Recall(p.Oldest+p.RestoredSkew, p.Oldest))
+			s.noteDeadline(p.Expires)
+		}
+	}
+}

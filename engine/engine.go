@@ -58,6 +58,14 @@ type Options struct {
 	QueueMemory int64
 	// LoadWatcher, if set, follows the progress of loading Store.
 	LoadWatcher LoadWatcher
+	// ClockCorrection, if set, returns what to add to the current system time to get the time on which a cluster has agreed. All
+	// times that the engine shows, persists or sends include it. It must not block.
+	ClockCorrection func(system time.Time) time.Duration
+	// ClockInDoubt, if set, reports whether that time is still unknown after the start. Meanwhile, the downtime does not count toward
+	// the expiry of restored data. It must not block.
+	ClockInDoubt func() bool
+	// ClockIsSet says that the clock is known to be right at the start. Otherwise, a step forward in the first hour counts as downtime.
+	ClockIsSet bool
 }
 
 // Engine is an MQTT broker. Its methods are safe for concurrent use.
@@ -66,6 +74,9 @@ type Engine struct {
 	node, version, descr             string
 	log                              *slog.Logger
 	now                              func() time.Time
+	clockCorrection                  func(time.Time) time.Duration
+	clockInDoubt                     func() bool
+	clockWasSet                      bool
 	customNow                        bool         // Options.Now was set
 	timeline                         steady.Clock // see engine_time.go
 	persistedSkew                    int64        // the timeline's skew when deadlines were last persisted; only Advance uses it
@@ -167,9 +178,16 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	if e.customNow = e.now != nil; !e.customNow {
 		e.now = time.Now
 	}
+	if e.clockCorrection = o.ClockCorrection; e.clockCorrection == nil {
+		e.clockCorrection = func(time.Time) time.Duration { return 0 }
+	}
+	e.clockInDoubt, e.clockWasSet = o.ClockInDoubt, o.ClockIsSet
+	if e.clockInDoubt != nil && e.clockInDoubt() {
+		e.timeline.Doubt()
+	}
 	start := e.now()
-	e.timeline.Start(start)
-	e.started = start.UnixNano()
+	e.timeline.Start(start, e.clockCorrection(start))
+	e.started, e.persistedSkew = e.timeline.At(start), e.timeline.Skew()
 	e.clock.Store(e.started)
 	e.wheel.Begin(e.started)
 	e.batches.New = func() any { return e.NewBatch() }
@@ -211,6 +229,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 		}
 		e.cluster.finishRestore()
 	}
+	e.reportUnsetClock()
 	return e, nil
 }
 

@@ -35,7 +35,7 @@ func (e *Engine) Run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			now := e.now()
-			if t := e.timeline.Instant(now); t-e.clock.Load() > int64(allowedGap) {
+			if t := e.timeline.At(now); t-e.clock.Load() > int64(allowedGap) {
 				e.woke.Store(t)
 			}
 			allowedGap = stallLimit + e.runTick(tick, now)
@@ -136,7 +136,7 @@ func (e *Engine) advance(now time.Time, timerRounds int) {
 	if e.halted.Load() {
 		return
 	}
-	t := max(e.timeline.Instant(now), e.clock.Load())
+	t := max(e.timeline.At(now), e.clock.Load())
 	e.clock.Store(t)
 	e.followWallClock(now)
 	e.reviewMountpoints()

@@ -174,6 +174,7 @@ type Zone struct {
 	MaxSessionExpiry time.Duration  // longest session expiry in MQTT 5.0; 0 means SessionExpiry
 	MaxQueueLen      int            // queued messages per session, or DefaultQueueLen; 0 means no limit
 	MaxQueueBytes    int            // queued bytes of topics, payloads and properties per session, or DefaultQueueBytes; 0 means no limit
+	MaxQueueBytes64  int64          // replaces MaxQueueBytes unless it is 0, for limits that exceed an int
 	QueuePriorities  map[string]int // priority by topic, from 1 to 255; higher ones are delivered first
 	DefaultPriority  int            // priority of all other topics; 0 is the lowest
 	StoreQoS0        bool           // queue QoS 0 messages for offline sessions
@@ -262,7 +263,7 @@ func (z Zone) Validate() error {
 			bad(n.name, fmt.Sprintf("must be between 0 and %d", n.max))
 		}
 	}
-	if z.MaxQueueBytes < DefaultQueueBytes {
+	if z.maxQueueBytes() < DefaultQueueBytes {
 		bad("MaxQueueBytes", "must be DefaultQueueBytes or at least 0")
 	}
 	if z.MaxQueueLen < DefaultQueueLen || z.MaxQueueLen > math.MaxInt32 {

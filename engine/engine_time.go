@@ -19,9 +19,17 @@ const minStep = 5 * time.Second
 // computed from its last tick would expire early.
 func (e *Engine) time() int64 {
 	if e.customNow {
-		return max(e.clock.Load(), e.timeline.Instant(e.now()))
+		return max(e.clock.Load(), e.timeline.At(e.now()))
 	}
 	return max(e.clock.Load(), e.timeline.Now())
+}
+
+// ClusterTime converts a result of [time.Now] to the time that the engine shows and persists; see Options.ClockCorrection.
+func (e *Engine) ClusterTime(system time.Time) time.Time {
+	if correction := e.clockCorrection(system); correction != 0 {
+		return system.Round(0).Add(correction)
+	}
+	return system
 }
 
 // wall returns the time of the current round as a Unix time in nanoseconds.
@@ -29,7 +37,8 @@ func (b *Batch) wall() int64 { return b.now + b.e.timeline.Skew() }
 
 // setReceived records that the broker received m in the current round.
 func (b *Batch) setReceived(m *Message) {
-	m.At, message.StateOf(m).Skew = b.at, b.skew
+	m.At = b.at
+	message.SetSkew(m, b.skew)
 }
 
 // adoptReceived is setReceived for a message that a caller supplies, which may have its own At.
@@ -37,19 +46,24 @@ func (b *Batch) adoptReceived(m *Message) {
 	if m.At.IsZero() {
 		b.setReceived(m)
 	} else {
-		message.StateOf(m).Skew = b.e.timeline.Skew()
+		message.SetSkew(m, b.e.timeline.Skew())
 	}
 }
 
 // onCurrentClock returns m, or a shallow copy whose At is corrected for the clock steps since m was received. The store
 // and other nodes know only At, and derive the message's age from it.
 func (e *Engine) onCurrentClock(m *Message) *Message {
-	skew := e.timeline.Skew()
-	if message.StateOf(m).Skew == skew {
+	if state := message.StateOf(m); state.Skew == e.timeline.Skew() || (state.Restored != nil && keepsTime(m)) {
 		return m
 	}
-	corrected := *m
-	corrected.At, message.StateOf(&corrected).Skew = time.Unix(0, message.Received(m)+skew), skew
+	return e.withCurrentAge(m)
+}
+
+// withCurrentAge returns a shallow copy of m whose At gives the age that the engine assumes for it.
+func (e *Engine) withCurrentAge(m *Message) *Message {
+	corrected, skew := *m, e.timeline.Skew()
+	corrected.At = time.Unix(0, message.Received(m)+skew)
+	message.SetSkew(&corrected, skew)
 	return &corrected
 }
 
@@ -64,16 +78,28 @@ func (b *Batch) restoredDeadline(wall int64, period time.Duration) int64 {
 
 // followWallClock detects a step of the wall clock. e.stepping is held.
 func (e *Engine) followWallClock(now time.Time) {
-	if e.timeline.Observe(now) == 0 {
-		return
-	}
+	correctsStart := e.timeline.IsDoubted() && !e.clockInDoubt() // first, so that the correction is not older than this answer
+	e.timeline.Observe(now, e.clockCorrection(now))
 	step := time.Duration(e.timeline.Skew() - e.persistedSkew)
-	if step.Abs() < minStep {
+	switch {
+	case correctsStart:
+		e.timeline.Confirm()
+	case step.Abs() < minStep:
 		return
+	case !e.clockWasSet && e.timeline.CorrectStart(e.clock.Load()):
+		correctsStart = true
+		e.log.Warn("system clock changed; the step counts as downtime for restored sessions and messages", "step", step.Round(time.Second))
+	default:
+		e.log.Warn("system clock changed; timers and expiry intervals are not affected", "step", step.Round(time.Second))
 	}
 	e.persistedSkew += int64(step)
-	e.log.Warn("system clock changed; timers and expiry intervals are not affected", "step", step.Round(time.Second))
-	e.workers.start(e.applyClockStep)
+	e.reportUnsetClock()
+	e.workers.start(func() {
+		if correctsStart {
+			e.ageRestored()
+		}
+		e.applyClockStep()
+	})
 }
 
 // applyClockStep updates everything that is tied to wall time: logins that expire at a fixed date, and the persisted

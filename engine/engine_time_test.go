@@ -132,7 +132,13 @@ func TestBootWithUnsetClock(t *testing.T) {
 		w.clock = testkit.StepWall(w.clock, -fiftyYears)
 		w.crash(0)
 		w.pass(20 * time.Second)
+		if alarms := fmt.Sprint(w.e.Alarms().List()); !strings.Contains(alarms, "clock_unset") {
+			t.Errorf("the alarms are %s", alarms)
+		}
 		w.step(fiftyYears)
+		if alarms := w.e.Alarms().List(); len(alarms) > 0 {
+			t.Errorf("the alarms are still %v", alarms)
+		}
 		w.wantDeadlines(40 * time.Second)
 	})
 	t.Run("before", func(t *testing.T) {

@@ -70,7 +70,8 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	e.zones.mu.Unlock()
 	options := Options{
 		ID: o.ID, Node: e.node, Logger: o.Logger, Settings: &settings, Zones: zones, Store: o.Store, HoldWills: true, Replicated: true,
-		QueueMemory: e.pager.budget.Load(), LoadWatcher: o.LoadWatcher,
+		QueueMemory: e.pager.budget.Load(), LoadWatcher: o.LoadWatcher, ClockCorrection: e.clockCorrection,
+		ClockInDoubt: e.clockInDoubt, ClockIsSet: true, // the journal was on the same clock, so a step says nothing about its age
 	}
 	if e.customNow {
 		options.Now = e.now

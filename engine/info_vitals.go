@@ -28,10 +28,11 @@ type Vitals struct {
 
 	Subscriptions int
 	Queue         int
-	QueueBytes    int  // size of the queued messages
-	OnDisk        int  // the part of Queue that is in pages
-	MaxQueue      int  // 0 means no limit
-	Refusing      bool // the queue is full, so messages are rejected; see Zone.RefuseWhenFull
+	QueueBytes    int   // QueueBytes64, but at most what an int holds
+	QueueBytes64  int64 // size of the queued messages
+	OnDisk        int   // the part of Queue that is in pages
+	MaxQueue      int   // 0 means no limit
+	Refusing      bool  // the queue is full, so messages are rejected; see Zone.RefuseWhenFull
 	Inflight      int
 	Oldest        time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
 	Dropped       int64         // messages dropped because the queue was full
@@ -86,7 +87,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	var oldest int64
 	s.view(func(q sessionView) {
 		st, oldest = q.status(), q.oldest()
-		v.MaxQueue, v.Refusing, v.AckTime = q.limit().Len, q.refuses(st.bytes/max(st.queued, 1)), q.ackTime(mark)
+		v.MaxQueue, v.Refusing, v.AckTime = q.limit().Len, q.refuses(int(st.bytes/int64(max(st.queued, 1)))), q.ackTime(mark)
 		if first := q.firstInflight(); first != nil {
 			if st.conn != nil && first.Flags&queue.Open != 0 {
 				v.Unanswered = s.e.timeline.Time(first.At)
@@ -94,7 +95,8 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 			oldest = cmp.Or(oldest, first.At)
 		}
 	})
-	v.Queue, v.QueueBytes, v.OnDisk, v.Inflight, v.Dropped = st.queued, st.bytes, st.paged, st.inflight, st.dropped
+	v.Queue, v.QueueBytes64, v.OnDisk, v.Inflight, v.Dropped = st.queued, st.bytes, st.paged, st.inflight, st.dropped
+	v.QueueBytes = clampToInt(st.bytes)
 	c := st.conn
 	if oldest != 0 {
 		v.Oldest = s.e.timeline.Time(oldest)

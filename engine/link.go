@@ -284,7 +284,7 @@ func (e *Engine) Links() (all []LinkInfo) {
 	for _, s := range e.links.sessions() {
 		i := LinkInfo{Peer: strings.TrimPrefix(s.clientID, LinkPrefix), Routes: s.routeCount()}
 		st := s.status()
-		i.Queue, i.QueueBytes = st.queued+st.inflight, st.bytes
+		i.Queue, i.QueueBytes = st.queued+st.inflight, clampToInt(st.bytes)
 		s.view(func(v sessionView) { i.QueueAge = time.Duration(e.queueAge(v)) })
 		if c := st.conn; c != nil {
 			c.mu.Lock()

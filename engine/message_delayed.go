@@ -40,6 +40,8 @@ type delayedMessage struct {
 	due   int64
 	m     *refMessage // its number orders messages that are due at the same time
 	group string      // of its publisher, if that was on this node
+
+	restoredDelay int64 // from the reception of a restored message until it is due; otherwise 0
 }
 
 func (x delayedMessage) owner() owner {
@@ -128,8 +130,8 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		e.count(RetainedDropped)
 		copied.Retain = false
 	}
-	state := message.StateOf(&copied.Message)
-	copied.Topic, state.Staged, state.Skew = name, 0, e.timeline.Skew()
+	copied.Topic, message.StateOf(&copied.Message).Staged = name, 0
+	message.SetSkew(&copied.Message, e.timeline.Skew())
 	message.FlagsOf(&copied.Message).Rejected = 0
 	if copied.At.IsZero() {
 		copied.At = e.timeline.Time(e.time())
@@ -157,7 +159,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		message.StateOf(m).Staged = du.store.PutDelayed(copied.Number.Load(), e.timeline.Wall(at))
 		du.addUse(copied)
 	}
-	d.push(delayedMessage{at, copied, who.group})
+	d.push(delayedMessage{due: at, m: copied, group: who.group})
 	e.resumeTicks()
 	e.count(DelayedAccepted)
 	return nil
@@ -185,7 +187,7 @@ func (e *Engine) runDelayed(now int64) {
 				break
 			}
 			receipt := b.beginReceipt(delayedReceipt, x.m.Number.Load(), Fence{})
-			m := *e.onCurrentClock(&x.m.Message)
+			m := *e.withCurrentAge(&x.m.Message)
 			message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
 			if _, err := b.inject(&m, true); err != nil {
 				if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
@@ -246,7 +248,8 @@ func (d *delayed) rewrite(b *Batch, before Position) {
 	again := func(x delayedMessage) {
 		if Position(x.m.StoredAt.Load()) <= before {
 			b.e.putMessage(b, x.m, false)
-			b.stage(du.store.PutDelayed(x.m.Number.Load(), b.e.timeline.Wall(x.due)))
+			due := b.e.onCurrentClock(&x.m.Message).At.UnixNano() + x.currentDue() - x.m.Received()
+			b.stage(du.store.PutDelayed(x.m.Number.Load(), due))
 		}
 	}
 	for _, x := range d.waiting {

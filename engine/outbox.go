@@ -46,7 +46,8 @@ type Outbox struct {
 // OutboxInfo describes an outbox.
 type OutboxInfo struct {
 	Len     int       // queued and unacknowledged messages
-	Bytes   int       // size of the queued messages
+	Bytes   int       // Bytes64, but at most what an int holds
+	Bytes64 int64     // size of the queued messages
 	Oldest  time.Time // when the oldest message was published; zero if there is none
 	Dropped int64     // messages dropped at the limits since the engine was created
 	// Releases is the number of the consumer's QoS 2 messages that await PUBREL.
@@ -127,10 +128,13 @@ func (o *Outbox) Hello(window int) *packet.Connect {
 
 // Limit sets the maximum number and total size of queued messages. 0 means no limit, and bytes may be
 // DefaultQueueBytes. At a limit the oldest message is dropped, QoS 0 messages first.
-func (o *Outbox) Limit(messages, bytes int) {
+func (o *Outbox) Limit(messages, bytes int) { o.Limit64(messages, int64(bytes)) }
+
+// Limit64 is [Outbox.Limit] for sizes that may exceed an int.
+func (o *Outbox) Limit64(messages int, bytes int64) {
 	o.s.view(func(sessionView) {
 		z := *o.s.policy()
-		z.MaxQueueLen, z.MaxQueueBytes = max(messages, 0), bytes
+		z.MaxQueueLen, z.MaxQueueBytes, z.MaxQueueBytes64 = max(messages, 0), clampToInt(bytes), bytes
 		o.s.zone.Load().value.Store(&z)
 	})
 }
@@ -146,13 +150,16 @@ const fallbackOutboxBytes = 256 << 20
 
 // DefaultMaxBytes returns what DefaultQueueBytes means for an outbox that allows paging: a quarter of the store, or 256 MiB
 // while queues stay in memory.
-func (o *Outbox) DefaultMaxBytes() int {
+func (o *Outbox) DefaultMaxBytes() int { return clampToInt(o.DefaultMaxBytes64()) }
+
+// DefaultMaxBytes64 is [Outbox.DefaultMaxBytes] for sizes that may exceed an int.
+func (o *Outbox) DefaultMaxBytes64() int64 {
 	p := &o.s.e.pager
 	if p.budget.Load() == 0 {
 		return fallbackOutboxBytes
 	}
 	capacity, _ := p.store.PageSpace()
-	return int(min(cmp.Or(capacity/4, math.MaxInt), math.MaxInt/2))
+	return cmp.Or(capacity/4, math.MaxInt64/2)
 }
 
 // signal wakes a call of Read.
@@ -284,7 +291,7 @@ func (o *Outbox) Info() (i OutboxInfo) {
 	e := o.s.e
 	o.s.view(func(v sessionView) {
 		st := v.status()
-		i = OutboxInfo{Len: st.queued + st.inflight, Bytes: st.bytes, Dropped: st.dropped, Releases: st.releases, Open: st.inflight}
+		i = OutboxInfo{Len: st.queued + st.inflight, Bytes: clampToInt(st.bytes), Bytes64: st.bytes, Dropped: st.dropped, Releases: st.releases, Open: st.inflight}
 		for sl := range v.front {
 			i.Oldest = e.onCurrentClock(&sl.Msg.Message).At
 			return

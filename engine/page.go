@@ -33,6 +33,7 @@ func (e *Engine) pageRecord(buf []byte, p *page) StoredPage {
 // readPageRecord decodes the Data of a stored page. The caller checks c.Bad.
 func (b *Batch) readPageRecord(c *pagefile.Fields, id uint64) (p *page, from pagefile.LoanRef) {
 	p, from = b.readPage(c, id)
+	p.Restored = from.Lender == ""
 	if len(c.Rest) > 0 {
 		shift := c.Int()
 		if p.Skew -= shift; p.Index != nil {
@@ -81,6 +82,7 @@ func (b *Batch) readPage(c *pagefile.Fields, id uint64) (p *page, from pagefile.
 		p.Expires = max(p.Oldest+expires-oldest, 1)
 	}
 	p.Skew = oldest - p.Oldest // if its time is implausible, all its messages count as new
+	p.RestoredSkew = p.Skew
 	if p.Flags&queue.PageIndexed != 0 {
 		// A clock that is set after a start has usually been wrong only since that start, so earlier history keeps its times.
 		p.Flags, p.Fixed, p.Skew = p.Flags&^queue.PageIndexed, true, 0

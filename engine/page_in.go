@@ -269,6 +269,11 @@ func (s *Session) beginLoad(b *Batch, groups map[string]*shareGroup) *pageLoad {
 // add loads the entry x of p, and returns the size of its message. The delivery gets the given flags.
 func (l *pageLoad) add(p *page, x *pagefile.Entry, flags uint8) (size int) {
 	s, b, sl := l.s, l.b, l.slot(x)
+	if m := &sl.Msg.Message; p.Restored && !p.Fixed { // the message gets back the time that the earlier process has stored
+		state := message.StateOf(m)
+		m.At = time.Unix(0, message.Received(m)+p.RestoredSkew)
+		state.Skew, state.Restored = p.RestoredSkew, &b.e.timeline
+	}
 	size = sl.Msg.Size()
 	l.entries, l.cost = l.entries+1, l.cost+int64(size+queue.DeliveryOverhead)
 	var former *shareGroup

@@ -282,7 +282,7 @@ func (w *pageWriter) mergeable(l *queue.Lane, last *page, bytes int64) (merged [
 	for i := len(list) - 1; i >= 0; i-- {
 		p := list[i]
 		bytes, largest = bytes+p.Size(), max(largest, p.Size())
-		if bytes > w.size || p.Source.File == 0 || p.Fixed || p.Flags&queue.PageScreened != 0 || p != last && p.Following() > 0 {
+		if bytes > w.size || p.Source.File == 0 || p.Fixed || p.Restored || p.Flags&queue.PageScreened != 0 || p != last && p.Following() > 0 {
 			break
 		}
 		if 4*largest <= bytes {
@@ -438,8 +438,12 @@ func (w *pageWriter) encode(sp *selectedSpan, contents []pageContent) {
 			x.Share = append(x.Share, groupOf(p).subscription()...)
 		}
 		known, shared := w.known[p.Msg]
+		m := e.onCurrentClock(&p.Msg.Message)
+		if state := message.StateOf(m); state.Restored != nil && state.Skew != w.skew && !sp.s.kind.has(hasOffsets) {
+			m, known, shared = e.withCurrentAge(m), pagefile.Extent{}, false // only the page of a stream can keep the stored time
+		}
 		if known.Length == 0 {
-			x.Body = pagefile.AppendBody(x.Body, e.onCurrentClock(&p.Msg.Message))
+			x.Body = pagefile.AppendBody(x.Body, m)
 		}
 		body := w.add(sp, x, &p.Msg.Message, known, 0)
 		if shared {
@@ -461,12 +465,18 @@ func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *Message, known 
 		p = sp.fresh[n-1]
 	}
 	full := p != nil && p.Size()+pagefile.EntryOverhead+int64(message.Size(m)) > w.size
-	if p == nil || full || x.Seq != 0 && p.Last != 0 && (x.Seq <= p.Last || x.Seq-p.Last > moveSeqGap/2) {
+	restored, restoredSkew := message.StateOf(m).Restored != nil, m.At.UnixNano()-message.Received(m)
+	fixed := restored && sp.s.kind.has(hasOffsets)
+	if len(sp.Run) == 0 {
+		restored, restoredSkew, fixed = sp.Pages[0].Restored, sp.Pages[0].RestoredSkew, sp.Pages[0].Fixed
+	}
+	if p == nil || full || p.Restored != restored || x.Seq != 0 && p.Last != 0 && (x.Seq <= p.Last || x.Seq-p.Last > moveSeqGap/2) {
 		if p != nil {
 			w.indexer.Finish(p.Index, &w.file)
 		}
 		p = &page{ID: newPageID(), Offset: w.file.BeginPage(), Priority: sp.Priority, Oldest: w.e.timeline.FromWall(x.At * int64(time.Millisecond)), Expires: 1}
-		if p.Fixed = len(sp.Run) == 0 && sp.Pages[0].Fixed; !p.Fixed {
+		p.Restored, p.RestoredSkew, p.Fixed = restored, restoredSkew, fixed
+		if !fixed {
 			p.Skew = w.skew
 		}
 		sp.fresh = append(sp.fresh, p)
@@ -474,6 +484,7 @@ func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *Message, known 
 	if sp.s.kind.has(hasOffsets) {
 		p.Index = w.indexer.Add(p.Index, w.e.onCurrentClock(m))
 	}
+	p.RestoredSkew = max(p.RestoredSkew, restoredSkew) // in doubt, all are as young as the newest
 	body = w.file.Add(x, known)
 	p.Length, p.Count, p.Bytes = uint32(len(w.file.Data))-p.Offset, p.Count+1, p.Bytes+int32(message.Size(m))
 	p.First, p.Last = cmp.Or(p.First, x.Seq), max(p.Last, x.Seq)

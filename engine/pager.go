@@ -196,7 +196,7 @@ const longTail, longTailDelay = 1 << 20, time.Second
 // store them before the client got its first page. s.mu is held.
 func (s *Session) hasLongTail() bool {
 	q := &s.queue
-	return q.Paged().Pages > 0 && s.e.links.on.Load() && q.Bytes()-q.Paged().Bytes+q.InMemory()*queue.DeliveryOverhead > longTail &&
+	return q.Paged().Pages > 0 && s.e.links.on.Load() && q.Bytes()-q.Paged().Bytes+int64(q.InMemory())*queue.DeliveryOverhead > longTail &&
 		s.kind.has(isClient) && !s.isConsuming() && !s.pages.pinned
 }
 

@@ -43,7 +43,8 @@ type retainer struct {
 // until makes n expire at the given instant. n must not be in the table yet.
 func (r *retainer) until(n *retained.Entry, at int64) {
 	x := &retainedExpiry{r: r, n: n}
-	x.Expiry, x.timer.Owner = retained.Expiry{At: at, Timer: x}, x
+	x.Timer, x.timer.Owner = x, x
+	x.At.Store(at)
 	n.Expiry = &x.Expiry
 }
 
@@ -152,6 +153,9 @@ func (b *Batch) admitRetained(m *Message) limit {
 
 // put sets or removes the retained message of m's topic. If the change is replicated, put sets m.stamp.
 func (r *retainer) put(b *Batch, m *Message) {
+	if m.QoS == 0 && !message.FlagsOf(m).Unattended { // nobody waits for it, so it needs no commit of its own
+		defer func(before Position) { b.wanted = before }(b.wanted)
+	}
 	o, admitted := r.options.Load(), message.FlagsOf(m).MustRetain
 	message.FlagsOf(m).MustRetain = false // the copies that are made of m have not been admitted
 	if o == nil {
@@ -236,12 +240,12 @@ type retainedExpiry struct {
 	n     *retained.Entry
 }
 
-func (x *retainedExpiry) Start()                   { x.r.e.setTimer(&x.timer, x.At) }
+func (x *retainedExpiry) Start()                   { x.r.e.setTimer(&x.timer, x.At.Load()) }
 func (x *retainedExpiry) Stop()                    { x.r.e.wheel.Stop(&x.timer) }
 func (x *retainedExpiry) Instant(wall int64) int64 { return x.r.e.timeline.FromWall(wall) }
 
 func (x *retainedExpiry) fire(b *Batch) {
-	if b.now < x.At {
+	if b.now < x.At.Load() {
 		x.Start()
 		return
 	}

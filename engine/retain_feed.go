@@ -153,7 +153,7 @@ func (s *Session) mayQueueFeed(z *Zone, size int) bool {
 	if others == 0 || s.queueClosed(false) || s.isFull(q, z, size, 0) {
 		return false
 	}
-	if z.MaxQueueBytes <= 0 { // the queue may grow on disk, but not for this
+	if z.maxQueueBytes() <= 0 { // the queue may grow on disk, but not for this
 		limit.Bytes = fallbackQueueBytes
 	}
 	limit.Len, limit.Bytes = limit.Len-limit.Len/4, limit.Bytes-limit.Bytes/4

@@ -84,8 +84,9 @@ type sessionStatus struct {
 	expireAt int64
 	newest   uint64 // the last sequence number that it has assigned
 
-	queued, bytes     int // of the queue, including its pages
-	paged             int // the part of queued that is in pages
+	queued            int   // the length of the queue, including its pages
+	bytes             int64 // its size
+	paged             int   // the part of queued that is in pages
 	inflight          int
 	awaitingComp      int // the part of inflight that awaits PUBCOMP
 	releases          int // QoS 2 messages from the client that await PUBREL
@@ -122,7 +123,7 @@ func (v sessionView) newest() uint64 {
 }
 
 // queueSize returns the length of the queue and the size of its messages.
-func (v sessionView) queueSize() (n, bytes int) {
+func (v sessionView) queueSize() (n int, bytes int64) {
 	return v.session.queue.Len(), v.session.queue.Bytes()
 }
 

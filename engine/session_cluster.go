@@ -323,10 +323,10 @@ func (s *Session) linkLimit() int64 {
 // rejects further messages, and raises an alarm. s.mu is held.
 func (s *Session) limitLink(b *Batch, sl *slot) {
 	l := &b.e.links
-	if sl.QoS > 0 && int64(s.queue.Bytes()) > l.congestedAt.Load() && s.conn.Load() != nil {
+	if sl.QoS > 0 && s.queue.Bytes() > l.congestedAt.Load() && s.conn.Load() != nil {
 		b.congesting += sl.Msg.Size()
 	}
-	if int64(s.queue.Bytes()) < s.linkLimit() || s.link.full.Swap(true) {
+	if s.queue.Bytes() < s.linkLimit() || s.link.full.Swap(true) {
 		return
 	}
 	l.full.Add(1)
@@ -336,7 +336,7 @@ func (s *Session) limitLink(b *Batch, sl *slot) {
 
 // relaxLink reverses limitLink once the queue has shrunk to 90% of the limit. s.mu is held.
 func (s *Session) relaxLink(b *Batch) {
-	if !s.link.full.Load() || int64(s.queue.Bytes()) > s.linkLimit()/10*9 {
+	if !s.link.full.Load() || s.queue.Bytes() > s.linkLimit()/10*9 {
 		return
 	}
 	s.link.full.Store(false)

@@ -32,25 +32,37 @@ func (v sessionView) reportedQueueLen(z *Zone) int {
 	return max(z.MaxQueueLen, 0)
 }
 
+func (z *Zone) maxQueueBytes() int64 {
+	if z.MaxQueueBytes64 != 0 {
+		return z.MaxQueueBytes64
+	}
+	return int64(z.MaxQueueBytes)
+}
+
+// clampToInt converts a size for a field that has 32 bits on some systems.
+func clampToInt(n int64) int { return int(min(n, math.MaxInt)) }
+
 // hasAutoBytes reports whether the engine chooses the limit on the size of the zone's queues.
 func (z *Zone) hasAutoBytes() bool {
-	return z.MaxQueueBytes == DefaultQueueBytes || z.MaxQueueLen == DefaultQueueLen && z.MaxQueueBytes == 0
+	return z.maxQueueBytes() == DefaultQueueBytes || z.MaxQueueLen == DefaultQueueLen && z.maxQueueBytes() == 0
 }
 
 // limit returns the limit of the queue of s. s.mu is held.
 func (s *Session) limit(z *Zone) queue.Limit {
 	limit := s.zoneLimit(z)
 	if x := s.bound.Load(); x != nil {
-		lower := func(a, b int) int { return min(cmp.Or(max(a, 0), b), cmp.Or(b, a)) }
-		limit.Len, limit.Bytes = lower(limit.Len, x.limit.Len), lower(limit.Bytes, x.limit.Bytes)
+		limit.Len, limit.Bytes = lowerLimit(limit.Len, x.limit.Len), lowerLimit(limit.Bytes, x.limit.Bytes)
 	}
 	return limit
 }
 
+// lowerLimit returns the lower of two limits, where 0 means none.
+func lowerLimit[T int | int64](a, b T) T { return min(cmp.Or(max(a, 0), b), cmp.Or(b, a)) }
+
 // zoneLimit is limit while there is enough space. s.mu is held.
 func (s *Session) zoneLimit(z *Zone) queue.Limit {
 	q, connected := &s.queue, s.conn.Load() != nil
-	limit := queue.Limit{Len: max(z.MaxQueueLen, 0), Bytes: z.MaxQueueBytes}
+	limit := queue.Limit{Len: max(z.MaxQueueLen, 0), Bytes: z.maxQueueBytes()}
 	autoLen, autoBytes := z.MaxQueueLen == DefaultQueueLen, z.hasAutoBytes()
 	if !autoLen && !autoBytes {
 		return limit
@@ -63,10 +75,10 @@ func (s *Session) zoneLimit(z *Zone) queue.Limit {
 	switch {
 	case !autoBytes:
 	case s.outbox != nil:
-		limit.Bytes = s.outbox.DefaultMaxBytes()
+		limit.Bytes = s.outbox.DefaultMaxBytes64()
 	case paged && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned):
-		limit.Bytes = math.MaxInt / 2 // only a 32-bit system can reach it
-	case paged || connected || z.MaxQueueBytes == DefaultQueueBytes:
+		limit.Bytes = math.MaxInt64 / 2 // only the store limits it
+	case paged || connected || z.maxQueueBytes() == DefaultQueueBytes:
 		limit.Bytes = fallbackQueueBytes + q.Paged().Bytes
 	}
 	return limit
@@ -84,11 +96,11 @@ func (s *Session) limitFor(z *Zone, qos packet.QoS) queue.Limit {
 	} else if z.MaxQueueLen == DefaultQueueLen && s.mayPage() {
 		limit.QoS0 = offlineQueueLen + s.carried
 	}
-	if limit.QoS0 > 0 && z.MaxQueueBytes <= 0 {
+	if limit.QoS0 > 0 && z.maxQueueBytes() <= 0 {
 		limit.Bytes = fallbackQueueBytes
 	}
 	if s.kind == kindLink && limit.QoS0 > 0 { // a full link rejects QoS 1 and 2 messages, which QoS 0 messages must not cause
-		limit.Bytes = int(min(int64(limit.Bytes), s.e.links.limit.Load()/4))
+		limit.Bytes = min(limit.Bytes, s.e.links.limit.Load()/4)
 	}
 	return limit
 }

@@ -73,7 +73,7 @@ func (s *Session) refusesWhenFull(z *Zone) bool {
 
 // keepsAll reports whether s is a client whose queue refuses messages when space is short, and never drops one.
 func (s *Session) keepsAll(z *Zone) bool {
-	unlimited := z.MaxQueueLen == 0 && z.MaxQueueBytes == 0
+	unlimited := z.MaxQueueLen == 0 && z.maxQueueBytes() == 0
 	return s.kind.has(isClient) && (s.refusesWhenFull(z) || unlimited && s.whenFull() == WhenFullAsZone)
 }
 
@@ -109,7 +109,7 @@ func (v sessionView) footprint() (f footprint) {
 	}
 	var promised int64 // the volatile bytes of the queued QoS 1 and 2 messages
 	if seen > 0 {
-		scale := float64(int64(q.Bytes()-q.Paged().Bytes)+int64(q.InMemory())*sizeMessage) / float64(sampled)
+		scale := float64(q.Bytes()-q.Paged().Bytes+int64(q.InMemory())*sizeMessage) / float64(sampled)
 		f.Disk, f.Memory = f.Disk+int64(scale*float64(sample.Disk)), f.Memory+int64(scale*float64(sample.Memory))
 		f.Volatile, promised = f.Volatile+int64(scale*float64(sample.Volatile)), int64(scale*float64(sample.Pinned))
 	}
@@ -251,7 +251,7 @@ func (s *Session) queueClosed(persisted bool) bool {
 		return false // Options.QueueMemory bounds these queues
 	}
 	q := &s.queue
-	bytes := int64(q.Bytes()-q.Paged().Bytes) + int64(q.InMemory())*queue.DeliveryOverhead
+	bytes := q.Bytes() - q.Paged().Bytes + int64(q.InMemory())*queue.DeliveryOverhead
 	if s.kind != kindLink { // a peer acknowledges at once
 		bytes += s.windowBytes()
 	}

@@ -418,6 +418,9 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		})
 	}
 	s.lastLogin = c.summarizeLogin()
+	if d := s.persisted.Load(); d != nil {
+		d.offlineSince = 0
+	}
 	if expiry != packet.SessionNeverExpires {
 		s.expireAt = b.now + int64(expiry)*int64(time.Second)
 		e.setTimer(&s.timer, s.expireAt)

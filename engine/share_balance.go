@@ -793,7 +793,7 @@ const minLinkShare = 1 << 20
 func (s *Session) isBehindSort(o offer) bool {
 	p := &s.e.pager
 	if s.kind == kindLink {
-		return int64(s.queue.Bytes()+s.queue.Len()*queue.DeliveryOverhead) > max(p.budget.Load()/8, minLinkShare)
+		return s.queue.Bytes()+int64(s.queue.Len())*queue.DeliveryOverhead > max(p.budget.Load()/8, minLinkShare)
 	}
 	return o.need == needNothing && p.inMemory.Load() > max(p.budget.Load(), minStallMemory) && p.grow(0)
 }

@@ -162,7 +162,7 @@ func (s *Session) streamPeriod(last uint64) (oldest, newest time.Time) {
 			}
 			first := tail.FirstFrom(from)
 			for i := first; i < min(tail.Len(), first+periodStep); i++ {
-				at := tail.At(i).Msg.Received() + skew
+				at := s.e.onCurrentClock(&tail.At(i).Msg.Message).At.UnixNano()
 				earliest, latest, from = min(earliest, at), max(latest, at), tail.At(i).Seq+1
 			}
 			more = first+periodStep < tail.Len()

@@ -184,7 +184,7 @@ func (s *Session) replayLimit(z *Zone) (limit queue.Limit, open, due bool) {
 	}
 	own, x, n, bytes := s.limit(z), s.readers, s.queue.Len(), s.queue.Bytes()
 	// within limits want to half of the room that a queue of the given length and size has left.
-	within := func(want queue.Limit, n, bytes int) queue.Limit {
+	within := func(want queue.Limit, n int, bytes int64) queue.Limit {
 		if own.Len > 0 {
 			want.Len = min(want.Len, (own.Len-n)/2)
 		}
@@ -432,7 +432,7 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 			change.Load, loaded = append(change.Load, LoadedDelivery{*recordOf(&sl, b), &sl.Msg.Message}), append(loaded, sl.Msg)
 		}
 		turn := &s.readers.turn
-		turn.Len, turn.Bytes = turn.Len-1, turn.Bytes-sl.Msg.Size()
+		turn.Len, turn.Bytes = turn.Len-1, turn.Bytes-int64(sl.Msg.Size())
 		s.enqueue(b, sl, z)
 		s.readers.through = s.enqueued
 	}

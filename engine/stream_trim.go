@@ -24,8 +24,8 @@ type streamLimit struct {
 }
 
 // removes reports whether the limit removes the oldest message of a stream with the given size.
-func (l *streamLimit) removes(offset uint64, at int64, bytes int) bool {
-	return offset < l.before || at < l.older || l.bytes > 0 && int64(bytes) > l.bytes
+func (l *streamLimit) removes(offset uint64, at int64, bytes int64) bool {
+	return offset < l.before || at < l.older || l.bytes > 0 && bytes > l.bytes
 }
 
 // trimStep is the number of messages in memory that are removed per acquisition of the session's lock.
@@ -75,7 +75,7 @@ func (s *Session) trimOnce(r recordEdit, limit *streamLimit, read *queue.PageCop
 	pages, tail := r.streamParts()
 	if len(pages) == 0 {
 		for bytes := total; removed < min(tail.Len(), trimStep) && limit.removes(tail.At(removed).Seq, tail.At(removed).At, bytes); removed++ {
-			bytes -= tail.At(removed).Msg.Size()
+			bytes -= int64(tail.At(removed).Msg.Size())
 		}
 		s.stream.noteRemoved(r, tail.At(removed-1).Seq)
 		r.removeFirst(removed, func(*slot) bool { return true })
@@ -94,7 +94,7 @@ func (s *Session) trimOnce(r recordEdit, limit *streamLimit, read *queue.PageCop
 	entries, size := content.entries, 0
 	for ; removed < len(entries); removed++ {
 		x := &entries[removed]
-		if !limit.removes(x.Seq, p.Oldest+(x.At-entries[0].At)*int64(time.Millisecond), total-size) {
+		if !limit.removes(x.Seq, p.Oldest+(x.At-entries[0].At)*int64(time.Millisecond), total-int64(size)) {
 			break
 		}
 		_ = v.Read(x.Body) // pager.read has checked it
@@ -110,14 +110,14 @@ func (s *Session) trimOnce(r recordEdit, limit *streamLimit, read *queue.PageCop
 }
 
 // pagesBeyond returns the first pages of a stream of the given size that the limit removes as a whole.
-func (l *streamLimit) pagesBeyond(pages []*page, bytes int) []*page {
+func (l *streamLimit) pagesBeyond(pages []*page, bytes int64) []*page {
 	n := 0
 	for ; n < min(len(pages), maxPagesPerChange); n++ {
 		newest := int64(math.MaxInt64) // only the next page bounds the age of a page's last message
 		if n+1 < len(pages) {
 			newest = pages[n+1].Oldest
 		}
-		if bytes -= int(pages[n].Bytes); !l.removes(pages[n].Last, newest, bytes+1) {
+		if bytes -= int64(pages[n].Bytes); !l.removes(pages[n].Last, newest, bytes+1) {
 			break
 		}
 	}

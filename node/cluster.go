@@ -84,7 +84,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 	n.cluster, err = cluster.Listen(cluster.Options{
 		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Rack: cfg.String("cluster.replication.rack"),
 		Listen: listen, Dir: n.data.path, Cookie: cookie, AlternateCookie: []byte(alternate), TLS: tlsConfig,
-		Sockets: n.sockets, FS: n.fs,
+		Sockets: n.sockets, FS: n.fs, ClockOffset: n.clockOffset,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
 		Replication: n.replicationSettings,

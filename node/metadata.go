@@ -15,13 +15,13 @@ import (
 
 // banned reports whether a client is banned.
 func (n *Node) banned(clientID, username string, ip netip.Addr) bool {
-	_, banned := n.meta.View().Banned(clientID, username, ip, time.Now())
+	_, banned := n.meta.View().Banned(clientID, username, ip, n.now())
 	return banned
 }
 
 // bannedFolded reports whether a ban matches the client ID or username in another spelling, such as another case.
 func (n *Node) bannedFolded(clientID, username string) bool {
-	_, banned := n.meta.View().BannedFolded(clientID, username, time.Now())
+	_, banned := n.meta.View().BannedFolded(clientID, username, n.now())
 	return banned
 }
 
@@ -76,6 +76,8 @@ const sweepInterval = time.Minute
 func (n *Node) followMetadata(ctx context.Context) {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
+	var clock cautiousClock
+	clock.read(time.Now(), n.now())
 	rejections := &rejectionLog{log: n.log}
 	defer rejections.update(nil)
 	for {
@@ -89,7 +91,8 @@ func (n *Node) followMetadata(ctx context.Context) {
 			n.applyStored(ctx, applied, rejections)
 		case <-applied.pluginStates:
 			n.applyStored(ctx, applied, rejections)
-		case now := <-tick.C:
+		case <-tick.C:
+			now := clock.read(time.Now(), n.now())
 			if err := errors.Join(n.inheritPlugins(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
 				n.log.Debug("retrying plugins failed", "err", err)
 			}

@@ -134,7 +134,7 @@ func (n *Node) connectorMetrics() (out []impl.Metric) {
 		}
 		add("running", "1 while the web hook or bridge on this node can reach the remote system, otherwise 0.", false, running)
 		add("queue", "Messages or events queued on this node.", false, int64(c.Queue))
-		add("queue_bytes", "Size of the messages or events that are queued or not yet acknowledged, in bytes.", false, int64(c.QueueBytes))
+		add("queue_bytes", "Size of the messages or events that are queued or not yet acknowledged, in bytes.", false, c.QueueBytes)
 		add("sent_total", "Messages or events that the remote system has accepted.", true, c.Sent)
 		add("received_total", "Messages received over a bridge.", true, c.Received)
 		add("dropped_total", "Messages, events or rows that were lost, for example because the queue was full.", true, c.Dropped)

@@ -64,6 +64,8 @@ type Options struct {
 	Sockets cluster.Sockets
 	// FS, if set, replaces the file system of the message stores and of the disk probe. It is meant for simulations.
 	FS store.FS
+	// ClockOffset, if set, returns how far the system clock of a cluster member appears to be ahead. It is meant for simulations.
+	ClockOffset func() time.Duration
 }
 
 // Limits are the resources that the machine, the container and the supervisor allow the process.
@@ -76,15 +78,16 @@ type Listening = listen.Listening
 type Node struct {
 	lifecycle
 
-	name    string // node.name
-	release string
-	limits  Limits // as they were at the start
-	data    dataDir
-	sockets cluster.Sockets // Options.Sockets
-	fs      store.FS        // Options.FS
-	conf    configState
-	logging *logging
-	log     *slog.Logger
+	name        string // node.name
+	release     string
+	limits      Limits // as they were at the start
+	data        dataDir
+	sockets     cluster.Sockets      // Options.Sockets
+	clockOffset func() time.Duration // Options.ClockOffset
+	fs          store.FS             // Options.FS
+	conf        configState
+	logging     *logging
+	log         *slog.Logger
 
 	memoryLimit host.MemoryLimit // released by Close
 
@@ -131,7 +134,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
 		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
 		data: dataDir{o.Config.String("node.data_dir")}, conf: configState{load: o.Load, file: o.ConfigFile},
-		logging: newLogging(o), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS,
+		logging: newLogging(o), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
 	}
 	n.log = n.logging.log.With("node", n.name)
 	n.mgmt.wrap = o.WrapHTTP
@@ -306,11 +309,13 @@ func (n *Node) startEngine(ctx context.Context) error {
 	}
 	var err error
 	paging, _ := n.pagingMemory()
+	clock := n.clockOptions(ctx)
 	load := n.beginLoad(ctx)
 	n.engine, err = engine.New(engine.Options{
 		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
 		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: paging, LoadWatcher: load,
+		ClockCorrection: clock.ClockCorrection, ClockInDoubt: clock.ClockInDoubt, ClockIsSet: clock.ClockIsSet,
 	})
 	load.end()
 	switch {

@@ -121,6 +121,9 @@ func zone(c config.Zone) engine.Zone {
 	z.MaxQueueBytes = engine.DefaultQueueBytes
 	if c.QueueBytesSet {
 		z.MaxQueueBytes = cmp.Or(int(min(c.MaxQueueBytes, math.MaxInt)), math.MaxInt) // with 0, the engine would apply a limit of its own
+		if limit := cmp.Or(c.MaxQueueBytes, math.MaxInt64); limit > int64(z.MaxQueueBytes) {
+			z.MaxQueueBytes64 = limit
+		}
 	}
 	z.RefuseWhenFull = c.MqueueRefuses
 	z.QueuePriorities = c.MqueuePriorities

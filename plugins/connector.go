@@ -46,7 +46,8 @@ type Connector struct {
 	Kind, Name, State string
 	Address           string // without secrets
 
-	Queue, QueueBytes       int
+	Queue                   int
+	QueueBytes              int64
 	Oldest                  time.Time // time of the oldest queued message; zero if the queue is empty
 	Sent, Received, Dropped int64
 	Late                    int64   // messages that another node sent after newer ones

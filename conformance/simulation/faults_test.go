@@ -9,9 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 )
 
-// differingClocks adds bootWithWrongClock to the faults. It needs nodes that apply machine.clockOffset.
-const differingClocks = false
-
 // moveTime is about as long as a session takes to move.
 const moveTime = 30 * time.Millisecond
 

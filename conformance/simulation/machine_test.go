@@ -49,7 +49,7 @@ type machine struct {
 	healthy atomic.Bool                   // the last health check has succeeded
 	listed  atomic.Bool                   // the load balancer knows the machine
 
-	clockOffset time.Duration // by how much the clock of the next process is wrong; see differingClocks
+	clockOffset time.Duration // by how much the clock of the next process is wrong
 }
 
 // A process is one run of "lacewing start".
@@ -85,6 +85,8 @@ func (m *machine) start() {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{Process: m.w.net.NewProcess(m.ip), stop: stop, done: make(chan struct{})}
 	o := node.Options{Sockets: p, FS: &m.disk, Logger: slog.New(slog.NewTextHandler(processLog{p, &m.w.log}, nil))}
+	offset := m.clockOffset
+	o.ClockOffset = func() time.Duration { return offset }
 	o.Settings = testkit.NodeSettings(map[string]string{
 		"node.name": m.name, "node.data_dir": m.dir, "node.cookie": "a cookie of this test",
 		"cluster.listen": m.address(5370), "cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ","),

@@ -71,7 +71,7 @@ func drawMix(seed uint64) mix {
 		x.steps = append(x.steps, drawSome(random, losses)...)
 		x.steps = append(x.steps, slices.Repeat([]step{(*world).strike}, 3*len(x.steps))...)
 	}
-	if differingClocks && oneIn(2) {
+	if oneIn(2) {
 		x.faults = append(x.faults, (*world).bootWithWrongClock)
 	}
 	return x

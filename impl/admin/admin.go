@@ -45,9 +45,13 @@ func NewCluster(local *Local, peers func() []Node, store *raftstore.Store, log *
 	if peers == nil {
 		peers = func() []Node { return nil }
 	}
+	now := time.Now
+	if e := local.o.Engine; e != nil {
+		now = func() time.Time { return e.ClusterTime(time.Now()) }
+	}
 	return &Cluster{
 		Local: local, Peers: peers, Store: store, Queries: local.queries, Engine: local.o.Engine, Plugins: local.o.Plugins,
-		Config: local.o.Config, Log: cmp.Or(log, slog.New(slog.DiscardHandler)), Now: time.Now,
+		Config: local.o.Config, Log: cmp.Or(log, slog.New(slog.DiscardHandler)), Now: now,
 	}
 }
 

@@ -68,7 +68,7 @@ type Monitor struct {
 // New returns a Monitor and registers its queries.
 func New(o Options, c *admin.Cluster) *Monitor {
 	if o.Now == nil {
-		o.Now = time.Now
+		o.Now = func() time.Time { return o.Engine.ClusterTime(time.Now()) }
 	}
 	m := &Monitor{o: o, cluster: c, clock: &steadyClock{read: o.Now, start: o.Now()}}
 	q := c.Queries

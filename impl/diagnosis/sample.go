@@ -270,7 +270,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	now := m.o.Now()
 	c := api.Client{
 		ClientId: v.ClientID, Node: m.o.Node, Connected: v.Connected, Subscriptions: v.Subscriptions,
-		Queue: v.Queue, QueueBytes: conv.NonZero(int64(v.QueueBytes)), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: v.Dropped,
+		Queue: v.Queue, QueueBytes: conv.NonZero(v.QueueBytes64), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: v.Dropped,
 	}
 	if v.HasUsername {
 		c.Username = &v.Username

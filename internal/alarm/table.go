@@ -35,7 +35,7 @@ var (
 	})
 	StoreLargeQueues = declare("store_large_queues", Definition{
 		Severity: Warning, Title: "Message store is filling up",
-		Cause:  "The store is more than half full. The alarm names the largest users of space.",
+		Cause:  "The store is more than half full. The alarm names the largest space holders.",
 		Advice: "[Long queues](../guides/long-queues.md)",
 	})
 	StoreNearlyFull = declare("store_nearly_full", Definition{
@@ -146,6 +146,16 @@ var (
 		Logged: true,
 		Cause:  "The node has data of its own, so it does not join automatically. It rejects clients.",
 		Advice: "`lacewing ctl cluster join`; see [Nodes that have run before](../guides/cluster.md#nodes-that-have-run-before)",
+	})
+	ClockOffset = declare("clock_offset", Definition{
+		Severity: Warning, Title: "The clocks of the nodes differ",
+		Cause:  "The node's clock is 2 seconds or more from the median of the cluster.",
+		Advice: "[Synchronize the clocks](../guides/troubleshooting.md#the-system-clock-changed)",
+	})
+	ClockUnset = declare("clock_unset", Definition{
+		Severity: Warning, Title: "The clock is not set",
+		Cause:  "The node has started with a date decades ago.",
+		Advice: "[Set the clock](../guides/edge.md#no-real-time-clock)",
 	})
 	ClusterRefused = declare("cluster_refused", Definition{
 		Severity: Warning, Title: "A cluster connection was rejected",

@@ -11,12 +11,12 @@ func TestStepMovesWallTimeOnly(t *testing.T) {
 	for _, step := range []time.Duration{time.Hour, -56 * 365 * 24 * time.Hour} {
 		start := time.Now()
 		var c Clock
-		c.Start(start)
+		c.Start(start, 0)
 		now := testkit.StepWall(start.Add(time.Minute), step)
-		if got := c.Observe(now); got != step {
+		if got := c.Observe(now, 0); got != step {
 			t.Errorf("observed a step of %v, want %v", got, step)
 		}
-		if got := c.Observe(now); got != 0 {
+		if got := c.Observe(now, 0); got != 0 {
 			t.Errorf("observed a second step of %v", got)
 		}
 		at := c.Instant(now)
@@ -32,7 +32,7 @@ func TestStepMovesWallTimeOnly(t *testing.T) {
 func TestPastRejectsImplausibleTimes(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	var c Clock
-	c.Start(start)
+	c.Start(start, 0)
 	for _, tc := range []struct{ recorded, want time.Time }{
 		{start.AddDate(-1, 0, 0), start.AddDate(-1, 0, 0)},
 		{start.Add(time.Second), start},

@@ -98,7 +98,7 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 	newSource := func(address string, secure bool) (s *source, err error) {
 		s = &source{
 			address: address, timeout: cfg.Duration("adopt.timeout"), quiet: cfg.Duration("adopt.quiet"),
-			maxQueue: int(cfg.Bytes("adopt.max_queue")), slots: slots, log: p.env.Logger,
+			maxQueue: cfg.Size("adopt.max_queue"), slots: slots, log: p.env.Logger,
 		}
 		if secure {
 			s.tls, err = backend.TLS(cfg, "adopt.ssl")

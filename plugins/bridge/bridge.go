@@ -106,7 +106,7 @@ func with[K comparable, V any](m map[K]V, key K, v V) map[K]V {
 type queueSettings struct {
 	Forwards []string `json:"forwards,omitempty"`
 	MaxLen   int      `json:"max_len,omitempty"`
-	MaxBytes int      `json:"max_bytes,omitempty"`
+	MaxBytes int64    `json:"max_bytes,omitempty"`
 }
 
 // plan is the desired state of a bridge: its settings with the overrides applied.
@@ -163,7 +163,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	}
 	before := b.plan.Swap(&p)
 	if p.known {
-		b.queue.Limit(p.MaxLen, p.MaxBytes)
+		b.queue.Limit64(p.MaxLen, p.MaxBytes)
 	}
 	switch {
 	case !synced && b.restored:

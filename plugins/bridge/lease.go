@@ -70,7 +70,7 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		if !mine || !b.finishAdopted(ctx, source) {
 			return l
 		}
-		next.Home, next.Since = home, time.Now()
+		next.Home, next.Since = home, b.env.Engine.ClusterTime(time.Now())
 	case mine:
 		if !draining {
 			b.drainingSince = time.Time{}
@@ -81,9 +81,9 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		}
 		next.queueSettings, next.Leaving, next.Home = p.queueSettings, draining, home
 	case p.started && running && !exists: // a single node has become a cluster
-		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: time.Now()}
+		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now())}
 	case p.started && !draining && rank >= 0 && free(time.Duration(rank+1)*claimStagger):
-		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: time.Now(), Inherited: true}
+		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), Inherited: true}
 	case exists && !p.started && free(abandonedAfter) &&
 		!slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.ID == l.Node }):
 		next = lease{}

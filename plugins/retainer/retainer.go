@@ -63,7 +63,7 @@ func (r *retainer) apply(cfg *config.Config) error {
 	where := cfg.String("retainer.storage_type")
 	err := r.engine.EnableRetainer(engine.RetainerOptions{
 		MaxMessages: cfg.Int("retainer.max_retained_messages"),
-		MaxPayload:  int(cfg.Bytes("retainer.max_payload_size")),
+		MaxPayload:  cfg.Size("retainer.max_payload_size"),
 		Expiry:      cfg.Duration("retainer.expiry_interval"),
 		Volatile:    where == "ram",
 	})

@@ -86,8 +86,8 @@ func readSettings(cfg *config.Config) (s *settings, err error) {
 		gatewayID: byte(cfg.Int("mqtt.sn.gateway_id")), qosMinusOne: cfg.Bool("mqtt.sn.enable_qos3"),
 		username: cfg.String("mqtt.sn.username"), password: cfg.Secret("mqtt.sn.password").Reveal(),
 		retryInterval: cfg.Duration("mqtt.sn.retry_interval"), maxRetries: cfg.Int("mqtt.sn.max_retries"),
-		maxTopics: cfg.Int("mqtt.sn.max_topics"), maxTopicBytes: int(cfg.Bytes("mqtt.sn.max_topic_bytes")),
-		maxQueueBytes: int(cfg.Bytes("mqtt.sn.max_queue_bytes")),
+		maxTopics: cfg.Int("mqtt.sn.max_topics"), maxTopicBytes: cfg.Size("mqtt.sn.max_topic_bytes"),
+		maxQueueBytes: cfg.Size("mqtt.sn.max_queue_bytes"),
 	}
 	if !packet.ValidText(s.username) || len(s.password) > packet.MaxString {
 		return nil, errors.New("mqtt.sn.username must be valid UTF-8, and it and mqtt.sn.password must each be at most 65535 bytes")

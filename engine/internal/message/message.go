@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
 // Message is an application message. Once it is published, only a Publish hook may change it, during the call. A
@@ -57,13 +58,15 @@ type Flags struct {
 	Unattended bool  // no publisher could retry it
 	MustRetain bool  // it has passed the retainer's limits, and is acknowledged
 	Rejected   uint8 // the limit at which a hook's call into the engine has rejected it, or 0
+	History    bool  // a stream had it at the start, so At does not follow the steps of the clock
 }
 
 // State is what the engine knows about a message besides its content.
 type State struct {
-	Skew   int64         // Message.At minus the instant of its reception on the engine's timeline
-	Stamp  hlc.Timestamp // of a retained message that is replicated
-	Staged Position      // the position of what hooks have staged for it
+	Skew     int64         // Message.At minus the instant of its reception on the engine's timeline
+	Restored *steady.Clock // that timeline, if an earlier process has recorded At; it may learn that the message is older
+	Stamp    hlc.Timestamp // of a retained message that is replicated
+	Staged   Position      // the position of what hooks have staged for it
 }
 
 // FlagsOf returns the flags of m.
@@ -76,7 +79,16 @@ func StateOf(m *Message) *State { return &m.state }
 func Size(m *Message) int { return len(m.Topic) + len(m.Payload) + len(m.Properties) }
 
 // Received returns the instant at which the broker received m.
-func Received(m *Message) int64 { return m.At.UnixNano() - m.state.Skew }
+func Received(m *Message) int64 {
+	wall := m.At.UnixNano()
+	if m.state.Restored != nil {
+		return m.state.Restored.Recall(wall, wall-m.state.Skew)
+	}
+	return wall - m.state.Skew
+}
+
+// SetSkew records that m.At is on this process's clock, which had the given skew.
+func SetSkew(m *Message, skew int64) { m.state.Skew, m.state.Restored = skew, nil }
 
 // ExpiresAt returns the instant at which m expires, or 0.
 func ExpiresAt(m *Message) int64 {

@@ -18,14 +18,15 @@ type Page struct {
 	OriginFile     uint32 // if it is lent or borrowed: the low bits of the number of its file
 	Weight         uint32 // its part of the file's size, in proportion to its messages, which pages can share
 
-	First, Last uint64           // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
-	Oldest      int64            // the instant at which its first delivery was queued; only the next page bounds its last
-	Expires     int64            // the instant at which all its messages have expired, or 0
-	Skew        int64            // the timeline's skew at which the wall times in its content and its index were right; see Shift
-	StoredAt    message.Position // of its newest record
-	Index       *pagefile.Index  // set in a stream; immutable
-	Shares      *[]Share         // with PageShared: the groups that can take deliveries from it, or nil if that is not known
-	next        *Lane            // the deliveries in memory between this page and the next, or nil
+	First, Last  uint64           // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
+	Oldest       int64            // the instant at which its first delivery was queued; only the next page bounds its last
+	Expires      int64            // the instant at which all its messages have expired, or 0
+	Skew         int64            // the timeline's skew at which the wall times in its content and its index were right; see Shift
+	RestoredSkew int64            // with Restored: what to add to its instants to get the wall times that the earlier process has stored
+	StoredAt     message.Position // of its newest record
+	Index        *pagefile.Index  // set in a stream; immutable
+	Shares       *[]Share         // with PageShared: the groups that can take deliveries from it, or nil if that is not known
+	next         *Lane            // the deliveries in memory between this page and the next, or nil
 
 	Skip     int32 // entries at its start that have been removed
 	Count    int32 // entries after those
@@ -33,6 +34,7 @@ type Page struct {
 	Priority int32
 	Flags    uint8
 	Fixed    bool // its times do not follow the steps of the clock
+	Restored bool // its messages are from an earlier process
 	Gone     bool // it has left its queue
 }
 
@@ -53,6 +55,18 @@ func (p *Page) Shift(skew int64) int64 {
 		return -p.Skew
 	}
 	return skew - p.Skew
+}
+
+// Age makes the messages of a restored page older by d nanoseconds.
+func (p *Page) Age(d int64) {
+	p.Oldest -= d
+	p.RestoredSkew += d
+	if p.Expires != 0 {
+		p.Expires = max(p.Expires-d, 1)
+	}
+	if !p.Fixed {
+		p.Skew += d
+	}
 }
 
 // Share names a share group that has deliveries in a page. It is not stored.

@@ -17,8 +17,9 @@ type pageList struct{ list []*Page }
 
 // PageCounts are the parts of a queue's counters that are in pages.
 type PageCounts struct {
-	Pages, Shared   int32 // all pages, and those with PageShared
-	Messages, Bytes int
+	Pages, Shared int32 // all pages, and those with PageShared
+	Messages      int
+	Bytes         int64
 }
 
 func (l *Lane) Pages() []*Page {
@@ -154,9 +155,9 @@ func (q *Queue) InMemory() int { return q.n - q.paged.Messages }
 // countPage updates the counters when p enters (sign 1) or leaves (sign -1) the queue.
 func (q *Queue) countPage(p *Page, sign int) {
 	q.n += sign * int(p.Count)
-	q.bytes += sign * int(p.Bytes)
+	q.bytes += int64(sign) * int64(p.Bytes)
 	q.paged.Messages += sign * int(p.Count)
-	q.paged.Bytes += sign * int(p.Bytes)
+	q.paged.Bytes += int64(sign) * int64(p.Bytes)
 	q.paged.Pages += int32(sign)
 	if p.Flags&PageShared != 0 {
 		q.paged.Shared += int32(sign)
@@ -259,7 +260,7 @@ func CopyPage(p *Page) PageCopy { return PageCopy{*p, p} }
 
 // IsCurrent reports whether the page is still queued and has the same entries.
 func (c *PageCopy) IsCurrent() bool {
-	return !c.Of.Gone && c.Of.Skip == c.Skip && c.Of.Flags == c.Flags
+	return !c.Of.Gone && c.Of.Skip == c.Skip && c.Of.Flags == c.Flags && c.Of.RestoredSkew == c.RestoredSkew
 }
 
 // Replace puts fresh in the place of sp, and reports whether sp was still queued as it had been selected. The caller

@@ -22,8 +22,8 @@ type Queue struct {
 	first    Lane    // used while all messages have priority 0
 	more     *[]Lane // sorted by descending priority; replaces first once another priority is used
 	n        int
-	bytes    int   // total size of the messages
-	imported int   // the part of bytes that belongs to imported messages
+	bytes    int64 // total size of the messages
+	imported int64 // the part of bytes that belongs to imported messages
 	qos0     int32 // deliveries with QoS 0 that are in memory
 	fed      int32 // deliveries with the flag Fed
 	paged    PageCounts
@@ -36,7 +36,7 @@ const ImportedPriority = math.MaxInt32
 func (q *Queue) Len() int { return q.n }
 
 // Bytes returns the size of their messages.
-func (q *Queue) Bytes() int { return q.bytes }
+func (q *Queue) Bytes() int64 { return q.bytes }
 
 // QoS0 returns the number of deliveries with QoS 0 that are in memory.
 func (q *Queue) QoS0() int32 { return q.qos0 }
@@ -175,7 +175,7 @@ func (q *Queue) Lanes(yield func(*Lane) bool) {
 
 // count updates the counters when s enters (sign 1) or leaves (sign -1) l, which is a lane or a part of one.
 func (q *Queue) count(l *Lane, s *Slot, sign int) {
-	size := sign * s.Msg.Size()
+	size := int64(sign * s.Msg.Size())
 	q.n += sign
 	q.bytes += size
 	if l.priority == ImportedPriority {
@@ -284,8 +284,9 @@ func (q *Queue) PopOf(g *Group) Slot {
 
 // Limit limits the length and the size of a queue, and its QoS 0 deliveries in memory. 0 means no limit.
 type Limit struct {
-	Len, Bytes int
-	QoS0       int32
+	Len   int
+	Bytes int64
+	QoS0  int32
 }
 
 // Full reports whether another message of the given size would exceed the limit. Imported messages do not count.
@@ -294,7 +295,7 @@ func (q *Queue) Full(limit Limit, size int) bool {
 	if q.more != nil && (*q.more)[0].priority == ImportedPriority {
 		n -= (*q.more)[0].Len()
 	}
-	return limit.Len > 0 && n >= limit.Len || limit.Bytes > 0 && n > 0 && bytes+size > limit.Bytes || limit.QoS0 > 0 && q.qos0 >= limit.QoS0
+	return limit.Len > 0 && n >= limit.Len || limit.Bytes > 0 && n > 0 && bytes+int64(size) > limit.Bytes || limit.QoS0 > 0 && q.qos0 >= limit.QoS0
 }
 
 // victim returns the lane from which a full queue evicts a delivery to make room for one with the given priority and

@@ -57,7 +57,7 @@ func TestQueueEqualsList(t *testing.T) {
 				list = slices.Delete(list, at, at+1)
 			}
 			same := slices.EqualFunc(slices.Collect(q.All()), list, func(p *Slot, x entry) bool { return *p == x.Slot })
-			if !same || q.n != len(list) || q.bytes != 3*len(list) {
+			if !same || q.n != len(list) || q.bytes != int64(3*len(list)) {
 				t.Fatalf("step %d: the queue of %d messages and %d bytes differs from %+v", i, q.n, q.bytes, list)
 			}
 		}

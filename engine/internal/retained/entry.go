@@ -23,7 +23,7 @@ const (
 
 // Expiry says when an entry expires.
 type Expiry struct {
-	At    int64 // an instant on the engine's timeline
+	At    atomic.Int64 // an instant on the engine's timeline; it moves only when the downtime turns out to be longer
 	Timer Timer
 }
 
@@ -42,7 +42,7 @@ func (n *Entry) IsStored() bool { return n.state.Load()&stored != 0 }
 func (n *Entry) IsRemoved() bool { return n.state.Load()&removed != 0 }
 
 // IsExpired reports whether n has expired at the given instant.
-func (n *Entry) IsExpired(now int64) bool { return n.Expiry != nil && n.Expiry.At <= now }
+func (n *Entry) IsExpired(now int64) bool { return n.Expiry != nil && n.Expiry.At.Load() <= now }
 
 // Key returns the topic.
 func (n *Entry) Key() string { return n.Msg.Topic }

@@ -43,7 +43,8 @@ func (x *timers) Stop()                    { x.running-- }
 func (x *timers) Instant(wall int64) int64 { return wall }
 
 func newEntry(name, payload string, s hlc.Timestamp, x *timers) *Entry {
-	n := &Entry{Msg: message.Keep(&message.Message{Topic: name, Payload: []byte(payload)}), Expiry: &Expiry{At: 1 << 62, Timer: x}}
+	n := &Entry{Msg: message.Keep(&message.Message{Topic: name, Payload: []byte(payload)}), Expiry: &Expiry{Timer: x}}
+	n.Expiry.At.Store(1 << 62)
 	message.StateOf(&n.Msg.Message).Stamp = s
 	return n
 }

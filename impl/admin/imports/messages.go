@@ -13,11 +13,14 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
+// now returns the time of the cluster.
+func (b *batch) now() time.Time { return b.engine.ClusterTime(time.Now()) }
+
 // message converts an imported message. It rejects any message that a client could not have published.
-func message(in api.ImportMessage) (*engine.Message, error) {
+func (b *batch) message(in api.ImportMessage) (*engine.Message, error) {
 	m := &engine.Message{
 		Topic: in.Topic, Payload: in.Payload, QoS: packet.QoS(in.Qos), Retain: in.Retain, From: in.From,
-		Properties: in.Properties, At: time.Now(),
+		Properties: in.Properties, At: b.now(),
 	}
 	if in.At != nil && in.At.Before(m.At) && in.At.Unix() > 0 {
 		m.At = *in.At
@@ -39,8 +42,8 @@ func message(in api.ImportMessage) (*engine.Message, error) {
 }
 
 func (b *batch) retained(in api.ImportMessage) {
-	m, err := message(in)
-	switch now := time.Now(); {
+	m, err := b.message(in)
+	switch now := b.now(); {
 	case err != nil:
 	case len(m.Payload) == 0:
 		err = errors.New("the retained message has no payload")
@@ -76,7 +79,7 @@ func hasProperties(m *engine.Message) bool { return m.HasExpiry || len(m.Propert
 
 func (b *batch) delayed(d api.ImportDelayed) {
 	id := identity(digest(fmt.Appendf(nil, "delayed %d %d", d.Due.Unix(), d.Twin), []byte(d.Message.Topic), d.Message.Payload))
-	m, err := message(d.Message)
+	m, err := b.message(d.Message)
 	if _, imported := b.receipts[id]; err == nil && !imported { // never import twice: the first copy may have been published already
 		if err = b.engine.Delay(m, m.Topic, d.Due); err != nil {
 			err = fmt.Errorf("the delayed_publish plugin is not loaded or has reached its limit: %w", err)
@@ -94,7 +97,7 @@ func (b *batch) session(ctx context.Context, in api.ImportSession) {
 	b.count("subscriptions", name, got.Subscriptions, nil)
 	b.count("subscriptions", name, len(in.Subscriptions)-got.Subscriptions, missing)
 	imported := b.receipts[identify("session", name)].here == present
-	if errors.Is(err, errKept) && !imported && (in.Ends == nil || in.Ends.After(time.Now())) {
+	if errors.Is(err, errKept) && !imported && (in.Ends == nil || in.Ends.After(b.now())) {
 		missing = errors.New("the client connected before its session was imported, so its queued messages at the source were not imported")
 	}
 	b.count("queued", name, got.Queued, nil)
@@ -104,7 +107,7 @@ func (b *batch) session(ctx context.Context, in api.ImportSession) {
 
 // importSession imports a session. It also returns the number of queued messages that had expired.
 func (b *batch) importSession(ctx context.Context, in api.ImportSession) (none engine.Imported, ended int, err error) {
-	id, now := identify("session", in.ClientId), time.Now()
+	id, now := identify("session", in.ClientId), b.now()
 	// A session that has expired here was not deleted. If the source still has it, its client has returned there.
 	if _, exists := b.engine.Session(in.ClientId); !exists && b.imported(id) && !b.receipts[id].expired(now) || in.Ends != nil && in.Ends.Before(now) {
 		return none, 0, errKept
@@ -120,7 +123,7 @@ func (b *batch) importSession(ctx context.Context, in api.ImportSession) (none e
 		})
 	}
 	for _, q := range in.Queue {
-		switch m, err := message(q); {
+		switch m, err := b.message(q); {
 		case err != nil:
 			return none, 0, err
 		case m.Expired(now):

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
@@ -196,14 +195,14 @@ func (b *batch) application(ctx context.Context, in api.ImportApplication) {
 
 func (b *batch) ban(ctx context.Context, in api.ImportBan) {
 	ban := raftstore.Ban{As: in.As, Who: in.Who, Reason: in.Reason, By: in.By, Desc: in.Desc, Until: in.Until}
-	if ban.Ended(time.Now()) {
+	if ban.Ended(b.now()) {
 		b.count("bans", ban.Who, 1, errKept)
 		return
 	}
 	// The expiry time is part of a ban's identity, so a new ban is imported even if an earlier one expired or was
 	// lifted.
 	it := item{id: identify(fmt.Sprint("ban ", ban.As, ban.Until), ban.Who), source: present}
-	if old, exists := b.store.View().Ban(ban.As, ban.Who); exists && !old.Ended(time.Now()) {
+	if old, exists := b.store.View().Ban(ban.As, ban.Who); exists && !old.Ended(b.now()) {
 		it.here, it.same = fingerprintOf(fmt.Append(nil, old.Until)), old.Until == ban.Until
 	}
 	it.put = func() (fingerprint, error) {

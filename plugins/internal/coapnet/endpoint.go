@@ -75,7 +75,7 @@ type Endpoint struct {
 // reassembly. It must answer the request, immediately or later.
 func (e *Endpoint) Listen(env plugins.Env, a Addresses, handle func(*Request)) (err error) {
 	e.engine, e.log, e.handle, e.seed = env.Engine, env.Logger, handle, maphash.MakeSeed()
-	e.maxBody, e.maxQueued = int(env.Config.Bytes(a.Plugin+".max_body")), env.Config.Bytes(a.Plugin+".max_queued")
+	e.maxBody, e.maxQueued = env.Config.Size(a.Plugin+".max_body"), env.Config.Bytes(a.Plugin+".max_queued")
 	e.signal, e.held, e.sent = make(chan struct{}, 1), map[netip.AddrPort]*Peer{}, map[transmissionKey]*Transmission{}
 	e.calls, e.observers, e.clients = map[Token]*Call{}, map[Token]observer{}, map[*Client]struct{}{}
 	e.unknownPeers.budget, e.answers.budget, e.uploads.budget = 4<<20, 32<<20, max(16<<20, 2*e.maxBody)

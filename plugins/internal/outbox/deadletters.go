@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 
@@ -34,8 +35,9 @@ func DeadLetterKeys(plugin, prefix string) []config.Key {
 
 // deadLimits are the limits of the dead letters.
 type deadLimits struct {
-	len, bytes int
-	keep       bool // at a limit, no dead letter is added, and none is dropped
+	len   int
+	bytes int64
+	keep  bool // at a limit, no dead letter is added, and none is dropped
 }
 
 // LimitDeadLetters applies the keys of DeadLetterKeys.
@@ -58,7 +60,7 @@ func (q *Queue) changeDeadLimits(change func(*deadLimits)) {
 	if q.deadLimits.keep {
 		q.dead.Limit(0, 0)
 	} else {
-		q.dead.Limit(q.deadLimits.len, q.deadLimits.bytes)
+		q.dead.Limit64(q.deadLimits.len, q.deadLimits.bytes)
 	}
 }
 
@@ -66,7 +68,7 @@ func (q *Queue) changeDeadLimits(change func(*deadLimits)) {
 func (q *Queue) DeadLetterLimits() (messages, bytes int) {
 	q.deadMu.Lock()
 	defer q.deadMu.Unlock()
-	return q.deadLimits.len, q.deadLimits.bytes
+	return q.deadLimits.len, int(min(q.deadLimits.bytes, math.MaxInt/2)) // they stay in memory
 }
 
 // DeadLettersUsed returns the fraction of their limits that the dead letters use.
@@ -98,7 +100,7 @@ func (q *Queue) DeadLetterHealth(title string) []plugins.Outage {
 // deadUsed is DeadLettersUsed with deadMu held.
 func (q *Queue) deadUsed() float64 {
 	i := q.dead.Info()
-	return max(float64(i.Len)/float64(q.deadLimits.len), float64(i.Bytes)/float64(q.deadLimits.bytes))
+	return max(float64(i.Len)/float64(q.deadLimits.len), float64(i.Bytes64)/float64(q.deadLimits.bytes))
 }
 
 // ErrDeadLettersFull means that a message stays in its queue, because no dead letter may be dropped to make room.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,11 +44,11 @@ func Keys(plugin, prefix string) []config.Key {
 }
 
 // MaxBytes returns the value of the key max_total_size under prefix, which may be [engine.DefaultQueueBytes].
-func MaxBytes(cfg *config.Config, prefix string) int {
+func MaxBytes(cfg *config.Config, prefix string) int64 {
 	if cfg.IsAuto(prefix + ".max_total_size") {
 		return engine.DefaultQueueBytes
 	}
-	return int(min(cfg.Bytes(prefix+".max_total_size"), math.MaxInt))
+	return cfg.Bytes(prefix + ".max_total_size")
 }
 
 // Queue is an outbox with its metrics. It is safe for concurrent use.
@@ -89,9 +88,9 @@ func Open(env plugins.Env, name string) *Queue {
 	o, dead := env.Engine.Outbox(name), env.Engine.Outbox(plugins.DeadLetterQueue(name))
 	had, hadDead := o.Info(), dead.Info()
 	o.AllowPaging()
-	o.Limit(0, had.Bytes+min(o.DefaultMaxBytes(), math.MaxInt-had.Bytes))
-	limits := deadLimits{len: hadDead.Len + defaultDeadLen, bytes: hadDead.Bytes + defaultDeadMB<<20}
-	dead.Limit(limits.len, limits.bytes)
+	o.Limit64(0, had.Bytes64+o.DefaultMaxBytes64())
+	limits := deadLimits{len: hadDead.Len + defaultDeadLen, bytes: hadDead.Bytes64 + defaultDeadMB<<20}
+	dead.Limit64(limits.len, limits.bytes)
 	return &Queue{
 		Outbox: o, dead: dead, env: env, alarms: env.Engine.Alarms(), log: backend.LimitedLogger(env.Logger.With("outbox", name), env.Config),
 		evicted: had.Dropped, deadEvicted: hadDead.Dropped, ratesAt: time.Now(), deadLimits: limits,
@@ -153,12 +152,12 @@ func (q *Queue) Look(now time.Time) {
 
 // Size returns the size of the messages that i.Len counts. i.Bytes leaves out those that the consumer has read and not
 // acknowledged, which can be all of them.
-func Size(o *engine.Outbox, i engine.OutboxInfo) int {
-	bytes, left := i.Bytes, i.Open
+func Size(o *engine.Outbox, i engine.OutboxInfo) int64 {
+	bytes, left := i.Bytes64, i.Open
 	if left > 0 {
 		o.Scan(func(x engine.OutboxEntry, sent bool) bool {
 			if sent {
-				bytes += len(x.Topic) + len(x.Payload) + len(x.Properties)
+				bytes += int64(len(x.Topic) + len(x.Payload) + len(x.Properties))
 			}
 			left--
 			return sent && left > 0

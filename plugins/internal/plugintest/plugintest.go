@@ -99,7 +99,7 @@ func (b *Broker) startEngine(d plugins.Descriptor, settings []string, now func()
 		s.ACLNoMatch = engine.Deny
 	}
 	z := engine.DefaultZone()
-	z.MaxPacketSize = int(cfg.Bytes("mqtt.max_packet_size"))
+	z.MaxPacketSize = cfg.Size("mqtt.max_packet_size")
 	z.SessionExpiry = 2 * time.Hour // short enough for the tests of gateways to outlast it
 	b.Engine, err = engine.New(engine.Options{Node: Node, Store: b.messages, Now: now, Settings: &s, Logger: log, Zones: map[string]engine.Zone{engine.DefaultZoneName: z}})
 	testkit.Must(t, err)

@@ -46,7 +46,7 @@ var kafkaCodecs = map[string]kgo.CompressionCodec{
 func compileKafka(s *settings) (target, error) {
 	t := &kafka{
 		settings: s, topic: strings.TrimSpace(s.raw["topic"]), key: parseTemplate(s.raw["key"]), value: parseDocument(s.raw["value"], ""),
-		maxBytes: int(s.config.Bytes(prefix + "max_record_size")),
+		maxBytes: s.config.Size(prefix + "max_record_size"),
 	}
 	for _, text := range s.headers {
 		h, err := parseHeader(text)

@@ -177,8 +177,9 @@ const (
 )
 
 type limits struct {
-	rows, bytes int
-	refuse      bool
+	rows   int
+	bytes  int64
+	refuse bool
 }
 
 // status is the immutable state of a sink.
@@ -223,7 +224,7 @@ func (k *Sink) setLimits(l limits) {
 	if l.refuse {
 		l = limits{} // the outbox itself would drop the oldest row
 	}
-	k.queue.Limit(l.rows, l.bytes)
+	k.queue.Limit64(l.rows, l.bytes)
 }
 
 // define replaces the settings. raw is nil for a sink that no longer exists.
@@ -332,9 +333,9 @@ func (k *Sink) HalfFull() bool { return k.fill(&k.status.Load().limits, k.queue.
 func (k *Sink) fill(l *limits, i engine.OutboxInfo) float64 {
 	bytes := l.bytes
 	if bytes == engine.DefaultQueueBytes {
-		bytes = k.queue.DefaultMaxBytes()
+		bytes = k.queue.DefaultMaxBytes64()
 	}
-	used := float64(i.Bytes) / float64(bytes)
+	used := float64(i.Bytes64) / float64(bytes)
 	if l.rows > 0 {
 		used = max(used, float64(i.Len)/float64(l.rows))
 	}

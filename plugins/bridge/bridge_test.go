@@ -74,3 +74,39 @@ func TestRepeats(t *testing.T) {
 		}
 	}
 }
+
+func TestNoTimeoutWhileDataArrives(t *testing.T) {
+	sent := time.Now()
+	now := sent.Add(time.Hour)
+	for name, c := range map[string]struct {
+		activity, answeredPing time.Time
+		want                   bool
+	}{
+		"backlog":     {now, sent.Add(-time.Second), false},
+		"silence":     {sent, sent.Add(-time.Second), true},
+		"passed over": {now, sent.Add(time.Second), true},
+	} {
+		r := &relay{now: now, lastActivity: c.activity}
+		r.pings, r.answered = []sentPing{{sentAt: now}}, sentPing{sentAt: c.answeredPing}
+		if got := r.isUnanswered(sent, responseTimeout); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestDefaultsSuitASlowLink(t *testing.T) {
+	table, err := config.NewTable(config.Core(), keys())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(table, config.LoadOptions{Set: []string{"bridge.old.address=hub", "bridge.new.proto_ver=mqttv5"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s := readSettings(cfg, "old"); s.retry != 0 || s.limits.inflight != 20 {
+		t.Errorf("MQTT 3: resends after %v, with a window of %d", s.retry, s.limits.inflight)
+	}
+	if s := readSettings(cfg, "new"); s.limits.inflight != 256 || s.receiveMaximum != 20 {
+		t.Errorf("MQTT 5: the windows are %d out and %d in", s.limits.inflight, s.receiveMaximum)
+	}
+}

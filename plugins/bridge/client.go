@@ -248,7 +248,7 @@ func (s *settings) handshake(conn *remoteConn, clientID string, clean bool) (*pa
 		CleanStart: clean, KeepAlive: uint16(s.keepAlive / time.Second),
 		ClientID: clientID,
 		Username: s.username, HasUsername: s.username != "" || s.password != "" && s.version != packet.V5,
-		Password: []byte(s.password.Reveal()), HasPassword: s.password != "", ReceiveMaximum: uint16(s.limits.inflight),
+		Password: []byte(s.password.Reveal()), HasPassword: s.password != "", ReceiveMaximum: s.receiveMaximum,
 	}
 	if !clean {
 		hello.SessionExpiry = packet.SessionNeverExpires
@@ -276,10 +276,13 @@ func releaseAll(conn *remoteConn) error {
 			continue
 		}
 		batch = new(packet.Pingreq).Append(batch, conn.Version())
-		if err := errors.Join(conn.SetReadDeadline(time.Now().Add(responseTimeout)), conn.SendEncoded(batch)); err != nil {
+		if err := conn.SendEncoded(batch); err != nil {
 			return err
 		}
 		for batch = batch[:0]; ; {
+			if err := conn.SetReadDeadline(time.Now().Add(responseTimeout)); err != nil {
+				return err
+			}
 			if p, err := conn.next(); err != nil {
 				return err
 			} else if p.Type() == packet.TypePingresp {

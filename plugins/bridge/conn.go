@@ -16,7 +16,7 @@ const chunkSize = 64 << 10
 // remoteConn is the MQTT connection to the remote broker. One goroutine reads and another writes.
 type remoteConn struct {
 	*mqttclient.Conn
-	activity *atomic.Int64 // increases whenever the remote broker shows that it is alive
+	monitor *monitoredConn
 }
 
 func newRemoteConn(conn net.Conn, e *engine.Engine, s *settings, bridgeMode bool) *remoteConn {
@@ -31,18 +31,30 @@ func newRemoteConn(conn net.Conn, e *engine.Engine, s *settings, bridgeMode bool
 		Version: s.version, Timeout: responseTimeout, MaxSize: maxSize(), BufferSize: chunkSize, BridgeMode: bridgeMode,
 	})
 	c.CurrentMaxSize = maxSize
-	return &remoteConn{c, &monitored.activity}
+	return &remoteConn{c, monitored}
 }
 
 // monitoredConn counts the activity on a connection for the keep-alive check.
 type monitoredConn struct {
 	net.Conn
-	activity atomic.Int64
+	reads, writes atomic.Int64 // increase whenever the remote broker sends data, and accepts a part of a backlog
+	unacked       int          // the kernel's send queue at the last call of progress
+}
+
+// progress returns the counters. The kernel can hold more than a slow network carries within a keep-alive, so a send queue that
+// shrinks counts too. An empty one does not, because the kernel of a frozen broker still acknowledges each ping.
+func (c *monitoredConn) progress() (reads, writes int64) {
+	unacked := unackedBytes(c.Conn)
+	if unacked > 0 && unacked < c.unacked {
+		c.writes.Add(1)
+	}
+	c.unacked = unacked
+	return c.reads.Load(), c.writes.Load()
 }
 
 func (c *monitoredConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.activity.Add(1)
+	c.reads.Add(1)
 	return n, err
 }
 
@@ -51,7 +63,7 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 func (c *monitoredConn) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
 		if written > 0 {
-			c.activity.Add(1)
+			c.writes.Add(1)
 		}
 		var n int
 		n, err = c.Conn.Write(p[written:min(len(p), written+chunkSize)])

@@ -81,7 +81,7 @@ func (r *relay) handleLocalAck(a *packet.Ack) error {
 	case a.Kind == packet.TypePubrel && r.limits.qos < 2: // a handshake from before max_qos was lowered
 		r.ackOutbox(packet.TypePubcomp, a.PacketID)
 	case a.Kind == packet.TypePubrel || a.Kind == packet.TypePubcomp:
-		if _, known := r.releasing[a.PacketID]; a.Kind == packet.TypePubrel && !known && !code.Failed() {
+		if a.Kind == packet.TypePubrel && !code.Failed() { // its timeout starts when it is sent
 			r.releasing[a.PacketID] = r.now
 		}
 		if a.Kind == packet.TypePubcomp {
@@ -124,7 +124,7 @@ func (r *relay) isReplay(name string, p *packet.Publish) bool {
 		return false
 	}
 	local := r.env.Engine.RetainedOf(name)
-	if local == nil || local.At.After(r.requestedAt) && !r.resumed { // on a resumed session, a newer value came from the remote queue
+	if local == nil || local.At.After(r.env.Engine.ClusterTime(r.requestedAt)) && !r.resumed { // on a resumed session, a newer value came from the remote queue
 		return false
 	}
 	newer := p.Retain && !r.resumed && !x.backlog.IsZero() && !local.At.Before(x.backlog) && local.From != r.queue.ClientID() &&

@@ -43,9 +43,16 @@ type outboundState struct {
 	alone    bool      // the only message in flight must be answered before anything else is sent
 	lastQoS0 time.Time // when a message without an acknowledgement was last sent
 
-	sent, acked, read uint64   // order of the last message that was sent, acknowledged, and known to have been read
-	pings             []uint64 // for each unanswered PINGREQ, the order of the message before it
-	lastAck           time.Time
+	sent, acked uint64     // order of the last message that was sent, and acknowledged
+	pings       []sentPing // the unanswered ones
+	answered    sentPing   // the remote broker has read everything before it
+	lastAck     time.Time
+}
+
+// sentPing is a PINGREQ, with the order of the message before it.
+type sentPing struct {
+	after  uint64
+	sentAt time.Time
 }
 
 // take prepares a message from the outbox for dispatch.
@@ -131,7 +138,7 @@ func (r *relay) dispatch() {
 			return
 		}
 		switch {
-		case m.Publish == nil:
+		case m.Publish == nil, r.isEchoUnknown(m.Topic):
 			return
 		case m.QoS == 0:
 		case t.isProbe(m.Publish) && t.budget <= 0:
@@ -290,7 +297,7 @@ func (r *relay) retransmit() {
 func (r *relay) ping() {
 	r.lastPing = r.now
 	if len(r.pings) < maxPendingAcks {
-		r.pings = append(r.pings, r.sent)
+		r.pings = append(r.pings, sentPing{r.sent, r.now})
 	}
 	r.send(new(packet.Pingreq))
 }
@@ -298,7 +305,7 @@ func (r *relay) ping() {
 // handlePingresp notes that the remote broker has read everything before the PINGREQ.
 func (r *relay) handlePingresp() {
 	if len(r.pings) > 0 {
-		r.read, r.pings = r.pings[0], r.pings[1:]
+		r.answered, r.pings = r.pings[0], r.pings[1:]
 	}
 }
 
@@ -308,7 +315,7 @@ func (r *relay) checkAckTimeout() error {
 	timeout := r.settings.ackTimeout
 	silent, overdue := r.now.Sub(r.lastAck) > timeout, false
 	for _, since := range r.releasing {
-		if silent && r.now.Sub(since) > timeout {
+		if silent && r.isUnanswered(since, timeout) {
 			return fmt.Errorf("no PUBCOMP from the remote broker for %v; if it does not support QoS 2, set %s = 1", timeout, r.keyName("max_qos"))
 		}
 	}
@@ -322,7 +329,7 @@ func (r *relay) checkAckTimeout() error {
 	for _, m := range r.inflightInOrder() {
 		switch {
 		case r.now.Sub(m.sentAt) <= timeout:
-		case m.order < r.acked, m.order <= r.read && silent:
+		case m.order < r.acked, m.order <= r.answered.after && silent:
 			why := fmt.Errorf("the remote broker did not acknowledge the message within %v", timeout)
 			delete(r.inflight, m.PacketID)
 			if err := r.rejected(m, why, packet.Success, false); err != nil {

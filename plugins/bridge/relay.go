@@ -44,7 +44,7 @@ type relay struct {
 	replays replays
 
 	began, now, lastActivity, lastPing, lastWrite time.Time
-	activity                                      int64 // value of remote.activity at lastActivity
+	reads, writes                                 int64 // the progress of the connection at lastActivity
 }
 
 func newRelay(c *client, conn *remoteConn, ack *packet.Connack, resumed bool) *relay {
@@ -109,6 +109,7 @@ func (r *relay) run(ctx context.Context) (err error) {
 	case ctx.Err() != nil:
 		return err
 	case r.requested != nil:
+		r.interrupted = r.interrupted || len(r.inflight) > 0
 		return r.blameRequest(err)
 	}
 	r.interrupted = len(r.inflight) > 0
@@ -177,10 +178,10 @@ func (r *relay) sendDisconnect(in <-chan []packet.Packet, out chan<- []byte, fai
 	}
 }
 
-// readOutbox moves packets from the outbox to the output buffer until that is full. It pauses while a subscription
-// change is pending, because the bridge must know whether a message will be echoed.
+// readOutbox moves packets from the outbox to the output buffer until that is full. It pauses for a subscription
+// request, so that the bridge can tell which of the two makes a broker disconnect.
 func (r *relay) readOutbox() (err error) {
-	if r.requested != nil {
+	if r.requested != nil && !r.mayPassRequest() {
 		return r.flush()
 	}
 	if err := r.adjustWindow(); err != nil {
@@ -271,13 +272,17 @@ func (r *relay) handleRemote(p packet.Packet) error {
 // tick checks the timeouts, and sends pings and retransmissions that are due.
 func (r *relay) tick() error {
 	r.now = time.Now()
-	if n := r.remote.activity.Load(); n != r.activity {
-		r.activity, r.lastActivity = n, r.now
+	reads, writes := r.remote.monitor.progress()
+	if reads != r.reads {
+		r.reads, r.lastActivity = reads, r.now
+	}
+	if writes != r.writes {
+		r.writes, r.lastActivity, r.lastWrite = writes, r.now, r.now
 	}
 	switch {
 	case r.keepAlive > 0 && r.now.Sub(r.lastActivity) > 3*r.keepAlive:
 		return fmt.Errorf("keep-alive timeout: nothing received from the remote broker for %v", 3*r.keepAlive)
-	case r.requested != nil && r.now.Sub(r.requestedAt) > responseTimeout:
+	case r.requested != nil && r.isUnanswered(r.requestedAt, responseTimeout):
 		return errors.New("timed out waiting for SUBACK or UNSUBACK from the remote broker")
 	case r.now.Sub(r.lastWrite) > 10*responseTimeout:
 		return errors.New("write timeout: the remote broker is not reading")
@@ -290,10 +295,23 @@ func (r *relay) tick() error {
 	r.forgetHolds()
 	r.retryCutFilters()
 	r.watchLoop()
-	if r.adopted && r.now.Sub(r.began) > responseTimeout { // the remote broker has not resumed these handshakes
+	if r.adopted && r.isUnanswered(r.began, responseTimeout) { // the remote broker has not resumed these handshakes
 		r.outbox.ForgetReleases()
 	}
 	return r.checkAckTimeout()
+}
+
+// isUnanswered reports whether a request that was sent at the given time has timed out. While data flows, the answer may be
+// behind it, so only the answer to a later ping proves that there will be none. isUnanswered sends that ping.
+func (r *relay) isUnanswered(sentAt time.Time, timeout time.Duration) bool {
+	switch {
+	case r.now.Sub(sentAt) <= timeout:
+	case r.now.Sub(r.lastActivity) > timeout, r.answered.sentAt.After(sentAt):
+		return true
+	case len(r.pings) == 0:
+		r.ping()
+	}
+	return false
 }
 
 // explanation formats the reason string of an MQTT 5 packet as the end of an error text.

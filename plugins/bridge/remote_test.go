@@ -277,3 +277,22 @@ func TestALPN(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// On a slow link, the SUBACK arrives after everything that the remote broker has queued.
+func TestForwardsBehindIncomingBacklog(t *testing.T) {
+	far := bridgetest.NewRemote(t)
+	b := start(t, bridgetest.Settings(far.Address, "forwards=up", "subscription.1.topic=down")...)
+	far.Accept(packet.V311, packet.Connack{})
+	request := bridgetest.Next[*packet.Subscribe](far)
+	_, err := b.Engine.Publish(&engine.Message{Topic: "up", Payload: []byte("reading")})
+	testkit.Must(t, err)
+	testkit.Eventually(t, "the reading is forwarded", func() bool {
+		far.MustSend(bridgetest.Message("down", "backlog", 0, 0))
+		return b.row().Sent == 1
+	})
+	far.Want("reading")
+	far.MustSend(bridgetest.Message("down", "backlog", 1, 7))
+	far.WantAck(packet.TypePuback, 7)
+	far.MustSend(&packet.Suback{PacketID: request.PacketID, Codes: []packet.ReasonCode{1}})
+	b.await("running")
+}

@@ -49,7 +49,7 @@ func keys() []config.Key {
 			Doc: "Maximum delay between connection attempts. The delay starts at one second and doubles after each connection that delivers nothing.",
 		},
 		{
-			Name: p + "retry_interval", Type: config.Duration, Default: "20s",
+			Name: p + "retry_interval", Type: config.Duration, Default: "0s",
 			Doc: "Time after which an unacknowledged QoS 1 message is resent (MQTT 3.x only). With 0, messages are resent only after a reconnect.",
 		},
 		{
@@ -58,7 +58,7 @@ func keys() []config.Key {
 		},
 		{
 			Name: p + "max_inflight", Aliases: []string{p + "max_inflight_batches", p + "max_inflight_size"}, Type: config.Integer, Default: "0",
-			Doc: "Maximum number of unacknowledged outgoing messages, up to 4096. 0 means 20. With MQTT 5, the remote broker's Receive Maximum also applies, and this value limits incoming messages too. A higher value increases throughput if the remote broker is configured to accept it.",
+			Doc: "Maximum number of unacknowledged outgoing messages, up to 4096. 0 means 20, or 256 with MQTT 5. With MQTT 5, the remote broker's Receive Maximum also applies, and this value, or 20, limits incoming messages too. A higher value increases throughput if the remote broker is configured to accept it.",
 		},
 		{
 			Name: p + "max_rate", Type: config.Integer, Default: "0", Max: 1_000_000,
@@ -173,6 +173,7 @@ type settings struct {
 	outStrip, inStrip                 string
 	resendRetained, unflaggedRetained bool
 	limits                            limits
+	receiveMaximum                    uint16
 
 	source string            // a Source constant of package plugins
 	shown  map[string]string // the keys that are set, with secrets masked
@@ -189,6 +190,9 @@ type limits struct {
 
 // defaultInflight matches mosquitto's default. An MQTT 3.x broker cannot announce its own limit.
 const defaultInflight = 20
+
+// defaultInflightV5 bounds the Receive Maximum of an MQTT 5 broker, because unacknowledged messages stay in memory.
+const defaultInflightV5 = 256
 
 var versions = map[string]packet.Version{"mqttv3": packet.V31, "mqttv4": packet.V311, "mqttv5": packet.V5}
 
@@ -220,6 +224,10 @@ func readSettings(cfg *config.Config, name string) *settings {
 			size:     size(p + "max_packet_size"),
 			qos:      packet.QoS(cfg.Int(p + "max_qos")), retain: cfg.Bool(p + "retain_available"),
 		},
+	}
+	s.receiveMaximum = uint16(s.limits.inflight)
+	if s.version == packet.V5 && cfg.Int(p+"max_inflight") == 0 {
+		s.limits.inflight = defaultInflightV5
 	}
 	if rate := cfg.Int(p + "max_rate"); rate > 0 {
 		s.interval = time.Second / time.Duration(rate)

@@ -50,6 +50,29 @@ func (r *relay) blameRequest(err error) error {
 	return fmt.Errorf("%w, before it answered the request for the subscriptions %.100q", err, r.requested)
 }
 
+// requestPause is how long forwarding waits for the answer to a request while other data arrives.
+const requestPause = time.Second
+
+// mayPassRequest reports whether forwarding continues, because the answer to the outstanding request is behind an incoming backlog.
+// It does not while a filter or a message is suspected of ending connections.
+func (r *relay) mayPassRequest() bool {
+	suspected := slices.ContainsFunc(r.requested, func(f string) bool { return r.cuts[f].n > 0 })
+	return r.lastActivity.Sub(r.requestedAt) > requestPause && !suspected && len(r.triage.suspects)+len(r.holds) == 0
+}
+
+// isEchoUnknown reports whether a subscription change that is still open decides if a message on the topic comes back.
+func (r *relay) isEchoUnknown(name []byte) bool {
+	if r.requested == nil || !r.remoteEchoes() {
+		return false
+	}
+	for f, qos := range r.wanted {
+		if has, known := r.session.subscribed[f]; (!known || has != qos) && topic.Match(plainFilter(f), name) {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *relay) retryCutFilters() {
 	if !r.retryCutAt.IsZero() && r.now.After(r.retryCutAt) {
 		r.retryCutAt = time.Time{}

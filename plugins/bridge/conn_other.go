@@ -1,0 +1,7 @@
+//go:build !linux
+
+package bridge
+
+import "net"
+
+func unackedBytes(net.Conn) int { return 0 }

@@ -83,6 +83,12 @@ race-all: setup
 race-compile:
 	go list $(RACE) -export -test $(RACED) >/dev/null
 
+# test-32bit tests the packages that count bytes as a 32-bit program, which an x86 machine runs without an emulator. Compiling takes
+# most of the time, so nothing is optimized.
+.PHONY: test-32bit
+test-32bit:
+	GOARCH=386 CGO_ENABLED=0 RAPID_SEED=1 $(TEST) -short -gcflags='all=-dwarf=false -N -l' ./engine/internal/queue ./engine/store ./config
+
 # repeat looks for rare failures by repeating each test of "make race" for REPEAT seconds. RACED and RUN select packages and tests.
 REPEAT ?= 3
 repeat:
@@ -192,6 +198,14 @@ soak-systemd:
 	OUT=bin/soak-dist TARGETS=linux/amd64 tools/dist.sh
 	go test -tags integration -vet=off -v -count=1 -timeout 1h ./conformance/systemd -machine $(DEBIAN_DIR) \
 		-package $(CURDIR)/bin/soak-dist/*.deb $(SOAK_FLAGS)
+
+# soak-arm runs the binaries of the ARMv6 and arm64 packages through the quick start, which includes a crash. It needs qemu-user,
+# and root for a network namespace of its own.
+.PHONY: soak-arm
+soak-arm:
+	OUT=bin/soak-dist TARGETS='linux/arm linux/arm64' tools/dist.sh
+	unshare --net conformance/arm.sh bin/soak-dist/*_armhf.deb qemu-arm -cpu arm1176
+	unshare --net conformance/arm.sh bin/soak-dist/*_arm64.deb qemu-aarch64 -cpu cortex-a53
 
 # dist builds the release packages into dist/.
 dist:

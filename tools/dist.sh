@@ -42,12 +42,13 @@ for target in $targets; do
 		done
 		continue
 	fi
-	os=${target%/*} arch=${target#*/} label=$arch
-	[ "$arch" = arm ] && label=armv7
+	os=${target%/*} arch=${target#*/}
+	label=$arch
+	[ "$arch" = arm ] && label=armv6
 	name=lacewing_${version}_${os}_${label}
 	echo "dist: $name"
 	mkdir -p "$out/stage/$name"
-	CGO_ENABLED=0 GOOS=$os GOARCH=$arch GOARM=7 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o "$out/stage/$name/lacewing" .
+	CGO_ENABLED=0 GOOS=$os GOARCH=$arch GOARM=6 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o "$out/stage/$name/lacewing" .
 	cp -r "$out/stage/doc/." LICENSE NOTICE packaging/lacewing.service "$out/stage/lacewing.conf" "$out/stage/THIRD-PARTY-LICENCES" "$out/stage/lacewing.1.gz" "$out/stage/$name/"
 	for link in emqx_ctl emqttd_ctl emq_ctl; do
 		ln -s lacewing "$out/stage/$name/$link"
@@ -55,7 +56,7 @@ for target in $targets; do
 	tar -C "$out/stage" --owner=0 --group=0 --numeric-owner --sort=name -czf "$out/$name.tar.gz" "$name"
 	if [ "$os" = linux ]; then
 		pkgarch=$arch
-		[ "$arch" = arm ] && pkgarch=arm7
+		[ "$arch" = arm ] && pkgarch=arm6
 		for packager in deb rpm; do
 			ARCH=$pkgarch VERSION=$version BIN="$out/stage/$name/lacewing" STAGE="$out/stage" \
 				"$out/stage/nfpm" package --config packaging/nfpm.yaml --packager "$packager" --target "$out/" >/dev/null

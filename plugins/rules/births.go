@@ -116,9 +116,10 @@ func (in *input) Birth(quick bool) (*rulesql.Birth, error) {
 	if !ok || t.IsBirth() { // a birth describes itself
 		return nil, nil
 	}
-	p, err := in.certifiedBirth(t, quick)
-	// The certificates need no search, and outlast the stream's limits. Only the stream can order the messages of one millisecond.
-	if in.place.Stream != "" && (err != nil || p.of.At.UnixMilli() == in.m.At.UnixMilli()) {
+	p, hasGap, err := in.certifiedBirth(t, quick)
+	// The certificates need no search, and outlast the stream's limits. Only the stream can order the messages of one millisecond,
+	// and show where a gap began that was noticed late.
+	if in.place.Stream != "" && (err != nil || hasGap || p.of.At.UnixMilli() == in.m.At.UnixMilli()) {
 		if recorded, why := in.e.recordedBirth(in.place, t); why != errNoNodeBirth {
 			p, err = recorded, why
 		}
@@ -133,10 +134,10 @@ func (in *input) Birth(quick bool) (*rulesql.Birth, error) {
 func (in *input) isLive() bool { return !in.recorded && in.event == rulesql.MessagePublish }
 
 // certifiedBirth returns the retained certificate for the input's topic t, if it belongs to the input's session. Times are compared in
-// milliseconds, because some stored inputs have no more.
-func (in *input) certifiedBirth(t spbtopic.Topic, quick bool) (parsedBirth, error) {
+// milliseconds, because some stored inputs have no more. hasGap reports that the session has a gap, possibly a later one.
+func (in *input) certifiedBirth(t spbtopic.Topic, quick bool) (_ parsedBirth, hasGap bool, _ error) {
 	if !in.e.storesBirths() {
-		return parsedBirth{}, errNoPlugin
+		return parsedBirth{}, false, errNoPlugin
 	}
 	arrived, sent := int64(math.MaxInt64), int64(-1)
 	if !in.isLive() {
@@ -155,21 +156,23 @@ func (in *input) certifiedBirth(t spbtopic.Topic, quick bool) (parsedBirth, erro
 	}
 	edge, err := find(t.EdgeNode(), errNoNodeBirth)
 	if err != nil {
-		return edge, err
+		return edge, false, err
 	}
-	switch doubt := spbsession.DoubtOf(in.e.env.Engine, t, edge.checksum); {
+	doubt := spbsession.DoubtOf(in.e.env.Engine, t, edge.checksum)
+	hasGap = doubt.Gap != 0 && in.e.current.Load().file.CheckSeq
+	switch {
 	case doubt.Death != 0 && doubt.Death <= arrived && t.Type != "NDEATH":
-		return edge, errDead
-	case doubt.Gap != 0 && doubt.Gap <= arrived && in.e.current.Load().file.CheckSeq:
-		return edge, errGap
+		return edge, hasGap, errDead
+	case hasGap && doubt.Gap <= arrived:
+		return edge, hasGap, errGap
 	case t.Device == "":
-		return edge, nil
+		return edge, hasGap, nil
 	}
 	device, err := find(t, errNoDeviceBirth)
 	if err == nil && device.precedes(edge) { // an NBIRTH ends the births of the edge node's devices
 		err = errNoDeviceBirth
 	}
-	return device, err
+	return device, hasGap, err
 }
 
 // Schema implements rulesql.Catalog.

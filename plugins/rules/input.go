@@ -125,7 +125,7 @@ func (in *input) sequenceNumber() int64 {
 	}
 	for in.sequence == 0 {
 		last := in.e.lastSequence.Load()
-		if next := max(last+1, time.Now().UnixMicro()); in.e.lastSequence.CompareAndSwap(last, next) {
+		if next := max(last+1, in.e.env.Engine.ClusterTime(time.Now()).UnixMicro()); in.e.lastSequence.CompareAndSwap(last, next) {
 			in.sequence = next
 		}
 	}

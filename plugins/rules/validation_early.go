@@ -19,7 +19,7 @@ import (
 // still change it.
 func (s *ruleSet) foresee(m *engine.Message) (future *engine.Message, certain bool) {
 	future, certain = new(*m), true
-	future.At = time.Now()
+	future.At = s.e.env.Engine.ClusterTime(time.Now())
 	for range 2 { // a delayed message passes the hooks again when it is due
 		handled := false
 		for _, step := range s.e.env.Engine.ForeseeHooks(future) {

@@ -46,7 +46,7 @@ type certificates struct {
 // Start implements plugins.Plugin.
 func (c *certificates) Start(_ context.Context, env plugins.Env) error {
 	c.engine, c.log, c.alarms = env.Engine, loglimit.Logger(env.Logger, 5, 10*time.Second), eventalarm.New(env.Engine)
-	c.started, c.sessions.all = time.Now(), map[string]spbsession.Session{}
+	c.started, c.sessions.all = c.engine.ClusterTime(time.Now()), map[string]spbsession.Session{}
 	c.engine.SetImpliedFilters(birthFilters)
 	c.remove = c.engine.AddHooks(spbtopic.Plugin, engine.Hooks{
 		Publish: protect, Accepted: c.observe,

@@ -148,6 +148,21 @@ func (t *trails) reportLost(clientID string) {
 
 // hasEnded reports whether a new connection of the client on another node can overtake nothing. x is its trail, or nil.
 func (t *trails) hasEnded(clientID string, x *trail) bool {
+	if (x != nil && len(x.lost) > 0) || !t.isDelivered(clientID, x) {
+		return false
+	}
+	if t.e.guest == nil {
+		return true
+	}
+	host := t.e.guest.host // it publishes a guest's wills
+	if x := host.homes.trails.get(clientID); x != nil {
+		return host.homes.trails.hasEnded(clientID, x)
+	}
+	return !host.IsForwardingFor(clientID)
+}
+
+// isDelivered reports whether the other nodes have all that this engine has published for the client. x is its trail, or nil.
+func (t *trails) isDelivered(clientID string, x *trail) bool {
 	e := t.e
 	// A will is added to the trail before it stops waiting.
 	if e.waitingWills.pending(clientID) != nil || t.get(clientID) != x {
@@ -158,20 +173,17 @@ func (t *trails) hasEnded(clientID string, x *trail) bool {
 		epoch = restoredEpoch
 	}
 	if x != nil {
-		if len(x.lost) > 0 {
-			return false
-		}
 		epoch = max(epoch, x.epoch)
 	}
-	// The host publishes a guest's wills.
-	return e.links.isBacklogDelivered(clientID, epoch) && (e.guest == nil || !e.guest.host.IsForwardingFor(clientID))
+	return e.links.isBacklogDelivered(clientID, epoch)
 }
 
 // IsForwardingFor reports whether the will or the messages of a connection that has ended are still on their way to other nodes.
+// A lost connection does not count: its report needs a claim, and the registry grants none while this is true for a will.
 func (e *Engine) IsForwardingFor(clientID string) bool {
 	t := &e.homes.trails
 	x := t.get(clientID)
-	return x != nil && !t.hasEnded(clientID, x) || e.waitingWills.pending(clientID) != nil
+	return (x != nil && !t.isDelivered(clientID, x)) || e.waitingWills.pending(clientID) != nil
 }
 
 // await waits for the end of a client's trail, on behalf of a claim.

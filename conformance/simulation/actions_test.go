@@ -14,7 +14,7 @@ var (
 	publishing = []action{
 		(*device).publishData, (*device).publishBurst, (*device).publishJob, (*device).publishExpiring, (*device).publishDelayed,
 		(*device).retain, (*device).retainExpiring, (*device).deleteRetained, (*device).contestRetained,
-		(*device).askForReplies, (*device).crossRetained, (*device).addSubscription,
+		(*device).askForReplies, (*device).crossRetained, (*device).addSubscription, (*device).replaceOnce, (*device).cancelReplies,
 	}
 	roaming = []action{(*device).reconnect, (*device).interrupt, (*device).stayAway}
 	// forgetting are the actions that end what a device is owed. Only some devices use them.
@@ -79,6 +79,21 @@ func (d *device) deleteRetained() {
 	d.publish(m)
 }
 
+// replaceOnce retains a message on a new topic, and makes the last change of an earlier one. No later message hides a mistake.
+func (d *device) replaceOnce() {
+	ds := d.w.devices
+	m := message{topic: fmt.Sprint("archive/", ds.archived), qos: d.pickReliableQoS(), retain: true}
+	switch d.random.IntN(4) {
+	case 0:
+		m.deletes = true
+	case 1:
+		m.expiry = 1
+	}
+	d.publish(m)
+	d.publish(message{topic: fmt.Sprint("archive/", ds.archived+stateTopics), qos: 1, retain: true})
+	ds.archived++
+}
+
 // orderPublish has any device publish a message at once.
 func (d *device) orderPublish(m message) {
 	pick(d.random, d.w.devices.random).order(func(other *device) { other.publish(m) })
@@ -96,11 +111,23 @@ func (d *device) newPrefix() string { return fmt.Sprintf("inbox/%d/", len(d.w.hi
 
 // askForReplies has other devices publish to a new subscription as soon as it is acknowledged.
 func (d *device) askForReplies() {
-	d.subscribe("", d.newPrefix(), 2, func(x *subscription) {
-		for range 3 {
-			d.orderPublish(message{topic: x.prefix + "reply", qos: d.pickReliableQoS()})
-		}
-	})
+	d.subscribe("", d.newPrefix(), 2, func(x *subscription) { d.orderReplies(x.prefix) })
+}
+
+func (d *device) orderReplies(prefix string) {
+	for range 3 {
+		d.orderPublish(message{topic: prefix + "reply", qos: d.pickReliableQoS()})
+	}
+}
+
+// cancelReplies replaces a subscription that only this action uses. Other devices publish to the old one after the UNSUBACK, and later again.
+func (d *device) cancelReplies() {
+	if old := d.cancelable; old != "" && len(d.session.subscriptions) > 0 {
+		d.unsubscribe(old, func() { d.orderReplies(old) })
+		d.orderPublish(message{topic: pick(d.random, d.session.subscriptions).prefix + "reply", qos: 1})
+	}
+	d.cancelable = d.newPrefix()
+	d.subscribe("", d.cancelable, 2, nil)
 }
 
 // crossRetained subscribes to a topic at the moment at which another device retains a message on it.
@@ -119,7 +146,7 @@ func (d *device) addSubscription() {
 func (d *device) changeSubscription() {
 	d.subscribe("", pick(d.random, commonPrefixes), d.pickQoS(), nil)
 }
-func (d *device) removeSubscription() { d.unsubscribe(pick(d.random, commonPrefixes)) }
+func (d *device) removeSubscription() { d.unsubscribe(pick(d.random, commonPrefixes), func() {}) }
 
 func (d *device) reconnect() { d.link.end(pick(d.random, []ending{dropped, disconnected, abandoned})) }
 
@@ -137,11 +164,11 @@ func (d *device) stayAway() {
 	}
 }
 
+// startClean makes the next connection a clean start, whatever ends this one.
 func (d *device) startClean() {
 	// Without replication, the old session can reappear.
-	if d.hello.Version == packet.V5 && !d.w.history.unreplicated && d.random.IntN(3) == 0 {
+	if d.hello.Version == packet.V5 && !d.w.history.unreplicated {
 		d.hello.CleanStart = true
-		d.reconnect()
 	}
 }
 

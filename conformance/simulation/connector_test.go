@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
@@ -14,6 +15,9 @@ const outboxName = "connector"
 // A connector is a plugin that stands for sinks, web hooks and bridges: it exports the jobs through an outbox, a few seconds late.
 // It also records the messages that its node counts as dropped from a full queue.
 type connector struct {
+	engine      *engine.Engine
+	outbox      *engine.Outbox
+	named       atomic.Int64 // the drops of the metric for which the hook has named a client
 	h           *history
 	p           *process
 	cancel      func()
@@ -21,12 +25,16 @@ type connector struct {
 	exporting   sync.WaitGroup
 }
 
-func describeConnector(h *history, p *process) plugins.Descriptor {
-	return plugins.Descriptor{Name: outboxName, Essential: true, NoAccessControl: true, New: func() plugins.Plugin { return &connector{h: h, p: p} }}
+func describeConnector(p *process) plugins.Descriptor {
+	return plugins.Descriptor{Name: outboxName, Essential: true, NoAccessControl: true, New: func() plugins.Plugin { return &connector{h: p.w.history, p: p} }}
 }
 
 func (c *connector) Start(_ context.Context, env plugins.Env) error {
 	outbox := env.Engine.Outbox(outboxName)
+	c.engine, c.outbox = env.Engine, outbox
+	c.p.w.mu.Lock()
+	c.p.w.connectors = append(c.p.w.connectors, c)
+	c.p.w.mu.Unlock()
 	c.removeHooks = env.Engine.AddHooks(outboxName, engine.Hooks{
 		Accepted: func(m *engine.Message) {
 			if m.Topic == jobTopic && outbox.Put(&engine.Message{Topic: m.Topic, Payload: m.Payload, QoS: 2}, m) != nil {
@@ -34,6 +42,9 @@ func (c *connector) Start(_ context.Context, env plugins.Env) error {
 			}
 		},
 		Lost: func(client, _, reason string) {
+			if reason != engine.DropExpired {
+				c.named.Add(1)
+			}
 			if reason == engine.DropQueueFull || reason == engine.DropOutputFull {
 				c.record(func() { c.h.counted[client]++ })
 			}
@@ -65,4 +76,19 @@ func (c *connector) Stop(context.Context) error {
 	c.cancel()
 	c.exporting.Wait()
 	return nil
+}
+
+// countUnnamedDrops records the drops that no hook reports: those of outboxes, and those of adopted homes if queues have a limit.
+func (w *world) countUnnamedDrops() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, c := range w.connectors {
+		metrics, outbox := c.engine.Metrics(), c.outbox.Info()
+		w.history.update(func() {
+			w.history.counted[outboxName] += int(outbox.Dropped)
+			if w.settings[queueLimit] != "" {
+				w.history.counted[anyClient] += int(max(0, metrics[engine.MessagesDropped]-metrics[engine.MessagesUnmatched]-c.named.Load()))
+			}
+		})
+	}
 }

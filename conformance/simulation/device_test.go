@@ -31,10 +31,11 @@ type device struct {
 	orders  chan action   // what it is to do at once
 	absence time.Duration // before the next connection
 
-	link      *link // the latest
-	session   *session
-	exchanges []*exchange     // unfinished, in the order of their start
-	received  map[uint16]bool // QoS 2 messages that await their PUBREL
+	link       *link // the latest
+	session    *session
+	exchanges  []*exchange     // unfinished, in the order of their start
+	received   map[uint16]bool // QoS 2 messages that await their PUBREL
+	cancelable string          // see cancelReplies
 }
 
 // A link is the socket of a connection.
@@ -313,9 +314,13 @@ func (d *device) subscribe(kind, prefix string, qos packet.QoS, then func(*subsc
 	}})
 }
 
-func (d *device) unsubscribe(prefix string) {
+func (d *device) unsubscribe(prefix string, then func()) {
 	p := &packet.Unsubscribe{PacketID: d.freeID(), Filters: []string{prefix + "#"}}
-	d.start(prefix, &exchange{id: p.PacketID, packet: p, succeed: d.beginRemoval(func(x *subscription) bool { return x.prefix == prefix })})
+	confirm := d.beginRemoval(func(x *subscription) bool { return x.prefix == prefix })
+	d.start(prefix, &exchange{id: p.PacketID, packet: p, succeed: func() {
+		confirm()
+		then()
+	}})
 }
 
 // beginRemoval records that some of the subscriptions may end from now on.

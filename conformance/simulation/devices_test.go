@@ -34,6 +34,9 @@ type devices struct {
 	random []*device // those that publish
 	all    []*device // those that reconnect by themselves
 
+	archived int           // see replaceOnce
+	stirred  chan struct{} // wakes an administrator
+
 	active        context.Context // when it ends, the devices only stay connected
 	deactivate    context.CancelFunc
 	administrator sync.WaitGroup
@@ -41,7 +44,7 @@ type devices struct {
 
 // startDevices connects the consumers, and then starts the random devices.
 func (w *world) startDevices(x mix) {
-	ds := &devices{mix: x, w: w}
+	ds := &devices{mix: x, w: w, stirred: make(chan struct{})}
 	w.devices = ds
 	ds.active, ds.deactivate = context.WithCancel(w.ctx)
 	ds.addConsumer("fleet", nil, func(d *device) {
@@ -56,6 +59,7 @@ func (w *world) startDevices(x mix) {
 	}, func(d *device) {
 		for i := range 2 * stateTopics {
 			d.publish(message{topic: fmt.Sprintf("state/%d/%d", i%2, i/2), qos: 1, retain: true})
+			d.publish(message{topic: fmt.Sprint("archive/", i), qos: 1, retain: true})
 		}
 	})
 	ds.addConsumer("monitor", x.roaming, func(d *device) {
@@ -186,8 +190,9 @@ func (ds *devices) run(d *device, pace time.Duration) {
 // reconnect makes attempts to connect, with growing pauses. The device then announces itself.
 func (ds *devices) reconnect(d *device, random *rand.Rand) {
 	w := ds.w
-	periodic.Sleep(ds.active, d.absence)
-	d.absence = 0
+	var absence time.Duration
+	w.history.update(func() { absence, d.absence = d.absence, 0 })
+	periodic.Sleep(ds.active, absence)
 	greet := func(d *device) {
 		if d.will != nil {
 			d.publish(message{topic: d.will.topic, qos: 1, retain: d.will.retain})
@@ -199,6 +204,9 @@ func (ds *devices) reconnect(d *device, random *rand.Rand) {
 			d.addSubscription()
 		}
 		pick(random, ds.publishing)(d)
+		if random.IntN(3) == 0 {
+			pick(random, d.actions)(d)
+		}
 	}
 	for pause := time.Millisecond; !d.act(greet) && periodic.Sleep(w.ctx, pause); pause = min(pause+between(random, 0, time.Second), answerTime) {
 		if m := w.balance(random, ds.ignoreHealth); m != nil {
@@ -210,10 +218,15 @@ func (ds *devices) reconnect(d *device, random *rand.Rand) {
 // stir has all devices act within a few milliseconds, so that commits and moves are in progress.
 func (ds *devices) stir() {
 	random := ds.w.random
+	select {
+	case ds.stirred <- struct{}{}:
+	default:
+	}
 	for _, d := range ds.all {
 		if slices.Contains(ds.random, d) {
 			first, second := pick(random, ds.publishing), pick(random, d.actions)
 			d.order(first)
+			d.order(pick(random, ds.publishing))
 			time.AfterFunc(between(random, 0, moveTime), func() { d.order(second) })
 		}
 		if random.IntN(3) == 0 {
@@ -253,7 +266,7 @@ func (ds *devices) probe(m *machine) {
 		for i := 0; i < ds.fleet; i += 10 {
 			d.publish(message{topic: commandPrefix(i), qos: 1})
 		}
-		for _, prefix := range []string{"settings/", "state/", "status/", "inbox/"} {
+		for _, prefix := range []string{"settings/", "state/", "status/", "inbox/", "archive/"} {
 			d.subscribe("", prefix, 0, nil)
 		}
 	})

@@ -16,7 +16,7 @@ const moveTime = 30 * time.Millisecond
 type fault func(*world, *machine) (repair func())
 
 var faults = []fault{
-	(*world).crash, (*world).crash, (*world).powerOff, (*world).blackOut, (*world).shutDownNode, (*world).beginDrain,
+	(*world).crash, (*world).falter, (*world).powerOff, (*world).blackOut, (*world).shutDownNode, (*world).beginDrain,
 	(*world).isolate, (*world).isolateOneWay, (*world).separateAll, (*world).cutLink, (*world).cutLinkOneWay, (*world).slowLinks,
 	(*world).slowDisk, (*world).fillDisk, (*world).stallDisks,
 }
@@ -108,6 +108,58 @@ func (w *world) beginFault(c cause, m *machine, what string, undo func()) (repai
 func (w *world) crash(m *machine) func() {
 	defer m.kill()
 	return w.beginFault(crashed, m, "crash", m.start)
+}
+
+// stallConnections stalls some of the connections on which a node sends, and lets the devices act meanwhile. One protocol
+// then runs ahead of another, so a step that does not wait for its commit or its marker shows.
+func (w *world) stallConnections(m *machine) (restore func()) {
+	isJournal := func(port uint16) bool {
+		_, is := w.journalPorts.Load(port)
+		return is
+	}
+	mask := w.random.Uint64()
+	stalls := pick(w.random, []func(uint16) bool{
+		isJournal,
+		func(port uint16) bool { return !isJournal(port) },
+		func(port uint16) bool { return mask&(1<<(port%64)) != 0 },
+	})
+	restore = w.impair(simnet.Path{CutIf: stalls}, func(from, to netip.Addr) bool {
+		return to != devicesHost && from == m.ip
+	})
+	for range 2 {
+		w.devices.stir()
+		time.Sleep(between(w.random, moveTime, 8*moveTime))
+	}
+	return restore
+}
+
+// losePackets stalls connections of one node after the other, each time for less than any timeout.
+func (w *world) losePackets(m *machine) {
+	defer w.beginFault(badNetwork, m, "packet loss on all nodes", func() {})()
+	for _, m := range w.members {
+		w.stallConnections(m)()
+		w.pause(time.Second)
+	}
+}
+
+// falter is a crash after which only a part of the node's last output has arrived.
+func (w *world) falter(m *machine) func() {
+	repair := w.beginFault(crashed, m, "stalled connections and a crash", m.start)
+	if w.history.unreplicated {
+		defer m.disk.syncTime.Store(m.disk.syncTime.Swap(int64(10 * moveTime)))
+	}
+	defer w.stallConnections(m)()
+	m.kill()
+	return repair
+}
+
+// falterBriefly is the cheapest step that leads to an adoption.
+func (w *world) falterBriefly(m *machine) {
+	w.awaitSettled()
+	restart := w.falter(m)
+	w.pause(6 * time.Second)
+	restart()
+	w.awaitReady(m)
 }
 
 // powerOff is a crash in which the host sends nothing, so that others notice it only through their timeouts.

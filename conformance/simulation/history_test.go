@@ -60,6 +60,11 @@ type history struct {
 	counted      map[string]int      // the messages that nodes have reported as dropped at a limit, by client ID
 }
 
+// anyClient is the key in history.counted of the drops for which no client is known.
+const anyClient = ""
+
+func (h *history) countedFor(client string) int { return h.counted[client] + h.counted[anyClient] }
+
 // An ending is the way in which a client stops using a connection.
 type ending string
 

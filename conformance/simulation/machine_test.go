@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing/synctest"
@@ -55,6 +57,7 @@ type machine struct {
 // A process is one run of "lacewing start".
 type process struct {
 	*simnet.Process
+	w      *world
 	stop   context.CancelFunc
 	node   atomic.Pointer[node.Node] // nil until it has started
 	killed atomic.Bool
@@ -72,6 +75,15 @@ func (p *process) Listen(network, address string) (net.Listener, error) {
 	return p.Process.Listen(network, address)
 }
 
+// DialContext implements cluster.Sockets. All protocols share one port, so only the caller shows which one a connection carries.
+func (p *process) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	c, err := p.Process.DialContext(ctx, network, address)
+	if err == nil && bytes.Contains(debug.Stack(), []byte("/replica.")) {
+		p.w.journalPorts.Store(c.LocalAddr().(*net.TCPAddr).AddrPort().Port(), true)
+	}
+	return c, err
+}
+
 func (m *machine) String() string { return m.name[:strings.Index(m.name, "@")] }
 
 func (m *machine) address(port uint16) string { return netip.AddrPortFrom(m.ip, port).String() }
@@ -83,7 +95,7 @@ func (m *machine) start() {
 		seeds = append(seeds, member.name)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	p := &process{Process: m.w.net.NewProcess(m.ip), stop: stop, done: make(chan struct{})}
+	p := &process{Process: m.w.net.NewProcess(m.ip), w: m.w, stop: stop, done: make(chan struct{})}
 	o := node.Options{Sockets: p, FS: &m.disk, Logger: slog.New(slog.NewTextHandler(processLog{p, &m.w.log}, nil))}
 	offset := m.clockOffset
 	o.ClockOffset = func() time.Duration { return offset }
@@ -93,7 +105,7 @@ func (m *machine) start() {
 		"listener.tcp.external": m.address(mqttPort), "listener.tcp.acme": m.address(tenantPort), "listener.tcp.acme.tenant": tenant,
 		"management.listener.http": "off", "dashboard.listener.http": "off", "history.enabled": "false", "store.segment_size": "256KB",
 	}, m.w.settings)
-	o.Plugins = append(o.Plugins, describeConnector(m.w.history, p))
+	o.Plugins = append(o.Plugins, describeConnector(p))
 	if m.manual {
 		o.Settings["cluster.discovery"], o.Settings["cluster.static.seeds"] = "manual", ""
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+const queueLimit = "zone.external.max_mqueue_len"
+
 // A mix is what can happen in a scenario.
 type mix struct {
 	settings map[string]string // of all nodes
@@ -20,6 +22,7 @@ type mix struct {
 
 	sanctions []func(administrator)
 	steps     []step
+	length    int // in steps
 	faults    []fault
 }
 
@@ -46,16 +49,16 @@ func drawMix(seed uint64) mix {
 	x := mix{
 		settings: map[string]string{}, devices: 6 + random.IntN(6), fleet: 1, pace: between(random, time.Second, 3*time.Second), ignoreHealth: oneIn(2),
 		publishing: drawSome(random, publishing), roaming: drawSome(random, roaming), forgetting: drawSome(random, forgetting),
-		steps: drawSome(random, plannedSteps), faults: drawSome(random, faults),
+		length: 4, steps: drawSome(random, plannedSteps), faults: drawSome(random, faults),
 	}
-	if oneIn(2) {
+	if !oneIn(3) {
 		x.sanctions = drawSome(random, sanctions)
 		x.settings["plugins.loaded"] = "retainer,delayed_publish,auth_username"
 		x.settings["auth.user.anonymous"], x.settings["auth.user.unknown"] = "ignore", "refuse"
 	}
 	switch random.IntN(8) {
 	case 0:
-		x.settings["zone.external.max_mqueue_len"] = "30"
+		x.settings[queueLimit] = "30"
 	case 1, 2: // queues move to disk, and journals are compacted
 		x.settings["store.queue_memory"], x.padding = "64KB", 2000
 		x.publishing = append(x.publishing, (*device).publishBurst)
@@ -66,7 +69,10 @@ func drawMix(seed uint64) mix {
 	case 0: // only planned work
 	case 1:
 		x.settings["cluster.replication.copies"] = "1"
-		x.steps, x.sanctions = []step{(*world).strike}, nil // a deletion leads to a clean start; see startClean
+		x.steps, x.sanctions = []step{(*world).strike, (*world).falterBriefly}, nil // a deletion leads to a clean start; see startClean
+	case 2, 3:
+		x.steps = []step{(*world).falterBriefly, (*world).falterBriefly, (*world).falterBriefly, (*world).losePackets}
+		x.length = 8
 	default:
 		x.steps = append(x.steps, drawSome(random, losses)...)
 		x.steps = append(x.steps, slices.Repeat([]step{(*world).strike}, 3*len(x.steps))...)

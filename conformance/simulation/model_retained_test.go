@@ -25,7 +25,7 @@ func (j *model) checkRetainedArrive() {
 		}
 		for _, x := range s.subscriptions {
 			for topic, messages := range j.retained {
-				if !x.matches(topic) || j.counted[s.client] > 0 {
+				if !x.matches(topic) || j.countedFor(s.client) > 0 {
 					continue
 				}
 				for _, m := range messages {

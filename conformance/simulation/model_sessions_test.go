@@ -37,7 +37,8 @@ func (j *model) deriveWillFate(k *connection) fate {
 	for o := next; o.opened.from < f.to && o.opened.from < never; o = j.next(o) {
 		mayEndSession = mayEndSession || o.CleanStart
 		// "The will of the other one is dropped if it would come too late", and "their old wills are dropped and counted".
-		mayLoseContest = mayLoseContest || (o.CleanStart && j.has(isolating, o.opened.from, min(o.opened.to, o.left)))
+		during := func(c cause) bool { return j.has(c, o.opened.from, min(o.opened.to, o.left)) }
+		mayLoseContest = mayLoseContest || (o.isClean() && during(isolating)) || (o.CleanStart && during(outage))
 	}
 	if !mayEndSession {
 		f.from += delay
@@ -46,7 +47,10 @@ func (j *model) deriveWillFate(k *connection) fate {
 	if isCanceled && !isForced && !j.has(anyCause, end.from, end.to) {
 		return fate{span: notYet}
 	}
-	mayBeCanceled := k.ending == disconnected || (delay > 0 && next.opened.from < f.to)
+	if j.isDenied(k.Username, k.will.topic, life, 0) {
+		return fate{span: notYet}
+	}
+	mayBeCanceled := k.ending == disconnected || j.mayBeDenied(k.ClientID, k.will.topic, life) || (delay > 0 && next.opened.from < f.to)
 	mayBeLost := j.unreplicated && j.has(anyFault, end.from, f.to) // "if two nodes fail together"
 	f.certain = k.session != nil && k.closed < never && !mayBeCanceled && !isForced && !mayLoseContest && !mayBeLost
 	return f

@@ -182,7 +182,7 @@ func (j *model) owedBy(x *subscription, m *message) moment {
 	if !f.certain || m.deletes || !x.matches(m.topic) || (x.NoLocal && m.conn.ClientID == s.client) {
 		return never
 	}
-	if j.unreplicated { // "Its messages can miss the subscriptions that were made on other nodes meanwhile"
+	if j.unreplicated || m.isWill() { // a node that cannot reach the leader publishes these without the newest subscriptions
 		since = j.afterCalm(since, 0)
 	}
 	due := j.due(s, f.to)
@@ -215,9 +215,9 @@ func (j *model) checkOwedMessages() {
 				continue
 			}
 			missed[s.client]++
-			if missed[s.client] > j.counted[s.client] {
+			if missed[s.client] > j.countedFor(s.client) {
 				_, late := arrived[m]
-				j.fail(s.client, j.fate(m).from, m, "%v was due at %s (arrived later: %t, counted drops: %d)", m, formatMoment(due), late, j.counted[s.client])
+				j.fail(s.client, j.fate(m).from, m, "%v was due at %s (arrived later: %t, counted drops: %d)", m, formatMoment(due), late, j.countedFor(s.client))
 			}
 		}
 	}
@@ -232,7 +232,7 @@ func (j *model) checkShareGroup() {
 		}
 		done[d.message] = true
 	}
-	j.requireJobs("member0", done, j.counted["member0"]+j.counted["member1"])
+	j.requireJobs("member0", done, j.countedFor("member0")+j.counted["member1"])
 }
 
 func (j *model) checkOutbox() { j.requireJobs(outboxName, j.exported, j.counted[outboxName]) }
@@ -288,7 +288,8 @@ func (j *model) checkDuplicates() {
 			}
 			mayLackAck := p.conn != d.conn && j.afterCalm(p.at, spreadTime) > p.conn.left
 			mayRepeat := (d.QoS == 1 && mayLackAck) || (min(p.QoS, d.QoS) < 2 && m.qos > 0 && j.has(anyFault, m.sent.from, d.at))
-			if !mayRepeat {
+			mayRepeatWill := j.unreplicated && m.isWill() && j.has(anyFault, j.fate(m).from, d.at)
+			if !mayRepeat && !mayRepeatWill {
 				j.failDelivery(d, "after the %v", p)
 			}
 		}

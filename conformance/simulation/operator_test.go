@@ -28,11 +28,11 @@ var plannedSteps = []step{
 }
 
 // operate runs random steps of the mix. The devices also get calm periods, in which the model allows the least.
-func (w *world) operate(count int) {
+func (w *world) operate() {
 	w.pause(12 * time.Second)
-	for range count {
+	for range w.devices.length {
 		pick(w.random, w.devices.steps)(w, pick(w.random, w.members))
-		if w.random.IntN(4) == 0 {
+		if w.random.IntN(w.devices.length) == 0 {
 			w.awaitCalm()
 			w.note("calm")
 			time.Sleep(deliveryTime)

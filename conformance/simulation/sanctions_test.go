@@ -14,6 +14,7 @@ type administrator struct {
 	w      *world
 	random *rand.Rand
 	client string
+	device *device
 }
 
 var sanctions = []func(administrator){
@@ -29,13 +30,22 @@ func (ds *devices) startAdministrator() {
 		w.history.denials = append(w.history.denials, &denial{guestUser, guardedPrefix, span{0, now()}, notYet})
 	})
 	for _, d := range ds.random[1:4] {
-		a := administrator{w, ds.newRandom(), d.hello.ClientID}
+		a := administrator{w, ds.newRandom(), d.hello.ClientID, d}
 		d.hello.HasUsername, d.hello.Username = true, a.client
 		d.hello.HasPassword, d.hello.Password = true, []byte(password)
+		if d.will != nil && a.random.IntN(3) == 0 {
+			d.will.topic, d.will.retain = guardedPrefix+a.client, false
+		}
 		d.order(func(d *device) { d.subscribe("", guardedPrefix, 2, nil) })
 		w.command(m, "users", "add", a.client, password)
 		ds.administrator.Go(func() {
-			for periodic.Sleep(ds.active, between(a.random, time.Second, 25*time.Second)) {
+			for ds.active.Err() == nil {
+				select {
+				case <-ds.active.Done():
+					return
+				case <-ds.stirred:
+				case <-time.After(between(a.random, time.Second, 40*time.Second)):
+				}
 				pick(a.random, ds.sanctions)(a)
 			}
 		})
@@ -44,7 +54,7 @@ func (ds *devices) startAdministrator() {
 
 // try runs a command on a healthy node.
 func (a administrator) try(args ...string) error {
-	for periodic.Sleep(a.w.ctx, pollInterval) {
+	for ; a.w.ctx.Err() == nil; time.Sleep(pollInterval) {
 		if m := a.w.balance(a.random, false); m != nil {
 			_, err := m.ctl(args...)
 			a.w.record("%s: ctl %s: error %v", m, strings.Join(args, " "), err)
@@ -95,7 +105,10 @@ func (a administrator) kick()          { a.remove(false, "clients", "kick", a.cl
 
 func (a administrator) remove(deletes bool, command ...string) {
 	h, r := a.w.history, &removal{span: begin(), client: a.client, deletes: deletes}
-	h.update(func() { h.removals = append(h.removals, r) })
+	h.update(func() {
+		h.removals = append(h.removals, r)
+		a.device.absence = pick(a.random, []time.Duration{0, 6 * time.Second}) // a crash can then come before the next connection
+	})
 	err := a.try(command...)
 	h.update(func() { r.to, r.succeeded = now(), err == nil })
 }

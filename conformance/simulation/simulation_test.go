@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 func TestRandomOperator(t *testing.T) {
 	for i := range *scenarios {
 		seed := *firstSeed + i
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulateWith(t, seed, drawMix(seed), func(w *world) { w.operate(4) }) })
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulateWith(t, seed, drawMix(seed), (*world).operate) })
 	}
 }
 

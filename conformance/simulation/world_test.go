@@ -45,15 +45,17 @@ type world struct {
 
 	settings map[string]string // of all nodes, besides those that machine.start sets
 
-	net         *simnet.Network
-	clients     *simnet.Process               // has the sockets of all MQTT clients
-	paths       map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
-	impairments []*impairment                 // further faults, which may overlap; changed through net.Change
+	net          *simnet.Network
+	clients      *simnet.Process               // has the sockets of all MQTT clients
+	paths        map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
+	journalPorts sync.Map                      // has the ports from which replicated journals have dialed
+	impairments  []*impairment                 // further faults, which may overlap; changed through net.Change
 
-	members  []*machine // the cluster as the operator knows it
-	mu       sync.Mutex
-	machines []*machine // all that ever existed; only the operator changes it, with mu held
-	devices  *devices
+	members    []*machine // the cluster as the operator knows it
+	mu         sync.Mutex
+	machines   []*machine   // all that ever existed; only the operator changes it, with mu held
+	connectors []*connector // all that ever ran; guarded by mu
+	devices    *devices
 
 	faulted atomic.Bool // something unplanned has happened, so critical alarms are allowed
 
@@ -80,6 +82,7 @@ func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
 		w.awaitSettled()
 		w.record("the cluster has settled")
 		w.devices.finish()
+		w.countUnnamedDrops()
 		w.history.update(func() {
 			violations, owed := judge(w.history)
 			for _, v := range violations {
@@ -268,7 +271,10 @@ func (w *world) route(from, to netip.Addr) simnet.Path {
 	path.Latency += latency
 	for _, x := range w.impairments {
 		if x.selects(from, to) {
-			path = simnet.Path{Latency: path.Latency + x.Latency, Bandwidth: max(path.Bandwidth, x.Bandwidth), Cut: path.Cut || x.Cut}
+			path.Latency += x.Latency
+			path.Bandwidth = max(path.Bandwidth, x.Bandwidth)
+			path.Cut = path.Cut || x.Cut
+			path.CutIf = x.CutIf // no other fault begins while one has it
 		}
 	}
 	return path

@@ -77,8 +77,14 @@ type conn struct {
 	closed        bool
 }
 
-func (c *conn) pathIn() Path  { return c.p.n.route(c.remote.Addr(), c.local.Addr()) }
-func (c *conn) pathOut() Path { return c.p.n.route(c.local.Addr(), c.remote.Addr()) }
+func (c *conn) pathIn() Path  { return c.path(c.remote, c.local) }
+func (c *conn) pathOut() Path { return c.path(c.local, c.remote) }
+
+func (c *conn) path(from, to netip.AddrPort) Path {
+	path := c.p.n.route(from.Addr(), to.Addr())
+	path.Cut = path.Cut || (path.CutIf != nil && path.CutIf(max(from.Port(), to.Port())))
+	return path
+}
 
 // check returns the error of an operation on a closed connection or after its deadline.
 func (c *conn) check(op string, deadline time.Time) error {

@@ -21,6 +21,8 @@ type Path struct {
 	// follows it on its own connection.
 	Bandwidth int
 	Cut       bool // nothing arrives
+	// CutIf, if set, cuts single open connections, as packet loss does. It gets the port of the end that has dialed.
+	CutIf func(port uint16) bool
 }
 
 // Network connects hosts. It is safe for concurrent use.
@@ -105,7 +107,7 @@ func (p *Process) Kill() {
 		}
 	}
 	for c := range p.conns {
-		c.out.dropUndelivered(p.n.route(p.host, c.remote.Addr()).Cut)
+		c.out.dropUndelivered(c.pathOut().Cut)
 		c.close()
 	}
 }

@@ -147,7 +147,9 @@ func (d *device) complete(a action) error {
 	for pause, done := 10*time.Millisecond, false; !done; pause += pause / 4 {
 		time.Sleep(pause)
 		if !d.act(func(d *device) { done = len(d.exchanges) == 0 }) || pause > stepTimeout/4 {
-			return errors.New("the client was refused, disconnected or not answered")
+			var events string
+			d.w.history.update(func() { events = d.w.history.excerpt(d.hello.ClientID, now(), nil) })
+			return errors.New("the client was refused, disconnected or not answered:" + events)
 		}
 	}
 	return nil

@@ -135,7 +135,7 @@ func (w *world) stallConnections(m *machine) (restore func()) {
 
 // losePackets stalls connections of one node after the other, each time for less than any timeout.
 func (w *world) losePackets(m *machine) {
-	defer w.beginFault(badNetwork, m, "packet loss on all nodes", func() {})()
+	defer w.beginFault(slowNetwork, m, "packet loss on all nodes", func() {})()
 	for _, m := range w.members {
 		w.stallConnections(m)()
 		w.pause(time.Second)

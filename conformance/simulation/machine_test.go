@@ -96,7 +96,7 @@ func (m *machine) start() {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{Process: m.w.net.NewProcess(m.ip), w: m.w, stop: stop, done: make(chan struct{})}
-	o := node.Options{Sockets: p, FS: &m.disk, Logger: slog.New(slog.NewTextHandler(processLog{p, &m.w.log}, nil))}
+	o := node.Options{Sockets: p, FS: &m.disk, Logger: slog.New(slog.NewTextHandler(processLog{p, &m.w.log}, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	offset := m.clockOffset
 	o.ClockOffset = func() time.Duration { return offset }
 	o.Settings = testkit.NodeSettings(map[string]string{
@@ -108,6 +108,9 @@ func (m *machine) start() {
 	o.Plugins = append(o.Plugins, describeConnector(p))
 	if m.manual {
 		o.Settings["cluster.discovery"], o.Settings["cluster.static.seeds"] = "manual", ""
+	}
+	if *logLevel != "" {
+		o.Settings["log.level"] = *logLevel
 	}
 	m.process = p
 	go func() {

@@ -125,3 +125,29 @@ func TestDeletedSessionDoesNotResume(t *testing.T) {
 		}
 	})
 }
+
+// Delayed wills become due while their node restarts. Claims wait for such a will, and the node needs a claim to report the lost connection.
+func TestWillDueDuringRestart(t *testing.T) {
+	runUnreplicated(t, func(w *world) {
+		m := w.members[0]
+		const clients = 40
+		fleet := w.connect(w.members[1], "fleet", true)
+		for i := range fleetSize {
+			fleet.subscribe(commandPrefix(i), 1)
+		}
+		for i := range clients {
+			will := &packet.Will{Topic: "status", Payload: []byte("offline"), QoS: 1, Delay: uint32(3 + i%8)}
+			w.connectWith(m, packet.Connect{ClientID: fmt.Sprint(i), SessionExpiry: longExpiry, Will: will})
+		}
+		time.Sleep(spreadTime)
+		restart := w.crash(m)
+		time.Sleep(5 * time.Second)
+		w.setPaths(m, simnet.Path{Bandwidth: slowBandwidth}) // the node takes seconds to get the routes
+		restart()
+		w.awaitReady(m)
+		w.heal()
+		for i := range clients {
+			w.connect(m, fmt.Sprint(i), false)
+		}
+	})
+}

@@ -25,6 +25,7 @@ import (
 )
 
 var logDir = flag.String("logs", "", "`directory` that gets the nodes' log of each scenario that fails")
+var logLevel = flag.String("level", "", "the nodes' log.level")
 
 const (
 	// stepTimeout is the simulated time in which the cluster must finish what the operator has asked for.

@@ -35,7 +35,7 @@ func (s *session) showUsage(cmd *cobra.Command, resource, node string, limit int
 		return errors.New("--limit must be at least 1")
 	}
 	a, err := s.fetchUsage(cmd, node)
-	warnOfMissing(cmd, a.Value.Missing, "largest users of space")
+	warnOfMissing(cmd, a.Value.Missing, "largest space holders")
 	return s.show(cmd, a.Raw, err, func() error {
 		totals, groups := s.table(cmd, "", "NODE", "USED", "CAPACITY"), s.table(cmd, "", "GROUP", "SIZE", "MEMBERS", "NODE")
 		holders := s.table(cmd, "nothing uses "+resource, holderColumns...)
@@ -64,7 +64,7 @@ func (s *session) showLargeHolders(cmd *cobra.Command, node string) error {
 	} else if err != nil {
 		return err
 	}
-	warnOfMissing(cmd, a.Value.Missing, "largest users of space")
+	warnOfMissing(cmd, a.Value.Missing, "largest space holders")
 	p := s.table(cmd, "", holderColumns...)
 	for _, n := range a.Value.Items {
 		for _, resource := range []string{"disk", "memory"} {

@@ -630,7 +630,7 @@ func (m *Monitor) queueDetails(id string) string {
 // fullQueueAdvice names the limit that a full queue has probably reached.
 func (m *Monitor) fullQueueAdvice(id string) *string {
 	if m.isLimited(id) {
-		return sprintfPtr("check why the client is not consuming its messages, or give the node more disk or memory; lacewing ctl top shows the largest users of space")
+		return sprintfPtr("check why the client is not consuming its messages, or give the node more disk or memory; lacewing ctl top shows the largest space holders")
 	}
 	limit := "max_mqueue_len or mqtt.session.max_queue_bytes"
 	if slices.ContainsFunc(m.o.Engine.Alarms().List(), func(a engine.Alarm) bool { return a.ID == alarm.StoreNearlyFull.ID() }) {

@@ -81,7 +81,7 @@ func TestExplainNamesAFairShare(t *testing.T) {
 	w.e.SetMemoryPressure(engine.MemoryHigh)
 	for id, want := range map[string]bool{"hog": true, "modest": false} {
 		steps := w.explain(api.Question{Topic: id, Receiver: &id, Qos: new(1)}).Steps
-		if last := steps[len(steps)-1]; strings.Contains(conv.Deref(last.Advice), "largest users of space") != want {
+		if last := steps[len(steps)-1]; strings.Contains(conv.Deref(last.Advice), "largest space holders") != want {
 			t.Errorf("%s: the last step is %+v", id, last)
 		}
 	}

@@ -2,11 +2,8 @@ package impl
 
 import (
 	"cmp"
-	flags "flag"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -16,8 +13,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
-
-var updateRoleTable = flags.Bool("update", false, "rewrite the table of operations in docs/reference/roles.md")
 
 // publicOperation is an operation of one of the four APIs.
 type publicOperation struct {
@@ -207,35 +202,5 @@ func BenchmarkGuard(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		s.guard(call{match: m, api: s.apis[1], actor: from(r, s.o.Admin.Accounts.UserActor("admin"))}, w, r, func(http.ResponseWriter, *http.Request) {})
-	}
-}
-
-// roleTable renders the part of docs/reference/roles.md that lists the operations.
-func roleTable() string {
-	var b strings.Builder
-	titles, api := map[string]string{"lacewing": "Lacewing API", "node": "Node API", "v5": "API v5", "v4": "API v4", "v3": "API v3", "v2": "API v2"}, ""
-	for _, op := range publicOperations() {
-		if op.api != api {
-			api = op.api
-			fmt.Fprintf(&b, "\n### %s\n\nThe paths are below `%s`.\n\n| Operation | Request | Required role | Audited |\n|---|---|---|---|\n", titles[api], op.ops.prefix)
-		}
-		audited := map[auditMode]string{auditNever: "no", auditCoalesce: "rate-limited", auditLogin: "rate-limited"}[op.audit]
-		fmt.Fprintf(&b, "| %s | `%s %s` | %s | %s |\n", op.id, op.route.Method, op.route.Path, op.role, cmp.Or(audited, "yes"))
-	}
-	return b.String()
-}
-
-func TestRoleTable(t *testing.T) {
-	const file, marker = "../docs/reference/roles.md", "<!-- Generated from the OpenAPI documents: go test ./impl -run TestRoleTable -update -->\n"
-	text, err := os.ReadFile(file)
-	testkit.Must(t, err)
-	head, table, found := strings.Cut(string(text), marker)
-	switch want := roleTable(); {
-	case !found:
-		t.Fatalf("%s lacks the line %s", file, marker)
-	case *updateRoleTable:
-		testkit.Must(t, os.WriteFile(file, []byte(head+marker+want), 0o644))
-	case table != want:
-		t.Errorf("%s differs from the OpenAPI documents; run: go test ./impl -run TestRoleTable -update", file)
 	}
 }

@@ -49,6 +49,7 @@ func TestNewcomer(t *testing.T) {
 	a := start(t, settings("a", first, map[string]string{"auth.user.1.username": "ann", "auth.user.1.password": "secret"}))
 	plugin(t, a, "emqx_auth_username", "load")
 	request(t, a, "PUT /plugins/sparkplug/loaded", `{"loaded": true}`).want(t, 200)
+	expect(t, a, 200, "PUT", "/api/v3/configs/emqx_rule_engine", map[string]any{"key": "schema_registry.sparkplugb.check_seq", "value": "off"})
 	request(t, a, "PUT /schemas/s", `{"type": "json", "definition": "{}"}`).want(t, 200)
 	request(t, a, "PUT /validations/v", `{"schema": "s", "topics": ["checked"]}`).want(t, 200)
 	request(t, a, "DELETE /schemas/s", "").want(t, 409)
@@ -69,8 +70,8 @@ func TestNewcomer(t *testing.T) {
 	d := start(t, settings("d", testkit.Address(t), listed))
 	want(d, "")
 	for _, joined := range []*node.Node{b, n, d} {
-		if _, running := joined.Plugins().Running("sparkplug"); !running {
-			t.Errorf("%s lacks a plugin that was loaded on all nodes", joined.Name())
+		if _, running := joined.Plugins().Running("sparkplug"); !running || joined.Config().Bool("schema_registry.sparkplugb.check_seq") {
+			t.Errorf("%s lacks a plugin or a setting of the cluster", joined.Name())
 		}
 		expect(t, joined, 422, "POST", "/api/v3/mqtt/publish", map[string]any{"topic": "checked", "payload": "junk"})
 	}

@@ -1,0 +1,48 @@
+package node_test
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// The edge node is reborn with the same alias for another metric.
+func TestSeriesHasEachSparkplugSample(t *testing.T) {
+	t.Parallel()
+	n := start(t, nil)
+	request(t, n, "PUT /streams/s", `{"filters": ["spBv1.0/#"]}`).want(t, 200)
+	publish := func(kind string, metrics ...string) {
+		var payload []byte
+		for _, m := range metrics {
+			payload = protowire.AppendString(append(payload, 0x12), m)
+		}
+		body := fmt.Sprintf(`{"topic": "spBv1.0/g/%s/e", "qos": 1, "base64": true, "payload": %q}`, kind, base64.StdEncoding.EncodeToString(payload))
+		request(t, n, "POST /publish", body).want(t, 200)
+	}
+	const alias, typeInt8 = "\x10\x01", "\x20\x01"
+	now := time.Now().UTC()
+	sample := func(age time.Duration, value uint64) string {
+		fields := protowire.AppendVarint([]byte(alias+"\x18"), uint64(now.Add(-age).UnixMilli()))
+		return string(protowire.AppendVarint(append(fields, 0x50), value))
+	}
+	publish("NBIRTH", "\x0a\x04Temp"+alias+typeInt8)
+	publish("NDATA", sample(time.Hour, 256-12), sample(time.Minute, 90))
+	publish("NBIRTH", "\x0a\x04Flow"+alias+typeInt8)
+	publish("NDATA", sample(0, 5))
+
+	past := "&since=" + now.Add(-2*time.Hour).Format(time.RFC3339) + "&until=" + now.Add(-30*time.Minute).Format(time.RFC3339)
+	for query, want := range map[string]string{"Temp": "[{-12} {90}]", "Temp" + past: "[{-12}]", "Flow": "[{5}]"} {
+		var series struct{ Points []struct{ Avg float64 } }
+		text := request(t, n, "GET /streams/s/series?field="+query, "").text
+		testkit.Must(t, json.Unmarshal([]byte(text), &series))
+		if fmt.Sprint(series.Points) != want {
+			t.Errorf("%s: got %s, want %s", query, text, want)
+		}
+	}
+}

@@ -83,11 +83,10 @@ race-all: setup
 race-compile:
 	go list $(RACE) -export -test $(RACED) >/dev/null
 
-# test-32bit tests the packages that count bytes as a 32-bit program, which an x86 machine runs without an emulator. Compiling takes
-# most of the time, so nothing is optimized.
+# test-32bit tests the packages that count bytes as a 32-bit program, which an x86 machine runs without an emulator.
 .PHONY: test-32bit
 test-32bit:
-	GOARCH=386 CGO_ENABLED=0 RAPID_SEED=1 $(TEST) -short -gcflags='all=-dwarf=false -N -l' ./engine/internal/queue ./engine/store ./config
+	GOARCH=386 CGO_ENABLED=0 RAPID_SEED=1 $(TEST) -short ./engine/internal/queue ./engine/store ./config
 
 # repeat looks for rare failures by repeating each test of "make race" for REPEAT seconds. RACED and RUN select packages and tests.
 REPEAT ?= 3

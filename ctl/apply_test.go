@@ -147,7 +147,7 @@ func TestApplyChangesOnlyWhatDiffers(t *testing.T) {
 	f.expect(0, "no changes", "rules: {}\n", "apply")
 	f.expect(1, "sink web cannot be deleted", "sinks: {}\n", "apply", "--prune")
 	f.expect(0, "deleted rule readings\ndeleted bridge hub\ndeleted sink web\n", "{settings: {}, access_rules: '', sinks: {}, bridges: {}, rules: {}}", "apply", "--prune")
-	if out, want := f.output("export"), "settings: {}\naccess_rules: \"\"\nall_clients_rules: []\ntenants: {}\nstreams: {}\nsinks: {}\nbridges: {}\nrules: {}\n"; !strings.HasSuffix(out, want) {
+	if out, want := f.output("export"), "settings: {}\naccess_rules: \"\"\nall_clients_rules: []\ntenants: {}\nstreams: {}\nschemas: {}\nvalidations: {}\nsinks: {}\nbridges: {}\nrules: {}\n"; !strings.HasSuffix(out, want) {
 		t.Errorf("got:\n%s\nwant it to end with:\n%s", out, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -18,6 +19,9 @@ import (
 func (s *session) schemasCommand() *cobra.Command {
 	add := leaf("add <name> <json|protobuf> <file>", "Create a schema from a file", func(cmd *cobra.Command, args []string) error {
 		spec := api.PayloadSchemaSpec{Type: api.PayloadSchemaType(strings.ToLower(args[1]))}
+		if spec.Type != api.SchemaJSON && spec.Type != api.SchemaProtobuf {
+			return fmt.Errorf("the type %q is not supported: use json or protobuf", args[1])
+		}
 		return s.saveSchema(cmd, args[0], spec, args[2:], "")
 	})
 	update := leaf("update <name> [file]", "Replace the definition of a schema", func(cmd *cobra.Command, args []string) error {
@@ -64,7 +68,9 @@ func (s *session) saveSchema(cmd *cobra.Command, name string, spec api.PayloadSc
 		if err != nil {
 			return err
 		}
-		spec.Definition = rules.SchemaDefinition(string(spec.Type), content)
+		if spec.Definition, err = rules.SchemaDefinition(string(spec.Type), content); err != nil {
+			return fmt.Errorf("%s: %w", file[0], err)
+		}
 	}
 	if f := cmd.Flag("json-mapping"); f.Changed {
 		spec.JsonMapping = f.Value.String() == "true"

@@ -130,7 +130,12 @@ func checkValidation(_ context.Context, p *planner, d *draft) {
 	case compiled != nil:
 		err = compiled.CheckType(spec.MessageType)
 	}
+	// A schema is replaced before its validations, and must fit them meanwhile.
+	oldSchema := showField(d.stored["schema"])
+	if next := p.compiled[oldSchema]; err == nil && next != nil && next.CheckType(showField(d.stored["message_type"])) != nil {
+		err = fmt.Errorf("schema %s would lose the message type that the validation uses now; give the new schema another name", oldSchema)
+	}
 	if err != nil {
-		p.fail(d.lineFor(err.Error()), "validation %s: %v", d.name, err)
+		p.fail(d.source.line, "validation %s: %v", d.name, err)
 	}
 }

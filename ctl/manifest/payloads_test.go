@@ -24,5 +24,11 @@ func TestSchemasAndValidations(t *testing.T) {
 	f.refuse("validations: {v: {schema: s, topics: [a], message_type: M}}", "no message types")
 	f.refuse("schemas: {s: {type: json}}", "either definition or file")
 	f.refuse(strings.Replace(schemas, "json", "protobuf", 1), "descriptor set")
+	f.refuse("schemas: {s: {type: protobuf, file: ../../plugins/rules/internal/schema/testdata/reading.pb}}\n"+
+		"validations: {v: {schema: s, topics: [a], message_type: Reading}}", "another name")
+	for content, want := range map[string]string{"{\"title\":\"\xb0C\"}": "UTF-8", "{\n\"a\":1,\n}": "line 3"} {
+		testkit.WriteFile(t, path, []byte(content))
+		f.refuse(file, want)
+	}
 	wantText(t, f.apply("schemas: {}\nvalidations: {}", Options{Prune: true}), "delete validation v", "delete schema s")
 }

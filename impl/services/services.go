@@ -32,7 +32,8 @@ type Set struct {
 	Connectors  *connectors.Service // bridges, running connectors and dead letters
 	Rules       *connectors.Rules   // rules and sinks
 	Backfills   connectors.Backfills
-	Streams     *streams.Service // recorded messages
+	Schemas     connectors.Schemas // and validations
+	Streams     *streams.Service   // recorded messages
 	Tenants     *tenants.Service
 	Backups     *backup.Service
 	Imports     *imports.Service   // lacewing migrate

@@ -55,6 +55,7 @@ func (a args) container(k Kind, depth int, item func(depth int) Value, more func
 	a.checkDepth(depth + 1)
 	a.e.spend(2 * valueCost)
 	var members []Member
+	converted := false
 	for more(len(members)) {
 		a.e.spend(valueCost)
 		var m Member
@@ -63,15 +64,19 @@ func (a args) container(k Kind, depth int, item func(depth int) Value, more func
 			if key.Kind() > String {
 				a.failf("a key is %v", key.Kind())
 			}
-			m.Key = key.Text()
+			m.Key, converted = key.Text(), converted || key.Kind() != String
 		}
 		m.Value = item(depth + 1)
 		members = append(members, m)
 	}
-	if k == Object {
-		return ObjectValue(members...)
+	if k == Array {
+		return newContainer(Array, members)
 	}
-	return newContainer(Array, members)
+	v := ObjectValue(members...)
+	if converted && v.Len() < len(members) {
+		a.failf("two keys of a map have the same text")
+	}
+	return v
 }
 
 func times(n uint64) func(int) bool { return func(read int) bool { return uint64(read) < n } }

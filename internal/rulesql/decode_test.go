@@ -146,6 +146,21 @@ func TestMalformedMetricAffectsOnlyItself(t *testing.T) {
 	}
 }
 
+func TestValuesThatContradictTheirBirth(t *testing.T) {
+	birth, err := ParseBirth([]byte(embed(2, embed(1, "int8")+"\x10\x01\x20\x01")+embed(2, embed(1, "float")+"\x10\x02\x20\x09")+
+		embed(2, embed(1, "a")+"\x10\x03\x20\x01")+embed(2, embed(1, "b")+"\x10\x03\x20\x01")), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for fields, want := range map[string]string{
+		"\x10\x01\x50\xf4\x01": `["int8",-12,null]`, "\x10\x01\x50\xf4\xff\xff\xff\x0f": `["int8",-12,null]`,
+		"\x10\x01\x50\xac\x02": `["int8",null,300]`, "\x10\x02\x50\x05": `["float",null,5]`, "\x10\x03\x50\x05": `[null,null,5]`,
+	} {
+		in := &edgeMessage{message: message(embed(2, fields)), birth: birth}
+		check(t, fields, evaluateRows(t, `FOREACH spb_samples(payload) AS m DO [m.name, m.value, m.raw.value] AS v FROM "#"`, in), want)
+	}
+}
+
 func TestEachSampleIsARow(t *testing.T) {
 	const sql = `FOREACH spb_samples(payload) AS m DO [m.name, m.value, m.timestamp, m.is_historical, m.is_transient] AS v FROM "#"`
 	rpm := func(fields string) string { return embed(2, embed(1, "rpm")+"\x20\x03"+fields) }
@@ -175,6 +190,7 @@ c482211bffffffffffffffff ==> "18446744073709551615e-2"
 c4821a7fffffff01 ==> "1e2147483647"
 d901008263616263d81900 ==> error: tag 25 is not supported
 d9dfff8319e000816174f94d60 ==> error: tag 57343 is not supported
+a201616161316162 ==> error: two keys
 f97c00 ==> null
 f7 ==> null
 c11a514b67b0 ==> 1363896240

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 	"unsafe"
@@ -51,6 +52,25 @@ type Schema interface {
 	// Decode returns the content of data, or why it does not match the schema. It reports its work to spend, which panics at
 	// the limit.
 	Decode(data Value, messageType string, spend func(units int)) (Value, error)
+}
+
+// addSchemaUse records the arguments of a function that takes a schema.
+func (s *Statement) addSchemaUse(arguments []expr) {
+	name, ok := arguments[0].(*constant)
+	if !ok {
+		return
+	}
+	use := SchemaUse{Name: name.Str()}
+	if len(arguments) > 2 {
+		if messageType, ok := arguments[2].(*constant); ok {
+			use.MessageType = messageType.Str()
+		} else {
+			use.TypeVaries = true
+		}
+	}
+	if !slices.Contains(s.Schemas, use) {
+		s.Schemas = append(s.Schemas, use)
+	}
 }
 
 // applySchema decodes the second argument. A wrong schema or type fails the evaluation, and only wrong data is returned as an error.

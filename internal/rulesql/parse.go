@@ -1,7 +1,6 @@
 package rulesql
 
 import (
-	"slices"
 	"strconv"
 )
 
@@ -247,9 +246,7 @@ func (p *parser) call(name token) expr {
 	p.s.Calls = append(p.s.Calls, Call{name.text, len(c.args)})
 	p.s.UsesJQ = p.s.UsesJQ || name.text == "jq"
 	if name.text == "schema_decode" || name.text == "schema_check" {
-		if first, ok := c.args[0].(*constant); ok && !slices.Contains(p.s.Schemas, first.Str()) {
-			p.s.Schemas = append(p.s.Schemas, first.Str())
-		}
+		p.s.addSchemaUse(c.args)
 	}
 	if f.prepare != nil {
 		var err error

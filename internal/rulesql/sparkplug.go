@@ -22,7 +22,8 @@ const (
 	typeStringArray   dataType = 33
 	typeDateTimeArray dataType = 34
 
-	typeInt64 = typeInt8 + 3
+	typeInt64  = typeInt8 + 3
+	typeDouble = typeFloat + 1
 )
 
 var dataTypeNames = strings.Fields(`Unknown Int8 Int16 Int32 Int64 UInt8 UInt16 UInt32 UInt64 Float Double Boolean String DateTime Text UUID
@@ -45,6 +46,23 @@ func (t dataType) size() int {
 		return 4 << (t - typeFloat)
 	}
 	return 1 << ((t - typeInt8) % 4)
+}
+
+// admits reports whether v can be a value of type t. It judges only numeric types.
+func (t dataType) admits(v wireValue) bool {
+	switch {
+	case !v.present() || t == typeUnknown || t > typeDouble:
+		return true
+	case t >= typeFloat:
+		return v.kind == wireFloat || v.kind == wireDouble
+	case v.kind > wireUint64:
+		return false
+	}
+	n, signed := v.n, int64(v.n)
+	if v.kind == wireUint32 {
+		n, signed = uint64(uint32(n)), int64(int32(n))
+	}
+	return n>>(8*t.size()) == 0 || (t < typeUInt8 && extendSign(n, t.size()) == signed)
 }
 
 // metric holds the fields of a Metric message that spb_metrics uses.
@@ -300,6 +318,10 @@ func (s *sparkplug) declare(m *metric, find func(*metric) *declaration) (members
 	}
 	if d := find(m); d != nil {
 		m.name, members = wireValue{wireField: &sparkplugMessages[metricMessage][0], s: d.name}, d.members
+		if m.dataType == typeUnknown && !d.dataType.admits(m.value) && !m.null {
+			s.report("the value contradicts the data type in the birth")
+			m.null = true
+		}
 		m.dataType = cmp.Or(m.dataType, d.dataType)
 	}
 	if !m.name.present() || m.dataType == typeUnknown {

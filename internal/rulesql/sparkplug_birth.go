@@ -45,9 +45,13 @@ func (a args) readBirth(parent messageID, data string, depth int) *Birth {
 			b.size += d.members.size
 		}
 		b.byName[d.name], b.size = d, b.size+declarationSize+len(d.name)
-		if m.alias.present() {
-			b.byAlias[m.alias.n] = d
+		if !m.alias.present() {
+			return
 		}
+		if other, taken := b.byAlias[m.alias.n]; taken && (other == nil || other.name != d.name) {
+			d = nil // the alias is ambiguous
+		}
+		b.byAlias[m.alias.n] = d
 	})
 	return b
 }
@@ -89,8 +93,9 @@ func ReadSparkplugHeader(payload []byte, withBdSeq bool) SparkplugHeader {
 			switch {
 			case number == 1:
 				h.Timestamp = int64(v.n)
-			case number == metricsField && withBdSeq && strings.Contains(v.s, "bdSeq"):
-				if m := a.readMetric(v.s, 1); m.name.s == "bdSeq" {
+			case number == metricsField && withBdSeq:
+				// In an NDEATH, it may have only an alias.
+				if m := a.readMetric(v.s, 1); m.name.s == "bdSeq" || (!m.name.present() && h.BdSeq < 0) {
 					h.BdSeq = int64(m.value.n)
 				}
 			case number == 3:
@@ -114,4 +119,4 @@ func ReadSparkplugHeader(payload []byte, withBdSeq bool) SparkplugHeader {
 }
 
 // Undeclared is the reason for Catalog.ReportUnknownMetric if the birth lacks a metric.
-const Undeclared = "no birth certificate declares the metric"
+const Undeclared = "the birth does not give the metric a unique name and a data type"

@@ -33,8 +33,8 @@ type Statement struct {
 	UsesJQ bool
 	// Calls has each call of a function.
 	Calls []Call
-	// Schemas has the names of the schemas that the statement gives as constants.
-	Schemas []string
+	// Schemas has the schemas that the statement names with constants.
+	Schemas []SchemaUse
 	// Reads has the first name of each path that the statement reads.
 	Reads []string
 
@@ -50,6 +50,12 @@ type Statement struct {
 type Call struct {
 	Name string
 	Args int // the number of arguments
+}
+
+// SchemaUse is a schema with the message type that a statement asks of it.
+type SchemaUse struct {
+	Name, MessageType string
+	TypeVaries        bool // the message type is not a constant
 }
 
 // column is an item of a column list. A column without a value is "*".

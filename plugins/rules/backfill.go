@@ -263,9 +263,6 @@ func (b *Backfill) queue(d *engine.Derivation, r *rule, in *recordedInput) bool 
 		return false
 	}
 	failure, n := in.err, 0
-	if failure == nil && in.undecoded != "" {
-		failure = errors.New(in.undecoded)
-	}
 	for i, value := range in.rows {
 		for _, a := range r.actions {
 			if a.sink == nil {
@@ -293,6 +290,9 @@ func (b *Backfill) queue(d *engine.Derivation, r *rule, in *recordedInput) bool 
 		b.Failed++
 		b.LastFailure = fmt.Sprintf("offset %d: %.300s", in.offset, failure)
 		in.report(r, failure)
+	} else if in.undecoded != "" {
+		b.Failed++
+		b.LastFailure = fmt.Sprintf("offset %d: the rows were written, but %.300s", in.offset, in.undecoded)
 	}
 	b.Offset, b.Queued, b.Matched, b.Reached = in.offset+1, 0, b.Matched+1, in.at.UTC()
 	return true

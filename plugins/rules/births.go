@@ -21,7 +21,7 @@ const (
 	errNoDeviceBirth rulesql.UnknownBirth = "the DBIRTH of the session is not stored"
 	errDamagedBirth  rulesql.UnknownBirth = "the birth cannot be decoded"
 	errDead          rulesql.UnknownBirth = "no NBIRTH has followed the NDEATH"
-	errGap           rulesql.UnknownBirth = "a birth may have been missed (gap in seq)"
+	errGap           rulesql.UnknownBirth = "a birth may have been missed (gap in seq, or outage of a bridge)"
 )
 
 // birthCache holds the parsed form of births. The entry of a certificate has its topic as the key. It is valid for as long as its
@@ -53,7 +53,7 @@ func (p parsedBirth) content() (*rulesql.Birth, error) {
 // are the last resort.
 func (p parsedBirth) precedes(other parsedBirth) bool {
 	if p.timestamp >= 0 && other.timestamp >= 0 {
-		return p.timestamp < other.timestamp
+		return p.timestamp < other.timestamp && !spbsession.Follows(p.of.Properties, other.checksum)
 	}
 	return p.of.At.UnixMilli() < other.of.At.UnixMilli()
 }
@@ -120,7 +120,7 @@ func (in *input) Birth(quick bool) (*rulesql.Birth, error) {
 	// The certificates need no search, and outlast the stream's limits. Only the stream can order the messages of one millisecond,
 	// and show where a gap began that was noticed late.
 	if in.place.Stream != "" && (err != nil || hasGap || p.of.At.UnixMilli() == in.m.At.UnixMilli()) {
-		if recorded, why := in.e.recordedBirth(in.place, t); why != errNoNodeBirth {
+		if recorded, why := in.e.recordedBirth(in.place, t, in.m.At); why != errNoNodeBirth {
 			p, err = recorded, why
 		}
 	}

@@ -52,6 +52,7 @@ type birthIndex struct {
 type recordedSession struct {
 	spbsession.Session
 	header            rulesql.SparkplugHeader
+	began             int64 // in Unix milliseconds
 	birth, gap, death uint64
 	devices           map[string][]uint64 // their births in ascending order
 	size              int
@@ -80,7 +81,7 @@ func (t *birthIndexes) expire(now time.Time) {
 
 // recordedBirth returns the birth for the message at a place, whose topic is t. The error is a rulesql.UnknownBirth, or wraps
 // ErrBirthsPending.
-func (e *Engine) recordedBirth(at Place, t spbtopic.Topic) (parsedBirth, error) {
+func (e *Engine) recordedBirth(at Place, t spbtopic.Topic, arrived time.Time) (parsedBirth, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), indexTime)
 	defer cancel()
 	x := e.indexes.get(at.StreamID)
@@ -106,7 +107,13 @@ func (e *Engine) recordedBirth(at Place, t spbtopic.Topic) (parsedBirth, error) 
 			break
 		}
 	}
-	offset, err := x.find(t, at.Offset, e.current.Load().file.CheckSeq)
+	var outage int64 // the latest one before the message
+	for _, ms := range spbsession.DoubtOf(e.env.Engine, t, 0).Outages {
+		if ms <= arrived.UnixMilli() {
+			outage = max(outage, ms)
+		}
+	}
+	offset, err := x.find(t, at.Offset, outage, e.current.Load().file.CheckSeq)
 	if err != nil {
 		return parsedBirth{}, err
 	}
@@ -154,7 +161,7 @@ func (x *birthIndex) add(m *engine.StreamMessage) {
 	}
 	edge, header := t.EdgeNode(), rulesql.ReadSparkplugHeader(m.Payload, t.Type == "NBIRTH" || t.Type == "NDEATH")
 	if t.Type == "NBIRTH" {
-		x.edges[edge] = append(x.edges[edge], recordedSession{header: header, birth: m.Offset, devices: map[string][]uint64{}})
+		x.edges[edge] = append(x.edges[edge], recordedSession{header: header, began: m.At.UnixMilli(), birth: m.Offset, devices: map[string][]uint64{}})
 	}
 	sessions := x.edges[edge]
 	if len(sessions) == 0 {
@@ -167,7 +174,7 @@ func (x *birthIndex) add(m *engine.StreamMessage) {
 		}
 		return
 	}
-	if s.Advance(header.Seq) {
+	if s.Advance(header.Seq, m.Payload) {
 		s.gap = m.Offset
 	}
 	if t.Type == "DBIRTH" {
@@ -195,7 +202,7 @@ func (x *birthIndex) forgetOlderHalf() {
 }
 
 // find returns the offset of the birth for the message at an offset.
-func (x *birthIndex) find(t spbtopic.Topic, offset uint64, checkSeq bool) (uint64, error) {
+func (x *birthIndex) find(t spbtopic.Topic, offset uint64, outage int64, checkSeq bool) (uint64, error) {
 	sessions := x.edges[t.EdgeNode()]
 	i := sort.Search(len(sessions), func(i int) bool { return sessions[i].birth > offset })
 	if i == 0 {
@@ -206,7 +213,7 @@ func (x *birthIndex) find(t spbtopic.Topic, offset uint64, checkSeq bool) (uint6
 	switch {
 	case s.death != 0 && s.death < offset:
 		return 0, errDead
-	case s.gap != 0 && s.gap <= offset && checkSeq:
+	case s.gap != 0 && s.gap <= offset && checkSeq, outage > s.began && checkSeq:
 		return 0, errGap
 	case t.Device == "":
 		return s.birth, nil

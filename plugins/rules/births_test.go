@@ -44,6 +44,7 @@ type plant struct {
 	*bench
 	rules         *Engine
 	stopSparkplug func()
+	from          string
 	decoded       []string
 }
 
@@ -65,7 +66,7 @@ func startPlant(t *testing.T, settings ...string) *plant {
 
 // publish publishes as a bridge does.
 func (p *plant) publish(name, payload string, retain bool) {
-	_, err := p.Engine.PublishStored(p.t.Context(), &engine.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: retain})
+	_, err := p.Engine.PublishStored(p.t.Context(), &engine.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: retain, From: p.from})
 	testkit.Must(p.t, err)
 }
 
@@ -101,6 +102,7 @@ func TestMessagesAreDecodedWithTheBirthOfTheirSession(t *testing.T) {
 	p.want(2, "Temp")
 	p.want(2, "Temp") // a duplicate
 	p.send("NDEATH/e", 0, bdSeq(0))
+	p.send("NDEATH/e", 0, textField(2, varintField(2, 9)+varintField(11, 0))) // with an alias
 	p.send("NCMD/e", 99, "")
 	p.want(3, "Temp")
 	p.send("NDEATH/e", 0, bdSeq(1))
@@ -109,11 +111,29 @@ func TestMessagesAreDecodedWithTheBirthOfTheirSession(t *testing.T) {
 	p.want(2, "Temp")
 	p.want(4, errGap)
 	p.want(5, errGap)
+	p.beBorn(1, "Temp")
+	p.want(1, errGap) // another payload with the same number
+	p.beBorn(1, "Temp")
+	p.send("NDEATH/e", 0, bdSeq(2))
+	p.want(2, errDead)
+
+	// A bridge reconnects, and the numbers continue by chance.
+	for i, result := range []any{"Temp", errGap} {
+		bridge, err := outbox.Attach(t.Context(), p.Engine.Outbox("bridge"), 1)
+		testkit.Must(t, err)
+		p.from = p.Engine.Outbox("bridge").ClientID()
+		if i == 0 {
+			p.beBorn(1, "Temp")
+		}
+		p.want(int64(2+i), result)
+		bridge.Close()
+		p.Pass(time.Second)
+	}
 	p.send("NBIRTH/e", 255, varintField(1, 2))
 	p.want(0, errNoDeviceBirth)
 	p.beBorn(3, "Flow")
 	p.want(2, "Flow")
-	p.send("DBIRTH/e/d", 3, varintField(1, 3)+declared("Load"))
+	p.send("DBIRTH/e/d", 3, varintField(1, 2)+declared("Load")) // the device has a slower clock
 	p.Pass(time.Second)
 	p.want(4, "Load")
 

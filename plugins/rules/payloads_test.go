@@ -272,8 +272,8 @@ func TestSequenceOrdersAllMessages(t *testing.T) {
 }
 
 func TestUnknownSchemaIsAWarning(t *testing.T) {
-	b := start(t, `rule.r.sql=SELECT schema_check('typo', payload) AS ok FROM "in"`)
-	if r, _ := b.engine().Rule("r"); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], `"typo" does not exist`) {
+	b := startValidating(t, `rule.r.sql=SELECT schema_check('typo', payload) AS a, schema_check('s', payload, 'M') AS b FROM "in"`)
+	if r, _ := b.engine().Rule("r"); len(r.Warnings) != 2 || len(b.engine().Schemas()[0].Warnings) != 1 || !strings.Contains(r.Warnings[0], `"typo" does not exist`) {
 		t.Errorf("got %q", r.Warnings)
 	}
 }

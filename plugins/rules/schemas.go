@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
@@ -31,11 +32,15 @@ type Schema struct {
 }
 
 // SchemaDefinition returns the content of a file as the text of a JSON Schema, or as a descriptor set in Base64.
-func SchemaDefinition(kind string, content []byte) string {
+func SchemaDefinition(kind string, content []byte) (string, error) {
 	if kind == schemaProtobuf {
-		return base64.StdEncoding.EncodeToString(content)
+		return base64.StdEncoding.EncodeToString(content), nil
 	}
-	return textfile.Decode(content)
+	text := textfile.Decode(content)
+	if !utf8.ValidString(text) {
+		return "", errors.New("the JSON Schema is not valid UTF-8: save the file with that encoding")
+	}
+	return text, nil
 }
 
 // content undoes SchemaDefinition.
@@ -139,12 +144,15 @@ func (s *ruleSet) checkMessageType(name, messageType string) error {
 	return n.compiled.CheckType(messageType)
 }
 
-// missingSchemas returns the schemas that a rule names and this node lacks.
-func (s *ruleSet) missingSchemas(r *rule) (names []string) {
-	if r.statement == nil {
+// checkUse returns an error if a statement names a schema or a message type that this node lacks.
+func (s *ruleSet) checkUse(used rulesql.SchemaUse) error {
+	switch {
+	case s.schemas[used.Name] == nil:
+		return fmt.Errorf("schema %.140q does not exist: create it with lacewing ctl schemas add", used.Name)
+	case used.TypeVaries:
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(r.statement.Schemas), func(name string) bool { return s.schemas[name] != nil })
+	return s.checkMessageType(used.Name, used.MessageType)
 }
 
 // SchemaInfo describes a schema that a node has.
@@ -159,10 +167,14 @@ type SchemaInfo struct {
 // Schemas returns the schemas of this node, sorted by name.
 func (e *Engine) Schemas() (all []SchemaInfo) {
 	s, rules, validations := e.current.Load(), map[string][]string{}, map[string][]string{}
+	warnings := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		if statement := s.rules[name].statement; statement != nil {
 			for _, used := range statement.Schemas {
-				rules[used] = append(rules[used], name)
+				rules[used.Name] = append(rules[used.Name], name)
+				if err := s.checkUse(used); err != nil {
+					warnings[used.Name] = append(warnings[used.Name], fmt.Sprintf("rule %s fails: %v", name, err))
+				}
 			}
 		}
 	}
@@ -171,7 +183,10 @@ func (e *Engine) Schemas() (all []SchemaInfo) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.schemas)) {
 		n := s.schemas[name]
-		info := SchemaInfo{Schema: n.Schema, FromFile: n.stored == "", Rules: rules[name], Validations: validations[name], Warnings: n.warnings()}
+		info := SchemaInfo{
+			Schema: n.Schema, FromFile: n.stored == "", Rules: slices.Compact(rules[name]), Validations: validations[name],
+			Warnings: slices.Concat(n.warnings(), warnings[name]),
+		}
 		if p, ok := n.compiled.(*schema.Protobuf); ok {
 			info.MessageTypes = p.MessageTypes()
 		}

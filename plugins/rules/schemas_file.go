@@ -93,8 +93,11 @@ func ReadSchemaFile(kind, path string) (string, error) {
 	}
 	defer f.Close() // opened for reading only
 	content, err := io.ReadAll(io.LimitReader(f, MaxSchemaSize+1))
+	if err != nil {
+		return "", err
+	}
 	if len(content) > MaxSchemaSize {
 		return "", errSchemaSize
 	}
-	return SchemaDefinition(kind, content), err
+	return SchemaDefinition(kind, content)
 }

@@ -62,8 +62,13 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	for _, m := range s.mismatches[r.Name] {
 		warnings = append(warnings, m.text)
 	}
-	for _, name := range s.missingSchemas(r) {
-		warnings = append(warnings, fmt.Sprintf("schema %.140q does not exist, so the statement fails: create it with lacewing ctl schemas add", name))
+	if r.statement == nil {
+		return warnings
+	}
+	for _, used := range r.statement.Schemas {
+		if err := s.checkUse(used); err != nil {
+			warnings = append(warnings, "the statement fails: "+err.Error())
+		}
 	}
 	return warnings
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/eventalarm"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbsession"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbtopic"
 )
 
@@ -46,7 +45,7 @@ type certificates struct {
 // Start implements plugins.Plugin.
 func (c *certificates) Start(_ context.Context, env plugins.Env) error {
 	c.engine, c.log, c.alarms = env.Engine, loglimit.Logger(env.Logger, 5, 10*time.Second), eventalarm.New(env.Engine)
-	c.started, c.sessions.all = c.engine.ClusterTime(time.Now()), map[string]spbsession.Session{}
+	c.started, c.sessions.all = c.engine.ClusterTime(time.Now()), map[string]session{}
 	c.engine.SetImpliedFilters(birthFilters)
 	c.remove = c.engine.AddHooks(spbtopic.Plugin, engine.Hooks{
 		Publish: protect, Accepted: c.observe,
@@ -89,7 +88,7 @@ func (c *certificates) observe(m *engine.Message) {
 		var isCertificate bool
 		t.Prefix, isCertificate = strings.CutSuffix(t.Prefix, spbtopic.Root+"/"+spbtopic.Certificates+"/")
 		if isCertificate && m.Retain && t.Type == "NBIRTH" {
-			c.begin(t)
+			c.begin(t, m.From)
 		}
 		return
 	}
@@ -106,7 +105,7 @@ func (c *certificates) store(t spbtopic.Topic, m *engine.Message) {
 	name := t.Certificate()
 	var err error = engine.ErrBadTopic
 	if len(name) <= packet.MaxString {
-		certificate := engine.Message{Topic: name, Payload: m.Payload, Properties: m.Properties, QoS: 1, Retain: true, From: m.From, At: m.At}
+		certificate := engine.Message{Topic: name, Payload: m.Payload, Properties: c.propertiesOf(t, m), QoS: 1, Retain: true, From: m.From, At: m.At}
 		// A node that is catching up with its cluster refuses QoS 1, and the edge node would not repeat its birth.
 		if _, err = c.engine.Publish(&certificate); errors.Is(err, packet.ServerUnavailable) {
 			certificate.QoS = 0

@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Rules manages rules, sinks, schemas and validations. It is safe for concurrent use.
+// Rules manages rules and sinks. It is safe for concurrent use.
 //
 // A change is checked on the node that receives it, stored through raft, and awaited on every reachable node. Counters,
 // errors and trials are local to each node, and are merged here.

@@ -20,6 +20,12 @@ import (
 // maxSchemaBytes limits the stored definitions of one kind together, because every node compiles them and a list returns them.
 const maxSchemaBytes = 32 << 20
 
+// Schemas manages schemas and validations. Its errors are those of [Rules].
+type Schemas struct{ rules *Rules }
+
+// NewSchemas returns the service for the schemas of the given rules.
+func NewSchemas(r *Rules) Schemas { return Schemas{r} }
+
 // schemaChange stores or deletes a schema or a validation.
 type schemaChange struct {
 	kind       raftstore.SchemaKind
@@ -29,20 +35,20 @@ type schemaChange struct {
 	check func(*rules.Engine, raftstore.View) error
 }
 
-func (s *Rules) changeSchemas(ctx context.Context, c schemaChange) error {
+func (s Schemas) changeSchemas(ctx context.Context, c schemaChange) error {
 	what := string(c.kind) + " " + c.name
 	audit.Target(ctx, what)
-	e, err := s.current(ctx)
+	e, err := s.rules.current(ctx)
 	if err != nil {
 		return err
 	}
-	before := s.cluster.Store.View().SchemaEntries(c.kind)[c.name]
+	before := s.rules.cluster.Store.View().SchemaEntries(c.kind)[c.name]
 	if c.definition == nil && before == "" {
-		return s.finishDeletion(ctx, what, raftstore.ErrNotFound)
+		return s.rules.finishDeletion(ctx, what, raftstore.ErrNotFound)
 	}
 	var text string
 	if c.definition != nil {
-		if err := s.checkNotInFile(ctx, what); err != nil {
+		if err := s.rules.checkNotInFile(ctx, what); err != nil {
 			return err
 		}
 		text = encodeDefinition(c.definition)
@@ -57,14 +63,14 @@ func (s *Rules) changeSchemas(ctx context.Context, c schemaChange) error {
 		return cmp.Or(admin.PreconditionOf(ctx).Check(what, etag), checkRoom(all, c, len(text)), c.check(e, v))
 	})
 	if c.definition == nil {
-		err = s.cluster.Store.DeleteSchemaEntry(conditional, c.kind, c.name)
+		err = s.rules.cluster.Store.DeleteSchemaEntry(conditional, c.kind, c.name)
 	} else {
-		err = s.cluster.Store.PutSchemaEntry(conditional, c.kind, c.name, text)
+		err = s.rules.cluster.Store.PutSchemaEntry(conditional, c.kind, c.name, text)
 	}
 	if errors.Is(err, raftstore.ErrLimit) {
 		return admin.Refuse(admin.LimitReached, "a cluster may have at most %d schemas and validations", raftstore.MaxSchemaEntries)
 	}
-	return s.finish(ctx, what, err)
+	return s.rules.finish(ctx, what, err)
 }
 
 // checkRoom returns an error unless a definition of the given size fits beside the others.
@@ -97,7 +103,7 @@ func forAudit(text string) any {
 }
 
 // SaveSchema creates or replaces a schema.
-func (s *Rules) SaveSchema(ctx context.Context, name string, spec api.PayloadSchemaSpec) (out api.PayloadSchema, err error) {
+func (s Schemas) SaveSchema(ctx context.Context, name string, spec api.PayloadSchemaSpec) (out api.PayloadSchema, err error) {
 	if _, err := pickName(name, spec.Name); err != nil {
 		return out, err
 	}
@@ -124,7 +130,7 @@ func (s *Rules) SaveSchema(ctx context.Context, name string, spec api.PayloadSch
 }
 
 // DeleteSchema deletes a stored schema, even one that a file hides.
-func (s *Rules) DeleteSchema(ctx context.Context, name string) error {
+func (s Schemas) DeleteSchema(ctx context.Context, name string) error {
 	return s.changeSchemas(ctx, schemaChange{raftstore.KindSchema, name, nil, func(e *rules.Engine, v raftstore.View) error {
 		stored := v.SchemaEntries(raftstore.KindValidation)
 		for _, user := range e.ValidationDefinitions() {
@@ -142,9 +148,9 @@ func (s *Rules) DeleteSchema(ctx context.Context, name string) error {
 }
 
 // Schemas lists the stored schemas and those of this node's file.
-func (s *Rules) Schemas(ctx context.Context) (api.PayloadSchemaList, error) {
+func (s Schemas) Schemas(ctx context.Context) (api.PayloadSchemaList, error) {
 	out := api.PayloadSchemaList{Items: []api.PayloadSchema{}}
-	e, err := s.current(ctx)
+	e, err := s.rules.current(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -152,14 +158,14 @@ func (s *Rules) Schemas(ctx context.Context) (api.PayloadSchemaList, error) {
 		out.Items = append(out.Items, api.PayloadSchema{
 			Name: x.Name, Type: api.PayloadSchemaType(x.Type), Definition: x.Definition, JsonMapping: x.JSONMapping, Source: origin(x.FromFile),
 			MessageTypes: orEmpty(x.MessageTypes), Rules: orEmpty(x.Rules), Validations: orEmpty(x.Validations), Warnings: x.Warnings,
-			Etag: admin.ETag(s.cluster.Store.View(), encodeDefinition(x.Schema)),
+			Etag: admin.ETag(s.rules.cluster.Store.View(), encodeDefinition(x.Schema)),
 		})
 	}
 	return out, nil
 }
 
 // Schema returns one schema.
-func (s *Rules) Schema(ctx context.Context, name string) (api.PayloadSchema, error) {
+func (s Schemas) Schema(ctx context.Context, name string) (api.PayloadSchema, error) {
 	all, err := s.Schemas(ctx)
 	i := slices.IndexFunc(all.Items, func(x api.PayloadSchema) bool { return x.Name == name })
 	if i < 0 {
@@ -178,7 +184,7 @@ func ParseValidation(name string, spec api.ValidationSpec) (rules.Validation, er
 }
 
 // SaveValidation creates or replaces a validation.
-func (s *Rules) SaveValidation(ctx context.Context, name string, spec api.ValidationSpec) (out api.Validation, err error) {
+func (s Schemas) SaveValidation(ctx context.Context, name string, spec api.ValidationSpec) (out api.Validation, err error) {
 	if _, err := pickName(name, spec.Name); err != nil {
 		return out, err
 	}
@@ -199,14 +205,14 @@ func (s *Rules) SaveValidation(ctx context.Context, name string, spec api.Valida
 }
 
 // DeleteValidation deletes a stored validation, even one that a file hides.
-func (s *Rules) DeleteValidation(ctx context.Context, name string) error {
+func (s Schemas) DeleteValidation(ctx context.Context, name string) error {
 	return s.changeSchemas(ctx, schemaChange{raftstore.KindValidation, name, nil, func(*rules.Engine, raftstore.View) error { return nil }})
 }
 
 // Validations lists the stored validations and those of this node's file, with the counters of all nodes.
-func (s *Rules) Validations(ctx context.Context) (api.ValidationList, error) {
+func (s Schemas) Validations(ctx context.Context) (api.ValidationList, error) {
 	out := api.ValidationList{Items: []api.Validation{}}
-	e, err := s.current(ctx)
+	e, err := s.rules.current(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -214,7 +220,7 @@ func (s *Rules) Validations(ctx context.Context) (api.ValidationList, error) {
 	if len(definitions) == 0 {
 		return out, nil
 	}
-	nodes, err := askValidations.Ask(ctx, s.cluster, "", struct{}{})
+	nodes, err := askValidations.Ask(ctx, s.rules.cluster, "", struct{}{})
 	passed, failed := map[string]int64{}, map[string]int64{}
 	for _, node := range nodes {
 		for _, counted := range node.Value {
@@ -226,14 +232,14 @@ func (s *Rules) Validations(ctx context.Context) (api.ValidationList, error) {
 		out.Items = append(out.Items, api.Validation{
 			Name: v.Name, Topics: orEmpty(v.Topics), Schema: v.Schema, MessageType: v.MessageType, FailureAction: api.ValidationAction(v.FailureAction),
 			RefuseWills: v.RefuseWills, Source: origin(v.FromFile), Passed: passed[v.Name], Failed: failed[v.Name],
-			Etag: admin.ETag(s.cluster.Store.View(), encodeDefinition(v.Validation)),
+			Etag: admin.ETag(s.rules.cluster.Store.View(), encodeDefinition(v.Validation)),
 		})
 	}
 	return out, err
 }
 
 // Validation returns one validation.
-func (s *Rules) Validation(ctx context.Context, name string) (api.Validation, error) {
+func (s Schemas) Validation(ctx context.Context, name string) (api.Validation, error) {
 	all, err := s.Validations(ctx)
 	i := slices.IndexFunc(all.Items, func(v api.Validation) bool { return v.Name == name })
 	if err != nil || i < 0 {

@@ -4,6 +4,7 @@ package schema
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -47,6 +48,9 @@ type checker struct {
 // ParseJSON compiles a JSON Schema. Without $schema, it follows draft 2020-12.
 func ParseJSON(source string) (*JSON, error) {
 	if _, err := rulesql.ParseJSON(source); err != nil {
+		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(source), new(json.RawMessage))); ok {
+			err = fmt.Errorf("%w (line %d)", err, 1+strings.Count(source[:max(syntax.Offset-1, 0)], "\n"))
+		}
 		return nil, fmt.Errorf("the schema is %w", err)
 	}
 	document, err := jsonschema.UnmarshalJSON(strings.NewReader(source))

@@ -43,6 +43,6 @@ func (h *handlers) PublishMessage(ctx context.Context, r api.PublishMessageReque
 	if err != nil {
 		return nil, err
 	}
-	matched, err := h.admin.Clients.Send(ctx, m)
-	return api.PublishMessage200JSONResponse{Matched: matched}, err
+	sent := h.admin.Clients.Send(ctx, m)[0]
+	return api.PublishMessage200JSONResponse{Matched: sent.Matched}, sent.Err
 }

@@ -50,7 +50,7 @@ func (h *Handlers) publish(ctx context.Context, batch ...gen.Message) []error {
 			entryOf = append(entryOf, i)
 		}
 	}
-	for i, sent := range h.admin.Clients.SendAll(ctx, all) {
+	for i, sent := range h.admin.Clients.Send(ctx, all...) {
 		if errs[entryOf[i]] == nil {
 			errs[entryOf[i]] = sent.Err
 		}

@@ -47,15 +47,15 @@ func result(code int, message string) gen.PublishResult {
 }
 
 // describeSent returns the status and the body of the response for a message.
-func describeSent(matched bool, err error) (int, gen.PublishResult) {
-	switch {
+func describeSent(sent clients.Sent) (int, gen.PublishResult) {
+	switch err := sent.Err; {
 	case err != nil && (admin.KindOf(err) == admin.PublishRefused || admin.KindOf(err) == admin.BadTopic):
 		return http.StatusBadRequest, result(implementationSpecificError, "a plugin rejected the message: "+emqx.Text(err))
 	case err != nil && admin.KindOf(err) == admin.Quota:
 		return http.StatusServiceUnavailable, result(quotaExceeded, "quota_exceeded")
 	case err != nil:
 		return http.StatusServiceUnavailable, result(implementationSpecificError, "failed_to_dispatch")
-	case !matched:
+	case !sent.Matched:
 		return http.StatusAccepted, result(noMatchingSubscribers, "no_matching_subscribers")
 	}
 	var id [16]byte
@@ -69,7 +69,7 @@ func (h *Handlers) Publish(ctx context.Context, r gen.PublishRequestObject) (gen
 	if m == nil {
 		return gen.Publish400JSONResponse(refusal), nil
 	}
-	switch status, body := describeSent(h.admin.Clients.Send(ctx, m)); status {
+	switch status, body := describeSent(h.admin.Clients.Send(ctx, m)[0]); status {
 	case http.StatusOK:
 		return gen.Publish200JSONResponse(body), nil
 	case http.StatusAccepted:
@@ -93,8 +93,8 @@ func (h *Handlers) PublishBulk(ctx context.Context, r gen.PublishBulkRequestObje
 	}
 	var results gen.PublishResults
 	highest := http.StatusOK
-	for _, sent := range h.admin.Clients.SendAll(ctx, all) {
-		status, body := describeSent(sent.Matched, sent.Err)
+	for _, sent := range h.admin.Clients.Send(ctx, all...) {
+		status, body := describeSent(sent)
 		results, highest = append(results, body), max(highest, status)
 	}
 	switch highest {

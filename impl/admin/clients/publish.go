@@ -82,21 +82,14 @@ func setProperties(m *engine.Message, in api.MessageProperties) error {
 	return nil
 }
 
-// Send publishes a message and waits until it is stored. matched reports whether a subscription on any node matches it.
-// Errors: Quota, PublishRefused, BadTopic.
-func (s *Service) Send(ctx context.Context, m *engine.Message) (matched bool, err error) {
-	sent := s.SendAll(ctx, []*engine.Message{m})[0]
-	return sent.Matched, sent.Err
-}
-
-// Sent has the results of [Service.Send] for one message.
+// Sent is the result of [Service.Send] for one message.
 type Sent struct {
-	Matched bool
-	Err     error
+	Matched bool  // a subscription on some node matches it
+	Err     error // Quota, PublishRefused or BadTopic
 }
 
-// SendAll is Send for several messages, which are published in order and share their commits.
-func (s *Service) SendAll(ctx context.Context, messages []*engine.Message) []Sent {
+// Send publishes messages in order, and waits until they are stored. They share their commits.
+func (s *Service) Send(ctx context.Context, messages ...*engine.Message) []Sent {
 	all, e := make([]Sent, len(messages)), s.cluster.Engine
 	for i, result := range e.PublishAll(ctx, messages) {
 		name := messages[i].Topic

@@ -87,17 +87,20 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	if len(owners) == 0 {
 		return ""
 	}
-	disks, remedy := "", "check the links between the nodes"
+	disks, remedy := "", ""
 	for _, m := range members {
 		if m.ID != r.c.self && !r.c.isAlive(m.ID) && !r.c.isBehindBrokenLink(m.ID) {
-			remedy = "start or replace the nodes that are down"
+			remedy = "start or replace the nodes that are down, and "
 		}
 		if r.c.diskWaitOf(m.ID) >= stalledAfter {
 			disks += " Check the disk of " + m.Name + "."
 		}
 	}
+	if remedy == "" && disks == "" {
+		remedy = "check the links between the nodes, and "
+	}
 	return fmt.Sprintf("The sessions of %s have fewer than %d current copies.%s "+
-		"Before you stop another node, %s, and wait until all copies have caught up.",
+		"Before you stop another node, %swait until all copies have caught up.",
 		strings.Join(slices.Compact(owners), ", "), wanted, disks, remedy)
 }
 

@@ -153,5 +153,18 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 	if !st.Settled && now.Sub(h.unsettled) < behindDelay && len(stored.Copies) > 0 {
 		return stored.Copies
 	}
+	if needsRemovedVoter(st, stored) {
+		return stored.Copies
+	}
 	return copies
+}
+
+// needsRemovedVoter reports whether a running voter may not know yet that one of the stored voters has been removed. It would still need
+// that vote in an election, so the removal must not appear finished.
+func needsRemovedVoter(st replica.Status, stored raftstore.Home) bool {
+	isRemoved := func(node string) bool {
+		return !slices.ContainsFunc(st.Copies, func(k replica.Copy) bool { return k.Node == node })
+	}
+	isUninformed := func(k replica.Copy) bool { return k.Voter && k.Active && k.Uninformed }
+	return slices.ContainsFunc(stored.Voters(), isRemoved) && slices.ContainsFunc(st.Copies, isUninformed)
 }

@@ -287,7 +287,7 @@ func (j *model) checkDuplicates() {
 				continue
 			}
 			mayLackAck := p.conn != d.conn && j.afterCalm(p.at, spreadTime) > p.conn.left
-			mayRepeat := (d.QoS == 1 && mayLackAck) || (min(p.QoS, d.QoS) < 2 && m.qos > 0 && j.has(anyFault, m.sent.from, d.at))
+			mayRepeat := (d.QoS == 1 && mayLackAck) || (min(p.QoS, d.QoS, m.qos) < 2 && m.qos > 0 && j.has(anyFault, m.sent.from, d.at))
 			mayRepeatWill := j.unreplicated && m.isWill() && j.has(anyFault, j.fate(m).from, d.at)
 			if !mayRepeat && !mayRepeatWill {
 				j.failDelivery(d, "after the %v", p)

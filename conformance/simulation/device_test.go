@@ -86,6 +86,9 @@ func (d *device) open(m *machine) *link {
 		d.hello.CleanStart = d.hello.CleanStart || j.mayHaveEnded(d.session.connections[len(d.session.connections)-1], now())
 	}
 	k := &connection{Connect: d.hello, node: m.String(), opened: begin(), left: never, closed: never}
+	if k.CleanStart && k.Version != packet.V5 {
+		k.SessionExpiry = 0
+	}
 	if d.will != nil {
 		k.will = h.addMessage(k, *d.will)
 		k.Will = &packet.Will{Topic: k.will.topic, Payload: k.will.payload(), QoS: k.will.qos, Retain: k.will.retain, Delay: k.will.delay}
@@ -188,7 +191,7 @@ func (d *device) handleConnack(p *packet.Connack) {
 	}
 	l.opened.to, l.present, l.session = now(), p.SessionPresent, d.session
 	d.session.connections = append(d.session.connections, l.connection)
-	d.hello.CleanStart, d.exchanges = l.isClean(), nil
+	d.hello.CleanStart, d.exchanges = d.hello.SessionExpiry == 0, nil
 	for _, x := range unfinished {
 		switch p := x.packet.(type) {
 		case *packet.Publish:

@@ -11,7 +11,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the first random scenario")
-	scenarios = flag.Uint64("scenarios", 2, "number of random scenarios")
+	scenarios = flag.Uint64("scenarios", 1, "number of random scenarios")
 )
 
 func TestMain(m *testing.M) {

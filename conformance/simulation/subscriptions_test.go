@@ -35,17 +35,29 @@ func TestSubscriptionAfterMovesWithBrokenLink(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
 		a, b, c := w.leaderFirst()
 		p := w.connect(c, "p", true)
-		w.separate(b, c)
-		time.Sleep(5 * time.Second)
-		var id string
-		w.await("a session moves", func() error { // the broken link leads to the owners of some client IDs
-			id += "s"
-			s := w.connect(a, id, false)
+		// The broken link leads to the owners of some client IDs. All try at once, because a node soon steps aside.
+		const candidates = 16
+		for i := range candidates {
+			s := w.connect(a, fmt.Sprint(i), false)
 			s.subscribe("old/#", 1)
 			s.Leave()
-			_, _, err := load.Connect(b.address(mqttPort), 4, load.Hello{ID: id, Login: load.Login{Dial: w.dial}})
-			return err
-		})
+		}
+		w.separate(b, c)
+		time.Sleep(5 * time.Second)
+		moved := make(chan string, candidates)
+		for i := range candidates {
+			w.background.Go(func() {
+				if _, _, err := load.Connect(b.address(mqttPort), 4, load.Hello{ID: fmt.Sprint(i), Login: w.login()}); err == nil {
+					moved <- fmt.Sprint(i)
+				}
+			})
+		}
+		var id string
+		select {
+		case id = <-moved:
+		case <-time.After(stepTimeout):
+			w.t.Fatal("no session has moved")
+		}
 		s := w.connect(a, id, false)
 		s.subscribe("old/#", 1) // it changes nothing, so it does not wait
 		time.AfterFunc(2*time.Second, w.heal)

@@ -82,11 +82,12 @@ func TestNoTimeoutWhileDataArrives(t *testing.T) {
 		activity, answeredPing time.Time
 		want                   bool
 	}{
-		"backlog":     {now, sent.Add(-time.Second), false},
-		"silence":     {sent, sent.Add(-time.Second), true},
-		"passed over": {now, sent.Add(time.Second), true},
+		"backlog":      {now, sent.Add(-time.Second), false},
+		"short outage": {now.Add(-2 * time.Minute), sent.Add(-time.Second), false},
+		"silence":      {sent, sent.Add(-time.Second), true},
+		"passed over":  {now, sent.Add(time.Second), true},
 	} {
-		r := &relay{now: now, lastActivity: c.activity}
+		r := &relay{now: now, keepAlive: time.Minute, lastActivity: c.activity}
 		r.pings, r.answered = []sentPing{{sentAt: now}}, sentPing{sentAt: c.answeredPing}
 		if got := r.isUnanswered(sent, responseTimeout); got != c.want {
 			t.Errorf("%s: got %v", name, got)

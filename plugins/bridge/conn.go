@@ -26,6 +26,7 @@ func newRemoteConn(conn net.Conn, e *engine.Engine, s *settings, bridgeMode bool
 		z, _ := e.Zone(engine.DefaultZoneName)
 		return min(max(configured, z.MaxPacketSize), packet.MaxRemaining-packet.MaxString) // leaves room for receive_mountpoint
 	}
+	limitUnsent(conn)
 	monitored := &monitoredConn{Conn: conn}
 	c := mqttclient.New(monitored, mqttclient.Options{
 		Version: s.version, Timeout: responseTimeout, MaxSize: maxSize(), BufferSize: chunkSize, BridgeMode: bridgeMode,

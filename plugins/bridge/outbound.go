@@ -34,7 +34,7 @@ type outboundState struct {
 	waiting      []outgoing // read from the outbox and not yet sent, in order
 	deferred     []outgoing // rejected for the remote broker's quota, in order; they precede the waiting messages
 	waitingBytes int        // of both, and of the held messages
-	paced        bool       // the next message has to wait for its time
+	paced        bool       // the next message has to wait for its time, or for the network
 	taken        int64      // messages read from the outbox
 	wake         *time.Timer
 	inflight     map[uint16]outgoing  // sent, and awaiting PUBACK or PUBREC
@@ -110,7 +110,7 @@ func (r *relay) prepare(p *packet.Publish) error {
 func (r *relay) dispatch() {
 	t := &r.triage
 	for !r.alone && !r.loops.pausing() {
-		if r.paced = r.mustWait(); r.paced {
+		if r.paced = r.isBackedUp() || r.mustWait(); r.paced {
 			return
 		}
 		open := len(r.inflight) + len(r.releasing)

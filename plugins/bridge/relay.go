@@ -14,6 +14,7 @@ import (
 
 const (
 	maxOutput         = 256 << 10 // bytes buffered for the remote broker; further messages stay in the outbox
+	maxDuplexOutput   = 8 << 10   // replaces it if messages come in too, because their acknowledgements wait behind it
 	maxWaiting        = 8 << 20   // bytes read from the outbox that may not be sent yet
 	maxPendingAcks    = 1 << 16   // there are no more packet identifiers than this
 	tickInterval      = 100 * time.Millisecond
@@ -223,6 +224,9 @@ func (r *relay) mayRead() bool {
 	return len(r.toRemote) < maxOutput && r.waitingBytes < maxWaiting
 }
 
+// isBackedUp reports whether further messages would delay the acknowledgements of incoming ones.
+func (r *relay) isBackedUp() bool { return len(r.toRemote) >= maxDuplexOutput && len(r.wanted) > 0 }
+
 func (r *relay) send(p packet.Packet) { r.toRemote = p.Append(r.toRemote, r.remote.Version()) }
 
 // flush delivers the buffered packets to the outbox.
@@ -303,10 +307,11 @@ func (r *relay) tick() error {
 
 // isUnanswered reports whether a request that was sent at the given time has timed out. While data flows, the answer may be
 // behind it, so only the answer to a later ping proves that there will be none. isUnanswered sends that ping.
+// Complete silence is left to the keep-alive, if there is one.
 func (r *relay) isUnanswered(sentAt time.Time, timeout time.Duration) bool {
 	switch {
 	case r.now.Sub(sentAt) <= timeout:
-	case r.now.Sub(r.lastActivity) > timeout, r.answered.sentAt.After(sentAt):
+	case r.now.Sub(r.lastActivity) > max(timeout, 3*r.keepAlive), r.answered.sentAt.After(sentAt):
 		return true
 	case len(r.pings) == 0:
 		r.ping()

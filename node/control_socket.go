@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/impl"
@@ -69,6 +70,9 @@ const maxSocketName = 100
 // ShortSocket returns a name for the Unix socket at path that is short enough to listen on or dial. For a long path
 // the name goes through /proc/self/fd and is valid until done is called.
 func ShortSocket(path string) (name string, done func(), err error) {
+	if strings.HasPrefix(path, "@") { // it would name an abstract socket, which any user can open
+		path = "./" + path
+	}
 	if len(path) <= maxSocketName {
 		return path, func() {}, nil
 	}

@@ -39,6 +39,11 @@ func (d dataDir) unusable(err error) error {
 	if errors.Is(err, fs.ErrPermission) && os.Getuid() >= 0 {
 		what += fmt.Sprintf(" by user %d", os.Getuid())
 	}
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrExist) {
+		if target, linkErr := os.Readlink(filepath.Clean(failed.Path)); linkErr == nil {
+			err = fmt.Errorf("%s is a symbolic link to %s, which does not exist; check that its disk is mounted", failed.Path, target)
+		}
+	}
 	return &StartError{What: what, Err: startup.Cause(err), Code: ExitData}
 }
 

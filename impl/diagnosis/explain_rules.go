@@ -11,11 +11,14 @@ import (
 // maxRulesExplained limits the steps for the rules that match one topic.
 const maxRulesExplained = 20
 
-// explainRules adds a step for each rule that would run on the message. It omits the statements and the templates, which
+// explainRules adds a step for each validation and rule that would run on the message. It omits the statements and the templates, which
 // only admins may read.
 func (m *Monitor) explainRules(w *messagePath) {
 	if m.o.Plugins == nil || rules.Of(m.o.Plugins) == nil {
 		return
+	}
+	for _, v := range rules.Of(m.o.Plugins).ValidationsOf(w.Message.Topic) {
+		w.step(m, api.StepStageRules, api.StepOutcomeNote, "", "validation %s checks the payload against schema %s; action for an invalid one: %s", v.Name, v.Schema, v.FailureAction)
 	}
 	all := rules.Of(m.o.Plugins).Foresee(w.Message.Topic)
 	for i, r := range all {

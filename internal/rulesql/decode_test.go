@@ -126,6 +126,7 @@ func TestSparkplugEdgeCases(t *testing.T) {
 		embed(2, "\x20\x07\x58\x05\xf8\x07\x01"):                                 "5",                                             // a UInt32 in long_value, and an unknown field
 		embed(2, "\x20\x04\x50\xff\xff\xff\xff\x0f"):                             "-1",                                            // an Int64 in int_value
 		embed(2, embed(17, embed(3, "\x01")+embed(4, embed(1, "\x08\xff\x01")))): `{"columns":[],"types":["Int8"],"rows":[[-1]]}`, // packed types
+		"55.49":                             "error: not a Sparkplug B payload",
 		`{"temp":21.5}`:                     "error: not a Sparkplug B payload",
 		"\x12\x05\x0a":                      "error: cut off",
 		deep:                                "error: nested more than 32",

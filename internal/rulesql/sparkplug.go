@@ -112,8 +112,10 @@ const compressedUUID = "SPBV1.0_COMPRESSED"
 func (a args) unpack(data string) (_ string, timestamp wireValue, metrics int) {
 	for compressed := false; ; compressed = true {
 		var uuid, body string
+		recognized := data == ""
 		timestamp, metrics = wireValue{}, 0
 		a.eachField(payloadMessage, data, 0, func(number int, v wireValue) {
+			recognized = true
 			switch number {
 			case 1:
 				timestamp = v
@@ -125,6 +127,9 @@ func (a args) unpack(data string) (_ string, timestamp wireValue, metrics int) {
 				body = v.s
 			}
 		})
+		if !recognized { // short texts can be valid Protobuf
+			a.failf("the data is not a Sparkplug B payload")
+		}
 		if uuid != compressedUUID {
 			return data, timestamp, metrics
 		}

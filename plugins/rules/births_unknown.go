@@ -26,7 +26,7 @@ type reportedEdges struct {
 	at map[string]time.Time
 }
 
-// add returns the number of other such edge nodes, and whether this one is due for a report.
+// add returns the number of other recent reports, and whether this one is due.
 func (r *reportedEdges) add(name string) (others int, due bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,7 +75,7 @@ func (in *input) ReportUnknownMetric(reason string) {
 		summary += "; have the edge node publish its births again"
 	}
 	if others > 0 {
-		summary += fmt.Sprintf(" (other affected edge nodes: %d)", others)
+		summary += fmt.Sprintf(" (other recent reports: %d; see the log)", others)
 	}
 	in.e.limited.Warn("Sparkplug metrics not decoded", "topic", in.m.Topic, "err", reason)
 	in.e.eventAlarms.Raise(alarm.SparkplugUnknownMetric.New(summary))

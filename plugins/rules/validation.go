@@ -250,4 +250,12 @@ func (e *Engine) ValidationDefinitions() (all []ValidationInfo) {
 	return all
 }
 
+// ValidationsOf returns the validations that apply to a topic.
+func (e *Engine) ValidationsOf(name string) (all []Validation) {
+	for _, c := range e.current.Load().checksOf(name, nil) {
+		all = append(all, c.Validation)
+	}
+	return all
+}
+
 var _ engine.EarlyValidator = validatingSet{}

@@ -70,6 +70,7 @@ var exceptions = map[string][]string{
 	"node":                        {"node/..."},
 	"node/internal/...":           {"node/..."},
 	"internal/audit":              {"internal/caller", "internal/lazyregexp"},
+	"internal/rulesql":            {"internal/cborwire"},
 	"internal/servertest":         {"internal/testkit"},
 	"internal/userfile":           {"internal/textfile", "internal/lazyregexp"},
 	"internal/certfile":           {"internal/textfile", "internal/lazyregexp"},

@@ -89,7 +89,8 @@ func (a *arbiter) decide(was []string, running map[string]runningNode, leader st
 	maps.DeleteFunc(a.absences, func(_ string, x absence) bool { return now.Sub(x.brokenAt) > forgetAfter*heartbeat })
 	aside, spare := []string{}, len(running)-quorumOf(members)
 	for _, id := range was {
-		if _, runs := running[id]; !runs || id == leader || len(aside) >= spare {
+		_, runs := running[id]
+		if id == leader || (runs && spare <= 0) {
 			continue
 		}
 		x, known := a.absences[id]
@@ -98,13 +99,19 @@ func (a *arbiter) decide(was []string, running map[string]runningNode, leader st
 		} else if !known {
 			x.brokenAt, x.cause = now, leader
 		}
+		if !runs { // a restart repairs no link
+			x.brokenAt = now
+		}
 		a.absences[id] = x
 		_, causeRuns := running[x.cause]
 		if causeRuns && now.Sub(x.brokenAt) < (returnAfter*heartbeat)<<x.relapses {
 			aside = append(aside, id)
+			if runs {
+				spare--
+			}
 		}
 	}
-	for len(aside) < spare {
+	for ; spare > 0; spare-- {
 		id, cause := a.choose(aside, running, leader, now.Add(-brokenAfter*heartbeat))
 		if id == "" {
 			break
@@ -179,25 +186,23 @@ func (c *Cluster) runningNodes(members []raftstore.Member, v raftstore.View) map
 	return running
 }
 
-// updateAside makes the leader's decision or takes it from the heartbeats, and carries it out.
+// updateAside makes the leader's decision or lets an outdated one expire.
 func (c *Cluster) updateAside(members []raftstore.Member) {
 	s, now := c.store.Load(), time.Now()
 	v, decides := s.View(), s.Leads() && s.FeatureLevel() >= asideLevel
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	running := c.runningNodes(members, v)
 	c.arbiter.observe(running, now)
 	switch {
 	case decides:
-		c.aside = verdict{c.arbiter.decide(c.aside.nodes, running, c.self, len(members), now, c.o.Heartbeat), now, now}
+		was := slices.DeleteFunc(slices.Clone(c.aside.nodes), func(id string) bool { return c.peers[id] == nil })
+		c.aside = verdict{c.arbiter.decide(was, running, c.self, len(members), now, c.o.Heartbeat), now, now}
 	case now.Sub(c.aside.heardAt) > silentAfter*c.o.Heartbeat: // the election may need this node as its candidate
 		c.aside.nodes = nil
 	}
-	aside := c.isAside(c.self)
-	c.mu.Unlock()
-	c.standsAside.Store(aside)
-	if r := c.replicator.Load(); r != nil && aside && c.ready.Load() {
-		r.giveUp(errAside)
-		r.copies.Resign()
+	if r := c.replicator.Load(); r != nil && c.isAside(c.self) {
+		wake(r.wake)
 	}
 }
 
@@ -237,14 +242,26 @@ func (c *Cluster) isAside(id string) bool { return slices.Contains(c.aside.nodes
 
 // CheckAside returns an error while this node stands aside.
 func (c *Cluster) CheckAside() error {
-	if c.standsAside.Load() {
+	if c.standsAside() {
 		return errAside
 	}
 	return nil
 }
 
-// isSidelined reports whether this node must neither lead nor restart yet.
-func (c *Cluster) isSidelined() bool { return c.isDiskHung() || c.standsAside.Load() }
+func (c *Cluster) standsAside() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isAside(c.self)
+}
+
+// delaysRestart reports whether a node that halted its engine at the given time has to wait. With a disk that hangs, it could neither stop nor
+// report anything. After stepping aside, it would take its home back, and its copy would be missing during the adoption.
+func (r *Replicator) delaysRestart(halted time.Time) bool {
+	if r.c.isDiskHung() {
+		return true
+	}
+	return r.c.standsAside() && (time.Since(halted) < r.c.StallTimeout() || !r.statusOf(r.own.id).Adopted)
+}
 
 // setAsideAlarm raises or clears the alarm about a node that has stepped aside.
 func (c *Cluster) setAsideAlarm(node string, aside bool) {

@@ -61,6 +61,9 @@ func TestOneEndOfABrokenLinkStepsAside(t *testing.T) {
 	after(1, "after a long break", "2")
 	m.arbiter, m.leader = arbiter{}, "1"
 	after(100, "under a new leader", "2")
+	m.stopped = "2"
+	after(100, "during its restart", "2")
+	m.stopped = ""
 	clear(m.broken)
 	after(returnAfter-1, "soon after the repair", "2")
 	after(1, "after the repair")

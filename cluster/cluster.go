@@ -113,7 +113,6 @@ type Cluster struct {
 	campaigning            atomic.Bool       // see replaceLeader
 	readied                chan struct{}     // tells the liveness loop that a node has become ready
 	isolated               atomic.Bool       // a quorum has been silent for long enough to have replaced this node
-	standsAside            atomic.Bool       // see aside.go
 	created                time.Time
 
 	unique    context.Context // see Unique

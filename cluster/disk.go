@@ -67,7 +67,7 @@ func (c *Cluster) diskLoop(ctx context.Context) {
 		} else if wasHung && !hung {
 			c.log.Warn("disk responds again", "dir", c.o.Dir)
 		}
-		s.Suspend(c.isSidelined())
+		s.Suspend(hung || c.standsAside())
 		if r := c.replicator.Load(); r != nil && hung && c.ready.Load() {
 			r.stepAside()
 		}

@@ -196,13 +196,13 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	removed, removedBy := !c.removedSince.IsZero() && now.Sub(c.removedSince) > removedAfter, c.removedBy
 	c.mu.Unlock()
 	c.setDiskAlarm(c.o.Node, c.diskWaitOf(c.self))
-	c.setAsideAlarm(c.o.Node, c.standsAside.Load())
+	c.setAsideAlarm(c.o.Node, c.standsAside())
 	for _, v := range all {
 		if v.name == "" {
 			continue
 		}
 		c.setDiskAlarm(v.name, v.disk)
-		c.setAsideAlarm(v.name, v.aside)
+		c.setAsideAlarm(v.name, v.aside && !v.down)
 		c.setAlarmFor(alarm.LinkBroken, v.name, v.broken)
 		c.setAlarmFor(alarm.LinkSlow, v.name, v.slow)
 		if v.down {

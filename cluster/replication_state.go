@@ -193,6 +193,8 @@ func (c *Cluster) describeUncertainty(members []raftstore.Member, silent map[str
 	switch {
 	case len(members) < 2:
 		return ""
+	case c.standsAside():
+		return "The state of the copies cannot be confirmed, because this node has stepped aside and sees only a part of the cluster."
 	case !c.canWrite(c.self) || silent[c.self]:
 		return "The state of the copies cannot be confirmed, because the disk of this node does not respond."
 	case c.diskWaitOf(leader) >= stalledAfter:

@@ -42,7 +42,7 @@ type ReplicatorOptions struct {
 	HasRoom func(bytes int64) bool
 	// HomeBytes estimates the memory that another node needs to adopt this node's home. It is not called before Start.
 	HomeBytes func() int64
-	// Restart is called at most once, after the node's engine has been halted and as soon as its disk and links work. The node
+	// Restart is called at most once, after the node's engine has been halted and as soon as delaysRestart allows it. The node
 	// must then be closed and started again.
 	Restart func(reason error)
 }
@@ -129,7 +129,7 @@ func (r *Replicator) accept(conn net.Conn, from Hello) {
 }
 
 // Start begins to maintain the copies and to adopt lost homes. It opens the node's home as soon as the journal has a
-// quorum, and then marks the node ready.
+// quorum and the node does not stand aside, and then marks the node ready.
 func (r *Replicator) Start(h *Home) {
 	ctx, stop := context.WithCancel(r.c.ctx)
 	r.stop, r.own.home, r.own.isNew = stop, h, len(h.o.Engine.Links()) == 0
@@ -138,14 +138,20 @@ func (r *Replicator) Start(h *Home) {
 		h.Open()
 		r.c.SetReady(true)
 	}
+	atOnce := j.Ready()
+	if r.c.standsAside() {
+		atOnce = nil
+	}
 	select {
-	case <-j.Ready():
+	case <-atOnce:
 		open()
 	default:
 		r.background.Go(func() {
 			select {
 			case <-j.Ready():
-				open()
+				if pollWhile(ctx, r.c.standsAside) == nil && j.Cause() == nil {
+					open()
+				}
 			case <-ctx.Done():
 			}
 		})
@@ -166,8 +172,9 @@ func (r *Replicator) giveUp(reason error) {
 		r.c.SetReady(false)
 		r.own.home.withdraw()
 		r.own.home.o.Engine.Halt()
-		r.c.background.Go(func() { // the node could neither stop nor report anything while its disk hangs
-			if pollWhile(r.c.ctx, r.c.isSidelined) == nil {
+		halted := time.Now()
+		r.c.background.Go(func() {
+			if pollWhile(r.c.ctx, func() bool { return r.delaysRestart(halted) }) == nil {
 				r.o.Restart(reason)
 			}
 		})

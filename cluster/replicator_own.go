@@ -265,6 +265,10 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 	case row.Adopted:
 		r.giveUp(errAdopted)
 		return nil
+	case r.c.standsAside() && r.Replicated():
+		r.giveUp(errAside)
+		r.copies.Resign()
+		return nil
 	case !r.s.HasLeader():
 		return nil
 	case r.isRetired(ctx, h.id):

@@ -251,7 +251,11 @@ func (s *session) printNetwork(cmd *cobra.Command, members []nodeapi.ClusterMemb
 		if millis == nil {
 			return "-"
 		}
-		return time.Duration(*millis * float64(time.Millisecond)).Round(100 * time.Microsecond).String()
+		d := time.Duration(*millis * float64(time.Millisecond))
+		if d.Abs() >= time.Second {
+			d = d.Round(100 * time.Millisecond)
+		}
+		return d.Round(100 * time.Microsecond).String()
 	}
 	rate := func(bytes float64) string { return formatSize(int64(bytes)) + "/s" }
 	p := s.table(cmd, "", "PEER", "ROUND TRIP", "SENT", "RECEIVED", "QUEUE AGE", "CLOCK OFFSET")

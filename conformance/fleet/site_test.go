@@ -155,7 +155,7 @@ listen mqtt
     bind %s
     balance leastconn
     option httpchk GET /readyz
-    default-server inter 1s fall 6 rise 2 on-marked-down shutdown-sessions
+    default-server inter 3s fastinter 500ms downinter 1s fall 2 rise 2 on-marked-down shutdown-sessions
 `, *devices*2+100, s.balancer)
 	for i, n := range s.members(s.spare) {
 		_, port, _ := strings.Cut(n.health, ":")

@@ -40,7 +40,7 @@ func TestLongBrokenLink(t *testing.T) {
 					w.devices.probe(m)
 				}
 			}
-			time.Sleep(deliveryTime)
+			time.Sleep(20 * time.Second)     // the node restarts meanwhile
 			alerts, _ := third.ctl("alerts") // its exit code says that there are alerts
 			if !strings.Contains(alerts, "link_broken") || strings.Contains(alerts, "node_away") || strings.Contains(alerts, "disk") {
 				w.t.Errorf("the alerts should blame only the link:\n%s", alerts)

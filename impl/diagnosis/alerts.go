@@ -208,8 +208,8 @@ func (m *Monitor) alertOf(a engine.Alarm) api.Trouble {
 		}
 		t.Message += ` Start the node, or check its network. If it is lost for good, run "lacewing ctl cluster force-leave ` + subject + `".`
 	case api.TroubleKindNoMajority:
-		t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed. " +
-			"Start the nodes that are down, or repair the network. " +
+		t.Message = "The cluster has no quorum: too few nodes can reach each other and write to their disks, so settings cannot be changed. " +
+			"Start the nodes that are down, or repair the network or the disks. " +
 			`Only if they are lost for good, run "lacewing ctl cluster recover --force" on one surviving node, which can lose recent changes.`
 	}
 	return t

@@ -38,7 +38,7 @@ listen mqtt
     bind %s
     balance leastconn
     option httpchk GET /readyz
-    default-server inter 1s fall 6 rise 2 on-marked-down shutdown-sessions
+    default-server inter 3s fastinter 500ms downinter 1s fall 2 rise 2 on-marked-down shutdown-sessions
 `
 
 // outage is a fleet and its back end, which is the client after the last device.

@@ -94,7 +94,10 @@ func (r *Replicator) sampleNetwork() {
 		if now.Sub(n.slowAt) > slowLinkMemory {
 			n.slowSamples = 0
 		}
-		if n.link.Up && !explained && (p.roundTrip > slowRoundTrip || n.queueAge > slowQueueAge) {
+		if c.isOnlyLinkBroken(id, p) { // a link that keeps breaking then has an alarm in between
+			n.slowSamples, n.slowAt = slowLinkSamples, now
+			n.slowText = fmt.Sprintf("The link from %s to %s has just been broken. Check that network for packet loss.", c.o.Node, p.name)
+		} else if n.link.Up && !explained && (p.roundTrip > slowRoundTrip || n.queueAge > slowQueueAge) {
 			n.slowSamples++
 			n.slowAt = now
 			n.slowText = fmt.Sprintf("The round trip from %s to %s takes %v, and data waits %v for its acknowledgment, at %.1f Mbit/s. "+

@@ -2,12 +2,13 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestClockOffsetIgnoresCongestion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var k clockOffset
 		for _, beat := range []struct{ shown, roundTrip, want time.Duration }{
 			{-5 * time.Second, 6 * time.Second, 0}, {time.Hour, time.Millisecond, time.Hour}, {time.Hour - time.Second, 2 * time.Second, time.Hour}, {0, 0, 0},

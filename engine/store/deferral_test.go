@@ -20,7 +20,7 @@ func TestRetainedChangesWaitForTheNextCommit(t *testing.T) {
 		"close":        {func(d *Disk) { _ = d.Close() }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				d, err := Open(Options{Dir: t.TempDir() + "/store", SyncInterval: time.Minute})
 				testkit.Must(t, err)
 				defer func() { testkit.Must(t, d.Close()) }()

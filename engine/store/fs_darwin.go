@@ -3,8 +3,8 @@ package store
 import (
 	"errors"
 	"os"
-
-	"golang.org/x/sys/unix"
+	"syscall"
+	"unsafe"
 )
 
 func syncData(f *os.File) error { return f.Sync() }
@@ -16,9 +16,14 @@ func reserve(f *os.File, size int64) error {
 		return err
 	}
 	// F_PREALLOCATE adds to what the file has, and does not change its length.
-	more := unix.Fstore_t{Flags: unix.F_ALLOCATEALL, Posmode: unix.F_PEOFPOSMODE, Length: size - info.Size()}
-	err = control(f, "preallocate", func(fd int) error { return unix.FcntlFstore(uintptr(fd), unix.F_PREALLOCATE, &more) })
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, unix.EINVAL) {
+	more := syscall.Fstore_t{Flags: syscall.F_ALLOCATEALL, Posmode: syscall.F_PEOFPOSMODE, Length: size - info.Size()}
+	err = control(f, "preallocate", func(fd int) error {
+		if _, _, errno := syscall.Syscall(syscall.SYS_FCNTL, uintptr(fd), syscall.F_PREALLOCATE, uintptr(unsafe.Pointer(&more))); errno != 0 {
+			return errno
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EINVAL) {
 		return err
 	}
 	return lengthen(f, size)
@@ -26,8 +31,8 @@ func reserve(f *os.File, size int64) error {
 
 // Space implements [SpaceFS].
 func (systemFS) Space(dir string) (free, size int64, err error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
+	var st syscall.Statfs_t
+	if err := syscall.Statfs(dir, &st); err != nil {
 		return 0, 0, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
 	unit := uint64(st.Bsize)

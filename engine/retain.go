@@ -165,7 +165,9 @@ func (r *retainer) put(b *Batch, m *Message) {
 		return
 	}
 	if len(m.Payload) == 0 { // [MQTT-3.3.1-6] [MQTT-3.3.1-7] [MQTT-3.3.1-10] [MQTT-3.3.1-11]
-		r.clear(b, m)
+		if !r.clear(b, m) && m.QoS > 0 && r.persists(o) { // the acknowledgement relies on an earlier removal, which may be deferred
+			b.stage(r.e.durable.store.Staged())
+		}
 		return
 	}
 	persist := r.persists(o) && !m.Sys && !isSys(m.Topic)

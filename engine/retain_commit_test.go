@@ -30,6 +30,13 @@ func TestRetainedQoS0AsksForNoCommit(t *testing.T) {
 		if s.Staged() == before || s.wanted.Load() != (qos > 0) {
 			t.Errorf("QoS %d: staged %d bytes, asked for a commit: %v", qos, s.Staged()-before, s.wanted.Load())
 		}
+		for _, qos := range []packet.QoS{0, 1} { // the second deletion finds nothing, but is acknowledged
+			s.wanted.Store(false)
+			_, err = e.Publish(&engine.Message{Topic: "t", Retain: true, QoS: qos})
+			if err != nil || s.wanted.Load() != (qos > 0) {
+				t.Errorf("deletion with QoS %d: %v, asked for a commit: %v", qos, err, s.wanted.Load())
+			}
+		}
 		testkit.Must(t, e.Close(t.Context()))
 		testkit.Must(t, s.Close())
 	}

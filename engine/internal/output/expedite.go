@@ -79,7 +79,7 @@ func (o *Buffer) findReplies() (replies []span) {
 	for at := o.backlog.partial; at < o.size; {
 		kind, end := c.packetAt(at)
 		switch {
-		case kind == packet.TypePublish:
+		case kind == packet.TypePublish, kind == packet.TypePubrel: // after its PUBREL, a resent message would count as a new one
 		case kind < packet.TypePuback, kind > packet.TypePingresp, end-at > o.backlog.credit: // CONNACK, DISCONNECT and AUTH keep their places
 			return replies
 		default:

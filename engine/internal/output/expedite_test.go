@@ -51,7 +51,9 @@ func TestExpediteEqualsModel(t *testing.T) {
 
 func TestExpediteLimits(t *testing.T) {
 	const publish, pingresp, disconnect = "\x30\x03\x00\x01t", "\xd0\x00", "\xe0\x00"
+	const pubrel = "\x62\x02\x00\x01"
 	for name, c := range map[string]struct{ queued, want string }{
+		"PUBREL":     {publish + pubrel + pingresp, pingresp + publish + pubrel},
 		"credit":     {publish + pingresp + pingresp, pingresp + publish + pingresp},
 		"DISCONNECT": {publish + disconnect + pingresp, publish + disconnect + pingresp},
 	} {

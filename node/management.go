@@ -127,15 +127,15 @@ func (n *Node) machineSampler() func() diagnosis.Machine {
 // checkReady returns an error if a load balancer should not send clients to this node. It does not normally require
 // a leader: clients are served without one, and a cluster that loses its quorum must not lose all its addresses too.
 func (n *Node) checkReady() error {
+	if n.checkServing() == nil && n.cluster != nil {
+		if err := n.cluster.CheckAside(); err != nil {
+			return err
+		}
+	}
 	if err := n.checkRunning(); errors.Is(err, errStarting) {
 		return n.explainUnready(err)
 	} else if err != nil {
 		return err
-	}
-	if n.cluster != nil {
-		if err := n.cluster.CheckAside(); err != nil {
-			return err
-		}
 	}
 	if n.isLockedOut(outsideCluster) {
 		return cmp.Or(n.cluster.CheckIsolation(), errStarting)

@@ -171,8 +171,10 @@ func (c *Cluster) vouchedAt(id string) (at time.Time) {
 func (c *Cluster) runningNodes(members []raftstore.Member, v raftstore.View) map[string]runningNode {
 	running := map[string]runningNode{}
 	for _, m := range members {
-		row, _ := v.Home(v.HomeOf(m.ID))
-		n := runningNode{adoptable: row.Replicated() || row.Adopted, upSince: v.Liveness().Up[m.ID].Since}
+		row, found := v.Home(v.HomeOf(m.ID))
+		n := runningNode{upSince: v.Liveness().Up[m.ID].Since}
+		homeless := row.Adopted || (!found && n.upSince == 0 && v.UsesHomes())
+		n.adoptable = row.Replicated() || homeless
 		switch p := c.peers[m.ID]; {
 		case m.ID == c.self:
 			n.reaches = c.reaches()
@@ -198,6 +200,8 @@ func (c *Cluster) updateAside(members []raftstore.Member) {
 	case decides:
 		was := slices.DeleteFunc(slices.Clone(c.aside.nodes), func(id string) bool { return c.peers[id] == nil })
 		c.aside = verdict{c.arbiter.decide(was, running, c.self, len(members), now, c.o.Heartbeat), now, now}
+	case len(running) < quorumOf(len(members)): // nobody could be elected
+		c.aside.heardAt = now
 	case now.Sub(c.aside.heardAt) > silentAfter*c.o.Heartbeat: // the election may need this node as its candidate
 		c.aside.nodes = nil
 	}

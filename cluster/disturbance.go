@@ -64,6 +64,7 @@ func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]ra
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	voters, beyond := 0, 0 // beyond counts the voters that may be going on without this node
+	excluded := false      // another member follows a leader that has marked this node down by now
 	for _, m := range members {
 		if m.Voter {
 			voters++
@@ -75,8 +76,10 @@ func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]ra
 		_, marked := up[m.ID]
 		failing := p.lastError != ""
 		disturbed = disturbed || (failing && marked) || c.peerDiskWait(p) >= stalledAfter
-		// Counting from the first failed heartbeat leaves out a pause of this process.
-		if m.Voter && failing && !p.ended && now.Sub(p.failedAt) > (silentAfter-2)*c.o.Heartbeat {
+		if !failing && p.state.Leader != nil && c.isLongUnreachable(c.peers[*p.state.Leader], now) {
+			excluded = true
+		}
+		if m.Voter && !p.ended && c.isLongUnreachable(p, now) {
 			beyond++
 		}
 	}
@@ -86,7 +89,13 @@ func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]ra
 		}
 		c.disturbedAt = now
 	}
-	c.isolated.Store(beyond >= quorumOf(voters))
+	c.isolated.Store(excluded || beyond >= quorumOf(voters))
+}
+
+// isLongUnreachable reports whether a member, which may be nil, has not responded for silentAfter. Counting from the first failed heartbeat
+// leaves out a pause of this process. The caller holds c.mu.
+func (c *Cluster) isLongUnreachable(p *peer, now time.Time) bool {
+	return p != nil && p.lastError != "" && now.Sub(p.failedAt) > (silentAfter-2)*c.o.Heartbeat
 }
 
 // holdLimit returns how long the node keeps the clients that it cannot serve. That is 0 once the other nodes may have replaced it.

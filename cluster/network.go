@@ -94,10 +94,11 @@ func (r *Replicator) sampleNetwork() {
 		if now.Sub(n.slowAt) > slowLinkMemory {
 			n.slowSamples = 0
 		}
+		backlogged := n.link.Up && !explained && n.queueAge > slowQueueAge
 		if c.isOnlyLinkBroken(id, p) { // a link that keeps breaking then has an alarm in between
 			n.slowSamples, n.slowAt = slowLinkSamples, now
 			n.slowText = fmt.Sprintf("The link from %s to %s has just been broken. Check that network for packet loss.", c.o.Node, p.name)
-		} else if n.link.Up && !explained && (p.roundTrip > slowRoundTrip || n.queueAge > slowQueueAge) {
+		} else if p.lastError == "" && (p.roundTrip > slowRoundTrip || backlogged) {
 			n.slowSamples++
 			n.slowAt = now
 			n.slowText = fmt.Sprintf("The round trip from %s to %s takes %v, and data waits %v for its acknowledgment, at %.1f Mbit/s. "+
@@ -136,7 +137,7 @@ func (c *Cluster) isBehindBrokenLink(id string) bool {
 
 // describeLink returns the summaries of the two alarms about the link to a member. Either may be empty. The caller holds c.mu.
 func (c *Cluster) describeLink(id string, p *peer) (broken, slow string) {
-	if p.lastError == "" && p.network.slowSamples >= slowLinkSamples {
+	if !c.isDown(p, time.Now()) && p.network.slowSamples >= slowLinkSamples {
 		slow = p.network.slowText
 	}
 	if c.isOnlyLinkBroken(id, p) {

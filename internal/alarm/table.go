@@ -199,7 +199,7 @@ var (
 	})
 	NodeAside = declare("node_aside", Definition{
 		Severity: Error, Title: "Node {subject} has stepped aside",
-		Scope: SubjectNode, Hides: []*Definition{ClusterNoLeader, MetadataStale, SubscriptionsRefused},
+		Scope: SubjectNode, Hides: []*Definition{CatchUpStalled, ClusterNoLeader, MetadataStale, SubscriptionsRefused},
 		Cause:  "A node serves no clients, because its link to another node is broken.",
 		Advice: "[A broken or slow link](../guides/node-failures.md#a-broken-or-slow-link)",
 	})

@@ -42,6 +42,10 @@ func newTimeline(h *history) (t timeline) {
 		t = append(t, disturbance{span{s.from, s.to + serviceBounds[c].recovery}, c, node})
 	}
 	for i, d := range h.disturbances {
+		if d.cause == wrongClock { // it never ends, and takes no service away
+			add(d.cause, d.node, d.span)
+			continue
+		}
 		if d.cause == aside { // its broken link covers its departure, and its return is like a restart
 			add(planned, d.node, span{d.to - answerTime, d.to})
 			continue
@@ -49,7 +53,7 @@ func newTimeline(h *history) (t timeline) {
 		alone := !h.unreplicated
 		for j, other := range h.disturbances {
 			isEffect := other.cause == aside && j > i
-			if i == j || isEffect || other.cause == wrongClock || d.cause == wrongClock {
+			if i == j || isEffect || other.cause == wrongClock {
 				continue
 			}
 			alone = alone && !d.overlaps(span{other.from, other.to + serviceBounds[other.cause].recovery})
@@ -65,7 +69,7 @@ func newTimeline(h *history) (t timeline) {
 		if h.unreplicated || (d.cause&isolating != 0 && d.to-d.from > orderKeptTime && !failsOver) {
 			add(outage, "", d.span)
 		}
-		if served := d.from + bounds.failover; alone && d.cause != wrongClock && served < d.to {
+		if served := d.from + bounds.failover; alone && served < d.to {
 			t = append(t, disturbance{span{d.from, served}, d.cause, d.node})
 			add(d.cause, d.node, span{d.to, d.to})
 		} else {

@@ -66,6 +66,9 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 		Now: now, Gap: min(now-l.followedAt, int64(stallLimit)), Stall: stall,
 	}
 	l.followedAt = now
+	if view.Unleased && v.Incarnation == 0 { // the peers owe nothing to a node that is marked down, and Overdue limits the wait
+		view.Gap = 0
+	}
 	for _, p := range v.Peers {
 		if p.Up && !p.Guest && !v.CutOff {
 			view.Awaited[p.ID] = p.Name

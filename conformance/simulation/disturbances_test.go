@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +47,12 @@ func TestLongBrokenLink(t *testing.T) {
 				w.t.Errorf("the alerts should blame only the link:\n%s", alerts)
 			}
 			repair()
+			for _, m := range w.members { // the node that returns serves as soon as it is ready
+				w.awaitReady(m)
+				c := w.connect(m, "first", true)
+				c.subscribe(fmt.Sprint("first/", m, toLeader), 1)
+				c.Leave()
+			}
 			w.awaitSettled()
 			w.awaitCalm()
 		}

@@ -208,11 +208,20 @@ func (m *Monitor) alertOf(a engine.Alarm) api.Trouble {
 		}
 		t.Message += ` Start the node, or check its network. If it is lost for good, run "lacewing ctl cluster force-leave ` + subject + `".`
 	case api.TroubleKindNoMajority:
-		t.Message = "The cluster has no quorum: too few nodes can reach each other and write to their disks, so settings cannot be changed. " +
-			"Start the nodes that are down, or repair the network or the disks. " +
+		t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed. " +
+			"Start the nodes that are down, or repair the network. " +
 			`Only if they are lost for good, run "lacewing ctl cluster recover --force" on one surviving node, which can lose recent changes.`
+		if slices.ContainsFunc(m.o.Engine.Alarms().List(), isDiskHung) {
+			t.Message = "The cluster has no quorum: too few nodes are running with a working disk, so settings cannot be changed. " +
+				"Repair the disks that hang, and start any node that is down."
+		}
 	}
 	return t
+}
+
+func isDiskHung(a engine.Alarm) bool {
+	d, _ := alarm.Lookup(a.ID)
+	return d == alarm.DiskHung
 }
 
 // definitionOf returns the definition of the alarm that an alert of the kind "alarm" shows.

@@ -66,7 +66,7 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 		Now: now, Gap: min(now-l.followedAt, int64(stallLimit)), Stall: stall,
 	}
 	l.followedAt = now
-	if view.Unleased && v.Incarnation == 0 { // the peers owe nothing to a node that is marked down, and Overdue limits the wait
+	if v.Incarnation == 0 { // the peers owe nothing to a node that is not marked up
 		view.Gap = 0
 	}
 	for _, p := range v.Peers {

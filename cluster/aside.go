@@ -157,14 +157,14 @@ func (c *Cluster) reaches() map[string]bool {
 	return all
 }
 
-// vouchedAt returns when a responding member last said that it reaches the member id, or zero if none says so. The caller holds c.mu.
-func (c *Cluster) vouchedAt(id string) (at time.Time) {
+// isReachedByPeer reports whether a responding member says that it reaches the member id. The caller holds c.mu.
+func (c *Cluster) isReachedByPeer(id string) bool {
 	for _, p := range c.peers {
-		if p.lastError == "" && p.state.Reaches != nil && (*p.state.Reaches)[id] && p.lastSeen.After(at) {
-			at = p.lastSeen
+		if p.lastError == "" && p.state.Reaches != nil && (*p.state.Reaches)[id] {
+			return true
 		}
 	}
-	return at
+	return false
 }
 
 // runningNodes returns the members that this node or one of its peers reaches. The caller holds c.mu.
@@ -180,7 +180,7 @@ func (c *Cluster) runningNodes(members []raftstore.Member, v raftstore.View) map
 			n.reaches = c.reaches()
 		case p != nil && p.lastError == "" && p.state.Reaches != nil:
 			n.reaches = *p.state.Reaches
-		case c.vouchedAt(m.ID).IsZero():
+		case !c.isReachedByPeer(m.ID):
 			continue
 		}
 		running[m.ID] = n

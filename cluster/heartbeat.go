@@ -177,7 +177,7 @@ func (c *Cluster) updateAlarms() (pending bool) {
 		failing := c.isDown(p, now) && p.lastError != ""
 		x := status{name: p.name, since: p.lastSeen}
 		if members[id] {
-			x.down = failing && (p.logged == loggedDown || c.vouchedAt(id).IsZero()) && !c.isOnlyLinkBroken(id, p)
+			x.down = failing && (p.logged == loggedDown || !c.isReachedByPeer(id)) && !c.isOnlyLinkBroken(id, p)
 			x.disk, x.aside = c.peerDiskWait(p), c.isAside(id)
 			x.broken, x.slow = c.describeLink(id, p)
 		}

@@ -275,7 +275,7 @@ type StoreStats struct {
 	Rewrites          int64         // bytes restaged to free space
 	Faults            int64         // failed writes and syncs
 	GroupSizes        Histogram     // changes per group commit
-	CommitTimes       Histogram     // microseconds from the first change of a group to its commit
+	CommitTimes       Histogram     // microseconds from when a group is due to its commit
 }
 
 // Histogram counts values in buckets whose bounds are powers of two. Counts[i] counts the values up to 1<<i that fit no

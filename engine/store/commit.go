@@ -41,8 +41,6 @@ type writer struct {
 	together engine.Position
 	booting  bool // Start is writing the boot record
 
-	deferredUntil time.Time // when the staged records are due, or zero; see deferral.go
-
 	watchedFile *watched // the newest segment
 	watchAt     time.Time
 
@@ -147,9 +145,6 @@ func (d *Disk) untilNextRound(now time.Time) time.Duration {
 	if !d.settleAt.IsZero() && !d.faulty && d.file != nil {
 		sooner(d.settleAt)
 	}
-	if !d.deferredUntil.IsZero() && !d.faulty {
-		sooner(d.deferredUntil)
-	}
 	if d.kickPending {
 		sooner(d.kickAt)
 	}
@@ -170,7 +165,9 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	d.mu.Lock()
 	asked := d.syncTo > d.durable
 	d.mu.Unlock()
-	d.takeDue(now, asked || final || d.faulty)
+	if _, deferred := d.deferredFrom(); !deferred || asked || final || d.faulty {
+		d.unsynced = d.take(d.unsynced)
+	}
 	if d.written < len(d.unsynced) {
 		d.o.FailPoint("append")
 		d.noteWrite(now)

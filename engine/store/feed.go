@@ -111,7 +111,7 @@ func (d *Disk) Convert(s LogState, r Replicator) (*Log, *Feed, error) {
 // endPlain is the committer's last act in a plain journal: it syncs what it has taken and finishes the current file.
 // What is staged from now on goes into the log.
 func (d *Disk) endPlain() error {
-	d.wanted.Store(true)
+	d.urge()
 	d.round(false)
 	if !d.faulty && d.file != nil {
 		if err := d.seal(); err != nil {
@@ -368,7 +368,7 @@ func (f *Feed) close() (err error) {
 		close(d.stopCommitter)
 		d.tasks.Wait()
 		d.cleaner.Wait()
-		d.lazy.Stop()
+		d.timer.Stop()
 	}
 	d.failed.Store(&errClosed)
 	f.SetPressed(false)

@@ -35,7 +35,9 @@ type group struct {
 	off     int64 // offset in its file, once it is written
 	first   int64 // when the first record was staged, by journal.now
 
-	deferrable int // how many of the records may wait for a later commit; see deferral.go
+	deferrable int  // how many of the records may wait for a later commit; see deferral.go
+	removals   int  // how many of them remove a delivery
+	pressing   bool // awake has been told that the group is not deferrable
 }
 
 func (g *group) payload() []byte      { return g.buf[groupHeaderSize:] }
@@ -52,12 +54,14 @@ func (g *group) grow(n int) {
 
 // journal collects staged records in groups. It is the part of a store that does no I/O.
 type journal struct {
-	now   func() int64 // monotonic time in nanoseconds
-	awake func()       // called with mu held when a group gets its first record, and when it stops being deferrable
+	now   func() int64          // monotonic time in nanoseconds
+	awake func(deferrable bool) // called with mu held when a group gets its first record, and when it stops being deferrable
 	// joined, if set, is called with mu held for records that a crash must not separate.
 	joined func(from, to engine.Position)
 
 	staged atomic.Uint64 // changed with mu held
+
+	schedule
 
 	mu        sync.Mutex
 	cur       *group   // the group that takes records, or nil
@@ -100,7 +104,16 @@ func (j *journal) beginMessages(size, limit int) *group {
 
 // complete ends the current group. The caller holds j.mu.
 func (j *journal) complete() {
+	j.press()
 	j.completed, j.size, j.cur = append(j.completed, j.cur), j.size+int64(len(j.cur.buf)), nil
+}
+
+// press ends the deferral of the current group. The caller holds j.mu.
+func (j *journal) press() {
+	if !j.cur.pressing && j.awake != nil {
+		j.cur.pressing = true
+		j.awake(false)
+	}
 }
 
 // messageSize returns the bytes of the variable fields in the record of m.
@@ -117,8 +130,8 @@ func (j *journal) endRecord() engine.Position {
 		return never
 	}
 	g.records++
-	if g.deferrable > 0 && g.records == g.deferrable+1 && j.awake != nil {
-		j.awake()
+	if g.records > g.deferrable {
+		j.press()
 	}
 	p := g.end()
 	if len(g.buf) >= groupTarget {
@@ -137,9 +150,9 @@ func (j *journal) fresh() *group {
 	} else {
 		g = &group{buf: make([]byte, groupHeaderSize, 16<<10)}
 	}
-	g.start, g.records, g.deferrable, g.bodies, g.first = engine.Position(j.staged.Load()), 0, 0, 0, j.now()
+	*g = group{buf: g.buf, start: j.Staged(), first: j.now()}
 	if j.awake != nil && !j.closed {
-		j.awake()
+		j.awake(true)
 	}
 	return g
 }
@@ -157,6 +170,7 @@ func (j *journal) take(list []*group) []*group {
 		j.cur = nil
 	}
 	j.countSmall(list[before:])
+	j.noteTaken(list[before:])
 	return list
 }
 
@@ -338,7 +352,13 @@ func (j *journal) PutGiven(session uint64, d *engine.StoredDelivery, name string
 
 // EndDelivery stages the removal of a delivery.
 func (j *journal) EndDelivery(session, seq uint64) engine.Position {
-	return j.pair(kindDeliveryEnd, session, seq)
+	g := j.beginRecord()
+	g.buf = appendPair(g.buf, kindDeliveryEnd, session, seq)
+	g.removals++
+	if g.removals > fewRecords {
+		return j.endRecord()
+	}
+	return j.endDeferrable()
 }
 
 // Recorded stages the receipt of PUBREC for a delivery.

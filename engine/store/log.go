@@ -245,7 +245,7 @@ func (l *Log) stageState(kind byte, s LogState) engine.Position {
 }
 
 // Flush starts to write the staged changes.
-func (l *Log) Flush() { l.d.wakeCommitter() }
+func (l *Log) Flush() { l.d.urge() }
 
 // Staged returns the mark of the last staged change.
 func (l *Log) Staged() engine.Position { return l.d.Staged() }

@@ -46,8 +46,6 @@ const (
 	minSegmentSize = 4 << 10
 	maxSegmentSize = 1 << 30
 
-	// lazyWriteDelay is how long a change stays in memory if nobody waits for its commit.
-	lazyWriteDelay = 50 * time.Millisecond
 	// markerDelay is how long after the last commit an idle store writes a marker.
 	markerDelay = 100 * time.Millisecond
 	// headerInterval is the least time between two updates of the segment header, unless the journal is replicated.
@@ -127,7 +125,6 @@ type Disk struct {
 	committed, refused atomic.Uint64
 	failed             atomic.Pointer[error] // the result of Err
 	warning            atomic.Pointer[error] // the result of Warning
-	wanted             atomic.Bool           // Want was called after the committer last took the staged changes
 	congested          atomic.Bool           // see Congested
 	loading            atomic.Bool           // the engine is still fetching the loaded state
 
@@ -140,17 +137,13 @@ type Disk struct {
 	size        atomic.Int64 // see segmentSize
 	stale       atomic.Bool  // see remeasure
 
-	wake          chan struct{} // wakes the committer
-	kick          chan struct{} // wakes the cleaner
-	stopCommitter chan struct{} // closed to stop the committer
-	stopCleaner   chan struct{} // closed to stop the cleaner
-	tasks         sync.WaitGroup
-	cleaner       sync.WaitGroup
-	handOver      chan chan error // asks the committer to end, because the journal becomes a Log
-	// lazy wakes the committer for changes that nobody waits for. armed is guarded by journal.mu.
-	lazy  *time.Timer
-	armed bool
-
+	wake            chan struct{} // wakes the committer
+	kick            chan struct{} // wakes the cleaner
+	stopCommitter   chan struct{} // closed to stop the committer
+	stopCleaner     chan struct{} // closed to stop the cleaner
+	tasks           sync.WaitGroup
+	cleaner         sync.WaitGroup
+	handOver        chan chan error // asks the committer to end, because the journal becomes a Log
 	loadOptions     engine.LoadOptions
 	loaded, started bool
 	unclean         bool // Close does not record a graceful shutdown
@@ -254,17 +247,9 @@ func open(o Options, lock io.Closer) *Disk {
 	d.pages.admit = d.admitPageFile
 	d.size.Store(o.SegmentSize)
 	opened := time.Now()
-	d.journal = &journal{now: func() int64 { return int64(time.Since(opened)) }, awake: d.arm}
+	d.journal = &journal{now: func() int64 { return int64(time.Since(opened)) }, awake: d.scheduleCommit}
 	d.stats.Durability, d.stats.MaxBytes = string(o.Durability), o.MaxBytes
 	return d
-}
-
-// arm schedules a write for changes that nobody waits for. The caller holds journal.mu.
-func (d *Disk) arm() {
-	if d.lazy != nil && !d.armed {
-		d.armed = true
-		d.lazy.Reset(lazyWriteDelay)
-	}
 }
 
 // Start starts the committer and the cleaner. It first commits a boot record, if the disk allows: without one, a crash
@@ -274,12 +259,9 @@ func (d *Disk) Start(c engine.StoreClient) {
 		panic("store: Start must be called once, after Load")
 	}
 	d.client, d.started = noop{}, true
-	d.lazy = time.AfterFunc(lazyWriteDelay, func() {
-		d.journal.mu.Lock()
-		d.armed = false
-		d.journal.mu.Unlock()
-		d.wakeCommitter()
-	})
+	d.journal.mu.Lock()
+	d.timer = time.AfterFunc(lazyWriteDelay, d.checkDue)
+	d.journal.mu.Unlock()
 	d.stageKind(kindBoot)
 	d.o.FailPoint("boot")
 	if f := d.feed.Load(); f != nil {
@@ -308,14 +290,6 @@ func (d *Disk) wakeCommitter() {
 	select {
 	case d.wake <- struct{}{}:
 	default:
-	}
-}
-
-// Want requests a prompt commit of everything up to p.
-func (d *Disk) Want(p engine.Position) {
-	if uint64(p) > d.committed.Load() && p != never {
-		d.wanted.Store(true)
-		d.wakeCommitter()
 	}
 }
 
@@ -348,7 +322,8 @@ func (d *Disk) Stats() engine.StoreStats {
 	w.mu.Unlock()
 	s.PageBytes = d.pages.Bytes()
 	s.Bytes += s.PageBytes
-	s.Staged, s.Committed = d.stagedAndDue(), d.Committed()
+	s.Committed = d.Committed()
+	s.Staged, _ = d.deferredFrom() // deferred records would make the disk look stalled
 	if d.started {
 		s.Live = d.client.Live() + livePages(d.client)
 	}
@@ -371,8 +346,8 @@ func (d *Disk) Close() error {
 			close(d.stopCommitter)
 			d.tasks.Wait()
 			d.cleaner.Wait()
-			if d.lazy != nil { // the Disk of a Log has none
-				d.lazy.Stop()
+			if d.timer != nil { // the Disk of a Log has none
+				d.timer.Stop()
 			}
 		} else if d.file != nil {
 			_ = d.file.Close() // nothing was written, so the error does not matter

@@ -136,6 +136,7 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 		p.roundTrip = p.stream.timing.roundTrip
 		p.clock.update(p.stream.timing, c.wallTime())
 	}
+	c.noteRoundTrip(s.Id, p)
 	if s.Boot != nil {
 		if p.boot != "" && p.boot != *s.Boot {
 			c.log.Warn("node has restarted", "peer_node", p.name, "version", s.Version)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,8 +21,11 @@ const (
 	slowLinkMemory  = 15 * time.Second
 )
 
-// traffic counts the bytes on the connections to one node.
-type traffic struct{ sent, received atomic.Int64 }
+// traffic holds the measurements of one node that are used without Cluster.mu.
+type traffic struct {
+	sent, received atomic.Int64 // bytes on all connections
+	leastRoundTrip atomic.Int64
+}
 
 // measurements is what this node has measured about a peer. Cluster.mu guards it.
 type measurements struct {
@@ -31,6 +35,8 @@ type measurements struct {
 
 	sentRate, receivedRate float64
 	queueAge               time.Duration
+
+	roundTrips [8]time.Duration // of the latest heartbeats, newest first
 
 	slowSamples int
 	slowAt      time.Time
@@ -45,6 +51,19 @@ func (m *mux) trafficOf(id string) *traffic {
 		m.traffic[id] = &traffic{}
 	}
 	return m.traffic[id]
+}
+
+// noteRoundTrip records the round trip of a heartbeat. The caller holds c.mu.
+func (c *Cluster) noteRoundTrip(id string, p *peer) {
+	latest := p.network.roundTrips[:]
+	copy(latest[1:], latest)
+	latest[0] = p.roundTrip
+	c.mux.trafficOf(id).leastRoundTrip.Store(int64(slices.Min(latest)))
+}
+
+// leastRoundTrip returns the shortest recent round trip to a node. Unlike the average, it hardly grows when the CPUs are busy.
+func (c *Cluster) leastRoundTrip(id string) time.Duration {
+	return time.Duration(c.mux.trafficOf(id).leastRoundTrip.Load())
 }
 
 // countToward has c count its bytes from now on. The engine counts those of a link, because it may use the socket directly.

@@ -33,14 +33,15 @@ const (
 
 // cluster is a set of nodes on a simulated network. Its methods are called from the test's goroutine, inside a bubble.
 type cluster struct {
-	t       testing.TB
-	rand    *rand.Rand
-	ids     []string
-	options store.Options
-	hold    atomic.Int64 // see Options.HoldLimit
-	disks   map[string]*disk
-	logger  *slog.Logger
-	tasks   sync.WaitGroup
+	t         testing.TB
+	rand      *rand.Rand
+	ids       []string
+	options   store.Options
+	hold      atomic.Int64 // see Options.HoldLimit
+	roundTrip atomic.Int64 // see Options.RoundTrip
+	disks     map[string]*disk
+	logger    *slog.Logger
+	tasks     sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
 	nodes   map[string]*Node
@@ -98,6 +99,7 @@ func (c *cluster) startAll() {
 func (c *cluster) start(id string) *Node {
 	o := Options{Node: id, Dir: copiesDir, Store: c.options, Heartbeat: heartbeat, Logger: c.logger.With("node", id)}
 	o.Store.FS, o.Store.Logger = c.disks[id], o.Logger
+	o.RoundTrip = func(string) time.Duration { return time.Duration(c.roundTrip.Load()) }
 	o.HoldLimit = func() time.Duration { return time.Duration(c.hold.Load()) }
 	o.Unusable = func(_ string, err error) {
 		c.mu.Lock()

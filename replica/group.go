@@ -98,6 +98,7 @@ type group struct {
 	dropped   int64
 	essential bool // the leader's last message had flagEssential
 
+	pipeline
 	election
 	repair
 	journal *Journal // from newJournal until its Close
@@ -114,6 +115,7 @@ type pastConfig struct {
 type write struct {
 	mark      engine.Position
 	responses []*pb.Message
+	stagedAt  time.Time
 }
 
 // newGroup restores a group from its log. controls are the log's entries other than batches.
@@ -230,6 +232,7 @@ func (g *group) tick() {
 	if j := g.host(); j != nil {
 		g.reconcile(j)
 		g.checkQuorum(j)
+		g.measureQuorum()
 		g.relieveFollowers(j)
 		g.planRepair()
 	}
@@ -398,7 +401,7 @@ func (g *group) store(m *pb.Message, also []*pb.Message) {
 		g.log.Flush()
 	}
 	if responses := append(also, m.GetResponses()...); len(responses) > 0 {
-		g.writes = append(g.writes, write{mark, responses})
+		g.writes = append(g.writes, write{mark, responses, g.now})
 		g.deliverWritten()
 	}
 }
@@ -430,6 +433,9 @@ func (g *group) setBase(p store.Point, needs uint64) {
 func (g *group) deliverWritten() {
 	written, n := g.log.Written(), 0
 	for ; n < len(g.writes) && g.writes[n].mark <= written; n++ {
+		if took := g.now.Sub(g.writes[n].stagedAt); took > 0 {
+			g.noteWriteTime(took)
+		}
 		g.deliver(g.writes[n].responses)
 	}
 	g.writes = slices.Delete(g.writes, 0, n)

@@ -364,8 +364,7 @@ func (j *Journal) advance() {
 	if j.quorumErr != nil {
 		g.checkQuorum(j)
 	}
-	// As in a plain journal, the changes that arrive during one commit form the next.
-	if j.due && len(j.batches) == 0 && g.log.Staged()-g.log.Written() < maxUnwritten {
+	if j.due && g.log.Staged()-g.log.Written() < maxUnwritten && g.mayPropose(len(j.batches)) {
 		j.propose()
 	}
 	if p := j.discard; p != nil {

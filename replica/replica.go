@@ -68,6 +68,8 @@ type Options struct {
 
 	// HoldLimit, if set, returns how long a Journal without a quorum reports that through Holding instead of Err. It must not block.
 	HoldLimit func() time.Duration
+	// RoundTrip, if set, returns the round-trip time of the network to a node, without queuing. It must not block.
+	RoundTrip func(node string) time.Duration
 
 	// Changed, if set, is called when a role, a membership or a quorum changes. It must not block or call the Node.
 	Changed func()

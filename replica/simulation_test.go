@@ -134,6 +134,9 @@ func simulate(t *testing.T, seed uint64, p plant, total counts) error {
 	}
 	s.wanted = s.ids[:copies]
 	s.options.SegmentSize = 4 << 10
+	if seed%2 == 0 { // several proposals are then in flight
+		s.roundTrip.Store(int64(heartbeat / 2))
+	}
 	s.startAll()
 	defer s.shutDown()
 	for step := 0; step < 1500 && s.violated == nil; step++ {

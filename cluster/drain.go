@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -16,9 +15,7 @@ import (
 )
 
 const (
-	drainPageSize    = 256 // sessions that one node is asked to adopt at a time
-	drainPageTimeout = 60 * time.Second
-	drainInterval    = 200 * time.Millisecond // between two rounds
+	drainInterval = 200 * time.Millisecond // between two rounds
 	// outboxGrace is how long a drain waits for web hooks and bridges that deliver nothing. Their queues cannot move to
 	// another node, but they stay on disk.
 	outboxGrace = 5 * time.Second
@@ -216,7 +213,7 @@ func (d *Drain) moveStreams(ctx context.Context) (moved int) {
 	for _, s := range all {
 		counts[s.Home]++
 	}
-	failure := errors.New("all other nodes are down")
+	failure := errNoTargets
 	adopts := func(target, name string) bool {
 		_, err := d.distribute(ctx, []string{engine.StreamClientID(name)}, []string{target})
 		if err != nil {
@@ -346,75 +343,4 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 	}
 	s.Done = s.Sessions+forNodes+wills == 0 && (outbound == 0 || !awaitOutboxes) && (s.Delayed == 0 || !d.canMoveDelayed())
 	return s
-}
-
-// A disconnectFunc disconnects a page of clients and returns the sessions to move; see [engine.Engine.RedirectClients].
-type disconnectFunc func(ctx context.Context, from string) (clientIDs []string, next string, err error)
-
-// moveSessions goes through all sessions once, and returns how many the other nodes adopted and the first failure.
-func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (moved int, failure error) {
-	if !d.c.HasLiveness() { // only in the first moments of a cluster
-		return 0, errors.New("the leader has not yet recorded which nodes are up")
-	}
-	for from := ""; ctx.Err() == nil; {
-		clientIDs, next, err := disconnect(ctx, from)
-		if err != nil || next == "" {
-			return moved, errors.Join(failure, err)
-		}
-		from = next
-		for len(clientIDs) > 0 && ctx.Err() == nil {
-			targets := d.targets()
-			if len(targets) == 0 {
-				return moved, errors.New("all other nodes are down")
-			}
-			// A target that refuses its part, because it is draining too, must not be offered the same sessions forever.
-			rand.Shuffle(len(targets), func(i, k int) { targets[i], targets[k] = targets[k], targets[i] })
-			page := clientIDs[:min(len(clientIDs), drainPageSize*len(targets))]
-			clientIDs = clientIDs[len(page):]
-			n, err := d.distribute(ctx, page, targets)
-			moved += n
-			if failure == nil {
-				failure = err
-			}
-		}
-	}
-	return moved, ctx.Err()
-}
-
-// distribute asks each target to adopt an equal part of the sessions.
-func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (moved int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, drainPageTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	var failures []string
-	for i, target := range targets {
-		part := clientIDs[len(clientIDs)*i/len(targets) : len(clientIDs)*(i+1)/len(targets)]
-		if len(part) == 0 {
-			continue
-		}
-		wg.Go(func() {
-			answer, failure := homeCalls{d.c, d.home}.adopt(ctx, target, part)
-			mu.Lock()
-			defer mu.Unlock()
-			node := d.c.nameOf(d.c.store.Load().View().HostOf(target))
-			if failure != nil {
-				failures = append(failures, fmt.Sprintf("cannot move sessions to %s: %s", cmp.Or(node, target), describeError(failure)))
-				return
-			}
-			moved += len(part) - len(answer.Left)
-			if answer.MissingBytes > 0 {
-				failures = append(failures, fmt.Sprintf("a long queue or a stream stays on this node, because the store of %s lacks %d MB for it "+
-					"(raise its store.max_bytes, or shorten the queue)", node, (answer.MissingBytes-1)>>20+1))
-			} else if len(answer.Left) > 0 {
-				failures = append(failures, node+" has not accepted all sessions that it was offered (it may be rejecting clients)")
-			}
-		})
-	}
-	wg.Wait()
-	if failures == nil {
-		return moved, nil
-	}
-	slices.Sort(failures) // the text is a line of progress, which is printed whenever it changes
-	return moved, errors.New(strings.Join(failures, "; "))
 }

@@ -446,7 +446,7 @@ func brokerKeys() []Key {
 		{Name: "broker.sys_mosquitto", Type: Flag, Default: "off", Hot: true, App: "emqx", Unlisted: true,
 			Doc: "Whether the node also publishes mosquitto's status topics under $SYS/broker/, at the interval broker.sys_interval."},
 		{Name: "broker.shared_subscription_strategy", Type: Enum, Enum: shareStrategies, Default: "random", Hot: true, App: "emqx",
-			Doc: "How the recipient of a message is chosen in a shared subscription group: random, round_robin, sticky (the same member for as long as it is connected), hash (by the publisher's client ID) or hash_topic (by the topic). The first two prefer members that can take a message at once. The others keep the order and wait for a slow member. Use the same value on all nodes."},
+			Doc: "How the recipient of a message is chosen in a shared subscription group: random, round_robin, local (preferably on the publisher's node), sticky (the same member for as long as it is connected), hash (by the publisher's client ID) or hash_topic (by the topic). The first three prefer members that can take a message at once. The others keep the order and wait for a slow member. Use the same value on all nodes."},
 		{Name: "broker.shared_subscription_groups", Type: String, Check: checkGroupStrategies, Hot: true, App: "emqx", Unlisted: true,
 			Doc: "Strategies of individual share groups, for example workers=round_robin,ingest=hash_topic. Use the name $queue for $queue/ subscriptions. Other groups use broker.shared_subscription_strategy."},
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-var shareStrategies = []string{"random", "round_robin", "sticky", "hash", "hash_topic"}
+var shareStrategies = []string{"random", "round_robin", "local", "sticky", "hash", "hash_topic"}
 
 // GroupStrategies returns the strategies of individual share groups, by group name.
 func (c *Config) GroupStrategies() map[string]string {

@@ -17,18 +17,19 @@ var ErrBadSetting = errors.New("invalid setting")
 // SharedStrategy selects the member of a shared subscription that receives a message.
 type SharedStrategy string
 
-// The strategies of shared subscriptions. The first two prefer members that can send a message at once. The others wait
+// The strategies of shared subscriptions. The first three prefer members that can send a message at once. The others wait
 // for a slow member.
 const (
 	SharedRandom     SharedStrategy = "random"      // a random member
 	SharedRoundRobin SharedStrategy = "round_robin" // each member in turn
+	SharedLocal      SharedStrategy = "local"       // a random member, on the publisher's node if one has room there
 	SharedSticky     SharedStrategy = "sticky"      // the same member until it leaves
 	SharedHash       SharedStrategy = "hash"        // by a hash of the publisher's client ID
 	SharedHashTopic  SharedStrategy = "hash_topic"  // by a hash of the topic
 )
 
 func (s SharedStrategy) valid() bool {
-	return s == SharedRandom || s == SharedRoundRobin || s.keepsOrder()
+	return s == SharedRandom || s == SharedRoundRobin || s == SharedLocal || s.keepsOrder()
 }
 
 // hashes reports whether s chooses the member by a hash.
@@ -37,7 +38,7 @@ func (s SharedStrategy) hashes() bool { return s == SharedHash || s == SharedHas
 // keepsOrder reports whether s ties a message to one member, however slow that member is.
 func (s SharedStrategy) keepsOrder() bool { return s == SharedSticky || s.hashes() }
 
-const strategyNames = "random, round_robin, sticky, hash or hash_topic"
+const strategyNames = "random, round_robin, local, sticky, hash or hash_topic"
 
 // DenyAction selects what happens when the access rules deny a PUBLISH.
 type DenyAction string

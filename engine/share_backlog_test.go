@@ -379,10 +379,8 @@ func (c *groupScene) wantEach(mayRepeat int, members ...*roamer) {
 	for _, r := range members {
 		all = append(all, r.got...)
 	}
-	total := len(all)
-	slices.Sort(all)
-	if n := len(slices.Compact(all)); n != c.sent || total-n > mayRepeat {
-		c.t.Errorf("the members got %d of %d messages, and %d repetitions", n, c.sent, total-n)
+	if n := len(slices.Compact(slices.Sorted(slices.Values(all)))); n != c.sent || len(all)-n > mayRepeat {
+		c.t.Errorf("the members got %d of %d messages, and %d repetitions: %v", n, c.sent, len(all)-n, all)
 	}
 }
 
@@ -444,6 +442,8 @@ func TestTemporaryMembersQueueSurvivesCrash(t *testing.T) {
 		node := v.node()
 		p.giveUp()
 		c.crash(node, 0)
+		synctest.Wait() // a crash may repeat the page that is being handed on in the background
+		testkit.Must(c.t, c.nodes[node].m.CommitAll())
 		c.crash(node, 0)
 		c.back(node)
 		if _, exists := c.nodes[node].e.Session("temporary"); exists {
@@ -591,4 +591,21 @@ func TestUnsubscribedMemberPassesItsQueue(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLocalStrategy(t *testing.T) {
+	withGroups(t, 2, 64<<20, engine.SharedLocal, func(c *groupScene) {
+		const n, window = 20, 4
+		near, far := c.member("near", 0, "$share/g/#"), c.member("far", 1, "$share/g/#")
+		for i := range n {
+			c.send(0, 1, 0, "t")
+			c.consume(i+1, near)
+		}
+		c.send(0, n, 0, "t") // the near member is slow
+		c.consume(n-window, far)
+		c.consume(n+window, near)
+		near.giveUp()
+		c.send(0, window, 0, "t")
+		c.consume(n, far)
+	})
 }

@@ -11,7 +11,7 @@ import (
 // A share group has no queue of its own. Its backlog waits in the queues of its members, called holders, where it is
 // limited, persisted and moved like any other delivery. This file passes that backlog to the members that can send it.
 //
-// With the strategies random and round_robin, a group keeps this invariant on each node:
+// With the strategies random, round_robin and local, a group keeps this invariant on each node:
 //
 //	While a holder has an unsent message of the group, no connected member has room.
 //
@@ -255,8 +255,14 @@ func (b *Batch) offerToReady(k *fanout, g *shareGroup, f memberFilter) bool {
 	f.ready, f.localOnly = true, k.crossed
 	// What the members of such a node have no room for would return when they disconnect, so it gets the backlog in rations.
 	f.noVolatileNodes = g.persistentHere && k.m.QoS > 0 && len(g.holders) > 0
+	prefersLocal := g.applied == SharedLocal && !f.noNodes
+	f.noNodes = f.noNodes || prefersLocal
 	for !g.allBusy {
 		u, _ := g.pick(b, k.m, &f)
+		if u == nil && prefersLocal {
+			prefersLocal, f.noNodes = false, false
+			continue
+		}
 		if u == nil {
 			g.allBusy = !k.crossed && len(f.not) == 0 && !f.narrowed
 			return false

@@ -499,7 +499,7 @@ func (r *Registry) applyOrder(p HomeReport) {
 	case OrderDiscard:
 		if !r.o.Sessions.PostponeDiscard(p.ClientID, p.Fence) && r.o.Sessions.Discard(p.ClientID, p.Fence) {
 			r.stats.discarded.Add(1)
-			r.log.Info("session discarded: the client has a newer session on another node", "clientid", p.ClientID)
+			r.log.Debug("session discarded: the client has a newer session on another node", "clientid", p.ClientID)
 		}
 	case OrderPublishWill, OrderDropWill:
 		r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == OrderPublishWill)

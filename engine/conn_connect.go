@@ -569,15 +569,6 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		e.terminate(b, o.orphan, o.reason)
 	}
 	e.router.updateMemberships(b, s)
-	recordLater := c.beginRecord(b)
-	if c.link != nil {
-		hs.greeting = c.linkGreeting(b, o.present)
-	}
-	c.mu.Lock()
-	if !c.ended.Load() {
-		c.sendConnack(b, hs, z, o.present)
-	}
-	c.mu.Unlock()
 	if c.keepAlive > 0 {
 		e.setTimer(&c.timer, b.now+c.keepAliveTimeout())
 	} else {
@@ -586,9 +577,15 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 			t.KeepAlive()
 		}
 	}
-	if recordLater {
-		e.setTimer(&c.timer, b.now+int64(recordDelay))
+	c.beginRecord(b)
+	if c.link != nil {
+		hs.greeting = c.linkGreeting(b, o.present)
 	}
+	c.mu.Lock()
+	if !c.ended.Load() {
+		c.sendConnack(b, hs, z, o.present)
+	}
+	c.mu.Unlock()
 	if c.ofClient() {
 		if !o.present {
 			b.counts[SessionsCreated]++

@@ -27,20 +27,21 @@ func (r connRecord) stored() bool { return r.number != 0 }
 // isConnRecord reports whether x is a connection record.
 func (x *StoredSession) isConnRecord() bool { return x.Expiry == 0 && x.Departure == nil }
 
-// beginRecord records a new connection if it needs that. later tells the caller to set the timer for recordDelay.
-func (c *Conn) beginRecord(b *Batch) (later bool) {
+// beginRecord records a new connection if it needs that, or sets its timer to do so later.
+func (c *Conn) beginRecord(b *Batch) {
 	if !c.needsRecord() {
-		return false
+		return
 	}
 	c.mu.Lock()
 	withWill := c.recordedWill() != nil
-	later = !withWill && len(b.e.hooks.Load().clientDisconnected) > 0
-	c.recordDue = later
+	c.recordDue = !withWill && len(b.e.hooks.Load().clientDisconnected) > 0
+	if c.recordDue {
+		b.e.setTimer(&c.timer, b.now+int64(recordDelay))
+	}
 	c.mu.Unlock()
 	if withWill {
-		later = b.stage(c.putRecord(b)) == 0
+		b.stage(c.putRecord(b))
 	}
-	return later
 }
 
 // updateRecord records the will that the client has just changed.

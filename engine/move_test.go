@@ -471,7 +471,7 @@ func (r *roamer) await() {
 	r.m.until("CONNACK for "+r.id, func() bool { r.work(); return r.connacked || r.f.closed() })
 }
 
-// subscribe returns when the SUBACK has arrived. Before that, the goroutine of the CONNECT may still have to send the route.
+// subscribe returns when the SUBACK has arrived.
 func (r *roamer) subscribe(filter string, qos packet.QoS) {
 	r.m.t.Helper()
 	r.anyOrder = r.anyOrder || strings.HasPrefix(filter, "$share/")

@@ -40,6 +40,7 @@ type Batch struct {
 	receipt   receipt             // publisher of the next injected message, if it has a receipt
 	willOf    int64               // the number of the connection whose will is being injected, or 0
 	wanted    Position            // highest store position that anything in this round waits for
+	pressing  bool                // more than an answer to a peer waits for the input of the current link; see parseLink
 
 	topics      *topicCache    // match results by topic; nil until first used
 	cacheMisses int            // misses of that cache during the current read
@@ -214,12 +215,16 @@ func (b *Batch) finish() {
 
 // want asks the store to commit everything that this round waits for.
 func (b *Batch) want() {
-	store := b.e.durable.store
-	store.Want(b.wanted)
-	if store.Committed() >= b.wanted { // releaseCommitted may have run before the waiters were registered
-		b.e.Progress()
-	}
+	b.e.durable.store.Want(b.wanted)
+	b.e.checkCommitted(b.wanted)
 	b.wanted = 0
+}
+
+// checkCommitted follows the registration of waiters for the position at, because releaseCommitted may have run before that.
+func (e *Engine) checkCommitted(at Position) {
+	if e.durable.store.Committed() >= at {
+		e.Progress()
+	}
 }
 
 // manyTouched is the number of connections with pending output at which they are written before the round ends, because

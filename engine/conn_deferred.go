@@ -18,6 +18,8 @@ type deferred struct {
 	list []wait
 	head int // index in list of the first waiting packet
 	off  int // offset of that packet in buf
+
+	requests int // how many of the waiting packets are from sendToPeer
 }
 
 // spareDeferred holds empty queues. A publisher that waits for its acknowledgments needs a new one for each commit.
@@ -26,14 +28,15 @@ var spareDeferred = sync.Pool{New: func() any { return new(deferred) }}
 // wait describes one deferred packet. The packet is sent when the store has committed position at. A SUBACK also waits
 // until the other nodes know the new routes.
 type wait struct {
-	at    Position
-	know  uint64            // route version that the other nodes must have acknowledged
-	round uint64            // the round of paging out that must have ended
-	end   int               // offset in buf at which the packet ends
-	kind  packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries
-	code  packet.ReasonCode // set if the message is rejected
-	id    uint16
-	m     *refMessage // for a PUBREC, a reference to the message if it can still be revoked
+	at        Position
+	know      uint64            // route version that the other nodes must have acknowledged
+	round     uint64            // the round of paging out that must have ended
+	end       int               // offset in buf at which the packet ends
+	kind      packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries
+	code      packet.ReasonCode // set if the message is rejected
+	id        uint16
+	isRequest bool        // see sendToPeer
+	m         *refMessage // for a PUBREC, a reference to the message if it can still be revoked
 }
 
 // queueAt queues a packet that must wait until the store has committed position at. c.mu is held.
@@ -44,6 +47,19 @@ func (c *Conn) sendAt(b *Batch, at Position, p []byte) {
 	c.mu.Lock()
 	c.queueWait(b, wait{at: at}, p)
 	c.mu.Unlock()
+}
+
+// sendToPeer sends a request or a sync packet on a link. These packets keep their order, but depend on no commit, so they pass the
+// deferred answers. Otherwise each new route would wait for the messages that the link has just brought.
+func (c *Conn) sendToPeer(b *Batch, p []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.wait == nil || (c.ready && c.wait.requests == 0) {
+		c.queue(b, p)
+		return
+	}
+	c.wait.requests++
+	c.queueWait(b, wait{isRequest: true}, p)
 }
 
 // queueWait appends p to the output. It defers p instead if the conditions in w are not yet met or earlier packets are
@@ -283,6 +299,9 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	for q.head < len(q.list) && q.list[q.head].at <= committed && q.list[q.head].know <= known && q.list[q.head].round <= round {
 		w := &q.list[q.head]
 		c.afterSend(w.kind)
+		if w.isRequest {
+			q.requests--
+		}
 		subscribed = subscribed || w.kind == packet.TypeSuback
 		if w.m != nil {
 			w.m.Unref()

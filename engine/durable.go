@@ -207,7 +207,9 @@ func (s *Session) eachStored(f func(*slot)) {
 
 // putSub stages the subscription u of s. old is the subscription that u replaces, or nil. s.mu is held.
 func (s *Session) putSub(b *Batch, u, old *sub) {
-	if d := s.persisted.Load(); s.isPersistent() && !s.dead {
+	if s.isPersistent() && u.repeats(old) { // most clients subscribe again on each connection
+		b.stage(s.storedTo())
+	} else if d := s.persisted.Load(); s.isPersistent() && !s.dead {
 		d.last = b.stage(b.e.durable.store.PutSubscription(d.number, u.record()))
 		if f := u.feed; f != nil {
 			f.noted = f.given
@@ -219,6 +221,11 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 		d.subs += size
 		b.e.durable.live.Add(size)
 	}
+}
+
+// repeats reports whether u replaces old without changing its stored form. The session's mu is held.
+func (u *sub) repeats(old *sub) bool {
+	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil
 }
 
 // record returns the stored form of u. The session's mu is held.
@@ -295,7 +302,7 @@ func (s *Session) putDelivery(b *Batch, d *persistedState, sl *slot) {
 			d.barriers = append(d.barriers, g)
 		}
 		if s.conn.Load() != nil {
-			b.e.listBlocked(s, d)
+			b.listBlocked(s, d)
 		}
 	}
 }
@@ -390,6 +397,16 @@ func (s *Session) storedTo() Position {
 	return 0
 }
 
+// restsAt returns a position after all records of the session, including the one that has ended it.
+func (v sessionView) restsAt() Position {
+	s := v.session
+	du := &s.e.durable
+	if s.dead || !s.isPersistent() {
+		return du.store.Staged()
+	}
+	return max(s.storedTo(), du.started)
+}
+
 // barrierOf returns the index of a delivery's barrier, and whether it has one.
 func (d *persistedState) barrierOf(seq uint64) (int, bool) {
 	i, ok := d.barrierAt(seq)
@@ -439,7 +456,7 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	committed := b.e.durable.store.Committed()
 	if at := d.idFreeAt(seq); at > committed {
 		b.wanted = max(b.wanted, at)
-		b.e.listBlocked(s, d)
+		b.listBlocked(s, d)
 		return false
 	}
 	i, ok := d.barrierOf(seq)
@@ -449,7 +466,7 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	g := &d.barriers[i]
 	end := Position(g.m.EndedAt.Load())
 	if end == 0 || end > committed || g.at > committed {
-		b.e.listBlocked(s, d)
+		b.listBlocked(s, d)
 		return false
 	}
 	d.removeBarrier(i)
@@ -462,12 +479,13 @@ func (q sessionEdit) awaitsCommit(sl *slot) bool {
 }
 
 // listBlocked makes releaseCommitted resume the deliveries of s. s.mu is held.
-func (e *Engine) listBlocked(s *Session, d *persistedState) {
+func (b *Batch) listBlocked(s *Session, d *persistedState) {
+	b.pressing = true
 	if d.listed {
 		return
 	}
 	d.listed = true
-	du := &e.durable
+	du := &b.e.durable
 	du.mu.Lock()
 	du.blocked = append(du.blocked, s)
 	du.mu.Unlock()

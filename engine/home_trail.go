@@ -34,6 +34,8 @@ var errTrail = fmt.Errorf("%w: the will or the messages of its previous connecti
 type trails struct {
 	e *Engine
 	n atomic.Int64 // the length of of
+	// endedAt is a position after the links' records of the trails that have ended. A crash before its commit repeats their messages.
+	endedAt atomic.Uint64
 
 	mu     sync.Mutex // a leaf lock
 	of     trailIndex
@@ -267,6 +269,9 @@ func (t *trails) sweep(before int64) {
 			h.Forget(x.clientID, x.fence)
 		}
 	}
+	if at := t.endedAt.Load(); at != 0 {
+		t.e.durable.store.Want(Position(at))
+	}
 }
 
 // remove removes a trail unless it has changed, and reports whether it did.
@@ -275,6 +280,9 @@ func (t *trails) remove(x namedTrail) bool {
 	defer t.mu.Unlock()
 	if current, _ := t.of.Get(x.clientID); current != x.trail {
 		return false
+	}
+	if store := t.e.durable.store; store != nil {
+		t.endedAt.Store(uint64(store.Staged()))
 	}
 	t.of.Delete(x.clientID)
 	t.n.Store(int64(t.of.Len()))

@@ -293,7 +293,7 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 		c.link.feeding.Store(true)
 		defer c.link.feeding.Store(false)
 	}
-	next := c.parse(b, p)
+	next := c.parseLink(b, p)
 	sent, bytes, published = b.counts[PacketsSent]-sent, b.counts[BytesSent]-bytes, b.counts[PacketsPublishSent]-published
 	if len(p) > 0 { // a partial packet counts as activity, and parsing may have taken long
 		now := b.e.time()
@@ -308,5 +308,28 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	b.counts[PacketsSent] += sent
 	b.counts[BytesSent] += bytes
 	b.counts[PacketsPublishSent] += published
+	return next
+}
+
+// A patientStore can let a few records wait briefly for another commit.
+type patientStore interface{ WantSoon(Position) }
+
+// parseLink is parse for feedLink. A peer keeps each message until it is acknowledged, and its publisher does not wait for that. The
+// acknowledgment therefore needs no commit of its own, unless a delivery or a SUBACK waits for the same input.
+func (c *Conn) parseLink(b *Batch, p []byte) Next {
+	store, ok := b.e.durable.store.(patientStore)
+	if !ok || c.link == nil {
+		return c.parse(b, p)
+	}
+	before := b.wanted
+	b.pressing = false
+	next := c.parse(b, p)
+	if b.pressing {
+		b.wanted = max(b.wanted, b.e.durable.store.Staged()) // an answer cannot pass the earlier ones
+	} else if b.wanted > before {
+		store.WantSoon(b.wanted)
+		b.e.checkCommitted(b.wanted)
+		b.wanted = before
+	}
 	return next
 }

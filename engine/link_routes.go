@@ -132,7 +132,7 @@ func (n routeNode) Send(p *routesync.Peer, id uint16, names []string, exists boo
 	c := connOfRoutes(p)
 	if !exists {
 		u := packet.Unsubscribe{PacketID: id, Filters: names}
-		c.send(n.b, u.Append(nil, packet.V5))
+		c.sendToPeer(n.b, u.Append(nil, packet.V5))
 		return
 	}
 	s := packet.Subscribe{PacketID: id}
@@ -141,7 +141,7 @@ func (n routeNode) Send(p *routesync.Peer, id uint16, names []string, exists boo
 	for _, name := range names {
 		s.Filters = append(s.Filters, packet.Subscription{Filter: name, QoS: 2, RetainAsPublished: true, RetainHandling: packet.RetainSendNever})
 	}
-	c.send(n.b, s.Append(nil, packet.V5))
+	c.sendToPeer(n.b, s.Append(nil, packet.V5))
 }
 
 func connOfRoutes(p *routesync.Peer) *Conn { return p.Conn.(peerConn).c }
@@ -260,6 +260,7 @@ func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 
 // subscribeLink handles the filter f of the SUBSCRIBE p from the peer.
 func (c *Conn) subscribeLink(b *Batch, p *packet.Subscribe, f packet.Subscription) packet.ReasonCode {
+	b.pressing = true
 	state := groupStateOf(p) // zero unless it is a share group
 	x, ok := routeSubscription(f.Filter)
 	if !ok {

@@ -11,7 +11,7 @@ const syncTopic = LinkPrefix
 func (c *Conn) sendSync(b *Batch, kind byte, body []byte) {
 	b.origin = packet.Properties(b.origin[:0]).AddUser(originSync, string(kind))
 	p := packet.Publish{Topic: []byte(syncTopic), Payload: body, Properties: b.origin}
-	c.send(b, p.Append(nil, c.version))
+	c.sendToPeer(b, p.Append(nil, c.version))
 }
 
 // handleSync handles a sync packet from another node.

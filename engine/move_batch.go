@@ -74,7 +74,7 @@ func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer,
 	for i, j := range jobs {
 		offers[i] = MoveOffer{MoveState: j.state, Busy: j.err != nil}
 	}
-	return offers, e.await(ctx, e.durable.store.Staged())
+	return offers, e.await(ctx, e.moves.offeredTo(jobs))
 }
 
 // size returns the approximate size of st in bytes.

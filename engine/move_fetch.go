@@ -291,28 +291,22 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	return s, packet.Success
 }
 
-// awaitRoutes waits until node and all other nodes that are up have acknowledged the given route version. It gives up when those that
-// are behind have acknowledged nothing for moveWait.
-func (m *moves) awaitRoutes(ctx context.Context, node string, version uint64) error {
-	l := &m.e.links
+// awaitRoutes waits until the old home has acknowledged the given route version, because its departure is its cut. Third nodes send
+// through the stub until they have the routes too. It gives up when the old home has acknowledged nothing for moveWait.
+func (m *moves) awaitRoutes(ctx context.Context, oldHome string, version uint64) error {
 	answers, since := uint64(0), time.Now()
 	for {
-		knows, n := false, uint64(0)
-		for _, c := range l.connected() {
-			if routes := c.link.routes.Status(); routes.Has(version) {
-				knows = knows || c.link.peer == node
-			} else if routes.Up || c.link.peer == node {
-				n += routes.Answered
+		if c := connOfPeer(m.e.links.connected(), oldHome); c != nil {
+			routes := c.link.routes.Status()
+			if routes.Has(version) {
+				return nil
+			}
+			if routes.Answered != answers {
+				answers, since = routes.Answered, time.Now()
 			}
 		}
-		if knows && l.routes.KnownByAll() >= version {
-			return nil
-		}
-		if n != answers {
-			answers, since = n, time.Now()
-		}
 		if time.Since(since) >= moveWait || pause(ctx) != nil {
-			return errors.New("other nodes did not acknowledge the session's routes in time")
+			return errors.New("the home node did not acknowledge the session's routes in time")
 		}
 	}
 }

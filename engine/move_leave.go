@@ -35,10 +35,32 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error
 	jobs := []*offerJob{j}
 	e.moves.releaseAll(ctx, jobs)
 	e.moves.offerAll(ctx, jobs)
-	if j.err != nil || j.session == nil {
+	if j.err != nil || e.durable.store == nil {
 		return j.state, j.err
 	}
-	return j.state, e.await(ctx, e.durable.store.Staged()) // the new home must not rely on state that a crash here could undo
+	if j.session == nil { // a clean start does not depend on this store
+		e.durable.store.Want(e.durable.store.Staged())
+		return j.state, nil
+	}
+	return j.state, e.await(ctx, e.moves.offeredTo(jobs))
+}
+
+// offeredTo returns the position that must be committed before the jobs are answered.
+//
+// Invariant: a crash cannot undo anything that an offer describes, or repeat a message of the client's trail. For a session that has
+// been at rest, that needs no commit, however busy the other sessions are.
+func (m *moves) offeredTo(jobs []*offerJob) (at Position) {
+	e := m.e
+	hasRestoredBacklog := e.links.restored && e.links.isWithinGrace(0)
+	for _, j := range jobs {
+		s := j.session
+		isSimple := s != nil && s.kind.has(isClient) && s.status().paged == 0 && e.homes.trails.get(s.clientID) == nil
+		if !isSimple || hasRestoredBacklog || e.guest != nil {
+			return e.durable.store.Staged()
+		}
+		s.view(func(v sessionView) { at = max(at, v.restsAt()) })
+	}
+	return max(at, Position(e.homes.trails.endedAt.Load()))
 }
 
 // offerJob is one session that another node has asked for. A single move is a batch of one job.

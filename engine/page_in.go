@@ -429,7 +429,7 @@ func (s *Session) awaitsLoad(b *Batch) bool {
 		return false
 	}
 	b.wanted = max(b.wanted, s.pages.loadedAt)
-	b.e.listBlocked(s, d)
+	b.listBlocked(s, d)
 	if s.pages.loadedAt <= b.e.durable.store.Committed() { // releaseCommitted may have run before s was listed
 		b.e.Progress()
 	}

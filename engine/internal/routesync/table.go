@@ -53,11 +53,10 @@ const everything = math.MaxUint64
 
 // Table records the changes of this node's routes, and what each peer has acknowledged.
 type Table struct {
-	pending    atomic.Bool   // Flush has work to do
-	knownByAll atomic.Uint64 // see KnownByAll
-	confirmed  atomic.Uint64 // see Confirmed
-	refusing   atomic.Bool   // see IsRefusing
-	names      [8]string     // scratch space of sendChanges
+	pending   atomic.Bool   // Flush has work to do
+	confirmed atomic.Uint64 // see Confirmed
+	refusing  atomic.Bool   // see IsRefusing
+	names     [8]string     // scratch space of sendChanges
 
 	mu      sync.Mutex   // a leaf lock; guards the fields below, and most fields of the peers
 	peers   []*Peer      // oldest first; replaced as a whole
@@ -70,7 +69,6 @@ type Table struct {
 
 // Init prepares an empty table.
 func (t *Table) Init() {
-	t.knownByAll.Store(everything)
 	t.confirmed.Store(everything)
 	t.awaited = map[string]*awaitedPeer{}
 	t.departed = map[string]bool{}
@@ -128,10 +126,7 @@ func (t *Table) Version() uint64 {
 	return t.version
 }
 
-// KnownByAll returns the version that all peers have acknowledged that are up and not late.
-func (t *Table) KnownByAll() uint64 { return t.knownByAll.Load() }
-
-// updateKnown recomputes which versions moves and SUBACKs may rely on. t.mu is held.
+// updateKnown recomputes which versions SUBACKs may rely on. t.mu is held.
 func (t *Table) updateKnown() {
 	least := uint64(everything)
 	for _, p := range t.peers {
@@ -139,7 +134,6 @@ func (t *Table) updateKnown() {
 			least = min(least, p.known)
 		}
 	}
-	t.knownByAll.Store(least)
 	t.updateConfirmed(least)
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -41,11 +42,11 @@ var programDir string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if os.Getenv(enteredVar) == "" {
+	if !netns.Entered() {
 		if err := fetchModules(); err != nil {
 			fmt.Fprintln(os.Stderr, err) // the test that needs them fails
 		}
-		code, err := enter()
+		code, err := netns.Enter()
 		if err != nil {
 			code = runWithoutNetwork(m, err)
 		}

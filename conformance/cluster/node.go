@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 
@@ -48,7 +49,7 @@ type node struct {
 	ip     string
 	volume *testkit.Volume // the file system of Dir, if the node has one of its own
 	clock  string          // clock offset file of the test build
-	host   *namespace
+	host   *netns.Namespace
 	place  *load.Place // the address for its clients; empty while it is down
 
 	adoptions adoptionLog
@@ -98,8 +99,8 @@ func (l *adoptionLog) of(owner string) int {
 // default.
 func newNodes(net *network, dir, program string, more map[string]string) (nodes []*node) {
 	var all []*testkit.Node
-	for i, h := range net.hosts {
-		ip := net.address(i)
+	for i, h := range net.Hosts {
+		ip := net.Address(i)
 		n := &node{ip: ip, host: h, place: load.NewPlace(), Node: &testkit.Node{
 			Name: fmt.Sprintf("n%d@%s", i+1, ip), Dir: filepath.Join(dir, fmt.Sprint("n", i+1)), Program: program,
 			MQTT: ip + ":1883", HTTP: ip + ":18083", Settings: maps.Clone(settings),
@@ -133,7 +134,7 @@ func (n *node) begin() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.starts++
-	return n.host.in(func() error { return n.Launch(c) })
+	return n.host.In(func() error { return n.Launch(c) })
 }
 
 // running returns the current process, or nil.

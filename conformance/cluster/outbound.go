@@ -34,7 +34,7 @@ type outbound struct {
 func (r *lossRun) addOutbound(program, dir string) error {
 	o := &outbound{}
 	r.outbound = o
-	service, remote := r.net.here()+":8000", r.net.here()+":1883"
+	service, remote := r.net.Here()+":8000", r.net.Here()+":1883"
 	for _, c := range r.groups {
 		maps.Copy(c.node.Settings, map[string]string{
 			"plugins.loaded":                  "dashboard,recon,retainer,delayed_publish,web_hook,bridge_mqtt",

@@ -63,7 +63,7 @@ func (m *tenant) startClients(ctx context.Context) {
 	controller := m.publisher("controller", 0, 400*time.Millisecond)
 	absences := map[*load.Subscriber]time.Duration{}
 	for i := sensors + 1; i <= devicesPerTenant(); i++ {
-		prefix := fmt.Sprintf("c/%d/", i)
+		prefix := fmt.Sprintf("c/actuator-%d/", i)
 		s := m.subscriber(fmt.Sprint("actuator-", i), i, prefix+"#", prefix)
 		m.addSources(controller, prefix)
 		switch i % 10 {
@@ -119,7 +119,7 @@ func (m *tenant) startClients(ctx context.Context) {
 
 // reconnect returns the address of the load balancer after a pause, as a device does that has lost its connection.
 func (r *run) reconnect() string {
-	time.Sleep(time.Second + r.upTo(4*time.Second))
+	time.Sleep(time.Second + r.upTo(time.Second))
 	return r.balancer
 }
 
@@ -128,7 +128,7 @@ func (m *tenant) slowly(d time.Duration) func() { return func() { wait(m.loaded,
 
 // publisher adds a publisher without sources. Clients alternate between MQTT 3.1.1 and 5.0.
 func (m *tenant) publisher(id string, device int, pause time.Duration) *load.Publisher {
-	p := &load.Publisher{ID: id, Login: m.login(m.name, device), Version: wire.Version(4 + len(m.publishers)%2), Window: 8, Pause: pause,
+	p := &load.Publisher{ID: id, Login: m.deviceLogin(id, device, true), Version: wire.Version(4 + len(m.publishers)%2), Window: 8, Pause: pause,
 		Ledger: m.ledger, Roam: m.reconnect, Random: rand.New(rand.NewPCG(*seed, uint64(device)))}
 	p.Interrupted = func() {
 		if m.faults.Load()%2 == 0 {
@@ -159,7 +159,7 @@ func (m *tenant) subscriber(id string, device int, filter, prefix string) *load.
 
 // client adds a subscriber without an audience.
 func (m *tenant) client(id string, device int, filter string, interest *load.Interest) *load.Subscriber {
-	s := &load.Subscriber{ID: id, Login: m.login(m.name, device), Version: wire.Version(4 + len(m.subscribers)%2), Ledger: m.ledger,
+	s := &load.Subscriber{ID: id, Login: m.deviceLogin(id, device, false), Version: wire.Version(4 + len(m.subscribers)%2), Ledger: m.ledger,
 		Roam: m.reconnect, Filters: []*load.Filter{{Name: filter, Interest: interest}}}
 	s.Prepare()
 	m.subscribers = append(m.subscribers, s)
@@ -212,18 +212,19 @@ func (m *tenant) checkDeliveries() {
 
 // removeFleet deletes the sessions of the clients, which have disconnected, and the history of the stream.
 func (m *tenant) removeFleet() {
-	remove := func(id string) {
-		c, _, err := load.Connect(m.balancer, 5, load.Hello{ID: id, Login: m.login(m.name, 0), Clean: true})
+	remove := func(id string, login load.Login) {
+		login.Dial, login.TLS = nil, m.tls // without the delays of a device
+		c, _, err := load.Connect(m.balancer, 5, load.Hello{ID: id, Login: login, Clean: true})
 		if err == nil {
 			err = errors.Join(c.Publish("r/"+id, "", true), c.Publish(statusPrefix+id, "", true), c.Bye())
 		}
 		testkit.Must(m.t, err)
 	}
 	for _, s := range m.subscribers {
-		remove(s.ID)
+		remove(s.ID, s.Login)
 	}
 	for _, p := range m.publishers {
-		remove(p.ID)
+		remove(p.ID, p.Login)
 	}
 	testkit.Must(m.t, m.nodes[0].ctl("streams", "purge", m.name))
 }

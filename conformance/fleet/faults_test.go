@@ -10,12 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// The load runs in steps. Each step from firstFault to firstCalm begins with the next fault, unless earlier faults have used up its
-// time, as they do in a short run.
+// The load runs in steps. Each step from firstFault to firstCalm begins with a gap in the network and the next fault. Once
+// every kind of fault has occurred, a step has neither if earlier faults have used up its time, as they do in a short run.
 const (
 	steps      = 24
 	firstFlood = 1
@@ -24,6 +25,9 @@ const (
 	firstCalm  = 20
 	firstQuiet = 22 // the flood has ended
 )
+
+// faultKinds is the number of cases in injectFault.
+const faultKinds = 7
 
 // injectFaults lets the load run for its duration, with one sample in each step. The first node is stopped only by the first fault,
 // so that its figures show almost a whole run.
@@ -41,12 +45,14 @@ func (r *run) injectFaults() {
 			r.noisy.forgetSessions()
 		}
 		if step >= firstFault && step < firstCalm {
-			if began.After(end) {
+			if began.After(end) && injected >= faultKinds {
 				r.logf("step %d has no fault, because its time has passed", step)
 				samples = append(samples, r.nodes[0].usage())
 				continue
 			}
+			r.injectGap(injected, random)
 			r.injectFault(injected, random)
+			r.checkFleet()
 			injected++
 		}
 		time.Sleep(time.Until(end))
@@ -93,7 +99,7 @@ func (r *run) beginStep(step int) {
 // injectFault injects the fault with the given number, and waits until the cluster has recovered.
 func (r *run) injectFault(number int, random *rand.Rand) {
 	n, downtime := r.nodes[1+random.IntN(2)], time.Duration(random.Int64N(int64(*duration/200)))
-	switch number % 7 {
+	switch number % faultKinds {
 	case 0:
 		nodes := r.nodes
 		if number > 0 {
@@ -103,23 +109,49 @@ func (r *run) injectFault(number int, random *rand.Rand) {
 			r.interrupt("rolling restart: stop", n, 0, r.stop)
 		}
 		r.rollingRestarts++
-	case 1, 6:
+	case 1:
 		r.interrupt("kill", n, downtime, func(n *node) {
 			n.Process.Kill()
 			r.checkStore(n)
 		})
 	case 2:
-		r.interrupt("wipe", n, downtime, func(n *node) {
-			n.Process.Kill()
-			testkit.Must(r.t, os.RemoveAll(n.Dir))
-		})
+		ends := r.busiestNodes()
+		r.breakLink(ends[0], ends[1], downtime)
 	case 3:
 		r.drain(slices.MaxFunc(r.nodes, func(a, b *node) int { return a.streams() - b.streams() }), downtime)
 	case 4:
 		r.interrupt("stop", n, downtime, r.stop)
 	case 5:
 		r.addAndRemoveNode(n)
+	case 6:
+		r.interrupt("wipe", n, downtime, func(n *node) {
+			n.Process.Kill()
+			testkit.Must(r.t, os.RemoveAll(n.Dir))
+		})
 	}
+}
+
+// awaitSensors waits until all sensors are connected.
+func (r *run) awaitSensors() {
+	for _, m := range r.modest {
+		testkit.Must(r.t, testkit.Poll(r.t.Context(), recoveryTimeout, func() error {
+			for _, p := range m.publishers {
+				if !p.Connected() {
+					return fmt.Errorf("%s of %s is still offline", p.ID, m.name)
+				}
+			}
+			return nil
+		}))
+	}
+}
+
+// checkFleet checks the statuses after a fault, because the next fault could replace a wrong one.
+func (r *run) checkFleet() {
+	r.awaitSensors()
+	for _, m := range r.modest {
+		m.checkStatuses(load.Online)
+	}
+	r.logf("so far %d wrong statuses and %d needless disconnects; %v", r.wrongStatuses, len(r.outages.needless()), &r.outages)
 }
 
 // addAndRemoveNode adds an empty fourth node, restarts n so that the load balancer sends its clients there, and removes the fourth node.
@@ -128,15 +160,19 @@ func (r *run) addAndRemoveNode(n *node) {
 	r.faults.Add(1)
 	r.spare.start()
 	r.awaitHealthy(r.spare)
+	endExcuse := r.outages.excuse(n, time.Now())
 	r.stop(n)
+	endExcuse()
 	n.start()
 	r.awaitHealthy(r.spare)
+	r.awaitSensors()
 	values, err := r.spare.metrics()
 	testkit.Must(r.t, err)
 	if values["emqx_connections_count"] == 0 {
 		r.t.Errorf("%s has got no clients", r.spare.Name)
 	}
 	defer r.allowOvertaking()()
+	defer r.outages.excuse(r.spare, time.Now())()
 	r.awaitDrained(r.spare)
 	testkit.Must(r.t, r.spare.ctl("cluster", "leave"))
 	testkit.Must(r.t, r.spare.Process.Stop())
@@ -150,7 +186,9 @@ func (r *run) addAndRemoveNode(n *node) {
 func (r *run) interrupt(name string, n *node, downtime time.Duration, end func(*node)) {
 	r.logf("%s %s, and start it after %v", name, n.Name, downtime.Round(time.Second))
 	r.faults.Add(1)
+	endExcuse := r.outages.excuse(n, time.Now())
 	end(n)
+	endExcuse()
 	time.Sleep(downtime)
 	n.start()
 	r.awaitHealthy()
@@ -197,8 +235,10 @@ func (r *run) drain(n *node, downtime time.Duration) {
 	r.logf("drain %s with %d streams, and end that after %v", n.Name, n.streams(), downtime.Round(time.Second))
 	r.faults.Add(1)
 	defer r.allowOvertaking()()
+	endExcuse := r.outages.excuse(n, time.Now())
 	r.awaitDrained(n)
 	time.Sleep(downtime)
+	endExcuse()
 	testkit.Must(r.t, n.Request("DELETE", "/api/node/cluster/drain", nil, nil))
 	r.awaitHealthy()
 	r.faults.Add(1)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -37,6 +38,7 @@ type run struct {
 	modest   []*tenant
 	noisy    *neighbor
 	space    spaceWatch
+	outages  outageLog
 	operator *load.Ledger // has only the violations that concern no tenant
 	begun    time.Time
 	random   *rand.Rand // for choices whose order depends on timing
@@ -45,6 +47,7 @@ type run struct {
 
 	// Only the goroutine of the test uses these.
 	drains, cleanups, rollingRestarts, streamMoves, removals int
+	droppingGaps, holdingGaps, brokenLinks, wrongStatuses    int
 	calmWithFlood, calmWithoutFlood                          period
 
 	loaded   context.Context // ends with the load
@@ -55,6 +58,19 @@ type run struct {
 }
 
 type period struct{ from, to time.Time }
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *duration == 0 || netns.Entered() {
+		os.Exit(m.Run())
+	}
+	code, err := netns.Enter()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
 
 func TestFleet(t *testing.T) {
 	if *duration == 0 {
@@ -87,7 +103,7 @@ func TestFleet(t *testing.T) {
 	r.begun = time.Now()
 	r.every(2*time.Second, r.watchSpace)
 	r.every(time.Second, r.pollAPI)
-	r.every(*duration/10, r.backUp)
+	r.every(max(*duration/10, 2*time.Minute), r.backUp)
 	r.injectFaults()
 	r.endLoad()
 	r.chores.Wait()
@@ -224,8 +240,8 @@ func (r *run) describeLatency(p period) string {
 		return "not measured"
 	}
 	slices.Sort(times)
-	percentile := func(n int) time.Duration { return times[len(times)*n/100].Round(100 * time.Microsecond) }
-	return fmt.Sprintf("p50 %v and p99 %v of %d", percentile(50), percentile(99), len(times))
+	percentile := func(n int) time.Duration { return times[(len(times)-1)*n/100].Round(100 * time.Microsecond) }
+	return fmt.Sprintf("p50 %v, p99 %v and at most %v of %d", percentile(50), percentile(99), percentile(100), len(times))
 }
 
 // report prints the counts of the run, and fails the test for each violation.
@@ -243,7 +259,14 @@ func (r *run) report() {
 	r.logf("acknowledgments of the modest tenants in calm steps: %s with the flood, %s without",
 		r.describeLatency(r.calmWithFlood), r.describeLatency(r.calmWithoutFlood))
 	r.logf("modest tenants: %d messages acknowledged, %d deliveries checked, %d lost, %d refused; %d messages crossed tenants; "+
-		"noisy tenant: %v; %v; %d node faults, with %d rolling restarts, %d drains and %d nodes added and removed; %d stream moves, %d cleanups to make room; "+
+		"noisy tenant: %v; %v; %d faults, with %d rolling restarts, %d drains and %d nodes added and removed; %d stream moves, %d cleanups to make room; "+
 		"%d API requests, %d backups", acked, arrived, sum.Lost, sum.Refused, sum.Foreign, r.noisy, &r.space,
 		r.faults.Load()/2, r.rollingRestarts, r.drains, r.removals, r.streamMoves, r.cleanups, r.requests.Load(), r.backups.Load())
+	r.logf("%d gaps that dropped packets, %d that held them, and %d broken links; acknowledgments in the whole run: %s",
+		r.droppingGaps, r.holdingGaps, r.brokenLinks, r.describeLatency(period{r.begun, time.Now()}))
+	needless := r.outages.needless()
+	if len(needless) > 0 {
+		r.t.Errorf("clients were disconnected from a node without a fault:\n%s", describeDisconnects(needless))
+	}
+	r.logf("result: %d lost messages, %d wrong statuses, %d needless disconnects; %v", sum.Lost, r.wrongStatuses, len(needless), &r.outages)
 }

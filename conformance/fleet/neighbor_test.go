@@ -5,7 +5,6 @@ package fleet
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -164,24 +163,16 @@ func (r *run) watchSpace() {
 		if err != nil {
 			continue // pollAPI reports a failure that no fault explains
 		}
-		alarms := func(name string) bool {
-			for key, value := range values {
-				if strings.HasPrefix(key, "lacewing_alarms{") && strings.Contains(key, `name="`+name+`"`) && value > 0 {
-					return true
-				}
-			}
-			return false
-		}
 		w.samples++
 		if !w.raised.Load() {
 			used := values[`lacewing_tenant_storage_bytes{tenant="`+noisyTenant+`"}`]
 			w.peakTenant = max(w.peakTenant, used)
-			if alarms("tenant_quota") && used >= firstQuota*7/8 {
+			if hasAlarm(values, "tenant_quota") && used >= firstQuota*7/8 {
 				w.atQuota++
 			}
 		}
 		w.peakStore = max(w.peakStore, values["lacewing_store_live_bytes"])
-		if alarms("store_nearly_full") {
+		if hasAlarm(values, "store_nearly_full") {
 			w.nearlyFull++
 		}
 		if values["lacewing_store_refusing"] > 0 {

@@ -20,12 +20,22 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 const adminPassword = "a password of this suite"
+
+// Each node has a host of its own, so it can use fixed ports. The load balancer forwards databasePort to PostgreSQL.
+const healthPort, databasePort = "8080", "5432"
+
+// deviceRules are the access rules that follow those of the back ends.
+const deviceRules = `{allow, all, publish, ["t/+/${clientid}/#", "r/${clientid}", "s/${clientid}"]}.
+{allow, all, subscribe, ["c/${clientid}/#", "own/${clientid}"]}.
+{deny, all}.
+`
 
 // storeSize is the limit of each node's store, in bytes. The flood can fill it within minutes.
 const storeSize = 128 << 20
@@ -45,6 +55,7 @@ func devicesPerTenant() int { return *devices / len(modestTenants) }
 type site struct {
 	t        *testing.T
 	dir      string
+	network  *netns.Network
 	nodes    []*node
 	spare    *node    // a fourth node, which is a member only during one kind of fault
 	balancer string   // the address for clients
@@ -62,35 +73,46 @@ type site struct {
 type node struct {
 	*site
 	*testkit.Node
-	health string // the address of the management listener
+	host int // its number in the network
 }
 
-// newSite starts the servers. The nodes have default settings, except for addresses, credentials, the size of the store and the
-// features in use.
+// newSite starts the servers. The nodes follow the production checklist. They have default settings otherwise, except for the size of
+// the store and the features in use.
 func newSite(t *testing.T) *site {
-	s := &site{t: t, dir: t.TempDir(), balancer: testkit.Address(t), remote: testkit.Address(t), database: servertest.PostgreSQL(t)}
+	network, err := netns.New(4)
+	testkit.Must(t, err)
+	t.Cleanup(network.Close)
+	s := &site{t: t, dir: t.TempDir(), network: network, balancer: testkit.Address(t), remote: network.Here() + ":1883", database: servertest.PostgreSQL(t)}
 	s.database.Exec("CREATE TABLE readings (topic text, qos int, payload text)")
 	s.startRemote()
 
 	ca := testkit.NewCA(t)
-	certFile, keyFile := ca.Issue(t, testkit.LeafTemplate("broker")).Write(t, s.dir)
+	rules := deviceRules
+	for _, tenant := range append([]string{noisyTenant}, modestTenants...) {
+		rules = fmt.Sprintf("{allow, {user, %q}, pubsub, [\"#\"]}.\n", s.login(tenant, 0).User) + rules
+	}
+	aclFile := s.write("acl.conf", rules)
 	s.tls = &tls.Config{RootCAs: ca.Pool(), ServerName: "127.0.0.1"}
 	var sources, forwards []string
 	for _, tenant := range modestTenants {
 		sources = append(sources, `"`+storedPrefix(tenant)+`t/#"`)
 		forwards = append(forwards, storedPrefix(tenant)+bridged+"#")
 	}
-	for _, base := range newNodes(t) {
-		n := &node{site: s, Node: base, health: testkit.Address(t)}
+	for i, base := range newNodes(t, network) {
+		n := &node{site: s, Node: base, host: i}
+		// The name in the certificate tells a device which node the load balancer has chosen.
+		certFile, keyFile := ca.Issue(t, testkit.LeafTemplate(n.Name)).Write(t, t.TempDir())
 		maps.Copy(n.Settings, map[string]string{
-			"management.listener.http": n.health, "dashboard.default_user.password": adminPassword,
+			"management.listener.http": network.Address(i) + ":" + healthPort, "dashboard.default_user.password": adminPassword,
 			"listener.tcp.external": "off", "listener.ssl.external": n.MQTT, "listener.ssl.external.proxy_protocol": "on",
 			"listener.ssl.external.certfile": certFile, "listener.ssl.external.keyfile": keyFile,
 			"mqtt.allow_anonymous": "false", "tenants.required": "on", "store.max_bytes": fmt.Sprint(storeSize),
+			"mqtt.acl_file": aclFile, "zone.external.session_user_mismatch": "reject",
+			"node.memory_limit": "1GB", "cluster.replication.rack": fmt.Sprint("rack-", i),
 			"plugins.loaded": "dashboard,management,modules,recon,retainer,delayed_publish,bridge_mqtt,auth_username",
 
 			"rule.readings.sql": "SELECT topic, qos, payload FROM " + strings.Join(sources, ", "), "rule.readings.sink": "db",
-			"sink.db.type": "postgresql", "sink.db.url": "postgres://root@" + s.database.Addr + "/mqtt",
+			"sink.db.type": "postgresql", "sink.db.url": "postgres://root@" + network.Here() + ":" + databasePort + "/mqtt",
 			"sink.db.sql":        "INSERT INTO readings VALUES (${topic}, ${qos}, ${payload})",
 			"bridge.hub.address": s.remote, "bridge.hub.forwards": strings.Join(forwards, ","), "bridge.hub.mountpoint": remotePrefix,
 		})
@@ -100,26 +122,36 @@ func newSite(t *testing.T) *site {
 		s.nodes = append(s.nodes, n)
 	}
 	s.nodes, s.spare = s.nodes[:3], s.nodes[3]
+	s.startBalancer()
 	for _, n := range s.nodes {
 		n.start()
 	}
 	s.awaitHealthy()
 	s.addTenants()
-	s.startBalancer()
+	testkit.Must(t, testkit.Poll(t.Context(), recoveryTimeout, func() error {
+		c, _, err := load.Connect(s.balancer, 5, load.Hello{ID: "probe", Login: s.login(noisyTenant, 0), Clean: true})
+		if err != nil {
+			return err
+		}
+		return c.Bye()
+	}))
+	alerts, _ := s.nodes[0].Ctl("alerts").CombinedOutput() // a busy machine may raise some
+	t.Logf("before the load: %s", alerts)
 	return s
 }
 
 // newNodes returns the three nodes of a cluster, and a fourth that can join it. Unlike [testkit.NewNodes], it builds no program if the flag names one.
-func newNodes(t *testing.T) (nodes []*testkit.Node) {
+func newNodes(t *testing.T, network *netns.Network) (nodes []*testkit.Node) {
 	path := *program
 	if path == "" {
 		path = testkit.Lacewing(t)
 	}
-	for i := range 4 {
+	for i := range network.Hosts {
+		ip := network.Address(i)
 		nodes = append(nodes, &testkit.Node{
-			Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Dir: filepath.Join(t.TempDir(), "data"), Program: path,
-			MQTT: testkit.Address(t), HTTP: testkit.Address(t), Client: &http.Client{Timeout: time.Minute},
-			Settings: map[string]string{"node.cookie": "a cookie of this suite", "cluster.listen": testkit.Address(t)},
+			Name: fmt.Sprintf("n%d@%s", i+1, ip), Dir: filepath.Join(t.TempDir(), "data"), Program: path,
+			MQTT: ip + ":8883", HTTP: ip + ":18083", Client: &http.Client{Timeout: time.Minute},
+			Settings: map[string]string{"node.cookie": "a cookie of this suite", "cluster.listen": ip + ":5370"},
 		})
 	}
 	testkit.Seed(nodes, nodes[:3])
@@ -135,8 +167,8 @@ func (s *site) write(name, text string) string {
 }
 
 func (s *site) startRemote() {
-	_, port, _ := strings.Cut(s.remote, ":")
-	file := s.write("mosquitto.conf", "listener "+port+" 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 0\n")
+	host, port, _ := strings.Cut(s.remote, ":")
+	file := s.write("mosquitto.conf", "listener "+port+" "+host+"\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 0\n")
 	testkit.Serve(s.t, exec.Command(testkit.Program(s.t, "mosquitto"), "-c", file), testkit.Listening("tcp", s.remote))
 }
 
@@ -158,20 +190,15 @@ listen mqtt
     default-server inter 3s fastinter 500ms downinter 1s fall 2 rise 2 on-marked-down shutdown-sessions
 `, *devices*2+100, s.balancer)
 	for i, n := range s.members(s.spare) {
-		_, port, _ := strings.Cut(n.health, ":")
-		text += fmt.Sprintf("    server n%d %s send-proxy-v2 check addr 127.0.0.1 port %s\n", i+1, n.MQTT, port)
+		text += fmt.Sprintf("    server n%d %s send-proxy-v2 check port %s\n", i+1, n.MQTT, healthPort)
 	}
 	for i, n := range s.nodes {
 		s.direct = append(s.direct, testkit.Address(s.t))
 		text += fmt.Sprintf("listen n%d\n    bind %s\n    server only %s send-proxy-v2\n", i+1, s.direct[i], n.MQTT)
 	}
-	testkit.Serve(s.t, exec.Command(testkit.Program(s.t, "haproxy"), "-db", "-f", s.write("haproxy.cfg", text)), func() error {
-		c, _, err := load.Connect(s.balancer, 5, load.Hello{ID: "probe", Login: s.login(noisyTenant, 0), Clean: true})
-		if err != nil {
-			return err
-		}
-		return c.Bye()
-	})
+	text += fmt.Sprintf("listen database\n    bind %s:%s\n    server only %s\n", s.network.Here(), databasePort, s.database.Addr)
+	cmd := exec.Command(testkit.Program(s.t, "haproxy"), "-db", "-f", s.write("haproxy.cfg", text))
+	testkit.Serve(s.t, cmd, testkit.Listening("tcp", s.balancer))
 }
 
 // login returns the credentials of a tenant's device. Number 0 stands for its back end.
@@ -232,7 +259,7 @@ func (n *node) start() {
 		n.t.Cleanup(func() { _ = f.Close() }) // the log is only an aid
 		cmd.Stdout = io.MultiWriter(cmd.Stdout, f)
 	}
-	testkit.Must(n.t, n.Launch(cmd))
+	testkit.Must(n.t, n.network.Hosts[n.host].In(func() error { return n.Launch(cmd) }))
 	n.t.Cleanup(n.Process.Kill)
 }
 
@@ -253,4 +280,14 @@ func (n *node) metrics() (map[string]float64, error) {
 		}
 	}
 	return values, err
+}
+
+// hasAlarm reports whether a node's metrics show an active alarm.
+func hasAlarm(values map[string]float64, name string) bool {
+	for key, value := range values {
+		if strings.HasPrefix(key, "lacewing_alarms{") && strings.Contains(key, `name="`+name+`"`) && value > 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -4,6 +4,7 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -15,21 +16,31 @@ import (
 
 const statusPrefix = "s/"
 
+// statusTimeout is how long a status may be outdated while no fault is active.
+const statusTimeout = time.Minute
+
 // statusLog has the last payload of each status topic.
 type statusLog struct{ last sync.Map }
 
 func (l *statusLog) record(p *wire.Packet) { l.last.Store(p.Topic, p.Payload) }
 
+// statusError describes each sensor that has a wrong status.
+type statusError []string
+
+func (e statusError) Error() string {
+	return fmt.Sprintf("%d sensors have a wrong status, such as %q", len(e), []string(e[:min(len(e), 5)]))
+}
+
 // check returns an error unless each sensor's last status is the expected one, and is from its latest connection.
 func (l *statusLog) check(publishers []*load.Publisher, status string) error {
-	var wrong []string
+	var wrong statusError
 	for _, p := range publishers {
 		if got, _ := l.last.Load(p.StatusTopic); p.StatusTopic != "" && got != p.Status(status) {
 			wrong = append(wrong, fmt.Sprintf("%s is %v, want %s", p.ID, got, p.Status(status)))
 		}
 	}
 	if len(wrong) > 0 {
-		return fmt.Errorf("%d sensors have a wrong status, such as %q", len(wrong), wrong[:min(len(wrong), 5)])
+		return wrong
 	}
 	return nil
 }
@@ -46,12 +57,13 @@ func (m *tenant) checkStatuses(status string) {
 		checks["the retained messages of "+m.nodes[i].Name] = func() error { return m.checkRetainedStatuses(m.direct[i], status) }
 	}
 	for where, check := range checks {
-		if err := testkit.Poll(m.t.Context(), recoveryTimeout, check); err != nil {
+		if err := testkit.Poll(m.t.Context(), statusTimeout, check); err != nil {
+			wrong, _ := errors.AsType[statusError](err)
+			m.wrongStatuses += len(wrong)
 			m.ledger.Broken("%s: %v", where, err)
 			return
 		}
 	}
-	m.logf("each sensor of %s is %s", m.name, status)
 }
 
 // checkRetainedStatuses checks what a new subscriber gets at address.

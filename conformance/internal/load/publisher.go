@@ -194,7 +194,7 @@ func (p *Publisher) session(ctx context.Context, address string) {
 			p.Interrupted()
 		}
 	}()
-	p.send(l)
+	p.send(l, done)
 	l.nc.Close()
 	<-done
 }
@@ -236,8 +236,8 @@ func (p *Publisher) resume(ctx context.Context, l *Conn, address string, present
 	return len(unfinished) == 0 || l.Write(unfinished) == nil
 }
 
-// send sends new messages until the connection ends.
-func (p *Publisher) send(l *Conn) {
+// send sends new messages until the connection ends, which closes ended.
+func (p *Publisher) send(l *Conn, ended <-chan struct{}) {
 	for {
 		p.mu.Lock()
 		for p.link == l && (p.draining && len(p.flight)+len(p.released) > 0 || !p.draining && len(p.flight)+len(p.released) >= p.Window) {
@@ -253,7 +253,10 @@ func (p *Publisher) send(l *Conn) {
 			return
 		}
 		if p.Pause > 0 {
-			time.Sleep(p.Pause) // limits the message rate
+			select {
+			case <-time.After(p.Pause): // limits the message rate
+			case <-ended:
+			}
 		}
 	}
 }

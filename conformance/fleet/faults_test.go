@@ -151,7 +151,14 @@ func (r *run) checkFleet() {
 	for _, m := range r.modest {
 		m.checkStatuses(load.Online)
 	}
-	r.logf("so far %d wrong statuses and %d needless disconnects; %v", r.wrongStatuses, len(r.outages.needless()), &r.outages)
+	needless := r.outages.needless()
+	if len(needless) > r.explained {
+		device := needless[r.explained].device
+		events, _ := r.nodes[0].Ctl("events", device).CombinedOutput() // the output has any error
+		r.logf("%s was disconnected needlessly:\n%s", device, events)
+		r.explained = len(needless)
+	}
+	r.logf("so far %d wrong statuses and %d needless disconnects; %v", r.wrongStatuses, len(needless), &r.outages)
 }
 
 // addAndRemoveNode adds an empty fourth node, restarts n so that the load balancer sends its clients there, and removes the fourth node.

@@ -48,6 +48,7 @@ type run struct {
 	// Only the goroutine of the test uses these.
 	drains, cleanups, rollingRestarts, streamMoves, removals int
 	droppingGaps, holdingGaps, brokenLinks, wrongStatuses    int
+	explained                                                int // the needless disconnects that earlier checks have seen
 	calmWithFlood, calmWithoutFlood                          period
 
 	loaded   context.Context // ends with the load

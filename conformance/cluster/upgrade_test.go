@@ -26,10 +26,11 @@ import (
 type release struct{ commit, version string }
 
 var (
-	beforeReplication = release{"beb7be9c2ca18b48567f685a08fee970deaa6287", "0.1.0"}
-	beforePages       = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
-	beforeTenants     = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
-	previous          = release{"3dbb77bc251f0c081d36cef0d260307fbf15b127", "0.4.0"}
+	beforeReplication   = release{"beb7be9c2ca18b48567f685a08fee970deaa6287", "0.1.0"}
+	beforePages         = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
+	beforeTenants       = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
+	beforeClusterQuotas = release{"3dbb77bc251f0c081d36cef0d260307fbf15b127", "0.4.0"}
+	previous            = release{"94145f68c3baf78ee143ce1d5aa48e1c040d16f5", "0.5.0"}
 )
 
 // addedField matches the field of an audit entry that earlier releases do not have.
@@ -58,7 +59,7 @@ func fetchModules() error {
 	trees := []string{"../.."}
 	releases := []release{previous}
 	if *rounds > 0 {
-		releases = append(releases, beforeReplication, beforePages, beforeTenants)
+		releases = append(releases, beforeReplication, beforePages, beforeTenants, beforeClusterQuotas)
 	}
 	for _, r := range releases {
 		tree := filepath.Join(dir, r.version)
@@ -115,11 +116,29 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 	}}, beat()))
 }
 
-// TestUpgrade upgrades from the previous release, with the offline devices of two tenants that have quotas.
+// TestUpgrade upgrades from the previous release, with users, the offline devices of two tenants, a schema in a file and a sink
+// with a backlog.
 func TestUpgrade(t *testing.T) {
-	r, old := buildRunOfRelease(t, previous, tenantListeners)
+	schema := writeSchema(t)
+	settings := pipelineSettings(schema)
+	maps.Copy(settings, tenantListeners)
+	r, old := buildRunOfRelease(t, previous, settings)
 	fleet := r.enrollFleet(t, *devices)
-	r.upgradeAll(t, old, "tenants|add|new|--scope|cluster", "tenants|set|acme|--when-full|refuse",
+	pipeline := r.startPipeline(t)
+	r.upgradeAll(t, old, pipeline.publish, "schemas|add|new|json|"+schema)
+	pipeline.check()
+	fleet.check(t)
+	r.finish(t)
+}
+
+// TestUpgradeToClusterQuotas upgrades from the last release whose quotas apply only to each node.
+func TestUpgradeToClusterQuotas(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
+	}
+	r, old := buildRunOfRelease(t, beforeClusterQuotas, tenantListeners)
+	fleet := r.enrollFleet(t, *devices)
+	r.upgradeAll(t, old, func() {}, "tenants|add|new|--scope|cluster", "tenants|set|acme|--when-full|refuse",
 		`rules|add|early|SELECT cbor_decode(payload) AS p FROM "early"|--republish|late`)
 	fleet.check(t)
 	r.finish(t)
@@ -131,7 +150,7 @@ func TestUpgradeToTenants(t *testing.T) {
 		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
 	}
 	r, old := buildRunOfRelease(t, beforeTenants, nil)
-	r.upgradeAll(t, old, "tenants|add|new", "streams|add|closed|closed/#|--replay=off")
+	r.upgradeAll(t, old, func() {}, "tenants|add|new", "streams|add|closed|closed/#|--replay=off")
 	r.must(t, r.refuseDowngrade(r.randomNode(), old))
 	r.must(t, r.awaitRestored())
 	r.finish(t)
@@ -149,8 +168,9 @@ func buildRunOfRelease(t *testing.T, from release, more map[string]string) (r *l
 }
 
 // upgradeAll performs a rolling upgrade, in which each node stops while it borrows or lends a queue. One node is then rolled back and
-// upgraded again, and a node is lost. newFeatures are commands that the old program lacks; the first adds the tenant "new".
-func (r *lossRun) upgradeAll(t *testing.T, old string, newFeatures ...string) {
+// upgraded again, and a node is lost. It calls afterRestart for each mix of releases. newFeatures are commands that the old program
+// lacks; the first adds an object with the name "new".
+func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func(), newFeatures ...string) {
 	r.ledger.RequireOrder(r.outbound.bridged, false) // a slow shutdown hands the bridge over, as in TestUpgradeToPages
 	var backlogs []*backlog
 	for _, n := range r.nodes {
@@ -163,6 +183,7 @@ func (r *lossRun) upgradeAll(t *testing.T, old string, newFeatures ...string) {
 		r.must(t, r.awaitRestored())
 		r.must(t, r.gather())
 		r.must(t, r.acked(100))
+		afterRestart()
 	}
 	order := r.random.Perm(len(r.nodes))
 	first, second, last := r.nodes[order[0]], r.nodes[order[1]], r.nodes[order[2]]
@@ -186,13 +207,14 @@ func (r *lossRun) upgradeAll(t *testing.T, old string, newFeatures ...string) {
 	backlogs = backlogs[:len(backlogs)-1]
 	r.must(t, second.stop())
 	restart(second, command(t))
-	r.must(t, r.poll("a tenant is added", agreeWithin, func() (bool, string) {
+	r.must(t, r.poll("a new feature is accepted", agreeWithin, func() (bool, string) {
 		out, err := first.ctl(newFeatures[0]).CombinedOutput()
 		return err == nil, string(out)
 	}))
+	kind, _, _ := strings.Cut(newFeatures[0], "|")
 	for _, n := range r.nodes {
-		r.must(t, r.poll(n.Name+" has the tenant", agreeWithin, func() (bool, string) {
-			out, err := n.ctl("tenants|show|new").CombinedOutput()
+		r.must(t, r.poll(n.Name+" has the new object", agreeWithin, func() (bool, string) {
+			out, err := n.ctl(kind + "|show|new").CombinedOutput()
 			return err == nil, string(out)
 		}))
 	}

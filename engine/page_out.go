@@ -490,7 +490,8 @@ func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *Message, known 
 	p.First, p.Last = cmp.Or(p.First, x.Seq), max(p.Last, x.Seq)
 	p.Flags |= flags | flagIf(len(x.Share) > 0, queue.PageShared)
 	p.NoteEntry(x)
-	if at := message.ExpiresAt(m); at == 0 || p.Expires == 0 {
+	wasSent := x.Flags&pagefile.EntrySent != 0 // see mayAwaitRelease
+	if at := message.ExpiresAt(m); at == 0 || p.Expires == 0 || wasSent {
 		p.Expires = 0
 	} else {
 		p.Expires = max(p.Expires, at)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -149,11 +150,22 @@ func (s *Session) noteDeadline(at int64) {
 	}
 }
 
+// mayAwaitRelease reports whether a client may have received the queued delivery p with QoS 2, which a move or a restart can cause. It
+// must not expire [MQTT-4.3.3-7]: without the PUBREL, the client would discard the next message that has the same packet identifier.
+func mayAwaitRelease(p *slot) bool {
+	if g := groupOf(p); g != nil {
+		if d, ok := linkproto.ParseTransfer(g.control); ok && d.Kind == linkproto.Sent && d.QoS == 2 {
+			return true
+		}
+	}
+	return p.QoS == 2 && p.Flags&queue.Sent != 0
+}
+
 // dropExpired removes the expired messages from the queue. s.mu is held.
 func (s *Session) dropExpired(b *Batch) {
 	s.sweepAt = 0
 	s.discard(b, func(p *slot) bool {
-		if !p.Msg.IsExpired(b.now) {
+		if !p.Msg.IsExpired(b.now) || mayAwaitRelease(p) {
 			return false
 		}
 		b.dropped(s, p.Msg, DropExpired)
@@ -163,7 +175,7 @@ func (s *Session) dropExpired(b *Batch) {
 	for sl, p := range s.queue.Walk {
 		if p != nil {
 			s.noteDeadline(p.Expires)
-		} else {
+		} else if !mayAwaitRelease(sl) {
 			s.noteDeadline(sl.Msg.ExpiresAt())
 		}
 	}
@@ -208,7 +220,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		if f == nil || f.Flags&queue.Loaded != 0 && s.awaitsLoad(b) {
 			break
 		}
-		if f.Msg.IsExpired(b.now) { // [MQTT-3.3.2-5]
+		if f.Msg.IsExpired(b.now) && !mayAwaitRelease(f) { // [MQTT-3.3.2-5]
 			b.dropped(s, f.Msg, DropExpired)
 			s.dropFront(b)
 			continue

@@ -10,6 +10,7 @@ type ending struct {
 	clientCode packet.ReasonCode // reason code of the client's DISCONNECT
 	detail     string            // explanation for the client event log
 	noWill     bool              // the client disconnected normally, which discards its will [MQTT-3.14.4-3]
+	lateWill   bool              // with noWill: the will is dropped and counted, because it could contradict a newer connection
 	endSession bool              // end the session regardless of its expiry interval
 	// postponeWill leaves the will to the timer of a session that continues, even if the will has no delay.
 	postponeWill bool
@@ -45,6 +46,9 @@ func (c *Conn) end(b *Batch, x ending) {
 		e.router.updateMemberships(b, s)
 	}
 	c.l.count(x.reason)
+	if x.lateWill && hadWill && !e.homes.copies.isPublished(left) {
+		e.dropLateWill(s.clientID)
+	}
 	var receipt receipt
 	if w != nil {
 		receipt = c.beginWillReceipt(b, owned)

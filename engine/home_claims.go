@@ -314,7 +314,7 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 		e.losses.logDiscard(clientID, has, f)
 	}
 	if c := s.conn.Load(); c != nil {
-		c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, noWill: true, endSession: true})
+		c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, noWill: true, lateWill: true, endSession: true})
 	}
 	s.edit(b, sessionEdit.dropWill)
 	e.drop(b, s, ReasonTakenOver)

@@ -152,10 +152,9 @@ func (u *unclaimed) claim(x *lateClaim) (decided bool) {
 		case !u.leased.Load() || u.e.closing.Load():
 			return false
 		case sleep(ctx, lateClaimPause) != nil:
-			// The will could contradict a newer connection.
 			detail := "the client was accepted without a quorum, and its ID cannot be claimed: " + err.Error()
 			x.c.Do(func(b *Batch) {
-				x.c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy, detail: detail, noWill: true})
+				x.c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy, detail: detail, noWill: true, lateWill: true})
 			})
 			return true
 		}

@@ -83,15 +83,25 @@ func (d *device) deleteRetained() {
 func (d *device) replaceOnce() {
 	ds := d.w.devices
 	m := message{topic: fmt.Sprint("archive/", ds.archived), qos: d.pickReliableQoS(), retain: true}
-	switch d.random.IntN(4) {
-	case 0:
+	switch d.random.IntN(5) {
+	case 0, 1:
 		m.deletes = true
-	case 1:
+	case 2:
 		m.expiry = 1
 	}
 	d.publish(m)
-	d.publish(message{topic: fmt.Sprint("archive/", ds.archived+stateTopics), qos: 1, retain: true})
+	d.prepareArchive(ds.archived + archiveTopics)
 	ds.archived++
+}
+
+// prepareArchive leaves a retained message or a tombstone for replaceOnce.
+func (d *device) prepareArchive(i int) {
+	m := message{topic: fmt.Sprint("archive/", i), qos: 1, retain: true}
+	d.publish(m)
+	if i%4 == 0 {
+		m.deletes = true
+		d.publish(m)
+	}
 }
 
 // orderPublish has any device publish a message at once.
@@ -107,18 +117,14 @@ func (d *device) contestRetained() {
 }
 
 // newPrefix returns a prefix for which no node has a route.
-func (d *device) newPrefix() string { return fmt.Sprintf("inbox/%d/", len(d.w.history.requests)) }
+func (d *device) newPrefix() string { return fmt.Sprint(inboxPrefix, len(d.w.history.requests), "/") }
 
 // askForReplies has other devices publish to a new subscription as soon as it is acknowledged.
 func (d *device) askForReplies() {
 	d.subscribe("", d.newPrefix(), 2, func(x *subscription) { d.orderReplies(x.prefix) })
 }
 
-func (d *device) orderReplies(prefix string) {
-	for range 3 {
-		d.orderPublish(message{topic: prefix + "reply", qos: d.pickReliableQoS()})
-	}
-}
+func (d *device) orderReplies(prefix string) { d.publishEverywhere(prefix + "reply") }
 
 // cancelReplies replaces a subscription that only this action uses. Other devices publish to the old one after the UNSUBACK, and later again.
 func (d *device) cancelReplies() {
@@ -126,6 +132,10 @@ func (d *device) cancelReplies() {
 		d.unsubscribe(old, func() { d.orderReplies(old) })
 		d.orderPublish(message{topic: pick(d.random, d.session.subscriptions).prefix + "reply", qos: 1})
 	}
+	d.renewCancelable()
+}
+
+func (d *device) renewCancelable() {
 	d.cancelable = d.newPrefix()
 	d.subscribe("", d.cancelable, 2, nil)
 }
@@ -134,7 +144,7 @@ func (d *device) cancelReplies() {
 func (d *device) crossRetained() {
 	prefix := d.newPrefix()
 	d.subscribe("", prefix, 2, nil)
-	d.orderPublish(message{topic: prefix + "config", qos: d.pickReliableQoS(), retain: true})
+	pick(d.random, d.w.devices.random).publish(message{topic: prefix + "config", qos: d.pickReliableQoS(), retain: true})
 }
 
 // addSubscription makes or repeats a subscription, with the QoS that the device always uses for it.
@@ -177,5 +187,15 @@ func (d *device) switchUser() {
 	if d.hello.HasUsername {
 		d.hello.Username = pick(d.random, []string{d.hello.ClientID, guestUser})
 		d.stayAway()
+	}
+}
+
+// useGuarded tries everything that an access rule can deny, and has another device publish there too.
+func (d *device) useGuarded() {
+	m := message{topic: guardedPrefix + "x", qos: d.pickReliableQoS(), delay: pick(d.random, []uint32{0, 0, 1})}
+	d.publish(m)
+	d.orderPublish(m)
+	if d.random.IntN(2) == 0 {
+		d.subscribe("", guardedPrefix, 2, nil)
 	}
 }

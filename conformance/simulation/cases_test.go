@@ -117,3 +117,26 @@ func TestWillsOfAFailedNode(t *testing.T) {
 		}
 	})
 }
+
+// A QoS 2 message expires after its client has received it. The client still gets the PUBREL when its session has moved.
+func TestExpiredMessageIsReleasedAfterMove(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		w.awaitSettled()
+		d := (&devices{w: w}).newDevice("device", longExpiry)
+		d.connect(w.members[0])
+		testkit.Must(w.t, d.complete(func(d *device) { d.subscribe("", "t/", 2, nil) }))
+		d.act(func(d *device) {
+			d.publish(message{topic: "t/x", qos: 2, expiry: 1})
+			d.link.credit = 0
+		})
+		time.Sleep(timerSlack)
+		d.act(func(d *device) { d.link.end(dropped) })
+		d.connect(w.members[1])
+		time.Sleep(spreadTime)
+		w.history.update(func() {
+			if s := d.session; len(s.deliveries) != 1 || len(s.unreleased) != 0 {
+				w.t.Errorf("the client got %v, and awaits the release of %v", s.deliveries, s.unreleased)
+			}
+		})
+	})
+}

@@ -3,6 +3,7 @@ package simulation
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -27,15 +28,22 @@ type device struct {
 	hello   packet.Connect // of the next connection; SessionExpiry is also set for MQTT 3
 	will    *message       // the pattern of its wills, or nil
 	noLocal bool
+	forgets bool // it gives up its persistent session now and then
 	actions []action
 	orders  chan action   // what it is to do at once
 	absence time.Duration // before the next connection
 
+	mailbox   string        // in the crowd, the prefix that it always subscribes to
+	pinnedTo  *machine      // of a witness
+	nextNode  *machine      // if set, the next connection bypasses the load balancer
+	wake      chan struct{} // ends an absence
+	sanction  chan struct{} // wakes its administrator
+	muteLinks int           // how many of the next connections lose all output after the CONNECT
+
 	link       *link // the latest
 	session    *session
-	exchanges  []*exchange     // unfinished, in the order of their start
-	received   map[uint16]bool // QoS 2 messages that await their PUBREL
-	cancelable string          // see cancelReplies
+	exchanges  []*exchange // unfinished, in the order of their start
+	cancelable string      // see cancelReplies
 }
 
 // A link is the socket of a connection.
@@ -44,6 +52,7 @@ type link struct {
 	output    chan packet.Packet // nil closes the socket
 	answered  chan struct{}      // closed when the connection is accepted
 	over      chan struct{}      // closed when the device stops using the connection
+	credit    int                // how many more packets reach the node
 	dropAfter int                // if positive, the number of the incoming packet before which the connection breaks
 }
 
@@ -85,21 +94,27 @@ func (d *device) open(m *machine) *link {
 		j := model{history: h, timeline: newTimeline(h)}
 		d.hello.CleanStart = d.hello.CleanStart || j.mayHaveEnded(d.session.connections[len(d.session.connections)-1], now())
 	}
-	k := &connection{Connect: d.hello, node: m.String(), opened: begin(), left: never, closed: never}
+	k := &connection{Connect: d.hello, index: len(h.connections[d.hello.ClientID]), node: m.String(), opened: begin(), left: never, closed: never}
 	if k.CleanStart && k.Version != packet.V5 {
 		k.SessionExpiry = 0
 	}
 	if d.will != nil {
 		k.will = h.addMessage(k, *d.will)
 		k.Will = &packet.Will{Topic: k.will.topic, Payload: k.will.payload(), QoS: k.will.qos, Retain: k.will.retain, Delay: k.will.delay}
+		k.Will.Properties = packet.Properties(contentType)
 	}
 	h.connections[k.ClientID] = append(h.connections[k.ClientID], k)
-	d.link = &link{connection: k, output: make(chan packet.Packet, 10*maxExchanges), answered: make(chan struct{}), over: make(chan struct{})}
+	d.link = &link{connection: k, credit: math.MaxInt, output: make(chan packet.Packet, 10*maxExchanges), answered: make(chan struct{}), over: make(chan struct{})}
 	d.send(&k.Connect)
 	return d.link
 }
 
-func (d *device) send(p packet.Packet) { d.link.output <- p }
+func (d *device) send(p packet.Packet) {
+	if l := d.link; l.credit > 0 {
+		l.credit--
+		l.output <- p
+	}
+}
 
 // write sends the output and the pings of l until it is closed. It locks the history.
 func (d *device) write(l *link, conn *testclient.Conn) {
@@ -146,6 +161,9 @@ func (d *device) read(l *link, conn *testclient.Conn) {
 
 // end stops the use of a connection. It also closes one that was left open.
 func (l *link) end(how ending) {
+	if l.credit == 0 && how != lost {
+		how = dropped
+	}
 	if l.ending == "" {
 		l.ending, l.left = how, now()
 		close(l.over)
@@ -186,12 +204,16 @@ func (d *device) handleConnack(p *packet.Connack) {
 	}
 	unfinished := d.exchanges
 	if !p.SessionPresent || d.session == nil {
-		d.session, d.received, unfinished = &session{client: l.ClientID}, map[uint16]bool{}, nil
+		d.session, unfinished = &session{client: l.ClientID, unreleased: map[uint16]*delivery{}}, nil
 		d.w.history.sessions = append(d.w.history.sessions, d.session)
 	}
 	l.opened.to, l.present, l.session = now(), p.SessionPresent, d.session
 	d.session.connections = append(d.session.connections, l.connection)
 	d.hello.CleanStart, d.exchanges = d.hello.SessionExpiry == 0, nil
+	if d.muteLinks > 0 && d.w.devices.active.Err() == nil {
+		d.muteLinks--
+		d.muteAfter(0)
+	}
 	for _, x := range unfinished {
 		switch p := x.packet.(type) {
 		case *packet.Publish:
@@ -206,31 +228,39 @@ func (d *device) handleConnack(p *packet.Connack) {
 }
 
 func (d *device) handlePublish(p *packet.Publish) {
-	isRepeated := p.QoS == 2 && d.received[p.PacketID]
 	switch p.QoS {
 	case 1:
 		d.send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
 	case 2:
-		d.received[p.PacketID] = true
 		d.send(&packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
 	}
-	if isRepeated || len(p.Payload) == 0 {
+	if len(p.Payload) == 0 {
 		return
 	}
 	m := d.w.history.findMessage(string(p.Topic), p.Payload)
-	hasProperties := m != nil && m.conn.Version == packet.V5 && !m.isWill() && d.hello.Version == packet.V5
+	hasProperties := m != nil && m.conn.Version == packet.V5 && d.hello.Version == packet.V5
 	if m == nil || (hasProperties && !bytes.Contains(p.Properties, []byte(contentType))) {
 		d.w.t.Errorf("%s got %.40q with the properties %q on %s, which nobody has published", d.hello.ClientID, p.Payload, p.Properties, p.Topic)
 		return
 	}
+	if known := d.session.unreleased[p.PacketID]; known != nil && p.QoS == 2 {
+		if known.message == m {
+			return
+		}
+		d.session.displaced = append(d.session.displaced, known)
+	}
 	p.Topic, p.Payload = nil, nil
-	d.session.deliveries = append(d.session.deliveries, &delivery{*p, m, d.link.connection, now()})
+	got := &delivery{*p, m, d.link.connection, now()}
+	d.session.deliveries = append(d.session.deliveries, got)
+	if p.QoS == 2 {
+		d.session.unreleased[p.PacketID] = got
+	}
 }
 
 func (d *device) handleAck(p *packet.Ack) {
 	switch p.Kind {
 	case packet.TypePubrel:
-		delete(d.received, p.PacketID)
+		delete(d.session.unreleased, p.PacketID)
 		d.send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 	case packet.TypePubcomp: // a repeated PUBREL finds no identifier
 		d.finish(p.PacketID, packet.Success)
@@ -259,6 +289,7 @@ func (d *device) start(topic string, x *exchange) {
 	x.request = &request{span: begin(), kind: x.packet.Type(), topic: topic, conn: d.link.connection}
 	d.w.history.requests = append(d.w.history.requests, x.request)
 	d.exchanges = append(d.exchanges, x)
+	d.link.unanswered++
 	d.send(x.packet)
 }
 
@@ -270,6 +301,7 @@ func (d *device) finish(id uint16, code packet.ReasonCode) {
 	}
 	x := d.exchanges[i]
 	d.exchanges = slices.Delete(d.exchanges, i, i+1)
+	x.conn.unanswered--
 	x.to, x.code = now(), code
 	if code < packet.UnspecifiedError {
 		x.succeed()
@@ -278,7 +310,7 @@ func (d *device) finish(id uint16, code packet.ReasonCode) {
 
 // publish sends a message, unless too many are unacknowledged.
 func (d *device) publish(pattern message) {
-	if len(d.exchanges) >= maxExchanges {
+	if len(d.exchanges) >= maxExchanges || !d.isConnected() {
 		return
 	}
 	if d.hello.Version != packet.V5 {
@@ -304,6 +336,7 @@ func (d *device) subscribe(kind, prefix string, qos packet.QoS, then func(*subsc
 	x.Subscription = packet.Subscription{Filter: kind + prefix + "#", QoS: qos, NoLocal: d.noLocal}
 	if d.hello.Version == packet.V5 {
 		x.id = uint32(len(prefix))
+		x.RetainAsPublished = prefix == d.mailbox
 	}
 	confirmRemoval := d.beginRemoval(func(o *subscription) bool { return o.prefix == prefix && o.QoS != qos })
 	d.session.subscriptions = append(d.session.subscriptions, x)

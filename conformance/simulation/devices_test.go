@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,31 +23,39 @@ const (
 	slowBandwidth = 8 << 10
 )
 
-const stateTopics = 12 // for each prefix
+const (
+	stateTopics   = 12 // for each prefix
+	archiveTopics = 24 // that await their last change
+)
 
 var devicesHost = netip.MustParseAddr("10.0.1.1")
 
 // devices are the MQTT clients of a world. They connect through the load balancer.
 type devices struct {
 	mix
-	w      *world
-	count  uint64
-	random []*device // those that publish
-	all    []*device // those that reconnect by themselves
+	w          *world
+	count      uint64
+	random     []*device // those that publish
+	crowd      []*device
+	bystanders []*device // those that may be asked to publish; guarded by history.mu
+	witnesses  []*device // each stays on one node, and watches the wills
+	all        []*device // those that reconnect by themselves
 
-	archived int           // see replaceOnce
-	stirred  chan struct{} // wakes an administrator
+	archived int // see replaceOnce
 
 	active        context.Context // when it ends, the devices only stay connected
 	deactivate    context.CancelFunc
+	away          context.Context // when it ends, all absences end
+	recall        context.CancelFunc
 	administrator sync.WaitGroup
 }
 
 // startDevices connects the consumers, and then starts the random devices.
 func (w *world) startDevices(x mix) {
-	ds := &devices{mix: x, w: w, stirred: make(chan struct{})}
+	ds := &devices{mix: x, w: w}
 	w.devices = ds
 	ds.active, ds.deactivate = context.WithCancel(w.ctx)
+	ds.away, ds.recall = context.WithCancel(w.ctx)
 	ds.addConsumer("fleet", nil, func(d *device) {
 		for i := range ds.fleet {
 			d.subscribe("", commandPrefix(i), 1, nil)
@@ -59,7 +68,9 @@ func (w *world) startDevices(x mix) {
 	}, func(d *device) {
 		for i := range 2 * stateTopics {
 			d.publish(message{topic: fmt.Sprintf("state/%d/%d", i%2, i/2), qos: 1, retain: true})
-			d.publish(message{topic: fmt.Sprint("archive/", i), qos: 1, retain: true})
+		}
+		for i := range archiveTopics {
+			d.prepareArchive(i)
 		}
 	})
 	ds.addConsumer("monitor", x.roaming, func(d *device) {
@@ -72,11 +83,17 @@ func (w *world) startDevices(x mix) {
 	for i := range x.devices {
 		ds.random = append(ds.random, ds.newRandomDevice(i))
 	}
+	if x.crowdSize > 0 {
+		ds.addCrowd()
+	}
 	if len(x.sanctions) > 0 {
 		ds.startAdministrator()
 	}
 	for _, d := range ds.random {
 		ds.run(d, x.pace)
+	}
+	for _, d := range ds.crowd {
+		ds.run(d, time.Minute)
 	}
 	time.Sleep(2 * spreadTime)
 }
@@ -92,25 +109,26 @@ func (ds *devices) newRandom() *rand.Rand {
 
 func (ds *devices) newDevice(id string, expiry uint32) *device {
 	hello := packet.Connect{Version: packet.V5, ClientID: id, KeepAlive: uint16(keepAlive.Seconds()), SessionExpiry: expiry, CleanStart: expiry == 0}
-	return &device{w: ds.w, random: ds.newRandom(), hello: hello, orders: make(chan action, 4)}
+	return &device{w: ds.w, random: ds.newRandom(), hello: hello, orders: make(chan action, 4), wake: make(chan struct{})}
 }
 
 // newRandomDevice returns, in turn, a device that keeps all that it has, one with a clean session, and one that gives things up.
 func (ds *devices) newRandomDevice(i int) *device {
 	d := ds.newDevice(fmt.Sprint("device", i), []uint32{longExpiry, 0, longExpiry}[i%3])
 	d.actions = slices.Concat(ds.publishing, ds.roaming)
+	d.forgets = i%3 == 2
 	if i%3 > 0 {
 		d.actions = append(d.actions, ds.forgetting...)
 	}
 	if d.random.IntN(4) > 0 { // with QoS 2, a duplicate is a violation
 		d.will = &message{topic: "status/" + d.hello.ClientID, qos: 2, retain: d.random.IntN(3) > 0}
 	}
-	if i%3 != 2 && d.random.IntN(3) == 0 {
+	if !d.forgets && d.random.IntN(3) == 0 {
 		d.hello.Version = packet.V311
 		return d
 	}
 	d.noLocal, d.hello.ReceiveMaximum = d.random.IntN(4) == 0, pick(d.random, []uint16{0, 8})
-	if i%3 == 2 && !ds.w.history.unreplicated { // an expiry leads to a clean start; see startClean
+	if d.forgets && !ds.w.history.unreplicated { // an expiry leads to a clean start; see startClean
 		d.hello.SessionExpiry = pick(d.random, []uint32{5, 20, longExpiry, longExpiry})
 	}
 	if d.will != nil && i%3 != 1 {
@@ -193,11 +211,33 @@ func (ds *devices) run(d *device, pace time.Duration) {
 func (ds *devices) reconnect(d *device, random *rand.Rand) {
 	w := ds.w
 	var absence time.Duration
-	w.history.update(func() { absence, d.absence = d.absence, 0 })
-	periodic.Sleep(ds.active, absence)
+	w.history.update(func() {
+		absence, d.absence = d.absence, 0
+		// A node without a quorum accepts a clean session, and ends it at its first message.
+		if l := d.link; l != nil && l.ending == lost && l.left-l.opened.from < maxLag {
+			absence = max(absence, between(random, 0, 2*answerTime))
+		}
+	})
+	wake := d.wake
+	if absence == never {
+		wake = nil
+	}
+	select {
+	case <-time.After(absence):
+	case <-wake:
+	case <-ds.away.Done():
+	}
 	greet := func(d *device) {
-		if d.will != nil {
-			d.publish(message{topic: d.will.topic, qos: 1, retain: d.will.retain})
+		d.announce()
+		if d.pinnedTo != nil {
+			d.subscribe("", "status/", 2, nil)
+		}
+		isMailbox := func(x *subscription) bool { return x.prefix == d.mailbox && x.made.to < never }
+		if d.mailbox != "" && !slices.ContainsFunc(d.session.subscriptions, isMailbox) {
+			d.subscribe("", d.mailbox, 2, nil)
+			if !d.link.isClean() {
+				d.renewCancelable()
+			}
 		}
 		if !slices.Contains(ds.random, d) || ds.active.Err() != nil {
 			return
@@ -210,8 +250,13 @@ func (ds *devices) reconnect(d *device, random *rand.Rand) {
 			pick(random, d.actions)(d)
 		}
 	}
-	for pause := time.Millisecond; !d.act(greet) && periodic.Sleep(w.ctx, pause); pause = min(pause+between(random, 0, time.Second), answerTime) {
-		if m := w.balance(random, ds.ignoreHealth); m != nil {
+	for pause := time.Millisecond; !d.act(greet) && periodic.Sleep(w.ctx, pause); pause = min(2*pause+between(random, 0, rushTime), answerTime) {
+		var m *machine
+		w.history.update(func() { m, d.nextNode = cmp.Or(d.nextNode, d.pinnedTo), nil })
+		if m == nil || !m.listed.Load() {
+			m = w.balance(random, ds.ignoreHealth)
+		}
+		if m != nil {
 			d.connect(m)
 		}
 	}
@@ -220,11 +265,11 @@ func (ds *devices) reconnect(d *device, random *rand.Rand) {
 // stir has all devices act within a few milliseconds, so that commits and moves are in progress.
 func (ds *devices) stir() {
 	random := ds.w.random
-	select {
-	case ds.stirred <- struct{}{}:
-	default:
-	}
+	ds.stirCrowd()
 	for _, d := range ds.all {
+		if d.mailbox != "" || len(d.actions) == 0 {
+			continue
+		}
 		if slices.Contains(ds.random, d) {
 			first, second := pick(random, ds.publishing), pick(random, d.actions)
 			d.order(first)
@@ -268,7 +313,7 @@ func (ds *devices) probe(m *machine) {
 		for i := 0; i < ds.fleet; i += 10 {
 			d.publish(message{topic: commandPrefix(i), qos: 1})
 		}
-		for _, prefix := range []string{"settings/", "state/", "status/", "inbox/", "archive/"} {
+		for _, prefix := range []string{"settings/", "state/", "status/", inboxPrefix, "archive/"} {
 			d.subscribe("", prefix, 0, nil)
 		}
 	})
@@ -280,8 +325,17 @@ func (ds *devices) finish() {
 	ds.deactivate()
 	ds.administrator.Wait()
 	w.awaitCalm()
+	if len(ds.crowd) > 0 {
+		time.Sleep(timerSlack + spreadTime) // the delayed wills of absent devices become due
+	}
+	ds.recall()
 	for _, d := range ds.all {
 		w.await(d.hello.ClientID+" is served", func() error { return d.complete(func(d *device) { d.link.dropAfter = 0 }) })
+	}
+	for _, d := range ds.crowd {
+		d.act((*device).crossRetained)
+		d.act((*device).audit)
+		d.act(pick(w.random, ds.errands)) // the model allows the least now
 	}
 	if w.recordedSince < never {
 		ds.addConsumer("replay", nil, func(d *device) {

@@ -15,11 +15,12 @@ const moveTime = 30 * time.Millisecond
 // A fault happens to a running member, and lasts until it is repaired. It destroys nothing that was synced, so faults may overlap.
 type fault func(*world, *machine) (repair func())
 
-var faults = []fault{
+var partitions = []fault{(*world).isolate, (*world).isolateOneWay, (*world).separateAll, (*world).cutLink, (*world).cutLinkOneWay}
+
+var faults = append([]fault{
 	(*world).crash, (*world).falter, (*world).powerOff, (*world).blackOut, (*world).shutDownNode, (*world).beginDrain,
-	(*world).isolate, (*world).isolateOneWay, (*world).separateAll, (*world).cutLink, (*world).cutLinkOneWay, (*world).slowLinks,
-	(*world).slowDisk, (*world).fillDisk, (*world).stallDisks,
-}
+	(*world).slowLinks, (*world).slowDisk, (*world).fillDisk, (*world).stallDisks,
+}, partitions...)
 
 // losses destroy a node for good. The guarantees cover one of them at a time.
 var losses = []step{(*world).crashAfterLeave, (*world).loseDisk}
@@ -38,10 +39,8 @@ func (w *world) strike(*machine) {
 		w.awaitBusy(m)
 		repairs = append(repairs, pick(w.random, w.devices.faults)(w, m))
 	}
-	w.pause(time.Second, 8*time.Second, 12*time.Second)
-	w.devices.stir()
-	w.pause(time.Second, 5*time.Second, 15*time.Second)
-	if w.random.IntN(10) == 0 {
+	w.stirInStages(1 + w.random.IntN(3))
+	if w.random.IntN(20) == 0 {
 		w.pause(time.Minute, 3*time.Minute)
 	}
 	for _, i := range w.random.Perm(len(repairs)) {
@@ -54,6 +53,33 @@ func (w *world) strike(*machine) {
 	}
 }
 
+// stirInStages has the devices meet the stages of a fault: before it is detected, while nodes hold, and after a failover.
+func (w *world) stirInStages(stages int) {
+	for range stages {
+		w.devices.addBystanders()
+		time.Sleep(between(w.random, 3*time.Second, 7*time.Second))
+		w.devices.stir()
+	}
+	time.Sleep(between(w.random, time.Second, 4*time.Second))
+}
+
+// sufferPartitions has one partition after the other last through all its stages.
+func (w *world) sufferPartitions(*machine) {
+	kinds := []fault{(*world).isolate, (*world).separateAll, pick(w.random, partitions)}
+	for _, i := range w.random.Perm(len(kinds)) {
+		m := pick(w.random, w.members)
+		w.awaitBusy(m)
+		repair := kinds[i](w, m)
+		w.stirInStages(3)
+		repair()
+		w.awaitSettled()
+		if i == 1 { // the next failover would close the connections that were accepted without a quorum
+			w.awaitCalm()
+			time.Sleep(timerSlack)
+		}
+	}
+}
+
 // pause sleeps for up to one of the limits.
 func (w *world) pause(limits ...time.Duration) {
 	time.Sleep(between(w.random, 0, pick(w.random, limits)))
@@ -62,6 +88,9 @@ func (w *world) pause(limits ...time.Duration) {
 // awaitBusy starts moves and commits, and returns between two of their steps: while a packet is under way, or when m begins a sync.
 func (w *world) awaitBusy(m *machine) {
 	w.devices.stir()
+	if len(w.devices.crowd) > 0 {
+		w.pause(rushTime)
+	}
 	time.Sleep(latency/2 + latency*time.Duration(w.random.IntN(int(moveTime/latency))))
 	if w.random.IntN(2) == 0 {
 		select {
@@ -110,58 +139,6 @@ func (w *world) crash(m *machine) func() {
 	return w.beginFault(crashed, m, "crash", m.start)
 }
 
-// stallConnections stalls some of the connections on which a node sends, and lets the devices act meanwhile. One protocol
-// then runs ahead of another, so a step that does not wait for its commit or its marker shows.
-func (w *world) stallConnections(m *machine) (restore func()) {
-	isJournal := func(port uint16) bool {
-		_, is := w.journalPorts.Load(port)
-		return is
-	}
-	mask := w.random.Uint64()
-	stalls := pick(w.random, []func(uint16) bool{
-		isJournal,
-		func(port uint16) bool { return !isJournal(port) },
-		func(port uint16) bool { return mask&(1<<(port%64)) != 0 },
-	})
-	restore = w.impair(simnet.Path{CutIf: stalls}, func(from, to netip.Addr) bool {
-		return to != devicesHost && from == m.ip
-	})
-	for range 2 {
-		w.devices.stir()
-		time.Sleep(between(w.random, moveTime, 8*moveTime))
-	}
-	return restore
-}
-
-// losePackets stalls connections of one node after the other, each time for less than any timeout.
-func (w *world) losePackets(m *machine) {
-	defer w.beginFault(slowNetwork, m, "packet loss on all nodes", func() {})()
-	for _, m := range w.members {
-		w.stallConnections(m)()
-		w.pause(time.Second)
-	}
-}
-
-// falter is a crash after which only a part of the node's last output has arrived.
-func (w *world) falter(m *machine) func() {
-	repair := w.beginFault(crashed, m, "stalled connections and a crash", m.start)
-	if w.history.unreplicated {
-		defer m.disk.syncTime.Store(m.disk.syncTime.Swap(int64(10 * moveTime)))
-	}
-	defer w.stallConnections(m)()
-	m.kill()
-	return repair
-}
-
-// falterBriefly is the cheapest step that leads to an adoption.
-func (w *world) falterBriefly(m *machine) {
-	w.awaitSettled()
-	restart := w.falter(m)
-	w.pause(6 * time.Second)
-	restart()
-	w.awaitReady(m)
-}
-
 // powerOff is a crash in which the host sends nothing, so that others notice it only through their timeouts.
 func (w *world) powerOff(m *machine) func() {
 	defer m.kill()
@@ -178,7 +155,7 @@ func (w *world) blackOut(m *machine) func() {
 	defer w.kill(victims...)
 	return w.beginFault(outage, m, "crash with all other nodes", func() {
 		for _, i := range w.random.Perm(len(victims)) {
-			w.pause(3 * time.Second)
+			w.pause(moveTime, 3*time.Second)
 			w.note("start %s", victims[i])
 			victims[i].start()
 		}
@@ -233,7 +210,7 @@ func (w *world) bootWithWrongClock(m *machine) func() {
 
 // breakLinks gives some of the paths between nodes a fault.
 func (w *world) breakLinks(c cause, m *machine, what string, path simnet.Path, selects func(from, to netip.Addr) bool) func() {
-	restore := w.impair(path, func(from, to netip.Addr) bool { return from != devicesHost && to != devicesHost && selects(from, to) })
+	restore := w.impair(path, func(from, to netip.Addr) bool { return isBetweenNodes(from, to) && selects(from, to) })
 	return w.beginFault(c, m, what, restore)
 }
 
@@ -253,7 +230,7 @@ func (w *world) isolateOneWay(m *machine) func() {
 }
 
 func (w *world) separateAll(m *machine) func() {
-	restore := w.impair(cut, func(from, to netip.Addr) bool { return from != devicesHost && to != devicesHost })
+	restore := w.impair(cut, isBetweenNodes)
 	return w.beginFault(outage, m, "no node reaches another", restore)
 }
 

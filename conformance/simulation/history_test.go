@@ -79,15 +79,17 @@ const (
 // A connection begins with a CONNECT. The node may have accepted it even if no CONNACK has arrived.
 type connection struct {
 	packet.Connect
-	node    string
-	opened  span
-	present bool
-	session *session // nil unless it was accepted
-	will    *message
-	left    moment // when the client stopped using it
-	closed  moment
-	ending  ending
-	code    packet.ReasonCode // of the CONNACK or the node's DISCONNECT
+	index      int // among those of its client
+	node       string
+	opened     span
+	present    bool
+	session    *session // nil unless it was accepted
+	will       *message
+	left       moment // when the client stopped using it
+	closed     moment
+	ending     ending
+	unanswered int               // requests
+	code       packet.ReasonCode // of the CONNACK or the node's DISCONNECT
 }
 
 func (k *connection) isClean() bool { return k.SessionExpiry == 0 }
@@ -104,6 +106,8 @@ type session struct {
 	connections   []*connection
 	subscriptions []*subscription
 	deliveries    []*delivery
+	unreleased    map[uint16]*delivery // those with QoS 2 that await their PUBREL
+	displaced     []*delivery          // those whose identifier came with another message instead
 }
 
 // A subscription is one SUBSCRIBE, for all topics that have a prefix. Different prefixes of a session do not overlap.
@@ -187,6 +191,7 @@ type request struct {
 type denial struct {
 	user, prefix    string
 	imposed, lifted span
+	disconnects     bool // it also ends the connections that exist
 }
 
 // A removal is a kick of a client, or the deletion of its session. Its span ends with any answer.
@@ -210,13 +215,14 @@ const (
 	stalledDisks                     // of all nodes
 	aside                            // a node says that it has stepped aside
 	harmless                         // derived by the model: a fault is too short to disconnect anybody
+	lagging                          // packets or syncs are late, by less than any timeout
 	wrongClock
 	outage // derived by the model: there are more faults at once than the copies tolerate, or a bad network or disk lasts long
 
 	badNetwork = partition | brokenLink | slowNetwork
 	badDisk    = slowOrFullDisk | stalledDisks
 	anyFault   = crashed | silent | badNetwork | badDisk | outage
-	anyCause   = anyFault | planned
+	anyCause   = anyFault | planned | lagging
 	// isolating are the causes that can leave a running node without a quorum.
 	isolating = badNetwork | badDisk | outage
 )

@@ -13,12 +13,12 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing/synctest"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
@@ -75,14 +75,38 @@ func (p *process) Listen(network, address string) (net.Listener, error) {
 	return p.Process.Listen(network, address)
 }
 
-// DialContext implements cluster.Sockets. All protocols share one port, so only the caller shows which one a connection carries.
+// DialContext implements cluster.Sockets.
 func (p *process) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := p.Process.DialContext(ctx, network, address)
-	if err == nil && bytes.Contains(debug.Stack(), []byte("/replica.")) {
-		p.w.journalPorts.Store(c.LocalAddr().(*net.TCPAddr).AddrPort().Port(), true)
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	return &dialedConn{Conn: c, w: p.w}, nil
 }
+
+// A dialedConn reads its protocol from the handshake, because all protocols share one port.
+type dialedConn struct {
+	net.Conn
+	w     *world
+	known bool
+}
+
+func (c *dialedConn) Write(b []byte) (int, error) {
+	if c.known {
+		return c.Conn.Write(b)
+	}
+	if _, rest, found := bytes.Cut(b, []byte(`"purpose":"`)); found {
+		purpose := cluster.Purpose(rest[:bytes.IndexByte(rest, '"')])
+		c.known = true
+		c.w.purposes.Store(c.LocalAddr().(*net.TCPAddr).AddrPort().Port(), purpose)
+		if purpose == cluster.Link {
+			trySend(c.w.linking)
+		}
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *dialedConn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
 func (m *machine) String() string { return m.name[:strings.Index(m.name, "@")] }
 

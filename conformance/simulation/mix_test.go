@@ -20,10 +20,13 @@ type mix struct {
 	ignoreHealth                    bool          // devices also connect to nodes that are not ready
 	publishing, roaming, forgetting []action
 
-	sanctions []func(administrator)
-	steps     []step
-	length    int // in steps
-	faults    []fault
+	crowdSize           int
+	errands, departures []action // of the crowd
+
+	sanctions           []func(administrator)
+	steps               []step
+	length              int // in steps
+	faults, briefFaults []fault
 }
 
 // plainMix is the light traffic of the scenarios that have fixed steps.
@@ -42,16 +45,28 @@ func fleetMix() mix {
 	return x
 }
 
+// smallMix has a small crowd meet single crashes.
+func smallMix() mix {
+	x := plainMix(nil)
+	x.crowdSize, x.errands, x.departures = 9, errands, departures
+	x.length, x.steps, x.briefFaults = 2, []step{(*world).strikeBriefly}, []fault{(*world).falter}
+	return x
+}
+
 // drawMix leaves out some kinds of operation, as in swarm testing. The others then happen often, and nothing undoes their effect.
 func drawMix(seed uint64) mix {
 	random := rand.New(rand.NewPCG(seed, math.MaxUint64))
 	oneIn := func(n int) bool { return random.IntN(n) == 0 }
 	x := mix{
-		settings: map[string]string{}, devices: 6 + random.IntN(6), fleet: 1, pace: between(random, time.Second, 3*time.Second), ignoreHealth: oneIn(2),
+		settings: map[string]string{}, devices: 4 + random.IntN(3), fleet: 1, pace: between(random, 2*time.Second, 5*time.Second), ignoreHealth: oneIn(2),
 		publishing: drawSome(random, publishing), roaming: drawSome(random, roaming), forgetting: drawSome(random, forgetting),
-		length: 4, steps: drawSome(random, plannedSteps), faults: drawSome(random, faults),
+		crowdSize: 36, errands: append(drawSome(random, errands), errands...), departures: append(drawSome(random, departures), departures...),
+		faults: drawSome(random, faults), briefFaults: drawSome(random, briefFaults),
 	}
-	if !oneIn(3) {
+	if !oneIn(4) { // the stores rewrite their live records
+		x.settings["store.segment_size"] = "64KB"
+	}
+	if !oneIn(4) {
 		x.sanctions = drawSome(random, sanctions)
 		x.settings["plugins.loaded"] = "retainer,delayed_publish,auth_username"
 		x.settings["auth.user.anonymous"], x.settings["auth.user.unknown"] = "ignore", "refuse"
@@ -60,25 +75,31 @@ func drawMix(seed uint64) mix {
 	case 0:
 		x.settings[queueLimit] = "30"
 	case 1, 2: // queues move to disk, and journals are compacted
-		x.settings["store.queue_memory"], x.padding = "64KB", 2000
+		x.settings["store.queue_memory"], x.padding = "64KB", 1000
 		x.publishing = append(x.publishing, (*device).publishBurst)
 	case 3:
 		x.fleet = fleetSize
 	}
-	switch random.IntN(8) {
-	case 0: // only planned work
+	x.length, x.steps = 8, []step{(*world).strikeBriefly, (*world).strikeBriefly, (*world).strikeBriefly, (*world).losePackets}
+	switch seed % 8 { // any eight seeds in a row have all kinds of scenario
+	case 0: // never more than one fault, so all guarantees apply
+		x.briefFaults = []fault{(*world).falter}
 	case 1:
+		x.length, x.steps = 1, []step{(*world).sufferPartitions}
+	case 3:
+		x.length, x.steps = 3, []step{(*world).strike}
+	case 5:
 		x.settings["cluster.replication.copies"] = "1"
-		x.steps, x.sanctions = []step{(*world).strike, (*world).falterBriefly}, nil // a deletion leads to a clean start; see startClean
-	case 2, 3:
-		x.steps = []step{(*world).falterBriefly, (*world).falterBriefly, (*world).falterBriefly, (*world).losePackets}
-		x.length = 8
-	default:
-		x.steps = append(x.steps, drawSome(random, losses)...)
-		x.steps = append(x.steps, slices.Repeat([]step{(*world).strike}, 3*len(x.steps))...)
+		x.length, x.steps, x.sanctions = 5, append(x.steps, (*world).strike), nil // a deletion leads to a clean start; see startClean
+	case 7:
+		x.length, x.steps = 5, drawSome(random, plannedSteps)
+		if !oneIn(4) {
+			x.steps = slices.Concat(x.steps, drawSome(random, losses), []step{(*world).strike, (*world).strikeBriefly, (*world).strikeBriefly})
+		}
 	}
-	if oneIn(2) {
+	if oneIn(4) {
 		x.faults = append(x.faults, (*world).bootWithWrongClock)
+		x.briefFaults = append(x.briefFaults, (*world).bootWithWrongClock)
 	}
 	return x
 }

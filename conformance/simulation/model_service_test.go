@@ -10,12 +10,14 @@ import (
 
 // The service bounds. The cluster is calm, and owes full service, except from the start of a disturbance until its bound.
 const (
-	answerTime    = 3 * time.Second  // a calm cluster answers a request
-	deliveryTime  = 4 * time.Second  // a calm cluster delivers all that it owes to a connected client
-	spreadTime    = time.Second      // a change is on every node and disk of a calm cluster
-	timerSlack    = 2 * time.Second  // an expiry or a delay is this exact
-	recheckTime   = 7 * time.Second  // a user's new access rules apply to existing subscriptions
-	orderKeptTime = 30 * time.Second // clients wait for an adoption
+	answerTime    = 3 * time.Second         // a calm cluster answers a request
+	deliveryTime  = 4 * time.Second         // a calm cluster delivers all that it owes to a connected client
+	spreadTime    = time.Second             // a change is on every node and disk of a calm cluster
+	commitTime    = 1500 * time.Millisecond // a node that has a quorum commits a change, despite lags
+	electionTime  = 5 * time.Second         // the metadata has a new leader
+	timerSlack    = 2 * time.Second         // an expiry or a delay is this exact
+	recheckTime   = 7 * time.Second         // a user's new access rules apply to existing subscriptions
+	orderKeptTime = 30 * time.Second        // clients wait for an adoption
 )
 
 var serviceBounds = map[cause]struct {
@@ -24,6 +26,7 @@ var serviceBounds = map[cause]struct {
 	recovery time.Duration // service returns this long after the disturbance has ended
 }{
 	planned:        {0, never, 5 * time.Second},
+	lagging:        {0, never, 3 * time.Second},
 	crashed:        {0, 12 * time.Second, 15 * time.Second},
 	silent:         {0, 12 * time.Second, 15 * time.Second},
 	partition:      {4 * time.Second, never, 15 * time.Second},
@@ -42,7 +45,7 @@ func newTimeline(h *history) (t timeline) {
 		t = append(t, disturbance{span{s.from, s.to + serviceBounds[c].recovery}, c, node})
 	}
 	for i, d := range h.disturbances {
-		if d.cause == wrongClock { // it never ends, and takes no service away
+		if d.cause&(wrongClock|lagging) != 0 { // they take no node away
 			add(d.cause, d.node, d.span)
 			continue
 		}
@@ -53,7 +56,7 @@ func newTimeline(h *history) (t timeline) {
 		alone := !h.unreplicated
 		for j, other := range h.disturbances {
 			isEffect := other.cause == aside && j > i
-			if i == j || isEffect || other.cause == wrongClock {
+			if i == j || isEffect || other.cause&(wrongClock|lagging) != 0 {
 				continue
 			}
 			alone = alone && !d.overlaps(span{other.from, other.to + serviceBounds[other.cause].recovery})
@@ -113,7 +116,9 @@ func (t timeline) lastFaultless(at moment) moment {
 func (j *model) checkConnectionsServed() {
 	for k := range j.allConnections {
 		life := span{k.opened.from, k.left}
-		isPlanned := func(d disturbance) bool { return d.node == k.node && d.overlaps(span{k.left, k.left}) }
+		isPlanned := func(d disturbance) bool {
+			return d.cause != lagging && d.node == k.node && d.overlaps(span{k.left, k.left})
+		}
 		switch {
 		case min(k.opened.to, k.left) > j.afterCalm(k.opened.from, answerTime):
 			j.failConnection(k, "has waited too long for its CONNACK")

@@ -9,7 +9,7 @@ import (
 // next returns the client's next attempt to connect after k, which is never opened if there is none.
 func (j *model) next(k *connection) *connection {
 	list := j.connections[k.ClientID]
-	if i := slices.Index(list, k) + 1; i < len(list) {
+	if i := k.index + 1; i < len(list) {
 		return list[i]
 	}
 	return &connection{opened: notYet}
@@ -17,7 +17,21 @@ func (j *model) next(k *connection) *connection {
 
 // ended returns the period in which the cluster has ended k. In a fault, that can be long before or after the client notices.
 func (j *model) ended(k *connection) span {
+	if j.isEndPersisted(k) {
+		return span{k.left, k.closed + commitTime}
+	}
 	return span{max(k.opened.from, j.lastFaultless(k.left)-spreadTime), j.afterCalm(k.closed, spreadTime)}
+}
+
+// isEndPersisted reports whether the client has closed k while its node could commit that, whatever other nodes were doing.
+func (j *model) isEndPersisted(k *connection) bool {
+	p := span{k.left, k.closed + commitTime}
+	endsNode := func(d *disturbance) bool {
+		return d.node == k.node && d.cause&^(lagging|wrongClock) != 0 && d.overlaps(p)
+	}
+	isOwn := k.session != nil && (k.ending == dropped || k.ending == disconnected)
+	// Input waits behind a request that a fault holds up.
+	return isOwn && k.unanswered == 0 && !j.has(isolating, p.from, p.to) && !slices.ContainsFunc(j.disturbances, endsNode)
 }
 
 // mayBeUnclaimed applies "A node without a quorum accepts clean sessions without the other nodes' knowledge".
@@ -27,7 +41,7 @@ func (j *model) mayBeUnclaimed(k *connection) bool {
 
 func (j *model) deriveWillFate(k *connection) fate {
 	end, next, delay := j.ended(k), j.next(k), seconds(min(k.will.delay, k.SessionExpiry))
-	f := fate{span: end}
+	f := fate{span: span{end.from, j.afterCalm(k.closed, spreadTime)}}
 	if delay > 0 {
 		f.to = j.afterCalm(end.to+delay, timerSlack)
 	}
@@ -44,7 +58,7 @@ func (j *model) deriveWillFate(k *connection) fate {
 		f.from += delay
 	}
 	isCanceled := k.ending == disconnected || (next.present && next.opened.to < f.from)
-	if isCanceled && !isForced && !j.has(anyCause, end.from, end.to) {
+	if isCanceled && !isForced && (j.isEndPersisted(k) || !j.has(anyCause, end.from, end.to)) {
 		return fate{span: notYet}
 	}
 	if j.isDenied(k.Username, k.will.topic, life, 0) {
@@ -65,7 +79,11 @@ func (j *model) mayBeRemoved(client string, p span, deleted bool) bool {
 
 // mayHaveEnded reports whether the session of k may have expired or been deleted by a moment, if k was its last connection.
 func (j *model) mayHaveEnded(k *connection, by moment) bool {
-	return j.ended(k).from+seconds(k.SessionExpiry)-timerSlack < by || j.mayBeRemoved(k.ClientID, span{k.opened.from, by}, true)
+	expiry := k.SessionExpiry
+	for o := j.next(k); o.session == nil && o.opened.from < by; o = j.next(o) { // a failed attempt may have changed it
+		expiry = min(expiry, o.SessionExpiry)
+	}
+	return j.ended(k).from+seconds(expiry)-timerSlack < by || j.mayBeRemoved(k.ClientID, span{k.opened.from, by}, true)
 }
 
 // allReturns yields each accepted connection, preceded by the client's previous one.
@@ -127,10 +145,19 @@ func (d *denial) covers(topic string) bool {
 	return (d.prefix == "") == (topic == "") && strings.HasPrefix(topic, d.prefix)
 }
 
+// knownBy returns the moment by which every running node has a denial. If the leader fails just then, that takes an election.
+func (j *model) knownBy(d *denial) moment {
+	at := j.afterFree(isolating, d.imposed.to, spreadTime)
+	if j.beginsWithin(crashed|silent|planned, span{d.imposed.from, at}) {
+		return at + electionTime
+	}
+	return at
+}
+
 // isDenied reports whether a denial has applied for a whole period, and for some time before. A node without a quorum may not know it.
 func (j *model) isDenied(user, topic string, p span, before time.Duration) bool {
 	return slices.ContainsFunc(j.denials, func(d *denial) bool {
-		return d.user == user && d.covers(topic) && span{j.afterFree(isolating, d.imposed.to, spreadTime+before), d.lifted.from}.contains(p)
+		return d.user == user && d.covers(topic) && span{j.afterFree(isolating, j.knownBy(d), before), d.lifted.from}.contains(p)
 	})
 }
 
@@ -152,8 +179,10 @@ func (j *model) checkDenials() {
 			j.failConnection(k, "was accepted")
 		}
 		for _, d := range j.denials {
-			by := j.afterCalm(d.imposed.to, answerTime)
-			if d.user == k.Username && d.covers("") && k.opened.to < by && by < min(k.closed, d.lifted.from) {
+			if d.user != k.Username || !d.disconnects {
+				continue
+			}
+			if j.afterFree(isolating|silent, max(j.knownBy(d), k.opened.to), spreadTime) < min(k.closed, d.lifted.from) {
 				j.failConnection(k, "has outlasted its login")
 			}
 		}

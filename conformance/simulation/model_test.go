@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ var rules = []struct {
 	{"the queues of sinks, web hooks and bridges.", (*model).checkOutbox},
 	{"applies likewise to UNSUBACK and to changed subscription options.", (*model).checkSubscribed},
 	{"QoS 0 delivers at most once, QoS 1 at least once, and QoS 2 exactly once.", (*model).checkDuplicates},
+	{"QoS 2 messages are delivered exactly once", (*model).checkReleased},
 	{"On one topic, a subscriber gets messages in the order in which the node accepted them", (*model).checkOrder},
 	{"The message expires.", (*model).checkExpiry},
 	{"a connection that ends abnormally has its will published once**, unless a will delay cancels it.", (*model).checkPublished},
@@ -55,6 +57,7 @@ type model struct {
 	timeline
 	fates    []fate                // by the number of the message
 	retained map[string][]*message // by topic
+	below    map[string][]*message // by each prefix of the topic
 	owed     int                   // the deliveries that it has required
 
 	violations int // of the current rule
@@ -69,9 +72,14 @@ type fate struct {
 
 // judge returns the first violation of each rule, and the number of deliveries that the model has required.
 func judge(h *history) (violations []string, owed int) {
-	j := &model{history: h, timeline: newTimeline(h), retained: map[string][]*message{}}
+	j := &model{history: h, timeline: newTimeline(h), retained: map[string][]*message{}, below: map[string][]*message{}}
 	for _, m := range h.messages {
 		j.fates = append(j.fates, j.deriveFate(m))
+		for i, c := range m.topic {
+			if c == '/' {
+				j.below[m.topic[:i+1]] = append(j.below[m.topic[:i+1]], m)
+			}
+		}
 		if m.retain && j.fate(m).from < never {
 			j.retained[m.topic] = append(j.retained[m.topic], m)
 		}
@@ -200,16 +208,16 @@ func (j *model) checkOwedMessages() {
 		for _, d := range slices.Backward(s.deliveries) {
 			arrived[d.message] = d.at
 		}
-		for _, m := range j.messages {
-			due := never
-			for _, x := range s.subscriptions {
-				if !x.isShared() {
-					due = min(due, j.owedBy(x, m))
+		dues := map[int]moment{} // by the number of the message
+		for _, x := range s.subscriptions {
+			for _, m := range j.below[x.prefix] {
+				if due := j.owedBy(x, m); due < never && !x.isShared() {
+					dues[m.number] = due // it does not depend on the subscription
 				}
 			}
-			if due == never {
-				continue
-			}
+		}
+		for _, number := range slices.Sorted(maps.Keys(dues)) {
+			m, due := j.messages[number], dues[number]
 			j.owed++
 			if at, ok := arrived[m]; ok && at <= due {
 				continue
@@ -255,7 +263,8 @@ func (j *model) checkSubscribed() {
 			inEffect := x.made.from < d.at && m.sent.from < x.removed.to
 			isEcho := x.NoLocal && m.conn.ClientID == d.conn.ClientID && !d.Retain
 			hasID := x.id == 0 || slices.Contains(d.SubscriptionIDs, x.id)
-			return x.matches(m.topic) && inEffect && !isEcho && hasID && (d.QoS == min(m.qos, x.QoS) || x.isReplay())
+			lacksFlag := x.RetainAsPublished && m.retain && !d.Retain
+			return x.matches(m.topic) && inEffect && !isEcho && !lacksFlag && hasID && (d.QoS == min(m.qos, x.QoS) || x.isReplay())
 		}
 		if !slices.ContainsFunc(d.conn.session.subscriptions, explains) || (d.Retain && !m.retain) {
 			j.failDelivery(d, "without a subscription that has these options")
@@ -296,6 +305,18 @@ func (j *model) checkDuplicates() {
 	}
 }
 
+// checkReleased requires a PUBREL for each QoS 2 delivery. Without it, the client discards the next message that has the same identifier.
+func (j *model) checkReleased() {
+	for _, s := range j.sessions {
+		for _, d := range slices.AppendSeq(slices.Clone(s.displaced), maps.Values(s.unreleased)) {
+			mayBeDropped := j.countedFor(s.client) > 0 || j.mayBeDenied(s.client, d.message.topic, span{d.at, now()})
+			if !mayBeDropped && (j.due(s, d.at) < never || slices.Contains(s.displaced, d)) {
+				j.failDelivery(d, "and was never released")
+			}
+		}
+	}
+}
+
 // checkExpiry ignores a message whose delivery had begun before it expired.
 func (j *model) checkExpiry() {
 	for d := range j.allDeliveries {
@@ -304,7 +325,9 @@ func (j *model) checkExpiry() {
 			continue
 		}
 		left := j.fate(m).to + seconds(m.expiry) + timerSlack - d.at
-		if left < seconds(d.Expiry) && !j.has(isolating, m.sent.from, d.at) {
+		// The time that a packet spends in the network is not deducted.
+		mayBeHeld := j.has(isolating, m.sent.from, j.fate(m).to+spreadTime) || j.has(isolating, d.at, d.at) || j.has(badNetwork|badDisk, m.sent.from, d.at)
+		if left < seconds(d.Expiry) && !mayBeHeld {
 			j.failDelivery(d, "with an expiry of %d", d.Expiry)
 		}
 		if d.conn.Version == 5 && !d.HasExpiry {
@@ -344,8 +367,13 @@ func isSentBefore(a, b *message) bool {
 func (j *model) mayOvertake(newer *message, d *delivery) bool {
 	m, k := d.message, d.message.conn
 	during := func(c cause) bool { return j.has(c, j.fate(m).from, d.at) }
+	precedes := func(x *subscription) bool {
+		return x.matches(m.topic) && x.made.to <= j.fate(m).from && d.at < x.removed.from
+	}
 	switch {
 	case m.resent && m.qos == 1, k.session == nil: // this may be the second copy, or the will of a CONNECT that was overtaken
+		return true
+	case m.qos > 0 && during(anyFault) && !slices.ContainsFunc(d.conn.session.subscriptions, precedes): // a link repeats it for a newer subscription
 		return true
 	case k == newer.conn && !newer.isWill():
 		return during(outage) && j.unreplicated
@@ -356,7 +384,8 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 	case m.isWill() && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}) && k.ending != lost:
 		return true
 	}
-	return during(badNetwork) && d.conn.opened.to > j.lastFaultless(m.sent.from)
+	bothMoved := k != newer.conn && d.conn.present && d.conn.opened.to > m.sent.from-commitTime
+	return (during(lagging) && bothMoved) || (during(badNetwork) && d.conn.opened.to > j.lastFaultless(m.sent.from))
 }
 
 func (j *model) beginsWithin(c cause, p span) bool {

@@ -29,15 +29,15 @@ var plannedSteps = []step{
 
 // operate runs random steps of the mix. The devices also get calm periods, in which the model allows the least.
 func (w *world) operate() {
-	w.pause(12 * time.Second)
 	for range w.devices.length {
 		pick(w.random, w.devices.steps)(w, pick(w.random, w.members))
-		if w.random.IntN(w.devices.length) == 0 {
+		if w.random.IntN(4*w.devices.length) == 0 {
 			w.awaitCalm()
 			w.note("calm")
+			w.devices.stir()
 			time.Sleep(deliveryTime)
 		}
-		w.pause(moveTime, 5*time.Second)
+		w.pause(moveTime, 2*time.Second)
 	}
 }
 
@@ -111,6 +111,7 @@ func (w *world) restart(m *machine) {
 	w.awaitSafeToStop(m)
 	defer w.disturb(planned, m)()
 	w.note("stop %s", m)
+	w.devices.stirCrowd()
 	m.stop()
 	time.Sleep(between(w.random, 0, 10*time.Second))
 	w.bringUp(m)
@@ -179,6 +180,7 @@ func (w *world) forget(m *machine) {
 
 func (w *world) drain(m *machine) {
 	defer w.disturb(planned, m)()
+	w.devices.stirCrowd()
 	w.command(m, "cluster", "drain")
 	if w.random.IntN(2) == 0 {
 		w.restart(m)

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ type administrator struct {
 
 var sanctions = []func(administrator){
 	administrator.ban, administrator.deleteUser, administrator.denyTopics, administrator.deleteSession, administrator.kick, administrator.tryWrongPassword,
+	administrator.changePassword, administrator.denyTopics,
 }
 
 // startAdministrator gives some of the devices a user, and applies random sanctions to them.
@@ -27,9 +29,10 @@ func (ds *devices) startAdministrator() {
 	w.command(m, "users", "add", guestUser, password)
 	w.command(m, "acl", "user", "set", guestUser, "deny all "+guardedPrefix+"#")
 	w.history.update(func() {
-		w.history.denials = append(w.history.denials, &denial{guestUser, guardedPrefix, span{0, now()}, notYet})
+		w.history.denials = append(w.history.denials, &denial{user: guestUser, prefix: guardedPrefix, imposed: span{0, now()}, lifted: notYet})
 	})
-	for _, d := range ds.random[1:4] {
+	for _, d := range slices.Concat(ds.random[1:3], ds.crowd[:len(ds.crowd)/3]) {
+		d.sanction = make(chan struct{})
 		a := administrator{w, ds.newRandom(), d.hello.ClientID, d}
 		d.hello.HasUsername, d.hello.Username = true, a.client
 		d.hello.HasPassword, d.hello.Password = true, []byte(password)
@@ -38,17 +41,29 @@ func (ds *devices) startAdministrator() {
 		}
 		d.order(func(d *device) { d.subscribe("", guardedPrefix, 2, nil) })
 		w.command(m, "users", "add", a.client, password)
-		ds.administrator.Go(func() {
-			for ds.active.Err() == nil {
-				select {
-				case <-ds.active.Done():
-					return
-				case <-ds.stirred:
-				case <-time.After(between(a.random, time.Second, 40*time.Second)):
-				}
-				pick(a.random, ds.sanctions)(a)
-			}
-		})
+		ds.administrator.Go(func() { a.run(ds.sanctions) })
+	}
+	// A denial keeps its administrator busy for long, so deletions have some of their own.
+	for _, d := range ds.crowd[len(ds.crowd)/3 : len(ds.crowd)/2] {
+		d.sanction = make(chan struct{})
+		a := administrator{w, ds.newRandom(), d.hello.ClientID, d}
+		ds.administrator.Go(func() { a.run([]func(administrator){administrator.deleteSession}) })
+	}
+}
+
+// run applies sanctions, mostly when the device is stirred.
+func (a administrator) run(sanctions []func(administrator)) {
+	for {
+		select {
+		case <-a.w.devices.active.Done():
+			return
+		case <-a.device.sanction:
+		case <-time.After(between(a.random, time.Second, time.Minute)):
+		}
+		if a.random.IntN(2) == 0 {
+			time.Sleep(between(a.random, 0, moveTime)) // the device may be logging in by then
+			pick(a.random, sanctions)(a)
+		}
 	}
 }
 
@@ -65,16 +80,24 @@ func (a administrator) try(args ...string) error {
 }
 
 // deny imposes a denial, and lifts it after a while. A command that has failed can take effect until the cluster is calm.
-func (a administrator) deny(prefix string, impose, lift []string) {
+func (a administrator) deny(d *denial, impose, lift []string) {
 	w, h := a.w, a.w.history
-	d := &denial{a.client, prefix, begin(), notYet}
+	d.user, d.imposed, d.lifted = a.client, begin(), notYet
 	h.update(func() { h.denials = append(h.denials, d) })
 	if a.try(impose...) == nil {
 		h.update(func() { d.imposed.to = now() })
 	} else {
 		w.awaitCalm()
 	}
-	periodic.Sleep(w.devices.active, between(a.random, time.Second, 40*time.Second))
+	for range 1 + a.random.IntN(3) {
+		periodic.Sleep(w.devices.active, between(a.random, answerTime, recheckTime+answerTime))
+		if d.prefix != "" {
+			a.device.order((*device).useGuarded)
+		} else if !d.disconnects {
+			a.device.order((*device).reconnect)
+		}
+	}
+	time.Sleep(2 * spreadTime)
 	h.update(func() { d.lifted = begin() })
 	if a.try(lift...) != nil {
 		for range 3 {
@@ -89,15 +112,20 @@ func (a administrator) deny(prefix string, impose, lift []string) {
 
 func (a administrator) ban() {
 	kind := pick(a.random, []string{"client_id", "username"})
-	a.deny("", []string{"banned", "add", kind, a.client, "--disconnect", "--until", "1h"}, []string{"banned", "delete", kind, a.client})
+	a.deny(&denial{disconnects: true}, []string{"banned", "add", kind, a.client, "--disconnect", "--until", "1h"}, []string{"banned", "delete", kind, a.client})
 }
 
 func (a administrator) deleteUser() {
-	a.deny("", []string{"users", "delete", a.client}, []string{"users", "add", a.client, password})
+	a.deny(&denial{disconnects: true}, []string{"users", "delete", a.client}, []string{"users", "add", a.client, password})
+}
+
+func (a administrator) changePassword() {
+	a.deny(&denial{}, []string{"users", "update", a.client, "another"}, []string{"users", "update", a.client, password})
 }
 
 func (a administrator) denyTopics() {
-	a.deny(guardedPrefix, []string{"acl", "user", "set", a.client, "deny all " + guardedPrefix + "#"}, []string{"acl", "user", "delete", a.client})
+	a.device.order((*device).useGuarded) // the node caches its decision
+	a.deny(&denial{prefix: guardedPrefix}, []string{"acl", "user", "set", a.client, "deny all " + guardedPrefix + "#"}, []string{"acl", "user", "delete", a.client})
 }
 
 func (a administrator) deleteSession() { a.remove(true, "sessions", "delete", a.client) }
@@ -107,7 +135,7 @@ func (a administrator) remove(deletes bool, command ...string) {
 	h, r := a.w.history, &removal{span: begin(), client: a.client, deletes: deletes}
 	h.update(func() {
 		h.removals = append(h.removals, r)
-		a.device.absence = pick(a.random, []time.Duration{0, 6 * time.Second}) // a crash can then come before the next connection
+		a.device.absence = pick(a.random, []time.Duration{0, 6 * time.Second, 6 * time.Second}) // a crash can then come before the next connection
 	})
 	err := a.try(command...)
 	h.update(func() { r.to, r.succeeded = now(), err == nil })

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -148,6 +149,19 @@ func TestWillDueDuringRestart(t *testing.T) {
 		w.heal()
 		for i := range clients {
 			w.connect(m, fmt.Sprint(i), false)
+		}
+	})
+}
+
+// A connection that loses against a newer session does not publish its will.
+func TestDiscardedWillIsCounted(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		w.connectDevice(w.members[0], "device")
+		e := w.members[0].engine.Load()
+		before := e.Metrics()[engine.MessagesDropped]
+		e.Discard("device", engine.Fence{Epoch: 1 << 40})
+		if n := e.Metrics()[engine.MessagesDropped] - before; n != 1 || e.RetainedOf("status/device") != nil {
+			w.t.Errorf("%d drops were counted, and the status is %v", n, e.RetainedOf("status/device"))
 		}
 	})
 }

@@ -11,7 +11,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the first random scenario")
-	scenarios = flag.Uint64("scenarios", 1, "number of random scenarios")
+	scenarios = flag.Uint64("scenarios", 0, "number of random scenarios")
 )
 
 func TestMain(m *testing.M) {
@@ -21,7 +21,16 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// Without -scenarios, this runs one short scenario.
 func TestRandomOperator(t *testing.T) {
+	if *scenarios == 0 {
+		simulateWith(t, *firstSeed, smallMix(), (*world).operate)
+		return
+	}
+	// A node that pages its queues forces a collection whenever the heap has grown by a sixth. The ballast is never touched.
+	ballast := make([]byte, 512<<20)
+	defer runtime.KeepAlive(ballast)
+	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	for i := range *scenarios {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulateWith(t, seed, drawMix(seed), (*world).operate) })

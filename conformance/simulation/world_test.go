@@ -46,11 +46,12 @@ type world struct {
 
 	settings map[string]string // of all nodes, besides those that machine.start sets
 
-	net          *simnet.Network
-	clients      *simnet.Process               // has the sockets of all MQTT clients
-	paths        map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
-	journalPorts sync.Map                      // has the ports from which replicated journals have dialed
-	impairments  []*impairment                 // further faults, which may overlap; changed through net.Change
+	net         *simnet.Network
+	clients     *simnet.Process               // has the sockets of all MQTT clients
+	paths       map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
+	purposes    sync.Map                      // the cluster.Purpose of each connection between nodes, by the port that has dialed
+	linking     chan struct{}                 // a receiver is woken when a node opens a link
+	impairments []*impairment                 // further faults, which may overlap; changed through net.Change
 
 	members    []*machine // the cluster as the operator knows it
 	mu         sync.Mutex
@@ -89,7 +90,7 @@ func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
 			for _, v := range violations {
 				w.t.Error(v)
 			}
-			w.t.Logf("%v simulated, %d messages, %d deliveries owed", now().Round(time.Second), len(w.history.messages), owed)
+			w.t.Logf("%v simulated, %d disturbances, %d messages, %d deliveries owed", now().Round(time.Second), len(w.history.disturbances), len(w.history.messages), owed)
 		})
 		w.checkAlarmsClear()
 	})
@@ -106,6 +107,7 @@ func runCluster(t *testing.T, seed uint64, settings map[string]string, script fu
 			unreplicated: settings["cluster.replication.copies"] == "1",
 			connections:  map[string][]*connection{}, unready: map[string][]moment{}, exported: map[*message]bool{}, counted: map[string]int{},
 		}
+		w.linking = make(chan struct{})
 		w.net = simnet.New(w.route)
 		w.clients = w.net.NewProcess(devicesHost)
 		defer w.report()
@@ -275,7 +277,12 @@ func (w *world) route(from, to netip.Addr) simnet.Path {
 			path.Latency += x.Latency
 			path.Bandwidth = max(path.Bandwidth, x.Bandwidth)
 			path.Cut = path.Cut || x.Cut
-			path.CutIf = x.CutIf // no other fault begins while one has it
+			if x.CutIf != nil { // only one fault at a time has it, and likewise Delay
+				path.CutIf = x.CutIf
+			}
+			if x.Delay != nil {
+				path.Delay = x.Delay
+			}
 		}
 	}
 	return path

@@ -82,7 +82,11 @@ func (c *conn) pathOut() Path { return c.path(c.local, c.remote) }
 
 func (c *conn) path(from, to netip.AddrPort) Path {
 	path := c.p.n.route(from.Addr(), to.Addr())
-	path.Cut = path.Cut || (path.CutIf != nil && path.CutIf(max(from.Port(), to.Port())))
+	dialer := max(from.Port(), to.Port())
+	path.Cut = path.Cut || (path.CutIf != nil && path.CutIf(dialer))
+	if path.Delay != nil {
+		path.Latency += path.Delay(dialer)
+	}
 	return path
 }
 

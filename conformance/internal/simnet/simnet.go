@@ -23,6 +23,8 @@ type Path struct {
 	Cut       bool // nothing arrives
 	// CutIf, if set, cuts single open connections, as packet loss does. It gets the port of the end that has dialed.
 	CutIf func(port uint16) bool
+	// Delay, if set, adds to the latency of single open connections. It gets the same port.
+	Delay func(port uint16) time.Duration
 }
 
 // Network connects hosts. It is safe for concurrent use.

@@ -201,7 +201,7 @@ func (n *Node) checkLogin(l engine.Login) string {
 		return "a tenant with the client's prefix was added"
 	case !exists:
 		return "the client's user was deleted"
-	case l.EnableBan && view.Disconnects(l.ClientID, l.Username, l.FoldClientID, l.FoldUsername, l.Addr, n.now()):
+	case l.EnableBan && view.Disconnects(l.ClientID, l.Username, l.FoldClientID, l.FoldUsername, l.Addr, n.banTime()):
 		return "the client was banned"
 	}
 	return ""

@@ -24,6 +24,14 @@ func (n *Node) clockOptions(ctx context.Context) (o engine.Options) {
 // now returns the cluster's time.
 func (n *Node) now() time.Time { return n.engine.ClusterTime(time.Now()) }
 
+// banTime returns the time by which bans expire. While no other member has confirmed the clock, which may be far ahead, none has expired.
+func (n *Node) banTime() time.Time {
+	if n.cluster != nil && !n.meta.IsAlone() && n.cluster.IsClockInDoubt() {
+		return time.Time{}
+	}
+	return n.now()
+}
+
 // stepProbation is how long a clock has to stay ahead after a step before it deletes bans.
 const stepProbation = 24 * time.Hour
 

@@ -15,13 +15,13 @@ import (
 
 // banned reports whether a client is banned.
 func (n *Node) banned(clientID, username string, ip netip.Addr) bool {
-	_, banned := n.meta.View().Banned(clientID, username, ip, n.now())
+	_, banned := n.meta.View().Banned(clientID, username, ip, n.banTime())
 	return banned
 }
 
 // bannedFolded reports whether a ban matches the client ID or username in another spelling, such as another case.
 func (n *Node) bannedFolded(clientID, username string) bool {
-	_, banned := n.meta.View().BannedFolded(clientID, username, n.now())
+	_, banned := n.meta.View().BannedFolded(clientID, username, n.banTime())
 	return banned
 }
 

@@ -116,6 +116,9 @@ func prepareLacewing(op *operation, w http.ResponseWriter, r *http.Request) erro
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	if op.body == nil && (op.safe || op.route.Operation.RequestBody != nil) { // the handler reads a file itself
+		if !op.safe {
+			r.Body = lacewing.Upload(w, r, limit)
+		}
 		return checkNames(op, w, r.URL.RawQuery, nil)
 	}
 	body, err := io.ReadAll(r.Body)

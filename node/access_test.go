@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"bytes"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -341,7 +340,11 @@ func upload(t *testing.T, n *node.Node, query string, file io.Reader) (int, stri
 	req.SetBasicAuth("admin", "public")
 	req.Header.Set("Content-Type", "text/csv")
 	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	if declared, ok := file.(*io.LimitedReader); ok {
+		req.ContentLength = declared.N
+		req.Header.Set("Expect", "100-continue")
+	}
+	resp, err := (&http.Transport{ExpectContinueTimeout: time.Hour}).RoundTrip(req)
 	testkit.Must(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
@@ -365,7 +368,7 @@ func TestDeviceUsersAPI(t *testing.T) {
 		}
 		return "/device_users/imports/" + id
 	}
-	if status, body := upload(t, n, "", bytes.NewReader(make([]byte, userfile.MaxSize+1))); status != 413 {
+	if status, body := upload(t, n, "", io.LimitReader(strings.NewReader("never sent"), userfile.MaxSize+1)); status != 413 {
 		t.Errorf("an oversized file: got %d %s", status, body)
 	}
 	slow := begin(90_000, "password,") // more than the usual limit of a body, and minutes of hashing

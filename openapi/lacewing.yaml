@@ -2026,6 +2026,7 @@ paths:
   /device_users/export:
     get:
       operationId: export_device_users
+      x-untimed: true
       x-required-role: admin
       x-audit: always
       tags: [Access]
@@ -2064,7 +2065,7 @@ paths:
       tags: [Access]
       summary: Import device users
       description: >-
-        The body is a CSV or JSON file of at most 64 MiB; the format and the encoding are detected. The whole file is
+        The body is a CSV or JSON file of at most 1 GiB; the format and the encoding are detected. The whole file is
         checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll
         `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
       parameters:

@@ -138,7 +138,7 @@ func (x userExport) VisitExportDeviceUsersResponse(w http.ResponseWriter) error 
 	w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="%s.%s"`, x.kind, x.format))
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusOK)
-	if x.access.ExportDeviceUsers(w, x.kind, x.format == api.DeviceUserFormatJSON) != nil {
+	if x.access.ExportDeviceUsers(downloadWriter{w, http.NewResponseController(w)}, x.kind, x.format == api.DeviceUserFormatJSON) != nil {
 		panic(http.ErrAbortHandler) // a partial file must not look complete
 	}
 	return nil

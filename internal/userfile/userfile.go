@@ -26,9 +26,9 @@ const (
 
 // Limits of a file.
 const (
-	MaxSize     = 64 << 20
-	MaxUsers    = 1_000_000
-	MaxErrors   = 1000 // further errors are only counted
+	MaxSize     = 1 << 30   // enough for an export of MaxUsers
+	MaxUsers    = 2_000_000 // as many as a cluster holds
+	MaxErrors   = 1000      // further errors are only counted
 	maxWarnings = 20
 	maxPassword = 65535 // the most that a CONNECT packet can carry
 )

@@ -50,6 +50,13 @@ func (s *Server) apiOf(k Kind, r *http.Request) *restAPI {
 // notOnThisListener is the reason for a request whose credentials are notServed.
 const notOnThisListener = "admin users log in on the dashboard listener"
 
+// leasedOperations read no metadata but accounts and bans, so Options.SyncLeased is enough for them. A message meets the rules and
+// streams that are in effect on the node, like one from an MQTT client.
+var leasedOperations = []string{
+	"mqtt_publish", "publish", "publish_batch", "publish_bulk", "publish_message",
+	"create_ban", "create_banned", "delete_ban", "delete_banned",
+}
+
 // serveAPI is the request pipeline of all APIs. The caller is authenticated even if the path matches no operation, so
 // that the response does not reveal which operations exist.
 func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Request) {
@@ -65,10 +72,14 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 		m, found = match{}, false
 	}
 	// Catch up before authenticating, because credentials and roles are part of the metadata.
+	syncStore := s.o.Sync
+	if found && slices.Contains(leasedOperations, m.op.id) {
+		syncStore = s.o.SyncLeased
+	}
 	if !a.operator {
 		ctx, cancel := context.WithTimeout(r.Context(), s.timeout)
 		defer cancel()
-		if !s.catchUp(ctx) {
+		if !s.catchUp(ctx, syncStore) {
 			w.Header().Set(staleHeader, "true")
 		}
 		if found && m.op.untimed {
@@ -77,7 +88,7 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 		ctx, omitted := admin.WithAbsent(ctx)
 		w, r = &partialWriter{w, omitted}, r.WithContext(ctx)
 	} else if k != Control {
-		s.catchUp(r.Context())
+		s.catchUp(r.Context(), syncStore)
 	}
 
 	c := &call{match: m, api: a, listener: k, actor: anonymous}

@@ -75,6 +75,8 @@ type Options struct {
 	// Sync waits until the local metadata includes every write acknowledged in the cluster. It returns false if the
 	// metadata may still be stale. Nil means that the node is always up to date.
 	Sync func(ctx context.Context) bool
+	// SyncLeased is Sync for accounts and bans only, and usually needs no other node. Nil means Sync.
+	SyncLeased func(ctx context.Context) bool
 	// OneListener reports whether the node has no dashboard listener. Dashboard operations are then served to admin
 	// users on the API listener.
 	OneListener func() bool
@@ -130,6 +132,9 @@ func New(o Options) (*Server, error) {
 	}
 	if o.Sync == nil {
 		o.Sync = func(context.Context) bool { return true }
+	}
+	if o.SyncLeased == nil {
+		o.SyncLeased = o.Sync
 	}
 	if o.OneListener == nil {
 		o.OneListener = func() bool { return false }
@@ -194,14 +199,14 @@ func (s *Server) serve(k Kind, api *restAPI, w http.ResponseWriter, r *http.Requ
 		return
 	}
 	if _, _, named := r.BasicAuth(); named && !s.caughtUp.Load() {
-		s.catchUp(ctx) // credentials are part of the metadata
+		s.catchUp(ctx, s.o.Sync) // credentials are part of the metadata
 	}
 	s.page(k, w, r)
 }
 
 // catchUp brings the local metadata up to date and reports whether it succeeded.
-func (s *Server) catchUp(ctx context.Context) bool {
-	if !s.o.Sync(ctx) {
+func (s *Server) catchUp(ctx context.Context, syncStore func(context.Context) bool) bool {
+	if !syncStore(ctx) {
 		return false
 	}
 	if s.caughtUp.CompareAndSwap(false, true) {

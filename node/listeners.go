@@ -15,7 +15,7 @@ func (n *Node) newListeners() *listen.Set {
 		source.ACME = n.acme
 	}
 	return listen.New(listen.Options{
-		Engine: n.engine, Driver: n.driver, Config: n.Config, Log: n.log, Certs: source,
+		Engine: n.engine, Driver: n.driver, Config: n.Config, Log: n.log, Certs: source, Network: n.sockets,
 		EnsureZone: n.ensureZone, Serving: n.checkServing, Closing: n.closing,
 	})
 }

@@ -59,7 +59,7 @@ type Options struct {
 	StoreOptions func(*store.Options)
 	// WrapHTTP, if set, wraps the handlers of the HTTP listeners and of the control socket. It is meant for tests.
 	WrapHTTP func(http.Handler) http.Handler
-	// Sockets, if set, replaces the operating system's network for the cluster, the MQTT listeners and the control socket.
+	// Sockets, if set, replaces the operating system's network for the cluster, the MQTT and HTTP listeners and the control socket.
 	// It is meant for simulations.
 	Sockets cluster.Sockets
 	// FS, if set, replaces the file system of the message stores and of the disk probe. It is meant for simulations.

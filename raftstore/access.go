@@ -165,6 +165,9 @@ func (s *state) putAccessRules(c *putAccessRules) (outcome, changes) {
 // CheckCredentialID returns an error that wraps [ErrInvalid] if id cannot identify a credential.
 func CheckCredentialID(id string) error { return checkName("the name", id, maxWho) }
 
+// CredentialLimit returns how many credentials the store holds at most.
+func (s *Store) CredentialLimit() int { return s.limits.Credentials }
+
 // CredentialRoom returns how many more credentials the store accepts.
 func (s *Store) CredentialRoom() int { return s.limits.Credentials - tree.Len(s.fsm.view().creds) }
 
@@ -183,15 +186,15 @@ func (s *Store) PutCredentials(ctx context.Context, creds []Credential, existing
 
 func (s *state) putCredentials(c *putCredentials) (outcome, changes) {
 	s.access.used = true
-	next, ch := *s, changed(Credentials)
+	next, ch, batch := *s, changed(Credentials), new(tree.Batch)
 	for _, cred := range c.Creds {
-		switch old, there := tree.Get(next.creds, pairKey(cred.Kind, cred.ID)); {
+		switch old, there := next.credential(cred.Kind, cred.ID); {
 		case !there && tree.Len(next.creds) >= c.Max:
 			return tooMany, 0
 		case there && c.Existing == FailIfExisting:
 			return exists, 0
 		case !there || c.Existing == ReplaceExisting:
-			next.storeCredential(cred)
+			next.storeCredentialIn(batch, cred)
 			ch |= next.lists.noteSuperuser(old.Superuser, cred.Superuser)
 		}
 	}
@@ -202,7 +205,7 @@ func (s *state) putCredentials(c *putCredentials) (outcome, changes) {
 // EachCredential calls visit for the credentials of one kind whose ID sorts after the given one, in order, until visit
 // returns false.
 func (v View) EachCredential(kind, after string, visit func(Credential) bool) {
-	tree.Walk(v.s.creds, tree.Rank(v.s.creds, pairKey(kind, after+"\x00")), func(_ string, c Credential) bool { return c.Kind == kind && visit(c) })
+	v.s.walkCredentials(tree.Rank(v.s.creds, pairKey(kind, after+"\x00")), func(c Credential) bool { return c.Kind == kind && visit(c) })
 }
 
 // DeletePluginConfig removes the stored configuration of a plugin on a node. Errors: [ErrNotFound], [ErrOlderNode].

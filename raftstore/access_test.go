@@ -78,7 +78,7 @@ func TestPutCredentialsIsAtomic(t *testing.T) {
 	}{
 		{"ab", "1", FailIfExisting, nil, "a1b1"},
 		{"cb", "2", FailIfExisting, ErrExists, "a1b1"},
-		{"acd", "3", ReplaceExisting, ErrLimit, "a1b1"},
+		{"acd", "3", ReplaceExisting, LimitError{"device users", 3}, "a1b1"},
 		{"bc", "4", SkipExisting, nil, "a1b1c4"},
 		{"a", "5", ReplaceExisting, nil, "a5b1c4"},
 	} {

@@ -99,10 +99,11 @@ func (s *Store) restore(r io.Reader, full bool) error {
 		return invalid("the backup has data that a node with an older release cannot read; finish the rolling upgrade first")
 	}
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(b.Len())}
-	if err := s.run.Load().raft.Restore(meta, &b, restoreWait); err != nil {
+	run := s.run.Load()
+	if err := run.raft.Restore(meta, &b, restoreWait); err != nil {
 		return translate(err)
 	}
-	return nil
+	return s.awaitLeases(context.Background(), run, run.raft.CommitIndex())
 }
 
 // highestRecord returns the highest record type in a valid stream. The types after recHomes came with feature level 8.

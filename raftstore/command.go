@@ -273,7 +273,7 @@ func decode(b []byte) (decoded, error) {
 	case b[1] != undated:
 		return decoded{}, fmt.Errorf("command %d of unknown version %d", d.kind, b[1])
 	}
-	if err := json.Unmarshal(body, d.body); err != nil {
+	if err := unmarshal(body, d.body); err != nil {
 		return decoded{}, fmt.Errorf("command %d: %w", d.kind, err)
 	}
 	return d, nil

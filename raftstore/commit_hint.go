@@ -86,28 +86,68 @@ func (s *Store) showCommitted(logs raft.LogStore, snapshots raft.SnapshotStore, 
 		}
 		after = meta.Index
 	}
-	return s.showLog(logs, st, after, hint)
+	s.fsm.replay, err = s.showLog(logs, indexedState{st, after}, hint)
+	return err
 }
 
 // maxIndex is beyond every entry of the log.
 const maxIndex = math.MaxUint64
 
-// showLog applies the entries after one index and up to another to st, and shows the result until raft has caught up.
-func (s *Store) showLog(logs raft.LogStore, st *state, after, last uint64) error {
-	at := uint64(0)
-	err := eachLog(logs, after+1, func(l *raft.Log) bool {
+// showLog applies the entries after a state and up to an index, and shows the result until raft has caught up.
+func (s *Store) showLog(logs raft.LogStore, from indexedState, last uint64) (replay, error) {
+	p, st := replay{snapshot: from}, from.state
+	err := eachLog(logs, from.index+1, func(l *raft.Log) bool {
 		if l.Index > last {
 			return false
 		}
 		if l.Type == raft.LogCommand {
 			st, _, _ = apply(st, l.Data)
-			at = l.Index
+			p.commands, p.result = append(p.commands, l), st
 		}
 		return true
 	})
-	if err != nil || at == 0 { // without later entries, the snapshot that raft restores is enough
-		return err
+	if err == nil && len(p.commands) > 0 { // otherwise the snapshot that raft restores is enough
+		s.fsm.showAhead(st, p.commands[len(p.commands)-1].Index)
 	}
-	s.fsm.showAhead(st, at)
-	return nil
+	return p, err
+}
+
+// replay is what showLog has read and applied. Raft passes the same snapshot and commands to the state machine, which takes their
+// result from here. A start would otherwise take twice the time, and hold two copies of the tables.
+//
+// The hint has no checksum, so the result is used only after raft has committed every one of the commands.
+type replay struct {
+	snapshot indexedState // zero once raft has restored it
+	commands []*raft.Log
+	skipped  int // how many of the commands raft has passed
+	result   *state
+}
+
+// skipReplayed reports whether an entry is the next command of the replay. If so, it counts as applied.
+func (f *fsm) skipReplayed(l *raft.Log) bool {
+	p := &f.replay
+	if p.skipped == len(p.commands) || p.commands[p.skipped].Index != l.Index || p.commands[p.skipped].Term != l.Term {
+		return false
+	}
+	p.skipped++
+	if p.skipped < len(p.commands) {
+		f.advance(f.current.Load().state, l.Index, 0) // readers see the result, which has a higher index
+		return true
+	}
+	f.advance(p.result, l.Index, 0)
+	for _, command := range p.commands {
+		f.countBytes(int64(len(command.Data)))
+	}
+	f.replay = replay{}
+	return true
+}
+
+// abandonReplay applies the commands that have been skipped.
+func (f *fsm) abandonReplay() {
+	for _, l := range f.replay.commands[:f.replay.skipped] {
+		now := *f.current.Load()
+		now.state, _, _ = apply(now.state, l.Data)
+		f.current.Store(&now)
+	}
+	f.replay = replay{}
 }

@@ -179,8 +179,7 @@ func (s *Store) serveReadOnly(r *instance) bool {
 		return false
 	}
 	r.readOnly.Do(func() {
-		base := s.fsm.current.Load()
-		r.readOnlyErr = s.showLog(r.logs, base.state, base.index, maxIndex)
+		_, r.readOnlyErr = s.showLog(r.logs, *s.fsm.current.Load(), maxIndex)
 	})
 	return r.readOnlyErr == nil
 }

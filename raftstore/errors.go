@@ -24,6 +24,48 @@ var (
 	ErrForgotten = fmt.Errorf("%w that still knows whether the write was applied", ErrNoLeader)
 )
 
+// LimitError is an [ErrLimit] that names the limit.
+type LimitError struct {
+	Rows string // what the table holds, in the plural
+	Max  int
+}
+
+func (e LimitError) Error() string {
+	return fmt.Sprintf("the cluster has reached its limit of %d %s; delete some first", e.Max, e.Rows)
+}
+
+// Unwrap returns ErrLimit.
+func (LimitError) Unwrap() error { return ErrLimit }
+
+// limitError returns the error for a command whose table is full.
+func (l Limits) limitError(body any) error {
+	switch body := body.(type) {
+	case createRestricted:
+		if body.User != nil {
+			return l.limitError(createUser{})
+		}
+		return l.limitError(createApplication{})
+	case createUser:
+		return LimitError{"admin users", l.Users}
+	case createApplication:
+		return LimitError{"API keys", l.Applications}
+	case putBan:
+		return LimitError{"bans", l.Bans}
+	case setConfig:
+		return LimitError{"configuration values", l.Overrides}
+	case putCredential, putCredentials:
+		return LimitError{"device users", l.Credentials}
+	}
+	return ErrLimit
+}
+
+// behindError matches [ErrNoLeader], because callers treat both alike: they retry later.
+type behindError struct{}
+
+func (behindError) Error() string { return "this node has not caught up with the cluster's metadata" }
+
+func (behindError) Unwrap() error { return ErrNoLeader }
+
 // Errors of [Open].
 var (
 	ErrInUse   = errors.New("the data directory is in use by another node")

@@ -34,6 +34,9 @@ func (s *Store) do(ctx context.Context, k kind, body any) error {
 		return err
 	}
 	err := s.retry(ctx, k, body, conditionOf(ctx))
+	if err == ErrLimit {
+		return s.limits.limitError(body)
+	}
 	if err == nil || isOutcome(err) || ctx.Err() != nil {
 		return err
 	}
@@ -165,11 +168,17 @@ func (s *Store) propose(ctx context.Context, entry []byte) (Applied, error) {
 	case s.net == nil:
 		return Applied{}, ErrNotLeader
 	}
-	once, cancel := context.WithTimeout(ctx, attemptWait)
+	once, cancel := context.WithTimeout(ctx, attemptWait+leaseWait)
 	defer cancel()
+	defer time.AfterFunc(attemptWait, func() {
+		isLeaderAlive := s.Leader() == string(leader) && time.Since(r.raft.LastContact()) < s.o.Heartbeat
+		if !isLeaderAlive || !isLeased(entry) { // otherwise the leader may be waiting for a lease
+			cancel()
+		}
+	}).Stop()
 	a, err := s.net.Apply(once, string(leader), entry)
 	if err != nil && once.Err() != nil && ctx.Err() == nil {
-		return a, fmt.Errorf("%w: the leader did not respond: %w", ErrNoLeader, err)
+		return a, fmt.Errorf("%w: the leader did not respond: %w", ErrNoLeader, context.DeadlineExceeded)
 	}
 	return a, err
 }
@@ -198,7 +207,10 @@ func (s *Store) applyHere(ctx context.Context, r *instance, entry []byte) (Appli
 		if pinned {
 			s.rightOfWay.record(out)
 		}
-		return Applied{future.Index(), uint8(out)}, nil
+		if isLeased(entry) { // whatever the outcome, because it may be that of an earlier write that is still waiting
+			err = s.awaitLeases(ctx, r, future.Index())
+		}
+		return Applied{future.Index(), uint8(out)}, err
 	}
 	if err = translate(err); errors.Is(err, ErrClosed) && !s.isClosed() { // raft is being restarted
 		err = fmt.Errorf("%w: %w", ErrNoLeader, raft.ErrRaftShutdown)
@@ -394,11 +406,12 @@ func (s *Store) verifyLeader(r *instance) (index, requests, term uint64, err err
 	return index, requests, term, r.raft.VerifyLeader().Error() // this also triggers heartbeats
 }
 
-// ReadIndex answers a follower's request for the read index. Errors: [ErrNotLeader], [ErrNoLeader], [ErrClosed].
-func (s *Store) ReadIndex(ctx context.Context) (uint64, error) {
+// ReadIndex answers a follower's request for the read index, which gives that node a lease. Errors: [ErrNotLeader], [ErrNoLeader], [ErrClosed].
+func (s *Store) ReadIndex(ctx context.Context, node string) (uint64, error) {
 	if !s.Leads() {
 		return 0, ErrNotLeader
 	}
+	s.run.Load().transport.holders.noteRequest(raft.ServerID(node))
 	return s.readIndex(ctx)
 }
 
@@ -415,9 +428,11 @@ func (s *Store) syncWithLeader(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.o.ReadWait)
 	defer cancel()
 	for s.HasLeader() {
+		r, began := s.run.Load(), time.Now()
 		index, err := s.readIndex(ctx)
 		for err == nil {
 			if s.hasApplied(index) {
+				r.lease.began.Store(&began)
 				return true
 			}
 			if !periodic.Sleep(ctx, time.Millisecond) {

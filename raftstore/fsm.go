@@ -23,6 +23,11 @@ type fsm struct {
 	shown atomic.Pointer[indexedState]
 	// restored is the index of the last snapshot that raft has restored, or 0. The log may lack any entry up to it.
 	restored atomic.Uint64
+	// replay is the work of showCommitted that raft has yet to reach. While it has skipped entries, the state of current lacks them.
+	replay replay
+
+	logBytes atomic.Int64  // of the commands since the last snapshot
+	grown    chan struct{} // asks for Store.compactLog; a signal is dropped if one is waiting
 
 	mu    sync.Mutex
 	watch [tableCount]chan struct{} // guarded by mu
@@ -30,7 +35,7 @@ type fsm struct {
 }
 
 func newFSM() *fsm {
-	f := &fsm{}
+	f := &fsm{grown: make(chan struct{}, 1)}
 	for i := range f.watch {
 		f.watch[i] = make(chan struct{})
 	}
@@ -65,6 +70,8 @@ func (f *fsm) show(next *indexedState, ch changes) {
 func (f *fsm) reset(forget bool) {
 	f.current.Store(&indexedState{state: &state{}})
 	f.restored.Store(0)
+	f.logBytes.Store(0)
+	f.replay = replay{}
 	if forget {
 		f.shown.Store(f.current.Load())
 		f.wake(^changes(0))
@@ -99,13 +106,20 @@ func (f *fsm) next() <-chan struct{} {
 
 // Apply applies one entry and returns its outcome.
 func (f *fsm) Apply(l *raft.Log) any {
+	if f.skipReplayed(l) {
+		return done // the entry is from before the start, so nobody waits for its outcome
+	}
+	f.abandonReplay()
 	next, out, ch := apply(f.current.Load().state, l.Data)
 	f.advance(next, l.Index, ch)
+	f.countBytes(int64(len(l.Data)))
 	return out
 }
 
 // Snapshot captures the current state, which is immutable.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	f.abandonReplay()
+	f.logBytes.Store(0)
 	return &snapshot{f.current.Load().state}, nil
 }
 
@@ -117,10 +131,16 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if at := f.index(); index < at {
 		return fmt.Errorf("restore metadata: the snapshot ends at log index %d, but this node has already applied index %d", index, at)
 	}
-	s, _, err := readStream(r)
-	if err != nil {
-		return fmt.Errorf("restore metadata: the snapshot %w", err)
+	s := f.replay.snapshot.state
+	if s == nil || f.replay.snapshot.index != index {
+		var err error
+		if s, _, err = readStream(r); err != nil {
+			return fmt.Errorf("restore metadata: the snapshot %w", err)
+		}
+		f.replay = replay{}
 	}
+	f.replay.snapshot = indexedState{}
+	f.logBytes.Store(0)
 	f.advance(s, index, ^changes(0))
 	f.restored.Store(index)
 	return nil

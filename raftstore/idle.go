@@ -10,6 +10,9 @@ import (
 // idleGate keeps an idle leader quiet. Raft repeats an empty append every commitEvery, even if the follower knows that
 // the whole log is committed, and sends five to ten heartbeats per timeout. The gate delays such an append until there is
 // a new entry, and spaces the heartbeats out unless a read needs them. To raft this is network delay.
+//
+// Raft has one append in flight for each follower, so an outdated one would cost the next entry or commit a round trip. The gate
+// therefore updates an empty append with what the same leader has stored and committed since.
 type idleGate struct {
 	most  time.Duration // the longest delay of an append
 	pace  time.Duration // the time between two heartbeats
@@ -17,6 +20,8 @@ type idleGate struct {
 
 	mu     sync.Mutex
 	last   uint64                        // guarded by mu; index of the last entry that has been given to the log
+	fresh  []*raft.Log                   // guarded by mu; the entries that have ended a delay, until the next commit
+	commit logPosition                   // guarded by mu; of the last command that has been applied
 	knows  map[raft.ServerID]logPosition // guarded by mu; what each follower has confirmed as committed
 	due    map[raft.ServerID]time.Time   // guarded by mu; when each follower's next heartbeat is due
 	readAt time.Time                     // guarded by mu; of the last read
@@ -50,8 +55,31 @@ func (g *idleGate) wait(id raft.ServerID, args *raft.AppendEntriesRequest) {
 			g.delay(time.Until(g.due[id]))
 		}
 		g.due[id] = g.began.Add(time.Since(g.began).Truncate(g.pace) + g.pace)
-	} else if p, only := announces(args); only && p.index >= g.last && g.knows[id] == p {
+		return
+	}
+	if len(args.Entries) > 0 {
+		return
+	}
+	switch p, only := announces(args); {
+	case p.index < g.last:
+	case only && g.knows[id] == p:
 		g.delay(g.most)
+	case max(args.LeaderCommitIndex, g.commit.index) < p.index: // the follower's last response has probably completed a quorum
+		g.delay(commitEvery)
+	}
+	g.update(args)
+}
+
+// update brings an empty append up to date. Raft reads the entries from the request when it gets the response. The caller holds mu.
+func (g *idleGate) update(args *raft.AppendEntriesRequest) {
+	if g.commit.term == args.Term {
+		args.LeaderCommitIndex = max(args.LeaderCommitIndex, min(g.commit.index, args.PrevLogEntry))
+	}
+	for i, entry := range g.fresh {
+		if entry.Type != raft.LogCommand || entry.Term != args.Term || entry.Index != args.PrevLogEntry+1+uint64(i) {
+			return
+		}
+		args.Entries = append(args.Entries, entry)
 	}
 }
 
@@ -90,11 +118,22 @@ func (g *idleGate) noteResponse(id raft.ServerID, args *raft.AppendEntriesReques
 	}
 }
 
-// noteAppend ends the delays, because the log is about to end at the given index.
-func (g *idleGate) noteAppend(last uint64) {
+// noteAppend ends the delays, because the log ends at the given index. stored are its new entries, which must be on disk.
+func (g *idleGate) noteAppend(last uint64, stored ...*raft.Log) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.last = last
+	if g.opened != nil {
+		g.fresh = stored
+	}
+	g.openLocked()
+}
+
+// noteCommit ends the delays, because an entry has been committed.
+func (g *idleGate) noteCommit(entry *raft.Log) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.commit, g.fresh = logPosition{entry.Term, entry.Index}, nil
 	g.openLocked()
 }
 
@@ -105,10 +144,22 @@ func (g *idleGate) openLocked() {
 	}
 }
 
-// gatedLog is a log store that reports to an idleGate.
+// gatedFSM is a state machine that reports to an idleGate.
+type gatedFSM struct {
+	raft.FSM
+	gate *idleGate
+}
+
+// Apply implements [raft.FSM].
+func (f gatedFSM) Apply(entry *raft.Log) any {
+	f.gate.noteCommit(entry)
+	return f.FSM.Apply(entry)
+}
+
+// gatedLog is a log store that reports to the idleGate and the leases of an instance.
 type gatedLog struct {
 	raft.LogStore
-	gate *idleGate
+	r *instance
 }
 
 // StoreLog implements [raft.LogStore].
@@ -116,8 +167,13 @@ func (l gatedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.L
 
 // StoreLogs implements [raft.LogStore].
 func (l gatedLog) StoreLogs(entries []*raft.Log) error {
-	if len(entries) > 0 {
-		l.gate.noteAppend(entries[len(entries)-1].Index)
+	for _, entry := range entries {
+		l.r.lease.noteEntry(entry)
+		l.r.transport.holders.noteTerm(entry.Term)
 	}
-	return l.LogStore.StoreLogs(entries)
+	err := l.LogStore.StoreLogs(entries)
+	if err == nil && len(entries) > 0 {
+		l.r.transport.idle.noteAppend(entries[len(entries)-1].Index, entries...)
+	}
+	return err
 }

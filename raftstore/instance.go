@@ -30,6 +30,7 @@ type instance struct {
 	unapplied  *unappliedLog // the log as raft sees it
 	snapshots  *snapshotStore
 	disk       *diskGuard
+	lease      lease
 	single     bool // the node is the only member; see Store.IsAlone
 	background sync.WaitGroup
 	over       chan struct{} // closed when raft has stopped and answers no more requests
@@ -228,7 +229,12 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 	if s.o.wrapLog != nil {
 		logs.LogStore = s.o.wrapLog(r.unapplied)
 	}
-	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), s.fsm, gatedLog{logs, r.transport.idle}, stable, snapshots, r.transport); err != nil {
+	last, err := r.unapplied.LastIndex()
+	if err != nil {
+		return errors.Join(err, transport.Close())
+	}
+	r.lease.pending.Store(last)
+	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), gatedFSM{s.fsm, r.transport.idle}, gatedLog{logs, r}, stable, snapshots, r.transport); err != nil {
 		if allDamaged(snapshots, list) {
 			err = fmt.Errorf("no snapshot in %s is intact: %w", filepath.Join(path, "snapshots"), errCannotStart)
 		}

@@ -146,7 +146,7 @@ func (n wire) ReadIndex(ctx context.Context, leader string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return s.ReadIndex(ctx)
+	return s.ReadIndex(ctx, n.self)
 }
 
 func (w *wires) open(t *testing.T, o Options) *Store {

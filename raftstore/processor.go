@@ -314,8 +314,7 @@ func (s *state) setPluginConfig(c *pluginConfig) (outcome, changes) {
 }
 
 func (s *state) putCredential(c *putCredential) (outcome, changes) {
-	key := pairKey(c.Cred.Kind, c.Cred.ID)
-	old, there := tree.Get(s.creds, key)
+	old, there := s.credential(c.Cred.Kind, c.Cred.ID)
 	switch {
 	case there && c.When == IfAbsent:
 		return exists, 0

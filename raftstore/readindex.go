@@ -24,6 +24,7 @@ type trackingTransport struct {
 	Transport
 	incoming  chan raft.RPC
 	idle      *idleGate
+	holders   leaseHolders
 	suspended *atomic.Bool // see Store.Suspend
 
 	mu      sync.Mutex
@@ -51,6 +52,9 @@ func (h *trackingTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 	h.idle.noteResponse(id, args, err == nil && resp.Success)
 	if err != nil || resp.Term != args.Term {
 		return err
+	}
+	if resp.Success {
+		h.holders.noteStored(id, args)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -180,7 +180,7 @@ func (s *state) write(w *streamWriter) {
 		node, plugin := splitKey(k)
 		return w.record(recPluginConfig, pluginRecord{node, plugin, v})
 	})
-	tree.Walk(s.creds, 0, func(_ string, c Credential) bool { return w.record(recCredential, c) })
+	s.walkCredentials(0, func(c Credential) bool { return w.record(recCredential, c) })
 	s.access.write(w)
 	s.lists.write(w)
 	s.streams.write(w)
@@ -204,7 +204,7 @@ func (s *state) write(w *streamWriter) {
 // readStream reads a stream into a new state, and returns the backup record if there is one. Its errors are predicates,
 // to which the caller adds the subject, such as "the backup".
 func readStream(in io.Reader) (*state, *backupRecord, error) {
-	r := &streamReader{r: bufio.NewReader(in)}
+	r := &streamReader{r: bufio.NewReaderSize(in, 64<<10)}
 	head := r.bytes(len(streamMagic) + 1)
 	switch {
 	case r.err != nil || string(head[:len(streamMagic)]) != streamMagic:
@@ -212,12 +212,12 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 	case head[len(streamMagic)] != streamVersion:
 		return nil, nil, fmt.Errorf("was %w (format version %d; this release reads version %d)", ErrNewer, head[len(streamMagic)], streamVersion)
 	}
-	s := &state{}
+	s, batch := &state{}, new(tree.Batch)
 	var backup *backupRecord
 	for n := uint64(0); ; n++ {
-		t := r.bytes(1)
+		t := record(r.bytes(1)[0])
 		size := r.uvarint()
-		if r.err == nil && record(t[0]) == recEnd {
+		if r.err == nil && t == recEnd {
 			want := r.crc
 			sum := r.bytes(4)
 			switch {
@@ -244,11 +244,11 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 			return nil, nil, r.err
 		}
 		var err error
-		if record(t[0]) == recBackup {
+		if t == recBackup {
 			backup = &backupRecord{}
 			err = json.Unmarshal(j, backup)
 		} else {
-			err = s.read(record(t[0]), j)
+			err = s.read(batch, t, j)
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("has an unreadable record %d: %w", n+1, err)
@@ -257,7 +257,7 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 }
 
 // read adds a record to a state under construction.
-func (s *state) read(t record, j []byte) error {
+func (s *state) read(batch *tree.Batch, t record, j []byte) error {
 	switch t {
 	case recUser:
 		return readInto(j, func(u User) { s.users = tree.Put(s.users, u.Name, u) })
@@ -278,7 +278,7 @@ func (s *state) read(t record, j []byte) error {
 	case recPluginConfig:
 		return readInto(j, func(p pluginRecord) { s.plugins = tree.Put(s.plugins, pairKey(p.Node, p.Plugin), p.Pairs) })
 	case recCredential:
-		return readInto(j, s.storeCredential)
+		return readInto(j, func(c Credential) { s.storeCredentialIn(batch, c) })
 	case recAccessUsed, recAccessRules:
 		return s.access.read(t, j)
 	case recListMarks, recAccessList:
@@ -308,7 +308,7 @@ func (s *state) read(t record, j []byte) error {
 
 func readInto[T any](j []byte, f func(T)) error {
 	var v T
-	if err := json.Unmarshal(j, &v); err != nil {
+	if err := unmarshal(j, &v); err != nil {
 		return err
 	}
 	f(v)
@@ -317,15 +317,16 @@ func readInto[T any](j []byte, f func(T)) error {
 
 type streamReader struct {
 	r   *bufio.Reader
+	buf []byte
 	crc uint32
 	err error
 }
 
 // bytes reads n bytes, or returns zeros after an error. It allocates in chunks, so a corrupt length cannot exhaust the
-// memory.
+// memory. The result is valid until the next call.
 func (s *streamReader) bytes(n int) []byte {
 	const chunk = 64 << 10
-	b := make([]byte, 0, min(n, chunk))
+	b := s.buf[:0]
 	for len(b) < n && s.err == nil {
 		at := len(b)
 		b = slices.Grow(b, min(n-at, chunk))[:at+min(n-at, chunk)]
@@ -334,7 +335,7 @@ func (s *streamReader) bytes(n int) []byte {
 	if s.err != nil {
 		return make([]byte, min(n, chunk))
 	}
-	s.crc = crc32.Update(s.crc, castagnoli, b)
+	s.buf, s.crc = b, crc32.Update(s.crc, castagnoli, b)
 	return b
 }
 

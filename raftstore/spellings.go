@@ -31,17 +31,9 @@ func (v View) BannedFolded(clientID, username string, now time.Time) (ban Ban, f
 	return ban, found
 }
 
-// storeCredential adds or replaces a credential.
-func (s *state) storeCredential(c Credential) {
-	s.creds = tree.Put(s.creds, pairKey(c.Kind, c.ID), c)
-	if prepared := Prepared(c.ID); prepared != c.ID {
-		s.credSpellings = tree.Put(s.credSpellings, spellingKey(c.Kind, prepared, c.ID), c.ID)
-	}
-}
-
 func (s *state) deleteCredential(kind, id string) (outcome, changes) {
 	s.credSpellings = tree.Delete(s.credSpellings, spellingKey(kind, Prepared(id), id))
-	old, _ := tree.Get(s.creds, pairKey(kind, id))
+	old, _ := s.credential(kind, id)
 	out, ch := dropFrom(&s.creds, pairKey(kind, id), Credentials)
 	if out == done {
 		ch |= changed(Revocations) | s.lists.noteSuperuser(old.Superuser, false)

@@ -77,7 +77,7 @@ type Limits struct {
 	Bans         int // default 100,000
 	Overrides    int // configuration values in all scopes; default 10,000
 	Plugins      int // plugin states, and separately plugin configurations; default 10,000
-	Credentials  int // default 1,000,000
+	Credentials  int // default 2,000,000
 }
 
 func (l Limits) withDefaults() Limits {
@@ -91,7 +91,7 @@ func (l Limits) withDefaults() Limits {
 	set(&l.Bans, 100_000)
 	set(&l.Overrides, 10_000)
 	set(&l.Plugins, 10_000)
-	set(&l.Credentials, 1_000_000)
+	set(&l.Credentials, 2_000_000)
 	return l
 }
 
@@ -105,6 +105,8 @@ type Store struct {
 	wrap   *sealer // keyed by Network.Secret
 	o      Options
 	reads  readBatcher
+
+	leaseUsed chan struct{} // wakes leaseLoop; a signal is dropped if one is waiting
 
 	pinning    longlock.Mutex // held during a conditional write
 	rightOfWay rightOfWay
@@ -143,6 +145,7 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("open metadata: %w", err)
 	}
 	s := &Store{log: o.Logger, limits: o.Limits.withDefaults(), dir: dir, fsm: newFSM(), o: o, stopped: make(chan struct{}), stop: func() {}}
+	s.leaseUsed = make(chan struct{}, 1)
 	if err := s.start(); err != nil {
 		return nil, fmt.Errorf("open metadata in %s: %w", o.Dir, errors.Join(err, s.Close()))
 	}
@@ -171,6 +174,7 @@ func (s *Store) start() error {
 	s.background.Go(func() { s.verifyLoop(ctx) })
 	if s.net != nil {
 		s.background.Go(func() { s.keyLoop(ctx) })
+		s.background.Go(func() { s.leaseLoop(ctx) })
 		return nil
 	}
 	for {
@@ -205,9 +209,13 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 			s.serveReadOnly(r)
 			return err
 		}
-		if !periodic.Sleep(ctx, 5*time.Millisecond) {
-			return fmt.Errorf("%w after %v", ErrNoLeader, most)
+		if periodic.Sleep(ctx, 5*time.Millisecond) {
+			continue
 		}
+		if s.HasLeader() {
+			return fmt.Errorf("%w after %v", behindError{}, most)
+		}
+		return fmt.Errorf("%w after %v", ErrNoLeader, most)
 	}
 }
 

@@ -624,7 +624,7 @@ func BenchmarkBanned(b *testing.B) {
 // TestCloseWhileAsked closes a store that is being asked how far its log is acknowledged.
 func TestCloseWhileAsked(t *testing.T) {
 	closeDuring(t, 4, func(s *Store, _ int) error {
-		_, err := s.ReadIndex(t.Context())
+		_, err := s.ReadIndex(t.Context(), "other")
 		return err
 	})
 }

@@ -122,9 +122,9 @@ type state struct {
 	banLengths    tree.Map[int]      // by Ban.lengthKey: the number of banned ranges
 	config        tree.Map[string]   // by node ("" is the cluster), 0, key
 	rules         ruleTables
-	states        tree.Map[bool]   // by node, 0, plugin
-	plugins       tree.Map[[]Pair] // by node, 0, plugin
-	creds         tree.Map[Credential]
+	states        tree.Map[bool]          // by node, 0, plugin
+	plugins       tree.Map[[]Pair]        // by node, 0, plugin
+	creds         tree.Map[credentialRow] // by kind, 0, ID
 	access        accessTable
 	lists         listTable
 	streams       streamTable
@@ -295,7 +295,7 @@ func (v View) PluginConfigs(node string) map[string][]Pair { return scoped(v.s.p
 
 // Credential returns the credential of an identifier.
 func (v View) Credential(kind, id string) (Credential, bool) {
-	return tree.Get(v.s.creds, pairKey(kind, id))
+	return v.s.credential(kind, id)
 }
 
 // Credentials returns a page of the credentials of one kind ordered by ID, and their total. A negative limit means no
@@ -311,7 +311,7 @@ func (v View) Credentials(kind string, offset, limit int) ([]Credential, int) {
 	if left <= 0 {
 		return rows, total
 	}
-	tree.Walk(v.s.creds, first+offset, func(_ string, c Credential) bool {
+	v.s.walkCredentials(first+offset, func(c Credential) bool {
 		rows = append(rows, c)
 		return len(rows) < left
 	})

@@ -207,9 +207,10 @@ type tenantRow struct {
 func (s *state) tenantRows(tenant string) (rows []tenantRow) {
 	prefix := tenant + tenantname.Separator
 	for _, kind := range [...]string{"auth_username", "auth_clientid"} {
-		tree.WalkPrefix(s.creds, pairKey(kind, prefix), func(_ string, c Credential) {
-			rows = append(rows, tenantRow{"the device user", c.ID, func() changes {
-				_, ch := s.deleteCredential(kind, c.ID)
+		tree.WalkPrefix(s.creds, pairKey(kind, prefix), func(key string, _ credentialRow) {
+			_, id := splitKey(key)
+			rows = append(rows, tenantRow{"the device user", id, func() changes {
+				_, ch := s.deleteCredential(kind, id)
 				return ch
 			}})
 		})

@@ -48,7 +48,7 @@ type Damage struct {
 func (s *Store) LastDamage() *Damage { return s.damage.Load() }
 
 // verifyLoop checks the files at an interval, and as soon as raft meets a damaged page, until ctx ends. It also runs
-// reloadLog.
+// reloadLog and compactLog.
 func (s *Store) verifyLoop(ctx context.Context) {
 	var handled <-chan struct{}
 	for last, took := time.Now(), time.Duration(0); ; {
@@ -68,6 +68,11 @@ func (s *Store) verifyLoop(ctx context.Context) {
 			continue
 		case <-s.run.Load().disk.astray:
 			s.reloadLog(ctx)
+			continue
+		case <-s.fsm.grown:
+			if err := s.compactLog(); err != nil {
+				s.log.Warn("cannot compact the metadata log", "err", err)
+			}
 			continue
 		case <-damaged:
 			handled = damaged

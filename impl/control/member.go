@@ -70,7 +70,8 @@ func (h *handlers) PeerCommand(ctx context.Context, request api.PeerCommandReque
 
 // PeerReadIndex implements peer_read_index.
 func (h *handlers) PeerReadIndex(ctx context.Context, _ api.PeerReadIndexRequestObject) (api.PeerReadIndexResponseObject, error) {
-	i, err := h.o.Store().ReadIndex(ctx)
+	from, _ := cluster.PeerOf(ctx)
+	i, err := h.o.Store().ReadIndex(ctx, from.ID)
 	if err != nil {
 		return api.PeerReadIndex503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse{Message: err.Error()}}, nil
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // TestRefusalsHaveEveryKind keeps the table whole, and no failure may look like
@@ -45,5 +46,12 @@ func TestNoLeaderShowsASpecificCause(t *testing.T) {
 		if status != 503 || body != (envelope{Code: 101, Message: want}) {
 			t.Errorf("%s: got %d %+v, want 503 with %q", message, status, body, want)
 		}
+	}
+}
+
+func TestFullTableNamesItsLimit(t *testing.T) {
+	_, body := Refusal(Coded, admin.StoreError(raftstore.LimitError{Rows: "device users", Max: 3}))
+	if want := (envelope{Code: 102, Message: "the cluster has reached its limit of 3 device users; delete some first"}); body != want {
+		t.Errorf("got %+v, want %+v", body, want)
 	}
 }

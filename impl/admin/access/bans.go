@@ -79,6 +79,23 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 // askEnforceRevocations makes a node catch up with the metadata and disconnect the clients whose login is revoked.
 const askEnforceRevocations admin.Query[struct{}, struct{}] = "enforce_revocations"
 
+// askEnforceBan is askEnforceRevocations for one ban. A node that has the ban already does not ask the leader.
+const askEnforceBan admin.Query[banQuery, struct{}] = "enforce_ban"
+
+type banQuery struct {
+	As, Who string
+	Until   int64
+}
+
+// enforceBan answers askEnforceBan.
+func (s *Service) enforceBan(ctx context.Context, q banQuery) (none struct{}, _ error) {
+	b, _ := s.cluster.Store.View().Ban(q.As, q.Who)
+	if known := b.Disconnect && b.Until == q.Until; !known && !s.cluster.Store.Sync(ctx) {
+		return none, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
+	}
+	return none, s.cluster.Engine.RecheckLogins(ctx)
+}
+
 // BanNow is like Ban, but rejects a ban that has expired. With b.Disconnect, it waits until the nodes have disconnected
 // the matching clients, and returns the nodes that have not confirmed that. Errors: BadParam, ConfigRefused.
 func (s *Service) BanNow(ctx context.Context, b Ban) (pending []string, err error) {
@@ -94,7 +111,11 @@ func (s *Service) BanNow(ctx context.Context, b Ban) (pending []string, err erro
 	if err := s.Ban(ctx, b); err != nil {
 		return nil, err
 	}
-	_, pending = admin.Confirm(ctx, s.cluster.Nodes(), askEnforceRevocations.With(struct{}{}))
+	ask := askEnforceBan.With(banQuery{b.As, b.Who, b.Until})
+	if s.cluster.Store.RequireLevel(raftstore.LeaseLevel) != nil {
+		ask = askEnforceRevocations.With(struct{}{})
+	}
+	_, pending = admin.Confirm(ctx, s.cluster.Nodes(), ask)
 	return pending, nil
 }
 

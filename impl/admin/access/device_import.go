@@ -182,7 +182,8 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftsto
 	}
 	status.Total = len(rows)
 	if added, room := status.Total-status.Replacing, s.cluster.Store.CredentialRoom(); added > room {
-		return nil, status, admin.Fail(admin.Quota, fmt.Sprintf("the file has %d new users, but the cluster has room for only %d more; nothing was imported", added, max(room, 0)))
+		return nil, status, admin.Fail(admin.Quota, fmt.Sprintf("the file has %d new users, but the cluster has room for only %d more within its limit of %d; nothing was imported",
+			added, max(room, 0), s.cluster.Store.CredentialLimit()))
 	}
 	return rows, status, nil
 }
@@ -239,6 +240,8 @@ func (s *Service) runImport(ctx context.Context, j *userImport, rows []importRow
 	if status.State != api.UserImportStoring {
 		return api.UserImportCanceled, nil
 	}
+	// A batch of adjacent names changes only a small part of the table, on every node and at every start.
+	slices.SortFunc(rows, func(a, b importRow) int { return strings.Compare(a.credential.ID, b.credential.ID) })
 	for len(rows) > 0 {
 		var batch []raftstore.Credential
 		for size := 0; len(rows) > 0 && len(batch) < importBatchUsers && size < importBatchBytes; rows = rows[1:] {
@@ -247,8 +250,6 @@ func (s *Service) runImport(ctx context.Context, j *userImport, rows []importRow
 		switch err := s.cluster.Store.PutCredentials(ctx, batch, mode); {
 		case errors.Is(err, raftstore.ErrExists):
 			return api.UserImportFailed, errors.New("a user in the file was added by someone else during the import")
-		case errors.Is(err, raftstore.ErrLimit):
-			return api.UserImportFailed, errors.New("the limit on the number of users has been reached")
 		case err != nil:
 			return api.UserImportFailed, err
 		}

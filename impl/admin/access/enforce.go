@@ -64,12 +64,8 @@ func (s *Service) answerRules(q admin.Queries) {
 		}
 		return s.accessState(), s.enforcer.RecheckSubscriptions(ctx)
 	})
-	askEnforceRevocations.Answer(q, func(ctx context.Context, _ struct{}) (struct{}, error) {
-		if !s.cluster.Store.Sync(ctx) {
-			return struct{}{}, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
-		}
-		return struct{}{}, s.cluster.Engine.RecheckLogins(ctx)
-	})
+	askEnforceBan.Answer(q, s.enforceBan)
+	askEnforceRevocations.Answer(q, func(ctx context.Context, _ struct{}) (struct{}, error) { return s.enforceBan(ctx, banQuery{}) })
 	askDryRun.Answer(q, s.dryRunAccess)
 	askDryRunList.Answer(q, s.dryRunList)
 }

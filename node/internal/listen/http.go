@@ -33,7 +33,8 @@ const (
 
 // httpServers holds the HTTP listeners and the control socket.
 type httpServers struct {
-	log *slog.Logger
+	bind func(network, address string) (net.Listener, error)
+	log  *slog.Logger
 
 	mu   sync.Mutex // guards open
 	open []*httpListener
@@ -160,7 +161,7 @@ func (h *httpServers) listenAt(at string, s httpSpec) (*httpListener, error) {
 	if err != nil {
 		return nil, &startup.Error{What: "listener " + l.name, Err: err, Code: startup.ExitConfig}
 	}
-	socket, err := net.Listen(network, address)
+	socket, err := h.bind(network, address)
 	if err != nil {
 		return nil, startup.ListenError(l.name, at, err)
 	}

@@ -29,6 +29,10 @@ type Options struct {
 	Config func() *config.Config // the configuration in effect
 	Certs  certs.Source
 	Log    *slog.Logger
+	// Network, if set, replaces the operating system's network for the HTTP listeners.
+	Network interface {
+		Listen(network, address string) (net.Listener, error)
+	}
 	// EnsureZone defines a zone in the engine if only a plugin's listener refers to it.
 	EnsureZone func(cfg *config.Config, name string) error
 	// Serving returns an error while the node is starting or stopping.
@@ -51,7 +55,11 @@ type Set struct {
 
 // New returns a Set without listeners.
 func New(o Options) *Set {
-	return &Set{o: o, closed: map[string]closedListener{}, http: httpServers{log: o.Log}}
+	bind := net.Listen
+	if o.Network != nil {
+		bind = o.Network.Listen
+	}
+	return &Set{o: o, closed: map[string]closedListener{}, http: httpServers{bind: bind, log: o.Log}}
 }
 
 // Serve starts accepting clients on the MQTT and gateway listeners. Gateway listeners that are opened later accept

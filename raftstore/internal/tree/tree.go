@@ -16,6 +16,7 @@ type branch struct {
 	size        int
 	key         string
 	value       any
+	batch       *Batch // the batch that may change the branch in place, or nil
 }
 
 // A subtree may be at most weight times as large as its sibling; ratio decides
@@ -36,7 +37,16 @@ func Get[V any](t Map[V], key string) (V, bool) {
 }
 
 // Put returns t with the value of key set.
-func Put[V any](t Map[V], key string, value V) Map[V] { return Map[V]{t.root.put(key, value)} }
+func Put[V any](t Map[V], key string, value V) Map[V] { return PutIn(nil, t, key, value) }
+
+// A Batch identifies a series of calls of [PutIn].
+type Batch struct{ _ byte } // values without a size could share an address
+
+// PutIn is [Put] that copies each branch only once per batch. It invalidates the earlier results of the same batch, and leaves all
+// other maps unchanged. The batch may be nil.
+func PutIn[V any](batch *Batch, t Map[V], key string, value V) Map[V] {
+	return Map[V]{t.root.put(batch, key, value)}
+}
 
 // Delete returns t without key.
 func Delete[V any](t Map[V], key string) Map[V] { return Map[V]{t.root.drop(key)} }
@@ -134,17 +144,29 @@ func balance(l *branch, key string, value any, r *branch) *branch {
 	return join(l, key, value, r)
 }
 
-func (b *branch) put(key string, value any) *branch {
-	switch {
-	case b == nil:
-		return join(nil, key, value, nil)
-	case key < b.key:
-		return balance(b.left.put(key, value), b.key, b.value, b.right)
-	case key > b.key:
-		return balance(b.left, b.key, b.value, b.right.put(key, value))
-	default:
-		return join(b.left, key, value, b.right)
+func (b *branch) put(batch *Batch, key string, value any) *branch {
+	if b == nil {
+		return &branch{size: 1, key: key, value: value, batch: batch}
 	}
+	if batch == nil || b.batch != batch {
+		b = new(*b)
+		b.batch = batch
+	}
+	switch strings.Compare(key, b.key) {
+	case -1:
+		b.left = b.left.put(batch, key, value)
+	case 1:
+		b.right = b.right.put(batch, key, value)
+	default:
+		b.value = value
+	}
+	ln, rn := b.left.count(), b.right.count()
+	b.size = ln + rn + 1
+	if ln+rn > 1 && max(ln, rn) > weight*min(ln, rn) {
+		b = balance(b.left, b.key, b.value, b.right) // a new branch
+		b.batch = batch
+	}
+	return b
 }
 
 func (b *branch) drop(key string) *branch {

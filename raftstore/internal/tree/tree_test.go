@@ -29,16 +29,20 @@ func TestTreeModel(t *testing.T) {
 		var tr Map[int]
 		model := map[string]int{}
 		var old []kept
+		batch := new(Batch)
 		for i := range rapid.IntRange(0, 200).Draw(t, "steps") {
 			key := fmt.Sprint(rapid.IntRange(0, 60).Draw(t, "key"))
 			switch rapid.IntRange(0, 3).Draw(t, "what") {
-			case 0, 1:
+			case 0:
+				tr, model[key] = PutIn(batch, tr, key, i), i
+			case 1:
 				tr, model[key] = Put(tr, key, i), i
 			case 2:
 				tr = Delete(tr, key)
 				delete(model, key)
 			case 3:
 				old = append(old, kept{tr, maps.Clone(model)})
+				batch = new(Batch)
 			}
 		}
 		for _, k := range append(old, kept{tr, model}) {

@@ -21,6 +21,7 @@ const (
 	errNoDeviceBirth rulesql.UnknownBirth = "the DBIRTH of the session is not stored"
 	errDamagedBirth  rulesql.UnknownBirth = "the birth cannot be decoded"
 	errDead          rulesql.UnknownBirth = "no NBIRTH has followed the NDEATH"
+	errUnreadable    rulesql.UnknownBirth = "the stored state of the session is unreadable"
 	errGap           rulesql.UnknownBirth = "a birth may have been missed (gap in seq, or outage of a bridge)"
 )
 
@@ -158,9 +159,11 @@ func (in *input) certifiedBirth(t spbtopic.Topic, quick bool) (_ parsedBirth, ha
 	if err != nil {
 		return edge, false, err
 	}
-	doubt := spbsession.DoubtOf(in.e.env.Engine, t, edge.checksum)
+	doubt, readable := spbsession.DoubtOf(in.e.env.Engine, t, edge.checksum)
 	hasGap = doubt.Gap != 0 && in.e.current.Load().file.CheckSeq
 	switch {
+	case !readable:
+		return edge, hasGap, errUnreadable
 	case doubt.Death != 0 && doubt.Death <= arrived && t.Type != "NDEATH":
 		return edge, hasGap, errDead
 	case hasGap && doubt.Gap <= arrived:

@@ -107,8 +107,12 @@ func (e *Engine) recordedBirth(at Place, t spbtopic.Topic, arrived time.Time) (p
 			break
 		}
 	}
+	doubt, readable := spbsession.DoubtOf(e.env.Engine, t, 0)
+	if !readable {
+		return parsedBirth{}, errUnreadable
+	}
 	var outage int64 // the latest one before the message
-	for _, ms := range spbsession.DoubtOf(e.env.Engine, t, 0).Outages {
+	for _, ms := range doubt.Outages {
 		if ms <= arrived.UnixMilli() {
 			outage = max(outage, ms)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/spbtopic"
 	"github.com/lacewing-mqtt/lacewing/plugins/sparkplug"
 )
 
@@ -153,6 +154,18 @@ func TestMessagesAreDecodedWithTheBirthOfTheirSession(t *testing.T) {
 		if got := rows[0].Member("v").Text(); got != p.decoded[i] {
 			t.Errorf("offset %d: the stream gives %s, and the live message gave %s", m.Offset, got, p.decoded[i])
 		}
+	}
+}
+
+func TestUnreadableDoubtDistrustsTheBirth(t *testing.T) {
+	p := startPlant(t)
+	edge, _ := spbtopic.Parse("spBv1.0/g/NBIRTH/e")
+	for _, record := range []string{`{"birth":`, `{"gap":"soon"}`, `null`} {
+		p.beBorn(1, "Temp")
+		p.want(2, "Temp")
+		testkit.Must(t, p.Engine.Retain(&engine.Message{Topic: edge.Doubt(), Payload: []byte(record)}))
+		p.want(3, errUnreadable)
+		p.want(9, errUnreadable) // a gap does not replace the record
 	}
 }
 

@@ -68,7 +68,7 @@ func (in *input) ReportUnknownMetric(reason string) {
 	case !in.isLive() || !isSparkplug || t.IsBirth() || t.IsCommand(): // another birth would not help
 	case why == errNoPlugin:
 		summary += "; run lacewing ctl plugins load sparkplug --all-nodes, and then have the edge node publish its births again"
-	case !slices.Contains([]rulesql.UnknownBirth{errNoNodeBirth, errNoDeviceBirth, errDead, errGap, rulesql.Undeclared}, why):
+	case !slices.Contains([]rulesql.UnknownBirth{errNoNodeBirth, errNoDeviceBirth, errDead, errGap, errUnreadable, rulesql.Undeclared}, why):
 	case settings.RequestRebirth && t.Type != "NDEATH":
 		summary += "; " + in.e.requestRebirth(t)
 	default:

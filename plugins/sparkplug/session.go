@@ -49,8 +49,8 @@ func (c *certificates) begin(edge spbtopic.Topic, from string) {
 	if c.engine.RetainedOf(edge.Doubt()) == nil {
 		return
 	}
-	outages := spbsession.DoubtOf(c.engine, edge, 0).Outages
-	if len(outages) == 0 || c.retainDoubt(edge, from, spbsession.Doubt{Outages: outages}) != nil {
+	old, _ := spbsession.DoubtOf(c.engine, edge, 0) // an unreadable record has no outages, and is removed
+	if len(old.Outages) == 0 || c.retainDoubt(edge, from, spbsession.Doubt{Outages: old.Outages}) != nil {
 		c.engine.CleanRetained(edge.Doubt())
 	}
 }
@@ -107,7 +107,10 @@ func (c *certificates) mayHaveMissed(m *engine.Message) bool {
 
 // recordDoubt adds the times of more to the doubt about a birth, because of the message m.
 func (c *certificates) recordDoubt(t spbtopic.Topic, m, birth *engine.Message, more spbsession.Doubt) {
-	old := spbsession.DoubtOf(c.engine, t, spbsession.Checksum(birth.Payload))
+	old, readable := spbsession.DoubtOf(c.engine, t, spbsession.Checksum(birth.Payload))
+	if !readable {
+		return // a new record would put fewer messages in doubt
+	}
 	d := spbsession.Doubt{Birth: old.Birth, Gap: cmp.Or(old.Gap, more.Gap), Death: cmp.Or(old.Death, more.Death)}
 	if d.Gap == old.Gap && d.Death == old.Death {
 		return

@@ -30,17 +30,23 @@ type Doubt struct {
 // Checksum identifies a payload.
 func Checksum(payload []byte) uint32 { return crc32.ChecksumIEEE(payload) }
 
-// DoubtOf returns the doubt about the NBIRTH with the given checksum. Gap and Death are 0 if there is none.
-func DoubtOf(e *engine.Engine, edge spbtopic.Topic, birth uint32) Doubt {
+// DoubtOf returns the doubt about the NBIRTH with the given checksum. Gap and Death are 0 if there is none. If the record is not
+// readable, no birth of the edge node may be trusted until the next NBIRTH removes the record.
+func DoubtOf(e *engine.Engine, edge spbtopic.Topic, birth uint32) (_ Doubt, readable bool) {
 	m := e.RetainedOf(edge.Doubt())
 	if m == nil {
-		return Doubt{Birth: birth}
+		return Doubt{Birth: birth}, true
 	}
 	var d Doubt
-	if json.Unmarshal(m.Payload, &d) != nil || d.Birth != birth {
-		return Doubt{Birth: birth, Outages: d.Outages}
+	err := json.Unmarshal(m.Payload, &d)
+	isEmpty := d.Gap == 0 && d.Death == 0 && len(d.Outages) == 0 // such a record is never written
+	if err != nil || isEmpty {
+		return Doubt{}, false
 	}
-	return d
+	if d.Birth != birth {
+		return Doubt{Birth: birth, Outages: d.Outages}, true
+	}
+	return d, true
 }
 
 // followsProperty is the user property that ties the certificate of a DBIRTH to an NBIRTH with a later timestamp.

@@ -318,7 +318,8 @@ func TestOverHTTP(t *testing.T) {
 		{"--url " + url + " status", "needs --user"},
 		{"--url nowhere --user a:b status", "must begin with http://"},
 		{"--url http://127.0.0.1:1 --user a:b status", "cannot reach the node"},
-		{"--url " + crashing.URL + " --user a:b tenants add acme", "the command may have taken effect"},
+		{"--url " + crashing.URL + " --user a:b tenants add acme", "the command may have taken effect ("},
+		{"--url " + crashing.URL + " --user a:b tenants list", "before the node had answered: "},
 	} {
 		if err := run(t.Context(), &out, strings.Fields(c.args)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q in it", c.args, err, c.want)

@@ -66,7 +66,7 @@ func (n *Node) pollSafeStart(ctx context.Context) error {
 func (n *Node) awaitCatchUp(ctx context.Context) error {
 	last, changed := "", time.Now()
 	for n.isLockedOut(awaitingReplication) {
-		err := fmt.Errorf("the node has joined, but does not accept clients yet: %w", n.explainUnready(errors.New("it is checking its cluster")))
+		err := fmt.Errorf("the node has joined, but does not accept clients yet: %w", n.explainUnready(errors.New("it has not yet confirmed that it has caught up with the other nodes")))
 		if err.Error() != last || errors.Is(err, engine.ErrCatchingUp) { // the engine watches its own progress
 			last, changed = err.Error(), time.Now()
 		}

@@ -164,14 +164,18 @@ func connectionError(err error) error {
 	if errors.Is(err, errNotUTF8) {
 		return err
 	}
+	readOnly := false
 	if u, ok := errors.AsType[*url.Error](err); ok {
-		err = u.Err
+		err, readOnly = u.Err, strings.EqualFold(u.Op, http.MethodGet)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return fmt.Errorf("cannot reach the node: %w", op.Err)
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
-		return ErrNoAnswer
+		if readOnly {
+			return fmt.Errorf("the connection ended before the node had answered: %w", err)
+		}
+		return fmt.Errorf("%w (%w)", ErrNoAnswer, err)
 	}
 	return fmt.Errorf("cannot reach the node: %w", err)
 }

@@ -172,11 +172,12 @@ cluster:
 soak:
 	conformance/soak.sh
 
-# soak-fleet runs 3,000 devices of two tenants against three nodes behind HAProxy for two hours. It has faults, drains and rolling
-# restarts, while a third tenant fills its quota and the stores. SOAK_FLAGS are passed to the test.
+# soak-fleet runs 3,000 devices of two tenants against three nodes behind HAProxy for two hours. It has node and network faults,
+# while a third tenant fills its quota and the stores. It needs root for its network namespaces. SOAK_FLAGS are passed to the test.
 .PHONY: soak-fleet
 soak-fleet: setup
-	go test -tags integration -v -count=1 -timeout 0 ./conformance/fleet -duration 2h $(SOAK_FLAGS)
+	go mod download
+	PATH=$$PATH:/usr/sbin go test -tags integration -v -count=1 -timeout 0 ./conformance/fleet -duration 2h $(SOAK_FLAGS)
 
 # soak-kubernetes runs the Helm chart through upgrades, evictions and a restore. It uses the control plane of the release
 # KUBERNETES from conda-forge. It needs root for a network namespace of its own. SOAK_FLAGS are passed to the test.
@@ -291,6 +292,12 @@ bench-durable:
 .PHONY: bench-cluster
 bench-cluster:
 	go run ./tools/clusterbench $(BENCH_FLAGS)
+
+# bench-field measures single messages, a reconnect storm and a failover of a secured fleet. It needs HAProxy. BENCH_FLAGS are passed to
+# tools/clusterbench: -program and -baseline name two binaries to compare.
+.PHONY: bench-field
+bench-field:
+	PATH=$$PATH:/usr/sbin go run ./tools/clusterbench -parts fleet-storm,fleet-outage -rounds 1 $(BENCH_FLAGS)
 
 # bench-fleet measures a reconnect storm, and a start, a restart, a loss and a replacement of a node with DEVICES offline devices. It checks
 # their sessions and messages. BENCH_FLAGS are passed to tools/clusterbench: -baseline names a binary to compare with.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,12 +19,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// This file takes a publishing fleet behind HAProxy through the loss of a node and a restart of all nodes.
+// This file measures the messages of a fleet behind HAProxy, and takes it through the loss of a node and a restart of all nodes.
 
-const publishInterval = 10 * time.Second
+const (
+	fleetRate   = 300 // messages per second of all devices together
+	readingSize = 200
+	backEnds    = 3 // each receives a third of the readings
+	steadyTime  = 15 * time.Second
+)
 
-const outageRules = `{allow, {user, "%d"}, subscribe, ["dev/#"]}.
-{allow, all, pubsub, ["dev/${username}/#"]}.
+const backEndRule = `{allow, {user, "%d"}, subscribe, ["dev/#"]}.
+`
+
+const deviceRules = `{allow, all, pubsub, ["dev/${username}/#"]}.
 {deny, all}.
 `
 
@@ -41,7 +49,7 @@ listen mqtt
     default-server inter 3s fastinter 500ms downinter 1s fall 2 rise 2 on-marked-down shutdown-sessions
 `
 
-// outage is a fleet and its back end, which is the client after the last device.
+// outage is a fleet and its back ends, which are the clients after the last device.
 type outage struct {
 	*fleet
 	address                             string // of the load balancer
@@ -49,6 +57,7 @@ type outage struct {
 
 	mu                     sync.Mutex
 	acknowledged, received map[string]bool // by payload
+	ackTimes               []time.Duration
 }
 
 func (f *fleet) measureOutage() (err error) {
@@ -67,9 +76,11 @@ func (f *fleet) measureOutage() (err error) {
 	defer running.Wait()
 	defer stopAll()
 	defer stopDevices()
-	backEnd.Go(func() { o.stayConnected(all, f.Devices, "dev/+/state", o.consume) })
-	if _, err := f.wait("the back end is online", f.storm.limit, time.Now(), func() bool { return o.online.Load() == 1 }); err != nil {
-		return err
+	for k := range backEnds { // one at a time, so that the load balancer spreads them over the nodes
+		backEnd.Go(func() { o.stayConnected(all, f.Devices+k, fmt.Sprint("dev/+/state/", k), o.consume) })
+		if _, err := f.wait("the back end is online", f.storm.limit, time.Now(), func() bool { return o.online.Load() > int64(k) }); err != nil {
+			return err
+		}
 	}
 	for i := range f.Devices {
 		running.Go(func() {
@@ -117,13 +128,17 @@ func (o *outage) startSite() (balancer *node, err error) {
 		maps.Copy(n.Settings, o.storm.settings)
 		config += fmt.Sprintf("    server n%d %s send-proxy-v2 check addr 127.0.0.1 port %s\n", i+1, n.devices, portOf(n.HTTP))
 	}
-	if err := writeFiles(balancer.Dir, map[string]string{"haproxy.cfg": config, "acl.conf": fmt.Sprintf(outageRules, o.Devices)}); err != nil {
+	rules := deviceRules
+	for k := range backEnds {
+		rules = fmt.Sprintf(backEndRule, o.Devices+k) + rules
+	}
+	if err := writeFiles(balancer.Dir, map[string]string{"haproxy.cfg": config, "acl.conf": rules}); err != nil {
 		return nil, err
 	}
 	if err := o.startAll(0); err != nil {
 		return nil, err
 	}
-	if err := o.addUsers(o.Devices + 1); err != nil {
+	if err := o.addUsers(o.Devices + backEnds); err != nil {
 		return nil, err
 	}
 	return balancer, balancer.launch(exec.CommandContext(o.ctx, "haproxy", "-db", "-f", filepath.Join(balancer.Dir, "haproxy.cfg")))
@@ -131,6 +146,9 @@ func (o *outage) startSite() (balancer *node, err error) {
 
 func (o *outage) runFaults() error {
 	if err := o.awaitOnline("the first connection", 0); err != nil {
+		return err
+	}
+	if err := o.measureMessages(); err != nil {
 		return err
 	}
 	ended := o.ended.Load()
@@ -154,13 +172,42 @@ func (o *outage) runFaults() error {
 	return o.awaitOnline("a restart of all nodes", ended+int64(o.Devices))
 }
 
+// measureMessages records the cost of the readings while nothing fails. The CPU time includes the nodes' idle work.
+func (o *outage) measureMessages() error {
+	takeTimes := func() []time.Duration {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		taken := o.ackTimes
+		o.ackTimes = nil
+		return taken
+	}
+	takeTimes()
+	cpu, err := cpuDuring(o.nodes, func() error {
+		sleep(o.ctx, steadyTime)
+		return o.ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
+	acks := takeTimes()
+	if len(acks) == 0 {
+		return errors.New("no reading was acknowledged")
+	}
+	slices.Sort(acks)
+	o.record("Single messages: rate (messages/s)", float64(len(acks))/steadyTime.Seconds())
+	o.record("Single messages: CPU time of all nodes for each (µs)", cpu*1e6/float64(len(acks)))
+	o.record("Single messages: PUBACK p50 (ms)", acks[len(acks)/2].Seconds()*1000)
+	o.record("Single messages: PUBACK p99 (ms)", acks[len(acks)*99/100].Seconds()*1000)
+	return nil
+}
+
 // awaitOnline records the time until all clients are online, after at least the given number of connections have ended.
-// It then lets every device publish.
+// It then lets the nodes settle.
 func (o *outage) awaitOnline(after string, ended int64) error {
 	o.failed.Store(0)
 	o.traits.handshakes.Store(0)
 	took, err := o.wait("all devices are online after "+after, o.storm.limit, time.Now(), func() bool {
-		return o.ended.Load() >= ended && o.online.Load() == int64(o.Devices+1)
+		return o.ended.Load() >= ended && o.online.Load() == int64(o.Devices+backEnds)
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %d are online after %d failed attempts", err, o.online.Load(), o.failed.Load())
@@ -168,7 +215,7 @@ func (o *outage) awaitOnline(after string, ended int64) error {
 	o.record("Outage: all are online after "+after+" (s)", took.Seconds())
 	o.record("Outage: failed attempts after "+after, float64(o.failed.Load()))
 	o.record("Outage: handshakes answered after "+after, float64(o.traits.handshakes.Load()))
-	sleep(o.ctx, publishInterval)
+	sleep(o.ctx, 3*time.Second)
 	return nil
 }
 
@@ -209,18 +256,22 @@ func (o *outage) stayConnected(ctx context.Context, i int, filter string, work f
 
 // publish sends the readings of device i until its connection ends.
 func (o *outage) publish(c *mqtt, i int) {
+	publishInterval := time.Duration(o.Devices) * time.Second / fleetRate
+	topic := fmt.Appendf(nil, "%s/%d", stateTopic(i), i%backEnds)
 	for pause := rand.N(publishInterval); ; pause = publishInterval {
 		c.SetReadDeadline(time.Now().Add(pause))
 		if _, err := c.r.Peek(1); !os.IsTimeout(err) {
 			return
 		}
-		payload := fmt.Sprint(i, " ", rand.Uint64())
-		reading := packet.Publish{Topic: []byte(stateTopic(i)), Payload: []byte(payload), QoS: 1, PacketID: 2}
+		payload := fmt.Sprintf("%*d", readingSize, rand.Uint64())
+		reading := packet.Publish{Topic: topic, Payload: []byte(payload), QoS: 1, PacketID: 2}
+		sent := time.Now()
 		if _, err := c.request(reading.Append(nil, packet.V311), packet.TypePuback); err != nil {
 			return
 		}
 		o.mu.Lock()
 		o.acknowledged[payload] = true
+		o.ackTimes = append(o.ackTimes, time.Since(sent))
 		o.mu.Unlock()
 	}
 }

@@ -281,8 +281,14 @@ func (hm *homes) forgetPresence(s *Session) {
 	if h == nil {
 		return
 	}
-	if st := s.status(); !st.isStub() && st.fence != (Fence{}) {
-		hm.trails.forget(h, s.clientID, st.fence)
+	// A session that expires as it arrives is replaced under the same claim. The report would remove its successor's entry.
+	st := s.status()
+	if st.isStub() || st.fence == (Fence{}) || hm.movedHere(s.clientID, st.fence) != nil {
+		return
+	}
+	hm.trails.forget(h, s.clientID, st.fence)
+	if successor := hm.movedHere(s.clientID, st.fence); successor != nil { // it was created meanwhile
+		hm.renewPresence(successor)
 	}
 }
 

@@ -140,3 +140,24 @@ func TestExpiredMessageIsReleasedAfterMove(t *testing.T) {
 		})
 	})
 }
+
+// A session expires while it moves. Other nodes find the session that replaces it.
+func TestSessionExpiresDuringMove(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		w.awaitSettled()
+		for _, id := range []string{"a", "b", "c"} { // the timer of one may fire first
+			d := (&devices{w: w}).newDevice(id, 1)
+			for _, m := range w.members {
+				d.connect(m)
+				d.act(func(d *device) {
+					d.hello.SessionExpiry = longExpiry
+					d.link.end(disconnected)
+				})
+				time.Sleep(time.Second)
+			}
+			if !d.link.present {
+				w.t.Errorf("%s has found no session", id)
+			}
+		}
+	})
+}

@@ -92,7 +92,7 @@ func drawMix(seed uint64) mix {
 		x.settings["cluster.replication.copies"] = "1"
 		x.length, x.steps, x.sanctions = 5, append(x.steps, (*world).strike), nil // a deletion leads to a clean start; see startClean
 	case 7:
-		x.length, x.steps = 5, drawSome(random, plannedSteps)
+		x.length, x.steps = 6, append(drawSome(random, plannedSteps), (*world).restart, (*world).drain)
 		if !oneIn(4) {
 			x.steps = slices.Concat(x.steps, drawSome(random, losses), []step{(*world).strike, (*world).strikeBriefly, (*world).strikeBriefly})
 		}

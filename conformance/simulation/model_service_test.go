@@ -120,7 +120,7 @@ func (j *model) checkConnectionsServed() {
 			return d.cause != lagging && d.node == k.node && d.overlaps(span{k.left, k.left})
 		}
 		switch {
-		case min(k.opened.to, k.left) > j.afterCalm(k.opened.from, answerTime):
+		case min(k.opened.to, k.left) > j.afterCalm(k.opened.from, answerTime) && !j.isAside(k.node, k.opened.from):
 			j.failConnection(k, "has waited too long for its CONNACK")
 		case k.ending != lost, j.mayDisconnect(k), j.mayBeDenied(k.ClientID, "", life), j.mayBeRemoved(k.ClientID, life, false):
 		case k.session == nil && !j.has(anyCause, life.from, life.to):
@@ -136,10 +136,12 @@ func (j *model) mayDisconnect(k *connection) bool {
 	if k.session != nil && j.isHarmless(k.left) {
 		return false
 	}
-	isAside := func(d *disturbance) bool {
-		return d.cause == aside && d.node == k.node && d.overlaps(span{k.left, k.left})
-	}
-	return j.has(anyFault, k.left, k.left) || slices.ContainsFunc(j.disturbances, isAside)
+	return j.has(anyFault, k.left, k.left) || j.isAside(k.node, k.left)
+}
+
+// isAside reports whether a node has stepped aside at a moment. It then owes no service.
+func (j *model) isAside(node string, at moment) bool {
+	return slices.ContainsFunc(j.disturbances, func(d *disturbance) bool { return d.cause == aside && d.node == node && d.overlaps(span{at, at}) })
 }
 
 // isHarmless reports whether a short fault, and nothing else, has an effect at a moment.

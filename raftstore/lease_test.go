@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -30,6 +31,13 @@ func (t withholding) AppendEntries(id raft.ServerID, target raft.ServerAddress, 
 		args.LeaderCommitIndex = 1
 	}
 	return t.Transport.AppendEntries(id, target, args, resp)
+}
+
+func (t withholding) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if t.from.Load() == string(id) {
+		return errors.New("withheld")
+	}
+	return t.Transport.InstallSnapshot(id, target, args, resp, data)
 }
 
 func TestLeaseHidesNoRevocation(t *testing.T) {

@@ -28,7 +28,7 @@ var serviceBounds = map[cause]struct {
 	planned:        {0, never, 5 * time.Second},
 	lagging:        {0, never, 3 * time.Second},
 	crashed:        {0, 12 * time.Second, 15 * time.Second},
-	silent:         {0, 12 * time.Second, 15 * time.Second},
+	silent:         {0, readTimeout + spreadTime, 15 * time.Second}, // its clients notice it last
 	partition:      {4 * time.Second, never, 15 * time.Second},
 	brokenLink:     {4 * time.Second, 20 * time.Second, 15 * time.Second},
 	slowNetwork:    {0, never, 15 * time.Second},

@@ -381,7 +381,7 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 		return true
 	case m.qos == 0, k.isClean() && k.will == nil:
 		return during(anyFault)
-	case m.isWill() && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}) && k.ending != lost:
+	case (m.isWill() || (k.isClean() && k != newer.conn)) && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}) && k.ending != lost:
 		return true
 	}
 	bothMoved := k != newer.conn && d.conn.present && d.conn.opened.to > m.sent.from-commitTime

@@ -193,6 +193,12 @@ func (j *model) owedBy(x *subscription, m *message) moment {
 	if j.unreplicated || m.isWill() { // a node that cannot reach the leader publishes these without the newest subscriptions
 		since = j.afterCalm(since, 0)
 	}
+	isUndone := func(r *removal) bool { // a crash can bring the session back, without the messages of the meantime
+		return r.client == s.client && r.deletes && !r.succeeded && f.overlaps(span{r.from, j.afterCalm(r.to, 0)})
+	}
+	if slices.ContainsFunc(j.removals, isUndone) {
+		return never
+	}
 	due := j.due(s, f.to)
 	if f.from < since || !j.lastsUntil(x, due) || j.mayExpire(m, due) || (min(m.qos, x.QoS) == 0 && !j.isUninterrupted(s, span{f.from, due})) {
 		return never
@@ -381,7 +387,9 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 		return true
 	case m.qos == 0, k.isClean() && k.will == nil:
 		return during(anyFault)
-	case (m.isWill() || (k.isClean() && k != newer.conn)) && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}) && k.ending != lost:
+	case k != newer.conn && k.session != newer.conn.session && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}):
+		return true // the journal has no trace of a session that has ended, so nobody waits for its messages
+	case m.isWill() && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}) && k.ending != lost:
 		return true
 	}
 	bothMoved := k != newer.conn && d.conn.present && d.conn.opened.to > m.sent.from-commitTime

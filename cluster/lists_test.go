@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -43,14 +42,12 @@ func TestListsWithoutANode(t *testing.T) {
 			}
 		}
 	}
-	// without asks the two others and returns how long the slowest list took.
-	without := func() (slowest time.Duration) {
+	// without asks the two others. TestCostOfListWithSilentNode in the simulation limits the time.
+	without := func() {
 		t.Helper()
 		for _, b := range f.others(victim) {
 			for _, path := range []string{"/api/v3/connections", "/api/v3/metrics", "/api/v2/routes"} {
-				start := time.Now()
 				a := f.must(b, "GET", path, nil)
-				slowest = max(slowest, time.Since(start))
 				if p := a.Header.Get("X-Cluster-Partial"); p != victim.Name {
 					t.Errorf("%s: %s is without %q, want %q", b.Name, path, p, victim.Name)
 				}
@@ -65,7 +62,6 @@ func TestListsWithoutANode(t *testing.T) {
 				t.Errorf("%s: the list of the node: %v %d %s", b.Name, err, a.Status, a.Body)
 			}
 		}
-		return slowest
 	}
 	down := func() {
 		t.Helper()
@@ -79,9 +75,9 @@ func TestListsWithoutANode(t *testing.T) {
 	whole()
 
 	f.pause(victim)
-	paused := without()
+	without()
 	down()
-	noticed := without()
+	without()
 	victim.Process.Resume()
 	f.agree(3, f.boxes...)
 	testkit.Eventually(f.t, "lists have the node again", func() bool {
@@ -91,12 +87,7 @@ func TestListsWithoutANode(t *testing.T) {
 	whole()
 
 	f.kill(victim)
-	killed := without()
+	without()
 	down()
 	without()
-	t.Logf("the slowest list took %v while the node hung and nobody had noticed, %v after, %v after it was killed",
-		paused.Round(time.Millisecond), noticed.Round(time.Millisecond), killed.Round(time.Millisecond))
-	if paused > 4*time.Second { // one second for lengths; the machine may do other things too
-		t.Errorf("a list took %v", paused)
-	}
 }

@@ -315,7 +315,8 @@ func (n *Node) Resign() {
 }
 
 // DisconnectAllBut closes the connections to all but the given nodes, for the copies on which this node runs no engine. If the caller
-// also refuses new ones, no other node can lead those copies. It can still vote for the changes that remove it from the rest.
+// also refuses new ones, no other node can lead those copies. A removed node keeps its other connections, so that it can vote
+// for its removal from those groups.
 func (n *Node) DisconnectAllBut(nodes []string) {
 	for _, g := range n.allGroups() {
 		g.mu.Lock()

@@ -29,6 +29,8 @@ type disk struct {
 	full     atomic.Bool   // no file can be extended with Reserve
 	syncing  chan struct{} // a receiver is woken when a sync begins
 
+	syncs atomic.Int64
+
 	mu       sync.Mutex
 	writes   int
 	unsynced []*write // in order
@@ -152,6 +154,7 @@ func (f file) WriteAt(b []byte, offset int64) (int, error) {
 
 // Sync covers only the writes from before its start.
 func (f file) Sync() error {
+	f.d.syncs.Add(1)
 	f.d.mu.Lock()
 	last := f.d.writes
 	f.d.mu.Unlock()

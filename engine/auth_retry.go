@@ -46,19 +46,26 @@ func (c *Conn) isOvertaken(clientID string) bool {
 	return current != nil && current.requestedAt > c.requestedAt+int64(overload.LongWait)
 }
 
-// staleLogin is the wait in auth pools after which a client may have given up and connected to another node.
+// staleLogin is the wait for a login or a home node after which a client may have given up and connected to another node.
 const staleLogin = time.Second
 
-// isOvertakenElsewhere is isOvertaken for a connection on the node that the claim cl names. If that node does not tell, the
-// takeover proceeds as usual.
-func (hm *homes) isOvertakenElsewhere(ctx context.Context, a *claimRequest, cl Claim) bool {
-	if a.waited < staleLogin || cl.Holder == "" || cl.Lost {
+// isOvertaken is Conn.isOvertaken for a connection on the node that the claim cl names. If that node does not tell, the takeover
+// proceeds as usual.
+func (hm *homes) isOvertaken(ctx context.Context, a *claimRequest, cl Claim) bool {
+	if a.conn == nil || cl.Lost {
 		return false
+	}
+	waited := time.Duration(hm.e.time() - a.conn.requestedAt)
+	if waited < staleLogin {
+		return false
+	}
+	if cl.Holder == "" {
+		return a.conn.isOvertaken(a.clientID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, staleLogin)
 	defer cancel()
 	rival, err := hm.e.cluster.unclaimed.askRival(ctx, cl.Holder, rivalRequest{ClientID: a.clientID, Claimant: a.who})
-	return err == nil && rival.Age > 0 && rival.Age < a.waited
+	return err == nil && rival.Age > 0 && rival.Age < waited
 }
 
 func (c *Conn) refuseReplaced(b *Batch) Next {

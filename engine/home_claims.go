@@ -57,9 +57,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
 	a := c.newClaim(id, hs.connect.CleanStart, c.expiry > 0 || !hs.connect.CleanStart)
 	persistent := c.expiry > 0
-	if hs.waited {
-		a.waited = time.Duration(b.now - c.requestedAt)
-	}
+	a.conn = c
 	a.slot = e.admission.claims.take(b.now)
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		defer e.admission.claims.release(a.slot)
@@ -145,7 +143,7 @@ func (hm *homes) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 		if s := hm.e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
 			a.resumesHere = s.isPersistent()
 		}
-		if hm.isOvertakenElsewhere(ctx, a, cl) {
+		if hm.isOvertaken(ctx, a, cl) {
 			h.Settle(id, cl.Fence, false, Presence{})
 			return Fence{}, packet.ServerUnavailable
 		}
@@ -190,8 +188,8 @@ type claimRequest struct {
 	mayRetry       bool      // set by homes.claim: the claim was granted, but the session was not available
 	adopt          bool      // the client is offline; see Engine.Adopt
 
-	waited time.Duration  // since the CONNECT, if the client has waited in an auth pool
-	slot   *overload.Slot // of the claimGate; nil unless the client is connecting
+	conn *Conn          // nil unless the client is connecting
+	slot *overload.Slot // of the claimGate; likewise
 }
 
 // newClaim describes the connecting client of c.

@@ -160,7 +160,7 @@ func TestCostOfListWithSilentNode(t *testing.T) {
 		w.connect(leader, "listed", true)
 		w.faulted.Store(true)
 		w.setPaths(silent, simnet.Path{Cut: true})
-		for _, list := range [][]string{{"clients", "list"}, {"routes", "list"}, {"metrics"}} {
+		for _, list := range [][]string{{"clients", "list"}, {"routes", "list"}, {"broker", "metrics"}} {
 			began := time.Now()
 			w.command(leader, list...)
 			w.wantAtMost(fmt.Sprint("seconds for ", list), time.Since(began).Seconds(), 4)

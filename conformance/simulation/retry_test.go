@@ -1,0 +1,52 @@
+package simulation
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+)
+
+// A device gives up while its CONNECT waits for its home, and tries again. The first attempt must not take over from the second.
+func TestAbandonedAttemptDoesNotTakeOver(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		const n = 24
+		w.awaitSettled()
+		a, b, home := w.leaderFirst()
+		for i := range n {
+			w.visitOnce(home, i)
+		}
+		time.Sleep(time.Second)
+		home.stop()
+		attempt := func(m *machine, device int) (*testclient.Conn, error) {
+			socket, err := w.dial(m.address(mqttPort))
+			if err != nil {
+				return nil, err
+			}
+			return testclient.Over(socket, packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("device", device)})
+		}
+		var wg sync.WaitGroup
+		for i := range n {
+			wg.Go(func() { _, _ = attempt(a, i) })
+			wg.Go(func() {
+				time.Sleep(2 * time.Second)
+				conn, err := attempt([]*machine{a, b}[i%2], i)
+				if err != nil {
+					w.t.Errorf("the second attempt of device %d: %v", i, err)
+					return
+				}
+				c := client{testclient.Run(conn, 0), w.t}
+				time.Sleep(10 * time.Second)
+				if !c.isOpen() {
+					w.t.Errorf("device %d was disconnected", i)
+				}
+			})
+		}
+		time.Sleep(3 * time.Second)
+		home.start()
+		wg.Wait()
+	})
+}

@@ -224,12 +224,8 @@ func (u *unclaimed) contest(ctx context.Context, h Homes, x *lateClaim, cl Claim
 	return err
 }
 
-// age returns how long ago c was accepted, by the monotonic clock.
-func (c *Conn) age() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return time.Duration(c.l.e.time() - c.connectedAt)
-}
+// age returns the time since the CONNECT of c arrived. Attempts that wait can be accepted in any order.
+func (c *Conn) age() time.Duration { return time.Duration(c.l.e.time() - c.requestedAt) }
 
 // rivalRequest asks a node about its session for a client ID that the caller has claimed. Earlier releases answer with an error.
 type rivalRequest struct {

@@ -427,7 +427,8 @@ func (s *Store) syncWithLeader(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.ReadWait)
 	defer cancel()
-	for s.HasLeader() {
+	// A process that was paused forgets its leader for a moment, just when it has missed the latest revocations.
+	for s.HasLeader() || s.run.Load().hadLeaderWithin(s.o.ReadWait) {
 		r, began := s.run.Load(), time.Now()
 		index, err := s.readIndex(ctx)
 		for err == nil {

@@ -24,17 +24,20 @@ import (
 // instance is raft from one start to its shutdown. A store replaces its instance when raft has to drop its log or
 // change its timeouts, neither of which it can do while running.
 type instance struct {
-	raft       *raft.Raft
-	transport  *trackingTransport
-	logs       checkedLog
-	unapplied  *unappliedLog // the log as raft sees it
-	snapshots  *snapshotStore
-	disk       *diskGuard
-	lease      lease
-	single     bool // the node is the only member; see Store.IsAlone
-	background sync.WaitGroup
-	over       chan struct{} // closed when raft has stopped and answers no more requests
-	once       sync.Once
+	raft      *raft.Raft
+	transport *trackingTransport
+	logs      checkedLog
+	unapplied *unappliedLog // the log as raft sees it
+	snapshots *snapshotStore
+	disk      *diskGuard
+	lease     lease
+
+	hadLeader    atomic.Bool               // when observe last looked
+	leaderLostAt atomic.Pointer[time.Time] // nil until that has happened
+	single       bool                      // the node is the only member; see Store.IsAlone
+	background   sync.WaitGroup
+	over         chan struct{} // closed when raft has stopped and answers no more requests
+	once         sync.Once
 	// settled is the last term in which this node, as leader, has applied everything that earlier leaders committed.
 	settled  atomic.Uint64
 	verified map[string]*raft.SnapshotMeta // by ID, as each snapshot was first seen; guarded by Store.restartMu
@@ -170,6 +173,7 @@ func (s *Store) observe(r *instance) {
 		return false
 	}))
 	for wait := time.Duration(0); ; wait = reelectAfter {
+		r.noteLeader()
 		s.fsm.wake(changed(Leadership))
 		if t, single := r.transport.Transport.(*singleTransport); single && r.raft.State() == raft.Follower {
 			select {
@@ -184,6 +188,23 @@ func (s *Store) observe(r *instance) {
 			return
 		}
 	}
+}
+
+func (r *instance) noteLeader() {
+	_, leader := r.raft.LeaderWithID()
+	if leader == "" && r.hadLeader.Load() {
+		r.leaderLostAt.Store(new(time.Now()))
+	}
+	r.hadLeader.Store(leader != "")
+}
+
+// hadLeaderWithin reports whether the node has recently known a leader.
+func (r *instance) hadLeaderWithin(d time.Duration) bool {
+	if r.hadLeader.Load() {
+		return true
+	}
+	at := r.leaderLostAt.Load()
+	return at != nil && time.Since(*at) < d
 }
 
 func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, hlog hclog.Logger, form bool) error {

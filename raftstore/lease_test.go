@@ -95,3 +95,37 @@ func TestLeaseHidesNoRevocation(t *testing.T) {
 		})
 	}
 }
+
+// pausing holds all appends for one node until resumed is closed.
+type pausing struct {
+	Transport
+	node    *atomic.Value // its ID
+	resumed chan struct{}
+}
+
+func (t pausing) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if t.node.Load() == string(id) {
+		<-t.resumed
+	}
+	return t.Transport.AppendEntries(id, target, args, resp)
+}
+
+func TestSyncWaitsForTheLeaderAfterAPause(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w, node, resumed := newWires(), new(atomic.Value), make(chan struct{})
+		w.wrap = func(t Transport) Transport { return pausing{t, node, resumed} }
+		stores := w.three(t)
+		leader := w.leader(t, nil)
+		time.Sleep(time.Second)
+		paused := stores[slices.IndexFunc(stores, func(s *Store) bool { return s != leader })]
+		node.Store(paused.NodeID())
+		for paused.HasLeader() {
+			time.Sleep(time.Millisecond)
+		}
+		time.AfterFunc(10*time.Millisecond, func() { close(resumed) })
+		if !paused.Sync(t.Context()) {
+			t.Error("the node has not caught up")
+		}
+		<-resumed
+	})
+}

@@ -295,7 +295,7 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 			case errors.Is(err, errNotOwner):
 				token = r.newToken() // the outbox abandons a late grant for the old token, which a retry must not share
 			case err != nil:
-			case g.State == Granted && g.Lost && r.o.Home(g.Holder).Replicated() && (durable || r.awaitsWill(v, g)):
+			case g.State == Granted && g.Lost && r.o.Home(g.Holder).Replicated() && (durable || r.awaitsWill(g)):
 				r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: clientID, Fence: g.Fence})
 				token, err = r.newToken(), errAwaitsAdoption
 				v.awaitHome(ctx, g.Holder)
@@ -327,7 +327,8 @@ const willGrace = 30 * time.Second
 
 // awaitsWill reports whether a clean start waits for the replicated home that g names, which is down. Its journal may have the client's
 // will, unless the home was stopped gracefully.
-func (r *Registry) awaitsWill(v *homeView, g HomeGrant) bool {
+func (r *Registry) awaitsWill(g HomeGrant) bool {
+	v := r.view.Load() // the home may have been marked down while the claim was queued
 	return g.Held != (engine.Fence{}) && r.o.Home(g.Holder).GraceMillis == 0 &&
 		(r.now().Sub(v.downAt[g.Holder]) < willGrace || r.o.IsHosted(g.Holder))
 }

@@ -18,8 +18,9 @@ var (
 	errands = []action{
 		(*device).askForReplies, (*device).cancelReplies, (*device).changeReplies, (*device).joinNeighbor, (*device).crossRetained,
 		(*device).replaceOnce, (*device).replaceOnce, (*device).announce, (*device).expectMail, (*device).sendMail, (*device).publishJob,
+		(*device).retractRetained, (*device).askForReading,
 	}
-	departures = []action{(*device).reconnect, (*device).reconnect, (*device).loseAnswer, (*device).loseAcks, (*device).nap}
+	departures = []action{(*device).reconnect, (*device).reconnect, (*device).loseAnswer, (*device).loseAcks, (*device).nap, (*device).loseRetained}
 )
 
 // addCrowd creates the crowd, and starts a witness on each node.
@@ -234,6 +235,40 @@ func (d *device) loseAcks() {
 	d.expectMail()
 	d.muteAfter(d.random.IntN(5))
 	d.muteLinks = d.random.IntN(2)
+}
+
+// loseRetained leaves while a new subscription is receiving more retained messages than fit its window.
+func (d *device) loseRetained() {
+	isArchive := func(x *subscription) bool { return x.prefix == "archive/" }
+	if d.hello.ReceiveMaximum == 0 || slices.ContainsFunc(d.session.subscriptions, isArchive) {
+		d.reconnect()
+		return
+	}
+	d.subscribe("", "archive/", 1, nil)
+	d.muteAfter(1)
+}
+
+// retractRetained retains a message on a new topic, which a witness deletes before every node may have it.
+func (d *device) retractRetained() {
+	m := message{topic: d.newPrefix() + "draft", qos: 1, retain: true}
+	d.publish(m)
+	m.deletes = true
+	d.askWitness(between(d.random, moveTime, rushTime), m)
+}
+
+// askForReading has a witness retain a QoS 0 message for the others. If its live copy is lost, only the nodes' comparison delivers it.
+func (d *device) askForReading() {
+	m := message{topic: fmt.Sprint("status/reading", len(d.w.history.messages)), retain: true}
+	d.askWitness(between(d.random, 0, answerTime), m)
+}
+
+// askWitness has one of the witnesses publish a message later.
+func (d *device) askWitness(wait time.Duration, m message) {
+	pick(d.random, d.w.devices.witnesses).after(wait, func(witness *device) {
+		if witness.isConnected() && d.w.devices.active.Err() == nil {
+			witness.publish(m)
+		}
+	})
 }
 
 // muteAfter loses all output after some packets, and soon drops the connection.

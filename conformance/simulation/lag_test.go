@@ -23,7 +23,7 @@ const (
 // briefFaults have their whole effect within seconds.
 var briefFaults = []fault{
 	(*world).falter, (*world).falter, (*world).falter, (*world).falterWithAdopter, (*world).falterAll, (*world).bounce,
-	(*world).resetLinks, (*world).shutDownNode, (*world).beginDrain,
+	(*world).falterAmidMoves, (*world).resetLinks, (*world).shutDownNode, (*world).beginDrain,
 }
 
 // pickConnections selects the connections of some protocols, or single ones, by the port that has dialed.
@@ -128,6 +128,20 @@ func (w *world) falter(m *machine) func() {
 func (w *world) falterAll(m *machine) func() {
 	defer w.stallOutput(m)()
 	return w.blackOut(m)
+}
+
+// falterAmidMoves is a crash of a node whose moves cannot complete, because the links between the other nodes stall.
+func (w *world) falterAmidMoves(m *machine) func() {
+	w.note("%s: stall of the links between the other nodes", m)
+	path := simnet.Path{CutIf: func(port uint16) bool { return w.purposeOf(port) == cluster.Link }}
+	restore := w.impair(path, func(from, to netip.Addr) bool { return isBetweenNodes(from, to) && !m.isEndOf(from, to) })
+	for _, d := range w.devices.crowd {
+		d.after(0, (*device).expectMail)
+	}
+	w.devices.attract(m)
+	time.Sleep(between(w.random, rushTime/2, 2*rushTime))
+	time.AfterFunc(maxLag, restore)
+	return w.crash(m)
 }
 
 // bounce starts a crashed node again before another can adopt its home.

@@ -110,3 +110,29 @@ func (j *model) checkRetainedConverge() {
 		}
 	}
 }
+
+// checkRetainedRepaired covers QoS 0, which is not otherwise owed in a fault. It applies to a topic's only message, once a probe has
+// found it in a calm cluster, and to subscriptions whose connection has lasted.
+func (j *model) checkRetainedRepaired() {
+	foundAt := map[*message]moment{}
+	for d := range j.allDeliveries {
+		m := d.message
+		if d.conn.session.isProbe && d.Retain && m.expiry == 0 && len(j.retained[m.topic]) == 1 && !j.has(anyCause, d.at, d.at) {
+			foundAt[m] = d.at
+		}
+	}
+	for _, s := range j.sessions {
+		for _, x := range s.subscriptions {
+			for _, m := range j.below[x.prefix] {
+				at, found := foundAt[m]
+				if !found || m.qos > 0 || m.isWill() || m.conn.ClientID == s.client || x.made.to > m.sent.from || j.countedFor(s.client) > 0 {
+					continue
+				}
+				hasLasted := x.conn.left > at && j.lastsUntil(x, at) && j.spreadBy(m) < at
+				if hasLasted && !slices.ContainsFunc(s.deliveries, func(d *delivery) bool { return d.message == m }) {
+					j.fail(s.client, m.sent.from, m, "%v is retained, but has not arrived", m)
+				}
+			}
+		}
+	}
+}

@@ -27,6 +27,7 @@ var rules = []struct {
 	{"a connection that ends abnormally has its will published once**, unless a will delay cancels it.", (*model).checkPublished},
 	{"An acknowledged message with the retain flag is therefore retained", (*model).checkRetainedArrive},
 	{"A retained message that was replaced or deleted does not return", (*model).checkRetainedCurrent},
+	{"A subscriber that has missed a new retained message", (*model).checkRetainedRepaired},
 	{"All nodes converge on the same retained messages.", (*model).checkRetainedConverge},
 	{"A client resumes its session on any other node, with Session Present set.", (*model).checkSessionsLast},
 	{"A deletion that reports success has ended the session, even if it was moving.", (*model).checkSessionsEnd},
@@ -272,10 +273,25 @@ func (j *model) checkSubscribed() {
 			lacksFlag := x.RetainAsPublished && m.retain && !d.Retain
 			return x.matches(m.topic) && inEffect && !isEcho && !lacksFlag && hasID && (d.QoS == min(m.qos, x.QoS) || x.isReplay())
 		}
-		if !slices.ContainsFunc(d.conn.session.subscriptions, explains) || (d.Retain && !m.retain) {
+		if !slices.ContainsFunc(j.subscriptionsOf(d.conn), explains) || (d.Retain && !m.retain) {
 			j.failDelivery(d, "without a subscription that has these options")
 		}
 	}
+}
+
+// subscriptionsOf returns the subscriptions that the session of k may have had. A clean session without a quorum does not end the
+// previous session for good.
+func (j *model) subscriptionsOf(k *connection) []*subscription {
+	if first := k.session.connections[0]; !k.present || !j.mayBeUnclaimed(first) {
+		return k.session.subscriptions
+	}
+	var all []*subscription
+	for _, s := range j.sessions {
+		if s.client == k.ClientID {
+			all = append(all, s.subscriptions...)
+		}
+	}
+	return all
 }
 
 // checkPublished also covers denied and delayed messages.
@@ -376,15 +392,20 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 	precedes := func(x *subscription) bool {
 		return x.matches(m.topic) && x.made.to <= j.fate(m).from && d.at < x.removed.from
 	}
+	mayHaveBeenDropped := j.countedFor(d.conn.ClientID) > 0 || (d.Dup && j.mayExpire(m, d.at))
 	switch {
 	case m.resent && m.qos == 1, k.session == nil: // this may be the second copy, or the will of a CONNECT that was overtaken
 		return true
 	case m.qos > 0 && during(anyFault) && !slices.ContainsFunc(d.conn.session.subscriptions, precedes): // a link repeats it for a newer subscription
 		return true
+	case m.qos > 0 && during(anyFault) && mayHaveBeenDropped: // a crash has undone that
+		return true
 	case k == newer.conn && !newer.isWill():
 		return during(outage) && j.unreplicated
 	case during(outage), j.mayBeUnclaimed(k), j.mayBeUnclaimed(newer.conn):
 		return true
+	case k != newer.conn && k.isClean() && j.has(badNetwork, k.left, k.left) && j.beginsWithin(planned, span{k.left - spreadTime, k.left}):
+		return true // its node has shut down without reaching all others
 	case m.qos == 0, k.isClean() && k.will == nil:
 		return during(anyFault)
 	case k != newer.conn && k.session != newer.conn.session && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}):

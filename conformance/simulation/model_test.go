@@ -267,7 +267,11 @@ func (j *model) checkSubscribed() {
 	for d := range j.allDeliveries {
 		m := d.message
 		explains := func(x *subscription) bool {
-			inEffect := x.made.from < d.at && m.sent.from < x.removed.to
+			removed := x.removed.to
+			if j.unreplicated && removed < never { // a node that cannot reach the leader keeps publishing with its old routes
+				removed = j.afterFree(badNetwork, removed, 0)
+			}
+			inEffect := x.made.from < d.at && m.sent.from < removed
 			isEcho := x.NoLocal && m.conn.ClientID == d.conn.ClientID && !d.Retain
 			hasID := x.id == 0 || slices.Contains(d.SubscriptionIDs, x.id)
 			lacksFlag := x.RetainAsPublished && m.retain && !d.Retain

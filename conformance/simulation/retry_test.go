@@ -10,13 +10,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
 
-// A device gives up while its CONNECT waits for its home, and tries again. The first attempt must not take over from the second.
+// A device gives up while its CONNECT waits for its home, and tries again. The first attempt must not take over from the second. A ban
+// during the wait applies too.
 func TestAbandonedAttemptDoesNotTakeOver(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
 		const n = 24
 		w.awaitSettled()
 		a, b, home := w.leaderFirst()
-		for i := range n {
+		for i := range n + 1 {
 			w.visitOnce(home, i)
 		}
 		time.Sleep(time.Second)
@@ -45,7 +46,13 @@ func TestAbandonedAttemptDoesNotTakeOver(t *testing.T) {
 				}
 			})
 		}
+		wg.Go(func() {
+			if _, err := attempt(a, n); err == nil {
+				w.t.Error("a banned device was accepted")
+			}
+		})
 		time.Sleep(3 * time.Second)
+		w.command(a, "banned", "add", "client_id", fmt.Sprint("device", n), "--until", "1h")
 		home.start()
 		wg.Wait()
 	})

@@ -25,6 +25,7 @@ type trackingTransport struct {
 	incoming  chan raft.RPC
 	idle      *idleGate
 	holders   leaseHolders
+	limits    appendLimits
 	suspended *atomic.Bool // see Store.Suspend
 
 	mu      sync.Mutex
@@ -48,7 +49,10 @@ func (h *trackingTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 	h.sent++
 	number := h.sent
 	h.mu.Unlock()
+	h.limits.trim(id, args)
+	began := time.Now()
 	err := h.Transport.AppendEntries(id, target, args, resp)
+	h.limits.noteResult(id, len(args.Entries), time.Since(began), err)
 	h.idle.noteResponse(id, args, err == nil && resp.Success)
 	if err != nil || resp.Term != args.Term {
 		return err

@@ -56,6 +56,37 @@ func TestClaimAwaitsGuest(t *testing.T) {
 	}
 }
 
+// A clean start has replaced a session, and its home fails before it has reported that. The home's journal may have a will.
+func TestUnsettledClaimAwaitsGuest(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, n := three(t)
+		ctx := within(t)
+		h.rows.Store("a", raftstore.Home{ID: "a", Owner: "a", Copies: []raftstore.Copy{{Node: "a", Voter: true}, {Node: "b", Voter: true}}})
+		id := ownedBy(n[0].reg, "b", "")
+		_, err := n[2].connect(ctx, id, false, nil)
+		testkit.Must(t, err)
+		h.settled(n...)
+		unsettled, err := n[0].reg.Claim(ctx, id, false)
+		testkit.Must(t, err)
+		n[0].putUnreported(id, unsettled.Fence)
+		h.kill(n[0])
+		h.mark(n[1], n[2])
+
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if c, err := n[2].reg.Claim(short, id, false); !errors.Is(err, errBusy) {
+			t.Fatalf("before the adoption: got %+v, %v, want a claim that waits", c, err)
+		}
+		guest := h.open("a", n[0])
+		guest.guest = true
+		h.mark(guest, n[1], n[2])
+		n[2].wantHolder(t, id, "a")
+		if lapsed := n[1].reg.Stats().Lapsed; lapsed != 0 {
+			t.Errorf("%d claims have expired, want none", lapsed)
+		}
+	})
+}
+
 // TestNewClientsOutwaitAStalledAdoption checks that only the known clients of a crashed home wait for it without a limit.
 func TestNewClientsOutwaitAStalledAdoption(t *testing.T) {
 	h, n := three(t)

@@ -41,7 +41,7 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 	for node, l := range old.up {
 		_, up := v.up[node]
 		removed[node] = !up && !slices.Contains(members, node)
-		if row := r.o.Home(node); v.up[node] != l && !removed[node] && row.Replicated() && row.GraceMillis == 0 {
+		if v.up[node] != l && !removed[node] && r.mayHaveCrashed(node) {
 			crashed = append(crashed, node)
 		}
 	}
@@ -68,6 +68,12 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 	if old.epoch > 0 {
 		r.log.Info("registry shards reassigned", "epoch", v.epoch, "up", len(v.up))
 	}
+}
+
+// mayHaveCrashed reports whether a home that has gone down is replicated, and was not stopped gracefully.
+func (r *Registry) mayHaveCrashed(node string) bool {
+	row := r.o.Home(node)
+	return row.Replicated() && row.GraceMillis == 0
 }
 
 // reset clears all shards and outboxes.
@@ -107,17 +113,25 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 		delete(sh.connecting, id)
 	}
 	for id, c := range sh.claims {
-		if !owns || v.up[c.node] != old.up[c.node] {
+		if owns && v.up[c.node] == old.up[c.node] {
+			continue
+		}
+		// A node that failed with an unsettled claim may have the session without having reported it.
+		inc, wasUp := old.incarnations[c.node]
+		e, known := sh.entries[id]
+		switch {
+		case !owns || !consecutive || removed[c.node]:
+			c.orphaned = false
+		case !wasUp || c.orphaned:
+		case !known:
+			sh.put(id, presumedEntry(c.grant.Fence, inc))
+		case e.fence.Before(c.grant.Fence):
+			e.transient = false // the new session may be persistent
+			sh.put(id, e)
+			c.orphaned = e.home.Value().node != c.node && r.mayHaveCrashed(c.node)
+		}
+		if !c.orphaned {
 			delete(sh.claims, id)
-			// A node that failed with an unsettled claim may have the session without having reported it.
-			if inc, was := old.incarnations[c.node]; owns && consecutive && was && !removed[c.node] {
-				if e, known := sh.entries[id]; !known {
-					sh.put(id, presumedEntry(c.grant.Fence, inc))
-				} else if e.transient && e.fence.Before(c.grant.Fence) { // the new session may be persistent
-					e.transient = false
-					sh.put(id, e)
-				}
-			}
 		}
 	}
 	for id, e := range sh.entries {
@@ -211,6 +225,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 // forget drops what the shard knows about removed nodes, which are responsible for their own clients and wills. It reports
 // whether such a node may have had a persistent session. The caller holds sh.mu.
 func (sh *homeShard) forget(isRemoved func(node string) bool) (lostTrack bool) {
+	maps.DeleteFunc(sh.claims, func(_ string, c *homeClaim) bool { return c.orphaned && isRemoved(c.node) })
 	for node := range sh.unsure {
 		if isRemoved(node) {
 			delete(sh.unsure, node)

@@ -46,6 +46,9 @@ type homeClaim struct {
 	node, token string
 	grant       HomeGrant
 	until       time.Time
+	// orphaned says that the claimant is a replicated home that has failed. It may have replaced the session that the entry names, so the
+	// claim holds others back until that home has been pulled.
+	orphaned bool
 }
 
 // newEntry returns the entry of a client that a node has reported.
@@ -155,7 +158,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	if sh.claims == nil {
 		sh.claims = map[string]*homeClaim{}
 	}
-	sh.claims[c.ClientID] = &homeClaim{from, c.Token, g, now.Add(claimExpiry)}
+	sh.claims[c.ClientID] = &homeClaim{node: from, token: c.Token, grant: g, until: now.Add(claimExpiry)}
 	r.stats.granted.Add(1)
 	return g
 }

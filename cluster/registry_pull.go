@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 	"unique"
@@ -235,6 +236,7 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uin
 				r.search(v, n)
 				searches = true
 			}
+			maps.DeleteFunc(sh.claims, func(_ string, c *homeClaim) bool { return c.orphaned && c.node == node })
 			delete(sh.unsure, node)
 			if len(sh.unsure) == 0 {
 				sh.unsure = nil

@@ -430,9 +430,7 @@ func (s *Session) awaitsLoad(b *Batch) bool {
 	}
 	b.wanted = max(b.wanted, s.pages.loadedAt)
 	b.listBlocked(s, d)
-	if s.pages.loadedAt <= b.e.durable.store.Committed() { // releaseCommitted may have run before s was listed
-		b.e.Progress()
-	}
+	b.e.checkCommitted(s.pages.loadedAt)
 	return true
 }
 

@@ -175,7 +175,7 @@ func (s *Session) dropExpired(b *Batch) {
 	for sl, p := range s.queue.Walk {
 		if p != nil {
 			s.noteDeadline(p.Expires)
-		} else if !mayAwaitRelease(sl) {
+		} else if sl.Msg.HasExpiry && !mayAwaitRelease(sl) {
 			s.noteDeadline(sl.Msg.ExpiresAt())
 		}
 	}

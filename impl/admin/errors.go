@@ -186,16 +186,13 @@ func StoreError(err error) error {
 		return &Error{Kind: RoleRefused, Code: UpgradeRequired, Message: describeInvalid(err)}
 	case errors.Is(err, raftstore.ErrInvalid):
 		return FailBy(BadParam, describeInvalid(err), err)
-	case NamesLimit(err):
+	case errors.As(err, new(raftstore.LimitError)):
 		return FailBy(Quota, err.Error(), err)
 	case errors.Is(err, raftstore.ErrLimit):
 		return FailBy(Quota, "the limit on the number of entries has been reached", err)
 	}
 	return err
 }
-
-// NamesLimit reports whether err says which table of the metadata is full.
-func NamesLimit(err error) bool { return errors.As(err, new(raftstore.LimitError)) }
 
 // FeatureError is like [StoreError], for the writes that an older node prevents.
 func FeatureError(err error) error {

@@ -98,7 +98,7 @@ func Refusal(d Dialect, err error) (status int, body any) {
 		case e.Message == "":
 		case e.Kind == admin.BadJSON:
 			words += ": " + e.Message
-		case e.Kind == admin.NoLeader && e.Message != admin.NoLeaderMessage, admin.NamesLimit(err):
+		case e.Kind == admin.NoLeader && e.Message != admin.NoLeaderMessage:
 			words = e.Message
 		}
 		if (e.UnknownKey || admin.IsInvalidPayload(err)) && d == Items {

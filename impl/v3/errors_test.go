@@ -49,9 +49,10 @@ func TestNoLeaderShowsASpecificCause(t *testing.T) {
 	}
 }
 
-func TestFullTableNamesItsLimit(t *testing.T) {
+// Programs compare this word.
+func TestFullTableIsQuotaExceeded(t *testing.T) {
 	_, body := Refusal(Coded, admin.StoreError(raftstore.LimitError{Rows: "device users", Max: 3}))
-	if want := (envelope{Code: 102, Message: "the cluster has reached its limit of 3 device users; delete some first"}); body != want {
+	if want := (envelope{Code: 102, Message: "quota_exceeded"}); body != want {
 		t.Errorf("got %+v, want %+v", body, want)
 	}
 }

@@ -103,14 +103,15 @@ func rejectAsJSON(w http.ResponseWriter, _ *http.Request, status int, message st
 
 // Both APIs fill in the defaults of their documents, and report the first violation. The bodies of the node API can be
 // large, so its handlers check them.
-var (
-	lacewingInput = &input{prepare: prepareLacewing, explain: rejectInvalid, conditional: true}
-	nodeInput     = &input{prepare: skipBOM, explain: rejectInvalid, options: openapi3filter.Options{ExcludeRequestBody: true}}
-)
+var nodeInput = &input{prepare: skipBOM, explain: rejectInvalid, options: openapi3filter.Options{ExcludeRequestBody: true}}
+
+func (s *Server) lacewingInput() *input {
+	return &input{prepare: s.prepareLacewing, explain: rejectInvalid, conditional: true}
+}
 
 // prepareLacewing limits the size of a body, checks the names in the request, and normalizes a JSON body.
-func prepareLacewing(op *operation, w http.ResponseWriter, r *http.Request) error {
-	limit := lacewing.MaxBody(r, maxBody)
+func (s *Server) prepareLacewing(op *operation, w http.ResponseWriter, r *http.Request) error {
+	limit := lacewing.MaxBody(r, maxBody, s.o.MemoryLimit)
 	if op.open {
 		limit = maxOpenBody
 	}

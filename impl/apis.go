@@ -87,7 +87,7 @@ func (s *Server) newAPIs() []*restAPI {
 		credentials: s.credentialsV5, input: s.emqxInput(), format: formatV5, handler: onFirstRequest(s.handlerV5),
 	}, {
 		name: "lacewing", prefix: lacewing.Path, documents: []document{{openapi.Lacewing, "Lacewing API"}}, operations: operationsLacewing,
-		credentials: s.lacewingCredentials, input: lacewingInput, format: formatLacewing, handler: onFirstRequest(s.handlerLacewing),
+		credentials: s.lacewingCredentials, input: s.lacewingInput(), format: formatLacewing, handler: onFirstRequest(s.handlerLacewing),
 	}, {
 		name: "node", prefix: prefixNode, operator: true, documents: []document{{openapi.Node, "Node API (dashboard listener)"}}, operations: operationsNode,
 		credentials: func(Kind, *operation, *http.Request) credentials { return adminUser }, input: nodeInput, format: s.formatNode(), handler: s.o.NodeAPI,

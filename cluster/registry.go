@@ -411,8 +411,18 @@ func (r *Registry) Forget(clientID string, f engine.Fence) {
 // Moved implements [engine.Homes].
 func (r *Registry) Moved(clientID string, f engine.Fence, to string) {
 	p := HomeReport{Kind: ReportRelocated, ClientID: clientID, Fence: f, Home: to}
-	if inc, up := r.view.Load().incarnations[to]; up {
+	v, n := r.view.Load(), shardOf(clientID)
+	if inc, up := v.incarnations[to]; up {
 		p.Since, p.Boot = inc.Value().since, inc.Value().boot
+	}
+	// A new home that owns the shard can fail before it has told the backup owner, and the stub can end before that node pulls it.
+	// The failure of a replicated home makes the shard unsure instead.
+	if backup := v.backupOwner(n, to); v.owner(n) == to && backup != "" && !r.o.Home(to).Replicated() {
+		if backup == r.o.Self {
+			r.applyReport(backup, p)
+		} else {
+			r.outboxFor(backup).put(p, v.epoch)
+		}
 	}
 	r.sendReport(p)
 }

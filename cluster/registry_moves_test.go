@@ -115,3 +115,23 @@ func TestClaimIsLostWithItsOwner(t *testing.T) {
 		}
 	}
 }
+
+// A session moves to the owner of its shard, which fails before it has told the backup owner. The old home's stub has ended by then.
+func TestMoveToOwnerThatDies(t *testing.T) {
+	for _, backup := range []string{"b", "c"} {
+		h, n := three(t)
+		h.settled(n...)
+		id, ctx := ownedBy(n[0].reg, "a", backup), within(t)
+		c, err := n[0].reg.Claim(ctx, id, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n[1].reg.Moved(id, c.Fence, "a")
+		n[1].reg.Flush(ctx)
+		h.kill(n[0])
+		h.mark(n[1], n[2])
+		if c, err := n[2].reg.Claim(ctx, id, true); err != nil || c.Holder != "a" || !c.Lost {
+			t.Errorf("backup owner %s: got %+v, %v, want the lost holder a", backup, c, err)
+		}
+	}
+}

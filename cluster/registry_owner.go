@@ -262,10 +262,13 @@ func (r *Registry) applyConnecting(sh *homeShard, inc unique.Handle[incarnation]
 // that node is down, or from the previous home after a move.
 func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string, p HomeReport) {
 	home := unique.Make(incarnation{p.Home, p.Since, p.Boot})
+	e, known := sh.entries[p.ClientID]
 	if v.owner(n) != r.o.Self {
+		if !known && v.isUp(home) && v.backupOwner(n, p.Home) == r.o.Self { // see Registry.Moved
+			sh.put(p.ClientID, presumedEntry(p.Fence, home))
+		}
 		return
 	}
-	e, known := sh.entries[p.ClientID]
 	if e.isPresumed() && e.home.Value().node == p.Home {
 		known = false // the report has the real fence, by which merge recognizes a will that was taken over
 	}

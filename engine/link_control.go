@@ -9,9 +9,9 @@ import (
 // This file sends and receives the control messages of a link, which carry session moves, delayed messages and wills.
 // Package linkproto defines their format.
 
-// transfer returns the metadata with which the delivery p is forwarded to the new home.
-func (out *departure) transfer(p *slot, kind linkproto.TransferKind) linkproto.Transfer {
-	d := linkproto.Transfer{Token: out.token, Kind: kind, Seq: p.Seq, QoS: p.QoS, Retain: p.Flags&queue.Retain != 0}
+// transferOf returns the metadata with which the delivery p is forwarded to the new home.
+func transferOf(p *slot, kind linkproto.TransferKind) linkproto.Transfer {
+	d := linkproto.Transfer{Kind: kind, Seq: p.Seq, QoS: p.QoS, Retain: p.Flags&queue.Retain != 0}
 	if p.IDs != nil {
 		d.IDs = *p.IDs
 	}

@@ -120,6 +120,10 @@ func (s *Session) noteTransfer(q sessionEdit) *moving {
 // does neither and returns false.
 func (s *Session) takeTransfer(b *Batch, k *fanout, d *linkproto.Transfer, from qos2Packet) (taken bool) {
 	group := s.groupNamed(d.Name)
+	// The old home has put retained messages ahead of what it had queued, but its stub has no feeds.
+	if s.detour.Load()&detourFeed != 0 && d.Kind == linkproto.Queued && d.Name == "" && !s.awaitsMessages(false) {
+		s.feedAhead(b, k.m, true)
+	}
 	s.update(b, func(r recordEdit) { taken = s.applyTransfer(r.sessionEdit, k, d, group, from) })
 	return taken
 }
@@ -141,6 +145,9 @@ func (s *Session) applyTransfer(q sessionEdit, k *fanout, d *linkproto.Transfer,
 		d.Seq = 0
 	}
 	switch {
+	case d.QoS == 0 && k.m.Dup: // it does not wait for a commit, so the client may have got it before a crash
+		b.dropped(s, k.refMessage(), DropOffline)
+		k.closePublication(b, from)
 	case mv.out != nil: // the session has moved on, so s is now a stub itself
 		mv.out.forward(b, s, k, *d)
 		k.closePublication(b, from)

@@ -447,7 +447,7 @@ func (out *departure) forwardDelivery(link sessionEdit, s *Session, p *slot, kin
 		k.ref = p.Msg.Ref()
 		k.stored = p.Seq != 0
 	}
-	out.forwardOn(link, s, k, out.transfer(p, kind))
+	out.forwardOn(link, s, k, transferOf(p, kind))
 	if p.Msg == nil {
 		k.closePublication(b, qos2Packet{})
 	}

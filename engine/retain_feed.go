@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -71,11 +72,11 @@ func (s *Session) endFeed(u *sub) {
 
 // feedAhead delivers the retained message of m's topic out of turn if a feed of s has yet to reach it, because it would
 // otherwise arrive after the newer message m. If m is that retained message and is delivered with QoS 2, the feed skips it
-// instead. No lock of s is held.
+// instead. isForwarded says that m comes from the session's stub. No lock of s is held.
 //
 // A SUBSCRIBE sets detourFeed before the router knows the subscription, and holds subMu until its feed exists. Every
 // message that matches the subscription therefore finds the feed.
-func (s *Session) feedAhead(b *Batch, m *Message) {
+func (s *Session) feedAhead(b *Batch, m *Message, isForwarded bool) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	s.mu.Lock()
@@ -100,7 +101,7 @@ func (s *Session) feedAhead(b *Batch, m *Message) {
 		for _, name := range [...]string{node.filter, topic.LocalPrefix + node.filter} {
 			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.Hidden(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) {
 				if !isLiveCopy {
-					b.e.deliverRetained(b, s, u, r, nil)
+					b.e.deliverRetained(b, s, u, r, nil, isForwarded)
 				}
 				fed = fed || !isLiveCopy || u.QoS == 2
 			}
@@ -284,7 +285,7 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 			return false // the next flush or acknowledgement resumes the feed
 		}
 		f.given, f.last = r.Msg.Topic, f.done && stored(r) && !slices.ContainsFunc(f.pending[i+1:], stored)
-		b.e.deliverRetained(b, s, f.u, r, f)
+		b.e.deliverRetained(b, s, f.u, r, f, false)
 	}
 	f.pending = nil
 	if !f.done {
@@ -302,13 +303,14 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 }
 
 // deliverRetained delivers r to the subscription u. If r has been replaced, it delivers the current message instead,
-// because that one may have been routed already. f is the feed that advances by this delivery, or nil. s.mu is held.
-func (e *Engine) deliverRetained(b *Batch, s *Session, u *sub, r *retained.Entry, f *retainedFeed) {
+// because that one may have been routed already. f is the feed that advances by this delivery, or nil. asForwarded
+// puts it ahead of the next transfer, which a direct delivery would follow. s.mu is held.
+func (e *Engine) deliverRetained(b *Batch, s *Session, u *sub, r *retained.Entry, f *retainedFeed, asForwarded bool) {
 	z := s.policy()
 	deliver := func(r *retained.Entry) {
 		if r != nil {
 			e.retainer.late.noteFed(s, &r.Msg.Message)
-			s.acceptRetained(b, u, r, f)
+			s.acceptRetained(b, u, r, f, asForwarded)
 		}
 	}
 	if r.IsRemoved() || r.IsStored() && s.isPersistent() && u.qosOf(r, z) > 0 {
@@ -321,7 +323,7 @@ func (e *Engine) deliverRetained(b *Batch, s *Session, u *sub, r *retained.Entry
 }
 
 // acceptRetained is the last step of deliverRetained. s.mu is held.
-func (s *Session) acceptRetained(b *Batch, u *sub, r *retained.Entry, f *retainedFeed) {
+func (s *Session) acceptRetained(b *Batch, u *sub, r *retained.Entry, f *retainedFeed, asForwarded bool) {
 	if r.IsExpired(b.now) || (u.NoLocal && r.Msg.From == s.clientID) {
 		return
 	}
@@ -329,8 +331,13 @@ func (s *Session) acceptRetained(b *Batch, u *sub, r *retained.Entry, f *retaine
 	k.begin(b, &r.Msg.Message, !isUncounted(&r.Msg.Message))
 	k.ref, k.stored = r.Msg, r.IsStored()
 	b.feed = f
-	// [MQTT-3.3.1-8]
-	s.accept(b, k, &slot{Msg: r.Msg, IDs: u.ids, QoS: u.qosOf(r, z), Flags: queue.Retain | queue.Fed, At: b.now}, z)
+	sl := slot{Msg: r.Msg, IDs: u.ids, QoS: u.qosOf(r, z), Flags: queue.Retain | queue.Fed, At: b.now} // [MQTT-3.3.1-8]
+	if mv := s.moving.Load(); asForwarded && mv != nil && mv.in != nil {
+		d := transferOf(&sl, linkproto.Queued)
+		editOf(b, s).appendTransfer(mv.in, k, &d, nil)
+	} else {
+		s.accept(b, k, &sl, z)
+	}
 	b.feed, k.ref = nil, nil
 }
 
@@ -365,7 +372,7 @@ func (s *Session) feedLate(b *Batch, x *lateChange) {
 		if current == nil || !r.late.noteFed(s, &current.Msg.Message) {
 			return
 		}
-		s.acceptRetained(b, to, current, nil)
+		s.acceptRetained(b, to, current, nil, false)
 		if !s.feeds.Empty() {
 			s.markFed(x.topic)
 		}

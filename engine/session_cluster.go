@@ -36,7 +36,7 @@ func (s *Session) wasHeldBack(seq uint64) bool {
 // forward passes the delivery sl of the forwarding stub s to the new home. s.mu is held.
 func (s *Session) forward(b *Batch, k *fanout, sl *slot) bool {
 	out := s.moving.Load().out
-	return out.forward(b, s, k, out.transfer(sl, linkproto.Queued))
+	return out.forward(b, s, k, transferOf(sl, linkproto.Queued))
 }
 
 func (a *arrival) hasHeldBack() bool { return a.heldBack.Len() > 0 }

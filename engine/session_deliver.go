@@ -35,7 +35,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 		return true // another node delivers it as part of the move
 	}
 	if s.detour.Load()&detourFeed != 0 && group == nil {
-		s.feedAhead(b, m)
+		s.feedAhead(b, m, false)
 	}
 	qos := d.effectiveQoS(z, m)
 	if s.outbox != nil {

@@ -277,10 +277,14 @@ func (w *world) route(from, to netip.Addr) simnet.Path {
 			path.Latency += x.Latency
 			path.Bandwidth = max(path.Bandwidth, x.Bandwidth)
 			path.Cut = path.Cut || x.Cut
-			if x.CutIf != nil { // only one fault at a time has it, and likewise Delay
+			if earlier := path.CutIf; earlier != nil && x.CutIf != nil {
+				path.CutIf = func(port uint16) bool { return earlier(port) || x.CutIf(port) }
+			} else if x.CutIf != nil {
 				path.CutIf = x.CutIf
 			}
-			if x.Delay != nil {
+			if earlier := path.Delay; earlier != nil && x.Delay != nil {
+				path.Delay = func(port uint16) time.Duration { return earlier(port) + x.Delay(port) }
+			} else if x.Delay != nil {
 				path.Delay = x.Delay
 			}
 		}

@@ -25,6 +25,8 @@ const (
 	jobTopic      = "jobs/next" // for the share group and the outbox
 	guardedPrefix = "data/0/"   // access rules deny it to guestUser, and at times to other users
 	guestUser     = "guest"
+	liveOnly      = "/live/"   // ends the prefixes whose subscribers decline retained messages
+	catalogPrefix = "catalog/" // its retained messages never change
 )
 
 var commonPrefixes = []string{guardedPrefix, "data/1/", "data/2/", "state/0/", "state/1/"}
@@ -117,20 +119,24 @@ func (d *device) contestRetained() {
 }
 
 // newPrefix returns a prefix for which no node has a route.
-func (d *device) newPrefix() string { return fmt.Sprint(inboxPrefix, len(d.w.history.requests), "/") }
+func (d *device) newPrefix() string {
+	ds := d.w.devices
+	ds.prefixes++
+	return fmt.Sprint(inboxPrefix, ds.prefixes, pick(d.random, []string{"/", "/", "/exact", "/exact", liveOnly}))
+}
 
 // askForReplies has other devices publish to a new subscription as soon as it is acknowledged.
 func (d *device) askForReplies() {
 	d.subscribe("", d.newPrefix(), 2, func(x *subscription) { d.orderReplies(x.prefix) })
 }
 
-func (d *device) orderReplies(prefix string) { d.publishEverywhere(prefix + "reply") }
+func (d *device) orderReplies(prefix string) { d.publishEverywhere(below(prefix, "reply")) }
 
 // cancelReplies replaces a subscription that only this action uses. Other devices publish to the old one after the UNSUBACK, and later again.
 func (d *device) cancelReplies() {
 	if old := d.cancelable; old != "" && len(d.session.subscriptions) > 0 {
 		d.unsubscribe(old, func() { d.orderReplies(old) })
-		d.orderPublish(message{topic: pick(d.random, d.session.subscriptions).prefix + "reply", qos: 1})
+		d.orderPublish(message{topic: below(pick(d.random, d.session.subscriptions).prefix, "reply"), qos: 1})
 	}
 	d.renewCancelable()
 }
@@ -144,7 +150,7 @@ func (d *device) renewCancelable() {
 func (d *device) crossRetained() {
 	prefix := d.newPrefix()
 	d.subscribe("", prefix, 2, nil)
-	pick(d.random, d.w.devices.random).publish(message{topic: prefix + "config", qos: d.pickReliableQoS(), retain: true})
+	pick(d.random, d.w.devices.random).publish(message{topic: below(prefix, "config"), qos: d.pickReliableQoS(), retain: true})
 }
 
 // addSubscription makes or repeats a subscription, with the QoS that the device always uses for it.
@@ -193,6 +199,9 @@ func (d *device) switchUser() {
 // useGuarded tries everything that an access rule can deny, and has another device publish there too.
 func (d *device) useGuarded() {
 	m := message{topic: guardedPrefix + "x", qos: d.pickReliableQoS(), delay: pick(d.random, []uint32{0, 0, 1})}
+	if m.delay == 0 && d.random.IntN(2) == 0 {
+		m.topic, m.retain = guardedPrefix+"state", true
+	}
 	d.publish(m)
 	d.orderPublish(m)
 	if d.random.IntN(2) == 0 {

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -138,6 +139,20 @@ func TestExpiredMessageIsReleasedAfterMove(t *testing.T) {
 				w.t.Errorf("the client got %v, and awaits the release of %v", s.deliveries, s.unreleased)
 			}
 		})
+	})
+}
+
+// The metadata that a node has missed takes longer to cross its link than one Raft call may take.
+func TestMetadataCatchesUpOnSlowLink(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		leader, m, _ := w.leaderFirst()
+		m.stop()
+		for i := range 100 {
+			w.command(leader, "acl", "user", "set", fmt.Sprint("user", i), "allow all "+commandPrefix(i)+"#")
+		}
+		w.throttle(m, slowBandwidth)
+		m.start()
+		w.awaitReady(m)
 	})
 }
 

@@ -92,14 +92,16 @@ func (ds *devices) stirCrowd() {
 // stirNode has the crowd on one node act without leaving it.
 func (ds *devices) stirNode(m *machine) {
 	random := ds.newRandom()
+	if len(ds.crowd) > 0 {
+		ds.publishByAPI(m, message{topic: pick(random, ds.crowd).mailbox + "order", qos: 1})
+		ds.publishByAPI(m, message{topic: fmt.Sprint("settings/", ds.count), qos: 1, retain: true})
+	}
 	for _, d := range ds.crowd {
 		d.after(between(random, 0, 2*moveTime), func(d *device) {
 			if d.link != nil && d.link.node == m.String() {
 				d.order(pick(d.random, d.actions))
 				d.order(pick(d.random, d.actions))
-				if d.random.IntN(2) == 0 {
-					d.order((*device).announce)
-				}
+				d.order(pick(d.random, []action{(*device).announce, (*device).announce, (*device).sendMail, (*device).changeReplies}))
 				if d.forgets && d.random.IntN(3) == 0 {
 					d.startClean()
 				}
@@ -107,6 +109,21 @@ func (ds *devices) stirNode(m *machine) {
 			}
 		})
 	}
+}
+
+// publishByAPI has a node publish a message in the background. Each call counts as a client of its own.
+func (ds *devices) publishByAPI(node *machine, pattern message) {
+	h := ds.w.history
+	var m *message
+	h.update(func() {
+		hello := packet.Connect{ClientID: fmt.Sprint("call", len(h.messages))}
+		m = h.addMessage(&connection{Connect: hello, node: node.String()}, pattern)
+	})
+	ds.w.background.Go(func() {
+		if _, err := node.ctl("publish", m.topic, string(m.payload()), "--qos=1", fmt.Sprint("--retain=", m.retain)); err == nil {
+			h.update(func() { m.sent.to = now() })
+		}
+	})
 }
 
 // attract has some of the crowd move to a node at once. A device that was absent has left nothing for which its move must wait.
@@ -178,10 +195,11 @@ func (d *device) expectMail() {
 	}
 }
 
-// sendMail publishes to one topic on this connection, and again after the actions that are waiting.
+// sendMail publishes to one topic on this connection, after the actions that are waiting, and on the next connection.
 func (d *device) sendMail() {
 	m := d.newMail(pick(d.random, d.w.devices.crowd))
 	d.publish(m)
+	d.lastMail = &m
 	d.order(func(d *device) { d.publish(m) })
 }
 
@@ -239,18 +257,25 @@ func (d *device) loseAcks() {
 
 // loseRetained leaves while a new subscription is receiving more retained messages than fit its window.
 func (d *device) loseRetained() {
-	isArchive := func(x *subscription) bool { return x.prefix == "archive/" }
-	if d.hello.ReceiveMaximum == 0 || slices.ContainsFunc(d.session.subscriptions, isArchive) {
+	prefix := pick(d.random, []string{"archive/", catalogPrefix, catalogPrefix})
+	if slices.ContainsFunc(d.session.subscriptions, func(x *subscription) bool { return x.prefix == prefix }) {
 		d.reconnect()
 		return
 	}
-	d.subscribe("", "archive/", 1, nil)
-	d.muteAfter(1)
+	d.subscribe("", prefix, d.pickReliableQoS(), nil)
+	d.muteAfter(1 + d.random.IntN(2)*d.random.IntN(catalogTopics))
+	if prefix == catalogPrefix { // these must not overtake the retained messages
+		for _, within := range []time.Duration{rushTime, answerTime} {
+			d.askWitness(between(d.random, 0, within), message{topic: catalogTopic(d.random.IntN(catalogTopics)), qos: 1})
+		}
+	}
 }
+
+func catalogTopic(i int) string { return fmt.Sprint(catalogPrefix, i) }
 
 // retractRetained retains a message on a new topic, which a witness deletes before every node may have it.
 func (d *device) retractRetained() {
-	m := message{topic: d.newPrefix() + "draft", qos: 1, retain: true}
+	m := message{topic: below(d.newPrefix(), "draft"), qos: 1, retain: true}
 	d.publish(m)
 	m.deletes = true
 	d.askWitness(between(d.random, moveTime, rushTime), m)
@@ -296,7 +321,7 @@ func (d *device) audit() {
 	for _, x := range d.session.subscriptions {
 		if strings.HasPrefix(x.prefix, inboxPrefix) && !audited[x.prefix] {
 			audited[x.prefix] = true
-			pick(d.random, d.w.devices.crowd).publish(message{topic: x.prefix + "audit", qos: 2, retain: x.RetainAsPublished})
+			pick(d.random, d.w.devices.crowd).publish(message{topic: below(x.prefix, "audit"), qos: 2, retain: x.RetainAsPublished})
 		}
 	}
 	for range 3 { // a packet identifier that the node has not forgotten swallows one

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -43,6 +44,7 @@ type device struct {
 	link       *link // the latest
 	session    *session
 	exchanges  []*exchange // unfinished, in the order of their start
+	lastMail   *message    // see sendMail
 	cancelable string      // see cancelReplies
 }
 
@@ -203,6 +205,7 @@ func (d *device) handleConnack(p *packet.Connack) {
 		return
 	}
 	unfinished := d.exchanges
+	isUnexpected := p.SessionPresent && d.session != nil && d.session.connections[0].isClean()
 	if !p.SessionPresent || d.session == nil {
 		d.session, unfinished = &session{client: l.ClientID, unreleased: map[uint16]*delivery{}}, nil
 		d.w.history.sessions = append(d.w.history.sessions, d.session)
@@ -210,6 +213,11 @@ func (d *device) handleConnack(p *packet.Connack) {
 	l.opened.to, l.present, l.session = now(), p.SessionPresent, d.session
 	d.session.connections = append(d.session.connections, l.connection)
 	d.hello.CleanStart, d.exchanges = d.hello.SessionExpiry == 0, nil
+	if isUnexpected { // [MQTT-3.2.2-4]
+		d.hello.CleanStart = true
+		l.end(dropped)
+		return
+	}
 	if d.muteLinks > 0 && d.w.devices.active.Err() == nil {
 		d.muteLinks--
 		d.muteAfter(0)
@@ -333,10 +341,13 @@ func (d *device) publish(pattern message) {
 // subscribe subscribes to the topics that have a prefix. kind precedes the filter. then, if not nil, is called at the SUBACK.
 func (d *device) subscribe(kind, prefix string, qos packet.QoS, then func(*subscription)) {
 	x := &subscription{prefix: prefix, conn: d.link.connection, made: begin(), removed: notYet}
-	x.Subscription = packet.Subscription{Filter: kind + prefix + "#", QoS: qos, NoLocal: d.noLocal}
+	x.Subscription = packet.Subscription{Filter: kind + below(prefix, "#"), QoS: qos, NoLocal: d.noLocal}
 	if d.hello.Version == packet.V5 {
 		x.id = uint32(len(prefix))
 		x.RetainAsPublished = prefix == d.mailbox
+		if strings.HasSuffix(prefix, liveOnly) {
+			x.RetainHandling = 2
+		}
 	}
 	confirmRemoval := d.beginRemoval(func(o *subscription) bool { return o.prefix == prefix && o.QoS != qos })
 	d.session.subscriptions = append(d.session.subscriptions, x)
@@ -351,7 +362,7 @@ func (d *device) subscribe(kind, prefix string, qos packet.QoS, then func(*subsc
 }
 
 func (d *device) unsubscribe(prefix string, then func()) {
-	p := &packet.Unsubscribe{PacketID: d.freeID(), Filters: []string{prefix + "#"}}
+	p := &packet.Unsubscribe{PacketID: d.freeID(), Filters: []string{below(prefix, "#")}}
 	confirm := d.beginRemoval(func(x *subscription) bool { return x.prefix == prefix })
 	d.start(prefix, &exchange{id: p.PacketID, packet: p, succeed: func() {
 		confirm()

@@ -25,6 +25,7 @@ const (
 
 const (
 	stateTopics   = 12 // for each prefix
+	catalogTopics = 40 // more than any device's window
 	archiveTopics = 24 // that await their last change
 )
 
@@ -41,6 +42,7 @@ type devices struct {
 	witnesses  []*device // each stays on one node, and watches the wills
 	all        []*device // those that reconnect by themselves
 
+	prefixes int // see newPrefix
 	archived int // see replaceOnce
 
 	active        context.Context // when it ends, the devices only stay connected
@@ -71,6 +73,10 @@ func (w *world) startDevices(x mix) {
 		}
 		for i := range archiveTopics {
 			d.prepareArchive(i)
+		}
+	}, func(d *device) {
+		for i := range catalogTopics {
+			d.publish(message{topic: catalogTopic(i), qos: d.pickReliableQoS(), retain: true})
 		}
 	})
 	ds.addConsumer("monitor", x.roaming, func(d *device) {
@@ -228,6 +234,10 @@ func (ds *devices) reconnect(d *device, random *rand.Rand) {
 	case <-ds.away.Done():
 	}
 	greet := func(d *device) {
+		if d.lastMail != nil {
+			d.publish(*d.lastMail)
+			d.lastMail = nil
+		}
 		d.announce()
 		if d.pinnedTo != nil {
 			d.subscribe("", "status/", 2, nil)

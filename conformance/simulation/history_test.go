@@ -111,6 +111,7 @@ type session struct {
 }
 
 // A subscription is one SUBSCRIBE, for all topics that have a prefix. Different prefixes of a session do not overlap.
+// A prefix that does not end with a slash is a whole topic.
 type subscription struct {
 	packet.Subscription
 	prefix        string
@@ -122,6 +123,16 @@ type subscription struct {
 func (s *subscription) matches(topic string) bool { return strings.HasPrefix(topic, s.prefix) }
 func (s *subscription) isShared() bool            { return strings.HasPrefix(s.Filter, "$share/") }
 func (s *subscription) isReplay() bool            { return strings.HasPrefix(s.Filter, "$replay/") }
+
+func (s *subscription) declinesRetained() bool { return s.RetainHandling == 2 }
+
+// below returns a topic or a filter that has a subscription's prefix.
+func below(prefix, level string) string {
+	if strings.HasSuffix(prefix, "/") {
+		return prefix + level
+	}
+	return prefix
+}
 
 func (s *subscription) String() string {
 	return fmt.Sprintf("subscription of %s to %.30s (QoS %d): made %v, removed %v", s.conn.ClientID, s.Filter, s.QoS, s.made, s.removed)

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -22,7 +23,7 @@ const (
 
 // briefFaults have their whole effect within seconds.
 var briefFaults = []fault{
-	(*world).falter, (*world).falter, (*world).falter, (*world).falterWithAdopter, (*world).falterAll, (*world).bounce,
+	(*world).falter, (*world).falter, (*world).falterWithSlowGuest, (*world).falterWithAdopter, (*world).falterAll, (*world).bounce,
 	(*world).falterAmidMoves, (*world).resetLinks, (*world).shutDownNode, (*world).beginDrain,
 }
 
@@ -122,6 +123,24 @@ func (w *world) strikeBriefly(m *machine) {
 func (w *world) falter(m *machine) func() {
 	defer w.stallOutput(m)()
 	return w.crash(m)
+}
+
+// falterWithSlowGuest is falter after which the links that open, which are those of the adopted home, are slower than the others.
+func (w *world) falterWithSlowGuest(m *machine) func() {
+	restart := w.falter(m)
+	w.note("new links lag")
+	old := maps.Collect(w.purposes.Range)
+	restore := w.impair(simnet.Path{Delay: func(port uint16) time.Duration {
+		if old[port] == nil && w.purposeOf(port) == cluster.Link {
+			return 3 * maxLag
+		}
+		return 0
+	}}, isBetweenNodes)
+	time.Sleep(time.Second)
+	return func() {
+		restore()
+		restart()
+	}
 }
 
 // falterAll is falter with a crash of all nodes, each of which then loads its own journal.

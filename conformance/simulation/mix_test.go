@@ -83,7 +83,7 @@ func drawMix(seed uint64) mix {
 	x.length, x.steps = 8, []step{(*world).strikeBriefly, (*world).strikeBriefly, (*world).strikeBriefly, (*world).losePackets}
 	switch seed % 8 { // any eight seeds in a row have all kinds of scenario
 	case 0: // never more than one fault, so all guarantees apply
-		x.briefFaults = []fault{(*world).falter, (*world).falter, (*world).falterAmidMoves}
+		x.briefFaults = []fault{(*world).falter, (*world).falterWithSlowGuest, (*world).falterAmidMoves}
 	case 1:
 		x.length, x.steps = 1, []step{(*world).sufferPartitions}
 	case 3:

@@ -50,7 +50,7 @@ func (j *model) checkRetainedArrive() {
 // retainedOwedBy is owedBy for a message that was retained before the SUBACK.
 func (j *model) retainedOwedBy(x *subscription, m *message) moment {
 	f, s := j.fate(m), x.conn.session
-	if !f.certain || f.from > x.made.to || x.made.to == never {
+	if !f.certain || f.from > x.made.to || x.made.to == never || x.declinesRetained() {
 		return never
 	}
 	crosses := j.spreadBy(m) > x.made.from
@@ -63,6 +63,27 @@ func (j *model) retainedOwedBy(x *subscription, m *message) moment {
 		return never
 	}
 	return due
+}
+
+// checkRetainedFirst applies to a topic's only retained message, if every node had it before the subscription.
+func (j *model) checkRetainedFirst() {
+	for _, s := range j.sessions {
+		first := map[string]*message{}
+		for _, d := range s.deliveries {
+			m := d.message
+			earlier, seen := first[m.topic]
+			if !seen {
+				first[m.topic] = m
+			}
+			if !seen || earlier == m || !d.Retain || len(j.retained[m.topic]) != 1 || j.countedFor(s.client) > 0 {
+				continue
+			}
+			isEarly := func(x *subscription) bool { return x.matches(m.topic) && x.made.from < j.spreadBy(m) }
+			if j.spreadBy(m) < earlier.sent.from && !slices.ContainsFunc(s.subscriptions, isEarly) {
+				j.failDelivery(d, "after %v", earlier)
+			}
+		}
+	}
 }
 
 func (j *model) checkRetainedCurrent() {

@@ -58,7 +58,9 @@ func (j *model) deriveWillFate(k *connection) fate {
 		f.from += delay
 	}
 	isCanceled := k.ending == disconnected || (next.present && next.opened.to < f.from)
-	if isCanceled && !isForced && (j.isEndPersisted(k) || !j.has(anyCause, end.from, end.to)) {
+	// A takeover does not wait for a DISCONNECT behind input that a limit holds back.
+	mayBeUnread := k.ending == disconnected && k.unanswered > 0 && next.opened.from < k.left+spreadTime
+	if isCanceled && !isForced && !mayBeUnread && (j.isEndPersisted(k) || !j.has(anyCause, end.from, end.to)) {
 		return fate{span: notYet}
 	}
 	if j.isDenied(k.Username, k.will.topic, life, 0) {
@@ -116,6 +118,9 @@ func (j *model) checkSessionsEnd() {
 			return r.client == k.ClientID && r.deletes && r.succeeded && isBetween && !j.has(badDisk, r.from, r.to)
 		}
 		hasExpired := j.ended(previous).to+seconds(previous.SessionExpiry)+timerSlack < j.next(previous).opened.from
+		if previous.isClean() {
+			hasExpired = hasExpired || !j.has(isolating, previous.opened.from, k.opened.to)
+		}
 		if k.present && (k.CleanStart || hasExpired || slices.ContainsFunc(j.removals, hasDeleted)) {
 			j.failConnection(k, "has resumed a session that had ended")
 		}

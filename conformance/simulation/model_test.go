@@ -26,6 +26,7 @@ var rules = []struct {
 	{"The message expires.", (*model).checkExpiry},
 	{"a connection that ends abnormally has its will published once**, unless a will delay cancels it.", (*model).checkPublished},
 	{"An acknowledged message with the retain flag is therefore retained", (*model).checkRetainedArrive},
+	{"A new subscription gets a topic's retained message before any newer message on that topic.", (*model).checkRetainedFirst},
 	{"A retained message that was replaced or deleted does not return", (*model).checkRetainedCurrent},
 	{"A subscriber that has missed a new retained message", (*model).checkRetainedRepaired},
 	{"All nodes converge on the same retained messages.", (*model).checkRetainedConverge},
@@ -77,7 +78,7 @@ func judge(h *history) (violations []string, owed int) {
 	for _, m := range h.messages {
 		j.fates = append(j.fates, j.deriveFate(m))
 		for i, c := range m.topic {
-			if c == '/' {
+			if c == '/' || i == len(m.topic)-1 {
 				j.below[m.topic[:i+1]] = append(j.below[m.topic[:i+1]], m)
 			}
 		}
@@ -275,27 +276,13 @@ func (j *model) checkSubscribed() {
 			isEcho := x.NoLocal && m.conn.ClientID == d.conn.ClientID && !d.Retain
 			hasID := x.id == 0 || slices.Contains(d.SubscriptionIDs, x.id)
 			lacksFlag := x.RetainAsPublished && m.retain && !d.Retain
-			return x.matches(m.topic) && inEffect && !isEcho && !lacksFlag && hasID && (d.QoS == min(m.qos, x.QoS) || x.isReplay())
+			isUnwanted := d.Retain && x.declinesRetained()
+			return x.matches(m.topic) && inEffect && !isEcho && !isUnwanted && !lacksFlag && hasID && (d.QoS == min(m.qos, x.QoS) || x.isReplay())
 		}
-		if !slices.ContainsFunc(j.subscriptionsOf(d.conn), explains) || (d.Retain && !m.retain) {
+		if !slices.ContainsFunc(d.conn.session.subscriptions, explains) || (d.Retain && !m.retain) {
 			j.failDelivery(d, "without a subscription that has these options")
 		}
 	}
-}
-
-// subscriptionsOf returns the subscriptions that the session of k may have had. A clean session without a quorum does not end the
-// previous session for good.
-func (j *model) subscriptionsOf(k *connection) []*subscription {
-	if first := k.session.connections[0]; !k.present || !j.mayBeUnclaimed(first) {
-		return k.session.subscriptions
-	}
-	var all []*subscription
-	for _, s := range j.sessions {
-		if s.client == k.ClientID {
-			all = append(all, s.subscriptions...)
-		}
-	}
-	return all
 }
 
 // checkPublished also covers denied and delayed messages.
@@ -351,7 +338,12 @@ func (j *model) checkExpiry() {
 			continue
 		}
 		left := j.fate(m).to + seconds(m.expiry) + timerSlack - d.at
-		// The time that a packet spends in the network is not deducted.
+		// The time that a packet spends in the network is not deducted, and can count as a whole second in each move.
+		for _, k := range j.connections[d.conn.ClientID] {
+			if k.opened.overlaps(span{m.sent.from, d.at}) && k.session != nil {
+				left += seconds(1)
+			}
+		}
 		mayBeHeld := j.has(isolating, m.sent.from, j.fate(m).to+spreadTime) || j.has(isolating, d.at, d.at) || j.has(badNetwork|badDisk, m.sent.from, d.at)
 		if left < seconds(d.Expiry) && !mayBeHeld {
 			j.failDelivery(d, "with an expiry of %d", d.Expiry)

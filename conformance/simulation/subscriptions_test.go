@@ -61,9 +61,9 @@ func TestSubscriptionAfterMovesWithBrokenLink(t *testing.T) {
 		s := w.connect(a, id, false)
 		s.subscribe("old/#", 1) // it changes nothing, so it does not wait
 		time.AfterFunc(2*time.Second, w.heal)
-		s.subscribe("new/#", 1)
+		s.subscribe("new/#", 2)
 		for i := range 100 {
-			p.publish("new/x", 1, i)
+			p.publish("new/x", 2, i)
 		}
 		time.Sleep(10 * time.Second)
 		w.collect(100, s)
@@ -83,17 +83,20 @@ func TestSubscriptionWithBrokenLinkToLeader(t *testing.T) {
 				w.separate(to, from)
 				time.AfterFunc(8*time.Second, w.heal)
 				time.Sleep(3 * time.Second)
-				if s.Subscribe("m/#", 1) != nil { // the home of a node that is marked down may be adopted, which disconnects its clients
+				if s.Subscribe("m/#", 2) != nil { // the home of a node that is marked down may be adopted, which disconnects its clients
 					return
 				}
 				s.Leave()
 				acknowledged := 0
-				for acknowledged < 60 && p.Publish("m/x", 1, false, fmt.Sprint(acknowledged)) == nil {
+				for acknowledged < 60 && p.Publish("m/x", 2, false, fmt.Sprint(acknowledged)) == nil {
 					acknowledged++
 				}
 				time.Sleep(10 * time.Second)
 				w.awaitSettled()
-				w.collect(acknowledged, w.connect(to, "s", false))
+				s = w.connect(to, "s", false)
+				for i := range acknowledged { // the message that was not acknowledged may follow
+					s.want("m/x", i)
+				}
 			})
 		})
 	}

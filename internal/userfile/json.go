@@ -43,8 +43,16 @@ func (f *File) readJSON(text string) {
 		f.Fail(r.currentLine(), "%v", err)
 	default: // the decoder's message would quote a character, possibly of a password
 		rest := text[r.d.InputOffset():]
-		f.Fail(r.currentLine()+strings.Count(rest[:len(rest)-len(strings.TrimLeft(rest, " \t\n"))], "\n"), "the text is not valid JSON")
+		next, problem := strings.TrimLeft(rest, " \t\n"), "the text is not valid JSON"
+		if isComment(next) {
+			problem = "JSON does not allow comments; remove this one"
+		}
+		f.Fail(r.currentLine()+strings.Count(rest[:len(rest)-len(next)], "\n"), "%s", problem)
 	}
+}
+
+func isComment(text string) bool {
+	return strings.HasPrefix(text, "//") || strings.HasPrefix(text, "/*")
 }
 
 // currentLine returns the line of the decoder's position. It counts only the text since its last call, so the total time is

@@ -109,7 +109,7 @@ func isJSON(text string, kind Kind) bool {
 	if jsonStart().MatchString(text) {
 		return true
 	}
-	if start := strings.TrimSpace(text); !strings.HasPrefix(start, "[") && !strings.HasPrefix(start, "{") {
+	if start := strings.TrimSpace(text); !strings.HasPrefix(start, "[") && !strings.HasPrefix(start, "{") && !isComment(start) {
 		return false
 	}
 	_, isCSV := (&File{kind: kind}).findHeader(text)

@@ -84,6 +84,8 @@ var rejected = []struct{ file, want string }{
 	{"username,password_hash,salt_position\na,5e,behind\n", "2 the salt_position must be"},
 	{"username,password,salt\na,hunter2,x\n", "2 there is a salt"},
 	{"[\n{\"username\": \"a\",\n\"password\": hunter2}]", "3 the text is not valid JSON"},
+	{"// pumps\n[]", "1 JSON does not allow comments; remove this one"},
+	{"[{\"username\": \"a\",\n/* new */ \"password\": \"b\"}]", "2 JSON does not allow comments; remove this one"},
 	{`[{"username": "a", "password": "hunter2"}`, "1 the JSON text is incomplete"},
 	{`["hunter2"]`, "1 expected a user"},
 	{`[{"username": "a", "password": true}]`, `1 the field "password" must be a string`},

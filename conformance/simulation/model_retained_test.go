@@ -79,7 +79,8 @@ func (j *model) checkRetainedFirst() {
 				continue
 			}
 			isEarly := func(x *subscription) bool { return x.matches(m.topic) && x.made.from < j.spreadBy(m) }
-			if j.spreadBy(m) < earlier.sent.from && !slices.ContainsFunc(s.subscriptions, isEarly) {
+			mayBeRestored := d.Dup && j.has(anyFault, earlier.sent.from, d.at) // a crash amid a move puts forwarded messages first
+			if j.spreadBy(m) < earlier.sent.from && !mayBeRestored && !slices.ContainsFunc(s.subscriptions, isEarly) {
 				j.failDelivery(d, "after %v", earlier)
 			}
 		}

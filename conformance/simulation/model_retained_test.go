@@ -121,7 +121,7 @@ func (j *model) checkRetainedConverge() {
 			}
 			var value *message
 			for _, d := range s.deliveries {
-				if d.message.topic == topic && !j.mayExpire(d.message, now()) {
+				if d.message.topic == topic && d.message.retain && !j.mayExpire(d.message, now()) {
 					value = d.message
 				}
 			}

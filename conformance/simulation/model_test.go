@@ -392,6 +392,8 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 	switch {
 	case m.resent && m.qos == 1, k.session == nil: // this may be the second copy, or the will of a CONNECT that was overtaken
 		return true
+	case m.resent && j.has(slowOrFullDisk, m.sent.from, m.sent.from): // the client may have missed the rejection of the first copy
+		return true
 	case m.qos > 0 && during(anyFault) && !slices.ContainsFunc(d.conn.session.subscriptions, precedes): // a link repeats it for a newer subscription
 		return true
 	case m.qos > 0 && during(anyFault) && mayHaveBeenDropped: // a crash has undone that

@@ -17,7 +17,7 @@ func (f Fence) Before(g Fence) bool {
 type Claim struct {
 	Fence Fence // the new fence; zero if the client is served without the registry (see Homes.Claim)
 	// Holder is the ID of the node that has the session, or "" if there is no session or this node has it. Held is the
-	// session's fence. It is zero if there is no session or it was never claimed.
+	// session's fence. It is zero if there is no session or it was never claimed. Its epoch is zero if Holder is only presumed.
 	Holder string
 	Held   Fence
 	// Lost reports that Holder is down, so the session cannot be fetched. If Held is zero, it is unknown whether Holder

@@ -145,7 +145,7 @@ func (m *moves) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fe
 		switch o, a := &offers[i], j.request; {
 		case o.Busy:
 			j.code, j.again = packet.ServerUnavailable, true
-		case !a.adopt && !o.Rejected && (o.Moved != "" || (!o.Found && !a.clean)): // the session has to be searched for
+		case !a.adopt && !o.Rejected && (o.Moved != "" || (!o.Found && a.mustSearch(j.claim))): // the session has to be searched for
 			j.single = true
 		default:
 			j.state = o.MoveState

@@ -216,13 +216,20 @@ func (m *moves) beginAtHome(ctx context.Context, h Homes, a *claimRequest, cl Cl
 		st, err = h.BeginMove(ctx, node, r)
 		asked = append(asked, node)
 	}
-	if err == nil && !st.Found && !st.Rejected && st.Moved == "" && !a.clean && !a.adopt {
+	if err == nil && !st.Found && !st.Rejected && st.Moved == "" && a.mustSearch(cl) {
 		var silent string
-		if node, silent, st = m.searchHome(ctx, h, r, asked); silent != "" {
+		if node, silent, st = m.searchHome(ctx, h, r, asked); silent != "" && !a.clean {
 			code = m.e.homes.waitForHome(a.clientID, silent, true)
 		}
 	}
 	return node, st, code, err
+}
+
+// mustSearch reports whether all nodes are asked if the holder offers no session. That is the usual answer to a clean start, which
+// therefore searches only if the registry has merely presumed the holder.
+func (a *claimRequest) mustSearch(cl Claim) bool {
+	isPresumed := cl.Held.Epoch == 0 && cl.Held.Count != 0
+	return !a.adopt && (!a.clean || isPresumed)
 }
 
 // searchHome calls BeginMove on all nodes that were not asked yet. It is needed when the node that the registry names

@@ -1101,6 +1101,25 @@ func TestSearchForSession(t *testing.T) {
 	m.back(1)
 }
 
+// The registry would otherwise discard the old session later, and report its messages as lost.
+func TestCleanStartSearchesBeyondPresumedHolder(t *testing.T) {
+	m := newFabric(t, 3)
+	s := m.roamer("s")
+	if !s.enter(1) {
+		t.Fatalf("got code %v", s.code)
+	}
+	m.atRest()
+	m.books.mu.Lock()
+	m.books.rows["s"] = entry{node: "n2", f: engine.Fence{Count: 1}}
+	m.books.mu.Unlock()
+	if !s.enter(0, func(p *packet.Connect) { p.CleanStart = true }) {
+		t.Fatalf("got code %v for the clean start", s.code)
+	}
+	if _, n := m.nodes[1].e.Sessions(0, 0); n != 0 {
+		t.Error("the old session still exists")
+	}
+}
+
 // A will whose delay is over while its session is on its way to another node is published once.
 func TestWillInMove(t *testing.T) {
 	m := newFabric(t, 3)

@@ -120,10 +120,7 @@ func (s *Session) noteTransfer(q sessionEdit) *moving {
 // does neither and returns false.
 func (s *Session) takeTransfer(b *Batch, k *fanout, d *linkproto.Transfer, from qos2Packet) (taken bool) {
 	group := s.groupNamed(d.Name)
-	// The old home has put retained messages ahead of what it had queued, but its stub has no feeds.
-	if s.detour.Load()&detourFeed != 0 && d.Kind == linkproto.Queued && d.Name == "" && !s.awaitsMessages(false) {
-		s.feedAhead(b, k.m, true)
-	}
+	s.feedAheadOfTransfer(b, k.m, d)
 	s.update(b, func(r recordEdit) { taken = s.applyTransfer(r.sessionEdit, k, d, group, from) })
 	return taken
 }

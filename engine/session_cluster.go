@@ -113,6 +113,14 @@ func (q sessionEdit) appendTransfer(in *arrival, k *fanout, d *linkproto.Transfe
 	}
 }
 
+// feedAheadOfTransfer is feedAhead for a message that the stub of s has forwarded. The old home has put retained messages ahead of what
+// it had queued, but its stub has no feeds.
+func (s *Session) feedAheadOfTransfer(b *Batch, m *Message, d *linkproto.Transfer) {
+	if s.detour.Load()&detourFeed != 0 && d.Kind == linkproto.Queued && d.Name == "" && !s.awaitsMessages(false) {
+		s.feedAhead(b, m, true)
+	}
+}
+
 // nextForwardedSeq returns a sequence number for a forwarded delivery that has none.
 // The number follows those of all earlier transfers and stays below arrival.base, so a restore keeps the order.
 func (v sessionView) nextForwardedSeq(in *arrival) uint64 {

@@ -62,8 +62,6 @@ func presumedEntry(f engine.Fence, home unique.Handle[incarnation]) homeEntry {
 	return homeEntry{fence: engine.Fence{Count: f.Count}, home: home}
 }
 
-func (e homeEntry) isPresumed() bool { return e.fence.Epoch == 0 && e.fence.Count != 0 }
-
 // instant returns the current time on r.clock, and makes its conversions follow a step of the wall clock.
 func (r *Registry) instant() int64 {
 	now := r.now()
@@ -218,7 +216,7 @@ func (r *Registry) applyReport(from string, p HomeReport) {
 	e, known := sh.entries[p.ClientID]
 	switch p.Kind {
 	case ReportEnded:
-		earlier := p.Fence.Before(e.fence) || e.isPresumed() && p.Fence.Count < e.fence.Count
+		earlier := p.Fence.Before(e.fence) || (e.fence.IsPresumed() && p.Fence.Count < e.fence.Count)
 		if known && e.home.Value().node == from && !earlier {
 			delete(sh.entries, p.ClientID)
 		}
@@ -269,7 +267,7 @@ func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string
 		}
 		return
 	}
-	if e.isPresumed() && e.home.Value().node == p.Home {
+	if e.fence.IsPresumed() && e.home.Value().node == p.Home {
 		known = false // the report has the real fence, by which merge recognizes a will that was taken over
 	}
 	switch {

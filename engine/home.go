@@ -13,11 +13,14 @@ func (f Fence) Before(g Fence) bool {
 	return f.Epoch < g.Epoch || f.Epoch == g.Epoch && f.Count < g.Count
 }
 
+// IsPresumed reports whether f stands for a session that a node may have, but has not reported. Such a fence precedes all issued ones.
+func (f Fence) IsPresumed() bool { return f.Epoch == 0 && f.Count != 0 }
+
 // Claim is the registry's answer to a claim for a client ID.
 type Claim struct {
 	Fence Fence // the new fence; zero if the client is served without the registry (see Homes.Claim)
 	// Holder is the ID of the node that has the session, or "" if there is no session or this node has it. Held is the
-	// session's fence. It is zero if there is no session or it was never claimed. Its epoch is zero if Holder is only presumed.
+	// session's fence. It is zero if there is no session or it was never claimed. See also [Fence.IsPresumed].
 	Holder string
 	Held   Fence
 	// Lost reports that Holder is down, so the session cannot be fetched. If Held is zero, it is unknown whether Holder

@@ -228,8 +228,7 @@ func (m *moves) beginAtHome(ctx context.Context, h Homes, a *claimRequest, cl Cl
 // mustSearch reports whether all nodes are asked if the holder offers no session. That is the usual answer to a clean start, which
 // therefore searches only if the registry has merely presumed the holder.
 func (a *claimRequest) mustSearch(cl Claim) bool {
-	isPresumed := cl.Held.Epoch == 0 && cl.Held.Count != 0
-	return !a.adopt && (!a.clean || isPresumed)
+	return !a.adopt && (!a.clean || cl.Held.IsPresumed())
 }
 
 // searchHome calls BeginMove on all nodes that were not asked yet. It is needed when the node that the registry names

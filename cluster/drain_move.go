@@ -80,11 +80,13 @@ func (d *Drain) movePage(ctx context.Context, page, targets []string) (moved int
 		left, err := d.distribute(ctx, page, targets)
 		moved += len(page) - len(left)
 		isStuck := !first && len(left) == len(page)
-		targets = d.targets()                                               // one that hangs has been marked down by now
-		if len(left) == 0 || len(targets) == 0 || isStuck || d.home.guest { // a guest makes further rounds, and gives wills priority
+		if len(left) == 0 || isStuck || d.home.guest { // a guest makes further rounds, and gives wills priority
 			return moved, err
 		}
-		page = left
+		page, targets = left, d.targets() // a target that hangs has been marked down by now
+		if len(targets) == 0 {
+			return moved, err
+		}
 	}
 }
 

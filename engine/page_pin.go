@@ -55,7 +55,8 @@ type backupPin struct {
 	revoked bool
 }
 
-var errPinRevoked = errors.New("the store was about to fill up, so it has deleted page files that the backup still needed")
+var errPinRevoked = errors.New("the store was about to fill up, so it has deleted page files that the backup still needed; " +
+	"repeat the backup, or give the store more space")
 
 // pinForBackup takes over the pages of the given queues from pin, which the caller holds.
 func (p *pager) pinForBackup(queues ...*queueCopy) *backupPin {

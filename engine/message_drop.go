@@ -16,6 +16,7 @@ const (
 	DropDenied        = "denied"
 	DropDeclined      = "declined"       // passed to Conn.Decline
 	DropAccessUnknown = "access_unknown" // QoS 0 or a will whose access rules could not be fetched
+	DropInterrupted   = "interrupted"    // QoS 0 that was being forwarded to a moved session when its link broke
 )
 
 // dropReason says how a reason for dropping a message is counted and explained.
@@ -39,6 +40,7 @@ var dropReasons = [...]dropReason{
 	{DropDenied, []Metric{MessagesDropped}, FateNone, "the access rules do not allow the client to read the topic"},
 	{DropDeclined, []Metric{MessagesDropped}, FateNone, "the client declined the message, and no other member of a shared subscription took it"},
 	{DropAccessUnknown, []Metric{MessagesDropped}, FateNone, "the access rules for the message could not be fetched"},
+	{DropInterrupted, []Metric{MessagesDropped}, FateNone, "QoS 0 message not repeated after a broken link between nodes, because the client may have it"},
 }
 
 // dropReasonOf returns the row of a Drop constant. A reason that has none is still counted.

@@ -37,8 +37,14 @@ func (m *moves) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer,
 			continue
 		}
 		s.update(b, func(r recordEdit) {
-			if mv := s.noteTransfer(r.sessionEdit); mv != nil {
-				mv.in.noteNodeProgress(r, d)
+			mv := s.noteTransfer(r.sessionEdit)
+			if mv == nil {
+				return
+			}
+			awaitedQueue := s.awaitsMessages(false)
+			mv.in.noteNodeProgress(r, d)
+			if awaitedQueue && !s.awaitsMessages(false) {
+				r.releaseRetained(mv.in)
 			}
 		})
 		progressed = append(progressed, s)
@@ -143,7 +149,7 @@ func (s *Session) applyTransfer(q sessionEdit, k *fanout, d *linkproto.Transfer,
 	}
 	switch {
 	case d.QoS == 0 && k.m.Dup: // it does not wait for a commit, so the client may have got it before a crash
-		b.dropped(s, k.refMessage(), DropOffline)
+		b.dropped(s, k.refMessage(), DropInterrupted)
 		k.closePublication(b, from)
 	case mv.out != nil: // the session has moved on, so s is now a stub itself
 		mv.out.forward(b, s, k, *d)

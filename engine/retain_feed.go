@@ -96,12 +96,14 @@ func (s *Session) feedAhead(b *Batch, m *Message, isForwarded bool) {
 	if isLiveCopy && m.QoS < 2 {
 		return
 	}
+	// Transfers pass the deliveries that are held back, so the retained message must not wait among those.
+	asForwarded := (isForwarded || s.holdsBack()) && !s.awaitsMessages(false)
 	fed := false
 	for _, node := range b.e.router.trie.Match([]byte(m.Topic), nil) {
 		for _, name := range [...]string{node.filter, topic.LocalPrefix + node.filter} {
 			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.Hidden(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) {
 				if !isLiveCopy {
-					b.e.deliverRetained(b, s, u, r, nil, isForwarded)
+					b.e.deliverRetained(b, s, u, r, nil, asForwarded)
 				}
 				fed = fed || !isLiveCopy || u.QoS == 2
 			}

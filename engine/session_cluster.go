@@ -121,6 +121,21 @@ func (s *Session) feedAheadOfTransfer(b *Batch, m *Message, d *linkproto.Transfe
 	}
 }
 
+// releaseRetained queues the retained messages that feedAhead has held back behind the old home's queue. That queue has just arrived,
+// and the transfers that follow it must not overtake them.
+func (q sessionEdit) releaseRetained(in *arrival) {
+	s, b := q.session, q.b
+	for _, sl := range in.heldBack.Remove(func(sl *slot) bool { return sl.Flags&queue.Fed != 0 }) {
+		k, d := &b.fed, transferOf(&sl, linkproto.Queued)
+		k.begin(b, &sl.Msg.Message, !isUncounted(&sl.Msg.Message))
+		k.ref, k.stored = sl.Msg, sl.Seq != 0 // k takes over the reference
+		d.Seq = 0
+		q.appendTransfer(in, k, &d, nil)
+		s.endDelivery(b, sl.Seq, sl.Msg)
+		k.end()
+	}
+}
+
 // nextForwardedSeq returns a sequence number for a forwarded delivery that has none.
 // The number follows those of all earlier transfers and stays below arrival.base, so a restore keeps the order.
 func (v sessionView) nextForwardedSeq(in *arrival) uint64 {

@@ -31,11 +31,17 @@ func (w *world) connect(m *machine, id string, clean bool) client {
 
 func (w *world) connectWith(m *machine, hello packet.Connect) client {
 	w.t.Helper()
+	return client{testclient.Run(w.connectMute(m, hello), 0), w.t}
+}
+
+// connectMute returns a connection that neither reads nor acknowledges by itself.
+func (w *world) connectMute(m *machine, hello packet.Connect) *testclient.Conn {
+	w.t.Helper()
 	socket, err := w.dial(m.address(mqttPort))
 	testkit.Must(w.t, err)
 	conn, err := testclient.Over(socket, hello)
 	testkit.Must(w.t, err)
-	return client{testclient.Run(conn, 0), w.t}
+	return conn
 }
 
 func (c client) subscribe(filter string, qos packet.QoS) {

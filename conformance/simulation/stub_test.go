@@ -9,11 +9,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// In these tests, a session moves from a to b. The cut request does not reach c, whose messages therefore pass through the stub.
+// In these tests, a session moves from a to b, and a message from c passes through the stub.
 
 // stallProtocol stops what one node sends to some others in one protocol.
 func (w *world) stallProtocol(purpose cluster.Purpose, sender *machine, receivers ...*machine) {
@@ -23,43 +22,69 @@ func (w *world) stallProtocol(purpose cluster.Purpose, sender *machine, receiver
 	})
 }
 
+// The subscriber acknowledges nothing before its move, so its subscription has not reached the last retained message yet.
 func TestRetainedMessagePrecedesForwardedOne(t *testing.T) {
-	runCluster(t, 1, nil, func(w *world) {
-		a, b, c := w.leaderFirst()
-		p := w.connect(c, "p", true)
-		const topics, last = 100, "catalog/99"
-		for i := range topics {
-			testkit.Must(w.t, p.Publish(catalogTopic(i), 1, true, "old"))
-		}
-		time.Sleep(spreadTime)
-		connectMute := func(m *machine) *testclient.Conn {
-			socket, err := w.dial(m.address(mqttPort))
-			testkit.Must(w.t, err)
-			conn, err := testclient.Over(socket, packet.Connect{Version: packet.V311, ClientID: "s"})
-			testkit.Must(w.t, err)
-			return conn
-		}
-		testkit.Must(w.t, connectMute(a).Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "catalog/#", QoS: 1}}}))
-		time.Sleep(spreadTime)
-		w.stallProtocol(cluster.Link, b, c)
-		connectMute(b)
-		p.publish(last, 1, "new")
-		time.Sleep(rushTime)
-		w.heal()
-
-		s := w.connect(b, "s", false)
-		var got []string
-		for range topics + 1 {
-			m, err := s.Message()
-			testkit.Must(w.t, err)
-			if m.Topic == last {
-				got = append(got, m.Payload)
+	const topics = 100
+	last := catalogTopic(topics - 1)
+	hello := packet.Connect{Version: packet.V311, ClientID: "s"}
+	// The first message is late on its way to the stub, so the second one reaches b first.
+	overtake := func(w *world, a, b, c *machine, p client) []string {
+		w.stallProtocol(cluster.Link, c, a)
+		p.publish(last, 1, "forwarded")
+		w.connectMute(b, hello)
+		time.Sleep(rushTime / 2)
+		p.publish(last, 1, "direct")
+		return []string{"retained", "forwarded", "direct"}
+	}
+	for name, move := range map[string]func(w *world, a, b, c *machine, p client) (want []string){
+		"before the cut": func(w *world, _, b, c *machine, p client) []string {
+			w.stallProtocol(cluster.Link, b, c)
+			w.connectMute(b, hello)
+			p.publish(last, 1, "forwarded")
+			return []string{"retained", "forwarded"}
+		},
+		"behind a direct message": overtake,
+		"behind a direct message that precedes the old queue": func(w *world, a, b, c *machine, p client) []string {
+			delay := func(port uint16) time.Duration {
+				if w.purposeOf(port) == cluster.Link {
+					return rushTime
+				}
+				return 0
 			}
-		}
-		if want := []string{"old", "new"}; !slices.Equal(got, want) {
-			w.t.Errorf("got %v, want %v", got, want)
-		}
-	})
+			w.impair(simnet.Path{Delay: delay}, func(from, to netip.Addr) bool { return from == a.ip && to == b.ip })
+			return overtake(w, a, b, c, p)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCluster(t, 1, nil, func(w *world) {
+				a, b, c := w.leaderFirst()
+				p := w.connect(c, "p", true)
+				for i := range topics {
+					testkit.Must(w.t, p.Publish(catalogTopic(i), 1, true, "retained"))
+				}
+				time.Sleep(spreadTime)
+				testkit.Must(w.t, w.connectMute(a, hello).Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "catalog/#", QoS: 1}}}))
+				time.Sleep(spreadTime)
+				want := move(w, a, b, c, p)
+				time.Sleep(rushTime)
+				w.heal()
+
+				s := w.connect(b, "s", false)
+				var got []string
+				for range topics + len(want) - 1 {
+					m, err := s.Message()
+					testkit.Must(w.t, err)
+					if m.Topic == last {
+						got = append(got, m.Payload)
+					}
+				}
+				if !slices.Equal(got, want) {
+					w.t.Errorf("got %v, want %v", got, want)
+				}
+				w.collect(0, s)
+			})
+		})
+	}
 }
 
 func TestForwardedQoS0IsNotRepeatedAfterCrash(t *testing.T) {

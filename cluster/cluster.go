@@ -112,7 +112,7 @@ type Cluster struct {
 	hurry                  chan struct{}     // asks for heartbeats ahead of their time
 	campaigning            atomic.Bool       // see replaceLeader
 	readied                chan struct{}     // tells the liveness loop that a node has become ready
-	isolated               atomic.Bool       // a quorum has been silent for long enough to have replaced this node
+	isolated               atomic.Bool       // a quorum may have replaced this node, which has had no lease since
 	created                time.Time
 
 	unique    context.Context // see Unique

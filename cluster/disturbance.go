@@ -61,10 +61,12 @@ func (c *Cluster) noteContact(now time.Time) {
 // updateDisturbance decides whether the node's clients should wait when it cannot serve them.
 func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]raftstore.Incarnation) {
 	now, disturbed := time.Now(), c.diskWaitOf(c.self) >= stalledAfter
+	awaitsLease := c.awaitsLease()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	voters, beyond := 0, 0 // beyond counts the voters that may be going on without this node
 	excluded := false      // another member follows a leader that has marked this node down by now
+	vanished := false      // a voter has fallen silent without ending, so the fault may be in this node's network
 	for _, m := range members {
 		if m.Voter {
 			voters++
@@ -79,8 +81,9 @@ func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]ra
 		if !failing && p.state.Leader != nil && c.isLongUnreachable(c.peers[*p.state.Leader], now) {
 			excluded = true
 		}
-		if m.Voter && !p.ended && c.isLongUnreachable(p, now) {
+		if m.Voter && p.silent && c.isLongUnreachable(p, now) { // one that had ended may have restarted unnoticed
 			beyond++
+			vanished = vanished || !p.ended
 		}
 	}
 	if disturbed || len(c.arbiter.brokenSince) > 0 {
@@ -89,8 +92,12 @@ func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]ra
 		}
 		c.disturbedAt = now
 	}
-	c.isolated.Store(excluded || beyond >= quorumOf(voters))
+	c.isolated.Store(excluded || (vanished && beyond >= quorumOf(voters)) || awaitsLease)
 }
+
+// awaitsLease reports whether this node has stopped holding, and has had no lease since. It refuses persistent clients until it
+// has one, which can be two heartbeats after the network has returned.
+func (c *Cluster) awaitsLease() bool { return c.isolated.Load() && c.QuorumLost() }
 
 // isLongUnreachable reports whether a member, which may be nil, has not responded for silentAfter. Counting from the first failed heartbeat
 // leaves out a pause of this process. The caller holds c.mu.

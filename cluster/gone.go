@@ -38,8 +38,8 @@ func (c *Cluster) noteFailure(p *peer, asked time.Time, err error) {
 	if p.lastError == "" {
 		p.failedAt = asked
 	}
-	p.lastError = describeError(err)
-	p.ended = p.ended || !isSilence(err)
+	p.lastError, p.silent = describeError(err), isSilence(err)
+	p.ended = p.ended || !p.silent
 	if asked.Sub(p.failedAt) < c.o.Heartbeat {
 		wake(c.hurry)
 	}

@@ -32,6 +32,7 @@ type peer struct {
 	stream    *heartbeatStream // nil if there is none; belongs to the poll in flight, if any
 	gone      bool             // it has done so for long enough; see isGone
 	ended     bool             // since its last response, its machine has closed or refused a connection
+	silent    bool             // the last heartbeat that failed got no answer from its machine
 	stalledAt time.Time        // when it last reported a long stall of its disk
 	network   measurements
 	roundTrip time.Duration // of the last heartbeat that has succeeded

@@ -337,7 +337,7 @@ func (r *Replicator) CheckReady() error {
 	row, _ := r.s.View().Home(r.own.id)
 	// A load balancer may close the connections of a node that is not ready, which is what holding avoids.
 	holds := row.Replicated() && r.caughtUp.Load() && r.c.sitsOut()
-	leaderless := row.Replicated() && !r.s.HasLeader() && r.c.QuorumLost()
+	leaderless := row.Replicated() && (r.c.awaitsLease() || (!r.s.HasLeader() && r.c.QuorumLost()))
 	switch err := r.own.journal.Err(); {
 	case r.c.isDiskHung() && !(holds && slices.ContainsFunc(row.Voters(), r.c.hasJustStalled)):
 		return errDiskHung

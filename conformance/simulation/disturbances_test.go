@@ -23,6 +23,27 @@ func TestShortDisturbances(t *testing.T) {
 	})
 }
 
+// A node that is cut off while another one is down cannot see whether that one returns. It must stop holding, and must
+// stay unready until it has a lease again.
+func TestIsolationDuringRestartOfPeer(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		_, isolated, restarted := w.leaderFirst()
+		w.faulted.Store(true)
+		restarted.stop()
+		time.Sleep(5 * time.Second)
+		w.setPaths(isolated, simnet.Path{Cut: true})
+		restarted.start()
+		time.Sleep(15 * time.Second)
+		if isolated.checkReady() == nil {
+			w.t.Fatal("the isolated node is still ready")
+		}
+		w.heal()
+		w.awaitReady(isolated)
+		w.connect(isolated, "s", false).subscribe("t", 1)
+		w.awaitSettled()
+	})
+}
+
 // One end of a broken link steps aside, whether the other end is the leader or not, and the operator is told the true cause.
 func TestLongBrokenLink(t *testing.T) {
 	simulate(t, 1, func(w *world) {

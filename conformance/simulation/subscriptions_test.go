@@ -94,9 +94,14 @@ func TestSubscriptionWithBrokenLinkToLeader(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				w.awaitSettled()
 				s = w.connect(to, "s", false)
-				for i := range acknowledged { // the message that was not acknowledged may follow
+				for i := range acknowledged {
 					s.want("m/x", i)
 				}
+				time.Sleep(deliveryTime)
+				if len(s.Messages()) > 0 { // the message that was not acknowledged
+					s.want("m/x", acknowledged)
+				}
+				w.collect(0, s)
 			})
 		})
 	}

@@ -24,7 +24,7 @@ var (
 	duration  = flag.Duration("duration", 0, "how long the load runs; 0 skips the test")
 	devices   = flag.Int("devices", 3000, "number of devices in the modest tenants together")
 	program   = flag.String("program", "", "path of the Lacewing binary (default: build it from this source tree)")
-	logs      = flag.String("logs", "", "directory that keeps the logs of the nodes, and their heap profiles after the load")
+	logs      = flag.String("logs", "", "directory that keeps the logs of the nodes and of the remote broker, and the nodes' heap profiles after the load")
 	floodRate = flag.Int("flood", 1024, "rate of the noisy tenant's messages, in KB per second; a short run needs more to fill the stores")
 	seed      = flag.Uint64("seed", 1, "seed of the random choices")
 )

@@ -166,10 +166,23 @@ func (s *site) write(name, text string) string {
 	return s.path(name)
 }
 
+// openLog returns a writer that appends to a server's file in the directory of the flag -logs.
+func (s *site) openLog(server string) io.Writer {
+	if *logs == "" {
+		return io.Discard
+	}
+	f, err := os.OpenFile(filepath.Join(*logs, server+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	testkit.Must(s.t, err)
+	s.t.Cleanup(func() { _ = f.Close() }) // the log is only an aid
+	return f
+}
+
 func (s *site) startRemote() {
 	host, port, _ := strings.Cut(s.remote, ":")
 	file := s.write("mosquitto.conf", "listener "+port+" "+host+"\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 0\n")
-	testkit.Serve(s.t, exec.Command(testkit.Program(s.t, "mosquitto"), "-c", file), testkit.Listening("tcp", s.remote))
+	cmd := exec.Command(testkit.Program(s.t, "mosquitto"), "-c", file)
+	cmd.Stderr = s.openLog("mosquitto") // only this says why it has closed a bridge
+	testkit.Serve(s.t, cmd, testkit.Listening("tcp", s.remote))
 }
 
 // startBalancer starts HAProxy as the manual configures it. The clients send no keep-alive, so the timeouts are longer.
@@ -252,13 +265,7 @@ func (s *site) checkHealth(members []*node) error {
 // start starts the node's process, and does not wait for it.
 func (n *node) start() {
 	cmd := n.Command()
-	cmd.Stdout = &logReader{site: n.site}
-	if *logs != "" {
-		f, err := os.OpenFile(filepath.Join(*logs, n.Name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-		testkit.Must(n.t, err)
-		n.t.Cleanup(func() { _ = f.Close() }) // the log is only an aid
-		cmd.Stdout = io.MultiWriter(cmd.Stdout, f)
-	}
+	cmd.Stdout = io.MultiWriter(&logReader{site: n.site}, n.openLog(n.Name))
 	testkit.Must(n.t, n.network.Hosts[n.host].In(func() error { return n.Launch(cmd) }))
 	n.t.Cleanup(n.Process.Kill)
 }
